@@ -19,10 +19,10 @@ enum {
 	SERVERS_MAX = 16,  /* limit on target hosts, and on monitored server processes */
 	VALUE_MAX = 65536, /* maximum value size in bytes */
 	CONNECTIONS_MAX = 16384,
-	OUT_MAX = 16 << 20, /* limit on each I/O buffer of a connection, in bytes */
-	REASONS_MAX = 8,    /* distinct errors counted; the rest share the last counter */
-	RETRY_MS = 10,      /* delay before retrying a failed request */
-	RETURN_MS = 400,    /* delay before reopening a broken SSE stream */
+	CONN_BUFFER_MAX = 16 << 20, /* limit on each I/O buffer of a connection, in bytes */
+	ERROR_KINDS_MAX = 8,        /* distinct errors counted; the rest share the last counter */
+	RETRY_MS = 10,              /* delay before retrying a failed request */
+	RECONNECT_MS = 400,         /* delay before reopening a broken SSE stream */
 };
 
 enum op {
@@ -30,64 +30,64 @@ enum op {
 	OP_READ,
 	OP_WRITE,
 	OP_CREATE, /* create a new session or key */
-	OP_HEAR,   /* open an SSE stream and keep it open */
+	OP_STREAM, /* open an SSE stream and keep it open */
 	OP_COUNT,
 };
 
 struct load;
 
 /* A benchmark client, which has at most one outstanding request. */
-struct slot {
+struct load_client {
 	struct connection *connection;
-	unsigned number;  /* index among all clients */
-	unsigned index;   /* index among the clients of its connection */
-	unsigned setup;   /* number of setup steps completed */
-	enum op op;       /* operation in progress */
-	uint64_t sent_ns; /* time of the request's first attempt */
-	unsigned tries;   /* failed attempts of the current request */
-	uint64_t due_ns;  /* time of the next attempt after a failure */
+	unsigned number;      /* index among all clients */
+	unsigned index;       /* index among the clients of its connection */
+	unsigned setup_step;  /* number of setup steps completed */
+	enum op op;           /* operation in progress */
+	uint64_t sent_ns;     /* time of the request's first attempt */
+	unsigned retries;     /* failed attempts of the current request */
+	uint64_t retry_at_ns; /* time of the next attempt after a failure */
 };
 
 /* An error message and the number of requests that failed with it. */
-struct reason {
+struct error_count {
 	char text[96];
 	uint64_t n;
 };
 
 /* Record written to the --trace file for each response, in host byte order. */
-struct traced {
+struct trace_record {
 	uint64_t sent_ns; /* time of the first attempt (CLOCK_REALTIME) */
-	uint32_t took_us;
-	uint32_t what; /* enum op, plus 256 if the request failed */
+	uint32_t latency_us;
+	uint32_t op_flags; /* enum op, plus 256 if the request failed */
 };
 
 /* A TCP connection to the system under test, used by one or more clients. */
 struct connection {
 	struct load *load;
-	int fd;             /* -1 after a failure, until the client's retry reconnects */
-	unsigned host;      /* index into options.hosts */
-	bool waiting_out;   /* the socket buffer is full; waiting for EPOLLOUT */
-	struct buf in;      /* partially received response */
-	struct buf out;     /* bytes not yet sent */
-	void *state;        /* private state of the protocol driver */
-	struct slot *slots; /* array of load->clients_per_conn clients */
+	int fd;                      /* -1 after a failure, until the client's retry reconnects */
+	unsigned host;               /* index into options.hosts */
+	bool write_blocked;          /* the socket buffer is full; waiting for EPOLLOUT */
+	struct buf in;               /* partially received response */
+	struct buf out;              /* bytes not yet sent */
+	void *state;                 /* private state of the protocol driver */
+	struct load_client *clients; /* array of load->clients_per_conn clients */
 };
 
 /* Protocol driver: encodes requests and parses responses for one system under test. */
 struct protocol {
 	const char *name;
 	unsigned setup_steps; /* requests that each client sends before the measurement */
-	bool many;            /* several clients may share a connection */
+	bool multiplexed;     /* several clients may share a connection */
 	/* Initialize the protocol state of a new connection. The driver must call
 	 * connection_ready(), now or after its handshake, before the connection is given any
 	 * requests. */
 	void (*open)(struct connection *c);
 	void (*close)(struct connection *c);
 	/* Encode the client's current request and append it to c->out. */
-	void (*ask)(struct connection *c, struct slot *s);
+	void (*encode_request)(struct connection *c, struct load_client *s);
 	/* Parse received bytes and call request_complete() for each complete response. Returns the
 	 * number of bytes consumed. */
-	size_t (*take)(struct connection *c, const uint8_t *bytes, size_t len);
+	size_t (*on_data)(struct connection *c, const uint8_t *bytes, size_t len);
 };
 
 extern const struct protocol erlmcp_protocol;
@@ -106,10 +106,10 @@ struct options {
 	const char *prefix;    /* key prefix, which keeps runs from colliding */
 	unsigned clients;      /* total number of clients */
 	unsigned connections;  /* number of connections that the clients share */
-	unsigned reads;        /* percentage of requests that are reads */
+	unsigned read_percent; /* percentage of requests that are reads */
 	bool create;           /* each request creates a new session or key */
 	bool retry;            /* retry failed requests until they succeed */
-	bool hear;             /* hold SSE streams open until the process is killed */
+	bool hold_streams;     /* hold SSE streams open until the process is killed */
 	const char *tool;      /* mcp: tool to call, or "" for tools/list */
 	const char *arguments; /* mcp: tool arguments as JSON */
 	bool progress;         /* mcp: request progress notifications */
@@ -120,7 +120,7 @@ struct options {
 	uint64_t requests;      /* request limit, or 0 to run for `seconds` */
 	unsigned wait_replicas; /* redis: replicas to WAIT for; 0 disables WAIT */
 	unsigned n_servers;
-	long servers[SERVERS_MAX]; /* processes whose resource usage is measured */
+	long server_pids[SERVERS_MAX]; /* processes whose resource usage is measured */
 };
 
 /* CPU time and memory used by the monitored server processes. */
@@ -134,24 +134,25 @@ struct usage {
 struct load {
 	struct options options;
 	int epoll;
-	unsigned depth;
+	unsigned clients_per_conn;
 	struct connection *connections;
-	unsigned n_ready;  /* connections that have completed their handshake */
-	unsigned n_set_up; /* clients that have completed their setup */
-	unsigned n_heard;  /* SSE streams opened, including reconnects */
-	bool begun;        /* all clients have started the workload */
-	bool measuring;    /* the warm-up has finished */
+	unsigned n_ready;          /* connections that have completed their handshake */
+	unsigned n_set_up;         /* clients that have completed their setup */
+	unsigned n_streams_opened; /* SSE streams opened, including reconnects */
+	bool started;              /* all clients have started the workload */
+	bool measuring;            /* the warm-up has finished */
 	bool ended;
 	uint64_t start_ns; /* start of the measurement window */
 	uint64_t end_ns;
-	uint64_t asked; /* requests issued, excluding setup and retries */
+	uint64_t n_issued; /* requests issued, excluding setup and retries */
 	uint64_t errors;
-	struct reason reasons[REASONS_MAX]; /* in order of first occurrence */
-	struct slot **refused;              /* ring buffer ordered by retry_at_ns, sized for all clients */
-	unsigned first_refused;             /* index of the oldest entry in retry_queue */
-	unsigned n_refused;                 /* number of entries in retry_queue */
-	void *trace;                        /* FILE pointer of the trace file, or NULL */
-	uint64_t wall_ns;                   /* CLOCK_REALTIME minus now_ns() */
+	struct error_count error_counts[ERROR_KINDS_MAX]; /* in order of first occurrence */
+	struct load_client *
+	    *retry_queue;        /* ring buffer ordered by retry_at_ns, sized for all clients */
+	unsigned retry_head;     /* index of the oldest entry in retry_queue */
+	unsigned retry_len;      /* number of entries in retry_queue */
+	void *trace;             /* FILE pointer of the trace file, or NULL */
+	uint64_t wall_offset_ns; /* CLOCK_REALTIME minus now_ns() */
 	struct histogram reads;
 	struct histogram writes;
 	struct usage before;
@@ -172,13 +173,13 @@ uint64_t now_ns(void);
 void connection_ready(struct connection *c);
 /* Record the response to a client's request, and issue its next request or schedule a retry. error
  * is NULL on success. An error during setup is fatal. */
-void slot_done(struct slot *s, const char *why);
+void request_complete(struct load_client *s, const char *error);
 /* Count a newly opened SSE stream. Prints "all streams are open" when the count reaches the number
  * of clients. */
-void stream_begun(const struct slot *s);
+void load_stream_opened(const struct load_client *s);
 /* Return a value of options.value_bytes bytes for a write request. The buffer belongs to l, and
  * each call randomizes its first bytes. */
-const uint8_t *load_value(struct load *l);
+const uint8_t *load_next_value(struct load *l);
 /* Print a formatted error message to stderr and exit with status 1. */
 void die(const char *fmt, ...) __attribute__((noreturn, format(printf, 1, 2)));
 

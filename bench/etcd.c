@@ -12,13 +12,13 @@ enum {
 	KEY_MAX = 96,
 	TAG_KEY = 1 << 3 | 2,
 	TAG_VALUE = 2 << 3 | 2,
-	GRPC_HEAD = 5,     /* u8 compression flag, u32 length */
-	WINDOW = 16 << 20, /* flow control window, large enough never to throttle */
+	GRPC_PREFIX_BYTES = 5,   /* u8 compression flag, u32 length */
+	WINDOW_BYTES = 16 << 20, /* flow control window, large enough never to throttle */
 };
 
 /* State of one client's current gRPC call. */
 struct stream {
-	struct slot *slot;
+	struct load_client *slot;
 	struct buf body;  /* request body */
 	size_t sent;      /* bytes of the body sent so far */
 	size_t received;  /* response bytes received */
@@ -38,12 +38,12 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
                      size_t name_len, const uint8_t *value, size_t value_len, uint8_t flags,
                      void *arg)
 {
-	static const char wanted[] = "grpc-status";
+	static const char field[] = "grpc-status";
 	struct stream *st = nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
 
 	(void)flags;
 	(void)arg;
-	if (st != NULL && name_len == sizeof wanted - 1 && memcmp(name, wanted, name_len) == 0)
+	if (st != NULL && name_len == sizeof field - 1 && memcmp(name, field, name_len) == 0)
 		st->status = value_len == 1 ? (char)value[0] : '?';
 	return 0;
 }
@@ -65,15 +65,15 @@ static int on_close(nghttp2_session *session, int32_t id, uint32_t code, void *a
 {
 	struct stream *st = nghttp2_session_get_stream_user_data(session, id);
 	const struct connection *c = arg;
-	const char *why = NULL;
+	const char *error = NULL;
 
 	if (st == NULL)
 		return 0;
 	if (code != 0 || st->status != '0')
-		why = "the server answered with an error";
+		error = "the server answered with an error";
 	else if (st->slot->op == OP_READ && st->received < c->load->options.value_bytes)
-		why = "another value";
-	slot_done(st->slot, why);
+		error = "another value";
+	request_complete(st->slot, error);
 	return 0;
 }
 
@@ -96,7 +96,7 @@ static ssize_t body_read(nghttp2_session *session, int32_t id, uint8_t *ret, siz
 }
 
 /* Append the HTTP/2 session's pending output to the connection's send buffer. */
-static void pump(struct connection *c)
+static void flush_session(struct connection *c)
 {
 	struct etcd *e = c->state;
 	const uint8_t *bytes;
@@ -112,7 +112,7 @@ static void new_session(struct connection *c, struct etcd *e)
 {
 	const nghttp2_settings_entry settings[] = {
 	    {NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
-	    {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW},
+	    {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW_BYTES},
 	};
 	nghttp2_session_callbacks *callbacks;
 
@@ -123,7 +123,8 @@ static void new_session(struct connection *c, struct etcd *e)
 	nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_close);
 	if (nghttp2_session_client_new(&e->session, callbacks, c) != 0 ||
 	    nghttp2_submit_settings(e->session, NGHTTP2_FLAG_NONE, settings, 2) != 0 ||
-	    nghttp2_session_set_local_window_size(e->session, NGHTTP2_FLAG_NONE, 0, WINDOW) != 0)
+	    nghttp2_session_set_local_window_size(e->session, NGHTTP2_FLAG_NONE, 0, WINDOW_BYTES) !=
+	        0)
 		die("HTTP/2 cannot begin");
 	nghttp2_session_callbacks_del(callbacks);
 }
@@ -136,22 +137,22 @@ static void etcd_open(struct connection *c)
 	if (e == NULL)
 		die("out of memory");
 	c->state = e;
-	e->streams = calloc(c->load->depth, sizeof *e->streams);
+	e->streams = calloc(c->load->clients_per_conn, sizeof *e->streams);
 	if (e->streams == NULL)
 		die("out of memory");
-	for (k = 0; k < c->load->depth; k++) {
+	for (k = 0; k < c->load->clients_per_conn; k++) {
 		struct stream *st = &e->streams[k];
 
-		st->slot = &c->slots[k];
+		st->slot = &c->clients[k];
 		buf_init(&st->body, VALUE_MAX + KEY_MAX + 64);
 		(void)snprintf(st->key, sizeof st->key, "%s/%u", c->load->options.prefix,
-		               c->slots[k].number);
+		               c->clients[k].number);
 	}
 	(void)snprintf(e->authority, sizeof e->authority, "%s:%u", c->load->options.hosts[c->host],
 	               c->load->options.port);
 	new_session(c, e);
 	connection_ready(c);
-	pump(c);
+	flush_session(c);
 }
 
 static void etcd_close(struct connection *c)
@@ -160,13 +161,13 @@ static void etcd_close(struct connection *c)
 	unsigned k;
 
 	nghttp2_session_del(e->session);
-	for (k = 0; k < c->load->depth; k++)
+	for (k = 0; k < c->load->clients_per_conn; k++)
 		buf_close(&e->streams[k].body);
 	free(e->streams);
 	free(e);
 }
 
-static void put_field(struct buf *b, uint8_t tag, const void *bytes, size_t len)
+static void encode_field(struct buf *b, uint8_t tag, const void *bytes, size_t len)
 {
 	size_t left = len;
 
@@ -177,7 +178,7 @@ static void put_field(struct buf *b, uint8_t tag, const void *bytes, size_t len)
 	buf_bytes(b, bytes, len);
 }
 
-static void encode(struct connection *c, struct stream *st)
+static void encode_body(struct connection *c, struct stream *st)
 {
 	const struct options *o = &c->load->options;
 	struct buf *b = &st->body;
@@ -189,16 +190,16 @@ static void encode(struct connection *c, struct stream *st)
 	buf_reset(b);
 	buf_u8(b, 0);
 	buf_u32(b, 0);
-	put_field(b, TAG_KEY, st->key, strlen(st->key));
+	encode_field(b, TAG_KEY, st->key, strlen(st->key));
 	if (st->slot->op != OP_READ)
-		put_field(b, TAG_VALUE, load_value(c->load), o->value_bytes);
+		encode_field(b, TAG_VALUE, load_next_value(c->load), o->value_bytes);
 	if (buf_status(b) != ST_OK)
 		die("out of memory");
-	len = htobe32((uint32_t)(b->len - GRPC_HEAD));
+	len = htobe32((uint32_t)(b->len - GRPC_PREFIX_BYTES));
 	memcpy(b->base + 1, &len, sizeof len);
 }
 
-static nghttp2_nv header(const char *name, const char *value)
+static nghttp2_nv make_header(const char *name, const char *value)
 {
 	union {
 		const char *from;
@@ -209,22 +210,23 @@ static nghttp2_nv header(const char *name, const char *value)
 	return nv;
 }
 
-static void etcd_ask(struct connection *c, struct slot *s)
+static void etcd_encode_request(struct connection *c, struct load_client *s)
 {
 	struct etcd *e = c->state;
 	struct stream *st = &e->streams[s->index];
 	const nghttp2_data_provider body = {{.ptr = st}, body_read};
 	const nghttp2_nv headers[] = {
-	    header(":method", "POST"),
-	    header(":scheme", "http"),
-	    header(":path", s->op == OP_READ ? "/etcdserverpb.KV/Range" : "/etcdserverpb.KV/Put"),
-	    header(":authority", e->authority),
-	    header("content-type", "application/grpc"),
-	    header("te", "trailers"),
+	    make_header(":method", "POST"),
+	    make_header(":scheme", "http"),
+	    make_header(":path",
+	                s->op == OP_READ ? "/etcdserverpb.KV/Range" : "/etcdserverpb.KV/Put"),
+	    make_header(":authority", e->authority),
+	    make_header("content-type", "application/grpc"),
+	    make_header("te", "trailers"),
 	};
 	int32_t id;
 
-	encode(c, st);
+	encode_body(c, st);
 	st->sent = 0;
 	st->received = 0;
 	st->status = 0;
@@ -233,10 +235,10 @@ static void etcd_ask(struct connection *c, struct slot *s)
 	if (id < 0)
 		die("HTTP/2: %s", nghttp2_strerror(id));
 	if (!e->receiving)
-		pump(c);
+		flush_session(c);
 }
 
-static size_t etcd_take(struct connection *c, const uint8_t *bytes, size_t len)
+static size_t etcd_on_data(struct connection *c, const uint8_t *bytes, size_t len)
 {
 	struct etcd *e = c->state;
 	ssize_t n;
@@ -246,16 +248,16 @@ static size_t etcd_take(struct connection *c, const uint8_t *bytes, size_t len)
 	e->receiving = false;
 	if (n != (ssize_t)len)
 		die("HTTP/2: %s", n < 0 ? nghttp2_strerror((int)n) : "cut short");
-	pump(c);
+	flush_session(c);
 	return len;
 }
 
 const struct protocol etcd_protocol = {
     .name = "etcd",
     .setup_steps = 1,
-    .many = true,
+    .multiplexed = true,
     .open = etcd_open,
     .close = etcd_close,
-    .ask = etcd_ask,
-    .take = etcd_take,
+    .encode_request = etcd_encode_request,
+    .on_data = etcd_on_data,
 };

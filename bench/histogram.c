@@ -2,7 +2,7 @@
 
 #define SUB_COUNT ((uint64_t)1 << HISTOGRAM_SUB_BITS)
 
-static unsigned bucket_of(uint64_t value)
+static unsigned bucket_index(uint64_t value)
 {
 	unsigned shift;
 
@@ -13,7 +13,7 @@ static unsigned bucket_of(uint64_t value)
 }
 
 /* Return the largest value that falls into a bucket. */
-static uint64_t top_of(unsigned bucket)
+static uint64_t bucket_max(unsigned bucket)
 {
 	unsigned shift;
 
@@ -25,22 +25,22 @@ static uint64_t top_of(unsigned bucket)
 
 void histogram_add(struct histogram *h, uint64_t value)
 {
-	h->buckets[bucket_of(value)]++;
+	h->buckets[bucket_index(value)]++;
 	h->n++;
 	if (value > h->max)
 		h->max = value;
 }
 
-uint64_t histogram_percentile(const struct histogram *h, double share)
+uint64_t histogram_percentile(const struct histogram *h, double quantile)
 {
-	const double wanted = share * (double)h->n;
+	const double rank = quantile * (double)h->n;
 	uint64_t seen = 0;
 	unsigned i;
 
 	for (i = 0; i < HISTOGRAM_BUCKETS; i++) {
 		seen += h->buckets[i];
-		if (h->buckets[i] > 0 && (double)seen >= wanted)
-			return top_of(i) < h->max ? top_of(i) : h->max;
+		if (h->buckets[i] > 0 && (double)seen >= rank)
+			return bucket_max(i) < h->max ? bucket_max(i) : h->max;
 	}
 	return h->max;
 }

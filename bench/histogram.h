@@ -20,6 +20,6 @@ struct histogram {
 void histogram_add(struct histogram *h, uint64_t value);
 /* Return an upper bound on the given quantile (0 to 1) of the recorded values, or 0 if the
  * histogram is empty. */
-uint64_t histogram_percentile(const struct histogram *h, double share);
+uint64_t histogram_percentile(const struct histogram *h, double quantile);
 
 #endif

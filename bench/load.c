@@ -39,7 +39,7 @@ uint64_t now_ns(void)
 	return (uint64_t)t.tv_sec * 1000000000U + (uint64_t)t.tv_nsec;
 }
 
-const uint8_t *load_value(struct load *l)
+const uint8_t *load_next_value(struct load *l)
 {
 	const uint64_t word = prng_next(&l->prng);
 
@@ -47,7 +47,7 @@ const uint8_t *load_value(struct load *l)
 	return l->value;
 }
 
-static double own_cpu_s(void)
+static double process_cpu_s(void)
 {
 	struct rusage u;
 
@@ -56,43 +56,43 @@ static double own_cpu_s(void)
 	       (double)(u.ru_utime.tv_usec + u.ru_stime.tv_usec) / 1e6;
 }
 
-static void ask(struct slot *s, uint64_t now)
+static void issue_request(struct load_client *s, uint64_t now)
 {
 	struct load *l = s->connection->load;
 
-	if (s->setup < l->options.protocol->setup_steps)
+	if (s->setup_step < l->options.protocol->setup_steps)
 		s->op = OP_SETUP;
-	else if (l->options.hear)
-		s->op = OP_HEAR;
+	else if (l->options.hold_streams)
+		s->op = OP_STREAM;
 	else if (l->options.create)
 		s->op = OP_CREATE;
 	else
-		s->op = prng_next(&l->prng) % 100 < l->options.reads ? OP_READ : OP_WRITE;
+		s->op = prng_next(&l->prng) % 100 < l->options.read_percent ? OP_READ : OP_WRITE;
 	s->sent_ns = now;
-	s->tries = 0;
-	l->options.protocol->ask(s->connection, s);
+	s->retries = 0;
+	l->options.protocol->encode_request(s->connection, s);
 	if (buf_status(&s->connection->out) != ST_OK)
 		die("out of memory for requests");
 }
 
-static void send_out(struct connection *c);
+static void flush_output(struct connection *c);
 
 /* Start the workload on all clients at once, after all have completed their setup. */
-static void begin(struct load *l)
+static void start_workload(struct load *l)
 {
 	const uint64_t now = now_ns();
 	unsigned i;
 	unsigned k;
 
-	l->begun = true;
+	l->started = true;
 	l->start_ns = now + (uint64_t)(l->options.warm_up_s * 1e9);
 	l->end_ns = l->start_ns + (uint64_t)(l->options.seconds * 1e9);
 	for (i = 0; i < l->options.connections; i++) {
-		for (k = 0; k < l->depth; k++) {
-			l->asked++;
-			ask(&l->connections[i].slots[k], now);
+		for (k = 0; k < l->clients_per_conn; k++) {
+			l->n_issued++;
+			issue_request(&l->connections[i].clients[k], now);
 		}
-		send_out(&l->connections[i]);
+		flush_output(&l->connections[i]);
 	}
 }
 
@@ -103,31 +103,34 @@ void connection_ready(struct connection *c)
 	unsigned k;
 
 	l->n_ready++;
-	for (k = 0; k < l->depth; k++) {
+	for (k = 0; k < l->clients_per_conn; k++) {
 		if (l->options.protocol->setup_steps > 0 && !l->options.create)
-			ask(&c->slots[k], now);
+			issue_request(&c->clients[k], now);
 		else
 			l->n_set_up++;
 	}
 }
 
-static void note_error(struct load *l, const char *why)
+static void count_error(struct load *l, const char *error)
 {
 	unsigned i = 0;
 
 	l->errors++;
-	while (i + 1 < REASONS_MAX && l->reasons[i].n > 0 && strcmp(l->reasons[i].text, why) != 0)
+	while (i + 1 < ERROR_KINDS_MAX && l->error_counts[i].n > 0 &&
+	       strcmp(l->error_counts[i].text, error) != 0)
 		i++;
-	if (l->reasons[i].n++ == 0)
-		(void)snprintf(l->reasons[i].text, sizeof l->reasons[i].text, "%s", why);
+	if (l->error_counts[i].n++ == 0)
+		(void)snprintf(l->error_counts[i].text, sizeof l->error_counts[i].text, "%s",
+		               error);
 }
 
-static void trace(struct load *l, const struct slot *s, uint64_t now, bool refused)
+static void write_trace_record(struct load *l, const struct load_client *s, uint64_t now,
+                               bool failed)
 {
-	const struct traced t = {
-	    .sent_ns = l->wall_ns + s->sent_ns,
-	    .took_us = (uint32_t)((now - s->sent_ns) / 1000),
-	    .what = (uint32_t)s->op | (refused ? 256U : 0U),
+	const struct trace_record t = {
+	    .sent_ns = l->wall_offset_ns + s->sent_ns,
+	    .latency_us = (uint32_t)((now - s->sent_ns) / 1000),
+	    .op_flags = (uint32_t)s->op | (failed ? 256U : 0U),
 	};
 
 	if (l->trace != NULL && fwrite(&t, sizeof t, 1, l->trace) != 1)
@@ -135,14 +138,14 @@ static void trace(struct load *l, const struct slot *s, uint64_t now, bool refus
 }
 
 /* Open or close the measurement window. It opens with the first response after the warm-up. */
-static void watch(struct load *l, uint64_t now)
+static void update_window(struct load *l, uint64_t now)
 {
 	if (!l->measuring && now >= l->start_ns) {
 		l->measuring = true;
 		l->start_ns = now;
 		l->end_ns = now + (uint64_t)(l->options.seconds * 1e9);
 		usage_read(&l->options, &l->before);
-		l->client_cpu_s = -own_cpu_s();
+		l->client_cpu_s = -process_cpu_s();
 	}
 	if (l->measuring && !l->ended && l->options.requests == 0 && now >= l->end_ns) {
 		l->ended = true;
@@ -150,16 +153,16 @@ static void watch(struct load *l, uint64_t now)
 	}
 }
 
-static void note(struct load *l, const struct slot *s, const char *why)
+static void record_response(struct load *l, const struct load_client *s, const char *error)
 {
 	const uint64_t now = now_ns();
 
-	watch(l, now);
+	update_window(l, now);
 	if (!l->measuring || l->ended)
 		return;
-	trace(l, s, now, why != NULL);
-	if (why != NULL)
-		note_error(l, why);
+	write_trace_record(l, s, now, error != NULL);
+	if (error != NULL)
+		count_error(l, error);
 	else
 		histogram_add(s->op == OP_READ ? &l->reads : &l->writes, now - s->sent_ns);
 	if (l->options.requests > 0 &&
@@ -169,98 +172,98 @@ static void note(struct load *l, const struct slot *s, const char *why)
 	}
 }
 
-static void put_off(struct slot *s, uint64_t ms)
+static void schedule_retry(struct load_client *s, uint64_t ms)
 {
 	struct load *l = s->connection->load;
 
-	s->due_ns = now_ns() + ms * 1000000U;
-	l->refused[(l->first_refused + l->n_refused++) % l->options.clients] = s;
+	s->retry_at_ns = now_ns() + ms * 1000000U;
+	l->retry_queue[(l->retry_head + l->retry_len++) % l->options.clients] = s;
 }
 
-void stream_begun(const struct slot *s)
+void load_stream_opened(const struct load_client *s)
 {
 	struct load *l = s->connection->load;
 
-	if (++l->n_heard != l->options.clients)
+	if (++l->n_streams_opened != l->options.clients)
 		return;
 	(void)puts("all streams are open");
 	(void)fflush(stdout);
 }
 
-void slot_done(struct slot *s, const char *why)
+void request_complete(struct load_client *s, const char *error)
 {
 	struct load *l = s->connection->load;
 
 	if (s->op == OP_SETUP) {
-		if (why != NULL)
-			die("setting up: %s", why);
-		s->setup++;
-		if (s->setup < l->options.protocol->setup_steps)
-			ask(s, now_ns());
+		if (error != NULL)
+			die("setting up: %s", error);
+		s->setup_step++;
+		if (s->setup_step < l->options.protocol->setup_steps)
+			issue_request(s, now_ns());
 		else
 			l->n_set_up++;
 		return;
 	}
-	note(l, s, why);
-	if (why != NULL && l->options.retry && !l->ended) {
-		s->tries++;
-		put_off(s, RETRY_MS);
+	record_response(l, s, error);
+	if (error != NULL && l->options.retry && !l->ended) {
+		s->retries++;
+		schedule_retry(s, RETRY_MS);
 		return;
 	}
-	if (l->ended || (l->options.requests > 0 && l->asked >= l->options.requests))
+	if (l->ended || (l->options.requests > 0 && l->n_issued >= l->options.requests))
 		return;
-	l->asked++;
-	ask(s, now_ns());
+	l->n_issued++;
+	issue_request(s, now_ns());
 }
 
-static void want(struct connection *c, bool out)
+static void set_write_interest(struct connection *c, bool enable)
 {
-	struct epoll_event ev = {.events = EPOLLIN | (out ? (unsigned)EPOLLOUT : 0U),
+	struct epoll_event ev = {.events = EPOLLIN | (enable ? (unsigned)EPOLLOUT : 0U),
 	                         .data.ptr = c};
 
-	if (c->waiting_out == out)
+	if (c->write_blocked == enable)
 		return;
-	c->waiting_out = out;
+	c->write_blocked = enable;
 	if (epoll_ctl(c->load->epoll, EPOLL_CTL_MOD, c->fd, &ev) != 0)
 		die("epoll: %s", strerror(errno));
 }
 
 /* Handle a failed connection. A client that only holds an SSE stream reconnects to the next host
  * after a delay; any other failure is fatal. */
-static void broke(struct connection *c, const char *why)
+static void handle_disconnect(struct connection *c, const char *error)
 {
 	struct load *l = c->load;
 
-	if (!l->options.hear || !l->begun)
-		die("%s", why);
+	if (!l->options.hold_streams || !l->started)
+		die("%s", error);
 	(void)close(c->fd);
 	c->fd = -1;
 	c->host = (c->host + 1) % l->options.n_hosts;
-	c->waiting_out = false;
+	c->write_blocked = false;
 	buf_reset(&c->in);
 	buf_reset(&c->out);
-	put_off(&c->slots[0], RETURN_MS);
+	schedule_retry(&c->clients[0], RECONNECT_MS);
 }
 
-static void send_out(struct connection *c)
+static void flush_output(struct connection *c)
 {
 	while (c->out.len > 0) {
 		const ssize_t n = send(c->fd, c->out.base, c->out.len, MSG_NOSIGNAL);
 
 		if (n < 0 && errno == EAGAIN) {
-			want(c, true);
+			set_write_interest(c, true);
 			return;
 		}
 		if (n < 0) {
-			broke(c, strerror(errno));
+			handle_disconnect(c, strerror(errno));
 			return;
 		}
 		buf_consume(&c->out, (size_t)n);
 	}
-	want(c, false);
+	set_write_interest(c, false);
 }
 
-static void read_in(struct connection *c)
+static void read_input(struct connection *c)
 {
 	static uint8_t chunk[READ_MAX];
 	const struct protocol *p = c->load->options.protocol;
@@ -270,15 +273,15 @@ static void read_in(struct connection *c)
 	if (n < 0 && errno == EAGAIN)
 		return;
 	if (n <= 0) {
-		broke(c, n < 0 ? strerror(errno) : "the server hung up");
+		handle_disconnect(c, n < 0 ? strerror(errno) : "the server hung up");
 		return;
 	}
 	if (c->in.len == 0) {
-		done = p->take(c, chunk, (size_t)n);
+		done = p->on_data(c, chunk, (size_t)n);
 		buf_bytes(&c->in, chunk + done, (size_t)n - done);
 	} else {
 		buf_bytes(&c->in, chunk, (size_t)n);
-		buf_consume(&c->in, p->take(c, c->in.base, c->in.len));
+		buf_consume(&c->in, p->on_data(c, c->in.base, c->in.len));
 	}
 	if (buf_status(&c->in) != ST_OK)
 		die("an answer is too long");
@@ -297,7 +300,7 @@ static void connect_to(struct load *l, struct connection *c)
 	if (c->fd < 0)
 		die("%s", strerror(errno));
 	if (connect(c->fd, (struct sockaddr *)&address, sizeof address) != 0) {
-		broke(c, strerror(errno));
+		handle_disconnect(c, strerror(errno));
 		return;
 	}
 	(void)setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
@@ -313,56 +316,57 @@ static void open_connection(struct load *l, unsigned i)
 
 	c->load = l;
 	c->host = i % l->options.n_hosts;
-	buf_init(&c->in, OUT_MAX);
-	buf_init(&c->out, OUT_MAX);
-	c->slots = calloc(l->depth, sizeof *c->slots);
-	if (c->slots == NULL)
+	buf_init(&c->in, CONN_BUFFER_MAX);
+	buf_init(&c->out, CONN_BUFFER_MAX);
+	c->clients = calloc(l->clients_per_conn, sizeof *c->clients);
+	if (c->clients == NULL)
 		die("out of memory");
-	for (k = 0; k < l->depth; k++) {
-		c->slots[k].connection = c;
-		c->slots[k].index = k;
-		c->slots[k].number = i * l->depth + k;
+	for (k = 0; k < l->clients_per_conn; k++) {
+		c->clients[k].connection = c;
+		c->clients[k].index = k;
+		c->clients[k].number = i * l->clients_per_conn + k;
 		if (l->options.create)
-			c->slots[k].setup = l->options.protocol->setup_steps;
+			c->clients[k].setup_step = l->options.protocol->setup_steps;
 	}
 	connect_to(l, c);
 	l->options.protocol->open(c);
-	send_out(c);
+	flush_output(c);
 }
 
 /* Resend the failed requests whose retry is due. Returns the milliseconds until the next retry, or
  * the stall timeout if none is queued. */
-static int ask_again(struct load *l)
+static int send_due_retries(struct load *l)
 {
 	const uint64_t now = now_ns();
 
-	while (l->n_refused > 0) {
-		struct slot *s = l->refused[l->first_refused];
+	while (l->retry_len > 0) {
+		struct load_client *s = l->retry_queue[l->retry_head];
 
-		if (s->due_ns > now)
-			return (int)((s->due_ns - now) / 1000000U) + 1;
-		l->first_refused = (l->first_refused + 1) % l->options.clients;
-		l->n_refused--;
+		if (s->retry_at_ns > now)
+			return (int)((s->retry_at_ns - now) / 1000000U) + 1;
+		l->retry_head = (l->retry_head + 1) % l->options.clients;
+		l->retry_len--;
 		if (s->connection->fd < 0)
 			connect_to(l, s->connection);
 		if (s->connection->fd < 0)
 			continue;
-		l->options.protocol->ask(s->connection, s);
-		send_out(s->connection);
+		l->options.protocol->encode_request(s->connection, s);
+		flush_output(s->connection);
 	}
 	return STALL_S * 1000;
 }
 
-static void turn(struct load *l)
+static void run_loop_once(struct load *l)
 {
 	struct epoll_event events[EVENTS_MAX];
 	int wait_ms;
 	int n;
 	int i;
 
-	if (!l->begun && l->n_ready == l->options.connections && l->n_set_up == l->options.clients)
-		begin(l);
-	wait_ms = ask_again(l);
+	if (!l->started && l->n_ready == l->options.connections &&
+	    l->n_set_up == l->options.clients)
+		start_workload(l);
+	wait_ms = send_due_retries(l);
 	n = epoll_wait(l->epoll, events, EVENTS_MAX, wait_ms);
 	if (n == 0 && wait_ms == STALL_S * 1000)
 		die("no answer for %d s", STALL_S);
@@ -370,20 +374,20 @@ static void turn(struct load *l)
 		struct connection *c = events[i].data.ptr;
 
 		if ((events[i].events & (EPOLLIN | EPOLLHUP | EPOLLERR)) != 0)
-			read_in(c);
+			read_input(c);
 		if (c->out.len > 0)
-			send_out(c);
+			flush_output(c);
 		else if (c->fd >= 0)
-			want(c, false);
+			set_write_interest(c, false);
 	}
 }
 
-static void begin_trace(struct load *l)
+static void open_trace(struct load *l)
 {
 	struct timespec t;
 
 	(void)clock_gettime(CLOCK_REALTIME, &t);
-	l->wall_ns = (uint64_t)t.tv_sec * 1000000000U + (uint64_t)t.tv_nsec - now_ns();
+	l->wall_offset_ns = (uint64_t)t.tv_sec * 1000000000U + (uint64_t)t.tv_nsec - now_ns();
 	if (l->options.trace == NULL)
 		return;
 	l->trace = fopen(l->options.trace, "wb");
@@ -391,7 +395,7 @@ static void begin_trace(struct load *l)
 		die("%s: %s", l->options.trace, strerror(errno));
 }
 
-static void end_trace(struct load *l)
+static void close_trace(struct load *l)
 {
 	if (l->trace != NULL && fclose(l->trace) != 0)
 		die("%s: %s", l->options.trace, strerror(errno));
@@ -401,21 +405,21 @@ int load_run(struct load *l)
 {
 	unsigned i;
 
-	begin_trace(l);
-	l->depth = l->options.clients / l->options.connections;
+	open_trace(l);
+	l->clients_per_conn = l->options.clients / l->options.connections;
 	l->prng.state = now_ns() ^ (uint64_t)getpid() << 32;
 	for (i = 0; i < l->options.value_bytes; i++)
 		l->value[i] = (uint8_t)prng_next(&l->prng);
 	l->epoll = epoll_create1(EPOLL_CLOEXEC);
 	l->connections = calloc(l->options.connections, sizeof *l->connections);
-	l->refused = calloc(l->options.clients, sizeof(struct slot *));
-	if (l->epoll < 0 || l->connections == NULL || l->refused == NULL)
+	l->retry_queue = calloc(l->options.clients, sizeof(struct load_client *));
+	if (l->epoll < 0 || l->connections == NULL || l->retry_queue == NULL)
 		die("cannot begin: %s", strerror(errno));
 	for (i = 0; i < l->options.connections; i++)
 		open_connection(l, i);
 	while (!l->ended)
-		turn(l);
-	l->client_cpu_s += own_cpu_s();
+		run_loop_once(l);
+	l->client_cpu_s += process_cpu_s();
 	usage_read(&l->options, &l->after);
 	for (i = 0; i < l->options.connections; i++) {
 		struct connection *c = &l->connections[i];
@@ -424,11 +428,11 @@ int load_run(struct load *l)
 		(void)close(c->fd);
 		buf_close(&c->in);
 		buf_close(&c->out);
-		free(c->slots);
+		free(c->clients);
 	}
 	free(l->connections);
-	free(l->refused);
+	free(l->retry_queue);
 	(void)close(l->epoll);
-	end_trace(l);
+	close_trace(l);
 	return 0;
 }

@@ -54,7 +54,7 @@ enum {
 	OPT_ECHO
 };
 
-static const struct option names[] = {
+static const struct option long_options[] = {
     {"clients", required_argument, NULL, OPT_CLIENTS},
     {"connections", required_argument, NULL, OPT_CONNECTIONS},
     {"reads", required_argument, NULL, OPT_READS},
@@ -78,7 +78,7 @@ static const struct option names[] = {
     {NULL, 0, NULL, 0},
 };
 
-static unsigned long number(const char *text, unsigned long max)
+static unsigned long parse_number(const char *text, unsigned long max)
 {
 	char *end;
 	const unsigned long n = strtoul(text, &end, 10);
@@ -88,19 +88,19 @@ static unsigned long number(const char *text, unsigned long max)
 	return n;
 }
 
-static void add_server(struct options *o, const char *text)
+static void add_server_pid(struct options *o, const char *text)
 {
 	if (o->n_servers == SERVERS_MAX)
 		die("too many servers");
-	o->servers[o->n_servers++] = (long)number(text, 1UL << 30);
+	o->server_pids[o->n_servers++] = (long)parse_number(text, 1UL << 30);
 }
 
 /* Parse a protocol-specific option. Returns false for any other option. */
-static bool take_special(struct options *o, int which, const char *text)
+static bool parse_protocol_option(struct options *o, int opt, const char *text)
 {
-	switch (which) {
+	switch (opt) {
 	case OPT_HEAR:
-		o->hear = true;
+		o->hold_streams = true;
 		return true;
 	case OPT_TOOL:
 		o->tool = text;
@@ -112,7 +112,7 @@ static bool take_special(struct options *o, int which, const char *text)
 		o->progress = true;
 		return true;
 	case OPT_WAIT:
-		o->wait_replicas = (unsigned)number(text, 16);
+		o->wait_replicas = (unsigned)parse_number(text, 16);
 		return true;
 	case OPT_COOKIE:
 		o->cookie = text;
@@ -122,19 +122,19 @@ static bool take_special(struct options *o, int which, const char *text)
 	}
 }
 
-static void take_option(struct options *o, int which, const char *text)
+static void parse_option(struct options *o, int opt, const char *text)
 {
-	if (take_special(o, which, text))
+	if (parse_protocol_option(o, opt, text))
 		return;
-	switch (which) {
+	switch (opt) {
 	case OPT_CLIENTS:
-		o->clients = (unsigned)number(text, 1 << 20);
+		o->clients = (unsigned)parse_number(text, 1 << 20);
 		break;
 	case OPT_CONNECTIONS:
-		o->connections = (unsigned)number(text, CONNECTIONS_MAX);
+		o->connections = (unsigned)parse_number(text, CONNECTIONS_MAX);
 		break;
 	case OPT_READS:
-		o->reads = (unsigned)number(text, 100);
+		o->read_percent = (unsigned)parse_number(text, 100);
 		break;
 	case OPT_CREATE:
 		o->create = true;
@@ -146,7 +146,7 @@ static void take_option(struct options *o, int which, const char *text)
 		o->trace = text;
 		break;
 	case OPT_VALUE:
-		o->value_bytes = (unsigned)number(text, VALUE_MAX);
+		o->value_bytes = (unsigned)parse_number(text, VALUE_MAX);
 		break;
 	case OPT_SECONDS:
 		o->seconds = strtod(text, NULL);
@@ -155,13 +155,13 @@ static void take_option(struct options *o, int which, const char *text)
 		o->warm_up_s = strtod(text, NULL);
 		break;
 	case OPT_REQUESTS:
-		o->requests = number(text, 1UL << 40);
+		o->requests = parse_number(text, 1UL << 40);
 		break;
 	case OPT_PREFIX:
 		o->prefix = text;
 		break;
 	case OPT_PID:
-		add_server(o, text);
+		add_server_pid(o, text);
 		break;
 	default:
 		(void)fputs(usage, stderr);
@@ -169,23 +169,23 @@ static void take_option(struct options *o, int which, const char *text)
 	}
 }
 
-static void check(struct options *o)
+static void validate_options(struct options *o)
 {
 	if (o->connections == 0)
 		o->connections = o->clients;
 	if (o->clients == 0 || o->connections > CONNECTIONS_MAX || o->clients % o->connections != 0)
 		die("so many clients cannot share so many connections");
-	if (o->clients > o->connections && !o->protocol->many)
+	if (o->clients > o->connections && !o->protocol->multiplexed)
 		die("%s: a connection carries one client", o->protocol->name);
 	if (o->protocol == &erlmcp_protocol && o->cookie == NULL)
 		die("erlmcp needs --cookie");
-	if (o->hear && o->protocol != &mcp_protocol)
+	if (o->hold_streams && o->protocol != &mcp_protocol)
 		die("--hear is for mcp");
 	if (strlen(o->prefix) > 32)
 		die("the prefix is too long");
 }
 
-static void take_target(struct options *o, char *const *words)
+static void parse_target(struct options *o, char *const *args)
 {
 	static const struct protocol *const protocols[] = {
 	    &erlmcp_protocol, &redis_protocol, &etcd_protocol, &mcp_protocol, &mcp_modern_protocol};
@@ -193,20 +193,20 @@ static void take_target(struct options *o, char *const *words)
 	size_t i;
 
 	for (i = 0; i < sizeof protocols / sizeof protocols[0]; i++) {
-		if (strcmp(words[0], protocols[i]->name) == 0)
+		if (strcmp(args[0], protocols[i]->name) == 0)
 			o->protocol = protocols[i];
 	}
 	if (o->protocol == NULL)
-		die("no such protocol: %s", words[0]);
-	for (char *host = strtok_r(words[1], ",", &rest); host != NULL && o->n_hosts < SERVERS_MAX;
+		die("no such protocol: %s", args[0]);
+	for (char *host = strtok_r(args[1], ",", &rest); host != NULL && o->n_hosts < SERVERS_MAX;
 	     host = strtok_r(NULL, ",", &rest))
 		o->hosts[o->n_hosts++] = host;
 	if (o->n_hosts == 0)
 		die("an address is missing");
-	o->port = (uint16_t)number(words[2], 65535);
+	o->port = (uint16_t)parse_number(args[2], 65535);
 }
 
-static void print_times(const char *name, const struct histogram *h, double seconds)
+static void print_latencies(const char *name, const struct histogram *h, double seconds)
 {
 	static const struct {
 		const char *name;
@@ -223,18 +223,18 @@ static void print_times(const char *name, const struct histogram *h, double seco
 }
 
 /* Print the error counts as JSON. The messages contain no quotes, so they are not escaped. */
-static void print_reasons(const struct load *l)
+static void print_error_counts(const struct load *l)
 {
 	unsigned i;
 
 	printf(", \"reasons\": {");
-	for (i = 0; i < REASONS_MAX && l->reasons[i].n > 0; i++)
-		printf("%s\"%s\": %llu", i == 0 ? "" : ", ", l->reasons[i].text,
-		       (unsigned long long)l->reasons[i].n);
+	for (i = 0; i < ERROR_KINDS_MAX && l->error_counts[i].n > 0; i++)
+		printf("%s\"%s\": %llu", i == 0 ? "" : ", ", l->error_counts[i].text,
+		       (unsigned long long)l->error_counts[i].n);
 	printf("}");
 }
 
-static void print(const struct load *l)
+static void print_results(const struct load *l)
 {
 	const struct options *o = &l->options;
 	const double seconds = (double)(l->end_ns - l->start_ns) / 1e9;
@@ -243,11 +243,11 @@ static void print(const struct load *l)
 
 	printf("{\"system\": \"%s\", \"clients\": %u, \"connections\": %u, \"reads\": %u, "
 	       "\"value_bytes\": %u, \"seconds\": %.3f, \"per_s\": %.1f, \"errors\": %llu",
-	       o->protocol->name, o->clients, o->connections, o->reads, o->value_bytes, seconds,
-	       done / seconds, (unsigned long long)l->errors);
-	print_reasons(l);
-	print_times("write", &l->writes, seconds);
-	print_times("read", &l->reads, seconds);
+	       o->protocol->name, o->clients, o->connections, o->read_percent, o->value_bytes,
+	       seconds, done / seconds, (unsigned long long)l->errors);
+	print_error_counts(l);
+	print_latencies("write", &l->writes, seconds);
+	print_latencies("read", &l->reads, seconds);
 	if (o->n_servers > 0 && done > 0)
 		printf(", \"cpu_us\": %.2f, \"cores\": %.3f, \"rss\": %llu, \"rss_max\": %llu",
 		       cpu_s * 1e6 / done, cpu_s / seconds, (unsigned long long)l->after.rss,
@@ -260,7 +260,7 @@ int main(int argc, char **argv)
 	struct load *l = calloc(1, sizeof *l);
 	const char *probe = NULL;
 	bool echo = false;
-	int which;
+	int opt;
 
 	if (l == NULL)
 		die("out of memory");
@@ -272,17 +272,17 @@ int main(int argc, char **argv)
 	                              .wait_replicas = 1,
 	                              .tool = "",
 	                              .arguments = "{}"};
-	while ((which = getopt_long(argc, argv, "", names, NULL)) != -1) {
-		if (which == OPT_PROBE)
+	while ((opt = getopt_long(argc, argv, "", long_options, NULL)) != -1) {
+		if (opt == OPT_PROBE)
 			probe = optarg;
-		else if (which == OPT_ECHO)
+		else if (opt == OPT_ECHO)
 			echo = true;
 		else
-			take_option(&l->options, which, optarg);
+			parse_option(&l->options, opt, optarg);
 	}
 	argv += optind;
 	if ((echo || probe != NULL) && argc - optind == 2) {
-		const uint16_t port = (uint16_t)number(argv[1], 65535);
+		const uint16_t port = (uint16_t)parse_number(argv[1], 65535);
 
 		return echo ? echo_run(argv[0], port)
 		            : probe_run(probe, argv[0], port, l->options.seconds);
@@ -291,11 +291,11 @@ int main(int argc, char **argv)
 		(void)fputs(usage, stderr);
 		return 64;
 	}
-	take_target(&l->options, argv);
-	check(&l->options);
-	(void)listener_descriptors();
+	parse_target(&l->options, argv);
+	validate_options(&l->options);
+	(void)listener_raise_fd_limit();
 	(void)load_run(l);
-	print(l);
+	print_results(l);
 	free(l);
 	return 0;
 }

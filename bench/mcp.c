@@ -11,13 +11,13 @@
 #include "http/response.h"
 
 enum { SETUP_INITIALIZE, SETUP_INITIALIZED, SETUP_STEPS };
-enum part { PART_HEAD, PART_TEXT, PART_CHUNKS };
-enum { HEAD_MAX = 4096, SESSION_MAX = 128, BODY_MAX = 16 << 20 };
+enum parse_state { PARSE_HEADERS, PARSE_BODY, PARSE_CHUNKS };
+enum { TEXT_MAX = 4096, SESSION_MAX = 128, BODY_MAX = 16 << 20 };
 
-struct mcp {
+struct mcp_driver {
 	char session[SESSION_MAX + 1];
 	uint64_t id; /* JSON-RPC ID of the last request */
-	enum part part;
+	enum parse_state state;
 	unsigned code;
 	size_t length; /* Content-Length, for PARSE_BODY */
 	struct http_chunked chunks;
@@ -26,7 +26,7 @@ struct mcp {
 
 static void mcp_open(struct connection *c)
 {
-	struct mcp *m = calloc(1, sizeof *m);
+	struct mcp_driver *m = calloc(1, sizeof *m);
 
 	if (m == NULL)
 		die("out of memory");
@@ -37,7 +37,7 @@ static void mcp_open(struct connection *c)
 
 static void mcp_close(struct connection *c)
 {
-	struct mcp *m = c->state;
+	struct mcp_driver *m = c->state;
 
 	buf_close(&m->body);
 	free(m);
@@ -45,108 +45,109 @@ static void mcp_close(struct connection *c)
 
 /* --- Requests ------------------------------------------------------------------------------ */
 
-static void put_head(struct connection *c, const char *verb)
+static void append_headers(struct connection *c, const char *method)
 {
-	const struct mcp *m = c->state;
+	const struct mcp_driver *m = c->state;
 
 	buf_printf(&c->out,
 	           "%s /mcp HTTP/1.1\r\nHost: localhost\r\n"
 	           "Accept: application/json, text/event-stream\r\n",
-	           verb);
+	           method);
 	if (m->session[0] != '\0')
 		buf_printf(&c->out, "Mcp-Session-Id: %s\r\nMCP-Protocol-Version: 2025-11-25\r\n",
 		           m->session);
 }
 
-static void put_body(struct connection *c, const char *text, int len)
+static void append_body(struct connection *c, const char *text, int len)
 {
-	if (len < 0 || len >= HEAD_MAX)
+	if (len < 0 || len >= TEXT_MAX)
 		die("the request is too long");
 	buf_printf(&c->out, "Content-Type: application/json\r\nContent-Length: %d\r\n\r\n", len);
 	buf_bytes(&c->out, text, (size_t)len);
 }
 
-static void ask_initialize(struct connection *c)
+static void encode_initialize(struct connection *c)
 {
-	struct mcp *m = c->state;
-	char text[HEAD_MAX];
+	struct mcp_driver *m = c->state;
+	char text[TEXT_MAX];
 
 	m->session[0] = '\0';
-	put_head(c, "POST");
-	put_body(c, text,
-	         snprintf(text, sizeof text,
-	                  "{\"jsonrpc\":\"2.0\",\"id\":%llu,\"method\":\"initialize\",\"params\":{"
-	                  "\"protocolVersion\":\"2025-11-25\",\"capabilities\":{},\"clientInfo\":{"
-	                  "\"name\":\"erlmcp-bench\",\"version\":\"1\"}}}",
-	                  (unsigned long long)++m->id));
+	append_headers(c, "POST");
+	append_body(
+	    c, text,
+	    snprintf(text, sizeof text,
+	             "{\"jsonrpc\":\"2.0\",\"id\":%llu,\"method\":\"initialize\",\"params\":{"
+	             "\"protocolVersion\":\"2025-11-25\",\"capabilities\":{},\"clientInfo\":{"
+	             "\"name\":\"erlmcp-bench\",\"version\":\"1\"}}}",
+	             (unsigned long long)++m->id));
 }
 
-static void ask_initialized(struct connection *c)
+static void encode_initialized(struct connection *c)
 {
 	static const char text[] = "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/initialized\"}";
 
-	put_head(c, "POST");
-	put_body(c, text, sizeof text - 1);
+	append_headers(c, "POST");
+	append_body(c, text, sizeof text - 1);
 }
 
-static const char *method_of(const struct options *o)
+static const char *request_method(const struct options *o)
 {
 	return o->tool[0] != '\0' ? "tools/call" : "tools/list";
 }
 
 /* Append the body of a tools/call or tools/list request. meta holds the _meta members that MCP
  * 2026-07-28 requires, or is empty. With --progress, a progress token is added. */
-static void ask_call(struct connection *c, const char *meta)
+static void encode_call(struct connection *c, const char *meta)
 {
 	const struct options *o = &c->load->options;
-	struct mcp *m = c->state;
+	struct mcp_driver *m = c->state;
 	const unsigned long long id = ++m->id;
 	char token[48] = "";
-	char what[HEAD_MAX / 2] = "";
-	char text[HEAD_MAX];
+	char params[TEXT_MAX / 2] = "";
+	char text[TEXT_MAX];
 
 	if (o->progress)
 		(void)snprintf(token, sizeof token, "%s\"progressToken\":%llu",
 		               meta[0] == '\0' ? "" : ",", id);
 	if (o->tool[0] != '\0')
-		(void)snprintf(what, sizeof what, "\"name\":\"%s\",\"arguments\":%s,", o->tool,
+		(void)snprintf(params, sizeof params, "\"name\":\"%s\",\"arguments\":%s,", o->tool,
 		               o->arguments);
-	put_body(c, text,
-	         snprintf(text, sizeof text,
-	                  "{\"jsonrpc\":\"2.0\",\"id\":%llu,\"method\":\"%s\",\"params\":{%s"
-	                  "\"_meta\":{%s%s}}}",
-	                  id, method_of(o), what, meta, token));
+	append_body(c, text,
+	            snprintf(text, sizeof text,
+	                     "{\"jsonrpc\":\"2.0\",\"id\":%llu,\"method\":\"%s\",\"params\":{%s"
+	                     "\"_meta\":{%s%s}}}",
+	                     id, request_method(o), params, meta, token));
 }
 
-static void mcp_ask(struct connection *c, struct slot *s)
+static void mcp_encode_request(struct connection *c, struct load_client *s)
 {
-	struct mcp *m = c->state;
+	struct mcp_driver *m = c->state;
 
-	m->part = PART_HEAD;
-	if (s->op == OP_CREATE || (s->op == OP_SETUP && s->setup == SETUP_INITIALIZE)) {
-		ask_initialize(c);
+	m->state = PARSE_HEADERS;
+	if (s->op == OP_CREATE || (s->op == OP_SETUP && s->setup_step == SETUP_INITIALIZE)) {
+		encode_initialize(c);
 	} else if (s->op == OP_SETUP) {
-		ask_initialized(c);
-	} else if (s->op == OP_HEAR) {
-		put_head(c, "GET");
+		encode_initialized(c);
+	} else if (s->op == OP_STREAM) {
+		append_headers(c, "GET");
 		buf_bytes(&c->out, "\r\n", 2);
 	} else {
-		put_head(c, "POST");
-		ask_call(c, "");
+		append_headers(c, "POST");
+		encode_call(c, "");
 	}
 }
 
-static void modern_ask(struct connection *c, struct slot *s)
+static void modern_encode_request(struct connection *c, struct load_client *s)
 {
 	const struct options *o = &c->load->options;
 
 	if (s->op != OP_READ)
 		die("mcp-modern: only calls, --reads 100");
-	put_head(c, "POST");
+	append_headers(c, "POST");
 	buf_printf(&c->out, "MCP-Protocol-Version: 2026-07-28\r\nMcp-Method: %s\r\n%s%s%s",
-	           method_of(o), o->tool[0] != '\0' ? "Mcp-Name: " : "", o->tool,
+	           request_method(o), o->tool[0] != '\0' ? "Mcp-Name: " : "", o->tool,
 	           o->tool[0] != '\0' ? "\r\n" : "");
-	ask_call(
+	encode_call(
 	    c,
 	    "\"io.modelcontextprotocol/protocolVersion\":\"2026-07-28\","
 	    "\"io.modelcontextprotocol/clientInfo\":{\"name\":\"erlmcp-bench\",\"version\":\"1\"},"
@@ -157,9 +158,9 @@ static void modern_ask(struct connection *c, struct slot *s)
 
 /* Return the value of a header field and store its length in *ret_len. Returns NULL if the field is
  * absent. */
-static const char *field(const char *head, const char *name, size_t *ret_len)
+static const char *find_header(const char *headers, const char *name, size_t *ret_len)
 {
-	const char *at = strcasestr(head, name);
+	const char *at = strcasestr(headers, name);
 
 	if (at == NULL)
 		return NULL;
@@ -170,43 +171,44 @@ static const char *field(const char *head, const char *name, size_t *ret_len)
 }
 
 /* Parse the status line and headers. Returns their length in bytes, or 0 if they are incomplete. */
-static size_t take_head(struct mcp *m, const uint8_t *bytes, size_t len)
+static size_t parse_headers(struct mcp_driver *m, const uint8_t *bytes, size_t len)
 {
 	const uint8_t *end = memmem(bytes, len, "\r\n\r\n", 4);
 	const size_t n = end == NULL ? 0 : (size_t)(end - bytes) + 4;
 	const char *value;
-	char head[HEAD_MAX];
+	char headers[TEXT_MAX];
 	size_t value_len;
 
-	if (n >= sizeof head || (n == 0 && len >= sizeof head) ||
+	if (n >= sizeof headers || (n == 0 && len >= sizeof headers) ||
 	    (n > 0 && memcmp(bytes, "HTTP/1.1 ", 9) != 0))
 		die("the head of an answer cannot be read");
 	if (n == 0)
 		return 0;
-	memcpy(head, bytes, n);
-	head[n] = '\0';
-	m->code = (unsigned)strtoul(head + 9, NULL, 10);
-	value = field(head, "\r\nmcp-session-id:", &value_len);
+	memcpy(headers, bytes, n);
+	headers[n] = '\0';
+	m->code = (unsigned)strtoul(headers + 9, NULL, 10);
+	value = find_header(headers, "\r\nmcp-session-id:", &value_len);
 	if (value != NULL && value_len <= SESSION_MAX) {
 		memcpy(m->session, value, value_len);
 		m->session[value_len] = '\0';
 	}
-	value = field(head, "\r\ncontent-length:", &value_len);
+	value = find_header(headers, "\r\ncontent-length:", &value_len);
 	m->length = value == NULL ? 0 : strtoul(value, NULL, 10);
-	m->part = field(head, "\r\ntransfer-encoding: chunked", &value_len) == NULL ? PART_TEXT
-	                                                                            : PART_CHUNKS;
+	m->state = find_header(headers, "\r\ntransfer-encoding: chunked", &value_len) == NULL
+	               ? PARSE_BODY
+	               : PARSE_CHUNKS;
 	memset(&m->chunks, 0, sizeof m->chunks);
 	buf_reset(&m->body);
 	return n;
 }
 
 /* Append received bytes to the response body. Returns true once the body is complete. */
-static bool take_body(struct mcp *m, const uint8_t *bytes, size_t len, size_t *ret_used)
+static bool parse_body(struct mcp_driver *m, const uint8_t *bytes, size_t len, size_t *ret_used)
 {
 	enum status st = ST_OK;
 
-	if (m->part == PART_CHUNKS) {
-		st = http_chunked_take(&m->chunks, bytes, len, &m->body, ret_used);
+	if (m->state == PARSE_CHUNKS) {
+		st = http_chunked_decode(&m->chunks, bytes, len, &m->body, ret_used);
 		if (st != ST_OK && st != ST_AGAIN)
 			die("the body of an answer cannot be read");
 		return st == ST_OK;
@@ -216,43 +218,43 @@ static bool take_body(struct mcp *m, const uint8_t *bytes, size_t len, size_t *r
 	return m->body.len == m->length;
 }
 
-static bool holds(const struct buf *body, const char *text)
+static bool body_contains(const struct buf *body, const char *text)
 {
 	return body->len > 0 && memmem(body->base, body->len, text, strlen(text)) != NULL;
 }
 
-static const char *judge(const struct mcp *m)
+static const char *response_error(const struct mcp_driver *m)
 {
 	if (m->code == 202)
 		return NULL;
 	if (m->code != 200)
-		return http_reason(m->code);
-	if (!holds(&m->body, "\"result\":"))
+		return http_reason_phrase(m->code);
+	if (!body_contains(&m->body, "\"result\":"))
 		return "no result";
-	return holds(&m->body, "\"isError\":true") ? "the tool failed" : NULL;
+	return body_contains(&m->body, "\"isError\":true") ? "the tool failed" : NULL;
 }
 
-static size_t mcp_take(struct connection *c, const uint8_t *bytes, size_t len)
+static size_t mcp_on_data(struct connection *c, const uint8_t *bytes, size_t len)
 {
-	struct mcp *m = c->state;
-	struct slot *s = &c->slots[0];
+	struct mcp_driver *m = c->state;
+	struct load_client *s = &c->clients[0];
 	size_t at = 0;
 	size_t used;
 
-	if (m->part == PART_HEAD) {
-		at = take_head(m, bytes, len);
+	if (m->state == PARSE_HEADERS) {
+		at = parse_headers(m, bytes, len);
 		if (at == 0)
 			return 0;
-		if (s->op == OP_HEAR && m->code == 200)
-			stream_begun(s);
-		else if (s->op == OP_HEAR)
+		if (s->op == OP_STREAM && m->code == 200)
+			load_stream_opened(s);
+		else if (s->op == OP_STREAM)
 			(void)shutdown(c->fd, SHUT_RDWR); /* handled like a closed stream */
 	}
-	if (s->op == OP_HEAR)
+	if (s->op == OP_STREAM)
 		return len; /* discard the events */
-	if (take_body(m, bytes + at, len - at, &used)) {
-		m->part = PART_HEAD;
-		slot_done(s, judge(m));
+	if (parse_body(m, bytes + at, len - at, &used)) {
+		m->state = PARSE_HEADERS;
+		request_complete(s, response_error(m));
 	}
 	return at + used;
 }
@@ -262,14 +264,14 @@ const struct protocol mcp_protocol = {
     .setup_steps = SETUP_STEPS,
     .open = mcp_open,
     .close = mcp_close,
-    .ask = mcp_ask,
-    .take = mcp_take,
+    .encode_request = mcp_encode_request,
+    .on_data = mcp_on_data,
 };
 
 const struct protocol mcp_modern_protocol = {
     .name = "mcp-modern",
     .open = mcp_open,
     .close = mcp_close,
-    .ask = modern_ask,
-    .take = mcp_take,
+    .encode_request = modern_encode_request,
+    .on_data = mcp_on_data,
 };

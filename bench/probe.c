@@ -14,19 +14,19 @@
 #include "bench.h"
 
 enum {
-	BLOCK = 4096,
+	BLOCK_BYTES = 4096,
 	FILE_BYTES = 8 << 20, /* prefilled and then overwritten, like a log segment */
-	MESSAGE = 320,        /* a 256-byte value plus framing */
+	MESSAGE_BYTES = 320,  /* a 256-byte value plus framing */
 };
 
-static void tune(int fd)
+static void set_nodelay(int fd)
 {
 	const int on = 1;
 
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
 }
 
-static bool whole(int fd, uint8_t *bytes, size_t len)
+static bool recv_exact(int fd, uint8_t *bytes, size_t len)
 {
 	return recv(fd, bytes, len, MSG_WAITALL) == (ssize_t)len;
 }
@@ -51,38 +51,39 @@ static int listen_at(const char *host, uint16_t *port)
 int echo_run(const char *host, uint16_t port)
 {
 	const int listener = listen_at(host, &port);
-	uint8_t bytes[MESSAGE];
+	uint8_t bytes[MESSAGE_BYTES];
 
 	for (;;) {
 		const int fd = accept(listener, NULL, NULL);
 
 		if (fd < 0)
 			die("%s: %s", host, strerror(errno));
-		tune(fd);
-		while (whole(fd, bytes, sizeof bytes) &&
+		set_nodelay(fd);
+		while (recv_exact(fd, bytes, sizeof bytes) &&
 		       write(fd, bytes, sizeof bytes) == sizeof bytes)
 			;
 		(void)close(fd);
 	}
 }
 
-static void round_trips(const char *host, uint16_t port, double seconds, struct histogram *h)
+static void measure_round_trips(const char *host, uint16_t port, double seconds,
+                                struct histogram *h)
 {
 	struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
 	const int fd = socket(AF_INET, SOCK_STREAM, 0);
-	uint8_t bytes[MESSAGE] = {0};
+	uint8_t bytes[MESSAGE_BYTES] = {0};
 	uint64_t end;
 
 	if (inet_pton(AF_INET, host, &address.sin_addr) != 1 || fd < 0 ||
 	    connect(fd, (struct sockaddr *)&address, sizeof address) != 0)
 		die("%s: %s", host, strerror(errno));
-	tune(fd);
+	set_nodelay(fd);
 	end = now_ns() + (uint64_t)(seconds * 1e9);
 	for (uint64_t at = now_ns(); at < end;) {
 		const uint64_t before = at;
 
 		if (write(fd, bytes, sizeof bytes) != sizeof bytes ||
-		    !whole(fd, bytes, sizeof bytes))
+		    !recv_exact(fd, bytes, sizeof bytes))
 			die("%s: %s", host, strerror(errno));
 		at = now_ns();
 		histogram_add(h, at - before);
@@ -90,9 +91,9 @@ static void round_trips(const char *host, uint16_t port, double seconds, struct 
 	(void)close(fd);
 }
 
-static void durable_writes(const char *directory, double seconds, struct histogram *h)
+static void measure_durable_writes(const char *directory, double seconds, struct histogram *h)
 {
-	struct iovec block = {.iov_len = BLOCK};
+	struct iovec block = {.iov_len = BLOCK_BYTES};
 	char path[4096];
 	off_t offset = 0;
 	uint64_t end;
@@ -100,11 +101,11 @@ static void durable_writes(const char *directory, double seconds, struct histogr
 
 	(void)snprintf(path, sizeof path, "%s/probe", directory);
 	fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_DIRECT, 0600);
-	if (fd < 0 || posix_memalign(&block.iov_base, BLOCK, BLOCK) != 0)
+	if (fd < 0 || posix_memalign(&block.iov_base, BLOCK_BYTES, BLOCK_BYTES) != 0)
 		die("%s: %s", path, strerror(errno));
-	memset(block.iov_base, 'p', BLOCK);
-	while (offset < FILE_BYTES && pwritev2(fd, &block, 1, offset, 0) == BLOCK)
-		offset += BLOCK;
+	memset(block.iov_base, 'p', BLOCK_BYTES);
+	while (offset < FILE_BYTES && pwritev2(fd, &block, 1, offset, 0) == BLOCK_BYTES)
+		offset += BLOCK_BYTES;
 	if (offset < FILE_BYTES || fsync(fd) != 0)
 		die("%s: %s", path, strerror(errno));
 	offset = 0;
@@ -112,9 +113,9 @@ static void durable_writes(const char *directory, double seconds, struct histogr
 	for (uint64_t at = now_ns(); at < end;) {
 		const uint64_t before = at;
 
-		if (pwritev2(fd, &block, 1, offset, RWF_DSYNC) != BLOCK)
+		if (pwritev2(fd, &block, 1, offset, RWF_DSYNC) != BLOCK_BYTES)
 			die("%s: %s", path, strerror(errno));
-		offset = (offset + BLOCK) % FILE_BYTES;
+		offset = (offset + BLOCK_BYTES) % FILE_BYTES;
 		at = now_ns();
 		histogram_add(h, at - before);
 	}
@@ -123,7 +124,7 @@ static void durable_writes(const char *directory, double seconds, struct histogr
 	free(block.iov_base);
 }
 
-static void print(const char *name, const struct histogram *h)
+static void print_latencies(const char *name, const struct histogram *h)
 {
 	printf("\"%s\": {\"n\": %llu, \"p50_us\": %.1f, \"p99_us\": %.1f}", name,
 	       (unsigned long long)h->n, (double)histogram_percentile(h, 0.5) / 1e3,
@@ -137,12 +138,12 @@ int probe_run(const char *directory, const char *host, uint16_t port, double sec
 
 	if (trips == NULL || writes == NULL)
 		die("out of memory");
-	round_trips(host, port, seconds, trips);
-	durable_writes(directory, seconds, writes);
+	measure_round_trips(host, port, seconds, trips);
+	measure_durable_writes(directory, seconds, writes);
 	printf("{");
-	print("round_trip", trips);
+	print_latencies("round_trip", trips);
 	printf(", ");
-	print("durable_write", writes);
+	print_latencies("durable_write", writes);
 	printf("}\n");
 	free(trips);
 	free(writes);

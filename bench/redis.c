@@ -10,9 +10,9 @@ enum { WAIT_MS = 5000, KEY_MAX = 96, LINE_MAX_BYTES = 512 };
 
 struct redis {
 	char key[KEY_MAX];
-	unsigned answers; /* replies still expected for the current request */
-	const char *why;  /* error found in one of its replies, or NULL */
-	uint64_t created; /* number of keys created */
+	unsigned pending_replies; /* replies still expected for the current request */
+	const char *error;        /* error found in one of its replies, or NULL */
+	uint64_t created;         /* number of keys created */
 };
 
 static void redis_open(struct connection *c)
@@ -21,7 +21,8 @@ static void redis_open(struct connection *c)
 
 	if (r == NULL)
 		die("out of memory");
-	(void)snprintf(r->key, sizeof r->key, "%s:%u", c->load->options.prefix, c->slots[0].number);
+	(void)snprintf(r->key, sizeof r->key, "%s:%u", c->load->options.prefix,
+	               c->clients[0].number);
 	c->state = r;
 	connection_ready(c);
 }
@@ -31,13 +32,13 @@ static void redis_close(struct connection *c)
 	free(c->state);
 }
 
-static void redis_ask(struct connection *c, struct slot *s)
+static void redis_encode_request(struct connection *c, struct load_client *s)
 {
 	const struct options *o = &c->load->options;
 	struct redis *r = c->state;
 
-	r->why = NULL;
-	r->answers = 1;
+	r->error = NULL;
+	r->pending_replies = 1;
 	if (s->op == OP_READ) {
 		buf_printf(&c->out, "*2\r\n$3\r\nGET\r\n$%zu\r\n%s\r\n", strlen(r->key), r->key);
 		return;
@@ -47,7 +48,7 @@ static void redis_ask(struct connection *c, struct slot *s)
 		               (unsigned long long)++r->created);
 	buf_printf(&c->out, "*3\r\n$3\r\nSET\r\n$%zu\r\n%s\r\n$%u\r\n", strlen(r->key), r->key,
 	           o->value_bytes);
-	buf_bytes(&c->out, load_value(c->load), o->value_bytes);
+	buf_bytes(&c->out, load_next_value(c->load), o->value_bytes);
 	buf_bytes(&c->out, "\r\n", 2);
 	if (o->wait_replicas > 0) {
 		char ms[16];
@@ -55,13 +56,13 @@ static void redis_ask(struct connection *c, struct slot *s)
 		(void)snprintf(ms, sizeof ms, "%d", WAIT_MS);
 		buf_printf(&c->out, "*3\r\n$4\r\nWAIT\r\n$1\r\n%u\r\n$%zu\r\n%s\r\n",
 		           o->wait_replicas, strlen(ms), ms);
-		r->answers = 2;
+		r->pending_replies = 2;
 	}
 }
 
 /* Parse one reply and record any error in the driver state. Returns the reply's length in bytes, or
  * 0 if it is incomplete. */
-static size_t answer(struct connection *c, const uint8_t *bytes, size_t len)
+static size_t parse_reply(struct connection *c, const uint8_t *bytes, size_t len)
 {
 	const uint8_t *end = memchr(bytes, '\n', len);
 	struct redis *r = c->state;
@@ -78,11 +79,11 @@ static size_t answer(struct connection *c, const uint8_t *bytes, size_t len)
 	case '+':
 		return line;
 	case '-':
-		r->why = "the server answered with an error";
+		r->error = "the server answered with an error";
 		return line;
 	case ':':
 		if (number < (long)c->load->options.wait_replicas)
-			r->why = "too few replicas have it";
+			r->error = "too few replicas have it";
 		return line;
 	case '$':
 		if (number != (long)c->load->options.value_bytes)
@@ -93,18 +94,18 @@ static size_t answer(struct connection *c, const uint8_t *bytes, size_t len)
 	}
 }
 
-static size_t redis_take(struct connection *c, const uint8_t *bytes, size_t len)
+static size_t redis_on_data(struct connection *c, const uint8_t *bytes, size_t len)
 {
 	struct redis *r = c->state;
 	size_t at = 0;
 	size_t n;
 
-	while (at < len && (n = answer(c, bytes + at, len - at)) > 0) {
+	while (at < len && (n = parse_reply(c, bytes + at, len - at)) > 0) {
 		at += n;
-		if (r->answers == 0)
+		if (r->pending_replies == 0)
 			die("an answer that nobody asked for");
-		if (--r->answers == 0)
-			slot_done(&c->slots[0], r->why);
+		if (--r->pending_replies == 0)
+			request_complete(&c->clients[0], r->error);
 	}
 	return at;
 }
@@ -114,6 +115,6 @@ const struct protocol redis_protocol = {
     .setup_steps = 1,
     .open = redis_open,
     .close = redis_close,
-    .ask = redis_ask,
-    .take = redis_take,
+    .encode_request = redis_encode_request,
+    .on_data = redis_on_data,
 };

@@ -5,7 +5,7 @@
 
 #include "bench.h"
 
-static void add(long pid, struct usage *u)
+static void add_process_usage(long pid, struct usage *u)
 {
 	unsigned long user = 0;
 	unsigned long system = 0;
@@ -47,5 +47,5 @@ void usage_read(const struct options *o, struct usage *ret)
 
 	memset(ret, 0, sizeof *ret);
 	for (i = 0; i < o->n_servers; i++)
-		add(o->servers[i], ret);
+		add_process_usage(o->server_pids[i], ret);
 }

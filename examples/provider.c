@@ -17,49 +17,51 @@ static void on_closed(uv_handle_t *timer)
 	free(timer->data);
 }
 
-static void on_time(uv_timer_t *timer)
+static void on_timer(uv_timer_t *timer)
 {
 	const struct reminder *r = timer->data;
 	static const uint8_t text[] = "It is time.";
 
 	uv_close((uv_handle_t *)timer, on_closed);
-	output_tell(r->call, (struct bytes_view){text, sizeof text - 1}, NULL);
+	provider_result_send(r->call, (struct bytes_view){text, sizeof text - 1}, NULL);
 }
 
-static void begin(struct provider *p, struct call *c)
+static void remind_begin(struct provider *p, struct call *c)
 {
 	const json_t *seconds = json_object_get(json_object_get(c->params, "arguments"), "seconds");
 	struct reminder *r = calloc(1, sizeof *r);
 
 	(void)p;
 	if (r == NULL) {
-		output_tell(c, (struct bytes_view){NULL, 0}, "out of memory");
+		provider_result_send(c, (struct bytes_view){NULL, 0}, "out of memory");
 		return;
 	}
 	r->call = c;
-	r->timer.data = c->work = r;
-	(void)uv_timer_init(c->offer->work, &r->timer); /* the gateway's loop */
-	(void)uv_timer_start(&r->timer, on_time, 1000 * (uint64_t)json_integer_value(seconds), 0);
+	r->timer.data = c->provider_data = r;
+	(void)uv_timer_init(c->entry->provider_data, &r->timer); /* the gateway's loop */
+	(void)uv_timer_start(&r->timer, on_timer, 1000 * (uint64_t)json_integer_value(seconds), 0);
 }
 
-static void cancel(struct provider *p, struct call *c)
+static void remind_cancel(struct provider *p, struct call *c)
 {
-	struct reminder *r = c->work;
+	struct reminder *r = c->provider_data;
 
 	(void)p;
 	uv_close((uv_handle_t *)&r->timer, on_closed);
 }
 
 /* Add the "remind" tool to the catalog. Its timers run on loop. */
-static enum status remind_open(struct catalog *into, uv_loop_t *loop, char why[SCHEMA_WHY_MAX])
+static enum status remind_register(struct catalog *catalog, uv_loop_t *loop,
+                                   char error[SCHEMA_REASON_MAX])
 {
-	static struct provider provider = {.begin = begin, .cancel = cancel};
-	struct offer_of offer = {.kind = OFFER_TOOL, .provider = &provider, .work = loop};
+	static struct provider provider = {.start = remind_begin, .cancel = remind_cancel};
+	struct catalog_entry_spec entry = {
+	    .kind = CATALOG_TOOL, .provider = &provider, .provider_data = loop};
 	enum status st;
 
-	offer.text = json_pack("{s:s, s:{s:s, s:{s:{s:s}}}}", "name", "remind", "inputSchema",
-	                       "type", "object", "properties", "seconds", "type", "integer");
-	st = catalog_add(into, &offer, why);
-	json_decref(offer.text);
+	entry.definition = json_pack("{s:s, s:{s:s, s:{s:{s:s}}}}", "name", "remind", "inputSchema",
+	                             "type", "object", "properties", "seconds", "type", "integer");
+	st = catalog_add(catalog, &entry, error);
+	json_decref(entry.definition);
 	return st;
 }

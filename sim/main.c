@@ -7,7 +7,7 @@
 #include "sim/run.h"
 #include "sim/stats.h"
 
-struct command {
+struct sim_args {
 	struct sim_options options;
 	uint64_t seeds;   /* number of seeds, or 0 for a single run */
 	unsigned jobs;    /* number of parallel runs */
@@ -15,9 +15,9 @@ struct command {
 	const char *history;
 	bool shrink;
 	bool table;
-	bool print;
-	bool here; /* run without forking, for debugging */
-	double length;
+	bool print_plan;
+	bool in_process; /* run without forking, for debugging */
+	double length_s;
 };
 
 static const struct option long_options[] = {
@@ -54,14 +54,14 @@ static void usage(FILE *out)
 }
 
 /* Handle an option that only prints information, or an invalid option. Returns the exit code. */
-static int tell(int option)
+static int print_info(int option)
 {
 	switch (option) {
 	case 'L':
-		world_legend(stdout);
+		world_print_legend(stdout);
 		return 0;
 	case 'C':
-		check_list(stdout);
+		check_print_list(stdout);
 		return 0;
 	default:
 		usage(option == 'h' ? stdout : stderr);
@@ -69,7 +69,7 @@ static int tell(int option)
 	}
 }
 
-static bool read_options(int argc, char **argv, struct command *c, int *exit_code)
+static bool parse_options(int argc, char **argv, struct sim_args *c, int *exit_code)
 {
 	int option;
 
@@ -90,7 +90,7 @@ static bool read_options(int argc, char **argv, struct command *c, int *exit_cod
 			c->options.nodes = (unsigned)strtoul(optarg, NULL, 10);
 			break;
 		case 'l':
-			c->length = strtod(optarg, NULL);
+			c->length_s = strtod(optarg, NULL);
 			break;
 		case 'p':
 			c->plan = optarg;
@@ -111,28 +111,28 @@ static bool read_options(int argc, char **argv, struct command *c, int *exit_cod
 			c->table = true;
 			break;
 		case 'P':
-			c->print = true;
+			c->print_plan = true;
 			break;
 		case 'd':
-			c->here = true;
+			c->in_process = true;
 			break;
 		default:
-			*exit_code = tell(option);
+			*exit_code = print_info(option);
 			return false;
 		}
 	}
-	c->options.length_us = (int64_t)(c->length * 1000000);
+	c->options.length_us = (int64_t)(c->length_s * 1000000);
 	return true;
 }
 
-static bool make_plan(const struct command *c, uint64_t seed, struct plan *ret)
+static bool load_or_generate_plan(const struct sim_args *c, uint64_t seed, struct plan *ret)
 {
 	unsigned line;
 	FILE *in;
 	enum status st;
 
 	if (c->plan == NULL) {
-		plan_make(seed, c->options.nodes, c->options.length_us, ret);
+		plan_generate(seed, c->options.nodes, c->options.length_us, ret);
 		return true;
 	}
 	in = fopen(c->plan, "r");
@@ -147,16 +147,16 @@ static bool make_plan(const struct command *c, uint64_t seed, struct plan *ret)
 	return st == ST_OK;
 }
 
-static int run_one(struct command *c)
+static int run_one(struct sim_args *c)
 {
 	struct run_result result;
 	struct plan plan;
 
-	if (!make_plan(c, c->options.seed, &plan))
+	if (!load_or_generate_plan(c, c->options.seed, &plan))
 		return 64;
-	if (c->print || c->shrink)
+	if (c->print_plan || c->shrink)
 		fprintf(stderr, "# schedule of seed %" PRIu64 ": %zu faults\n", plan.seed, plan.n);
-	if (c->print) {
+	if (c->print_plan) {
 		plan_print(&plan, stdout);
 		return 0;
 	}
@@ -170,53 +170,53 @@ static int run_one(struct command *c)
 		return 73;
 	}
 	if (c->options.trace)
-		world_legend(stdout);
-	run_here(&c->options, &plan, &result);
+		world_print_legend(stdout);
+	run_in_process(&c->options, &plan, &result);
 	if (c->options.history != NULL)
 		(void)fclose(c->options.history);
 	printf("seed %" PRIu64 ", %u nodes: %s; hash %016" PRIx64 ", %.1f virtual s, %" PRIu64
 	       " operations done, %.0f times real time\n",
 	       plan.seed, plan.nodes, result.failed ? result.failure : "all checks hold",
 	       result.hash, (double)result.stats.virtual_us / 1e6, result.stats.ops_ok,
-	       sums_ratio(result.stats.virtual_us, result.cpu_us));
+	       sim_speedup(result.stats.virtual_us, result.cpu_us));
 	return result.failed ? 1 : 0;
 }
 
-static void take_result(void *arg, const struct plan *plan, const struct run_result *result)
+static void on_result(void *arg, const struct plan *plan, const struct run_result *result)
 {
-	sums_add(arg, plan, result);
+	sim_summary_add(arg, plan, result);
 	if (!result->failed)
 		return;
 	printf("seed %" PRIu64 ", %u nodes: %s\n", plan->seed, plan->nodes, result->failure);
 	(void)fflush(stdout);
 }
 
-static int run_many(const struct command *c)
+static int run_many(const struct sim_args *c)
 {
-	struct sums sums = {0};
+	struct sim_summary summary = {0};
 	struct plan plan;
 	const struct run_series series = {.plan = c->plan != NULL ? &plan : NULL,
-	                                  .first = c->options.seed,
+	                                  .first_seed = c->options.seed,
 	                                  .n = c->seeds,
 	                                  .jobs = c->jobs,
-	                                  .arg = &sums,
-	                                  .done = take_result};
+	                                  .arg = &summary,
+	                                  .on_result = on_result};
 
-	if (!make_plan(c, c->options.seed, &plan))
+	if (!load_or_generate_plan(c, c->options.seed, &plan))
 		return 64;
 	run_series(&c->options, &series);
 	if (c->table)
-		sums_print(&sums, c->options.seed, stdout);
-	sums_print_line(&sums, stdout);
-	return sums.failed > 0 ? 1 : 0;
+		sim_summary_print(&summary, c->options.seed, stdout);
+	sim_summary_print_line(&summary, stdout);
+	return summary.failed > 0 ? 1 : 0;
 }
 
 int main(int argc, char **argv)
 {
-	struct command c = {0};
+	struct sim_args c = {0};
 	int exit_code = 0;
 
-	if (!read_options(argc, argv, &c, &exit_code))
+	if (!parse_options(argc, argv, &c, &exit_code))
 		return exit_code;
 	return c.seeds > 0 ? run_many(&c) : run_one(&c);
 }

@@ -23,7 +23,7 @@ static const struct {
 
 /* Return the percentage of plans that enable a fault kind. Faults that would mask other behavior
  * are enabled less often. */
-static unsigned percent_of(enum fault_kind kind)
+static unsigned enable_percent(enum fault_kind kind)
 {
 	switch (kind) {
 	case FAULT_OLDER:       /* scheduled by add_upgrade() */
@@ -56,18 +56,18 @@ static unsigned percent_of(enum fault_kind kind)
 	}
 }
 
-const char *fault_word(enum fault_kind kind)
+const char *fault_kind_name(enum fault_kind kind)
 {
 	return faults[kind].word;
 }
 
-const char *fault_text(enum fault_kind kind)
+const char *fault_kind_description(enum fault_kind kind)
 {
 	return faults[kind].text;
 }
 
 /* Choose a random magnitude for a fault. The unit depends on its kind. */
-static int64_t amount_of(struct prng *p, enum fault_kind kind)
+static int64_t random_amount(struct prng *p, enum fault_kind kind)
 {
 	switch (kind) {
 	case FAULT_SLOW:
@@ -109,7 +109,7 @@ static int64_t amount_of(struct prng *p, enum fault_kind kind)
 }
 
 /* Choose a random duration for a fault. Returns 0 for instantaneous faults. */
-static int64_t span_of(struct prng *p, enum fault_kind kind)
+static int64_t random_duration_us(struct prng *p, enum fault_kind kind)
 {
 	switch (kind) {
 	case FAULT_RESET:
@@ -163,16 +163,16 @@ static bool has_mask(enum fault_kind kind)
 	return kind == FAULT_SPLIT || kind == FAULT_SPLIT_ONE_WAY || kind == FAULT_FLOOD;
 }
 
-static struct plan_fault make_fault(struct prng *p, enum fault_kind kind, const struct plan *plan)
+static struct plan_fault random_fault(struct prng *p, enum fault_kind kind, const struct plan *plan)
 {
 	int64_t first = prng_next(p) % 5 == 0 ? 0 : 3 * SECOND;
 	unsigned all = plan->nodes + plan->standbys;
 	struct plan_fault f = {
 	    .at_us = prng_range(p, first, plan->length_us - 1),
-	    .for_us = span_of(p, kind),
+	    .duration_us = random_duration_us(p, kind),
 	    .kind = kind,
 	    .a = (unsigned)prng_range(p, 1, all),
-	    .amount = amount_of(p, kind),
+	    .amount = random_amount(p, kind),
 	};
 
 	if (has_mask(kind)) {
@@ -185,20 +185,20 @@ static struct plan_fault make_fault(struct prng *p, enum fault_kind kind, const 
 }
 
 /* Schedule a non-member node to join as a standby, as a voter, or as a member's replacement. */
-static void add_newcomer(struct prng *p, unsigned at, struct plan *plan)
+static void add_join(struct prng *p, unsigned node, struct plan *plan)
 {
 	static const enum fault_kind kinds[] = {FAULT_MEMBER_STANDBY, FAULT_MEMBER_STANDBY,
 	                                        FAULT_MEMBER_JOIN, FAULT_MEMBER_REPLACE};
-	struct plan_fault f = make_fault(p, kinds[prng_next(p) % 4], plan);
+	struct plan_fault f = random_fault(p, kinds[prng_next(p) % 4], plan);
 
-	f.a = at;
+	f.a = node;
 	if (f.kind == FAULT_MEMBER_REPLACE)
 		f.b = (unsigned)prng_range(p, 1, plan->nodes);
 	plan->faults[plan->n++] = f;
 }
 
 /* Schedule each removed member to rejoin later, with probability 2/3. */
-static void add_returns(struct prng *p, struct plan *plan)
+static void add_rejoins(struct prng *p, struct plan *plan)
 {
 	for (size_t i = 0, n = plan->n; i < n; i++) {
 		const struct plan_fault *left = &plan->faults[i];
@@ -212,7 +212,7 @@ static void add_returns(struct prng *p, struct plan *plan)
 	}
 }
 
-static int by_time(const void *a, const void *b)
+static int compare_start_time(const void *a, const void *b)
 {
 	const struct plan_fault *x = a;
 	const struct plan_fault *y = b;
@@ -220,16 +220,16 @@ static int by_time(const void *a, const void *b)
 	return x->at_us < y->at_us ? -1 : x->at_us > y->at_us;
 }
 
-static bool makes_sense(enum fault_kind kind, const struct plan *plan)
+static bool is_applicable(enum fault_kind kind, const struct plan *plan)
 {
 	return plan->nodes + plan->standbys > 1 || (!has_peer(kind) && !has_mask(kind));
 }
 
 /* In one run out of eight, pick a node that starts on an old release; otherwise return 0. A
  * separate PRNG stream keeps the other runs unchanged. */
-static unsigned held_node(uint64_t seed, unsigned n)
+static unsigned pick_old_release_node(uint64_t seed, unsigned n)
 {
-	struct prng p = world_stream(seed, 7);
+	struct prng p = world_derive_prng(seed, 7);
 
 	return prng_next(&p) % 8 == 0 ? (unsigned)prng_range(&p, 1, n) : 0;
 }
@@ -241,12 +241,12 @@ static void add_mcp(uint64_t seed, struct plan *plan)
 	static const enum fault_kind kinds[] = {FAULT_CRASH,      FAULT_CRASH, FAULT_CRASH,
 	                                        FAULT_POWER,      FAULT_STOP,  FAULT_PAUSE,
 	                                        FAULT_CLIENTS_CUT};
-	struct prng p = world_stream(seed, 35);
+	struct prng p = world_derive_prng(seed, 35);
 	int64_t n;
 
 	plan->mcp = prng_next(&p) % 2 == 0 ? 1 : 0;
 	for (n = plan->mcp ? prng_range(&p, 0, 8) : 0; n > 0 && plan->n < SIM_PLAN_MAX; n--)
-		plan->faults[plan->n++] = make_fault(&p, kinds[prng_next(&p) % 7], plan);
+		plan->faults[plan->n++] = random_fault(&p, kinds[prng_next(&p) % 7], plan);
 	if (plan->mcp != 0 && prng_next(&p) % 2 == 0)
 		plan->mcp = prng_next(&p) % 2 == 0 ? 3 : 2;
 }
@@ -257,44 +257,44 @@ static void add_mcp(uint64_t seed, struct plan *plan)
  * compacted, and finally on the latest release. */
 static void add_upgrade(uint64_t seed, struct plan *plan)
 {
-	struct prng p = world_stream(seed, 8);
+	struct prng p = world_derive_prng(seed, 8);
 	struct plan_fault stop = {.kind = FAULT_STOP};
 	struct plan_fault older = {.kind = FAULT_OLDER};
 
 	if (prng_next(&p) % 8 != 0 || plan->nodes < 3 || plan->length_us < 8 * SECOND)
 		return;
-	plan->held = (unsigned)prng_range(&p, 1, plan->nodes);
-	stop.a = plan->held;
+	plan->old_release_node = (unsigned)prng_range(&p, 1, plan->nodes);
+	stop.a = plan->old_release_node;
 	older.a = (unsigned)prng_range(&p, 1, plan->nodes - 1);
 	older.a += older.a >= stop.a;
 	older.at_us = prng_range(&p, 2500 * MS, 4 * SECOND);
 	older.amount = prng_range(&p, 1500, 4000);
-	older.for_us = older.amount * MS + prng_range(&p, SECOND, 4 * SECOND);
+	older.duration_us = older.amount * MS + prng_range(&p, SECOND, 4 * SECOND);
 	stop.at_us = older.at_us + prng_range(&p, 100 * MS, SECOND);
-	stop.for_us = prng_range(&p, 50 * MS, 300 * MS);
+	stop.duration_us = prng_range(&p, 50 * MS, 300 * MS);
 	plan->faults[plan->n++] = older;
 	plan->faults[plan->n++] = stop;
 }
 
 /* In one run out of eight, temporarily replace one or two members with nodes of another cluster
  * that use the same names. The second foreign node expects the first as a peer. */
-static void add_strangers(uint64_t seed, struct plan *plan)
+static void add_foreign_nodes(uint64_t seed, struct plan *plan)
 {
-	struct prng p = world_stream(seed, 13);
+	struct prng p = world_derive_prng(seed, 13);
 	struct plan_fault f = {.kind = FAULT_STRANGER};
 
 	if (prng_next(&p) % 8 != 0 || plan->nodes < 3 || plan->length_us < 8 * SECOND)
 		return;
 	f.a = (unsigned)prng_range(&p, 1, plan->nodes);
 	f.at_us = prng_range(&p, 2500 * MS, 5 * SECOND);
-	f.for_us = prng_range(&p, 3 * SECOND, 10 * SECOND);
+	f.duration_us = prng_range(&p, 3 * SECOND, 10 * SECOND);
 	plan->faults[plan->n++] = f;
 	if (plan->nodes < 5 && prng_next(&p) & 1)
 		return; /* the remaining members keep a quorum */
 	f.b = f.a;
 	f.a = f.a % plan->nodes + 1;
 	f.at_us++; /* start just after the first fault and end with it */
-	f.for_us--;
+	f.duration_us--;
 	plan->faults[plan->n++] = f;
 }
 
@@ -303,45 +303,45 @@ static void add_strangers(uint64_t seed, struct plan *plan)
  * reconnect during the flood. */
 static void add_flood(uint64_t seed, struct plan *plan)
 {
-	struct prng p = world_stream(seed, 14);
+	struct prng p = world_derive_prng(seed, 14);
 	const unsigned all = (1U << (plan->nodes + plan->standbys)) - 1;
 	struct plan_fault f = {.kind = FAULT_FLOOD, .a = all};
-	struct plan_fault cut = {.kind = FAULT_SPLIT};
+	struct plan_fault split = {.kind = FAULT_SPLIT};
 
 	if (prng_next(&p) % 8 != 0 || plan->length_us < 8 * SECOND)
 		return;
 	if (prng_next(&p) & 1)
 		f.a = (unsigned)prng_range(&p, 1, all);
 	f.at_us = prng_range(&p, 2500 * MS, 5 * SECOND);
-	f.for_us = prng_range(&p, 3 * SECOND, 15 * SECOND);
-	f.amount = prng_range(&p, 1, CROWD_ADDRESSES_MAX);
+	f.duration_us = prng_range(&p, 3 * SECOND, 15 * SECOND);
+	f.amount = prng_range(&p, 1, FLOOD_ADDRESSES_MAX);
 	plan->faults[plan->n++] = f;
-	cut.at_us = f.at_us + prng_range(&p, 0, SECOND);
-	cut.for_us = prng_range(&p, MS, 3 * SECOND);
+	split.at_us = f.at_us + prng_range(&p, 0, SECOND);
+	split.duration_us = prng_range(&p, MS, 3 * SECOND);
 	for (unsigned i = 0; i <= plan->nodes / 2 && plan->nodes > 1; i++) {
-		cut.a = 1U << i;
-		plan->faults[plan->n++] = cut;
+		split.a = 1U << i;
+		plan->faults[plan->n++] = split;
 	}
 }
 
 /* In one run out of eight, schedule a disk hang, often longer than any timeout. */
-static void add_hang(uint64_t seed, struct plan *plan)
+static void add_disk_hang(uint64_t seed, struct plan *plan)
 {
-	struct prng p = world_stream(seed, 15);
+	struct prng p = world_derive_prng(seed, 15);
 	struct plan_fault f = {.kind = FAULT_DISK_HANG};
 
 	if (prng_next(&p) % 8 != 0)
 		return;
 	f.a = (unsigned)prng_range(&p, 1, plan->nodes);
 	f.at_us = prng_range(&p, SECOND, plan->length_us / 2);
-	f.for_us = prng_range(&p, 100 * MS, 16 * SECOND);
+	f.duration_us = prng_range(&p, 100 * MS, 16 * SECOND);
 	plan->faults[plan->n++] = f;
 }
 
-void plan_make(uint64_t seed, unsigned nodes, int64_t length_us, struct plan *ret)
+void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan *ret)
 {
 	static const unsigned sizes[] = {3, 3, 3, 3, 3, 3, 5, 5, 5, 5, 4, 1, 2, 6, 7, 9};
-	struct prng p = world_stream(seed, 5);
+	struct prng p = world_derive_prng(seed, 5);
 	enum fault_kind kinds[FAULT_KINDS];
 	size_t n_kinds = 0;
 	size_t n;
@@ -354,26 +354,26 @@ void plan_make(uint64_t seed, unsigned nodes, int64_t length_us, struct plan *re
 	ret->length_us = prng_range(&p, 8 * SECOND, 24 * SECOND);
 	if (nodes != 0)
 		ret->nodes = nodes;
-	ret->held = held_node(seed, ret->nodes + ret->standbys);
+	ret->old_release_node = pick_old_release_node(seed, ret->nodes + ret->standbys);
 	if (length_us != 0)
 		ret->length_us = length_us;
 	for (unsigned kind = 0; kind < FAULT_KINDS; kind++) {
-		if (percent_of(kind) > 0 && world_chance(&p, percent_of(kind)) &&
-		    makes_sense(kind, ret))
+		if (enable_percent(kind) > 0 && world_chance(&p, enable_percent(kind)) &&
+		    is_applicable(kind, ret))
 			kinds[n_kinds++] = kind;
 	}
 	for (unsigned i = 0; i < ret->standbys; i++)
-		add_newcomer(&p, ret->nodes + 1 + i, ret);
+		add_join(&p, ret->nodes + 1 + i, ret);
 	n = (size_t)prng_range(&p, 1, 24);
 	for (size_t i = 0; i < n && n_kinds > 0; i++)
-		ret->faults[ret->n++] = make_fault(&p, kinds[prng_next(&p) % n_kinds], ret);
-	add_returns(&p, ret);
+		ret->faults[ret->n++] = random_fault(&p, kinds[prng_next(&p) % n_kinds], ret);
+	add_rejoins(&p, ret);
 	add_upgrade(seed, ret);
-	add_strangers(seed, ret);
+	add_foreign_nodes(seed, ret);
 	add_flood(seed, ret);
-	add_hang(seed, ret);
+	add_disk_hang(seed, ret);
 	add_mcp(seed, ret);
-	qsort(ret->faults, ret->n, sizeof ret->faults[0], by_time);
+	qsort(ret->faults, ret->n, sizeof ret->faults[0], compare_start_time);
 }
 
 void plan_print(const struct plan *p, FILE *out)
@@ -383,8 +383,8 @@ void plan_print(const struct plan *p, FILE *out)
 		fprintf(out, "standbys %u\n", p->standbys);
 	if (p->framed)
 		fprintf(out, "framed 1\n");
-	if (p->held > 0)
-		fprintf(out, "held %u\n", p->held);
+	if (p->old_release_node > 0)
+		fprintf(out, "held %u\n", p->old_release_node);
 	if (p->mcp)
 		fprintf(out, "mcp %u\n", p->mcp);
 	fprintf(out, "length %.6f\n", (double)p->length_us / (double)SECOND);
@@ -392,32 +392,32 @@ void plan_print(const struct plan *p, FILE *out)
 		const struct plan_fault *f = &p->faults[i];
 
 		fprintf(out, "%.6f %s %u %u for %.6f amount %" PRId64 "\n",
-		        (double)f->at_us / (double)SECOND, fault_word(f->kind), f->a, f->b,
-		        (double)f->for_us / (double)SECOND, f->amount);
+		        (double)f->at_us / (double)SECOND, fault_kind_name(f->kind), f->a, f->b,
+		        (double)f->duration_us / (double)SECOND, f->amount);
 	}
 }
 
-static int64_t micros(double seconds)
+static int64_t seconds_to_us(double seconds)
 {
 	return (int64_t)(seconds * (double)SECOND + 0.5);
 }
 
 /* Schedules are our own; a number out of range is a world that cannot be, and told as such.
  * NOLINTBEGIN(cert-err34-c) */
-static bool read_fault(const char *line, struct plan *p)
+static bool parse_fault(const char *line, struct plan *p)
 {
 	struct plan_fault f = {0};
 	unsigned all = p->nodes + p->standbys;
-	char word[32];
+	char keyword[32];
 	double at;
-	double span;
+	double duration;
 
 	if (p->n == SIM_PLAN_MAX || sscanf(line, "%lf %31s %u %u for %lf amount %" SCNd64, &at,
-	                                   word, &f.a, &f.b, &span, &f.amount) != 6)
+	                                   keyword, &f.a, &f.b, &duration, &f.amount) != 6)
 		return false;
-	f.at_us = micros(at);
-	f.for_us = micros(span);
-	while (f.kind < FAULT_KINDS && strcmp(word, fault_word(f.kind)) != 0)
+	f.at_us = seconds_to_us(at);
+	f.duration_us = seconds_to_us(duration);
+	while (f.kind < FAULT_KINDS && strcmp(keyword, fault_kind_name(f.kind)) != 0)
 		f.kind++;
 	if (f.kind == FAULT_KINDS || f.a < 1 || f.b > all || (!has_mask(f.kind) && f.a > all) ||
 	    (has_peer(f.kind) && f.b < 1))
@@ -439,15 +439,15 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 		if (sscanf(text, "seed %" SCNu64, &p.seed) == 1 ||
 		    sscanf(text, "nodes %u", &p.nodes) == 1 ||
 		    sscanf(text, "standbys %u", &p.standbys) == 1 ||
-		    sscanf(text, "held %u", &p.held) == 1)
+		    sscanf(text, "held %u", &p.old_release_node) == 1)
 			continue;
 		if (sscanf(text, "length %lf", &length) == 1)
-			p.length_us = micros(length);
+			p.length_us = seconds_to_us(length);
 		else if (sscanf(text, "framed %u", &framed) == 1)
 			p.framed = framed != 0;
 		else if (sscanf(text, "mcp %u", &p.mcp) == 1)
 			;
-		else if (!read_fault(text, &p))
+		else if (!parse_fault(text, &p))
 			return ST_MALFORMED;
 	}
 	if (p.nodes < 1 || p.nodes > SIM_VOTERS_MAX || p.standbys > SIM_STANDBYS_MAX ||

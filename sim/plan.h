@@ -104,7 +104,7 @@ enum fault_kind {
  * operands a and b, and of amount, for each kind. */
 struct plan_fault {
 	int64_t at_us;
-	int64_t for_us; /* 0 for an instantaneous fault */
+	int64_t duration_us; /* 0 for an instantaneous fault */
 	enum fault_kind kind;
 	unsigned a;
 	unsigned b;
@@ -117,7 +117,8 @@ struct plan {
 	unsigned nodes;    /* nodes that bootstrap the cluster */
 	unsigned standbys; /* additional nodes that may join later */
 	bool framed;       /* simulate connections as byte streams instead of whole messages */
-	unsigned held; /* node limited to state version 1 until it is upgraded, or 0 for none */
+	unsigned old_release_node; /* node limited to state version 1 until it is upgraded, or 0 for
+	                              none */
 	/* MCP workload level: 1 enables MCP clients, 2 adds stateful tools, and 3 adds
 	 * nondeterministic and failing tools. New tools need a new level, so that saved schedules
 	 * replay unchanged. */
@@ -129,7 +130,7 @@ struct plan {
 
 /* Generate a fault schedule deterministically from a seed. Pass 0 for nodes or length_us to derive
  * that value from the seed as well. */
-void plan_make(uint64_t seed, unsigned nodes, int64_t length_us, struct plan *ret);
+void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan *ret);
 
 /* Write a fault schedule in the text format that plan_read() parses. */
 void plan_print(const struct plan *p, FILE *out);
@@ -138,18 +139,18 @@ void plan_print(const struct plan *p, FILE *out);
 CHECKED enum status plan_read(FILE *in, struct plan *ret, unsigned *line);
 
 /* Return the keyword for a fault kind in schedule files, such as "crash". */
-const char *fault_word(enum fault_kind kind);
+const char *fault_kind_name(enum fault_kind kind);
 
 /* Return a one-line description of a fault kind, as a static string. */
-const char *fault_text(enum fault_kind kind);
+const char *fault_kind_description(enum fault_kind kind);
 
 struct world;
 
 /* Inject the fault at the given index of the run's schedule. */
-void fault_begin(struct world *w, size_t at);
+void fault_begin(struct world *w, size_t index);
 
 /* End the fault at the given index of the run's schedule, once its duration has elapsed. */
-void fault_end(struct world *w, size_t at);
+void fault_end(struct world *w, size_t index);
 
 /* Clear all active faults at the end of the run's fault phase. */
 void fault_heal_all(struct world *w);

@@ -11,12 +11,12 @@
 #include <unistd.h>
 
 enum {
-	RUN_LIMIT_S = 300, /* a run that exceeds this time fails */
-	RUN_WINDOW = 64,   /* maximum runs started but not yet reported */
-	PIPE_PIECE = 4096, /* largest atomic pipe write on Linux */
+	RUN_TIMEOUT_S = 300,      /* a run that exceeds this time fails */
+	RUN_WINDOW = 64,          /* maximum runs started but not yet reported */
+	PIPE_ATOMIC_BYTES = 4096, /* largest atomic pipe write on Linux */
 };
 
-static_assert(sizeof(struct run_result) <= PIPE_PIECE, "a result is written in one piece");
+static_assert(sizeof(struct run_result) <= PIPE_ATOMIC_BYTES, "a result is written in one piece");
 
 /* Return the CPU time of this process, which excludes other load on the machine. */
 static int64_t cpu_us(void)
@@ -27,7 +27,8 @@ static int64_t cpu_us(void)
 	return (int64_t)t.tv_sec * 1000000 + t.tv_nsec / 1000;
 }
 
-void run_here(const struct sim_options *options, const struct plan *plan, struct run_result *ret)
+void run_in_process(const struct sim_options *options, const struct plan *plan,
+                    struct run_result *ret)
 {
 	int64_t begin_us = cpu_us();
 	struct world *w = world_new(options, plan);
@@ -42,7 +43,8 @@ void run_here(const struct sim_options *options, const struct plan *plan, struct
 	ret->cpu_us = cpu_us() - begin_us;
 }
 
-static void child(const struct sim_options *options, const struct plan *plan, bool quiet, int out)
+static void child_main(const struct sim_options *options, const struct plan *plan, bool quiet,
+                       int out)
 {
 	struct run_result result;
 
@@ -51,8 +53,8 @@ static void child(const struct sim_options *options, const struct plan *plan, bo
 
 		(void)dup2(fd, STDERR_FILENO);
 	}
-	(void)alarm(RUN_LIMIT_S);
-	run_here(options, plan, &result);
+	(void)alarm(RUN_TIMEOUT_S);
+	run_in_process(options, plan, &result);
 	_exit(write(out, &result, sizeof result) == (ssize_t)sizeof result ? 0 : 1);
 }
 
@@ -78,7 +80,7 @@ static void child_start(const struct sim_options *options, bool quiet, struct ch
 	ret->pid = fork();
 	if (ret->pid == 0) {
 		(void)close(ends[0]);
-		child(options, &ret->plan, quiet, ends[1]);
+		child_main(options, &ret->plan, quiet, ends[1]);
 	}
 	(void)close(ends[1]);
 	if (ret->pid < 0)
@@ -91,28 +93,28 @@ static void child_start(const struct sim_options *options, bool quiet, struct ch
 static void child_finish(struct child *c)
 {
 	struct run_result *r = &c->result;
-	struct run_result said;
+	struct run_result received;
 	int status = 0;
 	ssize_t n;
 
 	if (c->fd < 0)
 		return;
 	/* The result fits in one atomic pipe write, so a partial read is impossible. */
-	n = read(c->fd, &said, sizeof said);
+	n = read(c->fd, &received, sizeof received);
 	(void)close(c->fd);
 	c->fd = -1;
 	if (waitpid(c->pid, &status, 0) != c->pid)
 		return;
-	if (n == (ssize_t)sizeof said)
-		*r = said;
+	if (n == (ssize_t)sizeof received)
+		*r = received;
 	else if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM)
 		(void)snprintf(r->failure, sizeof r->failure, "crash: it does not end");
 	else
 		(void)snprintf(r->failure, sizeof r->failure, "crash: an assertion or a signal");
 }
 
-void run_apart(const struct sim_options *options, const struct plan *plan, bool quiet,
-               struct run_result *ret)
+void run_in_child(const struct sim_options *options, const struct plan *plan, bool quiet,
+                  struct run_result *ret)
 {
 	struct child c = {.plan = *plan};
 
@@ -124,7 +126,7 @@ void run_apart(const struct sim_options *options, const struct plan *plan, bool 
 /* --- Parallel runs --------------------------------------------------------------------------- */
 
 /* Wait for at least one child in [from, to) to finish. Returns the number that finished. */
-static unsigned collect(struct child *children, uint64_t from, uint64_t to)
+static unsigned reap_children(struct child *children, uint64_t from, uint64_t to)
 {
 	struct pollfd fds[RUN_WINDOW];
 	unsigned n = 0;
@@ -143,11 +145,11 @@ static unsigned collect(struct child *children, uint64_t from, uint64_t to)
 	return n;
 }
 
-static void plan_of(const struct sim_options *options, const struct run_series *s, uint64_t seed,
-                    struct plan *ret)
+static void plan_for_seed(const struct sim_options *options, const struct run_series *s,
+                          uint64_t seed, struct plan *ret)
 {
 	if (s->plan == NULL) {
-		plan_make(seed, options->nodes, options->length_us, ret);
+		plan_generate(seed, options->nodes, options->length_us, ret);
 		return;
 	}
 	*ret = *s->plan;
@@ -159,24 +161,24 @@ void run_series(const struct sim_options *options, const struct run_series *s)
 	struct child *children = calloc(RUN_WINDOW, sizeof *children);
 	const unsigned jobs = s->jobs > 0 ? s->jobs : 1;
 	unsigned running = 0;
-	uint64_t begun = 0;
-	uint64_t told = 0;
+	uint64_t started = 0;
+	uint64_t reported = 0;
 
 	assert(children != NULL);
-	while (told < s->n) {
-		struct child *next = &children[told % RUN_WINDOW];
+	while (reported < s->n) {
+		struct child *next = &children[reported % RUN_WINDOW];
 
-		if (told < begun && next->fd < 0) {
-			s->done(s->arg, &next->plan, &next->result);
-			told++;
-		} else if (running < jobs && begun < s->n && begun - told < RUN_WINDOW) {
-			next = &children[begun % RUN_WINDOW];
-			plan_of(options, s, s->first + begun, &next->plan);
+		if (reported < started && next->fd < 0) {
+			s->on_result(s->arg, &next->plan, &next->result);
+			reported++;
+		} else if (running < jobs && started < s->n && started - reported < RUN_WINDOW) {
+			next = &children[started % RUN_WINDOW];
+			plan_for_seed(options, s, s->first_seed + started, &next->plan);
 			child_start(options, true, next);
 			running += next->fd >= 0;
-			begun++;
+			started++;
 		} else {
-			running -= collect(children, told, begun);
+			running -= reap_children(children, reported, started);
 		}
 	}
 	free(children);
@@ -185,7 +187,7 @@ void run_series(const struct sim_options *options, const struct run_series *s)
 /* --- Shrinking ----------------------------------------------------------------------- */
 
 /* Return true if run b failed in the same checker as run a. */
-static bool same(const struct run_result *a, const struct run_result *b)
+static bool is_same_failure(const struct run_result *a, const struct run_result *b)
 {
 	size_t len = strcspn(a->failure, ":");
 
@@ -194,8 +196,8 @@ static bool same(const struct run_result *a, const struct run_result *b)
 
 /* Rerun the plan without the faults [from, from + n). If the same checker still fails, keep the
  * shorter plan and return true. */
-static bool try_without(const struct sim_options *options, struct plan *plan, size_t from, size_t n,
-                        const struct run_result *goal)
+static bool try_remove_faults(const struct sim_options *options, struct plan *plan, size_t from,
+                              size_t n, const struct run_result *goal)
 {
 	struct plan shorter = *plan;
 	struct run_result result;
@@ -203,8 +205,8 @@ static bool try_without(const struct sim_options *options, struct plan *plan, si
 	memmove(&shorter.faults[from], &shorter.faults[from + n],
 	        (shorter.n - from - n) * sizeof shorter.faults[0]);
 	shorter.n -= n;
-	run_apart(options, &shorter, true, &result);
-	if (!same(goal, &result))
+	run_in_child(options, &shorter, true, &result);
+	if (!is_same_failure(goal, &result))
 		return false;
 	*plan = shorter;
 	return true;
@@ -218,7 +220,7 @@ static bool shrink_faults(const struct sim_options *options, struct plan *plan,
 
 	for (; chunk > 0; chunk /= 2) {
 		for (size_t i = 0; i + chunk <= plan->n;) {
-			if (!try_without(options, plan, i, chunk, goal)) {
+			if (!try_remove_faults(options, plan, i, chunk, goal)) {
 				i += chunk;
 				continue;
 			}
@@ -237,7 +239,7 @@ void run_shrink(const struct sim_options *options, struct plan *plan, FILE *err)
 	quiet.trace = false;
 	quiet.messages = false;
 	quiet.history = NULL;
-	run_apart(&quiet, plan, true, &goal);
+	run_in_child(&quiet, plan, true, &goal);
 	if (!goal.failed) {
 		fprintf(err, "# it does not fail\n");
 		return;

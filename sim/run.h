@@ -15,22 +15,23 @@ struct run_result {
 };
 
 /* Simulate a fault schedule in the calling process and store the outcome in *ret. */
-void run_here(const struct sim_options *options, const struct plan *plan, struct run_result *ret);
+void run_in_process(const struct sim_options *options, const struct plan *plan,
+                    struct run_result *ret);
 
 /* Simulate a fault schedule in a child process and wait for the result. A crash or timeout is
  * reported as a failure in *ret. If quiet is set, the child's stderr is discarded. */
-void run_apart(const struct sim_options *options, const struct plan *plan, bool quiet,
-               struct run_result *ret);
+void run_in_child(const struct sim_options *options, const struct plan *plan, bool quiet,
+                  struct run_result *ret);
 
 /* Parameters for a series of simulation runs with consecutive seeds. */
 struct run_series {
 	const struct plan *plan; /* schedule for all runs, or NULL to generate one per seed */
-	uint64_t first;
+	uint64_t first_seed;
 	uint64_t n;
 	unsigned jobs; /* number of parallel runs; 0 means 1 */
 	void *arg;
 	/* Called once per run, in seed order regardless of the number of parallel jobs. */
-	void (*done)(void *arg, const struct plan *plan, const struct run_result *result);
+	void (*on_result)(void *arg, const struct plan *plan, const struct run_result *result);
 };
 
 /* Simulate series->n consecutive seeds in child processes. Blocks until all results have been

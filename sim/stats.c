@@ -10,8 +10,8 @@ static void add_stats(struct sim_stats *s, const struct sim_stats *r)
 	s->events += r->events;
 	s->messages += r->messages;
 	s->ops_ok += r->ops_ok;
-	s->followed += r->followed;
-	for (size_t i = 0; i < SIM_CALL_FATES; i++)
+	s->events_delivered += r->events_delivered;
+	for (size_t i = 0; i < SIM_CALL_COUNTERS; i++)
 		s->calls[i] += r->calls[i];
 	s->ops_fail += r->ops_fail;
 	s->ops_unknown += r->ops_unknown;
@@ -24,36 +24,37 @@ static void add_stats(struct sim_stats *s, const struct sim_stats *r)
 	if (r->takeovers > 0 &&
 	    (s->takeovers == r->takeovers || r->margin_min_us < s->margin_min_us))
 		s->margin_min_us = r->margin_min_us;
-	for (unsigned i = 0; i < SIM_MARGINS; i++)
+	for (unsigned i = 0; i < SIM_MARGIN_BUCKETS; i++)
 		s->margins[i] += r->margins[i];
 	s->commits += r->commits;
 	s->elections += r->elections;
 	s->orphaned += r->orphaned;
-	s->orders += r->orders;
-	s->steps += r->steps;
-	s->stand_ins += r->stand_ins;
+	s->membership_commands += r->membership_commands;
+	s->membership_steps += r->membership_steps;
+	s->standby_promotions += r->standby_promotions;
 	s->removals += r->removals;
-	s->refused_entries += r->refused_entries;
-	s->refused_snapshots += r->refused_snapshots;
-	s->refused_starts += r->refused_starts;
+	s->rejected_entries += r->rejected_entries;
+	s->rejected_snapshots += r->rejected_snapshots;
+	s->rejected_starts += r->rejected_starts;
 	s->snapshots += r->snapshots;
 	s->chunks_stored += r->chunks_stored;
 	s->chunks_reused += r->chunks_reused;
 	s->chunks_read += r->chunks_read;
 	s->fetches += r->fetches;
 	s->fetches_done += r->fetches_done;
-	s->fetches_given_up += r->fetches_given_up;
-	s->fetches_cut_off += r->fetches_cut_off;
+	s->fetches_abandoned += r->fetches_abandoned;
+	s->fetches_interrupted += r->fetches_interrupted;
 	for (unsigned i = 0; i < FAULT_KINDS; i++)
 		s->faults[i] += r->faults[i];
 }
 
-void sums_add(struct sums *s, const struct plan *plan, const struct run_result *result)
+void sim_summary_add(struct sim_summary *s, const struct plan *plan,
+                     const struct run_result *result)
 {
-	struct sums_size *size = &s->sizes[plan->nodes];
+	struct sim_size_summary *size = &s->sizes[plan->nodes];
 
-	if (result->failed && s->failed < SUMS_FAILED_MAX)
-		s->failures[s->failed] = plan->seed;
+	if (result->failed && s->failed < SIM_FAILED_SEEDS_MAX)
+		s->failed_seeds[s->failed] = plan->seed;
 	s->n++;
 	s->failed += result->failed;
 	s->cpu_us += result->cpu_us;
@@ -64,27 +65,27 @@ void sums_add(struct sums *s, const struct plan *plan, const struct run_result *
 	add_stats(&s->stats, &result->stats);
 }
 
-double sums_ratio(int64_t virtual_us, int64_t cpu_us)
+double sim_speedup(int64_t virtual_us, int64_t cpu_us)
 {
 	return (double)virtual_us / (double)(cpu_us > 0 ? cpu_us : 1);
 }
 
 /* Return the median fence margin, rounded up to a histogram bucket boundary. */
-static double median_ms(const struct sim_stats *s)
+static double median_margin_ms(const struct sim_stats *s)
 {
 	uint64_t n = 0;
 	unsigned i = 0;
 
-	while (i < SIM_MARGINS - 1 && 2 * (n + s->margins[i]) < s->takeovers)
+	while (i < SIM_MARGIN_BUCKETS - 1 && 2 * (n + s->margins[i]) < s->takeovers)
 		n += s->margins[i++];
-	return (i + 1) * (double)SIM_MARGIN_US / 1000;
+	return (i + 1) * (double)SIM_MARGIN_BUCKET_US / 1000;
 }
 
-static void print_failed(const struct sums *s, FILE *out)
+static void print_failed(const struct sim_summary *s, FILE *out)
 {
 	fprintf(out, "| failed | %" PRIu64, s->failed);
-	for (uint64_t i = 0; i < s->failed && i < SUMS_FAILED_MAX; i++)
-		fprintf(out, "%s%" PRIu64, i == 0 ? ": seeds " : ", ", s->failures[i]);
+	for (uint64_t i = 0; i < s->failed && i < SIM_FAILED_SEEDS_MAX; i++)
+		fprintf(out, "%s%" PRIu64, i == 0 ? ": seeds " : ", ", s->failed_seeds[i]);
 	fprintf(out, " |\n");
 }
 
@@ -94,11 +95,11 @@ static void print_calls(const struct sim_stats *t, FILE *out)
 	static const char *const texts[] = {SIM_CALL_MAP(TEXT)};
 #undef TEXT
 
-	for (size_t i = 0; i < SIM_CALL_FATES; i++)
+	for (size_t i = 0; i < SIM_CALL_COUNTERS; i++)
 		fprintf(out, "| calls of MCP clients: %s | %" PRIu64 " |\n", texts[i], t->calls[i]);
 }
 
-static void print_worlds(const struct sums *s, uint64_t first, FILE *out)
+static void print_totals(const struct sim_summary *s, uint64_t first, FILE *out)
 {
 	const struct sim_stats *t = &s->stats;
 
@@ -107,7 +108,7 @@ static void print_worlds(const struct sums *s, uint64_t first, FILE *out)
 	print_failed(s, out);
 	fprintf(out, "| virtual hours | %.1f |\n", (double)t->virtual_us / US_PER_HOUR);
 	fprintf(out, "| times real time, on one core | %.0f |\n",
-	        sums_ratio(t->virtual_us, s->cpu_us));
+	        sim_speedup(t->virtual_us, s->cpu_us));
 	fprintf(out, "| member messages | %" PRIu64 " |\n", t->messages);
 	fprintf(out, "| elections won | %" PRIu64 " |\n", t->elections);
 	fprintf(out, "| followers whose leader was dead for certain | %" PRIu64 " |\n",
@@ -117,7 +118,7 @@ static void print_worlds(const struct sums *s, uint64_t first, FILE *out)
 	        "| client operations: done, refused, unknown | %" PRIu64 ", %" PRIu64 ", %" PRIu64
 	        " |\n",
 	        t->ops_ok, t->ops_fail, t->ops_unknown);
-	fprintf(out, "| events that readers followed | %" PRIu64 " |\n", t->followed);
+	fprintf(out, "| events that readers followed | %" PRIu64 " |\n", t->events_delivered);
 	print_calls(t, out);
 	fprintf(out,
 	        "| answers whose confirmations were counted: reads, writes | %" PRIu64 ", %" PRIu64
@@ -129,7 +130,7 @@ static void print_worlds(const struct sums *s, uint64_t first, FILE *out)
 	        "| orders about members carried out, steps of changes, standbys that took over, "
 	        "removed nodes that stopped | %" PRIu64 ", %" PRIu64 ", %" PRIu64 ", %" PRIu64
 	        " |\n",
-	        t->orders, t->steps, t->stand_ins, t->removals);
+	        t->membership_commands, t->membership_steps, t->standby_promotions, t->removals);
 	fprintf(out,
 	        "| snapshots taken; chunks stored, reused, read for a fetch | %" PRIu64 "; %" PRIu64
 	        ", %" PRIu64 ", %" PRIu64 " |\n",
@@ -137,47 +138,47 @@ static void print_worlds(const struct sums *s, uint64_t first, FILE *out)
 	fprintf(out,
 	        "| fetches begun, finished, given up, cut off | %" PRIu64 ", %" PRIu64 ", %" PRIu64
 	        ", %" PRIu64 " |\n",
-	        t->fetches, t->fetches_done, t->fetches_given_up, t->fetches_cut_off);
+	        t->fetches, t->fetches_done, t->fetches_abandoned, t->fetches_interrupted);
 	fprintf(out,
 	        "| newer states that an earlier release refused: in the log, in a snapshot, on its "
 	        "own disk | %" PRIu64 ", %" PRIu64 ", %" PRIu64 " |\n",
-	        t->refused_entries, t->refused_snapshots, t->refused_starts);
+	        t->rejected_entries, t->rejected_snapshots, t->rejected_starts);
 	fprintf(out, "| leaders replaced while they were cut off | %" PRIu64 " |\n", t->takeovers);
 	if (t->takeovers > 0)
 		fprintf(out, "| fence margin: shortest, half of them below | %.1f ms, %.0f ms |\n",
-		        (double)t->margin_min_us / 1000, median_ms(t));
+		        (double)t->margin_min_us / 1000, median_margin_ms(t));
 }
 
-static void print_sizes(const struct sums *s, FILE *out)
+static void print_sizes(const struct sim_summary *s, FILE *out)
 {
 	fprintf(out,
 	        "\n| nodes | worlds | failed | virtual hours | times real time, on one core |\n"
 	        "|---|---|---|---|---|\n");
 	for (unsigned i = 1; i <= SIM_NODES_MAX; i++) {
-		const struct sums_size *z = &s->sizes[i];
+		const struct sim_size_summary *z = &s->sizes[i];
 
 		if (z->n == 0)
 			continue;
 		fprintf(out, "| %u | %" PRIu64 " | %" PRIu64 " | %.2f | %.0f |\n", i, z->n,
 		        z->failed, (double)z->virtual_us / US_PER_HOUR,
-		        sums_ratio(z->virtual_us, z->cpu_us));
+		        sim_speedup(z->virtual_us, z->cpu_us));
 	}
 }
 
-void sums_print(const struct sums *s, uint64_t first, FILE *out)
+void sim_summary_print(const struct sim_summary *s, uint64_t first_seed, FILE *out)
 {
-	print_worlds(s, first, out);
+	print_totals(s, first_seed, out);
 	print_sizes(s, out);
 	fprintf(out, "\n| fault | times | what happens |\n|---|---|---|\n");
 	for (unsigned i = 0; i < FAULT_KINDS; i++)
-		fprintf(out, "| %s | %" PRIu64 " | %s |\n", fault_word(i), s->stats.faults[i],
-		        fault_text(i));
+		fprintf(out, "| %s | %" PRIu64 " | %s |\n", fault_kind_name(i), s->stats.faults[i],
+		        fault_kind_description(i));
 }
 
-void sums_print_line(const struct sums *s, FILE *out)
+void sim_summary_print_line(const struct sim_summary *s, FILE *out)
 {
 	fprintf(out,
 	        "%" PRIu64 " seeds, %" PRIu64 " failed, %.2f virtual hours, %.0f times real time\n",
 	        s->n, s->failed, (double)s->stats.virtual_us / US_PER_HOUR,
-	        sums_ratio(s->stats.virtual_us, s->cpu_us));
+	        sim_speedup(s->stats.virtual_us, s->cpu_us));
 }

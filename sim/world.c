@@ -23,12 +23,12 @@ enum {
 
 /* --- Event heap ------------------------------------------------------------------------------ */
 
-static bool before(const struct event *x, const struct event *y)
+static bool event_precedes(const struct event *x, const struct event *y)
 {
-	return x->at_us < y->at_us || (x->at_us == y->at_us && x->order < y->order);
+	return x->at_us < y->at_us || (x->at_us == y->at_us && x->seq < y->seq);
 }
 
-static void heap_push(struct heap *h, const struct event *ev)
+static void heap_push(struct event_heap *h, const struct event *ev)
 {
 	size_t i = h->n;
 
@@ -38,14 +38,14 @@ static void heap_push(struct heap *h, const struct event *ev)
 		assert(h->items != NULL);
 	}
 	h->n++;
-	while (i > 0 && before(ev, &h->items[(i - 1) / 2])) {
+	while (i > 0 && event_precedes(ev, &h->items[(i - 1) / 2])) {
 		h->items[i] = h->items[(i - 1) / 2];
 		i = (i - 1) / 2;
 	}
 	h->items[i] = *ev;
 }
 
-static struct event heap_pop(struct heap *h)
+static struct event heap_pop(struct event_heap *h)
 {
 	struct event top = h->items[0];
 	struct event last = h->items[--h->n];
@@ -56,9 +56,9 @@ static struct event heap_pop(struct heap *h)
 
 		if (child >= h->n)
 			break;
-		if (child + 1 < h->n && before(&h->items[child + 1], &h->items[child]))
+		if (child + 1 < h->n && event_precedes(&h->items[child + 1], &h->items[child]))
 			child++;
-		if (!before(&h->items[child], &last))
+		if (!event_precedes(&h->items[child], &last))
 			break;
 		h->items[i] = h->items[child];
 		i = child;
@@ -67,10 +67,10 @@ static struct event heap_pop(struct heap *h)
 	return top;
 }
 
-void world_at(struct world *w, int64_t at_us, enum event_type type, uint64_t a, uint64_t b)
+void world_schedule(struct world *w, int64_t at_us, enum event_type type, uint64_t a, uint64_t b)
 {
 	struct event ev = {.at_us = at_us < w->now_us ? w->now_us : at_us,
-	                   .order = w->heap.order++,
+	                   .seq = w->heap.next_seq++,
 	                   .type = type,
 	                   .a = a,
 	                   .b = b};
@@ -78,42 +78,42 @@ void world_at(struct world *w, int64_t at_us, enum event_type type, uint64_t a, 
 	heap_push(&w->heap, &ev);
 }
 
-void world_turn_at(struct node *node, int64_t at_us)
+void world_set_wakeup(struct node *node, int64_t at_us)
 {
 	struct world *w = node->world;
 
-	w->turns[node->at] = (struct turn){at_us, at_us == INT64_MAX ? 0 : w->heap.order++};
+	w->wakeups[node->index] =
+	    (struct node_wakeup){at_us, at_us == INT64_MAX ? 0 : w->heap.next_seq++};
 }
 
 /* Get the earliest pending event or node wakeup. Returns false if nothing is scheduled. */
 static bool next_event(struct world *w, struct event *ret)
 {
-	const struct turn *first = &w->turns[0];
+	const struct node_wakeup *first = &w->wakeups[0];
 
 	for (unsigned i = 1; i < w->n; i++) {
-		const struct turn *t = &w->turns[i];
+		const struct node_wakeup *t = &w->wakeups[i];
 
-		if (t->at_us < first->at_us ||
-		    (t->at_us == first->at_us && t->order < first->order))
+		if (t->at_us < first->at_us || (t->at_us == first->at_us && t->seq < first->seq))
 			first = t;
 	}
 	*ret = (struct event){.at_us = first->at_us,
-	                      .order = first->order,
-	                      .type = EVENT_TURN,
-	                      .a = (uint64_t)(first - w->turns)};
-	if (w->heap.n > 0 && !before(ret, &w->heap.items[0]))
+	                      .seq = first->seq,
+	                      .type = EVENT_WAKEUP,
+	                      .a = (uint64_t)(first - w->wakeups)};
+	if (w->heap.n > 0 && !event_precedes(ret, &w->heap.items[0]))
 		*ret = heap_pop(&w->heap);
 	return ret->at_us < INT64_MAX;
 }
 
 /* --- Randomness and clocks ------------------------------------------------------------------- */
 
-struct prng world_stream(uint64_t seed, uint64_t purpose)
+struct prng world_derive_prng(uint64_t seed, uint64_t stream_id)
 {
-	struct prng p = {seed * UINT64_C(0x100000001B3) + purpose};
+	struct prng p = {seed * UINT64_C(0x100000001B3) + stream_id};
 
 	(void)prng_next(&p);
-	p.state ^= purpose << 32;
+	p.state ^= stream_id << 32;
 	return p;
 }
 
@@ -131,32 +131,32 @@ int64_t clock_read(const struct node *node, int64_t world_us)
 	       span % MILLION * c->drift_ppm / MILLION;
 }
 
-int64_t clock_ask(struct node *node, int64_t world_us)
+int64_t clock_read_cached(struct node *node, int64_t world_us)
 {
 	struct node_clock *c = &node->clock;
 
-	if (c->asked_us != world_us) {
-		c->asked_us = world_us;
-		c->told_us = clock_read(node, world_us);
+	if (c->cached_at_us != world_us) {
+		c->cached_at_us = world_us;
+		c->cached_us = clock_read(node, world_us);
 	}
-	return c->told_us;
+	return c->cached_us;
 }
 
-int64_t clock_world(const struct node *node, int64_t own_us)
+int64_t clock_to_virtual(const struct node *node, int64_t local_us)
 {
 	const struct node_clock *c = &node->clock;
 	double rate = 1.0 + (double)c->drift_ppm / (double)MILLION;
-	int64_t at = c->set_us + (int64_t)((double)(own_us - c->value_us) / rate);
+	int64_t at = c->set_us + (int64_t)((double)(local_us - c->value_us) / rate);
 
-	while (clock_read(node, at) < own_us)
+	while (clock_read(node, at) < local_us)
 		at++;
 	return at;
 }
 
-void clock_distrust(struct node *node)
+void clock_mark_untrusted(struct node *node)
 {
 	node->untrusted_clock = true;
-	node->world->wild_clocks = true;
+	node->world->untrusted_clocks = true;
 }
 
 void clock_set_drift(struct node *node, int64_t drift_ppm)
@@ -166,42 +166,43 @@ void clock_set_drift(struct node *node, int64_t drift_ppm)
 	node->clock.value_us = clock_read(node, now_us);
 	node->clock.set_us = now_us;
 	node->clock.drift_ppm = drift_ppm;
-	node->clock.asked_us = -1;
+	node->clock.cached_at_us = -1;
 	if (drift_ppm > 5000 || drift_ppm < -5000)
-		clock_distrust(node);
+		clock_mark_untrusted(node);
 }
 
 void clock_stop_for(struct node *node, int64_t us)
 {
 	node->clock.value_us -= us;
-	node->clock.asked_us = -1;
-	clock_distrust(node);
+	node->clock.cached_at_us = -1;
+	clock_mark_untrusted(node);
 }
 
 /* --- Tracing and failure reporting ----------------------------------------------------------- */
 
-void world_note(struct world *w, uint64_t what, uint64_t a, uint64_t b)
+void world_hash_event(struct world *w, uint64_t kind, uint64_t a, uint64_t b)
 {
 	uint64_t h = w->hash;
 
 	h = (h ^ (uint64_t)w->now_us) * UINT64_C(0x9E3779B97F4A7C15);
-	h = (h ^ what ^ h >> 29) * UINT64_C(0xBF58476D1CE4E5B9);
+	h = (h ^ kind ^ h >> 29) * UINT64_C(0xBF58476D1CE4E5B9);
 	h = (h ^ a ^ h >> 31) * UINT64_C(0x94D049BB133111EB);
 	w->hash = (h ^ b ^ h >> 30) * UINT64_C(0x9E3779B97F4A7C15);
 }
 
-bool world_tells(const struct world *w)
+bool world_is_tracing(const struct world *w)
 {
 	return w->options.trace;
 }
 
-static void tell(struct world *w, const struct node *node, const char *code, const char *text)
+static void print_trace_line(struct world *w, const struct node *node, const char *code,
+                             const char *text)
 {
 	fprintf(w->options.out, "%11.6f %-2s %-10s %s\n", (double)w->now_us / (double)MILLION,
 	        node == NULL ? "--" : node->name + strlen("erlmcp@"), code, text);
 }
 
-void world_tell(struct world *w, const struct node *node, const char *code, const char *fmt, ...)
+void world_trace(struct world *w, const struct node *node, const char *code, const char *fmt, ...)
 {
 	char text[SIM_FAILURE_MAX];
 	va_list args;
@@ -211,7 +212,7 @@ void world_tell(struct world *w, const struct node *node, const char *code, cons
 	va_start(args, fmt);
 	(void)vsnprintf(text, sizeof text, fmt, args);
 	va_end(args);
-	tell(w, node, code, text);
+	print_trace_line(w, node, code, text);
 }
 
 void world_fail(struct world *w, enum check check, const char *fmt, ...)
@@ -227,7 +228,7 @@ void world_fail(struct world *w, enum check check, const char *fmt, ...)
 	(void)vsnprintf(w->failure + used, sizeof w->failure - (size_t)used, fmt, args);
 	va_end(args);
 	if (w->options.trace)
-		tell(w, NULL, "FAILED", w->failure);
+		print_trace_line(w, NULL, "FAILED", w->failure);
 }
 
 static const struct {
@@ -275,91 +276,91 @@ static const struct {
     {"FAILED", "a check failed"},
 };
 
-void world_legend(FILE *out)
+void world_print_legend(FILE *out)
 {
 	fprintf(out, "# seconds, node, what, details. What:\n");
 	for (size_t i = 0; i < sizeof legend / sizeof legend[0]; i++)
 		fprintf(out, "#   %-10s %s\n", legend[i].code, legend[i].text);
 	fprintf(out, "# faults, their nodes a and b counted from 1, standbys last:\n");
 	for (unsigned i = 0; i < FAULT_KINDS; i++)
-		fprintf(out, "#   %-14s %s\n", fault_word(i), fault_text(i));
+		fprintf(out, "#   %-14s %s\n", fault_kind_name(i), fault_kind_description(i));
 }
 
 /* --- Main loop ------------------------------------------------------------------------------- */
 
-static void dispatch_node(struct world *w, const struct event *ev)
+static void dispatch_process_event(struct world *w, const struct event *ev)
 {
 	struct node *node = &w->nodes[ev->a];
 
-	if (node->life != ev->b)
+	if (node->generation != ev->b)
 		return;
 	if (ev->type == EVENT_START)
 		process_start(node);
 	else if (ev->type == EVENT_CLOSE)
-		process_close(node);
+		process_finish_stop(node);
 }
 
-static void heal(struct world *w)
+static void end_fault_phase(struct world *w)
 {
 	w->healed = true;
 	w->healed_us = w->now_us;
-	world_tell(w, NULL, "heal", "everything works from now on");
+	world_trace(w, NULL, "heal", "everything works from now on");
 	fault_heal_all(w);
 }
 
-static void dispatch(struct world *w, const struct event *ev)
+static void dispatch_event(struct world *w, const struct event *ev)
 {
 	switch (ev->type) {
-	case EVENT_TURN:
-		process_turn(&w->nodes[ev->a]);
+	case EVENT_WAKEUP:
+		process_run_iteration(&w->nodes[ev->a]);
 		break;
 	case EVENT_START:
 	case EVENT_CLOSE:
-		dispatch_node(w, ev);
+		dispatch_process_event(w, ev);
 		break;
 	case EVENT_PACKET:
-		network_packet(w, ev->a, ev->b);
+		network_on_packet(w, ev->a, ev->b);
 		break;
-	case EVENT_DIALLED:
-		network_dialled(w, (unsigned)ev->a, (unsigned)ev->b);
+	case EVENT_HANDSHAKE_DONE:
+		network_on_dial_done(w, (unsigned)ev->a, (unsigned)ev->b);
 		break;
-	case EVENT_NET:
+	case EVENT_NET_TICK:
 		network_tick(w);
-		operator_act(w);
-		check_time(w);
-		wires_tick(w);
+		operator_tick(w);
+		check_tick(w);
+		sim_http_tick(w);
 		callers_tick(w);
 		break;
 	case EVENT_CLIENT:
-		clients_act(w, (unsigned)ev->a, ev->b);
+		clients_on_timer(w, (unsigned)ev->a, ev->b);
 		break;
 	case EVENT_REPLY:
-		clients_reply(w, ev->b);
+		clients_on_reply(w, ev->b);
 		break;
 	case EVENT_READER:
-		readers_act(w, (unsigned)ev->a, ev->b);
+		readers_on_timer(w, (unsigned)ev->a, ev->b);
 		break;
 	case EVENT_FAULT:
 		fault_begin(w, ev->a);
-		callers_watch(w);
+		callers_sample_availability(w);
 		break;
-	case EVENT_END:
+	case EVENT_FAULT_END:
 		fault_end(w, ev->a);
 		break;
-	case EVENT_LOOP:
+	case EVENT_HTTP_LOOP:
 		loop_run(&w->nodes[ev->a]);
 		break;
-	case EVENT_WIRE:
-		wires_act(w, ev->a, ev->b);
+	case EVENT_HTTP_DATA:
+		sim_http_deliver(w, ev->a, ev->b);
 		break;
 	case EVENT_TOOL:
-		tools_act(w, ev->a);
+		tools_on_timer(w, ev->a);
 		break;
-	case EVENT_CALLER:
-		callers_act(w, ev->a, ev->b);
+	case EVENT_MCP_CLIENT:
+		callers_on_timer(w, ev->a, ev->b);
 		break;
 	case EVENT_HEAL:
-		heal(w);
+		end_fault_phase(w);
 		break;
 	}
 }
@@ -370,11 +371,11 @@ bool world_run(struct world *w)
 	struct event ev;
 
 	for (unsigned i = 0; i < w->n; i++)
-		world_at(w, prng_range(&w->random, 0, 300000), EVENT_START, i, 0);
+		world_schedule(w, prng_range(&w->random, 0, 300000), EVENT_START, i, 0);
 	for (size_t i = 0; i < w->plan.n; i++)
-		world_at(w, w->plan.faults[i].at_us, EVENT_FAULT, i, 0);
-	world_at(w, w->plan.length_us, EVENT_HEAL, 0, 0);
-	world_at(w, SIM_NET_TICK_US, EVENT_NET, 0, 0);
+		world_schedule(w, w->plan.faults[i].at_us, EVENT_FAULT, i, 0);
+	world_schedule(w, w->plan.length_us, EVENT_HEAL, 0, 0);
+	world_schedule(w, SIM_NET_TICK_US, EVENT_NET_TICK, 0, 0);
 	clients_start(w);
 	readers_start(w);
 	callers_start(w);
@@ -384,19 +385,19 @@ bool world_run(struct world *w)
 			break;
 		w->now_us = ev.at_us;
 		w->stats.events++;
-		dispatch(w, &ev);
+		dispatch_event(w, &ev);
 	}
 	if (!w->failed)
 		readers_check(w);
 	if (!w->failed)
 		callers_check(w);
 	if (!w->failed)
-		check_end(w);
+		check_end_of_run(w);
 	if (w->options.history != NULL)
-		check_save(w, w->options.history);
+		check_save_history(w, w->options.history);
 	for (unsigned i = 0; i < w->n; i++) {
-		w->stats.chunks_stored += w->nodes[i].disk.chunks.stored;
-		w->stats.chunks_read += w->nodes[i].disk.chunks.read;
+		w->stats.chunks_stored += w->nodes[i].disk.chunks.n_stored;
+		w->stats.chunks_read += w->nodes[i].disk.chunks.n_read;
 	}
 	w->stats.virtual_us = w->now_us;
 	return !w->failed;
@@ -410,20 +411,20 @@ struct world *world_new(const struct sim_options *options, const struct plan *pl
 	w->options = *options;
 	w->plan = *plan;
 	w->n = plan->nodes + plan->standbys;
-	w->random = world_stream(plan->seed, 1);
+	w->random = world_derive_prng(plan->seed, 1);
 	w->stats.margin_min_us = INT64_MAX;
 	for (unsigned i = 0; i < w->n; i++)
 		process_init(w, i);
 	w->net = network_new(w);
 	w->checks = checks_new(w);
 	w->clients = clients_new(w);
-	w->things = things_new(w);
+	w->objects = sim_objects_new(w);
 	w->readers = readers_new(w);
-	w->wires = wires_new(w);
+	w->http = sim_http_new(w);
 	w->tools = tools_new(w);
-	w->memories = memories_new();
-	w->callers = callers_new(w);
-	w->orders = operator_new(w);
+	w->tool_states = tool_states_new();
+	w->mcp_clients = callers_new(w);
+	w->operator_state = operator_new(w);
 	return w;
 }
 
@@ -435,19 +436,19 @@ void world_free(struct world *w)
 	w->options.trace = false;
 	for (unsigned i = 0; i < w->n; i++)
 		process_free(&w->nodes[i]);
-	callers_free(w->callers);
-	wires_free(w->wires);
+	callers_free(w->mcp_clients);
+	sim_http_free(w->http);
 	tools_free(w->tools);
-	memories_free(w->memories);
+	tool_states_free(w->tool_states);
 	clients_free(w->clients);
-	things_free(w->things);
+	sim_objects_free(w->objects);
 	readers_free(w->readers);
 	checks_free(w->checks);
 	network_free(w->net);
-	operator_free(w->orders);
+	operator_free(w->operator_state);
 	for (size_t i = 0; i < w->heap.n; i++) {
 		if (w->heap.items[i].type == EVENT_REPLY)
-			clients_forget(w->heap.items[i].b);
+			clients_discard_reply(w->heap.items[i].b);
 	}
 	free(w->heap.items);
 	free(w);

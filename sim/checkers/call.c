@@ -6,21 +6,21 @@
 #include "sim/workloads/mcp_client.h"
 
 enum {
-	SETTLE_US = 3000000, /* a fault may still affect calls for this long after it ends */
-	SILENT_US = 4000000, /* longer than any tool execution, including a restart */
+	SETTLE_US = 3000000,        /* a fault may still affect calls for this long after it ends */
+	CALL_IDLE_MAX_US = 4000000, /* longer than any tool execution, including a restart */
 };
 
-static const struct tool *tool_of(const struct tool_call *t)
+static const struct tool *called_tool(const struct tool_call *t)
 {
-	return tools_deed(t->caller->world, t->number)->tool;
+	return tools_ledger_entry(t->caller->world, t->number)->tool;
 }
 
 /* Return true if all nodes have been healthy and mutually reachable since SETTLE_US before the call
  * started. */
-static bool was_calm(const struct tool_call *t)
+static bool was_fault_free(const struct tool_call *t)
 {
 	const struct world *w = t->caller->world;
-	const int64_t since_us = t->begun_us - SETTLE_US;
+	const int64_t since_us = t->started_us - SETTLE_US;
 	const struct checks *k = w->checks;
 
 	for (unsigned i = 0; i < w->n; i++) {
@@ -28,42 +28,43 @@ static bool was_calm(const struct tool_call *t)
 			return false;
 	}
 	return k->clique == (1U << w->n) - 1 && k->clique_us < since_us &&
-	       wires_whole_since(w, since_us);
+	       sim_http_all_reachable_since(w, since_us);
 }
 
-static void check_done(const struct tool_call *t, const char *text)
+static void check_success(const struct tool_call *t, const char *text)
 {
 	struct world *w = t->caller->world;
-	const struct deed *d = tools_deed(w, t->number);
+	const struct ledger_entry *d = tools_ledger_entry(w, t->number);
 
-	if (d->memory != 0 && d->memory < t->memory)
+	if (d->state_generation != 0 && d->state_generation < t->state_generation)
 		world_fail(w, CHECK_CALL_MEMORY,
 		           "call %" PRIu64 " worked with memory %" PRIu64
 		           " after its client had met %" PRIu64,
-		           t->number, d->memory, t->memory);
-	if (t->caller->memory < d->memory)
-		t->caller->memory = d->memory;
+		           t->number, d->state_generation, t->state_generation);
+	if (t->caller->state_generation < d->state_generation)
+		t->caller->state_generation = d->state_generation;
 	if (!tools_returned(w, t->number, text))
 		world_fail(w, CHECK_CALL_STREAM,
 		           "call %" PRIu64 " is answered \"%s\", which no run returned", t->number,
 		           text);
 	/* A request that the client sends again is a new call, unless the record of the first
 	 * call's completion was lost. */
-	if (!d->tool->read_only && d->effects != d->wanted && (d->effects == 0 || was_calm(t)))
+	if (!d->tool->read_only && d->effects != d->requested &&
+	    (d->effects == 0 || was_fault_free(t)))
 		world_fail(w, CHECK_CALL_ONCE,
 		           "a client called %u times with number %" PRIu64
 		           ", was told that it is done, and it was %u times",
-		           d->wanted, t->number, d->effects);
+		           d->requested, t->number, d->effects);
 }
 
-static void check_unknown(const struct tool_call *t)
+static void check_outcome_unknown(const struct tool_call *t)
 {
 	struct world *w = t->caller->world;
 
-	if (tool_of(t)->read_only)
+	if (called_tool(t)->read_only)
 		world_fail(w, CHECK_CALL_UNKNOWN,
 		           "call %" PRIu64 " only reads, and its outcome is unknown", t->number);
-	if (was_calm(t))
+	if (was_fault_free(t))
 		world_fail(w, CHECK_CALL_UNKNOWN,
 		           "the outcome of call %" PRIu64 " is unknown, and no node was lost",
 		           t->number);
@@ -71,7 +72,7 @@ static void check_unknown(const struct tool_call *t)
 
 static void check_attempts_exhausted(const struct tool_call *t)
 {
-	if (!tool_of(t)->read_only || was_calm(t))
+	if (!called_tool(t)->read_only || was_fault_free(t))
 		world_fail(t->caller->world, CHECK_CALL_ANSWERED,
 		           "call %" PRIu64
 		           " reached the failover limit, but cannot have been restarted",
@@ -82,9 +83,10 @@ static void check_attempts_exhausted(const struct tool_call *t)
  * possible. */
 static bool has_diverged(const struct tool_call *t)
 {
-	const unsigned variants = tools_deed(t->caller->world, t->number)->asked_variants;
+	const unsigned variants =
+	    tools_ledger_entry(t->caller->world, t->number)->elicited_variants;
 
-	return (variants & (variants - 1)) != 0 && !was_calm(t);
+	return (variants & (variants - 1)) != 0 && !was_fault_free(t);
 }
 
 void check_call_ended(const struct tool_call *t, const char *text, bool is_error)
@@ -93,72 +95,73 @@ void check_call_ended(const struct tool_call *t, const char *text, bool is_error
 
 	if (strncmp(text, "Outcome unknown", 15) == 0) {
 		stats->calls[SIM_CALL_UNKNOWN]++;
-		check_unknown(t);
+		check_outcome_unknown(t);
 	} else if (strstr(text, "failed after 3 attempts") != NULL) {
 		stats->calls[SIM_CALL_EXHAUSTED]++;
 		check_attempts_exhausted(t);
 	} else if (strstr(text, "requested different input") != NULL && has_diverged(t)) {
 		stats->calls[SIM_CALL_DIVERGED]++;
 	} else if (strcmp(text, TOOL_FAILURE) == 0 &&
-	           tools_deed(t->caller->world, t->number)->failures > 0) {
+	           tools_ledger_entry(t->caller->world, t->number)->failures > 0) {
 		stats->calls[SIM_CALL_UPSTREAM_FAILED]++;
 	} else if (!is_error) {
 		stats->calls[SIM_CALL_ANSWERED]++;
-		check_done(t, text);
+		check_success(t, text);
 	} else {
 		check_call_failed(t, text);
 	}
 }
 
 /* Return true if a healthy majority, not necessarily the same one, existed throughout the call. */
-static bool was_served(const struct tool_call *t)
+static bool had_quorum(const struct tool_call *t)
 {
-	return live_electable(t->caller->world) &&
-	       t->caller->world->callers->outage_us + SETTLE_US < t->begun_us;
+	return liveness_can_elect(t->caller->world) &&
+	       t->caller->world->mcp_clients->outage_us + SETTLE_US < t->started_us;
 }
 
 /* Return true if doc/mcp.md guarantees that a node failure is invisible to this call. That requires
  * a load balancer with health checks. */
-static bool is_kept(const struct tool_call *t)
+static bool must_survive_failover(const struct tool_call *t)
 {
 	const struct caller *c = t->caller;
 
-	if (c->balancer == BALANCER_PLAIN)
+	if (c->balancer == BALANCER_TCP)
 		return false;
-	if (c->balancer == BALANCER_CHECKS && t->silenced)
+	if (c->balancer == BALANCER_HEALTH_CHECKS && t->side_post_failed)
 		return false;
-	if (mcp_resumes(c->version) && t->last[0] != '\0')
+	if (mcp_supports_resumption(c->version) && t->last_event_id[0] != '\0')
 		return true;
-	return c->balancer == BALANCER_REPEATS && !t->streams;
+	return c->balancer == BALANCER_RETRIES && !t->streaming;
 }
 
-void check_call_failed(const struct tool_call *t, const char *why)
+void check_call_failed(const struct tool_call *t, const char *reason)
 {
 	const struct caller *c = t->caller;
 	struct world *w = c->world;
 
 	w->stats.calls[SIM_CALL_FAILED]++;
-	callers_watch(w); /* the quorum may have been lost since the last tick */
-	if (t->failed != NULL && strstr(t->failed, "unknown") != NULL)
+	callers_sample_availability(w); /* the quorum may have been lost since the last tick */
+	if (t->failure_reason != NULL && strstr(t->failure_reason, "unknown") != NULL)
 		world_fail(w, CHECK_CALL_SESSION, "session %s lives, and is unknown", c->session);
-	if (was_calm(t) || (was_served(t) && is_kept(t)))
+	if (was_fault_free(t) || (had_quorum(t) && must_survive_failover(t)))
 		world_fail(w, CHECK_CALL_ANSWERED, "call %" PRIu64 " failed in a %s cluster: %s",
-		           t->number, was_calm(t) ? "calm" : "serving", why);
+		           t->number, was_fault_free(t) ? "calm" : "serving", reason);
 }
 
-void check_call_waits(const struct tool_call *t)
+void check_call_not_stuck(const struct tool_call *t)
 {
 	struct world *w = t->caller->world;
-	const struct node *n = wire_served_by(&t->wire);
-	const int64_t since_us = w->now_us - SILENT_US;
+	const struct node *n = sim_http_serving_node(&t->conn);
+	const int64_t since_us = w->now_us - CALL_IDLE_MAX_US;
 
 	/* The tool is waiting for an input response that was lost or was sent to a dead node. */
-	if (t->silenced || (!wire_is_free(&t->side) && wire_served_by(&t->side) == NULL))
+	if (t->side_post_failed ||
+	    (!sim_http_is_idle(&t->side_conn) && sim_http_serving_node(&t->side_conn) == NULL))
 		return;
-	if (n != NULL && tool_of(t)->read_only && t->wire.news_us < since_us &&
-	    w->callers->unserved_us < since_us && w->callers->outage_us < since_us &&
-	    wires_whole_since(w, since_us))
+	if (n != NULL && called_tool(t)->read_only && t->conn.last_activity_us < since_us &&
+	    w->mcp_clients->not_serving_us < since_us && w->mcp_clients->outage_us < since_us &&
+	    sim_http_all_reachable_since(w, since_us))
 		world_fail(w, CHECK_CALL_ANSWERED,
 		           "the client of call %" PRIu64 " has heard nothing from %s for %d ms",
-		           t->number, n->name, SILENT_US / 1000);
+		           t->number, n->name, CALL_IDLE_MAX_US / 1000);
 }

@@ -10,7 +10,9 @@
 #include "sim/environment/process.h"
 #include "sim/workloads/foreign_node.h"
 
-enum { DAMAGE_MEND_US = 5000000 }; /* time allowed to replicate lost data to a majority again */
+enum {
+	DATA_LOSS_REPAIR_US = 5000000
+}; /* time allowed to replicate lost data to a majority again */
 
 static const struct {
 	const char *word;
@@ -27,7 +29,7 @@ const char *check_name(enum check check)
 	return checkers[check].word;
 }
 
-void check_list(FILE *out)
+void check_print_list(FILE *out)
 {
 	for (unsigned i = 0; i < CHECKS_N; i++)
 		fprintf(out, "%-14s %s\n", checkers[i].word, checkers[i].text);
@@ -42,13 +44,14 @@ struct checks *checks_new(struct world *w)
 	(void)w;
 	assert(k != NULL);
 	k->leaders = calloc(SIM_TERMS_MAX, sizeof *k->leaders);
-	k->handed = calloc(SIM_TERMS_MAX, sizeof *k->handed);
-	k->reigns = calloc(SIM_TERMS_MAX, sizeof *k->reigns);
+	k->transfer_targets = calloc(SIM_TERMS_MAX, sizeof *k->transfer_targets);
+	k->leader_processes = calloc(SIM_TERMS_MAX, sizeof *k->leader_processes);
 	k->votes = calloc(VOTES_MAX, sizeof *k->votes);
-	k->things = calloc(THINGS_MAX, sizeof *k->things);
-	assert(k->leaders != NULL && k->reigns != NULL && k->votes != NULL && k->things != NULL);
-	k->things_first = 1;
-	k->damaged_us = INT64_MIN / 2;
+	k->objects = calloc(SIM_OBJECTS_MAX, sizeof *k->objects);
+	assert(k->leaders != NULL && k->leader_processes != NULL && k->votes != NULL &&
+	       k->objects != NULL);
+	k->first_object = 1;
+	k->data_loss_us = INT64_MIN / 2;
 	st = history_init(&k->history);
 	assert(st == ST_OK);
 	(void)st;
@@ -59,56 +62,56 @@ void checks_free(struct checks *k)
 {
 	if (k == NULL)
 		return;
-	free(k->places);
+	free(k->slots);
 	free(k->leaders);
-	free(k->handed);
-	free(k->reigns);
+	free(k->transfer_targets);
+	free(k->leader_processes);
 	free(k->votes);
-	free(k->things);
+	free(k->objects);
 	history_close(&k->history);
 	free(k);
 }
 
-struct place *check_place(struct world *w, raft_index index)
+struct log_slot *check_get_log_slot(struct world *w, raft_index index)
 {
 	struct checks *k = w->checks;
 
 	assert(index < SIM_INDEX_MAX);
-	if (index >= k->n_places) {
-		raft_index n = k->n_places == 0 ? 4096 : 2 * k->n_places;
+	if (index >= k->n_slots) {
+		raft_index n = k->n_slots == 0 ? 4096 : 2 * k->n_slots;
 
 		n = n > index ? n : index + 1;
-		k->places = realloc(k->places, n * sizeof *k->places);
-		assert(k->places != NULL);
-		memset(k->places + k->n_places, 0, (n - k->n_places) * sizeof *k->places);
-		k->n_places = n;
+		k->slots = realloc(k->slots, n * sizeof *k->slots);
+		assert(k->slots != NULL);
+		memset(k->slots + k->n_slots, 0, (n - k->n_slots) * sizeof *k->slots);
+		k->n_slots = n;
 	}
-	return &k->places[index];
+	return &k->slots[index];
 }
 
-uint64_t check_floor(const struct world *w)
+uint64_t check_max_observed_index(const struct world *w)
 {
-	return w->checks->floor;
+	return w->checks->max_observed_index;
 }
 
-void check_committed(const struct node *node, raft_index index, struct disk_mark *ret)
+void check_get_committed(const struct node *node, raft_index index, struct log_prefix *ret)
 {
-	*ret = check_place(node->world, index)->committed;
+	*ret = check_get_log_slot(node->world, index)->committed;
 }
 
-bool check_disks_damaged(const struct world *w)
+bool check_has_recent_data_loss(const struct world *w)
 {
-	return w->now_us - w->checks->damaged_us < DAMAGE_MEND_US;
+	return w->now_us - w->checks->data_loss_us < DATA_LOSS_REPAIR_US;
 }
 
-int64_t check_damaged_us(const struct world *w)
+int64_t check_last_data_loss_us(const struct world *w)
 {
-	return w->checks->damaged_us;
+	return w->checks->data_loss_us;
 }
 
-void check_started(struct node *node)
+void check_on_start(struct node *node)
 {
-	struct watched *watch = &node->world->checks->watches[node->at];
+	struct node_watch *watch = &node->world->checks->watches[node->index];
 
 	watch->led_term = 0;
 	watch->commit = 0;
@@ -116,31 +119,31 @@ void check_started(struct node *node)
 	watch->seen_index = 0;
 	watch->newer_us = 0;
 	watch->config_us = node->world->now_us;
-	shutdown_started(node);
-	snapshotter_started(node);
+	shutdown_check_on_start(node);
+	snapshot_check_on_start(node);
 }
 
-void check_wiped(struct node *node, bool lost)
+void check_on_disk_wiped(struct node *node, bool data_lost)
 {
-	struct watched *watch = &node->world->checks->watches[node->at];
+	struct node_watch *watch = &node->world->checks->watches[node->index];
 
-	if (lost)
-		node->world->checks->damaged_us = node->world->now_us;
+	if (data_lost)
+		node->world->checks->data_loss_us = node->world->now_us;
 	watch->raft_id = 0;
-	watch->told_term = 0;
+	watch->reported_vote_term = 0;
 	watch->boot = 0;
 	watch->stopped = false;
 }
 
-void check_rotten(struct node *node)
+void check_on_disk_corrupted(struct node *node)
 {
-	node->world->checks->damaged_us = node->world->now_us;
+	node->world->checks->data_loss_us = node->world->now_us;
 }
 
 void check_identity(struct node *node, const struct identity *id)
 {
 	struct world *w = node->world;
-	struct watched *watch = &w->checks->watches[node->at];
+	struct node_watch *watch = &w->checks->watches[node->index];
 
 	if (id->raft_id == watch->raft_id && id->boot < watch->boot)
 		world_fail(w, CHECK_IDENTITY, "boot counter of %s went back from %llu to %llu",
@@ -161,10 +164,10 @@ void check_identity(struct node *node, const struct identity *id)
 /* Verify that the node computes quorums from the latest configuration in its log. */
 static void check_config(struct node *node)
 {
-	struct watched *watch = &node->world->checks->watches[node->at];
-	const struct raft_view *view = core_view(node->core);
-	const struct disk_mark last = disk_last(&node->disk);
-	uint64_t hash = member_hash(view);
+	struct node_watch *watch = &node->world->checks->watches[node->index];
+	const struct raft_view *view = core_raft_view(node->core);
+	const struct log_prefix last = disk_last_prefix(&node->disk);
+	uint64_t hash = member_config_hash(view);
 
 	/* The log is empty while a snapshot from the leader is being installed, so skip the
 	 * comparison. */
@@ -174,65 +177,66 @@ static void check_config(struct node *node)
 	if (hash == watch->config_hash)
 		return;
 	watch->config_hash = hash;
-	watch->before = watch->voters;
-	watch->voters = check_voters(view);
+	watch->prev_voters = watch->voters;
+	watch->voters = check_get_voters(view);
 	watch->config_us = node->world->now_us;
 }
 
-void check_turn(struct node *node)
+void check_after_iteration(struct node *node)
 {
-	stranger_turn(node);
-	if (!core_view(node->core)->started)
+	foreign_node_check(node);
+	if (!core_raft_view(node->core)->started)
 		return;
 	check_config(node);
-	release_turn(node);
-	log_turn(node);
-	member_turn(node);
-	snapshotter_turn(node);
-	lease_turn(node);
-	shutdown_turn(node);
-	session_turn(node);
-	thing_turn(node);
+	release_check_node(node);
+	log_check_node(node);
+	member_track_config(node);
+	snapshot_check_node(node);
+	lease_check_node(node);
+	shutdown_check_node(node);
+	session_check_node(node);
+	object_check_node(node);
 }
 
 /* Record that a follower acknowledged its leader in a heartbeat or forwarded read. Such
  * acknowledgments count toward read confirmations. */
-static void note_statement(struct node *from)
+static void record_leader_ack(struct node *from)
 {
-	const struct raft_view *view = core_view(from->core);
-	struct watched *watch = &from->world->checks->watches[from->at];
-	struct statement *oldest = &watch->said[0];
+	const struct raft_view *view = core_raft_view(from->core);
+	struct node_watch *watch = &from->world->checks->watches[from->index];
+	struct leader_ack *oldest = &watch->acks[0];
 
 	if (!view->started || view->role != ROLE_FOLLOWER || view->leader_id == 0)
 		return;
-	for (unsigned i = 0; i < STATEMENTS; i++) {
-		struct statement *s = &watch->said[i];
+	for (unsigned i = 0; i < LEADER_ACKS_MAX; i++) {
+		struct leader_ack *s = &watch->acks[i];
 
 		if (s->voter == view->self_id && s->term == view->term &&
 		    s->leader_id == view->leader_id) {
-			s->said_us = process_now(from);
+			s->sent_us = process_now(from);
 			return;
 		}
-		if (s->said_us < oldest->said_us)
+		if (s->sent_us < oldest->sent_us)
 			oldest = s;
 	}
-	*oldest = (struct statement){view->self_id, view->term, view->leader_id, process_now(from)};
+	*oldest =
+	    (struct leader_ack){view->self_id, view->term, view->leader_id, process_now(from)};
 }
 
-void check_sent(struct node *from, const struct node *to, const uint8_t *bytes, size_t len)
+void check_on_send(struct node *from, const struct node *to, const uint8_t *bytes, size_t len)
 {
 	if (bytes[0] == 'C') {
-		note_statement(from);
-		promise_sent(from, bytes + 1, len - 1);
+		record_leader_ack(from);
+		promise_check_on_send(from, bytes + 1, len - 1);
 	} else if (bytes[0] == 'R') {
-		vote_sent(from, to, bytes + 1, len - 1);
+		vote_check_on_send(from, to, bytes + 1, len - 1);
 	} else if (bytes[0] == 'F' && bytes[2] == FORWARD_READ) {
-		note_statement(from);
+		record_leader_ack(from);
 	}
 }
 
-void check_time(struct world *w)
+void check_tick(struct world *w)
 {
-	live_time(w);
-	thing_time(w);
+	liveness_check_tick(w);
+	object_check_tick(w);
 }

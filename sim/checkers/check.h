@@ -97,18 +97,18 @@ enum check {
 
 struct checks;
 struct core_event;
-struct disk_mark;
+struct log_prefix;
 struct identity;
 struct node;
 struct op;
-struct thing_seen;
+struct sim_object_view;
 struct world;
 
 /* Return a checker's name as used in failure messages, such as "one-leader". */
 const char *check_name(enum check check);
 
 /* Print the name and failure condition of every checker, one per line. */
-void check_list(FILE *out);
+void check_print_list(FILE *out);
 
 /* Allocate the checker state for a simulation run. Release it with checks_free(). */
 struct checks *checks_new(struct world *w);
@@ -117,22 +117,22 @@ struct checks *checks_new(struct world *w);
 void checks_free(struct checks *k);
 
 /* Reset the checkers' per-process state after a node's process has started. */
-void check_started(struct node *node);
+void check_on_start(struct node *node);
 /* Check a node's failure to start. Returns true if the cause is that its release is too old for the
  * state on its disk. */
-bool check_refused_start(struct node *node);
+bool check_start_failure(struct node *node);
 /* Notify the checkers that a node's disk was wiped. data_lost is true if the node was a member and
  * held data that other members rely on. */
-void check_wiped(struct node *node, bool lost);
+void check_on_disk_wiped(struct node *node, bool data_lost);
 
 /* Notify the checkers that data on a node's disk was corrupted. */
-void check_rotten(struct node *node);
+void check_on_disk_corrupted(struct node *node);
 
 /* Run all per-node invariant checks after one iteration of the node's event loop. */
-void check_turn(struct node *node);
+void check_after_iteration(struct node *node);
 
 /* Inspect a message sent to a peer, to track votes, promises and leader acknowledgments. */
-void check_sent(struct node *from, const struct node *to, const uint8_t *bytes, size_t len);
+void check_on_send(struct node *from, const struct node *to, const uint8_t *bytes, size_t len);
 
 /* Verify a node's identity: its boot counter must not decrease, and all nodes must have the same
  * cluster ID. */
@@ -142,48 +142,50 @@ void check_identity(struct node *node, const struct identity *id);
 void check_event(struct node *node, const struct core_event *ev);
 
 /* Verify the Log Matching property for an entry that a node appended at index. */
-void check_appended(struct node *node, raft_index index, const struct disk_mark *mark);
+void check_on_append(struct node *node, raft_index index, const struct log_prefix *prefix);
 
 /* Record a node's persisted vote and verify that it is the node's only vote in that term. */
-void check_voted(struct node *node, raft_term term, raft_id vote);
+void check_on_vote(struct node *node, raft_term term, raft_id vote);
 
 /* Run the periodic liveness and expiry checks. Called every SIM_NET_TICK_US. */
-void check_time(struct world *w);
+void check_tick(struct world *w);
 /* Verify an event delivered to a stream reader. The reader saw that operation op appended the event
  * to the given stream of the workload object identified by number. */
-void check_followed(struct world *w, uint64_t number, uint32_t stream, uint64_t event, uint64_t op);
+void check_delivered_event(struct world *w, uint64_t number, uint32_t stream, uint64_t event,
+                           uint64_t op);
 /* Recompute the healthy majority when a fault begins, because the fault may end before the next
  * periodic check. */
-void check_faulted(struct world *w);
+void check_on_fault(struct world *w);
 /* Record an instantaneous fault on a node. If the node is in the healthy majority, this restarts
  * that majority's fault-free period. */
-void check_disturbed(struct node *node);
+void check_on_transient_fault(struct node *node);
 
 /* Record the invocation of a client operation, for the linearizability and object checkers. */
-void check_invoked(struct world *w, const struct op *op);
+void check_on_invoke(struct world *w, const struct op *op);
 
 /* Verify the reply to a client's read or write at the moment the node sends it. */
-void check_reply(struct node *node, const struct op *answer);
+void check_reply(struct node *node, const struct op *reply);
 /* Verify the reply to an operation on a workload object at the moment the node sends it. seen is
  * the object state that was read. */
-void check_thing_reply(struct node *node, const struct op *answer, const struct thing_seen *seen);
+void check_object_reply(struct node *node, const struct op *reply,
+                        const struct sim_object_view *seen);
 
 /* Record and verify the outcome of an operation when its client learns it. */
-void check_op(struct world *w, const struct op *op);
+void check_op_outcome(struct world *w, const struct op *op);
 
 /* Run the end-of-run checks: all members have served clients, replicas agree, and the client
  * history is linearizable. */
-void check_end(struct world *w);
+void check_end_of_run(struct world *w);
 
 /* Write the history of client operations to out as JSON lines. Errors are printed to stderr. */
-void check_save(struct world *w, FILE *out);
+void check_save_history(struct world *w, FILE *out);
 
 /* Return the highest log index that any client has observed. */
-uint64_t check_floor(const struct world *w);
+uint64_t check_max_observed_index(const struct world *w);
 /* Return the virtual time of the most recent data loss on any node's disk. */
-int64_t check_damaged_us(const struct world *w);
+int64_t check_last_data_loss_us(const struct world *w);
 /* Store the fingerprint of the committed log up to index in *ret. It is all zeros if the entry is
  * not known to be committed. */
-void check_committed(const struct node *node, raft_index index, struct disk_mark *ret);
+void check_get_committed(const struct node *node, raft_index index, struct log_prefix *ret);
 
 #endif

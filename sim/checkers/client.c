@@ -9,21 +9,21 @@
 #include "sim/checkers/internal.h"
 #include "sim/environment/member.h"
 
-static void check_place_in_time(struct world *w, const struct op *op)
+static void check_not_stale(struct world *w, const struct op *op)
 {
-	bool write = !op_reads(op->kind);
-	uint64_t place = write ? op->revision : op->index;
+	bool write = !op_is_read(op->kind);
+	uint64_t index = write ? op->revision : op->index;
 
 	if (write && op->result != RESULT_OK)
 		return;
-	if (place < op->floor || (write && place == op->floor))
+	if (index < op->min_index || (write && index == op->min_index))
 		world_fail(w, CHECK_LINEARIZABLE,
 		           "operation %" PRIu64 " (%s) of client %u at %s is at entry %" PRIu64
 		           ", entry %" PRIu64 " had been shown before it was asked",
 		           op->id, write ? "write" : "read", op->client, w->nodes[op->node].name,
-		           place, op->floor);
-	if (place > w->checks->floor)
-		w->checks->floor = place;
+		           index, op->min_index);
+	if (index > w->checks->max_observed_index)
+		w->checks->max_observed_index = index;
 }
 
 /* --- Values -------------------------------------------------------------------------- */
@@ -53,17 +53,17 @@ static bool check_writer(struct world *w, const struct op *op, const struct op *
 	}
 	revision = &w->checks->revisions[put->id - 1];
 	if (*revision == 0)
-		*revision = took_effect(put) ? put->revision : op->change;
-	if (*revision != op->change) {
+		*revision = took_effect(put) ? put->revision : op->read_revision;
+	if (*revision != op->read_revision) {
 		world_fail(w, CHECK_ONCE,
 		           "operation %" PRIu64 " wrote at entry %" PRIu64 " and again at %" PRIu64,
-		           put->id, *revision, op->change);
+		           put->id, *revision, op->read_revision);
 		return false;
 	}
 	return true;
 }
 
-static void tell_lost(struct world *w, const struct op *op, uint64_t lost)
+static void report_lost_write(struct world *w, const struct op *op, uint64_t lost)
 {
 	world_fail(w, CHECK_LINEARIZABLE,
 	           "operation %" PRIu64 " at entry %" PRIu64 " does not show operation %" PRIu64,
@@ -75,40 +75,41 @@ static void tell_lost(struct world *w, const struct op *op, uint64_t lost)
  * by their highest revision. */
 static void check_present(struct world *w, const struct op *op)
 {
-	struct ended *ended = &w->checks->ended[op->session];
-	struct ended run = {0, 0};
-	uint64_t id = clients_newest_change(w, op->session);
+	struct completed_writes *completed = &w->checks->completed[op->session];
+	struct completed_writes run = {0, 0};
+	uint64_t id = clients_latest_write(w, op->session);
 	const struct op *x;
 
-	for (; id > ended->id || (id != 0 && ended->revision > op->change); id = x->before) {
-		x = clients_op(w, id);
-		if (took_effect(x) && x->revision > op->change && x->revision <= op->index) {
-			tell_lost(w, op, id);
+	for (; id > completed->id || (id != 0 && completed->revision > op->read_revision);
+	     id = x->prev_write) {
+		x = clients_find_op(w, id);
+		if (took_effect(x) && x->revision > op->read_revision && x->revision <= op->index) {
+			report_lost_write(w, op, id);
 			return;
 		}
-		if (x->outcome == OUTCOME_NONE && id > ended->id)
-			run = (struct ended){0, 0};
+		if (x->outcome == OUTCOME_NONE && id > completed->id)
+			run = (struct completed_writes){0, 0};
 		else if (run.id == 0)
 			run.id = id;
 		if (took_effect(x) && x->revision > run.revision)
 			run.revision = x->revision;
 	}
-	if (run.id > ended->id)
-		ended->id = run.id;
-	if (run.revision > ended->revision)
-		ended->revision = run.revision;
+	if (run.id > completed->id)
+		completed->id = run.id;
+	if (run.revision > completed->revision)
+		completed->revision = run.revision;
 }
 
 /* Verify a read that found no session: no acknowledged write may precede it, unless a delete
  * explains the absence. */
 static void check_absent(struct world *w, const struct op *op)
 {
-	uint64_t id = clients_newest_change(w, op->session);
+	uint64_t id = clients_latest_write(w, op->session);
 	uint64_t lost = 0;
 	const struct op *x;
 
-	for (; id != 0; id = x->before) {
-		x = clients_op(w, id);
+	for (; id != 0; id = x->prev_write) {
+		x = clients_find_op(w, id);
 		if (x->kind == OP_DELETE &&
 		    (x->outcome == OUTCOME_NONE || x->outcome == OUTCOME_UNKNOWN ||
 		     (took_effect(x) && x->revision <= op->index)))
@@ -117,27 +118,27 @@ static void check_absent(struct world *w, const struct op *op)
 			lost = id;
 	}
 	if (lost != 0)
-		tell_lost(w, op, lost);
+		report_lost_write(w, op, lost);
 }
 
 static void check_value(struct world *w, const struct op *op)
 {
 	if (!op->present)
 		check_absent(w, op);
-	else if (op->value == 0 || check_writer(w, op, clients_op(w, op->value)))
+	else if (op->value == 0 || check_writer(w, op, clients_find_op(w, op->value)))
 		check_present(w, op);
 }
 
-void check_op(struct world *w, const struct op *op)
+void check_op_outcome(struct world *w, const struct op *op)
 {
-	struct watched *watch = &w->checks->watches[op->node];
+	struct node_watch *watch = &w->checks->watches[op->node];
 
-	judge_answer(w, op);
-	thing_outcome(w, op);
+	history_record_outcome(w, op);
+	object_check_on_outcome(w, op);
 	/* Retried operations are exempt: their first attempt went to a node that has since been
 	 * removed. */
 	if (w->settled_us > 0 && op->invoked_us >= w->settled_us && op->outcome != OUTCOME_OK &&
-	    op->attempts == 1 && member_serves(w, op->node))
+	    op->attempts == 1 && member_is_current(w, op->node))
 		world_fail(w, CHECK_HEALS, "operation %" PRIu64 " at %s failed after healing",
 		           op->id, w->nodes[op->node].name);
 	if (op->outcome != OUTCOME_OK)
@@ -145,7 +146,7 @@ void check_op(struct world *w, const struct op *op)
 	watch->ok_us = w->now_us;
 	if (w->settled_us > 0 && op->invoked_us >= w->settled_us)
 		watch->ops_ok++;
-	check_place_in_time(w, op);
+	check_not_stale(w, op);
 	if (op->kind == OP_READ)
 		check_value(w, op);
 }

@@ -13,49 +13,49 @@
 #include "sim/environment/member.h"
 
 enum {
-	EXPIRED_LATE_MS = 2000,   /* maximum expiry delay after the grace period */
-	USE_WRITTEN_US = 2000000, /* deadline for recording a use in the log */
-	DRIFT_SHARE = 50,         /* clock rates may differ by less than 1/50 */
-	BATCH_HEAD_BYTES = 4,     /* size of the header before a log entry's commands */
-	BATCH_COUNT_BYTES = 2,    /* size of the command count within that header */
+	EXPIRY_DELAY_MAX_MS = 2000,      /* maximum expiry delay after the grace period */
+	USE_RECORD_TIMEOUT_US = 2000000, /* deadline for recording a use in the log */
+	DRIFT_DIVISOR = 50,              /* clock rates may differ by less than 1/50 */
+	BATCH_HEADER_BYTES = 4,          /* size of the header before a log entry's commands */
+	BATCH_COUNT_BYTES = 2,           /* size of the command count within that header */
 };
 
 /* --- Log access ------------------------------------------------------------------------------ */
 
 /* Return the committed entry at index from any node's disk, or NULL if no disk still has it. */
-static const struct disk_entry *entry_at(struct world *w, uint64_t index)
+static const struct disk_entry *find_committed_entry(struct world *w, uint64_t index)
 {
-	uint64_t chain = check_place(w, index)->committed.chain;
+	uint64_t chain = check_get_log_slot(w, index)->committed.chain;
 
 	for (unsigned i = 0; i < w->n && chain != 0; i++) {
 		const struct disk_image *m = &w->nodes[i].disk.image;
 
 		if (index >= m->start && index < m->start + m->n &&
-		    m->entries[index - m->start].mark.chain == chain)
+		    m->entries[index - m->start].prefix.chain == chain)
 			return &m->entries[index - m->start];
 	}
 	return NULL;
 }
 
-struct commands {
+struct command_iter {
 	struct cursor c;
 	uint16_t left;
 };
 
-static bool commands_of(const struct disk_entry *e, struct commands *ret)
+static bool command_iter_init(const struct disk_entry *e, struct command_iter *ret)
 {
 	const uint8_t *head;
 
 	ret->c = cursor_of(e->bytes, e->len);
 	return e->type == RAFT_COMMAND &&
-	       cursor_bytes(&ret->c, BATCH_HEAD_BYTES - BATCH_COUNT_BYTES, &head) == ST_OK &&
+	       cursor_bytes(&ret->c, BATCH_HEADER_BYTES - BATCH_COUNT_BYTES, &head) == ST_OK &&
 	       cursor_u16(&ret->c, &ret->left) == ST_OK;
 }
 
-static bool commands_next(struct commands *commands, struct command *ret)
+static bool command_iter_next(struct command_iter *commands, struct command *ret)
 {
 	const uint8_t *bytes;
-	struct fault fault;
+	struct parse_error fault;
 	uint32_t len;
 
 	return commands->left-- > 0 && cursor_u32(&commands->c, &len) == ST_OK &&
@@ -65,7 +65,8 @@ static bool commands_next(struct commands *commands, struct command *ret)
 
 /* Return true if cmd is an expire command that lists id. *ret_active_ms then holds the time of last
  * use as seen by the proposer. */
-static bool names(const struct command *cmd, const struct session_id *id, int64_t *ret_active_ms)
+static bool expire_lists_id(const struct command *cmd, const struct session_id *id,
+                            int64_t *ret_active_ms)
 {
 	struct cursor list = cmd->list;
 	const uint8_t *bytes;
@@ -89,16 +90,16 @@ static bool names(const struct command *cmd, const struct session_id *id, int64_
 
 /* Get the timestamp of an operation's command from the log entry where it took effect. Returns
  * false if it is not found. */
-static bool stamp_of(struct world *w, const struct op *op, int64_t *ret)
+static bool find_op_timestamp(struct world *w, const struct op *op, int64_t *ret)
 {
-	const struct disk_entry *e = entry_at(w, op->revision);
-	struct commands commands;
+	const struct disk_entry *e = find_committed_entry(w, op->revision);
+	struct command_iter commands;
 	struct command cmd;
 
-	if (e == NULL || !commands_of(e, &commands))
+	if (e == NULL || !command_iter_init(e, &commands))
 		return false;
-	while (commands_next(&commands, &cmd)) {
-		if (!op_sent(op, &things_at(w, op->thing)->id, &cmd))
+	while (command_iter_next(&commands, &cmd)) {
+		if (!op_matches_command(op, &sim_objects_get(w, op->object)->id, &cmd))
 			continue;
 		*ret = cmd.head.now_ms;
 		return true;
@@ -106,110 +107,111 @@ static bool stamp_of(struct world *w, const struct op *op, int64_t *ret)
 	return false;
 }
 
-void expiry_present(struct world *w, uint64_t number, uint64_t index, const struct thing_seen *seen)
+void expiry_on_present(struct world *w, uint64_t number, uint64_t index,
+                       const struct sim_object_view *seen)
 {
-	struct thing_watch *t = thing_watch(w, number);
-	const struct op *use = clients_op(w, t->use);
+	struct object_tracker *t = object_tracker_get(w, number);
+	const struct op *use = clients_find_op(w, t->access_op);
 	int64_t stamp_ms;
 
 	if (seen->active_ms < t->active_ms)
-		thing_fail(w, CHECK_EXPIRY, number,
-		           "its last use goes back from %" PRId64 " to %" PRId64
-		           " at entry %" PRIu64,
-		           t->active_ms, seen->active_ms, index);
+		object_fail(w, CHECK_EXPIRY, number,
+		            "its last use goes back from %" PRId64 " to %" PRId64
+		            " at entry %" PRIu64,
+		            t->active_ms, seen->active_ms, index);
 	if (seen->active_ms != t->active_ms)
 		t->active_us = w->now_us;
 	t->active_ms = seen->active_ms;
 	if (use == NULL || w->checks->revisions[use->id - 1] > index)
 		return;
-	t->use = 0;
-	if (stamp_of(w, use, &stamp_ms) && seen->active_ms < stamp_ms)
-		thing_fail(w, CHECK_EXPIRY, number,
-		           "it was used at %" PRId64 " (operation %" PRIu64
-		           "), its state says %" PRId64,
-		           stamp_ms, use->id, seen->active_ms);
+	t->access_op = 0;
+	if (find_op_timestamp(w, use, &stamp_ms) && seen->active_ms < stamp_ms)
+		object_fail(w, CHECK_EXPIRY, number,
+		            "it was used at %" PRId64 " (operation %" PRIu64
+		            "), its state says %" PRId64,
+		            stamp_ms, use->id, seen->active_ms);
 }
 
-void expiry_written(struct world *w, const struct op *op)
+void expiry_on_write(struct world *w, const struct op *op)
 {
-	struct thing_watch *t = thing_watch(w, op->thing);
+	struct object_tracker *t = object_tracker_get(w, op->object);
 
-	t->use = op->id;
-	if (op->invoked_us > t->alive_us)
-		t->alive_us = op->invoked_us;
+	t->access_op = op->id;
+	if (op->invoked_us > t->acked_access_us)
+		t->acked_access_us = op->invoked_us;
 }
 
 /* --- Expiry ---------------------------------------------------------------------------------- */
 
 /* Result of scanning a range of the log for commands that expire one object. */
-struct ending {
-	bool named;         /* an expire command lists the object */
+struct expiry_evidence {
+	bool found;         /* an expire command lists the object */
 	int64_t expired_ms; /* timestamp of the latest such command */
 	int64_t active_ms;  /* time of last use according to that command */
 	bool due;           /* at least one command is valid (a new leader may repeat an expiry) */
-	bool whole;         /* all entries in the range were available */
+	bool complete;      /* all entries in the range were available */
 };
 
-static void read_entry(const struct disk_entry *e, const struct thing *thing, int64_t used_ms,
-                       struct ending *ret)
+static void scan_entry(const struct disk_entry *e, const struct sim_object *object, int64_t used_ms,
+                       struct expiry_evidence *ret)
 {
-	struct commands commands;
+	struct command_iter commands;
 	struct command cmd;
 
-	if (!commands_of(e, &commands))
+	if (!command_iter_init(e, &commands))
 		return;
-	while (commands_next(&commands, &cmd)) {
+	while (command_iter_next(&commands, &cmd)) {
 		int64_t active_ms;
 
-		if (!names(&cmd, &thing->id, &active_ms))
+		if (!expire_lists_id(&cmd, &object->id, &active_ms))
 			continue;
-		if (ret->named && active_ms > ret->active_ms)
+		if (ret->found && active_ms > ret->active_ms)
 			ret->due = false; /* used since, so the earlier expire had no effect */
-		ret->named = true;
+		ret->found = true;
 		ret->expired_ms = cmd.head.now_ms;
 		ret->active_ms = active_ms;
-		ret->due |= thing->ttl_ms > 0 && active_ms >= used_ms &&
-		            cmd.head.now_ms >= active_ms + (int64_t)thing->ttl_ms;
+		ret->due |= object->ttl_ms > 0 && active_ms >= used_ms &&
+		            cmd.head.now_ms >= active_ms + (int64_t)object->ttl_ms;
 	}
 }
 
 /* Verify that an expired object lasted its full TTL in virtual time, allowing for clock drift. */
-static void check_lived(struct world *w, uint64_t number)
+static void check_min_lifetime(struct world *w, uint64_t number)
 {
-	const int64_t ttl_us = (int64_t)things_at(w, number)->ttl_ms * 1000;
-	const int64_t lived_us = w->now_us - thing_watch(w, number)->alive_us;
+	const int64_t ttl_us = (int64_t)sim_objects_get(w, number)->ttl_ms * 1000;
+	const int64_t lived_us = w->now_us - object_tracker_get(w, number)->acked_access_us;
 
-	if (!w->wild_clocks && lived_us < ttl_us - ttl_us / DRIFT_SHARE)
-		thing_fail(w, CHECK_EXPIRY, number,
-		           "it was ended %" PRId64 " ms after its last use, to live for %" PRId64
-		           " ms",
-		           lived_us / 1000, ttl_us / 1000);
+	if (!w->untrusted_clocks && lived_us < ttl_us - ttl_us / DRIFT_DIVISOR)
+		object_fail(w, CHECK_EXPIRY, number,
+		            "it was ended %" PRId64 " ms after its last use, to live for %" PRId64
+		            " ms",
+		            lived_us / 1000, ttl_us / 1000);
 }
 
-void expiry_gone(struct world *w, uint64_t number, uint64_t before, uint64_t index)
+void expiry_on_removed(struct world *w, uint64_t number, uint64_t before, uint64_t index)
 {
-	const struct thing *thing = things_at(w, number);
-	int64_t active_ms = thing_watch(w, number)->active_ms;
-	struct ending end = {.whole = true};
+	const struct sim_object *object = sim_objects_get(w, number);
+	int64_t active_ms = object_tracker_get(w, number)->active_ms;
+	struct expiry_evidence scan = {.complete = true};
 
 	for (uint64_t at = before + 1; at <= index; at++) {
-		const struct disk_entry *e = entry_at(w, at);
+		const struct disk_entry *e = find_committed_entry(w, at);
 
 		if (e != NULL)
-			read_entry(e, thing, active_ms, &end);
+			scan_entry(e, object, active_ms, &scan);
 		else
-			end.whole = false;
+			scan.complete = false;
 	}
-	if (!end.named && (thing->ttl_ms == 0 || end.whole))
-		thing_fail(w, CHECK_EXPIRY, number,
-		           "it is gone at entry %" PRIu64 ", and nobody ended it", index);
-	if (end.named && !end.due)
-		thing_fail(w, CHECK_EXPIRY, number,
-		           "it was ended at %" PRId64 " as last used at %" PRId64
-		           ", though used at %" PRId64 " to live for %" PRIu64 " ms",
-		           end.expired_ms, end.active_ms, active_ms, thing->ttl_ms);
-	if (end.named)
-		check_lived(w, number);
+	if (!scan.found && (object->ttl_ms == 0 || scan.complete))
+		object_fail(w, CHECK_EXPIRY, number,
+		            "it is gone at entry %" PRIu64 ", and nobody ended it", index);
+	if (scan.found && !scan.due)
+		object_fail(w, CHECK_EXPIRY, number,
+		            "it was ended at %" PRId64 " as last used at %" PRId64
+		            ", though used at %" PRId64 " to live for %" PRIu64 " ms",
+		            scan.expired_ms, scan.active_ms, active_ms, object->ttl_ms);
+	if (scan.found)
+		check_min_lifetime(w, number);
 }
 
 /* --- Liveness in the absence of faults ------------------------------------------------------- */
@@ -220,57 +222,59 @@ static int64_t log_ms(const struct node *leader)
 	return leader->core->log_clock.time_us / 1000;
 }
 
-void expiry_used(struct node *node, uint64_t number, const struct thing_seen *seen)
+void expiry_on_read(struct node *node, uint64_t number, const struct sim_object_view *seen)
 {
 	struct world *w = node->world;
-	struct use_watch *u = &thing_watch(w, number)->used;
+	struct pending_access *u = &object_tracker_get(w, number)->pending_access;
 	const struct node *leader = member_leader(w);
 
 	if (w->settled_us == 0 || leader == NULL || u->at_us != 0 || seen->ttl_ms == 0 ||
 	    seen->active_ms + seen->ttl_ms <= log_ms(leader))
 		return;
-	*u = (struct use_watch){w->now_us, core_view(leader->core)->term, log_ms(leader), node->at,
-	                        node->life};
+	*u = (struct pending_access){w->now_us, core_raft_view(leader->core)->term, log_ms(leader),
+	                             node->index, node->generation};
 }
 
-static void check_use(struct node *leader, uint64_t number, const struct thing_seen *seen)
+static void check_use_recorded(struct node *leader, uint64_t number,
+                               const struct sim_object_view *seen)
 {
 	struct world *w = leader->world;
-	struct thing_watch *t = thing_watch(w, number);
-	const struct use_watch u = t->used;
+	struct object_tracker *t = object_tracker_get(w, number);
+	const struct pending_access u = t->pending_access;
 
-	if (u.at_us == 0 || w->now_us - u.at_us < USE_WRITTEN_US)
+	if (u.at_us == 0 || w->now_us - u.at_us < USE_RECORD_TIMEOUT_US)
 		return;
-	t->used.at_us = 0;
-	if (u.term != core_view(leader->core)->term || u.life != w->nodes[u.node].life ||
-	    t->ends > 0 || (seen->present && seen->active_ms >= u.log_ms))
+	t->pending_access.at_us = 0;
+	if (u.term != core_raft_view(leader->core)->term ||
+	    u.generation != w->nodes[u.node].generation || t->n_deletes > 0 ||
+	    (seen->present && seen->active_ms >= u.log_ms))
 		return;
-	thing_fail(w, CHECK_EXPIRY, number, "it was read at %" PRId64 " at %s, and %s", u.log_ms,
-	           w->nodes[u.node].name, seen->present ? "nobody noted that" : "ended");
+	object_fail(w, CHECK_EXPIRY, number, "it was read at %" PRId64 " at %s, and %s", u.log_ms,
+	            w->nodes[u.node].name, seen->present ? "nobody noted that" : "ended");
 }
 
 /* Return true if an object should have expired by now in virtual time, counting from its last use
  * or the cluster's recovery, whichever is later. */
 static bool is_overdue(struct world *w, uint64_t number, int64_t ttl_ms)
 {
-	const int64_t active_us = thing_watch(w, number)->active_us;
+	const int64_t active_us = object_tracker_get(w, number)->active_us;
 	const int64_t since_us = active_us > w->settled_us ? active_us : w->settled_us;
 	const int64_t due_ms =
-	    ttl_ms + ttl_ms / DRIFT_SHARE + HOUSEKEEPING_GRACE_MS + EXPIRED_LATE_MS;
+	    ttl_ms + ttl_ms / DRIFT_DIVISOR + HOUSEKEEPING_GRACE_MS + EXPIRY_DELAY_MAX_MS;
 
-	return !w->wild_clocks && w->settled_us > 0 && w->now_us - since_us > due_ms * 1000;
+	return !w->untrusted_clocks && w->settled_us > 0 && w->now_us - since_us > due_ms * 1000;
 }
 
-void expiry_time(struct node *leader, uint64_t number, const struct thing_seen *seen)
+void expiry_check_periodic(struct node *leader, uint64_t number, const struct sim_object_view *seen)
 {
 	int64_t due_ms = seen->active_ms + seen->ttl_ms;
 
-	check_use(leader, number, seen);
+	check_use_recorded(leader, number, seen);
 	if (seen->present && seen->ttl_ms > 0 &&
-	    (due_ms + HOUSEKEEPING_GRACE_MS + EXPIRED_LATE_MS < log_ms(leader) ||
+	    (due_ms + HOUSEKEEPING_GRACE_MS + EXPIRY_DELAY_MAX_MS < log_ms(leader) ||
 	     is_overdue(leader->world, number, seen->ttl_ms)))
-		thing_fail(leader->world, CHECK_EXPIRY, number,
-		           "its time was over at %" PRId64 ", now it is %" PRId64
-		           " at the leader and it is still there",
-		           due_ms, log_ms(leader));
+		object_fail(leader->world, CHECK_EXPIRY, number,
+		            "its time was over at %" PRId64 ", now it is %" PRId64
+		            " at the leader and it is still there",
+		            due_ms, log_ms(leader));
 }

@@ -7,26 +7,26 @@
 #include "sim/workloads/client.h"
 #include "sim/world.h"
 
-enum { VOTES_MAX = 1 << 14, STATEMENTS = 4 };
+enum { VOTES_MAX = 1 << 14, LEADER_ACKS_MAX = 4 };
 
 /* One out of this many snapshots is reassembled to verify its content. */
-enum { CONTENT_EVERY = 16 };
+enum { SNAPSHOT_VERIFY_INTERVAL = 16 };
 
 /* All entries that any node has held at one Raft log index, one per term. */
-struct place {
+struct log_slot {
 	unsigned n;
-	struct disk_mark marks[SIM_TERMS_PER_INDEX];
-	struct disk_mark committed; /* the committed entry, or all zeros if none */
-	raft_term seen_term;        /* term of the first node seen to know of the commit */
-	uint64_t digest;            /* store digest after this entry, or 0 if not yet seen */
+	struct log_prefix entries[SIM_TERMS_PER_INDEX];
+	struct log_prefix committed; /* the committed entry, or all zeros if none */
+	raft_term seen_term;         /* term of the first node seen to know of the commit */
+	uint64_t digest;             /* store digest after this entry, or 0 if not yet seen */
 };
 
 /* A follower's most recent acknowledgment of a given leader and term. */
-struct statement {
+struct leader_ack {
 	uint64_t voter; /* Raft ID of the follower's incarnation */
 	uint64_t term;
 	uint64_t leader_id;
-	int64_t said_us;
+	int64_t sent_us;
 };
 
 /* A follower's promise to its leader not to vote for another candidate, as last sent in a
@@ -48,7 +48,7 @@ struct session_watch {
 };
 
 /* Summary of a session's oldest writes, all of which have completed. */
-struct ended {
+struct completed_writes {
 	uint64_t id;       /* operation ID of the latest of these writes */
 	uint64_t revision; /* highest log index at which one of them took effect */
 };
@@ -61,201 +61,201 @@ struct vote {
 };
 
 /* The Raft IDs of a configuration's members, or of its voters only. */
-struct incarnations {
+struct member_ids {
 	uint64_t ids[MEMBERS_MAX];
 	size_t n;
 };
 
 /* Checker state for one simulated node. */
-struct watched {
+struct node_watch {
 	uint64_t led_term; /* latest term in which the node was leader */
 	int64_t led_us;    /* when it was first seen as leader in led_term */
 	raft_index commit; /* highest committed index checked so far */
-	struct statement said[STATEMENTS];
+	struct leader_ack acks[LEADER_ACKS_MAX];
 	int64_t config_us; /* time of the last configuration change */
 	uint64_t config_hash;
-	struct incarnations voters; /* voters of the current configuration */
-	struct incarnations before; /* voters of the previous configuration */
-	uint64_t told_term;         /* latest term for which it reported a vote */
-	uint64_t released_term;     /* term whose lease it released deliberately */
-	int64_t serve_us;           /* last time it was seen to be allowed to serve */
-	uint64_t serve_term;        /* its term at serve_us */
-	int64_t serve_end_us;       /* when it was first seen to stop serving, or 0 */
-	struct promise promise;     /* the latest promise it sent */
-	bool served;                /* it has served since its process started */
-	bool shutdown_told;         /* shutdown was reported for the current countdown */
-	bool stopped;               /* it shut itself down, with no valid cause found yet */
-	int64_t countdown_from_us;  /* earliest possible countdown start, on its clock */
-	int64_t countdown_to_us;    /* latest possible countdown start, on its clock */
-	uint64_t seen_index;        /* applied index at which its store was last checked */
-	size_t registers;           /* number of register sessions at seen_index */
-	uint32_t version;           /* last reported state version */
+	struct member_ids voters;      /* voters of the current configuration */
+	struct member_ids prev_voters; /* voters of the previous configuration */
+	uint64_t reported_vote_term;   /* latest term for which it reported a vote */
+	uint64_t released_term;        /* term whose lease it released deliberately */
+	int64_t serve_us;              /* last time it was seen to be allowed to serve */
+	uint64_t serve_term;           /* its term at serve_us */
+	int64_t serve_end_us;          /* when it was first seen to stop serving, or 0 */
+	struct promise promise;        /* the latest promise it sent */
+	bool served;                   /* it has served since its process started */
+	bool shutdown_reported;        /* shutdown was reported for the current countdown */
+	bool stopped;                  /* it shut itself down, with no valid cause found yet */
+	int64_t countdown_from_us;     /* earliest possible countdown start, on its clock */
+	int64_t countdown_to_us;       /* latest possible countdown start, on its clock */
+	uint64_t seen_index;           /* applied index at which its store was last checked */
+	size_t registers;              /* number of register sessions at seen_index */
+	uint32_t version;              /* last reported state version */
 	int64_t newer_us;      /* when it first saw a leader with a newer state version, or 0 */
 	uint64_t digest_index; /* index of the last digest comparison */
 	unsigned unchanged;    /* loop iterations in which digest_index did not advance */
-	int64_t disturbed_us;  /* last time a fault affected it */
+	int64_t last_fault_us; /* last time a fault affected it */
 	int64_t ok_us;         /* last time it served a client successfully */
 	uint64_t boot;
 	uint64_t raft_id;
-	uint64_t ops_ok;      /* successful operations since the cluster recovered */
-	raft_index snapshot;  /* index of its on-disk snapshot at the last check */
-	bool taking;          /* it is taking a snapshot */
-	int64_t taking_us;    /* when that snapshot was started */
-	uint64_t fetching;    /* generation of the active snapshot fetch, or 0 */
-	uint64_t fetch_index; /* log index of the snapshot being fetched */
-	int64_t fetching_us;  /* when the fetch was started */
+	uint64_t ops_ok;           /* successful operations since the cluster recovered */
+	raft_index snapshot;       /* index of its on-disk snapshot at the last check */
+	bool snapshotting;         /* it is taking a snapshot */
+	int64_t snapshot_start_us; /* when that snapshot was started */
+	uint64_t fetch_generation; /* generation of the active snapshot fetch, or 0 */
+	uint64_t fetch_index;      /* log index of the snapshot being fetched */
+	int64_t fetch_start_us;    /* when the fetch was started */
 };
 
 /* State of all invariant checkers for one simulation run. */
 struct checks {
-	struct place *places; /* owned; indexed by log index */
-	raft_index n_places;
-	raft_index committed; /* highest committed index observed */
-	uint64_t *leaders;    /* owned; leader's Raft ID by term, or 0 if none */
-	uint64_t *handed;     /* owned; announced leadership transfer target by term */
-	uint64_t *reigns; /* owned; leader's node_process_id() by term, or 0 if none */
-	uint64_t newest_term; /* highest term that has had a leader */
-	struct vote *votes;   /* owned; hash table */
-	struct watched watches[SIM_NODES_MAX];
-	uint64_t floor;      /* highest log index that a client has observed */
-	uint64_t cluster_id; /* the ID that all nodes must share */
-	int64_t damaged_us;  /* last time any disk lost data */
-	int64_t serving_us;  /* last time any node was seen not serving */
-	uint64_t electorate; /* hash of the current configuration */
+	struct log_slot *slots; /* owned; indexed by log index */
+	raft_index n_slots;
+	raft_index committed;       /* highest committed index observed */
+	uint64_t *leaders;          /* owned; leader's Raft ID by term, or 0 if none */
+	uint64_t *transfer_targets; /* owned; announced leadership transfer target by term */
+	uint64_t *leader_processes; /* owned; leader's node_process_id() by term, or 0 if none */
+	uint64_t newest_term;       /* highest term that has had a leader */
+	struct vote *votes;         /* owned; hash table */
+	struct node_watch watches[SIM_NODES_MAX];
+	uint64_t max_observed_index; /* highest log index that a client has observed */
+	uint64_t cluster_id;         /* the ID that all nodes must share */
+	int64_t data_loss_us;        /* last time any disk lost data */
+	int64_t serving_us;          /* last time any node was seen not serving */
+	uint64_t config_hash;        /* hash of the current configuration */
 	uint64_t
 	    config_commit; /* highest index at which a configuration was known to be committed */
-	struct incarnations config; /* members at config_commit */
-	struct incarnations led;    /* members last known to the latest leader */
-	unsigned clique;            /* bitmask of a fault-free, connected majority */
-	int64_t clique_us;          /* start of that majority's fault-free period */
-	struct ended ended[SIM_SESSIONS];
+	struct member_ids config;        /* members at config_commit */
+	struct member_ids leader_config; /* members last known to the latest leader */
+	unsigned clique;                 /* bitmask of a fault-free, connected majority */
+	int64_t clique_us;               /* start of that majority's fault-free period */
+	struct completed_writes completed[SIM_SESSIONS];
 	uint64_t revisions[SIM_OPS_MAX]; /* log index of each write, or 0 if unknown */
 	struct session_watch sessions[SIM_SESSIONS];
-	struct history history;     /* owned; client invocations and outcomes */
-	struct thing_watch *things; /* owned; by object number, starting at 1 */
-	uint64_t things_first;      /* objects with lower numbers no longer exist */
-	uint64_t things_index;      /* highest applied index at which objects were checked */
-	int64_t things_us;          /* time of the next periodic object check */
+	struct history history;         /* owned; client invocations and outcomes */
+	struct object_tracker *objects; /* owned; by object number, starting at 1 */
+	uint64_t first_object;          /* objects with lower numbers no longer exist */
+	uint64_t objects_index;         /* highest applied index at which objects were checked */
+	int64_t objects_check_us;       /* time of the next periodic object check */
 };
 
 /* Return a nonzero ID for a node's current process, unique across all nodes and restarts in the
  * run. */
-static inline uint64_t reign_of(const struct node *node)
+static inline uint64_t node_process_id(const struct node *node)
 {
-	return node->life << 8 | (node->at + 1);
+	return node->generation << 8 | (node->index + 1);
 }
 
 /* Return the checkers' record for a log index, growing the table if necessary. A later call may
  * invalidate the pointer. */
-struct place *check_place(struct world *w, raft_index index);
+struct log_slot *check_get_log_slot(struct world *w, raft_index index);
 
 /* Return true if a disk lost data so recently that its entries may not have been replicated again
  * yet. */
-bool check_disks_damaged(const struct world *w);
+bool check_has_recent_data_loss(const struct world *w);
 
 /* Inspect an outgoing Raft message. A vote that it grants must be on disk and must not break a
  * promise to a leader. */
-void vote_sent(struct node *from, const struct node *to, const uint8_t *bytes, size_t len);
+void vote_check_on_send(struct node *from, const struct node *to, const uint8_t *bytes, size_t len);
 
 /* Inspect an outgoing cluster message and record the sender's promise to its leader, if it contains
  * one. */
-void promise_sent(struct node *from, const uint8_t *bytes, size_t len);
+void promise_check_on_send(struct node *from, const uint8_t *bytes, size_t len);
 /* Verify that the leader of term has really exited, now that node has declared it dead. */
-void death_believed(struct node *node, uint64_t term);
+void vote_check_leader_dead(struct node *node, uint64_t term);
 /* Verify that a node reports its vote in a term only once, even across restarts. */
-void vote_told(struct node *node, uint64_t term);
+void vote_check_reported_once(struct node *node, uint64_t term);
 /* Return the Raft ID of the candidate that voter voted for in term, or 0 if it did not vote. */
-uint64_t vote_given(struct checks *k, uint64_t voter, uint64_t term);
+uint64_t vote_lookup(struct checks *k, uint64_t voter, uint64_t term);
 /* Verify after a loop iteration that a node's release supports its state version. */
-void release_turn(struct node *node);
+void release_check_node(struct node *node);
 
-/* Verify that a node that encounters an unsupported state version stops with CORE_REFUSED and
- * reports both versions. */
-void release_refused(struct node *node, const struct core_event *ev);
+/* Verify that a node that encounters an unsupported state version stops with CORE_EV_INCOMPATIBLE
+ * and reports both versions. */
+void release_check_rejection(struct node *node, const struct core_event *ev);
 /* Record the latest committed configuration and the latest leader's configuration after a node's
  * loop iteration. */
-void member_turn(struct node *node);
+void member_track_config(struct node *node);
 
 /* Verify that a node that stops because it was removed is really no longer a member. */
-void member_stopped(struct node *node);
+void member_check_removed(struct node *node);
 
 /* Verify that a majority of voters persisted a vote for an election's winner. */
-void member_won(struct node *winner);
+void member_check_election(struct node *winner);
 
 /* Verify at the end of the run that no membership change is pending and that removed nodes have
  * stopped. */
-void member_end(struct world *w);
+void member_check_final(struct world *w);
 /* Reset the tracking of snapshots and fetches when a node's process starts. */
-void snapshotter_started(struct node *node);
+void snapshot_check_on_start(struct node *node);
 
 /* Track and verify a node's snapshots and fetches after a loop iteration. */
-void snapshotter_turn(struct node *node);
+void snapshot_check_node(struct node *node);
 
 /* Verify at the end of the run that no snapshot or fetch is stuck. */
-void snapshotter_end(struct world *w);
+void snapshot_check_final(struct world *w);
 /* Track whether a node is allowed to serve after a loop iteration, for the lease checks. */
-void lease_turn(struct node *node);
+void lease_check_node(struct node *node);
 
 /* Verify that no earlier leader's lease is still valid when a node wins an election. */
-void lease_won(struct node *winner);
+void lease_check_election(struct node *winner);
 /* Reset the tracking of the minority shutdown countdown when a node's process starts. */
-void shutdown_started(struct node *node);
+void shutdown_check_on_start(struct node *node);
 
 /* Update the minority shutdown checker after a node's loop iteration. */
-void shutdown_turn(struct node *node);
+void shutdown_check_node(struct node *node);
 
 /* Run the periodic checks of all nodes' minority shutdown countdowns. */
-void shutdown_time(struct world *w);
+void shutdown_check_tick(struct world *w);
 /* Verify the session invariants for the reply to a successful write. */
-void session_written(struct node *node, const struct op *op);
+void session_check_write(struct node *node, const struct op *op);
 
 /* Verify the session invariants for the reply to a read. */
-void session_read(struct node *node, const struct op *op);
+void session_check_read(struct node *node, const struct op *op);
 
 /* Verify the sessions in a node's store, if it has applied entries since the last check. */
-void session_turn(struct node *node);
+void session_check_node(struct node *node);
 
 /* Verify that backing up and restoring a node's store reproduces its state. */
-void session_end(struct node *node);
+void session_check_backup(struct node *node);
 /* Verify that a node's store holds only sessions that clients created. others is the number
  * expected in addition to the register sessions. */
-void session_count(struct node *node, size_t others);
+void session_check_count(struct node *node, size_t others);
 /* Record the invocation of an operation on a workload object. */
-void thing_invoked(struct world *w, const struct op *op);
+void object_check_on_invoke(struct world *w, const struct op *op);
 
 /* Record the outcome of an operation on a workload object. */
-void thing_outcome(struct world *w, const struct op *op);
+void object_check_on_outcome(struct world *w, const struct op *op);
 
 /* Verify the workload objects in a node's store after a loop iteration. */
-void thing_turn(struct node *node);
+void object_check_node(struct node *node);
 
 /* Run the periodic expiry checks of workload objects on the leader. Does nothing until all faults
  * have healed. */
-void thing_time(struct world *w);
+void object_check_tick(struct world *w);
 /* Add an operation's outcome to the history used for linearizability checking. */
-void judge_answer(struct world *w, const struct op *op);
+void history_record_outcome(struct world *w, const struct op *op);
 
 /* Check the client history for linearizability and fail the run on a violation. A search that
  * exceeds SIM_LIN_STEPS is counted as undecided. */
-void judge_history(struct world *w);
+void history_check_linearizable(struct world *w);
 /* Verify the Raft safety properties of a node's log and store after a loop iteration. */
-void log_turn(struct node *node);
+void log_check_node(struct node *node);
 /* Return how many members of v have the log up to index on disk. chain is the expected hash of that
  * log prefix. */
-unsigned check_holders(struct world *w, const struct incarnations *v, raft_index index,
-                       uint64_t chain);
+unsigned check_count_durable_copies(struct world *w, const struct member_ids *v, raft_index index,
+                                    uint64_t chain);
 
 /* Return the Raft IDs of the voters in a node's current configuration. */
-struct incarnations check_voters(const struct raft_view *view);
+struct member_ids check_get_voters(const struct raft_view *view);
 /* Return true if the healthy, mutually reachable nodes that may vote form a majority, so that they
  * could replace a failed leader immediately. */
-bool live_electable(struct world *w);
+bool liveness_can_elect(struct world *w);
 
 /* Run the periodic liveness checks: availability, shutdown countdowns, hung leaders and recovery
  * after healing. */
-void live_time(struct world *w);
+void liveness_check_tick(struct world *w);
 /* Verify that an election did not depose the leader of a fault-free majority, except by leadership
  * transfer. Call before recording winner as the latest leader. */
-void live_won(struct node *winner);
+void liveness_check_election(struct node *winner);
 
 #endif

@@ -16,10 +16,10 @@ static bool may_serve(const struct node *node)
 	return node->state != PROCESS_DOWN && node->core != NULL && core_may_serve(node->core);
 }
 
-void lease_turn(struct node *node)
+void lease_check_node(struct node *node)
 {
-	struct watched *watch = &node->world->checks->watches[node->at];
-	const struct raft_view *view = core_view(node->core);
+	struct node_watch *watch = &node->world->checks->watches[node->index];
+	const struct raft_view *view = core_raft_view(node->core);
 
 	if (core_may_serve(node->core)) {
 		watch->serve_us = node->world->now_us;
@@ -43,17 +43,17 @@ static bool clocks_trusted(const struct world *w)
 
 /* Return the previous leader if it is still running and unaware that it has been deposed. Returns
  * NULL otherwise, or if it released its lease in a leadership transfer. */
-static const struct node *replaced(const struct node *winner)
+static const struct node *find_stale_leader(const struct node *winner)
 {
 	const struct world *w = winner->world;
 	const uint64_t term = w->checks->newest_term;
 
 	for (unsigned i = 0; i < w->n; i++) {
 		const struct node *node = &w->nodes[i];
-		const struct watched *watch = &w->checks->watches[i];
+		const struct node_watch *watch = &w->checks->watches[i];
 
 		if (node != winner && node->state != PROCESS_DOWN && watch->led_term == term &&
-		    core_view(node->core)->term == term && watch->released_term != term)
+		    core_raft_view(node->core)->term == term && watch->released_term != term)
 			return node;
 	}
 	return NULL;
@@ -63,7 +63,7 @@ static const struct node *replaced(const struct node *winner)
  * that yet, the time is derived from the node's lease expiry. */
 static int64_t service_end_us(const struct node *node)
 {
-	const struct watched *watch = &node->world->checks->watches[node->at];
+	const struct node_watch *watch = &node->world->checks->watches[node->index];
 	struct cluster_status status;
 	struct raft_view raft;
 
@@ -88,7 +88,8 @@ static int64_t fence_margin_us(const struct node *winner, uint64_t term)
 		int64_t at_us;
 
 		if (node == winner || node->state == PROCESS_DOWN ||
-		    core_view(node->core)->term != term || w->checks->watches[i].serve_term != term)
+		    core_raft_view(node->core)->term != term ||
+		    w->checks->watches[i].serve_term != term)
 			continue;
 		at_us = service_end_us(node);
 		end_us = at_us > end_us ? at_us : end_us;
@@ -96,51 +97,51 @@ static int64_t fence_margin_us(const struct node *winner, uint64_t term)
 	return end_us == INT64_MIN ? -1 : w->now_us - end_us;
 }
 
-static void measure(struct world *w, const struct node *winner, const struct node *old)
+static void record_fence_margin(struct world *w, const struct node *winner, const struct node *old)
 {
 	int64_t margin_us = fence_margin_us(winner, w->checks->newest_term);
-	int64_t at = margin_us / SIM_MARGIN_US;
+	int64_t bucket = margin_us / SIM_MARGIN_BUCKET_US;
 
 	if (margin_us < 0)
 		return; /* no node served in that term */
 	w->stats.takeovers++;
-	w->stats.margins[at < SIM_MARGINS ? at : SIM_MARGINS - 1]++;
+	w->stats.margins[bucket < SIM_MARGIN_BUCKETS ? bucket : SIM_MARGIN_BUCKETS - 1]++;
 	if (margin_us < w->stats.margin_min_us)
 		w->stats.margin_min_us = margin_us;
-	world_tell(w, winner, "take-over", "of %s, %" PRId64 " ms after its side was fenced",
-	           old->name, margin_us / 1000);
+	world_trace(w, winner, "take-over", "of %s, %" PRId64 " ms after its side was fenced",
+	            old->name, margin_us / 1000);
 }
 
 /* Return true if the node's right to serve depends on a lease. That holds for any leader, and for
  * the followers of the previous leader until it steps down and thereby releases its lease. */
-static bool relies(const struct node *node, const struct node *old)
+static bool relies_on_lease(const struct node *node, const struct node *old)
 {
-	const struct raft_view *view = core_view(node->core);
+	const struct raft_view *view = core_raft_view(node->core);
 
 	return view->role == ROLE_LEADER ||
-	       (old != NULL && view->term == core_view(old->core)->term);
+	       (old != NULL && view->term == core_raft_view(old->core)->term);
 }
 
 /* Check that no lease from an earlier term is still valid when a node wins an election. Skipped if
  * a clock has exceeded its drift bound. */
-void lease_won(struct node *winner)
+void lease_check_election(struct node *winner)
 {
 	struct world *w = winner->world;
-	uint64_t term = core_view(winner->core)->term;
-	const struct node *old = replaced(winner);
+	uint64_t term = core_raft_view(winner->core)->term;
+	const struct node *old = find_stale_leader(winner);
 
 	if (!clocks_trusted(w))
 		return;
 	for (unsigned i = 0; i < w->n; i++) {
 		const struct node *node = &w->nodes[i];
 
-		if (node == winner || !may_serve(node) || core_view(node->core)->term >= term ||
-		    !relies(node, old))
+		if (node == winner || !may_serve(node) ||
+		    core_raft_view(node->core)->term >= term || !relies_on_lease(node, old))
 			continue;
 		world_fail(w, CHECK_LEASE,
 		           "%s wins term %" PRIu64 " while %s serves by a lease of term %" PRIu64,
-		           winner->name, term, node->name, core_view(node->core)->term);
+		           winner->name, term, node->name, core_raft_view(node->core)->term);
 	}
 	if (old != NULL && !w->failed)
-		measure(w, winner, old);
+		record_fence_margin(w, winner, old);
 }

@@ -8,14 +8,14 @@
 #include "sim/environment/process.h"
 #include "sim/workloads/operator.h"
 
-enum { SERVED_US = 5000000 }; /* a healthy majority must serve a client within this time */
+enum { SERVE_DEADLINE_US = 5000000 }; /* a healthy majority must serve a client within this time */
 
 /* Return true if the node is running and free of faults. A connection flood does not count as a
  * fault, because the node must withstand it. */
-static bool in_order(const struct node *node)
+static bool is_healthy(const struct node *node)
 {
 	return node->state == PROCESS_UP && !node->paused && node->busy_us == 0 &&
-	       (node->crowded || node->away_until_us <= node->world->now_us) &&
+	       (node->stalled_by_flood || node->stalled_until_us <= node->world->now_us) &&
 	       node->disk.slow_us == 0 && !node->disk.chunks.no_space && !node->disk.full &&
 	       !node->disk.hung && node->clock.drift_ppm <= SIM_DRIFT_MAX_PPM &&
 	       node->clock.drift_ppm >= -SIM_DRIFT_MAX_PPM;
@@ -25,21 +25,21 @@ static bool is_clique(const struct world *w, unsigned mask)
 {
 	for (unsigned i = 0; i < w->n; i++) {
 		for (unsigned j = i + 1; j < w->n; j++) {
-			if ((mask >> i & 1) && (mask >> j & 1) && !network_clean(w, i, j))
+			if ((mask >> i & 1) && (mask >> j & 1) && !network_link_healthy(w, i, j))
 				return false;
 		}
 	}
 	return true;
 }
 
-static unsigned count(unsigned mask)
+static unsigned count_nodes(unsigned mask)
 {
 	return (unsigned)__builtin_popcount(mask);
 }
 
 /* Return the bitmask of the largest quorum of healthy voters with fault-free links between all of
  * them, or 0 if there is none. */
-static unsigned find_clique(const struct world *w, const struct electorate *e, unsigned sound)
+static unsigned find_clique(const struct world *w, const struct member_set *e, unsigned healthy)
 {
 	unsigned best = 0;
 
@@ -47,32 +47,32 @@ static unsigned find_clique(const struct world *w, const struct electorate *e, u
 		return 0;
 
 	for (unsigned mask = 1; mask < 1U << w->n; mask++) {
-		if ((mask & sound & e->voters) == mask && count(mask) >= e->needed &&
-		    count(mask) > count(best) && is_clique(w, mask))
+		if ((mask & healthy & e->voters) == mask && count_nodes(mask) >= e->quorum &&
+		    count_nodes(mask) > count_nodes(best) && is_clique(w, mask))
 			best = mask;
 	}
 	return best;
 }
 
-static void follow_clique(struct world *w)
+static void update_clique(struct world *w)
 {
 	struct checks *k = w->checks;
-	struct electorate e;
-	unsigned sound = 0;
+	struct member_set e;
+	unsigned healthy = 0;
 
-	member_electorate(w, &e);
+	member_set_current(w, &e);
 
 	for (unsigned i = 0; i < w->n; i++) {
-		if (in_order(&w->nodes[i]))
-			sound |= 1U << i;
+		if (is_healthy(&w->nodes[i]))
+			healthy |= 1U << i;
 		else
-			k->watches[i].disturbed_us = w->now_us;
+			k->watches[i].last_fault_us = w->now_us;
 	}
-	if (k->clique != 0 && k->electorate == e.hash && (k->clique & sound) == k->clique &&
+	if (k->clique != 0 && k->config_hash == e.hash && (k->clique & healthy) == k->clique &&
 	    is_clique(w, k->clique))
 		return;
-	k->electorate = e.hash;
-	k->clique = find_clique(w, &e, sound);
+	k->config_hash = e.hash;
+	k->clique = find_clique(w, &e, healthy);
 	k->clique_us = w->now_us;
 }
 
@@ -83,16 +83,16 @@ static bool may_vote(const struct node *n)
 	return n->world->now_us - n->start_us > (int64_t)n->config.election_max_ms * 1100;
 }
 
-bool live_electable(struct world *w)
+bool liveness_can_elect(struct world *w)
 {
-	struct electorate e;
-	unsigned able = 0;
+	struct member_set e;
+	unsigned eligible = 0;
 
-	follow_clique(w);
-	member_electorate(w, &e);
+	update_clique(w);
+	member_set_current(w, &e);
 	for (unsigned i = 0; i < w->n; i++)
-		able += (w->checks->clique >> i & 1) && may_vote(&w->nodes[i]);
-	return w->checks->clique != 0 && able >= e.needed;
+		eligible += (w->checks->clique >> i & 1) && may_vote(&w->nodes[i]);
+	return w->checks->clique != 0 && eligible >= e.quorum;
 }
 
 static void check_available(struct world *w)
@@ -102,19 +102,19 @@ static void check_available(struct world *w)
 	if (k->clique == 0 || w->now_us - k->clique_us < SIM_SETTLED_US)
 		return;
 	for (unsigned i = 0; i < w->n; i++) {
-		if ((k->clique >> i & 1) && w->now_us - k->watches[i].ok_us < SERVED_US)
+		if ((k->clique >> i & 1) && w->now_us - k->watches[i].ok_us < SERVE_DEADLINE_US)
 			return;
 	}
 	world_fail(w, CHECK_AVAILABLE,
 	           "nodes of mask %x have been undisturbed for %" PRId64
 	           " ms, and no client was served by them for %d ms",
-	           k->clique, (w->now_us - k->clique_us) / 1000, SERVED_US / 1000);
+	           k->clique, (w->now_us - k->clique_us) / 1000, SERVE_DEADLINE_US / 1000);
 }
 
-static void tell_unwell(const struct node *node)
+static void fail_not_serving(const struct node *node)
 {
 	struct world *w = node->world;
-	struct cluster_status status = {.why = "not running"};
+	struct cluster_status status = {.reason = "not running"};
 	struct raft_view raft;
 
 	if (node->state == PROCESS_UP)
@@ -122,23 +122,23 @@ static void tell_unwell(const struct node *node)
 	world_fail(w, CHECK_HEALS, "%" PRId64 " ms after everything healed %s is %s: %s",
 	           (w->now_us - w->healed_us) / 1000, node->name,
 	           node->state == PROCESS_UP ? cluster_state_name(status.state) : "down",
-	           status.why);
+	           status.reason);
 }
 
 static void check_all_serve(struct world *w)
 {
-	struct electorate e;
+	struct member_set e;
 
-	member_electorate(w, &e);
+	member_set_current(w, &e);
 	for (unsigned i = 0; i < w->n; i++) {
 		struct node *node = &w->nodes[i];
 
-		if (!member_counts(&e, i) ||
+		if (!member_set_contains(&e, i) ||
 		    (node->state == PROCESS_UP && core_state(node->core) == CLUSTER_SERVING))
 			continue;
 		w->checks->serving_us = w->now_us;
 		if (w->settled_us > 0 || w->now_us - w->healed_us > SIM_HEAL_US)
-			tell_unwell(node);
+			fail_not_serving(node);
 		return;
 	}
 	if (operator_busy(w)) {
@@ -153,48 +153,49 @@ static void check_all_serve(struct world *w)
 }
 
 /* Check that a healthy, stable majority changes its leader only through a leadership transfer. */
-void live_won(struct node *winner)
+void liveness_check_election(struct node *winner)
 {
 	struct world *w = winner->world;
 	const struct checks *k = w->checks;
-	const uint64_t reign = k->reigns[k->newest_term];
-	const struct node *before;
+	const uint64_t leader_process = k->leader_processes[k->newest_term];
+	const struct node *previous;
 
-	if (reign == 0 || k->handed[k->newest_term] != 0 ||
-	    core_view(winner->core)->term <= k->newest_term)
+	if (leader_process == 0 || k->transfer_targets[k->newest_term] != 0 ||
+	    core_raft_view(winner->core)->term <= k->newest_term)
 		return;
-	before = &w->nodes[(reign & 0xFF) - 1];
-	if (reign_of(before) != reign || !(k->clique >> before->at & 1) ||
+	previous = &w->nodes[(leader_process & 0xFF) - 1];
+	if (node_process_id(previous) != leader_process || !(k->clique >> previous->index & 1) ||
 	    w->now_us - k->clique_us < SIM_SETTLED_US)
 		return;
 	world_fail(w, CHECK_AVAILABLE,
 	           "%s lost its office to %s, though nothing has disturbed the nodes of mask %x "
 	           "for %" PRId64 " ms",
-	           before->name, winner->name, k->clique, (w->now_us - k->clique_us) / 1000);
+	           previous->name, winner->name, k->clique, (w->now_us - k->clique_us) / 1000);
 }
 
-void check_faulted(struct world *w)
+void check_on_fault(struct world *w)
 {
-	follow_clique(w);
+	update_clique(w);
 }
 
-void check_disturbed(struct node *node)
+void check_on_transient_fault(struct node *node)
 {
 	struct world *w = node->world;
 
-	if (w->checks->clique >> node->at & 1)
+	if (w->checks->clique >> node->index & 1)
 		w->checks->clique_us = w->now_us;
 }
 
 /* Check that a leader with a hung disk transfers leadership to the healthy majority. */
-static void check_hung(struct world *w)
+static void check_hung_leader(struct world *w)
 {
 	const struct checks *k = w->checks;
 
 	if (k->clique == 0 || w->now_us - k->clique_us < SIM_SETTLED_US)
 		return;
 	for (unsigned i = 0; i < w->n; i++) {
-		if (w->nodes[i].disk.hung && k->reigns[k->newest_term] == reign_of(&w->nodes[i]))
+		if (w->nodes[i].disk.hung &&
+		    k->leader_processes[k->newest_term] == node_process_id(&w->nodes[i]))
 			world_fail(w, CHECK_AVAILABLE,
 			           "%s leads on though its disk hangs, and the nodes of mask %x "
 			           "are in order",
@@ -202,40 +203,40 @@ static void check_hung(struct world *w)
 	}
 }
 
-void live_time(struct world *w)
+void liveness_check_tick(struct world *w)
 {
-	follow_clique(w);
-	shutdown_time(w);
+	update_clique(w);
+	shutdown_check_tick(w);
 	check_available(w);
-	check_hung(w);
+	check_hung_leader(w);
 	if (w->healed)
 		check_all_serve(w);
 }
 
 /* Run the final checks: every member has served clients and caught up, and the history of client
  * operations is consistent. */
-void check_end(struct world *w)
+void check_end_of_run(struct world *w)
 {
-	struct electorate e;
+	struct member_set e;
 
-	member_electorate(w, &e);
+	member_set_current(w, &e);
 	for (unsigned i = 0; i < w->n; i++) {
-		const struct watched *watch = &w->checks->watches[i];
+		const struct node_watch *watch = &w->checks->watches[i];
 
-		if (!member_counts(&e, i))
+		if (!member_set_contains(&e, i))
 			continue;
 		if (watch->ops_ok == 0)
 			world_fail(w, CHECK_HEALS, "%s has served nobody after healing",
 			           w->nodes[i].name);
 		if (w->nodes[i].core != NULL &&
-		    core_view(w->nodes[i].core)->commit + 64 < w->checks->committed)
+		    core_raft_view(w->nodes[i].core)->commit + 64 < w->checks->committed)
 			world_fail(w, CHECK_HEALS, "%s is far behind at the end", w->nodes[i].name);
 	}
 	for (unsigned i = 0; i < w->n; i++) {
 		if (w->nodes[i].core != NULL)
-			session_end(&w->nodes[i]);
+			session_check_backup(&w->nodes[i]);
 	}
-	member_end(w);
-	snapshotter_end(w);
-	judge_history(w);
+	member_check_final(w);
+	snapshot_check_final(w);
+	history_check_linearizable(w);
 }

@@ -7,30 +7,30 @@
 
 /* While no new entry is applied, the store digest is compared only once in this many loop
  * iterations. */
-enum { UNCHANGED_TURNS = 16 };
+enum { DIGEST_RECHECK_INTERVAL = 16 };
 
-void check_appended(struct node *node, raft_index index, const struct disk_mark *mark)
+void check_on_append(struct node *node, raft_index index, const struct log_prefix *prefix)
 {
 	struct world *w = node->world;
-	struct place *p = check_place(w, index);
+	struct log_slot *p = check_get_log_slot(w, index);
 
 	for (unsigned i = 0; i < p->n; i++) {
-		if (p->marks[i].term != mark->term)
+		if (p->entries[i].term != prefix->term)
 			continue;
-		if (p->marks[i].chain != mark->chain)
+		if (p->entries[i].chain != prefix->chain)
 			world_fail(w, CHECK_LOG_MATCHING,
 			           "%s has another log up to entry %llu of term %llu", node->name,
-			           index, mark->term);
+			           index, prefix->term);
 		return;
 	}
 	if (p->n < SIM_TERMS_PER_INDEX)
-		p->marks[p->n++] = *mark;
+		p->entries[p->n++] = *prefix;
 }
 
-static struct node *node_of(struct world *w, uint64_t raft_id)
+static struct node *find_node_by_raft_id(struct world *w, uint64_t raft_id)
 {
 	for (unsigned i = 0; i < w->n; i++) {
-		const struct disk_image *m = &stranger_home(&w->nodes[i])->image;
+		const struct disk_image *m = &foreign_node_original_disk(&w->nodes[i])->image;
 
 		if (m->has_identity && m->identity.raft_id == raft_id)
 			return &w->nodes[i];
@@ -38,9 +38,9 @@ static struct node *node_of(struct world *w, uint64_t raft_id)
 	return NULL;
 }
 
-struct incarnations check_voters(const struct raft_view *view)
+struct member_ids check_get_voters(const struct raft_view *view)
 {
-	struct incarnations v = {.n = 0};
+	struct member_ids v = {.n = 0};
 
 	for (size_t i = 0; i < view->n_members; i++) {
 		if (view->members[i].voter)
@@ -49,15 +49,16 @@ struct incarnations check_voters(const struct raft_view *view)
 	return v;
 }
 
-unsigned check_holders(struct world *w, const struct incarnations *v, raft_index index,
-                       uint64_t chain)
+unsigned check_count_durable_copies(struct world *w, const struct member_ids *v, raft_index index,
+                                    uint64_t chain)
 {
 	unsigned holders = 0;
 
 	for (size_t i = 0; i < v->n; i++) {
-		const struct node *node = node_of(w, v->ids[i]);
+		const struct node *node = find_node_by_raft_id(w, v->ids[i]);
 
-		holders += node != NULL && disk_holds(stranger_home(node), index, chain);
+		holders += node != NULL &&
+		           disk_entry_is_durable(foreign_node_original_disk(node), index, chain);
 	}
 	return holders;
 }
@@ -68,16 +69,16 @@ unsigned check_holders(struct world *w, const struct incarnations *v, raft_index
 static void check_durable(struct node *leader, raft_index index, uint64_t chain)
 {
 	struct world *w = leader->world;
-	const struct watched *watch = &w->checks->watches[leader->at];
-	const struct incarnations *v = &watch->voters;
+	const struct node_watch *watch = &w->checks->watches[leader->index];
+	const struct member_ids *v = &watch->voters;
 	unsigned holders;
 
-	if (core_view(leader->core)->role != ROLE_LEADER || check_disks_damaged(w))
+	if (core_raft_view(leader->core)->role != ROLE_LEADER || check_has_recent_data_loss(w))
 		return;
-	holders = check_holders(w, v, index, chain);
+	holders = check_count_durable_copies(w, v, index, chain);
 	if (holders <= v->n / 2 && watch->config_us == w->now_us) {
-		v = &watch->before;
-		holders = check_holders(w, v, index, chain);
+		v = &watch->prev_voters;
+		holders = check_count_durable_copies(w, v, index, chain);
 	}
 	if (holders <= v->n / 2)
 		world_fail(w, CHECK_DURABILITY,
@@ -85,20 +86,20 @@ static void check_durable(struct node *leader, raft_index index, uint64_t chain)
 		           leader->name, index, holders, v->n);
 }
 
-static void note_commit(struct node *node, raft_index index, const struct disk_mark *mark)
+static void record_commit(struct node *node, raft_index index, const struct log_prefix *prefix)
 {
 	struct world *w = node->world;
-	struct place *p = check_place(w, index);
+	struct log_slot *p = check_get_log_slot(w, index);
 
 	if (p->committed.chain != 0) {
-		if (p->committed.chain != mark->chain)
+		if (p->committed.chain != prefix->chain)
 			world_fail(w, CHECK_STATE_MACHINE,
 			           "%s committed another entry %llu (of term %llu)", node->name,
-			           index, mark->term);
+			           index, prefix->term);
 		return;
 	}
-	p->committed = *mark;
-	p->seen_term = core_view(node->core)->term;
+	p->committed = *prefix;
+	p->seen_term = core_raft_view(node->core)->term;
 	w->stats.commits++;
 	if (index > w->checks->committed)
 		w->checks->committed = index;
@@ -107,40 +108,40 @@ static void note_commit(struct node *node, raft_index index, const struct disk_m
 static void check_commits(struct node *node)
 {
 	struct world *w = node->world;
-	struct watched *watch = &w->checks->watches[node->at];
-	raft_index commit = core_view(node->core)->commit;
+	struct node_watch *watch = &w->checks->watches[node->index];
+	raft_index commit = core_raft_view(node->core)->commit;
 	raft_index before = w->checks->committed;
 	raft_index index = watch->commit + 1;
-	struct disk_mark mark;
+	struct log_prefix prefix;
 
 	if (index < node->disk.shadow.start)
 		index = node->disk.shadow.start;
 	for (; index <= commit; index++) {
-		if (disk_mark_at(&node->disk, index, &mark))
-			note_commit(node, index, &mark);
+		if (disk_prefix_at(&node->disk, index, &prefix))
+			record_commit(node, index, &prefix);
 	}
 	if (commit > watch->commit)
 		watch->commit = commit;
-	if (w->checks->committed > before && disk_mark_at(&node->disk, commit, &mark)) {
-		world_tell(w, node, "commit", "entry %llu of term %llu", commit, mark.term);
-		check_durable(node, commit, mark.chain);
+	if (w->checks->committed > before && disk_prefix_at(&node->disk, commit, &prefix)) {
+		world_trace(w, node, "commit", "entry %llu of term %llu", commit, prefix.term);
+		check_durable(node, commit, prefix.chain);
 	}
 }
 
 /* Check Leader Completeness: a new leader's log must contain the last entry known to be committed
  * in an earlier term. */
-static void check_complete(struct node *leader, raft_term term)
+static void check_leader_completeness(struct node *leader, raft_term term)
 {
 	struct world *w = leader->world;
 	raft_index index = w->checks->committed;
-	struct disk_mark mark;
+	struct log_prefix prefix;
 
-	while (index > 0 && check_place(w, index)->seen_term >= term)
+	while (index > 0 && check_get_log_slot(w, index)->seen_term >= term)
 		index--;
 	if (index == 0 || index < leader->disk.shadow.start)
 		return;
-	if (!disk_mark_at(&leader->disk, index, &mark) ||
-	    mark.chain != check_place(w, index)->committed.chain)
+	if (!disk_prefix_at(&leader->disk, index, &prefix) ||
+	    prefix.chain != check_get_log_slot(w, index)->committed.chain)
 		world_fail(w, CHECK_COMPLETENESS,
 		           "%s leads in term %llu without committed entry %llu", leader->name, term,
 		           index);
@@ -150,8 +151,8 @@ static void check_leader(struct node *node)
 {
 	struct world *w = node->world;
 	struct checks *k = w->checks;
-	const struct raft_view *view = core_view(node->core);
-	struct watched *watch = &k->watches[node->at];
+	const struct raft_view *view = core_raft_view(node->core);
+	struct node_watch *watch = &k->watches[node->index];
 
 	if (view->role != ROLE_LEADER || view->term == watch->led_term)
 		return;
@@ -165,14 +166,14 @@ static void check_leader(struct node *node)
 		world_fail(w, CHECK_ONE_LEADER, "%s leads in term %" PRIu64 " as another one did",
 		           node->name, view->term);
 	k->leaders[view->term] = view->self_id;
-	k->reigns[view->term] = reign_of(node);
+	k->leader_processes[view->term] = node_process_id(node);
 	w->stats.elections++;
-	world_note(w, 500, node->at, view->term);
-	world_tell(w, node, "wins", "term %" PRIu64, view->term);
-	check_complete(node, view->term);
-	lease_won(node);
-	member_won(node);
-	live_won(node);
+	world_hash_event(w, 500, node->index, view->term);
+	world_trace(w, node, "wins", "term %" PRIu64, view->term);
+	check_leader_completeness(node, view->term);
+	lease_check_election(node);
+	member_check_election(node);
+	liveness_check_election(node);
 	if (view->term > k->newest_term)
 		k->newest_term = view->term;
 }
@@ -182,23 +183,24 @@ static void check_leader(struct node *node)
 static void check_digest(struct node *node)
 {
 	const struct store *store = core_store(node->core);
-	struct watched *watch = &node->world->checks->watches[node->at];
+	struct node_watch *watch = &node->world->checks->watches[node->index];
 	uint64_t index = store_index(store);
 	uint64_t digest;
-	struct place *p;
+	struct log_slot *p;
 
-	if (index == 0 || (index == watch->digest_index && ++watch->unchanged % UNCHANGED_TURNS))
+	if (index == 0 ||
+	    (index == watch->digest_index && ++watch->unchanged % DIGEST_RECHECK_INTERVAL))
 		return;
 	watch->digest_index = index;
 	digest = store_digest(store) | 1;
-	p = check_place(node->world, index);
+	p = check_get_log_slot(node->world, index);
 	if (p->digest != 0 && p->digest != digest)
 		world_fail(node->world, CHECK_STATE_MACHINE,
 		           "%s has another state at entry %" PRIu64, node->name, index);
 	p->digest = digest;
 }
 
-void log_turn(struct node *node)
+void log_check_node(struct node *node)
 {
 	check_leader(node);
 	check_commits(node);

@@ -7,9 +7,9 @@
 #include "sim/environment/member.h"
 #include "sim/environment/process.h"
 
-static struct incarnations members_of(const struct raft_view *view)
+static struct member_ids members_of(const struct raft_view *view)
 {
-	struct incarnations all = {.n = view->n_members};
+	struct member_ids all = {.n = view->n_members};
 
 	for (size_t i = 0; i < view->n_members; i++)
 		all.ids[i] = view->members[i].id;
@@ -19,20 +19,20 @@ static struct incarnations members_of(const struct raft_view *view)
 /* Record the latest configuration known to be committed, and the latest leader's configuration.
  * Both are needed because a configuration can be committed and superseded within one loop
  * iteration. */
-void member_turn(struct node *node)
+void member_track_config(struct node *node)
 {
 	struct checks *k = node->world->checks;
-	const struct raft_view *view = core_view(node->core);
+	const struct raft_view *view = core_raft_view(node->core);
 
 	if (view->role == ROLE_LEADER && view->term >= k->newest_term)
-		k->led = members_of(view);
+		k->leader_config = members_of(view);
 	if (!view->config_committed || view->commit <= k->config_commit)
 		return;
 	k->config_commit = view->commit;
 	k->config = members_of(view);
 }
 
-static bool has(const struct incarnations *all, uint64_t id)
+static bool contains_id(const struct member_ids *all, uint64_t id)
 {
 	for (size_t i = 0; i < all->n; i++) {
 		if (all->ids[i] == id)
@@ -43,14 +43,14 @@ static bool has(const struct incarnations *all, uint64_t id)
 
 /* Check that a node that stops because it was notified of its removal is in fact no longer a
  * member. */
-void member_stopped(struct node *node)
+void member_check_removed(struct node *node)
 {
 	struct world *w = node->world;
 	const struct checks *k = w->checks;
 	const uint64_t id = node->disk.image.identity.raft_id;
 
 	w->stats.removals++;
-	if (has(&k->config, id) && has(&k->led, id))
+	if (contains_id(&k->config, id) && contains_id(&k->leader_config, id))
 		world_fail(w, CHECK_SHUTDOWN,
 		           "%s stops as removed, and is a member at entry %" PRIu64, node->name,
 		           k->config_commit);
@@ -58,15 +58,15 @@ void member_stopped(struct node *node)
 
 /* Check that a majority of the voters in the winner's configuration persisted a vote for it. A sole
  * voter needs no votes. */
-void member_won(struct node *winner)
+void member_check_election(struct node *winner)
 {
 	struct world *w = winner->world;
-	const struct raft_view *view = core_view(winner->core);
+	const struct raft_view *view = core_raft_view(winner->core);
 	unsigned votes = 0;
 
 	for (size_t i = 0; i < view->n_members; i++) {
 		if (view->members[i].voter &&
-		    vote_given(w->checks, view->members[i].id, view->term) == view->self_id)
+		    vote_lookup(w->checks, view->members[i].id, view->term) == view->self_id)
 			votes++;
 	}
 	if (view->n_voters > 1 && votes <= view->n_voters / 2)
@@ -77,10 +77,10 @@ void member_won(struct node *winner)
 
 /* At the end of the run, check that no membership change is pending and that every removed node
  * with a link to the leader has stopped. */
-void member_end(struct world *w)
+void member_check_final(struct world *w)
 {
 	const struct node *leader = member_leader(w);
-	const struct raft_view *view = leader == NULL ? NULL : core_view(leader->core);
+	const struct raft_view *view = leader == NULL ? NULL : core_raft_view(leader->core);
 
 	if (view == NULL)
 		return;
@@ -92,8 +92,9 @@ void member_end(struct world *w)
 
 		for (size_t j = 0; j < view->n_members; j++)
 			member |= view->members[j].id == node->disk.image.identity.raft_id;
-		if (!member && node->state == PROCESS_UP && core_view(node->core)->started &&
-		    member_linked(w, i, leader->at) && w->now_us - node->start_us > SIM_SERVING_US)
+		if (!member && node->state == PROCESS_UP && core_raft_view(node->core)->started &&
+		    member_linked(w, i, leader->index) &&
+		    w->now_us - node->start_us > SIM_SERVING_US)
 			world_fail(w, CHECK_HEALS, "%s is no member any more and runs on",
 			           node->name);
 	}

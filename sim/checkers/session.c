@@ -13,16 +13,16 @@
  * A write reply shows the state partway through its entry: other commands in the same entry may
  * change the epoch before or after it, even by deleting and recreating the session. final is true
  * for reads and store states, which show the epoch after the whole entry. */
-static void see_epoch(struct node *node, unsigned session, uint64_t index, uint64_t epoch,
-                      bool final)
+static void observe_epoch(struct node *node, unsigned session, uint64_t index, uint64_t epoch,
+                          bool final)
 {
 	struct session_watch *s = &node->world->checks->sessions[session];
-	bool back =
+	bool regressed =
 	    (index > s->epoch_index || (index == s->epoch_index && final)) && epoch < s->epoch;
 	bool ahead = (index < s->epoch_index || (index == s->epoch_index && s->epoch_final)) &&
 	             epoch > s->epoch;
 
-	if (epoch == 0 || back || ahead)
+	if (epoch == 0 || regressed || ahead)
 		world_fail(node->world, CHECK_EPOCH,
 		           "s%u has epoch %" PRIu64 " at entry %" PRIu64 " (%s), and %" PRIu64
 		           " at entry %" PRIu64,
@@ -36,7 +36,7 @@ static void see_epoch(struct node *node, unsigned session, uint64_t index, uint6
 
 /* --- Duplicate creation ---------------------------------------------------------------------- */
 
-static bool failed(const struct op *op)
+static bool op_failed(const struct op *op)
 {
 	return op->outcome == OUTCOME_FAIL ||
 	       (op->outcome == OUTCOME_OK && op->result != RESULT_OK);
@@ -48,11 +48,12 @@ static bool may_be_deleted(struct world *w, unsigned session, uint64_t from, uin
 	const struct op *op;
 	uint64_t id;
 
-	for (id = clients_newest_change(w, session); id != 0; id = op->before) {
+	for (id = clients_latest_write(w, session); id != 0; id = op->prev_write) {
 		uint64_t at = w->checks->revisions[id - 1];
 
-		op = clients_op(w, id);
-		if (op->kind == OP_DELETE && !failed(op) && (at == 0 || (at >= from && at <= to)))
+		op = clients_find_op(w, id);
+		if (op->kind == OP_DELETE && !op_failed(op) &&
+		    (at == 0 || (at >= from && at <= to)))
 			return true;
 	}
 	return false;
@@ -66,12 +67,12 @@ static void check_created(struct node *node, const struct op *op)
 	const struct op *other;
 	uint64_t id;
 
-	for (id = clients_newest_change(w, op->session); id != 0; id = other->before) {
+	for (id = clients_latest_write(w, op->session); id != 0; id = other->prev_write) {
 		uint64_t at = w->checks->revisions[id - 1];
 		uint64_t from = at < op->revision ? at : op->revision;
 		uint64_t to = at < op->revision ? op->revision : at;
 
-		other = clients_op(w, id);
+		other = clients_find_op(w, id);
 		if (other->kind != OP_CREATE || id == op->id || at == 0)
 			continue;
 		if (!may_be_deleted(w, op->session, from, to))
@@ -84,47 +85,47 @@ static void check_created(struct node *node, const struct op *op)
 
 /* --- Replies --------------------------------------------------------------------------------- */
 
-void session_written(struct node *node, const struct op *op)
+void session_check_write(struct node *node, const struct op *op)
 {
 	if (op->kind != OP_CREATE && op->kind != OP_PUT)
 		return;
-	see_epoch(node, op->session, op->revision, op->epoch, false);
+	observe_epoch(node, op->session, op->revision, op->epoch, false);
 	if (op->kind == OP_CREATE)
 		check_created(node, op);
 }
 
-void session_read(struct node *node, const struct op *op)
+void session_check_read(struct node *node, const struct op *op)
 {
 	if (op->kind == OP_READ && op->present)
-		see_epoch(node, op->session, op->index, op->epoch, true);
+		observe_epoch(node, op->session, op->index, op->epoch, true);
 }
 
 /* --- Store states ---------------------------------------------------------------------------- */
 
 /* Check a session as found in a node's store. A change in created_ms means that the session was
  * recreated. */
-static void see_session(struct node *node, unsigned at, const struct session_view *view)
+static void observe_session(struct node *node, unsigned session, const struct session_view *view)
 {
 	struct world *w = node->world;
 	uint64_t index = store_index(core_store(node->core));
-	struct session_watch *s = &w->checks->sessions[at];
+	struct session_watch *s = &w->checks->sessions[session];
 
-	see_epoch(node, at, index, view->epoch, true);
+	observe_epoch(node, session, index, view->epoch, true);
 	if (index < s->index)
 		return;
 	if (s->index != 0 && s->created_ms != view->created_ms &&
-	    !may_be_deleted(w, at, s->index, index))
+	    !may_be_deleted(w, session, s->index, index))
 		world_fail(w, CHECK_DUPLICATE,
 		           "s%u was created anew between entries %" PRIu64 " and %" PRIu64
 		           " (%s), and nobody deleted it",
-		           at + 1, s->index, index, node->name);
+		           session + 1, s->index, index, node->name);
 	s->index = index;
 	s->created_ms = view->created_ms;
 }
 
-void session_turn(struct node *node)
+void session_check_node(struct node *node)
 {
-	struct watched *watch = &node->world->checks->watches[node->at];
+	struct node_watch *watch = &node->world->checks->watches[node->index];
 	const struct store *store = core_store(node->core);
 	struct session_view view;
 	struct session_id id;
@@ -135,21 +136,21 @@ void session_turn(struct node *node)
 	watch->registers = 0;
 	for (unsigned i = 0; i < SIM_SESSIONS; i++) {
 		id = clients_session_id(node->world, i);
-		if (store_get(store, &id, &view) != ST_OK)
+		if (store_get_session(store, &id, &view) != ST_OK)
 			continue;
-		see_session(node, i, &view);
+		observe_session(node, i, &view);
 		watch->registers++;
 	}
 }
 
-void session_count(struct node *node, size_t others)
+void session_check_count(struct node *node, size_t others)
 {
-	const struct watched *watch = &node->world->checks->watches[node->at];
-	const size_t asked_for = watch->registers + others;
-	const size_t n = store_count(core_store(node->core));
+	const struct node_watch *watch = &node->world->checks->watches[node->index];
+	const size_t expected = watch->registers + others;
+	const size_t n = store_session_count(core_store(node->core));
 
 	/* In runs with MCP clients, any additional sessions belong to those clients. */
-	if (asked_for > n || (asked_for < n && !node->world->plan.mcp))
+	if (expected > n || (expected < n && !node->world->plan.mcp))
 		world_fail(node->world, CHECK_DUPLICATE, "%s has a session that nobody asked for",
 		           node->name);
 }
@@ -158,28 +159,29 @@ void session_count(struct node *node, size_t others)
 
 /* Check that backing up and restoring the node's store reproduces it exactly, including the state
  * used to deduplicate retries. */
-void session_end(struct node *node)
+void session_check_backup(struct node *node)
 {
-	const struct archive_head head = {.cluster_id = 1, .promise_max_ms = 1, .node = "sim"};
+	const struct archive_header header = {.cluster_id = 1, .promise_max_ms = 1, .node = "sim"};
 	struct store *store = core_store(node->core);
-	struct archive_head told;
-	struct store *again;
-	struct fault fault = {.what = "another state"};
+	struct archive_header restored_header;
+	struct store *restored;
+	struct parse_error fault = {.reason = "another state"};
 	struct buf b;
 	enum status st;
 
-	st = store_new(&again);
+	st = store_new(&restored);
 	assert(st == ST_OK);
-	store_take_up_to(again, store_newest(store));
+	store_set_max_version(restored, store_max_version(store));
 	buf_init(&b, SIZE_MAX);
-	st = archive_write(store, &head, &b);
+	st = archive_write(store, &header, &b);
 	if (st == ST_OK)
-		st = archive_restore(b.base, b.len, again, &told, &fault);
-	if (st != ST_OK || store_digest(again) != store_digest(store) ||
-	    store_index(again) != store_index(store) || store_count(again) != store_count(store))
+		st = archive_restore(b.base, b.len, restored, &restored_header, &fault);
+	if (st != ST_OK || store_digest(restored) != store_digest(store) ||
+	    store_index(restored) != store_index(store) ||
+	    store_session_count(restored) != store_session_count(store))
 		world_fail(node->world, CHECK_SNAPSHOT,
 		           "%s has state %016" PRIx64 ", its backup restores %016" PRIx64 ": %s",
-		           node->name, store_digest(store), store_digest(again), fault.what);
+		           node->name, store_digest(store), store_digest(restored), fault.reason);
 	buf_close(&b);
-	store_free(again);
+	store_free(restored);
 }

@@ -9,44 +9,45 @@
 #include "sim/environment/system.h"
 
 /* Return the expiry time, on the node's clock, of a countdown that started at began_us. */
-static int64_t due_us(const struct node *node, int64_t began_us)
+static int64_t countdown_deadline_us(const struct node *node, int64_t began_us)
 {
 	const struct cluster_config *c = &node->config.cluster;
-	const struct watched *watch = &node->world->checks->watches[node->at];
+	const struct node_watch *watch = &node->world->checks->watches[node->index];
 
-	if (!watch->served && began_us < node->start_own_us + c->start_period_us)
-		began_us = node->start_own_us + c->start_period_us;
+	if (!watch->served && began_us < node->start_local_us + c->start_period_us)
+		began_us = node->start_local_us + c->start_period_us;
 	return began_us + c->shutdown_delay_us;
 }
 
 /* Return true if the node is in a majority that has been fault-free long enough for all its members
  * to detect that. */
-static bool in_sound_majority(const struct node *node)
+static bool in_healthy_majority(const struct node *node)
 {
 	const struct checks *k = node->world->checks;
 
-	return (k->clique >> node->at & 1) && node->world->now_us - k->clique_us >= SIM_SETTLED_US;
+	return (k->clique >> node->index & 1) &&
+	       node->world->now_us - k->clique_us >= SIM_SETTLED_US;
 }
 
-static void countdown_moved(struct node *node, bool up)
+static void on_countdown_changed(struct node *node, bool running)
 {
-	struct watched *watch = &node->world->checks->watches[node->at];
+	struct node_watch *watch = &node->world->checks->watches[node->index];
 
-	node->countdown = up;
-	watch->shutdown_told = false;
+	node->countdown = running;
+	watch->shutdown_reported = false;
 	/* The countdown started between the beginning of this loop iteration and now. */
 	watch->countdown_from_us = clock_read(node, node->world->now_us);
 	watch->countdown_to_us = clock_read(node, process_now(node));
 }
 
-static void countdown_over(struct node *node, const struct core_event *ev)
+static void on_countdown_expired(struct node *node, const struct core_event *ev)
 {
 	struct world *w = node->world;
-	struct watched *watch = &w->checks->watches[node->at];
-	int64_t left_us =
-	    due_us(node, watch->countdown_from_us) - clock_read(node, process_now(node));
+	struct node_watch *watch = &w->checks->watches[node->index];
+	int64_t left_us = countdown_deadline_us(node, watch->countdown_from_us) -
+	                  clock_read(node, process_now(node));
 
-	if (!node->countdown || watch->shutdown_told)
+	if (!node->countdown || watch->shutdown_reported)
 		world_fail(w, CHECK_SHUTDOWN, "%s shuts down without a countdown", node->name);
 	if (left_us > 0)
 		world_fail(w, CHECK_SHUTDOWN, "%s shuts down %" PRId64 " us before it is due%s",
@@ -54,26 +55,27 @@ static void countdown_over(struct node *node, const struct core_event *ev)
 	if (ev->force != node->config.cluster.force_shutdown)
 		world_fail(w, CHECK_SHUTDOWN, "%s: FORCE_SHUTDOWN is not what is configured",
 		           node->name);
-	if (in_sound_majority(node))
+	if (in_healthy_majority(node))
 		world_fail(w, CHECK_SHUTDOWN, "%s shuts down in the majority of mask %x",
 		           node->name, w->checks->clique);
-	if (w->healed && w->now_us - w->healed_us > SIM_HEAL_US / 2 && member_serves(w, node->at))
+	if (w->healed && w->now_us - w->healed_us > SIM_HEAL_US / 2 &&
+	    member_is_current(w, node->index))
 		world_fail(w, CHECK_SHUTDOWN,
 		           "%s shuts down %" PRId64 " ms after everything healed", node->name,
 		           (w->now_us - w->healed_us) / 1000);
-	watch->shutdown_told = true;
+	watch->shutdown_reported = true;
 	watch->stopped = false;
 }
 
 /* Fail the run on alarms that must never be raised: memory corruption and divergence (the simulator
  * does not corrupt memory), or a live node being declared dead. */
-static void alarm_raised(struct node *node, const char *text)
+static void on_alarm_raised(struct node *node, const char *text)
 {
-	static const char *const never[] = {"memory changed by itself", "members differ",
-	                                    "this node's state differs", "this node's memory"};
+	static const char *const forbidden[] = {"memory changed by itself", "members differ",
+	                                        "this node's state differs", "this node's memory"};
 
-	for (size_t i = 0; i < sizeof never / sizeof never[0]; i++) {
-		if (strncmp(text, never[i], strlen(never[i])) == 0)
+	for (size_t i = 0; i < sizeof forbidden / sizeof forbidden[0]; i++) {
+		if (strncmp(text, forbidden[i], strlen(forbidden[i])) == 0)
 			world_fail(node->world, CHECK_STATE_MACHINE, "%s: %s", node->name, text);
 	}
 	if (strncmp(text, "taken for dead", 14) == 0)
@@ -82,51 +84,51 @@ static void alarm_raised(struct node *node, const char *text)
 
 void check_event(struct node *node, const struct core_event *ev)
 {
-	struct watched *watch = &node->world->checks->watches[node->at];
+	struct node_watch *watch = &node->world->checks->watches[node->index];
 
-	if (ev->type == CORE_ALARM && ev->up)
-		alarm_raised(node, ev->text);
-	if (ev->type == CORE_VOTE)
-		vote_told(node, ev->term);
-	if (ev->type == CORE_ORPHANED)
-		death_believed(node, ev->term);
-	release_refused(node, ev);
-	if (ev->type == CORE_COUNTDOWN)
-		countdown_moved(node, ev->up);
-	else if (ev->type == CORE_SHUTDOWN)
-		countdown_over(node, ev);
-	if (ev->type != CORE_STATE)
+	if (ev->type == CORE_EV_ALARM && ev->up)
+		on_alarm_raised(node, ev->text);
+	if (ev->type == CORE_EV_VOTE)
+		vote_check_reported_once(node, ev->term);
+	if (ev->type == CORE_EV_LEADER_DEAD)
+		vote_check_leader_dead(node, ev->term);
+	release_check_rejection(node, ev);
+	if (ev->type == CORE_EV_COUNTDOWN)
+		on_countdown_changed(node, ev->up);
+	else if (ev->type == CORE_EV_SHUTDOWN)
+		on_countdown_expired(node, ev);
+	if (ev->type != CORE_EV_STATE)
 		return;
 	watch->served |= ev->to == CLUSTER_SERVING || ev->to == CLUSTER_DEGRADED;
-	watch->stopped = ev->to == CLUSTER_STOPPED && !watch->shutdown_told;
-	if (!watch->stopped || !system_says_removed(ev->text))
+	watch->stopped = ev->to == CLUSTER_STOPPED && !watch->shutdown_reported;
+	if (!watch->stopped || !system_is_removal_reason(ev->text))
 		return;
-	member_stopped(node);
+	member_check_removed(node);
 	watch->stopped = false;
 }
 
-void shutdown_turn(struct node *node)
+void shutdown_check_node(struct node *node)
 {
 	struct world *w = node->world;
-	const struct watched *watch = &w->checks->watches[node->at];
+	const struct node_watch *watch = &w->checks->watches[node->index];
 
 	if (!node->countdown)
 		return;
 	if (core_state(node->core) == CLUSTER_SERVING || core_state(node->core) == CLUSTER_DEGRADED)
 		world_fail(w, CHECK_SHUTDOWN, "%s serves while its countdown runs", node->name);
-	if (!watch->shutdown_told &&
-	    clock_read(node, w->now_us) > due_us(node, watch->countdown_to_us))
+	if (!watch->shutdown_reported &&
+	    clock_read(node, w->now_us) > countdown_deadline_us(node, watch->countdown_to_us))
 		world_fail(w, CHECK_SHUTDOWN, "%s has not shut down when its countdown was over",
 		           node->name);
 }
 
 /* Check that shutdown countdowns are aborted once a majority is restored. */
-void shutdown_time(struct world *w)
+void shutdown_check_tick(struct world *w)
 {
 	for (unsigned i = 0; i < w->n; i++) {
 		const struct node *node = &w->nodes[i];
 
-		if (node->state == PROCESS_UP && node->countdown && in_sound_majority(node))
+		if (node->state == PROCESS_UP && node->countdown && in_healthy_majority(node))
 			world_fail(
 			    w, CHECK_SHUTDOWN,
 			    "the countdown of %s runs in the majority of mask %x, undisturbed "
@@ -138,14 +140,14 @@ void shutdown_time(struct world *w)
 
 /* At startup, check how the node's previous process ended. Only an expired countdown, removal from
  * the cluster or a quarantined disk may stop a node permanently. */
-void shutdown_started(struct node *node)
+void shutdown_check_on_start(struct node *node)
 {
-	struct watched *watch = &node->world->checks->watches[node->at];
+	struct node_watch *watch = &node->world->checks->watches[node->index];
 
 	if (watch->stopped)
 		world_fail(node->world, CHECK_SHUTDOWN, "%s stopped by itself without a countdown",
 		           node->name);
 	watch->stopped = false;
 	watch->served = false;
-	watch->shutdown_told = false;
+	watch->shutdown_reported = false;
 }

@@ -14,87 +14,88 @@
 #include "sim/checkers/internal.h"
 #include "sim/environment/process.h"
 
-static const struct consensus *room_of(const struct node *node)
+static const struct consensus *consensus_of(const struct node *node)
 {
 	return node->core->consensus;
 }
 
 /* --- Stored snapshots ------------------------------------------------------------------------ */
 
-static bool is_there(struct node *node, const struct manifest *m, unsigned chunk)
+static bool check_chunk(struct node *node, const struct manifest *m, unsigned chunk)
 {
 	const struct chunk_info *info = &m->chunks[chunk];
-	const struct chunk_name name = {chunk, info->changed, info->checksum};
-	const struct chunk_file *f = chunks_find(&node->disk.chunks, &name);
-	const char *wrong = NULL;
+	const struct chunk_name name = {chunk, info->modified_index, info->checksum};
+	const struct chunk_file *f = sim_chunks_find(&node->disk.chunks, &name);
+	const char *problem = NULL;
 
 	if (f == NULL)
-		wrong = "missing";
+		problem = "missing";
 	else if (!f->durable)
-		wrong = "not durable";
+		problem = "not durable";
 	else if (f->len != info->len || chunk_checksum(f->bytes, f->len) != info->checksum)
-		wrong = "another one";
-	if (wrong != NULL)
+		problem = "another one";
+	if (problem != NULL)
 		world_fail(node->world, CHECK_SNAPSHOT,
 		           "chunk %u of the snapshot of entry %" PRIu64 " on %s is %s", chunk,
-		           m->index, node->name, wrong);
-	return wrong == NULL;
+		           m->index, node->name, problem);
+	return problem == NULL;
 }
 
 /* Check that the manifest's chunks load into the store state that it describes. */
 static void check_content(struct node *node, const struct manifest *m)
 {
-	struct image_loader *loader;
+	struct snapshot_loader *loader;
 	struct store *store;
-	struct fault fault = {ST_OK, 0, "it cannot be"};
+	struct parse_error fault = {ST_OK, 0, "it cannot be"};
 	enum status st;
 	unsigned i;
 
 	st = store_new(&store);
 	assert(st == ST_OK);
-	st = image_load(m, store_newest(core_store(node->core)), &loader);
+	st = snapshot_load_begin(m, store_max_version(core_store(node->core)), &loader);
 	assert(st == ST_OK);
-	for (i = 0; i < IMAGE_CHUNKS && st == ST_OK; i++) {
-		const struct chunk_name name = {i, m->chunks[i].changed, m->chunks[i].checksum};
-		const struct chunk_file *f = chunks_find(&node->disk.chunks, &name);
+	for (i = 0; i < SNAPSHOT_CHUNKS && st == ST_OK; i++) {
+		const struct chunk_name name = {i, m->chunks[i].modified_index,
+		                                m->chunks[i].checksum};
+		const struct chunk_file *f = sim_chunks_find(&node->disk.chunks, &name);
 
 		if (m->chunks[i].len > 0)
-			st = image_load_chunk(loader, i, f->bytes, f->len, &fault);
+			st = snapshot_load_chunk(loader, i, f->bytes, f->len, &fault);
 	}
 	if (st == ST_OK)
-		st = image_load_finish(loader, store, &fault);
+		st = snapshot_load_finish(loader, store, &fault);
 	else
-		image_load_abort(loader);
+		snapshot_load_abort(loader);
 	if (st != ST_OK)
 		world_fail(node->world, CHECK_SNAPSHOT,
 		           "the snapshot of entry %" PRIu64 " on %s cannot be loaded: %s", m->index,
-		           node->name, fault.what);
+		           node->name, fault.reason);
 	store_free(store);
 }
 
 static void check_manifest(struct node *node, const struct manifest *m)
 {
-	const struct place *p = check_place(node->world, m->index);
+	const struct log_slot *p = check_get_log_slot(node->world, m->index);
 
 	if (m->index > 0 && p->digest != 0 && p->digest != (m->digest | 1))
 		world_fail(node->world, CHECK_SNAPSHOT,
 		           "the snapshot of entry %" PRIu64 " on %s is of another state", m->index,
 		           node->name);
-	for (unsigned i = 0; i < IMAGE_CHUNKS; i++) {
-		if (m->chunks[i].len > 0 && !is_there(node, m, i))
+	for (unsigned i = 0; i < SNAPSHOT_CHUNKS; i++) {
+		if (m->chunks[i].len > 0 && !check_chunk(node, m, i))
 			return;
 	}
-	if (m->index % CONTENT_EVERY == 0)
+	if (m->index % SNAPSHOT_VERIFY_INTERVAL == 0)
 		check_content(node, m);
 }
 
 /* Verify the snapshot on the node's disk if it has changed since the last call. */
-static void look_at_disk(struct node *node)
+static void check_stored_snapshot(struct node *node)
 {
 	const struct disk_image *image = &node->disk.image;
-	struct watched *watch = &node->world->checks->watches[node->at];
+	struct node_watch *watch = &node->world->checks->watches[node->index];
 	struct manifest *m;
-	struct fault fault;
+	struct parse_error fault;
 
 	if (!image->has_snapshot || image->snapshot.index == watch->snapshot ||
 	    node->disk.chunks.lost)
@@ -107,96 +108,100 @@ static void look_at_disk(struct node *node)
 		check_manifest(node, m);
 	else
 		world_fail(node->world, CHECK_SNAPSHOT, "%s has a manifest that cannot be read: %s",
-		           node->name, fault.what);
+		           node->name, fault.reason);
 	free(m);
 }
 
 /* --- Snapshots and fetches in progress ------------------------------------------------------- */
 
-static void count_chunks(struct world *w, const struct manifest *new, const struct manifest *old)
+static void count_reused_chunks(struct world *w, const struct manifest *new,
+                                const struct manifest *old)
 {
-	for (unsigned i = 0; i < IMAGE_CHUNKS && old != NULL; i++) {
+	for (unsigned i = 0; i < SNAPSHOT_CHUNKS && old != NULL; i++) {
 		if (new->chunks[i].len > 0 &&
-		    new->chunks[i].changed == old->chunks[i].changed &&new->chunks[i].checksum ==
+		    new->chunks[i].modified_index ==
+		        old->chunks[i].modified_index &&new->chunks[i].checksum ==
 		        old->chunks[i].checksum)
 			w->stats.chunks_reused++;
 	}
 }
 
-static void follow_snapshotter(struct node *node)
+static void track_snapshotter(struct node *node)
 {
-	const struct snapshotter *p = &room_of(node)->snapshotter;
-	struct watched *watch = &node->world->checks->watches[node->at];
+	const struct snapshotter *p = &consensus_of(node)->snapshotter;
+	struct node_watch *watch = &node->world->checks->watches[node->index];
 	bool taking = p->state != SNAPSHOTTER_IDLE;
 
-	if (watch->taking && !taking) {
+	if (watch->snapshotting && !taking) {
 		node->world->stats.snapshots++;
-		count_chunks(node->world, p->last, p->before);
+		count_reused_chunks(node->world, p->latest, p->previous);
 	}
-	if (!watch->taking && taking)
-		watch->taking_us = node->world->now_us;
-	watch->taking = taking;
+	if (!watch->snapshotting && taking)
+		watch->snapshot_start_us = node->world->now_us;
+	watch->snapshotting = taking;
 }
 
-static void follow_fetch(struct node *node)
+static void track_fetch(struct node *node)
 {
-	const struct fetch *f = &room_of(node)->fetch;
-	struct watched *watch = &node->world->checks->watches[node->at];
+	const struct fetch *f = &consensus_of(node)->fetch;
+	struct node_watch *watch = &node->world->checks->watches[node->index];
 	struct sim_stats *s = &node->world->stats;
 
-	if (watch->fetching != 0 && (!f->active || f->generation != watch->fetching)) {
-		bool done = room_of(node)->snapshotter.last != NULL &&
-		            room_of(node)->snapshotter.last->index == watch->fetch_index;
+	if (watch->fetch_generation != 0 &&
+	    (!f->active || f->generation != watch->fetch_generation)) {
+		bool done = consensus_of(node)->snapshotter.latest != NULL &&
+		            consensus_of(node)->snapshotter.latest->index == watch->fetch_index;
 
 		s->fetches_done += done;
-		s->fetches_given_up += !done;
-		world_tell(node->world, node, "fetch", "of entry %" PRIu64 " %s",
-		           watch->fetch_index, done ? "is done" : "is given up");
-		watch->fetching = 0;
+		s->fetches_abandoned += !done;
+		world_trace(node->world, node, "fetch", "of entry %" PRIu64 " %s",
+		            watch->fetch_index, done ? "is done" : "is given up");
+		watch->fetch_generation = 0;
 	}
-	if (!f->active || watch->fetching != 0)
+	if (!f->active || watch->fetch_generation != 0)
 		return;
 	s->fetches++;
-	watch->fetching = f->generation;
+	watch->fetch_generation = f->generation;
 	watch->fetch_index = f->manifest->index;
-	watch->fetching_us = node->world->now_us;
-	world_tell(node->world, node, "fetch", "of entry %" PRIu64 " begins, from %s",
-	           watch->fetch_index, f->name);
+	watch->fetch_start_us = node->world->now_us;
+	world_trace(node->world, node, "fetch", "of entry %" PRIu64 " begins, from %s",
+	            watch->fetch_index, f->name);
 }
 
-void snapshotter_turn(struct node *node)
+void snapshot_check_node(struct node *node)
 {
-	look_at_disk(node);
-	follow_snapshotter(node);
-	follow_fetch(node);
+	check_stored_snapshot(node);
+	track_snapshotter(node);
+	track_fetch(node);
 }
 
-void snapshotter_started(struct node *node)
+void snapshot_check_on_start(struct node *node)
 {
-	struct watched *watch = &node->world->checks->watches[node->at];
+	struct node_watch *watch = &node->world->checks->watches[node->index];
 
-	node->world->stats.fetches_cut_off += watch->fetching != 0;
-	watch->taking = false;
-	watch->fetching = 0;
+	node->world->stats.fetches_interrupted += watch->fetch_generation != 0;
+	watch->snapshotting = false;
+	watch->fetch_generation = 0;
 	watch->snapshot = 0;
 }
 
 /* At the end of the run, long after all faults have healed, check that any snapshot or fetch still
  * in progress started recently. */
-void snapshotter_end(struct world *w)
+void snapshot_check_final(struct world *w)
 {
 	for (unsigned i = 0; i < w->n; i++) {
-		const struct watched *watch = &w->checks->watches[i];
+		const struct node_watch *watch = &w->checks->watches[i];
 
 		if (w->nodes[i].state != PROCESS_UP)
 			continue;
-		if (watch->taking && w->now_us - watch->taking_us > SIM_SERVING_US)
+		if (watch->snapshotting && w->now_us - watch->snapshot_start_us > SIM_SERVING_US)
 			world_fail(w, CHECK_HEALS,
 			           "%s has been taking a snapshot for %" PRId64 " ms",
-			           w->nodes[i].name, (w->now_us - watch->taking_us) / 1000);
-		if (watch->fetching != 0 && w->now_us - watch->fetching_us > SIM_SERVING_US)
+			           w->nodes[i].name, (w->now_us - watch->snapshot_start_us) / 1000);
+		if (watch->fetch_generation != 0 &&
+		    w->now_us - watch->fetch_start_us > SIM_SERVING_US)
 			world_fail(w, CHECK_HEALS,
 			           "%s has been fetching the state for %" PRId64 " ms",
-			           w->nodes[i].name, (w->now_us - watch->fetching_us) / 1000);
+			           w->nodes[i].name, (w->now_us - watch->fetch_start_us) / 1000);
 	}
 }

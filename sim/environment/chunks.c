@@ -19,42 +19,43 @@ struct chunk_operation {
 	uint64_t offset;
 };
 
-static struct chunks *of(struct chunk_disk *d)
+static struct sim_chunks *from_chunk_disk(struct chunk_disk *d)
 {
-	return CONTAINER_OF(d, struct chunks, disk);
+	return CONTAINER_OF(d, struct sim_chunks, disk);
 }
 
-static struct chunk_file *find(const struct chunks *c, const struct chunk_name *name)
+static struct chunk_file *find_file(const struct sim_chunks *c, const struct chunk_name *name)
 {
 	struct queue *pos;
 
 	for (pos = c->files.next; pos != &c->files; pos = pos->next) {
 		struct chunk_file *f = CONTAINER_OF(pos, struct chunk_file, link);
 
-		if (f->name.chunk == name->chunk && f->name.changed == name->changed &&
+		if (f->name.chunk == name->chunk &&
+		    f->name.modified_index == name->modified_index &&
 		    f->name.checksum == name->checksum)
 			return f;
 	}
 	return NULL;
 }
 
-static void drop(struct chunk_file *f)
+static void remove_file(struct chunk_file *f)
 {
 	queue_remove(&f->link);
 	free(f->bytes);
 	free(f);
 }
 
-static struct chunk_file *add(struct chunks *c, const struct chunk_name *name, const uint8_t *bytes,
-                              size_t len)
+static struct chunk_file *add_file(struct sim_chunks *c, const struct chunk_name *name,
+                                   const uint8_t *bytes, size_t len)
 {
-	struct chunk_file *f = find(c, name);
+	struct chunk_file *f = find_file(c, name);
 	/* The data is synced before the file gets its name, and a rewritten chunk has identical
 	 * contents. Whichever of the two files survives a power failure is therefore complete. */
 	const bool durable = f != NULL && f->durable;
 
 	if (f != NULL)
-		drop(f);
+		remove_file(f);
 	f = calloc(1, sizeof *f);
 	assert(f != NULL);
 	f->durable = durable;
@@ -69,10 +70,10 @@ static struct chunk_file *add(struct chunks *c, const struct chunk_name *name, c
 
 static void disk_listen(struct chunk_disk *d, const struct chunk_disk_ops *ops)
 {
-	struct chunks *c = of(d);
+	struct sim_chunks *c = from_chunk_disk(d);
 	struct queue *front;
 
-	c->heard = ops != NULL;
+	c->has_listener = ops != NULL;
 	if (ops != NULL) {
 		c->ops = *ops;
 		return;
@@ -88,44 +89,45 @@ static void disk_listen(struct chunk_disk *d, const struct chunk_disk_ops *ops)
 
 static bool disk_has(struct chunk_disk *d, const struct chunk_name *name)
 {
-	return find(of(d), name) != NULL;
+	return find_file(from_chunk_disk(d), name) != NULL;
 }
 
-static bool alive(struct chunks *c, uint64_t tag, bool sync)
+static bool notify_submit(struct sim_chunks *c, uint64_t tag, bool sync)
 {
 	bool lost_power = sync && c->power_off_at_sync;
 
-	if (c->effect != NULL && !c->effect(c->arg))
+	if (c->before_effect != NULL && !c->before_effect(c->arg))
 		return false;
 	c->power_off_at_sync &= !lost_power;
-	return c->asked == NULL || c->asked(c->arg, tag, lost_power);
+	return c->on_submit == NULL || c->on_submit(c->arg, tag, lost_power);
 }
 
 /* Return true if the given failure is armed, and disarm it. */
-static bool fails(struct chunks *c, enum chunk_failure what)
+static bool consume_failure(struct sim_chunks *c, enum chunk_failure failure)
 {
-	bool failing = c->failures & what;
+	bool failing = c->failures & failure;
 
-	c->failures &= ~(unsigned)what;
+	c->failures &= ~(unsigned)failure;
 	return failing;
 }
 
-static struct chunk_operation *submit(struct chunks *c, enum operation_type type, uint64_t tag)
+static struct chunk_operation *submit_operation(struct sim_chunks *c, enum operation_type type,
+                                                uint64_t tag)
 {
 	struct chunk_operation *op = calloc(1, sizeof *op);
 
 	assert(op != NULL);
 	op->type = type;
 	op->tag = tag;
-	op->lost = !alive(c, tag, type == OP_SYNC);
+	op->lost = !notify_submit(c, tag, type == OP_SYNC);
 	op->due_us =
 	    *c->now_us + c->slow_us + prng_range(c->random, c->latency_min_us, c->latency_max_us);
 	if (op->due_us < c->last_due_us)
 		op->due_us = c->last_due_us;
 	c->last_due_us = op->due_us;
 	queue_push(&c->pending, &op->link);
-	if (c->due != NULL)
-		c->due(c->arg, op->due_us);
+	if (c->schedule != NULL)
+		c->schedule(c->arg, op->due_us);
 	return op;
 }
 
@@ -134,9 +136,9 @@ static enum status disk_store(struct chunk_disk *d, const struct chunk_name *nam
 {
 	struct chunk_operation *op;
 
-	if (of(d)->short_of_memory)
+	if (from_chunk_disk(d)->out_of_memory)
 		return ST_NOMEM;
-	op = submit(of(d), OP_STORE, tag);
+	op = submit_operation(from_chunk_disk(d), OP_STORE, tag);
 	op->name = *name;
 	op->bytes = bytes;
 	op->len = len;
@@ -145,9 +147,9 @@ static enum status disk_store(struct chunk_disk *d, const struct chunk_name *nam
 
 static enum status disk_sync(struct chunk_disk *d, uint64_t tag)
 {
-	if (of(d)->short_of_memory)
+	if (from_chunk_disk(d)->out_of_memory)
 		return ST_NOMEM;
-	(void)submit(of(d), OP_SYNC, tag);
+	(void)submit_operation(from_chunk_disk(d), OP_SYNC, tag);
 	return ST_OK;
 }
 
@@ -156,9 +158,9 @@ static enum status disk_read(struct chunk_disk *d, const struct chunk_name *name
 {
 	struct chunk_operation *op;
 
-	if (of(d)->short_of_memory)
+	if (from_chunk_disk(d)->out_of_memory)
 		return ST_NOMEM;
-	op = submit(of(d), OP_READ, tag);
+	op = submit_operation(from_chunk_disk(d), OP_READ, tag);
 	op->name = *name;
 	op->offset = offset;
 	op->len = len;
@@ -167,87 +169,87 @@ static enum status disk_read(struct chunk_disk *d, const struct chunk_name *name
 
 /* Return a copy of the file's contents, with one byte altered if it is marked corrupt. The caller
  * frees it. */
-static uint8_t *content(const struct chunk_file *f)
+static uint8_t *read_contents(const struct chunk_file *f)
 {
 	uint8_t *copy = malloc(f->len);
 
 	assert(copy != NULL);
 	memcpy(copy, f->bytes, f->len);
-	if (f->rotten)
+	if (f->corrupt)
 		copy[f->len / 2] ^= 4;
 	return copy;
 }
 
 static enum status disk_load(struct chunk_disk *d, const struct chunk_name *name, struct buf *b)
 {
-	const struct chunk_file *f = find(of(d), name);
+	const struct chunk_file *f = find_file(from_chunk_disk(d), name);
 	uint8_t *copy;
 
 	if (f == NULL)
 		return ST_NOT_FOUND;
-	copy = content(f);
+	copy = read_contents(f);
 	buf_bytes(b, copy, f->len);
 	free(copy);
 	return buf_status(b);
 }
 
-static bool disk_mark(struct chunk_disk *d, const struct commit_mark *mark)
+static bool disk_write_checkpoint(struct chunk_disk *d, const struct commit_checkpoint *checkpoint)
 {
-	struct chunks *c = of(d);
+	struct sim_chunks *c = from_chunk_disk(d);
 
-	if (c->effect != NULL && !c->effect(c->arg))
+	if (c->before_effect != NULL && !c->before_effect(c->arg))
 		return true;
-	c->old_mark = c->mark;
-	c->mark = *mark;
+	c->prev_checkpoint = c->checkpoint;
+	c->checkpoint = *checkpoint;
 	return true;
 }
 
-static enum status disk_marked(struct chunk_disk *d, struct commit_mark *ret)
+static enum status disk_read_checkpoint(struct chunk_disk *d, struct commit_checkpoint *ret)
 {
-	*ret = of(d)->mark;
+	*ret = from_chunk_disk(d)->checkpoint;
 	return ret->index > 0 ? ST_OK : ST_NOT_FOUND;
 }
 
-static void disk_keep(struct chunk_disk *d,
-                      bool (*keep_cb)(void *arg, const struct chunk_name *name), void *arg)
+static void disk_prune(struct chunk_disk *d,
+                       bool (*keep_cb)(void *arg, const struct chunk_name *name), void *arg)
 {
-	struct chunks *c = of(d);
+	struct sim_chunks *c = from_chunk_disk(d);
 	struct queue *pos;
 	struct queue *after;
 
-	if (c->effect != NULL && !c->effect(c->arg))
+	if (c->before_effect != NULL && !c->before_effect(c->arg))
 		return;
 	QUEUE_EACH (pos, after, &c->files) {
 		struct chunk_file *f = CONTAINER_OF(pos, struct chunk_file, link);
 
 		if (!keep_cb(arg, &f->name))
-			drop(f);
+			remove_file(f);
 	}
 }
 
-static void finish_read(struct chunks *c, const struct chunk_operation *op)
+static void finish_read(struct sim_chunks *c, const struct chunk_operation *op)
 {
-	const struct chunk_file *f = find(c, &op->name);
+	const struct chunk_file *f = find_file(c, &op->name);
 	uint8_t *copy;
 	size_t len;
 
-	if (fails(c, CHUNK_READ)) {
-		c->ops.read(c->ops.arg, op->tag, ST_IO, NULL, 0);
+	if (consume_failure(c, CHUNK_FAIL_READ)) {
+		c->ops.on_read(c->ops.arg, op->tag, ST_IO, NULL, 0);
 		return;
 	}
 	if (f == NULL || op->offset > f->len ||
 	    (op->len != SIZE_MAX && op->len > f->len - op->offset)) {
-		c->ops.read(c->ops.arg, op->tag, ST_NOT_FOUND, NULL, 0);
+		c->ops.on_read(c->ops.arg, op->tag, ST_NOT_FOUND, NULL, 0);
 		return;
 	}
-	c->read += op->len == SIZE_MAX;
+	c->n_read += op->len == SIZE_MAX;
 	len = op->len == SIZE_MAX ? f->len - (size_t)op->offset : op->len;
-	copy = content(f);
+	copy = read_contents(f);
 	memmove(copy, copy + op->offset, len);
-	c->ops.read(c->ops.arg, op->tag, ST_OK, copy, len);
+	c->ops.on_read(c->ops.arg, op->tag, ST_OK, copy, len);
 }
 
-static void sync_all(struct chunks *c)
+static void sync_all(struct sim_chunks *c)
 {
 	struct queue *pos;
 
@@ -255,29 +257,29 @@ static void sync_all(struct chunks *c)
 		CONTAINER_OF(pos, struct chunk_file, link)->durable = true;
 }
 
-static void finish_store(struct chunks *c, const struct chunk_operation *op)
+static void finish_store(struct sim_chunks *c, const struct chunk_operation *op)
 {
 	enum status st = c->full || c->no_space ? ST_NO_SPACE : ST_OK;
 
-	if (fails(c, CHUNK_STORE))
+	if (consume_failure(c, CHUNK_FAIL_STORE))
 		st = ST_IO;
 	if (st == ST_OK && !op->lost) {
-		(void)add(c, &op->name, op->bytes, op->len);
-		c->stored++;
+		(void)add_file(c, &op->name, op->bytes, op->len);
+		c->n_stored++;
 	}
-	c->ops.stored(c->ops.arg, op->tag, st, op->bytes, op->len);
+	c->ops.on_stored(c->ops.arg, op->tag, st, op->bytes, op->len);
 }
 
-static void finish_sync(struct chunks *c, const struct chunk_operation *op)
+static void finish_sync(struct sim_chunks *c, const struct chunk_operation *op)
 {
-	enum status st = fails(c, CHUNK_SYNC) ? ST_IO : ST_OK;
+	enum status st = consume_failure(c, CHUNK_FAIL_SYNC) ? ST_IO : ST_OK;
 
 	if (st == ST_OK && !op->lost)
 		sync_all(c);
-	c->ops.synced(c->ops.arg, op->tag, st);
+	c->ops.on_synced(c->ops.arg, op->tag, st);
 }
 
-static void finish(struct chunks *c, struct chunk_operation *op)
+static void finish_operation(struct sim_chunks *c, struct chunk_operation *op)
 {
 	queue_remove(&op->link);
 	switch (op->type) {
@@ -294,7 +296,7 @@ static void finish(struct chunks *c, struct chunk_operation *op)
 	free(op);
 }
 
-int64_t chunks_due_us(const struct chunks *c)
+int64_t sim_chunks_due_us(const struct sim_chunks *c)
 {
 	struct queue *front = queue_front(&c->pending);
 
@@ -302,32 +304,33 @@ int64_t chunks_due_us(const struct chunks *c)
 	                     : CONTAINER_OF(front, struct chunk_operation, link)->due_us;
 }
 
-void chunks_run(struct chunks *c)
+void sim_chunks_run(struct sim_chunks *c)
 {
-	while (chunks_due_us(c) <= *c->now_us)
-		finish(c, CONTAINER_OF(queue_front(&c->pending), struct chunk_operation, link));
+	while (sim_chunks_due_us(c) <= *c->now_us)
+		finish_operation(
+		    c, CONTAINER_OF(queue_front(&c->pending), struct chunk_operation, link));
 }
 
-void chunks_power_off(struct chunks *c, bool power)
+void sim_chunks_crash(struct sim_chunks *c, bool power_loss)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	c->heard = false;
-	if (!power)
+	c->has_listener = false;
+	if (!power_loss)
 		return;
 	/* The parity of the index serves as a coin flip without consuming a random number. */
-	if (c->mark.index & 1)
-		c->mark = c->old_mark;
+	if (c->checkpoint.index & 1)
+		c->checkpoint = c->prev_checkpoint;
 	QUEUE_EACH (pos, after, &c->files) {
 		struct chunk_file *f = CONTAINER_OF(pos, struct chunk_file, link);
 
 		if (!f->durable && (prng_next(c->random) & 1))
-			drop(f);
+			remove_file(f);
 	}
 }
 
-void chunks_open(struct chunks *c, const int64_t *now_us, struct prng *random)
+void sim_chunks_open(struct sim_chunks *c, const int64_t *now_us, struct prng *random)
 {
 	assert(queue_empty(&c->pending));
 	c->now_us = now_us;
@@ -335,94 +338,94 @@ void chunks_open(struct chunks *c, const int64_t *now_us, struct prng *random)
 	c->last_due_us = 0;
 }
 
-void chunks_init(struct chunks *c)
+void sim_chunks_init(struct sim_chunks *c)
 {
 	memset(c, 0, sizeof *c);
 	queue_init(&c->files);
 	queue_init(&c->pending);
 	c->latency_min_us = 500;
 	c->latency_max_us = 500;
-	c->disk.listen = disk_listen;
+	c->disk.set_listener = disk_listen;
 	c->disk.has = disk_has;
 	c->disk.store = disk_store;
 	c->disk.sync = disk_sync;
 	c->disk.read = disk_read;
 	c->disk.load = disk_load;
-	c->disk.mark = disk_mark;
-	c->disk.marked = disk_marked;
-	c->disk.keep = disk_keep;
+	c->disk.save_checkpoint = disk_write_checkpoint;
+	c->disk.load_checkpoint = disk_read_checkpoint;
+	c->disk.prune = disk_prune;
 }
 
-void chunks_wipe(struct chunks *c)
+void sim_chunks_wipe(struct sim_chunks *c)
 {
 	struct queue *front;
 
 	while ((front = queue_front(&c->files)) != NULL)
-		drop(CONTAINER_OF(front, struct chunk_file, link));
-	c->mark = (struct commit_mark){0};
-	c->old_mark = c->mark;
+		remove_file(CONTAINER_OF(front, struct chunk_file, link));
+	c->checkpoint = (struct commit_checkpoint){0};
+	c->prev_checkpoint = c->checkpoint;
 	c->lost = false;
 }
 
-void chunks_lose(struct chunks *c, const struct chunks *old)
+void sim_chunks_lose(struct sim_chunks *c, const struct sim_chunks *old)
 {
 	if (old == NULL)
-		chunks_wipe(c);
+		sim_chunks_wipe(c);
 	else
-		chunks_copy(old, c);
+		sim_chunks_copy(old, c);
 	c->lost = true;
 }
 
-void chunks_heal(struct chunks *c)
+void sim_chunks_heal(struct sim_chunks *c)
 {
 	c->no_space = false;
-	c->short_of_memory = false;
+	c->out_of_memory = false;
 	c->power_off_at_sync = false;
 	c->failures = 0;
 	c->slow_us = 0;
 }
 
-const struct chunk_file *chunks_find(const struct chunks *c, const struct chunk_name *name)
+const struct chunk_file *sim_chunks_find(const struct sim_chunks *c, const struct chunk_name *name)
 {
-	return find(c, name);
+	return find_file(c, name);
 }
 
-void chunks_copy(const struct chunks *from, struct chunks *to)
+void sim_chunks_copy(const struct sim_chunks *from, struct sim_chunks *to)
 {
 	struct queue *pos;
 
-	chunks_wipe(to);
+	sim_chunks_wipe(to);
 	for (pos = from->files.next; pos != &from->files; pos = pos->next) {
 		const struct chunk_file *f = CONTAINER_OF(pos, struct chunk_file, link);
-		struct chunk_file *copy = add(to, &f->name, f->bytes, f->len);
+		struct chunk_file *copy = add_file(to, &f->name, f->bytes, f->len);
 
 		copy->durable = true;
-		copy->rotten = f->rotten;
+		copy->corrupt = f->corrupt;
 	}
-	to->mark = from->mark;
-	to->old_mark = from->old_mark;
+	to->checkpoint = from->checkpoint;
+	to->prev_checkpoint = from->prev_checkpoint;
 }
 
-const char *chunks_rot(struct chunks *c, uint64_t where)
+const char *sim_chunks_corrupt(struct sim_chunks *c, uint64_t selector)
 {
 	struct queue *pos = c->files.next;
 
 	if (queue_empty(&c->files))
 		return NULL;
-	for (where %= 16; where > 0; where--)
+	for (selector %= 16; selector > 0; selector--)
 		pos = pos->next == &c->files ? c->files.next : pos->next;
-	CONTAINER_OF(pos, struct chunk_file, link)->rotten = true;
+	CONTAINER_OF(pos, struct chunk_file, link)->corrupt = true;
 	return "chunk of the state";
 }
 
-bool chunks_rotten(const struct chunks *c)
+bool sim_chunks_damaged(const struct sim_chunks *c)
 {
 	struct queue *pos;
 
 	if (c->lost)
 		return true;
 	for (pos = c->files.next; pos != &c->files; pos = pos->next) {
-		if (CONTAINER_OF(pos, struct chunk_file, link)->rotten)
+		if (CONTAINER_OF(pos, struct chunk_file, link)->corrupt)
 			return true;
 	}
 	return false;

@@ -15,9 +15,9 @@ struct operation {
 	enum operation_type type;
 	struct queue link;
 	int64_t due_us;
-	bool lost;        /* submitted after the process crashed */
-	unsigned write;   /* OP_APPEND: appends with the same ID are written together */
-	raft_index first; /* OP_TRUNCATE: first index to remove */
+	bool lost;         /* submitted after the process crashed */
+	unsigned write_id; /* OP_APPEND: appends with the same ID are written together */
+	raft_index first;  /* OP_TRUNCATE: first index to remove */
 	struct raft_io_append *append;
 	raft_io_append_cb append_cb;
 	const struct raft_entry *entries;
@@ -26,12 +26,12 @@ struct operation {
 	raft_io_snapshot_put_cb put_cb;
 	const struct raft_snapshot *snapshot;
 	unsigned trailing;
-	struct disk_mark before; /* OP_PUT: fingerprint of the log up to the snapshot */
+	struct log_prefix prefix; /* OP_PUT: fingerprint of the log up to the snapshot */
 	struct raft_io_snapshot_get *get;
 	raft_io_snapshot_get_cb get_cb;
 };
 
-static struct disk *of(struct raft_io *io)
+static struct disk *disk_from_io(struct raft_io *io)
 {
 	return CONTAINER_OF(io, struct disk, log.io);
 }
@@ -40,11 +40,11 @@ static struct disk *of(struct raft_io *io)
 
 /* If the given failure is armed, disarm it, set an error message that names file and return
  * true. */
-static bool fails(struct disk *d, enum disk_failure what, const char *file)
+static bool consume_failure(struct disk *d, enum disk_failure failure, const char *file)
 {
-	if (!(d->failures & what))
+	if (!(d->failures & failure))
 		return false;
-	d->failures &= ~(unsigned)what;
+	d->failures &= ~(unsigned)failure;
 	(void)snprintf(d->log.io.errmsg, sizeof d->log.io.errmsg, "%s: input/output error", file);
 	return true;
 }
@@ -62,10 +62,10 @@ static int io_init(struct raft_io *io, raft_id id, const char *address)
 static void load_entry(const struct disk_entry *from, struct raft_entry *to)
 {
 	memset(to, 0, sizeof *to);
-	to->term = from->mark.term;
+	to->term = from->prefix.term;
 	to->type = (unsigned short)from->type;
 	to->buf.len = from->len;
-	to->buf.base = image_bytes(from->bytes, from->len);
+	to->buf.base = disk_image_dup_bytes(from->bytes, from->len);
 	to->batch = to->buf.base;
 }
 
@@ -74,12 +74,12 @@ static int io_load(struct raft_io *io, raft_term *term, raft_id *vote,
                    struct raft_snapshot **snapshot, raft_index *start, struct raft_entry *entries[],
                    size_t *n)
 {
-	struct disk *d = of(io);
+	struct disk *d = disk_from_io(io);
 	struct disk_image *m = &d->image;
 
-	if (fails(d, DISK_LOAD, "metadata1"))
+	if (consume_failure(d, DISK_FAIL_LOAD, "metadata1"))
 		return RAFT_IOERR;
-	if (!image_sound(m, io->errmsg, sizeof io->errmsg))
+	if (!disk_image_verify(m, io->errmsg, sizeof io->errmsg))
 		return RAFT_CORRUPT;
 	*term = m->term;
 	*vote = m->vote;
@@ -90,7 +90,7 @@ static int io_load(struct raft_io *io, raft_term *term, raft_id *vote,
 	if (m->has_snapshot) {
 		*snapshot = raft_malloc(sizeof **snapshot);
 		assert(*snapshot != NULL);
-		image_copy_snapshot(&m->snapshot, *snapshot);
+		disk_image_copy_snapshot(&m->snapshot, *snapshot);
 	}
 	if (m->n > 0) {
 		*entries = raft_malloc(m->n * sizeof **entries);
@@ -115,15 +115,15 @@ static int io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick_cb,
 
 static int io_bootstrap(struct raft_io *io, const struct raft_configuration *conf)
 {
-	struct disk *d = of(io);
-	const struct disk_mark nothing = {0, 0, 0};
+	struct disk *d = disk_from_io(io);
+	const struct log_prefix empty = {0, 0, 0};
 	struct disk_entry entry = {.type = RAFT_CHANGE};
 	struct raft_entry first = {.term = 1, .type = RAFT_CHANGE};
 	struct raft_buffer buf;
 
 	if (d->image.term != 0 || d->image.n > 0 || d->image.has_snapshot)
 		return RAFT_CANTBOOTSTRAP;
-	if (!disk_effect(d))
+	if (!disk_before_effect(d))
 		return 0;
 	if (raft_configuration_encode(conf, &buf) != 0)
 		return RAFT_NOMEM;
@@ -131,42 +131,42 @@ static int io_bootstrap(struct raft_io *io, const struct raft_configuration *con
 	entry.bytes = buf.base;
 	entry.len = buf.len;
 	first.buf = buf;
-	entry.mark = mark_next(&nothing, &first);
-	image_add(&d->image, &entry);
+	entry.prefix = log_prefix_extend(&empty, &first);
+	disk_image_append(&d->image, &entry);
 	raft_free(buf.base);
 	return 0;
 }
 
 static int io_set_term(struct raft_io *io, raft_term term)
 {
-	struct disk *d = of(io);
+	struct disk *d = disk_from_io(io);
 
-	if (fails(d, DISK_META, "metadata"))
+	if (consume_failure(d, DISK_FAIL_META, "metadata"))
 		return RAFT_IOERR;
-	if (!disk_effect(d))
+	if (!disk_before_effect(d))
 		return 0;
 	d->image.term = term;
 	d->image.vote = 0;
-	d->image.meta_rotten -= d->image.meta_rotten > 0;
+	d->image.meta_corrupt -= d->image.meta_corrupt > 0;
 	return 0;
 }
 
 static int io_set_vote(struct raft_io *io, raft_id id)
 {
-	struct disk *d = of(io);
+	struct disk *d = disk_from_io(io);
 
-	if (fails(d, DISK_META, "metadata"))
+	if (consume_failure(d, DISK_FAIL_META, "metadata"))
 		return RAFT_IOERR;
-	if (!disk_effect(d))
+	if (!disk_before_effect(d))
 		return 0;
 	d->image.vote = id;
-	d->image.meta_rotten -= d->image.meta_rotten > 0;
-	if (d->ops.voted != NULL)
-		d->ops.voted(d->ops.arg, d->image.term, id);
+	d->image.meta_corrupt -= d->image.meta_corrupt > 0;
+	if (d->ops.on_vote != NULL)
+		d->ops.on_vote(d->ops.arg, d->image.term, id);
 	return 0;
 }
 
-static struct operation *submit(struct disk *d, enum operation_type type)
+static struct operation *submit_operation(struct disk *d, enum operation_type type)
 {
 	struct operation *op = calloc(1, sizeof *op);
 
@@ -179,14 +179,14 @@ static struct operation *submit(struct disk *d, enum operation_type type)
 		op->due_us = d->last_due_us;
 	d->last_due_us = op->due_us;
 	queue_push(&d->pending, &op->link);
-	if (d->ops.due != NULL)
-		d->ops.due(d->ops.arg, op->due_us);
+	if (d->ops.schedule != NULL)
+		d->ops.schedule(d->ops.arg, op->due_us);
 	return op;
 }
 
 /* Return the write ID for a new append. All appends queued behind an operation in progress are
  * merged into one write. */
-static unsigned write_of(struct disk *d)
+static unsigned assign_write_id(struct disk *d)
 {
 	const struct operation *first;
 	const struct operation *last;
@@ -195,21 +195,22 @@ static unsigned write_of(struct disk *d)
 		return ++d->writes;
 	first = CONTAINER_OF(d->pending.next, struct operation, link);
 	last = CONTAINER_OF(d->pending.prev, struct operation, link);
-	return last->type == OP_APPEND && last->write != first->write ? last->write : ++d->writes;
+	return last->type == OP_APPEND && last->write_id != first->write_id ? last->write_id
+	                                                                    : ++d->writes;
 }
 
 static int io_append(struct raft_io *io, struct raft_io_append *request,
                      const struct raft_entry entries[], unsigned n, raft_io_append_cb cb)
 {
-	struct disk *d = of(io);
+	struct disk *d = disk_from_io(io);
 	struct operation *op;
 	unsigned write;
 
-	if (fails(d, DISK_APPEND, "open-1"))
+	if (consume_failure(d, DISK_FAIL_APPEND, "open-1"))
 		return RAFT_IOERR;
-	write = write_of(d);
-	op = submit(d, OP_APPEND);
-	op->write = write;
+	write = assign_write_id(d);
+	op = submit_operation(d, OP_APPEND);
+	op->write_id = write;
 	op->append = request;
 	op->append_cb = cb;
 	op->entries = entries;
@@ -219,31 +220,32 @@ static int io_append(struct raft_io *io, struct raft_io_append *request,
 
 static int io_truncate(struct raft_io *io, raft_index index)
 {
-	submit(of(io), OP_TRUNCATE)->first = index;
+	submit_operation(disk_from_io(io), OP_TRUNCATE)->first = index;
 	return 0;
 }
 
-static int io_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *request,
-                  const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
+static int io_snapshot_put(struct raft_io *io, unsigned trailing,
+                           struct raft_io_snapshot_put *request,
+                           const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
-	struct disk *d = of(io);
-	struct operation *op = submit(d, OP_PUT);
+	struct disk *d = disk_from_io(io);
+	struct operation *op = submit_operation(d, OP_PUT);
 
 	op->put = request;
 	op->put_cb = cb;
 	op->snapshot = snapshot;
 	op->trailing = trailing;
-	op->before = shadow_snapshot(d, snapshot);
+	op->prefix = shadow_snapshot_prefix(d, snapshot);
 	return 0;
 }
 
-static int io_get(struct raft_io *io, struct raft_io_snapshot_get *request,
-                  raft_io_snapshot_get_cb cb)
+static int io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *request,
+                           raft_io_snapshot_get_cb cb)
 {
 	struct operation *op;
 
-	(void)disk_effect(of(io));
-	op = submit(of(io), OP_GET);
+	(void)disk_before_effect(disk_from_io(io));
+	op = submit_operation(disk_from_io(io), OP_GET);
 	op->get = request;
 	op->get_cb = cb;
 	return 0;
@@ -254,7 +256,7 @@ static int io_get(struct raft_io *io, struct raft_io_snapshot_get *request,
 /* Write the first n entries of an append. */
 static void write_entries(struct disk *d, const struct operation *op, unsigned n)
 {
-	struct disk_mark mark = image_last(&d->image);
+	struct log_prefix prefix = disk_image_last_prefix(&d->image);
 
 	d->image.batches++;
 	for (unsigned i = 0; i < n; i++) {
@@ -262,22 +264,22 @@ static void write_entries(struct disk *d, const struct operation *op, unsigned n
 		struct disk_entry entry = {
 		    .batch = d->image.batches, .type = e->type, .len = e->buf.len};
 
-		mark = mark_next(&mark, e);
-		entry.mark = mark;
+		prefix = log_prefix_extend(&prefix, e);
+		entry.prefix = prefix;
 		entry.bytes = e->buf.base;
-		image_add(&d->image, &entry);
+		disk_image_append(&d->image, &entry);
 	}
 }
 
 /* Perform an append. A failed write may leave some of its entries on disk, as a power failure
  * does. */
-static int append_now(struct disk *d, const struct operation *op)
+static int perform_append(struct disk *d, const struct operation *op)
 {
 	if (d->broken) {
 		strcpy(d->log.io.errmsg, "an earlier file operation failed");
 		return RAFT_IOERR;
 	}
-	if (fails(d, DISK_WRITE, "open-1")) {
+	if (consume_failure(d, DISK_FAIL_WRITE, "open-1")) {
 		write_entries(d, op, (unsigned)prng_range(d->random, 0, op->n));
 		d->broken = true;
 		return RAFT_IOERR;
@@ -286,12 +288,12 @@ static int append_now(struct disk *d, const struct operation *op)
 	return 0;
 }
 
-static void truncate_now(struct disk *d, const struct operation *op)
+static void perform_truncate(struct disk *d, const struct operation *op)
 {
-	if (d->broken || fails(d, DISK_TRUNCATE, "truncate segment"))
+	if (d->broken || consume_failure(d, DISK_FAIL_TRUNCATE, "truncate segment"))
 		d->broken = true;
 	else
-		image_cut(&d->image, op->first);
+		disk_image_truncate(&d->image, op->first);
 }
 
 static void keep_trailing(struct disk *d, raft_index index, unsigned trailing)
@@ -312,22 +314,22 @@ static void write_snapshot(struct disk *d, const struct operation *op)
 {
 	struct disk_image *m = &d->image;
 
-	image_drop_snapshot(m);
-	image_copy_snapshot(op->snapshot, &m->snapshot);
+	disk_image_drop_snapshot(m);
+	disk_image_copy_snapshot(op->snapshot, &m->snapshot);
 	m->has_snapshot = true;
-	m->snapshot_rotten = false;
-	m->snapshot_mark = op->before;
+	m->snapshot_corrupt = false;
+	m->snapshot_prefix = op->prefix;
 	if (op->trailing == 0) {
-		image_cut(m, 0);
+		disk_image_truncate(m, 0);
 		m->start = op->snapshot->index + 1;
 	} else {
 		keep_trailing(d, op->snapshot->index, op->trailing);
 	}
 }
 
-static int put_now(struct disk *d, const struct operation *op)
+static int perform_snapshot_put(struct disk *d, const struct operation *op)
 {
-	if (d->broken || fails(d, DISK_PUT, "snapshot"))
+	if (d->broken || consume_failure(d, DISK_FAIL_PUT, "snapshot"))
 		return RAFT_IOERR;
 	write_snapshot(d, op);
 	return 0;
@@ -337,35 +339,35 @@ static void finish_get(struct disk *d, struct operation *op)
 {
 	struct raft_snapshot *s;
 
-	if (d->image.snapshot_rotten) {
+	if (d->image.snapshot_corrupt) {
 		strcpy(d->log.io.errmsg, "snapshot: checksum mismatch");
 		op->get_cb(op->get, NULL, RAFT_CORRUPT);
 		return;
 	}
-	if (fails(d, DISK_GET, "snapshot")) {
+	if (consume_failure(d, DISK_FAIL_GET, "snapshot")) {
 		op->get_cb(op->get, NULL, RAFT_IOERR);
 		return;
 	}
 	s = raft_malloc(sizeof *s);
 	assert(s != NULL && d->image.has_snapshot);
-	image_copy_snapshot(&d->image.snapshot, s);
+	disk_image_copy_snapshot(&d->image.snapshot, s);
 	op->get_cb(op->get, s, 0);
 }
 
 /* Complete and free an operation. A write is performed if store is true, and canceled otherwise. */
-static void finish(struct disk *d, struct operation *op, bool store)
+static void finish_operation(struct disk *d, struct operation *op, bool store)
 {
 	queue_remove(&op->link);
 	switch (op->type) {
 	case OP_APPEND:
-		op->append_cb(op->append, store ? append_now(d, op) : RAFT_CANCELED);
+		op->append_cb(op->append, store ? perform_append(d, op) : RAFT_CANCELED);
 		break;
 	case OP_TRUNCATE:
 		if (store)
-			truncate_now(d, op);
+			perform_truncate(d, op);
 		break;
 	case OP_PUT:
-		op->put_cb(op->put, store ? put_now(d, op) : RAFT_CANCELED);
+		op->put_cb(op->put, store ? perform_snapshot_put(d, op) : RAFT_CANCELED);
 		break;
 	case OP_GET:
 		if (d->image.has_snapshot)
@@ -377,13 +379,13 @@ static void finish(struct disk *d, struct operation *op, bool store)
 
 static void io_close(struct raft_io *io, raft_io_close_cb cb)
 {
-	struct disk *d = of(io);
+	struct disk *d = disk_from_io(io);
 	struct queue *front;
 
 	/* Cancel whatever is still pending. After a crash, disk_crash() has already applied the
 	 * writes that survive. */
 	while ((front = queue_front(&d->pending)) != NULL)
-		finish(d, CONTAINER_OF(front, struct operation, link), false);
+		finish_operation(d, CONTAINER_OF(front, struct operation, link), false);
 	log_writer_close(&d->log);
 	cb(io);
 }
@@ -391,7 +393,7 @@ static void io_close(struct raft_io *io, raft_io_close_cb cb)
 int64_t disk_due_us(const struct disk *d)
 {
 	struct queue *front = queue_front(&d->pending);
-	int64_t chunks_us = chunks_due_us(&d->chunks);
+	int64_t chunks_us = sim_chunks_due_us(&d->chunks);
 	int64_t due_us;
 
 	if (d->hung)
@@ -410,25 +412,25 @@ void disk_run(struct disk *d)
 		return;
 	while ((front = queue_front(&d->pending)) != NULL &&
 	       CONTAINER_OF(front, struct operation, link)->due_us <= *d->now_us)
-		finish(d, CONTAINER_OF(front, struct operation, link), true);
-	chunks_run(&d->chunks);
+		finish_operation(d, CONTAINER_OF(front, struct operation, link), true);
+	sim_chunks_run(&d->chunks);
 }
 
 /* Return true if another batch follows op in the same merged write. */
-static bool is_joined(const struct disk *d, const struct operation *op)
+static bool has_next_batch(const struct disk *d, const struct operation *op)
 {
 	return op->link.next != &d->pending &&
-	       CONTAINER_OF(op->link.next, struct operation, link)->write == op->write;
+	       CONTAINER_OF(op->link.next, struct operation, link)->write_id == op->write_id;
 }
 
 /* With torn set, a random prefix of the pending operations reaches the disk. No callbacks are
  * invoked. */
-void disk_power_off(struct disk *d, bool torn)
+void disk_crash(struct disk *d, bool torn)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	chunks_power_off(&d->chunks, torn);
+	sim_chunks_crash(&d->chunks, torn);
 	QUEUE_EACH (pos, after, &d->pending) {
 		struct operation *op = CONTAINER_OF(pos, struct operation, link);
 
@@ -439,26 +441,27 @@ void disk_power_off(struct disk *d, bool torn)
 
 			write_entries(d, op, n);
 			if (n < op->n) {
-				d->image.holed = is_joined(d, op) && prng_next(d->random) & 1;
+				d->image.has_gap =
+				    has_next_batch(d, op) && prng_next(d->random) & 1;
 				return;
 			}
 		} else if (op->type == OP_TRUNCATE) {
-			image_cut(&d->image, op->first);
+			disk_image_truncate(&d->image, op->first);
 		} else if (op->type == OP_PUT) {
 			write_snapshot(d, op);
 		}
 	}
 }
 
-enum status disk_persist(struct disk *d, const struct identity *id)
+enum status disk_write_identity(struct disk *d, const struct identity *id)
 {
 	if (d->full)
 		return ST_NO_SPACE;
-	if (fails(d, DISK_PERSIST, "identity"))
+	if (consume_failure(d, DISK_FAIL_IDENTITY, "identity"))
 		return ST_IO;
 	d->image.identity = *id;
 	d->image.has_identity = true;
-	d->image.identity_rotten = false;
+	d->image.identity_corrupt = false;
 	return ST_OK;
 }
 
@@ -472,15 +475,15 @@ void disk_init(struct disk *d)
 	d->latency_min_us = 500;
 	d->latency_max_us = 500;
 	queue_init(&d->pending);
-	chunks_init(&d->chunks);
+	sim_chunks_init(&d->chunks);
 }
 
 void disk_close(struct disk *d)
 {
 	assert(queue_empty(&d->pending));
-	chunks_wipe(&d->chunks);
-	image_close(&d->image);
-	free(d->shadow.marks);
+	sim_chunks_wipe(&d->chunks);
+	disk_image_clear(&d->image);
+	free(d->shadow.prefixes);
 	memset(&d->shadow, 0, sizeof d->shadow);
 }
 
@@ -492,12 +495,12 @@ void disk_open(struct disk *d, const struct disk_ops *ops, const int64_t *now_us
 	d->ops = *ops;
 	d->now_us = now_us;
 	d->random = random;
-	chunks_open(&d->chunks, now_us, random);
+	sim_chunks_open(&d->chunks, now_us, random);
 	d->chunks.latency_min_us = d->latency_min_us;
 	d->chunks.latency_max_us = d->latency_max_us;
-	d->chunks.due = ops->due;
-	d->chunks.effect = ops->effect;
-	d->chunks.asked = ops->chunk_asked;
+	d->chunks.schedule = ops->schedule;
+	d->chunks.before_effect = ops->before_effect;
+	d->chunks.on_submit = ops->on_chunk_submit;
 	d->chunks.arg = ops->arg;
 	d->last_due_us = 0;
 	d->broken = false;
@@ -513,41 +516,41 @@ void disk_open(struct disk *d, const struct disk_ops *ops, const int64_t *now_us
 	d->log.io.set_vote = io_set_vote;
 	d->log.io.append = io_append;
 	d->log.io.truncate = io_truncate;
-	d->log.io.snapshot_put = io_put;
-	d->log.io.snapshot_get = io_get;
+	d->log.io.snapshot_put = io_snapshot_put;
+	d->log.io.snapshot_get = io_snapshot_get;
 	log_writer_init(&d->log);
-	d->log.next = d->image.start + d->image.n;
+	d->log.next_index = d->image.start + d->image.n;
 	shadow_load(d);
-	shadow_wrap(d);
+	shadow_install_hooks(d);
 }
 
-void disk_seal(struct disk *d)
+void disk_close_segment(struct disk *d)
 {
 	d->image.open_from = d->image.start + d->image.n;
 }
 
-const char *disk_rot(struct disk *d, enum disk_part part, uint64_t where)
+const char *disk_corrupt(struct disk *d, enum disk_part part, uint64_t selector)
 {
 	if (part == DISK_CHUNK)
-		return chunks_rot(&d->chunks, where);
-	return image_rot(&d->image, part, where);
+		return sim_chunks_corrupt(&d->chunks, selector);
+	return disk_image_corrupt(&d->image, part, selector);
 }
 
-bool disk_rotten(const struct disk *d)
+bool disk_is_corrupt(const struct disk *d)
 {
-	return image_rotten(&d->image) || chunks_rotten(&d->chunks);
+	return disk_image_is_corrupt(&d->image) || sim_chunks_damaged(&d->chunks);
 }
 
 void disk_wipe(struct disk *d)
 {
-	chunks_wipe(&d->chunks);
-	image_close(&d->image);
+	sim_chunks_wipe(&d->chunks);
+	disk_image_clear(&d->image);
 	shadow_load(d);
 }
 
 void disk_copy(const struct disk *from, struct disk *to)
 {
-	image_copy(&from->image, &to->image);
-	chunks_copy(&from->chunks, &to->chunks);
+	disk_image_copy(&from->image, &to->image);
+	sim_chunks_copy(&from->chunks, &to->chunks);
 	shadow_load(to);
 }

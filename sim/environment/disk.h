@@ -29,7 +29,7 @@
 
 /* Fingerprint of a Raft log up to and including one entry. Equal fingerprints imply equal log
  * prefixes. */
-struct disk_mark {
+struct log_prefix {
 	raft_term term;  /* term of the last entry */
 	uint64_t chain;  /* chained hash of all entries in the prefix */
 	uint64_t config; /* hash of the latest configuration in the prefix */
@@ -37,10 +37,10 @@ struct disk_mark {
 
 /* A Raft log entry stored on a simulated disk. */
 struct disk_entry {
-	struct disk_mark mark;
+	struct log_prefix prefix;
 	unsigned type;  /* libraft entry type */
 	unsigned batch; /* write batch; its entries share one checksum */
-	bool rotten;    /* the batch's checksum no longer matches */
+	bool corrupt;   /* the batch's checksum no longer matches */
 	uint8_t *bytes; /* owned */
 	size_t len;
 };
@@ -56,26 +56,26 @@ struct disk_image {
 	size_t n;
 	size_t cap;
 	bool has_snapshot;
-	struct raft_snapshot snapshot;  /* always has exactly one buffer */
-	struct disk_mark snapshot_mark; /* log up to the snapshot; zeroed if unknown */
-	raft_index open_from;           /* first index in the open segment */
-	unsigned batches;               /* number of batches written */
-	bool holed; /* a torn write left a gap between batches, which loads as corruption */
-	bool identity_rotten; /* set until the file is replaced */
-	bool snapshot_rotten; /* set until a newer snapshot is stored */
-	unsigned meta_rotten; /* writes left until both metadata files are replaced */
+	struct raft_snapshot snapshot;     /* always has exactly one buffer */
+	struct log_prefix snapshot_prefix; /* log up to the snapshot; zeroed if unknown */
+	raft_index open_from;              /* first index in the open segment */
+	unsigned batches;                  /* number of batches written */
+	bool has_gap; /* a torn write left a gap between batches, which loads as corruption */
+	bool identity_corrupt; /* set until the file is replaced */
+	bool snapshot_corrupt; /* set until a newer snapshot is stored */
+	unsigned meta_corrupt; /* writes left until both metadata files are replaced */
 };
 
 /* One-shot I/O errors that can be injected into a simulated disk. */
 enum disk_failure {
-	DISK_APPEND = 1 << 0,   /* the next append is rejected immediately */
-	DISK_WRITE = 1 << 1,    /* the next append fails partway through the write */
-	DISK_META = 1 << 2,     /* the next term or vote cannot be stored */
-	DISK_TRUNCATE = 1 << 3, /* the next truncation and all later writes fail */
-	DISK_PUT = 1 << 4,      /* the next snapshot cannot be stored */
-	DISK_GET = 1 << 5,      /* the next snapshot cannot be read */
-	DISK_LOAD = 1 << 6,     /* the next load fails */
-	DISK_PERSIST = 1 << 7,  /* the next write of the identity file fails */
+	DISK_FAIL_APPEND = 1 << 0,   /* the next append is rejected immediately */
+	DISK_FAIL_WRITE = 1 << 1,    /* the next append fails partway through the write */
+	DISK_FAIL_META = 1 << 2,     /* the next term or vote cannot be stored */
+	DISK_FAIL_TRUNCATE = 1 << 3, /* the next truncation and all later writes fail */
+	DISK_FAIL_PUT = 1 << 4,      /* the next snapshot cannot be stored */
+	DISK_FAIL_GET = 1 << 5,      /* the next snapshot cannot be read */
+	DISK_FAIL_LOAD = 1 << 6,     /* the next load fails */
+	DISK_FAIL_IDENTITY = 1 << 7, /* the next write of the identity file fails */
 };
 
 /* The parts of a simulated disk that disk_corrupt() can damage. */
@@ -88,36 +88,35 @@ struct disk_ops {
 	void *arg;
 	/* Called before each side effect. Returns false if the process has crashed, in which case
 	 * nothing is written. */
-	bool (*effect)(void *arg);
+	bool (*before_effect)(void *arg);
 	/* Called when an entry is submitted, before it is durable. The fingerprint covers the log
 	 * up to index. */
-	void (*appended)(void *arg, raft_index index, const struct disk_mark *mark);
-	void (*voted)(void *arg, raft_term term, raft_id vote);
+	void (*on_append)(void *arg, raft_index index, const struct log_prefix *mark);
+	void (*on_vote)(void *arg, raft_term term, raft_id vote);
 	/* Request a call to disk_run() at at_us, when an operation completes. */
-	void (*due)(void *arg, int64_t at_us);
+	void (*schedule)(void *arg, int64_t at_us);
 	/* Store the fingerprint of the committed log up to index in *ret, or zeros if it is
 	 * unknown. */
-	void (*committed)(void *arg, raft_index index, struct disk_mark *ret);
+	void (*get_committed)(void *arg, raft_index index, struct log_prefix *ret);
 	/* Called when a chunk operation is submitted; see on_submit in struct sim_chunks. */
-	bool (*chunk_asked)(void *arg, uint64_t tag, bool lost_power);
+	bool (*on_chunk_submit)(void *arg, uint64_t tag, bool lost_power);
 };
 
 /* Shadow log: the fingerprints of all entries submitted to a simulated disk, whether or not they
  * are durable yet. prefixes[i] belongs to log index start + i. */
 struct disk_shadow {
 	raft_index start;
-	struct disk_mark base;   /* log up to start - 1; zeroed if unknown */
-	struct disk_mark *marks; /* owned */
+	struct log_prefix base;      /* log up to start - 1; zeroed if unknown */
+	struct log_prefix *prefixes; /* owned */
 	size_t n;
 	size_t cap;
 };
 
 /* One node's simulated disk: durable contents, pending operations and injected faults. */
 struct disk {
-	struct log_writer log; /* log.io is passed to libraft */
-	struct raft_io
-	    writer; /* log.io's methods before shadow_install_hooks() */
-	struct chunks chunks; /* snapshot chunks */
+	struct log_writer log;    /* log.io is passed to libraft */
+	struct raft_io writer;    /* log.io's methods before shadow_install_hooks() */
+	struct sim_chunks chunks; /* snapshot chunks */
 	struct disk_image image;
 	struct disk_shadow shadow;
 	struct disk_ops ops;
@@ -148,7 +147,7 @@ void disk_open(struct disk *d, const struct disk_ops *ops, const int64_t *now_us
                struct prng *random);
 
 /* Replace the identity file. Returns ST_OK, or ST_NO_SPACE or ST_IO with the file unchanged. */
-CHECKED enum status disk_persist(struct disk *d, const struct identity *id);
+CHECKED enum status disk_write_identity(struct disk *d, const struct identity *id);
 
 /* Complete all disk operations that are due and invoke their callbacks. */
 void disk_run(struct disk *d);
@@ -159,16 +158,16 @@ int64_t disk_due_us(const struct disk *d);
 
 /* Simulate a process crash. Pending writes are lost or, if torn is true, may be partially applied.
  * Call before core_close(). */
-void disk_power_off(struct disk *d, bool torn);
+void disk_crash(struct disk *d, bool torn);
 
 /* Close the open log segment, as a clean shutdown does. */
-void disk_seal(struct disk *d);
+void disk_close_segment(struct disk *d);
 
 /* Inject bit rot into one part of the disk; selector chooses the entry or chunk. Returns a static
  * name for the affected file, or NULL if nothing was corrupted. */
-const char *disk_rot(struct disk *d, enum disk_part part, uint64_t where);
+const char *disk_corrupt(struct disk *d, enum disk_part part, uint64_t selector);
 /* Return true if the disk has corrupted data or has lost snapshot chunks. */
-bool disk_rotten(const struct disk *d);
+bool disk_is_corrupt(const struct disk *d);
 
 /* Erase all contents of the simulated disk. */
 void disk_wipe(struct disk *d);
@@ -178,9 +177,9 @@ void disk_copy(const struct disk *from, struct disk *to);
 
 /* Store the fingerprint of the log up to index in *ret, including entries that are not durable yet.
  * Returns false if index is outside the log. */
-bool disk_mark_at(const struct disk *d, raft_index index, struct disk_mark *ret);
+bool disk_prefix_at(const struct disk *d, raft_index index, struct log_prefix *ret);
 /* Return the fingerprint of the whole log, including entries that are not durable yet. */
-struct disk_mark disk_last(const struct disk *d);
+struct log_prefix disk_last_prefix(const struct disk *d);
 /* Hash one member of a Raft configuration. The hash of a configuration is the sum of its members'
  * hashes. */
 static inline uint64_t disk_member_hash(uint64_t id, bool voter)
@@ -191,6 +190,6 @@ static inline uint64_t disk_member_hash(uint64_t id, bool voter)
 }
 /* Return true if the entry at index is durable with the given chain hash, or is covered by the
  * stored snapshot. */
-bool disk_holds(const struct disk *d, raft_index index, uint64_t chain);
+bool disk_entry_is_durable(const struct disk *d, raft_index index, uint64_t chain);
 
 #endif

@@ -10,7 +10,7 @@ enum {
 	SEGMENT_ENTRIES = 100, /* small, so that runs cover both open and closed segments */
 };
 
-void *image_bytes(const void *bytes, size_t len)
+void *disk_image_dup_bytes(const void *bytes, size_t len)
 {
 	void *copy = raft_malloc(len > 0 ? len : 1);
 
@@ -32,7 +32,7 @@ static void conf_copy(const struct raft_configuration *from, struct raft_configu
 	}
 }
 
-void image_copy_snapshot(const struct raft_snapshot *from, struct raft_snapshot *to)
+void disk_image_copy_snapshot(const struct raft_snapshot *from, struct raft_snapshot *to)
 {
 	assert(from->n_bufs == 1);
 	*to = *from;
@@ -40,10 +40,10 @@ void image_copy_snapshot(const struct raft_snapshot *from, struct raft_snapshot 
 	to->bufs = raft_malloc(sizeof *to->bufs);
 	assert(to->bufs != NULL);
 	to->bufs[0].len = from->bufs[0].len;
-	to->bufs[0].base = image_bytes(from->bufs[0].base, from->bufs[0].len);
+	to->bufs[0].base = disk_image_dup_bytes(from->bufs[0].base, from->bufs[0].len);
 }
 
-void image_cut(struct disk_image *m, raft_index index)
+void disk_image_truncate(struct disk_image *m, raft_index index)
 {
 	while (m->n > 0 && m->start + m->n - 1 >= index)
 		free(m->entries[--m->n].bytes);
@@ -51,7 +51,7 @@ void image_cut(struct disk_image *m, raft_index index)
 		m->open_from = m->start + m->n;
 }
 
-void image_drop_snapshot(struct disk_image *m)
+void disk_image_drop_snapshot(struct disk_image *m)
 {
 	if (!m->has_snapshot)
 		return;
@@ -61,11 +61,11 @@ void image_drop_snapshot(struct disk_image *m)
 	m->has_snapshot = false;
 }
 
-void image_close(struct disk_image *m)
+void disk_image_clear(struct disk_image *m)
 {
-	image_cut(m, 0);
+	disk_image_truncate(m, 0);
 	free(m->entries);
-	image_drop_snapshot(m);
+	disk_image_drop_snapshot(m);
 	memset(m, 0, sizeof *m);
 	m->start = 1;
 	m->open_from = 1;
@@ -74,79 +74,80 @@ void image_close(struct disk_image *m)
 /* --- Corruption ------------------------------------------------------------------------------ */
 
 /* Mark one log entry as corrupt, unless it belongs to the last write of an open segment. */
-static const char *rot_entry(struct disk_image *m, uint64_t where)
+static const char *corrupt_entry(struct disk_image *m, uint64_t selector)
 {
 	struct disk_entry *e;
 
 	if (m->n == 0)
 		return NULL;
-	e = &m->entries[where % m->n];
+	e = &m->entries[selector % m->n];
 	if (e->batch == m->entries[m->n - 1].batch && m->open_from < m->start + m->n)
 		return NULL;
-	e->rotten = true;
-	return m->start + where % m->n < m->open_from ? "closed segment" : "open segment";
+	e->corrupt = true;
+	return m->start + selector % m->n < m->open_from ? "closed segment" : "open segment";
 }
 
-const char *image_rot(struct disk_image *m, enum disk_part part, uint64_t where)
+const char *disk_image_corrupt(struct disk_image *m, enum disk_part part, uint64_t selector)
 {
 	switch (part) {
 	case DISK_IDENTITY:
-		m->identity_rotten = m->has_identity;
+		m->identity_corrupt = m->has_identity;
 		return m->has_identity ? "identity" : NULL;
 	case DISK_METADATA:
-		m->meta_rotten = m->term > 0 ? METADATA_FILES : 0;
+		m->meta_corrupt = m->term > 0 ? METADATA_FILES : 0;
 		return m->term > 0 ? "metadata" : NULL;
 	case DISK_SNAPSHOT:
-		m->snapshot_rotten = m->has_snapshot;
+		m->snapshot_corrupt = m->has_snapshot;
 		return m->has_snapshot ? "snapshot" : NULL;
 	default:
-		return rot_entry(m, where);
+		return corrupt_entry(m, selector);
 	}
 }
 
 /* Return the array position of the first corrupt entry, or m->n if there is none. */
-static size_t first_rotten(const struct disk_image *m)
+static size_t first_corrupt_entry(const struct disk_image *m)
 {
 	size_t i = 0;
 
-	while (i < m->n && !m->entries[i].rotten)
+	while (i < m->n && !m->entries[i].corrupt)
 		i++;
 	return i;
 }
 
-bool image_rotten(const struct disk_image *m)
+bool disk_image_is_corrupt(const struct disk_image *m)
 {
-	return m->identity_rotten || m->meta_rotten > 0 || m->snapshot_rotten ||
-	       first_rotten(m) < m->n;
+	return m->identity_corrupt || m->meta_corrupt > 0 || m->snapshot_corrupt ||
+	       first_corrupt_entry(m) < m->n;
 }
 
-struct disk_mark image_last(const struct disk_image *m)
+struct log_prefix disk_image_last_prefix(const struct disk_image *m)
 {
-	static const struct disk_mark nothing;
+	static const struct log_prefix empty;
 
 	if (m->n > 0)
-		return m->entries[m->n - 1].mark;
-	return m->has_snapshot && m->snapshot.index + 1 == m->start ? m->snapshot_mark : nothing;
+		return m->entries[m->n - 1].prefix;
+	return m->has_snapshot && m->snapshot.index + 1 == m->start ? m->snapshot_prefix : empty;
 }
 
-bool image_sound(const struct disk_image *m, char *why, size_t len)
+bool disk_image_verify(const struct disk_image *m, char *errmsg, size_t len)
 {
 	const char *file = NULL;
 
-	if (m->meta_rotten > 0)
+	if (m->meta_corrupt > 0)
 		file = "metadata1";
-	else if (m->snapshot_rotten)
+	else if (m->snapshot_corrupt)
 		file = "snapshot";
-	else if (m->holed)
+	else if (m->has_gap)
 		file = "open-1";
-	else if (first_rotten(m) < m->n)
-		file = m->start + first_rotten(m) < m->open_from ? "closed segment" : "open-1";
+	else if (first_corrupt_entry(m) < m->n)
+		file =
+		    m->start + first_corrupt_entry(m) < m->open_from ? "closed segment" : "open-1";
 	if (file != NULL)
-		(void)snprintf(why, len, "%s: checksum mismatch", file);
+		(void)snprintf(errmsg, len, "%s: checksum mismatch", file);
 	return file == NULL;
 }
 
-void image_add(struct disk_image *m, const struct disk_entry *entry)
+void disk_image_append(struct disk_image *m, const struct disk_entry *entry)
 {
 	if (m->n == m->cap) {
 		m->cap = m->cap == 0 ? 64 : 2 * m->cap;
@@ -162,15 +163,15 @@ void image_add(struct disk_image *m, const struct disk_entry *entry)
 		m->open_from = m->start + m->n;
 }
 
-void image_copy(const struct disk_image *from, struct disk_image *to)
+void disk_image_copy(const struct disk_image *from, struct disk_image *to)
 {
-	image_close(to);
+	disk_image_clear(to);
 	*to = *from;
 	to->entries = NULL;
 	to->n = 0;
 	to->cap = 0;
 	for (size_t i = 0; i < from->n; i++)
-		image_add(to, &from->entries[i]);
+		disk_image_append(to, &from->entries[i]);
 	if (from->has_snapshot)
-		image_copy_snapshot(&from->snapshot, &to->snapshot);
+		disk_image_copy_snapshot(&from->snapshot, &to->snapshot);
 }

@@ -14,11 +14,12 @@
 struct endpoint {
 	struct uv_loop_s loop;
 	struct catalog *catalog;
-	struct mcp *mcp;
+	struct gateway *mcp;
 	struct frontend *frontend;
 };
 
-static uint64_t on_page(void *arg, uint32_t page, const uint8_t *bytes, size_t len, struct buf *ret)
+static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
+                                struct buf *ret)
 {
 	const struct node *node = arg;
 
@@ -29,22 +30,22 @@ static uint64_t on_page(void *arg, uint32_t page, const uint8_t *bytes, size_t l
 	return 200;
 }
 
-static uint64_t on_page_alone(void *arg, uint32_t page, int64_t still_us, struct buf *ret)
+static uint64_t on_status_query_stalled(void *arg, uint32_t page, int64_t stall_us, struct buf *ret)
 {
 	const struct node *node = arg;
 
 	(void)page;
-	buf_printf(ret, "%s stands still for %lld us\n", node->name, (long long)still_us);
+	buf_printf(ret, "%s stands still for %lld us\n", node->name, (long long)stall_us);
 	return 503;
 }
 
 void endpoint_open(struct node *node)
 {
 	static const struct route routes[] = {MCP_ROUTES, PROBE_ROUTES, {.path = NULL}};
-	const struct core_ops core = system_core(node);
+	const struct core_ops core = system_core_ops(node);
 	const struct frontend_ops ops = {.arg = node,
-	                                 .page = on_page,
-	                                 .page_alone = on_page_alone,
+	                                 .render_page = on_status_query,
+	                                 .render_fallback_page = on_status_query_stalled,
 	                                 .now_us = core.now_us,
 	                                 .wall_ms = core.wall_ms,
 	                                 .random = core.random};
@@ -55,19 +56,19 @@ void endpoint_open(struct node *node)
 
 	assert(e != NULL);
 	loop_init(&e->loop, node);
-	node->loop = &e->loop;
+	node->http_loop = &e->loop;
 	st = catalog_new(&e->catalog);
 	if (st == ST_OK)
-		tools_offer(node, e->catalog);
+		tools_register(node, e->catalog);
 	if (st == ST_OK)
-		st = mcp_new(&(struct mcp_config){.catalog = e->catalog,
-		                                  .operators = true,
-		                                  .token = "",
-		                                  .hosts = "",
-		                                  .secret = "of all nodes"},
-		             &e->mcp);
+		st = gateway_new(&(struct gateway_config){.catalog = e->catalog,
+		                                          .admin_tools = true,
+		                                          .token = "",
+		                                          .allowed_hosts = "",
+		                                          .secret = "of all nodes"},
+		                 &e->mcp);
 	config.routes = routes;
-	config.services[0] = (struct frontend_service){&mcp_service, e->mcp};
+	config.services[0] = (struct frontend_service){&gateway_service, e->mcp};
 	if (st == ST_OK)
 		st = frontend_open(&e->loop, &config, &ops, node->clients, &e->frontend);
 	assert(st == ST_OK);
@@ -76,15 +77,16 @@ void endpoint_open(struct node *node)
 
 static struct endpoint *endpoint_of(const struct node *node)
 {
-	return node->loop == NULL ? NULL : CONTAINER_OF(node->loop, struct endpoint, loop);
+	return node->http_loop == NULL ? NULL
+	                               : CONTAINER_OF(node->http_loop, struct endpoint, loop);
 }
 
-void endpoint_turned(struct node *node, int64_t due_us)
+void endpoint_on_replica_iteration(struct node *node, int64_t due_us)
 {
 	const struct endpoint *e = endpoint_of(node);
 
 	if (e != NULL)
-		frontend_turned(e->frontend, due_us);
+		frontend_replica_tick(e->frontend, due_us);
 }
 
 void endpoint_close(struct node *node)
@@ -95,9 +97,9 @@ void endpoint_close(struct node *node)
 		return;
 	frontend_close(e->frontend);
 	frontend_free(e->frontend);
-	mcp_free(e->mcp);
+	gateway_free(e->mcp);
 	tools_check_released(node);
 	catalog_free(e->catalog);
-	node->loop = NULL;
+	node->http_loop = NULL;
 	free(e);
 }

@@ -9,7 +9,7 @@
 void endpoint_open(struct node *node);
 /* Notify the endpoint that the replica's event loop completed an iteration. The next one is due by
  * due_us, on the process's clock. */
-void endpoint_turned(struct node *node, int64_t due_us);
+void endpoint_on_replica_iteration(struct node *node, int64_t due_us);
 /* Close and free the node's MCP endpoint, if any, when its process exits. Call after the replica is
  * closed and before it is freed. */
 void endpoint_close(struct node *node);

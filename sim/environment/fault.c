@@ -10,58 +10,58 @@
 #include "sim/workloads/foreign_node.h"
 #include "sim/workloads/operator.h"
 
-enum { MS = 1000, DAMAGE_PAUSE_US = 8000000 };
+enum { MS = 1000, DAMAGE_COOLDOWN_US = 8000000 };
 
 /* Block (delta 1) or unblock (delta -1) traffic from the nodes in mask to all other nodes, and also
  * in reverse if symmetric is true. */
-static void split(struct world *w, unsigned mask, bool both, int delta)
+static void apply_partition(struct world *w, unsigned mask, bool symmetric, int delta)
 {
 	for (unsigned i = 0; i < w->n; i++) {
 		for (unsigned j = 0; j < w->n; j++) {
 			if (i == j || !(mask >> i & 1) || (mask >> j & 1))
 				continue;
-			network_cut(w, i, j, delta);
-			if (both)
-				network_cut(w, j, i, delta);
+			network_partition(w, i, j, delta);
+			if (symmetric)
+				network_partition(w, j, i, delta);
 		}
 	}
 }
 
 /* Start a connection flood against every node in the bitmask f->a. */
-static void flood(struct world *w, const struct plan_fault *f)
+static void begin_flood(struct world *w, const struct plan_fault *f)
 {
 	for (unsigned i = 0; i < w->n; i++) {
 		if (f->a >> i & 1)
-			crowd_come(&w->nodes[i], (unsigned)f->amount, w->now_us + f->for_us);
+			flood_start(&w->nodes[i], (unsigned)f->amount, w->now_us + f->duration_us);
 	}
 }
 
 /* Start (delta 1) or end (delta -1) a network fault. Returns false if f is not a network fault. */
-static bool wire(struct world *w, const struct plan_fault *f, int delta)
+static bool apply_network_fault(struct world *w, const struct plan_fault *f, int delta)
 {
 	unsigned a = f->a - 1;
 	unsigned b = f->b - 1;
 
 	switch (f->kind) {
 	case FAULT_CUT:
-		network_cut(w, a, b, delta);
-		network_cut(w, b, a, delta);
+		network_partition(w, a, b, delta);
+		network_partition(w, b, a, delta);
 		return true;
 	case FAULT_CUT_ONE_WAY:
-		network_cut(w, a, b, delta);
+		network_partition(w, a, b, delta);
 		return true;
 	case FAULT_CUT_NOISY:
-		network_noisy(w, a, b, delta);
+		network_reject(w, a, b, delta);
 		return true;
 	case FAULT_SPLIT:
 	case FAULT_SPLIT_ONE_WAY:
-		split(w, f->a, f->kind == FAULT_SPLIT, delta);
+		apply_partition(w, f->a, f->kind == FAULT_SPLIT, delta);
 		return true;
 	case FAULT_RESET:
 		network_reset(w, a, b);
 		/* a reset is instant, but reconnecting takes time */
-		check_disturbed(&w->nodes[a]);
-		check_disturbed(&w->nodes[b]);
+		check_on_transient_fault(&w->nodes[a]);
+		check_on_transient_fault(&w->nodes[b]);
 		return true;
 	case FAULT_SLOW:
 		network_slow(w, a, b, delta * f->amount * MS);
@@ -79,11 +79,11 @@ static bool wire(struct world *w, const struct plan_fault *f, int delta)
 		network_reorder(w, a, b, delta * f->amount * MS);
 		return true;
 	case FAULT_CLIENTS_CUT:
-		wires_cut(w, a, delta);
+		sim_http_partition(w, a, delta);
 		return true;
 	case FAULT_FLOOD: /* a flood ends by itself */
 		if (delta > 0)
-			flood(w, f);
+			begin_flood(w, f);
 		return true;
 	default:
 		return false;
@@ -94,67 +94,68 @@ static bool wire(struct world *w, const struct plan_fault *f, int delta)
  * damaged recently. Concurrent data loss is outside the fault model. */
 static bool may_damage(struct world *w, const struct node *node)
 {
-	struct electorate e;
+	struct member_set e;
 
-	if (w->plan.nodes < 3 || check_damaged_us(w) > w->now_us - DAMAGE_PAUSE_US ||
+	if (w->plan.nodes < 3 || check_last_data_loss_us(w) > w->now_us - DAMAGE_COOLDOWN_US ||
 	    operator_busy(w))
 		return false;
 	for (unsigned i = 0; i < w->n; i++) {
 		const struct node *other = &w->nodes[i];
 
-		if (disk_rotten(&other->disk) || other->aside)
+		if (disk_is_corrupt(&other->disk) || other->discard_data_dir)
 			return false; /* undetected damage counts as data loss */
 	}
-	member_electorate(w, &e);
-	return e.hash != 0 && member_others(w, &e, node->at) >= e.needed;
+	member_set_current(w, &e);
+	return e.hash != 0 && member_count_other_serving(w, &e, node->index) >= e.quorum;
 }
 
-static void rot(struct node *node, const struct plan_fault *f)
+static void inject_bit_rot(struct node *node, const struct plan_fault *f)
 {
-	const char *file = disk_rot(&node->disk, (enum disk_part)(f->amount % DISK_PARTS),
-	                            (uint64_t)(f->amount / DISK_PARTS));
+	const char *file = disk_corrupt(&node->disk, (enum disk_part)(f->amount % DISK_PARTS),
+	                                (uint64_t)(f->amount / DISK_PARTS));
 
-	world_tell(node->world, node, "fault", "rot in: %s", file == NULL ? "nothing" : file);
+	world_trace(node->world, node, "fault", "rot in: %s", file == NULL ? "nothing" : file);
 	if (file == NULL)
 		return;
-	check_rotten(node);
-	if (f->for_us == 0)
+	check_on_disk_corrupted(node);
+	if (f->duration_us == 0)
 		return;
-	process_die(node, true, false);
-	process_start_in(node, f->for_us);
+	process_kill(node, true, false);
+	process_start_in(node, f->duration_us);
 }
 
-static void damage(struct world *w, struct node *node, const struct plan_fault *f)
+static void damage_disk(struct world *w, struct node *node, const struct plan_fault *f)
 {
-	if (((f->kind == FAULT_RESTORE || f->kind == FAULT_CHUNKS_OLD) && !node->copied[0]) ||
+	if (((f->kind == FAULT_RESTORE || f->kind == FAULT_CHUNKS_OLD) && !node->has_backup[0]) ||
 	    !may_damage(w, node)) {
-		world_tell(w, node, "fault", "not now: more than one disk would be damaged");
+		world_trace(w, node, "fault", "not now: more than one disk would be damaged");
 		return;
 	}
 	if (f->kind == FAULT_ROT) {
-		rot(node, f);
+		inject_bit_rot(node, f);
 		return;
 	}
-	process_die(node, true, false);
+	process_kill(node, true, false);
 	if (f->kind == FAULT_CHUNKS_LOST || f->kind == FAULT_CHUNKS_OLD) {
-		chunks_lose(&node->disk.chunks,
-		            f->kind == FAULT_CHUNKS_LOST ? NULL : &node->copies[0].chunks);
-		check_rotten(node);
+		sim_chunks_lose(&node->disk.chunks,
+		                f->kind == FAULT_CHUNKS_LOST ? NULL : &node->backups[0].chunks);
+		check_on_disk_corrupted(node);
 	} else {
 		if (f->kind == FAULT_WIPE)
 			disk_wipe(&node->disk);
 		else
-			disk_copy(&node->copies[0], &node->disk);
-		check_wiped(node, true);
+			disk_copy(&node->backups[0], &node->disk);
+		check_on_disk_wiped(node, true);
 	}
-	process_start_in(node, f->for_us);
+	process_start_in(node, f->duration_us);
 }
 
 /* Start a fault that affects snapshot chunk storage. */
-static void begin_chunks(struct node *node, const struct plan_fault *f)
+static void begin_chunk_fault(struct node *node, const struct plan_fault *f)
 {
-	static const enum chunk_failure errors[] = {CHUNK_STORE, CHUNK_SYNC, CHUNK_READ};
-	struct chunks *c = &node->disk.chunks;
+	static const enum chunk_failure errors[] = {CHUNK_FAIL_STORE, CHUNK_FAIL_SYNC,
+	                                            CHUNK_FAIL_READ};
+	struct sim_chunks *c = &node->disk.chunks;
 
 	switch (f->kind) {
 	case FAULT_CHUNKS_SLOW:
@@ -164,7 +165,7 @@ static void begin_chunks(struct node *node, const struct plan_fault *f)
 		c->no_space = true;
 		break;
 	case FAULT_CHUNKS_SHORT:
-		c->short_of_memory = true;
+		c->out_of_memory = true;
 		break;
 	case FAULT_CHUNKS_ERROR:
 		c->failures |= errors[f->amount % 3];
@@ -179,21 +180,21 @@ static void begin_chunks(struct node *node, const struct plan_fault *f)
 		node->fetch_crash_in = (unsigned)f->amount;
 		break;
 	default:
-		damage(node->world, node, f);
+		damage_disk(node->world, node, f);
 	}
 }
 
-static void begin_member(struct node *node, const struct plan_fault *f)
+static void begin_membership_fault(struct node *node, const struct plan_fault *f)
 {
 	struct node *leader = member_leader(node->world);
 
 	if (f->kind != FAULT_TRANSFER)
-		operator_wants(node->world, f);
+		operator_enqueue(node->world, f);
 	else if (leader != NULL)
-		member_hand_over(leader);
+		member_transfer_leadership(leader);
 }
 
-static void begin_disk(struct node *node, const struct plan_fault *f)
+static void begin_disk_fault(struct node *node, const struct plan_fault *f)
 {
 	switch (f->kind) {
 	case FAULT_DISK_SLOW:
@@ -206,47 +207,47 @@ static void begin_disk(struct node *node, const struct plan_fault *f)
 		node->disk.hung = true;
 		break;
 	case FAULT_DISK_ERROR:
-		node->disk.failures |= f->amount == 0 ? DISK_APPEND : DISK_WRITE;
+		node->disk.failures |= f->amount == 0 ? DISK_FAIL_APPEND : DISK_FAIL_WRITE;
 		break;
 	case FAULT_META_ERROR:
-		node->disk.failures |= f->amount == 0 ? DISK_META : DISK_PERSIST;
+		node->disk.failures |= f->amount == 0 ? DISK_FAIL_META : DISK_FAIL_IDENTITY;
 		break;
 	case FAULT_CUT_ERROR:
-		node->disk.failures |= DISK_TRUNCATE;
+		node->disk.failures |= DISK_FAIL_TRUNCATE;
 		break;
 	case FAULT_SNAPSHOT_ERROR:
-		node->disk.failures |= f->amount == 0 ? DISK_PUT : DISK_GET;
+		node->disk.failures |= f->amount == 0 ? DISK_FAIL_PUT : DISK_FAIL_GET;
 		break;
 	case FAULT_LOAD_ERROR:
-		node->disk.failures |= DISK_LOAD;
-		process_die(node, true, false);
-		process_start_in(node, f->for_us);
+		node->disk.failures |= DISK_FAIL_LOAD;
+		process_kill(node, true, false);
+		process_start_in(node, f->duration_us);
 		break;
 	case FAULT_COPY:
-		if (node->disk.image.has_identity && !node->copied[0]) {
-			disk_copy(&node->disk, &node->copies[0]);
-			node->copied[0] = true;
+		if (node->disk.image.has_identity && !node->has_backup[0]) {
+			disk_copy(&node->disk, &node->backups[0]);
+			node->has_backup[0] = true;
 		}
 		break;
 	default:
-		begin_chunks(node, f);
+		begin_chunk_fault(node, f);
 	}
 }
 
-static void leap(struct node *node, int64_t us)
+static void jump_clock(struct node *node, int64_t us)
 {
 	if (node->config.reads_by_lease) {
-		world_tell(node->world, node, "fault", "not under reads = lease");
+		world_trace(node->world, node, "fault", "not under reads = lease");
 		return;
 	}
 	clock_stop_for(node, -us);
-	node->clock.wall_ms -= us / MS; /* the wall clock does not jump */
-	check_disturbed(node);
+	node->clock.wall_offset_ms -= us / MS; /* the wall clock does not jump */
+	check_on_transient_fault(node);
 	if (!node->paused)
 		process_wake(node);
 }
 
-static void begin_clock(struct node *node, const struct plan_fault *f)
+static void begin_clock_fault(struct node *node, const struct plan_fault *f)
 {
 	switch (f->kind) {
 	case FAULT_DRIFT:
@@ -254,47 +255,48 @@ static void begin_clock(struct node *node, const struct plan_fault *f)
 		clock_set_drift(node, f->amount);
 		break;
 	case FAULT_WALL:
-		node->clock.wall_ms += f->amount;
+		node->clock.wall_offset_ms += f->amount;
 		break;
 	case FAULT_LEAP:
-		leap(node, f->amount * MS);
+		jump_clock(node, f->amount * MS);
 		break;
 	default:
 		assert(f->kind == FAULT_FREEZE);
 		if (node->paused)
 			return;
-		clock_distrust(node);
+		clock_mark_untrusted(node);
 		process_pause(node);
 	}
 }
 
-static void change_release(struct node *node, bool older, int64_t away_us)
+static void change_release(struct node *node, bool older, int64_t downtime_us)
 {
-	node->older = older;
-	node->older_snapshot = node->disk.image.has_snapshot ? node->disk.image.snapshot.index : 0;
-	process_die(node, true, false);
-	process_start_in(node, away_us);
+	node->downgraded = older;
+	node->downgrade_snapshot =
+	    node->disk.image.has_snapshot ? node->disk.image.snapshot.index : 0;
+	process_kill(node, true, false);
+	process_start_in(node, downtime_us);
 }
 
-static void begin_process(struct node *node, const struct plan_fault *f)
+static void begin_process_fault(struct node *node, const struct plan_fault *f)
 {
 	switch (f->kind) {
 	case FAULT_OLDER:
 		change_release(node, true, f->amount * MS);
 		break;
 	case FAULT_STRANGER:
-		stranger_come(node, f->b == 0 ? NULL : &node->world->nodes[f->b - 1]);
+		foreign_node_start(node, f->b == 0 ? NULL : &node->world->nodes[f->b - 1]);
 		break;
 	case FAULT_CRASH:
 		node->crash_in = (unsigned)f->amount;
 		break;
 	case FAULT_STALL:
 		node->stall_in = (unsigned)f->amount;
-		node->stall_us = f->for_us;
+		node->stall_us = f->duration_us;
 		break;
 	case FAULT_POWER:
-		process_die(node, false, true);
-		process_start_in(node, f->for_us);
+		process_kill(node, false, true);
+		process_start_in(node, f->duration_us);
 		break;
 	case FAULT_STOP:
 		process_stop(node);
@@ -317,38 +319,38 @@ static void begin_process(struct node *node, const struct plan_fault *f)
 	case FAULT_MEMBER_LEAVE:
 	case FAULT_MEMBER_CANCEL:
 	case FAULT_MEMBER_LEAD:
-		begin_member(node, f);
+		begin_membership_fault(node, f);
 		break;
 	case FAULT_LEAP:
 	case FAULT_DRIFT:
 	case FAULT_DRIFT_WILD:
 	case FAULT_WALL:
 	case FAULT_FREEZE:
-		begin_clock(node, f);
+		begin_clock_fault(node, f);
 		break;
 	default:
-		begin_disk(node, f);
+		begin_disk_fault(node, f);
 	}
 }
 
-void fault_begin(struct world *w, size_t at)
+void fault_begin(struct world *w, size_t index)
 {
-	const struct plan_fault *f = &w->plan.faults[at];
+	const struct plan_fault *f = &w->plan.faults[index];
 
 	if (w->healed)
 		return;
-	world_note(w, 600, at, f->kind);
-	world_tell(w, NULL, "fault", "%s %u %u begins (amount %lld)", fault_word(f->kind), f->a,
-	           f->b, (long long)f->amount);
+	world_hash_event(w, 600, index, f->kind);
+	world_trace(w, NULL, "fault", "%s %u %u begins (amount %lld)", fault_kind_name(f->kind),
+	            f->a, f->b, (long long)f->amount);
 	w->stats.faults[f->kind]++;
-	if (!wire(w, f, 1) && !w->nodes[f->a - 1].stranger)
-		begin_process(&w->nodes[f->a - 1], f);
-	check_faulted(w);
-	if (f->for_us > 0)
-		world_at(w, w->now_us + f->for_us, EVENT_END, at, 0);
+	if (!apply_network_fault(w, f, 1) && !w->nodes[f->a - 1].is_foreign)
+		begin_process_fault(&w->nodes[f->a - 1], f);
+	check_on_fault(w);
+	if (f->duration_us > 0)
+		world_schedule(w, w->now_us + f->duration_us, EVENT_FAULT_END, index, 0);
 }
 
-static void unhang(struct node *node)
+static void resume_disk(struct node *node)
 {
 	if (!node->disk.hung)
 		return;
@@ -357,14 +359,14 @@ static void unhang(struct node *node)
 		process_wake(node);
 }
 
-static void end_process(struct node *node, const struct plan_fault *f)
+static void end_process_fault(struct node *node, const struct plan_fault *f)
 {
 	switch (f->kind) {
 	case FAULT_OLDER:
 		change_release(node, false, 0);
 		break;
 	case FAULT_STRANGER:
-		stranger_go(node);
+		foreign_node_stop(node);
 		break;
 	case FAULT_STOP:
 		process_start(node);
@@ -392,7 +394,7 @@ static void end_process(struct node *node, const struct plan_fault *f)
 		node->disk.full = false;
 		break;
 	case FAULT_DISK_HANG:
-		unhang(node);
+		resume_disk(node);
 		break;
 	case FAULT_CHUNKS_SLOW:
 		node->disk.chunks.slow_us = 0;
@@ -401,41 +403,41 @@ static void end_process(struct node *node, const struct plan_fault *f)
 		node->disk.chunks.no_space = false;
 		break;
 	case FAULT_CHUNKS_SHORT:
-		node->disk.chunks.short_of_memory = false;
+		node->disk.chunks.out_of_memory = false;
 		break;
 	default:
 		break;
 	}
 }
 
-void fault_end(struct world *w, size_t at)
+void fault_end(struct world *w, size_t index)
 {
-	const struct plan_fault *f = &w->plan.faults[at];
+	const struct plan_fault *f = &w->plan.faults[index];
 
 	if (w->healed)
 		return;
-	world_tell(w, NULL, "fault", "%s %u %u ends", fault_word(f->kind), f->a, f->b);
-	if (!wire(w, f, -1))
-		end_process(&w->nodes[f->a - 1], f);
+	world_trace(w, NULL, "fault", "%s %u %u ends", fault_kind_name(f->kind), f->a, f->b);
+	if (!apply_network_fault(w, f, -1))
+		end_process_fault(&w->nodes[f->a - 1], f);
 }
 
 void fault_heal_all(struct world *w)
 {
 	network_heal(w);
-	wires_heal(w);
+	sim_http_heal(w);
 	for (unsigned i = 0; i < w->n; i++) {
 		struct node *node = &w->nodes[i];
 
-		stranger_go(node);
-		crowd_go(node);
+		foreign_node_stop(node);
+		flood_stop(node);
 		node->crash_in = 0;
 		node->stall_in = 0;
 		node->busy_us = 0;
 		node->disk.slow_us = 0;
 		node->disk.full = false;
-		unhang(node);
+		resume_disk(node);
 		node->disk.failures = 0;
-		chunks_heal(&node->disk.chunks);
+		sim_chunks_heal(&node->disk.chunks);
 		node->snapshotter_crash_in = 0;
 		node->fetch_crash_in = 0;
 		if (node->clock.drift_ppm > SIM_DRIFT_MAX_PPM ||
@@ -443,11 +445,11 @@ void fault_heal_all(struct world *w)
 			clock_set_drift(node, 0);
 		if (node->paused)
 			process_resume(node);
-		if (node->older)
+		if (node->downgraded)
 			change_release(node, false, 0);
 		/* restart now so that the corruption cannot surface later */
-		if (disk_rotten(&node->disk))
-			process_die(node, true, false);
+		if (disk_is_corrupt(&node->disk))
+			process_kill(node, true, false);
 		if (node->state == PROCESS_DOWN)
 			process_start_in(node, 0);
 	}

@@ -13,7 +13,7 @@
 struct framing {
 	struct link_out out;
 	struct link_in in;
-	struct buf head; /* control message that precedes every payload */
+	struct buf control; /* control message that precedes every payload */
 };
 
 /* Initialize one end of a connection; node is the local node name. Release it with
@@ -32,7 +32,7 @@ typedef void (*framing_message_cb)(void *arg, const uint8_t *bytes, size_t len);
 
 /* Decode received bytes and call message_cb for each message they complete. On any result other
  * than ST_OK, the caller must close the connection. */
-CHECKED enum status framing_take(struct framing *f, const uint8_t *bytes, size_t len,
-                                 framing_message_cb message_cb, void *arg);
+CHECKED enum status framing_receive(struct framing *f, const uint8_t *bytes, size_t len,
+                                    framing_message_cb message_cb, void *arg);
 
 #endif

@@ -11,23 +11,23 @@
 enum {
 	LATENCY_MIN_US = 100,
 	LATENCY_MAX_US = 1500,
-	TRIES_MAX = 6,          /* haproxy.cfg: retries 5 */
-	CHECK_US = 200000,      /* haproxy.cfg: inter */
-	CHECKS_FAILED = 2,      /* haproxy.cfg: fall */
-	MISSED_MIN_US = 400000, /* minimum time to detect that a machine lost power */
-	MISSED_MAX_US = 900000, /* maximum time to detect it */
-	SENT_AGAIN_US = 20000,  /* retransmission interval during a partition */
+	ATTEMPTS_MAX = 6,            /* haproxy.cfg: retries 5 */
+	HEALTH_INTERVAL_US = 200000, /* haproxy.cfg: inter */
+	UNHEALTHY_THRESHOLD = 2,     /* haproxy.cfg: fall */
+	DETECT_MIN_US = 400000,      /* minimum time to detect that a machine lost power */
+	DETECT_MAX_US = 900000,      /* maximum time to detect it */
+	RETRANSMIT_US = 20000,       /* retransmission interval during a partition */
 	BODY_MAX = 1 << 20,
 };
 
-struct wires {
+struct sim_http {
 	struct prng random;
 	struct queue list;              /* active connections */
-	uint64_t last;                  /* last connection ID assigned */
+	uint64_t last_id;               /* last connection ID assigned */
 	int64_t check_us;               /* time of the next health check */
 	unsigned failed[SIM_NODES_MAX]; /* consecutive failed health checks per node */
-	int cut[SIM_NODES_MAX];         /* active client partitions per node */
-	int64_t cut_us;                 /* when a partition last started or ended */
+	int partitions[SIM_NODES_MAX];  /* active client partitions per node */
+	int64_t partition_us;           /* when a partition last started or ended */
 };
 
 const char *balancer_name(enum balancer b)
@@ -37,16 +37,16 @@ const char *balancer_name(enum balancer b)
 	return names[b];
 }
 
-static struct wire *find(const struct world *w, uint64_t connection)
+static struct sim_http_conn *find_conn(const struct world *w, uint64_t connection)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &w->wires->list) {
-		struct wire *wire = CONTAINER_OF(pos, struct wire, link);
+	QUEUE_EACH (pos, after, &w->http->list) {
+		struct sim_http_conn *conn = CONTAINER_OF(pos, struct sim_http_conn, link);
 
-		if (wire->id == connection)
-			return wire;
+		if (conn->id == connection)
+			return conn;
 	}
 	return NULL;
 }
@@ -55,422 +55,430 @@ static struct wire *find(const struct world *w, uint64_t connection)
 
 /* Add a header unless value is NULL. build_request() sets the value pointer later, because the
  * buffer may still be reallocated. */
-static void put_header(struct wire *wire, const char *name, const char *value)
+static void add_header(struct sim_http_conn *conn, const char *name, const char *value)
 {
-	struct http_head *h = &wire->head.head;
+	struct http_head *h = &conn->request.head;
 
 	if (value == NULL)
 		return;
 	assert(h->n_headers < HTTP_HEADERS_MAX);
 	h->headers[h->n_headers].name = (struct http_text){name, strlen(name)};
 	h->headers[h->n_headers++].value = (struct http_text){NULL, strlen(value)};
-	buf_bytes(&wire->text, value, strlen(value));
+	buf_bytes(&conn->text, value, strlen(value));
 }
 
-static void put_request(struct wire *wire, const struct wire_words *words)
+static void build_request(struct sim_http_conn *conn, const struct sim_http_request *request)
 {
 	static const char path[] = "/mcp";
 	char key[17];
-	struct http_head *h = &wire->head.head;
+	struct http_head *h = &conn->request.head;
 	const char *at;
 
-	memset(&wire->head, 0, sizeof wire->head);
-	buf_reset(&wire->text);
-	h->verb = words->verb;
+	memset(&conn->request, 0, sizeof conn->request);
+	buf_reset(&conn->text);
+	h->method = request->http_method;
 	h->path = (struct http_text){path, sizeof path - 1};
-	put_header(wire, "Host", "localhost");
-	put_header(wire, "Accept", "application/json, text/event-stream");
-	put_header(wire, "Content-Type", words->body == NULL ? NULL : "application/json");
-	put_header(wire, "Mcp-Protocol-Version", words->version);
-	put_header(wire, "Mcp-Session-Id", words->session);
-	put_header(wire, "Last-Event-ID", words->last_event);
-	put_header(wire, "Mcp-Method", words->method);
-	put_header(wire, "Mcp-Name", words->name);
+	add_header(conn, "Host", "localhost");
+	add_header(conn, "Accept", "application/json, text/event-stream");
+	add_header(conn, "Content-Type", request->body == NULL ? NULL : "application/json");
+	add_header(conn, "Mcp-Protocol-Version", request->version);
+	add_header(conn, "Mcp-Session-Id", request->session);
+	add_header(conn, "Last-Event-ID", request->last_event);
+	add_header(conn, "Mcp-Method", request->method);
+	add_header(conn, "Mcp-Name", request->name);
 	/* As in haproxy.cfg, add a key that lets the cluster recognize a retried request. */
-	(void)snprintf(key, sizeof key, "%016" PRIx64, prng_next(&wire->world->wires->random));
-	put_header(wire, "Idempotency-Key", wire->balancer == BALANCER_REPEATS ? key : NULL);
-	wire->head.body_len = words->body == NULL ? 0 : strlen(words->body);
-	buf_bytes(&wire->text, words->body, wire->head.body_len);
-	assert(buf_status(&wire->text) == ST_OK);
-	at = (const char *)wire->text.base;
+	(void)snprintf(key, sizeof key, "%016" PRIx64, prng_next(&conn->world->http->random));
+	add_header(conn, "Idempotency-Key", conn->balancer == BALANCER_RETRIES ? key : NULL);
+	conn->request.body_len = request->body == NULL ? 0 : strlen(request->body);
+	buf_bytes(&conn->text, request->body, conn->request.body_len);
+	assert(buf_status(&conn->text) == ST_OK);
+	at = (const char *)conn->text.base;
 	for (size_t i = 0; i < h->n_headers; i++) {
 		h->headers[i].value.at = at;
 		at += h->headers[i].value.len;
 	}
-	wire->head.body = (const uint8_t *)at;
+	conn->request.body = (const uint8_t *)at;
 }
 
 /* --- Load balancer --------------------------------------------------------------------------- */
 
-static bool is_cut(const struct node *n)
+static bool is_partitioned(const struct node *n)
 {
-	return n->world->wires->cut[n->at] > 0;
+	return n->world->http->partitions[n->index] > 0;
 }
 
-static bool takes_connections(const struct node *n)
+static bool accepts_connections(const struct node *n)
 {
-	return n->state != PROCESS_DOWN && n->loop != NULL && !is_cut(n);
+	return n->state != PROCESS_DOWN && n->http_loop != NULL && !is_partitioned(n);
 }
 
 /* Model the /readyz health check: return true if the node is serving or is about to. */
-static bool is_sound(const struct node *n)
+static bool is_ready(const struct node *n)
 {
-	enum status why;
+	enum status reason;
 
-	return n->state == PROCESS_UP && takes_connections(n) && !n->paused && !process_away(n) &&
-	       !core_refuses(n->core, &why);
+	return n->state == PROCESS_UP && accepts_connections(n) && !n->paused &&
+	       !process_is_stalled(n) && !core_rejects_requests(n->core, &reason);
 }
 
-static bool is_offered(const struct wire *wire, const struct node *n)
+static bool is_in_rotation(const struct sim_http_conn *conn, const struct node *n)
 {
-	return takes_connections(n) && (wire->balancer == BALANCER_PLAIN ||
-	                                wire->world->wires->failed[n->at] < CHECKS_FAILED);
+	return accepts_connections(n) &&
+	       (conn->balancer == BALANCER_TCP ||
+	        conn->world->http->failed[n->index] < UNHEALTHY_THRESHOLD);
 }
 
 /* Pick a random available node, preferring one that has not yet received this request. Returns NULL
  * if none is available. */
-static struct node *choose(const struct wire *wire)
+static struct node *choose_node(const struct sim_http_conn *conn)
 {
-	struct world *w = wire->world;
-	const unsigned first = (unsigned)(prng_next(&w->wires->random) % w->n);
+	struct world *w = conn->world;
+	const unsigned first = (unsigned)(prng_next(&w->http->random) % w->n);
 	struct node *best = NULL;
 
 	for (unsigned i = 0; i < w->n; i++) {
 		struct node *n = &w->nodes[(first + i) % w->n];
 
-		if (!is_offered(wire, n))
+		if (!is_in_rotation(conn, n))
 			continue;
-		if (!(wire->tried >> n->at & 1))
+		if (!(conn->tried >> n->index & 1))
 			return n;
 		best = n;
 	}
 	return best;
 }
 
-static int64_t latency(const struct world *w)
+static int64_t random_latency_us(const struct world *w)
 {
-	return prng_range(&w->wires->random, LATENCY_MIN_US, LATENCY_MAX_US);
+	return prng_range(&w->http->random, LATENCY_MIN_US, LATENCY_MAX_US);
 }
 
-static struct wire_part *part_new(enum wire_news news, const void *bytes, size_t len)
+static struct sim_http_part *part_new(enum sim_http_part_type type, const void *bytes, size_t len)
 {
-	struct wire_part *p = calloc(1, sizeof *p + len + 1);
+	struct sim_http_part *p = calloc(1, sizeof *p + len + 1);
 
 	assert(p != NULL);
-	p->news = news;
+	p->type = type;
 	p->len = len;
 	if (len > 0)
 		memcpy(p->bytes, bytes, len);
 	return p;
 }
 
-static void bring_at(struct wire *wire, struct wire_part *p, int64_t at_us)
+static void queue_part_at(struct sim_http_conn *conn, struct sim_http_part *p, int64_t at_us)
 {
-	if (at_us < wire->last_us)
-		at_us = wire->last_us;
-	wire->last_us = p->at_us = at_us;
-	queue_push(&wire->parts, &p->link);
-	world_at(wire->world, at_us, EVENT_WIRE, wire->id, false);
+	if (at_us < conn->last_us)
+		at_us = conn->last_us;
+	conn->last_us = p->at_us = at_us;
+	queue_push(&conn->parts, &p->link);
+	world_schedule(conn->world, at_us, EVENT_HTTP_DATA, conn->id, false);
 }
 
-static void bring(struct wire *wire, struct wire_part *p)
+static void queue_part(struct sim_http_conn *conn, struct sim_http_part *p)
 {
-	bring_at(wire, p, wire->world->now_us + latency(wire->world));
+	queue_part_at(conn, p, conn->world->now_us + random_latency_us(conn->world));
 }
 
-static void drop_parts(struct wire *wire)
+static void drop_parts(struct sim_http_conn *conn)
 {
 	struct queue *front;
 
-	while ((front = queue_front(&wire->parts)) != NULL) {
+	while ((front = queue_front(&conn->parts)) != NULL) {
 		queue_remove(front);
-		free(CONTAINER_OF(front, struct wire_part, link));
+		free(CONTAINER_OF(front, struct sim_http_part, link));
 	}
 }
 
-static void send(struct wire *wire)
+static void dispatch_request(struct sim_http_conn *conn)
 {
-	struct world *w = wire->world;
-	struct wire_part *nobody;
+	struct world *w = conn->world;
+	struct sim_http_part *unavailable;
 
-	drop_parts(wire); /* left over from the previous attempt */
-	wire->id = ++w->wires->last;
-	wire->tries++;
-	wire->node = choose(wire);
-	if (wire->node != NULL) {
-		wire->life = wire->node->life;
-		wire->tried |= 1U << wire->node->at;
-		world_at(w, w->now_us + latency(w), EVENT_WIRE, wire->id, true);
+	drop_parts(conn); /* left over from the previous attempt */
+	conn->id = ++w->http->last_id;
+	conn->attempts++;
+	conn->node = choose_node(conn);
+	if (conn->node != NULL) {
+		conn->generation = conn->node->generation;
+		conn->tried |= 1U << conn->node->index;
+		world_schedule(w, w->now_us + random_latency_us(w), EVENT_HTTP_DATA, conn->id,
+		               true);
 		return;
 	}
-	wire->tries = TRIES_MAX;
-	nobody = part_new(wire->balancer == BALANCER_PLAIN ? WIRE_BROKEN : WIRE_ANSWER, NULL, 0);
-	nobody->code = 503;
-	bring(wire, nobody);
+	conn->attempts = ATTEMPTS_MAX;
+	unavailable = part_new(
+	    conn->balancer == BALANCER_TCP ? SIM_HTTP_DISCONNECTED : SIM_HTTP_RESPONSE, NULL, 0);
+	unavailable->code = 503;
+	queue_part(conn, unavailable);
 }
 
-void wire_ask(struct wire *wire, const struct wire_words *words)
+void sim_http_send(struct sim_http_conn *conn, const struct sim_http_request *request)
 {
-	assert(wire->id == 0 && wire->told != NULL);
-	if (wire->text.max == 0)
-		buf_init(&wire->text, BODY_MAX);
-	put_request(wire, words);
-	wire->news_us = wire->world->now_us;
-	wire->begun = false;
-	wire->tries = 0;
-	wire->tried = 0;
-	queue_init(&wire->parts);
-	queue_push(&wire->world->wires->list, &wire->link);
-	send(wire);
+	assert(conn->id == 0 && conn->on_part != NULL);
+	if (conn->text.max == 0)
+		buf_init(&conn->text, BODY_MAX);
+	build_request(conn, request);
+	conn->last_activity_us = conn->world->now_us;
+	conn->response_started = false;
+	conn->attempts = 0;
+	conn->tried = 0;
+	queue_init(&conn->parts);
+	queue_push(&conn->world->http->list, &conn->link);
+	dispatch_request(conn);
 }
 
-static void make_free(struct wire *wire)
+static void set_idle(struct sim_http_conn *conn)
 {
-	drop_parts(wire);
-	queue_remove(&wire->link);
-	wire->id = 0;
-	wire->node = NULL;
+	drop_parts(conn);
+	queue_remove(&conn->link);
+	conn->id = 0;
+	conn->node = NULL;
 }
 
-bool wire_is_free(const struct wire *wire)
+bool sim_http_is_idle(const struct sim_http_conn *conn)
 {
-	return wire->id == 0;
+	return conn->id == 0;
 }
 
-static bool is_at(const struct wire *wire, const struct node *node)
+static bool is_connected_to(const struct sim_http_conn *conn, const struct node *node)
 {
-	return wire->node == node && wire->life == node->life;
+	return conn->node == node && conn->generation == node->generation;
 }
 
-static void leave_node(const struct wire *wire)
+static void notify_disconnect(const struct sim_http_conn *conn)
 {
-	const struct node *n = wire->node;
+	const struct node *n = conn->node;
 
-	if (n != NULL && is_at(wire, n) && takes_connections(n))
-		loop_knock(wire->node, wire->id, true);
+	if (n != NULL && is_connected_to(conn, n) && accepts_connections(n))
+		loop_post_conn_event(conn->node, conn->id, true);
 }
 
-void wire_close(struct wire *wire)
+void sim_http_close(struct sim_http_conn *conn)
 {
-	if (wire->id != 0) {
-		leave_node(wire);
-		make_free(wire);
+	if (conn->id != 0) {
+		notify_disconnect(conn);
+		set_idle(conn);
 	}
-	buf_close(&wire->text);
+	buf_close(&conn->text);
 }
 
-const struct node *wire_served_by(const struct wire *wire)
+const struct node *sim_http_serving_node(const struct sim_http_conn *conn)
 {
-	const struct node *n = wire->node;
+	const struct node *n = conn->node;
 
-	return n != NULL && is_at(wire, n) && is_sound(n) ? n : NULL;
+	return n != NULL && is_connected_to(conn, n) && is_ready(n) ? n : NULL;
 }
 
 /* --- Server side ----------------------------------------------------------------------------- */
 
-const struct http_request *wire_request(const struct world *w, uint64_t connection)
+const struct http_request *sim_http_get_request(const struct world *w, uint64_t connection)
 {
-	const struct wire *wire = find(w, connection);
+	const struct sim_http_conn *conn = find_conn(w, connection);
 
-	return wire == NULL ? NULL : &wire->head;
+	return conn == NULL ? NULL : &conn->request;
 }
 
 /* Return the connection to respond on, or NULL if the client has disconnected or the process has
  * crashed. */
-static struct wire *reach(struct node *node, uint64_t connection)
+static struct sim_http_conn *find_writable_conn(struct node *node, uint64_t connection)
 {
-	struct wire *wire = find(node->world, connection);
+	struct sim_http_conn *conn = find_conn(node->world, connection);
 
-	return wire != NULL && is_at(wire, node) && process_effect(node) ? wire : NULL;
+	return conn != NULL && is_connected_to(conn, node) && process_fault_point(node) ? conn
+	                                                                                : NULL;
 }
 
-void wire_answer(struct node *node, uint64_t connection, const struct http_answer *answer)
+void sim_http_respond(struct node *node, uint64_t connection, const struct http_response *response)
 {
-	struct wire *wire = reach(node, connection);
-	struct wire_part *p;
+	struct sim_http_conn *conn = find_writable_conn(node, connection);
+	struct sim_http_part *p;
 
-	if (wire == NULL)
+	if (conn == NULL)
 		return;
-	p = part_new(WIRE_ANSWER, answer->body, answer->len);
-	p->code = answer->code;
-	for (const struct http_field *f = answer->fields; f != NULL && f->name != NULL; f++) {
+	p = part_new(SIM_HTTP_RESPONSE, response->body, response->len);
+	p->code = response->code;
+	for (const struct http_field *f = response->headers; f != NULL && f->name != NULL; f++) {
 		if (strcmp(f->name, "Mcp-Session-Id") == 0)
 			(void)snprintf(p->session, sizeof p->session, "%s", f->value);
 	}
-	bring(wire, p);
+	queue_part(conn, p);
 }
 
-void wire_begin(struct node *node, uint64_t connection, const struct http_answer *head)
+void sim_http_stream_begin(struct node *node, uint64_t connection,
+                           const struct http_response *response)
 {
-	struct wire *wire = reach(node, connection);
-	struct wire_part *p;
+	struct sim_http_conn *conn = find_writable_conn(node, connection);
+	struct sim_http_part *p;
 
-	if (wire == NULL)
+	if (conn == NULL)
 		return;
-	p = part_new(WIRE_BEGIN, NULL, 0);
-	p->code = head->code;
-	bring(wire, p);
+	p = part_new(SIM_HTTP_STREAM_BEGIN, NULL, 0);
+	p->code = response->code;
+	queue_part(conn, p);
 }
 
-void wire_write(struct node *node, uint64_t connection, const void *bytes, size_t len)
+void sim_http_stream_write(struct node *node, uint64_t connection, const void *bytes, size_t len)
 {
-	struct wire *wire = reach(node, connection);
+	struct sim_http_conn *conn = find_writable_conn(node, connection);
 
-	if (wire != NULL)
-		bring(wire, part_new(WIRE_EVENT, bytes, len));
+	if (conn != NULL)
+		queue_part(conn, part_new(SIM_HTTP_STREAM_EVENT, bytes, len));
 }
 
-void wire_end(struct node *node, uint64_t connection)
+void sim_http_stream_end(struct node *node, uint64_t connection)
 {
-	struct wire *wire = reach(node, connection);
+	struct sim_http_conn *conn = find_writable_conn(node, connection);
 
-	if (wire != NULL)
-		bring(wire, part_new(WIRE_END, NULL, 0));
+	if (conn != NULL)
+		queue_part(conn, part_new(SIM_HTTP_STREAM_END, NULL, 0));
 }
 
 /* --- Event handling -------------------------------------------------------------------------- */
 
-static void arrive(struct wire *wire)
+static void deliver_request(struct sim_http_conn *conn)
 {
-	struct node *n = wire->node;
+	struct node *n = conn->node;
 
 	if (n == NULL)
 		return; /* the load balancer dropped the connection */
-	if (is_at(wire, n) && takes_connections(n))
-		loop_knock(n, wire->id, false);
+	if (is_connected_to(conn, n) && accepts_connections(n))
+		loop_post_conn_event(n, conn->id, false);
 	else
-		bring(wire, part_new(WIRE_BROKEN, NULL, 0));
+		queue_part(conn, part_new(SIM_HTTP_DISCONNECTED, NULL, 0));
 }
 
-static bool is_repeated(const struct wire *wire, const struct wire_part *p)
+static bool should_retry(const struct sim_http_conn *conn, const struct sim_http_part *p)
 {
-	return wire->balancer == BALANCER_REPEATS && !wire->begun && wire->tries < TRIES_MAX &&
-	       (p->news == WIRE_BROKEN || (p->news == WIRE_ANSWER && p->code == 503));
+	return conn->balancer == BALANCER_RETRIES && !conn->response_started &&
+	       conn->attempts < ATTEMPTS_MAX &&
+	       (p->type == SIM_HTTP_DISCONNECTED ||
+	        (p->type == SIM_HTTP_RESPONSE && p->code == 503));
 }
 
-void wires_act(struct world *w, uint64_t connection, bool up)
+void sim_http_deliver(struct world *w, uint64_t connection, bool to_node)
 {
-	struct wire *wire = find(w, connection);
-	struct queue *front = wire == NULL ? NULL : queue_front(&wire->parts);
-	struct wire_part *p;
+	struct sim_http_conn *conn = find_conn(w, connection);
+	struct queue *front = conn == NULL ? NULL : queue_front(&conn->parts);
+	struct sim_http_part *p;
 
-	if (wire != NULL && wire->node != NULL && is_cut(wire->node)) {
-		world_at(w, w->now_us + SENT_AGAIN_US, EVENT_WIRE, connection, up);
+	if (conn != NULL && conn->node != NULL && is_partitioned(conn->node)) {
+		world_schedule(w, w->now_us + RETRANSMIT_US, EVENT_HTTP_DATA, connection, to_node);
 		return;
 	}
-	if (wire != NULL && up)
-		arrive(wire);
-	if (up || front == NULL)
+	if (conn != NULL && to_node)
+		deliver_request(conn);
+	if (to_node || front == NULL)
 		return;
-	p = CONTAINER_OF(front, struct wire_part, link);
+	p = CONTAINER_OF(front, struct sim_http_part, link);
 	if (p->at_us > w->now_us)
 		return; /* the part scheduled for this time was dropped */
 	queue_remove(front);
-	world_note(w, 430 + p->news, connection, p->len << 16 | p->code);
-	if (is_repeated(wire, p)) {
-		send(wire);
+	world_hash_event(w, 430 + p->type, connection, p->len << 16 | p->code);
+	if (should_retry(conn, p)) {
+		dispatch_request(conn);
 	} else {
-		wire->news_us = w->now_us;
-		wire->begun = true;
-		if (p->news != WIRE_BEGIN && p->news != WIRE_EVENT)
-			make_free(wire);
-		wire->told(wire, p);
+		conn->last_activity_us = w->now_us;
+		conn->response_started = true;
+		if (p->type != SIM_HTTP_STREAM_BEGIN && p->type != SIM_HTTP_STREAM_EVENT)
+			set_idle(conn);
+		conn->on_part(conn, p);
 	}
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): it was taken out, so make_free() left it */
 	free(p);
 }
 
 /* Close both sides of a connection from the load balancer. The client notices at at_us. */
-static void cut(struct wire *wire, int64_t at_us)
+static void drop_conn(struct sim_http_conn *conn, int64_t at_us)
 {
-	leave_node(wire);
-	wire->node = NULL;
-	bring_at(wire, part_new(WIRE_BROKEN, NULL, 0), at_us);
+	notify_disconnect(conn);
+	conn->node = NULL;
+	queue_part_at(conn, part_new(SIM_HTTP_DISCONNECTED, NULL, 0), at_us);
 }
 
-void wires_tick(struct world *w)
+void sim_http_tick(struct world *w)
 {
-	struct wires *all = w->wires;
+	struct sim_http *http = w->http;
 	struct queue *pos;
 	struct queue *after;
 
-	if (w->now_us < all->check_us)
+	if (w->now_us < http->check_us)
 		return;
-	all->check_us = w->now_us + CHECK_US;
+	http->check_us = w->now_us + HEALTH_INTERVAL_US;
 	for (unsigned i = 0; i < w->n; i++)
-		all->failed[i] = is_sound(&w->nodes[i]) ? 0 : all->failed[i] + 1;
-	QUEUE_EACH (pos, after, &all->list) {
-		struct wire *wire = CONTAINER_OF(pos, struct wire, link);
+		http->failed[i] = is_ready(&w->nodes[i]) ? 0 : http->failed[i] + 1;
+	QUEUE_EACH (pos, after, &http->list) {
+		struct sim_http_conn *conn = CONTAINER_OF(pos, struct sim_http_conn, link);
 
-		if (wire->balancer != BALANCER_PLAIN && wire->node != NULL &&
-		    all->failed[wire->node->at] >= CHECKS_FAILED)
-			cut(wire, w->now_us);
+		if (conn->balancer != BALANCER_TCP && conn->node != NULL &&
+		    http->failed[conn->node->index] >= UNHEALTHY_THRESHOLD)
+			drop_conn(conn, w->now_us);
 	}
 }
 
-void wires_cut(struct world *w, unsigned node, int delta)
+void sim_http_partition(struct world *w, unsigned node, int delta)
 {
-	w->wires->cut[node] += delta;
-	w->wires->cut_us = w->now_us;
+	w->http->partitions[node] += delta;
+	w->http->partition_us = w->now_us;
 }
 
-void wires_heal(struct world *w)
+void sim_http_heal(struct world *w)
 {
-	memset(w->wires->cut, 0, sizeof w->wires->cut);
+	memset(w->http->partitions, 0, sizeof w->http->partitions);
 }
 
-bool wires_reach(const struct world *w, unsigned mask)
+bool sim_http_any_reachable(const struct world *w, unsigned mask)
 {
 	for (unsigned i = 0; i < w->n; i++) {
-		if ((mask >> i & 1) && !is_cut(&w->nodes[i]))
+		if ((mask >> i & 1) && !is_partitioned(&w->nodes[i]))
 			return true;
 	}
 	return false;
 }
 
-bool wires_whole_since(const struct world *w, int64_t since_us)
+bool sim_http_all_reachable_since(const struct world *w, int64_t since_us)
 {
 	for (unsigned i = 0; i < w->n; i++) {
-		if (is_cut(&w->nodes[i]))
+		if (is_partitioned(&w->nodes[i]))
 			return false;
 	}
-	return w->wires->cut_us < since_us;
+	return w->http->partition_us < since_us;
 }
 
-void wires_lost(struct node *node, bool told)
+void sim_http_on_process_exit(struct node *node, bool notify)
 {
 	struct world *w = node->world;
-	struct prng *random = &w->wires->random;
+	struct prng *random = &w->http->random;
 	struct queue *pos;
 	struct queue *after;
 
-	told = told && !is_cut(node);
-	QUEUE_EACH (pos, after, &w->wires->list) {
-		struct wire *wire = CONTAINER_OF(pos, struct wire, link);
+	notify = notify && !is_partitioned(node);
+	QUEUE_EACH (pos, after, &w->http->list) {
+		struct sim_http_conn *conn = CONTAINER_OF(pos, struct sim_http_conn, link);
 
-		if (wire->node != node)
+		if (conn->node != node)
 			continue;
 		/* A TCP reset discards unread data. */
-		if (!told || world_chance(random, 30))
-			drop_parts(wire);
-		if (told)
-			cut(wire, w->now_us + latency(w));
-		else if (wire->balancer != BALANCER_PLAIN)
-			cut(wire, w->now_us + prng_range(random, MISSED_MIN_US, MISSED_MAX_US));
+		if (!notify || world_chance(random, 30))
+			drop_parts(conn);
+		if (notify)
+			drop_conn(conn, w->now_us + random_latency_us(w));
+		else if (conn->balancer != BALANCER_TCP)
+			drop_conn(conn,
+			          w->now_us + prng_range(random, DETECT_MIN_US, DETECT_MAX_US));
 	}
 }
 
-struct wires *wires_new(struct world *w)
+struct sim_http *sim_http_new(struct world *w)
 {
-	struct wires *all = calloc(1, sizeof *all);
+	struct sim_http *http = calloc(1, sizeof *http);
 
-	assert(all != NULL);
-	all->random = world_stream(w->plan.seed, 32);
-	queue_init(&all->list);
-	return all;
+	assert(http != NULL);
+	http->random = world_derive_prng(w->plan.seed, 32);
+	queue_init(&http->list);
+	return http;
 }
 
-void wires_free(struct wires *wires)
+void sim_http_free(struct sim_http *http)
 {
-	free(wires);
+	free(http);
 }

@@ -14,9 +14,9 @@
 
 /* Behavior of the simulated load balancer between clients and nodes. */
 enum balancer {
-	BALANCER_PLAIN,   /* only detects whether a node accepts TCP connections */
-	BALANCER_CHECKS,  /* also drops connections to nodes that fail health checks */
-	BALANCER_REPEATS, /* also retries requests that got no response, like HAProxy */
+	BALANCER_TCP,           /* only detects whether a node accepts TCP connections */
+	BALANCER_HEALTH_CHECKS, /* also drops connections to nodes that fail health checks */
+	BALANCER_RETRIES,       /* also retries requests that got no response, like HAProxy */
 	BALANCERS
 };
 
@@ -24,19 +24,19 @@ enum balancer {
 const char *balancer_name(enum balancer b);
 
 /* The kinds of response part that a simulated HTTP client can receive. */
-enum wire_news {
-	WIRE_ANSWER, /* complete response */
-	WIRE_BEGIN,  /* start of an SSE stream */
-	WIRE_EVENT,  /* one SSE event or comment */
-	WIRE_END,    /* end of an SSE stream */
-	WIRE_BROKEN, /* the connection closed before the response was complete */
+enum sim_http_part_type {
+	SIM_HTTP_RESPONSE,     /* complete response */
+	SIM_HTTP_STREAM_BEGIN, /* start of an SSE stream */
+	SIM_HTTP_STREAM_EVENT, /* one SSE event or comment */
+	SIM_HTTP_STREAM_END,   /* end of an SSE stream */
+	SIM_HTTP_DISCONNECTED, /* the connection closed before the response was complete */
 };
 
 /* A part of an HTTP response in transit to a simulated client. */
-struct wire_part {
+struct sim_http_part {
 	struct queue link;
 	int64_t at_us; /* arrival time */
-	enum wire_news news;
+	enum sim_http_part_type type;
 	unsigned code;    /* HTTP status of a complete response or stream start */
 	char session[64]; /* Mcp-Session-Id of a complete response, or empty */
 	size_t len;
@@ -45,8 +45,8 @@ struct wire_part {
 
 /* A simulated client's request to /mcp. sim_http_send() copies the strings and omits headers that
  * are NULL. */
-struct wire_words {
-	enum http_verb verb;
+struct sim_http_request {
+	enum http_request_method http_method;
 	const char *version;    /* Mcp-Protocol-Version */
 	const char *session;    /* Mcp-Session-Id */
 	const char *last_event; /* Last-Event-ID */
@@ -57,86 +57,87 @@ struct wire_words {
 
 /* A simulated client's HTTP connection, which carries one request at a time. Embed it in the
  * client, zero it, and set on_part, world and balancer. */
-struct wire {
+struct sim_http_conn {
 	/* Called for each part of the response. The connection is idle again after
 	 * SIM_HTTP_RESPONSE, SIM_HTTP_STREAM_END or SIM_HTTP_DISCONNECTED. */
-	void (*told)(struct wire *wire, const struct wire_part *part);
+	void (*on_part)(struct sim_http_conn *conn, const struct sim_http_part *part);
 	struct world *world;
 	enum balancer balancer;
 
-	int64_t news_us; /* time of the last request or received part */
+	int64_t last_activity_us; /* time of the last request or received part */
 
 	/* private: */
-	struct queue link;        /* in the list of active connections */
-	uint64_t id;              /* connection ID, or 0 if idle */
-	struct node *node;        /* node handling the request, or NULL */
-	uint64_t life;            /* which of that node's successive processes handles it */
-	bool begun;               /* the client has received part of the response */
-	unsigned tries;           /* number of times the request was sent */
-	unsigned tried;           /* bitmask of the nodes it was sent to */
-	int64_t last_us;          /* arrival time of the last queued part */
-	struct queue parts;       /* response parts in transit to the client */
-	struct http_request head; /* its strings point into text */
+	struct queue link;           /* in the list of active connections */
+	uint64_t id;                 /* connection ID, or 0 if idle */
+	struct node *node;           /* node handling the request, or NULL */
+	uint64_t generation;         /* which of that node's successive processes handles it */
+	bool response_started;       /* the client has received part of the response */
+	unsigned attempts;           /* number of times the request was sent */
+	unsigned tried;              /* bitmask of the nodes it was sent to */
+	int64_t last_us;             /* arrival time of the last queued part */
+	struct queue parts;          /* response parts in transit to the client */
+	struct http_request request; /* its strings point into text */
 	struct buf text;
 };
 
 /* Send a request through the simulated load balancer. conn must be idle. The response is delivered
  * to conn->on_part. */
-void wire_ask(struct wire *wire, const struct wire_words *words);
+void sim_http_send(struct sim_http_conn *conn, const struct sim_http_request *request);
 /* Close the connection from the client side, abandoning any request in progress, and free its
  * buffer. Safe to call on an idle connection. */
-void wire_close(struct wire *wire);
+void sim_http_close(struct sim_http_conn *conn);
 
 /* Return true if the connection has no request in progress. */
-bool wire_is_free(const struct wire *wire);
+bool sim_http_is_idle(const struct sim_http_conn *conn);
 /* Return the node handling the connection's request, or NULL if that process has exited or is
  * stalled, unreachable or not ready. */
-const struct node *wire_served_by(const struct wire *wire);
+const struct node *sim_http_serving_node(const struct sim_http_conn *conn);
 
 /* Return the request on a connection, for use by a node's HTTP thread, or NULL if the connection
  * has closed. */
-const struct http_request *wire_request(const struct world *w, uint64_t connection);
+const struct http_request *sim_http_get_request(const struct world *w, uint64_t connection);
 
 /* Send a complete response from node to the client. Ignored if the connection has closed or the
  * process has crashed. */
-void wire_answer(struct node *node, uint64_t connection, const struct http_answer *answer);
+void sim_http_respond(struct node *node, uint64_t connection, const struct http_response *response);
 
 /* Start an SSE response from node to the client. Ignored if the connection has closed. */
-void wire_begin(struct node *node, uint64_t connection, const struct http_answer *head);
+void sim_http_stream_begin(struct node *node, uint64_t connection,
+                           const struct http_response *response);
 
 /* Send one SSE event or comment to the client, copying bytes. Ignored if the connection has
  * closed. */
-void wire_write(struct node *node, uint64_t connection, const void *bytes, size_t len);
+void sim_http_stream_write(struct node *node, uint64_t connection, const void *bytes, size_t len);
 
 /* End an SSE response. Ignored if the connection has closed. */
-void wire_end(struct node *node, uint64_t connection);
+void sim_http_stream_end(struct node *node, uint64_t connection);
 
-struct wires;
+struct sim_http;
 
 /* Create the client-facing network and load balancer of a simulation run. Free it with
  * sim_http_free(). */
-struct wires *wires_new(struct world *w);
+struct sim_http *sim_http_new(struct world *w);
 
 /* Free the state created by sim_http_new(). */
-void wires_free(struct wires *wires);
-/* Handle EVENT_WIRE: deliver the request to its node if to_node is true, or else the next response
- * part to the client. */
-void wires_act(struct world *w, uint64_t connection, bool up);
+void sim_http_free(struct sim_http *http);
+/* Handle EVENT_HTTP_DATA: deliver the request to its node if to_node is true, or else the next
+ * response part to the client. */
+void sim_http_deliver(struct world *w, uint64_t connection, bool to_node);
 /* Run the load balancer's health checks if they are due, and drop connections to unhealthy
  * nodes. */
-void wires_tick(struct world *w);
+void sim_http_tick(struct world *w);
 /* Start (delta 1) or end (delta -1) a partition between all clients and one node. Data sent
  * meanwhile arrives after healing, unless the load balancer has closed the connection. */
-void wires_cut(struct world *w, unsigned node, int delta);
+void sim_http_partition(struct world *w, unsigned node, int delta);
 
 /* End all partitions between clients and nodes. */
-void wires_heal(struct world *w);
+void sim_http_heal(struct world *w);
 /* Return true if at least one node in the bitmask is not partitioned from the clients. */
-bool wires_reach(const struct world *w, unsigned mask);
+bool sim_http_any_reachable(const struct world *w, unsigned mask);
 /* Return true if no node has been partitioned from the clients since since_us. */
-bool wires_whole_since(const struct world *w, int64_t since_us);
+bool sim_http_all_reachable_since(const struct world *w, int64_t since_us);
 /* Handle the client connections of a process that has exited. If notify is true, its kernel closes
  * them; otherwise they hang until a load balancer detects the failure. */
-void wires_lost(struct node *node, bool told);
+void sim_http_on_process_exit(struct node *node, bool notify);
 
 #endif

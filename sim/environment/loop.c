@@ -9,16 +9,16 @@
 #include "sim/environment/http.h"
 #include "sim/environment/process.h"
 
-enum { CROSS_US = 20 }; /* delay before a thread handles new input */
+enum { WAKEUP_DELAY_US = 20 }; /* delay before a thread handles new input */
 
 void loop_init(struct uv_loop_s *loop, struct node *node)
 {
 	loop->node = node;
 	loop->due_us = INT64_MAX;
-	queue_init(&loop->laters);
+	queue_init(&loop->timer_queues);
 }
 
-static void run_at(struct uv_loop_s *loop, int64_t at_us)
+static void schedule_at(struct uv_loop_s *loop, int64_t at_us)
 {
 	struct world *w = loop->node->world;
 
@@ -27,29 +27,30 @@ static void run_at(struct uv_loop_s *loop, int64_t at_us)
 	if (at_us >= loop->due_us)
 		return;
 	loop->due_us = at_us;
-	world_at(w, at_us, EVENT_LOOP, loop->node->at, 0);
+	world_schedule(w, at_us, EVENT_HTTP_LOOP, loop->node->index, 0);
 }
 
-static void run_soon(struct uv_loop_s *loop)
+static void schedule_soon(struct uv_loop_s *loop)
 {
-	run_at(loop, loop->node->world->now_us + CROSS_US);
+	schedule_at(loop, loop->node->world->now_us + WAKEUP_DELAY_US);
 }
 
 /* os/loop_thread.h */
 
-struct thread {
+struct loop_thread {
 	struct uv_loop_s *loop;
-	struct thread_ops ops;
-	struct mailbox in;    /* messages to the thread */
-	struct mailbox out;   /* messages from the thread */
-	struct letter *taken; /* dequeued from in but not yet processed */
-	struct letter *heard; /* dequeued from out but not yet processed */
-	int64_t tick_us;      /* time of the next tick */
+	struct loop_thread_ops ops;
+	struct mailbox in;                   /* messages to the thread */
+	struct mailbox out;                  /* messages from the thread */
+	struct mailbox_message *in_backlog;  /* dequeued from in but not yet processed */
+	struct mailbox_message *out_backlog; /* dequeued from out but not yet processed */
+	int64_t tick_us;                     /* time of the next tick */
 };
 
-enum status thread_start(struct uv_loop_s *loop, const struct thread_ops *ops, struct thread **ret)
+enum status loop_thread_start(struct uv_loop_s *loop, const struct loop_thread_ops *ops,
+                              struct loop_thread **ret)
 {
-	struct thread *t = calloc(1, sizeof *t);
+	struct loop_thread *t = calloc(1, sizeof *t);
 
 	assert(t != NULL);
 	t->loop = loop;
@@ -57,139 +58,139 @@ enum status thread_start(struct uv_loop_s *loop, const struct thread_ops *ops, s
 	mailbox_init(&t->in);
 	mailbox_init(&t->out);
 	loop->thread = *ret = t;
-	run_soon(loop);
+	schedule_soon(loop);
 	return ops->open(ops->arg, loop);
 }
 
-void thread_send_to(struct thread *t, struct letter *l)
+void loop_thread_send(struct loop_thread *t, struct mailbox_message *msg)
 {
-	(void)mailbox_put(&t->in, l);
-	run_soon(t->loop);
+	(void)mailbox_push(&t->in, msg);
+	schedule_soon(t->loop);
 }
 
-void thread_send_from(struct thread *t, struct letter *l)
+void loop_thread_send_to_parent(struct loop_thread *t, struct mailbox_message *msg)
 {
-	(void)mailbox_put(&t->out, l);
+	(void)mailbox_push(&t->out, msg);
 	process_wake(t->loop->node);
 }
 
 /* Process a batch of messages sent to the thread. Returns true if some remain. */
-static bool take_letters(struct thread *t)
+static bool process_messages(struct loop_thread *t)
 {
-	if (t->taken == NULL)
-		t->taken = mailbox_take(&t->in);
-	if (t->taken != NULL)
-		t->taken = t->ops.take(t->ops.arg, t->taken);
-	return t->taken != NULL;
+	if (t->in_backlog == NULL)
+		t->in_backlog = mailbox_drain(&t->in);
+	if (t->in_backlog != NULL)
+		t->in_backlog = t->ops.on_thread_messages(t->ops.arg, t->in_backlog);
+	return t->in_backlog != NULL;
 }
 
-void loop_hear(struct node *node)
+void loop_deliver_to_replica(struct node *node)
 {
-	struct thread *t = node->loop == NULL ? NULL : node->loop->thread;
+	struct loop_thread *t = node->http_loop == NULL ? NULL : node->http_loop->thread;
 
 	if (t == NULL)
 		return;
-	if (t->heard == NULL)
-		t->heard = mailbox_take(&t->out);
-	if (t->heard != NULL)
-		t->heard = t->ops.hear(t->ops.arg, t->heard);
-	if (t->heard != NULL)
+	if (t->out_backlog == NULL)
+		t->out_backlog = mailbox_drain(&t->out);
+	if (t->out_backlog != NULL)
+		t->out_backlog = t->ops.on_parent_messages(t->ops.arg, t->out_backlog);
+	if (t->out_backlog != NULL)
 		process_wake(node);
 }
 
-static void drop(struct letter *l)
+static void free_messages(struct mailbox_message *l)
 {
 	while (l != NULL) {
-		struct letter *next = l->next;
+		struct mailbox_message *next = l->next;
 
 		free(l);
 		l = next;
 	}
 }
 
-bool thread_end(struct thread *t)
+bool loop_thread_stop(struct loop_thread *t)
 {
-	while (take_letters(t))
+	while (process_messages(t))
 		;
 	t->ops.close(t->ops.arg);
-	drop(mailbox_take(&t->in));
-	drop(mailbox_take(&t->out));
-	drop(t->heard);
+	free_messages(mailbox_drain(&t->in));
+	free_messages(mailbox_drain(&t->out));
+	free_messages(t->out_backlog);
 	t->loop->thread = NULL;
 	free(t);
 	return true;
 }
 
-static void tick(struct thread *t)
+static void run_tick(struct loop_thread *t)
 {
 	const int64_t now_us = t->loop->node->world->now_us;
 
 	if (t->tick_us <= now_us) {
-		t->ops.tick(t->ops.arg);
-		t->tick_us = now_us + INT64_C(1000) * THREAD_TICK_MS;
+		t->ops.on_tick(t->ops.arg);
+		t->tick_us = now_us + INT64_C(1000) * LOOP_THREAD_TICK_MS;
 	}
-	run_at(t->loop, t->tick_us);
+	schedule_at(t->loop, t->tick_us);
 }
 
 /* os/timer_queue.h */
 
-struct later {
+struct timer_queue {
 	struct queue link; /* in loop->timer_queues */
 	struct uv_loop_s *loop;
 	uint64_t wait_ms;
 	struct queue calls; /* pending timers, earliest first */
 };
 
-static uint64_t now_ms(const struct later *l)
+static uint64_t now_ms(const struct timer_queue *l)
 {
 	return (uint64_t)l->loop->node->world->now_us / 1000;
 }
 
-enum status later_open(struct uv_loop_s *loop, uint64_t wait_ms, struct later **ret)
+enum status timer_queue_open(struct uv_loop_s *loop, uint64_t delay_ms, struct timer_queue **ret)
 {
-	struct later *l = malloc(sizeof *l);
+	struct timer_queue *timers = malloc(sizeof *timers);
 
-	assert(l != NULL);
-	l->loop = loop;
-	l->wait_ms = wait_ms;
-	queue_init(&l->calls);
-	queue_push(&loop->laters, &l->link);
-	*ret = l;
+	assert(timers != NULL);
+	timers->loop = loop;
+	timers->wait_ms = delay_ms;
+	queue_init(&timers->calls);
+	queue_push(&loop->timer_queues, &timers->link);
+	*ret = timers;
 	return ST_OK;
 }
 
-void later_put(struct later *l, struct later_call *c)
+void timer_queue_add(struct timer_queue *timers, struct timer_queue_entry *entry)
 {
-	queue_remove(&c->link);
-	c->at_ms = now_ms(l) + l->wait_ms;
-	queue_push(&l->calls, &c->link);
-	run_at(l->loop, (int64_t)c->at_ms * 1000);
+	queue_remove(&entry->link);
+	entry->deadline_ms = now_ms(timers) + timers->wait_ms;
+	queue_push(&timers->calls, &entry->link);
+	schedule_at(timers->loop, (int64_t)entry->deadline_ms * 1000);
 }
 
-void later_drop(struct later_call *c)
+void timer_queue_cancel(struct timer_queue_entry *entry)
 {
-	queue_remove(&c->link);
+	queue_remove(&entry->link);
 }
 
-void later_close(struct later *l)
+void timer_queue_close(struct timer_queue *timers)
 {
-	queue_remove(&l->link);
-	free(l);
+	queue_remove(&timers->link);
+	free(timers);
 }
 
-static void call_due(const struct later *l)
+static void run_expired_timers(const struct timer_queue *l)
 {
 	struct queue *front;
 
 	while ((front = queue_front(&l->calls)) != NULL) {
-		struct later_call *c = CONTAINER_OF(front, struct later_call, link);
+		struct timer_queue_entry *c = CONTAINER_OF(front, struct timer_queue_entry, link);
 
-		if (c->at_ms > now_ms(l)) {
-			run_at(l->loop, (int64_t)c->at_ms * 1000);
+		if (c->deadline_ms > now_ms(l)) {
+			schedule_at(l->loop, (int64_t)c->deadline_ms * 1000);
 			return;
 		}
 		queue_remove(front);
-		c->due(c);
+		c->on_expire(c);
 	}
 }
 
@@ -198,14 +199,14 @@ static void call_due(const struct later *l)
 struct http_server {
 	struct node *node;
 	struct http_server_ops ops;
-	struct queue inbox; /* pending struct conn_event items */
-	uint64_t answered;  /* ID of the connection last responded to */
+	struct queue inbox;      /* pending struct conn_event items */
+	uint64_t last_responded; /* ID of the connection last responded to */
 };
 
-struct knock {
+struct conn_event {
 	struct queue link;
 	uint64_t connection;
-	bool gone;
+	bool closed;
 };
 
 enum status http_server_open(struct uv_loop_s *loop, const struct http_server_config *config,
@@ -222,64 +223,66 @@ enum status http_server_open(struct uv_loop_s *loop, const struct http_server_co
 	return ST_OK;
 }
 
-void loop_knock(struct node *node, uint64_t connection, bool gone)
+void loop_post_conn_event(struct node *node, uint64_t connection, bool closed)
 {
-	struct knock *k = malloc(sizeof *k);
+	struct conn_event *event = malloc(sizeof *event);
 
-	assert(k != NULL);
-	k->connection = connection;
-	k->gone = gone;
-	queue_push(&node->loop->http->inbox, &k->link);
-	run_soon(node->loop);
+	assert(event != NULL);
+	event->connection = connection;
+	event->closed = closed;
+	queue_push(&node->http_loop->http->inbox, &event->link);
+	schedule_soon(node->http_loop);
 }
 
-static void take_request(struct http_server *s, uint64_t connection, const struct http_request *q)
+static void handle_request(struct http_server *s, uint64_t connection, const struct http_request *q)
 {
-	struct http_terms terms = {0};
+	struct http_request_limits limits = {0};
 
-	s->ops.head(s->ops.arg, connection, &q->head, &terms);
-	if (s->answered != connection)
-		s->ops.request(s->ops.arg, connection, q);
+	s->ops.on_headers(s->ops.arg, connection, &q->head, &limits);
+	if (s->last_responded != connection)
+		s->ops.on_request(s->ops.arg, connection, q);
 }
 
-static void take_knocks(struct http_server *s)
+static void process_conn_events(struct http_server *s)
 {
 	struct queue *front;
 
 	while ((front = queue_front(&s->inbox)) != NULL) {
-		const struct knock *k = CONTAINER_OF(front, struct knock, link);
-		const struct http_request *q = wire_request(s->node->world, k->connection);
+		const struct conn_event *event = CONTAINER_OF(front, struct conn_event, link);
+		const struct http_request *q =
+		    sim_http_get_request(s->node->world, event->connection);
 
 		queue_remove(front);
-		if (k->gone)
-			s->ops.gone(s->ops.arg, k->connection);
+		if (event->closed)
+			s->ops.on_disconnect(s->ops.arg, event->connection);
 		else if (q != NULL)
-			take_request(s, k->connection, q);
-		free(CONTAINER_OF(front, struct knock, link));
+			handle_request(s, event->connection, q);
+		free(CONTAINER_OF(front, struct conn_event, link));
 	}
 }
 
-void http_server_answer(struct http_server *s, uint64_t connection,
-                        const struct http_answer *answer)
+void http_server_respond(struct http_server *s, uint64_t connection,
+                         const struct http_response *response)
 {
-	s->answered = connection;
-	wire_answer(s->node, connection, answer);
+	s->last_responded = connection;
+	sim_http_respond(s->node, connection, response);
 }
 
-void http_server_begin(struct http_server *s, uint64_t connection, const struct http_answer *head)
+void http_server_begin_stream(struct http_server *s, uint64_t connection,
+                              const struct http_response *head)
 {
-	wire_begin(s->node, connection, head);
+	sim_http_stream_begin(s->node, connection, head);
 }
 
 bool http_server_write(struct http_server *s, uint64_t connection, const void *bytes, size_t len)
 {
-	wire_write(s->node, connection, bytes, len);
+	sim_http_stream_write(s->node, connection, bytes, len);
 	return true;
 }
 
-void http_server_end(struct http_server *s, uint64_t connection)
+void http_server_end_stream(struct http_server *s, uint64_t connection)
 {
-	wire_end(s->node, connection);
+	sim_http_stream_end(s->node, connection);
 }
 
 bool http_server_is_local(const struct http_server *s, uint64_t connection)
@@ -294,10 +297,10 @@ void http_server_close_idle(struct http_server *s)
 	(void)s; /* a simulated connection carries one request and is never idle */
 }
 
-void http_server_counts(const struct http_server *s, struct http_server_counts *ret)
+void http_server_get_stats(const struct http_server *s, struct http_server_stats *ret)
 {
 	(void)s;
-	*ret = (struct http_server_counts){0};
+	*ret = (struct http_server_stats){0};
 }
 
 void http_server_close(struct http_server *s, void (*closed_cb)(void *arg), void *arg)
@@ -312,7 +315,7 @@ void http_server_free(struct http_server *s)
 
 	while ((front = queue_front(&s->inbox)) != NULL) {
 		queue_remove(front);
-		free(CONTAINER_OF(front, struct knock, link));
+		free(CONTAINER_OF(front, struct conn_event, link));
 	}
 	free(s);
 }
@@ -321,30 +324,30 @@ void http_server_free(struct http_server *s)
 
 void loop_run(struct node *node)
 {
-	struct uv_loop_s *loop = node->loop;
+	struct uv_loop_s *loop = node->http_loop;
 	struct queue *pos;
 	struct queue *after;
 
 	if (loop == NULL || loop->due_us > node->world->now_us || node->paused)
 		return;
 	loop->due_us = INT64_MAX;
-	if (process_away(node)) {
-		run_at(loop, node->away_until_us);
+	if (process_is_stalled(node)) {
+		schedule_at(loop, node->stalled_until_us);
 		return;
 	}
-	if (take_letters(loop->thread))
-		run_soon(loop);
-	take_knocks(loop->http);
-	QUEUE_EACH (pos, after, &loop->laters)
-		call_due(CONTAINER_OF(pos, struct later, link));
-	tick(loop->thread);
-	process_stepped(node);
+	if (process_messages(loop->thread))
+		schedule_soon(loop);
+	process_conn_events(loop->http);
+	QUEUE_EACH (pos, after, &loop->timer_queues)
+		run_expired_timers(CONTAINER_OF(pos, struct timer_queue, link));
+	run_tick(loop->thread);
+	process_handle_faults(node);
 }
 
 void loop_resume(struct node *node)
 {
-	if (node->loop == NULL)
+	if (node->http_loop == NULL)
 		return;
-	node->loop->due_us = INT64_MAX;
-	run_soon(node->loop);
+	node->http_loop->due_us = INT64_MAX;
+	schedule_soon(node->http_loop);
 }

@@ -12,9 +12,10 @@ struct node *member_leader(struct world *w)
 	for (unsigned i = 0; i < w->n; i++) {
 		struct node *node = &w->nodes[i];
 
-		if (node->state == PROCESS_UP && !node->paused && !process_away(node) &&
-		    core_view(node->core)->role == ROLE_LEADER &&
-		    (best == NULL || core_view(node->core)->term > core_view(best->core)->term))
+		if (node->state == PROCESS_UP && !node->paused && !process_is_stalled(node) &&
+		    core_raft_view(node->core)->role == ROLE_LEADER &&
+		    (best == NULL ||
+		     core_raft_view(node->core)->term > core_raft_view(best->core)->term))
 			best = node;
 	}
 	return best;
@@ -22,26 +23,26 @@ struct node *member_leader(struct world *w)
 
 bool member_linked(const struct world *w, unsigned a, unsigned b)
 {
-	return (w->nodes[a].keeps >> b & 1) && (w->nodes[b].keeps >> a & 1);
+	return (w->nodes[a].link_mask >> b & 1) && (w->nodes[b].link_mask >> a & 1);
 }
 
-static void handed_over(void *arg)
+static void on_transfer_done(void *arg)
 {
 	struct node *node = arg;
 
-	node->hand_over = false;
+	node->transferring = false;
 }
 
-void member_hand_over(struct node *leader)
+void member_transfer_leadership(struct node *leader)
 {
-	if (leader->hand_over)
+	if (leader->transferring)
 		return;
-	leader->hand_over = true;
-	core_hand_over(leader->core, handed_over, leader);
+	leader->transferring = true;
+	core_transfer_leadership(leader->core, on_transfer_done, leader);
 	process_wake(leader);
 }
 
-uint64_t member_hash(const struct raft_view *view)
+uint64_t member_config_hash(const struct raft_view *view)
 {
 	uint64_t hash = view->plan.id == 0 ? 0 : disk_member_hash(view->plan.id, false);
 
@@ -50,7 +51,7 @@ uint64_t member_hash(const struct raft_view *view)
 	return hash;
 }
 
-const struct raft_view *member_view(const struct world *w)
+const struct raft_view *member_latest_view(const struct world *w)
 {
 	const struct raft_view *best = NULL;
 
@@ -60,14 +61,15 @@ const struct raft_view *member_view(const struct world *w)
 
 		if (node->state != PROCESS_UP)
 			continue;
-		view = core_view(node->core);
+		view = core_raft_view(node->core);
 		if (view->started && (best == NULL || view->commit > best->commit))
 			best = view;
 	}
 	return best;
 }
 
-static const struct raft_voter *entry_of(const struct raft_view *view, const struct node *node)
+static const struct raft_member *find_member_by_id(const struct raft_view *view,
+                                                   const struct node *node)
 {
 	for (size_t i = 0; i < view->n_members; i++) {
 		if (node->disk.image.has_identity &&
@@ -77,7 +79,7 @@ static const struct raft_voter *entry_of(const struct raft_view *view, const str
 	return NULL;
 }
 
-static bool is_named(const struct raft_view *view, const struct node *node)
+static bool has_member_name(const struct raft_view *view, const struct node *node)
 {
 	for (size_t i = 0; i < view->n_members; i++) {
 		if (strcmp(view->members[i].name, node->name) == 0)
@@ -86,52 +88,53 @@ static bool is_named(const struct raft_view *view, const struct node *node)
 	return false;
 }
 
-void member_electorate(const struct world *w, struct electorate *ret)
+void member_set_current(const struct world *w, struct member_set *ret)
 {
-	const struct raft_view *view = member_view(w);
+	const struct raft_view *view = member_latest_view(w);
 
 	memset(ret, 0, sizeof *ret);
 	ret->members = (1U << w->plan.nodes) - 1;
 	if (view == NULL)
 		return;
 	ret->members = 0;
-	ret->hash = member_hash(view);
-	ret->needed = quorum_needed(w->nodes[0].config.cluster.quorum_size, view->n_voters);
+	ret->hash = member_config_hash(view);
+	ret->quorum = quorum_needed(w->nodes[0].config.cluster.quorum_size, view->n_voters);
 	for (unsigned i = 0; i < w->n; i++) {
 		const struct node *node = &w->nodes[i];
-		const struct raft_voter *entry = entry_of(view, node);
+		const struct raft_member *entry = find_member_by_id(view, node);
 
-		ret->members |= (unsigned)is_named(view, node) << i;
+		ret->members |= (unsigned)has_member_name(view, node) << i;
 		if (entry == NULL)
 			continue;
 		ret->voters |= (unsigned)entry->voter << i;
-		if (node->state == PROCESS_UP && core_view(node->core)->started &&
-		    member_hash(core_view(node->core)) != member_hash(view))
+		if (node->state == PROCESS_UP && core_raft_view(node->core)->started &&
+		    member_config_hash(core_raft_view(node->core)) != member_config_hash(view))
 			ret->hash = 0;
 	}
 }
 
-bool member_counts(const struct electorate *e, unsigned at)
+bool member_set_contains(const struct member_set *set, unsigned index)
 {
-	return e->members >> at & 1;
+	return set->members >> index & 1;
 }
 
-bool member_serves(const struct world *w, unsigned at)
+bool member_is_current(const struct world *w, unsigned index)
 {
-	struct electorate e;
+	struct member_set set;
 
-	member_electorate(w, &e);
-	return member_counts(&e, at);
+	member_set_current(w, &set);
+	return member_set_contains(&set, index);
 }
 
-unsigned member_others(const struct world *w, const struct electorate *e, unsigned at)
+unsigned member_count_other_serving(const struct world *w, const struct member_set *set,
+                                    unsigned index)
 {
 	unsigned n = 0;
 
 	for (unsigned i = 0; i < w->n; i++) {
 		const struct node *other = &w->nodes[i];
 
-		if (i != at && (e->voters >> i & 1) && other->state == PROCESS_UP &&
+		if (i != index && (set->voters >> i & 1) && other->state == PROCESS_UP &&
 		    !other->paused &&
 		    (core_state(other->core) == CLUSTER_SERVING ||
 		     core_state(other->core) == CLUSTER_DEGRADED))

@@ -14,13 +14,13 @@ enum {
 	RTO_MIN_US = 30000,  /* minimum retransmission timeout */
 	DIAL_MIN_US = 50000, /* minimum delay between connection attempts */
 	DIAL_MAX_US = 500000,
-	DIAL_GIVE_UP_US = 1000000, /* timeout for a handshake that gets no reply */
-	CROWDED_US = 1000,         /* polling interval while waiting at a flooded port */
+	DIAL_TIMEOUT_US = 1000000, /* timeout for a handshake that gets no reply */
+	FLOODED_POLL_US = 1000,    /* polling interval while waiting at a flooded port */
 	READ_MAX = 4096,           /* maximum bytes per socket read */
-	NARROW = 1000,             /* backlog multiplier that lets a few small messages fill a link */
-	RELAYED_PERCENT = 20,      /* share of node pairs connected through a proxy */
-	FIN_PERCENT = 75,          /* chance that a dying process had a liveness connection */
-	RELAY = 200,               /* pseudo node index for the proxy's address */
+	BACKLOG_SCALE = 1000, /* backlog multiplier that lets a few small messages fill a link */
+	PROXIED_PERCENT = 20, /* share of node pairs connected through a proxy */
+	FIN_PERCENT = 75,     /* chance that a dying process had a liveness connection */
+	PROXY_NODE = 200,     /* pseudo node index for the proxy's address */
 };
 
 struct network *network_new(struct world *w)
@@ -28,20 +28,20 @@ struct network *network_new(struct world *w)
 	struct network *net = calloc(1, sizeof *net);
 
 	assert(net != NULL);
-	net->random = world_stream(w->plan.seed, 2);
-	net->narrow = prng_range(&net->random, 0, 2) > 0 ? 1 : NARROW;
+	net->random = world_derive_prng(w->plan.seed, 2);
+	net->backlog_scale = prng_range(&net->random, 0, 2) > 0 ? 1 : BACKLOG_SCALE;
 	for (unsigned i = 0; i < w->n; i++) {
 		for (unsigned j = 0; j < w->n; j++)
-			net->ways[i][j].delay_us = prng_range(&net->random, 100, 3000);
+			net->paths[i][j].delay_us = prng_range(&net->random, 100, 3000);
 		for (unsigned j = i + 1; j < w->n; j++)
-			net->pairs[i][j].relayed = world_chance(&net->random, RELAYED_PERCENT);
+			net->pairs[i][j].proxied = world_chance(&net->random, PROXIED_PERCENT);
 	}
 	return net;
 }
 
-void stream_clear(struct stream *s)
+void net_stream_clear(struct net_stream *s)
 {
-	for (unsigned class = 0; class < CLASSES; class ++) {
+	for (unsigned class = 0; class < N_CLASSES; class ++) {
 		struct queue *front;
 
 		while ((front = queue_front(&s->packets[class])) != NULL) {
@@ -57,10 +57,10 @@ static void conn_free(struct conn *c)
 {
 	if (c == NULL)
 		return;
-	stream_clear(&c->streams[0]);
-	stream_clear(&c->streams[1]);
+	net_stream_clear(&c->streams[0]);
+	net_stream_clear(&c->streams[1]);
 	for (unsigned i = 0; i < 2 && c->framed; i++)
-		framing_close(&c->wires[i]);
+		framing_close(&c->framing[i]);
 	free(c);
 }
 
@@ -77,7 +77,7 @@ void network_free(struct network *net)
 
 /* --- Streams ------------------------------------------------------------------------- */
 
-uint64_t stream_name(unsigned from, unsigned to, unsigned class)
+uint64_t net_stream_id(unsigned from, unsigned to, unsigned class)
 {
 	return (uint64_t)from << 16 | (uint64_t)to << 8 | class;
 }
@@ -88,28 +88,28 @@ static void stream_push(struct world *w, struct conn *c, unsigned from, unsigned
                         struct packet *p)
 {
 	struct network *net = w->net;
-	struct stream *s = &c->streams[end_of(from, to)];
-	struct way *way = &net->ways[from][to];
-	int64_t due = p->due_us + way->delay_us + way->slow_us +
-	              prng_range(&net->random, 0, way->delay_us / 2);
+	struct net_stream *s = &c->streams[end_index(from, to)];
+	struct net_path *path = &net->paths[from][to];
+	int64_t due = p->due_us + path->delay_us + path->slow_us +
+	              prng_range(&net->random, 0, path->delay_us / 2);
 
-	if (way->loss > 0 && prng_range(&net->random, 0, 99) < way->loss) {
+	if (path->loss > 0 && prng_range(&net->random, 0, 99) < path->loss) {
 		/* A lost segment blocks all later data, regardless of traffic class. */
 		due += prng_range(&net->random, RTO_MIN_US, INT64_C(4) * RTO_MIN_US);
-		for (unsigned i = 0; i < CLASSES; i++) {
+		for (unsigned i = 0; i < N_CLASSES; i++) {
 			if (s->last_due_us[i] < due)
 				s->last_due_us[i] = due;
 		}
 	}
-	if (way->reorder_us > 0)
-		due += prng_range(&net->random, 0, way->reorder_us);
+	if (path->reorder_us > 0)
+		due += prng_range(&net->random, 0, path->reorder_us);
 	if (due < s->last_due_us[class])
 		due = s->last_due_us[class];
 	if (p->type != PACKET_DATA) {
 		/* Connection setup and teardown are ordered with respect to all traffic classes. */
-		for (unsigned i = 0; i < CLASSES; i++)
+		for (unsigned i = 0; i < N_CLASSES; i++)
 			due = s->last_due_us[i] > due ? s->last_due_us[i] : due;
-		for (unsigned i = 0; i < CLASSES; i++)
+		for (unsigned i = 0; i < N_CLASSES; i++)
 			s->last_due_us[i] = due;
 	}
 	s->last_due_us[class] = due;
@@ -117,7 +117,7 @@ static void stream_push(struct world *w, struct conn *c, unsigned from, unsigned
 	queue_push(&s->packets[class], &p->link);
 	s->n++;
 	s->bytes += class == TRAFFIC_NORMAL ? p->len : 0;
-	world_at(w, due, EVENT_PACKET, c->id, stream_name(from, to, class));
+	world_schedule(w, due, EVENT_PACKET, c->id, net_stream_id(from, to, class));
 }
 
 static struct packet *packet_new(enum packet_type type, const uint8_t *bytes, size_t len,
@@ -135,21 +135,21 @@ static struct packet *packet_new(enum packet_type type, const uint8_t *bytes, si
 }
 
 /* Queue a link event for node to. ends holds the addresses of a liveness connection, or is NULL. */
-static void give(struct world *w, unsigned to, unsigned from, enum input_type type, uint64_t epoch,
-                 const struct link_ends *ends)
+static void post_link_event(struct world *w, unsigned to, unsigned from, enum input_type type,
+                            uint64_t epoch, const struct link_endpoints *ends)
 {
-	world_note(w, 100 + type, (uint64_t)to << 8 | from, epoch);
+	world_hash_event(w, 100 + type, (uint64_t)to << 8 | from, epoch);
 	if (type == INPUT_UP || type == INPUT_DOWN)
-		world_tell(w, &w->nodes[to], type == INPUT_UP ? "link+" : "link-", "%s epoch %llu",
-		           w->nodes[from].name, (unsigned long long)epoch);
-	process_input(&w->nodes[to], type, from, epoch, (const uint8_t *)ends,
-	              ends == NULL ? 0 : sizeof *ends);
+		world_trace(w, &w->nodes[to], type == INPUT_UP ? "link+" : "link-", "%s epoch %llu",
+		            w->nodes[from].name, (unsigned long long)epoch);
+	process_queue_input(&w->nodes[to], type, from, epoch, (const uint8_t *)ends,
+	                    ends == NULL ? 0 : sizeof *ends);
 }
 
 /* The liveness connection closes along with the link; the two events arrive in random order. */
-void end_down(struct world *w, struct conn *c, unsigned node, unsigned peer, bool fin)
+void conn_end_down(struct world *w, struct conn *c, unsigned node, unsigned peer, bool fin)
 {
-	struct end *e = &c->ends[end_of(node, peer)];
+	struct conn_end *e = &c->ends[end_index(node, peer)];
 	const bool first = fin && prng_next(&w->net->random) & 1;
 
 	if (!e->up)
@@ -158,10 +158,10 @@ void end_down(struct world *w, struct conn *c, unsigned node, unsigned peer, boo
 	if (w->nodes[node].state == PROCESS_DOWN)
 		return;
 	if (first)
-		give(w, node, peer, INPUT_DEAD, e->epoch, NULL);
-	give(w, node, peer, INPUT_DOWN, e->epoch, NULL);
+		post_link_event(w, node, peer, INPUT_DEAD, e->epoch, NULL);
+	post_link_event(w, node, peer, INPUT_DOWN, e->epoch, NULL);
 	if (fin && !first)
-		give(w, node, peer, INPUT_DEAD, e->epoch, NULL);
+		post_link_event(w, node, peer, INPUT_DEAD, e->epoch, NULL);
 }
 
 /* Return the node's simulated socket address for this connection. */
@@ -170,112 +170,115 @@ static uint64_t address_of(const struct conn *c, unsigned node)
 	return (uint64_t)(node + 1) << 16 | (c->id & 0xFFFF);
 }
 
-static void end_up(struct world *w, struct conn *c, unsigned node, unsigned peer)
+static void conn_end_up(struct world *w, struct conn *c, unsigned node, unsigned peer)
 {
-	const bool relayed = pair_of(w->net, node, peer)->relayed;
-	const struct link_ends ends = {address_of(c, node), address_of(c, relayed ? RELAY : peer)};
-	struct end *e = &c->ends[end_of(node, peer)];
+	const bool proxied = pair_of(w->net, node, peer)->proxied;
+	const struct link_endpoints ends = {address_of(c, node),
+	                                    address_of(c, proxied ? PROXY_NODE : peer)};
+	struct conn_end *e = &c->ends[end_index(node, peer)];
 
 	e->up = true;
 	e->epoch = ++w->nodes[node].epoch;
-	e->heard_us = w->now_us;
-	give(w, node, peer, INPUT_UP, e->epoch, NULL);
-	give(w, node, peer, INPUT_LIFE, e->epoch, &ends);
+	e->last_recv_us = w->now_us;
+	post_link_event(w, node, peer, INPUT_UP, e->epoch, NULL);
+	post_link_event(w, node, peer, INPUT_LIVENESS, e->epoch, &ends);
 }
 
-void say_goodbye(struct world *w, struct conn *c, unsigned a, unsigned b, bool fin)
+void conn_send_close(struct world *w, struct conn *c, unsigned a, unsigned b, bool fin)
 {
-	if (c->ends[end_of(b, a)].up)
+	if (c->ends[end_index(b, a)].up)
 		stream_push(w, c, a, b, TRAFFIC_URGENT,
 		            packet_new(fin ? PACKET_FIN : PACKET_RESET, NULL, 0, w->now_us));
 }
 
-bool broken_by_fin(struct network *net, unsigned a, unsigned b)
+bool conn_breaks_with_fin(struct network *net, unsigned a, unsigned b)
 {
-	return pair_of(net, a, b)->relayed && prng_next(&net->random) & 1;
+	return pair_of(net, a, b)->proxied && prng_next(&net->random) & 1;
 }
 
 /* Context for deliver_message(): the sender, receiver and connection epoch. */
-struct arrival {
+struct delivery {
 	struct world *w;
 	unsigned from;
 	unsigned to;
 	uint64_t epoch;
 };
 
-static void arrive(void *arg, const uint8_t *bytes, size_t len)
+static void deliver_message(void *arg, const uint8_t *bytes, size_t len)
 {
-	const struct arrival *at = arg;
-	struct world *w = at->w;
-	struct node *to = &w->nodes[at->to];
+	const struct delivery *ctx = arg;
+	struct world *w = ctx->w;
+	struct node *to = &w->nodes[ctx->to];
 
 	w->stats.messages++;
-	world_note(w, 110, (uint64_t)at->from << 8 | at->to, XXH3_64bits(bytes, len));
+	world_hash_event(w, 110, (uint64_t)ctx->from << 8 | ctx->to, XXH3_64bits(bytes, len));
 	if (w->options.messages)
-		world_tell(w, to, "message", "%c of %s, %zu bytes", bytes[0],
-		           w->nodes[at->from].name, len);
-	process_input(to, INPUT_MESSAGE, at->from, at->epoch, bytes, len);
-	if (w->net->ways[at->from][at->to].duplicate > 0 && prng_range(&w->net->random, 0, 3) == 0)
-		process_input(to, INPUT_MESSAGE, at->from, at->epoch, bytes, len);
+		world_trace(w, to, "message", "%c of %s, %zu bytes", bytes[0],
+		            w->nodes[ctx->from].name, len);
+	process_queue_input(to, INPUT_MESSAGE, ctx->from, ctx->epoch, bytes, len);
+	if (w->net->paths[ctx->from][ctx->to].duplicate > 0 &&
+	    prng_range(&w->net->random, 0, 3) == 0)
+		process_queue_input(to, INPUT_MESSAGE, ctx->from, ctx->epoch, bytes, len);
 }
 
 /* Close a connection that received invalid frames, as production code does. */
-static void misbehaved(struct world *w, struct conn *c, unsigned from, unsigned to)
+static void close_on_framing_error(struct world *w, struct conn *c, unsigned from, unsigned to)
 {
-	end_down(w, c, to, from, false);
-	say_goodbye(w, c, to, from, false);
+	conn_end_down(w, c, to, from, false);
+	conn_send_close(w, c, to, from, false);
 }
 
-static void deliver(struct world *w, struct conn *c, unsigned from, unsigned to, struct packet *p)
+static void deliver_packet(struct world *w, struct conn *c, unsigned from, unsigned to,
+                           struct packet *p)
 {
 	struct network *net = w->net;
-	struct way *way = &net->ways[from][to];
-	struct end *e = &c->ends[end_of(to, from)];
-	struct arrival arrival = {w, from, to, e->epoch};
+	struct net_path *path = &net->paths[from][to];
+	struct conn_end *e = &c->ends[end_index(to, from)];
+	struct delivery ctx = {w, from, to, e->epoch};
 
 	if (p->type == PACKET_UP) {
-		if (e->gone)
-			say_goodbye(w, c, to, from, false);
+		if (e->exited)
+			conn_send_close(w, c, to, from, false);
 		else
-			end_up(w, c, to, from);
+			conn_end_up(w, c, to, from);
 		return;
 	}
 	if (p->type != PACKET_DATA) {
-		end_down(w, c, to, from, p->type == PACKET_FIN);
+		conn_end_down(w, c, to, from, p->type == PACKET_FIN);
 		return;
 	}
 	if (!e->up)
 		return;
-	if (way->corrupt > 0 && p->len > 0 && prng_range(&net->random, 0, 9) == 0) {
+	if (path->corrupt > 0 && p->len > 0 && prng_range(&net->random, 0, 9) == 0) {
 		size_t at = (size_t)prng_range(&net->random, 0, (int64_t)p->len - 1);
 
 		p->bytes[at] ^= (uint8_t)prng_range(&net->random, 1, 255);
 	}
 	if (!c->framed)
-		arrive(&arrival, p->bytes, p->len);
-	else if (framing_take(&c->wires[end_of(to, from)], p->bytes, p->len, arrive, &arrival) !=
-	         ST_OK)
-		misbehaved(w, c, from, to);
+		deliver_message(&ctx, p->bytes, p->len);
+	else if (framing_receive(&c->framing[end_index(to, from)], p->bytes, p->len,
+	                         deliver_message, &ctx) != ST_OK)
+		close_on_framing_error(w, c, from, to);
 }
 
-void network_packet(struct world *w, uint64_t conn, uint64_t stream)
+void network_on_packet(struct world *w, uint64_t conn, uint64_t stream)
 {
 	unsigned from = (unsigned)(stream >> 16);
 	unsigned to = (unsigned)(stream >> 8 & 0xFF);
 	unsigned class = (unsigned)(stream & 0xFF);
-	struct way *way = &w->net->ways[from][to];
+	struct net_path *path = &w->net->paths[from][to];
 	struct conn *c = pair_of(w->net, from, to)->conn;
-	struct stream *s;
+	struct net_stream *s;
 	struct queue *front;
 
 	if (c == NULL || c->id != conn)
 		return;
-	s = &c->streams[end_of(from, to)];
+	s = &c->streams[end_index(from, to)];
 	front = queue_front(&s->packets[class]);
-	if (way->cut > 0 || front == NULL)
+	if (path->partitions > 0 || front == NULL)
 		return; /* delivery is rescheduled when the partition heals */
-	if (w->now_us < way->healed_us) {
-		world_at(w, way->healed_us, EVENT_PACKET, conn, stream);
+	if (w->now_us < path->healed_us) {
+		world_schedule(w, path->healed_us, EVENT_PACKET, conn, stream);
 		return;
 	}
 	if (CONTAINER_OF(front, struct packet, link)->due_us > w->now_us)
@@ -283,11 +286,11 @@ void network_packet(struct world *w, uint64_t conn, uint64_t stream)
 	queue_remove(front);
 	s->n--;
 	s->bytes -= class == TRAFFIC_NORMAL ? CONTAINER_OF(front, struct packet, link)->len : 0;
-	deliver(w, c, from, to, CONTAINER_OF(front, struct packet, link));
+	deliver_packet(w, c, from, to, CONTAINER_OF(front, struct packet, link));
 	free(CONTAINER_OF(front, struct packet, link));
 }
 
-static struct node *node_named(struct world *w, const char *name)
+static struct node *find_node_by_name(struct world *w, const char *name)
 {
 	for (unsigned i = 0; i < w->n; i++) {
 		if (strcmp(w->nodes[i].name, name) == 0)
@@ -299,8 +302,8 @@ static struct node *node_named(struct world *w, const char *name)
 /* Queue a framed message as packets of random length. All traffic classes share one stream, because
  * the sender's kernel accepts the bytes immediately. A reset can truncate the message at any
  * byte. */
-static void push_pieces(struct world *w, struct conn *c, unsigned from, unsigned to,
-                        const struct buf *wire, int64_t at_us)
+static void push_segments(struct world *w, struct conn *c, unsigned from, unsigned to,
+                          const struct buf *wire, int64_t at_us)
 {
 	size_t at = 0;
 
@@ -315,171 +318,175 @@ static void push_pieces(struct world *w, struct conn *c, unsigned from, unsigned
 	}
 }
 
-void network_send(struct node *from, const char *to_name, enum traffic traffic,
+void network_send(struct node *from, const char *to_name, enum traffic_class traffic,
                   const uint8_t *bytes, size_t len, int64_t at_us)
 {
 	static const enum link_class classes[] = {[TRAFFIC_URGENT] = LINK_URGENT,
 	                                          [TRAFFIC_NORMAL] = LINK_NORMAL,
 	                                          [TRAFFIC_BULK] = LINK_BULK};
 	struct world *w = from->world;
-	struct node *to = node_named(w, to_name);
+	struct node *to = find_node_by_name(w, to_name);
 	struct buf wire;
 	struct conn *c;
 
 	if (to == NULL || to == from)
 		return;
-	c = pair_of(w->net, from->at, to->at)->conn;
-	if (c == NULL || !c->ends[end_of(from->at, to->at)].up ||
-	    c->streams[end_of(from->at, to->at)].n >= SIM_QUEUE_MAX)
+	c = pair_of(w->net, from->index, to->index)->conn;
+	if (c == NULL || !c->ends[end_index(from->index, to->index)].up ||
+	    c->streams[end_index(from->index, to->index)].n >= SIM_QUEUE_MAX)
 		return;
-	check_sent(from, to, bytes, len);
+	check_on_send(from, to, bytes, len);
 	if (!c->framed) {
-		stream_push(w, c, from->at, to->at, traffic,
+		stream_push(w, c, from->index, to->index, traffic,
 		            packet_new(PACKET_DATA, bytes, len, at_us));
 		return;
 	}
 	buf_init(&wire, LINK_MESSAGE_MAX);
-	framing_send(&c->wires[end_of(from->at, to->at)], classes[traffic], bytes, len, &wire);
-	push_pieces(w, c, from->at, to->at, &wire, at_us);
+	framing_send(&c->framing[end_index(from->index, to->index)], classes[traffic], bytes, len,
+	             &wire);
+	push_segments(w, c, from->index, to->index, &wire, at_us);
 	buf_close(&wire);
 }
 
 size_t network_backlog(const struct node *from, const char *to_name)
 {
 	struct world *w = from->world;
-	const struct node *to = node_named(w, to_name);
+	const struct node *to = find_node_by_name(w, to_name);
 	const struct conn *c;
 
 	if (to == NULL || to == from)
 		return 0;
-	c = pair_of(w->net, from->at, to->at)->conn;
-	return c == NULL ? 0 : c->streams[end_of(from->at, to->at)].bytes * w->net->narrow;
+	c = pair_of(w->net, from->index, to->index)->conn;
+	return c == NULL
+	           ? 0
+	           : c->streams[end_index(from->index, to->index)].bytes * w->net->backlog_scale;
 }
 
 /* --- Connections --------------------------------------------------------------------- */
 
 void conn_break(struct world *w, unsigned a, unsigned b)
 {
-	struct pair *pair = pair_of(w->net, a, b);
+	struct node_pair *pair = pair_of(w->net, a, b);
 
 	if (pair->conn == NULL)
 		return;
-	stream_clear(&pair->conn->streams[0]);
-	stream_clear(&pair->conn->streams[1]);
-	end_down(w, pair->conn, a, b, broken_by_fin(w->net, a, b));
-	end_down(w, pair->conn, b, a, broken_by_fin(w->net, a, b));
+	net_stream_clear(&pair->conn->streams[0]);
+	net_stream_clear(&pair->conn->streams[1]);
+	conn_end_down(w, pair->conn, a, b, conn_breaks_with_fin(w->net, a, b));
+	conn_end_down(w, pair->conn, b, a, conn_breaks_with_fin(w->net, a, b));
 	pair->dial_us = w->now_us + prng_range(&w->net->random, DIAL_MIN_US, DIAL_MAX_US);
 }
 
-void network_gone(struct world *w, unsigned node, bool told)
+void network_on_process_exit(struct world *w, unsigned node, bool notify)
 {
 	for (unsigned peer = 0; peer < w->n; peer++) {
-		struct pair *pair;
+		struct node_pair *pair;
 
 		if (peer == node)
 			continue;
 		pair = pair_of(w->net, node, peer);
 		if (pair->conn == NULL)
 			continue;
-		if (pair->conn->ends[end_of(node, peer)].up && told)
-			say_goodbye(w, pair->conn, node, peer,
-			            world_chance(&w->net->random, FIN_PERCENT));
-		pair->conn->ends[end_of(node, peer)].up = false;
-		pair->conn->ends[end_of(node, peer)].gone = true;
+		if (pair->conn->ends[end_index(node, peer)].up && notify)
+			conn_send_close(w, pair->conn, node, peer,
+			                world_chance(&w->net->random, FIN_PERCENT));
+		pair->conn->ends[end_index(node, peer)].up = false;
+		pair->conn->ends[end_index(node, peer)].exited = true;
 		pair->dial_us = w->now_us + prng_range(&w->net->random, DIAL_MIN_US, DIAL_MAX_US);
 	}
 }
 
-static bool keeps(const struct world *w, unsigned node, unsigned peer)
+static bool keeps_link(const struct world *w, unsigned node, unsigned peer)
 {
-	return w->nodes[node].keeps >> peer & 1;
+	return w->nodes[node].link_mask >> peer & 1;
 }
 
-void network_keep(struct node *node, const char *peer, bool keep)
+void network_keep_link(struct node *node, const char *peer, bool keep)
 {
 	struct world *w = node->world;
-	const struct node *to = node_named(w, peer);
+	const struct node *to = find_node_by_name(w, peer);
 	struct conn *c;
 
 	if (to == NULL || to == node)
 		return;
 	if (keep) {
-		node->keeps |= 1U << to->at;
+		node->link_mask |= 1U << to->index;
 		return;
 	}
-	node->keeps &= ~(1U << to->at);
-	c = pair_of(w->net, node->at, to->at)->conn;
-	if (c != NULL && c->ends[end_of(node->at, to->at)].up) {
-		end_down(w, c, node->at, to->at, false);
-		say_goodbye(w, c, node->at, to->at, false);
+	node->link_mask &= ~(1U << to->index);
+	c = pair_of(w->net, node->index, to->index)->conn;
+	if (c != NULL && c->ends[end_index(node->index, to->index)].up) {
+		conn_end_down(w, c, node->index, to->index, false);
+		conn_send_close(w, c, node->index, to->index, false);
 	}
 }
 
-static bool awake(const struct world *w, unsigned node)
+static bool is_running(const struct world *w, unsigned node)
 {
 	return w->nodes[node].state == PROCESS_UP && !w->nodes[node].paused;
 }
 
-bool passable(const struct world *w, unsigned a, unsigned b)
+bool network_can_connect(const struct world *w, unsigned a, unsigned b)
 {
-	return w->net->ways[a][b].cut == 0 && w->net->ways[b][a].cut == 0 &&
-	       w->net->pairs[a < b ? a : b][a < b ? b : a].noisy == 0;
+	return w->net->paths[a][b].partitions == 0 && w->net->paths[b][a].partitions == 0 &&
+	       w->net->pairs[a < b ? a : b][a < b ? b : a].rejecting == 0;
 }
 
 static void dial(struct world *w, unsigned a, unsigned b)
 {
 	struct network *net = w->net;
-	struct pair *pair = pair_of(net, a, b);
-	int64_t trips = 2 * (net->ways[a][b].delay_us + net->ways[b][a].delay_us) +
-	                net->ways[a][b].slow_us + net->ways[b][a].slow_us;
+	struct node_pair *pair = pair_of(net, a, b);
+	int64_t handshake_us = 2 * (net->paths[a][b].delay_us + net->paths[b][a].delay_us) +
+	                       net->paths[a][b].slow_us + net->paths[b][a].slow_us;
 
-	pair->dialling = true;
-	pair->dial_spoiled = !passable(w, a, b);
-	if (pair->dial_spoiled)
-		trips = pair->noisy > 0 ? 1000 : DIAL_GIVE_UP_US;
+	pair->dialing = true;
+	pair->dial_failed = !network_can_connect(w, a, b);
+	if (pair->dial_failed)
+		handshake_us = pair->rejecting > 0 ? 1000 : DIAL_TIMEOUT_US;
 	else
-		crowd_call(&w->nodes[b], a, trips);
-	world_at(w, w->now_us + trips, EVENT_DIALLED, a, b);
+		flood_connect(&w->nodes[b], a, handshake_us);
+	world_schedule(w, w->now_us + handshake_us, EVENT_HANDSHAKE_DONE, a, b);
 }
 
 /* Deliver a node's first message to a peer that does not consider it a member. The peer only
  * inspects the cluster channel byte and the checksum that follows. */
-static void speak_as_member(struct world *w, unsigned from, unsigned to)
+static void send_nonmember_message(struct world *w, unsigned from, unsigned to)
 {
 	static const uint8_t channel = 'C';
-	struct buf word;
+	struct buf message;
 
-	buf_init(&word, LINK_MESSAGE_MAX);
-	buf_u8(&word, channel);
-	buf_u32(&word, (uint32_t)XXH3_64bits(&channel, 1));
-	assert(buf_status(&word) == ST_OK);
-	process_input(&w->nodes[to], INPUT_STRANGER, from, 0, word.base, word.len);
-	buf_close(&word);
+	buf_init(&message, LINK_MESSAGE_MAX);
+	buf_u8(&message, channel);
+	buf_u32(&message, (uint32_t)XXH3_64bits(&channel, 1));
+	assert(buf_status(&message) == ST_OK);
+	process_queue_input(&w->nodes[to], INPUT_UNLINKED_MESSAGE, from, 0, message.base,
+	                    message.len);
+	buf_close(&message);
 }
 
 /* The node with the higher index accepts and is connected first. The other is connected when the
  * final handshake packet arrives. */
-void network_dialled(struct world *w, unsigned a, unsigned b)
+void network_on_dial_done(struct world *w, unsigned a, unsigned b)
 {
 	struct network *net = w->net;
-	struct pair *pair = pair_of(net, a, b);
-	const enum door door = crowd_answer(&w->nodes[b], a);
+	struct node_pair *pair = pair_of(net, a, b);
+	const enum flood_conn_status admission = flood_poll_connect(&w->nodes[b], a);
 	struct conn *c;
 
-	if (door == DOOR_WAIT) {
-		world_at(w, w->now_us + CROWDED_US, EVENT_DIALLED, a, b);
+	if (admission == FLOOD_CONN_PENDING) {
+		world_schedule(w, w->now_us + FLOODED_POLL_US, EVENT_HANDSHAKE_DONE, a, b);
 		return;
 	}
-	pair->dialling = false;
+	pair->dialing = false;
 	pair->dial_us = w->now_us + prng_range(&net->random, DIAL_MIN_US, DIAL_MAX_US);
-	if (door == DOOR_SHUT || pair->dial_spoiled || !passable(w, a, b) || !awake(w, a) ||
-	    !awake(w, b))
+	if (admission == FLOOD_CONN_REJECTED || pair->dial_failed ||
+	    !network_can_connect(w, a, b) || !is_running(w, a) || !is_running(w, b))
 		return;
 	if (!member_linked(w, a, b)) {
-		if (keeps(w, a, b))
-			speak_as_member(w, a, b);
-		else if (keeps(w, b, a))
-			speak_as_member(w, b, a);
+		if (keeps_link(w, a, b))
+			send_nonmember_message(w, a, b);
+		else if (keeps_link(w, b, a))
+			send_nonmember_message(w, b, a);
 		return;
 	}
 	if (pair->conn != NULL) {
@@ -493,51 +500,51 @@ void network_dialled(struct world *w, unsigned a, unsigned b)
 	c->id = ++net->n_conns;
 	c->framed = w->plan.framed;
 	for (unsigned i = 0; i < 2 && c->framed; i++)
-		framing_init(&c->wires[i], w->nodes[i == 0 ? a : b].name);
-	for (unsigned i = 0; i < CLASSES; i++) {
+		framing_init(&c->framing[i], w->nodes[i == 0 ? a : b].name);
+	for (unsigned i = 0; i < N_CLASSES; i++) {
 		queue_init(&c->streams[0].packets[i]);
 		queue_init(&c->streams[1].packets[i]);
 	}
 	pair->conn = c;
-	end_up(w, c, b, a);
+	conn_end_up(w, c, b, a);
 	stream_push(w, c, b, a, TRAFFIC_URGENT, packet_new(PACKET_UP, NULL, 0, w->now_us));
 }
 
-static void check_silence(struct world *w, struct conn *c, unsigned node, unsigned peer)
+static void check_idle_timeout(struct world *w, struct conn *c, unsigned node, unsigned peer)
 {
-	struct end *e = &c->ends[end_of(node, peer)];
+	struct conn_end *e = &c->ends[end_index(node, peer)];
 
-	if (!e->up || !awake(w, node) || process_has_input(&w->nodes[node]) ||
-	    w->now_us - e->heard_us < SIM_SILENCE_US)
+	if (!e->up || !is_running(w, node) || process_has_input(&w->nodes[node]) ||
+	    w->now_us - e->last_recv_us < SIM_PEER_IDLE_TIMEOUT_US)
 		return;
-	end_down(w, c, node, peer, false);
-	say_goodbye(w, c, node, peer, false);
+	conn_end_down(w, c, node, peer, false);
+	conn_send_close(w, c, node, peer, false);
 }
 
-void network_heard(struct world *w, unsigned node, unsigned from, uint64_t epoch)
+void network_reset_idle_timer(struct world *w, unsigned node, unsigned from, uint64_t epoch)
 {
 	struct conn *c = pair_of(w->net, node, from)->conn;
 
-	if (c != NULL && c->ends[end_of(node, from)].epoch == epoch)
-		c->ends[end_of(node, from)].heard_us = w->now_us;
+	if (c != NULL && c->ends[end_index(node, from)].epoch == epoch)
+		c->ends[end_index(node, from)].last_recv_us = w->now_us;
 }
 
 void network_tick(struct world *w)
 {
 	for (unsigned a = 0; a < w->n; a++) {
 		for (unsigned b = a + 1; b < w->n; b++) {
-			struct pair *pair = &w->net->pairs[a][b];
+			struct node_pair *pair = &w->net->pairs[a][b];
 
 			if (pair->conn != NULL) {
-				check_silence(w, pair->conn, a, b);
-				check_silence(w, pair->conn, b, a);
+				check_idle_timeout(w, pair->conn, a, b);
+				check_idle_timeout(w, pair->conn, b, a);
 			}
 			if ((pair->conn == NULL || !pair->conn->ends[0].up ||
 			     !pair->conn->ends[1].up) &&
-			    !pair->dialling && w->now_us >= pair->dial_us && awake(w, a) &&
-			    awake(w, b) && (keeps(w, a, b) || keeps(w, b, a)))
+			    !pair->dialing && w->now_us >= pair->dial_us && is_running(w, a) &&
+			    is_running(w, b) && (keeps_link(w, a, b) || keeps_link(w, b, a)))
 				dial(w, a, b);
 		}
 	}
-	world_at(w, w->now_us + SIM_NET_TICK_US, EVENT_NET, 0, 0);
+	world_schedule(w, w->now_us + SIM_NET_TICK_US, EVENT_NET_TICK, 0, 0);
 }

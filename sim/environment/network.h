@@ -18,17 +18,17 @@ void network_free(struct network *net);
 
 /* Handle EVENT_PACKET: deliver the next packet of a stream on connection conn, if it is due and no
  * partition blocks it. stream is a value from net_stream_id(). */
-void network_packet(struct world *w, uint64_t conn, uint64_t stream);
+void network_on_packet(struct world *w, uint64_t conn, uint64_t stream);
 
-/* Handle EVENT_DIALLED: complete or fail the connection attempt from node a to node b. */
-void network_dialled(struct world *w, unsigned a, unsigned b);
+/* Handle EVENT_HANDSHAKE_DONE: complete or fail the connection attempt from node a to node b. */
+void network_on_dial_done(struct world *w, unsigned a, unsigned b);
 
-/* Handle EVENT_NET: close idle connections, dial missing ones and schedule the next tick. */
+/* Handle EVENT_NET_TICK: close idle connections, dial missing ones and schedule the next tick. */
 void network_tick(struct world *w);
 
 /* Send a copy of a message to the node named to_name, at simulation time at_us. The message is
  * dropped if there is no connection or its queue is full. */
-void network_send(struct node *from, const char *to_name, enum traffic traffic,
+void network_send(struct node *from, const char *to_name, enum traffic_class traffic,
                   const uint8_t *bytes, size_t len, int64_t at_us);
 /* Return the simulated send backlog toward the node named to_name: the bytes of TRAFFIC_NORMAL
  * messages in flight, scaled up in runs that model links with little capacity. */
@@ -36,23 +36,23 @@ size_t network_backlog(const struct node *from, const char *to_name);
 
 /* Set whether node maintains a link to peer. If keep is false, any existing connection is
  * closed. */
-void network_keep(struct node *node, const char *peer, bool keep);
+void network_keep_link(struct node *node, const char *peer, bool keep);
 
 /* Close the peer connections of a node whose process has exited. If notify is true, its kernel
  * sends a FIN or a reset to each peer. */
-void network_gone(struct world *w, unsigned node, bool told);
+void network_on_process_exit(struct world *w, unsigned node, bool notify);
 
 /* Reset a connection's idle timer after node has processed a message from node from. Ignored if
  * epoch does not identify the current connection. */
-void network_heard(struct world *w, unsigned node, unsigned from, uint64_t epoch);
+void network_reset_idle_timer(struct world *w, unsigned node, unsigned from, uint64_t epoch);
 
 /* Start (delta 1) or end (delta -1) a silent one-way partition between two nodes. Like the other
  * network faults, partitions are counted, so each start needs a matching end. */
-void network_cut(struct world *w, unsigned from, unsigned to, int delta);
+void network_partition(struct world *w, unsigned from, unsigned to, int delta);
 
 /* Start (delta 1) or end (delta -1) a partition that breaks the connection between nodes a and b
  * and rejects new ones immediately. */
-void network_noisy(struct world *w, unsigned a, unsigned b, int delta);
+void network_reject(struct world *w, unsigned a, unsigned b, int delta);
 
 /* Add delta_us to the one-way latency between two nodes. A negative value undoes the fault. */
 void network_slow(struct world *w, unsigned from, unsigned to, int64_t delta_us);
@@ -80,6 +80,6 @@ void network_heal(struct world *w);
 
 /* Return true if nodes a and b maintain a link with no partition, added latency, loss or corruption
  * in either direction. */
-bool network_clean(const struct world *w, unsigned a, unsigned b);
+bool network_link_healthy(const struct world *w, unsigned a, unsigned b);
 
 #endif

@@ -16,9 +16,9 @@
 #include "sim/workloads/reader.h"
 
 enum {
-	RESTART_MIN_US = 50000,   /* minimum delay before the supervisor restarts a process */
-	RESTART_MAX_US = 3000000, /* maximum restart delay */
-	HAND_OVER_US = 1000000,   /* wait for leadership transfer at shutdown */
+	RESTART_MIN_US = 50000,        /* minimum delay before the supervisor restarts a process */
+	RESTART_MAX_US = 3000000,      /* maximum restart delay */
+	TRANSFER_TIMEOUT_US = 1000000, /* wait for leadership transfer at shutdown */
 };
 
 int64_t process_now(const struct node *node)
@@ -26,12 +26,13 @@ int64_t process_now(const struct node *node)
 	return node->world->now_us + node->ahead_us;
 }
 
-bool process_away(const struct node *node)
+bool process_is_stalled(const struct node *node)
 {
-	return node->away_until_us - node->world->now_us > (node->crowded ? CROWD_TURN_US : 0);
+	return node->stalled_until_us - node->world->now_us >
+	       (node->stalled_by_flood ? FLOOD_ITERATION_US : 0);
 }
 
-bool process_effect(struct node *node)
+bool process_fault_point(struct node *node)
 {
 	if (node->dead)
 		return false;
@@ -53,7 +54,7 @@ static enum status load_identity(struct node *node, struct identity *id)
 	const struct disk_image *m = &node->disk.image;
 	enum status st;
 
-	if (m->identity_rotten)
+	if (m->identity_corrupt)
 		return ST_CORRUPT;
 	if (m->has_identity) {
 		*id = m->identity;
@@ -63,42 +64,42 @@ static enum status load_identity(struct node *node, struct identity *id)
 		id->promise_max_ms = node->config.election_max_ms;
 	}
 	id->boot++;
-	st = disk_persist(&node->disk, id);
+	st = disk_write_identity(&node->disk, id);
 	if (st != ST_OK)
 		return st;
-	node->forgot = id->state != IDENTITY_EMPTY;
+	node->promises_lost = id->state != IDENTITY_EMPTY;
 	check_identity(node, id);
 	return ST_OK;
 }
 
 /* Discard the node's data directory, so that it restarts as a new, empty incarnation. */
-static void empty(struct node *node)
+static void wipe_data_dir(struct node *node)
 {
 	disk_wipe(&node->disk);
-	check_wiped(node, !node->removed);
+	check_on_disk_wiped(node, !node->removed);
 	node->removed = false;
 }
 
 /* A corrupt disk makes every start fail until an operator intervenes. Simulate that intervention by
  * scheduling a restart with an empty data directory. */
-static void damaged(struct node *node, const char *why)
+static void handle_corrupt_disk(struct node *node, const char *reason)
 {
-	world_tell(node->world, node, "fatal", "it cannot start: %s", why);
-	node->aside = true;
+	world_trace(node->world, node, "fatal", "it cannot start: %s", reason);
+	node->discard_data_dir = true;
 	process_start_in(node, prng_range(&node->world->random, RESTART_MIN_US, RESTART_MAX_US));
 }
 
-static void refuse_start(struct node *node, enum status st, const char *why)
+static void fail_start(struct node *node, enum status st, const char *reason)
 {
 	char text[SIM_FAILURE_MAX];
 
-	(void)snprintf(text, sizeof text, "%s", why);
-	process_die(node, true, false);
+	(void)snprintf(text, sizeof text, "%s", reason);
+	process_kill(node, true, false);
 	if (st == ST_CORRUPT) {
-		damaged(node, text);
+		handle_corrupt_disk(node, text);
 		return;
 	}
-	world_tell(node->world, node, "fatal", "it cannot start: %s", text);
+	world_trace(node->world, node, "fatal", "it cannot start: %s", text);
 	process_start_in(node, RESTART_MAX_US);
 }
 
@@ -109,116 +110,119 @@ static void reset_process(struct node *node)
 	node->fatal = false;
 	node->reset = false;
 	node->closed = false;
-	node->hand_over = false;
+	node->transferring = false;
 	node->countdown = false;
 	node->ahead_us = 0;
-	node->away_until_us = 0;
-	node->crowded = false;
+	node->stalled_until_us = 0;
+	node->stalled_by_flood = false;
 	node->crash_in = 0;
 	node->stall_in = 0;
-	world_turn_at(node, INT64_MAX);
+	world_set_wakeup(node, INT64_MAX);
 	node->start_us = node->world->now_us;
-	node->start_own_us = clock_read(node, node->world->now_us);
+	node->start_local_us = clock_read(node, node->world->now_us);
 	node->epoch = 0;
 	node->untrusted_clock = node->clock.drift_ppm > 5000 || node->clock.drift_ppm < -5000;
 }
 
 /* Return the bitmask of the peers to which the node maintains links from startup. */
-static unsigned expected(const struct node *node)
+static unsigned seed_peer_mask(const struct node *node)
 {
 	const struct world *w = node->world;
 	bool all = node->config.cluster.n_expected == w->n;
 	unsigned mask = (1U << (all ? w->n : w->plan.nodes)) - 1;
 
-	if (node->stranger)
+	if (node->is_foreign)
 		return 0;
-	return mask & ~(1U << node->at);
+	return mask & ~(1U << node->index);
 }
 
 /* Return true if the node is limited to the first state version until its next restart, because it
  * runs an older release or an operator has pinned the version. */
-static bool is_held(const struct node *node)
+static bool is_version_pinned(const struct node *node)
 {
-	return node->older || (node->world->plan.held == node->at + 1 && node->life < 2);
+	return node->downgraded ||
+	       (node->world->plan.old_release_node == node->index + 1 && node->generation < 2);
 }
 
-static void port_said(void *arg, struct port_reply *reply)
+static void on_ipc_reply(void *arg, struct ipc_reply *reply)
 {
-	readers_told(arg, reply);
+	readers_on_reply(arg, reply);
 }
 
 /* Create the node's client-facing interfaces: the store client, IPC and, if the plan enables MCP,
  * the gateway. */
-static void open_ports(struct node *node)
+static void open_client_interfaces(struct node *node)
 {
-	const struct port_ops port = {.arg = node, .reply = port_said};
-	enum status st = state_new(node->core, node->life, &node->clients);
+	const struct ipc_ops ops = {.arg = node, .reply = on_ipc_reply};
+	enum status st = state_new(node->core, node->generation, &node->clients);
 
 	assert(st == ST_OK);
-	st = port_new(node->clients, &port, &node->port);
+	st = ipc_server_new(node->clients, &ops, &node->ipc);
 	assert(st == ST_OK);
 	(void)st;
-	if (node->world->plan.mcp && !node->stranger)
+	if (node->world->plan.mcp && !node->is_foreign)
 		endpoint_open(node);
 }
 
 void process_start(struct node *node)
 {
-	const struct core_ops ops = system_core(node);
-	const struct disk_ops disk_ops = system_disk(node);
+	const struct core_ops ops = system_core_ops(node);
+	const struct disk_ops disk_ops = system_disk_ops(node);
 	const struct consensus_disks disks = {&node->disk.log.io, &node->disk.chunks.disk};
 	struct world *w = node->world;
 	struct identity id;
-	struct fault fault;
-	const char *why = "";
+	struct parse_error fault;
+	const char *reason = "";
 	enum status st;
 
 	if (node->state != PROCESS_DOWN)
 		return;
-	if (node->aside)
-		empty(node);
-	node->life++;
-	node->aside = false;
-	node->keeps = expected(node);
+	if (node->discard_data_dir)
+		wipe_data_dir(node);
+	node->generation++;
+	node->discard_data_dir = false;
+	node->link_mask = seed_peer_mask(node);
 	st = load_identity(node, &id);
 	if (st != ST_OK) {
-		refuse_start(node, st, status_text(st));
+		fail_start(node, st, status_text(st));
 		return;
 	}
 	reset_process(node);
 	disk_open(&node->disk, &disk_ops, &w->now_us, &node->random);
-	world_note(w, 300, node->at, id.boot);
-	world_tell(w, node, "start", "boot %llu, log %llu..%llu", (unsigned long long)id.boot,
-	           (unsigned long long)node->disk.image.start,
-	           (unsigned long long)(node->disk.image.start + node->disk.image.n - 1));
+	world_hash_event(w, 300, node->index, id.boot);
+	world_trace(w, node, "start", "boot %llu, log %llu..%llu", (unsigned long long)id.boot,
+	            (unsigned long long)node->disk.image.start,
+	            (unsigned long long)(node->disk.image.start + node->disk.image.n - 1));
 	/* Only one state version exists, so simulate a future release that supports a second
 	 * one. */
-	node->takes = is_held(node) ? STATE_VERSION_FIRST : STATE_VERSION_FIRST + 1;
-	node->config.cluster.state_takes = node->takes;
+	node->max_state_version =
+	    is_version_pinned(node) ? STATE_VERSION_FIRST : STATE_VERSION_FIRST + 1;
+	node->config.cluster.max_state_version = node->max_state_version;
 	st = core_new(&node->config, &ops, &id, &disks, &fault, &node->core);
 	if (st != ST_OK) {
-		world_fail(w, CHECK_START, "%s: %s", node->name, fault.what);
+		world_fail(w, CHECK_START, "%s: %s", node->name, fault.reason);
 		node->state = PROCESS_DOWN;
 		return;
 	}
-	open_ports(node);
-	check_started(node);
-	st = core_start(node->core, &why);
-	if (st != ST_OK && check_refused_start(node))
+	open_client_interfaces(node);
+	check_on_start(node);
+	st = core_start(node->core, &reason);
+	if (st != ST_OK && check_start_failure(node))
 		st = ST_UNSUPPORTED; /* as in node/main.c: not corrupt, so keep the data */
-	if (st == ST_CORRUPT && !disk_rotten(&node->disk))
-		world_fail(w, CHECK_START, "%s cannot load its log: %s", node->name, why);
+	if (st == ST_CORRUPT && !disk_is_corrupt(&node->disk))
+		world_fail(w, CHECK_START, "%s cannot load its log: %s", node->name, reason);
 	if (st == ST_OK)
 		node->disk.chunks.lost = false; /* no required chunk was lost */
 	if (st == ST_OK)
 		process_wake(node);
 	else
-		refuse_start(node, st, why);
+		fail_start(node, st, reason);
 }
 
-void process_start_in(struct node *node, int64_t us)
+void process_start_in(struct node *node, int64_t delay_us)
 {
-	world_at(node->world, node->world->now_us + us, EVENT_START, node->at, node->life);
+	world_schedule(node->world, node->world->now_us + delay_us, EVENT_START, node->index,
+	               node->generation);
 }
 
 /* --- Event loop ------------------------------------------------------------------------------ */
@@ -227,20 +231,20 @@ void process_wake_at(struct node *node, int64_t world_us)
 {
 	struct world *w = node->world;
 
-	if (node->state == PROCESS_DOWN || w->turns[node->at].at_us <= world_us)
+	if (node->state == PROCESS_DOWN || w->wakeups[node->index].at_us <= world_us)
 		return;
-	if (world_us < node->away_until_us)
-		world_us = node->away_until_us;
+	if (world_us < node->stalled_until_us)
+		world_us = node->stalled_until_us;
 	if (world_us < w->now_us)
 		world_us = w->now_us;
-	if (world_us < w->turns[node->at].at_us)
-		world_turn_at(node, world_us);
+	if (world_us < w->wakeups[node->index].at_us)
+		world_set_wakeup(node, world_us);
 }
 
 void process_wake(struct node *node)
 {
 	struct world *w = node->world;
-	int64_t in_us = prng_range(&w->random, SIM_TURN_MIN_US, SIM_TURN_MAX_US);
+	int64_t in_us = prng_range(&w->random, SIM_WAKEUP_MIN_US, SIM_WAKEUP_MAX_US);
 
 	if (node->busy_us > 0)
 		in_us += prng_range(&w->random, 0, node->busy_us);
@@ -252,8 +256,8 @@ bool process_has_input(const struct node *node)
 	return !queue_empty(&node->inbox);
 }
 
-void process_input(struct node *node, enum input_type type, unsigned from, uint64_t epoch,
-                   const uint8_t *bytes, size_t len)
+void process_queue_input(struct node *node, enum input_type type, unsigned from, uint64_t epoch,
+                         const uint8_t *bytes, size_t len)
 {
 	struct input *in;
 
@@ -282,10 +286,10 @@ static void clear_inbox(struct node *node)
 	}
 }
 
-static void take_input(struct node *node, const struct input *in)
+static void deliver_input(struct node *node, const struct input *in)
 {
 	const char *peer = node->world->nodes[in->from].name;
-	struct link_ends ends;
+	struct link_endpoints ends;
 
 	switch (in->type) {
 	case INPUT_UP:
@@ -294,55 +298,56 @@ static void take_input(struct node *node, const struct input *in)
 	case INPUT_DOWN:
 		core_link_down(node->core, peer, in->epoch);
 		break;
-	case INPUT_LIFE:
+	case INPUT_LIVENESS:
 		assert(in->len == sizeof ends);
 		memcpy(&ends, in->bytes, sizeof ends);
-		core_link_life(node->core, peer, in->epoch, &ends);
+		core_link_liveness_up(node->core, peer, in->epoch, &ends);
 		break;
 	case INPUT_DEAD:
 		core_link_dead(node->core, peer, in->epoch);
 		break;
-	case INPUT_STRANGER:
-		core_stranger(node->core, peer, in->bytes, in->len);
+	case INPUT_UNLINKED_MESSAGE:
+		core_receive_nonmember(node->core, peer, in->bytes, in->len);
 		break;
 	case INPUT_MESSAGE:
-		network_heard(node->world, node->at, in->from, in->epoch);
-		core_message(node->core, peer, in->epoch, in->bytes, in->len);
+		network_reset_idle_timer(node->world, node->index, in->from, in->epoch);
+		core_receive(node->core, peer, in->epoch, in->bytes, in->len);
 		break;
 	}
 }
 
 /* If the iteration consumed time, because of a connection flood or an injected stall, keep the node
  * stalled until the simulation clock catches up. */
-static void catch_up(struct node *node, int64_t crowd_us)
+static void begin_stall(struct node *node, int64_t flood_us)
 {
-	int64_t away_us = node->ahead_us;
+	int64_t stall_us = node->ahead_us;
 
-	if (away_us == 0)
+	if (stall_us == 0)
 		return;
 	node->ahead_us = 0;
-	node->crowded = away_us == crowd_us;
-	if (away_us > CROWD_TURN_US || !node->crowded)
-		world_tell(node->world, node, "stalled", "for %lld ms within a turn%s",
-		           (long long)away_us / 1000, node->crowded ? ", by strangers" : "");
-	node->away_until_us = node->world->now_us + away_us;
-	if (!node->crowded)
-		check_disturbed(node);
-	process_wake_at(node, node->away_until_us);
+	node->stalled_by_flood = stall_us == flood_us;
+	if (stall_us > FLOOD_ITERATION_US || !node->stalled_by_flood)
+		world_trace(node->world, node, "stalled", "for %lld ms within a turn%s",
+		            (long long)stall_us / 1000,
+		            node->stalled_by_flood ? ", by strangers" : "");
+	node->stalled_until_us = node->world->now_us + stall_us;
+	if (!node->stalled_by_flood)
+		check_on_transient_fault(node);
+	process_wake_at(node, node->stalled_until_us);
 }
 
-static void plan_turn(struct node *node, int64_t own_us)
+static void schedule_next_iteration(struct node *node, int64_t local_due_us)
 {
 	const int64_t now_us = node->world->now_us;
-	const int64_t own_now_us = clock_ask(node, now_us);
-	int64_t wait_us = own_us - own_now_us;
+	const int64_t local_now_us = clock_read_cached(node, now_us);
+	int64_t wait_us = local_due_us - local_now_us;
 
 	if (wait_us < 0)
 		wait_us = 0;
 	/* Round up to whole milliseconds, as the production event loop does. */
 	wait_us = (wait_us + 999) / 1000 * 1000;
-	process_wake_at(node, wait_us == 0 ? now_us + SIM_TURN_MAX_US
-	                                   : clock_world(node, own_now_us + wait_us));
+	process_wake_at(node, wait_us == 0 ? now_us + SIM_WAKEUP_MAX_US
+	                                   : clock_to_virtual(node, local_now_us + wait_us));
 	if (disk_due_us(&node->disk) < INT64_MAX)
 		process_wake_at(node, disk_due_us(&node->disk));
 	if (process_has_input(node))
@@ -350,68 +355,68 @@ static void plan_turn(struct node *node, int64_t own_us)
 }
 
 /* Clean up after a crash or a fatal error, and schedule the restart. */
-static void after_life(struct node *node)
+static void handle_exit(struct node *node)
 {
 	struct world *w = node->world;
 	bool reset = node->reset && !node->dead;
 
 	if (node->dead)
-		world_tell(w, node, "died", "in the middle of a turn");
-	process_die(node, true, node->dead);
+		world_trace(w, node, "died", "in the middle of a turn");
+	process_kill(node, true, node->dead);
 	if (reset)
-		empty(node);
+		wipe_data_dir(node);
 	/* A supervisor may or may not restart a node that was removed from the cluster. */
 	if (node->removed && prng_next(&w->random) & 1)
 		return;
 	process_start_in(node, prng_range(&w->random, RESTART_MIN_US, RESTART_MAX_US));
 }
 
-void process_stepped(struct node *node)
+void process_handle_faults(struct node *node)
 {
 	if (node->state == PROCESS_DOWN)
 		return;
 	if (node->dead) {
 		node->ahead_us = 0;
-		after_life(node);
+		handle_exit(node);
 	} else if (node->ahead_us > 0) {
 		process_wake(node); /* the next iteration accounts for the stall */
 	}
 }
 
-void process_turn(struct node *node)
+void process_run_iteration(struct node *node)
 {
 	struct queue *front;
-	int64_t crowd_us;
+	int64_t flood_us;
 	int64_t due_us = 0;
 
-	world_turn_at(node, INT64_MAX);
+	world_set_wakeup(node, INT64_MAX);
 	if (node->state == PROCESS_DOWN || node->paused)
 		return;
-	crowd_us = crowd_turn(node);
-	node->ahead_us += crowd_us;
+	flood_us = flood_accept_batch(node);
+	node->ahead_us += flood_us;
 	disk_run(&node->disk);
 	while (!node->dead && !node->fatal && (front = queue_front(&node->inbox)) != NULL) {
 		struct input *in = CONTAINER_OF(front, struct input, link);
 
 		queue_remove(front);
-		take_input(node, in);
+		deliver_input(node, in);
 		free(in);
 	}
 	if (!node->dead && !node->fatal)
-		loop_hear(node);
+		loop_deliver_to_replica(node);
 	if (!node->dead && !node->fatal)
 		due_us = core_run(node->core);
 	if (node->dead || node->fatal) {
 		node->ahead_us = 0;
-		after_life(node);
+		handle_exit(node);
 		return;
 	}
-	check_turn(node);
-	endpoint_turned(node, due_us);
+	check_after_iteration(node);
+	endpoint_on_replica_iteration(node, due_us);
 	if (node->ahead_us > 0)
-		catch_up(node, crowd_us);
+		begin_stall(node, flood_us);
 	else
-		plan_turn(node, due_us);
+		schedule_next_iteration(node, due_us);
 }
 
 /* --- Exit, pause and resume ------------------------------------------------------------------ */
@@ -423,44 +428,45 @@ static void on_closed(void *arg)
 	node->closed = true;
 }
 
-void process_die(struct node *node, bool told, bool torn)
+void process_kill(struct node *node, bool notify_peers, bool torn_writes)
 {
 	struct world *w = node->world;
 
 	if (node->state == PROCESS_DOWN)
 		return;
-	world_note(w, 301, node->at, node->life);
-	world_tell(w, node, "down", "%s", torn ? "in the middle of its writes" : "");
+	world_hash_event(w, 301, node->index, node->generation);
+	world_trace(w, node, "down", "%s", torn_writes ? "in the middle of its writes" : "");
 	node->dead = true;
-	disk_power_off(&node->disk, torn);
+	disk_crash(&node->disk, torn_writes);
 	core_close(node->core, on_closed, node);
 	assert(node->closed);
-	node->dead = !node->leaves; /* a graceful shutdown still notifies clients */
+	node->dead = !node->graceful_close; /* a graceful shutdown still notifies clients */
 	endpoint_close(node);
 	node->dead = true;
-	port_free(node->port);
+	ipc_server_free(node->ipc);
 	state_free(node->clients);
 	core_free(node->core);
 	node->core = NULL;
 	node->state = PROCESS_DOWN;
-	world_turn_at(node, INT64_MAX);
-	node->life++;
+	world_set_wakeup(node, INT64_MAX);
+	node->generation++;
 	node->paused = false;
 	node->ahead_us = 0;
 	clear_inbox(node);
-	crowd_drop(node);
-	readers_lost(node);
-	wires_lost(node, told);
-	network_gone(w, node->at, told);
+	flood_drop_connections(node);
+	readers_on_node_down(node);
+	sim_http_on_process_exit(node, notify_peers);
+	network_on_process_exit(w, node->index, notify_peers);
 }
 
-static void hand_over_done(void *arg)
+static void on_transfer_done(void *arg)
 {
 	struct node *node = arg;
 
-	node->hand_over = false;
+	node->transferring = false;
 	if (!node->dead && node->state == PROCESS_STOPPING)
-		world_at(node->world, node->world->now_us, EVENT_CLOSE, node->at, node->life);
+		world_schedule(node->world, node->world->now_us, EVENT_CLOSE, node->index,
+		               node->generation);
 }
 
 void process_stop(struct node *node)
@@ -470,23 +476,24 @@ void process_stop(struct node *node)
 	if (node->state != PROCESS_UP || node->paused)
 		return;
 	node->state = PROCESS_STOPPING;
-	world_tell(w, node, "stop", "in good order");
-	world_at(w, w->now_us + HAND_OVER_US, EVENT_CLOSE, node->at, node->life);
-	if (!node->hand_over) {
-		node->hand_over = true;
-		core_hand_over(node->core, hand_over_done, node);
+	world_trace(w, node, "stop", "in good order");
+	world_schedule(w, w->now_us + TRANSFER_TIMEOUT_US, EVENT_CLOSE, node->index,
+	               node->generation);
+	if (!node->transferring) {
+		node->transferring = true;
+		core_transfer_leadership(node->core, on_transfer_done, node);
 	}
 	process_wake(node);
 }
 
-void process_close(struct node *node)
+void process_finish_stop(struct node *node)
 {
 	if (node->state != PROCESS_STOPPING)
 		return;
-	disk_seal(&node->disk);
-	node->leaves = true;
-	process_die(node, true, false);
-	node->leaves = false;
+	disk_close_segment(&node->disk);
+	node->graceful_close = true;
+	process_kill(node, true, false);
+	node->graceful_close = false;
 	if (node->world->healed)
 		process_start_in(node, 0);
 }
@@ -497,18 +504,18 @@ void process_pause(struct node *node)
 		return;
 	node->paused = true;
 	node->paused_us = node->world->now_us;
-	node->asleep_us = 0;
+	node->timer_left_us = 0;
 }
 
 /* The event loop timer uses CLOCK_MONOTONIC, which does not advance during suspend. */
 void process_suspend(struct node *node)
 {
-	const int64_t turn_us = node->world->turns[node->at].at_us;
+	const int64_t due_us = node->world->wakeups[node->index].at_us;
 
 	if (node->state == PROCESS_DOWN || node->paused)
 		return;
 	process_pause(node);
-	node->asleep_us = turn_us == INT64_MAX ? 0 : turn_us - node->world->now_us;
+	node->timer_left_us = due_us == INT64_MAX ? 0 : due_us - node->world->now_us;
 }
 
 void process_resume(struct node *node)
@@ -516,10 +523,10 @@ void process_resume(struct node *node)
 	if (!node->paused)
 		return;
 	node->paused = false;
-	world_turn_at(node, INT64_MAX);
-	if (node->asleep_us > 0 && !process_has_input(node) &&
+	world_set_wakeup(node, INT64_MAX);
+	if (node->timer_left_us > 0 && !process_has_input(node) &&
 	    disk_due_us(&node->disk) > node->world->now_us)
-		process_wake_at(node, node->world->now_us + node->asleep_us);
+		process_wake_at(node, node->world->now_us + node->timer_left_us);
 	else
 		process_wake(node);
 	loop_resume(node);
@@ -527,10 +534,10 @@ void process_resume(struct node *node)
 
 void process_free(struct node *node)
 {
-	process_die(node, false, false);
-	crowd_go(node);
+	process_kill(node, false, false);
+	flood_stop(node);
 	disk_close(&node->disk);
-	disk_close(&node->home_disk);
-	for (unsigned i = 0; i < SIM_COPIES; i++)
-		disk_close(&node->copies[i]);
+	disk_close(&node->saved_disk);
+	for (unsigned i = 0; i < SIM_DISK_BACKUPS; i++)
+		disk_close(&node->backups[i]);
 }

@@ -5,17 +5,17 @@
 
 /* Configure a node that is not an initial member. One in three joins automatically, as a voter or a
  * standby; the others wait for an operator command. */
-static void configure_standby(struct node *node)
+static void configure_extra_node(struct node *node)
 {
-	static const enum join_wish wishes[] = {JOIN_NO, JOIN_NO,      JOIN_NO,
-	                                        JOIN_NO, JOIN_STANDBY, JOIN_VOTER};
+	static const enum join_mode join_modes[] = {JOIN_NONE, JOIN_NONE,    JOIN_NONE,
+	                                            JOIN_NONE, JOIN_STANDBY, JOIN_VOTER};
 	struct cluster_config *c = &node->config.cluster;
 
 	memcpy(c->expected[c->n_expected++], node->name, NODE_NAME_MAX);
-	c->join = wishes[prng_next(&node->random) % 6];
+	c->join = join_modes[prng_next(&node->random) % 6];
 }
 
-static void configure(struct world *w, struct node *node, struct prng *p)
+static void configure_node(struct world *w, struct node *node, struct prng *p)
 {
 	static const unsigned elections[] = {250, 250, 250, 150, 400};
 	struct cluster_config *c = &node->config.cluster;
@@ -29,8 +29,8 @@ static void configure(struct world *w, struct node *node, struct prng *p)
 	node->config.reads_by_lease = prng_next(p) % 5 == 0;
 	node->config.request_timeout_us = 5000000;
 	if (election != 250) { /* enable consistency checks in two out of five runs */
-		node->config.audit_us = 2000000;
-		node->config.scrub_us = 20000000;
+		node->config.consistency_interval_us = 2000000;
+		node->config.scrub_period_us = 20000000;
 	}
 	c->n_expected = w->plan.nodes;
 	c->quorum_size = w->plan.nodes;
@@ -46,39 +46,40 @@ static void configure(struct world *w, struct node *node, struct prng *p)
 		node->config.block_bytes = (uint32_t)prng_range(p, 1000, 8000);
 	for (unsigned i = 0; i < w->plan.nodes; i++)
 		(void)snprintf(c->expected[i], NODE_NAME_MAX, "erlmcp@n%u", i + 1);
-	if (node->at >= w->plan.nodes) /* an extra node appears only in its own seed list */
-		configure_standby(node);
+	if (node->index >= w->plan.nodes) /* an extra node appears only in its own seed list */
+		configure_extra_node(node);
 }
 
-void process_init(struct world *w, unsigned at)
+void process_init(struct world *w, unsigned index)
 {
-	struct node *node = &w->nodes[at];
+	struct node *node = &w->nodes[index];
 	/* All nodes draw from identical random streams, so they get the same configuration. */
-	struct prng shared = world_stream(w->plan.seed, 3);
+	struct prng shared = world_derive_prng(w->plan.seed, 3);
 	int64_t latency_us;
 
 	node->world = w;
-	node->at = at;
-	node->random = world_stream(w->plan.seed, 16 + at);
-	(void)snprintf(node->name, sizeof node->name, "erlmcp@n%u", at + 1);
+	node->index = index;
+	node->random = world_derive_prng(w->plan.seed, 16 + index);
+	(void)snprintf(node->name, sizeof node->name, "erlmcp@n%u", index + 1);
 	node->clock.value_us = prng_range(&node->random, 1, INT64_C(1000000000));
-	node->clock.asked_us = -1;
-	node->clock.wall_ms = INT64_C(1700000000000) + prng_range(&node->random, -5000, 5000);
+	node->clock.cached_at_us = -1;
+	node->clock.wall_offset_ms =
+	    INT64_C(1700000000000) + prng_range(&node->random, -5000, 5000);
 	node->clock.drift_ppm = prng_range(&node->random, -200, 200);
-	configure(w, node, &shared);
+	configure_node(w, node, &shared);
 	memcpy(node->config.cluster.self, node->name, NODE_NAME_MAX);
 	queue_init(&node->inbox);
 	disk_init(&node->disk);
-	disk_init(&node->home_disk);
+	disk_init(&node->saved_disk);
 	latency_us = prng_range(&node->random, 100, 2000);
 	node->disk.latency_min_us = latency_us / 2;
 	node->disk.latency_max_us = 2 * latency_us;
-	for (unsigned i = 0; i < SIM_COPIES; i++)
-		disk_init(&node->copies[i]);
-	world_turn_at(node, INT64_MAX);
+	for (unsigned i = 0; i < SIM_DISK_BACKUPS; i++)
+		disk_init(&node->backups[i]);
+	world_set_wakeup(node, INT64_MAX);
 }
 
-void process_know_everybody(struct node *node)
+void process_seed_with_all_nodes(struct node *node)
 {
 	struct cluster_config *c = &node->config.cluster;
 	const struct world *w = node->world;

@@ -6,14 +6,14 @@
 #include "sim/world.h"
 
 /* Return true if a node's shutdown reason indicates that it was removed from the cluster. */
-bool system_says_removed(const char *why);
+bool system_is_removal_reason(const char *reason);
 
 /* Return the callbacks that give the node's replica a simulated clock, random source, network and
  * identity file. */
-struct core_ops system_core(struct node *node);
+struct core_ops system_core_ops(struct node *node);
 
 /* Return the callbacks through which the node's simulated disk triggers faults, wakes the process
  * and notifies the checkers. */
-struct disk_ops system_disk(struct node *node);
+struct disk_ops system_disk_ops(struct node *node);
 
 #endif

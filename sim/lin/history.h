@@ -21,13 +21,13 @@
 
 #define HISTORY_NULL 0
 
-enum history_f {
+enum history_op_type {
 	HISTORY_READ,   /* returned `value` */
 	HISTORY_WRITE,  /* sets the key to `value` */
 	HISTORY_CAS,    /* compare-and-set: writes only if the key holds `expected` */
 	HISTORY_CREATE, /* writes only if the key is absent */
 	HISTORY_DELETE, /* removes the key unconditionally */
-	HISTORY_FS,
+	HISTORY_OP_TYPES,
 };
 
 enum history_outcome {
@@ -39,7 +39,7 @@ enum history_outcome {
 /* One client operation in a history, with its invocation and its response. Symbols are interned
  * JSON values; see history_intern(). */
 struct history_op {
-	enum history_f f;
+	enum history_op_type type;
 	enum history_outcome outcome;
 	uint32_t process;    /* symbol of the client process */
 	uint32_t key;        /* symbol of the key */
@@ -53,9 +53,9 @@ struct history_op {
 
 /* An interned JSON value that a history uses as a key, a value or a process ID. */
 struct history_symbol {
-	char *text;    /* JSON encoding; owned */
-	uint32_t next; /* next symbol in the hash bucket, or 0 */
-	uint32_t open; /* index + 1 of this process's pending operation, or 0 */
+	char *text;          /* JSON encoding; owned */
+	uint32_t next;       /* next symbol in the hash bucket, or 0 */
+	uint32_t pending_op; /* index + 1 of this process's pending operation, or 0 */
 };
 
 /* The client operations to be checked for linearizability, and the table of interned values
@@ -75,7 +75,7 @@ struct history {
 
 /* Return the name of an operation type as it appears in a history file ("read", "cas", ...). The
  * string is static. */
-const char *history_f_name(enum history_f f);
+const char *history_op_type_name(enum history_op_type type);
 
 /* Initialize an empty history, to be released with history_close(). Returns ST_NOMEM if allocation
  * fails. */
@@ -87,13 +87,13 @@ void history_close(struct history *h);
 /* Intern a copy of a JSON text and store its symbol in *ret. Texts are compared bytewise, so equal
  * values must be encoded identically. Returns ST_OK, ST_NOMEM, or ST_LIMIT if the symbol table is
  * full. */
-CHECKED enum status history_symbol(struct history *h, const char *json, uint32_t *ret);
+CHECKED enum status history_intern(struct history *h, const char *json, uint32_t *ret);
 
 /* Intern an integer and store its symbol in *ret. Fails like history_intern(). */
-CHECKED enum status history_integer(struct history *h, int64_t value, uint32_t *ret);
+CHECKED enum status history_intern_integer(struct history *h, int64_t value, uint32_t *ret);
 
 /* Return the JSON text of an interned symbol. The string is valid until the history is closed. */
-const char *history_text(const struct history *h, uint32_t symbol);
+const char *history_symbol_text(const struct history *h, uint32_t symbol);
 
 /* Record the invocation of an operation, using the type, process, key, value and expected fields of
  * op.
@@ -111,12 +111,12 @@ CHECKED enum status history_return(struct history *h, uint32_t process,
 
 /* Parse one JSON event and append it to the history. `line` need not be NUL-terminated. On failure,
  * *fault describes the error and no event is added. */
-CHECKED enum status history_line(struct history *h, const char *line, size_t len,
-                                 struct fault *fault);
+CHECKED enum status history_parse_line(struct history *h, const char *line, size_t len,
+                                       struct parse_error *fault);
 
 /* Append all events from a JSON Lines file to the history. *ret_line receives the number of lines
  * read. On failure, that is the number of the offending line, and *fault describes the error. */
-CHECKED enum status history_load(struct history *h, FILE *file, struct fault *fault,
+CHECKED enum status history_load(struct history *h, FILE *file, struct parse_error *fault,
                                  size_t *ret_line);
 
 /* Write the history to `file` as JSON Lines. Returns ST_OK, ST_NOMEM, or ST_IO on a write error. */

@@ -31,17 +31,17 @@ struct event {
 	int64_t time;
 };
 
-static enum status wrong(struct fault *fault, enum status st, const char *what)
+static enum status parse_error(struct parse_error *fault, enum status st, const char *message)
 {
 	fault->st = st;
-	fault->at = 0;
-	fault->what = what;
+	fault->offset = 0;
+	fault->reason = message;
 	return st;
 }
 
 /* Intern a JSON integer or string. A missing value or null yields HISTORY_NULL; any other type is
  * ST_MALFORMED. */
-static enum status symbol_of(struct history *h, const json_t *value, uint32_t *ret)
+static enum status intern_value(struct history *h, const json_t *value, uint32_t *ret)
 {
 	enum status st;
 	char *text;
@@ -51,32 +51,32 @@ static enum status symbol_of(struct history *h, const json_t *value, uint32_t *r
 		return ST_OK;
 	}
 	if (json_is_integer(value))
-		return history_integer(h, json_integer_value(value), ret);
+		return history_intern_integer(h, json_integer_value(value), ret);
 	if (!json_is_string(value))
 		return ST_MALFORMED;
 	text = json_dumps(value, JSON_ENCODE_ANY | JSON_COMPACT);
 	if (text == NULL)
 		return ST_NOMEM;
-	st = history_symbol(h, text, ret);
+	st = history_intern(h, text, ret);
 	free(text);
 	return st;
 }
 
-static enum status name_of(struct history *h, const json_t *object, const char *member,
-                           struct fault *fault, uint32_t *ret)
+static enum status parse_identifier(struct history *h, const json_t *object, const char *member,
+                                    struct parse_error *fault, uint32_t *ret)
 {
 	const json_t *value = json_object_get(object, member);
-	enum status st = symbol_of(h, value, ret);
+	enum status st = intern_value(h, value, ret);
 
 	if (st == ST_OK && *ret == HISTORY_NULL)
 		st = ST_MALFORMED;
 	if (st != ST_OK)
-		return wrong(fault, st, "process and key must be integers or texts");
+		return parse_error(fault, st, "process and key must be integers or texts");
 	return ST_OK;
 }
 
 /* Return the index i for which name(i) equals the JSON string `value`, or n if there is none. */
-static unsigned one_of(const json_t *value, const char *(*name)(unsigned i), unsigned n)
+static unsigned find_name(const json_t *value, const char *(*name)(unsigned i), unsigned n)
 {
 	const char *text = json_string_value(value);
 	unsigned i = 0;
@@ -91,90 +91,95 @@ static const char *type_name(unsigned i)
 	return type_names[i];
 }
 
-static const char *f_name(unsigned i)
+static const char *op_type_name(unsigned i)
 {
-	return history_f_name(i);
+	return history_op_type_name(i);
 }
 
-static enum status values_of(struct history *h, const json_t *object, struct event *e,
-                             struct fault *fault)
+static enum status parse_values(struct history *h, const json_t *object, struct event *e,
+                                struct parse_error *fault)
 {
 	const json_t *value = json_object_get(object, "value");
 	enum status st;
 
-	if (e->op.f == HISTORY_CAS) {
+	if (e->op.type == HISTORY_CAS) {
 		/* A response need not repeat the arguments of the invocation. */
 		if (e->type != EVENT_INVOKE)
 			return ST_OK;
 		if (json_array_size(value) != 2)
-			return wrong(fault, ST_MALFORMED, "a cas has [expected, new]");
-		st = symbol_of(h, json_array_get(value, 0), &e->op.expected);
+			return parse_error(fault, ST_MALFORMED, "a cas has [expected, new]");
+		st = intern_value(h, json_array_get(value, 0), &e->op.expected);
 		if (st == ST_OK)
-			st = symbol_of(h, json_array_get(value, 1), &e->op.value);
+			st = intern_value(h, json_array_get(value, 1), &e->op.value);
 	} else {
-		st = symbol_of(h, value, &e->op.value);
+		st = intern_value(h, value, &e->op.value);
 	}
 	if (st != ST_OK)
-		return wrong(fault, st, "a value must be an integer, a text or null");
-	if (e->type == EVENT_OK && e->op.f == HISTORY_READ && value == NULL)
-		return wrong(fault, ST_MALFORMED, "a read that is ok has a value");
+		return parse_error(fault, st, "a value must be an integer, a text or null");
+	if (e->type == EVENT_OK && e->op.type == HISTORY_READ && value == NULL)
+		return parse_error(fault, ST_MALFORMED, "a read that is ok has a value");
 	return ST_OK;
 }
 
-static enum status event_of(struct history *h, const json_t *object, struct fault *fault,
-                            struct event *ret)
+static enum status parse_event(struct history *h, const json_t *object, struct parse_error *fault,
+                               struct event *ret)
 {
 	const json_t *time = json_object_get(object, "time");
 	struct event e = {.type = EVENT_INVOKE};
 	enum status st;
 
-	e.type = one_of(json_object_get(object, "type"), type_name, EVENT_TYPES);
+	e.type = find_name(json_object_get(object, "type"), type_name, EVENT_TYPES);
 	if (e.type == EVENT_TYPES)
-		return wrong(fault, ST_MALFORMED, "type must be invoke, ok, fail or info");
-	e.op.f = one_of(json_object_get(object, "f"), f_name, HISTORY_FS);
-	if (e.op.f == HISTORY_FS)
-		return wrong(fault, ST_MALFORMED, "f must be read, write, cas, create or delete");
+		return parse_error(fault, ST_MALFORMED, "type must be invoke, ok, fail or info");
+	e.op.type = find_name(json_object_get(object, "f"), op_type_name, HISTORY_OP_TYPES);
+	if (e.op.type == HISTORY_OP_TYPES)
+		return parse_error(fault, ST_MALFORMED,
+		                   "f must be read, write, cas, create or delete");
 	if (!json_is_integer(time))
-		return wrong(fault, ST_MALFORMED, "time must be an integer");
+		return parse_error(fault, ST_MALFORMED, "time must be an integer");
 	e.time = json_integer_value(time);
-	st = name_of(h, object, "process", fault, &e.op.process);
+	st = parse_identifier(h, object, "process", fault, &e.op.process);
 	if (st == ST_OK)
-		st = name_of(h, object, "key", fault, &e.op.key);
+		st = parse_identifier(h, object, "key", fault, &e.op.key);
 	if (st == ST_OK)
-		st = values_of(h, object, &e, fault);
+		st = parse_values(h, object, &e, fault);
 	if (st == ST_OK)
 		*ret = e;
 	return st;
 }
 
 /* Return true if the response `op` has the same type and key as its process's pending operation. */
-static bool answers(const struct history *h, const struct history_op *op)
+static bool matches_pending_op(const struct history *h, const struct history_op *op)
 {
-	uint32_t open = h->symbols[op->process].open;
+	uint32_t pending = h->symbols[op->process].pending_op;
 
-	return open != 0 && h->ops[open - 1].f == op->f && h->ops[open - 1].key == op->key;
+	return pending != 0 && h->ops[pending - 1].type == op->type &&
+	       h->ops[pending - 1].key == op->key;
 }
 
-static enum status event_add(struct history *h, const struct event *e, struct fault *fault)
+static enum status event_add(struct history *h, const struct event *e, struct parse_error *fault)
 {
 	enum status st;
 
 	if (e->type == EVENT_INVOKE) {
 		st = history_invoke(h, &e->op, e->time);
 		if (st == ST_BUSY)
-			return wrong(fault, ST_MALFORMED, "the process still waits for an answer");
+			return parse_error(fault, ST_MALFORMED,
+			                   "the process still waits for an answer");
 	} else {
-		if (!answers(h, &e->op))
-			return wrong(fault, ST_MALFORMED, "the process did not ask for this");
+		if (!matches_pending_op(h, &e->op))
+			return parse_error(fault, ST_MALFORMED, "the process did not ask for this");
 		st = history_return(h, e->op.process, outcomes[e->type], e->op.value, e->time);
 	}
 	if (st == ST_INVALID)
-		return wrong(fault, ST_MALFORMED,
-		             e->time < h->time ? "time goes backwards" : "null is never written");
-	return st == ST_OK ? ST_OK : wrong(fault, st, status_text(st));
+		return parse_error(fault, ST_MALFORMED,
+		                   e->time < h->time ? "time goes backwards"
+		                                     : "null is never written");
+	return st == ST_OK ? ST_OK : parse_error(fault, st, status_text(st));
 }
 
-enum status history_line(struct history *h, const char *line, size_t len, struct fault *fault)
+enum status history_parse_line(struct history *h, const char *line, size_t len,
+                               struct parse_error *fault)
 {
 	json_t *object = json_loadb(line, len, JSON_REJECT_DUPLICATES, NULL);
 	struct event e;
@@ -182,16 +187,16 @@ enum status history_line(struct history *h, const char *line, size_t len, struct
 
 	if (!json_is_object(object)) {
 		json_decref(object);
-		return wrong(fault, ST_MALFORMED, "not one JSON object");
+		return parse_error(fault, ST_MALFORMED, "not one JSON object");
 	}
-	st = event_of(h, object, fault, &e);
+	st = parse_event(h, object, fault, &e);
 	if (st == ST_OK)
 		st = event_add(h, &e, fault);
 	json_decref(object);
 	return st;
 }
 
-enum status history_load(struct history *h, FILE *file, struct fault *fault, size_t *ret_line)
+enum status history_load(struct history *h, FILE *file, struct parse_error *fault, size_t *ret_line)
 {
 	char *line = NULL;
 	size_t cap = 0;
@@ -202,12 +207,12 @@ enum status history_load(struct history *h, FILE *file, struct fault *fault, siz
 	while (st == ST_OK && (len = getline(&line, &cap, file)) >= 0) {
 		number++;
 		if (len > HISTORY_LINE_MAX)
-			st = wrong(fault, ST_LIMIT, "the line is too long");
+			st = parse_error(fault, ST_LIMIT, "the line is too long");
 		else if (strspn(line, " \t\r\n") < (size_t)len)
-			st = history_line(h, line, (size_t)len, fault);
+			st = history_parse_line(h, line, (size_t)len, fault);
 	}
 	if (st == ST_OK && !feof(file))
-		st = wrong(fault, ST_IO, "reading failed");
+		st = parse_error(fault, ST_IO, "reading failed");
 	free(line);
 	*ret_line = number;
 	return st;
@@ -216,33 +221,33 @@ enum status history_load(struct history *h, FILE *file, struct fault *fault, siz
 /* --- Writing --------------------------------------------------------------------------- */
 
 /* An invocation or response event to be written, sortable by its position in the history. */
-struct saved {
+struct output_event {
 	uint32_t position;
 	uint32_t op;
-	bool answer;
+	bool is_response;
 };
 
-static int by_position(const void *a, const void *b)
+static int compare_positions(const void *a, const void *b)
 {
-	const struct saved *x = a;
-	const struct saved *y = b;
+	const struct output_event *x = a;
+	const struct output_event *y = b;
 
 	return (x->position > y->position) - (x->position < y->position);
 }
 
-static void save_value(const struct history *h, const struct history_op *op, bool answer,
+static void save_value(const struct history *h, const struct history_op *op, bool is_response,
                        FILE *file)
 {
-	if (op->f == HISTORY_CAS)
-		(void)fprintf(file, "[%s,%s]", history_text(h, op->expected),
-		              history_text(h, op->value));
-	else if (op->f == HISTORY_READ && !answer)
+	if (op->type == HISTORY_CAS)
+		(void)fprintf(file, "[%s,%s]", history_symbol_text(h, op->expected),
+		              history_symbol_text(h, op->value));
+	else if (op->type == HISTORY_READ && !is_response)
 		(void)fputs("null", file);
 	else
-		(void)fputs(history_text(h, op->value), file);
+		(void)fputs(history_symbol_text(h, op->value), file);
 }
 
-static void save_event(const struct history *h, const struct saved *s, FILE *file)
+static void save_event(const struct history *h, const struct output_event *s, FILE *file)
 {
 	const struct history_op *op = &h->ops[s->op];
 	enum event_type type = EVENT_INFO;
@@ -250,26 +255,27 @@ static void save_event(const struct history *h, const struct saved *s, FILE *fil
 	while (type > EVENT_OK && outcomes[type] != op->outcome)
 		type--;
 	(void)fprintf(file, "{\"process\":%s,\"type\":\"%s\",\"f\":\"%s\",\"key\":%s,\"value\":",
-	              history_text(h, op->process), type_names[s->answer ? type : EVENT_INVOKE],
-	              history_f_name(op->f), history_text(h, op->key));
-	save_value(h, op, s->answer, file);
+	              history_symbol_text(h, op->process),
+	              type_names[s->is_response ? type : EVENT_INVOKE],
+	              history_op_type_name(op->type), history_symbol_text(h, op->key));
+	save_value(h, op, s->is_response, file);
 	(void)fprintf(file, ",\"time\":%" PRId64 "}\n",
-	              s->answer ? op->return_time : op->invoke_time);
+	              s->is_response ? op->return_time : op->invoke_time);
 }
 
 enum status history_save(const struct history *h, FILE *file)
 {
-	struct saved *events = calloc(2 * h->n_ops + 1, sizeof *events);
+	struct output_event *events = calloc(2 * h->n_ops + 1, sizeof *events);
 	size_t n = 0;
 
 	if (events == NULL)
 		return ST_NOMEM;
 	for (uint32_t i = 0; i < h->n_ops; i++) {
-		events[n++] = (struct saved){h->ops[i].invoked, i, false};
+		events[n++] = (struct output_event){h->ops[i].invoked, i, false};
 		if (h->ops[i].returned != HISTORY_NEVER)
-			events[n++] = (struct saved){h->ops[i].returned, i, true};
+			events[n++] = (struct output_event){h->ops[i].returned, i, true};
 	}
-	qsort(events, n, sizeof *events, by_position);
+	qsort(events, n, sizeof *events, compare_positions);
 	for (size_t i = 0; i < n; i++)
 		save_event(h, &events[i], file);
 	free(events);

@@ -5,7 +5,7 @@
 enum {
 	HISTORY_OPS_MAX = 1 << 24,   /* a day of lab load; keeps event positions far below 2^32 */
 	HISTORY_LINE_MAX = 64 << 10, /* bytes per event; values are counters or short strings */
-	LIN_SHOWN_KEYS_MAX = 16,     /* failing keys shrunk to find the smallest counterexample */
+	LIN_SHRINK_KEYS_MAX = 16,    /* failing keys shrunk to find the smallest counterexample */
 };
 
 /* Memory limit for the search states memoized for one key, sized to fit a developer's machine. */

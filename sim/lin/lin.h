@@ -18,14 +18,14 @@ enum lin_verdict { LIN_OK, LIN_VIOLATED, LIN_UNDECIDED };
 
 /* Result of a linearizability check, with a counterexample if it found a violation. */
 struct lin_result {
-	enum lin_verdict verdict; /* worst over all keys: violated, undecided, then ok */
-	size_t n_keys;            /* keys checked */
-	size_t n_violated;        /* keys proven not to be linearizable */
-	size_t n_undecided;       /* keys not decided within the budget */
-	uint64_t steps;           /* total search steps, excluding shrinking */
-	uint32_t key;             /* symbol of the key with the smallest counterexample */
-	uint32_t *shown;          /* indexes into history.ops; owned */
-	size_t n_shown;           /* 0 unless the verdict is LIN_VIOLATED */
+	enum lin_verdict verdict;  /* worst over all keys: violated, undecided, then ok */
+	size_t n_keys;             /* keys checked */
+	size_t n_violated;         /* keys proven not to be linearizable */
+	size_t n_undecided;        /* keys not decided within the budget */
+	uint64_t steps;            /* total search steps, excluding shrinking */
+	uint32_t key;              /* symbol of the key with the smallest counterexample */
+	uint32_t *counterexample;  /* indexes into history.ops; owned */
+	size_t counterexample_len; /* 0 unless the verdict is LIN_VIOLATED */
 };
 
 /* Check a history for linearizability, using at most `budget` search steps across all keys. On

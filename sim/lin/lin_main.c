@@ -13,26 +13,27 @@
 
 enum { EXIT_OK, EXIT_VIOLATED, EXIT_UNDECIDED, EXIT_USAGE = 64, EXIT_DATA, EXIT_FAILED = 70 };
 
-static int usage(FILE *to, int code)
+static int usage(FILE *out, int code)
 {
-	(void)fprintf(to,
+	(void)fprintf(out,
 	              "usage: lincheck [--budget STEPS] [FILE]\n"
 	              "Checks that a history of clients (JSON lines) is linearizable.\n"
 	              "exit codes: 0 ok, 1 violated, 2 undecided, 64 usage, 65 not a history\n");
 	return code;
 }
 
-static void show_op(const struct history *h, const struct history_op *op)
+static void print_op(const struct history *h, const struct history_op *op)
 {
 	static const char *const outcomes[] = {"unknown", "ok", "failed"};
 
-	(void)printf("  process %s: %s", history_text(h, op->process), history_f_name(op->f));
-	if (op->f == HISTORY_CAS)
-		(void)printf(" %s to", history_text(h, op->expected));
-	if (op->f == HISTORY_READ)
+	(void)printf("  process %s: %s", history_symbol_text(h, op->process),
+	             history_op_type_name(op->type));
+	if (op->type == HISTORY_CAS)
+		(void)printf(" %s to", history_symbol_text(h, op->expected));
+	if (op->type == HISTORY_READ)
 		(void)printf(" shows");
-	if (op->f != HISTORY_DELETE)
-		(void)printf(" %s", history_text(h, op->value));
+	if (op->type != HISTORY_DELETE)
+		(void)printf(" %s", history_symbol_text(h, op->value));
 	(void)printf(", asked at %" PRId64 ", ", op->invoke_time);
 	if (op->returned == HISTORY_NEVER)
 		(void)printf("no answer\n");
@@ -40,7 +41,7 @@ static void show_op(const struct history *h, const struct history_op *op)
 		(void)printf("%s at %" PRId64 "\n", outcomes[op->outcome], op->return_time);
 }
 
-static int show(const struct history *h, const struct lin_result *r)
+static int print_result(const struct history *h, const struct lin_result *r)
 {
 	static const char *const verdicts[] = {"ok", "violated", "undecided"};
 
@@ -51,30 +52,30 @@ static int show(const struct history *h, const struct lin_result *r)
 	if (r->verdict != LIN_VIOLATED)
 		return r->verdict == LIN_OK ? EXIT_OK : EXIT_UNDECIDED;
 	(void)printf("%zu keys have no explanation; the clearest is %s, no order explains:\n",
-	             r->n_violated, history_text(h, r->key));
-	for (size_t i = 0; i < r->n_shown; i++)
-		show_op(h, &h->ops[r->shown[i]]);
+	             r->n_violated, history_symbol_text(h, r->key));
+	for (size_t i = 0; i < r->counterexample_len; i++)
+		print_op(h, &h->ops[r->counterexample[i]]);
 	return EXIT_VIOLATED;
 }
 
-static int check(FILE *file, const char *name, uint64_t budget)
+static int check_file(FILE *file, const char *name, uint64_t budget)
 {
 	struct history h;
 	struct lin_result r;
-	struct fault fault;
+	struct parse_error fault;
 	size_t line;
 	int code = EXIT_FAILED;
 
 	if (history_init(&h) != ST_OK)
 		goto out;
 	if (history_load(&h, file, &fault, &line) != ST_OK) {
-		(void)fprintf(stderr, "lincheck: %s, line %zu: %s\n", name, line, fault.what);
+		(void)fprintf(stderr, "lincheck: %s, line %zu: %s\n", name, line, fault.reason);
 		code = EXIT_DATA;
 		goto out;
 	}
 	if (lin_check(&h, budget, &r) != ST_OK)
 		goto out;
-	code = show(&h, &r);
+	code = print_result(&h, &r);
 	lin_result_close(&r);
 out:
 	if (code == EXIT_FAILED)
@@ -87,28 +88,28 @@ int main(int argc, char **argv)
 {
 	uint64_t budget = LIN_BUDGET_DEFAULT;
 	FILE *file = stdin;
-	int at = 1;
+	int arg = 1;
 	int code;
 
-	if (at < argc && strcmp(argv[at], "--help") == 0)
+	if (arg < argc && strcmp(argv[arg], "--help") == 0)
 		return usage(stdout, EXIT_OK);
-	if (at + 1 < argc && strcmp(argv[at], "--budget") == 0) {
+	if (arg + 1 < argc && strcmp(argv[arg], "--budget") == 0) {
 		char *end;
 
-		budget = strtoull(argv[at + 1], &end, 10);
-		if (*end != '\0' || end == argv[at + 1])
+		budget = strtoull(argv[arg + 1], &end, 10);
+		if (*end != '\0' || end == argv[arg + 1])
 			return usage(stderr, EXIT_USAGE);
-		at += 2;
+		arg += 2;
 	}
-	if (argc - at > 1 || (at < argc && argv[at][0] == '-'))
+	if (argc - arg > 1 || (arg < argc && argv[arg][0] == '-'))
 		return usage(stderr, EXIT_USAGE);
-	if (at < argc)
-		file = fopen(argv[at], "r");
+	if (arg < argc)
+		file = fopen(argv[arg], "r");
 	if (file == NULL) {
-		perror(argv[at]);
+		perror(argv[arg]);
 		return EXIT_DATA;
 	}
-	code = check(file, at < argc ? argv[at] : "standard input", budget);
+	code = check_file(file, arg < argc ? argv[arg] : "standard input", budget);
 	if (file != stdin)
 		(void)fclose(file);
 	return code;

@@ -6,7 +6,7 @@
 
 #include "lin/limits.h"
 
-enum { PLACES_FIRST = 256 };
+enum { INITIAL_SLOTS = 256 };
 
 void memo_init(struct memo *m, size_t words)
 {
@@ -21,11 +21,11 @@ void memo_init(struct memo *m, size_t words)
 void memo_close(struct memo *m)
 {
 	free(m->records);
-	free(m->places);
+	free(m->slots);
 	memset(m, 0, sizeof *m);
 }
 
-static size_t hash_of(const uint64_t *record, size_t words)
+static size_t hash_record(const uint64_t *record, size_t words)
 {
 	uint64_t hash = words;
 
@@ -37,52 +37,52 @@ static size_t hash_of(const uint64_t *record, size_t words)
 }
 
 /* Return the slot that holds `record`, or the empty slot where it would be inserted. */
-static size_t place_of(const struct memo *m, const uint64_t *record)
+static size_t find_slot(const struct memo *m, const uint64_t *record)
 {
-	size_t at = hash_of(record, m->words) & (m->n_places - 1);
+	size_t slot = hash_record(record, m->words) & (m->n_slots - 1);
 
-	while (m->places[at] != 0 && memcmp(&m->records[(m->places[at] - 1) * m->words], record,
-	                                    m->words * sizeof *record) != 0)
-		at = (at + 1) & (m->n_places - 1);
-	return at;
+	while (m->slots[slot] != 0 && memcmp(&m->records[(m->slots[slot] - 1) * m->words], record,
+	                                     m->words * sizeof *record) != 0)
+		slot = (slot + 1) & (m->n_slots - 1);
+	return slot;
 }
 
-static enum status grow(struct memo *m)
+static enum status memo_grow(struct memo *m)
 {
-	size_t n_places = m->n_places == 0 ? PLACES_FIRST : 2 * m->n_places;
-	uint64_t *records = realloc(m->records, n_places / 2 * m->words * sizeof *records);
-	uint32_t *places;
+	size_t n_slots = m->n_slots == 0 ? INITIAL_SLOTS : 2 * m->n_slots;
+	uint64_t *records = realloc(m->records, n_slots / 2 * m->words * sizeof *records);
+	uint32_t *slots;
 
 	if (records == NULL)
 		return ST_NOMEM;
 	m->records = records;
-	places = calloc(n_places, sizeof *places);
-	if (places == NULL)
+	slots = calloc(n_slots, sizeof *slots);
+	if (slots == NULL)
 		return ST_NOMEM;
-	free(m->places);
-	m->places = places;
-	m->n_places = n_places;
-	m->cap = n_places / 2;
+	free(m->slots);
+	m->slots = slots;
+	m->n_slots = n_slots;
+	m->cap = n_slots / 2;
 	for (size_t i = 0; i < m->n; i++)
-		m->places[place_of(m, &m->records[i * m->words])] = (uint32_t)i + 1;
+		m->slots[find_slot(m, &m->records[i * m->words])] = (uint32_t)i + 1;
 	return ST_OK;
 }
 
-enum status memo_add(struct memo *m, const uint64_t *record, bool *ret)
+enum status memo_add(struct memo *m, const uint64_t *record, bool *ret_added)
 {
-	size_t at;
+	size_t slot;
 
 	if (m->n == m->cap) {
-		enum status st = m->n >= m->records_max ? ST_LIMIT : grow(m);
+		enum status st = m->n >= m->records_max ? ST_LIMIT : memo_grow(m);
 
 		if (st != ST_OK)
 			return st;
 	}
-	at = place_of(m, record);
-	*ret = m->places[at] == 0;
-	if (*ret) {
+	slot = find_slot(m, record);
+	*ret_added = m->slots[slot] == 0;
+	if (*ret_added) {
 		memcpy(&m->records[m->n * m->words], record, m->words * sizeof *record);
-		m->places[at] = (uint32_t)++m->n;
+		m->slots[slot] = (uint32_t)++m->n;
 	}
 	return ST_OK;
 }

@@ -12,11 +12,11 @@
  * state. */
 struct memo {
 	uint64_t *records;  /* stored contiguously; owned */
-	uint32_t *places;   /* hash table of record index + 1, or 0 if empty; owned */
+	uint32_t *slots;    /* hash table of record index + 1, or 0 if empty; owned */
 	size_t words;       /* record size in 64-bit words */
 	size_t n;           /* number of records */
 	size_t cap;         /* capacity in records */
-	size_t n_places;    /* a power of two, greater than n */
+	size_t n_slots;     /* a power of two, greater than n */
 	size_t records_max; /* derived from LIN_MEMO_BYTES_MAX */
 };
 
@@ -29,6 +29,6 @@ void memo_close(struct memo *m);
 
 /* Insert a copy of `record` into the set. *ret_added is false if it was already present. Returns
  * ST_OK, ST_NOMEM, or ST_LIMIT if the set is full. */
-CHECKED enum status memo_add(struct memo *m, const uint64_t *record, bool *ret);
+CHECKED enum status memo_add(struct memo *m, const uint64_t *record, bool *ret_added);
 
 #endif

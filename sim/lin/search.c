@@ -23,7 +23,7 @@
 
 enum { NO_SLOT = -1 };
 
-enum event_type { EVENT_CALL, EVENT_ANSWER, EVENT_EXPIRY };
+enum event_type { EVENT_CALL, EVENT_RETURN, EVENT_EXPIRY };
 
 struct event {
 	/* sort key: 2 * position, plus 1 so that an expiry follows its response */
@@ -33,58 +33,58 @@ struct event {
 };
 
 /* An operation and its search state. */
-struct node {
+struct search_node {
 	struct lin_op op; /* with values renumbered densely for this key */
 	int slot;         /* bit index in the configuration while pending */
-	bool done;
+	bool linearized;
 };
 
 /* For one register value, counts of the operations that are not yet linearized. */
-struct value {
-	uint32_t readers;      /* successful reads and CAS operations that require the value */
-	uint32_t swaps;        /* CAS operations that require it, including unknown outcomes */
-	uint32_t reads_called; /* reads of the value that have been invoked */
-	uint32_t writers;      /* operations that write the value */
-	uint32_t seen_until;   /* last response that requires it; HISTORY_NEVER if unbounded */
-	bool seen;             /* some operation requires the value */
+struct value_usage {
+	uint32_t readers;        /* successful reads and CAS operations that require the value */
+	uint32_t cas_ops;        /* CAS operations that require it, including unknown outcomes */
+	uint32_t pending_reads;  /* reads of the value that have been invoked */
+	uint32_t writers;        /* operations that write the value */
+	uint32_t observed_until; /* last response that requires it; HISTORY_NEVER if unbounded */
+	bool observed;           /* some operation requires the value */
 };
 
-enum undo_type { UNDO_CALL, UNDO_ANSWER, UNDO_EXPIRY, UNDO_DONE, UNDO_STATE };
+enum undo_type { UNDO_CALL, UNDO_RETURN, UNDO_EXPIRY, UNDO_LINEARIZE, UNDO_STATE };
 
 struct undo {
 	enum undo_type type;
-	uint32_t what; /* operation index, or the previous register value for UNDO_STATE */
+	uint32_t arg; /* operation index, or the previous register value for UNDO_STATE */
 };
 
 /* A backtracking point of the search. */
-struct choice {
+struct choice_point {
 	size_t n_undo; /* undo log length to restore */
 	uint32_t next; /* candidate to try next */
 };
 
 struct search {
-	struct node *nodes;     /* operations left after pruning */
+	struct search_node *nodes; /* operations left after pruning */
 	size_t n_nodes;
-	struct event *events;   /* in history order */
+	struct event *events; /* in history order */
 	size_t n_events;
-	struct value *values;   /* indexed by value; the register initially holds 0 */
+	struct value_usage *values; /* indexed by value; the register initially holds 0 */
 	size_t n_values;
-	uint32_t *under_way;    /* per slot: operation index + 1, or 0 if free */
-	size_t n_slots;         /* maximum number of concurrent operations */
-	struct undo *undo;      /* undo log, newest last */
+	uint32_t *pending; /* per slot: operation index + 1, or 0 if free */
+	size_t n_slots;    /* maximum number of concurrent operations */
+	struct undo *undo; /* undo log, newest last */
 	size_t n_undo;
-	struct choice *choices; /* backtracking stack */
+	struct choice_point *choices; /* backtracking stack */
 	size_t n_choices;
-	uint64_t *record;       /* scratch buffer for encoding a configuration */
-	struct memo memo;       /* visited configurations */
-	size_t at;              /* index into events */
-	uint32_t state;         /* the register's value */
-	bool out_of_steps;      /* the memo reached its size limit */
+	uint64_t *record;  /* scratch buffer for encoding a configuration */
+	struct memo memo;  /* visited configurations */
+	size_t next_event; /* index into events */
+	uint32_t state;    /* the register's value */
+	bool memo_full;    /* the memo reached its size limit */
 };
 
 /* --- Preprocessing --------------------------------------------------------------------------- */
 
-static int by_number(const void *a, const void *b)
+static int compare_u32(const void *a, const void *b)
 {
 	const uint32_t *x = a;
 	const uint32_t *y = b;
@@ -92,19 +92,19 @@ static int by_number(const void *a, const void *b)
 	return (*x > *y) - (*x < *y);
 }
 
-static bool sets(const struct lin_op *op)
+static bool writes_value(const struct lin_op *op)
 {
 	return op->effect != LIN_READ;
 }
 
-static bool needs(const struct lin_op *op)
+static bool reads_value(const struct lin_op *op)
 {
 	return op->effect != LIN_WRITE;
 }
 
-static uint32_t number_of(const uint32_t *sorted, size_t n, uint32_t symbol)
+static uint32_t value_index(const uint32_t *sorted, size_t n, uint32_t symbol)
 {
-	const uint32_t *found = bsearch(&symbol, sorted, n, sizeof symbol, by_number);
+	const uint32_t *found = bsearch(&symbol, sorted, n, sizeof symbol, compare_u32);
 
 	assert(found != NULL);
 	return (uint32_t)(found - sorted);
@@ -112,7 +112,7 @@ static uint32_t number_of(const uint32_t *sorted, size_t n, uint32_t symbol)
 
 /* Copy the operations into s->nodes, renumbering their values densely. Null is the lowest symbol,
  * so it remains 0. */
-static enum status number_values(struct search *s, const struct lin_op *ops, size_t n)
+static enum status renumber_values(struct search *s, const struct lin_op *ops, size_t n)
 {
 	uint32_t *symbols = malloc((2 * n + 1) * sizeof *symbols);
 	size_t unique = 0;
@@ -122,12 +122,12 @@ static enum status number_values(struct search *s, const struct lin_op *ops, siz
 		return ST_NOMEM;
 	symbols[count++] = HISTORY_NULL;
 	for (size_t i = 0; i < n; i++) {
-		if (needs(&ops[i]))
+		if (reads_value(&ops[i]))
 			symbols[count++] = ops[i].expected;
-		if (sets(&ops[i]))
+		if (writes_value(&ops[i]))
 			symbols[count++] = ops[i].value;
 	}
-	qsort(symbols, count, sizeof *symbols, by_number);
+	qsort(symbols, count, sizeof *symbols, compare_u32);
 	for (size_t i = 0; i < count; i++) {
 		if (i == 0 || symbols[i] != symbols[unique - 1])
 			symbols[unique++] = symbols[i];
@@ -137,8 +137,8 @@ static enum status number_values(struct search *s, const struct lin_op *ops, siz
 		struct lin_op *op = &s->nodes[i].op;
 
 		*op = ops[i];
-		op->expected = needs(op) ? number_of(symbols, unique, op->expected) : 0;
-		op->value = sets(op) ? number_of(symbols, unique, op->value) : 0;
+		op->expected = reads_value(op) ? value_index(symbols, unique, op->expected) : 0;
+		op->value = writes_value(op) ? value_index(symbols, unique, op->value) : 0;
 	}
 	s->n_nodes = n;
 	free(symbols);
@@ -146,45 +146,45 @@ static enum status number_values(struct search *s, const struct lin_op *ops, siz
 }
 
 /* For each value, find the last position at which a successful read or any CAS can observe it. */
-static void find_views(struct search *s)
+static void find_last_observations(struct search *s)
 {
 	for (size_t i = 0; i < s->n_nodes; i++) {
 		const struct lin_op *op = &s->nodes[i].op;
-		struct value *v = &s->values[op->expected];
+		struct value_usage *v = &s->values[op->expected];
 		uint32_t until = op->ok ? op->returned : HISTORY_NEVER;
 
-		if (!needs(op) || (!op->ok && op->effect == LIN_READ))
+		if (!reads_value(op) || (!op->ok && op->effect == LIN_READ))
 			continue;
-		if (!v->seen || until > v->seen_until)
-			v->seen_until = until;
-		v->seen = true;
+		if (!v->observed || until > v->observed_until)
+			v->observed_until = until;
+		v->observed = true;
 	}
 }
 
 /* Drop operations whose outcome is unknown and whose effect cannot have been observed, then
  * initialize the per-value counts. */
-static void leave_out(struct search *s)
+static void prune_unobserved(struct search *s)
 {
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->n_nodes; i++) {
 		const struct lin_op *op = &s->nodes[i].op;
-		const struct value *v = &s->values[op->value];
+		const struct value_usage *v = &s->values[op->value];
 
-		if (op->ok || (sets(op) && v->seen && v->seen_until > op->invoked))
+		if (op->ok || (writes_value(op) && v->observed && v->observed_until > op->invoked))
 			s->nodes[n++].op = *op;
 	}
 	s->n_nodes = n;
 	for (size_t i = 0; i < n; i++) {
 		const struct lin_op *op = &s->nodes[i].op;
 
-		s->values[op->expected].readers += needs(op) && op->ok;
-		s->values[op->expected].swaps += op->effect == LIN_SWAP;
-		s->values[op->value].writers += sets(op);
+		s->values[op->expected].readers += reads_value(op) && op->ok;
+		s->values[op->expected].cas_ops += op->effect == LIN_CAS;
+		s->values[op->value].writers += writes_value(op);
 	}
 }
 
-static int by_order(const void *a, const void *b)
+static int compare_events(const void *a, const void *b)
 {
 	const struct event *x = a;
 	const struct event *y = b;
@@ -192,27 +192,27 @@ static int by_order(const void *a, const void *b)
 	return (x->order > y->order) - (x->order < y->order);
 }
 
-static void order_events(struct search *s)
+static void build_events(struct search *s)
 {
 	for (uint32_t i = 0; i < s->n_nodes; i++) {
 		const struct lin_op *op = &s->nodes[i].op;
 		uint64_t end = op->returned;
-		enum event_type type = EVENT_ANSWER;
+		enum event_type type = EVENT_RETURN;
 
 		s->events[s->n_events++] = (struct event){2 * (uint64_t)op->invoked, EVENT_CALL, i};
 		if (!op->ok) {
-			end = s->values[op->value].seen_until;
+			end = s->values[op->value].observed_until;
 			type = EVENT_EXPIRY;
 		}
 		if (end != HISTORY_NEVER)
 			s->events[s->n_events++] =
 			    (struct event){2 * end + (type == EVENT_EXPIRY), type, i};
 	}
-	qsort(s->events, s->n_events, sizeof *s->events, by_order);
+	qsort(s->events, s->n_events, sizeof *s->events, compare_events);
 }
 
 /* Assign each operation a slot that no concurrent operation uses, reusing freed slots first. */
-static enum status give_slots(struct search *s)
+static enum status assign_slots(struct search *s)
 {
 	int *unused = malloc((s->n_nodes + 1) * sizeof *unused);
 	size_t n = 0;
@@ -220,7 +220,7 @@ static enum status give_slots(struct search *s)
 	if (unused == NULL)
 		return ST_NOMEM;
 	for (size_t i = 0; i < s->n_events; i++) {
-		struct node *node = &s->nodes[s->events[i].op];
+		struct search_node *node = &s->nodes[s->events[i].op];
 
 		if (s->events[i].type != EVENT_CALL)
 			unused[n++] = node->slot;
@@ -247,20 +247,20 @@ static enum status search_init(struct search *s, const struct lin_op *ops, size_
 	if (s->nodes == NULL || s->values == NULL || s->events == NULL || s->undo == NULL ||
 	    s->choices == NULL)
 		return ST_NOMEM;
-	st = number_values(s, ops, n);
+	st = renumber_values(s, ops, n);
 	if (st != ST_OK)
 		return st;
-	find_views(s);
-	leave_out(s);
-	order_events(s);
-	st = give_slots(s);
+	find_last_observations(s);
+	prune_unobserved(s);
+	build_events(s);
+	st = assign_slots(s);
 	if (st != ST_OK)
 		return st;
 	words = 1 + (s->n_slots + 63) / 64;
-	s->under_way = calloc(s->n_slots + 1, sizeof *s->under_way);
+	s->pending = calloc(s->n_slots + 1, sizeof *s->pending);
 	s->record = calloc(words, sizeof *s->record);
 	memo_init(&s->memo, words);
-	return s->under_way == NULL || s->record == NULL ? ST_NOMEM : ST_OK;
+	return s->pending == NULL || s->record == NULL ? ST_NOMEM : ST_OK;
 }
 
 static void search_close(struct search *s)
@@ -270,193 +270,194 @@ static void search_close(struct search *s)
 	free(s->events);
 	free(s->undo);
 	free(s->choices);
-	free(s->under_way);
+	free(s->pending);
 	free(s->record);
 	memo_close(&s->memo);
 }
 
 /* --- Linearizing and undoing ----------------------------------------------------------------- */
 
-static void note(struct search *s, enum undo_type type, uint32_t what)
+static void push_undo(struct search *s, enum undo_type type, uint32_t arg)
 {
-	s->undo[s->n_undo++] = (struct undo){type, what};
+	s->undo[s->n_undo++] = (struct undo){type, arg};
 }
 
-static bool is_read_called(const struct node *node)
+static bool is_pending_read(const struct search_node *node)
 {
-	return node->op.effect == LIN_READ && !node->done;
+	return node->op.effect == LIN_READ && !node->linearized;
 }
 
 /* Subtract op from the per-value counts. delta is 1, or UINT32_MAX to add it back through unsigned
  * wraparound. */
-static void count_done(struct search *s, const struct lin_op *op, uint32_t one)
+static void subtract_usage(struct search *s, const struct lin_op *op, uint32_t delta)
 {
-	s->values[op->expected].readers -= needs(op) && op->ok ? one : 0;
-	s->values[op->expected].swaps -= op->effect == LIN_SWAP ? one : 0;
-	s->values[op->expected].reads_called -= op->effect == LIN_READ ? one : 0;
-	s->values[op->value].writers -= sets(op) ? one : 0;
+	s->values[op->expected].readers -= reads_value(op) && op->ok ? delta : 0;
+	s->values[op->expected].cas_ops -= op->effect == LIN_CAS ? delta : 0;
+	s->values[op->expected].pending_reads -= op->effect == LIN_READ ? delta : 0;
+	s->values[op->value].writers -= writes_value(op) ? delta : 0;
 }
 
-static void set_done(struct search *s, uint32_t i)
+static void mark_linearized(struct search *s, uint32_t i)
 {
-	assert(!s->nodes[i].done);
-	count_done(s, &s->nodes[i].op, 1);
-	s->nodes[i].done = true;
-	note(s, UNDO_DONE, i);
+	assert(!s->nodes[i].linearized);
+	subtract_usage(s, &s->nodes[i].op, 1);
+	s->nodes[i].linearized = true;
+	push_undo(s, UNDO_LINEARIZE, i);
 }
 
 static void undo_one(struct search *s)
 {
 	const struct undo u = s->undo[--s->n_undo];
-	struct node *node = &s->nodes[u.what];
+	struct search_node *node = &s->nodes[u.arg];
 
 	switch (u.type) {
 	case UNDO_CALL:
-		s->at--;
-		s->under_way[node->slot] = 0;
-		s->values[node->op.expected].reads_called -= is_read_called(node);
+		s->next_event--;
+		s->pending[node->slot] = 0;
+		s->values[node->op.expected].pending_reads -= is_pending_read(node);
 		break;
 	case UNDO_EXPIRY:
-	case UNDO_ANSWER:
+	case UNDO_RETURN:
 		/* An operation that expired without being linearized was subtracted from the
 		 * counts. */
-		if (!node->done)
-			count_done(s, &node->op, UINT32_MAX);
-		s->at--;
-		s->under_way[node->slot] = u.what + 1;
+		if (!node->linearized)
+			subtract_usage(s, &node->op, UINT32_MAX);
+		s->next_event--;
+		s->pending[node->slot] = u.arg + 1;
 		break;
-	case UNDO_DONE:
-		node->done = false;
-		count_done(s, &node->op, UINT32_MAX);
+	case UNDO_LINEARIZE:
+		node->linearized = false;
+		subtract_usage(s, &node->op, UINT32_MAX);
 		break;
 	case UNDO_STATE:
-		s->state = u.what;
+		s->state = u.arg;
 		break;
 	}
 }
 
 /* Linearize every pending read that returned `value`. */
-static void see(struct search *s, uint32_t value)
+static void linearize_reads(struct search *s, uint32_t value)
 {
-	for (size_t i = 0; i < s->n_slots && s->values[value].reads_called > 0; i++) {
-		uint32_t op = s->under_way[i];
+	for (size_t i = 0; i < s->n_slots && s->values[value].pending_reads > 0; i++) {
+		uint32_t op = s->pending[i];
 
-		if (op != 0 && is_read_called(&s->nodes[op - 1]) &&
+		if (op != 0 && is_pending_read(&s->nodes[op - 1]) &&
 		    s->nodes[op - 1].op.expected == value)
-			set_done(s, op - 1);
+			mark_linearized(s, op - 1);
 	}
 }
 
 /* Just before the write `before`, linearize each pending write whose only remaining observers are
  * pending reads, together with those reads (pruning rule 3). */
-static void squeeze(struct search *s, uint32_t before)
+static void linearize_closed_writes(struct search *s, uint32_t before)
 {
 	for (size_t i = 0; i < s->n_slots; i++) {
-		uint32_t op = s->under_way[i];
-		const struct value *v;
+		uint32_t op = s->pending[i];
+		const struct value_usage *v;
 
-		if (op == 0 || op - 1 == before || s->nodes[op - 1].done ||
+		if (op == 0 || op - 1 == before || s->nodes[op - 1].linearized ||
 		    s->nodes[op - 1].op.effect != LIN_WRITE)
 			continue;
 		v = &s->values[s->nodes[op - 1].op.value];
-		if (v->swaps == 0 && v->readers == v->reads_called) {
-			set_done(s, op - 1);
-			see(s, s->nodes[op - 1].op.value);
+		if (v->cas_ops == 0 && v->readers == v->pending_reads) {
+			mark_linearized(s, op - 1);
+			linearize_reads(s, s->nodes[op - 1].op.value);
 		}
 	}
 }
 
 /* Return true if operation i is a write or CAS that may be linearized next. */
-static bool possible(const struct search *s, uint32_t i)
+static bool can_linearize(const struct search *s, uint32_t i)
 {
 	const struct lin_op *op = &s->nodes[i].op;
-	const struct value *now = &s->values[s->state];
-	bool sees = needs(op) && op->ok && op->expected == s->state;
+	const struct value_usage *current = &s->values[s->state];
+	bool observes = reads_value(op) && op->ok && op->expected == s->state;
 
-	if (s->nodes[i].done || !sets(op) || (needs(op) && op->expected != s->state))
+	if (s->nodes[i].linearized || !writes_value(op) ||
+	    (reads_value(op) && op->expected != s->state))
 		return false;
-	return op->value == s->state || now->writers > 0 || now->readers == sees;
+	return op->value == s->state || current->writers > 0 || current->readers == observes;
 }
 
-static void take(struct search *s, uint32_t i)
+static void linearize(struct search *s, uint32_t i)
 {
 	const struct lin_op *op = &s->nodes[i].op;
 
 	if (op->effect == LIN_WRITE)
-		squeeze(s, i);
-	set_done(s, i);
+		linearize_closed_writes(s, i);
+	mark_linearized(s, i);
 	if (op->value != s->state) {
-		note(s, UNDO_STATE, s->state);
+		push_undo(s, UNDO_STATE, s->state);
 		s->state = op->value;
 	}
-	see(s, s->state);
+	linearize_reads(s, s->state);
 }
 
 /* --- Search ---------------------------------------------------------------------------------- */
 
 /* Advance past the next event. Returns false, without advancing, if it is the response of an
  * operation that is not yet linearized. */
-static bool pass(struct search *s)
+static bool advance_event(struct search *s)
 {
-	const struct event *e = &s->events[s->at];
-	struct node *node = &s->nodes[e->op];
+	const struct event *e = &s->events[s->next_event];
+	struct search_node *node = &s->nodes[e->op];
 
 	switch (e->type) {
 	case EVENT_CALL:
-		s->under_way[node->slot] = e->op + 1;
-		s->values[node->op.expected].reads_called += is_read_called(node);
-		note(s, UNDO_CALL, e->op);
-		s->at++;
-		see(s, s->state);
+		s->pending[node->slot] = e->op + 1;
+		s->values[node->op.expected].pending_reads += is_pending_read(node);
+		push_undo(s, UNDO_CALL, e->op);
+		s->next_event++;
+		linearize_reads(s, s->state);
 		return true;
-	case EVENT_ANSWER:
-		if (!node->done)
+	case EVENT_RETURN:
+		if (!node->linearized)
 			return false;
-		note(s, UNDO_ANSWER, e->op);
+		push_undo(s, UNDO_RETURN, e->op);
 		break;
 	case EVENT_EXPIRY:
-		if (!node->done)
-			count_done(s, &node->op, 1);
-		note(s, UNDO_EXPIRY, e->op);
+		if (!node->linearized)
+			subtract_usage(s, &node->op, 1);
+		push_undo(s, UNDO_EXPIRY, e->op);
 		break;
 	}
-	s->under_way[node->slot] = 0;
-	s->at++;
+	s->pending[node->slot] = 0;
+	s->next_event++;
 	return true;
 }
 
 /* Return the n-th candidate to linearize when the search is blocked at the response of operation
  * `blocked`. That operation comes first, then the writers of the value it requires, then all
  * others. Returns the operation index + 1, or 0 if n selects no eligible operation. */
-static uint32_t candidate(const struct search *s, uint32_t asked, uint32_t n)
+static uint32_t nth_candidate(const struct search *s, uint32_t blocked, uint32_t n)
 {
 	uint32_t op;
-	const struct lin_op *need = &s->nodes[asked].op;
-	bool wanted;
+	const struct lin_op *blocked_op = &s->nodes[blocked].op;
+	bool preferred;
 
 	assert(s->n_slots > 0);
-	op = n == 0 ? asked + 1 : s->under_way[(n - 1) % s->n_slots];
-	if (op == 0 || (n > 0 && op - 1 == asked))
+	op = n == 0 ? blocked + 1 : s->pending[(n - 1) % s->n_slots];
+	if (op == 0 || (n > 0 && op - 1 == blocked))
 		return 0;
-	wanted = needs(need) && s->nodes[op - 1].op.value == need->expected;
-	if (n > 0 && wanted != (n <= s->n_slots))
+	preferred = reads_value(blocked_op) && s->nodes[op - 1].op.value == blocked_op->expected;
+	if (n > 0 && preferred != (n <= s->n_slots))
 		return 0;
-	return possible(s, op - 1) ? op : 0;
+	return can_linearize(s, op - 1) ? op : 0;
 }
 
 /* Backtrack to the latest choice point and linearize its next candidate. Returns false if none
  * remains. */
-static bool choose(struct search *s)
+static bool try_next_candidate(struct search *s)
 {
-	struct choice *c = &s->choices[s->n_choices - 1];
+	struct choice_point *c = &s->choices[s->n_choices - 1];
 
 	while (s->n_undo > c->n_undo)
 		undo_one(s);
 	while (c->next <= 2 * s->n_slots) {
-		uint32_t op = candidate(s, s->events[s->at].op, c->next++);
+		uint32_t op = nth_candidate(s, s->events[s->next_event].op, c->next++);
 
 		if (op != 0) {
-			take(s, op - 1);
+			linearize(s, op - 1);
 			return true;
 		}
 	}
@@ -465,31 +466,31 @@ static bool choose(struct search *s)
 
 /* Memoize the current configuration, and set *ret if it was visited before. A full memo ends the
  * search as undecided. */
-static enum status tried(struct search *s, bool *ret)
+static enum status visit_configuration(struct search *s, bool *ret)
 {
 	enum status st;
-	bool fresh;
+	bool added;
 
 	memset(s->record, 0, s->memo.words * sizeof *s->record);
-	s->record[0] = (uint64_t)s->at << 32 | s->state;
+	s->record[0] = (uint64_t)s->next_event << 32 | s->state;
 	for (size_t i = 0; i < s->n_slots; i++) {
-		if (s->under_way[i] != 0 && s->nodes[s->under_way[i] - 1].done)
+		if (s->pending[i] != 0 && s->nodes[s->pending[i] - 1].linearized)
 			s->record[1 + i / 64] |= (uint64_t)1 << i % 64;
 	}
-	st = memo_add(&s->memo, s->record, &fresh);
+	st = memo_add(&s->memo, s->record, &added);
 	if (st == ST_LIMIT) {
-		s->out_of_steps = true;
+		s->memo_full = true;
 		st = ST_OK;
-		fresh = false;
+		added = false;
 	}
 	if (st == ST_OK)
-		*ret = !fresh;
+		*ret = !added;
 	return st;
 }
 
 /* Return true if a successful operation observed a value that is never written. This proves a
  * violation without a search. */
-static bool hopeless(const struct search *s)
+static bool reads_unwritten_value(const struct search *s)
 {
 	for (size_t i = 1; i < s->n_values; i++) {
 		if (s->values[i].readers > 0 && s->values[i].writers == 0)
@@ -498,35 +499,35 @@ static bool hopeless(const struct search *s)
 	return false;
 }
 
-static enum status run(struct search *s, uint64_t *budget, enum lin_verdict *ret)
+static enum status search_run(struct search *s, uint64_t *budget, enum lin_verdict *ret)
 {
-	bool dead = hopeless(s);
+	bool dead_end = reads_unwritten_value(s);
 	enum status st;
 
-	while (s->at < s->n_events || dead) {
-		if (*budget == 0 || s->out_of_steps) {
+	while (s->next_event < s->n_events || dead_end) {
+		if (*budget == 0 || s->memo_full) {
 			*ret = LIN_UNDECIDED;
 			return ST_OK;
 		}
 		--*budget;
-		if (dead && s->n_choices == 0) {
+		if (dead_end && s->n_choices == 0) {
 			*ret = LIN_VIOLATED;
 			return ST_OK;
 		}
-		if (dead) {
-			dead = !choose(s);
-			s->n_choices -= dead;
+		if (dead_end) {
+			dead_end = !try_next_candidate(s);
+			s->n_choices -= dead_end;
 			continue;
 		}
-		if (pass(s))
+		if (advance_event(s))
 			continue;
-		st = tried(s, &dead);
+		st = visit_configuration(s, &dead_end);
 		if (st != ST_OK)
 			return st;
-		if (!dead) {
-			s->choices[s->n_choices++] = (struct choice){s->n_undo, 0};
-			dead = !choose(s);
-			s->n_choices -= dead;
+		if (!dead_end) {
+			s->choices[s->n_choices++] = (struct choice_point){s->n_undo, 0};
+			dead_end = !try_next_candidate(s);
+			s->n_choices -= dead_end;
 		}
 	}
 	*ret = LIN_OK;
@@ -539,7 +540,7 @@ enum status lin_search(const struct lin_op *ops, size_t n, uint64_t *budget, enu
 	enum status st = search_init(&s, ops, n);
 
 	if (st == ST_OK)
-		st = run(&s, budget, ret);
+		st = search_run(&s, budget, ret);
 	search_close(&s);
 	return st;
 }

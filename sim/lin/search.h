@@ -20,7 +20,7 @@
 enum lin_effect {
 	LIN_READ,  /* requires the register to hold `expected` */
 	LIN_WRITE, /* sets the register to `value`; also models delete */
-	LIN_SWAP,  /* requires `expected` and sets `value`; also models create */
+	LIN_CAS,   /* requires `expected` and sets `value`; also models create */
 };
 
 /* An operation on a single register, as input to the linearizability search. */
@@ -31,7 +31,7 @@ struct lin_op {
 	uint32_t value;    /* value written */
 	uint32_t invoked;  /* position of the invocation event */
 	uint32_t returned; /* position of the response event if ok, otherwise HISTORY_NEVER */
-	uint32_t origin;   /* index into history.ops */
+	uint32_t history_index; /* index into history.ops */
 };
 
 /* Decide whether the n operations of one key are linearizable. Each search step decrements *budget,

@@ -13,10 +13,10 @@ struct shrink {
 	size_t n;             /* number of ops */
 	struct lin_op *trial; /* candidate subset being tested */
 	size_t n_trial;
-	uint32_t *units;      /* values, or history indexes of reads */
+	uint32_t *units; /* values, or history indexes of reads */
 	size_t n_units;
-	bool by_value;        /* units holds values */
-	uint64_t budget;      /* steps left for all searches */
+	bool by_value;   /* units holds values */
+	uint64_t budget; /* steps left for all searches */
 };
 
 static enum status is_violated(struct shrink *s, const struct lin_op *ops, size_t n, bool *ret)
@@ -33,7 +33,7 @@ static enum status is_violated(struct shrink *s, const struct lin_op *ops, size_
 
 /* Set s->trial to the history before position `end`. Writes still pending there get an unknown
  * outcome, and pending reads are dropped. */
-static void cut_off(struct shrink *s, uint32_t end)
+static void build_prefix_trial(struct shrink *s, uint32_t end)
 {
 	s->n_trial = 0;
 	for (size_t i = 0; i < s->n; i++) {
@@ -58,7 +58,7 @@ static void keep_trial(struct shrink *s)
 
 /* Truncate the history after the first response that makes it non-linearizable, found by binary
  * search. */
-static enum status cut(struct shrink *s)
+static enum status truncate_at_violation(struct shrink *s)
 {
 	uint32_t low = 0;
 	uint32_t high = 0;
@@ -72,7 +72,7 @@ static enum status cut(struct shrink *s)
 		bool violated;
 		enum status st;
 
-		cut_off(s, middle);
+		build_prefix_trial(s, middle);
 		st = is_violated(s, s->trial, s->n_trial, &violated);
 		if (st != ST_OK)
 			return st;
@@ -81,12 +81,12 @@ static enum status cut(struct shrink *s)
 		else
 			low = middle;
 	}
-	cut_off(s, high);
+	build_prefix_trial(s, high);
 	keep_trial(s);
 	return ST_OK;
 }
 
-static int by_number(const void *a, const void *b)
+static int compare_u32(const void *a, const void *b)
 {
 	const uint32_t *x = a;
 	const uint32_t *y = b;
@@ -94,7 +94,7 @@ static int by_number(const void *a, const void *b)
 	return (*x > *y) - (*x < *y);
 }
 
-static uint32_t value_of(const struct lin_op *op)
+static uint32_t accessed_value(const struct lin_op *op)
 {
 	return op->effect == LIN_READ ? op->expected : op->value;
 }
@@ -109,11 +109,11 @@ static void find_units(struct shrink *s, bool by_value)
 	s->n_units = 0;
 	for (size_t i = 0; i < s->n; i++) {
 		if (by_value)
-			s->units[n++] = value_of(&s->ops[i]);
+			s->units[n++] = accessed_value(&s->ops[i]);
 		else if (s->ops[i].effect == LIN_READ)
-			s->units[n++] = s->ops[i].origin;
+			s->units[n++] = s->ops[i].history_index;
 	}
-	qsort(s->units, n, sizeof *s->units, by_number);
+	qsort(s->units, n, sizeof *s->units, compare_u32);
 	for (size_t i = 0; i < n; i++) {
 		if (i == 0 || s->units[i] != s->units[s->n_units - 1])
 			s->units[s->n_units++] = s->units[i];
@@ -124,9 +124,9 @@ static void find_units(struct shrink *s, bool by_value)
 		const struct lin_op *op = &s->ops[i];
 		uint32_t *unit = NULL;
 
-		if (op->effect == LIN_SWAP)
+		if (op->effect == LIN_CAS)
 			unit =
-			    bsearch(&op->expected, s->units, s->n_units, sizeof *unit, by_number);
+			    bsearch(&op->expected, s->units, s->n_units, sizeof *unit, compare_u32);
 		if (unit == NULL)
 			continue;
 		s->n_units--;
@@ -135,33 +135,33 @@ static void find_units(struct shrink *s, bool by_value)
 }
 
 /* Set s->trial to the operations that do not belong to units [begin, end). */
-static void leave_out(struct shrink *s, size_t begin, size_t end)
+static void build_trial_without(struct shrink *s, size_t begin, size_t end)
 {
 	s->n_trial = 0;
 	for (size_t i = 0; i < s->n; i++) {
 		const struct lin_op *op = &s->ops[i];
-		uint32_t unit = s->by_value ? value_of(op) : op->origin;
+		uint32_t unit = s->by_value ? accessed_value(op) : op->history_index;
 
 		if ((!s->by_value && op->effect != LIN_READ) ||
-		    bsearch(&unit, s->units + begin, end - begin, sizeof unit, by_number) == NULL)
+		    bsearch(&unit, s->units + begin, end - begin, sizeof unit, compare_u32) == NULL)
 			s->trial[s->n_trial++] = *op;
 	}
 }
 
 /* Remove as many units as possible while preserving the violation, halving the batch size on each
  * pass. */
-static enum status thin_out(struct shrink *s, bool by_value)
+static enum status remove_units(struct shrink *s, bool by_value)
 {
 	find_units(s, by_value);
-	for (size_t run = s->n_units; run > 0; run /= 2) {
+	for (size_t batch = s->n_units; batch > 0; batch /= 2) {
 		size_t begin = 0;
 
 		while (begin < s->n_units) {
-			size_t end = begin + run < s->n_units ? begin + run : s->n_units;
+			size_t end = begin + batch < s->n_units ? begin + batch : s->n_units;
 			bool violated;
 			enum status st;
 
-			leave_out(s, begin, end);
+			build_trial_without(s, begin, end);
 			st = is_violated(s, s->trial, s->n_trial, &violated);
 			if (st != ST_OK)
 				return st;
@@ -186,11 +186,11 @@ enum status lin_shrink(struct lin_op *ops, size_t *n)
 	s.trial = malloc((*n + 1) * sizeof *s.trial);
 	s.units = malloc((*n + 1) * sizeof *s.units);
 	if (s.trial != NULL && s.units != NULL)
-		st = cut(&s);
+		st = truncate_at_violation(&s);
 	if (st == ST_OK)
-		st = thin_out(&s, true);
+		st = remove_units(&s, true);
 	if (st == ST_OK)
-		st = thin_out(&s, false);
+		st = remove_units(&s, false);
 	if (st == ST_OK)
 		*n = s.n;
 	free(s.trial);

@@ -8,165 +8,166 @@
 #include "sim/environment/process.h"
 
 enum {
-	STRANGERS = 4000,               /* fits in the kernel's backlog (LISTENER_BACKLOG) */
-	ACCEPT_US = CROWD_TURN_US / 32, /* loop time to admit or reject a connection */
-	PATIENCE_US = 1000000,          /* how long a member waits in the backlog */
-	FIRST_ADDRESS = 1000,           /* members use lower addresses */
+	ATTACKERS = 4000,                    /* fits in the kernel's backlog (LISTENER_BACKLOG) */
+	ACCEPT_US = FLOOD_ITERATION_US / 32, /* loop time to admit or reject a connection */
+	CONNECT_TIMEOUT_US = 1000000,        /* how long a member waits in the backlog */
+	FIRST_ATTACKER_ADDRESS = 1000,       /* members use lower addresses */
 };
 
 /* A connection from an attacker or a member. It holds a limiter slot, waits in the backlog, or is
  * closed. */
-struct caller {
+struct flood_conn {
 	struct queue link;
-	struct place place;
+	struct conn_slot slot;
 	uint32_t address;
 	/* The remaining fields are used only for members. */
-	enum door door;
+	enum flood_conn_status status;
 	int64_t handshake_us;
 	int64_t until_us; /* connect deadline or, once admitted, end of the handshake */
 };
 
-struct crowd {
-	struct places *places;
-	struct queue waiting;
+struct flood {
+	struct conn_limiter *limiter;
+	struct queue backlog;
 	int64_t until_us;
-	struct caller strangers[STRANGERS];
-	struct caller members[SIM_NODES_MAX];
+	struct flood_conn attackers[ATTACKERS];
+	struct flood_conn members[SIM_NODES_MAX];
 };
 
-static bool is_member(const struct caller *caller)
+static bool is_member(const struct flood_conn *conn)
 {
-	return caller->address < FIRST_ADDRESS;
+	return conn->address < FIRST_ATTACKER_ADDRESS;
 }
 
 /* Close a rejected or evicted connection. An attacker reconnects immediately. */
-static void turned_away(struct crowd *c, struct caller *caller)
+static void drop_connection(struct flood *flood, struct flood_conn *conn)
 {
-	places_leave(c->places, &caller->place);
-	queue_remove(&caller->link);
-	if (!is_member(caller))
-		queue_push(&c->waiting, &caller->link);
-	else if (caller->door == DOOR_WAIT)
-		caller->door = DOOR_SHUT;
+	conn_limiter_remove(flood->limiter, &conn->slot);
+	queue_remove(&conn->link);
+	if (!is_member(conn))
+		queue_push(&flood->backlog, &conn->link);
+	else if (conn->status == FLOOD_CONN_PENDING)
+		conn->status = FLOOD_CONN_REJECTED;
 }
 
-void crowd_come(struct node *node, unsigned addresses, int64_t until_us)
+void flood_start(struct node *node, unsigned n_addresses, int64_t until_us)
 {
-	static const struct places_limits limits = {DIST_STRANGERS_MAX, DIST_STRANGERS_MAX,
-	                                            DIST_STRANGERS_PER_ADDRESS, PLACES_GRACE_MS};
-	struct crowd *c = node->crowd;
+	static const struct conn_limits limits = {
+	    DIST_UNAUTHENTICATED_MAX, DIST_UNAUTHENTICATED_MAX, DIST_UNAUTHENTICATED_PER_ADDRESS,
+	    CONN_EVICTION_GRACE_MS};
+	struct flood *flood = node->flood;
 	enum status st;
 
-	if (c != NULL) {
-		c->until_us = until_us > c->until_us ? until_us : c->until_us;
+	if (flood != NULL) {
+		flood->until_us = until_us > flood->until_us ? until_us : flood->until_us;
 		return;
 	}
-	c = calloc(1, sizeof *c);
-	assert(c != NULL && addresses > 0);
-	st = places_new(&limits, &c->places);
+	flood = calloc(1, sizeof *flood);
+	assert(flood != NULL && n_addresses > 0);
+	st = conn_limiter_new(&limits, &flood->limiter);
 	assert(st == ST_OK);
-	queue_init(&c->waiting);
-	c->until_us = until_us;
+	queue_init(&flood->backlog);
+	flood->until_us = until_us;
 	for (unsigned i = 0; i < SIM_NODES_MAX; i++) {
-		queue_init(&c->members[i].link);
-		c->members[i].address = i + 1;
+		queue_init(&flood->members[i].link);
+		flood->members[i].address = i + 1;
 	}
-	for (unsigned i = 0; i < STRANGERS; i++) {
-		c->strangers[i].address = FIRST_ADDRESS + i % addresses;
-		queue_push(&c->waiting, &c->strangers[i].link);
+	for (unsigned i = 0; i < ATTACKERS; i++) {
+		flood->attackers[i].address = FIRST_ATTACKER_ADDRESS + i % n_addresses;
+		queue_push(&flood->backlog, &flood->attackers[i].link);
 	}
-	node->crowd = c;
+	node->flood = flood;
 	process_wake(node);
 }
 
-void crowd_drop(struct node *node)
+void flood_drop_connections(struct node *node)
 {
-	struct crowd *c = node->crowd;
+	struct flood *flood = node->flood;
 
-	for (unsigned i = 0; c != NULL && i < STRANGERS; i++)
-		turned_away(c, &c->strangers[i]);
-	for (unsigned i = 0; c != NULL && i < SIM_NODES_MAX; i++)
-		turned_away(c, &c->members[i]);
+	for (unsigned i = 0; flood != NULL && i < ATTACKERS; i++)
+		drop_connection(flood, &flood->attackers[i]);
+	for (unsigned i = 0; flood != NULL && i < SIM_NODES_MAX; i++)
+		drop_connection(flood, &flood->members[i]);
 }
 
-void crowd_go(struct node *node)
+void flood_stop(struct node *node)
 {
-	if (node->crowd == NULL)
+	if (node->flood == NULL)
 		return;
-	crowd_drop(node);
-	places_free(node->crowd->places);
-	free(node->crowd);
-	node->crowd = NULL;
+	flood_drop_connections(node);
+	conn_limiter_free(node->flood->limiter);
+	free(node->flood);
+	node->flood = NULL;
 }
 
-static void receive(struct crowd *c, struct caller *caller, int64_t now_us)
+static void accept_connection(struct flood *flood, struct flood_conn *conn, int64_t now_us)
 {
-	struct place *leaves;
+	struct conn_slot *evicted;
 
-	queue_remove(&caller->link);
-	if (!places_ask(c->places, caller->address, now_us / 1000, false, &leaves)) {
-		turned_away(c, caller);
+	queue_remove(&conn->link);
+	if (!conn_limiter_admit(flood->limiter, conn->address, now_us / 1000, false, &evicted)) {
+		drop_connection(flood, conn);
 		return;
 	}
-	if (leaves != NULL)
-		turned_away(c, CONTAINER_OF(leaves, struct caller, place));
-	places_enter(c->places, &caller->place, caller->address, now_us / 1000);
-	caller->until_us = now_us + caller->handshake_us;
+	if (evicted != NULL)
+		drop_connection(flood, CONTAINER_OF(evicted, struct flood_conn, slot));
+	conn_limiter_add(flood->limiter, &conn->slot, conn->address, now_us / 1000);
+	conn->until_us = now_us + conn->handshake_us;
 }
 
-int64_t crowd_turn(struct node *node)
+int64_t flood_accept_batch(struct node *node)
 {
-	struct crowd *c = node->crowd;
+	struct flood *flood = node->flood;
 	int64_t now_us = node->world->now_us;
 	struct queue *front;
 
-	if (c == NULL)
+	if (flood == NULL)
 		return 0;
-	if (now_us >= c->until_us) {
-		crowd_go(node);
+	if (now_us >= flood->until_us) {
+		flood_stop(node);
 		return 0;
 	}
-	for (unsigned i = 0; i < PLACES_TURN_MAX && now_us < c->until_us; i++) {
-		front = queue_front(&c->waiting);
+	for (unsigned i = 0; i < CONN_ACCEPT_BATCH_MAX && now_us < flood->until_us; i++) {
+		front = queue_front(&flood->backlog);
 		if (front == NULL)
 			break;
-		receive(c, CONTAINER_OF(front, struct caller, link), now_us);
+		accept_connection(flood, CONTAINER_OF(front, struct flood_conn, link), now_us);
 		now_us += ACCEPT_US;
 	}
 	return now_us - node->world->now_us;
 }
 
-void crowd_call(struct node *node, unsigned from, int64_t handshake_us)
+void flood_connect(struct node *node, unsigned from, int64_t handshake_us)
 {
-	struct crowd *c = node->crowd;
-	struct caller *caller;
+	struct flood *flood = node->flood;
+	struct flood_conn *conn;
 
-	if (c == NULL)
+	if (flood == NULL)
 		return;
-	caller = &c->members[from];
-	caller->door = DOOR_WAIT;
-	caller->handshake_us = handshake_us;
-	caller->until_us = node->world->now_us + PATIENCE_US;
-	queue_push(&c->waiting, &caller->link);
+	conn = &flood->members[from];
+	conn->status = FLOOD_CONN_PENDING;
+	conn->handshake_us = handshake_us;
+	conn->until_us = node->world->now_us + CONNECT_TIMEOUT_US;
+	queue_push(&flood->backlog, &conn->link);
 }
 
-enum door crowd_answer(struct node *node, unsigned from)
+enum flood_conn_status flood_poll_connect(struct node *node, unsigned from)
 {
-	struct crowd *c = node->crowd;
-	struct caller *caller;
-	enum door door;
+	struct flood *flood = node->flood;
+	struct flood_conn *conn;
+	enum flood_conn_status status;
 
-	if (c == NULL)
-		return DOOR_OPEN;
-	caller = &c->members[from];
-	door = caller->door;
-	if (door == DOOR_WAIT) {
-		if (node->world->now_us < caller->until_us)
-			return DOOR_WAIT;
-		door = caller->place.number != 0 ? DOOR_OPEN : DOOR_SHUT;
+	if (flood == NULL)
+		return FLOOD_CONN_ACCEPTED;
+	conn = &flood->members[from];
+	status = conn->status;
+	if (status == FLOOD_CONN_PENDING) {
+		if (node->world->now_us < conn->until_us)
+			return FLOOD_CONN_PENDING;
+		status = conn->slot.id != 0 ? FLOOD_CONN_ACCEPTED : FLOOD_CONN_REJECTED;
 	}
 	/* An authenticated member no longer occupies a slot for unauthenticated connections. */
-	caller->door = DOOR_OPEN;
-	turned_away(c, caller);
-	return door;
+	conn->status = FLOOD_CONN_ACCEPTED;
+	drop_connection(flood, conn);
+	return status;
 }

@@ -12,31 +12,32 @@
 
 enum {
 	/* more source addresses could fill all slots (decision 0013) */
-	CROWD_ADDRESSES_MAX = 7,
-	CROWD_TURN_US = 1000,    /* bound on accept time per loop iteration (net/conn_limiter.h) */
+	FLOOD_ADDRESSES_MAX = 7,
+	FLOOD_ITERATION_US =
+	    1000, /* bound on accept time per loop iteration (net/conn_limiter.h) */
 };
 
 /* Status of a cluster member's attempt to connect to a node during a connection flood. */
-enum door { DOOR_OPEN, DOOR_WAIT, DOOR_SHUT };
+enum flood_conn_status { FLOOD_CONN_ACCEPTED, FLOOD_CONN_PENDING, FLOOD_CONN_REJECTED };
 
 /* Flood the node with connections from n_addresses source addresses until simulation time until_us
  * or flood_stop(). If a flood is already active, only extend it. */
-void crowd_come(struct node *node, unsigned addresses, int64_t until_us);
+void flood_start(struct node *node, unsigned n_addresses, int64_t until_us);
 
 /* End the connection flood on the node, if any, and free its state. */
-void crowd_go(struct node *node);
+void flood_stop(struct node *node);
 /* Close all connections to a flooded node because its process exited. The attackers reconnect. */
-void crowd_drop(struct node *node);
+void flood_drop_connections(struct node *node);
 
 /* Accept one event loop iteration's batch of connections from a flooded node's backlog. Returns the
  * virtual time consumed in microseconds, or 0 if there is no flood. */
-int64_t crowd_turn(struct node *node);
+int64_t flood_accept_batch(struct node *node);
 
 /* Add a connection from the member with index `from` to a flooded node's backlog. Once it is
  * admitted, its handshake takes handshake_us. Does nothing if there is no flood. */
-void crowd_call(struct node *node, unsigned from, int64_t handshake_us);
+void flood_connect(struct node *node, unsigned from, int64_t handshake_us);
 /* Return the status of the connection attempt started by flood_connect(). Any status other than
  * FLOOD_CONN_PENDING ends the attempt. Without a flood, the connection is always accepted. */
-enum door crowd_answer(struct node *node, unsigned from);
+enum flood_conn_status flood_poll_connect(struct node *node, unsigned from);
 
 #endif

@@ -8,18 +8,18 @@
 /* Kill `node` and start a node configured for another cluster under its name. The new seed list
  * names nonexistent nodes, and also `other` if that is a foreign node too. `other` may be NULL.
  * Skipped if the node is down or affected by a conflicting fault. */
-void stranger_come(struct node *node, const struct node *other);
+void foreign_node_start(struct node *node, const struct node *other);
 
 /* Undo foreign_node_start(): restart the original node with its saved disk and configuration. Does
  * nothing if the node was not replaced. */
-void stranger_go(struct node *node);
+void foreign_node_stop(struct node *node);
 
 /* Return the node's own disk: the saved copy while a node from another cluster replaces it,
  * otherwise the disk in use. */
-const struct disk *stranger_home(const struct node *node);
+const struct disk *foreign_node_original_disk(const struct node *node);
 
 /* Fail the run if a node configured for another cluster has joined this one or appears in the Raft
  * configuration of `node`. Call after each event loop iteration. */
-void stranger_turn(const struct node *node);
+void foreign_node_check(const struct node *node);
 
 #endif

@@ -10,33 +10,33 @@
 #include "sim/environment/member.h"
 
 enum {
-	FIRST_MIN_US = 500000, /* early enough to overlap with cluster bootstrap */
-	FIRST_MAX_US = 3000000,
-	AGAIN_US = 300000, /* delay before retrying a failed initialize */
-	BACK_US = 1000000, /* time for nodes to reconnect after a partition */
-	CALLS_MAX = 40,    /* tool calls per session */
-	LOOKS = 4,         /* pings sent to a deleted session */
+	START_MIN_US = 500000, /* early enough to overlap with cluster bootstrap */
+	START_MAX_US = 3000000,
+	RETRY_US = 300000,      /* delay before retrying a failed initialize */
+	RECONNECT_US = 1000000, /* time for nodes to reconnect after a partition */
+	CALLS_MAX = 40,         /* tool calls per session */
+	DELETION_PROBES = 4,    /* pings sent to a deleted session */
 	BODY_MAX = 1024,
 };
 
-void caller_wait(struct caller *c, unsigned part, int64_t us)
+void caller_set_timer(struct caller *c, unsigned timer, int64_t delay_us)
 {
 	struct world *w = c->world;
 
-	world_at(w, w->now_us + us, EVENT_CALLER, c->at * (uint64_t)CALLER_PARTS + part,
-	         ++c->timers[part]);
+	world_schedule(w, w->now_us + delay_us, EVENT_MCP_CLIENT,
+	               c->index * (uint64_t)CALLER_TIMERS + timer, ++c->timers[timer]);
 }
 
-static void wait(struct caller *c, int64_t us)
+static void set_session_timer(struct caller *c, int64_t delay_us)
 {
-	caller_wait(c, CALLER_SELF, us);
+	caller_set_timer(c, CALLER_TIMER_SESSION, delay_us);
 }
 
-void caller_read_event(const struct wire_part *p, struct event_words *ret)
+void caller_parse_event(const struct sim_http_part *p, struct caller_sse_event *ret)
 {
 	const char *line = p->bytes;
 
-	*ret = (struct event_words){.retry_ms = -1};
+	*ret = (struct caller_sse_event){.retry_ms = -1};
 	while (line != NULL && *line != '\0') {
 		const char *end = strchr(line, '\n');
 
@@ -55,21 +55,21 @@ void caller_read_event(const struct wire_part *p, struct event_words *ret)
 
 static void begin_calls(struct caller *c)
 {
-	struct prng *random = &c->world->callers->random;
+	struct prng *random = &c->world->mcp_clients->random;
 
-	c->ending = false;
+	c->deleting = false;
 	c->calls_left = (unsigned)prng_range(random, 1, CALLS_MAX);
 	/* A new client object may reuse an existing session and restart its request IDs. */
 	if (prng_next(random) & 1)
 		c->next_id = 0;
-	for (unsigned i = 0; i < CALLER_CALLS; i++) {
+	for (unsigned i = 0; i < CALLER_CONCURRENCY; i++) {
 		c->calls[i].ended = false; /* do not repeat a call from the previous session */
-		tool_call_wait(&c->calls[i], prng_range(random, 0, AGAIN_US));
+		tool_call_set_timer(&c->calls[i], prng_range(random, 0, RETRY_US));
 	}
-	wait(c, AGAIN_US);
+	set_session_timer(c, RETRY_US);
 }
 
-static void say_hello(struct caller *c)
+static void send_initialize(struct caller *c)
 {
 	struct buf body;
 
@@ -78,129 +78,131 @@ static void say_hello(struct caller *c)
 	           "{\"jsonrpc\":\"2.0\",\"id\":%" PRIu64 ",\"method\":\"initialize\",\"params\":"
 	           "{\"protocolVersion\":\"%s\",\"capabilities\":{\"elicitation\":{}}}}",
 	           c->next_id++, mcp_version_name(c->version));
-	wire_ask(&c->wire, &(struct wire_words){.verb = VERB_POST, .body = buf_text(&body)});
+	sim_http_send(&c->conn, &(struct sim_http_request){.http_method = HTTP_METHOD_POST,
+	                                                   .body = buf_text(&body)});
 	buf_close(&body);
 }
 
-static void say(struct caller *c, enum http_verb verb, const char *body)
+static void send_request(struct caller *c, enum http_request_method method, const char *body)
 {
-	wire_ask(&c->wire, &(struct wire_words){.verb = verb,
-	                                        .version = mcp_version_name(c->version),
-	                                        .session = c->session,
-	                                        .body = body});
+	sim_http_send(&c->conn, &(struct sim_http_request){.http_method = method,
+	                                                   .version = mcp_version_name(c->version),
+	                                                   .session = c->session,
+	                                                   .body = body});
 }
 
-static void look(struct caller *c)
+static void send_probe(struct caller *c)
 {
-	say(c, VERB_POST, "{\"jsonrpc\":\"2.0\",\"id\":0,\"method\":\"ping\"}");
+	send_request(c, HTTP_METHOD_POST, "{\"jsonrpc\":\"2.0\",\"id\":0,\"method\":\"ping\"}");
 }
 
-static void take_hello(struct caller *c, const struct wire_part *p)
+static void on_initialize_response(struct caller *c, const struct sim_http_part *p)
 {
-	if (p->news != WIRE_ANSWER || p->code != 200 || p->session[0] == '\0') {
-		wait(c, AGAIN_US);
+	if (p->type != SIM_HTTP_RESPONSE || p->code != 200 || p->session[0] == '\0') {
+		set_session_timer(c, RETRY_US);
 		return;
 	}
 	(void)snprintf(c->session, sizeof c->session, "%s", p->session);
-	world_tell(c->world, NULL, "session", "c%u: %s", c->at + 1, c->session);
+	world_trace(c->world, NULL, "session", "c%u: %s", c->index + 1, c->session);
 	begin_calls(c);
-	if (mcp_resumes(c->version))
-		feed_begin(&c->feed);
+	if (mcp_supports_resumption(c->version))
+		caller_stream_start(&c->stream);
 }
 
 /* Handle the response to a ping on a deleted session, which no node may accept. */
-static void take_look(struct caller *c, const struct wire_part *p)
+static void on_probe_response(struct caller *c, const struct sim_http_part *p)
 {
-	if (p->news == WIRE_ANSWER && p->code == 200)
+	if (p->type == SIM_HTTP_RESPONSE && p->code == 200)
 		world_fail(c->world, CHECK_CALL_SESSION, "session %s was deleted, and goes on",
 		           c->session);
-	if (--c->looks == 0)
+	if (--c->probes_left == 0)
 		c->session[0] = '\0';
-	wait(c, 0);
+	set_session_timer(c, 0);
 }
 
-static void take_deleted(struct caller *c, const struct wire_part *p)
+static void on_delete_response(struct caller *c, const struct sim_http_part *p)
 {
-	if (p->news == WIRE_ANSWER && p->code == 404 && c->wire.tries == 1)
+	if (p->type == SIM_HTTP_RESPONSE && p->code == 404 && c->conn.attempts == 1)
 		world_fail(c->world, CHECK_CALL_SESSION, "session %s lives, and is unknown",
 		           c->session);
-	world_tell(c->world, NULL, "session", "c%u: %s ends: %u", c->at + 1, c->session, p->code);
-	if (p->news == WIRE_ANSWER && p->code == 202)
-		c->looks = LOOKS;
+	world_trace(c->world, NULL, "session", "c%u: %s ends: %u", c->index + 1, c->session,
+	            p->code);
+	if (p->type == SIM_HTTP_RESPONSE && p->code == 202)
+		c->probes_left = DELETION_PROBES;
 	else
 		c->session[0] = '\0'; /* abandon the session, which may still exist */
-	wait(c, 0);
+	set_session_timer(c, 0);
 }
 
-static void on_told(struct wire *wire, const struct wire_part *p)
+static void on_session_response(struct sim_http_conn *conn, const struct sim_http_part *p)
 {
-	struct caller *c = CONTAINER_OF(wire, struct caller, wire);
+	struct caller *c = CONTAINER_OF(conn, struct caller, conn);
 
-	if (p->news == WIRE_BEGIN || p->news == WIRE_EVENT)
+	if (p->type == SIM_HTTP_STREAM_BEGIN || p->type == SIM_HTTP_STREAM_EVENT)
 		world_fail(c->world, CHECK_CALL_STREAM, "what has one answer becomes a stream");
-	else if (c->looks > 0)
-		take_look(c, p);
-	else if (c->ending)
-		take_deleted(c, p);
+	else if (c->probes_left > 0)
+		on_probe_response(c, p);
+	else if (c->deleting)
+		on_delete_response(c, p);
 	else
-		take_hello(c, p);
+		on_initialize_response(c, p);
 }
 
 static bool is_busy(const struct caller *c)
 {
-	for (unsigned i = 0; i < CALLER_CALLS; i++) {
-		if (c->calls[i].state != CALL_RESTS)
+	for (unsigned i = 0; i < CALLER_CONCURRENCY; i++) {
+		if (c->calls[i].state != TOOL_CALL_IDLE)
 			return true;
 	}
 	return false;
 }
 
-static void act(struct caller *c)
+static void on_session_timer(struct caller *c)
 {
-	if (!wire_is_free(&c->wire))
+	if (!sim_http_is_idle(&c->conn))
 		return;
-	if (c->looks > 0) {
-		look(c);
+	if (c->probes_left > 0) {
+		send_probe(c);
 	} else if (c->version == MCP_2026_07_28) {
 		if (c->calls_left == 0)
 			begin_calls(c);
 	} else if (c->session[0] == '\0') {
-		c->ending = false;
-		say_hello(c);
+		c->deleting = false;
+		send_initialize(c);
 	} else if (c->calls_left > 0 || is_busy(c)) {
-		wait(c, AGAIN_US);
+		set_session_timer(c, RETRY_US);
 	} else {
-		c->ending = true;
-		feed_end(&c->feed);
-		say(c, VERB_DELETE, NULL);
+		c->deleting = true;
+		caller_stream_stop(&c->stream);
+		send_request(c, HTTP_METHOD_DELETE, NULL);
 	}
 }
 
 /* --- Client set ------------------------------------------------------------------------------ */
 
-void callers_act(struct world *w, uint64_t who, uint64_t timer)
+void callers_on_timer(struct world *w, uint64_t timer_id, uint64_t generation)
 {
-	struct caller *c = &w->callers->list[who / CALLER_PARTS];
-	const uint64_t part = who % CALLER_PARTS;
+	struct caller *c = &w->mcp_clients->list[timer_id / CALLER_TIMERS];
+	const uint64_t kind = timer_id % CALLER_TIMERS;
 
-	if (timer != c->timers[part])
+	if (generation != c->timers[kind])
 		return;
-	switch (part) {
-	case CALLER_SELF:
-		act(c);
+	switch (kind) {
+	case CALLER_TIMER_SESSION:
+		on_session_timer(c);
 		break;
-	case CALLER_READS:
-		feed_read(&c->feed);
+	case CALLER_TIMER_READ:
+		caller_stream_connect(&c->stream);
 		break;
-	case CALLER_WRITES:
-		feed_write(&c->feed);
+	case CALLER_TIMER_WRITE:
+		caller_stream_append(&c->stream);
 		break;
 	default:
-		tool_call_act(&c->calls[part]);
+		tool_call_on_timer(&c->calls[kind]);
 	}
 }
 
-static bool all_serve(const struct world *w)
+static bool all_nodes_serving(const struct world *w)
 {
 	for (unsigned i = 0; i < w->n; i++) {
 		if (w->nodes[i].state != PROCESS_UP ||
@@ -212,47 +214,47 @@ static bool all_serve(const struct world *w)
 
 /* Return true if a quorum of nodes has been in the majority partition for at least RECONNECT_US. A
  * node that has just returned needs that time to reconnect. */
-static bool is_settled(struct world *w)
+static bool has_stable_quorum(struct world *w)
 {
-	struct electorate e;
+	struct member_set e;
 	unsigned settled = 0;
 
-	member_electorate(w, &e);
+	member_set_current(w, &e);
 	for (unsigned i = 0; i < w->n; i++) {
 		if ((w->checks->clique >> i & 1) == 0)
-			w->callers->apart_us[i] = w->now_us;
-		settled += w->callers->apart_us[i] + BACK_US < w->now_us;
+			w->mcp_clients->isolated_us[i] = w->now_us;
+		settled += w->mcp_clients->isolated_us[i] + RECONNECT_US < w->now_us;
 	}
-	return settled >= e.needed;
+	return settled >= e.quorum;
 }
 
-void callers_watch(struct world *w)
+void callers_sample_availability(struct world *w)
 {
-	const bool electable = live_electable(w);
-	const bool settled = is_settled(w);
+	const bool electable = liveness_can_elect(w);
+	const bool settled = has_stable_quorum(w);
 
-	if (!all_serve(w))
-		w->callers->unserved_us = w->now_us;
-	if (!electable || !settled || !wires_reach(w, w->checks->clique))
-		w->callers->outage_us = w->now_us;
+	if (!all_nodes_serving(w))
+		w->mcp_clients->not_serving_us = w->now_us;
+	if (!electable || !settled || !sim_http_any_reachable(w, w->checks->clique))
+		w->mcp_clients->outage_us = w->now_us;
 }
 
 void callers_tick(struct world *w)
 {
-	struct callers *all = w->callers;
+	struct callers *all = w->mcp_clients;
 
-	callers_watch(w);
+	callers_sample_availability(w);
 	for (unsigned i = 0; i < all->n; i++) {
-		for (unsigned k = 0; k < CALLER_CALLS; k++)
+		for (unsigned k = 0; k < CALLER_CONCURRENCY; k++)
 			tool_call_tick(&all->list[i].calls[k]);
 	}
 }
 
 void callers_start(struct world *w)
 {
-	for (unsigned i = 0; i < w->callers->n; i++)
-		wait(&w->callers->list[i],
-		     prng_range(&w->callers->random, FIRST_MIN_US, FIRST_MAX_US));
+	for (unsigned i = 0; i < w->mcp_clients->n; i++)
+		set_session_timer(&w->mcp_clients->list[i],
+		                  prng_range(&w->mcp_clients->random, START_MIN_US, START_MAX_US));
 }
 
 /* Choose a random protocol version, favoring 2025-11-25 because its clients resume streams. */
@@ -266,8 +268,8 @@ static enum mcp_version choose_version(struct prng *random)
 
 void callers_check(struct world *w)
 {
-	for (unsigned i = 0; i < w->callers->n; i++)
-		feed_check(&w->callers->list[i].feed);
+	for (unsigned i = 0; i < w->mcp_clients->n; i++)
+		caller_stream_check(&w->mcp_clients->list[i].stream);
 }
 
 struct callers *callers_new(struct world *w)
@@ -275,18 +277,19 @@ struct callers *callers_new(struct world *w)
 	struct callers *all = calloc(1, sizeof *all);
 
 	assert(all != NULL);
-	all->random = world_stream(w->plan.seed, 34);
+	all->random = world_derive_prng(w->plan.seed, 34);
 	all->n = w->plan.mcp ? (unsigned)prng_range(&all->random, 2, CALLERS_MAX) : 0;
 	for (unsigned i = 0; i < all->n; i++) {
 		struct caller *c = &all->list[i];
 
-		c->at = i;
+		c->index = i;
 		c->world = w;
 		c->version = choose_version(&all->random);
 		c->balancer = (enum balancer)(prng_next(&all->random) % BALANCERS);
-		c->wire = (struct wire){.told = on_told, .world = w, .balancer = c->balancer};
-		feed_init(&c->feed, c);
-		for (unsigned k = 0; k < CALLER_CALLS; k++)
+		c->conn = (struct sim_http_conn){
+		    .on_part = on_session_response, .world = w, .balancer = c->balancer};
+		caller_stream_init(&c->stream, c);
+		for (unsigned k = 0; k < CALLER_CONCURRENCY; k++)
 			tool_call_init(&c->calls[k], c);
 	}
 	return all;
@@ -295,9 +298,9 @@ struct callers *callers_new(struct world *w)
 void callers_free(struct callers *all)
 {
 	for (unsigned i = 0; i < all->n; i++) {
-		wire_close(&all->list[i].wire);
-		feed_end(&all->list[i].feed);
-		for (unsigned k = 0; k < CALLER_CALLS; k++)
+		sim_http_close(&all->list[i].conn);
+		caller_stream_stop(&all->list[i].stream);
+		for (unsigned k = 0; k < CALLER_CONCURRENCY; k++)
 			tool_call_close(&all->list[i].calls[k]);
 	}
 	free(all);

@@ -16,93 +16,93 @@
 
 enum {
 	CALLERS_MAX = 8,
-	CALLER_CALLS = 2,       /* concurrent tool calls per client */
-	CALLER_STATE_MAX = 192, /* buffer size for a requestState or task ID */
-	CALLER_PATIENCE_US =
+	CALLER_CONCURRENCY = 2, /* concurrent tool calls per client */
+	CALLER_TOKEN_MAX = 192, /* buffer size for a requestState or task ID */
+	CALLER_TIMEOUT_US =
 	    15000000, /* shorter than the SDKs' timeout, longer than any tool runs */
 };
 
 enum tool_call_state {
-	CALL_RESTS,   /* waiting to start the next call */
-	CALL_ASKS,    /* a request is in flight or its stream is open */
-	CALL_RETURNS, /* waiting to resume the stream, send input or poll the task */
+	TOOL_CALL_IDLE,    /* waiting to start the next call */
+	TOOL_CALL_ACTIVE,  /* a request is in flight or its stream is open */
+	TOOL_CALL_WAITING, /* waiting to resume the stream, send input or poll the task */
 };
 
 struct caller;
 
 /* The timers of a simulated MCP client, one per concurrent activity. Values below
  * CALLER_CONCURRENCY belong to its tool calls. */
-enum caller_part {
-	CALLER_SELF = CALLER_CALLS, /* creates and deletes the session */
-	CALLER_READS,               /* reconnects to the session's GET stream */
-	CALLER_WRITES,              /* appends an event to that stream */
-	CALLER_PARTS
+enum caller_timer {
+	CALLER_TIMER_SESSION = CALLER_CONCURRENCY, /* creates and deletes the session */
+	CALLER_TIMER_READ,                         /* reconnects to the session's GET stream */
+	CALLER_TIMER_WRITE,                        /* appends an event to that stream */
+	CALLER_TIMERS
 };
 
 /* Workload for the standalone GET stream of an MCP session: a writer appends numbered events, and
  * the client verifies that it receives them in order. */
-struct feed {
+struct caller_stream {
 	struct caller *caller;
-	struct wire wire;
-	struct state_call call; /* store request that appends the next event */
-	uint64_t number;        /* number of the event being appended */
-	bool writes;            /* an append is in flight */
-	bool stale;             /* that append belongs to a session that has ended */
-	uint64_t written;       /* number of events appended */
-	int64_t written_us;     /* time of the latest append */
-	uint64_t heard;         /* number of events the client has received */
-	bool over;              /* reading and writing are disabled */
-	bool streams;
-	unsigned refused;
+	struct sim_http_conn conn;
+	struct state_write call; /* store request that appends the next event */
+	uint64_t number;         /* number of the event being appended */
+	bool write_pending;      /* an append is in flight */
+	bool stale;              /* that append belongs to a session that has ended */
+	uint64_t written;        /* number of events appended */
+	int64_t written_us;      /* time of the latest append */
+	uint64_t received;       /* number of events the client has received */
+	bool stopped;            /* reading and writing are disabled */
+	bool streaming;
+	unsigned rejections;
 	int64_t retry_us;
-	char last[EVENT_ID_MAX]; /* empty if none was received */
+	char last_event_id[SSE_EVENT_ID_MAX]; /* empty if none was received */
 };
 
 /* Client-side state of one simulated tools/call, from the first request to the final response. */
 struct tool_call {
 	struct caller *caller;
 	enum tool_call_state state;
-	struct wire wire; /* carries the request and its response */
-	struct wire side; /* carries elicitation responses and cancellations */
-	uint64_t number;  /* call number from tools_new_call() */
-	uint64_t id;      /* JSON-RPC ID of the latest request */
-	int64_t begun_us;
-	int64_t patient_us; /* start time plus any time the client spent offline */
-	int64_t ended_us;   /* when the final response arrived */
-	uint64_t memory;    /* newest tool state the client had seen at the start */
-	bool returns;       /* the current request is a GET that resumes the stream */
-	bool streams;       /* the response is an SSE stream */
-	bool ended;         /* the final response has arrived */
-	bool silenced;      /* a POST on side_conn was not accepted */
-	bool cancelled;     /* the client canceled the call */
-	bool answers;       /* 2026-07-28: an input response is ready for the task */
-	const char *failed; /* NULL unless the client gave up */
-	unsigned refused;   /* consecutive failed attempts to resume */
-	unsigned asked;     /* number of elicitations received */
-	unsigned variant;   /* variant of the last elicitation; see tools_expected_input() */
-	double progress;    /* latest progress value received */
+	struct sim_http_conn conn;      /* carries the request and its response */
+	struct sim_http_conn side_conn; /* carries elicitation responses and cancellations */
+	uint64_t number;                /* call number from tools_new_call() */
+	uint64_t id;                    /* JSON-RPC ID of the latest request */
+	int64_t started_us;
+	int64_t timeout_base_us;    /* start time plus any time the client spent offline */
+	int64_t ended_us;           /* when the final response arrived */
+	uint64_t state_generation;  /* newest tool state the client had seen at the start */
+	bool resuming;              /* the current request is a GET that resumes the stream */
+	bool streaming;             /* the response is an SSE stream */
+	bool ended;                 /* the final response has arrived */
+	bool side_post_failed;      /* a POST on side_conn was not accepted */
+	bool cancelled;             /* the client canceled the call */
+	bool input_ready;           /* 2026-07-28: an input response is ready for the task */
+	const char *failure_reason; /* NULL unless the client gave up */
+	unsigned rejections;        /* consecutive failed attempts to resume */
+	unsigned elicitations;      /* number of elicitations received */
+	unsigned variant; /* variant of the last elicitation; see tools_expected_input() */
+	double progress;  /* latest progress value received */
 	int64_t retry_us;
-	char last[EVENT_ID_MAX];      /* empty if none was received */
-	char place[CALLER_STATE_MAX]; /* 2026-07-28: requestState, task ID or empty */
-	bool is_task;                 /* resume_token is a task ID */
+	char last_event_id[SSE_EVENT_ID_MAX]; /* empty if none was received */
+	char resume_token[CALLER_TOKEN_MAX];  /* 2026-07-28: requestState, task ID or empty */
+	bool is_task;                         /* resume_token is a task ID */
 };
 
 /* One simulated MCP client, with its session and its concurrent tool calls. */
 struct caller {
 	struct world *world;
-	unsigned at; /* index into callers.list */
+	unsigned index; /* index into callers.list */
 	enum mcp_version version;
 	enum balancer balancer;
-	struct wire wire; /* carries initialize, ping and DELETE requests */
-	struct feed feed;
-	char session[64];              /* session ID, or empty */
-	bool ending;                   /* deletion of the session has been requested */
-	unsigned looks;                /* pings still to send to verify the deletion */
-	uint64_t timers[CALLER_PARTS]; /* current generation; older timer events are ignored */
-	uint64_t next_id;              /* next JSON-RPC request ID */
-	uint64_t memory;               /* newest tool state this client has seen */
-	unsigned calls_left;           /* calls still to make in this session */
-	struct tool_call calls[CALLER_CALLS];
+	struct sim_http_conn conn; /* carries initialize, ping and DELETE requests */
+	struct caller_stream stream;
+	char session[64];               /* session ID, or empty */
+	bool deleting;                  /* deletion of the session has been requested */
+	unsigned probes_left;           /* pings still to send to verify the deletion */
+	uint64_t timers[CALLER_TIMERS]; /* current generation; older timer events are ignored */
+	uint64_t next_id;               /* next JSON-RPC request ID */
+	uint64_t state_generation;      /* newest tool state this client has seen */
+	unsigned calls_left;            /* calls still to make in this session */
+	struct tool_call calls[CALLER_CONCURRENCY];
 };
 
 /* All simulated MCP clients of a run, and the cluster availability data used to decide whether a
@@ -111,9 +111,9 @@ struct callers {
 	struct prng random;
 	struct caller list[CALLERS_MAX];
 	unsigned n;
-	int64_t outage_us; /* last time there was no stable, reachable quorum */
-	int64_t apart_us[SIM_NODES_MAX]; /* last time each node was outside the majority */
-	int64_t unserved_us;             /* last time any node was not serving */
+	int64_t outage_us;                  /* last time there was no stable, reachable quorum */
+	int64_t isolated_us[SIM_NODES_MAX]; /* last time each node was outside the majority */
+	int64_t not_serving_us;             /* last time any node was not serving */
 };
 
 /* Create a random number of simulated MCP clients, or none if the plan disables MCP. Release them
@@ -125,13 +125,13 @@ void callers_free(struct callers *all);
 
 /* Schedule the first request of each simulated MCP client. */
 void callers_start(struct world *w);
-/* Handle a timer of a simulated MCP client (EVENT_CALLER). timer_id is the client's index *
+/* Handle a timer of a simulated MCP client (EVENT_MCP_CLIENT). timer_id is the client's index *
  * CALLER_TIMERS plus an enum caller_timer. The event is ignored if the timer has been rearmed since
  * `generation`. */
-void callers_act(struct world *w, uint64_t who, uint64_t timer);
+void callers_on_timer(struct world *w, uint64_t timer_id, uint64_t generation);
 /* Record whether the cluster has a stable quorum and whether all nodes are serving. Called on every
  * tick and also when a fault begins, because it may end before the next tick. */
-void callers_watch(struct world *w);
+void callers_sample_availability(struct world *w);
 
 /* Sample the cluster's availability and check all tool calls for timeouts. Called periodically. */
 void callers_tick(struct world *w);
@@ -141,37 +141,37 @@ void callers_check(struct world *w);
 
 /* Arm one of the client's timers (enum caller_timer, or a tool call index) to fire after delay_us,
  * replacing its previous deadline. */
-void caller_wait(struct caller *c, unsigned part, int64_t us);
-/* The parsed fields of one server-sent event, as written by event_put(). */
-struct event_words {
-	char id[EVENT_ID_MAX]; /* empty if absent */
-	int64_t retry_ms;      /* negative if absent */
-	const char *data;      /* NUL-terminated, points into the parsed input; NULL if absent */
+void caller_set_timer(struct caller *c, unsigned timer, int64_t delay_us);
+/* The parsed fields of one server-sent event, as written by sse_append_event(). */
+struct caller_sse_event {
+	char id[SSE_EVENT_ID_MAX]; /* empty if absent */
+	int64_t retry_ms;          /* negative if absent */
+	const char *data; /* NUL-terminated, points into the parsed input; NULL if absent */
 };
 
 /* Parse the server-sent event in p into *ret. ret->data points into p. */
-void caller_read_event(const struct wire_part *p, struct event_words *ret);
+void caller_parse_event(const struct sim_http_part *p, struct caller_sse_event *ret);
 
 /* Session GET stream (session_stream.c) */
 
 /* Initialize the GET stream workload of client c in the stopped state. */
-void feed_init(struct feed *f, struct caller *c);
+void caller_stream_init(struct caller_stream *stream, struct caller *c);
 
 /* Start appending to and reading from the GET stream of the client's new session. */
-void feed_begin(struct feed *f);
+void caller_stream_start(struct caller_stream *stream);
 
 /* Open the session's GET stream, resuming from the last event ID if there is one. Does nothing if
  * already connected or stopped. */
-void feed_read(struct feed *f);
+void caller_stream_connect(struct caller_stream *stream);
 
 /* Append the next numbered event to the session's GET stream through a random node. */
-void feed_write(struct feed *f);
+void caller_stream_append(struct caller_stream *stream);
 
 /* Stop appending events and close the client's GET stream. */
-void feed_end(struct feed *f);
+void caller_stream_stop(struct caller_stream *stream);
 /* Fail the run if the client is connected to its GET stream but has not received a committed event
  * in time. */
-void feed_check(const struct feed *f);
+void caller_stream_check(const struct caller_stream *stream);
 
 /* --- Tool calls (tool_call.c) ---------------------------------------------------------------- */
 
@@ -180,7 +180,7 @@ void tool_call_init(struct tool_call *t, struct caller *c);
 
 /* Handle the call's timer: start a new call if idle, interrupt an active call, or continue a
  * waiting one. */
-void tool_call_act(struct tool_call *t);
+void tool_call_on_timer(struct tool_call *t);
 
 /* Fail the call if it has timed out; otherwise check that it is not stuck. Called periodically. */
 void tool_call_tick(struct tool_call *t);
@@ -188,39 +188,39 @@ void tool_call_tick(struct tool_call *t);
 /* Close the call's simulated HTTP connections. */
 void tool_call_close(struct tool_call *t);
 /* Schedule tool_call_on_timer() after delay_us, replacing the previous deadline. */
-void tool_call_wait(struct tool_call *t, int64_t us);
+void tool_call_set_timer(struct tool_call *t, int64_t delay_us);
 /* Record the call's final JSON-RPC response and, unless the call was canceled, validate it. */
-void tool_call_take_end(struct tool_call *t, const json_t *message);
+void tool_call_complete(struct tool_call *t, const json_t *message);
 /* Abandon the call without a response and schedule the next one. Unless it was canceled, check that
  * the failure was permitted. `reason` must be a static string. */
-void tool_call_fail(struct tool_call *t, const char *why);
+void tool_call_fail(struct tool_call *t, const char *reason);
 /* Validate and record an elicitation request for the call. Returns the value that the simulated
  * user enters. */
-uint64_t tool_call_answer(struct tool_call *t, const json_t *question);
+uint64_t tool_call_on_elicitation(struct tool_call *t, const json_t *request);
 
 /* --- Sessionless tool calls, MCP 2026-07-28 (tool_call_modern.c) ----------------------------- */
 
 /* Send a sessionless tools/call request. If the server has requested input, include the
  * requestState and the input response. */
-void modern_call(struct tool_call *t);
+void modern_call_send(struct tool_call *t);
 /* Handle the JSON-RPC response to a sessionless tools/call or task request: an input request, a
  * task status or the final result. */
-void modern_take(struct tool_call *t, const json_t *message);
+void modern_call_on_response(struct tool_call *t, const json_t *message);
 /* Handle a sessionless request that ended without a result, by scheduling a retry or failing the
  * call. `code` is the HTTP status, or 0 if the connection closed. */
-void modern_stop(struct tool_call *t, unsigned code);
+void modern_call_on_error(struct tool_call *t, unsigned code);
 /* Continue a sessionless call: resend it with the requested input, or poll, update or occasionally
  * cancel its task. */
-void modern_return(struct tool_call *t);
+void modern_call_continue(struct tool_call *t);
 
 /* Checkers (checkers/call.c) */
 
 /* Fail the run if a call's final response is inconsistent with what the tool actually did. `text`
  * is the result text or, if is_error, the JSON-RPC error message. */
 void check_call_ended(const struct tool_call *t, const char *text, bool is_error);
-void check_call_failed(const struct tool_call *t, const char *why);
+void check_call_failed(const struct tool_call *t, const char *reason);
 /* Fail the run if a read-only call has received nothing for too long, although its client is
  * connected and the cluster is healthy. */
-void check_call_waits(const struct tool_call *t);
+void check_call_not_stuck(const struct tool_call *t);
 
 #endif

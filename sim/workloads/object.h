@@ -10,75 +10,76 @@
 #include "sim/world.h"
 #include "store/objects.h"
 
-enum thing_kind { THING_SESSION, THING_CAS, THING_KINDS };
+enum sim_object_kind { SIM_OBJECT_SESSION, SIM_OBJECT_CAS, SIM_OBJECT_KINDS };
 
 enum {
-	THINGS_MAX = 2048,  /* objects per run */
-	THING_STREAMS = 2,  /* streams per session, numbered from 1 */
-	THING_EVENTS = 128, /* events per stream over the session's lifetime */
-	THING_KEEPS = 6,    /* events retained per stream */
+	SIM_OBJECTS_MAX = 2048,  /* objects per run */
+	SIM_OBJECT_STREAMS = 2,  /* streams per session, numbered from 1 */
+	SIM_OBJECT_EVENTS = 128, /* events per stream over the session's lifetime */
+	SIM_OBJECT_RETAINED = 6, /* events retained per stream */
 };
 
 /* A short-lived session created by the simulated clients, and what they know about it. */
-struct thing {
-	enum thing_kind kind;
+struct sim_object {
+	enum sim_object_kind kind;
 	struct session_id id;
-	uint64_t create; /* ID of the operation that creates the object */
-	uint64_t writes; /* counter for the sequence numbers of its writes */
-	uint64_t ttl_ms; /* 0 if the object never expires */
-	bool made;       /* its creation was acknowledged */
-	bool over;       /* it is known to be gone, or its creation did not succeed */
+	uint64_t create_op; /* ID of the operation that creates the object */
+	uint64_t writes;    /* counter for the sequence numbers of its writes */
+	uint64_t ttl_ms;    /* 0 if the object never expires */
+	bool created;       /* its creation was acknowledged */
+	bool retired;       /* it is known to be gone, or its creation did not succeed */
 
 	/* The latest values returned to any client. */
-	uint64_t revision;            /* THING_CAS */
-	uint64_t next[THING_STREAMS]; /* next event number of each stream */
+	uint64_t revision;                 /* SIM_OBJECT_CAS */
+	uint64_t next[SIM_OBJECT_STREAMS]; /* next event number of each stream */
 };
 
 /* A stream event as read from one node's store. */
-struct thing_event {
+struct sim_object_event {
 	uint64_t number;
 	uint64_t revision;
 	uint64_t op; /* ID of the operation that appended the event */
 };
 
 /* The state of a workload session as read from one node's store. */
-struct thing_seen {
+struct sim_object_view {
 	bool present;
 	uint64_t epoch;
 	uint64_t revision;
 	int64_t active_ms;
 	int64_t ttl_ms;
-	uint64_t value; /* THING_CAS: the operation that wrote it */
+	uint64_t value; /* SIM_OBJECT_CAS: the operation that wrote it */
 	uint64_t first; /* oldest retained event number, or 0 if the stream does not exist */
 	uint64_t next;  /* next event number, or 0 if the stream does not exist */
 	size_t n_events;
-	struct thing_event events[THING_KEEPS];
+	struct sim_object_event events[SIM_OBJECT_RETAINED];
 	bool torn; /* a value was read that no operation wrote */
 };
 
 /* Create the empty table of workload objects for a run. Release it with sim_objects_free(). */
-struct things *things_new(struct world *w);
+struct sim_objects *sim_objects_new(struct world *w);
 
 /* Free the table of workload objects. Accepts NULL. */
-void things_free(struct things *things);
+void sim_objects_free(struct sim_objects *objects);
 
 /* Return the workload object with the given 1-based number, or NULL if there is none. */
-const struct thing *things_at(const struct world *w, uint64_t number);
+const struct sim_object *sim_objects_get(const struct world *w, uint64_t number);
 
 /* Return the number of workload objects generated so far in this run. */
-uint64_t things_count(const struct world *w);
+uint64_t sim_objects_count(const struct world *w);
 
 /* Generate a random operation that creates a workload object or uses an existing one. Sets the
  * kind, target object and arguments of op. */
-void things_choose(struct world *w, struct op *op);
+void sim_objects_generate_op(struct world *w, struct op *op);
 /* If op takes a session owner as an argument, set it to the node that op is being sent to. */
-void things_address(struct world *w, struct op *op);
+void sim_objects_set_owner(struct world *w, struct op *op);
 /* Update the clients' shared knowledge of an object from a finished operation. `observed` is the
  * result of a successful read and may otherwise be NULL. */
-void things_learn(struct world *w, const struct op *op, const struct thing_seen *seen);
+void sim_objects_record_result(struct world *w, const struct op *op,
+                               const struct sim_object_view *observed);
 
 /* Read a session, including the events of stream numbers[0] after event numbers[1]. */
-void things_look(const struct store *store, const struct thing *t, const uint64_t numbers[2],
-                 struct thing_seen *ret);
+void sim_object_read(const struct store *store, const struct sim_object *object,
+                     const uint64_t args[2], struct sim_object_view *ret);
 
 #endif

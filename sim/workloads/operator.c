@@ -9,268 +9,270 @@
 #include "sim/environment/process.h"
 
 enum {
-	WISHES_MAX = 8,             /* maximum number of queued commands */
-	PATIENCE_US = 12000000,     /* a command is abandoned after this time */
-	AGAIN_MIN_US = 200000,      /* minimum delay between attempts */
-	AGAIN_MAX_US = 1500000,     /* maximum delay between attempts */
-	STUCK_US = 5000000,         /* a change without progress is canceled after this time */
-	SAFE_PAUSE_US = 8000000,    /* no removal or demotion this soon after disk damage */
-	AFTER_HEALING_US = 3000000, /* retries continue this long after faults are healed */
+	JOBS_MAX = 8,                 /* maximum number of queued commands */
+	JOB_TIMEOUT_US = 12000000,    /* a command is abandoned after this time */
+	RETRY_MIN_US = 200000,        /* minimum delay between attempts */
+	RETRY_MAX_US = 1500000,       /* maximum delay between attempts */
+	STUCK_US = 5000000,           /* a change without progress is canceled after this time */
+	DAMAGE_COOLDOWN_US = 8000000, /* no removal or demotion this soon after disk damage */
+	HEAL_GRACE_US = 3000000,      /* retries continue this long after faults are healed */
 };
 
 /* A queued operator command and its retry state. */
-struct wish {
+struct operator_job {
 	bool used;
-	bool asked;      /* submitted to a node, which has not replied yet */
-	uint64_t number; /* matches replies to this job */
-	struct order order;
-	unsigned subject; /* index of the affected node, or w->n if none */
-	int64_t next_us;  /* time of the next attempt */
-	int64_t until_us; /* when the command is abandoned */
+	bool in_flight; /* submitted to a node, which has not replied yet */
+	uint64_t id;    /* matches replies to this job */
+	struct membership_command command;
+	unsigned subject;    /* index of the affected node, or w->n if none */
+	int64_t next_us;     /* time of the next attempt */
+	int64_t deadline_us; /* when the command is abandoned */
 };
 
-struct orders {
+struct sim_operator {
 	struct prng random;
-	struct wish wishes[WISHES_MAX];
-	uint64_t numbers;
-	uint64_t plan;   /* ID of the membership plan active at the last tick, or 0 */
-	uint64_t shape;  /* hash of the Raft configuration at the last tick */
-	int64_t plan_us; /* when the plan last made progress */
+	struct operator_job jobs[JOBS_MAX];
+	uint64_t last_job_id;
+	uint64_t plan;        /* ID of the membership plan active at the last tick, or 0 */
+	uint64_t config_hash; /* hash of the Raft configuration at the last tick */
+	int64_t progress_us;  /* when the plan last made progress */
 };
 
 /* Callback context of a submitted operator command. */
-struct asking {
+struct submit_context {
 	struct world *w;
 	struct node *node;
-	uint64_t number;
+	uint64_t job_id;
 };
 
 static const struct {
-	enum order_type type;
+	enum membership_command_type type;
 	enum plan_kind kind;
 } kinds[FAULT_KINDS] = {
-    [FAULT_MEMBER_JOIN] = {ORDER_PLAN, PLAN_JOIN},
-    [FAULT_MEMBER_STANDBY] = {ORDER_PLAN, PLAN_STANDBY},
-    [FAULT_MEMBER_REPLACE] = {ORDER_PLAN, PLAN_REPLACE},
-    [FAULT_MEMBER_PROMOTE] = {ORDER_PLAN, PLAN_PROMOTE},
-    [FAULT_MEMBER_DEMOTE] = {ORDER_PLAN, PLAN_DEMOTE},
-    [FAULT_MEMBER_LEAVE] = {ORDER_PLAN, PLAN_LEAVE},
-    [FAULT_MEMBER_CANCEL] = {ORDER_CANCEL, PLAN_NONE},
-    [FAULT_MEMBER_LEAD] = {ORDER_TRANSFER, PLAN_NONE},
+    [FAULT_MEMBER_JOIN] = {MEMBERSHIP_CMD_PLAN, PLAN_JOIN},
+    [FAULT_MEMBER_STANDBY] = {MEMBERSHIP_CMD_PLAN, PLAN_STANDBY},
+    [FAULT_MEMBER_REPLACE] = {MEMBERSHIP_CMD_PLAN, PLAN_REPLACE},
+    [FAULT_MEMBER_PROMOTE] = {MEMBERSHIP_CMD_PLAN, PLAN_PROMOTE},
+    [FAULT_MEMBER_DEMOTE] = {MEMBERSHIP_CMD_PLAN, PLAN_DEMOTE},
+    [FAULT_MEMBER_LEAVE] = {MEMBERSHIP_CMD_PLAN, PLAN_LEAVE},
+    [FAULT_MEMBER_CANCEL] = {MEMBERSHIP_CMD_CANCEL, PLAN_NONE},
+    [FAULT_MEMBER_LEAD] = {MEMBERSHIP_CMD_TRANSFER, PLAN_NONE},
 };
 
-static struct wish *add(struct world *w, enum order_type type, enum plan_kind kind,
-                        unsigned subject)
+static struct operator_job *add_job(struct world *w, enum membership_command_type type,
+                                    enum plan_kind kind, unsigned subject)
 {
-	struct orders *o = w->orders;
+	struct sim_operator *o = w->operator_state;
 
-	for (unsigned i = 0; i < WISHES_MAX; i++) {
-		struct wish *wish = &o->wishes[i];
+	for (unsigned i = 0; i < JOBS_MAX; i++) {
+		struct operator_job *job = &o->jobs[i];
 
-		if (wish->used)
+		if (job->used)
 			continue;
-		*wish = (struct wish){.used = true,
-		                      .number = ++o->numbers,
-		                      .order = {.type = type, .kind = kind},
-		                      .subject = subject,
-		                      .next_us = w->now_us,
-		                      .until_us = w->now_us + PATIENCE_US};
+		*job = (struct operator_job){.used = true,
+		                             .id = ++o->last_job_id,
+		                             .command = {.type = type, .kind = kind},
+		                             .subject = subject,
+		                             .next_us = w->now_us,
+		                             .deadline_us = w->now_us + JOB_TIMEOUT_US};
 		if (subject < w->n)
-			memcpy(wish->order.subject, w->nodes[subject].name, NODE_NAME_MAX);
-		return wish;
+			memcpy(job->command.subject, w->nodes[subject].name, NODE_NAME_MAX);
+		return job;
 	}
 	return NULL;
 }
 
-void operator_wants(struct world *w, const struct plan_fault *f)
+void operator_enqueue(struct world *w, const struct plan_fault *f)
 {
-	struct wish *wish = add(w, kinds[f->kind].type, kinds[f->kind].kind, f->a - 1);
+	struct operator_job *job = add_job(w, kinds[f->kind].type, kinds[f->kind].kind, f->a - 1);
 
-	if (wish != NULL && f->kind == FAULT_MEMBER_REPLACE)
-		memcpy(wish->order.other, w->nodes[f->b - 1].name, NODE_NAME_MAX);
+	if (job != NULL && f->kind == FAULT_MEMBER_REPLACE)
+		memcpy(job->command.other, w->nodes[f->b - 1].name, NODE_NAME_MAX);
 }
 
 /* --- Manual steps ---------------------------------------------------------------------------- */
 
-static bool admits(const struct wish *wish)
+static bool adds_member(const struct operator_job *job)
 {
-	return wish->order.type == ORDER_PLAN &&
-	       (wish->order.kind == PLAN_JOIN || wish->order.kind == PLAN_STANDBY ||
-	        wish->order.kind == PLAN_REPLACE);
+	return job->command.type == MEMBERSHIP_CMD_PLAN &&
+	       (job->command.kind == PLAN_JOIN || job->command.kind == PLAN_STANDBY ||
+	        job->command.kind == PLAN_REPLACE);
 }
 
-static bool lets_go(const struct wish *wish)
+static bool removes_or_demotes(const struct operator_job *job)
 {
-	return wish->order.type == ORDER_PLAN &&
-	       (wish->order.kind == PLAN_LEAVE || wish->order.kind == PLAN_DEMOTE ||
-	        wish->order.kind == PLAN_REPLACE);
+	return job->command.type == MEMBERSHIP_CMD_PLAN &&
+	       (job->command.kind == PLAN_LEAVE || job->command.kind == PLAN_DEMOTE ||
+	        job->command.kind == PLAN_REPLACE);
 }
 
-static void set_aside(struct node *node)
+static void reset_data_dir(struct node *node)
 {
-	process_die(node, true, false);
-	world_tell(node->world, node, "operator", "moves the directory aside");
-	process_know_everybody(node);
-	node->aside = true;
+	process_kill(node, true, false);
+	world_trace(node->world, node, "operator", "moves the directory aside");
+	process_seed_with_all_nodes(node);
+	node->discard_data_dir = true;
 	process_start_in(node, 0);
 }
 
 /* Return true if no disk is damaged or was damaged recently. A lost disk, detected or not, uses up
  * the failure tolerance needed to remove a voter. */
-static bool is_safe(const struct world *w)
+static bool is_removal_safe(const struct world *w)
 {
 	for (unsigned i = 0; i < w->n; i++) {
-		if (w->nodes[i].aside || disk_rotten(&w->nodes[i].disk))
+		if (w->nodes[i].discard_data_dir || disk_is_corrupt(&w->nodes[i].disk))
 			return false;
 	}
-	return w->now_us - check_damaged_us(w) >= SAFE_PAUSE_US;
+	return w->now_us - check_last_data_loss_us(w) >= DAMAGE_COOLDOWN_US;
 }
 
 /* --- Commands -------------------------------------------------------------------------------- */
 
-static void again(struct world *w, struct wish *wish)
+static void schedule_retry(struct world *w, struct operator_job *job)
 {
-	wish->asked = false;
-	wish->next_us = w->now_us + prng_range(&w->orders->random, AGAIN_MIN_US, AGAIN_MAX_US);
+	job->in_flight = false;
+	job->next_us =
+	    w->now_us + prng_range(&w->operator_state->random, RETRY_MIN_US, RETRY_MAX_US);
 }
 
-static struct wish *wish_of(struct orders *o, uint64_t number)
+static struct operator_job *find_job(struct sim_operator *o, uint64_t id)
 {
-	for (unsigned i = 0; i < WISHES_MAX; i++) {
-		if (o->wishes[i].used && o->wishes[i].number == number)
-			return &o->wishes[i];
+	for (unsigned i = 0; i < JOBS_MAX; i++) {
+		if (o->jobs[i].used && o->jobs[i].id == id)
+			return &o->jobs[i];
 	}
 	return NULL;
 }
 
-static void answered(void *arg, enum status st, const char *text)
+static void on_command_reply(void *arg, enum status st, const char *text)
 {
-	struct asking *a = arg;
-	struct world *w = a->w;
-	struct wish *wish = wish_of(w->orders, a->number);
+	struct submit_context *ctx = arg;
+	struct world *w = ctx->w;
+	struct operator_job *job = find_job(w->operator_state, ctx->job_id);
 
-	world_note(w, 700, a->number, st);
-	world_tell(w, a->node, "operator", "is told %s: %s", status_name(st), text);
-	if (a->node->dead)
+	world_hash_event(w, 700, ctx->job_id, st);
+	world_trace(w, ctx->node, "operator", "is told %s: %s", status_name(st), text);
+	if (ctx->node->dead)
 		st = ST_UNKNOWN;
-	free(a);
-	if (wish == NULL)
+	free(ctx);
+	if (job == NULL)
 		return;
 	if (st == ST_OK || st == ST_EXISTS || st == ST_INVALID || st == ST_LIMIT ||
-	    (st == ST_NOT_FOUND && wish->order.type == ORDER_CANCEL)) {
-		w->stats.orders += st == ST_OK;
-		wish->used = false;
+	    (st == ST_NOT_FOUND && job->command.type == MEMBERSHIP_CMD_CANCEL)) {
+		w->stats.membership_commands += st == ST_OK;
+		job->used = false;
 		return;
 	}
 	/* Follow the advice in the error: a removed member needs an empty data directory to
 	 * rejoin. */
-	if (st == ST_REFUSED && admits(wish) && strstr(text, "was a member before") != NULL)
-		set_aside(&w->nodes[wish->subject]);
-	again(w, wish);
+	if (st == ST_REFUSED && adds_member(job) && strstr(text, "was a member before") != NULL)
+		reset_data_dir(&w->nodes[job->subject]);
+	schedule_retry(w, job);
 }
 
-static struct node *any_node(struct world *w)
+static struct node *choose_serving_node(struct world *w)
 {
-	unsigned first = (unsigned)(prng_next(&w->orders->random) % w->n);
+	unsigned first = (unsigned)(prng_next(&w->operator_state->random) % w->n);
 
 	for (unsigned i = 0; i < w->n; i++) {
 		struct node *node = &w->nodes[(first + i) % w->n];
 
-		if (node->state == PROCESS_UP && !node->paused && !process_away(node) &&
+		if (node->state == PROCESS_UP && !node->paused && !process_is_stalled(node) &&
 		    core_may_serve(node->core))
 			return node;
 	}
 	return NULL;
 }
 
-static void ask(struct world *w, struct wish *wish)
+static void submit_job(struct world *w, struct operator_job *job)
 {
-	struct node *node = any_node(w);
-	struct asking *a;
+	struct node *node = choose_serving_node(w);
+	struct submit_context *ctx;
 
-	if (admits(wish) && w->nodes[wish->subject].removed &&
-	    w->nodes[wish->subject].state == PROCESS_DOWN && !w->nodes[wish->subject].aside)
-		set_aside(&w->nodes[wish->subject]);
-	if (node == NULL || (lets_go(wish) && !is_safe(w))) {
-		again(w, wish);
+	if (adds_member(job) && w->nodes[job->subject].removed &&
+	    w->nodes[job->subject].state == PROCESS_DOWN &&
+	    !w->nodes[job->subject].discard_data_dir)
+		reset_data_dir(&w->nodes[job->subject]);
+	if (node == NULL || (removes_or_demotes(job) && !is_removal_safe(w))) {
+		schedule_retry(w, job);
 		return;
 	}
-	a = malloc(sizeof *a);
-	assert(a != NULL);
-	*a = (struct asking){w, node, wish->number};
-	wish->asked = true;
-	world_tell(w, node, "operator", "orders change %u (kind %u) of %s %s",
-	           (unsigned)wish->order.type, (unsigned)wish->order.kind, wish->order.subject,
-	           wish->order.other);
-	core_order(node->core, &wish->order, answered, a);
+	ctx = malloc(sizeof *ctx);
+	assert(ctx != NULL);
+	*ctx = (struct submit_context){w, node, job->id};
+	job->in_flight = true;
+	world_trace(w, node, "operator", "orders change %u (kind %u) of %s %s",
+	            (unsigned)job->command.type, (unsigned)job->command.kind, job->command.subject,
+	            job->command.other);
+	core_change_membership(node->core, &job->command, on_command_reply, ctx);
 	process_wake(node);
 }
 
 /* Cancel a membership change that has made no progress for STUCK_US. A change whose node is
  * permanently down waits forever unless the operator intervenes. */
-static void watch_change(struct world *w)
+static void cancel_stuck_change(struct world *w)
 {
-	struct orders *o = w->orders;
-	const struct raft_view *view = member_view(w);
+	struct sim_operator *o = w->operator_state;
+	const struct raft_view *view = member_latest_view(w);
 	uint64_t plan = view == NULL ? 0 : view->plan.id;
-	uint64_t shape = view == NULL ? 0 : member_hash(view);
+	uint64_t config_hash = view == NULL ? 0 : member_config_hash(view);
 
-	if (plan == 0 || plan != o->plan || shape != o->shape) {
+	if (plan == 0 || plan != o->plan || config_hash != o->config_hash) {
 		o->plan = plan;
-		o->shape = shape;
-		o->plan_us = w->now_us;
-	} else if (w->now_us - o->plan_us >= STUCK_US) {
-		o->plan_us = w->now_us;
-		(void)add(w, ORDER_CANCEL, PLAN_NONE, w->n);
+		o->config_hash = config_hash;
+		o->progress_us = w->now_us;
+	} else if (w->now_us - o->progress_us >= STUCK_US) {
+		o->progress_us = w->now_us;
+		(void)add_job(w, MEMBERSHIP_CMD_CANCEL, PLAN_NONE, w->n);
 	}
 }
 
 /* Return true if the job should be dropped because the grace period after healing all faults has
  * passed. Cancellations are exempt. */
-static bool is_too_late(const struct world *w, const struct wish *wish)
+static bool is_past_heal_grace(const struct world *w, const struct operator_job *job)
 {
-	return w->healed && wish->order.type != ORDER_CANCEL &&
-	       w->now_us - w->healed_us >= AFTER_HEALING_US;
+	return w->healed && job->command.type != MEMBERSHIP_CMD_CANCEL &&
+	       w->now_us - w->healed_us >= HEAL_GRACE_US;
 }
 
-void operator_act(struct world *w)
+void operator_tick(struct world *w)
 {
-	watch_change(w);
-	for (unsigned i = 0; i < WISHES_MAX; i++) {
-		struct wish *wish = &w->orders->wishes[i];
+	cancel_stuck_change(w);
+	for (unsigned i = 0; i < JOBS_MAX; i++) {
+		struct operator_job *job = &w->operator_state->jobs[i];
 
-		if (!wish->used || wish->asked || wish->next_us > w->now_us)
+		if (!job->used || job->in_flight || job->next_us > w->now_us)
 			continue;
-		if (wish->until_us <= w->now_us || is_too_late(w, wish))
-			wish->used = false;
+		if (job->deadline_us <= w->now_us || is_past_heal_grace(w, job))
+			job->used = false;
 		else
-			ask(w, wish);
+			submit_job(w, job);
 	}
 }
 
 bool operator_busy(const struct world *w)
 {
-	const struct raft_view *view = member_view(w);
+	const struct raft_view *view = member_latest_view(w);
 
-	for (unsigned i = 0; i < WISHES_MAX; i++) {
-		const struct wish *wish = &w->orders->wishes[i];
+	for (unsigned i = 0; i < JOBS_MAX; i++) {
+		const struct operator_job *job = &w->operator_state->jobs[i];
 
-		if (wish->used && (wish->asked || w->healed))
+		if (job->used && (job->in_flight || w->healed))
 			return true;
 	}
 	return view != NULL && view->plan.id != 0;
 }
 
-struct orders *operator_new(struct world *w)
+struct sim_operator *operator_new(struct world *w)
 {
-	struct orders *o = calloc(1, sizeof *o);
+	struct sim_operator *o = calloc(1, sizeof *o);
 
 	assert(o != NULL);
-	o->random = world_stream(w->plan.seed, 6);
+	o->random = world_derive_prng(w->plan.seed, 6);
 	return o;
 }
 
-void operator_free(struct orders *o)
+void operator_free(struct sim_operator *o)
 {
 	free(o);
 }

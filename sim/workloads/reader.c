@@ -13,23 +13,23 @@
 
 enum {
 	READERS = 4,
-	READ_US = 300,           /* delay between a reply and the next request */
-	PATIENCE_US = 2000000,   /* how long to wait for a reply */
-	RETURN_MIN_US = 20000,
-	RETURN_MAX_US = 300000,
-	EVENTS_BYTES = 20,       /* fits one or two events */
-	LATE_THING_PERCENT = 30, /* chance of moving to a newer session after a timeout */
+	READ_US = 300,              /* delay between a reply and the next request */
+	REPLY_TIMEOUT_US = 2000000, /* how long to wait for a reply */
+	RECONNECT_MIN_US = 20000,
+	RECONNECT_MAX_US = 300000,
+	REPLY_BYTES_MAX = 20, /* fits one or two events */
+	SWITCH_PERCENT = 30,  /* chance of moving to a newer session after a timeout */
 };
 
 struct reader {
-	unsigned at;     /* index into readers.list */
-	uint64_t thing;  /* object number of the session being followed, or 0 */
+	unsigned index;  /* index into readers.list */
+	uint64_t object; /* object number of the session being followed, or 0 */
 	uint32_t stream; /* stream number within the session */
 	uint64_t after;  /* number of the last event received */
 	struct node *node;
-	uint64_t attempt; /* incremented per request to invalidate older replies and timers */
-	bool asked;       /* a request is awaiting its reply */
-	bool fresh;       /* the first read on a new node must be linearizable */
+	uint64_t attempt;   /* incremented per request to invalidate older replies and timers */
+	bool in_flight;     /* a request is awaiting its reply */
+	bool needs_confirm; /* the first read on a new node must be linearizable */
 };
 
 struct readers {
@@ -37,184 +37,186 @@ struct readers {
 	struct reader list[READERS];
 };
 
-static uint64_t ticket_of(const struct reader *r)
+static uint64_t request_ticket(const struct reader *r)
 {
-	return r->attempt << 8 | r->at;
+	return r->attempt << 8 | r->index;
 }
 
-static void wait(struct world *w, struct reader *r, int64_t us)
+static void set_timer(struct world *w, struct reader *r, int64_t delay_us)
 {
-	world_at(w, w->now_us + us, EVENT_READER, r->at, r->attempt);
+	world_schedule(w, w->now_us + delay_us, EVENT_READER, r->index, r->attempt);
 }
 
 /* Disconnect the reader and schedule a connection to a random node after a short delay. */
-static void leave(struct world *w, struct reader *r)
+static void schedule_reconnect(struct world *w, struct reader *r)
 {
-	r->asked = false;
+	r->in_flight = false;
 	r->node = NULL;
 	r->attempt++;
-	wait(w, r, prng_range(&w->readers->random, RETURN_MIN_US, RETURN_MAX_US));
+	set_timer(w, r, prng_range(&w->readers->random, RECONNECT_MIN_US, RECONNECT_MAX_US));
 }
 
-static bool is_up(const struct node *n)
+static bool is_responsive(const struct node *n)
 {
-	return n->state == PROCESS_UP && !n->paused && !process_away(n);
+	return n->state == PROCESS_UP && !n->paused && !process_is_stalled(n);
 }
 
-static bool connect_to(struct world *w, struct reader *r)
+static bool connect_random_node(struct world *w, struct reader *r)
 {
 	struct node *n = &w->nodes[prng_next(&w->readers->random) % w->n];
 
-	if (!is_up(n))
+	if (!is_responsive(n))
 		return false;
 	r->node = n;
-	r->fresh = true;
+	r->needs_confirm = true;
 	return true;
 }
 
 /* Choose a stream of a live session, preferring the newest sessions because they are the most
  * active. Returns false if none was chosen. */
-static bool choose(struct world *w, struct reader *r)
+static bool choose_stream(struct world *w, struct reader *r)
 {
 	struct prng *p = &w->readers->random;
-	const uint64_t n = things_count(w);
+	const uint64_t n = sim_objects_count(w);
 
 	for (uint64_t i = 0; i < 8 && i < n; i++) {
-		const struct thing *t = things_at(w, n - i);
+		const struct sim_object *t = sim_objects_get(w, n - i);
 
-		if (t->kind != THING_SESSION || !t->made || t->over || world_chance(p, 30))
+		if (t->kind != SIM_OBJECT_SESSION || !t->created || t->retired ||
+		    world_chance(p, 30))
 			continue;
-		r->thing = n - i;
-		r->stream = 1 + (uint32_t)(prng_next(p) % THING_STREAMS);
+		r->object = n - i;
+		r->stream = 1 + (uint32_t)(prng_next(p) % SIM_OBJECT_STREAMS);
 		r->after = 0;
 		return true;
 	}
 	return false;
 }
 
-static void ask(struct world *w, struct reader *r)
+static void send_follow(struct world *w, struct reader *r)
 {
-	const struct thing *t = things_at(w, r->thing);
+	const struct sim_object *t = sim_objects_get(w, r->object);
 	struct node *n = r->node;
-	struct port_request *q;
+	struct ipc_request *q;
 
 	r->attempt++;
-	r->asked = true;
-	q = port_request_new(PORT_FOLLOW, ticket_of(r), NULL, 0);
+	r->in_flight = true;
+	q = ipc_request_new(IPC_FOLLOW, request_ticket(r), NULL, 0);
 	assert(q != NULL);
 	q->id = t->id;
 	q->stream = r->stream;
 	q->after = r->after;
-	q->max = EVENTS_BYTES;
-	q->confirm = r->fresh;
-	port_take(n->port, q);
+	q->max = REPLY_BYTES_MAX;
+	q->confirm = r->needs_confirm;
+	ipc_handle_request(n->ipc, q);
 	process_wake(n);
 	/* The request may have completed or been rejected synchronously. */
-	if (r->asked)
-		wait(w, r, PATIENCE_US);
+	if (r->in_flight)
+		set_timer(w, r, REPLY_TIMEOUT_US);
 }
 
-static void forget(struct reader *r)
+static void cancel_follow(struct reader *r)
 {
-	struct port_request *q = port_request_new(PORT_FORGET, ticket_of(r), NULL, 0);
+	struct ipc_request *q = ipc_request_new(IPC_CANCEL, request_ticket(r), NULL, 0);
 
 	assert(q != NULL);
-	port_take(r->node->port, q);
+	ipc_handle_request(r->node->ipc, q);
 }
 
 /* Fail the run if the reader's node already has the event that the reader is waiting for. */
 static void check_waiting(struct world *w, const struct reader *r)
 {
-	const struct thing *t = things_at(w, r->thing);
+	const struct sim_object *t = sim_objects_get(w, r->object);
 	const struct streams *streams = store_streams(core_store(r->node->core), &t->id);
 	struct stream_view view;
 
-	if (!r->fresh && streams != NULL && streams_get(streams, r->stream, &view) == ST_OK &&
-	    view.next > r->after + 1)
+	if (!r->needs_confirm && streams != NULL &&
+	    streams_get(streams, r->stream, &view) == ST_OK && view.next > r->after + 1)
 		world_fail(w, CHECK_STREAM,
 		           "%s has event %" PRIu64 " of stream %u of thing %" PRIu64
 		           ", and a reader who has %" PRIu64 " waits for it",
-		           r->node->name, view.next - 1, r->stream, r->thing, r->after);
+		           r->node->name, view.next - 1, r->stream, r->object, r->after);
 }
 
-void readers_act(struct world *w, unsigned reader, uint64_t attempt)
+void readers_on_timer(struct world *w, unsigned reader, uint64_t attempt)
 {
 	struct reader *r = &w->readers->list[reader];
 
 	if (attempt != r->attempt)
 		return;
-	if (r->asked && !is_up(r->node)) {
-		leave(w, r);
+	if (r->in_flight && !is_responsive(r->node)) {
+		schedule_reconnect(w, r);
 		return;
 	}
-	if (r->asked) {
+	if (r->in_flight) {
 		/* The request timed out, which is normal on an idle stream. */
 		check_waiting(w, r);
-		forget(r);
-		r->asked = false;
-		if (r->fresh || world_chance(&w->readers->random, LATE_THING_PERCENT))
-			r->thing = 0;
+		cancel_follow(r);
+		r->in_flight = false;
+		if (r->needs_confirm || world_chance(&w->readers->random, SWITCH_PERCENT))
+			r->object = 0;
 	}
-	if ((r->thing == 0 && !choose(w, r)) || (r->node == NULL && !connect_to(w, r)))
-		leave(w, r);
+	if ((r->object == 0 && !choose_stream(w, r)) ||
+	    (r->node == NULL && !connect_random_node(w, r)))
+		schedule_reconnect(w, r);
 	else
-		ask(w, r);
+		send_follow(w, r);
 }
 
-static void take_events(struct world *w, struct reader *r, const struct port_reply *reply)
+static void receive_events(struct world *w, struct reader *r, const struct ipc_reply *reply)
 {
 	struct cursor c = cursor_of(reply->bytes, reply->len);
 	struct bytes_view event;
 	uint64_t number;
 	uint64_t op;
 
-	while (port_next_event(&c, &number, &event)) {
+	while (ipc_next_event(&c, &number, &event)) {
 		if (number != r->after + 1)
 			world_fail(w, CHECK_STREAM,
 			           "%s tells a reader of stream %u of thing %" PRIu64
 			           " event %" PRIu64 " behind event %" PRIu64,
-			           r->node->name, r->stream, r->thing, number, r->after);
+			           r->node->name, r->stream, r->object, number, r->after);
 		r->after = number;
 		if (event.len != sizeof op)
 			continue;
 		memcpy(&op, event.at, sizeof op);
-		check_followed(w, r->thing, r->stream, number, op);
-		w->stats.followed++;
+		check_delivered_event(w, r->object, r->stream, number, op);
+		w->stats.events_delivered++;
 	}
 }
 
-void readers_told(struct node *node, struct port_reply *reply)
+void readers_on_reply(struct node *node, struct ipc_reply *reply)
 {
 	const uint64_t ticket = reply->ticket;
 	struct world *w = node->world;
 	struct reader *r = &w->readers->list[ticket & 0xFF];
 
-	if (!w->failed && r->asked && r->node == node && ticket == ticket_of(r) &&
-	    process_effect(node)) {
-		r->asked = false;
-		r->fresh = r->fresh && reply->outcome == PORT_REFUSED;
-		world_note(w, 420, ticket, reply->outcome);
-		if (reply->outcome == PORT_EVENTS)
-			take_events(w, r, reply);
-		else if (reply->outcome == PORT_GONE)
+	if (!w->failed && r->in_flight && r->node == node && ticket == request_ticket(r) &&
+	    process_fault_point(node)) {
+		r->in_flight = false;
+		r->needs_confirm = r->needs_confirm && reply->outcome == IPC_REJECTED;
+		world_hash_event(w, 420, ticket, reply->outcome);
+		if (reply->outcome == IPC_EVENTS)
+			receive_events(w, r, reply);
+		else if (reply->outcome == IPC_TRIMMED)
 			r->after = reply->first - 1;
-		else if (reply->outcome != PORT_REFUSED)
-			r->thing = 0;
-		if (reply->outcome == PORT_REFUSED)
-			leave(w, r);
+		else if (reply->outcome != IPC_REJECTED)
+			r->object = 0;
+		if (reply->outcome == IPC_REJECTED)
+			schedule_reconnect(w, r);
 		else
-			wait(w, r, READ_US);
+			set_timer(w, r, READ_US);
 	}
 	free(reply);
 }
 
-void readers_lost(struct node *node)
+void readers_on_node_down(struct node *node)
 {
 	struct world *w = node->world;
 
 	for (unsigned i = 0; i < READERS; i++) {
 		if (w->readers->list[i].node == node)
-			leave(w, &w->readers->list[i]);
+			schedule_reconnect(w, &w->readers->list[i]);
 	}
 }
 
@@ -223,7 +225,7 @@ void readers_check(struct world *w)
 	for (unsigned i = 0; i < READERS; i++) {
 		const struct reader *r = &w->readers->list[i];
 
-		if (r->asked && is_up(r->node))
+		if (r->in_flight && is_responsive(r->node))
 			check_waiting(w, r);
 	}
 }
@@ -231,7 +233,7 @@ void readers_check(struct world *w)
 void readers_start(struct world *w)
 {
 	for (unsigned i = 0; i < READERS; i++)
-		leave(w, &w->readers->list[i]);
+		schedule_reconnect(w, &w->readers->list[i]);
 }
 
 struct readers *readers_new(struct world *w)
@@ -239,9 +241,9 @@ struct readers *readers_new(struct world *w)
 	struct readers *r = calloc(1, sizeof *r);
 
 	assert(r != NULL);
-	r->random = world_stream(w->plan.seed, 17);
+	r->random = world_derive_prng(w->plan.seed, 17);
 	for (unsigned i = 0; i < READERS; i++)
-		r->list[i].at = i;
+		r->list[i].index = i;
 	return r;
 }
 

@@ -6,7 +6,7 @@
 
 #include "sim/world.h"
 
-struct port_reply;
+struct ipc_reply;
 struct readers;
 
 /* Create the simulated stream readers of a run. Release them with readers_free(). */
@@ -20,13 +20,13 @@ void readers_start(struct world *w);
 
 /* Handle a stream reader's timer (EVENT_READER): time out its pending request, if any, and send the
  * next. The event is ignored if `attempt` is no longer current. */
-void readers_act(struct world *w, unsigned reader, uint64_t attempt);
+void readers_on_timer(struct world *w, unsigned reader, uint64_t attempt);
 /* Deliver an IPC reply from `node` to the stream reader that is waiting for it, if any. Frees
  * `reply`. */
-void readers_told(struct node *node, struct port_reply *reply);
+void readers_on_reply(struct node *node, struct ipc_reply *reply);
 /* Disconnect all stream readers from a node whose process has exited, and schedule their
  * reconnection. */
-void readers_lost(struct node *node);
+void readers_on_node_down(struct node *node);
 /* Fail the run if a stream reader is waiting for an event that its node has already applied. */
 void readers_check(struct world *w);
 

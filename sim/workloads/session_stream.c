@@ -11,166 +11,172 @@
 #include "store/result.h"
 
 enum {
-	STREAM = 1, /* must match MCP_FEED in gateway/internal.h */
+	STREAM = 1, /* must match MCP_STREAM_SESSION in gateway/internal.h */
 	RETRY_US = 1000000,
 	WRITE_MAX_US = 1500000, /* maximum delay between two events */
-	AGAIN_US = 20000,       /* delay before retrying an append with an unknown outcome */
-	REFUSED_MAX = 2,
-	HEARD_US = 3000000, /* a connected client must get an event within this time */
+	WRITE_RETRY_US = 20000, /* delay before retrying an append with an unknown outcome */
+	REJECTIONS_MAX = 2,
+	DELIVERY_TIMEOUT_US = 3000000, /* a connected client must get an event within this time */
 };
 
 /* --- Writing --------------------------------------------------------------------------------- */
 
-static void on_written(struct state_call *call, enum status st, const struct store_answer *answer)
+static void on_written(struct state_write *call, enum status st, const struct store_reply *reply)
 {
-	struct feed *f = CONTAINER_OF(call, struct feed, call);
-	struct world *w = f->caller->world;
+	struct caller_stream *stream = CONTAINER_OF(call, struct caller_stream, call);
+	struct world *w = stream->caller->world;
 
-	f->writes = false;
-	if (f->stale) {
-		f->stale = false;
-		caller_wait(f->caller, CALLER_WRITES, AGAIN_US);
+	stream->write_pending = false;
+	if (stream->stale) {
+		stream->stale = false;
+		caller_set_timer(stream->caller, CALLER_TIMER_WRITE, WRITE_RETRY_US);
 		return;
 	}
-	if (st == ST_OK && answer->result == RESULT_OK) {
-		f->written++;
-		f->written_us = w->now_us;
+	if (st == ST_OK && reply->result == RESULT_OK) {
+		stream->written++;
+		stream->written_us = w->now_us;
 	}
-	if (st != ST_OK || answer->result == RESULT_OK)
-		caller_wait(f->caller, CALLER_WRITES,
-		            st == ST_OK ? prng_range(&w->callers->random, 0, WRITE_MAX_US)
-		                        : AGAIN_US);
+	if (st != ST_OK || reply->result == RESULT_OK)
+		caller_set_timer(stream->caller, CALLER_TIMER_WRITE,
+		                 st == ST_OK ? prng_range(&w->mcp_clients->random, 0, WRITE_MAX_US)
+		                             : WRITE_RETRY_US);
 }
 
 /* The event number serves as the request ID, so that retries are deduplicated. */
-void feed_write(struct feed *f)
+void caller_stream_append(struct caller_stream *stream)
 {
-	const struct caller *c = f->caller;
+	const struct caller *c = stream->caller;
 	struct world *w = c->world;
-	struct node *n = &w->nodes[prng_next(&w->callers->random) % w->n];
+	struct node *n = &w->nodes[prng_next(&w->mcp_clients->random) % w->n];
 	char text[96];
 	int len;
 
-	if (f->writes || c->session[0] == '\0' || f->over)
+	if (stream->write_pending || c->session[0] == '\0' || stream->stopped)
 		return;
-	if (n->state != PROCESS_UP || n->paused || n->stranger || process_away(n)) {
-		caller_wait(f->caller, CALLER_WRITES, AGAIN_US);
+	if (n->state != PROCESS_UP || n->paused || n->is_foreign || process_is_stalled(n)) {
+		caller_set_timer(stream->caller, CALLER_TIMER_WRITE, WRITE_RETRY_US);
 		return;
 	}
-	memset(&f->call, 0, sizeof f->call);
-	if (session_id_parse(c->session, strlen(c->session), &f->call.id) != ST_OK)
+	memset(&stream->call, 0, sizeof stream->call);
+	if (session_id_parse(c->session, strlen(c->session), &stream->call.id) != ST_OK)
 		return;
-	f->number = f->written + 1;
-	f->call.head.request_id = (const uint8_t *)&f->number;
-	f->call.head.request_id_len = sizeof f->number;
-	f->call.done = on_written;
-	f->writes = true;
+	stream->number = stream->written + 1;
+	stream->call.head.request_id = (const uint8_t *)&stream->number;
+	stream->call.head.request_id_len = sizeof stream->number;
+	stream->call.done = on_written;
+	stream->write_pending = true;
 	len = snprintf(text, sizeof text,
 	               "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/news\",\"params\":"
 	               "{\"number\":%" PRIu64 "}}",
-	               f->number);
-	state_append(n->clients, &f->call, STREAM, 0,
+	               stream->number);
+	state_append(n->clients, &stream->call, STREAM, 0,
 	             (struct bytes_view){(const uint8_t *)text, (size_t)len});
 	process_wake(n);
 }
 
 /* --- Reading --------------------------------------------------------------------------------- */
 
-static void take_news(struct feed *f, const char *text)
+static void on_notification(struct caller_stream *stream, const char *text)
 {
 	json_t *message = json_loads(text, 0, NULL);
 	const json_t *params = json_object_get(message, "params");
 	const uint64_t number = (uint64_t)json_integer_value(json_object_get(params, "number"));
 
-	if (number != f->heard + 1)
-		world_fail(f->caller->world, CHECK_CALL_STREAM,
+	if (number != stream->received + 1)
+		world_fail(stream->caller->world, CHECK_CALL_STREAM,
 		           "the client of session %s hears event %" PRIu64 " behind event %" PRIu64,
-		           f->caller->session, number, f->heard);
-	f->heard = number;
+		           stream->caller->session, number, stream->received);
+	stream->received = number;
 	json_decref(message);
 }
 
-static void take_stop(struct feed *f, const struct wire_part *p)
+static void on_disconnect(struct caller_stream *stream, const struct sim_http_part *p)
 {
-	struct world *w = f->caller->world;
+	struct world *w = stream->caller->world;
 
-	if (p->news == WIRE_ANSWER && p->code == 404 && !f->caller->ending)
+	if (p->type == SIM_HTTP_RESPONSE && p->code == 404 && !stream->caller->deleting)
 		world_fail(w, CHECK_CALL_SESSION, "session %s lives, and its stream is unknown",
-		           f->caller->session);
-	f->refused = f->streams ? 0 : f->refused + 1;
+		           stream->caller->session);
+	stream->rejections = stream->streaming ? 0 : stream->rejections + 1;
 	/* The client does not retry if its initial GET is rejected. */
-	if (f->last[0] == '\0' || f->refused == REFUSED_MAX)
+	if (stream->last_event_id[0] == '\0' || stream->rejections == REJECTIONS_MAX)
 		return;
-	caller_wait(f->caller, CALLER_READS, f->retry_us);
+	caller_set_timer(stream->caller, CALLER_TIMER_READ, stream->retry_us);
 }
 
-static void on_told(struct wire *wire, const struct wire_part *p)
+static void on_stream_response(struct sim_http_conn *conn, const struct sim_http_part *p)
 {
-	struct feed *f = CONTAINER_OF(wire, struct feed, wire);
-	struct event_words words;
+	struct caller_stream *stream = CONTAINER_OF(conn, struct caller_stream, conn);
+	struct caller_sse_event event;
 
-	if (p->news == WIRE_BEGIN) {
-		f->streams = true;
-	} else if (p->news == WIRE_EVENT) {
-		caller_read_event(p, &words);
-		if (words.id[0] != '\0')
-			memcpy(f->last, words.id, sizeof f->last);
-		if (words.retry_ms >= 0)
-			f->retry_us = words.retry_ms * 1000;
-		if (words.data != NULL)
-			take_news(f, words.data);
+	if (p->type == SIM_HTTP_STREAM_BEGIN) {
+		stream->streaming = true;
+	} else if (p->type == SIM_HTTP_STREAM_EVENT) {
+		caller_parse_event(p, &event);
+		if (event.id[0] != '\0')
+			memcpy(stream->last_event_id, event.id, sizeof stream->last_event_id);
+		if (event.retry_ms >= 0)
+			stream->retry_us = event.retry_ms * 1000;
+		if (event.data != NULL)
+			on_notification(stream, event.data);
 	} else {
-		take_stop(f, p);
+		on_disconnect(stream, p);
 	}
 }
 
-void feed_read(struct feed *f)
+void caller_stream_connect(struct caller_stream *stream)
 {
-	const struct caller *c = f->caller;
+	const struct caller *c = stream->caller;
 
-	if (f->over || !wire_is_free(&f->wire))
+	if (stream->stopped || !sim_http_is_idle(&stream->conn))
 		return;
-	f->streams = false;
-	wire_ask(&f->wire, &(struct wire_words){.verb = VERB_GET,
-	                                        .version = mcp_version_name(c->version),
-	                                        .session = c->session,
-	                                        .last_event = f->last[0] == '\0' ? NULL : f->last});
+	stream->streaming = false;
+	sim_http_send(&stream->conn,
+	              &(struct sim_http_request){.http_method = HTTP_METHOD_GET,
+	                                         .version = mcp_version_name(c->version),
+	                                         .session = c->session,
+	                                         .last_event = stream->last_event_id[0] == '\0'
+	                                                           ? NULL
+	                                                           : stream->last_event_id});
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
-void feed_begin(struct feed *f)
+void caller_stream_start(struct caller_stream *stream)
 {
-	f->over = false;
-	f->written = f->heard = 0;
-	f->refused = 0;
-	f->last[0] = '\0';
-	f->retry_us = RETRY_US;
-	feed_read(f);
-	feed_write(f);
+	stream->stopped = false;
+	stream->written = stream->received = 0;
+	stream->rejections = 0;
+	stream->last_event_id[0] = '\0';
+	stream->retry_us = RETRY_US;
+	caller_stream_connect(stream);
+	caller_stream_append(stream);
 }
 
-void feed_end(struct feed *f)
+void caller_stream_stop(struct caller_stream *stream)
 {
-	f->over = true;
-	f->stale = f->writes;
-	wire_close(&f->wire);
+	stream->stopped = true;
+	stream->stale = stream->write_pending;
+	sim_http_close(&stream->conn);
 }
 
-void feed_check(const struct feed *f)
+void caller_stream_check(const struct caller_stream *stream)
 {
-	struct world *w = f->caller->world;
+	struct world *w = stream->caller->world;
 
-	if (f->streams && wire_served_by(&f->wire) != NULL && f->heard < f->written &&
-	    w->now_us - f->written_us > HEARD_US)
+	if (stream->streaming && sim_http_serving_node(&stream->conn) != NULL &&
+	    stream->received < stream->written &&
+	    w->now_us - stream->written_us > DELIVERY_TIMEOUT_US)
 		world_fail(w, CHECK_CALL_STREAM,
 		           "the client of session %s waits for event %" PRIu64 " at %s",
-		           f->caller->session, f->written, wire_served_by(&f->wire)->name);
+		           stream->caller->session, stream->written,
+		           sim_http_serving_node(&stream->conn)->name);
 }
 
-void feed_init(struct feed *f, struct caller *c)
+void caller_stream_init(struct caller_stream *stream, struct caller *c)
 {
-	f->caller = c;
-	f->over = true;
-	f->wire = (struct wire){.told = on_told, .world = c->world, .balancer = c->balancer};
+	stream->caller = c;
+	stream->stopped = true;
+	stream->conn = (struct sim_http_conn){
+	    .on_part = on_stream_response, .world = c->world, .balancer = c->balancer};
 }

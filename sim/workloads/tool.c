@@ -17,24 +17,24 @@ enum {
 	TOOL_TEXT_MAX = 96,
 	VARIANTS = 3, /* few, so that some reruns match the first run */
 	FAIL_PERCENT = 50,
-	AWAY_US = 5000,       /* polling interval while the node is paused or stalled */
+	STALL_POLL_US = 5000, /* polling interval while the node is paused or stalled */
 	OUTLIVE_PERCENT = 50, /* chance that a canceled run still takes effect */
 };
 
 const struct tool tools_all[] = {
-    {"look", true, 1, 8000, 0, NULL, false, false, TOOL_STEADY},
-    {"search", true, 5, 400000, 0, NULL, false, false, TOOL_STEADY},
-    {"quiz", true, 2, 30000, 2, NULL, false, false, TOOL_STEADY},
-    {"report", true, 4, 300000, 0, "optional", true, false, TOOL_STEADY},
-    {"write", false, 3, 60000, 0, NULL, false, false, TOOL_STEADY},
-    {"order", false, 2, 30000, 1, NULL, false, false, TOOL_STEADY},
-    {"move", false, 3, 300000, 1, "optional", false, false, TOOL_STEADY},
-    {"recall", true, 3, 60000, 0, NULL, false, true, TOOL_STEADY},
-    {"confer", true, 3, 60000, 1, NULL, false, true, TOOL_STEADY},
+    {"look", true, 1, 8000, 0, NULL, false, false, TOOL_DETERMINISTIC},
+    {"search", true, 5, 400000, 0, NULL, false, false, TOOL_DETERMINISTIC},
+    {"quiz", true, 2, 30000, 2, NULL, false, false, TOOL_DETERMINISTIC},
+    {"report", true, 4, 300000, 0, "optional", true, false, TOOL_DETERMINISTIC},
+    {"write", false, 3, 60000, 0, NULL, false, false, TOOL_DETERMINISTIC},
+    {"order", false, 2, 30000, 1, NULL, false, false, TOOL_DETERMINISTIC},
+    {"move", false, 3, 300000, 1, "optional", false, false, TOOL_DETERMINISTIC},
+    {"recall", true, 3, 60000, 0, NULL, false, true, TOOL_DETERMINISTIC},
+    {"confer", true, 3, 60000, 1, NULL, false, true, TOOL_DETERMINISTIC},
     {"glance", true, 2, 300, 0, NULL, false, true,
-     TOOL_STEADY}, /* this tool and the next finish faster than a store read */
-    {"prompt", true, 2, 300, 1, NULL, false, true, TOOL_STEADY},
-    {"note", false, 3, 60000, 0, NULL, false, true, TOOL_STEADY},
+     TOOL_DETERMINISTIC}, /* this tool and the next finish faster than a store read */
+    {"prompt", true, 2, 300, 1, NULL, false, true, TOOL_DETERMINISTIC},
+    {"note", false, 3, 60000, 0, NULL, false, true, TOOL_DETERMINISTIC},
     {"survey", true, 4, 300000, 2, NULL, false, false, TOOL_VARIES},
     {"review", true, 3, 200000, 1, NULL, false, true, TOOL_VARIES},
     {"audit", true, 3, 300000, 1, "optional", false, false, TOOL_VARIES},
@@ -45,40 +45,40 @@ const struct tool tools_all[] = {
 };
 
 /* One execution of a simulated tool. */
-struct work {
+struct tool_run {
 	struct queue link;
 	uint64_t id;
 	struct node *node;
-	struct call *call; /* NULL once the call is canceled */
-	uint64_t number;   /* call number in the ledger */
-	unsigned variant;  /* see tools_expected_input() */
-	unsigned steps;    /* total number of steps */
-	unsigned done;     /* steps completed */
-	unsigned asked;    /* elicitations sent */
-	bool waits;        /* the latest elicitation has no response yet */
-	bool acted;        /* the side effect has been performed */
-	uint64_t memory;   /* tool state in use, or 0 if stateless */
+	struct call *call;         /* NULL once the call is canceled */
+	uint64_t number;           /* call number in the ledger */
+	unsigned variant;          /* see tools_expected_input() */
+	unsigned steps;            /* total number of steps */
+	unsigned done;             /* steps completed */
+	unsigned elicitations;     /* elicitations sent */
+	bool awaiting_input;       /* the latest elicitation has no response yet */
+	bool effect_applied;       /* the side effect has been performed */
+	uint64_t state_generation; /* tool state in use, or 0 if stateless */
 };
 
-struct offered {
+struct tool_provider {
 	struct provider provider;
 	struct node *node;
 };
 
 struct tools {
 	struct prng random;
-	struct queue works;
-	uint64_t last;
-	struct deed deeds[CALLS_MAX];
-	uint64_t n;                          /* number of ledger entries */
-	struct offered at[SIM_NODES_MAX][2]; /* per node: stateless, stateful */
+	struct queue runs;
+	uint64_t last_run_id;
+	struct ledger_entry ledger[CALLS_MAX];
+	uint64_t n;                                       /* number of ledger entries */
+	struct tool_provider providers[SIM_NODES_MAX][2]; /* per node: stateless, stateful */
 };
 
 static unsigned plan_level(const struct tool *tool)
 {
-	if (tool->behavior != TOOL_STEADY)
+	if (tool->behavior != TOOL_DETERMINISTIC)
 		return 3;
-	return tool->remembers ? 2 : 1;
+	return tool->stateful ? 2 : 1;
 }
 
 unsigned tools_enabled(const struct world *w)
@@ -97,49 +97,49 @@ uint64_t tools_new_call(struct world *w, const struct tool *tool)
 	struct tools *t = w->tools;
 
 	assert(t->n < CALLS_MAX);
-	t->deeds[t->n++] = (struct deed){.tool = tool, .wanted = 1};
+	t->ledger[t->n++] = (struct ledger_entry){.tool = tool, .requested = 1};
 	return t->n;
 }
 
-static struct deed *deed_of(const struct world *w, uint64_t call)
+static struct ledger_entry *ledger_at(const struct world *w, uint64_t call)
 {
 	assert(call > 0 && call <= w->tools->n);
-	return &w->tools->deeds[call - 1];
+	return &w->tools->ledger[call - 1];
 }
 
-void tools_call_again(struct world *w, uint64_t call)
+void tools_repeat_call(struct world *w, uint64_t call)
 {
-	deed_of(w, call)->wanted++;
+	ledger_at(w, call)->requested++;
 }
 
-const struct deed *tools_deed(const struct world *w, uint64_t call)
+const struct ledger_entry *tools_ledger_entry(const struct world *w, uint64_t call)
 {
-	return deed_of(w, call);
+	return ledger_at(w, call);
 }
 
 /* Return a pseudorandom value that depends only on the call number and `salt`, so that a rerun
  * behaves like the first run. */
-static uint64_t chance_of(uint64_t call, uint64_t what)
+static uint64_t call_random(uint64_t call, uint64_t salt)
 {
-	struct prng p = {call << 8 | what};
+	struct prng p = {call << 8 | salt};
 
 	return prng_next(&p);
 }
 
-uint64_t tools_answer(uint64_t call, unsigned question, unsigned variant)
+uint64_t tools_expected_input(uint64_t call, unsigned elicitation, unsigned variant)
 {
-	return chance_of(call, question) % 1000000 + variant;
+	return call_random(call, elicitation) % 1000000 + variant;
 }
 
 static void result_text(const struct world *w, uint64_t call, unsigned variant,
                         char ret[TOOL_TEXT_MAX])
 {
-	const struct tool *tool = deed_of(w, call)->tool;
+	const struct tool *tool = ledger_at(w, call)->tool;
 	int len = snprintf(ret, TOOL_TEXT_MAX, "%s %" PRIu64, tool->name, call);
 
-	for (unsigned i = 1; i <= tool->questions; i++)
+	for (unsigned i = 1; i <= tool->elicitations; i++)
 		len += snprintf(ret + len, TOOL_TEXT_MAX - (size_t)len, " %" PRIu64,
-		                tools_answer(call, i, variant));
+		                tools_expected_input(call, i, variant));
 	if (tool->behavior == TOOL_VARIES)
 		(void)snprintf(ret + len, TOOL_TEXT_MAX - (size_t)len, " variant %u", variant);
 }
@@ -151,270 +151,273 @@ bool tools_returned(const struct world *w, uint64_t call, const char *text)
 	for (unsigned variant = 0; variant < VARIANTS; variant++) {
 		result_text(w, call, variant, returned);
 		if (strcmp(text, returned) == 0)
-			return (deed_of(w, call)->ended_variants & 1U << variant) != 0;
+			return (ledger_at(w, call)->completed_variants & 1U << variant) != 0;
 	}
 	return false;
 }
 
-static void act(struct world *w, struct work *work)
+static void apply_effect(struct world *w, struct tool_run *run)
 {
-	struct deed *d = deed_of(w, work->number);
+	struct ledger_entry *entry = ledger_at(w, run->number);
 
-	if (d->tool->read_only || work->acted)
+	if (entry->tool->read_only || run->effect_applied)
 		return;
-	work->acted = true;
-	d->effects++;
-	world_tell(w, work->node, "effect", "%s %" PRIu64 "%s", d->tool->name, work->number,
-	           work->call == NULL ? ", and nobody waits for it" : "");
-	if (d->effects > d->wanted)
+	run->effect_applied = true;
+	entry->effects++;
+	world_trace(w, run->node, "effect", "%s %" PRIu64 "%s", entry->tool->name, run->number,
+	            run->call == NULL ? ", and nobody waits for it" : "");
+	if (entry->effects > entry->requested)
 		world_fail(w, CHECK_CALL_ONCE,
-		           "%s changed the same thing %u times for call %" PRIu64, d->tool->name,
-		           d->effects, work->number);
+		           "%s changed the same thing %u times for call %" PRIu64,
+		           entry->tool->name, entry->effects, run->number);
 }
 
 /* --- Execution ------------------------------------------------------------------------------- */
 
-static void work_free(struct work *work)
+static void run_free(struct tool_run *run)
 {
-	queue_remove(&work->link);
-	free(work);
+	queue_remove(&run->link);
+	free(run);
 }
 
-static void go_on(struct world *w, const struct work *work)
+static void schedule_step(struct world *w, const struct tool_run *run)
 {
-	const struct tool *tool = deed_of(w, work->number)->tool;
+	const struct tool *tool = ledger_at(w, run->number)->tool;
 
-	world_at(w, w->now_us + prng_range(&w->tools->random, STEP_MIN_US, tool->step_max_us),
-	         EVENT_TOOL, work->id, 0);
+	world_schedule(w, w->now_us + prng_range(&w->tools->random, STEP_MIN_US, tool->step_max_us),
+	               EVENT_TOOL, run->id, 0);
 }
 
-static void end(struct world *w, struct work *work)
+static void finish_run(struct world *w, struct tool_run *run)
 {
-	struct call *call = work->call;
-	struct deed *d = deed_of(w, work->number);
+	struct call *call = run->call;
+	struct ledger_entry *entry = ledger_at(w, run->number);
 	char text[TOOL_TEXT_MAX];
 	struct buf result;
 
-	if (d->tool->behavior == TOOL_FAILS && world_chance(&w->tools->random, FAIL_PERCENT)) {
-		d->failures++;
-		work_free(work);
+	if (entry->tool->behavior == TOOL_FAILS && world_chance(&w->tools->random, FAIL_PERCENT)) {
+		entry->failures++;
+		run_free(run);
 		call_fail(call, RPC_INTERNAL_ERROR, TOOL_FAILURE);
 		return;
 	}
-	result_text(w, work->number, work->variant, text);
-	d->ended_variants |= 1U << work->variant;
-	if (d->memory < work->memory)
-		d->memory = work->memory;
-	work_free(work);
+	result_text(w, run->number, run->variant, text);
+	entry->completed_variants |= 1U << run->variant;
+	if (entry->state_generation < run->state_generation)
+		entry->state_generation = run->state_generation;
+	run_free(run);
 	buf_init(&result, 4096);
 	buf_printf(&result, "{\"content\":[{\"type\":\"text\",\"text\":\"%s\"}]}", text);
-	call_end(call, buf_view(&result));
+	call_complete(call, buf_view(&result));
 	buf_close(&result);
 }
 
-static void on_answered(struct call *c, json_t *answers)
+static void on_input_response(struct call *c, json_t *responses)
 {
-	struct work *work = c->work;
-	struct world *w = work->node->world;
-	const json_t *content = json_object_get(json_object_get(answers, "question"), "content");
+	struct tool_run *run = c->provider_data;
+	struct world *w = run->node->world;
+	const json_t *content = json_object_get(json_object_get(responses, "question"), "content");
 	const json_t *value = json_object_get(content, "value");
 
-	work->waits = false;
+	run->awaiting_input = false;
 	if (json_integer_value(value) ==
-	    (json_int_t)tools_answer(work->number, work->asked, work->variant)) {
-		go_on(w, work);
+	    (json_int_t)tools_expected_input(run->number, run->elicitations, run->variant)) {
+		schedule_step(w, run);
 		return;
 	}
 	if (value != NULL)
 		world_fail(w, CHECK_CALL_STREAM,
-		           "call %" PRIu64 " gets the answer to another question", work->number);
+		           "call %" PRIu64 " gets the answer to another question", run->number);
 	/* There is no response: the cluster could not store the elicitation, or the client
 	 * disconnected. */
-	work_free(work);
+	run_free(run);
 	call_fail(c, -1, "no answer");
 }
 
-static void ask(struct work *work)
+static void send_elicitation(struct tool_run *run)
 {
-	json_t *params =
-	    json_pack("{s:s, s:I, s:i, s:{s:s, s:{s:{s:s}}}}", "message", "which number?", "call",
-	              (json_int_t)work->number, "question", (int)work->asked + 1, "requestedSchema",
-	              "type", "object", "properties", "value", "type", "integer");
+	json_t *params = json_pack("{s:s, s:I, s:i, s:{s:s, s:{s:{s:s}}}}", "message",
+	                           "which number?", "call", (json_int_t)run->number, "question",
+	                           (int)run->elicitations + 1, "requestedSchema", "type", "object",
+	                           "properties", "value", "type", "integer");
 
-	if (work->variant != 0)
-		(void)json_object_set_new(params, "variant", json_integer(work->variant));
-	deed_of(work->node->world, work->number)->asked_variants |= 1U << work->variant;
-	work->asked++;
-	work->waits = true;
-	call_ask(work->call,
-	         json_pack("{s:{s:s, s:o}}", "question", "method", "elicitation/create", "params",
-	                   params),
-	         on_answered);
+	if (run->variant != 0)
+		(void)json_object_set_new(params, "variant", json_integer(run->variant));
+	ledger_at(run->node->world, run->number)->elicited_variants |= 1U << run->variant;
+	run->elicitations++;
+	run->awaiting_input = true;
+	call_request_input(run->call,
+	                   json_pack("{s:{s:s, s:o}}", "question", "method", "elicitation/create",
+	                             "params", params),
+	                   on_input_response);
 }
 
-static struct work *find(const struct tools *t, uint64_t id)
+static struct tool_run *find_run(const struct tools *t, uint64_t id)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &t->works) {
-		struct work *work = CONTAINER_OF(pos, struct work, link);
+	QUEUE_EACH (pos, next, &t->runs) {
+		struct tool_run *run = CONTAINER_OF(pos, struct tool_run, link);
 
-		if (work->id == id)
-			return work;
+		if (run->id == id)
+			return run;
 	}
 	return NULL;
 }
 
 /* Report a completed step to the gateway, then schedule the next step or finish the run. */
-static void tell(struct world *w, struct work *work)
+static void complete_step(struct world *w, struct tool_run *run)
 {
-	const struct tool *tool = deed_of(w, work->number)->tool;
-	struct call *call = work->call;
+	const struct tool *tool = ledger_at(w, run->number)->tool;
+	struct call *call = run->call;
 
-	work->done++;
-	if (tool->later && work->done == 1)
-		call_later(call);
-	if (work->steps > 1)
-		call_progress(call, work->done, work->steps, NULL);
-	if (work->done < work->steps)
-		go_on(w, work);
+	run->done++;
+	if (tool->promotes_to_task && run->done == 1)
+		call_promote_to_task(call);
+	if (run->steps > 1)
+		call_progress(call, run->done, run->steps, NULL);
+	if (run->done < run->steps)
+		schedule_step(w, run);
 	else
-		end(w, work);
+		finish_run(w, run);
 }
 
-void tools_act(struct world *w, uint64_t id)
+void tools_on_timer(struct world *w, uint64_t id)
 {
-	struct work *work = find(w->tools, id);
+	struct tool_run *run = find_run(w->tools, id);
 	const struct tool *tool;
 	struct node *node;
 
-	if (work == NULL)
+	if (run == NULL)
 		return;
-	tool = deed_of(w, work->number)->tool;
-	node = work->node;
-	if (work->asked == tool->questions && (work->call == NULL || work->done + 1 == work->steps))
-		act(w, work);
-	if (work->call == NULL) {
-		work_free(work);
-		return;
-	}
-	if (node->paused || process_away(node)) {
-		world_at(w, w->now_us + AWAY_US, EVENT_TOOL, id, 0);
+	tool = ledger_at(w, run->number)->tool;
+	node = run->node;
+	if (run->elicitations == tool->elicitations &&
+	    (run->call == NULL || run->done + 1 == run->steps))
+		apply_effect(w, run);
+	if (run->call == NULL) {
+		run_free(run);
 		return;
 	}
-	if (work->done + 1 == work->steps && work->asked < tool->questions)
-		ask(work);
+	if (node->paused || process_is_stalled(node)) {
+		world_schedule(w, w->now_us + STALL_POLL_US, EVENT_TOOL, id, 0);
+		return;
+	}
+	if (run->done + 1 == run->steps && run->elicitations < tool->elicitations)
+		send_elicitation(run);
 	else
-		tell(w, work);
-	process_stepped(node);
+		complete_step(w, run);
+	process_handle_faults(node);
 }
 
 /* --- Provider interface ---------------------------------------------------------------------- */
 
-static void begin(struct provider *p, struct call *c)
+static void start_run(struct provider *p, struct call *c)
 {
-	struct node *node = CONTAINER_OF(p, struct offered, provider)->node;
+	struct node *node = CONTAINER_OF(p, struct tool_provider, provider)->node;
 	const json_t *arguments = json_object_get(c->params, "arguments");
 	struct world *w = node->world;
-	struct work *work = calloc(1, sizeof *work);
-	struct deed *d;
+	struct tool_run *run = calloc(1, sizeof *run);
+	struct ledger_entry *entry;
 
-	assert(work != NULL);
-	work->id = ++w->tools->last;
-	work->node = node;
-	work->call = c;
-	work->number = (uint64_t)json_integer_value(json_object_get(arguments, "call"));
-	c->work = work;
-	queue_push(&w->tools->works, &work->link);
-	d = deed_of(w, work->number);
-	work->memory = d->tool->remembers ? memory_use(node, &c->owner) : 0;
-	if (d->tool->behavior == TOOL_VARIES)
-		work->variant = (unsigned)(prng_next(&w->tools->random) % VARIANTS);
-	work->steps =
-	    1 + (unsigned)((chance_of(work->number, 0) + work->variant) % d->tool->steps_max);
-	d->runs++;
-	world_note(w, 440, work->number, d->runs);
-	world_tell(w, node, "tool", "%s %" PRIu64 " begins", d->tool->name, work->number);
-	w->stats.calls[SIM_CALL_AGAIN] += d->runs > d->wanted;
+	assert(run != NULL);
+	run->id = ++w->tools->last_run_id;
+	run->node = node;
+	run->call = c;
+	run->number = (uint64_t)json_integer_value(json_object_get(arguments, "call"));
+	c->provider_data = run;
+	queue_push(&w->tools->runs, &run->link);
+	entry = ledger_at(w, run->number);
+	run->state_generation = entry->tool->stateful ? tool_state_use(node, &c->affinity_key) : 0;
+	if (entry->tool->behavior == TOOL_VARIES)
+		run->variant = (unsigned)(prng_next(&w->tools->random) % VARIANTS);
+	run->steps =
+	    1 + (unsigned)((call_random(run->number, 0) + run->variant) % entry->tool->steps_max);
+	entry->runs++;
+	world_hash_event(w, 440, run->number, entry->runs);
+	world_trace(w, node, "tool", "%s %" PRIu64 " begins", entry->tool->name, run->number);
+	w->stats.calls[SIM_CALL_AGAIN] += entry->runs > entry->requested;
 	/* Starting a mutating tool twice violates at-most-once dispatch, even if the first run has
 	 * had no effect yet. */
-	if (!d->tool->read_only && d->runs > d->wanted)
+	if (!entry->tool->read_only && entry->runs > entry->requested)
 		world_fail(w, CHECK_CALL_ONCE, "%s begins for the %uth time for call %" PRIu64,
-		           d->tool->name, d->runs, work->number);
-	go_on(w, work);
+		           entry->tool->name, entry->runs, run->number);
+	schedule_step(w, run);
 }
 
 /* Cancel a run. Cancellation may come too late to prevent its external side effect. */
-static void cancel(struct provider *p, struct call *c)
+static void cancel_run(struct provider *p, struct call *c)
 {
-	struct work *work = c->work;
-	struct world *w = work->node->world;
+	struct tool_run *run = c->provider_data;
+	struct world *w = run->node->world;
 
 	(void)p;
-	work->call = NULL;
-	if (work->waits || !world_chance(&w->tools->random, OUTLIVE_PERCENT))
-		work_free(work);
+	run->call = NULL;
+	if (run->awaiting_input || !world_chance(&w->tools->random, OUTLIVE_PERCENT))
+		run_free(run);
 }
 
-static void arrive(struct provider *p, const struct call_owner *c, bool forgot)
+static void attach_state(struct provider *p, const struct affinity_key *c, bool state_lost)
 {
-	memory_arrive(CONTAINER_OF(p, struct offered, provider)->node, c, forgot);
+	tool_state_attach(CONTAINER_OF(p, struct tool_provider, provider)->node, c, state_lost);
 }
 
-static void leave(struct provider *p, const struct call_owner *c)
+static void detach_state(struct provider *p, const struct affinity_key *c)
 {
-	memory_leave(CONTAINER_OF(p, struct offered, provider)->node, c);
+	tool_state_detach(CONTAINER_OF(p, struct tool_provider, provider)->node, c);
 }
 
-static bool is_warm(struct provider *p, const struct call_owner *c)
+static bool is_warm(struct provider *p, const struct affinity_key *c)
 {
 	(void)p;
 	(void)c;
 	return true;
 }
 
-void tools_offer(struct node *node, struct catalog *into)
+void tools_register(struct node *node, struct catalog *catalog)
 {
-	static const struct provider_memory memory = {"tools", false,   arrive,
-	                                              leave,   is_warm, false};
-	struct offered *at = node->world->tools->at[node->at];
-	char why[SCHEMA_WHY_MAX] = "";
+	static const struct provider_affinity affinity = {"tools",      false,   attach_state,
+	                                                  detach_state, is_warm, false};
+	struct tool_provider *providers = node->world->tools->providers[node->index];
+	char error[SCHEMA_REASON_MAX] = "";
 
 	for (unsigned i = 0; i < 2; i++) {
-		at[i].provider = (struct provider){begin, cancel, i == 0 ? NULL : &memory};
-		at[i].node = node;
+		providers[i].provider =
+		    (struct provider){start_run, cancel_run, i == 0 ? NULL : &affinity};
+		providers[i].node = node;
 	}
-	memory_begin(node);
+	tool_state_reset_node(node);
 	for (const struct tool *t = tools_all; t->name != NULL; t++) {
-		struct offered *o = &at[t->remembers];
-		struct offer_of offer = {
-		    .kind = OFFER_TOOL, .later = t->later, .provider = &o->provider};
+		struct tool_provider *o = &providers[t->stateful];
+		struct catalog_entry_spec spec = {.kind = CATALOG_TOOL,
+		                                  .task_deferred = t->promotes_to_task,
+		                                  .provider = &o->provider};
 		enum status st;
 
-		offer.text = json_pack("{s:s, s:{s:s}, s:{s:b}, s:{s:s}}", "name", t->name,
-		                       "inputSchema", "type", "object", "annotations",
-		                       "readOnlyHint", t->read_only, "execution", "taskSupport",
-		                       t->tasks == NULL ? "forbidden" : t->tasks);
-		st = catalog_add(into, &offer, why);
+		spec.definition = json_pack(
+		    "{s:s, s:{s:s}, s:{s:b}, s:{s:s}}", "name", t->name, "inputSchema", "type",
+		    "object", "annotations", "readOnlyHint", t->read_only, "execution",
+		    "taskSupport", t->task_support == NULL ? "forbidden" : t->task_support);
+		st = catalog_add(catalog, &spec, error);
 		assert(st == ST_OK);
 		(void)st;
-		json_decref(offer.text);
+		json_decref(spec.definition);
 	}
 }
 
 void tools_check_released(const struct node *node)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &node->world->tools->works) {
-		const struct work *work = CONTAINER_OF(pos, struct work, link);
+	QUEUE_EACH (pos, next, &node->world->tools->runs) {
+		const struct tool_run *run = CONTAINER_OF(pos, struct tool_run, link);
 
-		if (work->node == node && work->call != NULL)
+		if (run->node == node && run->call != NULL)
 			world_fail(node->world, CHECK_CALL_RELEASED,
 			           "%s freed call %" PRIu64 " without canceling its provider",
-			           node->name, work->number);
+			           node->name, run->number);
 	}
 }
 
@@ -423,8 +426,8 @@ struct tools *tools_new(struct world *w)
 	struct tools *t = calloc(1, sizeof *t);
 
 	assert(t != NULL);
-	t->random = world_stream(w->plan.seed, 33);
-	queue_init(&t->works);
+	t->random = world_derive_prng(w->plan.seed, 33);
+	queue_init(&t->runs);
 	return t;
 }
 
@@ -432,7 +435,7 @@ void tools_free(struct tools *t)
 {
 	struct queue *front;
 
-	while ((front = queue_front(&t->works)) != NULL)
-		work_free(CONTAINER_OF(front, struct work, link));
+	while ((front = queue_front(&t->runs)) != NULL)
+		run_free(CONTAINER_OF(front, struct tool_run, link));
 	free(t);
 }

@@ -7,7 +7,7 @@
 #include "sim/workloads/mcp_client.h"
 
 enum {
-	ANSWER_US = 50000, /* maximum time the user takes to respond */
+	INPUT_DELAY_MAX_US = 50000, /* maximum time the user takes to respond */
 	CANCEL_PERCENT = 4,
 	POLL_US = 500000, /* matches the gateway's pollIntervalMs */
 	BODY_MAX = 4096,
@@ -15,16 +15,17 @@ enum {
 
 /* Send a JSON-RPC request with the members in `params`, followed by the _meta that every
  * sessionless request carries. Closes `params`. */
-static void post(struct tool_call *t, const char *method, const char *name, struct buf *params)
+static void send_request(struct tool_call *t, const char *method, const char *name,
+                         struct buf *params)
 {
 	const struct caller *c = t->caller;
 	struct buf body;
 
 	buf_init(&body, BODY_MAX);
 	t->id = t->caller->next_id++;
-	t->state = CALL_ASKS;
+	t->state = TOOL_CALL_ACTIVE;
 	t->progress = -1; /* progress restarts under the new request ID */
-	t->streams = false;
+	t->streaming = false;
 	buf_printf(&body,
 	           "{\"jsonrpc\":\"2.0\",\"id\":%" PRIu64 ",\"method\":\"%s\",\"params\":{%s,"
 	           "\"_meta\":{\"" MCP_META("protocolVersion") "\":\"%s\",",
@@ -36,126 +37,127 @@ static void post(struct tool_call *t, const char *method, const char *name, stru
 	               ? ",\"extensions\":{\"" MCP_META("tasks") "\":{}}"
 	               : "");
 	(void)buf_text(&body);
-	wire_close(&t->wire); /* the previous stream may not have ended yet */
-	wire_ask(&t->wire, &(struct wire_words){.verb = VERB_POST,
-	                                        .version = mcp_version_name(c->version),
-	                                        .method = method,
-	                                        .name = name,
-	                                        .body = (const char *)body.base});
+	sim_http_close(&t->conn); /* the previous stream may not have ended yet */
+	sim_http_send(&t->conn, &(struct sim_http_request){.http_method = HTTP_METHOD_POST,
+	                                                   .version = mcp_version_name(c->version),
+	                                                   .method = method,
+	                                                   .name = name,
+	                                                   .body = (const char *)body.base});
 	buf_close(&body);
 	buf_close(params);
 }
 
-static void put_answer(const struct tool_call *t, struct buf *b)
+static void append_input_response(const struct tool_call *t, struct buf *b)
 {
 	buf_printf(b,
 	           ",\"inputResponses\":{\"question\":{\"action\":\"accept\",\"content\":"
 	           "{\"value\":%" PRIu64 "}}}",
-	           tools_answer(t->number, t->asked, t->variant));
+	           tools_expected_input(t->number, t->elicitations, t->variant));
 }
 
-void modern_call(struct tool_call *t)
+void modern_call_send(struct tool_call *t)
 {
-	const char *name = tools_deed(t->caller->world, t->number)->tool->name;
+	const char *name = tools_ledger_entry(t->caller->world, t->number)->tool->name;
 	struct buf params;
 
 	buf_init(&params, BODY_MAX);
 	buf_printf(&params, "\"name\":\"%s\",\"arguments\":{\"call\":%" PRIu64 "}", name,
 	           t->number);
-	if (t->place[0] != '\0') {
-		buf_printf(&params, ",\"requestState\":\"%s\"", t->place);
-		put_answer(t, &params);
+	if (t->resume_token[0] != '\0') {
+		buf_printf(&params, ",\"requestState\":\"%s\"", t->resume_token);
+		append_input_response(t, &params);
 	}
-	post(t, "tools/call", name, &params);
+	send_request(t, "tools/call", name, &params);
 }
 
-void modern_return(struct tool_call *t)
+void modern_call_continue(struct tool_call *t)
 {
-	struct prng *random = &t->caller->world->callers->random;
-	const char *method = t->answers ? "tasks/update" : "tasks/get";
+	struct prng *random = &t->caller->world->mcp_clients->random;
+	const char *method = t->input_ready ? "tasks/update" : "tasks/get";
 	struct buf params;
 
 	if (!t->is_task) {
-		modern_call(t);
+		modern_call_send(t);
 		return;
 	}
 	buf_init(&params, BODY_MAX);
-	buf_printf(&params, "\"taskId\":\"%s\"", t->place);
-	if (t->answers) {
-		put_answer(t, &params);
+	buf_printf(&params, "\"taskId\":\"%s\"", t->resume_token);
+	if (t->input_ready) {
+		append_input_response(t, &params);
 	} else if (!t->cancelled && world_chance(random, CANCEL_PERCENT)) {
 		method = "tasks/cancel";
 		t->cancelled = true;
 		t->caller->world->stats.calls[SIM_CALL_CANCELLED]++;
 	}
-	t->answers = false;
-	post(t, method, t->place, &params);
+	t->input_ready = false;
+	send_request(t, method, t->resume_token, &params);
 }
 
-static void return_in(struct tool_call *t, int64_t us)
+static void schedule_continue(struct tool_call *t, int64_t delay_us)
 {
-	t->state = CALL_RETURNS;
-	tool_call_wait(t, us);
+	t->state = TOOL_CALL_WAITING;
+	tool_call_set_timer(t, delay_us);
 }
 
 /* --- Receiving ------------------------------------------------------------------------------- */
 
-static void keep_place(struct tool_call *t, const json_t *place)
+static void save_resume_token(struct tool_call *t, const json_t *token)
 {
-	(void)snprintf(t->place, sizeof t->place, "%s", json_string_value(place));
+	(void)snprintf(t->resume_token, sizeof t->resume_token, "%s", json_string_value(token));
 }
 
-static void take_question(struct tool_call *t, const json_t *questions)
+static void handle_input_requests(struct tool_call *t, const json_t *requests)
 {
-	(void)tool_call_answer(t, json_object_get(questions, "question"));
-	t->answers = true;
-	return_in(t, prng_range(&t->caller->world->callers->random, 0, ANSWER_US));
+	(void)tool_call_on_elicitation(t, json_object_get(requests, "question"));
+	t->input_ready = true;
+	schedule_continue(
+	    t, prng_range(&t->caller->world->mcp_clients->random, 0, INPUT_DELAY_MAX_US));
 }
 
-static void take_task(struct tool_call *t, const json_t *task)
+static void handle_task_status(struct tool_call *t, const json_t *task)
 {
 	const char *status = json_string_value(json_object_get(task, "status"));
-	const json_t *questions = json_object_get(task, "inputRequests");
+	const json_t *requests = json_object_get(task, "inputRequests");
 
 	if (status != NULL && (strcmp(status, "completed") == 0 || strcmp(status, "failed") == 0))
-		tool_call_take_end(t, task);
+		tool_call_complete(t, task);
 	else if (status != NULL && strcmp(status, "cancelled") == 0)
 		tool_call_fail(t, "its task was cancelled");
-	else if (questions != NULL)
-		take_question(t, questions);
+	else if (requests != NULL)
+		handle_input_requests(t, requests);
 	else
-		return_in(t, POLL_US);
+		schedule_continue(t, POLL_US);
 }
 
-void modern_take(struct tool_call *t, const json_t *message)
+void modern_call_on_response(struct tool_call *t, const json_t *message)
 {
 	const json_t *result = json_object_get(message, "result");
 	const char *type = json_string_value(json_object_get(result, "resultType"));
 
 	if (type != NULL && strcmp(type, "input_required") == 0) {
-		keep_place(t, json_object_get(result, "requestState"));
-		take_question(t, json_object_get(result, "inputRequests"));
+		save_resume_token(t, json_object_get(result, "requestState"));
+		handle_input_requests(t, json_object_get(result, "inputRequests"));
 	} else if (type != NULL && strcmp(type, "task") == 0) {
 		t->is_task = true;
 		t->caller->world->stats.calls[SIM_CALL_TASK]++;
-		keep_place(t, json_object_get(result, "taskId"));
-		return_in(t, POLL_US);
+		save_resume_token(t, json_object_get(result, "taskId"));
+		schedule_continue(t, POLL_US);
 	} else if (t->is_task && result != NULL) {
-		take_task(t, result);
+		handle_task_status(t, result);
 	} else {
-		tool_call_take_end(t, message);
+		tool_call_complete(t, message);
 	}
 }
 
-void modern_stop(struct tool_call *t, unsigned code)
+void modern_call_on_error(struct tool_call *t, unsigned code)
 {
-	if (t->state == CALL_RETURNS)
+	if (t->state == TOOL_CALL_WAITING)
 		return; /* the next request is already scheduled */
-	if (code == 400 || code == 404 || t->streams)
-		tool_call_fail(t, t->streams ? "its stream ended" : "its place is gone");
-	else if (t->place[0] == '\0')
+	if (code == 400 || code == 404 || t->streaming)
+		tool_call_fail(t, t->streaming ? "its stream ended" : "its place is gone");
+	else if (t->resume_token[0] == '\0')
 		tool_call_fail(t, code == 503 ? "it was refused"
 		                              : "its connection ended before the answer");
 	else /* a request with a requestState or task ID can be retried */
-		return_in(t, POLL_US);
+		schedule_continue(t, POLL_US);
 }

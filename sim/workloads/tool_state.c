@@ -6,119 +6,119 @@
 
 #include "sim/checkers/check.h"
 
-struct memory {
+struct tool_state {
 	struct queue link;
-	struct call_owner owner;
+	struct affinity_key key;
 	const struct node *node;
-	uint64_t number;
-	bool here; /* the node considers this the client's current state */
+	uint64_t generation;
+	bool attached; /* the node considers this the client's current state */
 	bool used;
 };
 
-struct memories {
+struct tool_states {
 	struct queue all;
-	uint64_t last;
+	uint64_t last_generation;
 };
 
-struct memories *memories_new(void)
+struct tool_states *tool_states_new(void)
 {
-	struct memories *m = calloc(1, sizeof *m);
+	struct tool_states *m = calloc(1, sizeof *m);
 
 	assert(m != NULL);
 	queue_init(&m->all);
 	return m;
 }
 
-void memories_free(struct memories *m)
+void tool_states_free(struct tool_states *m)
 {
 	struct queue *front;
 
 	while ((front = queue_front(&m->all)) != NULL) {
 		queue_remove(front);
-		free(CONTAINER_OF(front, struct memory, link));
+		free(CONTAINER_OF(front, struct tool_state, link));
 	}
 	free(m);
 }
 
 /* Return the client's newest tool state on this node, or NULL if there is none. */
-static struct memory *find(const struct node *node, const struct call_owner *c)
+static struct tool_state *find_state(const struct node *node, const struct affinity_key *key)
 {
-	struct memories *all = node->world->memories;
-	struct memory *found = NULL;
+	struct tool_states *all = node->world->tool_states;
+	struct tool_state *found = NULL;
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &all->all) {
-		struct memory *m = CONTAINER_OF(pos, struct memory, link);
+	QUEUE_EACH (pos, next, &all->all) {
+		struct tool_state *m = CONTAINER_OF(pos, struct tool_state, link);
 
-		if (m->node == node && memcmp(&m->owner, c, sizeof *c) == 0)
+		if (m->node == node && memcmp(&m->key, key, sizeof *key) == 0)
 			found = m;
 	}
 	return found;
 }
 
-static bool was_used(const struct memories *all, const struct call_owner *c)
+static bool was_used(const struct tool_states *all, const struct affinity_key *key)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &all->all) {
-		const struct memory *m = CONTAINER_OF(pos, struct memory, link);
+	QUEUE_EACH (pos, next, &all->all) {
+		const struct tool_state *m = CONTAINER_OF(pos, struct tool_state, link);
 
-		if (m->used && memcmp(&m->owner, c, sizeof *c) == 0)
+		if (m->used && memcmp(&m->key, key, sizeof *key) == 0)
 			return true;
 	}
 	return false;
 }
 
-void memory_begin(struct node *node)
+void tool_state_reset_node(struct node *node)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &node->world->memories->all) {
-		struct memory *m = CONTAINER_OF(pos, struct memory, link);
+	QUEUE_EACH (pos, next, &node->world->tool_states->all) {
+		struct tool_state *m = CONTAINER_OF(pos, struct tool_state, link);
 
 		if (m->node == node)
-			m->here = false;
+			m->attached = false;
 	}
 }
 
-void memory_arrive(struct node *node, const struct call_owner *c, bool forgot)
+void tool_state_attach(struct node *node, const struct affinity_key *key, bool state_lost)
 {
-	struct memories *all = node->world->memories;
-	struct memory *m = calloc(1, sizeof *m);
+	struct tool_states *all = node->world->tool_states;
+	struct tool_state *m = calloc(1, sizeof *m);
 
 	assert(m != NULL);
-	if (!forgot && was_used(all, c))
+	if (!state_lost && was_used(all, key))
 		world_fail(node->world, CHECK_CALL_MEMORY,
 		           "%s begins anew for a client, who is not told that memory is gone",
 		           node->name);
-	m->owner = *c;
+	m->key = *key;
 	m->node = node;
-	m->number = ++all->last;
-	m->here = true;
+	m->generation = ++all->last_generation;
+	m->attached = true;
 	queue_push(&all->all, &m->link);
-	world_tell(node->world, node, "memory", "%lu begins", (unsigned long)m->number);
+	world_trace(node->world, node, "memory", "%lu begins", (unsigned long)m->generation);
 }
 
-void memory_leave(struct node *node, const struct call_owner *c)
+void tool_state_detach(struct node *node, const struct affinity_key *key)
 {
-	struct memory *m = find(node, c);
+	struct tool_state *m = find_state(node, key);
 
 	if (m != NULL)
-		m->here = false;
+		m->attached = false;
 }
 
-uint64_t memory_use(struct node *node, const struct call_owner *c)
+uint64_t tool_state_use(struct node *node, const struct affinity_key *key)
 {
-	struct memory *m = find(node, c);
+	struct tool_state *m = find_state(node, key);
 
-	if (m == NULL || !m->here) {
+	if (m == NULL || !m->attached) {
 		world_fail(node->world, CHECK_CALL_MEMORY,
 		           "%s works for a client whose memory is elsewhere", node->name);
 		return 0;
 	}
 	m->used = true;
-	return m->number;
+	return m->generation;
 }

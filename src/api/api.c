@@ -11,13 +11,13 @@ static const struct api_entry entries[] = {
     {"erlang", "node", 0, "", "This node's name.", api_node},
     {"erlang", "nodes", 0, "", "The other cluster members in this node's sight.", api_nodes},
     {"erlang", "nodes", 1, "Kind", "Nodes of a kind: visible, hidden, connected, this or known.",
-     api_nodes_of},
+     api_nodes_by_kind},
     {"net_adm", "ping", 1, "Node", "pong when Node answers within five seconds, else pang.",
      api_ping},
     {"net_adm", "names", 0, "", "Names registered with the port mapper (EPMD) of this host.",
-     api_names},
+     api_epmd_names},
     {"net_adm", "names", 1, "Host", "Names registered with the port mapper (EPMD) of Host.",
-     api_names},
+     api_epmd_names},
     {"application", "ensure_all_started", 1, "Application",
      "{ok, []}: an erlmcp node that answers has started its application.", api_ensure_all_started},
     {"init", "stop", 0, "", "Stop this node in good order.", api_stop},
@@ -25,42 +25,44 @@ static const struct api_entry entries[] = {
      "{ok, [Node]}: the members in this node's own partition, itself included.", api_get_members},
     {"erlmcp_cluster_membership", "join", 1, "Node",
      "{ok, Text}: Node becomes a member, first without a vote, then a voter. One change at a time.",
-     api_order},
+     api_membership_command},
     {"erlmcp_cluster_membership", "join", 2, "Node, Role",
      "As join/1; Role standby: a member without a vote, which takes over from a voter that is "
      "away.",
-     api_order},
+     api_membership_command},
     {"erlmcp_cluster_membership", "leave", 1, "Node", "{ok, Text}: Node is removed, and stops.",
-     api_order},
+     api_membership_command},
     {"erlmcp_cluster_membership", "leave", 0, "", "{ok, Text}: this node leaves, and stops.",
-     api_order},
+     api_membership_command},
     {"erlmcp_cluster_membership", "replace", 2, "Old, New",
-     "{ok, Text}: New joins, then Old is removed; goes on by itself, whoever leads.", api_order},
+     "{ok, Text}: New joins, then Old is removed; goes on by itself, whoever leads.",
+     api_membership_command},
     {"erlmcp_cluster_membership", "promote", 1, "Node", "{ok, Text}: a standby becomes a voter.",
-     api_order},
+     api_membership_command},
     {"erlmcp_cluster_membership", "demote", 1, "Node", "{ok, Text}: a voter becomes a standby.",
-     api_order},
+     api_membership_command},
     {"erlmcp_cluster_membership", "transfer_leader", 1, "Node", "{ok, Text}: Node leads.",
-     api_order},
+     api_membership_command},
     {"erlmcp_cluster_membership", "cancel", 0, "",
-     "{ok, Text}: the change of the members under way ends where it stands.", api_order},
+     "{ok, Text}: the change of the members under way ends where it stands.",
+     api_membership_command},
     {"erlmcp_cluster_membership", "change", 0, "",
-     "none, or the change of the members under way as text.", api_change},
+     "none, or the change of the members under way as text.", api_get_membership_change},
     {"erlmcp_cluster_membership", "found", 1, "[Node]",
      "{ok, Text}: found with these of the expected members, more than half, this node included.",
-     api_found},
+     api_bootstrap},
     {"erlmcp_backup", "create", 1, "File",
      "{ok, Text}: the whole state at one index in a new file on this node; nobody waits for it.",
      api_backup},
     {"erlmcp_recovery", "summary", 0, "",
      "{ok, {Cluster, Index, Sessions, Digest, Members}} as this node has them, unconfirmed.",
-     api_summary},
+     api_recovery_summary},
     {"erlmcp_recovery", "contents", 2, "sessions, After",
      "{ok, [{Id, Digest}]}: what this node has behind the id After, or from the first.",
-     api_contents_here},
+     api_recovery_contents},
     {"erlmcp_recovery", "give_up", 1, "Cluster",
      "ok: this node, if it is of Cluster, sets its data aside and waits to be admitted elsewhere.",
-     api_give_up},
+     api_abandon_cluster},
     {"erlmcp_cluster_coordinator", "reset_cluster_state", 0, "",
      "ok: clear this node's live view of the members; it is rebuilt from the committed "
      "configuration.",
@@ -71,7 +73,7 @@ static const struct api_entry entries[] = {
     {"erlmcp_session_ha", "validate_consistency", 0, "",
      "{ok, Details}: all members in sight have the same state at one index, and sound memory; "
      "{error, Details} names nodes, buckets and keys that differ.",
-     api_validate},
+     api_validate_consistency},
     {"erlmcp_cluster_sync", "trigger_full_sync", 0, "",
      "{ok, [Map]}: every member in sight is brought to the leader's index and verified; one that "
      "differs is replaced by a full transfer and awaited; {error, {timeout, [Map]}}.",
@@ -82,24 +84,24 @@ static const struct api_entry entries[] = {
      "{ok, Status}: how far each member is: index, lag, percent, rate, last verified digest.",
      api_sync_status},
     {"erlmcp_cluster_membership", "get_status", 0, "",
-     "{ok, Map}: verdict, members, quorum, reachability, alarms.", api_cluster_fact},
+     "{ok, Map}: verdict, members, quorum, reachability, alarms.", api_cluster_query},
     {"erlmcp_cluster_membership", "is_member", 1, "Node", "true when Node is a member.",
-     api_cluster_fact},
-    {"erlmcp_cluster_membership", "get_voters", 0, "", "{ok, [Node]}.", api_cluster_fact},
+     api_cluster_query},
+    {"erlmcp_cluster_membership", "get_voters", 0, "", "{ok, [Node]}.", api_cluster_query},
     {"erlmcp_cluster_membership", "get_standbys", 0, "", "{ok, [Node]}: members without a vote.",
-     api_cluster_fact},
+     api_cluster_query},
     {"erlmcp_cluster_coordinator", "get_leader", 0, "", "{ok, Node}; {error, no_leader}.",
-     api_cluster_fact},
+     api_cluster_query},
     {"erlmcp_cluster_coordinator", "is_leader", 0, "", "true when this node leads.",
-     api_cluster_fact},
+     api_cluster_query},
     {"erlmcp_cluster_coordinator", "has_quorum", 0, "", "true when a majority is in sight.",
-     api_cluster_fact},
+     api_cluster_query},
     {"erlmcp_cluster_coordinator", "get_state", 0, "", "{ok, State} of this node.",
-     api_cluster_fact},
-    {"erlmcp_cluster_sync", "is_in_sync", 0, "", "true when no member is behind.", api_in_sync},
+     api_cluster_query},
+    {"erlmcp_cluster_sync", "is_in_sync", 0, "", "true when no member is behind.", api_is_in_sync},
     {"erlmcp_session_ha", "get_digest", 0, "",
      "{ok, Map}: digest of this node's state at its index, and the last comparison.",
-     api_cluster_fact},
+     api_cluster_query},
     {"erlmcp_session_manager", "create_session", 1, "Info", "{ok, Id}.", api_session_create},
     {"erlmcp_session_manager", "get_session", 1, "Id", "{ok, Session}.", api_session_get},
     {"erlmcp_session_manager", "touch_session", 1, "Id", "ok: it was used.", api_session_touch},
@@ -112,11 +114,11 @@ static const struct api_entry entries[] = {
     {"erlmcp_session_manager", "list_sessions", 2, "After, Count", "As erlmcp_session:list/2.",
      api_session_list},
     {"erlmcp_split_brain_detector", "get_side", 0, "", "{ok, majority | minority | unknown}.",
-     api_cluster_fact},
+     api_cluster_query},
     {"erlmcp_split_brain_detector", "get_partitions", 0, "",
-     "{ok, [[Node]]}: a list for each part.", api_cluster_fact},
+     "{ok, [[Node]]}: a list for each part.", api_cluster_query},
     {"erlmcp_split_brain_detector", "is_split", 0, "",
-     "true when the members are in several parts.", api_cluster_fact},
+     "true when the members are in several parts.", api_cluster_query},
     {"erlmcp_help", "text", 0, "", "{ok, Text}: the modules.", api_help},
     {"erlmcp_help", "text", 1, "Module", "{ok, Text}: its functions.", api_help},
     {"erlmcp_help", "text", 2, "Module, Function", "{ok, Text}: the function, with an example.",
@@ -132,7 +134,7 @@ static const struct api_entry entries[] = {
     {"erlmcp_flight_recorder", "clock", 0, "",
      "{ok, Text}: this node's CLOCK_BOOTTIME in microseconds.", api_flight_clock},
     {"erlmcp_upstreams", "list", 0, "",
-     "{ok, Text}: how the MCP servers of others are at this node, as JSON.", api_upstreams},
+     "{ok, Text}: how the MCP servers of others are at this node, as JSON.", api_list_upstreams},
     {"erlmcp_server", "add_tool", 4, "Name, Description, Schema, Function",
      "ok: MCP clients of every node find the tool, and Function is called at the Erlang node that "
      "calls this.",
@@ -215,10 +217,10 @@ static const struct api_entry entries[] = {
     {"erlmcp_session", "trim", 3, "Id, Stream, Number",
      "ok: the events of the stream up to Number go.", api_session_trim},
     {"erlmcp_session", "close", 2, "Id, Stream", "ok: the stream goes with its events.",
-     api_session_close},
+     api_session_close_stream},
 };
 
-const struct api_entry *api_at(size_t i)
+const struct api_entry *api_entry_at(size_t i)
 {
 	return i < sizeof entries / sizeof entries[0] ? &entries[i] : NULL;
 }
@@ -228,7 +230,7 @@ const struct api_entry *api_find(const char *module, const char *function, unsig
 	const struct api_entry *e;
 	size_t i;
 
-	for (i = 0; (e = api_at(i)) != NULL; i++) {
+	for (i = 0; (e = api_entry_at(i)) != NULL; i++) {
 		if (e->arity == arity && strcmp(e->function, function) == 0 &&
 		    strcmp(e->module, module) == 0)
 			return e;
@@ -291,21 +293,22 @@ static enum metric_operation operation_of(const struct api_entry *entry)
 }
 
 /* Return true if the function counts as a manual intervention to repair the cluster. */
-static bool is_order(const struct api_entry *entry)
+static bool is_operator_command(const struct api_entry *entry)
 {
-	return entry->handler == api_order || entry->handler == api_found ||
+	return entry->handler == api_membership_command || entry->handler == api_bootstrap ||
 	       entry->handler == api_reset_cluster_state || entry->handler == api_clear_table ||
-	       entry->handler == api_full_sync || entry->handler == api_give_up;
+	       entry->handler == api_full_sync || entry->handler == api_abandon_cluster;
 }
 
-static void count_answer(const struct api_call *call, enum metric_outcome outcome, bool refused)
+static void record_call_metrics(const struct api_call *call, enum metric_outcome outcome,
+                                bool rejected)
 {
 	struct metrics *m = call->host->metrics;
 
-	if (refused && is_order(call->entry))
-		metrics_order_refused(m, call->began_us);
-	metrics_operation(m, ENDPOINT_API, operation_of(call->entry), outcome,
-	                  call->host->ops->now_us(call->host->arg) - call->began_us);
+	if (rejected && is_operator_command(call->entry))
+		metrics_discard_intervention(m, call->start_us);
+	metrics_record_operation(m, ENDPOINT_API, operation_of(call->entry), outcome,
+	                         call->host->ops->now_us(call->host->arg) - call->start_us);
 }
 
 /* --- Call dispatch --------------------------------------------------------------------------- */
@@ -326,9 +329,9 @@ void api_call(struct api_host *host, const struct api_entry *entry, const struct
 		call->caller = *caller;
 	call->done = done;
 	call->arg = arg;
-	call->began_us = host->ops->now_us(host->arg);
-	if (is_order(entry))
-		metrics_order(host->metrics, call->began_us);
+	call->start_us = host->ops->now_us(host->arg);
+	if (is_operator_command(entry))
+		metrics_record_intervention(host->metrics, call->start_us);
 	arena_init(&call->arena, API_MEMORY_MAX);
 	if (copy_args(call, args))
 		entry->handler(host, call);
@@ -347,7 +350,7 @@ static bool is_error(const struct term *value)
 static const struct {
 	const char *reason;
 	enum metric_outcome outcome;
-} reasons[] = {
+} reason_outcomes[] = {
     {"not_found", OUTCOME_NOT_FOUND}, {"no_key", OUTCOME_NOT_FOUND},
     {"no_stream", OUTCOME_NOT_FOUND}, {"fenced", OUTCOME_FENCED},
     {"no_leader", OUTCOME_FENCED},    {"unknown", OUTCOME_UNKNOWN},
@@ -367,16 +370,17 @@ enum metric_outcome api_outcome(bool ok, const struct term *value)
 	/* Unwrap {Reason, Text}. */
 	if (reason != NULL && term_type(reason) == TERM_TUPLE && term_tuple_size(reason) == 2)
 		reason = term_element(reason, 0);
-	for (size_t i = 0; reason != NULL && i < sizeof reasons / sizeof reasons[0]; i++) {
-		if (term_is_atom(reason, reasons[i].reason))
-			return reasons[i].outcome;
+	for (size_t i = 0; reason != NULL && i < sizeof reason_outcomes / sizeof reason_outcomes[0];
+	     i++) {
+		if (term_is_atom(reason, reason_outcomes[i].reason))
+			return reason_outcomes[i].outcome;
 	}
 	return OUTCOME_FAILED;
 }
 
-static void finish(struct api_call *call, bool ok, const struct term *value)
+static void finish_call(struct api_call *call, bool ok, const struct term *value)
 {
-	count_answer(call, api_outcome(ok, value), !ok || is_error(value));
+	record_call_metrics(call, api_outcome(ok, value), !ok || is_error(value));
 	call->done(call->arg, ok && value != NULL, value);
 	arena_close(&call->arena);
 	free(call);
@@ -384,12 +388,12 @@ static void finish(struct api_call *call, bool ok, const struct term *value)
 
 void api_reply(struct api_call *call, const struct term *value)
 {
-	finish(call, true, value);
+	finish_call(call, true, value);
 }
 
 void api_raise(struct api_call *call, const struct term *reason)
 {
-	finish(call, false, reason);
+	finish_call(call, false, reason);
 }
 
 void api_badarg(struct api_call *call)

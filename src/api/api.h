@@ -35,8 +35,9 @@ typedef void (*api_done_cb)(void *arg, bool ok, const struct term *value);
 
 /* Callbacks that build the reply to an API call, from the result of a successful write or by
  * querying the store. They return NULL if out of memory. */
-typedef const struct term *(*api_wrote)(struct api_call *call, const struct store_answer *answer);
-typedef const struct term *(*api_query)(struct api_call *call, const struct store *store);
+typedef const struct term *(*api_write_reply_fn)(struct api_call *call,
+                                                 const struct store_reply *answer);
+typedef const struct term *(*api_query_fn)(struct api_call *call, const struct store *store);
 
 /* A registered function, identified as in Erlang by module:function/arity. */
 struct api_entry {
@@ -64,14 +65,14 @@ struct api_call {
 	const struct term *args[API_ARGS_MAX]; /* entry->arity terms, in the arena */
 	api_done_cb done;
 	void *arg;
-	struct state_call write; /* store write; reads also use write.id */
-	api_wrote wrote;         /* if NULL, a write replies with ok */
-	struct state_look read;  /* store read */
-	api_query query;         /* builds query_result during the read */
-	const struct term *found;
-	uint64_t numbers[2]; /* numeric parameters of the query */
-	void *work;          /* private to the handler, in the arena */
-	int64_t began_us;    /* monotonic start time */
+	struct state_write write;       /* store write; reads also use write.id */
+	api_write_reply_fn write_reply; /* if NULL, a write replies with ok */
+	struct state_query read;        /* store read */
+	api_query_fn query;             /* builds query_result during the read */
+	const struct term *query_result;
+	uint64_t query_args[2]; /* numeric parameters of the query */
+	void *handler_data;     /* private to the handler, in the arena */
+	int64_t start_us;       /* monotonic start time */
 };
 
 /* Return the registry entry for module:function/arity, or NULL if there is none. Thread-safe. */
@@ -80,11 +81,11 @@ const struct api_entry *api_find(const char *module, const char *function, unsig
 /* Find the argument that caused a badarg error, inferring the expected types from the argument
  * names in entry. Returns its 1-based position and sets *ret_expected to a static description of
  * the type. Returns 0 if no invalid argument can be identified. */
-unsigned api_wrong_argument(const struct api_entry *entry, const struct term *const args[],
-                            const char **ret_wanted);
+unsigned api_find_bad_argument(const struct api_entry *entry, const struct term *const args[],
+                               const char **ret_expected);
 
 /* Return the registry entry at index i, or NULL if i is past the end of the table. */
-const struct api_entry *api_at(size_t i);
+const struct api_entry *api_entry_at(size_t i);
 
 /* Invoke a registered function. args and caller are copied; caller is NULL unless the call comes
  * from an Erlang node. done is called exactly once, possibly before this function returns. */
@@ -112,30 +113,30 @@ void api_error(struct api_call *call, const struct term *reason);
 /* Handlers, by file: api_erlang.c, api_members.c, api_session.c, api_streams.c. */
 void api_node(struct api_host *host, struct api_call *call);
 void api_nodes(struct api_host *host, struct api_call *call);
-void api_nodes_of(struct api_host *host, struct api_call *call);
+void api_nodes_by_kind(struct api_host *host, struct api_call *call);
 void api_ping(struct api_host *host, struct api_call *call);
-void api_names(struct api_host *host, struct api_call *call);
+void api_epmd_names(struct api_host *host, struct api_call *call);
 void api_ensure_all_started(struct api_host *host, struct api_call *call);
 void api_stop(struct api_host *host, struct api_call *call);
 void api_get_members(struct api_host *host, struct api_call *call);
-void api_order(struct api_host *host, struct api_call *call);
-void api_change(struct api_host *host, struct api_call *call);
-void api_found(struct api_host *host, struct api_call *call);
+void api_membership_command(struct api_host *host, struct api_call *call);
+void api_get_membership_change(struct api_host *host, struct api_call *call);
+void api_bootstrap(struct api_host *host, struct api_call *call);
 void api_reset_cluster_state(struct api_host *host, struct api_call *call);
 void api_clear_table(struct api_host *host, struct api_call *call);
-void api_validate(struct api_host *host, struct api_call *call);
+void api_validate_consistency(struct api_host *host, struct api_call *call);
 void api_full_sync(struct api_host *host, struct api_call *call);
 void api_sync_status(struct api_host *host, struct api_call *call);
-void api_cluster_fact(struct api_host *host, struct api_call *call);
-void api_in_sync(struct api_host *host, struct api_call *call);
+void api_cluster_query(struct api_host *host, struct api_call *call);
+void api_is_in_sync(struct api_host *host, struct api_call *call);
 void api_help(struct api_host *host, struct api_call *call);
 void api_flight_read(struct api_host *host, struct api_call *call);
 void api_flight_clock(struct api_host *host, struct api_call *call);
-void api_upstreams(struct api_host *host, struct api_call *call);
+void api_list_upstreams(struct api_host *host, struct api_call *call);
 void api_explain(struct api_host *host, struct api_call *call);
-void api_summary(struct api_host *host, struct api_call *call);
-void api_contents_here(struct api_host *host, struct api_call *call);
-void api_give_up(struct api_host *host, struct api_call *call);
+void api_recovery_summary(struct api_host *host, struct api_call *call);
+void api_recovery_contents(struct api_host *host, struct api_call *call);
+void api_abandon_cluster(struct api_host *host, struct api_call *call);
 void api_session_create(struct api_host *host, struct api_call *call);
 void api_session_put(struct api_host *host, struct api_call *call);
 void api_session_get(struct api_host *host, struct api_call *call);
@@ -148,7 +149,7 @@ void api_session_claim(struct api_host *host, struct api_call *call);
 void api_session_touch(struct api_host *host, struct api_call *call);
 void api_session_append(struct api_host *host, struct api_call *call);
 void api_session_trim(struct api_host *host, struct api_call *call);
-void api_session_close(struct api_host *host, struct api_call *call);
+void api_session_close_stream(struct api_host *host, struct api_call *call);
 void api_session_replay(struct api_host *host, struct api_call *call);
 
 void api_server_add(struct api_host *host, struct api_call *call);

@@ -7,7 +7,7 @@
 
 enum { TEXT_ARGUMENT_MAX = 4096 };
 
-static bool is_id(const struct term *t)
+static bool is_session_id(const struct term *t)
 {
 	struct session_id id;
 	char text[64];
@@ -45,8 +45,8 @@ static const struct {
 	const char *name;
 	bool (*fits)(const struct term *t);
 	const char *wanted;
-} kinds[] = {
-    {"Id", is_id, "an id, as create returns it"},
+} argument_types[] = {
+    {"Id", is_session_id, "an id, as create returns it"},
     {"Key", is_text, "a binary, string or atom"},
     {"Stream", is_number, "a number of 0 or more"},
     {"Number", is_number, "a number of 0 or more"},
@@ -56,25 +56,26 @@ static const struct {
     {"Node", is_atom, "an atom: 'name@host'"},
 };
 
-static const char *wanted(const char *name, size_t len, const struct term *t)
+static const char *check_argument(const char *name, size_t len, const struct term *t)
 {
-	for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
-		if (strlen(kinds[i].name) == len && strncmp(kinds[i].name, name, len) == 0)
-			return kinds[i].fits(t) ? NULL : kinds[i].wanted;
+	for (size_t i = 0; i < sizeof argument_types / sizeof argument_types[0]; i++) {
+		if (strlen(argument_types[i].name) == len &&
+		    strncmp(argument_types[i].name, name, len) == 0)
+			return argument_types[i].fits(t) ? NULL : argument_types[i].wanted;
 	}
 	return NULL;
 }
 
-unsigned api_wrong_argument(const struct api_entry *entry, const struct term *const args[],
-                            const char **ret_wanted)
+unsigned api_find_bad_argument(const struct api_entry *entry, const struct term *const args[],
+                               const char **ret_expected)
 {
 	const char *name = entry->args;
 
 	for (unsigned i = 0; i < entry->arity; i++) {
 		const size_t len = strcspn(name, ",");
 
-		*ret_wanted = wanted(name, len, args[i]);
-		if (*ret_wanted != NULL)
+		*ret_expected = check_argument(name, len, args[i]);
+		if (*ret_expected != NULL)
 			return i + 1;
 		name += len + (name[len] == '\0' ? 0 : strlen(", "));
 	}

@@ -10,34 +10,34 @@
 #include "replica/core_consistency.h"
 
 /* Compute the result of a query from the status JSON. Returns NULL if out of memory. */
-typedef const struct term *(*pick)(struct api_call *call, const json_t *status);
+typedef const struct term *(*status_query_fn)(struct api_call *call, const json_t *status);
 
-static const struct term *ok_of(struct api_call *call, const struct term *value)
+static const struct term *ok_tuple(struct api_call *call, const struct term *value)
 {
 	struct arena *a = &call->arena;
 
 	return value == NULL ? NULL : term_tuple2(a, term_atom(a, "ok"), value);
 }
 
-static const char *text_of(const json_t *j, const char *key)
+static const char *string_field(const json_t *j, const char *key)
 {
 	const char *s = json_string_value(json_object_get(j, key));
 
 	return s == NULL ? "" : s;
 }
 
-static const struct term *truth(struct api_call *call, bool value)
+static const struct term *bool_atom(struct api_call *call, bool value)
 {
 	return term_atom(&call->arena, value ? "true" : "false");
 }
 
-static const struct term *whole(struct api_call *call, const json_t *status)
+static const struct term *get_status(struct api_call *call, const json_t *status)
 {
-	return ok_of(call, term_of_json(&call->arena, status, TERM_JSON_OURS));
+	return ok_tuple(call, term_from_json(&call->arena, status, TERM_JSON_ATOM_KEYS));
 }
 
 /* Return {ok, Names} with either the voting or the non-voting members. */
-static const struct term *members(struct api_call *call, const json_t *status, bool voters)
+static const struct term *list_members(struct api_call *call, const json_t *status, bool voters)
 {
 	const struct term *items[MEMBERS_MAX];
 	const json_t *m;
@@ -47,19 +47,19 @@ static const struct term *members(struct api_call *call, const json_t *status, b
 	json_array_foreach (json_object_get(status, "members"), i, m) {
 		if (n < MEMBERS_MAX && json_is_true(json_object_get(m, "member")) &&
 		    json_is_true(json_object_get(m, "voter")) == voters)
-			items[n++] = term_atom(&call->arena, text_of(m, "name"));
+			items[n++] = term_atom(&call->arena, string_field(m, "name"));
 	}
-	return ok_of(call, term_list(&call->arena, items, n));
+	return ok_tuple(call, term_list(&call->arena, items, n));
 }
 
 static const struct term *get_voters(struct api_call *call, const json_t *status)
 {
-	return members(call, status, true);
+	return list_members(call, status, true);
 }
 
 static const struct term *get_standbys(struct api_call *call, const json_t *status)
 {
-	return members(call, status, false);
+	return list_members(call, status, false);
 }
 
 static const struct term *is_member(struct api_call *call, const json_t *status)
@@ -68,74 +68,75 @@ static const struct term *is_member(struct api_call *call, const json_t *status)
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "members"), i, m) {
-		if (term_is_atom(call->args[0], text_of(m, "name")))
-			return truth(call, json_is_true(json_object_get(m, "member")));
+		if (term_is_atom(call->args[0], string_field(m, "name")))
+			return bool_atom(call, json_is_true(json_object_get(m, "member")));
 	}
-	return truth(call, false);
+	return bool_atom(call, false);
 }
 
 static const struct term *get_leader(struct api_call *call, const json_t *status)
 {
 	struct arena *a = &call->arena;
-	const char *leader = text_of(status, "leader");
+	const char *leader = string_field(status, "leader");
 
 	if (leader[0] != '\0')
-		return ok_of(call, term_atom(a, leader));
+		return ok_tuple(call, term_atom(a, leader));
 	return term_tuple2(a, term_atom(a, "error"), term_atom(a, "no_leader"));
 }
 
 static const struct term *is_leader(struct api_call *call, const json_t *status)
 {
-	return truth(call, strcmp(text_of(status, "leader"), text_of(status, "node")) == 0);
+	return bool_atom(call,
+	                 strcmp(string_field(status, "leader"), string_field(status, "node")) == 0);
 }
 
 static const struct term *has_quorum(struct api_call *call, const json_t *status)
 {
-	return truth(call, json_integer_value(json_object_get(status, "reachable")) >=
-	                       json_integer_value(json_object_get(status, "needed")));
+	return bool_atom(call, json_integer_value(json_object_get(status, "reachable")) >=
+	                           json_integer_value(json_object_get(status, "needed")));
 }
 
 static const struct term *get_state(struct api_call *call, const json_t *status)
 {
-	return ok_of(call, term_atom(&call->arena, text_of(status, "state")));
+	return ok_tuple(call, term_atom(&call->arena, string_field(status, "state")));
 }
 
 static const struct term *get_side(struct api_call *call, const json_t *status)
 {
-	return ok_of(call, term_atom(&call->arena, text_of(status, "side")));
+	return ok_tuple(call, term_atom(&call->arena, string_field(status, "side")));
 }
 
 static const struct term *get_digest(struct api_call *call, const json_t *status)
 {
 	json_t *both = json_pack("{s:O, s:O}", "store", json_object_get(status, "store"), "audit",
 	                         json_object_get(status, "audit"));
-	const struct term *value = term_of_json(&call->arena, both, TERM_JSON_OURS);
+	const struct term *value = term_from_json(&call->arena, both, TERM_JSON_ATOM_KEYS);
 
 	json_decref(both);
-	return ok_of(call, value);
+	return ok_tuple(call, value);
 }
 
 /* Return true if the reachability matrix shows a and b connected in both directions. */
-static bool connected(const json_t *status, const char *a, const char *b)
+static bool are_connected(const json_t *status, const char *a, const char *b)
 {
 	const json_t *e;
-	unsigned ways = 0;
+	unsigned directions = 0;
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "edges"), i, e) {
-		const char *from = text_of(e, "from");
-		const char *to = text_of(e, "to");
+		const char *from = string_field(e, "from");
+		const char *to = string_field(e, "to");
 
 		if ((strcmp(from, a) == 0 && strcmp(to, b) == 0) ||
 		    (strcmp(from, b) == 0 && strcmp(to, a) == 0))
-			ways += json_is_true(json_object_get(e, "up"));
+			directions += json_is_true(json_object_get(e, "up"));
 	}
-	return ways == 2;
+	return directions == 2;
 }
 
 /* Group the members into partitions. Sets side[i] to the lowest index of any member connected to
  * member i, directly or transitively. Returns the number of members. */
-static size_t find_sides(const json_t *status, size_t side[MEMBERS_MAX])
+static size_t find_partitions(const json_t *status, size_t side[MEMBERS_MAX])
 {
 	const json_t *list = json_object_get(status, "members");
 	const size_t all = json_array_size(list);
@@ -151,8 +152,8 @@ static size_t find_sides(const json_t *status, size_t side[MEMBERS_MAX])
 			const size_t b = i % n;
 
 			if (side[a] < side[b] &&
-			    connected(status, text_of(json_array_get(list, a), "name"),
-			              text_of(json_array_get(list, b), "name"))) {
+			    are_connected(status, string_field(json_array_get(list, a), "name"),
+			                  string_field(json_array_get(list, b), "name"))) {
 				side[b] = side[a];
 				changed = true;
 			}
@@ -167,7 +168,7 @@ static const struct term *get_partitions(struct api_call *call, const json_t *st
 	const struct term *sides[MEMBERS_MAX];
 	struct arena *a = &call->arena;
 	size_t side[MEMBERS_MAX];
-	const size_t n = find_sides(status, side);
+	const size_t n = find_partitions(status, side);
 	size_t n_sides = 0;
 
 	for (size_t i = 0; i < n; i++) {
@@ -177,54 +178,52 @@ static const struct term *get_partitions(struct api_call *call, const json_t *st
 		for (size_t j = 0; j < n && side[i] == i; j++) {
 			if (side[j] == i)
 				names[n_names++] =
-				    term_atom(a, text_of(json_array_get(list, j), "name"));
+				    term_atom(a, string_field(json_array_get(list, j), "name"));
 		}
 		if (n_names > 0)
 			sides[n_sides++] = term_list(a, names, n_names);
 	}
-	return ok_of(call, term_list(a, sides, n_sides));
+	return ok_tuple(call, term_list(a, sides, n_sides));
 }
 
 static const struct term *is_split(struct api_call *call, const json_t *status)
 {
 	size_t side[MEMBERS_MAX];
-	const size_t n = find_sides(status, side);
+	const size_t n = find_partitions(status, side);
 	bool split = false;
 
 	for (size_t i = 0; i < n; i++)
 		split |= side[i] != 0;
-	return truth(call, split);
+	return bool_atom(call, split);
 }
 
 static const struct {
 	const char *function;
-	pick answer;
-} questions[] = {
-    {"get_status", whole},          {"get_voters", get_voters},
-    {"get_standbys", get_standbys}, {"is_member", is_member},
-    {"get_leader", get_leader},     {"is_leader", is_leader},
-    {"has_quorum", has_quorum},     {"get_state", get_state},
-    {"get_side", get_side},         {"get_partitions", get_partitions},
-    {"is_split", is_split},         {"get_digest", get_digest},
+	status_query_fn answer;
+} status_queries[] = {
+    {"get_status", get_status},         {"get_voters", get_voters}, {"get_standbys", get_standbys},
+    {"is_member", is_member},           {"get_leader", get_leader}, {"is_leader", is_leader},
+    {"has_quorum", has_quorum},         {"get_state", get_state},   {"get_side", get_side},
+    {"get_partitions", get_partitions}, {"is_split", is_split},     {"get_digest", get_digest},
 };
 
-void api_cluster_fact(struct api_host *host, struct api_call *call)
+void api_cluster_query(struct api_host *host, struct api_call *call)
 {
 	const struct term *value = NULL;
 	json_t *status;
 	struct buf b;
 	size_t i = 0;
 
-	while (strcmp(questions[i].function, call->entry->function) != 0) {
+	while (strcmp(status_queries[i].function, call->entry->function) != 0) {
 		i++;
-		assert(i < sizeof questions / sizeof questions[0]);
+		assert(i < sizeof status_queries / sizeof status_queries[0]);
 	}
 	buf_init(&b, API_MEMORY_MAX);
 	host->ops->status(host->arg, &b);
 	status = buf_status(&b) != ST_OK ? NULL : json_loadb((const char *)b.base, b.len, 0, NULL);
 	buf_close(&b);
 	if (status != NULL)
-		value = questions[i].answer(call, status);
+		value = status_queries[i].answer(call, status);
 	json_decref(status);
 	if (value == NULL)
 		api_raise(call, NULL);
@@ -234,22 +233,22 @@ void api_cluster_fact(struct api_host *host, struct api_call *call)
 
 /* --- erlmcp_cluster_sync:is_in_sync/0 ------------------------------------------------- */
 
-static void polled(void *arg, const struct sync_report *r)
+static void on_sync_report(void *arg, const struct sync_report *r)
 {
 	struct api_call *call = arg;
-	bool all = r != NULL && r->n > 0 && r->doubt_us == 0;
+	bool in_sync = r != NULL && r->n > 0 && r->unconfirmed_us == 0;
 
-	for (size_t i = 0; all && i < r->n; i++) {
-		struct sync_figures x;
+	for (size_t i = 0; in_sync && i < r->n; i++) {
+		struct sync_summary stats;
 
-		if (r->nodes[i].answered)
-			sync_figures(r, &r->nodes[i], &x);
-		all = r->nodes[i].answered && x.lag == 0;
+		if (r->nodes[i].replied)
+			sync_summarize(r, &r->nodes[i], &stats);
+		in_sync = r->nodes[i].replied && stats.lag == 0;
 	}
-	api_reply(call, truth(call, all));
+	api_reply(call, bool_atom(call, in_sync));
 }
 
-void api_in_sync(struct api_host *host, struct api_call *call)
+void api_is_in_sync(struct api_host *host, struct api_call *call)
 {
-	core_sync(host->core, polled, call);
+	core_query_progress(host->core, on_sync_report, call);
 }

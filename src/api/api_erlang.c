@@ -24,19 +24,19 @@ static void add_name(struct name_list *list, const char *name)
 		list->items[list->n++] = term_atom(&list->call->arena, name);
 }
 
-static void add_members(struct api_host *host, struct name_list *list, bool self)
+static void add_members(struct api_host *host, struct name_list *list, bool include_self)
 {
 	char names[MEMBERS_MAX][NODE_NAME_MAX];
-	size_t n = core_members_in_sight(host->core, names, MEMBERS_MAX);
+	size_t n = core_reachable_members(host->core, names, MEMBERS_MAX);
 	size_t i;
 
 	for (i = 0; i < n; i++) {
-		if (self || strcmp(names[i], host->config->node_name) != 0)
+		if (include_self || strcmp(names[i], host->config->node_name) != 0)
 			add_name(list, names[i]);
 	}
 }
 
-static void add_foreign(struct api_host *host, struct name_list *list)
+static void add_non_members(struct api_host *host, struct name_list *list)
 {
 	static const size_t cap = NODES_MAX - MEMBERS_MAX;
 	char(*names)[NET_NAME_MAX] = arena_alloc(&list->call->arena, cap * NET_NAME_MAX);
@@ -45,7 +45,7 @@ static void add_foreign(struct api_host *host, struct name_list *list)
 
 	if (names == NULL)
 		return;
-	n = net_foreign(host->net, names, cap);
+	n = net_list_foreign_nodes(host->net, names, cap);
 	for (i = 0; i < n; i++)
 		add_name(list, names[i]);
 }
@@ -64,7 +64,7 @@ void api_nodes(struct api_host *host, struct api_call *call)
 }
 
 /* Non-member nodes are never listed as visible: their connections are hidden on both sides. */
-void api_nodes_of(struct api_host *host, struct api_call *call)
+void api_nodes_by_kind(struct api_host *host, struct api_call *call)
 {
 	const struct term *kind = call->args[0];
 	struct name_list list = {.call = call};
@@ -72,15 +72,15 @@ void api_nodes_of(struct api_host *host, struct api_call *call)
 	if (term_is_atom(kind, "visible")) {
 		add_members(host, &list, false);
 	} else if (term_is_atom(kind, "hidden")) {
-		add_foreign(host, &list);
+		add_non_members(host, &list);
 	} else if (term_is_atom(kind, "connected")) {
 		add_members(host, &list, false);
-		add_foreign(host, &list);
+		add_non_members(host, &list);
 	} else if (term_is_atom(kind, "this")) {
 		add_name(&list, host->config->node_name);
 	} else if (term_is_atom(kind, "known")) {
 		add_members(host, &list, true);
-		add_foreign(host, &list);
+		add_non_members(host, &list);
 	} else {
 		api_badarg(call);
 		return;
@@ -88,7 +88,7 @@ void api_nodes_of(struct api_host *host, struct api_call *call)
 	reply_names(&list);
 }
 
-static void pinged(void *arg, bool pong)
+static void on_ping_done(void *arg, bool pong)
 {
 	struct api_call *call = arg;
 
@@ -102,18 +102,19 @@ void api_ping(struct api_host *host, struct api_call *call)
 		return;
 	}
 	if (term_is_atom(call->args[0], host->config->node_name))
-		pinged(call, true);
+		on_ping_done(call, true);
 	else
-		net_ping(host->net, term_atom_text(call->args[0]), pinged, call);
+		net_ping(host->net, term_atom_text(call->args[0]), on_ping_done, call);
 }
 
-static void named(void *arg, const struct net_name *names, size_t n, const char *why)
+static void on_epmd_names(void *arg, const struct net_epmd_entry *names, size_t n,
+                          const char *reason)
 {
 	struct api_call *call = arg;
 	struct arena *a = &call->arena;
 	const struct term *list = term_nil(a);
 
-	(void)why; /* OTP reports only {error, address} */
+	(void)reason; /* OTP reports only {error, address} */
 	if (names == NULL) {
 		api_error(call, term_atom(a, "address"));
 		return;
@@ -127,20 +128,20 @@ static void named(void *arg, const struct net_name *names, size_t n, const char 
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), list));
 }
 
-void api_names(struct api_host *host, struct api_call *call)
+void api_epmd_names(struct api_host *host, struct api_call *call)
 {
 	const char *at = strchr(host->config->node_name, '@');
 	char name[NET_NAME_MAX];
 	size_t len;
 
 	if (call->entry->arity == 0) {
-		net_names(host->net, at == NULL ? "127.0.0.1" : at + 1, named, call);
+		net_epmd_names(host->net, at == NULL ? "127.0.0.1" : at + 1, on_epmd_names, call);
 		return;
 	}
 	if (term_text(call->args[0], name, sizeof name, &len) != ST_OK)
 		api_badarg(call);
 	else
-		net_names(host->net, name, named, call);
+		net_epmd_names(host->net, name, on_epmd_names, call);
 }
 
 void api_ensure_all_started(struct api_host *host, struct api_call *call)

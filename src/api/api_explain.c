@@ -10,7 +10,7 @@
 #include "api/host.h"
 #include "erlang/term/term_json.h"
 
-static const struct term *explained(struct api_call *call, const struct buf *json)
+static const struct term *explanation_term(struct api_call *call, const struct buf *json)
 {
 	struct arena *a = &call->arena;
 	const struct term *value;
@@ -19,7 +19,7 @@ static const struct term *explained(struct api_call *call, const struct buf *jso
 	if (call->entry->arity == 1)
 		return term_binary(a, json->base, json->len);
 	j = json_loadb((const char *)json->base, json->len, 0, NULL);
-	value = term_of_json(a, j, TERM_JSON_OURS);
+	value = term_from_json(a, j, TERM_JSON_ATOM_KEYS);
 	json_decref(j);
 	return value;
 }
@@ -37,7 +37,7 @@ void api_explain(struct api_host *host, struct api_call *call)
 	buf_init(&b, API_MEMORY_MAX);
 	host->ops->explain(host->arg, &b);
 	if (buf_status(&b) == ST_OK)
-		value = explained(call, &b);
+		value = explanation_term(call, &b);
 	buf_close(&b);
 	if (value == NULL)
 		api_raise(call, NULL);
@@ -56,7 +56,7 @@ void api_flight_read(struct api_host *host, struct api_call *call)
 		return;
 	}
 	buf_init(&b, API_MEMORY_MAX);
-	if (host->ops->flight(host->arg, term_int_value(call->args[0]), &b))
+	if (host->ops->read_flight_log(host->arg, term_int_value(call->args[0]), &b))
 		text = term_binary(a, b.base, b.len);
 	buf_close(&b);
 	if (text == NULL)
@@ -75,7 +75,7 @@ void api_flight_clock(struct api_host *host, struct api_call *call)
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, text, (size_t)len)));
 }
 
-void api_upstreams(struct api_host *host, struct api_call *call)
+void api_list_upstreams(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	struct buf b;
@@ -88,7 +88,7 @@ void api_upstreams(struct api_host *host, struct api_call *call)
 
 void api_help(struct api_host *host, struct api_call *call)
 {
-	const char *words[2] = {NULL, NULL};
+	const char *names[2] = {NULL, NULL};
 	struct arena *a = &call->arena;
 	struct buf b;
 
@@ -98,10 +98,10 @@ void api_help(struct api_host *host, struct api_call *call)
 			api_badarg(call);
 			return;
 		}
-		words[i] = term_atom_text(call->args[i]);
+		names[i] = term_atom_text(call->args[i]);
 	}
 	buf_init(&b, API_MEMORY_MAX);
-	if (!api_help_text(words[0], words[1], &b))
+	if (!api_help_text(names[0], names[1], &b))
 		buf_printf(&b, "there is nothing of this name; help() lists the modules\n");
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, b.base, b.len)));
 	buf_close(&b);

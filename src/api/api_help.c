@@ -4,7 +4,7 @@
 
 #include "api/api.h"
 
-static const struct api_help table[] = {
+static const struct api_help help_entries[] = {
     {"erlang", "node", "As in Erlang.", "node().", "RB-008, Manual Detection"},
     {"erlang", "nodes", "Members are visible nodes; Erlang nodes and tools are hidden ones.",
      "nodes().", "RB-010, Step 2: Identify Partition Type"},
@@ -176,18 +176,18 @@ static const struct api_help table[] = {
      ""},
 };
 
-const struct api_help *api_help_of(const char *module, const char *function)
+const struct api_help *api_help_find(const char *module, const char *function)
 {
-	for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
-		if (strcmp(table[i].module, module) == 0 &&
-		    strcmp(table[i].function, function) == 0)
-			return &table[i];
+	for (size_t i = 0; i < sizeof help_entries / sizeof help_entries[0]; i++) {
+		if (strcmp(help_entries[i].module, module) == 0 &&
+		    strcmp(help_entries[i].function, function) == 0)
+			return &help_entries[i];
 	}
 	return NULL;
 }
 
 /* Append s to b, indented and wrapped at 80 columns. */
-static void wrap(struct buf *b, const char *s, size_t indent)
+static void append_wrapped(struct buf *b, const char *s, size_t indent)
 {
 	enum { WIDTH = 80 };
 
@@ -209,10 +209,10 @@ static void wrap(struct buf *b, const char *s, size_t indent)
 
 /* Return true if the entry at index is the first of its module. A module's entries need not be
  * adjacent. */
-static bool is_first(size_t at)
+static bool is_first_in_module(size_t index)
 {
-	for (size_t i = 0; i < at; i++) {
-		if (strcmp(api_at(i)->module, api_at(at)->module) == 0)
+	for (size_t i = 0; i < index; i++) {
+		if (strcmp(api_entry_at(i)->module, api_entry_at(index)->module) == 0)
 			return false;
 	}
 	return true;
@@ -223,25 +223,25 @@ static bool list_modules(struct buf *b)
 	const struct api_entry *e;
 
 	buf_printf(b, "help(Module) or help(Module, Function). Modules:\n");
-	for (size_t i = 0; (e = api_at(i)) != NULL; i++) {
-		if (is_first(i))
+	for (size_t i = 0; (e = api_entry_at(i)) != NULL; i++) {
+		if (is_first_in_module(i))
 			buf_printf(b, "  %s\n", e->module);
 	}
 	return true;
 }
 
-static void describe(const struct api_entry *e, struct buf *b)
+static void append_summary(const struct api_entry *e, struct buf *b)
 {
 	buf_printf(b, "%s:%s(%s)\n", e->module, e->function, e->args);
-	wrap(b, e->doc, 4);
+	append_wrapped(b, e->doc, 4);
 }
 
-static void describe_more(const struct api_help *h, struct buf *b)
+static void append_details(const struct api_help *h, struct buf *b)
 {
-	wrap(b, h->more, 4);
+	append_wrapped(b, h->details, 4);
 	buf_printf(b, "    Example: %s\n", h->example);
-	if (h->section[0] != '\0')
-		buf_printf(b, "    Runbook: %s\n", h->section);
+	if (h->runbook[0] != '\0')
+		buf_printf(b, "    Runbook: %s\n", h->runbook);
 }
 
 bool api_help_text(const char *module, const char *function, struct buf *b)
@@ -252,16 +252,16 @@ bool api_help_text(const char *module, const char *function, struct buf *b)
 
 	if (module == NULL)
 		return list_modules(b);
-	for (size_t i = 0; (e = api_at(i)) != NULL; i++) {
+	for (size_t i = 0; (e = api_entry_at(i)) != NULL; i++) {
 		if (strcmp(e->module, module) != 0 ||
 		    (function != NULL && strcmp(e->function, function) != 0))
 			continue;
 		found = true;
-		describe(e, b);
-		h = function == NULL ? NULL : api_help_of(module, function);
+		append_summary(e, b);
+		h = function == NULL ? NULL : api_help_find(module, function);
 	}
 	if (h != NULL)
-		describe_more(h, b);
+		append_details(h, b);
 	return found;
 }
 
@@ -269,7 +269,7 @@ bool api_help_text(const char *module, const char *function, struct buf *b)
 
 static void markdown_entry(const struct api_entry *e, struct buf *b)
 {
-	const struct api_help *h = api_help_of(e->module, e->function);
+	const struct api_help *h = api_help_find(e->module, e->function);
 
 	buf_printf(b, "### `%s:%s(%s)`\n\n%s", e->module, e->function, e->args, e->doc);
 	if (h == NULL) {
@@ -278,11 +278,11 @@ static void markdown_entry(const struct api_entry *e, struct buf *b)
 	}
 	/* Functions that only Erlang nodes can call have no `erlmcp eval` example. */
 	if (strncmp(h->example, "erpc:", 5) == 0)
-		buf_printf(b, " %s\n\n    %s\n\n", h->more, h->example);
+		buf_printf(b, " %s\n\n    %s\n\n", h->details, h->example);
 	else
-		buf_printf(b, " %s\n\n    erlmcp eval '%s'\n\n", h->more, h->example);
-	if (h->section[0] != '\0')
-		buf_printf(b, "Runbook: %s.\n\n", h->section);
+		buf_printf(b, " %s\n\n    erlmcp eval '%s'\n\n", h->details, h->example);
+	if (h->runbook[0] != '\0')
+		buf_printf(b, "Runbook: %s.\n\n", h->runbook);
 }
 
 void api_help_markdown(struct buf *b)
@@ -296,11 +296,11 @@ void api_help_markdown(struct buf *b)
 	           "call. Made by\n`erlmcp functions --markdown`; a test compares it. In a running "
 	           "node: `erlmcp eval \"help().\"`,\n`\"help(erlmcp_cluster_sync).\"`, "
 	           "`\"help(erlmcp_cluster_sync, is_in_sync).\"`.\n\n");
-	for (size_t i = 0; (e = api_at(i)) != NULL; i++) {
-		if (!is_first(i))
+	for (size_t i = 0; (e = api_entry_at(i)) != NULL; i++) {
+		if (!is_first_in_module(i))
 			continue;
 		buf_printf(b, "## %s\n\n", e->module);
-		for (size_t j = i; (other = api_at(j)) != NULL; j++) {
+		for (size_t j = i; (other = api_entry_at(j)) != NULL; j++) {
 			if (strcmp(other->module, e->module) == 0)
 				markdown_entry(other, b);
 		}

@@ -16,16 +16,17 @@ enum {
 };
 
 /* Indexes into call->query_args. */
-enum { COUNT, FROM_FIRST };
+enum { ARG_COUNT, ARG_FROM_FIRST };
 
-struct listed {
+struct list_page {
 	struct arena *arena;
 	const struct term **items;
 	size_t n;
 	struct session_id last;
 };
 
-static void add(struct listed *list, const struct session_id *id, const struct term *item)
+static void page_append(struct list_page *list, const struct session_id *id,
+                        const struct term *item)
 {
 	list->items[list->n++] = item;
 	list->last = *id;
@@ -33,30 +34,30 @@ static void add(struct listed *list, const struct session_id *id, const struct t
 
 static void on_session(void *arg, const struct session_view *session)
 {
-	struct listed *list = arg;
+	struct list_page *list = arg;
 
-	add(list, &session->id, state_id_term(list->arena, &session->id));
+	page_append(list, &session->id, api_id_term(list->arena, &session->id));
 }
 
 /* Build the {error, {limit, Text}} reply for a list that requires pagination. */
-static const struct term *too_long(struct arena *a, size_t all)
+static const struct term *limit_error(struct arena *a, size_t total)
 {
 	char text[HINT_MAX];
 
 	(void)snprintf(
 	    text, sizeof text,
-	    "there are %zu, a list has at most %d: ask for pages, list(first), list(After)", all,
+	    "there are %zu, a list has at most %d: ask for pages, list(first), list(After)", total,
 	    PAGE_ITEMS_MAX);
 	return term_tuple2(a, term_atom(a, "error"),
 	                   term_tuple2(a, term_atom(a, "limit"), term_string(a, text)));
 }
 
 /* Build the {ok, Page, Next} reply. */
-static const struct term *page_of(const struct listed *list, bool more)
+static const struct term *page_reply(const struct list_page *list, bool more)
 {
 	struct arena *a = list->arena;
 	const struct term *parts[] = {term_atom(a, "ok"), term_list(a, list->items, list->n),
-	                              more ? state_id_term(a, &list->last) : term_atom(a, "done")};
+	                              more ? api_id_term(a, &list->last) : term_atom(a, "done")};
 
 	return term_tuple(a, parts, sizeof parts / sizeof parts[0]);
 }
@@ -64,39 +65,39 @@ static const struct term *page_of(const struct listed *list, bool more)
 static const struct term *query_sessions(struct api_call *call, const struct store *store)
 {
 	const struct session_id id = call->write.id;
-	const struct session_id *after = call->numbers[FROM_FIRST] ? NULL : &id;
-	struct listed list = {.arena = &call->arena};
-	size_t max = call->numbers[COUNT];
+	const struct session_id *after = call->query_args[ARG_FROM_FIRST] ? NULL : &id;
+	struct list_page list = {.arena = &call->arena};
+	size_t max = call->query_args[ARG_COUNT];
 	struct store_usage usage;
 	size_t all;
 
 	store_usage(store, &usage);
 	all = usage.sessions;
 	if (call->entry->arity == 0 && all > PAGE_ITEMS_MAX)
-		return too_long(list.arena, all);
+		return limit_error(list.arena, all);
 	if (max > all)
 		max = all + 1;
 	list.items = arena_alloc(list.arena, (max + 1) * sizeof(const struct term *));
 	if (list.items == NULL)
 		return NULL;
-	(void)store_page(store, after, max, on_session, &list);
+	(void)store_list_sessions(store, after, max, on_session, &list);
 	return call->entry->arity == 0 ? term_list(list.arena, list.items, list.n)
-	                               : page_of(&list, list.n == max);
+	                               : page_reply(&list, list.n == max);
 }
 
 /* Parse the arguments After (an ID or the atom first) and Count (1 to PAGE_ITEMS_MAX). On failure,
  * complete the call and return false. */
-static bool take_page(struct api_call *call)
+static bool parse_page_args(struct api_call *call)
 {
 	const unsigned arity = call->entry->arity;
 
-	call->numbers[COUNT] = arity == 0 ? PAGE_ITEMS_MAX : PAGE_ITEMS;
-	call->numbers[FROM_FIRST] = arity == 0 || term_is_atom(call->args[0], "first");
-	if (!call->numbers[FROM_FIRST] && !state_take_id(call, 0))
+	call->query_args[ARG_COUNT] = arity == 0 ? PAGE_ITEMS_MAX : PAGE_ITEMS;
+	call->query_args[ARG_FROM_FIRST] = arity == 0 || term_is_atom(call->args[0], "first");
+	if (!call->query_args[ARG_FROM_FIRST] && !api_parse_session_id(call, 0))
 		return false;
-	if (arity == 2 && !state_number(call, call->args[1], &call->numbers[COUNT]))
+	if (arity == 2 && !api_parse_uint(call, call->args[1], &call->query_args[ARG_COUNT]))
 		return false;
-	if (call->numbers[COUNT] >= 1 && call->numbers[COUNT] <= PAGE_ITEMS_MAX)
+	if (call->query_args[ARG_COUNT] >= 1 && call->query_args[ARG_COUNT] <= PAGE_ITEMS_MAX)
 		return true;
 	api_badarg(call);
 	return false;
@@ -105,6 +106,6 @@ static bool take_page(struct api_call *call)
 void api_session_list(struct api_host *host, struct api_call *call)
 {
 	(void)host;
-	if (take_page(call))
-		state_query(call, query_sessions);
+	if (parse_page_args(call))
+		api_query_store(call, query_sessions);
 }

@@ -9,25 +9,25 @@
 
 /* Reply with {ok, Text} if the command succeeded or was already in effect, and otherwise with
  * {error, {Reason, Text}}. */
-static void ordered(void *arg, enum status st, const char *text)
+static void on_command_done(void *arg, enum status st, const char *text)
 {
 	struct api_call *call = arg;
 	struct arena *a = &call->arena;
-	const struct term *said = term_binary(a, text, strlen(text));
+	const struct term *message = term_binary(a, text, strlen(text));
 	char reason[32];
 	size_t i;
 
 	if (st == ST_OK || st == ST_EXISTS) {
-		api_reply(call, term_tuple2(a, term_atom(a, "ok"), said));
+		api_reply(call, term_tuple2(a, term_atom(a, "ok"), message));
 		return;
 	}
 	for (i = 0; status_name(st)[i] != '\0' && i + 1 < sizeof reason; i++)
 		reason[i] = (char)tolower((unsigned char)status_name(st)[i]);
 	reason[i] = '\0';
-	api_error(call, term_tuple2(a, term_atom(a, reason), said));
+	api_error(call, term_tuple2(a, term_atom(a, reason), message));
 }
 
-static bool take_name(const struct term *t, char ret[NODE_NAME_MAX])
+static bool parse_node_name(const struct term *t, char ret[NODE_NAME_MAX])
 {
 	size_t len;
 
@@ -36,60 +36,63 @@ static bool take_name(const struct term *t, char ret[NODE_NAME_MAX])
 }
 
 /* Maps each API function to its membership command and the positions of its node arguments. */
-static const struct order_call {
+static const struct command_spec {
 	const char *function;
 	unsigned arity;
-	enum order_type type;
+	enum membership_command_type type;
 	enum plan_kind kind;
-	int subject; /* index of the target node; -1 defaults to this node */
-	int other;   /* index of the node to replace, or -1 */
-} order_calls[] = {
-    {"join", 1, ORDER_PLAN, PLAN_JOIN, 0, -1},
-    {"join", 2, ORDER_PLAN, PLAN_JOIN, 0, -1},
-    {"leave", 1, ORDER_PLAN, PLAN_LEAVE, 0, -1},
-    {"leave", 0, ORDER_PLAN, PLAN_LEAVE, -1, -1},
-    {"replace", 2, ORDER_PLAN, PLAN_REPLACE, 1, 0},
-    {"promote", 1, ORDER_PLAN, PLAN_PROMOTE, 0, -1},
-    {"demote", 1, ORDER_PLAN, PLAN_DEMOTE, 0, -1},
-    {"transfer_leader", 1, ORDER_TRANSFER, PLAN_NONE, 0, -1},
-    {"cancel", 0, ORDER_CANCEL, PLAN_NONE, -1, -1},
+	int target_arg;   /* index of the target node; -1 defaults to this node */
+	int replaced_arg; /* index of the node to replace, or -1 */
+} command_specs[] = {
+    {"join", 1, MEMBERSHIP_CMD_PLAN, PLAN_JOIN, 0, -1},
+    {"join", 2, MEMBERSHIP_CMD_PLAN, PLAN_JOIN, 0, -1},
+    {"leave", 1, MEMBERSHIP_CMD_PLAN, PLAN_LEAVE, 0, -1},
+    {"leave", 0, MEMBERSHIP_CMD_PLAN, PLAN_LEAVE, -1, -1},
+    {"replace", 2, MEMBERSHIP_CMD_PLAN, PLAN_REPLACE, 1, 0},
+    {"promote", 1, MEMBERSHIP_CMD_PLAN, PLAN_PROMOTE, 0, -1},
+    {"demote", 1, MEMBERSHIP_CMD_PLAN, PLAN_DEMOTE, 0, -1},
+    {"transfer_leader", 1, MEMBERSHIP_CMD_TRANSFER, PLAN_NONE, 0, -1},
+    {"cancel", 0, MEMBERSHIP_CMD_CANCEL, PLAN_NONE, -1, -1},
 };
 
-static const struct order_call *order_call_of(const struct api_entry *entry)
+static const struct command_spec *find_command_spec(const struct api_entry *entry)
 {
 	size_t i = 0;
 
-	while (strcmp(order_calls[i].function, entry->function) != 0 ||
-	       order_calls[i].arity != entry->arity) {
+	while (strcmp(command_specs[i].function, entry->function) != 0 ||
+	       command_specs[i].arity != entry->arity) {
 		i++;
-		assert(i < sizeof order_calls / sizeof order_calls[0]);
+		assert(i < sizeof command_specs / sizeof command_specs[0]);
 	}
-	return &order_calls[i];
+	return &command_specs[i];
 }
 
 /* Parse the Role argument of join/2. Returns false unless it is standby or voter. */
-static bool take_role(const struct term *t, struct order *order)
+static bool parse_role(const struct term *t, struct membership_command *command)
 {
 	if (term_is_atom(t, "standby"))
-		order->kind = PLAN_STANDBY;
+		command->kind = PLAN_STANDBY;
 	return term_is_atom(t, "standby") || term_is_atom(t, "voter");
 }
 
-void api_order(struct api_host *host, struct api_call *call)
+void api_membership_command(struct api_host *host, struct api_call *call)
 {
-	const struct order_call *how = order_call_of(call->entry);
-	struct order order = {.type = how->type, .kind = how->kind};
+	const struct command_spec *spec = find_command_spec(call->entry);
+	struct membership_command command = {.type = spec->type, .kind = spec->kind};
 
-	memcpy(order.subject, host->config->node_name, sizeof order.subject);
-	if ((how->subject >= 0 && !take_name(call->args[how->subject], order.subject)) ||
-	    (how->other >= 0 && !take_name(call->args[how->other], order.other)) ||
-	    (call->entry->arity == 2 && how->other < 0 && !take_role(call->args[1], &order)))
+	memcpy(command.subject, host->config->node_name, sizeof command.subject);
+	if ((spec->target_arg >= 0 &&
+	     !parse_node_name(call->args[spec->target_arg], command.subject)) ||
+	    (spec->replaced_arg >= 0 &&
+	     !parse_node_name(call->args[spec->replaced_arg], command.other)) ||
+	    (call->entry->arity == 2 && spec->replaced_arg < 0 &&
+	     !parse_role(call->args[1], &command)))
 		api_badarg(call);
 	else
-		core_order(host->core, &order, ordered, call);
+		core_change_membership(host->core, &command, on_command_done, call);
 }
 
-void api_change(struct api_host *host, struct api_call *call)
+void api_get_membership_change(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	struct cluster_status *status = arena_alloc(a, sizeof *status);
@@ -105,11 +108,11 @@ void api_change(struct api_host *host, struct api_call *call)
 	                    : term_binary(a, status->change, strlen(status->change)));
 }
 
-void api_found(struct api_host *host, struct api_call *call)
+void api_bootstrap(struct api_host *host, struct api_call *call)
 {
 	const int64_t n = term_length(call->args[0]);
 	const struct term *rest = call->args[0];
-	char text[ORDER_TEXT_MAX] = "";
+	char text[CHANGE_TEXT_MAX] = "";
 	char(*names)[NODE_NAME_MAX];
 	int64_t i;
 
@@ -123,16 +126,17 @@ void api_found(struct api_host *host, struct api_call *call)
 		return;
 	}
 	for (i = 0; i < n; i++, rest = term_tail(rest)) {
-		if (!take_name(term_head(rest), names[i])) {
+		if (!parse_node_name(term_head(rest), names[i])) {
 			api_badarg(call);
 			return;
 		}
 	}
-	ordered(call, core_found(host->core, (const char(*)[NODE_NAME_MAX])names, (size_t)n, text),
-	        text);
+	on_command_done(
+	    call, core_bootstrap(host->core, (const char(*)[NODE_NAME_MAX])names, (size_t)n, text),
+	    text);
 }
 
-static void reset(struct api_host *host)
+static void reset_membership_view(struct api_host *host)
 {
 	log_line(host->log, LOG_INFO,
 	         "The live view of the members is cleared, and rebuilt from the committed "
@@ -142,7 +146,7 @@ static void reset(struct api_host *host)
 
 void api_reset_cluster_state(struct api_host *host, struct api_call *call)
 {
-	reset(host);
+	reset_membership_view(host);
 	api_reply(call, term_atom(&call->arena, "ok"));
 }
 
@@ -152,7 +156,7 @@ void api_clear_table(struct api_host *host, struct api_call *call)
 	const struct term *missing;
 
 	if (term_is_atom(call->args[0], "cluster_membership")) {
-		reset(host);
+		reset_membership_view(host);
 		api_reply(call, term_tuple2(a, term_atom(a, "atomic"), term_atom(a, "ok")));
 		return;
 	}

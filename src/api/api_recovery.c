@@ -11,19 +11,19 @@
 #include "store/content.h"
 
 enum {
-	PAGE_MAX = 500, /* items per reply; delays heartbeats no more than a read does */
-	HEX_TEXT = 17,  /* 16 hexadecimal digits and a NUL */
+	PAGE_MAX = 500,  /* items per reply; delays heartbeats no more than a read does */
+	HEX64_SIZE = 17, /* 16 hexadecimal digits and a NUL */
 };
 
-static const struct term *hex(struct arena *a, uint64_t v)
+static const struct term *hex_term(struct arena *a, uint64_t v)
 {
-	char text[HEX_TEXT];
+	char text[HEX64_SIZE];
 
 	(void)snprintf(text, sizeof text, "%016" PRIx64, v);
-	return term_binary(a, text, HEX_TEXT - 1);
+	return term_binary(a, text, HEX64_SIZE - 1);
 }
 
-static const struct term *members_of(struct api_host *host, struct arena *a)
+static const struct term *member_names(struct api_host *host, struct arena *a)
 {
 	struct cluster_status *status = arena_alloc(a, sizeof *status);
 	const struct term *names[MEMBERS_MAX];
@@ -41,17 +41,17 @@ static const struct term *members_of(struct api_host *host, struct arena *a)
 	return term_list(a, names, n);
 }
 
-void api_summary(struct api_host *host, struct api_call *call)
+void api_recovery_summary(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	const struct store *s = core_store(host->core);
 	const struct term *parts[5];
 
-	parts[0] = hex(a, core_identity(host->core)->cluster_id);
+	parts[0] = hex_term(a, core_identity(host->core)->cluster_id);
 	parts[1] = term_int(a, (int64_t)store_index(s));
-	parts[2] = term_int(a, (int64_t)store_count(s));
-	parts[3] = hex(a, store_digest(s));
-	parts[4] = members_of(host, a);
+	parts[2] = term_int(a, (int64_t)store_session_count(s));
+	parts[3] = hex_term(a, store_digest(s));
+	parts[4] = member_names(host, a);
 	if (parts[4] == NULL)
 		api_raise(call, NULL);
 	else
@@ -65,24 +65,25 @@ struct page {
 	size_t n;
 };
 
-static void add_item(void *arg, const struct session_id *id, uint64_t content)
+static void add_item(void *arg, const struct session_id *id, uint64_t digest)
 {
 	struct page *p = arg;
-	char text[SESSION_ID_TEXT];
+	char text[SESSION_ID_STR_SIZE];
 
 	assert(p->n < PAGE_MAX);
-	session_id_text(id, text);
-	p->items[p->n++] = term_tuple2(p->arena, term_binary(p->arena, text, SESSION_ID_TEXT - 1),
-	                               hex(p->arena, content));
+	session_id_format(id, text);
+	p->items[p->n++] =
+	    term_tuple2(p->arena, term_binary(p->arena, text, SESSION_ID_STR_SIZE - 1),
+	                hex_term(p->arena, digest));
 }
 
-void api_contents_here(struct api_host *host, struct api_call *call)
+void api_recovery_contents(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	struct session_id after;
 	const bool first = term_is_atom(call->args[1], "first");
 	struct page *p = arena_alloc(a, sizeof *p);
-	char text[SESSION_ID_TEXT];
+	char text[SESSION_ID_STR_SIZE];
 	size_t len;
 
 	if (p == NULL) {
@@ -97,16 +98,17 @@ void api_contents_here(struct api_host *host, struct api_call *call)
 	}
 	p->arena = a;
 	p->n = 0;
-	(void)content_page(core_store(host->core), first ? NULL : &after, PAGE_MAX, add_item, p);
+	(void)content_hash_page(core_store(host->core), first ? NULL : &after, PAGE_MAX, add_item,
+	                        p);
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_list(a, p->items, p->n)));
 }
 
-void api_give_up(struct api_host *host, struct api_call *call)
+void api_abandon_cluster(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
-	char expected[HEX_TEXT];
-	char why[HEX_TEXT + 32];
-	char text[HEX_TEXT];
+	char expected[HEX64_SIZE];
+	char reason[HEX64_SIZE + 32];
+	char text[HEX64_SIZE];
 	size_t len;
 
 	(void)snprintf(expected, sizeof expected, "%016" PRIx64,
@@ -121,7 +123,7 @@ void api_give_up(struct api_host *host, struct api_call *call)
 	         "An operator gives cluster %s up: this node's data is set aside, and it waits to "
 	         "be admitted by another one",
 	         text);
-	(void)snprintf(why, sizeof why, "cluster %s was given up", text);
+	(void)snprintf(reason, sizeof reason, "cluster %s was given up", text);
 	api_reply(call, term_atom(a, "ok"));
-	host->ops->give_up(host->arg, why);
+	host->ops->abandon_cluster(host->arg, reason);
 }

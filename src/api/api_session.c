@@ -9,7 +9,8 @@
 /* --- Creation -------------------------------------------------------------------------------- */
 
 /* Parse the attributes of a new session from the Info argument and the options. */
-static bool take_attrs(struct api_call *call, const struct term *options, struct session_attrs *ret)
+static bool parse_session_attrs(struct api_call *call, const struct term *options,
+                                struct session_attrs *ret)
 {
 	struct bytes_view info;
 	struct bytes_view protocol = {NULL, 0};
@@ -18,13 +19,13 @@ static bool take_attrs(struct api_call *call, const struct term *options, struct
 
 	ret->owner = 0;
 	ret->ttl_ms = 0;
-	if (!state_value(call, call->args[0], RESULT_INFO_LIMIT, &info) ||
-	    !state_take_text(call, options, "protocol_version", &protocol) ||
-	    !state_take_value(call, options, "capabilities", RESULT_CAPABILITIES_LIMIT,
+	if (!api_encode_value(call, call->args[0], RESULT_INFO_LIMIT, &info) ||
+	    !api_option_text(call, options, "protocol_version", &protocol) ||
+	    !api_option_value(call, options, "capabilities", RESULT_CAPABILITIES_LIMIT,
 	                      &capabilities) ||
-	    !state_take_text(call, options, "principal", &principal) ||
-	    !state_take_number(call, options, "ttl_ms", &ret->ttl_ms) ||
-	    !state_take_number(call, options, "owner", &ret->owner))
+	    !api_option_text(call, options, "principal", &principal) ||
+	    !api_option_uint(call, options, "ttl_ms", &ret->ttl_ms) ||
+	    !api_option_uint(call, options, "owner", &ret->owner))
 		return false;
 	ret->info = info.at;
 	ret->info_len = info.len;
@@ -42,27 +43,27 @@ void api_session_create(struct api_host *host, struct api_call *call)
 	const struct term *options;
 	struct session_attrs attrs;
 
-	if (!state_take_options(call, 1, &options) || !state_take_create_id(call, options) ||
-	    !take_attrs(call, options, &attrs))
+	if (!api_parse_options(call, 1, &options) || !api_parse_create_request_id(call, options) ||
+	    !parse_session_attrs(call, options, &attrs))
 		return;
-	state_new_id(call);
-	state_create(host->state, state_begin(call, state_wrote_id), &attrs);
+	api_generate_session_id(call);
+	state_create(host->state, api_prepare_write(call, api_id_reply), &attrs);
 }
 
 /* --- Updates --------------------------------------------------------------------------------- */
 
 /* Parse the Key argument and the optional expected revision for compare-and-set. */
-static bool take_key(struct api_call *call, const struct term *options, struct command_key *ret)
+static bool parse_key(struct api_call *call, const struct term *options, struct command_key *ret)
 {
 	struct bytes_view text;
 
 	*ret = (struct command_key){.expected = UINT64_MAX};
-	if (!state_text(call, call->args[1], &text) ||
-	    !state_take_number(call, options, "expected", &ret->expected))
+	if (!api_parse_text(call, call->args[1], &text) ||
+	    !api_option_uint(call, options, "expected", &ret->expected))
 		return false;
 	ret->bytes = (const uint8_t *)text.at;
 	ret->len = text.len;
-	ret->checked = ret->expected != UINT64_MAX;
+	ret->conditional = ret->expected != UINT64_MAX;
 	return true;
 }
 
@@ -72,10 +73,11 @@ void api_session_put(struct api_host *host, struct api_call *call)
 	struct bytes_view value;
 	struct command_key key;
 
-	if (state_take_id(call, 0) && state_take_options(call, 3, &options) &&
-	    state_take_head(call, options) && take_key(call, options, &key) &&
-	    state_value(call, call->args[2], RESULT_VALUE_LIMIT, &value))
-		state_put(host->state, state_begin(call, key.checked ? state_wrote_revision : NULL),
+	if (api_parse_session_id(call, 0) && api_parse_options(call, 3, &options) &&
+	    api_parse_write_options(call, options) && parse_key(call, options, &key) &&
+	    api_encode_value(call, call->args[2], RESULT_VALUE_LIMIT, &value))
+		state_put(host->state,
+		          api_prepare_write(call, key.conditional ? api_revision_reply : NULL),
 		          &key, value);
 }
 
@@ -84,30 +86,30 @@ void api_session_unset(struct api_host *host, struct api_call *call)
 	const struct term *options;
 	struct command_key key;
 
-	if (state_take_id(call, 0) && state_take_options(call, 2, &options) &&
-	    state_take_head(call, options) && take_key(call, options, &key))
-		state_unset(host->state, state_begin(call, NULL), &key);
+	if (api_parse_session_id(call, 0) && api_parse_options(call, 2, &options) &&
+	    api_parse_write_options(call, options) && parse_key(call, options, &key))
+		state_unset(host->state, api_prepare_write(call, NULL), &key);
 }
 
 /* Parse the arguments (Id) or (Id, Options). */
-static bool take_session(struct api_call *call)
+static bool parse_session_args(struct api_call *call)
 {
 	const struct term *options;
 
-	return state_take_id(call, 0) && state_take_options(call, 1, &options) &&
-	       state_take_head(call, options);
+	return api_parse_session_id(call, 0) && api_parse_options(call, 1, &options) &&
+	       api_parse_write_options(call, options);
 }
 
 void api_session_delete(struct api_host *host, struct api_call *call)
 {
-	if (take_session(call))
-		state_delete(host->state, state_begin(call, NULL));
+	if (parse_session_args(call))
+		state_delete(host->state, api_prepare_write(call, NULL));
 }
 
 void api_session_claim(struct api_host *host, struct api_call *call)
 {
-	if (take_session(call))
-		state_claim(host->state, state_begin(call, state_wrote_epoch));
+	if (parse_session_args(call))
+		state_claim(host->state, api_prepare_write(call, api_epoch_reply));
 }
 
 /* --- Queries --------------------------------------------------------------------------------- */
@@ -126,7 +128,7 @@ static void on_key(void *arg, const uint8_t *key, size_t key_len, const uint8_t 
 	struct key_list *list = arg;
 
 	list->keys[list->n] = term_binary(list->arena, key, key_len);
-	list->values[list->n] = state_value_term(list->arena, &bytes);
+	list->values[list->n] = api_decode_value(list->arena, &bytes);
 	list->n++;
 }
 
@@ -139,7 +141,7 @@ static const struct term *data_term(struct arena *a, const struct store *store,
 	list.values = arena_alloc(a, (view->n_keys + 1) * sizeof(const struct term *));
 	if (list.keys == NULL || list.values == NULL)
 		return NULL;
-	if (store_keys(store, &view->id, on_key, &list) != ST_OK)
+	if (store_foreach_key(store, &view->id, on_key, &list) != ST_OK)
 		return NULL;
 	return term_map(a, list.keys, list.values, list.n);
 }
@@ -151,20 +153,20 @@ static const struct term *session_term(struct arena *a, const struct store *stor
 	const struct bytes_view protocol = {view->protocol, view->protocol_len};
 	const struct bytes_view capabilities = {view->capabilities, view->capabilities_len};
 	const struct bytes_view principal = {view->principal, view->principal_len};
-	struct state_map m = {.arena = a};
+	struct api_map_builder m = {.arena = a};
 
-	state_field(&m, "id", state_id_term(a, &view->id));
-	state_field(&m, "created_ms", term_int(a, view->created_ms));
-	state_field(&m, "active_ms", term_int(a, store_wall_ms(store, view->active_ms)));
-	state_field(&m, "ttl_ms", state_number_term(a, view->ttl_ms));
-	state_field(&m, "epoch", state_number_term(a, view->epoch));
-	state_field(&m, "revision", state_number_term(a, view->revision));
-	state_field(&m, "info", state_value_term(a, &info));
-	state_field(&m, "protocol_version", state_bytes_term(a, &protocol));
-	state_field(&m, "capabilities", state_value_term(a, &capabilities));
-	state_field(&m, "principal", state_bytes_term(a, &principal));
-	state_field(&m, "data", data_term(a, store, view));
-	return state_map(&m);
+	api_map_add(&m, "id", api_id_term(a, &view->id));
+	api_map_add(&m, "created_ms", term_int(a, view->created_ms));
+	api_map_add(&m, "active_ms", term_int(a, store_wall_ms(store, view->active_ms)));
+	api_map_add(&m, "ttl_ms", api_uint_term(a, view->ttl_ms));
+	api_map_add(&m, "epoch", api_uint_term(a, view->epoch));
+	api_map_add(&m, "revision", api_uint_term(a, view->revision));
+	api_map_add(&m, "info", api_decode_value(a, &info));
+	api_map_add(&m, "protocol_version", api_bytes_term(a, &protocol));
+	api_map_add(&m, "capabilities", api_decode_value(a, &capabilities));
+	api_map_add(&m, "principal", api_bytes_term(a, &principal));
+	api_map_add(&m, "data", data_term(a, store, view));
+	return api_map_build(&m);
 }
 
 static const struct term *query_get(struct api_call *call, const struct store *store)
@@ -172,10 +174,10 @@ static const struct term *query_get(struct api_call *call, const struct store *s
 	const struct session_id id = call->write.id;
 	struct session_view view;
 
-	if (store_get(store, &id, &view) != ST_OK)
-		return state_error(&call->arena, "not_found");
-	core_used(call->host->core, &id);
-	return state_ok(&call->arena, session_term(&call->arena, store, &view));
+	if (store_get_session(store, &id, &view) != ST_OK)
+		return api_error_term(&call->arena, "not_found");
+	core_touch(call->host->core, &id);
+	return api_ok_term(&call->arena, session_term(&call->arena, store, &view));
 }
 
 /* Return {ok, Value, Revision}. The revision can be used in a later compare-and-set. */
@@ -188,15 +190,15 @@ static const struct term *query_key(struct api_call *call, const struct store *s
 	struct bytes_view bytes;
 	struct term_bytes key;
 
-	if (store_get(store, &id, &session) != ST_OK)
-		return state_error(a, "not_found");
-	core_used(call->host->core, &id);
+	if (store_get_session(store, &id, &session) != ST_OK)
+		return api_error_term(a, "not_found");
+	core_touch(call->host->core, &id);
 	key = term_binary_bytes(call->args[1]);
-	if (store_value_view(store, &id, key.base, key.len, &value) != ST_OK)
-		return state_error(a, "no_key");
+	if (store_get_value_view(store, &id, key.base, key.len, &value) != ST_OK)
+		return api_error_term(a, "no_key");
 	bytes = (struct bytes_view){value.bytes, value.len};
-	return term_tuple3(a, term_atom(a, "ok"), state_value_term(a, &bytes),
-	                   state_number_term(a, value.revision));
+	return term_tuple3(a, term_atom(a, "ok"), api_decode_value(a, &bytes),
+	                   api_uint_term(a, value.revision));
 }
 
 static const struct term *query_touch(struct api_call *call, const struct store *store)
@@ -204,22 +206,22 @@ static const struct term *query_touch(struct api_call *call, const struct store 
 	const struct session_id id = call->write.id;
 	struct session_view view;
 
-	if (store_get(store, &id, &view) != ST_OK)
-		return state_error(&call->arena, "not_found");
-	core_used(call->host->core, &id);
+	if (store_get_session(store, &id, &view) != ST_OK)
+		return api_error_term(&call->arena, "not_found");
+	core_touch(call->host->core, &id);
 	return term_atom(&call->arena, "ok");
 }
 
 static const struct term *query_count(struct api_call *call, const struct store *store)
 {
-	return term_int(&call->arena, (int64_t)store_count(store));
+	return term_int(&call->arena, (int64_t)store_session_count(store));
 }
 
 void api_session_get(struct api_host *host, struct api_call *call)
 {
 	(void)host;
-	if (state_take_id(call, 0))
-		state_query(call, query_get);
+	if (api_parse_session_id(call, 0))
+		api_query_store(call, query_get);
 }
 
 void api_session_get_key(struct api_host *host, struct api_call *call)
@@ -227,21 +229,21 @@ void api_session_get_key(struct api_host *host, struct api_call *call)
 	struct bytes_view key;
 
 	(void)host;
-	if (!state_take_id(call, 0) || !state_text(call, call->args[1], &key))
+	if (!api_parse_session_id(call, 0) || !api_parse_text(call, call->args[1], &key))
 		return;
-	call->args[1] = state_bytes_term(&call->arena, &key);
-	state_query(call, query_key);
+	call->args[1] = api_bytes_term(&call->arena, &key);
+	api_query_store(call, query_key);
 }
 
 void api_session_touch(struct api_host *host, struct api_call *call)
 {
 	(void)host;
-	if (state_take_id(call, 0))
-		state_query(call, query_touch);
+	if (api_parse_session_id(call, 0))
+		api_query_store(call, query_touch);
 }
 
 void api_session_count(struct api_host *host, struct api_call *call)
 {
 	(void)host;
-	state_query(call, query_count);
+	api_query_store(call, query_count);
 }

@@ -14,105 +14,105 @@
 
 /* Parse argument i as a session ID into call->write.id. On failure, complete the call with badarg
  * and return false. */
-bool state_take_id(struct api_call *call, unsigned i);
+bool api_parse_session_id(struct api_call *call, unsigned i);
 /* Generate a random 128-bit session ID in call->write.id. */
-void state_new_id(struct api_call *call);
+void api_generate_session_id(struct api_call *call);
 
 /* Return a session ID as an Erlang binary of 32 hexadecimal digits. */
-const struct term *state_id_term(struct arena *a, const struct session_id *id);
+const struct term *api_id_term(struct arena *a, const struct session_id *id);
 
 /* Set *ret to the options map in argument i, or to NULL if the function has no such argument. If it
  * is not a map, complete the call with badarg and return false. */
-bool state_take_options(struct api_call *call, unsigned i, const struct term **ret);
+bool api_parse_options(struct api_call *call, unsigned i, const struct term **ret);
 
 /* Parse the optional request_id that makes session creation idempotent: 128 random bits as 32
  * hexadecimal digits or a UUID. If it is malformed or the sequence option is present, complete the
  * call with an error and return false. */
-bool state_take_create_id(struct api_call *call, const struct term *options);
+bool api_parse_create_request_id(struct api_call *call, const struct term *options);
 /* Parse the options common to writes to an existing session (sequence or request_id, epoch and
  * principal) into the command header. On failure, complete the call with an error and return
  * false. */
-bool state_take_head(struct api_call *call, const struct term *options);
+bool api_parse_write_options(struct api_call *call, const struct term *options);
 
 /* Parse the named option as a non-negative integer, leaving *ret unchanged if it is absent. On
  * failure, complete the call with badarg and return false. */
-bool state_take_number(struct api_call *call, const struct term *options, const char *name,
-                       uint64_t *ret);
+bool api_option_uint(struct api_call *call, const struct term *options, const char *name,
+                     uint64_t *ret);
 
 /* Parse the named option as text, leaving *ret unchanged if it is absent. On failure, complete the
  * call with badarg and return false. */
-bool state_take_text(struct api_call *call, const struct term *options, const char *name,
+bool api_option_text(struct api_call *call, const struct term *options, const char *name,
                      struct bytes_view *ret);
 /* Encode the named option in the Erlang external term format, leaving *ret unchanged if it is
  * absent. If it is too large, complete the call with the error given by limit and return false. */
-bool state_take_value(struct api_call *call, const struct term *options, const char *name,
+bool api_option_value(struct api_call *call, const struct term *options, const char *name,
                       enum store_result limit, struct bytes_view *ret);
 
 /* Parse t as a non-negative integer. On failure, complete the call with badarg and return false. */
-bool state_number(struct api_call *call, const struct term *t, uint64_t *ret);
+bool api_parse_uint(struct api_call *call, const struct term *t, uint64_t *ret);
 
 /* Copy the text of an atom, binary or string into the call's arena. On failure, complete the call
  * with badarg and return false. */
-bool state_text(struct api_call *call, const struct term *t, struct bytes_view *ret);
+bool api_parse_text(struct api_call *call, const struct term *t, struct bytes_view *ret);
 
 /* Encode t in the Erlang external term format, in the call's arena. If it is too large, complete
  * the call with the error given by limit and return false. */
-bool state_value(struct api_call *call, const struct term *t, enum store_result limit,
-                 struct bytes_view *ret);
+bool api_encode_value(struct api_call *call, const struct term *t, enum store_result limit,
+                      struct bytes_view *ret);
 
 /* Prepare and return call->write, to be passed to a write function in replica/state.h. When the
  * write succeeds, write_reply builds the reply; if it is NULL, the reply is the atom ok. */
-struct state_call *state_begin(struct api_call *call, api_wrote wrote);
+struct state_write *api_prepare_write(struct api_call *call, api_write_reply_fn write_reply);
 
 /* Completion callback for a store write. Completes the API call that contains write with the result
  * or error. */
-void state_finish(struct state_call *write, enum status st, const struct store_answer *answer);
+void api_finish_write(struct state_write *write, enum status st, const struct store_reply *reply);
 /* Complete an API call with {error, {Name, Text}} and free the call. */
-void state_refuse(struct api_call *call, const char *name, const char *text);
+void api_reject(struct api_call *call, const char *name, const char *text);
 
 /* Complete an API call with the {error, {Name, Text}} that describes st and free the call. For
  * ST_FENCED and ST_NO_LEADER, Text gives the reason for the node's state. */
-void state_refuse_status(struct api_call *call, enum status st);
+void api_reject_status(struct api_call *call, enum status st);
 
 /* Reply builders for api_prepare_write(). They return {ok, Revision}, {ok, Epoch}, {ok, Detail} and
  * {ok, Id}, respectively. */
-const struct term *state_wrote_revision(struct api_call *call, const struct store_answer *answer);
-const struct term *state_wrote_epoch(struct api_call *call, const struct store_answer *answer);
-const struct term *state_wrote_detail(struct api_call *call, const struct store_answer *answer);
-const struct term *state_wrote_id(struct api_call *call, const struct store_answer *answer);
+const struct term *api_revision_reply(struct api_call *call, const struct store_reply *reply);
+const struct term *api_epoch_reply(struct api_call *call, const struct store_reply *reply);
+const struct term *api_detail_reply(struct api_call *call, const struct store_reply *reply);
+const struct term *api_id_reply(struct api_call *call, const struct store_reply *reply);
 
 /* Run query as a linearizable read of the store, and complete the call with its result or with the
  * read error. query returns NULL if out of memory. */
-void state_query(struct api_call *call, api_query query);
+void api_query_store(struct api_call *call, api_query_fn query);
 
 /* Build the Erlang term {ok, Value}. */
-const struct term *state_ok(struct arena *a, const struct term *value);
+const struct term *api_ok_term(struct arena *a, const struct term *value);
 
 /* Build the Erlang term {error, Name}, where Name is an atom. */
-const struct term *state_error(struct arena *a, const char *name);
+const struct term *api_error_term(struct arena *a, const char *name);
 
 /* Build an Erlang integer from v, clamped to INT64_MAX. */
-const struct term *state_number_term(struct arena *a, uint64_t v);
+const struct term *api_uint_term(struct arena *a, uint64_t v);
 
 /* Build an Erlang binary from bytes. */
-const struct term *state_bytes_term(struct arena *a, const struct bytes_view *bytes);
+const struct term *api_bytes_term(struct arena *a, const struct bytes_view *bytes);
 /* Decode a stored value from the Erlang external term format. Data in any other format is returned
  * as a binary, and an empty value as the atom undefined. */
-const struct term *state_value_term(struct arena *a, const struct bytes_view *bytes);
+const struct term *api_decode_value(struct arena *a, const struct bytes_view *bytes);
 
 /* Builder for an Erlang map with up to API_MAP_FIELDS_MAX atom keys. */
-enum { STATE_FIELDS = 16 };
-struct state_map {
+enum { API_MAP_FIELDS_MAX = 16 };
+struct api_map_builder {
 	struct arena *arena;
-	const struct term *keys[STATE_FIELDS];
-	const struct term *values[STATE_FIELDS];
+	const struct term *keys[API_MAP_FIELDS_MAX];
+	const struct term *values[API_MAP_FIELDS_MAX];
 	size_t n;
 };
 
 /* Add name => value to the map being built. The builder must not be full. */
-void state_field(struct state_map *m, const char *name, const struct term *value);
+void api_map_add(struct api_map_builder *m, const char *name, const struct term *value);
 
 /* Return the fields added so far as an Erlang map, allocated in the builder's arena. */
-const struct term *state_map(const struct state_map *m);
+const struct term *api_map_build(const struct api_map_builder *m);
 
 #endif

@@ -30,74 +30,74 @@ enum {
 struct backup {
 	struct api_host *host;
 	struct api_call *call;
-	struct image *image; /* NULL until the snapshot is taken */
-	struct archive_head head;
+	struct store_snapshot *snapshot; /* NULL until the snapshot is taken */
+	struct archive_header header;
 	char path[BACKUP_PATH_MAX];
-	char temp[BACKUP_PATH_MAX + 16]; /* file name until complete */
-	struct buf bytes;                /* encoded data; owned by the worker during a write */
-	size_t chunk_at;                 /* offset of the current chunk in bytes */
-	bool in_chunk;                   /* a chunk is partially encoded */
-	uint64_t written;                /* bytes written to the file */
-	bool confirmed;                  /* a quorum confirmed the index */
-	bool last;                       /* the buffer ends with the manifest */
-	bool hurry;                      /* copy-on-write memory is high, so skip pauses */
-	int fd;                          /* -1 if not open */
-	enum status st;                  /* result of the worker's last write */
-	int error;                       /* errno of that write */
+	char temp_path[BACKUP_PATH_MAX + 16]; /* file name until complete */
+	struct buf bytes;                     /* encoded data; owned by the worker during a write */
+	size_t chunk_offset;                  /* offset of the current chunk in bytes */
+	bool in_chunk;                        /* a chunk is partially encoded */
+	uint64_t written;                     /* bytes written to the file */
+	bool confirmed;                       /* a quorum confirmed the index */
+	bool last_write;                      /* the buffer ends with the manifest */
+	bool unthrottled;                     /* copy-on-write memory is high, so skip pauses */
+	int fd;                               /* -1 if not open */
+	enum status st;                       /* result of the worker's last write */
+	int error;                            /* errno of that write */
 };
 
 /* Log the result, remove any incomplete file, free the backup and complete its call. */
 PRINTF(3, 4)
-static void finish(struct backup *b, enum status st, const char *fmt, ...)
+static void backup_finish(struct backup *b, enum status st, const char *fmt, ...)
 {
 	struct api_call *call = b->call;
 	struct arena *a = &call->arena;
 	char text[BACKUP_TEXT_MAX];
-	const struct term *said;
+	const struct term *message;
 	va_list args;
 
 	va_start(args, fmt);
 	(void)vsnprintf(text, sizeof text, fmt, args);
 	va_end(args);
 	log_line(b->host->log, st == ST_OK ? LOG_INFO : LOG_WARNING, "Backup: %s", text);
-	if (b->image != NULL)
-		image_end(b->image);
+	if (b->snapshot != NULL)
+		snapshot_end(b->snapshot);
 	if (b->fd >= 0) {
 		(void)close(b->fd);
-		(void)unlink(b->temp);
+		(void)unlink(b->temp_path);
 	}
 	buf_close(&b->bytes);
 	b->host->backing_up = false;
 	free(b);
-	said = term_binary(a, text, strlen(text));
+	message = term_binary(a, text, strlen(text));
 	if (st == ST_OK)
-		api_reply(call, term_tuple2(a, term_atom(a, "ok"), said));
+		api_reply(call, term_tuple2(a, term_atom(a, "ok"), message));
 	else
-		api_error(call, term_tuple2(a, term_atom(a, "failed"), said));
+		api_error(call, term_tuple2(a, term_atom(a, "failed"), message));
 }
 
 /* Sync the file, rename it to its final name and sync the directory. */
-static enum status complete(struct backup *b)
+static enum status commit_file(struct backup *b)
 {
 	char dir[BACKUP_PATH_MAX];
 
 	memcpy(dir, b->path, sizeof dir);
 	if (fsync(b->fd) != 0 ||
-	    renameat2(AT_FDCWD, b->temp, AT_FDCWD, b->path, RENAME_NOREPLACE) != 0)
+	    renameat2(AT_FDCWD, b->temp_path, AT_FDCWD, b->path, RENAME_NOREPLACE) != 0)
 		return ST_IO;
-	return durable_sync_dir(dirname(dir));
+	return fsync_directory(dirname(dir));
 }
 
 /* Start writeback of the data just written, limited to the snapshot write rate. Flushing everything
  * at the end would stall the Raft log. This is only a hint; durability comes from fsync(). */
-static void pass_on(struct backup *b)
+static void throttle_writeback(struct backup *b)
 {
-	const int64_t rest_us = (int64_t)b->bytes.len * 1000 / SNAPSHOTTER_BYTES_A_MS;
-	const struct timespec rest = {rest_us / 1000000, rest_us % 1000000 * 1000};
+	const int64_t delay_us = (int64_t)b->bytes.len * 1000 / SNAPSHOTTER_BYTES_PER_MS;
+	const struct timespec delay = {delay_us / 1000000, delay_us % 1000000 * 1000};
 
 	(void)sync_file_range(b->fd, (off_t)b->written, (off_t)b->bytes.len, SYNC_FILE_RANGE_WRITE);
-	if (!b->hurry && !b->last)
-		(void)clock_nanosleep(CLOCK_MONOTONIC, 0, &rest, NULL);
+	if (!b->unthrottled && !b->last_write)
+		(void)clock_nanosleep(CLOCK_MONOTONIC, 0, &delay, NULL);
 	(void)sync_file_range(b->fd, (off_t)b->written, (off_t)b->bytes.len,
 	                      SYNC_FILE_RANGE_WAIT_BEFORE);
 }
@@ -109,16 +109,16 @@ static void write_work(void *arg)
 
 	/* Create the file here, because even open() can block on a busy disk. */
 	if (b->fd < 0)
-		b->fd = open(b->temp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-	b->st = b->fd < 0 ? ST_IO : durable_write(b->fd, b->bytes.base, b->bytes.len);
+		b->fd = open(b->temp_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	b->st = b->fd < 0 ? ST_IO : file_write_all(b->fd, b->bytes.base, b->bytes.len);
 	if (b->st == ST_OK)
-		pass_on(b);
-	if (b->st == ST_OK && b->last)
-		b->st = complete(b);
+		throttle_writeback(b);
+	if (b->st == ST_OK && b->last_write)
+		b->st = commit_file(b);
 	b->error = errno;
 }
 
-static void step(struct backup *b);
+static void backup_step(struct backup *b);
 
 static void write_done(void *arg)
 {
@@ -127,23 +127,24 @@ static void write_done(void *arg)
 	b->written += b->bytes.len;
 	buf_reset(&b->bytes);
 	if (b->st != ST_OK) {
-		finish(b, ST_IO, "%.300s cannot be %s: %s%s", b->fd < 0 ? b->temp : b->path,
-		       b->fd < 0 ? "made" : "written", strerror(b->error),
-		       b->error == ENOSPC ? "; nothing is left of it" : "");
+		backup_finish(b, ST_IO, "%.300s cannot be %s: %s%s",
+		              b->fd < 0 ? b->temp_path : b->path, b->fd < 0 ? "made" : "written",
+		              strerror(b->error),
+		              b->error == ENOSPC ? "; nothing is left of it" : "");
 		return;
 	}
-	if (!b->last) {
-		step(b);
+	if (!b->last_write) {
+		backup_step(b);
 		return;
 	}
 	(void)close(b->fd);
 	b->fd = -1;
-	finish(b, ST_OK,
-	       "%.300s: %" PRIu64 " sessions at index %" PRIu64 ", digest %016" PRIx64 ", %" PRIu64
-	       " bytes%s",
-	       b->path, b->head.sessions, b->head.index, b->head.digest, b->written,
-	       b->confirmed ? ""
-	                    : ". WARNING: no majority confirmed that this is the newest state");
+	backup_finish(
+	    b, ST_OK,
+	    "%.300s: %" PRIu64 " sessions at index %" PRIu64 ", digest %016" PRIx64 ", %" PRIu64
+	    " bytes%s",
+	    b->path, b->header.sessions, b->header.index, b->header.digest, b->written,
+	    b->confirmed ? "" : ". WARNING: no majority confirmed that this is the newest state");
 }
 
 /* Encode the next chunk with its header, or the manifest after the last chunk. Returns ST_BUSY if a
@@ -154,88 +155,91 @@ static enum status encode_next(struct backup *b)
 	unsigned chunk;
 
 	if (!b->in_chunk)
-		b->chunk_at = archive_begin_chunk(&b->bytes);
-	st = image_step(b->image, &b->bytes, &chunk);
+		b->chunk_offset = archive_begin_chunk(&b->bytes);
+	st = snapshot_step(b->snapshot, &b->bytes, &chunk);
 	b->in_chunk = st == ST_BUSY;
 	if (st == ST_OK) {
-		archive_end_chunk(&b->bytes, b->chunk_at, image_manifest(b->image), chunk);
+		archive_end_chunk(&b->bytes, b->chunk_offset, snapshot_manifest(b->snapshot),
+		                  chunk);
 	} else if (st == ST_NOT_FOUND) {
-		b->bytes.len = b->chunk_at;
-		archive_put_manifest(&b->bytes, image_manifest(b->image));
-		b->last = true;
+		b->bytes.len = b->chunk_offset;
+		archive_put_manifest(&b->bytes, snapshot_manifest(b->snapshot));
+		b->last_write = true;
 		st = ST_OK;
 	}
 	return st == ST_OK ? buf_status(&b->bytes) : st;
 }
 
-static void no_work(void *arg)
+static void noop_work(void *arg)
 {
 	(void)arg;
 }
 
 /* Resume encoding after yielding to the event loop. */
-static void go_on(void *arg)
+static void resume_encoding(void *arg)
 {
-	step(arg);
+	backup_step(arg);
 }
 
-static void step(struct backup *b)
+static void backup_step(struct backup *b)
 {
 	enum status st = b->host->closed ? ST_CLOSED : ST_OK;
 
-	while (st == ST_OK && !b->last && (b->in_chunk || b->bytes.len < BACKUP_STEP_BYTES))
+	while (st == ST_OK && !b->last_write && (b->in_chunk || b->bytes.len < BACKUP_STEP_BYTES))
 		st = encode_next(b);
-	b->hurry = image_kept_bytes(b->image) >
-	           store_bytes(core_store(b->host->core)) / SNAPSHOTTER_KEPT_SHARE;
+	b->unthrottled = snapshot_cow_bytes(b->snapshot) >
+	                 store_bytes(core_store(b->host->core)) / SNAPSHOTTER_COW_DIVISOR;
 	if (st == ST_OK)
-		st = loop_work(b->host->loop, write_work, write_done, b);
+		st = loop_queue_work(b->host->loop, write_work, write_done, b);
 	else if (st == ST_BUSY)
-		st = loop_work(b->host->loop, no_work, go_on, b);
+		st = loop_queue_work(b->host->loop, noop_work, resume_encoding, b);
 	if (st == ST_CLOSED)
-		finish(b, st, "%s",
-		       b->host->closed ? "the node stops"
-		                       : "the state was replaced by a newer one meanwhile: again");
+		backup_finish(b, st, "%s",
+		              b->host->closed
+		                  ? "the node stops"
+		                  : "the state was replaced by a newer one meanwhile: again");
 	else if (st != ST_OK)
-		finish(b, st, "the state cannot be encoded: %s", status_text(st));
+		backup_finish(b, st, "the state cannot be encoded: %s", status_text(st));
 }
 
-_Static_assert(sizeof((struct archive_head *)0)->node == NODE_NAME_MAX,
+_Static_assert(sizeof((struct archive_header *)0)->node == NODE_NAME_MAX,
                "a node has one kind of name");
 
-static enum status begin_image(struct backup *b)
+static enum status begin_snapshot(struct backup *b)
 {
 	struct store *s = core_store(b->host->core);
 	const struct identity *id = core_identity(b->host->core);
-	enum status st = image_begin(s, &b->image);
+	enum status st = snapshot_begin(s, &b->snapshot);
 
 	if (st != ST_OK)
 		return st;
-	b->head.cluster_id = id->cluster_id;
-	b->head.index = store_index(s);
-	b->head.digest = store_digest(s);
-	b->head.sessions = store_count(s);
-	b->head.state_version = store_version(s);
-	b->head.promise_max_ms = id->promise_max_ms;
-	b->head.created_ms = b->host->ops->wall_ms(b->host->arg);
-	memcpy(b->head.node, b->host->config->node_name, sizeof b->head.node);
-	archive_put_head(&b->bytes, &b->head);
+	b->header.cluster_id = id->cluster_id;
+	b->header.index = store_index(s);
+	b->header.digest = store_digest(s);
+	b->header.sessions = store_session_count(s);
+	b->header.state_version = store_version(s);
+	b->header.promise_max_ms = id->promise_max_ms;
+	b->header.created_ms = b->host->ops->wall_ms(b->host->arg);
+	memcpy(b->header.node, b->host->config->node_name, sizeof b->header.node);
+	archive_put_header(&b->bytes, &b->header);
 	return buf_status(&b->bytes);
 }
 
-static void begin(struct backup *b)
+static void backup_start(struct backup *b)
 {
 	struct stat info;
 	enum status st;
 
 	if (stat(b->path, &info) == 0) {
-		finish(b, ST_EXISTS, "%.300s is there already: no file is replaced", b->path);
+		backup_finish(b, ST_EXISTS, "%.300s is there already: no file is replaced",
+		              b->path);
 		return;
 	}
-	st = begin_image(b);
+	st = begin_snapshot(b);
 	if (st == ST_OK)
-		step(b);
+		backup_step(b);
 	else
-		finish(b, st, "the state cannot be looked at: %s", status_text(st));
+		backup_finish(b, st, "the state cannot be looked at: %s", status_text(st));
 }
 
 static void on_read(void *arg, enum status st, const uint8_t *result, size_t len)
@@ -246,9 +250,9 @@ static void on_read(void *arg, enum status st, const uint8_t *result, size_t len
 	(void)len;
 	b->confirmed = st == ST_OK;
 	if (b->host->closed || core_identity(b->host->core)->state == IDENTITY_EMPTY)
-		finish(b, ST_CLOSED, "this node belongs to no cluster, or stops");
+		backup_finish(b, ST_CLOSED, "this node belongs to no cluster, or stops");
 	else
-		begin(b);
+		backup_start(b);
 }
 
 void api_backup(struct api_host *host, struct api_call *call)
@@ -275,7 +279,7 @@ void api_backup(struct api_host *host, struct api_call *call)
 	b->host = host;
 	b->call = call;
 	b->fd = -1;
-	(void)snprintf(b->temp, sizeof b->temp, "%s.part", b->path);
+	(void)snprintf(b->temp_path, sizeof b->temp_path, "%s.part", b->path);
 	buf_init(&b->bytes, SIZE_MAX);
 	host->backing_up = true;
 	if (core_read(host->core, true, on_read, b) != ST_OK)

@@ -12,26 +12,26 @@
 #include "store/store.h"
 
 enum {
-	OFFERS_NODES_MAX = 64,   /* Erlang nodes with registered entries */
-	OFFERS_TTL_MS = 60000,   /* entries expire if their node is unreachable this long */
-	OFFERS_TEXT_MAX = 60000, /* bytes per entry; must fit in one command */
+	ERLANG_REGISTRY_NODES_MAX = 64, /* Erlang nodes with registered entries */
+	ERLANG_REGISTRY_TTL_MS = 60000, /* entries expire if their node is unreachable this long */
+	ERLANG_REGISTRY_ENTRY_MAX = 60000, /* bytes per entry; must fit in one command */
 };
 
 /* Return the ID of the session that stores an Erlang node's registered entries. It is derived from
  * the node's name and creation number, so a restarted node gets a new session. */
-struct session_id offers_session(const char *node, uint32_t creation);
+struct session_id erlang_registry_session_id(const char *node, uint32_t creation);
 /* Return the info field for an Erlang node's registry session: a JSON object with its name and
  * creation number. The caller frees the string. Returns NULL if out of memory. */
-char *offers_info(const char *node, uint32_t creation);
+char *erlang_registry_session_info(const char *node, uint32_t creation);
 
 /* Append all registered Erlang nodes and their entries to ret as JSON:
  * {"lives": {SESSION: {"node": "calc@host", "creation": 1}}, "tools": {NAME: {...}}, ...} */
-void offers_json(const struct store *s, struct buf *ret);
+void erlang_registry_to_json(const struct store *s, struct buf *ret);
 
 /* Check whether an Erlang node may keep the entry it registered under key. Returns ST_OK, ST_EXISTS
  * if another node registered the same key (its name is stored in ret_owner), or ST_LIMIT if more
  * than ERLANG_REGISTRY_NODES_MAX nodes have entries. */
-CHECKED enum status offers_check(const struct store *s, const char *node, const char *key,
-                                 char ret_other[NODE_NAME_MAX]);
+CHECKED enum status erlang_registry_check_entry(const struct store *s, const char *node,
+                                                const char *key, char ret_owner[NODE_NAME_MAX]);
 
 #endif

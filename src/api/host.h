@@ -21,13 +21,13 @@ struct api_host_ops {
 	int64_t (*now_us)(void *arg); /* CLOCK_BOOTTIME */
 	int64_t (*wall_ms)(void *arg);
 	uint64_t (*random)(void *arg);
-	void (*stop)(void *arg, const char *why); /* shut down gracefully */
+	void (*stop)(void *arg, const char *reason); /* shut down gracefully */
 	/* Stop the node, move its data aside and wait to be added to another cluster. */
-	void (*give_up)(void *arg, const char *why);
+	void (*abandon_cluster)(void *arg, const char *reason);
 	void (*status)(void *arg, struct buf *b);  /* append status_json() */
 	void (*explain)(void *arg, struct buf *b); /* append explain_json() */
 	/* Append the flight recorder events since since_ms to b. Returns false on a read error. */
-	bool (*flight)(void *arg, int64_t since_ms, struct buf *b);
+	bool (*read_flight_log)(void *arg, int64_t since_ms, struct buf *b);
 	void (*upstreams)(void *arg, struct buf *b); /* append upstreams_json() */
 };
 
@@ -43,9 +43,9 @@ struct api_host {
 	const struct node_config *config;
 	const struct api_host_ops *ops;
 	void *arg;
-	const json_t *own_offers; /* catalog_names() of the locally configured entries */
-	bool closed;              /* the node is shutting down */
-	bool backing_up;          /* a backup is in progress */
+	const json_t *local_entries; /* catalog_names() of the locally configured entries */
+	bool closed;                 /* the node is shutting down */
+	bool backing_up;             /* a backup is in progress */
 };
 
 #endif

@@ -20,14 +20,14 @@ enum {
 /* An IPv4 or IPv6 address with a port. */
 union address {
 	struct sockaddr any; /* generic form, for the address family and socket calls */
-	struct sockaddr_in four;
-	struct sockaddr_in6 six;
+	struct sockaddr_in v4;
+	struct sockaddr_in6 v6;
 };
 
 /* The resolved addresses of one host, in order of preference. */
 struct address_list {
 	unsigned n;
-	union address at[ADDRESS_LIST_MAX];
+	union address addrs[ADDRESS_LIST_MAX];
 };
 
 /* Parse a numeric IP address such as "10.0.0.1" or "fd00::1" and combine it with port. Returns
@@ -35,10 +35,10 @@ struct address_list {
 bool address_parse(const char *text, uint16_t port, union address *ret);
 /* Convert a sockaddr, normalizing IPv4-mapped addresses to IPv4. Returns a zeroed address, which
  * matches no host, if the family is neither IPv4 nor IPv6. */
-union address address_from(const struct sockaddr *from);
+union address address_from_sockaddr(const struct sockaddr *sa);
 /* Convert a non-empty getaddrinfo() result to an address list. IPv4 and IPv6 addresses are
  * interleaved, so that a broken family costs only one connection attempt (RFC 8305). */
-void address_list_from(const struct addrinfo *found, struct address_list *ret);
+void address_list_from_addrinfo(const struct addrinfo *results, struct address_list *ret);
 /* Return the loopback address 127.0.0.<number> with the given port. */
 union address address_loopback(unsigned number, uint16_t port);
 
@@ -70,6 +70,6 @@ enum { ADDRESS_NETWORK_TEXT_MAX = ADDRESS_TEXT_MAX + 3 };
 const char *address_network_text(uint64_t network, char ret[ADDRESS_NETWORK_TEXT_MAX]);
 /* Pack the IP address and port into a 48-bit ID that two hosts can compare. IPv6 addresses are
  * hashed to 32 bits. */
-uint64_t address_end(const union address *a);
+uint64_t address_endpoint_id(const union address *a);
 
 #endif

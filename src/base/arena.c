@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { BLOCK_FIRST = 4096 }; /* large enough for a small request */
+enum { INITIAL_BLOCK_SIZE = 4096 }; /* large enough for a small request */
 
 struct arena_block {
 	struct arena_block *next;
@@ -36,7 +36,7 @@ void arena_close(struct arena *a)
 
 static struct arena_block *arena_grow(struct arena *a, size_t size)
 {
-	size_t cap = a->head == NULL ? BLOCK_FIRST : a->head->cap * 2;
+	size_t cap = a->head == NULL ? INITIAL_BLOCK_SIZE : a->head->cap * 2;
 	struct arena_block *block;
 
 	if (cap > a->max)
@@ -56,7 +56,7 @@ void *arena_alloc(struct arena *a, size_t size)
 {
 	const size_t align = alignof(max_align_t);
 	struct arena_block *block = a->head;
-	void *at;
+	void *ptr;
 
 	assert(a->max > 0);
 	if (a->failed || size > a->max) {
@@ -75,17 +75,17 @@ void *arena_alloc(struct arena *a, size_t size)
 			return NULL;
 		}
 	}
-	at = block->bytes + block->len;
+	ptr = block->bytes + block->len;
 	block->len += size;
 	a->used += size;
-	return at;
+	return ptr;
 }
 
 char *arena_copy(struct arena *a, const void *bytes, size_t len)
 {
-	char *at = len < SIZE_MAX ? arena_alloc(a, len + 1) : NULL;
+	char *ptr = len < SIZE_MAX ? arena_alloc(a, len + 1) : NULL;
 
-	if (at != NULL && len > 0)
-		memcpy(at, bytes, len);
-	return at;
+	if (ptr != NULL && len > 0)
+		memcpy(ptr, bytes, len);
+	return ptr;
 }

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { BUF_FIRST = 128 }; /* most messages fit without reallocation */
+enum { BUF_INITIAL_CAPACITY = 128 }; /* most messages fit without reallocation */
 
 void buf_init(struct buf *b, size_t max)
 {
@@ -27,7 +27,7 @@ void buf_reset(struct buf *b)
 
 static enum status buf_grow(struct buf *b, size_t need)
 {
-	size_t cap = b->cap < BUF_FIRST ? BUF_FIRST : b->cap;
+	size_t cap = b->cap < BUF_INITIAL_CAPACITY ? BUF_INITIAL_CAPACITY : b->cap;
 	uint8_t *base;
 
 	while (cap < need)
@@ -40,7 +40,7 @@ static enum status buf_grow(struct buf *b, size_t need)
 	return ST_OK;
 }
 
-uint8_t *buf_extend_slowly(struct buf *b, size_t len)
+uint8_t *buf_extend_slow(struct buf *b, size_t len)
 {
 	uint8_t *at;
 
@@ -84,13 +84,13 @@ void buf_text16(struct buf *b, const char *text)
 
 void buf_vprintf(struct buf *b, const char *fmt, va_list args)
 {
-	va_list again;
+	va_list args_copy;
 	int len;
 	uint8_t *at;
 
-	va_copy(again, args);
-	len = vsnprintf(NULL, 0, fmt, again);
-	va_end(again);
+	va_copy(args_copy, args);
+	len = vsnprintf(NULL, 0, fmt, args_copy);
+	va_end(args_copy);
 	assert(len >= 0);
 	at = buf_extend(b, (size_t)len);
 	/* buf_extend() always reserves one byte after the contents for the NUL. */

@@ -46,7 +46,7 @@ CHECKED static inline enum status buf_status(const struct buf *b)
 }
 
 /* Slow path of buf_extend(): grow the buffer, or record the error and return NULL. */
-uint8_t *buf_extend_slowly(struct buf *b, size_t len);
+uint8_t *buf_extend_slow(struct buf *b, size_t len);
 
 /* Append len uninitialized bytes and return a pointer to them, or NULL if this or an earlier write
  * failed. Inline because encoders call it for every integer. */
@@ -56,7 +56,7 @@ static inline uint8_t *buf_extend(struct buf *b, size_t len)
 
 	/* Keep one spare byte, so that buf_text() does not need to grow the buffer. */
 	if (b->st != ST_OK || len >= b->cap - b->len || len > b->max - b->len)
-		return buf_extend_slowly(b, len);
+		return buf_extend_slow(b, len);
 	at = b->base + b->len;
 	b->len += len;
 	return at;
@@ -96,12 +96,12 @@ static inline void buf_u32(struct buf *b, uint32_t v)
 
 /* Overwrite the four bytes at offset with v in big-endian order. Used to fill in a length prefix
  * after its payload has been written. */
-static inline void buf_u32_at(struct buf *b, size_t at, uint32_t v)
+static inline void buf_u32_at(struct buf *b, size_t offset, uint32_t v)
 {
 	const uint32_t wire = htobe32(v);
 
 	if (b->st == ST_OK)
-		memcpy(b->base + at, &wire, sizeof wire);
+		memcpy(b->base + offset, &wire, sizeof wire);
 }
 
 /* Append a 64-bit big-endian integer. */

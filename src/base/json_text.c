@@ -2,7 +2,7 @@
 
 #include "base/utf8.h"
 
-static void mend(struct buf *b, const char *text)
+static void sanitize_utf8(struct buf *b, const char *text)
 {
 	const uint8_t *at = (const uint8_t *)text;
 	const uint8_t *end = at + strlen(text);
@@ -27,14 +27,14 @@ json_t *json_text(const char *text)
 	if (j != NULL)
 		return j;
 	buf_init(&b, SIZE_MAX);
-	mend(&b, text);
+	sanitize_utf8(&b, text);
 	if (buf_text(&b) != NULL)
 		j = json_stringn((const char *)b.base, b.len);
 	buf_close(&b);
 	return j;
 }
 
-static int append(const char *bytes, size_t len, void *arg)
+static int dump_cb(const char *bytes, size_t len, void *arg)
 {
 	struct buf *b = arg;
 
@@ -42,19 +42,19 @@ static int append(const char *bytes, size_t len, void *arg)
 	return b->st == ST_OK ? 0 : -1;
 }
 
-void json_put(struct buf *b, json_t *root)
+void json_write(struct buf *b, json_t *root)
 {
 	/* With 15 digits, 0.3 is not printed as 0.29999999999999999, and a duration of 30 years
 	 * still has microsecond precision. */
 	const size_t flags = JSON_COMPACT | JSON_REAL_PRECISION(15);
 
-	if ((root == NULL || json_dump_callback(root, append, b, flags) != 0) && b->st == ST_OK)
+	if ((root == NULL || json_dump_callback(root, dump_cb, b, flags) != 0) && b->st == ST_OK)
 		b->st = ST_NOMEM;
 	json_decref(root);
 }
 
-void json_line(struct buf *b, json_t *root)
+void json_write_line(struct buf *b, json_t *root)
 {
-	json_put(b, root);
+	json_write(b, root);
 	buf_u8(b, '\n');
 }

@@ -15,9 +15,9 @@ json_t *json_text(const char *text);
 
 /* Append root to b as compact JSON and release the reference to root. Sets the status of b to
  * ST_NOMEM if root is NULL or serialization runs out of memory. */
-void json_put(struct buf *b, json_t *root);
+void json_write(struct buf *b, json_t *root);
 /* Append root to b as compact JSON followed by a newline, and release the reference to root. Errors
  * are reported by buf_status(). */
-void json_line(struct buf *b, json_t *root);
+void json_write_line(struct buf *b, json_t *root);
 
 #endif

@@ -11,13 +11,13 @@
 #include <stddef.h>
 
 /* Intrusive list link. Embed it as the first member of each message sent through a mailbox. */
-struct letter {
-	struct letter *next;
+struct mailbox_message {
+	struct mailbox_message *next;
 };
 
 /* A lock-free multi-producer, single-consumer message queue. */
 struct mailbox {
-	_Atomic(struct letter *) newest;
+	_Atomic(struct mailbox_message *) newest;
 };
 
 /* Initialize an empty mailbox. */
@@ -28,30 +28,31 @@ static inline void mailbox_init(struct mailbox *m)
 
 /* Enqueue msg and transfer its ownership to the mailbox. Returns true if the mailbox was empty, in
  * which case the caller must wake the consumer. Safe to call from any thread. */
-static inline bool mailbox_put(struct mailbox *m, struct letter *l)
+static inline bool mailbox_push(struct mailbox *m, struct mailbox_message *msg)
 {
-	struct letter *before = atomic_load_explicit(&m->newest, memory_order_relaxed);
+	struct mailbox_message *prev = atomic_load_explicit(&m->newest, memory_order_relaxed);
 
 	do
-		l->next = before;
-	while (!atomic_compare_exchange_weak_explicit(&m->newest, &before, l, memory_order_release,
+		msg->next = prev;
+	while (!atomic_compare_exchange_weak_explicit(&m->newest, &prev, msg, memory_order_release,
 	                                              memory_order_relaxed));
-	return before == NULL;
+	return prev == NULL;
 }
 
 /* Remove all pending messages and return them as a linked list, oldest first, or NULL if the
  * mailbox is empty. The caller takes ownership. Consumer thread only. */
-static inline struct letter *mailbox_take(struct mailbox *m)
+static inline struct mailbox_message *mailbox_drain(struct mailbox *m)
 {
-	struct letter *l = atomic_exchange_explicit(&m->newest, NULL, memory_order_acquire);
-	struct letter *oldest = NULL;
+	struct mailbox_message *msg =
+	    atomic_exchange_explicit(&m->newest, NULL, memory_order_acquire);
+	struct mailbox_message *oldest = NULL;
 
-	while (l != NULL) {
-		struct letter *before = l->next;
+	while (msg != NULL) {
+		struct mailbox_message *prev = msg->next;
 
-		l->next = oldest;
-		oldest = l;
-		l = before;
+		msg->next = oldest;
+		oldest = msg;
+		msg = prev;
 	}
 	return oldest;
 }

@@ -4,12 +4,12 @@
 #include <stdbool.h>
 #include <string.h>
 
-static bool same_letter(char a, char b)
+static bool equal_ignore_case(char a, char b)
 {
 	return tolower((unsigned char)a) == tolower((unsigned char)b);
 }
 
-static unsigned least(unsigned a, unsigned b, unsigned c)
+static unsigned min3(unsigned a, unsigned b, unsigned c)
 {
 	const unsigned low = a < b ? a : b;
 
@@ -25,18 +25,18 @@ unsigned spelling_distance(const char *x, const char *y)
 	for (unsigned j = 0; j <= ny; j++)
 		row[0][j] = j;
 	for (unsigned i = 1; i <= nx; i++) {
-		unsigned *now = row[i % 3];
+		unsigned *cur = row[i % 3];
 		const unsigned *above = row[(i + 2) % 3];
 		const unsigned *two_above = row[(i + 1) % 3];
 
-		now[0] = i;
+		cur[0] = i;
 		for (unsigned j = 1; j <= ny; j++) {
-			const unsigned differs = same_letter(x[i - 1], y[j - 1]) ? 0 : 1;
+			const unsigned cost = equal_ignore_case(x[i - 1], y[j - 1]) ? 0 : 1;
 
-			now[j] = least(above[j] + 1, now[j - 1] + 1, above[j - 1] + differs);
-			if (i > 1 && j > 1 && same_letter(x[i - 1], y[j - 2]) &&
-			    same_letter(x[i - 2], y[j - 1]) && two_above[j - 2] + 1 < now[j])
-				now[j] = two_above[j - 2] + 1;
+			cur[j] = min3(above[j] + 1, cur[j - 1] + 1, above[j - 1] + cost);
+			if (i > 1 && j > 1 && equal_ignore_case(x[i - 1], y[j - 2]) &&
+			    equal_ignore_case(x[i - 2], y[j - 1]) && two_above[j - 2] + 1 < cur[j])
+				cur[j] = two_above[j - 2] + 1;
 		}
 	}
 	return row[nx % 3][ny];
@@ -50,15 +50,15 @@ const char *spelling_nearest(const char *word, const char *(*get)(size_t i), siz
 	const char *found = NULL;
 
 	for (size_t i = 0; i < n; i++) {
-		const char *known = get(i);
+		const char *candidate = get(i);
 		unsigned d;
 
-		if (known == NULL)
+		if (candidate == NULL)
 			continue;
-		d = spelling_distance(word, known);
+		d = spelling_distance(word, candidate);
 		if (d < best) {
 			best = d;
-			found = known;
+			found = candidate;
 		}
 	}
 	return found;

@@ -42,10 +42,10 @@ enum status {
 };
 
 /* The location and cause of a parse error. */
-struct fault {
-	enum status st;   /* ST_MALFORMED, ST_LIMIT or ST_NOMEM */
-	size_t at;        /* offset of the first invalid byte */
-	const char *what; /* static string describing the violated rule */
+struct parse_error {
+	enum status st;     /* ST_MALFORMED, ST_LIMIT or ST_NOMEM */
+	size_t offset;      /* offset of the first invalid byte */
+	const char *reason; /* static string describing the violated rule */
 };
 
 /* Return the human-readable message for a status code. The string is static and never NULL. */

@@ -27,42 +27,42 @@ static inline size_t utf8_width(uint32_t code)
 
 /* Encode a code point into dst, which must hold at least utf8_width(code) bytes. Returns the number
  * of bytes written. */
-static inline size_t utf8_write(uint8_t *at, uint32_t code)
+static inline size_t utf8_write(uint8_t *dst, uint32_t code)
 {
 	size_t width = utf8_width(code);
 	static const uint8_t lead[] = {0, 0, 0xc0, 0xe0, 0xf0};
 
 	for (size_t i = width - 1; i > 0; i--) {
-		at[i] = (uint8_t)(0x80 | (code & 0x3f));
+		dst[i] = (uint8_t)(0x80 | (code & 0x3f));
 		code >>= 6;
 	}
-	at[0] = (uint8_t)(lead[width] | code);
+	dst[0] = (uint8_t)(lead[width] | code);
 	return width;
 }
 
 /* Decode the first code point of src into *ret. Returns the number of bytes consumed, or 0 if the
  * input is empty, truncated or invalid. */
-static inline size_t utf8_read(const uint8_t *at, size_t len, uint32_t *ret)
+static inline size_t utf8_read(const uint8_t *src, size_t len, uint32_t *ret)
 {
 	size_t width;
 	uint32_t code;
 
 	if (len == 0)
 		return 0;
-	if (at[0] < 0x80) {
-		*ret = at[0];
+	if (src[0] < 0x80) {
+		*ret = src[0];
 		return 1;
 	}
-	if (at[0] < 0xc2 || at[0] > 0xf4)
+	if (src[0] < 0xc2 || src[0] > 0xf4)
 		return 0;
-	width = at[0] < 0xe0 ? 2 : at[0] < 0xf0 ? 3 : 4;
+	width = src[0] < 0xe0 ? 2 : src[0] < 0xf0 ? 3 : 4;
 	if (len < width)
 		return 0;
-	code = at[0] & (0x7fu >> width);
+	code = src[0] & (0x7fu >> width);
 	for (size_t i = 1; i < width; i++) {
-		if ((at[i] & 0xc0) != 0x80)
+		if ((src[i] & 0xc0) != 0x80)
 			return 0;
-		code = code << 6 | (at[i] & 0x3f);
+		code = code << 6 | (src[i] & 0x3f);
 	}
 	if (utf8_width(code) != width || !utf8_is_code_point(code))
 		return 0;

@@ -11,7 +11,7 @@
 enum {
 	BUSY_TICK_MS = 50,
 	IDLE_TICK_MS = 1000,
-	CATCH_UP_MS = 1000, /* a stream still open after this long was accepted by its node */
+	CATCH_UP_DELAY_MS = 1000, /* a stream still open after this long was accepted by its node */
 };
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
@@ -25,21 +25,21 @@ enum status bridge_new(const struct bridge_config *config, int64_t now_ms, struc
 		return ST_NOMEM;
 	b->now_ms = now_ms;
 	b->random.state = config->seed;
-	b->key = prng_next(&b->random);
+	b->idempotency_prefix = prng_next(&b->random);
 	b->tools = json_object();
 	b->session.settings = json_object();
 	queue_init(&b->operations);
-	buf_init(&b->session.hello, SIZE_MAX);
+	buf_init(&b->session.initialize, SIZE_MAX);
 	buf_init(&b->authorization, SIZE_MAX);
 	buf_init(&b->line, BRIDGE_LINE_MAX);
-	buf_init(&b->said, SIZE_MAX);
-	buf_init(&b->warned, SIZE_MAX);
-	buf_init(&b->dropped, SIZE_MAX);
-	buf_init(&b->given, SIZE_MAX);
-	buf_init(&b->head, SIZE_MAX);
+	buf_init(&b->output, SIZE_MAX);
+	buf_init(&b->warnings, SIZE_MAX);
+	buf_init(&b->abort_ids, SIZE_MAX);
+	buf_init(&b->action_text, SIZE_MAX);
+	buf_init(&b->headers, SIZE_MAX);
 	if (config->token[0] != '\0')
 		buf_printf(&b->authorization, "Authorization: Bearer %s\n", config->token);
-	st = head_is_plain(config->token) ? nodes_open(b, config) : ST_INVALID;
+	st = mcp_header_value_is_safe(config->token) ? bridge_nodes_init(b, config) : ST_INVALID;
 	if (st != ST_OK) {
 		bridge_free(b);
 		return st;
@@ -61,30 +61,30 @@ void bridge_free(struct bridge *b)
 	if (b == NULL)
 		return;
 	free_operations(b);
-	nodes_close(b);
+	bridge_nodes_close(b);
 	json_decref(b->tools);
 	json_decref(b->session.settings);
-	buf_close(&b->session.hello);
+	buf_close(&b->session.initialize);
 	buf_close(&b->authorization);
 	buf_close(&b->line);
-	buf_close(&b->said);
-	buf_close(&b->warned);
-	buf_close(&b->dropped);
-	buf_close(&b->given);
-	buf_close(&b->head);
+	buf_close(&b->output);
+	buf_close(&b->warnings);
+	buf_close(&b->abort_ids);
+	buf_close(&b->action_text);
+	buf_close(&b->headers);
 	free(b);
 }
 
-void bridge_say(struct bridge *b, struct bytes_view text)
+void bridge_send_to_client(struct bridge *b, struct bytes_view text)
 {
-	uint8_t *room = buf_extend(&b->said, text.len + 1);
+	uint8_t *dst = buf_extend(&b->output, text.len + 1);
 
-	if (room == NULL)
+	if (dst == NULL)
 		return;
 	/* In JSON, raw newlines occur only between tokens, so they can be replaced with spaces. */
 	for (size_t i = 0; i < text.len; i++)
-		room[i] = text.at[i] == '\n' || text.at[i] == '\r' ? ' ' : text.at[i];
-	room[text.len] = '\n';
+		dst[i] = text.at[i] == '\n' || text.at[i] == '\r' ? ' ' : text.at[i];
+	dst[text.len] = '\n';
 }
 
 void bridge_warn(struct bridge *b, const char *fmt, ...)
@@ -92,52 +92,53 @@ void bridge_warn(struct bridge *b, const char *fmt, ...)
 	va_list args;
 
 	va_start(args, fmt);
-	buf_vprintf(&b->warned, fmt, args);
+	buf_vprintf(&b->warnings, fmt, args);
 	va_end(args);
-	buf_u8(&b->warned, '\n');
+	buf_u8(&b->warnings, '\n');
 }
 
 /* --- Client input ---------------------------------------------------------------------------- */
 
-static void refuse_line(struct bridge *b, const json_t *id, int code, const char *why)
+static void send_rpc_error(struct bridge *b, const json_t *id, int code, const char *reason)
 {
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
-	rpc_put_error(&text, id, code, why, NULL);
-	bridge_say(b, buf_view(&text));
+	rpc_put_error(&text, id, code, reason, NULL);
+	bridge_send_to_client(b, buf_view(&text));
 	buf_close(&text);
 }
 
-static void take_request(struct bridge *b, struct operation *op, const struct rpc_message *message)
+static void handle_request(struct bridge *b, struct operation *op,
+                           const struct rpc_message *message)
 {
 	const char *method = message->method;
 
 	op->id = json_incref(message->id);
-	op->number = ++b->requests;
-	op->modern = json_object_get(json_object_get(message->params, "_meta"),
-	                             MCP_META("protocolVersion")) != NULL;
-	op->begins = !op->modern && strcmp(method, "initialize") == 0;
-	op->lists = strcmp(method, "tools/list") == 0;
-	op->listens = op->modern && strcmp(method, "subscriptions/listen") == 0;
-	if (op->listens)
-		op->wanted = json_incref(json_object_get(message->params, "notifications"));
-	tools_describe(b, op, message);
-	if (!op->modern)
-		session_remember(b, message, op->text.base, op->text.len);
-	if (op->begins)
+	op->seq = ++b->last_seq;
+	op->sessionless = json_object_get(json_object_get(message->params, "_meta"),
+	                                  MCP_META("protocolVersion")) != NULL;
+	op->is_initialize = !op->sessionless && strcmp(method, "initialize") == 0;
+	op->is_tools_list = strcmp(method, "tools/list") == 0;
+	op->is_listen = op->sessionless && strcmp(method, "subscriptions/listen") == 0;
+	if (op->is_listen)
+		op->listen_filter = json_incref(json_object_get(message->params, "notifications"));
+	bridge_prepare_request(b, op, message);
+	if (!op->sessionless)
+		bridge_session_save_setting(b, message, op->text.base, op->text.len);
+	if (op->is_initialize)
 		b->session.state = SESSION_OPENING; /* later messages wait for the session */
 }
 
 static struct operation *find_request(const struct bridge *b, const json_t *id)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &b->operations) {
+	QUEUE_EACH (pos, next, &b->operations) {
 		struct operation *op = CONTAINER_OF(pos, struct operation, link);
 
-		if (op->kind == OPERATION_REQUEST && !op->ours && !op->cancelled &&
+		if (op->kind == OPERATION_REQUEST && !op->internal && !op->cancelled &&
 		    json_equal(op->id, id) == 1)
 			return op;
 	}
@@ -147,97 +148,99 @@ static struct operation *find_request(const struct bridge *b, const json_t *id)
 /* Handle notifications/cancelled from the client. A sessionless request is canceled by closing its
  * connection; in a session, the notification is forwarded. It can overtake the request, so the
  * request stays open until bridge_on_headers() sends the notification again. */
-static void cancel(struct bridge *b, const struct rpc_message *message, struct bytes_view text)
+static void handle_cancellation(struct bridge *b, const struct rpc_message *message,
+                                struct bytes_view text)
 {
 	struct operation *op = find_request(b, json_object_get(message->params, "requestId"));
 
-	if (op == NULL || op->begins)
+	if (op == NULL || op->is_initialize)
 		return; /* already completed, or initialize, which cannot be canceled */
-	if (op->modern || (op->exchange == 0 && !op->begun)) {
+	if (op->sessionless || (op->http_id == 0 && !op->maybe_started)) {
 		operation_free(b, op);
 		return;
 	}
-	(void)operation_new(b, OPERATION_NOTE, text.at, text.len);
-	if (op->exchange == 0 || op->code != 0) {
+	(void)operation_new(b, OPERATION_ONE_WAY, text.at, text.len);
+	if (op->http_id == 0 || op->http_status != 0) {
 		operation_free(b, op);
 		return;
 	}
 	op->cancelled = true;
-	b->waiting += text.len - op->text.len;
+	b->pending_bytes += text.len - op->text.len;
 	buf_reset(&op->text);
 	buf_bytes(&op->text, text.at, text.len);
 }
 
-static void take_message(struct bridge *b, json_t *root, struct bytes_view text)
+static void handle_client_message(struct bridge *b, json_t *root, struct bytes_view text)
 {
 	struct rpc_message message;
-	const char *rule;
+	const char *violation;
 
-	if (rpc_read(root, &message, &rule) != ST_OK)
-		refuse_line(b, message.id, RPC_INVALID_REQUEST, rule);
+	if (rpc_decode(root, &message, &violation) != ST_OK)
+		send_rpc_error(b, message.id, RPC_INVALID_REQUEST, violation);
 	else if (message.kind == RPC_REQUEST)
-		take_request(b, operation_new(b, OPERATION_REQUEST, text.at, text.len), &message);
+		handle_request(b, operation_new(b, OPERATION_REQUEST, text.at, text.len), &message);
 	else if (message.kind == RPC_NOTIFICATION &&
 	         strcmp(message.method, "notifications/cancelled") == 0)
-		cancel(b, &message, text);
+		handle_cancellation(b, &message, text);
 	else
-		(void)operation_new(b, OPERATION_NOTE, text.at, text.len);
+		(void)operation_new(b, OPERATION_ONE_WAY, text.at, text.len);
 }
 
 /* Split a JSON-RPC batch into separate operations, each with its own response, so that a node
  * failure affects as few messages as possible. */
-static void take_batch(struct bridge *b, const json_t *root)
+static void handle_batch(struct bridge *b, const json_t *root)
 {
 	const char *version = b->session.version;
 	struct buf text;
 	json_t *message;
 	size_t i;
 
-	if (!mcp_has_batches(mcp_version_of(version, strlen(version))) ||
+	if (!mcp_supports_batching(mcp_version_parse(version, strlen(version))) ||
 	    json_array_size(root) == 0) {
-		refuse_line(b, NULL, RPC_INVALID_REQUEST,
-		            "a line has one message; only in MCP 2025-03-26 it may have an array");
+		send_rpc_error(
+		    b, NULL, RPC_INVALID_REQUEST,
+		    "a line has one message; only in MCP 2025-03-26 it may have an array");
 		return;
 	}
 	json_array_foreach (root, i, message) {
 		buf_init(&text, SIZE_MAX);
 		rpc_put_value(&text, message);
-		take_message(b, message, buf_view(&text));
+		handle_client_message(b, message, buf_view(&text));
 		buf_close(&text);
 	}
 }
 
-static void take_line(struct bridge *b, struct bytes_view text)
+static void handle_line(struct bridge *b, struct bytes_view text)
 {
-	char why[RPC_WHY_MAX];
+	char reason[RPC_REASON_MAX];
 	json_t *root;
 
 	while (text.len > 0 && (text.at[text.len - 1] == '\r' || text.at[text.len - 1] == ' '))
 		text.len--;
 	if (text.len == 0)
 		return;
-	root = rpc_parse_trusted(text.at, text.len, why);
+	root = rpc_parse_trusted(text.at, text.len, reason);
 	if (root == NULL)
-		refuse_line(b, NULL, RPC_PARSE_ERROR, why);
+		send_rpc_error(b, NULL, RPC_PARSE_ERROR, reason);
 	else if (json_is_array(root))
-		take_batch(b, root);
+		handle_batch(b, root);
 	else
-		take_message(b, root, text);
+		handle_client_message(b, root, text);
 	json_decref(root);
 }
 
 /* Process the line that was accumulated over several reads, and reset the line buffer. */
-static void end_line(struct bridge *b)
+static void flush_line(struct bridge *b)
 {
 	if (buf_status(&b->line) == ST_OK)
-		take_line(b, buf_view(&b->line));
+		handle_line(b, buf_view(&b->line));
 	else
-		refuse_line(b, NULL, RPC_INVALID_REQUEST, "a message has at most 64 MiB");
+		send_rpc_error(b, NULL, RPC_INVALID_REQUEST, "a message has at most 64 MiB");
 	buf_close(&b->line); /* release the memory, since most lines are short */
 	buf_init(&b->line, BRIDGE_LINE_MAX);
 }
 
-void bridge_input(struct bridge *b, int64_t now_ms, const void *bytes, size_t len)
+void bridge_on_input(struct bridge *b, int64_t now_ms, const void *bytes, size_t len)
 {
 	const uint8_t *at = bytes;
 
@@ -247,107 +250,110 @@ void bridge_input(struct bridge *b, int64_t now_ms, const void *bytes, size_t le
 		const size_t n = end == NULL ? len : (size_t)(end - at);
 
 		if (end != NULL && b->line.len == 0 && buf_status(&b->line) == ST_OK) {
-			take_line(b, (struct bytes_view){at, n});
+			handle_line(b, (struct bytes_view){at, n});
 		} else {
 			buf_bytes(&b->line, at, n);
 			if (end != NULL)
-				end_line(b);
+				flush_line(b);
 		}
 		at += end == NULL ? n : n + 1;
 		len -= end == NULL ? n : n + 1;
 	}
 }
 
-void bridge_input_ended(struct bridge *b, int64_t now_ms, bool patient)
+void bridge_on_input_eof(struct bridge *b, int64_t now_ms, bool drain)
 {
 	b->now_ms = now_ms;
 	if (!b->input_ended) {
-		end_line(b);
-		b->ended_ms = now_ms;
+		flush_line(b);
+		b->input_ended_ms = now_ms;
 	}
 	b->input_ended = true;
-	b->patient = patient;
+	b->drain = drain;
 }
 
 bool bridge_is_full(const struct bridge *b)
 {
-	return b->waiting > BRIDGE_WAITING_MAX || b->n_operations > BRIDGE_OPERATIONS_MAX;
+	return b->pending_bytes > BRIDGE_PENDING_BYTES_MAX ||
+	       b->n_operations > BRIDGE_OPERATIONS_MAX;
 }
 
 /* --- HTTP responses -------------------------------------------------------------------------- */
 
 /* Return the operation that owns the HTTP request http_id, or NULL if the request was aborted. */
-static struct operation *find_exchange(const struct bridge *b, uint64_t exchange)
+static struct operation *find_by_http_id(const struct bridge *b, uint64_t http_id)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &b->operations) {
+	QUEUE_EACH (pos, next, &b->operations) {
 		struct operation *op = CONTAINER_OF(pos, struct operation, link);
 
-		if (op->exchange == exchange)
+		if (op->http_id == http_id)
 			return op;
 	}
 	return NULL;
 }
 
-void bridge_head(struct bridge *b, int64_t now_ms, uint64_t exchange, const struct bridge_head *h)
+void bridge_on_headers(struct bridge *b, int64_t now_ms, uint64_t http_id,
+                       const struct bridge_response_headers *h)
 {
-	struct operation *op = find_exchange(b, exchange);
+	struct operation *op = find_by_http_id(b, http_id);
 
 	b->now_ms = now_ms;
 	if (op == NULL)
 		return;
-	b->nodes[op->node].heard_ms = now_ms;
-	op->code = h->code;
-	op->streams = h->streams && h->code == 200;
-	if (op->begins && head_is_plain(h->session))
-		(void)snprintf(b->session.id, sizeof b->session.id, "%s", h->session);
+	b->nodes[op->node].last_recv_ms = now_ms;
+	op->http_status = h->status;
+	op->is_sse = h->is_sse && h->status == 200;
+	if (op->is_initialize && mcp_header_value_is_safe(h->session_id))
+		(void)snprintf(b->session.id, sizeof b->session.id, "%s", h->session_id);
 	if (op->cancelled) {
-		(void)operation_new(b, OPERATION_NOTE, op->text.base, op->text.len);
+		(void)operation_new(b, OPERATION_ONE_WAY, op->text.base, op->text.len);
 		operation_free(b, op);
 	}
 }
 
-void bridge_body(struct bridge *b, int64_t now_ms, uint64_t exchange, const void *bytes, size_t len)
+void bridge_on_body(struct bridge *b, int64_t now_ms, uint64_t http_id, const void *bytes,
+                    size_t len)
 {
-	struct operation *op = find_exchange(b, exchange);
+	struct operation *op = find_by_http_id(b, http_id);
 
 	b->now_ms = now_ms;
 	if (op == NULL)
 		return;
-	b->nodes[op->node].heard_ms = now_ms;
-	if (op->streams) {
-		answer_stream(b, op, bytes, len);
+	b->nodes[op->node].last_recv_ms = now_ms;
+	if (op->is_sse) {
+		bridge_handle_sse(b, op, bytes, len);
 		return;
 	}
-	buf_bytes(&op->answer, bytes, len);
-	if (buf_status(&op->answer) != ST_OK)
+	buf_bytes(&op->response, bytes, len);
+	if (buf_status(&op->response) != ST_OK)
 		operation_fail(b, op, RPC_INTERNAL_ERROR, "the answer is too long", NULL);
 }
 
-void bridge_over(struct bridge *b, int64_t now_ms, uint64_t exchange, const char *failure,
-                 bool sent)
+void bridge_on_complete(struct bridge *b, int64_t now_ms, uint64_t http_id, const char *error,
+                        bool sent)
 {
-	struct operation *op = find_exchange(b, exchange);
+	struct operation *op = find_by_http_id(b, http_id);
 
 	b->now_ms = now_ms;
 	if (op == NULL)
 		return;
-	op->exchange = 0;
-	if (op->kind == OPERATION_PROBE && failure != NULL) {
+	op->http_id = 0;
+	if (op->kind == OPERATION_PROBE && error != NULL) {
 		const unsigned node = op->node;
 
 		operation_free(b, op);
-		node_lost(b, node, failure);
-	} else if (failure != NULL || op->streams) {
+		bridge_fail_over(b, node, error);
+	} else if (error != NULL || op->is_sse) {
 		/* A node closes a stream before the response if it cannot continue or is shutting
 		 * down. */
-		op->begun = op->begun || sent;
-		node_failed(b, op->node, failure);
-		operation_broke(b, op);
+		op->maybe_started = op->maybe_started || sent;
+		bridge_mark_node_down(b, op->node, error);
+		operation_retry(b, op);
 	} else {
-		answer_take(b, op);
+		bridge_handle_response(b, op);
 	}
 }
 
@@ -355,16 +361,17 @@ void bridge_over(struct bridge *b, int64_t now_ms, uint64_t exchange, const char
 
 /* Return an operation that no node has served for BRIDGE_RETRY_TIMEOUT_MS, or NULL. Notification
  * streams and session reinitialization are retried indefinitely. */
-static struct operation *find_hopeless(const struct bridge *b)
+static struct operation *find_timed_out(const struct bridge *b)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &b->operations) {
+	QUEUE_EACH (pos, next, &b->operations) {
 		struct operation *op = CONTAINER_OF(pos, struct operation, link);
 
-		if (op->exchange == 0 && operation_is_awaited(op) && !(op->begins && op->ours) &&
-		    b->now_ms - op->served_ms >= BRIDGE_GIVE_UP_MS)
+		if (op->http_id == 0 && operation_is_awaited(op) &&
+		    !(op->is_initialize && op->internal) &&
+		    b->now_ms - op->served_ms >= BRIDGE_RETRY_TIMEOUT_MS)
 			return op;
 	}
 	return NULL;
@@ -373,31 +380,31 @@ static struct operation *find_hopeless(const struct bridge *b)
 void bridge_tick(struct bridge *b, int64_t now_ms)
 {
 	struct operation *op;
-	struct queue *after;
+	struct queue *next;
 	struct queue *pos;
 
 	b->now_ms = now_ms;
-	while ((op = find_hopeless(b)) != NULL)
+	while ((op = find_timed_out(b)) != NULL)
 		operation_give_up(b, op);
-	QUEUE_EACH (pos, after, &b->operations) {
+	QUEUE_EACH (pos, next, &b->operations) {
 		op = CONTAINER_OF(pos, struct operation, link);
-		if (op->missed && op->streams && op->exchange != 0 &&
-		    (op->kind == OPERATION_FEED || op->listens) &&
-		    now_ms - op->asked_ms >= CATCH_UP_MS)
-			answer_catch_up(b, op);
+		if (op->missed_events && op->is_sse && op->http_id != 0 &&
+		    (op->kind == OPERATION_STREAM || op->is_listen) &&
+		    now_ms - op->sent_ms >= CATCH_UP_DELAY_MS)
+			bridge_notify_missed_changes(b, op);
 	}
-	nodes_watch(b);
+	bridge_probe_nodes(b);
 }
 
 int64_t bridge_tick_ms(const struct bridge *b)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &b->operations) {
+	QUEUE_EACH (pos, next, &b->operations) {
 		const struct operation *op = CONTAINER_OF(pos, struct operation, link);
 
-		if (op->exchange == 0 || op->missed || operation_is_awaited(op))
+		if (op->http_id == 0 || op->missed_events || operation_is_awaited(op))
 			return BUSY_TICK_MS;
 	}
 	return IDLE_TICK_MS;
@@ -407,22 +414,22 @@ int64_t bridge_tick_ms(const struct bridge *b)
 
 /* Begin shutdown once input has ended and draining has finished or timed out: fail the remaining
  * operations and delete the session. */
-static void leave(struct bridge *b)
+static void maybe_shut_down(struct bridge *b)
 {
-	struct operation *op = operation_awaited(b);
+	struct operation *op = operation_first_awaited(b);
 
-	if (!b->input_ended || b->leaving ||
-	    (op != NULL && b->patient && b->now_ms - b->ended_ms < BRIDGE_LINGER_MS))
+	if (!b->input_ended || b->closing ||
+	    (op != NULL && b->drain && b->now_ms - b->input_ended_ms < BRIDGE_DRAIN_TIMEOUT_MS))
 		return;
-	b->leaving = true;
-	b->leaving_ms = b->now_ms;
-	while ((op = operation_awaited(b)) != NULL) {
-		op->begun = op->begun || op->exchange != 0;
+	b->closing = true;
+	b->closing_since_ms = b->now_ms;
+	while ((op = operation_first_awaited(b)) != NULL) {
+		op->maybe_started = op->maybe_started || op->http_id != 0;
 		operation_give_up(b, op);
 	}
 	free_operations(b);
 	if (b->session.state == SESSION_OPEN && b->session.id[0] != '\0')
-		(void)operation_new(b, OPERATION_LEAVE, NULL, 0);
+		(void)operation_new(b, OPERATION_END_SESSION, NULL, 0);
 }
 
 /* Return the next operation that is ready to send, or NULL. Operations that are no longer safe to
@@ -430,14 +437,14 @@ static void leave(struct bridge *b)
 static struct operation *find_due(struct bridge *b)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &b->operations) {
+	QUEUE_EACH (pos, next, &b->operations) {
 		struct operation *op = CONTAINER_OF(pos, struct operation, link);
 
 		if (!operation_is_due(b, op))
 			continue;
-		if (!operation_is_unknown(b, op))
+		if (!operation_retry_is_unsafe(b, op))
 			return op;
 		operation_give_up(b, op);
 	}
@@ -446,41 +453,42 @@ static struct operation *find_due(struct bridge *b)
 
 /* Move the contents of text into an action, or return false if it is empty. The buffers are swapped
  * so that new output does not invalidate the action's text. */
-static bool give(struct bridge *b, struct buf *text, enum bridge_action_type type,
-                 struct bridge_action *ret)
+static bool emit_text_action(struct bridge *b, struct buf *text, enum bridge_action_type type,
+                             struct bridge_action *ret)
 {
-	const struct buf given = b->given;
+	const struct buf spare = b->action_text;
 
 	if (text->len == 0)
 		return false;
-	b->given = *text;
-	*text = given;
+	b->action_text = *text;
+	*text = spare;
 	buf_reset(text);
-	*ret = (struct bridge_action){.type = type, .text = buf_view(&b->given)};
+	*ret = (struct bridge_action){.type = type, .text = buf_view(&b->action_text)};
 	return true;
 }
 
-bool bridge_next(struct bridge *b, struct bridge_action *ret)
+bool bridge_next_action(struct bridge *b, struct bridge_action *ret)
 {
 	struct operation *op;
 
-	leave(b);
+	maybe_shut_down(b);
 	op = find_due(b);
-	if (give(b, &b->said, BRIDGE_SAY, ret) || give(b, &b->warned, BRIDGE_WARN, ret))
+	if (emit_text_action(b, &b->output, BRIDGE_OUTPUT, ret) ||
+	    emit_text_action(b, &b->warnings, BRIDGE_WARN, ret))
 		return true;
-	if (b->dropped.len > 0) {
-		*ret = (struct bridge_action){.type = BRIDGE_DROP};
-		b->dropped.len -= sizeof ret->exchange;
-		memcpy(&ret->exchange, b->dropped.base + b->dropped.len, sizeof ret->exchange);
+	if (b->abort_ids.len > 0) {
+		*ret = (struct bridge_action){.type = BRIDGE_HTTP_ABORT};
+		b->abort_ids.len -= sizeof ret->http_id;
+		memcpy(&ret->http_id, b->abort_ids.base + b->abort_ids.len, sizeof ret->http_id);
 		return true;
 	}
 	if (op != NULL) {
-		operation_ask(b, op, ret);
+		operation_send(b, op, ret);
 		return true;
 	}
-	if (!b->leaving ||
-	    (!queue_empty(&b->operations) && b->now_ms - b->leaving_ms < BRIDGE_LEAVE_MS))
+	if (!b->closing || (!queue_empty(&b->operations) &&
+	                    b->now_ms - b->closing_since_ms < BRIDGE_CLOSE_TIMEOUT_MS))
 		return false;
-	*ret = (struct bridge_action){.type = BRIDGE_END};
+	*ret = (struct bridge_action){.type = BRIDGE_EXIT};
 	return true;
 }

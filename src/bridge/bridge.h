@@ -21,23 +21,22 @@
 struct bridge;
 
 enum {
-	BRIDGE_NODES_MAX = 16,          /* maximum cluster size */
-	BRIDGE_LINE_MAX = 64 << 20,     /* bytes per message; /mcp accepts only 16 MiB */
-	BRIDGE_WAITING_MAX = 128 << 20, /* input is paused above this total */
-	BRIDGE_OPERATIONS_MAX = 1024,   /* input is paused above this; each uses a connection */
-	BRIDGE_PROBE_MS = 2000,       /* time allowed for a /readyz response */
-	BRIDGE_PATIENCE_BYTES = 1024, /* in-flight data extends the timeout at this rate */
-	BRIDGE_WATCH_MS = 500,        /* while requests are pending */
-	BRIDGE_IDLE_MS = 10000,       /* while no requests are pending */
-	BRIDGE_GIVE_UP_MS = 30000,    /* with no node available; official clients wait 60 s */
-	BRIDGE_LINGER_MS =
-	    10000,              /* wait for pending responses after end of input */
-	BRIDGE_LEAVE_MS = 1000, /* for the session DELETE; sessions also expire */
+	BRIDGE_NODES_MAX = 16,                /* maximum cluster size */
+	BRIDGE_LINE_MAX = 64 << 20,           /* bytes per message; /mcp accepts only 16 MiB */
+	BRIDGE_PENDING_BYTES_MAX = 128 << 20, /* input is paused above this total */
+	BRIDGE_OPERATIONS_MAX = 1024,     /* input is paused above this; each uses a connection */
+	BRIDGE_PROBE_TIMEOUT_MS = 2000,   /* time allowed for a /readyz response */
+	BRIDGE_PROBE_BYTES_PER_MS = 1024, /* in-flight data extends the timeout at this rate */
+	BRIDGE_PROBE_INTERVAL_MS = 500,   /* while requests are pending */
+	BRIDGE_IDLE_PROBE_INTERVAL_MS = 10000, /* while no requests are pending */
+	BRIDGE_RETRY_TIMEOUT_MS = 30000, /* with no node available; official clients wait 60 s */
+	BRIDGE_DRAIN_TIMEOUT_MS = 10000, /* wait for pending responses after end of input */
+	BRIDGE_CLOSE_TIMEOUT_MS = 1000,  /* for the session DELETE; sessions also expire */
 	/* A call that may have started is resent only while the cluster is certain to deduplicate
 	 * it. Journals are deleted five minutes after the call ends, or when a session has 192 of
 	 * them. */
-	BRIDGE_CALLS_SINCE = 128,
-	BRIDGE_RESEND_MS = 240000, /* counted from when the client made the call */
+	BRIDGE_RESEND_WINDOW_CALLS = 128,
+	BRIDGE_RESEND_WINDOW_MS = 240000, /* counted from when the client made the call */
 };
 
 /* Cluster endpoints and credentials for bridge_new(). */
@@ -57,37 +56,38 @@ CHECKED enum status bridge_new(const struct bridge_config *config, int64_t now_m
 void bridge_free(struct bridge *b);
 /* Return true if url is an http or https URL that has a host and contains only characters allowed
  * in an HTTP request. */
-bool bridge_knows_url(const char *url);
+bool bridge_url_is_valid(const char *url);
 
 /* --- Input events (now_ms may come from any monotonic clock) --------------------------------- */
 
 /* Process newline-delimited JSON-RPC read from the stdio client. The data may be split at any
  * byte. */
-void bridge_input(struct bridge *b, int64_t now_ms, const void *bytes, size_t len);
+void bridge_on_input(struct bridge *b, int64_t now_ms, const void *bytes, size_t len);
 /* Report that the client's input has ended. If drain is true, the bridge waits up to
  * BRIDGE_DRAIN_TIMEOUT_MS for pending responses before it shuts down. */
-void bridge_input_ended(struct bridge *b, int64_t now_ms, bool patient);
+void bridge_on_input_eof(struct bridge *b, int64_t now_ms, bool drain);
 
 /* The HTTP response status and the headers that the bridge needs. */
-struct bridge_head {
-	unsigned code;
-	bool streams;        /* Content-Type is text/event-stream */
-	const char *session; /* Mcp-Session-Id, or "" if absent */
+struct bridge_response_headers {
+	unsigned status;
+	bool is_sse;            /* Content-Type is text/event-stream */
+	const char *session_id; /* Mcp-Session-Id, or "" if absent */
 };
 
 /* Report the response status and headers for the HTTP request http_id. Ignored if that request was
  * aborted. */
-void bridge_head(struct bridge *b, int64_t now_ms, uint64_t exchange, const struct bridge_head *h);
+void bridge_on_headers(struct bridge *b, int64_t now_ms, uint64_t http_id,
+                       const struct bridge_response_headers *h);
 
 /* Process a chunk of the response body for the HTTP request http_id. Ignored if that request was
  * aborted. */
-void bridge_body(struct bridge *b, int64_t now_ms, uint64_t exchange, const void *bytes,
-                 size_t len);
+void bridge_on_body(struct bridge *b, int64_t now_ms, uint64_t http_id, const void *bytes,
+                    size_t len);
 /* Report that the HTTP request http_id has finished. error describes the transport failure, or is
  * NULL if the whole response was received. sent is true if any part of the request may have reached
  * the node. */
-void bridge_over(struct bridge *b, int64_t now_ms, uint64_t exchange, const char *failure,
-                 bool sent);
+void bridge_on_complete(struct bridge *b, int64_t now_ms, uint64_t http_id, const char *error,
+                        bool sent);
 /* Process timeouts and schedule health probes. Call this at the interval returned by
  * bridge_tick_ms(). */
 void bridge_tick(struct bridge *b, int64_t now_ms);
@@ -98,27 +98,27 @@ int64_t bridge_tick_ms(const struct bridge *b);
 /* --- Output actions -------------------------------------------------------------------------- */
 
 enum bridge_action_type {
-	BRIDGE_SAY,  /* write the JSON-RPC lines in text to the client */
-	BRIDGE_WARN, /* log text as a warning */
-	BRIDGE_DROP, /* abort request http_id and report no more events for it */
-	BRIDGE_ASK,  /* start the HTTP request http_id */
-	BRIDGE_END,  /* the bridge has finished shutting down */
+	BRIDGE_OUTPUT,     /* write the JSON-RPC lines in text to the client */
+	BRIDGE_WARN,       /* log text as a warning */
+	BRIDGE_HTTP_ABORT, /* abort request http_id and report no more events for it */
+	BRIDGE_HTTP_SEND,  /* start the HTTP request http_id */
+	BRIDGE_EXIT,       /* the bridge has finished shutting down */
 };
 
 /* An I/O action that the caller must perform on behalf of the bridge. */
 struct bridge_action {
 	enum bridge_action_type type;
 	struct bytes_view text; /* client output, warning or HTTP request body */
-	uint64_t exchange;
-	const char *method;  /* HTTP method */
+	uint64_t http_id;
+	const char *method; /* HTTP method */
 	const char *url;
 	const char *headers; /* one "Name: value\n" line per header */
-	bool once; /* do not resend automatically if a keep-alive connection was closed */
+	bool no_retry;       /* do not resend automatically if a keep-alive connection was closed */
 };
 
 /* Store the next I/O action in *ret, or return false if none is ready. The action's strings are
  * valid until the next call to any bridge function. */
-bool bridge_next(struct bridge *b, struct bridge_action *ret);
+bool bridge_next_action(struct bridge *b, struct bridge_action *ret);
 
 /* Return true if too many bytes or operations are pending. The caller must stop reading from the
  * client until this returns false. */

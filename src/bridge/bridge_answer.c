@@ -9,15 +9,15 @@
 
 /* Complete op with its JSON-RPC response and free it. text is the serialized response, which is
  * forwarded unless the request was internal or canceled. */
-static void settle(struct bridge *b, struct operation *op, const struct rpc_message *message,
-                   struct bytes_view text)
+static void complete_request(struct bridge *b, struct operation *op,
+                             const struct rpc_message *message, struct bytes_view text)
 {
-	if (op->begins)
-		session_opened(b, op, message->result);
-	if (op->lists)
-		tools_learn(b, op, message->result);
-	if (!op->ours && !op->cancelled)
-		bridge_say(b, text);
+	if (op->is_initialize)
+		bridge_session_on_initialize(b, op, message->result);
+	if (op->is_tools_list)
+		bridge_cache_tools(b, op, message->result);
+	if (!op->internal && !op->cancelled)
+		bridge_send_to_client(b, text);
 	operation_free(b, op);
 }
 
@@ -25,59 +25,59 @@ static void settle(struct bridge *b, struct operation *op, const struct rpc_mess
 
 /* Record a subscription acknowledgment and return true if it is a duplicate. A subscription is
  * acknowledged again each time it moves to another node. */
-static bool is_old(struct operation *op, const struct rpc_message *message)
+static bool check_duplicate_ack(struct operation *op, const struct rpc_message *message)
 {
-	const bool old = op->acknowledged;
+	const bool duplicate = op->acknowledged;
 
-	if (!op->listens || message->kind != RPC_NOTIFICATION ||
+	if (!op->is_listen || message->kind != RPC_NOTIFICATION ||
 	    strcmp(message->method, "notifications/subscriptions/acknowledged") != 0)
 		return false;
 	op->acknowledged = true;
-	return old;
+	return duplicate;
 }
 
 /* Handle one JSON-RPC message from a node. Returns false if it completed op, which is then
  * freed. */
-static bool take_message(struct bridge *b, struct operation *op, struct bytes_view text)
+static bool handle_server_message(struct bridge *b, struct operation *op, struct bytes_view text)
 {
 	struct rpc_message message;
-	const char *rule = "";
-	char why[RPC_WHY_MAX];
-	json_t *root = rpc_parse_trusted(text.at, text.len, why);
-	bool goes_on = true;
+	const char *violation = "";
+	char reason[RPC_REASON_MAX];
+	json_t *root = rpc_parse_trusted(text.at, text.len, reason);
+	bool pending = true;
 
-	if (root == NULL || rpc_read(root, &message, &rule) != ST_OK) {
+	if (root == NULL || rpc_decode(root, &message, &violation) != ST_OK) {
 		bridge_warn(b, "%s sent what is no message: %s", b->nodes[op->node].url,
-		            root == NULL ? why : rule);
+		            root == NULL ? reason : violation);
 	} else if (message.kind != RPC_RESPONSE) {
-		if (!is_old(op, &message) && !op->cancelled)
-			bridge_say(b, text);
+		if (!check_duplicate_ack(op, &message) && !op->cancelled)
+			bridge_send_to_client(b, text);
 	} else if (op->kind == OPERATION_REQUEST &&
-	           (op->ours || json_equal(message.id, op->id) == 1)) {
-		settle(b, op, &message, text);
-		goes_on = false;
+	           (op->internal || json_equal(message.id, op->id) == 1)) {
+		complete_request(b, op, &message, text);
+		pending = false;
 	}
 	json_decref(root);
-	return goes_on;
+	return pending;
 }
 
-void answer_stream(struct bridge *b, struct operation *op, const void *bytes, size_t len)
+void bridge_handle_sse(struct bridge *b, struct operation *op, const void *bytes, size_t len)
 {
-	struct cursor from = cursor_of(bytes, len);
+	struct cursor input = cursor_of(bytes, len);
 	struct bytes_view data;
 
-	while (event_reader_next(&op->events, &from, &data)) {
-		op->tries = 0;
+	while (sse_parser_next(&op->events, &input, &data)) {
+		op->retries = 0;
 		op->served_ms = b->now_ms;
-		if (!take_message(b, op, data))
+		if (!handle_server_message(b, op, data))
 			return;
 	}
-	if (event_reader_status(&op->events) != ST_OK)
+	if (sse_parser_status(&op->events) != ST_OK)
 		operation_fail(b, op, RPC_INTERNAL_ERROR, "the answer is too long", NULL);
 }
 
-static void tell_change(struct bridge *b, const struct operation *op, const char *method,
-                        const char *uri)
+static void send_change_notification(struct bridge *b, const struct operation *op,
+                                     const char *method, const char *uri)
 {
 	json_t *params = json_object();
 	struct buf text;
@@ -88,12 +88,12 @@ static void tell_change(struct bridge *b, const struct operation *op, const char
 		(void)json_object_set_new(params, "_meta",
 		                          json_pack("{s:O}", MCP_META("subscriptionId"), op->id));
 	buf_init(&text, SIZE_MAX);
-	rpc_put_call(&text, NULL, method, params);
-	bridge_say(b, buf_view(&text));
+	rpc_put_request(&text, NULL, method, params);
+	bridge_send_to_client(b, buf_view(&text));
 	buf_close(&text);
 }
 
-void answer_catch_up(struct bridge *b, struct operation *op)
+void bridge_notify_missed_changes(struct bridge *b, struct operation *op)
 {
 	static const struct {
 		const char *wanted;
@@ -103,30 +103,31 @@ void answer_catch_up(struct bridge *b, struct operation *op)
 	    {"promptsListChanged", "notifications/prompts/list_changed"},
 	    {"resourcesListChanged", "notifications/resources/list_changed"},
 	};
-	json_t *uris = json_object_get(op->wanted, "resourceSubscriptions");
+	json_t *uris = json_object_get(op->listen_filter, "resourceSubscriptions");
 	const char *name;
 	json_t *value;
 	size_t i;
 
-	op->missed = false;
+	op->missed_events = false;
 	for (i = 0; i < sizeof lists / sizeof lists[0]; i++) {
-		if (op->kind == OPERATION_FEED ||
-		    json_is_true(json_object_get(op->wanted, lists[i].wanted)))
-			tell_change(b, op, lists[i].method, NULL);
+		if (op->kind == OPERATION_STREAM ||
+		    json_is_true(json_object_get(op->listen_filter, lists[i].wanted)))
+			send_change_notification(b, op, lists[i].method, NULL);
 	}
 	json_array_foreach (uris, i, value)
-		tell_change(b, op, "notifications/resources/updated", json_string_value(value));
-	if (op->kind != OPERATION_FEED)
+		send_change_notification(b, op, "notifications/resources/updated",
+		                         json_string_value(value));
+	if (op->kind != OPERATION_STREAM)
 		return;
 	json_object_foreach (b->session.settings, name, value) {
 		if (name[0] != '\0')
-			tell_change(b, op, "notifications/resources/updated", name);
+			send_change_notification(b, op, "notifications/resources/updated", name);
 	}
 }
 
 /* --- Non-streaming responses ----------------------------------------------------------------- */
 
-static const char *remedy(unsigned code)
+static const char *http_error_hint(unsigned code)
 {
 	return code == 401   ? ": ERLMCP_MCP_TOKEN must be the secret that mcp_token names there"
 	       : code == 404 ? ": the path of an erlmcp node is /mcp"
@@ -134,87 +135,88 @@ static const char *remedy(unsigned code)
 }
 
 /* Convert an HTTP error response into a JSON-RPC error with the request's ID, and free op. */
-static void refuse(struct bridge *b, struct operation *op)
+static void fail_with_http_error(struct bridge *b, struct operation *op)
 {
-	char why[RPC_WHY_MAX];
-	json_t *root = rpc_parse_trusted(op->answer.base, op->answer.len, why);
+	char reason[RPC_REASON_MAX];
+	json_t *root = rpc_parse_trusted(op->response.base, op->response.len, reason);
 	const json_t *error = json_object_get(root, "error");
 	const json_t *code = json_object_get(error, "code");
-	const char *said = json_string_value(json_object_get(error, "message"));
+	const char *message = json_string_value(json_object_get(error, "message"));
 	char text[1024];
 
 	(void)snprintf(text, sizeof text, "%s answers with HTTP %u%s", b->nodes[op->node].url,
-	               op->code, remedy(op->code));
-	if (json_is_integer(code) && said != NULL && op->code != 401)
-		operation_fail(b, op, (int)json_integer_value(code), said,
+	               op->http_status, http_error_hint(op->http_status));
+	if (json_is_integer(code) && message != NULL && op->http_status != 401)
+		operation_fail(b, op, (int)json_integer_value(code), message,
 		               json_incref(json_object_get(error, "data")));
 	else
-		operation_fail(b, op, RPC_REFUSED, text, NULL);
+		operation_fail(b, op, RPC_REJECTED, text, NULL);
 	json_decref(root);
 }
 
 /* Handle a stream that cannot be resumed because its remaining events no longer exist. May free
  * op. */
-static void lose_place(struct bridge *b, struct operation *op)
+static void handle_resume_failure(struct bridge *b, struct operation *op)
 {
-	op->events.last[0] = '\0';
-	op->forgotten = true;
-	operation_broke(b, op);
+	op->events.last_id[0] = '\0';
+	op->journal_lost = true;
+	operation_retry(b, op);
 }
 
-static void take_refusal(struct bridge *b, struct operation *op)
+static void handle_http_error(struct bridge *b, struct operation *op)
 {
-	const bool resumed = op->events.last[0] != '\0';
+	const bool resumed = op->events.last_id[0] != '\0';
 
-	switch (op->code) {
+	switch (op->http_status) {
 	case 502:
 	case 504: /* a proxy lost contact with the node */
-		op->begun = true;
-		operation_broke(b, op);
+		op->maybe_started = true;
+		operation_retry(b, op);
 		break;
 	case 429:
 	case 503:
 		/* A proxy, or a node that is fenced in mid-call, returns 503 after dispatch. */
-		op->begun = op->begun || op->code == 503;
-		node_failed(b, op->node, NULL);
-		operation_broke(b, op);
+		op->maybe_started = op->maybe_started || op->http_status == 503;
+		bridge_mark_node_down(b, op->node, NULL);
+		operation_retry(b, op);
 		break;
 	case 404:
-		if (op->modern || op->begins || b->session.id[0] == '\0') {
-			refuse(b, op);
+		if (op->sessionless || op->is_initialize || b->session.id[0] == '\0') {
+			fail_with_http_error(b, op);
 			break;
 		}
 		/* A proxy may have delivered an earlier attempt before the session ended. */
-		op->begun = true;
-		session_lost(b, op);
+		op->maybe_started = true;
+		bridge_session_reopen(b, op);
 		if (op->kind == OPERATION_REQUEST)
-			operation_broke(b, op);
+			operation_retry(b, op);
 		else
 			operation_free(b, op);
 		break;
 	default:
 		if (op->kind == OPERATION_REQUEST && resumed)
-			lose_place(b, op);
-		else if (op->kind == OPERATION_FEED && op->code >= 500)
-			operation_broke(b, op);
-		else if (op->kind == OPERATION_FEED && op->code == 405)
+			handle_resume_failure(b, op);
+		else if (op->kind == OPERATION_STREAM && op->http_status >= 500)
+			operation_retry(b, op);
+		else if (op->kind == OPERATION_STREAM && op->http_status == 405)
 			operation_free(b, op); /* the server offers no GET stream */
 		else
-			refuse(b, op);
+			fail_with_http_error(b, op);
 	}
 }
 
-void answer_take(struct bridge *b, struct operation *op)
+void bridge_handle_response(struct bridge *b, struct operation *op)
 {
 	if (op->kind == OPERATION_PROBE) {
-		node_probed(b, op);
+		bridge_handle_probe(b, op);
 		operation_free(b, op);
-	} else if (op->kind == OPERATION_LEAVE ||
-	           (op->kind == OPERATION_NOTE && op->code / 100 == 2)) {
+	} else if (op->kind == OPERATION_END_SESSION ||
+	           (op->kind == OPERATION_ONE_WAY && op->http_status / 100 == 2)) {
 		operation_free(b, op);
-	} else if (op->code / 100 != 2) {
-		take_refusal(b, op);
-	} else if (op->kind == OPERATION_FEED || take_message(b, op, buf_view(&op->answer))) {
+	} else if (op->http_status / 100 != 2) {
+		handle_http_error(b, op);
+	} else if (op->kind == OPERATION_STREAM ||
+	           handle_server_message(b, op, buf_view(&op->response))) {
 		operation_fail(b, op, RPC_INTERNAL_ERROR, "the node's answer is none", NULL);
 	}
 }

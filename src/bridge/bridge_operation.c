@@ -10,8 +10,8 @@
 #include "mcp/protocol.h"
 
 enum {
-	STEADY_MS = 2000,      /* a stream that lasts this long resets the backoff */
-	BACKOFF_MS = 50,       /* doubles with each retry */
+	STABLE_STREAM_MS = 2000, /* a stream that lasts this long resets the backoff */
+	BACKOFF_BASE_MS = 50,    /* doubles with each retry */
 	BACKOFF_MAX_MS = 2000,
 };
 
@@ -25,54 +25,54 @@ struct operation *operation_new(struct bridge *b, enum operation_kind kind, cons
 	op->created_ms = op->due_ms = op->served_ms = b->now_ms;
 	buf_init(&op->text, SIZE_MAX);
 	buf_init(&op->headers, SIZE_MAX);
-	buf_init(&op->answer, EVENT_DATA_MAX);
-	event_reader_open(&op->events, EVENT_DATA_MAX);
+	buf_init(&op->response, SSE_DATA_MAX);
+	sse_parser_init(&op->events, SSE_DATA_MAX);
 	buf_bytes(&op->text, text, len);
 	assert(buf_status(&op->text) == ST_OK);
-	b->waiting += len;
+	b->pending_bytes += len;
 	b->n_operations++;
 	queue_push(&b->operations, &op->link);
 	return op;
 }
 
-void operation_drop(struct bridge *b, struct operation *op)
+void operation_abort_http(struct bridge *b, struct operation *op)
 {
-	if (op->exchange != 0)
-		buf_bytes(&b->dropped, &op->exchange, sizeof op->exchange);
-	op->exchange = 0;
+	if (op->http_id != 0)
+		buf_bytes(&b->abort_ids, &op->http_id, sizeof op->http_id);
+	op->http_id = 0;
 }
 
 void operation_free(struct bridge *b, struct operation *op)
 {
-	const bool listed = op->lists && op->ours;
+	const bool was_internal_list = op->is_tools_list && op->internal;
 
-	operation_drop(b, op);
-	b->waiting -= op->text.len;
+	operation_abort_http(b, op);
+	b->pending_bytes -= op->text.len;
 	b->n_operations--;
 	queue_remove(&op->link);
 	buf_close(&op->text);
 	buf_close(&op->headers);
-	buf_close(&op->answer);
-	event_reader_close(&op->events);
+	buf_close(&op->response);
+	sse_parser_close(&op->events);
 	json_decref(op->id);
-	json_decref(op->wanted);
+	json_decref(op->listen_filter);
 	free(op);
-	if (listed)
-		tools_listed(b);
+	if (was_internal_list)
+		bridge_on_tools_listed(b);
 }
 
 bool operation_is_awaited(const struct operation *op)
 {
-	return (op->kind == OPERATION_REQUEST && !op->listens) || op->kind == OPERATION_NOTE ||
-	       op->kind == OPERATION_LEAVE;
+	return (op->kind == OPERATION_REQUEST && !op->is_listen) || op->kind == OPERATION_ONE_WAY ||
+	       op->kind == OPERATION_END_SESSION;
 }
 
-struct operation *operation_awaited(const struct bridge *b)
+struct operation *operation_first_awaited(const struct bridge *b)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &b->operations) {
+	QUEUE_EACH (pos, next, &b->operations) {
 		struct operation *op = CONTAINER_OF(pos, struct operation, link);
 
 		if (operation_is_awaited(op))
@@ -83,25 +83,26 @@ struct operation *operation_awaited(const struct bridge *b)
 
 /* --- Failure --------------------------------------------------------------------------------- */
 
-void operation_fail(struct bridge *b, struct operation *op, int code, const char *why, json_t *data)
+void operation_fail(struct bridge *b, struct operation *op, int code, const char *reason,
+                    json_t *data)
 {
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
-	rpc_put_error(&text, op->id, code, why, data);
-	if (op->begins)
-		session_opened(b, op, NULL);
-	if (op->kind != OPERATION_REQUEST || op->ours)
-		bridge_warn(b, "%s", why);
+	rpc_put_error(&text, op->id, code, reason, data);
+	if (op->is_initialize)
+		bridge_session_on_initialize(b, op, NULL);
+	if (op->kind != OPERATION_REQUEST || op->internal)
+		bridge_warn(b, "%s", reason);
 	else if (!op->cancelled)
-		bridge_say(b, buf_view(&text));
+		bridge_send_to_client(b, buf_view(&text));
 	buf_close(&text);
 	operation_free(b, op);
 }
 
 /* Report "Outcome unknown" to the client and free op. It is sent as a tool result so that the model
  * reads it; a JSON-RPC error would suggest that the call had no effect. */
-static void tell_unknown(struct bridge *b, struct operation *op)
+static void report_outcome_unknown(struct bridge *b, struct operation *op)
 {
 	json_t *result = json_pack("{s:[{s:s, s:s}], s:b}", "content", "type", "text", "text",
 	                           "Outcome unknown: no answer came from the node that worked on "
@@ -111,13 +112,13 @@ static void tell_unknown(struct bridge *b, struct operation *op)
 	struct buf value;
 	struct buf text;
 
-	if (op->modern)
+	if (op->sessionless)
 		(void)json_object_set_new(result, "resultType", json_string("complete"));
 	buf_init(&value, SIZE_MAX);
 	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&value, result);
 	rpc_put_result(&text, op->id, buf_view(&value));
-	bridge_say(b, buf_view(&text));
+	bridge_send_to_client(b, buf_view(&text));
 	json_decref(result);
 	buf_close(&value);
 	buf_close(&text);
@@ -126,60 +127,63 @@ static void tell_unknown(struct bridge *b, struct operation *op)
 
 void operation_give_up(struct bridge *b, struct operation *op)
 {
-	if (op->begun && op->changes)
-		tell_unknown(b, op);
+	if (op->maybe_started && op->mutating)
+		report_outcome_unknown(b, op);
 	else
-		operation_fail(b, op, RPC_REFUSED,
-		               op->begun ? "no node of the cluster gives an answer"
-		                         : "no node of the cluster answers; nothing was done",
+		operation_fail(b, op, RPC_REJECTED,
+		               op->maybe_started
+		                   ? "no node of the cluster gives an answer"
+		                   : "no node of the cluster answers; nothing was done",
 		               NULL);
 }
 
 /* --- Retries --------------------------------------------------------------------------------- */
 
-static bool resumes(const struct operation *op)
+static bool can_resume(const struct operation *op)
 {
-	return op->events.last[0] != '\0' && !op->modern && head_is_plain(op->events.last);
+	return op->events.last_id[0] != '\0' && !op->sessionless &&
+	       mcp_header_value_is_safe(op->events.last_id);
 }
 
 /* Return true if the cluster will recognize op as a duplicate when it is resent. */
-static bool is_known(const struct bridge *b, const struct operation *op)
+static bool can_deduplicate(const struct bridge *b, const struct operation *op)
 {
-	const bool record_may_be_gone = b->requests - op->number >= BRIDGE_CALLS_SINCE ||
-	                                b->now_ms - op->created_ms >= BRIDGE_RESEND_MS;
+	const bool maybe_expired = b->last_seq - op->seq >= BRIDGE_RESEND_WINDOW_CALLS ||
+	                           b->now_ms - op->created_ms >= BRIDGE_RESEND_WINDOW_MS;
 
-	if (op->forgotten || (record_may_be_gone && !resumes(op)))
+	if (op->journal_lost || (maybe_expired && !can_resume(op)))
 		return false;
-	return op->modern || (b->session.state == SESSION_OPEN && op->session == b->session.number);
+	return op->sessionless || (b->session.state == SESSION_OPEN &&
+	                           op->session_generation == b->session.generation);
 }
 
-bool operation_is_unknown(const struct bridge *b, const struct operation *op)
+bool operation_retry_is_unsafe(const struct bridge *b, const struct operation *op)
 {
-	return op->begun && op->changes && !is_known(b, op);
+	return op->maybe_started && op->mutating && !can_deduplicate(b, op);
 }
 
 /* Return the delay before the next retry. The first retry is immediate, since other nodes are
  * available. Later ones use exponential backoff with jitter, so that the clients of a failed node
  * do not all reconnect at once. */
-static int64_t backoff_ms(struct bridge *b, unsigned tries)
+static int64_t backoff_ms(struct bridge *b, unsigned retries)
 {
-	const int64_t most_ms = tries > 5 ? BACKOFF_MAX_MS : (int64_t)BACKOFF_MS << tries;
+	const int64_t max_ms = retries > 5 ? BACKOFF_MAX_MS : (int64_t)BACKOFF_BASE_MS << retries;
 
-	return tries == 0 ? 0 : prng_range(&b->random, 0, most_ms);
+	return retries == 0 ? 0 : prng_range(&b->random, 0, max_ms);
 }
 
-void operation_broke(struct bridge *b, struct operation *op)
+void operation_retry(struct bridge *b, struct operation *op)
 {
-	op->exchange = 0;
-	op->missed = op->missed || op->streams;
-	if (op->code == 200 && b->now_ms - op->asked_ms >= STEADY_MS) {
-		op->tries = 0;
+	op->http_id = 0;
+	op->missed_events = op->missed_events || op->is_sse;
+	if (op->http_status == 200 && b->now_ms - op->sent_ms >= STABLE_STREAM_MS) {
+		op->retries = 0;
 		op->served_ms = b->now_ms;
 	}
-	op->due_ms = b->now_ms + backoff_ms(b, op->tries++);
+	op->due_ms = b->now_ms + backoff_ms(b, op->retries++);
 	if (op->kind == OPERATION_PROBE || (op->cancelled && op->kind == OPERATION_REQUEST))
 		operation_free(b, op);
-	else if (operation_is_unknown(b, op))
+	else if (operation_retry_is_unsafe(b, op))
 		operation_give_up(b, op);
 }
 
@@ -187,78 +191,80 @@ void operation_broke(struct bridge *b, struct operation *op)
 
 bool operation_is_due(const struct bridge *b, const struct operation *op)
 {
-	const bool in_session = op->kind != OPERATION_PROBE && !op->modern && !op->begins &&
-	                        op->kind != OPERATION_LEAVE;
+	const bool in_session = op->kind != OPERATION_PROBE && !op->sessionless &&
+	                        !op->is_initialize && op->kind != OPERATION_END_SESSION;
 
-	return op->exchange == 0 && !op->waits && op->due_ms <= b->now_ms &&
+	return op->http_id == 0 && !op->needs_tools && op->due_ms <= b->now_ms &&
 	       !(in_session && b->session.state == SESSION_OPENING);
 }
 
-static void put_session(struct bridge *b, const struct operation *op)
+static void add_session_headers(struct bridge *b, const struct operation *op)
 {
-	if (op->modern || op->begins || op->kind == OPERATION_PROBE)
+	if (op->sessionless || op->is_initialize || op->kind == OPERATION_PROBE)
 		return;
 	if (b->session.id[0] != '\0')
-		head_put(&b->head, "Mcp-Session-Id", b->session.id);
+		mcp_header_append(&b->headers, "Mcp-Session-Id", b->session.id);
 	if (b->session.version[0] != '\0')
-		head_put(&b->head, "MCP-Protocol-Version", b->session.version);
+		mcp_header_append(&b->headers, "MCP-Protocol-Version", b->session.version);
 }
 
 /* Add the Idempotency-Key header that lets the cluster deduplicate a mutating call. See
  * doc/protocol/request-records.md. */
-static void put_name(struct bridge *b, const struct operation *op)
+static void add_idempotency_key(struct bridge *b, const struct operation *op)
 {
-	if (op->changes)
-		buf_printf(&b->head, "Idempotency-Key: \"%016" PRIx64 "-%" PRIu64 "\"\n", b->key,
-		           op->number);
+	if (op->mutating)
+		buf_printf(&b->headers, "Idempotency-Key: \"%016" PRIx64 "-%" PRIu64 "\"\n",
+		           b->idempotency_prefix, op->seq);
 }
 
-static void begin_exchange(struct bridge *b, struct operation *op)
+static void begin_attempt(struct bridge *b, struct operation *op)
 {
-	op->exchange = ++b->exchanges;
+	op->http_id = ++b->last_http_id;
 	if (op->kind != OPERATION_PROBE)
-		op->node = nodes_choose(b);
-	op->asked_ms = b->now_ms;
-	if (op->session != b->session.number)
-		op->events.last[0] = '\0'; /* the event ID belongs to an earlier session */
-	op->session = b->session.number;
-	op->code = 0;
-	op->streams = false;
-	buf_reset(&op->answer);
-	event_reader_restart(&op->events);
-	if (op->begins) {
+		op->node = bridge_select_node(b);
+	op->sent_ms = b->now_ms;
+	if (op->session_generation != b->session.generation)
+		op->events.last_id[0] = '\0'; /* the event ID belongs to an earlier session */
+	op->session_generation = b->session.generation;
+	op->http_status = 0;
+	op->is_sse = false;
+	buf_reset(&op->response);
+	sse_parser_restart(&op->events);
+	if (op->is_initialize) {
 		b->session.state = SESSION_OPENING;
 		b->session.id[0] = '\0';
 	}
 }
 
-void operation_ask(struct bridge *b, struct operation *op, struct bridge_action *ret)
+void operation_send(struct bridge *b, struct operation *op, struct bridge_action *ret)
 {
-	bool posts;
+	bool is_post;
 
-	begin_exchange(b, op);
-	posts = (op->kind == OPERATION_REQUEST && !resumes(op)) || op->kind == OPERATION_NOTE;
-	buf_reset(&b->head);
-	buf_printf(&b->head, "Accept: %s\n%s",
-	           posts ? "application/json, text/event-stream" : "text/event-stream",
-	           posts ? "Content-Type: application/json\n" : "");
-	buf_bytes(&b->head, b->authorization.base, b->authorization.len);
-	buf_bytes(&b->head, op->headers.base, op->headers.len);
-	put_session(b, op);
-	put_name(b, op);
-	if (resumes(op))
-		head_put(&b->head, "Last-Event-ID", op->events.last);
+	begin_attempt(b, op);
+	is_post =
+	    (op->kind == OPERATION_REQUEST && !can_resume(op)) || op->kind == OPERATION_ONE_WAY;
+	buf_reset(&b->headers);
+	buf_printf(&b->headers, "Accept: %s\n%s",
+	           is_post ? "application/json, text/event-stream" : "text/event-stream",
+	           is_post ? "Content-Type: application/json\n" : "");
+	buf_bytes(&b->headers, b->authorization.base, b->authorization.len);
+	buf_bytes(&b->headers, op->headers.base, op->headers.len);
+	add_session_headers(b, op);
+	add_idempotency_key(b, op);
+	if (can_resume(op))
+		mcp_header_append(&b->headers, "Last-Event-ID", op->events.last_id);
 	*ret = (struct bridge_action){
-	    .type = BRIDGE_ASK,
-	    .exchange = op->exchange,
-	    .method = posts                         ? "POST"
-	              : op->kind == OPERATION_LEAVE ? "DELETE"
-	                                            : "GET",
-	    .url = op->kind == OPERATION_PROBE ? b->nodes[op->node].readyz : b->nodes[op->node].url,
-	    .headers = buf_text(&b->head),
-	    .once = posts && op->changes,
+	    .type = BRIDGE_HTTP_SEND,
+	    .http_id = op->http_id,
+	    .method = is_post                             ? "POST"
+	              : op->kind == OPERATION_END_SESSION ? "DELETE"
+	                                                  : "GET",
+	    .url = op->kind == OPERATION_PROBE ? b->nodes[op->node].readyz_url
+	                                       : b->nodes[op->node].url,
+	    .headers = buf_text(&b->headers),
+	    .no_retry = is_post && op->mutating,
 	};
-	if (posts)
+	if (is_post)
 		ret->text = buf_view(&op->text);
 	assert(ret->headers != NULL);
 }

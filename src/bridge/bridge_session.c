@@ -8,15 +8,15 @@
 
 static const char initialized[] = "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/initialized\"}";
 
-static struct operation *find_feed(const struct bridge *b)
+static struct operation *find_session_stream(const struct bridge *b)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &b->operations) {
+	QUEUE_EACH (pos, next, &b->operations) {
 		struct operation *op = CONTAINER_OF(pos, struct operation, link);
 
-		if (op->kind == OPERATION_FEED)
+		if (op->kind == OPERATION_STREAM)
 			return op;
 	}
 	return NULL;
@@ -24,58 +24,59 @@ static struct operation *find_feed(const struct bridge *b)
 
 /* Send notifications/initialized, then replay the log level and subscriptions of the expired
  * session. */
-static void restore(struct bridge *b)
+static void replay_settings(struct bridge *b)
 {
 	const char *name;
 	json_t *text;
 
-	(void)operation_new(b, OPERATION_NOTE, initialized, sizeof initialized - 1);
+	(void)operation_new(b, OPERATION_ONE_WAY, initialized, sizeof initialized - 1);
 	json_object_foreach (b->session.settings, name, text)
 		operation_new(b, OPERATION_REQUEST, json_string_value(text),
 		              json_string_length(text))
-		    ->ours = true;
+		    ->internal = true;
 }
 
-void session_opened(struct bridge *b, const struct operation *op, const json_t *result)
+void bridge_session_on_initialize(struct bridge *b, const struct operation *op,
+                                  const json_t *result)
 {
 	struct bridge_session *s = &b->session;
 	const char *version = json_string_value(json_object_get(result, "protocolVersion"));
-	struct operation *feed = find_feed(b);
+	struct operation *stream = find_session_stream(b);
 
 	s->state = result == NULL ? SESSION_NONE : SESSION_OPEN;
-	if (feed != NULL)
-		operation_free(b, feed);
+	if (stream != NULL)
+		operation_free(b, stream);
 	if (result == NULL)
 		return;
-	s->number++;
+	s->generation++;
 	(void)snprintf(s->version, sizeof s->version, "%s",
-	               version == NULL || !head_is_plain(version) ? "" : version);
-	if (op->ours) {
-		restore(b);
+	               version == NULL || !mcp_header_value_is_safe(version) ? "" : version);
+	if (op->internal) {
+		replay_settings(b);
 	} else {
-		buf_reset(&s->hello);
-		buf_bytes(&s->hello, op->text.base, op->text.len);
+		buf_reset(&s->initialize);
+		buf_bytes(&s->initialize, op->text.base, op->text.len);
 		json_object_clear(s->settings);
 	}
 	if (s->id[0] != '\0')
-		(void)operation_new(b, OPERATION_FEED, NULL, 0);
+		(void)operation_new(b, OPERATION_STREAM, NULL, 0);
 }
 
-void session_lost(struct bridge *b, const struct operation *op)
+void bridge_session_reopen(struct bridge *b, const struct operation *op)
 {
 	struct bridge_session *s = &b->session;
-	struct operation *hello;
+	struct operation *init;
 
-	if (s->state != SESSION_OPEN || op->session != s->number)
+	if (s->state != SESSION_OPEN || op->session_generation != s->generation)
 		return; /* the session has been or is being replaced */
 	bridge_warn(b, "the session is over: another one begins");
 	s->state = SESSION_OPENING;
-	hello = operation_new(b, OPERATION_REQUEST, s->hello.base, s->hello.len);
-	hello->begins = hello->ours = true;
+	init = operation_new(b, OPERATION_REQUEST, s->initialize.base, s->initialize.len);
+	init->is_initialize = init->internal = true;
 }
 
-void session_remember(struct bridge *b, const struct rpc_message *message, const void *text,
-                      size_t len)
+void bridge_session_save_setting(struct bridge *b, const struct rpc_message *message,
+                                 const void *text, size_t len)
 {
 	const char *uri = json_string_value(json_object_get(message->params, "uri"));
 	json_t *settings = b->session.settings;

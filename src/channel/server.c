@@ -18,23 +18,23 @@ struct client {
 	uv_tcp_t tcp;      /* must be first; handles are identified by their data pointer */
 	uv_write_t write;  /* at most one write is in flight */
 	struct queue link; /* in channel_server.dirty while responses are queued */
-	struct clients *all;
-	struct place place; /* protected from eviction once authenticated */
+	struct channel_server *server;
+	struct conn_slot slot; /* protected from eviction once authenticated */
 	bool writing;
 	bool paused; /* reading is stopped for backpressure */
 	bool closing;
-	unsigned under_way;          /* requests awaiting a response */
-	uint8_t nonce[CLIENT_NONCE]; /* the server's handshake nonce */
-	struct buf in;               /* received bytes not yet processed */
-	struct buf out;              /* queued responses */
-	struct buf sending;          /* data of the write in flight */
+	unsigned in_flight;               /* requests awaiting a response */
+	uint8_t nonce[CLIENT_NONCE_SIZE]; /* the server's handshake nonce */
+	struct buf in;                    /* received bytes not yet processed */
+	struct buf out;                   /* queued responses */
+	struct buf sending;               /* data of the write in flight */
 };
 
-struct clients {
+struct channel_server {
 	struct uv_loop_s *loop;
 	struct listener *listener;
-	struct places *places;
-	struct clients_ops ops;
+	struct conn_limiter *limiter;
+	struct channel_server_ops ops;
 	char node_name[CLIENT_NAME_MAX];
 	char cookie[COOKIE_MAX];
 	struct queue dirty;
@@ -42,343 +42,353 @@ struct clients {
 	bool closing;
 	void (*closed_cb)(void *arg);
 	void *closed_arg;
-	uint8_t chunk[READ_CHUNK]; /* read buffer shared by all connections */
+	uint8_t read_buf[READ_CHUNK]; /* read buffer shared by all connections */
 };
 
-static void maybe_closed(struct clients *all)
+static void maybe_finish_close(struct channel_server *server)
 {
-	if (all->closing && all->open_handles == 0)
-		all->closed_cb(all->closed_arg);
+	if (server->closing && server->open_handles == 0)
+		server->closed_cb(server->closed_arg);
 }
 
-static void client_closed(uv_handle_t *handle)
+static void client_close_cb(uv_handle_t *handle)
 {
-	struct client *k = handle->data;
-	struct clients *all = k->all;
+	struct client *conn = handle->data;
+	struct channel_server *server = conn->server;
 
-	queue_remove(&k->link);
-	buf_close(&k->in);
-	buf_close(&k->out);
-	buf_close(&k->sending);
-	free(k);
-	all->open_handles--;
-	maybe_closed(all);
+	queue_remove(&conn->link);
+	buf_close(&conn->in);
+	buf_close(&conn->out);
+	buf_close(&conn->sending);
+	free(conn);
+	server->open_handles--;
+	maybe_finish_close(server);
 }
 
-static void client_close(struct client *k)
+static void client_close(struct client *conn)
 {
-	if (k->closing)
+	if (conn->closing)
 		return;
-	k->closing = true;
-	places_leave(k->all->places, &k->place);
-	uv_close((uv_handle_t *)&k->tcp, client_closed);
+	conn->closing = true;
+	conn_limiter_remove(conn->server->limiter, &conn->slot);
+	uv_close((uv_handle_t *)&conn->tcp, client_close_cb);
 }
 
-static bool has_proved(const struct client *k)
+static bool is_authenticated(const struct client *conn)
 {
-	return k->place.rank == PLACE_KEPT;
+	return conn->slot.priority == CONN_PRIORITY_PROTECTED;
 }
 
-static bool overfull(const struct client *k)
+static bool needs_backpressure(const struct client *conn)
 {
-	return k->under_way >= CLIENT_UNDER_WAY_MAX ||
-	       k->out.len + k->sending.len >= CLIENT_OUT_MAX;
+	return conn->in_flight >= CHANNEL_IN_FLIGHT_MAX ||
+	       conn->out.len + conn->sending.len >= CHANNEL_OUTPUT_MAX;
 }
 
-static void resume(struct client *k);
-static void client_send(struct client *k);
+static void maybe_resume_reading(struct client *conn);
+static void client_flush(struct client *conn);
 
-static void sent(uv_write_t *write, int status)
+static void write_cb(uv_write_t *write, int status)
 {
-	struct client *k = write->data;
+	struct client *conn = write->data;
 
-	k->writing = false;
-	buf_reset(&k->sending);
+	conn->writing = false;
+	buf_reset(&conn->sending);
 	if (status != 0) {
-		client_close(k);
+		client_close(conn);
 		return;
 	}
-	client_send(k);
-	resume(k);
+	client_flush(conn);
+	maybe_resume_reading(conn);
 }
 
 /* Send all queued output in a single write, unless a write is already in flight. */
-static void client_send(struct client *k)
+static void client_flush(struct client *conn)
 {
-	struct buf swap = k->sending;
+	struct buf swap = conn->sending;
 	uv_buf_t bytes;
 	int n;
 
-	if (k->closing || k->writing || k->out.len == 0)
+	if (conn->closing || conn->writing || conn->out.len == 0)
 		return;
-	bytes = uv_buf_init((char *)k->out.base, (unsigned)k->out.len);
-	n = uv_try_write((uv_stream_t *)&k->tcp, &bytes, 1);
-	if (n == (int)k->out.len) {
-		buf_reset(&k->out);
+	bytes = uv_buf_init((char *)conn->out.base, (unsigned)conn->out.len);
+	n = uv_try_write((uv_stream_t *)&conn->tcp, &bytes, 1);
+	if (n == (int)conn->out.len) {
+		buf_reset(&conn->out);
 		return;
 	}
 	if (n < 0 && n != UV_EAGAIN) {
-		client_close(k);
+		client_close(conn);
 		return;
 	}
 	if (n > 0)
-		buf_consume(&k->out, (size_t)n);
-	k->sending = k->out;
-	k->out = swap;
-	bytes = uv_buf_init((char *)k->sending.base, (unsigned)k->sending.len);
-	k->write.data = k;
-	k->writing = true;
-	if (uv_write(&k->write, (uv_stream_t *)&k->tcp, &bytes, 1, sent) != 0) {
-		k->writing = false;
-		client_close(k);
+		buf_consume(&conn->out, (size_t)n);
+	conn->sending = conn->out;
+	conn->out = swap;
+	bytes = uv_buf_init((char *)conn->sending.base, (unsigned)conn->sending.len);
+	conn->write.data = conn;
+	conn->writing = true;
+	if (uv_write(&conn->write, (uv_stream_t *)&conn->tcp, &bytes, 1, write_cb) != 0) {
+		conn->writing = false;
+		client_close(conn);
 	}
 }
 
-static void push(struct client *k, const struct client_frame *frame)
+static void queue_frame(struct client *conn, const struct client_frame *frame)
 {
-	client_frame_encode(&k->out, frame);
-	if (buf_status(&k->out) != ST_OK) {
-		client_close(k);
+	client_frame_encode(&conn->out, frame);
+	if (buf_status(&conn->out) != ST_OK) {
+		client_close(conn);
 		return;
 	}
-	queue_remove(&k->link);
-	queue_push(&k->all->dirty, &k->link);
+	queue_remove(&conn->link);
+	queue_push(&conn->server->dirty, &conn->link);
 }
 
-static void refuse(struct client *k, const char *why)
+static void reject_client(struct client *conn, const char *reason)
 {
 	const struct client_frame frame = {
-	    .type = CLIENT_REFUSED, .bytes = (const uint8_t *)why, .len = strlen(why)};
+	    .type = CLIENT_REFUSED, .bytes = (const uint8_t *)reason, .len = strlen(reason)};
 
-	push(k, &frame);
-	client_send(k);
-	client_close(k);
+	queue_frame(conn, &frame);
+	client_flush(conn);
+	client_close(conn);
 }
 
-static void on_proof(struct client *k, const struct client_frame *frame)
+static void on_proof(struct client *conn, const struct client_frame *frame)
 {
-	struct clients *all = k->all;
+	struct channel_server *server = conn->server;
 	struct client_frame welcome = {.type = CLIENT_WELCOME};
-	uint8_t wanted[CLIENT_PROOF];
-	uint8_t ours[CLIENT_PROOF];
+	uint8_t expected[CLIENT_PROOF_SIZE];
+	uint8_t server_proof[CLIENT_PROOF_SIZE];
 
-	if (client_proof(all->cookie, false, k->nonce, frame->nonce, wanted) != ST_OK ||
-	    client_proof(all->cookie, true, frame->nonce, k->nonce, ours) != ST_OK) {
-		client_close(k);
+	if (client_proof_compute(server->cookie, false, conn->nonce, frame->nonce, expected) !=
+	        ST_OK ||
+	    client_proof_compute(server->cookie, true, frame->nonce, conn->nonce, server_proof) !=
+	        ST_OK) {
+		client_close(conn);
 		return;
 	}
-	if (!client_proof_equal(wanted, frame->proof)) {
-		refuse(k, "the cookie does not match this node's");
+	if (!client_proof_equal(expected, frame->proof)) {
+		reject_client(conn, "the cookie does not match this node's");
 		return;
 	}
-	places_move(all->places, &k->place, PLACE_KEPT, (int64_t)uv_now(all->loop));
-	welcome.proof = ours;
-	push(k, &welcome);
-	client_send(k);
+	conn_limiter_set_priority(server->limiter, &conn->slot, CONN_PRIORITY_PROTECTED,
+	                          (int64_t)uv_now(server->loop));
+	welcome.proof = server_proof;
+	queue_frame(conn, &welcome);
+	client_flush(conn);
 }
 
-static void on_frame(struct client *k, const struct client_frame *frame)
+static void on_frame(struct client *conn, const struct client_frame *frame)
 {
-	if (has_proved(k) && (frame->type == CLIENT_WRITE || frame->type == CLIENT_READ)) {
-		k->under_way++;
-		k->all->ops.request(k->all->ops.arg, k->place.number, frame);
-	} else if (!has_proved(k) && frame->type == CLIENT_PROVE) {
-		on_proof(k, frame);
+	if (is_authenticated(conn) && (frame->type == CLIENT_WRITE || frame->type == CLIENT_READ)) {
+		conn->in_flight++;
+		conn->server->ops.on_request(conn->server->ops.arg, conn->slot.id, frame);
+	} else if (!is_authenticated(conn) && frame->type == CLIENT_PROVE) {
+		on_proof(conn, frame);
 	} else {
-		refuse(k, has_proved(k) ? "not a request" : "prove the cookie first");
+		reject_client(conn,
+		              is_authenticated(conn) ? "not a request" : "prove the cookie first");
 	}
 }
 
 /* Dispatch the complete frames at the start of bytes. Returns the number of bytes consumed. */
-static size_t take_frames(struct client *k, const uint8_t *bytes, size_t len)
+static size_t process_frames(struct client *conn, const uint8_t *bytes, size_t len)
 {
 	struct client_frame frame;
-	size_t done = 0;
+	size_t consumed = 0;
 	size_t n;
 
-	while (!k->closing && !overfull(k)) {
-		enum status st =
-		    client_frame_length(bytes + done, len - done,
-		                        has_proved(k) ? CLIENT_FRAME_MAX : CLIENT_PROVE_MAX, &n);
+	while (!conn->closing && !needs_backpressure(conn)) {
+		enum status st = client_frame_length(
+		    bytes + consumed, len - consumed,
+		    is_authenticated(conn) ? CLIENT_FRAME_MAX : CLIENT_PROVE_MAX, &n);
 
 		if (st == ST_AGAIN)
 			break;
 		if (st == ST_OK)
-			st = client_frame_decode(bytes + done, n, &frame);
+			st = client_frame_decode(bytes + consumed, n, &frame);
 		if (st != ST_OK) {
-			refuse(k, "a frame cannot be read");
+			reject_client(conn, "a frame cannot be read");
 			break;
 		}
-		on_frame(k, &frame);
-		done += n;
+		on_frame(conn, &frame);
+		consumed += n;
 	}
-	return done;
+	return consumed;
 }
 
 static void alloc_cb(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 {
-	struct client *k = handle->data;
+	struct client *conn = handle->data;
 
 	(void)suggested;
-	*ret = uv_buf_init((char *)k->all->chunk, READ_CHUNK);
+	*ret = uv_buf_init((char *)conn->server->read_buf, READ_CHUNK);
 }
 
-static void take_kept(struct client *k)
+static void process_buffered_input(struct client *conn)
 {
-	buf_consume(&k->in, take_frames(k, k->in.base, k->in.len));
+	buf_consume(&conn->in, process_frames(conn, conn->in.base, conn->in.len));
 }
 
 static void read_cb(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 {
-	struct client *k = stream->data;
+	struct client *conn = stream->data;
 	const uint8_t *bytes = (const uint8_t *)chunk->base;
-	size_t done = 0;
+	size_t consumed = 0;
 
-	if (n == 0 || k->closing)
+	if (n == 0 || conn->closing)
 		return;
 	if (n < 0) {
-		client_close(k);
+		client_close(conn);
 		return;
 	}
 	/* Parse complete frames directly from the read buffer and copy only the remainder. */
-	if (k->in.len == 0)
-		done = take_frames(k, bytes, (size_t)n);
-	if (k->closing)
+	if (conn->in.len == 0)
+		consumed = process_frames(conn, bytes, (size_t)n);
+	if (conn->closing)
 		return;
-	buf_bytes(&k->in, bytes + done, (size_t)n - done);
-	if (buf_status(&k->in) != ST_OK) {
-		client_close(k);
+	buf_bytes(&conn->in, bytes + consumed, (size_t)n - consumed);
+	if (buf_status(&conn->in) != ST_OK) {
+		client_close(conn);
 		return;
 	}
-	if (done == 0)
-		take_kept(k);
-	if (!k->closing && overfull(k)) {
-		k->paused = true;
+	if (consumed == 0)
+		process_buffered_input(conn);
+	if (!conn->closing && needs_backpressure(conn)) {
+		conn->paused = true;
 		uv_read_stop(stream);
 	}
 }
 
 /* Resume reading from a paused client once its in-flight requests and queued output are down to
  * half of their limits. */
-static void resume(struct client *k)
+static void maybe_resume_reading(struct client *conn)
 {
-	if (!k->paused || k->closing || k->under_way > CLIENT_UNDER_WAY_MAX / 2 ||
-	    k->out.len + k->sending.len > CLIENT_OUT_MAX / 2)
+	if (!conn->paused || conn->closing || conn->in_flight > CHANNEL_IN_FLIGHT_MAX / 2 ||
+	    conn->out.len + conn->sending.len > CHANNEL_OUTPUT_MAX / 2)
 		return;
-	k->paused = false;
-	take_kept(k);
-	if (k->closing)
+	conn->paused = false;
+	process_buffered_input(conn);
+	if (conn->closing)
 		return;
-	if (overfull(k))
-		k->paused = true;
-	else if (uv_read_start((uv_stream_t *)&k->tcp, alloc_cb, read_cb) != 0)
-		client_close(k);
+	if (needs_backpressure(conn))
+		conn->paused = true;
+	else if (uv_read_start((uv_stream_t *)&conn->tcp, alloc_cb, read_cb) != 0)
+		client_close(conn);
 }
 
-static struct client *client_of(const struct clients *all, uint64_t number)
+static struct client *find_client(const struct channel_server *server, uint64_t id)
 {
-	struct place *place = places_find(all->places, number);
+	struct conn_slot *slot = conn_limiter_find(server->limiter, id);
 
-	return place == NULL ? NULL : CONTAINER_OF(place, struct client, place);
+	return slot == NULL ? NULL : CONTAINER_OF(slot, struct client, slot);
 }
 
-void clients_answer(struct clients *all, uint64_t client, uint64_t tag, enum client_outcome outcome,
-                    const uint8_t *bytes, size_t len)
+void channel_server_respond(struct channel_server *server, uint64_t client_id, uint64_t tag,
+                            enum client_outcome outcome, const uint8_t *bytes, size_t len)
 {
 	struct client_frame frame = {.type = CLIENT_DONE,
 	                             .tag = tag,
 	                             .outcome = (uint8_t)outcome,
 	                             .bytes = bytes,
 	                             .len = len};
-	struct client *k = client_of(all, client);
+	struct client *conn = find_client(server, client_id);
 
-	if (k == NULL)
+	if (conn == NULL)
 		return;
-	assert(k->under_way > 0);
-	k->under_way--;
+	assert(conn->in_flight > 0);
+	conn->in_flight--;
 	/* The output buffer has space for only one blob beyond its normal limit. */
-	if (len > CLIENT_FRAME_MAX && k->out.len + k->sending.len >= CLIENT_OUT_MAX) {
+	if (len > CLIENT_FRAME_MAX && conn->out.len + conn->sending.len >= CHANNEL_OUTPUT_MAX) {
 		frame.outcome = CLIENT_BUSY;
 		frame.len = 0;
 	}
-	push(k, &frame);
+	queue_frame(conn, &frame);
 }
 
-void clients_flush(struct clients *all)
+void channel_server_flush(struct channel_server *server)
 {
 	struct queue *front;
 
-	while ((front = queue_front(&all->dirty)) != NULL) {
-		struct client *k = CONTAINER_OF(front, struct client, link);
+	while ((front = queue_front(&server->dirty)) != NULL) {
+		struct client *conn = CONTAINER_OF(front, struct client, link);
 
-		queue_remove(&k->link);
-		client_send(k);
-		resume(k);
+		queue_remove(&conn->link);
+		client_flush(conn);
+		maybe_resume_reading(conn);
 	}
 }
 
-static void greet(struct client *k)
+static void start_handshake(struct client *conn)
 {
-	struct clients *all = k->all;
+	struct channel_server *server = conn->server;
 	const struct client_frame hello = {.type = CLIENT_HELLO,
 	                                   .version = CLIENT_VERSION,
-	                                   .nonce = k->nonce,
-	                                   .bytes = (const uint8_t *)all->node_name,
-	                                   .len = strlen(all->node_name)};
+	                                   .nonce = conn->nonce,
+	                                   .bytes = (const uint8_t *)server->node_name,
+	                                   .len = strlen(server->node_name)};
 	int fd;
 
-	if (uv_fileno((uv_handle_t *)&k->tcp, &fd) == 0)
-		net_socket_tune(fd, CLIENT_GREETING_MS);
-	net_socket_random(k->nonce, sizeof k->nonce);
-	push(k, &hello);
-	client_send(k);
-	if (!k->closing && uv_read_start((uv_stream_t *)&k->tcp, alloc_cb, read_cb) != 0)
-		client_close(k);
+	if (uv_fileno((uv_handle_t *)&conn->tcp, &fd) == 0)
+		net_socket_tune(fd, CHANNEL_HANDSHAKE_TIMEOUT_MS);
+	net_socket_random(conn->nonce, sizeof conn->nonce);
+	queue_frame(conn, &hello);
+	client_flush(conn);
+	if (!conn->closing && uv_read_start((uv_stream_t *)&conn->tcp, alloc_cb, read_cb) != 0)
+		client_close(conn);
 }
 
-static enum status on_came(void *arg, int fd, const union address *from)
+static enum status on_accept(void *arg, int fd, const union address *from)
 {
-	struct clients *all = arg;
-	struct client *k = calloc(1, sizeof *k);
+	struct channel_server *server = arg;
+	struct client *conn = calloc(1, sizeof *conn);
 
-	if (k == NULL)
+	if (conn == NULL)
 		return ST_NOMEM;
-	listener_adopt(all->loop, fd, &k->tcp);
-	k->tcp.data = k;
-	k->all = all;
-	queue_init(&k->link);
-	buf_init(&k->in, 4 + CLIENT_FRAME_MAX + READ_CHUNK);
-	buf_init(&k->out, CLIENT_OUT_MAX + CLIENT_LARGE_MAX +
-	                      CLIENT_UNDER_WAY_MAX * (size_t)CLIENT_FRAME_MAX);
-	buf_init(&k->sending, k->out.max);
-	all->open_handles++;
-	places_enter(all->places, &k->place, address_network(from), (int64_t)uv_now(all->loop));
-	greet(k);
+	listener_adopt_socket(server->loop, fd, &conn->tcp);
+	conn->tcp.data = conn;
+	conn->server = server;
+	queue_init(&conn->link);
+	buf_init(&conn->in, 4 + CLIENT_FRAME_MAX + READ_CHUNK);
+	buf_init(&conn->out, CHANNEL_OUTPUT_MAX + CHANNEL_BLOB_MAX +
+	                         CHANNEL_IN_FLIGHT_MAX * (size_t)CLIENT_FRAME_MAX);
+	buf_init(&conn->sending, conn->out.max);
+	server->open_handles++;
+	conn_limiter_add(server->limiter, &conn->slot, address_network(from),
+	                 (int64_t)uv_now(server->loop));
+	start_handshake(conn);
 	return ST_OK;
 }
 
-static void on_leave(void *arg, struct place *place)
+static void on_evict(void *arg, struct conn_slot *slot)
 {
 	(void)arg;
-	client_close(CONTAINER_OF(place, struct client, place));
+	client_close(CONTAINER_OF(slot, struct client, slot));
 }
 
 static void on_listener_closed(void *arg)
 {
-	struct clients *all = arg;
+	struct channel_server *server = arg;
 
-	all->open_handles--;
-	maybe_closed(all);
+	server->open_handles--;
+	maybe_finish_close(server);
 }
 
-static enum status listen_on(struct clients *all, const struct clients_config *config)
+static enum status start_listener(struct channel_server *server,
+                                  const struct channel_server_config *config)
 {
-	const unsigned strangers = listener_places(CLIENTS_UNPROVED_MAX, LISTENER_STRANGERS);
-	const struct places_limits limits = {listener_places(CLIENTS_MAX, LISTENER_CLIENTS),
-	                                     strangers, strangers, PLACES_GRACE_MS};
-	const struct listener_ops ops = {
-	    .arg = all, .came = on_came, .leave = on_leave, .patience_ms = CLIENT_GREETING_MS};
-	enum status st = places_new(&limits, &all->places);
+	const unsigned max_unauth =
+	    listener_conn_limit(CHANNEL_UNAUTHENTICATED_MAX, LISTENER_UNAUTH_DIVISOR);
+	const struct conn_limits limits = {
+	    listener_conn_limit(CHANNEL_CONNECTIONS_MAX, LISTENER_CLIENT_DIVISOR), max_unauth,
+	    max_unauth, CONN_EVICTION_GRACE_MS};
+	const struct listener_ops ops = {.arg = server,
+	                                 .on_accept = on_accept,
+	                                 .evict = on_evict,
+	                                 .idle_timeout_ms = CHANNEL_HANDSHAKE_TIMEOUT_MS};
+	enum status st = conn_limiter_new(&limits, &server->limiter);
 	int fd;
 
 	if (st != ST_OK)
@@ -386,59 +396,59 @@ static enum status listen_on(struct clients *all, const struct clients_config *c
 	st = net_socket_listen(config->interface, config->port, &fd);
 	if (st != ST_OK)
 		return st;
-	st = listener_open(all->loop, fd, all->places, &ops, &all->listener);
+	st = listener_open(server->loop, fd, server->limiter, &ops, &server->listener);
 	if (st != ST_OK)
 		close(fd);
 	return st;
 }
 
-enum status clients_open(struct uv_loop_s *loop, const struct clients_config *config,
-                         const struct clients_ops *ops, struct clients **ret)
+enum status channel_server_open(struct uv_loop_s *loop, const struct channel_server_config *config,
+                                const struct channel_server_ops *ops, struct channel_server **ret)
 {
-	struct clients *all;
+	struct channel_server *server;
 	enum status st;
 
 	if (strlen(config->node_name) >= CLIENT_NAME_MAX || strlen(config->cookie) >= COOKIE_MAX)
 		return ST_INVALID;
-	all = calloc(1, sizeof *all);
-	if (all == NULL)
+	server = calloc(1, sizeof *server);
+	if (server == NULL)
 		return ST_NOMEM;
-	all->ops = *ops;
-	memcpy(all->node_name, config->node_name, strlen(config->node_name) + 1);
-	memcpy(all->cookie, config->cookie, strlen(config->cookie) + 1);
-	queue_init(&all->dirty);
-	all->loop = loop;
-	all->open_handles = 1;
-	st = listen_on(all, config);
+	server->ops = *ops;
+	memcpy(server->node_name, config->node_name, strlen(config->node_name) + 1);
+	memcpy(server->cookie, config->cookie, strlen(config->cookie) + 1);
+	queue_init(&server->dirty);
+	server->loop = loop;
+	server->open_handles = 1;
+	st = start_listener(server, config);
 	if (st != ST_OK)
-		clients_free(all);
+		channel_server_free(server);
 	else
-		*ret = all;
+		*ret = server;
 	return st;
 }
 
-size_t clients_count(const struct clients *all)
+size_t channel_server_client_count(const struct channel_server *server)
 {
-	return places_kept(all->places);
+	return conn_limiter_protected_count(server->limiter);
 }
 
-void clients_close(struct clients *all, void (*closed_cb)(void *arg), void *arg)
+void channel_server_close(struct channel_server *server, void (*closed_cb)(void *arg), void *arg)
 {
-	struct place *place;
+	struct conn_slot *slot;
 	size_t at = 0;
 
-	all->closing = true;
-	all->closed_cb = closed_cb;
-	all->closed_arg = arg;
-	while ((place = places_next(all->places, &at)) != NULL)
-		on_leave(all, place);
-	listener_close(all->listener, on_listener_closed, all);
+	server->closing = true;
+	server->closed_cb = closed_cb;
+	server->closed_arg = arg;
+	while ((slot = conn_limiter_next(server->limiter, &at)) != NULL)
+		on_evict(server, slot);
+	listener_close(server->listener, on_listener_closed, server);
 }
 
-void clients_free(struct clients *all)
+void channel_server_free(struct channel_server *server)
 {
-	if (all == NULL)
+	if (server == NULL)
 		return;
-	places_free(all->places);
-	free(all);
+	conn_limiter_free(server->limiter);
+	free(server);
 }

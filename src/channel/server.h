@@ -17,29 +17,29 @@
 #include "channel/wire.h"
 
 struct uv_loop_s;
-struct clients;
+struct channel_server;
 
 enum {
-	CLIENTS_MAX = 4096, /* further connections are rejected */
+	CHANNEL_CONNECTIONS_MAX = 4096, /* further connections are rejected */
 	/* Limit on unauthenticated connections, sized for all clients of a failed node reconnecting
 	 * at once. */
-	CLIENTS_UNPROVED_MAX = 2048,
-	CLIENT_UNDER_WAY_MAX = 256, /* requests per connection; up to 16 MiB of responses */
-	CLIENT_OUT_MAX = 4 * 1024 * 1024,    /* unsent response bytes per connection */
-	CLIENT_LARGE_MAX = 17 * 1024 * 1024, /* extra output space for one blob */
-	CLIENT_GREETING_MS = 5000,           /* unauthenticated connections are then closed */
+	CHANNEL_UNAUTHENTICATED_MAX = 2048,
+	CHANNEL_IN_FLIGHT_MAX = 256, /* requests per connection; up to 16 MiB of responses */
+	CHANNEL_OUTPUT_MAX = 4 * 1024 * 1024, /* unsent response bytes per connection */
+	CHANNEL_BLOB_MAX = 17 * 1024 * 1024,  /* extra output space for one blob */
+	CHANNEL_HANDSHAKE_TIMEOUT_MS = 5000,  /* unauthenticated connections are then closed */
 };
 
 /* Callback through which the client channel server delivers requests. */
-struct clients_ops {
+struct channel_server_ops {
 	void *arg;
 	/* Called for each WRITE or READ frame. Respond exactly once with channel_server_respond(),
 	 * immediately or later. The frame's data is valid only during the call. */
-	void (*request)(void *arg, uint64_t client, const struct client_frame *frame);
+	void (*on_request)(void *arg, uint64_t client_id, const struct client_frame *frame);
 };
 
 /* Identity, shared secret and listen address of the client channel server. */
-struct clients_config {
+struct channel_server_config {
 	const char *node_name;
 	const char *cookie;    /* copied */
 	const char *interface; /* local IPv4 or IPv6 address, or "" for all interfaces */
@@ -49,25 +49,27 @@ struct clients_config {
 /* Start a client channel server on loop. config and ops are copied. Returns ST_EXISTS if the port
  * is in use, ST_INVALID if the address is not local or the node name or cookie is too long, ST_IO
  * or ST_NOMEM. */
-CHECKED enum status clients_open(struct uv_loop_s *loop, const struct clients_config *config,
-                                 const struct clients_ops *ops, struct clients **ret);
+CHECKED enum status channel_server_open(struct uv_loop_s *loop,
+                                        const struct channel_server_config *config,
+                                        const struct channel_server_ops *ops,
+                                        struct channel_server **ret);
 
 /* Queue the response to the request identified by client_id and tag. The payload is copied. Does
  * nothing if the client has disconnected. */
-void clients_answer(struct clients *all, uint64_t client, uint64_t tag, enum client_outcome outcome,
-                    const uint8_t *bytes, size_t len);
+void channel_server_respond(struct channel_server *server, uint64_t client_id, uint64_t tag,
+                            enum client_outcome outcome, const uint8_t *bytes, size_t len);
 
 /* Send all queued responses. Call once at the end of each event loop iteration. */
-void clients_flush(struct clients *all);
+void channel_server_flush(struct channel_server *server);
 
 /* Return the number of authenticated connections. */
-size_t clients_count(const struct clients *all);
+size_t channel_server_client_count(const struct channel_server *server);
 
 /* Close the listener and all connections. closed_cb runs once all handles are closed; after that,
  * call channel_server_free(). */
-void clients_close(struct clients *all, void (*closed_cb)(void *arg), void *arg);
+void channel_server_close(struct channel_server *server, void (*closed_cb)(void *arg), void *arg);
 
 /* Free the server after channel_server_close() has completed. server may be NULL. */
-void clients_free(struct clients *all);
+void channel_server_free(struct channel_server *server);
 
 #endif

@@ -8,24 +8,24 @@
 
 #include "base/cursor.h"
 
-enum { HEAD = 4, ID_BYTES = 16, WHO = 16 /* including the NUL */ };
+enum { HEADER_SIZE = 4, SESSION_ID_SIZE = 16, LABEL_SIZE = 16 /* including the NUL */ };
 
 enum status client_frame_length(const uint8_t *bytes, size_t len, size_t max, size_t *ret)
 {
 	struct cursor c = cursor_of(bytes, len);
-	uint32_t body;
+	uint32_t body_len;
 
-	if (cursor_u32(&c, &body) != ST_OK)
+	if (cursor_u32(&c, &body_len) != ST_OK)
 		return ST_AGAIN;
-	if (body > max)
+	if (body_len > max)
 		return ST_LIMIT;
-	if (c.left < body)
+	if (c.left < body_len)
 		return ST_AGAIN;
-	*ret = HEAD + (size_t)body;
+	*ret = HEADER_SIZE + (size_t)body_len;
 	return ST_OK;
 }
 
-static enum status get_text(struct cursor *c, struct client_frame *f)
+static enum status decode_text(struct cursor *c, struct client_frame *f)
 {
 	uint16_t len;
 
@@ -36,33 +36,33 @@ static enum status get_text(struct cursor *c, struct client_frame *f)
 	return ST_OK;
 }
 
-static enum status get_greeting(struct cursor *c, struct client_frame *f)
+static enum status decode_handshake(struct cursor *c, struct client_frame *f)
 {
 	switch (f->type) {
 	case CLIENT_HELLO:
 		if (cursor_u8(c, &f->version) != ST_OK ||
-		    cursor_bytes(c, CLIENT_NONCE, &f->nonce) != ST_OK)
+		    cursor_bytes(c, CLIENT_NONCE_SIZE, &f->nonce) != ST_OK)
 			return ST_MALFORMED;
-		return get_text(c, f);
+		return decode_text(c, f);
 	case CLIENT_PROVE:
-		if (cursor_bytes(c, CLIENT_NONCE, &f->nonce) != ST_OK ||
-		    cursor_bytes(c, CLIENT_PROOF, &f->proof) != ST_OK || c->left != 0)
+		if (cursor_bytes(c, CLIENT_NONCE_SIZE, &f->nonce) != ST_OK ||
+		    cursor_bytes(c, CLIENT_PROOF_SIZE, &f->proof) != ST_OK || c->left != 0)
 			return ST_MALFORMED;
 		return ST_OK;
 	case CLIENT_WELCOME:
-		if (cursor_bytes(c, CLIENT_PROOF, &f->proof) != ST_OK || c->left != 0)
+		if (cursor_bytes(c, CLIENT_PROOF_SIZE, &f->proof) != ST_OK || c->left != 0)
 			return ST_MALFORMED;
 		return ST_OK;
 	default:
-		return get_text(c, f);
+		return decode_text(c, f);
 	}
 }
 
-static enum status get_request(struct cursor *c, struct client_frame *f)
+static enum status decode_tagged_frame(struct cursor *c, struct client_frame *f)
 {
 	if (cursor_u64(c, &f->tag) != ST_OK)
 		return ST_MALFORMED;
-	if (f->type == CLIENT_READ && cursor_bytes(c, ID_BYTES, &f->id) != ST_OK)
+	if (f->type == CLIENT_READ && cursor_bytes(c, SESSION_ID_SIZE, &f->session_id) != ST_OK)
 		return ST_MALFORMED;
 	if (f->type == CLIENT_DONE && cursor_u8(c, &f->outcome) != ST_OK)
 		return ST_MALFORMED;
@@ -76,17 +76,18 @@ enum status client_frame_decode(const uint8_t *bytes, size_t len, struct client_
 	struct cursor c = cursor_of(bytes, len);
 	struct client_frame f;
 	enum status st;
-	uint32_t body;
+	uint32_t body_len;
 	uint8_t type;
 
 	memset(&f, 0, sizeof f);
-	if (cursor_u32(&c, &body) != ST_OK || body != c.left || cursor_u8(&c, &type) != ST_OK)
+	if (cursor_u32(&c, &body_len) != ST_OK || body_len != c.left ||
+	    cursor_u8(&c, &type) != ST_OK)
 		return ST_MALFORMED;
 	f.type = (enum client_frame_type)type;
 	if (type >= CLIENT_HELLO && type <= CLIENT_REFUSED)
-		st = get_greeting(&c, &f);
+		st = decode_handshake(&c, &f);
 	else if (type == CLIENT_WRITE || type == CLIENT_READ || type == CLIENT_DONE)
-		st = get_request(&c, &f);
+		st = decode_tagged_frame(&c, &f);
 	else
 		return ST_UNSUPPORTED;
 	if (st == ST_OK)
@@ -94,19 +95,19 @@ enum status client_frame_decode(const uint8_t *bytes, size_t len, struct client_
 	return st;
 }
 
-static size_t body_of(const struct client_frame *f)
+static size_t frame_body_size(const struct client_frame *f)
 {
 	switch (f->type) {
 	case CLIENT_HELLO:
-		return 1 + 1 + CLIENT_NONCE + 2 + f->len;
+		return 1 + 1 + CLIENT_NONCE_SIZE + 2 + f->len;
 	case CLIENT_PROVE:
-		return 1 + CLIENT_NONCE + CLIENT_PROOF;
+		return 1 + CLIENT_NONCE_SIZE + CLIENT_PROOF_SIZE;
 	case CLIENT_WELCOME:
-		return 1 + CLIENT_PROOF;
+		return 1 + CLIENT_PROOF_SIZE;
 	case CLIENT_REFUSED:
 		return 1 + 2 + f->len;
 	case CLIENT_READ:
-		return 1 + 8 + ID_BYTES + f->len;
+		return 1 + 8 + SESSION_ID_SIZE + f->len;
 	case CLIENT_DONE:
 		return 1 + 8 + 1 + f->len;
 	case CLIENT_WRITE:
@@ -117,18 +118,18 @@ static size_t body_of(const struct client_frame *f)
 
 void client_frame_encode(struct buf *b, const struct client_frame *f)
 {
-	buf_u32(b, (uint32_t)body_of(f));
+	buf_u32(b, (uint32_t)frame_body_size(f));
 	buf_u8(b, (uint8_t)f->type);
 	if (f->type >= CLIENT_WRITE)
 		buf_u64(b, f->tag);
 	if (f->type == CLIENT_HELLO)
 		buf_u8(b, f->version);
 	if (f->type == CLIENT_HELLO || f->type == CLIENT_PROVE)
-		buf_bytes(b, f->nonce, CLIENT_NONCE);
+		buf_bytes(b, f->nonce, CLIENT_NONCE_SIZE);
 	if (f->type == CLIENT_PROVE || f->type == CLIENT_WELCOME)
-		buf_bytes(b, f->proof, CLIENT_PROOF);
+		buf_bytes(b, f->proof, CLIENT_PROOF_SIZE);
 	if (f->type == CLIENT_READ)
-		buf_bytes(b, f->id, ID_BYTES);
+		buf_bytes(b, f->session_id, SESSION_ID_SIZE);
 	if (f->type == CLIENT_DONE)
 		buf_u8(b, f->outcome);
 	if (f->type == CLIENT_HELLO || f->type == CLIENT_REFUSED)
@@ -136,29 +137,29 @@ void client_frame_encode(struct buf *b, const struct client_frame *f)
 	buf_bytes(b, f->bytes, f->len);
 }
 
-enum status client_proof(const char *cookie, bool server, const uint8_t *peer_nonce,
-                         const uint8_t *own_nonce, uint8_t ret[CLIENT_PROOF])
+enum status client_proof_compute(const char *cookie, bool is_server, const uint8_t *peer_nonce,
+                                 const uint8_t *own_nonce, uint8_t ret[CLIENT_PROOF_SIZE])
 {
-	static const char server_says[WHO] = "erlmcp server 1";
-	static const char client_says[WHO] = "erlmcp client 1";
-	uint8_t text[WHO + 2 * CLIENT_NONCE];
+	static const char server_label[LABEL_SIZE] = "erlmcp server 1";
+	static const char client_label[LABEL_SIZE] = "erlmcp client 1";
+	uint8_t text[LABEL_SIZE + 2 * CLIENT_NONCE_SIZE];
 	unsigned char digest[EVP_MAX_MD_SIZE];
 	unsigned len;
 
-	memcpy(text, server ? server_says : client_says, WHO);
-	memcpy(text + WHO, peer_nonce, CLIENT_NONCE);
-	memcpy(text + WHO + CLIENT_NONCE, own_nonce, CLIENT_NONCE);
+	memcpy(text, is_server ? server_label : client_label, LABEL_SIZE);
+	memcpy(text + LABEL_SIZE, peer_nonce, CLIENT_NONCE_SIZE);
+	memcpy(text + LABEL_SIZE + CLIENT_NONCE_SIZE, own_nonce, CLIENT_NONCE_SIZE);
 	if (HMAC(EVP_sha256(), cookie, (int)strlen(cookie), text, sizeof text, digest, &len) ==
 	        NULL ||
-	    len != CLIENT_PROOF)
+	    len != CLIENT_PROOF_SIZE)
 		return ST_IO;
-	memcpy(ret, digest, CLIENT_PROOF);
+	memcpy(ret, digest, CLIENT_PROOF_SIZE);
 	return ST_OK;
 }
 
 bool client_proof_equal(const uint8_t *a, const uint8_t *b)
 {
-	return CRYPTO_memcmp(a, b, CLIENT_PROOF) == 0;
+	return CRYPTO_memcmp(a, b, CLIENT_PROOF_SIZE) == 0;
 }
 
 const char *client_outcome_text(unsigned outcome)

@@ -24,11 +24,11 @@
 
 enum {
 	CLIENT_VERSION = 1,
-	CLIENT_NONCE = 32,
-	CLIENT_PROOF = 32,
+	CLIENT_NONCE_SIZE = 32,
+	CLIENT_PROOF_SIZE = 32,
 	CLIENT_NAME_MAX = 256,
 	CLIENT_FRAME_MAX = 128 * 1024, /* the largest command, plus headroom */
-	CLIENT_PROVE_MAX = 1 + CLIENT_NONCE + CLIENT_PROOF,
+	CLIENT_PROVE_MAX = 1 + CLIENT_NONCE_SIZE + CLIENT_PROOF_SIZE,
 };
 
 enum client_frame_type {
@@ -60,14 +60,14 @@ enum client_outcome {
 /* A decoded client channel frame. Its pointers refer to memory owned by the caller. */
 struct client_frame {
 	enum client_frame_type type;
-	uint64_t tag;         /* WRITE, READ, DONE: request tag chosen by the client */
-	const uint8_t *nonce; /* HELLO, PROVE */
-	const uint8_t *proof; /* PROVE, WELCOME */
-	uint8_t version;      /* HELLO */
-	uint8_t outcome;      /* DONE */
-	const uint8_t *id;    /* READ: 16-byte session ID */
-	const uint8_t *bytes; /* payload: command, key, result, value, node name or reason */
-	size_t len;           /* payload length */
+	uint64_t tag;              /* WRITE, READ, DONE: request tag chosen by the client */
+	const uint8_t *nonce;      /* HELLO, PROVE */
+	const uint8_t *proof;      /* PROVE, WELCOME */
+	uint8_t version;           /* HELLO */
+	uint8_t outcome;           /* DONE */
+	const uint8_t *session_id; /* READ: 16-byte session ID */
+	const uint8_t *bytes;      /* payload: command, key, result, value, node name or reason */
+	size_t len;                /* payload length */
 };
 
 /* Store the size of the first frame in bytes, including its length prefix, in *ret. Returns
@@ -84,8 +84,9 @@ void client_frame_encode(struct buf *b, const struct client_frame *f);
 
 /* Compute the handshake proof: HMAC-SHA256, keyed with the cookie, of the prover's role label
  * (server or client), peer_nonce and own_nonce. Returns ST_IO if OpenSSL fails. */
-CHECKED enum status client_proof(const char *cookie, bool server, const uint8_t *peer_nonce,
-                                 const uint8_t *own_nonce, uint8_t ret[CLIENT_PROOF]);
+CHECKED enum status client_proof_compute(const char *cookie, bool is_server,
+                                         const uint8_t *peer_nonce, const uint8_t *own_nonce,
+                                         uint8_t ret[CLIENT_PROOF_SIZE]);
 /* Compare two handshake proofs of CLIENT_PROOF_SIZE bytes in constant time. */
 bool client_proof_equal(const uint8_t *a, const uint8_t *b);
 

@@ -11,8 +11,8 @@
 #include "os/lockfile.h"
 
 enum {
-	LOOKUP_MS = 1000, /* for the local host name, which should resolve locally */
-	DISK_MS = 1000,   /* for accessing one small file */
+	LOOKUP_TIMEOUT_MS = 1000, /* for the local host name, which should resolve locally */
+	DISK_TIMEOUT_MS = 1000,   /* for accessing one small file */
 };
 
 extern char **environ;
@@ -29,11 +29,11 @@ static bool is_release(const char *root)
  * executable. */
 static void find_root(struct cli *c)
 {
-	const char *given = getenv("ERLMCP_ROOT");
+	const char *env_root = getenv("ERLMCP_ROOT");
 	ssize_t n;
 
-	if (given != NULL && given[0] != '\0') {
-		(void)snprintf(c->root, sizeof c->root, "%s", given);
+	if (env_root != NULL && env_root[0] != '\0') {
+		(void)snprintf(c->root, sizeof c->root, "%s", env_root);
 		return;
 	}
 	n = readlink("/proc/self/exe", c->root, sizeof c->root - 1);
@@ -49,19 +49,19 @@ static void find_root(struct cli *c)
 		c->root[0] = '\0';
 }
 
-static const char *from_environment(const char *name)
+static const char *getenv_nonempty(const char *name)
 {
 	const char *value = getenv(name);
 
 	return value == NULL || value[0] == '\0' ? NULL : value;
 }
 
-void cli_diagnostics(const struct cli *c, enum config_severity least)
+void cli_print_diagnostics(const struct cli *c, enum config_severity min_severity)
 {
 	for (size_t i = 0; i < c->config.n_diagnostics; i++) {
 		const struct config_diagnostic *d = &c->config.diagnostics[i];
 
-		if (d->severity >= least)
+		if (d->severity >= min_severity)
 			(void)fprintf(stderr, "%s: %s: %s\n", c->program,
 			              config_severity_name(d->severity), d->text);
 	}
@@ -70,7 +70,7 @@ void cli_diagnostics(const struct cli *c, enum config_severity least)
 }
 
 /* Resolver that returns 127.0.0.1 without a DNS query, for when the host name is only displayed. */
-static bool assume(void *arg, const char *host, char *ret, size_t cap)
+static bool resolve_stub(void *arg, const char *host, char *ret, size_t cap)
 {
 	(void)arg;
 	(void)host;
@@ -83,7 +83,7 @@ struct lookup {
 	char address[CONFIG_ADDRESS_MAX];
 };
 
-static void look_up(void *arg, int fd)
+static void resolve_task(void *arg, int fd)
 {
 	struct lookup *l = arg;
 
@@ -93,85 +93,87 @@ static void look_up(void *arg, int fd)
 
 /* Run work in a child process and return true if it finishes within timeout_ms. Its output is then
  * in task->out. The caller must call fork_task_close() in either case. */
-static bool ends_within(struct aside *a, void (*work)(void *arg, int fd), void *arg, int64_t ms)
+static bool run_with_timeout(struct fork_task *task, void (*work)(void *arg, int fd), void *arg,
+                             int64_t timeout_ms)
 {
-	const int64_t until_ms = aside_now_ms() + ms;
+	const int64_t deadline_ms = fork_task_now_ms() + timeout_ms;
 
-	if (!aside_begin(a, work, arg))
+	if (!fork_task_start(task, work, arg))
 		return false;
-	while (a->fd >= 0 && aside_now_ms() < until_ms)
-		aside_wait(a, 1, (int)(until_ms - aside_now_ms()));
-	return a->fd < 0;
+	while (task->fd >= 0 && fork_task_now_ms() < deadline_ms)
+		fork_task_wait(task, 1, (int)(deadline_ms - fork_task_now_ms()));
+	return task->fd < 0;
 }
 
 /* Resolve host with a timeout, so that display commands do not hang when a partition makes DNS
  * unreachable. */
-static bool resolve_soon(void *arg, const char *host, char *ret, size_t cap)
+static bool resolve_with_timeout(void *arg, const char *host, char *ret, size_t cap)
 {
 	struct lookup l = {.host = host};
-	struct aside a;
+	struct fork_task task;
 	bool found;
 
 	(void)arg;
-	found = ends_within(&a, look_up, &l, LOOKUP_MS) && a.out.len > 0 && a.out.len < cap;
+	found = run_with_timeout(&task, resolve_task, &l, LOOKUP_TIMEOUT_MS) && task.out.len > 0 &&
+	        task.out.len < cap;
 	if (found)
-		(void)snprintf(ret, cap, "%s", buf_text(&a.out));
-	aside_end(&a);
+		(void)snprintf(ret, cap, "%s", buf_text(&task.out));
+	fork_task_close(&task);
 	return found;
 }
 
-int cli_load(struct cli *c, enum cli_purpose purpose)
+int cli_load_config(struct cli *c, enum cli_load_mode mode)
 {
-	struct config_host host = config_host_system;
+	struct config_host_ops host = config_host_system;
 	struct config_input in = {
-	    .vm_args = from_environment("ERLMCP_VM_ARGS"),
-	    .sys_config = from_environment("ERLMCP_SYS_CONFIG"),
+	    .vm_args = getenv_nonempty("ERLMCP_VM_ARGS"),
+	    .sys_config = getenv_nonempty("ERLMCP_SYS_CONFIG"),
 	    .environment = environ,
 	    .options = c->options,
 	    .n_options = c->n_options,
-	    .create_cookie = purpose == CLI_RUN,
+	    .create_cookie = mode == CLI_LOAD_RUN,
 	    .host = &host,
 	};
 	enum status st;
 
 	find_root(c);
 	in.root = c->root[0] == '\0' ? NULL : c->root;
-	if (purpose == CLI_ASK)
-		host.resolve = assume;
-	else if (purpose == CLI_SHOW)
-		host.resolve = resolve_soon;
+	if (mode == CLI_LOAD_CONNECT)
+		host.resolve = resolve_stub;
+	else if (mode == CLI_LOAD_SHOW)
+		host.resolve = resolve_with_timeout;
 	st = config_load(&in, &c->config);
-	if (st == ST_OK || (st == ST_INVALID && purpose != CLI_RUN && !c->config.bad_options))
+	if (st == ST_OK || (st == ST_INVALID && mode != CLI_LOAD_RUN && !c->config.bad_options))
 		return CLI_OK;
-	cli_diagnostics(c, DIAGNOSTIC_ERROR);
+	cli_print_diagnostics(c, DIAGNOSTIC_ERROR);
 	if (st != ST_INVALID)
 		(void)fprintf(stderr, "%s: the configuration cannot be read: %s\n", c->program,
 		              status_text(st));
 	return CLI_CONFIG;
 }
 
-static void open_lock(void *arg, int fd)
+static void probe_lockfile(void *arg, int fd)
 {
 	pid_t pid;
 
 	(void)dprintf(fd, "%d", lockfile_holder(arg, &pid));
 }
 
-bool cli_disk_answers(const struct cli *c)
+bool cli_disk_is_responsive(const struct cli *c)
 {
 	char dir[CONFIG_PATH_MAX];
-	struct aside a;
-	bool answers;
+	struct fork_task task;
+	bool responsive;
 
 	(void)snprintf(dir, sizeof dir, "%s", c->config.values.data_dir);
-	answers = ends_within(&a, open_lock, dir, DISK_MS);
-	aside_end(&a);
-	return answers;
+	responsive = run_with_timeout(&task, probe_lockfile, dir, DISK_TIMEOUT_MS);
+	fork_task_close(&task);
+	return responsive;
 }
 
 /* Report that the node is not running. A node that has ever run leaves an identity file, so a
  * missing file may mean that the data directory was lost. */
-static void tell_absent(const struct cli *c, const char *socket)
+static void report_not_running(const struct cli *c, const char *socket)
 {
 	const struct node_config *v = &c->config.values;
 	char identity[CONFIG_PATH_MAX + 16];
@@ -188,14 +190,14 @@ static void tell_absent(const struct cli *c, const char *socket)
 }
 
 /* Print the cause of a failed control request to stderr, with a suggested fix. */
-static void explain(const struct cli *c, enum status st, int timeout_ms)
+static void report_request_failure(const struct cli *c, enum status st, int timeout_ms)
 {
 	const struct node_config *v = &c->config.values;
 	char path[CONFIG_PATH_MAX + 16];
 	pid_t pid = 0;
 	bool held;
 
-	if (!cli_disk_answers(c)) {
+	if (!cli_disk_is_responsive(c)) {
 		(void)fprintf(
 		    stderr,
 		    "%s: the file system of %s does not answer: look at its mount and its "
@@ -220,7 +222,7 @@ static void explain(const struct cli *c, enum status st, int timeout_ms)
 		              "%s: node %s (process %ld) is starting or stopping: try again\n",
 		              c->program, v->node_name, (long)pid);
 	else if (st == ST_NOT_FOUND || st == ST_REFUSED)
-		tell_absent(c, path);
+		report_not_running(c, path);
 	else if (st == ST_CLOSED)
 		(void)fprintf(stderr,
 		              "%s: node %s hung up: it is stopping, or too many programs ask it at "
@@ -231,7 +233,7 @@ static void explain(const struct cli *c, enum status st, int timeout_ms)
 		              v->node_name, path, status_text(st));
 }
 
-int cli_ask(struct cli *c, const struct control_request *request, struct control_answer *ret)
+int cli_request(struct cli *c, const struct control_request *request, struct control_result *ret)
 {
 	enum status st;
 
@@ -240,32 +242,32 @@ int cli_ask(struct cli *c, const struct control_request *request, struct control
 	if (st == ST_OK)
 		return CLI_OK;
 	/* A configuration error may have directed the request to the wrong socket. */
-	cli_diagnostics(c, DIAGNOSTIC_ERROR);
-	explain(c, st, request->timeout_ms);
+	cli_print_diagnostics(c, DIAGNOSTIC_ERROR);
+	report_request_failure(c, st, request->timeout_ms);
 	return CLI_DOWN;
 }
 
-int cli_relay(struct cli *c, const char *verb, const char *const *args, size_t n_args,
+int cli_relay(struct cli *c, const char *command, const char *const *args, size_t n_args,
               int timeout_ms)
 {
-	const struct control_request request = {c->config.values.data_dir, verb, args, n_args,
+	const struct control_request request = {c->config.values.data_dir, command, args, n_args,
 	                                        timeout_ms};
-	struct control_answer a;
-	const int code = cli_ask(c, &request, &a);
+	struct control_result response;
+	const int code = cli_request(c, &request, &response);
 	int exit_code;
 
 	if (code != CLI_OK)
 		return code;
-	(void)fwrite(a.out.base, 1, a.out.len, stdout);
+	(void)fwrite(response.out.base, 1, response.out.len, stdout);
 	(void)fflush(stdout);
-	(void)fwrite(a.err.base, 1, a.err.len, stderr);
-	exit_code = a.exit_code;
-	buf_close(&a.out);
-	buf_close(&a.err);
+	(void)fwrite(response.err.base, 1, response.err.len, stderr);
+	exit_code = response.exit_code;
+	buf_close(&response.out);
+	buf_close(&response.err);
 	return exit_code;
 }
 
-bool cli_flag(int argc, char **argv, const char *flag)
+bool cli_has_flag(int argc, char **argv, const char *flag)
 {
 	for (int i = 0; i < argc; i++) {
 		if (strcmp(argv[i], flag) == 0)
@@ -274,15 +276,16 @@ bool cli_flag(int argc, char **argv, const char *flag)
 	return false;
 }
 
-static int usage(const struct cli *c, const struct cli_verb *v)
+static int usage(const struct cli *c, const struct cli_command *cmd)
 {
-	(void)fprintf(stderr, "usage: %s %s %s\n  %s\n", c->program, v->name, v->args, v->help);
+	(void)fprintf(stderr, "usage: %s %s %s\n  %s\n", c->program, cmd->name, cmd->args,
+	              cmd->help);
 	return CLI_USAGE;
 }
 
 /* Collect the option at argv[i], given as --key value or --key=value. Returns the number of
  * arguments consumed, or 0 if argv[i] is not an option. */
-static int take_option(struct cli *c, int argc, char **argv, int i)
+static int parse_option(struct cli *c, int argc, char **argv, int i)
 {
 	const int n = strchr(argv[i], '=') != NULL || i + 1 == argc ? 1 : 2;
 
@@ -293,17 +296,17 @@ static int take_option(struct cli *c, int argc, char **argv, int i)
 	return n;
 }
 
-static bool own_flag(const struct cli_verb *v, const char *word)
+static bool is_command_flag(const struct cli_command *cmd, const char *arg)
 {
-	for (size_t i = 0; v->flags != NULL && v->flags[i] != NULL; i++) {
-		if (strcmp(v->flags[i], word) == 0)
+	for (size_t i = 0; cmd->flags != NULL && cmd->flags[i] != NULL; i++) {
+		if (strcmp(cmd->flags[i], arg) == 0)
 			return true;
 	}
 	return false;
 }
 
 /* Return the number of arguments before "--". The rest belong to another program. */
-static int own_words(int argc, char **argv)
+static int count_own_args(int argc, char **argv)
 {
 	int n = 0;
 
@@ -315,48 +318,51 @@ static int own_words(int argc, char **argv)
 /* Move configuration options from argv to c->options, and compact the command's arguments and flags
  * to the front of argv. Returns the new argc and stores the number of positional arguments in
  * *ret_n. Everything from "--" on is kept but not counted in *ret_n. */
-static int sort_words(struct cli *c, const struct cli_verb *v, int argc, char **argv, int *ret_n)
+static int extract_options(struct cli *c, const struct cli_command *cmd, int argc, char **argv,
+                           int *ret_n)
 {
-	const int own = own_words(argc, argv);
+	const int n_own = count_own_args(argc, argv);
 	int kept = 0;
 	int n = 0;
 
-	for (int i = 0; i < own;) {
-		const bool flag = own_flag(v, argv[i]);
-		const int taken = v->options && !flag ? take_option(c, own, argv, i) : 0;
+	for (int i = 0; i < n_own;) {
+		const bool flag = is_command_flag(cmd, argv[i]);
+		const int consumed =
+		    cmd->accepts_options && !flag ? parse_option(c, n_own, argv, i) : 0;
 
-		if (taken > 0) {
-			i += taken;
+		if (consumed > 0) {
+			i += consumed;
 			continue;
 		}
 		n += flag ? 0 : 1;
 		argv[kept++] = argv[i++];
 	}
-	for (int i = own; i < argc; i++)
+	for (int i = n_own; i < argc; i++)
 		argv[kept++] = argv[i];
 	*ret_n = n;
 	return kept;
 }
 
-static int run(struct cli *c, const struct cli_verb *v, int argc, char **argv)
+static int run_command(struct cli *c, const struct cli_command *cmd, int argc, char **argv)
 {
-	const int own = own_words(argc, argv);
+	const int n_own = count_own_args(argc, argv);
 	int kept;
 	int n;
 
-	if (!own_flag(v, "--help") &&
-	    (cli_flag(own, argv, "--help") || cli_flag(own, argv, "-h"))) {
+	if (!is_command_flag(cmd, "--help") &&
+	    (cli_has_flag(n_own, argv, "--help") || cli_has_flag(n_own, argv, "-h"))) {
 		(void)printf("usage: %s [--KEY VALUE...] COMMAND [ARGUMENT...]\n\n", c->program);
-		cli_pages_verb(v->name, v->args, v->help);
+		cli_print_command_help(cmd->name, cmd->args, cmd->help);
 		return CLI_OK;
 	}
-	kept = sort_words(c, v, argc, argv, &n);
-	if (n < v->min || n > v->max)
-		return usage(c, v);
-	return v->run(c, kept, argv);
+	kept = extract_options(c, cmd, argc, argv, &n);
+	if (n < cmd->min_args || n > cmd->max_args)
+		return usage(c, cmd);
+	return cmd->run(c, kept, argv);
 }
 
-int cli_main(struct cli *c, const struct cli_verb *verbs, size_t n_verbs, int argc, char **argv)
+int cli_main(struct cli *c, const struct cli_command *commands, size_t n_commands, int argc,
+             char **argv)
 {
 	char help[] = "help";
 	char version[] = "version";
@@ -368,15 +374,15 @@ int cli_main(struct cli *c, const struct cli_verb *verbs, size_t n_verbs, int ar
 	if (argc == 2 && strcmp(argv[1], "--version") == 0)
 		argv[1] = version;
 	while (i < argc) {
-		const int taken = take_option(c, argc, argv, i);
+		const int consumed = parse_option(c, argc, argv, i);
 
-		if (taken == 0)
+		if (consumed == 0)
 			break;
-		i += taken;
+		i += consumed;
 	}
-	for (size_t k = 0; i < argc && k < n_verbs; k++) {
-		if (strcmp(argv[i], verbs[k].name) == 0)
-			return run(c, &verbs[k], argc - i - 1, argv + i + 1);
+	for (size_t k = 0; i < argc && k < n_commands; k++) {
+		if (strcmp(argv[i], commands[k].name) == 0)
+			return run_command(c, &commands[k], argc - i - 1, argv + i + 1);
 	}
 	if (i < argc)
 		(void)fprintf(stderr, "%s: there is no command \"%s\"; `%s help` lists all\n",

@@ -14,19 +14,19 @@ enum cli_exit {
 	CLI_OK = 0,
 	/* the node rejected the request, or the expression raised an exception */
 	CLI_FAILED = 1,
-	CLI_DOWN = 2,   /* the node is not responding */
+	CLI_DOWN = 2, /* the node is not responding */
 	CLI_USAGE = 64,
 	CLI_CONFIG = 78,
 };
 
 enum { CLI_OPTIONS_MAX = 128, CLI_PATH_MAX = 1024 };
 
-struct cli_pages;
+struct cli_help;
 
 /* Options and configuration for one invocation of a command-line program. */
 struct cli {
 	const char *program;            /* program name, such as "erlmcp" */
-	const struct cli_pages *pages;  /* source for help, man page and completion */
+	const struct cli_help *help;    /* source for help, man page and completion */
 	char root[CLI_PATH_MAX];        /* release directory, or "" if there is none */
 	char *options[CLI_OPTIONS_MAX]; /* --key VALUE pairs, borrowed from argv */
 	size_t n_options;
@@ -34,51 +34,52 @@ struct cli {
 };
 
 /* An entry in a program's command table, which drives both dispatch and help output. */
-struct cli_verb {
+struct cli_command {
 	const char *name;
 	const char *args; /* argument synopsis for help, or "" */
 	const char *help; /* one-sentence description */
-	int min;          /* excluding options and flags */
-	int max;
+	int min_args;     /* excluding options and flags */
+	int max_args;
 	const char *const *flags; /* NULL-terminated list of boolean flags; may be NULL */
-	bool options;             /* configuration options may also follow the command */
+	bool accepts_options;     /* configuration options may also follow the command */
 	int (*run)(struct cli *c, int argc, char **argv);
 };
 
 /* Look up the command named in argv, collect configuration options, check the argument count and
  * run the command. Returns the process exit code. */
-int cli_main(struct cli *c, const struct cli_verb *verbs, size_t n_verbs, int argc, char **argv);
+int cli_main(struct cli *c, const struct cli_command *commands, size_t n_commands, int argc,
+             char **argv);
 
 /* Return true if flag appears in argv. */
-bool cli_flag(int argc, char **argv, const char *flag);
+bool cli_has_flag(int argc, char **argv, const char *flag);
 
 /* The purpose for which the configuration is loaded, which determines how errors are handled. */
-enum cli_purpose {
-	CLI_RUN,  /* run a node: all errors are fatal and a missing cookie is generated */
-	CLI_SHOW, /* display the configuration: the caller prints validation errors */
+enum cli_load_mode {
+	CLI_LOAD_RUN,  /* run a node: all errors are fatal and a missing cookie is generated */
+	CLI_LOAD_SHOW, /* display the configuration: the caller prints validation errors */
 	/* contact the running node, even if the files are broken: only invalid options are fatal,
 	 * and DNS is skipped because it can block during a partition */
-	CLI_ASK,
+	CLI_LOAD_CONNECT,
 };
 
 /* Load the configuration into c->config. Returns CLI_OK, or CLI_CONFIG after printing the errors to
  * stderr. The caller must call config_close() in either case. */
-int cli_load(struct cli *c, enum cli_purpose purpose);
+int cli_load_config(struct cli *c, enum cli_load_mode mode);
 
 /* Print the configuration diagnostics of min_severity or higher to stderr. */
-void cli_diagnostics(const struct cli *c, enum config_severity least);
+void cli_print_diagnostics(const struct cli *c, enum config_severity min_severity);
 
 /* Send a request to the local node over its control socket. On CLI_OK, the caller must close the
  * buffers in *ret. On failure, prints the cause to stderr and returns CLI_DOWN. */
-int cli_ask(struct cli *c, const struct control_request *request, struct control_answer *ret);
+int cli_request(struct cli *c, const struct control_request *request, struct control_result *ret);
 
 /* Probe the data directory from a child process. Returns false if the probe does not finish within
  * one second, in which case accessing the directory may block indefinitely. */
-bool cli_disk_answers(const struct cli *c);
+bool cli_disk_is_responsive(const struct cli *c);
 
 /* Run a control command on the local node and copy its output to stdout and stderr. Returns the
  * command's exit code, or CLI_DOWN if the node is unreachable. */
-int cli_relay(struct cli *c, const char *verb, const char *const *args, size_t n_args,
+int cli_relay(struct cli *c, const char *command, const char *const *args, size_t n_args,
               int timeout_ms);
 
 #endif

@@ -10,14 +10,11 @@
 #include <time.h>
 #include <unistd.h>
 
-enum {
-	ASIDE_MAX = 64,
-	READ_BYTES = 65536
-}; /* enough tasks to resolve and probe 16 members */
+enum { TASKS_MAX = 64, READ_BYTES = 65536 }; /* enough tasks to resolve and probe 16 members */
 
 /* Redirect the child's standard streams to /dev/null. A child blocked on a disk may never exit, and
  * must not keep readers of the parent's output from seeing EOF. */
-static void leave_terminal(void)
+static void detach_stdio(void)
 {
 	const int fd = open("/dev/null", O_RDWR | O_CLOEXEC);
 
@@ -25,79 +22,79 @@ static void leave_terminal(void)
 		(void)dup2(fd, i);
 }
 
-bool aside_begin(struct aside *a, void (*work)(void *arg, int fd), void *arg)
+bool fork_task_start(struct fork_task *task, void (*work)(void *arg, int fd), void *arg)
 {
-	int ends[2];
+	int pipe_fds[2];
 
-	*a = (struct aside){.fd = -1};
-	buf_init(&a->out, ASIDE_BYTES_MAX);
-	if (pipe(ends) != 0)
+	*task = (struct fork_task){.fd = -1};
+	buf_init(&task->out, FORK_TASK_OUTPUT_MAX);
+	if (pipe(pipe_fds) != 0)
 		return false;
-	a->pid = fork();
-	if (a->pid == 0) {
+	task->pid = fork();
+	if (task->pid == 0) {
 		(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-		(void)close(ends[0]);
-		leave_terminal();
-		work(arg, ends[1]);
+		(void)close(pipe_fds[0]);
+		detach_stdio();
+		work(arg, pipe_fds[1]);
 		_exit(0);
 	}
-	(void)close(ends[1]);
-	if (a->pid > 0) {
-		a->fd = ends[0];
+	(void)close(pipe_fds[1]);
+	if (task->pid > 0) {
+		task->fd = pipe_fds[0];
 		return true;
 	}
-	a->pid = 0;
-	(void)close(ends[0]);
+	task->pid = 0;
+	(void)close(pipe_fds[0]);
 	return false;
 }
 
-static void take(struct aside *a)
+static void read_output(struct fork_task *task)
 {
-	uint8_t *room = buf_extend(&a->out, READ_BYTES);
-	const ssize_t n = room == NULL ? 0 : read(a->fd, room, READ_BYTES);
+	uint8_t *dst = buf_extend(&task->out, READ_BYTES);
+	const ssize_t n = dst == NULL ? 0 : read(task->fd, dst, READ_BYTES);
 
-	a->out.len -= room == NULL ? 0 : READ_BYTES - (size_t)(n > 0 ? n : 0);
+	task->out.len -= dst == NULL ? 0 : READ_BYTES - (size_t)(n > 0 ? n : 0);
 	if (n > 0 || (n < 0 && errno == EINTR))
 		return;
-	(void)close(a->fd);
-	a->fd = -1;
+	(void)close(task->fd);
+	task->fd = -1;
 }
 
-void aside_wait(struct aside *all, size_t n, int wait_ms)
+void fork_task_wait(struct fork_task *tasks, size_t n, int timeout_ms)
 {
-	struct pollfd fds[ASIDE_MAX];
-	size_t which[ASIDE_MAX];
-	nfds_t open = 0;
+	struct pollfd fds[TASKS_MAX];
+	size_t task_index[TASKS_MAX];
+	nfds_t n_fds = 0;
 
-	for (size_t i = 0; i < n && open < ASIDE_MAX; i++) {
-		if (all[i].fd < 0)
+	for (size_t i = 0; i < n && n_fds < TASKS_MAX; i++) {
+		if (tasks[i].fd < 0)
 			continue;
-		which[open] = i;
-		fds[open++] = (struct pollfd){.fd = all[i].fd, .events = POLLIN};
+		task_index[n_fds] = i;
+		fds[n_fds++] = (struct pollfd){.fd = tasks[i].fd, .events = POLLIN};
 	}
-	if (poll(fds, open, wait_ms) <= 0)
+	if (poll(fds, n_fds, timeout_ms) <= 0)
 		return;
-	for (nfds_t i = 0; i < open; i++) {
+	for (nfds_t i = 0; i < n_fds; i++) {
 		if (fds[i].revents != 0)
-			take(&all[which[i]]);
+			read_output(&tasks[task_index[i]]);
 	}
 }
 
 /* Reap with WNOHANG, because a child in uninterruptible disk sleep cannot be killed. */
-void aside_end(struct aside *a)
+void fork_task_close(struct fork_task *task)
 {
-	if (a->fd >= 0)
-		(void)close(a->fd);
-	if (a->pid > 0) {
-		(void)kill(a->pid, SIGKILL);
-		(void)waitpid(a->pid, NULL, WNOHANG);
+	if (task->fd >= 0)
+		(void)close(task->fd);
+	if (task->pid > 0) {
+		(void)kill(task->pid, SIGKILL);
+		(void)waitpid(task->pid, NULL, WNOHANG);
 	}
-	a->fd = -1;
-	a->pid = 0;
-	buf_close(&a->out);
+	task->fd = -1;
+	task->pid = 0;
+	buf_close(&task->out);
 }
 
-int64_t aside_now_ms(void)
+int64_t fork_task_now_ms(void)
 {
 	struct timespec t;
 

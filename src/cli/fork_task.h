@@ -9,10 +9,10 @@
 
 #include "base/buf.h"
 
-enum { ASIDE_BYTES_MAX = 16 << 20 }; /* large enough for a node's response */
+enum { FORK_TASK_OUTPUT_MAX = 16 << 20 }; /* large enough for a node's response */
 
 /* A function running in a forked child process, whose output is collected through a pipe. */
-struct aside {
+struct fork_task {
 	pid_t pid;      /* 0 if there is no child process */
 	int fd;         /* read end of the output pipe; -1 once the task has finished */
 	struct buf out; /* output collected so far; owned */
@@ -20,17 +20,17 @@ struct aside {
 
 /* Fork a child process that runs work(arg, fd) and writes its output to fd. Returns false, with the
  * task marked as finished, if the pipe or process cannot be created. */
-bool aside_begin(struct aside *a, void (*work)(void *arg, int fd), void *arg);
+bool fork_task_start(struct fork_task *task, void (*work)(void *arg, int fd), void *arg);
 
 /* Wait up to timeout_ms for any of the n tasks to produce output or finish, and append the
  * available output to each task's buffer. */
-void aside_wait(struct aside *all, size_t n, int wait_ms);
+void fork_task_wait(struct fork_task *tasks, size_t n, int timeout_ms);
 
 /* Kill the child process if it is still running, and release the task's pipe and output buffer.
  * Does not block. */
-void aside_end(struct aside *a);
+void fork_task_close(struct fork_task *task);
 
 /* Return the monotonic time in milliseconds. */
-int64_t aside_now_ms(void);
+int64_t fork_task_now_ms(void);
 
 #endif

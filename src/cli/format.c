@@ -3,24 +3,24 @@
 #include <stdio.h>
 #include <string.h>
 
-const char *page_text(const json_t *j, const char *key)
+const char *json_get_str(const json_t *j, const char *key)
 {
 	const char *s = json_string_value(json_object_get(j, key));
 
 	return s == NULL ? "" : s;
 }
 
-long long page_integer(const json_t *j, const char *key)
+long long json_get_int(const json_t *j, const char *key)
 {
 	return (long long)json_integer_value(json_object_get(j, key));
 }
 
-bool page_truth(const json_t *j, const char *key)
+bool json_get_bool(const json_t *j, const char *key)
 {
 	return json_is_true(json_object_get(j, key));
 }
 
-const char *page_span_of(double ms, char *ret, size_t cap)
+const char *format_duration_ms(double ms, char *ret, size_t cap)
 {
 	if (ms < 10)
 		(void)snprintf(ret, cap, "%.1f ms", ms);
@@ -37,7 +37,7 @@ const char *page_span_of(double ms, char *ret, size_t cap)
 	return ret;
 }
 
-const char *page_bytes_of(double bytes, char *ret, size_t cap)
+const char *format_disk_size(double bytes, char *ret, size_t cap)
 {
 	static const char *const units[] = {"kB", "MB", "GB", "TB", "PB"};
 	size_t unit = 0;
@@ -48,55 +48,55 @@ const char *page_bytes_of(double bytes, char *ret, size_t cap)
 	return ret;
 }
 
-const char *page_span(const json_t *j, const char *key, char *ret, size_t cap)
+const char *format_duration_field(const json_t *j, const char *key, char *ret, size_t cap)
 {
 	const json_t *v = json_object_get(j, key);
 
 	if (json_is_number(v))
-		return page_span_of(json_number_value(v), ret, cap);
+		return format_duration_ms(json_number_value(v), ret, cap);
 	(void)snprintf(ret, cap, "-");
 	return ret;
 }
 
-void page_coloured(const struct page *p, const char *code, const char *s)
+void format_colored(const struct formatter *p, const char *code, const char *s)
 {
-	if (p->colour)
-		buf_printf(p->b, "\x1b[%sm%s\x1b[0m", code, s);
+	if (p->color)
+		buf_printf(p->out, "\x1b[%sm%s\x1b[0m", code, s);
 	else
-		buf_printf(p->b, "%s", s);
+		buf_printf(p->out, "%s", s);
 }
 
-void page_sentence(const struct page *p, const char *s, int indent, int used)
+void format_wrapped(const struct formatter *p, const char *s, int indent, int used)
 {
 	while (*s != '\0') {
-		const size_t room = (size_t)(PAGE_WIDTH - indent - used);
+		const size_t width = (size_t)(FORMAT_WIDTH - indent - used);
 		size_t len = strlen(s);
 
-		if (len > room) {
-			len = room;
+		if (len > width) {
+			len = width;
 			while (len > 0 && s[len] != ' ')
 				len--;
 			if (len == 0)
 				len = strcspn(s, " ");
 		}
-		buf_printf(p->b, "%*s%.*s\n", used > 0 ? 1 : indent, "", (int)len, s);
+		buf_printf(p->out, "%*s%.*s\n", used > 0 ? 1 : indent, "", (int)len, s);
 		used = 0;
 		for (s += len; *s == ' '; s++)
 			;
 	}
 }
 
-const char *page_state_colour(const char *state)
+const char *format_state_color(const char *state)
 {
 	static const struct {
 		const char *state;
 		const char *code;
-	} colours[] = {{"serving", "32;1"}, {"degraded", "33;1"}, {"fenced", "31;1"},
-	               {"stopped", "31;1"}, {"stalled", "31;1"},  {"not storing", "31;1"}};
+	} colors[] = {{"serving", "32;1"}, {"degraded", "33;1"}, {"fenced", "31;1"},
+	              {"stopped", "31;1"}, {"stalled", "31;1"},  {"not storing", "31;1"}};
 
-	for (size_t i = 0; i < sizeof colours / sizeof colours[0]; i++) {
-		if (strcmp(state, colours[i].state) == 0)
-			return colours[i].code;
+	for (size_t i = 0; i < sizeof colors / sizeof colors[0]; i++) {
+		if (strcmp(state, colors[i].state) == 0)
+			return colors[i].code;
 	}
 	return "36;1";
 }

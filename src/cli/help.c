@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { WIDTH = 80, INDENT = 6, HEAD_MAX = 96 };
+enum { WIDTH = 80, INDENT = 6, COMMAND_NAME_SIZE = 96 };
 
 /* Advance *s past whitespace and return the length of the next word, or 0 at the end of the
  * string. */
@@ -34,39 +34,40 @@ static void print_wrapped(const char *s, size_t indent)
 	(void)printf("\n");
 }
 
-void cli_pages_verb(const char *head, const char *args, const char *help)
+void cli_print_command_help(const char *name, const char *args, const char *help)
 {
-	(void)printf("  %s%s%s\n", head, args[0] == '\0' ? "" : " ", args);
+	(void)printf("  %s%s%s\n", name, args[0] == '\0' ? "" : " ", args);
 	print_wrapped(help, INDENT);
 }
 
-static void sub_head(const struct cli_sub *sub, char ret[HEAD_MAX])
+static void subcommand_full_name(const struct cli_subcommand *sub, char ret[COMMAND_NAME_SIZE])
 {
-	(void)snprintf(ret, HEAD_MAX, "%s %s", sub->topic, sub->name);
+	(void)snprintf(ret, COMMAND_NAME_SIZE, "%s %s", sub->parent, sub->name);
 }
 
-int cli_pages_help(struct cli *c, int argc, char **argv)
+int cli_cmd_help(struct cli *c, int argc, char **argv)
 {
-	const struct cli_pages *p = c->pages;
-	struct cli_sub sub;
-	char head[HEAD_MAX];
+	const struct cli_help *p = c->help;
+	struct cli_subcommand sub;
+	char name[COMMAND_NAME_SIZE];
 
 	(void)argc;
 	(void)argv;
 	(void)printf("usage: %s [--KEY VALUE...] COMMAND [ARGUMENT...]\n\n", p->program);
-	for (size_t i = 0; i < p->n_verbs; i++)
-		cli_pages_verb(p->verbs[i].name, p->verbs[i].args, p->verbs[i].help);
-	for (size_t i = 0; p->sub != NULL && p->sub(i, &sub); i++) {
-		sub_head(&sub, head);
+	for (size_t i = 0; i < p->n_commands; i++)
+		cli_print_command_help(p->commands[i].name, p->commands[i].args,
+		                       p->commands[i].help);
+	for (size_t i = 0; p->get_subcommand != NULL && p->get_subcommand(i, &sub); i++) {
+		subcommand_full_name(&sub, name);
 		(void)printf(i == 0 ? "\n" : "");
-		cli_pages_verb(head, sub.args, sub.help);
+		cli_print_command_help(name, sub.args, sub.help);
 	}
 	(void)printf("\n");
-	print_wrapped(p->about, 0);
+	print_wrapped(p->description, 0);
 	(void)printf("\nexit codes:\n");
-	for (size_t i = 0; i < p->n_exits; i++) {
-		(void)printf("  %d\n", p->exits[i].code);
-		print_wrapped(p->exits[i].text, INDENT);
+	for (size_t i = 0; i < p->n_exit_codes; i++) {
+		(void)printf("  %d\n", p->exit_codes[i].code);
+		print_wrapped(p->exit_codes[i].text, INDENT);
 	}
 	return CLI_OK;
 }
@@ -75,7 +76,7 @@ int cli_pages_help(struct cli *c, int argc, char **argv)
 
 /* Print s as one line of roff text, with whitespace collapsed and escaped so that it is not
  * interpreted as a roff request. */
-static void roff(const char *s)
+static void print_roff_text(const char *s)
 {
 	size_t len;
 	bool first = true;
@@ -96,18 +97,18 @@ static void roff(const char *s)
 	(void)printf("\n");
 }
 
-static void roff_entry(const char *head, const char *args, const char *help)
+static void print_roff_entry(const char *name, const char *args, const char *help)
 {
-	(void)printf(".TP\n.B \"%s\"\n", head);
+	(void)printf(".TP\n.B \"%s\"\n", name);
 	if (args[0] != '\0') {
 		(void)printf(".br\n");
-		roff(args);
+		print_roff_text(args);
 		(void)printf(".br\n");
 	}
-	roff(help);
+	print_roff_text(help);
 }
 
-int cli_pages_version(struct cli *c, int argc, char **argv)
+int cli_cmd_version(struct cli *c, int argc, char **argv)
 {
 	(void)argc;
 	(void)argv;
@@ -115,38 +116,40 @@ int cli_pages_version(struct cli *c, int argc, char **argv)
 	return CLI_OK;
 }
 
-int cli_pages_man(struct cli *c, int argc, char **argv)
+int cli_cmd_man(struct cli *c, int argc, char **argv)
 {
-	const struct cli_pages *p = c->pages;
-	struct cli_sub sub;
-	char head[HEAD_MAX];
+	const struct cli_help *p = c->help;
+	struct cli_subcommand sub;
+	char name[COMMAND_NAME_SIZE];
 
 	(void)argc;
 	(void)argv;
 	(void)printf(".TH \"%s\" 1 \"\" \"erlmcp %s\" \"erlmcp\"\n.SH NAME\n%s \\- ", p->program,
 	             ERLMCP_VERSION, p->program);
-	roff(p->what);
+	print_roff_text(p->summary);
 	(void)printf(".SH SYNOPSIS\n.B %s\n[\\-\\-KEY VALUE...] COMMAND [ARGUMENT...]\n"
 	             ".SH DESCRIPTION\n",
 	             p->program);
-	roff(p->about);
+	print_roff_text(p->description);
 	(void)printf(".SH COMMANDS\n");
-	for (size_t i = 0; i < p->n_verbs; i++)
-		roff_entry(p->verbs[i].name, p->verbs[i].args, p->verbs[i].help);
-	for (size_t i = 0; p->sub != NULL && p->sub(i, &sub); i++) {
-		sub_head(&sub, head);
-		roff_entry(head, sub.args, sub.help);
+	for (size_t i = 0; i < p->n_commands; i++)
+		print_roff_entry(p->commands[i].name, p->commands[i].args, p->commands[i].help);
+	for (size_t i = 0; p->get_subcommand != NULL && p->get_subcommand(i, &sub); i++) {
+		subcommand_full_name(&sub, name);
+		print_roff_entry(name, sub.args, sub.help);
 	}
 	(void)printf(".SH OPTIONS\n");
-	roff("Any key of `erlmcp config --help` may be given as --key value, with - for _.");
+	print_roff_text(
+	    "Any key of `erlmcp config --help` may be given as --key value, with - for _.");
 	(void)printf(".SH ENVIRONMENT\n");
-	roff("ERLMCP_ROOT (release directory), ERLMCP_VM_ARGS and ERLMCP_SYS_CONFIG (files), "
-	     "NO_COLOR (no colour on terminals either), and those that `erlmcp config --help` "
-	     "names.");
+	print_roff_text(
+	    "ERLMCP_ROOT (release directory), ERLMCP_VM_ARGS and ERLMCP_SYS_CONFIG (files), "
+	    "NO_COLOR (no colour on terminals either), and those that `erlmcp config --help` "
+	    "names.");
 	(void)printf(".SH \"EXIT STATUS\"\n");
-	for (size_t i = 0; i < p->n_exits; i++) {
-		(void)printf(".TP\n.B %d\n", p->exits[i].code);
-		roff(p->exits[i].text);
+	for (size_t i = 0; i < p->n_exit_codes; i++) {
+		(void)printf(".TP\n.B %d\n", p->exit_codes[i].code);
+		print_roff_text(p->exit_codes[i].text);
 	}
 	(void)printf(".SH \"SEE ALSO\"\n.BR erlmcp (1),\n.BR erlmcp\\-admin (1)\n");
 	return CLI_OK;
@@ -156,50 +159,50 @@ int cli_pages_man(struct cli *c, int argc, char **argv)
 
 /* Print the name of the completion function, such as _erlmcp_admin. Dashes become underscores to
  * form a valid shell identifier. */
-static void print_function_name(const struct cli_pages *p)
+static void print_function_name(const struct cli_help *p)
 {
 	(void)printf("_");
 	for (const char *c = p->program; *c != '\0'; c++)
 		(void)printf("%c", *c == '-' ? '_' : *c);
 }
 
-static void print_flags(const struct cli_verb *v)
+static void print_flags(const struct cli_command *cmd)
 {
-	for (size_t i = 0; v->flags != NULL && v->flags[i] != NULL; i++)
-		(void)printf("%s ", v->flags[i]);
+	for (size_t i = 0; cmd->flags != NULL && cmd->flags[i] != NULL; i++)
+		(void)printf("%s ", cmd->flags[i]);
 	(void)printf("--help");
 }
 
-static void print_subs(const struct cli_pages *p, const char *topic)
+static void print_subcommands(const struct cli_help *p, const char *parent)
 {
-	struct cli_sub sub;
+	struct cli_subcommand sub;
 
-	for (size_t i = 0; p->sub != NULL && p->sub(i, &sub); i++) {
-		if (strcmp(sub.topic, topic) == 0)
+	for (size_t i = 0; p->get_subcommand != NULL && p->get_subcommand(i, &sub); i++) {
+		if (strcmp(sub.parent, parent) == 0)
 			(void)printf("%s ", sub.name);
 	}
 }
 
-static void print_cases(const struct cli_pages *p)
+static void print_cases(const struct cli_help *p)
 {
-	for (size_t i = 0; i < p->n_verbs; i++) {
-		(void)printf("\t%s)\n\t\tflags='", p->verbs[i].name);
-		print_flags(&p->verbs[i]);
+	for (size_t i = 0; i < p->n_commands; i++) {
+		(void)printf("\t%s)\n\t\tflags='", p->commands[i].name);
+		print_flags(&p->commands[i]);
 		(void)printf("'\n\t\tsubs='");
-		print_subs(p, p->verbs[i].name);
+		print_subcommands(p, p->commands[i].name);
 		(void)printf("'\n\t\t;;\n");
 	}
 }
 
-static void print_verbs(const struct cli_pages *p)
+static void print_commands(const struct cli_help *p)
 {
-	for (size_t i = 0; i < p->n_verbs; i++)
-		(void)printf("%s%s", i == 0 ? "" : " ", p->verbs[i].name);
+	for (size_t i = 0; i < p->n_commands; i++)
+		(void)printf("%s%s", i == 0 ? "" : " ", p->commands[i].name);
 }
 
 /* Print the bash completion script. It treats the first two non-flag arguments before the cursor as
  * the command and subcommand. */
-static void bash(const struct cli_pages *p)
+static void print_bash_completion(const struct cli_help *p)
 {
 	(void)printf("# Completion of %s for bash; made by `%s completion bash`.\n", p->program,
 	             p->program);
@@ -217,7 +220,7 @@ static void bash(const struct cli_pages *p)
 	             "\tdone\n"
 	             "\tcase $verb in\n"
 	             "\t'')\n\t\tflags='--help --version'\n\t\tsubs='");
-	print_verbs(p);
+	print_commands(p);
 	(void)printf("'\n\t\t;;\n");
 	print_cases(p);
 	(void)printf("\tesac\n"
@@ -232,7 +235,7 @@ static void bash(const struct cli_pages *p)
 	(void)printf(" %s\n", p->program);
 }
 
-static void zsh(const struct cli_pages *p)
+static void print_zsh_completion(const struct cli_help *p)
 {
 	(void)printf("#compdef %s\n# Completion of %s for zsh; made by `%s completion zsh`.\n",
 	             p->program, p->program, p->program);
@@ -249,7 +252,7 @@ static void zsh(const struct cli_pages *p)
 	             "\tdone\n"
 	             "\tcase $verb in\n"
 	             "\t'')\n\t\tflags='--help --version'\n\t\tsubs='");
-	print_verbs(p);
+	print_commands(p);
 	(void)printf("'\n\t\t;;\n");
 	print_cases(p);
 	(void)printf("\tesac\n"
@@ -269,15 +272,15 @@ static void zsh(const struct cli_pages *p)
 	(void)printf(" %s\nfi\n", p->program);
 }
 
-int cli_pages_completion(struct cli *c, int argc, char **argv)
+int cli_cmd_completion(struct cli *c, int argc, char **argv)
 {
 	(void)argc;
 	if (strcmp(argv[0], "bash") == 0) {
-		bash(c->pages);
+		print_bash_completion(c->help);
 		return CLI_OK;
 	}
 	if (strcmp(argv[0], "zsh") == 0) {
-		zsh(c->pages);
+		print_zsh_completion(c->help);
 		return CLI_OK;
 	}
 	(void)fprintf(stderr, "%s: completion is for bash or zsh\n", c->program);

@@ -8,8 +8,8 @@
 #include "cli/cli.h"
 
 /* Help entry for a subcommand, such as "cluster join". */
-struct cli_sub {
-	const char *topic;
+struct cli_subcommand {
+	const char *parent;
 	const char *name;
 	const char *args;
 	const char *help;
@@ -22,33 +22,33 @@ struct cli_exit_text {
 };
 
 /* The description of a program from which its help, man page and shell completion are generated. */
-struct cli_pages {
+struct cli_help {
 	const char *program;
-	const char *what;  /* short phrase for the NAME section of the man page */
-	const char *about; /* paragraph for help output and the man page */
-	const struct cli_verb *verbs;
-	size_t n_verbs;
-	bool (*sub)(size_t i, struct cli_sub *ret); /* NULL if no subcommands */
-	const struct cli_exit_text *exits;
-	size_t n_exits;
+	const char *summary;     /* short phrase for the NAME section of the man page */
+	const char *description; /* paragraph for help output and the man page */
+	const struct cli_command *commands;
+	size_t n_commands;
+	bool (*get_subcommand)(size_t i, struct cli_subcommand *ret); /* NULL if no subcommands */
+	const struct cli_exit_text *exit_codes;
+	size_t n_exit_codes;
 };
 
 /* Implement the `help` command: print all commands and exit codes, wrapped to 80 columns. Returns
  * CLI_OK. */
-int cli_pages_help(struct cli *c, int argc, char **argv);
+int cli_cmd_help(struct cli *c, int argc, char **argv);
 
 /* Implement the `version` command: print the program name and version. Returns CLI_OK. */
-int cli_pages_version(struct cli *c, int argc, char **argv);
+int cli_cmd_version(struct cli *c, int argc, char **argv);
 
 /* Print the program's section 1 man page to stdout in roff format. Returns CLI_OK. */
-int cli_pages_man(struct cli *c, int argc, char **argv);
+int cli_cmd_man(struct cli *c, int argc, char **argv);
 
 /* Print the completion script for the shell named by argv[0]. Returns CLI_OK, or CLI_USAGE if the
  * shell is neither bash nor zsh. */
-int cli_pages_completion(struct cli *c, int argc, char **argv);
+int cli_cmd_completion(struct cli *c, int argc, char **argv);
 
 /* Print the synopsis and description of one command to stdout. The description is word-wrapped,
  * with whitespace collapsed. */
-void cli_pages_verb(const char *head, const char *args, const char *help);
+void cli_print_command_help(const char *name, const char *args, const char *help);
 
 #endif

@@ -11,11 +11,11 @@
 
 struct cli;
 struct term;
-struct tool;
+struct dist_client;
 
 /* Create the hidden Erlang node used by remote_call_text(). On failure, prints the error to stderr
- * and returns NULL. Release it with tool_close(). */
-struct tool *remote_open(const struct cli *c);
+ * and returns NULL. Release it with dist_client_close(). */
+struct dist_client *remote_open(const struct cli *c);
 
 /* An Erlang RPC: module:function(args) on the given node. */
 struct remote_call {
@@ -30,10 +30,11 @@ struct remote_call {
 /* Perform an Erlang RPC that returns {ok, Text}, and append Text to ret. Returns ST_CLOSED if the
  * node does not respond, or ST_UNSUPPORTED if it returns any other term, as an older release
  * would. */
-CHECKED enum status remote_text(struct tool *t, const struct remote_call *call, struct buf *ret);
+CHECKED enum status remote_call_text(struct dist_client *client, const struct remote_call *call,
+                                     struct buf *ret);
 
 /* Expand name to a full node name in ret. A name such as "erlmcp@host" is copied unchanged; a bare
  * host name gets the part before the "@" from the local node's name. */
-void remote_name(const struct cli *c, const char *word, char *ret, size_t cap);
+void remote_node_name(const struct cli *c, const char *name, char *ret, size_t cap);
 
 #endif

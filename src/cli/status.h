@@ -9,24 +9,25 @@
 #include "base/buf.h"
 
 /* Return true if output to stream should be colored: it is a terminal and NO_COLOR is not set. */
-bool show_colour(FILE *to);
+bool cli_use_color(FILE *stream);
 
 /* Return true if the JSON status reports that the node is serving and its HTTP thread is not
  * stalled. */
-bool show_serving(const struct buf *json);
+bool cli_status_is_serving(const struct buf *json);
 /* Return true if the JSON status reports a stalled HTTP thread on any reachable member. */
-bool show_any_stalled(const struct buf *json);
+bool cli_status_any_stalled(const struct buf *json);
 
 /* Print the node's state, warnings and member table from its JSON status to stdout. Returns true if
  * the node is serving, as cli_status_is_serving() does. */
-bool show_summary(const struct buf *json, bool colour);
+bool cli_status_print_summary(const struct buf *json, bool color);
 
 /* Print the full cluster report from a JSON status to stdout, including quorum, Raft state,
  * connectivity and limits. Returns true if the node is serving. */
-bool show_cluster(const struct buf *json, bool colour);
+bool cli_status_print_cluster(const struct buf *json, bool color);
 
 /* Render a JSON status into b: the full cluster report if detailed is true, otherwise the summary.
  * Returns ST_MALFORMED if json is not a status document. Exported for tests. */
-CHECKED enum status show_text(const struct buf *json, bool colour, bool everything, struct buf *b);
+CHECKED enum status cli_status_render(const struct buf *json, bool color, bool detailed,
+                                      struct buf *b);
 
 #endif

@@ -18,17 +18,18 @@ struct wire_outdated;
 /* Detect a rolled-back disk by comparing the boot counter and stored log index of peer m with its
  * earlier reports. On rollback, mark m as untrusted, send it the evidence and raise an alarm.
  * heartbeat is NULL if the message being processed is not a heartbeat. */
-void admission_check(struct cluster *c, struct member *m, const struct wire_heartbeat *heartbeat);
+void admission_check_rollback(struct cluster *c, struct member *m,
+                              const struct wire_heartbeat *heartbeat);
 
 /* Handle an invitation from leader m to join its cluster. If this node has no cluster identity and
  * is the invited incarnation, persist the identity and start Raft. Raises an alarm instead if this
  * node's election timeouts exceed the cluster's limit. */
-void admission_take_join(struct cluster *c, struct member *m, const struct wire_join *join);
+void admission_handle_join(struct cluster *c, struct member *m, const struct wire_join *join);
 
 /* Handle a report from peer m that this node's disk was rolled back. If the evidence matches local
  * state, discard the Raft data and restart as a new incarnation. */
-void admission_take_outdated(struct cluster *c, struct member *m,
-                             const struct wire_outdated *outdated);
+void admission_handle_outdated(struct cluster *c, struct member *m,
+                               const struct wire_outdated *outdated);
 
 /* Record the peers' boot counters and stored log indexes for rollback detection. On the leader,
  * also admit and invite new incarnations and remove lost ones. Called once per cluster_step(). */

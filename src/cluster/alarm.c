@@ -7,34 +7,34 @@
 static const struct {
 	const char *word;
 	const char *subject;
-} kinds[ALARMS] = {
+} alarm_kinds[ALARM_COUNT] = {
 #define ALARM_TEXTS(name, word, subject) {word, subject},
     ALARM_MAP(ALARM_TEXTS)
 #undef ALARM_TEXTS
 };
 
-const char *alarm_word(enum alarm alarm)
+const char *alarm_label(enum alarm alarm)
 {
-	assert(alarm < ALARMS);
-	return kinds[alarm].word;
+	assert(alarm < ALARM_COUNT);
+	return alarm_kinds[alarm].word;
 }
 
-const char *alarm_subject(enum alarm alarm)
+const char *alarm_title(enum alarm alarm)
 {
-	assert(alarm < ALARMS);
-	return kinds[alarm].subject;
+	assert(alarm < ALARM_COUNT);
+	return alarm_kinds[alarm].subject;
 }
 
-static void emit(struct cluster *c, const struct member *m, enum alarm alarm, bool up,
-                 const char *text)
+static void emit_alarm(struct cluster *c, const struct member *m, enum alarm alarm, bool raised,
+                       const char *text)
 {
 	struct cluster_action *action = outbox_add(&c->out, CLUSTER_ALARM);
 
 	action->alarm = alarm;
-	action->up = up;
-	action->peer =
-	    outbox_text(&c->out, m->name); /* copied because a non-member may be dropped in this step */
-	action->text = outbox_text(&c->out, text);
+	action->up = raised;
+	action->peer = outbox_strdup(
+	    &c->out, m->name); /* copied because a non-member may be dropped in this step */
+	action->text = outbox_strdup(&c->out, text);
 }
 
 void alarm_raise(struct cluster *c, struct member *m, enum alarm alarm, const char *fmt, ...)
@@ -43,15 +43,15 @@ void alarm_raise(struct cluster *c, struct member *m, enum alarm alarm, const ch
 	va_list args;
 	int len;
 
-	assert(alarm < ALARMS);
+	assert(alarm < ALARM_COUNT);
 	if (m->alarms & 1U << alarm)
 		return;
 	m->alarms |= 1U << alarm;
-	len = snprintf(text, sizeof text, "%s: ", alarm_subject(alarm));
+	len = snprintf(text, sizeof text, "%s: ", alarm_title(alarm));
 	va_start(args, fmt);
 	(void)vsnprintf(text + len, sizeof text - (size_t)len, fmt, args);
 	va_end(args);
-	emit(c, m, alarm, true, text);
+	emit_alarm(c, m, alarm, true, text);
 }
 
 void alarm_clear(struct cluster *c, struct member *m, enum alarm alarm)
@@ -59,11 +59,11 @@ void alarm_clear(struct cluster *c, struct member *m, enum alarm alarm)
 	if ((m->alarms & 1U << alarm) == 0)
 		return;
 	m->alarms &= ~(1U << alarm);
-	emit(c, m, alarm, false, alarm_subject(alarm));
+	emit_alarm(c, m, alarm, false, alarm_title(alarm));
 }
 
 void alarm_clear_all(struct cluster *c, struct member *m)
 {
-	for (unsigned alarm = 0; alarm < ALARMS; alarm++)
+	for (unsigned alarm = 0; alarm < ALARM_COUNT; alarm++)
 		alarm_clear(c, m, alarm);
 }

@@ -22,27 +22,28 @@
 
 struct cluster;
 struct member;
-struct wire_found;
+struct wire_bootstrap;
 struct wire_hello;
 
 /* Handle a hello message from peer m: record its settings, and raise or clear the alarms for a
  * mismatched list of expected members or an unsupported state version. */
-void founding_take_hello(struct cluster *c, struct member *m, const struct wire_hello *hello);
+void bootstrap_handle_hello(struct cluster *c, struct member *m, const struct wire_hello *hello);
 
 /* Handle a bootstrap record from peer m. If this node is eligible to bootstrap and the record lists
  * its current incarnation, persist the record and bootstrap Raft. Raises an alarm instead if this
  * node's election timeouts exceed the limit in the record. */
-void founding_take_record(struct cluster *c, struct member *m, const struct wire_found *found);
+void bootstrap_handle_record(struct cluster *c, struct member *m,
+                             const struct wire_bootstrap *record);
 
 /* Bootstrap a cluster from the n named members at an operator's request. They must include this
  * node, be reachable and empty, and form a quorum of the expected members; otherwise an error is
  * returned. In either case, text receives the message for the operator. */
-CHECKED enum status founding_order(struct cluster *c, const char names[][NODE_NAME_MAX], size_t n,
-                                   char text[ORDER_TEXT_MAX]);
+CHECKED enum status bootstrap_with_members(struct cluster *c, const char names[][NODE_NAME_MAX],
+                                           size_t n, char text[CHANGE_TEXT_MAX]);
 
 /* Drive cluster bootstrap: exchange hello messages while either end of a link has no cluster
  * identity, create the bootstrap record once all expected members are ready, and send it to those
  * that lack it. Called once per cluster_step(). */
-void founding_advance(struct cluster *c);
+void bootstrap_advance(struct cluster *c);
 
 #endif

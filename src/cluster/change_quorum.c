@@ -5,68 +5,72 @@
 #include "cluster/stalled_disk.h"
 #include "cluster/view.h"
 
-const struct member *sums_member(const struct cluster *c, uint64_t raft_id)
+const struct member *change_find_member(const struct cluster *c, uint64_t raft_id)
 {
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member *m = &c->members[i];
 
-		if (m->known && m->head.raft_id == raft_id)
+		if (m->identified && m->header.raft_id == raft_id)
 			return m;
 	}
 	return NULL;
 }
 
-const char *sums_name(const struct cluster *c, const struct raft_view *raft, uint64_t raft_id)
+const char *change_member_name(const struct cluster *c, const struct raft_view *raft,
+                               uint64_t raft_id)
 {
-	const struct raft_voter *entry = config_by_id(raft, raft_id);
+	const struct raft_member *entry = raft_view_find_id(raft, raft_id);
 	const struct member *m;
 
 	if (entry != NULL)
 		return entry->name;
-	m = sums_member(c, raft_id);
+	m = change_find_member(c, raft_id);
 	return m == NULL ? "(gone)" : m->name;
 }
 
-bool sums_is_up(const struct cluster *c, const struct raft_view *raft, uint64_t raft_id)
+bool change_member_is_reachable(const struct cluster *c, const struct raft_view *raft,
+                                uint64_t raft_id)
 {
-	const struct member *m = sums_member(c, raft_id);
+	const struct member *m = change_find_member(c, raft_id);
 
 	(void)raft;
-	return m != NULL && (is_self(c, m) || (view_in_sight(c, m) && !m->untrusted));
+	return m != NULL && (is_self(c, m) || (view_mutually_reachable(c, m) && !m->untrusted));
 }
 
 /* A voter that cannot write its log does not count, since it cannot help commit the change. */
-static bool counts(const struct cluster *c, const struct raft_view *raft, uint64_t raft_id)
+static bool counts_toward_quorum(const struct cluster *c, const struct raft_view *raft,
+                                 uint64_t raft_id)
 {
-	return sums_is_up(c, raft, raft_id) &&
-	       !storing_is_doubted(sums_member(c, raft_id), c->now_us);
+	return change_member_is_reachable(c, raft, raft_id) &&
+	       !stalled_disk_suspected(change_find_member(c, raft_id), c->now_us);
 }
 
-struct sums sums_after(const struct cluster *c, const struct raft_view *raft, uint64_t less,
-                       uint64_t more)
+struct change_quorum change_quorum_after(const struct cluster *c, const struct raft_view *raft,
+                                         uint64_t removed_id, uint64_t added_id)
 {
-	const struct raft_voter *out = less == 0 ? NULL : config_by_id(raft, less);
-	const struct raft_voter *in = more == 0 ? NULL : config_by_id(raft, more);
-	struct sums s = {.voters = (unsigned)raft->n_voters, .up = 0};
+	const struct raft_member *removed =
+	    removed_id == 0 ? NULL : raft_view_find_id(raft, removed_id);
+	const struct raft_member *added = added_id == 0 ? NULL : raft_view_find_id(raft, added_id);
+	struct change_quorum s = {.voters = (unsigned)raft->n_voters, .available = 0};
 
 	for (size_t i = 0; i < raft->n_members; i++) {
-		const struct raft_voter *v = &raft->members[i];
+		const struct raft_member *v = &raft->members[i];
 
-		s.up += v->voter && counts(c, raft, v->id);
+		s.available += v->voter && counts_toward_quorum(c, raft, v->id);
 	}
-	if (out != NULL && out->voter) {
+	if (removed != NULL && removed->voter) {
 		s.voters--;
-		s.up -= counts(c, raft, less);
+		s.available -= counts_toward_quorum(c, raft, removed_id);
 	}
-	if (more != 0 && (in == NULL || !in->voter)) {
+	if (added_id != 0 && (added == NULL || !added->voter)) {
 		s.voters++;
-		s.up += counts(c, raft, more);
+		s.available += counts_toward_quorum(c, raft, added_id);
 	}
-	s.needed = view_quorum(c, s.voters);
+	s.quorum = view_quorum_for(c, s.voters);
 	return s;
 }
 
-bool sums_enough(const struct sums *s)
+bool change_quorum_is_met(const struct change_quorum *s)
 {
-	return s->up >= s->needed && s->voters >= s->needed;
+	return s->available >= s->quorum && s->voters >= s->quorum;
 }

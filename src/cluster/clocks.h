@@ -20,6 +20,7 @@ void clocks_advance(struct cluster *c);
 
 /* Return how far the wall clock of member m is ahead of this node's, in microseconds. The result
  * has error_us == -1 if m is unreachable or the offset has not been measured. */
-struct clock_offset clocks_ahead(const struct cluster *c, const struct member *m, int64_t now_us);
+struct clock_offset clocks_wall_offset(const struct cluster *c, const struct member *m,
+                                       int64_t now_us);
 
 #endif

@@ -31,7 +31,7 @@
 
 /* --- Creation and destruction ---------------------------------------------------------------- */
 
-static bool names_are_sound(const struct cluster_config *config)
+static bool expected_names_valid(const struct cluster_config *config)
 {
 	bool self = false;
 
@@ -48,11 +48,11 @@ static bool names_are_sound(const struct cluster_config *config)
 }
 
 /* Validate the configuration and identity. Returns an error message, or NULL if they are valid. */
-static const char *broken_rule(const struct cluster_config *config, const struct identity *id)
+static const char *validate_config(const struct cluster_config *config, const struct identity *id)
 {
 	if (config->n_expected == 0 || config->n_expected > MEMBERS_MAX)
 		return "1 to 16 members can be expected";
-	if (!names_are_sound(config))
+	if (!expected_names_valid(config))
 		return "expected members must be distinct and contain this node";
 	if (config->quorum_size == 0 || config->quorum_size > QUORUM_SIZE_MAX)
 		return "the quorum size must be from 1 to 1000";
@@ -72,30 +72,31 @@ static const char *broken_rule(const struct cluster_config *config, const struct
 	return NULL;
 }
 
-static int by_name(const void *a, const void *b)
+static int compare_names(const void *a, const void *b)
 {
 	return strcmp(a, b);
 }
 
 static void init_members(struct cluster *c)
 {
-	qsort(c->config.expected, c->config.n_expected, sizeof c->config.expected[0], by_name);
+	qsort(c->config.expected, c->config.n_expected, sizeof c->config.expected[0],
+	      compare_names);
 	for (size_t i = 0; i < c->config.n_expected; i++)
 		(void)view_add(c, c->config.expected[i], true);
 	c->self = (size_t)(view_find(c, c->config.self) - c->members);
-	cluster_self(c)->known = true;
-	cluster_self(c)->head.raft_id = c->identity.raft_id;
+	cluster_self(c)->identified = true;
+	cluster_self(c)->header.raft_id = c->identity.raft_id;
 	c->rows[c->self].edges[c->self].up = true;
 }
 
 enum status cluster_new(const struct cluster_config *config, const struct identity *identity,
-                        int64_t now_us, struct fault *fault, struct cluster **ret)
+                        int64_t now_us, struct parse_error *fault, struct cluster **ret)
 {
-	const char *rule = broken_rule(config, identity);
+	const char *error = validate_config(config, identity);
 	struct cluster *c;
 
-	if (rule != NULL) {
-		*fault = (struct fault){.st = ST_INVALID, .what = rule};
+	if (error != NULL) {
+		*fault = (struct parse_error){.st = ST_INVALID, .reason = error};
 		return ST_INVALID;
 	}
 	c = calloc(1, sizeof *c);
@@ -113,7 +114,7 @@ enum status cluster_new(const struct cluster_config *config, const struct identi
 	c->state_since_us = now_us;
 	c->restarted = identity->state != IDENTITY_EMPTY;
 	c->countdown_since_us = -1;
-	c->majority_us = -1;
+	c->majority_report_us = -1;
 	c->better_since_us = -1;
 	slow_disk_init(&c->slow_disk);
 	init_members(c);
@@ -123,7 +124,7 @@ enum status cluster_new(const struct cluster_config *config, const struct identi
 err_cluster:
 	free(c);
 err_fault:
-	*fault = (struct fault){.st = ST_NOMEM, .what = "out of memory"};
+	*fault = (struct parse_error){.st = ST_NOMEM, .reason = "out of memory"};
 	return ST_NOMEM;
 }
 
@@ -137,23 +138,23 @@ void cluster_free(struct cluster *c)
 
 /* --- Messages -------------------------------------------------------------------------------- */
 
-static void clear_foreign(struct cluster *c, struct member *m)
+static void clear_foreign_alarms(struct cluster *c, struct member *m)
 {
 	alarm_clear(c, m, ALARM_FOREIGN);
 	alarm_clear(c, m, ALARM_UNRELATED);
 }
 
-static void tell_foreign(struct cluster *c, struct member *m)
+static void report_foreign_cluster(struct cluster *c, struct member *m)
 {
-	const uint64_t theirs = m->head.cluster_id;
+	const uint64_t theirs = m->header.cluster_id;
 	const uint64_t ours = c->identity.cluster_id;
 
-	if (identity_related(theirs, ours))
+	if (identity_same_lineage(theirs, ours))
 		alarm_raise(c, m, ALARM_FOREIGN,
 		            "%.60s is in cluster %016" PRIx64 ", this node in %016" PRIx64
 		            "; `erlmcp-admin cluster resolve` shows what differs",
 		            m->name, theirs, ours);
-	else if (view_wanted(c->raft, m))
+	else if (view_is_configured(c->raft, m))
 		alarm_raise(
 		    c, m, ALARM_UNRELATED,
 		    "%.60s is in cluster %016" PRIx64 ", this node in %016" PRIx64
@@ -168,34 +169,34 @@ static void tell_foreign(struct cluster *c, struct member *m)
 		    "this node shall join that cluster, start it with an empty data directory",
 		    m->name, theirs, ours);
 	else
-		clear_foreign(c, m); /* neither a member nor a seed node */
+		clear_foreign_alarms(c, m); /* neither a member nor a seed node */
 }
 
 /* Record the header of a message from m. Returns false if m belongs to another cluster, in which
  * case the message must be ignored. */
-static bool take_head(struct cluster *c, struct member *m, const struct wire_head *head)
+static bool handle_header(struct cluster *c, struct member *m, const struct wire_header *header)
 {
-	bool foreign = head->cluster_id != 0 && c->identity.cluster_id != 0 &&
-	               head->cluster_id != c->identity.cluster_id;
+	bool foreign = header->cluster_id != 0 && c->identity.cluster_id != 0 &&
+	               header->cluster_id != c->identity.cluster_id;
 
-	if (head->raft_id != m->head.raft_id) {
+	if (header->raft_id != m->header.raft_id) {
 		m->untrusted = false;
 		alarm_clear(c, m, ALARM_ROLLED_BACK);
 	}
-	m->known = true;
-	m->head = *head;
+	m->identified = true;
+	m->header = *header;
 	m->foreign = foreign;
-	if (c->identity.state != IDENTITY_EMPTY && head->identity != IDENTITY_EMPTY)
+	if (c->identity.state != IDENTITY_EMPTY && header->identity != IDENTITY_EMPTY)
 		alarm_clear(c, m, ALARM_EXPECTED); /* both nodes are past bootstrap */
 	if (foreign) {
-		tell_foreign(c, m);
+		report_foreign_cluster(c, m);
 		return false;
 	}
-	clear_foreign(c, m);
+	clear_foreign_alarms(c, m);
 	return true;
 }
 
-static enum status take_heartbeat(struct cluster *c, struct member *m, struct cursor *body)
+static enum status handle_heartbeat(struct cluster *c, struct member *m, struct cursor *body)
 {
 	struct wire_heartbeat heartbeat;
 	enum status st = wire_get_heartbeat(body, &heartbeat);
@@ -205,83 +206,83 @@ static enum status take_heartbeat(struct cluster *c, struct member *m, struct cu
 	/* An echoed timestamp cannot be in the future. */
 	if (heartbeat.echo_us > c->now_us)
 		return ST_MALFORMED;
-	death_take_heartbeat(c, m, &heartbeat);
-	view_take(c, m, &heartbeat);
-	admission_check(c, m, &heartbeat);
-	lease_take(c, m, &heartbeat);
-	rounds_take(c, m, &heartbeat);
+	crash_detector_on_heartbeat(c, m, &heartbeat);
+	view_on_heartbeat(c, m, &heartbeat);
+	admission_check_rollback(c, m, &heartbeat);
+	lease_handle_heartbeat(c, m, &heartbeat);
+	rounds_handle_heartbeat(c, m, &heartbeat);
 	return ST_OK;
 }
 
-static enum status take_body(struct cluster *c, struct member *m, struct cursor *body)
+static enum status dispatch_message(struct cluster *c, struct member *m, struct cursor *body)
 {
 	union {
 		struct wire_hello hello;
-		struct wire_found found;
+		struct wire_bootstrap found;
 		struct wire_join join;
 		struct wire_outdated outdated;
 		struct wire_roster roster;
 		struct wire_removed removed;
-		struct wire_petition petition;
+		struct wire_membership_request request;
 	} in;
 	enum status st = ST_MALFORMED;
 
-	switch (m->head.type) {
+	switch (m->header.type) {
 	case WIRE_HEARTBEAT:
-		return take_heartbeat(c, m, body);
+		return handle_heartbeat(c, m, body);
 	case WIRE_HELLO:
 		st = wire_get_hello(body, &in.hello);
 		if (st == ST_OK)
-			founding_take_hello(c, m, &in.hello);
+			bootstrap_handle_hello(c, m, &in.hello);
 		break;
-	case WIRE_FOUND:
-		st = wire_get_found(body, &in.found);
+	case WIRE_BOOTSTRAP:
+		st = wire_get_bootstrap(body, &in.found);
 		if (st == ST_OK)
-			founding_take_record(c, m, &in.found);
+			bootstrap_handle_record(c, m, &in.found);
 		break;
 	case WIRE_JOIN:
 		st = wire_get_join(body, &in.join);
 		if (st == ST_OK)
-			admission_take_join(c, m, &in.join);
+			admission_handle_join(c, m, &in.join);
 		break;
 	case WIRE_OUTDATED:
 		st = wire_get_outdated(body, &in.outdated);
 		if (st == ST_OK)
-			admission_take_outdated(c, m, &in.outdated);
+			admission_handle_outdated(c, m, &in.outdated);
 		break;
 	case WIRE_ROSTER:
 		st = wire_get_roster(body, &in.roster);
 		if (st == ST_OK)
-			nonmembers_take_roster(c, m, &in.roster);
+			nonmembers_handle_roster(c, m, &in.roster);
 		break;
 	case WIRE_REMOVED:
 		st = wire_get_removed(body, &in.removed);
 		if (st == ST_OK)
-			nonmembers_take_removed(c, m, &in.removed);
+			nonmembers_handle_removed(c, m, &in.removed);
 		break;
-	case WIRE_PETITION:
-		st = wire_get_petition(body, &in.petition);
+	case WIRE_MEMBERSHIP_REQUEST:
+		st = wire_get_membership_request(body, &in.request);
 		if (st == ST_OK)
-			change_take_petition(c, m, &in.petition);
+			change_handle_membership_request(c, m, &in.request);
 		break;
-	case WIRE_ENDS:
-	case WIRE_ENDED:
-		return death_take(c, m, body);
+	case WIRE_ENDPOINTS:
+	case WIRE_PROCESS_EXIT:
+		return crash_detector_on_message(c, m, body);
 	}
 	return st;
 }
 
-static void take_message(struct cluster *c, struct member *m, const struct cluster_event *ev)
+static void handle_message(struct cluster *c, struct member *m, const struct cluster_event *ev)
 {
 	struct cursor in = cursor_of(ev->bytes, ev->len);
-	struct wire_head head;
+	struct wire_header header;
 	enum status st;
 
 	if (!m->linked || ev->epoch != m->epoch)
 		return;
-	st = wire_get_head(&in, &head);
-	if (st == ST_OK && take_head(c, m, &head))
-		st = take_body(c, m, &in);
+	st = wire_get_header(&in, &header);
+	if (st == ST_OK && handle_header(c, m, &header))
+		st = dispatch_message(c, m, &in);
 	if (st == ST_UNSUPPORTED)
 		alarm_raise(c, m, ALARM_MALFORMED,
 		            "ignoring %.60s: it uses cluster protocol version %u, but this node "
@@ -296,11 +297,11 @@ static void take_message(struct cluster *c, struct member *m, const struct clust
 
 /* Detect that this process was stopped, suspended or starved of CPU time. It received no heartbeats
  * during the pause, even from healthy peers. */
-static void note_pause(struct cluster *c, int64_t now_us)
+static void detect_pause(struct cluster *c, int64_t now_us)
 {
 	struct cluster_action *action;
 
-	if (c->run == 0 || now_us - c->now_us < PAUSED_US)
+	if (c->run == 0 || now_us - c->now_us < PAUSE_THRESHOLD_US)
 		return;
 	c->paused_us = now_us - c->now_us;
 	c->resumed_us = now_us;
@@ -308,43 +309,43 @@ static void note_pause(struct cluster *c, int64_t now_us)
 	action->span_us = c->paused_us;
 }
 
-static void begin(struct cluster *c, const struct cluster_event *ev)
+static void begin_step(struct cluster *c, const struct cluster_event *ev)
 {
 	assert(ev->raft != NULL && ev->now_us > 0);
 	outbox_reset(&c->out);
-	note_pause(c, ev->now_us);
+	detect_pause(c, ev->now_us);
 	c->raft = ev->raft;
 	c->now_us = ev->now_us > c->now_us ? ev->now_us : c->now_us;
 	c->wall_us = ev->wall_us > 0 ? ev->wall_us : 0;
 	c->random = ev->random;
 	if (c->run == 0)
 		c->run = ev->random | 1;
-	nonmembers_forget(c);
+	nonmembers_expire(c);
 	if (!ev->raft->started)
 		return;
 	c->term = ev->raft->term;
-	if (!c->stored_known)
-		c->stored = ev->raft->last_stored;
-	c->stored_known = true;
-	c->alone = ev->raft->n_voters == 1 && view_is_voter(c, ev->raft, cluster_self(c));
+	if (!c->has_initial_stored)
+		c->initial_stored = ev->raft->last_stored;
+	c->has_initial_stored = true;
+	c->sole_voter = ev->raft->n_voters == 1 && view_is_voter(c, ev->raft, cluster_self(c));
 	/* Once a leadership transfer starts, the lease must not be renewed in this term. */
 	if (ev->raft->role == ROLE_LEADER && ev->raft->transferring)
 		cluster_release_lease(c);
-	nonmembers_follow_config(c);
+	nonmembers_sync_config(c);
 }
 
-static void take_link(struct cluster *c, struct member *m, const struct cluster_event *ev)
+static void handle_link_event(struct cluster *c, struct member *m, const struct cluster_event *ev)
 {
 	switch (ev->type) {
 	case CLUSTER_LINK_UP:
 		view_link_up(c, m, ev->epoch);
-		refused_note(c, m, REFUSAL_NONE);
+		refused_record(c, m, REFUSAL_NONE);
 		break;
-	case CLUSTER_LINK_LIFE:
-		death_line(c, m, ev->epoch, &ev->ends);
+	case CLUSTER_LIVENESS_UP:
+		crash_detector_on_connect(c, m, ev->epoch, &ev->ends);
 		return;
-	case CLUSTER_LINK_DEAD:
-		death_told(c, m, ev->epoch);
+	case CLUSTER_PEER_EXITED:
+		crash_detector_on_close(c, m, ev->epoch);
 		return;
 	default:
 		view_link_down(c, m, ev->epoch);
@@ -352,36 +353,36 @@ static void take_link(struct cluster *c, struct member *m, const struct cluster_
 	if (!m->linked)
 		alarm_clear(c, m, ALARM_EXPECTED);
 	if (!m->foreign)
-		clear_foreign(c, m);
+		clear_foreign_alarms(c, m);
 	alarm_clear(c, m, ALARM_MALFORMED);
 }
 
-static void take_event(struct cluster *c, const struct cluster_event *ev)
+static void handle_event(struct cluster *c, const struct cluster_event *ev)
 {
 	struct member *m;
 
 	if (ev->type == CLUSTER_TICK)
 		return;
-	m = view_member(c, ev->peer);
-	if (ev->type == CLUSTER_STRANGER) {
+	m = view_find_mutable(c, ev->peer);
+	if (ev->type == CLUSTER_UNKNOWN_PEER) {
 		if (m == NULL)
-			nonmembers_meet(c, ev->peer);
+			nonmembers_add(c, ev->peer);
 		return;
 	}
 	if (m == NULL || is_self(c, m))
 		return; /* ignore nodes that are neither expected nor configured */
 	if (ev->type == CLUSTER_REFUSED) {
-		refused_note(c, m, ev->refusal);
+		refused_record(c, m, ev->refusal);
 		return;
 	}
 	if (ev->type == CLUSTER_MESSAGE) {
-		take_message(c, m, ev);
+		handle_message(c, m, ev);
 		return;
 	}
-	take_link(c, m, ev);
+	handle_link_event(c, m, ev);
 }
 
-static void finish(struct cluster *c, struct cluster_actions *ret)
+static void finish_step(struct cluster *c, struct cluster_actions *ret)
 {
 	c->raft = NULL;
 	ret->items = c->out.items;
@@ -390,14 +391,14 @@ static void finish(struct cluster *c, struct cluster_actions *ret)
 
 void cluster_step(struct cluster *c, const struct cluster_event *ev, struct cluster_actions *ret)
 {
-	begin(c, ev);
+	begin_step(c, ev);
 	if (c->state != CLUSTER_STOPPED)
-		take_event(c, ev);
+		handle_event(c, ev);
 	if (c->state != CLUSTER_STOPPED) {
-		view_detect(c);
-		death_advance(c);
+		view_update_reachability(c);
+		crash_detector_advance(c);
 		nonmembers_advance(c);
-		founding_advance(c);
+		bootstrap_advance(c);
 		rounds_confirm(c);
 		rounds_hedge(c);
 		lifecycle_advance(c);
@@ -406,19 +407,19 @@ void cluster_step(struct cluster *c, const struct cluster_event *ev, struct clus
 		admission_advance(c);
 		change_advance(c);
 		detectors_compare(c);
-		links_compare(c);
-		detectors_yield(c);
+		links_update_alarms(c);
+		detectors_maybe_transfer(c);
 		disks_advance(c);
-		storing_advance(c);
+		stalled_disk_check(c);
 		clocks_advance(c);
-		refused_advance(c);
+		refused_update_alarms(c);
 		heartbeats_send(c);
 	}
-	finish(c, ret);
+	finish_step(c, ret);
 }
 
-enum status cluster_open_round(struct cluster *c, const struct cluster_event *ev, uint64_t *round,
-                               struct cluster_actions *ret)
+enum status cluster_start_round(struct cluster *c, const struct cluster_event *ev, uint64_t *round,
+                                struct cluster_actions *ret)
 {
 	const struct raft_view *raft = ev->raft;
 
@@ -426,49 +427,49 @@ enum status cluster_open_round(struct cluster *c, const struct cluster_event *ev
 		return ST_NOT_LEADER;
 	if (c->state == CLUSTER_STOPPED || lease_end_us(c, raft) <= ev->now_us)
 		return ST_FENCED;
-	begin(c, ev);
+	begin_step(c, ev);
 	rounds_hedge(c);
-	rounds_open(c);
+	rounds_start(c);
 	rounds_confirm(c);
 	heartbeats_send(c);
 	*round = c->round;
-	finish(c, ret);
+	finish_step(c, ret);
 	return ST_OK;
 }
 
-enum status cluster_found(struct cluster *c, const struct cluster_event *ev,
-                          const char names[][NODE_NAME_MAX], size_t n, char text[ORDER_TEXT_MAX],
-                          struct cluster_actions *ret)
+enum status cluster_bootstrap(struct cluster *c, const struct cluster_event *ev,
+                              const char names[][NODE_NAME_MAX], size_t n,
+                              char text[CHANGE_TEXT_MAX], struct cluster_actions *ret)
 {
 	enum status st;
 
-	begin(c, ev);
-	st = founding_order(c, names, n, text);
-	finish(c, ret);
+	begin_step(c, ev);
+	st = bootstrap_with_members(c, names, n, text);
+	finish_step(c, ret);
 	return st;
 }
 
 void cluster_reset_view(struct cluster *c, const struct cluster_event *ev,
                         struct cluster_actions *ret)
 {
-	begin(c, ev);
+	begin_step(c, ev);
 	if (c->state != CLUSTER_STOPPED) {
-		nonmembers_forget_all(c);
+		nonmembers_drop_disconnected(c);
 		view_reset(c);
-		heartbeats_hurry(c);
+		heartbeats_schedule_all(c);
 		heartbeats_send(c);
 	}
-	finish(c, ret);
+	finish_step(c, ret);
 }
 
 int64_t cluster_deadline_us(const struct cluster *c)
 {
 	int64_t deadline = lifecycle_deadline_us(c);
 	int64_t heartbeats = heartbeats_deadline_us(c);
-	int64_t silence = view_deadline_us(c);
+	int64_t detection = view_deadline_us(c);
 
 	deadline = heartbeats < deadline ? heartbeats : deadline;
-	return silence < deadline ? silence : deadline;
+	return detection < deadline ? detection : deadline;
 }
 
 bool cluster_may_serve(const struct cluster *c, const struct raft_view *raft, int64_t now_us)
@@ -477,45 +478,47 @@ bool cluster_may_serve(const struct cluster *c, const struct raft_view *raft, in
 	       lease_confirmed_until_us(c, raft) > now_us;
 }
 
-bool cluster_votes_muted(const struct cluster *c, int64_t now_us)
+bool cluster_must_abstain(const struct cluster *c, int64_t now_us)
 {
 	int64_t promise_us = (int64_t)c->identity.promise_max_ms * 1000;
 
-	return c->restarted && !c->alone && now_us < c->started_us + promise_us;
+	return c->restarted && !c->sole_voter && now_us < c->started_us + promise_us;
 }
 
 uint64_t cluster_peer_id(const struct cluster *c, const char *peer)
 {
 	const struct member *m = view_find(c, peer);
 
-	if (m == NULL || !m->known || !m->linked || m->untrusted ||
-	    c->identity.state == IDENTITY_EMPTY || m->head.cluster_id != c->identity.cluster_id)
+	if (m == NULL || !m->identified || !m->linked || m->untrusted ||
+	    c->identity.state == IDENTITY_EMPTY || m->header.cluster_id != c->identity.cluster_id)
 		return 0;
-	return m->head.raft_id;
+	return m->header.raft_id;
 }
 
-uint64_t cluster_run(const struct cluster *c)
+uint64_t cluster_run_id(const struct cluster *c)
 {
 	return c->run;
 }
 
-enum cluster_sight cluster_sight(const struct cluster *c, uint64_t run, int64_t now_us)
+enum run_liveness cluster_run_liveness(const struct cluster *c, uint64_t run_id, int64_t now_us)
 {
-	if (run == c->run)
-		return SIGHT_HEARD;
+	if (run_id == c->run)
+		return RUN_ALIVE;
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member *m = &c->members[i];
 
-		if (!m->known || m->head.run != run)
+		if (!m->identified || m->header.run_id != run_id)
 			continue;
-		if (m->heard && storing_left_behind(m, now_us - PROCESS_GONE_US))
-			return SIGHT_GONE;
-		if (m->heard)
-			return storing_left_behind(m, now_us) ? SIGHT_SILENT : SIGHT_HEARD;
-		return death_known(c, m) || now_us - m->heard_us >= PROCESS_GONE_US ? SIGHT_GONE
-		                                                                    : SIGHT_SILENT;
+		if (m->alive && stalled_disk_blocks_apply(m, now_us - PROCESS_TIMEOUT_US))
+			return RUN_DEAD;
+		if (m->alive)
+			return stalled_disk_blocks_apply(m, now_us) ? RUN_SUSPECT : RUN_ALIVE;
+		return crash_detector_is_dead(c, m) ||
+		               now_us - m->last_contact_us >= PROCESS_TIMEOUT_US
+		           ? RUN_DEAD
+		           : RUN_SUSPECT;
 	}
-	return SIGHT_GONE;
+	return RUN_DEAD;
 }
 
 const struct identity *cluster_identity(const struct cluster *c)
@@ -523,11 +526,11 @@ const struct identity *cluster_identity(const struct cluster *c)
 	return &c->identity;
 }
 
-bool cluster_note_logged(struct cluster *c)
+bool cluster_mark_log_nonempty(struct cluster *c)
 {
-	if (c->identity.logged || c->identity.state == IDENTITY_EMPTY)
+	if (c->identity.log_written || c->identity.state == IDENTITY_EMPTY)
 		return false;
-	c->identity.logged = true;
+	c->identity.log_written = true;
 	return true;
 }
 
@@ -546,7 +549,7 @@ int64_t cluster_election_possible_us(const struct cluster *c, const struct raft_
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member *m = &c->members[i];
 
-		if (!is_self(c, m) && view_in_sight(c, m) && view_is_voter(c, raft, m) &&
+		if (!is_self(c, m) && view_mutually_reachable(c, m) && view_is_voter(c, raft, m) &&
 		    m->linked_us + abstention_us > possible_us)
 			possible_us = m->linked_us + abstention_us;
 	}

@@ -22,34 +22,37 @@
 
 struct cluster;
 struct cursor;
-struct link_ends;
+struct link_endpoints;
 struct member;
 struct wire_heartbeat;
 
 /* Record the endpoints of a new liveness connection to peer m and send them to m, so that it can
  * verify that no proxy is in between. Ignored unless epoch identifies the current link. */
-void death_line(struct cluster *c, struct member *m, uint64_t epoch, const struct link_ends *ends);
+void crash_detector_on_connect(struct cluster *c, struct member *m, uint64_t epoch,
+                               const struct link_endpoints *ends);
 
-/* Handle a message in which peer m reports the endpoints of its liveness connection (WIRE_ENDS) or
- * the exit of another node (WIRE_ENDED). Returns an error if body cannot be decoded. */
-CHECKED enum status death_take(struct cluster *c, struct member *m, struct cursor *body);
+/* Handle a message in which peer m reports the endpoints of its liveness connection
+ * (WIRE_ENDPOINTS) or the exit of another node (WIRE_PROCESS_EXIT). Returns an error if body cannot
+ * be decoded. */
+CHECKED enum status crash_detector_on_message(struct cluster *c, struct member *m,
+                                              struct cursor *body);
 
 /* Handle the closing of a liveness connection by the kernel of peer m. If the connection was direct
  * and epoch identifies the current link, declare the peer's process dead and notify the other
  * peers. */
-void death_told(struct cluster *c, struct member *m, uint64_t epoch);
+void crash_detector_on_close(struct cluster *c, struct member *m, uint64_t epoch);
 
 /* Check whether a heartbeat proves that peer m was wrongly declared dead. If so, raise an alarm and
  * disable crash detection until this node restarts. */
-void death_take_heartbeat(struct cluster *c, struct member *m,
-                          const struct wire_heartbeat *heartbeat);
+void crash_detector_on_heartbeat(struct cluster *c, struct member *m,
+                                 const struct wire_heartbeat *heartbeat);
 
 /* Return true if the most recently seen process of peer m is known to have exited, as opposed to
  * being merely unreachable. */
-bool death_known(const struct cluster *c, const struct member *m);
+bool crash_detector_is_dead(const struct cluster *c, const struct member *m);
 
-/* Emit CLUSTER_ORPHANED if this node's leader is known to have exited, so that an election need not
- * wait for its lease to expire. Called once per cluster_step(). */
-void death_advance(struct cluster *c);
+/* Emit CLUSTER_LEADER_DEAD if this node's leader is known to have exited, so that an election need
+ * not wait for its lease to expire. Called once per cluster_step(). */
+void crash_detector_advance(struct cluster *c);
 
 #endif

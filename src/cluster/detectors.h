@@ -22,19 +22,19 @@ void detectors_compare(struct cluster *c);
 
 /* Return how long, in microseconds, the failure detectors may disagree before an alarm is raised.
  * Shorter disagreements can be caused by a normal election. */
-int64_t detectors_patience_us(const struct cluster *c);
+int64_t detectors_grace_period_us(const struct cluster *c);
 
 /* Return true if this node is the leader, holds a valid lease, and has no leadership transfer or
  * membership change in progress. */
-bool detectors_peace(const struct cluster *c);
+bool detectors_leader_is_stable(const struct cluster *c);
 
-/* Return true if m follows this leader and has applied to within YIELD_LAG entries of the commit
- * index, so that it could become leader without delay. */
-bool detectors_keeps_up(const struct cluster *c, const struct member *m);
+/* Return true if m follows this leader and has applied to within CAUGHT_UP_LAG_MAX entries of the
+ * commit index, so that it could become leader without delay. */
+bool detectors_is_caught_up(const struct cluster *c, const struct member *m);
 
 /* Return the number of voters that member m can reach in both directions, including m itself. */
-unsigned detectors_reach(const struct cluster *c, const struct raft_view *raft,
-                         const struct member *m);
+unsigned detectors_count_reachable(const struct cluster *c, const struct raft_view *raft,
+                                   const struct member *m);
 
 /* Return true if the row of member m in the reachability matrix was reported within the failure
  * detection timeout. This node's own row is always fresh. */
@@ -43,14 +43,15 @@ bool detectors_row_is_fresh(const struct cluster *c, const struct member *m);
 /* Choose a target for leadership transfer: the reachable voter, other than this node, that can
  * reach the most voters. If caught_up_only is set, lagging voters are skipped. Returns NULL if no
  * candidate reaches at least min_reach voters. */
-const struct member *detectors_best_placed(const struct cluster *c, unsigned least, bool soon);
+const struct member *detectors_best_connected(const struct cluster *c, unsigned min_reach,
+                                              bool caught_up_only);
 
-/* Emit a CLUSTER_YIELD action to transfer leadership to target, and delay the next automatic
- * transfer by YIELD_INTERVAL_US. */
-void detectors_yield_to(struct cluster *c, const struct member *to);
+/* Emit a CLUSTER_TRANSFER action to transfer leadership to target, and delay the next automatic
+ * transfer by TRANSFER_INTERVAL_US. */
+void detectors_transfer_to(struct cluster *c, const struct member *target);
 
 /* Transfer leadership if this leader has lost its quorum or released its lease, or if another voter
  * has better connectivity or a faster disk. Called once per cluster_step(). */
-void detectors_yield(struct cluster *c);
+void detectors_maybe_transfer(struct cluster *c);
 
 #endif

@@ -9,34 +9,35 @@
 #include "cluster/view.h"
 
 /* Return the bit for m in a bitmask indexed by position in the member table. */
-static unsigned bit_of(const struct cluster *c, const struct member *m)
+static unsigned member_bit(const struct cluster *c, const struct member *m)
 {
 	return 1U << (m - c->members);
 }
 
-static unsigned count(unsigned members)
+static unsigned count_bits(unsigned mask)
 {
 	unsigned n = 0;
 
-	for (; members != 0; members &= members - 1)
+	for (; mask != 0; mask &= mask - 1)
 		n++;
 	return n;
 }
 
-static bool serves(enum cluster_state state)
+static bool is_serving(enum cluster_state state)
 {
 	return state == CLUSTER_SERVING || state == CLUSTER_DEGRADED;
 }
 
 /* Return true if this node or a reachable peer is serving, which proves that a quorum exists. */
-static bool somebody_serves(const struct cluster *c)
+static bool any_member_serving(const struct cluster *c)
 {
-	if (serves(c->state))
+	if (is_serving(c->state))
 		return true;
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member *m = &c->members[i];
 
-		if (!is_self(c, m) && view_in_sight(c, m) && serves(m->said.state))
+		if (!is_self(c, m) && view_mutually_reachable(c, m) &&
+		    is_serving(m->reported.state))
 			return true;
 	}
 	return false;
@@ -51,15 +52,15 @@ static unsigned lost_voters(const struct cluster *c)
 	unsigned lost = 0;
 
 	for (size_t i = 0; i < raft->n_members; i++) {
-		const struct raft_voter *voter = &raft->members[i];
+		const struct raft_member *voter = &raft->members[i];
 		const struct member *m = view_find(c, voter->name);
 
-		if (!voter->voter || m == NULL || is_self(c, m) || !view_in_sight(c, m) ||
-		    m->head.raft_id == voter->id)
+		if (!voter->voter || m == NULL || is_self(c, m) || !view_mutually_reachable(c, m) ||
+		    m->header.raft_id == voter->id)
 			continue;
-		if (m->head.identity != IDENTITY_EMPTY)
+		if (m->header.identity != IDENTITY_EMPTY)
 			return 0;
-		lost |= bit_of(c, m);
+		lost |= member_bit(c, m);
 	}
 	return lost;
 }
@@ -70,8 +71,8 @@ static unsigned lost_voters(const struct cluster *c)
  * therefore cannot count toward a quorum. */
 static unsigned empty_members(const struct cluster *c)
 {
-	unsigned empty = bit_of(c, &c->members[c->self]);
-	bool founded = false;
+	unsigned empty = member_bit(c, &c->members[c->self]);
+	bool cluster_exists = false;
 
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member *m = &c->members[i];
@@ -79,18 +80,18 @@ static unsigned empty_members(const struct cluster *c)
 		/* Admission is blocked for another reason, which has its own alarm. */
 		if (m->hello == HELLO_DIFFERS || (m->alarms & 1U << ALARM_PROMISE) != 0)
 			return 0;
-		if (is_self(c, m) || !m->expected || !view_in_sight(c, m))
+		if (is_self(c, m) || !m->expected || !view_mutually_reachable(c, m))
 			continue;
-		if (m->head.identity == IDENTITY_EMPTY)
-			empty |= bit_of(c, m);
+		if (m->header.identity == IDENTITY_EMPTY)
+			empty |= member_bit(c, m);
 		else
-			founded = true;
+			cluster_exists = true;
 	}
-	return founded ? empty : 0;
+	return cluster_exists ? empty : 0;
 }
 
 /* Return the number of voters, or the number of expected members if this node is empty. */
-static unsigned voters(const struct cluster *c)
+static unsigned voter_count(const struct cluster *c)
 {
 	bool empty = c->identity.state == IDENTITY_EMPTY;
 
@@ -103,16 +104,16 @@ static unsigned fatal_losses(const struct cluster *c)
 	bool empty = c->identity.state == IDENTITY_EMPTY;
 	unsigned lost;
 
-	if (somebody_serves(c))
+	if (any_member_serving(c))
 		return 0;
 	lost = empty ? empty_members(c) : lost_voters(c);
-	return voters(c) - count(lost) > voters(c) / 2 ? 0 : lost;
+	return voter_count(c) - count_bits(lost) > voter_count(c) / 2 ? 0 : lost;
 }
 
-static void tell(struct cluster *c)
+static void raise_disks_lost_alarm(struct cluster *c)
 {
-	unsigned n = voters(c);
-	unsigned left = n - count(c->disks_lost);
+	unsigned n = voter_count(c);
+	unsigned left = n - count_bits(c->disks_lost);
 	unsigned needed = n / 2 + 1;
 	char names[ALARM_TEXT_MAX] = "";
 	size_t len = 0;
@@ -144,5 +145,5 @@ void disks_advance(struct cluster *c)
 	}
 	if (lost != 0 &&
 	    c->now_us - c->disks_lost_since_us > c->config.promise_max_us + DISKS_LOST_US)
-		tell(c);
+		raise_disks_lost_alarm(c);
 }

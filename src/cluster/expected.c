@@ -13,7 +13,8 @@ enum {
 };
 
 /* Format names as "a, b, c and 2 more", omitting the name exclude. */
-static const char *list(const struct wire_roster *names, const char *but, char ret[LIST_MAX])
+static const char *format_names(const struct wire_roster *names, const char *exclude,
+                                char ret[LIST_MAX])
 {
 	size_t len = 0;
 	size_t shown = 0;
@@ -21,7 +22,7 @@ static const char *list(const struct wire_roster *names, const char *but, char r
 
 	(void)snprintf(ret, LIST_MAX, "only itself");
 	for (size_t i = 0; i < names->n; i++) {
-		if (strcmp(names->names[i], but) == 0)
+		if (strcmp(names->names[i], exclude) == 0)
 			continue;
 		if (shown == SHOWN_MAX) {
 			more++;
@@ -35,12 +36,13 @@ static const char *list(const struct wire_roster *names, const char *but, char r
 	return ret;
 }
 
-static bool have_one_in_common(const struct wire_roster *a, const struct wire_roster *b,
-                               const char *but)
+static bool rosters_overlap(const struct wire_roster *a, const struct wire_roster *b,
+                            const char *exclude)
 {
 	for (size_t i = 0; i < a->n; i++) {
 		for (size_t j = 0; j < b->n; j++) {
-			if (strcmp(a->names[i], b->names[j]) == 0 && strcmp(a->names[i], but) != 0)
+			if (strcmp(a->names[i], b->names[j]) == 0 &&
+			    strcmp(a->names[i], exclude) != 0)
 				return true;
 		}
 	}
@@ -49,46 +51,47 @@ static bool have_one_in_common(const struct wire_roster *a, const struct wire_ro
 
 /* Check that the newcomer's seed list overlaps the member list, and record the result for peer m,
  * which is either the newcomer or a member. */
-static void compare(struct cluster *c, struct member *m, const char *newcomer,
-                    const struct wire_roster *expected, const struct wire_roster *members)
+static void check_seed_match(struct cluster *c, struct member *m, const char *newcomer,
+                             const struct wire_roster *expected, const struct wire_roster *members)
 {
-	char wanted[LIST_MAX];
-	char there[LIST_MAX];
+	char seeds[LIST_MAX];
+	char member_names[LIST_MAX];
 
-	if (have_one_in_common(expected, members, newcomer)) {
-		m->meant = MEANT_HERE;
+	if (rosters_overlap(expected, members, newcomer)) {
+		m->seed_match = SEEDS_MATCH;
 		alarm_clear(c, m, ALARM_EXPECTED);
 		return;
 	}
-	m->meant = MEANT_ELSEWHERE;
+	m->seed_match = SEEDS_MISMATCH;
 	alarm_raise(
 	    c, m, ALARM_EXPECTED,
 	    "%.40s expects %s, and nobody of the cluster of %s: it is not admitted there. If "
 	    "it shall be, name some of these in its ERLMCP_SEED_NODES; if not, give its name "
 	    "up there: `erlmcp-admin cluster leave`",
-	    newcomer, list(expected, newcomer, wanted), list(members, newcomer, there));
+	    newcomer, format_names(expected, newcomer, seeds),
+	    format_names(members, newcomer, member_names));
 }
 
-static bool is_here(const struct cluster *c, const struct raft_voter *entry)
+static bool is_reachable_member(const struct cluster *c, const struct raft_member *entry)
 {
-	const struct member *m = view_incarnation(c, entry);
+	const struct member *m = view_find_incarnation(c, entry);
 
 	return entry->id == c->raft->self_id ||
-	       (m != NULL && m->heard && m->head.identity != IDENTITY_EMPTY);
+	       (m != NULL && m->alive && m->header.identity != IDENTITY_EMPTY);
 }
 
-void expected_roster(const struct cluster *c, struct wire_roster *ret)
+void expected_build_roster(const struct cluster *c, struct wire_roster *ret)
 {
 	ret->n = 0;
 	for (size_t i = 0; i < c->raft->n_members; i++) {
-		const struct raft_voter *entry = &c->raft->members[i];
+		const struct raft_member *entry = &c->raft->members[i];
 
-		if (is_here(c, entry))
+		if (is_reachable_member(c, entry))
 			memcpy(ret->names[ret->n++], entry->name, NODE_NAME_MAX);
 	}
 }
 
-static struct wire_roster roster_of(const void *names, size_t n)
+static struct wire_roster make_roster(const void *names, size_t n)
 {
 	struct wire_roster roster = {.n = n};
 
@@ -96,23 +99,23 @@ static struct wire_roster roster_of(const void *names, size_t n)
 	return roster;
 }
 
-void expected_take_hello(struct cluster *c, struct member *m, const struct wire_hello *hello)
+void expected_check_hello(struct cluster *c, struct member *m, const struct wire_hello *hello)
 {
-	const struct wire_roster wanted = roster_of(hello->names, hello->n);
-	struct wire_roster here;
+	const struct wire_roster seeds = make_roster(hello->names, hello->n);
+	struct wire_roster members;
 
-	expected_roster(c, &here);
+	expected_build_roster(c, &members);
 	/* This node was just admitted, and its log contains no configuration yet. */
-	if (here.n == 0)
+	if (members.n == 0)
 		return;
 	/* Without a leader a mismatch is inconclusive: some members may not have connected yet. */
-	if (c->raft->leader_id != 0 || have_one_in_common(&wanted, &here, m->name))
-		compare(c, m, m->name, &wanted, &here);
+	if (c->raft->leader_id != 0 || rosters_overlap(&seeds, &members, m->name))
+		check_seed_match(c, m, m->name, &seeds, &members);
 }
 
-void expected_take_roster(struct cluster *c, struct member *m, const struct wire_roster *roster)
+void expected_check_roster(struct cluster *c, struct member *m, const struct wire_roster *roster)
 {
-	const struct wire_roster wanted = roster_of(c->config.expected, c->config.n_expected);
+	const struct wire_roster seeds = make_roster(c->config.expected, c->config.n_expected);
 
-	compare(c, m, c->config.self, &wanted, roster);
+	check_seed_match(c, m, c->config.self, &seeds, roster);
 }

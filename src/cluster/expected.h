@@ -16,14 +16,14 @@ struct wire_roster;
 
 /* On a member: check that the seed list in the hello from empty node m names a member of this
  * cluster. Updates m->seed_match and raises an alarm on a mismatch. */
-void expected_take_hello(struct cluster *c, struct member *m, const struct wire_hello *hello);
+void expected_check_hello(struct cluster *c, struct member *m, const struct wire_hello *hello);
 
 /* On an empty node: check that the member list received from m contains one of this node's seeds.
  * Updates m->seed_match and raises an alarm on a mismatch. */
-void expected_take_roster(struct cluster *c, struct member *m, const struct wire_roster *roster);
+void expected_check_roster(struct cluster *c, struct member *m, const struct wire_roster *roster);
 
 /* Store the names of the reachable members, including this node, in *ret. Unreachable members are
  * omitted because their names may have been reused. */
-void expected_roster(const struct cluster *c, struct wire_roster *ret);
+void expected_build_roster(const struct cluster *c, struct wire_roster *ret);
 
 #endif

@@ -12,7 +12,7 @@
 #include "cluster/state_reason.h"
 #include "cluster/view.h"
 
-static const struct cause_text texts[CAUSES] = {
+static const struct cause_text texts[CAUSE_COUNT] = {
 #define CAUSE_TEXT(name, word, rule, section, remedy) {word, rule, section, remedy},
     CAUSE_MAP(CAUSE_TEXT)
 #undef CAUSE_TEXT
@@ -20,64 +20,69 @@ static const struct cause_text texts[CAUSES] = {
 
 const struct cause_text *cause_text(enum cause cause)
 {
-	assert(cause < CAUSES);
+	assert(cause < CAUSE_COUNT);
 	return &texts[cause];
 }
 
-static void take_name(const struct cluster *c, const struct raft_view *raft, uint64_t raft_id,
-                      char ret[NODE_NAME_MAX])
+static void copy_member_name(const struct cluster *c, const struct raft_view *raft,
+                             uint64_t raft_id, char ret[NODE_NAME_MAX])
 {
 	if (raft_id != 0)
-		(void)snprintf(ret, NODE_NAME_MAX, "%s", sums_name(c, raft, raft_id));
+		(void)snprintf(ret, NODE_NAME_MAX, "%s", change_member_name(c, raft, raft_id));
 }
 
-static void take_vote(const struct cluster *c, const struct raft_view *raft,
-                      const struct raft_voter *voter, int64_t now_us, struct explain_vote *ret)
+static void describe_voter(const struct cluster *c, const struct raft_view *raft,
+                           const struct raft_member *voter, int64_t now_us,
+                           struct explain_voter *ret)
 {
-	const struct member *m = sums_member(c, voter->id);
+	const struct member *m = change_find_member(c, voter->id);
 	const struct member *named = view_find(c, voter->name);
-	const int64_t promise = lease_promise_us(c, raft, voter);
+	const int64_t promise = lease_promise_end_us(c, raft, voter);
 
 	memcpy(ret->name, voter->name, sizeof ret->name);
 	ret->self = voter->id == raft->self_id;
-	ret->in_sight = sums_is_up(c, raft, voter->id);
-	ret->silent_us = ret->self ? 0 : -1;
-	if (m != NULL && !ret->self && m->heard_us >= 0)
-		ret->silent_us = now_us - m->heard_us;
-	ret->refusal = named == NULL ? REFUSAL_NONE : refused_is(named, now_us);
+	ret->reachable = change_member_is_reachable(c, raft, voter->id);
+	ret->contact_age_us = ret->self ? 0 : -1;
+	if (m != NULL && !ret->self && m->last_contact_us >= 0)
+		ret->contact_age_us = now_us - m->last_contact_us;
+	ret->rejection = named == NULL ? REFUSAL_NONE : refused_reason(named, now_us);
 	ret->promise_us = -1;
 	if (raft->role == ROLE_LEADER && !ret->self && promise > 0)
 		ret->promise_us = promise > now_us ? promise - now_us : 0;
-	ret->counts = raft->role == ROLE_LEADER ? promise > now_us : ret->in_sight;
+	ret->counts_for_quorum = raft->role == ROLE_LEADER ? promise > now_us : ret->reachable;
 }
 
 /* Describe an expected member in place of a voter. There are no voters before bootstrap. */
-static void take_expected(const struct cluster *c, const struct member *m, int64_t now_us,
-                          struct explain_vote *ret)
+static void describe_expected_member(const struct cluster *c, const struct member *m,
+                                     int64_t now_us, struct explain_voter *ret)
 {
 	memcpy(ret->name, m->name, sizeof ret->name);
 	ret->self = is_self(c, m);
-	ret->in_sight = ret->self || view_in_sight(c, m);
-	ret->counts = ret->in_sight;
+	ret->reachable = ret->self || view_mutually_reachable(c, m);
+	ret->counts_for_quorum = ret->reachable;
 	ret->promise_us = -1;
-	ret->silent_us = ret->self ? 0 : m->heard_us < 0 ? -1 : now_us - m->heard_us;
-	ret->refusal = refused_is(m, now_us);
+	ret->contact_age_us = ret->self                ? 0
+	                      : m->last_contact_us < 0 ? -1
+	                                               : now_us - m->last_contact_us;
+	ret->rejection = refused_reason(m, now_us);
 }
 
-static void take_votes(const struct cluster *c, const struct raft_view *raft, int64_t now_us,
-                       struct cluster_explanation *ret)
+static void describe_voters(const struct cluster *c, const struct raft_view *raft, int64_t now_us,
+                            struct cluster_explanation *ret)
 {
 	for (size_t i = 0; i < raft->n_members; i++) {
 		if (raft->members[i].voter)
-			take_vote(c, raft, &raft->members[i], now_us, &ret->votes[ret->n_votes++]);
+			describe_voter(c, raft, &raft->members[i], now_us,
+			               &ret->voters[ret->n_voters++]);
 	}
 	for (size_t i = 0; raft->n_members == 0 && i < c->n_members; i++) {
 		if (c->members[i].expected)
-			take_expected(c, &c->members[i], now_us, &ret->votes[ret->n_votes++]);
+			describe_expected_member(c, &c->members[i], now_us,
+			                         &ret->voters[ret->n_voters++]);
 	}
-	for (size_t i = 0; i < ret->n_votes; i++)
-		ret->counted += ret->votes[i].counts;
-	ret->majority = (unsigned)ret->n_votes / 2 + 1;
+	for (size_t i = 0; i < ret->n_voters; i++)
+		ret->counted += ret->voters[i].counts_for_quorum;
+	ret->majority = (unsigned)ret->n_voters / 2 + 1;
 }
 
 void cluster_explain(const struct cluster *c, const struct raft_view *raft, int64_t now_us,
@@ -88,21 +93,21 @@ void cluster_explain(const struct cluster *c, const struct raft_view *raft, int6
 
 	memset(ret, 0, sizeof *ret);
 	ret->state = c->state;
-	ret->cause = why_cause(c, raft, now_us, c->state);
-	why_describe(c, raft, now_us, c->state, ret->why);
+	ret->cause = state_reason_cause(c, raft, now_us, c->state);
+	state_reason_format(c, raft, now_us, c->state, ret->reason);
 	ret->role = raft->role;
 	ret->term = raft->term;
-	take_name(c, raft, raft->leader_id, ret->leader);
-	take_name(c, raft, c->confirmed_leader, ret->confirmed);
+	copy_member_name(c, raft, raft->leader_id, ret->leader);
+	copy_member_name(c, raft, c->confirmed_leader, ret->confirmed_leader);
 	ret->confirmed_term = c->confirmed_term;
 	lease = lease > 0 ? lease : c->confirmed_end_us;
 	ret->lease_left_us = lease > 0 ? lease - now_us : INT64_MIN;
 	if (ret->lease_left_us > c->config.promise_max_us)
 		/* a sole voter's lease never expires */
 		ret->lease_left_us = c->config.promise_max_us;
-	ret->muted = cluster_votes_muted(c, now_us);
-	ret->reachable = view_reachable(c, raft);
-	ret->needed = view_needed(c, raft);
+	ret->voting_suspended = cluster_must_abstain(c, now_us);
+	ret->reachable = view_reachable_voters(c, raft);
+	ret->needed = view_current_quorum(c, raft);
 	ret->countdown_left_us = countdown < 0 ? -1 : countdown > now_us ? countdown - now_us : 0;
-	take_votes(c, raft, now_us, ret);
+	describe_voters(c, raft, now_us, ret);
 }

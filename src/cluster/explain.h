@@ -110,12 +110,12 @@ enum cause {
 #define CAUSE_ENUM(name, word, rule, section, remedy) CAUSE_##name,
 	CAUSE_MAP(CAUSE_ENUM)
 #undef CAUSE_ENUM
-	    CAUSES
+	    CAUSE_COUNT
 };
 
 /* Operator-facing description of why a node is in a cluster state. */
 struct cause_text {
-	const char *word;
+	const char *name;
 	const char *rule;
 	const char *section; /* runbook section that covers this cause */
 	const char *remedy;
@@ -125,38 +125,38 @@ struct cause_text {
 const struct cause_text *cause_text(enum cause cause);
 
 /* One voter's contribution to the quorum, as reported by `erlmcp-admin explain`. */
-struct explain_vote {
+struct explain_voter {
 	char name[NODE_NAME_MAX];
 	bool self;
-	bool in_sight;             /* heartbeats arrive in both directions */
+	bool reachable; /* heartbeats arrive in both directions */
 	/* on the leader: its promise is unexpired; on other nodes: it is reachable */
-	bool counts;
-	int64_t silent_us;         /* time since last contact, or -1 if there was none */
+	bool counts_for_quorum;
+	int64_t contact_age_us; /* time since last contact, or -1 if there was none */
 	/* on the leader: time left on its promise not to vote; -1 if unknown */
 	int64_t promise_us;
 	/* why connections with this voter are rejected, if they are */
-	enum node_refusal refusal;
+	enum node_refusal rejection;
 };
 
 /* A node's cluster state and the inputs that determined it, filled by cluster_explain(). */
 struct cluster_explanation {
 	enum cluster_state state;
 	enum cause cause;
-	char why[STATUS_WHY_MAX];
+	char reason[STATUS_REASON_MAX];
 	enum raft_role role;
 	uint64_t term;
-	char leader[NODE_NAME_MAX];    /* current Raft leader, or "" if unknown */
-	char confirmed[NODE_NAME_MAX]; /* last leader confirmed by a quorum, or "" */
+	char leader[NODE_NAME_MAX];           /* current Raft leader, or "" if unknown */
+	char confirmed_leader[NODE_NAME_MAX]; /* last leader confirmed by a quorum, or "" */
 	uint64_t confirmed_term;
-	int64_t lease_left_us;     /* negative once expired; INT64_MIN if there never was a lease */
-	bool muted;                /* recently restarted, so it neither grants nor requests votes yet */
-	unsigned reachable;        /* number of reachable voters */
-	unsigned needed;           /* voters required to serve requests */
-	unsigned majority;         /* voters required to elect a leader */
-	unsigned counted;          /* voters that currently count toward the quorum */
+	int64_t lease_left_us; /* negative once expired; INT64_MIN if there never was a lease */
+	bool voting_suspended; /* recently restarted, so it neither grants nor requests votes yet */
+	unsigned reachable;    /* number of reachable voters */
+	unsigned needed;       /* voters required to serve requests */
+	unsigned majority;     /* voters required to elect a leader */
+	unsigned counted;      /* voters that currently count toward the quorum */
 	int64_t countdown_left_us; /* time left in the minority shutdown countdown, or -1 */
-	size_t n_votes;
-	struct explain_vote votes[MEMBERS_MAX];
+	size_t n_voters;
+	struct explain_voter voters[MEMBERS_MAX];
 };
 
 /* Fill *ret with this node's cluster state, its cause, and the lease and quorum data behind it.

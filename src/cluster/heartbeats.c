@@ -9,22 +9,22 @@
 #include "cluster/rounds.h"
 #include "cluster/view.h"
 
-void message_begin(struct cluster *c, unsigned type)
+void cluster_message_begin(struct cluster *c, unsigned type)
 {
-	const struct wire_head head = {
+	const struct wire_header header = {
 	    .type = (enum wire_type)type,
 	    .cluster_id = c->identity.cluster_id,
 	    .raft_id = c->identity.raft_id,
-	    .boot = c->identity.boot,
-	    .run = c->run,
+	    .boot_count = c->identity.boot,
+	    .run_id = c->run,
 	    .identity = c->identity.state,
 	};
 
 	buf_reset(&c->scratch);
-	wire_put_head(&c->scratch, &head);
+	wire_put_header(&c->scratch, &header);
 }
 
-void message_send(struct cluster *c, const struct member *m)
+void cluster_message_send(struct cluster *c, const struct member *m)
 {
 	assert(buf_status(&c->scratch) == ST_OK); /* preallocated for the largest message */
 	outbox_send(&c->out, m->name, c->scratch.base, c->scratch.len);
@@ -42,8 +42,8 @@ static void fill_consensus(const struct cluster *c, struct wire_heartbeat *heart
 	heartbeat->commit = raft->commit;
 	heartbeat->applied = raft->last_applied;
 	heartbeat->last_stored = raft->last_stored;
-	heartbeat->disk_short = raft->disk_short || raft->disk_hangs;
-	heartbeat->round = rounds_carried(c, raft);
+	heartbeat->disk_unwritable = raft->disk_low || raft->disk_hung;
+	heartbeat->round = rounds_current(c, raft);
 	if (raft->role == ROLE_FOLLOWER && raft->leader_id != 0 && raft->promise_us > 0)
 		heartbeat->promise_us = raft->promise_us;
 	if (lease_left > 0)
@@ -53,8 +53,8 @@ static void fill_consensus(const struct cluster *c, struct wire_heartbeat *heart
 /* Fill in the fields shared by all heartbeats sent in this step. */
 static void heartbeat_fill(const struct cluster *c, struct wire_heartbeat *heartbeat)
 {
-	memset(heartbeat, 0, offsetof(struct wire_heartbeat, names));
-	view_report(c, heartbeat);
+	memset(heartbeat, 0, offsetof(struct wire_heartbeat, name_hashes));
+	view_fill_heartbeat(c, heartbeat);
 	heartbeat->state = c->state;
 	heartbeat->sent_us = c->now_us;
 	heartbeat->wall_us = c->wall_us;
@@ -67,14 +67,15 @@ static void heartbeat_send(struct cluster *c, struct member *m, struct wire_hear
 	/* Request an immediate reply if this node is the leader and so needs fresh promises, if the
 	 * peer has sent no heartbeat on this link yet, or if its view of the members differs. A
 	 * reply never requests another reply. */
-	heartbeat->ask = !m->answer_due && (c->raft->role == ROLE_LEADER || m->sent_us == 0 ||
-	                                    m->said.view_hash != heartbeat->view_hash);
+	heartbeat->reply_requested =
+	    !m->reply_due && (c->raft->role == ROLE_LEADER || m->sent_us == 0 ||
+	                      m->reported.view_hash != heartbeat->view_hash);
 	heartbeat->echo_us = m->sent_us;
-	heartbeat->held_us = m->sent_us == 0 ? 0 : c->now_us - m->arrived_us;
-	message_begin(c, WIRE_HEARTBEAT);
+	heartbeat->echo_delay_us = m->sent_us == 0 ? 0 : c->now_us - m->arrived_us;
+	cluster_message_begin(c, WIRE_HEARTBEAT);
 	wire_put_heartbeat(&c->scratch, heartbeat);
-	message_send(c, m);
-	m->answer_due = false;
+	cluster_message_send(c, m);
+	m->reply_due = false;
 	m->next_heartbeat_us = c->now_us + c->config.heartbeat_interval_us;
 }
 
@@ -86,7 +87,7 @@ void heartbeats_send(struct cluster *c)
 	for (size_t i = 0; i < c->n_members; i++) {
 		struct member *m = &c->members[i];
 
-		if (!m->linked || (!m->answer_due && m->next_heartbeat_us > c->now_us))
+		if (!m->linked || (!m->reply_due && m->next_heartbeat_us > c->now_us))
 			continue;
 		if (!filled)
 			heartbeat_fill(c, &heartbeat);
@@ -95,16 +96,16 @@ void heartbeats_send(struct cluster *c)
 	}
 }
 
-void heartbeat_hurry(const struct cluster *c, struct member *m)
+void heartbeat_schedule_now(const struct cluster *c, struct member *m)
 {
 	m->next_heartbeat_us = c->now_us;
-	m->answer_due = false; /* not a reply, so it may request one */
+	m->reply_due = false; /* not a reply, so it may request one */
 }
 
-void heartbeats_hurry(struct cluster *c)
+void heartbeats_schedule_all(struct cluster *c)
 {
 	for (size_t i = 0; i < c->n_members; i++)
-		heartbeat_hurry(c, &c->members[i]);
+		heartbeat_schedule_now(c, &c->members[i]);
 }
 
 int64_t heartbeats_deadline_us(const struct cluster *c)

@@ -13,26 +13,26 @@
 enum {
 	FORMAT_VERSION = 6,
 	MAGIC_LEN = 8,
-	HEAD_LEN = MAGIC_LEN + 4 + 4,
-	SUM_LEN = 8,
+	HEADER_LEN = MAGIC_LEN + 4 + 4,
+	CHECKSUM_LEN = 8,
 };
 
 static const char magic[MAGIC_LEN + 1] = "ERLMCPID";
 
-#define OWN_HALF UINT64_C(0xffffffff)
+#define LOW_32_MASK UINT64_C(0xffffffff)
 
-uint64_t identity_successor(uint64_t parent_id, uint64_t random)
+uint64_t identity_derive_cluster_id(uint64_t parent_id, uint64_t random)
 {
-	uint64_t own = (random & OWN_HALF) | 1; /* ensures a nonzero ID */
+	uint64_t low = (random & LOW_32_MASK) | 1; /* ensures a nonzero ID */
 
-	if (own == (parent_id & OWN_HALF))
-		own ^= 2;
-	return (parent_id & ~OWN_HALF) | own;
+	if (low == (parent_id & LOW_32_MASK))
+		low ^= 2;
+	return (parent_id & ~LOW_32_MASK) | low;
 }
 
-bool identity_related(uint64_t cluster_id, uint64_t other_id)
+bool identity_same_lineage(uint64_t cluster_id, uint64_t other_id)
 {
-	return ((cluster_id ^ other_id) & ~OWN_HALF) == 0;
+	return ((cluster_id ^ other_id) & ~LOW_32_MASK) == 0;
 }
 
 static uint64_t checksum(const uint8_t *bytes, size_t len)
@@ -62,7 +62,7 @@ void identity_encode(const struct identity *id, struct buf *b)
 	buf_u32(b, FORMAT_VERSION);
 	buf_u32(b, (uint32_t)body_len(id));
 	buf_u8(b, (uint8_t)id->state);
-	buf_u8(b, id->logged ? 1 : 0);
+	buf_u8(b, id->log_written ? 1 : 0);
 	buf_u64(b, id->cluster_id);
 	buf_u64(b, id->raft_id);
 	buf_u64(b, id->boot);
@@ -72,26 +72,26 @@ void identity_encode(const struct identity *id, struct buf *b)
 		buf_text16(b, id->members[i].name);
 		buf_u64(b, id->members[i].raft_id);
 		buf_u64(b, id->members[i].boot);
-		buf_u64(b, id->members[i].founder_id);
+		buf_u64(b, id->members[i].bootstrap_id);
 	}
 	buf_u64(b, id->parent_id);
 	buf_u64(b, id->parent_index);
-	buf_u8(b, id->regrowing ? 1 : 0);
+	buf_u8(b, id->recovering ? 1 : 0);
 	if (buf_status(b) == ST_OK)
 		buf_u64(b, checksum(b->base + start, b->len - start));
 }
 
-static enum status fail(struct fault *fault, enum status st, size_t at, const char *what)
+static enum status set_fault(struct parse_error *fault, enum status st, size_t at, const char *what)
 {
 	fault->st = st;
-	fault->at = at;
-	fault->what = what;
+	fault->offset = at;
+	fault->reason = what;
 	return st;
 }
 
 /* Validate the magic, version, length and checksum, and point *body at the body. */
-static enum status open_frame(const uint8_t *bytes, size_t len, struct cursor *body,
-                              struct fault *fault)
+static enum status read_frame(const uint8_t *bytes, size_t len, struct cursor *body,
+                              struct parse_error *fault)
 {
 	struct cursor c = cursor_of(bytes, len);
 	struct cursor sum;
@@ -101,21 +101,22 @@ static enum status open_frame(const uint8_t *bytes, size_t len, struct cursor *b
 	uint64_t expected;
 
 	if (cursor_bytes(&c, MAGIC_LEN, &at) != ST_OK || memcmp(at, magic, MAGIC_LEN) != 0)
-		return fail(fault, ST_CORRUPT, 0, "not an identity file");
+		return set_fault(fault, ST_CORRUPT, 0, "not an identity file");
 	if (cursor_u32(&c, &version) != ST_OK || version == 0)
-		return fail(fault, ST_CORRUPT, MAGIC_LEN, "no format version");
+		return set_fault(fault, ST_CORRUPT, MAGIC_LEN, "no format version");
 	if (version > FORMAT_VERSION)
-		return fail(fault, ST_UNSUPPORTED, MAGIC_LEN, "written by a newer release");
-	if (cursor_u32(&c, &size) != ST_OK || c.left < SUM_LEN || c.left - SUM_LEN != size)
-		return fail(fault, ST_CORRUPT, MAGIC_LEN + 4, "cut short or too long");
-	sum = cursor_of(bytes + HEAD_LEN + size, SUM_LEN);
+		return set_fault(fault, ST_UNSUPPORTED, MAGIC_LEN, "written by a newer release");
+	if (cursor_u32(&c, &size) != ST_OK || c.left < CHECKSUM_LEN ||
+	    c.left - CHECKSUM_LEN != size)
+		return set_fault(fault, ST_CORRUPT, MAGIC_LEN + 4, "cut short or too long");
+	sum = cursor_of(bytes + HEADER_LEN + size, CHECKSUM_LEN);
 	if (cursor_u64(&sum, &expected) != ST_OK ||
-	    expected != checksum(bytes, HEAD_LEN + (size_t)size))
-		return fail(fault, ST_CORRUPT, HEAD_LEN + (size_t)size, "wrong checksum");
+	    expected != checksum(bytes, HEADER_LEN + (size_t)size))
+		return set_fault(fault, ST_CORRUPT, HEADER_LEN + (size_t)size, "wrong checksum");
 	if (version < FORMAT_VERSION)
-		return fail(fault, ST_UNSUPPORTED, MAGIC_LEN,
-		            "written by an older release with an incompatible state format");
-	*body = cursor_of(bytes + HEAD_LEN, size);
+		return set_fault(fault, ST_UNSUPPORTED, MAGIC_LEN,
+		                 "written by an older release with an incompatible state format");
+	*body = cursor_of(bytes + HEADER_LEN, size);
 	return ST_OK;
 }
 
@@ -125,7 +126,7 @@ static enum status read_member(struct cursor *c, struct identity_member *ret)
 	    cursor_u64(c, &ret->raft_id) != ST_OK || ret->raft_id == 0 ||
 	    cursor_u64(c, &ret->boot) != ST_OK)
 		return ST_CORRUPT;
-	if (cursor_u64(c, &ret->founder_id) != ST_OK)
+	if (cursor_u64(c, &ret->bootstrap_id) != ST_OK)
 		return ST_CORRUPT;
 	return ST_OK;
 }
@@ -133,18 +134,18 @@ static enum status read_member(struct cursor *c, struct identity_member *ret)
 static enum status read_body(struct cursor *c, struct identity *ret)
 {
 	uint8_t state;
-	uint8_t logged = 0;
-	uint8_t regrowing = 0;
+	uint8_t log_written = 0;
+	uint8_t recovering = 0;
 	uint8_t n;
 
 	if (cursor_u8(c, &state) != ST_OK || state > IDENTITY_ADMITTED ||
-	    cursor_u8(c, &logged) != ST_OK || logged > 1 ||
+	    cursor_u8(c, &log_written) != ST_OK || log_written > 1 ||
 	    cursor_u64(c, &ret->cluster_id) != ST_OK || cursor_u64(c, &ret->raft_id) != ST_OK ||
 	    cursor_u64(c, &ret->boot) != ST_OK || cursor_u32(c, &ret->promise_max_ms) != ST_OK ||
 	    cursor_u8(c, &n) != ST_OK || n > MEMBERS_MAX)
 		return ST_CORRUPT;
 	ret->state = (enum identity_state)state;
-	ret->logged = logged == 1;
+	ret->log_written = log_written == 1;
 	ret->n_members = n;
 	for (size_t i = 0; i < n; i++) {
 		struct identity_member *m = &ret->members[i];
@@ -154,30 +155,31 @@ static enum status read_body(struct cursor *c, struct identity *ret)
 	}
 	if (cursor_u64(c, &ret->parent_id) != ST_OK || cursor_u64(c, &ret->parent_index) != ST_OK)
 		return ST_CORRUPT;
-	if (cursor_u8(c, &regrowing) != ST_OK || regrowing > 1)
+	if (cursor_u8(c, &recovering) != ST_OK || recovering > 1)
 		return ST_CORRUPT;
-	ret->regrowing = regrowing == 1;
+	ret->recovering = recovering == 1;
 	return c->left == 0 ? ST_OK : ST_CORRUPT;
 }
 
 enum status identity_decode(const uint8_t *bytes, size_t len, struct identity *ret,
-                            struct fault *fault)
+                            struct parse_error *fault)
 {
 	struct identity id;
 	struct cursor body;
 	enum status st;
 
 	memset(&id, 0, sizeof id);
-	st = open_frame(bytes, len, &body, fault);
+	st = read_frame(bytes, len, &body, fault);
 	if (st != ST_OK)
 		return st;
 	if (read_body(&body, &id) != ST_OK)
-		return fail(fault, ST_CORRUPT, len - SUM_LEN - body.left, "impossible value");
+		return set_fault(fault, ST_CORRUPT, len - CHECKSUM_LEN - body.left,
+		                 "impossible value");
 	if (id.raft_id == 0 || (id.state == IDENTITY_EMPTY) != (id.cluster_id == 0) ||
-	    (id.state == IDENTITY_EMPTY && id.logged))
-		return fail(fault, ST_CORRUPT, HEAD_LEN, "identity contradicts itself");
+	    (id.state == IDENTITY_EMPTY && id.log_written))
+		return set_fault(fault, ST_CORRUPT, HEADER_LEN, "identity contradicts itself");
 	if (id.state != IDENTITY_EMPTY && id.promise_max_ms == 0)
-		return fail(fault, ST_CORRUPT, HEAD_LEN, "no bound for promises");
+		return set_fault(fault, ST_CORRUPT, HEADER_LEN, "no bound for promises");
 	*ret = id;
 	return ST_OK;
 }

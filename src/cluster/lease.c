@@ -7,42 +7,43 @@
 #include "cluster/view.h"
 
 /* Shorten a duration measured on a peer's clock, in case the local clock runs slower. */
-static int64_t less_drift(int64_t span_us)
+static int64_t subtract_drift(int64_t span_us)
 {
-	return span_us - span_us / DRIFT_DIVISOR;
+	return span_us - span_us / LEASE_DRIFT_DIVISOR;
 }
 
 /* Record m's promise not to vote. m must be following this node in the current term. */
-static void take_promise(struct cluster *c, struct member *m,
-                         const struct wire_heartbeat *heartbeat)
+static void record_promise(struct cluster *c, struct member *m,
+                           const struct wire_heartbeat *heartbeat)
 {
-	int64_t end = heartbeat->echo_us + less_drift(heartbeat->promise_us);
-	bool fresh = m->promise_term != heartbeat->term || m->promise_id != m->head.raft_id;
+	int64_t end = heartbeat->echo_us + subtract_drift(heartbeat->promise_us);
+	bool fresh = m->promise_term != heartbeat->term || m->promise_id != m->header.raft_id;
 
 	if (fresh || end > m->promise_end_us)
 		m->promise_end_us = end;
-	m->promise_id = m->head.raft_id;
+	m->promise_id = m->header.raft_id;
 	m->promise_term = heartbeat->term;
 	assert(c->raft->role == ROLE_LEADER);
 }
 
-static void take_verdict(struct cluster *c, const struct member *m,
-                         const struct wire_heartbeat *heartbeat)
+static void record_leader_lease(struct cluster *c, const struct member *m,
+                                const struct wire_heartbeat *heartbeat)
 {
-	int64_t end = heartbeat->echo_us + less_drift(heartbeat->lease_left_us);
+	int64_t end = heartbeat->echo_us + subtract_drift(heartbeat->lease_left_us);
 	bool same =
-	    c->confirmation_term == heartbeat->term && c->confirmation_leader == m->head.raft_id;
+	    c->confirmation_term == heartbeat->term && c->confirmation_leader == m->header.raft_id;
 
 	if (heartbeat->lease_left_us == 0)
 		end = 0; /* the leader released its lease, which revokes this copy too */
 	else if (same && end < c->confirmation_end_us)
 		return;
 	c->confirmation_term = heartbeat->term;
-	c->confirmation_leader = m->head.raft_id;
+	c->confirmation_leader = m->header.raft_id;
 	c->confirmation_end_us = end;
 }
 
-void lease_take(struct cluster *c, struct member *m, const struct wire_heartbeat *heartbeat)
+void lease_handle_heartbeat(struct cluster *c, struct member *m,
+                            const struct wire_heartbeat *heartbeat)
 {
 	const struct raft_view *raft = c->raft;
 
@@ -54,14 +55,14 @@ void lease_take(struct cluster *c, struct member *m, const struct wire_heartbeat
 		return;
 	if (raft->role == ROLE_LEADER && heartbeat->role == ROLE_FOLLOWER &&
 	    heartbeat->leader_id == raft->self_id)
-		take_promise(c, m, heartbeat);
+		record_promise(c, m, heartbeat);
 	else if (raft->role == ROLE_FOLLOWER && heartbeat->role == ROLE_LEADER &&
-	         raft->leader_id == m->head.raft_id)
-		take_verdict(c, m, heartbeat);
+	         raft->leader_id == m->header.raft_id)
+		record_leader_lease(c, m, heartbeat);
 }
 
-int64_t lease_promise_us(const struct cluster *c, const struct raft_view *raft,
-                         const struct raft_voter *voter)
+int64_t lease_promise_end_us(const struct cluster *c, const struct raft_view *raft,
+                             const struct raft_member *voter)
 {
 	if (voter->id == raft->self_id)
 		return LEASE_FOREVER_US; /* a leader ends its lease before it steps down */
@@ -85,13 +86,13 @@ int64_t lease_end_us(const struct cluster *c, const struct raft_view *raft)
 		return 0;
 	for (size_t i = 0; i < raft->n_members; i++) {
 		if (raft->members[i].voter)
-			ends[n++] = lease_promise_us(c, raft, &raft->members[i]);
+			ends[n++] = lease_promise_end_us(c, raft, &raft->members[i]);
 	}
-	end = quorum_reached(ends, n, view_quorum(c, n), 0);
+	end = quorum_value(ends, n, view_quorum_for(c, n), 0);
 	return end > c->config.lease_guard_us ? end - c->config.lease_guard_us : 0;
 }
 
-static int64_t verdict_end(const struct cluster *c, const struct raft_view *raft)
+static int64_t follower_lease_end_us(const struct cluster *c, const struct raft_view *raft)
 {
 	if (!raft->started || raft->role != ROLE_FOLLOWER || raft->leader_id == 0 ||
 	    raft->term != c->confirmation_term || raft->leader_id != c->confirmation_leader)
@@ -101,12 +102,12 @@ static int64_t verdict_end(const struct cluster *c, const struct raft_view *raft
 
 int64_t lease_confirmed_until_us(const struct cluster *c, const struct raft_view *raft)
 {
-	return raft->role == ROLE_LEADER ? lease_end_us(c, raft) : verdict_end(c, raft);
+	return raft->role == ROLE_LEADER ? lease_end_us(c, raft) : follower_lease_end_us(c, raft);
 }
 
 void cluster_release_lease(struct cluster *c)
 {
 	c->released_term = c->term;
 	/* Let the pending leadership transfer finish before attempting another. */
-	c->next_yield_us = c->now_us + YIELD_INTERVAL_US;
+	c->next_transfer_us = c->now_us + TRANSFER_INTERVAL_US;
 }

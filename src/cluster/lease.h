@@ -20,7 +20,7 @@
 struct cluster;
 struct member;
 struct raft_view;
-struct raft_voter;
+struct raft_member;
 struct wire_heartbeat;
 
 /* Expiry time of a lease that never expires, such as that of a sole voter. */
@@ -28,12 +28,13 @@ struct wire_heartbeat;
 
 /* Update the lease from a heartbeat sent by m. The leader records a follower's promise not to vote;
  * a follower records its leader's remaining lease. Heartbeats from other terms are ignored. */
-void lease_take(struct cluster *c, struct member *m, const struct wire_heartbeat *heartbeat);
+void lease_handle_heartbeat(struct cluster *c, struct member *m,
+                            const struct wire_heartbeat *heartbeat);
 
 /* Return the monotonic time until which voter has promised not to vote for another candidate: 0 if
  * it made no promise in this term, or LEASE_FOREVER_US for this node. Leader only. */
-int64_t lease_promise_us(const struct cluster *c, const struct raft_view *raft,
-                         const struct raft_voter *voter);
+int64_t lease_promise_end_us(const struct cluster *c, const struct raft_view *raft,
+                             const struct raft_member *voter);
 
 /* Return the monotonic time at which this node's leader lease expires, or 0 if it holds no
  * lease. */

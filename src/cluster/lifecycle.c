@@ -12,7 +12,7 @@
 
 #define BIT(state) (1U << (state))
 
-static const unsigned next_states[CLUSTER_STATES] = {
+static const unsigned next_states[CLUSTER_STATE_COUNT] = {
     [CLUSTER_FORMING] = BIT(CLUSTER_SYNCING) | BIT(CLUSTER_STOPPED),
     [CLUSTER_SYNCING] =
         BIT(CLUSTER_SERVING) | BIT(CLUSTER_DEGRADED) | BIT(CLUSTER_FENCED) | BIT(CLUSTER_STOPPED),
@@ -25,7 +25,7 @@ static const unsigned next_states[CLUSTER_STATES] = {
 /* Return the time at which a degraded node can be sure that it is in the majority. The current
  * lease rests on old heartbeats, and more members may be about to time out. If the node still
  * serves after that lease has expired, a majority has renewed it. */
-static int64_t verdict_us(const struct cluster *c)
+static int64_t majority_report_time_us(const struct cluster *c)
 {
 	const int64_t end_us = lease_confirmed_until_us(c, c->raft);
 	const int64_t longest_us = c->now_us + c->config.promise_max_us;
@@ -34,7 +34,7 @@ static int64_t verdict_us(const struct cluster *c)
 	       LATE_HEARTBEATS * c->config.heartbeat_interval_us;
 }
 
-static void move(struct cluster *c, enum cluster_state next, const char *why)
+static void transition_to(struct cluster *c, enum cluster_state next, const char *reason)
 {
 	struct cluster_action *action;
 
@@ -43,27 +43,28 @@ static void move(struct cluster *c, enum cluster_state next, const char *why)
 	action->from = c->state;
 	action->to = next;
 	action->term = c->term;
-	action->reachable = view_reachable(c, c->raft);
-	action->needed = view_needed(c, c->raft);
-	action->text = outbox_text(&c->out, why);
+	action->reachable = view_reachable_voters(c, c->raft);
+	action->needed = view_current_quorum(c, c->raft);
+	action->text = outbox_strdup(&c->out, reason);
 	c->starting = c->state == CLUSTER_FORMING;
 	c->state = next;
 	c->state_since_us = c->now_us;
 	c->sync_known = false;
-	c->majority_us = next == CLUSTER_DEGRADED ? verdict_us(c) : -1;
+	c->majority_report_us = next == CLUSTER_DEGRADED ? majority_report_time_us(c) : -1;
 	c->served |= next == CLUSTER_SERVING || next == CLUSTER_DEGRADED;
 }
 
 /* --- Transition conditions ------------------------------------------------------------------- */
 
-static bool confirmed(const struct cluster *c)
+static bool is_confirmed(const struct cluster *c)
 {
-	return lease_confirmed_until_us(c, c->raft) > c->now_us && view_strict_enough(c, c->raft);
+	return lease_confirmed_until_us(c, c->raft) > c->now_us &&
+	       view_meets_local_quorum(c, c->raft);
 }
 
 /* A follower has caught up once it has applied a commit index that the leader reported after
  * syncing began. A leader has caught up once an entry of its own term is committed. */
-static bool in_sync(struct cluster *c)
+static bool has_caught_up(struct cluster *c)
 {
 	const struct raft_view *raft = c->raft;
 
@@ -72,10 +73,10 @@ static bool in_sync(struct cluster *c)
 	for (size_t i = 0; i < c->n_members && !c->sync_known; i++) {
 		const struct member *m = &c->members[i];
 
-		if (m->known && m->head.raft_id == raft->leader_id &&
+		if (m->identified && m->header.raft_id == raft->leader_id &&
 		    m->arrived_us >= c->state_since_us) {
 			c->sync_known = true;
-			c->sync_index = m->said.commit;
+			c->sync_index = m->reported.commit;
 		}
 	}
 	return c->sync_known && raft->last_applied >= c->sync_index;
@@ -83,7 +84,7 @@ static bool in_sync(struct cluster *c)
 
 /* Return the deadline for the first lease after startup. It allows for promises made before the
  * restart to expire, followed by an election. */
-static int64_t patience_end_us(const struct cluster *c)
+static int64_t startup_grace_end_us(const struct cluster *c)
 {
 	return c->state_since_us + c->config.promise_max_us + 2 * c->config.detection_us;
 }
@@ -92,7 +93,7 @@ static int64_t patience_end_us(const struct cluster *c)
 
 static enum cluster_state serving_or_degraded(const struct cluster *c)
 {
-	return view_complete(c, c->raft) ? CLUSTER_SERVING : CLUSTER_DEGRADED;
+	return view_all_reachable(c, c->raft) ? CLUSTER_SERVING : CLUSTER_DEGRADED;
 }
 
 static enum cluster_state from_forming(struct cluster *c)
@@ -107,19 +108,20 @@ static enum cluster_state from_forming(struct cluster *c)
  * grace period. */
 static enum cluster_state from_syncing(struct cluster *c)
 {
-	if (confirmed(c))
-		return in_sync(c) ? serving_or_degraded(c) : CLUSTER_SYNCING;
-	return c->starting && c->now_us < patience_end_us(c) ? CLUSTER_SYNCING : CLUSTER_FENCED;
+	if (is_confirmed(c))
+		return has_caught_up(c) ? serving_or_degraded(c) : CLUSTER_SYNCING;
+	return c->starting && c->now_us < startup_grace_end_us(c) ? CLUSTER_SYNCING
+	                                                          : CLUSTER_FENCED;
 }
 
 static enum cluster_state from_serving(struct cluster *c)
 {
-	return confirmed(c) ? serving_or_degraded(c) : CLUSTER_FENCED;
+	return is_confirmed(c) ? serving_or_degraded(c) : CLUSTER_FENCED;
 }
 
 static enum cluster_state from_fenced(struct cluster *c)
 {
-	return confirmed(c) ? CLUSTER_SYNCING : CLUSTER_FENCED;
+	return is_confirmed(c) ? CLUSTER_SYNCING : CLUSTER_FENCED;
 }
 
 static enum cluster_state from_stopped(struct cluster *c)
@@ -128,7 +130,7 @@ static enum cluster_state from_stopped(struct cluster *c)
 	return CLUSTER_STOPPED;
 }
 
-static enum cluster_state (*const rules[CLUSTER_STATES])(struct cluster *c) = {
+static enum cluster_state (*const transitions[CLUSTER_STATE_COUNT])(struct cluster *c) = {
     [CLUSTER_FORMING] = from_forming, [CLUSTER_SYNCING] = from_syncing,
     [CLUSTER_SERVING] = from_serving, [CLUSTER_DEGRADED] = from_serving,
     [CLUSTER_FENCED] = from_fenced,   [CLUSTER_STOPPED] = from_stopped,
@@ -149,43 +151,44 @@ int64_t lifecycle_countdown_end_us(const struct cluster *c)
 	return from + c->config.shutdown_delay_us;
 }
 
-static struct cluster_action *tell_countdown(struct cluster *c, enum cluster_action_type type,
-                                             bool up)
+static struct cluster_action *emit_countdown(struct cluster *c, enum cluster_action_type type,
+                                             bool running)
 {
 	struct cluster_action *action = outbox_add(&c->out, type);
-	char why[STATUS_WHY_MAX];
+	char reason[STATUS_REASON_MAX];
 
-	why_describe(c, c->raft, c->now_us, CLUSTER_FENCED, why);
-	action->up = up;
+	state_reason_format(c, c->raft, c->now_us, CLUSTER_FENCED, reason);
+	action->up = running;
 	action->force = c->config.force_shutdown;
-	action->span_us = up ? lifecycle_countdown_end_us(c) - c->now_us : 0;
-	action->reachable = view_reachable(c, c->raft);
-	action->needed = view_needed(c, c->raft);
-	action->text = outbox_text(&c->out, why);
+	action->span_us = running ? lifecycle_countdown_end_us(c) - c->now_us : 0;
+	action->reachable = view_reachable_voters(c, c->raft);
+	action->needed = view_current_quorum(c, c->raft);
+	action->text = outbox_strdup(&c->out, reason);
 	return action;
 }
 
-static void count_down(struct cluster *c)
+static void update_countdown(struct cluster *c)
 {
-	bool minority =
-	    c->state == CLUSTER_FENCED && view_reachable(c, c->raft) < view_needed(c, c->raft);
+	bool minority = c->state == CLUSTER_FENCED &&
+	                view_reachable_voters(c, c->raft) < view_current_quorum(c, c->raft);
 
 	if (minority != (c->countdown_since_us >= 0)) {
 		c->countdown_since_us = minority ? c->now_us : -1;
-		c->shutdown_told = false;
-		(void)tell_countdown(c, CLUSTER_COUNTDOWN, minority);
+		c->shutdown_emitted = false;
+		(void)emit_countdown(c, CLUSTER_COUNTDOWN, minority);
 	}
-	if (!minority || c->shutdown_told || c->now_us < lifecycle_countdown_end_us(c))
+	if (!minority || c->shutdown_emitted || c->now_us < lifecycle_countdown_end_us(c))
 		return;
-	c->shutdown_told = true;
-	(void)tell_countdown(c, CLUSTER_SHUTDOWN, true);
+	c->shutdown_emitted = true;
+	(void)emit_countdown(c, CLUSTER_SHUTDOWN, true);
 	if (c->config.force_shutdown)
-		move(c, CLUSTER_STOPPED, "minority countdown is over and FORCE_SHUTDOWN is set");
+		transition_to(c, CLUSTER_STOPPED,
+		              "minority countdown is over and FORCE_SHUTDOWN is set");
 }
 
 /* --- State machine driver -------------------------------------------------------------------- */
 
-static void remember_confirmation(struct cluster *c)
+static void save_confirmation(struct cluster *c)
 {
 	int64_t end = lease_confirmed_until_us(c, c->raft);
 
@@ -196,55 +199,55 @@ static void remember_confirmation(struct cluster *c)
 	c->confirmed_leader = c->raft->role == ROLE_LEADER ? c->raft->self_id : c->raft->leader_id;
 }
 
-static void tell_majority(struct cluster *c)
+static void report_majority(struct cluster *c)
 {
 	struct cluster_action *action;
 
-	if (c->majority_us < 0 || c->now_us < c->majority_us ||
-	    view_reachable(c, c->raft) < view_needed(c, c->raft))
+	if (c->majority_report_us < 0 || c->now_us < c->majority_report_us ||
+	    view_reachable_voters(c, c->raft) < view_current_quorum(c, c->raft))
 		return;
-	c->majority_us = -1;
+	c->majority_report_us = -1;
 	action = outbox_add(&c->out, CLUSTER_MAJORITY);
-	action->reachable = view_reachable(c, c->raft);
-	action->needed = view_needed(c, c->raft);
+	action->reachable = view_reachable_voters(c, c->raft);
+	action->needed = view_current_quorum(c, c->raft);
 }
 
 void lifecycle_advance(struct cluster *c)
 {
-	enum cluster_state next = rules[c->state](c);
+	enum cluster_state next = transitions[c->state](c);
 	unsigned moves = 0;
 
-	remember_confirmation(c);
+	save_confirmation(c);
 	while (next != c->state) {
-		char why[STATUS_WHY_MAX];
+		char reason[STATUS_REASON_MAX];
 
 		/* the longest chain is fenced -> syncing -> serving */
-		assert(moves++ < CLUSTER_STATES);
-		why_describe(c, c->raft, c->now_us, next, why);
-		move(c, next, why);
-		next = rules[c->state](c);
+		assert(moves++ < CLUSTER_STATE_COUNT);
+		state_reason_format(c, c->raft, c->now_us, next, reason);
+		transition_to(c, next, reason);
+		next = transitions[c->state](c);
 	}
-	tell_majority(c);
-	count_down(c);
+	report_majority(c);
+	update_countdown(c);
 }
 
-void lifecycle_stop(struct cluster *c, const char *why)
+void lifecycle_stop(struct cluster *c, const char *reason)
 {
-	move(c, CLUSTER_STOPPED, why);
+	transition_to(c, CLUSTER_STOPPED, reason);
 }
 
 void lifecycle_reset(struct cluster *c, const struct member *m, uint64_t boot, uint64_t stored)
 {
-	char why[STATUS_WHY_MAX];
+	char reason[STATUS_REASON_MAX];
 	struct cluster_action *action;
 
-	(void)snprintf(why, sizeof why,
+	(void)snprintf(reason, sizeof reason,
 	               "rolled-back disk: %.100s saw boot %" PRIu64 " and entries up to %" PRIu64
 	               " of this node, its disk says boot %" PRIu64 " and %" PRIu64,
-	               m->name, boot, stored, c->identity.boot, c->stored);
-	move(c, CLUSTER_STOPPED, why);
+	               m->name, boot, stored, c->identity.boot, c->initial_stored);
+	transition_to(c, CLUSTER_STOPPED, reason);
 	action = outbox_add(&c->out, CLUSTER_RESET);
-	action->text = outbox_text(&c->out, why);
+	action->text = outbox_strdup(&c->out, reason);
 }
 
 int64_t lifecycle_deadline_us(const struct cluster *c)

@@ -20,7 +20,7 @@ void lifecycle_reset(struct cluster *c, const struct member *m, uint64_t boot, u
 
 /* Enter the terminal state CLUSTER_STOPPED, in which the node serves no requests. reason is copied
  * into the state change action. */
-void lifecycle_stop(struct cluster *c, const char *why);
+void lifecycle_stop(struct cluster *c, const char *reason);
 
 /* Return the monotonic time at which the state must next be evaluated: when the lease or the
  * shutdown countdown expires, and at most IDLE_TICK_US from now. */

@@ -7,14 +7,15 @@
 #include "cluster/internal.h"
 #include "cluster/view.h"
 
-bool links_heard_elsewhere(const struct cluster *c, const struct member *m)
+bool links_reachable_via_peer(const struct cluster *c, const struct member *m)
 {
-	const size_t at = (size_t)(m - c->members);
+	const size_t column = (size_t)(m - c->members);
 
 	for (size_t i = 0; i < c->n_members; i++) {
-		const struct member *by = &c->members[i];
+		const struct member *peer = &c->members[i];
 
-		if (by != m && !is_self(c, by) && view_in_sight(c, by) && c->rows[i].edges[at].up)
+		if (peer != m && !is_self(c, peer) && view_mutually_reachable(c, peer) &&
+		    c->rows[i].edges[column].up)
 			return !m->foreign;
 	}
 	return false;
@@ -22,10 +23,12 @@ bool links_heard_elsewhere(const struct cluster *c, const struct member *m)
 
 static bool is_up(const struct cluster *c, const struct raft_view *raft, const struct member *m)
 {
-	return view_wanted(raft, m) && (is_self(c, m) || m->heard || links_heard_elsewhere(c, m));
+	return view_is_configured(raft, m) &&
+	       (is_self(c, m) || m->alive || links_reachable_via_peer(c, m));
 }
 
-static bool hears(const struct cluster *c, const struct member *to, const struct member *from)
+static bool receives_from(const struct cluster *c, const struct member *to,
+                          const struct member *from)
 {
 	return !detectors_row_is_fresh(c, to) ||
 	       c->rows[to - c->members].edges[from - c->members].up;
@@ -33,7 +36,7 @@ static bool hears(const struct cluster *c, const struct member *to, const struct
 
 /* Return the first running member, in name order, that sorts before m and is partitioned from it in
  * either direction, or NULL. The ordering makes all nodes report the same pair, once. */
-static const struct member *find_cut(const struct cluster *c, const struct member *m)
+static const struct member *find_partitioned_peer(const struct cluster *c, const struct member *m)
 {
 	const struct member *first = NULL;
 
@@ -41,26 +44,26 @@ static const struct member *find_cut(const struct cluster *c, const struct membe
 		const struct member *other = &c->members[i];
 
 		if (strcmp(other->name, m->name) < 0 && is_up(c, c->raft, other) &&
-		    (!hears(c, m, other) || !hears(c, other, m)) &&
+		    (!receives_from(c, m, other) || !receives_from(c, other, m)) &&
 		    (first == NULL || strcmp(other->name, first->name) < 0))
 			first = other;
 	}
 	return first;
 }
 
-void links_compare(struct cluster *c)
+void links_update_alarms(struct cluster *c)
 {
 	for (size_t i = 0; i < c->n_members; i++) {
 		struct member *m = &c->members[i];
 		const struct member *other =
-		    c->raft->started && is_up(c, c->raft, m) ? find_cut(c, m) : NULL;
+		    c->raft->started && is_up(c, c->raft, m) ? find_partitioned_peer(c, m) : NULL;
 
 		if (other == NULL) {
-			m->cut_since_us = -1;
+			m->partition_since_us = -1;
 			alarm_clear(c, m, ALARM_LINK_CUT);
-		} else if (m->cut_since_us < 0) {
-			m->cut_since_us = c->now_us;
-		} else if (c->now_us - m->cut_since_us > detectors_patience_us(c)) {
+		} else if (m->partition_since_us < 0) {
+			m->partition_since_us = c->now_us;
+		} else if (c->now_us - m->partition_since_us > detectors_grace_period_us(c)) {
 			alarm_raise(c, m, ALARM_LINK_CUT,
 			            "%.60s and %.60s are up, and do not hear each other. Mend the "
 			            "network between them; restart nobody",
@@ -69,16 +72,16 @@ void links_compare(struct cluster *c)
 	}
 }
 
-bool links_all_up(const struct cluster *c, const struct raft_view *raft)
+bool links_partially_partitioned(const struct cluster *c, const struct raft_view *raft)
 {
-	bool cut = false;
+	bool partitioned = false;
 
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member *m = &c->members[i];
 
-		if (view_wanted(raft, m) && !is_up(c, raft, m))
+		if (view_is_configured(raft, m) && !is_up(c, raft, m))
 			return false;
-		cut = cut || (m->alarms & 1U << ALARM_LINK_CUT) != 0;
+		partitioned = partitioned || (m->alarms & 1U << ALARM_LINK_CUT) != 0;
 	}
-	return cut;
+	return partitioned;
 }

@@ -11,12 +11,12 @@ struct raft_view;
 
 /* Raise an alarm for running members that persistently cannot reach each other, and clear it once
  * they can. */
-void links_compare(struct cluster *c);
+void links_update_alarms(struct cluster *c);
 
 /* Return true if another reachable peer reports receiving heartbeats from m. Returns false if m
  * belongs to a different cluster. */
-bool links_heard_elsewhere(const struct cluster *c, const struct member *m);
+bool links_reachable_via_peer(const struct cluster *c, const struct member *m);
 /* Return true if all members are up but an alarm reports a partition between two of them. */
-bool links_all_up(const struct cluster *c, const struct raft_view *raft);
+bool links_partially_partitioned(const struct cluster *c, const struct raft_view *raft);
 
 #endif

@@ -16,27 +16,27 @@
 
 static bool is_nonmember(const struct cluster *c, const struct member *m)
 {
-	return !is_self(c, m) && !m->expected && !view_wanted(c->raft, m);
+	return !is_self(c, m) && !m->expected && !view_is_configured(c->raft, m);
 }
 
-static void tell(struct cluster *c, enum cluster_action_type type, const char *name)
+static void emit_peer_action(struct cluster *c, enum cluster_action_type type, const char *name)
 {
 	struct cluster_action *action = outbox_add(&c->out, type);
 
 	/* copied because the table entry may be removed */
-	action->peer = outbox_text(&c->out, name);
+	action->peer = outbox_strdup(&c->out, name);
 }
 
-static void forget(struct cluster *c, struct member *m)
+static void remove_peer(struct cluster *c, struct member *m)
 {
 	alarm_clear_all(c, m);
-	tell(c, CLUSTER_PART, m->name);
+	emit_peer_action(c, CLUSTER_DISCONNECT, m->name);
 	view_remove(c, m);
 }
 
 /* Free a slot for a configured member if the table is full. Evict a non-member if possible,
  * otherwise a seed node that is no longer in the configuration. */
-static void make_room(struct cluster *c)
+static void evict_if_full(struct cluster *c)
 {
 	struct member *victim = NULL;
 
@@ -45,31 +45,32 @@ static void make_room(struct cluster *c)
 	for (size_t i = 0; i < c->n_members; i++) {
 		struct member *m = &c->members[i];
 
-		if (is_self(c, m) || view_wanted(c->raft, m))
+		if (is_self(c, m) || view_is_configured(c->raft, m))
 			continue;
 		if (victim == NULL || (victim->expected && !m->expected))
 			victim = m;
 	}
 	if (victim != NULL)
-		forget(c, victim);
+		remove_peer(c, victim);
 }
 
-static void add(struct cluster *c, const char *name)
+static void add_peer(struct cluster *c, const char *name)
 {
 	if (view_find(c, name) != NULL || view_add(c, name, false) == NULL)
 		return;
-	tell(c, CLUSTER_MEET, name);
+	emit_peer_action(c, CLUSTER_CONNECT, name);
 }
 
-void nonmembers_follow_config(struct cluster *c)
+void nonmembers_sync_config(struct cluster *c)
 {
 	for (size_t i = 0; i < c->raft->n_members; i++) {
 		const char *name = c->raft->members[i].name;
 
-		if (view_incarnation(c, &c->raft->members[i]) != NULL || view_find(c, name) != NULL)
+		if (view_find_incarnation(c, &c->raft->members[i]) != NULL ||
+		    view_find(c, name) != NULL)
 			continue;
-		make_room(c);
-		add(c, name);
+		evict_if_full(c);
+		add_peer(c, name);
 	}
 }
 
@@ -82,82 +83,82 @@ static size_t count_nonmembers(const struct cluster *c)
 	return n;
 }
 
-void nonmembers_meet(struct cluster *c, const char *name)
+void nonmembers_add(struct cluster *c, const char *name)
 {
 	/* Reserve the last slot for a member. */
 	if (count_nonmembers(c) >= NONMEMBERS_MAX || c->n_members + 1 >= MEMBERS_MAX)
 		return;
-	add(c, name);
+	add_peer(c, name);
 }
 
-void nonmembers_take_roster(struct cluster *c, struct member *m, const struct wire_roster *roster)
+void nonmembers_handle_roster(struct cluster *c, struct member *m, const struct wire_roster *roster)
 {
-	if (c->identity.state != IDENTITY_EMPTY || m->head.identity == IDENTITY_EMPTY)
+	if (c->identity.state != IDENTITY_EMPTY || m->header.identity == IDENTITY_EMPTY)
 		return;
-	expected_take_roster(c, m, roster);
-	if (m->meant != MEANT_HERE)
+	expected_check_roster(c, m, roster);
+	if (m->seed_match != SEEDS_MATCH)
 		return;
 	for (size_t i = 0; i < roster->n; i++) {
 		if (strchr(roster->names[i], '@') != NULL)
-			add(c, roster->names[i]);
+			add_peer(c, roster->names[i]);
 	}
 }
 
 /* --- Join messages --------------------------------------------------------------------------- */
 
-void nonmembers_say_roster(struct cluster *c, const struct member *m)
+void nonmembers_send_roster(struct cluster *c, const struct member *m)
 {
 	struct wire_roster roster;
 
-	expected_roster(c, &roster);
+	expected_build_roster(c, &roster);
 	if (roster.n == 0)
 		return;
-	message_begin(c, WIRE_ROSTER);
+	cluster_message_begin(c, WIRE_ROSTER);
 	wire_put_roster(&c->scratch, &roster);
-	message_send(c, m);
+	cluster_message_send(c, m);
 }
 
-static void say_petition(struct cluster *c, const struct member *m)
+static void send_membership_request(struct cluster *c, const struct member *m)
 {
-	const struct wire_petition petition = {.voter = c->config.join == JOIN_VOTER};
+	const struct wire_membership_request request = {.voter = c->config.join == JOIN_VOTER};
 
-	message_begin(c, WIRE_PETITION);
-	wire_put_petition(&c->scratch, &petition);
-	message_send(c, m);
+	cluster_message_begin(c, WIRE_MEMBERSHIP_REQUEST);
+	wire_put_membership_request(&c->scratch, &request);
+	cluster_message_send(c, m);
 }
 
 /* Send m the member list or a membership request, on the same schedule as the hello. */
-static void talk(struct cluster *c, const struct member *m)
+static void send_join_messages(struct cluster *c, const struct member *m)
 {
 	const bool empty = c->identity.state == IDENTITY_EMPTY;
 
-	if (!m->linked || !m->known || m->foreign || m->next_hello_us > c->now_us)
+	if (!m->linked || !m->identified || m->foreign || m->next_hello_us > c->now_us)
 		return;
-	if (!empty && m->head.identity == IDENTITY_EMPTY && c->raft->leader_id != 0)
-		nonmembers_say_roster(c, m);
-	if (empty && c->config.join != JOIN_NO && m->head.identity != IDENTITY_EMPTY &&
-	    m->meant != MEANT_ELSEWHERE)
-		say_petition(c, m);
+	if (!empty && m->header.identity == IDENTITY_EMPTY && c->raft->leader_id != 0)
+		nonmembers_send_roster(c, m);
+	if (empty && c->config.join != JOIN_NONE && m->header.identity != IDENTITY_EMPTY &&
+	    m->seed_match != SEEDS_MISMATCH)
+		send_membership_request(c, m);
 }
 
-static void forget_nonmembers(struct cluster *c, int64_t silent_us)
+static void drop_idle_nonmembers(struct cluster *c, int64_t min_idle_us)
 {
 	for (size_t i = c->n_members; i > 0; i--) {
 		struct member *m = &c->members[i - 1];
 
-		if (is_nonmember(c, m) && !m->linked && c->now_us - m->nonmember_us >= silent_us)
-			forget(c, m);
+		if (is_nonmember(c, m) && !m->linked && c->now_us - m->nonmember_us >= min_idle_us)
+			remove_peer(c, m);
 	}
 }
 
-void nonmembers_forget(struct cluster *c)
+void nonmembers_expire(struct cluster *c)
 {
-	forget_nonmembers(c, NONMEMBER_FORGET_US);
+	drop_idle_nonmembers(c, NONMEMBER_TTL_US);
 }
 
-void nonmembers_forget_all(struct cluster *c)
+void nonmembers_drop_disconnected(struct cluster *c)
 {
-	forget_nonmembers(c, 0);
+	drop_idle_nonmembers(c, 0);
 }
 
 void nonmembers_advance(struct cluster *c)
@@ -165,7 +166,7 @@ void nonmembers_advance(struct cluster *c)
 	for (size_t i = 0; i < c->n_members; i++) {
 		struct member *m = &c->members[i];
 
-		talk(c, m);
+		send_join_messages(c, m);
 		if (m->linked || !is_nonmember(c, m))
 			m->nonmember_us = c->now_us;
 	}
@@ -173,30 +174,31 @@ void nonmembers_advance(struct cluster *c)
 
 /* --- Removal notices ------------------------------------------------------------------------- */
 
-void nonmembers_tell_removed(struct cluster *c, struct member *m)
+void nonmembers_send_removed(struct cluster *c, struct member *m)
 {
-	const struct wire_removed removed = {.raft_id = m->head.raft_id, .commit = c->raft->commit};
+	const struct wire_removed removed = {.raft_id = m->header.raft_id,
+	                                     .commit = c->raft->commit};
 
 	assert(c->raft->config_committed);
-	if (m->next_offer_us > c->now_us)
+	if (m->next_resend_us > c->now_us)
 		return;
-	message_begin(c, WIRE_REMOVED);
+	cluster_message_begin(c, WIRE_REMOVED);
 	wire_put_removed(&c->scratch, &removed);
-	message_send(c, m);
-	m->next_offer_us = c->now_us + OFFER_INTERVAL_US;
+	cluster_message_send(c, m);
+	m->next_resend_us = c->now_us + RESEND_INTERVAL_US;
 }
 
-void nonmembers_take_removed(struct cluster *c, struct member *m,
-                             const struct wire_removed *removed)
+void nonmembers_handle_removed(struct cluster *c, struct member *m,
+                               const struct wire_removed *removed)
 {
-	char why[STATUS_WHY_MAX];
+	char reason[STATUS_REASON_MAX];
 
 	if (c->identity.state == IDENTITY_EMPTY || removed->raft_id != c->identity.raft_id ||
-	    m->head.identity == IDENTITY_EMPTY)
+	    m->header.identity == IDENTITY_EMPTY)
 		return;
-	(void)snprintf(why, sizeof why,
+	(void)snprintf(reason, sizeof reason,
 	               "removed from the cluster, as leader %.80s says at index %" PRIu64
 	               "; to join again it begins with an empty data directory: rename the old one",
 	               m->name, removed->commit);
-	lifecycle_stop(c, why);
+	lifecycle_stop(c, reason);
 }

@@ -14,26 +14,27 @@ struct wire_roster;
 
 /* Add an unknown node that sent a cluster message to the member table as a non-member. Does nothing
  * if the non-member limit is reached or the table is nearly full. */
-void nonmembers_meet(struct cluster *c, const char *name);
+void nonmembers_add(struct cluster *c, const char *name);
 
 /* On an empty node: handle the member list sent by m. If it contains one of this node's seeds, add
  * the listed nodes to the member table. */
-void nonmembers_take_roster(struct cluster *c, struct member *m, const struct wire_roster *roster);
+void nonmembers_handle_roster(struct cluster *c, struct member *m,
+                              const struct wire_roster *roster);
 
 /* Handle a removal notice from leader m. Stops this node if the notice names its Raft ID. */
-void nonmembers_take_removed(struct cluster *c, struct member *m,
-                             const struct wire_removed *removed);
+void nonmembers_handle_removed(struct cluster *c, struct member *m,
+                               const struct wire_removed *removed);
 
 /* Drop non-members that have been disconnected for NONMEMBER_TTL_US. Call only at the start of a
  * step: it moves member table entries, to which queued actions point. */
-void nonmembers_forget(struct cluster *c);
+void nonmembers_expire(struct cluster *c);
 
 /* Add missing members of the latest Raft configuration to the member table, evicting non-members if
  * it is full. Call only at the start of a step: it moves entries to which queued actions point. */
-void nonmembers_follow_config(struct cluster *c);
+void nonmembers_sync_config(struct cluster *c);
 
 /* Send the list of reachable members to m, a node that has not joined a cluster yet. */
-void nonmembers_say_roster(struct cluster *c, const struct member *m);
+void nonmembers_send_roster(struct cluster *c, const struct member *m);
 
 /* Send the periodic join messages. A member sends the member list to empty nodes; an empty node
  * configured to join sends membership requests. */
@@ -41,10 +42,10 @@ void nonmembers_advance(struct cluster *c);
 
 /* Drop all disconnected non-members immediately. Call only at the start of a step, like
  * nonmembers_expire(). */
-void nonmembers_forget_all(struct cluster *c);
+void nonmembers_drop_disconnected(struct cluster *c);
 
 /* Notify former member m that it was removed, at most once per RESEND_INTERVAL_US. Leader only; the
  * configuration must be committed. */
-void nonmembers_tell_removed(struct cluster *c, struct member *m);
+void nonmembers_send_removed(struct cluster *c, struct member *m);
 
 #endif

@@ -36,7 +36,7 @@ void outbox_send(struct outbox *o, const char *peer, const uint8_t *bytes, size_
 	o->used += len;
 }
 
-const char *outbox_text(struct outbox *o, const char *text)
+const char *outbox_strdup(struct outbox *o, const char *text)
 {
 	size_t size = strlen(text) + 1;
 	char *copy = (char *)o->bytes + o->used;

@@ -33,6 +33,6 @@ void outbox_send(struct outbox *o, const char *peer, const uint8_t *bytes, size_
 
 /* Copy text into the outbox and return the copy, which is valid until outbox_reset(). text must fit
  * in ALARM_TEXT_MAX bytes. */
-const char *outbox_text(struct outbox *o, const char *text);
+const char *outbox_strdup(struct outbox *o, const char *text);
 
 #endif

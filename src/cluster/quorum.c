@@ -24,11 +24,11 @@ static void sort_descending(int64_t *values, size_t n)
 	}
 }
 
-int64_t quorum_reached(int64_t *values, size_t n, unsigned needed, int64_t none)
+int64_t quorum_value(int64_t *values, size_t n, unsigned needed, int64_t fallback)
 {
 	assert(needed > 0);
 	if (n < needed)
-		return none;
+		return fallback;
 	sort_descending(values, n);
 	return values[needed - 1];
 }

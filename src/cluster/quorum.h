@@ -14,6 +14,6 @@ unsigned quorum_needed(unsigned quorum_size, size_t n_voters);
 
 /* Return the largest value that at least `needed` of the n values have reached, or fallback if n <
  * needed. Sorts values in place, in descending order. */
-int64_t quorum_reached(int64_t *values, size_t n, unsigned needed, int64_t none);
+int64_t quorum_value(int64_t *values, size_t n, unsigned needed, int64_t fallback);
 
 #endif

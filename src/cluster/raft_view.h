@@ -11,13 +11,13 @@
 enum raft_role { ROLE_FOLLOWER, ROLE_CANDIDATE, ROLE_LEADER };
 
 /* One member of the Raft configuration, voting or not. */
-struct raft_voter {
+struct raft_member {
 	uint64_t id;              /* random per incarnation, never 0 */
 	char name[NODE_NAME_MAX]; /* node name without the incarnation */
 	bool voter;               /* false for a learner or standby */
 	/* a learner that receives no log entries yet because adding it was interrupted */
 	bool spare;
-	uint64_t match;           /* on the leader: highest index known to be stored on it; otherwise 0 */
+	uint64_t match; /* on the leader: highest index known to be stored on it; otherwise 0 */
 };
 
 /* Kinds of multi-step membership change. The plan is stored as an entry of the Raft configuration
@@ -31,7 +31,7 @@ enum plan_kind {
 	PLAN_DEMOTE,   /* demote subject from voter to standby */
 	PLAN_LEAVE,    /* remove subject */
 	PLAN_TAKEOVER, /* promote standby subject, then demote the unreachable voter other */
-	PLAN_KINDS
+	PLAN_KIND_COUNT
 };
 
 /* A multi-step membership change, as recorded in the Raft configuration. */
@@ -42,7 +42,7 @@ struct raft_plan {
 	uint64_t other;      /* Raft ID of the member being replaced, or 0 */
 };
 
-/* A point-in-time copy of this node's Raft state, filled by consensus_view(). */
+/* A point-in-time copy of this node's Raft state, filled by consensus_get_view(). */
 struct raft_view {
 	bool started; /* libraft is running; otherwise all other fields are zero */
 	enum raft_role role;
@@ -53,10 +53,10 @@ struct raft_view {
 	uint64_t commit;      /* highest index known to be committed */
 	uint64_t last_stored; /* highest index stored on this node's disk */
 	uint64_t last_applied;
-	bool disk_short;        /* this node's disk space reserve is exhausted */
-	bool disk_hangs;        /* this node's disk is unresponsive */
-	bool term_committed;    /* on the leader: an entry of the current term is committed */
-	bool transferring;      /* on the leader: a leadership transfer is in progress */
+	bool disk_low;       /* this node's disk space reserve is exhausted */
+	bool disk_hung;      /* this node's disk is unresponsive */
+	bool term_committed; /* on the leader: an entry of the current term is committed */
+	bool transferring;   /* on the leader: a leadership transfer is in progress */
 	/* On a follower with a leader: the remaining time for which it will not vote for another
 	 * candidate, from libraft's timer; otherwise 0. Within a term, the expiry never moves
 	 * earlier. */
@@ -68,8 +68,8 @@ struct raft_view {
 	size_t n_members;
 	bool config_committed; /* the latest configuration is known to be committed */
 	struct raft_plan plan; /* membership change recorded in the latest configuration */
-	struct raft_voter
-	    members[MEMBERS_MAX]; /* latest configuration in the log; must be the last field, see consensus_view() */
+	struct raft_member members[MEMBERS_MAX]; /* latest configuration in the log; must be the
+	                                            last field, see consensus_get_view() */
 };
 
 #endif

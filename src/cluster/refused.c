@@ -10,17 +10,18 @@
 	"It does not heal by itself: give it the others' (ERLANG_COOKIE or ~/.erlang.cookie) and " \
 	"restart it"
 
-void refused_note(struct cluster *c, struct member *m, enum node_refusal why)
+void refused_record(struct cluster *c, struct member *m, enum node_refusal reason)
 {
-	if (refused_is(m, c->now_us) != why)
-		m->refused_since_us = c->now_us;
-	m->refusal = why;
-	m->refused_us = c->now_us;
+	if (refused_reason(m, c->now_us) != reason)
+		m->rejected_since_us = c->now_us;
+	m->rejection = reason;
+	m->rejected_us = c->now_us;
 }
 
-enum node_refusal refused_is(const struct member *m, int64_t now_us)
+enum node_refusal refused_reason(const struct member *m, int64_t now_us)
 {
-	return m->linked || now_us - m->refused_us >= REFUSED_TOLD_US ? REFUSAL_NONE : m->refusal;
+	return m->linked || now_us - m->rejected_us >= REJECTION_TTL_US ? REFUSAL_NONE
+	                                                                : m->rejection;
 }
 
 /* Fast check for any recorded rejection or related alarm. It runs on every step and is almost
@@ -30,7 +31,7 @@ static bool is_any_refused(const struct cluster *c)
 	const unsigned alarms = 1U << ALARM_COOKIE | 1U << ALARM_NAME;
 
 	for (size_t i = 0; i < c->n_members; i++) {
-		if (c->members[i].refusal != REFUSAL_NONE || (c->members[i].alarms & alarms) != 0)
+		if (c->members[i].rejection != REFUSAL_NONE || (c->members[i].alarms & alarms) != 0)
 			return true;
 	}
 	return false;
@@ -38,29 +39,29 @@ static bool is_any_refused(const struct cluster *c)
 
 /* Return true if m is a voter or, before bootstrap, an expected member. Matches by name because a
  * rejected peer never sends its Raft ID. */
-static bool has_a_say(const struct raft_view *raft, const struct member *m)
+static bool counts_for_quorum(const struct raft_view *raft, const struct member *m)
 {
-	const struct raft_voter *configured = config_by_name(raft, m->name);
+	const struct raft_member *configured = raft_view_find_name(raft, m->name);
 
 	return configured != NULL ? configured->voter : raft->n_members == 0 && m->expected;
 }
 
-enum node_refusal refused_majority(const struct cluster *c, const struct raft_view *raft,
-                                   int64_t now_us)
+enum node_refusal refused_quorum_loss_reason(const struct cluster *c, const struct raft_view *raft,
+                                             int64_t now_us)
 {
-	unsigned refused[REFUSALS] = {0};
+	unsigned refused[REFUSAL_COUNT] = {0};
 	unsigned reachable;
 	unsigned needed;
 
 	if (!is_any_refused(c))
 		return REFUSAL_NONE;
-	needed = view_needed(c, raft);
-	reachable = view_reachable(c, raft);
+	needed = view_current_quorum(c, raft);
+	reachable = view_reachable_voters(c, raft);
 	for (size_t i = 0; i < c->n_members; i++) {
-		if (has_a_say(raft, &c->members[i]))
-			refused[refused_is(&c->members[i], now_us)]++;
+		if (counts_for_quorum(raft, &c->members[i]))
+			refused[refused_reason(&c->members[i], now_us)]++;
 	}
-	for (enum node_refusal r = REFUSAL_NONE + 1; r < REFUSALS; r++) {
+	for (enum node_refusal r = REFUSAL_NONE + 1; r < REFUSAL_COUNT; r++) {
 		if (refused[r] > 0 && reachable < needed && reachable + refused[r] >= needed)
 			return r;
 	}
@@ -69,35 +70,36 @@ enum node_refusal refused_majority(const struct cluster *c, const struct raft_vi
 
 /* Return true if m has been rejected for this reason long enough that all other members have been
  * tried too. */
-static bool is_sure(const struct cluster *c, const struct member *m, enum node_refusal why)
+static bool is_persistent(const struct cluster *c, const struct member *m, enum node_refusal reason)
 {
-	return view_wanted(c->raft, m) && refused_is(m, c->now_us) == why &&
-	       c->now_us - m->refused_since_us >= REFUSED_SURE_US;
+	return view_is_configured(c->raft, m) && refused_reason(m, c->now_us) == reason &&
+	       c->now_us - m->rejected_since_us >= REJECTION_CONFIRM_US;
 }
 
 /* The number of nodes that share this node's cookie, and the number that do not. */
-struct parties {
+struct cookie_tally {
 	unsigned ours;
 	unsigned others;
 	/* at least one mismatch is persistent; the rest count from their first rejection */
-	bool sure;
+	bool persistent;
 };
 
-static struct parties count(const struct cluster *c)
+static struct cookie_tally tally_cookies(const struct cluster *c)
 {
-	struct parties p = {.ours = 1};
+	struct cookie_tally tally = {.ours = 1};
 
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member *m = &c->members[i];
 
-		p.ours += !is_self(c, m) && m->linked && view_wanted(c->raft, m);
-		p.others += view_wanted(c->raft, m) && refused_is(m, c->now_us) == REFUSAL_COOKIE;
-		p.sure |= is_sure(c, m, REFUSAL_COOKIE);
+		tally.ours += !is_self(c, m) && m->linked && view_is_configured(c->raft, m);
+		tally.others += view_is_configured(c->raft, m) &&
+		                refused_reason(m, c->now_us) == REFUSAL_WRONG_COOKIE;
+		tally.persistent |= is_persistent(c, m, REFUSAL_WRONG_COOKIE);
 	}
-	return p;
+	return tally;
 }
 
-static void raise_cookie(struct cluster *c, struct member *m)
+static void raise_cookie_alarm(struct cluster *c, struct member *m)
 {
 	alarm_raise(c, m, ALARM_COOKIE,
 	            "%.100s runs, but has another one than the other members: they refuse each "
@@ -107,7 +109,7 @@ static void raise_cookie(struct cluster *c, struct member *m)
 
 /* Raise the cookie alarm when neither group is larger. The names are sorted so that both sides
  * report the same text. */
-static void raise_tie(struct cluster *c, struct member *m)
+static void raise_cookie_tie_alarm(struct cluster *c, struct member *m)
 {
 	const char *self = c->config.self;
 	const bool first = strcmp(self, m->name) < 0;
@@ -119,9 +121,9 @@ static void raise_tie(struct cluster *c, struct member *m)
 	            first ? self : m->name, first ? m->name : self);
 }
 
-static void judge_cookies(struct cluster *c)
+static void update_cookie_alarms(struct cluster *c)
 {
-	const struct parties p = count(c);
+	const struct cookie_tally tally = tally_cookies(c);
 	struct member *self = cluster_self(c);
 
 	for (size_t i = 0; i < c->n_members; i++) {
@@ -129,44 +131,44 @@ static void judge_cookies(struct cluster *c)
 
 		if (m == self)
 			continue;
-		if (!is_sure(c, m, REFUSAL_COOKIE) || p.others > p.ours)
+		if (!is_persistent(c, m, REFUSAL_WRONG_COOKIE) || tally.others > tally.ours)
 			alarm_clear(c, m, ALARM_COOKIE);
-		else if (p.others == p.ours)
-			raise_tie(c, m);
+		else if (tally.others == tally.ours)
+			raise_cookie_tie_alarm(c, m);
 		else
-			raise_cookie(c, m);
+			raise_cookie_alarm(c, m);
 	}
-	if (p.sure && p.others > p.ours)
-		raise_cookie(c, self);
+	if (tally.persistent && tally.others > tally.ours)
+		raise_cookie_alarm(c, self);
 	else
 		alarm_clear(c, self, ALARM_COOKIE);
 }
 
 /* Raise the duplicate-name alarm if a peer is connected to another node with this node's name;
  * otherwise clear it. */
-static void judge_name(struct cluster *c)
+static void update_name_alarm(struct cluster *c)
 {
 	struct member *self = cluster_self(c);
-	const struct member *by = NULL;
+	const struct member *rejected_by = NULL;
 
 	for (size_t i = 0; i < c->n_members; i++) {
-		if (is_sure(c, &c->members[i], REFUSAL_NAME))
-			by = &c->members[i];
+		if (is_persistent(c, &c->members[i], REFUSAL_DUPLICATE_NAME))
+			rejected_by = &c->members[i];
 	}
-	if (by == NULL)
+	if (rejected_by == NULL)
 		alarm_clear(c, self, ALARM_NAME);
 	else
 		alarm_raise(c, self, ALARM_NAME,
 		            "%.100s refuses this node, because it is connected to another one that "
 		            "calls itself %.100s and lives. Give this node a name of its own "
 		            "(ERLMCP_NODE_NAME), or stop the other one",
-		            by->name, self->name);
+		            rejected_by->name, self->name);
 }
 
-void refused_advance(struct cluster *c)
+void refused_update_alarms(struct cluster *c)
 {
 	if (!is_any_refused(c))
 		return;
-	judge_cookies(c);
-	judge_name(c);
+	update_cookie_alarms(c);
+	update_name_alarm(c);
 }

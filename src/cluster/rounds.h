@@ -18,12 +18,13 @@ struct wire_heartbeat;
 
 /* Process the confirmation round number in a heartbeat from m. The leader records it as an
  * acknowledgment; a follower saves its leader's number in order to echo it. */
-void rounds_take(struct cluster *c, struct member *m, const struct wire_heartbeat *heartbeat);
+void rounds_handle_heartbeat(struct cluster *c, struct member *m,
+                             const struct wire_heartbeat *heartbeat);
 
 /* Start a new leadership confirmation round. Heartbeats go immediately to the members that
  * confirmed the previous round, or to all members if that round took ROUND_HEDGE_US or longer.
  * Leader only. */
-void rounds_open(struct cluster *c);
+void rounds_start(struct cluster *c);
 
 /* If no round has been confirmed for ROUND_HEDGE_US, schedule heartbeats to the members that
  * rounds_start() skipped (a hedged request). */
@@ -31,7 +32,7 @@ void rounds_hedge(struct cluster *c);
 
 /* Return the confirmation round number for outgoing heartbeats: the latest started by this leader,
  * or received by this follower, in the current term. Returns 0 if there is none. */
-uint64_t rounds_carried(const struct cluster *c, const struct raft_view *raft);
+uint64_t rounds_current(const struct cluster *c, const struct raft_view *raft);
 
 /* Emit CLUSTER_CONFIRMED if a quorum has acknowledged a new confirmation round in the current term.
  * Does nothing unless this node is the leader. */

@@ -11,7 +11,7 @@ void slow_disk_init(struct slow_disk *s)
 }
 
 /* End the measurement now that the tracked entry is stored. Returns true if the write was slow. */
-static bool arrived(struct slow_disk *s, int64_t now_us)
+static bool finish_measurement(struct slow_disk *s, int64_t now_us)
 {
 	const bool slow = now_us - s->since_us >= SLOW_DISK_US;
 
@@ -26,13 +26,13 @@ static bool arrived(struct slow_disk *s, int64_t now_us)
 
 /* Return true if a slow write is pending or has just completed. Earlier slow writes say nothing
  * about a disk that has been idle since. */
-static bool watch(struct slow_disk *s, const struct raft_view *raft, int64_t now_us)
+static bool measure_write_lag(struct slow_disk *s, const struct raft_view *raft, int64_t now_us)
 {
 	bool slow = false;
 
 	if (s->index != 0 && raft->last_stored >= s->index)
-		slow = arrived(s, now_us);
-	if (s->index == 0 && now_us - s->ended_us >= SLOW_DISK_PATIENCE_US)
+		slow = finish_measurement(s, now_us);
+	if (s->index == 0 && now_us - s->ended_us >= SLOW_DISK_GRACE_US)
 		s->slow_since_us = -1;
 	if (s->index == 0 && raft->commit > raft->last_stored) {
 		s->index = raft->commit;
@@ -49,32 +49,35 @@ static bool watch(struct slow_disk *s, const struct raft_view *raft, int64_t now
 	return true;
 }
 
-const struct member *slow_disk_advance(struct cluster *c)
+const struct member *slow_disk_check(struct cluster *c)
 {
 	struct slow_disk *s = &c->slow_disk;
 	const struct raft_view *raft = c->raft;
-	const struct member *to;
+	const struct member *target;
 
-	if (raft->disk_hangs)
-		return detectors_peace(c) ? detectors_best_placed(c, view_needed(c, raft), true)
-		                          : NULL;
-	if (c->now_us - s->told_us > SLOW_DISK_TOLD_US)
+	if (raft->disk_hung)
+		return detectors_leader_is_stable(c)
+		           ? detectors_best_connected(c, view_current_quorum(c, raft), true)
+		           : NULL;
+	if (c->now_us - s->alarm_us > SLOW_DISK_ALARM_US)
 		alarm_clear(c, cluster_self(c), ALARM_SLOW_DISK);
 	if (!raft->started || raft->role != ROLE_LEADER) {
 		slow_disk_init(s);
 		return NULL;
 	}
-	if (!watch(s, raft, c->now_us) || s->slow_since_us < 0 ||
-	    c->now_us - s->slow_since_us < SLOW_DISK_PATIENCE_US)
+	if (!measure_write_lag(s, raft, c->now_us) || s->slow_since_us < 0 ||
+	    c->now_us - s->slow_since_us < SLOW_DISK_GRACE_US)
 		return NULL;
-	to = detectors_peace(c) ? detectors_best_placed(c, view_needed(c, raft), true) : NULL;
-	if (raft->disk_short)
-		return to; /* a full disk has its own alarm */
-	s->told_us = c->now_us;
+	target = detectors_leader_is_stable(c)
+	             ? detectors_best_connected(c, view_current_quorum(c, raft), true)
+	             : NULL;
+	if (raft->disk_low)
+		return target; /* a full disk has its own alarm */
+	s->alarm_us = c->now_us;
 	alarm_raise(
 	    c, cluster_self(c), ALARM_SLOW_DISK,
 	    "a majority had entries on disk %lld ms before this node had them; leadership is "
 	    "handed over; look at this node's disk and at what else writes to it",
 	    (long long)(s->worst_us / 1000));
-	return to;
+	return target;
 }

@@ -14,6 +14,6 @@ void slow_disk_init(struct slow_disk *s);
 
 /* Check whether the leader's disk is slow, and raise or clear the alarm. Returns the member to
  * transfer leadership to, or NULL if no transfer is needed or possible. */
-const struct member *slow_disk_advance(struct cluster *c);
+const struct member *slow_disk_check(struct cluster *c);
 
 #endif

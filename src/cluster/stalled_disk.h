@@ -15,22 +15,23 @@ struct raft_view;
 
 /* Update each member's disk progress from its latest heartbeat, and raise or clear the stalled disk
  * alarms. */
-void storing_advance(struct cluster *c);
+void stalled_disk_check(struct cluster *c);
 
 /* Return true unless m's disk has been full or has made no progress on pending entries for
  * DISK_STALL_US. */
-bool storing_is(const struct member *m, int64_t now_us);
+bool member_is_writable(const struct member *m, int64_t now_us);
 
 /* Return true if m's disk has been full or stalled for half of DISK_STALL_US. A membership change
  * must not rely on such a member. */
-bool storing_is_doubted(const struct member *m, int64_t now_us);
+bool stalled_disk_suspected(const struct member *m, int64_t now_us);
 
 /* Return true if a disk stall has kept m from applying committed entries for APPLY_STALL_US. It
  * then cannot serve reads, which wait for those entries, and does not see calls forwarded to it. */
-bool storing_left_behind(const struct member *m, int64_t now_us);
+bool stalled_disk_blocks_apply(const struct member *m, int64_t now_us);
 
 /* Return the number of reachable voters, including this node, that can write to disk. Writes
  * require a majority of all voters. */
-unsigned storing_voters(const struct cluster *c, const struct raft_view *raft, int64_t now_us);
+unsigned count_writable_voters(const struct cluster *c, const struct raft_view *raft,
+                               int64_t now_us);
 
 #endif

@@ -17,10 +17,11 @@ struct raft_plan;
 
 /* Update each voter's down_since_us, the time since which no other voter has been able to reach
  * it. */
-void standby_watch(struct cluster *c);
+void standby_track_voters(struct cluster *c);
 
 /* Decide whether a standby should now be promoted because a voter is down. If so, fill in the
  * membership plan *ret and the reason, and return true. Leader only. */
-bool standby_choose(const struct cluster *c, struct raft_plan *ret, char why[STATUS_WHY_MAX]);
+bool standby_plan_takeover(const struct cluster *c, struct raft_plan *ret,
+                           char reason[STATUS_REASON_MAX]);
 
 #endif

@@ -9,123 +9,123 @@
 #include "cluster/view.h"
 
 enum {
-	FLYING_MAX = 16 << 20, /* bytes per step: maximum-size messages among 16 members */
-	START_US = 1000000,    /* initial virtual time; nonzero because 0 means "never" */
-	MARGIN_US = 1000000,   /* added to the longest delay that the settings allow */
-	LOG_END = 10,          /* all members have the same short log */
+	IN_FLIGHT_MAX = 16 << 20, /* bytes per step: maximum-size messages among 16 members */
+	START_US = 1000000,       /* initial virtual time; nonzero because 0 means "never" */
+	MARGIN_US = 1000000,      /* added to the longest delay that the settings allow */
+	LOG_END = 10,             /* all members have the same short log */
 	CLUSTER_ID = 1,
 };
 
-struct place {
+struct model_node {
 	struct cluster *c;     /* owned */
 	struct raft_view view; /* modeled Raft state */
 	bool alive;
-	int64_t heard_us;                /* last contact with the Raft leader */
+	int64_t leader_contact_us;       /* last contact with the Raft leader */
 	int64_t timeout_us;              /* election timeout */
 	int64_t contact_us[MEMBERS_MAX]; /* leader only: last contact with each member */
 };
 
 struct whatif {
-	const struct whatif_question *q;
-	const struct whatif_cut *cut; /* NULL until faults are injected */
-	struct whatif_cut both;       /* existing plus requested faults */
-	struct whatif_answer *ret;
+	const struct whatif_input *input;
+	const struct whatif_faults *faults; /* NULL until faults are injected */
+	struct whatif_faults all_faults;    /* existing plus requested faults */
+	struct whatif_result *result;
 	int64_t now_us;
-	int64_t cut_us;
-	bool closed;       /* the affected links have timed out and closed */
-	uint64_t term;     /* highest term so far */
-	uint64_t random;   /* a counter; real randomness is not needed */
-	struct buf flying; /* sent in this step: from, to, length, bytes */
-	struct buf landed; /* sent in the previous step */
-	struct place places[MEMBERS_MAX];
+	int64_t injected_us;
+	bool links_closed;    /* the affected links have timed out and closed */
+	uint64_t term;        /* highest term so far */
+	uint64_t random;      /* a counter; real randomness is not needed */
+	struct buf in_flight; /* sent in this step: from, to, length, bytes */
+	struct buf arrived;   /* sent in the previous step */
+	struct model_node nodes[MEMBERS_MAX];
 };
 
 /* --- Simulated network ----------------------------------------------------------------------- */
 
-static bool open_way(const struct whatif *w, size_t from, size_t to)
+static bool can_send(const struct whatif *w, size_t from, size_t to)
 {
-	if (!w->places[from].alive || !w->places[to].alive)
+	if (!w->nodes[from].alive || !w->nodes[to].alive)
 		return false;
-	if (w->cut == NULL)
+	if (w->faults == NULL)
 		return true;
 	/* Both directions share one connection, which soon closes if either is blocked. */
-	if (w->closed && w->cut->blocked[to][from])
+	if (w->links_closed && w->faults->blocked[to][from])
 		return false;
-	return !w->cut->blocked[from][to];
+	return !w->faults->blocked[from][to];
 }
 
-static bool open_both(const struct whatif *w, size_t a, size_t b)
+static bool are_connected(const struct whatif *w, size_t a, size_t b)
 {
-	return open_way(w, a, b) && open_way(w, b, a);
+	return can_send(w, a, b) && can_send(w, b, a);
 }
 
-static size_t place_of(const struct whatif *w, const char *name)
+static size_t member_index(const struct whatif *w, const char *name)
 {
 	size_t i = 0;
 
-	while (i < w->q->n && strcmp(w->q->members[i].name, name) != 0)
+	while (i < w->input->n && strcmp(w->input->members[i].name, name) != 0)
 		i++;
 	return i;
 }
 
-static void send(struct whatif *w, size_t from, const struct cluster_action *a)
+static void enqueue_message(struct whatif *w, size_t from, const struct cluster_action *a)
 {
-	const size_t to = place_of(w, a->peer);
+	const size_t to = member_index(w, a->peer);
 
-	if (to == w->q->n || !open_way(w, from, to))
+	if (to == w->input->n || !can_send(w, from, to))
 		return;
-	buf_u8(&w->flying, (uint8_t)from);
-	buf_u8(&w->flying, (uint8_t)to);
-	buf_u32(&w->flying, (uint32_t)a->len);
-	buf_bytes(&w->flying, a->bytes, a->len);
+	buf_u8(&w->in_flight, (uint8_t)from);
+	buf_u8(&w->in_flight, (uint8_t)to);
+	buf_u32(&w->in_flight, (uint32_t)a->len);
+	buf_bytes(&w->in_flight, a->bytes, a->len);
 }
 
 /* --- Raft election model --------------------------------------------------------------------- */
 
-static unsigned voters(const struct whatif *w)
+static unsigned voter_count(const struct whatif *w)
 {
-	return (unsigned)w->places[0].view.n_voters;
+	return (unsigned)w->nodes[0].view.n_voters;
 }
 
 /* Return true if the node could commit an entry, which a new leader must do before it serves. */
-static bool can_commit(const struct whatif *w, size_t at)
+static bool can_commit(const struct whatif *w, size_t index)
 {
-	unsigned storing = 0;
+	unsigned n_writable = 0;
 
-	for (size_t i = 0; i < w->q->n; i++)
-		storing += w->q->members[i].voter && !w->q->unstored[i] &&
-		           (i == at || open_both(w, at, i));
-	return storing > voters(w) / 2;
+	for (size_t i = 0; i < w->input->n; i++)
+		n_writable += w->input->members[i].voter && !w->input->unwritable[i] &&
+		              (i == index || are_connected(w, index, i));
+	return n_writable > voter_count(w) / 2;
 }
 
-static void lead(struct whatif *w, size_t at)
+static void become_leader(struct whatif *w, size_t index)
 {
-	struct place *p = &w->places[at];
+	struct model_node *p = &w->nodes[index];
 
 	p->view.role = ROLE_LEADER;
 	p->view.term = ++w->term;
 	p->view.leader_id = p->view.self_id;
 	p->view.promise_us = 0;
 	p->view.transferring = false;
-	p->view.term_committed = w->cut == NULL || can_commit(w, at);
-	for (size_t i = 0; i < w->q->n; i++)
+	p->view.term_committed = w->faults == NULL || can_commit(w, index);
+	for (size_t i = 0; i < w->input->n; i++)
 		p->contact_us[i] = w->now_us;
-	if (w->cut != NULL && w->ret->nodes[at].led_us < 0)
-		w->ret->nodes[at].led_us = w->now_us - w->cut_us;
+	if (w->faults != NULL && w->result->nodes[index].elected_us < 0)
+		w->result->nodes[index].elected_us = w->now_us - w->injected_us;
 }
 
-static void follow(struct whatif *w, size_t at, const struct place *leader)
+static void become_follower(struct whatif *w, size_t index, const struct model_node *leader)
 {
-	struct place *p = &w->places[at];
+	struct model_node *p = &w->nodes[index];
 
 	p->view.role = ROLE_FOLLOWER;
 	p->view.term = leader->view.term;
 	p->view.leader_id = leader->view.self_id;
 	p->view.promise_us = p->timeout_us;
-	p->heard_us = w->now_us;
+	p->leader_contact_us = w->now_us;
 }
 
-static void have_no_leader(struct place *p)
+static void clear_leader(struct model_node *p)
 {
 	p->view.role = ROLE_FOLLOWER;
 	p->view.leader_id = 0;
@@ -133,136 +133,141 @@ static void have_no_leader(struct place *p)
 }
 
 /* Simulate one round of the leader's heartbeats and their replies. */
-static void play_leader(struct whatif *w, size_t at)
+static void step_leader(struct whatif *w, size_t index)
 {
-	struct place *p = &w->places[at];
+	struct model_node *p = &w->nodes[index];
 	unsigned contacts = 0;
 
-	for (size_t i = 0; i < w->q->n; i++) {
-		const struct place *other = &w->places[i];
-		const bool takes_term = !other->view.disk_hangs || other->view.term == p->view.term;
-		const bool follows = i != at && open_both(w, at, i) && takes_term;
+	for (size_t i = 0; i < w->input->n; i++) {
+		const struct model_node *other = &w->nodes[i];
+		const bool accepts_term =
+		    !other->view.disk_hung || other->view.term == p->view.term;
+		const bool follows = i != index && are_connected(w, index, i) && accepts_term;
 
-		if (i != at && open_both(w, at, i) && other->view.term > p->view.term) {
-			have_no_leader(p);
+		if (i != index && are_connected(w, index, i) && other->view.term > p->view.term) {
+			clear_leader(p);
 			return;
 		}
 		if (follows)
-			follow(w, i, p);
-		if (i == at || follows)
+			become_follower(w, i, p);
+		if (i == index || follows)
 			p->contact_us[i] = w->now_us;
-		contacts +=
-		    w->q->members[i].voter && w->now_us - p->contact_us[i] < w->q->election_us;
+		contacts += w->input->members[i].voter &&
+		            w->now_us - p->contact_us[i] < w->input->election_us;
 	}
-	if (contacts <= voters(w) / 2)
-		have_no_leader(p);
+	if (contacts <= voter_count(w) / 2)
+		clear_leader(p);
 }
 
 /* Simulate an election. A voter grants its vote if it has no leader and the candidate's log is at
  * least as up to date as its own. */
-static void play_candidate(struct whatif *w, size_t at)
+static void step_candidate(struct whatif *w, size_t index)
 {
 	unsigned votes = 0;
 
-	for (size_t i = 0; i < w->q->n; i++)
-		votes += w->q->members[i].voter && !w->places[i].view.disk_hangs &&
-		         (i == at || (open_both(w, at, i) && w->places[i].view.leader_id == 0 &&
-		                      (w->q->unstored[i] || !w->q->unstored[at])));
-	if (votes > voters(w) / 2)
-		lead(w, at);
+	for (size_t i = 0; i < w->input->n; i++)
+		votes +=
+		    w->input->members[i].voter && !w->nodes[i].view.disk_hung &&
+		    (i == index || (are_connected(w, index, i) && w->nodes[i].view.leader_id == 0 &&
+		                    (w->input->unwritable[i] || !w->input->unwritable[index])));
+	if (votes > voter_count(w) / 2)
+		become_leader(w, index);
 }
 
-static void play_raft(struct whatif *w)
+static void step_raft(struct whatif *w)
 {
-	for (size_t i = 0; i < w->q->n; i++) {
-		if (w->places[i].alive && w->places[i].view.role == ROLE_LEADER)
-			play_leader(w, i);
+	for (size_t i = 0; i < w->input->n; i++) {
+		if (w->nodes[i].alive && w->nodes[i].view.role == ROLE_LEADER)
+			step_leader(w, i);
 	}
-	for (size_t i = 0; i < w->q->n; i++) {
-		struct place *p = &w->places[i];
-		const int64_t left = p->heard_us + p->timeout_us - w->now_us;
+	for (size_t i = 0; i < w->input->n; i++) {
+		struct model_node *p = &w->nodes[i];
+		const int64_t left = p->leader_contact_us + p->timeout_us - w->now_us;
 
 		if (!p->alive || p->view.role == ROLE_LEADER)
 			continue;
 		p->view.promise_us = p->view.leader_id != 0 && left > 0 ? left : 0;
 		if (left <= 0)
-			have_no_leader(p);
+			clear_leader(p);
 	}
 	/* In Raft the winner among eligible candidates is random; here the first by name wins. */
-	for (size_t i = 0; i < w->q->n; i++) {
-		const struct place *p = &w->places[i];
+	for (size_t i = 0; i < w->input->n; i++) {
+		const struct model_node *p = &w->nodes[i];
 
-		if (p->alive && p->view.leader_id == 0 && w->q->members[i].voter &&
-		    !p->view.disk_hangs)
-			play_candidate(w, i);
+		if (p->alive && p->view.leader_id == 0 && w->input->members[i].voter &&
+		    !p->view.disk_hung)
+			step_candidate(w, i);
 	}
 }
 
 /* --- Driving the cluster modules ------------------------------------------------------------- */
 
-static void take(struct whatif *w, size_t at, const struct cluster_actions *actions)
+static void apply_actions(struct whatif *w, size_t index, const struct cluster_actions *actions)
 {
-	struct whatif_node *node = &w->ret->nodes[at];
+	struct whatif_node *node = &w->result->nodes[index];
 
 	for (size_t i = 0; i < actions->n; i++) {
 		const struct cluster_action *a = &actions->items[i];
 
 		if (a->type == CLUSTER_SEND)
-			send(w, at, a);
-		else if (a->type == CLUSTER_STATE && a->to == CLUSTER_FENCED && w->cut != NULL &&
+			enqueue_message(w, index, a);
+		else if (a->type == CLUSTER_STATE && a->to == CLUSTER_FENCED && w->faults != NULL &&
 		         node->fenced_us < 0)
-			node->fenced_us = w->now_us - w->cut_us;
-		else if (a->type == CLUSTER_PLAN && w->ret->stand_in[0] == '\0')
-			(void)snprintf(w->ret->stand_in, sizeof w->ret->stand_in, "%s", a->text);
+			node->fenced_us = w->now_us - w->injected_us;
+		else if (a->type == CLUSTER_PLAN && w->result->promotion[0] == '\0')
+			(void)snprintf(w->result->promotion, sizeof w->result->promotion, "%s",
+			               a->text);
 	}
 	/* Perform any leadership transfer. The lease is released first. */
 	for (size_t i = 0; i < actions->n; i++) {
 		const struct cluster_action *a = &actions->items[i];
-		const size_t to = a->type == CLUSTER_YIELD ? place_of(w, a->peer) : w->q->n;
+		const size_t to =
+		    a->type == CLUSTER_TRANSFER ? member_index(w, a->peer) : w->input->n;
 
-		if (to == w->q->n || !open_both(w, at, to) || w->places[to].view.disk_hangs)
+		if (to == w->input->n || !are_connected(w, index, to) ||
+		    w->nodes[to].view.disk_hung)
 			continue;
-		cluster_release_lease(w->places[at].c);
-		have_no_leader(&w->places[at]);
-		lead(w, to);
+		cluster_release_lease(w->nodes[index].c);
+		clear_leader(&w->nodes[index]);
+		become_leader(w, to);
 		return;
 	}
 }
 
-static void step(struct whatif *w, size_t at, struct cluster_event *ev)
+static void step_node(struct whatif *w, size_t index, struct cluster_event *ev)
 {
 	struct cluster_actions actions;
 
 	ev->now_us = w->now_us;
-	ev->raft = &w->places[at].view;
+	ev->raft = &w->nodes[index].view;
 	ev->random = ++w->random;
-	cluster_step(w->places[at].c, ev, &actions);
-	take(w, at, &actions);
+	cluster_step(w->nodes[index].c, ev, &actions);
+	apply_actions(w, index, &actions);
 }
 
-static void link_all(struct whatif *w, enum cluster_event_type type)
+static void send_link_events(struct whatif *w, enum cluster_event_type type)
 {
-	for (size_t i = 0; i < w->q->n; i++) {
-		for (size_t j = 0; j < w->q->n; j++) {
+	for (size_t i = 0; i < w->input->n; i++) {
+		for (size_t j = 0; j < w->input->n; j++) {
 			struct cluster_event ev = {.type = type, .epoch = 1};
 
-			ev.peer = w->q->members[j].name;
-			if (i != j && w->places[i].alive &&
-			    (type == CLUSTER_LINK_UP || !open_both(w, i, j)))
-				step(w, i, &ev);
+			ev.peer = w->input->members[j].name;
+			if (i != j && w->nodes[i].alive &&
+			    (type == CLUSTER_LINK_UP || !are_connected(w, i, j)))
+				step_node(w, i, &ev);
 		}
 	}
 }
 
-static void deliver(struct whatif *w)
+static void deliver_messages(struct whatif *w)
 {
-	struct buf swap = w->landed;
+	struct buf swap = w->arrived;
 	struct cursor in;
 
-	w->landed = w->flying;
-	w->flying = swap;
-	buf_reset(&w->flying);
-	in = cursor_of(w->landed.base, w->landed.len);
+	w->arrived = w->in_flight;
+	w->in_flight = swap;
+	buf_reset(&w->in_flight);
+	in = cursor_of(w->arrived.base, w->arrived.len);
 	while (in.left > 0) {
 		struct cluster_event ev = {.type = CLUSTER_MESSAGE, .epoch = 1};
 		uint8_t from = 0;
@@ -272,10 +277,10 @@ static void deliver(struct whatif *w)
 		if (cursor_u8(&in, &from) != ST_OK || cursor_u8(&in, &to) != ST_OK ||
 		    cursor_u32(&in, &len) != ST_OK || cursor_bytes(&in, len, &ev.bytes) != ST_OK)
 			assert(false && "we wrote these ourselves");
-		ev.peer = w->q->members[from].name;
+		ev.peer = w->input->members[from].name;
 		ev.len = len;
-		if (open_way(w, from, to))
-			step(w, to, &ev);
+		if (can_send(w, from, to))
+			step_node(w, to, &ev);
 	}
 }
 
@@ -285,262 +290,268 @@ static void run_for(struct whatif *w, int64_t us)
 
 	while (w->now_us < end_us) {
 		w->now_us += WHATIF_STEP_US;
-		play_raft(w);
-		deliver(w);
-		for (size_t i = 0; i < w->q->n; i++) {
+		step_raft(w);
+		deliver_messages(w);
+		for (size_t i = 0; i < w->input->n; i++) {
 			struct cluster_event tick = {.type = CLUSTER_TICK};
 
-			if (w->places[i].alive)
-				step(w, i, &tick);
+			if (w->nodes[i].alive)
+				step_node(w, i, &tick);
 		}
 	}
 }
 
 /* --- Setup and results ----------------------------------------------------------------------- */
 
-static void set_view(const struct whatif *w, size_t at, struct raft_view *v)
+static void init_raft_view(const struct whatif *w, size_t index, struct raft_view *v)
 {
-	const struct whatif_question *q = w->q;
+	const struct whatif_input *input = w->input;
 
 	*v = (struct raft_view){
 	    .started = true,
 	    .role = ROLE_FOLLOWER,
-	    .self_id = q->members[at].id,
+	    .self_id = input->members[index].id,
 	    .term = w->term,
 	    .commit = LOG_END,
 	    .last_stored = LOG_END,
 	    .last_applied = LOG_END,
 	    .term_committed = true,
-	    .election_us = q->election_us,
-	    .n_members = q->n,
+	    .election_us = input->election_us,
+	    .n_members = input->n,
 	    .config_committed = true,
 	};
-	memcpy(v->members, q->members, sizeof v->members);
-	for (size_t i = 0; i < q->n; i++) {
+	memcpy(v->members, input->members, sizeof v->members);
+	for (size_t i = 0; i < input->n; i++) {
 		v->members[i].match = LOG_END;
-		v->n_voters += q->members[i].voter;
+		v->n_voters += input->members[i].voter;
 	}
 }
 
-static enum status make_room(struct whatif *w, size_t at, struct fault *fault)
+static enum status init_node(struct whatif *w, size_t index, struct parse_error *fault)
 {
-	const struct whatif_question *q = w->q;
-	struct cluster_config config = q->config;
-	struct place *p = &w->places[at];
+	const struct whatif_input *input = w->input;
+	struct cluster_config config = input->config;
+	struct model_node *p = &w->nodes[index];
 	const struct identity id = {
-	    .state = IDENTITY_FOUNDER,
+	    .state = IDENTITY_BOOTSTRAPPED,
 	    .cluster_id = CLUSTER_ID,
-	    .raft_id = q->members[at].id,
+	    .raft_id = input->members[index].id,
 	    .boot = 1,
-	    .logged = true,
+	    .log_written = true,
 	    .promise_max_ms = (uint32_t)(config.promise_max_us / 1000),
 	};
 
-	assert(at < q->n);
-	memcpy(config.self, q->members[at].name, sizeof config.self);
-	config.n_expected = q->n;
-	for (size_t i = 0; i < q->n; i++)
-		memcpy(config.expected[i], q->members[i].name, sizeof config.expected[i]);
-	config.join = JOIN_NO;
+	assert(index < input->n);
+	memcpy(config.self, input->members[index].name, sizeof config.self);
+	config.n_expected = input->n;
+	for (size_t i = 0; i < input->n; i++)
+		memcpy(config.expected[i], input->members[i].name, sizeof config.expected[i]);
+	config.join = JOIN_NONE;
 	config.lost_disk = false;
 	p->alive = true;
-	p->heard_us = w->now_us;
+	p->leader_contact_us = w->now_us;
 	/* libraft picks timeouts at random from [base, 2 * base); spread them evenly instead. */
-	p->timeout_us = q->election_us + q->election_us * (int64_t)at / (int64_t)q->n;
-	set_view(w, at, &p->view);
+	p->timeout_us =
+	    input->election_us + input->election_us * (int64_t)index / (int64_t)input->n;
+	init_raft_view(w, index, &p->view);
 	return cluster_new(&config, &id, w->now_us, fault, &p->c);
 }
 
-static void explain_node(struct whatif *w, size_t at)
+static void explain_node(struct whatif *w, size_t index)
 {
-	struct whatif_node *node = &w->ret->nodes[at];
-	const struct place *p = &w->places[at];
+	struct whatif_node *node = &w->result->nodes[index];
+	const struct model_node *p = &w->nodes[index];
 	size_t i;
 
 	node->dead = !p->alive;
 	if (node->dead)
 		return;
-	cluster_explain(p->c, &p->view, w->now_us, &node->now);
-	node->leads = p->view.role == ROLE_LEADER && cluster_may_serve(p->c, &p->view, w->now_us);
-	for (i = 0; i < w->q->n; i++) {
-		const struct member *m = view_find(p->c, w->q->members[i].name);
+	cluster_explain(p->c, &p->view, w->now_us, &node->explanation);
+	node->is_leader =
+	    p->view.role == ROLE_LEADER && cluster_may_serve(p->c, &p->view, w->now_us);
+	for (i = 0; i < w->input->n; i++) {
+		const struct member *m = view_find(p->c, w->input->members[i].name);
 
-		node->reaches[i] = i == at || (m != NULL && view_in_sight(p->c, m));
+		node->reaches[i] = i == index || (m != NULL && view_mutually_reachable(p->c, m));
 	}
-	if (node->leads)
-		w->ret->leader = (int)at;
-	w->ret->waits_for_disks |= p->view.role == ROLE_LEADER && !p->view.term_committed;
+	if (node->is_leader)
+		w->result->leader = (int)index;
+	w->result->blocked_on_disks |= p->view.role == ROLE_LEADER && !p->view.term_committed;
 }
 
 /* For each member that the leader cannot reach, record whether it could be removed from the
  * cluster. */
-static void judge_lost(struct whatif *w)
+static void evaluate_removals(struct whatif *w)
 {
-	const struct place *leader = &w->places[w->ret->leader];
+	const struct model_node *leader = &w->nodes[w->result->leader];
 
-	for (size_t i = 0; i < w->q->n; i++) {
-		struct order order = {.type = ORDER_PLAN, .kind = PLAN_LEAVE};
-		struct order_verdict verdict;
+	for (size_t i = 0; i < w->input->n; i++) {
+		struct membership_command command = {.type = MEMBERSHIP_CMD_PLAN,
+		                                     .kind = PLAN_LEAVE};
+		struct membership_decision decision;
 
-		if (w->ret->nodes[w->ret->leader].reaches[i])
+		if (w->result->nodes[w->result->leader].reaches[i])
 			continue;
-		memcpy(order.subject, w->q->members[i].name, sizeof order.subject);
-		cluster_judge(leader->c, &leader->view, w->now_us, &order, &verdict);
-		(void)snprintf(w->ret->remove[i], sizeof w->ret->remove[i], "%s", verdict.text);
+		memcpy(command.subject, w->input->members[i].name, sizeof command.subject);
+		cluster_validate_command(leader->c, &leader->view, w->now_us, &command, &decision);
+		(void)snprintf(w->result->leave_reply[i], sizeof w->result->leave_reply[i], "%s",
+		               decision.text);
 	}
 }
 
 /* Return the time the cluster needs to stabilize after a fault: failure detection, a retried
  * election, and a leadership transfer to a better connected node. */
-static int64_t settling_us(const struct whatif_question *q)
+static int64_t settling_us(const struct whatif_input *input)
 {
-	return 2 * q->config.detection_us + 2 * q->config.promise_max_us + YIELD_PATIENCE_US +
-	       YIELD_INTERVAL_US + MARGIN_US;
+	return 2 * input->config.detection_us + 2 * input->config.promise_max_us +
+	       TRANSFER_DELAY_US + TRANSFER_INTERVAL_US + MARGIN_US;
 }
 
 /* Inject the faults and run until the cluster has stabilized. */
-static void settle(struct whatif *w, const struct whatif_cut *cut)
+static void inject_and_settle(struct whatif *w, const struct whatif_faults *faults)
 {
-	w->cut = cut;
-	w->cut_us = w->now_us;
-	w->closed = false;
-	for (size_t i = 0; i < w->q->n; i++) {
-		w->places[i].alive = !cut->dead[i];
-		w->ret->nodes[i].fenced_us = -1;
-		w->ret->nodes[i].led_us = -1;
+	w->faults = faults;
+	w->injected_us = w->now_us;
+	w->links_closed = false;
+	for (size_t i = 0; i < w->input->n; i++) {
+		w->nodes[i].alive = !faults->dead[i];
+		w->result->nodes[i].fenced_us = -1;
+		w->result->nodes[i].elected_us = -1;
 	}
-	run_for(w, w->q->config.detection_us + w->q->config.heartbeat_interval_us);
-	w->closed = true;
-	link_all(w, CLUSTER_LINK_DOWN);
-	run_for(w, settling_us(w->q));
+	run_for(w, w->input->config.detection_us + w->input->config.heartbeat_interval_us);
+	w->links_closed = true;
+	send_link_events(w, CLUSTER_LINK_DOWN);
+	run_for(w, settling_us(w->input));
 }
 
 /* Combine the requested faults with the existing ones, and return true if there are no existing
  * ones. An existing one-way block counts in both directions, since it has closed the connection by
  * now. */
-static bool add_now(struct whatif *w, const struct whatif_cut *cut)
+static bool merge_current_faults(struct whatif *w, const struct whatif_faults *faults)
 {
-	const struct whatif_cut *now = &w->q->now;
-	bool whole = true;
+	const struct whatif_faults *current = &w->input->current_faults;
+	bool healthy = true;
 
-	w->both = *cut;
-	for (size_t i = 0; i < w->q->n; i++) {
-		w->both.dead[i] |= now->dead[i];
-		whole &= !now->dead[i];
-		for (size_t j = 0; j < w->q->n; j++) {
-			w->both.blocked[i][j] |= now->blocked[i][j] || now->blocked[j][i];
-			whole &= !now->blocked[i][j];
+	w->all_faults = *faults;
+	for (size_t i = 0; i < w->input->n; i++) {
+		w->all_faults.dead[i] |= current->dead[i];
+		healthy &= !current->dead[i];
+		for (size_t j = 0; j < w->input->n; j++) {
+			w->all_faults.blocked[i][j] |=
+			    current->blocked[i][j] || current->blocked[j][i];
+			healthy &= !current->blocked[i][j];
 		}
 	}
-	return whole;
+	return healthy;
 }
 
 /* Determine whether writes can commit. A voter that cannot persist entries still votes and replies,
  * but does not count toward the write quorum. */
-static void judge_writes(struct whatif *w)
+static void evaluate_writes(struct whatif *w)
 {
-	struct whatif_answer *a = w->ret;
+	struct whatif_result *result = w->result;
 
-	for (size_t i = 0; i < w->q->n; i++)
-		a->storing +=
-		    w->q->members[i].voter && !w->q->unstored[i] && a->nodes[a->leader].reaches[i];
-	a->writes = a->storing > voters(w) / 2;
+	for (size_t i = 0; i < w->input->n; i++)
+		result->n_writable += w->input->members[i].voter && !w->input->unwritable[i] &&
+		                      result->nodes[result->leader].reaches[i];
+	result->can_write = result->n_writable > voter_count(w) / 2;
 }
 
-static bool missed_election(const struct whatif_question *q, size_t at)
+static bool missed_election(const struct whatif_input *input, size_t index)
 {
-	return q->hangs[at] && q->fenced[at] && q->members[at].id != q->leader_id;
+	return input->disk_stalled[index] && input->fenced[index] &&
+	       input->members[index].id != input->leader_id;
 }
 
 /* Advance the simulation to the current term. Members that missed its election stay in the previous
  * term. */
-static void play_past(struct whatif *w, size_t leader)
+static void run_to_current_term(struct whatif *w, size_t leader)
 {
-	const struct whatif_question *q = w->q;
+	const struct whatif_input *input = w->input;
 	bool missed = false;
 
-	for (size_t i = 0; i < q->n; i++)
-		missed |= missed_election(q, i);
+	for (size_t i = 0; i < input->n; i++)
+		missed |= missed_election(input, i);
 	if (missed && w->term > 0)
 		w->term--;
-	lead(w, leader);
-	link_all(w, CLUSTER_LINK_UP);
-	run_for(w, 2 * q->config.detection_us + MARGIN_US);
+	become_leader(w, leader);
+	send_link_events(w, CLUSTER_LINK_UP);
+	run_for(w, 2 * input->config.detection_us + MARGIN_US);
 	if (missed) {
-		for (size_t i = 0; i < q->n; i++)
-			w->places[i].view.disk_hangs = missed_election(q, i);
-		lead(w, leader);
-		run_for(w, settling_us(q));
+		for (size_t i = 0; i < input->n; i++)
+			w->nodes[i].view.disk_hung = missed_election(input, i);
+		become_leader(w, leader);
+		run_for(w, settling_us(input));
 	}
-	for (size_t i = 0; i < q->n; i++)
-		w->places[i].view.disk_hangs = q->hangs[i];
+	for (size_t i = 0; i < input->n; i++)
+		w->nodes[i].view.disk_hung = input->disk_stalled[i];
 }
 
-static void play(struct whatif *w, const struct whatif_cut *cut)
+static void run_scenario(struct whatif *w, const struct whatif_faults *faults)
 {
-	const struct whatif_question *q = w->q;
-	struct whatif_answer *a = w->ret;
+	const struct whatif_input *input = w->input;
+	struct whatif_result *result = w->result;
 	size_t first = 0;
 
-	for (size_t i = 0; i < q->n; i++) {
-		if (q->members[i].id == q->leader_id ||
-		    (q->leader_id == 0 && q->members[i].voter && !q->hangs[i])) {
+	for (size_t i = 0; i < input->n; i++) {
+		if (input->members[i].id == input->leader_id ||
+		    (input->leader_id == 0 && input->members[i].voter && !input->disk_stalled[i])) {
 			first = i;
 			break;
 		}
 	}
-	play_past(w, first);
-	if (!add_now(w, cut))
-		settle(w, &q->now);
-	settle(w, &w->both);
-	a->at_us = w->now_us - w->cut_us;
-	for (size_t i = 0; i < q->n; i++)
+	run_to_current_term(w, first);
+	if (!merge_current_faults(w, faults))
+		inject_and_settle(w, &input->current_faults);
+	inject_and_settle(w, &w->all_faults);
+	result->elapsed_us = w->now_us - w->injected_us;
+	for (size_t i = 0; i < input->n; i++)
 		explain_node(w, i);
-	if (a->leader < 0)
+	if (result->leader < 0)
 		return;
-	judge_writes(w);
-	judge_lost(w);
+	evaluate_writes(w);
+	evaluate_removals(w);
 	/* Skip the standby promotion delay. */
-	if (q->config.standby_after_us > 0)
-		w->places[a->leader].c->config.standby_after_us = 1;
-	a->stand_in[0] = '\0';
-	run_for(w, 2 * q->config.detection_us);
+	if (input->config.standby_after_us > 0)
+		w->nodes[result->leader].c->config.standby_after_us = 1;
+	result->promotion[0] = '\0';
+	run_for(w, 2 * input->config.detection_us);
 }
 
-enum status whatif_run(const struct whatif_question *q, const struct whatif_cut *cut,
-                       struct whatif_answer *ret, char why[WHATIF_TEXT_MAX])
+enum status whatif_run(const struct whatif_input *input, const struct whatif_faults *faults,
+                       struct whatif_result *ret, char error[WHATIF_TEXT_MAX])
 {
 	struct whatif *w = calloc(1, sizeof *w);
-	struct fault fault = {.what = "out of memory"};
+	struct parse_error fault = {.reason = "out of memory"};
 	enum status st = ST_OK;
 
-	assert(q->n > 0 && q->n <= MEMBERS_MAX);
+	assert(input->n > 0 && input->n <= MEMBERS_MAX);
 	if (w == NULL)
 		return ST_NOMEM;
 	memset(ret, 0, sizeof *ret);
-	ret->n = q->n;
+	ret->n = input->n;
 	ret->leader = -1;
-	w->q = q;
-	w->ret = ret;
+	w->input = input;
+	w->result = ret;
 	w->now_us = START_US;
-	w->term = q->term == 0 ? 0 : q->term - 1; /* the first election increments it */
-	buf_init(&w->flying, FLYING_MAX);
-	buf_init(&w->landed, FLYING_MAX);
-	for (size_t i = 0; i < q->n && st == ST_OK; i++) {
+	w->term = input->term == 0 ? 0 : input->term - 1; /* the first election increments it */
+	buf_init(&w->in_flight, IN_FLIGHT_MAX);
+	buf_init(&w->arrived, IN_FLIGHT_MAX);
+	for (size_t i = 0; i < input->n && st == ST_OK; i++) {
 		ret->nodes[i].fenced_us = -1;
-		ret->nodes[i].led_us = -1;
-		st = make_room(w, i, &fault);
+		ret->nodes[i].elected_us = -1;
+		st = init_node(w, i, &fault);
 	}
 	if (st == ST_OK)
-		play(w, cut);
-	if (st == ST_OK && buf_status(&w->flying) != ST_OK)
+		run_scenario(w, faults);
+	if (st == ST_OK && buf_status(&w->in_flight) != ST_OK)
 		st = ST_NOMEM;
 	if (st != ST_OK)
-		(void)snprintf(why, WHATIF_TEXT_MAX, "%s", fault.what);
-	for (size_t i = 0; i < q->n; i++)
-		cluster_free(w->places[i].c);
-	buf_close(&w->flying);
-	buf_close(&w->landed);
+		(void)snprintf(error, WHATIF_TEXT_MAX, "%s", fault.reason);
+	for (size_t i = 0; i < input->n; i++)
+		cluster_free(w->nodes[i].c);
+	buf_close(&w->in_flight);
+	buf_close(&w->arrived);
 	free(w);
 	return st;
 }

@@ -5,19 +5,19 @@
 
 #include "cluster/whatif.h"
 
-enum { NOBODY = -1, EVERYBODY_ELSE = -2, NO_SIDE = -1 };
+enum { NO_MEMBER = -1, ALL_OTHERS = -2, NO_SIDE = -1 };
 
-struct spec {
-	const struct whatif_question *q;
-	struct whatif_cut *cut;
-	char *why;
+struct scenario_parser {
+	const struct whatif_input *input;
+	struct whatif_faults *faults;
+	char *error;
 	bool ok;
 };
 
-static void complain(struct spec *s, const char *fmt, ...) PRINTF(2, 3);
+static void set_error(struct scenario_parser *s, const char *fmt, ...) PRINTF(2, 3);
 
 /* Record a parse error. Only the first one is kept. */
-static void complain(struct spec *s, const char *fmt, ...)
+static void set_error(struct scenario_parser *s, const char *fmt, ...)
 {
 	va_list args;
 
@@ -25,179 +25,183 @@ static void complain(struct spec *s, const char *fmt, ...)
 		return;
 	s->ok = false;
 	va_start(args, fmt);
-	(void)vsnprintf(s->why, WHATIF_TEXT_MAX, fmt, args);
+	(void)vsnprintf(s->error, WHATIF_TEXT_MAX, fmt, args);
 	va_end(args);
 }
 
-static void name_members(struct spec *s)
+static void append_member_names(struct scenario_parser *s)
 {
-	size_t len = strlen(s->why);
+	size_t len = strlen(s->error);
 
-	for (size_t i = 0; i < s->q->n && len < WHATIF_TEXT_MAX; i++) {
-		(void)snprintf(s->why + len, WHATIF_TEXT_MAX - len, "%s%.100s",
-		               i == 0 ? "; members are: " : ", ", s->q->members[i].name);
-		len = strlen(s->why);
+	for (size_t i = 0; i < s->input->n && len < WHATIF_TEXT_MAX; i++) {
+		(void)snprintf(s->error + len, WHATIF_TEXT_MAX - len, "%s%.100s",
+		               i == 0 ? "; members are: " : ", ", s->input->members[i].name);
+		len = strlen(s->error);
 	}
 }
 
-static void refuse(struct spec *s, const char *what, const char *word, size_t len)
+static void set_name_error(struct scenario_parser *s, const char *problem, const char *token,
+                           size_t len)
 {
 	if (!s->ok)
 		return;
-	complain(s, "\"%.*s\" %s", (int)(len < NODE_NAME_MAX ? len : NODE_NAME_MAX), word, what);
-	name_members(s);
+	set_error(s, "\"%.*s\" %s", (int)(len < NODE_NAME_MAX ? len : NODE_NAME_MAX), token,
+	          problem);
+	append_member_names(s);
 }
 
 /* Score how well a token matches a node name: 4 for the full name, 3 for the part before or after
  * the @, 2 for leading labels of the host name, 1 for any other prefix of it, and 0 for no
  * match. */
-static int fits(const char *name, const char *word, size_t len)
+static int match_score(const char *name, const char *token, size_t len)
 {
 	const char *host = strchr(name, '@');
 
-	if (strlen(name) == len && strncmp(name, word, len) == 0)
+	if (strlen(name) == len && strncmp(name, token, len) == 0)
 		return 4;
 	if (host == NULL)
 		return 0;
-	if ((size_t)(host - name) == len && strncmp(name, word, len) == 0)
+	if ((size_t)(host - name) == len && strncmp(name, token, len) == 0)
 		return 3;
-	if (strncmp(host + 1, word, len) != 0)
+	if (strncmp(host + 1, token, len) != 0)
 		return 0;
 	return host[1 + len] == '\0' ? 3 : host[1 + len] == '.' ? 2 : 1;
 }
 
 /* Return the index of the member that a token names, or ALL_OTHERS for "*". Records an error and
  * returns NO_MEMBER if there is no unique match. */
-static int find(struct spec *s, const char *word, size_t len)
+static int resolve_member(struct scenario_parser *s, const char *token, size_t len)
 {
 	int best = 0;
-	int at = NOBODY;
-	bool twice = false;
+	int index = NO_MEMBER;
+	bool ambiguous = false;
 
-	if (len == 1 && word[0] == '*')
-		return EVERYBODY_ELSE;
-	for (size_t i = 0; i < s->q->n && len > 0; i++) {
-		const int fit = fits(s->q->members[i].name, word, len);
+	if (len == 1 && token[0] == '*')
+		return ALL_OTHERS;
+	for (size_t i = 0; i < s->input->n && len > 0; i++) {
+		const int score = match_score(s->input->members[i].name, token, len);
 
-		if (fit == 0 || fit < best)
+		if (score == 0 || score < best)
 			continue;
-		twice = fit == best;
-		best = fit;
-		at = (int)i;
+		ambiguous = score == best;
+		best = score;
+		index = (int)i;
 	}
-	if (at != NOBODY && !twice)
-		return at;
+	if (index != NO_MEMBER && !ambiguous)
+		return index;
 	if (len == 0)
-		complain(s, "a name is missing");
+		set_error(s, "a name is missing");
 	else
-		refuse(s, twice ? "fits several members" : "is no member", word, len);
-	return NOBODY;
+		set_name_error(s, ambiguous ? "fits several members" : "is no member", token, len);
+	return NO_MEMBER;
 }
 
-static void kill(struct spec *s, const char *word, size_t len)
+static void parse_crash(struct scenario_parser *s, const char *token, size_t len)
 {
-	const int at = find(s, word, len);
+	const int index = resolve_member(s, token, len);
 
-	if (at >= 0)
-		s->cut->dead[at] = true;
-	else if (at == EVERYBODY_ELSE)
-		complain(s, "name the members that die");
+	if (index >= 0)
+		s->faults->dead[index] = true;
+	else if (index == ALL_OTHERS)
+		set_error(s, "name the members that die");
 }
 
 /* Parse a one-way block, "a>b". */
-static void block(struct spec *s, const char *word, size_t len)
+static void parse_block(struct scenario_parser *s, const char *token, size_t len)
 {
-	const char *arrow = memchr(word, '>', len);
-	const int from = find(s, word, (size_t)(arrow - word));
-	const int to = find(s, arrow + 1, len - (size_t)(arrow + 1 - word));
+	const char *arrow = memchr(token, '>', len);
+	const int from = resolve_member(s, token, (size_t)(arrow - token));
+	const int to = resolve_member(s, arrow + 1, len - (size_t)(arrow + 1 - token));
 
-	if (from == NOBODY || to == NOBODY)
+	if (from == NO_MEMBER || to == NO_MEMBER)
 		return;
-	for (int i = 0; i < (int)s->q->n; i++) {
-		for (int j = 0; j < (int)s->q->n; j++) {
-			if (i != j && (from == i || (from == EVERYBODY_ELSE && i != to)) &&
-			    (to == j || (to == EVERYBODY_ELSE && j != from)))
-				s->cut->blocked[i][j] = true;
+	for (int i = 0; i < (int)s->input->n; i++) {
+		for (int j = 0; j < (int)s->input->n; j++) {
+			if (i != j && (from == i || (from == ALL_OTHERS && i != to)) &&
+			    (to == j || (to == ALL_OTHERS && j != from)))
+				s->faults->blocked[i][j] = true;
 		}
 	}
 }
 
-static void split(struct spec *s, const int side[MEMBERS_MAX])
+static void apply_partition(struct scenario_parser *s, const int side[MEMBERS_MAX])
 {
-	for (size_t i = 0; i < s->q->n; i++) {
-		if (side[i] == NO_SIDE && !s->cut->dead[i]) {
-			complain(
+	for (size_t i = 0; i < s->input->n; i++) {
+		if (side[i] == NO_SIDE && !s->faults->dead[i]) {
+			set_error(
 			    s,
 			    "%.100s is on no side: name it too, or end the last side with \"*\" "
 			    "for all others",
-			    s->q->members[i].name);
+			    s->input->members[i].name);
 			return;
 		}
-		for (size_t j = 0; j < s->q->n; j++)
-			s->cut->blocked[i][j] |=
+		for (size_t j = 0; j < s->input->n; j++)
+			s->faults->blocked[i][j] |=
 			    side[i] != side[j] && side[i] != NO_SIDE && side[j] != NO_SIDE;
 	}
 }
 
 /* Parse a partition, such as "a,b|c". */
-static void sides(struct spec *s, const char *text, size_t len)
+static void parse_partition(struct scenario_parser *s, const char *text, size_t len)
 {
 	int side[MEMBERS_MAX];
-	int rest = NO_SIDE;
-	int now = 0;
+	int wildcard_side = NO_SIDE;
+	int current_side = 0;
 
 	memset(side, 0xff, sizeof side);
-	for (size_t at = 0; at <= len && s->ok;) {
+	for (size_t pos = 0; pos <= len && s->ok;) {
 		size_t n = 0;
-		int who;
+		int member;
 
-		while (at + n < len && text[at + n] != ',' && text[at + n] != '|')
+		while (pos + n < len && text[pos + n] != ',' && text[pos + n] != '|')
 			n++;
-		if (n > 0 && text[at] == '-') {
-			kill(s, text + at + 1, n - 1);
+		if (n > 0 && text[pos] == '-') {
+			parse_crash(s, text + pos + 1, n - 1);
 		} else {
-			who = find(s, text + at, n);
-			if (who == EVERYBODY_ELSE)
-				rest = now;
-			else if (who >= 0 && side[who] != NO_SIDE && side[who] != now)
-				complain(s, "%.100s is on two sides", s->q->members[who].name);
-			else if (who >= 0)
-				side[who] = now;
+			member = resolve_member(s, text + pos, n);
+			if (member == ALL_OTHERS)
+				wildcard_side = current_side;
+			else if (member >= 0 && side[member] != NO_SIDE &&
+			         side[member] != current_side)
+				set_error(s, "%.100s is on two sides",
+				          s->input->members[member].name);
+			else if (member >= 0)
+				side[member] = current_side;
 		}
-		now += at + n < len && text[at + n] == '|';
-		at += n + 1;
+		current_side += pos + n < len && text[pos + n] == '|';
+		pos += n + 1;
 	}
-	for (size_t i = 0; i < s->q->n && rest != NO_SIDE; i++)
-		side[i] = side[i] == NO_SIDE ? rest : side[i];
+	for (size_t i = 0; i < s->input->n && wildcard_side != NO_SIDE; i++)
+		side[i] = side[i] == NO_SIDE ? wildcard_side : side[i];
 	if (s->ok)
-		split(s, side);
+		apply_partition(s, side);
 }
 
 /* Parse a comma-separated list of one-way blocks and crashes, such as "a>b,-c". */
-static void list(struct spec *s, const char *text, size_t len)
+static void parse_fault_list(struct scenario_parser *s, const char *text, size_t len)
 {
-	for (size_t at = 0; at <= len && s->ok;) {
+	for (size_t pos = 0; pos <= len && s->ok;) {
 		size_t n = 0;
 
-		while (at + n < len && text[at + n] != ',')
+		while (pos + n < len && text[pos + n] != ',')
 			n++;
-		if (n > 0 && text[at] == '-')
-			kill(s, text + at + 1, n - 1);
-		else if (memchr(text + at, '>', n) != NULL)
-			block(s, text + at, n);
+		if (n > 0 && text[pos] == '-')
+			parse_crash(s, text + pos + 1, n - 1);
+		else if (memchr(text + pos, '>', n) != NULL)
+			parse_block(s, text + pos, n);
 		else
-			complain(
+			set_error(
 			    s, "\"%.*s\": say a,b|c for two sides, a>b for one way, -c for a death",
 			    (int)(len < 200 ? len : 200), text);
-		at += n + 1;
+		pos += n + 1;
 	}
 }
 
-enum status whatif_parse(const struct whatif_question *q, const char *text, struct whatif_cut *ret,
-                         char why[WHATIF_TEXT_MAX])
+enum status whatif_parse(const struct whatif_input *input, const char *text,
+                         struct whatif_faults *ret, char error[WHATIF_TEXT_MAX])
 {
-	struct whatif_cut cut = {{false}, {{false}}};
-	struct spec s = {.q = q, .cut = &cut, .why = why, .ok = true};
+	struct whatif_faults faults = {{false}, {{false}}};
+	struct scenario_parser s = {.input = input, .faults = &faults, .error = error, .ok = true};
 	size_t clauses = 0;
 
 	while (s.ok) {
@@ -208,16 +212,16 @@ enum status whatif_parse(const struct whatif_question *q, const char *text, stru
 		if (n == 0)
 			break;
 		if (memchr(text, '|', n) != NULL)
-			sides(&s, text, n);
+			parse_partition(&s, text, n);
 		else
-			list(&s, text, n);
+			parse_fault_list(&s, text, n);
 		clauses++;
 		text += n;
 	}
 	if (clauses == 0)
-		complain(&s, "say a,b|c for two sides, a>b for one way, -c for a death");
+		set_error(&s, "say a,b|c for two sides, a>b for one way, -c for a death");
 	if (!s.ok)
 		return ST_INVALID;
-	*ret = cut;
+	*ret = faults;
 	return ST_OK;
 }

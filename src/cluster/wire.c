@@ -18,47 +18,47 @@ uint64_t wire_name_hash(const char *name)
 
 /* --- Encoding -------------------------------------------------------------------------------- */
 
-void wire_put_head(struct buf *b, const struct wire_head *head)
+void wire_put_header(struct buf *b, const struct wire_header *header)
 {
 	buf_u8(b, WIRE_VERSION);
-	buf_u8(b, (uint8_t)head->type);
-	buf_u8(b, (uint8_t)head->identity);
-	buf_u64(b, head->cluster_id);
-	buf_u64(b, head->raft_id);
-	buf_u64(b, head->boot);
-	buf_u64(b, head->run);
+	buf_u8(b, (uint8_t)header->type);
+	buf_u8(b, (uint8_t)header->identity);
+	buf_u64(b, header->cluster_id);
+	buf_u64(b, header->raft_id);
+	buf_u64(b, header->boot_count);
+	buf_u64(b, header->run_id);
 }
 
 static void put_row(struct buf *b, const struct wire_row *row, size_t n)
 {
-	uint8_t *at;
+	uint8_t *dst;
 
 	buf_u32(b, row->age_ms);
 	if (row->age_ms == WIRE_AGE_UNKNOWN)
 		return;
 	buf_u64(b, row->version);
-	at = buf_extend(b, n * sizeof(uint32_t));
-	for (size_t i = 0; at != NULL && i < n; i++) {
+	dst = buf_extend(b, n * sizeof(uint32_t));
+	for (size_t i = 0; dst != NULL && i < n; i++) {
 		/* The top bit is the up flag. The rest holds the age, which needs at most 22
 		 * bits. */
 		const uint32_t wire =
 		    htobe32((uint32_t)row->edges[i].up << 31 | row->edges[i].age_ms);
 
 		assert(row->edges[i].age_ms <= ROW_AGE_MAX_MS);
-		memcpy(at + i * sizeof wire, &wire, sizeof wire);
+		memcpy(dst + i * sizeof wire, &wire, sizeof wire);
 	}
 }
 
 void wire_put_heartbeat(struct buf *b, const struct wire_heartbeat *heartbeat)
 {
 	assert(heartbeat->sent_us > 0 && heartbeat->n <= MEMBERS_MAX);
-	buf_u8(b, heartbeat->ask);
+	buf_u8(b, heartbeat->reply_requested);
 	buf_u8(b, (uint8_t)heartbeat->state);
 	buf_u8(b, heartbeat->started);
 	buf_u8(b, (uint8_t)heartbeat->role);
 	buf_u64(b, (uint64_t)heartbeat->sent_us);
 	buf_u64(b, (uint64_t)heartbeat->echo_us);
-	buf_u64(b, (uint64_t)heartbeat->held_us);
+	buf_u64(b, (uint64_t)heartbeat->echo_delay_us);
 	buf_u64(b, heartbeat->term);
 	buf_u64(b, heartbeat->leader_id);
 	buf_u64(b, heartbeat->commit);
@@ -70,10 +70,10 @@ void wire_put_heartbeat(struct buf *b, const struct wire_heartbeat *heartbeat)
 	buf_u64(b, heartbeat->view_hash);
 	buf_u8(b, (uint8_t)heartbeat->n);
 	for (size_t i = 0; i < heartbeat->n; i++)
-		buf_u64(b, heartbeat->names[i]);
+		buf_u64(b, heartbeat->name_hashes[i]);
 	for (size_t i = 0; i < heartbeat->n; i++)
 		put_row(b, &heartbeat->rows[i], heartbeat->n);
-	buf_u8(b, heartbeat->disk_short);
+	buf_u8(b, heartbeat->disk_unwritable);
 	buf_u64(b, (uint64_t)heartbeat->wall_us);
 }
 
@@ -84,20 +84,20 @@ void wire_put_hello(struct buf *b, const struct wire_hello *hello)
 	buf_u8(b, (uint8_t)hello->n);
 	for (size_t i = 0; i < hello->n; i++)
 		buf_text16(b, hello->names[i]);
-	buf_u32(b, hello->takes);
-	buf_u32(b, hello->state);
-	buf_u8(b, hello->regrowing ? 1 : 0);
+	buf_u32(b, hello->max_state_version);
+	buf_u32(b, hello->state_version);
+	buf_u8(b, hello->recovering ? 1 : 0);
 }
 
-void wire_put_found(struct buf *b, const struct wire_found *found)
+void wire_put_bootstrap(struct buf *b, const struct wire_bootstrap *bootstrap)
 {
-	assert(found->n > 0 && found->n <= MEMBERS_MAX);
-	buf_u64(b, found->cluster_id);
-	buf_u32(b, found->promise_max_ms);
-	buf_u8(b, (uint8_t)found->n);
-	for (size_t i = 0; i < found->n; i++) {
-		buf_text16(b, found->members[i].name);
-		buf_u64(b, found->members[i].raft_id);
+	assert(bootstrap->n > 0 && bootstrap->n <= MEMBERS_MAX);
+	buf_u64(b, bootstrap->cluster_id);
+	buf_u32(b, bootstrap->promise_max_ms);
+	buf_u8(b, (uint8_t)bootstrap->n);
+	for (size_t i = 0; i < bootstrap->n; i++) {
+		buf_text16(b, bootstrap->members[i].name);
+		buf_u64(b, bootstrap->members[i].raft_id);
 	}
 }
 
@@ -110,15 +110,15 @@ void wire_put_join(struct buf *b, const struct wire_join *join)
 void wire_put_outdated(struct buf *b, const struct wire_outdated *outdated)
 {
 	buf_u64(b, outdated->raft_id);
-	buf_u64(b, outdated->boot);
-	buf_u64(b, outdated->run);
+	buf_u64(b, outdated->boot_count);
+	buf_u64(b, outdated->run_id);
 	buf_u64(b, outdated->stored);
 }
 
 /* --- Decoding -------------------------------------------------------------------------------- */
 
 /* Decode a byte that must be less than count: a boolean, an enum or a length. */
-static enum status get_below(struct cursor *c, unsigned count, unsigned *ret)
+static enum status get_u8_below(struct cursor *c, unsigned count, unsigned *ret)
 {
 	uint8_t byte;
 
@@ -133,7 +133,7 @@ static enum status get_count(struct cursor *c, size_t *ret)
 {
 	unsigned n;
 
-	if (get_below(c, MEMBERS_MAX + 1, &n) != ST_OK || n == 0)
+	if (get_u8_below(c, MEMBERS_MAX + 1, &n) != ST_OK || n == 0)
 		return ST_MALFORMED;
 	*ret = n;
 	return ST_OK;
@@ -156,14 +156,14 @@ static enum status get_name(struct cursor *c, char *ret)
 	return ST_OK;
 }
 
-static enum status get_end(const struct cursor *c)
+static enum status expect_end(const struct cursor *c)
 {
 	return c->left == 0 ? ST_OK : ST_MALFORMED;
 }
 
-enum status wire_get_head(struct cursor *c, struct wire_head *ret)
+enum status wire_get_header(struct cursor *c, struct wire_header *ret)
 {
-	struct wire_head head;
+	struct wire_header header;
 	uint8_t version;
 	unsigned type;
 	unsigned identity;
@@ -172,17 +172,17 @@ enum status wire_get_head(struct cursor *c, struct wire_head *ret)
 		return ST_MALFORMED;
 	if (version != WIRE_VERSION)
 		return version != 0 ? ST_UNSUPPORTED : ST_MALFORMED;
-	if (get_below(c, WIRE_ENDED + 1, &type) != ST_OK || type == 0 ||
-	    get_below(c, IDENTITY_ADMITTED + 1, &identity) != ST_OK ||
-	    cursor_u64(c, &head.cluster_id) != ST_OK || cursor_u64(c, &head.raft_id) != ST_OK ||
-	    cursor_u64(c, &head.boot) != ST_OK || cursor_u64(c, &head.run) != ST_OK)
+	if (get_u8_below(c, WIRE_PROCESS_EXIT + 1, &type) != ST_OK || type == 0 ||
+	    get_u8_below(c, IDENTITY_ADMITTED + 1, &identity) != ST_OK ||
+	    cursor_u64(c, &header.cluster_id) != ST_OK || cursor_u64(c, &header.raft_id) != ST_OK ||
+	    cursor_u64(c, &header.boot_count) != ST_OK || cursor_u64(c, &header.run_id) != ST_OK)
 		return ST_MALFORMED;
-	head.type = (enum wire_type)type;
-	head.identity = (enum identity_state)identity;
+	header.type = (enum wire_type)type;
+	header.identity = (enum identity_state)identity;
 	/* A Raft ID is never 0, and the cluster ID is 0 if and only if the node is empty. */
-	if (head.raft_id == 0 || (head.identity == IDENTITY_EMPTY) != (head.cluster_id == 0))
+	if (header.raft_id == 0 || (header.identity == IDENTITY_EMPTY) != (header.cluster_id == 0))
 		return ST_MALFORMED;
-	*ret = head;
+	*ret = header;
 	return ST_OK;
 }
 
@@ -210,7 +210,7 @@ static enum status get_matrix(struct cursor *c, struct wire_heartbeat *ret)
 	if (get_count(c, &ret->n) != ST_OK)
 		return ST_MALFORMED;
 	for (size_t i = 0; i < ret->n; i++) {
-		if (cursor_u64(c, &ret->names[i]) != ST_OK)
+		if (cursor_u64(c, &ret->name_hashes[i]) != ST_OK)
 			return ST_MALFORMED;
 	}
 	memset(ret->rows, 0, ret->n * sizeof ret->rows[0]);
@@ -221,7 +221,7 @@ static enum status get_matrix(struct cursor *c, struct wire_heartbeat *ret)
 	return ST_OK;
 }
 
-static enum status get_consensus(struct cursor *c, struct wire_heartbeat *ret)
+static enum status get_raft_fields(struct cursor *c, struct wire_heartbeat *ret)
 {
 	if (cursor_u64(c, &ret->term) != ST_OK || cursor_u64(c, &ret->leader_id) != ST_OK ||
 	    cursor_u64(c, &ret->commit) != ST_OK || cursor_u64(c, &ret->applied) != ST_OK ||
@@ -235,26 +235,29 @@ static enum status get_consensus(struct cursor *c, struct wire_heartbeat *ret)
 enum status wire_get_heartbeat(struct cursor *c, struct wire_heartbeat *ret)
 {
 	struct wire_heartbeat heartbeat;
-	unsigned ask;
+	unsigned reply_requested;
 	unsigned state;
 	unsigned started;
 	unsigned role;
-	unsigned disk_short;
+	unsigned disk_unwritable;
 
 	memset(&heartbeat, 0, offsetof(struct wire_heartbeat, rows));
-	if (get_below(c, 2, &ask) != ST_OK || get_below(c, CLUSTER_STATES, &state) != ST_OK ||
-	    get_below(c, 2, &started) != ST_OK || get_below(c, ROLE_LEADER + 1, &role) != ST_OK ||
+	if (get_u8_below(c, 2, &reply_requested) != ST_OK ||
+	    get_u8_below(c, CLUSTER_STATE_COUNT, &state) != ST_OK ||
+	    get_u8_below(c, 2, &started) != ST_OK ||
+	    get_u8_below(c, ROLE_LEADER + 1, &role) != ST_OK ||
 	    get_time(c, &heartbeat.sent_us) != ST_OK || get_time(c, &heartbeat.echo_us) != ST_OK ||
-	    get_time(c, &heartbeat.held_us) != ST_OK || get_consensus(c, &heartbeat) != ST_OK ||
-	    get_matrix(c, &heartbeat) != ST_OK || get_below(c, 2, &disk_short) != ST_OK ||
-	    get_time(c, &heartbeat.wall_us) != ST_OK || get_end(c) != ST_OK ||
+	    get_time(c, &heartbeat.echo_delay_us) != ST_OK ||
+	    get_raft_fields(c, &heartbeat) != ST_OK || get_matrix(c, &heartbeat) != ST_OK ||
+	    get_u8_below(c, 2, &disk_unwritable) != ST_OK ||
+	    get_time(c, &heartbeat.wall_us) != ST_OK || expect_end(c) != ST_OK ||
 	    heartbeat.sent_us == 0)
 		return ST_MALFORMED;
-	heartbeat.ask = ask;
+	heartbeat.reply_requested = reply_requested;
 	heartbeat.state = (enum cluster_state)state;
 	heartbeat.started = started;
 	heartbeat.role = (enum raft_role)role;
-	heartbeat.disk_short = disk_short;
+	heartbeat.disk_unwritable = disk_unwritable;
 	/* Copy only the rows in use, usually a small part of the struct. */
 	memcpy(ret, &heartbeat,
 	       offsetof(struct wire_heartbeat, rows) + heartbeat.n * sizeof heartbeat.rows[0]);
@@ -264,7 +267,7 @@ enum status wire_get_heartbeat(struct cursor *c, struct wire_heartbeat *ret)
 enum status wire_get_hello(struct cursor *c, struct wire_hello *ret)
 {
 	struct wire_hello hello;
-	uint8_t regrowing = 0;
+	uint8_t recovering = 0;
 
 	memset(&hello, 0, sizeof hello);
 	if (cursor_u32(c, &hello.promise_max_ms) != ST_OK || get_count(c, &hello.n) != ST_OK)
@@ -275,32 +278,32 @@ enum status wire_get_hello(struct cursor *c, struct wire_hello *ret)
 	}
 	/* Early releases omit the version fields. Ignore any fields that later releases append. */
 	if (c->left > 0 &&
-	    (cursor_u32(c, &hello.takes) != ST_OK || cursor_u32(c, &hello.state) != ST_OK ||
-	     cursor_u8(c, &regrowing) != ST_OK))
+	    (cursor_u32(c, &hello.max_state_version) != ST_OK ||
+	     cursor_u32(c, &hello.state_version) != ST_OK || cursor_u8(c, &recovering) != ST_OK))
 		return ST_MALFORMED;
-	hello.regrowing = regrowing != 0;
+	hello.recovering = recovering != 0;
 	*ret = hello;
 	return ST_OK;
 }
 
-enum status wire_get_found(struct cursor *c, struct wire_found *ret)
+enum status wire_get_bootstrap(struct cursor *c, struct wire_bootstrap *ret)
 {
-	struct wire_found found;
+	struct wire_bootstrap bootstrap;
 
-	memset(&found, 0, sizeof found);
-	if (cursor_u64(c, &found.cluster_id) != ST_OK || found.cluster_id == 0 ||
-	    cursor_u32(c, &found.promise_max_ms) != ST_OK || found.promise_max_ms == 0 ||
-	    get_count(c, &found.n) != ST_OK)
+	memset(&bootstrap, 0, sizeof bootstrap);
+	if (cursor_u64(c, &bootstrap.cluster_id) != ST_OK || bootstrap.cluster_id == 0 ||
+	    cursor_u32(c, &bootstrap.promise_max_ms) != ST_OK || bootstrap.promise_max_ms == 0 ||
+	    get_count(c, &bootstrap.n) != ST_OK)
 		return ST_MALFORMED;
-	for (size_t i = 0; i < found.n; i++) {
-		if (get_name(c, found.members[i].name) != ST_OK ||
-		    cursor_u64(c, &found.members[i].raft_id) != ST_OK ||
-		    found.members[i].raft_id == 0)
+	for (size_t i = 0; i < bootstrap.n; i++) {
+		if (get_name(c, bootstrap.members[i].name) != ST_OK ||
+		    cursor_u64(c, &bootstrap.members[i].raft_id) != ST_OK ||
+		    bootstrap.members[i].raft_id == 0)
 			return ST_MALFORMED;
 	}
-	if (get_end(c) != ST_OK)
+	if (expect_end(c) != ST_OK)
 		return ST_MALFORMED;
-	*ret = found;
+	*ret = bootstrap;
 	return ST_OK;
 }
 
@@ -310,7 +313,7 @@ enum status wire_get_join(struct cursor *c, struct wire_join *ret)
 
 	if (cursor_u64(c, &join.raft_id) != ST_OK || join.raft_id == 0 ||
 	    cursor_u32(c, &join.promise_max_ms) != ST_OK || join.promise_max_ms == 0 ||
-	    get_end(c) != ST_OK)
+	    expect_end(c) != ST_OK)
 		return ST_MALFORMED;
 	*ret = join;
 	return ST_OK;
@@ -321,8 +324,9 @@ enum status wire_get_outdated(struct cursor *c, struct wire_outdated *ret)
 	struct wire_outdated outdated;
 
 	if (cursor_u64(c, &outdated.raft_id) != ST_OK || outdated.raft_id == 0 ||
-	    cursor_u64(c, &outdated.boot) != ST_OK || cursor_u64(c, &outdated.run) != ST_OK ||
-	    cursor_u64(c, &outdated.stored) != ST_OK || get_end(c) != ST_OK)
+	    cursor_u64(c, &outdated.boot_count) != ST_OK ||
+	    cursor_u64(c, &outdated.run_id) != ST_OK || cursor_u64(c, &outdated.stored) != ST_OK ||
+	    expect_end(c) != ST_OK)
 		return ST_MALFORMED;
 	*ret = outdated;
 	return ST_OK;
@@ -344,9 +348,9 @@ void wire_put_removed(struct buf *b, const struct wire_removed *removed)
 	buf_u64(b, removed->commit);
 }
 
-void wire_put_petition(struct buf *b, const struct wire_petition *petition)
+void wire_put_membership_request(struct buf *b, const struct wire_membership_request *request)
 {
-	buf_u8(b, petition->voter ? 1 : 0);
+	buf_u8(b, request->voter ? 1 : 0);
 }
 
 enum status wire_get_roster(struct cursor *c, struct wire_roster *ret)
@@ -360,7 +364,7 @@ enum status wire_get_roster(struct cursor *c, struct wire_roster *ret)
 		if (get_name(c, roster.names[i]) != ST_OK)
 			return ST_MALFORMED;
 	}
-	if (get_end(c) != ST_OK)
+	if (expect_end(c) != ST_OK)
 		return ST_MALFORMED;
 	*ret = roster;
 	return ST_OK;
@@ -371,17 +375,17 @@ enum status wire_get_removed(struct cursor *c, struct wire_removed *ret)
 	struct wire_removed removed;
 
 	if (cursor_u64(c, &removed.raft_id) != ST_OK || removed.raft_id == 0 ||
-	    cursor_u64(c, &removed.commit) != ST_OK || get_end(c) != ST_OK)
+	    cursor_u64(c, &removed.commit) != ST_OK || expect_end(c) != ST_OK)
 		return ST_MALFORMED;
 	*ret = removed;
 	return ST_OK;
 }
 
-enum status wire_get_petition(struct cursor *c, struct wire_petition *ret)
+enum status wire_get_membership_request(struct cursor *c, struct wire_membership_request *ret)
 {
 	unsigned voter;
 
-	if (get_below(c, 2, &voter) != ST_OK || get_end(c) != ST_OK)
+	if (get_u8_below(c, 2, &voter) != ST_OK || expect_end(c) != ST_OK)
 		return ST_MALFORMED;
 	ret->voter = voter;
 	return ST_OK;
@@ -390,43 +394,44 @@ enum status wire_get_petition(struct cursor *c, struct wire_petition *ret)
 /* --- Crash detection messages ---------------------------------------------------------------- */
 
 /* Width of an encoded endpoint: a 32-bit address and a 16-bit port. */
-#define END_BITS 48
+#define ENDPOINT_BITS 48
 
-void wire_put_ends(struct buf *b, const struct wire_ends *ends)
+void wire_put_endpoints(struct buf *b, const struct wire_endpoints *endpoints)
 {
-	buf_u64(b, ends->own);
-	buf_u64(b, ends->other);
+	buf_u64(b, endpoints->local);
+	buf_u64(b, endpoints->remote);
 }
 
-void wire_put_ended(struct buf *b, const struct wire_ended *ended)
+void wire_put_process_exit(struct buf *b, const struct wire_process_exit *exited)
 {
-	buf_u64(b, ended->raft_id);
-	buf_u64(b, ended->run);
+	buf_u64(b, exited->raft_id);
+	buf_u64(b, exited->run_id);
 }
 
-static bool is_end(uint64_t end)
+static bool is_valid_endpoint(uint64_t endpoint)
 {
-	return end != 0 && end >> END_BITS == 0;
+	return endpoint != 0 && endpoint >> ENDPOINT_BITS == 0;
 }
 
-enum status wire_get_ends(struct cursor *c, struct wire_ends *ret)
+enum status wire_get_endpoints(struct cursor *c, struct wire_endpoints *ret)
 {
-	struct wire_ends ends;
+	struct wire_endpoints endpoints;
 
-	if (cursor_u64(c, &ends.own) != ST_OK || cursor_u64(c, &ends.other) != ST_OK ||
-	    !is_end(ends.own) || !is_end(ends.other) || get_end(c) != ST_OK)
+	if (cursor_u64(c, &endpoints.local) != ST_OK || cursor_u64(c, &endpoints.remote) != ST_OK ||
+	    !is_valid_endpoint(endpoints.local) || !is_valid_endpoint(endpoints.remote) ||
+	    expect_end(c) != ST_OK)
 		return ST_MALFORMED;
-	*ret = ends;
+	*ret = endpoints;
 	return ST_OK;
 }
 
-enum status wire_get_ended(struct cursor *c, struct wire_ended *ret)
+enum status wire_get_process_exit(struct cursor *c, struct wire_process_exit *ret)
 {
-	struct wire_ended ended;
+	struct wire_process_exit exited;
 
-	if (cursor_u64(c, &ended.raft_id) != ST_OK || ended.raft_id == 0 ||
-	    cursor_u64(c, &ended.run) != ST_OK || ended.run == 0 || get_end(c) != ST_OK)
+	if (cursor_u64(c, &exited.raft_id) != ST_OK || exited.raft_id == 0 ||
+	    cursor_u64(c, &exited.run_id) != ST_OK || exited.run_id == 0 || expect_end(c) != ST_OK)
 		return ST_MALFORMED;
-	*ret = ended;
+	*ret = exited;
 	return ST_OK;
 }

@@ -24,25 +24,25 @@ enum { WIRE_VERSION = 2 };
 #define WIRE_AGE_UNKNOWN UINT32_MAX
 
 enum wire_type {
-	WIRE_HEARTBEAT = 1, /* promise, lease, confirmation round and reachability */
-	WIRE_HELLO = 2,     /* the members that the sender expects at bootstrap */
-	WIRE_FOUND = 3,     /* the initial cluster configuration */
-	WIRE_JOIN = 4,      /* the leader admits the receiver to the cluster */
-	WIRE_OUTDATED = 5,  /* the receiver's disk has reverted to an older state */
-	WIRE_ROSTER = 6,    /* the current members, sent to an empty node */
-	WIRE_REMOVED = 7,   /* the receiver was removed from the cluster */
-	WIRE_PETITION = 8,  /* an empty node requests to join */
-	WIRE_ENDS = 9,      /* the link's socket addresses, as the sender sees them */
-	WIRE_ENDED = 10,    /* a member's host reported that its process exited */
+	WIRE_HEARTBEAT = 1,          /* promise, lease, confirmation round and reachability */
+	WIRE_HELLO = 2,              /* the members that the sender expects at bootstrap */
+	WIRE_BOOTSTRAP = 3,          /* the initial cluster configuration */
+	WIRE_JOIN = 4,               /* the leader admits the receiver to the cluster */
+	WIRE_OUTDATED = 5,           /* the receiver's disk has reverted to an older state */
+	WIRE_ROSTER = 6,             /* the current members, sent to an empty node */
+	WIRE_REMOVED = 7,            /* the receiver was removed from the cluster */
+	WIRE_MEMBERSHIP_REQUEST = 8, /* an empty node requests to join */
+	WIRE_ENDPOINTS = 9,          /* the link's socket addresses, as the sender sees them */
+	WIRE_PROCESS_EXIT = 10,      /* a member's host reported that its process exited */
 };
 
 /* Header of every cluster message. Gives the message type and identifies the sender. */
-struct wire_head {
+struct wire_header {
 	enum wire_type type;
-	uint64_t cluster_id;          /* 0 while identity is IDENTITY_EMPTY */
-	uint64_t raft_id;             /* identifies the sender's incarnation; never 0 */
-	uint64_t boot;                /* the sender's persistent start counter */
-	uint64_t run;                 /* random per process; distinguishes starts with equal counters */
+	uint64_t cluster_id; /* 0 while identity is IDENTITY_EMPTY */
+	uint64_t raft_id;    /* identifies the sender's incarnation; never 0 */
+	uint64_t boot_count; /* the sender's persistent start counter */
+	uint64_t run_id;     /* random per process; distinguishes starts with equal counters */
 	enum identity_state identity; /* IDENTITY_EMPTY until bootstrapped or admitted */
 };
 
@@ -54,7 +54,7 @@ struct wire_edge {
 
 /* One row of the reachability matrix: the peers from which one member receives heartbeats. */
 struct wire_row {
-	uint32_t age_ms;  /* time since that member reported the row, or WIRE_AGE_UNKNOWN */
+	uint32_t age_ms; /* time since that member reported the row, or WIRE_AGE_UNKNOWN */
 	/* that member's send time, so that relaying cannot make a row newer */
 	uint64_t version;
 	struct wire_edge edges[MEMBERS_MAX];
@@ -63,12 +63,12 @@ struct wire_row {
 /* Body of the periodic heartbeat between nodes. Used for failure detection, clock offset estimation
  * and the leader lease. */
 struct wire_heartbeat {
-	bool ask;                 /* the receiver should reply immediately */
+	bool reply_requested;     /* the receiver should reply immediately */
 	enum cluster_state state; /* the sender's lifecycle state */
 	int64_t sent_us;          /* send time on the sender's monotonic clock; > 0 */
-	int64_t echo_us; /* latest sent_us received on this link, or 0 if none */
-	int64_t held_us; /* time since the echoed heartbeat arrived */
-	int64_t wall_us; /* the sender's wall clock at sent_us, or 0 if not reported */
+	int64_t echo_us;          /* latest sent_us received on this link, or 0 if none */
+	int64_t echo_delay_us;    /* time since the echoed heartbeat arrived */
+	int64_t wall_us;          /* the sender's wall clock at sent_us, or 0 if not reported */
 
 	bool started; /* Raft is running; if not, the Raft fields below are zero */
 	enum raft_role role;
@@ -77,15 +77,15 @@ struct wire_heartbeat {
 	uint64_t commit;
 	uint64_t applied;
 	uint64_t last_stored;
-	bool disk_short;       /* the sender's disk is low on space, missing or stalled */
+	bool disk_unwritable; /* the sender's disk is low on space, missing or stalled */
 	/* latest confirmation round started (leader) or seen (follower) this term */
 	uint64_t round;
 	int64_t promise_us;    /* follower only: how long it will reject other candidates */
 	int64_t lease_left_us; /* leader only: remaining lease time; <= 0 if it has no lease */
 
-	uint64_t view_hash;          /* hash of the set of nodes that are reachable for the sender */
-	size_t n;                    /* number of members in the matrix */
-	uint64_t names[MEMBERS_MAX]; /* wire_name_hash() of each member's name */
+	uint64_t view_hash; /* hash of the set of nodes that are reachable for the sender */
+	size_t n;           /* number of members in the matrix */
+	uint64_t name_hashes[MEMBERS_MAX]; /* wire_name_hash() of each member's name */
 	struct wire_row rows[MEMBERS_MAX];
 };
 
@@ -95,13 +95,13 @@ struct wire_hello {
 	uint32_t promise_max_ms; /* the sender's configured maximum promise duration */
 	size_t n;                /* number of expected members, including the sender */
 	char names[MEMBERS_MAX][NODE_NAME_MAX];
-	uint32_t takes; /* highest supported state version; 0 from early releases */
-	uint32_t state; /* its cluster's current state version, or 0 if it has no state */
-	bool regrowing; /* its cluster was recovered and is not yet back to full size */
+	uint32_t max_state_version; /* highest supported state version; 0 from early releases */
+	uint32_t state_version; /* its cluster's current state version, or 0 if it has no state */
+	bool recovering;        /* its cluster was recovered and is not yet back to full size */
 };
 
 /* Body of a bootstrap message: the ID and initial members of a new cluster. */
-struct wire_found {
+struct wire_bootstrap {
 	uint64_t cluster_id;
 	uint32_t promise_max_ms;
 	size_t n;
@@ -120,10 +120,10 @@ struct wire_join {
 /* Body of a message telling the receiver that its data directory is older than the state it
  * reported earlier. */
 struct wire_outdated {
-	uint64_t raft_id; /* the receiver's Raft ID */
-	uint64_t boot;    /* highest start counter that the receiver has announced */
-	uint64_t run;     /* the process that announced it, or 0 if unknown */
-	uint64_t stored;  /* committed index that the receiver is known to have persisted */
+	uint64_t raft_id;    /* the receiver's Raft ID */
+	uint64_t boot_count; /* highest start counter that the receiver has announced */
+	uint64_t run_id;     /* the process that announced it, or 0 if unknown */
+	uint64_t stored;     /* committed index that the receiver is known to have persisted */
 };
 
 /* Body of a message that lists the current members for a node that has not joined yet. */
@@ -139,21 +139,21 @@ struct wire_removed {
 };
 
 /* Body of a request to join the cluster, sent by a node with an empty data directory. */
-struct wire_petition {
+struct wire_membership_request {
 	bool voter; /* join as a voter rather than as a standby */
 };
 
 /* The socket addresses of a link as the sender sees them. The receiver compares them with its own
  * to detect a proxy or NAT between the nodes. */
-struct wire_ends {
-	uint64_t own;   /* the sender's address and port, encoded as in struct link_ends */
-	uint64_t other; /* the receiver's address and port */
+struct wire_endpoints {
+	uint64_t local;  /* the sender's address and port, encoded as in struct link_endpoints */
+	uint64_t remote; /* the receiver's address and port */
 };
 
 /* Body of a message reporting that a member's process is known to have exited. */
-struct wire_ended {
+struct wire_process_exit {
 	uint64_t raft_id; /* the member's Raft ID */
-	uint64_t run;     /* random ID of the process that exited */
+	uint64_t run_id;  /* random ID of the process that exited */
 };
 
 /* Return the 64-bit FNV-1a hash of a node name, which identifies the node in heartbeats. */
@@ -161,30 +161,31 @@ uint64_t wire_name_hash(const char *name);
 
 /* Encoders for cluster messages. Each appends to b; a message is a header followed by one body.
  * Check buf_status() afterwards for errors. */
-void wire_put_head(struct buf *b, const struct wire_head *head);
+void wire_put_header(struct buf *b, const struct wire_header *header);
 void wire_put_heartbeat(struct buf *b, const struct wire_heartbeat *heartbeat);
 void wire_put_hello(struct buf *b, const struct wire_hello *hello);
-void wire_put_found(struct buf *b, const struct wire_found *found);
+void wire_put_bootstrap(struct buf *b, const struct wire_bootstrap *bootstrap);
 void wire_put_join(struct buf *b, const struct wire_join *join);
 void wire_put_outdated(struct buf *b, const struct wire_outdated *outdated);
 void wire_put_roster(struct buf *b, const struct wire_roster *roster);
 void wire_put_removed(struct buf *b, const struct wire_removed *removed);
-void wire_put_petition(struct buf *b, const struct wire_petition *petition);
-void wire_put_ends(struct buf *b, const struct wire_ends *ends);
-void wire_put_ended(struct buf *b, const struct wire_ended *ended);
+void wire_put_membership_request(struct buf *b, const struct wire_membership_request *request);
+void wire_put_endpoints(struct buf *b, const struct wire_endpoints *endpoints);
+void wire_put_process_exit(struct buf *b, const struct wire_process_exit *exited);
 
 /* Each returns ST_OK or ST_MALFORMED; the head also ST_UNSUPPORTED (another format). Bodies
  * must use up the cursor. */
-CHECKED enum status wire_get_head(struct cursor *c, struct wire_head *ret);
+CHECKED enum status wire_get_header(struct cursor *c, struct wire_header *ret);
 CHECKED enum status wire_get_heartbeat(struct cursor *c, struct wire_heartbeat *ret);
 CHECKED enum status wire_get_hello(struct cursor *c, struct wire_hello *ret);
-CHECKED enum status wire_get_found(struct cursor *c, struct wire_found *ret);
+CHECKED enum status wire_get_bootstrap(struct cursor *c, struct wire_bootstrap *ret);
 CHECKED enum status wire_get_join(struct cursor *c, struct wire_join *ret);
 CHECKED enum status wire_get_outdated(struct cursor *c, struct wire_outdated *ret);
 CHECKED enum status wire_get_roster(struct cursor *c, struct wire_roster *ret);
 CHECKED enum status wire_get_removed(struct cursor *c, struct wire_removed *ret);
-CHECKED enum status wire_get_petition(struct cursor *c, struct wire_petition *ret);
-CHECKED enum status wire_get_ends(struct cursor *c, struct wire_ends *ret);
-CHECKED enum status wire_get_ended(struct cursor *c, struct wire_ended *ret);
+CHECKED enum status wire_get_membership_request(struct cursor *c,
+                                                struct wire_membership_request *ret);
+CHECKED enum status wire_get_endpoints(struct cursor *c, struct wire_endpoints *ret);
+CHECKED enum status wire_get_process_exit(struct cursor *c, struct wire_process_exit *ret);
 
 #endif

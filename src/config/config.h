@@ -22,23 +22,23 @@
 
 /* How the leader serves reads: after a quorum confirms its leadership, or directly while it holds a
  * lease. */
-enum config_reads { READS_CONFIRMED, READS_LEASE };
+enum config_read_mode { READS_CONFIRMED, READS_LEASE };
 
 /* What a node does if its data on disk is corrupt: rejoin the cluster without it, or exit. */
-enum config_damaged { DAMAGED_REJOIN, DAMAGED_STOP };
+enum config_damage_policy { DAMAGED_REJOIN, DAMAGED_STOP };
 enum config_log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
 
 /* The effective settings of a node. The suffix of a duration field gives its unit. */
 struct node_config {
-	char node_name[NODE_NAME_MAX];          /* name@host */
-	bool short_names;                       /* the host part has no dot, as with Erlang's -sname */
-	char cookie[CONFIG_COOKIE_MAX];         /* the cluster's shared secret; never print it */
+	char node_name[NODE_NAME_MAX];  /* name@host */
+	bool short_names;               /* the host part has no dot, as with Erlang's -sname */
+	char cookie[CONFIG_COOKIE_MAX]; /* the cluster's shared secret; never print it */
 	char seeds[MEMBERS_MAX][NODE_NAME_MAX]; /* seed_nodes without duplicates */
 	size_t n_seeds;
 	char expected[MEMBERS_MAX][NODE_NAME_MAX]; /* seeds and this node, sorted by name */
 	size_t n_expected;
 	uint32_t quorum_size; /* cluster size; 1 if neither this nor seed_nodes is set */
-	bool alone;           /* single-node cluster without fault tolerance */
+	bool standalone;      /* single-node cluster without fault tolerance */
 	int64_t shutdown_delay_ms;
 	bool force_shutdown;
 	int64_t standby_after_ms; /* 0 disables automatic standby promotion */
@@ -54,19 +54,20 @@ struct node_config {
 	char dist_interface[CONFIG_ADDRESS_MAX];   /* listen address, or "" for all */
 	uint32_t client_port;                      /* client channel port; 0 disables it */
 	char client_interface[CONFIG_ADDRESS_MAX]; /* listen address, or "" for all */
-	uint32_t http_port;                        /* MCP, metrics and health checks; 0 disables HTTP */
-	char http_interface[CONFIG_ADDRESS_MAX];   /* listen address, or "" for all */
-	uint32_t http_connections;                 /* limit on non-evictable requests and streams */
-	bool metrics_network;                      /* export the kernel's network counters in /metrics */
+	uint32_t http_port; /* MCP, metrics and health checks; 0 disables HTTP */
+	char http_interface[CONFIG_ADDRESS_MAX]; /* listen address, or "" for all */
+	uint32_t http_max_connections;           /* limit on non-evictable requests and streams */
+	bool metrics_network; /* export the kernel's network counters in /metrics */
 	uint32_t dist_listen_min;
 	uint32_t dist_listen_max;
 	uint32_t epmd_port;
 	uint32_t heartbeat_ms;
 	uint32_t detection_ms;
-	uint32_t member_silence_ms;
-	uint32_t election_ms; /* election timeout, lower bound */
-	uint32_t
-	    election_max_ms; /* Upper bound of the adaptive base election timeout. libraft picks a timeout in [base, 2 * base), so no promise lasts longer than twice this value. */
+	uint32_t peer_idle_timeout_ms;
+	uint32_t election_ms;     /* election timeout, lower bound */
+	uint32_t election_max_ms; /* Upper bound of the adaptive base election timeout. libraft
+	                             picks a timeout in [base, 2 * base), so no promise lasts longer
+	                             than twice this value. */
 	uint32_t lease_guard_ms;
 	uint32_t request_timeout_ms;
 	uint32_t reads;       /* enum config_read_mode */
@@ -74,23 +75,23 @@ struct node_config {
 	uint32_t snapshot_threshold;
 	uint32_t snapshot_trailing;
 	/* 0 disables automatic checks, even after a partition heals */
-	int64_t audit_interval_ms;
+	int64_t consistency_check_interval_ms;
 	int64_t scrub_interval_ms;         /* 0 disables scrubbing */
 	uint32_t state_version_max;        /* highest state version this node accepts */
-	int64_t hung_after_ms;             /* /livez fails if the event loop stalls this long */
-	int64_t session_bytes;             /* size limit per session; the leader's value applies */
-	int64_t value_bytes;               /* size limit per stored value; the leader's value applies */
-	uint32_t principal_sessions;       /* limit per principal; the leader's value applies */
-	char mcp_file[CONFIG_PATH_MAX];    /* tool, resource and prompt definitions, or "" */
-	char mcp_config[CONFIG_PATH_MAX];  /* upstream definitions, or "" */
-	char mcp_skills[CONFIG_PATH_MAX];  /* skills directory, or "" */
-	char runbooks[CONFIG_PATH_MAX];    /* bundled skills, or "" outside a release */
-	bool mcp_operator;                 /* expose read-only admin tools to MCP clients */
-	bool mcp_operator_changes;         /* expose admin tools that modify the cluster */
-	bool mcp_open;                     /* accept remote clients without a token */
-	char mcp_token[CONFIG_COOKIE_MAX]; /* required bearer token, or "" */
-	char mcp_hosts[CONFIG_PATH_MAX];   /* Host and Origin names besides localhost */
-	int64_t mcp_session_ms;            /* 0 means that sessions never expire */
+	int64_t liveness_stall_timeout_ms; /* /livez fails if the event loop stalls this long */
+	int64_t session_bytes_max;         /* size limit per session; the leader's value applies */
+	int64_t value_bytes_max; /* size limit per stored value; the leader's value applies */
+	uint32_t principal_sessions_max;      /* limit per principal; the leader's value applies */
+	char mcp_tools_file[CONFIG_PATH_MAX]; /* tool, resource and prompt definitions, or "" */
+	char mcp_servers_file[CONFIG_PATH_MAX];  /* upstream definitions, or "" */
+	char mcp_skills[CONFIG_PATH_MAX];        /* skills directory, or "" */
+	char runbooks_dir[CONFIG_PATH_MAX];      /* bundled skills, or "" outside a release */
+	bool mcp_admin_tools;                    /* expose read-only admin tools to MCP clients */
+	bool mcp_admin_tools_write;              /* expose admin tools that modify the cluster */
+	bool mcp_allow_anonymous;                /* accept remote clients without a token */
+	char mcp_token[CONFIG_COOKIE_MAX];       /* required bearer token, or "" */
+	char mcp_allowed_hosts[CONFIG_PATH_MAX]; /* Host and Origin names besides localhost */
+	int64_t mcp_session_idle_timeout_ms;     /* 0 means that sessions never expire */
 
 	/* The node belongs to `erlmcp serve` or `erlmcp stdio`: it listens on loopback only and
 	 * serves the user who started it. Deliberately not a configuration key. */
@@ -130,7 +131,7 @@ struct config_key {
 	int64_t min;                /* lower bound, in ms for durations and bytes for sizes */
 	int64_t max;                /* upper bound, or the buffer size for CONFIG_STRING */
 	const char *const *choices; /* NULL-terminated values of a CONFIG_ENUM */
-	const char *initial;        /* default as text, or NULL if it is derived */
+	const char *default_value;  /* default as text, or NULL if it is derived */
 	const char *env;            /* environment variable, or NULL */
 	const char *flag;           /* dedicated vm.args flag such as "-setcookie", or NULL */
 	const char *kernel;         /* parameter of Erlang's kernel application, or NULL */
@@ -155,12 +156,12 @@ struct config_diagnostic {
 /* The source and location that supplied a setting's value. */
 struct config_origin {
 	enum config_source source;
-	char where[CONFIG_WHERE_MAX]; /* "vm.args:12:9", "ERLMCP_QUORUM_SIZE", ... */
+	char location[CONFIG_LOCATION_MAX]; /* "vm.args:12:9", "ERLMCP_QUORUM_SIZE", ... */
 };
 
 /* Host name and address lookups used by config_load(). Tests substitute their own
  * implementation. */
-struct config_host {
+struct config_host_ops {
 	void *arg;
 	/* Write this machine's host name, which may be unqualified, to ret. */
 	enum status (*hostname)(void *arg, char *ret, size_t cap);
@@ -171,7 +172,7 @@ struct config_host {
 };
 
 /* Host name and address lookups backed by the operating system. */
-extern const struct config_host config_host_system;
+extern const struct config_host_ops config_host_system;
 
 /* The files, environment and options that config_load() reads. All pointers are borrowed. */
 struct config_input {
@@ -182,7 +183,7 @@ struct config_input {
 	char *const *options;     /* --name VALUE or --name=VALUE */
 	size_t n_options;
 	bool create_cookie; /* create ~/.erlang.cookie if it is missing */
-	const struct config_host *host;
+	const struct config_host_ops *host;
 };
 
 /* The result of config_load(): effective values, their origins and any diagnostics. Release it with
@@ -236,6 +237,6 @@ const char *config_severity_name(enum config_severity severity);
 
 /* Return true if s is a valid node name (name@host). Otherwise set *reason to a description of the
  * violated rule. */
-bool config_is_node_name(const char *s, const char **why);
+bool config_is_node_name(const char *s, const char **reason);
 
 #endif

@@ -14,7 +14,7 @@
 
 enum { COOKIE_LETTERS = 20 }; /* same length as Erlang generates; 94 bits */
 
-static const char *home_of(const struct config_input *in)
+static const char *home_directory(const struct config_input *in)
 {
 	const char *home = config_getenv(in, "HOME");
 	const struct passwd *entry;
@@ -42,34 +42,34 @@ static bool random_letters(char *ret, size_t n)
 
 /* Create the cookie file with a random value. On failure, remove any partial file and return false
  * with errno set. */
-static bool make_cookie(const char *path, char *ret)
+static bool create_cookie_file(const char *path, char *ret)
 {
 	const int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0400);
 	char text[COOKIE_LETTERS + 1];
-	bool done;
-	int saved;
+	bool ok;
+	int saved_errno;
 
 	if (fd < 0)
 		return false;
-	done = random_letters(text, COOKIE_LETTERS) &&
-	       durable_write(fd, text, COOKIE_LETTERS) == ST_OK && fsync(fd) == 0;
-	saved = errno;
+	ok = random_letters(text, COOKIE_LETTERS) &&
+	     file_write_all(fd, text, COOKIE_LETTERS) == ST_OK && fsync(fd) == 0;
+	saved_errno = errno;
 	close(fd);
-	if (!done) {
+	if (!ok) {
 		(void)unlink(path);
-		errno = saved;
+		errno = saved_errno;
 		return false;
 	}
 	memcpy(ret, text, sizeof text);
 	return true;
 }
 
-static void remember(struct config *c, const char *path)
+static void set_cookie_origin(struct config *c, const char *path)
 {
-	const int k = config_find("cookie", 6);
+	const int k = config_find_key("cookie", 6);
 
 	c->origins[k].source = SOURCE_DERIVED;
-	config_put(c->origins[k].where, sizeof c->origins[k].where, "%s", path);
+	config_snprintf(c->origins[k].location, sizeof c->origins[k].location, "%s", path);
 }
 
 static void read_cookie(struct config *c, const char *path, const struct stat *info)
@@ -78,18 +78,18 @@ static void read_cookie(struct config *c, const char *path, const struct stat *i
 	size_t len;
 
 	if ((info->st_mode & (S_IRWXG | S_IRWXO)) != 0) {
-		config_say(c, DIAGNOSTIC_ERROR,
-		           "%s may be read by others than its owner: chmod 400 %s", path, path);
+		config_report(c, DIAGNOSTIC_ERROR,
+		              "%s may be read by others than its owner: chmod 400 %s", path, path);
 		return;
 	}
 	buf_init(&file, (size_t)CONFIG_COOKIE_MAX * 2);
 	if (config_read_file(path, &file) != ST_OK || buf_text(&file) == NULL) {
-		config_say(c, DIAGNOSTIC_ERROR, "%s cannot be read: set ERLANG_COOKIE instead",
-		           path);
+		config_report(c, DIAGNOSTIC_ERROR, "%s cannot be read: set ERLANG_COOKIE instead",
+		              path);
 	} else {
 		len = strcspn((const char *)file.base, "\r\n");
 		if (len == 0 || len >= CONFIG_COOKIE_MAX || strlen((const char *)file.base) < len) {
-			config_say(
+			config_report(
 			    c, DIAGNOSTIC_ERROR,
 			    "%s must hold one line of 1 to 255 characters; write one, or set "
 			    "ERLANG_COOKIE",
@@ -97,57 +97,58 @@ static void read_cookie(struct config *c, const char *path, const struct stat *i
 		} else {
 			memcpy(c->values.cookie, file.base, len);
 			c->values.cookie[len] = '\0';
-			remember(c, path);
+			set_cookie_origin(c, path);
 		}
 		explicit_bzero(file.base, file.len);
 	}
 	buf_close(&file);
 }
 
-void config_find_cookie(const struct config_input *in, struct config *c)
+void config_load_cookie(const struct config_input *in, struct config *c)
 {
-	const char *home = home_of(in);
+	const char *home = home_directory(in);
 	char path[CONFIG_PATH_MAX];
 	struct stat info;
 
 	if (home == NULL) {
-		config_say(c, in->create_cookie ? DIAGNOSTIC_ERROR : DIAGNOSTIC_NOTE,
-		           "no cookie: neither ERLANG_COOKIE nor a home directory; set "
-		           "ERLANG_COOKIE");
+		config_report(c, in->create_cookie ? DIAGNOSTIC_ERROR : DIAGNOSTIC_NOTE,
+		              "no cookie: neither ERLANG_COOKIE nor a home directory; set "
+		              "ERLANG_COOKIE");
 		return;
 	}
-	config_put(path, sizeof path, "%s/.erlang.cookie", home);
+	config_snprintf(path, sizeof path, "%s/.erlang.cookie", home);
 	if (stat(path, &info) == 0) {
 		read_cookie(c, path, &info);
 		return;
 	}
 	if (!in->create_cookie)
 		return;
-	if (make_cookie(path, c->values.cookie)) {
-		remember(c, path);
-		config_say(
+	if (create_cookie_file(path, c->values.cookie)) {
+		set_cookie_origin(c, path);
+		config_report(
 		    c, DIAGNOSTIC_NOTE,
 		    "made %s with a random cookie: give every node and tool the same one, or "
 		    "set ERLANG_COOKIE",
 		    path);
 	} else {
-		config_say(c, DIAGNOSTIC_ERROR,
-		           "no cookie, and %s cannot be made: %s; set ERLANG_COOKIE", path,
-		           strerror(errno));
+		config_report(c, DIAGNOSTIC_ERROR,
+		              "no cookie, and %s cannot be made: %s; set ERLANG_COOKIE", path,
+		              strerror(errno));
 	}
 }
 
 void config_check_cookie(struct config *c)
 {
-	const struct config_origin *origin = &c->origins[config_find("cookie", 6)];
+	const struct config_origin *origin = &c->origins[config_find_key("cookie", 6)];
 	const size_t len = strlen(c->values.cookie);
 	const char *last = &c->values.cookie[len == 0 ? 0 : len - 1];
 
 	if (*last == '\0' || strchr(" \t\r\n", *last) == NULL)
 		return;
-	config_say(c, DIAGNOSTIC_WARNING,
-	           "cookie (%s): it ends with a %s, which counts: a node that has the cookie "
-	           "without it is refused. Take it away, unless all nodes have it",
-	           origin->where[0] == '\0' ? config_source_name(origin->source) : origin->where,
-	           *last == '\r' || *last == '\n' ? "line end" : "blank");
+	config_report(c, DIAGNOSTIC_WARNING,
+	              "cookie (%s): it ends with a %s, which counts: a node that has the cookie "
+	              "without it is refused. Take it away, unless all nodes have it",
+	              origin->location[0] == '\0' ? config_source_name(origin->source)
+	                                          : origin->location,
+	              *last == '\r' || *last == '\n' ? "line end" : "blank");
 }

@@ -6,19 +6,20 @@
 
 /* Add a printf-formatted diagnostic to c. Diagnostics beyond CONFIG_DIAGNOSTICS_MAX are counted but
  * not stored. */
-void config_say(struct config *c, enum config_severity severity, const char *fmt, ...) PRINTF(3, 4);
+void config_report(struct config *c, enum config_severity severity, const char *fmt, ...)
+    PRINTF(3, 4);
 
 /* Like snprintf(), for locations and messages that may be silently truncated. */
-void config_put(char *ret, size_t cap, const char *fmt, ...) PRINTF(3, 4);
+void config_snprintf(char *ret, size_t cap, const char *fmt, ...) PRINTF(3, 4);
 
 /* Return the index in config_keys of the named setting, or -1 if it is unknown. Dashes in name
  * match underscores. */
-int config_find(const char *name, size_t len);
+int config_find_key(const char *name, size_t len);
 
 /* Parse text into the key's field in values. On failure, write the violated rule and the fix to
  * reason. */
 CHECKED enum status config_parse(const struct config_key *key, const char *text,
-                                 struct node_config *values, char *why, size_t why_cap);
+                                 struct node_config *values, char *reason, size_t reason_cap);
 
 /* Append the key's value to b in configuration syntax. Secrets are not redacted. */
 void config_format(const struct config_key *key, const struct node_config *values, struct buf *b);
@@ -26,7 +27,7 @@ void config_format(const struct config_key *key, const struct node_config *value
 /* Set config_keys[k] from text and record its origin. An invalid value adds an error diagnostic and
  * keeps the old value. Does nothing if the current value comes from a source of higher
  * precedence. */
-void config_set(struct config *c, size_t k, enum config_source source, const char *where,
+void config_set(struct config *c, size_t k, enum config_source source, const char *location,
                 const char *text);
 
 /* Apply the settings in sys.config to c. Returns ST_OK or ST_NOMEM; all other problems are reported
@@ -46,7 +47,7 @@ void config_from_options(const struct config_input *in, struct config *c);
 
 /* Read ~/.erlang.cookie into c, creating the file if it is missing and in->create_cookie is set.
  * Failures are reported as diagnostics. */
-void config_find_cookie(const struct config_input *in, struct config *c);
+void config_load_cookie(const struct config_input *in, struct config *c);
 /* Add a warning if the cookie ends with whitespace, which is easy to overlook. */
 void config_check_cookie(struct config *c);
 

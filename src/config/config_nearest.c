@@ -25,7 +25,7 @@ const char *config_nearest_key(const char *word)
 {
 	char name[SPELLING_WORD_MAX + 1];
 
-	config_put(name, sizeof name, "%s", word);
+	config_snprintf(name, sizeof name, "%s", word);
 	for (char *c = name; *c != '\0'; c++) {
 		if (*c == '-')
 			*c = '_';

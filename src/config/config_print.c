@@ -7,7 +7,7 @@
 #include "base/json_text.h"
 #include "config/config_internal.h"
 
-enum { NAME_WIDTH = 19, WRAP = 80, FINGERPRINT_ROUNDS = 50000 };
+enum { NAME_WIDTH = 19, WRAP_COLUMNS = 80, FINGERPRINT_ROUNDS = 50000 };
 
 static const char *const source_names[] = {
     [SOURCE_DEFAULT] = "default",         [SOURCE_DERIVED] = "derived",
@@ -44,7 +44,7 @@ static uint16_t fingerprint(const struct config_key *key, const char *secret)
 	return (uint16_t)(bits[0] << 8 | bits[1]);
 }
 
-static void value_text(const struct config_key *key, const struct config *c, struct buf *b)
+static void append_value(const struct config_key *key, const struct config *c, struct buf *b)
 {
 	if (key->secret && secret_at(key, c)[0] == '\0')
 		buf_printf(b, "(not set)");
@@ -62,10 +62,10 @@ void config_print(const struct config *c, struct buf *b)
 		size_t width;
 
 		buf_printf(b, "%-*s = ", NAME_WIDTH, config_keys[i].name);
-		value_text(&config_keys[i], c, b);
+		append_value(&config_keys[i], c, b);
 		width = b->len - start;
 		buf_printf(b, "%*s(%s)\n", width < 44 ? (int)(45 - width) : 1, "",
-		           o->where[0] == '\0' ? source_names[o->source] : o->where);
+		           o->location[0] == '\0' ? source_names[o->source] : o->location);
 	}
 }
 
@@ -119,23 +119,23 @@ void config_print_json(const struct config *c, struct buf *b)
 			(void)json_object_set_new(
 			    j, "set", json_boolean(secret_at(&config_keys[i], c)[0] != '\0'));
 		(void)json_object_set_new(j, "source", json_string(source_names[o->source]));
-		(void)json_object_set_new(j, "where",
-		                          o->where[0] == '\0' ? json_null() : json_text(o->where));
+		(void)json_object_set_new(
+		    j, "where", o->location[0] == '\0' ? json_null() : json_text(o->location));
 		buf_printf(b, "%s\n  \"%s\":", i == 0 ? "" : ",", config_keys[i].name);
-		json_put(b, j);
+		json_write(b, j);
 	}
 	buf_printf(b, "\n},\"diagnostics\":[");
 	for (size_t i = 0; i < c->n_diagnostics; i++) {
 		const struct config_diagnostic *d = &c->diagnostics[i];
 
 		buf_printf(b, "%s\n  ", i == 0 ? "" : ",");
-		json_put(b, json_pack("{s:s, s:o}", "severity", config_severity_name(d->severity),
-		                      "text", json_text(d->text)));
+		json_write(b, json_pack("{s:s, s:o}", "severity", config_severity_name(d->severity),
+		                        "text", json_text(d->text)));
 	}
 	buf_printf(b, "]}\n");
 }
 
-static void type_text(const struct config_key *key, struct buf *b)
+static void append_type(const struct config_key *key, struct buf *b)
 {
 	switch (key->type) {
 	case CONFIG_BOOL:
@@ -173,13 +173,13 @@ static void type_text(const struct config_key *key, struct buf *b)
 }
 
 /* Append text, indented and wrapped at WRAP_COLUMNS. */
-static void wrapped(const char *text, unsigned indent, struct buf *b)
+static void append_wrapped(const char *text, unsigned indent, struct buf *b)
 {
 	while (*text != '\0') {
 		size_t len = strlen(text);
 
-		if (len > WRAP - indent) {
-			len = WRAP - indent;
+		if (len > WRAP_COLUMNS - indent) {
+			len = WRAP_COLUMNS - indent;
 			while (len > 0 && text[len] != ' ')
 				len--;
 			if (len == 0)
@@ -192,30 +192,30 @@ static void wrapped(const char *text, unsigned indent, struct buf *b)
 	}
 }
 
-static void places(const struct config_key *key, const char *mark, struct buf *b)
+static void append_source_names(const struct config_key *key, const char *quote, struct buf *b)
 {
 	char dashed[64];
 
-	config_put(dashed, sizeof dashed, "%s", key->name);
+	config_snprintf(dashed, sizeof dashed, "%s", key->name);
 	for (char *c = dashed; *c != '\0'; c++) {
 		if (*c == '_')
 			*c = '-';
 	}
 	if (key->env != NULL)
-		buf_printf(b, "%s%s%s, ", mark, key->env, mark);
+		buf_printf(b, "%s%s%s, ", quote, key->env, quote);
 	if (key->kernel != NULL)
-		buf_printf(b, "%s-kernel %s%s, ", mark, key->kernel, mark);
+		buf_printf(b, "%s-kernel %s%s, ", quote, key->kernel, quote);
 	if (key->flag != NULL)
-		buf_printf(b, "%s%s%s, ", mark, key->flag, mark);
+		buf_printf(b, "%s%s%s, ", quote, key->flag, quote);
 	if (key->type == CONFIG_NODE)
-		buf_printf(b, "%s-sname%s, ", mark, mark);
+		buf_printf(b, "%s-sname%s, ", quote, quote);
 	if (key->no_option)
-		buf_printf(b, "%s-erlmcp %s%s", mark, key->name, mark);
+		buf_printf(b, "%s-erlmcp %s%s", quote, key->name, quote);
 	else
-		buf_printf(b, "%s--%s%s", mark, dashed, mark);
+		buf_printf(b, "%s--%s%s", quote, dashed, quote);
 }
 
-static const char head[] =
+static const char help_header[] =
     "Configuration of erlmcp, weakest source first: built-in default, sys.config,\n"
     "vm.args, environment, command line.\n"
     "  sys.config    [{erlmcp,[{KEY,Value}]}].  also {kernel,[{PARAMETER,Value}]}\n"
@@ -225,18 +225,19 @@ static const char head[] =
 
 void config_help(struct buf *b)
 {
-	buf_printf(b, "%s", head);
+	buf_printf(b, "%s", help_header);
 	for (size_t i = 0; i < config_n_keys; i++) {
 		const struct config_key *key = &config_keys[i];
 
 		buf_printf(b, "%s  (", key->name);
-		type_text(key, b);
-		buf_printf(b, ")%s%s\n    ",
-		           key->initial == NULL || key->initial[0] == '\0' ? "" : "  default ",
-		           key->initial == NULL ? "" : key->initial);
-		places(key, "", b);
+		append_type(key, b);
+		buf_printf(
+		    b, ")%s%s\n    ",
+		    key->default_value == NULL || key->default_value[0] == '\0' ? "" : "  default ",
+		    key->default_value == NULL ? "" : key->default_value);
+		append_source_names(key, "", b);
 		buf_u8(b, '\n');
-		wrapped(key->help, 4, b);
+		append_wrapped(key->help, 4, b);
 	}
 }
 
@@ -249,12 +250,13 @@ void config_help_json(struct buf *b)
 		const struct config_key *key = &config_keys[i];
 
 		buf_init(&text, CONFIG_TEXT_MAX);
-		type_text(key, &text);
+		append_type(key, &text);
 		buf_printf(b, "%s\n  ", i == 0 ? "" : ",");
-		json_put(b, json_pack("{s:s, s:s?, s:s?, s:s?, s:s?, s:s?, s:b, s:s}", "name",
-		                      key->name, "type", buf_text(&text), "default", key->initial,
-		                      "environment", key->env, "kernel", key->kernel, "flag",
-		                      key->flag, "option", !key->no_option, "help", key->help));
+		json_write(b, json_pack("{s:s, s:s?, s:s?, s:s?, s:s?, s:s?, s:b, s:s}", "name",
+		                        key->name, "type", buf_text(&text), "default",
+		                        key->default_value, "environment", key->env, "kernel",
+		                        key->kernel, "flag", key->flag, "option", !key->no_option,
+		                        "help", key->help));
 		buf_close(&text);
 	}
 	buf_printf(b, "\n]\n");
@@ -279,13 +281,13 @@ void config_help_markdown(struct buf *b)
 		const struct config_key *key = &config_keys[i];
 
 		buf_printf(b, "\n## %s\n\n", key->name);
-		wrapped(key->help, 0, b);
+		append_wrapped(key->help, 0, b);
 		buf_printf(b, "\n- Values: ");
-		type_text(key, b);
-		if (key->initial != NULL && key->initial[0] != '\0')
-			buf_printf(b, "\n- Default: `%s`", key->initial);
+		append_type(key, b);
+		if (key->default_value != NULL && key->default_value[0] != '\0')
+			buf_printf(b, "\n- Default: `%s`", key->default_value);
 		buf_printf(b, "\n- Set by: ");
-		places(key, "`", b);
+		append_source_names(key, "`", b);
 		buf_u8(b, '\n');
 	}
 }

@@ -37,13 +37,13 @@ enum status config_read_file(const char *path, struct buf *b)
 
 /* --- sys.config ------------------------------------------------------------------------------ */
 
-struct sys_config {
+struct sys_config_parser {
 	struct config *c;
 	struct arena arena;
 	const char *path;
 };
 
-static void item_text(const struct term *t, struct buf *b)
+static void append_item(const struct term *t, struct buf *b)
 {
 	char text[CONFIG_TEXT_MAX];
 	size_t len;
@@ -63,19 +63,19 @@ static bool is_text(const struct term *t)
 }
 
 /* Convert an Erlang term to the text that the same value would have in an environment variable. */
-static void value_text(const struct term *t, struct buf *b)
+static void append_value(const struct term *t, struct buf *b)
 {
 	if (!is_text(t) && term_type(t) == TERM_CONS && term_length(t) > 0) {
 		for (; term_type(t) == TERM_CONS; t = term_tail(t)) {
-			item_text(term_head(t), b);
+			append_item(term_head(t), b);
 			buf_printf(b, "%s", term_type(term_tail(t)) == TERM_CONS ? "," : "");
 		}
 		return;
 	}
-	item_text(t, b);
+	append_item(t, b);
 }
 
-static int kernel_key(const char *name)
+static int find_kernel_key(const char *name)
 {
 	for (size_t i = 0; i < config_n_keys; i++) {
 		if (config_keys[i].kernel != NULL && strcmp(config_keys[i].kernel, name) == 0)
@@ -84,68 +84,70 @@ static int kernel_key(const char *name)
 	return -1;
 }
 
-static void sys_config_pair(struct sys_config *s, const char *app, const struct term *pair)
+static void parse_setting(struct sys_config_parser *s, const char *app, const struct term *pair)
 {
 	const bool kernel = strcmp(app, "kernel") == 0;
 	struct buf text;
-	char where[CONFIG_WHERE_MAX];
+	char location[CONFIG_LOCATION_MAX];
 	const char *name;
-	const char *near;
+	const char *suggestion;
 	int k;
 
 	if (term_type(pair) != TERM_TUPLE || term_tuple_size(pair) != 2 ||
 	    term_type(term_element(pair, 0)) != TERM_ATOM) {
-		config_say(s->c, DIAGNOSTIC_ERROR,
-		           "%s: an entry of {%s,[...]} is no {key,Value} pair: write it as "
-		           "{quorum_size,3}",
-		           s->path, app);
+		config_report(s->c, DIAGNOSTIC_ERROR,
+		              "%s: an entry of {%s,[...]} is no {key,Value} pair: write it as "
+		              "{quorum_size,3}",
+		              s->path, app);
 		return;
 	}
 	name = term_atom_text(term_element(pair, 0));
-	k = kernel ? kernel_key(name) : config_find(name, strlen(name));
+	k = kernel ? find_kernel_key(name) : config_find_key(name, strlen(name));
 	if (k < 0) {
-		near = kernel ? config_nearest_kernel(name) : config_nearest_key(name);
-		config_say(s->c,
-		           kernel && near == NULL ? DIAGNOSTIC_NOTE : config_unknown_severity(name),
-		           "%s: {%s,[{%s,...}]} is not used here%s%s%s", s->path, app, name,
-		           near == NULL ? "" : "; was ", near == NULL ? "" : near,
-		           near == NULL ? "" : " meant?");
+		suggestion = kernel ? config_nearest_kernel(name) : config_nearest_key(name);
+		config_report(
+		    s->c,
+		    kernel && suggestion == NULL ? DIAGNOSTIC_NOTE : config_unknown_severity(name),
+		    "%s: {%s,[{%s,...}]} is not used here%s%s%s", s->path, app, name,
+		    suggestion == NULL ? "" : "; was ", suggestion == NULL ? "" : suggestion,
+		    suggestion == NULL ? "" : " meant?");
 		return;
 	}
 	buf_init(&text, CONFIG_TEXT_MAX);
-	value_text(term_element(pair, 1), &text);
-	config_put(where, sizeof where, "%s {%s,[{%s,...}]}", s->path, app, name);
+	append_value(term_element(pair, 1), &text);
+	config_snprintf(location, sizeof location, "%s {%s,[{%s,...}]}", s->path, app, name);
 	if (buf_status(&text) == ST_OK && buf_text(&text) != NULL)
-		config_set(s->c, (size_t)k, SOURCE_SYS_CONFIG, where, buf_text(&text));
+		config_set(s->c, (size_t)k, SOURCE_SYS_CONFIG, location, buf_text(&text));
 	else
-		config_say(s->c, DIAGNOSTIC_ERROR, "%s: the value is longer than %d bytes", where,
-		           CONFIG_TEXT_MAX);
+		config_report(s->c, DIAGNOSTIC_ERROR, "%s: the value is longer than %d bytes",
+		              location, CONFIG_TEXT_MAX);
 	buf_close(&text);
 }
 
-static void sys_config_app(struct sys_config *s, const struct term *t)
+static void parse_application(struct sys_config_parser *s, const struct term *t)
 {
 	const struct term *pairs;
 	const char *app;
 
 	if (term_type(t) != TERM_TUPLE || term_tuple_size(t) != 2 ||
 	    term_type(term_element(t, 0)) != TERM_ATOM || term_length(term_element(t, 1)) < 0) {
-		config_say(s->c, DIAGNOSTIC_ERROR,
-		           "%s: an entry is no {application,[{key,Value}]}: write it as "
-		           "[{erlmcp,[{quorum_size,3}]}].",
-		           s->path);
+		config_report(s->c, DIAGNOSTIC_ERROR,
+		              "%s: an entry is no {application,[{key,Value}]}: write it as "
+		              "[{erlmcp,[{quorum_size,3}]}].",
+		              s->path);
 		return;
 	}
 	app = term_atom_text(term_element(t, 0));
 	if (strcmp(app, "erlmcp") != 0 && strcmp(app, "kernel") != 0) {
-		config_say(s->c, DIAGNOSTIC_NOTE, "%s: settings of %s are not used", s->path, app);
+		config_report(s->c, DIAGNOSTIC_NOTE, "%s: settings of %s are not used", s->path,
+		              app);
 		return;
 	}
 	for (pairs = term_element(t, 1); term_type(pairs) == TERM_CONS; pairs = term_tail(pairs))
-		sys_config_pair(s, app, term_head(pairs));
+		parse_setting(s, app, term_head(pairs));
 }
 
-static enum status sys_config_text(struct sys_config *s, const struct buf *file)
+static enum status parse_sys_config(struct sys_config_parser *s, const struct buf *file)
 {
 	const struct term *list;
 	const char *message = "";
@@ -157,24 +159,25 @@ static enum status sys_config_text(struct sys_config *s, const struct buf *file)
 	if (st == ST_NOMEM)
 		return st;
 	if (st != ST_OK) {
-		config_say(s->c, DIAGNOSTIC_ERROR, "%s:%u:%u: %s", s->path, line, column, message);
+		config_report(s->c, DIAGNOSTIC_ERROR, "%s:%u:%u: %s", s->path, line, column,
+		              message);
 		return ST_OK;
 	}
 	if (term_length(list) != 1 || term_length(term_head(list)) < 0) {
-		config_say(s->c, DIAGNOSTIC_ERROR,
-		           "%s: must hold one list that ends with a dot: "
-		           "[{erlmcp,[{quorum_size,3}]}].",
-		           s->path);
+		config_report(s->c, DIAGNOSTIC_ERROR,
+		              "%s: must hold one list that ends with a dot: "
+		              "[{erlmcp,[{quorum_size,3}]}].",
+		              s->path);
 		return ST_OK;
 	}
 	for (list = term_head(list); term_type(list) == TERM_CONS; list = term_tail(list))
-		sys_config_app(s, term_head(list));
+		parse_application(s, term_head(list));
 	return ST_OK;
 }
 
 enum status config_from_sys_config(const struct config_input *in, struct config *c)
 {
-	struct sys_config s = {.c = c};
+	struct sys_config_parser s = {.c = c};
 	char path[CONFIG_PATH_MAX];
 	struct buf file;
 	enum status st;
@@ -182,19 +185,19 @@ enum status config_from_sys_config(const struct config_input *in, struct config 
 	if (in->sys_config == NULL && in->root == NULL)
 		return ST_OK;
 	if (in->sys_config != NULL)
-		config_put(path, sizeof path, "%s", in->sys_config);
+		config_snprintf(path, sizeof path, "%s", in->sys_config);
 	else
-		config_put(path, sizeof path, "%s/releases/" ERLMCP_VERSION "/sys.config",
-		           in->root);
+		config_snprintf(path, sizeof path, "%s/releases/" ERLMCP_VERSION "/sys.config",
+		                in->root);
 	s.path = path;
 	buf_init(&file, CONFIG_FILE_MAX);
 	arena_init(&s.arena, SYS_CONFIG_MEMORY);
 	st = config_read_file(path, &file);
 	if (st == ST_OK) {
-		st = sys_config_text(&s, &file);
+		st = parse_sys_config(&s, &file);
 	} else if (st != ST_NOMEM && (st != ST_NOT_FOUND || in->sys_config != NULL)) {
-		config_say(c, DIAGNOSTIC_ERROR, "%s cannot be read: %s", path,
-		           st == ST_IO ? strerror(errno) : status_text(st));
+		config_report(c, DIAGNOSTIC_ERROR, "%s cannot be read: %s", path,
+		              st == ST_IO ? strerror(errno) : status_text(st));
 		st = ST_OK;
 	} else if (st == ST_NOT_FOUND) {
 		st = ST_OK;
@@ -219,7 +222,7 @@ const char *config_getenv(const struct config_input *in, const char *name)
 
 /* Return true for ERLMCP_ variables that are not settings: those that the programs read directly,
  * and those that Kubernetes injects for a service named erlmcp. */
-static bool is_other_variable(const char *name)
+static bool is_reserved_variable(const char *name)
 {
 	static const char *const known[] = {"ERLMCP_ROOT", "ERLMCP_VM_ARGS", "ERLMCP_SYS_CONFIG",
 	                                    "ERLMCP_CONTAINER"};
@@ -231,11 +234,11 @@ static bool is_other_variable(const char *name)
 	return strncmp(name, "ERLMCP_SERVICE_", 15) == 0 || strncmp(name, "ERLMCP_PORT", 11) == 0;
 }
 
-static void check_variable(struct config *c, const char *entry)
+static void report_unknown_variable(struct config *c, const char *entry)
 {
 	const char *equals = strchr(entry, '=');
 	char name[64];
-	const char *near;
+	const char *suggestion;
 
 	if (strncmp(entry, "ERLMCP_", 7) != 0 || equals == NULL ||
 	    (size_t)(equals - entry) >= sizeof name)
@@ -246,18 +249,18 @@ static void check_variable(struct config *c, const char *entry)
 		if (config_keys[i].env != NULL && strcmp(config_keys[i].env, name) == 0)
 			return;
 	}
-	if (is_other_variable(name))
+	if (is_reserved_variable(name))
 		return;
-	near = config_nearest_env(name);
-	config_say(c, config_unknown_severity(name + strlen("ERLMCP_")),
-	           "environment variable %s is not known%s%s%s", name,
-	           near == NULL ? "; `erlmcp config --help` lists all" : "; was ",
-	           near == NULL ? "" : near, near == NULL ? "" : " meant?");
+	suggestion = config_nearest_env(name);
+	config_report(c, config_unknown_severity(name + strlen("ERLMCP_")),
+	              "environment variable %s is not known%s%s%s", name,
+	              suggestion == NULL ? "; `erlmcp config --help` lists all" : "; was ",
+	              suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : " meant?");
 }
 
 void config_from_environment(const struct config_input *in, struct config *c)
 {
-	char where[CONFIG_WHERE_MAX];
+	char location[CONFIG_LOCATION_MAX];
 
 	for (size_t i = 0; i < config_n_keys; i++) {
 		const char *value =
@@ -267,54 +270,56 @@ void config_from_environment(const struct config_input *in, struct config *c)
 		 * strings. */
 		if (value == NULL || value[0] == '\0')
 			continue;
-		config_put(where, sizeof where, "environment %s", config_keys[i].env);
-		config_set(c, i, SOURCE_ENVIRONMENT, where, value);
+		config_snprintf(location, sizeof location, "environment %s", config_keys[i].env);
+		config_set(c, i, SOURCE_ENVIRONMENT, location, value);
 	}
 	for (size_t i = 0; in->environment != NULL && in->environment[i] != NULL; i++)
-		check_variable(c, in->environment[i]);
+		report_unknown_variable(c, in->environment[i]);
 }
 
 /* --- Command line ---------------------------------------------------------------------------- */
 
 static void set_option(struct config *c, const char *name, size_t len, const char *value)
 {
-	const int k = config_find(name, len);
-	char where[CONFIG_WHERE_MAX];
+	const int k = config_find_key(name, len);
+	char location[CONFIG_LOCATION_MAX];
 	char word[64];
-	const char *near;
+	const char *suggestion;
 
-	config_put(word, sizeof word, "%.*s", (int)len, name);
+	config_snprintf(word, sizeof word, "%.*s", (int)len, name);
 	if (k < 0) {
-		near = config_nearest_key(word);
-		config_say(c, DIAGNOSTIC_ERROR, "option --%s is not known%s%s%s", word,
-		           near == NULL ? "; `erlmcp config --help` lists all" : "; was --",
-		           near == NULL ? "" : near, near == NULL ? "" : " meant?");
+		suggestion = config_nearest_key(word);
+		config_report(
+		    c, DIAGNOSTIC_ERROR, "option --%s is not known%s%s%s", word,
+		    suggestion == NULL ? "; `erlmcp config --help` lists all" : "; was --",
+		    suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : " meant?");
 	} else if (config_keys[k].no_option) {
-		config_say(c, DIAGNOSTIC_ERROR,
-		           "option --%s: a secret does not belong on the command line, where every "
-		           "user can read it; set %s in the environment instead",
-		           word, config_keys[k].env);
+		config_report(
+		    c, DIAGNOSTIC_ERROR,
+		    "option --%s: a secret does not belong on the command line, where every "
+		    "user can read it; set %s in the environment instead",
+		    word, config_keys[k].env);
 	} else if (value == NULL) {
-		config_say(c, DIAGNOSTIC_ERROR, "option --%s needs a value: --%s VALUE", word,
-		           word);
+		config_report(c, DIAGNOSTIC_ERROR, "option --%s needs a value: --%s VALUE", word,
+		              word);
 	} else {
-		config_put(where, sizeof where, "command line --%s", word);
-		config_set(c, (size_t)k, SOURCE_COMMAND_LINE, where, value);
+		config_snprintf(location, sizeof location, "command line --%s", word);
+		config_set(c, (size_t)k, SOURCE_COMMAND_LINE, location, value);
 	}
 }
 
 void config_from_options(const struct config_input *in, struct config *c)
 {
-	const size_t before = c->n_errors;
+	const size_t errors_before = c->n_errors;
 
 	for (size_t i = 0; i < in->n_options; i++) {
 		const char *option = in->options[i];
 		const char *equals = strchr(option, '=');
 
 		if (strncmp(option, "--", 2) != 0 || option[2] == '\0') {
-			config_say(c, DIAGNOSTIC_ERROR,
-			           "\"%.64s\" is no option: options are written --name VALUE",
-			           option);
+			config_report(c, DIAGNOSTIC_ERROR,
+			              "\"%.64s\" is no option: options are written --name VALUE",
+			              option);
 		} else if (equals != NULL) {
 			set_option(c, option + 2, (size_t)(equals - option) - 2, equals + 1);
 		} else {
@@ -323,5 +328,5 @@ void config_from_options(const struct config_input *in, struct config *c)
 			i++;
 		}
 	}
-	c->bad_options = c->n_errors > before;
+	c->bad_options = c->n_errors > errors_before;
 }

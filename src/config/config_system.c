@@ -32,36 +32,36 @@ static bool system_resolve(void *arg, const char *host, char *ret, size_t cap)
 	(void)arg;
 	if (getaddrinfo(host, NULL, &hints, &found) != 0)
 		return false;
-	first = address_from(found->ai_addr);
+	first = address_from_sockaddr(found->ai_addr);
 	freeaddrinfo(found);
 	address_text(&first, text);
-	config_put(ret, cap, "%s", text);
+	config_snprintf(ret, cap, "%s", text);
 	return true;
 }
 
 static bool system_is_local(void *arg, const char *address)
 {
-	struct ifaddrs *all;
-	union address wanted;
+	struct ifaddrs *interfaces;
+	union address target;
 	bool local;
 
 	(void)arg;
-	if (!address_parse(address, 0, &wanted))
+	if (!address_parse(address, 0, &target))
 		return false;
-	local = address_is_loopback(&wanted) || address_is_any(&wanted);
-	if (local || getifaddrs(&all) != 0)
+	local = address_is_loopback(&target) || address_is_any(&target);
+	if (local || getifaddrs(&interfaces) != 0)
 		return local;
-	for (const struct ifaddrs *i = all; i != NULL && !local; i = i->ifa_next) {
-		const union address own =
-		    i->ifa_addr == NULL ? (union address){0} : address_from(i->ifa_addr);
+	for (const struct ifaddrs *i = interfaces; i != NULL && !local; i = i->ifa_next) {
+		const union address interface_address =
+		    i->ifa_addr == NULL ? (union address){0} : address_from_sockaddr(i->ifa_addr);
 
-		local = address_is_same_host(&own, &wanted);
+		local = address_is_same_host(&interface_address, &target);
 	}
-	freeifaddrs(all);
+	freeifaddrs(interfaces);
 	return local;
 }
 
-const struct config_host config_host_system = {
+const struct config_host_ops config_host_system = {
     .hostname = system_hostname,
     .resolve = system_resolve,
     .is_local = system_is_local,

@@ -12,10 +12,10 @@
 struct field {
 	const struct config_key *key;
 	const char *text; /* text to parse */
-	void *at;         /* destination field within *values */
+	void *dest;       /* destination field within *values */
 	struct node_config *values;
-	char *why;
-	size_t why_cap;
+	char *error;
+	size_t error_cap;
 };
 
 struct unit {
@@ -23,24 +23,24 @@ struct unit {
 	int64_t factor;
 };
 
-static const struct unit durations[] = {{"", 1000},   {"ms", 1},      {"s", 1000},
-                                        {"m", 60000}, {"h", 3600000}, {NULL, 0}};
+static const struct unit duration_units[] = {{"", 1000},   {"ms", 1},      {"s", 1000},
+                                             {"m", 60000}, {"h", 3600000}, {NULL, 0}};
 enum { KIBI = 1 << 10, MEBI = 1 << 20, GIBI = 1 << 30 };
 
-static const struct unit sizes[] = {{"", 1}, {"K", KIBI}, {"M", MEBI}, {"G", GIBI}, {NULL, 0}};
-static const struct unit plain[] = {{"", 1}, {NULL, 0}};
+static const struct unit size_units[] = {{"", 1}, {"K", KIBI}, {"M", MEBI}, {"G", GIBI}, {NULL, 0}};
+static const struct unit no_units[] = {{"", 1}, {NULL, 0}};
 
-static enum status PRINTF(2, 3) broken(const struct field *f, const char *fmt, ...)
+static enum status PRINTF(2, 3) invalid_value(const struct field *f, const char *fmt, ...)
 {
 	va_list args;
 
 	va_start(args, fmt);
-	(void)vsnprintf(f->why, f->why_cap, fmt, args);
+	(void)vsnprintf(f->error, f->error_cap, fmt, args);
 	va_end(args);
 	return ST_INVALID;
 }
 
-static bool scaled(const char *text, const struct unit *units, int64_t *ret)
+static bool parse_with_unit(const char *text, const struct unit *units, int64_t *ret)
 {
 	char *end;
 	long long v;
@@ -63,12 +63,12 @@ static enum status parse_int(const struct field *f)
 	const char *unit = f->key->unit == NULL ? "" : f->key->unit;
 	int64_t v;
 
-	if (!scaled(f->text, plain, &v) || v < f->key->min || v > f->key->max)
-		return broken(f, "must be a whole number%s%s from %lld to %lld",
-		              unit[0] == '\0' ? "" : " of ",
-		              strcmp(unit, "port") == 0 ? "a port" : unit, (long long)f->key->min,
-		              (long long)f->key->max);
-	*(uint32_t *)f->at = (uint32_t)v;
+	if (!parse_with_unit(f->text, no_units, &v) || v < f->key->min || v > f->key->max)
+		return invalid_value(f, "must be a whole number%s%s from %lld to %lld",
+		                     unit[0] == '\0' ? "" : " of ",
+		                     strcmp(unit, "port") == 0 ? "a port" : unit,
+		                     (long long)f->key->min, (long long)f->key->max);
+	*(uint32_t *)f->dest = (uint32_t)v;
 	return ST_OK;
 }
 
@@ -76,12 +76,13 @@ static enum status parse_duration(const struct field *f)
 {
 	int64_t v;
 
-	if (!scaled(f->text, durations, &v) || v < f->key->min || v > f->key->max)
-		return broken(f,
-		              "must be a number of seconds from %lld to %lld, or a number with one "
-		              "of the units ms, s, m, h",
-		              (long long)f->key->min / 1000, (long long)f->key->max / 1000);
-	*(int64_t *)f->at = v;
+	if (!parse_with_unit(f->text, duration_units, &v) || v < f->key->min || v > f->key->max)
+		return invalid_value(
+		    f,
+		    "must be a number of seconds from %lld to %lld, or a number with one "
+		    "of the units ms, s, m, h",
+		    (long long)f->key->min / 1000, (long long)f->key->max / 1000);
+	*(int64_t *)f->dest = v;
 	return ST_OK;
 }
 
@@ -89,13 +90,13 @@ static enum status parse_size(const struct field *f)
 {
 	int64_t v;
 
-	if (!scaled(f->text, sizes, &v) || v < f->key->min || v > f->key->max)
-		return broken(
+	if (!parse_with_unit(f->text, size_units, &v) || v < f->key->min || v > f->key->max)
+		return invalid_value(
 		    f,
 		    "must be a number of bytes from %lld to %lld, or a number with one of "
 		    "the units K, M, G",
 		    (long long)f->key->min, (long long)f->key->max);
-	*(int64_t *)f->at = v;
+	*(int64_t *)f->dest = v;
 	return ST_OK;
 }
 
@@ -109,11 +110,11 @@ static enum status parse_bool(const struct field *f)
 
 	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
 		if (strcasecmp(f->text, words[i].text) == 0) {
-			*(bool *)f->at = words[i].value;
+			*(bool *)f->dest = words[i].value;
 			return ST_OK;
 		}
 	}
-	return broken(f, "must be true or false");
+	return invalid_value(f, "must be true or false");
 }
 
 static enum status parse_string(const struct field *f)
@@ -122,10 +123,10 @@ static enum status parse_string(const struct field *f)
 
 	assert(f->key->max > 1);
 	if (len == 0)
-		return broken(f, "must not be empty");
+		return invalid_value(f, "must not be empty");
 	if (len >= (size_t)f->key->max)
-		return broken(f, "must be shorter than %lld bytes", (long long)f->key->max);
-	memcpy(f->at, f->text, len + 1);
+		return invalid_value(f, "must be shorter than %lld bytes", (long long)f->key->max);
+	memcpy(f->dest, f->text, len + 1);
 	return ST_OK;
 }
 
@@ -135,39 +136,40 @@ static enum status parse_enum(const struct field *f)
 
 	for (uint32_t i = 0; f->key->choices[i] != NULL; i++) {
 		if (strcasecmp(f->text, f->key->choices[i]) == 0) {
-			*(uint32_t *)f->at = i;
+			*(uint32_t *)f->dest = i;
 			return ST_OK;
 		}
-		config_put(list + strlen(list), sizeof list - strlen(list), "%s%s",
-		           i == 0 ? "" : ", ", f->key->choices[i]);
+		config_snprintf(list + strlen(list), sizeof list - strlen(list), "%s%s",
+		                i == 0 ? "" : ", ", f->key->choices[i]);
 	}
-	return broken(f, "must be one of %s", list);
+	return invalid_value(f, "must be one of %s", list);
 }
 
-static bool name_byte(char c, const char *more)
+static bool is_name_char(char c, const char *extra_chars)
 {
-	return isalnum((unsigned char)c) || (c != '\0' && strchr(more, c) != NULL);
+	return isalnum((unsigned char)c) || (c != '\0' && strchr(extra_chars, c) != NULL);
 }
 
-bool config_is_node_name(const char *s, const char **why)
+bool config_is_node_name(const char *s, const char **reason)
 {
 	const char *at = strchr(s, '@');
 	const size_t len = strlen(s);
 
-	*why = "must be a node name such as erlmcp@host1.example.com: name, @, host";
+	*reason = "must be a node name such as erlmcp@host1.example.com: name, @, host";
 	if (at == NULL || at == s || at[1] == '\0' || strchr(at + 1, '@') != NULL)
 		return false;
-	*why = "must be shorter than 256 bytes";
+	*reason = "must be shorter than 256 bytes";
 	if (len >= NODE_NAME_MAX)
 		return false;
-	*why = "must have only letters, digits, _ and - before the @, and only letters, digits, ., "
-	       "_, - and : behind it";
+	*reason =
+	    "must have only letters, digits, _ and - before the @, and only letters, digits, ., "
+	    "_, - and : behind it";
 	for (const char *c = s; c < at; c++) {
-		if (!name_byte(*c, "_-"))
+		if (!is_name_char(*c, "_-"))
 			return false;
 	}
 	for (const char *c = at + 1; *c != '\0'; c++) {
-		if (!name_byte(*c, "._-:"))
+		if (!is_name_char(*c, "._-:"))
 			return false;
 	}
 	return true;
@@ -178,12 +180,12 @@ static enum status parse_node(const struct field *f)
 {
 	const bool bare = strchr(f->text, '@') == NULL;
 	char name[CONFIG_TEXT_MAX];
-	const char *why;
+	const char *reason;
 
-	config_put(name, sizeof name, "%s%s", f->text, bare ? "@host" : "");
-	if (!config_is_node_name(name, &why))
-		return broken(f, "%s", why);
-	memcpy(f->at, f->text, strlen(f->text) + 1);
+	config_snprintf(name, sizeof name, "%s%s", f->text, bare ? "@host" : "");
+	if (!config_is_node_name(name, &reason))
+		return invalid_value(f, "%s", reason);
+	memcpy(f->dest, f->text, strlen(f->text) + 1);
 	return ST_OK;
 }
 
@@ -198,14 +200,14 @@ static bool has_seed(const struct node_config *values, const char *name)
 
 static enum status add_seed(const struct field *f, const char *name)
 {
-	const char *why;
+	const char *reason;
 
-	if (!config_is_node_name(name, &why))
-		return broken(f, "holds \"%.64s\", which %s", name, why);
+	if (!config_is_node_name(name, &reason))
+		return invalid_value(f, "holds \"%.64s\", which %s", name, reason);
 	if (has_seed(f->values, name))
 		return ST_OK;
 	if (f->values->n_seeds == MEMBERS_MAX)
-		return broken(f, "must have at most %d different names", MEMBERS_MAX);
+		return invalid_value(f, "must have at most %d different names", MEMBERS_MAX);
 	memcpy(f->values->seeds[f->values->n_seeds++], name, strlen(name) + 1);
 	return ST_OK;
 }
@@ -225,28 +227,28 @@ static enum status split_nodes(const struct field *into, char *text)
 /* Parse a list of node names separated by commas or whitespace. Empty items are ignored. */
 static enum status parse_nodes(const struct field *f)
 {
-	struct node_config *fresh = calloc(1, sizeof *fresh);
+	struct node_config *parsed = calloc(1, sizeof *parsed);
 	char *copy = strdup(f->text);
 	struct field into = *f;
 	enum status st;
 
-	into.values = fresh;
-	if (fresh == NULL || copy == NULL) {
-		st = broken(f, "could not be read: %s", status_text(ST_NOMEM));
+	into.values = parsed;
+	if (parsed == NULL || copy == NULL) {
+		st = invalid_value(f, "could not be read: %s", status_text(ST_NOMEM));
 	} else {
 		st = split_nodes(&into, copy);
 		if (st == ST_OK) {
-			memcpy(f->values->seeds, fresh->seeds, sizeof fresh->seeds);
-			f->values->n_seeds = fresh->n_seeds;
+			memcpy(f->values->seeds, parsed->seeds, sizeof parsed->seeds);
+			f->values->n_seeds = parsed->n_seeds;
 		}
 	}
 	free(copy);
-	free(fresh);
+	free(parsed);
 	return st;
 }
 
 /* Parse a 16-bit integer in Erlang syntax (64768 or 16#fd00), skipping surrounding whitespace. */
-static bool tuple_part(const char **text, unsigned *ret)
+static bool parse_tuple_element(const char **text, unsigned *ret)
 {
 	static const char blanks[] = " \t";
 	const char *begin = *text + strspn(*text, blanks);
@@ -265,21 +267,21 @@ static bool tuple_part(const char **text, unsigned *ret)
 
 /* Convert an Erlang address tuple, {A,B,C,D} for IPv4 or {A,B,C,D,E,F,G,H} for IPv6, to standard
  * notation. */
-static bool tuple_address(const char *text, char *ret, size_t cap)
+static bool tuple_to_address(const char *text, char *ret, size_t cap)
 {
 	unsigned p[8] = {0};
 	size_t n = 0;
 
 	while (n < 8 && *text == (n == 0 ? '{' : ',')) {
 		text++;
-		if (!tuple_part(&text, &p[n++]))
+		if (!parse_tuple_element(&text, &p[n++]))
 			return false;
 	}
 	if (n == 4)
-		config_put(ret, cap, "%u.%u.%u.%u", p[0], p[1], p[2], p[3]);
+		config_snprintf(ret, cap, "%u.%u.%u.%u", p[0], p[1], p[2], p[3]);
 	else
-		config_put(ret, cap, "%x:%x:%x:%x:%x:%x:%x:%x", p[0], p[1], p[2], p[3], p[4], p[5],
-		           p[6], p[7]);
+		config_snprintf(ret, cap, "%x:%x:%x:%x:%x:%x:%x:%x", p[0], p[1], p[2], p[3], p[4],
+		                p[5], p[6], p[7]);
 	return (n == 4 || n == 8) && strcmp(text, "}") == 0;
 }
 
@@ -289,15 +291,16 @@ static enum status parse_address(const struct field *f)
 	char text[CONFIG_ADDRESS_MAX];
 
 	if (f->text[0] == '\0') {
-		*(char *)f->at = '\0';
+		*(char *)f->dest = '\0';
 		return ST_OK;
 	}
-	config_put(text, sizeof text, "%s", f->text);
-	if ((text[0] == '{' && !tuple_address(f->text, text, sizeof text)) ||
+	config_snprintf(text, sizeof text, "%s", f->text);
+	if ((text[0] == '{' && !tuple_to_address(f->text, text, sizeof text)) ||
 	    !address_parse(text, 0, &address))
-		return broken(f, "must be an IPv4 or IPv6 address, written 172.28.0.1, fd00::1, "
-		                 "{172,28,0,1} or {16#fd00,0,0,0,0,0,0,1}");
-	address_text(&address, f->at);
+		return invalid_value(
+		    f, "must be an IPv4 or IPv6 address, written 172.28.0.1, fd00::1, "
+		       "{172,28,0,1} or {16#fd00,0,0,0,0,0,0,1}");
+	address_text(&address, f->dest);
 	return ST_OK;
 }
 
@@ -310,9 +313,10 @@ static enum status (*const parsers[])(const struct field *f) = {
 };
 
 enum status config_parse(const struct config_key *key, const char *text, struct node_config *values,
-                         char *why, size_t why_cap)
+                         char *reason, size_t reason_cap)
 {
-	const struct field f = {key, text, (char *)values + key->offset, values, why, why_cap};
+	const struct field f = {key,    text,   (char *)values + key->offset,
+	                        values, reason, reason_cap};
 
 	assert(key->type < sizeof parsers / sizeof parsers[0]);
 	return parsers[key->type](&f);
@@ -328,33 +332,33 @@ static void format_duration(int64_t ms, struct buf *b)
 
 static void format_size(int64_t bytes, struct buf *b)
 {
-	static const struct unit big[] = {{"G", GIBI}, {"M", MEBI}, {"K", KIBI}, {"", 1}};
+	static const struct unit units[] = {{"G", GIBI}, {"M", MEBI}, {"K", KIBI}, {"", 1}};
 	size_t i = 0;
 
-	while (bytes % big[i].factor != 0)
+	while (bytes % units[i].factor != 0)
 		i++;
-	buf_printf(b, "%lld%s", (long long)(bytes / big[i].factor), big[i].name);
+	buf_printf(b, "%lld%s", (long long)(bytes / units[i].factor), units[i].name);
 }
 
 void config_format(const struct config_key *key, const struct node_config *values, struct buf *b)
 {
-	const void *at = (const char *)values + key->offset;
+	const void *value = (const char *)values + key->offset;
 
 	switch (key->type) {
 	case CONFIG_BOOL:
-		buf_printf(b, "%s", *(const bool *)at ? "true" : "false");
+		buf_printf(b, "%s", *(const bool *)value ? "true" : "false");
 		break;
 	case CONFIG_INT:
-		buf_printf(b, "%u", *(const uint32_t *)at);
+		buf_printf(b, "%u", *(const uint32_t *)value);
 		break;
 	case CONFIG_DURATION:
-		format_duration(*(const int64_t *)at, b);
+		format_duration(*(const int64_t *)value, b);
 		break;
 	case CONFIG_SIZE:
-		format_size(*(const int64_t *)at, b);
+		format_size(*(const int64_t *)value, b);
 		break;
 	case CONFIG_ENUM:
-		buf_printf(b, "%s", key->choices[*(const uint32_t *)at]);
+		buf_printf(b, "%s", key->choices[*(const uint32_t *)value]);
 		break;
 	case CONFIG_NODES:
 		for (size_t i = 0; i < values->n_seeds; i++)
@@ -363,7 +367,7 @@ void config_format(const struct config_key *key, const struct node_config *value
 	case CONFIG_STRING:
 	case CONFIG_NODE:
 	case CONFIG_ADDRESS:
-		buf_printf(b, "%s", (const char *)at);
+		buf_printf(b, "%s", (const char *)value);
 		break;
 	}
 }

@@ -22,17 +22,17 @@ struct reader {
 
 struct flag {
 	const char *name;
-	void (*take)(struct reader *r, size_t at, size_t end);
+	void (*handle)(struct reader *r, size_t pos, size_t end);
 };
 
 /* An Erlang kernel parameter that erlmcp ignores, with the explanation shown to the user. */
-struct explained {
+struct ignored_param {
 	const char *name;
 	enum config_severity severity;
 	const char *text;
 };
 
-static const struct explained explained_kernel[] = {
+static const struct ignored_param ignored_kernel_params[] = {
     {"net_setup", DIAGNOSTIC_WARNING,
      "Erlang has no kernel parameter net_setup. Meant is close watching of the other nodes: "
      "that is always on here and is tuned by heartbeat_ms and detection_ms; Erlang's "
@@ -102,7 +102,7 @@ static const struct vmargs_word *word_at(const struct reader *r, size_t i)
 }
 
 static void PRINTF(4, 5)
-    say(struct reader *r, enum config_severity severity, size_t at, const char *fmt, ...)
+    report_at(struct reader *r, enum config_severity severity, size_t pos, const char *fmt, ...)
 {
 	char text[512];
 	va_list args;
@@ -110,198 +110,205 @@ static void PRINTF(4, 5)
 	va_start(args, fmt);
 	(void)vsnprintf(text, sizeof text, fmt, args);
 	va_end(args);
-	config_say(r->c, severity, "%s:%u:%u: %s", r->path, word_at(r, at)->line,
-	           word_at(r, at)->column, text);
+	config_report(r->c, severity, "%s:%u:%u: %s", r->path, word_at(r, pos)->line,
+	              word_at(r, pos)->column, text);
 }
 
-static void set_key(struct reader *r, int k, size_t at, const char *text)
+static void set_key(struct reader *r, int k, size_t pos, const char *text)
 {
-	char where[CONFIG_WHERE_MAX];
+	char where[CONFIG_LOCATION_MAX];
 
 	assert(k >= 0);
 	if (r->set[k])
-		say(r, DIAGNOSTIC_WARNING, at, "%s is set a second time: this one counts",
-		    config_keys[k].name);
+		report_at(r, DIAGNOSTIC_WARNING, pos, "%s is set a second time: this one counts",
+		          config_keys[k].name);
 	r->set[k] = true;
-	config_put(where, sizeof where, "%s:%u:%u", r->path, word_at(r, at)->line,
-	           word_at(r, at)->column);
+	config_snprintf(where, sizeof where, "%s:%u:%u", r->path, word_at(r, pos)->line,
+	                word_at(r, pos)->column);
 	config_set(r->c, (size_t)k, SOURCE_VM_ARGS, where, text);
 }
 
 /* Return true if the flag has exactly one value. Otherwise report an error and return false. */
-static bool one_value(struct reader *r, size_t at, size_t end)
+static bool require_one_value(struct reader *r, size_t pos, size_t end)
 {
-	if (end == at + 1) {
-		say(r, DIAGNOSTIC_ERROR, at,
-		    "%s has no value: write it behind the flag, on its line", word_at(r, at)->text);
+	if (end == pos + 1) {
+		report_at(r, DIAGNOSTIC_ERROR, pos,
+		          "%s has no value: write it behind the flag, on its line",
+		          word_at(r, pos)->text);
 		return false;
 	}
-	if (end > at + 2) {
-		say(r, DIAGNOSTIC_ERROR, at + 2,
+	if (end > pos + 2) {
+		report_at(
+		    r, DIAGNOSTIC_ERROR, pos + 2,
 		    "\"%.64s\" is one value too many for %s: a line must start with a flag such as "
 		    "-name, or with # if it is a comment; quote values that hold spaces",
-		    word_at(r, at + 2)->text, word_at(r, at)->text);
+		    word_at(r, pos + 2)->text, word_at(r, pos)->text);
 		return false;
 	}
 	return true;
 }
 
-static void take_name(struct reader *r, size_t at, size_t end)
+static void handle_name(struct reader *r, size_t pos, size_t end)
 {
 	const char *host;
 
-	if (!one_value(r, at, end))
+	if (!require_one_value(r, pos, end))
 		return;
-	host = strchr(word_at(r, at + 1)->text, '@');
+	host = strchr(word_at(r, pos + 1)->text, '@');
 	if (host != NULL && strpbrk(host, ".:") == NULL)
-		say(r, DIAGNOSTIC_NOTE, at + 1,
-		    "%s has no dot in its host part, so it is a short name (-sname)",
-		    word_at(r, at + 1)->text);
-	set_key(r, config_find("node_name", 9), at + 1, word_at(r, at + 1)->text);
+		report_at(r, DIAGNOSTIC_NOTE, pos + 1,
+		          "%s has no dot in its host part, so it is a short name (-sname)",
+		          word_at(r, pos + 1)->text);
+	set_key(r, config_find_key("node_name", 9), pos + 1, word_at(r, pos + 1)->text);
 }
 
-static void take_sname(struct reader *r, size_t at, size_t end)
+static void handle_sname(struct reader *r, size_t pos, size_t end)
 {
 	char name[NODE_NAME_MAX * 2];
 	char host[NODE_NAME_MAX];
 	const char *given;
 
-	if (!one_value(r, at, end))
+	if (!require_one_value(r, pos, end))
 		return;
-	given = word_at(r, at + 1)->text;
-	config_put(name, sizeof name, "%s", given);
+	given = word_at(r, pos + 1)->text;
+	config_snprintf(name, sizeof name, "%s", given);
 	if (strchr(given, '@') == NULL) {
 		if (r->in->host->hostname(r->in->host->arg, host, sizeof host) != ST_OK)
-			config_put(host, sizeof host, "localhost");
+			config_snprintf(host, sizeof host, "localhost");
 		host[strcspn(host, ".")] = '\0';
-		config_put(name, sizeof name, "%.255s@%s", given, host);
+		config_snprintf(name, sizeof name, "%.255s@%s", given, host);
 	} else if (strchr(strchr(given, '@'), '.') != NULL) {
-		say(r, DIAGNOSTIC_ERROR, at + 1,
-		    "-sname %s: a short name's host part has no dot; use -name for this one",
-		    given);
+		report_at(r, DIAGNOSTIC_ERROR, pos + 1,
+		          "-sname %s: a short name's host part has no dot; use -name for this one",
+		          given);
 		return;
 	}
-	set_key(r, config_find("node_name", 9), at + 1, name);
+	set_key(r, config_find_key("node_name", 9), pos + 1, name);
 }
 
-static void take_cookie(struct reader *r, size_t at, size_t end)
+static void handle_cookie(struct reader *r, size_t pos, size_t end)
 {
-	if (one_value(r, at, end))
-		set_key(r, config_find("cookie", 6), at + 1, word_at(r, at + 1)->text);
+	if (require_one_value(r, pos, end))
+		set_key(r, config_find_key("cookie", 6), pos + 1, word_at(r, pos + 1)->text);
 }
 
 /* Handle -env NAME VALUE like an environment variable. The real environment takes precedence. */
-static void take_env(struct reader *r, size_t at, size_t end)
+static void handle_env(struct reader *r, size_t pos, size_t end)
 {
 	const char *name;
 
-	if (end != at + 3) {
-		say(r, DIAGNOSTIC_ERROR, at, "-env needs a name and a value: -env NAME VALUE");
+	if (end != pos + 3) {
+		report_at(r, DIAGNOSTIC_ERROR, pos,
+		          "-env needs a name and a value: -env NAME VALUE");
 		return;
 	}
-	name = word_at(r, at + 1)->text;
+	name = word_at(r, pos + 1)->text;
 	for (size_t i = 0; i < config_n_keys; i++) {
 		if (config_keys[i].env != NULL && strcmp(config_keys[i].env, name) == 0) {
-			set_key(r, (int)i, at + 2, word_at(r, at + 2)->text);
+			set_key(r, (int)i, pos + 2, word_at(r, pos + 2)->text);
 			return;
 		}
 	}
-	say(r, DIAGNOSTIC_NOTE, at, "-env %s is not used here", name);
+	report_at(r, DIAGNOSTIC_NOTE, pos, "-env %s is not used here", name);
 }
 
-static void kernel_pair(struct reader *r, size_t at)
+static void handle_kernel_param(struct reader *r, size_t pos)
 {
-	const char *name = word_at(r, at)->text;
-	const char *near;
+	const char *name = word_at(r, pos)->text;
+	const char *suggestion;
 
 	for (size_t i = 0; i < config_n_keys; i++) {
 		if (config_keys[i].kernel != NULL && strcmp(config_keys[i].kernel, name) == 0) {
-			set_key(r, (int)i, at + 1, word_at(r, at + 1)->text);
+			set_key(r, (int)i, pos + 1, word_at(r, pos + 1)->text);
 			return;
 		}
 	}
-	for (size_t i = 0; i < sizeof explained_kernel / sizeof explained_kernel[0]; i++) {
-		if (strcmp(explained_kernel[i].name, name) == 0) {
-			say(r, explained_kernel[i].severity, at, "-kernel %s %s: %s", name,
-			    word_at(r, at + 1)->text, explained_kernel[i].text);
+	for (size_t i = 0; i < sizeof ignored_kernel_params / sizeof ignored_kernel_params[0];
+	     i++) {
+		if (strcmp(ignored_kernel_params[i].name, name) == 0) {
+			report_at(r, ignored_kernel_params[i].severity, pos, "-kernel %s %s: %s",
+			          name, word_at(r, pos + 1)->text, ignored_kernel_params[i].text);
 			return;
 		}
 	}
-	near = config_nearest_kernel(name);
-	say(r, DIAGNOSTIC_WARNING, at, "-kernel %s is not known%s%s%s", name,
-	    near == NULL ? " and not used" : "; was ", near == NULL ? "" : near,
-	    near == NULL ? "" : " meant?");
+	suggestion = config_nearest_kernel(name);
+	report_at(r, DIAGNOSTIC_WARNING, pos, "-kernel %s is not known%s%s%s", name,
+	          suggestion == NULL ? " and not used" : "; was ",
+	          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : " meant?");
 }
 
-static void erlmcp_pair(struct reader *r, size_t at)
+static void handle_erlmcp_param(struct reader *r, size_t pos)
 {
-	const char *name = word_at(r, at)->text;
-	const int k = config_find(name, strlen(name));
-	const char *near;
+	const char *name = word_at(r, pos)->text;
+	const int k = config_find_key(name, strlen(name));
+	const char *suggestion;
 
 	if (k >= 0) {
-		set_key(r, k, at + 1, word_at(r, at + 1)->text);
+		set_key(r, k, pos + 1, word_at(r, pos + 1)->text);
 		return;
 	}
-	near = config_nearest_key(name);
-	say(r, config_unknown_severity(name), at, "-erlmcp %s is not known%s%s%s", name,
-	    near == NULL ? "; `erlmcp config --help` lists all keys" : "; was ",
-	    near == NULL ? "" : near, near == NULL ? "" : " meant?");
+	suggestion = config_nearest_key(name);
+	report_at(r, config_unknown_severity(name), pos, "-erlmcp %s is not known%s%s%s", name,
+	          suggestion == NULL ? "; `erlmcp config --help` lists all keys" : "; was ",
+	          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : " meant?");
 }
 
-static void take_pairs(struct reader *r, size_t at, size_t end,
-                       void (*pair)(struct reader *r, size_t at))
+static void handle_pairs(struct reader *r, size_t pos, size_t end,
+                         void (*pair)(struct reader *r, size_t pos))
 {
 	size_t i;
 
-	for (i = at + 1; i + 1 < end; i += 2)
+	for (i = pos + 1; i + 1 < end; i += 2)
 		pair(r, i);
-	if (end == at + 1)
-		say(r, DIAGNOSTIC_ERROR, at, "%s needs a parameter and a value: %s net_ticktime 60",
-		    word_at(r, at)->text, word_at(r, at)->text);
+	if (end == pos + 1)
+		report_at(r, DIAGNOSTIC_ERROR, pos,
+		          "%s needs a parameter and a value: %s net_ticktime 60",
+		          word_at(r, pos)->text, word_at(r, pos)->text);
 	else if (i < end)
-		say(r, DIAGNOSTIC_ERROR, i,
+		report_at(
+		    r, DIAGNOSTIC_ERROR, i,
 		    "%s %.64s has no value: parameters and values come in pairs, as in -kernel "
 		    "net_ticktime 60",
-		    word_at(r, at)->text, word_at(r, i)->text);
+		    word_at(r, pos)->text, word_at(r, i)->text);
 }
 
-static void take_kernel(struct reader *r, size_t at, size_t end)
+static void handle_kernel(struct reader *r, size_t pos, size_t end)
 {
-	take_pairs(r, at, end, kernel_pair);
+	handle_pairs(r, pos, end, handle_kernel_param);
 }
 
-static void take_erlmcp(struct reader *r, size_t at, size_t end)
+static void handle_erlmcp(struct reader *r, size_t pos, size_t end)
 {
-	take_pairs(r, at, end, erlmcp_pair);
+	handle_pairs(r, pos, end, handle_erlmcp_param);
 }
 
-static void take_extra(struct reader *r, size_t at, size_t end)
+static void handle_extra(struct reader *r, size_t pos, size_t end)
 {
-	if (end > at + 1)
-		say(r, DIAGNOSTIC_NOTE, at, "what follows -extra is not used here");
+	if (end > pos + 1)
+		report_at(r, DIAGNOSTIC_NOTE, pos, "what follows -extra is not used here");
 }
 
 static const struct flag flags[] = {
-    {"-name", take_name},     {"-sname", take_sname},   {"-setcookie", take_cookie},
-    {"-kernel", take_kernel}, {"-erlmcp", take_erlmcp}, {"-env", take_env},
-    {"-extra", take_extra},
+    {"-name", handle_name},     {"-sname", handle_sname},   {"-setcookie", handle_cookie},
+    {"-kernel", handle_kernel}, {"-erlmcp", handle_erlmcp}, {"-env", handle_env},
+    {"-extra", handle_extra},
 };
 
-enum { FLAGS = sizeof flags / sizeof flags[0] };
-enum { IGNORED = sizeof ignored_flags / sizeof ignored_flags[0] };
+enum { N_FLAGS = sizeof flags / sizeof flags[0] };
+enum { N_IGNORED_FLAGS = sizeof ignored_flags / sizeof ignored_flags[0] };
 
 static const char *flag_name(size_t i)
 {
-	return i < FLAGS ? flags[i].name : ignored_flags[i - FLAGS];
+	return i < N_FLAGS ? flags[i].name : ignored_flags[i - N_FLAGS];
 }
 
 /* Report an ignored flag. A value at the start of a later line is stray text, and is an error. */
-static void ignore(struct reader *r, size_t at, size_t end)
+static void ignore_flag(struct reader *r, size_t pos, size_t end)
 {
-	for (size_t i = at + 1; i < end; i++) {
+	for (size_t i = pos + 1; i < end; i++) {
 		if (word_at(r, i)->line != word_at(r, i - 1)->line) {
-			say(r, DIAGNOSTIC_ERROR, i,
+			report_at(
+			    r, DIAGNOSTIC_ERROR, i,
 			    "\"%.64s\" stands where a flag was expected: start the line with a "
 			    "flag "
 			    "such as -name, or with # if it is a comment",
@@ -309,52 +316,53 @@ static void ignore(struct reader *r, size_t at, size_t end)
 			return;
 		}
 	}
-	say(r, DIAGNOSTIC_NOTE, at, "%s is a setting of Erlang's virtual machine and not used here",
-	    word_at(r, at)->text);
+	report_at(r, DIAGNOSTIC_NOTE, pos,
+	          "%s is a setting of Erlang's virtual machine and not used here",
+	          word_at(r, pos)->text);
 }
 
-static void take(struct reader *r, size_t at, size_t end)
+static void dispatch_flag(struct reader *r, size_t pos, size_t end)
 {
-	const char *name = word_at(r, at)->text;
-	const char *near;
+	const char *name = word_at(r, pos)->text;
+	const char *suggestion;
 
-	for (size_t i = 0; i < FLAGS; i++) {
+	for (size_t i = 0; i < N_FLAGS; i++) {
 		if (strcmp(flags[i].name, name) == 0) {
-			flags[i].take(r, at, end);
+			flags[i].handle(r, pos, end);
 			return;
 		}
 	}
-	for (size_t i = 0; i < IGNORED; i++) {
+	for (size_t i = 0; i < N_IGNORED_FLAGS; i++) {
 		if (strcmp(ignored_flags[i], name) == 0) {
-			ignore(r, at, end);
+			ignore_flag(r, pos, end);
 			return;
 		}
 	}
 	if (name[0] == '+') {
-		ignore(r, at, end);
+		ignore_flag(r, pos, end);
 		return;
 	}
-	near = spelling_nearest(name, flag_name, FLAGS + IGNORED);
-	say(r, DIAGNOSTIC_WARNING, at, "flag %.64s is not known%s%s%s", name,
-	    near == NULL ? " and not used" : "; was ", near == NULL ? "" : near,
-	    near == NULL ? "" : " meant?");
+	suggestion = spelling_nearest(name, flag_name, N_FLAGS + N_IGNORED_FLAGS);
+	report_at(r, DIAGNOSTIC_WARNING, pos, "flag %.64s is not known%s%s%s", name,
+	          suggestion == NULL ? " and not used" : "; was ",
+	          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : " meant?");
 }
 
-static enum status read_text(struct reader *r, const struct buf *file)
+static enum status parse_and_apply(struct reader *r, const struct buf *file)
 {
-	struct vmargs_fault fault;
+	struct vmargs_error error;
 	struct arena arena;
 	enum status st;
 
 	arena_init(&arena, VM_ARGS_MEMORY);
 	st = vmargs_parse(&arena, file->len == 0 ? "" : (const char *)file->base, file->len,
-	                  &r->args, &fault);
+	                  &r->args, &error);
 	if (st == ST_OK) {
-		for (size_t i = 0; i < r->args.n; i = vmargs_next(&r->args, i))
-			take(r, i, vmargs_next(&r->args, i));
+		for (size_t i = 0; i < r->args.n; i = vmargs_next_flag(&r->args, i))
+			dispatch_flag(r, i, vmargs_next_flag(&r->args, i));
 	} else if (st != ST_NOMEM) {
-		config_say(r->c, DIAGNOSTIC_ERROR, "%s:%u:%u: %s", r->path, fault.line,
-		           fault.column, fault.what);
+		config_report(r->c, DIAGNOSTIC_ERROR, "%s:%u:%u: %s", r->path, error.line,
+		              error.column, error.message);
 		st = ST_OK;
 	}
 	arena_close(&arena);
@@ -371,17 +379,18 @@ enum status config_from_vm_args(const struct config_input *in, struct config *c)
 	if (in->vm_args == NULL && in->root == NULL)
 		return ST_OK;
 	if (in->vm_args != NULL)
-		config_put(path, sizeof path, "%s", in->vm_args);
+		config_snprintf(path, sizeof path, "%s", in->vm_args);
 	else
-		config_put(path, sizeof path, "%s/releases/" ERLMCP_VERSION "/vm.args", in->root);
+		config_snprintf(path, sizeof path, "%s/releases/" ERLMCP_VERSION "/vm.args",
+		                in->root);
 	r.path = path;
 	buf_init(&file, CONFIG_FILE_MAX);
 	st = config_read_file(path, &file);
 	if (st == ST_OK) {
-		st = read_text(&r, &file);
+		st = parse_and_apply(&r, &file);
 	} else if (st != ST_NOMEM && (st != ST_NOT_FOUND || in->vm_args != NULL)) {
-		config_say(c, DIAGNOSTIC_ERROR, "%s cannot be read: %s", path,
-		           st == ST_IO ? strerror(errno) : status_text(st));
+		config_report(c, DIAGNOSTIC_ERROR, "%s cannot be read: %s", path,
+		              st == ST_IO ? strerror(errno) : status_text(st));
 		st = ST_OK;
 	} else if (st == ST_NOT_FOUND) {
 		st = ST_OK;

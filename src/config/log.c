@@ -18,22 +18,22 @@
 #include "os/async_writer.h"
 
 enum {
-	TEXT_CUT = 512,     /* fits in LOG_LINE_MAX even if every byte is escaped */
-	TERMINAL_PART = 64, /* bytes a terminal accepts whenever poll() reports POLLOUT */
+	TRUNCATED_TEXT_MAX = 512, /* fits in LOG_LINE_MAX even if every byte is escaped */
+	TERMINAL_CHUNK = 64,      /* bytes a terminal accepts whenever poll() reports POLLOUT */
 };
 
 struct log {
 	enum log_level level;
 	bool json;
 	int fd;         /* standard output or the log file */
-	bool file;      /* fd is the log file, which is rotated */
+	bool is_file;   /* fd is the log file, which is rotated */
 	bool may_block; /* fd is a pipe, socket or terminal */
-	bool terminal;
-	bool torn;    /* the last line reached the terminal only in part */
-	int64_t size; /* current file size in bytes */
-	int64_t file_bytes;
-	unsigned files;
-	struct write_behind *behind;  /* owns fd and size; NULL unless fd is a file */
+	bool is_terminal;
+	bool partial_line; /* the last line reached the terminal only in part */
+	int64_t size;      /* current file size in bytes */
+	int64_t max_file_bytes;
+	unsigned max_files;
+	struct async_writer *writer;  /* owns fd and size; NULL unless fd is a file */
 	atomic_uint_fast64_t dropped; /* lines dropped since the last report */
 	struct buf line;              /* formatting buffer, reused to avoid allocations */
 	char node[NODE_NAME_MAX];
@@ -45,22 +45,22 @@ static const char *const level_names[LOG_LEVELS] = {
     [LOG_WARNING] = "warning", [LOG_ERROR] = "error",
 };
 
-static void put_time(struct buf *b, const struct timespec *at)
+static void format_timestamp(struct buf *b, const struct timespec *timestamp)
 {
 	struct tm tm;
 
-	if (gmtime_r(&at->tv_sec, &tm) == NULL)
+	if (gmtime_r(&timestamp->tv_sec, &tm) == NULL)
 		memset(&tm, 0, sizeof tm);
 	buf_printf(b, "%04d-%02d-%02dT%02d:%02d:%02d.%03ldZ", tm.tm_year + 1900, tm.tm_mon + 1,
-	           tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec, at->tv_nsec / 1000000);
+	           tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec, timestamp->tv_nsec / 1000000);
 }
 
-void log_format(struct buf *b, bool json, const char *node, const struct timespec *at,
+void log_format(struct buf *b, bool json, const char *node, const struct timespec *timestamp,
                 enum log_level level, const char *text)
 {
 	assert(level < LOG_LEVELS);
 	buf_printf(b, "%s", json ? "{\"time\":\"" : "");
-	put_time(b, at);
+	format_timestamp(b, timestamp);
 	if (json) {
 		buf_printf(b, "\",\"level\":\"%s\",\"node\":", level_names[level]);
 		printable_json(b, node);
@@ -103,52 +103,54 @@ static void open_stdout(struct log *l)
 
 	l->fd = STDOUT_FILENO;
 	l->may_block = fstat(l->fd, &info) == 0 && !S_ISREG(info.st_mode);
-	l->terminal = isatty(l->fd) == 1;
-	if (l->terminal)
+	l->is_terminal = isatty(l->fd) == 1;
+	if (l->is_terminal)
 		open_terminal(l);
 }
 
-static enum status open_dir(struct log *l, const char *dir, char *why, size_t why_cap)
+static enum status open_in_directory(struct log *l, const char *dir, char *error, size_t error_cap)
 {
-	l->file = true;
+	l->is_file = true;
 	(void)snprintf(l->path, sizeof l->path, "%s/erlmcp.log", dir);
 	if (mkdir(dir, 0750) != 0 && errno != EEXIST) {
-		(void)snprintf(why, why_cap, "the log directory %s cannot be made: %s", dir,
+		(void)snprintf(error, error_cap, "the log directory %s cannot be made: %s", dir,
 		               strerror(errno));
 		return ST_IO;
 	}
 	if (open_file(l) != ST_OK) {
-		(void)snprintf(why, why_cap, "the log %s cannot be opened: %s", l->path,
+		(void)snprintf(error, error_cap, "the log %s cannot be opened: %s", l->path,
 		               strerror(errno));
 		return ST_IO;
 	}
 	return ST_OK;
 }
 
-static void put_line(void *arg, const void *line, size_t len);
+static void write_line(void *arg, const void *line, size_t len);
 
-enum status log_open(const struct log_config *config, struct log **ret, char *why, size_t why_cap)
+enum status log_open(const struct log_config *config, struct log **ret, char *error,
+                     size_t error_cap)
 {
 	struct log *l = calloc(1, sizeof *l);
 	enum status st = ST_OK;
 
 	if (l == NULL) {
-		(void)snprintf(why, why_cap, "%s", status_text(ST_NOMEM));
+		(void)snprintf(error, error_cap, "%s", status_text(ST_NOMEM));
 		return ST_NOMEM;
 	}
 	l->fd = -1;
 	l->level = config->level;
 	l->json = config->json;
-	l->file_bytes = config->file_bytes;
-	l->files = config->files;
+	l->max_file_bytes = config->max_file_bytes;
+	l->max_files = config->max_files;
 	buf_init(&l->line, (size_t)LOG_LINE_MAX * 8);
 	(void)snprintf(l->node, sizeof l->node, "%s", config->node == NULL ? "" : config->node);
 	if (config->dir == NULL)
 		open_stdout(l);
 	else
-		st = open_dir(l, config->dir, why, why_cap);
-	if (st == ST_OK && !l->may_block && write_behind_new(put_line, l, &l->behind) != ST_OK) {
-		(void)snprintf(why, why_cap, "no thread can be started for the log: see ulimit -u");
+		st = open_in_directory(l, config->dir, error, error_cap);
+	if (st == ST_OK && !l->may_block && async_writer_new(write_line, l, &l->writer) != ST_OK) {
+		(void)snprintf(error, error_cap,
+		               "no thread can be started for the log: see ulimit -u");
 		st = ST_NOMEM;
 	}
 	if (st != ST_OK) {
@@ -163,7 +165,7 @@ void log_close(struct log *l)
 {
 	if (l == NULL)
 		return;
-	write_behind_free(l->behind);
+	async_writer_free(l->writer);
 	if (l->fd >= 0 && l->fd != STDOUT_FILENO)
 		close(l->fd);
 	buf_close(&l->line);
@@ -176,12 +178,12 @@ bool log_enabled(const struct log *l, enum log_level level)
 }
 
 /* Rotate the log files. erlmcp.log.1 is the newest; the oldest is overwritten. */
-static void rotate(struct log *l)
+static void rotate_files(struct log *l)
 {
 	char from[CONFIG_PATH_MAX + 32];
 	char to[CONFIG_PATH_MAX + 32];
 
-	for (unsigned i = l->files; i > 0; i--) {
+	for (unsigned i = l->max_files; i > 0; i--) {
 		if (i == 1)
 			(void)snprintf(from, sizeof from, "%s", l->path);
 		else
@@ -195,7 +197,7 @@ static void rotate(struct log *l)
 }
 
 /* Return true if a line (for a terminal, a small chunk) can be written without blocking. */
-static bool has_room(const struct log *l)
+static bool is_writable(const struct log *l)
 {
 	struct pollfd p = {.events = POLLOUT};
 
@@ -208,52 +210,52 @@ static bool has_room(const struct log *l)
 /* Write up to len bytes and return the number written. */
 static size_t write_some(const struct log *l, const uint8_t *bytes, size_t len)
 {
-	size_t done = 0;
+	size_t written = 0;
 
-	while (done < len) {
-		size_t part = len - done;
+	while (written < len) {
+		size_t part = len - written;
 		ssize_t n;
 
 		/* The terminal expands the newline to two characters, so write it separately. */
-		if (l->terminal && part > 1)
-			part = part > TERMINAL_PART ? TERMINAL_PART : part - 1;
-		if (l->terminal && !has_room(l))
+		if (l->is_terminal && part > 1)
+			part = part > TERMINAL_CHUNK ? TERMINAL_CHUNK : part - 1;
+		if (l->is_terminal && !is_writable(l))
 			break;
-		n = write(l->fd, bytes + done, part);
+		n = write(l->fd, bytes + written, part);
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n <= 0)
 			break;
-		done += (size_t)n;
+		written += (size_t)n;
 	}
-	return done;
+	return written;
 }
 
-static void put_line(void *arg, const void *line, size_t len)
+static void write_line(void *arg, const void *line, size_t len)
 {
 	struct log *l = arg;
-	size_t done;
+	size_t written;
 
-	if (l->file && l->fd < 0 && open_file(l) != ST_OK) {
+	if (l->is_file && l->fd < 0 && open_file(l) != ST_OK) {
 		l->dropped++;
 		return;
 	}
-	if (l->file && l->size + (int64_t)len > l->file_bytes && l->size > 0)
-		rotate(l);
-	if (l->fd < 0 || !has_room(l) ||
-	    (l->torn && write_some(l, (const uint8_t *)"\n", 1) == 0)) {
+	if (l->is_file && l->size + (int64_t)len > l->max_file_bytes && l->size > 0)
+		rotate_files(l);
+	if (l->fd < 0 || !is_writable(l) ||
+	    (l->partial_line && write_some(l, (const uint8_t *)"\n", 1) == 0)) {
 		l->dropped++;
 		return;
 	}
-	done = write_some(l, line, len);
-	l->torn = l->terminal && done > 0 && done < len;
-	l->dropped += done < len;
-	l->size += (int64_t)done;
+	written = write_some(l, line, len);
+	l->partial_line = l->is_terminal && written > 0 && written < len;
+	l->dropped += written < len;
+	l->size += (int64_t)written;
 }
 
-static void put(struct log *l, enum log_level level, const char *text)
+static void emit_message(struct log *l, enum log_level level, const char *text)
 {
-	char begin[TEXT_CUT + 4];
+	char truncated[TRUNCATED_TEXT_MAX + 4];
 	struct timespec now;
 	enum status st;
 
@@ -262,15 +264,15 @@ static void put(struct log *l, enum log_level level, const char *text)
 	log_format(&l->line, l->json, l->node, &now, level, text);
 	if (l->line.len > LOG_LINE_MAX) {
 		/* The text is mostly escapes and hardly readable, so log only its start. */
-		(void)snprintf(begin, sizeof begin, "%.*s...", TEXT_CUT, text);
+		(void)snprintf(truncated, sizeof truncated, "%.*s...", TRUNCATED_TEXT_MAX, text);
 		buf_reset(&l->line);
-		log_format(&l->line, l->json, l->node, &now, level, begin);
+		log_format(&l->line, l->json, l->node, &now, level, truncated);
 	}
 	st = buf_status(&l->line);
-	if (st == ST_OK && l->behind != NULL)
-		st = write_behind_put(l->behind, l->line.base, l->line.len);
+	if (st == ST_OK && l->writer != NULL)
+		st = async_writer_enqueue(l->writer, l->line.base, l->line.len);
 	else if (st == ST_OK)
-		put_line(l, l->line.base, l->line.len);
+		write_line(l, l->line.base, l->line.len);
 	l->dropped += st != ST_OK;
 }
 
@@ -279,21 +281,21 @@ void log_vline(struct log *l, enum log_level level, const char *fmt, va_list arg
 	/* Leave room for the timestamp, so that the line is one atomic write to a pipe. */
 	char text[LOG_LINE_MAX - 512];
 	const uint64_t dropped = l->dropped;
-	char lost[64];
+	char notice[64];
 
 	assert(level < LOG_LEVELS);
 	if (!log_enabled(l, level))
 		return;
-	if (dropped > 0 && has_room(l)) {
-		(void)snprintf(lost, sizeof lost, "%llu log lines could not be written",
+	if (dropped > 0 && is_writable(l)) {
+		(void)snprintf(notice, sizeof notice, "%llu log lines could not be written",
 		               (unsigned long long)dropped);
 		l->dropped = 0;
-		put(l, LOG_WARNING, lost);
+		emit_message(l, LOG_WARNING, notice);
 		if (l->dropped > 0)
 			l->dropped = dropped; /* the report itself was dropped */
 	}
 	(void)vsnprintf(text, sizeof text, fmt, args);
-	put(l, level, text);
+	emit_message(l, level, text);
 }
 
 void log_line(struct log *l, enum log_level level, const char *fmt, ...)

@@ -30,16 +30,16 @@ struct log;
 struct log_config {
 	enum log_level level; /* minimum level that is written */
 	bool json;
-	const char *node;   /* node name for JSON output; copied */
-	const char *dir;    /* directory of erlmcp.log, or NULL for stdout; copied */
-	int64_t file_bytes; /* rotate before the file exceeds this size */
-	unsigned files;     /* rotated files kept: erlmcp.log.1 is the newest */
+	const char *node;       /* node name for JSON output; copied */
+	const char *dir;        /* directory of erlmcp.log, or NULL for stdout; copied */
+	int64_t max_file_bytes; /* rotate before the file exceeds this size */
+	unsigned max_files;     /* rotated files kept: erlmcp.log.1 is the newest */
 };
 
 /* Create a logger, to be released with log_close(). Returns ST_IO if the log file cannot be opened,
  * or ST_NOMEM; in both cases a message is written to error. */
-CHECKED enum status log_open(const struct log_config *config, struct log **ret, char *why,
-                             size_t why_cap);
+CHECKED enum status log_open(const struct log_config *config, struct log **ret, char *error,
+                             size_t error_cap);
 
 /* Close the log and free the logger. l may be NULL. */
 void log_close(struct log *l);
@@ -55,7 +55,7 @@ void log_line(struct log *l, enum log_level level, const char *fmt, ...) PRINTF(
 void log_vline(struct log *l, enum log_level level, const char *fmt, va_list args) PRINTF(3, 0);
 
 /* Append one log line to b, as text or JSON, including the trailing newline. Performs no I/O. */
-void log_format(struct buf *b, bool json, const char *node, const struct timespec *at,
+void log_format(struct buf *b, bool json, const char *node, const struct timespec *timestamp,
                 enum log_level level, const char *text);
 
 #endif

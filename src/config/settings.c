@@ -5,7 +5,7 @@
 #include "cluster/cluster.h"
 #include "config/config.h"
 
-void config_cluster(const struct node_config *from, struct cluster_config *ret)
+void config_to_cluster_config(const struct node_config *from, struct cluster_config *ret)
 {
 	*ret = (struct cluster_config){
 	    .n_expected = from->n_expected,
@@ -19,8 +19,8 @@ void config_cluster(const struct node_config *from, struct cluster_config *ret)
 	    /* libraft picks a random election timeout in [base, 2 * base). */
 	    .promise_max_us = (int64_t)from->election_max_ms * 2000,
 	    .standby_after_us = from->standby_after_ms * 1000,
-	    .join = (enum join_wish)from->join,
-	    .state_takes = from->state_version_max,
+	    .join = (enum join_mode)from->join,
+	    .max_state_version = from->state_version_max,
 	};
 	memcpy(ret->self, from->node_name, sizeof ret->self);
 	memcpy(ret->expected, from->expected, sizeof ret->expected);

@@ -7,6 +7,6 @@ struct node_config;
 
 /* Fill *ret from the node configuration. The caller must set lost_disk, which depends on the
  * contents of the data directory. */
-void config_cluster(const struct node_config *from, struct cluster_config *ret);
+void config_to_cluster_config(const struct node_config *from, struct cluster_config *ret);
 
 #endif

@@ -5,35 +5,35 @@
 
 #include "config/limits.h"
 
-struct splitter {
-	const char *at;
+struct lexer {
+	const char *pos;
 	const char *end;
 	unsigned line;
 	unsigned column;
 	char *word; /* current word; large enough for the entire input */
 	size_t word_len;
-	struct vmargs_fault *fault;
+	struct vmargs_error *error;
 };
 
-static enum status fail(struct splitter *s, enum status st, unsigned line, unsigned column,
-                        const char *what)
+static enum status set_error(struct lexer *s, enum status st, unsigned line, unsigned column,
+                             const char *message)
 {
-	s->fault->line = line;
-	s->fault->column = column;
-	s->fault->what = what;
+	s->error->line = line;
+	s->error->column = column;
+	s->error->message = message;
 	return st;
 }
 
-static void step(struct splitter *s)
+static void advance(struct lexer *s)
 {
-	assert(s->at < s->end);
-	if (*s->at == '\n') {
+	assert(s->pos < s->end);
+	if (*s->pos == '\n') {
 		s->line++;
 		s->column = 1;
 	} else {
 		s->column++;
 	}
-	s->at++;
+	s->pos++;
 }
 
 static bool is_space(char c)
@@ -41,56 +41,57 @@ static bool is_space(char c)
 	return c == ' ' || c == '\t' || c == '\r' || c == '\n' || c == '\v' || c == '\f';
 }
 
-static void keep(struct splitter *s)
+static void append_char(struct lexer *s)
 {
-	s->word[s->word_len++] = *s->at;
-	step(s);
+	s->word[s->word_len++] = *s->pos;
+	advance(s);
 }
 
-static enum status quoted(struct splitter *s)
+static enum status scan_quoted(struct lexer *s)
 {
 	const unsigned line = s->line;
 	const unsigned column = s->column;
-	const char quote = *s->at;
+	const char quote = *s->pos;
 
-	step(s);
-	while (s->at < s->end && *s->at != quote)
-		keep(s);
-	if (s->at == s->end)
-		return fail(s, ST_MALFORMED, line, column,
-		            "a quote is opened here and never closed: close it on the same line");
-	step(s);
+	advance(s);
+	while (s->pos < s->end && *s->pos != quote)
+		append_char(s);
+	if (s->pos == s->end)
+		return set_error(
+		    s, ST_MALFORMED, line, column,
+		    "a quote is opened here and never closed: close it on the same line");
+	advance(s);
 	return ST_OK;
 }
 
 /* Scan one word, up to whitespace, a comment or the end of the input. */
-static enum status word(struct splitter *s)
+static enum status scan_word(struct lexer *s)
 {
 	enum status st;
 
 	s->word_len = 0;
-	while (s->at < s->end && !is_space(*s->at) && *s->at != '#') {
-		if (*s->at == '"' || *s->at == '\'') {
-			st = quoted(s);
+	while (s->pos < s->end && !is_space(*s->pos) && *s->pos != '#') {
+		if (*s->pos == '"' || *s->pos == '\'') {
+			st = scan_quoted(s);
 			if (st != ST_OK)
 				return st;
 		} else {
-			if (*s->at == '\\' && s->at + 1 < s->end)
-				step(s);
-			keep(s);
+			if (*s->pos == '\\' && s->pos + 1 < s->end)
+				advance(s);
+			append_char(s);
 		}
 	}
 	return ST_OK;
 }
 
-static void skip_blank(struct splitter *s)
+static void skip_blank(struct lexer *s)
 {
-	while (s->at < s->end) {
-		if (*s->at == '#') {
-			while (s->at < s->end && *s->at != '\n')
-				step(s);
-		} else if (is_space(*s->at)) {
-			step(s);
+	while (s->pos < s->end) {
+		if (*s->pos == '#') {
+			while (s->pos < s->end && *s->pos != '\n')
+				advance(s);
+		} else if (is_space(*s->pos)) {
+			advance(s);
 		} else {
 			return;
 		}
@@ -98,66 +99,67 @@ static void skip_blank(struct splitter *s)
 }
 
 /* A flag is an unquoted - or + followed by a nondigit, so -1 is a value. */
-static bool is_flag(const char *text, bool bare)
+static bool is_flag(const char *text, bool unquoted)
 {
-	if (!bare || (text[0] != '-' && text[0] != '+') || text[1] == '\0')
+	if (!unquoted || (text[0] != '-' && text[0] != '+') || text[1] == '\0')
 		return false;
 	return !(text[1] >= '0' && text[1] <= '9');
 }
 
-static enum status add(struct splitter *s, struct arena *a, struct vmargs *v,
-                       struct vmargs_word *slot)
+static enum status add_word(struct lexer *s, struct arena *a, struct vmargs *v,
+                            struct vmargs_word *slot)
 {
-	const bool bare = *s->at != '"' && *s->at != '\'' && *s->at != '\\';
+	const bool unquoted = *s->pos != '"' && *s->pos != '\'' && *s->pos != '\\';
 	enum status st;
 
 	slot->line = s->line;
 	slot->column = s->column;
-	st = word(s);
+	st = scan_word(s);
 	if (st != ST_OK)
 		return st;
 	slot->text = arena_copy(a, s->word, s->word_len);
 	if (slot->text == NULL)
-		return fail(s, ST_NOMEM, slot->line, slot->column, status_text(ST_NOMEM));
-	slot->flag = is_flag(slot->text, bare);
-	if (v->n == 0 && !slot->flag)
-		return fail(s, ST_MALFORMED, slot->line, slot->column,
-		            "a value stands where a flag was expected: start the line with a flag "
-		            "such as -name, -setcookie or -kernel, or with # if it is a comment");
+		return set_error(s, ST_NOMEM, slot->line, slot->column, status_text(ST_NOMEM));
+	slot->is_flag = is_flag(slot->text, unquoted);
+	if (v->n == 0 && !slot->is_flag)
+		return set_error(
+		    s, ST_MALFORMED, slot->line, slot->column,
+		    "a value stands where a flag was expected: start the line with a flag "
+		    "such as -name, -setcookie or -kernel, or with # if it is a comment");
 	v->n++;
 	return ST_OK;
 }
 
-static enum status check_bytes(struct splitter *s)
+static enum status reject_nul_bytes(struct lexer *s)
 {
-	const char *nul = memchr(s->at, '\0', (size_t)(s->end - s->at));
+	const char *nul = memchr(s->pos, '\0', (size_t)(s->end - s->pos));
 
 	if (nul == NULL)
 		return ST_OK;
-	while (s->at < nul)
-		step(s);
-	return fail(s, ST_MALFORMED, s->line, s->column,
-	            "a NUL byte: this is not a text file; write it with a text editor");
+	while (s->pos < nul)
+		advance(s);
+	return set_error(s, ST_MALFORMED, s->line, s->column,
+	                 "a NUL byte: this is not a text file; write it with a text editor");
 }
 
 enum status vmargs_parse(struct arena *a, const char *text, size_t len, struct vmargs *ret,
-                         struct vmargs_fault *fault)
+                         struct vmargs_error *error)
 {
-	struct splitter s = {text, text + len, 1, 1, NULL, 0, fault};
+	struct lexer s = {text, text + len, 1, 1, NULL, 0, error};
 	struct vmargs v = {NULL, 0};
-	enum status st = check_bytes(&s);
+	enum status st = reject_nul_bytes(&s);
 
 	if (st != ST_OK)
 		return st;
 	s.word = arena_alloc(a, len + 1);
 	v.words = arena_alloc(a, VMARGS_WORDS_MAX * sizeof *v.words);
 	if (s.word == NULL || v.words == NULL)
-		return fail(&s, ST_NOMEM, 1, 1, status_text(ST_NOMEM));
-	for (skip_blank(&s); s.at < s.end; skip_blank(&s)) {
+		return set_error(&s, ST_NOMEM, 1, 1, status_text(ST_NOMEM));
+	for (skip_blank(&s); s.pos < s.end; skip_blank(&s)) {
 		if (v.n == VMARGS_WORDS_MAX)
-			return fail(&s, ST_LIMIT, s.line, s.column,
-			            "more words than a vm.args may have: shorten the file");
-		st = add(&s, a, &v, &v.words[v.n]);
+			return set_error(&s, ST_LIMIT, s.line, s.column,
+			                 "more words than a vm.args may have: shorten the file");
+		st = add_word(&s, a, &v, &v.words[v.n]);
 		if (st != ST_OK)
 			return st;
 	}
@@ -165,13 +167,13 @@ enum status vmargs_parse(struct arena *a, const char *text, size_t len, struct v
 	return ST_OK;
 }
 
-size_t vmargs_next(const struct vmargs *v, size_t i)
+size_t vmargs_next_flag(const struct vmargs *v, size_t i)
 {
 	const bool extra = strcmp(v->words[i].text, "-extra") == 0;
 
 	assert(i < v->n);
 	for (i++; i < v->n; i++) {
-		if (!extra && v->words[i].flag)
+		if (!extra && v->words[i].is_flag)
 			break;
 	}
 	return i;

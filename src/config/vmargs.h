@@ -19,7 +19,7 @@ struct vmargs_word {
 	const char *text; /* NUL-terminated; allocated in the arena */
 	unsigned line;    /* 1-based line on which the word starts */
 	unsigned column;  /* 1-based, in bytes */
-	bool flag;        /* the word is a flag: unquoted, begins with - or + */
+	bool is_flag;     /* the word is a flag: unquoted, begins with - or + */
 };
 
 /* The words of a vm.args file, in order. */
@@ -29,19 +29,19 @@ struct vmargs {
 };
 
 /* Position and description of a vm.args parse error. */
-struct vmargs_fault {
+struct vmargs_error {
 	unsigned line;
 	unsigned column;
-	const char *what; /* static string with the cause and the fix */
+	const char *message; /* static string with the cause and the fix */
 };
 
 /* Split the contents of a vm.args file into words, allocated in arena a. On failure, fills *error
  * and returns ST_MALFORMED (unclosed quote, NUL byte, or a value before the first flag), ST_LIMIT
  * (too many words) or ST_NOMEM. */
 CHECKED enum status vmargs_parse(struct arena *a, const char *text, size_t len, struct vmargs *ret,
-                                 struct vmargs_fault *fault);
+                                 struct vmargs_error *error);
 
 /* Return the index of the next flag after the flag at index i, or v->n if there is none. */
-size_t vmargs_next(const struct vmargs *v, size_t i);
+size_t vmargs_next_flag(const struct vmargs *v, size_t i);
 
 #endif

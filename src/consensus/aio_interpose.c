@@ -21,18 +21,18 @@
 
 #include "consensus/aio_reaper.h"
 
-enum { ARGUMENTS = 6 };
+enum { SYSCALL_ARGS_MAX = 6 };
 
-typedef long call(long number, ...);
+typedef long syscall_fn(long number, ...);
 
-long counted_syscall(long number, ...) __asm__("syscall");
+long interposed_syscall(long number, ...) __asm__("syscall");
 
 /* Return libc's syscall(). Concurrent first calls are safe: dlsym() gives each the same address. */
-static call *libc_syscall(void)
+static syscall_fn *libc_syscall(void)
 {
-	static _Atomic(call *) found;
-	call *f = atomic_load_explicit(&found, memory_order_acquire);
-	const int error = errno;
+	static _Atomic(syscall_fn *) cached;
+	syscall_fn *f = atomic_load_explicit(&cached, memory_order_acquire);
+	const int saved_errno = errno;
 	void *symbol;
 
 	if (f != NULL)
@@ -40,40 +40,40 @@ static call *libc_syscall(void)
 	symbol = dlsym(RTLD_NEXT, "syscall");
 	assert(symbol != NULL);
 	memcpy(&f, &symbol, sizeof f);
-	atomic_store_explicit(&found, f, memory_order_release);
-	errno = error;
+	atomic_store_explicit(&cached, f, memory_order_release);
+	errno = saved_errno;
 	return f;
 }
 
-static void destroy(unsigned long id)
+static void real_io_destroy(unsigned long id)
 {
 	(void)libc_syscall()(SYS_io_destroy, id);
 }
 
-struct contexts *contexts_own(void)
+struct aio_reaper *aio_reaper_global(void)
 {
-	static struct contexts own = {.lock = PTHREAD_MUTEX_INITIALIZER,
-	                              .wake = PTHREAD_COND_INITIALIZER,
-	                              .destroy = destroy};
+	static struct aio_reaper reaper = {.lock = PTHREAD_MUTEX_INITIALIZER,
+	                                   .wake = PTHREAD_COND_INITIALIZER,
+	                                   .destroy = real_io_destroy};
 
-	return &own;
+	return &reaper;
 }
 
-static long setup(call *real, const long a[ARGUMENTS])
+static long intercept_io_setup(syscall_fn *real, const long a[SYSCALL_ARGS_MAX])
 {
 	const long rv = real(SYS_io_setup, a[0], a[1]);
 	const aio_context_t *ctx;
 
 	memcpy(&ctx, &a[1], sizeof ctx);
 	if (rv == 0)
-		contexts_made(contexts_own(), *ctx);
+		aio_reaper_track(aio_reaper_global(), *ctx);
 	return rv;
 }
 
 /* Return true if an io_submit() comes from libraft's event loop, which uses an eventfd for
  * completions. Even an RWF_NOWAIT write blocks on a frozen file system, which would stall the loop.
  * Failing the call with EAGAIN makes libraft retry it on a worker thread. */
-static bool is_of_the_loop(const long a[ARGUMENTS])
+static bool is_event_loop_write(const long a[SYSCALL_ARGS_MAX])
 {
 	struct iocb *const *writes;
 
@@ -84,52 +84,52 @@ static bool is_of_the_loop(const long a[ARGUMENTS])
 
 /* Count requests before submitting them: another thread may collect a completion before io_submit()
  * returns. */
-static long submit(call *real, const long a[ARGUMENTS])
+static long intercept_io_submit(syscall_fn *real, const long a[SYSCALL_ARGS_MAX])
 {
 	const unsigned long id = (unsigned long)a[0];
-	const long asked = a[1] > 0 ? a[1] : 0;
+	const long requested = a[1] > 0 ? a[1] : 0;
 	long rv;
 
-	if (is_of_the_loop(a)) {
+	if (is_event_loop_write(a)) {
 		errno = EAGAIN;
 		return -1;
 	}
-	contexts_submitted(contexts_own(), id, asked);
+	aio_reaper_on_submit(aio_reaper_global(), id, requested);
 	rv = real(SYS_io_submit, a[0], a[1], a[2]);
-	contexts_fetched(contexts_own(), id, rv > 0 ? asked - rv : asked);
+	aio_reaper_on_complete(aio_reaper_global(), id, rv > 0 ? requested - rv : requested);
 	return rv;
 }
 
-static long fetch(call *real, const long a[ARGUMENTS])
+static long intercept_io_getevents(syscall_fn *real, const long a[SYSCALL_ARGS_MAX])
 {
 	const long rv = real(SYS_io_getevents, a[0], a[1], a[2], a[3], a[4]);
 
 	if (rv > 0)
-		contexts_fetched(contexts_own(), (unsigned long)a[0], rv);
+		aio_reaper_on_complete(aio_reaper_global(), (unsigned long)a[0], rv);
 	return rv;
 }
 
 /* Like libc, read six arguments regardless of how many were passed. AddressSanitizer is disabled
  * because this may read from the caller's stack frame. */
-__attribute__((no_sanitize("address"))) long counted_syscall(long number, ...)
+__attribute__((no_sanitize("address"))) long interposed_syscall(long number, ...)
 {
-	call *real = libc_syscall();
-	long a[ARGUMENTS];
+	syscall_fn *real = libc_syscall();
+	long a[SYSCALL_ARGS_MAX];
 	va_list rest;
 
 	va_start(rest, number);
-	for (int i = 0; i < ARGUMENTS; i++)
+	for (int i = 0; i < SYSCALL_ARGS_MAX; i++)
 		a[i] = va_arg(rest, long);
 	va_end(rest);
 	switch (number) {
 	case SYS_io_setup:
-		return setup(real, a);
+		return intercept_io_setup(real, a);
 	case SYS_io_submit:
-		return submit(real, a);
+		return intercept_io_submit(real, a);
 	case SYS_io_getevents:
-		return fetch(real, a);
+		return intercept_io_getevents(real, a);
 	case SYS_io_destroy:
-		if (contexts_doom(contexts_own(), (unsigned long)a[0]))
+		if (aio_reaper_defer_destroy(aio_reaper_global(), (unsigned long)a[0]))
 			return 0;
 		break;
 	default:

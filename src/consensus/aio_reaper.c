@@ -18,125 +18,127 @@
 #include <signal.h>
 #include <string.h>
 
-static struct context *find(struct contexts *c, unsigned long id)
+static struct tracked_aio_context *find_context(struct aio_reaper *reaper, unsigned long id)
 {
-	for (unsigned i = 0; i < c->n_known; i++) {
-		if (c->known[i].id == id)
-			return &c->known[i];
+	for (unsigned i = 0; i < reaper->n_tracked; i++) {
+		if (reaper->tracked[i].id == id)
+			return &reaper->tracked[i];
 	}
 	return NULL;
 }
 
-void contexts_made(struct contexts *c, unsigned long id)
+void aio_reaper_track(struct aio_reaper *reaper, unsigned long id)
 {
-	struct context *known;
+	struct tracked_aio_context *ctx;
 
-	pthread_mutex_lock(&c->lock);
-	known = find(c, id);
-	if (known == NULL && c->n_known < CONTEXTS_MAX)
-		known = &c->known[c->n_known++];
-	if (known != NULL)
-		*known = (struct context){.id = id};
-	pthread_mutex_unlock(&c->lock);
+	pthread_mutex_lock(&reaper->lock);
+	ctx = find_context(reaper, id);
+	if (ctx == NULL && reaper->n_tracked < AIO_CONTEXTS_MAX)
+		ctx = &reaper->tracked[reaper->n_tracked++];
+	if (ctx != NULL)
+		*ctx = (struct tracked_aio_context){.id = id};
+	pthread_mutex_unlock(&reaper->lock);
 }
 
-void contexts_submitted(struct contexts *c, unsigned long id, long n)
+void aio_reaper_on_submit(struct aio_reaper *reaper, unsigned long id, long n)
 {
-	struct context *known;
+	struct tracked_aio_context *ctx;
 
-	pthread_mutex_lock(&c->lock);
-	known = find(c, id);
-	if (known != NULL)
-		known->in_flight += n;
-	pthread_mutex_unlock(&c->lock);
+	pthread_mutex_lock(&reaper->lock);
+	ctx = find_context(reaper, id);
+	if (ctx != NULL)
+		ctx->in_flight += n;
+	pthread_mutex_unlock(&reaper->lock);
 }
 
-void contexts_fetched(struct contexts *c, unsigned long id, long n)
+void aio_reaper_on_complete(struct aio_reaper *reaper, unsigned long id, long n)
 {
-	contexts_submitted(c, id, -n);
+	aio_reaper_on_submit(reaper, id, -n);
 }
 
-bool contexts_doom(struct contexts *c, unsigned long id)
+bool aio_reaper_defer_destroy(struct aio_reaper *reaper, unsigned long id)
 {
-	struct context *known;
-	bool idle = false;
+	struct tracked_aio_context *ctx;
+	bool deferred = false;
 
-	pthread_mutex_lock(&c->lock);
-	known = find(c, id);
-	if (known != NULL) {
-		idle = known->in_flight == 0 && c->running && c->n_doomed < CONTEXTS_DOOMED_MAX;
-		*known = c->known[--c->n_known];
+	pthread_mutex_lock(&reaper->lock);
+	ctx = find_context(reaper, id);
+	if (ctx != NULL) {
+		deferred = ctx->in_flight == 0 && reaper->running &&
+		           reaper->n_queued < AIO_REAPER_QUEUE_MAX;
+		*ctx = reaper->tracked[--reaper->n_tracked];
 	}
-	if (idle) {
-		c->doomed[c->n_doomed++] = id;
-		pthread_cond_signal(&c->wake);
+	if (deferred) {
+		reaper->queued[reaper->n_queued++] = id;
+		pthread_cond_signal(&reaper->wake);
 	}
-	pthread_mutex_unlock(&c->lock);
-	return idle;
+	pthread_mutex_unlock(&reaper->lock);
+	return deferred;
 }
 
 /* Called with the lock held. Releases it during the blocking destroy call. */
-static void destroy_oldest(struct contexts *c)
+static void destroy_oldest(struct aio_reaper *reaper)
 {
-	const unsigned long id = c->doomed[0];
+	const unsigned long id = reaper->queued[0];
 
-	c->n_doomed--;
-	memmove(&c->doomed[0], &c->doomed[1], c->n_doomed * sizeof c->doomed[0]);
-	pthread_mutex_unlock(&c->lock);
-	c->destroy(id);
-	pthread_mutex_lock(&c->lock);
-	c->destroyed++;
+	reaper->n_queued--;
+	memmove(&reaper->queued[0], &reaper->queued[1],
+	        reaper->n_queued * sizeof reaper->queued[0]);
+	pthread_mutex_unlock(&reaper->lock);
+	reaper->destroy(id);
+	pthread_mutex_lock(&reaper->lock);
+	reaper->destroyed++;
 }
 
-static void *run(void *arg)
+static void *reaper_main(void *arg)
 {
-	struct contexts *c = arg;
+	struct aio_reaper *reaper = arg;
 
-	pthread_mutex_lock(&c->lock);
-	while (c->users > 0 || c->n_doomed > 0) {
-		if (c->n_doomed > 0)
-			destroy_oldest(c);
+	pthread_mutex_lock(&reaper->lock);
+	while (reaper->users > 0 || reaper->n_queued > 0) {
+		if (reaper->n_queued > 0)
+			destroy_oldest(reaper);
 		else
-			pthread_cond_wait(&c->wake, &c->lock);
+			pthread_cond_wait(&reaper->wake, &reaper->lock);
 	}
-	pthread_mutex_unlock(&c->lock);
+	pthread_mutex_unlock(&reaper->lock);
 	return NULL;
 }
 
 /* Start the thread with all signals blocked, so that the event loop thread receives them. */
-static bool run_thread(struct contexts *c)
+static bool start_thread(struct aio_reaper *reaper)
 {
 	sigset_t all;
-	sigset_t before;
-	bool done;
+	sigset_t saved;
+	bool started;
 
 	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	done = pthread_create(&c->thread, NULL, run, c) == 0;
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	return done;
+	pthread_sigmask(SIG_SETMASK, &all, &saved);
+	started = pthread_create(&reaper->thread, NULL, reaper_main, reaper) == 0;
+	pthread_sigmask(SIG_SETMASK, &saved, NULL);
+	return started;
 }
 
-void contexts_start(struct contexts *c)
+void aio_reaper_start(struct aio_reaper *reaper)
 {
-	pthread_mutex_lock(&c->lock);
-	if (c->users++ == 0)
-		c->running = run_thread(c);
-	pthread_mutex_unlock(&c->lock);
+	pthread_mutex_lock(&reaper->lock);
+	if (reaper->users++ == 0)
+		reaper->running = start_thread(reaper);
+	pthread_mutex_unlock(&reaper->lock);
 }
 
-void contexts_stop(struct contexts *c)
+void aio_reaper_stop(struct aio_reaper *reaper)
 {
 	bool last;
 
-	pthread_mutex_lock(&c->lock);
-	assert(c->users > 0);
-	last = --c->users == 0 && c->running;
+	pthread_mutex_lock(&reaper->lock);
+	assert(reaper->users > 0);
+	last = --reaper->users == 0 && reaper->running;
 	if (last) {
-		c->running = false;
-		pthread_cond_signal(&c->wake);
+		reaper->running = false;
+		pthread_cond_signal(&reaper->wake);
 	}
-	pthread_mutex_unlock(&c->lock);
+	pthread_mutex_unlock(&reaper->lock);
 	if (last)
-		pthread_join(c->thread, NULL);
+		pthread_join(reaper->thread, NULL);
 }

@@ -9,20 +9,20 @@
 #include "cluster/plan_name.h"
 #include "consensus/internal.h"
 
-void change_fail(struct consensus *c, enum status st)
+void change_fail_pending(struct consensus *c, enum status st)
 {
-	struct change done = c->change;
-	struct transfer over = c->transfer;
+	struct pending_change change = c->change;
+	struct pending_transfer transfer = c->transfer;
 
 	c->change.kind = CHANGE_NONE;
 	c->transfer.active = false;
-	if (done.kind != CHANGE_NONE && done.cb != NULL)
-		done.cb(done.arg, st);
-	if (over.active && over.cb != NULL)
-		over.cb(over.arg, st);
+	if (change.kind != CHANGE_NONE && change.cb != NULL)
+		change.cb(change.arg, st);
+	if (transfer.active && transfer.cb != NULL)
+		transfer.cb(transfer.arg, st);
 }
 
-static enum status change_may(const struct consensus *c)
+static enum status check_change_allowed(const struct consensus *c)
 {
 	if (c->failed || c->closing)
 		return ST_CLOSED;
@@ -41,7 +41,7 @@ static enum status change_submit(struct consensus *c, enum change_kind kind, raf
 	struct raft_change *request = &c->change.request;
 	int rv;
 
-	inside_enter(c);
+	libraft_enter(c);
 	switch (kind) {
 	case CHANGE_ADD:
 		rv = address != NULL ? raft_add(&c->raft, request, id, address, NULL)
@@ -56,7 +56,7 @@ static enum status change_submit(struct consensus *c, enum change_kind kind, raf
 	case CHANGE_REMOVE:
 		rv = raft_remove(&c->raft, request, id, NULL);
 		break;
-	case CHANGE_RECORD:
+	case CHANGE_RECORD_PLAN:
 		rv = raft_add(&c->raft, request, id, address, NULL);
 		break;
 	default:
@@ -66,32 +66,34 @@ static enum status change_submit(struct consensus *c, enum change_kind kind, raf
 	/* libraft does not clear its pointer to the request on some error paths. */
 	if (rv != 0 && c->raft.legacy.change == request)
 		c->raft.legacy.change = NULL;
-	inside_leave(c);
-	return inside_status(rv);
+	libraft_leave(c);
+	return status_from_libraft(rv);
 }
 
-static enum status change_begin(struct consensus *c, const struct change *what, const char *address)
+static enum status change_begin(struct consensus *c, const struct pending_change *change,
+                                const char *address)
 {
 	enum status st;
 
-	st = change_submit(c, what->kind, what->id, address);
+	st = change_submit(c, change->kind, change->id, address);
 	if (st != ST_OK)
 		return st;
-	c->change.kind = what->kind;
-	c->change.id = what->id;
+	c->change.kind = change->kind;
+	c->change.id = change->id;
 	c->change.term = c->raft.current_term;
-	c->change.cb = what->cb;
-	c->change.arg = what->arg;
+	c->change.cb = change->cb;
+	c->change.arg = change->arg;
 	return ST_OK;
 }
 
 enum status consensus_add_learner(struct consensus *c, uint64_t raft_id, const char *name,
                                   consensus_change_cb done_cb, void *arg)
 {
-	const struct change what = {.kind = CHANGE_ADD, .id = raft_id, .cb = done_cb, .arg = arg};
-	const struct raft_server *server = server_of(&c->raft.configuration, raft_id);
+	const struct pending_change change = {
+	    .kind = CHANGE_ADD, .id = raft_id, .cb = done_cb, .arg = arg};
+	const struct raft_server *server = configuration_find(&c->raft.configuration, raft_id);
 	char address[ADDRESS_MAX];
-	enum status st = change_may(c);
+	enum status st = check_change_allowed(c);
 
 	assert(c->depth == 0);
 	if (st != ST_OK)
@@ -102,15 +104,16 @@ enum status consensus_add_learner(struct consensus *c, uint64_t raft_id, const c
 		return ST_LIMIT;
 	if (raft_id == 0)
 		return ST_INVALID;
-	address_of(name, raft_id, address);
-	return change_begin(c, &what, server == NULL ? address : NULL);
+	member_address_format(name, raft_id, address);
+	return change_begin(c, &change, server == NULL ? address : NULL);
 }
 
 /* Check that a membership change is allowed now, and look up the member it applies to. */
-static enum status find(const struct consensus *c, uint64_t raft_id, const struct raft_server **ret)
+static enum status find_change_target(const struct consensus *c, uint64_t raft_id,
+                                      const struct raft_server **ret)
 {
-	const struct raft_server *server = server_of(&c->raft.configuration, raft_id);
-	enum status st = change_may(c);
+	const struct raft_server *server = configuration_find(&c->raft.configuration, raft_id);
+	enum status st = check_change_allowed(c);
 
 	assert(c->depth == 0);
 	if (st != ST_OK)
@@ -124,10 +127,10 @@ static enum status find(const struct consensus *c, uint64_t raft_id, const struc
 enum status consensus_promote(struct consensus *c, uint64_t raft_id, consensus_change_cb done_cb,
                               void *arg)
 {
-	const struct change what = {
+	const struct pending_change change = {
 	    .kind = CHANGE_PROMOTE, .id = raft_id, .cb = done_cb, .arg = arg};
 	const struct raft_server *server;
-	enum status st = find(c, raft_id, &server);
+	enum status st = find_change_target(c, raft_id, &server);
 
 	if (st != ST_OK)
 		return st;
@@ -136,52 +139,52 @@ enum status consensus_promote(struct consensus *c, uint64_t raft_id, consensus_c
 	/* A spare receives no log entries, so it could never catch up. */
 	if (server->role == RAFT_SPARE)
 		return ST_INVALID;
-	return change_begin(c, &what, NULL);
+	return change_begin(c, &change, NULL);
 }
 
 enum status consensus_demote(struct consensus *c, uint64_t raft_id, consensus_change_cb done_cb,
                              void *arg)
 {
-	const struct change what = {
+	const struct pending_change change = {
 	    .kind = CHANGE_DEMOTE, .id = raft_id, .cb = done_cb, .arg = arg};
 	const struct raft_server *server;
-	enum status st = find(c, raft_id, &server);
+	enum status st = find_change_target(c, raft_id, &server);
 
 	if (st != ST_OK)
 		return st;
 	if (server->role != RAFT_VOTER)
 		return ST_EXISTS;
 	/* A leader must transfer leadership first, and the cluster needs at least one voter. */
-	if (raft_id == c->raft.id || voters_of(&c->raft.configuration) == 1)
+	if (raft_id == c->raft.id || configuration_voter_count(&c->raft.configuration) == 1)
 		return ST_INVALID;
-	return change_begin(c, &what, NULL);
+	return change_begin(c, &change, NULL);
 }
 
 enum status consensus_remove(struct consensus *c, uint64_t raft_id, consensus_change_cb done_cb,
                              void *arg)
 {
-	const struct change what = {
+	const struct pending_change change = {
 	    .kind = CHANGE_REMOVE, .id = raft_id, .cb = done_cb, .arg = arg};
 	const struct raft_server *server;
-	enum status st = find(c, raft_id, &server);
+	enum status st = find_change_target(c, raft_id, &server);
 
 	if (st != ST_OK)
 		return st;
 	/* A cluster without voters could never make progress. */
-	if (server->role == RAFT_VOTER && voters_of(&c->raft.configuration) == 1)
+	if (server->role == RAFT_VOTER && configuration_voter_count(&c->raft.configuration) == 1)
 		return ST_INVALID;
-	return change_begin(c, &what, NULL);
+	return change_begin(c, &change, NULL);
 }
 
 enum status consensus_record_plan(struct consensus *c, const struct raft_plan *plan,
                                   consensus_change_cb done_cb, void *arg)
 {
-	const struct change what = {
-	    .kind = CHANGE_RECORD, .id = plan->id, .cb = done_cb, .arg = arg};
+	const struct pending_change change = {
+	    .kind = CHANGE_RECORD_PLAN, .id = plan->id, .cb = done_cb, .arg = arg};
 	char name[PLAN_NAME_MAX];
 	char address[ADDRESS_MAX];
 	struct raft_plan recorded;
-	enum status st = change_may(c);
+	enum status st = check_change_allowed(c);
 	unsigned i;
 
 	assert(c->depth == 0 && plan->id != 0);
@@ -190,23 +193,23 @@ enum status consensus_record_plan(struct consensus *c, const struct raft_plan *p
 	if (c->raft.configuration.n >= MEMBERS_MAX)
 		return ST_LIMIT;
 	for (i = 0; i < c->raft.configuration.n; i++) {
-		address_name(c->raft.configuration.servers[i].address, address);
-		if (plan_name_read(address, &recorded))
+		member_address_name(c->raft.configuration.servers[i].address, address);
+		if (plan_name_parse(address, &recorded))
 			return ST_EXISTS;
 	}
-	plan_name_write(plan, name);
-	address_of(name, plan->id, address);
-	return change_begin(c, &what, address);
+	plan_name_format(plan, name);
+	member_address_format(name, plan->id, address);
+	return change_begin(c, &change, address);
 }
 
 /* Determine the outcome of a change that libraft has finished. ST_AGAIN means that a new learner
  * needs its second step. */
 static enum status change_outcome(const struct consensus *c)
 {
-	const struct raft_server *server = server_of(&c->raft.configuration, c->change.id);
-	bool settled = c->raft.configuration_uncommitted_index == 0;
+	const struct raft_server *server = configuration_find(&c->raft.configuration, c->change.id);
+	bool committed = c->raft.configuration_uncommitted_index == 0;
 
-	if (c->change.kind == CHANGE_REMOVE && server == NULL && settled)
+	if (c->change.kind == CHANGE_REMOVE && server == NULL && committed)
 		return ST_OK;
 	if (c->raft.state != RAFT_LEADER || c->raft.current_term != c->change.term)
 		return ST_UNKNOWN;
@@ -219,7 +222,7 @@ static enum status change_outcome(const struct consensus *c)
 		return server != NULL && server->role == RAFT_VOTER ? ST_OK : ST_TIMEOUT;
 	case CHANGE_DEMOTE:
 		return server != NULL && server->role == RAFT_STANDBY ? ST_OK : ST_TIMEOUT;
-	case CHANGE_RECORD:
+	case CHANGE_RECORD_PLAN:
 		return server != NULL ? ST_OK : ST_TIMEOUT;
 	default:
 		return ST_TIMEOUT;
@@ -228,20 +231,20 @@ static enum status change_outcome(const struct consensus *c)
 
 static void change_step(struct consensus *c)
 {
-	const struct change done = c->change;
+	const struct pending_change change = c->change;
 	enum status st;
 
-	if (done.kind == CHANGE_NONE || c->raft.legacy.change != NULL)
+	if (change.kind == CHANGE_NONE || c->raft.legacy.change != NULL)
 		return;
 	st = change_outcome(c);
 	if (st == ST_AGAIN) {
-		st = change_submit(c, CHANGE_ADD, done.id, NULL);
+		st = change_submit(c, CHANGE_ADD, change.id, NULL);
 		if (st == ST_OK)
 			return;
 	}
 	c->change.kind = CHANGE_NONE;
-	if (done.cb != NULL)
-		done.cb(done.arg, st);
+	if (change.cb != NULL)
+		change.cb(change.arg, st);
 }
 
 /* Force libraft to step down by injecting an AppendEntries result with a higher term. The next
@@ -260,40 +263,41 @@ static void step_down(struct consensus *c)
 		m.server_address = server->address;
 		m.append_entries_result.version = 0;
 		m.append_entries_result.term = c->raft.current_term + 1;
-		inside_enter(c);
+		libraft_enter(c);
 		c->recv_cb(&c->io, &m);
-		inside_leave(c);
+		libraft_leave(c);
 		return;
 	}
 }
 
 static void transfer_step(struct consensus *c)
 {
-	struct transfer over = c->transfer;
-	bool leads;
+	struct pending_transfer transfer = c->transfer;
+	bool still_leader;
 
-	if (!over.active || c->raft.transfer != NULL)
+	if (!transfer.active || c->raft.transfer != NULL)
 		return;
-	leads = c->raft.state == RAFT_LEADER && c->raft.current_term == over.term;
-	if (leads && c->disk_hangs)
+	still_leader = c->raft.state == RAFT_LEADER && c->raft.current_term == transfer.term;
+	if (still_leader && c->disk_stalled)
 		return; /* a new term needs a disk write; the lease is already released */
 	c->transfer.active = false;
-	if (leads) {
-		inside_trace(c, 2, "leadership transfer failed: stepping down");
+	if (still_leader) {
+		consensus_trace(c, 2, "leadership transfer failed: stepping down");
 		step_down(c);
 	}
-	if (over.cb != NULL)
-		over.cb(over.arg, leads || c->raft.state == RAFT_LEADER ? ST_TIMEOUT : ST_OK);
+	if (transfer.cb != NULL)
+		transfer.cb(transfer.arg,
+		            still_leader || c->raft.state == RAFT_LEADER ? ST_TIMEOUT : ST_OK);
 }
 
-void change_after(struct consensus *c)
+void change_poll(struct consensus *c)
 {
 	change_step(c);
 	transfer_step(c);
 }
 
 /* Return the other voter with the highest match index, which can take over soonest, or 0. */
-static raft_id most_advanced(const struct consensus *c)
+static raft_id most_up_to_date_voter(const struct consensus *c)
 {
 	raft_index best_match = 0;
 	raft_id best = 0;
@@ -314,11 +318,11 @@ static raft_id most_advanced(const struct consensus *c)
 	return best;
 }
 
-enum status consensus_transfer(struct consensus *c, uint64_t raft_id, consensus_change_cb done_cb,
-                               void *arg)
+enum status consensus_transfer_leadership(struct consensus *c, uint64_t raft_id,
+                                          consensus_change_cb done_cb, void *arg)
 {
 	const struct raft_server *server;
-	enum status st = change_may(c);
+	enum status st = check_change_allowed(c);
 	int rv;
 
 	assert(c->depth == 0);
@@ -327,14 +331,14 @@ enum status consensus_transfer(struct consensus *c, uint64_t raft_id, consensus_
 	if (c->transfer.active || c->raft.transfer != NULL)
 		return ST_BUSY;
 	if (raft_id == 0)
-		raft_id = most_advanced(c);
-	server = server_of(&c->raft.configuration, raft_id);
+		raft_id = most_up_to_date_voter(c);
+	server = configuration_find(&c->raft.configuration, raft_id);
 	if (server == NULL)
 		return ST_NOT_FOUND;
 	if (server->role != RAFT_VOTER || raft_id == c->raft.id)
 		return ST_INVALID;
 	consensus_flush(c);
-	inside_enter(c);
+	libraft_enter(c);
 	rv = raft_transfer(&c->raft, &c->transfer.request, raft_id, NULL);
 	if (rv == 0) {
 		c->transfer.active = true;
@@ -342,6 +346,6 @@ enum status consensus_transfer(struct consensus *c, uint64_t raft_id, consensus_
 		c->transfer.cb = done_cb;
 		c->transfer.arg = arg;
 	}
-	inside_leave(c);
-	return inside_status(rv);
+	libraft_leave(c);
+	return status_from_libraft(rv);
 }

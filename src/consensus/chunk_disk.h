@@ -17,17 +17,17 @@
 
 /* Identifies one version of a snapshot chunk. Equal names imply equal contents on all members. */
 struct chunk_name {
-	unsigned chunk;    /* chunk number; see store/snapshot.h */
-	uint64_t changed;  /* log index of the chunk's last change */
-	uint64_t checksum; /* checksum of the contents */
+	unsigned chunk;          /* chunk number; see store/snapshot.h */
+	uint64_t modified_index; /* log index of the chunk's last change */
+	uint64_t checksum;       /* checksum of the contents */
 };
 
 /* Identifies a log entry that is known to be committed and is stored locally. After a restart, the
  * node applies the log up to this entry without waiting for a leader. */
-struct commit_mark {
-	uint64_t member; /* Raft ID of the writer; valid only for that member's log */
-	uint64_t index;  /* all entries up to this index are committed */
-	uint64_t term;   /* term of the entry at index */
+struct commit_checkpoint {
+	uint64_t member_id; /* Raft ID of the writer; valid only for that member's log */
+	uint64_t index;     /* all entries up to this index are committed */
+	uint64_t term;      /* term of the entry at index */
 };
 
 /* Completion callbacks for asynchronous chunk_disk operations. tag is the value passed to the
@@ -36,20 +36,20 @@ struct chunk_disk_ops {
 	void *arg;
 	/* Called when store() completes; ownership of bytes returns to the listener. After
 	 * ST_NO_SPACE, retry later. After ST_IO, the on-disk state is unknown. */
-	void (*stored)(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len);
+	void (*on_stored)(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len);
 	/* Called when sync() completes. On success, all previously stored chunks and their names
 	 * are durable. */
-	void (*synced)(void *arg, uint64_t tag, enum status st);
+	void (*on_synced)(void *arg, uint64_t tag, enum status st);
 	/* read() ended; the bytes (from malloc(), or NULL) are the listener's. ST_NOT_FOUND: not
 	 * there (any more), or shorter than asked for; ST_NOMEM; ST_NO_FILES; ST_IO. */
-	void (*read)(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len);
+	void (*on_read)(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len);
 };
 
 /* Storage backend for snapshot chunks and the commit checkpoint. Not thread-safe. */
 struct chunk_disk {
 	/* Set the completion callbacks. If ops is NULL, callbacks stop and the backend frees the
 	 * buffers of pending operations. */
-	void (*listen)(struct chunk_disk *d, const struct chunk_disk_ops *ops);
+	void (*set_listener)(struct chunk_disk *d, const struct chunk_disk_ops *ops);
 	/* Return true if this chunk version is stored. */
 	bool (*has)(struct chunk_disk *d, const struct chunk_name *name);
 	/* Start writing a chunk. bytes must come from malloc() and is borrowed until on_stored().
@@ -66,20 +66,20 @@ struct chunk_disk {
 	/* Replace the commit checkpoint asynchronously. There is no callback, because the
 	 * checkpoint is a hint and an older one remains valid. Returns false if the caller should
 	 * retry later. */
-	bool (*mark)(struct chunk_disk *d, const struct commit_mark *mark);
+	bool (*save_checkpoint)(struct chunk_disk *d, const struct commit_checkpoint *checkpoint);
 	/* Read the commit checkpoint at startup. Returns ST_NOT_FOUND if it is missing or
 	 * corrupt. */
-	enum status (*marked)(struct chunk_disk *d, struct commit_mark *ret);
+	enum status (*load_checkpoint)(struct chunk_disk *d, struct commit_checkpoint *ret);
 	/* Remove every chunk version for which keep_cb returns false. */
-	void (*keep)(struct chunk_disk *d,
-	             bool (*keep_cb)(void *arg, const struct chunk_name *name), void *arg);
+	void (*prune)(struct chunk_disk *d,
+	              bool (*keep_cb)(void *arg, const struct chunk_name *name), void *arg);
 };
 
 /* Buffer size for a formatted chunk name. */
-enum { CHUNK_TEXT = 48 };
+enum { CHUNK_NAME_MAX = 48 };
 
 /* Format a chunk's file name, for example "chunk-0007-0000000000001234-89abcdef01234567". */
-void chunk_name_text(const struct chunk_name *name, char ret[CHUNK_TEXT]);
+void chunk_name_format(const struct chunk_name *name, char ret[CHUNK_NAME_MAX]);
 /* Parse a chunk's file name. Returns ST_MALFORMED unless text is exactly what chunk_name_format()
  * produces. */
 CHECKED enum status chunk_name_parse(const char *text, struct chunk_name *ret);

@@ -3,48 +3,48 @@
 
 #include <stdlib.h>
 
-static void stored(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len)
+static void on_chunk_stored(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len)
 {
 	struct consensus *c = arg;
 
-	if ((tag & ((1U << ASKER_BITS) - 1)) == ASKER_SNAPSHOTTER)
-		snapshotter_stored(c, tag >> ASKER_BITS, st, bytes, len);
+	if ((tag & ((1U << REQUESTER_BITS) - 1)) == REQUESTER_SNAPSHOTTER)
+		snapshotter_on_stored(c, tag >> REQUESTER_BITS, st, bytes, len);
 	else
-		fetch_stored(c, tag >> ASKER_BITS, st, bytes, len);
+		fetch_on_stored(c, tag >> REQUESTER_BITS, st, bytes, len);
 }
 
-static void synced(void *arg, uint64_t tag, enum status st)
+static void on_chunks_synced(void *arg, uint64_t tag, enum status st)
 {
 	struct consensus *c = arg;
 
-	if ((tag & ((1U << ASKER_BITS) - 1)) == ASKER_SNAPSHOTTER)
-		snapshotter_synced(c, st);
+	if ((tag & ((1U << REQUESTER_BITS) - 1)) == REQUESTER_SNAPSHOTTER)
+		snapshotter_on_synced(c, st);
 	else
-		fetch_synced(c, tag >> ASKER_BITS, st);
+		fetch_on_synced(c, tag >> REQUESTER_BITS, st);
 }
 
-static void chunk_read(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len)
+static void on_chunk_read(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len)
 {
 	struct consensus *c = arg;
 
-	if ((tag & ((1U << ASKER_BITS) - 1)) == ASKER_FETCH) {
-		fetch_read(c, tag >> ASKER_BITS, st, bytes, len);
+	if ((tag & ((1U << REQUESTER_BITS) - 1)) == REQUESTER_FETCH) {
+		fetch_on_read(c, tag >> REQUESTER_BITS, st, bytes, len);
 		return;
 	}
-	blocks_read(c, tag >> ASKER_BITS, st, bytes, len);
+	blocks_on_read(c, tag >> REQUESTER_BITS, st, bytes, len);
 	free(bytes);
 }
 
-void chunks_listen(struct consensus *c)
+void chunks_register_callbacks(struct consensus *c)
 {
-	const struct chunk_disk_ops ops = {c, stored, synced, chunk_read};
+	const struct chunk_disk_ops ops = {c, on_chunk_stored, on_chunks_synced, on_chunk_read};
 
-	c->chunks->listen(c->chunks, &ops);
+	c->chunks->set_listener(c->chunks, &ops);
 }
 
 void chunks_close(struct consensus *c)
 {
-	c->chunks->listen(c->chunks, NULL);
+	c->chunks->set_listener(c->chunks, NULL);
 	snapshotter_close(c);
 	fetch_end(c);
 	blocks_close(c);

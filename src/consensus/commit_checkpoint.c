@@ -14,7 +14,7 @@
 
 /* Advance the commit index with a synthetic AppendEntries message. libraft does nothing if the log
  * lacks the matching entry. */
-static void tell_committed(struct consensus *c, const struct commit_mark *mark)
+static void inject_commit_index(struct consensus *c, const struct commit_checkpoint *checkpoint)
 {
 	struct raft_message m = {.type = RAFT_APPEND_ENTRIES};
 	struct raft_append_entries *a = &m.append_entries;
@@ -22,9 +22,9 @@ static void tell_committed(struct consensus *c, const struct commit_mark *mark)
 	m.server_id = c->raft.id;
 	m.server_address = c->address;
 	a->term = c->raft.current_term;
-	a->prev_log_index = mark->index;
-	a->prev_log_term = mark->term;
-	a->leader_commit = mark->index;
+	a->prev_log_index = checkpoint->index;
+	a->prev_log_term = checkpoint->term;
+	a->leader_commit = checkpoint->index;
 	c->recv_cb(&c->io, &m);
 	/* Deliver it again to reset the election timer, since applying the log took time. */
 	c->recv_cb(&c->io, &m);
@@ -33,31 +33,32 @@ static void tell_committed(struct consensus *c, const struct commit_mark *mark)
 		c->raft.follower_state.current_leader.id = 0;
 }
 
-/* shim_send() suppresses outgoing messages during startup. */
-void mark_apply(struct consensus *c)
+/* io_shim_send() suppresses outgoing messages during startup. */
+void commit_checkpoint_restore(struct consensus *c)
 {
 	const struct raft *r = &c->raft;
-	struct commit_mark mark;
+	struct commit_checkpoint checkpoint;
 
-	if (c->chunks->marked(c->chunks, &mark) != ST_OK || r->state != RAFT_FOLLOWER)
+	if (c->chunks->load_checkpoint(c->chunks, &checkpoint) != ST_OK ||
+	    r->state != RAFT_FOLLOWER)
 		return;
-	if (mark.member == r->id && mark.index > r->commit_index)
-		tell_committed(c, &mark);
+	if (checkpoint.member_id == r->id && checkpoint.index > r->commit_index)
+		inject_commit_index(c, &checkpoint);
 }
 
 /* Limit the checkpoint to locally stored entries: a leader's entries can be committed by followers
  * before they reach its own disk. */
-void mark_after(struct consensus *c)
+void commit_checkpoint_save_if_due(struct consensus *c)
 {
 	const struct raft *r = &c->raft;
-	struct commit_mark mark;
+	struct commit_checkpoint checkpoint;
 
-	if (c->snapshotter.all_bytes == c->marked_bytes ||
-	    c->snapshotter.all_bytes - c->marked_bytes < c->config.mark_bytes)
+	if (c->snapshotter.total_bytes == c->checkpointed_bytes ||
+	    c->snapshotter.total_bytes - c->checkpointed_bytes < c->config.checkpoint_bytes)
 		return;
-	mark.member = r->id;
-	mark.index = r->last_applied < r->last_stored ? r->last_applied : r->last_stored;
-	mark.term = trail_term(&r->trail, mark.index);
-	if (mark.term != 0 && c->chunks->mark(c->chunks, &mark))
-		c->marked_bytes = c->snapshotter.all_bytes;
+	checkpoint.member_id = r->id;
+	checkpoint.index = r->last_applied < r->last_stored ? r->last_applied : r->last_stored;
+	checkpoint.term = trail_term(&r->trail, checkpoint.index);
+	if (checkpoint.term != 0 && c->chunks->save_checkpoint(c->chunks, &checkpoint))
+		c->checkpointed_bytes = c->snapshotter.total_bytes;
 }

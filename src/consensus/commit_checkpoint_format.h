@@ -9,14 +9,15 @@
 #include "consensus/chunk_disk.h"
 #include "consensus/disk_format.h"
 
-enum { MARK_BYTES = 40 };
+enum { COMMIT_CHECKPOINT_BYTES = 40 };
 
 /* Encode a commit checkpoint in its on-disk format, including the magic number and checksum. */
-void mark_encode(const struct crc *c, const struct commit_mark *mark, uint8_t ret[MARK_BYTES]);
+void commit_checkpoint_encode(const struct crc *c, const struct commit_checkpoint *checkpoint,
+                              uint8_t ret[COMMIT_CHECKPOINT_BYTES]);
 
 /* Decode a commit checkpoint file. Returns ST_NOT_FOUND if its length, magic number, checksum,
  * index or term is invalid. */
-CHECKED enum status mark_decode(const struct crc *c, const uint8_t *bytes, size_t len,
-                                struct commit_mark *ret);
+CHECKED enum status commit_checkpoint_decode(const struct crc *c, const uint8_t *bytes, size_t len,
+                                             struct commit_checkpoint *ret);
 
 #endif

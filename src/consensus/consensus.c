@@ -18,7 +18,7 @@ static void trace_cb(struct raft_tracer *tracer, int type, const void *data)
 		c->ops.trace(c->ops.arg, info->diagnostic.level, info->diagnostic.message);
 }
 
-static bool config_ok(const struct consensus_config *config)
+static bool config_is_valid(const struct consensus_config *config)
 {
 	return config->raft_id != 0 && config->name != NULL &&
 	       strlen(config->name) < NODE_NAME_MAX && config->election_ms >= ELECTION_MIN_MS &&
@@ -27,7 +27,7 @@ static bool config_ok(const struct consensus_config *config)
 	       config->snapshot_trailing > 0;
 }
 
-static void raft_setup(struct consensus *c)
+static void configure_raft(struct consensus *c)
 {
 	struct raft *r = &c->raft;
 
@@ -60,9 +60,9 @@ enum status consensus_new(const struct consensus_config *config, const struct co
 	int rv;
 
 	assert(disks->log != NULL && disks->chunks != NULL && store != NULL);
-	assert(ops->now_us != NULL && ops->votes_muted != NULL && ops->send != NULL);
-	assert(ops->proposed != NULL && ops->fatal != NULL);
-	if (!config_ok(config))
+	assert(ops->now_us != NULL && ops->voting_suppressed != NULL && ops->send != NULL);
+	assert(ops->on_proposal_done != NULL && ops->on_fatal != NULL);
+	if (!config_is_valid(config))
 		return ST_INVALID;
 	c = calloc(1, sizeof *c);
 	if (c == NULL)
@@ -75,22 +75,22 @@ enum status consensus_new(const struct consensus_config *config, const struct co
 	c->prng.state = config->seed;
 	snprintf(c->name, sizeof c->name, "%s", config->name);
 	c->config.name = c->name;
-	address_of(c->name, config->raft_id, c->address);
+	member_address_format(c->name, config->raft_id, c->address);
 	buf_init(&c->out, WIRE_MESSAGE_MAX);
-	shim_init(c);
-	machine_init(c);
+	io_shim_init(c);
+	fsm_init(c);
 	rv = raft_init(&c->raft, &c->io, &c->fsm, config->raft_id, c->address);
-	c->usable = inside_status(rv);
-	c->inited = rv == 0;
-	if (c->inited)
-		raft_setup(c);
+	c->init_status = status_from_libraft(rv);
+	c->initialized = rv == 0;
+	if (c->initialized)
+		configure_raft(c);
 	else
-		snprintf(c->why, sizeof c->why, "%s", c->io.errmsg);
+		snprintf(c->start_error, sizeof c->start_error, "%s", c->io.errmsg);
 	*ret = c;
 	return ST_OK;
 }
 
-enum status consensus_bootstrap(struct consensus *c, const struct identity *founding)
+enum status consensus_bootstrap(struct consensus *c, const struct identity *identity)
 {
 	struct raft_configuration conf;
 	char address[ADDRESS_MAX];
@@ -99,58 +99,59 @@ enum status consensus_bootstrap(struct consensus *c, const struct identity *foun
 	int rv = 0;
 
 	assert(!c->started);
-	if (!c->inited)
-		return c->usable;
+	if (!c->initialized)
+		return c->init_status;
 	raft_configuration_init(&conf);
-	for (i = 0; i < founding->n_members && rv == 0; i++) {
-		address_of(founding->members[i].name, founding->members[i].raft_id, address);
-		rv = raft_configuration_add(&conf, founding->members[i].raft_id, address,
+	for (i = 0; i < identity->n_members && rv == 0; i++) {
+		member_address_format(identity->members[i].name, identity->members[i].raft_id,
+		                      address);
+		rv = raft_configuration_add(&conf, identity->members[i].raft_id, address,
 		                            RAFT_VOTER);
 	}
 	st = rv == 0 && conf.n > 0 ? ST_OK : ST_INVALID;
 	if (st == ST_OK)
-		st = inside_status(raft_bootstrap(&c->raft, &conf));
+		st = status_from_libraft(raft_bootstrap(&c->raft, &conf));
 	raft_configuration_close(&conf);
 	return st;
 }
 
-enum status consensus_start(struct consensus *c, const char **why)
+enum status consensus_start(struct consensus *c, const char **error)
 {
 	int rv;
 
 	assert(!c->started && !c->closing);
-	*why = c->why;
-	if (!c->inited)
-		return c->usable;
-	inside_enter(c);
+	*error = c->start_error;
+	if (!c->initialized)
+		return c->init_status;
+	libraft_enter(c);
 	rv = raft_start(&c->raft);
 	if (rv == 0)
-		mark_apply(c);
+		commit_checkpoint_restore(c);
 	c->depth--;
 	if (rv != 0) {
-		if (c->why[0] == '\0')
-			snprintf(c->why, sizeof c->why, "%s", c->io.errmsg);
+		if (c->start_error[0] == '\0')
+			snprintf(c->start_error, sizeof c->start_error, "%s", c->io.errmsg);
 		/* libraft reports a truncated file as an I/O error. */
-		if (rv == RAFT_IOERR && (strstr(c->why, "short read") != NULL ||
-		                         strstr(c->why, "file has only") != NULL))
+		if (rv == RAFT_IOERR && (strstr(c->start_error, "short read") != NULL ||
+		                         strstr(c->start_error, "file has only") != NULL))
 			return ST_CORRUPT;
-		return inside_status(rv);
+		return status_from_libraft(rv);
 	}
 	if (c->failed)
 		return ST_IO;
 	c->started = true;
-	chunks_listen(c);
-	snapshotter_keep(c);
-	inside_enter(c);
-	inside_leave(c);
+	chunks_register_callbacks(c);
+	snapshotter_prune_chunks(c);
+	libraft_enter(c);
+	libraft_leave(c);
 	return ST_OK;
 }
 
-static void raft_closed(struct raft *r)
+static void on_raft_closed(struct raft *r)
 {
 	struct consensus *c = CONTAINER_OF(r, struct consensus, raft);
 
-	c->inited = false;
+	c->initialized = false;
 	c->closed_cb(c->closed_arg);
 }
 
@@ -160,20 +161,20 @@ void consensus_close(struct consensus *c, void (*closed_cb)(void *arg), void *ar
 
 	assert(!c->closing && c->depth == 0);
 	c->closing = true;
-	c->moves++;
+	c->generation++;
 	c->closed_cb = closed_cb;
 	c->closed_arg = arg;
 	for (i = 0; i < c->batch.n; i++) {
-		const struct outcome o = {.tag = c->batch.tags[i], .st = ST_NOT_LEADER};
+		const struct proposal_outcome o = {.tag = c->batch.tags[i], .st = ST_NOT_LEADER};
 
-		outcome_add(c, &o, NULL);
+		outcome_queue_add(c, &o, NULL);
 	}
 	c->batch.n = 0;
-	inflight_fail(c, ST_UNKNOWN);
-	outcomes_tell(c);
-	change_fail(c, ST_UNKNOWN);
-	if (c->inited)
-		raft_close(&c->raft, raft_closed);
+	inflight_fail_all(c, ST_UNKNOWN);
+	outcome_queue_deliver(c);
+	change_fail_pending(c, ST_UNKNOWN);
+	if (c->initialized)
+		raft_close(&c->raft, on_raft_closed);
 	else
 		closed_cb(arg);
 }
@@ -182,51 +183,51 @@ void consensus_free(struct consensus *c)
 {
 	if (c == NULL)
 		return;
-	assert(!c->inited);
-	machine_close(c);
+	assert(!c->initialized);
+	fsm_close(c);
 	buf_close(&c->out);
 	free(c);
 }
 
-void consensus_settle(struct consensus *c)
+void consensus_ensure_term_entry(struct consensus *c)
 {
 	assert(c->depth == 0);
 	if (!c->started || c->closing)
 		return;
-	inside_enter(c);
-	inside_leave(c);
+	libraft_enter(c);
+	libraft_leave(c);
 }
 
-void consensus_link_reset(struct consensus *c, uint64_t raft_id)
+void consensus_on_link_reset(struct consensus *c, uint64_t raft_id)
 {
 	unsigned i;
 
 	for (i = 0; i < MEMBERS_MAX; i++) {
 		if (c->peers[i].id != raft_id)
 			continue;
-		c->peers[i].snapshot = 0;
-		runs_forget(&c->peers[i].way, 0);
+		c->peers[i].snapshot_index = 0;
+		send_window_reset(&c->peers[i].window, 0);
 		if (c->fetch.active && c->fetch.from == raft_id)
-			c->fetch.patience_ms = FETCH_RETRY_MS;
+			c->fetch.retry_timeout_ms = FETCH_RETRY_MS;
 	}
 }
 
-static void view_members(const struct consensus *c, struct raft_view *view)
+static void fill_view_members(const struct consensus *c, struct raft_view *view)
 {
 	const struct raft_configuration *conf = &c->raft.configuration;
 	unsigned i;
 
 	for (i = 0; i < conf->n && i < MEMBERS_MAX; i++) {
 		const struct raft_server *server = &conf->servers[i];
-		struct raft_voter *member = &view->members[view->n_members];
+		struct raft_member *member = &view->members[view->n_members];
 		raft_index match;
 
 		/* An incarnation never changes its name. */
 		if (member->id != server->id)
-			address_name(server->address, member->name);
+			member_address_name(server->address, member->name);
 		member->id = server->id;
 		member->match = 0;
-		if (plan_name_read(member->name, &view->plan)) {
+		if (plan_name_parse(member->name, &view->plan)) {
 			view->plan.id = server->id;
 			member->id = 0; /* reuse this slot for the next member */
 			continue;
@@ -250,11 +251,11 @@ int64_t consensus_promise_us(const struct consensus *c)
 	int64_t end_us;
 	int64_t left_us;
 
-	if (r->state != RAFT_FOLLOWER || leader_of(c) == 0 || c->failed)
+	if (r->state != RAFT_FOLLOWER || consensus_leader_id(c) == 0 || c->failed)
 		return 0;
 	/* The leader has released its lease, so its transfer target may get our vote at any
 	 * time. */
-	if (c->grant.term == r->current_term)
+	if (c->transfer_grant.term == r->current_term)
 		return 0;
 	end_us =
 	    (int64_t)(r->election_timer_start + r->follower_state.randomized_election_timeout) *
@@ -263,12 +264,12 @@ int64_t consensus_promise_us(const struct consensus *c)
 	return left_us > 0 ? left_us : 0;
 }
 
-uint64_t consensus_moves(const struct consensus *c)
+uint64_t consensus_generation(const struct consensus *c)
 {
-	return c->moves;
+	return c->generation;
 }
 
-static enum raft_role role_of(const struct raft *r)
+static enum raft_role current_role(const struct raft *r)
 {
 	switch (r->state) {
 	case RAFT_LEADER:
@@ -286,12 +287,12 @@ uint64_t consensus_loaded_vote(const struct consensus *c, uint64_t *ret_term)
 	return c->loaded_vote;
 }
 
-void consensus_disk_hangs(struct consensus *c, bool hangs)
+void consensus_set_disk_stalled(struct consensus *c, bool stalled)
 {
-	c->disk_hangs = hangs;
+	c->disk_stalled = stalled;
 }
 
-void consensus_view(const struct consensus *c, struct raft_view *ret)
+void consensus_get_view(const struct consensus *c, struct raft_view *ret)
 {
 	const struct raft *r = &c->raft;
 
@@ -301,19 +302,19 @@ void consensus_view(const struct consensus *c, struct raft_view *ret)
 	}
 	memset(ret, 0, offsetof(struct raft_view, members));
 	ret->started = true;
-	ret->role = role_of(r);
+	ret->role = current_role(r);
 	ret->self_id = r->id;
-	ret->leader_id = leader_of(c);
+	ret->leader_id = consensus_leader_id(c);
 	ret->term = r->current_term;
 	ret->voted_for = r->voted_for;
 	ret->commit = r->commit_index;
 	ret->last_stored = r->last_stored;
 	ret->last_applied = r->last_applied;
-	ret->disk_short = consensus_disk_short(c);
+	ret->disk_low = consensus_disk_low(c);
 	ret->term_committed =
 	    r->state == RAFT_LEADER && trail_term(&r->trail, r->commit_index) == r->current_term;
 	ret->transferring = raft_transferee(r) != 0;
 	ret->promise_us = consensus_promise_us(c);
 	ret->election_us = (int64_t)r->election_timeout * 1000;
-	view_members(c, ret);
+	fill_view_members(c, ret);
 }

@@ -26,7 +26,7 @@ struct raft_io;
 struct consensus;
 
 /* Priority class of a message to another member. Order is preserved only within a class. */
-enum traffic { TRAFFIC_URGENT, TRAFFIC_NORMAL, TRAFFIC_BULK };
+enum traffic_class { TRAFFIC_URGENT, TRAFFIC_NORMAL, TRAFFIC_BULK };
 
 /* Callbacks through which the Raft module reads the clock, sends messages and reports events. */
 struct consensus_ops {
@@ -34,33 +34,33 @@ struct consensus_ops {
 	/* Return the current CLOCK_BOOTTIME in microseconds, not the event loop's cached time. */
 	int64_t (*now_us)(void *arg);
 	/* Return true while this node must not request or grant votes. See
-	 * cluster_votes_muted(). */
-	bool (*votes_muted)(void *arg);
+	 * cluster_must_abstain(). */
+	bool (*voting_suppressed)(void *arg);
 	/* Send a message to a member. Must copy bytes, and may drop the message, but must preserve
 	 * order per member and traffic class. Called from within libraft, so it must only queue the
 	 * message and not reenter this module. */
 	void (*send)(void *arg, uint64_t raft_id, const char *name, const uint8_t *bytes,
-	             size_t len, enum traffic traffic);
+	             size_t len, enum traffic_class traffic);
 	/* Return the bytes of TRAFFIC_NORMAL messages still queued for a member's link. May be NULL
 	 * if links have no backpressure. */
-	size_t (*backlog)(void *arg, const char *name);
+	size_t (*backlog_bytes)(void *arg, const char *name);
 	/* Called when the role, term, leader, configuration, commit index or applied index may have
 	 * changed. */
-	void (*changed)(void *arg);
+	void (*on_state_change)(void *arg);
 	/* Called when a local proposal completes. With ST_OK, it was committed and applied at
 	 * index, and result is the output of store_apply(), valid only during the call. With
 	 * ST_NOT_LEADER, it is definitely not in the log. With ST_UNKNOWN, leadership was lost and
 	 * it may still commit. */
-	void (*proposed)(void *arg, uint64_t tag, enum status st, uint64_t index,
-	                 const uint8_t *result, size_t len);
+	void (*on_proposal_done)(void *arg, uint64_t tag, enum status st, uint64_t index,
+	                         const uint8_t *result, size_t len);
 	/* Called on a fatal error, such as a failed write or fsync, or an allocation failure in
 	 * libraft. The process must exit; nothing more is sent, acknowledged or accepted. May be
 	 * called from within libraft, so it must not reenter this module. Errors during startup are
 	 * returned by consensus_start() instead. */
-	void (*fatal)(void *arg, const char *why);
+	void (*on_fatal)(void *arg, const char *error);
 	/* Report how many snapshot bytes consensus_start() has loaded, and the total. May be
 	 * NULL. */
-	void (*loading)(void *arg, uint64_t done, uint64_t all);
+	void (*on_load_progress)(void *arg, uint64_t done, uint64_t total);
 	/* Log a diagnostic line at a libraft trace level, from 1 (error) to 5 (trace). Leave NULL
 	 * if unused, because libraft formats several lines per message. */
 	void (*trace)(void *arg, int level, const char *text);
@@ -69,8 +69,8 @@ struct consensus_ops {
 /* Identity, timeouts and snapshot policy of a Raft node. */
 struct consensus_config {
 	uint64_t raft_id;
-	const char *name;         /* this node's name; copied */
-	unsigned election_ms;     /* lower bound of the election timeout */
+	const char *name;     /* this node's name; copied */
+	unsigned election_ms; /* lower bound of the election timeout */
 	/* upper bound of the randomized timeout, and so of a promise; at least 2 * election_ms */
 	unsigned election_max_ms;
 	unsigned heartbeat_ms;
@@ -80,9 +80,9 @@ struct consensus_config {
 	 * limit */
 	uint64_t snapshot_bytes;
 	/* command bytes applied between commit checkpoints; 0 for no minimum */
-	uint64_t mark_bytes;
-	uint32_t block_bytes;        /* chunk bytes fetched per message; 0 means BLOCK_MAX */
-	uint64_t seed;               /* seed for libraft's random number generator */
+	uint64_t checkpoint_bytes;
+	uint32_t block_bytes; /* chunk bytes fetched per message; 0 means BLOCK_MAX */
+	uint64_t seed;        /* seed for libraft's random number generator */
 };
 
 /* Storage backends for the Raft log and snapshots. The caller retains ownership. */
@@ -102,12 +102,12 @@ CHECKED enum status consensus_new(const struct consensus_config *config,
 /* Write the initial configuration as the first log entry, with all members of identity as voters.
  * Call before consensus_start(). Returns ST_EXISTS if the log is already bootstrapped, which is not
  * an error. */
-CHECKED enum status consensus_bootstrap(struct consensus *c, const struct identity *founding);
+CHECKED enum status consensus_bootstrap(struct consensus *c, const struct identity *identity);
 
 /* Load the log and start the Raft node. On failure, *error is a message valid until
  * consensus_free(); for ST_CORRUPT it names the file. A node that failed to start must still be
  * closed and freed. */
-CHECKED enum status consensus_start(struct consensus *c, const char **why);
+CHECKED enum status consensus_start(struct consensus *c, const char **error);
 
 /* Return the Raft ID in the vote loaded from disk at startup, or 0 if there was none, and store its
  * term in *ret_term. This lets callers avoid reporting the same vote again after a restart. */
@@ -146,10 +146,10 @@ void consensus_flush(struct consensus *c);
 /* Submit the pending batch of commands unless group commit delays it. Call once per event loop
  * iteration.
  *
- * If enough entries are in flight, the batch waits up to GATHER_MAX_US for one to commit. It then
- * waits for new commands from the clients that just received replies, for at most as long as that
- * commit took. See struct group_commit. */
-void consensus_flush_gathered(struct consensus *c);
+ * If enough entries are in flight, the batch waits up to GROUP_COMMIT_DELAY_MAX_US for one to
+ * commit. It then waits for new commands from the clients that just received replies, for at most
+ * as long as that commit took. See struct group_commit. */
+void consensus_flush_if_due(struct consensus *c);
 
 /* Send the commit index to each follower and standby that has stored entries it does not know to
  * be committed. libraft alone would wait for the next entry or heartbeat. Call this once per loop
@@ -164,7 +164,7 @@ void consensus_expedite_commit(struct consensus *c);
 /* Ensure that the leader has appended an entry in its current term, which must commit before it can
  * serve reads (Raft thesis, 6.4). A new leader does this automatically; repeated calls are
  * harmless. */
-void consensus_settle(struct consensus *c);
+void consensus_ensure_term_entry(struct consensus *c);
 
 /* Receives the outcome of a membership change or leadership transfer. Only the leader can start
  * one, and a request made while a change is in progress fails with ST_BUSY. */
@@ -206,42 +206,42 @@ CHECKED enum status consensus_record_plan(struct consensus *c, const struct raft
  *
  * done_cb receives ST_OK once leadership has moved, or ST_TIMEOUT. After a timeout, the leader
  * steps down, because it cannot regain its lease in the same term. */
-CHECKED enum status consensus_transfer(struct consensus *c, uint64_t raft_id,
-                                       consensus_change_cb done_cb, void *arg);
+CHECKED enum status consensus_transfer_leadership(struct consensus *c, uint64_t raft_id,
+                                                  consensus_change_cb done_cb, void *arg);
 
 /* Report that the link to a member was reestablished. Data in flight is assumed lost and is
  * retransmitted soon. */
-void consensus_link_reset(struct consensus *c, uint64_t raft_id);
+void consensus_on_link_reset(struct consensus *c, uint64_t raft_id);
 
 /* Report that the process of this node's leader in the given term has definitely exited. It no
  * longer holds a lease, so this follower may vote again, and the next voter in rank starts an
  * election immediately. */
-void consensus_leader_dead(struct consensus *c, uint64_t leader_id, uint64_t term);
+void consensus_on_leader_dead(struct consensus *c, uint64_t leader_id, uint64_t term);
 
 /* Set the election timeout, clamped to the configured range [election_ms, election_max_ms / 2].
  * Never shortens the time for which this follower has already promised not to vote. */
-void consensus_set_election(struct consensus *c, unsigned election_ms);
+void consensus_set_election_timeout(struct consensus *c, unsigned election_ms);
 
 /* Return true if so many voters, counting this leader, are out of reserved disk space that the rest
  * cannot form a quorum. Proposals then fail with ST_NO_SPACE. */
 bool consensus_disk_full(const struct consensus *c);
 
 /* Return true if this node is out of reserved disk space and may be unable to store new entries. */
-bool consensus_disk_short(const struct consensus *c);
+bool consensus_disk_low(const struct consensus *c);
 
 /* Report that the disk has stalled or recovered. Terms and votes are persisted with blocking
  * writes, so during a stall the node avoids anything that changes them. This keeps it responsive
  * enough to report the problem. */
-void consensus_disk_hangs(struct consensus *c, bool hangs);
+void consensus_set_disk_stalled(struct consensus *c, bool stalled);
 
 /* Copy the current Raft status to *ret. This is cheap, but reads the clock. *ret must be zeroed or
  * hold an earlier result, because unchanged member names are not copied again. Must not be called
  * from ops.send. */
-void consensus_view(const struct consensus *c, struct raft_view *ret);
+void consensus_get_view(const struct consensus *c, struct raft_view *ret);
 
 /* Return a counter that increases whenever the Raft state may have changed. While it is unchanged,
  * a cached consensus_get_view() result stays valid, except for its time-dependent promise_us. */
-uint64_t consensus_moves(const struct consensus *c);
+uint64_t consensus_generation(const struct consensus *c);
 
 /* Return for how many more microseconds this follower will reject other candidates, which is the
  * basis of the leader's lease. Returns 0 if it has no leader or a leadership transfer was
@@ -249,34 +249,34 @@ uint64_t consensus_moves(const struct consensus *c);
 int64_t consensus_promise_us(const struct consensus *c);
 
 /* Progress of fetching a snapshot from another member. */
-struct consensus_sync {
+struct consensus_sync_progress {
 	uint64_t applied_bytes; /* command bytes applied since the process started */
 	bool fetching;          /* if false, the fields below are zero */
 	char from[NODE_NAME_MAX];
-	uint64_t index;      /* log index of the snapshot */
-	uint64_t bytes_all;  /* total size of its chunks */
-	uint64_t bytes_done; /* size of the chunks stored and verified */
-	uint64_t bytes_sent; /* received over the network, not found locally */
-	int64_t elapsed_ms;  /* time since the fetch started */
+	uint64_t index;          /* log index of the snapshot */
+	uint64_t bytes_total;    /* total size of its chunks */
+	uint64_t bytes_done;     /* size of the chunks stored and verified */
+	uint64_t bytes_received; /* received over the network, not found locally */
+	int64_t elapsed_ms;      /* time since the fetch started */
 };
 
 /* Store the progress of the current snapshot fetch, if any, in *ret. */
-void consensus_sync(const struct consensus *c, struct consensus_sync *ret);
+void consensus_get_sync_progress(const struct consensus *c, struct consensus_sync_progress *ret);
 
 /* Statistics for the latest snapshot that this node took. */
-struct consensus_snapshotter {
-	uint64_t nth;        /* snapshots taken since the process started */
-	uint64_t index;      /* log index of the snapshot */
-	int64_t elapsed_ms;  /* time from its start until it was durable */
-	int64_t step_max_us; /* longest time that encoding blocked the event loop */
-	unsigned chunks;     /* total number of chunks */
-	unsigned chunks_new; /* chunks encoded and written; the rest were reused */
-	uint64_t bytes;      /* total size of all chunks */
-	uint64_t bytes_new;  /* size of the chunks written */
-	uint64_t kept_max;   /* peak memory retained for data modified meanwhile */
+struct consensus_snapshot_stats {
+	uint64_t count;              /* snapshots taken since the process started */
+	uint64_t index;              /* log index of the snapshot */
+	int64_t elapsed_ms;          /* time from its start until it was durable */
+	int64_t step_max_us;         /* longest time that encoding blocked the event loop */
+	unsigned chunks;             /* total number of chunks */
+	unsigned chunks_written;     /* chunks encoded and written; the rest were reused */
+	uint64_t bytes;              /* total size of all chunks */
+	uint64_t bytes_written;      /* size of the chunks written */
+	uint64_t retained_bytes_max; /* peak memory retained for data modified meanwhile */
 };
 /* Return statistics for the latest local snapshot. The struct is owned by c and is updated in place
  * as consensus_generation() advances. */
-const struct consensus_snapshotter *consensus_snapshotter(const struct consensus *c);
+const struct consensus_snapshot_stats *consensus_get_snapshot_stats(const struct consensus *c);
 
 #endif

@@ -31,7 +31,7 @@ static enum status copy_bytes(int in, int out)
 		else if (n < 0)
 			st = ST_IO;
 		else
-			st = durable_write(out, block, (size_t)n);
+			st = file_write_all(out, block, (size_t)n);
 	}
 	free(block);
 	return st;
@@ -49,14 +49,14 @@ static enum status copy_file(const char *from, const char *to)
 	if (out >= 0) {
 		st = copy_bytes(in, out);
 		if (close(out) != 0 && st == ST_OK)
-			st = durable_status(errno);
+			st = file_errno_to_status(errno);
 	}
 	close(in);
 	return st;
 }
 
 /* Join dir and name. Returns false if the path is too long to belong to a data directory. */
-static bool path_of(const char *dir, const char *name, char ret[PATH_BYTES])
+static bool join_path(const char *dir, const char *name, char ret[PATH_BYTES])
 {
 	int n = snprintf(ret, PATH_BYTES, "%s/%s", dir, name);
 
@@ -69,8 +69,8 @@ static bool is_dot(const char *name)
 }
 
 /* Copy the regular files in a directory. Set hard_link only if the files are immutable. */
-static enum status copy_files(const char *from, const char *to, bool linked, char *why,
-                              size_t why_size)
+static enum status copy_files(const char *from, const char *to, bool hard_link, char *error,
+                              size_t error_size)
 {
 	const struct dirent *entry;
 	char source[PATH_BYTES];
@@ -80,45 +80,46 @@ static enum status copy_files(const char *from, const char *to, bool linked, cha
 	DIR *d = opendir(from);
 
 	if (d == NULL || mkdir(to, 0700) != 0) {
-		(void)snprintf(why, why_size, "%s: %s", d == NULL ? from : to, strerror(errno));
+		(void)snprintf(error, error_size, "%s: %s", d == NULL ? from : to, strerror(errno));
 		if (d != NULL)
 			closedir(d);
-		return durable_status(errno);
+		return file_errno_to_status(errno);
 	}
 	while (st == ST_OK && (entry = readdir(d)) != NULL) {
 		if (is_dot(entry->d_name))
 			continue;
-		if (!path_of(from, entry->d_name, source) || !path_of(to, entry->d_name, target))
+		if (!join_path(from, entry->d_name, source) ||
+		    !join_path(to, entry->d_name, target))
 			continue;
 		if (stat(source, &info) == 0 && !S_ISREG(info.st_mode))
 			continue;
-		if (linked && link(source, target) == 0)
+		if (hard_link && link(source, target) == 0)
 			continue;
 		st = copy_file(source, target);
 		if (st != ST_OK)
-			(void)snprintf(why, why_size, "%s cannot be copied: %s", source,
+			(void)snprintf(error, error_size, "%s cannot be copied: %s", source,
 			               strerror(errno));
 	}
 	closedir(d);
 	return st;
 }
 
-enum status copy_make(const char *from, const char *to, char *why, size_t why_size)
+enum status log_copy_create(const char *from, const char *to, char *error, size_t error_size)
 {
 	char source[PATH_BYTES];
 	char target[PATH_BYTES];
 	struct stat info;
 	enum status st;
 
-	st = copy_files(from, to, false, why, why_size);
-	if (st == ST_OK && path_of(from, "state", source) && path_of(to, "state", target) &&
+	st = copy_files(from, to, false, error, error_size);
+	if (st == ST_OK && join_path(from, "state", source) && join_path(to, "state", target) &&
 	    stat(source, &info) == 0)
-		st = copy_files(source, target, true, why, why_size);
+		st = copy_files(source, target, true, error, error_size);
 	return st;
 }
 
 /* Remove a directory that contains only files. */
-static bool remove_files(const char *dir)
+static bool remove_flat_dir(const char *dir)
 {
 	const struct dirent *entry;
 	char path[PATH_BYTES];
@@ -128,18 +129,18 @@ static bool remove_files(const char *dir)
 		return errno == ENOENT;
 	while ((entry = readdir(d)) != NULL) {
 		/* If unlink() fails, rmdir() below fails too. */
-		if (!is_dot(entry->d_name) && path_of(dir, entry->d_name, path))
+		if (!is_dot(entry->d_name) && join_path(dir, entry->d_name, path))
 			(void)unlink(path);
 	}
 	closedir(d);
 	return rmdir(dir) == 0;
 }
 
-enum status copy_remove(const char *dir)
+enum status log_copy_remove(const char *dir)
 {
 	char state[PATH_BYTES];
 
-	if (!path_of(dir, "state", state) || !remove_files(state))
+	if (!join_path(dir, "state", state) || !remove_flat_dir(state))
 		return ST_IO;
-	return remove_files(dir) ? ST_OK : ST_IO;
+	return remove_flat_dir(dir) ? ST_OK : ST_IO;
 }

@@ -5,12 +5,12 @@
 #include "consensus/limits.h"
 
 enum {
-	FORMAT = 1,                           /* libraft's only disk format */
+	DISK_FORMAT_VERSION = 1,              /* libraft's only disk format */
 	CHECKSUMS_BYTES = 8,                  /* header and data checksums of a batch */
 	COUNT_BYTES = 8,                      /* entry count of a batch */
-	ENTRY_HEAD_BYTES = 16,                /* term, type, zeros, length */
+	ENTRY_HEADER_BYTES = 16,              /* term, type, zeros, length */
 	ENTRY_TYPE_MAX = 3,                   /* command, barrier, change */
-	META_HEAD_BYTES = 32,                 /* format, checksum, configuration index and length */
+	META_HEADER_BYTES = 32,               /* format, checksum, configuration index and length */
 	META_CONFIGURATION_MAX = 1024 * 1024, /* libraft's limit */
 	CRC_POLYNOMIAL = 0x04C11DB7,
 };
@@ -29,7 +29,7 @@ void crc_init(struct crc *ret)
 	}
 }
 
-uint32_t crc_of(const struct crc *c, const uint8_t *bytes, size_t len)
+uint32_t crc_compute(const struct crc *c, const uint8_t *bytes, size_t len)
 {
 	uint32_t value = 0;
 	size_t i;
@@ -39,15 +39,15 @@ uint32_t crc_of(const struct crc *c, const uint8_t *bytes, size_t len)
 	return value;
 }
 
-static uint32_t disk_u32(const uint8_t *bytes)
+static uint32_t disk_get_u32(const uint8_t *bytes)
 {
 	return (uint32_t)bytes[0] | (uint32_t)bytes[1] << 8 | (uint32_t)bytes[2] << 16 |
 	       (uint32_t)bytes[3] << 24;
 }
 
-uint64_t disk_u64(const uint8_t *bytes)
+uint64_t disk_get_u64(const uint8_t *bytes)
 {
-	return (uint64_t)disk_u32(bytes) | (uint64_t)disk_u32(bytes + 4) << 32;
+	return (uint64_t)disk_get_u32(bytes) | (uint64_t)disk_get_u32(bytes + 4) << 32;
 }
 
 void disk_put_u64(uint8_t *bytes, uint64_t value)
@@ -62,11 +62,12 @@ enum status metadata_decode(const uint8_t *bytes, size_t len, struct metadata *r
 {
 	if (len < METADATA_BYTES)
 		return ST_NOT_FOUND;
-	if (len > METADATA_BYTES || disk_u64(bytes) != FORMAT || disk_u64(bytes + 8) == 0)
+	if (len > METADATA_BYTES || disk_get_u64(bytes) != DISK_FORMAT_VERSION ||
+	    disk_get_u64(bytes + 8) == 0)
 		return ST_CORRUPT;
-	ret->version = disk_u64(bytes + 8);
-	ret->term = disk_u64(bytes + 16);
-	ret->vote = disk_u64(bytes + 24);
+	ret->version = disk_get_u64(bytes + 8);
+	ret->term = disk_get_u64(bytes + 16);
+	ret->vote = disk_get_u64(bytes + 24);
 	return ST_OK;
 }
 
@@ -76,93 +77,98 @@ static bool all_zeros(const uint8_t *bytes, size_t len)
 }
 
 /* Validate n entry headers and store the total length of their data in *ret. */
-static bool heads_ok(const uint8_t *heads, uint64_t n, uint64_t *ret)
+static bool entry_headers_valid(const uint8_t *headers, uint64_t n, uint64_t *ret)
 {
-	uint64_t data = 0;
+	uint64_t data_len = 0;
 	uint64_t i;
 
 	for (i = 0; i < n; i++) {
-		const uint8_t *head = heads + i * ENTRY_HEAD_BYTES;
-		const uint64_t term = disk_u64(head);
-		const uint32_t len = disk_u32(head + 12);
+		const uint8_t *header = headers + i * ENTRY_HEADER_BYTES;
+		const uint64_t term = disk_get_u64(header);
+		const uint32_t len = disk_get_u32(header + 12);
 
-		if (term == 0 || term > TERM_MAX || head[8] == 0 || head[8] > ENTRY_TYPE_MAX ||
-		    !all_zeros(head + 9, 3) || len % SEGMENT_WORD != 0)
+		if (term == 0 || term > TERM_MAX || header[8] == 0 || header[8] > ENTRY_TYPE_MAX ||
+		    !all_zeros(header + 9, 3) || len % SEGMENT_WORD != 0)
 			return false;
-		data += len;
+		data_len += len;
 	}
-	*ret = data;
+	*ret = data_len;
 	return true;
 }
 
-enum batch {
-	BATCH_NONE,    /* no valid batch header */
-	BATCH_DAMAGED, /* intact header, so the size is known, but corrupt data */
-	BATCH_CUT,     /* intact header, but the file ends within the data */
+enum batch_state {
+	BATCH_NONE,      /* no valid batch header */
+	BATCH_CORRUPT,   /* intact header, so the size is known, but corrupt data */
+	BATCH_TRUNCATED, /* intact header, but the file ends within the data */
 	BATCH_INTACT,
 };
 
 /* Classify the batch at the start of bytes. Sets *ret_len for BATCH_INTACT and BATCH_CORRUPT. */
-static enum batch batch_at(const struct crc *c, const uint8_t *bytes, size_t len, size_t *ret_len)
+static enum batch_state classify_batch(const struct crc *c, const uint8_t *bytes, size_t len,
+                                       size_t *ret_len)
 {
 	const size_t fixed = CHECKSUMS_BYTES + COUNT_BYTES;
 	uint64_t n;
-	uint64_t data;
+	uint64_t data_len;
 	size_t header;
 
 	if (len < fixed)
 		return BATCH_NONE;
-	n = disk_u64(bytes + CHECKSUMS_BYTES);
-	if (n == 0 || n > (len - fixed) / ENTRY_HEAD_BYTES || !heads_ok(bytes + fixed, n, &data))
+	n = disk_get_u64(bytes + CHECKSUMS_BYTES);
+	if (n == 0 || n > (len - fixed) / ENTRY_HEADER_BYTES ||
+	    !entry_headers_valid(bytes + fixed, n, &data_len))
 		return BATCH_NONE;
-	header = COUNT_BYTES + (size_t)n * ENTRY_HEAD_BYTES;
-	if (crc_of(c, bytes + CHECKSUMS_BYTES, header) != disk_u32(bytes))
+	header = COUNT_BYTES + (size_t)n * ENTRY_HEADER_BYTES;
+	if (crc_compute(c, bytes + CHECKSUMS_BYTES, header) != disk_get_u32(bytes))
 		return BATCH_NONE;
-	if (data > len - CHECKSUMS_BYTES - header)
-		return BATCH_CUT;
-	*ret_len = CHECKSUMS_BYTES + header + (size_t)data;
-	if (crc_of(c, bytes + CHECKSUMS_BYTES + header, (size_t)data) != disk_u32(bytes + 4))
-		return BATCH_DAMAGED;
+	if (data_len > len - CHECKSUMS_BYTES - header)
+		return BATCH_TRUNCATED;
+	*ret_len = CHECKSUMS_BYTES + header + (size_t)data_len;
+	if (crc_compute(c, bytes + CHECKSUMS_BYTES + header, (size_t)data_len) !=
+	    disk_get_u32(bytes + 4))
+		return BATCH_CORRUPT;
 	return BATCH_INTACT;
 }
 
 /* Search for an intact batch after a damaged region, starting at offset. */
-static void search_later(const struct crc *c, const uint8_t *bytes, size_t len, size_t at,
-                         struct segment_scan *scan)
+static void find_later_batch(const struct crc *c, const uint8_t *bytes, size_t len, size_t offset,
+                             struct segment_scan *scan)
 {
 	size_t size;
 
-	while (at < len) {
-		if (batch_at(c, bytes + at, len - at, &size) == BATCH_INTACT) {
-			scan->later = true;
-			scan->later_at = at;
+	while (offset < len) {
+		if (classify_batch(c, bytes + offset, len - offset, &size) == BATCH_INTACT) {
+			scan->has_later_batch = true;
+			scan->later_batch_offset = offset;
 			return;
 		}
-		at += SEGMENT_WORD;
+		offset += SEGMENT_WORD;
 	}
 }
 
 void segment_scan(const struct crc *c, const uint8_t *bytes, size_t len, struct segment_scan *ret)
 {
 	struct segment_scan scan = {0};
-	enum batch found = BATCH_NONE;
+	enum batch_state found = BATCH_NONE;
 	size_t size = SEGMENT_WORD;
-	size_t at = 0;
+	size_t offset = 0;
 
-	if (len >= SEGMENT_WORD && disk_u64(bytes) == FORMAT) {
-		at = SEGMENT_WORD;
-		while ((found = batch_at(c, bytes + at, len - at, &size)) == BATCH_INTACT) {
+	if (len >= SEGMENT_WORD && disk_get_u64(bytes) == DISK_FORMAT_VERSION) {
+		offset = SEGMENT_WORD;
+		while ((found = classify_batch(c, bytes + offset, len - offset, &size)) ==
+		       BATCH_INTACT) {
 			scan.batches++;
-			at += size;
+			offset += size;
 		}
-		scan.good = at;
-		if (found != BATCH_DAMAGED)
+		scan.valid_len = offset;
+		if (found != BATCH_CORRUPT)
 			size = SEGMENT_WORD;
 	}
-	scan.dirty = !all_zeros(bytes + at, len - at);
+	scan.dirty = !all_zeros(bytes + offset, len - offset);
 	if (scan.dirty) {
-		scan.cut = found == BATCH_CUT || (len != SEGMENT_BYTES_MAX && scan.batches > 0);
-		search_later(c, bytes, len, at + size, &scan);
+		scan.truncated =
+		    found == BATCH_TRUNCATED || (len != SEGMENT_BYTES_MAX && scan.batches > 0);
+		find_later_batch(c, bytes, len, offset + size, &scan);
 	}
 	*ret = scan;
 }
@@ -171,11 +177,11 @@ enum status snapshot_meta_check(const struct crc *c, const uint8_t *bytes, size_
 {
 	uint64_t configuration;
 
-	if (len < META_HEAD_BYTES || disk_u64(bytes) != FORMAT)
+	if (len < META_HEADER_BYTES || disk_get_u64(bytes) != DISK_FORMAT_VERSION)
 		return ST_CORRUPT;
-	configuration = disk_u64(bytes + 24);
+	configuration = disk_get_u64(bytes + 24);
 	if (configuration == 0 || configuration > META_CONFIGURATION_MAX ||
-	    configuration != len - META_HEAD_BYTES)
+	    configuration != len - META_HEADER_BYTES)
 		return ST_CORRUPT;
-	return crc_of(c, bytes + 16, len - 16) == disk_u64(bytes + 8) ? ST_OK : ST_CORRUPT;
+	return crc_compute(c, bytes + 16, len - 16) == disk_get_u64(bytes + 8) ? ST_OK : ST_CORRUPT;
 }

@@ -18,8 +18,8 @@
 #include "base/status.h"
 
 enum {
-	METADATA_BYTES = 32,                 /* format, version, term, vote */
-	SEGMENT_WORD = 8,                    /* alignment of all data in a segment */
+	METADATA_BYTES = 32, /* format, version, term, vote */
+	SEGMENT_WORD = 8,    /* alignment of all data in a segment */
 	/* size that libraft preallocates for an open segment */
 	SEGMENT_BYTES_MAX = 8 * 1024 * 1024,
 };
@@ -33,10 +33,10 @@ struct crc {
 void crc_init(struct crc *ret);
 
 /* Return the CRC-32 of bytes as libraft computes it. c must be initialized with crc_init(). */
-uint32_t crc_of(const struct crc *c, const uint8_t *bytes, size_t len);
+uint32_t crc_compute(const struct crc *c, const uint8_t *bytes, size_t len);
 
 /* Read a 64-bit little-endian integer. */
-uint64_t disk_u64(const uint8_t *bytes);
+uint64_t disk_get_u64(const uint8_t *bytes);
 
 /* Write a 64-bit little-endian integer. */
 void disk_put_u64(uint8_t *bytes, uint64_t value);
@@ -54,12 +54,12 @@ CHECKED enum status metadata_decode(const uint8_t *bytes, size_t len, struct met
 
 /* Result of scanning an open Raft log segment for corruption. */
 struct segment_scan {
-	size_t batches;  /* consecutive intact batches from the start */
-	size_t good;     /* offset where they end; 0 if the format field is invalid */
-	bool dirty;      /* nonzero bytes follow the intact batches */
-	bool cut;        /* dirty, and the end of the file is missing */
-	bool later;      /* dirty, and an intact batch follows the damage */
-	size_t later_at; /* offset of that batch */
+	size_t batches;            /* consecutive intact batches from the start */
+	size_t valid_len;          /* offset where they end; 0 if the format field is invalid */
+	bool dirty;                /* nonzero bytes follow the intact batches */
+	bool truncated;            /* dirty, and the end of the file is missing */
+	bool has_later_batch;      /* dirty, and an intact batch follows the damage */
+	size_t later_batch_offset; /* offset of that batch */
 };
 
 /* Scan the contents of an open Raft log segment to find its intact prefix and classify any damage

@@ -8,19 +8,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-static uint64_t tag_of(const struct fetch *f, const struct fetch_part *part)
+static uint64_t part_tag(const struct fetch *f, const struct fetch_part *part)
 {
-	uint64_t place = (uint64_t)(part - f->parts);
+	uint64_t slot = (uint64_t)(part - f->parts);
 
-	return (f->generation << ASKER_BITS | place) << ASKER_BITS | ASKER_FETCH;
+	return (f->generation << REQUESTER_BITS | slot) << REQUESTER_BITS | REQUESTER_FETCH;
 }
 
 /* Return the part that a disk completion refers to, or NULL if it belongs to an earlier fetch. */
-static struct fetch_part *part_of(struct fetch *f, uint64_t tag)
+static struct fetch_part *part_from_tag(struct fetch *f, uint64_t tag)
 {
-	if (!f->active || tag >> ASKER_BITS != f->generation)
+	if (!f->active || tag >> REQUESTER_BITS != f->generation)
 		return NULL;
-	return &f->parts[tag & ((1U << ASKER_BITS) - 1)];
+	return &f->parts[tag & ((1U << REQUESTER_BITS) - 1)];
 }
 
 static void part_free(struct fetch_part *part)
@@ -38,17 +38,17 @@ void fetch_end(struct consensus *c)
 	for (i = 0; i < FETCH_PARTS; i++)
 		part_free(&f->parts[i]);
 	if (f->loader != NULL)
-		image_load_abort(f->loader);
+		snapshot_load_abort(f->loader);
 	free(f->manifest);
 	free(f->message);
 	memset(f, 0, sizeof *f);
 	f->generation = generation;
 }
 
-static void give_up(struct consensus *c, const char *why)
+static void abort_fetch(struct consensus *c, const char *reason)
 {
-	inside_trace(c, 2, "the state of %s at index %llu is not fetched: %s", c->fetch.name,
-	             (unsigned long long)c->fetch.manifest->index, why);
+	consensus_trace(c, 2, "the state of %s at index %llu is not fetched: %s", c->fetch.name,
+	                (unsigned long long)c->fetch.manifest->index, reason);
 	fetch_end(c);
 }
 
@@ -61,7 +61,7 @@ static bool has_entries(const struct consensus *c, raft_index index, raft_term t
 
 /* Return true if libraft does not need the snapshot: it has a newer term or already has the
  * entries. */
-static bool unneeded(const struct consensus *c, const struct wire *w)
+static bool snapshot_is_unneeded(const struct consensus *c, const struct wire_raft_message *w)
 {
 	const struct raft_install_snapshot *m = &w->message.install_snapshot;
 
@@ -70,7 +70,7 @@ static bool unneeded(const struct consensus *c, const struct wire *w)
 
 /* Return true if the sender's term has ended and the log already has the entries. While the sender
  * is still leader, the fetch continues, because it awaits a reply to InstallSnapshot. */
-static bool is_outlived(const struct consensus *c)
+static bool fetch_is_obsolete(const struct consensus *c)
 {
 	const struct fetch *f = &c->fetch;
 
@@ -91,16 +91,16 @@ static enum status copy_message(struct fetch *f, const uint8_t *bytes, size_t le
 }
 
 /* Empty buckets have no chunk. */
-static void skip_empty(struct fetch *f)
+static void skip_empty_chunks(struct fetch *f)
 {
-	while (f->next < IMAGE_CHUNKS && f->manifest->chunks[f->next].len == 0) {
+	while (f->next < SNAPSHOT_CHUNKS && f->manifest->chunks[f->next].len == 0) {
 		f->next++;
 		f->done++;
 	}
 }
 
-static enum status begin_new(struct consensus *c, struct manifest *m, const uint8_t *bytes,
-                             size_t len)
+static enum status start_new_fetch(struct consensus *c, struct manifest *m, const uint8_t *bytes,
+                                   size_t len)
 {
 	struct fetch *f = &c->fetch;
 	enum status st;
@@ -109,7 +109,7 @@ static enum status begin_new(struct consensus *c, struct manifest *m, const uint
 	fetch_end(c);
 	st = copy_message(f, bytes, len);
 	if (st == ST_OK)
-		st = image_load(m, store_newest(c->store), &f->loader);
+		st = snapshot_load_begin(m, store_max_version(c->store), &f->loader);
 	if (st != ST_OK) {
 		fetch_end(c);
 		free(m);
@@ -117,12 +117,12 @@ static enum status begin_new(struct consensus *c, struct manifest *m, const uint
 	}
 	f->manifest = m;
 	f->active = true;
-	for (i = 0; i < IMAGE_CHUNKS; i++)
-		f->bytes_all += m->chunks[i].len;
-	skip_empty(f);
-	f->begun_ms = inside_now_ms(c);
-	f->patience_ms = FETCH_RETRY_MS;
-	f->progress_ms = f->begun_ms;
+	for (i = 0; i < SNAPSHOT_CHUNKS; i++)
+		f->bytes_total += m->chunks[i].len;
+	skip_empty_chunks(f);
+	f->start_ms = consensus_now_ms(c);
+	f->retry_timeout_ms = FETCH_RETRY_MS;
+	f->progress_ms = f->start_ms;
 	return ST_OK;
 }
 
@@ -134,28 +134,28 @@ static bool same_manifest(const struct manifest *a, const struct manifest *b)
 }
 
 enum status fetch_begin(struct consensus *c, raft_id from, const char *from_name,
-                        const uint8_t *bytes, size_t len, const struct wire *w)
+                        const uint8_t *bytes, size_t len, const struct wire_raft_message *w)
 {
 	struct fetch *f = &c->fetch;
 	struct manifest *m;
-	struct fault fault;
+	struct parse_error fault;
 	enum status st;
 
-	if (unneeded(c, w) || f->installing)
+	if (snapshot_is_unneeded(c, w) || f->installing)
 		return ST_NOT_FOUND;
 	m = malloc(sizeof *m);
 	if (m == NULL)
 		return ST_NOMEM;
 	st = manifest_decode(w->data, w->data_len, m, &fault);
 	if (st == ST_OK)
-		store_meet(c->store, m->state_version);
+		store_observe_version(c->store, m->state_version);
 	else if (st == ST_UNSUPPORTED)
-		store_meet(c->store, manifest_state_version(w->data, w->data_len));
-	if (st == ST_OK && store_beyond(c->store) != 0)
+		store_observe_version(c->store, manifest_state_version(w->data, w->data_len));
+	if (st == ST_OK && store_unsupported_version(c->store) != 0)
 		st = ST_UNSUPPORTED;
 	if (st != ST_OK) {
-		if (store_beyond(c->store) != 0)
-			machine_beyond(c);
+		if (store_unsupported_version(c->store) != 0)
+			fsm_fail_unsupported_version(c);
 		free(m);
 		return st;
 	}
@@ -163,7 +163,7 @@ enum status fetch_begin(struct consensus *c, raft_id from, const char *from_name
 		free(m);
 		st = copy_message(f, bytes, len);
 	} else {
-		st = begin_new(c, m, bytes, len);
+		st = start_new_fetch(c, m, bytes, len);
 	}
 	if (st != ST_OK)
 		return st;
@@ -174,35 +174,36 @@ enum status fetch_begin(struct consensus *c, raft_id from, const char *from_name
 	return ST_OK;
 }
 
-static void ask(struct consensus *c, struct fetch_part *part)
+static void request_block(struct consensus *c, struct fetch_part *part)
 {
 	const struct manifest *m = c->fetch.manifest;
-	struct chunk_want want = {.name = chunk_name_of(m, part->chunk), .offset = part->got};
-	uint64_t left = m->chunks[part->chunk].len - part->got;
-	const uint32_t set = c->config.block_bytes;
-	const uint32_t block = set > 0 && set < BLOCK_MAX ? set : BLOCK_MAX;
+	struct chunk_request request = {.name = manifest_chunk_name(m, part->chunk),
+	                                .offset = part->received};
+	uint64_t left = m->chunks[part->chunk].len - part->received;
+	const uint32_t configured = c->config.block_bytes;
+	const uint32_t block = configured > 0 && configured < BLOCK_MAX ? configured : BLOCK_MAX;
 
-	want.len = left < block ? (uint32_t)left : block;
-	part->asked_ms = inside_now_ms(c);
+	request.len = left < block ? (uint32_t)left : block;
+	part->last_attempt_ms = consensus_now_ms(c);
 	buf_reset(&c->out);
-	wire_encode_want(&c->out, &want);
+	wire_encode_chunk_request(&c->out, &request);
 	if (buf_status(&c->out) == ST_OK)
 		c->ops.send(c->ops.arg, c->fetch.from, c->fetch.name, c->out.base, c->out.len,
 		            TRAFFIC_NORMAL);
 }
 
 /* Allocate a buffer for a chunk and request its first block. */
-static void begin_asking(struct consensus *c, struct fetch_part *part)
+static void start_download(struct consensus *c, struct fetch_part *part)
 {
-	part->state = PART_ASKING;
-	part->got = 0;
+	part->state = PART_REQUESTING;
+	part->received = 0;
 	free(part->bytes);
 	part->bytes = malloc(c->fetch.manifest->chunks[part->chunk].len);
 	if (part->bytes == NULL) {
-		give_up(c, "out of memory");
+		abort_fetch(c, "out of memory");
 		return;
 	}
-	ask(c, part);
+	request_block(c, part);
 }
 
 static void begin_part(struct consensus *c, struct fetch_part *part)
@@ -211,12 +212,12 @@ static void begin_part(struct consensus *c, struct fetch_part *part)
 	struct chunk_name name;
 
 	part->chunk = f->next++;
-	skip_empty(f);
-	name = chunk_name_of(f->manifest, part->chunk);
+	skip_empty_chunks(f);
+	name = manifest_chunk_name(f->manifest, part->chunk);
 	part->state = PART_READING;
 	if (!c->chunks->has(c->chunks, &name) ||
-	    c->chunks->read(c->chunks, &name, 0, SIZE_MAX, tag_of(f, part)) != ST_OK)
-		begin_asking(c, part);
+	    c->chunks->read(c->chunks, &name, 0, SIZE_MAX, part_tag(f, part)) != ST_OK)
+		start_download(c, part);
 }
 
 static void part_done(struct consensus *c, struct fetch_part *part)
@@ -225,90 +226,91 @@ static void part_done(struct consensus *c, struct fetch_part *part)
 
 	f->done++;
 	f->bytes_done += f->manifest->chunks[part->chunk].len;
-	f->progress_ms = inside_now_ms(c);
+	f->progress_ms = consensus_now_ms(c);
 	part_free(part);
 }
 
 static void store_part(struct consensus *c, struct fetch_part *part)
 {
 	struct fetch *f = &c->fetch;
-	const struct chunk_name name = chunk_name_of(f->manifest, part->chunk);
+	const struct chunk_name name = manifest_chunk_name(f->manifest, part->chunk);
 	uint8_t *bytes = part->bytes;
 
 	part->bytes = NULL;
 	part->state = PART_STORING;
 	if (c->chunks->store(c->chunks, &name, bytes, f->manifest->chunks[part->chunk].len,
-	                     tag_of(f, part)) == ST_OK)
+	                     part_tag(f, part)) == ST_OK)
 		return;
-	part->state = PART_STUCK;
+	part->state = PART_RETRY_WAIT;
 	part->bytes = bytes;
-	part->asked_ms = inside_now_ms(c);
+	part->last_attempt_ms = consensus_now_ms(c);
 }
 
-static void hand_in(struct consensus *c)
+static void install_snapshot(struct consensus *c)
 {
 	struct fetch *f = &c->fetch;
-	bool taken;
+	bool accepted;
 
 	/* libraft rejects InstallSnapshot while it is taking its own snapshot. */
 	if (c->raft.legacy.snapshot_taking)
 		return;
 	f->installing = true;
-	inside_enter(c);
-	receive_install(c, f->from, f->name, f->message, f->message_len);
-	taken = c->raft.snapshot.installing || c->raft.legacy.snapshot_install;
-	if (!taken && f->active)
+	libraft_enter(c);
+	deliver_install_snapshot(c, f->from, f->name, f->message, f->message_len);
+	accepted = c->raft.snapshot.installing || c->raft.legacy.snapshot_install;
+	if (!accepted && f->active)
 		fetch_end(c);
-	inside_leave(c);
+	libraft_leave(c);
 }
 
 /* Return the time at which a block request is considered lost. Any progress extends it, because on
  * a slow link the block may just be queued behind others. */
-static int64_t lost_ms(const struct fetch *f, const struct fetch_part *part)
+static int64_t retry_deadline_ms(const struct fetch *f, const struct fetch_part *part)
 {
-	const int64_t since_ms = part->asked_ms > f->progress_ms ? part->asked_ms : f->progress_ms;
+	const int64_t since_ms =
+	    part->last_attempt_ms > f->progress_ms ? part->last_attempt_ms : f->progress_ms;
 
-	return since_ms + f->patience_ms;
+	return since_ms + f->retry_timeout_ms;
 }
 
 /* Double the retry timeout. A duplicate block shows that a request was retried too early. */
-static void be_patient(struct fetch *f)
+static void increase_retry_timeout(struct fetch *f)
 {
-	f->patience_ms *= f->patience_ms < FETCH_RETRY_MAX_MS ? 2 : 1;
+	f->retry_timeout_ms *= f->retry_timeout_ms < FETCH_RETRY_MAX_MS ? 2 : 1;
 }
 
 static void step_parts(struct consensus *c)
 {
 	struct fetch *f = &c->fetch;
-	int64_t now_ms = inside_now_ms(c);
+	int64_t now_ms = consensus_now_ms(c);
 	unsigned i;
 
 	for (i = 0; i < FETCH_PARTS && f->active; i++) {
 		struct fetch_part *part = &f->parts[i];
 
-		if (part->state == PART_FREE && f->next < IMAGE_CHUNKS)
+		if (part->state == PART_FREE && f->next < SNAPSHOT_CHUNKS)
 			begin_part(c, part);
-		else if (part->state == PART_ASKING && now_ms >= lost_ms(f, part))
-			ask(c, part);
-		else if (part->state == PART_STUCK &&
-		         now_ms - part->asked_ms >= SNAPSHOTTER_RETRY_MS)
+		else if (part->state == PART_REQUESTING && now_ms >= retry_deadline_ms(f, part))
+			request_block(c, part);
+		else if (part->state == PART_RETRY_WAIT &&
+		         now_ms - part->last_attempt_ms >= SNAPSHOTTER_RETRY_MS)
 			store_part(c, part);
 	}
 }
 
 /* Ask the sender to verify its copy, so that it does not serve a corrupt chunk indefinitely. */
-static void tell_bad(struct consensus *c, const struct fetch_part *part)
+static void report_corrupt_chunk(struct consensus *c, const struct fetch_part *part)
 {
-	const struct chunk_name name = chunk_name_of(c->fetch.manifest, part->chunk);
+	const struct chunk_name name = manifest_chunk_name(c->fetch.manifest, part->chunk);
 
 	buf_reset(&c->out);
-	wire_encode_bad(&c->out, &name);
+	wire_encode_chunk_corrupt(&c->out, &name);
 	if (buf_status(&c->out) == ST_OK)
 		c->ops.send(c->ops.arg, c->fetch.from, c->fetch.name, c->out.base, c->out.len,
 		            TRAFFIC_NORMAL);
 }
 
-static void part_built(struct consensus *c, struct fetch_part *part)
+static void on_part_loaded(struct consensus *c, struct fetch_part *part)
 {
 	if (part->stored)
 		part_done(c, part);
@@ -318,46 +320,47 @@ static void part_built(struct consensus *c, struct fetch_part *part)
 
 /* Download a chunk whose local copy is corrupt. If a downloaded chunk is corrupt, abort the
  * fetch. */
-static void part_damaged(struct consensus *c, struct fetch_part *part, const struct fault *fault)
+static void on_part_corrupt(struct consensus *c, struct fetch_part *part,
+                            const struct parse_error *fault)
 {
 	if (part->stored) {
-		begin_asking(c, part);
+		start_download(c, part);
 		return;
 	}
-	inside_trace(c, 1, "chunk %u of %s: %s (offset %zu)", part->chunk, c->fetch.name,
-	             fault->what, fault->at);
-	tell_bad(c, part);
-	give_up(c, "a damaged chunk");
+	consensus_trace(c, 1, "chunk %u of %s: %s (offset %zu)", part->chunk, c->fetch.name,
+	                fault->reason, fault->offset);
+	report_corrupt_chunk(c, part);
+	abort_fetch(c, "a damaged chunk");
 }
 
 /* Load part of a complete chunk into the new store. A large chunk takes several steps. */
-static void build(struct consensus *c)
+static void load_chunk_step(struct consensus *c)
 {
 	struct fetch *f = &c->fetch;
-	struct fetch_part *part = f->building;
-	struct fault fault;
+	struct fetch_part *part = f->loading;
+	struct parse_error fault;
 	enum status st;
 	unsigned i;
 
 	for (i = 0; i < FETCH_PARTS && part == NULL; i++)
-		part = f->parts[i].state == PART_WHOLE ? &f->parts[i] : NULL;
+		part = f->parts[i].state == PART_RECEIVED ? &f->parts[i] : NULL;
 	if (part == NULL)
 		return;
-	st = image_load_step(f->loader, part->chunk, part->bytes,
-	                     f->manifest->chunks[part->chunk].len, &fault);
-	f->building = st == ST_BUSY ? part : NULL;
-	f->progress_ms = inside_now_ms(c);
+	st = snapshot_load_step(f->loader, part->chunk, part->bytes,
+	                        f->manifest->chunks[part->chunk].len, &fault);
+	f->loading = st == ST_BUSY ? part : NULL;
+	f->progress_ms = consensus_now_ms(c);
 	if (st == ST_OK)
-		part_built(c, part);
+		on_part_loaded(c, part);
 	else if (st != ST_BUSY)
-		part_damaged(c, part, &fault);
+		on_part_corrupt(c, part, &fault);
 }
 
-static void part_whole(struct consensus *c, struct fetch_part *part, bool stored)
+static void on_part_received(struct consensus *c, struct fetch_part *part, bool stored)
 {
-	part->state = PART_WHOLE;
+	part->state = PART_RECEIVED;
 	part->stored = stored;
-	build(c);
+	load_chunk_step(c);
 }
 
 void fetch_step(struct consensus *c)
@@ -367,26 +370,26 @@ void fetch_step(struct consensus *c)
 	if (!f->active || f->installing || c->failed)
 		return;
 	if (f->durable) {
-		hand_in(c);
+		install_snapshot(c);
 		return;
 	}
-	if (f->done < IMAGE_CHUNKS) {
-		if (inside_now_ms(c) - f->progress_ms >= FETCH_GIVE_UP_MS)
-			give_up(c, "no progress");
-		else if (is_outlived(c))
-			give_up(c, "its entries came from the next leader");
+	if (f->done < SNAPSHOT_CHUNKS) {
+		if (consensus_now_ms(c) - f->progress_ms >= FETCH_IDLE_TIMEOUT_MS)
+			abort_fetch(c, "no progress");
+		else if (fetch_is_obsolete(c))
+			abort_fetch(c, "its entries came from the next leader");
 		else
 			step_parts(c);
 		if (f->active)
-			build(c);
+			load_chunk_step(c);
 	} else if (!f->syncing) {
-		uint64_t tag = f->generation << (2 * ASKER_BITS) | ASKER_FETCH;
+		uint64_t tag = f->generation << (2 * REQUESTER_BITS) | REQUESTER_FETCH;
 
 		f->syncing = c->chunks->sync(c->chunks, tag) == ST_OK;
 	}
 }
 
-int64_t fetch_due_ms(const struct consensus *c)
+int64_t fetch_deadline_ms(const struct consensus *c)
 {
 	const struct fetch *f = &c->fetch;
 	int64_t due_ms = INT64_MAX;
@@ -395,34 +398,34 @@ int64_t fetch_due_ms(const struct consensus *c)
 	if (!f->active || f->installing || f->syncing)
 		return INT64_MAX;
 	if (f->durable)
-		return c->last_ms + FETCH_HAND_IN_MS;
-	if (f->done == IMAGE_CHUNKS)
+		return c->last_ms + FETCH_INSTALL_POLL_MS;
+	if (f->done == SNAPSHOT_CHUNKS)
 		return 0;
 	for (i = 0; i < FETCH_PARTS; i++) {
 		const struct fetch_part *part = &f->parts[i];
 		int64_t at_ms = INT64_MAX;
 
-		if ((part->state == PART_FREE && f->next < IMAGE_CHUNKS) ||
-		    part->state == PART_WHOLE)
+		if ((part->state == PART_FREE && f->next < SNAPSHOT_CHUNKS) ||
+		    part->state == PART_RECEIVED)
 			at_ms = 0;
-		else if (part->state == PART_ASKING)
-			at_ms = lost_ms(f, part);
-		else if (part->state == PART_STUCK)
-			at_ms = part->asked_ms + SNAPSHOTTER_RETRY_MS;
+		else if (part->state == PART_REQUESTING)
+			at_ms = retry_deadline_ms(f, part);
+		else if (part->state == PART_RETRY_WAIT)
+			at_ms = part->last_attempt_ms + SNAPSHOTTER_RETRY_MS;
 		if (at_ms < due_ms)
 			due_ms = at_ms;
 	}
 	return due_ms;
 }
 
-void fetch_stored(struct consensus *c, uint64_t tag, enum status st, uint8_t *bytes, size_t len)
+void fetch_on_stored(struct consensus *c, uint64_t tag, enum status st, uint8_t *bytes, size_t len)
 {
-	struct fetch_part *part = part_of(&c->fetch, tag);
+	struct fetch_part *part = part_from_tag(&c->fetch, tag);
 
 	(void)len;
 	if (st == ST_IO) {
 		free(bytes);
-		inside_fatal(c, "cannot store a chunk of the state");
+		consensus_fatal(c, "cannot store a chunk of the state");
 		return;
 	}
 	if (part == NULL || st == ST_OK) {
@@ -431,91 +434,92 @@ void fetch_stored(struct consensus *c, uint64_t tag, enum status st, uint8_t *by
 			part_done(c, part);
 		return;
 	}
-	part->state = PART_STUCK;
+	part->state = PART_RETRY_WAIT;
 	part->bytes = bytes;
-	part->asked_ms = inside_now_ms(c);
+	part->last_attempt_ms = consensus_now_ms(c);
 }
 
-void fetch_synced(struct consensus *c, uint64_t tag, enum status st)
+void fetch_on_synced(struct consensus *c, uint64_t tag, enum status st)
 {
 	struct fetch *f = &c->fetch;
 
 	if (st != ST_OK) {
-		inside_fatal(c, "cannot make the chunks of the state durable");
+		consensus_fatal(c, "cannot make the chunks of the state durable");
 		return;
 	}
-	if (!f->active || tag >> ASKER_BITS != f->generation)
+	if (!f->active || tag >> REQUESTER_BITS != f->generation)
 		return;
 	f->syncing = false;
 	f->durable = true;
 }
 
-void fetch_read(struct consensus *c, uint64_t tag, enum status st, uint8_t *bytes, size_t len)
+void fetch_on_read(struct consensus *c, uint64_t tag, enum status st, uint8_t *bytes, size_t len)
 {
 	struct fetch *f = &c->fetch;
-	struct fetch_part *part = part_of(f, tag);
+	struct fetch_part *part = part_from_tag(f, tag);
 
 	if (part == NULL || st != ST_OK || len != f->manifest->chunks[part->chunk].len) {
 		free(bytes);
 		if (part != NULL && st == ST_IO)
-			inside_fatal(c, "cannot read a chunk of the state");
+			consensus_fatal(c, "cannot read a chunk of the state");
 		else if (part != NULL)
-			begin_asking(c, part);
+			start_download(c, part);
 		return;
 	}
 	part->bytes = bytes;
-	part_whole(c, part, true);
+	on_part_received(c, part, true);
 }
 
-static struct fetch_part *part_asking(struct fetch *f, const struct chunk_name *name)
+static struct fetch_part *find_downloading_part(struct fetch *f, const struct chunk_name *name)
 {
 	unsigned i;
 
 	for (i = 0; i < FETCH_PARTS; i++) {
 		struct fetch_part *part = &f->parts[i];
-		struct chunk_name mine;
+		struct chunk_name expected;
 
-		if (part->state != PART_ASKING || part->chunk != name->chunk)
+		if (part->state != PART_REQUESTING || part->chunk != name->chunk)
 			continue;
-		mine = chunk_name_of(f->manifest, part->chunk);
-		if (mine.changed == name->changed && mine.checksum == name->checksum)
+		expected = manifest_chunk_name(f->manifest, part->chunk);
+		if (expected.modified_index == name->modified_index &&
+		    expected.checksum == name->checksum)
 			return part;
 	}
 	return NULL;
 }
 
-enum status fetch_block(struct consensus *c, raft_id from, const struct chunk_block *block)
+enum status fetch_on_block(struct consensus *c, raft_id from, const struct chunk_block *block)
 {
 	struct fetch *f = &c->fetch;
 	struct fetch_part *part;
-	uint64_t all;
+	uint64_t total;
 
 	if (!f->active || from != f->from)
 		return ST_NOT_FOUND;
-	part = part_asking(f, &block->name);
+	part = find_downloading_part(f, &block->name);
 	if (part == NULL) {
-		be_patient(f);
+		increase_retry_timeout(f);
 		return ST_NOT_FOUND;
 	}
 	if (block->total == 0) {
-		give_up(c, "it has made a newer one");
+		abort_fetch(c, "it has made a newer one");
 		return ST_OK;
 	}
-	all = f->manifest->chunks[part->chunk].len;
-	if (block->total != all)
+	total = f->manifest->chunks[part->chunk].len;
+	if (block->total != total)
 		return ST_INVALID;
-	if (block->offset != part->got) {
-		be_patient(f);
+	if (block->offset != part->received) {
+		increase_retry_timeout(f);
 		return ST_NOT_FOUND;
 	}
-	memcpy(part->bytes + part->got, block->bytes, block->len);
-	part->got += block->len;
+	memcpy(part->bytes + part->received, block->bytes, block->len);
+	part->received += block->len;
 	f->bytes_fetched += block->len;
-	f->progress_ms = inside_now_ms(c);
-	if (part->got == all)
-		part_whole(c, part, false);
+	f->progress_ms = consensus_now_ms(c);
+	if (part->received == total)
+		on_part_received(c, part, false);
 	else
-		ask(c, part);
+		request_block(c, part);
 	return ST_OK;
 }
 
@@ -523,8 +527,8 @@ enum status fetch_restore(struct consensus *c, const uint8_t *bytes, size_t len)
 {
 	struct fetch *f = &c->fetch;
 	struct manifest *m = malloc(sizeof *m);
-	struct image_loader *loader = f->loader;
-	struct fault fault;
+	struct snapshot_loader *loader = f->loader;
+	struct parse_error fault;
 	enum status st = ST_NOMEM;
 
 	if (m == NULL)
@@ -537,33 +541,33 @@ enum status fetch_restore(struct consensus *c, const uint8_t *bytes, size_t len)
 		return st;
 	}
 	f->loader = NULL;
-	st = image_load_finish(loader, c->store, &fault);
+	st = snapshot_load_finish(loader, c->store, &fault);
 	if (st != ST_OK) {
 		free(m);
 		return st;
 	}
-	snapshotter_adopt(c, m);
+	snapshotter_set_latest(c, m);
 	c->snapshotter.applied_bytes = 0;
 	fetch_end(c);
-	snapshotter_keep(c);
+	snapshotter_prune_chunks(c);
 	return ST_OK;
 }
 
-void consensus_sync(const struct consensus *c, struct consensus_sync *ret)
+void consensus_get_sync_progress(const struct consensus *c, struct consensus_sync_progress *ret)
 {
 	const struct fetch *f = &c->fetch;
 
 	memset(ret, 0, sizeof *ret);
-	ret->applied_bytes = c->snapshotter.all_bytes;
+	ret->applied_bytes = c->snapshotter.total_bytes;
 	if (!c->started || c->closing || !f->active)
 		return;
 	ret->fetching = true;
 	memcpy(ret->from, f->name, sizeof ret->from);
 	ret->index = f->manifest->index;
-	ret->bytes_all = f->bytes_all;
+	ret->bytes_total = f->bytes_total;
 	ret->bytes_done = f->bytes_done;
-	ret->bytes_sent = f->bytes_fetched;
-	ret->elapsed_ms = c->ops.now_us(c->ops.arg) / 1000 - f->begun_ms;
+	ret->bytes_received = f->bytes_fetched;
+	ret->elapsed_ms = c->ops.now_us(c->ops.arg) / 1000 - f->start_ms;
 	if (ret->elapsed_ms < 0)
 		ret->elapsed_ms = 0;
 }

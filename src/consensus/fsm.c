@@ -21,198 +21,201 @@ enum { BATCH_VERSION = 1, BATCH_FRAME = 4, BATCH_ALIGN = 8 };
 /* Zeroes for padding an entry. */
 static const uint8_t padding[BATCH_ALIGN];
 
-void outcome_add(struct consensus *c, const struct outcome *o, const uint8_t *result)
+void outcome_queue_add(struct consensus *c, const struct proposal_outcome *o, const uint8_t *result)
 {
-	struct outcomes *all = &c->outcomes;
+	struct outcome_queue *pending = &c->outcomes;
 
-	if (all->n == all->cap) {
-		size_t cap = all->cap == 0 ? 64 : 2 * all->cap;
-		struct outcome *items = realloc(all->items, cap * sizeof *items);
+	if (pending->n == pending->cap) {
+		size_t cap = pending->cap == 0 ? 64 : 2 * pending->cap;
+		struct proposal_outcome *items = realloc(pending->items, cap * sizeof *items);
 
 		if (items == NULL) {
-			inside_fatal(c, "out of memory for outcomes");
+			consensus_fatal(c, "out of memory for outcomes");
 			return;
 		}
-		all->items = items;
-		all->cap = cap;
+		pending->items = items;
+		pending->cap = cap;
 	}
-	all->items[all->n] = *o;
-	all->items[all->n].at = all->results.len;
-	buf_bytes(&all->results, result, o->len);
-	if (buf_status(&all->results) != ST_OK) {
-		inside_fatal(c, "out of memory for results");
+	pending->items[pending->n] = *o;
+	pending->items[pending->n].offset = pending->results.len;
+	buf_bytes(&pending->results, result, o->len);
+	if (buf_status(&pending->results) != ST_OK) {
+		consensus_fatal(c, "out of memory for results");
 		return;
 	}
-	all->n++;
+	pending->n++;
 }
 
-void outcomes_tell(struct consensus *c)
+void outcome_queue_deliver(struct consensus *c)
 {
-	struct outcomes all = c->outcomes;
+	struct outcome_queue pending = c->outcomes;
 	size_t i;
 
-	if (all.n == 0)
+	if (pending.n == 0)
 		return;
 	/* Detach the list, because a callback may propose commands and add new outcomes. */
 	memset(&c->outcomes, 0, sizeof c->outcomes);
 	buf_init(&c->outcomes.results, INFLIGHT_BYTES_MAX);
-	for (i = 0; i < all.n; i++) {
-		const struct outcome *o = &all.items[i];
+	for (i = 0; i < pending.n; i++) {
+		const struct proposal_outcome *o = &pending.items[i];
 
-		c->ops.proposed(c->ops.arg, o->tag, o->st, o->index,
-		                o->len > 0 ? all.results.base + o->at : NULL, o->len);
+		c->ops.on_proposal_done(c->ops.arg, o->tag, o->st, o->index,
+		                        o->len > 0 ? pending.results.base + o->offset : NULL,
+		                        o->len);
 	}
 	if (c->outcomes.n == 0) {
 		buf_close(&c->outcomes.results);
 		free(c->outcomes.items);
-		all.n = 0;
-		buf_reset(&all.results);
-		c->outcomes = all;
+		pending.n = 0;
+		buf_reset(&pending.results);
+		c->outcomes = pending;
 		return;
 	}
-	buf_close(&all.results);
-	free(all.items);
+	buf_close(&pending.results);
+	free(pending.items);
 }
 
-static void tell_tags(struct consensus *c, const uint64_t *tags, size_t n, enum status st)
+static void fail_proposals(struct consensus *c, const uint64_t *tags, size_t n, enum status st)
 {
 	size_t i;
 
 	for (i = 0; i < n; i++) {
-		const struct outcome o = {.tag = tags[i], .st = st};
+		const struct proposal_outcome o = {.tag = tags[i], .st = st};
 
-		outcome_add(c, &o, NULL);
+		outcome_queue_add(c, &o, NULL);
 	}
 }
 
 /* Move an entry to the retired list. It cannot be freed until libraft returns, because libraft may
  * still access the request. */
-static void inflight_drop(struct consensus *c, struct inflight *f)
+static void inflight_retire(struct consensus *c, struct inflight_entry *f)
 {
 	queue_remove(&f->link);
-	f->spent = c->spent;
-	c->spent = f;
+	f->next_retired = c->retired;
+	c->retired = f;
 	c->n_inflight--;
 	c->inflight_commands -= f->n;
 	c->inflight_bytes -= f->size;
 }
 
-void inflight_fail(struct consensus *c, enum status st)
+void inflight_fail_all(struct consensus *c, enum status st)
 {
 	struct queue *front;
 
 	while ((front = queue_front(&c->inflights)) != NULL) {
-		struct inflight *f = CONTAINER_OF(front, struct inflight, link);
+		struct inflight_entry *f = CONTAINER_OF(front, struct inflight_entry, link);
 
-		tell_tags(c, f->tags, f->n, st);
-		inflight_drop(c, f);
+		fail_proposals(c, f->tags, f->n, st);
+		inflight_retire(c, f);
 	}
 }
 
-static bool still_ours(const struct consensus *c, const struct inflight *f)
+static bool is_leader_in_entry_term(const struct consensus *c, const struct inflight_entry *f)
 {
 	return c->raft.state == RAFT_LEADER && c->raft.current_term == f->term;
 }
 
-static void spent_free(struct consensus *c)
+static void free_retired(struct consensus *c)
 {
-	struct inflight *f;
+	struct inflight_entry *f;
 
-	while ((f = c->spent) != NULL) {
-		c->spent = f->spent;
+	while ((f = c->retired) != NULL) {
+		c->retired = f->next_retired;
 		free(f);
 	}
 }
 
-void inflight_after(struct consensus *c)
+void inflight_poll(struct consensus *c)
 {
 	struct queue *front = queue_front(&c->inflights);
 
-	if (front != NULL && !still_ours(c, CONTAINER_OF(front, struct inflight, link)))
-		inflight_fail(c, ST_UNKNOWN);
+	if (front != NULL &&
+	    !is_leader_in_entry_term(c, CONTAINER_OF(front, struct inflight_entry, link)))
+		inflight_fail_all(c, ST_UNKNOWN);
 	if (c->raft.state != RAFT_LEADER && c->batch.n > 0) {
-		tell_tags(c, c->batch.tags, c->batch.n, ST_NOT_LEADER);
+		fail_proposals(c, c->batch.tags, c->batch.n, ST_NOT_LEADER);
 		c->batch.n = 0;
 	}
-	spent_free(c);
+	free_retired(c);
 }
 
-void machine_beyond(struct consensus *c)
+void fsm_fail_unsupported_version(struct consensus *c)
 {
-	char why[128];
+	char reason[128];
 
-	snprintf(why, sizeof why, "the cluster's state has version %u, this node takes up to %u",
-	         store_beyond(c->store), store_newest(c->store));
-	inside_fatal(c, why);
+	snprintf(reason, sizeof reason,
+	         "the cluster's state has version %u, this node takes up to %u",
+	         store_unsupported_version(c->store), store_max_version(c->store));
+	consensus_fatal(c, reason);
 }
 
 /* Apply one command of an entry. tag is non-NULL if a local proposal awaits the result. */
-static void apply_one(struct consensus *c, raft_index index, const uint8_t *bytes, size_t len,
-                      const uint64_t *tag)
+static void apply_command(struct consensus *c, raft_index index, const uint8_t *bytes, size_t len,
+                          const uint64_t *tag)
 {
 	struct buf result;
 	enum status st;
 
 	buf_init(&result, STORE_RESULT_MAX);
-	snapshotter_note_applied(c, len);
+	snapshotter_on_applied(c, len);
 	st = store_apply(c->store, index, bytes, len, &result);
 	if (st != ST_OK) {
-		inside_fatal(c, "out of memory while applying a command");
-	} else if (store_beyond(c->store) != 0) {
-		machine_beyond(c);
+		consensus_fatal(c, "out of memory while applying a command");
+	} else if (store_unsupported_version(c->store) != 0) {
+		fsm_fail_unsupported_version(c);
 	} else if (tag != NULL) {
-		const struct outcome o = {
+		const struct proposal_outcome o = {
 		    .tag = *tag, .st = ST_OK, .index = index, .len = result.len};
 
-		outcome_add(c, &o, result.base);
+		outcome_queue_add(c, &o, result.base);
 	}
 	buf_close(&result);
 }
 
 /* Return the local proposals waiting for the entry at index, or NULL. */
-static struct inflight *inflight_at(struct consensus *c, raft_index index, size_t n)
+static struct inflight_entry *find_inflight(struct consensus *c, raft_index index, size_t n)
 {
 	struct queue *front = queue_front(&c->inflights);
-	struct inflight *f;
+	struct inflight_entry *f;
 
 	if (front == NULL)
 		return NULL;
-	f = CONTAINER_OF(front, struct inflight, link);
-	return f->index == index && f->n == n && still_ours(c, f) ? f : NULL;
+	f = CONTAINER_OF(front, struct inflight_entry, link);
+	return f->index == index && f->n == n && is_leader_in_entry_term(c, f) ? f : NULL;
 }
 
 /* Update the group commit state after f commits, before its clients receive replies. Pipelining
  * clients keep sending during a commit, so waiting for them gains nothing; if that happens
  * repeatedly, suspend waiting for a while. */
-static void gather_note(struct consensus *c, const struct inflight *f)
+static void group_commit_update(struct consensus *c, const struct inflight_entry *f)
 {
-	struct gather *g = &c->gather;
+	struct group_commit *g = &c->group_commit;
 	const int64_t now_us = c->ops.now_us(c->ops.arg);
-	int64_t patience_us = now_us - f->since_us;
+	int64_t wait_us = now_us - f->submitted_us;
 
 	g->expected = 0;
-	if (f->gathered)
-		g->misses = c->batch.n > f->n / GATHER_REST_SHARE ? g->misses + 1 : 0;
-	if (g->misses == GATHER_MISSES_MAX) {
+	if (f->grouped)
+		g->misses = c->batch.n > f->n / GROUP_COMMIT_MISS_DIVISOR ? g->misses + 1 : 0;
+	if (g->misses == GROUP_COMMIT_MISSES_MAX) {
 		g->misses = 0;
-		g->rest = GATHER_REST;
+		g->cooldown = GROUP_COMMIT_COOLDOWN;
 	}
-	if (g->rest > 0) {
-		g->rest--;
+	if (g->cooldown > 0) {
+		g->cooldown--;
 		return;
 	}
-	if (patience_us > GATHER_MAX_US)
-		patience_us = GATHER_MAX_US;
+	if (wait_us > GROUP_COMMIT_DELAY_MAX_US)
+		wait_us = GROUP_COMMIT_DELAY_MAX_US;
 	g->expected = f->n + c->batch.n;
-	g->until_us = now_us + patience_us;
+	g->deadline_us = now_us + wait_us;
 }
 
-static int machine_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
+static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
 {
 	struct consensus *c = fsm->data;
 	struct cursor cur = cursor_of(buf->base, buf->len);
 	raft_index index = raft_last_applied(&c->raft) + 1;
-	struct inflight *f;
+	struct inflight_entry *f;
 	uint8_t version;
 	uint8_t zero;
 	uint16_t n;
@@ -223,28 +226,28 @@ static int machine_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, vo
 		return 0;
 	if (cursor_u8(&cur, &version) != ST_OK || version != BATCH_VERSION ||
 	    cursor_u8(&cur, &zero) != ST_OK || cursor_u16(&cur, &n) != ST_OK) {
-		inside_trace(c, 1, "entry %llu is no batch of commands: skipped", index);
+		consensus_trace(c, 1, "entry %llu is no batch of commands: skipped", index);
 		return 0;
 	}
-	f = inflight_at(c, index, n);
+	f = find_inflight(c, index, n);
 	for (i = 0; i < n; i++) {
 		const uint8_t *bytes;
 		uint32_t len;
 
 		if (cursor_u32(&cur, &len) != ST_OK || cursor_bytes(&cur, len, &bytes) != ST_OK) {
-			inside_trace(c, 1, "entry %llu is cut short", index);
+			consensus_trace(c, 1, "entry %llu is cut short", index);
 			break;
 		}
-		apply_one(c, index, bytes, len, f == NULL ? NULL : &f->tags[i]);
+		apply_command(c, index, bytes, len, f == NULL ? NULL : &f->tags[i]);
 	}
 	if (f != NULL) {
-		gather_note(c, f);
-		inflight_drop(c, f);
+		group_commit_update(c, f);
+		inflight_retire(c, f);
 	}
 	return 0;
 }
 
-static int machine_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
+static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
 	struct consensus *c = fsm->data;
 	struct raft_buffer *one;
@@ -279,7 +282,7 @@ err_one:
 	return rv;
 }
 
-static int machine_snapshot_done(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
+static int fsm_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
 	unsigned i;
 
@@ -293,20 +296,20 @@ static int machine_snapshot_done(struct raft_fsm *fsm, struct raft_buffer *bufs[
 }
 
 /* Restore the store from a snapshot manifest. Takes ownership of buf on success. */
-static int machine_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
+static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 {
 	struct consensus *c = fsm->data;
 	enum status st = c->started ? fetch_restore(c, buf->base, buf->len)
 	                            : snapshotter_load(c, buf->base, buf->len);
 
 	if (st == ST_UNSUPPORTED)
-		store_meet(c->store, manifest_state_version(buf->base, buf->len));
-	if (st == ST_OK && store_beyond(c->store) != 0)
+		store_observe_version(c->store, manifest_state_version(buf->base, buf->len));
+	if (st == ST_OK && store_unsupported_version(c->store) != 0)
 		st = ST_UNSUPPORTED;
 	if (c->started && st == ST_UNSUPPORTED)
-		machine_beyond(c);
+		fsm_fail_unsupported_version(c);
 	if (!c->started && st == ST_OK && store_index(c->store) > c->loaded_index) {
-		snprintf(c->why, sizeof c->why,
+		snprintf(c->start_error, sizeof c->start_error,
 		         "snapshot-%llu-%llu: its state is newer than its index", c->loaded_term,
 		         c->loaded_index);
 		st = ST_CORRUPT;
@@ -314,28 +317,28 @@ static int machine_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 	if (!c->started && st != ST_OK)
 		return st == ST_NOMEM ? RAFT_NOMEM : st == ST_NO_FILES ? RAFT_IOERR : RAFT_CORRUPT;
 	if (st != ST_OK)
-		inside_fatal(c, "the leader's snapshot cannot be restored");
+		consensus_fatal(c, "the leader's snapshot cannot be restored");
 	raft_free(buf->base);
 	return 0;
 }
 
-void machine_init(struct consensus *c)
+void fsm_init(struct consensus *c)
 {
 	c->fsm.version = 2;
 	c->fsm.data = c;
-	c->fsm.apply = machine_apply;
-	c->fsm.snapshot = machine_snapshot;
-	c->fsm.snapshot_finalize = machine_snapshot_done;
-	c->fsm.restore = machine_restore;
+	c->fsm.apply = fsm_apply;
+	c->fsm.snapshot = fsm_snapshot;
+	c->fsm.snapshot_finalize = fsm_snapshot_finalize;
+	c->fsm.restore = fsm_restore;
 	queue_init(&c->inflights);
 	buf_init(&c->batch.bytes, BATCH_MAX);
 	buf_init(&c->outcomes.results, INFLIGHT_BYTES_MAX);
 }
 
-void machine_close(struct consensus *c)
+void fsm_close(struct consensus *c)
 {
 	assert(queue_empty(&c->inflights));
-	spent_free(c);
+	free_retired(c);
 	buf_close(&c->batch.bytes);
 	free(c->batch.tags);
 	buf_close(&c->outcomes.results);
@@ -374,12 +377,12 @@ bool consensus_disk_full(const struct consensus *c)
 	       reporting - healthy > (voters - 1) / 2;
 }
 
-bool consensus_disk_short(const struct consensus *c)
+bool consensus_disk_low(const struct consensus *c)
 {
 	return c->disk->capacity < CAPACITY_MIN_KIB;
 }
 
-static enum status propose_refused(const struct consensus *c, size_t len)
+static enum status check_proposal_allowed(const struct consensus *c, size_t len)
 {
 	if (c->failed || c->closing)
 		return ST_CLOSED;
@@ -397,18 +400,18 @@ static enum status propose_refused(const struct consensus *c, size_t len)
 enum status consensus_propose(struct consensus *c, uint64_t tag, const uint8_t *bytes, size_t len,
                               uint8_t **ret)
 {
-	struct batch *b = &c->batch;
+	struct command_batch *b = &c->batch;
 	enum status st;
-	size_t before;
+	size_t old_len;
 
 	assert(c->depth == 0);
-	st = propose_refused(c, len);
+	st = check_proposal_allowed(c, len);
 	if (st != ST_OK)
 		return st;
 	if (b->n == BATCH_COMMANDS_MAX ||
 	    (b->n > 0 && b->bytes.len + BATCH_FRAME + len + BATCH_ALIGN > BATCH_MAX)) {
 		consensus_flush(c);
-		st = propose_refused(c, len);
+		st = check_proposal_allowed(c, len);
 		if (st != ST_OK)
 			return st;
 	}
@@ -418,17 +421,17 @@ enum status consensus_propose(struct consensus *c, uint64_t tag, const uint8_t *
 			return ST_NOMEM;
 	}
 	if (b->n == 0) {
-		b->since_us = c->ops.now_us(c->ops.arg);
+		b->started_us = c->ops.now_us(c->ops.arg);
 		buf_reset(&b->bytes);
 		buf_u32(&b->bytes, (uint32_t)BATCH_VERSION << 24);
 	}
-	before = b->bytes.len;
+	old_len = b->bytes.len;
 	buf_u32(&b->bytes, (uint32_t)len);
 	buf_bytes(&b->bytes, bytes, len);
 	if (buf_status(&b->bytes) != ST_OK) {
 		st = buf_status(&b->bytes);
 		b->bytes.st = ST_OK;
-		b->bytes.len = before;
+		b->bytes.len = old_len;
 		return st;
 	}
 	b->tags[b->n++] = tag;
@@ -437,7 +440,7 @@ enum status consensus_propose(struct consensus *c, uint64_t tag, const uint8_t *
 }
 
 /* Encode the batch as one log entry, allocated with raft_malloc(). */
-static enum status batch_entry(struct batch *b, struct raft_buffer *ret)
+static enum status batch_encode(struct command_batch *b, struct raft_buffer *ret)
 {
 	struct raft_buffer entry;
 
@@ -457,29 +460,29 @@ static enum status batch_entry(struct batch *b, struct raft_buffer *ret)
 
 static enum status batch_submit(struct consensus *c)
 {
-	struct batch *b = &c->batch;
+	struct command_batch *b = &c->batch;
 	struct raft_buffer entry;
-	struct inflight *f;
+	struct inflight_entry *f;
 	enum status st;
 	int rv;
 
 	f = calloc(1, sizeof *f + b->n * sizeof f->tags[0]);
 	if (f == NULL)
 		return ST_NOMEM;
-	st = batch_entry(b, &entry);
+	st = batch_encode(b, &entry);
 	if (st != ST_OK)
 		goto err_inflight;
 	f->size = entry.len;
 	rv = raft_apply(&c->raft, &f->apply, &entry, 1, NULL);
 	if (rv != 0) {
-		st = inside_status(rv);
+		st = status_from_libraft(rv);
 		goto err_entry;
 	}
 	f->index = f->apply.index;
 	f->term = c->raft.current_term;
-	f->since_us = c->ops.now_us(c->ops.arg);
-	f->gathered = c->gather.expected > 0;
-	c->gather.expected = 0;
+	f->submitted_us = c->ops.now_us(c->ops.arg);
+	f->grouped = c->group_commit.expected > 0;
+	c->group_commit.expected = 0;
 	f->n = b->n;
 	memcpy(f->tags, b->tags, b->n * sizeof f->tags[0]);
 	queue_push(&c->inflights, &f->link);
@@ -503,32 +506,32 @@ void consensus_flush(struct consensus *c)
 	assert(c->depth == 0);
 	if (c->batch.n == 0 || c->closing)
 		return;
-	inside_enter(c);
+	libraft_enter(c);
 	st = c->failed ? ST_UNKNOWN : batch_submit(c);
 	if (st == ST_NOMEM)
-		inside_fatal(c, "out of memory while proposing");
+		consensus_fatal(c, "out of memory while proposing");
 	if (st != ST_OK)
-		tell_tags(c, c->batch.tags, c->batch.n,
-		          st == ST_NOMEM ? ST_UNKNOWN : ST_NOT_LEADER);
+		fail_proposals(c, c->batch.tags, c->batch.n,
+		               st == ST_NOMEM ? ST_UNKNOWN : ST_NOT_LEADER);
 	c->batch.n = 0;
-	inside_leave(c);
+	libraft_leave(c);
 }
 
-int64_t batch_due_us(const struct consensus *c)
+int64_t batch_deadline_us(const struct consensus *c)
 {
-	const struct batch *b = &c->batch;
+	const struct command_batch *b = &c->batch;
 
 	if (b->n == 0)
 		return INT64_MAX;
 	if (c->raft.state != RAFT_LEADER)
 		return 0;
-	if (c->n_inflight < GATHER_ENTRIES)
-		return b->n < c->gather.expected ? c->gather.until_us : 0;
-	return b->since_us + GATHER_MAX_US;
+	if (c->n_inflight < GROUP_COMMIT_INFLIGHT)
+		return b->n < c->group_commit.expected ? c->group_commit.deadline_us : 0;
+	return b->started_us + GROUP_COMMIT_DELAY_MAX_US;
 }
 
-void consensus_flush_gathered(struct consensus *c)
+void consensus_flush_if_due(struct consensus *c)
 {
-	if (batch_due_us(c) <= c->ops.now_us(c->ops.arg))
+	if (batch_deadline_us(c) <= c->ops.now_us(c->ops.arg))
 		consensus_flush(c);
 }

@@ -10,18 +10,18 @@ static _Atomic(void *) reserve; /* NULL while the reserve is released */
 /* Reallocate the reserve if it was released. Thread-safe. */
 static void fill_reserve(void)
 {
-	void *none = NULL;
+	void *expected = NULL;
 	void *fresh;
 
 	if (atomic_load_explicit(&reserve, memory_order_relaxed) != NULL)
 		return;
 	fresh = malloc(HEAP_RESERVE_BYTES);
-	if (fresh != NULL && !atomic_compare_exchange_strong(&reserve, &none, fresh))
+	if (fresh != NULL && !atomic_compare_exchange_strong(&reserve, &expected, fresh))
 		free(fresh);
 }
 
 /* Free the reserve. Returns true if there was one, so that a retry may succeed. */
-static bool give_reserve(void)
+static bool release_reserve(void)
 {
 	void *old = atomic_exchange(&reserve, NULL);
 
@@ -34,7 +34,7 @@ static void *heap_malloc(void *data, size_t size)
 	void *p = malloc(size);
 
 	(void)data;
-	return p == NULL && size > 0 && give_reserve() ? malloc(size) : p;
+	return p == NULL && size > 0 && release_reserve() ? malloc(size) : p;
 }
 
 static void heap_free(void *data, void *p)
@@ -49,7 +49,7 @@ static void *heap_calloc(void *data, size_t n, size_t size)
 	void *p = calloc(n, size);
 
 	(void)data;
-	return p == NULL && n > 0 && size > 0 && give_reserve() ? calloc(n, size) : p;
+	return p == NULL && n > 0 && size > 0 && release_reserve() ? calloc(n, size) : p;
 }
 
 static void *heap_realloc(void *data, void *old, size_t size)
@@ -57,7 +57,7 @@ static void *heap_realloc(void *data, void *old, size_t size)
 	void *p = realloc(old, size);
 
 	(void)data;
-	return p == NULL && size > 0 && give_reserve() ? realloc(old, size) : p;
+	return p == NULL && size > 0 && release_reserve() ? realloc(old, size) : p;
 }
 
 static void *heap_aligned_alloc(void *data, size_t alignment, size_t size)
@@ -65,7 +65,7 @@ static void *heap_aligned_alloc(void *data, size_t alignment, size_t size)
 	void *p = aligned_alloc(alignment, size);
 
 	(void)data;
-	return p == NULL && size > 0 && give_reserve() ? aligned_alloc(alignment, size) : p;
+	return p == NULL && size > 0 && release_reserve() ? aligned_alloc(alignment, size) : p;
 }
 
 static void heap_aligned_free(void *data, size_t alignment, void *p)
@@ -74,7 +74,7 @@ static void heap_aligned_free(void *data, size_t alignment, void *p)
 	heap_free(data, p);
 }
 
-void heap_reserve(void)
+void heap_install_reserve(void)
 {
 	static struct raft_heap heap = {
 	    .malloc = heap_malloc,

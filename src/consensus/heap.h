@@ -11,6 +11,6 @@ enum { HEAP_RESERVE_BYTES = 16 * 1024 * 1024 };
 
 /* Install a libraft allocator that falls back on an emergency reserve when memory runs out. Call
  * before any other use of libraft. */
-void heap_reserve(void);
+void heap_install_reserve(void);
 
 #endif

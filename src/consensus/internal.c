@@ -5,31 +5,31 @@
 #include <stdlib.h>
 #include <string.h>
 
-void inside_enter(struct consensus *c)
+void libraft_enter(struct consensus *c)
 {
 	c->depth++;
-	c->moves++;
+	c->generation++;
 	c->io.capacity = c->disk->capacity;
 }
 
 /* A new leader must commit an entry in its own term before it knows the commit index and can serve
  * reads. libraft appends one only if the log has uncommitted entries. */
 /* NOLINTNEXTLINE(misc-no-recursion): c->after lets inside_after() in only once */
-static void settle(struct consensus *c)
+static void ensure_term_entry(struct consensus *c)
 {
 	const struct raft *r = &c->raft;
-	raft_index last = trail_last(&r->trail);
+	raft_index last = trail_last_index(&r->trail);
 
-	if (r->state != RAFT_LEADER || raft_transferee(r) != 0 || c->settled == r->current_term ||
-	    c->failed)
+	if (r->state != RAFT_LEADER || raft_transferee(r) != 0 ||
+	    c->barrier_term == r->current_term || c->failed)
 		return;
-	c->settled = r->current_term;
+	c->barrier_term = r->current_term;
 	if (last > 0 && trail_term(&r->trail, last) == r->current_term)
 		return;
-	inside_enter(c);
+	libraft_enter(c);
 	if (raft_barrier(&c->raft, &c->barrier, NULL) != 0)
-		inside_trace(c, 1, "no entry for the new term: %s", raft_errmsg(&c->raft));
-	inside_leave(c);
+		consensus_trace(c, 1, "no entry for the new term: %s", raft_errmsg(&c->raft));
+	libraft_leave(c);
 }
 
 /* Hash the state reported by consensus_get_view(), except the promise, to detect changes. */
@@ -38,7 +38,7 @@ static uint64_t state_hash(const struct consensus *c)
 	const struct raft *r = &c->raft;
 	const uint64_t words[] = {r->state,
 	                          r->current_term,
-	                          leader_of(c),
+	                          consensus_leader_id(c),
 	                          r->commit_index,
 	                          r->last_applied,
 	                          r->last_stored,
@@ -53,65 +53,65 @@ static uint64_t state_hash(const struct consensus *c)
 	return hash;
 }
 
-static void tell_changed(struct consensus *c)
+static void notify_if_changed(struct consensus *c)
 {
 	uint64_t hash = state_hash(c);
 
-	if (hash == c->seen_hash)
+	if (hash == c->notified_hash)
 		return;
-	c->seen_hash = hash;
-	if (c->ops.changed != NULL)
-		c->ops.changed(c->ops.arg);
+	c->notified_hash = hash;
+	if (c->ops.on_state_change != NULL)
+		c->ops.on_state_change(c->ops.arg);
 }
 
 /* Process libraft's state changes and invoke the application's callbacks. Repeat if a callback
  * reenters libraft. */
 /* NOLINTNEXTLINE(misc-no-recursion): c->after lets it in only once */
-static void inside_after(struct consensus *c)
+static void process_state_changes(struct consensus *c)
 {
-	if (c->after) {
-		c->again = true;
+	if (c->processing) {
+		c->reprocess = true;
 		return;
 	}
-	c->after = true;
+	c->processing = true;
 	do {
-		c->again = false;
-		timer_after(c);
-		inflight_after(c);
-		settle(c);
-		change_after(c);
-		mark_after(c);
-		outcomes_tell(c);
-		tell_changed(c);
-	} while (c->again && !c->closing);
-	c->after = false;
+		c->reprocess = false;
+		election_timer_update(c);
+		inflight_poll(c);
+		ensure_term_entry(c);
+		change_poll(c);
+		commit_checkpoint_save_if_due(c);
+		outcome_queue_deliver(c);
+		notify_if_changed(c);
+	} while (c->reprocess && !c->closing);
+	c->processing = false;
 }
 
 /* NOLINTNEXTLINE(misc-no-recursion): c->after lets inside_after() in only once */
-void inside_leave(struct consensus *c)
+void libraft_leave(struct consensus *c)
 {
 	assert(c->depth > 0);
 	c->depth--;
 	if (c->depth == 0 && c->started && !c->closing)
-		inside_after(c);
-	c->moves++;
+		process_state_changes(c);
+	c->generation++;
 }
 
-void inside_fatal(struct consensus *c, const char *why)
+void consensus_fatal(struct consensus *c, const char *reason)
 {
 	if (c->failed)
 		return;
 	c->failed = true;
-	inside_trace(c, 1, "%s", why);
+	consensus_trace(c, 1, "%s", reason);
 	/* During startup, consensus_start() returns the error, so that its caller can clean up
 	 * outside libraft. */
 	if (!c->started)
-		snprintf(c->why, sizeof c->why, "%s", why);
+		snprintf(c->start_error, sizeof c->start_error, "%s", reason);
 	else
-		c->ops.fatal(c->ops.arg, why);
+		c->ops.on_fatal(c->ops.arg, reason);
 }
 
-void inside_trace(struct consensus *c, int level, const char *fmt, ...)
+void consensus_trace(struct consensus *c, int level, const char *fmt, ...)
 {
 	char text[512];
 	va_list args;
@@ -124,7 +124,7 @@ void inside_trace(struct consensus *c, int level, const char *fmt, ...)
 	c->ops.trace(c->ops.arg, level, text);
 }
 
-int64_t inside_now_ms(struct consensus *c)
+int64_t consensus_now_ms(struct consensus *c)
 {
 	int64_t now_ms = c->ops.now_us(c->ops.arg) / 1000;
 
@@ -133,7 +133,7 @@ int64_t inside_now_ms(struct consensus *c)
 	return c->last_ms;
 }
 
-enum status inside_status(int rv)
+enum status status_from_libraft(int rv)
 {
 	switch (rv) {
 	case 0:
@@ -169,28 +169,28 @@ enum status inside_status(int rv)
 
 /* Formatted by hand: this runs for every message, and printf would take a fifth of the receive
  * path's time. */
-void address_of(const char *name, uint64_t id, char ret[ADDRESS_MAX])
+void member_address_format(const char *name, uint64_t id, char ret[ADDRESS_MAX])
 {
 	const size_t len = strnlen(name, NODE_NAME_MAX - 1);
-	char *at = ret + len;
+	char *p = ret + len;
 	unsigned shift = 60;
 
 	memcpy(ret, name, len);
-	*at++ = '#';
+	*p++ = '#';
 	while (shift > 0 && id >> shift == 0)
 		shift -= 4;
 	for (;; shift -= 4) {
-		*at++ = "0123456789abcdef"[id >> shift & 15];
+		*p++ = "0123456789abcdef"[id >> shift & 15];
 		if (shift == 0)
 			break;
 	}
-	*at = '\0';
+	*p = '\0';
 }
 
-void address_name(const char *address, char ret[NODE_NAME_MAX])
+void member_address_name(const char *address, char ret[NODE_NAME_MAX])
 {
-	const char *mark = strrchr(address, '#');
-	size_t len = mark != NULL ? (size_t)(mark - address) : strlen(address);
+	const char *separator = strrchr(address, '#');
+	size_t len = separator != NULL ? (size_t)(separator - address) : strlen(address);
 
 	if (len >= NODE_NAME_MAX)
 		len = NODE_NAME_MAX - 1;
@@ -200,7 +200,7 @@ void address_name(const char *address, char ret[NODE_NAME_MAX])
 
 /* The trail is a ring buffer with one (last index, term) record per term. Its size is 0 until the
  * first record is added. */
-raft_index trail_last(const struct raft_trail *t)
+raft_index trail_last_index(const struct raft_trail *t)
 {
 	if (t->front == t->back)
 		return t->snapshot.index;
@@ -224,7 +224,7 @@ raft_term trail_term(const struct raft_trail *t, raft_index index)
 	return 0;
 }
 
-const struct raft_server *server_of(const struct raft_configuration *conf, raft_id id)
+const struct raft_server *configuration_find(const struct raft_configuration *conf, raft_id id)
 {
 	unsigned i;
 
@@ -235,7 +235,7 @@ const struct raft_server *server_of(const struct raft_configuration *conf, raft_
 	return NULL;
 }
 
-size_t voters_of(const struct raft_configuration *conf)
+size_t configuration_voter_count(const struct raft_configuration *conf)
 {
 	size_t voters = 0;
 	unsigned i;
@@ -246,28 +246,29 @@ size_t voters_of(const struct raft_configuration *conf)
 }
 
 /* A new peer may reuse the slot of a member that has left the configuration. */
-struct peer *peer_of(struct consensus *c, raft_id id)
+struct peer *consensus_get_peer(struct consensus *c, raft_id id)
 {
-	struct peer *place = NULL;
+	struct peer *slot = NULL;
 	unsigned i;
 
 	for (i = 0; i < MEMBERS_MAX; i++) {
 		if (c->peers[i].id == id)
 			return &c->peers[i];
-		if (place == NULL && (c->peers[i].id == 0 ||
-		                      server_of(&c->raft.configuration, c->peers[i].id) == NULL))
-			place = &c->peers[i];
+		if (slot == NULL &&
+		    (c->peers[i].id == 0 ||
+		     configuration_find(&c->raft.configuration, c->peers[i].id) == NULL))
+			slot = &c->peers[i];
 	}
-	if (place == NULL || server_of(&c->raft.configuration, id) == NULL)
+	if (slot == NULL || configuration_find(&c->raft.configuration, id) == NULL)
 		return NULL;
-	runs_forget(&place->way, RAFT_CANCELED);
-	memset(place, 0, sizeof *place);
-	place->id = id;
-	runs_init(&place->way);
-	return place;
+	send_window_reset(&slot->window, RAFT_CANCELED);
+	memset(slot, 0, sizeof *slot);
+	slot->id = id;
+	send_window_init(&slot->window);
+	return slot;
 }
 
-raft_id leader_of(const struct consensus *c)
+raft_id consensus_leader_id(const struct consensus *c)
 {
 	const struct raft *r = &c->raft;
 

@@ -19,41 +19,41 @@ enum {
 	FILES_MAX = 1 << 20,       /* segments and snapshots in one directory */
 };
 
-enum kind { KIND_OTHER, KIND_OPEN, KIND_CLOSED, KIND_SNAPSHOT, KIND_META };
+enum file_kind { KIND_OTHER, KIND_OPEN, KIND_CLOSED, KIND_SNAPSHOT, KIND_META };
 
-struct file {
-	enum kind kind;
-	unsigned long long a; /* open segment: counter; closed: first index; snapshot: term */
-	unsigned long long b; /* last index of a closed segment or snapshot */
-	size_t cut_to;        /* offset of an open segment's torn tail, or SIZE_MAX */
-	bool remove;          /* closed segment left by an interrupted truncation */
+struct log_file {
+	enum file_kind kind;
+	unsigned long long major; /* open segment: counter; closed: first index; snapshot: term */
+	unsigned long long minor; /* last index of a closed segment or snapshot */
+	size_t truncate_at;       /* offset of an open segment's torn tail, or SIZE_MAX */
+	bool remove;              /* closed segment left by an interrupted truncation */
 	char name[NAME_BYTES];
 };
 
-struct audit {
+struct log_verifier {
 	const struct crc *crc;
 	const char *dir;
-	char *why;
-	size_t why_size;
-	struct file *files; /* owned */
+	char *errmsg;
+	size_t errmsg_size;
+	struct log_file *files; /* owned */
 	size_t n;
 	size_t cap;
 };
 
 PRINTF(3, 4)
-static enum status refuse(const struct audit *a, enum status st, const char *fmt, ...)
+static enum status set_error(const struct log_verifier *a, enum status st, const char *fmt, ...)
 {
 	va_list args;
 
 	va_start(args, fmt);
-	(void)vsnprintf(a->why, a->why_size, fmt, args);
+	(void)vsnprintf(a->errmsg, a->errmsg_size, fmt, args);
 	va_end(args);
 	return st;
 }
 
 /* Match name against prefix, n dash-separated numbers and suffix. Store the numbers in ret. */
-static bool parse(const char *name, const char *prefix, unsigned n, const char *suffix,
-                  unsigned long long ret[3])
+static bool parse_file_name(const char *name, const char *prefix, unsigned n, const char *suffix,
+                            unsigned long long ret[3])
 {
 	unsigned i;
 	char *end;
@@ -72,26 +72,26 @@ static bool parse(const char *name, const char *prefix, unsigned n, const char *
 	return strcmp(name, suffix) == 0;
 }
 
-static void classify(struct file *f)
+static void classify_file(struct log_file *f)
 {
 	unsigned long long n[3] = {0};
 
-	if (parse(f->name, "open-", 1, "", n))
+	if (parse_file_name(f->name, "open-", 1, "", n))
 		f->kind = KIND_OPEN;
-	else if (parse(f->name, "", 2, "", n))
+	else if (parse_file_name(f->name, "", 2, "", n))
 		f->kind = KIND_CLOSED;
-	else if (parse(f->name, "snapshot-", 3, "", n))
+	else if (parse_file_name(f->name, "snapshot-", 3, "", n))
 		f->kind = KIND_SNAPSHOT;
-	else if (parse(f->name, "snapshot-", 3, ".meta", n))
+	else if (parse_file_name(f->name, "snapshot-", 3, ".meta", n))
 		f->kind = KIND_META;
-	f->a = n[0];
-	f->b = n[1];
-	f->cut_to = SIZE_MAX;
+	f->major = n[0];
+	f->minor = n[1];
+	f->truncate_at = SIZE_MAX;
 }
 
-static enum status add(struct audit *a, const char *name)
+static enum status add_file(struct log_verifier *a, const char *name)
 {
-	struct file *grown;
+	struct log_file *grown;
 
 	if (strlen(name) >= NAME_BYTES)
 		return ST_OK; /* not a libraft file */
@@ -106,51 +106,51 @@ static enum status add(struct audit *a, const char *name)
 	}
 	memset(&a->files[a->n], 0, sizeof a->files[a->n]);
 	memcpy(a->files[a->n].name, name, strlen(name) + 1);
-	classify(&a->files[a->n]);
+	classify_file(&a->files[a->n]);
 	if (a->files[a->n].kind != KIND_OTHER)
 		a->n++;
 	return ST_OK;
 }
 
-static int compare(const void *left, const void *right)
+static int compare_files(const void *left, const void *right)
 {
-	const struct file *l = left;
-	const struct file *r = right;
+	const struct log_file *l = left;
+	const struct log_file *r = right;
 
 	if (l->kind != r->kind)
 		return l->kind < r->kind ? -1 : 1;
-	if (l->a != r->a)
-		return l->a < r->a ? -1 : 1;
-	if (l->b != r->b)
-		return l->b < r->b ? -1 : 1;
+	if (l->major != r->major)
+		return l->major < r->major ? -1 : 1;
+	if (l->minor != r->minor)
+		return l->minor < r->minor ? -1 : 1;
 	return strcmp(l->name, r->name);
 }
 
-static enum status list(struct audit *a)
+static enum status list_files(struct log_verifier *a)
 {
 	const struct dirent *entry;
 	DIR *d = opendir(a->dir);
 	enum status st = ST_OK;
 
 	if (d == NULL)
-		return refuse(a, ST_IO, "cannot list the directory: %s", strerror(errno));
+		return set_error(a, ST_IO, "cannot list the directory: %s", strerror(errno));
 	while (st == ST_OK && (entry = readdir(d)) != NULL)
-		st = add(a, entry->d_name);
+		st = add_file(a, entry->d_name);
 	closedir(d);
 	if (st != ST_OK)
-		return refuse(a, st, "cannot list the directory: %s", status_text(st));
+		return set_error(a, st, "cannot list the directory: %s", status_text(st));
 	if (a->n > 0)
-		qsort(a->files, a->n, sizeof *a->files, compare);
+		qsort(a->files, a->n, sizeof *a->files, compare_files);
 	return ST_OK;
 }
 
-static void path_of(const struct audit *a, const char *name, char ret[PATH_BYTES])
+static void file_path(const struct log_verifier *a, const char *name, char ret[PATH_BYTES])
 {
 	(void)snprintf(ret, PATH_BYTES, "%s/%s", a->dir, name);
 }
 
 /* Read an entire file. The caller frees *ret. */
-static enum status read_file(const struct audit *a, const char *name, uint8_t **ret,
+static enum status read_file(const struct log_verifier *a, const char *name, uint8_t **ret,
                              size_t *ret_len)
 {
 	char path[PATH_BYTES];
@@ -160,13 +160,13 @@ static enum status read_file(const struct audit *a, const char *name, uint8_t **
 	ssize_t n = 1;
 	int fd;
 
-	path_of(a, name, path);
+	file_path(a, name, path);
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0 || fstat(fd, &info) != 0)
 		goto err;
 	if (info.st_size > FILE_BYTES_MAX) {
 		close(fd);
-		return refuse(a, ST_CORRUPT, "%s: too large", name);
+		return set_error(a, ST_CORRUPT, "%s: too large", name);
 	}
 	bytes = malloc((size_t)info.st_size + 1);
 	if (bytes == NULL)
@@ -182,14 +182,15 @@ static enum status read_file(const struct audit *a, const char *name, uint8_t **
 	*ret_len = len;
 	return ST_OK;
 err:
-	refuse(a, ST_IO, "cannot read %s: %s", name, strerror(errno));
+	set_error(a, ST_IO, "cannot read %s: %s", name, strerror(errno));
 	free(bytes);
 	if (fd >= 0)
 		close(fd);
 	return ST_IO;
 }
 
-static enum status check_open(const struct audit *a, struct file *f, const struct file **damaged)
+static enum status check_open_segment(const struct log_verifier *a, struct log_file *f,
+                                      const struct log_file **damaged)
 {
 	struct segment_scan scan;
 	uint8_t *bytes = NULL;
@@ -201,28 +202,29 @@ static enum status check_open(const struct audit *a, struct file *f, const struc
 		return st;
 	segment_scan(a->crc, bytes, len, &scan);
 	free(bytes);
-	if (*damaged != NULL && (scan.batches > 0 || scan.later))
-		return refuse(a, ST_CORRUPT,
-		              "%s: damaged at byte %zu, and %s holds entries written later",
-		              (*damaged)->name, (*damaged)->cut_to, f->name);
-	if (scan.later)
-		return refuse(a, ST_CORRUPT,
-		              "%s: damaged at byte %zu, and entries written later follow at byte "
-		              "%zu",
-		              f->name, scan.good, scan.later_at);
-	if (scan.cut)
-		return refuse(a, ST_CORRUPT,
-		              "%s: damaged at byte %zu, the end of the file is missing", f->name,
-		              scan.good);
+	if (*damaged != NULL && (scan.batches > 0 || scan.has_later_batch))
+		return set_error(a, ST_CORRUPT,
+		                 "%s: damaged at byte %zu, and %s holds entries written later",
+		                 (*damaged)->name, (*damaged)->truncate_at, f->name);
+	if (scan.has_later_batch)
+		return set_error(
+		    a, ST_CORRUPT,
+		    "%s: damaged at byte %zu, and entries written later follow at byte "
+		    "%zu",
+		    f->name, scan.valid_len, scan.later_batch_offset);
+	if (scan.truncated)
+		return set_error(a, ST_CORRUPT,
+		                 "%s: damaged at byte %zu, the end of the file is missing", f->name,
+		                 scan.valid_len);
 	if (!scan.dirty)
 		return ST_OK;
-	f->cut_to = scan.batches > 0 ? scan.good : 0;
+	f->truncate_at = scan.batches > 0 ? scan.valid_len : 0;
 	if (*damaged == NULL)
 		*damaged = f;
 	return ST_OK;
 }
 
-static enum status check_meta(const struct audit *a, const struct file *f)
+static enum status check_meta(const struct log_verifier *a, const struct log_file *f)
 {
 	uint8_t *bytes = NULL;
 	enum status st;
@@ -234,19 +236,19 @@ static enum status check_meta(const struct audit *a, const struct file *f)
 	st = snapshot_meta_check(a->crc, bytes, len);
 	free(bytes);
 	if (st != ST_OK)
-		return refuse(a, st, "%s: damaged, byte 0 to %zu do not match their checksum",
-		              f->name, len);
+		return set_error(a, st, "%s: damaged, byte 0 to %zu do not match their checksum",
+		                 f->name, len);
 	return ST_OK;
 }
 
 /* Return the index of the snapshot's .meta file in a->files, or a->n if it is missing. */
-static size_t meta_of(const struct audit *a, const struct file *snapshot)
+static size_t find_meta_file(const struct log_verifier *a, const struct log_file *snapshot)
 {
 	const size_t len = strlen(snapshot->name);
 	size_t i;
 
 	for (i = 0; i < a->n; i++) {
-		const struct file *f = &a->files[i];
+		const struct log_file *f = &a->files[i];
 
 		if (f->kind == KIND_META && strncmp(f->name, snapshot->name, len) == 0 &&
 		    strcmp(f->name + len, ".meta") == 0)
@@ -255,10 +257,10 @@ static size_t meta_of(const struct audit *a, const struct file *snapshot)
 	return i;
 }
 
-static enum status check_snapshot(const struct audit *a, size_t at)
+static enum status check_snapshot(const struct log_verifier *a, size_t at)
 {
-	const struct file *f = &a->files[at];
-	const size_t meta = meta_of(a, f);
+	const struct log_file *f = &a->files[at];
+	const size_t meta = find_meta_file(a, f);
 	char path[PATH_BYTES];
 	struct stat info;
 
@@ -267,46 +269,48 @@ static enum status check_snapshot(const struct audit *a, size_t at)
 		 * snapshot. */
 		if (at + 1 < a->n && a->files[at + 1].kind == KIND_SNAPSHOT)
 			return ST_OK;
-		return refuse(a, ST_CORRUPT, "%s: its description, %s.meta, is missing", f->name,
-		              f->name);
+		return set_error(a, ST_CORRUPT, "%s: its description, %s.meta, is missing", f->name,
+		                 f->name);
 	}
-	path_of(a, f->name, path);
+	file_path(a, f->name, path);
 	if (stat(path, &info) == 0 && info.st_size == 0)
-		return refuse(a, ST_CORRUPT, "%s: damaged at byte 0, the file is empty", f->name);
+		return set_error(a, ST_CORRUPT, "%s: damaged at byte 0, the file is empty",
+		                 f->name);
 	return check_meta(a, &a->files[meta]);
 }
 
 /* libraft truncates a segment by copying the retained entries to a new file and deleting the old
  * one. A crash in between leaves both, which libraft cannot load. Mark the shorter one for
  * removal. */
-static void find_half_truncation(const struct audit *a)
+static void find_interrupted_truncation(const struct log_verifier *a)
 {
 	size_t i;
 
 	for (i = 0; i + 1 < a->n; i++) {
-		struct file *f = &a->files[i];
+		struct log_file *f = &a->files[i];
 
-		f->remove = f->kind == KIND_CLOSED && f[1].kind == KIND_CLOSED && f->a == f[1].a;
+		f->remove =
+		    f->kind == KIND_CLOSED && f[1].kind == KIND_CLOSED && f->major == f[1].major;
 	}
 }
 
-static enum status check(const struct audit *a)
+static enum status check_files(const struct log_verifier *a)
 {
-	const struct file *damaged = NULL;
+	const struct log_file *damaged = NULL;
 	enum status st = ST_OK;
 	size_t i;
 
-	find_half_truncation(a);
+	find_interrupted_truncation(a);
 	for (i = 0; i < a->n && st == ST_OK; i++) {
 		if (a->files[i].kind == KIND_OPEN)
-			st = check_open(a, &a->files[i], &damaged);
+			st = check_open_segment(a, &a->files[i], &damaged);
 		else if (a->files[i].kind == KIND_SNAPSHOT)
 			st = check_snapshot(a, i);
 	}
 	return st;
 }
 
-static bool cut(const char *path, size_t size)
+static bool truncate_file(const char *path, size_t size)
 {
 	int fd = open(path, O_WRONLY | O_CLOEXEC);
 	bool ok;
@@ -319,33 +323,36 @@ static bool cut(const char *path, size_t size)
 }
 
 /* Truncate torn tails and remove leftover segments. Called only after all checks pass. */
-static enum status repair(const struct audit *a)
+static enum status repair_files(const struct log_verifier *a)
 {
 	char path[PATH_BYTES];
 	size_t i;
 
 	for (i = 0; i < a->n; i++) {
-		const struct file *f = &a->files[i];
+		const struct log_file *f = &a->files[i];
 
-		path_of(a, f->name, path);
+		file_path(a, f->name, path);
 		if (f->remove && unlink(path) != 0)
-			return refuse(a, ST_IO, "cannot remove %s: %s", f->name, strerror(errno));
-		if (f->cut_to != SIZE_MAX && !cut(path, f->cut_to))
-			return refuse(a, ST_IO, "cannot cut %s: %s", f->name, strerror(errno));
+			return set_error(a, ST_IO, "cannot remove %s: %s", f->name,
+			                 strerror(errno));
+		if (f->truncate_at != SIZE_MAX && !truncate_file(path, f->truncate_at))
+			return set_error(a, ST_IO, "cannot cut %s: %s", f->name, strerror(errno));
 	}
 	return ST_OK;
 }
 
-enum status audit_log(const struct crc *c, const char *dir, char *why, size_t why_size)
+enum status log_verify_and_repair(const struct crc *c, const char *dir, char *errmsg,
+                                  size_t errmsg_size)
 {
-	struct audit a = {.crc = c, .dir = dir, .why = why, .why_size = why_size};
+	struct log_verifier a = {
+	    .crc = c, .dir = dir, .errmsg = errmsg, .errmsg_size = errmsg_size};
 	enum status st;
 
-	st = list(&a);
+	st = list_files(&a);
 	if (st == ST_OK)
-		st = check(&a);
+		st = check_files(&a);
 	if (st == ST_OK)
-		st = repair(&a);
+		st = repair_files(&a);
 	free(a.files);
 	return st;
 }

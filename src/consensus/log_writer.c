@@ -8,23 +8,23 @@
 /* Maximum size of a merged write: enough to amortize the sync, but under half a segment. */
 enum { WRITE_BYTES_MAX = 2 * 1024 * 1024 };
 
-enum step_type { STEP_APPEND, STEP_CUT, STEP_SNAPSHOT };
+enum log_op_type { LOG_OP_APPEND, LOG_OP_TRUNCATE, LOG_OP_SNAPSHOT };
 
 /* A queued disk operation. libraft owns the referenced data, which is valid until the callback. */
-struct log_step {
+struct log_op {
 	struct queue link;
-	enum step_type type;
+	enum log_op_type type;
 	union {
 		struct {
-			struct raft_io_append *asked;
+			struct raft_io_append *request;
 			const struct raft_entry *entries;
 			unsigned n;
 			size_t size; /* total bytes in entries */
 			raft_io_append_cb cb;
 		} append;
-		raft_index cut; /* first index to delete */
+		raft_index truncate_from; /* first index to delete */
 		struct {
-			struct raft_io_snapshot_put *asked;
+			struct raft_io_snapshot_put *request;
 			const struct raft_snapshot *snapshot;
 			unsigned trailing;
 			raft_io_snapshot_put_cb cb;
@@ -36,21 +36,21 @@ struct log_step {
 struct log_write {
 	struct raft_io_append request; /* passed to the backend */
 	struct log_writer *w;
-	struct queue members; /* struct log_op */
+	struct queue appends; /* struct log_op */
 	struct raft_entry entries[];
 };
 
-static struct log_writer *of(struct raft_io *io)
+static struct log_writer *writer_from_io(struct raft_io *io)
 {
 	return CONTAINER_OF(io, struct log_writer, io);
 }
 
-static struct log_step *step_of(struct queue *link)
+static struct log_op *op_from_link(struct queue *link)
 {
-	return CONTAINER_OF(link, struct log_step, link);
+	return CONTAINER_OF(link, struct log_op, link);
 }
 
-bool log_writer_is_broken(struct log_writer *w)
+bool log_writer_has_failed(struct log_writer *w)
 {
 	if (!atomic_load(&w->failed))
 		return false;
@@ -59,66 +59,66 @@ bool log_writer_is_broken(struct log_writer *w)
 }
 
 /* Invoke the callback of each operation and free it. Callbacks may queue new operations. */
-static void answer(struct queue *steps, int status)
+static void complete_ops(struct queue *ops, int status)
 {
 	struct queue *front;
 
-	while ((front = queue_front(steps)) != NULL) {
-		struct log_step *s = step_of(front);
+	while ((front = queue_front(ops)) != NULL) {
+		struct log_op *queued = op_from_link(front);
 
-		queue_remove(&s->link);
-		if (s->type == STEP_APPEND)
-			s->u.append.cb(s->u.append.asked, status);
-		else if (s->type == STEP_SNAPSHOT)
-			s->u.put.cb(s->u.put.asked, status);
-		free(s);
+		queue_remove(&queued->link);
+		if (queued->type == LOG_OP_APPEND)
+			queued->u.append.cb(queued->u.append.request, status);
+		else if (queued->type == LOG_OP_SNAPSHOT)
+			queued->u.put.cb(queued->u.put.request, status);
+		free(queued);
 	}
 }
 
 /* Free operations without invoking their callbacks; libraft has already been notified. */
-static void forget(struct queue *steps)
+static void free_ops(struct queue *ops)
 {
 	struct queue *front;
 
-	while ((front = queue_front(steps)) != NULL) {
+	while ((front = queue_front(ops)) != NULL) {
 		queue_remove(front);
-		free(step_of(front));
+		free(op_from_link(front));
 	}
 }
 
 /* Return how many queued appends fit in the next write, and their entry count in *ret_entries. */
-static unsigned choose(const struct log_writer *w, unsigned *ret_entries)
+static unsigned count_mergeable_appends(const struct log_writer *w, unsigned *ret_entries)
 {
 	struct queue *pos;
 	unsigned entries = 0;
-	unsigned steps = 0;
+	unsigned ops = 0;
 	size_t size = 0;
 
-	for (pos = w->waiting.next; pos != &w->waiting; pos = pos->next) {
-		const struct log_step *s = CONTAINER_OF(pos, struct log_step, link);
+	for (pos = w->pending.next; pos != &w->pending; pos = pos->next) {
+		const struct log_op *queued = CONTAINER_OF(pos, struct log_op, link);
 
-		if (s->type != STEP_APPEND ||
-		    (steps > 0 && size + s->u.append.size > WRITE_BYTES_MAX))
+		if (queued->type != LOG_OP_APPEND ||
+		    (ops > 0 && size + queued->u.append.size > WRITE_BYTES_MAX))
 			break;
-		size += s->u.append.size;
-		entries += s->u.append.n;
-		steps++;
+		size += queued->u.append.size;
+		entries += queued->u.append.n;
+		ops++;
 	}
 	*ret_entries = entries;
-	return steps;
+	return ops;
 }
 
 static void write_done(struct raft_io_append *request, int status);
 
 /* Requeue the appends of a write that the backend rejected synchronously. The backend may still
  * complete the write on close, by which time it is empty. */
-static void take_back(struct log_writer *w, struct log_write *write)
+static void requeue_appends(struct log_writer *w, struct log_write *write)
 {
-	while (!queue_empty(&write->members)) {
-		struct queue *last = write->members.prev;
+	while (!queue_empty(&write->appends)) {
+		struct queue *last = write->appends.prev;
 
 		queue_remove(last);
-		queue_push(w->waiting.next, last);
+		queue_push(w->pending.next, last);
 	}
 }
 
@@ -127,65 +127,65 @@ static int write_next(struct log_writer *w)
 {
 	struct log_write *write;
 	unsigned entries;
-	unsigned steps;
+	unsigned ops;
 	unsigned n = 0;
 	int rv;
 
-	steps = choose(w, &entries);
+	ops = count_mergeable_appends(w, &entries);
 	write = calloc(1, sizeof *write + entries * sizeof write->entries[0]);
 	if (write == NULL)
 		return RAFT_NOMEM;
 	write->w = w;
-	queue_init(&write->members);
-	for (; steps > 0; steps--) {
-		struct log_step *s = step_of(queue_front(&w->waiting));
+	queue_init(&write->appends);
+	for (; ops > 0; ops--) {
+		struct log_op *queued = op_from_link(queue_front(&w->pending));
 
-		memcpy(&write->entries[n], s->u.append.entries,
-		       s->u.append.n * sizeof write->entries[0]);
-		n += s->u.append.n;
-		queue_remove(&s->link);
-		queue_push(&write->members, &s->link);
+		memcpy(&write->entries[n], queued->u.append.entries,
+		       queued->u.append.n * sizeof write->entries[0]);
+		n += queued->u.append.n;
+		queue_remove(&queued->link);
+		queue_push(&write->appends, &queued->link);
 	}
 	w->write = write;
 	if (w->write_cb != NULL)
 		w->write_cb(w->arg, false);
 	rv = w->backend.append(&w->io, &write->request, write->entries, n, write_done);
 	if (rv != 0)
-		take_back(w, write);
+		requeue_appends(w, write);
 	return rv;
 }
 
 /* Submit a truncation or snapshot. The backend itself orders later operations after it. */
-static int pass_on(struct log_writer *w, struct log_step *s)
+static int submit_op(struct log_writer *w, struct log_op *queued)
 {
 	int rv;
 
-	if (s->type == STEP_CUT)
-		rv = w->backend.truncate(&w->io, s->u.cut);
+	if (queued->type == LOG_OP_TRUNCATE)
+		rv = w->backend.truncate(&w->io, queued->u.truncate_from);
 	else
-		rv = w->backend.snapshot_put(&w->io, s->u.put.trailing, s->u.put.asked,
-		                             s->u.put.snapshot, s->u.put.cb);
+		rv = w->backend.snapshot_put(&w->io, queued->u.put.trailing, queued->u.put.request,
+		                             queued->u.put.snapshot, queued->u.put.cb);
 	if (rv != 0)
 		return rv;
-	queue_remove(&s->link);
-	free(s);
+	queue_remove(&queued->link);
+	free(queued);
 	return 0;
 }
 
 /* Submit queued operations until a write is in flight. An error applies to all that remain
  * queued. */
-static int advance(struct log_writer *w)
+static int submit_pending(struct log_writer *w)
 {
 	struct queue *front;
 	int rv = 0;
 
-	while (rv == 0 && w->write == NULL && (front = queue_front(&w->waiting)) != NULL) {
-		if (log_writer_is_broken(w))
+	while (rv == 0 && w->write == NULL && (front = queue_front(&w->pending)) != NULL) {
+		if (log_writer_has_failed(w))
 			rv = RAFT_IOERR;
-		else if (step_of(front)->type == STEP_APPEND)
+		else if (op_from_link(front)->type == LOG_OP_APPEND)
 			rv = write_next(w);
 		else
-			rv = pass_on(w, step_of(front));
+			rv = submit_op(w, op_from_link(front));
 	}
 	if (rv != 0)
 		atomic_store(&w->failed, true);
@@ -194,10 +194,10 @@ static int advance(struct log_writer *w)
 
 void log_writer_submit(struct log_writer *w)
 {
-	const int rv = advance(w);
+	const int rv = submit_pending(w);
 
 	if (rv != 0)
-		answer(&w->waiting, rv);
+		complete_ops(&w->pending, rv);
 }
 
 static void write_done(struct raft_io_append *request, int status)
@@ -212,99 +212,101 @@ static void write_done(struct raft_io_append *request, int status)
 		w->write_cb(w->arg, true);
 	/* Start the next write first, because the callbacks take time. */
 	if (status == 0)
-		rv = advance(w);
-	answer(&write->members, status);
+		rv = submit_pending(w);
+	complete_ops(&write->appends, status);
 	free(write);
 	if (rv != 0)
-		answer(&w->waiting, rv);
+		complete_ops(&w->pending, rv);
 }
 
 /* --- raft_io methods ------------------------------------------------------------------------- */
 
-static int ask(struct log_writer *w, const struct log_step *step)
+static int enqueue_op(struct log_writer *w, const struct log_op *op)
 {
-	struct log_step *s;
+	struct log_op *queued;
 
-	if (log_writer_is_broken(w))
+	if (log_writer_has_failed(w))
 		return RAFT_IOERR;
-	s = malloc(sizeof *s);
-	if (s == NULL)
+	queued = malloc(sizeof *queued);
+	if (queued == NULL)
 		return RAFT_NOMEM;
-	*s = *step;
-	queue_push(&w->waiting, &s->link);
-	if (!w->hold)
+	*queued = *op;
+	queue_push(&w->pending, &queued->link);
+	if (!w->defer_writes)
 		log_writer_submit(w);
 	return 0;
 }
 
-static int append(struct raft_io *io, struct raft_io_append *request,
-                  const struct raft_entry entries[], unsigned n, raft_io_append_cb cb)
+static int writer_append(struct raft_io *io, struct raft_io_append *request,
+                         const struct raft_entry entries[], unsigned n, raft_io_append_cb cb)
 {
-	struct log_step step = {.type = STEP_APPEND, .u.append = {request, entries, n, 0, cb}};
-	struct log_writer *w = of(io);
+	struct log_op op = {.type = LOG_OP_APPEND, .u.append = {request, entries, n, 0, cb}};
+	struct log_writer *w = writer_from_io(io);
 	int rv;
 
 	for (unsigned i = 0; i < n; i++)
-		step.u.append.size += entries[i].buf.len;
-	w->next += n;
-	rv = ask(w, &step);
+		op.u.append.size += entries[i].buf.len;
+	w->next_index += n;
+	rv = enqueue_op(w, &op);
 	if (rv != 0)
-		w->next -= n;
+		w->next_index -= n;
 	return rv;
 }
 
 /* libraft calls this before every append, usually with nothing to truncate. */
-static int cut_log(struct raft_io *io, raft_index index)
+static int writer_truncate(struct raft_io *io, raft_index index)
 {
-	const struct log_step step = {.type = STEP_CUT, .u.cut = index};
-	struct log_writer *w = of(io);
+	const struct log_op op = {.type = LOG_OP_TRUNCATE, .u.truncate_from = index};
+	struct log_writer *w = writer_from_io(io);
 
-	if (index >= w->next)
+	if (index >= w->next_index)
 		return 0;
-	w->next = index;
-	return ask(w, &step);
+	w->next_index = index;
+	return enqueue_op(w, &op);
 }
 
-static int snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *request,
-                        const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
+static int writer_snapshot_put(struct raft_io *io, unsigned trailing,
+                               struct raft_io_snapshot_put *request,
+                               const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
-	const struct log_step step = {.type = STEP_SNAPSHOT,
-	                              .u.put = {request, snapshot, trailing, cb}};
-	struct log_writer *w = of(io);
+	const struct log_op op = {.type = LOG_OP_SNAPSHOT,
+	                          .u.put = {request, snapshot, trailing, cb}};
+	struct log_writer *w = writer_from_io(io);
 
 	/* A snapshot installed from the leader replaces the entire log. */
 	if (trailing == 0)
-		w->next = snapshot->index + 1;
-	return ask(w, &step);
+		w->next_index = snapshot->index + 1;
+	return enqueue_op(w, &op);
 }
 
 /* The parameters are libraft's. NOLINTNEXTLINE(readability-function-size) */
-static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot,
-                raft_index *start, struct raft_entry *entries[], size_t *n)
+static int writer_load(struct raft_io *io, raft_term *term, raft_id *vote,
+                       struct raft_snapshot **snapshot, raft_index *start,
+                       struct raft_entry *entries[], size_t *n)
 {
-	struct log_writer *w = of(io);
+	struct log_writer *w = writer_from_io(io);
 	int rv = w->backend.load(io, term, vote, snapshot, start, entries, n);
 
 	if (rv == 0)
-		w->next = *start + *n;
+		w->next_index = *start + *n;
 	return rv;
 }
 
 void log_writer_init(struct log_writer *w)
 {
-	queue_init(&w->waiting);
+	queue_init(&w->pending);
 	w->backend = w->io;
-	w->io.load = load;
-	w->io.append = append;
-	w->io.truncate = cut_log;
-	w->io.snapshot_put = snapshot_put;
+	w->io.load = writer_load;
+	w->io.append = writer_append;
+	w->io.truncate = writer_truncate;
+	w->io.snapshot_put = writer_snapshot_put;
 }
 
 void log_writer_close(struct log_writer *w)
 {
-	forget(&w->waiting);
+	free_ops(&w->pending);
 	if (w->write != NULL)
-		forget(&w->write->members);
+		free_ops(&w->write->appends);
 	free(w->write);
 	w->write = NULL;
 }

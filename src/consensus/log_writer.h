@@ -27,11 +27,11 @@ struct log_write;
 struct log_writer {
 	struct raft_io io;       /* the backend's interface, with some methods overridden */
 	struct raft_io backend;  /* the original methods; call them with &io */
-	struct queue waiting;    /* struct log_op, not yet submitted to the backend */
+	struct queue pending;    /* struct log_op, not yet submitted to the backend */
 	struct log_write *write; /* write in flight, or NULL; owned */
-	raft_index next;         /* index of the next entry once the queue has drained */
-	bool hold;               /* defer writes until log_writer_submit() */
-	atomic_bool failed; /* set by any thread on an I/O error; stops all writes */
+	raft_index next_index;   /* index of the next entry once the queue has drained */
+	bool defer_writes;       /* defer writes until log_writer_submit() */
+	atomic_bool failed;      /* set by any thread on an I/O error; stops all writes */
 	/* Optional callback, invoked when a write starts (durable is false) and when it becomes
 	 * durable. */
 	void (*write_cb)(void *arg, bool durable);
@@ -47,7 +47,7 @@ void log_writer_init(struct log_writer *w);
 void log_writer_submit(struct log_writer *w);
 
 /* Return true, and set w->io.errmsg, if an earlier file operation failed. */
-bool log_writer_is_broken(struct log_writer *w);
+bool log_writer_has_failed(struct log_writer *w);
 
 /* Free all remaining operations without invoking their callbacks. Close the disk backend first. */
 void log_writer_close(struct log_writer *w);

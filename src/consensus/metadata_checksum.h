@@ -21,23 +21,24 @@
 #include "consensus/disk_format.h"
 
 enum {
-	SEAL_BYTES = 48,    /* magic, version, term, vote, kind, checksum */
-	SEAL_WHY_MAX = 240, /* size of libraft's longest error message */
+	METADATA_CHECKSUM_BYTES = 48, /* magic, version, term, vote, kind, checksum */
+	METADATA_ERRMSG_MAX = 240,    /* size of libraft's longest error message */
 };
 
 /* Contents of a metadataN.seal file: a CRC-protected copy of the Raft term and vote. */
-struct seal {
-	struct metadata of; /* expected contents of metadataN */
-	bool filler;        /* protects nothing; written only so that both files exist */
+struct metadata_checksum {
+	struct metadata metadata; /* expected contents of metadataN */
+	bool placeholder;         /* protects nothing; written only so that both files exist */
 };
 
 /* Serialize a checksum record into its on-disk format, including the magic number and CRC. */
-void seal_encode(const struct crc *c, const struct seal *seal, uint8_t ret[SEAL_BYTES]);
+void metadata_checksum_encode(const struct crc *c, const struct metadata_checksum *record,
+                              uint8_t ret[METADATA_CHECKSUM_BYTES]);
 
 /* Parse the contents of a metadataN.seal file. Returns ST_NOT_FOUND if it is empty or short, as
  * after an interrupted first write, or ST_CORRUPT if it is invalid. */
-CHECKED enum status seal_decode(const struct crc *c, const uint8_t *bytes, size_t len,
-                                struct seal *ret);
+CHECKED enum status metadata_checksum_decode(const struct crc *c, const uint8_t *bytes, size_t len,
+                                             struct metadata_checksum *ret);
 
 /* Verify the Raft metadata files in dir against their checksum files, and roll back an update whose
  * checksum was never written. Call before libraft reads the directory.
@@ -45,12 +46,14 @@ CHECKED enum status seal_decode(const struct crc *c, const uint8_t *bytes, size_
  * *ret receives the metadata that libraft will load (version 0 for a new directory). *has_checksums
  * is false if the checksum files have yet to be written. Returns ST_IO or ST_CORRUPT with the file
  * name in errmsg; on ST_CORRUPT nothing is modified. */
-CHECKED enum status seal_check(const struct crc *c, const char *dir, struct metadata *ret,
-                               bool *sealed, char why[SEAL_WHY_MAX]);
+CHECKED enum status metadata_checksum_verify(const struct crc *c, const char *dir,
+                                             struct metadata *ret, bool *has_checksums,
+                                             char errmsg[METADATA_ERRMSG_MAX]);
 
 /* Write and sync the checksum file for metadata that libraft has just stored. Set first if no
  * checksum files exist yet, to create both. On failure, errmsg receives the cause. */
-CHECKED enum status seal_store(const struct crc *c, const char *dir, const struct metadata *of,
-                               bool first, char why[SEAL_WHY_MAX]);
+CHECKED enum status metadata_checksum_store(const struct crc *c, const char *dir,
+                                            const struct metadata *metadata, bool first,
+                                            char errmsg[METADATA_ERRMSG_MAX]);
 
 #endif

@@ -12,7 +12,7 @@
 
 #include "consensus/internal.h"
 
-static const enum traffic classes[] = {
+static const enum traffic_class traffic_classes[] = {
     [RAFT_APPEND_ENTRIES_RESULT] = TRAFFIC_URGENT, [RAFT_REQUEST_VOTE] = TRAFFIC_URGENT,
     [RAFT_REQUEST_VOTE_RESULT] = TRAFFIC_URGENT,   [RAFT_INSTALL_SNAPSHOT] = TRAFFIC_BULK,
     [RAFT_TIMEOUT_NOW] = TRAFFIC_URGENT,           [RAFT_APPEND_ENTRIES] = TRAFFIC_NORMAL,
@@ -21,28 +21,28 @@ static const enum traffic classes[] = {
 /* Look up the recipient's node name in the Raft configuration, falling back to the address that its
  * request came from. There is no fallback for snapshots: they are read from disk first, so
  * libraft's address pointer may be stale. */
-static bool destination(const struct consensus *c, const struct raft_message *m,
-                        char name[NODE_NAME_MAX])
+static bool resolve_recipient(const struct consensus *c, const struct raft_message *m,
+                              char name[NODE_NAME_MAX])
 {
-	const struct raft_server *server = server_of(&c->raft.configuration, m->server_id);
+	const struct raft_server *server = configuration_find(&c->raft.configuration, m->server_id);
 	const char *address = m->type == RAFT_INSTALL_SNAPSHOT ? NULL : m->server_address;
 
 	if (server != NULL)
 		address = server->address;
 	if (address == NULL)
 		return false;
-	address_name(address, name);
+	member_address_name(address, name);
 	return true;
 }
 
-void send_to_member(struct consensus *c, raft_id id, const char *name, enum traffic traffic)
+void send_to_member(struct consensus *c, raft_id id, const char *name, enum traffic_class traffic)
 {
 	if (buf_status(&c->out) == ST_OK)
 		c->ops.send(c->ops.arg, id, name, c->out.base, c->out.len, traffic);
 	else
-		inside_trace(c, 1, "a message to %s was dropped: %s", name,
-		             status_text(buf_status(&c->out)));
-	if (c->out.cap > WIRE_KEEP_MAX) {
+		consensus_trace(c, 1, "a message to %s was dropped: %s", name,
+		                status_text(buf_status(&c->out)));
+	if (c->out.cap > WIRE_BUFFER_RETAIN_MAX) {
 		buf_close(&c->out);
 		buf_init(&c->out, WIRE_MESSAGE_MAX);
 	}
@@ -52,59 +52,59 @@ static void send_message(struct consensus *c, const struct raft_message *m, cons
 {
 	buf_reset(&c->out);
 	wire_encode(&c->out, m, 0, 0);
-	send_to_member(c, m->server_id, name, classes[m->type]);
+	send_to_member(c, m->server_id, name, traffic_classes[m->type]);
 }
 
 /* Send or queue an AppendEntries message. Returns true if the send window took over the request and
  * is responsible for invoking cb. */
-static bool send_entries(struct consensus *c, struct raft_io_send *order, struct raft_message *m,
+static bool send_entries(struct consensus *c, struct raft_io_send *request, struct raft_message *m,
                          raft_io_send_cb cb)
 {
-	struct peer *peer = peer_of(c, m->server_id);
+	struct peer *peer = consensus_get_peer(c, m->server_id);
 
-	if (peer == NULL || !destination(c, m, peer->way.name))
+	if (peer == NULL || !resolve_recipient(c, m, peer->window.name))
 		return false;
 	if (m->append_entries.n_entries > 0)
-		return runs_take(c, peer, order, m, cb);
-	runs_heartbeat(c, peer, m);
+		return send_window_enqueue(c, peer, request, m, cb);
+	send_window_heartbeat(c, peer, m);
 	return false;
 }
 
 static void send_snapshot(struct consensus *c, struct raft_message *m, const char *name)
 {
 	struct raft_install_snapshot *s = &m->install_snapshot;
-	struct peer *peer = peer_of(c, m->server_id);
-	int64_t now_ms = inside_now_ms(c);
+	struct peer *peer = consensus_get_peer(c, m->server_id);
+	int64_t now_ms = consensus_now_ms(c);
 
 	/* The snapshot read from disk may be newer than the one that libraft asked for. */
 	s->last_term = trail_term(&c->raft.trail, s->last_index);
 	if (s->last_term == 0)
 		return;
 	if (peer != NULL) {
-		if (peer->snapshot == s->last_index &&
+		if (peer->snapshot_index == s->last_index &&
 		    now_ms - peer->snapshot_ms < SNAPSHOT_RESEND_MS)
 			return;
-		peer->snapshot = s->last_index;
+		peer->snapshot_index = s->last_index;
 		peer->snapshot_ms = now_ms;
 	}
 	send_message(c, m, name);
 }
 
-static void send_hand_over(struct consensus *c, raft_id candidate)
+static void broadcast_transfer(struct consensus *c, raft_id candidate)
 {
 	unsigned i;
 
-	c->grant.term = c->raft.current_term;
-	c->grant.candidate = candidate;
+	c->transfer_grant.term = c->raft.current_term;
+	c->transfer_grant.candidate = candidate;
 	for (i = 0; i < c->raft.configuration.n; i++) {
 		const struct raft_server *server = &c->raft.configuration.servers[i];
 		char name[NODE_NAME_MAX];
 
 		if (server->id == c->raft.id)
 			continue;
-		address_name(server->address, name);
+		member_address_name(server->address, name);
 		buf_reset(&c->out);
-		wire_encode_hand_over(&c->out, &c->grant);
+		wire_encode_leader_transfer(&c->out, &c->transfer_grant);
 		send_to_member(c, server->id, name, TRAFFIC_URGENT);
 	}
 }
@@ -112,17 +112,17 @@ static void send_hand_over(struct consensus *c, raft_id candidate)
 /* When libraft replies to a leader with a stale term, it sends the current term but leaves
  * last_log_index uninitialized. If that leader then won the current term, it would count entries as
  * replicated that never were. Report only the term. */
-static void late_answer(struct raft_append_entries_result *m)
+static void sanitize_stale_term_reply(struct raft_append_entries_result *m)
 {
 	m->rejected = 0;
 	m->last_log_index = 0;
 }
 
-static void send_one(struct consensus *c, struct raft_message *m)
+static void filter_and_send(struct consensus *c, struct raft_message *m)
 {
 	char name[NODE_NAME_MAX];
 
-	if (!destination(c, m, name))
+	if (!resolve_recipient(c, m, name))
 		return;
 	switch (m->type) {
 	case RAFT_APPEND_ENTRIES:
@@ -132,7 +132,7 @@ static void send_one(struct consensus *c, struct raft_message *m)
 		send_snapshot(c, m, name);
 		return;
 	case RAFT_REQUEST_VOTE:
-		if (c->ops.votes_muted(c->ops.arg))
+		if (c->ops.voting_suppressed(c->ops.arg))
 			return;
 		break;
 	case RAFT_REQUEST_VOTE_RESULT:
@@ -141,18 +141,18 @@ static void send_one(struct consensus *c, struct raft_message *m)
 			m->request_vote_result.term = c->raft.current_term;
 		break;
 	case RAFT_TIMEOUT_NOW:
-		send_hand_over(c, m->server_id);
+		broadcast_transfer(c, m->server_id);
 		break;
 	case RAFT_APPEND_ENTRIES_RESULT:
-		if (c->late)
-			late_answer(&m->append_entries_result);
+		if (c->stale_message)
+			sanitize_stale_term_reply(&m->append_entries_result);
 		break;
 	}
 	send_message(c, m, name);
 }
 
-int shim_send(struct raft_io *io, struct raft_io_send *request, const struct raft_message *message,
-              raft_io_send_cb cb)
+int io_shim_send(struct raft_io *io, struct raft_io_send *request,
+                 const struct raft_message *message, raft_io_send_cb cb)
 {
 	struct consensus *c = CONTAINER_OF(io, struct consensus, io);
 	struct raft_message copy = *message;
@@ -162,7 +162,7 @@ int shim_send(struct raft_io *io, struct raft_io_send *request, const struct raf
 		return 0;
 	}
 	if (copy.type != RAFT_APPEND_ENTRIES)
-		send_one(c, &copy);
+		filter_and_send(c, &copy);
 	else if (send_entries(c, request, &copy, cb))
 		return 0;
 	/* The message was copied, so libraft can release its buffers. */

@@ -15,8 +15,8 @@
 
 /* A log append forwarded to the disk backend. */
 struct shim_append {
-	struct raft_io_append request; /* passed to the disk backend */
-	struct raft_io_append *asked;  /* libraft's original request */
+	struct raft_io_append request;       /* passed to the disk backend */
+	struct raft_io_append *raft_request; /* libraft's original request */
 	raft_io_append_cb cb;
 	struct consensus *c;
 	struct queue link; /* queued after a failure, to be canceled on close */
@@ -25,7 +25,7 @@ struct shim_append {
 /* A snapshot write forwarded to the disk backend. */
 struct shim_put {
 	struct raft_io_snapshot_put request;
-	struct raft_io_snapshot_put *asked;
+	struct raft_io_snapshot_put *raft_request;
 	raft_io_snapshot_put_cb cb;
 	struct consensus *c;
 };
@@ -33,34 +33,34 @@ struct shim_put {
 /* A snapshot read forwarded to the disk backend. */
 struct shim_get {
 	struct raft_io_snapshot_get request;
-	struct raft_io_snapshot_get *asked;
+	struct raft_io_snapshot_get *raft_request;
 	raft_io_snapshot_get_cb cb;
 	struct consensus *c;
 };
 
-static struct consensus *of_io(struct raft_io *io)
+static struct consensus *consensus_from_io(struct raft_io *io)
 {
 	return CONTAINER_OF(io, struct consensus, io);
 }
 
 /* disk->data points to the struct raft, as libraft's libuv backend expects. */
-static struct consensus *of_disk(struct raft_io *disk)
+static struct consensus *consensus_from_disk(struct raft_io *disk)
 {
 	return CONTAINER_OF(disk->data, struct consensus, raft);
 }
 
-static int failed(struct consensus *c, const char *what)
+static int report_disk_failure(struct consensus *c, const char *context)
 {
-	char why[sizeof c->why];
+	char reason[sizeof c->start_error];
 
-	snprintf(why, sizeof why, "%s: %s", what, c->disk->errmsg);
-	inside_fatal(c, why);
+	snprintf(reason, sizeof reason, "%s: %s", context, c->disk->errmsg);
+	consensus_fatal(c, reason);
 	return 0;
 }
 
 static int shim_init_cb(struct raft_io *io, raft_id id, const char *address)
 {
-	struct consensus *c = of_io(io);
+	struct consensus *c = consensus_from_io(io);
 	int rv;
 
 	c->disk->data = &c->raft;
@@ -72,25 +72,25 @@ static int shim_init_cb(struct raft_io *io, raft_id id, const char *address)
 
 static void disk_closed(struct raft_io *disk)
 {
-	struct consensus *c = of_disk(disk);
+	struct consensus *c = consensus_from_disk(disk);
 
 	c->io_closed_cb(&c->io);
 }
 
 static void shim_close(struct raft_io *io, raft_io_close_cb cb)
 {
-	struct consensus *c = of_io(io);
+	struct consensus *c = consensus_from_io(io);
 	struct queue *pos;
 	struct queue *after;
 
 	c->io_closed_cb = cb;
 	chunks_close(c);
-	runs_close(c);
-	QUEUE_EACH (pos, after, &c->stuck) {
+	send_window_cancel_all(c);
+	QUEUE_EACH (pos, after, &c->failed_appends) {
 		struct shim_append *a = CONTAINER_OF(pos, struct shim_append, link);
 
 		queue_remove(&a->link);
-		a->cb(a->asked, RAFT_CANCELED);
+		a->cb(a->raft_request, RAFT_CANCELED);
 		free(a);
 	}
 	c->disk->close(c->disk, disk_closed);
@@ -117,15 +117,15 @@ static void loaded_free(struct raft_snapshot *snapshot, struct raft_entry *entri
 	raft_free(snapshot);
 }
 
-static bool is_alone(const struct raft_configuration *conf, raft_id id)
+static bool is_sole_voter(const struct raft_configuration *conf, raft_id id)
 {
-	const struct raft_server *self = server_of(conf, id);
+	const struct raft_server *self = configuration_find(conf, id);
 
-	return self != NULL && self->role == RAFT_VOTER && voters_of(conf) == 1;
+	return self != NULL && self->role == RAFT_VOTER && configuration_voter_count(conf) == 1;
 }
 
 /* Return true if this node is the only voter in the newest loaded configuration. */
-static bool loaded_alone(const struct consensus *c, const struct loaded *l)
+static bool loaded_as_sole_voter(const struct consensus *c, const struct loaded_state *l)
 {
 	struct raft_configuration conf;
 	bool alone;
@@ -135,11 +135,11 @@ static bool loaded_alone(const struct consensus *c, const struct loaded *l)
 		i--;
 	if (i == 0)
 		return l->snapshot != NULL &&
-		       is_alone(&l->snapshot->configuration, c->config.raft_id);
+		       is_sole_voter(&l->snapshot->configuration, c->config.raft_id);
 	raft_configuration_init(&conf);
 	if (raft_configuration_decode(&l->entries[i - 1].buf, &conf) != 0)
 		return false;
-	alone = is_alone(&conf, c->config.raft_id);
+	alone = is_sole_voter(&conf, c->config.raft_id);
 	raft_configuration_close(&conf);
 	return alone;
 }
@@ -147,11 +147,12 @@ static bool loaded_alone(const struct consensus *c, const struct loaded *l)
 /* libraft makes a sole voter leader immediately, in its previous term. Entries that it sent to
  * learners but did not persist could then conflict with new entries of the same index and term.
  * Start a new term to prevent that. */
-static int renew_term(struct consensus *c, const struct loaded *l, raft_term *term, raft_id *vote)
+static int bump_term_if_sole_voter(struct consensus *c, const struct loaded_state *l,
+                                   raft_term *term, raft_id *vote)
 {
 	int rv;
 
-	if (l->term == 0 || !loaded_alone(c, l))
+	if (l->term == 0 || !loaded_as_sole_voter(c, l))
 		return 0;
 	rv = c->disk->set_term(c->disk, l->term + 1);
 	if (rv != 0)
@@ -167,9 +168,9 @@ static int shim_load(struct raft_io *io, raft_term *term, raft_id *vote,
                      struct raft_snapshot **snapshot, raft_index *start,
                      struct raft_entry *entries[], size_t *n)
 {
-	struct consensus *c = of_io(io);
-	struct loaded loaded;
-	const char *why;
+	struct consensus *c = consensus_from_io(io);
+	struct loaded_state loaded;
+	const char *reason;
 	unsigned i;
 	int rv;
 
@@ -182,8 +183,8 @@ static int shim_load(struct raft_io *io, raft_term *term, raft_id *vote,
 	loaded.start = *start;
 	loaded.entries = *entries;
 	loaded.n = *n;
-	if (validate_loaded(&loaded, &why) != ST_OK) {
-		snprintf(c->disk->errmsg, sizeof c->disk->errmsg, "impossible log: %s", why);
+	if (validate_loaded_state(&loaded, &reason) != ST_OK) {
+		snprintf(c->disk->errmsg, sizeof c->disk->errmsg, "impossible log: %s", reason);
 		rv = RAFT_CORRUPT;
 		goto err_loaded;
 	}
@@ -191,7 +192,7 @@ static int shim_load(struct raft_io *io, raft_term *term, raft_id *vote,
 		c->loaded_term = (*snapshot)->term;
 		c->loaded_index = (*snapshot)->index;
 	}
-	rv = renew_term(c, &loaded, term, vote);
+	rv = bump_term_if_sole_voter(c, &loaded, term, vote);
 	if (rv != 0)
 		goto err_loaded;
 	/* Store the unchanged vote twice to create both metadata files, so that a full disk cannot
@@ -229,7 +230,7 @@ static void disk_recv(struct raft_io *disk, struct raft_message *message)
 static int shim_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick_cb,
                       raft_io_recv_cb recv_cb)
 {
-	struct consensus *c = of_io(io);
+	struct consensus *c = consensus_from_io(io);
 	int rv;
 
 	(void)msecs;
@@ -244,27 +245,31 @@ static int shim_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick_c
 
 static int shim_bootstrap(struct raft_io *io, const struct raft_configuration *conf)
 {
-	struct consensus *c = of_io(io);
+	struct consensus *c = consensus_from_io(io);
 
 	return c->disk->bootstrap(c->disk, conf);
 }
 
 static int shim_set_term(struct raft_io *io, raft_term term)
 {
-	struct consensus *c = of_io(io);
+	struct consensus *c = consensus_from_io(io);
 
 	if (c->failed)
 		return 0;
-	return c->disk->set_term(c->disk, term) == 0 ? 0 : failed(c, "cannot store the term");
+	return c->disk->set_term(c->disk, term) == 0
+	           ? 0
+	           : report_disk_failure(c, "cannot store the term");
 }
 
 static int shim_set_vote(struct raft_io *io, raft_id id)
 {
-	struct consensus *c = of_io(io);
+	struct consensus *c = consensus_from_io(io);
 
 	if (c->failed)
 		return 0;
-	return c->disk->set_vote(c->disk, id) == 0 ? 0 : failed(c, "cannot store the vote");
+	return c->disk->set_vote(c->disk, id) == 0
+	           ? 0
+	           : report_disk_failure(c, "cannot store the vote");
 }
 
 static void append_done(struct raft_io_append *request, int status)
@@ -273,14 +278,14 @@ static void append_done(struct raft_io_append *request, int status)
 	struct consensus *c = a->c;
 
 	if (status != 0 && !c->closing) {
-		failed(c, "cannot write the log");
-		queue_push(&c->stuck, &a->link);
+		report_disk_failure(c, "cannot write the log");
+		queue_push(&c->failed_appends, &a->link);
 		return;
 	}
-	inside_enter(c);
-	a->cb(a->asked, status);
+	libraft_enter(c);
+	a->cb(a->raft_request, status);
 	free(a);
-	inside_leave(c);
+	libraft_leave(c);
 }
 
 /* libraft leaves the 8-byte payload of a barrier entry uninitialized. Zero it so that old memory
@@ -298,79 +303,81 @@ static void clear_barriers(const struct raft_entry entries[], unsigned n)
 static int shim_append(struct raft_io *io, struct raft_io_append *request,
                        const struct raft_entry entries[], unsigned n, raft_io_append_cb cb)
 {
-	struct consensus *c = of_io(io);
+	struct consensus *c = consensus_from_io(io);
 	struct shim_append *a = calloc(1, sizeof *a);
 
 	if (a == NULL)
 		return RAFT_NOMEM;
-	a->asked = request;
+	a->raft_request = request;
 	a->cb = cb;
 	a->c = c;
 	queue_init(&a->link);
 	clear_barriers(entries, n);
 	if (c->failed) {
-		queue_push(&c->stuck, &a->link);
+		queue_push(&c->failed_appends, &a->link);
 		return 0;
 	}
 	if (c->disk->append(c->disk, &a->request, entries, n, append_done) != 0) {
-		failed(c, "cannot write the log");
-		queue_push(&c->stuck, &a->link);
+		report_disk_failure(c, "cannot write the log");
+		queue_push(&c->failed_appends, &a->link);
 	}
 	return 0;
 }
 
 static int shim_truncate(struct raft_io *io, raft_index index)
 {
-	struct consensus *c = of_io(io);
+	struct consensus *c = consensus_from_io(io);
 
 	if (c->failed)
 		return 0;
-	return c->disk->truncate(c->disk, index) == 0 ? 0 : failed(c, "cannot cut the log");
+	return c->disk->truncate(c->disk, index) == 0
+	           ? 0
+	           : report_disk_failure(c, "cannot cut the log");
 }
 
 /* A failed snapshot write is not reported to libraft, which would abort. The request is leaked,
  * since the process must exit anyway. */
-static void put_done(struct raft_io_snapshot_put *request, int status)
+static void snapshot_put_done(struct raft_io_snapshot_put *request, int status)
 {
 	struct shim_put *p = CONTAINER_OF(request, struct shim_put, request);
 	struct consensus *c = p->c;
 
 	if (status != 0 && !c->closing) {
-		failed(c, "cannot store a snapshot");
+		report_disk_failure(c, "cannot store a snapshot");
 		return;
 	}
-	inside_enter(c);
-	p->cb(p->asked, c->closing ? RAFT_CANCELED : status);
+	libraft_enter(c);
+	p->cb(p->raft_request, c->closing ? RAFT_CANCELED : status);
 	free(p);
-	inside_leave(c);
+	libraft_leave(c);
 }
 
 static int shim_snapshot_put(struct raft_io *io, unsigned trailing,
                              struct raft_io_snapshot_put *request,
                              const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
-	struct consensus *c = of_io(io);
+	struct consensus *c = consensus_from_io(io);
 	struct shim_put *p;
 	int rv;
 
-	if (snapshotter_is_begun(c))
+	if (snapshotter_awaits_put(c))
 		return snapshotter_put(c, trailing, request, snapshot, cb);
 	p = calloc(1, sizeof *p);
 	if (p == NULL)
 		return RAFT_NOMEM;
-	p->asked = request;
+	p->raft_request = request;
 	p->cb = cb;
 	p->c = c;
-	rv = c->disk->snapshot_put(c->disk, trailing, &p->request, snapshot, put_done);
+	rv = c->disk->snapshot_put(c->disk, trailing, &p->request, snapshot, snapshot_put_done);
 	if (rv != 0) {
 		free(p);
-		failed(c, "cannot store a snapshot");
+		report_disk_failure(c, "cannot store a snapshot");
 	}
 	return rv;
 }
 
-static void get_done(struct raft_io_snapshot_get *request, struct raft_snapshot *snapshot,
-                     int status)
+static void snapshot_get_done(struct raft_io_snapshot_get *request, struct raft_snapshot *snapshot,
+                              int status)
 {
 	struct shim_get *g = CONTAINER_OF(request, struct shim_get, request);
 	struct consensus *c = g->c;
@@ -378,46 +385,46 @@ static void get_done(struct raft_io_snapshot_get *request, struct raft_snapshot 
 	if (status != 0) {
 		/* Skip the callback: libraft would free an uninitialized configuration. */
 		if (!c->closing)
-			failed(c, "cannot read a snapshot");
+			report_disk_failure(c, "cannot read a snapshot");
 		return;
 	}
-	inside_enter(c);
-	g->cb(g->asked, snapshot, status);
+	libraft_enter(c);
+	g->cb(g->raft_request, snapshot, status);
 	free(g);
-	inside_leave(c);
+	libraft_leave(c);
 }
 
 static int shim_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *request,
                              raft_io_snapshot_get_cb cb)
 {
-	struct consensus *c = of_io(io);
+	struct consensus *c = consensus_from_io(io);
 	struct shim_get *g = calloc(1, sizeof *g);
 	int rv;
 
 	if (g == NULL)
 		return RAFT_NOMEM;
-	g->asked = request;
+	g->raft_request = request;
 	g->cb = cb;
 	g->c = c;
-	rv = c->disk->snapshot_get(c->disk, &g->request, get_done);
+	rv = c->disk->snapshot_get(c->disk, &g->request, snapshot_get_done);
 	if (rv != 0) {
 		free(g);
-		failed(c, "cannot read a snapshot");
+		report_disk_failure(c, "cannot read a snapshot");
 	}
 	return rv;
 }
 
 static raft_time shim_time(struct raft_io *io)
 {
-	return (raft_time)inside_now_ms(of_io(io));
+	return (raft_time)consensus_now_ms(consensus_from_io(io));
 }
 
 static int shim_random(struct raft_io *io, int min, int max)
 {
-	return (int)prng_range(&of_io(io)->prng, min, max);
+	return (int)prng_range(&consensus_from_io(io)->prng, min, max);
 }
 
-void shim_init(struct consensus *c)
+void io_shim_init(struct consensus *c)
 {
 	struct raft_io *io = &c->io;
 
@@ -434,8 +441,8 @@ void shim_init(struct consensus *c)
 	io->truncate = shim_truncate;
 	io->snapshot_put = shim_snapshot_put;
 	io->snapshot_get = shim_snapshot_get;
-	io->send = shim_send;
+	io->send = io_shim_send;
 	io->time = shim_time;
 	io->random = shim_random;
-	queue_init(&c->stuck);
+	queue_init(&c->failed_appends);
 }

@@ -23,9 +23,9 @@
 #include <unistd.h>
 
 enum {
-	BLOCK = 128 * 1024, /* small enough not to delay log writes for long */
-	ALIGN = 4096,       /* buffer alignment for O_DIRECT */
-	NAP_MAX_NS = 2000000, /* capped so that a slow disk still gets new segments */
+	FILL_BLOCK_BYTES = 128 * 1024, /* small enough not to delay log writes for long */
+	DIRECT_IO_ALIGN = 4096,        /* buffer alignment for O_DIRECT */
+	THROTTLE_MAX_NS = 2000000,     /* capped so that a slow disk still gets new segments */
 };
 
 static const char open_prefix[] = "open-";
@@ -56,54 +56,56 @@ bool segment_exists(const char *dir, const char *name)
 
 static int64_t now_ns(void)
 {
-	struct timespec at;
+	struct timespec now;
 
-	(void)clock_gettime(CLOCK_MONOTONIC, &at);
-	return (int64_t)at.tv_sec * 1000000000 + at.tv_nsec;
+	(void)clock_gettime(CLOCK_MONOTONIC, &now);
+	return (int64_t)now.tv_sec * 1000000000 + now.tv_nsec;
 }
 
 /* Yield the disk to log writes for twice as long as the last write took. Skipped on the main
  * thread, which allocates only at startup, before any log writes. */
-static void nap(int64_t since_ns)
+static void throttle_fill(int64_t start_ns)
 {
 	struct timespec pause = {0};
-	int64_t ns = 2 * (now_ns() - since_ns);
+	int64_t ns = 2 * (now_ns() - start_ns);
 
 	if (gettid() == getpid())
 		return;
-	pause.tv_nsec = (long)(ns < NAP_MAX_NS ? ns : NAP_MAX_NS);
+	pause.tv_nsec = (long)(ns < THROTTLE_MAX_NS ? ns : THROTTLE_MAX_NS);
 	(void)nanosleep(&pause, NULL);
 }
 
 /* Write zeros from offset to end. The final write is synchronous and commits the metadata changes
  * of the earlier ones. */
-static int fill_with(int fd, void *zeros, off_t at, off_t end)
+static int write_zeros(int fd, void *zeros, off_t offset, off_t end)
 {
-	while (at < end) {
-		const int64_t since_ns = now_ns();
-		const size_t len = end - at < BLOCK ? (size_t)(end - at) : BLOCK;
+	while (offset < end) {
+		const int64_t start_ns = now_ns();
+		const size_t len =
+		    end - offset < FILL_BLOCK_BYTES ? (size_t)(end - offset) : FILL_BLOCK_BYTES;
 		const struct iovec block = {zeros, len};
 
-		if (pwritev2(fd, &block, 1, at, at + BLOCK >= end ? RWF_DSYNC : 0) != (ssize_t)len)
+		if (pwritev2(fd, &block, 1, offset,
+		             offset + FILL_BLOCK_BYTES >= end ? RWF_DSYNC : 0) != (ssize_t)len)
 			return errno == ENOSPC ? ENOSPC : 0;
-		at += BLOCK;
-		nap(since_ns);
+		offset += FILL_BLOCK_BYTES;
+		throttle_fill(start_ns);
 	}
 	return 0;
 }
 
-static int fill(int fd, off_t at, off_t end)
+static int zero_fill(int fd, off_t offset, off_t end)
 {
 	const int flags = fcntl(fd, F_GETFL);
 	void *zeros;
 	int rv;
 
-	if (flags < 0 || posix_memalign(&zeros, ALIGN, BLOCK) != 0)
+	if (flags < 0 || posix_memalign(&zeros, DIRECT_IO_ALIGN, FILL_BLOCK_BYTES) != 0)
 		return 0;
-	memset(zeros, 0, BLOCK);
+	memset(zeros, 0, FILL_BLOCK_BYTES);
 	/* Bypass the page cache if possible, since the zeros are never read. */
 	(void)fcntl(fd, F_SETFL, flags | O_DIRECT);
-	rv = fill_with(fd, zeros, at, end);
+	rv = write_zeros(fd, zeros, offset, end);
 	(void)fcntl(fd, F_SETFL, flags);
 	free(zeros);
 	return rv;
@@ -112,7 +114,7 @@ static int fill(int fd, off_t at, off_t end)
 /* Check that a file descriptor is available; libraft needs one next to sync the directory. If that
  * failed, it would leave the segment behind and every retry would collide with it. On an error
  * here, it deletes the segment and retries. */
-static int need_descriptor(int fd)
+static int check_fd_available(int fd)
 {
 	const int spare = fcntl(fd, F_DUPFD_CLOEXEC, 0);
 
@@ -122,19 +124,19 @@ static int need_descriptor(int fd)
 	return 0;
 }
 
-int segment_allocate(int fd, off_t at, off_t len)
+int segment_allocate(int fd, off_t offset, off_t len)
 {
 	int rv;
 
-	if (fallocate(fd, 0, at, len) != 0)
+	if (fallocate(fd, 0, offset, len) != 0)
 		return errno;
 	if (!segment_is_open(fd))
 		return 0;
-	rv = fill(fd, at, at + len);
-	return rv == 0 ? need_descriptor(fd) : rv;
+	rv = zero_fill(fd, offset, offset + len);
+	return rv == 0 ? check_fd_available(fd) : rv;
 }
 
-int segment_allocate_large(int fd, off_t at, off_t len)
+int segment_allocate_large(int fd, off_t offset, off_t len)
 {
-	return segment_allocate(fd, at, len);
+	return segment_allocate(fd, offset, len);
 }

@@ -7,11 +7,11 @@
 
 /* Replacement for posix_fallocate() in the whole process, including libraft. It also zero-fills
  * open Raft log segments, which speeds up later synchronous writes. Returns 0 or an errno value. */
-int segment_allocate(int fd, off_t at, off_t len) __asm__("posix_fallocate");
+int segment_allocate(int fd, off_t offset, off_t len) __asm__("posix_fallocate");
 
 /* segment_allocate() exported as posix_fallocate64(), for libraft builds with large file
  * support. */
-int segment_allocate_large(int fd, off_t at, off_t len) __asm__("posix_fallocate64");
+int segment_allocate_large(int fd, off_t offset, off_t len) __asm__("posix_fallocate64");
 
 /* Return true if fd refers to an open (not yet finalized) Raft log segment, that is, a file named
  * "open-*". */

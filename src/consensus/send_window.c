@@ -17,140 +17,142 @@
 #include "consensus/internal.h"
 
 /* A queued request from libraft to send an AppendEntries message. */
-struct run {
-	struct queue link;          /* in the send window's queue */
-	struct raft_io_send *order; /* owned by libraft; entries stay valid until cb */
+struct pending_send {
+	struct queue link;            /* in the send window's queue */
+	struct raft_io_send *request; /* owned by libraft; entries stay valid until cb */
 	raft_io_send_cb cb;
 	struct raft_message message; /* shallow copy; libraft owns the entries */
 	unsigned next;               /* position of the first unsent entry */
 };
 
-void runs_init(struct way *way)
+void send_window_init(struct send_window *window)
 {
-	memset(way, 0, sizeof *way);
-	queue_init(&way->runs);
+	memset(window, 0, sizeof *window);
+	queue_init(&window->pending);
 }
 
-static void run_end(struct run *run, int status)
+static void complete_send(struct pending_send *pending, int status)
 {
-	queue_remove(&run->link);
-	run->cb(run->order, status);
-	free(run);
+	queue_remove(&pending->link);
+	pending->cb(pending->request, status);
+	free(pending);
 }
 
-void runs_forget(struct way *way, int status)
+void send_window_reset(struct send_window *window, int status)
 {
 	struct queue *front;
 
-	while (way->runs.next != NULL && (front = queue_front(&way->runs)) != NULL)
-		run_end(CONTAINER_OF(front, struct run, link), status);
-	way->first = 0;
-	way->last = 0;
+	while (window->pending.next != NULL && (front = queue_front(&window->pending)) != NULL)
+		complete_send(CONTAINER_OF(front, struct pending_send, link), status);
+	window->first = 0;
+	window->last = 0;
 }
 
-void runs_close(struct consensus *c)
+void send_window_cancel_all(struct consensus *c)
 {
 	unsigned i;
 
 	for (i = 0; i < MEMBERS_MAX; i++)
-		runs_forget(&c->peers[i].way, RAFT_CANCELED);
+		send_window_reset(&c->peers[i].window, RAFT_CANCELED);
 }
 
-static raft_index match_of(const struct consensus *c, raft_id id)
+static raft_index peer_match_index(const struct consensus *c, raft_id id)
 {
 	raft_index match;
 
 	return raft_match_index(&c->raft, id, &match) == 0 ? match : 0;
 }
 
-static bool is_full(const struct consensus *c, const struct way *way)
+static bool link_is_backlogged(const struct consensus *c, const struct send_window *window)
 {
-	return c->ops.backlog != NULL && c->ops.backlog(c->ops.arg, way->name) > RUNS_AHEAD_MAX;
+	return c->ops.backlog_bytes != NULL &&
+	       c->ops.backlog_bytes(c->ops.arg, window->name) > SEND_WINDOW_BACKLOG_MAX;
 }
 
 /* Return true if the window holds entries that the peer has not acknowledged. */
-static bool is_under_way(const struct consensus *c, const struct peer *peer)
+static bool has_unacked_entries(const struct consensus *c, const struct peer *peer)
 {
-	return peer->way.last > match_of(c, peer->id);
+	return peer->window.last > peer_match_index(c, peer->id);
 }
 
 /* Update the peer's progress. Reset its window if leadership changed or replication stalled for an
  * election timeout. */
-static void review(struct consensus *c, struct peer *peer)
+static void check_progress(struct consensus *c, struct peer *peer)
 {
-	struct way *way = &peer->way;
-	const int64_t now_ms = inside_now_ms(c);
-	const raft_index match = match_of(c, peer->id);
+	struct send_window *window = &peer->window;
+	const int64_t now_ms = consensus_now_ms(c);
+	const raft_index match = peer_match_index(c, peer->id);
 
-	if (way->last == 0)
+	if (window->last == 0)
 		return;
-	if (c->raft.state != RAFT_LEADER || c->raft.current_term != way->term) {
-		runs_forget(way, RAFT_CANCELED);
+	if (c->raft.state != RAFT_LEADER || c->raft.current_term != window->term) {
+		send_window_reset(window, RAFT_CANCELED);
 		return;
 	}
-	if (match > way->match || match >= way->last || is_full(c, way))
-		way->moved_ms = now_ms;
-	way->match = match;
-	if (now_ms - way->moved_ms >= (int64_t)c->raft.election_timeout)
-		runs_forget(way, 0);
+	if (match > window->match || match >= window->last || link_is_backlogged(c, window))
+		window->progress_ms = now_ms;
+	window->match = match;
+	if (now_ms - window->progress_ms >= (int64_t)c->raft.election_timeout)
+		send_window_reset(window, 0);
 }
 
 /* A follower advances its commit index only up to the last entry that the message covers
  * (Raft thesis, figure 3.1). */
-static void record_commit_sent(struct way *way, raft_index leader_commit, raft_index last_covered)
+static void record_commit_sent(struct send_window *window, raft_index leader_commit,
+                               raft_index last_covered)
 {
 	const raft_index commit = leader_commit < last_covered ? leader_commit : last_covered;
 
-	if (commit > way->commit_sent)
-		way->commit_sent = commit;
+	if (commit > window->commit_sent)
+		window->commit_sent = commit;
 }
 
-static void send_some(struct consensus *c, struct peer *peer, struct run *run)
+static void send_next_batch(struct consensus *c, struct peer *peer, struct pending_send *pending)
 {
-	const struct raft_append_entries *a = &run->message.append_entries;
+	const struct raft_append_entries *a = &pending->message.append_entries;
 	size_t size = 0;
 	unsigned n = 0;
 
-	while (run->next + n < a->n_entries && n < WIRE_ENTRIES_MAX &&
-	       (n == 0 || size + a->entries[run->next + n].buf.len <= WIRE_BATCH_MAX)) {
-		size += a->entries[run->next + n].buf.len;
+	while (pending->next + n < a->n_entries && n < WIRE_ENTRIES_MAX &&
+	       (n == 0 || size + a->entries[pending->next + n].buf.len <= WIRE_BATCH_MAX)) {
+		size += a->entries[pending->next + n].buf.len;
 		n++;
 	}
 	assert(n > 0);
 	buf_reset(&c->out);
-	wire_encode(&c->out, &run->message, run->next, n);
-	send_to_member(c, peer->id, peer->way.name, TRAFFIC_NORMAL);
-	run->next += n;
-	record_commit_sent(&peer->way, a->leader_commit, a->prev_log_index + run->next);
-	peer->way.moved_ms = inside_now_ms(c);
+	wire_encode(&c->out, &pending->message, pending->next, n);
+	send_to_member(c, peer->id, peer->window.name, TRAFFIC_NORMAL);
+	pending->next += n;
+	record_commit_sent(&peer->window, a->leader_commit, a->prev_log_index + pending->next);
+	peer->window.progress_ms = consensus_now_ms(c);
 }
 
-static void pump(struct consensus *c, struct peer *peer)
+static void flush_window(struct consensus *c, struct peer *peer)
 {
-	struct way *way = &peer->way;
+	struct send_window *window = &peer->window;
 	struct queue *front;
 
-	while ((front = queue_front(&way->runs)) != NULL && !is_full(c, way)) {
-		struct run *run = CONTAINER_OF(front, struct run, link);
+	while ((front = queue_front(&window->pending)) != NULL && !link_is_backlogged(c, window)) {
+		struct pending_send *pending = CONTAINER_OF(front, struct pending_send, link);
 
-		send_some(c, peer, run);
-		if (run->next == run->message.append_entries.n_entries)
-			run_end(run, 0);
+		send_next_batch(c, peer, pending);
+		if (pending->next == pending->message.append_entries.n_entries)
+			complete_send(pending, 0);
 	}
 }
 
-void runs_pump(struct consensus *c)
+void send_window_flush_all(struct consensus *c)
 {
 	unsigned i;
 
-	c->runs_ms = inside_now_ms(c);
+	c->window_poll_ms = consensus_now_ms(c);
 	for (i = 0; i < MEMBERS_MAX; i++) {
 		struct peer *peer = &c->peers[i];
 
-		if (peer->id == 0 || queue_empty(&peer->way.runs))
+		if (peer->id == 0 || queue_empty(&peer->window.pending))
 			continue;
-		review(c, peer);
-		pump(c, peer);
+		check_progress(c, peer);
+		flush_window(c, peer);
 	}
 }
 
@@ -158,28 +160,28 @@ void runs_pump(struct consensus *c)
  * index for the entries it stores. */
 static int64_t announcement_due_ms(const struct consensus *c)
 {
-	const struct announcement *a = &c->announcement;
+	const struct commit_announcement *a = &c->announcement;
 
 	if (c->raft.state != RAFT_LEADER || a->released >= a->commit)
 		return INT64_MAX;
 	for (unsigned i = 0; i < MEMBERS_MAX; i++) {
 		const struct peer *peer = &c->peers[i];
 
-		if (peer->way.name[0] != '\0' && peer->way.commit_sent < a->commit &&
-		    peer->way.commit_sent < match_of(c, peer->id))
+		if (peer->window.name[0] != '\0' && peer->window.commit_sent < a->commit &&
+		    peer->window.commit_sent < peer_match_index(c, peer->id))
 			return a->due_ms;
 	}
 	return INT64_MAX;
 }
 
-int64_t runs_due_ms(const struct consensus *c)
+int64_t send_window_deadline_ms(const struct consensus *c)
 {
-	const int64_t poll_ms = c->runs_ms + RUNS_POLL_MS;
+	const int64_t poll_ms = c->window_poll_ms + SEND_WINDOW_POLL_MS;
 	const int64_t due_ms = announcement_due_ms(c);
 	unsigned i;
 
 	for (i = 0; i < MEMBERS_MAX; i++) {
-		if (c->peers[i].id != 0 && !queue_empty(&c->peers[i].way.runs))
+		if (c->peers[i].id != 0 && !queue_empty(&c->peers[i].window.pending))
 			return poll_ms < due_ms ? poll_ms : due_ms;
 	}
 	return due_ms;
@@ -187,13 +189,13 @@ int64_t runs_due_ms(const struct consensus *c)
 
 /* Point a heartbeat's prev_log_index at the last acknowledged entry. Heartbeats overtake entries in
  * flight and would otherwise be rejected, causing a retransmission. */
-static void anchor(const struct consensus *c, const struct peer *peer,
-                   struct raft_append_entries *a)
+static void rebase_heartbeat(const struct consensus *c, const struct peer *peer,
+                             struct raft_append_entries *a)
 {
-	const raft_index match = match_of(c, peer->id);
+	const raft_index match = peer_match_index(c, peer->id);
 	raft_term term;
 
-	if (!is_under_way(c, peer) || match == 0 || match >= a->prev_log_index)
+	if (!has_unacked_entries(c, peer) || match == 0 || match >= a->prev_log_index)
 		return;
 	term = trail_term(&c->raft.trail, match);
 	if (term == 0)
@@ -202,25 +204,25 @@ static void anchor(const struct consensus *c, const struct peer *peer,
 	a->prev_log_term = term;
 }
 
-void runs_heartbeat(struct consensus *c, struct peer *peer, const struct raft_message *m)
+void send_window_heartbeat(struct consensus *c, struct peer *peer, const struct raft_message *m)
 {
 	struct raft_message empty = *m;
 
-	review(c, peer);
+	check_progress(c, peer);
 	empty.append_entries.n_entries = 0;
 	empty.append_entries.entries = NULL;
-	anchor(c, peer, &empty.append_entries);
-	peer->way.heartbeat_ms = inside_now_ms(c);
+	rebase_heartbeat(c, peer, &empty.append_entries);
+	peer->window.heartbeat_ms = consensus_now_ms(c);
 	buf_reset(&c->out);
 	wire_encode(&c->out, &empty, 0, 0);
-	send_to_member(c, peer->id, peer->way.name, TRAFFIC_URGENT);
+	send_to_member(c, peer->id, peer->window.name, TRAFFIC_URGENT);
 }
 
 /* The message refers to the last acknowledged entry, so the follower accepts it even if it
  * overtakes entries in flight. If it is lost, the next heartbeat carries the same index. */
 static void send_commit_index(struct consensus *c, struct peer *peer)
 {
-	const raft_index match = match_of(c, peer->id);
+	const raft_index match = peer_match_index(c, peer->id);
 	const struct raft_message m = {
 	    .type = RAFT_APPEND_ENTRIES,
 	    .server_id = peer->id,
@@ -229,10 +231,10 @@ static void send_commit_index(struct consensus *c, struct peer *peer)
 	                       .prev_log_term = trail_term(&c->raft.trail, match),
 	                       .leader_commit = c->raft.commit_index}};
 
-	if (match <= peer->way.commit_sent || m.append_entries.prev_log_term == 0)
+	if (match <= peer->window.commit_sent || m.append_entries.prev_log_term == 0)
 		return;
-	record_commit_sent(&peer->way, c->raft.commit_index, match);
-	runs_heartbeat(c, peer, &m);
+	record_commit_sent(&peer->window, c->raft.commit_index, match);
+	send_window_heartbeat(c, peer, &m);
 }
 
 void consensus_expedite_commit(struct consensus *c)
@@ -242,76 +244,78 @@ void consensus_expedite_commit(struct consensus *c)
 
 void consensus_announce_commit(struct consensus *c)
 {
-	struct announcement *a = &c->announcement;
+	struct commit_announcement *a = &c->announcement;
 
 	assert(c->depth == 0);
 	if (!c->started || c->closing || c->failed || c->raft.state != RAFT_LEADER)
 		return;
 	if (a->commit != c->raft.commit_index) {
 		a->commit = c->raft.commit_index;
-		a->due_ms = inside_now_ms(c) + COMMIT_LINGER_MS;
-	} else if (a->released < a->commit && inside_now_ms(c) >= a->due_ms) {
+		a->due_ms = consensus_now_ms(c) + COMMIT_LINGER_MS;
+	} else if (a->released < a->commit && consensus_now_ms(c) >= a->due_ms) {
 		a->released = a->commit;
 	}
 	for (unsigned i = 0; i < MEMBERS_MAX; i++) {
 		struct peer *peer = &c->peers[i];
 
-		if (peer->way.name[0] != '\0' && peer->way.commit_sent < a->released)
+		if (peer->window.name[0] != '\0' && peer->window.commit_sent < a->released)
 			send_commit_index(c, peer);
 	}
 }
 
 /* Return how many of the n entries starting at index are already in the window. If they neither
  * overlap nor extend it, restart the window at index. */
-static unsigned overlap(const struct consensus *c, struct way *way, raft_index index, unsigned n)
+static unsigned count_overlap_or_reset(const struct consensus *c, struct send_window *window,
+                                       raft_index index, unsigned n)
 {
-	if (way->last == 0 || index < way->first || index > way->last + 1) {
-		runs_forget(way, 0);
-		way->first = index;
-		way->term = c->raft.current_term;
+	if (window->last == 0 || index < window->first || index > window->last + 1) {
+		send_window_reset(window, 0);
+		window->first = index;
+		window->term = c->raft.current_term;
 		return 0;
 	}
-	return way->last - index + 1 < n ? (unsigned)(way->last - index + 1) : n;
+	return window->last - index + 1 < n ? (unsigned)(window->last - index + 1) : n;
 }
 
-bool runs_take(struct consensus *c, struct peer *peer, struct raft_io_send *order,
-               const struct raft_message *m, raft_io_send_cb cb)
+bool send_window_enqueue(struct consensus *c, struct peer *peer, struct raft_io_send *request,
+                         const struct raft_message *m, raft_io_send_cb cb)
 {
 	const struct raft_append_entries *a = &m->append_entries;
 	const raft_index first = a->prev_log_index + 1;
-	struct way *way = &peer->way;
-	struct run *run = NULL;
-	unsigned known;
+	struct send_window *window = &peer->window;
+	struct pending_send *pending = NULL;
+	unsigned duplicates;
 
-	review(c, peer);
-	known = overlap(c, way, first, a->n_entries);
-	if (known < a->n_entries)
-		run = calloc(1, sizeof *run);
-	if (run != NULL) {
-		*run = (struct run){.order = order, .cb = cb, .message = *m, .next = known};
-		queue_push(&way->runs, &run->link);
-		way->last = a->prev_log_index + a->n_entries;
-		way->match = match_of(c, peer->id);
-		way->moved_ms = inside_now_ms(c);
-		pump(c, peer);
+	check_progress(c, peer);
+	duplicates = count_overlap_or_reset(c, window, first, a->n_entries);
+	if (duplicates < a->n_entries)
+		pending = calloc(1, sizeof *pending);
+	if (pending != NULL) {
+		*pending = (struct pending_send){
+		    .request = request, .cb = cb, .message = *m, .next = duplicates};
+		queue_push(&window->pending, &pending->link);
+		window->last = a->prev_log_index + a->n_entries;
+		window->match = peer_match_index(c, peer->id);
+		window->progress_ms = consensus_now_ms(c);
+		flush_window(c, peer);
 	}
 	/* flush_window() may already have invoked the callback. */
-	if (inside_now_ms(c) - way->heartbeat_ms >= (int64_t)c->raft.heartbeat_timeout)
-		runs_heartbeat(c, peer, m);
-	return run != NULL;
+	if (consensus_now_ms(c) - window->heartbeat_ms >= (int64_t)c->raft.heartbeat_timeout)
+		send_window_heartbeat(c, peer, m);
+	return pending != NULL;
 }
 
-void runs_refused(struct consensus *c, raft_id id, raft_index rejected)
+void send_window_on_reject(struct consensus *c, raft_id id, raft_index rejected)
 {
-	struct peer *peer = peer_of(c, id);
-	const int64_t now_ms = inside_now_ms(c);
+	struct peer *peer = consensus_get_peer(c, id);
+	const int64_t now_ms = consensus_now_ms(c);
 
 	/* The follower rejects every message after a gap. One reset covers all of those
 	 * rejections. */
-	if (peer == NULL || peer->way.last == 0 ||
-	    (rejected + 1 != peer->way.first &&
-	     now_ms - peer->way.refused_ms < (int64_t)c->raft.election_timeout / 2))
+	if (peer == NULL || peer->window.last == 0 ||
+	    (rejected + 1 != peer->window.first &&
+	     now_ms - peer->window.rejected_ms < (int64_t)c->raft.election_timeout / 2))
 		return;
-	peer->way.refused_ms = now_ms;
-	runs_forget(&peer->way, 0);
+	peer->window.rejected_ms = now_ms;
+	send_window_reset(&peer->window, 0);
 }

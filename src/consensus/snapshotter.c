@@ -10,10 +10,10 @@
 
 #include "consensus/internal.h"
 
-struct chunk_name chunk_name_of(const struct manifest *m, unsigned chunk)
+struct chunk_name manifest_chunk_name(const struct manifest *m, unsigned chunk)
 {
 	const struct chunk_info *info = &m->chunks[chunk];
-	const struct chunk_name name = {chunk, info->changed, info->checksum};
+	const struct chunk_name name = {chunk, info->modified_index, info->checksum};
 
 	return name;
 }
@@ -21,25 +21,26 @@ struct chunk_name chunk_name_of(const struct manifest *m, unsigned chunk)
 /* The cost of a snapshot grows with the store, so defer it until the log has grown by a quarter of
  * the store size, and while a peer is fetching the current one. The deferral is bounded because it
  * delays log compaction. */
-static bool worth_it(struct consensus *c)
+static bool should_snapshot(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
-	raft_index since = c->raft.commit_index - c->raft.trail.snapshot.index;
-	int64_t now_ms = inside_now_ms(c);
+	raft_index new_entries = c->raft.commit_index - c->raft.trail.snapshot.index;
+	int64_t now_ms = consensus_now_ms(c);
 
-	if (p->damaged || since / SNAPSHOTTER_PATIENCE >= c->config.snapshot_threshold)
+	if (p->force_full || new_entries / SNAPSHOTTER_DEFER_FACTOR >= c->config.snapshot_threshold)
 		return true;
-	if (p->wanted_ms != 0 && now_ms - p->wanted_ms < SNAPSHOTTER_FETCHED_MS)
+	if (p->last_request_ms != 0 && now_ms - p->last_request_ms < SNAPSHOTTER_FETCH_GRACE_MS)
 		return false;
 	return p->applied_bytes >= store_bytes(c->store) / 4;
 }
 
 /* Return the number of log entries to retain after a snapshot: about a quarter of snapshot_bytes at
  * the average entry size, and at most snapshot_trailing. */
-static unsigned trailing_of(const struct consensus *c)
+static unsigned trailing_entries(const struct consensus *c)
 {
-	const raft_index since = c->raft.commit_index - c->raft.trail.snapshot.index;
-	const uint64_t average = c->snapshotter.applied_bytes / (since > 0 ? since : 1) + 1;
+	const raft_index new_entries = c->raft.commit_index - c->raft.trail.snapshot.index;
+	const uint64_t average =
+	    c->snapshotter.applied_bytes / (new_entries > 0 ? new_entries : 1) + 1;
 	const uint64_t fit = c->config.snapshot_bytes / 4 / average + 1;
 
 	if (c->config.snapshot_bytes == 0 || fit >= c->config.snapshot_trailing)
@@ -47,13 +48,13 @@ static unsigned trailing_of(const struct consensus *c)
 	return (unsigned)fit;
 }
 
-void snapshotter_note_applied(struct consensus *c, size_t bytes)
+void snapshotter_on_applied(struct consensus *c, size_t bytes)
 {
 	struct snapshotter *p = &c->snapshotter;
 	const uint64_t before = p->applied_bytes;
 
 	p->applied_bytes += bytes;
-	p->all_bytes += bytes;
+	p->total_bytes += bytes;
 	if (before < c->config.snapshot_bytes && p->applied_bytes >= c->config.snapshot_bytes)
 		raft_set_snapshot_threshold(&c->raft, 1);
 }
@@ -62,44 +63,44 @@ int snapshotter_begin(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
 
-	if (p->state != SNAPSHOTTER_IDLE || c->fetch.active || !worth_it(c))
+	if (p->state != SNAPSHOTTER_IDLE || c->fetch.active || !should_snapshot(c))
 		return RAFT_BUSY;
-	if (image_begin(c->store, &p->image) != ST_OK)
+	if (snapshot_begin(c->store, &p->view) != ST_OK)
 		return RAFT_NOMEM;
-	if (p->last != NULL && !p->damaged)
-		image_reuse(p->image, p->last);
+	if (p->latest != NULL && !p->force_full)
+		snapshot_set_base(p->view, p->latest);
 	raft_set_snapshot_threshold(&c->raft, c->config.snapshot_threshold);
-	raft_set_snapshot_trailing(&c->raft, trailing_of(c));
-	p->state = SNAPSHOTTER_BEGUN;
-	p->begun_us = c->ops.now_us(c->ops.arg);
-	memset(&p->taking, 0, sizeof p->taking);
+	raft_set_snapshot_trailing(&c->raft, trailing_entries(c));
+	p->state = SNAPSHOTTER_STARTED;
+	p->start_us = c->ops.now_us(c->ops.arg);
+	memset(&p->stats, 0, sizeof p->stats);
 	p->encoded = false;
-	p->pace_us = p->begun_us;
-	p->reached = 0;
+	p->resume_us = p->start_us;
+	p->next_chunk = 0;
 	p->applied_bytes = 0;
 	return 0;
 }
 
 /* libraft takes snapshots only after a commit, so a leader appends a barrier to trigger one. */
-void snapshotter_renew(struct consensus *c)
+void snapshotter_force_full(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
 
-	if (p->damaged)
+	if (p->force_full)
 		return;
-	p->damaged = true;
+	p->force_full = true;
 	raft_set_snapshot_threshold(&c->raft, 1);
 	if (c->raft.state != RAFT_LEADER || raft_transferee(&c->raft) != 0)
 		return;
-	inside_enter(c);
-	if (raft_barrier(&c->raft, &p->nudge, NULL) != 0)
-		inside_trace(c, 2, "no entry for a new snapshot: %s", raft_errmsg(&c->raft));
-	inside_leave(c);
+	libraft_enter(c);
+	if (raft_barrier(&c->raft, &p->barrier, NULL) != 0)
+		consensus_trace(c, 2, "no entry for a new snapshot: %s", raft_errmsg(&c->raft));
+	libraft_leave(c);
 }
 
-bool snapshotter_is_begun(const struct consensus *c)
+bool snapshotter_awaits_put(const struct consensus *c)
 {
-	return c->snapshotter.state == SNAPSHOTTER_BEGUN;
+	return c->snapshotter.state == SNAPSHOTTER_STARTED;
 }
 
 int snapshotter_put(struct consensus *c, unsigned trailing, struct raft_io_snapshot_put *request,
@@ -107,10 +108,10 @@ int snapshotter_put(struct consensus *c, unsigned trailing, struct raft_io_snaps
 {
 	struct snapshotter *p = &c->snapshotter;
 
-	assert(p->state == SNAPSHOTTER_BEGUN);
-	p->state = SNAPSHOTTER_TAKING;
+	assert(p->state == SNAPSHOTTER_STARTED);
+	p->state = SNAPSHOTTER_WRITING;
 	p->trailing = trailing;
-	p->asked = request;
+	p->request = request;
 	p->snapshot = snapshot;
 	p->cb = cb;
 	return 0;
@@ -118,68 +119,68 @@ int snapshotter_put(struct consensus *c, unsigned trailing, struct raft_io_snaps
 
 /* Queue a chunk for a later write attempt. In-flight and queued chunks together never exceed
  * SNAPSHOTTER_WRITES_MAX. */
-static void set_aside(struct consensus *c, unsigned chunk, uint8_t *bytes, size_t len)
+static void queue_retry(struct consensus *c, unsigned chunk, uint8_t *bytes, size_t len)
 {
 	struct snapshotter *p = &c->snapshotter;
-	const struct stuck_chunk stuck = {chunk, bytes, len};
+	const struct retry_chunk retry = {chunk, bytes, len};
 
-	assert(p->n_stuck < SNAPSHOTTER_STORES_MAX);
-	p->stuck[p->n_stuck++] = stuck;
-	p->retry_ms = inside_now_ms(c) + SNAPSHOTTER_RETRY_MS;
+	assert(p->n_retries < SNAPSHOTTER_WRITES_MAX);
+	p->retries[p->n_retries++] = retry;
+	p->retry_ms = consensus_now_ms(c) + SNAPSHOTTER_RETRY_MS;
 }
 
 static void store_chunk(struct consensus *c, unsigned chunk, uint8_t *bytes, size_t len)
 {
 	struct snapshotter *p = &c->snapshotter;
-	const struct chunk_name name = chunk_name_of(image_manifest(p->image), chunk);
-	uint64_t tag = (uint64_t)chunk << ASKER_BITS | ASKER_SNAPSHOTTER;
+	const struct chunk_name name = manifest_chunk_name(snapshot_manifest(p->view), chunk);
+	uint64_t tag = (uint64_t)chunk << REQUESTER_BITS | REQUESTER_SNAPSHOTTER;
 
 	/* Reuse an existing file, unless corruption has been detected. */
-	if (!p->damaged && c->chunks->has(c->chunks, &name)) {
+	if (!p->force_full && c->chunks->has(c->chunks, &name)) {
 		free(bytes);
 		return;
 	}
 	if (c->chunks->store(c->chunks, &name, bytes, len, tag) == ST_OK) {
-		p->storing++;
+		p->n_writes++;
 		return;
 	}
-	set_aside(c, chunk, bytes, len);
+	queue_retry(c, chunk, bytes, len);
 }
 
 /* Return true if the snapshot should bypass the rate limit: it repairs corruption, a fetched
  * snapshot is waiting for it, copy-on-write uses too much memory, or the log grows faster than the
  * snapshot progresses. */
-static bool in_a_hurry(const struct consensus *c)
+static bool is_urgent(const struct consensus *c)
 {
 	const struct snapshotter *p = &c->snapshotter;
 	const uint64_t log_bytes = p->applied_bytes;
 
-	if (p->damaged || c->fetch.active ||
-	    image_kept_bytes(p->image) > store_bytes(c->store) / SNAPSHOTTER_KEPT_SHARE)
+	if (p->force_full || c->fetch.active ||
+	    snapshot_cow_bytes(p->view) > store_bytes(c->store) / SNAPSHOTTER_COW_DIVISOR)
 		return true;
 	return c->config.snapshot_bytes > 0 &&
-	       log_bytes * IMAGE_CHUNKS > c->config.snapshot_bytes * p->reached;
+	       log_bytes * SNAPSHOT_CHUNKS > c->config.snapshot_bytes * p->next_chunk;
 }
 
-static bool is_paused(const struct consensus *c)
+static bool is_throttled(const struct consensus *c)
 {
-	return c->last_ms * 1000 < c->snapshotter.pace_us && !in_a_hurry(c);
+	return c->last_ms * 1000 < c->snapshotter.resume_us && !is_urgent(c);
 }
 
 /* Charge a chunk of len bytes against the rate limit, delaying the next chunk accordingly. */
-static void keep_pace(struct consensus *c, size_t len)
+static void charge_rate_limit(struct consensus *c, size_t len)
 {
 	struct snapshotter *p = &c->snapshotter;
-	const int64_t earliest_us = (inside_now_ms(c) - SNAPSHOTTER_LAG_MS) * 1000;
+	const int64_t earliest_us = (consensus_now_ms(c) - SNAPSHOTTER_CATCH_UP_MS) * 1000;
 	const int64_t cost_us =
-	    (int64_t)(len + SNAPSHOTTER_FILE_BYTES) * 1000 / SNAPSHOTTER_BYTES_A_MS;
+	    (int64_t)(len + SNAPSHOTTER_SYNC_COST_BYTES) * 1000 / SNAPSHOTTER_BYTES_PER_MS;
 
-	p->pace_us = (p->pace_us > earliest_us ? p->pace_us : earliest_us) + cost_us;
+	p->resume_us = (p->resume_us > earliest_us ? p->resume_us : earliest_us) + cost_us;
 }
 
 /* Encode the next chunk, or part of a large one, and write it once complete. Returns the bytes to
  * charge against the step budget. */
-static size_t next_chunk(struct consensus *c)
+static size_t encode_next_chunk(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
 	struct buf b = p->chunk;
@@ -188,17 +189,17 @@ static size_t next_chunk(struct consensus *c)
 
 	if (b.base == NULL)
 		buf_init(&b, CHUNK_BYTES_MAX);
-	st = image_step(p->image, &b, &chunk);
+	st = snapshot_step(p->view, &b, &chunk);
 	if (st == ST_BUSY) {
 		p->chunk = b;
 		return SNAPSHOTTER_STEP_BYTES;
 	}
 	memset(&p->chunk, 0, sizeof p->chunk);
 	if (st == ST_OK) {
-		p->taking.chunks_new++;
-		p->taking.bytes_new += b.len;
-		p->reached = chunk + 1;
-		keep_pace(c, b.len);
+		p->stats.chunks_written++;
+		p->stats.bytes_written += b.len;
+		p->next_chunk = chunk + 1;
+		charge_rate_limit(c, b.len);
 		store_chunk(c, chunk, b.base, b.len);
 		return b.len;
 	}
@@ -206,10 +207,10 @@ static size_t next_chunk(struct consensus *c)
 	if (st == ST_NOT_FOUND)
 		p->encoded = true;
 	else if (st == ST_UNKNOWN || st == ST_CLOSED)
-		inside_fatal(c,
-		             "memory was too short to keep the state while a snapshot was taken");
+		consensus_fatal(
+		    c, "memory was too short to keep the state while a snapshot was taken");
 	else
-		p->retry_ms = inside_now_ms(c) + SNAPSHOTTER_RETRY_MS;
+		p->retry_ms = consensus_now_ms(c) + SNAPSHOTTER_RETRY_MS;
 	return 0;
 }
 
@@ -217,129 +218,129 @@ static void begin_sync(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
 
-	if (c->chunks->sync(c->chunks, ASKER_SNAPSHOTTER) == ST_OK)
+	if (c->chunks->sync(c->chunks, REQUESTER_SNAPSHOTTER) == ST_OK)
 		p->state = SNAPSHOTTER_SYNCING;
 	else
-		p->retry_ms = inside_now_ms(c) + SNAPSHOTTER_RETRY_MS;
+		p->retry_ms = consensus_now_ms(c) + SNAPSHOTTER_RETRY_MS;
 }
 
-static void store_more(struct consensus *c)
+static void write_chunks(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
 	size_t bytes = 0;
 
-	while (p->n_stuck > 0 && p->storing < SNAPSHOTTER_STORES_MAX && p->retry_ms == 0) {
-		const struct stuck_chunk stuck = p->stuck[--p->n_stuck];
+	while (p->n_retries > 0 && p->n_writes < SNAPSHOTTER_WRITES_MAX && p->retry_ms == 0) {
+		const struct retry_chunk retry = p->retries[--p->n_retries];
 
-		store_chunk(c, stuck.chunk, stuck.bytes, stuck.len);
+		store_chunk(c, retry.chunk, retry.bytes, retry.len);
 	}
-	if (image_kept_bytes(p->image) > p->taking.kept_max)
-		p->taking.kept_max = image_kept_bytes(p->image);
-	while (!p->encoded && !c->failed && p->n_stuck == 0 &&
-	       p->storing < SNAPSHOTTER_STORES_MAX && p->retry_ms == 0 &&
-	       bytes < SNAPSHOTTER_STEP_BYTES && !is_paused(c))
-		bytes += next_chunk(c);
+	if (snapshot_cow_bytes(p->view) > p->stats.retained_bytes_max)
+		p->stats.retained_bytes_max = snapshot_cow_bytes(p->view);
+	while (!p->encoded && !c->failed && p->n_retries == 0 &&
+	       p->n_writes < SNAPSHOTTER_WRITES_MAX && p->retry_ms == 0 &&
+	       bytes < SNAPSHOTTER_STEP_BYTES && !is_throttled(c))
+		bytes += encode_next_chunk(c);
 }
 
 /* One encoding step is the longest that a snapshot blocks the event loop. */
 void snapshotter_step(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
-	int64_t begun_us;
-	int64_t took_us;
+	int64_t start_us;
+	int64_t elapsed_us;
 
-	if (p->state != SNAPSHOTTER_TAKING || inside_now_ms(c) < p->retry_ms || c->failed)
+	if (p->state != SNAPSHOTTER_WRITING || consensus_now_ms(c) < p->retry_ms || c->failed)
 		return;
 	p->retry_ms = 0;
-	begun_us = c->ops.now_us(c->ops.arg);
-	store_more(c);
-	took_us = c->ops.now_us(c->ops.arg) - begun_us;
-	if (took_us > p->taking.step_max_us)
-		p->taking.step_max_us = took_us;
-	if (p->encoded && p->storing == 0 && p->n_stuck == 0)
+	start_us = c->ops.now_us(c->ops.arg);
+	write_chunks(c);
+	elapsed_us = c->ops.now_us(c->ops.arg) - start_us;
+	if (elapsed_us > p->stats.step_max_us)
+		p->stats.step_max_us = elapsed_us;
+	if (p->encoded && p->n_writes == 0 && p->n_retries == 0)
 		begin_sync(c);
 }
 
-int64_t snapshotter_due_ms(const struct consensus *c)
+int64_t snapshotter_deadline_ms(const struct consensus *c)
 {
 	const struct snapshotter *p = &c->snapshotter;
-	const int64_t pace_ms = (p->pace_us + 999) / 1000;
+	const int64_t pace_ms = (p->resume_us + 999) / 1000;
 
-	if (p->state != SNAPSHOTTER_TAKING)
+	if (p->state != SNAPSHOTTER_WRITING)
 		return INT64_MAX;
-	if (p->n_stuck > 0 || (p->encoded && p->storing == 0))
+	if (p->n_retries > 0 || (p->encoded && p->n_writes == 0))
 		return p->retry_ms;
-	if (p->encoded || p->storing == SNAPSHOTTER_STORES_MAX)
+	if (p->encoded || p->n_writes == SNAPSHOTTER_WRITES_MAX)
 		return INT64_MAX;
-	return p->retry_ms < pace_ms && !in_a_hurry(c) ? pace_ms : p->retry_ms;
+	return p->retry_ms < pace_ms && !is_urgent(c) ? pace_ms : p->retry_ms;
 }
 
-void snapshotter_stored(struct consensus *c, uint64_t tag, enum status st, uint8_t *bytes,
-                        size_t len)
+void snapshotter_on_stored(struct consensus *c, uint64_t tag, enum status st, uint8_t *bytes,
+                           size_t len)
 {
 	struct snapshotter *p = &c->snapshotter;
 
-	assert(p->storing > 0);
-	p->storing--;
+	assert(p->n_writes > 0);
+	p->n_writes--;
 	if (st == ST_NO_SPACE || st == ST_NOMEM || st == ST_NO_FILES) {
-		set_aside(c, (unsigned)tag, bytes, len);
+		queue_retry(c, (unsigned)tag, bytes, len);
 		return;
 	}
 	free(bytes);
 	if (st != ST_OK)
-		inside_fatal(c, "cannot store a chunk of the state");
+		consensus_fatal(c, "cannot store a chunk of the state");
 }
 
-static void note_taken(struct consensus *c)
+static void record_stats(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
-	struct consensus_snapshotter *t = &p->taking;
+	struct consensus_snapshot_stats *t = &p->stats;
 	unsigned i;
 
-	for (i = 0; i < IMAGE_CHUNKS; i++) {
-		t->chunks += p->last->chunks[i].len > 0;
-		t->bytes += p->last->chunks[i].len;
+	for (i = 0; i < SNAPSHOT_CHUNKS; i++) {
+		t->chunks += p->latest->chunks[i].len > 0;
+		t->bytes += p->latest->chunks[i].len;
 	}
-	t->index = p->last->index;
-	t->elapsed_ms = (c->ops.now_us(c->ops.arg) - p->begun_us) / 1000;
-	t->nth = p->taken.nth + 1;
-	p->taken = *t;
+	t->index = p->latest->index;
+	t->elapsed_ms = (c->ops.now_us(c->ops.arg) - p->start_us) / 1000;
+	t->count = p->last_stats.count + 1;
+	p->last_stats = *t;
 }
 
-const struct consensus_snapshotter *consensus_snapshotter(const struct consensus *c)
+const struct consensus_snapshot_stats *consensus_get_snapshot_stats(const struct consensus *c)
 {
-	return &c->snapshotter.taken;
+	return &c->snapshotter.last_stats;
 }
 
-static void put_done(struct raft_io_snapshot_put *request, int status)
+static void on_manifest_written(struct raft_io_snapshot_put *request, int status)
 {
 	struct consensus *c = request->data;
 	struct snapshotter *p = &c->snapshotter;
 
 	if (status != 0 && !c->closing) {
-		char why[sizeof c->why];
+		char reason[sizeof c->start_error];
 
-		snprintf(why, sizeof why, "cannot store a snapshot: %s", c->disk->errmsg);
+		snprintf(reason, sizeof reason, "cannot store a snapshot: %s", c->disk->errmsg);
 		p->state = SNAPSHOTTER_FAILED;
 		free(request);
-		inside_fatal(c, why);
+		consensus_fatal(c, reason);
 		return;
 	}
 	free(p->buf.base);
 	p->buf.base = NULL;
 	p->state = SNAPSHOTTER_IDLE;
-	inside_enter(c);
-	p->cb(p->asked, c->closing ? RAFT_CANCELED : status);
+	libraft_enter(c);
+	p->cb(p->request, c->closing ? RAFT_CANCELED : status);
 	free(request);
 	if (!c->closing) {
-		note_taken(c);
-		snapshotter_keep(c);
+		record_stats(c);
+		snapshotter_prune_chunks(c);
 	}
-	inside_leave(c);
+	libraft_leave(c);
 }
 
 /* Write the manifest. All chunks must already be durable. */
-static enum status put_manifest(struct consensus *c)
+static enum status write_manifest(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
 	struct raft_io_snapshot_put *request = calloc(1, sizeof *request);
@@ -350,7 +351,7 @@ static enum status put_manifest(struct consensus *c)
 	buf_init(&b, MANIFEST_MAX);
 	if (request == NULL || m == NULL)
 		goto err;
-	*m = *image_manifest(p->image);
+	*m = *snapshot_manifest(p->view);
 	manifest_encode(m, &b);
 	if (buf_status(&b) != ST_OK)
 		goto err;
@@ -360,16 +361,16 @@ static enum status put_manifest(struct consensus *c)
 	p->put.bufs = &p->buf;
 	p->put.n_bufs = 1;
 	request->data = c;
-	image_end(p->image);
-	p->image = NULL;
-	snapshotter_adopt(c, m);
-	p->damaged = false;
-	p->state = SNAPSHOTTER_PUTTING;
-	rv = c->disk->snapshot_put(c->disk, p->trailing, request, &p->put, put_done);
+	snapshot_end(p->view);
+	p->view = NULL;
+	snapshotter_set_latest(c, m);
+	p->force_full = false;
+	p->state = SNAPSHOTTER_FINALIZING;
+	rv = c->disk->snapshot_put(c->disk, p->trailing, request, &p->put, on_manifest_written);
 	if (rv != 0) {
 		p->state = SNAPSHOTTER_FAILED;
 		free(request);
-		inside_fatal(c, "cannot store a snapshot");
+		consensus_fatal(c, "cannot store a snapshot");
 	}
 	return ST_OK;
 err:
@@ -379,86 +380,87 @@ err:
 	return ST_NOMEM;
 }
 
-void snapshotter_synced(struct consensus *c, enum status st)
+void snapshotter_on_synced(struct consensus *c, enum status st)
 {
 	struct snapshotter *p = &c->snapshotter;
 
 	assert(p->state == SNAPSHOTTER_SYNCING);
 	if (st != ST_OK) {
-		inside_fatal(c, "cannot make the chunks of the state durable");
+		consensus_fatal(c, "cannot make the chunks of the state durable");
 		return;
 	}
-	if (put_manifest(c) == ST_OK)
+	if (write_manifest(c) == ST_OK)
 		return;
 	/* Out of memory; retry later. */
-	p->state = SNAPSHOTTER_TAKING;
-	p->retry_ms = inside_now_ms(c) + SNAPSHOTTER_RETRY_MS;
+	p->state = SNAPSHOTTER_WRITING;
+	p->retry_ms = consensus_now_ms(c) + SNAPSHOTTER_RETRY_MS;
 }
 
-void snapshotter_adopt(struct consensus *c, struct manifest *m)
+void snapshotter_set_latest(struct consensus *c, struct manifest *m)
 {
 	struct snapshotter *p = &c->snapshotter;
 
-	free(p->before);
-	p->before = p->last;
-	p->last = m;
+	free(p->previous);
+	p->previous = p->latest;
+	p->latest = m;
 }
 
 static bool in_manifest(const struct manifest *m, const struct chunk_name *name)
 {
-	return m != NULL && m->chunks[name->chunk].changed == name->changed &&
+	return m != NULL && m->chunks[name->chunk].modified_index == name->modified_index &&
 	       m->chunks[name->chunk].checksum == name->checksum;
 }
 
-static bool wanted(void *arg, const struct chunk_name *name)
+static bool chunk_is_referenced(void *arg, const struct chunk_name *name)
 {
 	const struct consensus *c = arg;
 
-	return in_manifest(c->snapshotter.last, name) || in_manifest(c->snapshotter.before, name) ||
-	       in_manifest(c->fetch.manifest, name);
+	return in_manifest(c->snapshotter.latest, name) ||
+	       in_manifest(c->snapshotter.previous, name) || in_manifest(c->fetch.manifest, name);
 }
 
-void snapshotter_keep(struct consensus *c)
+void snapshotter_prune_chunks(struct consensus *c)
 {
-	c->chunks->keep(c->chunks, wanted, c);
+	c->chunks->prune(c->chunks, chunk_is_referenced, c);
 }
 
 /* Read one chunk from disk and pass it to the loader. b is a scratch buffer reused for all
  * chunks. */
-static enum status load_chunk(struct consensus *c, struct image_loader *l, const struct manifest *m,
-                              unsigned chunk, struct buf *b)
+static enum status load_chunk(struct consensus *c, struct snapshot_loader *l,
+                              const struct manifest *m, unsigned chunk, struct buf *b)
 {
-	const struct chunk_name name = chunk_name_of(m, chunk);
-	struct fault fault = {ST_OK, 0, "it is missing"};
-	char text[CHUNK_TEXT];
+	const struct chunk_name name = manifest_chunk_name(m, chunk);
+	struct parse_error fault = {ST_OK, 0, "it is missing"};
+	char text[CHUNK_NAME_MAX];
 	enum status st;
 
 	buf_reset(b);
 	st = c->chunks->load(c->chunks, &name, b);
 	if (st == ST_OK)
-		st = image_load_chunk(l, chunk, b->base, b->len, &fault);
+		st = snapshot_load_chunk(l, chunk, b->base, b->len, &fault);
 	if (st == ST_OK)
 		return ST_OK;
 	if (st == ST_NO_FILES)
-		fault.what = status_text(st);
-	chunk_name_text(&name, text);
-	snprintf(c->why, sizeof c->why, "%s: %s (offset %zu)", text, fault.what, fault.at);
+		fault.reason = status_text(st);
+	chunk_name_format(&name, text);
+	snprintf(c->start_error, sizeof c->start_error, "%s: %s (offset %zu)", text, fault.reason,
+	         fault.offset);
 	return st == ST_NOMEM || st == ST_NO_FILES ? st : ST_CORRUPT;
 }
 
-static enum status load_chunks(struct consensus *c, struct image_loader *l,
+static enum status load_chunks(struct consensus *c, struct snapshot_loader *l,
                                const struct manifest *m, struct buf *b)
 {
 	enum status st = ST_OK;
 	uint64_t done = 0;
-	uint64_t all = 0;
+	uint64_t total = 0;
 	unsigned i;
 
-	for (i = 0; i < IMAGE_CHUNKS; i++)
-		all += m->chunks[i].len;
-	for (i = 0; st == ST_OK && i < IMAGE_CHUNKS; i++) {
-		if (c->ops.loading != NULL)
-			c->ops.loading(c->ops.arg, done, all);
+	for (i = 0; i < SNAPSHOT_CHUNKS; i++)
+		total += m->chunks[i].len;
+	for (i = 0; st == ST_OK && i < SNAPSHOT_CHUNKS; i++) {
+		if (c->ops.on_load_progress != NULL)
+			c->ops.on_load_progress(c->ops.arg, done, total);
 		if (m->chunks[i].len > 0)
 			st = load_chunk(c, l, m, i, b);
 		done += m->chunks[i].len;
@@ -469,8 +471,8 @@ static enum status load_chunks(struct consensus *c, struct image_loader *l,
 enum status snapshotter_load(struct consensus *c, const uint8_t *bytes, size_t len)
 {
 	struct manifest *m = malloc(sizeof *m);
-	struct image_loader *loader;
-	struct fault fault;
+	struct snapshot_loader *loader;
+	struct parse_error fault;
 	enum status st = ST_NOMEM;
 	struct buf b;
 
@@ -478,11 +480,12 @@ enum status snapshotter_load(struct consensus *c, const uint8_t *bytes, size_t l
 		return ST_NOMEM;
 	st = manifest_decode(bytes, len, m, &fault);
 	if (st != ST_OK) {
-		snprintf(c->why, sizeof c->why, "snapshot-%llu-%llu: %s (offset %zu)",
-		         c->loaded_term, c->loaded_index, fault.what, fault.at);
+		snprintf(c->start_error, sizeof c->start_error,
+		         "snapshot-%llu-%llu: %s (offset %zu)", c->loaded_term, c->loaded_index,
+		         fault.reason, fault.offset);
 		goto err_manifest;
 	}
-	st = image_load(m, store_newest(c->store), &loader);
+	st = snapshot_load_begin(m, store_max_version(c->store), &loader);
 	if (st != ST_OK)
 		goto err_manifest;
 	buf_init(&b, CHUNK_BYTES_MAX);
@@ -490,16 +493,17 @@ enum status snapshotter_load(struct consensus *c, const uint8_t *bytes, size_t l
 	buf_close(&b);
 	if (st != ST_OK)
 		goto err_loader;
-	st = image_load_finish(loader, c->store, &fault);
+	st = snapshot_load_finish(loader, c->store, &fault);
 	if (st != ST_OK) {
-		snprintf(c->why, sizeof c->why, "the chunks of snapshot-%llu-%llu: %s",
-		         c->loaded_term, c->loaded_index, fault.what);
+		snprintf(c->start_error, sizeof c->start_error,
+		         "the chunks of snapshot-%llu-%llu: %s", c->loaded_term, c->loaded_index,
+		         fault.reason);
 		goto err_manifest;
 	}
-	snapshotter_adopt(c, m);
+	snapshotter_set_latest(c, m);
 	return ST_OK;
 err_loader:
-	image_load_abort(loader);
+	snapshot_load_abort(loader);
 err_manifest:
 	free(m);
 	return st;
@@ -511,22 +515,22 @@ void snapshotter_close(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
 
-	if (p->state == SNAPSHOTTER_TAKING || p->state == SNAPSHOTTER_SYNCING ||
+	if (p->state == SNAPSHOTTER_WRITING || p->state == SNAPSHOTTER_SYNCING ||
 	    p->state == SNAPSHOTTER_FAILED)
-		p->cb(p->asked, RAFT_CANCELED);
-	if (p->state != SNAPSHOTTER_PUTTING) {
+		p->cb(p->request, RAFT_CANCELED);
+	if (p->state != SNAPSHOTTER_FINALIZING) {
 		p->state = SNAPSHOTTER_IDLE;
 		free(p->buf.base);
 		p->buf.base = NULL;
 	}
-	if (p->image != NULL)
-		image_end(p->image);
-	p->image = NULL;
+	if (p->view != NULL)
+		snapshot_end(p->view);
+	p->view = NULL;
 	buf_close(&p->chunk);
-	while (p->n_stuck > 0)
-		free(p->stuck[--p->n_stuck].bytes);
-	free(p->last);
-	free(p->before);
-	p->last = NULL;
-	p->before = NULL;
+	while (p->n_retries > 0)
+		free(p->retries[--p->n_retries].bytes);
+	free(p->latest);
+	free(p->previous);
+	p->latest = NULL;
+	p->previous = NULL;
 }

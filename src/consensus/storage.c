@@ -33,20 +33,20 @@ struct storage {
 	struct log_writer log;              /* wraps libraft's libuv backend */
 	struct chunk_files *chunks;         /* owned */
 	struct raft_uv_transport transport; /* stub; performs no networking */
-	struct raft_tracer tracer;          /* detects write failures in the backend's trace output */
+	struct raft_tracer tracer; /* detects write failures in the backend's trace output */
 	struct crc crc;
 	struct metadata metadata; /* last metadata stored by the backend */
-	bool sealed;              /* the metadata checksum files exist */
+	bool has_checksums;       /* the metadata checksum files exist */
 	char dir[DIR_NAME_MAX + 1];
-	void (*failed_cb)(void *arg, const char *why);
+	void (*failed_cb)(void *arg, const char *errmsg);
 	void *failed_arg;
-	int64_t began_us;                          /* start time of the write in flight */
+	int64_t write_start_us;                    /* start time of the write in flight */
 	uint64_t writes;                           /* completed log writes */
 	void (*written_cb)(void *arg, int64_t us); /* optional */
 	void *written_arg;
 };
 
-static int no_init(struct raft_uv_transport *t, raft_id id, const char *address)
+static int stub_transport_init(struct raft_uv_transport *t, raft_id id, const char *address)
 {
 	(void)t;
 	(void)id;
@@ -54,15 +54,15 @@ static int no_init(struct raft_uv_transport *t, raft_id id, const char *address)
 	return 0;
 }
 
-static int no_listen(struct raft_uv_transport *t, raft_uv_accept_cb cb)
+static int stub_transport_listen(struct raft_uv_transport *t, raft_uv_accept_cb cb)
 {
 	(void)t;
 	(void)cb;
 	return 0;
 }
 
-static int no_connect(struct raft_uv_transport *t, struct raft_uv_connect *request, raft_id id,
-                      const char *address, raft_uv_connect_cb cb)
+static int stub_transport_connect(struct raft_uv_transport *t, struct raft_uv_connect *request,
+                                  raft_id id, const char *address, raft_uv_connect_cb cb)
 {
 	(void)t;
 	(void)request;
@@ -72,7 +72,7 @@ static int no_connect(struct raft_uv_transport *t, struct raft_uv_connect *reque
 	return RAFT_NOCONNECTION;
 }
 
-static void no_close(struct raft_uv_transport *t, raft_uv_transport_close_cb cb)
+static void stub_transport_close(struct raft_uv_transport *t, raft_uv_transport_close_cb cb)
 {
 	cb(t);
 }
@@ -80,7 +80,7 @@ static void no_close(struct raft_uv_transport *t, raft_uv_transport_close_cb cb)
 /* Prefixes of the libraft 0.22 trace messages that reveal otherwise unreported I/O failures. The
  * backend retries failed writes (with a pointer to the wrong struct) and ignores failed cleanups.
  * Both leave the disk in an unknown state. */
-static const char *const failures[] = {
+static const char *const failure_prefixes[] = {
     "retry failed write", /* emitted on the event loop thread */
     "truncate segment ",  /* this and the following: on worker threads */
     "unlink segment ",
@@ -91,29 +91,29 @@ static const char *const failures[] = {
 static const char retry_segment[] = "retry creating segment ";
 
 /* Report a fatal storage failure and disable libraft's retries, which would crash or never end. */
-static void tell_failure(struct storage *s, const char *why)
+static void report_failure(struct storage *s, const char *errmsg)
 {
 	atomic_store(&s->log.failed, true);
 	raft_uv_set_disk_retry(&s->log.io, NEVER_MS);
 	if (s->failed_cb != NULL)
-		s->failed_cb(s->failed_arg, why);
+		s->failed_cb(s->failed_arg, errmsg);
 	s->failed_cb = NULL;
 }
 
 /* If the disk is full, libraft deletes the new segment and retries. If the segment still exists,
  * the directory sync failed instead, and every retry would collide with the file. */
-static void check_retry(struct storage *s, const char *name)
+static void check_segment_retry(struct storage *s, const char *name)
 {
 	if (segment_exists(s->dir, name))
-		tell_failure(s, "the directory of the log cannot be synced");
+		report_failure(s, "the directory of the log cannot be synced");
 }
 
-static void tell_failed_write(struct storage *s)
+static void report_write_failure(struct storage *s)
 {
-	char why[sizeof s->log.io.errmsg + 32];
+	char errmsg[sizeof s->log.io.errmsg + 32];
 
-	(void)snprintf(why, sizeof why, "cannot write the log: %s", s->log.io.errmsg);
-	tell_failure(s, why);
+	(void)snprintf(errmsg, sizeof errmsg, "cannot write the log: %s", s->log.io.errmsg);
+	report_failure(s, errmsg);
 }
 
 static void trace_cb(struct raft_tracer *tracer, int type, const void *data)
@@ -127,18 +127,18 @@ static void trace_cb(struct raft_tracer *tracer, int type, const void *data)
 		return;
 	text = info->diagnostic.message;
 	if (strncmp(text, retry_segment, strlen(retry_segment)) == 0)
-		check_retry(s, text + strlen(retry_segment));
-	for (i = 0; i < sizeof failures / sizeof failures[0]; i++) {
-		if (strncmp(text, failures[i], strlen(failures[i])) != 0)
+		check_segment_retry(s, text + strlen(retry_segment));
+	for (i = 0; i < sizeof failure_prefixes / sizeof failure_prefixes[0]; i++) {
+		if (strncmp(text, failure_prefixes[i], strlen(failure_prefixes[i])) != 0)
 			continue;
 		atomic_store(&s->log.failed, true);
 		if (i == 0)
-			tell_failed_write(s);
+			report_write_failure(s);
 		return;
 	}
 }
 
-static struct storage *of_io(struct raft_io *io)
+static struct storage *storage_from_io(struct raft_io *io)
 {
 	return CONTAINER_OF(io, struct storage, log.io);
 }
@@ -157,20 +157,21 @@ static void on_write(void *arg, bool durable)
 
 	s->writes += durable;
 	if (!durable)
-		s->began_us = now_us();
+		s->write_start_us = now_us();
 	else if (s->written_cb != NULL)
-		s->written_cb(s->written_arg, now_us() - s->began_us);
+		s->written_cb(s->written_arg, now_us() - s->write_start_us);
 }
 
 /* Write the checksum file for a metadata update whose result was rv. If either write fails, the
  * metadata cannot be verified: all further writes fail, and the next startup rolls the update
  * back. */
-static int seal(struct storage *s, const struct metadata *stored, int rv)
+static int checksum_metadata(struct storage *s, const struct metadata *stored, int rv)
 {
-	char why[SEAL_WHY_MAX];
+	char errmsg[METADATA_ERRMSG_MAX];
 
-	if (rv == 0 && seal_store(&s->crc, s->dir, stored, !s->sealed, why) != ST_OK) {
-		snprintf(s->log.io.errmsg, sizeof s->log.io.errmsg, "%s", why);
+	if (rv == 0 &&
+	    metadata_checksum_store(&s->crc, s->dir, stored, !s->has_checksums, errmsg) != ST_OK) {
+		snprintf(s->log.io.errmsg, sizeof s->log.io.errmsg, "%s", errmsg);
 		rv = RAFT_IOERR;
 	}
 	if (rv != 0) {
@@ -178,71 +179,71 @@ static int seal(struct storage *s, const struct metadata *stored, int rv)
 		return rv;
 	}
 	s->metadata = *stored;
-	s->sealed = true;
+	s->has_checksums = true;
 	return 0;
 }
 
-static int set_term(struct raft_io *io, raft_term term)
+static int io_set_term(struct raft_io *io, raft_term term)
 {
-	struct storage *s = of_io(io);
+	struct storage *s = storage_from_io(io);
 	const struct metadata next = {.version = s->metadata.version + 1, .term = term};
 
-	if (log_writer_is_broken(&s->log))
+	if (log_writer_has_failed(&s->log))
 		return RAFT_IOERR;
-	return seal(s, &next, s->log.backend.set_term(io, term));
+	return checksum_metadata(s, &next, s->log.backend.set_term(io, term));
 }
 
-static int set_vote(struct raft_io *io, raft_id id)
+static int io_set_vote(struct raft_io *io, raft_id id)
 {
-	struct storage *s = of_io(io);
+	struct storage *s = storage_from_io(io);
 	const struct metadata next = {
 	    .version = s->metadata.version + 1, .term = s->metadata.term, .vote = id};
 
-	if (log_writer_is_broken(&s->log))
+	if (log_writer_has_failed(&s->log))
 		return RAFT_IOERR;
-	return seal(s, &next, s->log.backend.set_vote(io, id));
+	return checksum_metadata(s, &next, s->log.backend.set_vote(io, id));
 }
 
 /* libraft's bootstrap also stores term 1, as metadata version 1. */
-static int bootstrap(struct raft_io *io, const struct raft_configuration *conf)
+static int io_bootstrap(struct raft_io *io, const struct raft_configuration *conf)
 {
 	const struct metadata first = {.version = 1, .term = 1};
-	struct storage *s = of_io(io);
+	struct storage *s = storage_from_io(io);
 	int rv = s->log.backend.bootstrap(io, conf);
 
-	return rv != 0 ? rv : seal(s, &first, 0);
+	return rv != 0 ? rv : checksum_metadata(s, &first, 0);
 }
 
 /* Verify the directory before libraft opens it and cleans up any evidence of corruption. */
-static int init(struct raft_io *io, raft_id id, const char *address)
+static int io_init(struct raft_io *io, raft_id id, const char *address)
 {
-	struct storage *s = of_io(io);
-	char why[SEAL_WHY_MAX] = "";
+	struct storage *s = storage_from_io(io);
+	char errmsg[METADATA_ERRMSG_MAX] = "";
 	enum status st;
 	int rv;
 
-	st = seal_check(&s->crc, s->dir, &s->metadata, &s->sealed, why);
+	st = metadata_checksum_verify(&s->crc, s->dir, &s->metadata, &s->has_checksums, errmsg);
 	if (st == ST_OK)
-		st = audit_log(&s->crc, s->dir, why, sizeof why);
+		st = log_verify_and_repair(&s->crc, s->dir, errmsg, sizeof errmsg);
 	if (st != ST_OK) {
-		snprintf(io->errmsg, sizeof io->errmsg, "%s", why);
+		snprintf(io->errmsg, sizeof io->errmsg, "%s", errmsg);
 		return st == ST_CORRUPT ? RAFT_CORRUPT : st == ST_NOMEM ? RAFT_NOMEM : RAFT_IOERR;
 	}
 	rv = s->log.backend.init(io, id, address);
-	if (rv == 0 && !s->sealed && s->metadata.version > 0)
-		rv = seal(s, &s->metadata, 0);
+	if (rv == 0 && !s->has_checksums && s->metadata.version > 0)
+		rv = checksum_metadata(s, &s->metadata, 0);
 	return rv;
 }
 
-static void wrap(struct storage *s)
+static void override_backend_methods(struct storage *s)
 {
 	log_writer_init(&s->log);
 	s->log.write_cb = on_write;
 	s->log.arg = s;
-	s->log.io.init = init;
-	s->log.io.bootstrap = bootstrap;
-	s->log.io.set_term = set_term;
-	s->log.io.set_vote = set_vote;
+	s->log.io.init = io_init;
+	s->log.io.bootstrap = io_bootstrap;
+	s->log.io.set_term = io_set_term;
+	s->log.io.set_vote = io_set_vote;
 }
 
 /* Return true if metadata1 is the only libraft file in dir. Temporary and probe files are ignored,
@@ -269,9 +270,9 @@ static bool only_first_metadata(const char *dir)
 
 /* Bootstrap writes the term and then the first entry. After a crash in between, libraft refuses to
  * bootstrap again, so delete the metadata. This is safe because it records no vote. */
-static void undo_half_founding(const char *dir)
+static void undo_partial_bootstrap(const char *dir)
 {
-	static const uint8_t half[METADATA_BYTES] = {[0] = 1, [8] = 1, [16] = 1};
+	static const uint8_t initial[METADATA_BYTES] = {[0] = 1, [8] = 1, [16] = 1};
 	uint8_t content[METADATA_BYTES + 1];
 	char path[DIR_NAME_MAX + 32];
 	ssize_t n;
@@ -285,41 +286,41 @@ static void undo_half_founding(const char *dir)
 		return;
 	n = read(fd, content, sizeof content);
 	close(fd);
-	if (n == METADATA_BYTES && memcmp(content, half, METADATA_BYTES) == 0)
+	if (n == METADATA_BYTES && memcmp(content, initial, METADATA_BYTES) == 0)
 		unlink(path);
 }
 
 enum status storage_open(struct uv_loop_s *loop, const char *dir, struct storage **ret,
-                         const char **why)
+                         const char **errmsg)
 {
 	char state_dir[DIR_NAME_MAX + 8];
 	struct storage *s;
 	enum status st;
 	int rv;
 
-	*why = "the directory's name is too long";
+	*errmsg = "the directory's name is too long";
 	if (strlen(dir) > DIR_NAME_MAX)
 		return ST_IO;
-	*why = "out of memory";
+	*errmsg = "out of memory";
 	s = calloc(1, sizeof *s);
 	if (s == NULL)
 		return ST_NOMEM;
 	s->transport.version = 1;
-	s->transport.init = no_init;
-	s->transport.listen = no_listen;
-	s->transport.connect = no_connect;
-	s->transport.close = no_close;
+	s->transport.init = stub_transport_init;
+	s->transport.listen = stub_transport_listen;
+	s->transport.connect = stub_transport_connect;
+	s->transport.close = stub_transport_close;
 	crc_init(&s->crc);
 	memcpy(s->dir, dir, strlen(dir) + 1);
-	undo_half_founding(dir);
+	undo_partial_bootstrap(dir);
 	rv = raft_uv_init(&s->log.io, loop, dir, &s->transport);
 	if (rv != 0) {
-		*why = raft_strerror(rv);
+		*errmsg = raft_strerror(rv);
 		free(s);
 		return rv == RAFT_NOMEM ? ST_NOMEM : ST_IO;
 	}
 	snprintf(state_dir, sizeof state_dir, "%s/" STATE_DIR, dir);
-	st = chunk_files_open(loop, state_dir, &s->chunks, why);
+	st = chunk_files_open(loop, state_dir, &s->chunks, errmsg);
 	if (st != ST_OK) {
 		raft_uv_close(&s->log.io);
 		free(s);
@@ -331,13 +332,14 @@ enum status storage_open(struct uv_loop_s *loop, const char *dir, struct storage
 	/* Automatic recovery could discard entries that this voter has acknowledged. */
 	raft_uv_set_auto_recovery(&s->log.io, false);
 	raft_uv_set_disk_retry(&s->log.io, DISK_RETRY_MS);
-	wrap(s);
-	contexts_start(contexts_own());
+	override_backend_methods(s);
+	aio_reaper_start(aio_reaper_global());
 	*ret = s;
 	return ST_OK;
 }
 
-void storage_on_failure(struct storage *s, void (*failed_cb)(void *arg, const char *why), void *arg)
+void storage_on_failure(struct storage *s, void (*failed_cb)(void *arg, const char *errmsg),
+                        void *arg)
 {
 	s->failed_cb = failed_cb;
 	s->failed_arg = arg;
@@ -354,14 +356,14 @@ void storage_submit(struct storage *s)
 	log_writer_submit(&s->log);
 }
 
-void storage_hold(struct storage *s, bool hold)
+void storage_defer_writes(struct storage *s, bool defer)
 {
-	s->log.hold = hold;
-	if (!hold)
+	s->log.defer_writes = defer;
+	if (!defer)
 		log_writer_submit(&s->log);
 }
 
-uint64_t storage_writes(const struct storage *s, bool *ret_busy)
+uint64_t storage_write_count(const struct storage *s, bool *ret_busy)
 {
 	*ret_busy = s->log.write != NULL;
 	return s->writes;
@@ -383,7 +385,7 @@ void storage_close(struct storage *s)
 		return;
 	chunk_files_close(s->chunks);
 	raft_uv_close(&s->log.io);
-	contexts_stop(contexts_own());
+	aio_reaper_stop(aio_reaper_global());
 	log_writer_close(&s->log);
 	free(s);
 }

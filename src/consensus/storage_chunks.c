@@ -19,9 +19,9 @@
 #include "store/snapshot.h"
 
 enum {
-	DIR_BYTES = 1024,  /* directory path */
-	SUFFIX_BYTES = 32, /* temporary file suffix */
-	PATH_BYTES = DIR_BYTES + CHUNK_TEXT + SUFFIX_BYTES /* full file path */
+	DIR_BYTES = 1024,                                      /* directory path */
+	SUFFIX_BYTES = 32,                                     /* temporary file suffix */
+	PATH_BYTES = DIR_BYTES + CHUNK_NAME_MAX + SUFFIX_BYTES /* full file path */
 };
 
 /* The versions of one chunk that exist on disk. */
@@ -34,13 +34,13 @@ struct versions {
 struct chunk_files {
 	struct chunk_disk disk;
 	struct chunk_disk_ops ops;
-	bool heard; /* the callbacks in ops are registered */
+	bool has_listener; /* the callbacks in ops are registered */
 	struct uv_loop_s *loop;
-	struct versions chunks[IMAGE_CHUNKS];
+	struct versions chunks[SNAPSHOT_CHUNKS];
 	struct removal *removal; /* deletion in progress, or NULL */
 	unsigned pending;        /* jobs in worker threads */
 	uint64_t stores;         /* writes started; makes temporary names unique */
-	bool marking;            /* a commit checkpoint write is in flight */
+	bool saving_checkpoint;  /* a commit checkpoint write is in flight */
 	bool closing;            /* free this struct when the last job finishes */
 	char dir[DIR_BYTES];
 };
@@ -51,11 +51,11 @@ struct job {
 	struct chunk_files *files;
 	struct chunk_name name;
 	uint64_t tag;
-	uint64_t nth;    /* write sequence number, for the temporary name */
+	uint64_t seq;    /* write sequence number, for the temporary name */
 	uint64_t offset; /* file offset for reads */
 	uint8_t *bytes;  /* borrowed for writes, owned for reads */
 	size_t len;
-	enum status st;  /* result */
+	enum status st; /* result */
 };
 
 /* A batch of chunk files being deleted. Writes to these names fail with ST_BUSY until it
@@ -67,32 +67,33 @@ struct removal {
 	struct chunk_name names[];
 };
 
-static struct chunk_files *of(struct chunk_disk *d)
+static struct chunk_files *files_from_disk(struct chunk_disk *d)
 {
 	return CONTAINER_OF(d, struct chunk_files, disk);
 }
 
-static bool same(const struct chunk_name *a, const struct chunk_name *b)
+static bool chunk_name_equal(const struct chunk_name *a, const struct chunk_name *b)
 {
-	return a->chunk == b->chunk && a->changed == b->changed && a->checksum == b->checksum;
+	return a->chunk == b->chunk && a->modified_index == b->modified_index &&
+	       a->checksum == b->checksum;
 }
 
-static void path_of(const struct chunk_files *f, const struct chunk_name *name, const char *suffix,
-                    char ret[PATH_BYTES])
+static void chunk_path(const struct chunk_files *f, const struct chunk_name *name,
+                       const char *suffix, char ret[PATH_BYTES])
 {
-	char text[CHUNK_TEXT];
+	char text[CHUNK_NAME_MAX];
 
-	chunk_name_text(name, text);
+	chunk_name_format(name, text);
 	snprintf(ret, PATH_BYTES, "%s/%s%s", f->dir, text, suffix);
 }
 
-static enum status note(struct chunk_files *f, const struct chunk_name *name)
+static enum status index_chunk(struct chunk_files *f, const struct chunk_name *name)
 {
 	struct versions *v = &f->chunks[name->chunk];
 	unsigned i;
 
 	for (i = 0; i < v->n; i++) {
-		if (same(&v->names[i], name))
+		if (chunk_name_equal(&v->names[i], name))
 			return ST_OK;
 	}
 	if (v->n == v->cap) {
@@ -112,12 +113,12 @@ static void files_free(struct chunk_files *f)
 {
 	unsigned i;
 
-	for (i = 0; i < IMAGE_CHUNKS; i++)
+	for (i = 0; i < SNAPSHOT_CHUNKS; i++)
 		free(f->chunks[i].names);
 	free(f);
 }
 
-static void job_over(struct chunk_files *f)
+static void job_finished(struct chunk_files *f)
 {
 	f->pending--;
 	if (f->closing && f->pending == 0)
@@ -126,11 +127,11 @@ static void job_over(struct chunk_files *f)
 
 static bool files_has(struct chunk_disk *d, const struct chunk_name *name)
 {
-	const struct versions *v = &of(d)->chunks[name->chunk];
+	const struct versions *v = &files_from_disk(d)->chunks[name->chunk];
 	unsigned i;
 
 	for (i = 0; i < v->n; i++) {
-		if (same(&v->names[i], name))
+		if (chunk_name_equal(&v->names[i], name))
 			return true;
 	}
 	return false;
@@ -145,13 +146,13 @@ static void store_work(uv_work_t *work)
 	char path[PATH_BYTES];
 	char temp[PATH_BYTES];
 
-	snprintf(suffix, sizeof suffix, ".%" PRIu64 ".tmp", job->nth);
-	path_of(job->files, &job->name, "", path);
-	path_of(job->files, &job->name, suffix, temp);
-	job->st = durable_store(temp, path, 0600, job->bytes, job->len);
+	snprintf(suffix, sizeof suffix, ".%" PRIu64 ".tmp", job->seq);
+	chunk_path(job->files, &job->name, "", path);
+	chunk_path(job->files, &job->name, suffix, temp);
+	job->st = atomic_file_write_rename(temp, path, 0600, job->bytes, job->len);
 }
 
-static void store_after(uv_work_t *work, int status)
+static void store_done(uv_work_t *work, int status)
 {
 	struct job *job = CONTAINER_OF(work, struct job, work);
 	struct chunk_files *f = job->files;
@@ -159,23 +160,23 @@ static void store_after(uv_work_t *work, int status)
 	if (status != 0)
 		job->st = ST_NOMEM; /* canceled before it started */
 	if (job->st == ST_OK)
-		job->st = note(f, &job->name);
-	if (f->heard)
-		f->ops.stored(f->ops.arg, job->tag, job->st, job->bytes, job->len);
+		job->st = index_chunk(f, &job->name);
+	if (f->has_listener)
+		f->ops.on_stored(f->ops.arg, job->tag, job->st, job->bytes, job->len);
 	else
 		free(job->bytes);
 	free(job);
-	job_over(f);
+	job_finished(f);
 }
 
-static enum status queue_job(struct chunk_files *f, const struct job *like, uv_work_cb work,
+static enum status queue_job(struct chunk_files *f, const struct job *params, uv_work_cb work,
                              uv_after_work_cb after)
 {
 	struct job *job = malloc(sizeof *job);
 
 	if (job == NULL)
 		return ST_NOMEM;
-	*job = *like;
+	*job = *params;
 	job->files = f;
 	if (uv_queue_work(f->loop, &job->work, work, after) != 0) {
 		free(job);
@@ -190,7 +191,7 @@ static bool being_removed(const struct chunk_files *f, const struct chunk_name *
 	size_t i;
 
 	for (i = 0; f->removal != NULL && i < f->removal->n; i++) {
-		if (same(&f->removal->names[i], name))
+		if (chunk_name_equal(&f->removal->names[i], name))
 			return true;
 	}
 	return false;
@@ -199,38 +200,38 @@ static bool being_removed(const struct chunk_files *f, const struct chunk_name *
 static enum status files_store(struct chunk_disk *d, const struct chunk_name *name, uint8_t *bytes,
                                size_t len, uint64_t tag)
 {
-	struct chunk_files *f = of(d);
+	struct chunk_files *f = files_from_disk(d);
 	const struct job job = {
-	    .name = *name, .bytes = bytes, .len = len, .tag = tag, .nth = f->stores++};
+	    .name = *name, .bytes = bytes, .len = len, .tag = tag, .seq = f->stores++};
 
 	if (being_removed(f, name))
 		return ST_BUSY;
-	return queue_job(f, &job, store_work, store_after);
+	return queue_job(f, &job, store_work, store_done);
 }
 
 static void sync_work(uv_work_t *work)
 {
 	struct job *job = CONTAINER_OF(work, struct job, work);
 
-	job->st = durable_sync_dir(job->files->dir);
+	job->st = fsync_directory(job->files->dir);
 }
 
-static void sync_after(uv_work_t *work, int status)
+static void sync_done(uv_work_t *work, int status)
 {
 	struct job *job = CONTAINER_OF(work, struct job, work);
 	struct chunk_files *f = job->files;
 
-	if (f->heard)
-		f->ops.synced(f->ops.arg, job->tag, status == 0 ? job->st : ST_IO);
+	if (f->has_listener)
+		f->ops.on_synced(f->ops.arg, job->tag, status == 0 ? job->st : ST_IO);
 	free(job);
-	job_over(f);
+	job_finished(f);
 }
 
 static enum status files_sync(struct chunk_disk *d, uint64_t tag)
 {
 	const struct job job = {.tag = tag};
 
-	return queue_job(of(d), &job, sync_work, sync_after);
+	return queue_job(files_from_disk(d), &job, sync_work, sync_done);
 }
 
 static enum status read_all(int fd, uint8_t *bytes, size_t len, uint64_t offset)
@@ -274,28 +275,28 @@ static void read_work(uv_work_t *work)
 	char path[PATH_BYTES];
 	int fd;
 
-	path_of(job->files, &job->name, "", path);
+	chunk_path(job->files, &job->name, "", path);
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0) {
-		job->st = durable_status(errno);
+		job->st = file_errno_to_status(errno);
 		return;
 	}
 	job->st = read_file(job, fd);
 	close(fd);
 }
 
-static void read_after(uv_work_t *work, int status)
+static void read_done(uv_work_t *work, int status)
 {
 	struct job *job = CONTAINER_OF(work, struct job, work);
 	struct chunk_files *f = job->files;
 
-	if (f->heard)
-		f->ops.read(f->ops.arg, job->tag, status == 0 ? job->st : ST_NOMEM, job->bytes,
-		            job->len);
+	if (f->has_listener)
+		f->ops.on_read(f->ops.arg, job->tag, status == 0 ? job->st : ST_NOMEM, job->bytes,
+		               job->len);
 	else
 		free(job->bytes);
 	free(job);
-	job_over(f);
+	job_finished(f);
 }
 
 static enum status files_read(struct chunk_disk *d, const struct chunk_name *name, uint64_t offset,
@@ -303,43 +304,44 @@ static enum status files_read(struct chunk_disk *d, const struct chunk_name *nam
 {
 	const struct job job = {.name = *name, .offset = offset, .len = len, .tag = tag};
 
-	return queue_job(of(d), &job, read_work, read_after);
+	return queue_job(files_from_disk(d), &job, read_work, read_done);
 }
 
-static void mark_path(const struct chunk_files *f, char ret[PATH_BYTES])
+static void checkpoint_path(const struct chunk_files *f, char ret[PATH_BYTES])
 {
 	snprintf(ret, PATH_BYTES, "%s/committed", f->dir);
 }
 
-static void mark_after(void *arg)
+static void checkpoint_done(void *arg)
 {
 	struct chunk_files *f = arg;
 
-	f->marking = false;
-	job_over(f);
+	f->saving_checkpoint = false;
+	job_finished(f);
 }
 
 /* Start writing a commit checkpoint. Returns false if one is already in flight or the write cannot
  * start. */
-static bool files_mark(struct chunk_disk *d, const struct commit_mark *mark)
+static bool files_save_checkpoint(struct chunk_disk *d, const struct commit_checkpoint *checkpoint)
 {
-	struct chunk_files *f = of(d);
+	struct chunk_files *f = files_from_disk(d);
 	char path[PATH_BYTES];
 
-	mark_path(f, path);
-	if (f->marking || storage_mark_write(f->loop, path, mark, mark_after, f) != ST_OK)
+	checkpoint_path(f, path);
+	if (f->saving_checkpoint ||
+	    storage_checkpoint_write(f->loop, path, checkpoint, checkpoint_done, f) != ST_OK)
 		return false;
-	f->marking = true;
+	f->saving_checkpoint = true;
 	f->pending++;
 	return true;
 }
 
-static enum status files_marked(struct chunk_disk *d, struct commit_mark *ret)
+static enum status files_load_checkpoint(struct chunk_disk *d, struct commit_checkpoint *ret)
 {
 	char path[PATH_BYTES];
 
-	mark_path(of(d), path);
-	return storage_mark_read(path, ret);
+	checkpoint_path(files_from_disk(d), path);
+	return storage_checkpoint_read(path, ret);
 }
 
 /* Read a file directly into b. This avoids a copy, as the entire state is loaded this way at
@@ -368,10 +370,10 @@ static enum status files_load(struct chunk_disk *d, const struct chunk_name *nam
 	enum status st;
 	int fd;
 
-	path_of(of(d), name, "", path);
+	chunk_path(files_from_disk(d), name, "", path);
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
-		return durable_status(errno);
+		return file_errno_to_status(errno);
 	st = load_file(fd, b);
 	close(fd);
 	return st;
@@ -385,12 +387,12 @@ static void remove_work(uv_work_t *work)
 
 	/* Ignore errors: leftover files are found again at the next startup. */
 	for (i = 0; i < r->n; i++) {
-		path_of(r->files, &r->names[i], "", path);
+		chunk_path(r->files, &r->names[i], "", path);
 		(void)unlink(path);
 	}
 }
 
-static void remove_after(uv_work_t *work, int status)
+static void remove_done(uv_work_t *work, int status)
 {
 	struct removal *r = CONTAINER_OF(work, struct removal, work);
 	struct chunk_files *f = r->files;
@@ -398,7 +400,7 @@ static void remove_after(uv_work_t *work, int status)
 	(void)status;
 	f->removal = NULL;
 	free(r);
-	job_over(f);
+	job_finished(f);
 }
 
 static size_t count_versions(const struct chunk_files *f)
@@ -406,18 +408,19 @@ static size_t count_versions(const struct chunk_files *f)
 	size_t n = 0;
 	unsigned i;
 
-	for (i = 0; i < IMAGE_CHUNKS; i++)
+	for (i = 0; i < SNAPSHOT_CHUNKS; i++)
 		n += f->chunks[i].n;
 	return n;
 }
 
 /* Move the chunks that keep_cb rejects from the index to the deletion batch r. */
-static void pick(struct chunk_files *f, struct removal *r,
-                 bool (*keep_cb)(void *arg, const struct chunk_name *name), void *arg)
+static void collect_unreferenced(struct chunk_files *f, struct removal *r,
+                                 bool (*keep_cb)(void *arg, const struct chunk_name *name),
+                                 void *arg)
 {
 	unsigned chunk;
 
-	for (chunk = 0; chunk < IMAGE_CHUNKS; chunk++) {
+	for (chunk = 0; chunk < SNAPSHOT_CHUNKS; chunk++) {
 		struct versions *v = &f->chunks[chunk];
 		unsigned kept = 0;
 		unsigned i;
@@ -434,10 +437,10 @@ static void pick(struct chunk_files *f, struct removal *r,
 
 /* Delete the chunks that keep_cb rejects. If a deletion is already running, they are left for the
  * next call. */
-static void files_keep(struct chunk_disk *d,
-                       bool (*keep_cb)(void *arg, const struct chunk_name *name), void *arg)
+static void files_prune(struct chunk_disk *d,
+                        bool (*keep_cb)(void *arg, const struct chunk_name *name), void *arg)
 {
-	struct chunk_files *f = of(d);
+	struct chunk_files *f = files_from_disk(d);
 	struct removal *r;
 
 	if (f->removal != NULL)
@@ -447,8 +450,8 @@ static void files_keep(struct chunk_disk *d,
 		return;
 	r->files = f;
 	r->n = 0;
-	pick(f, r, keep_cb, arg);
-	if (r->n == 0 || uv_queue_work(f->loop, &r->work, remove_work, remove_after) != 0) {
+	collect_unreferenced(f, r, keep_cb, arg);
+	if (r->n == 0 || uv_queue_work(f->loop, &r->work, remove_work, remove_done) != 0) {
 		free(r);
 		return;
 	}
@@ -456,17 +459,17 @@ static void files_keep(struct chunk_disk *d,
 	f->pending++;
 }
 
-static void files_listen(struct chunk_disk *d, const struct chunk_disk_ops *ops)
+static void files_set_listener(struct chunk_disk *d, const struct chunk_disk_ops *ops)
 {
-	struct chunk_files *f = of(d);
+	struct chunk_files *f = files_from_disk(d);
 
-	f->heard = ops != NULL;
+	f->has_listener = ops != NULL;
 	if (ops != NULL)
 		f->ops = *ops;
 }
 
 /* Index the existing chunk files and delete temporary files left by a previous run. */
-static enum status scan(struct chunk_files *f)
+static enum status scan_directory(struct chunk_files *f)
 {
 	struct dirent *entry;
 	enum status st = ST_OK;
@@ -481,41 +484,41 @@ static enum status scan(struct chunk_files *f)
 		if (end != NULL && strcmp(end, ".tmp") == 0)
 			(void)unlinkat(dirfd(d), entry->d_name, 0);
 		else if (chunk_name_parse(entry->d_name, &name) == ST_OK)
-			st = note(f, &name);
+			st = index_chunk(f, &name);
 	}
 	closedir(d);
 	return st;
 }
 
 enum status chunk_files_open(struct uv_loop_s *loop, const char *dir, struct chunk_files **ret,
-                             const char **why)
+                             const char **errmsg)
 {
 	struct chunk_files *f;
 	enum status st;
 
-	*why = "the directory's name is too long";
+	*errmsg = "the directory's name is too long";
 	if (strlen(dir) >= DIR_BYTES)
 		return ST_IO;
-	*why = "out of memory";
+	*errmsg = "out of memory";
 	f = calloc(1, sizeof *f);
 	if (f == NULL)
 		return ST_NOMEM;
 	snprintf(f->dir, sizeof f->dir, "%s", dir);
 	f->loop = loop;
-	f->disk.listen = files_listen;
+	f->disk.set_listener = files_set_listener;
 	f->disk.has = files_has;
 	f->disk.store = files_store;
 	f->disk.sync = files_sync;
 	f->disk.read = files_read;
 	f->disk.load = files_load;
-	f->disk.mark = files_mark;
-	f->disk.marked = files_marked;
-	f->disk.keep = files_keep;
-	*why = "the directory of the state cannot be made";
+	f->disk.save_checkpoint = files_save_checkpoint;
+	f->disk.load_checkpoint = files_load_checkpoint;
+	f->disk.prune = files_prune;
+	*errmsg = "the directory of the state cannot be made";
 	st = mkdir(dir, 0700) == 0 || errno == EEXIST ? ST_OK : ST_IO;
 	if (st == ST_OK) {
-		*why = "the directory of the state cannot be read";
-		st = scan(f);
+		*errmsg = "the directory of the state cannot be read";
+		st = scan_directory(f);
 	}
 	if (st != ST_OK) {
 		files_free(f);
@@ -534,7 +537,7 @@ void chunk_files_close(struct chunk_files *f)
 {
 	if (f == NULL)
 		return;
-	f->heard = false;
+	f->has_listener = false;
 	f->closing = true;
 	if (f->pending == 0)
 		files_free(f);

@@ -11,7 +11,7 @@ struct chunk_files;
 /* Open the snapshot chunk directory, creating it if needed, and index its files. On failure,
  * returns ST_IO or ST_NOMEM and sets *errmsg to a static string. */
 CHECKED enum status chunk_files_open(struct uv_loop_s *loop, const char *dir,
-                                     struct chunk_files **ret, const char **why);
+                                     struct chunk_files **ret, const char **errmsg);
 
 /* Return the chunk storage interface implemented by f. It is valid until chunk_files_close(). */
 struct chunk_disk *chunk_files_disk(struct chunk_files *f);

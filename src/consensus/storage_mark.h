@@ -10,12 +10,12 @@ struct uv_loop_s;
  * old or the new version. Copies path and checkpoint. done_cb runs on the event loop whether or not
  * the write succeeded. Returns ST_NOMEM, without calling done_cb, if the write cannot be
  * started. */
-CHECKED enum status storage_mark_write(struct uv_loop_s *loop, const char *path,
-                                       const struct commit_mark *mark, void (*done_cb)(void *arg),
-                                       void *arg);
+CHECKED enum status storage_checkpoint_write(struct uv_loop_s *loop, const char *path,
+                                             const struct commit_checkpoint *checkpoint,
+                                             void (*done_cb)(void *arg), void *arg);
 
 /* Read the commit checkpoint file synchronously, at startup. Returns ST_NOT_FOUND if it is missing
  * or invalid. */
-CHECKED enum status storage_mark_read(const char *path, struct commit_mark *ret);
+CHECKED enum status storage_checkpoint_read(const char *path, struct commit_checkpoint *ret);
 
 #endif

@@ -22,39 +22,39 @@
 #include "store/store.h"
 
 enum {
-	DIR_BYTES = 1200,
+	DIR_PATH_MAX = 1200,
 	CONFIGURATION_FORMAT = 1, /* format version of libraft's configuration entries */
-	BATCH_FRAME_BYTES = 4,    /* header size of a command batch; see fsm.c */
-	STORING_MAX = 8,          /* maximum number of concurrent chunk writes */
-	READ_ID = 1,              /* placeholder Raft ID; the reader never votes */
+	BATCH_HEADER_SIZE = 4,    /* header size of a command batch; see fsm.c */
+	PENDING_WRITES_MAX = 8,   /* maximum number of concurrent chunk writes */
+	READER_RAFT_ID = 1,       /* placeholder Raft ID; the reader never votes */
 };
 
 /* A Raft log directory opened on a private event loop, without a running node. */
-struct offline {
+struct offline_storage {
 	uv_loop_t loop;
 	struct storage *storage;
 	struct raft_io *io;
-	char *why; /* caller's buffer of OFFLINE_ERRMSG_MAX bytes */
-	bool inited;
+	char *errmsg; /* caller's buffer of OFFLINE_ERRMSG_MAX bytes */
+	bool io_initialized;
 	bool closed;
-	unsigned storing; /* chunk writes in flight */
-	bool synced;      /* the sync of the chunk directory has completed */
-	enum status st;   /* first chunk write or sync error */
-	int put;          /* result of the manifest write; RAFT_BUSY while in progress */
+	unsigned pending_writes; /* chunk writes in flight */
+	bool synced;             /* the sync of the chunk directory has completed */
+	enum status st;          /* first chunk write or sync error */
+	int put_result;          /* result of the manifest write; RAFT_BUSY while in progress */
 };
 
 PRINTF(3, 4)
-static enum status refuse(const struct offline *o, enum status st, const char *fmt, ...)
+static enum status set_error(const struct offline_storage *o, enum status st, const char *fmt, ...)
 {
 	va_list args;
 
 	va_start(args, fmt);
-	(void)vsnprintf(o->why, OFFLINE_WHY_MAX, fmt, args);
+	(void)vsnprintf(o->errmsg, OFFLINE_ERRMSG_MAX, fmt, args);
 	va_end(args);
 	return st;
 }
 
-static enum status of_raft(int rv)
+static enum status status_from_raft(int rv)
 {
 	switch (rv) {
 	case 0:
@@ -69,47 +69,48 @@ static enum status of_raft(int rv)
 	}
 }
 
-static enum status offline_open(struct offline *o, const char *dir, uint64_t id, const char *name)
+static enum status offline_open(struct offline_storage *o, const char *dir, uint64_t id,
+                                const char *name)
 {
 	char address[ADDRESS_MAX];
-	const char *why = "";
+	const char *errmsg = "";
 	enum status st;
 	int rv;
 
 	if (uv_loop_init(&o->loop) != 0)
-		return refuse(o, ST_NOMEM, "out of memory");
-	st = storage_open(&o->loop, dir, &o->storage, &why);
+		return set_error(o, ST_NOMEM, "out of memory");
+	st = storage_open(&o->loop, dir, &o->storage, &errmsg);
 	if (st != ST_OK) {
 		(void)uv_loop_close(&o->loop);
-		return refuse(o, st, "%s: %s", dir, why);
+		return set_error(o, st, "%s: %s", dir, errmsg);
 	}
 	o->io = storage_io(o->storage);
-	address_of(name, id, address);
+	member_address_format(name, id, address);
 	rv = o->io->init(o->io, id, address);
-	o->inited = rv == 0;
+	o->io_initialized = rv == 0;
 	if (rv != 0)
-		return refuse(o, of_raft(rv), "%s", o->io->errmsg);
+		return set_error(o, status_from_raft(rv), "%s", o->io->errmsg);
 	return ST_OK;
 }
 
-static void closed(struct raft_io *io)
+static void on_io_closed(struct raft_io *io)
 {
-	struct offline *o = io->data;
+	struct offline_storage *o = io->data;
 
 	o->closed = true;
 }
 
-static void offline_close(struct offline *o)
+static void offline_close(struct offline_storage *o)
 {
 	struct chunk_disk *chunks;
 
 	if (o->storage == NULL)
 		return;
 	chunks = storage_chunks(o->storage);
-	chunks->listen(chunks, NULL);
-	if (o->inited) {
+	chunks->set_listener(chunks, NULL);
+	if (o->io_initialized) {
 		o->io->data = o;
-		o->io->close(o->io, closed);
+		o->io->close(o->io, on_io_closed);
 		while (!o->closed)
 			(void)uv_run(&o->loop, UV_RUN_ONCE);
 	}
@@ -120,113 +121,115 @@ static void offline_close(struct offline *o)
 
 /* --- Reading ------------------------------------------------------------------------- */
 
-static enum status load_chunks(const struct offline *o, const struct manifest *m,
-                               struct image_loader *loader)
+static enum status load_chunks(const struct offline_storage *o, const struct manifest *m,
+                               struct snapshot_loader *loader)
 {
 	struct chunk_disk *chunks = storage_chunks(o->storage);
-	struct fault fault = {ST_OK, 0, "it is missing"};
-	char text[CHUNK_TEXT];
+	struct parse_error fault = {ST_OK, 0, "it is missing"};
+	char text[CHUNK_NAME_MAX];
 	enum status st = ST_OK;
 	struct buf b;
 	unsigned i;
 
-	for (i = 0; i < IMAGE_CHUNKS && st == ST_OK; i++) {
-		const struct chunk_name name = {i, m->chunks[i].changed, m->chunks[i].checksum};
+	for (i = 0; i < SNAPSHOT_CHUNKS && st == ST_OK; i++) {
+		const struct chunk_name name = {i, m->chunks[i].modified_index,
+		                                m->chunks[i].checksum};
 
 		if (m->chunks[i].len == 0)
 			continue;
 		buf_init(&b, CHUNK_BYTES_MAX);
 		st = chunks->load(chunks, &name, &b);
 		if (st == ST_OK)
-			st = image_load_chunk(loader, i, b.base, b.len, &fault);
+			st = snapshot_load_chunk(loader, i, b.base, b.len, &fault);
 		buf_close(&b);
 		if (st == ST_OK || st == ST_NOMEM || st == ST_NO_FILES)
 			continue;
-		chunk_name_text(&name, text);
-		st = refuse(o, ST_CORRUPT, "state/%s: %s (offset %zu)", text, fault.what, fault.at);
+		chunk_name_format(&name, text);
+		st = set_error(o, ST_CORRUPT, "state/%s: %s (offset %zu)", text, fault.reason,
+		               fault.offset);
 	}
 	return st;
 }
 
-static enum status load_snapshot(const struct offline *o, const struct raft_buffer *buf,
+static enum status load_snapshot(const struct offline_storage *o, const struct raft_buffer *buf,
                                  struct store *s)
 {
 	struct manifest *m = malloc(sizeof *m);
-	struct image_loader *loader = NULL;
-	struct fault fault;
+	struct snapshot_loader *loader = NULL;
+	struct parse_error fault;
 	enum status st;
 
 	if (m == NULL)
-		return refuse(o, ST_NOMEM, "out of memory");
+		return set_error(o, ST_NOMEM, "out of memory");
 	st = manifest_decode(buf->base, buf->len, m, &fault);
 	if (st != ST_OK) {
-		st = refuse(o, ST_CORRUPT, "the snapshot's manifest: %s (offset %zu)", fault.what,
-		            fault.at);
+		st = set_error(o, ST_CORRUPT, "the snapshot's manifest: %s (offset %zu)",
+		               fault.reason, fault.offset);
 		goto out;
 	}
-	st = image_load(m, store_newest(s), &loader);
+	st = snapshot_load_begin(m, store_max_version(s), &loader);
 	if (st == ST_UNSUPPORTED)
-		st = refuse(
+		st = set_error(
 		    o, st, "the state has version %u, this release takes up to %u: use a newer one",
-		    m->state_version, store_newest(s));
+		    m->state_version, store_max_version(s));
 	if (st != ST_OK)
 		goto out;
 	st = load_chunks(o, m, loader);
 	if (st != ST_OK) {
-		image_load_abort(loader);
+		snapshot_load_abort(loader);
 		goto out;
 	}
-	st = image_load_finish(loader, s, &fault);
+	st = snapshot_load_finish(loader, s, &fault);
 	if (st != ST_OK)
-		st = refuse(o, ST_CORRUPT, "the snapshot's state: %s", fault.what);
+		st = set_error(o, ST_CORRUPT, "the snapshot's state: %s", fault.reason);
 out:
 	free(m);
 	return st;
 }
 
-static void note_server(struct offline_log *log, uint64_t id, const char *address, int role)
+static void add_member(struct offline_log_info *log, uint64_t id, const char *address, int role)
 {
 	struct offline_member *m = &log->members[log->n_members];
 	struct raft_plan plan;
 
-	address_name(address, m->name);
-	if (plan_name_read(m->name, &plan))
+	member_address_name(address, m->name);
+	if (plan_name_parse(m->name, &plan))
 		return;
 	m->id = id;
 	m->voter = role == RAFT_VOTER;
 	log->n_members++;
 }
 
-static void note_configuration(struct offline_log *log, const struct raft_configuration *conf)
+static void set_members(struct offline_log_info *log, const struct raft_configuration *conf)
 {
 	unsigned i;
 
 	log->n_members = 0;
 	for (i = 0; i < conf->n && i < MEMBERS_MAX; i++)
-		note_server(log, conf->servers[i].id, conf->servers[i].address,
-		            conf->servers[i].role);
+		add_member(log, conf->servers[i].id, conf->servers[i].address,
+		           conf->servers[i].role);
 }
 
-static bool take_little(struct cursor *c, uint64_t *ret)
+static bool read_u64_le(struct cursor *c, uint64_t *ret)
 {
 	const uint8_t *at;
 
 	if (cursor_bytes(c, 8, &at) != ST_OK)
 		return false;
-	*ret = disk_u64(at);
+	*ret = disk_get_u64(at);
 	return true;
 }
 
 /* Decode a libraft configuration entry into log->members. The entry was validated when it was
  * appended. Returns false if it is malformed. */
-static bool note_change(struct offline_log *log, const struct raft_buffer *buf)
+static bool decode_configuration(struct offline_log_info *log, const struct raft_buffer *buf)
 {
 	struct cursor c = cursor_of(buf->base, buf->len);
 	uint8_t format;
 	uint64_t n;
 
 	if (cursor_u8(&c, &format) != ST_OK || format != CONFIGURATION_FORMAT ||
-	    !take_little(&c, &n) || n > MEMBERS_MAX)
+	    !read_u64_le(&c, &n) || n > MEMBERS_MAX)
 		return false;
 	log->n_members = 0;
 	while (n-- > 0) {
@@ -235,21 +238,21 @@ static bool note_change(struct offline_log *log, const struct raft_buffer *buf)
 		uint8_t role;
 		uint64_t id;
 
-		if (!take_little(&c, &id))
+		if (!read_u64_le(&c, &id))
 			return false;
 		address = (const char *)c.at;
 		if (memchr(address, '\0', c.left) == NULL ||
 		    cursor_bytes(&c, strlen(address) + 1, &skip) != ST_OK ||
 		    cursor_u8(&c, &role) != ST_OK)
 			return false;
-		note_server(log, id, address, role);
+		add_member(log, id, address, role);
 	}
 	return true;
 }
 
-static enum status apply_batch(const struct offline *o, uint64_t index,
+static enum status apply_batch(const struct offline_storage *o, uint64_t index,
                                const struct raft_buffer *buf, struct store *s,
-                               struct offline_log *log)
+                               struct offline_log_info *log)
 {
 	struct cursor c = cursor_of(buf->base, buf->len);
 	const uint8_t *frame;
@@ -258,7 +261,7 @@ static enum status apply_batch(const struct offline *o, uint64_t index,
 	uint16_t n;
 
 	/* Skip entries that are not command batches, as a running node does. */
-	if (cursor_bytes(&c, BATCH_FRAME_BYTES, &frame) != ST_OK || frame[0] != 1)
+	if (cursor_bytes(&c, BATCH_HEADER_SIZE, &frame) != ST_OK || frame[0] != 1)
 		return ST_OK;
 	n = (uint16_t)(frame[2] << 8 | frame[3]);
 	while (n-- > 0 && st == ST_OK) {
@@ -270,19 +273,19 @@ static enum status apply_batch(const struct offline *o, uint64_t index,
 		buf_init(&result, STORE_RESULT_MAX);
 		st = store_apply(s, index, bytes, len, &result);
 		buf_close(&result);
-		log->commands++;
+		log->n_commands++;
 	}
-	if (st == ST_OK && store_beyond(s) != 0)
-		return refuse(o, ST_UNSUPPORTED,
-		              "the state has version %u, this release takes up to %u: use the "
-		              "release that wrote it, or a newer one",
-		              store_beyond(s), store_newest(s));
-	return st == ST_OK ? ST_OK : refuse(o, st, "out of memory while applying the log");
+	if (st == ST_OK && store_unsupported_version(s) != 0)
+		return set_error(o, ST_UNSUPPORTED,
+		                 "the state has version %u, this release takes up to %u: use the "
+		                 "release that wrote it, or a newer one",
+		                 store_unsupported_version(s), store_max_version(s));
+	return st == ST_OK ? ST_OK : set_error(o, st, "out of memory while applying the log");
 }
 
-static enum status apply_entries(const struct offline *o, uint64_t start,
+static enum status apply_entries(const struct offline_storage *o, uint64_t start,
                                  const struct raft_entry *entries, size_t n, struct store *s,
-                                 struct offline_log *log)
+                                 struct offline_log_info *log)
 {
 	enum status st = ST_OK;
 	size_t i;
@@ -294,9 +297,10 @@ static enum status apply_entries(const struct offline *o, uint64_t start,
 			continue;
 		if (entries[i].type == RAFT_COMMAND)
 			st = apply_batch(o, index, &entries[i].buf, s, log);
-		else if (entries[i].type == RAFT_CHANGE && !note_change(log, &entries[i].buf))
-			st = refuse(o, ST_CORRUPT, "entry %llu: an impossible configuration",
-			            (unsigned long long)index);
+		else if (entries[i].type == RAFT_CHANGE &&
+		         !decode_configuration(log, &entries[i].buf))
+			st = set_error(o, ST_CORRUPT, "entry %llu: an impossible configuration",
+			               (unsigned long long)index);
 		if (index > log->last_index)
 			log->last_index = index;
 	}
@@ -327,7 +331,8 @@ static void free_snapshot(struct raft_snapshot *snapshot)
 	raft_free(snapshot);
 }
 
-static enum status load(struct offline *o, struct store *s, struct offline_log *log)
+static enum status load_log(struct offline_storage *o, struct store *s,
+                            struct offline_log_info *log)
 {
 	struct raft_snapshot *snapshot = NULL;
 	struct raft_entry *entries = NULL;
@@ -340,12 +345,12 @@ static enum status load(struct offline *o, struct store *s, struct offline_log *
 
 	rv = o->io->load(o->io, &term, &vote, &snapshot, &start, &entries, &n);
 	if (rv != 0)
-		return refuse(o, rv == RAFT_NOMEM ? ST_NOMEM : ST_CORRUPT, "%s", o->io->errmsg);
+		return set_error(o, rv == RAFT_NOMEM ? ST_NOMEM : ST_CORRUPT, "%s", o->io->errmsg);
 	log->term = term;
 	if (snapshot != NULL) {
 		log->snapshot_index = snapshot->index;
 		log->last_index = snapshot->index;
-		note_configuration(log, &snapshot->configuration);
+		set_members(log, &snapshot->configuration);
 		st = load_snapshot(o, &snapshot->bufs[0], s);
 	}
 	if (st == ST_OK)
@@ -354,35 +359,35 @@ static enum status load(struct offline *o, struct store *s, struct offline_log *
 	if (entries != NULL)
 		free_entries(entries, n);
 	if (st == ST_OK && log->n_members == 0)
-		return refuse(o, ST_NOT_FOUND, "there is no log here, or an empty one");
+		return set_error(o, ST_NOT_FOUND, "there is no log here, or an empty one");
 	return st;
 }
 
-enum status offline_read(const char *dir, struct store *s, struct offline_log *ret,
-                         char why[OFFLINE_WHY_MAX])
+enum status offline_log_read(const char *dir, struct store *s, struct offline_log_info *ret,
+                             char errmsg[OFFLINE_ERRMSG_MAX])
 {
-	struct offline o = {.why = why};
-	struct offline_log log = {0};
-	char copy[DIR_BYTES];
+	struct offline_storage o = {.errmsg = errmsg};
+	struct offline_log_info log = {0};
+	char copy[DIR_PATH_MAX];
 	struct stat info;
 	enum status st;
 
 	if (stat(dir, &info) != 0)
-		return refuse(&o, ST_NOT_FOUND, "%s: %s", dir, strerror(errno));
+		return set_error(&o, ST_NOT_FOUND, "%s: %s", dir, strerror(errno));
 	(void)snprintf(copy, sizeof copy, "%s.look", dir);
-	st = copy_remove(copy);
+	st = log_copy_remove(copy);
 	if (st == ST_OK)
-		st = copy_make(dir, copy, why, OFFLINE_WHY_MAX);
+		st = log_copy_create(dir, copy, errmsg, OFFLINE_ERRMSG_MAX);
 	else
-		(void)snprintf(why, OFFLINE_WHY_MAX, "%s is in the way", copy);
+		(void)snprintf(errmsg, OFFLINE_ERRMSG_MAX, "%s is in the way", copy);
 	if (st == ST_OK)
-		st = offline_open(&o, copy, READ_ID, "reader@localhost");
+		st = offline_open(&o, copy, READER_RAFT_ID, "reader@localhost");
 	if (st == ST_OK)
-		st = load(&o, s, &log);
+		st = load_log(&o, s, &log);
 	offline_close(&o);
 	/* Failure to remove the copy is not an error: the next read removes it. */
-	if (copy_remove(copy) != ST_OK && st == ST_OK)
-		why[0] = '\0';
+	if (log_copy_remove(copy) != ST_OK && st == ST_OK)
+		errmsg[0] = '\0';
 	if (st == ST_OK)
 		*ret = log;
 	return st;
@@ -390,21 +395,21 @@ enum status offline_read(const char *dir, struct store *s, struct offline_log *r
 
 /* --- Writing ------------------------------------------------------------------------- */
 
-static void chunk_stored(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len)
+static void on_chunk_stored(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len)
 {
-	struct offline *o = arg;
+	struct offline_storage *o = arg;
 
 	(void)tag;
 	(void)len;
 	free(bytes);
-	o->storing--;
+	o->pending_writes--;
 	if (o->st == ST_OK)
 		o->st = st;
 }
 
-static void chunks_synced(void *arg, uint64_t tag, enum status st)
+static void on_chunks_synced(void *arg, uint64_t tag, enum status st)
 {
-	struct offline *o = arg;
+	struct offline_storage *o = arg;
 
 	(void)tag;
 	o->synced = true;
@@ -412,7 +417,7 @@ static void chunks_synced(void *arg, uint64_t tag, enum status st)
 		o->st = st;
 }
 
-static void chunk_read(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len)
+static void on_chunk_read(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len)
 {
 	(void)arg;
 	(void)tag;
@@ -422,33 +427,33 @@ static void chunk_read(void *arg, uint64_t tag, enum status st, uint8_t *bytes, 
 	assert(false); /* creating a log never reads chunks */
 }
 
-static enum status store_chunks(struct offline *o, struct image *im)
+static enum status store_chunks(struct offline_storage *o, struct store_snapshot *snap)
 {
-	const struct chunk_disk_ops ops = {o, chunk_stored, chunks_synced, chunk_read};
+	const struct chunk_disk_ops ops = {o, on_chunk_stored, on_chunks_synced, on_chunk_read};
 	struct chunk_disk *chunks = storage_chunks(o->storage);
 	enum status st = ST_OK;
 	unsigned chunk;
 	struct buf b;
 
-	chunks->listen(chunks, &ops);
+	chunks->set_listener(chunks, &ops);
 	while (st == ST_OK && o->st == ST_OK) {
 		struct chunk_name name;
 
 		buf_init(&b, CHUNK_BYTES_MAX);
-		st = image_next(im, &b, &chunk);
+		st = snapshot_next_chunk(snap, &b, &chunk);
 		if (st == ST_OK) {
-			const struct chunk_info *info = &image_manifest(im)->chunks[chunk];
+			const struct chunk_info *info = &snapshot_manifest(snap)->chunks[chunk];
 
-			name = (struct chunk_name){chunk, info->changed, info->checksum};
+			name = (struct chunk_name){chunk, info->modified_index, info->checksum};
 			st = chunks->store(chunks, &name, b.base, b.len, chunk);
-			o->storing += st == ST_OK;
+			o->pending_writes += st == ST_OK;
 		}
 		if (st != ST_OK)
 			buf_close(&b);
-		while (o->storing >= STORING_MAX)
+		while (o->pending_writes >= PENDING_WRITES_MAX)
 			(void)uv_run(&o->loop, UV_RUN_ONCE);
 	}
-	while (o->storing > 0)
+	while (o->pending_writes > 0)
 		(void)uv_run(&o->loop, UV_RUN_ONCE);
 	if (st == ST_NOT_FOUND && o->st == ST_OK)
 		st = chunks->sync(chunks, 0);
@@ -456,21 +461,21 @@ static enum status store_chunks(struct offline *o, struct image *im)
 		(void)uv_run(&o->loop, UV_RUN_ONCE);
 	st = o->st != ST_OK ? o->st : st;
 	return st == ST_OK ? ST_OK
-	                   : refuse(o, st, "the state cannot be written: %s", status_text(st));
+	                   : set_error(o, st, "the state cannot be written: %s", status_text(st));
 }
 
-static void manifest_put(struct raft_io_snapshot_put *request, int status)
+static void on_manifest_written(struct raft_io_snapshot_put *request, int status)
 {
-	struct offline *o = request->data;
+	struct offline_storage *o = request->data;
 
-	o->put = status;
+	o->put_result = status;
 }
 
-static enum status put_manifest(struct offline *o, const struct manifest *m,
-                                const struct offline_start *start)
+static enum status write_manifest(struct offline_storage *o, const struct manifest *m,
+                                  const struct offline_log_params *params)
 {
 	struct raft_snapshot snapshot = {
-	    .index = start->index, .term = start->term, .configuration_index = start->index};
+	    .index = params->index, .term = params->term, .configuration_index = params->index};
 	struct raft_io_snapshot_put request = {.data = o};
 	char address[ADDRESS_MAX];
 	struct raft_buffer buf;
@@ -480,8 +485,8 @@ static enum status put_manifest(struct offline *o, const struct manifest *m,
 
 	buf_init(&b, MANIFEST_MAX);
 	raft_configuration_init(&snapshot.configuration);
-	address_of(start->name, start->raft_id, address);
-	rv = raft_configuration_add(&snapshot.configuration, start->raft_id, address, RAFT_VOTER);
+	member_address_format(params->name, params->raft_id, address);
+	rv = raft_configuration_add(&snapshot.configuration, params->raft_id, address, RAFT_VOTER);
 	manifest_encode(m, &b);
 	st = rv == 0 ? buf_status(&b) : ST_NOMEM;
 	if (st != ST_OK)
@@ -490,19 +495,19 @@ static enum status put_manifest(struct offline *o, const struct manifest *m,
 	buf.len = b.len;
 	snapshot.bufs = &buf;
 	snapshot.n_bufs = 1;
-	o->put = RAFT_BUSY;
-	rv = o->io->snapshot_put(o->io, 0, &request, &snapshot, manifest_put);
-	while (rv == 0 && o->put == RAFT_BUSY)
+	o->put_result = RAFT_BUSY;
+	rv = o->io->snapshot_put(o->io, 0, &request, &snapshot, on_manifest_written);
+	while (rv == 0 && o->put_result == RAFT_BUSY)
 		(void)uv_run(&o->loop, UV_RUN_ONCE);
-	if (rv != 0 || o->put != 0)
-		st = refuse(o, ST_IO, "the manifest cannot be written: %s", o->io->errmsg);
+	if (rv != 0 || o->put_result != 0)
+		st = set_error(o, ST_IO, "the manifest cannot be written: %s", o->io->errmsg);
 out:
 	raft_configuration_close(&snapshot.configuration);
 	buf_close(&b);
 	return st;
 }
 
-static enum status begin_log(struct offline *o, const struct offline_start *start)
+static enum status init_log(struct offline_storage *o, const struct offline_log_params *params)
 {
 	struct raft_snapshot *snapshot = NULL;
 	struct raft_entry *entries = NULL;
@@ -515,32 +520,33 @@ static enum status begin_log(struct offline *o, const struct offline_start *star
 	rv = o->io->load(o->io, &term, &vote, &snapshot, &first, &entries, &n);
 	assert(rv != 0 || (snapshot == NULL && n == 0)); /* the directory is new */
 	if (rv == 0)
-		rv = o->io->set_term(o->io, start->term);
-	return rv == 0 ? ST_OK : refuse(o, of_raft(rv), "%s", o->io->errmsg);
+		rv = o->io->set_term(o->io, params->term);
+	return rv == 0 ? ST_OK : set_error(o, status_from_raft(rv), "%s", o->io->errmsg);
 }
 
-enum status offline_write(const char *dir, struct store *s, const struct offline_start *start,
-                          char why[OFFLINE_WHY_MAX])
+enum status offline_log_create(const char *dir, struct store *s,
+                               const struct offline_log_params *params,
+                               char errmsg[OFFLINE_ERRMSG_MAX])
 {
-	struct offline o = {.why = why};
-	struct image *im = NULL;
+	struct offline_storage o = {.errmsg = errmsg};
+	struct store_snapshot *snap = NULL;
 	enum status st;
 
-	assert(start->raft_id != 0 && start->term > 0 && start->index > store_index(s));
+	assert(params->raft_id != 0 && params->term > 0 && params->index > store_index(s));
 	if (mkdir(dir, 0750) != 0)
-		return refuse(&o, errno == EEXIST ? ST_EXISTS : ST_IO, "%s: %s", dir,
-		              strerror(errno));
-	st = offline_open(&o, dir, start->raft_id, start->name);
+		return set_error(&o, errno == EEXIST ? ST_EXISTS : ST_IO, "%s: %s", dir,
+		                 strerror(errno));
+	st = offline_open(&o, dir, params->raft_id, params->name);
 	if (st == ST_OK)
-		st = begin_log(&o, start);
-	if (st == ST_OK && image_begin(s, &im) != ST_OK)
-		st = refuse(&o, ST_NOMEM, "out of memory");
+		st = init_log(&o, params);
+	if (st == ST_OK && snapshot_begin(s, &snap) != ST_OK)
+		st = set_error(&o, ST_NOMEM, "out of memory");
 	if (st == ST_OK)
-		st = store_chunks(&o, im);
+		st = store_chunks(&o, snap);
 	if (st == ST_OK)
-		st = put_manifest(&o, image_manifest(im), start);
-	if (im != NULL)
-		image_end(im);
+		st = write_manifest(&o, snapshot_manifest(snap), params);
+	if (snap != NULL)
+		snapshot_end(snap);
 	offline_close(&o);
 	return st;
 }

@@ -17,7 +17,7 @@
 
 struct store;
 
-enum { OFFLINE_WHY_MAX = 1600 }; /* error buffer size; fits a path and one sentence */
+enum { OFFLINE_ERRMSG_MAX = 1600 }; /* error buffer size; fits a path and one sentence */
 
 /* A member of the Raft configuration found by offline_log_read(). */
 struct offline_member {
@@ -27,11 +27,11 @@ struct offline_member {
 };
 
 /* Summary of a Raft log directory, returned by offline_log_read(). */
-struct offline_log {
+struct offline_log_info {
 	uint64_t term;           /* latest persisted term */
 	uint64_t snapshot_index; /* last index in the snapshot (committed); 0 if none */
 	uint64_t last_index;     /* index of the last log entry */
-	uint64_t commands;       /* commands in the entries after the snapshot */
+	uint64_t n_commands;     /* commands in the entries after the snapshot */
 	size_t n_members;        /* members in the latest configuration */
 	struct offline_member members[MEMBERS_MAX];
 };
@@ -41,11 +41,11 @@ struct offline_log {
  *
  * Returns ST_NOT_FOUND if there is no log, or ST_CORRUPT with the file, offset and failed check in
  * errmsg. */
-CHECKED enum status offline_read(const char *dir, struct store *s, struct offline_log *ret,
-                                 char why[OFFLINE_WHY_MAX]);
+CHECKED enum status offline_log_read(const char *dir, struct store *s, struct offline_log_info *ret,
+                                     char errmsg[OFFLINE_ERRMSG_MAX]);
 
 /* Initial state of the single-voter Raft log that offline_log_create() writes. */
-struct offline_start {
+struct offline_log_params {
 	uint64_t raft_id; /* Raft server ID of the only voter */
 	const char *name; /* node name of that voter */
 	uint64_t term;    /* initial term */
@@ -54,8 +54,9 @@ struct offline_start {
 
 /* Create dir and write a new Raft log to it, with a snapshot of store s and a single-voter
  * configuration. The log is durable once ST_OK is returned. On failure, errmsg gives the reason,
- * and the caller must remove the incomplete directory with copy_remove(). */
-CHECKED enum status offline_write(const char *dir, struct store *s,
-                                  const struct offline_start *start, char why[OFFLINE_WHY_MAX]);
+ * and the caller must remove the incomplete directory with log_copy_remove(). */
+CHECKED enum status offline_log_create(const char *dir, struct store *s,
+                                       const struct offline_log_params *params,
+                                       char errmsg[OFFLINE_ERRMSG_MAX]);
 
 #endif

@@ -19,14 +19,14 @@
 
 #include "consensus/internal.h"
 
-static unsigned *timeout_of(struct raft *r)
+static unsigned *randomized_timeout_field(struct raft *r)
 {
 	return r->state == RAFT_CANDIDATE ? &r->candidate_state.randomized_election_timeout
 	                                  : &r->follower_state.randomized_election_timeout;
 }
 
 /* Return the number of voters, excluding leader, whose ID is lower than this node's. */
-static unsigned rank_of(const struct consensus *c, raft_id leader)
+static unsigned voter_rank(const struct consensus *c, raft_id leader)
 {
 	const struct raft_configuration *conf = &c->raft.configuration;
 	unsigned rank = 0;
@@ -41,19 +41,21 @@ static unsigned rank_of(const struct consensus *c, raft_id leader)
 	return rank;
 }
 
-static unsigned chance(struct consensus *c, unsigned max)
+static unsigned random_jitter(struct consensus *c, unsigned max)
 {
 	return (unsigned)prng_range(&c->prng, 0, max);
 }
 
 /* Return an election timeout in milliseconds: base, plus a fraction of spread proportional to this
  * node's rank, plus jitter. Capped at the longest time a follower may promise not to vote. */
-static unsigned ranked(struct consensus *c, unsigned base, unsigned spread, raft_id leader)
+static unsigned ranked_timeout_ms(struct consensus *c, unsigned base, unsigned spread,
+                                  raft_id leader)
 {
-	size_t voters = voters_of(&c->raft.configuration);
+	size_t voters = configuration_voter_count(&c->raft.configuration);
 	unsigned n = voters == 0 ? 1 : (unsigned)voters;
 	unsigned max = 2 * c->raft.election_timeout;
-	unsigned ms = base + rank_of(c, leader) * spread / n + chance(c, spread / (2 * n));
+	unsigned ms =
+	    base + voter_rank(c, leader) * spread / n + random_jitter(c, spread / (2 * n));
 
 	if (max > c->config.election_max_ms)
 		max = c->config.election_max_ms;
@@ -62,43 +64,45 @@ static unsigned ranked(struct consensus *c, unsigned base, unsigned spread, raft
 
 /* Return true if this node is a follower and the leader of the current term is known to have
  * exited. */
-static bool is_orphan(const struct consensus *c)
+static bool leader_is_dead(const struct consensus *c)
 {
-	return c->raft.state == RAFT_FOLLOWER && c->orphan_term == c->raft.current_term &&
-	       c->orphan_term != 0;
+	return c->raft.state == RAFT_FOLLOWER && c->dead_leader_term == c->raft.current_term &&
+	       c->dead_leader_term != 0;
 }
 
 /* Return the election timeout to use after the leader has exited, relative to the start of the
  * election timer. The first-ranked voter campaigns immediately, and each later one allows its
  * predecessor enough time to win. libraft restarts the timer while entries are being persisted; the
  * attempt is then repeated shortly afterward. */
-static unsigned succession(struct consensus *c)
+static unsigned failover_timeout_ms(struct consensus *c)
 {
-	const int64_t waited_ms = inside_now_ms(c) - (int64_t)c->raft.election_timer_start;
-	const unsigned step = c->raft.election_timeout / SUCCESSION_SHARE;
+	const int64_t waited_ms = consensus_now_ms(c) - (int64_t)c->raft.election_timer_start;
+	const unsigned step = c->raft.election_timeout / ELECTION_STAGGER_DIVISOR;
 
-	return (unsigned)(waited_ms > 0 ? waited_ms : 0) + 1 + rank_of(c, c->orphan_leader) * step;
+	return (unsigned)(waited_ms > 0 ? waited_ms : 0) + 1 +
+	       voter_rank(c, c->dead_leader_id) * step;
 }
 
-static unsigned draw(struct consensus *c)
+static unsigned choose_timeout_ms(struct consensus *c)
 {
 	unsigned election = c->raft.election_timeout;
 	unsigned retry = election / 12;
 
-	if (is_orphan(c))
-		return succession(c);
+	if (leader_is_dead(c))
+		return failover_timeout_ms(c);
 	if (c->raft.state == RAFT_FOLLOWER && c->raft.follower_state.current_leader.id != 0)
-		return ranked(c, election, election, c->raft.follower_state.current_leader.id);
+		return ranked_timeout_ms(c, election, election,
+		                         c->raft.follower_state.current_leader.id);
 	if (c->raft.state == RAFT_FOLLOWER)
-		return ranked(c, election / 2, election / 2, 0);
+		return ranked_timeout_ms(c, election / 2, election / 2, 0);
 	if (!c->raft.candidate_state.in_pre_vote)
-		return ranked(c, election / 4, election / 2, 0);
+		return ranked_timeout_ms(c, election / 4, election / 2, 0);
 	if (retry < PRE_VOTE_RETRY_MIN_MS)
 		retry = PRE_VOTE_RETRY_MIN_MS;
-	return retry + chance(c, retry);
+	return retry + random_jitter(c, retry);
 }
 
-void timer_after(struct consensus *c)
+void election_timer_update(struct consensus *c)
 {
 	struct raft *r = &c->raft;
 	int64_t start_ms = (int64_t)r->election_timer_start;
@@ -107,57 +111,58 @@ void timer_after(struct consensus *c)
 	unsigned ms;
 
 	if (r->state != RAFT_FOLLOWER && r->state != RAFT_CANDIDATE) {
-		c->promised_ms = 0;
+		c->promise_end_ms = 0;
 		c->leader_id = 0;
-		c->roll_ms = 0;
+		c->chosen_timeout_ms = 0;
 		return;
 	}
-	timeout = timeout_of(r);
+	timeout = randomized_timeout_field(r);
 	if (r->state == RAFT_FOLLOWER)
 		leader = r->follower_state.current_leader.id;
 	/* Recompute the timeout if libraft picked a new one, or if the leader changed or exited. */
-	if (*timeout != c->roll_ms || leader != c->leader_id || is_orphan(c) != c->roll_orphan) {
-		ms = draw(c);
-		if (leader != 0 && start_ms + ms < c->promised_ms)
-			ms = (unsigned)(c->promised_ms - start_ms);
+	if (*timeout != c->chosen_timeout_ms || leader != c->leader_id ||
+	    leader_is_dead(c) != c->failover_timeout) {
+		ms = choose_timeout_ms(c);
+		if (leader != 0 && start_ms + ms < c->promise_end_ms)
+			ms = (unsigned)(c->promise_end_ms - start_ms);
 		*timeout = ms;
-		c->roll_ms = ms;
+		c->chosen_timeout_ms = ms;
 		c->leader_id = leader;
-		c->roll_orphan = is_orphan(c);
+		c->failover_timeout = leader_is_dead(c);
 	}
-	c->promised_ms = leader != 0 ? start_ms + *timeout : 0;
+	c->promise_end_ms = leader != 0 ? start_ms + *timeout : 0;
 }
 
-void timer_before_tick(struct consensus *c)
+void election_timer_before_tick(struct consensus *c)
 {
 	struct raft *r = &c->raft;
 
 	if (r->state != RAFT_CANDIDATE || r->candidate_state.in_pre_vote ||
-	    inside_now_ms(c) < (int64_t)raft_timeout(r))
+	    consensus_now_ms(c) < (int64_t)raft_timeout(r))
 		return;
 	r->candidate_state.in_pre_vote = true;
 	r->candidate_state.disrupt_leader = false;
 }
 
-void consensus_leader_dead(struct consensus *c, uint64_t leader_id, uint64_t term)
+void consensus_on_leader_dead(struct consensus *c, uint64_t leader_id, uint64_t term)
 {
 	struct raft *r = &c->raft;
 
 	assert(c->depth == 0);
 	if (!c->started || c->closing || c->failed || r->state != RAFT_FOLLOWER ||
-	    r->current_term != term || leader_of(c) != leader_id)
+	    r->current_term != term || consensus_leader_id(c) != leader_id)
 		return;
-	inside_enter(c);
-	c->orphan_term = term;
-	c->orphan_leader = leader_id;
+	libraft_enter(c);
+	c->dead_leader_term = term;
+	c->dead_leader_id = leader_id;
 	/* Clear the leader: libraft rejects vote requests while it has one. */
 	raft_free(r->follower_state.current_leader.address);
 	r->follower_state.current_leader.address = NULL;
 	r->follower_state.current_leader.id = 0;
-	inside_leave(c);
+	libraft_leave(c);
 }
 
-void consensus_set_election(struct consensus *c, unsigned election_ms)
+void consensus_set_election_timeout(struct consensus *c, unsigned election_ms)
 {
 	unsigned max = c->config.election_max_ms / 2;
 
@@ -171,24 +176,24 @@ void consensus_set_election(struct consensus *c, unsigned election_ms)
 		election_ms++;
 	if (!c->started || c->closing || election_ms == c->raft.election_timeout)
 		return;
-	inside_enter(c);
+	libraft_enter(c);
 	raft_set_election_timeout(&c->raft, election_ms);
-	inside_leave(c);
+	libraft_leave(c);
 }
 
 int64_t consensus_deadline_us(const struct consensus *c)
 {
-	const int64_t batch_us = batch_due_us(c);
+	const int64_t batch_us = batch_deadline_us(c);
 	int64_t due_us;
 	int64_t due_ms;
 
 	if (!c->started || c->closing || c->failed)
 		return INT64_MAX;
-	due_ms = snapshotter_due_ms(c);
-	if (fetch_due_ms(c) < due_ms)
-		due_ms = fetch_due_ms(c);
-	if (runs_due_ms(c) < due_ms)
-		due_ms = runs_due_ms(c);
+	due_ms = snapshotter_deadline_ms(c);
+	if (fetch_deadline_ms(c) < due_ms)
+		due_ms = fetch_deadline_ms(c);
+	if (send_window_deadline_ms(c) < due_ms)
+		due_ms = send_window_deadline_ms(c);
 	if (due_ms <= c->last_ms)
 		return 0;
 	if ((int64_t)raft_timeout(&c->raft) < due_ms)
@@ -207,12 +212,12 @@ void consensus_tick(struct consensus *c)
 	consensus_flush(c);
 	snapshotter_step(c);
 	fetch_step(c);
-	runs_pump(c);
+	send_window_flush_all(c);
 	c->last_tick_us = c->ops.now_us(c->ops.arg);
-	if (inside_now_ms(c) < (int64_t)raft_timeout(&c->raft))
+	if (consensus_now_ms(c) < (int64_t)raft_timeout(&c->raft))
 		return;
-	inside_enter(c);
-	timer_before_tick(c);
+	libraft_enter(c);
+	election_timer_before_tick(c);
 	c->tick_cb(&c->io);
-	inside_leave(c);
+	libraft_leave(c);
 }

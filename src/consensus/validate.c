@@ -23,7 +23,7 @@
  *  configuration.c             buffers long enough, IDs nonzero      wire_config_is_valid()
  *  progress.c                  rejected index > match index          check_append_result()
  *  progress.c                  last index < rejected index           corrected by libraft
- *  legacy.c                    applied <= committed                  repair_commit()
+ *  legacy.c                    applied <= committed                  clamp_leader_commit()
  *  legacy.c                    no install while taking a snapshot    check_snapshot()
  *  uv_append.c                 entry sizes are multiples of 8        check_entry()
  *
@@ -34,23 +34,23 @@
  *  - A second snapshot received during an install is leaked. See check_snapshot().
  *  - Unsolicited vote results increase the term. See check_vote_result().
  *  - Replies to the leader of an older term acknowledge an uninitialized index. See
- *    late_answer() in outbox.c. */
+ *    sanitize_stale_term_reply() in outbox.c. */
 #include <assert.h>
 #include <string.h>
 
 #include "consensus/internal.h"
 
-static enum status refuse(struct consensus *c, raft_id from, const char *why)
+static enum status reject_message(struct consensus *c, raft_id from, const char *reason)
 {
-	inside_trace(c, 2, "message from %llu refused: %s", from, why);
+	consensus_trace(c, 2, "message from %llu refused: %s", from, reason);
 	return ST_INVALID;
 }
 
 /* Return true if the sender claims to lead the current term, which already has a different leader.
  * Raft elects at most one leader per term, so the sender is faulty or has lost its disk. */
-static bool second_leader(const struct consensus *c, raft_id from, raft_term term)
+static bool is_second_leader(const struct consensus *c, raft_id from, raft_term term)
 {
-	raft_id leader = leader_of(c);
+	raft_id leader = consensus_leader_id(c);
 
 	return term == c->raft.current_term && leader != 0 && leader != from;
 }
@@ -63,23 +63,23 @@ static const char *check_entry(const struct wire_entry *e)
 		return "an entry of unknown type";
 	if (e->len == 0 || e->len % 8 != 0)
 		return "an entry of odd size";
-	if (e->type == RAFT_CHANGE && !wire_configuration_ok(e->bytes, e->len))
+	if (e->type == RAFT_CHANGE && !wire_config_is_valid(e->bytes, e->len))
 		return "an impossible configuration";
 	return NULL;
 }
 
-static const char *check_entries(const struct wire *w)
+static const char *check_entries(const struct wire_raft_message *w)
 {
 	const struct raft_append_entries *m = &w->message.append_entries;
-	struct wire_walk walk = wire_walk(w);
+	struct wire_entry_iter iter = wire_iter_begin(w);
 	raft_term term = m->prev_log_term;
 	struct wire_entry e;
 
-	while (wire_next(&walk, &e)) {
-		const char *why = check_entry(&e);
+	while (wire_iter_next(&iter, &e)) {
+		const char *reason = check_entry(&e);
 
-		if (why != NULL)
-			return why;
+		if (reason != NULL)
+			return reason;
 		if (e.term < term || e.term > m->term)
 			return "entries out of order";
 		term = e.term;
@@ -89,10 +89,10 @@ static const char *check_entries(const struct wire *w)
 
 /* Return true if an AppendEntries message conflicts with a locally committed entry. A correct
  * leader never sends such a message. */
-static bool conflicts(const struct consensus *c, const struct wire *w)
+static bool conflicts_with_committed(const struct consensus *c, const struct wire_raft_message *w)
 {
 	const struct raft_append_entries *m = &w->message.append_entries;
-	struct wire_walk walk = wire_walk(w);
+	struct wire_entry_iter iter = wire_iter_begin(w);
 	raft_index index = m->prev_log_index;
 	raft_term local;
 	struct wire_entry e;
@@ -100,7 +100,7 @@ static bool conflicts(const struct consensus *c, const struct wire *w)
 	local = index == 0 ? 0 : trail_term(&c->raft.trail, index);
 	if (index <= c->raft.commit_index && local != 0 && local != m->prev_log_term)
 		return true;
-	while (wire_next(&walk, &e) && ++index <= c->raft.commit_index) {
+	while (wire_iter_next(&iter, &e) && ++index <= c->raft.commit_index) {
 		local = trail_term(&c->raft.trail, index);
 		if (local != 0 && local != e.term)
 			return true;
@@ -110,81 +110,83 @@ static bool conflicts(const struct consensus *c, const struct wire *w)
 
 /* Drop the entries of an AppendEntries message that the local snapshot already covers. They are
  * committed and compacted, and libraft would mistake them for new entries. */
-static void trim_known(struct consensus *c, struct wire *w)
+static void trim_compacted_entries(struct consensus *c, struct wire_raft_message *w)
 {
 	struct raft_append_entries *m = &w->message.append_entries;
 	const struct raft_trail *t = &c->raft.trail;
-	struct wire_walk walk = wire_walk(w);
+	struct wire_entry_iter iter = wire_iter_begin(w);
 	struct wire_entry e;
 	raft_index index = m->prev_log_index;
 
 	if (t->snapshot.index == 0 || index >= t->snapshot.index || index > t->offset ||
 	    (index > 0 && trail_term(t, index) != 0) || (index == 0 && t->offset == 0))
 		return;
-	while (index < t->snapshot.index && wire_next(&walk, &e))
+	while (index < t->snapshot.index && wire_iter_next(&iter, &e))
 		index++;
-	w->heads += (size_t)walk.at * WIRE_ENTRY_HEAD;
-	w->payload += walk.offset;
-	w->n -= walk.at;
+	w->entry_headers += (size_t)iter.pos * WIRE_ENTRY_HEADER_SIZE;
+	w->payload += iter.offset;
+	w->n -= iter.pos;
 	m->prev_log_index = t->snapshot.index;
 	m->prev_log_term = t->snapshot.term;
 }
 
-static enum status check_append(struct consensus *c, raft_id from, struct wire *w)
+static enum status check_append(struct consensus *c, raft_id from, struct wire_raft_message *w)
 {
 	struct raft_append_entries *m = &w->message.append_entries;
-	const char *why;
+	const char *reason;
 
 	if (m->term == 0)
-		return refuse(c, from, "term 0");
+		return reject_message(c, from, "term 0");
 	if ((m->prev_log_index == 0) != (m->prev_log_term == 0))
-		return refuse(c, from, "previous index and term do not go together");
+		return reject_message(c, from, "previous index and term do not go together");
 	if (m->prev_log_term > m->term)
-		return refuse(c, from, "previous term beyond the present one");
+		return reject_message(c, from, "previous term beyond the present one");
 	if (m->prev_log_index > INDEX_MAX)
-		return refuse(c, from, "index beyond any log");
-	if (second_leader(c, from, m->term))
-		return refuse(c, from, "a second leader in our term");
-	why = check_entries(w);
-	if (why != NULL)
-		return refuse(c, from, why);
+		return reject_message(c, from, "index beyond any log");
+	if (is_second_leader(c, from, m->term))
+		return reject_message(c, from, "a second leader in our term");
+	reason = check_entries(w);
+	if (reason != NULL)
+		return reject_message(c, from, reason);
 	if (m->term < c->raft.current_term)
 		return ST_OK; /* libraft tells the sender that its term is stale */
-	if (conflicts(c, w))
-		return refuse(c, from, "conflict with a committed entry");
-	trim_known(c, w);
+	if (conflicts_with_committed(c, w))
+		return reject_message(c, from, "conflict with a committed entry");
+	trim_compacted_entries(c, w);
 	return ST_OK;
 }
 
-static enum status check_append_result(struct consensus *c, raft_id from, struct wire *w)
+static enum status check_append_result(struct consensus *c, raft_id from,
+                                       struct wire_raft_message *w)
 {
 	struct raft_append_entries_result *m = &w->message.append_entries_result;
-	struct peer *peer = peer_of(c, from);
+	struct peer *peer = consensus_get_peer(c, from);
 	raft_index match = 0;
 
 	if (m->term == 0)
-		return refuse(c, from, "term 0");
-	if (server_of(&c->raft.configuration, from) == NULL)
-		return refuse(c, from, "result from outside of the configuration");
+		return reject_message(c, from, "term 0");
+	if (configuration_find(&c->raft.configuration, from) == NULL)
+		return reject_message(c, from, "result from outside of the configuration");
 	if (peer != NULL) {
 		peer->features = m->features;
 		peer->capacity = m->capacity;
 	}
 	if (c->raft.state != RAFT_LEADER || m->term != c->raft.current_term)
 		return ST_OK;
-	if (m->rejected == 0 && m->last_log_index > trail_last(&c->raft.trail))
-		return refuse(c, from, "acknowledges entries that do not exist");
+	if (m->rejected == 0 && m->last_log_index > trail_last_index(&c->raft.trail))
+		return reject_message(c, from, "acknowledges entries that do not exist");
 	if (m->rejected == 0 || raft_match_index(&c->raft, from, &match) != 0)
 		return ST_OK;
 	/* A rejection that is cleared below is still delivered, as proof that the follower is
 	 * alive. */
 	if (m->rejected <= match) {
-		inside_trace(c, 1, "member %llu rejects entry %llu after it stored %llu", from,
-		             m->rejected, match);
+		consensus_trace(c, 1, "member %llu rejects entry %llu after it stored %llu", from,
+		                m->rejected, match);
 		m->rejected = 0;
 		m->last_log_index = 0;
-	} else if (peer != NULL && peer->snapshot != 0 && m->rejected == peer->snapshot &&
-	           inside_now_ms(c) - peer->snapshot_ms < SNAPSHOT_RESEND_MS) {
+	} else if (peer != NULL && peer->snapshot_index != 0 &&
+	           m->rejected == peer->snapshot_index &&
+	           consensus_now_ms(c) - peer->snapshot_ms < SNAPSHOT_RESEND_MS) {
 		m->rejected = 0;
 		m->last_log_index = 0;
 	} else if (m->last_log_index < match) {
@@ -193,46 +195,46 @@ static enum status check_append_result(struct consensus *c, raft_id from, struct
 	return ST_OK;
 }
 
-static enum status check_vote(struct consensus *c, raft_id from, struct wire *w)
+static enum status check_vote(struct consensus *c, raft_id from, struct wire_raft_message *w)
 {
 	struct raft_request_vote *m = &w->message.request_vote;
 
 	if (m->term == 0)
-		return refuse(c, from, "term 0");
+		return reject_message(c, from, "term 0");
 	if (m->candidate_id != from)
-		return refuse(c, from, "asks for votes in another's name");
+		return reject_message(c, from, "asks for votes in another's name");
 	if (m->last_log_term > m->term || (m->last_log_index == 0) != (m->last_log_term == 0))
-		return refuse(c, from, "impossible log");
-	if (c->ops.votes_muted(c->ops.arg))
+		return reject_message(c, from, "impossible log");
+	if (c->ops.voting_suppressed(c->ops.arg))
 		return ST_INVALID;
 	/* libraft keeps setting disrupt_leader in later terms. Honor it only in the term after the
 	 * one in which our leader announced a transfer to this candidate. */
-	if (m->disrupt_leader &&
-	    (m->pre_vote || c->grant.candidate != from || c->grant.term + 1 != m->term))
+	if (m->disrupt_leader && (m->pre_vote || c->transfer_grant.candidate != from ||
+	                          c->transfer_grant.term + 1 != m->term))
 		m->disrupt_leader = false;
 	return ST_OK;
 }
 
-static enum status check_vote_result(struct consensus *c, raft_id from, struct wire *w)
+static enum status check_vote_result(struct consensus *c, raft_id from, struct wire_raft_message *w)
 {
 	struct raft_request_vote_result *m = &w->message.request_vote_result;
 	bool pre_vote;
 
 	if (m->term == 0)
-		return refuse(c, from, "term 0");
-	if (server_of(&c->raft.configuration, from) == NULL)
-		return refuse(c, from, "vote from outside of the configuration");
+		return reject_message(c, from, "term 0");
+	if (configuration_find(&c->raft.configuration, from) == NULL)
+		return reject_message(c, from, "vote from outside of the configuration");
 	if (c->raft.state != RAFT_CANDIDATE)
 		return ST_INVALID; /* late result: the election has ended */
 	pre_vote = c->raft.candidate_state.in_pre_vote;
 	if (m->vote_granted && m->term > c->raft.current_term + (pre_vote ? 1 : 0))
-		return refuse(c, from, "a vote for a term that nobody asked about");
+		return reject_message(c, from, "a vote for a term that nobody asked about");
 	return ST_OK;
 }
 
 /* Return false if a received snapshot ends at a locally committed log entry but has a different
  * term than that entry. */
-static bool snapshot_fits(const struct consensus *c, const struct raft_install_snapshot *m)
+static bool snapshot_matches_log(const struct consensus *c, const struct raft_install_snapshot *m)
 {
 	const struct raft_trail *t = &c->raft.trail;
 
@@ -241,21 +243,22 @@ static bool snapshot_fits(const struct consensus *c, const struct raft_install_s
 	return trail_term(t, m->last_index) == m->last_term;
 }
 
-static enum status check_snapshot(struct consensus *c, raft_id from, struct wire *w)
+static enum status check_snapshot(struct consensus *c, raft_id from, struct wire_raft_message *w)
 {
 	const struct raft_install_snapshot *m = &w->message.install_snapshot;
-	struct fault fault;
+	struct parse_error fault;
 	uint64_t index;
 
 	if (m->term == 0 || m->last_index == 0 || m->last_term == 0 || m->last_term > m->term ||
 	    m->last_index > INDEX_MAX)
-		return refuse(c, from, "impossible snapshot");
-	if (m->conf_index == 0 || m->conf_index > m->last_index || !wire_servers_ok(w))
-		return refuse(c, from, "snapshot without a possible configuration");
-	if (second_leader(c, from, m->term))
-		return refuse(c, from, "a second leader in our term");
-	if (m->term >= c->raft.current_term && !snapshot_fits(c, m))
-		return refuse(c, from, "conflict with a committed entry");
+		return reject_message(c, from, "impossible snapshot");
+	if (m->conf_index == 0 || m->conf_index > m->last_index ||
+	    !wire_snapshot_config_is_valid(w))
+		return reject_message(c, from, "snapshot without a possible configuration");
+	if (is_second_leader(c, from, m->term))
+		return reject_message(c, from, "a second leader in our term");
+	if (m->term >= c->raft.current_term && !snapshot_matches_log(c, m))
+		return reject_message(c, from, "conflict with a committed entry");
 	/* Dropping the snapshot is safe because the leader resends it. A manifest is held back
 	 * before it is installed. */
 	if (c->raft.legacy.snapshot_install || c->raft.snapshot.installing)
@@ -263,41 +266,46 @@ static enum status check_snapshot(struct consensus *c, raft_id from, struct wire
 	if (c->raft.legacy.snapshot_taking && c->fetch.installing)
 		return ST_INVALID;
 	if (manifest_check(w->data, w->data_len, &fault, &index) != ST_OK)
-		return refuse(c, from, fault.what);
+		return reject_message(c, from, fault.reason);
 	if (index > m->last_index)
-		return refuse(c, from, "snapshot's state is newer than its index");
+		return reject_message(c, from, "snapshot's state is newer than its index");
 	return ST_OK;
 }
 
-static enum status check_timeout_now(struct consensus *c, raft_id from, struct wire *w)
+static enum status check_timeout_now(struct consensus *c, raft_id from, struct wire_raft_message *w)
 {
 	const struct raft_timeout_now *m = &w->message.timeout_now;
 
-	if (m->term != c->raft.current_term || leader_of(c) != from)
-		return refuse(c, from, "told to take over by another than our leader");
+	if (m->term != c->raft.current_term || consensus_leader_id(c) != from)
+		return reject_message(c, from, "told to take over by another than our leader");
 	/* A node that has forgotten its promises not to vote must not vote, even for itself. */
-	if (c->ops.votes_muted(c->ops.arg))
+	if (c->ops.voting_suppressed(c->ops.arg))
 		return ST_INVALID;
 	return ST_OK;
 }
 
-static enum status check_hand_over(struct consensus *c, raft_id from, struct wire *w)
+static enum status check_leader_transfer(struct consensus *c, raft_id from,
+                                         struct wire_raft_message *w)
 {
-	if (w->hand_over.term != c->raft.current_term || leader_of(c) != from)
-		return refuse(c, from, "hand-over by another than our leader");
-	if (w->hand_over.candidate == 0)
-		return refuse(c, from, "hand-over to nobody");
+	if (w->transfer.term != c->raft.current_term || consensus_leader_id(c) != from)
+		return reject_message(c, from, "hand-over by another than our leader");
+	if (w->transfer.candidate == 0)
+		return reject_message(c, from, "hand-over to nobody");
 	return ST_OK;
 }
 
-static enum status (*const checks[])(struct consensus *c, raft_id from, struct wire *w) = {
-    [RAFT_APPEND_ENTRIES] = check_append,     [RAFT_APPEND_ENTRIES_RESULT] = check_append_result,
-    [RAFT_REQUEST_VOTE] = check_vote,         [RAFT_REQUEST_VOTE_RESULT] = check_vote_result,
-    [RAFT_INSTALL_SNAPSHOT] = check_snapshot, [RAFT_TIMEOUT_NOW] = check_timeout_now,
-    [WIRE_HAND_OVER] = check_hand_over,
+static enum status (*const validators[])(struct consensus *c, raft_id from,
+                                         struct wire_raft_message *w) = {
+    [RAFT_APPEND_ENTRIES] = check_append,
+    [RAFT_APPEND_ENTRIES_RESULT] = check_append_result,
+    [RAFT_REQUEST_VOTE] = check_vote,
+    [RAFT_REQUEST_VOTE_RESULT] = check_vote_result,
+    [RAFT_INSTALL_SNAPSHOT] = check_snapshot,
+    [RAFT_TIMEOUT_NOW] = check_timeout_now,
+    [WIRE_LEADER_TRANSFER] = check_leader_transfer,
 };
 
-static raft_term wire_term(const struct wire *w)
+static raft_term message_term(const struct wire_raft_message *w)
 {
 	switch (w->kind) {
 	case RAFT_APPEND_ENTRIES:
@@ -317,22 +325,22 @@ static raft_term wire_term(const struct wire *w)
 
 /* Return true if the message could make libraft block on the disk to persist a term or vote: it has
  * a higher term or is part of an election. */
-static bool needs_disk(const struct consensus *c, const struct wire *w)
+static bool needs_disk_write(const struct consensus *c, const struct wire_raft_message *w)
 {
 	return w->kind == RAFT_REQUEST_VOTE || w->kind == RAFT_REQUEST_VOTE_RESULT ||
-	       w->kind == RAFT_TIMEOUT_NOW || wire_term(w) > c->raft.current_term;
+	       w->kind == RAFT_TIMEOUT_NOW || message_term(w) > c->raft.current_term;
 }
 
-enum status validate_message(struct consensus *c, raft_id from, struct wire *w)
+enum status validate_message(struct consensus *c, raft_id from, struct wire_raft_message *w)
 {
 	if (from == 0 || from == c->raft.id)
-		return refuse(c, from, "impossible sender");
-	if (wire_term(w) > TERM_MAX)
-		return refuse(c, from, "term beyond any cluster's life");
+		return reject_message(c, from, "impossible sender");
+	if (message_term(w) > TERM_MAX)
+		return reject_message(c, from, "term beyond any cluster's life");
 	/* Drop the message as if the network had lost it; Raft retries all of these. */
-	if (c->disk_hangs && needs_disk(c, w))
+	if (c->disk_stalled && needs_disk_write(c, w))
 		return ST_INVALID;
-	return checks[w->kind](c, from, w);
+	return validators[w->kind](c, from, w);
 }
 
 static const char *check_loaded_entry(const struct raft_entry *entry, raft_term last)
@@ -344,31 +352,31 @@ static const char *check_loaded_entry(const struct raft_entry *entry, raft_term 
 	return check_entry(&e);
 }
 
-enum status validate_loaded(const struct loaded *l, const char **why)
+enum status validate_loaded_state(const struct loaded_state *l, const char **reason)
 {
 	const struct raft_snapshot *s = l->snapshot;
 	raft_term last = 0;
 	size_t i;
 
-	*why = "entries or a vote without a term";
+	*reason = "entries or a vote without a term";
 	if (l->term == 0 && (l->vote != 0 || s != NULL || l->n > 0))
 		return ST_CORRUPT;
-	*why = "the log does not begin with a configuration";
+	*reason = "the log does not begin with a configuration";
 	if (s == NULL && l->n > 0 && (l->start != 1 || l->entries[0].type != RAFT_CHANGE))
 		return ST_CORRUPT;
-	*why = "entries are missing behind the snapshot";
+	*reason = "entries are missing behind the snapshot";
 	if (s == NULL ? l->start != 1 : l->start > s->index + 1)
 		return ST_CORRUPT;
-	*why = "impossible snapshot";
+	*reason = "impossible snapshot";
 	if (s != NULL && (s->index == 0 || s->term == 0 || s->term > l->term || s->n_bufs != 1 ||
 	                  s->configuration.n == 0 || s->configuration.n > MEMBERS_MAX))
 		return ST_CORRUPT;
 	for (i = 0; i < l->n; i++) {
-		*why = check_loaded_entry(&l->entries[i], last);
-		if (*why != NULL)
+		*reason = check_loaded_entry(&l->entries[i], last);
+		if (*reason != NULL)
 			return ST_CORRUPT;
 		last = l->entries[i].term;
 	}
-	*why = "an entry from a later term";
+	*reason = "an entry from a later term";
 	return last > l->term ? ST_CORRUPT : ST_OK;
 }

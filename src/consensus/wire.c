@@ -124,16 +124,16 @@ void wire_encode(struct buf *b, const struct raft_message *message, unsigned fir
 	}
 }
 
-void wire_encode_hand_over(struct buf *b, const struct hand_over *h)
+void wire_encode_leader_transfer(struct buf *b, const struct wire_leader_transfer *transfer)
 {
 	buf_u8(b, WIRE_VERSION);
-	buf_u8(b, WIRE_HAND_OVER);
-	buf_u64(b, h->term);
-	buf_u64(b, h->candidate);
+	buf_u8(b, WIRE_LEADER_TRANSFER);
+	buf_u64(b, transfer->term);
+	buf_u64(b, transfer->candidate);
 }
 
 /* Read a big-endian u64 into an unsigned long long, libraft's type for terms, indexes and IDs. */
-static enum status get_word(struct cursor *c, unsigned long long *ret)
+static enum status read_ull(struct cursor *c, unsigned long long *ret)
 {
 	uint64_t word;
 	enum status st = cursor_u64(c, &word);
@@ -143,26 +143,27 @@ static enum status get_word(struct cursor *c, unsigned long long *ret)
 	return st;
 }
 
-static enum status decode_append(struct cursor *c, struct wire *w)
+static enum status decode_append(struct cursor *c, struct wire_raft_message *w)
 {
 	struct raft_append_entries *m = &w->message.append_entries;
 	size_t total = 0;
 	uint32_t i;
 
 	m->version = APPEND_VERSION;
-	if (get_word(c, &m->term) != ST_OK || get_word(c, &m->prev_log_index) != ST_OK ||
-	    get_word(c, &m->prev_log_term) != ST_OK || get_word(c, &m->leader_commit) != ST_OK ||
+	if (read_ull(c, &m->term) != ST_OK || read_ull(c, &m->prev_log_index) != ST_OK ||
+	    read_ull(c, &m->prev_log_term) != ST_OK || read_ull(c, &m->leader_commit) != ST_OK ||
 	    cursor_u32(c, &w->n) != ST_OK)
 		return ST_MALFORMED;
 	if (w->n > WIRE_ENTRIES_MAX)
 		return ST_LIMIT;
-	if (cursor_bytes(c, (size_t)w->n * WIRE_ENTRY_HEAD, &w->heads) != ST_OK)
+	if (cursor_bytes(c, (size_t)w->n * WIRE_ENTRY_HEADER_SIZE, &w->entry_headers) != ST_OK)
 		return ST_MALFORMED;
 	for (i = 0; i < w->n; i++) {
-		struct cursor head = cursor_of(w->heads + (size_t)i * WIRE_ENTRY_HEAD + 9, 4);
+		struct cursor header =
+		    cursor_of(w->entry_headers + (size_t)i * WIRE_ENTRY_HEADER_SIZE + 9, 4);
 		uint32_t len;
 
-		if (cursor_u32(&head, &len) != ST_OK)
+		if (cursor_u32(&header, &len) != ST_OK)
 			return ST_MALFORMED;
 		if (len > WIRE_ENTRY_MAX)
 			return ST_LIMIT;
@@ -171,26 +172,26 @@ static enum status decode_append(struct cursor *c, struct wire *w)
 	return cursor_bytes(c, total, &w->payload);
 }
 
-static enum status decode_append_result(struct cursor *c, struct wire *w)
+static enum status decode_append_result(struct cursor *c, struct wire_raft_message *w)
 {
 	struct raft_append_entries_result *m = &w->message.append_entries_result;
 
 	m->version = APPEND_RESULT_VERSION;
-	if (get_word(c, &m->term) != ST_OK || get_word(c, &m->rejected) != ST_OK ||
-	    get_word(c, &m->last_log_index) != ST_OK || cursor_u16(c, &m->features) != ST_OK ||
+	if (read_ull(c, &m->term) != ST_OK || read_ull(c, &m->rejected) != ST_OK ||
+	    read_ull(c, &m->last_log_index) != ST_OK || cursor_u16(c, &m->features) != ST_OK ||
 	    cursor_u16(c, &m->capacity) != ST_OK)
 		return ST_MALFORMED;
 	return ST_OK;
 }
 
-static enum status decode_vote(struct cursor *c, struct wire *w)
+static enum status decode_vote(struct cursor *c, struct wire_raft_message *w)
 {
 	struct raft_request_vote *m = &w->message.request_vote;
 	uint8_t flags;
 
 	m->version = VOTE_VERSION;
-	if (get_word(c, &m->term) != ST_OK || get_word(c, &m->candidate_id) != ST_OK ||
-	    get_word(c, &m->last_log_index) != ST_OK || get_word(c, &m->last_log_term) != ST_OK ||
+	if (read_ull(c, &m->term) != ST_OK || read_ull(c, &m->candidate_id) != ST_OK ||
+	    read_ull(c, &m->last_log_index) != ST_OK || read_ull(c, &m->last_log_term) != ST_OK ||
 	    cursor_u8(c, &flags) != ST_OK || flags > (FLAG_DISRUPT | FLAG_PRE_VOTE))
 		return ST_MALFORMED;
 	m->disrupt_leader = (flags & FLAG_DISRUPT) != 0;
@@ -198,13 +199,13 @@ static enum status decode_vote(struct cursor *c, struct wire *w)
 	return ST_OK;
 }
 
-static enum status decode_vote_result(struct cursor *c, struct wire *w)
+static enum status decode_vote_result(struct cursor *c, struct wire_raft_message *w)
 {
 	struct raft_request_vote_result *m = &w->message.request_vote_result;
 	uint8_t flags;
 
 	m->version = VOTE_VERSION;
-	if (get_word(c, &m->term) != ST_OK || cursor_u8(c, &flags) != ST_OK ||
+	if (read_ull(c, &m->term) != ST_OK || cursor_u8(c, &flags) != ST_OK ||
 	    flags > (FLAG_GRANTED | FLAG_PRE_VOTE) || cursor_u16(c, &m->features) != ST_OK ||
 	    cursor_u16(c, &m->capacity) != ST_OK)
 		return ST_MALFORMED;
@@ -213,12 +214,12 @@ static enum status decode_vote_result(struct cursor *c, struct wire *w)
 	return ST_OK;
 }
 
-static enum status get_server(struct cursor *c, struct raft_server *server, char *address)
+static enum status read_server(struct cursor *c, struct raft_server *server, char *address)
 {
 	uint8_t role;
 	enum status st;
 
-	if (get_word(c, &server->id) != ST_OK)
+	if (read_ull(c, &server->id) != ST_OK)
 		return ST_MALFORMED;
 	st = cursor_text16(c, address, ADDRESS_MAX);
 	if (st != ST_OK)
@@ -230,7 +231,7 @@ static enum status get_server(struct cursor *c, struct raft_server *server, char
 	return ST_OK;
 }
 
-static enum status decode_snapshot(struct cursor *c, struct wire *w)
+static enum status decode_snapshot(struct cursor *c, struct wire_raft_message *w)
 {
 	struct raft_install_snapshot *m = &w->message.install_snapshot;
 	char address[ADDRESS_MAX];
@@ -239,8 +240,8 @@ static enum status decode_snapshot(struct cursor *c, struct wire *w)
 	uint8_t n;
 	uint8_t i;
 
-	if (get_word(c, &m->term) != ST_OK || get_word(c, &m->last_index) != ST_OK ||
-	    get_word(c, &m->last_term) != ST_OK || get_word(c, &m->conf_index) != ST_OK ||
+	if (read_ull(c, &m->term) != ST_OK || read_ull(c, &m->last_index) != ST_OK ||
+	    read_ull(c, &m->last_term) != ST_OK || read_ull(c, &m->conf_index) != ST_OK ||
 	    cursor_u8(c, &n) != ST_OK)
 		return ST_MALFORMED;
 	if (n > MEMBERS_MAX)
@@ -248,7 +249,7 @@ static enum status decode_snapshot(struct cursor *c, struct wire *w)
 	w->n = n;
 	w->servers = *c;
 	for (i = 0; i < n; i++) {
-		enum status st = get_server(c, &server, address);
+		enum status st = read_server(c, &server, address);
 
 		if (st != ST_OK)
 			return st;
@@ -262,40 +263,39 @@ static enum status decode_snapshot(struct cursor *c, struct wire *w)
 	return cursor_bytes(c, len, &w->data);
 }
 
-static enum status decode_timeout_now(struct cursor *c, struct wire *w)
+static enum status decode_timeout_now(struct cursor *c, struct wire_raft_message *w)
 {
 	struct raft_timeout_now *m = &w->message.timeout_now;
 
-	if (get_word(c, &m->term) != ST_OK || get_word(c, &m->last_log_index) != ST_OK ||
-	    get_word(c, &m->last_log_term) != ST_OK)
+	if (read_ull(c, &m->term) != ST_OK || read_ull(c, &m->last_log_index) != ST_OK ||
+	    read_ull(c, &m->last_log_term) != ST_OK)
 		return ST_MALFORMED;
 	return ST_OK;
 }
 
-static enum status decode_hand_over(struct cursor *c, struct wire *w)
+static enum status decode_leader_transfer(struct cursor *c, struct wire_raft_message *w)
 {
-	if (get_word(c, &w->hand_over.term) != ST_OK ||
-	    get_word(c, &w->hand_over.candidate) != ST_OK)
+	if (read_ull(c, &w->transfer.term) != ST_OK || read_ull(c, &w->transfer.candidate) != ST_OK)
 		return ST_MALFORMED;
 	return ST_OK;
 }
 
 static const struct {
-	enum status (*decode)(struct cursor *c, struct wire *w);
-} kinds[] = {
+	enum status (*decode)(struct cursor *c, struct wire_raft_message *w);
+} decoders[] = {
     [RAFT_APPEND_ENTRIES] = {decode_append},
     [RAFT_APPEND_ENTRIES_RESULT] = {decode_append_result},
     [RAFT_REQUEST_VOTE] = {decode_vote},
     [RAFT_REQUEST_VOTE_RESULT] = {decode_vote_result},
     [RAFT_INSTALL_SNAPSHOT] = {decode_snapshot},
     [RAFT_TIMEOUT_NOW] = {decode_timeout_now},
-    [WIRE_HAND_OVER] = {decode_hand_over},
+    [WIRE_LEADER_TRANSFER] = {decode_leader_transfer},
 };
 
-enum status wire_decode(const uint8_t *bytes, size_t len, struct wire *ret)
+enum status wire_decode(const uint8_t *bytes, size_t len, struct wire_raft_message *ret)
 {
 	struct cursor c = cursor_of(bytes, len);
-	struct wire w;
+	struct wire_raft_message w;
 	uint8_t version;
 	uint8_t kind;
 	enum status st;
@@ -305,12 +305,12 @@ enum status wire_decode(const uint8_t *bytes, size_t len, struct wire *ret)
 		return ST_LIMIT;
 	if (cursor_u8(&c, &version) != ST_OK || cursor_u8(&c, &kind) != ST_OK)
 		return ST_MALFORMED;
-	if (version != WIRE_VERSION || kind < RAFT_APPEND_ENTRIES || kind > WIRE_HAND_OVER)
+	if (version != WIRE_VERSION || kind < RAFT_APPEND_ENTRIES || kind > WIRE_LEADER_TRANSFER)
 		return ST_UNSUPPORTED;
 	w.kind = kind;
-	if (kind != WIRE_HAND_OVER)
+	if (kind != WIRE_LEADER_TRANSFER)
 		w.message.type = (enum raft_message_type)kind;
-	st = kinds[kind].decode(&c, &w);
+	st = decoders[kind].decode(&c, &w);
 	if (st != ST_OK)
 		return st;
 	if (c.left != 0)
@@ -319,39 +319,40 @@ enum status wire_decode(const uint8_t *bytes, size_t len, struct wire *ret)
 	return ST_OK;
 }
 
-struct wire_walk wire_walk(const struct wire *w)
+struct wire_entry_iter wire_iter_begin(const struct wire_raft_message *w)
 {
-	struct wire_walk walk = {w, 0, 0};
+	struct wire_entry_iter iter = {w, 0, 0};
 
-	return walk;
+	return iter;
 }
 
-bool wire_next(struct wire_walk *walk, struct wire_entry *ret)
+bool wire_iter_next(struct wire_entry_iter *iter, struct wire_entry *ret)
 {
-	const struct wire *w = walk->wire;
-	struct cursor head;
+	const struct wire_raft_message *w = iter->message;
+	struct cursor header;
 	unsigned long long term;
 	uint8_t type;
 	uint32_t len;
 
-	if (walk->at >= w->n)
+	if (iter->pos >= w->n)
 		return false;
-	head = cursor_of(w->heads + (size_t)walk->at * WIRE_ENTRY_HEAD, WIRE_ENTRY_HEAD);
-	if (get_word(&head, &term) != ST_OK || cursor_u8(&head, &type) != ST_OK ||
-	    cursor_u32(&head, &len) != ST_OK)
+	header = cursor_of(w->entry_headers + (size_t)iter->pos * WIRE_ENTRY_HEADER_SIZE,
+	                   WIRE_ENTRY_HEADER_SIZE);
+	if (read_ull(&header, &term) != ST_OK || cursor_u8(&header, &type) != ST_OK ||
+	    cursor_u32(&header, &len) != ST_OK)
 		return false;
 	ret->term = term;
 	ret->type = type;
-	ret->bytes = w->payload + walk->offset;
+	ret->bytes = w->payload + iter->offset;
 	ret->len = len;
-	walk->at++;
-	walk->offset += len;
+	iter->pos++;
+	iter->offset += len;
 	return true;
 }
 
-enum status wire_entries(struct wire_walk *walk, unsigned n, struct raft_entry **ret)
+enum status wire_copy_entries(struct wire_entry_iter *iter, unsigned n, struct raft_entry **ret)
 {
-	struct wire_walk ahead = *walk;
+	struct wire_entry_iter ahead = *iter;
 	struct raft_entry *entries;
 	struct wire_entry entry;
 	uint8_t *batch;
@@ -360,28 +361,28 @@ enum status wire_entries(struct wire_walk *walk, unsigned n, struct raft_entry *
 
 	assert(n > 0);
 	for (i = 0; i < n; i++) {
-		bool more = wire_next(&ahead, &entry);
+		bool more = wire_iter_next(&ahead, &entry);
 
 		assert(more);
 		(void)more;
 	}
-	size = ahead.offset - walk->offset;
+	size = ahead.offset - iter->offset;
 	batch = raft_malloc(size > 0 ? size : 1);
 	if (batch == NULL)
 		return ST_NOMEM;
 	entries = raft_malloc(n * sizeof *entries);
 	if (entries == NULL)
 		goto err_batch;
-	memcpy(batch, walk->wire->payload + walk->offset, size);
-	ahead = *walk;
-	for (i = 0; i < n && wire_next(&ahead, &entry); i++) {
+	memcpy(batch, iter->message->payload + iter->offset, size);
+	ahead = *iter;
+	for (i = 0; i < n && wire_iter_next(&ahead, &entry); i++) {
 		entries[i].term = entry.term;
 		entries[i].type = (enum raft_entry_type)entry.type;
-		entries[i].buf.base = batch + (ahead.offset - entry.len - walk->offset);
+		entries[i].buf.base = batch + (ahead.offset - entry.len - iter->offset);
 		entries[i].buf.len = entry.len;
 		entries[i].batch = batch;
 	}
-	*walk = ahead;
+	*iter = ahead;
 	*ret = entries;
 	return ST_OK;
 err_batch:
@@ -389,31 +390,31 @@ err_batch:
 	return ST_NOMEM;
 }
 
-bool wire_servers_ok(const struct wire *w)
+bool wire_snapshot_config_is_valid(const struct wire_raft_message *w)
 {
 	struct raft_server servers[MEMBERS_MAX];
 	char addresses[MEMBERS_MAX][ADDRESS_MAX];
 	struct cursor c = w->servers;
-	bool voter = false;
+	bool has_voter = false;
 	uint32_t i;
 	uint32_t j;
 
 	for (i = 0; i < w->n; i++) {
-		if (get_server(&c, &servers[i], addresses[i]) != ST_OK || servers[i].id == 0)
+		if (read_server(&c, &servers[i], addresses[i]) != ST_OK || servers[i].id == 0)
 			return false;
 		if (servers[i].role > RAFT_SPARE)
 			return false;
-		voter |= servers[i].role == RAFT_VOTER;
+		has_voter |= servers[i].role == RAFT_VOTER;
 		for (j = 0; j < i; j++) {
 			if (servers[j].id == servers[i].id ||
 			    strcmp(addresses[j], addresses[i]) == 0)
 				return false;
 		}
 	}
-	return voter;
+	return has_voter;
 }
 
-enum status wire_snapshot(const struct wire *w, struct raft_install_snapshot *ret)
+enum status wire_copy_snapshot(const struct wire_raft_message *w, struct raft_install_snapshot *ret)
 {
 	struct cursor c = w->servers;
 	char address[ADDRESS_MAX];
@@ -427,7 +428,7 @@ enum status wire_snapshot(const struct wire *w, struct raft_install_snapshot *re
 	for (i = 0; i < w->n; i++) {
 		int rv;
 
-		st = get_server(&c, &server, address);
+		st = read_server(&c, &server, address);
 		if (st != ST_OK)
 			goto err_conf;
 		st = ST_MALFORMED;
@@ -456,7 +457,7 @@ err_conf:
 }
 
 /* Read a little-endian u64, as used in libraft's configuration encoding. */
-static enum status get_little(struct cursor *c, uint64_t *ret)
+static enum status read_u64_le(struct cursor *c, uint64_t *ret)
 {
 	const uint8_t *bytes;
 	uint64_t word = 0;
@@ -471,19 +472,20 @@ static enum status get_little(struct cursor *c, uint64_t *ret)
 }
 
 /* A server already parsed from a Raft configuration, kept to detect duplicates. */
-struct seen {
+struct seen_server {
 	uint64_t id;
 	const char *address;
 };
 
-static bool server_ok(struct cursor *c, struct seen *seen, uint64_t n, bool *voter)
+static bool validate_next_server(struct cursor *c, struct seen_server *seen, uint64_t n,
+                                 bool *has_voter)
 {
 	const uint8_t *nul = NULL;
 	const uint8_t *text;
 	uint8_t role;
 	uint64_t i;
 
-	if (get_little(c, &seen[n].id) != ST_OK || seen[n].id == 0)
+	if (read_u64_le(c, &seen[n].id) != ST_OK || seen[n].id == 0)
 		return false;
 	if (c->left > 0)
 		nul = memchr(c->at, 0, c->left < ADDRESS_MAX ? c->left : ADDRESS_MAX);
@@ -493,7 +495,7 @@ static bool server_ok(struct cursor *c, struct seen *seen, uint64_t n, bool *vot
 	seen[n].address = (const char *)text;
 	if (role != RAFT_STANDBY && role != RAFT_VOTER && role != RAFT_SPARE)
 		return false;
-	*voter |= role == RAFT_VOTER;
+	*has_voter |= role == RAFT_VOTER;
 	for (i = 0; i < n; i++) {
 		if (seen[i].id == seen[n].id || strcmp(seen[i].address, seen[n].address) == 0)
 			return false;
@@ -501,22 +503,22 @@ static bool server_ok(struct cursor *c, struct seen *seen, uint64_t n, bool *vot
 	return true;
 }
 
-bool wire_configuration_ok(const uint8_t *bytes, size_t len)
+bool wire_config_is_valid(const uint8_t *bytes, size_t len)
 {
 	struct cursor c = cursor_of(bytes, len);
-	struct seen seen[MEMBERS_MAX];
-	bool voter = false;
+	struct seen_server seen[MEMBERS_MAX];
+	bool has_voter = false;
 	uint8_t format;
 	uint64_t n;
 	uint64_t i;
 
 	if (cursor_u8(&c, &format) != ST_OK || format != CONFIGURATION_FORMAT ||
-	    get_little(&c, &n) != ST_OK || n == 0 || n > MEMBERS_MAX)
+	    read_u64_le(&c, &n) != ST_OK || n == 0 || n > MEMBERS_MAX)
 		return false;
 	for (i = 0; i < n; i++) {
-		if (!server_ok(&c, seen, i, &voter))
+		if (!validate_next_server(&c, seen, i, &has_voter))
 			return false;
 	}
 	/* Only padding to a multiple of 8 bytes may remain. */
-	return voter && c.left < CONFIGURATION_WORD;
+	return has_voter && c.left < CONFIGURATION_WORD;
 }

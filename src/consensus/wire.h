@@ -27,28 +27,28 @@
 
 enum {
 	WIRE_VERSION = 1,
-	WIRE_HAND_OVER = 7,
-	WIRE_ENTRY_HEAD = 13, /* u64 term, u8 type, u32 length */
+	WIRE_LEADER_TRANSFER = 7,
+	WIRE_ENTRY_HEADER_SIZE = 13, /* u64 term, u8 type, u32 length */
 };
 
 /* Message in which the leader announces that it is transferring leadership to another member. */
-struct hand_over {
+struct wire_leader_transfer {
 	raft_term term;    /* the leader's current term */
 	raft_id candidate; /* transfer target, which may start an election immediately */
 };
 
 /* A decoded Raft message. Log entries and snapshot contents point into the input buffer; copy them
  * with wire_copy_entries() or wire_copy_snapshot(). */
-struct wire {
+struct wire_raft_message {
 	unsigned kind;               /* libraft message type, or WIRE_LEADER_TRANSFER */
 	struct raft_message message; /* excludes entries, configuration and snapshot data */
-	struct hand_over hand_over;  /* WIRE_LEADER_TRANSFER only */
-	const uint8_t *heads;        /* AppendEntries: array of n entry headers */
-	const uint8_t *payload;      /* AppendEntries: concatenated entry payloads */
-	uint32_t n;                  /* number of entries, or of servers in the snapshot configuration */
-	struct cursor servers;       /* InstallSnapshot: encoded configuration */
-	const uint8_t *data;         /* InstallSnapshot: snapshot manifest */
-	size_t data_len;             /* length of data in bytes */
+	struct wire_leader_transfer transfer; /* WIRE_LEADER_TRANSFER only */
+	const uint8_t *entry_headers;         /* AppendEntries: array of n entry headers */
+	const uint8_t *payload;               /* AppendEntries: concatenated entry payloads */
+	uint32_t n;            /* number of entries, or of servers in the snapshot configuration */
+	struct cursor servers; /* InstallSnapshot: encoded configuration */
+	const uint8_t *data;   /* InstallSnapshot: snapshot manifest */
+	size_t data_len;       /* length of data in bytes */
 };
 
 /* One log entry of an AppendEntries message. The payload points into the message buffer. */
@@ -60,9 +60,9 @@ struct wire_entry {
 };
 
 /* Iterator over the log entries of a decoded AppendEntries message. */
-struct wire_walk {
-	const struct wire *wire;
-	uint32_t at;   /* position of the next entry in the message */
+struct wire_entry_iter {
+	const struct wire_raft_message *message;
+	uint32_t pos;  /* position of the next entry in the message */
 	size_t offset; /* byte offset of the next entry's payload */
 };
 
@@ -71,35 +71,37 @@ struct wire_walk {
 void wire_encode(struct buf *b, const struct raft_message *message, unsigned first, unsigned n);
 
 /* Append an encoded leadership transfer announcement to b. */
-void wire_encode_hand_over(struct buf *b, const struct hand_over *h);
+void wire_encode_leader_transfer(struct buf *b, const struct wire_leader_transfer *transfer);
 
 /* Decode a Raft message. *ret points into bytes, which must outlive it. Returns ST_MALFORMED for an
  * invalid encoding, ST_LIMIT if a size limit is exceeded, or ST_UNSUPPORTED for an unknown version
  * or kind. */
-CHECKED enum status wire_decode(const uint8_t *bytes, size_t len, struct wire *ret);
+CHECKED enum status wire_decode(const uint8_t *bytes, size_t len, struct wire_raft_message *ret);
 
 /* Return an iterator positioned at the first log entry of the AppendEntries message w. */
-struct wire_walk wire_walk(const struct wire *w);
+struct wire_entry_iter wire_iter_begin(const struct wire_raft_message *w);
 
 /* Store the next log entry in *ret and advance the iterator. Returns false if no entries remain. */
-bool wire_next(struct wire_walk *walk, struct wire_entry *ret);
+bool wire_iter_next(struct wire_entry_iter *iter, struct wire_entry *ret);
 
 /* Copy the next n log entries into one libraft batch and advance the iterator. n must be positive
  * and at most the number remaining. The caller owns the array *ret and its batch, both allocated
  * with raft_malloc(). Returns ST_OK or ST_NOMEM. */
-CHECKED enum status wire_entries(struct wire_walk *walk, unsigned n, struct raft_entry **ret);
+CHECKED enum status wire_copy_entries(struct wire_entry_iter *iter, unsigned n,
+                                      struct raft_entry **ret);
 
 /* Return true if the configuration in an InstallSnapshot message has unique IDs and addresses,
  * known roles and at least one voter. */
-bool wire_servers_ok(const struct wire *w);
+bool wire_snapshot_config_is_valid(const struct wire_raft_message *w);
 
 /* Copy an InstallSnapshot message to *ret, allocating its configuration and data with libraft's
  * allocator. The caller owns both. Returns ST_NOMEM, or ST_MALFORMED if the configuration is
  * invalid. */
-CHECKED enum status wire_snapshot(const struct wire *w, struct raft_install_snapshot *ret);
+CHECKED enum status wire_copy_snapshot(const struct wire_raft_message *w,
+                                       struct raft_install_snapshot *ret);
 
 /* Return true if bytes is a valid Raft configuration in libraft's encoding, with a known format
  * version, unique IDs and addresses, known roles and at least one voter. */
-bool wire_configuration_ok(const uint8_t *bytes, size_t len);
+bool wire_config_is_valid(const uint8_t *bytes, size_t len);
 
 #endif

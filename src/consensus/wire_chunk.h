@@ -14,10 +14,10 @@
 #include "base/status.h"
 #include "consensus/chunk_disk.h"
 
-enum { WIRE_WANT = 8, WIRE_BLOCK = 9, WIRE_BAD = 10 };
+enum { WIRE_CHUNK_REQUEST = 8, WIRE_CHUNK_BLOCK = 9, WIRE_CHUNK_CORRUPT = 10 };
 
 /* Request to another member for a byte range of a snapshot chunk. */
-struct chunk_want {
+struct chunk_request {
 	struct chunk_name name;
 	uint64_t offset; /* byte offset within the chunk */
 	uint32_t len;    /* bytes requested, 1 to BLOCK_MAX; fewer are returned at the end */
@@ -34,27 +34,30 @@ struct chunk_block {
 
 /* Return true if the encoded message is a snapshot chunk request, block or corruption report.
  * Checks only the version and kind. */
-bool wire_is_chunk(const uint8_t *bytes, size_t len);
+bool wire_is_chunk_message(const uint8_t *bytes, size_t len);
 
 /* Append an encoded request for part of a snapshot chunk to b. */
-void wire_encode_want(struct buf *b, const struct chunk_want *want);
+void wire_encode_chunk_request(struct buf *b, const struct chunk_request *request);
 
 /* Append an encoded block of a snapshot chunk to b. block->len must not exceed BLOCK_MAX. */
-void wire_encode_block(struct buf *b, const struct chunk_block *block);
+void wire_encode_chunk_block(struct buf *b, const struct chunk_block *block);
 
 /* Append to b a report that the named snapshot chunk failed verification after it was received. */
-void wire_encode_bad(struct buf *b, const struct chunk_name *name);
+void wire_encode_chunk_corrupt(struct buf *b, const struct chunk_name *name);
 
 /* Decode a request for part of a snapshot chunk. Returns ST_MALFORMED if the message is truncated
  * or too long, or if the range is invalid. */
-CHECKED enum status wire_decode_want(const uint8_t *bytes, size_t len, struct chunk_want *ret);
+CHECKED enum status wire_decode_chunk_request(const uint8_t *bytes, size_t len,
+                                              struct chunk_request *ret);
 
 /* Decode a block of a snapshot chunk. ret->bytes points into the input. Returns ST_MALFORMED if the
  * message is truncated or too long, or if the range lies outside the chunk. */
-CHECKED enum status wire_decode_block(const uint8_t *bytes, size_t len, struct chunk_block *ret);
+CHECKED enum status wire_decode_chunk_block(const uint8_t *bytes, size_t len,
+                                            struct chunk_block *ret);
 
 /* Decode a corruption report into the name of the affected snapshot chunk. Returns ST_MALFORMED if
  * the message length or chunk number is invalid. */
-CHECKED enum status wire_decode_bad(const uint8_t *bytes, size_t len, struct chunk_name *ret);
+CHECKED enum status wire_decode_chunk_corrupt(const uint8_t *bytes, size_t len,
+                                              struct chunk_name *ret);
 
 #endif

@@ -21,7 +21,7 @@ static int64_t now_ms(void)
 
 /* Wait until fd is ready for the given poll events. Returns ST_TIMEOUT at the monotonic
  * deadline. */
-static enum status wait_for(int fd, short events, int64_t deadline_ms)
+static enum status poll_until(int fd, short events, int64_t deadline_ms)
 {
 	struct pollfd p = {.fd = fd, .events = events};
 	int64_t left;
@@ -36,7 +36,7 @@ static enum status wait_for(int fd, short events, int64_t deadline_ms)
 	return rc > 0 ? ST_OK : rc == 0 ? ST_TIMEOUT : ST_IO;
 }
 
-static enum status connect_status(int error)
+static enum status status_from_connect_errno(int error)
 {
 	switch (error) {
 	case ENOENT:
@@ -53,7 +53,7 @@ static enum status connect_status(int error)
 
 /* Connect to the control socket and store the descriptor in *ret. EAGAIN means that the node is
  * busy and its backlog is full, so retry until the deadline. */
-static enum status dial(const struct sockaddr_un *sa, int64_t deadline_ms, int *ret)
+static enum status connect_with_retry(const struct sockaddr_un *sa, int64_t deadline_ms, int *ret)
 {
 	const struct timespec pause = {.tv_nsec = 10 * 1000000L};
 	const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -65,7 +65,7 @@ static enum status dial(const struct sockaddr_un *sa, int64_t deadline_ms, int *
 
 		if (error != EAGAIN || now_ms() >= deadline_ms) {
 			close(fd);
-			return error == EAGAIN ? ST_TIMEOUT : connect_status(error);
+			return error == EAGAIN ? ST_TIMEOUT : status_from_connect_errno(error);
 		}
 		(void)nanosleep(&pause, NULL);
 	}
@@ -87,14 +87,14 @@ static enum status send_all(int fd, const struct buf *b, int64_t deadline_ms)
 		}
 		if (n < 0 && errno != EAGAIN && errno != EINTR)
 			return errno == EPIPE || errno == ECONNRESET ? ST_CLOSED : ST_IO;
-		st = wait_for(fd, POLLOUT, deadline_ms);
+		st = poll_until(fd, POLLOUT, deadline_ms);
 		if (st != ST_OK)
 			return st;
 	}
 	return ST_OK;
 }
 
-static enum status receive(int fd, struct buf *b, int64_t deadline_ms, size_t *ret_len)
+static enum status receive_frame(int fd, struct buf *b, int64_t deadline_ms, size_t *ret_len)
 {
 	enum status st;
 	char chunk[16384];
@@ -104,7 +104,7 @@ static enum status receive(int fd, struct buf *b, int64_t deadline_ms, size_t *r
 		st = control_frame_length(b->base, b->len, b->max, ret_len);
 		if (st != ST_AGAIN)
 			return st == ST_LIMIT ? ST_MALFORMED : st;
-		st = wait_for(fd, POLLIN, deadline_ms);
+		st = poll_until(fd, POLLIN, deadline_ms);
 		if (st != ST_OK)
 			return st;
 		n = recv(fd, chunk, sizeof chunk, 0);
@@ -120,73 +120,73 @@ static enum status receive(int fd, struct buf *b, int64_t deadline_ms, size_t *r
 	}
 }
 
-static enum status keep(const struct control_said *said, struct control_answer *ret)
+static enum status copy_reply(const struct control_reply_frame *reply, struct control_result *ret)
 {
-	struct control_answer a = {.exit_code = said->exit_code};
+	struct control_result result = {.exit_code = reply->exit_code};
 
-	buf_init(&a.out, CONTROL_REPLY_MAX);
-	buf_init(&a.err, CONTROL_REPLY_MAX);
-	buf_bytes(&a.out, said->out, said->out_len);
-	buf_bytes(&a.err, said->err, said->err_len);
-	if (buf_text(&a.out) == NULL || buf_text(&a.err) == NULL) {
-		buf_close(&a.out);
-		buf_close(&a.err);
+	buf_init(&result.out, CONTROL_REPLY_MAX);
+	buf_init(&result.err, CONTROL_REPLY_MAX);
+	buf_bytes(&result.out, reply->out, reply->out_len);
+	buf_bytes(&result.err, reply->err, reply->err_len);
+	if (buf_text(&result.out) == NULL || buf_text(&result.err) == NULL) {
+		buf_close(&result.out);
+		buf_close(&result.err);
 		return ST_NOMEM;
 	}
-	*ret = a;
+	*ret = result;
 	return ST_OK;
 }
 
-static enum status talk(int fd, const struct buf *ask, int64_t deadline_ms,
-                        struct control_answer *ret)
+static enum status round_trip(int fd, const struct buf *frame, int64_t deadline_ms,
+                              struct control_result *ret)
 {
-	struct control_said said;
+	struct control_reply_frame reply;
 	struct buf in;
 	enum status st;
 	size_t len;
 
 	buf_init(&in, CONTROL_REPLY_MAX);
-	st = send_all(fd, ask, deadline_ms);
+	st = send_all(fd, frame, deadline_ms);
 	if (st == ST_OK)
-		st = receive(fd, &in, deadline_ms, &len);
+		st = receive_frame(fd, &in, deadline_ms, &len);
 	if (st == ST_OK)
-		st = control_said_decode(in.base, len, &said);
+		st = control_reply_decode(in.base, len, &reply);
 	if (st == ST_OK)
-		st = keep(&said, ret);
+		st = copy_reply(&reply, ret);
 	buf_close(&in);
 	return st;
 }
 
-enum status control_call(const struct control_request *request, struct control_answer *ret)
+enum status control_call(const struct control_request *request, struct control_result *ret)
 {
 	const int64_t deadline_ms = now_ms() + request->timeout_ms;
 	struct sockaddr_un sa;
-	struct buf ask;
+	struct buf frame;
 	enum status st;
 	int dir;
 	int fd;
 
-	if (request->n_args > CONTROL_ARGS_MAX || strlen(request->verb) >= CONTROL_VERB_MAX)
+	if (request->n_args > CONTROL_ARGS_MAX || strlen(request->command) >= CONTROL_COMMAND_MAX)
 		return ST_INVALID;
-	buf_init(&ask, CONTROL_REQUEST_MAX);
-	control_ask_encode(&ask, request->verb, request->args, request->n_args);
-	st = buf_status(&ask);
+	buf_init(&frame, CONTROL_REQUEST_MAX);
+	control_request_encode(&frame, request->command, request->args, request->n_args);
+	st = buf_status(&frame);
 	if (st == ST_LIMIT)
 		st = ST_INVALID;
 	if (st != ST_OK)
 		goto err_ask;
-	st = control_address(request->data_dir, &sa, &dir);
+	st = control_socket_address(request->data_dir, &sa, &dir);
 	if (st != ST_OK)
 		goto err_ask;
-	st = dial(&sa, deadline_ms, &fd);
+	st = connect_with_retry(&sa, deadline_ms, &fd);
 	if (st != ST_OK)
 		goto err_dir;
-	st = talk(fd, &ask, deadline_ms, ret);
+	st = round_trip(fd, &frame, deadline_ms, ret);
 	close(fd);
 err_dir:
 	if (dir >= 0)
 		close(dir);
 err_ask:
-	buf_close(&ask);
+	buf_close(&frame);
 	return st;
 }

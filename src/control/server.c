@@ -17,223 +17,226 @@
 #include "control/wire.h"
 #include "net/listener.h"
 
-enum { READ_CHUNK = 16384 };
+enum { READ_BUFFER_SIZE = 16384 };
 
 /* One connection to the control socket. */
 struct client {
-	uv_pipe_t pipe;          /* must be first; handles are identified by their data field */
-	uv_write_t write;        /* at most one reply is being written */
-	struct place place;      /* protected from eviction while a request is pending */
-	struct control *control; /* owning server */
-	struct buf in;           /* the frame being received */
-	struct buf out;          /* the reply being written */
-	uint64_t request;        /* ID of the pending request, or 0 */
+	uv_pipe_t pipe;        /* must be first; handles are identified by their data field */
+	uv_write_t write;      /* at most one reply is being written */
+	struct conn_slot slot; /* protected from eviction while a request is pending */
+	struct control_server *server; /* owning server */
+	struct buf in;                 /* the frame being received */
+	struct buf out;                /* the reply being written */
+	uint64_t request_id;           /* ID of the pending request, or 0 */
 	bool closing;
 };
 
-struct control {
+struct control_server {
 	struct uv_loop_s *loop;
 	struct listener *listener; /* NULL once the server stops accepting */
-	struct places *places;
-	struct control_ops ops;
-	uint64_t last_request;
-	int dir;                 /* keeps a /proc/self/fd/N address valid; -1 if unused */
+	struct conn_limiter *limiter;
+	struct control_server_ops ops;
+	uint64_t last_request_id;
+	int dir_fd;              /* keeps a /proc/self/fd/N address valid; -1 if unused */
 	struct sockaddr_un path; /* bound address; empty if another server owns the socket */
 	unsigned open_handles;   /* listener and clients not yet closed */
 	bool closing;
 	void (*closed_cb)(void *arg);
 	void *closed_arg;
-	char chunk[READ_CHUNK]; /* shared libuv read buffer; copied after each read */
+	char read_buffer[READ_BUFFER_SIZE]; /* shared libuv read buffer; copied after each read */
 };
 
-static void maybe_closed(struct control *c)
+static void maybe_finish_close(struct control_server *c)
 {
 	if (!c->closing || c->open_handles > 0)
 		return;
-	if (c->dir >= 0)
-		close(c->dir);
-	c->dir = -1;
+	if (c->dir_fd >= 0)
+		close(c->dir_fd);
+	c->dir_fd = -1;
 	c->closed_cb(c->closed_arg);
 }
 
 static void client_closed_cb(uv_handle_t *handle)
 {
-	struct client *k = handle->data;
-	struct control *c = k->control;
+	struct client *client = handle->data;
+	struct control_server *c = client->server;
 
-	buf_close(&k->in);
-	buf_close(&k->out);
-	free(k);
+	buf_close(&client->in);
+	buf_close(&client->out);
+	free(client);
 	c->open_handles--;
-	maybe_closed(c);
+	maybe_finish_close(c);
 }
 
-static void client_close(struct client *k)
+static void client_close(struct client *client)
 {
-	struct control *c = k->control;
+	struct control_server *c = client->server;
 
-	if (k->closing)
+	if (client->closing)
 		return;
-	k->closing = true;
-	if (k->request != 0 && c->ops.gone != NULL && !c->closing)
-		c->ops.gone(c->ops.arg, k->request);
-	k->request = 0;
-	places_leave(c->places, &k->place);
-	uv_close((uv_handle_t *)&k->pipe, client_closed_cb);
+	client->closing = true;
+	if (client->request_id != 0 && c->ops.on_disconnect != NULL && !c->closing)
+		c->ops.on_disconnect(c->ops.arg, client->request_id);
+	client->request_id = 0;
+	conn_limiter_remove(c->limiter, &client->slot);
+	uv_close((uv_handle_t *)&client->pipe, client_closed_cb);
 }
 
 /* Record activity on a connection. It is exempt from eviction and the idle timeout only while it
  * has a pending request. */
-static void client_lives(struct client *k)
+static void client_record_activity(struct client *client)
 {
-	places_move(k->control->places, &k->place, k->request == 0 ? PLACE_IDLE : PLACE_KEPT,
-	            (int64_t)uv_now(k->pipe.loop));
+	conn_limiter_set_priority(client->server->limiter, &client->slot,
+	                          client->request_id == 0 ? CONN_PRIORITY_IDLE
+	                                                  : CONN_PRIORITY_PROTECTED,
+	                          (int64_t)uv_now(client->pipe.loop));
 }
 
-static void on_frames(struct client *k);
+static void dispatch_next_request(struct client *client);
 
-static void written_cb(uv_write_t *write, int status)
+static void write_cb(uv_write_t *write, int status)
 {
-	struct client *k = write->data;
+	struct client *client = write->data;
 
-	buf_reset(&k->out);
-	if (k->closing)
+	buf_reset(&client->out);
+	if (client->closing)
 		return;
 	if (status != 0)
-		client_close(k);
+		client_close(client);
 	else
-		on_frames(k);
+		dispatch_next_request(client);
 }
 
-static void send_said(struct client *k, const struct control_said *said)
+static void send_reply(struct client *client, const struct control_reply_frame *reply)
 {
 	uv_buf_t bytes;
 
-	assert(k->out.len == 0);
-	k->request = 0;
-	client_lives(k);
-	control_said_encode(&k->out, said);
-	if (buf_status(&k->out) != ST_OK) {
+	assert(client->out.len == 0);
+	client->request_id = 0;
+	client_record_activity(client);
+	control_reply_encode(&client->out, reply);
+	if (buf_status(&client->out) != ST_OK) {
 		static const char text[] = "the answer is larger than a reply may be\n";
-		const struct control_said sorry = {1, NULL, 0, (const uint8_t *)text,
-		                                   sizeof text - 1};
+		const struct control_reply_frame error_reply = {1, NULL, 0, (const uint8_t *)text,
+		                                                sizeof text - 1};
 
-		buf_reset(&k->out);
-		control_said_encode(&k->out, &sorry);
+		buf_reset(&client->out);
+		control_reply_encode(&client->out, &error_reply);
 	}
-	k->write.data = k;
-	bytes = uv_buf_init((char *)k->out.base, (unsigned)k->out.len);
-	if (buf_status(&k->out) != ST_OK ||
-	    uv_write(&k->write, (uv_stream_t *)&k->pipe, &bytes, 1, written_cb) != 0)
-		client_close(k);
+	client->write.data = client;
+	bytes = uv_buf_init((char *)client->out.base, (unsigned)client->out.len);
+	if (buf_status(&client->out) != ST_OK ||
+	    uv_write(&client->write, (uv_stream_t *)&client->pipe, &bytes, 1, write_cb) != 0)
+		client_close(client);
 }
 
-static void refuse(struct client *k, enum status st)
+static void reject_request(struct client *client, enum status st)
 {
 	char text[128];
 	const int len = snprintf(text, sizeof text,
 	                         "the node cannot read this request: %s (it speaks version "
 	                         "%d of the control protocol)\n",
 	                         status_text(st), CONTROL_VERSION);
-	const struct control_said said = {1, NULL, 0, (const uint8_t *)text, (size_t)len};
+	const struct control_reply_frame reply = {1, NULL, 0, (const uint8_t *)text, (size_t)len};
 
-	send_said(k, &said);
+	send_reply(client, &reply);
 }
 
 /* Dispatch the next complete request in the input buffer, unless one is still in progress. */
-static void on_frames(struct client *k)
+static void dispatch_next_request(struct client *client)
 {
-	struct control *c = k->control;
-	struct control_ask ask;
+	struct control_server *c = client->server;
+	struct control_request_frame request;
 	size_t len;
 	enum status st;
 
-	if (k->request != 0 || k->out.len > 0 || k->closing)
+	if (client->request_id != 0 || client->out.len > 0 || client->closing)
 		return;
-	st = control_frame_length(k->in.base, k->in.len, CONTROL_REQUEST_MAX, &len);
+	st = control_frame_length(client->in.base, client->in.len, CONTROL_REQUEST_MAX, &len);
 	if (st == ST_AGAIN)
 		return;
 	if (st == ST_OK)
-		st = control_ask_decode(k->in.base, len, &ask);
+		st = control_request_decode(client->in.base, len, &request);
 	if (st != ST_OK) {
 		/* Framing is lost after an invalid frame, so discard the remaining input. */
-		buf_reset(&k->in);
-		refuse(k, st);
+		buf_reset(&client->in);
+		reject_request(client, st);
 		return;
 	}
-	buf_consume(&k->in, len);
-	k->request = ++c->last_request;
-	client_lives(k);
-	c->ops.request(c->ops.arg, k->request, ask.verb, (const char *const *)ask.args, ask.n_args);
-	control_ask_close(&ask);
+	buf_consume(&client->in, len);
+	client->request_id = ++c->last_request_id;
+	client_record_activity(client);
+	c->ops.on_request(c->ops.arg, client->request_id, request.command,
+	                  (const char *const *)request.args, request.n_args);
+	control_request_frame_close(&request);
 }
 
 static void alloc_cb(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 {
-	struct client *k = handle->data;
+	struct client *client = handle->data;
 
 	(void)suggested;
-	*ret = uv_buf_init(k->control->chunk, READ_CHUNK);
+	*ret = uv_buf_init(client->server->read_buffer, READ_BUFFER_SIZE);
 }
 
 static void read_cb(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 {
-	struct client *k = stream->data;
+	struct client *client = stream->data;
 
 	if (n == 0)
 		return;
 	if (n < 0) {
-		client_close(k);
+		client_close(client);
 		return;
 	}
-	client_lives(k);
-	buf_bytes(&k->in, chunk->base, (size_t)n);
-	if (buf_status(&k->in) != ST_OK)
-		client_close(k);
+	client_record_activity(client);
+	buf_bytes(&client->in, chunk->base, (size_t)n);
+	if (buf_status(&client->in) != ST_OK)
+		client_close(client);
 	else
-		on_frames(k);
+		dispatch_next_request(client);
 }
 
-static enum status on_came(void *arg, int fd, const union address *from)
+static enum status on_accept(void *arg, int fd, const union address *from)
 {
-	struct control *c = arg;
-	struct client *k = calloc(1, sizeof *k);
+	struct control_server *c = arg;
+	struct client *client = calloc(1, sizeof *client);
 	int rc;
 
 	(void)from;
-	if (k == NULL)
+	if (client == NULL)
 		return ST_NOMEM;
-	rc = uv_pipe_init(c->loop, &k->pipe, 0);
+	rc = uv_pipe_init(c->loop, &client->pipe, 0);
 	assert(rc == 0);
-	rc = uv_pipe_open(&k->pipe, fd);
+	rc = uv_pipe_open(&client->pipe, fd);
 	assert(rc == 0);
-	k->control = c;
-	k->pipe.data = k;
-	buf_init(&k->in, (size_t)CONTROL_REQUEST_MAX + READ_CHUNK);
-	buf_init(&k->out, CONTROL_REPLY_MAX);
+	client->server = c;
+	client->pipe.data = client;
+	buf_init(&client->in, (size_t)CONTROL_REQUEST_MAX + READ_BUFFER_SIZE);
+	buf_init(&client->out, CONTROL_REPLY_MAX);
 	c->open_handles++;
-	places_enter(c->places, &k->place, 0, (int64_t)uv_now(c->loop));
-	if (uv_read_start((uv_stream_t *)&k->pipe, alloc_cb, read_cb) != 0)
-		client_close(k);
+	conn_limiter_add(c->limiter, &client->slot, 0, (int64_t)uv_now(c->loop));
+	if (uv_read_start((uv_stream_t *)&client->pipe, alloc_cb, read_cb) != 0)
+		client_close(client);
 	return ST_OK;
 }
 
-static void on_leave(void *arg, struct place *place)
+static void on_evict(void *arg, struct conn_slot *slot)
 {
 	(void)arg;
-	client_close(CONTAINER_OF(place, struct client, place));
+	client_close(CONTAINER_OF(slot, struct client, slot));
 }
 
 /* Return true if a process is listening on the Unix socket address. */
-static bool answers(const struct sockaddr_un *sa)
+static bool socket_is_in_use(const struct sockaddr_un *sa)
 {
 	const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	bool yes = fd >= 0 &&
-	           (connect(fd, (const struct sockaddr *)sa, sizeof *sa) == 0 || errno == EAGAIN);
+	bool in_use = fd >= 0 && (connect(fd, (const struct sockaddr *)sa, sizeof *sa) == 0 ||
+	                          errno == EAGAIN);
 
 	if (fd >= 0)
 		close(fd);
-	return yes;
+	return in_use;
 }
 
 /* Create a listening socket at sa, setting mode 0600 before it is bound. Returns the descriptor, or
@@ -257,39 +260,41 @@ static int listen_socket(const struct sockaddr_un *sa)
 }
 
 /* Start accepting connections on the listening socket fd. Takes ownership of fd on success. */
-static enum status adopt(struct control *c, struct uv_loop_s *loop, int fd)
+static enum status start_accepting(struct control_server *c, struct uv_loop_s *loop, int fd)
 {
-	const struct places_limits limits = {CONTROL_CLIENTS_MAX, CONTROL_CLIENTS_MAX,
-	                                     CONTROL_CLIENTS_MAX, 0};
-	const struct listener_ops ops = {
-	    .arg = c, .came = on_came, .leave = on_leave, .patience_ms = CONTROL_IDLE_MS};
-	enum status st = places_new(&limits, &c->places);
+	const struct conn_limits limits = {CONTROL_CLIENTS_MAX, CONTROL_CLIENTS_MAX,
+	                                   CONTROL_CLIENTS_MAX, 0};
+	const struct listener_ops ops = {.arg = c,
+	                                 .on_accept = on_accept,
+	                                 .evict = on_evict,
+	                                 .idle_timeout_ms = CONTROL_IDLE_TIMEOUT_MS};
+	enum status st = conn_limiter_new(&limits, &c->limiter);
 
 	if (st != ST_OK)
 		return st;
 	c->loop = loop;
-	st = listener_open(loop, fd, c->places, &ops, &c->listener);
+	st = listener_open(loop, fd, c->limiter, &ops, &c->listener);
 	if (st != ST_OK) {
-		places_free(c->places);
+		conn_limiter_free(c->limiter);
 		return st;
 	}
 	c->open_handles = 1;
 	return ST_OK;
 }
 
-static enum status listen_in(struct control *c, const char *data_dir, int *ret, char *why,
-                             size_t why_cap)
+static enum status listen_in_data_dir(struct control_server *c, const char *data_dir, int *ret,
+                                      char *errmsg, size_t errmsg_size)
 {
 	int fd;
 
-	if (control_address(data_dir, &c->path, &c->dir) != ST_OK) {
-		(void)snprintf(why, why_cap, "the data directory %s cannot be opened: %s", data_dir,
-		               strerror(errno));
+	if (control_socket_address(data_dir, &c->path, &c->dir_fd) != ST_OK) {
+		(void)snprintf(errmsg, errmsg_size, "the data directory %s cannot be opened: %s",
+		               data_dir, strerror(errno));
 		return ST_IO;
 	}
-	if (answers(&c->path)) {
+	if (socket_is_in_use(&c->path)) {
 		(void)snprintf(
-		    why, why_cap,
+		    errmsg, errmsg_size,
 		    "another node answers in the data directory %s: give each node its own "
 		    "(ERLMCP_DATA_DIR)",
 		    data_dir);
@@ -297,7 +302,7 @@ static enum status listen_in(struct control *c, const char *data_dir, int *ret, 
 	}
 	fd = listen_socket(&c->path);
 	if (fd < 0) {
-		(void)snprintf(why, why_cap, "the control socket in %s cannot be made: %s",
+		(void)snprintf(errmsg, errmsg_size, "the control socket in %s cannot be made: %s",
 		               data_dir, strerror(errno));
 		return ST_IO;
 	}
@@ -305,56 +310,56 @@ static enum status listen_in(struct control *c, const char *data_dir, int *ret, 
 	return ST_OK;
 }
 
-enum status control_open(struct uv_loop_s *loop, const char *data_dir,
-                         const struct control_ops *ops, struct control **ret, char *why,
-                         size_t why_cap)
+enum status control_server_open(struct uv_loop_s *loop, const char *data_dir,
+                                const struct control_server_ops *ops, struct control_server **ret,
+                                char *errmsg, size_t errmsg_size)
 {
-	struct control *c = calloc(1, sizeof *c);
+	struct control_server *c = calloc(1, sizeof *c);
 	enum status st;
 	int fd;
 
-	assert(ops->request != NULL);
+	assert(ops->on_request != NULL);
 	if (c == NULL) {
-		(void)snprintf(why, why_cap, "%s", status_text(ST_NOMEM));
+		(void)snprintf(errmsg, errmsg_size, "%s", status_text(ST_NOMEM));
 		return ST_NOMEM;
 	}
 	c->ops = *ops;
-	c->dir = -1;
-	st = listen_in(c, data_dir, &fd, why, why_cap);
+	c->dir_fd = -1;
+	st = listen_in_data_dir(c, data_dir, &fd, errmsg, errmsg_size);
 	if (st != ST_OK)
 		goto err_control;
-	st = adopt(c, loop, fd);
+	st = start_accepting(c, loop, fd);
 	if (st != ST_OK)
 		goto err_socket;
 	*ret = c;
 	return ST_OK;
 err_socket:
-	(void)snprintf(why, why_cap, "the control socket in %s cannot be served: %s", data_dir,
-	               status_text(st));
+	(void)snprintf(errmsg, errmsg_size, "the control socket in %s cannot be served: %s",
+	               data_dir, status_text(st));
 	(void)unlink(c->path.sun_path);
 	close(fd);
 err_control:
-	if (c->dir >= 0)
-		close(c->dir);
+	if (c->dir_fd >= 0)
+		close(c->dir_fd);
 	free(c);
 	return st;
 }
 
-enum status control_share(const struct control *of, struct uv_loop_s *loop,
-                          const struct control_ops *ops, struct control **ret)
+enum status control_server_share(const struct control_server *primary, struct uv_loop_s *loop,
+                                 const struct control_server_ops *ops, struct control_server **ret)
 {
-	struct control *c = calloc(1, sizeof *c);
+	struct control_server *c = calloc(1, sizeof *c);
 	enum status st = ST_IO;
 	int fd;
 
-	assert(ops->request != NULL);
+	assert(ops->on_request != NULL);
 	if (c == NULL)
 		return ST_NOMEM;
 	c->ops = *ops;
-	c->dir = -1;
-	fd = listener_share(of->listener);
+	c->dir_fd = -1;
+	fd = listener_dup_fd(primary->listener);
 	if (fd >= 0)
-		st = adopt(c, loop, fd);
+		st = start_accepting(c, loop, fd);
 	if (st == ST_OK) {
 		*ret = c;
 		return ST_OK;
@@ -367,28 +372,28 @@ enum status control_share(const struct control *of, struct uv_loop_s *loop,
 
 static void on_listener_closed(void *arg)
 {
-	struct control *c = arg;
+	struct control_server *c = arg;
 
 	c->open_handles--;
-	maybe_closed(c);
+	maybe_finish_close(c);
 }
 
-void control_leave(struct control *c)
+void control_server_stop_accepting(struct control_server *c)
 {
 	if (c->listener != NULL)
 		listener_close(c->listener, on_listener_closed, c);
 	c->listener = NULL;
 }
 
-size_t control_clients(const struct control *c)
+size_t control_server_client_count(const struct control_server *c)
 {
-	return places_taken(c->places);
+	return conn_limiter_count(c->limiter);
 }
 
-void control_close(struct control *c, void (*closed_cb)(void *arg), void *arg)
+void control_server_close(struct control_server *c, void (*closed_cb)(void *arg), void *arg)
 {
-	struct place *place;
-	size_t at = 0;
+	struct conn_slot *slot;
+	size_t pos = 0;
 
 	assert(!c->closing);
 	c->closing = true;
@@ -397,41 +402,41 @@ void control_close(struct control *c, void (*closed_cb)(void *arg), void *arg)
 	/* A server created by control_server_share() does not own the socket file. */
 	if (c->path.sun_path[0] != '\0')
 		(void)unlink(c->path.sun_path);
-	while ((place = places_next(c->places, &at)) != NULL)
-		on_leave(c, place);
-	control_leave(c);
+	while ((slot = conn_limiter_next(c->limiter, &pos)) != NULL)
+		on_evict(c, slot);
+	control_server_stop_accepting(c);
 }
 
-void control_free(struct control *c)
+void control_server_free(struct control_server *c)
 {
 	if (c == NULL)
 		return;
 	assert(c->open_handles == 0);
-	places_free(c->places);
+	conn_limiter_free(c->limiter);
 	free(c);
 }
 
-void control_reply(struct control *c, uint64_t id, int exit_code, const struct buf *out,
+void control_reply(struct control_server *c, uint64_t id, int exit_code, const struct buf *out,
                    const struct buf *err)
 {
-	const struct control_said said = {
+	const struct control_reply_frame reply = {
 	    exit_code, out == NULL ? NULL : out->base, out == NULL ? 0 : out->len,
 	    err == NULL ? NULL : err->base, err == NULL ? 0 : err->len};
-	struct place *place;
-	size_t at = 0;
+	struct conn_slot *slot;
+	size_t pos = 0;
 
 	assert(id != 0);
-	while ((place = places_next(c->places, &at)) != NULL) {
-		struct client *k = CONTAINER_OF(place, struct client, place);
+	while ((slot = conn_limiter_next(c->limiter, &pos)) != NULL) {
+		struct client *client = CONTAINER_OF(slot, struct client, slot);
 
-		if (k->request == id) {
-			send_said(k, &said);
+		if (client->request_id == id) {
+			send_reply(client, &reply);
 			return;
 		}
 	}
 }
 
-void control_reply_text(struct control *c, uint64_t id, int exit_code, const char *out,
+void control_reply_text(struct control_server *c, uint64_t id, int exit_code, const char *out,
                         const char *err)
 {
 	struct buf o;

@@ -17,34 +17,35 @@ enum status control_frame_length(const uint8_t *bytes, size_t len, size_t max, s
 
 	if (cursor_u32(&c, &rest) != ST_OK)
 		return ST_AGAIN;
-	if (rest > max - CONTROL_HEAD)
+	if (rest > max - CONTROL_LENGTH_SIZE)
 		return ST_LIMIT;
 	if (c.left < rest)
 		return ST_AGAIN;
-	*ret = CONTROL_HEAD + (size_t)rest;
+	*ret = CONTROL_LENGTH_SIZE + (size_t)rest;
 	return ST_OK;
 }
 
 /* Fill in the length prefix of the frame that begins at offset start in b. */
-static void finish(struct buf *b, size_t start)
+static void finish_frame(struct buf *b, size_t start)
 {
-	const size_t rest = b->len - start - CONTROL_HEAD;
+	const size_t rest = b->len - start - CONTROL_LENGTH_SIZE;
 
 	if (buf_status(b) != ST_OK)
 		return;
 	assert(rest <= UINT32_MAX);
-	for (size_t i = 0; i < CONTROL_HEAD; i++)
+	for (size_t i = 0; i < CONTROL_LENGTH_SIZE; i++)
 		b->base[start + i] = (uint8_t)(rest >> (24 - 8 * i));
 }
 
-static void text32(struct buf *b, const void *text, size_t len)
+static void encode_bytes32(struct buf *b, const void *text, size_t len)
 {
 	assert(len <= UINT32_MAX);
 	buf_u32(b, (uint32_t)len);
 	buf_bytes(b, text, len);
 }
 
-void control_ask_encode(struct buf *b, const char *verb, const char *const *args, size_t n_args)
+void control_request_encode(struct buf *b, const char *command, const char *const *args,
+                            size_t n_args)
 {
 	const size_t start = b->len;
 
@@ -52,27 +53,27 @@ void control_ask_encode(struct buf *b, const char *verb, const char *const *args
 	buf_u32(b, 0);
 	buf_u8(b, CONTROL_VERSION);
 	buf_u8(b, CONTROL_REQUEST);
-	buf_text16(b, verb);
+	buf_text16(b, command);
 	buf_u16(b, (uint16_t)n_args);
 	for (size_t i = 0; i < n_args; i++)
-		text32(b, args[i], strlen(args[i]));
-	finish(b, start);
+		encode_bytes32(b, args[i], strlen(args[i]));
+	finish_frame(b, start);
 }
 
-void control_said_encode(struct buf *b, const struct control_said *said)
+void control_reply_encode(struct buf *b, const struct control_reply_frame *reply)
 {
 	const size_t start = b->len;
 
 	buf_u32(b, 0);
 	buf_u8(b, CONTROL_VERSION);
 	buf_u8(b, CONTROL_REPLY);
-	buf_u8(b, (uint8_t)said->exit_code);
-	text32(b, said->out, said->out_len);
-	text32(b, said->err, said->err_len);
-	finish(b, start);
+	buf_u8(b, (uint8_t)reply->exit_code);
+	encode_bytes32(b, reply->out, reply->out_len);
+	encode_bytes32(b, reply->err, reply->err_len);
+	finish_frame(b, start);
 }
 
-static enum status head(struct cursor *c, enum control_type expected)
+static enum status decode_header(struct cursor *c, enum control_frame_type expected)
 {
 	uint32_t rest;
 	uint8_t version;
@@ -87,7 +88,7 @@ static enum status head(struct cursor *c, enum control_type expected)
 	return ST_OK;
 }
 
-static enum status bytes32(struct cursor *c, const uint8_t **ret, size_t *ret_len)
+static enum status decode_bytes32(struct cursor *c, const uint8_t **ret, size_t *ret_len)
 {
 	const uint8_t *bytes;
 	uint32_t len;
@@ -99,80 +100,82 @@ static enum status bytes32(struct cursor *c, const uint8_t **ret, size_t *ret_le
 	return ST_OK;
 }
 
-static enum status decode_args(struct cursor *c, struct control_ask *a)
+static enum status decode_args(struct cursor *c, struct control_request_frame *request)
 {
-	char *to = a->text;
+	char *to = request->arg_storage;
 
-	for (size_t i = 0; i < a->n_args; i++) {
+	for (size_t i = 0; i < request->n_args; i++) {
 		const uint8_t *bytes;
 		size_t len;
 
-		if (bytes32(c, &bytes, &len) != ST_OK || memchr(bytes, 0, len) != NULL)
+		if (decode_bytes32(c, &bytes, &len) != ST_OK || memchr(bytes, 0, len) != NULL)
 			return ST_MALFORMED;
 		memcpy(to, bytes, len);
 		to[len] = '\0';
-		a->args[i] = to;
+		request->args[i] = to;
 		to += len + 1;
 	}
 	return c->left == 0 ? ST_OK : ST_MALFORMED;
 }
 
-enum status control_ask_decode(const uint8_t *frame, size_t len, struct control_ask *ret)
+enum status control_request_decode(const uint8_t *frame, size_t len,
+                                   struct control_request_frame *ret)
 {
 	struct cursor c = cursor_of(frame, len);
-	struct control_ask a;
+	struct control_request_frame request;
 	uint16_t count;
 	enum status st;
 
-	memset(&a, 0, sizeof a);
-	st = head(&c, CONTROL_REQUEST);
+	memset(&request, 0, sizeof request);
+	st = decode_header(&c, CONTROL_REQUEST);
 	if (st != ST_OK)
 		return st;
-	st = cursor_text16(&c, a.verb, sizeof a.verb);
+	st = cursor_text16(&c, request.command, sizeof request.command);
 	if (st != ST_OK)
 		return st;
 	if (cursor_u16(&c, &count) != ST_OK)
 		return ST_MALFORMED;
 	if (count > CONTROL_ARGS_MAX)
 		return ST_LIMIT;
-	a.n_args = count;
+	request.n_args = count;
 	/* Each argument drops a 4-byte length prefix, which leaves space for its NUL. */
-	a.text = malloc(c.left + 1);
-	if (a.text == NULL)
+	request.arg_storage = malloc(c.left + 1);
+	if (request.arg_storage == NULL)
 		return ST_NOMEM;
-	st = decode_args(&c, &a);
+	st = decode_args(&c, &request);
 	if (st != ST_OK) {
-		free(a.text);
+		free(request.arg_storage);
 		return st;
 	}
-	*ret = a;
+	*ret = request;
 	return ST_OK;
 }
 
-void control_ask_close(struct control_ask *a)
+void control_request_frame_close(struct control_request_frame *request)
 {
-	free(a->text);
-	a->text = NULL;
+	free(request->arg_storage);
+	request->arg_storage = NULL;
 }
 
-enum status control_said_decode(const uint8_t *frame, size_t len, struct control_said *ret)
+enum status control_reply_decode(const uint8_t *frame, size_t len, struct control_reply_frame *ret)
 {
 	struct cursor c = cursor_of(frame, len);
-	struct control_said said;
+	struct control_reply_frame reply;
 	uint8_t code;
-	enum status st = head(&c, CONTROL_REPLY);
+	enum status st = decode_header(&c, CONTROL_REPLY);
 
 	if (st != ST_OK)
 		return st;
-	if (cursor_u8(&c, &code) != ST_OK || bytes32(&c, &said.out, &said.out_len) != ST_OK ||
-	    bytes32(&c, &said.err, &said.err_len) != ST_OK || c.left != 0)
+	if (cursor_u8(&c, &code) != ST_OK ||
+	    decode_bytes32(&c, &reply.out, &reply.out_len) != ST_OK ||
+	    decode_bytes32(&c, &reply.err, &reply.err_len) != ST_OK || c.left != 0)
 		return ST_MALFORMED;
-	said.exit_code = code;
-	*ret = said;
+	reply.exit_code = code;
+	*ret = reply;
 	return ST_OK;
 }
 
-enum status control_address(const char *data_dir, struct sockaddr_un *ret, int *ret_dir)
+enum status control_socket_address(const char *data_dir, struct sockaddr_un *ret, int *ret_dir_fd)
 {
 	struct sockaddr_un sa = {.sun_family = AF_UNIX};
 	int len = snprintf(sa.sun_path, sizeof sa.sun_path, "%s/" CONTROL_SOCKET, data_dir);
@@ -186,6 +189,6 @@ enum status control_address(const char *data_dir, struct sockaddr_un *ret, int *
 		               dir);
 	}
 	*ret = sa;
-	*ret_dir = dir;
+	*ret_dir_fd = dir;
 	return ST_OK;
 }

@@ -17,19 +17,19 @@
 #include "base/status.h"
 #include "control/server.h"
 
-enum { CONTROL_VERSION = 1, CONTROL_HEAD = 4 };
-enum control_type { CONTROL_REQUEST = 1, CONTROL_REPLY = 2 };
+enum { CONTROL_VERSION = 1, CONTROL_LENGTH_SIZE = 4 };
+enum control_frame_type { CONTROL_REQUEST = 1, CONTROL_REPLY = 2 };
 
 /* A decoded control socket request: a command and its string arguments. */
-struct control_ask {
-	char verb[CONTROL_VERB_MAX];
+struct control_request_frame {
+	char command[CONTROL_COMMAND_MAX];
 	size_t n_args;
 	char *args[CONTROL_ARGS_MAX]; /* pointers into arg_storage */
-	char *text;                   /* owned; release with control_request_frame_close() */
+	char *arg_storage;            /* owned; release with control_request_frame_close() */
 };
 
 /* A control socket reply: an exit code and borrowed stdout and stderr text. */
-struct control_said {
+struct control_reply_frame {
 	int exit_code;
 	const uint8_t *out; /* points into the frame after decoding */
 	size_t out_len;
@@ -42,26 +42,30 @@ struct control_said {
 CHECKED enum status control_frame_length(const uint8_t *bytes, size_t len, size_t max, size_t *ret);
 
 /* Append a request frame to b. n_args must not exceed CONTROL_ARGS_MAX. */
-void control_ask_encode(struct buf *b, const char *verb, const char *const *args, size_t n_args);
+void control_request_encode(struct buf *b, const char *command, const char *const *args,
+                            size_t n_args);
 
 /* Append a reply frame to b. Errors are reported by buf_status(). */
-void control_said_encode(struct buf *b, const struct control_said *said);
+void control_reply_encode(struct buf *b, const struct control_reply_frame *reply);
 
 /* Decode one complete request frame. On success, release *ret with control_request_frame_close().
  * Fails with ST_MALFORMED, ST_LIMIT, ST_NOMEM, or ST_UNSUPPORTED for another protocol version. */
-CHECKED enum status control_ask_decode(const uint8_t *frame, size_t len, struct control_ask *ret);
+CHECKED enum status control_request_decode(const uint8_t *frame, size_t len,
+                                           struct control_request_frame *ret);
 
 /* Decode one complete reply frame. *ret points into frame. Fails with ST_MALFORMED, or
  * ST_UNSUPPORTED for another protocol version. */
-CHECKED enum status control_said_decode(const uint8_t *frame, size_t len, struct control_said *ret);
+CHECKED enum status control_reply_decode(const uint8_t *frame, size_t len,
+                                         struct control_reply_frame *ret);
 
 /* Free the argument strings of a decoded request. */
-void control_ask_close(struct control_ask *a);
+void control_request_frame_close(struct control_request_frame *request);
 
 /* Build the address of the control socket in data_dir. If the path is too long for sockaddr_un, the
  * address goes through /proc/self/fd, and *ret_dir_fd is a directory descriptor that the caller
  * must keep open while using the address; otherwise it is -1. Returns ST_NOT_FOUND or ST_IO if the
  * directory cannot be opened. */
-CHECKED enum status control_address(const char *data_dir, struct sockaddr_un *ret, int *ret_dir);
+CHECKED enum status control_socket_address(const char *data_dir, struct sockaddr_un *ret,
+                                           int *ret_dir_fd);
 
 #endif

@@ -9,44 +9,44 @@
 #include "frontend/probes.h"
 #include "gateway/gateway.h"
 
-enum { TEXT_MAX = 4 << 20 }; /* bytes; fits any status page of the node */
+enum { RESPONSE_MAX = 4 << 20 }; /* bytes; fits any status page of the node */
 
 /* A browser connected to the dashboard's event stream. */
 struct viewer {
 	struct frontend_client client;
-	struct queue link; /* entry in dashboard.viewers */
-	uint64_t from;     /* next flight recorder line to send; 0 before the first update */
-	bool slow;         /* earlier output has not drained yet */
+	struct queue link;  /* entry in dashboard.viewers */
+	uint64_t cursor;    /* next flight recorder line to send; 0 before the first update */
+	bool write_blocked; /* earlier output has not drained yet */
 };
 
-struct live {
+struct dashboard {
 	struct frontend *frontend;
 	struct queue viewers;
 	unsigned n_viewers;
-	struct frontend_ask ask;
-	uint64_t from;    /* viewer cursor that the current query was made for */
-	int64_t whole_us; /* time of the last periodic full status query */
+	struct replica_request query;
+	uint64_t query_cursor;   /* viewer cursor that the current query was made for */
+	int64_t last_refresh_us; /* time of the last periodic full status query */
 };
 
-struct live *live_new(void)
+struct dashboard *dashboard_new(void)
 {
-	struct live *l = calloc(1, sizeof *l);
+	struct dashboard *d = calloc(1, sizeof *d);
 
-	if (l == NULL)
+	if (d == NULL)
 		return NULL;
-	queue_init(&l->viewers);
-	return l;
+	queue_init(&d->viewers);
+	return d;
 }
 
-void live_free(struct live *l)
+void dashboard_free(struct dashboard *d)
 {
-	free(l);
+	free(d);
 }
 
 /* --- Access control -------------------------------------------------------------------------- */
 
 /* Response headers that forbid cross-origin resources, inline scripts and styles, and framing. */
-static const struct http_field shut[] = {
+static const struct http_field security_headers[] = {
     {"Content-Security-Policy",
      "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; "
      "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"},
@@ -57,45 +57,46 @@ static const struct http_field shut[] = {
     {NULL, NULL},
 };
 
-static void refuse(struct frontend *f, uint64_t connection, unsigned code, const char *text)
+static void send_error(struct frontend *f, uint64_t connection, unsigned code, const char *text)
 {
 	static const struct http_field basic[] = {
 	    {"WWW-Authenticate", "Basic realm=\"erlmcp: any name, and the token as the password\""},
 	    {NULL, NULL}};
-	struct http_answer a = {.code = code,
-	                        .type = "text/plain; charset=utf-8",
-	                        .fields = code == 401 ? basic : shut,
-	                        .body = text,
-	                        .len = strlen(text)};
+	struct http_response response = {.code = code,
+	                                 .content_type = "text/plain; charset=utf-8",
+	                                 .headers = code == 401 ? basic : security_headers,
+	                                 .body = text,
+	                                 .len = strlen(text)};
 
-	frontend_answer(f, connection, &a);
+	frontend_respond(f, connection, &response);
 }
 
-static bool may_look(struct frontend *f, uint64_t connection, const struct http_head *head)
+static bool check_access(struct frontend *f, uint64_t connection, const struct http_head *headers)
 {
 	static const struct {
 		unsigned code;
 		const char *text;
-	} refusals[] = {
-	    [ENTRY_OPEN] = {200, NULL},
-	    [ENTRY_KNOWN] = {200, NULL},
-	    [ENTRY_UNKNOWN] = {401, "This page wants the token of mcp_token as a password.\n"},
-	    [ENTRY_FOREIGN] =
+	} errors[] = {
+	    [AUTH_ANONYMOUS] = {200, NULL},
+	    [AUTH_VALID_TOKEN] = {200, NULL},
+	    [AUTH_BAD_TOKEN] = {401, "This page wants the token of mcp_token as a password.\n"},
+	    [AUTH_REMOTE_DENIED] =
 	        {403,
 	         "This page is for people on its host, until mcp_token names a secret that they "
 	         "show, or mcp_open is true. From elsewhere:\n\n"
 	         "  ssh -L 8080:127.0.0.1:8080 HOST    then http://localhost:8080/\n\n"
 	         "That needs HTTP at localhost: http_interface must not name another address.\n"},
-	    [ENTRY_MISNAMED] = {403, "This page is at http://localhost here; mcp_hosts names more "
-	                             "than that.\n"},
+	    [AUTH_BAD_HOST_OR_ORIGIN] =
+	        {403, "This page is at http://localhost here; mcp_hosts names more "
+	              "than that.\n"},
 	};
-	const struct mcp *m = frontend_service_arg(f, &mcp_service);
-	const enum mcp_entry entry =
-	    m == NULL ? ENTRY_FOREIGN : mcp_entry(m, connection, head, true);
+	const struct gateway *gateway = frontend_service_arg(f, &gateway_service);
+	const enum auth_result auth =
+	    gateway == NULL ? AUTH_REMOTE_DENIED : auth_check(gateway, connection, headers, true);
 
-	if (refusals[entry].text == NULL)
+	if (errors[auth].text == NULL)
 		return true;
-	refuse(f, connection, refusals[entry].code, refusals[entry].text);
+	send_error(f, connection, errors[auth].code, errors[auth].text);
 	return false;
 }
 
@@ -103,58 +104,60 @@ static bool may_look(struct frontend *f, uint64_t connection, const struct http_
 
 /* Respond with the MCP catalog as JSON. It rarely changes, so the page fetches it instead of
  * receiving it on the event stream. */
-static void tell_offers(struct frontend *f, uint64_t connection)
+static void serve_catalog(struct frontend *f, uint64_t connection)
 {
-	struct http_answer a = {.code = 200, .type = "application/json", .fields = shut};
+	struct http_response response = {
+	    .code = 200, .content_type = "application/json", .headers = security_headers};
 	struct buf text;
 
-	buf_init(&text, TEXT_MAX);
-	json_put(&text, mcp_offers(frontend_service_arg(f, &mcp_service)));
-	a.body = text.base;
-	a.len = text.len;
+	buf_init(&text, RESPONSE_MAX);
+	json_write(&text, gateway_catalog_names(frontend_service_arg(f, &gateway_service)));
+	response.body = text.base;
+	response.len = text.len;
 	if (buf_status(&text) == ST_OK)
-		frontend_answer(f, connection, &a);
+		frontend_respond(f, connection, &response);
 	else
-		refuse(f, connection, 503, "There is too little memory to tell.\n");
+		send_error(f, connection, 503, "There is too little memory to tell.\n");
 	buf_close(&text);
 }
 
-void live_file(struct frontend *f, uint64_t connection, const struct http_request *q)
+void dashboard_serve_file(struct frontend *f, uint64_t connection,
+                          const struct http_request *request)
 {
-	const struct http_text *path = &q->head.path;
-	const size_t folder = sizeof LIVE_FOLDER - 1;
+	const struct http_text *path = &request->head.path;
+	const size_t prefix_len = sizeof DASHBOARD_PREFIX - 1;
 	const struct web_file *file;
-	struct http_answer a = {.code = 200, .fields = shut};
+	struct http_response response = {.code = 200, .headers = security_headers};
 
-	if (!may_look(f, connection, &q->head))
+	if (!check_access(f, connection, &request->head))
 		return;
-	if (http_text_is(path, LIVE_FOLDER "offers")) {
-		tell_offers(f, connection);
+	if (http_text_equals(path, DASHBOARD_PREFIX "offers")) {
+		serve_catalog(f, connection);
 		return;
 	}
-	file = path->len > folder ? web_file(path->at + folder, path->len - folder)
-	                          : web_file("live.html", sizeof "live.html" - 1);
+	file = path->len > prefix_len ? web_file_find(path->at + prefix_len, path->len - prefix_len)
+	                              : web_file_find("live.html", sizeof "live.html" - 1);
 	if (file == NULL) {
-		refuse(f, connection, 404, "There is no such file.\n");
+		send_error(f, connection, 404, "There is no such file.\n");
 		return;
 	}
-	a.type = file->type;
-	a.body = file->text;
-	a.len = file->len;
-	frontend_answer(f, connection, &a);
+	response.content_type = file->content_type;
+	response.body = file->text;
+	response.len = file->len;
+	frontend_respond(f, connection, &response);
 }
 
 /* --- Event stream ---------------------------------------------------------------------------- */
 
 /* Send lines, each a JSON document, as one SSE event to all writable viewers at d->query_cursor,
  * and advance their cursors to next. */
-static void tell(struct live *l, const char *lines, size_t len, uint64_t next)
+static void broadcast_event(struct dashboard *d, const char *lines, size_t len, uint64_t next)
 {
-	struct queue *after;
+	struct queue *tmp;
 	struct queue *pos;
 	struct buf text;
 
-	buf_init(&text, 2 * (size_t)TEXT_MAX);
+	buf_init(&text, 2 * (size_t)RESPONSE_MAX);
 	while (len > 0) {
 		const char *end = memchr(lines, '\n', len);
 		const size_t line = end == NULL ? len : (size_t)(end - lines) + 1;
@@ -165,138 +168,144 @@ static void tell(struct live *l, const char *lines, size_t len, uint64_t next)
 		len -= line;
 	}
 	buf_u8(&text, '\n');
-	QUEUE_EACH (pos, after, &l->viewers) {
+	QUEUE_EACH (pos, tmp, &d->viewers) {
 		struct viewer *v = CONTAINER_OF(pos, struct viewer, link);
 
-		if (v->slow || v->from != l->from || buf_status(&text) != ST_OK)
+		if (v->write_blocked || v->cursor != d->query_cursor || buf_status(&text) != ST_OK)
 			continue;
-		v->from = next;
-		v->slow = !frontend_write(l->frontend, v->client.connection, text.base, text.len);
+		v->cursor = next;
+		v->write_blocked =
+		    !frontend_write(d->frontend, v->client.connection, text.base, text.len);
 	}
 	buf_close(&text);
 }
 
 /* Send viewers only the health status. Used when the node's main loop cannot reply to status
  * queries. */
-static void tell_alone(struct live *l)
+static void broadcast_health_only(struct dashboard *d)
 {
 	struct buf text;
 
-	buf_init(&text, TEXT_MAX);
+	buf_init(&text, RESPONSE_MAX);
 	buf_printf(&text, "{\"health\":");
-	(void)frontend_page_alone(l->frontend, PROBE_HEALTH, &text);
+	(void)frontend_render_fallback_page(d->frontend, PROBE_HEALTH, &text);
 	if (buf_status(&text) == ST_OK && text.len > 0)
 		text.base[text.len - 1] = '}'; /* overwrite the trailing newline */
 	buf_u8(&text, '\n');
 	if (buf_status(&text) == ST_OK)
-		tell(l, (const char *)text.base, text.len, l->from);
+		broadcast_event(d, (const char *)text.base, text.len, d->query_cursor);
 	buf_close(&text);
 }
 
 /* Return the writable viewer with the lowest cursor, or NULL. Serving it first makes the cursors
  * converge, so that one query serves all viewers. */
-static const struct viewer *next_viewer(struct live *l)
+static const struct viewer *next_viewer(struct dashboard *d)
 {
-	const struct viewer *least = NULL;
-	struct queue *after;
+	const struct viewer *lowest = NULL;
+	struct queue *tmp;
 	struct queue *pos;
 
-	QUEUE_EACH (pos, after, &l->viewers) {
+	QUEUE_EACH (pos, tmp, &d->viewers) {
 		const struct viewer *v = CONTAINER_OF(pos, struct viewer, link);
 
-		if (!v->slow && (least == NULL || v->from < least->from))
-			least = v;
+		if (!v->write_blocked && (lowest == NULL || v->cursor < lowest->cursor))
+			lowest = v;
 	}
-	return least;
+	return lowest;
 }
 
-static void on_told(struct frontend_ask *a, const struct port_reply *reply)
+static void on_status_reply(struct replica_request *query, const struct ipc_reply *reply)
 {
-	struct live *l = CONTAINER_OF(a, struct live, ask);
+	struct dashboard *d = CONTAINER_OF(query, struct dashboard, query);
 
 	if (reply->st == ST_CLOSED)
 		return; /* the HTTP thread is shutting down */
-	if (reply->outcome != PORT_DONE)
-		tell_alone(l);
+	if (reply->outcome != IPC_DONE)
+		broadcast_health_only(d);
 	else if (reply->len > 0)
-		tell(l, (const char *)reply->bytes, reply->len, reply->first);
+		broadcast_event(d, (const char *)reply->bytes, reply->len, reply->first);
 }
 
-static void look(struct live *l)
+static void poll_status(struct dashboard *d)
 {
-	struct frontend *f = l->frontend;
+	struct frontend *f = d->frontend;
 	const int64_t now_us = frontend_now_us(f);
-	const bool due = now_us - l->whole_us >= (int64_t)LIVE_WHOLE_MS * 1000;
-	const bool turns = !frontend_is_loading(f) && frontend_still_us(f) == 0;
-	const struct viewer *v = l->ask.ticket != 0 ? NULL : next_viewer(l);
+	const bool due = now_us - d->last_refresh_us >= (int64_t)DASHBOARD_REFRESH_MS * 1000;
+	const bool node_responsive = !frontend_is_loading(f) && frontend_replica_stall_us(f) == 0;
+	const struct viewer *v = d->query.id != 0 ? NULL : next_viewer(d);
 
 	if (v == NULL)
 		return;
-	l->from = v->from;
+	d->query_cursor = v->cursor;
 	if (due)
-		l->whole_us = now_us;
-	if (turns)
-		frontend_page_from(f, &l->ask, due || v->from == 0 ? PROBE_LIVE : PROBE_NEWS,
-		                   v->from);
+		d->last_refresh_us = now_us;
+	if (node_responsive)
+		frontend_query_status_from(
+		    f, &d->query, due || v->cursor == 0 ? PROBE_DASHBOARD : PROBE_DASHBOARD_UPDATE,
+		    v->cursor);
 	else if (due)
-		tell_alone(l);
+		broadcast_health_only(d);
 }
 
-static enum status live_open(void *arg, struct frontend *f, struct uv_loop_s *loop)
+static enum status dashboard_open(void *arg, struct frontend *f, struct uv_loop_s *loop)
 {
-	struct live *l = arg;
+	struct dashboard *d = arg;
 
 	(void)loop;
-	l->frontend = f;
+	d->frontend = f;
 	return ST_OK;
 }
 
-static void live_tick(void *arg)
+static void dashboard_tick(void *arg)
 {
-	struct live *l = arg;
+	struct dashboard *d = arg;
 
-	look(l);
+	poll_status(d);
 }
 
-const struct frontend_service_ops live_service = {.open = live_open, .tick = live_tick};
+const struct frontend_service_ops dashboard_service = {.open = dashboard_open,
+                                                       .tick = dashboard_tick};
 
-static void on_gone(struct frontend_client *c)
+static void on_viewer_disconnected(struct frontend_client *c)
 {
 	struct viewer *v = CONTAINER_OF(c, struct viewer, client);
 
-	struct live *l = frontend_service_arg(c->frontend, &live_service);
+	struct dashboard *d = frontend_service_arg(c->frontend, &dashboard_service);
 
-	l->n_viewers--;
+	d->n_viewers--;
 	queue_remove(&v->link);
 	free(v);
 }
 
-static void on_drained(struct frontend_client *c)
+static void on_viewer_drained(struct frontend_client *c)
 {
-	CONTAINER_OF(c, struct viewer, client)->slow = false;
+	CONTAINER_OF(c, struct viewer, client)->write_blocked = false;
 }
 
-void live_events(struct frontend *f, uint64_t connection, const struct http_request *q)
+void dashboard_serve_events(struct frontend *f, uint64_t connection,
+                            const struct http_request *request)
 {
-	static const char soon[] = "retry: 1000\n\n";
-	struct live *l = frontend_service_arg(f, &live_service);
-	struct http_answer head = {
-	    .code = 200, .fields = shut, .body = soon, .len = sizeof soon - 1};
+	static const char retry_field[] = "retry: 1000\n\n";
+	struct dashboard *d = frontend_service_arg(f, &dashboard_service);
+	struct http_response response = {.code = 200,
+	                                 .headers = security_headers,
+	                                 .body = retry_field,
+	                                 .len = sizeof retry_field - 1};
 	struct viewer *v;
 
-	if (!may_look(f, connection, &q->head))
+	if (!check_access(f, connection, &request->head))
 		return;
-	v = l->n_viewers < LIVE_VIEWERS_MAX ? calloc(1, sizeof *v) : NULL;
+	v = d->n_viewers < DASHBOARD_VIEWERS_MAX ? calloc(1, sizeof *v) : NULL;
 	if (v == NULL) {
-		refuse(f, connection, 503, "Too many look at this node: choose another one.\n");
+		send_error(f, connection, 503, "Too many look at this node: choose another one.\n");
 		return;
 	}
-	l->n_viewers++;
-	l->ask.told = on_told;
-	v->client.gone = on_gone;
-	v->client.drained = on_drained;
-	queue_push(&l->viewers, &v->link);
+	d->n_viewers++;
+	d->query.on_reply = on_status_reply;
+	v->client.on_disconnect = on_viewer_disconnected;
+	v->client.on_drain = on_viewer_drained;
+	queue_push(&d->viewers, &v->link);
 	frontend_attach(f, &v->client, connection);
-	frontend_begin(f, connection, &head);
-	look(l);
+	frontend_begin_stream(f, connection, &response);
+	poll_status(d);
 }

@@ -8,8 +8,8 @@
 /* A static web file embedded in the executable. */
 struct web_file {
 	const char *name;
-	const char *type; /* value of the Content-Type header */
-	const char *text; /* NUL-terminated contents */
+	const char *content_type; /* value of the Content-Type header */
+	const char *text;         /* NUL-terminated contents */
 	size_t len;
 };
 
@@ -18,6 +18,6 @@ extern const struct web_file web_files[];
 
 /* Return the embedded file with the given name, or NULL if there is none. name is len bytes long
  * and need not be NUL-terminated. */
-const struct web_file *web_file(const char *name, size_t len);
+const struct web_file *web_file_find(const char *name, size_t len);
 
 #endif

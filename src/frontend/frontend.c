@@ -17,7 +17,7 @@ static struct frontend_client *find_client(struct frontend *f, uint64_t connecti
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &f->clients[connection % BUCKETS]) {
+	QUEUE_EACH (pos, after, &f->clients[connection % FRONTEND_BUCKETS]) {
 		struct frontend_client *c = CONTAINER_OF(pos, struct frontend_client, link);
 
 		if (c->connection == connection)
@@ -28,10 +28,10 @@ static struct frontend_client *find_client(struct frontend *f, uint64_t connecti
 
 void frontend_attach(struct frontend *f, struct frontend_client *c, uint64_t connection)
 {
-	assert(c->gone != NULL);
+	assert(c->on_disconnect != NULL);
 	c->frontend = f;
 	c->connection = connection;
-	queue_push(&f->clients[connection % BUCKETS], &c->link);
+	queue_push(&f->clients[connection % FRONTEND_BUCKETS], &c->link);
 }
 
 void frontend_detach(struct frontend_client *c)
@@ -39,46 +39,46 @@ void frontend_detach(struct frontend_client *c)
 	queue_remove(&c->link);
 }
 
-static void on_gone(void *arg, uint64_t connection)
+static void on_disconnect(void *arg, uint64_t connection)
 {
 	struct frontend_client *c = find_client(arg, connection);
 
 	if (c == NULL)
 		return;
 	frontend_detach(c);
-	c->gone(c);
+	c->on_disconnect(c);
 }
 
-static void on_drained(void *arg, uint64_t connection)
+static void on_drain(void *arg, uint64_t connection)
 {
 	struct frontend_client *c = find_client(arg, connection);
 
-	if (c != NULL && c->drained != NULL)
-		c->drained(c);
+	if (c != NULL && c->on_drain != NULL)
+		c->on_drain(c);
 }
 
-static bool is_refusing(const struct frontend *f)
+static bool is_rejecting(const struct frontend *f)
 {
-	return atomic_load_explicit(&f->refusing, memory_order_relaxed);
+	return atomic_load_explicit(&f->rejecting, memory_order_relaxed);
 }
 
-static void complete(struct frontend *f, struct http_answer *a)
+static void prepare_response(struct frontend *f, struct http_response *response)
 {
-	a->wall_s = f->ops.wall_ms(f->ops.arg) / 1000;
-	a->close = a->close || a->code == 503 || is_refusing(f);
-	metrics_http(f->counts.codes, a->code);
+	response->wall_s = f->ops.wall_ms(f->ops.arg) / 1000;
+	response->close = response->close || response->code == 503 || is_rejecting(f);
+	metrics_record_http_status(f->stats.status_codes, response->code);
 }
 
-void frontend_answer(struct frontend *f, uint64_t connection, struct http_answer *answer)
+void frontend_respond(struct frontend *f, uint64_t connection, struct http_response *response)
 {
-	complete(f, answer);
-	http_server_answer(f->http, connection, answer);
+	prepare_response(f, response);
+	http_server_respond(f->http, connection, response);
 }
 
-void frontend_begin(struct frontend *f, uint64_t connection, struct http_answer *head)
+void frontend_begin_stream(struct frontend *f, uint64_t connection, struct http_response *response)
 {
-	complete(f, head);
-	http_server_begin(f->http, connection, head);
+	prepare_response(f, response);
+	http_server_begin_stream(f->http, connection, response);
 }
 
 bool frontend_write(struct frontend *f, uint64_t connection, const void *bytes, size_t len)
@@ -86,27 +86,27 @@ bool frontend_write(struct frontend *f, uint64_t connection, const void *bytes, 
 	return http_server_write(f->http, connection, bytes, len);
 }
 
-void frontend_end(struct frontend *f, uint64_t connection)
+void frontend_end_stream(struct frontend *f, uint64_t connection)
 {
-	http_server_end(f->http, connection);
+	http_server_end_stream(f->http, connection);
 }
 
 /* --- Routes --------------------------------------------------------------------------------- */
 
-static void on_head(void *arg, uint64_t connection, const struct http_head *head,
-                    struct http_terms *ret)
+static void on_headers(void *arg, uint64_t connection, const struct http_head *head,
+                       struct http_request_limits *ret)
 {
-	const struct route *r = route_of(arg, head);
+	const struct route *r = route_find(arg, head);
 
-	if (r == NULL || (r->verbs & 1U << head->verb) == 0)
-		route_refuse(arg, connection, r);
+	if (r == NULL || (r->methods & 1U << head->method) == 0)
+		route_reject(arg, connection, r);
 	else if (r->admit == NULL || r->admit(arg, connection, head))
-		*ret = r->terms;
+		*ret = r->limits;
 }
 
 static void on_request(void *arg, uint64_t connection, const struct http_request *q)
 {
-	route_of(arg, &q->head)->request(arg, connection, q);
+	route_find(arg, &q->head)->handler(arg, connection, q);
 }
 
 /* --- Thread lifecycle and messaging ---------------------------------------------------------- */
@@ -136,14 +136,14 @@ static void close_services(struct frontend *f)
 	}
 }
 
-static enum status on_open(void *arg, struct uv_loop_s *loop)
+static enum status on_thread_open(void *arg, struct uv_loop_s *loop)
 {
 	struct frontend *f = arg;
 	const struct http_server_ops ops = {.arg = f,
-	                                    .head = on_head,
-	                                    .request = on_request,
-	                                    .gone = on_gone,
-	                                    .drained = on_drained,
+	                                    .on_headers = on_headers,
+	                                    .on_request = on_request,
+	                                    .on_disconnect = on_disconnect,
+	                                    .on_drain = on_drain,
 	                                    .now_us = f->ops.now_us};
 	enum status st = open_services(f, loop);
 
@@ -160,82 +160,85 @@ static void on_tick(void *arg)
 
 	/* Repeat this on every tick, because a stream that began earlier leaves an idle connection
 	 * when it ends. */
-	if (is_refusing(f))
+	if (is_rejecting(f))
 		http_server_close_idle(f->http);
 	atomic_fetch_add_explicit(&f->ticks, 1, memory_order_relaxed);
-	http_server_counts(f->http, &f->counts.http);
-	if (!frontend_is_loading(f) && memcmp(&f->counts, &f->told, sizeof f->counts) != 0)
-		asks_send_counts(f, 0, FRONTEND_PAGE_COUNTS);
-	asks_refuse_late(f);
-	asks_again(f);
+	http_server_get_stats(f->http, &f->stats.http);
+	if (!frontend_is_loading(f) && memcmp(&f->stats, &f->reported_stats, sizeof f->stats) != 0)
+		replica_client_send_stats(f, 0, FRONTEND_PAGE_STATS);
+	replica_client_expire_queries(f);
+	replica_client_retry_reads(f);
 	for (size_t i = 0; i < f->n_services; i++)
 		f->config.services[i].ops->tick(f->config.services[i].arg);
 }
 
-static void nothing_left(void *arg)
+static void on_http_closed(void *arg)
 {
 	(void)arg; /* memory is released after the thread has ended */
 }
 
 /* Shut down the HTTP thread. Disconnect all clients and fail all pending replica requests, so that
  * the route handlers release their state. */
-static void on_close(void *arg)
+static void on_thread_close(void *arg)
 {
 	struct frontend *f = arg;
-	struct queue *one;
+	struct queue *entry;
 
-	for (size_t i = 0; i < BUCKETS; i++) {
-		while ((one = queue_front(&f->clients[i])) != NULL)
-			on_gone(f, CONTAINER_OF(one, struct frontend_client, link)->connection);
+	for (size_t i = 0; i < FRONTEND_BUCKETS; i++) {
+		while ((entry = queue_front(&f->clients[i])) != NULL)
+			on_disconnect(
+			    f, CONTAINER_OF(entry, struct frontend_client, link)->connection);
 	}
-	frontend_hold(f, false);
+	frontend_defer_session_reads(f, false);
 	/* Repeat, because completing an append submits the next one queued for its stream. */
-	while (asks_refuse_all(f))
+	while (replica_client_fail_all(f))
 		;
 	close_services(f);
-	http_server_close(f->http, nothing_left, f);
+	http_server_close(f->http, on_http_closed, f);
 }
 
-static struct letter *on_requests(void *arg, struct letter *oldest)
+static struct mailbox_message *on_ipc_requests(void *arg, struct mailbox_message *oldest)
 {
 	struct frontend *f = arg;
-	const int64_t until_us = frontend_now_us(f) + SLICE_US;
+	const int64_t until_us = frontend_now_us(f) + MESSAGE_SLICE_US;
 
 	while (oldest != NULL) {
-		struct port_request *r = CONTAINER_OF(oldest, struct port_request, letter);
+		struct ipc_request *r = CONTAINER_OF(oldest, struct ipc_request, message);
 
 		oldest = oldest->next;
-		port_take(f->port, r);
+		ipc_handle_request(f->ipc, r);
 		if (frontend_now_us(f) >= until_us)
 			break;
 	}
 	return oldest;
 }
 
-static void on_reply(void *arg, struct port_reply *reply)
+static void on_ipc_reply(void *arg, struct ipc_reply *reply)
 {
 	struct frontend *f = arg;
 
-	if (f->over) {
+	if (f->stopped) {
 		free(reply);
 		return;
 	}
-	atomic_fetch_add_explicit(&f->told_bytes, reply->len, memory_order_relaxed);
-	thread_send_to(f->thread, &reply->letter);
+	atomic_fetch_add_explicit(&f->queued_reply_bytes, reply->len, memory_order_relaxed);
+	loop_thread_send(f->thread, &reply->message);
 }
 
-static bool on_room(void *arg)
+static bool has_reply_capacity(void *arg)
 {
 	const struct frontend *f = arg;
 
-	return atomic_load_explicit(&f->told_bytes, memory_order_relaxed) < TOLD_BYTES_MAX;
+	return atomic_load_explicit(&f->queued_reply_bytes, memory_order_relaxed) <
+	       QUEUED_REPLY_BYTES_MAX;
 }
 
-static uint64_t on_page(void *arg, uint32_t page, const uint8_t *bytes, size_t len, struct buf *ret)
+static uint64_t on_page_request(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
+                                struct buf *ret)
 {
 	const struct frontend *f = arg;
 
-	return f->ops.page(f->ops.arg, page, bytes, len, ret);
+	return f->ops.render_page(f->ops.arg, page, bytes, len, ret);
 }
 
 enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *config,
@@ -243,32 +246,36 @@ enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *
                           struct frontend **ret)
 {
 	struct frontend *f = calloc(1, sizeof *f);
-	const struct port_ops port = {
-	    .arg = f, .reply = on_reply, .page = on_page, .room = on_room};
-	const struct thread_ops thread = {.arg = f,
-	                                  .open = on_open,
-	                                  .take = asks_take_replies,
-	                                  .tick = on_tick,
-	                                  .close = on_close,
-	                                  .hear = on_requests};
+	const struct ipc_ops ipc = {.arg = f,
+	                            .reply = on_ipc_reply,
+	                            .query = on_page_request,
+	                            .has_capacity = has_reply_capacity};
+	const struct loop_thread_ops thread = {.arg = f,
+	                                       .open = on_thread_open,
+	                                       .on_thread_messages =
+	                                           replica_client_dispatch_replies,
+	                                       .on_tick = on_tick,
+	                                       .close = on_thread_close,
+	                                       .on_parent_messages = on_ipc_requests};
 	enum status st;
 
 	if (f == NULL)
 		return ST_NOMEM;
 	f->ops = *ops;
-	f->calls.scale = SCALE_REQUEST;
+	f->latency.scale = SCALE_REQUEST;
 	f->config = *config;
-	for (size_t i = 0; i < BUCKETS; i++) {
-		queue_init(&f->asks[i]);
+	for (size_t i = 0; i < FRONTEND_BUCKETS; i++) {
+		queue_init(&f->requests[i]);
 		queue_init(&f->clients[i]);
 	}
-	queue_init(&f->pages);
-	queue_init(&f->late);
-	st = port_new(state, &port, &f->port);
+	queue_init(&f->status_queries);
+	queue_init(&f->retry_queue);
+	st = ipc_server_new(state, &ipc, &f->ipc);
 	if (st == ST_OK)
-		st = state_new_remote(config->owner, config->secret, asks_write, f, &f->state);
+		st = state_new_remote(config->owner, config->secret, replica_client_write, f,
+		                      &f->state);
 	if (st == ST_OK)
-		st = thread_start(loop, &thread, &f->thread);
+		st = loop_thread_start(loop, &thread, &f->thread);
 	if (st == ST_OK)
 		*ret = f;
 	else
@@ -276,18 +283,18 @@ enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *
 	return st;
 }
 
-void frontend_turned(struct frontend *f, int64_t due_us)
+void frontend_replica_tick(struct frontend *f, int64_t due_us)
 {
 	if (f == NULL)
 		return;
 	atomic_store_explicit(&f->due_us, due_us > 0 ? due_us : 1, memory_order_relaxed);
-	port_turn(f->port, f->ops.now_us(f->ops.arg));
+	ipc_server_poll(f->ipc, f->ops.now_us(f->ops.arg));
 }
 
-void frontend_set_refusing(struct frontend *f, bool refusing)
+void frontend_set_rejecting(struct frontend *f, bool rejecting)
 {
 	if (f != NULL)
-		atomic_store_explicit(&f->refusing, refusing, memory_order_relaxed);
+		atomic_store_explicit(&f->rejecting, rejecting, memory_order_relaxed);
 }
 
 uint64_t frontend_ticks(const struct frontend *f)
@@ -299,8 +306,8 @@ bool frontend_close(struct frontend *f)
 {
 	if (f == NULL)
 		return true;
-	f->over = thread_end(f->thread);
-	return f->over;
+	f->stopped = loop_thread_stop(f->thread);
+	return f->stopped;
 }
 
 void frontend_free(struct frontend *f)
@@ -309,7 +316,7 @@ void frontend_free(struct frontend *f)
 		return;
 	http_server_free(f->http);
 	state_free(f->state);
-	port_free(f->port);
+	ipc_server_free(f->ipc);
 	free(f);
 }
 
@@ -350,10 +357,10 @@ bool frontend_services_ready(const struct frontend *f)
 	return true;
 }
 
-void frontend_note_call(struct frontend *f, int64_t us)
+void frontend_record_latency(struct frontend *f, int64_t duration_us)
 {
-	histogram_add(&f->calls, us);
-	memcpy(f->counts.calls, f->calls.counts, sizeof f->counts.calls);
+	histogram_add(&f->latency, duration_us);
+	memcpy(f->stats.latency_buckets, f->latency.counts, sizeof f->stats.latency_buckets);
 }
 
 int64_t frontend_now_us(const struct frontend *f)
@@ -371,15 +378,15 @@ bool frontend_is_loading(const struct frontend *f)
 	return atomic_load_explicit(&f->due_us, memory_order_relaxed) == 0;
 }
 
-int64_t frontend_still_us(const struct frontend *f)
+int64_t frontend_replica_stall_us(const struct frontend *f)
 {
 	const int64_t due_us = atomic_load_explicit(&f->due_us, memory_order_relaxed);
-	const int64_t still_us = frontend_now_us(f) - due_us;
+	const int64_t stall_us = frontend_now_us(f) - due_us;
 
-	return due_us == 0 || still_us < (int64_t)FRONTEND_STILL_MS * 1000 ? 0 : still_us;
+	return due_us == 0 || stall_us < (int64_t)FRONTEND_STALL_MS * 1000 ? 0 : stall_us;
 }
 
-int64_t frontend_hung_us(const struct frontend *f)
+int64_t frontend_liveness_timeout_us(const struct frontend *f)
 {
-	return f->config.hung_us;
+	return f->config.liveness_timeout_us;
 }

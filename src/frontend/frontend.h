@@ -24,7 +24,7 @@ struct uv_loop_s;
 
 /* The replica's event loop is considered stalled once an iteration is this late. By then, its peers
  * proceed without it. */
-enum { FRONTEND_STILL_MS = 300 };
+enum { FRONTEND_STALL_MS = 300 };
 
 /* --- Interface for the node ------------------------------------------------------------------ */
 
@@ -34,11 +34,12 @@ struct frontend_ops {
 	/* Render a status page into ret, or handle a notification. Returns the HTTP status code or,
 	 * for dashboard pages, a flight recorder line number. Runs on the replica's loop, as the
 	 * IPC page callback. bytes depends on the page, and is usually a struct frontend_stats. */
-	uint64_t (*page)(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
-	                 struct buf *ret);
+	uint64_t (*render_page)(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
+	                        struct buf *ret);
 	/* Render a status page on the HTTP thread when the replica's loop cannot reply. stall_us is
 	 * how long that loop has been stalled, or 0 if the node is still loading. */
-	uint64_t (*page_alone)(void *arg, uint32_t page, int64_t still_us, struct buf *ret);
+	uint64_t (*render_fallback_page)(void *arg, uint32_t page, int64_t stall_us,
+	                                 struct buf *ret);
 	int64_t (*now_us)(void *arg); /* monotonic clock; called from both threads */
 	int64_t (*wall_ms)(void *arg);
 	uint64_t (*random)(void *arg); /* unpredictable value; called from the HTTP thread */
@@ -69,9 +70,9 @@ enum { FRONTEND_SERVICES_MAX = 2 };
 /* Configuration of the HTTP thread, copied by frontend_open(). */
 struct frontend_config {
 	struct http_server_config http;
-	uint64_t owner;  /* ID of this process, from core_origin() */
-	uint64_t secret; /* random seed for unguessable upload IDs */
-	int64_t hung_us; /* /livez fails once the replica's loop stalls this long */
+	uint64_t owner;              /* ID of this process, from core_origin() */
+	uint64_t secret;             /* random seed for unguessable upload IDs */
+	int64_t liveness_timeout_us; /* /livez fails once the replica's loop stalls this long */
 	/* Route table, borrowed. The last entry has a NULL path. */
 	const struct route *routes;
 	/* Hosted services, opened in order. Unused entries at the end are zero. */
@@ -86,16 +87,17 @@ struct frontend_config {
 CHECKED enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *config,
                                   const struct frontend_ops *ops, struct state *state,
                                   struct frontend **ret);
-/* A counter that advances every THREAD_TICK_MS while the HTTP thread is responsive. Any thread. */
+/* A counter that advances every LOOP_THREAD_TICK_MS while the HTTP thread is responsive. Any
+ * thread. */
 uint64_t frontend_ticks(const struct frontend *f);
 /* Record that the replica's event loop has completed an iteration, and that the next is due by the
  * monotonic time due_us. The HTTP thread uses this to detect stalls. Call it on the replica's loop.
  * Does nothing if f is NULL (HTTP is disabled). */
-void frontend_turned(struct frontend *f, int64_t due_us);
+void frontend_replica_tick(struct frontend *f, int64_t due_us);
 /* Report whether the node rejects client requests, as it does when fenced. While it does, HTTP
  * connections are not kept alive, so that a load balancer that picks a node per connection can move
  * the clients. Call it on the replica's loop. f may be NULL. */
-void frontend_set_refusing(struct frontend *f, bool refusing);
+void frontend_set_rejecting(struct frontend *f, bool rejecting);
 /* Close all connections, drop pending replies and wait for the HTTP thread. Returns false if the
  * thread is stalled; the process must then exit without freeing anything that the thread uses. f
  * may be NULL. */
@@ -106,19 +108,19 @@ void frontend_free(struct frontend *f);
 
 /* Statistics collected on the HTTP thread. They are sent to the replica's loop with status queries
  * and whenever they change. */
-struct frontend_counts {
-	uint64_t codes[METRIC_HTTP_CODES];
-	struct http_server_counts http;
+struct frontend_stats {
+	uint64_t status_codes[METRIC_HTTP_CODES];
+	struct http_server_stats http;
 	/* Histogram buckets of MCP request latency, from the last byte of the request to the end of
 	 * the response. */
-	uint64_t calls[HISTOGRAM_BUCKETS + 1];
+	uint64_t latency_buckets[HISTOGRAM_BUCKETS + 1];
 };
 enum {
-	FRONTEND_PAGE_COUNTS = 0,  /* notification that carries a struct frontend_stats */
+	FRONTEND_PAGE_STATS = 0,   /* notification that carries a struct frontend_stats */
 	FRONTEND_PAGE_LOG = 0x100, /* notification that carries a line from frontend_log() */
-	/* notification with a struct upstream_figures per upstream */
+	/* notification with a struct upstream_stats per upstream */
 	FRONTEND_PAGE_UPSTREAMS = 0x101,
-	FRONTEND_LOG_MAX = 1280,         /* maximum size of a log line, in bytes */
+	FRONTEND_LOG_MAX = 1280, /* maximum size of a log line, in bytes */
 };
 
 /* --- Interface for route handlers (HTTP thread only) ----------------------------------------- */
@@ -128,11 +130,11 @@ enum {
 struct route {
 	const char *path;
 	const char *help; /* description shown in 404 responses; NULL hides the route */
-	unsigned verbs;   /* bitmask of 1 << enum http_verb; other methods get 405 */
-	struct http_terms terms;
+	unsigned methods; /* bitmask of 1 << enum http_verb; other methods get 405 */
+	struct http_request_limits limits;
 	/* Handle a complete request. Respond, immediately or later, with frontend_respond() or
 	 * frontend_begin_stream(). */
-	void (*request)(struct frontend *f, uint64_t connection, const struct http_request *q);
+	void (*handler)(struct frontend *f, uint64_t connection, const struct http_request *q);
 	/* Authenticate a request from its headers, before any of the body is buffered. Returns
 	 * false after sending the response. NULL admits every request. */
 	bool (*admit)(struct frontend *f, uint64_t connection, const struct http_head *head);
@@ -141,8 +143,8 @@ struct route {
 /* An HTTP client that is waiting for a response or receiving a stream. Embed it in the route's
  * per-request state and register it with frontend_attach(). */
 struct frontend_client {
-	void (*gone)(struct frontend_client *c);    /* called after detaching c */
-	void (*drained)(struct frontend_client *c); /* writable again; may be NULL */
+	void (*on_disconnect)(struct frontend_client *c); /* called after detaching c */
+	void (*on_drain)(struct frontend_client *c);      /* writable again; may be NULL */
 	struct frontend *frontend;
 	uint64_t connection;
 	struct queue link; /* private */
@@ -157,18 +159,18 @@ void frontend_detach(struct frontend_client *c);
 
 /* Send a complete HTTP response with a Date header, and count its status code. The connection is
  * closed afterward if the status is 503 or the node is rejecting requests. */
-void frontend_answer(struct frontend *f, uint64_t connection, struct http_answer *answer);
+void frontend_respond(struct frontend *f, uint64_t connection, struct http_response *response);
 
 /* Send the headers of a streaming HTTP response, and count its status code. Continue with
  * frontend_write() and frontend_end_stream(). */
-void frontend_begin(struct frontend *f, uint64_t connection, struct http_answer *head);
+void frontend_begin_stream(struct frontend *f, uint64_t connection, struct http_response *response);
 
 /* Append bytes to a streaming response. Returns false if too much output is buffered; the caller
  * should then wait for on_drain or on_disconnect. */
 bool frontend_write(struct frontend *f, uint64_t connection, const void *bytes, size_t len);
 
 /* Finish a streaming response that was started with frontend_begin_stream(). */
-void frontend_end(struct frontend *f, uint64_t connection);
+void frontend_end_stream(struct frontend *f, uint64_t connection);
 
 /* Return the HTTP thread's handle to the replicated state. It supports only the write operations of
  * replica/state.h, which it forwards to the replica's loop. */
@@ -176,62 +178,64 @@ struct state *frontend_state(struct frontend *f);
 
 /* A read position in one of a session's event streams, with read options. Reading starts at the
  * event following number `after`. */
-struct frontend_place {
+struct stream_cursor {
 	struct session_id session;
 	uint32_t stream;
 	uint64_t after;
 	bool confirm; /* use a linearizable read before reporting no session or no events */
-	/* Wait longer before reporting the owner as lost; see state_may_work(). */
-	bool patient;
+	/* Wait longer before reporting the owner as lost; see state_process_is_alive(). */
+	bool extended_grace;
 	/* Wait for the session if it does not exist yet. */
-	bool awaits;
+	bool await_session;
 	/* The process expected to write the events, whose loss is reported; 0 for any process. */
 	uint64_t owner;
 };
 
 /* An asynchronous request from the HTTP thread to the replica's event loop. Embed it,
  * zero-initialized, in the caller's state and set on_reply. */
-struct frontend_ask {
+struct replica_request {
 	/* Called exactly once, unless the request is canceled. reply is valid only during the call.
-	 * PORT_REFUSED with ST_CLOSED means that the frontend is shutting down; do not send further
+	 * IPC_REJECTED with ST_CLOSED means that the frontend is shutting down; do not send further
 	 * requests. */
-	void (*told)(struct frontend_ask *a, const struct port_reply *reply);
-	bool waits;        /* subject to frontend_defer_session_reads() */
-	struct queue link; /* this and the following fields are private */
-	struct queue age;  /* entry in the status query queue or the retry queue */
-	struct frontend_place place;
-	uint64_t ticket; /* request ID, or 0 if no reply is pending */
+	void (*on_reply)(struct replica_request *req, const struct ipc_reply *reply);
+	bool deferrable;        /* subject to frontend_defer_session_reads() */
+	struct queue link;      /* this and the following fields are private */
+	struct queue wait_link; /* entry in the status query queue or the retry queue */
+	struct stream_cursor cursor;
+	uint64_t id; /* request ID, or 0 if no reply is pending */
 };
-/* Request the stream events after cursor from the replica (PORT_FOLLOW). req->on_reply is called as
+/* Request the stream events after cursor from the replica (IPC_FOLLOW). req->on_reply is called as
  * soon as events are available, or when the stream ends or the read fails. Copies the cursor. */
-void frontend_follow(struct frontend *f, struct frontend_ask *a, const struct frontend_place *p);
-/* Look up a session with a linearizable read (PORT_SESSION) and pass the result to req->on_reply.
+void frontend_read_events(struct frontend *f, struct replica_request *req,
+                          const struct stream_cursor *cursor);
+/* Look up a session with a linearizable read (IPC_SESSION) and pass the result to req->on_reply.
  * The reply includes the keys that start with key_prefix, and up to peek_bytes of the first event
  * of each stream. If peek_bytes is 0, streams are omitted. */
-void frontend_session(struct frontend *f, struct frontend_ask *a, const struct session_id *id,
-                      const char *keys, size_t first);
+void frontend_read_session(struct frontend *f, struct replica_request *req,
+                           const struct session_id *id, const char *key_prefix, size_t peek_bytes);
 /* While defer is true, queue session reads that are marked deferrable instead of sending them to
  * the replica, which makes their clients wait. Passing false sends the queued reads. */
-void frontend_hold(struct frontend *f, bool holds);
+void frontend_defer_session_reads(struct frontend *f, bool defer);
 /* Request a status page (enum probe_page) from the replica's event loop. req->on_reply receives the
  * page, or ST_TIMEOUT if that loop is stalled. */
-void frontend_page(struct frontend *f, struct frontend_ask *a, uint32_t page);
+void frontend_query_status(struct frontend *f, struct replica_request *req, uint32_t page);
 /* Like frontend_query_status(), for pages that include flight recorder lines (PROBE_DASHBOARD and
  * PROBE_DASHBOARD_UPDATE). from_line is the number of the first line to include. */
-void frontend_page_from(struct frontend *f, struct frontend_ask *a, uint32_t page, uint64_t from);
+void frontend_query_status_from(struct frontend *f, struct replica_request *req, uint32_t page,
+                                uint64_t from_line);
 /* Send a line from the HTTP thread to the node's log. level is the severity as an ASCII digit. The
  * message is truncated to fit FRONTEND_LOG_MAX bytes. */
-void frontend_log(struct frontend *f, char weight, const char *text);
+void frontend_log(struct frontend *f, char level, const char *text);
 /* Send a one-way notification to the replica's event loop. page is a FRONTEND_PAGE_* constant that
  * identifies the payload, which is copied. */
-void frontend_tell(struct frontend *f, uint32_t page, const void *bytes, size_t len);
+void frontend_notify_node(struct frontend *f, uint32_t page, const void *bytes, size_t len);
 
 /* Render a status page into ret on the HTTP thread, for use while the replica is loading or
  * stalled. Returns the HTTP status code. */
-uint64_t frontend_page_alone(const struct frontend *f, uint32_t page, struct buf *ret);
+uint64_t frontend_render_fallback_page(const struct frontend *f, uint32_t page, struct buf *ret);
 /* Cancel a request to the replica, so that its on_reply is not called. Does nothing if the request
  * is not pending. */
-void frontend_forget(struct frontend *f, struct frontend_ask *a);
+void frontend_cancel_request(struct frontend *f, struct replica_request *req);
 
 /* Return whether the connection's client is on the local host. */
 bool frontend_is_local(const struct frontend *f, uint64_t connection);
@@ -243,7 +247,7 @@ void *frontend_service_arg(const struct frontend *f, const struct frontend_servi
 /* Return whether every hosted service is ready for clients. */
 bool frontend_services_ready(const struct frontend *f);
 /* Add the duration of an MCP request, in microseconds, to the latency histogram. */
-void frontend_note_call(struct frontend *f, int64_t us);
+void frontend_record_latency(struct frontend *f, int64_t duration_us);
 
 /* Return the monotonic time in microseconds. */
 int64_t frontend_now_us(const struct frontend *f);
@@ -255,8 +259,8 @@ int64_t frontend_wall_ms(const struct frontend *f);
 bool frontend_is_loading(const struct frontend *f);
 /* Return how long the replica's event loop is overdue, in microseconds. Returns 0 if the delay is
  * below FRONTEND_STALL_MS or the node is still loading. */
-int64_t frontend_still_us(const struct frontend *f);
+int64_t frontend_replica_stall_us(const struct frontend *f);
 /* Return how long the replica's event loop may stall before /livez fails, in microseconds. */
-int64_t frontend_hung_us(const struct frontend *f);
+int64_t frontend_liveness_timeout_us(const struct frontend *f);
 
 #endif

@@ -8,18 +8,20 @@
 /* Status pages that the HTTP thread can request from the node. The reply carries the page and,
  * except for dashboard pages, its HTTP status code. */
 enum probe_page {
-	PROBE_COUNTS = FRONTEND_PAGE_COUNTS,
+	PROBE_STATS = FRONTEND_PAGE_STATS,
 	PROBE_METRICS,     /* Prometheus text format */
 	PROBE_OPENMETRICS, /* OpenMetrics format */
 	PROBE_READYZ,
 	PROBE_HEALTH,
-	PROBE_STATUS,  /* same as erlmcp-admin cluster status --json */
-	PROBE_EXPLAIN, /* same as the explain command with --json */
-	PROBE_BEAMS,   /* catalog entries registered by Erlang nodes; see api/erlang_registry.h */
+	PROBE_STATUS,          /* same as erlmcp-admin cluster status --json */
+	PROBE_EXPLAIN,         /* same as the explain command with --json */
+	PROBE_ERLANG_REGISTRY, /* catalog entries registered by Erlang nodes; see
+	                          api/erlang_registry.h */
 	/* all dashboard data; the request payload is the number of the first flight recorder line
 	 * to include */
-	PROBE_LIVE,
-	PROBE_NEWS,    /* like PROBE_DASHBOARD, but empty if that line does not exist yet */
+	PROBE_DASHBOARD,
+	PROBE_DASHBOARD_UPDATE, /* like PROBE_DASHBOARD, but empty if that line does not exist yet
+	                         */
 };
 
 /* Handle /livez. Responds with 200, or with 503 if the replica's event loop has been stalled for
@@ -37,15 +39,15 @@ void probe_health(struct frontend *f, uint64_t connection, const struct http_req
 void probe_metrics(struct frontend *f, uint64_t connection, const struct http_request *q);
 
 /* Allowed methods and route entries of the probe endpoints, for inclusion in every route table. */
-#define PROBE_VERBS (1U << VERB_GET | 1U << VERB_HEAD)
-#define PROBE_ROUTES                                                                               \
-	{"/metrics", "figures for Prometheus", PROBE_VERBS, {0}, probe_metrics, NULL},             \
-	    {"/livez", "200: the node is alive", PROBE_VERBS, {0}, probe_livez, NULL},             \
-	    {"/readyz", "200: this node serves; 503: it does not", PROBE_VERBS, {0}, probe_readyz, \
-	     NULL},                                                                                \
-	{                                                                                          \
-		"/health", "the verdict as JSON, with reason and remedy", PROBE_VERBS, {0},        \
-		    probe_health, NULL                                                             \
+#define PROBE_METHODS (1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_HEAD)
+#define PROBE_ROUTES                                                                                 \
+	{"/metrics", "figures for Prometheus", PROBE_METHODS, {0}, probe_metrics, NULL},             \
+	    {"/livez", "200: the node is alive", PROBE_METHODS, {0}, probe_livez, NULL},             \
+	    {"/readyz", "200: this node serves; 503: it does not", PROBE_METHODS, {0}, probe_readyz, \
+	     NULL},                                                                                  \
+	{                                                                                            \
+		"/health", "the verdict as JSON, with reason and remedy", PROBE_METHODS, {0},        \
+		    probe_health, NULL                                                               \
 	}
 
 #endif

@@ -7,223 +7,226 @@
 #include "frontend/internal.h"
 #include "os/loop_thread.h"
 
-static void send(struct frontend *f, struct port_request *r)
+static void send_to_replica(struct frontend *f, struct ipc_request *r)
 {
 	/* As when applying commands, a failed small allocation is fatal: the node could not serve
 	 * anyway. */
 	assert(r != NULL);
-	thread_send_from(f->thread, &r->letter);
+	loop_thread_send_to_parent(f->thread, &r->message);
 }
 
-static void remember(struct frontend *f, struct frontend_ask *a)
+static void register_request(struct frontend *f, struct replica_request *req)
 {
-	assert(a->ticket == 0);
-	a->ticket = ++f->ticket;
-	queue_push(&f->asks[a->ticket % BUCKETS], &a->link);
-	queue_init(&a->age);
+	assert(req->id == 0);
+	req->id = ++f->last_request_id;
+	queue_push(&f->requests[req->id % FRONTEND_BUCKETS], &req->link);
+	queue_init(&req->wait_link);
 }
 
-static void forget(struct frontend_ask *a)
+static void unregister_request(struct replica_request *req)
 {
-	queue_remove(&a->link);
-	queue_remove(&a->age);
-	a->ticket = 0;
+	queue_remove(&req->link);
+	queue_remove(&req->wait_link);
+	req->id = 0;
 }
 
-static void send_follow(struct frontend *f, const struct frontend_ask *a)
+static void send_stream_read(struct frontend *f, const struct replica_request *req)
 {
-	struct port_request *r = port_request_new(PORT_FOLLOW, a->ticket, NULL, 0);
+	struct ipc_request *r = ipc_request_new(IPC_FOLLOW, req->id, NULL, 0);
 
 	assert(r != NULL);
-	r->id = a->place.session;
-	r->stream = a->place.stream;
-	r->after = a->place.after;
-	r->max = FOLLOW_BYTES;
-	r->confirm = a->place.confirm;
-	r->owner = a->place.owner;
-	r->patient = a->place.patient;
-	r->awaits = a->place.awaits;
-	send(f, r);
+	r->id = req->cursor.session;
+	r->stream = req->cursor.stream;
+	r->after = req->cursor.after;
+	r->max = STREAM_READ_BYTES;
+	r->confirm = req->cursor.confirm;
+	r->owner = req->cursor.owner;
+	r->owner_grace = req->cursor.extended_grace;
+	r->wait_for_session = req->cursor.await_session;
+	send_to_replica(f, r);
 }
 
-void frontend_follow(struct frontend *f, struct frontend_ask *a, const struct frontend_place *p)
+void frontend_read_events(struct frontend *f, struct replica_request *req,
+                          const struct stream_cursor *cursor)
 {
-	remember(f, a);
-	a->place = *p;
+	register_request(f, req);
+	req->cursor = *cursor;
 	/* Queue behind any deferred reads, which new reads would otherwise starve. */
-	if (queue_empty(&f->late))
-		send_follow(f, a);
+	if (queue_empty(&f->retry_queue))
+		send_stream_read(f, req);
 	else
-		queue_push(&f->late, &a->age);
+		queue_push(&f->retry_queue, &req->wait_link);
 }
 
-void asks_again(struct frontend *f)
+void replica_client_retry_reads(struct frontend *f)
 {
-	struct queue *one;
+	struct queue *entry;
 
-	while ((one = queue_front(&f->late)) != NULL) {
-		queue_remove(one);
-		send_follow(f, CONTAINER_OF(one, struct frontend_ask, age));
+	while ((entry = queue_front(&f->retry_queue)) != NULL) {
+		queue_remove(entry);
+		send_stream_read(f, CONTAINER_OF(entry, struct replica_request, wait_link));
 	}
 }
 
-void frontend_forget(struct frontend *f, struct frontend_ask *a)
+void frontend_cancel_request(struct frontend *f, struct replica_request *req)
 {
-	if (a->ticket == 0)
+	if (req->id == 0)
 		return;
-	send(f, port_request_new(PORT_FORGET, a->ticket, NULL, 0));
-	forget(a);
+	send_to_replica(f, ipc_request_new(IPC_CANCEL, req->id, NULL, 0));
+	unregister_request(req);
 }
 
-void frontend_session(struct frontend *f, struct frontend_ask *a, const struct session_id *id,
-                      const char *keys, size_t first)
+void frontend_read_session(struct frontend *f, struct replica_request *req,
+                           const struct session_id *id, const char *key_prefix, size_t peek_bytes)
 {
-	struct port_request *r;
+	struct ipc_request *r;
 
-	remember(f, a);
-	r = port_request_new(PORT_SESSION, a->ticket, (const uint8_t *)keys, strlen(keys));
+	register_request(f, req);
+	r = ipc_request_new(IPC_SESSION, req->id, (const uint8_t *)key_prefix, strlen(key_prefix));
 	assert(r != NULL);
 	r->id = *id;
-	r->max = first;
-	if (f->holds && a->waits) {
-		r->letter.next = f->held;
-		f->held = &r->letter;
+	r->max = peek_bytes;
+	if (f->defer_reads && req->deferrable) {
+		r->message.next = f->deferred_reads;
+		f->deferred_reads = &r->message;
 	} else {
-		send(f, r);
+		send_to_replica(f, r);
 	}
 }
 
-void frontend_hold(struct frontend *f, bool holds)
+void frontend_defer_session_reads(struct frontend *f, bool defer)
 {
-	f->holds = holds;
-	while (!holds && f->held != NULL) {
-		struct port_request *r = CONTAINER_OF(f->held, struct port_request, letter);
+	f->defer_reads = defer;
+	while (!defer && f->deferred_reads != NULL) {
+		struct ipc_request *r =
+		    CONTAINER_OF(f->deferred_reads, struct ipc_request, message);
 
-		f->held = f->held->next;
-		send(f, r);
+		f->deferred_reads = f->deferred_reads->next;
+		send_to_replica(f, r);
 	}
 }
 
-static void send_page(struct frontend *f, uint64_t ticket, uint32_t page, const void *bytes,
-                      size_t len)
+static void send_page_request(struct frontend *f, uint64_t request_id, uint32_t page,
+                              const void *bytes, size_t len)
 {
-	struct port_request *r = port_request_new(PORT_PAGE, ticket, bytes, len);
+	struct ipc_request *r = ipc_request_new(IPC_QUERY, request_id, bytes, len);
 
 	assert(r != NULL);
 	r->stream = page;
-	send(f, r);
+	send_to_replica(f, r);
 }
 
-void asks_send_counts(struct frontend *f, uint64_t ticket, uint32_t page)
+void replica_client_send_stats(struct frontend *f, uint64_t request_id, uint32_t page)
 {
-	http_server_counts(f->http, &f->counts.http);
-	f->told = f->counts;
-	send_page(f, ticket, page, &f->counts, sizeof f->counts);
+	http_server_get_stats(f->http, &f->stats.http);
+	f->reported_stats = f->stats;
+	send_page_request(f, request_id, page, &f->stats, sizeof f->stats);
 }
 
-void frontend_page(struct frontend *f, struct frontend_ask *a, uint32_t page)
+void frontend_query_status(struct frontend *f, struct replica_request *req, uint32_t page)
 {
-	remember(f, a);
-	queue_push(&f->pages, &a->age);
-	asks_send_counts(f, a->ticket, page);
+	register_request(f, req);
+	queue_push(&f->status_queries, &req->wait_link);
+	replica_client_send_stats(f, req->id, page);
 }
 
-void frontend_page_from(struct frontend *f, struct frontend_ask *a, uint32_t page, uint64_t from)
+void frontend_query_status_from(struct frontend *f, struct replica_request *req, uint32_t page,
+                                uint64_t from_line)
 {
-	remember(f, a);
-	queue_push(&f->pages, &a->age);
-	send_page(f, a->ticket, page, &from, sizeof from);
+	register_request(f, req);
+	queue_push(&f->status_queries, &req->wait_link);
+	send_page_request(f, req->id, page, &from_line, sizeof from_line);
 }
 
-void frontend_tell(struct frontend *f, uint32_t page, const void *bytes, size_t len)
+void frontend_notify_node(struct frontend *f, uint32_t page, const void *bytes, size_t len)
 {
-	send_page(f, 0, page, bytes, len);
+	send_page_request(f, 0, page, bytes, len);
 }
 
-void frontend_log(struct frontend *f, char weight, const char *text)
+void frontend_log(struct frontend *f, char level, const char *text)
 {
 	char line[FRONTEND_LOG_MAX];
 
-	(void)snprintf(line, sizeof line, "%c%s", weight, text);
-	send_page(f, 0, FRONTEND_PAGE_LOG, line, strlen(line) + 1);
+	(void)snprintf(line, sizeof line, "%c%s", level, text);
+	send_page_request(f, 0, FRONTEND_PAGE_LOG, line, strlen(line) + 1);
 }
 
-uint64_t frontend_page_alone(const struct frontend *f, uint32_t page, struct buf *ret)
+uint64_t frontend_render_fallback_page(const struct frontend *f, uint32_t page, struct buf *ret)
 {
 	const int64_t late_us = frontend_now_us(f) - atomic_load(&f->due_us);
 
-	return f->ops.page_alone(f->ops.arg, page,
-	                         frontend_is_loading(f) ? 0
-	                         : late_us > 0          ? late_us
-	                                                : 1,
-	                         ret);
+	return f->ops.render_fallback_page(f->ops.arg, page,
+	                                   frontend_is_loading(f) ? 0
+	                                   : late_us > 0          ? late_us
+	                                                          : 1,
+	                                   ret);
 }
 
 /* A write forwarded to the replica, with the state call to complete when the reply arrives. */
-struct sent_write {
-	struct frontend_ask ask;
-	struct state_call *call;
+struct pending_write {
+	struct replica_request request;
+	struct state_write *call;
 };
 
-static void on_written(struct frontend_ask *a, const struct port_reply *reply)
+static void on_write_reply(struct replica_request *req, const struct ipc_reply *reply)
 {
-	struct sent_write *w = CONTAINER_OF(a, struct sent_write, ask);
-	struct state_call *call = w->call;
+	struct pending_write *w = CONTAINER_OF(req, struct pending_write, request);
+	struct state_write *call = w->call;
 
 	free(w);
 	/* Without a reply from the replica, the write may still have been applied. */
-	state_told(call, reply->outcome == PORT_DONE ? reply->st : ST_UNKNOWN, reply->bytes,
-	           reply->len);
+	state_write_complete(call, reply->outcome == IPC_DONE ? reply->st : ST_UNKNOWN,
+	                     reply->bytes, reply->len);
 }
 
-void asks_write(void *arg, struct state_call *call, const uint8_t *bytes, size_t len)
+void replica_client_write(void *arg, struct state_write *call, const uint8_t *bytes, size_t len)
 {
 	struct frontend *f = arg;
-	struct sent_write *w = calloc(1, sizeof *w);
+	struct pending_write *w = calloc(1, sizeof *w);
 
 	if (w == NULL) {
-		state_told(call, ST_BUSY, NULL, 0);
+		state_write_complete(call, ST_BUSY, NULL, 0);
 		return;
 	}
-	w->ask.told = on_written;
+	w->request.on_reply = on_write_reply;
 	w->call = call;
-	remember(f, &w->ask);
-	send(f, port_request_new(PORT_WRITE, w->ask.ticket, bytes, len));
+	register_request(f, &w->request);
+	send_to_replica(f, ipc_request_new(IPC_WRITE, w->request.id, bytes, len));
 }
 
-static struct frontend_ask *find_ask(struct frontend *f, uint64_t ticket)
+static struct replica_request *find_request(struct frontend *f, uint64_t request_id)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &f->asks[ticket % BUCKETS]) {
-		struct frontend_ask *a = CONTAINER_OF(pos, struct frontend_ask, link);
+	QUEUE_EACH (pos, after, &f->requests[request_id % FRONTEND_BUCKETS]) {
+		struct replica_request *req = CONTAINER_OF(pos, struct replica_request, link);
 
-		if (a->ticket == ticket)
-			return a;
+		if (req->id == request_id)
+			return req;
 	}
 	return NULL;
 }
 
-struct letter *asks_take_replies(void *arg, struct letter *oldest)
+struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbox_message *oldest)
 {
 	struct frontend *f = arg;
-	const int64_t until_us = frontend_now_us(f) + SLICE_US;
+	const int64_t until_us = frontend_now_us(f) + MESSAGE_SLICE_US;
 
 	while (oldest != NULL) {
-		struct port_reply *reply = CONTAINER_OF(oldest, struct port_reply, letter);
-		struct frontend_ask *a = find_ask(f, reply->ticket);
+		struct ipc_reply *reply = CONTAINER_OF(oldest, struct ipc_reply, message);
+		struct replica_request *req = find_request(f, reply->ticket);
 
 		oldest = oldest->next;
-		if (a != NULL && reply->outcome == PORT_LATER) {
+		if (req != NULL && reply->outcome == IPC_RETRY) {
 			/* already confirmed; skip the round on retry */
-			a->place.confirm = false;
-			queue_push(&f->late, &a->age);
-		} else if (a != NULL) {
-			forget(a);
-			a->told(a, reply);
+			req->cursor.confirm = false;
+			queue_push(&f->retry_queue, &req->wait_link);
+		} else if (req != NULL) {
+			unregister_request(req);
+			req->on_reply(req, reply);
 		}
-		atomic_fetch_sub_explicit(&f->told_bytes, reply->len, memory_order_relaxed);
+		atomic_fetch_sub_explicit(&f->queued_reply_bytes, reply->len, memory_order_relaxed);
 		free(reply);
 		if (frontend_now_us(f) >= until_us)
 			break;
@@ -231,32 +234,33 @@ struct letter *asks_take_replies(void *arg, struct letter *oldest)
 	return oldest;
 }
 
-static void refuse_ask(struct frontend_ask *a, enum status st)
+static void fail_request(struct replica_request *req, enum status st)
 {
-	const struct port_reply none = {.outcome = PORT_REFUSED, .st = st};
+	const struct ipc_reply reply = {.outcome = IPC_REJECTED, .st = st};
 
-	forget(a);
-	a->told(a, &none);
+	unregister_request(req);
+	req->on_reply(req, &reply);
 }
 
 /* Only a stalled loop times out queries. A running loop will reply eventually, and a reply that is
  * late for another reason says nothing about the node's health. */
-void asks_refuse_late(struct frontend *f)
+void replica_client_expire_queries(struct frontend *f)
 {
 	struct queue *oldest;
 
-	while (frontend_still_us(f) > 0 && (oldest = queue_front(&f->pages)) != NULL)
-		refuse_ask(CONTAINER_OF(oldest, struct frontend_ask, age), ST_TIMEOUT);
+	while (frontend_replica_stall_us(f) > 0 &&
+	       (oldest = queue_front(&f->status_queries)) != NULL)
+		fail_request(CONTAINER_OF(oldest, struct replica_request, wait_link), ST_TIMEOUT);
 }
 
-bool asks_refuse_all(struct frontend *f)
+bool replica_client_fail_all(struct frontend *f)
 {
-	const uint64_t before = f->ticket;
-	struct queue *one;
+	const uint64_t before = f->last_request_id;
+	struct queue *entry;
 
-	for (size_t i = 0; i < BUCKETS; i++) {
-		while ((one = queue_front(&f->asks[i])) != NULL)
-			refuse_ask(CONTAINER_OF(one, struct frontend_ask, link), ST_CLOSED);
+	for (size_t i = 0; i < FRONTEND_BUCKETS; i++) {
+		while ((entry = queue_front(&f->requests[i])) != NULL)
+			fail_request(CONTAINER_OF(entry, struct replica_request, link), ST_CLOSED);
 	}
-	return f->ticket != before;
+	return f->last_request_id != before;
 }

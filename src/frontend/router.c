@@ -6,38 +6,38 @@
 #include "base/buf.h"
 #include "frontend/internal.h"
 
-static bool leads_to(const struct route *r, const struct http_text *path)
+static bool route_matches(const struct route *r, const struct http_text *path)
 {
 	const size_t len = strlen(r->path);
 
 	if (len == 1 || r->path[len - 1] != '/')
-		return http_text_is(path, r->path);
+		return http_text_equals(path, r->path);
 	return path->len > len && memcmp(path->at, r->path, len) == 0;
 }
 
-const struct route *route_of(const struct frontend *f, const struct http_head *head)
+const struct route *route_find(const struct frontend *f, const struct http_head *head)
 {
 	const struct route *r = f->config.routes;
 
-	while (r->path != NULL && !leads_to(r, &head->path))
+	while (r->path != NULL && !route_matches(r, &head->path))
 		r++;
 	return r->path == NULL ? NULL : r;
 }
 
-static void refuse(struct frontend *f, uint64_t connection, unsigned code, struct buf *text,
-                   const struct http_field *fields)
+static void send_text_error(struct frontend *f, uint64_t connection, unsigned code,
+                            struct buf *text, const struct http_field *fields)
 {
-	struct http_answer a = {.code = code,
-	                        .type = "text/plain; charset=utf-8",
-	                        .fields = fields,
-	                        .body = text->base,
-	                        .len = text->len};
+	struct http_response a = {.code = code,
+	                          .content_type = "text/plain; charset=utf-8",
+	                          .headers = fields,
+	                          .body = text->base,
+	                          .len = text->len};
 
-	frontend_answer(f, connection, &a);
+	frontend_respond(f, connection, &a);
 	buf_close(text);
 }
 
-static void not_found(struct frontend *f, uint64_t connection)
+static void send_not_found(struct frontend *f, uint64_t connection)
 {
 	const struct route *r;
 	struct buf text;
@@ -48,10 +48,10 @@ static void not_found(struct frontend *f, uint64_t connection)
 		if (r->help != NULL)
 			buf_printf(&text, "  %-9s %s\n", r->path, r->help);
 	}
-	refuse(f, connection, 404, &text, NULL);
+	send_text_error(f, connection, 404, &text, NULL);
 }
 
-static void not_allowed(struct frontend *f, uint64_t connection, const struct route *r)
+static void send_method_not_allowed(struct frontend *f, uint64_t connection, const struct route *r)
 {
 	static const char *const names[] = {"GET", "HEAD", "POST", "DELETE", "OPTIONS"};
 	struct http_field allow[] = {{"Allow", ""}, {NULL, NULL}};
@@ -60,20 +60,20 @@ static void not_allowed(struct frontend *f, uint64_t connection, const struct ro
 	size_t len = 0;
 
 	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-		if (r->verbs & 1U << i)
+		if (r->methods & 1U << i)
 			len += (size_t)snprintf(list + len, sizeof list - len, "%s%s",
 			                        len == 0 ? "" : ", ", names[i]);
 	}
 	allow[0].value = list;
 	buf_init(&text, 128);
 	buf_printf(&text, "This path takes %s.\n", list);
-	refuse(f, connection, 405, &text, allow);
+	send_text_error(f, connection, 405, &text, allow);
 }
 
-void route_refuse(struct frontend *f, uint64_t connection, const struct route *r)
+void route_reject(struct frontend *f, uint64_t connection, const struct route *r)
 {
 	if (r == NULL)
-		not_found(f, connection);
+		send_not_found(f, connection);
 	else
-		not_allowed(f, connection, r);
+		send_method_not_allowed(f, connection, r);
 }

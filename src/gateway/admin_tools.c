@@ -11,26 +11,26 @@
 #include "frontend/probes.h"
 #include "gateway/internal.h"
 
-enum { TOOLS = 2 };
+enum { ADMIN_TOOL_COUNT = 2 };
 
-struct page {
-	struct operators *operators;
-	struct frontend_ask ask;
-	struct queue asked; /* waiters served by the query in flight */
-	struct queue next;  /* waiters that arrived after that query was sent */
+struct report_query {
+	struct admin_tools *admin;
+	struct replica_request request;
+	struct queue current; /* waiters served by the query in flight */
+	struct queue next;    /* waiters that arrived after that query was sent */
 };
 
-struct operators {
+struct admin_tools {
 	struct provider provider;
-	struct mcp *mcp;
-	struct page pages[TOOLS];
+	struct gateway *gateway;
+	struct report_query queries[ADMIN_TOOL_COUNT];
 };
 
-static const struct tool {
+static const struct admin_tool {
 	const char *name;
 	const char *description;
-	uint32_t page;
-} tools[TOOLS] = {
+	uint32_t report;
+} tools[ADMIN_TOOL_COUNT] = {
     {"erlmcp_status", "State of this cluster, its members and alarms, as this node sees them.",
      PROBE_STATUS},
     {"erlmcp_explain",
@@ -38,12 +38,12 @@ static const struct tool {
      PROBE_EXPLAIN},
 };
 
-struct look {
+struct report_waiter {
 	struct queue link;
 	struct call *call;
 };
 
-static void put_result(struct buf *b, const struct port_reply *reply)
+static void put_result(struct buf *b, const struct ipc_reply *reply)
 {
 	buf_printf(b, "{\"content\":[{\"type\":\"text\",\"text\":");
 	printable_json(b, (const char *)reply->bytes);
@@ -60,97 +60,101 @@ static void move_all(struct queue *from, struct queue *to)
 	}
 }
 
-static void ask(struct page *p)
+static void start_query(struct report_query *p)
 {
-	if (p->ask.ticket != 0 || queue_empty(&p->next))
+	if (p->request.id != 0 || queue_empty(&p->next))
 		return;
-	move_all(&p->next, &p->asked);
-	frontend_page(p->operators->mcp->frontend, &p->ask, tools[p - p->operators->pages].page);
+	move_all(&p->next, &p->current);
+	frontend_query_status(p->admin->gateway->frontend, &p->request,
+	                      tools[p - p->admin->queries].report);
 }
 
-static void on_page(struct frontend_ask *a, const struct port_reply *reply)
+static void on_report(struct replica_request *a, const struct ipc_reply *reply)
 {
-	struct page *p = CONTAINER_OF(a, struct page, ask);
+	struct report_query *p = CONTAINER_OF(a, struct report_query, request);
 	struct queue *front;
-	struct queue told;
+	struct queue completed;
 	struct buf text;
 
-	queue_init(&told);
-	move_all(&p->asked, &told);
+	queue_init(&completed);
+	move_all(&p->current, &completed);
 	if (reply->st == ST_CLOSED)
-		move_all(&p->next, &told); /* shutting down: no further queries */
+		move_all(&p->next, &completed); /* shutting down: no further queries */
 	buf_init(&text, SIZE_MAX);
-	if (reply->outcome == PORT_DONE)
+	if (reply->outcome == IPC_DONE)
 		put_result(&text, reply);
-	while ((front = queue_front(&told)) != NULL) {
-		struct look *l = CONTAINER_OF(front, struct look, link);
-		struct call *c = l->call;
+	while ((front = queue_front(&completed)) != NULL) {
+		struct report_waiter *waiter = CONTAINER_OF(front, struct report_waiter, link);
+		struct call *c = waiter->call;
 
 		queue_remove(front);
-		free(l);
-		if (reply->outcome == PORT_DONE && buf_status(&text) == ST_OK)
-			call_end(c, buf_view(&text));
+		free(waiter);
+		if (reply->outcome == IPC_DONE && buf_status(&text) == ST_OK)
+			call_complete(c, buf_view(&text));
 		else
 			call_fail(c, RPC_INTERNAL_ERROR, "this node cannot tell now");
 	}
 	buf_close(&text);
-	ask(p);
+	start_query(p);
 }
 
-static void begin(struct provider *p, struct call *c)
+static void begin_call(struct provider *p, struct call *c)
 {
-	struct operators *o = CONTAINER_OF(p, struct operators, provider);
-	const struct tool *tool = c->offer->work;
-	struct page *page = &o->pages[tool - tools];
-	struct look *l = calloc(1, sizeof *l);
+	struct admin_tools *admin = CONTAINER_OF(p, struct admin_tools, provider);
+	const struct admin_tool *tool = c->entry->provider_data;
+	struct report_query *query = &admin->queries[tool - tools];
+	struct report_waiter *waiter = calloc(1, sizeof *waiter);
 
-	if (l == NULL) {
+	if (waiter == NULL) {
 		call_fail(c, RPC_INTERNAL_ERROR, status_text(ST_NOMEM));
 		return;
 	}
-	l->call = c;
-	c->work = l;
-	queue_push(&page->next, &l->link);
-	ask(page);
+	waiter->call = c;
+	c->provider_data = waiter;
+	queue_push(&query->next, &waiter->link);
+	start_query(query);
 }
 
-static void cancel(struct provider *p, struct call *c)
+static void cancel_call(struct provider *p, struct call *c)
 {
-	struct look *l = c->work;
+	struct report_waiter *waiter = c->provider_data;
 
 	(void)p;
-	queue_remove(&l->link);
-	free(l);
+	queue_remove(&waiter->link);
+	free(waiter);
 }
 
-enum status operators_open(struct mcp *m, struct operators **ret)
+enum status admin_tools_open(struct gateway *gw, struct admin_tools **ret)
 {
-	struct operators *o = calloc(1, sizeof *o);
-	enum status st = o == NULL ? ST_NOMEM : ST_OK;
-	char why[SCHEMA_WHY_MAX];
+	struct admin_tools *admin = calloc(1, sizeof *admin);
+	enum status st = admin == NULL ? ST_NOMEM : ST_OK;
+	char error[SCHEMA_REASON_MAX];
 
-	if (o == NULL)
+	if (admin == NULL)
 		return st;
-	o->mcp = m;
-	o->provider = (struct provider){.begin = begin, .cancel = cancel};
-	for (size_t i = 0; st == ST_OK && i < TOOLS; i++) {
-		struct offer_of offer = {.kind = OFFER_TOOL, .provider = &o->provider};
+	admin->gateway = gw;
+	admin->provider = (struct provider){.start = begin_call, .cancel = cancel_call};
+	for (size_t i = 0; st == ST_OK && i < ADMIN_TOOL_COUNT; i++) {
+		struct catalog_entry_spec spec = {.kind = CATALOG_TOOL,
+		                                  .provider = &admin->provider};
 
-		o->pages[i].operators = o;
-		o->pages[i].ask.told = on_page;
-		queue_init(&o->pages[i].asked);
-		queue_init(&o->pages[i].next);
+		admin->queries[i].admin = admin;
+		admin->queries[i].request.on_reply = on_report;
+		queue_init(&admin->queries[i].current);
+		queue_init(&admin->queries[i].next);
 		/* Discard const; the table is never modified through this pointer. */
-		memcpy(&offer.work, &(const struct tool *){&tools[i]}, sizeof offer.work);
-		offer.text = json_pack("{s:s, s:s, s:{s:s}, s:{s:b}}", "name", tools[i].name,
-		                       "description", tools[i].description, "inputSchema", "type",
-		                       "object", "annotations", "readOnlyHint", true);
-		st = offer.text == NULL ? ST_NOMEM : catalog_add(m->config.catalog, &offer, why);
-		json_decref(offer.text);
+		memcpy(&spec.provider_data, &(const struct admin_tool *){&tools[i]},
+		       sizeof spec.provider_data);
+		spec.definition = json_pack("{s:s, s:s, s:{s:s}, s:{s:b}}", "name", tools[i].name,
+		                            "description", tools[i].description, "inputSchema",
+		                            "type", "object", "annotations", "readOnlyHint", true);
+		st = spec.definition == NULL ? ST_NOMEM
+		                             : catalog_add(gw->config.catalog, &spec, error);
+		json_decref(spec.definition);
 	}
 	if (st == ST_OK)
-		*ret = o;
+		*ret = admin;
 	else
-		free(o);
+		free(admin);
 	return st;
 }

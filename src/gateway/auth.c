@@ -11,9 +11,9 @@
 
 #include "gateway/internal.h"
 
-enum { PASSWORD_MAX = 1024 }; /* bytes of decoded "user:password" */
+enum { BASIC_CREDENTIALS_MAX = 1024 }; /* bytes of decoded "user:password" */
 
-const struct http_field mcp_fields[] = {
+const struct http_field gateway_headers[] = {
     {"Access-Control-Allow-Origin", "*"}, /* Origin is validated separately */
     {"Access-Control-Expose-Headers", "Mcp-Session-Id"},
     {"X-Accel-Buffering", "no"}, /* stop nginx from buffering SSE events */
@@ -41,27 +41,27 @@ static bool is_loopback(const struct http_text *name)
 	return name->len > 4 && memcmp(name->at, "127.", 4) == 0;
 }
 
-static bool is_known(const struct mcp *m, const struct http_text *host)
+static bool is_allowed_host(const struct gateway *gw, const struct http_text *host)
 {
-	static const char *const here[] = {"localhost", "[::1]"};
+	static const char *const local_names[] = {"localhost", "[::1]"};
 	const struct http_text name = host_name(host);
-	const struct http_text hosts = {m->config.hosts, strlen(m->config.hosts)};
-	char word[256] = "";
+	const struct http_text hosts = {gw->config.allowed_hosts, strlen(gw->config.allowed_hosts)};
+	char name_str[256] = "";
 
 	if (is_loopback(&name))
 		return true;
-	for (size_t i = 0; i < sizeof here / sizeof here[0]; i++) {
-		if (http_text_like(&name, here[i]))
+	for (size_t i = 0; i < sizeof local_names / sizeof local_names[0]; i++) {
+		if (http_text_iequals(&name, local_names[i]))
 			return true;
 	}
-	if (name.len == 0 || name.len >= sizeof word)
+	if (name.len == 0 || name.len >= sizeof name_str)
 		return false;
-	memcpy(word, name.at, name.len);
-	return http_list_holds(&hosts, word);
+	memcpy(name_str, name.at, name.len);
+	return http_list_contains(&hosts, name_str);
 }
 
 /* Return whether origin, of the form scheme://host[:port], names an allowed host. */
-static bool is_known_origin(const struct mcp *m, const struct http_text *origin)
+static bool is_allowed_origin(const struct gateway *gw, const struct http_text *origin)
 {
 	const char *slashes = memmem(origin->at, origin->len, "://", 3);
 	struct http_text host;
@@ -70,61 +70,64 @@ static bool is_known_origin(const struct mcp *m, const struct http_text *origin)
 		return false;
 	host.at = slashes + 3;
 	host.len = (size_t)(origin->at + origin->len - host.at);
-	return is_known(m, &host);
+	return is_allowed_host(gw, &host);
 }
 
 /* Compare a presented credential with the secret without revealing through timing how many bytes
  * match. */
-static bool is_same(const char *secret, const char *shown, size_t len)
+static bool constant_time_equal(const char *secret, const char *presented, size_t len)
 {
-	const size_t wanted = strlen(secret);
-	unsigned char differs = wanted != len;
+	const size_t secret_len = strlen(secret);
+	unsigned char differs = secret_len != len;
 
 	for (size_t i = 0; i < len; i++)
-		differs |= (unsigned char)((unsigned char)shown[i] ^
-		                           (unsigned char)secret[wanted == 0 ? 0 : i % wanted]);
+		differs |=
+		    (unsigned char)((unsigned char)presented[i] ^
+		                    (unsigned char)secret[secret_len == 0 ? 0 : i % secret_len]);
 	return differs == 0;
 }
 
 /* Return the credentials that follow scheme in the Authorization header, or an empty string if the
  * header is missing or uses another scheme. */
-static struct http_text credentials(const struct http_head *head, const char *scheme)
+static struct http_text get_credentials(const struct http_head *head, const char *scheme)
 {
-	const struct http_text *shown = http_header(head, "authorization");
+	const struct http_text *presented = http_header(head, "authorization");
 	const size_t len = strlen(scheme);
 
-	if (shown == NULL || shown->len <= len || strncasecmp(shown->at, scheme, len) != 0)
+	if (presented == NULL || presented->len <= len ||
+	    strncasecmp(presented->at, scheme, len) != 0)
 		return (struct http_text){"", 0};
-	return (struct http_text){shown->at + len, shown->len - len};
+	return (struct http_text){presented->at + len, presented->len - len};
 }
 
 /* Return whether the HTTP Basic password (RFC 7617) equals the token. The user name is ignored. */
-static bool has_password(const struct mcp *m, const struct http_head *head)
+static bool has_valid_password(const struct gateway *gw, const struct http_head *head)
 {
-	const struct http_text shown = credentials(head, "Basic ");
-	unsigned char plain[PASSWORD_MAX];
+	const struct http_text presented = get_credentials(head, "Basic ");
+	unsigned char plain[BASIC_CREDENTIALS_MAX];
 	const unsigned char *colon;
 	int len;
 
-	if (shown.len == 0 || shown.len / 4 * 3 > sizeof plain)
+	if (presented.len == 0 || presented.len / 4 * 3 > sizeof plain)
 		return false;
-	len = EVP_DecodeBlock(plain, (const unsigned char *)shown.at, (int)shown.len);
+	len = EVP_DecodeBlock(plain, (const unsigned char *)presented.at, (int)presented.len);
 	/* EVP_DecodeBlock() includes the padding in the length. */
-	for (size_t i = shown.len; len > 0 && i > 0 && shown.at[i - 1] == '='; i--)
+	for (size_t i = presented.len; len > 0 && i > 0 && presented.at[i - 1] == '='; i--)
 		len--;
 	colon = len <= 0 ? NULL : memchr(plain, ':', (size_t)len);
-	return colon != NULL &&
-	       is_same(m->config.token, (const char *)colon + 1, (size_t)(plain + len - colon - 1));
+	return colon != NULL && constant_time_equal(gw->config.token, (const char *)colon + 1,
+	                                            (size_t)(plain + len - colon - 1));
 }
 
-static bool has_token(const struct mcp *m, const struct http_head *head)
+static bool has_valid_token(const struct gateway *gw, const struct http_head *head)
 {
-	const struct http_text shown = credentials(head, "Bearer ");
+	const struct http_text presented = get_credentials(head, "Bearer ");
 
-	return shown.len > 0 && is_same(m->config.token, shown.at, shown.len);
+	return presented.len > 0 &&
+	       constant_time_equal(gw->config.token, presented.at, presented.len);
 }
 
-static void ask_for_token(struct mcp *m, uint64_t connection)
+static void send_unauthorized(struct gateway *gw, uint64_t connection)
 {
 	static const char text[] = "This service wants a token: Authorization: Bearer TOKEN\n";
 	static const struct http_field fields[] = {
@@ -133,18 +136,19 @@ static void ask_for_token(struct mcp *m, uint64_t connection)
 	    {"Access-Control-Expose-Headers", "WWW-Authenticate"},
 	    {NULL, NULL},
 	};
-	struct http_answer a = {.code = 401,
-	                        .type = "text/plain; charset=utf-8",
-	                        .fields = fields,
-	                        .body = text,
-	                        .len = sizeof text - 1};
+	struct http_response a = {.code = 401,
+	                          .content_type = "text/plain; charset=utf-8",
+	                          .headers = fields,
+	                          .body = text,
+	                          .len = sizeof text - 1};
 
-	frontend_answer(m->frontend, connection, &a);
+	frontend_respond(gw->frontend, connection, &a);
 }
 
 /* The origin has already been checked. The requested headers are echoed because tools define their
  * own Mcp-Param-* names, and the wildcard does not cover Authorization (Fetch, "CORS protocol"). */
-static void answer_preflight(struct mcp *m, uint64_t connection, const struct http_head *head)
+static void send_preflight_response(struct gateway *gw, uint64_t connection,
+                                    const struct http_head *head)
 {
 	const struct http_text *requested = http_header(head, "access-control-request-headers");
 	char allowed[HTTP_HEAD_MAX] = "";
@@ -155,60 +159,62 @@ static void answer_preflight(struct mcp *m, uint64_t connection, const struct ht
 	    {"Access-Control-Max-Age", "86400"},
 	    {NULL, NULL},
 	};
-	struct http_answer a = {.code = 204, .fields = fields};
+	struct http_response a = {.code = 204, .headers = fields};
 
 	if (requested != NULL)
 		(void)snprintf(allowed, sizeof allowed, "%.*s", (int)requested->len, requested->at);
-	frontend_answer(m->frontend, connection, &a);
+	frontend_respond(gw->frontend, connection, &a);
 }
 
-enum mcp_entry mcp_entry(const struct mcp *m, uint64_t connection, const struct http_head *head,
-                         bool browser)
+enum auth_result auth_check(const struct gateway *gw, uint64_t connection,
+                            const struct http_head *head, bool allow_basic)
 {
 	const struct http_text *origin = http_header(head, "origin");
 	const struct http_text *host = http_header(head, "host");
-	const bool local = frontend_is_local(m->frontend, connection);
-	const bool named = m->config.hosts[0] != '\0';
+	const bool local = frontend_is_local(gw->frontend, connection);
+	const bool has_allowlist = gw->config.allowed_hosts[0] != '\0';
 
-	if (!local && !m->config.open && m->config.token[0] == '\0')
-		return ENTRY_FOREIGN;
-	if ((origin != NULL && !is_known_origin(m, origin)) ||
-	    ((local || named) && host != NULL && !is_known(m, host)))
-		return ENTRY_MISNAMED;
-	if (m->config.token[0] == '\0')
-		return ENTRY_OPEN;
-	return has_token(m, head) || (browser && has_password(m, head)) ? ENTRY_KNOWN
-	                                                                : ENTRY_UNKNOWN;
+	if (!local && !gw->config.allow_anonymous && gw->config.token[0] == '\0')
+		return AUTH_REMOTE_DENIED;
+	if ((origin != NULL && !is_allowed_origin(gw, origin)) ||
+	    ((local || has_allowlist) && host != NULL && !is_allowed_host(gw, host)))
+		return AUTH_BAD_HOST_OR_ORIGIN;
+	if (gw->config.token[0] == '\0')
+		return AUTH_ANONYMOUS;
+	return has_valid_token(gw, head) || (allow_basic && has_valid_password(gw, head))
+	           ? AUTH_VALID_TOKEN
+	           : AUTH_BAD_TOKEN;
 }
 
-bool mcp_guard(struct mcp *m, uint64_t connection, const struct http_head *head,
-               char ret_principal[MCP_PRINCIPAL_MAX])
+bool auth_require(struct gateway *gw, uint64_t connection, const struct http_head *head,
+                  char ret_principal[MCP_PRINCIPAL_MAX])
 {
-	const enum mcp_entry entry = mcp_entry(m, connection, head, false);
+	const enum auth_result result = auth_check(gw, connection, head, false);
 
-	(void)snprintf(ret_principal, MCP_PRINCIPAL_MAX, "%s", MCP_ANONYMOUS);
-	if (entry == ENTRY_FOREIGN) {
-		mcp_refuse(m, connection, 403, NULL, RPC_REFUSED,
-		           "only clients that come to localhost may do so, until mcp_token names a "
-		           "secret that they show, or mcp_open is true");
+	(void)snprintf(ret_principal, MCP_PRINCIPAL_MAX, "%s", MCP_PRINCIPAL_ANONYMOUS);
+	if (result == AUTH_REMOTE_DENIED) {
+		gateway_send_error(
+		    gw, connection, 403, NULL, RPC_REJECTED,
+		    "only clients that come to localhost may do so, until mcp_token names a "
+		    "secret that they show, or mcp_open is true");
 		return false;
 	}
-	if (entry == ENTRY_MISNAMED) {
-		mcp_refuse(
-		    m, connection, 403, NULL, RPC_REFUSED,
+	if (result == AUTH_BAD_HOST_OR_ORIGIN) {
+		gateway_send_error(
+		    gw, connection, 403, NULL, RPC_REJECTED,
 		    "the Host or Origin is not one of this service: mcp_hosts names more than "
 		    "localhost");
 		return false;
 	}
-	if (head->verb == VERB_OPTIONS) {
-		answer_preflight(m, connection, head);
+	if (head->method == HTTP_METHOD_OPTIONS) {
+		send_preflight_response(gw, connection, head);
 		return false;
 	}
-	if (entry == ENTRY_UNKNOWN) {
-		ask_for_token(m, connection);
+	if (result == AUTH_BAD_TOKEN) {
+		send_unauthorized(gw, connection);
 		return false;
 	}
-	if (entry == ENTRY_KNOWN)
+	if (result == AUTH_VALID_TOKEN)
 		(void)snprintf(ret_principal, MCP_PRINCIPAL_MAX, "token");
 	return true;
 }

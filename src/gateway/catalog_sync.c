@@ -12,204 +12,206 @@
 
 /* Interval between reads that keep an upstream's session from expiring
  * (INTERNAL_SESSION_TTL_MS). */
-enum { USE_US = 600000000 };
+enum { SESSION_REFRESH_US = 600000000 };
 
-struct offers {
+struct catalog_sync {
 	struct queue link;
-	struct mcp *mcp;
+	struct gateway *gateway;
 	struct provider *provider;
 	struct session_id session;
-	struct frontend_ask read;    /* checks whether a catalog has been published */
-	int64_t read_us;             /* time of the last such read, or 0 */
-	struct frontend_ask follow;  /* waits for catalog updates */
-	struct frontend_place place; /* position in the catalog stream */
-	struct placing placing;      /* finds the cluster-wide instance; sets cursor.owner */
+	struct replica_request read;    /* checks whether a catalog has been published */
+	int64_t read_us;                /* time of the last such read, or 0 */
+	struct replica_request follow;  /* waits for catalog updates */
+	struct stream_cursor cursor;    /* position in the catalog stream */
+	struct placement_lookup lookup; /* finds the cluster-wide instance; sets cursor.owner */
 };
 
-static struct offers *get(struct mcp *m, struct provider *p, const char *name)
+static struct catalog_sync *get_or_create_sync(struct gateway *gw, struct provider *p,
+                                               const char *name)
 {
-	struct offers *o;
+	struct catalog_sync *cs;
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &m->offers) {
-		o = CONTAINER_OF(pos, struct offers, link);
-		if (o->provider == p)
-			return o;
+	QUEUE_EACH (pos, after, &gw->catalog_syncs) {
+		cs = CONTAINER_OF(pos, struct catalog_sync, link);
+		if (cs->provider == p)
+			return cs;
 	}
-	o = calloc(1, sizeof *o);
-	if (o == NULL)
+	cs = calloc(1, sizeof *cs);
+	if (cs == NULL)
 		return NULL;
-	o->mcp = m;
-	o->provider = p;
-	o->session = placement_common_seat(m, name);
-	queue_push(&m->offers, &o->link);
-	return o;
+	cs->gateway = gw;
+	cs->provider = p;
+	cs->session = upstream_session_id(gw, name);
+	queue_push(&gw->catalog_syncs, &cs->link);
+	return cs;
 }
 
-static bool is_common(const struct offers *o)
+static bool is_cluster_scoped(const struct catalog_sync *cs)
 {
-	return o->provider->memory != NULL && o->provider->memory->common;
+	return cs->provider->affinity != NULL && cs->provider->affinity->cluster_wide;
 }
 
-static void find(struct offers *o, uint64_t lost);
-static void follow(struct offers *o);
+static void find_owner(struct catalog_sync *cs, uint64_t failed_owner);
+static void follow_catalog(struct catalog_sync *cs);
 
-static void learn(struct offers *o, const struct port_reply *reply)
+static void apply_catalog_events(struct catalog_sync *cs, const struct ipc_reply *reply)
 {
 	struct cursor events = cursor_of(reply->bytes, reply->len);
 	struct bytes_view event;
 
-	while (port_next_event(&events, &o->place.after, &event)) {
+	while (ipc_next_event(&events, &cs->cursor.after, &event)) {
 		json_t *lists = json_loadb((const char *)event.at, event.len, JSON_ALLOW_NUL, NULL);
 
-		servers_learn(o->provider, lists);
+		upstream_import_lists(cs->provider, lists);
 		json_decref(lists);
 	}
 }
 
 /* Handle a read of the catalog stream. catalog_sync_poll() retries failed reads on a later tick. */
-static void on_followed(struct frontend_ask *a, const struct port_reply *reply)
+static void on_catalog_events(struct replica_request *a, const struct ipc_reply *reply)
 {
-	struct offers *o = CONTAINER_OF(a, struct offers, follow);
+	struct catalog_sync *cs = CONTAINER_OF(a, struct catalog_sync, follow);
 
-	if (reply->outcome == PORT_EVENTS)
-		learn(o, reply);
-	else if (reply->outcome == PORT_GONE)
-		o->place.after = reply->first - 1;
-	if (reply->outcome == PORT_EVENTS || reply->outcome == PORT_GONE)
-		follow(o);
-	else if (reply->outcome == PORT_LOST)
-		find(o, o->place.owner);
+	if (reply->outcome == IPC_EVENTS)
+		apply_catalog_events(cs, reply);
+	else if (reply->outcome == IPC_TRIMMED)
+		cs->cursor.after = reply->first - 1;
+	if (reply->outcome == IPC_EVENTS || reply->outcome == IPC_TRIMMED)
+		follow_catalog(cs);
+	else if (reply->outcome == IPC_OWNER_LOST)
+		find_owner(cs, cs->cursor.owner);
 }
 
-static void follow(struct offers *o)
+static void follow_catalog(struct catalog_sync *cs)
 {
-	o->place.session = o->session;
-	o->place.stream = MCP_OFFERS;
-	o->place.awaits = true;
-	o->place.patient =
-	    true; /* tolerate a stalled owner; see call/journal_read.c */
-	o->follow.told = on_followed;
-	frontend_follow(o->mcp->frontend, &o->follow, &o->place);
+	cs->cursor.session = cs->session;
+	cs->cursor.stream = MCP_STREAM_CATALOG;
+	cs->cursor.await_session = true;
+	cs->cursor.extended_grace = true; /* tolerate a stalled owner; see call/journal_read.c */
+	cs->follow.on_reply = on_catalog_events;
+	frontend_read_events(cs->gateway->frontend, &cs->follow, &cs->cursor);
 }
 
-static void on_placed(struct placing *p, uint64_t process, enum status why)
+static void on_owner_found(struct placement_lookup *p, uint64_t process, enum status st)
 {
-	struct offers *o = CONTAINER_OF(p, struct offers, placing);
+	struct catalog_sync *cs = CONTAINER_OF(p, struct catalog_sync, lookup);
 
-	(void)why;
-	o->place.owner = process;
-	if (process != 0 && process != o->mcp->process)
-		follow(o);
+	(void)st;
+	cs->cursor.owner = process;
+	if (process != 0 && process != cs->gateway->process)
+		follow_catalog(cs);
 }
 
-static void find(struct offers *o, uint64_t lost)
+static void find_owner(struct catalog_sync *cs, uint64_t failed_owner)
 {
-	const struct placement_of of = {.provider = o->provider};
+	const struct placement_key key = {.provider = cs->provider};
 
-	o->placing.told = on_placed;
-	placement_find(o->mcp, &of, lost, &o->placing);
+	cs->lookup.on_complete = on_owner_found;
+	placement_find(cs->gateway, &key, failed_owner, &cs->lookup);
 }
 
-static void on_read(struct frontend_ask *a, const struct port_reply *reply)
+static void on_session_read(struct replica_request *a, const struct ipc_reply *reply)
 {
-	struct offers *o = CONTAINER_OF(a, struct offers, read);
-	struct port_session session;
-	struct port_stream stream;
-	bool there = false;
+	struct catalog_sync *cs = CONTAINER_OF(a, struct catalog_sync, read);
+	struct ipc_session session;
+	struct ipc_stream stream;
+	bool published = false;
 
-	o->mcp->refuses = reply->outcome == PORT_REFUSED;
-	if (reply->outcome == PORT_REFUSED) {
-		o->read_us = 0;
+	cs->gateway->catalog_unavailable = reply->outcome == IPC_REJECTED;
+	if (reply->outcome == IPC_REJECTED) {
+		cs->read_us = 0;
 		return;
 	}
-	if (reply->outcome == PORT_DONE && port_session(reply, &session) == ST_OK) {
-		while (port_next_stream(&session, &stream))
-			there = there || stream.id == MCP_OFFERS;
+	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &session) == ST_OK) {
+		while (ipc_next_stream(&session, &stream))
+			published = published || stream.id == MCP_STREAM_CATALOG;
 	}
-	if (!there)
-		servers_learn(o->provider, NULL);
-	if (o->follow.ticket == 0 && !is_common(o))
-		follow(o);
+	if (!published)
+		upstream_import_lists(cs->provider, NULL);
+	if (cs->follow.id == 0 && !is_cluster_scoped(cs))
+		follow_catalog(cs);
 }
 
-void offers_settle(struct mcp *m, struct provider *p, const char *name, bool here)
+void catalog_sync_poll(struct gateway *gw, struct provider *p, const char *name, bool is_local)
 {
-	const int64_t now_us = frontend_now_us(m->frontend);
-	struct offers *o = get(m, p, name);
+	const int64_t now_us = frontend_now_us(gw->frontend);
+	struct catalog_sync *cs = get_or_create_sync(gw, p, name);
 
-	if (o == NULL)
+	if (cs == NULL)
 		return;
-	if (o->read.ticket == 0 && (o->read_us == 0 || now_us - o->read_us >= USE_US)) {
-		o->read_us = now_us;
-		o->read.told = on_read;
-		frontend_session(m->frontend, &o->read, &o->session, MCP_KEYS, 1);
+	if (cs->read.id == 0 && (cs->read_us == 0 || now_us - cs->read_us >= SESSION_REFRESH_US)) {
+		cs->read_us = now_us;
+		cs->read.on_reply = on_session_read;
+		frontend_read_session(gw->frontend, &cs->read, &cs->session, MCP_KEY_PREFIX, 1);
 	}
-	if (is_common(o) && !here && !placement_is_sought(&o->placing) && o->follow.ticket == 0)
-		find(o, 0);
+	if (is_cluster_scoped(cs) && !is_local && !placement_lookup_pending(&cs->lookup) &&
+	    cs->follow.id == 0)
+		find_owner(cs, 0);
 }
 
 /* Publishing */
 
 /* A catalog update being written. The first update also creates the upstream's session. */
-struct telling {
+struct catalog_update {
 	struct append append; /* must be the first member */
-	struct state_call making;
+	struct state_write create_session;
 };
 
-static void on_made(struct state_call *call, enum status st, const struct store_answer *answer)
+static void on_session_created(struct state_write *call, enum status st,
+                               const struct store_reply *reply)
 {
-	struct telling *t = CONTAINER_OF(call, struct telling, making);
+	struct catalog_update *update = CONTAINER_OF(call, struct catalog_update, create_session);
 
-	(void)answer;
+	(void)reply;
 	if (st == ST_CLOSED)
-		append_free(&t->append);
+		append_free(&update->append);
 	else
-		append_again(&t->append);
+		append_retry(&update->append);
 }
 
-static void on_told(struct append *a, enum status st, const struct store_answer *answer)
+static void on_published(struct append *a, enum status st, const struct store_reply *reply)
 {
-	struct telling *t = CONTAINER_OF(a, struct telling, append);
+	struct catalog_update *update = CONTAINER_OF(a, struct catalog_update, append);
 
-	if (st == ST_OK && answer->result == RESULT_NOT_FOUND) {
-		memset(&t->making, 0, sizeof t->making);
-		t->making.id = a->place.session;
-		t->making.done = on_made;
-		mcp_make_session(a->mcp, &t->making, NULL);
+	if (st == ST_OK && reply->result == RESULT_NOT_FOUND) {
+		memset(&update->create_session, 0, sizeof update->create_session);
+		update->create_session.id = a->target.session;
+		update->create_session.done = on_session_created;
+		gateway_create_internal_session(a->gateway, &update->create_session, NULL);
 	} else if (st != ST_OK && st != ST_CLOSED && st != ST_INVALID) {
-		append_again(a);
+		append_retry(a);
 	} else {
 		append_free(a);
 	}
 }
 
-void offers_tell(struct mcp *m, const char *name, json_t *lists)
+void catalog_sync_publish(struct gateway *gw, const char *name, json_t *lists)
 {
-	struct telling *t = calloc(1, sizeof *t);
+	struct catalog_update *update = calloc(1, sizeof *update);
 
-	if (t == NULL)
+	if (update == NULL)
 		return;
-	t->append.mcp = m;
-	t->append.place.session = placement_common_seat(m, name);
-	t->append.place.stream = MCP_OFFERS;
-	t->append.keep = 1;
-	t->append.done = on_told;
-	buf_init(&t->append.event, SIZE_MAX);
-	rpc_put_value(&t->append.event, lists);
-	append_begin(&t->append);
+	update->append.gateway = gw;
+	update->append.target.session = upstream_session_id(gw, name);
+	update->append.target.stream = MCP_STREAM_CATALOG;
+	update->append.keep = 1;
+	update->append.done = on_published;
+	buf_init(&update->append.event, SIZE_MAX);
+	rpc_put_value(&update->append.event, lists);
+	append_begin(&update->append);
 }
 
-void offers_close_all(struct mcp *m)
+void catalog_sync_close_all(struct gateway *gw)
 {
 	struct queue *front;
 
-	while ((front = queue_front(&m->offers)) != NULL) {
-		struct offers *o = CONTAINER_OF(front, struct offers, link);
+	while ((front = queue_front(&gw->catalog_syncs)) != NULL) {
+		struct catalog_sync *cs = CONTAINER_OF(front, struct catalog_sync, link);
 
-		placement_forget(&o->placing);
+		placement_lookup_cancel(&cs->lookup);
 		queue_remove(front);
-		free(o);
+		free(cs);
 	}
 }

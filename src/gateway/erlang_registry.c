@@ -17,303 +17,308 @@
 
 enum {
 	/* Interval between probes of each Erlang node, and between registry reloads. */
-	LOOK_US = 3000000,
+	PROBE_INTERVAL_US = 3000000,
 	/* Delay before confirming that an Erlang node has exited. A restarted EPMD lists no nodes
 	 * for about a second. */
-	AGAIN_US = 1500000,
+	EXIT_RECHECK_US = 1500000,
 };
 
-struct beams {
-	struct mcp *mcp;
-	struct erlang *erlang;
-	struct frontend_ask page; /* reads the replicated registrations */
-	bool again;               /* the last query failed or may be out of date */
-	json_t *told;             /* result of the last query; owned */
-	int64_t asked_us;
-	struct queue lives;
+struct erlang_registry {
+	struct gateway *gateway;
+	struct erlang_provider *erlang;
+	struct replica_request query; /* reads the replicated registrations */
+	bool needs_reload;            /* the last query failed or may be out of date */
+	json_t *registrations;        /* result of the last query; owned */
+	int64_t queried_us;
+	struct queue nodes;
 };
 
 /* One incarnation of a registered Erlang node, from startup to exit. */
-struct life {
+struct registered_node {
 	struct queue link;
-	struct beams *beams;
+	struct erlang_registry *registry;
 	struct session_id session;
-	json_t *about; /* object with "node" and "creation"; owned */
-	bool looking;  /* a liveness probe is in flight */
-	bool seen;     /* a probe from this node has succeeded */
-	bool ended;    /* a probe has reported an exit since the last success */
-	bool over;     /* no longer registered; freed when the probe completes */
-	int64_t looked_us;
-	struct frontend_ask use;
+	json_t *identity;    /* object with "node" and "creation"; owned */
+	bool probing;        /* a liveness probe is in flight */
+	bool seen_alive;     /* a probe from this node has succeeded */
+	bool exit_suspected; /* a probe has reported an exit since the last success */
+	bool removed;        /* no longer registered; freed when the probe completes */
+	int64_t probed_us;
+	struct replica_request refresh;
 };
 
 /* --- Liveness probes ------------------------------------------------------------------------- */
 
-static void life_free(struct life *l)
+static void free_node(struct registered_node *n)
 {
-	frontend_forget(l->beams->mcp->frontend, &l->use);
-	queue_remove(&l->link);
-	json_decref(l->about);
-	free(l);
+	frontend_cancel_request(n->registry->gateway->frontend, &n->refresh);
+	queue_remove(&n->link);
+	json_decref(n->identity);
+	free(n);
 }
 
-static void on_used(struct frontend_ask *a, const struct port_reply *reply)
+static void on_session_refreshed(struct replica_request *a, const struct ipc_reply *reply)
 {
-	if (reply->outcome == PORT_NO_SESSION)
-		CONTAINER_OF(a, struct life, use)->beams->again = true;
+	if (reply->outcome == IPC_NO_SESSION)
+		CONTAINER_OF(a, struct registered_node, refresh)->registry->needs_reload = true;
 }
 
-struct ending {
-	struct state_call call;
-	struct mcp *mcp;
+struct unregistration {
+	struct state_write call;
+	struct gateway *gateway;
 };
 
-static void on_deleted(struct state_call *call, enum status st, const struct store_answer *answer)
+static void on_deleted(struct state_write *call, enum status st, const struct store_reply *reply)
 {
 	static const char text[] = "{\"erlang\":true}";
-	struct ending *e = CONTAINER_OF(call, struct ending, call);
+	struct unregistration *e = CONTAINER_OF(call, struct unregistration, call);
 
-	if (st == ST_OK && answer->result == RESULT_OK)
-		changes_tell(frontend_state(e->mcp->frontend),
-		             (struct bytes_view){(const uint8_t *)text, sizeof text - 1});
+	if (st == ST_OK && reply->result == RESULT_OK)
+		changes_publish(frontend_state(e->gateway->frontend),
+		                (struct bytes_view){(const uint8_t *)text, sizeof text - 1});
 	free(e);
 }
 
-static void life_end(const struct life *l)
+static void unregister_node(const struct registered_node *n)
 {
-	struct ending *e = calloc(1, sizeof *e);
+	struct unregistration *e = calloc(1, sizeof *e);
 
 	if (e == NULL)
 		return; /* the session will expire instead */
-	e->mcp = l->beams->mcp;
-	e->call.id = l->session;
+	e->gateway = n->registry->gateway;
+	e->call.id = n->session;
 	e->call.done = on_deleted;
-	state_delete(frontend_state(e->mcp->frontend), &e->call);
+	state_delete(frontend_state(e->gateway->frontend), &e->call);
 }
 
-static void on_looked(void *arg, enum erlang_life life)
+static void on_probe_result(void *arg, enum erlang_node_status liveness)
 {
-	struct life *l = arg;
+	struct registered_node *n = arg;
 
-	l->looking = false;
-	if (l->over) {
-		life_free(l);
-	} else if (life == ERLANG_LIVES) {
-		l->seen = true;
-		l->ended = false;
-		l->use.told = on_used;
-		if (l->use.ticket == 0)
-			frontend_session(l->beams->mcp->frontend, &l->use, &l->session, MCP_KEYS,
-			                 0);
-	} else if (life == ERLANG_ENDED && l->seen && l->ended) {
-		life_end(l);
-	} else if (life == ERLANG_ENDED) {
-		l->ended = true;
-		l->looked_us += AGAIN_US - LOOK_US;
+	n->probing = false;
+	if (n->removed) {
+		free_node(n);
+	} else if (liveness == ERLANG_NODE_UP) {
+		n->seen_alive = true;
+		n->exit_suspected = false;
+		n->refresh.on_reply = on_session_refreshed;
+		if (n->refresh.id == 0)
+			frontend_read_session(n->registry->gateway->frontend, &n->refresh,
+			                      &n->session, MCP_KEY_PREFIX, 0);
+	} else if (liveness == ERLANG_NODE_DEAD && n->seen_alive && n->exit_suspected) {
+		unregister_node(n);
+	} else if (liveness == ERLANG_NODE_DEAD) {
+		n->exit_suspected = true;
+		n->probed_us += EXIT_RECHECK_US - PROBE_INTERVAL_US;
 	}
 }
 
-static void look(struct life *l, int64_t now_us)
+static void probe_node(struct registered_node *n, int64_t now_us)
 {
-	l->looked_us = now_us;
-	l->looking = true;
-	erlang_look(l->beams->erlang, json_string_value(json_object_get(l->about, "node")),
-	            (uint32_t)json_integer_value(json_object_get(l->about, "creation")), on_looked,
-	            l);
+	n->probed_us = now_us;
+	n->probing = true;
+	erlang_probe_node(n->registry->erlang,
+	                  json_string_value(json_object_get(n->identity, "node")),
+	                  (uint32_t)json_integer_value(json_object_get(n->identity, "creation")),
+	                  on_probe_result, n);
 }
 
-static void on_lost(void *arg, const char *node)
+static void on_link_lost(void *arg, const char *node)
 {
-	struct beams *b = arg;
+	struct erlang_registry *reg = arg;
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &b->lives) {
-		struct life *l = CONTAINER_OF(pos, struct life, link);
+	QUEUE_EACH (pos, after, &reg->nodes) {
+		struct registered_node *n = CONTAINER_OF(pos, struct registered_node, link);
 
-		if (strcmp(json_string_value(json_object_get(l->about, "node")), node) == 0)
-			l->looked_us = 0;
+		if (strcmp(json_string_value(json_object_get(n->identity, "node")), node) == 0)
+			n->probed_us = 0;
 	}
 }
 
 /* --- Registrations --------------------------------------------------------------------------- */
 
-static struct life *find_life(struct beams *b, const struct session_id *session)
+static struct registered_node *find_node(struct erlang_registry *reg,
+                                         const struct session_id *session)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &b->lives) {
-		struct life *l = CONTAINER_OF(pos, struct life, link);
+	QUEUE_EACH (pos, after, &reg->nodes) {
+		struct registered_node *n = CONTAINER_OF(pos, struct registered_node, link);
 
-		if (memcmp(&l->session, session, sizeof *session) == 0)
-			return l;
+		if (memcmp(&n->session, session, sizeof *session) == 0)
+			return n;
 	}
 	return NULL;
 }
 
-static void take_life(struct beams *b, const struct session_id *session, json_t *about)
+static void track_node(struct erlang_registry *reg, const struct session_id *session,
+                       json_t *identity)
 {
-	struct life *l = find_life(b, session);
+	struct registered_node *n = find_node(reg, session);
 
-	if (l != NULL) {
-		l->over = false;
+	if (n != NULL) {
+		n->removed = false;
 		return;
 	}
-	if (!json_is_string(json_object_get(about, "node")))
+	if (!json_is_string(json_object_get(identity, "node")))
 		return;
-	l = calloc(1, sizeof *l);
-	if (l == NULL)
+	n = calloc(1, sizeof *n);
+	if (n == NULL)
 		return; /* retried on the next reload */
-	l->beams = b;
-	l->session = *session;
-	l->about = json_incref(about);
-	queue_push(&b->lives, &l->link);
+	n->registry = reg;
+	n->session = *session;
+	n->identity = json_incref(identity);
+	queue_push(&reg->nodes, &n->link);
 }
 
-static void take_lives(struct beams *b, json_t *lives)
+static void sync_nodes(struct erlang_registry *reg, json_t *nodes)
 {
 	struct session_id session;
 	struct queue *pos;
 	struct queue *after;
 	const char *id;
-	json_t *about;
+	json_t *identity;
 
-	QUEUE_EACH (pos, after, &b->lives)
-		CONTAINER_OF(pos, struct life, link)->over = true;
-	json_object_foreach (lives, id, about) {
+	QUEUE_EACH (pos, after, &reg->nodes)
+		CONTAINER_OF(pos, struct registered_node, link)->removed = true;
+	json_object_foreach (nodes, id, identity) {
 		if (session_id_parse(id, strlen(id), &session) == ST_OK)
-			take_life(b, &session, about);
+			track_node(reg, &session, identity);
 	}
-	QUEUE_EACH (pos, after, &b->lives) {
-		struct life *l = CONTAINER_OF(pos, struct life, link);
+	QUEUE_EACH (pos, after, &reg->nodes) {
+		struct registered_node *n = CONTAINER_OF(pos, struct registered_node, link);
 
-		if (l->over && !l->looking)
-			life_free(l);
+		if (n->removed && !n->probing)
+			free_node(n);
 	}
 }
 
 /* Replace the Erlang catalog entries of one kind, and notify local clients if they changed. */
-static void take_offers(struct beams *b, enum offer_kind kind, json_t *offers)
+static void sync_catalog_entries(struct erlang_registry *reg, enum catalog_kind kind,
+                                 json_t *entries)
 {
-	const char *list = kind == OFFER_TEMPLATE ? "resources" : catalog_kind_name(kind);
-	const json_t *before = json_object_get(b->told, catalog_kind_name(kind));
-	struct catalog *catalog = b->mcp->config.catalog;
-	struct offer_of o = {.kind = kind, .provider = erlang_provider(b->erlang)};
-	char why[SCHEMA_WHY_MAX];
+	const char *list = kind == CATALOG_TEMPLATE ? "resources" : catalog_kind_name(kind);
+	const json_t *before = json_object_get(reg->registrations, catalog_kind_name(kind));
+	struct catalog *catalog = reg->gateway->config.catalog;
+	struct catalog_entry_spec o = {.kind = kind, .provider = erlang_provider_base(reg->erlang)};
+	char error[SCHEMA_REASON_MAX];
 	const char *name;
 	json_t *change;
 
-	if (json_object_size(before) + json_object_size(offers) == 0 ||
-	    json_equal(before, offers) == 1)
+	if (json_object_size(before) + json_object_size(entries) == 0 ||
+	    json_equal(before, entries) == 1)
 		return;
 	catalog_remove(catalog, kind, o.provider);
-	json_object_foreach (offers, name, o.target) {
-		o.text = json_object_get(o.target, "text");
+	json_object_foreach (entries, name, o.target) {
+		o.definition = json_object_get(o.target, "text");
 		/* The entry was validated at registration. On a name conflict, the entry from this
 		 * node's configuration file wins. */
-		(void)!catalog_add(catalog, &o, why);
+		(void)!catalog_add(catalog, &o, error);
 	}
 	change = json_pack("{s:s}", "list", list);
-	mcp_tell_clients(b->mcp, change);
+	subscriptions_notify_local(reg->gateway, change);
 	json_decref(change);
 }
 
-static void on_page(struct frontend_ask *a, const struct port_reply *reply)
+static void on_registrations(struct replica_request *a, const struct ipc_reply *reply)
 {
-	struct beams *b = CONTAINER_OF(a, struct beams, page);
-	json_t *page = json_loadb((const char *)reply->bytes, reply->len, JSON_ALLOW_NUL, NULL);
+	struct erlang_registry *reg = CONTAINER_OF(a, struct erlang_registry, query);
+	json_t *loaded = json_loadb((const char *)reply->bytes, reply->len, JSON_ALLOW_NUL, NULL);
 
-	if (reply->outcome != PORT_DONE || page == NULL) {
-		b->again = true;
+	if (reply->outcome != IPC_DONE || loaded == NULL) {
+		reg->needs_reload = true;
 		return;
 	}
-	take_lives(b, json_object_get(page, "lives"));
-	for (unsigned kind = 0; kind < OFFER_KINDS; kind++)
-		take_offers(b, kind, json_object_get(page, catalog_kind_name(kind)));
-	json_decref(b->told);
-	b->told = page;
+	sync_nodes(reg, json_object_get(loaded, "lives"));
+	for (unsigned kind = 0; kind < CATALOG_KINDS; kind++)
+		sync_catalog_entries(reg, kind, json_object_get(loaded, catalog_kind_name(kind)));
+	json_decref(reg->registrations);
+	reg->registrations = loaded;
 }
 
-static void ask(struct beams *b)
+static void reload_registrations(struct erlang_registry *reg)
 {
-	b->again = b->page.ticket != 0;
-	if (b->again)
+	reg->needs_reload = reg->query.id != 0;
+	if (reg->needs_reload)
 		return;
-	b->asked_us = frontend_now_us(b->mcp->frontend);
-	b->page.told = on_page;
-	frontend_page(b->mcp->frontend, &b->page, PROBE_BEAMS);
+	reg->queried_us = frontend_now_us(reg->gateway->frontend);
+	reg->query.on_reply = on_registrations;
+	frontend_query_status(reg->gateway->frontend, &reg->query, PROBE_ERLANG_REGISTRY);
 }
 
-void beams_changed(struct mcp *m)
+void erlang_registry_reload(struct gateway *gw)
 {
-	if (m->beams != NULL)
-		ask(m->beams);
+	if (gw->erlang_registry != NULL)
+		reload_registrations(gw->erlang_registry);
 }
 
-void beams_tick(struct mcp *m)
+void erlang_registry_tick(struct gateway *gw)
 {
-	const int64_t now_us = frontend_now_us(m->frontend);
-	struct beams *b = m->beams;
+	const int64_t now_us = frontend_now_us(gw->frontend);
+	struct erlang_registry *reg = gw->erlang_registry;
 	struct queue *pos;
 	struct queue *after;
 
-	if (b == NULL)
+	if (reg == NULL)
 		return;
-	QUEUE_EACH (pos, after, &b->lives) {
-		struct life *l = CONTAINER_OF(pos, struct life, link);
+	QUEUE_EACH (pos, after, &reg->nodes) {
+		struct registered_node *n = CONTAINER_OF(pos, struct registered_node, link);
 
-		if (!l->looking && now_us - l->looked_us >= LOOK_US)
-			look(l, now_us);
+		if (!n->probing && now_us - n->probed_us >= PROBE_INTERVAL_US)
+			probe_node(n, now_us);
 	}
 	/* Reload periodically to drop Erlang nodes whose sessions have expired. */
-	if (b->again || (!queue_empty(&b->lives) && now_us - b->asked_us >= LOOK_US))
-		ask(b);
+	if (reg->needs_reload ||
+	    (!queue_empty(&reg->nodes) && now_us - reg->queried_us >= PROBE_INTERVAL_US))
+		reload_registrations(reg);
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
-enum status beams_open(struct mcp *m, struct uv_loop_s *loop)
+enum status erlang_registry_open(struct gateway *gw, struct uv_loop_s *loop)
 {
-	struct erlang_config config = {.node = m->config.node,
-	                               .cookie = m->config.secret,
-	                               .epmd_port = m->config.epmd_port,
-	                               .lost = on_lost};
-	struct beams *b;
+	struct erlang_provider_config config = {.node = gw->config.node,
+	                                        .cookie = gw->config.secret,
+	                                        .epmd_port = gw->config.epmd_port,
+	                                        .on_node_down = on_link_lost};
+	struct erlang_registry *reg;
 	enum status st;
 
-	if (m->config.node == NULL)
+	if (gw->config.node == NULL)
 		return ST_OK;
-	b = calloc(1, sizeof *b);
-	if (b == NULL)
+	reg = calloc(1, sizeof *reg);
+	if (reg == NULL)
 		return ST_NOMEM;
-	b->mcp = m;
-	queue_init(&b->lives);
-	config.arg = b;
-	st = erlang_open(loop, &config, &b->erlang);
+	reg->gateway = gw;
+	queue_init(&reg->nodes);
+	config.arg = reg;
+	st = erlang_provider_open(loop, &config, &reg->erlang);
 	if (st == ST_OK)
-		m->beams = b;
+		gw->erlang_registry = reg;
 	else
-		free(b);
+		free(reg);
 	return st;
 }
 
-void beams_close(struct mcp *m)
+void erlang_registry_close(struct gateway *gw)
 {
-	struct beams *b = m->beams;
-	struct queue *one;
+	struct erlang_registry *reg = gw->erlang_registry;
+	struct queue *front;
 
-	if (b == NULL)
+	if (reg == NULL)
 		return;
-	erlang_close(b->erlang); /* no probes are in flight after this */
-	while ((one = queue_front(&b->lives)) != NULL)
-		life_free(CONTAINER_OF(one, struct life, link));
-	json_decref(b->told);
+	erlang_provider_close(reg->erlang); /* no probes are in flight after this */
+	while ((front = queue_front(&reg->nodes)) != NULL)
+		free_node(CONTAINER_OF(front, struct registered_node, link));
+	json_decref(reg->registrations);
 }
 
-void beams_free(struct mcp *m)
+void erlang_registry_free(struct gateway *gw)
 {
-	if (m->beams != NULL)
-		erlang_free(m->beams->erlang);
-	free(m->beams);
+	if (gw->erlang_registry != NULL)
+		erlang_provider_free(gw->erlang_registry->erlang);
+	free(gw->erlang_registry);
 }

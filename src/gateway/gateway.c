@@ -11,262 +11,265 @@
 #include "provider/exec_config.h"
 #include "upstream/upstream.h"
 
-enum { FIGURES_US = 1000000 };
+enum { STATS_INTERVAL_US = 1000000 };
 
-enum status mcp_new(const struct mcp_config *config, struct mcp **ret)
+enum status gateway_new(const struct gateway_config *config, struct gateway **ret)
 {
-	static const char purpose[] = "erlmcp: which request is the same";
-	static const char forwards[] = "erlmcp: what nodes tell each other about calls";
-	struct mcp *m = calloc(1, sizeof *m);
+	static const char digest_label[] = "erlmcp: which request is the same";
+	static const char forward_label[] = "erlmcp: what nodes tell each other about calls";
+	struct gateway *gw = calloc(1, sizeof *gw);
 
-	if (m == NULL)
+	if (gw == NULL)
 		return ST_NOMEM;
-	m->config = *config;
-	if (config->programs != NULL)
-		m->instructions = programs_instructions(config->programs);
+	gw->config = *config;
+	if (config->commands != NULL)
+		gw->instructions = exec_provider_instructions(config->commands);
 	(void)HMAC(EVP_sha256(), config->secret, (int)strlen(config->secret),
-	           (const uint8_t *)purpose, sizeof purpose - 1, m->key, NULL);
+	           (const uint8_t *)digest_label, sizeof digest_label - 1, gw->digest_key, NULL);
 	(void)HMAC(EVP_sha256(), config->secret, (int)strlen(config->secret),
-	           (const uint8_t *)forwards, sizeof forwards - 1, m->forwards, NULL);
-	queue_init(&m->responses);
-	queue_init(&m->held);
-	queue_init(&m->hears);
-	queue_init(&m->adrift);
-	queue_init(&m->unwritten);
-	queue_init(&m->outlets);
-	queue_init(&m->ended);
-	queue_init(&m->talks);
-	queue_init(&m->offers);
-	for (size_t i = 0; i < MCP_BUCKETS; i++) {
-		queue_init(&m->records[i]);
-		queue_init(&m->feeds[i]);
-		queue_init(&m->placements[i]);
+	           (const uint8_t *)forward_label, sizeof forward_label - 1, gw->forward_key, NULL);
+	queue_init(&gw->sse_responses);
+	queue_init(&gw->local_calls);
+	queue_init(&gw->listeners);
+	queue_init(&gw->read_retry_queue);
+	queue_init(&gw->append_retry_queue);
+	queue_init(&gw->sinks);
+	queue_init(&gw->expiry_queue);
+	queue_init(&gw->flush_queue);
+	queue_init(&gw->catalog_syncs);
+	for (size_t i = 0; i < GATEWAY_BUCKETS; i++) {
+		queue_init(&gw->journaled_calls[i]);
+		queue_init(&gw->session_streams[i]);
+		queue_init(&gw->placements[i]);
 	}
-	if (config->operators && operators_open(m, &m->operators) != ST_OK) {
-		free(m);
+	if (config->admin_tools && admin_tools_open(gw, &gw->admin_tools) != ST_OK) {
+		free(gw);
 		return ST_NOMEM;
 	}
-	*ret = m;
+	*ret = gw;
 	return ST_OK;
 }
 
-void mcp_free(struct mcp *m)
+void gateway_free(struct gateway *gw)
 {
-	if (m == NULL)
+	if (gw == NULL)
 		return;
-	free(m->operators);
-	beams_free(m);
-	free(m);
+	free(gw->admin_tools);
+	erlang_registry_free(gw);
+	free(gw);
 }
 
-json_t *mcp_greet(const struct mcp *m, enum mcp_version v)
+json_t *build_initialize_result(const struct gateway *gw, enum mcp_version v)
 {
-	const bool skills = catalog_count(m->config.catalog, OFFER_SKILL) > 0;
+	const bool skills = catalog_count(gw->config.catalog, CATALOG_SKILL) > 0;
 	struct buf text;
-	json_t *hello;
+	json_t *result;
 
 	buf_init(&text, SIZE_MAX);
-	if (m->instructions != NULL)
-		buf_printf(&text, "%s", m->instructions);
-	if (m->config.servers != NULL)
-		servers_put_instructions(m->config.servers, &text);
-	hello = mcp_hello(v, text.len == 0 ? NULL : buf_text(&text), skills);
+	if (gw->instructions != NULL)
+		buf_printf(&text, "%s", gw->instructions);
+	if (gw->config.upstreams != NULL)
+		upstream_set_append_instructions(gw->config.upstreams, &text);
+	result = mcp_handshake_result(v, text.len == 0 ? NULL : buf_text(&text), skills);
 	buf_close(&text);
-	return hello;
+	return result;
 }
 
 /* --- Upstream callbacks ---------------------------------------------------------------------- */
 
-static void on_server_log(void *arg, enum servers_weight weight, const char *text)
+static void on_upstream_log(void *arg, enum upstream_log_level level, const char *text)
 {
-	const struct mcp *m = arg;
+	const struct gateway *gw = arg;
 
-	frontend_log(m->frontend, (char)('0' + weight), text);
+	frontend_log(gw->frontend, (char)('0' + level), text);
 }
 
 /* Notify only local clients: each node learns of a list change from its own instance. */
-static void on_server_changed(void *arg, const char *list)
+static void on_upstream_list_changed(void *arg, const char *list)
 {
 	json_t *change = json_pack("{s:s}", "list", list);
 
-	mcp_tell_clients(arg, change);
+	subscriptions_notify_local(arg, change);
 	json_decref(change);
 }
 
 /* Broadcast the update, because a subscriber's stream may be on another node. */
-static void on_server_updated(void *arg, const char *uri)
+static void on_upstream_resource_updated(void *arg, const char *uri)
 {
-	mcp_announce(arg, NULL, uri);
+	subscriptions_broadcast(arg, NULL, uri);
 }
 
-static void on_server_settle(void *arg, struct provider *p, const char *name, bool here)
+static void on_upstream_sync(void *arg, struct provider *p, const char *name, bool is_local)
 {
-	offers_settle(arg, p, name, here);
+	catalog_sync_poll(arg, p, name, is_local);
 }
 
-static void on_server_told(void *arg, const char *name, json_t *lists)
+static void on_upstream_catalog(void *arg, const char *name, json_t *lists)
 {
-	offers_tell(arg, name, lists);
+	catalog_sync_publish(arg, name, lists);
 }
 
 /* Send upstream statistics to the replica, at most once per second. */
-static void tell_figures(struct mcp *m)
+static void report_upstream_stats(struct gateway *gw)
 {
-	const int64_t now_us = frontend_now_us(m->frontend);
-	struct upstream_figures *all;
+	const int64_t now_us = frontend_now_us(gw->frontend);
+	struct upstream_stats *stats;
 	size_t n;
 
-	if (now_us - m->figures_us < FIGURES_US)
+	if (now_us - gw->stats_reported_us < STATS_INTERVAL_US)
 		return;
-	m->figures_us = now_us;
-	all = calloc(UPSTREAMS_MAX, sizeof *all);
-	if (all == NULL)
+	gw->stats_reported_us = now_us;
+	stats = calloc(UPSTREAMS_MAX, sizeof *stats);
+	if (stats == NULL)
 		return;
-	n = servers_figures(m->config.servers, all);
-	frontend_tell(m->frontend, FRONTEND_PAGE_UPSTREAMS, all, n * sizeof *all);
-	free(all);
+	n = upstream_set_get_stats(gw->config.upstreams, stats);
+	frontend_notify_node(gw->frontend, FRONTEND_PAGE_UPSTREAMS, stats, n * sizeof *stats);
+	free(stats);
 }
 
-static int64_t on_server_time(void *arg)
+static int64_t gateway_now_us(void *arg)
 {
-	const struct mcp *m = arg;
+	const struct gateway *gw = arg;
 
-	return frontend_now_us(m->frontend);
+	return frontend_now_us(gw->frontend);
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
-bool mcp_knows_tools(const void *arg)
+bool gateway_catalog_ready(const void *arg)
 {
-	const struct mcp *m = arg;
+	const struct gateway *gw = arg;
 
-	return m->config.servers == NULL || servers_are_known(m->config.servers);
+	return gw->config.upstreams == NULL || upstream_set_catalog_ready(gw->config.upstreams);
 }
 
-static enum status mcp_open(void *arg, struct frontend *f, struct uv_loop_s *loop)
+static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s *loop)
 {
-	struct mcp *m = arg;
-	const struct servers_ops servers = {.arg = m,
-	                                    .log = on_server_log,
-	                                    .changed = on_server_changed,
-	                                    .updated = on_server_updated,
-	                                    .settle = on_server_settle,
-	                                    .told = on_server_told,
-	                                    .now_us = on_server_time};
+	struct gateway *gw = arg;
+	const struct upstream_set_ops ops = {.arg = gw,
+	                                     .log = on_upstream_log,
+	                                     .on_list_changed = on_upstream_list_changed,
+	                                     .on_resource_updated = on_upstream_resource_updated,
+	                                     .poll_cluster = on_upstream_sync,
+	                                     .publish_lists = on_upstream_catalog,
+	                                     .now_us = gateway_now_us};
 
-	m->frontend = f;
-	frontend_hold(f, !mcp_knows_tools(m));
-	if (m->config.programs != NULL)
-		programs_run_on(m->config.programs, loop);
-	if (m->config.servers != NULL)
-		servers_run_on(m->config.servers, loop, &servers, m->config.catalog);
-	if (later_open(loop, MCP_HOLD_MS, &m->holds) != ST_OK)
+	gw->frontend = f;
+	frontend_defer_session_reads(f, !gateway_catalog_ready(gw));
+	if (gw->config.commands != NULL)
+		exec_provider_set_loop(gw->config.commands, loop);
+	if (gw->config.upstreams != NULL)
+		upstream_set_start(gw->config.upstreams, loop, &ops, gw->config.catalog);
+	if (timer_queue_open(loop, JOURNAL_DELAY_MS, &gw->journal_timers) != ST_OK)
 		return ST_NOMEM;
-	if (later_open(loop, MCP_PATIENCE_MS, &m->patience) != ST_OK)
+	if (timer_queue_open(loop, SSE_UPGRADE_MS, &gw->upgrade_timers) != ST_OK)
 		goto err_holds;
-	if (beams_open(m, loop) == ST_OK)
+	if (erlang_registry_open(gw, loop) == ST_OK)
 		return ST_OK;
-	later_close(m->patience);
+	timer_queue_close(gw->upgrade_timers);
 err_holds:
-	later_close(m->holds);
+	timer_queue_close(gw->journal_timers);
 	return ST_NOMEM;
 }
 
-static void keep_streams(struct mcp *m)
+static void send_keepalives(struct gateway *gw)
 {
-	const int64_t now_us = frontend_now_us(m->frontend);
+	const int64_t now_us = frontend_now_us(gw->frontend);
 	struct queue *front;
 	struct buf comment;
 
 	buf_init(&comment, 16);
-	event_comment(&comment);
-	while ((front = queue_front(&m->responses)) != NULL) {
-		struct response *r = CONTAINER_OF(front, struct response, age);
+	sse_append_keepalive(&comment);
+	while ((front = queue_front(&gw->sse_responses)) != NULL) {
+		struct response *r = CONTAINER_OF(front, struct response, idle_link);
 
-		if (now_us - r->spoke_us < MCP_SILENCE_US)
+		if (now_us - r->last_write_us < SSE_KEEPALIVE_US)
 			break;
-		mcp_event(m, r->client.connection, buf_view(&comment),
-		          (struct bytes_view){NULL, 0});
-		mcp_use_sessions(m, r);
-		r->spoke_us = now_us;
+		gateway_sse_write(gw, r->client.connection, buf_view(&comment),
+		                  (struct bytes_view){NULL, 0});
+		gateway_refresh_session(gw, r);
+		r->last_write_us = now_us;
 		queue_remove(front);
-		queue_push(&m->responses, front);
+		queue_push(&gw->sse_responses, front);
 	}
 	buf_close(&comment);
 }
 
-static void mcp_tick(void *arg)
+static void gateway_tick(void *arg)
 {
-	struct mcp *m = arg;
+	struct gateway *gw = arg;
 
-	keep_streams(m);
-	append_tick(m);
-	exchange_tick(m);
-	placement_tick(m);
-	changes_tick(m);
-	beams_tick(m);
-	if (m->config.servers != NULL) {
-		servers_tick(m->config.servers);
-		tell_figures(m);
+	send_keepalives(gw);
+	append_tick(gw);
+	gateway_call_tick(gw);
+	placement_tick(gw);
+	subscriptions_tick(gw);
+	erlang_registry_tick(gw);
+	if (gw->config.upstreams != NULL) {
+		upstream_set_tick(gw->config.upstreams);
+		report_upstream_stats(gw);
 	}
 	/* Hold requests while the replicated catalog is loading, so that a tool that other nodes
 	 * know is not reported as unknown. */
-	frontend_hold(m->frontend, !mcp_knows_tools(m) && !m->refuses);
+	frontend_defer_session_reads(gw->frontend,
+	                             !gateway_catalog_ready(gw) && !gw->catalog_unavailable);
 }
 
-static void mcp_close(void *arg)
+static void gateway_close(void *arg)
 {
-	struct mcp *m = arg;
+	struct gateway *gw = arg;
 
-	m->closing = true;
-	append_close_all(m);
-	exchange_close_all(m);
-	offers_close_all(m);
-	placement_close_all(m);
-	outlet_close_all(m);
-	beams_close(m);
-	if (m->config.servers != NULL)
-		servers_close(m->config.servers);
-	later_close(m->holds);
-	later_close(m->patience);
+	gw->closing = true;
+	append_close_all(gw);
+	gateway_call_close_all(gw);
+	catalog_sync_close_all(gw);
+	placement_close_all(gw);
+	response_sink_close_all(gw);
+	erlang_registry_close(gw);
+	if (gw->config.upstreams != NULL)
+		upstream_set_close(gw->config.upstreams);
+	timer_queue_close(gw->journal_timers);
+	timer_queue_close(gw->upgrade_timers);
 }
 
-json_t *mcp_offers(const struct mcp *m)
+json_t *gateway_catalog_names(const struct gateway *gw)
 {
-	return catalog_names(m->config.catalog, false);
+	return catalog_names(gw->config.catalog, false);
 }
 
-bool mcp_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
+bool gateway_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
 {
-	struct mcp *m = frontend_service_arg(f, &mcp_service);
+	struct gateway *gw = frontend_service_arg(f, &gateway_service);
 	char principal[MCP_PRINCIPAL_MAX];
 
-	if (m == NULL) {
-		struct http_answer none = {.code = 404};
+	if (gw == NULL) {
+		struct http_response not_found = {.code = 404};
 
-		frontend_answer(f, connection, &none);
+		frontend_respond(f, connection, &not_found);
 		return false;
 	}
-	return mcp_guard(m, connection, head, principal);
+	return auth_require(gw, connection, head, principal);
 }
 
-void mcp_request(struct frontend *f, uint64_t connection, const struct http_request *q)
+void gateway_handle_request(struct frontend *f, uint64_t connection, const struct http_request *req)
 {
-	struct mcp *m = frontend_service_arg(f, &mcp_service);
+	struct gateway *gw = frontend_service_arg(f, &gateway_service);
 	char principal[MCP_PRINCIPAL_MAX];
 
 	/* No state is kept between the headers and the body, so derive the principal again. */
-	if (!mcp_guard(m, connection, &q->head, principal))
+	if (!auth_require(gw, connection, &req->head, principal))
 		return;
-	if (q->head.verb == VERB_POST)
-		mcp_post(m, connection, q, principal);
-	else if (q->head.verb == VERB_DELETE)
-		mcp_delete(m, connection, &q->head, principal);
-	else if (http_text_is(&q->head.path, MCP_OLD_PATH))
-		old_get(m, connection, &q->head, principal);
+	if (req->head.method == HTTP_METHOD_POST)
+		gateway_handle_post(gw, connection, req, principal);
+	else if (req->head.method == HTTP_METHOD_DELETE)
+		gateway_handle_delete(gw, connection, &req->head, principal);
+	else if (http_text_equals(&req->head.path, LEGACY_SSE_PATH))
+		legacy_sse_get(gw, connection, &req->head, principal);
 	else
-		mcp_get(m, connection, &q->head, principal);
+		gateway_handle_get(gw, connection, &req->head, principal);
 }
 
-const struct frontend_service_ops mcp_service = {
-    .open = mcp_open, .tick = mcp_tick, .is_ready = mcp_knows_tools, .close = mcp_close};
+const struct frontend_service_ops gateway_service = {.open = gateway_open,
+                                                     .tick = gateway_tick,
+                                                     .is_ready = gateway_catalog_ready,
+                                                     .close = gateway_close};

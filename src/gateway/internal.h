@@ -44,79 +44,80 @@
 enum {
 	/* A read-only call that runs longer than this is journaled and its response switches to
 	 * SSE. */
-	MCP_HOLD_MS = 20,
+	JOURNAL_DELAY_MS = 20,
 	/* Delay before a pending response switches to SSE if the client cannot resume streams. */
-	MCP_PATIENCE_MS = 15000,
+	SSE_UPGRADE_MS = 15000,
 	/* Reconnection delay that clients are asked to use after an SSE stream breaks. */
-	MCP_RETRY_MS = 400,
+	SSE_RETRY_MS = 400,
 	/* Minimum reconnection delay sent to a client when this node is unavailable. */
-	MCP_AWAY_MIN_MS = 200,
+	UNAVAILABLE_RETRY_MIN_MS = 200,
 	/* Maximum of that delay. It is short because other nodes can serve the client. */
-	MCP_AWAY_MAX_MS = 1500,
+	UNAVAILABLE_RETRY_MAX_MS = 1500,
 	/* Interval between SSE keep-alive comments. Many proxies close idle streams. */
-	MCP_SILENCE_US = 15000000,
+	SSE_KEEPALIVE_US = 15000000,
 	/* How long a completed journal is retained. Clients resume within seconds, or after a
 	 * laptop wakes from sleep. */
-	MCP_KEPT_US = 300000000,
+	JOURNAL_RETENTION_US = 300000000,
 	/* Maximum bytes of progress and log notifications buffered for one call. */
-	MCP_SAID_MAX = 1 << 20,
-	MCP_HOME_MS =
-	    3600000, /* Idle timeout of internal sessions. It limits how long a sessionless client can take to respond to an input request. */
+	NOTIFICATION_BUFFER_MAX = 1 << 20,
+	INTERNAL_SESSION_TTL_MS =
+	    3600000, /* Idle timeout of internal sessions. It limits how long a sessionless client
+	                can take to respond to an input request. */
 	/* Maximum active and completed journals in a session, which has 256 streams. */
-	MCP_RECORDS_MAX = 192,
-	MCP_BUCKETS = 1024,    /* Number of buckets in each of the gateway's hash tables. */
+	SESSION_JOURNALS_MAX = 192,
+	GATEWAY_BUCKETS = 1024, /* Number of buckets in each of the gateway's hash tables. */
 };
 
-struct operators;
-struct beams;
+struct admin_tools;
+struct erlang_registry;
 
 /* State of a node's MCP endpoint. Once opened, it is used only on the HTTP thread. */
-struct mcp {
-	struct mcp_config config;
-	struct operators *operators;         /* owned; NULL if disabled */
-	struct beams *beams;                 /* owned; NULL if disabled */
-	const char *instructions;            /* configured text for the initialize result, or NULL */
-	uint8_t key[PLACE_KEY_BYTES];        /* HMAC key; same on all nodes */
-	uint8_t forwards[FORWARD_KEY_BYTES]; /* protects forwarded messages */
+struct gateway {
+	struct gateway_config config;
+	struct admin_tools *admin_tools;         /* owned; NULL if disabled */
+	struct erlang_registry *erlang_registry; /* owned; NULL if disabled */
+	const char *instructions; /* configured text for the initialize result, or NULL */
+	uint8_t digest_key[RESUME_TOKEN_KEY_BYTES]; /* HMAC key; same on all nodes */
+	uint8_t forward_key[FORWARD_KEY_BYTES];     /* protects forwarded messages */
 	struct frontend *frontend;
-	struct later *patience; /* calls waiting for SSE_UPGRADE_MS */
-	struct later *holds;    /* calls waiting for JOURNAL_DELAY_MS */
-	struct queue responses; /* open SSE responses, longest idle first */
-	struct queue records[MCP_BUCKETS]; /* hashed by journal stream ID */
-	struct queue feeds[MCP_BUCKETS];   /* GET responses, hashed by session ID */
-	struct queue held;                 /* calls that have no journal */
-	struct queue hears;                /* responses that receive change notifications */
-	struct frontend_ask changes;       /* follows the cluster-wide change stream */
-	struct frontend_place changes_place;
-	struct queue adrift;    /* calls whose journal read failed */
-	struct queue unwritten; /* struct append: writes to retry on the next tick */
-	struct queue outlets;   /* open struct response_sink */
-	struct queue ended;     /* completed journals to delete, oldest first */
-	struct queue talks;     /* forwarded calls with buffered notifications */
-	struct queue placements[MCP_BUCKETS]; /* hashed by session ID */
-	int64_t figures_us;                   /* when upstream statistics were last reported */
-	bool closing;                         /* gateway_close() was called: start no more writes */
-	bool refuses;                         /* the replica rejected the last catalog read */
-	struct queue offers;                  /* struct catalog_sync, one per upstream */
-	uint64_t process;                     /* cluster-wide ID of this process, from the replica */
-	size_t retained_bytes;                /* sum of all struct retained */
-	int64_t ticked_us;
+	struct timer_queue *upgrade_timers;            /* calls waiting for SSE_UPGRADE_MS */
+	struct timer_queue *journal_timers;            /* calls waiting for JOURNAL_DELAY_MS */
+	struct queue sse_responses;                    /* open SSE responses, longest idle first */
+	struct queue journaled_calls[GATEWAY_BUCKETS]; /* hashed by journal stream ID */
+	struct queue session_streams[GATEWAY_BUCKETS]; /* GET responses, hashed by session ID */
+	struct queue local_calls;                      /* calls that have no journal */
+	struct queue listeners;         /* responses that receive change notifications */
+	struct replica_request changes; /* follows the cluster-wide change stream */
+	struct stream_cursor changes_cursor;
+	struct queue read_retry_queue;   /* calls whose journal read failed */
+	struct queue append_retry_queue; /* struct append: writes to retry on the next tick */
+	struct queue sinks;              /* open struct response_sink */
+	struct queue expiry_queue;       /* completed journals to delete, oldest first */
+	struct queue flush_queue;        /* forwarded calls with buffered notifications */
+	struct queue placements[GATEWAY_BUCKETS]; /* hashed by session ID */
+	int64_t stats_reported_us;                /* when upstream statistics were last reported */
+	bool closing;               /* gateway_close() was called: start no more writes */
+	bool catalog_unavailable;   /* the replica rejected the last catalog read */
+	struct queue catalog_syncs; /* struct catalog_sync, one per upstream */
+	uint64_t process;           /* cluster-wide ID of this process, from the replica */
+	size_t retained_bytes;      /* sum of all struct retained */
+	int64_t last_tick_us;
 };
 
 /* Build the result of `initialize` for protocol version v, including the instructions of the
  * gateway and its upstreams. Returns a new reference. */
-json_t *mcp_greet(const struct mcp *m, enum mcp_version v);
+json_t *build_initialize_result(const struct gateway *gw, enum mcp_version v);
 
 /* One holder's share of the node's memory budget for parsed requests. Zeroed: holds nothing. */
 struct retained {
-	struct mcp *mcp;
+	struct gateway *mcp;
 	size_t bytes;
 };
 #define MCP_OVERLOADED \
 	"this attempt was not executed: pending requests have reached the node's memory limit"
 
 /* Charge a parsed message to the budget, replacing the previous charge of r. */
-void retained_charge(struct retained *r, struct mcp *m, json_t *message);
+void retained_charge(struct retained *r, struct gateway *gw, json_t *message);
 void retained_release(struct retained *r);
 /* Whether the budget has room for r, which is already charged. Part of the budget is reserved for
  * small messages. */
@@ -128,31 +129,31 @@ enum { MCP_PRINCIPAL_MAX = 64 };
 
 /* The principal shared by all unauthenticated clients. It differs from the empty principal, whose
  * sessions no client can access. */
-#define MCP_ANONYMOUS "anonymous"
+#define MCP_PRINCIPAL_ANONYMOUS "anonymous"
 /* The principal of the sessions that the gateway creates internally, for example to hold a
  * sessionless call's journal. No client can access them. They have their own session quota, so
  * client sessions and internal sessions cannot starve each other. */
-#define MCP_REQUESTS "requests"
+#define MCP_PRINCIPAL_INTERNAL "requests"
 
 /* Authenticate a request. On success, store the caller's principal, which owns any session that the
  * request creates, in ret_principal and return true. Returns false after sending 401, 403 or a CORS
  * preflight response. */
-bool mcp_guard(struct mcp *m, uint64_t connection, const struct http_head *head,
-               char ret_principal[MCP_PRINCIPAL_MAX]);
+bool auth_require(struct gateway *gw, uint64_t connection, const struct http_head *head,
+                  char ret_principal[MCP_PRINCIPAL_MAX]);
 /* CORS and proxy headers added to MCP responses. The array ends with a NULL entry. */
-extern const struct http_field mcp_fields[];
+extern const struct http_field gateway_headers[];
 
 /* --- Admin tools (admin_tools.c) ------------------------------------------------------------- */
 
 /* Add the tools erlmcp_status and erlmcp_explain to the catalog. On success, the caller releases
  * *ret with free(). Returns ST_NOMEM if out of memory. */
-CHECKED enum status operators_open(struct mcp *m, struct operators **ret);
+CHECKED enum status admin_tools_open(struct gateway *gw, struct admin_tools **ret);
 
 /* --- Sessions (session.c) -------------------------------------------------------------------- */
 
 /* Prefix of the keys that the gateway stores in a session. */
-#define MCP_KEYS      "mcp/"
-#define MCP_KEY_LEVEL "mcp/level"
+#define MCP_KEY_PREFIX "mcp/"
+#define MCP_KEY_LEVEL  "mcp/level"
 /* Session key for the capabilities of a legacy SSE client, whose session is created before it sends
  * `initialize`. */
 #define MCP_KEY_CLIENT "mcp/client"
@@ -161,34 +162,38 @@ CHECKED enum status operators_open(struct mcp *m, struct operators **ret);
 /* IDs of a session's event streams. MCP_STREAM_SESSION carries messages to the client that belong
  * to no call. */
 enum {
-	MCP_FEED = 1,
-	MCP_FORWARDS = 2,   /* messages between nodes (mcp/forwarded.h) */
-	MCP_OFFERS = 3,     /* an upstream's catalog (catalog_sync.c) */
-	MCP_RECORD = 0x100, /* set in the ID of every journal stream */
+	MCP_STREAM_SESSION = 1,
+	MCP_STREAM_FORWARD = 2,         /* messages between nodes (mcp/forwarded.h) */
+	MCP_STREAM_CATALOG = 3,         /* an upstream's catalog (catalog_sync.c) */
+	MCP_STREAM_JOURNAL_BIT = 0x100, /* set in the ID of every journal stream */
 };
 /* Prefix of the session keys that record which process owns a stateful upstream instance. The
  * upstream's name follows it. */
-#define MCP_KEY_PLACE "mcp/place/"
+#define MCP_KEY_PLACEMENT "mcp/place/"
 
-enum mcp_ability { CAN_SAMPLE = 1, CAN_ELICIT = 2, CAN_ROOTS = 4 };
+enum client_capability {
+	CLIENT_CAP_SAMPLING = 1,
+	CLIENT_CAP_ELICITATION = 2,
+	CLIENT_CAP_ROOTS = 4
+};
 
 /* The attributes of a client's session that are needed to process its requests. */
 struct mcp_session {
 	struct session_id id;
 	enum mcp_version version;
-	unsigned abilities; /* bitmask of enum client_capability */
-	unsigned level;     /* minimum level sent to the client; see mcp_log_level_parse() */
+	unsigned capabilities; /* bitmask of enum client_capability */
+	unsigned log_level;    /* minimum level sent to the client; see mcp_log_level_parse() */
 };
 
 /* Convert the name of an RFC 5424 severity to a number from 0 ("debug") to 7 ("emergency"). Returns
  * 8 for an unknown name. */
-unsigned mcp_level(const char *name);
+unsigned mcp_log_level_parse(const char *name);
 /* Convert a client's "capabilities" object to a bitmask of enum client_capability. */
-unsigned mcp_abilities(const json_t *declared);
+unsigned client_capabilities_parse(const json_t *declared);
 /* Decode a session read from the replica into *ret. Returns false if it belongs to another
  * principal or is not an MCP client session. */
-bool mcp_read_session(const struct session_id *id, struct port_session from, const char *principal,
-                      struct mcp_session *ret);
+bool mcp_session_decode(const struct session_id *id, struct ipc_session stored,
+                        const char *principal, struct mcp_session *ret);
 
 /* The operation of the MCP tasks extension that a request performs (call/tasks.c). */
 enum tasks_request { TASKS_NONE, TASKS_CREATE, TASKS_GET, TASKS_UPDATE, TASKS_CANCEL };
@@ -199,122 +204,127 @@ enum tasks_request { TASKS_NONE, TASKS_CREATE, TASKS_GET, TASKS_UPDATE, TASKS_CA
  * completes or the client disconnects. */
 struct response {
 	struct frontend_client client;
-	struct mcp *mcp;
+	struct gateway *gateway;
 	enum mcp_version version;
-	bool streams;         /* the SSE headers have been sent */
-	bool open;            /* stay open even when no calls are pending */
-	bool old;             /* uses the HTTP+SSE transport of MCP 2024-11-05 */
-	int64_t asked_us;     /* arrival time of the request; 0 for endless streams */
-	int64_t spoke_us;     /* time of the last write to the stream */
-	struct queue age;     /* in gateway.sse_responses, or unlinked */
-	struct queue waiting; /* struct subscriber, one per pending call */
-	uint64_t owner;       /* gateway_principal_digest() of the caller; task IDs are bound to it */
+	bool streaming;           /* the SSE headers have been sent */
+	bool keep_open;           /* stay open even when no calls are pending */
+	bool legacy_sse;          /* uses the HTTP+SSE transport of MCP 2024-11-05 */
+	int64_t received_us;      /* arrival time of the request; 0 for endless streams */
+	int64_t last_write_us;    /* time of the last write to the stream */
+	struct queue idle_link;   /* in gateway.sse_responses, or unlinked */
+	struct queue subscribers; /* struct subscriber, one per pending call */
+	uint64_t principal; /* gateway_principal_digest() of the caller; task IDs are bound to it */
 
 	/* For sessionless requests, which any node can complete: */
-	json_t *id;             /* JSON-RPC ID; owned; NULL if the client has a session */
-	bool keeps;             /* the client may cache the result */
-	uint64_t binding;       /* digest of the request and its caller */
+	json_t *id;       /* JSON-RPC ID; owned; NULL if the client has a session */
+	bool cacheable;   /* the client may cache the result */
+	uint64_t binding; /* digest of the request and its caller */
 	/* Internal session derived from the Idempotency-Key header, used to detect retries. All
 	 * zero without that header, in which case a retry is a new request. */
-	struct session_id home;
-	json_t *token;          /* owned; NULL if progress was not requested */
-	json_t *answers;        /* sent with the request; owned; may be NULL */
-	uint32_t answering;     /* the journaled input request that they respond to */
-	struct frontend_ask *back; /* pending read for resumption, or NULL */
+	struct session_id idempotency_session;
+	json_t *progress_token;              /* owned; NULL if progress was not requested */
+	json_t *input_responses;             /* sent with the request; owned; may be NULL */
+	uint32_t input_number;               /* the journaled input request that they respond to */
+	struct replica_request *resume_read; /* pending read for resumption, or NULL */
 
 	/* For streams that belong to no call, such as a session's GET stream: */
-	struct queue hears;       /* in gateway.listeners, or unlinked */
-	json_t *wanted;           /* notifications to deliver; owned; NULL means all */
-	json_t *changed;          /* to check against subscriptions; owned; may be NULL */
-	enum tasks_request task;  /* requested task operation */
-	struct queue feed;        /* in gateway.session_streams, or unlinked */
-	struct frontend_ask news; /* waits for events on the session's stream */
-	struct frontend_ask use;  /* keeps the session alive; reads subscriptions */
-	struct frontend_place place;
-	int64_t used_us;
+	struct queue listener_link;    /* in gateway.listeners, or unlinked */
+	json_t *filter;                /* notifications to deliver; owned; NULL means all */
+	json_t *changed_uris;          /* to check against subscriptions; owned; may be NULL */
+	enum tasks_request task;       /* requested task operation */
+	struct queue session_link;     /* in gateway.session_streams, or unlinked */
+	struct replica_request follow; /* waits for events on the session's stream */
+	struct replica_request session_read; /* keeps the session alive; reads subscriptions */
+	struct stream_cursor cursor;
+	int64_t refreshed_us;
 };
 
 /* Create a response for the request pending on connection. It is freed when it completes or the
  * client disconnects. If out of memory, send 503 and return NULL. */
-struct response *response_new(struct mcp *m, uint64_t connection, enum mcp_version version);
+struct response *response_new(struct gateway *gw, uint64_t connection, enum mcp_version version);
 /* Switch the response to SSE by sending its headers. Does nothing if it is already streaming. */
-void response_begin(struct response *r);
+void response_start_sse(struct response *r);
 /* Send one SSE event on a streaming response. position becomes the event's "id" field and retry_ms
  * its "retry" field. Pass NULL or a negative value, respectively, to omit them. */
-void response_event(struct response *r, const struct event_place *place, int retry_ms,
-                    struct bytes_view data);
+void response_send_event(struct response *r, const struct sse_event_id *position, int retry_ms,
+                         struct bytes_view data);
 /* Send the JSON-RPC response in text: as an SSE event if r is streaming, otherwise as the HTTP
  * body. position is the SSE event ID, or NULL. May free r. */
-void response_final(struct response *r, const struct event_place *place, struct bytes_view text);
+void response_send_final(struct response *r, const struct sse_event_id *position,
+                         struct bytes_view text);
 /* End the response and free r, unless it still waits for calls or has keep_open set. Sends 202 if
  * nothing has been sent yet. */
 void response_close(struct response *r);
 /* Free r without sending anything, and return its connection ID. The caller becomes responsible for
  * responding on that connection. */
-uint64_t response_release(struct response *r);
+uint64_t response_detach(struct response *r);
 /* Send a JSON-RPC error for request id and release r. If r is already streaming, the error is sent
  * as an SSE event and http_status is ignored. */
-void response_refuse(struct response *r, unsigned code, const json_t *id, int error,
-                     const char *why);
+void response_send_error(struct response *r, unsigned http_status, const json_t *id, int rpc_code,
+                         const char *reason);
 
 /* Send a JSON-RPC error with a "data" member in response to a sessionless request, and release r.
  * Takes ownership of data. */
-void response_refuse_with(struct response *r, unsigned code, int error, const char *why,
-                          json_t *data);
+void response_send_error_data(struct response *r, unsigned http_status, int rpc_code,
+                              const char *reason, json_t *data);
 
 /* Send a JSON-RPC error on a connection that has no struct response. id is the request's ID, or
  * NULL if unknown. */
-void mcp_refuse(struct mcp *m, uint64_t connection, unsigned code, const json_t *id, int error,
-                const char *why);
+void gateway_send_error(struct gateway *gw, uint64_t connection, unsigned http_status,
+                        const json_t *id, int rpc_code, const char *reason);
 /* Send an HTTP response with the given status and no body. */
-void mcp_done(struct mcp *m, uint64_t connection, unsigned code);
+void gateway_send_status(struct gateway *gw, uint64_t connection, unsigned http_status);
 /* Send 503 with a JSON-RPC error that gives st as the cause, states that the request was not
  * executed and advises trying another node. id is the request's ID, or NULL. */
-void mcp_unable(struct mcp *m, uint64_t connection, const json_t *id, enum status st);
+void gateway_send_unavailable(struct gateway *gw, uint64_t connection, const json_t *id,
+                              enum status st);
 
 /* Response sinks (transport/sink.c) */
 
 /* Destination for a response that has no HTTP connection of its own: an element of a JSON-RPC
  * batch, or a response on a legacy SSE stream. Embed it in the owning struct, which ops->end()
  * releases. */
-struct outlet {
-	struct mcp *mcp;
-	const struct outlet_ops *ops;
+struct response_sink {
+	struct gateway *gateway;
+	const struct response_sink_ops *ops;
 	struct queue link; /* in gateway.sinks */
 };
 
 /* Callbacks that receive the output written to a response sink. */
-struct outlet_ops {
-	void (*begin)(struct outlet *o); /* the response switched to SSE; may be NULL */
+struct response_sink_ops {
+	void (*begin)(struct response_sink *o); /* the response switched to SSE; may be NULL */
 	/* Deliver a single-line JSON-RPC message. An empty message is a keep-alive. */
-	void (*tell)(struct outlet *o, struct bytes_view message);
-	void (*end)(struct outlet *o); /* the response is complete; free the sink */
+	void (*send)(struct response_sink *o, struct bytes_view message);
+	void (*end)(struct response_sink *o); /* the response is complete; free the sink */
 };
 /* Register a response sink and return a virtual connection ID for it, which gateway_send_response()
  * and related functions accept. The sink must stay valid until ops->end() is called. */
-uint64_t outlet_open(struct mcp *m, struct outlet *o, const struct outlet_ops *ops);
+uint64_t response_sink_open(struct gateway *gw, struct response_sink *sink,
+                            const struct response_sink_ops *ops);
 
 /* End every open response sink at shutdown. */
-void outlet_close_all(struct mcp *m);
+void response_sink_close_all(struct gateway *gw);
 
 /* Send a complete HTTP response. If connection identifies a response sink, deliver only the body
  * and end the sink. */
-void mcp_answer(struct mcp *m, uint64_t connection, struct http_answer *a);
+void gateway_send_response(struct gateway *gw, uint64_t connection, struct http_response *response);
 
 /* Start an SSE response on an HTTP connection or response sink. */
-void mcp_begin(struct mcp *m, uint64_t connection, struct http_answer *head);
+void gateway_sse_begin(struct gateway *gw, uint64_t connection, struct http_response *head);
 
 /* Write one SSE event. An HTTP connection receives the encoded event. A response sink receives only
  * data, the JSON-RPC message in the event, which is empty if there is none. */
-void mcp_event(struct mcp *m, uint64_t connection, struct bytes_view event, struct bytes_view data);
+void gateway_sse_write(struct gateway *gw, uint64_t connection, struct bytes_view event,
+                       struct bytes_view data);
 
 /* End an SSE response on an HTTP connection or response sink. */
-void mcp_end(struct mcp *m, uint64_t connection);
+void gateway_sse_end(struct gateway *gw, uint64_t connection);
 
 /* Prepare to respond to a JSON-RPC batch of n messages. Stores one virtual connection ID per
  * message in ret_connections; the responses sent to them are combined into one response on
  * connection. Returns false if out of memory. */
-CHECKED bool batch_new(struct mcp *m, uint64_t connection, size_t n, uint64_t *ret_connections);
+CHECKED bool response_batch_new(struct gateway *gw, uint64_t connection, size_t n,
+                                uint64_t *ret_connections);
 
 /* --- Stream appends (call/append.c) ---------------------------------------------------------- */
 
@@ -322,17 +332,17 @@ CHECKED bool batch_new(struct mcp *m, uint64_t connection, size_t n, uint64_t *r
  * heap allocation, because append_free() frees it. Fill in the public fields, then call
  * append_begin(). */
 struct append {
-	struct state_call call; /* private */
-	struct queue again;     /* private: in gateway.append_retry_queue */
-	uint64_t id[2];         /* private: deduplicates retries */
-	struct mcp *mcp;
-	struct frontend_place place; /* session and stream to append to */
+	struct state_write call; /* private */
+	struct queue retry_link; /* private: in gateway.append_retry_queue */
+	uint64_t request_id[2];  /* private: deduplicates retries */
+	struct gateway *gateway;
+	struct stream_cursor target; /* session and stream to append to */
 	uint64_t keep;               /* number of newest events to retain; 0 retains all */
 	struct buf event;            /* owned */
-	bool marker;    /* create the dispatch marker with the ID place.session instead */
-	unsigned tries; /* attempts made so far */
+	bool marker;       /* create the dispatch marker with the ID place.session instead */
+	unsigned attempts; /* attempts made so far */
 	/* Called with the result of each attempt. Must call append_free() or append_retry(). */
-	void (*done)(struct append *a, enum status st, const struct store_answer *answer);
+	void (*done)(struct append *a, enum status st, const struct store_reply *answer);
 };
 
 /* Assign the append a random request ID and submit it. a->done receives the result. */
@@ -340,29 +350,29 @@ void append_begin(struct append *a);
 
 /* Resubmit an append on the next tick. It keeps its request ID, so the event is written at most
  * once. */
-void append_again(struct append *a);
+void append_retry(struct append *a);
 
 /* Free an append and its event. No attempt may be in flight. */
 void append_free(struct append *a);
 
 /* Resubmit the appends queued by append_retry(). */
-void append_tick(struct mcp *m);
+void append_tick(struct gateway *gw);
 /* Free the appends that await a retry, without invoking their callbacks. Called at shutdown. */
-void append_close_all(struct mcp *m);
+void append_close_all(struct gateway *gw);
 
 /* --- HTTP+SSE transport of MCP 2024-11-05 (transport/legacy_sse.c) --------------------------- */
 
 /* Handle GET /sse: open the event stream of an MCP 2024-11-05 client. */
-void old_get(struct mcp *m, uint64_t connection, const struct http_head *head,
-             const char *principal);
+void legacy_sse_get(struct gateway *gw, uint64_t connection, const struct http_head *head,
+                    const char *principal);
 /* Parse the session ID from the path of a POST to the legacy SSE message endpoint. Returns false if
  * the path contains none. */
-bool old_session(const struct http_head *head, struct session_id *ret);
+bool legacy_sse_parse_session(const struct http_head *head, struct session_id *ret);
 /* Return a virtual connection ID whose responses are delivered on the session's legacy SSE stream,
  * or 0 if out of memory. */
-uint64_t old_answers(struct mcp *m, const struct session_id *session);
+uint64_t legacy_sse_open_sink(struct gateway *gw, const struct session_id *session);
 /* Send the "endpoint" event, which gives a legacy SSE client the URL to POST its messages to. */
-void old_tell_endpoint(struct response *r);
+void legacy_sse_send_endpoint(struct response *r);
 
 /* The header, and the member in which a request within a session carries its value. */
 #define MCP_IDEMPOTENCY_KEY "idempotency-key"
@@ -371,333 +381,346 @@ void old_tell_endpoint(struct response *r);
 
 /* Find the journal of the unfinished call whose serialized JSON-RPC ID is id, and store its stream
  * ID in *ret. Returns false if the session has no such call. */
-bool records_with_id(struct port_session session, struct bytes_view id, uint32_t *ret);
+bool journal_find_by_request_id(struct ipc_session session, struct bytes_view id, uint32_t *ret);
 /* Return whether the given stream of the session holds the journal of an unfinished call. */
-bool records_has(struct port_session session, uint32_t stream);
+bool journal_stream_is_active(struct ipc_session session, uint32_t stream);
 /* Select the journal stream for a mutating call from its request digest, and store its ID in *ret.
  * Returns true if the stream already holds this call's journal, meaning that the request is a
  * retry. Delivered and canceled calls match only if the client sent an idempotency key
  * (has_key). */
-bool records_place(struct port_session session, uint64_t digest, bool named, uint32_t *ret);
+bool journal_select_stream(struct ipc_session session, uint64_t digest, bool has_key,
+                           uint32_t *ret);
 /* Delete the oldest completed journals of a session that has SESSION_JOURNALS_MAX streams or uses
  * more than half of its byte quota. */
-void records_make_room(struct mcp *m, const struct session_id *id, struct port_session session);
+void journal_evict_completed(struct gateway *gw, const struct session_id *id,
+                             struct ipc_session session);
 
 /* Placement of stateful instances (placement.c) */
 
 /* Identifies an instance of a stateful provider by the session or principal that it serves. */
-struct placement_of {
+struct placement_key {
 	struct provider *provider;
 	struct mcp_session session;
-	struct call_owner owner;
+	struct affinity_key affinity;
 };
 /* A pending lookup of the node that owns a provider instance. Embed it in the caller's struct, zero
  * it and set on_complete before calling placement_find(). */
-struct placing {
+struct placement_lookup {
 	/* Called with the owner's process ID, which may have just been assigned. On failure,
 	 * process is 0 and the status gives the cause. The callback may start another lookup. */
-	void (*told)(struct placing *p, uint64_t process, enum status why);
+	void (*on_complete)(struct placement_lookup *p, uint64_t process, enum status message);
 	struct queue link; /* private */
 };
 /* Look up the process that owns a provider instance and report it to lookup->on_complete. This node
  * claims the instance if it has no owner or if its owner is failed_owner, a process known to have
  * failed (0 for none). */
-void placement_find(struct mcp *m, const struct placement_of *of, uint64_t lost,
-                    struct placing *who);
+void placement_find(struct gateway *gw, const struct placement_key *key, uint64_t failed_owner,
+                    struct placement_lookup *lookup);
 
 /* Return whether a lookup started with placement_find() has yet to complete. */
-bool placement_is_sought(const struct placing *who);
+bool placement_lookup_pending(const struct placement_lookup *lookup);
 
 /* Cancel a placement lookup without invoking its callback. Does nothing if it is not pending. */
-void placement_forget(struct placing *who);
+void placement_lookup_cancel(struct placement_lookup *lookup);
 /* Return whether the provider instance is currently attached to this node. Uses local state
  * only. */
-bool placement_is_here(struct mcp *m, const struct placement_of *of);
+bool placement_is_local(struct gateway *gw, const struct placement_key *key);
 /* Return the process that a freshly read session records as the owner of its instance of provider.
  * Returns 0 if none is recorded or the provider does not have per-session instances. */
-uint64_t placement_known(struct port_session session, const struct provider *provider);
+uint64_t placement_stored_owner(struct ipc_session session, const struct provider *provider);
 /* Return the placement epoch that a session records for provider, or 0 if it has none. The epoch is
  * the revision of the placement key, which changes whenever the instance moves. */
-uint64_t placement_known_epoch(struct port_session session, const struct provider *provider);
+uint64_t placement_stored_epoch(struct ipc_session session, const struct provider *provider);
 /* Return the placement epoch at which this node became the owner of a per-session instance. Returns
  * 0 if the instance is not local, its session belongs to another principal, or this node is
  * unavailable. */
-uint64_t placement_epoch(struct mcp *m, const struct placement_of *of, const char *principal);
+uint64_t placement_local_epoch(struct gateway *gw, const struct placement_key *key,
+                               const char *principal);
 /* Send f to the owner of a provider instance through a replicated stream, retrying until it is
  * stored. Fills in the sender and upstream name in f, which is not retained. */
-void placement_tell(struct mcp *m, const struct placement_of *of, struct forward *f);
+void placement_send(struct gateway *gw, const struct placement_key *key,
+                    struct forwarded_message *f);
 /* Subscribe to or unsubscribe from a resource on the upstream instance that serves this client, on
  * whichever node it runs. principal is from gateway_principal_digest(). Failures are not
  * reported. */
-void placement_watch(struct mcp *m, const struct mcp_session *s, uint64_t principal,
-                     const char *uri, bool wanted);
+void placement_set_subscription(struct gateway *gw, const struct mcp_session *s, uint64_t principal,
+                                const char *uri, bool subscribe);
 /* Return the ID of the internal session that holds the named upstream's catalog and cluster-wide
  * placement. The ID is the same on all nodes. */
-struct session_id placement_common_seat(const struct mcp *m, const char *name);
+struct session_id upstream_session_id(const struct gateway *gw, const char *name);
 
 /* Retry failed placement reads, and revalidate the ownership of cluster-wide instances if this node
  * has stalled. Called on every gateway tick. */
-void placement_tick(struct mcp *m);
+void placement_tick(struct gateway *gw);
 
 /* Free all placement state at shutdown, without completing pending lookups. */
-void placement_close_all(struct mcp *m);
+void placement_close_all(struct gateway *gw);
 
 /* Return true once the upstream catalog is available on this node. arg is the struct mcp. */
-bool mcp_knows_tools(const void *arg);
+bool gateway_catalog_ready(const void *arg);
 
 /* Error message for requests that arrive before a starting node has loaded the upstream
  * catalogs. */
-#define MCP_READS_TOOLS "what MCP servers offer is being read: try again"
+#define CATALOG_LOADING_MESSAGE "what MCP servers offer is being read: try again"
 
 /* Catalog replication (catalog_sync.c) */
 
 /* Keep this node's copy of the named upstream's replicated catalog up to date. If the upstream has
  * a single cluster-wide instance that is not on this node (is_local), also ensure that some node
  * runs it. Called periodically. */
-void offers_settle(struct mcp *m, struct provider *p, const char *name, bool here);
+void catalog_sync_poll(struct gateway *gw, struct provider *p, const char *name, bool is_local);
 
 /* Replicate the tool, prompt and resource lists of the named upstream to all nodes, asynchronously.
  * lists is borrowed. */
-void offers_tell(struct mcp *m, const char *name, json_t *lists);
+void catalog_sync_publish(struct gateway *gw, const char *name, json_t *lists);
 
 /* Free the catalog replication state of all upstreams at shutdown. */
-void offers_close_all(struct mcp *m);
+void catalog_sync_close_all(struct gateway *gw);
 
 /* --- Calls (call/) --------------------------------------------------------------------------- */
 
 /* Links a client's pending response to a call whose result it is waiting for. */
 struct subscriber {
-	struct queue in_response;
-	struct queue in_exchange;
+	struct queue response_link;
+	struct queue call_link;
 	struct response *response;
-	struct exchange *exchange;
-	struct event_place last; /* ID of the last event sent to the client */
+	struct gateway_call *call;
+	struct sse_event_id last; /* ID of the last event sent to the client */
 };
 
 /* Start a call to a catalog entry and send its result to r. root is the JSON-RPC request; the call
  * adds its own reference. stream is the journal stream to use, or 0 for any. stored_owner is the
  * result of placement_stored_owner(). */
-void exchange_begin(struct response *r, const struct mcp_session *s, json_t *root,
-                    const struct offer *offer, uint32_t stream, uint64_t place);
+void gateway_call_start(struct response *r, const struct mcp_session *s, json_t *root,
+                        const struct catalog_entry *entry, uint32_t stream, uint64_t stored_owner);
 /* Accept a call forwarded by another node: append a claim to its journal, and execute the call if
  * the claim wins. Takes ownership of root, the JSON-RPC request. */
-void exchange_take_up(struct mcp *m, const struct forward *f, json_t *root);
+void gateway_call_accept_forwarded(struct gateway *gw, const struct forwarded_message *f,
+                                   json_t *root);
 /* Attach r to the journaled call that the SSE event ID `at` refers to, and deliver the events that
  * follow that ID. */
-void exchange_resume(struct response *r, const struct mcp_session *s, const struct event_place *at);
+void gateway_call_resume(struct response *r, const struct mcp_session *s,
+                         const struct sse_event_id *at);
 /* Send r the status of the task journaled in stream, once the journal has been read up to the given
  * event number. */
-void exchange_look(struct response *r, const struct mcp_session *s, uint32_t stream,
-                   uint64_t event);
+void gateway_call_query_status(struct response *r, const struct mcp_session *s, uint32_t stream,
+                               uint64_t event);
 /* Detach a disconnected client from its call and free s. If it was the last subscriber, this
  * cancels a call that has no journal, or a streaming sessionless call that is not a task. */
-void exchange_leave(struct subscriber *s);
+void gateway_call_on_disconnect(struct subscriber *s);
 /* Cancel the session's call with the given JSON-RPC ID, if it is on this node and has no journal.
  * Returns false if there is no such call. */
-bool exchange_cancel(struct mcp *m, const struct session_id *session, const json_t *id);
+bool gateway_call_cancel(struct gateway *gw, const struct session_id *session, const json_t *id);
 /* Delete a call's journal stream, or the whole session if stream is 0. The deletion is asynchronous
  * and failures are ignored. */
-void exchange_remove(struct mcp *m, const struct session_id *session, uint32_t stream);
+void journal_delete(struct gateway *gw, const struct session_id *session, uint32_t stream);
 /* Do the periodic work for calls: flush notifications, retry failed journal reads and delete
  * expired journals. */
-void exchange_tick(struct mcp *m);
+void gateway_call_tick(struct gateway *gw);
 
 /* Stop and release all calls on this node at shutdown. */
-void exchange_close_all(struct mcp *m);
+void gateway_call_close_all(struct gateway *gw);
 /* Return a keyed digest of a JSON value (HMAC-SHA256, truncated to 64 bits). It is the same on all
  * nodes, so it can identify a retried request. */
-uint64_t exchange_digest(const struct mcp *m, const json_t *root);
+uint64_t gateway_json_digest(const struct gateway *gw, const json_t *root);
 /* Return a keyed digest of a principal's name. It is the same on all nodes. */
-uint64_t mcp_principal_digest(const struct mcp *m, const char *principal);
+uint64_t gateway_principal_digest(const struct gateway *gw, const char *principal);
 /* Return the key that selects the provider instance for a client: its session, or its principal
  * (from gateway_principal_digest()) if it is sessionless or the provider is per user. clientInfo is
  * not used, because the client controls it. */
-struct call_owner mcp_owner(const struct provider *p, const struct mcp_session *s,
-                            uint64_t principal);
+struct affinity_key gateway_affinity_key(const struct provider *p, const struct mcp_session *s,
+                                         uint64_t principal);
 
 /* Validate the arguments of the tool call or prompt request in root. On failure, send the error to
  * the client, free r and return false. */
-bool mcp_has_good_arguments(struct response *r, const json_t *root, const struct offer *offer);
+bool gateway_validate_arguments(struct response *r, const json_t *root,
+                                const struct catalog_entry *entry);
 /* Handle a completion/complete request and send the result to r. */
-void mcp_complete_argument(struct response *r, const struct rpc_message *message);
+void gateway_handle_completion(struct response *r, const struct rpc_message *message);
 /* Return the catalog entry that the JSON-RPC request in root refers to. On failure, return NULL
  * with a JSON-RPC error in *ret_code and *ret_message. NULL with *ret_code set to 0 means that
  * providers do not handle this request. */
-const struct offer *mcp_offer(const struct mcp *m, const json_t *root, int *ret_code,
-                              const char **ret_why);
+const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json_t *root,
+                                            int *ret_code, const char **ret_reason);
 /* Return the resource or resource template that matches uri, or NULL if there is none. */
-const struct offer *mcp_resource(const struct mcp *m, const char *uri);
+const struct catalog_entry *catalog_resolve_resource(const struct gateway *gw, const char *uri);
 
 /* Sessionless requests of MCP 2026-07-28 (transport/modern.c) */
 
 /* Return the client attributes that a sessionless request declares in its _meta. */
-struct mcp_session modern_client(const struct rpc_message *message);
+struct mcp_session modern_parse_client(const struct rpc_message *message);
 /* Return whether a request is sessionless: it has a protocol version in its _meta, or its
  * MCP-Protocol-Version header is 2026-07-28. */
-bool modern_is(const struct http_head *head, const struct rpc_message *message);
+bool is_modern_request(const struct http_head *head, const struct rpc_message *message);
 
 /* Handle a sessionless (MCP 2026-07-28) POST request. root is its parsed body. */
-void modern_post(struct mcp *m, uint64_t connection, const struct http_request *q, json_t *root,
-                 const char *principal);
+void modern_post(struct gateway *gw, uint64_t connection, const struct http_request *req,
+                 json_t *root, const char *principal);
 /* Complete a sessionless request and free r. text is the JSON-RPC response to the request that
  * started the call; it is sent with r's request ID instead. */
-void modern_final(struct response *r, struct bytes_view text);
+void modern_send_response(struct response *r, struct bytes_view text);
 /* Send an "input_required" result to a sessionless client and free r. requests is the serialized
  * "inputRequests" object. The journal position (session, stream, event, input_number) is encoded in
  * "requestState", so that any node can resume the call. */
-void modern_ask(struct response *r, const struct session_id *home, uint32_t stream, uint64_t event,
-                uint32_t question, struct bytes_view questions);
+void modern_send_input_required(struct response *r, const struct session_id *session,
+                                uint32_t stream, uint64_t event, uint32_t input_number,
+                                struct bytes_view requests);
 /* Cancel the session read that modern_resume() started for r, if any. Called when r is freed. */
-void modern_forget(struct response *r);
+void modern_cancel_resume(struct response *r);
 /* Return whether responses has a member for each input request in the serialized JSON object
  * requests. responses may be NULL. */
-bool modern_covers(struct bytes_view questions, const json_t *answers);
+bool modern_has_all_inputs(struct bytes_view requests, const json_t *responses);
 
 /* Return the ID of the session that holds the journal that a resume token refers to. */
-static inline struct session_id modern_home(const struct place *p)
+static inline struct session_id modern_token_session(const struct resume_token *token)
 {
-	struct session_id home;
+	struct session_id session;
 
-	memcpy(home.bytes, p->home, sizeof home.bytes);
-	return home;
+	memcpy(session.bytes, token->session, sizeof session.bytes);
+	return session;
 }
 
 /* Send result to a sessionless client, adding the fields that MCP 2026-07-28 requires in every
  * result. Takes ownership of result and frees r. */
-void modern_answer(struct response *r, json_t *result);
+void modern_send_result(struct response *r, json_t *result);
 /* Read the session that a resume token refers to, then attach r to the journaled call or report the
  * task's status. */
-void modern_go_on(struct response *r, const struct mcp_session *client, const struct place *p);
+void modern_resume(struct response *r, const struct mcp_session *client,
+                   const struct resume_token *token);
 /* Reject a sessionless request with HTTP 400 because the client did not declare the capabilities
  * listed in `required`. Takes ownership of `required` and frees r. */
-void modern_not_able(struct response *r, json_t *lacks);
+void modern_send_capability_error(struct response *r, json_t *required);
 
 /* Tasks: calls that outlive their connection (call/tasks.c) */
 
 /* Return whether a request may run as a task: the catalog entry allows it and the client declares
  * the tasks extension. */
-bool tasks_wanted(const struct offer *offer, const struct rpc_message *message);
+bool tasks_supported(const struct catalog_entry *entry, const struct rpc_message *message);
 /* Respond that a task has been created, and free r. token locates the task's journal, which must
  * already exist. wall_ms is the creation time in Unix milliseconds. */
-void tasks_made(struct response *r, const struct place *p, int64_t wall_ms);
+void tasks_send_created(struct response *r, const struct resume_token *token, int64_t wall_ms);
 /* Handle tasks/get, tasks/update or tasks/cancel. Returns false, without responding, for any other
  * method. */
-bool tasks_take(struct response *r, const struct rpc_message *message);
+bool tasks_handle_request(struct response *r, const struct rpc_message *message);
 
 /* Change notifications (subscriptions.c) */
 
 /* Notify subscribed clients on all nodes of a change. If uri is not NULL, that resource was
  * updated. Otherwise list names the list that changed: "tools", "prompts" or "resources". */
-void mcp_announce(struct mcp *m, const char *what, const char *uri);
+void subscriptions_broadcast(struct gateway *gw, const char *list, const char *uri);
 /* Send change notifications on r until its client disconnects. filter is an object such as
  * {"toolsListChanged": true}, to which r adds a reference. NULL selects all list changes and the
  * session's resource subscriptions. */
-void mcp_listen(struct response *r, json_t *wanted);
+void subscriptions_listen(struct response *r, json_t *filter);
 /* Notify the subscribed clients of this node only. change is {"list": NAME} or {"uri":
  * RESOURCE_URI}. */
-void mcp_tell_clients(struct mcp *m, const json_t *change);
+void subscriptions_notify_local(struct gateway *gw, const json_t *change);
 
 /* Start following the cluster-wide change stream, unless a read is already pending. */
-void changes_tick(struct mcp *m);
+void subscriptions_tick(struct gateway *gw);
 
 /* Erlang providers (erlang_registry.c) */
 
 /* Start tracking the tools, resources and prompts that Erlang nodes register. If the gateway has no
  * node name, this and the other erlang_registry functions do nothing. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status beams_open(struct mcp *m, struct uv_loop_s *loop);
+CHECKED enum status erlang_registry_open(struct gateway *gw, struct uv_loop_s *loop);
 /* Reload the registrations of Erlang nodes from the replica, asynchronously. Call this when they
  * may have changed. */
-void beams_changed(struct mcp *m);
+void erlang_registry_reload(struct gateway *gw);
 
 /* Probe the registered Erlang nodes and reload their registrations when due. */
-void beams_tick(struct mcp *m);
+void erlang_registry_tick(struct gateway *gw);
 
 /* Close the links to Erlang nodes and stop probing them. Call erlang_registry_free() after the
  * event loop has stopped. */
-void beams_close(struct mcp *m);
+void erlang_registry_close(struct gateway *gw);
 /* Free the closed Erlang registry. The event loop must have stopped. */
-void beams_free(struct mcp *m);
+void erlang_registry_free(struct gateway *gw);
 
 /* --- Request handlers (transport/get.c, transport/post.c, session_write.c) ------------------- */
 
 /* Handle GET /mcp: open the session's SSE stream, or resume a stream from Last-Event-ID. */
-void mcp_get(struct mcp *m, uint64_t connection, const struct http_head *head,
-             const char *principal);
+void gateway_handle_get(struct gateway *gw, uint64_t connection, const struct http_head *head,
+                        const char *principal);
 /* A client's request to open or resume an SSE stream. The session has not been validated yet. */
-struct stream_wish {
+struct stream_request {
 	struct session_id session;
-	struct event_place last; /* last event that the client received */
-	bool old;                /* the client uses MCP 2024-11-05 */
+	struct sse_event_id last; /* last event that the client received */
+	bool legacy_sse;          /* the client uses MCP 2024-11-05 */
 };
 
 /* Look up the requested session and, if it belongs to principal, open or resume the SSE stream on
  * connection. Otherwise send an error. */
-void mcp_open_stream(struct mcp *m, uint64_t connection, const char *principal,
-                     const struct stream_wish *wish);
+void gateway_open_stream(struct gateway *gw, uint64_t connection, const char *principal,
+                         const struct stream_request *request);
 /* Reset the idle timeout of the session of a long-lived stream, so that it does not expire while r
  * is open. Does nothing if it was refreshed recently. */
-void mcp_use_sessions(struct mcp *m, struct response *r);
+void gateway_refresh_session(struct gateway *gw, struct response *r);
 
 /* Handle an authenticated POST to the MCP endpoint: parse the JSON-RPC message or batch and
  * dispatch it. */
-void mcp_post(struct mcp *m, uint64_t connection, const struct http_request *q,
-              const char *principal);
+void gateway_handle_post(struct gateway *gw, uint64_t connection, const struct http_request *req,
+                         const char *principal);
 
 /* Create the session call->id for the gateway's own data; clients cannot access it. protocol is the
  * MCP version to record, or NULL. call->done receives the result. */
-void mcp_make_session(struct mcp *m, struct state_call *call, const char *protocol);
+void gateway_create_internal_session(struct gateway *gw, struct state_write *call,
+                                     const char *protocol);
 /* Handle `initialize`: create a session owned by principal, and respond with its Mcp-Session-Id
  * once it is committed. */
-void mcp_initialize(struct mcp *m, uint64_t connection, const struct rpc_message *message,
-                    const char *principal);
+void gateway_handle_initialize(struct gateway *gw, uint64_t connection,
+                               const struct rpc_message *message, const char *principal);
 
 /* Handle DELETE /mcp: delete the session given by Mcp-Session-Id. Responds with 404 if it does not
  * exist or belongs to another principal. */
-void mcp_delete(struct mcp *m, uint64_t connection, const struct http_head *head,
-                const char *principal);
+void gateway_handle_delete(struct gateway *gw, uint64_t connection, const struct http_head *head,
+                           const char *principal);
 
 /* Handle logging/setLevel: store the level in the session and respond once it is committed. */
-void mcp_set_level(struct mcp *m, uint64_t connection, const struct mcp_session *s,
-                   const struct rpc_message *message);
+void gateway_handle_set_level(struct gateway *gw, uint64_t connection, const struct mcp_session *s,
+                              const struct rpc_message *message);
 /* Handle `initialize` from a legacy SSE client, whose session already exists. Stores the client's
  * capabilities and responds once they are committed. */
-void mcp_introduce(struct mcp *m, uint64_t connection, const struct mcp_session *s,
-                   const struct rpc_message *message);
+void gateway_handle_legacy_initialize(struct gateway *gw, uint64_t connection,
+                                      const struct mcp_session *s,
+                                      const struct rpc_message *message);
 /* Handle resources/subscribe, or resources/unsubscribe if subscribe is false. Updates the session
  * and the upstream, and responds once the session change is committed. */
-void mcp_subscribe(struct mcp *m, uint64_t connection, const struct mcp_session *s,
-                   const char *principal, const struct rpc_message *message, bool wanted);
+void gateway_handle_subscribe(struct gateway *gw, uint64_t connection, const struct mcp_session *s,
+                              const char *principal, const struct rpc_message *message,
+                              bool subscribe);
 /* Append e to a call's journal on behalf of a client. Once it is committed, respond with an empty
  * result for JSON-RPC request id, or with 202 if id is NULL. */
-void mcp_append(struct mcp *m, uint64_t connection, const struct session_id *session,
-                uint32_t stream, const struct record_event *e, const json_t *id);
+void gateway_append_client_event(struct gateway *gw, uint64_t connection,
+                                 const struct session_id *session, uint32_t stream,
+                                 const struct journal_event *e, const json_t *id);
 
 /* Parse the Mcp-Session-Id header into *ret. Returns false after sending 400 if the header is
  * missing, or 404 if it is malformed. */
-bool mcp_session_header(struct mcp *m, uint64_t connection, const struct http_head *head,
-                        struct session_id *ret);
+bool gateway_require_session_id(struct gateway *gw, uint64_t connection,
+                                const struct http_head *head, struct session_id *ret);
 
 /* --- Speculative execution (call/speculation.c) ---------------------------------------------- */
 
 /* A read-only call that was dispatched while its session lookup was still in flight. Its output is
  * withheld until speculation_confirm(). */
 struct speculation {
-	struct exchange *exchange; /* NULL if no call was started */
+	struct gateway_call *call; /* NULL if no call was started */
 	uint64_t epoch;            /* placement epoch of the instance that executes it */
 };
 
 /* Start the request in root without waiting for the session lookup, if it is read-only and the
  * session's upstream instance runs on this node. The call adds its own reference to root. If the
  * request is not eligible, the result's call is NULL. */
-struct speculation speculation_begin(struct mcp *m, const struct session_id *session,
+struct speculation speculation_begin(struct gateway *gw, const struct session_id *session,
                                      const char *principal, json_t *root);
 /* Validate a speculative call against the session that has now been read. Returns true if the call
  * will respond on r, or false if no call was started or it was discarded because the instance has
  * moved. */
 bool speculation_confirm(struct speculation *s, struct response *r,
-                         const struct mcp_session *session, const struct port_session *read);
+                         const struct mcp_session *session, const struct ipc_session *read);
 /* Cancel a speculative call and discard its output. Does nothing if no call was started or it has
  * been confirmed. */
-void speculation_drop(struct speculation *s);
+void speculation_discard(struct speculation *s);
 
 #endif

@@ -14,336 +14,345 @@
 #include "store/limits.h"
 #include "upstream/upstream.h"
 
-enum { FORWARDS_KEPT = 64 }; /* messages per session; the owner reads them immediately */
+enum { FORWARDS_RETAINED = 64 }; /* messages per session; the owner reads them immediately */
 
 struct placement {
 	struct queue link;
-	struct mcp *mcp;
-	struct placement_of of;
-	struct session_id seat; /* session that stores the placement key */
-	bool here;              /* the instance is attached to this node */
-	bool busy;              /* a read or write of the key is in progress */
-	bool rests;             /* an operation failed; wait for the next tick */
-	bool took;              /* this node may be the owner; the key must be reread */
-	uint64_t lost;          /* a process known to have failed, or 0 */
-	uint64_t since;         /* if local: revision of the placement key */
+	struct gateway *gateway;
+	struct placement_key key;
+	struct session_id session_id;      /* session that stores the placement key */
+	bool is_local;                     /* the instance is attached to this node */
+	bool busy;                         /* a read or write of the key is in progress */
+	bool backoff;                      /* an operation failed; wait for the next tick */
+	bool claim_unverified;             /* this node may be the owner; the key must be reread */
+	uint64_t failed_owner;             /* a process known to have failed, or 0 */
+	uint64_t epoch;                    /* if local: revision of the placement key */
 	char principal[MCP_PRINCIPAL_MAX]; /* if local: the session's principal */
-	struct queue waiting;              /* struct placement_lookup */
-	struct frontend_ask ask;
-	struct state_call take;
-	uint64_t taken_from;            /* owner that this node's claim replaces, or 0 */
-	struct frontend_ask follow;     /* if local: waits for forwarded messages */
-	struct frontend_place forwards; /* position in MCP_STREAM_FORWARD */
+	struct queue lookups;              /* struct placement_lookup */
+	struct replica_request read;
+	struct state_write write;
+	uint64_t previous_owner;       /* owner that this node's claim replaces, or 0 */
+	struct replica_request follow; /* if local: waits for forwarded messages */
+	struct stream_cursor cursor;   /* position in MCP_STREAM_FORWARD */
 };
 
-static const struct provider_memory *memory_of(const struct placement *p)
+static const struct provider_affinity *affinity_of(const struct placement *p)
 {
-	return p->of.provider->memory;
+	return p->key.provider->affinity;
 }
 
-static void look(struct placement *p);
-static void follow(struct placement *p);
+static void read_placement(struct placement *p);
+static void follow_forwards(struct placement *p);
 
 /* --- Placement table ------------------------------------------------------------------------- */
 
 /* Return whether the placement is stored in an internal session rather than the client's. */
-static bool is_made(const struct placement_of *of)
+static bool uses_internal_session(const struct placement_key *key)
 {
-	return of->provider->memory->common || of->owner.is_principal;
+	return key->provider->affinity->cluster_wide || key->affinity.is_principal;
 }
 
-struct session_id placement_common_seat(const struct mcp *m, const char *name)
+struct session_id upstream_session_id(const struct gateway *gw, const char *name)
 {
 	json_t *text = json_string(name);
-	const uint64_t id[2] = {exchange_digest(m, text), 0};
-	struct session_id seat;
+	const uint64_t id[2] = {gateway_json_digest(gw, text), 0};
+	struct session_id session_id;
 
 	json_decref(text);
-	memcpy(seat.bytes, id, sizeof seat.bytes);
-	return seat;
+	memcpy(session_id.bytes, id, sizeof session_id.bytes);
+	return session_id;
 }
 
 /* Return the session that stores a placement: the client's own, or an internal session for the
  * principal or for the whole upstream. */
-static struct session_id seat_of(const struct mcp *m, const struct placement_of *of)
+static struct session_id placement_session_id(const struct gateway *gw,
+                                              const struct placement_key *key)
 {
-	struct session_id seat = of->session.id;
+	struct session_id session_id = key->session.id;
 
-	if (of->provider->memory->common)
-		return placement_common_seat(m, of->provider->memory->name);
-	if (is_made(of))
-		memcpy(seat.bytes, of->owner.id, sizeof seat.bytes);
-	return seat;
+	if (key->provider->affinity->cluster_wide)
+		return upstream_session_id(gw, key->provider->affinity->name);
+	if (uses_internal_session(key))
+		memcpy(session_id.bytes, key->affinity.id, sizeof session_id.bytes);
+	return session_id;
 }
 
-static struct queue *bucket_of(struct mcp *m, const struct session_id *seat)
+static struct queue *bucket_of(struct gateway *gw, const struct session_id *session_id)
 {
 	uint64_t hash;
 
-	memcpy(&hash, seat->bytes, sizeof hash);
-	return &m->placements[hash % MCP_BUCKETS];
+	memcpy(&hash, session_id->bytes, sizeof hash);
+	return &gw->placements[hash % GATEWAY_BUCKETS];
 }
 
 /* Return the table entry for the provider and session, or NULL if there is none. */
-static struct placement *find(struct mcp *m, const struct placement_of *of,
-                              const struct session_id *seat)
+static struct placement *find_entry(struct gateway *gw, const struct placement_key *key,
+                                    const struct session_id *session_id)
 {
-	struct queue *bucket = bucket_of(m, seat);
+	struct queue *bucket = bucket_of(gw, session_id);
 	struct queue *pos;
 	struct queue *after;
 
 	QUEUE_EACH (pos, after, bucket) {
 		struct placement *p = CONTAINER_OF(pos, struct placement, link);
 
-		if (p->of.provider == of->provider && memcmp(&p->seat, seat, sizeof *seat) == 0)
+		if (p->key.provider == key->provider &&
+		    memcmp(&p->session_id, session_id, sizeof *session_id) == 0)
 			return p;
 	}
 	return NULL;
 }
 
-static struct placement *get(struct mcp *m, const struct placement_of *of)
+static struct placement *get_or_create_entry(struct gateway *gw, const struct placement_key *key)
 {
-	const struct session_id seat = seat_of(m, of);
-	struct placement *p = find(m, of, &seat);
+	const struct session_id session_id = placement_session_id(gw, key);
+	struct placement *p = find_entry(gw, key, &session_id);
 
 	if (p != NULL)
 		return p;
 	p = calloc(1, sizeof *p);
 	assert(p != NULL); /* out of memory is fatal; see gateway_call_append() */
-	p->mcp = m;
-	p->of = *of;
-	p->seat = seat;
-	queue_init(&p->waiting);
-	queue_push(bucket_of(m, &seat), &p->link);
+	p->gateway = gw;
+	p->key = *key;
+	p->session_id = session_id;
+	queue_init(&p->lookups);
+	queue_push(bucket_of(gw, &session_id), &p->link);
 	return p;
 }
 
-static void let_go(struct placement *p)
+static void free_if_unused(struct placement *p)
 {
-	if (p->here || p->busy || p->took || !queue_empty(&p->waiting))
+	if (p->is_local || p->busy || p->claim_unverified || !queue_empty(&p->lookups))
 		return;
-	frontend_forget(p->mcp->frontend, &p->follow);
+	frontend_cancel_request(p->gateway->frontend, &p->follow);
 	queue_remove(&p->link);
 	free(p);
 }
 
 /* Local instances */
 
-static void leave(struct placement *p)
+static void detach_instance(struct placement *p)
 {
-	if (!p->here)
+	if (!p->is_local)
 		return;
-	p->here = false;
-	frontend_forget(p->mcp->frontend, &p->follow);
-	memory_of(p)->leave(p->of.provider, &p->of.owner);
+	p->is_local = false;
+	frontend_cancel_request(p->gateway->frontend, &p->follow);
+	affinity_of(p)->detach(p->key.provider, &p->key.affinity);
 }
 
-static void act(struct placement *p, const struct forward *f)
+static void handle_forward(struct placement *p, const struct forwarded_message *f)
 {
-	struct servers *servers = p->mcp->config.servers;
+	struct upstream_set *upstreams = p->gateway->config.upstreams;
 	char uri[SESSION_KEY_MAX];
 
 	if (f->type == FORWARD_MOVED) {
-		if (f->since > p->since)
-			leave(p);
-	} else if (f->to != p->mcp->process) {
+		if (f->revision > p->epoch)
+			detach_instance(p);
+	} else if (f->to != p->gateway->process) {
 		/* Addressed to a previous owner; ignore it. */
 	} else if (f->type == FORWARD_REQUEST) {
-		exchange_take_up(
-		    p->mcp, f,
-		    json_loadb((const char *)f->text.at, f->text.len, JSON_ALLOW_NUL, NULL));
-	} else if (servers != NULL) {
-		(void)snprintf(uri, sizeof uri, "%.*s", (int)f->text.len, (const char *)f->text.at);
-		servers_watch(servers, &p->of.owner, uri, f->type == FORWARD_WATCH);
+		gateway_call_accept_forwarded(
+		    p->gateway, f,
+		    json_loadb((const char *)f->payload.at, f->payload.len, JSON_ALLOW_NUL, NULL));
+	} else if (upstreams != NULL) {
+		(void)snprintf(uri, sizeof uri, "%.*s", (int)f->payload.len,
+		               (const char *)f->payload.at);
+		upstream_set_subscribe(upstreams, &p->key.affinity, uri,
+		                       f->type == FORWARD_SUBSCRIBE);
 	}
 }
 
-static void take_events(struct placement *p, const struct port_reply *reply)
+static void process_forward_events(struct placement *p, const struct ipc_reply *reply)
 {
-	const char *name = memory_of(p)->name;
+	const char *name = affinity_of(p)->name;
 	struct cursor c = cursor_of(reply->bytes, reply->len);
 	struct bytes_view event;
-	struct forward f;
+	struct forwarded_message f;
 	struct buf plain;
 
 	buf_init(&plain, SIZE_MAX);
-	while (p->here && port_next_event(&c, &p->forwards.after, &event)) {
-		if (forward_read(event, p->mcp->forwards, &plain, &f) == ST_OK &&
-		    f.server.len == strlen(name) && memcmp(f.server.at, name, f.server.len) == 0)
-			act(p, &f);
+	while (p->is_local && ipc_next_event(&c, &p->cursor.after, &event)) {
+		if (forwarded_message_decode(event, p->gateway->forward_key, &plain, &f) == ST_OK &&
+		    f.upstream.len == strlen(name) &&
+		    memcmp(f.upstream.at, name, f.upstream.len) == 0)
+			handle_forward(p, &f);
 	}
 	buf_close(&plain);
 }
 
-static void on_followed(struct frontend_ask *a, const struct port_reply *reply)
+static void on_forward_events(struct replica_request *a, const struct ipc_reply *reply)
 {
 	struct placement *p = CONTAINER_OF(a, struct placement, follow);
 
-	if (reply->outcome == PORT_EVENTS) {
-		take_events(p, reply);
-	} else if (reply->outcome == PORT_GONE) {
-		p->forwards.after = reply->first - 1;
-	} else if (reply->outcome == PORT_REFUSED) {
+	if (reply->outcome == IPC_EVENTS) {
+		process_forward_events(p, reply);
+	} else if (reply->outcome == IPC_TRIMMED) {
+		p->cursor.after = reply->first - 1;
+	} else if (reply->outcome == IPC_REJECTED) {
 		/* Another node may soon take over a cluster-wide instance, so detach it. A
 		 * per-client instance can stay: it receives no calls until its placement is
 		 * confirmed again. */
-		if (memory_of(p)->common)
-			leave(p);
-	} else if (reply->outcome != PORT_LATER) {
-		leave(p); /* the session no longer exists */
+		if (affinity_of(p)->cluster_wide)
+			detach_instance(p);
+	} else if (reply->outcome != IPC_RETRY) {
+		detach_instance(p); /* the session no longer exists */
 	}
-	if (p->here && reply->outcome != PORT_REFUSED) /* otherwise retry on the next tick */
-		follow(p);
-	let_go(p);
+	if (p->is_local && reply->outcome != IPC_REJECTED) /* otherwise retry on the next tick */
+		follow_forwards(p);
+	free_if_unused(p);
 }
 
-static void follow(struct placement *p)
+static void follow_forwards(struct placement *p)
 {
-	p->forwards.session = p->seat;
-	p->forwards.stream = MCP_FORWARDS;
-	p->follow.told = on_followed;
-	frontend_follow(p->mcp->frontend, &p->follow, &p->forwards);
+	p->cursor.session = p->session_id;
+	p->cursor.stream = MCP_STREAM_FORWARD;
+	p->follow.on_reply = on_forward_events;
+	frontend_read_events(p->gateway->frontend, &p->follow, &p->cursor);
 }
 
 /* Replay the resource subscriptions stored in the session to the upstream instance. */
-static void watch_again(struct placement *p, struct port_session session)
+static void restore_subscriptions(struct placement *p, struct ipc_session session)
 {
 	const size_t skip = sizeof MCP_KEY_RESOURCE - 1;
-	struct port_key key;
+	struct ipc_key key;
 
-	while (p->mcp->config.servers != NULL && port_next_key(&session, &key)) {
-		const struct offer *offer;
+	while (p->gateway->config.upstreams != NULL && ipc_next_key(&session, &key)) {
+		const struct catalog_entry *entry;
 		char uri[SESSION_KEY_MAX];
 
 		if (key.name.len <= skip || memcmp(key.name.at, MCP_KEY_RESOURCE, skip) != 0)
 			continue;
 		(void)snprintf(uri, sizeof uri, "%.*s", (int)(key.name.len - skip),
 		               (const char *)key.name.at + skip);
-		offer = mcp_resource(p->mcp, uri);
-		if (offer != NULL && offer->provider == p->of.provider)
-			servers_watch(p->mcp->config.servers, &p->of.owner, uri, true);
+		entry = catalog_resolve_resource(p->gateway, uri);
+		if (entry != NULL && entry->provider == p->key.provider)
+			upstream_set_subscribe(p->gateway->config.upstreams, &p->key.affinity, uri,
+			                       true);
 	}
 }
 
 /* Attach the instance to this node. session must have been read after this process became the
  * owner. */
-static void arrive(struct placement *p, struct port_session session, uint64_t since)
+static void attach_instance(struct placement *p, struct ipc_session session, uint64_t epoch)
 {
-	const bool forgot = p->taken_from != 0 || p->since != 0;
-	struct forward moved = {.type = FORWARD_MOVED, .since = since};
+	const bool state_lost = p->previous_owner != 0 || p->epoch != 0;
+	struct forwarded_message moved = {.type = FORWARD_MOVED, .revision = epoch};
 
-	p->since = since;
+	p->epoch = epoch;
 	(void)snprintf(p->principal, sizeof p->principal, "%.*s", (int)session.principal.len,
 	               (const char *)session.principal.at);
-	p->forwards.after = 0;
-	p->here = true;
-	memory_of(p)->arrive(p->of.provider, &p->of.owner, forgot);
-	watch_again(p, session);
-	if (forgot)
-		placement_tell(p->mcp, &p->of, &moved);
-	follow(p);
+	p->cursor.after = 0;
+	p->is_local = true;
+	affinity_of(p)->attach(p->key.provider, &p->key.affinity, state_lost);
+	restore_subscriptions(p, session);
+	if (state_lost)
+		placement_send(p->gateway, &p->key, &moved);
+	follow_forwards(p);
 }
 
 /* Owner lookup */
 
 /* Complete all pending lookups with the owner's process ID, or with 0 and an error status. */
-static void tell(struct placement *p, uint64_t process, enum status why)
+static void complete_lookups(struct placement *p, uint64_t process, enum status st)
 {
-	struct queue told;
+	struct queue completed;
 	struct queue *front;
 
 	/* Use a temporary queue, because callbacks may start new lookups. */
-	queue_init(&told);
-	while ((front = queue_front(&p->waiting)) != NULL) {
+	queue_init(&completed);
+	while ((front = queue_front(&p->lookups)) != NULL) {
 		queue_remove(front);
-		queue_push(&told, front);
+		queue_push(&completed, front);
 	}
 	p->busy = true;
-	while ((front = queue_front(&told)) != NULL) {
-		struct placing *one = CONTAINER_OF(front, struct placing, link);
+	while ((front = queue_front(&completed)) != NULL) {
+		struct placement_lookup *lookup =
+		    CONTAINER_OF(front, struct placement_lookup, link);
 
 		queue_remove(front);
-		one->told(one, process, why);
+		lookup->on_complete(lookup, process, st);
 	}
 	p->busy = false;
-	if (!queue_empty(&p->waiting) && !p->rests)
-		look(p);
+	if (!queue_empty(&p->lookups) && !p->backoff)
+		read_placement(p);
 	else
-		let_go(p);
+		free_if_unused(p);
 }
 
-static void give_up(struct placement *p, enum status why)
+static void fail_lookups(struct placement *p, enum status st)
 {
-	p->rests = true;
-	tell(p, 0, why);
+	p->backoff = true;
+	complete_lookups(p, 0, st);
 }
 
-static void on_taken(struct state_call *call, enum status st, const struct store_answer *answer)
+static void on_claim_written(struct state_write *call, enum status st,
+                             const struct store_reply *reply)
 {
-	struct placement *p = CONTAINER_OF(call, struct placement, take);
+	struct placement *p = CONTAINER_OF(call, struct placement, write);
 
 	p->busy = false;
 	if (st != ST_OK)
-		give_up(p, st);
-	else if (answer->result == RESULT_OK || answer->result == RESULT_CONFLICT)
-		look(p); /* another node may have won the claim */
+		fail_lookups(p, st);
+	else if (reply->result == RESULT_OK || reply->result == RESULT_CONFLICT)
+		read_placement(p); /* another node may have won the claim */
 	else
-		give_up(p, ST_LIMIT);
+		fail_lookups(p, ST_LIMIT);
 }
 
-static size_t key_of(const struct provider *provider, char ret[SESSION_KEY_MAX])
+static size_t format_key_name(const struct provider *provider, char ret[SESSION_KEY_MAX])
 {
-	return (size_t)snprintf(ret, SESSION_KEY_MAX, "%s%.*s", MCP_KEY_PLACE, FORWARD_NAME_MAX,
-	                        provider->memory->name);
+	return (size_t)snprintf(ret, SESSION_KEY_MAX, "%s%.*s", MCP_KEY_PLACEMENT, FORWARD_NAME_MAX,
+	                        provider->affinity->name);
 }
 
-static void take(struct placement *p, uint64_t revision)
+static void claim_instance(struct placement *p, uint64_t revision)
 {
 	char name[SESSION_KEY_MAX];
 	const struct command_key key = {.bytes = (const uint8_t *)name,
-	                                .len = key_of(p->of.provider, name),
-	                                .checked = true,
+	                                .len = format_key_name(p->key.provider, name),
+	                                .conditional = true,
 	                                .expected = revision};
-	const uint64_t process = p->mcp->process;
+	const uint64_t process = p->gateway->process;
 
 	/* Other nodes will forward calls here even if all local lookups are canceled. */
-	p->busy = p->took = true;
-	memset(&p->take, 0, sizeof p->take);
-	p->take.id = p->seat;
-	p->take.done = on_taken;
-	state_put(frontend_state(p->mcp->frontend), &p->take, &key,
+	p->busy = p->claim_unverified = true;
+	memset(&p->write, 0, sizeof p->write);
+	p->write.id = p->session_id;
+	p->write.done = on_claim_written;
+	state_put(frontend_state(p->gateway->frontend), &p->write, &key,
 	          (struct bytes_view){(const uint8_t *)&process, sizeof process});
 }
 
-static void on_made(struct state_call *call, enum status st, const struct store_answer *answer)
+static void on_session_created(struct state_write *call, enum status st,
+                               const struct store_reply *reply)
 {
-	struct placement *p = CONTAINER_OF(call, struct placement, take);
+	struct placement *p = CONTAINER_OF(call, struct placement, write);
 
 	p->busy = false;
 	if (st != ST_OK)
-		give_up(p, st);
-	else if (answer->result == RESULT_OK || answer->result == RESULT_EXISTS)
-		look(p);
+		fail_lookups(p, st);
+	else if (reply->result == RESULT_OK || reply->result == RESULT_EXISTS)
+		read_placement(p);
 	else
-		give_up(p, ST_LIMIT);
+		fail_lookups(p, ST_LIMIT);
 }
 
-static void make_seat(struct placement *p)
+static void create_internal_session(struct placement *p)
 {
 	p->busy = true;
-	memset(&p->take, 0, sizeof p->take);
-	p->take.id = p->seat;
-	p->take.done = on_made;
-	mcp_make_session(p->mcp, &p->take, NULL);
+	memset(&p->write, 0, sizeof p->write);
+	p->write.id = p->session_id;
+	p->write.done = on_session_created;
+	gateway_create_internal_session(p->gateway, &p->write, NULL);
 }
 
-static bool find_key(struct port_session session, const struct provider *provider,
-                     struct port_key *ret, uint64_t *ret_process)
+static bool find_key(struct ipc_session session, const struct provider *provider,
+                     struct ipc_key *ret, uint64_t *ret_process)
 {
 	char name[SESSION_KEY_MAX];
-	const size_t len = key_of(provider, name);
+	const size_t len = format_key_name(provider, name);
 
-	while (port_next_key(&session, ret)) {
+	while (ipc_next_key(&session, ret)) {
 		if (ret->name.len != len || memcmp(ret->name.at, name, len) != 0 ||
 		    ret->value.len != sizeof *ret_process)
 			continue;
@@ -353,200 +362,203 @@ static bool find_key(struct port_session session, const struct provider *provide
 	return false;
 }
 
-uint64_t placement_known(struct port_session session, const struct provider *provider)
+uint64_t placement_stored_owner(struct ipc_session session, const struct provider *provider)
 {
-	struct port_key key;
+	struct ipc_key key;
 	uint64_t process = 0;
 
-	if (provider->memory == NULL || provider->memory->common || provider->memory->per_user ||
-	    !find_key(session, provider, &key, &process))
+	if (provider->affinity == NULL || provider->affinity->cluster_wide ||
+	    provider->affinity->per_user || !find_key(session, provider, &key, &process))
 		return 0;
 	return process;
 }
 
-uint64_t placement_known_epoch(struct port_session session, const struct provider *provider)
+uint64_t placement_stored_epoch(struct ipc_session session, const struct provider *provider)
 {
-	struct port_key key;
+	struct ipc_key key;
 	uint64_t process;
 
-	return provider->memory != NULL && find_key(session, provider, &key, &process)
+	return provider->affinity != NULL && find_key(session, provider, &key, &process)
 	           ? key.revision
 	           : 0;
 }
 
-static void take_session(struct placement *p, const struct port_reply *reply)
+static void reconcile_owner(struct placement *p, const struct ipc_reply *reply)
 {
-	struct port_key key = {.revision = 0};
-	struct port_session session;
+	struct ipc_key key = {.revision = 0};
+	struct ipc_session session;
 	uint64_t process = 0;
 
-	p->mcp->process = reply->first;
-	if (port_session(reply, &session) != ST_OK) {
-		give_up(p, ST_NOMEM);
+	p->gateway->process = reply->first;
+	if (ipc_decode_session(reply, &session) != ST_OK) {
+		fail_lookups(p, ST_NOMEM);
 		return;
 	}
-	p->took = false;
-	if (!find_key(session, p->of.provider, &key, &process))
+	p->claim_unverified = false;
+	if (!find_key(session, p->key.provider, &key, &process))
 		key.revision = 0;
-	if ((process == 0 || process == p->lost) && !queue_empty(&p->waiting)) {
-		p->taken_from = process;
-		take(p, key.revision);
+	if ((process == 0 || process == p->failed_owner) && !queue_empty(&p->lookups)) {
+		p->previous_owner = process;
+		claim_instance(p, key.revision);
 		return;
 	}
-	if (process != p->mcp->process || key.revision != p->since)
-		leave(p); /* also if it moved away and back */
-	if (process == p->mcp->process && !p->here)
-		arrive(p, session, key.revision);
-	tell(p, process, ST_OK);
+	if (process != p->gateway->process || key.revision != p->epoch)
+		detach_instance(p); /* also if it moved away and back */
+	if (process == p->gateway->process && !p->is_local)
+		attach_instance(p, session, key.revision);
+	complete_lookups(p, process, ST_OK);
 }
 
-static void on_read(struct frontend_ask *a, const struct port_reply *reply)
+static void on_session_read(struct replica_request *a, const struct ipc_reply *reply)
 {
-	struct placement *p = CONTAINER_OF(a, struct placement, ask);
+	struct placement *p = CONTAINER_OF(a, struct placement, read);
 
 	p->busy = false;
-	p->took = p->took && reply->outcome != PORT_NO_SESSION;
-	if (reply->outcome == PORT_DONE)
-		take_session(p, reply);
-	else if (reply->outcome == PORT_NO_SESSION && is_made(&p->of) && !queue_empty(&p->waiting))
-		make_seat(p);
+	p->claim_unverified = p->claim_unverified && reply->outcome != IPC_NO_SESSION;
+	if (reply->outcome == IPC_DONE)
+		reconcile_owner(p, reply);
+	else if (reply->outcome == IPC_NO_SESSION && uses_internal_session(&p->key) &&
+	         !queue_empty(&p->lookups))
+		create_internal_session(p);
 	else
-		give_up(p, reply->outcome == PORT_NO_SESSION ? ST_NOT_FOUND : reply->st);
+		fail_lookups(p, reply->outcome == IPC_NO_SESSION ? ST_NOT_FOUND : reply->st);
 }
 
-static void look(struct placement *p)
+static void read_placement(struct placement *p)
 {
 	p->busy = true;
-	p->ask.told = on_read;
-	frontend_session(p->mcp->frontend, &p->ask, &p->seat, MCP_KEYS, 0);
+	p->read.on_reply = on_session_read;
+	frontend_read_session(p->gateway->frontend, &p->read, &p->session_id, MCP_KEY_PREFIX, 0);
 }
 
-bool placement_is_here(struct mcp *m, const struct placement_of *of)
+bool placement_is_local(struct gateway *gw, const struct placement_key *key)
 {
-	const struct session_id seat = seat_of(m, of);
-	const struct placement *p = find(m, of, &seat);
+	const struct session_id session_id = placement_session_id(gw, key);
+	const struct placement *p = find_entry(gw, key, &session_id);
 
-	return p != NULL && p->here;
+	return p != NULL && p->is_local;
 }
 
-uint64_t placement_epoch(struct mcp *m, const struct placement_of *of, const char *principal)
+uint64_t placement_local_epoch(struct gateway *gw, const struct placement_key *key,
+                               const char *principal)
 {
-	const struct placement *p = find(m, of, &of->session.id);
+	const struct placement *p = find_entry(gw, key, &key->session.id);
 
-	if (p == NULL || !p->here || p->follow.ticket == 0 || is_made(&p->of))
+	if (p == NULL || !p->is_local || p->follow.id == 0 || uses_internal_session(&p->key))
 		return 0;
-	return strcmp(p->principal, principal) == 0 ? p->since : 0;
+	return strcmp(p->principal, principal) == 0 ? p->epoch : 0;
 }
 
-void placement_find(struct mcp *m, const struct placement_of *of, uint64_t lost,
-                    struct placing *who)
+void placement_find(struct gateway *gw, const struct placement_key *key, uint64_t failed_owner,
+                    struct placement_lookup *lookup)
 {
-	struct placement *p = get(m, of);
+	struct placement *p = get_or_create_entry(gw, key);
 
-	if (lost != 0)
-		p->lost = lost;
-	queue_push(&p->waiting, &who->link);
-	if (!p->busy && !p->rests)
-		look(p);
+	if (failed_owner != 0)
+		p->failed_owner = failed_owner;
+	queue_push(&p->lookups, &lookup->link);
+	if (!p->busy && !p->backoff)
+		read_placement(p);
 }
 
-bool placement_is_sought(const struct placing *who)
+bool placement_lookup_pending(const struct placement_lookup *lookup)
 {
-	return who->link.next != NULL && !queue_empty(&who->link);
+	return lookup->link.next != NULL && !queue_empty(&lookup->link);
 }
 
-void placement_forget(struct placing *who)
+void placement_lookup_cancel(struct placement_lookup *lookup)
 {
-	if (placement_is_sought(who))
-		queue_remove(&who->link);
+	if (placement_lookup_pending(lookup))
+		queue_remove(&lookup->link);
 }
 
 /* Messages to the owner */
 
 /* Retry until the message is stored. If its session no longer exists, the message is obsolete. */
-static void on_told(struct append *a, enum status st, const struct store_answer *answer)
+static void on_forward_written(struct append *a, enum status st, const struct store_reply *reply)
 {
-	(void)answer;
+	(void)reply;
 	if (st != ST_OK && st != ST_CLOSED && st != ST_INVALID)
-		append_again(a);
+		append_retry(a);
 	else
 		append_free(a);
 }
 
-void placement_tell(struct mcp *m, const struct placement_of *of, struct forward *f)
+void placement_send(struct gateway *gw, const struct placement_key *key,
+                    struct forwarded_message *f)
 {
-	const char *name = of->provider->memory->name;
-	const uint64_t random[2] = {frontend_random(m->frontend), frontend_random(m->frontend)};
+	const char *name = key->provider->affinity->name;
+	const uint64_t random[2] = {frontend_random(gw->frontend), frontend_random(gw->frontend)};
 	struct append *a = calloc(1, sizeof *a);
 
 	assert(a != NULL); /* out of memory is fatal; see gateway_call_append() */
-	a->mcp = m;
-	a->place.session = seat_of(m, of);
-	a->place.stream = MCP_FORWARDS;
-	a->keep = FORWARDS_KEPT;
-	a->done = on_told;
-	f->from = m->process;
-	f->server = (struct bytes_view){(const uint8_t *)name, strlen(name)};
+	a->gateway = gw;
+	a->target.session = placement_session_id(gw, key);
+	a->target.stream = MCP_STREAM_FORWARD;
+	a->keep = FORWARDS_RETAINED;
+	a->done = on_forward_written;
+	f->from = gw->process;
+	f->upstream = (struct bytes_view){(const uint8_t *)name, strlen(name)};
 	buf_init(&a->event, SIZE_MAX);
 	_Static_assert(sizeof random >= FORWARD_NONCE_BYTES, "random enough");
-	forward_put(&a->event, f, m->forwards, (const uint8_t *)random);
+	forwarded_message_encode(&a->event, f, gw->forward_key, (const uint8_t *)random);
 	append_begin(a);
 }
 
 /* Periodic work and shutdown */
 
-static void each(struct mcp *m, void (*act_on)(struct placement *p))
+static void for_each_placement(struct gateway *gw, void (*fn)(struct placement *p))
 {
 	struct queue *pos;
 	struct queue *after;
 
-	for (size_t i = 0; i < MCP_BUCKETS; i++) {
-		QUEUE_EACH (pos, after, &m->placements[i])
-			act_on(CONTAINER_OF(pos, struct placement, link));
+	for (size_t i = 0; i < GATEWAY_BUCKETS; i++) {
+		QUEUE_EACH (pos, after, &gw->placements[i])
+			fn(CONTAINER_OF(pos, struct placement, link));
 	}
 }
 
-static void tick(struct placement *p)
+static void tick_placement(struct placement *p)
 {
-	p->rests = false;
-	if (p->here && p->follow.ticket == 0)
-		follow(p);
-	if (!p->busy && (p->took || !queue_empty(&p->waiting)))
-		look(p);
+	p->backoff = false;
+	if (p->is_local && p->follow.id == 0)
+		follow_forwards(p);
+	if (!p->busy && (p->claim_unverified || !queue_empty(&p->lookups)))
+		read_placement(p);
 	else
-		let_go(p);
+		free_if_unused(p);
 }
 
 /* Detach a cluster-wide instance and schedule a reread of its placement, because another node may
  * have claimed it while this node was stalled. */
-static void doubt(struct placement *p)
+static void revalidate_after_stall(struct placement *p)
 {
-	if (!p->here || !memory_of(p)->common)
+	if (!p->is_local || !affinity_of(p)->cluster_wide)
 		return;
-	leave(p);
-	p->took = true;
+	detach_instance(p);
+	p->claim_unverified = true;
 }
 
-void placement_tick(struct mcp *m)
+void placement_tick(struct gateway *gw)
 {
-	const int64_t now_us = frontend_now_us(m->frontend);
+	const int64_t now_us = frontend_now_us(gw->frontend);
 
-	if (now_us - m->ticked_us >= (int64_t)CHILD_GUARD_PATIENCE_MS * 1000)
-		each(m, doubt);
-	m->ticked_us = now_us;
-	each(m, tick);
+	if (now_us - gw->last_tick_us >= (int64_t)SUBPROCESS_WATCHDOG_STALL_MS * 1000)
+		for_each_placement(gw, revalidate_after_stall);
+	gw->last_tick_us = now_us;
+	for_each_placement(gw, tick_placement);
 }
 
 /* Free a placement at shutdown. Its replica requests have already been rejected, and pending
  * lookups are freed with their calls. */
-static void close_one(struct placement *p)
+static void close_placement(struct placement *p)
 {
-	queue_remove(&p->waiting);
+	queue_remove(&p->lookups);
 	queue_remove(&p->link);
 	free(p);
 }
 
-void placement_close_all(struct mcp *m)
+void placement_close_all(struct gateway *gw)
 {
-	each(m, close_one);
+	for_each_placement(gw, close_placement);
 }

@@ -7,49 +7,51 @@
 #include "store/limits.h"
 #include "upstream/upstream.h"
 
-struct watching {
-	struct placing placing;
-	struct mcp *mcp;
-	struct placement_of of;
-	bool wanted;
+struct subscription_change {
+	struct placement_lookup lookup;
+	struct gateway *gateway;
+	struct placement_key key;
+	bool subscribe;
 	char uri[SESSION_KEY_MAX];
 };
 
-static void on_watched(struct placing *p, uint64_t process, enum status why)
+static void on_owner_found(struct placement_lookup *p, uint64_t process, enum status st)
 {
-	struct watching *w = CONTAINER_OF(p, struct watching, placing);
-	struct forward f = {.type = w->wanted ? FORWARD_WATCH : FORWARD_UNWATCH, .to = process};
+	struct subscription_change *change = CONTAINER_OF(p, struct subscription_change, lookup);
+	struct forwarded_message f = {
+	    .type = change->subscribe ? FORWARD_SUBSCRIBE : FORWARD_UNSUBSCRIBE, .to = process};
 
-	(void)why; /* on failure, the next call restores the subscription from the session */
-	f.text = (struct bytes_view){(const uint8_t *)w->uri, strlen(w->uri)};
-	if (process == w->mcp->process && process != 0)
-		servers_watch(w->mcp->config.servers, &w->of.owner, w->uri, w->wanted);
+	(void)st; /* on failure, the next call restores the subscription from the session */
+	f.payload = (struct bytes_view){(const uint8_t *)change->uri, strlen(change->uri)};
+	if (process == change->gateway->process && process != 0)
+		upstream_set_subscribe(change->gateway->config.upstreams, &change->key.affinity,
+		                       change->uri, change->subscribe);
 	else if (process != 0)
-		placement_tell(w->mcp, &w->of, &f);
-	free(w);
+		placement_send(change->gateway, &change->key, &f);
+	free(change);
 }
 
-void placement_watch(struct mcp *m, const struct mcp_session *s, uint64_t principal,
-                     const char *uri, bool wanted)
+void placement_set_subscription(struct gateway *gw, const struct mcp_session *s, uint64_t principal,
+                                const char *uri, bool subscribe)
 {
-	const struct offer *offer = mcp_resource(m, uri);
-	struct call_owner owner;
-	struct watching *w;
+	const struct catalog_entry *entry = catalog_resolve_resource(gw, uri);
+	struct affinity_key affinity;
+	struct subscription_change *change;
 
-	if (m->config.servers == NULL || offer == NULL)
+	if (gw->config.upstreams == NULL || entry == NULL)
 		return;
-	owner = mcp_owner(offer->provider, s, principal);
-	if (offer->provider->memory == NULL) {
-		servers_watch(m->config.servers, &owner, uri, wanted);
+	affinity = gateway_affinity_key(entry->provider, s, principal);
+	if (entry->provider->affinity == NULL) {
+		upstream_set_subscribe(gw->config.upstreams, &affinity, uri, subscribe);
 		return;
 	}
-	w = calloc(1, sizeof *w);
-	if (w == NULL)
+	change = calloc(1, sizeof *change);
+	if (change == NULL)
 		return;
-	w->placing.told = on_watched;
-	w->mcp = m;
-	w->of = (struct placement_of){offer->provider, *s, owner};
-	w->wanted = wanted;
-	(void)snprintf(w->uri, sizeof w->uri, "%s", uri);
-	placement_find(m, &w->of, 0, &w->placing);
+	change->lookup.on_complete = on_owner_found;
+	change->gateway = gw;
+	change->key = (struct placement_key){entry->provider, *s, affinity};
+	change->subscribe = subscribe;
+	(void)snprintf(change->uri, sizeof change->uri, "%s", uri);
+	placement_find(gw, &change->key, 0, &change->lookup);
 }

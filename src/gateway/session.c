@@ -3,7 +3,7 @@
 
 #include "gateway/internal.h"
 
-unsigned mcp_level(const char *name)
+unsigned mcp_log_level_parse(const char *name)
 {
 	static const char *const names[] = {"debug", "info",     "notice", "warning",
 	                                    "error", "critical", "alert",  "emergency"};
@@ -14,66 +14,67 @@ unsigned mcp_level(const char *name)
 	return i;
 }
 
-unsigned mcp_abilities(const json_t *declared)
+unsigned client_capabilities_parse(const json_t *declared)
 {
-	unsigned can = 0;
+	unsigned mask = 0;
 
 	if (json_object_get(declared, "sampling") != NULL)
-		can |= CAN_SAMPLE;
+		mask |= CLIENT_CAP_SAMPLING;
 	if (json_object_get(declared, "elicitation") != NULL)
-		can |= CAN_ELICIT;
+		mask |= CLIENT_CAP_ELICITATION;
 	if (json_object_get(declared, "roots") != NULL)
-		can |= CAN_ROOTS;
-	return can;
+		mask |= CLIENT_CAP_ROOTS;
+	return mask;
 }
 
-static unsigned read_abilities(const struct bytes_view *text)
+static unsigned decode_capabilities(const struct bytes_view *text)
 {
 	json_t *declared = json_loadb((const char *)text->at, text->len, 0, NULL);
-	const unsigned can = mcp_abilities(declared);
+	const unsigned mask = client_capabilities_parse(declared);
 
 	json_decref(declared);
-	return can;
+	return mask;
 }
 
-static bool is_text(const struct bytes_view *v, const char *text)
+static bool view_equals(const struct bytes_view *v, const char *text)
 {
 	return v->len == strlen(text) && memcmp(v->at, text, v->len) == 0;
 }
 
-bool mcp_read_session(const struct session_id *id, struct port_session from, const char *principal,
-                      struct mcp_session *ret)
+bool mcp_session_decode(const struct session_id *id, struct ipc_session stored,
+                        const char *principal, struct mcp_session *ret)
 {
-	struct mcp_session s = {.id = *id, .level = mcp_level("info")};
-	struct port_key key;
+	struct mcp_session s = {.id = *id, .log_level = mcp_log_level_parse("info")};
+	struct ipc_key key;
 
-	s.version = mcp_version_of((const char *)from.protocol.at, from.protocol.len);
-	if (s.version == MCP_NONE || s.version == MCP_2026_07_28 ||
-	    !is_text(&from.principal, principal))
+	s.version = mcp_version_parse((const char *)stored.protocol.at, stored.protocol.len);
+	if (s.version == MCP_VERSION_NONE || s.version == MCP_2026_07_28 ||
+	    !view_equals(&stored.principal, principal))
 		return false;
-	s.abilities = read_abilities(&from.capabilities);
-	while (port_next_key(&from, &key)) {
-		if (is_text(&key.name, MCP_KEY_LEVEL) && key.value.len == 1)
-			s.level = key.value.at[0];
-		else if (is_text(&key.name, MCP_KEY_CLIENT))
-			s.abilities = read_abilities(&key.value);
+	s.capabilities = decode_capabilities(&stored.capabilities);
+	while (ipc_next_key(&stored, &key)) {
+		if (view_equals(&key.name, MCP_KEY_LEVEL) && key.value.len == 1)
+			s.log_level = key.value.at[0];
+		else if (view_equals(&key.name, MCP_KEY_CLIENT))
+			s.capabilities = decode_capabilities(&key.value);
 	}
 	*ret = s;
 	return true;
 }
 
-bool mcp_session_header(struct mcp *m, uint64_t connection, const struct http_head *head,
-                        struct session_id *ret)
+bool gateway_require_session_id(struct gateway *gw, uint64_t connection,
+                                const struct http_head *head, struct session_id *ret)
 {
 	const struct http_text *id = http_header(head, "mcp-session-id");
 
 	if (id == NULL) {
-		mcp_refuse(m, connection, 400, NULL, RPC_REFUSED,
-		           "the header Mcp-Session-Id is missing: initialize gives one");
+		gateway_send_error(gw, connection, 400, NULL, RPC_REJECTED,
+		                   "the header Mcp-Session-Id is missing: initialize gives one");
 		return false;
 	}
 	if (session_id_parse(id->at, id->len, ret) != ST_OK) {
-		mcp_refuse(m, connection, 404, NULL, RPC_NO_SESSION, "Session not found");
+		gateway_send_error(gw, connection, 404, NULL, RPC_SESSION_NOT_FOUND,
+		                   "Session not found");
 		return false;
 	}
 	return true;

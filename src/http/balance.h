@@ -23,27 +23,27 @@ enum { BALANCE_SERVERS_MAX = 16 }; /* the maximum cluster size */
 /* Round-robin state of the load balancer. The caller sets n_servers and updates healthy from its
  * health checks. */
 struct balance {
-	unsigned n;
+	unsigned n_servers;
 	unsigned last; /* index of the most recently selected server */
-	bool serves[BALANCE_SERVERS_MAX];
+	bool healthy[BALANCE_SERVERS_MAX];
 };
 
 /* Return true if a raw, possibly partial /readyz response (including headers) shows that the server
  * should receive requests. "no_leader" and "syncing" count as ready: during an election no node is
  * ready, and all queue requests until there is a leader. */
-bool balance_is_ready(const void *answer, size_t len);
+bool balance_is_ready(const void *response, size_t len);
 
 /* Select the next server round-robin, skipping those in the bitmask *tried. Returns its index and
  * adds it to *tried. If all eligible servers have been tried, clears *tried and returns
  * b->n_servers; the caller may start over after a delay. */
-unsigned balance_next(struct balance *b, uint32_t *tried);
+unsigned balance_next_server(struct balance *b, uint32_t *tried);
 
 /* Return true if a raw HTTP response starts with status 503, so that the request should be retried
  * on another server. */
-bool balance_is_refusal(const void *answer, size_t len);
+bool balance_should_retry(const void *response, size_t len);
 
 /* Serialize r into b for forwarding to a server, with "Connection: close". If r has no
  * Idempotency-Key, add key as a quoted string; key must be unique to this request. */
-void balance_request_put(struct buf *b, const struct http_request *r, const char *key);
+void balance_encode_request(struct buf *b, const struct http_request *r, const char *key);
 
 #endif

@@ -21,13 +21,13 @@ enum http_chunk_state {
 /* Decoder state for one chunked HTTP body. Zero it before use. */
 struct http_chunked {
 	enum http_chunk_state state;
-	size_t left; /* unread bytes of the current chunk */
+	size_t remaining; /* unread bytes of the current chunk */
 };
 
 /* Decode chunked input, append the data to body and store the number of bytes consumed in
  * *ret_used. Returns ST_OK when the body is complete, ST_AGAIN if more input is needed,
  * ST_MALFORMED for invalid framing, or ST_LIMIT if the data exceeds body's maximum size. */
-CHECKED enum status http_chunked_take(struct http_chunked *c, const uint8_t *bytes, size_t len,
-                                      struct buf *body, size_t *ret_used);
+CHECKED enum status http_chunked_decode(struct http_chunked *c, const uint8_t *bytes, size_t len,
+                                        struct buf *body, size_t *ret_used);
 
 #endif

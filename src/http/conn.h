@@ -30,34 +30,34 @@
 
 enum http_conn_state {
 	HTTP_CONN_HEAD,
-	HTTP_CONN_DECIDE,
+	HTTP_CONN_HEAD_DONE,
 	HTTP_CONN_BODY,
-	HTTP_CONN_ASKED,
+	HTTP_CONN_HANDLING,
 	HTTP_CONN_STREAM,
-	HTTP_CONN_LAST,
+	HTTP_CONN_CLOSING,
 	HTTP_CONN_DRAIN,
 	HTTP_CONN_CLOSED,
-	HTTP_CONN_STATES
+	HTTP_CONN_STATE_COUNT
 };
 
 /* What an HTTP connection is waiting for the client to do. Determines which timeout applies. */
 enum http_wait {
-	HTTP_WAIT_NONE,    /* nothing; the client is waiting for the server */
-	HTTP_WAIT_REQUEST, /* start a request */
-	HTTP_WAIT_HEAD,    /* send the rest of the headers */
-	HTTP_WAIT_BODY,    /* send the rest of the body */
-	HTTP_WAIT_TAKE,    /* read the pending output */
-	HTTP_WAIT_END,     /* close the connection */
-	HTTP_WAITS
+	HTTP_WAIT_NONE,     /* nothing; the client is waiting for the server */
+	HTTP_WAIT_REQUEST,  /* start a request */
+	HTTP_WAIT_HEAD,     /* send the rest of the headers */
+	HTTP_WAIT_BODY,     /* send the rest of the body */
+	HTTP_WAIT_WRITABLE, /* read the pending output */
+	HTTP_WAIT_CLOSE,    /* close the connection */
+	HTTP_WAIT_COUNT
 };
 
 /* Client timeout for each kind of wait, in microseconds. */
-extern const int64_t http_wait_max_us[HTTP_WAITS];
+extern const int64_t http_wait_timeout_us[HTTP_WAIT_COUNT];
 
 /* Per-request limits, chosen by the handler once it has seen the headers. */
-struct http_terms {
-	size_t body_max; /* bytes, at most HTTP_BODY_MAX; larger bodies get 413 */
-	bool is_long;    /* the response may be slow or streamed */
+struct http_request_limits {
+	size_t body_max;   /* bytes, at most HTTP_BODY_MAX; larger bodies get 413 */
+	bool long_running; /* the response may be slow or streamed */
 };
 
 /* A parsed HTTP request with its decoded body. It points into the connection's buffers and is valid
@@ -72,21 +72,21 @@ struct http_request {
 struct http_conn {
 	enum http_conn_state state;   /* changed only by conn_transition() */
 	struct buf in;                /* unparsed input */
-	size_t known;                 /* input bytes already searched for the end of the headers */
-	struct buf text;              /* raw request head, which request->head points into */
+	size_t scanned;               /* input bytes already searched for the end of the headers */
+	struct buf raw_head;          /* raw request head, which request->head points into */
 	struct buf body;              /* decoded request body */
-	size_t body_known;            /* body length when wait_since_us was last set */
+	size_t body_progress;         /* body length when wait_since_us was last set */
 	struct http_request *request; /* set from HEAD_DONE until the response starts */
 	struct http_chunked chunked;
-	struct buf out;   /* serialized output */
-	size_t taken;     /* output bytes already sent */
-	bool ended;       /* the client has closed its sending side */
-	bool keep_alive;  /* set by the latest request; false before the first */
-	bool is_long;     /* the current response may be slow or streamed */
-	bool bare;        /* the stream responds to a HEAD request */
-	bool in_chunks;   /* the stream uses chunked encoding */
-	int64_t since_us; /* start of the current wait for client input */
-	int64_t sent_us;  /* when output last made progress or was last empty */
+	struct buf out;        /* serialized output */
+	size_t out_sent;       /* output bytes already sent */
+	bool eof;              /* the client has closed its sending side */
+	bool keep_alive;       /* set by the latest request; false before the first */
+	bool long_running;     /* the current response may be slow or streamed */
+	bool omit_body;        /* the stream responds to a HEAD request */
+	bool chunked_output;   /* the stream uses chunked encoding */
+	int64_t wait_since_us; /* start of the current wait for client input */
+	int64_t sent_us;       /* when output last made progress or was last empty */
 };
 
 /* Initialize a new connection at monotonic time now_us. Release it with http_conn_close(). */
@@ -97,22 +97,22 @@ void http_conn_close(struct http_conn *c);
 
 /* Return the maximum number of bytes to pass to http_conn_feed() now. If it is 0, stop reading from
  * the socket. */
-size_t http_conn_reads(const struct http_conn *c);
+size_t http_conn_read_capacity(const struct http_conn *c);
 /* Buffer bytes received from the client, for http_conn_advance() to parse. len must not exceed
  * http_conn_read_capacity(). */
-void http_conn_take(struct http_conn *c, int64_t now_us, const uint8_t *bytes, size_t len);
+void http_conn_feed(struct http_conn *c, int64_t now_us, const uint8_t *bytes, size_t len);
 /* Record that the client has closed its sending side of the connection. */
-void http_conn_ended(struct http_conn *c);
+void http_conn_feed_eof(struct http_conn *c);
 
 /* Process buffered input as far as possible and return the new state. In HTTP_CONN_HEAD_DONE,
  * c->request->head is valid and the caller must accept the body or respond. In HTTP_CONN_HANDLING,
  * the request is complete and the caller must respond or begin a stream. */
-enum http_conn_state http_conn_next(struct http_conn *c, int64_t now_us);
+enum http_conn_state http_conn_advance(struct http_conn *c, int64_t now_us);
 /* Return true if a streamed or long-running response is in progress, so that EOF from the client
  * counts as a disconnect. */
-bool http_conn_is_awaited(const struct http_conn *c);
+bool http_conn_aborts_on_eof(const struct http_conn *c);
 /* Return true if http_conn_advance() can make progress without further input. */
-bool http_conn_is_ready(const struct http_conn *c);
+bool http_conn_can_advance(const struct http_conn *c);
 
 /* Whether the connection is being kept alive between requests, with nothing left to read or send.
  * False for a new connection, whose first request is presumably on its way. */
@@ -120,41 +120,42 @@ bool http_conn_is_idle(const struct http_conn *c);
 
 /* Start reading the request body, sending "100 Continue" if the client is waiting for it. Responds
  * with 413 if the body exceeds limits->body_max. The state must be HTTP_CONN_HEAD_DONE. */
-void http_conn_accept(struct http_conn *c, int64_t now_us, const struct http_terms *terms);
+void http_conn_accept_body(struct http_conn *c, int64_t now_us,
+                           const struct http_request_limits *limits);
 /* Queue a complete response and free c->request. The response is copied; if its headers are
  * invalid, 500 is sent instead. The state must be HTTP_CONN_HEAD_DONE or HTTP_CONN_HANDLING. */
-void http_conn_answer(struct http_conn *c, int64_t now_us, const struct http_answer *answer);
+void http_conn_respond(struct http_conn *c, int64_t now_us, const struct http_response *response);
 
 /* Begin a streamed response with the status, headers and initial body in head, and free c->request.
  * Continue with http_conn_write() and http_conn_end_stream(). The state must be
  * HTTP_CONN_HANDLING. */
-void http_conn_begin(struct http_conn *c, int64_t now_us, const struct http_answer *head);
+void http_conn_begin_stream(struct http_conn *c, int64_t now_us, const struct http_response *head);
 /* Begin a raw response and free c->request. The caller supplies all bytes, including the status
  * line and headers, with http_conn_write(). The connection closes after the response. */
-void http_conn_pass(struct http_conn *c, int64_t now_us);
+void http_conn_begin_passthrough(struct http_conn *c, int64_t now_us);
 /* Queue more data for a streamed or passthrough response. Does nothing if the connection has
  * failed. */
 void http_conn_write(struct http_conn *c, int64_t now_us, const void *bytes, size_t len);
 
 /* Finish a streamed or passthrough response. Does nothing if the connection has failed. */
-void http_conn_end(struct http_conn *c, int64_t now_us);
+void http_conn_end_stream(struct http_conn *c, int64_t now_us);
 
 /* Return the output waiting to be sent, or NULL if there is none, and store its length in *ret_len.
  * Report progress with http_conn_consume_output(). */
-const uint8_t *http_conn_out(const struct http_conn *c, size_t *ret_len);
+const uint8_t *http_conn_pending_output(const struct http_conn *c, size_t *ret_len);
 /* Discard the first n bytes of pending output after they were written to the socket. n must be
  * positive. */
-void http_conn_sent(struct http_conn *c, int64_t now_us, size_t n);
+void http_conn_consume_output(struct http_conn *c, int64_t now_us, size_t n);
 
 /* Return what the connection is waiting for the client to do, and store the start of the wait in
  * *ret_since_us. For HTTP_WAIT_NONE, *ret_since_us is unchanged. */
-enum http_wait http_conn_waits(const struct http_conn *c, int64_t *ret_since_us);
+enum http_wait http_conn_wait_reason(const struct http_conn *c, int64_t *ret_since_us);
 /* Enforce client timeouts; call periodically. An incomplete request gets a 408 response. Any other
  * timeout closes the connection. */
 void http_conn_tick(struct http_conn *c, int64_t now_us);
 
 /* Return the number of bytes allocated for the connection's buffers. */
-size_t http_conn_held(const struct http_conn *c);
+size_t http_conn_memory_usage(const struct http_conn *c);
 /* Shed load under memory pressure: reject a request body in progress with 503, or close the
  * connection if its unsent output exceeds HTTP_OUT_HIGH_WATER. Returns false if neither applies. */
 bool http_conn_shed(struct http_conn *c, int64_t now_us);

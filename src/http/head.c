@@ -5,23 +5,24 @@
 #include <string.h>
 #include <strings.h>
 
-static enum status refuse(struct http_refusal *r, enum status st, unsigned code, const char *what)
+static enum status set_error(struct http_error *r, enum status st, unsigned code,
+                             const char *message)
 {
 	r->code = code;
-	r->what = what;
+	r->message = message;
 	return st;
 }
 
-static enum status too_long(const uint8_t *bytes, size_t len, struct http_refusal *r)
+static enum status reject_oversized_head(const uint8_t *bytes, size_t len, struct http_error *r)
 {
 	if (memchr(bytes, '\n', len) == NULL)
-		return refuse(r, ST_LIMIT, 414, "the request line is too long");
-	return refuse(r, ST_LIMIT, 431, "the headers are too long");
+		return set_error(r, ST_LIMIT, 414, "the request line is too long");
+	return set_error(r, ST_LIMIT, 431, "the headers are too long");
 }
 
 /* Return true if the byte at i is valid in its position. Lines must end in CRLF, must not start
  * with whitespace and must not contain control characters other than tab. */
-static bool fits_line(const uint8_t *bytes, size_t len, size_t i)
+static bool is_valid_head_byte(const uint8_t *bytes, size_t len, size_t i)
 {
 	const uint8_t c = bytes[i];
 
@@ -34,38 +35,39 @@ static bool fits_line(const uint8_t *bytes, size_t len, size_t i)
 	return c == '\t' || (c >= 0x20 && c != 0x7f);
 }
 
-enum status http_head_length(const uint8_t *bytes, size_t len, size_t known, size_t *ret,
-                             struct http_refusal *refusal)
+enum status http_head_length(const uint8_t *bytes, size_t len, size_t scanned, size_t *ret,
+                             struct http_error *error)
 {
-	const size_t looked = len < HTTP_HEAD_MAX ? len : HTTP_HEAD_MAX;
+	const size_t scan_end = len < HTTP_HEAD_MAX ? len : HTTP_HEAD_MAX;
 	size_t i;
 
 	/* Recheck the last scanned byte, whose validity may depend on the byte after it. */
-	for (i = known > 0 ? known - 1 : 0; i < looked; i++) {
-		if (!fits_line(bytes, len, i))
-			return refuse(refusal, ST_MALFORMED, 400,
-			              "a control character, a line that does not end in CR LF, or "
-			              "a folded header");
+	for (i = scanned > 0 ? scanned - 1 : 0; i < scan_end; i++) {
+		if (!is_valid_head_byte(bytes, len, i))
+			return set_error(
+			    error, ST_MALFORMED, 400,
+			    "a control character, a line that does not end in CR LF, or "
+			    "a folded header");
 		if (i >= 3 && memcmp(bytes + i - 3, "\r\n\r\n", 4) == 0) {
 			*ret = i + 1;
 			return ST_OK;
 		}
 	}
-	return looked < HTTP_HEAD_MAX ? ST_AGAIN : too_long(bytes, looked, refusal);
+	return scan_end < HTTP_HEAD_MAX ? ST_AGAIN : reject_oversized_head(bytes, scan_end, error);
 }
 
 /* --- http_parser adapter: the only section that uses the library ----------------------------- */
 
-struct reading {
+struct parse_context {
 	struct http_head *head;
 	struct http_text target;
 	bool in_value; /* the previous callback was for a header value */
-	bool too_many;
+	bool too_many_headers;
 };
 
 /* Extend t to include the next fragment. Fragments are adjacent because the whole head is in one
  * buffer. */
-static void extend(struct http_text *t, const char *at, size_t len)
+static void extend_text(struct http_text *t, const char *at, size_t len)
 {
 	if (t->at == NULL)
 		t->at = at;
@@ -74,70 +76,70 @@ static void extend(struct http_text *t, const char *at, size_t len)
 
 static int on_url(http_parser *p, const char *at, size_t len)
 {
-	struct reading *r = p->data;
+	struct parse_context *r = p->data;
 
-	extend(&r->target, at, len);
+	extend_text(&r->target, at, len);
 	return 0;
 }
 
-static int on_name(http_parser *p, const char *at, size_t len)
+static int on_header_name(http_parser *p, const char *at, size_t len)
 {
-	struct reading *r = p->data;
+	struct parse_context *r = p->data;
 	struct http_head *h = r->head;
 
 	if (h->n_headers == 0 || r->in_value) {
-		r->too_many = h->n_headers == HTTP_HEADERS_MAX;
-		if (r->too_many)
+		r->too_many_headers = h->n_headers == HTTP_HEADERS_MAX;
+		if (r->too_many_headers)
 			return 1;
 		h->headers[h->n_headers++] = (struct http_header){{NULL, 0}, {NULL, 0}};
 	}
 	r->in_value = false;
-	extend(&h->headers[h->n_headers - 1].name, at, len);
+	extend_text(&h->headers[h->n_headers - 1].name, at, len);
 	return 0;
 }
 
-static int on_value(http_parser *p, const char *at, size_t len)
+static int on_header_value(http_parser *p, const char *at, size_t len)
 {
-	struct reading *r = p->data;
+	struct parse_context *r = p->data;
 
 	r->in_value = true;
-	extend(&r->head->headers[r->head->n_headers - 1].value, at, len);
+	extend_text(&r->head->headers[r->head->n_headers - 1].value, at, len);
 	return 0;
 }
 
 /* Stop after the headers, so that the library parses neither the body nor the next request. */
-static int on_end(http_parser *p)
+static int on_headers_complete(http_parser *p)
 {
 	http_parser_pause(p, 1);
 	return 0;
 }
 
-static enum http_verb verb_of(const char *name)
+static enum http_request_method method_from_name(const char *name)
 {
 	static const char *const names[] = {"GET", "HEAD", "POST", "DELETE", "OPTIONS"};
 	unsigned i;
 
 	for (i = 0; i < sizeof names / sizeof names[0]; i++) {
 		if (strcmp(names[i], name) == 0)
-			return (enum http_verb)i;
+			return (enum http_request_method)i;
 	}
-	return VERB_OTHER;
+	return HTTP_METHOD_OTHER;
 }
 
-static enum status library_refusal(enum http_errno error, const struct reading *r,
-                                   struct http_refusal *refusal)
+static enum status map_parser_error(enum http_errno parser_errno, const struct parse_context *r,
+                                    struct http_error *error)
 {
-	switch (error) {
+	switch (parser_errno) {
 	case HPE_INVALID_METHOD:
-		return refuse(refusal, ST_MALFORMED, 501, "an unknown method");
+		return set_error(error, ST_MALFORMED, 501, "an unknown method");
 	case HPE_INVALID_VERSION:
-		return refuse(refusal, ST_MALFORMED, 505, "only HTTP/1.1 and HTTP/1.0 are spoken");
+		return set_error(error, ST_MALFORMED, 505, "only HTTP/1.1 and HTTP/1.0 are spoken");
 	case HPE_INVALID_URL:
-		return refuse(refusal, ST_MALFORMED, 400, "the request target is malformed");
+		return set_error(error, ST_MALFORMED, 400, "the request target is malformed");
 	default:
-		if (r->too_many)
-			return refuse(refusal, ST_LIMIT, 431, "too many headers");
-		return refuse(refusal, ST_MALFORMED, 400, "the head is malformed");
+		if (r->too_many_headers)
+			return set_error(error, ST_LIMIT, 431, "too many headers");
+		return set_error(error, ST_MALFORMED, 400, "the head is malformed");
 	}
 }
 
@@ -161,45 +163,45 @@ static bool split_target(const struct http_text *target, struct http_head *h)
 }
 
 /* Parse the method, target and headers into h, and store the HTTP minor version in *minor. */
-static enum status library_parse(const uint8_t *bytes, size_t len, struct http_head *h,
-                                 unsigned *minor, struct http_refusal *refusal)
+static enum status run_parser(const uint8_t *bytes, size_t len, struct http_head *h,
+                              unsigned *minor, struct http_error *error)
 {
 	static const http_parser_settings settings = {
 	    .on_url = on_url,
-	    .on_header_field = on_name,
-	    .on_header_value = on_value,
-	    .on_headers_complete = on_end,
+	    .on_header_field = on_header_name,
+	    .on_header_value = on_header_value,
+	    .on_headers_complete = on_headers_complete,
 	};
-	struct reading r = {.head = h};
+	struct parse_context r = {.head = h};
 	http_parser p;
 
 	http_parser_init(&p, HTTP_REQUEST);
 	p.data = &r;
 	(void)http_parser_execute(&p, &settings, (const char *)bytes, len);
 	if (HTTP_PARSER_ERRNO(&p) != HPE_PAUSED)
-		return library_refusal(HTTP_PARSER_ERRNO(&p), &r, refusal);
+		return map_parser_error(HTTP_PARSER_ERRNO(&p), &r, error);
 	if (p.http_major != 1 || p.http_minor > 1)
-		return refuse(refusal, ST_MALFORMED, 505, "only HTTP/1.1 and HTTP/1.0 are spoken");
-	h->method = http_method_str((enum http_method)p.method);
-	h->verb = verb_of(h->method);
+		return set_error(error, ST_MALFORMED, 505, "only HTTP/1.1 and HTTP/1.0 are spoken");
+	h->method_name = http_method_str((enum http_method)p.method);
+	h->method = method_from_name(h->method_name);
 	*minor = p.http_minor;
 	if (r.target.len > HTTP_TARGET_MAX)
-		return refuse(refusal, ST_LIMIT, 414, "the request target is too long");
+		return set_error(error, ST_LIMIT, 414, "the request target is too long");
 	if (!split_target(&r.target, h))
-		return refuse(refusal, ST_MALFORMED, 400, "the request target is malformed");
+		return set_error(error, ST_MALFORMED, 400, "the request target is malformed");
 	return ST_OK;
 }
 
 /* --- Header lookup and validation ------------------------------------------------------------ */
 
-bool http_text_is(const struct http_text *t, const char *word)
+bool http_text_equals(const struct http_text *t, const char *str)
 {
-	return t->len == strlen(word) && memcmp(t->at, word, t->len) == 0;
+	return t->len == strlen(str) && memcmp(t->at, str, t->len) == 0;
 }
 
-bool http_text_like(const struct http_text *t, const char *word)
+bool http_text_iequals(const struct http_text *t, const char *str)
 {
-	return t->len == strlen(word) && strncasecmp(t->at, word, t->len) == 0;
+	return t->len == strlen(str) && strncasecmp(t->at, str, t->len) == 0;
 }
 
 static size_t count_headers(const struct http_head *h, const char *name)
@@ -207,14 +209,14 @@ static size_t count_headers(const struct http_head *h, const char *name)
 	size_t n = 0;
 
 	for (size_t i = 0; i < h->n_headers; i++)
-		n += http_text_like(&h->headers[i].name, name);
+		n += http_text_iequals(&h->headers[i].name, name);
 	return n;
 }
 
 const struct http_text *http_header(const struct http_head *h, const char *name)
 {
 	for (size_t i = 0; i < h->n_headers; i++) {
-		if (http_text_like(&h->headers[i].name, name))
+		if (http_text_iequals(&h->headers[i].name, name))
 			return &h->headers[i].value;
 	}
 	return NULL;
@@ -235,7 +237,7 @@ static void trim(struct http_text *t)
 		t->len--;
 }
 
-bool http_list_holds(const struct http_text *list, const char *word)
+bool http_list_contains(const struct http_text *list, const char *str)
 {
 	const char *end = list->at + list->len;
 	const char *at = list->at;
@@ -245,7 +247,7 @@ bool http_list_holds(const struct http_text *list, const char *word)
 		struct http_text item = {at, (size_t)((comma == NULL ? end : comma) - at)};
 
 		trim(&item);
-		if (http_text_like(&item, word))
+		if (http_text_iequals(&item, str))
 			return true;
 		at = comma == NULL ? end : comma + 1;
 	}
@@ -268,7 +270,7 @@ bool http_text_is_token(const struct http_text *t)
 }
 
 /* Parse a Content-Length value. Returns false unless it consists of 1 to 18 digits. */
-static bool read_length(const struct http_text *t, uint64_t *ret)
+static bool parse_content_length(const struct http_text *t, uint64_t *ret)
 {
 	uint64_t n = 0;
 
@@ -283,51 +285,53 @@ static bool read_length(const struct http_text *t, uint64_t *ret)
 
 /* Determine how the body is framed. Ambiguous framing is rejected because it enables request
  * smuggling (RFC 9112, section 6). */
-static enum status frame_body(struct http_head *h, unsigned minor, struct http_refusal *refusal)
+static enum status determine_body_framing(struct http_head *h, unsigned minor,
+                                          struct http_error *error)
 {
 	const struct http_text *coding = http_header(h, "transfer-encoding");
 	const struct http_text *length = http_header(h, "content-length");
 
 	if (count_headers(h, "transfer-encoding") > 1 || count_headers(h, "content-length") > 1 ||
 	    (coding != NULL && (length != NULL || minor == 0)))
-		return refuse(refusal, ST_MALFORMED, 400, "the body's length is told in two ways");
-	if (coding != NULL && !http_text_like(coding, "chunked"))
-		return refuse(refusal, ST_MALFORMED, 501, "the only transfer coding is chunked");
-	if (length != NULL && !read_length(length, &h->length))
-		return refuse(refusal, ST_MALFORMED, 400, "Content-Length is no number");
+		return set_error(error, ST_MALFORMED, 400, "the body's length is told in two ways");
+	if (coding != NULL && !http_text_iequals(coding, "chunked"))
+		return set_error(error, ST_MALFORMED, 501, "the only transfer coding is chunked");
+	if (length != NULL && !parse_content_length(length, &h->content_length))
+		return set_error(error, ST_MALFORMED, 400, "Content-Length is no number");
 	h->chunked = coding != NULL;
 	return ST_OK;
 }
 
-static enum status check_headers(struct http_head *h, unsigned minor, struct http_refusal *refusal)
+static enum status check_headers(struct http_head *h, unsigned minor, struct http_error *error)
 {
-	const struct http_text *expects = http_header(h, "expect");
+	const struct http_text *expect = http_header(h, "expect");
 	const struct http_text *connection = http_header(h, "connection");
 	const size_t hosts = count_headers(h, "host");
 
 	for (size_t i = 0; i < h->n_headers; i++) {
 		if (!http_text_is_token(&h->headers[i].name))
-			return refuse(refusal, ST_MALFORMED, 400, "a header's name is malformed");
+			return set_error(error, ST_MALFORMED, 400, "a header's name is malformed");
 	}
 	if (hosts > 1 || (hosts == 0 && minor > 0))
-		return refuse(refusal, ST_MALFORMED, 400, "there must be one Host header");
-	if (expects != NULL && !http_text_like(expects, "100-continue"))
-		return refuse(refusal, ST_MALFORMED, 417, "the only expectation is 100-continue");
-	h->old = minor == 0;
-	h->expects = expects != NULL && minor > 0;
-	h->keep_alive = minor > 0 && (connection == NULL || !http_list_holds(connection, "close"));
+		return set_error(error, ST_MALFORMED, 400, "there must be one Host header");
+	if (expect != NULL && !http_text_iequals(expect, "100-continue"))
+		return set_error(error, ST_MALFORMED, 417, "the only expectation is 100-continue");
+	h->is_http10 = minor == 0;
+	h->expect_continue = expect != NULL && minor > 0;
+	h->keep_alive =
+	    minor > 0 && (connection == NULL || !http_list_contains(connection, "close"));
 	return ST_OK;
 }
 
 enum status http_head_parse(const uint8_t *bytes, size_t len, struct http_head *ret,
-                            struct http_refusal *refusal)
+                            struct http_error *error)
 {
 	struct http_head h = {.n_headers = 0};
 	unsigned minor = 0;
 	enum status st;
 
 	assert(len > 0 && len <= HTTP_HEAD_MAX);
-	st = library_parse(bytes, len, &h, &minor, refusal);
+	st = run_parser(bytes, len, &h, &minor, error);
 	if (st != ST_OK)
 		return st;
 	for (size_t i = 0; i < h.n_headers; i++) {
@@ -335,9 +339,9 @@ enum status http_head_parse(const uint8_t *bytes, size_t len, struct http_head *
 			h.headers[i].value.at = "";
 		trim(&h.headers[i].value);
 	}
-	st = check_headers(&h, minor, refusal);
+	st = check_headers(&h, minor, error);
 	if (st == ST_OK)
-		st = frame_body(&h, minor, refusal);
+		st = determine_body_framing(&h, minor, error);
 	if (st == ST_OK)
 		*ret = h;
 	return st;

@@ -29,28 +29,35 @@ struct http_header {
 	struct http_text value; /* with surrounding whitespace trimmed */
 };
 
-enum http_verb { VERB_GET, VERB_HEAD, VERB_POST, VERB_DELETE, VERB_OPTIONS, VERB_OTHER };
+enum http_request_method {
+	HTTP_METHOD_GET,
+	HTTP_METHOD_HEAD,
+	HTTP_METHOD_POST,
+	HTTP_METHOD_DELETE,
+	HTTP_METHOD_OPTIONS,
+	HTTP_METHOD_OTHER
+};
 
 /* The parsed request line and headers of an HTTP request. Its text fields point into the parsed
  * buffer. */
 struct http_head {
-	enum http_verb verb;
-	const char *method;     /* static string */
-	struct http_text path;  /* not percent-decoded; starts with a slash */
-	struct http_text query; /* the text after "?"; empty if absent */
-	bool old;               /* HTTP/1.0, which does not support chunked responses */
-	bool keep_alive;        /* the connection may serve another request */
-	bool chunked;           /* the body uses chunked encoding */
-	bool expects;           /* the client waits for "100 Continue" before sending the body */
-	uint64_t length;        /* body size in bytes, unless chunked */
+	enum http_request_method method;
+	const char *method_name; /* static string */
+	struct http_text path;   /* not percent-decoded; starts with a slash */
+	struct http_text query;  /* the text after "?"; empty if absent */
+	bool is_http10;          /* HTTP/1.0, which does not support chunked responses */
+	bool keep_alive;         /* the connection may serve another request */
+	bool chunked;            /* the body uses chunked encoding */
+	bool expect_continue;    /* the client waits for "100 Continue" before sending the body */
+	uint64_t content_length; /* body size in bytes, unless chunked */
 	size_t n_headers;
 	struct http_header headers[HTTP_HEADERS_MAX];
 };
 
 /* The reason an HTTP request was rejected: the status code to respond with and a static message. */
-struct http_refusal {
+struct http_error {
 	unsigned code; /* HTTP status, such as 400 or 431 */
-	const char *what;
+	const char *message;
 };
 
 /* Find the end of the request head in bytes and store its length, including the final empty line,
@@ -58,21 +65,21 @@ struct http_refusal {
  *
  * Returns ST_AGAIN if the head is incomplete. Fills *error and returns ST_MALFORMED for invalid
  * line syntax, or ST_LIMIT if the head is too long. */
-CHECKED enum status http_head_length(const uint8_t *bytes, size_t len, size_t known, size_t *ret,
-                                     struct http_refusal *refusal);
+CHECKED enum status http_head_length(const uint8_t *bytes, size_t len, size_t scanned, size_t *ret,
+                                     struct http_error *error);
 
 /* Parse a complete request head, as delimited by http_head_length(). *ret points into bytes, which
  * must outlive it. On failure, fills *error and returns ST_MALFORMED or ST_LIMIT. */
 CHECKED enum status http_head_parse(const uint8_t *bytes, size_t len, struct http_head *ret,
-                                    struct http_refusal *refusal);
+                                    struct http_error *error);
 
 /* Return the value of the first header with this case-insensitive name, or NULL if there is
  * none. */
 const struct http_text *http_header(const struct http_head *h, const char *name);
-bool http_text_is(const struct http_text *t, const char *word);   /* case-sensitive */
-bool http_text_like(const struct http_text *t, const char *word); /* ignores case */
-bool http_text_is_token(const struct http_text *t);               /* true if t is a valid header name */
+bool http_text_equals(const struct http_text *t, const char *str);  /* case-sensitive */
+bool http_text_iequals(const struct http_text *t, const char *str); /* ignores case */
+bool http_text_is_token(const struct http_text *t); /* true if t is a valid header name */
 /* Return true if a comma-separated header value contains str as an element, ignoring case. */
-bool http_list_holds(const struct http_text *list, const char *word);
+bool http_list_contains(const struct http_text *list, const char *str);
 
 #endif

@@ -5,7 +5,7 @@
 
 #include "http/head.h"
 
-const char *http_reason(unsigned code)
+const char *http_reason_phrase(unsigned code)
 {
 	static const struct {
 		unsigned code;
@@ -50,22 +50,23 @@ const char *http_reason(unsigned code)
 
 /* Convert days since 1970-01-01 to a Gregorian date. The calculation uses 400-year eras and starts
  * years in March, so that the leap day comes last. */
-static void date_of(int64_t days, int64_t *year, unsigned *month, unsigned *day)
+static void date_from_days(int64_t days, int64_t *year, unsigned *month, unsigned *day)
 {
 	const int64_t shifted = days + 719468; /* days since 0000-03-01 */
-	const unsigned of_era = (unsigned)(shifted % 146097);
+	const unsigned day_of_era = (unsigned)(shifted % 146097);
 	const unsigned year_of_era =
-	    (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
-	const unsigned of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-	const unsigned from_march = (5 * of_year + 2) / 153;
+	    (day_of_era - day_of_era / 1460 + day_of_era / 36524 - day_of_era / 146096) / 365;
+	const unsigned day_of_year =
+	    day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+	const unsigned from_march = (5 * day_of_year + 2) / 153;
 
-	*day = of_year - (153 * from_march + 2) / 5 + 1;
+	*day = day_of_year - (153 * from_march + 2) / 5 + 1;
 	*month = from_march < 10 ? from_march + 3 : from_march - 9;
 	*year = year_of_era + shifted / 146097 * 400 + (*month <= 2);
 }
 
 /* Append the Date header (RFC 9110, section 5.6.7) if wall_s is set. */
-static void put_date(struct buf *b, int64_t wall_s)
+static void append_date(struct buf *b, int64_t wall_s)
 {
 	static const char *const weekdays[] = {"Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"};
 	static const char *const months[] = {"Jan", "Feb", "Mar", "Apr", "May", "Jun",
@@ -78,20 +79,20 @@ static void put_date(struct buf *b, int64_t wall_s)
 
 	if (wall_s <= 0)
 		return;
-	date_of(days, &year, &month, &day);
+	date_from_days(days, &year, &month, &day);
 	buf_printf(b, "Date: %s, %02u %s %lld %02u:%02u:%02u GMT\r\n", weekdays[days % 7], day,
 	           months[month - 1], (long long)year, second / 3600, second / 60 % 60,
 	           second % 60);
 }
 
-bool http_is_bodiless(unsigned code)
+bool http_status_forbids_body(unsigned code)
 {
 	return code == 204 || code == 304;
 }
 
 /* Return true if text is a valid header value (RFC 9110, section 5.5). A CR or LF would allow
  * response splitting. */
-static bool is_value(const char *text)
+static bool is_valid_header_value(const char *text)
 {
 	for (; *text != '\0'; text++) {
 		const unsigned char c = (unsigned char)*text;
@@ -102,58 +103,62 @@ static bool is_value(const char *text)
 	return true;
 }
 
-bool http_answer_is_sound(const struct http_answer *a)
+bool http_response_is_valid(const struct http_response *response)
 {
-	for (const struct http_field *f = a->fields; f != NULL && f->name != NULL; f++) {
+	for (const struct http_field *f = response->headers; f != NULL && f->name != NULL; f++) {
 		const struct http_text name = {f->name, strlen(f->name)};
 
-		if (!http_text_is_token(&name) || !is_value(f->value))
+		if (!http_text_is_token(&name) || !is_valid_header_value(f->value))
 			return false;
 	}
-	return a->type == NULL || is_value(a->type);
+	return response->content_type == NULL || is_valid_header_value(response->content_type);
 }
 
 /* Append the headers that follow the framing header, and the empty line that ends them. */
-static void put_fields(struct buf *b, const struct http_answer *a, bool keep_alive)
+static void append_headers(struct buf *b, const struct http_response *response, bool keep_alive)
 {
 	/* Health results and statistics are only valid momentarily, so proxies must not cache
 	 * them. */
 	buf_printf(b, "Cache-Control: no-store\r\n");
-	for (const struct http_field *f = a->fields; f != NULL && f->name != NULL; f++)
+	for (const struct http_field *f = response->headers; f != NULL && f->name != NULL; f++)
 		buf_printf(b, "%s: %s\r\n", f->name, f->value);
 	buf_printf(b, "%s\r\n", keep_alive ? "" : "Connection: close\r\n");
 }
 
-static void put_status(struct buf *b, const struct http_answer *a, const char *type)
+static void append_status(struct buf *b, const struct http_response *response, const char *type)
 {
-	assert(a->code >= 200 && a->code <= 599);
-	buf_printf(b, "HTTP/1.1 %u %s\r\n", a->code, http_reason(a->code));
-	put_date(b, a->wall_s);
+	assert(response->code >= 200 && response->code <= 599);
+	buf_printf(b, "HTTP/1.1 %u %s\r\n", response->code, http_reason_phrase(response->code));
+	append_date(b, response->wall_s);
 	if (type != NULL)
 		buf_printf(b, "Content-Type: %s\r\n", type);
 }
 
-void http_answer_put(struct buf *b, const struct http_answer *a, bool bare, bool keep_alive)
+void http_encode_response(struct buf *b, const struct http_response *response, bool omit_body,
+                          bool keep_alive)
 {
-	const bool bodiless = http_is_bodiless(a->code);
+	const bool bodiless = http_status_forbids_body(response->code);
 
-	put_status(b, a, a->type);
+	append_status(b, response, response->content_type);
 	if (!bodiless)
-		buf_printf(b, "Content-Length: %zu\r\n", a->len);
-	put_fields(b, a, keep_alive);
-	if (!bare && !bodiless)
-		buf_bytes(b, a->body, a->len);
+		buf_printf(b, "Content-Length: %zu\r\n", response->len);
+	append_headers(b, response, keep_alive);
+	if (!omit_body && !bodiless)
+		buf_bytes(b, response->body, response->len);
 }
 
-void http_stream_put(struct buf *b, const struct http_answer *a, bool chunked, bool keep_alive)
+void http_encode_stream_head(struct buf *b, const struct http_response *response, bool chunked,
+                             bool keep_alive)
 {
-	put_status(b, a, a->type != NULL ? a->type : "text/event-stream");
+	append_status(b, response,
+	              response->content_type != NULL ? response->content_type
+	                                             : "text/event-stream");
 	if (chunked)
 		buf_printf(b, "Transfer-Encoding: chunked\r\n");
-	put_fields(b, a, keep_alive);
+	append_headers(b, response, keep_alive);
 }
 
-void http_chunk_put(struct buf *b, const void *bytes, size_t len)
+void http_encode_chunk(struct buf *b, const void *bytes, size_t len)
 {
 	buf_printf(b, "%zx\r\n", len);
 	buf_bytes(b, bytes, len);

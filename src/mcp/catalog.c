@@ -6,26 +6,26 @@
 
 #include "mcp/jsonrpc.h"
 
-struct offers {
-	struct offer **items; /* sorted by name; each holds a reference */
+struct entry_list {
+	struct catalog_entry **items; /* sorted by name; each holds a reference */
 	size_t n;
 	size_t cap;
 };
 
 struct catalog {
-	struct offers offers[OFFER_KINDS];
+	struct entry_list entries[CATALOG_KINDS];
 };
 
 /* JSON keys for each kind: the array in a list result, and the identifier of an entry. */
 static const struct {
 	const char *list;
 	const char *name;
-} kinds[OFFER_KINDS] = {
-    [OFFER_TOOL] = {"tools", "name"},
-    [OFFER_RESOURCE] = {"resources", "uri"},
-    [OFFER_TEMPLATE] = {"resourceTemplates", "uriTemplate"},
-    [OFFER_PROMPT] = {"prompts", "name"},
-    [OFFER_SKILL] = {"skills", "uri"},
+} kinds[CATALOG_KINDS] = {
+    [CATALOG_TOOL] = {"tools", "name"},
+    [CATALOG_RESOURCE] = {"resources", "uri"},
+    [CATALOG_TEMPLATE] = {"resourceTemplates", "uriTemplate"},
+    [CATALOG_PROMPT] = {"prompts", "name"},
+    [CATALOG_SKILL] = {"skills", "uri"},
 };
 
 enum status catalog_new(struct catalog **ret)
@@ -38,61 +38,61 @@ enum status catalog_new(struct catalog **ret)
 	return ST_OK;
 }
 
-const struct offer *offer_hold(const struct offer *o)
+const struct catalog_entry *catalog_entry_ref(const struct catalog_entry *entry)
 {
-	o->self->uses++;
-	return o;
+	entry->self->refcount++;
+	return entry;
 }
 
-void offer_release(const struct offer *o)
+void catalog_entry_unref(const struct catalog_entry *entry)
 {
-	if (o == NULL || --o->self->uses > 0)
+	if (entry == NULL || --entry->self->refcount > 0)
 		return;
-	schema_free(o->input);
-	buf_close(&o->self->listed);
-	json_decref(o->text);
-	json_decref(o->completes);
-	json_decref(o->needs);
-	json_decref(o->target);
-	free(o->self);
+	schema_free(entry->input_schema);
+	buf_close(&entry->self->serialized);
+	json_decref(entry->definition);
+	json_decref(entry->completions);
+	json_decref(entry->required_capabilities);
+	json_decref(entry->target);
+	free(entry->self);
 }
 
 void catalog_free(struct catalog *c)
 {
 	if (c == NULL)
 		return;
-	for (size_t kind = 0; kind < OFFER_KINDS; kind++) {
-		for (size_t i = 0; i < c->offers[kind].n; i++)
-			offer_release(c->offers[kind].items[i]);
-		free(c->offers[kind].items);
+	for (size_t kind = 0; kind < CATALOG_KINDS; kind++) {
+		for (size_t i = 0; i < c->entries[kind].n; i++)
+			catalog_entry_unref(c->entries[kind].items[i]);
+		free(c->entries[kind].items);
 	}
 	free(c);
 }
 
-void catalog_remove(struct catalog *c, enum offer_kind kind, const struct provider *provider)
+void catalog_remove(struct catalog *c, enum catalog_kind kind, const struct provider *provider)
 {
-	struct offers *s = &c->offers[kind];
-	size_t left = 0;
+	struct entry_list *list = &c->entries[kind];
+	size_t kept = 0;
 
-	for (size_t i = 0; i < s->n; i++) {
-		if (s->items[i]->provider == provider)
-			offer_release(s->items[i]);
+	for (size_t i = 0; i < list->n; i++) {
+		if (list->items[i]->provider == provider)
+			catalog_entry_unref(list->items[i]);
 		else
-			s->items[left++] = s->items[i];
+			list->items[kept++] = list->items[i];
 	}
-	s->n = left;
+	list->n = kept;
 }
 
 /* Return the index of name, or the index at which to insert it. */
-static size_t place_of(const struct offers *s, const char *name, bool *ret_found)
+static size_t find_index(const struct entry_list *list, const char *name, bool *ret_found)
 {
 	size_t low = 0;
-	size_t high = s->n;
+	size_t high = list->n;
 
 	*ret_found = false;
 	while (low < high) {
 		const size_t mid = low + (high - low) / 2;
-		const int order = strcmp(name, s->items[mid]->name);
+		const int order = strcmp(name, list->items[mid]->name);
 
 		if (order == 0) {
 			*ret_found = true;
@@ -106,68 +106,69 @@ static size_t place_of(const struct offers *s, const char *name, bool *ret_found
 	return low;
 }
 
-static enum status make_room(struct offers *s)
+static enum status ensure_capacity(struct entry_list *list)
 {
-	const size_t cap = s->cap == 0 ? 16 : 2 * s->cap;
-	struct offer **items;
+	const size_t cap = list->cap == 0 ? 16 : 2 * list->cap;
+	struct catalog_entry **items;
 
-	if (s->n < s->cap)
+	if (list->n < list->cap)
 		return ST_OK;
-	if (s->n == OFFERS_MAX)
+	if (list->n == CATALOG_ENTRIES_MAX)
 		return ST_LIMIT;
-	items = realloc(s->items, cap * sizeof(struct offer *));
+	items = realloc(list->items, cap * sizeof(struct catalog_entry *));
 	if (items == NULL)
 		return ST_NOMEM;
-	s->items = items;
-	s->cap = cap;
+	list->items = items;
+	list->cap = cap;
 	return ST_OK;
 }
 
-static enum status complain(char *why, const char *what, const char *name)
+static enum status report_invalid(char *reason, const char *message, const char *name)
 {
-	(void)snprintf(why, SCHEMA_WHY_MAX, "%s%.200s", what, name);
+	(void)snprintf(reason, SCHEMA_REASON_MAX, "%s%.200s", message, name);
 	return ST_INVALID;
 }
 
-static bool are_named(const json_t *arguments)
+static bool arguments_have_names(const json_t *arguments)
 {
-	const json_t *one;
+	const json_t *item;
 	size_t i;
 
-	json_array_foreach (arguments, i, one) {
-		if (!json_is_string(json_object_get(one, "name")))
+	json_array_foreach (arguments, i, item) {
+		if (!json_is_string(json_object_get(item, "name")))
 			return false;
 	}
 	return true;
 }
 
-struct member {
+struct member_rule {
 	const char *name;
 	json_type type;
-	const char *must;
+	const char *error;
 };
 
-static enum status check_all(const json_t *text, const struct member *members, char *why)
+static enum status check_member_types(const json_t *definition, const struct member_rule *members,
+                                      char *reason)
 {
 	for (; members->name != NULL; members++) {
-		const json_t *member = json_object_get(text, members->name);
-		const bool fits = member == NULL || json_typeof(member) == members->type ||
-		                  (members->type == JSON_TRUE && json_is_false(member)) ||
-		                  (members->type == JSON_REAL && json_is_number(member));
+		const json_t *member = json_object_get(definition, members->name);
+		const bool valid = member == NULL || json_typeof(member) == members->type ||
+		                   (members->type == JSON_TRUE && json_is_false(member)) ||
+		                   (members->type == JSON_REAL && json_is_number(member));
 
-		if (!fits)
-			return complain(why, members->must, "");
+		if (!valid)
+			return report_invalid(reason, members->error, "");
 	}
 	return ST_OK;
 }
 
-static bool are_roles(const json_t *audience)
+static bool is_valid_audience(const json_t *audience)
 {
-	const json_t *one;
+	const json_t *item;
 	size_t i;
 
-	json_array_foreach (audience, i, one) {
-		const char *role = json_string_value(one);
+	json_array_foreach (audience, i, item) {
+		const char *role = json_string_value(item);
 
 		if (role == NULL || (strcmp(role, "user") != 0 && strcmp(role, "assistant") != 0))
 			return false;
@@ -175,9 +176,9 @@ static bool are_roles(const json_t *audience)
 	return true;
 }
 
-static enum status check_annotations(const json_t *annotations, char *why)
+static enum status check_annotations(const json_t *annotations, char *reason)
 {
-	static const struct member members[] = {
+	static const struct member_rule members[] = {
 	    {"title", JSON_STRING, "annotations.title must be a text"},
 	    {"readOnlyHint", JSON_TRUE, "annotations.readOnlyHint must be true or false"},
 	    {"destructiveHint", JSON_TRUE, "annotations.destructiveHint must be true or false"},
@@ -189,16 +190,17 @@ static enum status check_annotations(const json_t *annotations, char *why)
 	    {NULL, JSON_NULL, NULL},
 	};
 
-	if (!are_roles(json_object_get(annotations, "audience")))
-		return complain(why, "annotations.audience must list user, assistant or both", "");
-	return check_all(annotations, members, why);
+	if (!is_valid_audience(json_object_get(annotations, "audience")))
+		return report_invalid(reason,
+		                      "annotations.audience must list user, assistant or both", "");
+	return check_member_types(annotations, members, reason);
 }
 
 /* Validate the member types of a definition. The official MCP clients reject a whole list if one
  * entry is malformed. */
-static enum status check_members(const json_t *text, char *why)
+static enum status check_definition(const json_t *definition, char *reason)
 {
-	static const struct member members[] = {
+	static const struct member_rule members[] = {
 	    {"name", JSON_STRING, "name must be a text"},
 	    {"title", JSON_STRING, "title must be a text"},
 	    {"description", JSON_STRING, "description must be a text"},
@@ -211,119 +213,124 @@ static enum status check_members(const json_t *text, char *why)
 	    {"arguments", JSON_ARRAY, "arguments must be a list"},
 	    {NULL, JSON_NULL, NULL},
 	};
-	const enum status st = check_all(text, members, why);
+	const enum status st = check_member_types(definition, members, reason);
 
 	if (st != ST_OK)
 		return st;
-	if (!are_named(json_object_get(text, "arguments")))
-		return complain(why, "each of the arguments needs a text as name", "");
-	return check_annotations(json_object_get(text, "annotations"), why);
+	if (!arguments_have_names(json_object_get(definition, "arguments")))
+		return report_invalid(reason, "each of the arguments needs a text as name", "");
+	return check_annotations(json_object_get(definition, "annotations"), reason);
 }
 
 /* Read a tool's task support and read-only hint, and compile its input schema. */
-static enum status read_tool(struct offer *o, char *why)
+static enum status parse_tool(struct catalog_entry *entry, char *reason)
 {
-	json_t *input = json_object_get(o->text, "inputSchema");
+	json_t *input = json_object_get(entry->definition, "inputSchema");
 	const char *type = json_string_value(json_object_get(input, "type"));
 	const char *support = json_string_value(
-	    json_object_get(json_object_get(o->text, "execution"), "taskSupport"));
-	char reason[SCHEMA_WHY_MAX];
+	    json_object_get(json_object_get(entry->definition, "execution"), "taskSupport"));
+	char schema_error[SCHEMA_REASON_MAX];
 	enum status st;
 
-	if (json_object_get(json_object_get(o->text, "execution"), "taskSupport") != NULL &&
+	if (json_object_get(json_object_get(entry->definition, "execution"), "taskSupport") !=
+	        NULL &&
 	    (support == NULL ||
 	     (strcmp(support, "forbidden") != 0 && strcmp(support, "optional") != 0 &&
 	      strcmp(support, "required") != 0)))
-		return complain(
-		    why, "execution.taskSupport must be forbidden, optional or required", "");
-	o->read_only =
-	    json_is_true(json_object_get(json_object_get(o->text, "annotations"), "readOnlyHint"));
-	o->must_be_task = support != NULL && strcmp(support, "required") == 0;
-	o->may_be_task = o->must_be_task || (support != NULL && strcmp(support, "optional") == 0);
+		return report_invalid(
+		    reason, "execution.taskSupport must be forbidden, optional or required", "");
+	entry->read_only = json_is_true(
+	    json_object_get(json_object_get(entry->definition, "annotations"), "readOnlyHint"));
+	entry->task_required = support != NULL && strcmp(support, "required") == 0;
+	entry->task_supported =
+	    entry->task_required || (support != NULL && strcmp(support, "optional") == 0);
 	if (type == NULL || strcmp(type, "object") != 0)
-		return complain(why, "inputSchema must have the type object", "");
-	if (o->minds_arguments)
+		return report_invalid(reason, "inputSchema must have the type object", "");
+	if (entry->provider_validates)
 		return ST_OK;
-	st = schema_new(input, &o->input, reason);
-	return st == ST_INVALID ? complain(why, "inputSchema: ", reason) : st;
+	st = schema_new(input, &entry->input_schema, schema_error);
+	return st == ST_INVALID ? report_invalid(reason, "inputSchema: ", schema_error) : st;
 }
 
-static struct offer *offer_new(const struct offer_of *of)
+static struct catalog_entry *entry_new(const struct catalog_entry_spec *spec)
 {
-	struct offer *o = malloc(sizeof *o);
+	struct catalog_entry *entry = malloc(sizeof *entry);
 
-	if (o == NULL)
+	if (entry == NULL)
 		return NULL;
-	*o = (struct offer){.kind = of->kind,
-	                    .name =
-	                        json_string_value(json_object_get(of->text, kinds[of->kind].name)),
-	                    .text = json_incref(of->text),
-	                    .completes = json_incref(of->completes),
-	                    .needs = json_incref(of->needs),
-	                    .later = of->later,
-	                    .minds_arguments = of->minds_arguments,
-	                    .hidden = of->hidden,
-	                    .read_only = true,
-	                    .provider = of->provider,
-	                    .work = of->work,
-	                    .target = json_incref(of->target),
-	                    .self = o,
-	                    .uses = 1};
-	buf_init(&o->listed, SIZE_MAX);
-	rpc_put_value(&o->listed, o->text);
-	return o;
+	*entry = (struct catalog_entry){
+	    .kind = spec->kind,
+	    .name = json_string_value(json_object_get(spec->definition, kinds[spec->kind].name)),
+	    .definition = json_incref(spec->definition),
+	    .completions = json_incref(spec->completions),
+	    .required_capabilities = json_incref(spec->required_capabilities),
+	    .task_deferred = spec->task_deferred,
+	    .provider_validates = spec->provider_validates,
+	    .hidden = spec->hidden,
+	    .read_only = true,
+	    .provider = spec->provider,
+	    .provider_data = spec->provider_data,
+	    .target = json_incref(spec->target),
+	    .self = entry,
+	    .refcount = 1};
+	buf_init(&entry->serialized, SIZE_MAX);
+	rpc_put_value(&entry->serialized, entry->definition);
+	return entry;
 }
 
 /* Validate the entry and insert it in name order. Takes ownership of it on success. */
-static enum status put(struct offers *s, struct offer *o, char *why)
+static enum status insert_entry(struct entry_list *list, struct catalog_entry *entry, char *reason)
 {
 	bool found;
-	const size_t at = place_of(s, o->name, &found);
+	const size_t at = find_index(list, entry->name, &found);
 	enum status st;
 
 	if (found) {
-		(void)complain(why, "there is another one with the name ", o->name);
+		(void)report_invalid(reason, "there is another one with the name ", entry->name);
 		return ST_EXISTS;
 	}
-	st = check_members(o->text, why);
+	st = check_definition(entry->definition, reason);
 	if (st == ST_OK)
-		st = make_room(s);
-	if (st == ST_OK && o->kind == OFFER_TOOL)
-		st = read_tool(o, why);
+		st = ensure_capacity(list);
+	if (st == ST_OK && entry->kind == CATALOG_TOOL)
+		st = parse_tool(entry, reason);
 	if (st != ST_OK)
 		return st;
-	memmove(s->items + at + 1, s->items + at, (s->n - at) * sizeof(struct offer *));
-	s->items[at] = o;
-	s->n++;
+	memmove(list->items + at + 1, list->items + at,
+	        (list->n - at) * sizeof(struct catalog_entry *));
+	list->items[at] = entry;
+	list->n++;
 	return ST_OK;
 }
 
-enum status catalog_add(struct catalog *c, const struct offer_of *of, char why[SCHEMA_WHY_MAX])
+enum status catalog_add(struct catalog *c, const struct catalog_entry_spec *spec,
+                        char reason[SCHEMA_REASON_MAX])
 {
-	const json_t *name = json_object_get(of->text, kinds[of->kind].name);
-	struct offer *o;
+	const json_t *name = json_object_get(spec->definition, kinds[spec->kind].name);
+	struct catalog_entry *entry;
 	enum status st;
 
-	if (json_string_length(name) == 0 || json_string_length(name) > OFFER_NAME_MAX)
-		return complain(why, "it needs a text as ", kinds[of->kind].name);
-	o = offer_new(of);
-	if (o == NULL)
+	if (json_string_length(name) == 0 || json_string_length(name) > CATALOG_NAME_MAX)
+		return report_invalid(reason, "it needs a text as ", kinds[spec->kind].name);
+	entry = entry_new(spec);
+	if (entry == NULL)
 		return ST_NOMEM;
-	st = buf_status(&o->listed);
+	st = buf_status(&entry->serialized);
 	if (st == ST_OK)
-		st = put(&c->offers[of->kind], o, why);
+		st = insert_entry(&c->entries[spec->kind], entry, reason);
 	if (st != ST_OK)
-		offer_release(o);
+		catalog_entry_unref(entry);
 	return st;
 }
 
-const struct offer *catalog_find(const struct catalog *c, enum offer_kind kind, const char *name)
+const struct catalog_entry *catalog_find(const struct catalog *c, enum catalog_kind kind,
+                                         const char *name)
 {
-	const struct offers *s = &c->offers[kind];
+	const struct entry_list *list = &c->entries[kind];
 	bool found;
-	const size_t at = place_of(s, name, &found);
+	const size_t at = find_index(list, name, &found);
 
-	return found ? s->items[at] : NULL;
+	return found ? list->items[at] : NULL;
 }
 
 /* Length of the literal text before the next {variable}. An unclosed brace is literal text. */
@@ -359,84 +366,85 @@ static bool match_variables(const char *pattern, const char *uri, const char *en
 	return uri == end;
 }
 
-const struct offer *catalog_match_within(const struct catalog *c, const char *uri, size_t *budget)
+const struct catalog_entry *catalog_match_within(const struct catalog *c, const char *uri,
+                                                 size_t *budget)
 {
-	const struct offers *s = &c->offers[OFFER_TEMPLATE];
+	const struct entry_list *list = &c->entries[CATALOG_TEMPLATE];
 	const size_t len = strnlen(uri, CATALOG_URI_MAX + 1);
 
 	if (len > CATALOG_URI_MAX)
 		return NULL;
-	for (size_t i = 0; i < s->n && *budget != 0; i++) {
-		const char *pattern = s->items[i]->name;
+	for (size_t i = 0; i < list->n && *budget != 0; i++) {
+		const char *pattern = list->items[i]->name;
 		const size_t prefix = literal_length(pattern);
 		const bool candidate = strncmp(pattern, uri, prefix) == 0;
 		const size_t cost = candidate ? strlen(pattern) + len : prefix;
 
 		*budget -= cost < *budget ? cost : *budget;
 		if (candidate && match_variables(pattern + prefix, uri + prefix, uri + len))
-			return s->items[i];
+			return list->items[i];
 	}
 	return NULL;
 }
 
-const struct offer *catalog_match(const struct catalog *c, const char *uri)
+const struct catalog_entry *catalog_match(const struct catalog *c, const char *uri)
 {
 	size_t budget = CATALOG_MATCH_BUDGET;
 
 	return catalog_match_within(c, uri, &budget);
 }
 
-bool catalog_lists(const char *method, enum offer_kind *ret)
+bool catalog_kind_from_method(const char *method, enum catalog_kind *ret)
 {
-	static const char *const methods[OFFER_KINDS] = {
-	    [OFFER_TOOL] = "tools/list",
-	    [OFFER_RESOURCE] = "resources/list",
-	    [OFFER_TEMPLATE] = "resources/templates/list",
-	    [OFFER_PROMPT] = "prompts/list",
-	    [OFFER_SKILL] = "skills/list",
+	static const char *const methods[CATALOG_KINDS] = {
+	    [CATALOG_TOOL] = "tools/list",
+	    [CATALOG_RESOURCE] = "resources/list",
+	    [CATALOG_TEMPLATE] = "resources/templates/list",
+	    [CATALOG_PROMPT] = "prompts/list",
+	    [CATALOG_SKILL] = "skills/list",
 	};
 
-	for (unsigned i = 0; i < OFFER_KINDS; i++) {
+	for (unsigned i = 0; i < CATALOG_KINDS; i++) {
 		if (strcmp(methods[i], method) == 0) {
-			*ret = (enum offer_kind)i;
+			*ret = (enum catalog_kind)i;
 			return true;
 		}
 	}
 	return false;
 }
 
-size_t catalog_count(const struct catalog *c, enum offer_kind kind)
+size_t catalog_count(const struct catalog *c, enum catalog_kind kind)
 {
-	return c->offers[kind].n;
+	return c->entries[kind].n;
 }
 
-const char *catalog_kind_name(enum offer_kind kind)
+const char *catalog_kind_name(enum catalog_kind kind)
 {
 	return kinds[kind].list;
 }
 
-const char *catalog_name_key(enum offer_kind kind)
+const char *catalog_name_key(enum catalog_kind kind)
 {
 	return kinds[kind].name;
 }
 
-json_t *catalog_names(const struct catalog *c, bool hidden)
+json_t *catalog_names(const struct catalog *c, bool include_hidden)
 {
 	json_t *all = json_object();
 
-	for (size_t kind = 0; kind < OFFER_KINDS; kind++) {
+	for (size_t kind = 0; kind < CATALOG_KINDS; kind++) {
 		json_t *names = json_object();
-		size_t wanted = 0;
+		size_t expected = 0;
 
-		for (size_t i = 0; i < c->offers[kind].n; i++) {
-			const struct offer *o = c->offers[kind].items[i];
+		for (size_t i = 0; i < c->entries[kind].n; i++) {
+			const struct catalog_entry *entry = c->entries[kind].items[i];
 
-			if (o->hidden && !hidden)
+			if (entry->hidden && !include_hidden)
 				continue;
-			wanted++;
-			(void)json_object_set_new(names, o->name, json_true());
+			expected++;
+			(void)json_object_set_new(names, entry->name, json_true());
 		}
-		if (json_object_size(names) < wanted ||
+		if (json_object_size(names) < expected ||
 		    json_object_set_new(all, kinds[kind].list, names) != 0) {
 			json_decref(all);
 			return NULL;
@@ -447,35 +455,35 @@ json_t *catalog_names(const struct catalog *c, bool hidden)
 
 /* Cursors are opaque to clients. Each is this prefix plus the last name of the previous page, so it
  * stays valid when entries are added or removed. */
-static const char cursor_mark[] = "after:";
+static const char cursor_prefix[] = "after:";
 
-enum status catalog_list(const struct catalog *c, enum offer_kind kind, const char *cursor,
+enum status catalog_list(const struct catalog *c, enum catalog_kind kind, const char *cursor,
                          struct buf *ret)
 {
-	const struct offers *s = &c->offers[kind];
+	const struct entry_list *list = &c->entries[kind];
 	const char *comma = "";
 	size_t at = 0;
 	size_t end;
 	bool found;
 
 	if (cursor != NULL) {
-		if (strncmp(cursor, cursor_mark, sizeof cursor_mark - 1) != 0)
+		if (strncmp(cursor, cursor_prefix, sizeof cursor_prefix - 1) != 0)
 			return ST_INVALID;
-		at = place_of(s, cursor + sizeof cursor_mark - 1, &found);
+		at = find_index(list, cursor + sizeof cursor_prefix - 1, &found);
 		at += found;
 	}
-	end = s->n - at > OFFERS_PAGE ? at + OFFERS_PAGE : s->n;
+	end = list->n - at > CATALOG_PAGE_SIZE ? at + CATALOG_PAGE_SIZE : list->n;
 	buf_printf(ret, "{\"%s\":[", kinds[kind].list);
 	for (size_t i = at; i < end; i++) {
-		if (s->items[i]->hidden)
+		if (list->items[i]->hidden)
 			continue;
 		buf_printf(ret, "%s", comma);
-		buf_bytes(ret, s->items[i]->listed.base, s->items[i]->listed.len);
+		buf_bytes(ret, list->items[i]->serialized.base, list->items[i]->serialized.len);
 		comma = ",";
 	}
 	buf_u8(ret, ']');
-	if (end < s->n) {
-		json_t *next = json_sprintf("%s%s", cursor_mark, s->items[end - 1]->name);
+	if (end < list->n) {
+		json_t *next = json_sprintf("%s%s", cursor_prefix, list->items[end - 1]->name);
 
 		buf_printf(ret, ",\"nextCursor\":");
 		if (next == NULL)

@@ -16,19 +16,19 @@
 
 struct provider; /* provider/provider.h */
 
-enum offer_kind {
-	OFFER_TOOL,
-	OFFER_RESOURCE,
-	OFFER_TEMPLATE,
-	OFFER_PROMPT,
-	OFFER_SKILL,
-	OFFER_KINDS
+enum catalog_kind {
+	CATALOG_TOOL,
+	CATALOG_RESOURCE,
+	CATALOG_TEMPLATE,
+	CATALOG_PROMPT,
+	CATALOG_SKILL,
+	CATALOG_KINDS
 };
 
 enum {
-	OFFERS_MAX = 4096, /* per kind */
-	OFFERS_PAGE = 100, /* entries per page of a list result */
-	OFFER_NAME_MAX = 1024,
+	CATALOG_ENTRIES_MAX = 4096, /* per kind */
+	CATALOG_PAGE_SIZE = 100,    /* entries per page of a list result */
+	CATALOG_NAME_MAX = 1024,
 	/* Bytes in a requested URI. RFC 9110, 4.1 recommends supporting at least 8,000. */
 	CATALOG_URI_MAX = 8192,
 	/* Bytes of templates and URIs that may be compared on behalf of one message. */
@@ -36,26 +36,26 @@ enum {
 };
 
 /* A tool, resource, resource template, prompt or skill in the catalog. Reference counted. */
-struct offer {
-	enum offer_kind kind;
-	const char *name;     /* name, URI (resources and skills) or URI template */
-	json_t *text;         /* JSON object returned in list results; owned */
-	struct buf listed;    /* cached compact JSON of definition */
-	struct schema *input; /* owned; NULL if arguments are not validated here */
-	json_t *completes;    /* array of suggested values per argument; owned, may be NULL */
-	json_t *needs;        /* what the client must declare; owned, may be NULL */
-	bool read_only;       /* has no side effects, so it is safe to retry */
-	bool may_be_task;     /* may run as an MCP task that the client polls */
-	bool must_be_task;    /* must run as an MCP task */
-	bool later;           /* becomes a task only when the provider promotes it */
-	bool minds_arguments; /* the provider validates and completes arguments */
-	bool hidden;          /* accessible by name but omitted from lists */
-	struct provider *provider; /* borrowed */
-	void *work;                /* opaque to the catalog */
-	json_t *target;            /* provider-specific JSON; owned, may be NULL */
+struct catalog_entry {
+	enum catalog_kind kind;
+	const char *name;            /* name, URI (resources and skills) or URI template */
+	json_t *definition;          /* JSON object returned in list results; owned */
+	struct buf serialized;       /* cached compact JSON of definition */
+	struct schema *input_schema; /* owned; NULL if arguments are not validated here */
+	json_t *completions; /* array of suggested values per argument; owned, may be NULL */
+	json_t *required_capabilities; /* what the client must declare; owned, may be NULL */
+	bool read_only;                /* has no side effects, so it is safe to retry */
+	bool task_supported;           /* may run as an MCP task that the client polls */
+	bool task_required;            /* must run as an MCP task */
+	bool task_deferred;            /* becomes a task only when the provider promotes it */
+	bool provider_validates;       /* the provider validates and completes arguments */
+	bool hidden;                   /* accessible by name but omitted from lists */
+	struct provider *provider;     /* borrowed */
+	void *provider_data;           /* opaque to the catalog */
+	json_t *target;                /* provider-specific JSON; owned, may be NULL */
 
-	struct offer *self; /* private: mutable alias for reference counting */
-	unsigned uses;
+	struct catalog_entry *self; /* private: mutable alias for reference counting */
+	unsigned refcount;
 };
 
 struct catalog;
@@ -68,67 +68,69 @@ CHECKED enum status catalog_new(struct catalog **ret);
 
 /* Parameters for catalog_add(); the fields correspond to those of struct catalog_entry. definition
  * must contain "name" (tool, prompt), "uri" (resource, skill) or "uriTemplate". */
-struct offer_of {
-	enum offer_kind kind;
-	json_t *text;
-	json_t *completes;
-	json_t *needs;
-	bool later;
-	bool minds_arguments;
+struct catalog_entry_spec {
+	enum catalog_kind kind;
+	json_t *definition;
+	json_t *completions;
+	json_t *required_capabilities;
+	bool task_deferred;
+	bool provider_validates;
 	bool hidden;
 	struct provider *provider;
-	void *work;
+	void *provider_data;
 	json_t *target;
 };
 
 /* Validate a definition and add it to the catalog. The new entry acquires its own references to the
  * JSON values. Returns ST_INVALID for a bad definition or ST_EXISTS for a duplicate name, both with
  * a message in reason; ST_LIMIT if the catalog is full; or ST_NOMEM. */
-CHECKED enum status catalog_add(struct catalog *c, const struct offer_of *o,
-                                char why[SCHEMA_WHY_MAX]);
+CHECKED enum status catalog_add(struct catalog *c, const struct catalog_entry_spec *entry,
+                                char reason[SCHEMA_REASON_MAX]);
 
 /* Remove all entries of the given kind that belong to provider. */
-void catalog_remove(struct catalog *c, enum offer_kind kind, const struct provider *provider);
+void catalog_remove(struct catalog *c, enum catalog_kind kind, const struct provider *provider);
 
 /* Acquire a reference that keeps entry valid even if it is removed from the catalog. Returns entry;
  * release it with catalog_entry_unref(). */
-const struct offer *offer_hold(const struct offer *o);
+const struct catalog_entry *catalog_entry_ref(const struct catalog_entry *entry);
 
 /* Release a reference to entry, and free it if that was the last one. Accepts NULL. */
-void offer_release(const struct offer *o);
+void catalog_entry_unref(const struct catalog_entry *entry);
 
 /* Look up an entry, hidden or not, by its exact name or URI. Returns a borrowed pointer, or NULL if
  * there is no such entry. */
-const struct offer *catalog_find(const struct catalog *c, enum offer_kind kind, const char *name);
+const struct catalog_entry *catalog_find(const struct catalog *c, enum catalog_kind kind,
+                                         const char *name);
 /* Return the first template that matches uri (RFC 6570 level 1: {name} matches one or more bytes
  * other than a slash), or NULL. A URI longer than CATALOG_URI_MAX never matches.
  *
  * The bytes compared are subtracted from *budget, and the search stops when it reaches 0. All URIs
  * of one message share a budget that starts at CATALOG_MATCH_BUDGET. */
-const struct offer *catalog_match_within(const struct catalog *c, const char *uri, size_t *budget);
+const struct catalog_entry *catalog_match_within(const struct catalog *c, const char *uri,
+                                                 size_t *budget);
 /* catalog_match_within() with a full budget, for a message that has a single URI. */
-const struct offer *catalog_match(const struct catalog *c, const char *uri);
+const struct catalog_entry *catalog_match(const struct catalog *c, const char *uri);
 
 /* Append one page of the JSON result of a list method, such as tools/list, to ret. cursor is the
  * previous page's nextCursor, or NULL for the first page. Returns ST_INVALID for an unrecognized
  * cursor, otherwise the status of ret. */
-CHECKED enum status catalog_list(const struct catalog *c, enum offer_kind kind, const char *cursor,
-                                 struct buf *ret);
+CHECKED enum status catalog_list(const struct catalog *c, enum catalog_kind kind,
+                                 const char *cursor, struct buf *ret);
 
 /* Return the number of entries of the given kind, including hidden ones. */
-size_t catalog_count(const struct catalog *c, enum offer_kind kind);
+size_t catalog_count(const struct catalog *c, enum catalog_kind kind);
 /* Return the JSON key that holds entries of this kind in a list result, such as "tools" or
  * "resourceTemplates". The string is static. */
-const char *catalog_kind_name(enum offer_kind kind);
+const char *catalog_kind_name(enum catalog_kind kind);
 
 /* Return the JSON key that identifies an entry of this kind: "name", "uri" or "uriTemplate". The
  * string is static. */
-const char *catalog_name_key(enum offer_kind kind);
+const char *catalog_name_key(enum catalog_kind kind);
 /* Return the names of the entries, grouped by kind: {"tools": {NAME: true, ...}, ...}. The caller
  * owns the result. Returns NULL if out of memory. */
-json_t *catalog_names(const struct catalog *c, bool hidden);
+json_t *catalog_names(const struct catalog *c, bool include_hidden);
 /* Map an MCP list method, such as "tools/list", to the kind of entry it returns. Returns false for
  * any other method. */
-bool catalog_lists(const char *method, enum offer_kind *ret);
+bool catalog_kind_from_method(const char *method, enum catalog_kind *ret);
 
 #endif

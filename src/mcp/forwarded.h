@@ -21,10 +21,10 @@
 #include "base/status.h"
 
 enum forward_type {
-	FORWARD_REQUEST = 1, /* execute the JSON-RPC request in payload */
-	FORWARD_WATCH = 2, /* subscribe to the resource whose URI is in payload */
-	FORWARD_UNWATCH = 3, /* unsubscribe from the resource in payload */
-	FORWARD_MOVED = 4,   /* the sender now owns the instance; other nodes stop theirs */
+	FORWARD_REQUEST = 1,     /* execute the JSON-RPC request in payload */
+	FORWARD_SUBSCRIBE = 2,   /* subscribe to the resource whose URI is in payload */
+	FORWARD_UNSUBSCRIBE = 3, /* unsubscribe from the resource in payload */
+	FORWARD_MOVED = 4,       /* the sender now owns the instance; other nodes stop theirs */
 };
 
 enum {
@@ -36,31 +36,33 @@ enum {
 
 /* Message between nodes that forwards a request or subscription to the owner of an upstream
  * instance, or announces a new owner. */
-struct forward {
+struct forwarded_message {
 	enum forward_type type;
-	uint64_t from;            /* ID of the sending node process */
-	uint64_t to;              /* ID of the receiving node process; 0 to broadcast */
-	struct bytes_view server; /* name of the upstream */
+	uint64_t from;              /* ID of the sending node process */
+	uint64_t to;                /* ID of the receiving node process; 0 to broadcast */
+	struct bytes_view upstream; /* name of the upstream */
 	/* For FORWARD_REQUEST: the location and claim count of the call's journal, followed by the
 	 * client's properties. */
 	uint8_t session[FORWARD_ID_BYTES];
 	uint32_t stream;
 	uint32_t claims;
-	uint8_t version;        /* enum mcp_version */
-	uint8_t abilities;      /* bitmask of enum mcp_ability */
-	uint8_t level;          /* as returned by mcp_level() */
-	uint64_t owner;         /* mcp_principal_digest() of the caller */
-	uint64_t since;         /* FORWARD_MOVED: placement revision; the highest wins */
-	struct bytes_view text; /* JSON-RPC message or resource URI */
+	uint8_t version;           /* enum mcp_version */
+	uint8_t capabilities;      /* bitmask of enum mcp_ability */
+	uint8_t log_level;         /* as returned by mcp_log_level_parse() */
+	uint64_t principal;        /* gateway_principal_digest() of the caller */
+	uint64_t revision;         /* FORWARD_MOVED: placement revision; the highest wins */
+	struct bytes_view payload; /* JSON-RPC message or resource URI */
 };
 
 /* Serialize f, encrypt it with AES-256-GCM and append it to b. A nonce must never be reused with
  * the same key. Errors are recorded in the status of b. */
-void forward_put(struct buf *b, const struct forward *f, const uint8_t key[FORWARD_KEY_BYTES],
-                 const uint8_t nonce[FORWARD_NONCE_BYTES]);
+void forwarded_message_encode(struct buf *b, const struct forwarded_message *f,
+                              const uint8_t key[FORWARD_KEY_BYTES],
+                              const uint8_t nonce[FORWARD_NONCE_BYTES]);
 /* Decrypt bytes into plaintext and parse the message into *ret, which points into that buffer.
  * Returns ST_MALFORMED if authentication or parsing fails, or ST_NOMEM. */
-CHECKED enum status forward_read(struct bytes_view bytes, const uint8_t key[FORWARD_KEY_BYTES],
-                                 struct buf *plain, struct forward *ret);
+CHECKED enum status forwarded_message_decode(struct bytes_view bytes,
+                                             const uint8_t key[FORWARD_KEY_BYTES],
+                                             struct buf *plaintext, struct forwarded_message *ret);
 
 #endif

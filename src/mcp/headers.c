@@ -6,9 +6,9 @@
 
 #include "mcp/protocol.h"
 
-static const char encoded[] = "=?base64?";
+static const char base64_prefix[] = "=?base64?";
 
-bool head_is_plain(const char *value)
+bool mcp_header_value_is_safe(const char *value)
 {
 	const size_t len = strlen(value);
 
@@ -17,30 +17,30 @@ bool head_is_plain(const char *value)
 			return false;
 	}
 	return len == 0 || (value[0] != ' ' && value[len - 1] != ' ' &&
-	                    strncmp(value, encoded, sizeof encoded - 1) != 0);
+	                    strncmp(value, base64_prefix, sizeof base64_prefix - 1) != 0);
 }
 
-void head_put(struct buf *b, const char *name, const char *value)
+void mcp_header_append(struct buf *b, const char *name, const char *value)
 {
 	const size_t len = strlen(value);
-	uint8_t *room;
+	uint8_t *dest;
 
-	if (head_is_plain(value)) {
+	if (mcp_header_value_is_safe(value)) {
 		buf_printf(b, "%s: %s\n", name, value);
 		return;
 	}
-	buf_printf(b, "%s: %s", name, encoded);
+	buf_printf(b, "%s: %s", name, base64_prefix);
 	/* EVP_EncodeBlock() adds a NUL, which is overwritten below. */
-	room = buf_extend(b, (len + 2) / 3 * 4 + 1);
-	if (room == NULL)
+	dest = buf_extend(b, (len + 2) / 3 * 4 + 1);
+	if (dest == NULL)
 		return;
-	(void)EVP_EncodeBlock(room, (const uint8_t *)value, (int)len);
+	(void)EVP_EncodeBlock(dest, (const uint8_t *)value, (int)len);
 	b->len--;
 	buf_printf(b, "?=\n");
 }
 
 /* Append an Mcp-Param header for each argument marked x-mcp-header in the tool's schema. */
-static void put_arguments(struct buf *b, const json_t *tool, const json_t *arguments)
+static void append_param_headers(struct buf *b, const json_t *tool, const json_t *arguments)
 {
 	json_t *properties = json_object_get(json_object_get(tool, "inputSchema"), "properties");
 	const char *name;
@@ -63,12 +63,12 @@ static void put_arguments(struct buf *b, const json_t *tool, const json_t *argum
 		else
 			rpc_put_value(&text, value);
 		if (buf_text(&text) != NULL)
-			head_put(b, field, buf_text(&text));
+			mcp_header_append(b, field, buf_text(&text));
 		buf_close(&text);
 	}
 }
 
-bool head_is_named(const struct rpc_message *message, const char **ret)
+bool mcp_requires_name_header(const struct rpc_message *message, const char **ret)
 {
 	static const struct {
 		const char *method;
@@ -86,19 +86,20 @@ bool head_is_named(const struct rpc_message *message, const char **ret)
 	return false;
 }
 
-void head_put_message(struct buf *b, const struct rpc_message *message, const json_t *tools)
+void mcp_header_append_metadata(struct buf *b, const struct rpc_message *message,
+                                const json_t *tools)
 {
 	const json_t *params = message->params;
 	const char *version = json_string_value(
 	    json_object_get(json_object_get(params, "_meta"), MCP_META("protocolVersion")));
 	const char *name;
 
-	head_put(b, "MCP-Protocol-Version", version == NULL ? "" : version);
-	head_put(b, "Mcp-Method", message->method);
-	if (head_is_named(message, &name) && name != NULL)
-		head_put(b, "Mcp-Name", name);
+	mcp_header_append(b, "MCP-Protocol-Version", version == NULL ? "" : version);
+	mcp_header_append(b, "Mcp-Method", message->method);
+	if (mcp_requires_name_header(message, &name) && name != NULL)
+		mcp_header_append(b, "Mcp-Name", name);
 	if (strcmp(message->method, "tools/call") == 0)
-		put_arguments(
+		append_param_headers(
 		    b, json_object_get(tools, json_string_value(json_object_get(params, "name"))),
 		    json_object_get(params, "arguments"));
 }

@@ -12,16 +12,17 @@
 
 /* Return true if value can be sent in a header without encoding: it is printable ASCII, has no
  * leading or trailing space, and does not start with "=?base64?". */
-bool head_is_plain(const char *value);
+bool mcp_header_value_is_safe(const char *value);
 /* Append "Name: value\n" to b, Base64-encoding the value if it is not safe in a header (MCP
  * 2026-07-28, Streamable HTTP, "Value Encoding"). */
-void head_put(struct buf *b, const char *name, const char *value);
+void mcp_header_append(struct buf *b, const char *name, const char *value);
 /* Return true if the message's method requires an Mcp-Name header. If so, *ret is the name, URI or
  * task ID borrowed from its params, or NULL if that is missing. */
-bool head_is_named(const struct rpc_message *message, const char **ret);
+bool mcp_requires_name_header(const struct rpc_message *message, const char **ret);
 /* Append the headers that MCP 2026-07-28 requires for a request: MCP-Protocol-Version, Mcp-Method
  * and, where applicable, Mcp-Name and Mcp-Param headers. tools maps tool names to their definitions
  * from tools/list. */
-void head_put_message(struct buf *b, const struct rpc_message *message, const json_t *tools);
+void mcp_header_append_metadata(struct buf *b, const struct rpc_message *message,
+                                const json_t *tools);
 
 #endif

@@ -22,36 +22,36 @@
 
 /* Type of an event in a call's journal. The value is stored as the event's first byte and must not
  * change. */
-enum record_type {
-	RECORD_BEGIN = 'b',
-	RECORD_CLAIM = 'c',
-	RECORD_SAID = 's', /* progress and log messages for a client on another node */
-	RECORD_QUESTION = 'q',
-	RECORD_ANSWER = 'a',
-	RECORD_LATER = 'l', /* the call became a task; the client no longer waits for it */
-	RECORD_CANCEL = 'x',
-	RECORD_END = 'e',
-	RECORD_TAKEN = 't', /* the client has the response; a repeat is a new call */
+enum journal_event_type {
+	JOURNAL_BEGIN = 'b',
+	JOURNAL_CLAIM = 'c',
+	JOURNAL_NOTIFICATION = 's', /* progress and log messages for a client on another node */
+	JOURNAL_INPUT_REQUEST = 'q',
+	JOURNAL_INPUT_RESPONSE = 'a',
+	JOURNAL_TASK = 'l', /* the call became a task; the client no longer waits for it */
+	JOURNAL_CANCEL = 'x',
+	JOURNAL_END = 'e',
+	JOURNAL_DELIVERED = 't', /* the client has the response; a repeat is a new call */
 };
 
 /* Maximum length of the prefix of a BEGIN event that identifies its request: the fixed fields plus
  * an ID of RPC_ID_MAX bytes, each escaped as \\u00XX. */
-enum { RECORD_HEAD_BYTES = 1 + 8 + 1 + 8 + 8 + 2 + 6 * 256 + 2 };
+enum { JOURNAL_HEADER_BYTES = 1 + 8 + 1 + 8 + 8 + 2 + 6 * 256 + 2 };
 
 /* A call is started at most this many times, so that one that crashes or hangs its node cannot do
  * so without end. */
-enum { RECORD_ATTEMPTS_MAX = 3 };
+enum { JOURNAL_ATTEMPTS_MAX = 3 };
 
 /* One decoded event of a call's journal. Field comments name the event types that use the field. */
-struct record_event {
-	enum record_type type;
-	int64_t wall_ms;      /* Unix time of the event; informational only */
-	bool task;            /* BEGIN: the call is a task that the client polls */
-	bool again;           /* BEGIN: the call may safely be executed again */
-	bool failover;        /* CLAIM: the previous owner failed; false for a forwarded call */
-	uint64_t owner;       /* BEGIN, CLAIM: node process that now executes the call */
-	uint64_t before;      /* CLAIM: the owner being replaced */
-	uint64_t digest;      /* BEGIN: hash of the ID and params, to detect duplicates */
+struct journal_event {
+	enum journal_event_type type;
+	int64_t wall_ms;     /* Unix time of the event; informational only */
+	bool task;           /* BEGIN: the call is a task that the client polls */
+	bool retryable;      /* BEGIN: the call may safely be executed again */
+	bool failover;       /* CLAIM: the previous owner failed; false for a forwarded call */
+	uint64_t owner;      /* BEGIN, CLAIM: node process that now executes the call */
+	uint64_t prev_owner; /* CLAIM: the owner being replaced */
+	uint64_t digest;     /* BEGIN: hash of the ID and params, to detect duplicates */
 	/* INPUT_RESPONSE: input request number, starting at 1. CLAIM: count of claims accepted so
 	 * far, used to reject stale claims. */
 	uint32_t number;
@@ -59,33 +59,33 @@ struct record_event {
 	/* BEGIN: the request, if retryable. INPUT_REQUEST: a JSON-RPC request. INPUT_RESPONSE, END:
 	 * a JSON-RPC response. NOTIFICATION: a batch of notifications
 	 * (doc/protocol/request-records.md). */
-	struct bytes_view text;
+	struct bytes_view payload;
 };
-#define RECORD_ANY_CLAIM UINT32_MAX /* unnumbered CLAIM from release 0.2 or earlier */
+#define JOURNAL_ANY_CLAIM UINT32_MAX /* unnumbered CLAIM from release 0.2 or earlier */
 
 /* Append the binary encoding of a journal event to b. Errors are recorded in the status of b. */
-void record_put(struct buf *b, const struct record_event *e);
+void journal_event_encode(struct buf *b, const struct journal_event *e);
 /* Decode a journal event into *ret, whose id and payload point into bytes. Returns ST_MALFORMED if
  * the encoding is invalid. */
-CHECKED enum status record_read(struct bytes_view bytes, struct record_event *ret);
+CHECKED enum status journal_event_decode(struct bytes_view bytes, struct journal_event *ret);
 
 /* State of a call, built by applying its journal events in order with journal_apply(). Starts out
  * zeroed. */
-struct record {
-	bool begun;
-	bool again;
+struct journal {
+	bool started;
+	bool retryable;
 	bool task;
-	int64_t begun_ms;   /* Unix time of the BEGIN event */
-	int64_t changed_ms; /* Unix time of the last accepted event */
-	uint64_t owner;     /* node process that executes the call */
-	uint32_t claims;    /* number of accepted claims */
-	uint32_t failovers; /* claims that replaced a failed owner, i.e. failed attempts */
-	uint32_t questions; /* number issued so far */
-	bool ended;         /* an END or CANCEL event was applied */
+	int64_t started_ms;      /* Unix time of the BEGIN event */
+	int64_t updated_ms;      /* Unix time of the last accepted event */
+	uint64_t owner;          /* node process that executes the call */
+	uint32_t claims;         /* number of accepted claims */
+	uint32_t failovers;      /* claims that replaced a failed owner, i.e. failed attempts */
+	uint32_t input_requests; /* number issued so far */
+	bool ended;              /* an END or CANCEL event was applied */
 };
 
 /* Apply the next event to a call's journal state. Returns false, leaving the state unchanged, if
  * the event is stale or out of order, such as a losing claim or any event after the call ended. */
-bool record_take(struct record *r, const struct record_event *e);
+bool journal_apply(struct journal *journal, const struct journal_event *e);
 
 #endif

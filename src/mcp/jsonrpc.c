@@ -7,25 +7,25 @@
 
 #include "base/json_text.h"
 
-static const double exact_max = 9007199254740992; /* 2^53: doubles are exact up to here */
+static const double exact_integer_max = 9007199254740992; /* 2^53: doubles are exact up to here */
 
 /* NOLINTBEGIN(misc-no-recursion): levels is the guard */
-static bool is_shallow(json_t *value, unsigned levels)
+static bool is_within_depth(json_t *value, unsigned levels)
 {
 	const char *key;
-	json_t *part;
+	json_t *child;
 	size_t i;
 
 	if (!json_is_object(value) && !json_is_array(value))
 		return true;
 	if (levels == 0)
 		return false;
-	json_array_foreach (value, i, part) {
-		if (!is_shallow(part, levels - 1))
+	json_array_foreach (value, i, child) {
+		if (!is_within_depth(child, levels - 1))
 			return false;
 	}
-	json_object_foreach (value, key, part) {
-		if (!is_shallow(part, levels - 1))
+	json_object_foreach (value, key, child) {
+		if (!is_within_depth(child, levels - 1))
 			return false;
 	}
 	return true;
@@ -35,29 +35,29 @@ static bool is_shallow(json_t *value, unsigned levels)
 
 /* Undo JSON_DECODE_INT_AS_REAL for one value if the conversion is exact. Returns a new
  * reference. */
-static json_t *exact(json_t *value)
+static json_t *to_integer_if_exact(json_t *value)
 {
 	const double v = json_real_value(value);
 
-	if (!json_is_real(value) || !(fabs(v) <= exact_max) || v != floor(v))
+	if (!json_is_real(value) || !(fabs(v) <= exact_integer_max) || v != floor(v))
 		return json_incref(value);
 	return json_integer((json_int_t)v);
 }
 
 /* NOLINTBEGIN(misc-no-recursion): jansson read it, so it is at most 2048 levels deep */
-static void make_exact(json_t *value)
+static void restore_integers(json_t *value)
 {
 	const char *key;
-	json_t *part;
+	json_t *child;
 	size_t i;
 
-	json_array_foreach (value, i, part) {
-		make_exact(part);
-		(void)json_array_set_new(value, i, exact(part));
+	json_array_foreach (value, i, child) {
+		restore_integers(child);
+		(void)json_array_set_new(value, i, to_integer_if_exact(child));
 	}
-	json_object_foreach (value, key, part) {
-		make_exact(part);
-		(void)json_object_set_new(value, key, exact(part));
+	json_object_foreach (value, key, child) {
+		restore_integers(child);
+		(void)json_object_set_new(value, key, to_integer_if_exact(child));
 	}
 }
 
@@ -120,7 +120,7 @@ static json_t *load_json(const void *text, size_t len, size_t flags, json_error_
 	if (value != NULL || json_error_code(ret_error) != json_error_numeric_overflow)
 		return value;
 	value = json_loadb(text, len, flags | JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, ret_error);
-	make_exact(value);
+	restore_integers(value);
 	return value;
 }
 
@@ -131,51 +131,52 @@ json_t *rpc_load(const void *text, size_t len)
 	return rpc_too_complex(text, len) ? NULL : load_json(text, len, 0, &error);
 }
 
-json_t *rpc_parse(const void *text, size_t len, char why[RPC_WHY_MAX])
+json_t *rpc_parse(const void *text, size_t len, char reason[RPC_REASON_MAX])
 {
 	if (!rpc_too_complex(text, len))
-		return rpc_parse_trusted(text, len, why);
-	(void)snprintf(why, RPC_WHY_MAX, "%s", RPC_TOO_COMPLEX);
+		return rpc_parse_trusted(text, len, reason);
+	(void)snprintf(reason, RPC_REASON_MAX, "%s", RPC_TOO_COMPLEX);
 	return NULL;
 }
 
-json_t *rpc_parse_trusted(const void *text, size_t len, char why[RPC_WHY_MAX])
+json_t *rpc_parse_trusted(const void *text, size_t len, char reason[RPC_REASON_MAX])
 {
 	json_error_t error;
 	json_t *value = load_json(text, len, JSON_REJECT_DUPLICATES, &error);
 
 	if (value == NULL)
-		(void)snprintf(why, RPC_WHY_MAX, "%s (line %d, column %d)", error.text, error.line,
-		               error.column);
+		(void)snprintf(reason, RPC_REASON_MAX, "%s (line %d, column %d)", error.text,
+		               error.line, error.column);
 	return value;
 }
 
-static bool is_id(const json_t *id)
+static bool is_valid_id(const json_t *id)
 {
 	return json_is_integer(id) || (json_is_string(id) && json_string_length(id) <= RPC_ID_MAX);
 }
 
-static enum status broken(const char **ret_why, const char *why)
+static enum status report_invalid(const char **ret_reason, const char *reason)
 {
-	*ret_why = why;
+	*ret_reason = reason;
 	return ST_INVALID;
 }
 
-static enum status read_response(json_t *value, struct rpc_message *ret, const char **ret_why)
+static enum status decode_response(json_t *value, struct rpc_message *ret, const char **ret_reason)
 {
 	ret->kind = RPC_RESPONSE;
 	ret->result = json_object_get(value, "result");
 	ret->error = json_object_get(value, "error");
 	if ((ret->result == NULL) == (ret->error == NULL))
-		return broken(ret_why, "a message has a method, or either a result or an error");
+		return report_invalid(ret_reason,
+		                      "a message has a method, or either a result or an error");
 	if (ret->error != NULL && !json_is_object(ret->error))
-		return broken(ret_why, "error must be an object");
+		return report_invalid(ret_reason, "error must be an object");
 	if (ret->id == NULL)
-		return broken(ret_why, "a response has the id of its request");
+		return report_invalid(ret_reason, "a response has the id of its request");
 	return ST_OK;
 }
 
-enum status rpc_read(json_t *value, struct rpc_message *ret, const char **ret_why)
+enum status rpc_decode(json_t *value, struct rpc_message *ret, const char **ret_reason)
 {
 	const json_t *method = json_object_get(value, "method");
 	const char *version = json_string_value(json_object_get(value, "jsonrpc"));
@@ -183,31 +184,32 @@ enum status rpc_read(json_t *value, struct rpc_message *ret, const char **ret_wh
 
 	memset(ret, 0, sizeof *ret);
 	if (!json_is_object(value))
-		return broken(ret_why, "a message is a JSON object");
-	if (is_id(id))
+		return report_invalid(ret_reason, "a message is a JSON object");
+	if (is_valid_id(id))
 		ret->id = id;
-	if (!is_shallow(value, RPC_DEPTH_MAX)) {
-		*ret_why = "a message has at most 64 levels";
+	if (!is_within_depth(value, RPC_DEPTH_MAX)) {
+		*ret_reason = "a message has at most 64 levels";
 		return ST_LIMIT;
 	}
 	if (version == NULL || strcmp(version, "2.0") != 0)
-		return broken(ret_why, "jsonrpc must be \"2.0\"");
+		return report_invalid(ret_reason, "jsonrpc must be \"2.0\"");
 	if (id != NULL && ret->id == NULL)
-		return broken(ret_why, "id must be an integer or a string of at most 256 bytes");
+		return report_invalid(ret_reason,
+		                      "id must be an integer or a string of at most 256 bytes");
 	if (method == NULL)
-		return read_response(value, ret, ret_why);
+		return decode_response(value, ret, ret_reason);
 	ret->kind = id != NULL ? RPC_REQUEST : RPC_NOTIFICATION;
 	ret->method = json_string_value(method);
 	if (ret->method == NULL || json_string_length(method) > RPC_METHOD_MAX ||
 	    strlen(ret->method) != json_string_length(method))
-		return broken(ret_why, "method must be a string of at most 128 bytes");
+		return report_invalid(ret_reason, "method must be a string of at most 128 bytes");
 	ret->params = json_object_get(value, "params");
 	if (ret->params != NULL && !json_is_object(ret->params))
-		return broken(ret_why, "params must be an object");
+		return report_invalid(ret_reason, "params must be an object");
 	return ST_OK;
 }
 
-static int append(const char *bytes, size_t len, void *arg)
+static int append_to_buf(const char *bytes, size_t len, void *arg)
 {
 	struct buf *b = arg;
 
@@ -218,12 +220,12 @@ static int append(const char *bytes, size_t len, void *arg)
 void rpc_put_value(struct buf *b, const json_t *value)
 {
 	/* Keep the default precision so that numbers round-trip unchanged. */
-	if (json_dump_callback(value, append, b, JSON_COMPACT | JSON_ENCODE_ANY) != 0 &&
+	if (json_dump_callback(value, append_to_buf, b, JSON_COMPACT | JSON_ENCODE_ANY) != 0 &&
 	    b->st == ST_OK)
 		b->st = ST_NOMEM;
 }
 
-static void put_id(struct buf *b, const json_t *id)
+static void put_response_prefix(struct buf *b, const json_t *id)
 {
 	buf_printf(b, "{\"jsonrpc\":\"2.0\",\"id\":");
 	if (id == NULL)
@@ -234,25 +236,25 @@ static void put_id(struct buf *b, const json_t *id)
 
 void rpc_put_result(struct buf *b, const json_t *id, struct bytes_view result)
 {
-	put_id(b, id);
+	put_response_prefix(b, id);
 	buf_printf(b, ",\"result\":");
 	buf_bytes(b, result.at, result.len);
 	buf_u8(b, '}');
 }
 
-bool rpc_result_in(struct bytes_view response, struct bytes_view *ret)
+bool rpc_extract_result(struct bytes_view response, struct bytes_view *ret)
 {
-	static const char key[] = ",\"result\":";
-	static const char other[] = ",\"error\":";
-	const uint8_t *at = memmem(response.at, response.len, key, sizeof key - 1);
+	static const char result_key[] = ",\"result\":";
+	static const char error_key[] = ",\"error\":";
+	const uint8_t *at = memmem(response.at, response.len, result_key, sizeof result_key - 1);
 	size_t begin;
 
 	/* Only the ID precedes the top-level key, and it cannot match because quotes in strings are
 	 * escaped. Keys nested in the result or error come later. */
-	if (at == NULL ||
-	    memmem(response.at, (size_t)(at - response.at), other, sizeof other - 1) != NULL)
+	if (at == NULL || memmem(response.at, (size_t)(at - response.at), error_key,
+	                         sizeof error_key - 1) != NULL)
 		return false;
-	begin = (size_t)(at - response.at) + sizeof key - 1;
+	begin = (size_t)(at - response.at) + sizeof result_key - 1;
 	if (begin == response.len)
 		return false;
 	*ret = (struct bytes_view){response.at + begin, response.len - begin - 1};
@@ -265,7 +267,7 @@ void rpc_put_error(struct buf *b, const json_t *id, int code, const char *messag
 
 	if (data != NULL && json_object_set_new(error, "data", data) != 0)
 		b->st = ST_NOMEM;
-	put_id(b, id);
+	put_response_prefix(b, id);
 	buf_printf(b, ",\"error\":");
 	if (error == NULL)
 		b->st = ST_NOMEM;
@@ -275,7 +277,7 @@ void rpc_put_error(struct buf *b, const json_t *id, int code, const char *messag
 	buf_u8(b, '}');
 }
 
-void rpc_put_call(struct buf *b, const char *id, const char *method, json_t *params)
+void rpc_put_request(struct buf *b, const char *id, const char *method, json_t *params)
 {
 	buf_printf(b, "{\"jsonrpc\":\"2.0\",");
 	if (id != NULL)

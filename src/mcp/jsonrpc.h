@@ -21,7 +21,7 @@ enum {
 	RPC_BATCH_MAX = 50,   /* messages per batch */
 	RPC_ID_MAX = 256,     /* bytes in a string ID */
 	RPC_METHOD_MAX = 128, /* bytes in a method name */
-	RPC_WHY_MAX = 256,    /* size of an error message buffer, including the NUL */
+	RPC_REASON_MAX = 256, /* size of an error message buffer, including the NUL */
 	/* Memory for the parsed form of one message, not counting the contents of strings. */
 	RPC_TREE_BYTES_MAX = 128 << 20,
 };
@@ -31,16 +31,16 @@ enum {
 enum rpc_code {
 	RPC_PARSE_ERROR = -32700,
 	RPC_INVALID_REQUEST = -32600,
-	RPC_NO_METHOD = -32601,
+	RPC_METHOD_NOT_FOUND = -32601,
 	RPC_INVALID_PARAMS = -32602,
 	RPC_INTERNAL_ERROR = -32603,
-	RPC_REFUSED = -32000,     /* bad headers, access denied or node unavailable */
-	RPC_NO_SESSION = -32001,  /* same code as the official MCP servers */
-	RPC_NO_RESOURCE = -32002, /* up to MCP 2025-11-25 */
+	RPC_REJECTED = -32000,           /* bad headers, access denied or node unavailable */
+	RPC_SESSION_NOT_FOUND = -32001,  /* same code as the official MCP servers */
+	RPC_RESOURCE_NOT_FOUND = -32002, /* up to MCP 2025-11-25 */
 	/* Added in MCP 2026-07-28. */
-	RPC_HEADERS = -32020,    /* an HTTP header disagrees with the body */
-	RPC_NOT_ABLE = -32021,   /* the client did not declare a required capability */
-	RPC_NO_VERSION = -32022, /* unsupported MCP protocol version */
+	RPC_HEADER_MISMATCH = -32020,     /* an HTTP header disagrees with the body */
+	RPC_MISSING_CAPABILITY = -32021,  /* the client did not declare a required capability */
+	RPC_UNSUPPORTED_VERSION = -32022, /* unsupported MCP protocol version */
 };
 
 enum rpc_kind { RPC_REQUEST, RPC_NOTIFICATION, RPC_RESPONSE };
@@ -64,10 +64,10 @@ bool rpc_too_complex(const void *text, size_t len);
 json_t *rpc_load(const void *text, size_t len);
 /* Like rpc_load(), but also rejects duplicate keys, and writes an error message to reason on
  * failure. */
-json_t *rpc_parse(const void *text, size_t len, char why[RPC_WHY_MAX]);
+json_t *rpc_parse(const void *text, size_t len, char reason[RPC_REASON_MAX]);
 /* rpc_parse() without the memory limit, for messages that a node generated and for the stdio
  * bridge, which leaves the limit to the node. */
-json_t *rpc_parse_trusted(const void *text, size_t len, char why[RPC_WHY_MAX]);
+json_t *rpc_parse_trusted(const void *text, size_t len, char reason[RPC_REASON_MAX]);
 /* Parse only the top level of a rejected message, to learn its ID. Nested objects and arrays come
  * back empty, so the result must never be dispatched. Returns a new reference, or NULL if the top
  * level is invalid or longer than 4 KiB. */
@@ -76,7 +76,7 @@ json_t *rpc_parse_envelope(const void *text, size_t len);
 /* Validate value as a JSON-RPC message and fill in *ret with pointers into it. Returns ST_INVALID,
  * or ST_LIMIT if it is nested deeper than RPC_DEPTH_MAX. On failure, *ret_reason is a static error
  * message, and ret->id is still set if the ID is valid. */
-CHECKED enum status rpc_read(json_t *value, struct rpc_message *ret, const char **ret_why);
+CHECKED enum status rpc_decode(json_t *value, struct rpc_message *ret, const char **ret_reason);
 
 /* Append value to b as compact, single-line JSON. Errors are recorded in the status of b. */
 void rpc_put_value(struct buf *b, const json_t *value);
@@ -85,12 +85,12 @@ void rpc_put_value(struct buf *b, const json_t *value);
 void rpc_put_result(struct buf *b, const json_t *id, struct bytes_view result);
 /* Point *ret at the "result" value of a response serialized by this module, without parsing it.
  * Returns false for an error response. */
-bool rpc_result_in(struct bytes_view response, struct bytes_view *ret);
+bool rpc_extract_result(struct bytes_view response, struct bytes_view *ret);
 /* Append a JSON-RPC error response to b. A NULL id is written as null. Steals the reference to
  * data, which may be NULL. */
 void rpc_put_error(struct buf *b, const json_t *id, int code, const char *message, json_t *data);
 /* Append a JSON-RPC request to b, or a notification if id is NULL. id and method are not escaped.
  * Steals the reference to params, which may be NULL. */
-void rpc_put_call(struct buf *b, const char *id, const char *method, json_t *params);
+void rpc_put_request(struct buf *b, const char *id, const char *method, json_t *params);
 
 #endif

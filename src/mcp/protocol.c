@@ -4,70 +4,67 @@
 
 #include "mcp/jsonrpc.h"
 
-static const char *const names[MCP_VERSIONS] = {
-    [MCP_NONE] = "",
-    [MCP_2024_11_05] = "2024-11-05",
-    [MCP_2025_03_26] = "2025-03-26",
-    [MCP_2025_06_18] = "2025-06-18",
-    [MCP_2025_11_25] = "2025-11-25",
-    [MCP_2026_07_28] = "2026-07-28",
+static const char *const version_names[MCP_VERSIONS] = {
+    [MCP_VERSION_NONE] = "",         [MCP_2024_11_05] = "2024-11-05",
+    [MCP_2025_03_26] = "2025-03-26", [MCP_2025_06_18] = "2025-06-18",
+    [MCP_2025_11_25] = "2025-11-25", [MCP_2026_07_28] = "2026-07-28",
 };
 
 const char *mcp_version_name(enum mcp_version v)
 {
-	return names[v];
+	return version_names[v];
 }
 
-enum mcp_version mcp_version_of(const char *name, size_t len)
+enum mcp_version mcp_version_parse(const char *name, size_t len)
 {
 	for (enum mcp_version v = MCP_2024_11_05; v < MCP_VERSIONS; v++) {
-		if (strlen(names[v]) == len && memcmp(names[v], name, len) == 0)
+		if (strlen(version_names[v]) == len && memcmp(version_names[v], name, len) == 0)
 			return v;
 	}
-	return MCP_NONE;
+	return MCP_VERSION_NONE;
 }
 
-enum mcp_version mcp_agree(const char *asked)
+enum mcp_version mcp_negotiate_version(const char *requested)
 {
-	const enum mcp_version v = mcp_version_of(asked, strlen(asked));
+	const enum mcp_version v = mcp_version_parse(requested, strlen(requested));
 
-	return v == MCP_NONE || v > MCP_2025_11_25 ? MCP_2025_11_25 : v;
+	return v == MCP_VERSION_NONE || v > MCP_2025_11_25 ? MCP_2025_11_25 : v;
 }
 
-bool mcp_has_batches(enum mcp_version v)
+bool mcp_supports_batching(enum mcp_version v)
 {
 	return v == MCP_2025_03_26;
 }
 
-bool mcp_resumes(enum mcp_version v)
+bool mcp_supports_resumption(enum mcp_version v)
 {
 	return v == MCP_2025_11_25;
 }
 
 /* Build the "extensions" capability, which is advertised from 2025-11-25 on. */
-static json_t *extensions(enum mcp_version v, bool skills)
+static json_t *build_extensions(enum mcp_version v, bool has_skills)
 {
-	json_t *can = json_object();
+	json_t *caps = json_object();
 
 	if (v > MCP_2025_11_25)
-		(void)json_object_set_new(can, MCP_META("tasks"), json_object());
-	if (skills)
-		(void)json_object_set_new(can, MCP_META("skills"), json_object());
-	return can;
+		(void)json_object_set_new(caps, MCP_META("tasks"), json_object());
+	if (has_skills)
+		(void)json_object_set_new(caps, MCP_META("skills"), json_object());
+	return caps;
 }
 
-static json_t *abilities(enum mcp_version v, bool skills)
+static json_t *build_capabilities(enum mcp_version v, bool has_skills)
 {
-	json_t *can = json_pack("{s:{s:b}, s:{s:b, s:b}, s:{s:b}, s:{}}", "tools", "listChanged",
-	                        true, "resources", "subscribe", true, "listChanged", true,
-	                        "prompts", "listChanged", true, "completions");
+	json_t *caps = json_pack("{s:{s:b}, s:{s:b, s:b}, s:{s:b}, s:{}}", "tools", "listChanged",
+	                         true, "resources", "subscribe", true, "listChanged", true,
+	                         "prompts", "listChanged", true, "completions");
 
 	/* In later versions, each request specifies its own log level. */
 	if (v <= MCP_2025_11_25)
-		(void)json_object_set_new(can, "logging", json_object());
-	if (v > MCP_2025_11_25 || (v == MCP_2025_11_25 && skills))
-		(void)json_object_set_new(can, "extensions", extensions(v, skills));
-	return can;
+		(void)json_object_set_new(caps, "logging", json_object());
+	if (v > MCP_2025_11_25 || (v == MCP_2025_11_25 && has_skills))
+		(void)json_object_set_new(caps, "extensions", build_extensions(v, has_skills));
+	return caps;
 }
 
 static json_t *server_info(void)
@@ -77,27 +74,27 @@ static json_t *server_info(void)
 }
 
 /* Return the versions that a request may use without a handshake. */
-static json_t *versions(void)
+static json_t *sessionless_versions(void)
 {
-	return json_pack("[s]", names[MCP_2026_07_28]);
+	return json_pack("[s]", version_names[MCP_2026_07_28]);
 }
 
-json_t *mcp_hello(enum mcp_version v, const char *instructions, bool skills)
+json_t *mcp_handshake_result(enum mcp_version v, const char *instructions, bool has_skills)
 {
-	json_t *hello = json_pack("{s:o}", "capabilities", abilities(v, skills));
+	json_t *result = json_pack("{s:o}", "capabilities", build_capabilities(v, has_skills));
 
 	if (v > MCP_2025_11_25) {
-		(void)json_object_set_new(hello, "supportedVersions", versions());
+		(void)json_object_set_new(result, "supportedVersions", sessionless_versions());
 	} else {
-		(void)json_object_set_new(hello, "protocolVersion", json_string(names[v]));
-		(void)json_object_set_new(hello, "serverInfo", server_info());
+		(void)json_object_set_new(result, "protocolVersion", json_string(version_names[v]));
+		(void)json_object_set_new(result, "serverInfo", server_info());
 	}
 	if (instructions != NULL)
-		(void)json_object_set_new(hello, "instructions", json_string(instructions));
-	return hello;
+		(void)json_object_set_new(result, "instructions", json_string(instructions));
+	return result;
 }
 
-json_t *mcp_complete(json_t *result)
+json_t *mcp_add_result_meta(json_t *result)
 {
 	json_t *meta = json_object_get(result, "_meta");
 
@@ -111,20 +108,20 @@ json_t *mcp_complete(json_t *result)
 	return result;
 }
 
-static bool holds(struct bytes_view text, const char *word)
+static bool contains(struct bytes_view text, const char *needle)
 {
-	return memmem(text.at, text.len, word, strlen(word)) != NULL;
+	return memmem(text.at, text.len, needle, strlen(needle)) != NULL;
 }
 
-bool mcp_complete_text(struct buf *b, struct bytes_view result)
+bool mcp_splice_result_meta(struct buf *b, struct bytes_view result)
 {
 	json_t *info;
 
 	/* Splicing requires a non-empty object that has neither of the added keys. A substring
 	 * search finds them unless they contain escapes such as \u0061. */
 	if (result.len < 3 || memcmp(result.at, "{\"", 2) != 0 ||
-	    result.at[result.len - 1] != '}' || holds(result, "\"_meta\"") ||
-	    holds(result, "\"resultType\"") || holds(result, "\\u00"))
+	    result.at[result.len - 1] != '}' || contains(result, "\"_meta\"") ||
+	    contains(result, "\"resultType\"") || contains(result, "\\u00"))
 		return false;
 	info = server_info();
 	buf_bytes(b, result.at, result.len - 1);
@@ -135,16 +132,16 @@ bool mcp_complete_text(struct buf *b, struct bytes_view result)
 	return true;
 }
 
-json_t *mcp_unsupported(const char *requested)
+json_t *mcp_version_error_data(const char *requested)
 {
-	return json_pack("{s:o, s:s}", "supported", versions(), "requested", requested);
+	return json_pack("{s:o, s:s}", "supported", sessionless_versions(), "requested", requested);
 }
 
-json_t *mcp_sessions_only(const char *requested)
+json_t *mcp_session_version_error_data(const char *requested)
 {
 	json_t *supported = json_array();
 
-	for (enum mcp_version v = MCP_2025_11_25; v > MCP_NONE; v--)
-		(void)json_array_append_new(supported, json_string(names[v]));
+	for (enum mcp_version v = MCP_2025_11_25; v > MCP_VERSION_NONE; v--)
+		(void)json_array_append_new(supported, json_string(version_names[v]));
 	return json_pack("{s:o, s:s}", "supported", supported, "requested", requested);
 }

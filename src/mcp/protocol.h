@@ -11,7 +11,7 @@
 
 /* MCP protocol versions in order of publication, so they can be compared with < and >. */
 enum mcp_version {
-	MCP_NONE,
+	MCP_VERSION_NONE,
 	MCP_2024_11_05,
 	MCP_2025_03_26,
 	MCP_2025_06_18,
@@ -24,37 +24,37 @@ enum mcp_version {
 const char *mcp_version_name(enum mcp_version v);
 /* Parse a protocolVersion string of len bytes. Returns MCP_VERSION_NONE if it is not a supported
  * version. */
-enum mcp_version mcp_version_of(const char *name, size_t len);
+enum mcp_version mcp_version_parse(const char *name, size_t len);
 
 /* Choose the protocol version for an `initialize` request: the requested version if it is supported
  * and has sessions, otherwise 2025-11-25. */
-enum mcp_version mcp_agree(const char *asked);
+enum mcp_version mcp_negotiate_version(const char *requested);
 
 /* Return true if version v allows JSON-RPC batches (MCP 2025-03-26, base protocol, "Batching"). */
-bool mcp_has_batches(enum mcp_version v);
+bool mcp_supports_batching(enum mcp_version v);
 /* Return true if clients of version v resume an interrupted SSE response and accept an empty
  * priming event (MCP 2025-11-25, transports, "Resumability and Redelivery"). */
-bool mcp_resumes(enum mcp_version v);
+bool mcp_supports_resumption(enum mcp_version v);
 
 /* Build the result of `initialize`, or of `server/discover` for a sessionless version. instructions
  * may be NULL; has_skills advertises the skills extension. Returns a new reference, or NULL if out
  * of memory. */
-json_t *mcp_hello(enum mcp_version v, const char *instructions, bool skills);
+json_t *mcp_handshake_result(enum mcp_version v, const char *instructions, bool has_skills);
 
 /* Add the result fields of MCP 2026-07-28 in place: resultType, which defaults to "complete", and
  * serverInfo in _meta. Returns result. */
-json_t *mcp_complete(json_t *result);
+json_t *mcp_add_result_meta(json_t *result);
 /* Append a serialized result to b, adding resultType and serverInfo without parsing it. Returns
  * false and appends nothing if that is unsafe, for example if the fields may already exist; the
  * caller must then parse it and use mcp_add_result_meta(). */
-bool mcp_complete_text(struct buf *b, struct bytes_view result);
+bool mcp_splice_result_meta(struct buf *b, struct bytes_view result);
 /* Return the data of an unsupported-version error (-32022) that offers only the sessionless
  * version. The caller owns the result. */
-json_t *mcp_unsupported(const char *requested);
+json_t *mcp_version_error_data(const char *requested);
 /* Prefix a string literal with the namespace that MCP reserves for _meta keys and extensions. */
 #define MCP_META(name) "io.modelcontextprotocol/" name
 /* Return the data of an unsupported-version error (-32022) that offers only the session-based
  * versions, newest first. The caller owns the result. */
-json_t *mcp_sessions_only(const char *requested);
+json_t *mcp_session_version_error_data(const char *requested);
 
 #endif

@@ -26,7 +26,7 @@ struct pattern {
 };
 
 struct schema {
-	json_t *text;
+	json_t *document;
 	struct pattern patterns[SCHEMA_PATTERNS_MAX];
 	size_t n_patterns;
 	pcre2_match_context *limits;
@@ -35,15 +35,16 @@ struct schema {
 
 /* --- Compilation ----------------------------------------------------------------------------- */
 
-static enum status add_pattern(struct schema *s, const char *text, char *why)
+static enum status add_pattern(struct schema *s, const char *text, char *reason)
 {
-	PCRE2_UCHAR reason[128];
+	PCRE2_UCHAR pcre_error[128];
 	pcre2_code *code;
 	PCRE2_SIZE at;
 	int error;
 
 	if (s->n_patterns == SCHEMA_PATTERNS_MAX) {
-		(void)snprintf(why, SCHEMA_WHY_MAX, "more than %d patterns", SCHEMA_PATTERNS_MAX);
+		(void)snprintf(reason, SCHEMA_REASON_MAX, "more than %d patterns",
+		               SCHEMA_PATTERNS_MAX);
 		return ST_INVALID;
 	}
 	code = pcre2_compile((PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED,
@@ -51,9 +52,9 @@ static enum status add_pattern(struct schema *s, const char *text, char *why)
 	                         PCRE2_AUTO_CALLOUT,
 	                     &error, &at, NULL);
 	if (code == NULL) {
-		(void)pcre2_get_error_message(error, reason, sizeof reason);
-		(void)snprintf(why, SCHEMA_WHY_MAX, "pattern \"%.200s\": %s", text,
-		               (const char *)reason);
+		(void)pcre2_get_error_message(error, pcre_error, sizeof pcre_error);
+		(void)snprintf(reason, SCHEMA_REASON_MAX, "pattern \"%.200s\": %s", text,
+		               (const char *)pcre_error);
 		return ST_INVALID;
 	}
 	s->patterns[s->n_patterns++] = (struct pattern){text, code};
@@ -61,113 +62,116 @@ static enum status add_pattern(struct schema *s, const char *text, char *why)
 }
 
 /* NOLINTBEGIN(misc-no-recursion): depth is the guard */
-static enum status read_schema(struct schema *s, json_t *schema, unsigned depth, char *why);
+static enum status compile_schema(struct schema *s, json_t *schema, unsigned depth, char *reason);
 
-static enum status read_list(struct schema *s, json_t *list, unsigned depth, char *why)
+static enum status compile_list(struct schema *s, json_t *list, unsigned depth, char *reason)
 {
 	enum status st = ST_OK;
-	json_t *part;
+	json_t *child;
 	size_t i;
 
-	json_array_foreach (list, i, part) {
+	json_array_foreach (list, i, child) {
 		if (st == ST_OK)
-			st = read_schema(s, part, depth, why);
+			st = compile_schema(s, child, depth, reason);
 	}
 	return st;
 }
 
-static enum status read_map(struct schema *s, json_t *map, bool patterns, unsigned depth, char *why)
+static enum status compile_map(struct schema *s, json_t *map, bool patterns, unsigned depth,
+                               char *reason)
 {
 	enum status st = ST_OK;
 	const char *key;
-	json_t *part;
+	json_t *child;
 
-	json_object_foreach (map, key, part) {
+	json_object_foreach (map, key, child) {
 		if (st == ST_OK && patterns)
-			st = add_pattern(s, key, why);
+			st = add_pattern(s, key, reason);
 		if (st == ST_OK)
-			st = read_schema(s, part, depth, why);
+			st = compile_schema(s, child, depth, reason);
 	}
 	return st;
 }
 
-static bool are_texts(const json_t *list)
+static bool is_string_array(const json_t *list)
 {
-	const json_t *one;
+	const json_t *item;
 	size_t i;
 
-	json_array_foreach (list, i, one) {
-		if (!json_is_string(one))
+	json_array_foreach (list, i, item) {
+		if (!json_is_string(item))
 			return false;
 	}
 	return json_is_array(list);
 }
 
-static json_t *find_target(const struct schema *s, const char *ref);
+static json_t *resolve_ref(const struct schema *s, const char *ref);
 
-static enum status read_keyword(struct schema *s, const char *keyword, json_t *says, unsigned depth,
-                                char *why)
+static enum status compile_keyword(struct schema *s, const char *keyword, json_t *operand,
+                                   unsigned depth, char *reason)
 {
-	const struct rule *rule = rule_of(keyword);
+	const struct schema_rule *rule = schema_rule_find(keyword);
 
-	if (strcmp(keyword, "pattern") == 0 && json_is_string(says))
-		return add_pattern(s, json_string_value(says), why);
+	if (strcmp(keyword, "pattern") == 0 && json_is_string(operand))
+		return add_pattern(s, json_string_value(operand), reason);
 	if (strcmp(keyword, "$ref") == 0 &&
-	    (!json_is_string(says) || find_target(s, json_string_value(says)) == NULL)) {
-		(void)snprintf(why, SCHEMA_WHY_MAX, "$ref \"%.200s\" leads nowhere in this schema",
-		               json_is_string(says) ? json_string_value(says) : "");
+	    (!json_is_string(operand) || resolve_ref(s, json_string_value(operand)) == NULL)) {
+		(void)snprintf(reason, SCHEMA_REASON_MAX,
+		               "$ref \"%.200s\" leads nowhere in this schema",
+		               json_is_string(operand) ? json_string_value(operand) : "");
 		return ST_INVALID;
 	}
-	if (strcmp(keyword, "required") == 0 && !are_texts(says)) {
-		(void)snprintf(why, SCHEMA_WHY_MAX, "required must be a list of names");
+	if (strcmp(keyword, "required") == 0 && !is_string_array(operand)) {
+		(void)snprintf(reason, SCHEMA_REASON_MAX, "required must be a list of names");
 		return ST_INVALID;
 	}
-	if (rule == NULL || rule->holds == HOLDS_NONE)
+	if (rule == NULL || rule->subschemas == SUBSCHEMA_NONE)
 		return ST_OK;
-	if (rule->holds == HOLDS_MAP || rule->holds == HOLDS_PATTERN)
-		return read_map(s, says, rule->holds == HOLDS_PATTERN, depth, why);
-	return json_is_array(says) ? read_list(s, says, depth, why)
-	                           : read_schema(s, says, depth, why);
+	if (rule->subschemas == SUBSCHEMA_MAP || rule->subschemas == SUBSCHEMA_PATTERN_MAP)
+		return compile_map(s, operand, rule->subschemas == SUBSCHEMA_PATTERN_MAP, depth,
+		                   reason);
+	return json_is_array(operand) ? compile_list(s, operand, depth, reason)
+	                              : compile_schema(s, operand, depth, reason);
 }
 
-static enum status read_schema(struct schema *s, json_t *schema, unsigned depth, char *why)
+static enum status compile_schema(struct schema *s, json_t *schema, unsigned depth, char *reason)
 {
 	enum status st = ST_OK;
 	const char *keyword;
-	json_t *says;
+	json_t *operand;
 
 	if (json_is_boolean(schema))
 		return ST_OK;
 	if (!json_is_object(schema) || depth == SCHEMA_DEPTH_MAX) {
-		(void)snprintf(why, SCHEMA_WHY_MAX, "%s",
+		(void)snprintf(reason, SCHEMA_REASON_MAX, "%s",
 		               json_is_object(schema)
 		                   ? "too many schemas within schemas"
 		                   : "a schema must be an object, true or false");
 		return ST_INVALID;
 	}
-	json_object_foreach (schema, keyword, says) {
+	json_object_foreach (schema, keyword, operand) {
 		if (st == ST_OK)
-			st = read_keyword(s, keyword, says, depth + 1, why);
+			st = compile_keyword(s, keyword, operand, depth + 1, reason);
 	}
 	return st;
 }
 
 /* NOLINTEND(misc-no-recursion) */
 
-enum status schema_new(json_t *text, struct schema **ret, char why[SCHEMA_WHY_MAX])
+enum status schema_new(json_t *document, struct schema **ret, char reason[SCHEMA_REASON_MAX])
 {
 	struct schema *s = calloc(1, sizeof *s);
 	enum status st = ST_NOMEM;
 
-	(void)snprintf(why, SCHEMA_WHY_MAX, "%s", status_text(ST_NOMEM));
+	(void)snprintf(reason, SCHEMA_REASON_MAX, "%s", status_text(ST_NOMEM));
 	if (s == NULL)
 		return st;
-	s->text = json_incref(text);
+	s->document = json_incref(document);
 	s->limits = pcre2_match_context_create(NULL);
 	s->match = pcre2_match_data_create(1, NULL);
 	if (s->limits != NULL && s->match != NULL) {
 		(void)pcre2_set_match_limit(s->limits, PATTERN_STEPS_MAX);
-		st = read_schema(s, text, 0, why);
+		st = compile_schema(s, document, 0, reason);
 	}
 	if (st == ST_OK)
 		*ret = s;
@@ -184,13 +188,13 @@ void schema_free(struct schema *s)
 		pcre2_code_free(s->patterns[i].code);
 	pcre2_match_data_free(s->match);
 	pcre2_match_context_free(s->limits);
-	json_decref(s->text);
+	json_decref(s->document);
 	free(s);
 }
 
 /* Resolve one reference token of a JSON Pointer (RFC 6901), in which ~1 is a slash and ~0 a
  * tilde. */
-static json_t *step_into(json_t *value, const char *step, size_t len)
+static json_t *resolve_pointer_token(json_t *value, const char *step, size_t len)
 {
 	char key[256];
 	size_t n = 0;
@@ -211,9 +215,9 @@ static json_t *step_into(json_t *value, const char *step, size_t len)
 	return json_object_get(value, key);
 }
 
-static json_t *find_target(const struct schema *s, const char *ref)
+static json_t *resolve_ref(const struct schema *s, const char *ref)
 {
-	json_t *target = s->text;
+	json_t *target = s->document;
 	const char *at = ref + 1;
 
 	if (ref[0] != '#')
@@ -221,7 +225,7 @@ static json_t *find_target(const struct schema *s, const char *ref)
 	while (target != NULL && *at == '/') {
 		const size_t len = strcspn(++at, "/");
 
-		target = step_into(target, at, len);
+		target = resolve_pointer_token(target, at, len);
 		at += len;
 	}
 	return *at == '\0' ? target : NULL;
@@ -229,22 +233,22 @@ static json_t *find_target(const struct schema *s, const char *ref)
 
 /* --- Validation ------------------------------------------------------------------------------ */
 
-json_t *check_target(const struct check *c, const char *ref)
+json_t *validator_resolve_ref(const struct validator *v, const char *ref)
 {
-	return find_target(c->schema, ref);
+	return resolve_ref(v->schema, ref);
 }
 
-bool check_charge(struct check *c, size_t work)
+bool validator_charge(struct validator *v, size_t work)
 {
-	if (work > c->work_left)
-		c->exhausted = true;
+	if (work > v->work_left)
+		v->exhausted = true;
 	else
-		c->work_left -= work;
-	return !c->exhausted;
+		v->work_left -= work;
+	return !v->exhausted;
 }
 
 struct match_progress {
-	struct check *check;
+	struct validator *validator;
 	const char *pattern;
 	size_t position;         /* in the subject, charged up to here by the previous callout */
 	uint32_t backreferences; /* nonzero if the pattern has any */
@@ -282,144 +286,150 @@ static int charge_pattern_item(pcre2_callout_block *block, void *arg)
 	for (size_t i = 1; i <= p->backreferences && i < block->capture_top; i++)
 		work +=
 		    (1 + prepaid) * (block->offset_vector[2 * i + 1] - block->offset_vector[2 * i]);
-	return check_charge(p->check, work) ? 0 : PCRE2_ERROR_CALLOUT;
+	return validator_charge(p->validator, work) ? 0 : PCRE2_ERROR_CALLOUT;
 }
 
-static bool match_pattern(struct check *c, const struct pattern *pattern, const char *text,
+static bool match_pattern(struct validator *v, const struct pattern *pattern, const char *text,
                           size_t len)
 {
-	const struct schema *s = c->schema;
+	const struct schema *s = v->schema;
 	const pcre2_code *code = pattern->code;
-	struct match_progress progress = {.check = c, .pattern = pattern->text};
+	struct match_progress progress = {.validator = v, .pattern = pattern->text};
 	int result;
 
-	if (!check_charge(c, CHECK_WORK_PER_VALUE + len))
+	if (!validator_charge(v, SCHEMA_WORK_PER_VALUE + len))
 		return false;
 	(void)pcre2_pattern_info(code, PCRE2_INFO_BACKREFMAX, &progress.backreferences);
 	(void)pcre2_set_callout(s->limits, charge_pattern_item, &progress);
 	result = pcre2_match(code, (PCRE2_SPTR)text, len, 0, 0, s->match, s->limits);
 	/* An aborted match is not a mismatch, which "not" would turn into success. */
 	if (result < 0 && result != PCRE2_ERROR_NOMATCH)
-		c->exhausted = true;
+		v->exhausted = true;
 	return result >= 0;
 }
 
-bool check_pattern(struct check *c, const char *pattern, const char *text, size_t len)
+bool validator_match_pattern(struct validator *v, const char *pattern, const char *text, size_t len)
 {
-	const struct schema *s = c->schema;
+	const struct schema *s = v->schema;
 
 	for (size_t i = 0; i < s->n_patterns; i++) {
 		if (strcmp(s->patterns[i].text, pattern) == 0)
-			return match_pattern(c, &s->patterns[i], text, len);
+			return match_pattern(v, &s->patterns[i], text, len);
 	}
 	return true; /* not compiled, because it is outside any known subschema */
 }
 
 /* NOLINTBEGIN(misc-no-recursion): no deeper than what is checked */
 /* Append path to ret as a JSON Pointer and return the new length. */
-static size_t put_spot(const struct spot *at, char *ret, size_t used)
+static size_t format_path(const struct value_path *path, char *ret, size_t used)
 {
 	int n;
 
-	if (at == NULL || at->outer == NULL)
+	if (path == NULL || path->parent == NULL)
 		return used;
-	used = put_spot(at->outer, ret, used);
-	if (used >= SCHEMA_WHY_MAX / 2)
+	used = format_path(path->parent, ret, used);
+	if (used >= SCHEMA_REASON_MAX / 2)
 		return used;
-	if (at->key != NULL)
-		n = snprintf(ret + used, SCHEMA_WHY_MAX / 2 - used, "/%s", at->key);
+	if (path->key != NULL)
+		n = snprintf(ret + used, SCHEMA_REASON_MAX / 2 - used, "/%s", path->key);
 	else
-		n = snprintf(ret + used, SCHEMA_WHY_MAX / 2 - used, "/%zu", at->index);
-	return used + (size_t)n < SCHEMA_WHY_MAX / 2 ? used + (size_t)n : SCHEMA_WHY_MAX / 2 - 1;
+		n = snprintf(ret + used, SCHEMA_REASON_MAX / 2 - used, "/%zu", path->index);
+	return used + (size_t)n < SCHEMA_REASON_MAX / 2 ? used + (size_t)n
+	                                                : SCHEMA_REASON_MAX / 2 - 1;
 }
 
 /* NOLINTEND(misc-no-recursion) */
 
-bool check_fails(struct check *c, const struct spot *at, const char *fmt, ...)
+bool validator_fail(struct validator *v, const struct value_path *path, const char *fmt, ...)
 {
 	size_t used;
 	va_list args;
 
-	if (c->quiet > 0 || c->exhausted)
+	if (v->quiet > 0 || v->exhausted)
 		return false;
-	used = put_spot(at, c->why, 0);
-	used += (size_t)snprintf(c->why + used, SCHEMA_WHY_MAX - used, "%s", used > 0 ? ": " : "");
+	used = format_path(path, v->reason, 0);
+	used += (size_t)snprintf(v->reason + used, SCHEMA_REASON_MAX - used, "%s",
+	                         used > 0 ? ": " : "");
 	va_start(args, fmt);
-	(void)vsnprintf(c->why + used, SCHEMA_WHY_MAX - used, fmt, args);
+	(void)vsnprintf(v->reason + used, SCHEMA_REASON_MAX - used, fmt, args);
 	va_end(args);
 	return false;
 }
 
-bool check_quietly(struct check *c, const struct spot *at, json_t *schema, json_t *value)
+bool validator_try(struct validator *v, const struct value_path *path, json_t *schema,
+                   json_t *value)
 {
-	bool keeps;
+	bool valid;
 
-	c->quiet++;
-	keeps = check_value(c, at, schema, value);
-	c->quiet--;
-	return keeps;
+	v->quiet++;
+	valid = validator_check(v, path, schema, value);
+	v->quiet--;
+	return valid;
 }
 
-bool check_step(struct check *c)
+bool validator_step(struct validator *v)
 {
-	if (++c->steps >= SCHEMA_STEPS_MAX || c->depth >= SCHEMA_DEPTH_MAX)
-		c->exhausted = true;
-	return !c->exhausted;
+	if (++v->steps >= SCHEMA_STEPS_MAX || v->depth >= SCHEMA_DEPTH_MAX)
+		v->exhausted = true;
+	return !v->exhausted;
 }
 
-bool check_value(struct check *c, const struct spot *at, json_t *schema, json_t *value)
+bool validator_check(struct validator *v, const struct value_path *path, json_t *schema,
+                     json_t *value)
 {
 	const char *keyword;
-	bool keeps = true;
-	json_t *says;
+	bool valid = true;
+	json_t *operand;
 
-	if (!check_charge(c, CHECK_WORK_PER_VALUE))
+	if (!validator_charge(v, SCHEMA_WORK_PER_VALUE))
 		return false;
 	if (json_is_false(schema))
-		return check_fails(c, at, "must not be there");
-	c->depth++;
-	json_object_foreach (schema, keyword, says) {
-		const struct rule *rule = rule_of(keyword);
+		return validator_fail(v, path, "must not be there");
+	v->depth++;
+	json_object_foreach (schema, keyword, operand) {
+		const struct schema_rule *rule = schema_rule_find(keyword);
 
-		if (rule == NULL || rule->keeps == NULL)
+		if (rule == NULL || rule->validate == NULL)
 			continue;
-		if (!check_step(c) || !rule->keeps(c, at, says, schema, value)) {
-			keeps = false;
+		if (!validator_step(v) || !rule->validate(v, path, operand, schema, value)) {
+			valid = false;
 			break;
 		}
 	}
-	c->depth--;
-	return keeps;
+	v->depth--;
+	return valid;
 }
 
 /* NOLINTBEGIN(misc-no-recursion): the parser limits the depth */
 /* Work needed for one pass over a value. */
 static size_t value_size(json_t *value)
 {
-	size_t size = CHECK_WORK_PER_VALUE + json_string_length(value);
+	size_t size = SCHEMA_WORK_PER_VALUE + json_string_length(value);
 	const char *key;
-	json_t *part;
+	json_t *child;
 	size_t i;
 
-	json_array_foreach (value, i, part)
-		size += value_size(part);
-	json_object_foreach (value, key, part)
-		size += strlen(key) + value_size(part);
+	json_array_foreach (value, i, child)
+		size += value_size(child);
+	json_object_foreach (value, key, child)
+		size += strlen(key) + value_size(child);
 	return size;
 }
 
 /* NOLINTEND(misc-no-recursion) */
 
-bool schema_check(struct schema *s, json_t *value, char why[SCHEMA_WHY_MAX])
+bool schema_validate(struct schema *s, json_t *value, char reason[SCHEMA_REASON_MAX])
 {
 	const size_t work = WORK_BASE + WORK_PER_BYTE * value_size(value);
-	struct check c = {.schema = s, .why = why, .work_left = work < WORK_MAX ? work : WORK_MAX};
-	const struct spot root = {.outer = NULL};
+	struct validator v = {
+	    .schema = s, .reason = reason, .work_left = work < WORK_MAX ? work : WORK_MAX};
+	const struct value_path root = {.parent = NULL};
 	bool valid;
 
-	why[0] = '\0';
-	valid = check_value(&c, &root, s->text, value);
-	if (c.exhausted)
-		(void)snprintf(why, SCHEMA_WHY_MAX, "schema validation exceeded its work limit");
-	return valid && !c.exhausted;
+	reason[0] = '\0';
+	valid = validator_check(&v, &root, s->document, value);
+	if (v.exhausted)
+		(void)snprintf(reason, SCHEMA_REASON_MAX,
+		               "schema validation exceeded its work limit");
+	return valid && !v.exhausted;
 }

@@ -16,7 +16,7 @@
 struct schema;
 
 enum {
-	SCHEMA_WHY_MAX = 512,      /* size of an error message buffer, including the NUL */
+	SCHEMA_REASON_MAX = 512, /* size of an error message buffer, including the NUL */
 	/* keyword evaluations per value; $ref and anyOf multiply them */
 	SCHEMA_STEPS_MAX = 100000,
 	SCHEMA_DEPTH_MAX = 128,    /* subschema nesting limit; stops $ref cycles */
@@ -25,7 +25,8 @@ enum {
 
 /* Compile a JSON Schema. The result holds its own reference to document and must be freed with
  * schema_free(). Returns ST_INVALID or ST_NOMEM on failure, with a message in reason. */
-CHECKED enum status schema_new(json_t *text, struct schema **ret, char why[SCHEMA_WHY_MAX]);
+CHECKED enum status schema_new(json_t *document, struct schema **ret,
+                               char reason[SCHEMA_REASON_MAX]);
 /* Free a compiled schema. Accepts NULL. */
 void schema_free(struct schema *s);
 
@@ -34,6 +35,6 @@ void schema_free(struct schema *s);
  * several threads at once.
  *
  * All keywords and patterns share one work budget. A value that exhausts it is invalid. */
-bool schema_check(struct schema *s, json_t *value, char why[SCHEMA_WHY_MAX]);
+bool schema_validate(struct schema *s, json_t *value, char reason[SCHEMA_REASON_MAX]);
 
 #endif

@@ -10,65 +10,74 @@
 
 /* Location within the JSON value being validated, linked from child to parent. Used in error
  * messages. */
-struct spot {
-	const struct spot *outer; /* NULL for the root value */
-	const char *key;          /* property name, or NULL for an array element */
-	size_t index;             /* array index, if key is NULL */
+struct value_path {
+	const struct value_path *parent; /* NULL for the root value */
+	const char *key;                 /* property name, or NULL for an array element */
+	size_t index;                    /* array index, if key is NULL */
 };
 
 struct schema;
 
 /* State of one schema_validate() call. */
-struct check {
+struct validator {
 	struct schema *schema;
 	unsigned steps; /* counted against SCHEMA_STEPS_MAX */
 	unsigned depth;
 	size_t work_left; /* see validator_charge() */
 	bool exhausted;   /* a limit was reached: the whole validation fails */
 	unsigned quiet;   /* if nonzero, suppress error messages (e.g. inside anyOf) */
-	char *why;        /* error message buffer of SCHEMA_REASON_MAX bytes */
+	char *reason;     /* error message buffer of SCHEMA_REASON_MAX bytes */
 };
 
 /* How a keyword's value contains subschemas. Used to traverse a schema when compiling it. */
-enum holds { HOLDS_NONE, HOLDS_SCHEMA, HOLDS_LIST, HOLDS_MAP, HOLDS_PATTERN };
+enum subschema_kind {
+	SUBSCHEMA_NONE,
+	SUBSCHEMA_SINGLE,
+	SUBSCHEMA_LIST,
+	SUBSCHEMA_MAP,
+	SUBSCHEMA_PATTERN_MAP
+};
 
 /* Definition of one supported JSON Schema keyword. */
-struct rule {
+struct schema_rule {
 	const char *keyword;
-	enum holds holds;
+	enum subschema_kind subschemas;
 	/* Validate value against this keyword, whose value in schema is operand. On failure, record
 	 * the error and return false. NULL if the keyword only contains subschemas. */
-	bool (*keeps)(struct check *c, const struct spot *at, json_t *says, json_t *schema,
-	              json_t *value);
+	bool (*validate)(struct validator *v, const struct value_path *path, json_t *operand,
+	                 json_t *schema, json_t *value);
 };
 
 /* Return the rule for a JSON Schema keyword, or NULL if the keyword has none and is ignored. */
-const struct rule *rule_of(const char *keyword);
+const struct schema_rule *schema_rule_find(const char *keyword);
 
 /* The functions below are implemented in schema.c. */
 
-enum { CHECK_WORK_PER_VALUE = 8 }; /* cost of visiting one JSON value */
+enum { SCHEMA_WORK_PER_VALUE = 8 }; /* cost of visiting one JSON value */
 
 /* Charge work that depends on the size of the value, in bytes scanned, to the validation's budget.
  * Returns false once any limit has been reached. */
-bool check_charge(struct check *c, size_t work);
+bool validator_charge(struct validator *v, size_t work);
 /* Count one of SCHEMA_STEPS_MAX steps. Returns false once any limit has been reached. */
-bool check_step(struct check *c);
+bool validator_step(struct validator *v);
 /* Validate value, located at path, against a subschema. Returns false on a mismatch, which is
  * described in v->reason, or if a work limit is reached. */
-bool check_value(struct check *c, const struct spot *at, json_t *schema, json_t *value);
+bool validator_check(struct validator *v, const struct value_path *path, json_t *schema,
+                     json_t *value);
 /* Test value against a subschema without recording an error message. Used by keywords such as anyOf
  * and not, for which a mismatch need not be an error. */
-bool check_quietly(struct check *c, const struct spot *at, json_t *schema, json_t *value);
+bool validator_try(struct validator *v, const struct value_path *path, json_t *schema,
+                   json_t *value);
 /* Write a printf-style error message, prefixed with path, to v->reason, unless errors are
  * suppressed. Always returns false. */
-bool check_fails(struct check *c, const struct spot *at, const char *fmt, ...)
+bool validator_fail(struct validator *v, const struct value_path *path, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));
 /* Return true if the len bytes at text match pattern, a regular expression compiled with the
  * schema. The match is charged to the work budget. */
-bool check_pattern(struct check *c, const char *pattern, const char *text, size_t len);
+bool validator_match_pattern(struct validator *v, const char *pattern, const char *text,
+                             size_t len);
 /* Resolve a local $ref, such as "#/$defs/name". Returns the borrowed subschema, or NULL if it does
  * not exist. */
-json_t *check_target(const struct check *c, const char *ref);
+json_t *validator_resolve_ref(const struct validator *v, const char *ref);
 
 #endif

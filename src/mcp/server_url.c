@@ -3,7 +3,7 @@
 #include <string.h>
 #include <strings.h>
 
-static bool is_plain(const char *text)
+static bool is_valid_url_text(const char *text)
 {
 	size_t len = 0;
 
@@ -19,45 +19,46 @@ size_t url_origin_length(const char *url)
 	                                                            : 0;
 	const size_t host = scheme == 0 ? 0 : strcspn(url + scheme, "/?#");
 
-	return host == 0 || !is_plain(url) ? 0 : scheme + host;
+	return host == 0 || !is_valid_url_text(url) ? 0 : scheme + host;
 }
 
 /* Return the length of the prefix of base to which a relative reference is appended. */
-static size_t kept_length(const char *base, const char *told)
+static size_t base_prefix_length(const char *base, const char *reference)
 {
 	const size_t origin = url_origin_length(base);
 	const size_t path = origin + strcspn(base + origin, "?#");
-	size_t folder = path;
+	size_t dir_end = path;
 
-	if (told[0] == '/')
+	if (reference[0] == '/')
 		return origin;
-	if (told[0] == '?')
+	if (reference[0] == '?')
 		return path;
-	while (folder > origin && base[folder - 1] != '/')
-		folder--;
-	return folder;
+	while (dir_end > origin && base[dir_end - 1] != '/')
+		dir_end--;
+	return dir_end;
 }
 
-bool url_resolve(const char *base, const char *told, char ret[SERVER_URL_MAX])
+bool url_resolve_same_origin(const char *base, const char *reference, char ret[SERVER_URL_MAX])
 {
 	const size_t origin = url_origin_length(base);
-	const size_t len = strlen(told);
-	size_t kept;
+	const size_t len = strlen(reference);
+	size_t prefix_len;
 
-	if (origin == 0 || !is_plain(told) || strncmp(told, "//", 2) == 0)
+	if (origin == 0 || !is_valid_url_text(reference) || strncmp(reference, "//", 2) == 0)
 		return false;
-	if (strcspn(told, ":") < strcspn(told, "/?#")) {
-		if (url_origin_length(told) != origin || strncasecmp(told, base, origin) != 0)
+	if (strcspn(reference, ":") < strcspn(reference, "/?#")) {
+		if (url_origin_length(reference) != origin ||
+		    strncasecmp(reference, base, origin) != 0)
 			return false;
-		memcpy(ret, told, len + 1);
+		memcpy(ret, reference, len + 1);
 		return true;
 	}
-	kept = kept_length(base, told);
-	if (kept + len + 2 > SERVER_URL_MAX)
+	prefix_len = base_prefix_length(base, reference);
+	if (prefix_len + len + 2 > SERVER_URL_MAX)
 		return false;
-	memmove(ret, base, kept);
-	if (kept == origin && told[0] != '/')
-		ret[kept++] = '/';
-	memcpy(ret + kept, told, len + 1);
+	memmove(ret, base, prefix_len);
+	if (prefix_len == origin && reference[0] != '/')
+		ret[prefix_len++] = '/';
+	memcpy(ret + prefix_len, reference, len + 1);
 	return true;
 }

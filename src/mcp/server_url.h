@@ -14,6 +14,6 @@ size_t url_origin_length(const char *url);
 /* Resolve a URL reference against base (RFC 3986, 5.2, without removing dot segments). Returns
  * false if the reference is invalid or has a different origin, which would leak credentials to
  * another server. ret may alias base. */
-bool url_resolve(const char *base, const char *told, char ret[SERVER_URL_MAX]);
+bool url_resolve_same_origin(const char *base, const char *reference, char ret[SERVER_URL_MAX]);
 
 #endif

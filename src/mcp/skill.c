@@ -14,117 +14,120 @@
 struct reader {
 	yaml_document_t document;
 	unsigned values; /* number converted so far */
-	char *why;
+	char *reason;
 };
 
-static json_t *complain(char *why, const char *what, const char *which)
+static json_t *report_error(char *reason, const char *message, const char *detail)
 {
-	(void)snprintf(why, SKILL_WHY_MAX, "%s%.100s", what, which);
+	(void)snprintf(reason, SKILL_REASON_MAX, "%s%.100s", message, detail);
 	return NULL;
 }
 
 /* --- YAML to JSON conversion ----------------------------------------------------------------- */
 
-static json_t *number(const char *text, char *why)
+static json_t *convert_number(const char *text, char *reason)
 {
-	const bool whole = strpbrk(text, ".eE") == NULL;
+	const bool is_integer = strpbrk(text, ".eE") == NULL;
 	const long long integer = strtoll(text, NULL, 10);
 	const double real = strtod(text, NULL);
 
-	if (whole ? integer == LLONG_MAX || integer == LLONG_MIN : !isfinite(real))
-		return complain(why, "too large a number, quote it: ", text);
-	return whole ? json_integer(integer) : json_real(real);
+	if (is_integer ? integer == LLONG_MAX || integer == LLONG_MIN : !isfinite(real))
+		return report_error(reason, "too large a number, quote it: ", text);
+	return is_integer ? json_integer(integer) : json_real(real);
 }
 
 /* Convert an unquoted scalar according to the YAML 1.2 core schema (section 10.3.2). */
-static json_t *plain(const char *text, char *why)
+static json_t *convert_plain_scalar(const char *text, char *reason)
 {
-	static const char *const words[] = {"",     "~",    "null",  "Null",  "NULL", "true",
-	                                    "True", "TRUE", "false", "False", "FALSE"};
-	static const char *const strange[] = {"0x", "0o", ".inf", ".nan"}; /* not in JSON */
+	static const char *const keywords[] = {"",     "~",    "null",  "Null",  "NULL", "true",
+	                                       "True", "TRUE", "false", "False", "FALSE"};
+	static const char *const unsupported[] = {"0x", "0o", ".inf", ".nan"}; /* not in JSON */
 	enum { TRUE_FROM = 5, FALSE_FROM = 8 };
 	const char *digits = text + (text[0] == '+' || text[0] == '-');
 	char *end;
 
-	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
-		if (strcmp(text, words[i]) == 0)
+	for (size_t i = 0; i < sizeof keywords / sizeof keywords[0]; i++) {
+		if (strcmp(text, keywords[i]) == 0)
 			return i < TRUE_FROM    ? json_null()
 			       : i < FALSE_FROM ? json_true()
 			                        : json_false();
 	}
-	for (size_t i = 0; i < sizeof strange / sizeof strange[0]; i++) {
-		if (strncasecmp(digits, strange[i], strlen(strange[i])) == 0)
-			return complain(why, "no number of JSON, quote it: ", text);
+	for (size_t i = 0; i < sizeof unsupported / sizeof unsupported[0]; i++) {
+		if (strncasecmp(digits, unsupported[i], strlen(unsupported[i])) == 0)
+			return report_error(reason, "no number of JSON, quote it: ", text);
 	}
 	if (strspn(digits, ".0123456789") == 0)
 		return json_string(text);
 	(void)strtod(digits, &end);
-	return *end == '\0' ? number(text, why) : json_string(text);
+	return *end == '\0' ? convert_number(text, reason) : json_string(text);
 }
 
-static json_t *value_of(struct reader *r, int index, unsigned depth);
+static json_t *convert_node(struct reader *r, int index, unsigned depth);
 
 /* NOLINTBEGIN(misc-no-recursion): depth has a limit */
-static json_t *list(struct reader *r, const yaml_node_t *node, unsigned depth)
+static json_t *convert_sequence(struct reader *r, const yaml_node_t *node, unsigned depth)
 {
-	json_t *all = json_array();
+	json_t *result = json_array();
 
 	for (const yaml_node_item_t *item = node->data.sequence.items.start;
-	     all != NULL && item < node->data.sequence.items.top; item++) {
-		if (json_array_append_new(all, value_of(r, *item, depth)) != 0) {
-			json_decref(all);
-			all = NULL;
+	     result != NULL && item < node->data.sequence.items.top; item++) {
+		if (json_array_append_new(result, convert_node(r, *item, depth)) != 0) {
+			json_decref(result);
+			result = NULL;
 		}
 	}
-	return all;
+	return result;
 }
 
-static json_t *mapping(struct reader *r, const yaml_node_t *node, unsigned depth)
+static json_t *convert_mapping(struct reader *r, const yaml_node_t *node, unsigned depth)
 {
-	json_t *all = json_object();
+	json_t *result = json_object();
 
 	for (const yaml_node_pair_t *pair = node->data.mapping.pairs.start;
-	     all != NULL && pair < node->data.mapping.pairs.top; pair++) {
-		json_t *key = value_of(r, pair->key, depth);
-		json_t *value = key == NULL ? NULL : value_of(r, pair->value, depth);
+	     result != NULL && pair < node->data.mapping.pairs.top; pair++) {
+		json_t *key = convert_node(r, pair->key, depth);
+		json_t *value = key == NULL ? NULL : convert_node(r, pair->value, depth);
 		const char *name = json_string_value(key);
 
-		if (key != NULL && (name == NULL || json_object_get(all, name) != NULL)) {
+		if (key != NULL && (name == NULL || json_object_get(result, name) != NULL)) {
 			json_decref(value);
-			value = complain(r->why, "a key must be a text, and stand there once: ",
+			value =
+			    report_error(r->reason, "a key must be a text, and stand there once: ",
 			                 name == NULL ? "" : name);
 		}
-		if (value == NULL || json_object_set_new(all, name, value) != 0) {
-			json_decref(all);
-			all = NULL;
+		if (value == NULL || json_object_set_new(result, name, value) != 0) {
+			json_decref(result);
+			result = NULL;
 		}
 		json_decref(key);
 	}
-	return all;
+	return result;
 }
 
-static json_t *value_of(struct reader *r, int index, unsigned depth)
+static json_t *convert_node(struct reader *r, int index, unsigned depth)
 {
 	const yaml_node_t *node = yaml_document_get_node(&r->document, index);
 	const char *text;
 
 	if (depth == SKILL_DEPTH_MAX || ++r->values > SKILL_VALUES_MAX)
-		return complain(r->why, "it has too many values, or too many within others", "");
+		return report_error(r->reason, "it has too many values, or too many within others",
+		                    "");
 	if (node->type == YAML_SEQUENCE_NODE)
-		return list(r, node, depth + 1);
+		return convert_sequence(r, node, depth + 1);
 	if (node->type == YAML_MAPPING_NODE)
-		return mapping(r, node, depth + 1);
+		return convert_mapping(r, node, depth + 1);
 	text = (const char *)node->data.scalar.value;
 	if (strlen(text) != node->data.scalar.length)
-		return complain(r->why, "a text has a zero byte", "");
-	return node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE ? plain(text, r->why)
-	                                                          : json_string(text);
+		return report_error(r->reason, "a text has a zero byte", "");
+	return node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE
+	           ? convert_plain_scalar(text, r->reason)
+	           : json_string(text);
 }
 /* NOLINTEND(misc-no-recursion) */
 
-static json_t *read_yaml(struct bytes_view text, char *why)
+static json_t *parse_yaml(struct bytes_view text, char *reason)
 {
-	struct reader r = {.why = why};
+	struct reader r = {.reason = reason};
 	yaml_parser_t parser;
 	json_t *value = NULL;
 
@@ -133,11 +136,12 @@ static json_t *read_yaml(struct bytes_view text, char *why)
 	yaml_parser_set_input_string(&parser, text.at, text.len);
 	if (yaml_parser_load(&parser, &r.document) == 0) {
 		/* libyaml counts lines from 0 and does not see the opening "---" line. */
-		(void)snprintf(why, SKILL_WHY_MAX, "line %zu: %s", parser.problem_mark.line + 2,
+		(void)snprintf(reason, SKILL_REASON_MAX, "line %zu: %s",
+		               parser.problem_mark.line + 2,
 		               parser.problem == NULL ? "no YAML" : parser.problem);
 	} else {
 		value = yaml_document_get_root_node(&r.document) == NULL ? json_null()
-		                                                         : value_of(&r, 1, 0);
+		                                                         : convert_node(&r, 1, 0);
 		yaml_document_delete(&r.document);
 	}
 	yaml_parser_delete(&parser);
@@ -146,7 +150,7 @@ static json_t *read_yaml(struct bytes_view text, char *why)
 
 /* --- Frontmatter validation ------------------------------------------------------------------ */
 
-static bool is_text(const json_t *value, size_t characters_max)
+static bool is_bounded_string(const json_t *value, size_t characters_max)
 {
 	const char *text = json_string_value(value);
 	size_t n = 0;
@@ -157,16 +161,16 @@ static bool is_text(const json_t *value, size_t characters_max)
 }
 
 /* A skill name consists of lowercase letters and digits, optionally separated by single hyphens. */
-static bool is_name(const json_t *value)
+static bool is_valid_name(const json_t *value)
 {
 	static const char allowed[] = "abcdefghijklmnopqrstuvwxyz0123456789-";
 	const char *name = json_string_value(value);
 
-	return is_text(value, SKILL_NAME_MAX) && name[strspn(name, allowed)] == '\0' &&
+	return is_bounded_string(value, SKILL_NAME_MAX) && name[strspn(name, allowed)] == '\0' &&
 	       name[0] != '-' && name[strlen(name) - 1] != '-' && strstr(name, "--") == NULL;
 }
 
-static bool has_texts(json_t *metadata)
+static bool is_valid_metadata(json_t *metadata)
 {
 	const char *key;
 	json_t *value;
@@ -178,25 +182,25 @@ static bool has_texts(json_t *metadata)
 	return metadata == NULL || json_is_object(metadata);
 }
 
-static const char *broken_rule(const json_t *head)
+static const char *validate_frontmatter(const json_t *frontmatter)
 {
-	const json_t *compatibility = json_object_get(head, "compatibility");
+	const json_t *compatibility = json_object_get(frontmatter, "compatibility");
 
-	if (!json_is_object(head))
+	if (!json_is_object(frontmatter))
 		return "it must have lines such as \"name: value\"";
-	if (!is_name(json_object_get(head, "name")))
+	if (!is_valid_name(json_object_get(frontmatter, "name")))
 		return "name must have 1 to 64 lowercase letters, digits and single hyphens";
-	if (!is_text(json_object_get(head, "description"), SKILL_DESCRIPTION_MAX))
+	if (!is_bounded_string(json_object_get(frontmatter, "description"), SKILL_DESCRIPTION_MAX))
 		return "description must be a text of 1 to 1024 characters";
-	if (compatibility != NULL && !is_text(compatibility, SKILL_COMPATIBILITY_MAX))
+	if (compatibility != NULL && !is_bounded_string(compatibility, SKILL_COMPATIBILITY_MAX))
 		return "compatibility must be a text of 1 to 500 characters";
-	if (!has_texts(json_object_get(head, "metadata")))
+	if (!is_valid_metadata(json_object_get(frontmatter, "metadata")))
 		return "metadata must have texts: quote its numbers";
 	return NULL;
 }
 
 /* Find the text between the "---" delimiter lines. Returns false if either is missing. */
-static bool cut_out(struct bytes_view file, struct bytes_view *ret)
+static bool extract_frontmatter(struct bytes_view file, struct bytes_view *ret)
 {
 	const char *at = file.len == 0 ? "" : (const char *)file.at;
 	const char *end = at + file.len;
@@ -219,19 +223,19 @@ static bool cut_out(struct bytes_view file, struct bytes_view *ret)
 	return false;
 }
 
-json_t *skill_head(struct bytes_view file, char why[SKILL_WHY_MAX])
+json_t *skill_parse_frontmatter(struct bytes_view file, char reason[SKILL_REASON_MAX])
 {
 	struct bytes_view text;
-	const char *rule;
-	json_t *head;
+	const char *error;
+	json_t *frontmatter;
 
-	(void)complain(why, "out of memory", "");
-	if (!cut_out(file, &text))
-		return complain(why, "it must begin with YAML between two lines of ---", "");
-	head = read_yaml(text, why);
-	rule = head == NULL ? NULL : broken_rule(head);
-	if (rule == NULL)
-		return head;
-	json_decref(head);
-	return complain(why, rule, "");
+	(void)report_error(reason, "out of memory", "");
+	if (!extract_frontmatter(file, &text))
+		return report_error(reason, "it must begin with YAML between two lines of ---", "");
+	frontmatter = parse_yaml(text, reason);
+	error = frontmatter == NULL ? NULL : validate_frontmatter(frontmatter);
+	if (error == NULL)
+		return frontmatter;
+	json_decref(frontmatter);
+	return report_error(reason, error, "");
 }

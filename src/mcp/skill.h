@@ -14,11 +14,11 @@ enum {
 	SKILL_COMPATIBILITY_MAX = 500, /* characters (Agent Skills specification) */
 	SKILL_DEPTH_MAX = 16,          /* YAML nesting limit */
 	SKILL_VALUES_MAX = 1000,       /* bounds the expansion of YAML aliases */
-	SKILL_WHY_MAX = 256,           /* size of an error message buffer, including the NUL */
+	SKILL_REASON_MAX = 256,        /* size of an error message buffer, including the NUL */
 };
 
 /* Parse and validate the YAML frontmatter in the contents of a SKILL.md file. Returns a new JSON
  * object with a valid name and description, or NULL with an error message in reason. */
-json_t *skill_head(struct bytes_view file, char why[SKILL_WHY_MAX]);
+json_t *skill_parse_frontmatter(struct bytes_view file, char reason[SKILL_REASON_MAX]);
 
 #endif

@@ -7,19 +7,20 @@
 #include <stdlib.h>
 #include <string.h>
 
-void event_id(const struct event_place *p, const char *anything, char ret[EVENT_ID_MAX])
+void sse_event_id_format(const struct sse_event_id *id, const char *suffix,
+                         char ret[SSE_EVENT_ID_MAX])
 {
-	int n = snprintf(ret, EVENT_ID_MAX, "%08" PRIx32 "-%" PRIu64, p->stream, p->number);
+	int n = snprintf(ret, SSE_EVENT_ID_MAX, "%08" PRIx32 "-%" PRIu64, id->stream, id->number);
 
-	if (p->progress >= 0)
-		n += snprintf(ret + n, (size_t)(EVENT_ID_MAX - n), "-%.17g", p->progress);
-	if (anything[0] != '\0')
-		(void)snprintf(ret + n, (size_t)(EVENT_ID_MAX - n), "_%s", anything);
+	if (id->progress >= 0)
+		n += snprintf(ret + n, (size_t)(SSE_EVENT_ID_MAX - n), "-%.17g", id->progress);
+	if (suffix[0] != '\0')
+		(void)snprintf(ret + n, (size_t)(SSE_EVENT_ID_MAX - n), "_%s", suffix);
 }
 
 /* Parse an unsigned number and advance *at past it. Returns false if there are no digits or the
  * value exceeds max. */
-static bool take_number(const char **at, const char *end, int base, uint64_t max, uint64_t *ret)
+static bool parse_number(const char **at, const char *end, int base, uint64_t max, uint64_t *ret)
 {
 	const char *const digits = base == 16 ? "0123456789abcdef" : "0123456789";
 	const char *from = *at;
@@ -38,7 +39,7 @@ static bool take_number(const char **at, const char *end, int base, uint64_t max
 	return *at > from;
 }
 
-static bool take_progress(const char *at, size_t len, double *ret)
+static bool parse_progress(const char *at, size_t len, double *ret)
 {
 	char text[32] = "";
 	char *rest;
@@ -54,25 +55,25 @@ static bool take_progress(const char *at, size_t len, double *ret)
 	return *rest == '\0' && errno == 0 && isfinite(*ret) && *ret >= 0;
 }
 
-bool event_id_parse(const char *text, size_t len, struct event_place *ret)
+bool sse_event_id_parse(const char *text, size_t len, struct sse_event_id *ret)
 {
-	const char *salt = memchr(text, '_', len);
-	const char *end = salt == NULL ? text + len : salt;
-	struct event_place p = {.progress = -1};
+	const char *suffix = memchr(text, '_', len);
+	const char *end = suffix == NULL ? text + len : suffix;
+	struct sse_event_id id = {.progress = -1};
 	uint64_t stream;
 
-	if (len >= EVENT_ID_MAX || !take_number(&text, end, 16, UINT32_MAX, &stream) ||
-	    text == end || *text++ != '-' || !take_number(&text, end, 10, INT64_MAX, &p.number))
+	if (len >= SSE_EVENT_ID_MAX || !parse_number(&text, end, 16, UINT32_MAX, &stream) ||
+	    text == end || *text++ != '-' || !parse_number(&text, end, 10, INT64_MAX, &id.number))
 		return false;
-	p.stream = (uint32_t)stream;
+	id.stream = (uint32_t)stream;
 	if (text < end &&
-	    (*text != '-' || !take_progress(text + 1, (size_t)(end - text - 1), &p.progress)))
+	    (*text != '-' || !parse_progress(text + 1, (size_t)(end - text - 1), &id.progress)))
 		return false;
-	*ret = p;
+	*ret = id;
 	return true;
 }
 
-void event_put(struct buf *b, const char *id, int retry_ms, struct bytes_view data)
+void sse_append_event(struct buf *b, const char *id, int retry_ms, struct bytes_view data)
 {
 	if (id != NULL)
 		buf_printf(b, "id: %s\n", id);
@@ -83,7 +84,7 @@ void event_put(struct buf *b, const char *id, int retry_ms, struct bytes_view da
 	buf_printf(b, "\n\n");
 }
 
-void event_comment(struct buf *b)
+void sse_append_keepalive(struct buf *b)
 {
 	buf_printf(b, ":\n\n");
 }

@@ -18,10 +18,10 @@
 #include "base/buf.h"
 #include "base/cursor.h"
 
-enum { EVENT_ID_MAX = 96 };
+enum { SSE_EVENT_ID_MAX = 96 };
 
 /* Decoded SSE event ID: the position from which a client resumes with Last-Event-ID. */
-struct event_place {
+struct sse_event_id {
 	uint32_t stream; /* journal stream, or 0 for the session's standalone stream */
 	uint64_t number; /* sequence number of the last event the client received */
 	double progress; /* last progress value sent; negative if none */
@@ -29,16 +29,17 @@ struct event_place {
 
 /* Format id as STREAM-NUMBER[-PROGRESS][_SUFFIX] for an SSE id field. suffix is up to 32 letters
  * and digits, or "" to omit it. */
-void event_id(const struct event_place *p, const char *anything, char ret[EVENT_ID_MAX]);
+void sse_event_id_format(const struct sse_event_id *id, const char *suffix,
+                         char ret[SSE_EVENT_ID_MAX]);
 /* Parse an event ID written by sse_event_id_format(), ignoring its suffix. Returns false if the
  * text is not in that format. */
-bool event_id_parse(const char *text, size_t len, struct event_place *ret);
+bool sse_event_id_parse(const char *text, size_t len, struct sse_event_id *ret);
 
 /* Append an SSE event to b. The id field is omitted if id is NULL, and the client's reconnection
  * delay is omitted if retry_ms is negative. data must be a single line and may be empty. */
-void event_put(struct buf *b, const char *id, int retry_ms, struct bytes_view data);
+void sse_append_event(struct buf *b, const char *id, int retry_ms, struct bytes_view data);
 /* Append an empty SSE comment to b. Clients ignore it, but it keeps proxies from closing an idle
  * connection. */
-void event_comment(struct buf *b);
+void sse_append_keepalive(struct buf *b);
 
 #endif

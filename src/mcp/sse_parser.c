@@ -2,34 +2,35 @@
 
 #include <string.h>
 
-void event_reader_open(struct event_reader *r, size_t data_max)
+void sse_parser_init(struct sse_parser *parser, size_t data_max)
 {
-	memset(r, 0, sizeof *r);
-	r->retry_ms = -1;
-	buf_init(&r->line, data_max);
-	buf_init(&r->data, data_max);
+	memset(parser, 0, sizeof *parser);
+	parser->retry_ms = -1;
+	buf_init(&parser->line, data_max);
+	buf_init(&parser->data, data_max);
 }
 
-void event_reader_close(struct event_reader *r)
+void sse_parser_close(struct sse_parser *parser)
 {
-	buf_close(&r->line);
-	buf_close(&r->data);
+	buf_close(&parser->line);
+	buf_close(&parser->data);
 }
 
-void event_reader_restart(struct event_reader *r)
+void sse_parser_restart(struct sse_parser *parser)
 {
-	buf_reset(&r->line);
-	buf_reset(&r->data);
-	memcpy(r->id, r->last, sizeof r->id);
-	r->told = r->cut = false;
+	buf_reset(&parser->line);
+	buf_reset(&parser->data);
+	memcpy(parser->id, parser->last_id, sizeof parser->id);
+	parser->dispatched = parser->after_cr = false;
 }
 
-enum status event_reader_status(const struct event_reader *r)
+enum status sse_parser_status(const struct sse_parser *parser)
 {
-	return buf_status(&r->line) != ST_OK ? buf_status(&r->line) : buf_status(&r->data);
+	return buf_status(&parser->line) != ST_OK ? buf_status(&parser->line)
+	                                          : buf_status(&parser->data);
 }
 
-static bool is_field(struct bytes_view line, const char *name, struct bytes_view *ret)
+static bool match_field(struct bytes_view line, const char *name, struct bytes_view *ret)
 {
 	const size_t len = strlen(name);
 
@@ -47,87 +48,87 @@ static bool is_field(struct bytes_view line, const char *name, struct bytes_view
 }
 
 /* Parse a retry field. Values that are not all digits or exceed one day are ignored. */
-static void take_retry(struct event_reader *r, struct bytes_view value)
+static void parse_retry(struct sse_parser *parser, struct bytes_view value)
 {
 	int64_t ms = 0;
 
 	for (size_t i = 0; i < value.len; i++) {
-		if (value.at[i] < '0' || value.at[i] > '9' || ms > EVENT_RETRY_MAX_MS)
+		if (value.at[i] < '0' || value.at[i] > '9' || ms > SSE_RETRY_MAX_MS)
 			return;
 		ms = ms * 10 + (value.at[i] - '0');
 	}
-	if (value.len > 0 && ms <= EVENT_RETRY_MAX_MS)
-		r->retry_ms = ms;
+	if (value.len > 0 && ms <= SSE_RETRY_MAX_MS)
+		parser->retry_ms = ms;
 }
 
-static void take_field(struct event_reader *r, struct bytes_view line)
+static void parse_field(struct sse_parser *parser, struct bytes_view line)
 {
 	struct bytes_view value;
 
-	if (is_field(line, "data", &value)) {
+	if (match_field(line, "data", &value)) {
 		/* Join the data lines of an event with newlines, which are insignificant in
 		 * JSON. */
-		if (r->data.len > 0)
-			buf_u8(&r->data, '\n');
-		buf_bytes(&r->data, value.at, value.len);
-	} else if (is_field(line, "id", &value) && memchr(value.at, 0, value.len) == NULL &&
-	           value.len < sizeof r->id) {
-		memcpy(r->id, value.at, value.len);
-		r->id[value.len] = '\0';
-	} else if (is_field(line, "retry", &value)) {
-		take_retry(r, value);
+		if (parser->data.len > 0)
+			buf_u8(&parser->data, '\n');
+		buf_bytes(&parser->data, value.at, value.len);
+	} else if (match_field(line, "id", &value) && memchr(value.at, 0, value.len) == NULL &&
+	           value.len < sizeof parser->id) {
+		memcpy(parser->id, value.at, value.len);
+		parser->id[value.len] = '\0';
+	} else if (match_field(line, "retry", &value)) {
+		parse_retry(parser, value);
 	}
 }
 
 /* Read a line terminated by CR, LF or CRLF. If it is incomplete, buffer it and return false. */
-static bool take_line(struct event_reader *r, struct cursor *from, struct bytes_view *ret)
+static bool read_line(struct sse_parser *parser, struct cursor *input, struct bytes_view *ret)
 {
 	size_t n = 0;
 
-	if (r->cut && from->left > 0 && from->at[0] == '\n') {
-		from->at++;
-		from->left--;
+	if (parser->after_cr && input->left > 0 && input->at[0] == '\n') {
+		input->at++;
+		input->left--;
 	}
-	if (from->left > 0)
-		r->cut = false;
-	while (n < from->left && from->at[n] != '\n' && from->at[n] != '\r')
+	if (input->left > 0)
+		parser->after_cr = false;
+	while (n < input->left && input->at[n] != '\n' && input->at[n] != '\r')
 		n++;
-	*ret = (struct bytes_view){from->at, n};
-	if (n == from->left || r->line.len > 0) {
-		buf_bytes(&r->line, from->at, n);
-		*ret = buf_view(&r->line);
+	*ret = (struct bytes_view){input->at, n};
+	if (n == input->left || parser->line.len > 0) {
+		buf_bytes(&parser->line, input->at, n);
+		*ret = buf_view(&parser->line);
 	}
-	if (n == from->left) {
-		from->left = 0;
+	if (n == input->left) {
+		input->left = 0;
 		return false;
 	}
-	r->cut = from->at[n] == '\r';
-	from->at += n + 1;
-	from->left -= n + 1;
+	parser->after_cr = input->at[n] == '\r';
+	input->at += n + 1;
+	input->left -= n + 1;
 	return true;
 }
 
-bool event_reader_next(struct event_reader *r, struct cursor *from, struct bytes_view *ret)
+bool sse_parser_next(struct sse_parser *parser, struct cursor *input, struct bytes_view *ret)
 {
 	struct bytes_view line;
 
-	if (r->told)
-		buf_reset(&r->data);
-	r->told = false;
-	while (event_reader_status(r) == ST_OK && take_line(r, from, &line)) {
-		const bool ends = line.len == 0;
+	if (parser->dispatched)
+		buf_reset(&parser->data);
+	parser->dispatched = false;
+	while (sse_parser_status(parser) == ST_OK && read_line(parser, input, &line)) {
+		const bool end_of_event = line.len == 0;
 
-		if (event_reader_status(r) != ST_OK)
+		if (sse_parser_status(parser) != ST_OK)
 			break;
-		take_field(r, line);
-		buf_reset(&r->line);
-		if (!ends)
+		parse_field(parser, line);
+		buf_reset(&parser->line);
+		if (!end_of_event)
 			continue;
-		memcpy(r->last, r->id, sizeof r->last);
-		if (r->data.len == 0)
+		memcpy(parser->last_id, parser->id, sizeof parser->last_id);
+		if (parser->data.len == 0)
 			continue;
-		r->told = true;
-		*ret = buf_view(&r->data);
+		parser->dispatched = true;
+		*ret = buf_view(&parser->data);
 		return true;
 	}
 	return false;

@@ -12,10 +12,10 @@ enum exposition_format { FORMAT_PROMETHEUS, FORMAT_OPENMETRICS };
 
 /* Writer that appends metric samples to a buffer. */
 struct exposition {
-	struct buf *b;
+	struct buf *out;
 	enum exposition_format format;
 	const struct metric *metric; /* the metric being written */
-	bool headed;                 /* its HELP and TYPE lines have been written */
+	bool header_written;         /* its HELP and TYPE lines have been written */
 };
 
 /* One label of a sample. */
@@ -26,15 +26,15 @@ struct exposition_label {
 
 /* Write one sample of x->metric, preceded by the HELP and TYPE lines if it is the first. Writes
  * nothing if `value` is NaN. */
-void exposition_put(struct exposition *x, const struct exposition_label *labels, size_t n_labels,
-                    double value);
+void exposition_write_sample(struct exposition *x, const struct exposition_label *labels,
+                             size_t n_labels, double value);
 /* Write one sample of x->metric with a single label, or with no labels if `label` is NULL. Writes
  * nothing if `value` is NaN. */
-void exposition_one(struct exposition *x, const char *label, const char *value_of_label,
-                    double value);
+void exposition_write_value(struct exposition *x, const char *label, const char *label_value,
+                            double value);
 
 /* Write `h` as the _bucket, _sum and _count samples of x->metric, with durations in seconds. */
-void exposition_histogram(struct exposition *x, const struct exposition_label *labels,
-                          size_t n_labels, const struct histogram *h);
+void exposition_write_histogram(struct exposition *x, const struct exposition_label *labels,
+                                size_t n_labels, const struct histogram *h);
 
 #endif

@@ -33,21 +33,21 @@ double histogram_mean_s(const struct histogram *h)
 	return h->n == 0 ? (double)NAN : (double)h->sum_us / (double)h->n / 1e6;
 }
 
-double histogram_share_s(const struct histogram *h, double share)
+double histogram_quantile_s(const struct histogram *h, double quantile)
 {
 	const int64_t *bound = bounds[h->scale];
-	const double wanted = share * (double)h->n;
+	const double rank = quantile * (double)h->n;
 	double below = 0;
 
 	if (h->n == 0)
 		return (double)NAN;
 	for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++) {
-		const double from = i == 0 ? 0 : (double)bound[i - 1];
-		const double in = (double)h->counts[i];
+		const double lower = i == 0 ? 0 : (double)bound[i - 1];
+		const double count = (double)h->counts[i];
 
-		if (in > 0 && below + in >= wanted)
-			return (from + ((double)bound[i] - from) * (wanted - below) / in) / 1e6;
-		below += in;
+		if (count > 0 && below + count >= rank)
+			return (lower + ((double)bound[i] - lower) * (rank - below) / count) / 1e6;
+		below += count;
 	}
 	return (double)bound[HISTOGRAM_BUCKETS - 1] / 1e6;
 }

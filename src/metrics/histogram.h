@@ -10,7 +10,7 @@ enum { HISTOGRAM_BUCKETS = 16 };
 enum histogram_scale {
 	/* 10 ms to 10 min; includes the runbook targets of 15 s, 30 s and 5 min */
 	SCALE_INCIDENT,
-	SCALE_REQUEST,  /* 50 us to 5 s */
+	SCALE_REQUEST, /* 50 us to 5 s */
 };
 
 /* A distribution of durations. To initialize, zero it and set `scale`. */
@@ -32,6 +32,6 @@ void histogram_add(struct histogram *h, int64_t us);
 double histogram_mean_s(const struct histogram *h);
 /* Estimate a quantile (0 to 1) in seconds by linear interpolation within its bucket. Returns the
  * highest finite bound if it falls in the +Inf bucket, or NaN if the histogram is empty. */
-double histogram_share_s(const struct histogram *h, double share);
+double histogram_quantile_s(const struct histogram *h, double quantile);
 
 #endif

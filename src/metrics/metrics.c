@@ -25,9 +25,9 @@ void metrics_init(struct metrics *m)
 
 /* Return the counters for `peer`, adding them if needed. Returns NULL if the table is full or the
  * name is too long. */
-static struct metric_member *member_of(struct metrics *m, const char *peer)
+static struct metric_member *find_or_add_member(struct metrics *m, const char *peer)
 {
-	struct metric_member *one;
+	struct metric_member *member;
 
 	for (size_t i = 0; i < m->n_members; i++) {
 		if (strcmp(m->members[i].name, peer) == 0)
@@ -35,80 +35,80 @@ static struct metric_member *member_of(struct metrics *m, const char *peer)
 	}
 	if (m->n_members == MEMBERS_MAX || strlen(peer) >= NODE_NAME_MAX)
 		return NULL;
-	one = &m->members[m->n_members++];
-	memcpy(one->name, peer, strlen(peer) + 1);
-	return one;
+	member = &m->members[m->n_members++];
+	memcpy(member->name, peer, strlen(peer) + 1);
+	return member;
 }
 
-static void member_lost(struct metrics *m, int64_t now_us, int64_t silent_us)
+static void record_member_down(struct metrics *m, int64_t now_us, int64_t idle_us)
 {
-	struct incident *i = &m->incident;
+	struct metrics_incident *i = &m->incident;
 
-	if (!i->open) {
-		*i = (struct incident){.open = true, .began_us = now_us - silent_us};
+	if (!i->active) {
+		*i = (struct metrics_incident){.active = true, .start_us = now_us - idle_us};
 		m->partitions++;
-		histogram_add(&m->detection, silent_us);
+		histogram_add(&m->detection, idle_us);
 	}
 	i->heal_us = 0;
 	i->syncing = false;
 }
 
-void metrics_member(struct metrics *m, int64_t now_us, const char *peer, bool up, int64_t silent_us,
-                    uint64_t commit)
+void metrics_record_reachability(struct metrics *m, int64_t now_us, const char *peer, bool up,
+                                 int64_t idle_us, uint64_t commit)
 {
-	struct metric_member *one = member_of(m, peer);
+	struct metric_member *member = find_or_add_member(m, peer);
 
-	if (one != NULL && up)
-		one->returns++;
-	else if (one != NULL)
-		one->losses++;
-	if (!m->whole)
+	if (member != NULL && up)
+		member->up_count++;
+	else if (member != NULL)
+		member->down_count++;
+	if (!m->startup_complete)
 		return;
 	if (!up) {
-		member_lost(m, now_us, silent_us);
-	} else if (m->incident.open && m->incident.heal_us == 0) {
+		record_member_down(m, now_us, idle_us);
+	} else if (m->incident.active && m->incident.heal_us == 0) {
 		m->incident.heal_us = now_us;
 		m->incident.syncing = true;
 		m->incident.sync_index = commit;
 	}
 }
 
-static void incident_over(struct metrics *m, int64_t now_us)
+static void finish_incident(struct metrics *m, int64_t now_us)
 {
-	struct incident *i = &m->incident;
+	struct metrics_incident *i = &m->incident;
 
-	histogram_add(&m->duration, now_us - i->began_us);
+	histogram_add(&m->duration, now_us - i->start_us);
 	if (i->heal_us != 0)
 		histogram_add(&m->heal, now_us - i->heal_us);
-	if (i->order_us != 0) {
-		m->by_hand++;
-		histogram_add(&m->manual, now_us - i->order_us);
+	if (i->intervention_us != 0) {
+		m->manual_recoveries++;
+		histogram_add(&m->manual_recovery_time, now_us - i->intervention_us);
 	} else {
-		m->automatic++;
+		m->auto_recoveries++;
 	}
-	i->open = false;
+	i->active = false;
 }
 
-void metrics_order(struct metrics *m, int64_t now_us)
+void metrics_record_intervention(struct metrics *m, int64_t now_us)
 {
-	if (m->incident.open && m->incident.order_us == 0)
-		m->incident.order_us = now_us;
+	if (m->incident.active && m->incident.intervention_us == 0)
+		m->incident.intervention_us = now_us;
 }
 
-void metrics_order_refused(struct metrics *m, int64_t given_us)
+void metrics_discard_intervention(struct metrics *m, int64_t issued_us)
 {
-	if (m->incident.order_us == given_us)
-		m->incident.order_us = 0;
+	if (m->incident.intervention_us == issued_us)
+		m->incident.intervention_us = 0;
 }
 
-bool metrics_wants_sync(const struct metrics *m)
+bool metrics_is_awaiting_sync(const struct metrics *m)
 {
 	return m->incident.syncing;
 }
 
-void metrics_synced(struct metrics *m, int64_t now_us, uint64_t applied)
+void metrics_record_applied(struct metrics *m, int64_t now_us, uint64_t applied)
 {
-	struct incident *i = &m->incident;
+	struct metrics_incident *i = &m->incident;
 
 	if (!i->syncing || applied < i->sync_index)
 		return;
@@ -116,59 +116,60 @@ void metrics_synced(struct metrics *m, int64_t now_us, uint64_t applied)
 	histogram_add(&m->in_sync, now_us - i->heal_us);
 }
 
-void metrics_state(struct metrics *m, enum cluster_state to, int64_t silent_us)
+void metrics_record_state(struct metrics *m, enum cluster_state to, int64_t idle_us)
 {
-	assert(to < CLUSTER_STATES);
+	assert(to < CLUSTER_STATE_COUNT);
 	m->state_changes[to]++;
 	if (to == CLUSTER_FENCED)
-		histogram_add(&m->fence, silent_us);
+		histogram_add(&m->fence, idle_us);
 }
 
-void metrics_leader(struct metrics *m, const char *name)
+void metrics_record_leader(struct metrics *m, const char *name)
 {
 	if (strcmp(name, m->leader) == 0)
 		return;
 	if (m->leader[0] != '\0')
-		memcpy(m->before, m->leader, sizeof m->before);
-	if (name[0] != '\0' && m->before[0] != '\0' && strcmp(name, m->before) != 0)
+		memcpy(m->previous_leader, m->leader, sizeof m->previous_leader);
+	if (name[0] != '\0' && m->previous_leader[0] != '\0' &&
+	    strcmp(name, m->previous_leader) != 0)
 		m->leader_changes++;
 	(void)snprintf(m->leader, sizeof m->leader, "%s", name);
 }
 
-const char *metrics_leader_before(const struct metrics *m, const char *self)
+const char *metrics_previous_leader(const struct metrics *m, const char *self)
 {
 	const char *last =
-	    m->leader[0] != '\0' && strcmp(m->leader, self) != 0 ? m->leader : m->before;
+	    m->leader[0] != '\0' && strcmp(m->leader, self) != 0 ? m->leader : m->previous_leader;
 
 	return strcmp(last, self) == 0 ? "" : last;
 }
 
-void metrics_alarm(struct metrics *m, enum alarm alarm)
+void metrics_record_alarm(struct metrics *m, enum alarm alarm)
 {
 	m->alarms[alarm]++;
 }
 
-void metrics_countdown(struct metrics *m, enum metric_countdown what)
+void metrics_record_countdown(struct metrics *m, enum metric_countdown event)
 {
-	assert(what < METRIC_COUNTDOWNS);
-	m->countdowns[what]++;
+	assert(event < METRIC_COUNTDOWNS);
+	m->countdowns[event]++;
 }
 
-bool metrics_wants_elected(const struct metrics *m, const struct raft_view *raft)
+bool metrics_is_newly_elected(const struct metrics *m, const struct raft_view *raft)
 {
 	return raft->started && raft->role == ROLE_LEADER &&
-	       (!m->reign.leads || m->reign.term != raft->term);
+	       (!m->leadership.is_leader || m->leadership.term != raft->term);
 }
 
-void metrics_elected(struct metrics *m, int64_t now_us, const struct raft_view *raft,
-                     int64_t silent_us)
+void metrics_record_election(struct metrics *m, int64_t now_us, const struct raft_view *raft,
+                             int64_t idle_us)
 {
-	struct reign *r = &m->reign;
+	struct metrics_leadership *r = &m->leadership;
 
-	r->leads = true;
+	r->is_leader = true;
 	r->served = false;
 	r->elected_us = now_us;
-	r->empty_us = silent_us < 0 ? 0 : now_us - silent_us;
+	r->prev_contact_us = idle_us < 0 ? 0 : now_us - idle_us;
 	if (r->term != raft->term)
 		m->term_changes += r->term != 0;
 	r->term = raft->term;
@@ -177,32 +178,32 @@ void metrics_elected(struct metrics *m, int64_t now_us, const struct raft_view *
 /* Record the failover time and a lower bound on how long ago the old leader's lease expired. Every
  * quorum shares a member with the one that elected this node. That member's promise to the old
  * leader had expired when it voted, and the lease expired lease_guard_ms earlier. */
-static void note_takeover(struct metrics *m, const struct metrics_turn *t)
+static void record_failover(struct metrics *m, const struct metrics_tick_input *t)
 {
-	struct reign *r = &m->reign;
+	struct metrics_leadership *r = &m->leadership;
 
 	r->served = true;
-	if (r->empty_us == 0)
+	if (r->prev_contact_us == 0)
 		return;
-	histogram_add(&m->takeover, t->now_us - r->empty_us);
-	histogram_add(&m->margin, t->now_us - r->elected_us + t->guard_us);
+	histogram_add(&m->takeover, t->now_us - r->prev_contact_us);
+	histogram_add(&m->fence_margin, t->now_us - r->elected_us + t->guard_us);
 }
 
-static void note_raft(struct metrics *m, const struct metrics_turn *t)
+static void track_leadership(struct metrics *m, const struct metrics_tick_input *t)
 {
-	struct reign *r = &m->reign;
+	struct metrics_leadership *r = &m->leadership;
 
 	if (t->raft->role != ROLE_LEADER)
-		r->leads = false;
+		r->is_leader = false;
 	if (t->raft->started && t->raft->term != r->term) {
 		m->term_changes += r->term != 0;
 		r->term = t->raft->term;
 	}
-	if (r->leads && !r->served && t->raft->term_committed && t->may_serve)
-		note_takeover(m, t);
+	if (r->is_leader && !r->served && t->raft->term_committed && t->may_serve)
+		record_failover(m, t);
 }
 
-static void note_clock(struct metrics *m, const struct metrics_turn *t)
+static void track_clock(struct metrics *m, const struct metrics_tick_input *t)
 {
 	const int64_t offset_us = t->wall_us - t->now_us;
 	const int64_t jump_us = offset_us - m->wall_offset_us;
@@ -217,31 +218,32 @@ static void note_clock(struct metrics *m, const struct metrics_turn *t)
 	m->due_us = 0;
 }
 
-void metrics_turn(struct metrics *m, const struct metrics_turn *t)
+void metrics_tick(struct metrics *m, const struct metrics_tick_input *t)
 {
-	note_clock(m, t);
-	note_raft(m, t);
-	m->whole |= t->state == CLUSTER_SERVING;
-	if (m->incident.open && t->state == CLUSTER_SERVING)
-		incident_over(m, t->now_us);
+	track_clock(m, t);
+	track_leadership(m, t);
+	m->startup_complete |= t->state == CLUSTER_SERVING;
+	if (m->incident.active && t->state == CLUSTER_SERVING)
+		finish_incident(m, t->now_us);
 }
 
-void metrics_operation(struct metrics *m, enum metric_endpoint endpoint,
-                       enum metric_operation operation, enum metric_outcome outcome, int64_t us)
+void metrics_record_operation(struct metrics *m, enum metric_endpoint endpoint,
+                              enum metric_operation operation, enum metric_outcome outcome,
+                              int64_t latency_us)
 {
 	assert(endpoint < METRIC_ENDPOINTS && operation < METRIC_OPERATIONS &&
 	       outcome < METRIC_OUTCOMES);
-	histogram_add(&m->operations[endpoint][operation], us);
+	histogram_add(&m->operations[endpoint][operation], latency_us);
 	m->outcomes[endpoint][outcome]++;
 }
 
-void metrics_too_large(struct metrics *m, unsigned how)
+void metrics_record_too_large(struct metrics *m, unsigned result)
 {
-	assert(how < METRIC_RESULTS);
-	m->too_large[how]++;
+	assert(result < METRIC_RESULTS);
+	m->too_large[result]++;
 }
 
-void metrics_http(uint64_t counts[METRIC_HTTP_CODES], unsigned code)
+void metrics_record_http_status(uint64_t counts[METRIC_HTTP_CODES], unsigned code)
 {
 	unsigned i = 0;
 

@@ -55,7 +55,12 @@ enum metric_outcome {
 	    METRIC_OUTCOMES
 };
 
-enum metric_countdown { COUNTDOWN_BEGUN, COUNTDOWN_ABORTED, COUNTDOWN_OVER, METRIC_COUNTDOWNS };
+enum metric_countdown {
+	COUNTDOWN_STARTED,
+	COUNTDOWN_ABORTED,
+	COUNTDOWN_EXPIRED,
+	METRIC_COUNTDOWNS
+};
 
 /* Sizes of the counter arrays for HTTP status codes and store results. */
 enum {
@@ -68,69 +73,69 @@ extern const unsigned metric_http_codes[METRIC_HTTP_CODES];
 /* How often one member became unreachable and reachable. */
 struct metric_member {
 	char name[NODE_NAME_MAX];
-	uint64_t losses;
-	uint64_t returns;
+	uint64_t down_count;
+	uint64_t up_count;
 };
 
 /* Timing of the current partition, for the detection and recovery metrics. */
-struct incident {
-	bool open;
-	int64_t began_us;    /* last contact with the first member that became unreachable */
-	int64_t heal_us;     /* when a member first became reachable after the latest loss, or 0 */
-	int64_t order_us;    /* time of the first operator command, or 0 */
-	bool syncing;        /* not all members have applied sync_index */
-	uint64_t sync_index; /* commit index when the partition began to heal */
+struct metrics_incident {
+	bool active;
+	int64_t start_us; /* last contact with the first member that became unreachable */
+	int64_t heal_us;  /* when a member first became reachable after the latest loss, or 0 */
+	int64_t intervention_us; /* time of the first operator command, or 0 */
+	bool syncing;            /* not all members have applied sync_index */
+	uint64_t sync_index;     /* commit index when the partition began to heal */
 };
 
 /* This node's leadership state in the current Raft term, used to measure failover time. */
-struct reign {
-	bool leads;
-	bool served;        /* this node has served as leader in this term */
-	uint64_t term;      /* latest term seen, regardless of the leader */
-	int64_t elected_us; /* when this node was elected */
-	int64_t empty_us;   /* last contact with the previous leader, or 0 if there was none */
+struct metrics_leadership {
+	bool is_leader;
+	bool served;             /* this node has served as leader in this term */
+	uint64_t term;           /* latest term seen, regardless of the leader */
+	int64_t elected_us;      /* when this node was elected */
+	int64_t prev_contact_us; /* last contact with the previous leader, or 0 if there was none */
 };
 
 /* The counters and histograms that a node has recorded since it started. metrics_table.c describes
  * each one. */
 struct metrics {
-	bool whole; /* has served with all members reachable; enables partition tracking */
-	struct incident incident;
-	struct reign reign;
-	char leader[NODE_NAME_MAX]; /* current leader; empty if unknown */
-	char before[NODE_NAME_MAX]; /* empty if there was none */
+	bool startup_complete; /* has served with all members reachable; enables partition tracking
+	                        */
+	struct metrics_incident incident;
+	struct metrics_leadership leadership;
+	char leader[NODE_NAME_MAX];          /* current leader; empty if unknown */
+	char previous_leader[NODE_NAME_MAX]; /* empty if there was none */
 
 	struct histogram detection;
 	struct histogram duration;
 	struct histogram fence;
-	struct histogram margin;
+	struct histogram fence_margin;
 	struct histogram takeover;
 	struct histogram heal;
 	struct histogram in_sync;
-	struct histogram manual;
+	struct histogram manual_recovery_time;
 	struct histogram disk_write;
 	struct histogram stall;
 	struct histogram operations[METRIC_ENDPOINTS][METRIC_OPERATIONS];
 
 	uint64_t outcomes[METRIC_ENDPOINTS][METRIC_OUTCOMES];
-	uint64_t state_changes[CLUSTER_STATES];
+	uint64_t state_changes[CLUSTER_STATE_COUNT];
 	uint64_t countdowns[METRIC_COUNTDOWNS];
-	uint64_t alarms[ALARMS]; /* times each alarm was raised */
+	uint64_t alarms[ALARM_COUNT]; /* times each alarm was raised */
 	uint64_t http[METRIC_HTTP_CODES];
 	/* values rejected before proposal, by enum store_result */
 	uint64_t too_large[METRIC_RESULTS];
 	uint64_t partitions;
-	uint64_t automatic; /* partitions that ended without an operator command */
-	uint64_t by_hand;   /* partitions that ended after an operator command */
+	uint64_t auto_recoveries;   /* partitions that ended without an operator command */
+	uint64_t manual_recoveries; /* partitions that ended after an operator command */
 	uint64_t leader_changes;
 	uint64_t leader_deaths;
 	uint64_t term_changes;
 	uint64_t clock_jumps; /* wall clock steps detected */
 	int64_t clock_jump_us;
 
-	int64_t
-	    wall_offset_us; /* wall time minus monotonic time at the last tick; initially 0 */
-	int64_t due_us;     /* when the next loop iteration is due, or 0 if unknown */
+	int64_t wall_offset_us; /* wall time minus monotonic time at the last tick; initially 0 */
+	int64_t due_us;         /* when the next loop iteration is due, or 0 if unknown */
 
 	size_t n_members;
 	struct metric_member members[MEMBERS_MAX];
@@ -141,35 +146,35 @@ void metrics_init(struct metrics *m);
 
 /* Record that `peer` became reachable (`up`) or unreachable. idle_us is the time since the last
  * contact with it, and `commit` is the current commit index. */
-void metrics_member(struct metrics *m, int64_t now_us, const char *peer, bool up, int64_t silent_us,
-                    uint64_t commit);
+void metrics_record_reachability(struct metrics *m, int64_t now_us, const char *peer, bool up,
+                                 int64_t idle_us, uint64_t commit);
 
 /* Record a transition to cluster state `to`. idle_us is the time since the last contact with the
  * quorum or the leader, which is recorded if the node is now fenced. */
-void metrics_state(struct metrics *m, enum cluster_state to, int64_t silent_us);
+void metrics_record_state(struct metrics *m, enum cluster_state to, int64_t idle_us);
 
 /* Record the current leader and count leader changes. `name` is empty if no leader is known. */
-void metrics_leader(struct metrics *m, const char *name);
+void metrics_record_leader(struct metrics *m, const char *name);
 /* Return the name of the leader that node `self` replaced, or would replace if elected. Returns an
  * empty string if there is none. */
-const char *metrics_leader_before(const struct metrics *m, const char *self);
+const char *metrics_previous_leader(const struct metrics *m, const char *self);
 
 /* Record that an alarm was raised. */
-void metrics_alarm(struct metrics *m, enum alarm alarm);
+void metrics_record_alarm(struct metrics *m, enum alarm alarm);
 
 /* Record that a minority shutdown countdown started, was aborted or expired. */
-void metrics_countdown(struct metrics *m, enum metric_countdown what);
+void metrics_record_countdown(struct metrics *m, enum metric_countdown event);
 
 /* Record an operator command that affects membership or the cluster view. If a partition is active,
  * its recovery will count as manual. */
-void metrics_order(struct metrics *m, int64_t now_us);
+void metrics_record_intervention(struct metrics *m, int64_t now_us);
 
 /* Discard the operator command recorded at issued_us because it was rejected, so that it does not
  * make the recovery count as manual. */
-void metrics_order_refused(struct metrics *m, int64_t given_us);
+void metrics_discard_intervention(struct metrics *m, int64_t issued_us);
 
 /* Node state passed to metrics_tick() on each event loop iteration. */
-struct metrics_turn {
+struct metrics_tick_input {
 	int64_t now_us;
 	int64_t wall_us;
 	enum cluster_state state;
@@ -180,31 +185,32 @@ struct metrics_turn {
 
 /* Detect clock jumps, loop stalls, term changes and the end of a failover or partition. Call on
  * every event loop iteration. */
-void metrics_turn(struct metrics *m, const struct metrics_turn *t);
+void metrics_tick(struct metrics *m, const struct metrics_tick_input *t);
 
 /* Return true while members are catching up after a partition. The caller should then report their
  * progress with metrics_record_applied(). */
-bool metrics_wants_sync(const struct metrics *m);
+bool metrics_is_awaiting_sync(const struct metrics *m);
 /* Report the log index that every member of the latest configuration is known to have applied.
  * Records the catch-up time after a partition once all members have caught up. */
-void metrics_synced(struct metrics *m, int64_t now_us, uint64_t applied);
+void metrics_record_applied(struct metrics *m, int64_t now_us, uint64_t applied);
 
 /* Return true if this node has won an election that has not yet been reported with
  * metrics_record_election(). */
-bool metrics_wants_elected(const struct metrics *m, const struct raft_view *raft);
+bool metrics_is_newly_elected(const struct metrics *m, const struct raft_view *raft);
 
 /* Record that this node became leader. idle_us is the time since the last contact with
  * metrics_previous_leader(), or -1 if there was no previous leader. */
-void metrics_elected(struct metrics *m, int64_t now_us, const struct raft_view *raft,
-                     int64_t silent_us);
+void metrics_record_election(struct metrics *m, int64_t now_us, const struct raft_view *raft,
+                             int64_t idle_us);
 
 /* Record the outcome and latency of a completed request. */
-void metrics_operation(struct metrics *m, enum metric_endpoint endpoint,
-                       enum metric_operation operation, enum metric_outcome outcome, int64_t us);
+void metrics_record_operation(struct metrics *m, enum metric_endpoint endpoint,
+                              enum metric_operation operation, enum metric_outcome outcome,
+                              int64_t latency_us);
 /* Increment the counter for an HTTP status code. `counts` is indexed like metric_http_codes. */
-void metrics_http(uint64_t counts[METRIC_HTTP_CODES], unsigned code);
+void metrics_record_http_status(uint64_t counts[METRIC_HTTP_CODES], unsigned code);
 /* Count a value that was rejected as too large for a store command. `result` is the enum
  * store_result value that identifies the limit. */
-void metrics_too_large(struct metrics *m, unsigned how);
+void metrics_record_too_large(struct metrics *m, unsigned result);
 
 #endif

@@ -7,99 +7,100 @@
 #include "metrics/metrics_runbook.h"
 #include "metrics/metrics_view.h"
 
-void put_node_network_receive_errors(struct exposition *x, const struct metrics_view *v)
+void metrics_write_node_network_receive_errors(struct exposition *x, const struct metrics_view *v)
 {
 	for (size_t i = 0; i < v->n_devices; i++)
-		exposition_one(x, "device", v->devices[i].name, v->devices[i].receive_errors);
+		exposition_write_value(x, "device", v->devices[i].name,
+		                       v->devices[i].receive_errors);
 }
 
-void put_runbook_target(struct exposition *x, const struct metrics_view *v)
+void metrics_write_runbook_target(struct exposition *x, const struct metrics_view *v)
 {
 	struct runbook_metric all[RUNBOOK_METRICS];
 
-	runbook_metrics(v->recorded, all);
+	runbook_metrics_compute(v->recorded, all);
 	for (unsigned i = 0; i < RUNBOOK_METRICS; i++)
-		exposition_one(x, "metric", all[i].word, all[i].target);
+		exposition_write_value(x, "metric", all[i].label, all[i].target);
 }
 
-void put_runbook_value(struct exposition *x, const struct metrics_view *v)
+void metrics_write_runbook_value(struct exposition *x, const struct metrics_view *v)
 {
 	struct runbook_metric all[RUNBOOK_METRICS];
 
-	runbook_metrics(v->recorded, all);
+	runbook_metrics_compute(v->recorded, all);
 	for (unsigned i = 0; i < RUNBOOK_METRICS; i++)
-		exposition_one(x, "metric", all[i].word, all[i].value);
+		exposition_write_value(x, "metric", all[i].label, all[i].value);
 }
 
-void put_partition_recoveries(struct exposition *x, const struct metrics_view *v)
+void metrics_write_partition_recoveries(struct exposition *x, const struct metrics_view *v)
 {
-	exposition_one(x, "kind", "automatic", (double)v->recorded->automatic);
-	exposition_one(x, "kind", "manual", (double)v->recorded->by_hand);
+	exposition_write_value(x, "kind", "automatic", (double)v->recorded->auto_recoveries);
+	exposition_write_value(x, "kind", "manual", (double)v->recorded->manual_recoveries);
 }
 
-void put_node_state(struct exposition *x, const struct metrics_view *v)
+void metrics_write_node_state(struct exposition *x, const struct metrics_view *v)
 {
-	for (unsigned i = 0; i < CLUSTER_STATES; i++)
-		exposition_one(x, "state", cluster_state_name((enum cluster_state)i),
-		               v->state == i ? 1 : 0);
+	for (unsigned i = 0; i < CLUSTER_STATE_COUNT; i++)
+		exposition_write_value(x, "state", cluster_state_name((enum cluster_state)i),
+		                       v->state == i ? 1 : 0);
 }
 
-void put_state_changes(struct exposition *x, const struct metrics_view *v)
+void metrics_write_state_changes(struct exposition *x, const struct metrics_view *v)
 {
-	for (unsigned i = 0; i < CLUSTER_STATES; i++)
-		exposition_one(x, "state", cluster_state_name((enum cluster_state)i),
-		               (double)v->recorded->state_changes[i]);
+	for (unsigned i = 0; i < CLUSTER_STATE_COUNT; i++)
+		exposition_write_value(x, "state", cluster_state_name((enum cluster_state)i),
+		                       (double)v->recorded->state_changes[i]);
 }
 
-void put_shutdown_countdowns(struct exposition *x, const struct metrics_view *v)
+void metrics_write_shutdown_countdowns(struct exposition *x, const struct metrics_view *v)
 {
-	static const char *const words[] = {[COUNTDOWN_BEGUN] = "begun",
+	static const char *const names[] = {[COUNTDOWN_STARTED] = "begun",
 	                                    [COUNTDOWN_ABORTED] = "aborted",
-	                                    [COUNTDOWN_OVER] = "over"};
+	                                    [COUNTDOWN_EXPIRED] = "over"};
 
 	for (unsigned i = 0; i < METRIC_COUNTDOWNS; i++)
-		exposition_one(x, "outcome", words[i], (double)v->recorded->countdowns[i]);
+		exposition_write_value(x, "outcome", names[i], (double)v->recorded->countdowns[i]);
 }
 
-void put_alarm_active(struct exposition *x, const struct metrics_view *v)
+void metrics_write_alarm_active(struct exposition *x, const struct metrics_view *v)
 {
-	for (unsigned i = 0; i < ALARMS; i++)
-		exposition_one(x, "alarm", alarm_word((enum alarm)i),
-		               v->alarms_active[i] > 0 ? 1 : 0);
+	for (unsigned i = 0; i < ALARM_COUNT; i++)
+		exposition_write_value(x, "alarm", alarm_label((enum alarm)i),
+		                       v->alarms_active[i] > 0 ? 1 : 0);
 }
 
-void put_alarms(struct exposition *x, const struct metrics_view *v)
+void metrics_write_alarms(struct exposition *x, const struct metrics_view *v)
 {
-	for (unsigned i = 0; i < ALARMS; i++)
-		exposition_one(x, "alarm", alarm_word((enum alarm)i),
-		               (double)v->recorded->alarms[i]);
+	for (unsigned i = 0; i < ALARM_COUNT; i++)
+		exposition_write_value(x, "alarm", alarm_label((enum alarm)i),
+		                       (double)v->recorded->alarms[i]);
 }
 
-void put_limit_in_use(struct exposition *x, const struct metrics_view *v)
+void metrics_write_limit_in_use(struct exposition *x, const struct metrics_view *v)
 {
 	for (size_t i = 0; i < v->n_limits; i++) {
 		if (!isnan(v->limits[i].in_use))
-			exposition_one(x, "limit", v->limits[i].name, v->limits[i].in_use);
+			exposition_write_value(x, "limit", v->limits[i].name, v->limits[i].in_use);
 	}
 }
 
-void put_limit(struct exposition *x, const struct metrics_view *v)
+void metrics_write_limit(struct exposition *x, const struct metrics_view *v)
 {
 	for (size_t i = 0; i < v->n_limits; i++)
-		exposition_one(x, "limit", v->limits[i].name, v->limits[i].limit);
+		exposition_write_value(x, "limit", v->limits[i].name, v->limits[i].limit);
 }
 
-void put_limit_refusals(struct exposition *x, const struct metrics_view *v)
+void metrics_write_limit_refusals(struct exposition *x, const struct metrics_view *v)
 {
 	for (size_t i = 0; i < v->n_limits; i++)
-		exposition_one(x, "limit", v->limits[i].name, v->limits[i].refusals);
+		exposition_write_value(x, "limit", v->limits[i].name, v->limits[i].refusals);
 }
 
 static const char *const endpoints[] = {[ENDPOINT_CLIENT] = "client", [ENDPOINT_API] = "api"};
 
-void put_operation_seconds(struct exposition *x, const struct metrics_view *v)
+void metrics_write_operation_seconds(struct exposition *x, const struct metrics_view *v)
 {
-	static const char *const words[] = {
+	static const char *const names[] = {
 #define OPERATION_WORD(name, word) word,
 	    METRIC_OPERATION_MAP(OPERATION_WORD)
 #undef OPERATION_WORD
@@ -108,16 +109,16 @@ void put_operation_seconds(struct exposition *x, const struct metrics_view *v)
 	for (unsigned d = 0; d < METRIC_ENDPOINTS; d++) {
 		for (unsigned o = 0; o < METRIC_OPERATIONS; o++) {
 			const struct exposition_label labels[] = {{"endpoint", endpoints[d]},
-			                                          {"operation", words[o]}};
+			                                          {"operation", names[o]}};
 
-			exposition_histogram(x, labels, 2, &v->recorded->operations[d][o]);
+			exposition_write_histogram(x, labels, 2, &v->recorded->operations[d][o]);
 		}
 	}
 }
 
-void put_operations(struct exposition *x, const struct metrics_view *v)
+void metrics_write_operations(struct exposition *x, const struct metrics_view *v)
 {
-	static const char *const words[] = {
+	static const char *const names[] = {
 #define OUTCOME_WORD(name, word) word,
 	    METRIC_OUTCOME_MAP(OUTCOME_WORD)
 #undef OUTCOME_WORD
@@ -126,25 +127,25 @@ void put_operations(struct exposition *x, const struct metrics_view *v)
 	for (unsigned d = 0; d < METRIC_ENDPOINTS; d++) {
 		for (unsigned o = 0; o < METRIC_OUTCOMES; o++) {
 			const struct exposition_label labels[] = {{"endpoint", endpoints[d]},
-			                                          {"outcome", words[o]}};
+			                                          {"outcome", names[o]}};
 
-			exposition_put(x, labels, 2, (double)v->recorded->outcomes[d][o]);
+			exposition_write_sample(x, labels, 2, (double)v->recorded->outcomes[d][o]);
 		}
 	}
 }
 
-void put_http_requests(struct exposition *x, const struct metrics_view *v)
+void metrics_write_http_requests(struct exposition *x, const struct metrics_view *v)
 {
 	for (unsigned i = 0; i < METRIC_HTTP_CODES; i++) {
 		char code[16] = "other";
 
 		if (metric_http_codes[i] != 0)
 			(void)snprintf(code, sizeof code, "%u", metric_http_codes[i]);
-		exposition_one(x, "code", code, (double)v->recorded->http[i]);
+		exposition_write_value(x, "code", code, (double)v->recorded->http[i]);
 	}
 }
 
-void put_build_info(struct exposition *x, const struct metrics_view *v)
+void metrics_write_build_info(struct exposition *x, const struct metrics_view *v)
 {
 	static const struct exposition_label labels[] = {{"version", ERLMCP_VERSION},
 #ifdef __clang__
@@ -155,12 +156,12 @@ void put_build_info(struct exposition *x, const struct metrics_view *v)
 	};
 
 	(void)v;
-	exposition_put(x, labels, 2, 1);
+	exposition_write_sample(x, labels, 2, 1);
 }
 
-void put_cluster_info(struct exposition *x, const struct metrics_view *v)
+void metrics_write_cluster_info(struct exposition *x, const struct metrics_view *v)
 {
 	const struct exposition_label labels[] = {{"node", v->node}, {"cluster_id", v->cluster_id}};
 
-	exposition_put(x, labels, 2, 1);
+	exposition_write_sample(x, labels, 2, 1);
 }

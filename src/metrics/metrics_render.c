@@ -3,32 +3,33 @@
 #include <assert.h>
 #include <string.h>
 
-static double double_at(const void *base, size_t at)
+static double double_at(const void *base, size_t offset)
 {
 	double value;
 
-	memcpy(&value, (const char *)base + at, sizeof value);
+	memcpy(&value, (const char *)base + offset, sizeof value);
 	return value;
 }
 
-static void put_metric(struct exposition *x, const struct metrics_view *v)
+static void write_metric(struct exposition *x, const struct metrics_view *v)
 {
 	const struct metric *m = x->metric;
 
 	switch (m->source) {
-	case FROM_VIEW:
-		exposition_one(x, NULL, NULL, double_at(v, m->at));
+	case METRIC_FROM_VIEW:
+		exposition_write_value(x, NULL, NULL, double_at(v, m->offset));
 		break;
-	case FROM_PEER:
+	case METRIC_FROM_PEER:
 		for (size_t i = 0; i < v->n_peers; i++)
-			exposition_one(x, "node", v->peers[i].node, double_at(&v->peers[i], m->at));
+			exposition_write_value(x, "node", v->peers[i].node,
+			                       double_at(&v->peers[i], m->offset));
 		break;
-	case FROM_HISTOGRAM:
-		exposition_histogram(x, NULL, 0,
-		                     (const struct histogram *)((const char *)v->recorded + m->at));
+	case METRIC_FROM_HISTOGRAM:
+		exposition_write_histogram(
+		    x, NULL, 0, (const struct histogram *)((const char *)v->recorded + m->offset));
 		break;
-	case FROM_FUNCTION:
-		m->put(x, v);
+	case METRIC_FROM_FUNCTION:
+		m->write_samples(x, v);
 		break;
 	}
 }
@@ -36,15 +37,15 @@ static void put_metric(struct exposition *x, const struct metrics_view *v)
 void metrics_render(const struct metrics_view *v, enum exposition_format format,
                     const char *pattern, struct buf *b)
 {
-	struct exposition x = {.b = b, .format = format};
+	struct exposition x = {.out = b, .format = format};
 
 	assert(v->recorded != NULL);
-	for (size_t i = 0; i < metrics_n; i++) {
+	for (size_t i = 0; i < metrics_table_len; i++) {
 		if (pattern != NULL && strstr(metrics_table[i].name, pattern) == NULL)
 			continue;
 		x.metric = &metrics_table[i];
-		x.headed = false;
-		put_metric(&x, v);
+		x.header_written = false;
+		write_metric(&x, v);
 	}
 	if (format == FORMAT_OPENMETRICS)
 		buf_printf(b, "# EOF\n");

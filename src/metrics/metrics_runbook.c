@@ -21,9 +21,9 @@ static double worst_s(const struct histogram *h)
 	                              : (double)histogram_bounds_us(h->scale)[i] / 1e6;
 }
 
-void runbook_metrics(const struct metrics *m, struct runbook_metric ret[RUNBOOK_METRICS])
+void runbook_metrics_compute(const struct metrics *m, struct runbook_metric ret[RUNBOOK_METRICS])
 {
-	const uint64_t recoveries = m->automatic + m->by_hand;
+	const uint64_t recoveries = m->auto_recoveries + m->manual_recoveries;
 
 	ret[0] = (struct runbook_metric){"Partition Detection Time",
 	                                 "partition_detection_seconds",
@@ -36,27 +36,27 @@ void runbook_metrics(const struct metrics *m, struct runbook_metric ret[RUNBOOK_
 	    "Auto-Recovery Success",
 	    "auto_recovery_success_ratio",
 	    automatic_target,
-	    recoveries == 0 ? (double)NAN : (double)m->automatic / (double)recoveries,
+	    recoveries == 0 ? (double)NAN : (double)m->auto_recoveries / (double)recoveries,
 	    (double)NAN,
 	    recoveries,
 	    true};
 	ret[2] = (struct runbook_metric){"Manual Recovery Time",
 	                                 "manual_recovery_seconds",
 	                                 MANUAL_TARGET_S,
-	                                 histogram_mean_s(&m->manual),
-	                                 worst_s(&m->manual),
-	                                 m->manual.n,
+	                                 histogram_mean_s(&m->manual_recovery_time),
+	                                 worst_s(&m->manual_recovery_time),
+	                                 m->manual_recovery_time.n,
 	                                 false};
 }
 
-static bool is_met(const struct runbook_metric *r)
+static bool meets_target(const struct runbook_metric *r)
 {
-	return r->ratio ? r->value > r->target : r->value < r->target;
+	return r->is_ratio ? r->value > r->target : r->value < r->target;
 }
 
-static void print_target(const struct runbook_metric *r, char *ret, size_t cap)
+static void format_target(const struct runbook_metric *r, char *ret, size_t cap)
 {
-	if (r->ratio)
+	if (r->is_ratio)
 		(void)snprintf(ret, cap, "> %.0f%%", r->target * 100);
 	else if (r->target >= 60)
 		(void)snprintf(ret, cap, "< %.0f min", r->target / 60);
@@ -64,43 +64,43 @@ static void print_target(const struct runbook_metric *r, char *ret, size_t cap)
 		(void)snprintf(ret, cap, "< %.0f sec", r->target);
 }
 
-static void print_value(const struct runbook_metric *r, char *ret, size_t cap)
+static void format_value(const struct runbook_metric *r, char *ret, size_t cap)
 {
 	if (isnan(r->value))
 		(void)snprintf(ret, cap, "none yet");
-	else if (r->ratio)
+	else if (r->is_ratio)
 		(void)snprintf(ret, cap, "%.1f%%", r->value * 100);
 	else
 		(void)snprintf(ret, cap, "%.3f sec", r->value);
 }
 
 /* Print a hint for each missed target. */
-static void print_reasons(const struct metrics *m, const struct runbook_metric all[RUNBOOK_METRICS],
-                          struct buf *b)
+static void print_hints(const struct metrics *m, const struct runbook_metric all[RUNBOOK_METRICS],
+                        struct buf *b)
 {
 	const unsigned long long recoveries = all[1].n;
 
-	if (!isnan(all[0].value) && !is_met(&all[0]))
+	if (!isnan(all[0].value) && !meets_target(&all[0]))
 		buf_printf(b,
 		           "\nDetection: members were away for that long before they were missed;\n"
 		           "`erlmcp-admin doctor` looks for slow disks and hosts.\n");
-	if (!isnan(all[1].value) && !is_met(&all[1]))
+	if (!isnan(all[1].value) && !meets_target(&all[1]))
 		buf_printf(
 		    b,
 		    "\nAuto-Recovery: in %llu of %llu an operator gave an order before it was "
 		    "over,\nso that it counts as done by hand.\n",
-		    (unsigned long long)m->by_hand, recoveries);
-	if (!isnan(all[2].value) && !is_met(&all[2]))
+		    (unsigned long long)m->manual_recoveries, recoveries);
+	if (!isnan(all[2].value) && !meets_target(&all[2]))
 		buf_printf(
 		    b, "\nManual Recovery: counted from the first order until all were in step;\n"
 		       "`erlmcp-admin timeline` shows what took so long.\n");
 }
 
-void runbook_print(const struct metrics *m, struct buf *b)
+void runbook_metrics_print(const struct metrics *m, struct buf *b)
 {
 	struct runbook_metric all[RUNBOOK_METRICS];
 
-	runbook_metrics(m, all);
+	runbook_metrics_compute(m, all);
 	buf_printf(b, "%-25s %-9s %-12s %-10s %6s  %s\n", "Metric", "Target", "Current", "Worst",
 	           "Count", "Met");
 	for (unsigned i = 0; i < RUNBOOK_METRICS; i++) {
@@ -109,18 +109,18 @@ void runbook_print(const struct metrics *m, struct buf *b)
 		char value[32];
 		char worst[32] = "-";
 
-		print_target(r, target, sizeof target);
-		print_value(r, value, sizeof value);
+		format_target(r, target, sizeof target);
+		format_value(r, value, sizeof value);
 		if (isinf(r->worst))
 			(void)snprintf(worst, sizeof worst, "> 10 min");
 		else if (!isnan(r->worst))
 			(void)snprintf(worst, sizeof worst, "<= %g s", r->worst);
 		buf_printf(b, "%-25s %-9s %-12s %-10s %6llu  %s\n", r->title, target, value, worst,
 		           (unsigned long long)r->n,
-		           isnan(r->value) ? "-"
-		           : is_met(r)     ? "yes"
-		                           : "NO");
+		           isnan(r->value)   ? "-"
+		           : meets_target(r) ? "yes"
+		                             : "NO");
 	}
-	print_reasons(m, all, b);
+	print_hints(m, all, b);
 	buf_printf(b, "\nAs this node saw it since its process started; current is the mean.\n");
 }

@@ -10,22 +10,22 @@ enum { RUNBOOK_METRICS = 3 };
 /* The target and measured value of one metric in runbook RB-010. */
 struct runbook_metric {
 	const char *title; /* name used in RB-010 */
-	const char *word;  /* value of the Prometheus "metric" label */
+	const char *label; /* value of the Prometheus "metric" label */
 	double target;     /* seconds, or a ratio */
 	double value;      /* mean or ratio; NaN if there are no samples */
 	/* upper bound on the largest sample, in seconds; NaN if empty or a ratio */
 	double worst;
-	uint64_t n;        /* number of samples */
+	uint64_t n; /* number of samples */
 	/* true for a ratio (higher is better), false for seconds (lower is better) */
-	bool ratio;
+	bool is_ratio;
 };
 
 /* Compute the metrics of runbook RB-010, in this order: partition detection time, automatic
  * recovery ratio and manual recovery time. */
-void runbook_metrics(const struct metrics *m, struct runbook_metric ret[RUNBOOK_METRICS]);
+void runbook_metrics_compute(const struct metrics *m, struct runbook_metric ret[RUNBOOK_METRICS]);
 
 /* Append a plain-text table of the runbook metrics and their targets to `b`, with a hint for each
  * missed target. */
-void runbook_print(const struct metrics *m, struct buf *b);
+void runbook_metrics_print(const struct metrics *m, struct buf *b);
 
 #endif

@@ -34,10 +34,10 @@ enum metric_group {
 
 /* Where a metric's samples come from. */
 enum metric_source {
-	FROM_VIEW,      /* a double field of struct metrics_view */
-	FROM_PEER,      /* a double field of struct metrics_peer; one sample per member */
-	FROM_HISTOGRAM, /* a histogram field of struct metrics */
-	FROM_FUNCTION,
+	METRIC_FROM_VIEW,      /* a double field of struct metrics_view */
+	METRIC_FROM_PEER,      /* a double field of struct metrics_peer; one sample per member */
+	METRIC_FROM_HISTOGRAM, /* a histogram field of struct metrics */
+	METRIC_FROM_FUNCTION,
 };
 
 struct exposition;
@@ -52,19 +52,19 @@ struct metric {
 	const char *labels; /* space-separated label names; may be empty */
 	const char *help;   /* one-line HELP text */
 	enum metric_source source;
-	size_t at; /* offset of the source field; unused for METRIC_FROM_FUNCTION */
+	size_t offset; /* offset of the source field; unused for METRIC_FROM_FUNCTION */
 	/* writes the samples for METRIC_FROM_FUNCTION */
-	void (*put)(struct exposition *x, const struct metrics_view *v);
+	void (*write_samples)(struct exposition *x, const struct metrics_view *v);
 };
 
 extern const struct metric metrics_table[];
-extern const size_t metrics_n;
+extern const size_t metrics_table_len;
 
 /* Return the Prometheus name of a metric type, as a static string. */
 const char *metric_type_name(enum metric_type type);
 
 /* Append the Markdown reference of all metrics to `b`. `erlmcp-admin metrics --reference` uses this
  * to generate doc/reference/metrics.md. */
-void metrics_reference(struct buf *b);
+void metrics_print_reference(struct buf *b);
 
 #endif

@@ -12,8 +12,8 @@
 #include "metrics/upstream_stats.h"
 
 enum {
-	METRICS_DEVICES_MAX = 64, /* enough network devices for a host with many containers */
-	METRICS_DEVICE_NAME = 32, /* IFNAMSIZ is 16 */
+	METRICS_DEVICES_MAX = 64,     /* enough network devices for a host with many containers */
+	METRICS_DEVICE_NAME_MAX = 32, /* IFNAMSIZ is 16 */
 	METRICS_LIMITS_MAX = 32,
 };
 
@@ -21,8 +21,8 @@ enum {
 struct metrics_peer {
 	const char *node;
 	double up;
-	double heard;
-	double hears_us;
+	double reachable;
+	double reverse_reachable;
 	double voter;
 	double last_contact_seconds;
 	double losses;
@@ -40,7 +40,7 @@ struct metrics_peer {
 
 /* Metric values for one network interface. */
 struct metrics_device {
-	char name[METRICS_DEVICE_NAME];
+	char name[METRICS_DEVICE_NAME_MAX];
 	double receive_errors;
 };
 
@@ -59,12 +59,12 @@ struct metrics_view {
 	const char *node;
 	char cluster_id[24]; /* empty if the node has no cluster ID */
 	enum cluster_state state;
-	unsigned alarms_active[ALARMS];
+	unsigned alarms_active[ALARM_COUNT];
 	size_t n_peers;
 	struct metrics_peer peers[2 * MEMBERS_MAX];
 	size_t n_devices;
 	struct metrics_device devices[METRICS_DEVICES_MAX];
-	const struct upstream_figures *upstreams; /* borrowed */
+	const struct upstream_stats *upstreams; /* borrowed */
 	size_t n_upstreams;
 	size_t n_limits;
 	struct metrics_limit limits[METRICS_LIMITS_MAX];
@@ -78,12 +78,12 @@ struct metrics_view {
 	double stopping;
 	double loading;
 	double loading_read_bytes;
-	double loading_wanted_bytes;
+	double loading_size_bytes;
 	double load_seconds;
 	double state_age_seconds;
 	double reachable_members;
 	double needed_members;
-	double spare_members;
+	double failure_tolerance;
 	double configured_voters;
 	double quorum_size;
 	double quorum_mismatch;
@@ -94,7 +94,7 @@ struct metrics_view {
 	double connections_refused;
 	double raft_term;
 	double raft_term_changes;
-	double raft_leading;
+	double raft_is_leader;
 	double raft_leader_known;
 	double raft_leader_changes;
 	double raft_leader_deaths;
@@ -113,18 +113,18 @@ struct metrics_view {
 	double data_disk_size_bytes;
 	double sessions;
 	double state_index;
-	double audit_rounds;
-	double audit_failures;
-	double audit_mismatches;
-	double audit_replacements;
-	double audit_last_index;
-	double audit_last_equal;
-	double audit_verified_index;
+	double consistency_rounds;
+	double consistency_failures;
+	double consistency_mismatches;
+	double consistency_replacements;
+	double consistency_last_index;
+	double consistency_last_equal;
+	double consistency_verified_index;
 	double state_damaged;
 	double scrub_sweeps;
 	double scrub_objects;
 	double sync_running;
-	double sync_wanted_bytes;
+	double sync_size_bytes;
 	double sync_fetched_bytes;
 	double sync_elapsed_seconds;
 	double sync_transfers;
@@ -132,7 +132,7 @@ struct metrics_view {
 	double client_connections;
 	double evaluations_running;
 	double http_connections;
-	double http_displaced_connections;
+	double http_evicted_connections;
 	double http_refused_connections;
 	double scrape_render_seconds;
 	double clock_jumps;
@@ -151,10 +151,10 @@ struct metrics_view {
 void metrics_view_init(struct metrics_view *v, const struct metrics *recorded);
 
 /* Fill in the cluster, Raft and per-member metrics of `v`. Member names are borrowed from `c`. */
-void metrics_view_cluster(struct metrics_view *v, const struct cluster_status *c,
-                          const struct raft_view *raft, int64_t now_us);
+void metrics_view_set_cluster(struct metrics_view *v, const struct cluster_status *c,
+                              const struct raft_view *raft, int64_t now_us);
 
 /* Return the metrics of the member named `node`, or NULL if it is not an expected member. */
-struct metrics_peer *metrics_view_peer(struct metrics_view *v, const char *node);
+struct metrics_peer *metrics_view_find_peer(struct metrics_view *v, const char *node);
 
 #endif

@@ -16,58 +16,58 @@ const char *upstream_state_name(enum upstream_state state)
 	return names[state];
 }
 
-static void put(struct exposition *x, const struct metrics_view *v,
-                double (*value)(const struct upstream_figures *u))
+static void write_per_upstream(struct exposition *x, const struct metrics_view *v,
+                               double (*value)(const struct upstream_stats *u))
 {
 	for (size_t i = 0; i < v->n_upstreams; i++)
-		exposition_one(x, "server", v->upstreams[i].name, value(&v->upstreams[i]));
+		exposition_write_value(x, "server", v->upstreams[i].name, value(&v->upstreams[i]));
 }
 
-static double is_up(const struct upstream_figures *u)
+static double is_up(const struct upstream_stats *u)
 {
 	return u->state != UPSTREAM_FAILED && u->state != UPSTREAM_STARTING;
 }
 
-static double tools(const struct upstream_figures *u)
+static double tool_count(const struct upstream_stats *u)
 {
 	return u->tools;
 }
 
-static double processes(const struct upstream_figures *u)
+static double process_count(const struct upstream_stats *u)
 {
 	return u->processes;
 }
 
-static double restarts(const struct upstream_figures *u)
+static double restart_count(const struct upstream_stats *u)
 {
 	return (double)u->restarts;
 }
 
-void put_upstream_up(struct exposition *x, const struct metrics_view *v)
+void metrics_write_upstream_up(struct exposition *x, const struct metrics_view *v)
 {
-	put(x, v, is_up);
+	write_per_upstream(x, v, is_up);
 }
 
-void put_upstream_tools(struct exposition *x, const struct metrics_view *v)
+void metrics_write_upstream_tools(struct exposition *x, const struct metrics_view *v)
 {
-	put(x, v, tools);
+	write_per_upstream(x, v, tool_count);
 }
 
-void put_upstream_processes(struct exposition *x, const struct metrics_view *v)
+void metrics_write_upstream_processes(struct exposition *x, const struct metrics_view *v)
 {
-	put(x, v, processes);
+	write_per_upstream(x, v, process_count);
 }
 
-void put_upstream_restarts(struct exposition *x, const struct metrics_view *v)
+void metrics_write_upstream_restarts(struct exposition *x, const struct metrics_view *v)
 {
-	put(x, v, restarts);
+	write_per_upstream(x, v, restart_count);
 }
 
-void put_upstream_seconds(struct exposition *x, const struct metrics_view *v)
+void metrics_write_upstream_seconds(struct exposition *x, const struct metrics_view *v)
 {
 	for (size_t i = 0; i < v->n_upstreams; i++) {
 		const struct exposition_label label = {"server", v->upstreams[i].name};
 
-		exposition_histogram(x, &label, 1, &v->upstreams[i].times);
+		exposition_write_histogram(x, &label, 1, &v->upstreams[i].latency);
 	}
 }

@@ -6,10 +6,10 @@
 
 #include "metrics/histogram.h"
 
-#define UPSTREAM_STATE_MAP(X)                                                           \
-	X(STARTING, "starting")   /* its catalog has not arrived yet */              \
-	X(UP, "up")               /* has a process or connection */                \
-	X(RESTING, "resting")     /* idle; the next call starts it */ \
+#define UPSTREAM_STATE_MAP(X)                                               \
+	X(STARTING, "starting")   /* its catalog has not arrived yet */     \
+	X(UP, "up")               /* has a process or connection */         \
+	X(RESTING, "resting")     /* idle; the next call starts it */       \
 	X(ELSEWHERE, "elsewhere") /* another node runs the only instance */ \
 	X(FAILED, "failed")       /* will be retried; see last_error */
 
@@ -22,11 +22,11 @@ enum upstream_state {
 
 /* Status and statistics of one upstream MCP server. It contains no pointers, so it can be copied
  * between threads. */
-struct upstream_figures {
+struct upstream_stats {
 	char name[132];
 	char version[64]; /* as reported by the upstream; empty until known */
 	enum upstream_state state;
-	int64_t since_ms; /* time spent in the current state */
+	int64_t state_age_ms; /* time spent in the current state */
 	uint32_t tools;
 	uint32_t resources; /* includes resource templates */
 	uint32_t prompts;
@@ -34,9 +34,9 @@ struct upstream_figures {
 	uint32_t clients;   /* clients with a dedicated instance */
 	uint32_t calls;     /* calls in flight */
 	uint64_t restarts;  /* restarts after unexpected termination */
-	struct histogram times;
-	char why[256];  /* empty if the upstream has never failed */
-	char said[256]; /* most recent output on standard error */
+	struct histogram latency;
+	char last_error[256];  /* empty if the upstream has never failed */
+	char last_stderr[256]; /* most recent output on standard error */
 };
 
 enum { UPSTREAMS_MAX = 256 }; /* maximum number of upstreams reported */

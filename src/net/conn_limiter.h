@@ -31,78 +31,81 @@
 /* Connection admission parameters shared by all listeners. */
 enum {
 	/* connections accepted or rejected per loop iteration; at most 1 ms of work */
-	PLACES_TURN_MAX = 32,
+	CONN_ACCEPT_BATCH_MAX = 32,
 	/* Eviction grace period, long enough for an unauthenticated peer to complete two round
 	 * trips. */
-	PLACES_GRACE_MS = 1500,
+	CONN_EVICTION_GRACE_MS = 1500,
 };
 
 /* Priority of a connection. Lower values are evicted first. */
-enum place_rank {
-	PLACE_IDLE,    /* no request in progress */
-	PLACE_SLOW,    /* in a step that should be immediate, such as sending headers */
-	PLACE_WAITING, /* waiting for the client in mid-request */
-	PLACE_BUSY,    /* the client is waiting for this server */
-	PLACE_KEPT,    /* never evicted */
-	PLACE_RANKS
+enum conn_priority {
+	CONN_PRIORITY_IDLE,      /* no request in progress */
+	CONN_PRIORITY_SLOW,      /* in a step that should be immediate, such as sending headers */
+	CONN_PRIORITY_WAITING,   /* waiting for the client in mid-request */
+	CONN_PRIORITY_BUSY,      /* the client is waiting for this server */
+	CONN_PRIORITY_PROTECTED, /* never evicted */
+	CONN_PRIORITY_COUNT
 };
 
 /* Connection limits for one listening socket. */
-struct places_limits {
-	unsigned most;        /* at most 65536 */
-	unsigned loans;       /* maximum number of unprotected connections */
-	unsigned per_address; /* maximum number of unprotected connections per address */
-	int64_t grace_ms;     /* younger connections are normally spared from eviction */
+struct conn_limits {
+	unsigned max_connections; /* at most 65536 */
+	unsigned max_evictable;   /* maximum number of unprotected connections */
+	unsigned max_per_address; /* maximum number of unprotected connections per address */
+	int64_t grace_ms;         /* younger connections are normally spared from eviction */
 };
 
 /* A connection's entry in the connection limiter. Embed it in the connection and zero it before
  * use. */
-struct place {
+struct conn_slot {
 	struct queue by_age;  /* link in the list for its priority, oldest first */
-	struct queue at_host; /* link in the list for its address and priority */
-	struct places_host *host;
-	uint64_t number;  /* never reused; 0 if not registered */
+	struct queue by_host; /* link in the list for its address and priority */
+	struct conn_host *host;
+	uint64_t id;      /* never reused; 0 if not registered */
 	uint64_t address; /* IPv4 address, or IPv6 prefix because one host can own all of it */
-	enum place_rank rank;
+	enum conn_priority priority;
 	int64_t since_ms; /* when the connection entered its current priority */
 };
 
-struct places;
+struct conn_limiter;
 
 /* Create a connection limiter with a copy of `limits`. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status places_new(const struct places_limits *limits, struct places **ret);
+CHECKED enum status conn_limiter_new(const struct conn_limits *limits, struct conn_limiter **ret);
 
 /* Free the limiter. All connections must have been removed. Accepts NULL. */
-void places_free(struct places *p);
+void conn_limiter_free(struct conn_limiter *limiter);
 
 /* Return true if a new connection from `address` may be accepted. If *ret_victim is not NULL, the
  * caller must evict that connection first. Set `exhausted` to treat the limiter as full regardless
  * of its limits. Does not modify the limiter. */
-bool places_ask(const struct places *p, uint64_t address, int64_t now_ms, bool scarce,
-                struct place **ret_leaves);
+bool conn_limiter_admit(const struct conn_limiter *limiter, uint64_t address, int64_t now_ms,
+                        bool exhausted, struct conn_slot **ret_victim);
 /* Register a connection that conn_limiter_admit() has allowed, with priority CONN_PRIORITY_IDLE. */
-void places_enter(struct places *p, struct place *place, uint64_t address, int64_t now_ms);
+void conn_limiter_add(struct conn_limiter *limiter, struct conn_slot *slot, uint64_t address,
+                      int64_t now_ms);
 /* Set the eviction priority of a registered connection. Its age is measured from since_ms. */
-void places_move(struct places *p, struct place *place, enum place_rank rank, int64_t since_ms);
+void conn_limiter_set_priority(struct conn_limiter *limiter, struct conn_slot *slot,
+                               enum conn_priority priority, int64_t since_ms);
 /* Release a connection's slot. Does nothing if it is not registered. */
-void places_leave(struct places *p, struct place *place);
+void conn_limiter_remove(struct conn_limiter *limiter, struct conn_slot *slot);
 
 /* Return the connection slot with this ID, or NULL if it has been removed. */
-struct place *places_find(const struct places *p, uint64_t number);
+struct conn_slot *conn_limiter_find(const struct conn_limiter *limiter, uint64_t id);
 /* Iterate over the registered connections. Start with *cursor set to 0; returns NULL at the end.
  * The returned slot may be removed before the next call. */
-struct place *places_next(const struct places *p, size_t *at);
+struct conn_slot *conn_limiter_next(const struct conn_limiter *limiter, size_t *cursor);
 /* Return the connection that has had this priority the longest, or NULL if there is none. */
-struct place *places_oldest(const struct places *p, enum place_rank rank);
+struct conn_slot *conn_limiter_oldest(const struct conn_limiter *limiter,
+                                      enum conn_priority priority);
 
 /* Find the address with approximately the most evictable connections, store it in *ret_address and
  * return its connection count. Returns 0 if no connection is evictable. */
-size_t places_busiest(const struct places *p, uint64_t *ret_address);
+size_t conn_limiter_busiest_address(const struct conn_limiter *limiter, uint64_t *ret_address);
 
 /* Return the number of registered connections, including protected ones. */
-size_t places_taken(const struct places *p);
+size_t conn_limiter_count(const struct conn_limiter *limiter);
 
 /* Return the number of connections that are protected from eviction. */
-size_t places_kept(const struct places *p);
+size_t conn_limiter_protected_count(const struct conn_limiter *limiter);
 
 #endif

@@ -15,7 +15,7 @@ enum {
 	 * heartbeat. */
 	NET_NOTSENT_LOWAT = 16 * 1024,
 	/* Interval at which a link blocked on its send window checks it again. */
-	NET_ROOM_MS = 5,
+	NET_SEND_WINDOW_POLL_MS = 5,
 	/* A send queue of this size is flushed immediately instead of at the end of the loop
 	 * iteration. */
 	NET_FLUSH_BYTES = 256 * 1024,
@@ -26,18 +26,18 @@ enum {
 	NET_FOREIGN_HANDSHAKE_MS = 7000,
 	/* Two links to one peer that are established within this interval are treated as a
 	 * simultaneous connect. */
-	NET_GLARE_MS = 1000,
+	NET_SIMULTANEOUS_CONNECT_MS = 1000,
 	/* TCP keepalive time for liveness connections. Firewalls drop idle connections after a few
 	 * minutes. */
-	NET_LIFE_PROBE_S = 60,
+	NET_LIVENESS_KEEPALIVE_S = 60,
 	/* How long a pending outbound connection attempt takes precedence over an inbound one from
 	 * the same peer. */
-	NET_ATTEMPT_PATIENCE_MS = 300,
+	NET_OUTBOUND_PRIORITY_MS = 300,
 	/* Timeout for net_adm:ping/1 to a node that is not yet connected. */
-	NET_PING_MS = 5000,
+	NET_PING_TIMEOUT_MS = 5000,
 	/* Timeout for an EPMD names request, and the maximum number of names read from the
 	 * reply. */
-	NET_NAMES_MS = 3000,
+	NET_NAMES_TIMEOUT_MS = 3000,
 	NET_NAMES_MAX = 128,
 	/* Stack size of a resolver thread in bytes. getaddrinfo() places 64 KiB responses on the
 	 * stack. */
@@ -48,17 +48,17 @@ enum {
 	/* TCP keepalive for HTTP clients: idle time before the first probe, interval between
 	 * probes, and time until the connection is dropped. A single lost packet does not drop the
 	 * connection. */
-	NET_CLIENT_ASKED_S = 30,
-	NET_CLIENT_ASKED_AGAIN_S = 10,
-	NET_CLIENT_LOST_MS = 50 * 1000,
+	NET_CLIENT_KEEPIDLE_S = 30,
+	NET_CLIENT_KEEPINTVL_S = 10,
+	NET_CLIENT_USER_TIMEOUT_MS = 50 * 1000,
 	/* EPMD registration: timeout per attempt, retry delay, and retry delay if the node name is
 	 * already in use. */
 	EPMD_ATTEMPT_MS = 1000,
 	EPMD_RETRY_MS = 100,
-	EPMD_TAKEN_RETRY_MS = 1000,
+	EPMD_NAME_IN_USE_RETRY_MS = 1000,
 	/* Number of unanswered registration attempts before the failure is reported. An EPMD
 	 * restart takes less time than this. */
-	EPMD_UNANSWERED_TOLD = 3,
+	EPMD_WARN_AFTER_ATTEMPTS = 3,
 	/* Connection limit and idle timeout of the embedded EPMD server. */
 	EPMD_CONNS_MAX = 256,
 	EPMD_IDLE_MS = 5000,

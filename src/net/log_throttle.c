@@ -8,28 +8,28 @@ static uint64_t hash_text(uint64_t hash, const char *text)
 	return (hash ^ 0xff) * 0x100000001b3U;
 }
 
-bool refusals_tell(struct refusals *r, int64_t now_ms, const char *name, const char *address,
-                   const char *why, uint64_t *ret_left_out)
+bool log_throttle_allow(struct log_throttle *throttle, int64_t now_ms, const char *name,
+                        const char *address, const char *reason, uint64_t *ret_suppressed)
 {
-	const uint64_t from = hash_text(0xcbf29ce484222325U, address);
-	const uint64_t hash = hash_text(hash_text(from, name), why);
-	struct refusal *next = &r->kept[r->next % REFUSALS_KEPT];
-	size_t of_address = 0;
+	const uint64_t address_hash = hash_text(0xcbf29ce484222325U, address);
+	const uint64_t hash = hash_text(hash_text(address_hash, name), reason);
+	struct log_throttle_entry *next = &throttle->entries[throttle->next % LOG_THROTTLE_MAX];
+	size_t address_count = 0;
 
-	for (size_t i = 0; i < REFUSALS_KEPT; i++) {
-		if (now_ms >= r->kept[i].until_ms)
+	for (size_t i = 0; i < LOG_THROTTLE_MAX; i++) {
+		if (now_ms >= throttle->entries[i].expires_ms)
 			continue;
-		if (r->kept[i].hash == hash)
+		if (throttle->entries[i].hash == hash)
 			return false;
-		of_address += r->kept[i].address == from;
+		address_count += throttle->entries[i].address_hash == address_hash;
 	}
-	if (now_ms < next->until_ms || of_address >= REFUSALS_PER_ADDRESS) {
-		r->left_out++;
+	if (now_ms < next->expires_ms || address_count >= LOG_THROTTLE_MAX_PER_ADDRESS) {
+		throttle->suppressed++;
 		return false;
 	}
-	*next = (struct refusal){hash, from, now_ms + REFUSALS_MS};
-	r->next++;
-	*ret_left_out = r->left_out;
-	r->left_out = 0;
+	*next = (struct log_throttle_entry){hash, address_hash, now_ms + LOG_THROTTLE_WINDOW_MS};
+	throttle->next++;
+	*ret_suppressed = throttle->suppressed;
+	throttle->suppressed = 0;
 	return true;
 }

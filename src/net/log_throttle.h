@@ -12,27 +12,27 @@
 #include <stdint.h>
 
 enum {
-	REFUSALS_MS = 10 * 1000, /* length of the sliding window */
-	REFUSALS_KEPT = 16,
-	REFUSALS_PER_ADDRESS = 4,
+	LOG_THROTTLE_WINDOW_MS = 10 * 1000, /* length of the sliding window */
+	LOG_THROTTLE_MAX = 16,
+	LOG_THROTTLE_MAX_PER_ADDRESS = 4,
 };
 
 /* State for rate-limiting log messages about rejected connections: a ring of recently logged
  * messages. Zero-initialize before use. */
-struct refusals {
-	struct refusal {
-		uint64_t hash;    /* hash of peer name, address and reason */
-		uint64_t address;
-		int64_t until_ms; /* when the entry leaves the window */
-	} kept[REFUSALS_KEPT];
+struct log_throttle {
+	struct log_throttle_entry {
+		uint64_t hash; /* hash of peer name, address and reason */
+		uint64_t address_hash;
+		int64_t expires_ms; /* when the entry leaves the window */
+	} entries[LOG_THROTTLE_MAX];
 	size_t next;
-	uint64_t left_out; /* messages suppressed since the last logged one */
+	uint64_t suppressed; /* messages suppressed since the last logged one */
 };
 
 /* Return true if the rejection of peer `name` at `address` should be logged, or false if it is a
  * recent duplicate or exceeds the rate limit. On true, *ret_suppressed is the number of messages
  * dropped by the rate limit since the last logged one. */
-bool refusals_tell(struct refusals *r, int64_t now_ms, const char *name, const char *address,
-                   const char *why, uint64_t *ret_left_out);
+bool log_throttle_allow(struct log_throttle *throttle, int64_t now_ms, const char *name,
+                        const char *address, const char *reason, uint64_t *ret_suppressed);
 
 #endif

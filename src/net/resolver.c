@@ -16,67 +16,67 @@
 #include "net/limits.h"
 
 struct net_resolve {
-	uv_async_t done;           /* wakes the loop; must stay allocated until closed */
-	net_resolve_cb cb;         /* loop thread only */
-	void *arg;                 /* passed to cb */
-	pthread_mutex_t lock;      /* protects the fields below */
-	unsigned owners;
-	bool wanted;               /* the thread may still signal `done` */
-	struct address_list found; /* result, empty on failure */
-	char host[];               /* host name to resolve */
+	uv_async_t done;      /* wakes the loop; must stay allocated until closed */
+	net_resolve_cb cb;    /* loop thread only */
+	void *arg;            /* passed to cb */
+	pthread_mutex_t lock; /* protects the fields below */
+	unsigned refcount;
+	bool pending;                  /* the thread may still signal `done` */
+	struct address_list addresses; /* result, empty on failure */
+	char host[];                   /* host name to resolve */
 };
 
-static void let_go(struct net_resolve *r)
+static void lookup_unref(struct net_resolve *r)
 {
-	unsigned left;
+	unsigned refcount;
 
 	pthread_mutex_lock(&r->lock);
-	left = --r->owners;
+	refcount = --r->refcount;
 	pthread_mutex_unlock(&r->lock);
-	if (left > 0)
+	if (refcount > 0)
 		return;
 	pthread_mutex_destroy(&r->lock);
 	free(r);
 }
 
-static void loop_let_go(uv_handle_t *handle)
+static void on_async_closed(uv_handle_t *handle)
 {
-	let_go(handle->data);
+	lookup_unref(handle->data);
 }
 
-static void *resolve(void *arg)
+static void *resolver_thread_main(void *arg)
 {
 	struct net_resolve *r = arg;
 	struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
 	struct addrinfo *res = NULL;
-	int failed = getaddrinfo(r->host, NULL, &hints, &res);
+	int rc = getaddrinfo(r->host, NULL, &hints, &res);
 
 	pthread_mutex_lock(&r->lock);
-	if (failed == 0)
-		address_list_from(res, &r->found);
-	if (r->wanted)
+	if (rc == 0)
+		address_list_from_addrinfo(res, &r->addresses);
+	if (r->pending)
 		(void)uv_async_send(&r->done);
 	pthread_mutex_unlock(&r->lock);
-	if (failed == 0)
+	if (rc == 0)
 		freeaddrinfo(res);
-	let_go(r);
+	lookup_unref(r);
 	return NULL;
 }
 
-static void resolved(uv_async_t *handle)
+static void on_resolved(uv_async_t *handle)
 {
 	struct net_resolve *r = handle->data;
-	struct address_list found;
+	struct address_list addresses;
 
 	pthread_mutex_lock(&r->lock);
-	r->wanted = false;
-	found = r->found;
+	r->pending = false;
+	addresses = r->addresses;
 	pthread_mutex_unlock(&r->lock);
-	uv_close((uv_handle_t *)handle, loop_let_go);
-	r->cb(r->arg, found.n > 0 ? &found : NULL);
+	uv_close((uv_handle_t *)handle, on_async_closed);
+	r->cb(r->arg, addresses.n > 0 ? &addresses : NULL);
 }
 
-static bool thread_start(struct net_resolve *r)
+static bool start_resolver_thread(struct net_resolve *r)
 {
 	pthread_attr_t attributes;
 	pthread_t thread;
@@ -86,7 +86,7 @@ static bool thread_start(struct net_resolve *r)
 		return false;
 	started = pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED) == 0 &&
 	          pthread_attr_setstacksize(&attributes, NET_RESOLVE_STACK) == 0 &&
-	          pthread_create(&thread, &attributes, resolve, r) == 0;
+	          pthread_create(&thread, &attributes, resolver_thread_main, r) == 0;
 	pthread_attr_destroy(&attributes);
 	return started;
 }
@@ -101,17 +101,17 @@ enum status net_resolve_start(struct uv_loop_s *loop, const char *host, net_reso
 		return ST_NOMEM;
 	r->cb = cb;
 	r->arg = arg;
-	r->owners = 2;
-	r->wanted = true;
+	r->refcount = 2;
+	r->pending = true;
 	memcpy(r->host, host, len);
 	if (pthread_mutex_init(&r->lock, NULL) != 0)
 		goto err_question;
-	if (uv_async_init(loop, &r->done, resolved) != 0)
+	if (uv_async_init(loop, &r->done, on_resolved) != 0)
 		goto err_lock;
 	r->done.data = r;
-	if (!thread_start(r)) {
-		r->owners = 1;
-		uv_close((uv_handle_t *)&r->done, loop_let_go);
+	if (!start_resolver_thread(r)) {
+		r->refcount = 1;
+		uv_close((uv_handle_t *)&r->done, on_async_closed);
 		return ST_IO;
 	}
 	*ret = r;
@@ -126,7 +126,7 @@ err_question:
 void net_resolve_cancel(struct net_resolve *r)
 {
 	pthread_mutex_lock(&r->lock);
-	r->wanted = false;
+	r->pending = false;
 	pthread_mutex_unlock(&r->lock);
-	uv_close((uv_handle_t *)&r->done, loop_let_go);
+	uv_close((uv_handle_t *)&r->done, on_async_closed);
 }

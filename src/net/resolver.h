@@ -11,7 +11,7 @@ struct net_resolve;
 
 /* Called on the loop thread with the result of a host name lookup. addresses is non-empty and valid
  * only during the call, or NULL if the lookup failed. */
-typedef void (*net_resolve_cb)(void *arg, const struct address_list *found);
+typedef void (*net_resolve_cb)(void *arg, const struct address_list *addresses);
 
 /* Start resolving host on a background thread. cb is called later from the event loop, unless the
  * lookup is canceled. The handle in *ret is valid until then and is freed automatically. Returns

@@ -9,7 +9,7 @@
 #include "base/status.h"
 
 union address;
-struct link_path;
+struct link_tcp_stats;
 
 /* Create a non-blocking TCP socket listening on a local IPv4 or IPv6 address. An empty address
  * means all interfaces, dual-stack if IPv6 is available. The caller owns *ret_fd.
@@ -30,16 +30,16 @@ void net_socket_tune(int fd, unsigned user_timeout_ms);
 void net_socket_tune_clients(int fd);
 /* Get the round-trip time and unacknowledged byte count of a TCP connection. Values that the kernel
  * does not report are zero. */
-void net_socket_path(int fd, struct link_path *ret);
+void net_socket_path_stats(int fd, struct link_tcp_stats *ret);
 /* Get the local and remote addresses of a socket. Returns false if it is no longer connected. */
-bool net_socket_ends(int fd, union address *ret_own, union address *ret_other);
+bool net_socket_addresses(int fd, union address *ret_local, union address *ret_remote);
 /* Return true if the peer closed the connection gracefully (FIN), even if a reset followed. EOF
  * from read() does not prove this, because it also occurs after a write has consumed the error from
  * a reset. */
-bool net_socket_ended(int fd);
+bool net_socket_received_fin(int fd);
 /* Ignore SIGPIPE process-wide. libuv writes without MSG_NOSIGNAL, so a disconnecting peer would
  * otherwise kill the process. */
-void net_socket_no_sigpipe(void);
+void net_socket_ignore_sigpipe(void);
 /* Fill ret with len cryptographically secure random bytes from getrandom(2). Aborts on failure. */
 void net_socket_random(void *ret, size_t len);
 

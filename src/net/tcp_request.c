@@ -3,11 +3,11 @@
 #include <stdlib.h>
 #include <uv.h>
 
-struct errand {
+struct tcp_request {
 	uv_tcp_t tcp;
 	uv_connect_t connect;
 	uv_write_t write;
-	struct errand_ops ops;
+	struct tcp_request_ops ops;
 	const struct buf *bytes;
 };
 
@@ -16,22 +16,22 @@ static void on_closed(uv_handle_t *handle)
 	free(handle->data);
 }
 
-static void on_chunk(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
+static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 {
-	const struct errand *e = handle->data;
+	const struct tcp_request *req = handle->data;
 
 	(void)suggested;
-	*ret = uv_buf_init((char *)e->ops.chunk, ERRAND_READ_MAX);
+	*ret = uv_buf_init((char *)req->ops.read_buf, TCP_REQUEST_READ_MAX);
 }
 
 static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 {
-	const struct errand *e = stream->data;
+	const struct tcp_request *req = stream->data;
 
 	if (n > 0)
-		e->ops.came(e->ops.arg, (const uint8_t *)chunk->base, (size_t)n);
+		req->ops.on_data(req->ops.arg, (const uint8_t *)chunk->base, (size_t)n);
 	else if (n < 0)
-		e->ops.over(e->ops.arg);
+		req->ops.on_close(req->ops.arg);
 }
 
 /* Ignore write errors: on_read() detects the closed connection. */
@@ -43,49 +43,50 @@ static void on_written(uv_write_t *write, int status)
 
 static void on_connected(uv_connect_t *connect, int status)
 {
-	struct errand *e = connect->data;
-	uv_stream_t *stream = (uv_stream_t *)&e->tcp;
-	const uv_buf_t bytes = uv_buf_init((char *)e->bytes->base, (unsigned)e->bytes->len);
+	struct tcp_request *req = connect->data;
+	uv_stream_t *stream = (uv_stream_t *)&req->tcp;
+	const uv_buf_t bytes = uv_buf_init((char *)req->bytes->base, (unsigned)req->bytes->len);
 
 	if (status == UV_ECANCELED)
 		return;
-	if (status != 0 || uv_write(&e->write, stream, &bytes, 1, on_written) != 0 ||
-	    uv_read_start(stream, on_chunk, on_read) != 0)
-		e->ops.over(e->ops.arg);
+	if (status != 0 || uv_write(&req->write, stream, &bytes, 1, on_written) != 0 ||
+	    uv_read_start(stream, on_alloc, on_read) != 0)
+		req->ops.on_close(req->ops.arg);
 }
 
-enum status errand_begin(struct uv_loop_s *loop, const union address *to, const struct buf *bytes,
-                         const struct errand_ops *ops, struct errand **ret)
+enum status tcp_request_start(struct uv_loop_s *loop, const union address *to,
+                              const struct buf *bytes, const struct tcp_request_ops *ops,
+                              struct tcp_request **ret)
 {
-	struct errand *e = calloc(1, sizeof *e);
+	struct tcp_request *req = calloc(1, sizeof *req);
 
-	if (e == NULL)
+	if (req == NULL)
 		return ST_NOMEM;
-	e->ops = *ops;
-	e->bytes = bytes;
-	(void)uv_tcp_init(loop, &e->tcp); /* does not create a socket yet */
-	(void)uv_tcp_nodelay(&e->tcp, 1);
-	e->tcp.data = e;
-	e->connect.data = e;
-	if (uv_tcp_connect(&e->connect, &e->tcp, &to->any, on_connected) != 0) {
-		errand_drop(e);
+	req->ops = *ops;
+	req->bytes = bytes;
+	(void)uv_tcp_init(loop, &req->tcp); /* does not create a socket yet */
+	(void)uv_tcp_nodelay(&req->tcp, 1);
+	req->tcp.data = req;
+	req->connect.data = req;
+	if (uv_tcp_connect(&req->connect, &req->tcp, &to->any, on_connected) != 0) {
+		tcp_request_close(req);
 		return ST_IO;
 	}
-	*ret = e;
+	*ret = req;
 	return ST_OK;
 }
 
-void errand_pause(struct errand *e, bool pause)
+void tcp_request_set_paused(struct tcp_request *req, bool pause)
 {
 	/* Neither call can fail on a stream that has already been read from. */
 	if (pause)
-		(void)uv_read_stop((uv_stream_t *)&e->tcp);
+		(void)uv_read_stop((uv_stream_t *)&req->tcp);
 	else
-		(void)uv_read_start((uv_stream_t *)&e->tcp, on_chunk, on_read);
+		(void)uv_read_start((uv_stream_t *)&req->tcp, on_alloc, on_read);
 }
 
-void errand_drop(struct errand *e)
+void tcp_request_close(struct tcp_request *req)
 {
-	if (e != NULL)
-		uv_close((uv_handle_t *)&e->tcp, on_closed);
+	if (req != NULL)
+		uv_close((uv_handle_t *)&req->tcp, on_closed);
 }

@@ -11,31 +11,31 @@
 #include "base/buf.h"
 #include "base/status.h"
 
-struct errand;
+struct tcp_request;
 struct uv_loop_s;
 
-enum { ERRAND_READ_MAX = 64 * 1024 }; /* maximum bytes per on_data call */
+enum { TCP_REQUEST_READ_MAX = 64 * 1024 }; /* maximum bytes per on_data call */
 
 /* Callbacks and read buffer for the response to a one-shot TCP request. */
-struct errand_ops {
+struct tcp_request_ops {
 	void *arg;
-	void (*came)(void *arg, const uint8_t *bytes, size_t len);
+	void (*on_data)(void *arg, const uint8_t *bytes, size_t len);
 	/* Called when the server closes the connection or the connection fails. No more data
 	 * follows. */
-	void (*over)(void *arg);
-	uint8_t *chunk; /* TCP_REQUEST_READ_MAX bytes; requests may share it */
+	void (*on_close)(void *arg);
+	uint8_t *read_buf; /* TCP_REQUEST_READ_MAX bytes; requests may share it */
 };
 
 /* Connect to `to`, send bytes and deliver the response through ops. Copies ops and borrows bytes
  * until tcp_request_close(). No callback runs before this function returns. Returns ST_OK,
  * ST_NOMEM, or ST_IO if no file descriptor or local port is available. */
-CHECKED enum status errand_begin(struct uv_loop_s *loop, const union address *to,
-                                 const struct buf *bytes, const struct errand_ops *ops,
-                                 struct errand **ret);
+CHECKED enum status tcp_request_start(struct uv_loop_s *loop, const union address *to,
+                                      const struct buf *bytes, const struct tcp_request_ops *ops,
+                                      struct tcp_request **ret);
 /* Pause or resume reading the response. */
-void errand_pause(struct errand *e, bool pause);
+void tcp_request_set_paused(struct tcp_request *req, bool pause);
 /* Close the connection and free the request. Must be called exactly once, even after on_close. No
  * callbacks run afterward. req may be NULL. */
-void errand_drop(struct errand *e);
+void tcp_request_close(struct tcp_request *req);
 
 #endif

@@ -14,23 +14,23 @@
 #include "store/store.h"
 
 /* An in-flight client channel request. */
-struct asked {
+struct channel_request {
 	struct node *node;
 	uint64_t client;
 	uint64_t tag;
-	int64_t began_us;
+	int64_t start_us;
 	enum metric_operation operation;
-	struct state_call write;
-	struct state_look read;
+	struct state_write write;
+	struct state_query read;
 	struct session_id id; /* session to read from */
-	enum client_outcome found;
+	enum client_outcome read_outcome;
 	const uint8_t *value; /* borrowed from the store */
 	size_t value_len;
 	uint16_t key_len;
 	uint8_t key[]; /* key to read */
 };
 
-static enum client_outcome outcome_of(enum status st, bool read)
+static enum client_outcome status_to_outcome(enum status st, bool is_read)
 {
 	switch (st) {
 	case ST_OK:
@@ -44,12 +44,12 @@ static enum client_outcome outcome_of(enum status st, bool read)
 	case ST_NO_SPACE:
 		return CLIENT_BUSY;
 	default:
-		return read ? CLIENT_UNCONFIRMED : CLIENT_UNKNOWN;
+		return is_read ? CLIENT_UNCONFIRMED : CLIENT_UNKNOWN;
 	}
 }
 
 /* Return the metrics category of an encoded command that has not been validated yet. */
-static enum metric_operation operation_of(const uint8_t *bytes)
+static enum metric_operation classify_command(const uint8_t *bytes)
 {
 	static const enum metric_operation operations[COMMAND_TYPES] = {
 	    [COMMAND_CREATE] = OPERATION_CREATE, [COMMAND_PUT] = OPERATION_PUT,
@@ -63,7 +63,7 @@ static enum metric_operation operation_of(const uint8_t *bytes)
 	return type < COMMAND_TYPES ? operations[type] : OPERATION_OTHER;
 }
 
-static void measure(const struct asked *a, enum client_outcome outcome)
+static void record_request_metrics(const struct channel_request *req, enum client_outcome outcome)
 {
 	static const enum metric_outcome outcomes[] = {
 	    [CLIENT_OK] = OUTCOME_OK,
@@ -75,115 +75,119 @@ static void measure(const struct asked *a, enum client_outcome outcome)
 	    [CLIENT_INVALID] = OUTCOME_INVALID,
 	};
 
-	metrics_operation(&a->node->metrics, ENDPOINT_CLIENT, a->operation, outcomes[outcome],
-	                  node_now_us(NULL) - a->began_us);
+	metrics_record_operation(&req->node->metrics, ENDPOINT_CLIENT, req->operation,
+	                         outcomes[outcome], node_now_us(NULL) - req->start_us);
 }
 
-static void answer(struct asked *a, enum client_outcome outcome, const uint8_t *bytes, size_t len)
+static void finish_request(struct channel_request *req, enum client_outcome outcome,
+                           const uint8_t *bytes, size_t len)
 {
-	measure(a, outcome);
-	clients_answer(a->node->clients, a->client, a->tag, outcome, bytes, len);
-	free(a);
+	record_request_metrics(req, outcome);
+	channel_server_respond(req->node->clients, req->client, req->tag, outcome, bytes, len);
+	free(req);
 }
 
-static void written(struct state_call *write, enum status st, const struct store_answer *result)
+static void on_write_done(struct state_write *write, enum status st,
+                          const struct store_reply *result)
 {
-	struct asked *a = CONTAINER_OF(write, struct asked, write);
+	struct channel_request *req = CONTAINER_OF(write, struct channel_request, write);
 
 	(void)result;
 	if (st == ST_INVALID)
-		answer(a, CLIENT_INVALID, (const uint8_t *)write->why, strlen(write->why));
+		finish_request(req, CLIENT_INVALID, (const uint8_t *)write->error,
+		               strlen(write->error));
 	else
-		answer(a, outcome_of(st, false), write->result, write->result_len);
+		finish_request(req, status_to_outcome(st, false), write->result, write->result_len);
 }
 
-static void look(struct state_look *read, const struct store *store)
+static void read_value(struct state_query *read, const struct store *store)
 {
-	struct asked *a = CONTAINER_OF(read, struct asked, read);
+	struct channel_request *req = CONTAINER_OF(read, struct channel_request, read);
 	const enum status st =
-	    store_value(store, &a->id, a->key, a->key_len, &a->value, &a->value_len);
+	    store_get_value(store, &req->id, req->key, req->key_len, &req->value, &req->value_len);
 
-	a->found = st == ST_OK ? CLIENT_OK : CLIENT_NOT_FOUND;
+	req->read_outcome = st == ST_OK ? CLIENT_OK : CLIENT_NOT_FOUND;
 }
 
-static void looked(struct state_look *read, enum status st)
+static void on_read_done(struct state_query *read, enum status st)
 {
-	struct asked *a = CONTAINER_OF(read, struct asked, read);
+	struct channel_request *req = CONTAINER_OF(read, struct channel_request, read);
 
 	if (st != ST_OK) {
-		answer(a, outcome_of(st, true), NULL, 0);
+		finish_request(req, status_to_outcome(st, true), NULL, 0);
 		return;
 	}
-	core_used(a->node->core, &a->id);
-	answer(a, a->found, a->value, a->found == CLIENT_OK ? a->value_len : 0);
+	core_touch(req->node->core, &req->id);
+	finish_request(req, req->read_outcome, req->value,
+	               req->read_outcome == CLIENT_OK ? req->value_len : 0);
 }
 
-static struct asked *asked_new(struct node *n, uint64_t client, const struct client_frame *f,
-                               size_t key_len)
+static struct channel_request *channel_request_new(struct node *n, uint64_t client,
+                                                   const struct client_frame *f, size_t key_len)
 {
-	struct asked *a = calloc(1, sizeof *a + key_len);
+	struct channel_request *req = calloc(1, sizeof *req + key_len);
 
-	if (a == NULL) {
-		clients_answer(n->clients, client, f->tag, CLIENT_BUSY, NULL, 0);
+	if (req == NULL) {
+		channel_server_respond(n->clients, client, f->tag, CLIENT_BUSY, NULL, 0);
 		return NULL;
 	}
-	a->node = n;
-	a->client = client;
-	a->tag = f->tag;
-	a->began_us = node_now_us(NULL);
-	a->operation = OPERATION_GET;
-	a->key_len = (uint16_t)key_len;
-	return a;
+	req->node = n;
+	req->client = client;
+	req->tag = f->tag;
+	req->start_us = node_now_us(NULL);
+	req->operation = OPERATION_GET;
+	req->key_len = (uint16_t)key_len;
+	return req;
 }
 
-static void on_write(struct node *n, uint64_t client, const struct client_frame *f)
+static void handle_write(struct node *n, uint64_t client, const struct client_frame *f)
 {
-	struct asked *a = asked_new(n, client, f, 0);
+	struct channel_request *req = channel_request_new(n, client, f, 0);
 
-	if (a == NULL)
+	if (req == NULL)
 		return;
-	a->operation = f->len > 1 ? operation_of(f->bytes) : OPERATION_OTHER;
-	a->write.done = written;
-	state_send(n->state, &a->write, f->bytes, f->len);
+	req->operation = f->len > 1 ? classify_command(f->bytes) : OPERATION_OTHER;
+	req->write.done = on_write_done;
+	state_submit(n->state, &req->write, f->bytes, f->len);
 }
 
-static void on_read(struct node *n, uint64_t client, const struct client_frame *f)
+static void handle_read(struct node *n, uint64_t client, const struct client_frame *f)
 {
-	struct asked *a;
+	struct channel_request *req;
 
 	if (f->len > SESSION_KEY_MAX) {
-		clients_answer(n->clients, client, f->tag, CLIENT_INVALID, NULL, 0);
+		channel_server_respond(n->clients, client, f->tag, CLIENT_INVALID, NULL, 0);
 		return;
 	}
-	a = asked_new(n, client, f, f->len);
-	if (a == NULL)
+	req = channel_request_new(n, client, f, f->len);
+	if (req == NULL)
 		return;
-	memcpy(a->id.bytes, f->id, SESSION_ID_BYTES);
-	memcpy(a->key, f->bytes, f->len);
-	a->read.look = look;
-	a->read.done = looked;
-	state_read(n->state, &a->read);
+	memcpy(req->id.bytes, f->session_id, SESSION_ID_BYTES);
+	memcpy(req->key, f->bytes, f->len);
+	req->read.on_read = read_value;
+	req->read.done = on_read_done;
+	state_read(n->state, &req->read);
 }
 
 static void on_request(void *arg, uint64_t client, const struct client_frame *frame)
 {
 	if (frame->type == CLIENT_WRITE)
-		on_write(arg, client, frame);
+		handle_write(arg, client, frame);
 	else
-		on_read(arg, client, frame);
+		handle_read(arg, client, frame);
 }
 
 bool node_open_clients(struct node *n)
 {
-	const struct clients_ops ops = {n, on_request};
-	const struct clients_config config = {n->config->node_name, n->config->cookie,
-	                                      n->config->client_interface,
-	                                      (uint16_t)n->config->client_port};
+	const struct channel_server_ops ops = {n, on_request};
+	const struct channel_server_config config = {n->config->node_name, n->config->cookie,
+	                                             n->config->client_interface,
+	                                             (uint16_t)n->config->client_port};
 	enum status st;
 
 	if (n->config->client_port == 0)
 		return true;
-	st = clients_open(loop_uv(n->loop), &config, &ops, &n->clients);
+	st = channel_server_open(loop_uv(n->loop), &config, &ops, &n->clients);
 	if (st == ST_OK)
 		return true;
 	log_line(n->log, LOG_ERROR,

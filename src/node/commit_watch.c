@@ -4,37 +4,38 @@
 
 /* Number of checks in one second. Counting checks instead of elapsed time avoids reporting a
  * process pause as a commit stall. */
-enum { LOOKS = 1000000 / PEER_STATES_LOOK_US };
+enum { STALL_CHECKS = 1000000 / PEER_STATES_POLL_US };
 
-static void record(struct node *n, bool wait)
+static void record_write_stall(struct node *n, bool stalled)
 {
 	const int64_t now_us = node_now_us(NULL);
 
 	recorder_begin(n->recorder, "writes", now_us, node_wall_ms(NULL));
-	recorder_int(n->recorder, "up", !wait);
-	recorder_int(n->recorder, "span_us", now_us - n->commits.since_us);
-	recorder_text(n->recorder, "why",
-	              wait ? "they wait for a majority to store them" : "they wait here no more");
+	recorder_add_int(n->recorder, "up", !stalled);
+	recorder_add_int(n->recorder, "span_us", now_us - n->commit_watch.stalled_since_us);
+	recorder_add_string(n->recorder, "why",
+	                    stalled ? "they wait for a majority to store them"
+	                            : "they wait here no more");
 	recorder_end(n->recorder);
 }
 
-void commit_watch_look(struct node *n, int64_t now_us)
+void commit_watch_check(struct node *n, int64_t now_us)
 {
-	struct commit_watch *w = &n->commits;
-	const struct raft_view *raft = &n->seen.raft;
+	struct commit_watch *w = &n->commit_watch;
+	const struct raft_view *raft = &n->sample.raft;
 	/* A leader with a full disk cannot write to its flight recorder, so its followers record
 	 * the stall. */
-	const bool knows = n->seen.cluster.side == SIDE_MAJORITY &&
-	                   (raft->role == ROLE_LEADER || n->seen.cluster.unstored > 0);
+	const bool can_detect = n->sample.cluster.side == SIDE_MAJORITY &&
+	                        (raft->role == ROLE_LEADER || n->sample.cluster.n_unwritable > 0);
 
-	if (!knows || raft->last_stored <= raft->commit || raft->commit != w->commit) {
-		if (w->looks >= LOOKS)
-			record(n, false);
+	if (!can_detect || raft->last_stored <= raft->commit || raft->commit != w->commit) {
+		if (w->stalled_checks >= STALL_CHECKS)
+			record_write_stall(n, false);
 		*w = (struct commit_watch){.commit = raft->commit};
 		return;
 	}
-	if (w->looks == 0)
-		w->since_us = now_us;
-	if (++w->looks == LOOKS)
-		record(n, true);
+	if (w->stalled_checks == 0)
+		w->stalled_since_us = now_us;
+	if (++w->stalled_checks == STALL_CHECKS)
+		record_write_stall(n, true);
 }

@@ -6,15 +6,15 @@
 #include <stdint.h>
 
 struct commit_watch {
-	uint64_t commit;  /* commit index at the last check */
-	unsigned looks;   /* consecutive checks with pending entries and no progress */
-	int64_t since_us; /* time of the first stalled check */
+	uint64_t commit;          /* commit index at the last check */
+	unsigned stalled_checks;  /* consecutive checks with pending entries and no progress */
+	int64_t stalled_since_us; /* time of the first stalled check */
 };
 
 struct node;
 
 /* Record a flight recorder event when the commit index has been stalled for one second, and another
  * when the stall ends. Call after each periodic refresh of the node's cluster status. */
-void commit_watch_look(struct node *n, int64_t now_us);
+void commit_watch_check(struct node *n, int64_t now_us);
 
 #endif

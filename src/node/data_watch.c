@@ -13,15 +13,15 @@
 #include "node/node_internal.h"
 
 enum {
-	TOUCH_US = 5000000, /* interval between test writes on an idle disk */
-	TURN_US = 200000,   /* a longer gap may mean that the process was paused */
-	HOLD_US = 1000000,  /* beyond healthy latency: stop waiting for the disk */
-	HANGS_US = 3000000, /* no longer transient: raise the alarm */
+	TEST_WRITE_INTERVAL_US = 5000000, /* interval between test writes on an idle disk */
+	TICK_GAP_MAX_US = 200000,         /* a longer gap may mean that the process was paused */
+	STALL_THRESHOLD_US = 1000000,     /* beyond healthy latency: stop waiting for the disk */
+	STALL_ALARM_US = 3000000,         /* no longer transient: raise the alarm */
 };
 
 /* Force a harmless disk write by updating the directory's timestamps. Errors are ignored, because
  * only completion matters. */
-static void touch(const char *dir)
+static void touch_directory(const char *dir)
 {
 	const int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
@@ -34,32 +34,32 @@ static void touch(const char *dir)
 
 /* Probe the data directory. Runs on a worker thread because the file system may hang. Only ENOENT
  * and ENOTDIR count as missing. */
-static void look(void *arg)
+static void probe_data_dir(void *arg)
 {
 	struct node *n = arg;
 	char path[CONFIG_PATH_MAX + 16];
 	struct stat st;
 
 	(void)snprintf(path, sizeof path, "%s/identity", n->config->data_dir);
-	n->data.missing = stat(path, &st) != 0 && (errno == ENOENT || errno == ENOTDIR);
-	if (n->data.touches && !n->data.missing)
-		touch(n->config->data_dir);
+	n->data_watch.probe_missing = stat(path, &st) != 0 && (errno == ENOENT || errno == ENOTDIR);
+	if (n->data_watch.probe_writes && !n->data_watch.probe_missing)
+		touch_directory(n->config->data_dir);
 }
 
-static void looked(void *arg)
+static void on_probe_done(void *arg)
 {
 	struct node *n = arg;
 	char text[ALARM_TEXT_MAX];
-	struct core_event ev = {.type = CORE_ALARM, .alarm = ALARM_DATA_GONE, .peer = ""};
+	struct core_event ev = {.type = CORE_EV_ALARM, .alarm = ALARM_DATA_GONE, .peer = ""};
 
-	n->data.looking = false;
-	n->data.looks += n->data.touches;
+	n->data_watch.probing = false;
+	n->data_watch.test_writes += n->data_watch.probe_writes;
 	/* A node that is stopping may be about to move its own data aside. */
-	if (n->stopping_now || n->data.missing == n->data.gone)
+	if (n->stopping || n->data_watch.probe_missing == n->data_watch.dir_missing)
 		return;
-	n->data.gone = n->data.missing;
-	core_disk_gone(n->core, n->data.gone);
-	ev.up = n->data.gone;
+	n->data_watch.dir_missing = n->data_watch.probe_missing;
+	core_set_disk_lost(n->core, n->data_watch.dir_missing);
+	ev.up = n->data_watch.dir_missing;
 	ev.text = text;
 	(void)snprintf(text, sizeof text,
 	               ev.up ? "%s: %.140s was deleted or moved under %.60s, which keeps nothing "
@@ -67,62 +67,66 @@ static void looked(void *arg)
 	                       "(`erlmcp-admin may-stop %.80s` at another member): it joins "
 	                       "again and fetches the state"
 	                     : "%s",
-	               alarm_subject(ALARM_DATA_GONE), n->config->data_dir, n->config->node_name,
+	               alarm_title(ALARM_DATA_GONE), n->config->data_dir, n->config->node_name,
 	               n->config->node_name);
 	node_on_core_event(n, &ev);
 }
 
-void data_watch_look(struct node *n)
+void data_watch_probe(struct node *n)
 {
-	struct data_watch *w = &n->data;
+	struct data_watch *w = &n->data_watch;
 	const int64_t now_us = node_now_us(NULL);
 	bool busy;
-	const uint64_t written = storage_writes(n->storage, &busy);
+	const uint64_t log_writes = storage_write_count(n->storage, &busy);
 
-	if (!n->running || n->stopping_now || w->looking)
+	if (!n->running || n->stopping || w->probing)
 		return;
-	w->touches = written == w->written && now_us - w->asked_us >= TOUCH_US;
-	if (w->touches || written != w->written)
-		w->asked_us = now_us;
-	w->written = written;
-	w->looking = loop_work(n->loop, look, looked, n) == ST_OK;
+	w->probe_writes =
+	    log_writes == w->log_writes && now_us - w->last_write_us >= TEST_WRITE_INTERVAL_US;
+	if (w->probe_writes || log_writes != w->log_writes)
+		w->last_write_us = now_us;
+	w->log_writes = log_writes;
+	w->probing = loop_queue_work(n->loop, probe_data_dir, on_probe_done, n) == ST_OK;
 }
 
-static void tell_hangs(struct node *n, bool hangs)
+static void set_disk_stall_alarm(struct node *n, bool stalled)
 {
 	char text[ALARM_TEXT_MAX];
-	struct core_event ev = {
-	    .type = CORE_ALARM, .alarm = ALARM_DISK_HANGS, .peer = "", .up = hangs, .text = text};
+	struct core_event ev = {.type = CORE_EV_ALARM,
+	                        .alarm = ALARM_DISK_HANGS,
+	                        .peer = "",
+	                        .up = stalled,
+	                        .text = text};
 
-	n->data.hangs = hangs;
+	n->data_watch.disk_stalled = stalled;
 	(void)snprintf(
 	    text, sizeof text,
-	    hangs ? "%s: nothing that %.100s writes to %.200s comes back; it neither leads "
-	            "nor votes until then. Look at the mount, at its server or device, and "
-	            "into the system's log (`dmesg`)"
-	          : "%s",
-	    alarm_subject(ALARM_DISK_HANGS), n->config->node_name, n->config->data_dir);
+	    stalled ? "%s: nothing that %.100s writes to %.200s comes back; it neither leads "
+	              "nor votes until then. Look at the mount, at its server or device, and "
+	              "into the system's log (`dmesg`)"
+	            : "%s",
+	    alarm_title(ALARM_DISK_HANGS), n->config->node_name, n->config->data_dir);
 	node_on_core_event(n, &ev);
 }
 
 /* Stall time accumulates only while the loop runs, because a paused process cannot observe I/O
  * completions. */
-void data_watch_turn(struct node *n, int64_t now_us)
+void data_watch_tick(struct node *n, int64_t now_us)
 {
-	struct data_watch *w = &n->data;
-	const int64_t turn_us = now_us - w->turned_us;
+	struct data_watch *w = &n->data_watch;
+	const int64_t elapsed_us = now_us - w->last_tick_us;
 	bool busy;
-	const uint64_t answers = storage_writes(n->storage, &busy) + w->looks;
+	const uint64_t completed = storage_write_count(n->storage, &busy) + w->test_writes;
 
-	w->turned_us = now_us;
+	w->last_tick_us = now_us;
 	/* A write that is waiting for free space does not indicate an unresponsive disk. */
-	busy = busy && !core_view(n->core)->disk_short;
-	if (answers != w->answers || (!busy && !w->looking))
-		w->waited_us = 0;
+	busy = busy && !core_raft_view(n->core)->disk_low;
+	if (completed != w->completed_writes || (!busy && !w->probing))
+		w->stalled_us = 0;
 	else
-		w->waited_us += turn_us < TURN_US ? turn_us : TURN_US;
-	w->answers = answers;
-	core_disk_hangs(n->core, w->waited_us >= HOLD_US);
-	if ((w->waited_us >= HANGS_US) != w->hangs && !n->stopping_now)
-		tell_hangs(n, !w->hangs);
+		w->stalled_us += elapsed_us < TICK_GAP_MAX_US ? elapsed_us : TICK_GAP_MAX_US;
+	w->completed_writes = completed;
+	core_set_disk_stalled(n->core, w->stalled_us >= STALL_THRESHOLD_US);
+	if ((w->stalled_us >= STALL_ALARM_US) != w->disk_stalled && !n->stopping)
+		set_disk_stall_alarm(n, !w->disk_stalled);
 }

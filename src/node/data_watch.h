@@ -9,24 +9,24 @@ struct node;
 
 /* State of the periodic probes that detect a missing data directory or an unresponsive disk. */
 struct data_watch {
-	bool looking;      /* a probe is running on a worker thread */
-	bool touches;      /* the probe includes a test write */
-	bool missing;      /* probe result; owned by the worker while probing */
-	bool gone;         /* the missing-directory alarm is active */
-	bool hangs;        /* the unresponsive-disk alarm is active */
-	uint64_t looks;    /* completed test writes */
-	uint64_t answers;  /* log and test writes as of the last tick */
-	int64_t waited_us; /* time I/O has been pending without progress */
-	int64_t turned_us; /* time of the last tick */
-	int64_t asked_us;  /* time of the last observed log write or test write */
-	uint64_t written;  /* completed log writes as of the last probe */
+	bool probing;              /* a probe is running on a worker thread */
+	bool probe_writes;         /* the probe includes a test write */
+	bool probe_missing;        /* probe result; owned by the worker while probing */
+	bool dir_missing;          /* the missing-directory alarm is active */
+	bool disk_stalled;         /* the unresponsive-disk alarm is active */
+	uint64_t test_writes;      /* completed test writes */
+	uint64_t completed_writes; /* log and test writes as of the last tick */
+	int64_t stalled_us;        /* time I/O has been pending without progress */
+	int64_t last_tick_us;      /* time of the last tick */
+	int64_t last_write_us;     /* time of the last observed log write or test write */
+	uint64_t log_writes;       /* completed log writes as of the last probe */
 };
 
 /* Check on a worker thread that the data directory still exists, and issue a test write if the disk
  * has been idle. Call once per second. */
-void data_watch_look(struct node *n);
+void data_watch_probe(struct node *n);
 /* Track how long disk I/O has been pending without progress, and raise or clear the
  * unresponsive-disk alarm. Call in every event loop iteration. */
-void data_watch_turn(struct node *n, int64_t now_us);
+void data_watch_tick(struct node *n, int64_t now_us);
 
 #endif

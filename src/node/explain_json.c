@@ -6,62 +6,63 @@
 
 #include "base/json_text.h"
 
-static const char *const roles[] = {"follower", "candidate", "leader"};
+static const char *const role_names[] = {"follower", "candidate", "leader"};
 
-static json_t *name(const char *s)
+static json_t *name_or_null(const char *s)
 {
 	return s[0] == '\0' ? json_null() : json_text(s);
 }
 
-static json_t *ms_of(int64_t us)
+static json_t *encode_duration_ms(int64_t us)
 {
 	return us < 0 ? json_null() : json_real((double)us / 1000.0);
 }
 
-static json_t *vote(const struct explain_vote *v)
+static json_t *encode_vote(const struct explain_voter *v)
 {
 	return json_pack("{s:o, s:b, s:b, s:b, s:o, s:o, s:s?}", "name", json_text(v->name), "self",
-	                 v->self, "in_sight", v->in_sight, "counts", v->counts, "silent_ms",
-	                 ms_of(v->silent_us), "promise_ms", ms_of(v->promise_us), "refused",
-	                 refusal_word(v->refusal));
+	                 v->self, "in_sight", v->reachable, "counts", v->counts_for_quorum,
+	                 "silent_ms", encode_duration_ms(v->contact_age_us), "promise_ms",
+	                 encode_duration_ms(v->promise_us), "refused",
+	                 refusal_to_string(v->rejection));
 }
 
-static json_t *votes(const struct cluster_explanation *e)
+static json_t *encode_votes(const struct cluster_explanation *e)
 {
 	json_t *list = json_array();
 
-	for (size_t i = 0; i < e->n_votes; i++)
-		(void)json_array_append_new(list, vote(&e->votes[i]));
+	for (size_t i = 0; i < e->n_voters; i++)
+		(void)json_array_append_new(list, encode_vote(&e->voters[i]));
 	return list;
 }
 
 /* Encode the inputs that determined a cluster state, either now or at a past transition. */
-static json_t *inputs(const struct cluster_explanation *e)
+static json_t *encode_inputs(const struct cluster_explanation *e)
 {
 	return json_pack(
 	    "{s:s, s:s, s:o, s:s, s:I, s:o, s:o, s:I, s:o, s:b, s:i, s:i, s:i, s:i, s:o, s:o}",
-	    "state", cluster_state_name(e->state), "cause", cause_text(e->cause)->word, "why",
-	    json_text(e->why), "role", roles[e->role], "term", (json_int_t)e->term, "leader",
-	    name(e->leader), "confirmed", name(e->confirmed), "confirmed_term",
-	    (json_int_t)e->confirmed_term, "lease_left_ms",
+	    "state", cluster_state_name(e->state), "cause", cause_text(e->cause)->name, "why",
+	    json_text(e->reason), "role", role_names[e->role], "term", (json_int_t)e->term,
+	    "leader", name_or_null(e->leader), "confirmed", name_or_null(e->confirmed_leader),
+	    "confirmed_term", (json_int_t)e->confirmed_term, "lease_left_ms",
 	    e->lease_left_us == INT64_MIN ? json_null()
 	                                  : json_real((double)e->lease_left_us / 1000.0),
-	    "muted", e->muted, "reachable", (int)e->reachable, "needed", (int)e->needed, "majority",
-	    (int)e->majority, "counted", (int)e->counted, "countdown_left_ms",
-	    ms_of(e->countdown_left_us), "votes", votes(e));
+	    "muted", e->voting_suspended, "reachable", (int)e->reachable, "needed", (int)e->needed,
+	    "majority", (int)e->majority, "counted", (int)e->counted, "countdown_left_ms",
+	    encode_duration_ms(e->countdown_left_us), "votes", encode_votes(e));
 }
 
-static bool serves(enum cause cause)
+static bool is_serving_cause(enum cause cause)
 {
 	return cause == CAUSE_ALL_HERE || cause == CAUSE_SOME_AWAY || cause == CAUSE_LINK_CUT ||
 	       cause == CAUSE_NOT_STORING;
 }
 
-static json_t *rule(const struct explain_extra *x, enum cause cause)
+static json_t *encode_rule(const struct explain_context *ctx, enum cause cause)
 {
 	const struct cause_text *t = cause_text(cause);
 
-	if (x->damaged)
+	if (ctx->corrupted)
 		return json_pack(
 		    "{s:s, s:s, s:s, s:s}", "word", "memory_damaged", "text",
 		    "A node whose state is not that of the others, or whose memory changed by "
@@ -70,57 +71,59 @@ static json_t *rule(const struct explain_extra *x, enum cause cause)
 		    "It starts over once a majority of the others agrees; or restart it.");
 	/* A new leader with a full disk cannot start its term, so it stays unconfirmed like the
 	 * other members. */
-	if (x->disk == CORE_DISK_FULL && (serves(cause) || cause == CAUSE_NOT_CONFIRMED))
+	if (ctx->disk == CORE_DISK_FULL &&
+	    (is_serving_cause(cause) || cause == CAUSE_NOT_CONFIRMED))
 		return json_pack(
 		    "{s:s, s:s, s:s, s:s}", "word", "disk_full", "text",
 		    "While a majority of the members has no disk space in reserve, writes are "
 		    "refused.",
 		    "runbook", t->section, "remedy",
 		    "Free space in the data directories; service returns by itself.");
-	if (x->disk == CORE_DISK_SHORT && serves(cause))
-		return json_pack("{s:s, s:s, s:s, s:s}", "word", t->word, "text", t->rule,
+	if (ctx->disk == CORE_DISK_LOW && is_serving_cause(cause))
+		return json_pack("{s:s, s:s, s:s, s:s}", "word", t->name, "text", t->rule,
 		                 "runbook", t->section, "remedy",
 		                 "Free space in this node's data directory: it may be unable to "
 		                 "store what comes.");
-	return json_pack("{s:s, s:s, s:s, s:s}", "word", t->word, "text", t->rule, "runbook",
-	                 t->section, "remedy",
-	                 cause == CAUSE_ALL_HERE && x->n_alarms > 0 ? "See the alarm." : t->remedy);
+	return json_pack(
+	    "{s:s, s:s, s:s, s:s}", "word", t->name, "text", t->rule, "runbook", t->section,
+	    "remedy", cause == CAUSE_ALL_HERE && ctx->n_alarms > 0 ? "See the alarm." : t->remedy);
 }
 
-static json_t *alarms(const struct explain_extra *x)
+static json_t *encode_alarms(const struct explain_context *ctx)
 {
 	json_t *list = json_array();
 
-	for (size_t i = 0; i < x->n_alarms; i++)
-		(void)json_array_append_new(list, json_pack("{s:s, s:o}", "word", x->alarms[i].word,
-		                                            "text", json_text(x->alarms[i].text)));
+	for (size_t i = 0; i < ctx->n_alarms; i++)
+		(void)json_array_append_new(list,
+		                            json_pack("{s:s, s:o}", "word", ctx->alarms[i].name,
+		                                      "text", json_text(ctx->alarms[i].text)));
 	return list;
 }
 
-static json_t *http(const struct explain_extra *x)
+static json_t *encode_http_limits(const struct explain_context *ctx)
 {
-	return json_pack("{s:i, s:i, s:i}", "files", (int)x->http.files, "places",
-	                 (int)x->http.places, "wanted", (int)x->http.wanted);
+	return json_pack("{s:i, s:i, s:i}", "files", (int)ctx->http.max_fds, "places",
+	                 (int)ctx->http.max_conns, "wanted", (int)ctx->http.configured_conns);
 }
 
-static json_t *decision(const struct explain_extra *x)
+static json_t *encode_transition(const struct explain_context *ctx)
 {
-	const struct explain_decision *d = x->decision;
+	const struct explain_transition *d = ctx->last_transition;
 	json_t *j;
 
-	if (d == NULL || !d->made)
+	if (d == NULL || !d->valid)
 		return json_null();
-	j = inputs(&d->inputs);
+	j = encode_inputs(&d->inputs);
 	if (j == NULL ||
 	    json_object_set_new(j, "from", json_string(cluster_state_name(d->from))) != 0 ||
 	    json_object_set_new(j, "boot_us", json_integer((json_int_t)d->boot_us)) != 0 ||
 	    json_object_set_new(j, "wall_ms", json_integer((json_int_t)d->wall_ms)) != 0 ||
-	    json_object_set_new(j, "age_ms", ms_of(x->now_us - d->boot_us)) != 0)
+	    json_object_set_new(j, "age_ms", encode_duration_ms(ctx->now_us - d->boot_us)) != 0)
 		return json_null();
 	return j;
 }
 
-static json_t *clocks(const struct explain_extra *x, const struct cluster_status *status)
+static json_t *encode_clocks(const struct explain_context *ctx, const struct cluster_status *status)
 {
 	json_t *list = json_array();
 
@@ -133,34 +136,38 @@ static json_t *clocks(const struct explain_extra *x, const struct cluster_status
 			                    "offset_us", (json_int_t)m->clock.us, "error_us",
 			                    (json_int_t)m->clock.error_us));
 	}
-	return json_pack("{s:I, s:I, s:o}", "boot_us", (json_int_t)x->now_us, "wall_ms",
-	                 (json_int_t)x->wall_ms, "others", list);
+	return json_pack("{s:I, s:I, s:o}", "boot_us", (json_int_t)ctx->now_us, "wall_ms",
+	                 (json_int_t)ctx->wall_ms, "others", list);
 }
 
-static json_t *disk(const struct explain_extra *x)
+static json_t *encode_disk(const struct explain_context *ctx)
 {
 	return json_pack(
-	    "{s:o, s:o, s:o, s:b, s:b, s:I, s:I}", "path", json_text(x->data_dir), "free_bytes",
-	    x->disk_free < 0 ? json_null() : json_integer((json_int_t)x->disk_free), "all_bytes",
-	    x->disk_all < 0 ? json_null() : json_integer((json_int_t)x->disk_all), "full",
-	    x->disk == CORE_DISK_FULL, "short", x->disk == CORE_DISK_SHORT, "stored",
-	    (json_int_t)x->disk_stored, "commit", (json_int_t)x->disk_commit);
+	    "{s:o, s:o, s:o, s:b, s:b, s:I, s:I}", "path", json_text(ctx->data_dir), "free_bytes",
+	    ctx->disk_free_bytes < 0 ? json_null() : json_integer((json_int_t)ctx->disk_free_bytes),
+	    "all_bytes",
+	    ctx->disk_total_bytes < 0 ? json_null()
+	                              : json_integer((json_int_t)ctx->disk_total_bytes),
+	    "full", ctx->disk == CORE_DISK_FULL, "short", ctx->disk == CORE_DISK_LOW, "stored",
+	    (json_int_t)ctx->stored_index, "commit", (json_int_t)ctx->commit_index);
 }
 
-static json_t *settings(const struct cluster_config *c, const struct raft_view *raft)
+static json_t *encode_settings(const struct cluster_config *c, const struct raft_view *raft)
 {
-	return json_pack("{s:i, s:o, s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o}", "quorum_size",
-	                 (int)c->quorum_size, "heartbeat_ms", ms_of(c->heartbeat_interval_us),
-	                 "detection_ms", ms_of(c->detection_us), "lease_guard_ms",
-	                 ms_of(c->lease_guard_us), "promise_max_ms", ms_of(c->promise_max_us),
-	                 "shutdown_delay_ms", ms_of(c->shutdown_delay_us), "force_shutdown",
-	                 c->force_shutdown, "start_period_ms", ms_of(c->start_period_us),
-	                 "standby_after_ms", ms_of(c->standby_after_us), "election_ms",
-	                 ms_of(raft->started ? raft->election_us : -1));
+	return json_pack(
+	    "{s:i, s:o, s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o}", "quorum_size",
+	    (int)c->quorum_size, "heartbeat_ms", encode_duration_ms(c->heartbeat_interval_us),
+	    "detection_ms", encode_duration_ms(c->detection_us), "lease_guard_ms",
+	    encode_duration_ms(c->lease_guard_us), "promise_max_ms",
+	    encode_duration_ms(c->promise_max_us), "shutdown_delay_ms",
+	    encode_duration_ms(c->shutdown_delay_us), "force_shutdown", c->force_shutdown,
+	    "start_period_ms", encode_duration_ms(c->start_period_us), "standby_after_ms",
+	    encode_duration_ms(c->standby_after_us), "election_ms",
+	    encode_duration_ms(raft->started ? raft->election_us : -1));
 }
 
 /* Return the index of the named member in status, or status->n_members if it is not found. */
-static size_t place_of(const struct cluster_status *status, const char *name)
+static size_t find_member_index(const struct cluster_status *status, const char *name)
 {
 	size_t i = 0;
 
@@ -171,7 +178,7 @@ static size_t place_of(const struct cluster_status *status, const char *name)
 
 /* Return a JSON array of the members known not to receive heartbeats from the member at index
  * `from`. */
-static json_t *unheard_by(const struct cluster_status *status, size_t from)
+static json_t *encode_down_links(const struct cluster_status *status, size_t from)
 {
 	json_t *list = json_array();
 
@@ -186,25 +193,25 @@ static json_t *unheard_by(const struct cluster_status *status, size_t from)
 
 /* Encode the current Raft members, or the expected members before bootstrap. `erlmcp-admin whatif`
  * simulates partitions on this list. */
-static json_t *members(const struct explain_extra *x, const struct cluster_status *status,
-                       const struct raft_view *raft)
+static json_t *encode_members(const struct explain_context *ctx,
+                              const struct cluster_status *status, const struct raft_view *raft)
 {
-	const struct cluster_config *c = x->settings;
+	const struct cluster_config *c = ctx->settings;
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < raft->n_members; i++) {
-		const size_t at = place_of(status, raft->members[i].name);
-		const bool known = at < status->n_members;
+		const size_t pos = find_member_index(status, raft->members[i].name);
+		const bool known = pos < status->n_members;
 
 		(void)json_array_append_new(
 		    list,
 		    json_pack("{s:o, s:b, s:b, s:b, s:b, s:b, s:o}", "name",
 		              json_text(raft->members[i].name), "voter", raft->members[i].voter,
 		              "leads", raft->members[i].id == raft->leader_id, "storing",
-		              !known || status->members[at].storing, "disk_hangs",
-		              known && x->hangs[at], "fenced",
-		              known && status->members[at].state == CLUSTER_FENCED, "unheard_by",
-		              unheard_by(status, at)));
+		              !known || status->members[pos].writable, "disk_hangs",
+		              known && ctx->disk_stalled[pos], "fenced",
+		              known && status->members[pos].state == CLUSTER_FENCED, "unheard_by",
+		              encode_down_links(status, pos)));
 	}
 	for (size_t i = 0; raft->n_members == 0 && i < c->n_expected; i++)
 		(void)json_array_append_new(list, json_pack("{s:o, s:b, s:b}", "name",
@@ -213,24 +220,26 @@ static json_t *members(const struct explain_extra *x, const struct cluster_statu
 	return list;
 }
 
-void explain_json(const struct explain_extra *x, const struct cluster_explanation *e,
+void explain_json(const struct explain_context *ctx, const struct cluster_explanation *e,
                   const struct cluster_status *status, const struct raft_view *raft, struct buf *b)
 {
-	json_t *root = inputs(e);
+	json_t *root = encode_inputs(e);
 	json_t *rest =
 	    json_pack("{s:i, s:s, s:o, s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o}",
-	              "version", 1, "software", ERLMCP_VERSION, "node", json_text(x->node),
-	              "state_age_ms", ms_of(x->now_us - status->state_since_us), "rule",
-	              rule(x, e->cause), "served", x->served, "decision", decision(x), "clock",
-	              clocks(x, status), "disk", disk(x), "settings", settings(x->settings, raft),
-	              "members", members(x, status, raft), "alarms", alarms(x), "http", http(x));
+	              "version", 1, "software", ERLMCP_VERSION, "node", json_text(ctx->node),
+	              "state_age_ms", encode_duration_ms(ctx->now_us - status->state_since_us),
+	              "rule", encode_rule(ctx, e->cause), "served", ctx->has_served, "decision",
+	              encode_transition(ctx), "clock", encode_clocks(ctx, status), "disk",
+	              encode_disk(ctx), "settings", encode_settings(ctx->settings, raft), "members",
+	              encode_members(ctx, status, raft), "alarms", encode_alarms(ctx), "http",
+	              encode_http_limits(ctx));
 
 	if (rest == NULL || json_object_update(root, rest) != 0 ||
-	    (x->damaged && json_object_set_new(root, "state", json_string("fenced")) != 0) ||
-	    (x->damaged && json_object_set_new(root, "why", json_text(status->why)) != 0)) {
+	    (ctx->corrupted && json_object_set_new(root, "state", json_string("fenced")) != 0) ||
+	    (ctx->corrupted && json_object_set_new(root, "why", json_text(status->reason)) != 0)) {
 		json_decref(root);
 		root = NULL;
 	}
 	json_decref(rest);
-	json_line(b, root);
+	json_write_line(b, root);
 }

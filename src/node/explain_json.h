@@ -13,8 +13,8 @@
 #include "replica/core.h"
 
 /* A node's most recent cluster state transition and the inputs that caused it. */
-struct explain_decision {
-	bool made; /* false until the first transition */
+struct explain_transition {
+	bool valid; /* false until the first transition */
 	enum cluster_state from;
 	int64_t boot_us; /* time of the transition (CLOCK_BOOTTIME) */
 	int64_t wall_ms; /* time of the transition (Unix time) */
@@ -23,35 +23,35 @@ struct explain_decision {
 
 /* Node-level inputs to explain_json() that the cluster module does not track. All pointers are
  * borrowed. */
-struct explain_extra {
+struct explain_context {
 	const char *node;
 	int64_t now_us;
 	int64_t wall_ms;
-	bool damaged; /* in-memory state differs from the other replicas */
-	bool served;  /* has been serving at some point since startup */
+	bool corrupted;  /* in-memory state differs from the other replicas */
+	bool has_served; /* has been serving at some point since startup */
 	const char *data_dir;
-	int64_t disk_free; /* -1 if unknown */
-	int64_t disk_all;
-	enum core_disk disk;  /* whether there is space for new writes */
-	uint64_t disk_stored; /* last log index persisted to disk */
-	uint64_t disk_commit; /* last committed log index */
+	int64_t disk_free_bytes; /* -1 if unknown */
+	int64_t disk_total_bytes;
+	enum core_disk disk;   /* whether there is space for new writes */
+	uint64_t stored_index; /* last log index persisted to disk */
+	uint64_t commit_index; /* last committed log index */
 	const struct cluster_config *settings;
-	const struct explain_decision *decision;
+	const struct explain_transition *last_transition;
 	const struct status_alarm *alarms; /* alarms active on this node */
 	size_t n_alarms;
 	/* Whether each member reports a stalled disk, indexed like the members in the cluster
 	 * status. */
-	bool hangs[MEMBERS_MAX];
+	bool disk_stalled[MEMBERS_MAX];
 	struct {
-		unsigned files;  /* open file limit of the process */
-		unsigned places; /* effective connection limit; 0 if HTTP is off */
-		unsigned wanted; /* limit implied by the configuration */
+		unsigned max_fds;          /* open file limit of the process */
+		unsigned max_conns;        /* effective connection limit; 0 if HTTP is off */
+		unsigned configured_conns; /* limit implied by the configuration */
 	} http;
 };
 
 /* Append one line of JSON to b that explains why the node is in its current cluster state. Performs
  * no I/O. Sets the status of b to ST_NOMEM if allocation fails. */
-void explain_json(const struct explain_extra *x, const struct cluster_explanation *e,
+void explain_json(const struct explain_context *ctx, const struct cluster_explanation *e,
                   const struct cluster_status *status, const struct raft_view *raft, struct buf *b);
 
 #endif

@@ -7,17 +7,17 @@
 #include "node/status_json.h"
 #include "node/upstreams_json.h"
 
-static void on_stop(void *arg, const char *why)
+static void on_stop(void *arg, const char *reason)
 {
-	node_stop(arg, EXIT_STOPPED, why);
+	node_stop(arg, EXIT_STOPPED, reason);
 }
 
-static void on_give_up(void *arg, const char *why)
+static void on_abandon_cluster(void *arg, const char *reason)
 {
 	struct node *n = arg;
 
 	n->reset = true;
-	(void)snprintf(n->reset_why, sizeof n->reset_why, "%s", why);
+	(void)snprintf(n->reset_reason, sizeof n->reset_reason, "%s", reason);
 	node_stop(n, EXIT_STOPPED, "an operator gave its cluster up");
 }
 
@@ -31,29 +31,29 @@ static void on_explain(void *arg, struct buf *b)
 	node_explain_json(arg, b);
 }
 
-static bool on_flight(void *arg, int64_t since_ms, struct buf *b)
+static bool on_flight_recorder(void *arg, int64_t since_ms, struct buf *b)
 {
-	return node_flight_text(arg, since_ms, b);
+	return node_dump_flight_recorder(arg, since_ms, b);
 }
 
 static void on_upstreams(void *arg, struct buf *b)
 {
 	const struct node *n = arg;
 
-	json_line(b, upstreams_json(n->upstreams, n->n_upstreams));
+	json_write_line(b, upstreams_json(n->upstream_stats, n->n_upstreams));
 }
 
-void node_open_functions(struct node *n)
+void node_init_api(struct node *n)
 {
 	static const struct api_host_ops ops = {
 	    .now_us = node_now_us,
 	    .wall_ms = node_wall_ms,
 	    .random = node_random,
 	    .stop = on_stop,
-	    .give_up = on_give_up,
+	    .abandon_cluster = on_abandon_cluster,
 	    .status = on_status,
 	    .explain = on_explain,
-	    .flight = on_flight,
+	    .read_flight_log = on_flight_recorder,
 	    .upstreams = on_upstreams,
 	};
 
@@ -67,6 +67,6 @@ void node_open_functions(struct node *n)
 	    .config = n->config,
 	    .ops = &ops,
 	    .arg = n,
-	    .own_offers = n->own_offers,
+	    .local_entries = n->local_entries,
 	};
 }

@@ -2,113 +2,113 @@
 
 #include "base/json_text.h"
 
-static bool is_stopping(const struct health_view *v)
+static bool is_stopping(const struct health_inputs *v)
 {
 	return v->stopping;
 }
 
-static bool is_loading(const struct health_view *v)
+static bool is_loading(const struct health_inputs *v)
 {
 	return v->loading;
 }
 
-static bool is_starting(const struct health_view *v)
+static bool is_starting(const struct health_inputs *v)
 {
 	return v->starting;
 }
 
-static bool is_damaged(const struct health_view *v)
+static bool is_corrupted(const struct health_inputs *v)
 {
-	return v->damaged;
+	return v->corrupted;
 }
 
-static bool is_gone(const struct health_view *v)
+static bool is_data_dir_missing(const struct health_inputs *v)
 {
-	return v->data_gone;
+	return v->data_dir_missing;
 }
 
-static bool is_hanging(const struct health_view *v)
+static bool is_disk_stalled(const struct health_inputs *v)
 {
-	return v->disk_hangs;
+	return v->disk_stalled;
 }
 
-static bool is_removed(const struct health_view *v)
+static bool is_removed(const struct health_inputs *v)
 {
 	return v->cluster->state == CLUSTER_STOPPED;
 }
 
-static bool has_wrong_cookie(const struct health_view *v)
+static bool has_wrong_cookie(const struct health_inputs *v)
 {
-	return !v->may_serve && v->cluster->refusal == REFUSAL_COOKIE;
+	return !v->may_serve && v->cluster->refusal == REFUSAL_WRONG_COOKIE;
 }
 
-static bool has_taken_name(const struct health_view *v)
+static bool has_duplicate_name(const struct health_inputs *v)
 {
-	return !v->may_serve && v->cluster->refusal == REFUSAL_NAME;
+	return !v->may_serve && v->cluster->refusal == REFUSAL_DUPLICATE_NAME;
 }
 
-static bool is_forming(const struct health_view *v)
+static bool is_forming(const struct health_inputs *v)
 {
 	return v->cluster->state == CLUSTER_FORMING;
 }
 
-static bool is_unstorable(const struct health_view *v)
+static bool lacks_storage_quorum(const struct health_inputs *v)
 {
-	return v->cluster->state == CLUSTER_SYNCING && v->cluster->unstored > 0 &&
-	       v->cluster->storing <= v->cluster->configured / 2;
+	return v->cluster->state == CLUSTER_SYNCING && v->cluster->n_unwritable > 0 &&
+	       v->cluster->n_writable <= v->cluster->configured / 2;
 }
 
-static bool is_left_behind(const struct health_view *v)
+static bool cannot_catch_up(const struct health_inputs *v)
 {
-	return v->cluster->left_behind;
+	return v->cluster->log_stalled;
 }
 
-static bool is_syncing(const struct health_view *v)
+static bool is_syncing(const struct health_inputs *v)
 {
 	return v->cluster->state == CLUSTER_SYNCING;
 }
 
-static bool is_minority(const struct health_view *v)
+static bool is_minority(const struct health_inputs *v)
 {
 	return v->cluster->state == CLUSTER_FENCED && v->cluster->reachable < v->cluster->needed;
 }
 
-static bool is_unconfirmed(const struct health_view *v)
+static bool is_unconfirmed(const struct health_inputs *v)
 {
 	return !v->may_serve;
 }
 
-static bool is_unagreed(const struct health_view *v)
+static bool is_negotiating_version(const struct health_inputs *v)
 {
-	return !v->agreed;
+	return !v->version_agreed;
 }
 
-static bool is_full(const struct health_view *v)
+static bool is_disk_full(const struct health_inputs *v)
 {
 	return v->disk_full;
 }
 
-static bool is_http_full(const struct health_view *v)
+static bool is_http_at_limit(const struct health_inputs *v)
 {
-	return v->http_full;
+	return v->http_at_limit;
 }
 
-static bool is_unstored(const struct health_view *v)
+static bool has_non_persisting_member(const struct health_inputs *v)
 {
-	return v->cluster->unstored > 0;
+	return v->cluster->n_unwritable > 0;
 }
 
-static bool is_parted(const struct health_view *v)
+static bool has_partial_partition(const struct health_inputs *v)
 {
-	return v->cluster->parted;
+	return v->cluster->partial_partition;
 }
 
-static bool is_degraded(const struct health_view *v)
+static bool is_degraded(const struct health_inputs *v)
 {
 	return v->cluster->state == CLUSTER_DEGRADED;
 }
 
-static bool is_refused(const struct health_view *v)
+static bool has_rejected_member(const struct health_inputs *v)
 {
 	for (size_t i = 0; i < v->cluster->n_members; i++) {
 		if (v->cluster->members[i].refusal != REFUSAL_NONE)
@@ -117,35 +117,35 @@ static bool is_refused(const struct health_view *v)
 	return false;
 }
 
-static bool has_alarm(const struct health_view *v)
+static bool has_alarm(const struct health_inputs *v)
 {
-	return v->alarms > 0;
+	return v->n_alarms > 0;
 }
 
-static bool is_ok(const struct health_view *v)
+static bool is_ok(const struct health_inputs *v)
 {
 	return v->may_serve;
 }
 
 /* Health rules in priority order. The first match determines the result. */
 static const struct {
-	bool (*fits)(const struct health_view *v);
+	bool (*fits)(const struct health_inputs *v);
 	bool ready;
 	const char *reason;
 	const char *message; /* if NULL, the reason text of the cluster status is used */
 	const char *remedy;
-} verdicts[] = {
+} health_rules[] = {
     {is_stopping, false, "stopping", "this node was told to stop and answers what is under way",
      "none needed; it leaves in good order"},
     {is_loading, false, "loading", NULL,
      "wait; a node with much state or a slow disk takes a while"},
     {is_starting, false, "starting", "this node is starting", "wait"},
-    {is_damaged, false, "state_damaged", NULL,
+    {is_corrupted, false, "state_damaged", NULL,
      "none needed: it starts over with the others' state; look at the host's memory"},
-    {is_gone, false, "data_directory_gone",
+    {is_data_dir_missing, false, "data_directory_gone",
      "this node's data directory was deleted or moved: it keeps nothing when it stops",
      "restart it when the others can do without it (`erlmcp-admin may-stop`); it joins again"},
-    {is_hanging, false, "disk_hangs",
+    {is_disk_stalled, false, "disk_hangs",
      "what this node writes to its data directory does not come back: it neither leads nor votes",
      "look at the mount, at its server or device, and into the system's log; it heals by itself"},
     {is_removed, false, "removed", NULL,
@@ -153,11 +153,11 @@ static const struct {
     {has_wrong_cookie, false, "wrong_cookie", NULL,
      "it does not heal by itself: give this node the cookie of the other members (ERLANG_COOKIE or "
      "~/.erlang.cookie), and restart it (RB-001)"},
-    {has_taken_name, false, "duplicate_name", NULL,
+    {has_duplicate_name, false, "duplicate_name", NULL,
      "give this node a name of its own (ERLMCP_NODE_NAME), or stop the other one of that name"},
     {is_forming, false, "forming", NULL,
      "start the other expected members, or admit this node: `erlmcp-admin cluster join`"},
-    {is_unstorable, false, "too_few_store", NULL,
+    {lacks_storage_quorum, false, "too_few_store", NULL,
      "free space on the disks that are named, or start a member that is away (RB-009); service "
      "returns by itself"},
     {is_syncing, false, "syncing", NULL, "wait; progress: `erlmcp-admin cluster sync --watch`"},
@@ -166,24 +166,24 @@ static const struct {
     {is_unconfirmed, false, "no_leader", NULL,
      "wait for the election; if it lasts for seconds, look at the links: `erlmcp-admin cluster "
      "status`"},
-    {is_unagreed, false, "founding",
+    {is_negotiating_version, false, "founding",
      "the members of this new cluster are agreeing on a version of the state",
      "wait; it takes a moment, or two seconds when a member is away"},
-    {is_left_behind, false, "left_behind",
+    {cannot_catch_up, false, "left_behind",
      "this node's disk takes nothing, and entries are missing here: reads would wait in vain",
      "free space in its data directory, or look why the disk does not answer; ask other nodes"},
-    {is_full, true, "disk_full",
+    {is_disk_full, true, "disk_full",
      "it serves, but a majority of the members has no disk space in reserve: writes are refused",
      "free space in the data directories; service returns by itself"},
-    {is_unstored, true, "member_not_storing", NULL,
+    {has_non_persisting_member, true, "member_not_storing", NULL,
      "free space on that member's disk, or look why it does not answer; stop no other member"},
-    {is_http_full, true, "http_full",
+    {is_http_at_limit, true, "http_full",
      "it serves, but closes connections of clients: all its places for them are taken",
      "`erlmcp-admin cluster status` names who has most of them, and why there are no more "
      "(RB-001)"},
-    {is_refused, true, "member_lost", NULL,
+    {has_rejected_member, true, "member_lost", NULL,
      "that member runs and is refused, `erlmcp-admin cluster status` names the remedy (RB-001)"},
-    {is_parted, true, "link_cut", NULL,
+    {has_partial_partition, true, "link_cut", NULL,
      "mend the network between the members that do not hear each other, and restart nobody "
      "(RB-010)"},
     {is_degraded, true, "member_lost", NULL,
@@ -193,23 +193,24 @@ static const struct {
     {is_ok, true, "ok", NULL, "none needed"},
 };
 
-struct health health_of(const struct health_view *v)
+struct health health_evaluate(const struct health_inputs *v)
 {
 	struct health h = {false, "no_leader", "", ""};
 
-	for (size_t i = 0; i < sizeof verdicts / sizeof verdicts[0]; i++) {
-		if (!verdicts[i].fits(v))
+	for (size_t i = 0; i < sizeof health_rules / sizeof health_rules[0]; i++) {
+		if (!health_rules[i].fits(v))
 			continue;
-		h.ready = verdicts[i].ready;
-		h.reason = verdicts[i].reason;
-		h.message = verdicts[i].message != NULL ? verdicts[i].message : v->cluster->why;
-		h.remedy = verdicts[i].remedy;
+		h.ready = health_rules[i].ready;
+		h.reason = health_rules[i].reason;
+		h.message =
+		    health_rules[i].message != NULL ? health_rules[i].message : v->cluster->reason;
+		h.remedy = health_rules[i].remedy;
 		break;
 	}
 	return h;
 }
 
-void health_json(const struct health_view *v, const struct health *h, struct buf *b)
+void health_json(const struct health_inputs *v, const struct health *h, struct buf *b)
 {
 	static const char *const sides[] = {"unknown", "minority", "majority"};
 	const struct cluster_status *c = v->cluster;
@@ -218,7 +219,7 @@ void health_json(const struct health_view *v, const struct health *h, struct buf
 	                      h->message, "remedy", h->remedy, "node", v->node, "state",
 	                      cluster_state_name(c->state), "side", sides[c->side], "reachable",
 	                      (int)c->reachable, "needed", (int)c->needed, "leader", v->leader,
-	                      "alarms", (int)v->alarms, "uptime_ms", (json_int_t)v->uptime_ms);
+	                      "alarms", (int)v->n_alarms, "uptime_ms", (json_int_t)v->uptime_ms);
 
-	json_line(b, j);
+	json_write_line(b, j);
 }

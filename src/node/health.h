@@ -11,19 +11,19 @@
 
 /* The node conditions from which health_evaluate() determines readiness. All pointers are
  * borrowed. */
-struct health_view {
+struct health_inputs {
 	const char *node;
-	bool loading;    /* loading state from disk */
-	bool starting;   /* startup has not finished */
-	bool stopping;   /* shutdown was requested */
-	bool may_serve;  /* result of core_may_serve() */
-	bool agreed;     /* result of core_agreed() */
-	bool damaged;    /* memory corruption was detected */
-	bool data_gone;  /* the data directory was deleted or moved */
-	bool disk_hangs; /* the disk is not responding */
-	bool disk_full;  /* a majority is out of space; writes are rejected */
-	bool http_full;  /* the HTTP connection limit was reached */
-	unsigned alarms;
+	bool loading;          /* loading state from disk */
+	bool starting;         /* startup has not finished */
+	bool stopping;         /* shutdown was requested */
+	bool may_serve;        /* result of core_may_serve() */
+	bool version_agreed;   /* result of core_has_state_version() */
+	bool corrupted;        /* memory corruption was detected */
+	bool data_dir_missing; /* the data directory was deleted or moved */
+	bool disk_stalled;     /* the disk is not responding */
+	bool disk_full;        /* a majority is out of space; writes are rejected */
+	bool http_at_limit;    /* the HTTP connection limit was reached */
+	unsigned n_alarms;
 	const char *leader; /* leader's name, or NULL if unknown */
 	int64_t uptime_ms;
 	/* Cluster status. While loading, only its reason text, which holds the progress, is
@@ -41,10 +41,10 @@ struct health {
 
 /* Determine whether the node is ready for requests, and why. The message in the result may point
  * into v->cluster. */
-struct health health_of(const struct health_view *v);
+struct health health_evaluate(const struct health_inputs *v);
 
 /* Append the health report for inputs v and result h to b as one line of JSON. Sets the status of b
  * to ST_NOMEM if allocation fails. */
-void health_json(const struct health_view *v, const struct health *h, struct buf *b);
+void health_json(const struct health_inputs *v, const struct health *h, struct buf *b);
 
 #endif

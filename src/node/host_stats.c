@@ -33,13 +33,13 @@ static bool read_proc(const char *path, char *ret, size_t cap)
 	return n > 0;
 }
 
-bool host_waits_for_disk(void)
+bool host_stats_in_disk_wait(void)
 {
 	char text[PROC_TEXT_MAX];
-	const char *behind =
+	const char *comm_end =
 	    read_proc("/proc/self/stat", text, sizeof text) ? strrchr(text, ')') : NULL;
 
-	return behind != NULL && strncmp(behind, ") D", 3) == 0;
+	return comm_end != NULL && strncmp(comm_end, ") D", 3) == 0;
 }
 
 static double count_fds(void)
@@ -55,7 +55,7 @@ static double count_fds(void)
 	return n;
 }
 
-static double limit_of(__rlimit_resource_t resource)
+static double get_soft_limit(__rlimit_resource_t resource)
 {
 	struct rlimit limit;
 
@@ -65,7 +65,7 @@ static double limit_of(__rlimit_resource_t resource)
 }
 
 /* Parse up to cap whitespace-separated numbers into ret. Returns the number parsed. */
-static size_t read_numbers(const char *text, double *ret, size_t cap)
+static size_t parse_numbers(const char *text, double *ret, size_t cap)
 {
 	char *end;
 	size_t n = 0;
@@ -85,49 +85,50 @@ enum {
 	STAT_USER = 14 - 4,
 	STAT_SYSTEM = 15 - 4,
 	STAT_START = 22 - 4,
-	STAT_BYTES = 23 - 4,
-	STAT_PAGES = 24 - 4,
+	STAT_VSIZE = 23 - 4,
+	STAT_RSS = 24 - 4,
 	STAT_FIELDS
 };
 
-static void from_stat(struct metrics_view *v, const char *text, int64_t now_us, int64_t wall_ms)
+static void parse_proc_stat(struct metrics_view *v, const char *text, int64_t now_us,
+                            int64_t wall_ms)
 {
 	const double hertz = (double)sysconf(_SC_CLK_TCK);
-	const char *behind = strrchr(text, ')');
+	const char *comm_end = strrchr(text, ')');
 	double field[STAT_FIELDS];
 	double boot_s;
 
-	if (behind == NULL || strlen(behind) < 4 ||
-	    read_numbers(behind + 3, field, STAT_FIELDS) < STAT_FIELDS)
+	if (comm_end == NULL || strlen(comm_end) < 4 ||
+	    parse_numbers(comm_end + 3, field, STAT_FIELDS) < STAT_FIELDS)
 		return;
 	v->process_cpu_seconds = (field[STAT_USER] + field[STAT_SYSTEM]) / hertz;
-	v->process_virtual_memory_bytes = field[STAT_BYTES];
-	v->process_resident_memory_bytes = field[STAT_PAGES] * (double)sysconf(_SC_PAGESIZE);
+	v->process_virtual_memory_bytes = field[STAT_VSIZE];
+	v->process_resident_memory_bytes = field[STAT_RSS] * (double)sysconf(_SC_PAGESIZE);
 	/* Round down to 0.1 s so that the start time is stable across scrapes. */
 	boot_s = (double)wall_ms / 1e3 - (double)now_us / 1e6;
 	v->process_start_time_seconds = floor((boot_s + field[STAT_START] / hertz) * 10.0) / 10.0;
 }
 
-void host_process(struct metrics_view *v, int64_t now_us, int64_t wall_ms)
+void host_stats_collect_process(struct metrics_view *v, int64_t now_us, int64_t wall_ms)
 {
 	char text[1024];
 
 	v->process_open_fds = count_fds();
-	v->process_max_fds = limit_of(RLIMIT_NOFILE);
-	v->process_virtual_memory_max_bytes = limit_of(RLIMIT_AS);
+	v->process_max_fds = get_soft_limit(RLIMIT_NOFILE);
+	v->process_virtual_memory_max_bytes = get_soft_limit(RLIMIT_AS);
 	if (read_proc("/proc/self/stat", text, sizeof text))
-		from_stat(v, text, now_us, wall_ms);
+		parse_proc_stat(v, text, now_us, wall_ms);
 }
 
-bool host_device_line(const char *line, struct metrics_device *ret)
+bool host_stats_parse_net_dev(const char *line, struct metrics_device *ret)
 {
 	enum { RECEIVE_ERRORS = 2, FIELDS };
 	const char *name = line + strspn(line, " ");
 	const char *colon = strchr(name, ':');
 	double field[FIELDS];
 
-	if (colon == NULL || colon == name || colon - name >= METRICS_DEVICE_NAME ||
-	    read_numbers(colon + 1, field, FIELDS) < FIELDS)
+	if (colon == NULL || colon == name || colon - name >= METRICS_DEVICE_NAME_MAX ||
+	    parse_numbers(colon + 1, field, FIELDS) < FIELDS)
 		return false;
 	memcpy(ret->name, name, (size_t)(colon - name));
 	ret->name[colon - name] = '\0';
@@ -135,7 +136,7 @@ bool host_device_line(const char *line, struct metrics_device *ret)
 	return true;
 }
 
-void host_network(struct metrics_view *v)
+void host_stats_collect_network(struct metrics_view *v)
 {
 	char text[PROC_TEXT_MAX];
 	char *line = text;
@@ -147,7 +148,7 @@ void host_network(struct metrics_view *v)
 
 		if (next != NULL)
 			*next++ = '\0';
-		v->n_devices += host_device_line(line, &v->devices[v->n_devices]);
+		v->n_devices += host_stats_parse_net_dev(line, &v->devices[v->n_devices]);
 		line = next;
 	}
 }
@@ -175,9 +176,9 @@ static double directory_bytes(const char *dir)
 	return sum;
 }
 
-static void look(void *arg)
+static void measure_disk_usage(void *arg)
 {
-	struct disk_figures *d = arg;
+	struct disk_stats *d = arg;
 	char path[PATH_TEXT_MAX];
 	struct statvfs fs;
 
@@ -192,31 +193,34 @@ static void look(void *arg)
 	d->state_bytes = directory_bytes(path);
 }
 
-static void looked(void *arg)
+static void on_disk_usage_measured(void *arg)
 {
-	struct disk_figures *d = arg;
+	struct disk_stats *d = arg;
 
-	d->looking = false;
-	d->known = !d->failed;
+	d->refreshing = false;
+	d->valid = !d->failed;
 }
 
-void host_disk_look(struct disk_figures *d, struct loop *loop, int64_t now_us)
+void host_stats_refresh_disk(struct disk_stats *d, struct loop *loop, int64_t now_us)
 {
-	if (d->looking || (d->seen_us != 0 && now_us - d->seen_us < DISK_LOOK_US))
+	if (d->refreshing ||
+	    (d->last_refresh_us != 0 && now_us - d->last_refresh_us < DISK_STATS_REFRESH_US))
 		return;
-	d->seen_us = now_us;
-	d->looking = loop_work(loop, look, looked, d) == ST_OK;
+	d->last_refresh_us = now_us;
+	d->refreshing =
+	    loop_queue_work(loop, measure_disk_usage, on_disk_usage_measured, d) == ST_OK;
 }
 
-void host_disk(struct metrics_view *v, struct disk_figures *d, struct loop *loop, int64_t now_us)
+void host_stats_collect_disk(struct metrics_view *v, struct disk_stats *d, struct loop *loop,
+                             int64_t now_us)
 {
 	if (d->dir == NULL)
 		return;
-	if (d->known && !d->looking) {
+	if (d->valid && !d->refreshing) {
 		v->log_bytes = d->log_bytes;
 		v->state_disk_bytes = d->state_bytes;
 		v->data_disk_free_bytes = d->free_bytes;
 		v->data_disk_size_bytes = d->size_bytes;
 	}
-	host_disk_look(d, loop, now_us);
+	host_stats_refresh_disk(d, loop, now_us);
 }

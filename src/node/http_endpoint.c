@@ -26,7 +26,7 @@
 #include "replica/core_consistency.h"
 #include "upstream/upstream.h"
 
-static const char *leader_of(const struct raft_view *raft)
+static const char *find_leader_name(const struct raft_view *raft)
 {
 	for (size_t i = 0; raft->leader_id != 0 && i < raft->n_members; i++) {
 		if (raft->members[i].id == raft->leader_id)
@@ -35,35 +35,35 @@ static const char *leader_of(const struct raft_view *raft)
 	return NULL;
 }
 
-static struct health_view node_health(struct node *n)
+static struct health_inputs collect_health_inputs(struct node *n)
 {
-	struct audit_totals audit;
+	struct consistency_stats totals;
 
-	core_status(n->core, &n->seen.cluster, &n->seen.raft);
-	core_audit_totals(n->core, &audit);
-	return (struct health_view){
+	core_status(n->core, &n->sample.cluster, &n->sample.raft);
+	core_consistency_stats(n->core, &totals);
+	return (struct health_inputs){
 	    .node = n->config->node_name,
-	    .starting = !n->running && !n->stopping_now,
-	    .stopping = n->stopping_now,
+	    .starting = !n->running && !n->stopping,
+	    .stopping = n->stopping,
 	    .may_serve = core_may_serve(n->core),
-	    .agreed = core_agreed(n->core),
-	    .damaged = audit.damaged,
-	    .data_gone = n->data.gone,
-	    .disk_hangs = n->data.hangs,
+	    .version_agreed = core_has_state_version(n->core),
+	    .corrupted = totals.corrupt,
+	    .data_dir_missing = n->data_watch.dir_missing,
+	    .disk_stalled = n->data_watch.disk_stalled,
 	    .disk_full = core_disk_space(n->core) == CORE_DISK_FULL,
-	    .http_full = n->http_watch.full,
-	    .alarms = (unsigned)n->n_alarms,
-	    .leader = leader_of(&n->seen.raft),
+	    .http_at_limit = n->http_watch.at_limit,
+	    .n_alarms = (unsigned)n->n_alarms,
+	    .leader = find_leader_name(&n->sample.raft),
 	    .uptime_ms = (node_now_us(NULL) - n->started_us) / 1000,
-	    .cluster = &n->seen.cluster,
+	    .cluster = &n->sample.cluster,
 	};
 }
 
 /* Append the health report (JSON) or readiness line (text) to ret. Returns HTTP status 200 if the
  * node is ready, or 503. */
-static uint64_t tell_health(const struct health_view *v, uint32_t page, struct buf *ret)
+static uint64_t render_health(const struct health_inputs *v, uint32_t page, struct buf *ret)
 {
-	const struct health h = health_of(v);
+	const struct health h = health_evaluate(v);
 
 	if (page == PROBE_HEALTH)
 		health_json(v, &h, ret);
@@ -72,80 +72,83 @@ static uint64_t tell_health(const struct health_view *v, uint32_t page, struct b
 	return h.ready ? 200 : 503;
 }
 
-static enum exposition_format format_of(uint32_t page)
+static enum exposition_format metrics_format_for_page(uint32_t page)
 {
 	return page == PROBE_OPENMETRICS ? FORMAT_OPENMETRICS : FORMAT_PROMETHEUS;
 }
 
 /* Log a message about an upstream. Called directly while the configuration is loaded, and through
  * the frontend afterward. */
-static void log_server(void *arg, enum servers_weight weight, const char *text)
+static void log_upstream_message(void *arg, enum upstream_log_level level, const char *text)
 {
-	static const enum log_level levels[] = {[SERVERS_INFO] = LOG_INFO,
-	                                        [SERVERS_NOTICE] = LOG_NOTICE,
-	                                        [SERVERS_WARNING] = LOG_WARNING};
+	static const enum log_level levels[] = {[UPSTREAM_LOG_INFO] = LOG_INFO,
+	                                        [UPSTREAM_LOG_NOTICE] = LOG_NOTICE,
+	                                        [UPSTREAM_LOG_WARNING] = LOG_WARNING};
 	const struct node *n = arg;
 
-	log_line(n->log, levels[weight], "MCP server %s", text);
+	log_line(n->log, levels[level], "MCP server %s", text);
 }
 
 /* Replace the cached upstream statistics with the latest ones from the HTTP thread. */
-static void take_figures(struct node *n, const uint8_t *bytes, size_t len)
+static void update_upstream_stats(struct node *n, const uint8_t *bytes, size_t len)
 {
-	struct upstream_figures *copy = malloc(len);
+	struct upstream_stats *copy = malloc(len);
 
 	if (copy == NULL && len > 0)
 		return;
 	if (len > 0)
 		memcpy(copy, bytes, len);
-	free(n->upstreams);
-	n->upstreams = copy;
+	free(n->upstream_stats);
+	n->upstream_stats = copy;
 	n->n_upstreams = len / sizeof *copy;
-	upstream_watch(n);
+	upstream_watch_update(n);
 }
 
 /* Append a dashboard update to ret. bytes holds the sequence number (uint64_t) of the first flight
  * recorder event to include. Returns the next sequence number. */
-static uint64_t tell_live(struct node *n, uint32_t page, const uint8_t *bytes, size_t len,
-                          struct buf *ret)
+static uint64_t render_dashboard_update(struct node *n, uint32_t page, const uint8_t *bytes,
+                                        size_t len, struct buf *ret)
 {
-	struct health_view v;
+	struct health_inputs v;
 	uint64_t from;
 
 	assert(len == sizeof from);
 	memcpy(&from, bytes, len);
-	if (page == PROBE_NEWS && recorder_recent(n->recorder, UINT64_MAX, ret) <= from)
+	if (page == PROBE_DASHBOARD_UPDATE &&
+	    recorder_read_recent(n->recorder, UINT64_MAX, ret) <= from)
 		return from;
-	v = node_health(n);
-	return node_live_json(n, &v, from, ret);
+	v = collect_health_inputs(n);
+	return node_dashboard_json(n, &v, from, ret);
 }
 
-static uint64_t on_page(void *arg, uint32_t page, const uint8_t *bytes, size_t len, struct buf *ret)
+static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
+                                struct buf *ret)
 {
 	struct node *n = arg;
-	struct health_view v;
+	struct health_inputs v;
 
 	if (page == FRONTEND_PAGE_LOG) {
-		log_server(n, (enum servers_weight)(bytes[0] - '0'), (const char *)bytes + 1);
+		log_upstream_message(n, (enum upstream_log_level)(bytes[0] - '0'),
+		                     (const char *)bytes + 1);
 		return 200;
 	}
 	if (page == FRONTEND_PAGE_UPSTREAMS) {
-		take_figures(n, bytes, len);
+		update_upstream_stats(n, bytes, len);
 		return 200;
 	}
-	if (page == PROBE_LIVE || page == PROBE_NEWS)
-		return tell_live(n, page, bytes, len, ret);
-	if (len == sizeof n->served)
-		memcpy(&n->served, bytes, len);
-	memcpy(n->metrics.http, n->served.codes, sizeof n->metrics.http);
+	if (page == PROBE_DASHBOARD || page == PROBE_DASHBOARD_UPDATE)
+		return render_dashboard_update(n, page, bytes, len, ret);
+	if (len == sizeof n->http_stats)
+		memcpy(&n->http_stats, bytes, len);
+	memcpy(n->metrics.http, n->http_stats.status_codes, sizeof n->metrics.http);
 	switch (page) {
 	case PROBE_READYZ:
 	case PROBE_HEALTH:
-		v = node_health(n);
-		return tell_health(&v, page, ret);
+		v = collect_health_inputs(n);
+		return render_health(&v, page, ret);
 	case PROBE_METRICS:
 	case PROBE_OPENMETRICS:
-		node_metrics_text(n, format_of(page), NULL, ret);
+		node_metrics_render(n, metrics_format_for_page(page), NULL, ret);
 		return 200;
 	case PROBE_STATUS:
 		node_status_json(n, ret);
@@ -153,8 +156,8 @@ static uint64_t on_page(void *arg, uint32_t page, const uint8_t *bytes, size_t l
 	case PROBE_EXPLAIN:
 		node_explain_json(n, ret);
 		return 200;
-	case PROBE_BEAMS:
-		offers_json(state_store(n->state), ret);
+	case PROBE_ERLANG_REGISTRY:
+		erlang_registry_to_json(state_store(n->state), ret);
 		return 200;
 	default:
 		return 200; /* the request only delivered counters */
@@ -163,153 +166,157 @@ static uint64_t on_page(void *arg, uint32_t page, const uint8_t *bytes, size_t l
 
 /* Append a not-ready response for a stalled node loop and return 503. Runs on the HTTP thread, so
  * it must not access mutable node state. */
-static uint64_t tell_still(const struct node *n, uint32_t page, int64_t still_us, struct buf *ret)
+static uint64_t render_stalled_health(const struct node *n, uint32_t page, int64_t stall_us,
+                                      struct buf *ret)
 {
 	static const char remedy[] =
 	    "look at the host (`erlmcp-admin doctor`); a supervisor restarts a hung node by /livez";
 	char message[128];
 
 	(void)snprintf(message, sizeof message, "this node%s for %" PRId64 " ms: it answers nobody",
-	               host_waits_for_disk() ? " has waited for its disk"
-	                                     : "'s loop has stood still",
-	               still_us / 1000);
+	               host_stats_in_disk_wait() ? " has waited for its disk"
+	                                         : "'s loop has stood still",
+	               stall_us / 1000);
 	if (page == PROBE_HEALTH)
-		json_line(ret, json_pack("{s:b, s:b, s:s, s:s, s:s, s:s}", "live", true, "ready",
-		                         false, "reason", "standing_still", "message", message,
-		                         "remedy", remedy, "node", n->config->node_name));
+		json_write_line(ret,
+		                json_pack("{s:b, s:b, s:s, s:s, s:s, s:s}", "live", true, "ready",
+		                          false, "reason", "standing_still", "message", message,
+		                          "remedy", remedy, "node", n->config->node_name));
 	else
 		buf_printf(ret, "not ready: standing_still: %s\n", message);
 	return 503;
 }
 
-static uint64_t on_page_alone(void *arg, uint32_t page, int64_t still_us, struct buf *ret)
+static uint64_t on_status_fallback(void *arg, uint32_t page, int64_t stall_us, struct buf *ret)
 {
 	const struct node *n = arg;
 	struct cluster_status cluster;
-	struct health_view v;
+	struct health_inputs v;
 
-	if (still_us > 0)
-		return tell_still(n, page, still_us, ret);
+	if (stall_us > 0)
+		return render_stalled_health(n, page, stall_us, ret);
 	if (page == PROBE_METRICS || page == PROBE_OPENMETRICS) {
-		loading_metrics(n, format_of(page), ret);
+		loading_metrics(n, metrics_format_for_page(page), ret);
 		return 200;
 	}
 	v = loading_health(n, &cluster);
-	return tell_health(&v, page, ret);
+	return render_health(&v, page, ret);
 }
 
 /* Load the configured skills and, if the admin tools are enabled, the runbooks. */
-static enum status open_skills(struct node *n, char why[SKILLS_WHY_MAX])
+static enum status open_skills(struct node *n, char error[SKILLS_ERROR_MAX])
 {
 	const struct node_config *c = n->config;
 	enum status st = ST_OK;
 
 	if (c->mcp_skills[0] != '\0')
-		st = skills_open(c->mcp_skills, n->catalog, &n->skills, why);
-	if (st != ST_OK || !c->mcp_operator || c->runbooks[0] == '\0')
+		st = skills_open(c->mcp_skills, n->catalog, &n->skills, error);
+	if (st != ST_OK || !c->mcp_admin_tools || c->runbooks_dir[0] == '\0')
 		return st;
-	st = skills_open(c->runbooks, n->catalog, &n->runbooks, why);
+	st = skills_open(c->runbooks_dir, n->catalog, &n->runbooks, error);
 	if (st != ST_NOT_FOUND)
 		return st;
-	log_line(n->log, LOG_WARNING, "MCP clients find no runbooks: %s", why);
+	log_line(n->log, LOG_WARNING, "MCP clients find no runbooks: %s", error);
 	return ST_OK;
 }
 
 /* Load the upstream definitions from the servers file, if one is configured. */
-static enum status open_servers(struct node *n, char why[SERVERS_WHY_MAX])
+static enum status open_upstreams(struct node *n, char error[UPSTREAM_REASON_MAX])
 {
-	const struct servers_ops ops = {.arg = n, .log = log_server};
-	const struct servers_options options = {.local = n->config->local,
-	                                        .default_state = n->config->default_state};
+	const struct upstream_set_ops ops = {.arg = n, .log = log_upstream_message};
+	const struct upstream_set_options options = {.local = n->config->local,
+	                                             .default_state = n->config->default_state};
 
-	return n->config->mcp_config[0] == '\0'
+	return n->config->mcp_servers_file[0] == '\0'
 	           ? ST_OK
-	           : servers_open(n->config->mcp_config, &options, &ops, &n->servers, why);
+	           : upstream_set_open(n->config->mcp_servers_file, &options, &ops,
+	                               &n->upstream_set, error);
 }
 
 /* Build the catalog and create the MCP gateway. Logs the error and returns false on failure. */
-static bool open_mcp(struct node *n)
+static bool open_gateway(struct node *n)
 {
-	char why[PROGRAMS_WHY_MAX] = "out of memory";
+	char error[EXEC_ERROR_MAX] = "out of memory";
 	enum status st = catalog_new(&n->catalog);
 
 	if (st == ST_OK)
-		st = programs_new(&n->programs);
-	if (st == ST_OK && n->config->mcp_file[0] != '\0')
-		st = programs_read(n->programs, n->config->mcp_file, n->catalog, why);
+		st = exec_provider_new(&n->commands);
+	if (st == ST_OK && n->config->mcp_tools_file[0] != '\0')
+		st = exec_provider_load(n->commands, n->config->mcp_tools_file, n->catalog, error);
 	if (st == ST_OK)
-		st = operator_tools_add(n, why);
+		st = operator_tools_add(n, error);
 	if (st == ST_OK)
-		st = open_skills(n, why);
+		st = open_skills(n, error);
 	if (st == ST_OK)
-		st = open_servers(n, why);
+		st = open_upstreams(n, error);
 	if (st == ST_OK)
-		st = mcp_new(
-		    &(struct mcp_config){
+		st = gateway_new(
+		    &(struct gateway_config){
 		        .catalog = n->catalog,
-		        .programs = n->programs,
-		        .servers = n->servers,
-		        .operators = n->config->mcp_operator,
-		        .open = n->config->mcp_open,
+		        .commands = n->commands,
+		        .upstreams = n->upstream_set,
+		        .admin_tools = n->config->mcp_admin_tools,
+		        .allow_anonymous = n->config->mcp_allow_anonymous,
 		        .token = n->config->mcp_token,
-		        .hosts = n->config->mcp_hosts,
+		        .allowed_hosts = n->config->mcp_allowed_hosts,
 		        .secret = n->config->cookie,
 		        .node = n->config->node_name,
 		        .epmd_port = (uint16_t)n->config->epmd_port,
-		        .session_ttl_ms = (uint64_t)n->config->mcp_session_ms,
+		        .session_ttl_ms = (uint64_t)n->config->mcp_session_idle_timeout_ms,
 		    },
-		    &n->mcp);
+		    &n->gateway);
 	if (st == ST_OK)
-		n->own_offers = catalog_names(n->catalog, true);
+		n->local_entries = catalog_names(n->catalog, true);
 	if (st != ST_OK)
-		log_line(n->log, LOG_ERROR, "What MCP clients shall find cannot be read: %s", why);
+		log_line(n->log, LOG_ERROR, "What MCP clients shall find cannot be read: %s",
+		         error);
 	return st == ST_OK;
 }
 
 void node_close_mcp(struct node *n)
 {
-	live_free(n->dashboard);
-	mcp_free(n->mcp);
+	dashboard_free(n->dashboard);
+	gateway_free(n->gateway);
 	catalog_free(n->catalog);
-	programs_free(n->programs);
-	servers_free(n->servers);
-	free(n->upstreams);
+	exec_provider_free(n->commands);
+	upstream_set_free(n->upstream_set);
+	free(n->upstream_stats);
 	skills_free(n->skills);
 	skills_free(n->runbooks);
-	json_decref(n->own_offers);
+	json_decref(n->local_entries);
 }
 
 bool node_open_http(struct node *n)
 {
 	const struct frontend_ops ops = {.arg = n,
-	                                 .page = on_page,
-	                                 .page_alone = on_page_alone,
+	                                 .render_page = on_status_query,
+	                                 .render_fallback_page = on_status_fallback,
 	                                 .now_us = node_now_us,
 	                                 .wall_ms = node_wall_ms,
 	                                 .random = node_random};
 	struct frontend_config config = {
 	    .http = {.interface = n->config->http_interface,
 	             .port = (uint16_t)n->config->http_port,
-	             .connections = n->config->http_connections,
-	             .alone = true},
+	             .max_connections = n->config->http_max_connections,
+	             .dedicated_loop = true},
 	    .owner = core_origin(n->core),
 	    .secret = node_random(NULL),
-	    .hung_us = n->config->hung_after_ms * 1000,
+	    .liveness_timeout_us = n->config->liveness_stall_timeout_ms * 1000,
 	};
 	enum status st;
 
 	if (config.http.port == 0)
 		return true;
-	if (!open_mcp(n))
+	if (!open_gateway(n))
 		return false;
-	n->dashboard = live_new();
+	n->dashboard = dashboard_new();
 	if (n->dashboard == NULL) {
 		log_line(n->log, LOG_ERROR, "Cannot create the status page: out of memory");
 		return false;
 	}
 	config.routes = node_routes;
-	config.services[0] = (struct frontend_service){&live_service, n->dashboard};
-	config.services[1] = (struct frontend_service){&mcp_service, n->mcp};
+	config.services[0] = (struct frontend_service){&dashboard_service, n->dashboard};
+	config.services[1] = (struct frontend_service){&gateway_service, n->gateway};
 	st = frontend_open(loop_uv(n->loop), &config, &ops, n->state, &n->frontend);
 	if (st != ST_OK)
 		log_line(

@@ -11,85 +11,90 @@
 enum { BUSIEST_MAX = 112, REMEDY_MAX = 200 };
 
 enum {
-	STALL_US = 5000000, /* the HTTP thread is stalled after this long without a tick */
+	STALL_US = 5000000,         /* the HTTP thread is stalled after this long without a tick */
 	CHECK_GAP_MAX_US = 2000000, /* a longer gap means that the whole process was paused */
 };
 
 /* Interval between log messages about dropped connections. The alarm is also cleared after this
  * long without a drop. */
-#define TOLD_US INT64_C(60000000)
+#define LOG_INTERVAL_US INT64_C(60000000)
 
-static void tell_busiest(const struct node *n, char ret[BUSIEST_MAX])
+static void format_busiest_client(const struct node *n, char ret[BUSIEST_MAX])
 {
-	const struct http_server_counts *http = &n->served.http;
+	const struct http_server_stats *http = &n->http_stats.http;
 	char address[ADDRESS_NETWORK_TEXT_MAX];
 
 	ret[0] = '\0';
-	if (http->busiest_places > 1)
+	if (http->busiest_connections > 1)
 		(void)snprintf(ret, BUSIEST_MAX, "; %s alone has %" PRIu64 " of them",
-		               address_network_text(http->busiest, address), http->busiest_places);
+		               address_network_text(http->busiest_network, address),
+		               http->busiest_connections);
 }
 
 /* Describe what determines the HTTP connection limit and how to raise it. */
-static void tell_remedy(const struct node *n, char ret[REMEDY_MAX])
+static void format_limit_remedy(const struct node *n, char ret[REMEDY_MAX])
 {
-	const unsigned files = listener_descriptors();
+	const unsigned max_fds = listener_raise_fd_limit();
 
-	if (n->served.http.places < n->config->http_connections + HTTP_PLACES_LOANED)
+	if (n->http_stats.http.max_connections <
+	    n->config->http_max_connections + HTTP_EVICTABLE_SLOTS)
 		(void)snprintf(
 		    ret, REMEDY_MAX,
 		    "There are so few because this process may open only %u files "
 		    "(http_connections is %u): let it open %d (LimitNOFILE, ulimit -Hn), "
 		    "and restart it",
-		    files, n->config->http_connections, LISTENER_DESCRIPTORS_MAX);
+		    max_fds, n->config->http_max_connections, LISTENER_FDS_MAX);
 	else
 		(void)snprintf(ret, REMEDY_MAX,
 		               "Look who connects (`ss -tn`), let clients use other nodes, too, or "
 		               "raise http_connections (%u)",
-		               n->config->http_connections);
+		               n->config->http_max_connections);
 }
 
-static void tell_alarm(struct node *n, bool up)
+static void set_conn_limit_alarm(struct node *n, bool active)
 {
 	char text[ALARM_TEXT_MAX];
 	char busiest[BUSIEST_MAX];
 	char remedy[REMEDY_MAX];
-	const struct core_event ev = {
-	    .type = CORE_ALARM, .alarm = ALARM_HTTP_FULL, .peer = "", .up = up, .text = text};
+	const struct core_event ev = {.type = CORE_EV_ALARM,
+	                              .alarm = ALARM_HTTP_FULL,
+	                              .peer = "",
+	                              .up = active,
+	                              .text = text};
 
-	tell_busiest(n, busiest);
-	tell_remedy(n, remedy);
-	if (up)
+	format_busiest_client(n, busiest);
+	format_limit_remedy(n, remedy);
+	if (active)
 		(void)snprintf(text, sizeof text,
 		               "%s: %.100s closes connections of clients, because all its %" PRIu64
 		               " places are taken%s. %s",
-		               alarm_subject(ALARM_HTTP_FULL), n->config->node_name,
-		               n->served.http.places, busiest, remedy);
+		               alarm_title(ALARM_HTTP_FULL), n->config->node_name,
+		               n->http_stats.http.max_connections, busiest, remedy);
 	else
-		(void)snprintf(text, sizeof text, "%s", alarm_subject(ALARM_HTTP_FULL));
+		(void)snprintf(text, sizeof text, "%s", alarm_title(ALARM_HTTP_FULL));
 	node_on_core_event(n, &ev);
 }
 
-static void log_closed(struct node *n, int64_t now_us)
+static void log_dropped_connections(struct node *n, int64_t now_us)
 {
 	struct http_watch *w = &n->http_watch;
 	char busiest[BUSIEST_MAX];
 
-	tell_busiest(n, busiest);
+	format_busiest_client(n, busiest);
 	log_line(n->log, LOG_WARNING,
 	         "HTTP closed %" PRIu64 " connections of clients in the last %" PRId64
 	         " s: all %" PRIu64 " places are taken%s",
-	         w->closed - w->told, (now_us - w->told_us) / 1000000, n->served.http.places,
-	         busiest);
-	w->told = w->closed;
-	w->told_us = now_us;
+	         w->dropped - w->logged_drops, (now_us - w->last_log_us) / 1000000,
+	         n->http_stats.http.max_connections, busiest);
+	w->logged_drops = w->dropped;
+	w->last_log_us = now_us;
 }
 
 static void set_stalled(struct node *n, bool stalled)
 {
 	char text[ALARM_TEXT_MAX];
-	const char *subject = alarm_subject(ALARM_HTTP_STALLED);
-	const struct core_event ev = {.type = CORE_ALARM,
+	const char *subject = alarm_title(ALARM_HTTP_STALLED);
+	const struct core_event ev = {.type = CORE_EV_ALARM,
 	                              .alarm = ALARM_HTTP_STALLED,
 	                              .peer = "",
 	                              .up = stalled,
@@ -102,7 +107,7 @@ static void set_stalled(struct node *n, bool stalled)
 	               "%s: %.100s is not answering MCP requests or health checks. Restart the "
 	               "node if its supervisor does not",
 	               subject, n->config->node_name);
-	notify_set_healthy(n->manager, !stalled);
+	notify_set_healthy(n->notifier, !stalled);
 	node_on_core_event(n, &ev);
 }
 
@@ -121,28 +126,29 @@ static void check_for_stall(struct node *n, int64_t now_us)
 	set_stalled(n, w->stalled_us >= STALL_US);
 }
 
-void http_watch_look(struct node *n)
+void http_watch_check(struct node *n)
 {
-	const uint64_t closed =
-	    n->served.http.displaced + n->served.http.refused - n->served.http.shed;
+	const uint64_t dropped =
+	    n->http_stats.http.evicted + n->http_stats.http.rejected - n->http_stats.http.shed;
 	const int64_t now_us = node_now_us(NULL);
 	struct http_watch *w = &n->http_watch;
-	const bool more = closed != w->closed;
+	const bool new_drops = dropped != w->dropped;
 
 	if (n->frontend != NULL && n->running && !n->closed)
 		check_for_stall(n, now_us);
-	w->closed = closed;
-	if (more)
-		w->closed_us = now_us;
-	if (more && !w->full) {
-		w->full = true;
-		w->told_us = now_us;
-		tell_alarm(n, true);
-	} else if (w->full && now_us - w->told_us >= TOLD_US && w->closed != w->told) {
-		log_closed(n, now_us);
-	} else if (w->full && now_us - w->closed_us >= TOLD_US) {
-		w->full = false;
-		w->told = w->closed;
-		tell_alarm(n, false);
+	w->dropped = dropped;
+	if (new_drops)
+		w->last_drop_us = now_us;
+	if (new_drops && !w->at_limit) {
+		w->at_limit = true;
+		w->last_log_us = now_us;
+		set_conn_limit_alarm(n, true);
+	} else if (w->at_limit && now_us - w->last_log_us >= LOG_INTERVAL_US &&
+	           w->dropped != w->logged_drops) {
+		log_dropped_connections(n, now_us);
+	} else if (w->at_limit && now_us - w->last_drop_us >= LOG_INTERVAL_US) {
+		w->at_limit = false;
+		w->logged_drops = w->dropped;
+		set_conn_limit_alarm(n, false);
 	}
 }

@@ -10,11 +10,11 @@ struct node;
 /* State for detecting that the HTTP server is at its connection limit or that its thread is
  * stalled. */
 struct http_watch {
-	bool full;         /* the connection limit alarm is active */
-	uint64_t closed;   /* connections evicted or rejected as of the last check */
-	int64_t closed_us; /* when `dropped` last increased */
-	uint64_t told;     /* value of `dropped` at the last log message */
-	int64_t told_us;   /* time of the last log message */
+	bool at_limit;         /* the connection limit alarm is active */
+	uint64_t dropped;      /* connections evicted or rejected as of the last check */
+	int64_t last_drop_us;  /* when `dropped` last increased */
+	uint64_t logged_drops; /* value of `dropped` at the last log message */
+	int64_t last_log_us;   /* time of the last log message */
 
 	bool stalled;       /* the http_stalled alarm is active */
 	uint64_t ticks;     /* frontend_ticks() at the last check */
@@ -24,6 +24,6 @@ struct http_watch {
 
 /* Raise or clear the alarms for the HTTP connection limit and a stalled HTTP thread. Call once per
  * second on the node's loop thread. */
-void http_watch_look(struct node *n);
+void http_watch_check(struct node *n);
 
 #endif

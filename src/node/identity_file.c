@@ -10,14 +10,14 @@
 
 enum { IDENTITY_PATH_MAX = 1100, IDENTITY_READ_MAX = 16384 };
 
-enum status identity_load(const char *dir, struct identity *ret, struct fault *fault)
+enum status identity_load(const char *dir, struct identity *ret, struct parse_error *fault)
 {
 	char path[IDENTITY_PATH_MAX];
 	uint8_t bytes[IDENTITY_READ_MAX];
 	ssize_t n;
 	int fd;
 
-	*fault = (struct fault){ST_IO, 0, "the identity file cannot be read"};
+	*fault = (struct parse_error){ST_IO, 0, "the identity file cannot be read"};
 	(void)snprintf(path, sizeof path, "%s/identity", dir);
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
@@ -40,12 +40,12 @@ enum status identity_store(const char *dir, const struct identity *id)
 	identity_encode(id, &b);
 	st = buf_status(&b);
 	if (st == ST_OK)
-		st = durable_replace(path, 0600, b.base, b.len);
+		st = atomic_file_replace(path, 0600, b.base, b.len);
 	buf_close(&b);
 	return st;
 }
 
-static void store_behind(void *arg, const void *id, size_t len)
+static void store_in_background(void *arg, const void *id, size_t len)
 {
 	struct identity_file *f = arg;
 
@@ -57,23 +57,23 @@ static void store_behind(void *arg, const void *id, size_t len)
 enum status identity_file_init(struct identity_file *f, const char *dir)
 {
 	f->dir = dir;
-	return write_behind_new(store_behind, f, &f->behind);
+	return async_writer_new(store_in_background, f, &f->writer);
 }
 
 void identity_file_close(struct identity_file *f)
 {
-	write_behind_free(f->behind);
-	f->behind = NULL;
+	async_writer_free(f->writer);
+	f->writer = NULL;
 }
 
 enum status identity_file_store(struct identity_file *f, const struct identity *id)
 {
-	write_behind_flush(f->behind);
+	async_writer_flush(f->writer);
 	return identity_store(f->dir, id);
 }
 
-void identity_file_store_soon(struct identity_file *f, const struct identity *id)
+void identity_file_store_async(struct identity_file *f, const struct identity *id)
 {
-	if (write_behind_put(f->behind, id, sizeof *id) != ST_OK)
+	if (async_writer_enqueue(f->writer, id, sizeof *id) != ST_OK)
 		return;
 }

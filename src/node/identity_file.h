@@ -7,16 +7,16 @@
 
 /* Read and decode dir/identity into *ret. Returns ST_NOT_FOUND if the file does not exist, or
  * ST_CORRUPT, ST_UNSUPPORTED or ST_IO with details in *fault. */
-CHECKED enum status identity_load(const char *dir, struct identity *ret, struct fault *fault);
+CHECKED enum status identity_load(const char *dir, struct identity *ret, struct parse_error *fault);
 
-/* Atomically replace dir/identity with id and sync it to disk. See durable_replace() for the
+/* Atomically replace dir/identity with id and sync it to disk. See atomic_file_replace() for the
  * errors. */
 CHECKED enum status identity_store(const char *dir, const struct identity *id);
 
 /* Writer for a running node's identity file. Keeps synchronous and background writes in order. */
 struct identity_file {
 	const char *dir;
-	struct write_behind *behind;
+	struct async_writer *writer;
 };
 
 /* Initialize a writer for dir/identity. Borrows dir until identity_file_close(). Returns ST_OK or
@@ -31,6 +31,6 @@ void identity_file_close(struct identity_file *f);
 CHECKED enum status identity_file_store(struct identity_file *f, const struct identity *id);
 /* Copy id and write it to disk in the background. Errors are not reported; a failed write leaves
  * the previous file in place. */
-void identity_file_store_soon(struct identity_file *f, const struct identity *id);
+void identity_file_store_async(struct identity_file *f, const struct identity *id);
 
 #endif

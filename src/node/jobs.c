@@ -7,41 +7,42 @@
 #include "api/api.h"
 #include "node/node_internal.h"
 
-enum { WRONG_MAX = 200 }; /* fits a function name and an expected type */
+enum { BADARG_TEXT_MAX = 200 }; /* fits a function name and an expected type */
 
 struct job {
 	struct queue link; /* in eval_jobs.waiting while queued */
-	struct jobs *jobs;
+	struct eval_jobs *jobs;
 	struct eval *eval;
 	struct eval_result result;
-	const struct api_entry *entry;  /* API call that suspended the evaluation */
-	const struct term *const *args; /* call arguments, owned by eval */
-	uint32_t call;                  /* sequence number of the call */
-	char wrong[WRONG_MAX];          /* details of a badarg error, or empty */
-	job_done_cb done;
+	const struct api_entry *entry;     /* API call that suspended the evaluation */
+	const struct term *const *args;    /* call arguments, owned by eval */
+	uint32_t call_id;                  /* sequence number of the call */
+	char badarg_text[BADARG_TEXT_MAX]; /* details of a badarg error, or empty */
+	eval_job_done_cb done;
 	void *arg;
 };
 
-static void job_next(struct job *job);
+static void job_schedule(struct job *job);
 
-void jobs_init(struct jobs *j, struct node *node)
+void eval_jobs_init(struct eval_jobs *jobs, struct node *node)
 {
-	*j = (struct jobs){.node = node};
-	queue_init(&j->waiting);
+	*jobs = (struct eval_jobs){.node = node};
+	queue_init(&jobs->waiting);
 }
 
 static void job_free(struct job *job)
 {
-	job->jobs->n--;
+	job->jobs->n_total--;
 	eval_free(job->eval);
 	free(job);
 }
 
 /* Worker thread: only looks the function up; the loop's thread makes the call. The parameters are
  * the evaluator's. NOLINTNEXTLINE(readability-function-size) */
-static enum host_answer on_host_call(void *arg, uint32_t call, const char *module,
-                                     const char *function, const struct term *const args[],
-                                     size_t n_args, struct arena *arena, const struct term **ret)
+static enum host_call_result on_host_call(void *arg, uint32_t call, const char *module,
+                                          const char *function, const struct term *const args[],
+                                          size_t n_args, struct arena *arena,
+                                          const struct term **ret)
 {
 	struct job *job = arg;
 
@@ -53,11 +54,11 @@ static enum host_answer on_host_call(void *arg, uint32_t call, const char *modul
 	if (job->entry == NULL)
 		return HOST_UNDEFINED;
 	job->args = args;
-	job->call = call;
-	return HOST_WAIT;
+	job->call_id = call;
+	return HOST_PENDING;
 }
 
-static void run(void *arg)
+static void job_run(void *arg)
 {
 	struct job *job = arg;
 
@@ -66,102 +67,103 @@ static void run(void *arg)
 
 /* If an API call failed with badarg, describe the invalid argument in the format of the Erlang
  * shell. */
-static void note_wrong(struct job *job, bool ok, const struct term *reason)
+static void describe_badarg(struct job *job, bool ok, const struct term *reason)
 {
 	const struct api_entry *e = job->entry;
-	const char *wanted;
+	const char *expected;
 	unsigned n;
 
-	job->wrong[0] = '\0';
+	job->badarg_text[0] = '\0';
 	if (ok || !term_is_atom(reason, "badarg"))
 		return;
-	n = api_wrong_argument(e, job->args, &wanted);
+	n = api_find_bad_argument(e, job->args, &expected);
 	if (n > 0)
-		(void)snprintf(job->wrong, sizeof job->wrong,
+		(void)snprintf(job->badarg_text, sizeof job->badarg_text,
 		               "in function  %s:%s/%u\n        *** argument %u: not %s", e->module,
-		               e->function, e->arity, n, wanted);
+		               e->function, e->arity, n, expected);
 }
 
-static void finish(struct job *job)
+static void job_finish(struct job *job)
 {
 	struct eval_result *r = &job->result;
 
-	if (r->outcome == EVAL_EXCEPTION && r->message == NULL && job->wrong[0] != '\0' &&
+	if (r->outcome == EVAL_EXCEPTION && r->message == NULL && job->badarg_text[0] != '\0' &&
 	    term_is_atom(r->reason, "badarg"))
-		r->message = job->wrong;
+		r->message = job->badarg_text;
 	job->done(job->arg, job->jobs->closing ? NULL : &job->result);
 	job_free(job);
 }
 
-static void on_answer(void *arg, bool ok, const struct term *value)
+static void on_api_result(void *arg, bool ok, const struct term *value)
 {
 	struct job *job = arg;
 
 	if (value != NULL)
-		note_wrong(job, ok, value);
-	if (value == NULL || eval_answer(job->eval, job->call, ok, value) != ST_OK) {
+		describe_badarg(job, ok, value);
+	if (value == NULL || eval_complete_call(job->eval, job->call_id, ok, value) != ST_OK) {
 		job->result = (struct eval_result){.outcome = EVAL_EXCEPTION, .klass = "error"};
-		finish(job);
+		job_finish(job);
 		return;
 	}
-	job_next(job);
+	job_schedule(job);
 }
 
-static void start_waiting(struct jobs *j)
+static void start_waiting_jobs(struct eval_jobs *jobs)
 {
-	while (j->n_running < JOBS_RUNNING_MAX && !queue_empty(&j->waiting)) {
-		struct job *job = CONTAINER_OF(queue_front(&j->waiting), struct job, link);
+	while (jobs->n_running < EVAL_JOBS_RUNNING_MAX && !queue_empty(&jobs->waiting)) {
+		struct job *job = CONTAINER_OF(queue_front(&jobs->waiting), struct job, link);
 
 		queue_remove(&job->link);
-		j->n_waiting--;
-		job_next(job);
+		jobs->n_waiting--;
+		job_schedule(job);
 	}
 }
 
-static void ran(void *arg)
+static void on_job_run_done(void *arg)
 {
 	struct job *job = arg;
-	struct jobs *j = job->jobs;
+	struct eval_jobs *jobs = job->jobs;
 
-	j->n_running--;
-	if (job->result.outcome == EVAL_WAIT && !j->closing)
-		api_call(&j->node->api, job->entry, job->args, NULL, on_answer, job);
+	jobs->n_running--;
+	if (job->result.outcome == EVAL_PENDING && !jobs->closing)
+		api_call(&jobs->node->api, job->entry, job->args, NULL, on_api_result, job);
 	else
-		finish(job);
-	start_waiting(j);
+		job_finish(job);
+	start_waiting_jobs(jobs);
 }
 
-static void job_next(struct job *job)
+static void job_schedule(struct job *job)
 {
-	struct jobs *j = job->jobs;
+	struct eval_jobs *jobs = job->jobs;
 
-	if (j->closing) {
-		finish(job);
+	if (jobs->closing) {
+		job_finish(job);
 		return;
 	}
-	if (j->n_running >= JOBS_RUNNING_MAX) {
-		queue_push(&j->waiting, &job->link);
-		j->n_waiting++;
+	if (jobs->n_running >= EVAL_JOBS_RUNNING_MAX) {
+		queue_push(&jobs->waiting, &job->link);
+		jobs->n_waiting++;
 		return;
 	}
-	j->n_running++;
-	if (loop_work(j->node->loop, run, ran, job) != ST_OK) {
-		j->n_running--;
+	jobs->n_running++;
+	if (loop_queue_work(jobs->node->loop, job_run, on_job_run_done, job) != ST_OK) {
+		jobs->n_running--;
 		job->result = (struct eval_result){.outcome = EVAL_EXCEPTION, .klass = "error"};
-		finish(job);
+		job_finish(job);
 	}
 }
 
-enum status jobs_start(struct jobs *j, const char *text, size_t len, job_done_cb done, void *arg)
+enum status eval_jobs_start(struct eval_jobs *jobs, const char *text, size_t len,
+                            eval_job_done_cb done, void *arg)
 {
 	struct eval_host host = {.call = on_host_call};
 	struct job *job;
 	enum status st;
 
-	if (j->closing)
+	if (jobs->closing)
 		return ST_CLOSED;
-	if (j->n_waiting >= JOBS_WAITING_MAX) {
-		j->refused++;
+	if (jobs->n_waiting >= EVAL_JOBS_WAITING_MAX) {
+		jobs->rejected++;
 		return ST_BUSY;
 	}
 	job = calloc(1, sizeof *job);
@@ -169,7 +171,7 @@ enum status jobs_start(struct jobs *j, const char *text, size_t len, job_done_cb
 		return ST_NOMEM;
 	host.arg = job;
 	queue_init(&job->link);
-	job->jobs = j;
+	job->jobs = jobs;
 	job->done = done;
 	job->arg = arg;
 	st = eval_new(text, len, &host, &eval_limits_default, &job->eval);
@@ -177,20 +179,20 @@ enum status jobs_start(struct jobs *j, const char *text, size_t len, job_done_cb
 		free(job);
 		return st;
 	}
-	j->n++;
-	job_next(job);
+	jobs->n_total++;
+	job_schedule(job);
 	return ST_OK;
 }
 
-bool jobs_close(struct jobs *j)
+bool eval_jobs_close(struct eval_jobs *jobs)
 {
-	j->closing = true;
-	while (!queue_empty(&j->waiting)) {
-		struct job *job = CONTAINER_OF(queue_front(&j->waiting), struct job, link);
+	jobs->closing = true;
+	while (!queue_empty(&jobs->waiting)) {
+		struct job *job = CONTAINER_OF(queue_front(&jobs->waiting), struct job, link);
 
 		queue_remove(&job->link);
-		j->n_waiting--;
-		finish(job);
+		jobs->n_waiting--;
+		job_finish(job);
 	}
-	return j->n == 0;
+	return jobs->n_total == 0;
 }

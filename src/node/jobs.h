@@ -16,36 +16,36 @@
 struct node;
 
 enum {
-	JOBS_RUNNING_MAX = 2,   /* concurrent jobs; the thread pool is shared with disk I/O */
-	JOBS_WAITING_MAX = 256, /* queue length at which new jobs are rejected */
+	EVAL_JOBS_RUNNING_MAX = 2,   /* concurrent jobs; the thread pool is shared with disk I/O */
+	EVAL_JOBS_WAITING_MAX = 256, /* queue length at which new jobs are rejected */
 };
 
 /* A node's queued and running Erlang expression evaluations. Loop thread only. */
-struct jobs {
+struct eval_jobs {
 	struct node *node;
 	struct queue waiting; /* jobs waiting for a worker thread */
 	size_t n_waiting;
-	size_t n_running; /* jobs running on a worker thread */
-	size_t n;         /* all jobs, including those waiting for an API call */
-	uint64_t refused; /* jobs rejected because the queue was full */
+	size_t n_running;  /* jobs running on a worker thread */
+	size_t n_total;    /* all jobs, including those waiting for an API call */
+	uint64_t rejected; /* jobs rejected because the queue was full */
 	bool closing;
 };
 
 /* Called when an evaluation finishes. result is valid only during the call. It is NULL if the node
  * is stopping, in which case the callback should only release arg. */
-typedef void (*job_done_cb)(void *arg, const struct eval_result *result);
+typedef void (*eval_job_done_cb)(void *arg, const struct eval_result *result);
 
 /* Initialize an empty evaluation queue. Borrows node. */
-void jobs_init(struct jobs *j, struct node *node);
+void eval_jobs_init(struct eval_jobs *jobs, struct node *node);
 
 /* Queue the Erlang expression in text for evaluation on a worker thread. Copies text. On ST_OK,
  * done is called exactly once, on the loop thread. Returns ST_BUSY if the queue is full, ST_CLOSED
  * during shutdown, or ST_NOMEM. */
-CHECKED enum status jobs_start(struct jobs *j, const char *text, size_t len, job_done_cb done,
-                               void *arg);
+CHECKED enum status eval_jobs_start(struct eval_jobs *jobs, const char *text, size_t len,
+                                    eval_job_done_cb done, void *arg);
 
 /* Reject new evaluations and cancel queued ones. All outstanding jobs complete with a NULL result.
  * Returns true if no jobs remain; may be called repeatedly. */
-bool jobs_close(struct jobs *j);
+bool eval_jobs_close(struct eval_jobs *jobs);
 
 #endif

@@ -12,7 +12,7 @@
 
 /* Encode the bucket counts of a histogram. The dashboard computes the difference between two
  * samples. */
-static json_t *histogram(const uint64_t counts[HISTOGRAM_BUCKETS + 1])
+static json_t *encode_histogram(const uint64_t counts[HISTOGRAM_BUCKETS + 1])
 {
 	json_t *list = json_array();
 
@@ -21,7 +21,7 @@ static json_t *histogram(const uint64_t counts[HISTOGRAM_BUCKETS + 1])
 	return list;
 }
 
-static json_t *bounds(void)
+static json_t *encode_bucket_bounds(void)
 {
 	const int64_t *us = histogram_bounds_us(SCALE_REQUEST);
 	json_t *list = json_array();
@@ -32,33 +32,34 @@ static json_t *bounds(void)
 }
 
 /* Return the combined latency histogram of all client channel and Erlang API operations. */
-static struct histogram operations(const struct metrics *m)
+static struct histogram merge_operation_histograms(const struct metrics *m)
 {
-	struct histogram all = {.scale = SCALE_REQUEST};
+	struct histogram total = {.scale = SCALE_REQUEST};
 
 	for (unsigned e = 0; e < METRIC_ENDPOINTS; e++) {
 		for (unsigned o = 0; o < METRIC_OPERATIONS; o++) {
 			const struct histogram *h = &m->operations[e][o];
 
 			for (size_t i = 0; i <= HISTOGRAM_BUCKETS; i++)
-				all.counts[i] += h->counts[i];
+				total.counts[i] += h->counts[i];
 		}
 	}
-	return all;
+	return total;
 }
 
-static json_t *load(const struct node *n)
+static json_t *encode_load(const struct node *n)
 {
-	const struct histogram all = operations(&n->metrics);
+	const struct histogram total = merge_operation_histograms(&n->metrics);
 
-	return json_pack("{s:o, s:o, s:o, s:o, s:I}", "bounds_us", bounds(), "mcp",
-	                 histogram(n->served.calls), "operations", histogram(all.counts), "disk",
-	                 histogram(n->metrics.disk_write.counts), "connections",
-	                 (json_int_t)n->served.http.connections);
+	return json_pack("{s:o, s:o, s:o, s:o, s:I}", "bounds_us", encode_bucket_bounds(), "mcp",
+	                 encode_histogram(n->http_stats.latency_buckets), "operations",
+	                 encode_histogram(total.counts), "disk",
+	                 encode_histogram(n->metrics.disk_write.counts), "connections",
+	                 (json_int_t)n->http_stats.http.connections);
 }
 
 /* Return the runbook section that applies to the node's current state, or "" if out of memory. */
-static const char *runbook(const struct node *n)
+static const char *current_runbook_section(const struct node *n)
 {
 	struct cluster_explanation *e = malloc(sizeof *e);
 	const char *section = "";
@@ -72,25 +73,25 @@ static const char *runbook(const struct node *n)
 }
 
 /* Strip a trailing newline from b, then append next on the same line. */
-static void close_part(struct buf *b, const char *next)
+static void continue_line(struct buf *b, const char *next)
 {
 	if (b->len > 0 && b->base[b->len - 1] == '\n')
 		b->len--;
 	buf_printf(b, "%s", next);
 }
 
-uint64_t node_live_json(struct node *n, const struct health_view *health, uint64_t from,
-                        struct buf *ret)
+uint64_t node_dashboard_json(struct node *n, const struct health_inputs *health, uint64_t from,
+                             struct buf *ret)
 {
-	const struct health h = health_of(health);
-	const uint64_t next = recorder_recent(n->recorder, from, ret);
+	const struct health h = health_evaluate(health);
+	const uint64_t next = recorder_read_recent(n->recorder, from, ret);
 
 	buf_printf(ret, "{\"health\":");
 	health_json(health, &h, ret);
-	close_part(ret, ",\"status\":");
+	continue_line(ret, ",\"status\":");
 	node_status_json(n, ret);
-	close_part(ret, ",\"load\":");
-	json_put(ret, load(n));
-	buf_printf(ret, ",\"runbook\":\"%s\"}\n", runbook(n));
+	continue_line(ret, ",\"load\":");
+	json_write(ret, encode_load(n));
+	buf_printf(ret, ",\"runbook\":\"%s\"}\n", current_runbook_section(n));
 	return next;
 }

@@ -22,14 +22,14 @@ void loading_prepare(struct node *n);
 /* Load the node's state with core_start() and return its status, with a message in *error on
  * failure. Meanwhile, a helper thread serves the control socket and notifies the service manager.
  * If that thread cannot be started, loading proceeds without it. */
-CHECKED enum status loading_run(struct node *n, const char **why);
+CHECKED enum status loading_run(struct node *n, const char **error);
 
 /* Publish how many bytes of the state have been loaded from disk, for other threads to report. */
-void loading_progress(struct node *n, uint64_t done, uint64_t all);
+void loading_set_progress(struct node *n, uint64_t loaded_bytes, uint64_t total_bytes);
 
 /* Return the health check inputs for a node that is still loading. Fills in *cluster, which the
  * result borrows. Safe to call from any thread. */
-struct health_view loading_health(const struct node *n, struct cluster_status *cluster);
+struct health_inputs loading_health(const struct node *n, struct cluster_status *cluster);
 
 /* Append the metrics available during loading (progress and host statistics) to b. Sets the status
  * of b to ST_NOMEM if allocation fails. Safe to call from any thread. */

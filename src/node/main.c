@@ -28,24 +28,24 @@
 
 /* Larger allocations use mmap() and are returned to the OS when freed. Without a fixed threshold,
  * the C library raises it after the first large evaluation and retains the memory of later ones. */
-enum { GIVE_BACK_BYTES = 256 << 10 };
+enum { MMAP_THRESHOLD_BYTES = 256 << 10 };
 
 /* Bounds on the bytes of commands between snapshots. The minimum is one log segment, the unit of
  * compaction. The maximum is what a node can replay in one second at startup. */
 enum { SNAPSHOT_BYTES_MIN = 8 << 20, SNAPSHOT_BYTES_MAX = 128 << 20 };
 /* Bytes of commands between commit checkpoints. Limits what a restarted node applies in one loop
  * iteration to about 100 ms of work. */
-enum { COMMIT_MARK_BYTES = 16 << 20 };
+enum { COMMIT_CHECKPOINT_BYTES = 16 << 20 };
 
 /* Size of libuv's thread pool: four threads for disk I/O and the rest for evaluations. */
 #define NODE_THREADS "8"
 
-static void ops_send(void *arg, const char *peer, enum traffic traffic, const uint8_t *bytes,
+static void ops_send(void *arg, const char *peer, enum traffic_class traffic, const uint8_t *bytes,
                      size_t len)
 {
-	static const enum net_class classes[] = {[TRAFFIC_URGENT] = NET_URGENT,
-	                                         [TRAFFIC_NORMAL] = NET_NORMAL,
-	                                         [TRAFFIC_BULK] = NET_BULK};
+	static const enum net_priority classes[] = {[TRAFFIC_URGENT] = NET_URGENT,
+	                                            [TRAFFIC_NORMAL] = NET_NORMAL,
+	                                            [TRAFFIC_BULK] = NET_BULK};
 	struct node *n = arg;
 
 	/* Drop the message if it cannot be queued. All higher-level protocols retransmit. */
@@ -57,10 +57,10 @@ static size_t ops_backlog(void *arg, const char *peer)
 {
 	const struct node *n = arg;
 
-	return net_backlog(n->net, peer, NET_NORMAL);
+	return net_queued_bytes(n->net, peer, NET_NORMAL);
 }
 
-static void ops_keep(void *arg, const char *peer, bool keep)
+static void ops_maintain_link(void *arg, const char *peer, bool keep)
 {
 	struct node *n = arg;
 
@@ -71,17 +71,17 @@ static void ops_keep(void *arg, const char *peer, bool keep)
 }
 
 /* Remove the lost-disk marker once the node belongs to a cluster again. */
-static void unmark_lost(struct node *n, const struct identity *id)
+static void clear_lost_disk_marker(struct node *n, const struct identity *id)
 {
 	if (n->lost_disk && id->state != IDENTITY_EMPTY) {
-		rescue_unmark_lost(n->config->data_dir);
+		recovery_clear_disk_lost(n->config->data_dir);
 		n->lost_disk = false;
 	}
 }
 
-static void ops_loading(void *arg, uint64_t done, uint64_t all)
+static void ops_load_progress(void *arg, uint64_t done, uint64_t total)
 {
-	loading_progress(arg, done, all);
+	loading_set_progress(arg, done, total);
 }
 
 static enum status ops_persist(void *arg, const struct identity *id)
@@ -90,32 +90,32 @@ static enum status ops_persist(void *arg, const struct identity *id)
 	enum status st = identity_file_store(&n->identity, id);
 
 	if (st == ST_OK)
-		unmark_lost(n, id);
+		clear_lost_disk_marker(n, id);
 	return st;
 }
 
-static void ops_persist_soon(void *arg, const struct identity *id)
+static void ops_persist_async(void *arg, const struct identity *id)
 {
 	struct node *n = arg;
 
-	identity_file_store_soon(&n->identity, id);
+	identity_file_store_async(&n->identity, id);
 }
 
-static void ops_reset(void *arg, const char *why)
+static void ops_reset(void *arg, const char *reason)
 {
 	struct node *n = arg;
 
 	log_line(n->log, LOG_ERROR,
-	         "%s: this node's data is moved aside and it rejoins as a new incarnation", why);
+	         "%s: this node's data is moved aside and it rejoins as a new incarnation", reason);
 	n->reset = true;
-	(void)snprintf(n->reset_why, sizeof n->reset_why, "%s", why);
-	node_stop(n, EXIT_STOPPED, why);
+	(void)snprintf(n->reset_reason, sizeof n->reset_reason, "%s", reason);
+	node_stop(n, EXIT_STOPPED, reason);
 }
 
 /* Return how many bytes the log may grow between snapshots: one eighth of the disk, within fixed
  * bounds. Together with trailing entries, reserved space and two snapshots of that size, usage
  * stays below half of the disk. */
-static uint64_t snapshot_bytes(const char *data_dir)
+static uint64_t snapshot_interval_bytes(const char *data_dir)
 {
 	struct statvfs disk;
 	uint64_t bytes;
@@ -128,7 +128,8 @@ static uint64_t snapshot_bytes(const char *data_dir)
 	return bytes < SNAPSHOT_BYTES_MAX ? bytes : SNAPSHOT_BYTES_MAX;
 }
 
-static struct core_config core_config_of(const struct node_config *from, const struct log *log)
+static struct core_config build_replica_config(const struct node_config *from,
+                                               const struct log *log)
 {
 	struct core_config to = {
 	    .election_ms = from->election_ms,
@@ -136,19 +137,19 @@ static struct core_config core_config_of(const struct node_config *from, const s
 	    .heartbeat_ms = from->heartbeat_ms,
 	    .snapshot_threshold = from->snapshot_threshold,
 	    .snapshot_trailing = from->snapshot_trailing,
-	    .snapshot_bytes = snapshot_bytes(from->data_dir),
-	    .mark_bytes = COMMIT_MARK_BYTES,
+	    .snapshot_bytes = snapshot_interval_bytes(from->data_dir),
+	    .checkpoint_bytes = COMMIT_CHECKPOINT_BYTES,
 	    .trace = log_enabled(log, LOG_DEBUG),
 	    .reads_by_lease = from->reads == READS_LEASE,
 	    .request_timeout_us = (int64_t)from->request_timeout_ms * 1000,
-	    .audit_us = from->audit_interval_ms * 1000,
-	    .scrub_us = from->scrub_interval_ms * 1000,
-	    .limits = {.session_bytes = (uint64_t)from->session_bytes,
-	               .value_bytes = (uint64_t)from->value_bytes,
-	               .principal_sessions = from->principal_sessions},
+	    .consistency_interval_us = from->consistency_check_interval_ms * 1000,
+	    .scrub_period_us = from->scrub_interval_ms * 1000,
+	    .limits = {.session_bytes = (uint64_t)from->session_bytes_max,
+	               .value_bytes = (uint64_t)from->value_bytes_max,
+	               .principal_sessions = from->principal_sessions_max},
 	};
-	config_cluster(from, &to.cluster);
-	to.cluster.lost_disk = rescue_is_lost(from->data_dir);
+	config_to_cluster_config(from, &to.cluster);
+	to.cluster.lost_disk = recovery_is_disk_lost(from->data_dir);
 	return to;
 }
 
@@ -164,7 +165,7 @@ static bool make_directory(struct node *n, const char *path)
 }
 
 /* Return true if dir contains Raft metadata, segment or snapshot files. */
-static bool holds_log(const char *dir)
+static bool contains_raft_log(const char *dir)
 {
 	const struct dirent *entry;
 	bool found = false;
@@ -183,9 +184,9 @@ static bool holds_log(const char *dir)
 
 /* Log an error and return false if a Raft log exists without an identity. A log from another
  * incarnation could conflict with the cluster's entries at the same indexes. */
-static bool log_is_ours(struct node *n, const char *raft_dir, const struct identity *id)
+static bool check_log_ownership(struct node *n, const char *raft_dir, const struct identity *id)
 {
-	if (id->state != IDENTITY_EMPTY || !holds_log(raft_dir))
+	if (id->state != IDENTITY_EMPTY || !contains_raft_log(raft_dir))
 		return true;
 	log_line(n->log, LOG_ERROR,
 	         "%s holds a log, but %s/identity, which says whose it is, is missing or blank. "
@@ -199,7 +200,7 @@ static bool log_is_ours(struct node *n, const char *raft_dir, const struct ident
  * false on failure. */
 static bool load_identity(struct node *n, const char *raft_dir, struct identity *id)
 {
-	struct fault fault;
+	struct parse_error fault;
 	enum status st = identity_load(n->config->data_dir, id, &fault);
 
 	if (st == ST_NOT_FOUND) {
@@ -210,17 +211,17 @@ static bool load_identity(struct node *n, const char *raft_dir, struct identity 
 		log_line(n->log, LOG_ERROR,
 		         "cannot use data directory %s: %s. Run the release that wrote it, or "
 		         "start with an empty data directory",
-		         n->config->data_dir, fault.what);
+		         n->config->data_dir, fault.reason);
 		return false;
 	} else if (st != ST_OK) {
 		log_line(n->log, LOG_ERROR,
 		         "%s/identity: %s (%s). Restore it, or move the whole data "
 		         "directory aside to rejoin as a new member",
 		         n->config->data_dir, st == ST_IO ? strerror(errno) : status_text(st),
-		         fault.what);
+		         fault.reason);
 		return false;
 	}
-	if (!log_is_ours(n, raft_dir, id))
+	if (!check_log_ownership(n, raft_dir, id))
 		return false;
 	id->boot++;
 	st = identity_file_init(&n->identity, n->config->data_dir);
@@ -232,33 +233,35 @@ static bool load_identity(struct node *n, const char *raft_dir, struct identity 
 	return st == ST_OK;
 }
 
-static void on_storage_failed(void *arg, const char *why)
+static void on_storage_failed(void *arg, const char *reason)
 {
-	const struct core_event ev = {.type = CORE_FATAL, .peer = "", .text = why};
+	const struct core_event ev = {.type = CORE_EV_FATAL, .peer = "", .text = reason};
 
 	node_on_core_event(arg, &ev);
 }
 
 /* Complete a recovery, restore or data reset that was interrupted by a crash. Returns false on
  * error. */
-static bool finish_rescue(struct node *n)
+static bool finish_interrupted_recovery(struct node *n)
 {
-	char aside[ASIDE_NAME_MAX] = "";
-	char why[OFFLINE_WHY_MAX] = "";
-	enum status st = rescue_finish(n->config->data_dir, aside, why);
+	char archive_name[ARCHIVE_NAME_MAX] = "";
+	char reason[OFFLINE_ERRMSG_MAX] = "";
+	enum status st = recovery_finish(n->config->data_dir, archive_name, reason);
 
 	if (st == ST_OK)
 		log_line(n->log, LOG_NOTICE,
 		         "An interrupted change of the data directory is finished%s%s",
-		         aside[0] == '\0' ? "" : "; what was there before is kept in ", aside);
+		         archive_name[0] == '\0' ? "" : "; what was there before is kept in ",
+		         archive_name);
 	else if (st != ST_NOT_FOUND)
-		log_line(n->log, LOG_ERROR, "An interrupted change of the data directory: %s", why);
+		log_line(n->log, LOG_ERROR, "An interrupted change of the data directory: %s",
+		         reason);
 	return st == ST_OK || st == ST_NOT_FOUND;
 }
 
-static bool open_core(struct node *n)
+static bool open_replica(struct node *n)
 {
-	const struct core_config config = core_config_of(n->config, n->log);
+	const struct core_config config = build_replica_config(n->config, n->log);
 	const struct core_ops ops = {
 	    .arg = n,
 	    .now_us = node_now_us,
@@ -267,35 +270,35 @@ static bool open_core(struct node *n)
 	    .send = ops_send,
 	    .backlog = ops_backlog,
 	    .persist = ops_persist,
-	    .persist_soon = ops_persist_soon,
+	    .persist_async = ops_persist_async,
 	    .reset = ops_reset,
-	    .event = node_on_core_event,
-	    .loading = ops_loading,
-	    .keep = ops_keep,
-	    .report = node_report,
+	    .on_event = node_on_core_event,
+	    .on_load_progress = ops_load_progress,
+	    .maintain_link = ops_maintain_link,
+	    .fill_report = node_build_report,
 	};
 	char raft_dir[CONFIG_PATH_MAX + 8];
 	struct consensus_disks disks;
 	struct identity id;
-	struct fault fault;
-	const char *why;
+	struct parse_error fault;
+	const char *reason;
 
 	(void)snprintf(raft_dir, sizeof raft_dir, "%s/raft", n->config->data_dir);
 	if (!make_directory(n, raft_dir) || !load_identity(n, raft_dir, &id))
 		return false;
-	if (storage_open(loop_uv(n->loop), raft_dir, &n->storage, &why) != ST_OK) {
+	if (storage_open(loop_uv(n->loop), raft_dir, &n->storage, &reason) != ST_OK) {
 		log_line(n->log, LOG_ERROR, "The log's directory %s cannot be opened: %s", raft_dir,
-		         why);
+		         reason);
 		return false;
 	}
 	n->lost_disk = config.cluster.lost_disk;
 	storage_on_failure(n->storage, on_storage_failed, n);
-	storage_on_written(n->storage, node_metrics_written, n);
-	storage_hold(n->storage, true);
+	storage_on_written(n->storage, node_metrics_on_disk_write, n);
+	storage_defer_writes(n->storage, true);
 	disks.log = storage_io(n->storage);
 	disks.chunks = storage_chunks(n->storage);
 	if (core_new(&config, &ops, &id, &disks, &fault, &n->core) != ST_OK) {
-		log_line(n->log, LOG_ERROR, "The configuration does not fit: %s", fault.what);
+		log_line(n->log, LOG_ERROR, "The configuration does not fit: %s", fault.reason);
 		return false;
 	}
 	return state_new(n->core, node_random(NULL), &n->state) == ST_OK;
@@ -310,23 +313,23 @@ static bool may_rejoin(const struct node *n, enum status st, bool had_log)
 	       n->config->n_expected > 1;
 }
 
-static bool start_core(struct node *n)
+static bool start_replica(struct node *n)
 {
 	char raft_dir[CONFIG_PATH_MAX + 8];
-	const char *why;
+	const char *reason;
 	enum status st;
 	bool had_log;
 
 	(void)snprintf(raft_dir, sizeof raft_dir, "%s/raft", n->config->data_dir);
-	had_log = holds_log(raft_dir);
-	st = loading_run(n, &why);
+	had_log = contains_raft_log(raft_dir);
+	st = loading_run(n, &reason);
 	if (st == ST_OK) {
-		unmark_lost(n, core_identity(n->core));
+		clear_lost_disk_marker(n, core_identity(n->core));
 		return true;
 	}
 	/* The data is intact but too new for this release, so leave it in place. */
-	if (store_beyond(core_store(n->core)) != 0) {
-		node_refused(n);
+	if (store_unsupported_version(core_store(n->core)) != 0) {
+		node_log_unsupported_version(n);
 		n->exit_code = EXIT_REMOVED;
 		return false;
 	}
@@ -334,19 +337,19 @@ static bool start_core(struct node *n)
 		log_line(n->log, LOG_ERROR,
 		         "The log in %s is damaged: %s. It is set aside, and this node rejoins as "
 		         "a new incarnation",
-		         raft_dir, why);
+		         raft_dir, reason);
 		n->reset = true;
-		(void)snprintf(n->reset_why, sizeof n->reset_why, "%s", why);
+		(void)snprintf(n->reset_reason, sizeof n->reset_reason, "%s", reason);
 		return false;
 	}
 	if (st == ST_INVALID) {
 		log_line(n->log, LOG_ERROR, "The data directory %s does not fit: %s",
-		         n->config->data_dir, why);
+		         n->config->data_dir, reason);
 		return false;
 	}
 	log_line(n->log, LOG_ERROR,
 	         "The log in %s/raft cannot be loaded: %s (%s). Nothing was changed. %s",
-	         n->config->data_dir, why, status_text(st),
+	         n->config->data_dir, reason, status_text(st),
 	         st == ST_CORRUPT ? "Move the data directory aside to rejoin as a new member"
 	                          : "Start it again when what is named is mended");
 	n->exit_code = EXIT_DISK;
@@ -355,60 +358,60 @@ static bool start_core(struct node *n)
 
 static bool open_control(struct node *n)
 {
-	const struct control_ops ops = {.arg = n, .request = node_on_control};
-	char why[LOG_LINE_MAX];
+	const struct control_server_ops ops = {.arg = n, .on_request = node_on_control};
+	char reason[LOG_LINE_MAX];
 
-	if (control_open(loop_uv(n->loop), n->config->data_dir, &ops, &n->control, why,
-	                 sizeof why) == ST_OK)
+	if (control_server_open(loop_uv(n->loop), n->config->data_dir, &ops, &n->control, reason,
+	                        sizeof reason) == ST_OK)
 		return true;
-	log_line(n->log, LOG_ERROR, "The control socket cannot be opened: %s", why);
+	log_line(n->log, LOG_ERROR, "The control socket cannot be opened: %s", reason);
 	return false;
 }
 
-static void on_turn(void *arg)
+static void on_loop_iteration(void *arg)
 {
 	struct node *n = arg;
-	const int64_t began_us = node_now_us(NULL);
-	enum status why;
+	const int64_t start_us = node_now_us(NULL);
+	enum status reason;
 
-	data_watch_turn(n, began_us);
+	data_watch_tick(n, start_us);
 	(void)core_run(n->core);
 	/* Send before writing locally, so that the peers' disk writes overlap with ours. */
 	net_flush(n->net);
 	storage_submit(n->storage);
 	if (n->clients != NULL)
-		clients_flush(n->clients);
-	node_metrics_turn(n, began_us);
-	node_record_peers(n, began_us);
-	frontend_set_refusing(n->frontend, core_refuses(n->core, &why));
-	frontend_turned(n->frontend, n->metrics.due_us);
+		channel_server_flush(n->clients);
+	node_metrics_on_iteration(n, start_us);
+	node_record_peer_states(n, start_us);
+	frontend_set_rejecting(n->frontend, core_rejects_requests(n->core, &reason));
+	frontend_replica_tick(n->frontend, n->metrics.due_us);
 }
 
-static int64_t on_deadline(void *arg)
+static int64_t next_deadline_us(void *arg)
 {
 	const struct node *n = arg;
 
 	return core_deadline_us(n->core);
 }
 
-static void on_signal(void *arg, int number)
+static void on_signal(void *arg, int signum)
 {
-	node_stop(arg, EXIT_STOPPED, number == SIGTERM ? "SIGTERM" : "SIGINT");
+	node_stop(arg, EXIT_STOPPED, signum == SIGTERM ? "SIGTERM" : "SIGINT");
 }
 
 static bool open_node(struct node *n)
 {
-	if (!finish_rescue(n) || !open_core(n))
+	if (!finish_interrupted_recovery(n) || !open_replica(n))
 		return false;
 	loading_prepare(n);
-	if (!node_open_http(n) || !node_open_net(n) || !open_control(n) || !start_core(n) ||
+	if (!node_open_http(n) || !node_open_net(n) || !open_control(n) || !start_replica(n) ||
 	    !node_open_clients(n))
 		return false;
 	if (recorder_open(n->config->data_dir, &n->recorder) != ST_OK)
 		log_line(n->log, LOG_WARNING,
 		         "The flight recorder cannot be opened: incidents of this run "
 		         "will not be recorded");
-	node_open_functions(n);
+	node_init_api(n);
 	return loop_start(n->loop) == ST_OK;
 }
 
@@ -423,19 +426,19 @@ static void node_free(struct node *n)
 	core_free(n->core);
 	storage_close(n->storage);
 	net_free(n->net);
-	control_free(n->control);
-	clients_free(n->clients);
+	control_server_free(n->control);
+	channel_server_free(n->clients);
 }
 
 /* Move the node's data aside for inspection so that it restarts with an empty identity. The
  * lost-disk marker prevents it from bootstrapping a new cluster. Returns false on error. */
-static bool move_aside(struct node *n)
+static bool move_data_aside(struct node *n)
 {
-	char name[ASIDE_NAME_MAX];
+	char name[ARCHIVE_NAME_MAX];
 	struct recorder *r = NULL;
 
-	if (rescue_mark_lost(n->config->data_dir, n->reset_why) != ST_OK ||
-	    rescue_set_aside(n->config->data_dir, name) != ST_OK) {
+	if (recovery_mark_disk_lost(n->config->data_dir, n->reset_reason) != ST_OK ||
+	    recovery_archive_data(n->config->data_dir, name) != ST_OK) {
 		log_line(n->log, LOG_ERROR, "The data cannot be set aside in %s: %s",
 		         n->config->data_dir, strerror(errno));
 		return false;
@@ -445,8 +448,8 @@ static bool move_aside(struct node *n)
 	if (recorder_open(n->config->data_dir, &r) != ST_OK)
 		return true; /* not fatal; the event is just not recorded */
 	recorder_begin(r, "set_aside", node_now_us(NULL), node_wall_ms(NULL));
-	recorder_text(r, "why", n->reset_why);
-	recorder_text(r, "kept_in", name);
+	recorder_add_string(r, "why", n->reset_reason);
+	recorder_add_string(r, "kept_in", name);
 	recorder_end(r);
 	recorder_close(r);
 	return true;
@@ -457,10 +460,10 @@ static struct node *node_new(const struct node_config *config, struct log *log)
 	struct node *n = calloc(1, sizeof *n);
 	const struct loop_ops ops = {
 	    .arg = n,
-	    .turn = on_turn,
-	    .deadline_us = on_deadline,
+	    .on_iteration = on_loop_iteration,
+	    .deadline_us = next_deadline_us,
 	    .now_us = node_now_us,
-	    .signalled = on_signal,
+	    .on_signal = on_signal,
 	};
 
 	if (n == NULL)
@@ -473,35 +476,35 @@ static struct node *node_new(const struct node_config *config, struct log *log)
 	n->log = log;
 	n->exit_code = EXIT_START;
 	n->started_us = node_now_us(NULL);
-	n->manager = notify_open_from_environment(loop_uv(n->loop));
+	n->notifier = notify_open_from_environment(loop_uv(n->loop));
 	n->disk.dir = config->data_dir;
 	metrics_init(&n->metrics);
-	jobs_init(&n->jobs, n);
+	eval_jobs_init(&n->jobs, n);
 	return n;
 }
 
 /* Run the node until it stops and return its exit code. Sets *restart if its data was reset and it
  * must be started again. */
-static int run_once(const struct node_config *config, struct log *log, bool *again)
+static int run_once(const struct node_config *config, struct log *log, bool *restart)
 {
 	struct node *n = node_new(config, log);
 	int code;
 
-	*again = false;
+	*restart = false;
 	if (n == NULL)
 		return EXIT_START;
 	if (open_node(n)) {
 		n->running = true;
 		n->exit_code = EXIT_STOPPED;
 		node_log_start(n);
-		notify_ready(n->manager);
+		notify_ready(n->notifier);
 	} else {
 		node_stop(n, n->exit_code, "it could not start");
 	}
 	loop_run(n->loop);
 	node_free(n);
 	code = n->exit_code;
-	*again = n->reset && move_aside(n);
+	*restart = n->reset && move_data_aside(n);
 	loop_free(n->loop);
 	free(n);
 	return code;
@@ -509,22 +512,22 @@ static int run_once(const struct node_config *config, struct log *log, bool *aga
 
 int node_main(const struct node_config *config, struct log *log)
 {
-	char why[LOG_LINE_MAX];
+	char reason[LOG_LINE_MAX];
 	int lock_fd;
-	bool again = true;
+	bool restart = true;
 	int code = EXIT_START;
 
-	(void)mallopt(M_MMAP_THRESHOLD, GIVE_BACK_BYTES);
-	heap_reserve();
+	(void)mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
+	heap_install_reserve();
 	(void)signal(SIGPIPE, SIG_IGN);
 	(void)setenv("UV_THREADPOOL_SIZE", NODE_THREADS, 0);
-	if (lockfile_take(config->data_dir, config->node_name, &lock_fd, why, sizeof why) !=
-	    ST_OK) {
-		log_line(log, LOG_ERROR, "%s", why);
+	if (lockfile_acquire(config->data_dir, config->node_name, &lock_fd, reason,
+	                     sizeof reason) != ST_OK) {
+		log_line(log, LOG_ERROR, "%s", reason);
 		return EXIT_START;
 	}
-	while (again)
-		code = run_once(config, log, &again);
+	while (restart)
+		code = run_once(config, log, &restart);
 	(void)close(lock_fd); /* releases the lock */
 	return code;
 }

@@ -31,19 +31,19 @@
 #include "replica/core.h"
 #include "replica/state.h"
 
-struct explain_decision;
+struct explain_transition;
 
 /* Progress of loading the state from disk at startup. Other threads may read it: only the atomic
  * counters change during loading. */
-struct progress {
+struct node_load_progress {
 	struct cluster_status cluster;
 	uint64_t cluster_id; /* 0 if the node belongs to no cluster */
 	atomic_uint_fast64_t done;
-	atomic_uint_fast64_t all; /* 0 until the total is known */
+	atomic_uint_fast64_t total; /* 0 until the total is known */
 };
 
 /* An alarm that has been raised on this node and not yet cleared. */
-struct standing_alarm {
+struct active_alarm {
 	enum alarm alarm;
 	char peer[NODE_NAME_MAX]; /* affected peer, or empty if not specific to one */
 	char text[ALARM_TEXT_MAX];
@@ -63,56 +63,56 @@ struct node {
 	struct state *state; /* client and operator interface to the core */
 	struct api_host api; /* context for API functions; set once all is open */
 	struct net *net;
-	struct control *control;
-	struct notify *manager;  /* NULL if there is no service manager */
-	struct clients *clients; /* NULL if the client channel is disabled */
+	struct control_server *control;
+	struct sd_notifier *notifier;   /* NULL if there is no service manager */
+	struct channel_server *clients; /* NULL if the client channel is disabled */
 	struct frontend *frontend;
-	struct catalog *catalog;   /* MCP catalog; modified by the HTTP thread */
-	json_t *own_offers;        /* names of this node's catalog entries; owned */
-	struct programs *programs; /* command provider, or NULL */
-	struct servers *servers;   /* upstream MCP servers, or NULL */
-	struct skills *skills;     /* skills from the operator's directory, or NULL */
-	struct skills *runbooks;   /* skills shipped with the release, or NULL */
-	struct mcp *mcp;           /* NULL if HTTP is disabled */
-	struct live *dashboard;
-	struct frontend_counts served; /* latest counters from the HTTP thread */
-	struct progress progress;
-	int64_t load_us;  /* time taken to load the state at startup */
-	struct jobs jobs; /* evaluations in progress */
+	struct catalog *catalog;           /* MCP catalog; modified by the HTTP thread */
+	json_t *local_entries;             /* names of this node's catalog entries; owned */
+	struct exec_provider *commands;    /* command provider, or NULL */
+	struct upstream_set *upstream_set; /* upstream MCP servers, or NULL */
+	struct skills *skills;             /* skills from the operator's directory, or NULL */
+	struct skills *runbooks;           /* skills shipped with the release, or NULL */
+	struct gateway *gateway;           /* NULL if HTTP is disabled */
+	struct dashboard *dashboard;
+	struct frontend_stats http_stats; /* latest counters from the HTTP thread */
+	struct node_load_progress progress;
+	int64_t load_us;       /* time taken to load the state at startup */
+	struct eval_jobs jobs; /* evaluations in progress */
 	struct metrics metrics;
-	struct disk_figures disk;
-	struct data_watch data;
-	struct path_watch paths;
+	struct disk_stats disk;
+	struct data_watch data_watch;
+	struct path_watch path_watch;
 	struct http_watch http_watch;
 	struct {
 		struct cluster_status cluster;
 		struct raft_view raft;
-	} seen; /* latest sample for metrics and health checks; too large for the stack */
-	struct upstream_figures *upstreams; /* per-upstream statistics; owned */
+	} sample; /* latest sample for metrics and health checks; too large for the stack */
+	struct upstream_stats *upstream_stats; /* per-upstream statistics; owned */
 	size_t n_upstreams;
-	bool upstream_fails;  /* ALARM_UPSTREAM is active */
-	int64_t sync_look_us; /* last check of member catch-up after a partition */
-	int64_t render_us;    /* how long the last scrape took */
-	struct standing_alarm alarms[ALARMS_MAX];
+	bool upstream_alarm;     /* ALARM_UPSTREAM is active */
+	int64_t sync_checked_us; /* last check of member catch-up after a partition */
+	int64_t render_us;       /* how long the last scrape took */
+	struct active_alarm alarms[ALARMS_MAX];
 	size_t n_alarms;
 	int64_t cpu_us;     /* node_cpu_us() at the last member report */
 	int64_t paused_ms;  /* length of the last process stall, or 0 */
 	int64_t resumed_us; /* when that stall ended */
 	struct peer_states peer_states;
-	struct commit_watch commits;
-	int64_t started_us;                /* start time (CLOCK_BOOTTIME) */
-	int64_t served_us;                 /* when this process first began serving, or 0 */
-	struct explain_decision *decision; /* latest state transition, or NULL; owned */
-	char leader[NODE_NAME_MAX];        /* most recently logged leader */
-	bool countdown_over;               /* the minority shutdown countdown expired in a dry run */
-	bool running;                      /* startup has completed */
-	bool closed;                       /* closing of all components has begun */
-	bool stopping_now;                 /* shutdown has been requested */
-	unsigned stop_waits;               /* polls for running evaluations during shutdown */
+	struct commit_watch commit_watch;
+	int64_t started_us;                  /* start time (CLOCK_BOOTTIME) */
+	int64_t first_served_us;             /* when this process first began serving, or 0 */
+	struct explain_transition *decision; /* latest state transition, or NULL; owned */
+	char leader[NODE_NAME_MAX];          /* most recently logged leader */
+	bool countdown_expired; /* the minority shutdown countdown expired in a dry run */
+	bool running;           /* startup has completed */
+	bool closed;            /* closing of all components has begun */
+	bool stopping;          /* shutdown has been requested */
+	unsigned drain_polls;   /* polls for running evaluations during shutdown */
 
-	bool lost_disk;                 /* has a lost-disk marker and awaits admission */
-	bool reset;                     /* restart as a new, empty incarnation when stopped */
-	char reset_why[ALARM_TEXT_MAX]; /* why the reset is needed */
+	bool lost_disk;                    /* has a lost-disk marker and awaits admission */
+	bool reset;                        /* restart as a new, empty incarnation when stopped */
+	char reset_reason[ALARM_TEXT_MAX]; /* why the reset is needed */
 	int exit_code;
 };
 
@@ -129,7 +129,7 @@ int64_t node_cpu_us(void);
 
 /* Log an error, including the fix, when the cluster's state version is newer than this node
  * supports. */
-void node_refused(struct node *n);
+void node_log_unsupported_version(struct node *n);
 
 /* Log that the node is starting. */
 void node_log_start(struct node *n);
@@ -138,11 +138,11 @@ void node_log_start(struct node *n);
  * the node. */
 void node_on_core_event(void *arg, const struct core_event *ev);
 /* Network callback: log that a member is still unreachable, and why. arg is the node. */
-void node_on_waiting(void *arg, const char *peer, const char *why);
+void node_on_peer_unreachable(void *arg, const char *peer, const char *reason);
 
 /* Fill in the status report that this node sends to the other members, and run the periodic data
  * directory, MTU and HTTP checks. Callback for struct core_ops; arg is the node. */
-void node_report(void *arg, struct member_report *ret);
+void node_build_report(void *arg, struct member_report *ret);
 
 /* Open the Erlang distribution network and forward its events to the replica core. On failure, logs
  * the error and returns false. */
@@ -151,17 +151,17 @@ bool node_open_net(struct node *n);
 /* Begin a graceful shutdown that ends with exit_code, and log the reason. With EXIT_STOPPED, the
  * node first waits briefly for running evaluations and transfers leadership. A second call skips
  * the wait. */
-void node_stop(struct node *n, int exit_code, const char *why);
+void node_stop(struct node *n, int exit_code, const char *reason);
 
 /* Initialize n->api, the context on which the functions in src/api operate. */
-void node_open_functions(struct node *n);
+void node_init_api(struct node *n);
 
 /* Open the client channel if it is configured. On failure, logs the error and returns false. */
 bool node_open_clients(struct node *n);
 
 /* Handle a command received on the control socket. id identifies the request for the reply; arg is
  * the node. */
-void node_on_control(void *arg, uint64_t id, const char *verb, const char *const *args,
+void node_on_control(void *arg, uint64_t id, const char *command, const char *const *args,
                      size_t n_args);
 
 /* Handle a remote procedure call from another Erlang node. arg is the node. */

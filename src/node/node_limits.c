@@ -14,7 +14,7 @@ static const struct {
 	const char *name;
 	double limit;
 	enum store_result refusal;
-} single_limits[] = {
+} per_object_limits[] = {
     {"value_bytes", 0, RESULT_VALUE_LIMIT},
     {"key_bytes", SESSION_KEY_MAX, RESULT_KEY_LIMIT},
     {"info_bytes", SESSION_INFO_MAX, RESULT_INFO_LIMIT},
@@ -24,58 +24,62 @@ static const struct {
 };
 
 /* Output array and the number of entries filled so far. */
-struct limits {
-	struct metrics_limit *list;
+struct limit_list {
+	struct metrics_limit *entries;
 	size_t n;
 };
 
-static void put(struct limits *l, const char *name, double in_use, double limit, uint64_t refusals)
+static void add_limit(struct limit_list *l, const char *name, double in_use, double limit,
+                      uint64_t rejections)
 {
 	assert(l->n < METRICS_LIMITS_MAX);
-	l->list[l->n++] = (struct metrics_limit){name, in_use, limit, (double)refusals};
+	l->entries[l->n++] = (struct metrics_limit){name, in_use, limit, (double)rejections};
 }
 
 /* Count the commands rejected with this result, either when applied from the log (as on every
  * member) or locally before they were proposed. */
-static uint64_t refused(const struct node *n, enum store_result how)
+static uint64_t count_rejections(const struct node *n, enum store_result result)
 {
-	return store_answered(core_store(n->core), how) + n->metrics.too_large[how];
+	return store_result_count(core_store(n->core), result) + n->metrics.too_large[result];
 }
 
-static void put_state(const struct node *n, struct limits *l)
+static void add_store_limits(const struct node *n, struct limit_list *l)
 {
 	const struct store *store = core_store(n->core);
 	struct store_usage u;
 
 	store_usage(store, &u);
-	put(l, "sessions", (double)u.sessions, (double)u.limits.sessions,
-	    refused(n, RESULT_SESSIONS_LIMIT));
-	put(l, "principal_sessions", NAN, (double)u.limits.principal_sessions,
-	    refused(n, RESULT_PRINCIPAL_SESSIONS_LIMIT));
-	put(l, "state_bytes", (double)store_bytes(store), (double)u.limits.bytes,
-	    refused(n, RESULT_STORE_LIMIT));
-	put(l, "uploads", (double)u.uploads, (double)OBJECTS_MAX, refused(n, RESULT_OBJECTS_LIMIT));
-	put(l, "session_bytes", NAN, (double)u.limits.session_bytes,
-	    refused(n, RESULT_SESSION_LIMIT));
-	for (size_t i = 0; i < sizeof single_limits / sizeof single_limits[0]; i++)
-		put(l, single_limits[i].name, NAN,
-		    single_limits[i].limit > 0 ? single_limits[i].limit
-		                               : (double)u.limits.value_bytes,
-		    refused(n, single_limits[i].refusal));
+	add_limit(l, "sessions", (double)u.sessions, (double)u.limits.sessions,
+	          count_rejections(n, RESULT_SESSIONS_LIMIT));
+	add_limit(l, "principal_sessions", NAN, (double)u.limits.principal_sessions,
+	          count_rejections(n, RESULT_PRINCIPAL_SESSIONS_LIMIT));
+	add_limit(l, "state_bytes", (double)store_bytes(store), (double)u.limits.bytes,
+	          count_rejections(n, RESULT_STORE_LIMIT));
+	add_limit(l, "uploads", (double)u.uploads, (double)OBJECTS_MAX,
+	          count_rejections(n, RESULT_OBJECTS_LIMIT));
+	add_limit(l, "session_bytes", NAN, (double)u.limits.session_bytes,
+	          count_rejections(n, RESULT_SESSION_LIMIT));
+	for (size_t i = 0; i < sizeof per_object_limits / sizeof per_object_limits[0]; i++)
+		add_limit(l, per_object_limits[i].name, NAN,
+		          per_object_limits[i].limit > 0 ? per_object_limits[i].limit
+		                                         : (double)u.limits.value_bytes,
+		          count_rejections(n, per_object_limits[i].refusal));
 }
 
-size_t node_limits(struct node *n, struct metrics_limit ret[METRICS_LIMITS_MAX])
+size_t node_collect_limits(struct node *n, struct metrics_limit ret[METRICS_LIMITS_MAX])
 {
-	const struct http_server_counts http = n->served.http;
-	struct limits l = {.list = ret};
+	const struct http_server_stats http = n->http_stats.http;
+	struct limit_list l = {.entries = ret};
 
-	put_state(n, &l);
-	put(&l, "requests", (double)core_pending(n->core), REQUESTS_MAX, core_refused(n->core));
-	put(&l, "client_connections", n->clients == NULL ? 0 : (double)clients_count(n->clients),
-	    CLIENTS_MAX, 0);
-	put(&l, "http_connections", (double)http.connections, (double)http.places,
-	    http.displaced + http.refused);
-	put(&l, "waiting_evaluations", (double)n->jobs.n_waiting, JOBS_WAITING_MAX,
-	    n->jobs.refused);
+	add_store_limits(n, &l);
+	add_limit(&l, "requests", (double)core_pending_count(n->core), REQUESTS_MAX,
+	          core_rejected_count(n->core));
+	add_limit(&l, "client_connections",
+	          n->clients == NULL ? 0 : (double)channel_server_client_count(n->clients),
+	          CHANNEL_CONNECTIONS_MAX, 0);
+	add_limit(&l, "http_connections", (double)http.connections, (double)http.max_connections,
+	          http.evicted + http.rejected);
+	add_limit(&l, "waiting_evaluations", (double)n->jobs.n_waiting, EVAL_JOBS_WAITING_MAX,
+	          n->jobs.rejected);
 	return l.n;
 }

@@ -11,6 +11,6 @@ struct node;
 /* Fill ret with each client-facing limit, its current usage (NAN if not tracked) and the number of
  * requests it has rejected since startup, before or after replication. Returns the number of
  * entries. */
-size_t node_limits(struct node *n, struct metrics_limit ret[METRICS_LIMITS_MAX]);
+size_t node_collect_limits(struct node *n, struct metrics_limit ret[METRICS_LIMITS_MAX]);
 
 #endif

@@ -11,23 +11,24 @@ static void on_link_up(void *arg, const char *peer, uint64_t epoch)
 	core_link_up(n->core, peer, epoch);
 }
 
-static void on_link_down(void *arg, const char *peer, uint64_t epoch, const char *why)
+static void on_link_down(void *arg, const char *peer, uint64_t epoch, const char *reason)
 {
 	struct node *n = arg;
 
-	log_line(n->log, LOG_DEBUG, "link to '%s' closed: %s", peer, why);
+	log_line(n->log, LOG_DEBUG, "link to '%s' closed: %s", peer, reason);
 	core_link_down(n->core, peer, epoch);
 }
 
-static void on_life(void *arg, const char *peer, uint64_t epoch, uint64_t own, uint64_t other)
+static void on_liveness_connected(void *arg, const char *peer, uint64_t epoch, uint64_t local,
+                                  uint64_t remote)
 {
-	const struct link_ends ends = {own, other};
+	const struct link_endpoints ends = {local, remote};
 	struct node *n = arg;
 
-	core_link_life(n->core, peer, epoch, &ends);
+	core_link_liveness_up(n->core, peer, epoch, &ends);
 }
 
-static void on_dead(void *arg, const char *peer, uint64_t epoch)
+static void on_peer_dead(void *arg, const char *peer, uint64_t epoch)
 {
 	struct node *n = arg;
 
@@ -35,11 +36,11 @@ static void on_dead(void *arg, const char *peer, uint64_t epoch)
 	core_link_dead(n->core, peer, epoch);
 }
 
-static void on_refusal(void *arg, const char *peer, enum node_refusal why)
+static void on_link_rejected(void *arg, const char *peer, enum node_refusal reason)
 {
 	struct node *n = arg;
 
-	core_link_refused(n->core, peer, why);
+	core_link_rejected(n->core, peer, reason);
 }
 
 static void on_message(void *arg, const char *peer, uint64_t epoch, const uint8_t *bytes,
@@ -47,30 +48,31 @@ static void on_message(void *arg, const char *peer, uint64_t epoch, const uint8_
 {
 	struct node *n = arg;
 
-	core_message(n->core, peer, epoch, bytes, len);
+	core_receive(n->core, peer, epoch, bytes, len);
 }
 
-static void on_stranger(void *arg, const char *peer, const uint8_t *bytes, size_t len)
+static void on_nonmember_message(void *arg, const char *peer, const uint8_t *bytes, size_t len)
 {
 	struct node *n = arg;
 
-	core_stranger(n->core, peer, bytes, len);
+	core_receive_nonmember(n->core, peer, bytes, len);
 }
 
-static void on_foreign(void *arg, const char *peer, bool up, const char *why)
+static void on_foreign_node(void *arg, const char *peer, bool up, const char *reason)
 {
 	struct node *n = arg;
 
 	log_line(n->log, LOG_DEBUG, "foreign node '%s' %s%s%s", peer, up ? "arrived" : "left",
-	         why == NULL ? "" : ": ", why == NULL ? "" : why);
+	         reason == NULL ? "" : ": ", reason == NULL ? "" : reason);
 }
 
-static void on_refused(void *arg, const char *peer, const char *address, const char *why)
+static void on_connection_rejected(void *arg, const char *peer, const char *address,
+                                   const char *reason)
 {
 	struct node *n = arg;
 
 	log_line(n->log, LOG_WARNING, "Refused a connection of '%s' from %s: %s", peer, address,
-	         why);
+	         reason);
 }
 
 static void on_net_trace(void *arg, const char *text)
@@ -80,7 +82,7 @@ static void on_net_trace(void *arg, const char *text)
 	log_line(n->log, LOG_DEBUG, "%s", text);
 }
 
-static void net_config_of(const struct node_config *from, struct net_config *to)
+static void build_net_config(const struct node_config *from, struct net_config *to)
 {
 	size_t i;
 
@@ -97,7 +99,7 @@ static void net_config_of(const struct node_config *from, struct net_config *to)
 	to->listen_max = (uint16_t)from->dist_listen_max;
 	to->epmd_port = (uint16_t)from->epmd_port;
 	to->ticktime_s = from->net_ticktime_s;
-	to->member_silence_ms = from->member_silence_ms;
+	to->peer_idle_timeout_ms = from->peer_idle_timeout_ms;
 	to->listen = true;
 	to->epmd = from->epmd_port != 0;
 }
@@ -106,30 +108,30 @@ bool node_open_net(struct node *n)
 {
 	const struct net_ops ops = {
 	    .arg = n,
-	    .member_up = on_link_up,
-	    .member_down = on_link_down,
-	    .member_life = on_life,
-	    .member_dead = on_dead,
-	    .member_message = on_message,
-	    .member_stranger = on_stranger,
-	    .call = node_on_call,
-	    .foreign = on_foreign,
-	    .refused = on_refused,
-	    .trace = on_net_trace,
-	    .large_lost = path_watch_lost,
-	    .member_refused = on_refusal,
-	    .waiting = node_on_waiting,
+	    .on_member_up = on_link_up,
+	    .on_member_down = on_link_down,
+	    .on_liveness_up = on_liveness_connected,
+	    .on_member_dead = on_peer_dead,
+	    .on_member_message = on_message,
+	    .on_nonmember_message = on_nonmember_message,
+	    .on_call = node_on_call,
+	    .on_foreign_node = on_foreign_node,
+	    .on_rejected = on_connection_rejected,
+	    .on_trace = on_net_trace,
+	    .on_mtu_blackhole = path_watch_on_loss,
+	    .on_member_rejected = on_link_rejected,
+	    .on_connect_status = node_on_peer_unreachable,
 	};
 	struct net_config *config = malloc(sizeof *config);
-	const char *why = "out of memory";
+	const char *reason = "out of memory";
 	enum status st = ST_NOMEM;
 
 	if (config != NULL) {
-		net_config_of(n->config, config);
-		st = net_open(loop_uv(n->loop), config, &ops, &n->net, &why);
+		build_net_config(n->config, config);
+		st = net_open(loop_uv(n->loop), config, &ops, &n->net, &reason);
 	}
 	free(config);
 	if (st != ST_OK)
-		log_line(n->log, LOG_ERROR, "The network cannot be opened: %s", why);
+		log_line(n->log, LOG_ERROR, "The network cannot be opened: %s", reason);
 	return st == ST_OK;
 }

@@ -21,47 +21,47 @@
 
 struct store;
 
-enum { ASIDE_NAME_MAX = 48 };
+enum { ARCHIVE_NAME_MAX = 48 };
 
 /* Complete a committed recovery, or an archive operation, that a crash interrupted. ret_archive
  * receives the name of the archived log directory, or "" if there was no log. Returns ST_NOT_FOUND
  * if nothing is pending, or ST_IO with a message in errmsg. */
-CHECKED enum status rescue_finish(const char *data_dir, char ret_aside[ASIDE_NAME_MAX],
-                                  char why[OFFLINE_WHY_MAX]);
+CHECKED enum status recovery_finish(const char *data_dir, char ret_archive[ARCHIVE_NAME_MAX],
+                                    char errmsg[OFFLINE_ERRMSG_MAX]);
 /* Return true if data_dir holds a recovery that is committed but that recovery_finish() has yet to
  * install. */
-bool rescue_is_decided(const char *data_dir);
+bool recovery_is_pending(const char *data_dir);
 
 /* Archive the Raft log and the identity file by renaming them to NAME.aside-STAMP. ret_name
  * receives the log directory's new name, relative to data_dir. Returns ST_IO on failure. */
-CHECKED enum status rescue_set_aside(const char *data_dir, char ret_name[ASIDE_NAME_MAX]);
+CHECKED enum status recovery_archive_data(const char *data_dir, char ret_name[ARCHIVE_NAME_MAX]);
 
 /* Durably write the lost-disk marker file, containing reason. The marker records that this node
  * once had data, which is now archived, so it must not bootstrap a cluster. It stays until the node
  * is a member again. */
-CHECKED enum status rescue_mark_lost(const char *data_dir, const char *why);
+CHECKED enum status recovery_mark_disk_lost(const char *data_dir, const char *reason);
 
 /* Return true if data_dir contains the lost-disk marker, which forbids bootstrapping a cluster. */
-bool rescue_is_lost(const char *data_dir);
+bool recovery_is_disk_lost(const char *data_dir);
 
 /* Remove the lost-disk marker from data_dir once the node is a member again. Ignores errors. */
-void rescue_unmark_lost(const char *data_dir);
+void recovery_clear_disk_lost(const char *data_dir);
 
 /* The identity and Raft log summary read from a stopped node's data directory. */
-struct rescue {
+struct recovery_info {
 	struct identity identity;
-	struct offline_log log;
+	struct offline_log_info log;
 	char name[NODE_NAME_MAX]; /* node name in the Raft configuration, or "" if absent */
 };
 
 /* Read a stopped node's identity and Raft log into *ret, applying every entry to the empty store s.
  * Returns ST_NOT_FOUND if the node belongs to no cluster. On failure, errmsg names the file and the
  * problem. */
-CHECKED enum status rescue_look(const char *data_dir, struct store *s, struct rescue *ret,
-                                char why[OFFLINE_WHY_MAX]);
+CHECKED enum status recovery_inspect(const char *data_dir, struct store *s,
+                                     struct recovery_info *ret, char errmsg[OFFLINE_ERRMSG_MAX]);
 
 /* Parameters for bootstrapping a new single-member cluster from a recovered store. */
-struct rescue_plan {
+struct recovery_plan {
 	const char *name;        /* node name of the only member */
 	uint32_t promise_max_ms; /* longest lease promise it will ever allow */
 	uint64_t term;           /* first term of the new log */
@@ -75,8 +75,9 @@ struct rescue_plan {
  *
  * *ret receives the new identity, and ret_archive the name of the archived log directory, or "" if
  * there was none. On failure, errmsg describes the error. No earlier recovery may be pending. */
-CHECKED enum status rescue_found(const char *data_dir, struct store *s,
-                                 const struct rescue_plan *plan, struct identity *ret,
-                                 char ret_aside[ASIDE_NAME_MAX], char why[OFFLINE_WHY_MAX]);
+CHECKED enum status recovery_bootstrap(const char *data_dir, struct store *s,
+                                       const struct recovery_plan *plan, struct identity *ret,
+                                       char ret_archive[ARCHIVE_NAME_MAX],
+                                       char errmsg[OFFLINE_ERRMSG_MAX]);
 
 #endif

@@ -11,34 +11,34 @@
 
 #include "node/node_internal.h"
 
-#define SINCE                                                                                   \
+#define SINCE_PROPERTY                                                                          \
 	"{\"since\":{\"type\":\"string\",\"pattern\":\"^([0-9]+[smhd]|[0-9]{1,2}:[0-9]{2})$\"," \
 	"\"description\":\"How far back: 5m, 2h, or a time of today such as 03:10.\"}}"
-#define CUT                                                                                    \
+#define PARTITION_PROPERTY                                                                     \
 	"{\"cut\":{\"type\":\"string\",\"pattern\":\"^(-?[^- ][^ ]*)( -?[^- ][^ ]*)*$\","      \
 	"\"description\":\"a,b|c: two sides, * for all others. a>b: b does not hear a. -c: c " \
 	"dies. "                                                                               \
 	"Several with spaces between.\"}}"
 
-enum { WORDS = 4 };
+enum { TOOL_ARGS_MAX = 4 };
 
-static const struct tool {
+static const struct operator_tool {
 	const char *name;
 	const char *description;
-	const char *arguments; /* JSON Schema properties, all required */
-	const char *program;   /* in the same directory as the node's executable */
-	const char *words[WORDS];
-	bool changes;
+	const char *properties; /* JSON Schema properties, all required */
+	const char *program;    /* in the same directory as the node's executable */
+	const char *args[TOOL_ARGS_MAX];
+	bool mutating;
 } tools[] = {
     {"erlmcp_timeline",
      "What all nodes saw, as one story in the order of cause and effect.",
-     SINCE,
+     SINCE_PROPERTY,
      "erlmcp-admin",
      {"timeline", "--since", "{{since}}"},
      false},
     {"erlmcp_whatif",
      "Who would survive a cut of the network or a death, and why. Nothing is cut.",
-     CUT,
+     PARTITION_PROPERTY,
      "erlmcp-admin",
      {"whatif", "{{cut}}"},
      false},
@@ -65,7 +65,7 @@ static const struct tool {
 };
 
 /* Return the path of program in the running executable's directory, as a new JSON reference. */
-static json_t *beside(const char *program)
+static json_t *sibling_path(const char *program)
 {
 	char path[PATH_MAX] = "";
 	const ssize_t n = readlink("/proc/self/exe", path, sizeof path - 1);
@@ -76,48 +76,49 @@ static json_t *beside(const char *program)
 
 /* Build the environment that a command needs to connect to this node and, with the cookie, to its
  * peers. */
-static json_t *environment(const struct node_config *c)
+static json_t *build_environment(const struct node_config *c)
 {
 	return json_pack("{s:s, s:s, s:s, s:o}", "ERLMCP_DATA_DIR", c->data_dir, "ERLMCP_NODE_NAME",
 	                 c->node_name, "ERLANG_COOKIE", c->cookie, "ERL_EPMD_PORT",
 	                 json_sprintf("%lld", (long long)c->epmd_port));
 }
 
-static json_t *schema(const struct tool *t)
+static json_t *build_input_schema(const struct operator_tool *t)
 {
-	json_t *properties = json_loads(t->arguments, 0, NULL);
+	json_t *properties = json_loads(t->properties, 0, NULL);
 	json_t *required = json_array();
 	const char *name;
-	json_t *one;
+	json_t *property;
 
-	json_object_foreach (properties, name, one)
+	json_object_foreach (properties, name, property)
 		(void)json_array_append_new(required, json_string(name));
 	return json_pack("{s:s, s:o, s:o, s:b}", "type", "object", "properties", properties,
 	                 "required", required, "additionalProperties", false);
 }
 
 /* Build a tool definition in the format of `mcp_tools_file`. */
-static json_t *entry(const struct tool *t, const struct node_config *c)
+static json_t *build_definition(const struct operator_tool *t, const struct node_config *c)
 {
-	json_t *command = json_pack("[o]", beside(t->program));
+	json_t *command = json_pack("[o]", sibling_path(t->program));
 
-	for (size_t i = 0; i < WORDS && t->words[i] != NULL; i++)
-		(void)json_array_append_new(command, json_string(t->words[i]));
+	for (size_t i = 0; i < TOOL_ARGS_MAX && t->args[i] != NULL; i++)
+		(void)json_array_append_new(command, json_string(t->args[i]));
 	return json_pack("{s:s, s:o, s:{s:b, s:b, s:b}, s:o, s:o}", "description", t->description,
-	                 "inputSchema", schema(t), "annotations", "readOnlyHint", !t->changes,
-	                 "destructiveHint", false, "idempotentHint", true, "command", command,
-	                 "env", environment(c));
+	                 "inputSchema", build_input_schema(t), "annotations", "readOnlyHint",
+	                 !t->mutating, "destructiveHint", false, "idempotentHint", true, "command",
+	                 command, "env", build_environment(c));
 }
 
-enum status operator_tools_add(const struct node *n, char why[PROGRAMS_WHY_MAX])
+enum status operator_tools_add(const struct node *n, char errmsg[EXEC_ERROR_MAX])
 {
 	const struct node_config *c = n->config;
-	json_t *chosen = json_object();
+	json_t *enabled = json_object();
 
 	for (size_t i = 0; i < sizeof tools / sizeof tools[0]; i++) {
-		if (tools[i].changes ? c->mcp_operator_changes : c->mcp_operator)
-			(void)json_object_set_new(chosen, tools[i].name, entry(&tools[i], c));
+		if (tools[i].mutating ? c->mcp_admin_tools_write : c->mcp_admin_tools)
+			(void)json_object_set_new(enabled, tools[i].name,
+			                          build_definition(&tools[i], c));
 	}
-	return programs_add(n->programs, json_pack("{s:o}", "tools", chosen), "erlmcp", n->catalog,
-	                    why);
+	return exec_provider_add(n->commands, json_pack("{s:o}", "tools", enabled), "erlmcp",
+	                         n->catalog, errmsg);
 }

@@ -7,6 +7,6 @@ struct node;
 
 /* Add the admin tools that the node's configuration enables to its MCP catalog. Returns ST_NOMEM on
  * failure, with a message in errmsg. */
-CHECKED enum status operator_tools_add(const struct node *n, char why[PROGRAMS_WHY_MAX]);
+CHECKED enum status operator_tools_add(const struct node *n, char errmsg[EXEC_ERROR_MAX]);
 
 #endif

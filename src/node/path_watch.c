@@ -6,11 +6,11 @@
 #include "node/node_internal.h"
 
 enum {
-	TIMES = 2,           /* connections; a single one may be ordinary packet loss */
-	QUIET_US = 60000000, /* no loss for this long: fixed, or no large packets sent */
+	ALARM_THRESHOLD = 2,        /* connections; a single one may be ordinary packet loss */
+	QUIET_PERIOD_US = 60000000, /* no loss for this long: fixed, or no large packets sent */
 };
 
-static size_t place_of(struct path_watch *w, const char *peer)
+static size_t find_or_add_peer(struct path_watch *w, const char *peer)
 {
 	size_t i = 0;
 
@@ -24,47 +24,50 @@ static size_t place_of(struct path_watch *w, const char *peer)
 	return i;
 }
 
-static void tell(struct node *n, const char *peer, const char *text, bool up)
+static void set_mtu_alarm(struct node *n, const char *peer, const char *text, bool active)
 {
-	const struct core_event ev = {
-	    .type = CORE_ALARM, .alarm = ALARM_LARGE_LOST, .peer = peer, .up = up, .text = text};
+	const struct core_event ev = {.type = CORE_EV_ALARM,
+	                              .alarm = ALARM_LARGE_LOST,
+	                              .peer = peer,
+	                              .up = active,
+	                              .text = text};
 
 	node_on_core_event(n, &ev);
 }
 
-void path_watch_lost(void *arg, const char *peer, unsigned bytes)
+void path_watch_on_loss(void *arg, const char *peer, unsigned bytes)
 {
 	struct node *n = arg;
-	struct path_watch *w = &n->paths;
-	const size_t i = place_of(w, peer);
+	struct path_watch *w = &n->path_watch;
+	const size_t i = find_or_add_peer(w, peer);
 	char text[ALARM_TEXT_MAX];
 
 	if (i == MEMBERS_MAX)
 		return;
 	w->peers[i].seen_us = node_now_us(NULL);
-	if (++w->peers[i].times != TIMES)
+	if (++w->peers[i].times != ALARM_THRESHOLD)
 		return;
 	(void)snprintf(
 	    text, sizeof text,
 	    "%s: packets of %u bytes from %.100s do not reach %.100s, small ones do. The "
 	    "way between them carries less: lower the MTU of both hosts' interfaces "
 	    "(`erlmcp-admin doctor` says to what), or clamp the MSS where the tunnel begins",
-	    alarm_subject(ALARM_LARGE_LOST), bytes, n->config->node_name, peer);
-	tell(n, peer, text, true);
+	    alarm_title(ALARM_LARGE_LOST), bytes, n->config->node_name, peer);
+	set_mtu_alarm(n, peer, text, true);
 }
 
-void path_watch_look(struct node *n, int64_t now_us)
+void path_watch_poll(struct node *n, int64_t now_us)
 {
-	struct path_watch *w = &n->paths;
+	struct path_watch *w = &n->path_watch;
 	char text[ALARM_TEXT_MAX];
 
 	for (size_t i = 0; i < w->n; i++) {
-		if (w->peers[i].times == 0 || now_us - w->peers[i].seen_us < QUIET_US)
+		if (w->peers[i].times == 0 || now_us - w->peers[i].seen_us < QUIET_PERIOD_US)
 			continue;
-		if (w->peers[i].times >= TIMES) {
+		if (w->peers[i].times >= ALARM_THRESHOLD) {
 			(void)snprintf(text, sizeof text, "%s on the way to %s",
-			               alarm_subject(ALARM_LARGE_LOST), w->peers[i].peer);
-			tell(n, w->peers[i].peer, text, false);
+			               alarm_title(ALARM_LARGE_LOST), w->peers[i].peer);
+			set_mtu_alarm(n, w->peers[i].peer, text, false);
 		}
 		w->peers[i].times = 0;
 	}

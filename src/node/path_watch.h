@@ -24,9 +24,9 @@ struct path_watch {
 
 /* Record that a connection to peer lost packets of the given size while small ones got through. The
  * second occurrence raises ALARM_LARGE_LOST. Callback for struct net_ops; arg is the node. */
-void path_watch_lost(void *arg, const char *peer, unsigned bytes);
+void path_watch_on_loss(void *arg, const char *peer, unsigned bytes);
 /* Clear the MTU alarm of each peer that has lost no large packets for a minute. Call once per
  * second with the monotonic time. */
-void path_watch_look(struct node *n, int64_t now_us);
+void path_watch_poll(struct node *n, int64_t now_us);
 
 #endif

@@ -8,11 +8,11 @@
 
 #include "cluster/cluster.h"
 
-enum { PEER_STATES_LOOK_US = 100000 };
+enum { PEER_STATES_POLL_US = 100000 };
 
 /* The cluster state last written to the flight recorder for each peer. */
 struct peer_states {
-	int64_t looked_us;
+	int64_t polled_us;
 	size_t n;
 	struct peer_state {
 		char name[NODE_NAME_MAX];
@@ -24,6 +24,6 @@ struct node;
 
 /* Write a flight recorder event for each reachable peer whose state has changed, and check commit
  * progress. Call after each event loop iteration; it runs at most once per PEER_STATES_POLL_US. */
-void node_record_peers(struct node *n, int64_t now_us);
+void node_record_peer_states(struct node *n, int64_t now_us);
 
 #endif

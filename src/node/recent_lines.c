@@ -6,7 +6,7 @@ void recent_lines_init(struct recent_lines *r)
 {
 	/* Allow twice the limit, because the buffer is trimmed only after an append. */
 	buf_init(&r->text, 2 * (size_t)RECENT_LINES_BYTES);
-	r->next = 1;
+	r->next_seq = 1;
 }
 
 void recent_lines_close(struct recent_lines *r)
@@ -14,7 +14,7 @@ void recent_lines_close(struct recent_lines *r)
 	buf_close(&r->text);
 }
 
-static uint64_t count(const char *text, size_t len)
+static uint64_t count_lines(const char *text, size_t len)
 {
 	uint64_t n = 0;
 
@@ -24,7 +24,7 @@ static uint64_t count(const char *text, size_t len)
 }
 
 /* Return the offset at which the last n lines of text begin. */
-static size_t last_lines(const char *text, size_t len, uint64_t n)
+static size_t tail_offset(const char *text, size_t len, uint64_t n)
 {
 	while (len > 0 && (text[len - 1] != '\n' || n-- > 0))
 		len--;
@@ -33,11 +33,11 @@ static size_t last_lines(const char *text, size_t len, uint64_t n)
 
 /* Discard the oldest lines until the buffer is at most half full, so that trimming is
  * infrequent. */
-static void forget_oldest(struct recent_lines *r)
+static void discard_oldest(struct recent_lines *r)
 {
 	const char *text = (const char *)r->text.base;
-	const size_t least = r->text.len - RECENT_LINES_BYTES / 2;
-	const char *end = memchr(text + least, '\n', r->text.len - least);
+	const size_t min_discard = r->text.len - RECENT_LINES_BYTES / 2;
+	const char *end = memchr(text + min_discard, '\n', r->text.len - min_discard);
 
 	buf_consume(&r->text, end == NULL ? r->text.len : (size_t)(end - text) + 1);
 }
@@ -46,7 +46,7 @@ void recent_lines_add(struct recent_lines *r, const void *lines, size_t len)
 {
 	const char *text = lines;
 
-	r->next += count(text, len);
+	r->next_seq += count_lines(text, len);
 	if (len > RECENT_LINES_BYTES) {
 		const char *from =
 		    memchr(text + len - RECENT_LINES_BYTES, '\n', RECENT_LINES_BYTES);
@@ -58,16 +58,16 @@ void recent_lines_add(struct recent_lines *r, const void *lines, size_t len)
 	if (buf_status(&r->text) != ST_OK)
 		buf_reset(&r->text); /* out of memory; the lines still go to disk */
 	else if (r->text.len > RECENT_LINES_BYTES)
-		forget_oldest(r);
+		discard_oldest(r);
 }
 
-void recent_lines_put(const struct recent_lines *r, uint64_t from, struct buf *ret)
+void recent_lines_read(const struct recent_lines *r, uint64_t from_seq, struct buf *ret)
 {
 	const char *text = (const char *)r->text.base;
 	size_t at;
 
-	if (from >= r->next)
+	if (from_seq >= r->next_seq)
 		return;
-	at = last_lines(text, r->text.len, r->next - from);
+	at = tail_offset(text, r->text.len, r->next_seq - from_seq);
 	buf_bytes(ret, text + at, r->text.len - at);
 }

@@ -12,7 +12,7 @@ enum { RECENT_LINES_BYTES = 128 << 10 }; /* about 500 events */
 /* Bounded buffer of the most recent flight recorder lines, which are numbered from 1. */
 struct recent_lines {
 	struct buf text;
-	uint64_t next; /* sequence number of the next line */
+	uint64_t next_seq; /* sequence number of the next line */
 };
 
 /* Initialize an empty line buffer. Release it with recent_lines_close(). */
@@ -25,6 +25,6 @@ void recent_lines_close(struct recent_lines *r);
  * buffer exceeds RECENT_LINES_BYTES. */
 void recent_lines_add(struct recent_lines *r, const void *lines, size_t len);
 /* Append to ret the lines still in the buffer whose sequence number is at least from_seq. */
-void recent_lines_put(const struct recent_lines *r, uint64_t from, struct buf *ret);
+void recent_lines_read(const struct recent_lines *r, uint64_t from_seq, struct buf *ret);
 
 #endif

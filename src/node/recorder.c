@@ -21,7 +21,7 @@ struct recorder {
 	char old_path[RECORDER_PATH_MAX]; /* previous file */
 	struct buf line;                  /* the event being built */
 	struct recent_lines recent;
-	struct write_behind *behind; /* its thread owns fd and size */
+	struct async_writer *writer; /* its thread owns fd and size */
 };
 
 static enum status open_file(struct recorder *r)
@@ -33,7 +33,7 @@ static enum status open_file(struct recorder *r)
 	return ST_OK;
 }
 
-static void rotate(struct recorder *r)
+static void rotate_files(struct recorder *r)
 {
 	(void)close(r->fd);
 	/* If the rename fails, recording continues in the current file. */
@@ -44,7 +44,7 @@ static void rotate(struct recorder *r)
 
 /* Write one line on the writer thread, without retrying. A full disk loses events but must not stop
  * the node. */
-static void put(void *arg, const void *line, size_t len)
+static void write_line(void *arg, const void *line, size_t len)
 {
 	struct recorder *r = arg;
 	const ssize_t n = r->fd < 0 ? 0 : write(r->fd, line, len);
@@ -52,11 +52,11 @@ static void put(void *arg, const void *line, size_t len)
 	if (n > 0)
 		r->size += n;
 	if (r->size >= RECORDER_FILE_MAX)
-		rotate(r);
+		rotate_files(r);
 }
 
 /* Load the events of earlier runs into the in-memory buffer. */
-static void recall(struct recorder *r, const char *dir)
+static void load_recent(struct recorder *r, const char *dir)
 {
 	struct buf text;
 
@@ -82,13 +82,13 @@ enum status recorder_open(const char *dir, struct recorder **ret)
 	}
 	st = open_file(r);
 	if (st == ST_OK)
-		st = write_behind_new(put, r, &r->behind);
+		st = async_writer_new(write_line, r, &r->writer);
 	if (st != ST_OK) {
 		recorder_close(r);
 		return st;
 	}
 	buf_init(&r->line, RECORDER_LINE_MAX);
-	recall(r, dir);
+	load_recent(r, dir);
 	*ret = r;
 	return ST_OK;
 }
@@ -97,7 +97,7 @@ void recorder_close(struct recorder *r)
 {
 	if (r == NULL)
 		return;
-	write_behind_free(r->behind);
+	async_writer_free(r->writer);
 	if (r->fd >= 0)
 		(void)close(r->fd);
 	buf_close(&r->line);
@@ -114,7 +114,7 @@ void recorder_begin(struct recorder *r, const char *event, int64_t boot_us, int6
 	           (long long)boot_us, (long long)wall_ms);
 }
 
-void recorder_text(struct recorder *r, const char *key, const char *value)
+void recorder_add_string(struct recorder *r, const char *key, const char *value)
 {
 	if (r == NULL)
 		return;
@@ -122,7 +122,7 @@ void recorder_text(struct recorder *r, const char *key, const char *value)
 	printable_json(&r->line, value);
 }
 
-void recorder_int(struct recorder *r, const char *key, int64_t value)
+void recorder_add_int(struct recorder *r, const char *key, int64_t value)
 {
 	if (r != NULL)
 		buf_printf(&r->line, ",\"%s\":%lld", key, (long long)value);
@@ -136,22 +136,22 @@ void recorder_end(struct recorder *r)
 	if (buf_status(&r->line) != ST_OK)
 		return;
 	recent_lines_add(&r->recent, r->line.base, r->line.len);
-	if (write_behind_put(r->behind, r->line.base, r->line.len) != ST_OK)
+	if (async_writer_enqueue(r->writer, r->line.base, r->line.len) != ST_OK)
 		return; /* drop the event, as if the disk were full */
 }
 
-uint64_t recorder_recent(const struct recorder *r, uint64_t from, struct buf *ret)
+uint64_t recorder_read_recent(const struct recorder *r, uint64_t from_seq, struct buf *ret)
 {
 	if (r == NULL)
 		return 1;
-	recent_lines_put(&r->recent, from, ret);
-	return r->recent.next;
+	recent_lines_read(&r->recent, from_seq, ret);
+	return r->recent.next_seq;
 }
 
 /* --- Reading --------------------------------------------------------------------------------- */
 
 /* Return the wall_ms field of a line, or -1 if a crash truncated the line. */
-static int64_t wall_of(const char *line, size_t len)
+static int64_t parse_wall_ms(const char *line, size_t len)
 {
 	static const char key[] = "\"wall_ms\":";
 	const char *at = memmem(line, len, key, sizeof key - 1);
@@ -161,7 +161,7 @@ static int64_t wall_of(const char *line, size_t len)
 
 /* Append the events of f at or after since_ms to ret, then close f. If f is NULL, return the status
  * for errno. */
-static enum status read_file(FILE *f, int64_t since_ms, struct buf *ret)
+static enum status read_events(FILE *f, int64_t since_ms, struct buf *ret)
 {
 	enum status st = ST_OK;
 	char *line = NULL;
@@ -173,7 +173,7 @@ static enum status read_file(FILE *f, int64_t since_ms, struct buf *ret)
 	while (st == ST_OK && (len = getline(&line, &cap, f)) > 0) {
 		if (line[len - 1] == '\n')
 			len--;
-		if (len == 0 || wall_of(line, (size_t)len) < since_ms)
+		if (len == 0 || parse_wall_ms(line, (size_t)len) < since_ms)
 			continue;
 		buf_bytes(ret, line, (size_t)len);
 		buf_u8(ret, '\n');
@@ -191,28 +191,29 @@ enum status recorder_read(const char *dir, int64_t since_ms, struct buf *ret)
 
 	if (snprintf(path, sizeof path, "%s/flight.old.log", dir) >= (int)sizeof path)
 		return ST_LIMIT;
-	st = read_file(fopen(path, "re"), since_ms, ret);
+	st = read_events(fopen(path, "re"), since_ms, ret);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	(void)snprintf(path, sizeof path, "%s/flight.log", dir);
-	return read_file(fopen(path, "re"), since_ms, ret);
+	return read_events(fopen(path, "re"), since_ms, ret);
 }
 
-enum status recorder_complete(const struct recorder *r, int64_t since_ms, struct buf *lines)
+enum status recorder_read_unwritten(const struct recorder *r, int64_t since_ms, struct buf *lines)
 {
 	const struct buf *recent = r == NULL ? NULL : &r->recent.text;
-	const uint8_t *known = NULL;
-	size_t last = lines->len > 0; /* length of the last line */
+	const uint8_t *match = NULL;
+	size_t last_len = lines->len > 0; /* length of the last line */
 	size_t from;
 
 	if (recent == NULL || recent->len == 0)
 		return ST_OK;
-	while (last < lines->len && lines->base[lines->len - last - 1] != '\n')
-		last++;
-	if (last > 0)
-		known = memmem(recent->base, recent->len, lines->base + lines->len - last, last);
-	from = known == NULL ? 0 : (size_t)(known - recent->base) + last;
+	while (last_len < lines->len && lines->base[lines->len - last_len - 1] != '\n')
+		last_len++;
+	if (last_len > 0)
+		match = memmem(recent->base, recent->len, lines->base + lines->len - last_len,
+		               last_len);
+	from = match == NULL ? 0 : (size_t)(match - recent->base) + last_len;
 	if (from == recent->len)
 		return ST_OK;
-	return read_file(fmemopen(recent->base + from, recent->len - from, "r"), since_ms, lines);
+	return read_events(fmemopen(recent->base + from, recent->len - from, "r"), since_ms, lines);
 }

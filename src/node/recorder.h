@@ -30,10 +30,10 @@ void recorder_close(struct recorder *r);
 void recorder_begin(struct recorder *r, const char *event, int64_t boot_us, int64_t wall_ms);
 
 /* Add a string field to the event started by recorder_begin(). r may be NULL. */
-void recorder_text(struct recorder *r, const char *key, const char *value);
+void recorder_add_string(struct recorder *r, const char *key, const char *value);
 
 /* Add an integer field to the event started by recorder_begin(). r may be NULL. */
-void recorder_int(struct recorder *r, const char *key, int64_t value);
+void recorder_add_int(struct recorder *r, const char *key, int64_t value);
 
 /* Finish the current event and queue it as a single write. The file is not synced, so a machine
  * crash may lose the latest events. r may be NULL. */
@@ -41,7 +41,7 @@ void recorder_end(struct recorder *r);
 
 /* Append to ret the in-memory event lines whose sequence number is at least from_seq. Returns the
  * from_seq to pass next time, or 1 if r is NULL. */
-uint64_t recorder_recent(const struct recorder *r, uint64_t from, struct buf *ret);
+uint64_t recorder_read_recent(const struct recorder *r, uint64_t from_seq, struct buf *ret);
 
 /* Read the flight recorder files in dir and append to ret the events at or after since_ms (Unix
  * time), oldest first, including those of earlier runs. A line truncated by a crash is skipped.
@@ -51,7 +51,7 @@ CHECKED enum status recorder_read(const char *dir, int64_t since_ms, struct buf 
 /* Extend lines, the output of recorder_read(), with newer events that exist only in memory because
  * the disk is stalled, full or missing. Events before since_ms (Unix time) are skipped. Returns
  * ST_LIMIT if lines is full, or ST_IO. */
-CHECKED enum status recorder_complete(const struct recorder *r, int64_t since_ms,
-                                      struct buf *lines);
+CHECKED enum status recorder_read_unwritten(const struct recorder *r, int64_t since_ms,
+                                            struct buf *lines);
 
 #endif

@@ -5,4 +5,4 @@
 #include "frontend/probes.h"
 #include "gateway/gateway.h"
 
-const struct route node_routes[] = {LIVE_ROUTES, MCP_ROUTES, PROBE_ROUTES, {.path = NULL}};
+const struct route node_routes[] = {DASHBOARD_ROUTES, MCP_ROUTES, PROBE_ROUTES, {.path = NULL}};

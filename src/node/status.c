@@ -10,7 +10,7 @@
 #include "store/store.h"
 
 /* Working data for one status request, heap-allocated because of its size. */
-struct sample {
+struct status_sample {
 	struct cluster_status cluster;
 	struct raft_view raft;
 	struct status_alarm alarms[ALARMS_MAX];
@@ -20,14 +20,15 @@ struct sample {
 /* Write a warning to ret and return true if ERLMCP_QUORUM_SIZE does not fit the cluster. It is
  * compared with the expected members before bootstrap and with the voters afterwards. A smaller
  * value has no effect; a larger one makes this node stricter than necessary. */
-static bool quorum_warning(const struct node *n, const struct sample *s, char *ret, size_t cap)
+static bool format_quorum_warning(const struct node *n, const struct status_sample *s, char *ret,
+                                  size_t cap)
 {
 	const unsigned voters = (unsigned)s->raft.n_voters;
 	const unsigned size = s->cluster.quorum_size;
 
 	if (voters == 0)
 		return config_quorum_warning(n->config, ret, cap);
-	if (s->cluster.regrowing && voters < size) {
+	if (s->cluster.recovering && voters < size) {
 		(void)snprintf(
 		    ret, cap,
 		    "recovered with %u of %u voters: the majority of those counts until as "
@@ -51,10 +52,10 @@ static bool quorum_warning(const struct node *n, const struct sample *s, char *r
 
 void node_status_json(struct node *n, struct buf *b)
 {
-	struct sample *s = calloc(1, sizeof *s);
+	struct status_sample *s = calloc(1, sizeof *s);
 	const struct store *store = core_store(n->core);
-	struct audit_totals totals;
-	struct audit_sync sync;
+	struct consistency_stats totals;
+	struct replica_progress sync;
 	char warning[512];
 	struct status_extra extra = {
 	    .node = n->config->node_name,
@@ -64,9 +65,9 @@ void node_status_json(struct node *n, struct buf *b)
 	    .cluster_id = core_identity(n->core)->cluster_id,
 	    .store_index = store_index(store),
 	    .store_digest = store_digest(store),
-	    .sessions = store_count(store),
+	    .sessions = store_session_count(store),
 	    .n_alarms = n->n_alarms,
-	    .upstreams = n->upstreams,
+	    .upstreams = n->upstream_stats,
 	    .n_upstreams = n->n_upstreams,
 	    .force_shutdown = n->config->force_shutdown,
 	};
@@ -76,20 +77,20 @@ void node_status_json(struct node *n, struct buf *b)
 		return;
 	}
 	for (size_t i = 0; i < n->n_alarms; i++)
-		s->alarms[i] = (struct status_alarm){alarm_word(n->alarms[i].alarm),
+		s->alarms[i] = (struct status_alarm){alarm_label(n->alarms[i].alarm),
 		                                     n->alarms[i].text, n->alarms[i].since_ms};
 	extra.alarms = s->alarms;
 	extra.limits = s->limits;
-	extra.n_limits = node_limits(n, s->limits);
+	extra.n_limits = node_collect_limits(n, s->limits);
 	extra.uptime_ms = (extra.now_us - n->started_us) / 1000;
-	core_audit_totals(n->core, &totals);
-	core_sync_now(n->core, &sync);
-	extra.audit = &totals;
+	core_consistency_stats(n->core, &totals);
+	core_local_progress(n->core, &sync);
+	extra.consistency = &totals;
 	extra.sync = &sync;
 	core_status(n->core, &s->cluster, &s->raft);
 	for (size_t i = 0; i < s->cluster.n_members; i++)
-		extra.reports[i] = core_report(n->core, s->cluster.members[i].name);
-	if (quorum_warning(n, s, warning, sizeof warning))
+		extra.reports[i] = core_member_report(n->core, s->cluster.members[i].name);
+	if (format_quorum_warning(n, s, warning, sizeof warning))
 		extra.warning = warning;
 	status_json(&extra, &s->cluster, &s->raft, b);
 	free(s);

@@ -14,7 +14,7 @@
 
 enum { TEXT_MAX = 1024 }; /* fits an alarm or reason message */
 
-static json_t *hex(uint64_t v)
+static json_t *hex_json(uint64_t v)
 {
 	char s[32];
 
@@ -22,23 +22,23 @@ static json_t *hex(uint64_t v)
 	return json_string(s);
 }
 
-static json_t *number(uint64_t v)
+static json_t *uint_json(uint64_t v)
 {
 	return json_integer((json_int_t)v);
 }
 
 /* Convert microseconds to JSON milliseconds. A negative value (never, or unknown) becomes null. */
-static json_t *ms_of(int64_t us)
+static json_t *ms_or_null(int64_t us)
 {
 	return us < 0 ? json_null() : json_real((double)us / 1000.0);
 }
 
-static json_t *ms_of_signed(int64_t us)
+static json_t *signed_ms_json(int64_t us)
 {
 	return json_real((double)us / 1000.0);
 }
 
-static const char *raft_name(const struct raft_view *raft, uint64_t id)
+static const char *raft_member_name(const struct raft_view *raft, uint64_t id)
 {
 	for (size_t i = 0; id != 0 && i < raft->n_members; i++) {
 		if (raft->members[i].id == id)
@@ -47,7 +47,7 @@ static const char *raft_name(const struct raft_view *raft, uint64_t id)
 	return NULL;
 }
 
-static const char *role_of(const struct member_status *m, const struct raft_view *raft)
+static const char *member_role_name(const struct member_status *m, const struct raft_view *raft)
 {
 	if (m->raft_id != 0 && m->raft_id == raft->leader_id)
 		return "leader";
@@ -55,33 +55,33 @@ static const char *role_of(const struct member_status *m, const struct raft_view
 		return "candidate";
 	if (m->voter)
 		return "follower";
-	return m->raft_id != 0 && raft_name(raft, m->raft_id) != NULL ? "learner" : "none";
+	return m->raft_id != 0 && raft_member_name(raft, m->raft_id) != NULL ? "learner" : "none";
 }
 
 /* Build the summary fields. They come first and are not nested, so that scripts can extract them
  * without a JSON parser. */
-static json_t *verdict(const struct status_extra *x, const struct cluster_status *c,
-                       const struct raft_view *raft)
+static json_t *summary_json(const struct status_extra *x, const struct cluster_status *c,
+                            const struct raft_view *raft)
 {
 	static const char *const sides[] = {"unknown", "minority", "majority"};
 	const bool serving = c->state == CLUSTER_SERVING || c->state == CLUSTER_DEGRADED;
-	const char *leader = raft_name(raft, raft->leader_id);
+	const char *leader = raft_member_name(raft, raft->leader_id);
 
-	return json_pack("{s:i, s:o, s:s, s:s, s:b, s:i, s:i, s:o, s:o, s:o, s:o, s:b, s:b}",
-	                 "version", 1, "node", json_text(x->node), "state",
-	                 cluster_state_name(c->state), "side", sides[c->side], "serving", serving,
-	                 "reachable", (int)c->reachable, "needed", (int)c->needed, "leader",
-	                 leader == NULL ? json_null() : json_text(leader), "why", json_text(c->why),
-	                 "state_age_ms", ms_of(x->now_us - c->state_since_us), "countdown_left_ms",
-	                 ms_of(c->countdown_left_us), "served", c->served, "force_shutdown",
-	                 x->force_shutdown);
+	return json_pack(
+	    "{s:i, s:o, s:s, s:s, s:b, s:i, s:i, s:o, s:o, s:o, s:o, s:b, s:b}", "version", 1,
+	    "node", json_text(x->node), "state", cluster_state_name(c->state), "side",
+	    sides[c->side], "serving", serving, "reachable", (int)c->reachable, "needed",
+	    (int)c->needed, "leader", leader == NULL ? json_null() : json_text(leader), "why",
+	    json_text(c->reason), "state_age_ms", ms_or_null(x->now_us - c->state_since_us),
+	    "countdown_left_ms", ms_or_null(c->countdown_left_us), "served", c->served,
+	    "force_shutdown", x->force_shutdown);
 }
 
-static json_t *quorum(const struct status_extra *x, const struct cluster_status *c)
+static json_t *quorum_json(const struct status_extra *x, const struct cluster_status *c)
 {
 	return json_pack("{s:i, s:i, s:b, s:b, s:o}", "configured", (int)c->configured, "size",
 	                 (int)c->quorum_size, "mismatch", c->quorum_mismatch, "regrowing",
-	                 c->regrowing, "warning",
+	                 c->recovering, "warning",
 	                 x->warning == NULL ? json_null() : json_text(x->warning));
 }
 
@@ -91,55 +91,56 @@ static json_t *raft_json(const struct cluster_status *c, const struct raft_view 
 
 	return json_pack("{s:b, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b}", "started",
 	                 raft->started, "role", raft->started ? roles[raft->role] : "none", "term",
-	                 number(raft->term), "commit", number(raft->commit), "stored",
-	                 number(raft->last_stored), "applied", number(raft->last_applied),
+	                 uint_json(raft->term), "commit", uint_json(raft->commit), "stored",
+	                 uint_json(raft->last_stored), "applied", uint_json(raft->last_applied),
 	                 "lease_left_ms",
-	                 c->lease_left_us <= 0 ? json_real(0.0) : ms_of(c->lease_left_us),
-	                 "promise_ms", ms_of(raft->promise_us), "election_ms",
-	                 ms_of(raft->election_us), "transferring", raft->transferring);
+	                 c->lease_left_us <= 0 ? json_real(0.0) : ms_or_null(c->lease_left_us),
+	                 "promise_ms", ms_or_null(raft->promise_us), "election_ms",
+	                 ms_or_null(raft->election_us), "transferring", raft->transferring);
 }
 
-static json_t *known_number(uint64_t v)
+static json_t *uint_or_null(uint64_t v)
 {
-	return v == REPORT_UNKNOWN ? json_null() : number(v);
+	return v == REPORT_UNKNOWN ? json_null() : uint_json(v);
 }
 
-static json_t *member_alarms(const struct member_report *r, int64_t heard_wall_ms)
+static json_t *member_alarms_json(const struct member_report *r, int64_t received_wall_ms)
 {
 	json_t *list = json_array();
 
-	for (size_t i = 0; i < report_alarms(r); i++)
+	for (size_t i = 0; i < report_alarm_count(r); i++)
 		(void)json_array_append_new(
-		    list, json_pack("{s:o, s:o, s:I}", "word", json_text(r->alarms[i].word), "text",
+		    list, json_pack("{s:o, s:o, s:I}", "word", json_text(r->alarms[i].name), "text",
 		                    json_text(r->alarms[i].text), "since_ms",
-		                    (json_int_t)(heard_wall_ms - (int64_t)r->alarms[i].age_ms)));
+		                    (json_int_t)(received_wall_ms - (int64_t)r->alarms[i].age_ms)));
 	return list;
 }
 
 /* Convert a member's latest status report to JSON, or return JSON null if it has sent none. */
-static json_t *said(const struct status_extra *x, const struct core_report *one)
+static json_t *member_report_json(const struct status_extra *x, const struct core_report *report)
 {
 	const struct member_report *r;
 	int64_t age_ms;
 
-	if (one == NULL)
+	if (report == NULL)
 		return json_null();
-	r = &one->said;
-	age_ms = (x->now_us - one->heard_us) / 1000;
+	r = &report->report;
+	age_ms = (x->now_us - report->received_us) / 1000;
 	return json_pack(
 	    "{s:I, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "age_ms",
 	    (json_int_t)age_ms, "stopping", r->stopping != 0, "software", json_text(r->software),
-	    "uptime_ms", number(r->uptime_ms), "state_ms", number(r->state_ms), "sessions",
-	    number(r->sessions), "clients", number(r->clients), "disk_free_bytes",
-	    known_number(r->disk_free), "disk_size_bytes", known_number(r->disk_size), "paused_ms",
-	    number(r->paused_ms), "paused_ago_ms",
-	    r->paused_ms == 0 ? json_null() : number(r->paused_ago + (uint64_t)age_ms), "n_alarms",
-	    number(r->n_alarms), "alarms", member_alarms(r, x->wall_ms - age_ms));
+	    "uptime_ms", uint_json(r->uptime_ms), "state_ms", uint_json(r->state_ms), "sessions",
+	    uint_json(r->sessions), "clients", uint_json(r->clients), "disk_free_bytes",
+	    uint_or_null(r->disk_free), "disk_size_bytes", uint_or_null(r->disk_size), "paused_ms",
+	    uint_json(r->paused_ms), "paused_ago_ms",
+	    r->paused_ms == 0 ? json_null() : uint_json(r->paused_ago_ms + (uint64_t)age_ms),
+	    "n_alarms", uint_json(r->n_alarms), "alarms",
+	    member_alarms_json(r, x->wall_ms - age_ms));
 }
 
-static json_t *member(const struct member_status *m, const struct raft_view *raft)
+static json_t *member_json(const struct member_status *m, const struct raft_view *raft)
 {
-	const bool known = m->self || m->silent_us >= 0;
+	const bool known = m->self || m->since_contact_us >= 0;
 	const uint64_t applied = m->self ? raft->last_applied : m->applied;
 	const bool clock_known = m->clock.error_us >= 0;
 	const bool wall_known = m->wall.error_us >= 0;
@@ -147,37 +148,38 @@ static json_t *member(const struct member_status *m, const struct raft_view *raf
 	return json_pack(
 	    "{s:o, s:o, s:s, s:b, s:b, s:b, s:b, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
 	    "s:b, s:o, s:s?, s:b}",
-	    "name", json_text(m->name), "raft_id", m->raft_id == 0 ? json_null() : hex(m->raft_id),
-	    "role", role_of(m, raft), "self", m->self, "voter", m->voter, "member", m->member,
-	    "linked", m->linked, "heard", m->heard, "hears_us", m->hears_us, "state",
+	    "name", json_text(m->name), "raft_id",
+	    m->raft_id == 0 ? json_null() : hex_json(m->raft_id), "role", member_role_name(m, raft),
+	    "self", m->self, "voter", m->voter, "member", m->member, "linked", m->linked, "heard",
+	    m->reachable, "hears_us", m->sees_local_node, "state",
 	    known ? json_text(cluster_state_name(m->state)) : json_null(), "last_contact_ms",
-	    m->self ? json_null() : ms_of(m->silent_us), "rtt_us",
+	    m->self ? json_null() : ms_or_null(m->since_contact_us), "rtt_us",
 	    m->rtt_us < 0 ? json_null() : json_integer(m->rtt_us), "clock_offset_us",
 	    clock_known ? json_integer(m->clock.us) : json_null(), "clock_error_us",
 	    clock_known ? json_integer(m->clock.error_us) : json_null(), "applied",
-	    known ? number(applied) : json_null(), "lag",
-	    known ? number(raft->commit > applied ? raft->commit - applied : 0) : json_null(),
-	    "stored", known ? number(m->stored) : json_null(), "storing", m->storing,
-	    "wall_offset_ms", wall_known ? ms_of_signed(m->wall.us) : json_null(), "refused",
-	    refusal_word(m->refusal), "dead", m->dead);
+	    known ? uint_json(applied) : json_null(), "lag",
+	    known ? uint_json(raft->commit > applied ? raft->commit - applied : 0) : json_null(),
+	    "stored", known ? uint_json(m->stored) : json_null(), "storing", m->writable,
+	    "wall_offset_ms", wall_known ? signed_ms_json(m->wall.us) : json_null(), "refused",
+	    refusal_to_string(m->refusal), "dead", m->dead);
 }
 
-static json_t *members(const struct status_extra *x, const struct cluster_status *c,
-                       const struct raft_view *raft)
+static json_t *members_json(const struct status_extra *x, const struct cluster_status *c,
+                            const struct raft_view *raft)
 {
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < c->n_members; i++) {
-		json_t *one = member(&c->members[i], raft);
+		json_t *entry = member_json(&c->members[i], raft);
 
-		(void)json_object_set_new(one, "said", said(x, x->reports[i]));
-		(void)json_array_append_new(list, one);
+		(void)json_object_set_new(entry, "said", member_report_json(x, x->reports[i]));
+		(void)json_array_append_new(list, entry);
 	}
 	return list;
 }
 
-static json_t *edge(const struct status_extra *x, const struct cluster_status *c, size_t from,
-                    size_t to)
+static json_t *edge_json(const struct status_extra *x, const struct cluster_status *c, size_t from,
+                         size_t to)
 {
 	const struct edge_status *e = &c->edges[from][to];
 	/* Cap the age at the uptime, for edges whose state no report has ever changed. */
@@ -186,23 +188,23 @@ static json_t *edge(const struct status_extra *x, const struct cluster_status *c
 	return json_pack("{s:o, s:o, s:o, s:o}", "from", json_text(c->members[from].name), "to",
 	                 json_text(c->members[to].name), "up",
 	                 e->known ? json_boolean(e->up) : json_null(), "age_ms",
-	                 e->known ? ms_of(age_us) : json_null());
+	                 e->known ? ms_or_null(age_us) : json_null());
 }
 
-static json_t *edges(const struct status_extra *x, const struct cluster_status *c)
+static json_t *edges_json(const struct status_extra *x, const struct cluster_status *c)
 {
 	json_t *list = json_array();
 
 	for (size_t from = 0; from < c->n_members; from++) {
 		for (size_t to = 0; to < c->n_members; to++) {
 			if (from != to)
-				(void)json_array_append_new(list, edge(x, c, from, to));
+				(void)json_array_append_new(list, edge_json(x, c, from, to));
 		}
 	}
 	return list;
 }
 
-static void __attribute__((format(printf, 2, 3))) say(json_t *list, const char *fmt, ...)
+static void __attribute__((format(printf, 2, 3))) append_message(json_t *list, const char *fmt, ...)
 {
 	char s[TEXT_MAX];
 	va_list args;
@@ -214,46 +216,49 @@ static void __attribute__((format(printf, 2, 3))) say(json_t *list, const char *
 }
 
 /* List contradictions between link state, heartbeats and membership, such as one-way partitions. */
-static json_t *disagreements(const struct cluster_status *c, const struct raft_view *raft)
+static json_t *disagreements_json(const struct cluster_status *c, const struct raft_view *raft)
 {
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member_status *m = &c->members[i];
 
-		if (!m->self && m->linked && !m->heard)
-			say(list, "%s: the connection is up, but nothing is heard", m->name);
-		if (!m->self && m->heard && !m->hears_us)
-			say(list, "%s is heard here, but does not hear this node", m->name);
-		if (m->heard && raft->started && !m->member && raft->n_voters > 0)
-			say(list, "%s is in sight, but no member: `erlmcp-admin cluster join %s`",
+		if (!m->self && m->linked && !m->reachable)
+			append_message(list, "%s: the connection is up, but nothing is heard",
+			               m->name);
+		if (!m->self && m->reachable && !m->sees_local_node)
+			append_message(list, "%s is heard here, but does not hear this node",
+			               m->name);
+		if (m->reachable && raft->started && !m->member && raft->n_voters > 0)
+			append_message(
+			    list, "%s is in sight, but no member: `erlmcp-admin cluster join %s`",
 			    m->name, m->name);
 		for (size_t j = 0; j < i; j++) {
-			const struct edge_status *there = &c->edges[i][j];
-			const struct edge_status *back = &c->edges[j][i];
+			const struct edge_status *forward = &c->edges[i][j];
+			const struct edge_status *reverse = &c->edges[j][i];
 
-			if (there->known && back->known && there->up != back->up)
-				say(list, "one-way cut: %s does not hear %s",
-				    c->members[there->up ? i : j].name,
-				    c->members[there->up ? j : i].name);
+			if (forward->known && reverse->known && forward->up != reverse->up)
+				append_message(list, "one-way cut: %s does not hear %s",
+				               c->members[forward->up ? i : j].name,
+				               c->members[forward->up ? j : i].name);
 		}
 	}
 	return list;
 }
 
-static json_t *alarms(const struct status_extra *x)
+static json_t *alarms_json(const struct status_extra *x)
 {
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < x->n_alarms; i++)
 		(void)json_array_append_new(
-		    list, json_pack("{s:s?, s:o, s:I}", "word", x->alarms[i].word, "text",
+		    list, json_pack("{s:s?, s:o, s:I}", "word", x->alarms[i].name, "text",
 		                    json_text(x->alarms[i].text), "since_ms",
 		                    (json_int_t)x->alarms[i].since_ms));
 	return list;
 }
 
-static json_t *limits(const struct status_extra *x)
+static json_t *limits_json(const struct status_extra *x)
 {
 	json_t *list = json_array();
 
@@ -269,59 +274,61 @@ static json_t *limits(const struct status_extra *x)
 	return list;
 }
 
-static json_t *store(const struct status_extra *x)
+static json_t *store_json(const struct status_extra *x)
 {
-	return json_pack("{s:o, s:o, s:o}", "sessions", number(x->sessions), "index",
-	                 number(x->store_index), "digest", hex(x->store_digest));
+	return json_pack("{s:o, s:o, s:o}", "sessions", uint_json(x->sessions), "index",
+	                 uint_json(x->store_index), "digest", hex_json(x->store_digest));
 }
 
-static json_t *audit(const struct audit_totals *t)
+static json_t *consistency_json(const struct consistency_stats *t)
 {
 	if (t == NULL)
 		return json_null();
-	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b}", "rounds",
-	                 number(t->rounds), "failed", number(t->failed), "unequal",
-	                 number(t->unequal), "replaced", number(t->condemned), "index",
-	                 t->index == 0 ? json_null() : number(t->index), "equal",
-	                 t->index == 0 ? json_null() : json_boolean(t->equal), "digest",
-	                 hex(t->digest), "verified_index",
-	                 t->verified == 0 ? json_null() : number(t->verified), "verified_digest",
-	                 hex(t->verified_digest), "sweeps", number(t->sweeps), "objects",
-	                 number(t->looked), "damaged", t->damaged);
+	return json_pack(
+	    "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b}", "rounds",
+	    uint_json(t->checks), "failed", uint_json(t->failed), "unequal",
+	    uint_json(t->mismatches), "replaced", uint_json(t->resyncs), "index",
+	    t->index == 0 ? json_null() : uint_json(t->index), "equal",
+	    t->index == 0 ? json_null() : json_boolean(t->equal), "digest", hex_json(t->digest),
+	    "verified_index", t->verified_index == 0 ? json_null() : uint_json(t->verified_index),
+	    "verified_digest", hex_json(t->verified_digest), "sweeps", uint_json(t->scrub_passes),
+	    "objects", uint_json(t->objects_scrubbed), "damaged", t->corrupt);
 }
 
-static json_t *sync_of(const struct audit_sync *s)
+static json_t *sync_progress_json(const struct replica_progress *s)
 {
 	if (s == NULL)
 		return json_null();
 	return json_pack("{s:o, s:o, s:o, s:o, s:o}", "fetching",
-	                 s->fetching == 0 ? json_null() : number(s->fetching), "bytes_all",
-	                 number(s->bytes_all), "bytes_done", number(s->bytes_done), "elapsed_ms",
-	                 number(s->elapsed_ms), "transfers", number(s->fetched));
+	                 s->fetch_index == 0 ? json_null() : uint_json(s->fetch_index), "bytes_all",
+	                 uint_json(s->bytes_total), "bytes_done", uint_json(s->bytes_done),
+	                 "elapsed_ms", uint_json(s->elapsed_ms), "transfers",
+	                 uint_json(s->snapshots_fetched));
 }
 
 void status_json(const struct status_extra *x, const struct cluster_status *c,
                  const struct raft_view *raft, struct buf *b)
 {
-	json_t *root = verdict(x, c, raft);
+	json_t *root = summary_json(x, c, raft);
 	json_t *rest;
 
 	assert(c->n_members <= MEMBERS_MAX);
 	rest = json_pack(
 	    "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:s, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o}",
-	    "quorum", quorum(x, c), "change",
+	    "quorum", quorum_json(x, c), "change",
 	    c->change[0] == '\0' ? json_null() : json_text(c->change), "raft", raft_json(c, raft),
-	    "members", members(x, c, raft), "edges", edges(x, c), "disagreements",
-	    disagreements(c, raft), "alarms", alarms(x), "store", store(x), "software",
-	    ERLMCP_VERSION, "pid", (json_int_t)x->pid, "uptime_ms", (json_int_t)x->uptime_ms,
-	    "wall_ms", (json_int_t)x->wall_ms, "cluster_id",
-	    x->cluster_id == 0 ? json_null() : hex(x->cluster_id), "view", hex(c->view_hash),
-	    "audit", audit(x->audit), "sync", sync_of(x->sync), "limits", limits(x));
+	    "members", members_json(x, c, raft), "edges", edges_json(x, c), "disagreements",
+	    disagreements_json(c, raft), "alarms", alarms_json(x), "store", store_json(x),
+	    "software", ERLMCP_VERSION, "pid", (json_int_t)x->pid, "uptime_ms",
+	    (json_int_t)x->uptime_ms, "wall_ms", (json_int_t)x->wall_ms, "cluster_id",
+	    x->cluster_id == 0 ? json_null() : hex_json(x->cluster_id), "view",
+	    hex_json(c->view_hash), "audit", consistency_json(x->consistency), "sync",
+	    sync_progress_json(x->sync), "limits", limits_json(x));
 	if (rest == NULL || json_object_update(root, rest) != 0) {
 		json_decref(root);
 		root = NULL;
 	}
 	json_decref(rest);
 	(void)json_object_set_new(root, "upstreams", upstreams_json(x->upstreams, x->n_upstreams));
-	json_line(b, root);
+	json_write_line(b, root);
 }

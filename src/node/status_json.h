@@ -13,15 +13,15 @@
 
 struct node;
 
-struct audit_sync;
-struct audit_totals;
+struct replica_progress;
+struct consistency_stats;
 struct metrics_limit;
 
 struct core_report;
 
 /* An active alarm as listed in the status output. The strings are borrowed. */
 struct status_alarm {
-	const char *word; /* identifier from alarm_word() */
+	const char *name; /* identifier from alarm_label() */
 	const char *text;
 	int64_t since_ms; /* when it was raised (Unix time) */
 };
@@ -37,15 +37,15 @@ struct status_extra {
 	uint64_t store_index;
 	uint64_t store_digest;
 	uint64_t sessions;
-	bool force_shutdown;              /* exit when the minority shutdown countdown expires */
-	const char *warning;              /* quorum size warning, or NULL */
-	const struct audit_totals *audit; /* consistency check totals, or NULL */
-	const struct audit_sync *sync;    /* this node's sync progress, or NULL */
+	bool force_shutdown; /* exit when the minority shutdown countdown expires */
+	const char *warning; /* quorum size warning, or NULL */
+	const struct consistency_stats *consistency; /* consistency check totals, or NULL */
+	const struct replica_progress *sync;         /* this node's sync progress, or NULL */
 	const struct status_alarm *alarms;
 	size_t n_alarms;
 	const struct metrics_limit *limits; /* client-facing resource limits */
 	size_t n_limits;
-	const struct upstream_figures *upstreams; /* per-upstream statistics */
+	const struct upstream_stats *upstreams; /* per-upstream statistics */
 	size_t n_upstreams;
 	/* Latest report from each member, or NULL, in the same order as in the cluster status. */
 	const struct core_report *reports[MEMBERS_MAX];

@@ -8,23 +8,22 @@
 #include "node/node_internal.h"
 
 enum {
-	CLOSE_WAIT_S = 2,    /* a healthy backend closes in milliseconds */
-	HAND_OVER_MS = 1000, /* longer than a transfer between healthy members takes */
-	ANSWER_WAIT_MS = 10, /* interval between checks for running evaluations */
-	ANSWER_WAITS =
-	    50, /* lets `erlmcp eval "init:stop()."` reply, but bounds the wait */
+	CLOSE_TIMEOUT_S = 2,        /* a healthy backend closes in milliseconds */
+	TRANSFER_TIMEOUT_MS = 1000, /* longer than a transfer between healthy members takes */
+	DRAIN_POLL_MS = 10,         /* interval between checks for running evaluations */
+	DRAIN_POLLS_MAX = 50, /* lets `erlmcp eval "init:stop()."` reply, but bounds the wait */
 };
 
-static void nothing_left(void *arg)
+static void on_closed_noop(void *arg)
 {
 	(void)arg; /* memory is released after the loop has ended */
 }
 
 /* SIGALRM handler. After a failed write, closing libraft's backend hangs forever. Exiting without
  * it loses nothing, because no request has been acknowledged since the failure. */
-static void end_now(int number)
+static void on_close_timeout(int signum)
 {
-	(void)number;
+	(void)signum;
 	_exit(EXIT_DISK);
 }
 
@@ -43,76 +42,76 @@ static void close_all(struct node *n)
 	n->closed = true;
 	n->api.closed = true;
 	if (n->exit_code == EXIT_DISK) {
-		(void)signal(SIGALRM, end_now);
-		(void)alarm(CLOSE_WAIT_S);
+		(void)signal(SIGALRM, on_close_timeout);
+		(void)alarm(CLOSE_TIMEOUT_S);
 	}
 	loop_close(n->loop);
-	notify_close(n->manager);
-	n->manager = NULL;
+	notify_close(n->notifier);
+	n->notifier = NULL;
 	if (n->storage != NULL)
-		storage_hold(n->storage, false); /* no later iteration will submit writes */
+		storage_defer_writes(n->storage, false); /* no later iteration will submit writes */
 	if (n->core != NULL)
-		core_close(n->core, nothing_left, n);
-	(void)jobs_close(&n->jobs);
+		core_close(n->core, on_closed_noop, n);
+	(void)eval_jobs_close(&n->jobs);
 	if (n->control != NULL)
-		control_close(n->control, nothing_left, n);
+		control_server_close(n->control, on_closed_noop, n);
 	if (n->clients != NULL)
-		clients_close(n->clients, nothing_left, n);
+		channel_server_close(n->clients, on_closed_noop, n);
 	if (!frontend_close(n->frontend))
 		exit_without_cleanup(n);
 	if (n->net != NULL)
-		net_close(n->net, nothing_left, n);
+		net_close(n->net, on_closed_noop, n);
 }
 
-static void on_close_time(void *arg)
+static void on_close_timer(void *arg)
 {
 	close_all(arg);
 }
 
-static void close_soon(struct node *n, uint64_t after_ms)
+static void schedule_close(struct node *n, uint64_t delay_ms)
 {
-	loop_after(n->loop, after_ms, on_close_time, n);
+	loop_set_timer(n->loop, delay_ms, on_close_timer, n);
 }
 
 /* This may be called from inside the consensus module, so defer closing to a later loop
  * iteration. */
-static void handed_over(void *arg)
+static void on_transfer_done(void *arg)
 {
-	close_soon(arg, 0);
+	schedule_close(arg, 0);
 }
 
-static void on_stop_time(void *arg)
+static void on_drain_timer(void *arg)
 {
 	struct node *n = arg;
 
-	if (n->jobs.n > 0 && n->stop_waits++ < ANSWER_WAITS) {
-		loop_after(n->loop, ANSWER_WAIT_MS, on_stop_time, n);
+	if (n->jobs.n_total > 0 && n->drain_polls++ < DRAIN_POLLS_MAX) {
+		loop_set_timer(n->loop, DRAIN_POLL_MS, on_drain_timer, n);
 		return;
 	}
-	close_soon(n, HAND_OVER_MS);
-	core_hand_over(n->core, handed_over, n);
+	schedule_close(n, TRANSFER_TIMEOUT_MS);
+	core_transfer_leadership(n->core, on_transfer_done, n);
 }
 
-void node_stop(struct node *n, int exit_code, const char *why)
+void node_stop(struct node *n, int exit_code, const char *reason)
 {
-	if (n->stopping_now) {
-		close_soon(n, 0);
+	if (n->stopping) {
+		schedule_close(n, 0);
 		return;
 	}
-	n->stopping_now = true;
+	n->stopping = true;
 	if (n->core != NULL)
-		core_report_soon(n->core);
+		core_schedule_report(n->core);
 	n->exit_code = exit_code;
-	log_line(n->log, LOG_INFO, "Stopping: %s", why);
-	notify_stopping(n->manager);
+	log_line(n->log, LOG_INFO, "Stopping: %s", reason);
+	notify_stopping(n->notifier);
 	recorder_begin(n->recorder, "stop", node_now_us(NULL), node_wall_ms(NULL));
-	recorder_text(n->recorder, "why", why);
-	recorder_int(n->recorder, "exit_code", exit_code);
+	recorder_add_string(n->recorder, "why", reason);
+	recorder_add_int(n->recorder, "exit_code", exit_code);
 	recorder_end(n->recorder);
 	if (!n->running)
 		close_all(n); /* never started, so nothing is in progress */
 	else if (exit_code != EXIT_STOPPED)
-		close_soon(n, 0); /* skip the transfer: no successor, or this node is faulty */
+		schedule_close(n, 0); /* skip the transfer: no successor, or this node is faulty */
 	else
-		loop_after(n->loop, 0, on_stop_time, n);
+		loop_set_timer(n->loop, 0, on_drain_timer, n);
 }

@@ -6,29 +6,29 @@
 
 #include "node/node_internal.h"
 
-enum { PATIENCE_MS = 10000 }; /* allows recovery from a crash or a slow network */
+enum { ALARM_DELAY_MS = 10000 }; /* allows recovery from a crash or a slow network */
 
-void upstream_watch(struct node *n)
+void upstream_watch_update(struct node *n)
 {
-	const struct upstream_figures *first = NULL;
-	struct core_event ev = {.type = CORE_ALARM, .alarm = ALARM_UPSTREAM, .peer = ""};
+	const struct upstream_stats *failed = NULL;
+	struct core_event ev = {.type = CORE_EV_ALARM, .alarm = ALARM_UPSTREAM, .peer = ""};
 	char text[ALARM_TEXT_MAX];
 
-	for (size_t i = 0; first == NULL && i < n->n_upstreams; i++) {
-		if (n->upstreams[i].state == UPSTREAM_FAILED &&
-		    n->upstreams[i].since_ms >= PATIENCE_MS)
-			first = &n->upstreams[i];
+	for (size_t i = 0; failed == NULL && i < n->n_upstreams; i++) {
+		if (n->upstream_stats[i].state == UPSTREAM_FAILED &&
+		    n->upstream_stats[i].state_age_ms >= ALARM_DELAY_MS)
+			failed = &n->upstream_stats[i];
 	}
-	if (n->upstream_fails == (first != NULL))
+	if (n->upstream_alarm == (failed != NULL))
 		return;
-	n->upstream_fails = first != NULL;
-	ev.up = n->upstream_fails;
+	n->upstream_alarm = failed != NULL;
+	ev.up = n->upstream_alarm;
 	ev.text = text;
-	if (first == NULL)
-		(void)snprintf(text, sizeof text, "%s", alarm_subject(ALARM_UPSTREAM));
+	if (failed == NULL)
+		(void)snprintf(text, sizeof text, "%s", alarm_title(ALARM_UPSTREAM));
 	else
 		(void)snprintf(text, sizeof text,
 		               "%s: %.64s: %.150s. `erlmcp-admin upstreams` tells of all",
-		               alarm_subject(ALARM_UPSTREAM), first->name, first->why);
+		               alarm_title(ALARM_UPSTREAM), failed->name, failed->last_error);
 	node_on_core_event(n, &ev);
 }

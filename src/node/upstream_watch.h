@@ -5,6 +5,6 @@ struct node;
 
 /* Raise ALARM_UPSTREAM if any upstream has been failing for at least 10 s, and clear it otherwise.
  * Call after the node's upstream statistics are updated. */
-void upstream_watch(struct node *n);
+void upstream_watch_update(struct node *n);
 
 #endif

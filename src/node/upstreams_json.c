@@ -4,7 +4,7 @@
 
 #include "base/json_text.h"
 
-static json_t *ms_of(double seconds)
+static json_t *ms_or_null(double seconds)
 {
 	return isnan(seconds) ? json_null() : json_real(seconds * 1000);
 }
@@ -14,27 +14,27 @@ static json_t *text_or_null(const char *text)
 	return text[0] == '\0' ? json_null() : json_text(text);
 }
 
-static json_t *one(const struct upstream_figures *u)
+static json_t *upstream_json(const struct upstream_stats *u)
 {
 	return json_pack(
 	    "{s:o, s:o, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:o, s:o}",
 	    "name", json_text(u->name), "version", text_or_null(u->version), "state",
-	    upstream_state_name(u->state), "state_ms", (json_int_t)u->since_ms, "tools",
+	    upstream_state_name(u->state), "state_ms", (json_int_t)u->state_age_ms, "tools",
 	    (json_int_t)u->tools, "resources", (json_int_t)u->resources, "prompts",
 	    (json_int_t)u->prompts, "processes", (json_int_t)u->processes, "clients",
 	    (json_int_t)u->clients, "calls", (json_int_t)u->calls, "calls_done",
-	    (json_int_t)u->times.n, "restarts", (json_int_t)u->restarts, "p50_ms",
-	    ms_of(histogram_share_s(&u->times, 0.5)), "p99_ms",
-	    ms_of(histogram_share_s(&u->times, 0.99)), "why", text_or_null(u->why), "said",
-	    text_or_null(u->said));
+	    (json_int_t)u->latency.n, "restarts", (json_int_t)u->restarts, "p50_ms",
+	    ms_or_null(histogram_quantile_s(&u->latency, 0.5)), "p99_ms",
+	    ms_or_null(histogram_quantile_s(&u->latency, 0.99)), "why", text_or_null(u->last_error),
+	    "said", text_or_null(u->last_stderr));
 }
 
-json_t *upstreams_json(const struct upstream_figures *all, size_t n)
+json_t *upstreams_json(const struct upstream_stats *stats, size_t n)
 {
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < n; i++) {
-		if (json_array_append_new(list, one(&all[i])) != 0) {
+		if (json_array_append_new(list, upstream_json(&stats[i])) != 0) {
 			json_decref(list);
 			return NULL;
 		}

@@ -8,6 +8,6 @@
 
 /* Return a JSON array with the statistics of n upstreams, or NULL if out of memory. The caller owns
  * the reference. The fields are documented in doc/reference/status-json.md. */
-json_t *upstreams_json(const struct upstream_figures *all, size_t n);
+json_t *upstreams_json(const struct upstream_stats *stats, size_t n);
 
 #endif

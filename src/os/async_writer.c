@@ -12,45 +12,45 @@
 
 enum { NS_PER_MS = 1000000, NS_PER_S = 1000000000 };
 
-struct piece {
+struct write_item {
 	struct queue link;
 	size_t len;
 	alignas(max_align_t) unsigned char bytes[];
 };
 
-struct write_behind {
-	write_behind_cb *cb;
+struct async_writer {
+	async_writer_cb *cb;
 	void *arg;
 	pthread_t thread;
 	pthread_mutex_t lock;   /* protects the fields below */
 	pthread_cond_t changed; /* signaled on enqueue, write completion and shutdown */
-	struct queue pieces;    /* the head stays queued while it is written */
-	size_t bytes;           /* total size of the queued items */
-	bool ending;
+	struct queue items;     /* the head stays queued while it is written */
+	size_t queued_bytes;    /* total size of the queued items */
+	bool stopping;
 };
 
 /* Write and remove the oldest item. The caller holds the lock, which is released during the
  * write. */
-static void write_first(struct write_behind *w)
+static void write_first(struct async_writer *w)
 {
-	struct piece *p = CONTAINER_OF(queue_front(&w->pieces), struct piece, link);
+	struct write_item *p = CONTAINER_OF(queue_front(&w->items), struct write_item, link);
 
 	pthread_mutex_unlock(&w->lock);
 	w->cb(w->arg, p->bytes, p->len);
 	pthread_mutex_lock(&w->lock);
 	queue_remove(&p->link);
-	w->bytes -= p->len;
+	w->queued_bytes -= p->len;
 	free(p);
 	pthread_cond_broadcast(&w->changed);
 }
 
-static void *run(void *arg)
+static void *writer_main(void *arg)
 {
-	struct write_behind *w = arg;
+	struct async_writer *w = arg;
 
 	pthread_mutex_lock(&w->lock);
-	while (!w->ending || !queue_empty(&w->pieces)) {
-		if (queue_empty(&w->pieces))
+	while (!w->stopping || !queue_empty(&w->items)) {
+		if (queue_empty(&w->items))
 			pthread_cond_wait(&w->changed, &w->lock);
 		else
 			write_first(w);
@@ -59,25 +59,25 @@ static void *run(void *arg)
 	return NULL;
 }
 
-enum status write_behind_new(write_behind_cb *cb, void *arg, struct write_behind **ret)
+enum status async_writer_new(async_writer_cb *cb, void *arg, struct async_writer **ret)
 {
-	struct write_behind *w = malloc(sizeof *w);
+	struct async_writer *w = malloc(sizeof *w);
 	sigset_t all;
-	sigset_t before;
+	sigset_t old_mask;
 	int rv;
 
 	if (w == NULL)
 		return ST_NOMEM;
-	*w = (struct write_behind){.cb = cb,
+	*w = (struct async_writer){.cb = cb,
 	                           .arg = arg,
 	                           .lock = PTHREAD_MUTEX_INITIALIZER,
 	                           .changed = PTHREAD_COND_INITIALIZER};
-	queue_init(&w->pieces);
+	queue_init(&w->items);
 	/* Block all signals in the new thread; the event loop thread handles them. */
 	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	rv = pthread_create(&w->thread, NULL, run, w);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	pthread_sigmask(SIG_SETMASK, &all, &old_mask);
+	rv = pthread_create(&w->thread, NULL, writer_main, w);
+	pthread_sigmask(SIG_SETMASK, &old_mask, NULL);
 	if (rv != 0) {
 		free(w);
 		return ST_NOMEM;
@@ -86,12 +86,12 @@ enum status write_behind_new(write_behind_cb *cb, void *arg, struct write_behind
 	return ST_OK;
 }
 
-void write_behind_free(struct write_behind *w)
+void async_writer_free(struct async_writer *w)
 {
 	if (w == NULL)
 		return;
 	pthread_mutex_lock(&w->lock);
-	w->ending = true;
+	w->stopping = true;
 	pthread_cond_broadcast(&w->changed);
 	pthread_mutex_unlock(&w->lock);
 	pthread_join(w->thread, NULL);
@@ -100,54 +100,54 @@ void write_behind_free(struct write_behind *w)
 	free(w);
 }
 
-static void wait_a_moment(struct write_behind *w)
+static void wait_for_drain(struct async_writer *w)
 {
-	struct timespec until = {0, 0};
+	struct timespec deadline = {0, 0};
 
-	(void)clock_gettime(CLOCK_MONOTONIC, &until);
-	until.tv_nsec += (long)WRITE_BEHIND_WAIT_MS * NS_PER_MS;
-	until.tv_sec += until.tv_nsec / NS_PER_S;
-	until.tv_nsec %= NS_PER_S;
-	while (!queue_empty(&w->pieces)) {
-		if (pthread_cond_clockwait(&w->changed, &w->lock, CLOCK_MONOTONIC, &until) != 0)
+	(void)clock_gettime(CLOCK_MONOTONIC, &deadline);
+	deadline.tv_nsec += (long)ASYNC_WRITER_WAIT_MS * NS_PER_MS;
+	deadline.tv_sec += deadline.tv_nsec / NS_PER_S;
+	deadline.tv_nsec %= NS_PER_S;
+	while (!queue_empty(&w->items)) {
+		if (pthread_cond_clockwait(&w->changed, &w->lock, CLOCK_MONOTONIC, &deadline) != 0)
 			return;
 	}
 }
 
-static enum status put_locked(struct write_behind *w, const void *piece, size_t len)
+static enum status enqueue_locked(struct async_writer *w, const void *data, size_t len)
 {
-	const bool idle = queue_empty(&w->pieces);
-	struct piece *p;
+	const bool idle = queue_empty(&w->items);
+	struct write_item *p;
 
-	if (len > WRITE_BEHIND_BYTES_MAX - w->bytes)
+	if (len > ASYNC_WRITER_BYTES_MAX - w->queued_bytes)
 		return ST_LIMIT;
 	p = malloc(sizeof *p + len);
 	if (p == NULL)
 		return ST_NOMEM;
 	p->len = len;
-	memcpy(p->bytes, piece, len);
-	queue_push(&w->pieces, &p->link);
-	w->bytes += len;
+	memcpy(p->bytes, data, len);
+	queue_push(&w->items, &p->link);
+	w->queued_bytes += len;
 	pthread_cond_broadcast(&w->changed);
 	if (idle)
-		wait_a_moment(w);
+		wait_for_drain(w);
 	return ST_OK;
 }
 
-enum status write_behind_put(struct write_behind *w, const void *piece, size_t len)
+enum status async_writer_enqueue(struct async_writer *w, const void *data, size_t len)
 {
 	enum status st;
 
 	pthread_mutex_lock(&w->lock);
-	st = put_locked(w, piece, len);
+	st = enqueue_locked(w, data, len);
 	pthread_mutex_unlock(&w->lock);
 	return st;
 }
 
-void write_behind_flush(struct write_behind *w)
+void async_writer_flush(struct async_writer *w)
 {
 	pthread_mutex_lock(&w->lock);
-	while (!queue_empty(&w->pieces))
+	while (!queue_empty(&w->items))
 		pthread_cond_wait(&w->changed, &w->lock);
 	pthread_mutex_unlock(&w->lock);
 }

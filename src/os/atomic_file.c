@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum status durable_status(int error)
+enum status file_errno_to_status(int error)
 {
 	switch (error) {
 	case ENOSPC:
@@ -25,7 +25,7 @@ enum status durable_status(int error)
 	}
 }
 
-enum status durable_write(int fd, const void *bytes, size_t len)
+enum status file_write_all(int fd, const void *bytes, size_t len)
 {
 	const char *at = bytes;
 
@@ -35,7 +35,7 @@ enum status durable_write(int fd, const void *bytes, size_t len)
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n <= 0)
-			return durable_status(errno);
+			return file_errno_to_status(errno);
 		at += n;
 		len -= (size_t)n;
 	}
@@ -49,25 +49,25 @@ static enum status write_file(const char *path, mode_t mode, const void *bytes, 
 	int error;
 
 	if (fd < 0)
-		return durable_status(errno);
-	st = durable_write(fd, bytes, len);
+		return file_errno_to_status(errno);
+	st = file_write_all(fd, bytes, len);
 	if (st == ST_OK && fsync(fd) != 0)
-		st = durable_status(errno);
+		st = file_errno_to_status(errno);
 	error = errno;
 	if (close(fd) != 0 && st == ST_OK)
-		return durable_status(errno);
+		return file_errno_to_status(errno);
 	errno = error;
 	return st;
 }
 
-enum status durable_store(const char *temp, const char *path, mode_t mode, const void *bytes,
-                          size_t len)
+enum status atomic_file_write_rename(const char *temp, const char *path, mode_t mode,
+                                     const void *bytes, size_t len)
 {
 	enum status st = write_file(temp, mode, bytes, len);
 	int error;
 
 	if (st == ST_OK && rename(temp, path) != 0)
-		st = durable_status(errno);
+		st = file_errno_to_status(errno);
 	if (st == ST_OK)
 		return ST_OK;
 	error = errno;
@@ -76,7 +76,7 @@ enum status durable_store(const char *temp, const char *path, mode_t mode, const
 	return st;
 }
 
-enum status durable_sync_dir(const char *dir)
+enum status fsync_directory(const char *dir)
 {
 	const int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	int error;
@@ -91,21 +91,21 @@ enum status durable_sync_dir(const char *dir)
 	return rv == 0 ? ST_OK : ST_IO;
 }
 
-enum status durable_replace(const char *path, mode_t mode, const void *bytes, size_t len)
+enum status atomic_file_replace(const char *path, mode_t mode, const void *bytes, size_t len)
 {
-	const char *name = strrchr(path, '/');
-	char other[PATH_MAX]; /* the temporary path, later the directory path */
+	const char *slash = strrchr(path, '/');
+	char scratch[PATH_MAX]; /* the temporary path, later the directory path */
 	enum status st;
 
-	if (snprintf(other, sizeof other, "%s.tmp", path) >= (int)sizeof other) {
+	if (snprintf(scratch, sizeof scratch, "%s.tmp", path) >= (int)sizeof scratch) {
 		errno = ENAMETOOLONG;
 		return ST_IO;
 	}
-	st = durable_store(other, path, mode, bytes, len);
+	st = atomic_file_write_rename(scratch, path, mode, bytes, len);
 	if (st != ST_OK)
 		return st;
 	/* Derive the directory from any of "file", "/file" and "dir/file". */
-	(void)snprintf(other, sizeof other, "%.*s", name == NULL ? 1 : (int)(name - path) + 1,
-	               name == NULL ? "." : path);
-	return durable_sync_dir(other);
+	(void)snprintf(scratch, sizeof scratch, "%.*s", slash == NULL ? 1 : (int)(slash - path) + 1,
+	               slash == NULL ? "." : path);
+	return fsync_directory(scratch);
 }

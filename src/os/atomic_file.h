@@ -17,20 +17,21 @@
  * there must be only one writer at a time. On failure the old file remains, unless only the final
  * directory sync failed. Returns ST_NO_SPACE, ST_NOT_FOUND (missing directory), ST_NOMEM or ST_IO
  * on failure. */
-CHECKED enum status durable_replace(const char *path, mode_t mode, const void *bytes, size_t len);
+CHECKED enum status atomic_file_replace(const char *path, mode_t mode, const void *bytes,
+                                        size_t len);
 
 /* Write bytes to the file temp, sync it and rename it to path, which must be in the same directory.
  * The rename is durable only after fsync_directory(). On failure, temp is removed. */
-CHECKED enum status durable_store(const char *temp, const char *path, mode_t mode,
-                                  const void *bytes, size_t len);
+CHECKED enum status atomic_file_write_rename(const char *temp, const char *path, mode_t mode,
+                                             const void *bytes, size_t len);
 /* Sync a directory to make its entries durable. Returns ST_IO on failure, after which it is unknown
  * which entries are durable. */
-CHECKED enum status durable_sync_dir(const char *dir);
+CHECKED enum status fsync_directory(const char *dir);
 
 /* Write all len bytes to fd, retrying after short writes and EINTR. Does not sync the file. */
-CHECKED enum status durable_write(int fd, const void *bytes, size_t len);
+CHECKED enum status file_write_all(int fd, const void *bytes, size_t len);
 
 /* What errno means for a file: ST_NO_SPACE, ST_NOT_FOUND, ST_NOMEM, ST_NO_FILES, ST_IO. */
-enum status durable_status(int error);
+enum status file_errno_to_status(int error);
 
 #endif

@@ -9,19 +9,19 @@ struct file_state {
 	uint64_t device;
 	uint64_t inode;
 	uint64_t size;
-	uv_timespec_t written;
+	uv_timespec_t mtime;
 };
 
 struct file_watch {
 	uv_fs_t request;
 	uv_loop_t *loop;
 	char *path;
-	struct file_state seen; /* result of the latest stat */
-	struct file_state told; /* state when a change was last reported */
-	unsigned looks;         /* consecutive polls with the same result */
-	bool busy;
+	struct file_state latest;   /* result of the latest stat */
+	struct file_state reported; /* state when a change was last reported */
+	unsigned stable_polls;      /* consecutive polls with the same result */
+	bool stat_pending;
 	bool closed;
-	bool ever; /* at least one change has been reported */
+	bool has_reported; /* at least one change has been reported */
 };
 
 static void watch_free(struct file_watch *w)
@@ -41,27 +41,28 @@ static void on_stat(uv_fs_t *request)
 		now.device = st->st_dev;
 		now.inode = st->st_ino;
 		now.size = st->st_size;
-		now.written = st->st_mtim;
+		now.mtime = st->st_mtim;
 	}
 	uv_fs_req_cleanup(request);
-	w->busy = false;
-	w->looks = memcmp(&now, &w->seen, sizeof now) == 0 ? w->looks + 1 : 1;
-	w->seen = now;
+	w->stat_pending = false;
+	w->stable_polls = memcmp(&now, &w->latest, sizeof now) == 0 ? w->stable_polls + 1 : 1;
+	w->latest = now;
 	if (w->closed)
 		watch_free(w);
 }
 
-bool file_watch_look(struct file_watch *w)
+bool file_watch_poll(struct file_watch *w)
 {
 	const bool changed =
-	    w->looks >= 2 && (!w->ever || memcmp(&w->seen, &w->told, sizeof w->seen) != 0);
+	    w->stable_polls >= 2 &&
+	    (!w->has_reported || memcmp(&w->latest, &w->reported, sizeof w->latest) != 0);
 
 	if (changed) {
-		w->told = w->seen;
-		w->ever = true;
+		w->reported = w->latest;
+		w->has_reported = true;
 	}
-	if (!w->busy)
-		w->busy = uv_fs_stat(w->loop, &w->request, w->path, on_stat) == 0;
+	if (!w->stat_pending)
+		w->stat_pending = uv_fs_stat(w->loop, &w->request, w->path, on_stat) == 0;
 	return changed;
 }
 
@@ -87,6 +88,6 @@ void file_watch_close(struct file_watch *w)
 	if (w == NULL)
 		return;
 	w->closed = true;
-	if (!w->busy)
+	if (!w->stat_pending)
 		watch_free(w);
 }

@@ -17,7 +17,7 @@ CHECKED enum status file_watch_open(struct uv_loop_s *loop, const char *path,
 /* Start an asynchronous stat of the file and evaluate the earlier results. Returns true once for
  * the initial state and once per change, but only after two consecutive results match, to avoid
  * reporting a file that is still being written. */
-bool file_watch_look(struct file_watch *w);
+bool file_watch_poll(struct file_watch *w);
 
 /* Close the watcher. It is freed once any pending stat has completed. w may be NULL. */
 void file_watch_close(struct file_watch *w);

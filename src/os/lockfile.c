@@ -48,7 +48,7 @@ static enum status make_dirs(const char *dir)
 
 /* Read the holder's PID and label from the lock file into ret, or "an unknown process" on
  * failure. */
-static void holder_text(int fd, char *ret, size_t cap)
+static void read_holder(int fd, char *ret, size_t cap)
 {
 	const ssize_t n = pread(fd, ret, cap - 1, 0);
 
@@ -63,10 +63,10 @@ static void holder_text(int fd, char *ret, size_t cap)
 /* Write the PID and label, and sync them. Some file systems flush a truncated and rewritten file
  * when any process closes it, so without the sync a read-only tool could block on a stalled
  * disk. */
-static enum status write_holder(int fd, const char *text)
+static enum status write_holder(int fd, const char *label)
 {
 	char line[320];
-	const int len = snprintf(line, sizeof line, "%ld %.255s\n", (long)getpid(), text);
+	const int len = snprintf(line, sizeof line, "%ld %.255s\n", (long)getpid(), label);
 
 	if (ftruncate(fd, 0) != 0 || pwrite(fd, line, (size_t)len, 0) != len || fdatasync(fd) != 0)
 		return ST_IO;
@@ -74,28 +74,29 @@ static enum status write_holder(int fd, const char *text)
 }
 
 /* Describe an exclusive lock on the whole file, for use as an open file description (OFD) lock. */
-static struct flock whole_file(void)
+static struct flock whole_file_lock(void)
 {
 	return (struct flock){.l_type = F_WRLCK, .l_whence = SEEK_SET};
 }
 
 /* Take both an OFD lock, which other processes can query, and the flock() that older releases
  * use. */
-static bool lock(int fd)
+static bool try_lock(int fd)
 {
-	struct flock whole = whole_file();
+	struct flock whole = whole_file_lock();
 
 	return fcntl(fd, F_OFD_SETLK, &whole) == 0 && flock(fd, LOCK_EX | LOCK_NB) == 0;
 }
 
-enum status lockfile_take(const char *dir, const char *text, int *ret_fd, char *why, size_t why_cap)
+enum status lockfile_acquire(const char *dir, const char *label, int *ret_fd, char *errmsg,
+                             size_t errmsg_cap)
 {
 	char holder[320];
 	int fd;
 
 	if (make_dirs(dir) != ST_OK) {
 		(void)snprintf(
-		    why, why_cap,
+		    errmsg, errmsg_cap,
 		    "the data directory %s cannot be made: %s; create it, or name another "
 		    "one (ERLMCP_DATA_DIR)",
 		    dir, strerror(errno));
@@ -104,25 +105,25 @@ enum status lockfile_take(const char *dir, const char *text, int *ret_fd, char *
 	fd = open_lock(dir, O_RDWR | O_CREAT);
 	if (fd < 0) {
 		(void)snprintf(
-		    why, why_cap,
+		    errmsg, errmsg_cap,
 		    "the data directory %s cannot be written: %s; give this user access, "
 		    "or name another one (ERLMCP_DATA_DIR)",
 		    dir, strerror(errno));
 		return ST_IO;
 	}
-	if (!lock(fd)) {
-		holder_text(fd, holder, sizeof holder);
+	if (!try_lock(fd)) {
+		read_holder(fd, holder, sizeof holder);
 		close(fd);
 		(void)snprintf(
-		    why, why_cap,
+		    errmsg, errmsg_cap,
 		    "data directory in use: %s is held by process %s; every node needs its "
 		    "own (ERLMCP_DATA_DIR)",
 		    dir, holder);
 		return ST_BUSY;
 	}
-	if (write_holder(fd, text) != ST_OK) {
-		(void)snprintf(why, why_cap, "the data directory %s cannot be written: %s", dir,
-		               strerror(errno));
+	if (write_holder(fd, label) != ST_OK) {
+		(void)snprintf(errmsg, errmsg_cap, "the data directory %s cannot be written: %s",
+		               dir, strerror(errno));
 		close(fd);
 		return ST_IO;
 	}
@@ -132,10 +133,10 @@ enum status lockfile_take(const char *dir, const char *text, int *ret_fd, char *
 
 /* Return ST_OK and the open lock file if the lock is held, or ST_NOT_FOUND if it is not. This takes
  * no lock itself, so it cannot make a concurrent node startup fail. */
-static enum status probe(const char *dir, int *ret_fd)
+static enum status probe_lock(const char *dir, int *ret_fd)
 {
 	const int fd = open_lock(dir, O_RDONLY);
-	struct flock whole = whole_file();
+	struct flock whole = whole_file_lock();
 
 	if (fd < 0)
 		return ST_NOT_FOUND;
@@ -154,10 +155,10 @@ enum status lockfile_holder(const char *dir, pid_t *ret)
 	int fd;
 	long pid;
 
-	st = probe(dir, &fd);
+	st = probe_lock(dir, &fd);
 	if (st != ST_OK)
 		return st;
-	holder_text(fd, holder, sizeof holder);
+	read_holder(fd, holder, sizeof holder);
 	close(fd);
 	pid = strtol(holder, NULL, 10);
 	*ret = pid > 0 ? (pid_t)pid : 0;
@@ -169,7 +170,7 @@ enum status lockfile_wait(const char *dir, int timeout_ms)
 	const struct timespec pause = {.tv_nsec = POLL_MS * 1000000L};
 	int fd;
 
-	for (int waited = 0; probe(dir, &fd) == ST_OK; waited += POLL_MS) {
+	for (int waited = 0; probe_lock(dir, &fd) == ST_OK; waited += POLL_MS) {
 		close(fd);
 		if (waited >= timeout_ms)
 			return ST_TIMEOUT;

@@ -15,8 +15,8 @@
  *
  * Returns ST_BUSY if another process holds the lock, or ST_IO if the directory cannot be created or
  * written. In both cases errmsg describes the error. */
-CHECKED enum status lockfile_take(const char *dir, const char *text, int *ret_fd, char *why,
-                                  size_t why_cap);
+CHECKED enum status lockfile_acquire(const char *dir, const char *label, int *ret_fd, char *errmsg,
+                                     size_t errmsg_cap);
 
 /* Store the PID of the process that holds dir's lock in *ret, or 0 if the PID is unreadable.
  * Returns ST_NOT_FOUND if the directory is not locked. */

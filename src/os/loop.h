@@ -17,13 +17,13 @@ struct uv_loop_s;
 struct loop_ops {
 	void *arg;
 	/* Run any work that is due. Called once per iteration, before the loop waits for I/O. */
-	void (*turn)(void *arg);
+	void (*on_iteration)(void *arg);
 	/* Return the time by which on_iteration() must run again. */
 	int64_t (*deadline_us)(void *arg);
 	/* Return the current, uncached time on the clock that deadline_us() uses. */
 	int64_t (*now_us)(void *arg);
 	/* Called when SIGTERM or SIGINT is received. */
-	void (*signalled)(void *arg, int number);
+	void (*on_signal)(void *arg, int signum);
 };
 
 /* Create an event loop. ops is copied, and its callbacks are not invoked before loop_start().
@@ -42,12 +42,12 @@ void loop_run(struct loop *l);
 
 /* Schedule cb(arg) to run once on the loop after delay_ms. There is only one timer, so this
  * replaces any pending callback. Does nothing after loop_close(). */
-void loop_after(struct loop *l, uint64_t after_ms, void (*cb)(void *arg), void *arg);
+void loop_set_timer(struct loop *l, uint64_t delay_ms, void (*cb)(void *arg), void *arg);
 
 /* Run work(arg) on a worker thread, then done(arg) on the loop thread. Returns ST_NOMEM if the work
  * cannot be queued. */
-CHECKED enum status loop_work(struct loop *l, void (*work)(void *arg), void (*done)(void *arg),
-                              void *arg);
+CHECKED enum status loop_queue_work(struct loop *l, void (*work)(void *arg),
+                                    void (*done)(void *arg), void *arg);
 
 /* Stop the per-iteration callback, the timer and signal handling. loop_run() returns once other
  * modules have closed their handles. */

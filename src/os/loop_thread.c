@@ -15,21 +15,21 @@ struct waker {
 	int fd; /* an eventfd */
 };
 
-struct thread {
-	struct thread_ops ops;
+struct loop_thread {
+	struct loop_thread_ops ops;
 	pthread_t id;
 	uv_loop_t loop;
-	struct waker wake; /* wakes the thread for messages or shutdown */
-	struct waker back; /* wakes the parent loop */
-	uv_timer_t timer;  /* calls ops.on_tick */
-	struct mailbox in; /* messages to the thread */
-	struct mailbox out;
-	struct letter *taken; /* deferred messages to the thread */
-	struct letter *heard; /* deferred messages to the parent */
-	atomic_bool ending;
+	struct waker waker;        /* wakes the thread for messages or shutdown */
+	struct waker parent_waker; /* wakes the parent loop */
+	uv_timer_t timer;          /* calls ops.on_tick */
+	struct mailbox inbox;      /* messages to the thread */
+	struct mailbox outbox;
+	struct mailbox_message *in_backlog;  /* deferred messages to the thread */
+	struct mailbox_message *out_backlog; /* deferred messages to the parent */
+	atomic_bool stopping;
 };
 
-static bool waker_init(struct waker *w, uv_loop_t *loop, struct thread *t, uv_poll_cb cb)
+static bool waker_init(struct waker *w, uv_loop_t *loop, struct loop_thread *t, uv_poll_cb cb)
 {
 	w->fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
 	if (w->fd < 0 || uv_poll_init(loop, &w->poll, w->fd) != 0)
@@ -48,100 +48,103 @@ static void waker_wake(const struct waker *w)
  * a new one. */
 static void waker_reset(const struct waker *w)
 {
-	eventfd_t times;
+	eventfd_t count;
 
-	(void)eventfd_read(w->fd, &times);
+	(void)eventfd_read(w->fd, &count);
 }
 
 static void on_tick(uv_timer_t *timer)
 {
-	const struct thread *t = timer->data;
+	const struct loop_thread *t = timer->data;
 
-	t->ops.tick(t->ops.arg);
+	t->ops.on_tick(t->ops.arg);
 }
 
 /* Pass the backlog, or else the mailbox's messages, to handler. Returns true if another call is
  * needed. That is always so after processing a backlog, because this call may have consumed the
  * wakeup for new messages without reading the mailbox. */
-static bool pass_on(struct mailbox *m, struct letter **rest,
-                    struct letter *(*to)(void *arg, struct letter *oldest), void *arg)
+static bool deliver_messages(struct mailbox *m, struct mailbox_message **backlog,
+                             struct mailbox_message *(*handler)(void *arg,
+                                                                struct mailbox_message *oldest),
+                             void *arg)
 {
-	const bool old = *rest != NULL;
+	const bool had_backlog = *backlog != NULL;
 
-	if (!old)
-		*rest = mailbox_take(m);
-	if (*rest != NULL)
-		*rest = to(arg, *rest);
-	return old || *rest != NULL;
+	if (!had_backlog)
+		*backlog = mailbox_drain(m);
+	if (*backlog != NULL)
+		*backlog = handler(arg, *backlog);
+	return had_backlog || *backlog != NULL;
 }
 
-static void on_wake(uv_poll_t *poll, int status, int events)
+static void on_thread_wake(uv_poll_t *poll, int status, int events)
 {
-	struct thread *t = poll->data;
-	bool ending;
+	struct loop_thread *t = poll->data;
+	bool stopping;
 	bool more;
 
 	(void)status;
 	(void)events;
-	waker_reset(&t->wake);
-	ending = atomic_load(&t->ending); /* no messages are sent once this is set */
-	more = pass_on(&t->in, &t->taken, t->ops.take, t->ops.arg);
-	if (!ending) {
+	waker_reset(&t->waker);
+	stopping = atomic_load(&t->stopping); /* no messages are sent once this is set */
+	more = deliver_messages(&t->inbox, &t->in_backlog, t->ops.on_thread_messages, t->ops.arg);
+	if (!stopping) {
 		if (more)
-			waker_wake(&t->wake);
+			waker_wake(&t->waker);
 		return;
 	}
 	while (more)
-		more = pass_on(&t->in, &t->taken, t->ops.take, t->ops.arg);
+		more = deliver_messages(&t->inbox, &t->in_backlog, t->ops.on_thread_messages,
+		                        t->ops.arg);
 	t->ops.close(t->ops.arg);
-	uv_close((uv_handle_t *)&t->wake.poll, NULL);
+	uv_close((uv_handle_t *)&t->waker.poll, NULL);
 	uv_close((uv_handle_t *)&t->timer, NULL);
 }
 
-static void on_back(uv_poll_t *poll, int status, int events)
+static void on_parent_wake(uv_poll_t *poll, int status, int events)
 {
-	struct thread *t = poll->data;
+	struct loop_thread *t = poll->data;
 
 	(void)status;
 	(void)events;
-	waker_reset(&t->back);
-	if (pass_on(&t->out, &t->heard, t->ops.hear, t->ops.arg))
-		waker_wake(&t->back);
+	waker_reset(&t->parent_waker);
+	if (deliver_messages(&t->outbox, &t->out_backlog, t->ops.on_parent_messages, t->ops.arg))
+		waker_wake(&t->parent_waker);
 }
 
-static void *run(void *arg)
+static void *thread_main(void *arg)
 {
-	struct thread *t = arg;
+	struct loop_thread *t = arg;
 
 	(void)uv_run(&t->loop, UV_RUN_DEFAULT);
 	return NULL;
 }
 
-static void drop(struct letter *l)
+static void free_messages(struct mailbox_message *msg)
 {
-	while (l != NULL) {
-		struct letter *next = l->next;
+	while (msg != NULL) {
+		struct mailbox_message *next = msg->next;
 
-		free(l);
-		l = next;
+		free(msg);
+		msg = next;
 	}
 }
 
-static void thread_free(struct thread *t)
+static void thread_free(struct loop_thread *t)
 {
-	if (t->wake.fd >= 0)
-		(void)close(t->wake.fd);
-	if (t->back.fd >= 0)
-		(void)close(t->back.fd);
+	if (t->waker.fd >= 0)
+		(void)close(t->waker.fd);
+	if (t->parent_waker.fd >= 0)
+		(void)close(t->parent_waker.fd);
 	free(t);
 }
 
-static void on_closed(uv_handle_t *back)
+static void on_closed(uv_handle_t *handle)
 {
-	thread_free(back->data);
+	thread_free(handle->data);
 }
 
-static void close_loop(struct thread *t)
+static void close_loop(struct loop_thread *t)
 {
 	const int rv = uv_loop_close(&t->loop);
 
@@ -150,47 +153,48 @@ static void close_loop(struct thread *t)
 }
 
 /* Close the thread's internal handles and its loop, which must not be running. */
-static void close_handles(struct thread *t)
+static void close_handles(struct loop_thread *t)
 {
-	uv_close((uv_handle_t *)&t->wake.poll, NULL);
+	uv_close((uv_handle_t *)&t->waker.poll, NULL);
 	uv_close((uv_handle_t *)&t->timer, NULL);
 	(void)uv_run(&t->loop, UV_RUN_DEFAULT);
 	close_loop(t);
 }
 
-enum status thread_start(struct uv_loop_s *loop, const struct thread_ops *ops, struct thread **ret)
+enum status loop_thread_start(struct uv_loop_s *loop, const struct loop_thread_ops *ops,
+                              struct loop_thread **ret)
 {
-	struct thread *t = calloc(1, sizeof *t);
+	struct loop_thread *t = calloc(1, sizeof *t);
 	enum status st = ST_NOMEM;
 
 	if (t == NULL)
 		return st;
 	t->ops = *ops;
-	t->wake.fd = t->back.fd = -1;
-	mailbox_init(&t->in);
-	mailbox_init(&t->out);
+	t->waker.fd = t->parent_waker.fd = -1;
+	mailbox_init(&t->inbox);
+	mailbox_init(&t->outbox);
 	if (uv_loop_init(&t->loop) != 0)
 		goto err_thread;
-	if (!waker_init(&t->wake, &t->loop, t, on_wake))
+	if (!waker_init(&t->waker, &t->loop, t, on_thread_wake))
 		goto err_loop;
 	(void)uv_timer_init(&t->loop, &t->timer); /* these two calls cannot fail */
-	(void)uv_timer_start(&t->timer, on_tick, THREAD_TICK_MS, THREAD_TICK_MS);
+	(void)uv_timer_start(&t->timer, on_tick, LOOP_THREAD_TICK_MS, LOOP_THREAD_TICK_MS);
 	t->timer.data = t;
 	st = t->ops.open(t->ops.arg, &t->loop);
 	if (st != ST_OK)
 		goto err_handles;
 	st = ST_NOMEM;
-	if (!waker_init(&t->back, loop, t, on_back))
+	if (!waker_init(&t->parent_waker, loop, t, on_parent_wake))
 		goto err_open;
 	*ret = t;
-	if (pthread_create(&t->id, NULL, run, t) != 0)
+	if (pthread_create(&t->id, NULL, thread_main, t) != 0)
 		goto err_back;
 	return ST_OK;
 err_back:
 	*ret = NULL;
 	t->ops.close(t->ops.arg);
 	close_handles(t);
-	uv_close((uv_handle_t *)&t->back.poll, on_closed); /* frees t */
+	uv_close((uv_handle_t *)&t->parent_waker.poll, on_closed); /* frees t */
 	return st;
 err_open:
 	t->ops.close(t->ops.arg);
@@ -204,16 +208,16 @@ err_thread:
 	return st;
 }
 
-void thread_send_to(struct thread *t, struct letter *l)
+void loop_thread_send(struct loop_thread *t, struct mailbox_message *msg)
 {
-	if (mailbox_put(&t->in, l))
-		waker_wake(&t->wake);
+	if (mailbox_push(&t->inbox, msg))
+		waker_wake(&t->waker);
 }
 
-void thread_send_from(struct thread *t, struct letter *l)
+void loop_thread_send_to_parent(struct loop_thread *t, struct mailbox_message *msg)
 {
-	if (mailbox_put(&t->out, l))
-		waker_wake(&t->back);
+	if (mailbox_push(&t->outbox, msg))
+		waker_wake(&t->parent_waker);
 }
 
 /* Counts sleeps instead of setting a deadline, so that a clock step or a pause of the whole process
@@ -222,7 +226,7 @@ static bool join_with_timeout(pthread_t id)
 {
 	enum { POLL_MS = 5 };
 
-	for (unsigned waited_ms = 0; waited_ms < THREAD_END_MS; waited_ms += POLL_MS) {
+	for (unsigned waited_ms = 0; waited_ms < LOOP_THREAD_STOP_MS; waited_ms += POLL_MS) {
 		if (pthread_tryjoin_np(id, NULL) == 0)
 			return true;
 		uv_sleep(POLL_MS);
@@ -230,19 +234,19 @@ static bool join_with_timeout(pthread_t id)
 	return false;
 }
 
-bool thread_end(struct thread *t)
+bool loop_thread_stop(struct loop_thread *t)
 {
 	if (t == NULL)
 		return true;
-	atomic_store(&t->ending, true);
-	waker_wake(&t->wake);
+	atomic_store(&t->stopping, true);
+	waker_wake(&t->waker);
 	if (!join_with_timeout(t->id))
 		return false;
 	close_loop(t);
-	drop(mailbox_take(&t->in));
-	drop(mailbox_take(&t->out));
-	drop(t->heard);
-	t->heard = NULL;
-	uv_close((uv_handle_t *)&t->back.poll, on_closed);
+	free_messages(mailbox_drain(&t->inbox));
+	free_messages(mailbox_drain(&t->outbox));
+	free_messages(t->out_backlog);
+	t->out_backlog = NULL;
+	uv_close((uv_handle_t *)&t->parent_waker.poll, on_closed);
 	return true;
 }

@@ -12,38 +12,38 @@
 #include <uv.h>
 
 enum {
-	TEXT_MAX = 512,         /* bytes per datagram */
-	DECIMAL = 10,           /* base of numeric environment variables */
-	US_PER_MS = 1000,       /* libuv timers use milliseconds */
-	HEARTBEATS_PER_TIME = 2 /* as sd_watchdog_enabled(3) recommends */
+	DATAGRAM_MAX = 512,        /* bytes per datagram */
+	DECIMAL = 10,              /* base of numeric environment variables */
+	US_PER_MS = 1000,          /* libuv timers use milliseconds */
+	HEARTBEATS_PER_TIMEOUT = 2 /* as sd_watchdog_enabled(3) recommends */
 };
 
-struct notify {
-	uv_timer_t heartbeat;  /* sends watchdog messages */
-	struct sockaddr_un to; /* the service manager's socket */
-	socklen_t to_len;      /* excludes the unused part of sun_path */
-	int fd;                /* an unbound datagram socket */
-	bool unhealthy;        /* watchdog messages are withheld */
+struct sd_notifier {
+	uv_timer_t heartbeat;    /* sends watchdog messages */
+	struct sockaddr_un addr; /* the service manager's socket */
+	socklen_t addr_len;      /* excludes the unused part of sun_path */
+	int fd;                  /* an unbound datagram socket */
+	bool unhealthy;          /* watchdog messages are withheld */
 };
 
-static void tell(const struct notify *n, const char *text)
+static void send_notification(const struct sd_notifier *n, const char *text)
 {
 	if (n == NULL)
 		return;
 	/* Ignore errors from a full or closed socket: the next notification supersedes this one. */
 	(void)sendto(n->fd, text, strlen(text), MSG_DONTWAIT | MSG_NOSIGNAL,
-	             (const struct sockaddr *)&n->to, n->to_len);
+	             (const struct sockaddr *)&n->addr, n->addr_len);
 }
 
 static void on_heartbeat(uv_timer_t *timer)
 {
-	const struct notify *n = timer->data;
+	const struct sd_notifier *n = timer->data;
 
 	if (!n->unhealthy)
-		tell(n, "WATCHDOG=1");
+		send_notification(n, "WATCHDOG=1");
 }
 
-void notify_set_healthy(struct notify *n, bool healthy)
+void notify_set_healthy(struct sd_notifier *n, bool healthy)
 {
 	if (n == NULL)
 		return;
@@ -53,32 +53,32 @@ void notify_set_healthy(struct notify *n, bool healthy)
 		on_heartbeat(&n->heartbeat);
 }
 
-static bool address_of(const char *socket, struct sockaddr_un *to, socklen_t *to_len)
+static bool parse_address(const char *socket, struct sockaddr_un *addr, socklen_t *addr_len)
 {
 	const size_t len = strlen(socket);
 
-	if ((socket[0] != '/' && socket[0] != '@') || len < 2 || len >= sizeof to->sun_path)
+	if ((socket[0] != '/' && socket[0] != '@') || len < 2 || len >= sizeof addr->sun_path)
 		return false;
-	memset(to, 0, sizeof *to);
-	to->sun_family = AF_UNIX;
-	memcpy(to->sun_path, socket, len);
+	memset(addr, 0, sizeof *addr);
+	addr->sun_family = AF_UNIX;
+	memcpy(addr->sun_path, socket, len);
 	if (socket[0] == '@')
-		to->sun_path[0] = '\0';
-	*to_len = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len);
+		addr->sun_path[0] = '\0';
+	*addr_len = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len);
 	return true;
 }
 
-struct notify *notify_open(struct uv_loop_s *uv, const char *socket_path, uint64_t watchdog_us)
+struct sd_notifier *notify_open(struct uv_loop_s *uv, const char *socket_path, uint64_t watchdog_us)
 {
-	const uint64_t period_ms = watchdog_us / HEARTBEATS_PER_TIME / US_PER_MS;
-	struct notify *n;
+	const uint64_t period_ms = watchdog_us / HEARTBEATS_PER_TIMEOUT / US_PER_MS;
+	struct sd_notifier *n;
 
 	if (socket_path == NULL)
 		return NULL;
 	n = calloc(1, sizeof *n);
 	if (n == NULL)
 		return NULL;
-	if (!address_of(socket_path, &n->to, &n->to_len))
+	if (!parse_address(socket_path, &n->addr, &n->addr_len))
 		goto out_free;
 	n->fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	if (n->fd < 0)
@@ -95,7 +95,7 @@ out_free:
 	return NULL;
 }
 
-static uint64_t number_in_environment(const char *name)
+static uint64_t getenv_uint(const char *name)
 {
 	const char *text = getenv(name);
 	char *end = NULL;
@@ -108,40 +108,39 @@ static uint64_t number_in_environment(const char *name)
 	return errno == 0 && *end == '\0' ? value : 0;
 }
 
-struct notify *notify_open_from_environment(struct uv_loop_s *uv)
+struct sd_notifier *notify_open_from_environment(struct uv_loop_s *uv)
 {
-	const uint64_t pid = number_in_environment("WATCHDOG_PID");
+	const uint64_t pid = getenv_uint("WATCHDOG_PID");
 	const bool ours = pid == 0 || pid == (uint64_t)getpid();
 
-	return notify_open(uv, getenv("NOTIFY_SOCKET"),
-	                   ours ? number_in_environment("WATCHDOG_USEC") : 0);
+	return notify_open(uv, getenv("NOTIFY_SOCKET"), ours ? getenv_uint("WATCHDOG_USEC") : 0);
 }
 
-void notify_ready(struct notify *n)
+void notify_ready(struct sd_notifier *n)
 {
-	tell(n, "READY=1");
+	send_notification(n, "READY=1");
 }
 
-void notify_status(struct notify *n, const char *text)
+void notify_status(struct sd_notifier *n, const char *text)
 {
-	char line[TEXT_MAX];
+	char line[DATAGRAM_MAX];
 
 	(void)snprintf(line, sizeof line, "STATUS=%s", text);
-	tell(n, line);
+	send_notification(n, line);
 }
 
-void notify_starting(struct notify *n, const char *text, uint64_t extend_us)
+void notify_starting(struct sd_notifier *n, const char *text, uint64_t extend_us)
 {
-	char lines[TEXT_MAX];
+	char lines[DATAGRAM_MAX];
 
 	(void)snprintf(lines, sizeof lines, "EXTEND_TIMEOUT_USEC=%llu\nSTATUS=%s",
 	               (unsigned long long)extend_us, text);
-	tell(n, lines);
+	send_notification(n, lines);
 }
 
-void notify_stopping(struct notify *n)
+void notify_stopping(struct sd_notifier *n)
 {
-	tell(n, "STOPPING=1\nSTATUS=stopping");
+	send_notification(n, "STOPPING=1\nSTATUS=stopping");
 }
 
 static void on_closed(uv_handle_t *handle)
@@ -149,7 +148,7 @@ static void on_closed(uv_handle_t *handle)
 	free(handle->data);
 }
 
-void notify_close(struct notify *n)
+void notify_close(struct sd_notifier *n)
 {
 	if (n == NULL)
 		return;

@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct notify;
+struct sd_notifier;
 struct uv_loop_s;
 
 /* Create a notifier for the service manager's Unix socket; a leading '@' selects the abstract
@@ -18,32 +18,32 @@ struct uv_loop_s;
  *
  * Returns NULL if the path is NULL, invalid or too long, or if resources run out. The other
  * functions accept a NULL notifier and do nothing. */
-struct notify *notify_open(struct uv_loop_s *uv, const char *socket, uint64_t watchdog_us);
+struct sd_notifier *notify_open(struct uv_loop_s *uv, const char *socket, uint64_t watchdog_us);
 
 /* Create a notifier from NOTIFY_SOCKET, WATCHDOG_USEC and WATCHDOG_PID. Returns NULL if
  * NOTIFY_SOCKET is unset or notify_open() fails. */
-struct notify *notify_open_from_environment(struct uv_loop_s *uv);
+struct sd_notifier *notify_open_from_environment(struct uv_loop_s *uv);
 
 /* Tell the service manager that the node is ready for operator commands (READY=1). n may be
  * NULL. */
-void notify_ready(struct notify *n);
+void notify_ready(struct sd_notifier *n);
 
 /* Set the status line shown by `systemctl status`. Long text is truncated. n may be NULL. */
-void notify_status(struct notify *n, const char *text);
+void notify_status(struct sd_notifier *n, const char *text);
 
 /* Report startup progress to the service manager: set the status line to text and extend the start
  * timeout to extend_us from now. n may be NULL. */
-void notify_starting(struct notify *n, const char *text, uint64_t extend_us);
+void notify_starting(struct sd_notifier *n, const char *text, uint64_t extend_us);
 
 /* Withhold watchdog messages while healthy is false, so that the service manager restarts the node
  * unless it recovers in time. A node starts out healthy. n may be NULL. */
-void notify_set_healthy(struct notify *n, bool healthy);
+void notify_set_healthy(struct sd_notifier *n, bool healthy);
 
 /* Tell the service manager that a graceful shutdown has begun (STOPPING=1). n may be NULL. */
-void notify_stopping(struct notify *n);
+void notify_stopping(struct sd_notifier *n);
 
 /* Stop the watchdog messages and close the notifier. The event loop frees it later. n may be
  * NULL. */
-void notify_close(struct notify *n);
+void notify_close(struct sd_notifier *n);
 
 #endif

@@ -10,7 +10,7 @@
 
 #include "base/status.h"
 
-struct stdio;
+struct stdio_stream;
 struct uv_loop_s;
 
 enum { STDIO_READ_MAX = 64 << 10 };
@@ -18,25 +18,25 @@ enum { STDIO_READ_MAX = 64 << 10 };
 /* Callbacks for events on stdin and stdout. Each runs on the loop thread and receives arg. */
 struct stdio_ops {
 	void *arg;
-	void (*input)(void *arg, const void *bytes, size_t len);
-	void (*ended)(void *arg);  /* end of file or a read error on stdin */
-	void (*broken)(void *arg); /* writing to stdout failed, e.g. broken pipe */
+	void (*on_data)(void *arg, const void *bytes, size_t len);
+	void (*on_eof)(void *arg);         /* end of file or a read error on stdin */
+	void (*on_write_error)(void *arg); /* writing to stdout failed, e.g. broken pipe */
 };
 
 /* Create a stream for stdin and stdout, and put both in blocking mode. ops is copied. Reading
  * begins with stdio_set_reading(). Returns ST_NOMEM on failure. */
 CHECKED enum status stdio_open(struct uv_loop_s *loop, const struct stdio_ops *ops,
-                               struct stdio **ret);
+                               struct stdio_stream **ret);
 /* Start or pause reading from stdin. A read that is already in progress still delivers its data. */
-void stdio_listen(struct stdio *s, bool wanted);
+void stdio_set_reading(struct stdio_stream *s, bool enabled);
 /* Queue a copy of bytes for stdout. If a write fails, the data is lost and on_write_error() is
  * called. */
-void stdio_say(struct stdio *s, const void *bytes, size_t len);
+void stdio_write(struct stdio_stream *s, const void *bytes, size_t len);
 /* Return the number of bytes queued for stdout but not yet written, or 0 after a write error. */
-size_t stdio_unsaid(const struct stdio *s);
+size_t stdio_pending_bytes(const struct stdio_stream *s);
 /* Return true if a worker thread is still reading stdin or writing stdout. */
-bool stdio_is_busy(const struct stdio *s);
+bool stdio_is_busy(const struct stdio_stream *s);
 /* Free the stream. Must not be called while stdio_is_busy() is true. s may be NULL. */
-void stdio_free(struct stdio *s);
+void stdio_free(struct stdio_stream *s);
 
 #endif

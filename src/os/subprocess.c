@@ -19,28 +19,28 @@
 #include "base/queue.h"
 #include "os/subprocess_watchdog.h"
 
-enum { FILES = 3, READ_BYTES = 64 * 1024 };
+enum { STDIO_FDS = 3, READ_BYTES = 64 * 1024 };
 
-struct child {
-	struct child_ops ops;
-	struct child_config config;
+struct subprocess {
+	struct subprocess_ops ops;
+	struct subprocess_config config;
 	pid_t pid;
-	uv_pipe_t files[FILES]; /* our ends of the child's stdin, stdout and stderr */
-	uv_poll_t exit;         /* polls pidfd */
-	int exit_fd;
+	uv_pipe_t pipes[STDIO_FDS]; /* our ends of the child's stdin, stdout and stderr */
+	uv_poll_t exit_poll;        /* polls pidfd */
+	int pidfd;
 	uv_timer_t timer;      /* run timeout, stop grace period or linger time */
 	unsigned open_handles; /* the struct is freed when this reaches 0 */
-	unsigned talking;      /* output pipes that have not reached EOF */
-	bool gone;             /* the process has exited and been reaped */
-	bool told;             /* no more callbacks: exit reported, or canceled */
-	bool leaving;          /* stopping gracefully; SIGTERM not yet sent */
-	struct child_end end;
+	unsigned open_outputs; /* output pipes that have not reached EOF */
+	bool reaped;           /* the process has exited and been reaped */
+	bool detached;         /* no more callbacks: exit reported, or canceled */
+	bool sigterm_pending;  /* stopping gracefully; SIGTERM not yet sent */
+	struct subprocess_result result;
 	struct buf output;
-	struct buf line;
+	struct buf stderr_line;
 	char chunk[READ_BYTES];
 };
 
-struct said {
+struct stdin_write {
 	uv_write_t write;
 	char bytes[];
 };
@@ -49,195 +49,197 @@ struct said {
 
 static void on_closed(uv_handle_t *handle)
 {
-	struct child *c = handle->data;
+	struct subprocess *c = handle->data;
 
 	if (--c->open_handles > 0)
 		return;
-	if (c->exit_fd >= 0)
-		close(c->exit_fd);
+	if (c->pidfd >= 0)
+		close(c->pidfd);
 	buf_close(&c->output);
-	buf_close(&c->line);
+	buf_close(&c->stderr_line);
 	free(c);
 }
 
-static void shut(void *handle)
+static void close_handle(void *handle)
 {
 	if (!uv_is_closing(handle))
 		uv_close(handle, on_closed);
 }
 
-static void close_all(struct child *c)
+static void close_all(struct subprocess *c)
 {
-	for (size_t i = 0; i < FILES; i++)
-		shut(&c->files[i]);
-	shut(&c->exit);
-	shut(&c->timer);
+	for (size_t i = 0; i < STDIO_FDS; i++)
+		close_handle(&c->pipes[i]);
+	close_handle(&c->exit_poll);
+	close_handle(&c->timer);
 }
 
 /* Kill the child's process group. This is safe until the child is reaped, as its PID cannot be
  * reused before then. */
-static void kill_group(const struct child *c)
+static void kill_group(const struct subprocess *c)
 {
-	if (!c->gone)
+	if (!c->reaped)
 		(void)kill(-c->pid, SIGKILL);
 }
 
-static void finish(struct child *c)
+static void report_exit(struct subprocess *c)
 {
-	if (!c->told) {
-		c->told = true;
-		c->end.output = c->output.base;
-		c->end.len = c->output.len;
-		c->ops.ended(c->ops.arg, &c->end);
+	if (!c->detached) {
+		c->detached = true;
+		c->result.output = c->output.base;
+		c->result.len = c->output.len;
+		c->ops.on_exit(c->ops.arg, &c->result);
 	}
 	close_all(c);
 }
 
-static void on_time(uv_timer_t *timer);
+static void on_timer(uv_timer_t *timer);
 
-static void on_gone(uv_poll_t *poll, int status, int events)
+static void on_process_exit(uv_poll_t *poll, int status, int events)
 {
-	struct child *c = poll->data;
-	siginfo_t how = {.si_code = 0};
+	struct subprocess *c = poll->data;
+	siginfo_t info = {.si_code = 0};
 
 	(void)status;
 	(void)events;
 	/* Use WNOWAIT so that leftover descendants are killed before the PID can be reused. */
-	if (waitid(P_PID, (id_t)c->pid, &how, WEXITED | WNOWAIT | WNOHANG) != 0 || how.si_pid == 0)
+	if (waitid(P_PID, (id_t)c->pid, &info, WEXITED | WNOWAIT | WNOHANG) != 0 ||
+	    info.si_pid == 0)
 		return;
 	kill_group(c);
-	child_guard_release(c->config.guard, c->pid);
+	subprocess_watchdog_remove(c->config.watchdog, c->pid);
 	(void)waitpid(c->pid, NULL, 0);
-	c->gone = true;
-	if (c->end.why == CHILD_EXITED) {
-		c->end.why = how.si_code == CLD_EXITED ? CHILD_EXITED : CHILD_SIGNALLED;
-		c->end.code = how.si_status;
+	c->reaped = true;
+	if (c->result.reason == SUBPROCESS_EXITED) {
+		c->result.reason =
+		    info.si_code == CLD_EXITED ? SUBPROCESS_EXITED : SUBPROCESS_SIGNALED;
+		c->result.code = info.si_status;
 	}
-	shut(&c->exit);
-	if (c->talking == 0 || c->told)
-		finish(c);
+	close_handle(&c->exit_poll);
+	if (c->open_outputs == 0 || c->detached)
+		report_exit(c);
 	else
-		(void)uv_timer_start(&c->timer, on_time, CHILD_LINGER_MS, 0);
+		(void)uv_timer_start(&c->timer, on_timer, SUBPROCESS_LINGER_MS, 0);
 }
 
-static void cut_short(struct child *c, enum child_why why)
+static void kill_with_reason(struct subprocess *c, enum subprocess_exit_reason reason)
 {
-	if (c->end.why == CHILD_EXITED && !c->gone)
-		c->end.why = why;
+	if (c->result.reason == SUBPROCESS_EXITED && !c->reaped)
+		c->result.reason = reason;
 	kill_group(c);
 }
 
-static void on_time(uv_timer_t *timer)
+static void on_timer(uv_timer_t *timer)
 {
-	struct child *c = timer->data;
+	struct subprocess *c = timer->data;
 
-	if (c->gone) {
-		finish(c);
-	} else if (c->leaving) {
-		c->leaving = false;
+	if (c->reaped) {
+		report_exit(c);
+	} else if (c->sigterm_pending) {
+		c->sigterm_pending = false;
 		(void)kill(-c->pid, SIGTERM);
-		(void)uv_timer_start(timer, on_time, CHILD_LEAVE_MS, 0);
+		(void)uv_timer_start(timer, on_timer, SUBPROCESS_GRACE_MS, 0);
 	} else {
-		cut_short(c, CHILD_LATE);
+		kill_with_reason(c, SUBPROCESS_TIMED_OUT);
 	}
 }
 
 /* --- Input and output ------------------------------------------------------------------------ */
 
-static void tell_line(struct child *c)
+static void emit_stderr_line(struct subprocess *c)
 {
-	const char *line = buf_text(&c->line);
+	const char *line = buf_text(&c->stderr_line);
 
-	if (c->ops.line != NULL && !c->told && line != NULL)
-		c->ops.line(c->ops.arg, line, c->line.len);
-	buf_reset(&c->line);
+	if (c->ops.on_stderr != NULL && !c->detached && line != NULL)
+		c->ops.on_stderr(c->ops.arg, line, c->stderr_line.len);
+	buf_reset(&c->stderr_line);
 }
 
-static void take_lines(struct child *c, const char *bytes, size_t len)
+static void consume_stderr(struct subprocess *c, const char *bytes, size_t len)
 {
 	for (size_t i = 0; i < len; i++) {
 		if (bytes[i] != '\n')
-			buf_u8(&c->line, (uint8_t)bytes[i]);
-		if (bytes[i] == '\n' || c->line.len == CHILD_LINE_MAX)
-			tell_line(c);
+			buf_u8(&c->stderr_line, (uint8_t)bytes[i]);
+		if (bytes[i] == '\n' || c->stderr_line.len == SUBPROCESS_LINE_MAX)
+			emit_stderr_line(c);
 	}
 }
 
-static void tell_said(struct child *c)
+static void emit_stdout_line(struct subprocess *c)
 {
 	const char *line = buf_text(&c->output);
 
-	if (!c->told && line != NULL)
-		c->ops.said(c->ops.arg, line, c->output.len);
+	if (!c->detached && line != NULL)
+		c->ops.on_stdout(c->ops.arg, line, c->output.len);
 	/* Free the buffer so that one long line does not pin memory for the child's lifetime. */
 	buf_close(&c->output);
 	buf_init(&c->output, c->config.output_max);
 }
 
-static void take_output(struct child *c, const char *bytes, size_t len)
+static void consume_stdout(struct subprocess *c, const char *bytes, size_t len)
 {
 	const char *end;
 
-	while (c->config.lines && (end = memchr(bytes, '\n', len)) != NULL &&
+	while (c->config.line_mode && (end = memchr(bytes, '\n', len)) != NULL &&
 	       (size_t)(end - bytes) <= c->config.output_max - c->output.len) {
 		buf_bytes(&c->output, bytes, (size_t)(end - bytes));
-		tell_said(c);
+		emit_stdout_line(c);
 		len -= (size_t)(end + 1 - bytes);
 		bytes = end + 1;
 	}
 	if (len > c->config.output_max - c->output.len) {
-		cut_short(c, CHILD_TALKATIVE);
+		kill_with_reason(c, SUBPROCESS_OUTPUT_LIMIT);
 		return;
 	}
 	buf_bytes(&c->output, bytes, len);
 }
 
-static void on_buffer(uv_handle_t *handle, size_t size, uv_buf_t *ret)
+static void on_alloc(uv_handle_t *handle, size_t size, uv_buf_t *ret)
 {
-	struct child *c = handle->data;
+	struct subprocess *c = handle->data;
 
 	(void)size;
 	*ret = uv_buf_init(c->chunk, sizeof c->chunk);
 }
 
-static void on_read(uv_stream_t *file, ssize_t n, const uv_buf_t *bytes)
+static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *bytes)
 {
-	struct child *c = file->data;
-	const bool is_error = file == (uv_stream_t *)&c->files[STDERR_FILENO];
+	struct subprocess *c = stream->data;
+	const bool is_stderr = stream == (uv_stream_t *)&c->pipes[STDERR_FILENO];
 
-	if (n > 0 && is_error)
-		take_lines(c, bytes->base, (size_t)n);
+	if (n > 0 && is_stderr)
+		consume_stderr(c, bytes->base, (size_t)n);
 	else if (n > 0)
-		take_output(c, bytes->base, (size_t)n);
+		consume_stdout(c, bytes->base, (size_t)n);
 	if (n >= 0)
 		return;
-	if (is_error && c->line.len > 0)
-		tell_line(c);
-	if (!is_error && c->config.lines && c->output.len > 0)
-		tell_said(c);
-	shut(file);
-	if (--c->talking == 0 && c->gone)
-		finish(c);
+	if (is_stderr && c->stderr_line.len > 0)
+		emit_stderr_line(c);
+	if (!is_stderr && c->config.line_mode && c->output.len > 0)
+		emit_stdout_line(c);
+	close_handle(stream);
+	if (--c->open_outputs == 0 && c->reaped)
+		report_exit(c);
 }
 
 static void on_written(uv_write_t *write, int status)
 {
-	struct child *c = write->data;
+	struct subprocess *c = write->data;
 
 	(void)status; /* a child is not required to read its input */
-	if (!c->config.talks)
-		shut(&c->files[STDIN_FILENO]);
-	free(CONTAINER_OF(write, struct said, write));
+	if (!c->config.interactive)
+		close_handle(&c->pipes[STDIN_FILENO]);
+	free(CONTAINER_OF(write, struct stdin_write, write));
 }
 
-void child_say(struct child *c, const void *input, size_t len)
+void subprocess_write(struct subprocess *c, const void *input, size_t len)
 {
-	uv_stream_t *in = (uv_stream_t *)&c->files[STDIN_FILENO];
-	struct said *s;
+	uv_stream_t *in = (uv_stream_t *)&c->pipes[STDIN_FILENO];
+	struct stdin_write *s;
 	uv_buf_t bytes;
 
 	if (uv_is_closing((uv_handle_t *)in) ||
-	    uv_stream_get_write_queue_size(in) + len > CHILD_INPUT_MAX)
+	    uv_stream_get_write_queue_size(in) + len > SUBPROCESS_INPUT_MAX)
 		return;
 	s = malloc(sizeof *s + len);
 	if (s == NULL)
@@ -249,41 +251,41 @@ void child_say(struct child *c, const void *input, size_t len)
 		free(s);
 }
 
-void child_pause(struct child *c, bool pause)
+void subprocess_pause_output(struct subprocess *c, bool pause)
 {
-	for (int i = STDOUT_FILENO; i < FILES; i++) {
-		uv_stream_t *file = (uv_stream_t *)&c->files[i];
+	for (int i = STDOUT_FILENO; i < STDIO_FDS; i++) {
+		uv_stream_t *stream = (uv_stream_t *)&c->pipes[i];
 
-		if (uv_is_closing((uv_handle_t *)file))
+		if (uv_is_closing((uv_handle_t *)stream))
 			continue;
 		if (pause)
-			(void)uv_read_stop(file);
+			(void)uv_read_stop(stream);
 		else
-			(void)uv_read_start(file, on_buffer, on_read);
+			(void)uv_read_start(stream, on_alloc, on_read);
 	}
 }
 
-void child_drop(struct child *c)
+void subprocess_kill(struct subprocess *c)
 {
-	c->told = true;
+	c->detached = true;
 	kill_group(c);
-	if (c->gone)
+	if (c->reaped)
 		close_all(c);
 }
 
-void child_leave(struct child *c)
+void subprocess_stop(struct subprocess *c)
 {
-	c->told = c->leaving = true;
-	shut(&c->files[STDIN_FILENO]);
-	if (c->gone)
+	c->detached = c->sigterm_pending = true;
+	close_handle(&c->pipes[STDIN_FILENO]);
+	if (c->reaped)
 		close_all(c);
 	else
-		(void)uv_timer_start(&c->timer, on_time, CHILD_LEAVE_MS, 0);
+		(void)uv_timer_start(&c->timer, on_timer, SUBPROCESS_GRACE_MS, 0);
 }
 
 /* --- Spawning -------------------------------------------------------------------------------- */
 
-static enum status status_of(int error)
+static enum status spawn_error_to_status(int error)
 {
 	switch (error) {
 	case 0:
@@ -327,38 +329,40 @@ static short spawn_flags(void)
 
 /* Spawn the child with child_fds as descriptors 0 to 2, all others closed, and default signal
  * handling. Returns 0 or an errno value. */
-static int spawn(const struct child_config *config, const int theirs[FILES], pid_t *ret)
+static int spawn(const struct subprocess_config *config, const int child_fds[STDIO_FDS], pid_t *ret)
 {
-	posix_spawn_file_actions_t files;
-	posix_spawnattr_t how;
+	posix_spawn_file_actions_t actions;
+	posix_spawnattr_t attr;
 	sigset_t signals;
 	int error;
 
-	if (posix_spawn_file_actions_init(&files) != 0)
+	if (posix_spawn_file_actions_init(&actions) != 0)
 		return ENOMEM;
-	if (posix_spawnattr_init(&how) != 0) {
-		(void)posix_spawn_file_actions_destroy(&files);
+	if (posix_spawnattr_init(&attr) != 0) {
+		(void)posix_spawn_file_actions_destroy(&actions);
 		return ENOMEM;
 	}
 	(void)sigfillset(&signals);
-	(void)posix_spawnattr_setsigdefault(&how, &signals);
+	(void)posix_spawnattr_setsigdefault(&attr, &signals);
 	(void)sigemptyset(&signals);
-	(void)posix_spawnattr_setsigmask(&how, &signals);
-	(void)posix_spawnattr_setflags(&how, spawn_flags());
-	error = config->dir == NULL ? 0 : posix_spawn_file_actions_addchdir_np(&files, config->dir);
-	for (int i = 0; error == 0 && i < FILES; i++)
-		error = posix_spawn_file_actions_adddup2(&files, theirs[i], i);
+	(void)posix_spawnattr_setsigmask(&attr, &signals);
+	(void)posix_spawnattr_setflags(&attr, spawn_flags());
+	error =
+	    config->dir == NULL ? 0 : posix_spawn_file_actions_addchdir_np(&actions, config->dir);
+	for (int i = 0; error == 0 && i < STDIO_FDS; i++)
+		error = posix_spawn_file_actions_adddup2(&actions, child_fds[i], i);
 	if (error == 0)
-		error = posix_spawn_file_actions_addclosefrom_np(&files, FILES);
+		error = posix_spawn_file_actions_addclosefrom_np(&actions, STDIO_FDS);
 	if (error == 0)
-		error = posix_spawnp(ret, config->argv[0], &files, &how, config->argv, config->env);
-	(void)posix_spawnattr_destroy(&how);
-	(void)posix_spawn_file_actions_destroy(&files);
+		error =
+		    posix_spawnp(ret, config->argv[0], &actions, &attr, config->argv, config->env);
+	(void)posix_spawnattr_destroy(&attr);
+	(void)posix_spawn_file_actions_destroy(&actions);
 	return error;
 }
 
 /* Make the OOM killer prefer the child to this process, on which other clients and nodes depend. */
-static void be_killed_first(pid_t pid)
+static void raise_oom_score(pid_t pid)
 {
 	static const char score[] = "500";
 	char path[64];
@@ -374,132 +378,136 @@ static void be_killed_first(pid_t pid)
 
 /* Set the child's resource limits and priority. Memory is limited with RLIMIT_DATA rather than
  * RLIMIT_AS because Node.js reserves terabytes of address space that it never uses. */
-static void limit(const struct child *c)
+static void apply_limits(const struct subprocess *c)
 {
-	const struct rlimit memory = {c->config.memory, c->config.memory};
+	const struct rlimit memory = {c->config.memory_max, c->config.memory_max};
 	const struct rlimit core = {0, 0};
 
 	(void)prlimit(c->pid, RLIMIT_CORE, &core, NULL);
-	if (c->config.memory > 0)
+	if (c->config.memory_max > 0)
 		(void)prlimit(c->pid, RLIMIT_DATA, &memory, NULL);
-	be_killed_first(c->pid);
+	raise_oom_score(c->pid);
 	/* Heartbeats must not wait for CPU-heavy startups. PRIO_PGRP includes any threads and
 	 * processes that the child has already created. */
-	(void)setpriority(PRIO_PGRP, (id_t)c->pid, getpriority(PRIO_PROCESS, 0) + CHILD_NICE);
+	(void)setpriority(PRIO_PGRP, (id_t)c->pid, getpriority(PRIO_PROCESS, 0) + SUBPROCESS_NICE);
 }
 
 /* Create the pipes for the child's standard streams. Descriptors 0 to 2 are already open in this
  * process, so no pipe gets one of those numbers. */
-static bool open_pipes(int ours[FILES], int theirs[FILES])
+static bool open_pipes(int parent_fds[STDIO_FDS], int child_fds[STDIO_FDS])
 {
-	for (int i = 0; i < FILES; i++)
-		ours[i] = theirs[i] = -1;
-	for (int i = 0; i < FILES; i++) {
+	for (int i = 0; i < STDIO_FDS; i++)
+		parent_fds[i] = child_fds[i] = -1;
+	for (int i = 0; i < STDIO_FDS; i++) {
 		int ends[2];
 
 		if (pipe2(ends, O_CLOEXEC) != 0)
 			return false;
-		ours[i] = ends[i == STDIN_FILENO];
-		theirs[i] = ends[i != STDIN_FILENO];
+		parent_fds[i] = ends[i == STDIN_FILENO];
+		child_fds[i] = ends[i != STDIN_FILENO];
 	}
 	return true;
 }
 
-static void close_files(const int files[FILES])
+static void close_fds(const int fds[STDIO_FDS])
 {
-	for (int i = 0; i < FILES; i++) {
-		if (files[i] >= 0)
-			close(files[i]);
+	for (int i = 0; i < STDIO_FDS; i++) {
+		if (fds[i] >= 0)
+			close(fds[i]);
 	}
 }
 
 /* Register the child's pipes, pidfd and timer with the loop. The libuv calls cannot fail for these
  * descriptor types. */
-static void adopt(struct child *c, struct uv_loop_s *loop, const int ours[FILES])
+static void init_handles(struct subprocess *c, struct uv_loop_s *loop,
+                         const int parent_fds[STDIO_FDS])
 {
-	for (int i = 0; i < FILES; i++) {
-		(void)uv_pipe_init(loop, &c->files[i], 0);
-		(void)uv_pipe_open(&c->files[i], ours[i]);
-		c->files[i].data = c;
+	for (int i = 0; i < STDIO_FDS; i++) {
+		(void)uv_pipe_init(loop, &c->pipes[i], 0);
+		(void)uv_pipe_open(&c->pipes[i], parent_fds[i]);
+		c->pipes[i].data = c;
 	}
-	(void)uv_poll_init(loop, &c->exit, c->exit_fd);
+	(void)uv_poll_init(loop, &c->exit_poll, c->pidfd);
 	(void)uv_timer_init(loop, &c->timer);
-	c->exit.data = c;
+	c->exit_poll.data = c;
 	c->timer.data = c;
-	c->open_handles = FILES + 2;
-	c->talking = 2;
-	(void)uv_poll_start(&c->exit, UV_READABLE, on_gone);
-	(void)uv_read_start((uv_stream_t *)&c->files[STDOUT_FILENO], on_buffer, on_read);
-	(void)uv_read_start((uv_stream_t *)&c->files[STDERR_FILENO], on_buffer, on_read);
-	if (c->config.time_ms > 0)
-		(void)uv_timer_start(&c->timer, on_time, (uint64_t)c->config.time_ms, 0);
+	c->open_handles = STDIO_FDS + 2;
+	c->open_outputs = 2;
+	(void)uv_poll_start(&c->exit_poll, UV_READABLE, on_process_exit);
+	(void)uv_read_start((uv_stream_t *)&c->pipes[STDOUT_FILENO], on_alloc, on_read);
+	(void)uv_read_start((uv_stream_t *)&c->pipes[STDERR_FILENO], on_alloc, on_read);
+	if (c->config.timeout_ms > 0)
+		(void)uv_timer_start(&c->timer, on_timer, (uint64_t)c->config.timeout_ms, 0);
 }
 
 /* posix_spawnp() reports a failed chdir() and a failed exec with the same error numbers. */
-static void describe_spawn_error(const struct child_config *config, int error, char *why)
+static void describe_spawn_error(const struct subprocess_config *config, int error, char *errmsg)
 {
 	if (config->dir != NULL && access(config->dir, X_OK) != 0)
-		(void)snprintf(why, CHILD_WHY_MAX, "cannot enter the working directory: %s",
-		               strerror(errno));
+		(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX,
+		               "cannot enter the working directory: %s", strerror(errno));
 	else if (error == ENOENT && strchr(config->argv[0], '/') == NULL)
-		(void)snprintf(why, CHILD_WHY_MAX, "this node has no such program in its PATH");
+		(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX,
+		               "this node has no such program in its PATH");
 	else if (error == ENOENT)
-		(void)snprintf(why, CHILD_WHY_MAX, "the program or its interpreter does not exist");
+		(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX,
+		               "the program or its interpreter does not exist");
 	else
-		(void)snprintf(why, CHILD_WHY_MAX, "cannot execute: %s", strerror(error));
+		(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX, "cannot execute: %s",
+		               strerror(error));
 }
 
-static enum status report_errno(const char *operation, char *why)
+static enum status report_errno(const char *operation, char *errmsg)
 {
 	const int error = errno;
 
-	(void)snprintf(why, CHILD_WHY_MAX, "%s: %s", operation, strerror(error));
+	(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX, "%s: %s", operation, strerror(error));
 	return error == ENOMEM ? ST_NOMEM : ST_IO;
 }
 
-enum status child_start(struct uv_loop_s *loop, const struct child_config *config,
-                        const struct child_ops *ops, struct bytes_view input, struct child **ret,
-                        char why[CHILD_WHY_MAX])
+enum status subprocess_start(struct uv_loop_s *loop, const struct subprocess_config *config,
+                             const struct subprocess_ops *ops, struct bytes_view input,
+                             struct subprocess **ret, char errmsg[SUBPROCESS_ERRMSG_MAX])
 {
-	struct child *c = calloc(1, sizeof *c);
-	int theirs[FILES];
-	int ours[FILES];
+	struct subprocess *c = calloc(1, sizeof *c);
+	int child_fds[STDIO_FDS];
+	int parent_fds[STDIO_FDS];
 	enum status st;
 
 	if (c == NULL)
-		return report_errno("cannot start", why);
+		return report_errno("cannot start", errmsg);
 	c->config = *config;
 	c->ops = *ops;
 	buf_init(&c->output, config->output_max);
-	buf_init(&c->line, CHILD_LINE_MAX);
-	if (open_pipes(ours, theirs)) {
-		const int error = spawn(config, theirs, &c->pid);
+	buf_init(&c->stderr_line, SUBPROCESS_LINE_MAX);
+	if (open_pipes(parent_fds, child_fds)) {
+		const int error = spawn(config, child_fds, &c->pid);
 
 		if (error != 0)
-			describe_spawn_error(config, error, why);
-		st = status_of(error);
+			describe_spawn_error(config, error, errmsg);
+		st = spawn_error_to_status(error);
 	} else {
-		st = report_errno("cannot create pipes", why);
+		st = report_errno("cannot create pipes", errmsg);
 	}
-	close_files(theirs);
+	close_fds(child_fds);
 	if (st == ST_OK) {
-		child_guard_watch(config->guard, c->pid, config->only_with_us);
-		limit(c);
-		c->exit_fd = (int)syscall(SYS_pidfd_open, c->pid, 0);
-		if (c->exit_fd < 0) {
-			st = report_errno("cannot monitor the process: pidfd_open", why);
+		subprocess_watchdog_add(config->watchdog, c->pid, config->kill_on_stall);
+		apply_limits(c);
+		c->pidfd = (int)syscall(SYS_pidfd_open, c->pid, 0);
+		if (c->pidfd < 0) {
+			st = report_errno("cannot monitor the process: pidfd_open", errmsg);
 			kill_group(c);
-			child_guard_release(config->guard, c->pid);
+			subprocess_watchdog_remove(config->watchdog, c->pid);
 			(void)waitpid(c->pid, NULL, 0);
 		}
 	}
 	if (st != ST_OK) {
-		close_files(ours);
+		close_fds(parent_fds);
 		free(c);
 		return st;
 	}
-	adopt(c, loop, ours);
-	child_say(c, input.at, input.len);
+	init_handles(c, loop, parent_fds);
+	subprocess_write(c, input.at, input.len);
 	*ret = c;
 	return ST_OK;
 }

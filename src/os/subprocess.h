@@ -19,56 +19,61 @@
 #include "base/status.h"
 
 struct uv_loop_s;
-struct child;
-struct child_guard; /* subprocess_watchdog.h */
+struct subprocess;
+struct subprocess_watchdog; /* subprocess_watchdog.h */
 
 enum {
-	CHILD_WHY_MAX = 128,        /* size of the subprocess_start() error buffer */
-	CHILD_LINE_MAX = 64 * 1024, /* longer stderr lines are split */
-	CHILD_LINGER_MS = 1000,     /* wait for EOF after exit, if the pipes stay open */
-	CHILD_INPUT_MAX = 64 << 20, /* bytes queued for stdin */
-	CHILD_LEAVE_MS = 500,       /* from closing stdin to SIGTERM, then to SIGKILL */
-	CHILD_NICE = 10,            /* added to our nice value, as by nice(1) */
+	SUBPROCESS_ERRMSG_MAX = 128,     /* size of the subprocess_start() error buffer */
+	SUBPROCESS_LINE_MAX = 64 * 1024, /* longer stderr lines are split */
+	SUBPROCESS_LINGER_MS = 1000,     /* wait for EOF after exit, if the pipes stay open */
+	SUBPROCESS_INPUT_MAX = 64 << 20, /* bytes queued for stdin */
+	SUBPROCESS_GRACE_MS = 500,       /* from closing stdin to SIGTERM, then to SIGKILL */
+	SUBPROCESS_NICE = 10,            /* added to our nice value, as by nice(1) */
 };
 
 /* Command line, environment and resource limits of a child process. */
-struct child_config {
-	char *const *argv;         /* NULL-terminated; argv[0] is looked up in PATH */
-	char *const *env;          /* the complete environment, NULL-terminated */
-	const char *dir;           /* working directory, or NULL to inherit it */
-	uint64_t memory;           /* bytes per process (RLIMIT_DATA); 0 for no limit */
-	int64_t time_ms;           /* maximum run time; 0 for no limit */
-	size_t output_max;         /* stdout limit in bytes; per line in line_mode */
-	bool talks;                /* keep stdin open for subprocess_write() */
-	bool lines;                /* deliver stdout line by line as it arrives */
-	struct child_guard *guard; /* kills the child if we die; may be NULL */
-	bool only_with_us;         /* the watchdog also kills it if we stall */
+struct subprocess_config {
+	char *const *argv;                    /* NULL-terminated; argv[0] is looked up in PATH */
+	char *const *env;                     /* the complete environment, NULL-terminated */
+	const char *dir;                      /* working directory, or NULL to inherit it */
+	uint64_t memory_max;                  /* bytes per process (RLIMIT_DATA); 0 for no limit */
+	int64_t timeout_ms;                   /* maximum run time; 0 for no limit */
+	size_t output_max;                    /* stdout limit in bytes; per line in line_mode */
+	bool interactive;                     /* keep stdin open for subprocess_write() */
+	bool line_mode;                       /* deliver stdout line by line as it arrives */
+	struct subprocess_watchdog *watchdog; /* kills the child if we die; may be NULL */
+	bool kill_on_stall;                   /* the watchdog also kills it if we stall */
 };
 
 /* Why a child process terminated. TIMED_OUT and OUTPUT_LIMIT mean that it was killed for exceeding
  * a configured limit. */
-enum child_why { CHILD_EXITED, CHILD_SIGNALLED, CHILD_LATE, CHILD_TALKATIVE };
+enum subprocess_exit_reason {
+	SUBPROCESS_EXITED,
+	SUBPROCESS_SIGNALED,
+	SUBPROCESS_TIMED_OUT,
+	SUBPROCESS_OUTPUT_LIMIT
+};
 
 /* Exit status and captured stdout of a child process, valid only during the on_exit() callback. */
-struct child_end {
-	enum child_why why;
+struct subprocess_result {
+	enum subprocess_exit_reason reason;
 	int code; /* exit code if EXITED, signal number if SIGNALED */
 	const uint8_t *output;
 	size_t len;
 };
 
 /* Callbacks for the output and exit of a child process. Each runs on the loop and receives arg. */
-struct child_ops {
+struct subprocess_ops {
 	void *arg;
 	/* Called for each line of stderr, NUL-terminated and without the newline. It may call
 	 * subprocess_kill(). Optional. */
-	void (*line)(void *arg, const char *line, size_t len);
+	void (*on_stderr)(void *arg, const char *line, size_t len);
 	/* Called for each line of stdout in line_mode, NUL-terminated and without the newline. It
 	 * may call subprocess_kill() or subprocess_stop(). */
-	void (*said)(void *arg, const char *line, size_t len);
+	void (*on_stdout)(void *arg, const char *line, size_t len);
 	/* Called once, after the child has exited and its output has been read. Not called after
 	 * subprocess_kill() or subprocess_stop(). */
-	void (*ended)(void *arg, const struct child_end *end);
+	void (*on_exit)(void *arg, const struct subprocess_result *result);
 };
 
 /* Spawn a child process and write input to its stdin. config, ops and input are copied. The handle
@@ -76,21 +81,21 @@ struct child_ops {
  *
  * Returns ST_NOT_FOUND if the program does not exist, ST_REFUSED if it cannot be executed, ST_NOMEM
  * or ST_IO. On failure, errmsg names the operation and the cause. */
-CHECKED enum status child_start(struct uv_loop_s *loop, const struct child_config *config,
-                                const struct child_ops *ops, struct bytes_view input,
-                                struct child **ret, char why[CHILD_WHY_MAX]);
+CHECKED enum status subprocess_start(struct uv_loop_s *loop, const struct subprocess_config *config,
+                                     const struct subprocess_ops *ops, struct bytes_view input,
+                                     struct subprocess **ret, char errmsg[SUBPROCESS_ERRMSG_MAX]);
 /* Queue a copy of input for the stdin of an interactive child. The data is silently dropped if
  * stdin is closed, the queue would exceed SUBPROCESS_INPUT_MAX, or memory runs out. */
-void child_say(struct child *c, const void *input, size_t len);
+void subprocess_write(struct subprocess *c, const void *input, size_t len);
 /* Pause or resume reading the child's stdout and stderr. While reading is paused, the child blocks
  * once its pipes are full. */
-void child_pause(struct child *c, bool pause);
+void subprocess_pause_output(struct subprocess *c, bool pause);
 /* Send SIGKILL to the child's process group, unless it has already exited. No more callbacks are
  * invoked, and c is freed asynchronously. */
-void child_drop(struct child *c);
+void subprocess_kill(struct subprocess *c);
 /* Stop the child gracefully: close its stdin, then send SIGTERM and finally SIGKILL, waiting
  * SUBPROCESS_GRACE_MS before each signal. No more callbacks are invoked, and c is freed
  * asynchronously. */
-void child_leave(struct child *c);
+void subprocess_stop(struct subprocess *c);
 
 #endif

@@ -9,77 +9,77 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-struct child_guard {
+struct subprocess_watchdog {
 	pid_t pid;
-	int life; /* write end of the pipe; the kernel closes it when this process exits */
+	int pipe_fd; /* write end of the pipe; the kernel closes it when this process exits */
 };
 
-struct said {
-	enum { LIVES, WATCH, WATCH_CLOSELY, RELEASE } what;
+struct watchdog_message {
+	enum { OP_HEARTBEAT, OP_ADD, OP_ADD_KILL_ON_STALL, OP_REMOVE } op;
 	pid_t group;
 };
 
-struct groups {
-	struct said all[CHILD_GUARD_MAX];
+struct group_table {
+	struct watchdog_message entries[SUBPROCESS_WATCHDOG_GROUPS_MAX];
 	size_t n;
-	size_t close; /* number of OP_ADD_KILL_ON_STALL entries */
+	size_t n_kill_on_stall; /* number of OP_ADD_KILL_ON_STALL entries */
 };
 
-static void forget(struct groups *g, size_t i)
+static void remove_group(struct group_table *g, size_t i)
 {
-	g->close -= g->all[i].what == WATCH_CLOSELY;
-	g->all[i] = g->all[--g->n];
+	g->n_kill_on_stall -= g->entries[i].op == OP_ADD_KILL_ON_STALL;
+	g->entries[i] = g->entries[--g->n];
 }
 
-static void take(struct groups *g, struct said said)
+static void handle_message(struct group_table *g, struct watchdog_message msg)
 {
-	if (said.what == RELEASE) {
+	if (msg.op == OP_REMOVE) {
 		for (size_t i = 0; i < g->n; i++) {
-			if (g->all[i].group == said.group) {
-				forget(g, i);
+			if (g->entries[i].group == msg.group) {
+				remove_group(g, i);
 				return;
 			}
 		}
-	} else if (said.what != LIVES && g->n < CHILD_GUARD_MAX) {
-		g->all[g->n++] = said;
-		g->close += said.what == WATCH_CLOSELY;
+	} else if (msg.op != OP_HEARTBEAT && g->n < SUBPROCESS_WATCHDOG_GROUPS_MAX) {
+		g->entries[g->n++] = msg;
+		g->n_kill_on_stall += msg.op == OP_ADD_KILL_ON_STALL;
 	}
 }
 
-static void end(struct groups *g, bool all)
+static void kill_groups(struct group_table *g, bool all)
 {
 	for (size_t i = g->n; i > 0; i--) {
-		if (!all && g->all[i - 1].what != WATCH_CLOSELY)
+		if (!all && g->entries[i - 1].op != OP_ADD_KILL_ON_STALL)
 			continue;
-		(void)kill(-g->all[i - 1].group, SIGKILL);
-		forget(g, i - 1);
+		(void)kill(-g->entries[i - 1].group, SIGKILL);
+		remove_group(g, i - 1);
 	}
 }
 
 /* Wait for and handle one message from the parent, or a stall timeout. Returns false once the
  * parent has exited or closed the pipe. */
-static bool hear(struct groups *g)
+static bool poll_parent(struct group_table *g)
 {
-	struct pollfd life = {.fd = 0, .events = POLLIN};
-	const int ready = poll(&life, 1, g->close > 0 ? CHILD_GUARD_PATIENCE_MS : -1);
-	struct said said;
-	ssize_t got;
+	struct pollfd pfd = {.fd = 0, .events = POLLIN};
+	const int ready = poll(&pfd, 1, g->n_kill_on_stall > 0 ? SUBPROCESS_WATCHDOG_STALL_MS : -1);
+	struct watchdog_message msg;
+	ssize_t nread;
 
 	if (ready == 0)
-		end(g, false);
+		kill_groups(g, false);
 	if (ready <= 0)
 		return true;
-	got = read(0, &said, sizeof said);
-	if (got == (ssize_t)sizeof said)
-		take(g, said);
-	return got == (ssize_t)sizeof said || (got < 0 && errno == EINTR);
+	nread = read(0, &msg, sizeof msg);
+	if (nread == (ssize_t)sizeof msg)
+		handle_message(g, msg);
+	return nread == (ssize_t)sizeof msg || (nread < 0 && errno == EINTR);
 }
 
 /* Run the watchdog process; never returns. It is forked from a multithreaded process, so it may
  * call only async-signal-safe functions (see signal-safety(7)). */
-static void watch(int life)
+static void watchdog_main(int pipe_fd)
 {
-	static struct groups groups;
+	static struct group_table groups;
 	sigset_t all;
 
 	/* Signals that a terminal or supervisor sends to the node must not stop the watchdog. */
@@ -88,31 +88,31 @@ static void watch(int life)
 	(void)sigprocmask(SIG_SETMASK, &all, NULL);
 	(void)prctl(PR_SET_NAME, "erlmcp-guard");
 	/* Close inherited descriptors so that the parent's files are not held open. */
-	if (dup2(life, 0) != 0 || close_range(1, ~0U, 0) != 0)
+	if (dup2(pipe_fd, 0) != 0 || close_range(1, ~0U, 0) != 0)
 		_exit(1);
-	while (hear(&groups))
+	while (poll_parent(&groups))
 		;
-	end(&groups, true);
+	kill_groups(&groups, true);
 	_exit(0);
 }
 
-enum status child_guard_open(struct child_guard **ret)
+enum status subprocess_watchdog_open(struct subprocess_watchdog **ret)
 {
-	struct child_guard *g = calloc(1, sizeof *g);
-	int ends[2];
+	struct subprocess_watchdog *g = calloc(1, sizeof *g);
+	int fds[2];
 
-	if (g == NULL || pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0) {
+	if (g == NULL || pipe2(fds, O_CLOEXEC | O_NONBLOCK) != 0) {
 		free(g);
 		return ST_NOMEM;
 	}
-	(void)fcntl(ends[0], F_SETFL, 0); /* only the write end must be non-blocking */
+	(void)fcntl(fds[0], F_SETFL, 0); /* only the write end must be non-blocking */
 	g->pid = fork();
 	if (g->pid == 0)
-		watch(ends[0]);
-	(void)close(ends[0]);
-	g->life = ends[1];
+		watchdog_main(fds[0]);
+	(void)close(fds[0]);
+	g->pipe_fd = fds[1];
 	if (g->pid < 0) {
-		(void)close(g->life);
+		(void)close(g->pipe_fd);
 		free(g);
 		return ST_NOMEM;
 	}
@@ -120,33 +120,34 @@ enum status child_guard_open(struct child_guard **ret)
 	return ST_OK;
 }
 
-void child_guard_close(struct child_guard *g)
+void subprocess_watchdog_close(struct subprocess_watchdog *watchdog)
 {
-	if (g == NULL)
+	if (watchdog == NULL)
 		return;
-	(void)close(g->life);
-	(void)waitpid(g->pid, NULL, 0);
-	free(g);
+	(void)close(watchdog->pipe_fd);
+	(void)waitpid(watchdog->pid, NULL, 0);
+	free(watchdog);
 }
 
 /* Send a message to the watchdog. The write is atomic because it is smaller than PIPE_BUF. */
-static void tell(const struct child_guard *g, struct said said)
+static void send_message(const struct subprocess_watchdog *watchdog, struct watchdog_message msg)
 {
-	if (g != NULL)
-		(void)!write(g->life, &said, sizeof said);
+	if (watchdog != NULL)
+		(void)!write(watchdog->pipe_fd, &msg, sizeof msg);
 }
 
-void child_guard_watch(struct child_guard *g, pid_t group, bool only_with_us)
+void subprocess_watchdog_add(struct subprocess_watchdog *watchdog, pid_t group, bool kill_on_stall)
 {
-	tell(g, (struct said){only_with_us ? WATCH_CLOSELY : WATCH, group});
+	send_message(watchdog, (struct watchdog_message){
+	                           kill_on_stall ? OP_ADD_KILL_ON_STALL : OP_ADD, group});
 }
 
-void child_guard_release(struct child_guard *g, pid_t group)
+void subprocess_watchdog_remove(struct subprocess_watchdog *watchdog, pid_t group)
 {
-	tell(g, (struct said){RELEASE, group});
+	send_message(watchdog, (struct watchdog_message){OP_REMOVE, group});
 }
 
-void child_guard_live(struct child_guard *g)
+void subprocess_watchdog_heartbeat(struct subprocess_watchdog *watchdog)
 {
-	tell(g, (struct said){LIVES, 0});
+	send_message(watchdog, (struct watchdog_message){OP_HEARTBEAT, 0});
 }

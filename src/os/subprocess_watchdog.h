@@ -11,27 +11,27 @@
 
 #include "base/status.h"
 
-struct child_guard;
+struct subprocess_watchdog;
 
 enum {
-	CHILD_GUARD_MAX = 16384,        /* further process groups are not tracked */
-	CHILD_GUARD_PATIENCE_MS = 1000, /* heartbeat timeout of the parent process */
+	SUBPROCESS_WATCHDOG_GROUPS_MAX = 16384, /* further process groups are not tracked */
+	SUBPROCESS_WATCHDOG_STALL_MS = 1000,    /* heartbeat timeout of the parent process */
 };
 
 /* Fork the watchdog process. Call this early, because the watchdog retains a copy of the caller's
  * memory. On failure, returns ST_NOMEM with the cause in errno. */
-CHECKED enum status child_guard_open(struct child_guard **ret);
+CHECKED enum status subprocess_watchdog_open(struct subprocess_watchdog **ret);
 /* Kill all registered process groups, wait for the watchdog to exit and free it. Accepts NULL. */
-void child_guard_close(struct child_guard *g);
+void subprocess_watchdog_close(struct subprocess_watchdog *watchdog);
 
 /* Register a process group to be killed when this process exits. If kill_on_stall is set, it is
  * also killed when subprocess_watchdog_heartbeat() is not called for
  * SUBPROCESS_WATCHDOG_STALL_MS. */
-void child_guard_watch(struct child_guard *g, pid_t group, bool only_with_us);
+void subprocess_watchdog_add(struct subprocess_watchdog *watchdog, pid_t group, bool kill_on_stall);
 
 /* Notify the watchdog that this process is making progress, which resets the stall timeout. */
-void child_guard_live(struct child_guard *g);
+void subprocess_watchdog_heartbeat(struct subprocess_watchdog *watchdog);
 /* Unregister a process group without killing it. Call this before the kernel can reuse its ID. */
-void child_guard_release(struct child_guard *g, pid_t group);
+void subprocess_watchdog_remove(struct subprocess_watchdog *watchdog, pid_t group);
 
 #endif

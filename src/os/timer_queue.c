@@ -3,70 +3,72 @@
 #include <stdlib.h>
 #include <uv.h>
 
-struct later {
+struct timer_queue {
 	uv_timer_t timer;
-	uint64_t wait_ms;
-	struct queue calls; /* ordered by deadline, earliest first */
+	uint64_t delay_ms;
+	struct queue entries; /* ordered by deadline, earliest first */
 };
 
-static void on_due(uv_timer_t *timer);
+static void on_timer(uv_timer_t *timer);
 
-static void wait_for_next(struct later *l)
+static void arm_timer(struct timer_queue *timers)
 {
-	struct queue *front = queue_front(&l->calls);
+	struct queue *front = queue_front(&timers->entries);
 	uint64_t now_ms;
-	uint64_t at_ms;
+	uint64_t deadline_ms;
 
 	if (front == NULL)
 		return;
-	now_ms = uv_now(l->timer.loop);
-	at_ms = CONTAINER_OF(front, struct later_call, link)->at_ms;
-	(void)uv_timer_start(&l->timer, on_due, at_ms > now_ms ? at_ms - now_ms : 0, 0);
+	now_ms = uv_now(timers->timer.loop);
+	deadline_ms = CONTAINER_OF(front, struct timer_queue_entry, link)->deadline_ms;
+	(void)uv_timer_start(&timers->timer, on_timer,
+	                     deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0);
 }
 
-static void on_due(uv_timer_t *timer)
+static void on_timer(uv_timer_t *timer)
 {
-	struct later *l = timer->data;
+	struct timer_queue *timers = timer->data;
 	const uint64_t now_ms = uv_now(timer->loop);
 	struct queue *front;
 
-	while ((front = queue_front(&l->calls)) != NULL) {
-		struct later_call *c = CONTAINER_OF(front, struct later_call, link);
+	while ((front = queue_front(&timers->entries)) != NULL) {
+		struct timer_queue_entry *entry =
+		    CONTAINER_OF(front, struct timer_queue_entry, link);
 
-		if (c->at_ms > now_ms)
+		if (entry->deadline_ms > now_ms)
 			break;
 		queue_remove(front);
-		c->due(c);
+		entry->on_expire(entry);
 	}
-	wait_for_next(l);
+	arm_timer(timers);
 }
 
-enum status later_open(struct uv_loop_s *loop, uint64_t wait_ms, struct later **ret)
+enum status timer_queue_open(struct uv_loop_s *loop, uint64_t delay_ms, struct timer_queue **ret)
 {
-	struct later *l = malloc(sizeof *l);
+	struct timer_queue *timers = malloc(sizeof *timers);
 
-	if (l == NULL)
+	if (timers == NULL)
 		return ST_NOMEM;
-	l->wait_ms = wait_ms;
-	queue_init(&l->calls);
-	(void)uv_timer_init(loop, &l->timer);
-	l->timer.data = l;
-	*ret = l;
+	timers->delay_ms = delay_ms;
+	queue_init(&timers->entries);
+	(void)uv_timer_init(loop, &timers->timer);
+	timers->timer.data = timers;
+	*ret = timers;
 	return ST_OK;
 }
 
-void later_put(struct later *l, struct later_call *c)
+void timer_queue_add(struct timer_queue *timers, struct timer_queue_entry *entry)
 {
-	queue_remove(&c->link);
-	c->at_ms = uv_now(l->timer.loop) + l->wait_ms;
-	queue_push(&l->calls, &c->link);
-	if (!uv_is_active((uv_handle_t *)&l->timer))
-		wait_for_next(l);
+	queue_remove(&entry->link);
+	entry->deadline_ms = uv_now(timers->timer.loop) + timers->delay_ms;
+	queue_push(&timers->entries, &entry->link);
+	if (!uv_is_active((uv_handle_t *)&timers->timer))
+		arm_timer(timers);
 }
 
-void later_drop(struct later_call *c)
+void timer_queue_cancel(struct timer_queue_entry *entry)
 {
-	queue_remove(&c->link);
+	queue_remove(&entry->link);
 }
 
 static void on_closed(uv_handle_t *timer)
@@ -74,8 +76,8 @@ static void on_closed(uv_handle_t *timer)
 	free(timer->data);
 }
 
-void later_close(struct later *l)
+void timer_queue_close(struct timer_queue *timers)
 {
-	if (l != NULL)
-		uv_close((uv_handle_t *)&l->timer, on_closed);
+	if (timers != NULL)
+		uv_close((uv_handle_t *)&timers->timer, on_closed);
 }

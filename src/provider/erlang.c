@@ -15,96 +15,105 @@
 #include "provider/result.h"
 
 enum {
-	LOOK_MS = 10000,           /* a node that does not reply in time is unreachable */
+	PROBE_TIMEOUT_MS = 10000,  /* a node that does not reply in time is unreachable */
 	TICKTIME_S = 30,           /* an unresponsive connection is closed after this time */
 	OUTPUT_MAX = 12 << 20,     /* bytes; the JSON encoding must fit in a 16 MiB journal */
 	ARGUMENTS_MAX = 256 << 20, /* bytes for one call's arguments as Erlang terms */
 };
 
-struct erlang {
+struct erlang_provider {
 	struct provider provider;
-	struct erlang_config config;
+	struct erlang_provider_config config;
 	struct net *net;
 };
 
 /* --- Node probes ----------------------------------------------------------------------------- */
 
-struct look {
-	struct erlang *erlang;
+struct node_probe {
+	struct erlang_provider *erlang;
 	char node[NET_NAME_MAX];
 	uint32_t creation;
-	erlang_life_cb told;
+	erlang_probe_cb on_result;
 	void *arg;
 };
 
-static void look_end(struct look *l, enum erlang_life life)
+static void finish_probe(struct node_probe *probe, enum erlang_node_status status)
 {
-	l->told(l->arg, life);
-	free(l);
+	probe->on_result(probe->arg, status);
+	free(probe);
 }
 
-static bool is_named(const struct look *l, const struct net_name *names, size_t n)
+static bool is_registered(const struct node_probe *probe, const struct net_epmd_entry *names,
+                          size_t n)
 {
-	const size_t len = strcspn(l->node, "@");
+	const size_t len = strcspn(probe->node, "@");
 
 	for (size_t i = 0; i < n; i++) {
-		if (strlen(names[i].name) == len && memcmp(names[i].name, l->node, len) == 0)
+		if (strlen(names[i].name) == len && memcmp(names[i].name, probe->node, len) == 0)
 			return true;
 	}
 	return false;
 }
 
 /* Finish a probe with the node list from epmd. A node that is missing from the list is dead. */
-static void on_names(void *arg, const struct net_name *names, size_t n, const char *why)
+static void on_epmd_names(void *arg, const struct net_epmd_entry *names, size_t n,
+                          const char *error)
 {
-	struct look *l = arg;
+	struct node_probe *probe = arg;
 
-	(void)why;
-	look_end(l, names == NULL || is_named(l, names, n) ? ERLANG_SILENT : ERLANG_ENDED);
+	(void)error;
+	finish_probe(probe, names == NULL || is_registered(probe, names, n)
+	                        ? ERLANG_NODE_UNREACHABLE
+	                        : ERLANG_NODE_DEAD);
 }
 
 /* Return true if pid belongs to the given incarnation of its node. A restarted node has a new
  * creation and has lost its registrations. */
-static bool is_of(const struct term *pid, uint32_t creation)
+static bool pid_has_creation(const struct term *pid, uint32_t creation)
 {
 	return term_type(pid) == TERM_PID && term_node_id(pid)->creation == creation;
 }
 
-static void on_looked(void *arg, const struct term *leader, const char *why)
+static void on_probe_reply(void *arg, const struct term *group_leader, const char *error)
 {
-	struct look *l = arg;
+	struct node_probe *probe = arg;
 
-	(void)why;
-	if (leader == NULL)
-		net_names(l->erlang->net, strchr(l->node, '@') + 1, on_names, l);
+	(void)error;
+	if (group_leader == NULL)
+		net_epmd_names(probe->erlang->net, strchr(probe->node, '@') + 1, on_epmd_names,
+		               probe);
 	else
-		look_end(l, is_of(leader, l->creation) ? ERLANG_LIVES : ERLANG_ENDED);
+		finish_probe(probe, pid_has_creation(group_leader, probe->creation)
+		                        ? ERLANG_NODE_UP
+		                        : ERLANG_NODE_DEAD);
 }
 
 /* Call erlang:group_leader/0 on node. The reply proves that the node is alive and identifies the
  * process that receives the output of processes spawned there. */
-static void ask_leader(struct erlang *e, const char *node, net_rpc_cb cb, void *arg)
+static void request_group_leader(struct erlang_provider *e, const char *node, net_rpc_cb cb,
+                                 void *arg)
 {
 	struct arena a;
 
 	arena_init(&a, 1024);
-	net_rpc(e->net, node, "erlang", "group_leader", term_nil(&a), LOOK_MS, cb, arg);
+	net_rpc(e->net, node, "erlang", "group_leader", term_nil(&a), PROBE_TIMEOUT_MS, cb, arg);
 	arena_close(&a);
 }
 
-void erlang_look(struct erlang *e, const char *node, uint32_t creation, erlang_life_cb told,
-                 void *arg)
+void erlang_probe_node(struct erlang_provider *e, const char *node, uint32_t creation,
+                       erlang_probe_cb on_result, void *arg)
 {
-	struct look *l = calloc(1, sizeof *l);
+	struct node_probe *probe = calloc(1, sizeof *probe);
 
-	if (l == NULL || strchr(node, '@') == NULL || strlen(node) >= sizeof l->node) {
-		free(l);
-		told(arg, ERLANG_SILENT);
+	if (probe == NULL || strchr(node, '@') == NULL || strlen(node) >= sizeof probe->node) {
+		free(probe);
+		on_result(arg, ERLANG_NODE_UNREACHABLE);
 		return;
 	}
-	*l = (struct look){.erlang = e, .creation = creation, .told = told, .arg = arg};
-	(void)snprintf(l->node, sizeof l->node, "%s", node);
-	ask_leader(e, node, on_looked, l);
+	*probe = (struct node_probe){
+	    .erlang = e, .creation = creation, .on_result = on_result, .arg = arg};
+	(void)snprintf(probe->node, sizeof probe->node, "%s", node);
+	request_group_leader(e, node, on_probe_reply, probe);
 }
 
 /* --- Call execution -------------------------------------------------------------------------- */
@@ -115,80 +124,81 @@ struct target {
 	json_int_t creation;
 	const char *module;
 	const char *function;
-	int hears;
+	int reports_progress;
 	json_int_t timeout;
 };
 
-struct run {
-	struct erlang *erlang;
+struct erlang_call {
+	struct erlang_provider *erlang;
 	struct call *call; /* NULL if canceled before the process was spawned */
 	struct target target;
-	bool begun;
+	bool spawned;
 	uint64_t process;
 };
 
-static void run_fail(struct run *r, const char *why)
+static void finish_with_error(struct erlang_call *r, const char *error)
 {
 	const struct target *t = &r->target;
 	struct call *c = r->call;
-	char failed[2 * ERLANG_WHY_MAX];
+	char message[2 * ERLANG_ERROR_MAX];
 
-	(void)snprintf(failed, sizeof failed, "%s:%s/%d at %s: %s", t->module, t->function,
-	               t->hears + 1, t->node, why);
+	(void)snprintf(message, sizeof message, "%s:%s/%d at %s: %s", t->module, t->function,
+	               t->reports_progress + 1, t->node, error);
 	free(r);
-	output_tell(c, (struct bytes_view){NULL, 0}, failed);
+	provider_result_send(c, (struct bytes_view){NULL, 0}, message);
 }
 
 /* Fail and free a call whose result was lost. For a mutating call, warn that it may have
  * executed. */
-static void run_lose(struct run *r, const char *why)
+static void finish_outcome_unknown(struct erlang_call *r, const char *error)
 {
-	char text[ERLANG_WHY_MAX];
+	char text[ERLANG_ERROR_MAX];
 
-	(void)snprintf(text, sizeof text, "%s%s", why,
-	               r->call->offer->read_only
+	(void)snprintf(text, sizeof text, "%s%s", error,
+	               r->call->entry->read_only
 	                   ? ""
 	                   : ". Outcome unknown: it may have happened, or still happen. Look "
 	                     "before you do it again");
-	run_fail(r, text);
+	finish_with_error(r, text);
 }
 
-static void run_return(struct run *r, const struct term *value)
+static void finish_with_result(struct erlang_call *r, const struct term *value)
 {
 	struct call *c = r->call;
-	char why[ERLANG_WHY_MAX];
-	struct buf said;
+	char error[ERLANG_ERROR_MAX];
+	struct buf output;
 
-	buf_init(&said, OUTPUT_MAX);
-	if (!erlang_result(value, c->offer->kind, &said, why)) {
-		run_fail(r, why);
-	} else if (buf_status(&said) != ST_OK) {
-		run_fail(r, "it said more than it may: 12 MiB");
+	buf_init(&output, OUTPUT_MAX);
+	if (!erlang_format_result(value, c->entry->kind, &output, error)) {
+		finish_with_error(r, error);
+	} else if (buf_status(&output) != ST_OK) {
+		finish_with_error(r, "it said more than it may: 12 MiB");
 	} else {
 		free(r);
-		output_tell(c, buf_view(&said), NULL);
+		provider_result_send(c, buf_view(&output), NULL);
 	}
-	buf_close(&said);
+	buf_close(&output);
 }
 
-static void on_ended(void *arg, const char *klass, const struct term *value, const char *why)
+static void on_process_exit(void *arg, const char *klass, const struct term *value,
+                            const char *error)
 {
-	struct run *r = arg;
-	char reason[ERLANG_WHY_MAX];
-	char text[ERLANG_WHY_MAX];
+	struct erlang_call *r = arg;
+	char reason[ERLANG_ERROR_MAX];
+	char text[ERLANG_ERROR_MAX];
 
-	if (why != NULL) {
-		run_lose(r, why);
+	if (error != NULL) {
+		finish_outcome_unknown(r, error);
 	} else if (klass == NULL) {
-		run_return(r, value);
+		finish_with_result(r, value);
 	} else {
-		erlang_reason(value, reason);
-		(void)snprintf(text, sizeof text, "%s: %.*s", klass, ERLANG_WHY_MAX - 16, reason);
-		run_fail(r, text);
+		erlang_format_reason(value, reason);
+		(void)snprintf(text, sizeof text, "%s: %.*s", klass, ERLANG_ERROR_MAX - 16, reason);
+		finish_with_error(r, text);
 	}
 }
 
-static double number_of(const struct term *t)
+static double term_to_double(const struct term *t)
 {
 	if (term_type(t) == TERM_FLOAT)
 		return term_float_value(t);
@@ -197,27 +207,27 @@ static double number_of(const struct term *t)
 
 /* Forward {progress, Done}, {progress, Done, Total} or {progress, Done, Total, Message} to the
  * client as a progress notification. */
-static void tell_progress(struct call *c, const struct term *t)
+static void forward_progress(struct call *c, const struct term *t)
 {
 	const size_t n = term_tuple_size(t);
-	char message[ERLANG_WHY_MAX];
+	char message[ERLANG_ERROR_MAX];
 
 	if (n == 4)
-		erlang_reason(term_element(t, 3), message);
-	call_progress(c, number_of(term_element(t, 1)), n > 2 ? number_of(term_element(t, 2)) : -1,
-	              n == 4 ? message : NULL);
+		erlang_format_reason(term_element(t, 3), message);
+	call_progress(c, term_to_double(term_element(t, 1)),
+	              n > 2 ? term_to_double(term_element(t, 2)) : -1, n == 4 ? message : NULL);
 }
 
 /* Handle a message from the running function. Progress tuples become progress notifications; {log,
  * Level, Message} and all other terms become log notifications. */
-static void on_said(void *arg, const struct term *t)
+static void on_process_message(void *arg, const struct term *t)
 {
-	const struct run *r = arg;
+	const struct erlang_call *r = arg;
 	const size_t n = term_type(t) == TERM_TUPLE ? term_tuple_size(t) : 0;
 	const char *level = "info";
 
 	if (n >= 2 && n <= 4 && term_is_atom(term_element(t, 0), "progress")) {
-		tell_progress(r->call, t);
+		forward_progress(r->call, t);
 		return;
 	}
 	if (n == 3 && term_is_atom(term_element(t, 0), "log") &&
@@ -225,86 +235,89 @@ static void on_said(void *arg, const struct term *t)
 		level = term_atom_text(term_element(t, 1));
 		t = term_element(t, 2);
 	}
-	call_log(r->call, level, erlang_message(t));
+	call_log(r->call, level, erlang_log_to_json(t));
 }
 
 /* Build the function's argument: the URI for a resource, otherwise a map of the call's
  * arguments. */
-static const struct term *argument_of(struct arena *a, const struct call *c)
+static const struct term *build_argument(struct arena *a, const struct call *c)
 {
-	const bool reads = c->offer->kind == OFFER_RESOURCE || c->offer->kind == OFFER_TEMPLATE;
-	const json_t *value = json_object_get(c->params, reads ? "uri" : "arguments");
+	const bool is_resource =
+	    c->entry->kind == CATALOG_RESOURCE || c->entry->kind == CATALOG_TEMPLATE;
+	const json_t *value = json_object_get(c->params, is_resource ? "uri" : "arguments");
 
-	return value == NULL ? term_map(a, NULL, NULL, 0) : term_of_json(a, value, TERM_JSON_DATA);
+	return value == NULL ? term_map(a, NULL, NULL, 0)
+	                     : term_from_json(a, value, TERM_JSON_BINARY_KEYS);
 }
 
-static enum status start(struct run *r, const struct term *leader)
+static enum status spawn_function(struct erlang_call *r, const struct term *group_leader)
 {
-	const struct net_process_ops ops = {.arg = r, .said = on_said, .ended = on_ended};
-	struct net_function f = {.module = r->target.module,
-	                         .function = r->target.function,
-	                         .group_leader = leader,
-	                         .hears = r->target.hears != 0,
-	                         .timeout_ms = (unsigned)r->target.timeout * 1000};
+	const struct net_process_ops ops = {
+	    .arg = r, .on_message = on_process_message, .on_exit = on_process_exit};
+	struct net_spawn_spec f = {.module = r->target.module,
+	                           .function = r->target.function,
+	                           .group_leader = group_leader,
+	                           .pass_reply_pid = r->target.reports_progress != 0,
+	                           .timeout_ms = (unsigned)r->target.timeout * 1000};
 	struct arena a;
 	enum status st;
 
 	arena_init(&a, ARGUMENTS_MAX);
-	f.args = term_cons(&a, argument_of(&a, r->call), term_nil(&a));
-	r->begun = true;
+	f.args = term_cons(&a, build_argument(&a, r->call), term_nil(&a));
+	r->spawned = true;
 	st = f.args == NULL ? ST_LIMIT
 	                    : net_spawn(r->erlang->net, r->target.node, &f, &ops, &r->process);
 	arena_close(&a);
 	return st;
 }
 
-static void on_leader(void *arg, const struct term *leader, const char *why)
+static void on_group_leader(void *arg, const struct term *group_leader, const char *error)
 {
-	struct run *r = arg;
+	struct erlang_call *r = arg;
 	enum status st;
 
 	if (r->call == NULL) {
 		free(r);
-	} else if (leader == NULL) {
-		run_fail(r, why);
-	} else if (!is_of(leader, (uint32_t)r->target.creation)) {
-		run_fail(r, "that node was restarted, and has not offered this again");
+	} else if (group_leader == NULL) {
+		finish_with_error(r, error);
+	} else if (!pid_has_creation(group_leader, (uint32_t)r->target.creation)) {
+		finish_with_error(r, "that node was restarted, and has not offered this again");
 	} else {
-		st = start(r, leader);
+		st = spawn_function(r, group_leader);
 		if (st != ST_OK)
-			run_fail(r, status_text(st));
+			finish_with_error(r, status_text(st));
 	}
 }
 
-static bool read_target(json_t *from, struct target *ret)
+static bool parse_target(json_t *json, struct target *ret)
 {
-	return json_unpack(from, "{s:s, s:I, s:s, s:s, s:b, s:I}", "node", &ret->node, "creation",
+	return json_unpack(json, "{s:s, s:I, s:s, s:s, s:b, s:I}", "node", &ret->node, "creation",
 	                   &ret->creation, "module", &ret->module, "function", &ret->function,
-	                   "hears", &ret->hears, "timeout", &ret->timeout) == 0;
+	                   "hears", &ret->reports_progress, "timeout", &ret->timeout) == 0;
 }
 
-static void begin(struct provider *provider, struct call *c)
+static void start_call(struct provider *provider, struct call *c)
 {
-	struct run *r = calloc(1, sizeof *r);
+	struct erlang_call *r = calloc(1, sizeof *r);
 
-	if (r == NULL || !read_target(c->offer->target, &r->target)) {
+	if (r == NULL || !parse_target(c->entry->target, &r->target)) {
 		free(r);
 		call_fail(c, RPC_INTERNAL_ERROR, "this cannot be called now");
 		return;
 	}
-	r->erlang = CONTAINER_OF(provider, struct erlang, provider);
+	r->erlang = CONTAINER_OF(provider, struct erlang_provider, provider);
 	r->call = c;
-	c->work = r;
-	ask_leader(r->erlang, r->target.node, on_leader, r);
+	c->provider_data = r;
+	request_group_leader(r->erlang, r->target.node, on_group_leader, r);
 }
 
-static void cancel(struct provider *provider, struct call *c)
+static void cancel_call(struct provider *provider, struct call *c)
 {
-	struct run *r = c->work;
+	struct erlang_call *r = c->provider_data;
 
 	(void)provider;
 	r->call = NULL;
-	if (!r->begun)
+	if (!r->spawned)
 		return; /* on_group_leader() frees r */
 	net_kill(r->erlang->net, r->process);
 	free(r);
@@ -312,19 +325,19 @@ static void cancel(struct provider *provider, struct call *c)
 
 /* --- Setup and teardown ---------------------------------------------------------------------- */
 
-static void on_foreign(void *arg, const char *node, bool up, const char *why)
+static void on_link_change(void *arg, const char *node, bool up, const char *error)
 {
-	const struct erlang *e = arg;
+	const struct erlang_provider *e = arg;
 
-	(void)why;
+	(void)error;
 	if (!up)
-		e->config.lost(e->config.arg, node);
+		e->config.on_node_down(e->config.arg, node);
 }
 
 /* Reject an incoming RPC with undef, because the provider exports no functions. */
-static void on_call(void *arg, const struct net_call *call)
+static void reject_rpc(void *arg, const struct net_call *call)
 {
-	const struct erlang *e = arg;
+	const struct erlang_provider *e = arg;
 	struct arena a;
 
 	arena_init(&a, 1024);
@@ -332,26 +345,27 @@ static void on_call(void *arg, const struct net_call *call)
 	arena_close(&a);
 }
 
-enum status erlang_open(struct uv_loop_s *loop, const struct erlang_config *config,
-                        struct erlang **ret)
+enum status erlang_provider_open(struct uv_loop_s *loop,
+                                 const struct erlang_provider_config *config,
+                                 struct erlang_provider **ret)
 {
-	struct net_ops ops = {.call = on_call, .foreign = on_foreign};
-	const int alive = (int)strcspn(config->node, "@");
+	struct net_ops ops = {.on_call = reject_rpc, .on_foreign_node = on_link_change};
+	const int name_len = (int)strcspn(config->node, "@");
 	struct net_config net = {
-	    .epmd_port = config->epmd_port, .ticktime_s = TICKTIME_S, .member_silence_ms = 1000};
-	struct erlang *e = calloc(1, sizeof *e);
-	const char *why;
+	    .epmd_port = config->epmd_port, .ticktime_s = TICKTIME_S, .peer_idle_timeout_ms = 1000};
+	struct erlang_provider *e = calloc(1, sizeof *e);
+	const char *error;
 	enum status st;
 
 	if (e == NULL)
 		return ST_NOMEM;
-	e->provider = (struct provider){.begin = begin, .cancel = cancel};
+	e->provider = (struct provider){.start = start_call, .cancel = cancel_call};
 	e->config = *config;
 	ops.arg = e;
-	(void)snprintf(net.name, sizeof net.name, "%.*s-mcp%s", alive, config->node,
-	               config->node + alive);
+	(void)snprintf(net.name, sizeof net.name, "%.*s-mcp%s", name_len, config->node,
+	               config->node + name_len);
 	(void)snprintf(net.cookie, sizeof net.cookie, "%s", config->cookie);
-	st = net_open(loop, &net, &ops, &e->net, &why);
+	st = net_open(loop, &net, &ops, &e->net, &error);
 	if (st == ST_OK)
 		*ret = e;
 	else
@@ -359,13 +373,13 @@ enum status erlang_open(struct uv_loop_s *loop, const struct erlang_config *conf
 	return st;
 }
 
-void erlang_close(struct erlang *e)
+void erlang_provider_close(struct erlang_provider *e)
 {
 	if (e != NULL)
 		net_close(e->net, NULL, NULL);
 }
 
-void erlang_free(struct erlang *e)
+void erlang_provider_free(struct erlang_provider *e)
 {
 	if (e == NULL)
 		return;
@@ -373,7 +387,7 @@ void erlang_free(struct erlang *e)
 	free(e);
 }
 
-struct provider *erlang_provider(struct erlang *e)
+struct provider *erlang_provider_base(struct erlang_provider *e)
 {
 	return &e->provider;
 }

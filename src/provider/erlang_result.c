@@ -14,7 +14,7 @@ enum { PRINTED_DEPTH = 30, PRINTED_MAX = 64 << 10 }; /* limits that keep terms r
 
 /* Append t as UTF-8, like unicode:characters_to_binary/1. Returns false if t is not chardata. */
 /* NOLINTNEXTLINE(misc-no-recursion): recursion is bounded by TERM_DEPTH_MAX */
-static bool put_text(struct buf *b, const struct term *t)
+static bool append_chardata(struct buf *b, const struct term *t)
 {
 	uint8_t bytes[4];
 
@@ -23,7 +23,7 @@ static bool put_text(struct buf *b, const struct term *t)
 
 		if (term_type(item) == TERM_INT && utf8_is_code_point(term_int_value(item)))
 			buf_bytes(b, bytes, utf8_write(bytes, (uint32_t)term_int_value(item)));
-		else if (!put_text(b, item))
+		else if (!append_chardata(b, item))
 			return false;
 	}
 	if (term_type(t) != TERM_BINARY || term_bit_size(t) % 8 != 0)
@@ -33,90 +33,90 @@ static bool put_text(struct buf *b, const struct term *t)
 }
 
 /* Append t as text if it is chardata, otherwise as the Erlang shell prints it. */
-static void put_any(struct buf *b, const struct term *t)
+static void append_term(struct buf *b, const struct term *t)
 {
-	const struct term_print_options as = {
+	const struct term_print_options options = {
 	    .pretty = true, .unicode = true, .column = 1, .depth = PRINTED_DEPTH};
-	const size_t before = b->len;
+	const size_t saved_len = b->len;
 
-	if (put_text(b, t))
+	if (append_chardata(b, t))
 		return;
-	b->len = before;
-	term_print_with(b, t, &as);
+	b->len = saved_len;
+	term_print_with(b, t, &options);
 }
 
-void erlang_reason(const struct term *reason, char why[ERLANG_WHY_MAX])
+void erlang_format_reason(const struct term *reason, char out[ERLANG_ERROR_MAX])
 {
 	struct buf b;
 
 	buf_init(&b, PRINTED_MAX);
-	put_any(&b, reason);
-	(void)snprintf(why, ERLANG_WHY_MAX, "%s",
+	append_term(&b, reason);
+	(void)snprintf(out, ERLANG_ERROR_MAX, "%s",
 	               buf_text(&b) == NULL ? "its reason is too long" : buf_text(&b));
 	buf_close(&b);
-	for (char *at = why; (at = strpbrk(at, "\r\n")) != NULL;)
+	for (char *at = out; (at = strpbrk(at, "\r\n")) != NULL;)
 		*at = ' ';
 }
 
-static bool are_objects(const json_t *list)
+static bool contains_only_objects(const json_t *list)
 {
-	const json_t *one;
+	const json_t *item;
 	size_t i;
 
-	json_array_foreach (list, i, one) {
-		if (!json_is_object(one))
+	json_array_foreach (list, i, item) {
+		if (!json_is_object(item))
 			return false;
 	}
 	return true;
 }
 
-static bool put_json(const struct term *value, enum offer_kind kind, struct buf *said)
+static bool append_json(const struct term *value, enum catalog_kind kind, struct buf *output)
 {
-	json_t *j = json_of_term(value);
+	json_t *j = term_to_json(value);
 
-	if (json_is_array(j) && are_objects(j))
-		j = json_pack("{s:o}", output_known_by[kind], j);
+	if (json_is_array(j) && contains_only_objects(j))
+		j = json_pack("{s:o}", provider_result_keys[kind], j);
 	if (j == NULL)
 		return false;
-	rpc_put_value(said, j);
+	rpc_put_value(output, j);
 	json_decref(j);
 	return true;
 }
 
-bool erlang_result(const struct term *value, enum offer_kind kind, struct buf *said,
-                   char why[ERLANG_WHY_MAX])
+bool erlang_format_result(const struct term *value, enum catalog_kind kind, struct buf *output,
+                          char error[ERLANG_ERROR_MAX])
 {
 	const enum term_type type = term_type(value);
 
 	if (type == TERM_TUPLE && term_tuple_size(value) == 2 &&
 	    term_is_atom(term_element(value, 0), "error")) {
-		erlang_reason(term_element(value, 1), why);
+		erlang_format_reason(term_element(value, 1), error);
 		return false;
 	}
 	if (type != TERM_MAP && type != TERM_CONS) {
-		put_any(said, value);
+		append_term(output, value);
 		return true;
 	}
-	if (type == TERM_CONS && put_text(said, value))
+	if (type == TERM_CONS && append_chardata(output, value))
 		return true;
-	buf_reset(said);
-	if (put_json(value, kind, said))
+	buf_reset(output);
+	if (append_json(value, kind, output))
 		return true;
-	(void)snprintf(why, ERLANG_WHY_MAX,
+	(void)snprintf(error, ERLANG_ERROR_MAX,
 	               "its result has no JSON: use maps, lists, numbers, atoms and binaries with "
 	               "UTF-8");
 	return false;
 }
 
-json_t *erlang_message(const struct term *message)
+json_t *erlang_log_to_json(const struct term *message)
 {
-	json_t *j = term_type(message) == TERM_CONS ? NULL : json_of_term(message);
+	json_t *j = term_type(message) == TERM_CONS ? NULL : term_to_json(message);
 	struct buf b;
 
 	if (j != NULL)
 		return j;
 	buf_init(&b, PRINTED_MAX);
-	put_any(&b, message);
+	append_term(&b, message);
 	if (buf_text(&b) != NULL)
 		j = json_text(buf_text(&b));
 	buf_close(&b);

@@ -9,27 +9,28 @@
 #include "provider/jsonc.h"
 
 enum {
-	TIME_S = 300,           /* for commands without a "timeout" key */
-	TIME_MAX_S = 24 * 3600, /* largest allowed "timeout" */
+	DEFAULT_TIMEOUT_S = 300,   /* for commands without a "timeout" key */
+	TIMEOUT_MAX_S = 24 * 3600, /* largest allowed "timeout" */
 };
 
-static enum status wrong(char *why, const char *what)
+static enum status validation_error(char *error, const char *message)
 {
-	(void)snprintf(why, SCHEMA_WHY_MAX, "%s", what);
+	(void)snprintf(error, SCHEMA_REASON_MAX, "%s", message);
 	return ST_INVALID;
 }
 
 /* Return a newly allocated "NAME=value" string, or NULL if out of memory. A value of the form
  * ${OTHER} is taken from this process's environment. */
-static char *variable(const char *name, const char *value)
+static char *format_env_var(const char *name, const char *value)
 {
 	const size_t len = strlen(value);
-	char other[128] = "";
+	char source_name[128] = "";
 	char *text;
 
-	if (value[0] == '$' && value[1] == '{' && value[len - 1] == '}' && len < sizeof other) {
-		memcpy(other, value + 2, len - 3);
-		value = getenv(other);
+	if (value[0] == '$' && value[1] == '{' && value[len - 1] == '}' &&
+	    len < sizeof source_name) {
+		memcpy(source_name, value + 2, len - 3);
+		value = getenv(source_name);
 		if (value == NULL)
 			value = "";
 	}
@@ -38,25 +39,26 @@ static char *variable(const char *name, const char *value)
 
 /* Build a command's environment from its "env" object and an allowlist of inherited variables that
  * hold no secrets. */
-static enum status read_env(struct program *p, json_t *env, char *why)
+static enum status parse_env(struct exec_entry *p, json_t *env, char *error)
 {
-	static const char *const ours[] = {"PATH",   "HOME", "USER",  "LANG",
-	                                   "LC_ALL", "TZ",   "TMPDIR"};
+	static const char *const inherited[] = {"PATH",   "HOME", "USER",  "LANG",
+	                                        "LC_ALL", "TZ",   "TMPDIR"};
 	const char *name;
 	json_t *value;
 	size_t n = 0;
 
-	if (env != NULL && (!json_is_object(env) ||
-	                    json_object_size(env) > WORDS_MAX - sizeof ours / sizeof ours[0]))
-		return wrong(why, "env must be an object with at most 50 variables");
-	for (size_t i = 0; i < sizeof ours / sizeof ours[0]; i++) {
-		if (getenv(ours[i]) != NULL && json_object_get(env, ours[i]) == NULL)
-			p->env[n++] = variable(ours[i], getenv(ours[i]));
+	if (env != NULL &&
+	    (!json_is_object(env) ||
+	     json_object_size(env) > EXEC_ARGS_MAX - sizeof inherited / sizeof inherited[0]))
+		return validation_error(error, "env must be an object with at most 50 variables");
+	for (size_t i = 0; i < sizeof inherited / sizeof inherited[0]; i++) {
+		if (getenv(inherited[i]) != NULL && json_object_get(env, inherited[i]) == NULL)
+			p->env[n++] = format_env_var(inherited[i], getenv(inherited[i]));
 	}
 	json_object_foreach (env, name, value) {
 		if (!json_is_string(value))
-			return wrong(why, "variables in env must be strings");
-		p->env[n++] = variable(name, json_string_value(value));
+			return validation_error(error, "variables in env must be strings");
+		p->env[n++] = format_env_var(name, json_string_value(value));
 	}
 	for (size_t i = 0; i < n; i++) {
 		if (p->env[i] == NULL)
@@ -65,73 +67,76 @@ static enum status read_env(struct program *p, json_t *env, char *why)
 	return ST_OK;
 }
 
-static enum status read_command(struct program *p, const json_t *command, char *why)
+static enum status parse_command(struct exec_entry *p, const json_t *command, char *error)
 {
 	if (!json_is_array(command) || json_array_size(command) == 0 ||
-	    json_array_size(command) > WORDS_MAX)
-		return wrong(why, "it needs a command: an array with a program and its arguments");
+	    json_array_size(command) > EXEC_ARGS_MAX)
+		return validation_error(
+		    error, "it needs a command: an array with a program and its arguments");
 	for (size_t i = 0; i < json_array_size(command); i++) {
-		const char *word = json_string_value(json_array_get(command, i));
+		const char *arg = json_string_value(json_array_get(command, i));
 
-		if (word == NULL)
-			return wrong(why, "the words of a command must be strings");
-		if (i == 0 && strstr(word, "{{") != NULL)
-			return wrong(why, "the program itself must not depend on an argument");
+		if (arg == NULL)
+			return validation_error(error, "the words of a command must be strings");
+		if (i == 0 && strstr(arg, "{{") != NULL)
+			return validation_error(
+			    error, "the program itself must not depend on an argument");
 		/* Drop const: posix_spawn() takes char * but never modifies the strings. */
-		memcpy(&p->argv[i], &word, sizeof word);
+		memcpy(&p->argv[i], &arg, sizeof arg);
 	}
 	return ST_OK;
 }
 
-static enum status read_limits(struct program *p, json_t *entry, char *why)
+static enum status parse_limits(struct exec_entry *p, json_t *entry, char *error)
 {
 	const json_t *timeout = json_object_get(entry, "timeout");
 	const json_t *memory = json_object_get(entry, "memory");
 
-	p->time_ms = (int64_t)TIME_S * 1000;
+	p->timeout_ms = (int64_t)DEFAULT_TIMEOUT_S * 1000;
 	if (timeout != NULL) {
 		const double seconds = json_number_value(timeout);
 
-		if (!(seconds > 0 && seconds <= TIME_MAX_S))
-			return wrong(why, "timeout must be a number of seconds up to 86400");
-		p->time_ms = (int64_t)(seconds * 1000);
+		if (!(seconds > 0 && seconds <= TIMEOUT_MAX_S))
+			return validation_error(error,
+			                        "timeout must be a number of seconds up to 86400");
+		p->timeout_ms = (int64_t)(seconds * 1000);
 	}
 	if (memory != NULL) {
 		if (!json_is_integer(memory) || json_integer_value(memory) < 1 ||
 		    json_integer_value(memory) > INT32_MAX)
-			return wrong(why, "memory must be a number of MiB");
-		p->memory = (uint64_t)json_integer_value(memory) << 20;
+			return validation_error(error, "memory must be a number of MiB");
+		p->memory_limit = (uint64_t)json_integer_value(memory) << 20;
 	}
-	p->asks = json_is_true(json_object_get(entry, "asks"));
+	p->may_request_input = json_is_true(json_object_get(entry, "asks"));
 	return ST_OK;
 }
 
-static void program_free(struct program *p)
+static void exec_entry_free(struct exec_entry *p)
 {
-	for (size_t i = 0; i < WORDS_MAX; i++)
+	for (size_t i = 0; i < EXEC_ARGS_MAX; i++)
 		free(p->env[i]);
 	free(p);
 }
 
-static enum status read_program(struct programs *all, json_t *entry, enum offer_kind kind,
-                                struct program **ret, char *why)
+static enum status parse_entry(struct exec_provider *provider, json_t *entry,
+                               enum catalog_kind kind, struct exec_entry **ret, char *error)
 {
-	struct program *p = calloc(1, sizeof *p);
+	struct exec_entry *p = calloc(1, sizeof *p);
 	enum status st;
 
 	if (p == NULL)
 		return ST_NOMEM;
-	p->next = all->programs;
-	all->programs = p;
+	p->next = provider->entries;
+	provider->entries = p;
 	*ret = p;
-	p->dir = all->dir;
+	p->dir = provider->dir;
 	p->text = json_string_value(json_object_get(entry, "text"));
-	if (p->text != NULL && kind != OFFER_TOOL)
+	if (p->text != NULL && kind != CATALOG_TOOL)
 		return ST_OK;
-	st = read_command(p, json_object_get(entry, "command"), why);
+	st = parse_command(p, json_object_get(entry, "command"), error);
 	if (st == ST_OK)
-		st = read_env(p, json_object_get(entry, "env"), why);
-	return st == ST_OK ? read_limits(p, entry, why) : st;
+		st = parse_env(p, json_object_get(entry, "env"), error);
+	return st == ST_OK ? parse_limits(p, entry, error) : st;
 }
 
 /* Keys that configure the command. All other keys are published to clients. */
@@ -146,7 +151,7 @@ static const char *private_key_name(size_t i)
 
 /* Reject keys that resemble a private key. A misspelled limit would not apply, and a misspelled
  * "env" would publish its secrets. */
-static enum status reject_misspelled_keys(json_t *entry, char *why)
+static enum status reject_misspelled_keys(json_t *entry, char *error)
 {
 	const char *key;
 	json_t *value;
@@ -156,8 +161,8 @@ static enum status reject_misspelled_keys(json_t *entry, char *why)
 
 		if (nearest == NULL || strcmp(key, nearest) == 0 || strcmp(key, "comment") == 0)
 			continue;
-		(void)snprintf(why, SCHEMA_WHY_MAX, "unknown key \"%.64s\" (did you mean \"%s\"?)",
-		               key, nearest);
+		(void)snprintf(error, SCHEMA_REASON_MAX,
+		               "unknown key \"%.64s\" (did you mean \"%s\"?)", key, nearest);
 		return ST_INVALID;
 	}
 	return ST_OK;
@@ -165,63 +170,64 @@ static enum status reject_misspelled_keys(json_t *entry, char *why)
 
 /* Build the definition that clients see: a copy of entry with its name added and the private keys
  * removed. Returns NULL if out of memory. */
-static json_t *public_text(json_t *entry, const char *name_key, const char *name)
+static json_t *build_definition(json_t *entry, const char *name_key, const char *name)
 {
-	json_t *text = json_copy(entry);
+	json_t *definition = json_copy(entry);
 
 	for (size_t i = 0; i < PRIVATE_KEYS; i++)
-		(void)json_object_del(text, private_keys[i]);
-	if (text != NULL && json_object_set_new(text, name_key, json_string(name)) != 0) {
-		json_decref(text);
-		text = NULL;
+		(void)json_object_del(definition, private_keys[i]);
+	if (definition != NULL &&
+	    json_object_set_new(definition, name_key, json_string(name)) != 0) {
+		json_decref(definition);
+		definition = NULL;
 	}
-	return text;
+	return definition;
 }
 
 struct section {
 	const char *name; /* top-level key in the tools file */
-	enum offer_kind kind;
+	enum catalog_kind kind;
 	const char *name_key; /* MCP field that is set to each entry's key */
 };
 
-static enum status add_entry(struct programs *p, const struct section *of, const char *name,
-                             json_t *entry, struct catalog *into, char *why)
+static enum status add_entry(struct exec_provider *p, const struct section *section,
+                             const char *name, json_t *entry, struct catalog *catalog, char *error)
 {
-	struct offer_of o = {.kind = of->kind, .provider = &p->provider};
-	struct program *program = NULL;
+	struct catalog_entry_spec o = {.kind = section->kind, .provider = &p->provider};
+	struct exec_entry *program = NULL;
 	enum status st;
 
 	if (!json_is_object(entry))
-		return wrong(why, "it must be an object");
-	st = reject_misspelled_keys(entry, why);
+		return validation_error(error, "it must be an object");
+	st = reject_misspelled_keys(entry, error);
 	if (st == ST_OK)
-		st = read_program(p, entry, of->kind, &program, why);
+		st = parse_entry(p, entry, section->kind, &program, error);
 	if (st != ST_OK)
 		return st;
-	o.work = program;
-	o.completes = json_object_get(entry, "completions");
-	o.needs = json_object_get(entry, "needs");
-	o.later = json_is_true(json_object_get(entry, "later"));
-	o.text = public_text(entry, of->name_key, name);
-	if (o.text != NULL && of->kind != OFFER_TOOL && of->kind != OFFER_PROMPT &&
-	    json_object_get(o.text, "name") == NULL)
-		(void)json_object_set_new(o.text, "name", json_string(name));
-	st = o.text == NULL ? ST_NOMEM : catalog_add(into, &o, why);
-	json_decref(o.text);
+	o.provider_data = program;
+	o.completions = json_object_get(entry, "completions");
+	o.required_capabilities = json_object_get(entry, "needs");
+	o.task_deferred = json_is_true(json_object_get(entry, "later"));
+	o.definition = build_definition(entry, section->name_key, name);
+	if (o.definition != NULL && section->kind != CATALOG_TOOL &&
+	    section->kind != CATALOG_PROMPT && json_object_get(o.definition, "name") == NULL)
+		(void)json_object_set_new(o.definition, "name", json_string(name));
+	st = o.definition == NULL ? ST_NOMEM : catalog_add(catalog, &o, error);
+	json_decref(o.definition);
 	return st;
 }
 
 static const struct section sections[] = {
-    {"tools", OFFER_TOOL, "name"},
-    {"resources", OFFER_RESOURCE, "uri"},
-    {"resourceTemplates", OFFER_TEMPLATE, "uriTemplate"},
-    {"prompts", OFFER_PROMPT, "name"},
+    {"tools", CATALOG_TOOL, "name"},
+    {"resources", CATALOG_RESOURCE, "uri"},
+    {"resourceTemplates", CATALOG_TEMPLATE, "uriTemplate"},
+    {"prompts", CATALOG_PROMPT, "name"},
 };
 
-enum status programs_add(struct programs *p, json_t *file, const char *path, struct catalog *into,
-                         char why[PROGRAMS_WHY_MAX])
+enum status exec_provider_add(struct exec_provider *p, json_t *file, const char *path,
+                              struct catalog *catalog, char error[EXEC_ERROR_MAX])
 {
-	char reason[SCHEMA_WHY_MAX] = "";
+	char reason[SCHEMA_REASON_MAX] = "";
 	enum status st = ST_OK;
 
 	if (json_array_append_new(p->files, file) != 0)
@@ -232,10 +238,10 @@ enum status programs_add(struct programs *p, json_t *file, const char *path, str
 		json_t *entry;
 
 		json_object_foreach (entries, name, entry) {
-			st = add_entry(p, &sections[i], name, entry, into, reason);
+			st = add_entry(p, &sections[i], name, entry, catalog, reason);
 			if (st == ST_OK)
 				continue;
-			(void)snprintf(why, PROGRAMS_WHY_MAX, "%s: %s, %.128s: %s", path,
+			(void)snprintf(error, EXEC_ERROR_MAX, "%s: %s, %.128s: %s", path,
 			               sections[i].name, name,
 			               reason[0] == '\0' ? status_text(st) : reason);
 			return st;
@@ -246,7 +252,7 @@ enum status programs_add(struct programs *p, json_t *file, const char *path, str
 
 /* Return the first unknown or malformed top-level key, or NULL if all are valid. A misspelled
  * section would otherwise be silently ignored. */
-static const char *unknown_section(json_t *file)
+static const char *find_invalid_section(json_t *file)
 {
 	const char *key;
 	json_t *section;
@@ -265,68 +271,68 @@ static const char *unknown_section(json_t *file)
 	return NULL;
 }
 
-static json_t *read_file(const char *path, char why[PROGRAMS_WHY_MAX])
+static json_t *load_tools_file(const char *path, char error[EXEC_ERROR_MAX])
 {
-	json_t *file = json_file_load(path, why, PROGRAMS_WHY_MAX);
+	json_t *file = jsonc_load_file(path, error, EXEC_ERROR_MAX);
 
-	if (file == NULL || (json_is_object(file) && unknown_section(file) == NULL))
+	if (file == NULL || (json_is_object(file) && find_invalid_section(file) == NULL))
 		return file;
 	if (json_is_object(file)) {
-		(void)snprintf(why, PROGRAMS_WHY_MAX,
+		(void)snprintf(error, EXEC_ERROR_MAX,
 		               "%s: \"%.128s\" is none of its sections: tools, resources, "
 		               "resourceTemplates and prompts, an object each, and instructions",
-		               path, unknown_section(file));
+		               path, find_invalid_section(file));
 	} else {
-		(void)snprintf(why, PROGRAMS_WHY_MAX, "%s: it must be an object", path);
+		(void)snprintf(error, EXEC_ERROR_MAX, "%s: it must be an object", path);
 	}
 	json_decref(file);
 	return NULL;
 }
 
-enum status programs_read(struct programs *p, const char *path, struct catalog *into,
-                          char why[PROGRAMS_WHY_MAX])
+enum status exec_provider_load(struct exec_provider *p, const char *path, struct catalog *catalog,
+                               char error[EXEC_ERROR_MAX])
 {
 	const char *slash = strrchr(path, '/');
-	json_t *file = read_file(path, why);
+	json_t *file = load_tools_file(path, error);
 
 	if (file == NULL)
 		return ST_INVALID;
 	p->dir = slash == NULL ? strdup(".") : strndup(path, (size_t)(slash - path) + 1);
 	p->instructions = json_string_value(json_object_get(file, "instructions"));
-	return programs_add(p, file, path, into, why);
+	return exec_provider_add(p, file, path, catalog, error);
 }
 
-enum status programs_new(struct programs **ret)
+enum status exec_provider_new(struct exec_provider **ret)
 {
-	struct programs *p = calloc(1, sizeof *p);
+	struct exec_provider *p = calloc(1, sizeof *p);
 
 	if (p == NULL)
 		return ST_NOMEM;
-	p->provider = (struct provider){.begin = program_begin, .cancel = program_cancel};
+	p->provider = (struct provider){.start = exec_start_call, .cancel = exec_cancel_call};
 	p->files = json_array();
 	*ret = p;
 	return ST_OK;
 }
 
-void programs_run_on(struct programs *p, struct uv_loop_s *loop)
+void exec_provider_set_loop(struct exec_provider *p, struct uv_loop_s *loop)
 {
 	p->loop = loop;
 }
 
-const char *programs_instructions(const struct programs *p)
+const char *exec_provider_instructions(const struct exec_provider *p)
 {
 	return p->instructions;
 }
 
-void programs_free(struct programs *p)
+void exec_provider_free(struct exec_provider *p)
 {
 	if (p == NULL)
 		return;
-	while (p->programs != NULL) {
-		struct program *next = p->programs->next;
+	while (p->entries != NULL) {
+		struct exec_entry *next = p->entries->next;
 
-		program_free(p->programs);
-		p->programs = next;
+		exec_entry_free(p->entries);
+		p->entries = next;
 	}
 	json_decref(p->files);
 	free(p->dir);

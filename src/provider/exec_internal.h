@@ -6,36 +6,36 @@
 #include "provider/exec_config.h"
 #include "provider/provider.h"
 
-enum { WORDS_MAX = 64 }; /* maximum argv elements, and environment variables, per command */
+enum { EXEC_ARGS_MAX = 64 }; /* maximum argv elements, and environment variables, per command */
 
 /* One entry of the tools file: a command to run or a text template. Unless marked as owned, strings
  * are borrowed from the provider. */
-struct program {
-	struct program *next;
-	char *argv[WORDS_MAX + 1]; /* may contain {{name}} placeholders */
-	char *env[WORDS_MAX + 1];  /* owned NAME=value strings */
-	const char *text;          /* if set, returned instead of running a command */
-	const char *dir;           /* working directory, or NULL to inherit the node's */
-	int64_t time_ms;
-	uint64_t memory;
-	bool asks;
+struct exec_entry {
+	struct exec_entry *next;
+	char *argv[EXEC_ARGS_MAX + 1]; /* may contain {{name}} placeholders */
+	char *env[EXEC_ARGS_MAX + 1];  /* owned NAME=value strings */
+	const char *text;              /* if set, returned instead of running a command */
+	const char *dir;               /* working directory, or NULL to inherit the node's */
+	int64_t timeout_ms;
+	uint64_t memory_limit;
+	bool may_request_input;
 };
 
 /* Provider that executes calls by running the commands configured in the tools file. */
-struct programs {
+struct exec_provider {
 	struct provider provider; /* must be first: exec_start_call() casts from it */
 	struct uv_loop_s *loop;
-	json_t *files;            /* parsed files that hold the entries' strings; owned */
-	char *dir;                /* directory of the tools file; owned */
-	const char *instructions; /* from the tools file; may be NULL */
-	struct program *programs; /* linked list; owned */
+	json_t *files;              /* parsed files that hold the entries' strings; owned */
+	char *dir;                  /* directory of the tools file; owned */
+	const char *instructions;   /* from the tools file; may be NULL */
+	struct exec_entry *entries; /* linked list; owned */
 };
 
 /* Start a call by spawning its entry's command, or complete it immediately if the entry is a text
  * template. Implements provider.start. */
-void program_begin(struct provider *provider, struct call *c);
+void exec_start_call(struct provider *provider, struct call *c);
 
 /* Cancel a running call and terminate its subprocess. Implements provider.cancel. */
-void program_cancel(struct provider *provider, struct call *c);
+void exec_cancel_call(struct provider *provider, struct call *c);
 
 #endif

@@ -9,7 +9,7 @@
 
 /* Conversion to strict JSON, preserving line numbers */
 
-static void blank(char *from, const char *to)
+static void blank_range(char *from, const char *to)
 {
 	for (; from < to; from++) {
 		if (*from != '\n')
@@ -18,88 +18,88 @@ static void blank(char *from, const char *to)
 }
 
 /* Return the position after a string literal. pos points just past the opening quote. */
-static char *end_of_text(char *at, const char *end)
+static char *skip_string(char *pos, const char *end)
 {
-	while (at < end && *at != '"')
-		at += *at == '\\' && at + 1 < end ? 2 : 1;
-	return at < end ? at + 1 : at;
+	while (pos < end && *pos != '"')
+		pos += *pos == '\\' && pos + 1 < end ? 2 : 1;
+	return pos < end ? pos + 1 : pos;
 }
 
 /* Return the end of the comment that starts at pos, or pos if no complete comment starts there. */
-static char *end_of_comment(char *at, char *end)
+static char *skip_comment(char *pos, char *end)
 {
 	const char *close = NULL;
 
-	if (end - at >= 2 && memcmp(at, "//", 2) == 0) {
-		close = memchr(at, '\n', (size_t)(end - at));
-		return close == NULL ? end : at + (close - at);
+	if (end - pos >= 2 && memcmp(pos, "//", 2) == 0) {
+		close = memchr(pos, '\n', (size_t)(end - pos));
+		return close == NULL ? end : pos + (close - pos);
 	}
-	if (end - at >= 2 && memcmp(at, "/*", 2) == 0)
-		close = memmem(at + 2, (size_t)(end - at) - 2, "*/", 2);
-	return close == NULL ? at : at + (close + 2 - at);
+	if (end - pos >= 2 && memcmp(pos, "/*", 2) == 0)
+		close = memmem(pos + 2, (size_t)(end - pos) - 2, "*/", 2);
+	return close == NULL ? pos : pos + (close + 2 - pos);
 }
 
-static void make_plain(char *at, char *end)
+static void strip_extensions(char *pos, char *end)
 {
-	static const char mark[] = "\xef\xbb\xbf";
+	static const char bom[] = "\xef\xbb\xbf";
 	char *comma = NULL; /* set while the last token is a comma */
 
-	if (end - at >= 3 && memcmp(at, mark, 3) == 0)
-		blank(at, at + 3);
-	while (at < end) {
-		char *behind = end_of_comment(at, end);
+	if (end - pos >= 3 && memcmp(pos, bom, 3) == 0)
+		blank_range(pos, pos + 3);
+	while (pos < end) {
+		char *comment_end = skip_comment(pos, end);
 
-		if (behind > at) {
-			blank(at, behind);
-			at = behind;
+		if (comment_end > pos) {
+			blank_range(pos, comment_end);
+			pos = comment_end;
 			continue;
 		}
-		if ((*at == ']' || *at == '}') && comma != NULL)
+		if ((*pos == ']' || *pos == '}') && comma != NULL)
 			*comma = ' ';
-		if (strchr(" \t\r\n", *at) == NULL)
-			comma = *at == ',' ? at : NULL;
-		at = *at == '"' ? end_of_text(at + 1, end) : at + 1;
+		if (strchr(" \t\r\n", *pos) == NULL)
+			comma = *pos == ',' ? pos : NULL;
+		pos = *pos == '"' ? skip_string(pos + 1, end) : pos + 1;
 	}
 }
 
 /* --- File loading ---------------------------------------------------------------------------- */
 
-static bool read_all(const char *path, struct buf *b)
+static bool read_file(const char *path, struct buf *b)
 {
 	FILE *f = fopen(path, "re");
-	char part[4096];
+	char chunk[4096];
 	size_t n = 0;
-	bool whole;
+	bool ok;
 
 	if (f == NULL)
 		return false;
-	while ((n = fread(part, 1, sizeof part, f)) > 0)
-		buf_bytes(b, part, n);
-	whole = ferror(f) == 0;
+	while ((n = fread(chunk, 1, sizeof chunk, f)) > 0)
+		buf_bytes(b, chunk, n);
+	ok = ferror(f) == 0;
 	(void)fclose(f);
-	if (whole && buf_status(b) != ST_OK)
+	if (ok && buf_status(b) != ST_OK)
 		errno = EFBIG;
-	return whole && buf_status(b) == ST_OK;
+	return ok && buf_status(b) == ST_OK;
 }
 
-json_t *json_file_load(const char *path, char *why, size_t cap)
+json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap)
 {
 	json_error_t error;
 	json_t *file = NULL;
 	const char *near;
 	struct buf b;
 
-	buf_init(&b, JSON_FILE_MAX);
-	if (!read_all(path, &b)) {
-		(void)snprintf(why, cap, "%s: %s", path, strerror(errno));
+	buf_init(&b, JSONC_FILE_MAX);
+	if (!read_file(path, &b)) {
+		(void)snprintf(errbuf, cap, "%s: %s", path, strerror(errno));
 		buf_close(&b);
 		return NULL;
 	}
-	make_plain((char *)b.base, (char *)b.base + b.len);
+	strip_extensions((char *)b.base, (char *)b.base + b.len);
 	file = json_loadb((const char *)b.base, b.len, JSON_REJECT_DUPLICATES, &error);
 	near = strstr(error.text, " near ");
 	if (file == NULL)
-		(void)snprintf(why, cap, "%s, line %d: %.*s", path, error.line,
+		(void)snprintf(errbuf, cap, "%s, line %d: %.*s", path, error.line,
 		               near == NULL ? (int)strlen(error.text) : (int)(near - error.text),
 		               error.text);
 	buf_close(&b);

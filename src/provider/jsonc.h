@@ -7,11 +7,11 @@
 
 #include <jansson.h>
 
-enum { JSON_FILE_MAX = 16 << 20 /* bytes */ };
+enum { JSONC_FILE_MAX = 16 << 20 /* bytes */ };
 
 /* Parse a JSON file that may contain comments and trailing commas. Returns a new reference, or NULL
  * with a message such as "PATH, line 3: ..." in errbuf (cap bytes). The message never quotes the
  * file, which may contain secrets. */
-json_t *json_file_load(const char *path, char *why, size_t cap);
+json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap);
 
 #endif

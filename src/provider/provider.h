@@ -11,23 +11,23 @@
 #include "base/cursor.h"
 
 struct call;
-struct call_owner;
-struct offer;
+struct affinity_key;
+struct catalog_entry;
 struct provider;
 
 /* Node affinity of a stateful provider. Each instance of its state lives on one cluster node at a
  * time, and all calls that use the instance are routed to that node. */
-struct provider_memory {
-	const char *name; /* identifies the state on all nodes; at most 128 bytes */
-	bool common;      /* one instance for all clients, rather than one per client */
+struct provider_affinity {
+	const char *name;  /* identifies the state on all nodes; at most 128 bytes */
+	bool cluster_wide; /* one instance for all clients, rather than one per client */
 	/* Called when the instance for this key is placed on this node; the provider starts with
 	 * fresh state. state_lost is true if an earlier instance existed elsewhere. */
-	void (*arrive)(struct provider *p, const struct call_owner *c, bool forgot);
+	void (*attach)(struct provider *p, const struct affinity_key *c, bool state_lost);
 	/* Called when the instance has moved to another node or is no longer needed. */
-	void (*leave)(struct provider *p, const struct call_owner *c);
+	void (*detach)(struct provider *p, const struct affinity_key *c);
 	/* Return true if a call for this key would not start a new instance and its response could
 	 * safely be discarded. Required for speculative execution. */
-	bool (*is_warm)(struct provider *p, const struct call_owner *c);
+	bool (*is_warm)(struct provider *p, const struct affinity_key *c);
 	bool per_user; /* all clients of a principal share one instance, with or without sessions */
 };
 
@@ -35,54 +35,54 @@ struct provider_memory {
 struct provider {
 	/* Start executing the call. The provider finishes it exactly once with call_complete() or
 	 * call_fail(), possibly before returning. */
-	void (*begin)(struct provider *p, struct call *c);
+	void (*start)(struct provider *p, struct call *c);
 	/* Cancel the call. The provider must not access c after this returns. Never invoked for a
 	 * finished call. */
 	void (*cancel)(struct provider *p, struct call *c);
 	/* NULL if stateless: any node can run its calls */
-	const struct provider_memory *memory;
+	const struct provider_affinity *affinity;
 };
 
 /* Callback that receives the client's responses to call_request_input(), keyed by the names of the
  * requests. A response is null if the client cannot or will not provide it. responses is
  * borrowed. */
-typedef void (*call_answered_cb)(struct call *c, json_t *answers);
+typedef void (*call_input_cb)(struct call *c, json_t *responses);
 
 /* Callbacks through which a call's initiator receives its result, notifications and input requests.
  * Providers invoke them through wrappers such as call_complete(). */
 struct call_ops {
-	void (*end)(struct call *c, struct bytes_view result);
+	void (*complete)(struct call *c, struct bytes_view result);
 	void (*fail)(struct call *c, int code, const char *message);
 	void (*progress)(struct call *c, double done, double total, const char *message);
 	void (*log)(struct call *c, const char *level, json_t *data);
-	void (*ask)(struct call *c, json_t *questions, call_answered_cb answered);
-	void (*changed)(struct call *c, const char *what, const char *uri);
-	void (*later)(struct call *c);
+	void (*request_input)(struct call *c, json_t *requests, call_input_cb on_response);
+	void (*notify_changed)(struct call *c, const char *list, const char *uri);
+	void (*promote_to_task)(struct call *c);
 };
 
 /* Identifies the client that a call belongs to. State that an upstream keeps for one key is never
  * exposed to another. */
-struct call_owner {
+struct affinity_key {
 	uint8_t id[16];    /* identifies a session or a principal */
 	bool is_principal; /* calls with this key may come from different clients */
 };
 
 /* One MCP request that a provider executes. The initiator embeds it in its own struct. */
 struct call {
-	const struct offer *offer;
+	const struct catalog_entry *entry;
 	const char *method; /* JSON-RPC method */
-	struct call_owner owner;
+	struct affinity_key affinity_key;
 	uint64_t session; /* first 64 bits of the random session ID, or 0 if sessionless */
 	json_t *params;   /* JSON-RPC params object, or NULL; borrowed */
 	const struct call_ops *ops; /* private: use the functions below */
-	void *work;                 /* per-call state owned by the provider */
+	void *provider_data;        /* per-call state owned by the provider */
 };
 
 /* Finish the call with an MCP result, a JSON object serialized on a single line. result is
  * borrowed. */
-static inline void call_end(struct call *c, struct bytes_view result)
+static inline void call_complete(struct call *c, struct bytes_view result)
 {
-	c->ops->end(c, result);
+	c->ops->complete(c, result);
 }
 
 /* Finish the call with a JSON-RPC error, for a request that cannot be processed. Report a failed
@@ -113,23 +113,23 @@ static inline void call_log(struct call *c, const char *level, json_t *data)
  * A call may have only one set of requests outstanding. The responses may arrive hours later,
  * through any node, or never. on_response or the provider's cancel function may run before this
  * returns. */
-static inline void call_ask(struct call *c, json_t *questions, call_answered_cb answered)
+static inline void call_request_input(struct call *c, json_t *requests, call_input_cb on_response)
 {
-	c->ops->ask(c, questions, answered);
+	c->ops->request_input(c, requests, on_response);
 }
 
 /* Mark the call as long-running. A client that supports MCP tasks receives a task to poll instead
  * of waiting for the result. */
-static inline void call_later(struct call *c)
+static inline void call_promote_to_task(struct call *c)
 {
-	c->ops->later(c);
+	c->ops->promote_to_task(c);
 }
 
 /* Notify clients on all nodes that a list ("tools", "prompts" or "resources") has changed or, if
  * uri is not NULL, that the resource at uri was updated. */
-static inline void call_changed(struct call *c, const char *what, const char *uri)
+static inline void call_notify_changed(struct call *c, const char *list, const char *uri)
 {
-	c->ops->changed(c, what, uri);
+	c->ops->notify_changed(c, list, uri);
 }
 
 #endif

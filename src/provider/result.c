@@ -7,23 +7,23 @@
 #include "mcp/jsonrpc.h"
 #include "provider/provider.h"
 
-const char *const output_known_by[OFFER_KINDS] = {
-    [OFFER_TOOL] = "content",
-    [OFFER_RESOURCE] = "contents",
-    [OFFER_TEMPLATE] = "contents",
-    [OFFER_PROMPT] = "messages",
+const char *const provider_result_keys[CATALOG_KINDS] = {
+    [CATALOG_TOOL] = "content",
+    [CATALOG_RESOURCE] = "contents",
+    [CATALOG_TEMPLATE] = "contents",
+    [CATALOG_PROMPT] = "messages",
 };
 
 /* Convert command output to a JSON string, replacing any invalid UTF-8. */
-static json_t *text_of(struct bytes_view said)
+static json_t *output_to_string(struct bytes_view output)
 {
-	json_t *text = json_stringn((const char *)said.at, said.len);
+	json_t *text = json_stringn((const char *)output.at, output.len);
 	struct buf copy;
 
 	if (text != NULL)
 		return text;
-	buf_init(&copy, said.len + 1);
-	buf_bytes(&copy, said.at, said.len);
+	buf_init(&copy, output.len + 1);
+	buf_bytes(&copy, output.at, output.len);
 	for (size_t i = 0; i < copy.len; i++) {
 		if (copy.base[i] == 0)
 			copy.base[i] = 0xff; /* invalid UTF-8, but not a terminator */
@@ -34,21 +34,22 @@ static json_t *text_of(struct bytes_view said)
 	return text;
 }
 
-static json_t *wrap(const struct offer *o, const char *uri, json_t *text, bool failed)
+static json_t *build_text_result(const struct catalog_entry *entry, const char *uri, json_t *text,
+                                 bool failed)
 {
-	const char *type = json_string_value(json_object_get(o->text, "mimeType"));
+	const char *type = json_string_value(json_object_get(entry->definition, "mimeType"));
 
-	switch (o->kind) {
-	case OFFER_RESOURCE:
-	case OFFER_TEMPLATE:
+	switch (entry->kind) {
+	case CATALOG_RESOURCE:
+	case CATALOG_TEMPLATE:
 		return json_pack("{s:[{s:s, s:s, s:o}]}", "contents", "uri", uri, "mimeType",
 		                 type == NULL ? "text/plain" : type, "text", text);
-	case OFFER_PROMPT:
+	case CATALOG_PROMPT:
 		return json_pack("{s:[{s:s, s:{s:s, s:o}}]}", "messages", "role", "user", "content",
 		                 "type", "text", "text", text);
-	case OFFER_TOOL:
-	case OFFER_SKILL: /* skills are never served by commands */
-	case OFFER_KINDS:
+	case CATALOG_TOOL:
+	case CATALOG_SKILL: /* skills are never served by commands */
+	case CATALOG_KINDS:
 		break;
 	}
 	if (!failed)
@@ -59,34 +60,37 @@ static json_t *wrap(const struct offer *o, const char *uri, json_t *text, bool f
 
 /* Wrap a JSON object as structuredContent if entry is a tool with an outputSchema. Otherwise return
  * NULL. */
-static json_t *structured(const struct offer *o, json_t *value, struct bytes_view said)
+static json_t *build_structured_result(const struct catalog_entry *entry, json_t *value,
+                                       struct bytes_view output)
 {
-	if (o->kind != OFFER_TOOL || !json_is_object(value) ||
-	    json_object_get(o->text, "outputSchema") == NULL)
+	if (entry->kind != CATALOG_TOOL || !json_is_object(value) ||
+	    json_object_get(entry->definition, "outputSchema") == NULL)
 		return NULL;
-	return json_pack("{s:[{s:s, s:o}], s:O}", "content", "type", "text", "text", text_of(said),
-	                 "structuredContent", value);
+	return json_pack("{s:[{s:s, s:o}], s:O}", "content", "type", "text", "text",
+	                 output_to_string(output), "structuredContent", value);
 }
 
-void output_put(struct buf *b, const struct offer *o, const char *uri, struct bytes_view said,
-                const char *failed)
+void provider_result_encode(struct buf *b, const struct catalog_entry *entry, const char *uri,
+                            struct bytes_view output, const char *failure)
 {
-	json_t *value = rpc_load(said.at, said.len);
+	json_t *value = rpc_load(output.at, output.len);
 	json_t *result = NULL;
 
-	while (said.len > 0 && said.at[said.len - 1] == '\n')
-		said.len--;
-	if (json_is_array(json_object_get(value, output_known_by[o->kind]))) {
+	while (output.len > 0 && output.at[output.len - 1] == '\n')
+		output.len--;
+	if (json_is_array(json_object_get(value, provider_result_keys[entry->kind]))) {
 		result = json_incref(value);
-		if (failed != NULL && o->kind == OFFER_TOOL)
+		if (failure != NULL && entry->kind == CATALOG_TOOL)
 			(void)json_object_set_new(result, "isError", json_true());
-	} else if (failed == NULL) {
-		result = structured(o, value, said);
+	} else if (failure == NULL) {
+		result = build_structured_result(entry, value, output);
 	}
 	if (result == NULL)
 		result =
-		    wrap(o, uri, said.len > 0 || failed == NULL ? text_of(said) : json_text(failed),
-		         failed != NULL);
+		    build_text_result(entry, uri,
+		                      output.len > 0 || failure == NULL ? output_to_string(output)
+		                                                        : json_text(failure),
+		                      failure != NULL);
 	if (result == NULL)
 		b->st = ST_NOMEM;
 	else
@@ -95,25 +99,26 @@ void output_put(struct buf *b, const struct offer *o, const char *uri, struct by
 	json_decref(value);
 }
 
-bool output_error(struct bytes_view said, int *ret_code, char ret_message[OUTPUT_MESSAGE_MAX])
+bool provider_parse_error(struct bytes_view output, int *ret_code,
+                          char ret_message[PROVIDER_ERROR_MAX])
 {
-	json_t *value = rpc_load(said.at, said.len);
+	json_t *value = rpc_load(output.at, output.len);
 	const json_t *error = json_object_get(value, "error");
 	const json_t *code = json_object_get(error, "code");
 	const char *message = json_string_value(json_object_get(error, "message"));
-	const bool is_one = json_is_integer(code) && message != NULL;
+	const bool is_error = json_is_integer(code) && message != NULL;
 
-	if (is_one) {
+	if (is_error) {
 		*ret_code = (int)json_integer_value(code);
-		(void)snprintf(ret_message, OUTPUT_MESSAGE_MAX, "%s", message);
+		(void)snprintf(ret_message, PROVIDER_ERROR_MAX, "%s", message);
 	}
 	json_decref(value);
-	return is_one;
+	return is_error;
 }
 
 /* Return true if output must be parsed as JSON but is too complex to parse. Output whose structure
  * does not matter can still be returned as text. */
-static bool is_oversized_result(const struct offer *o, struct bytes_view output)
+static bool is_oversized_result(const struct catalog_entry *entry, struct bytes_view output)
 {
 	json_t *envelope;
 	bool is_result;
@@ -121,51 +126,52 @@ static bool is_oversized_result(const struct offer *o, struct bytes_view output)
 	if (!rpc_too_complex(output.at, output.len))
 		return false;
 	envelope = rpc_parse_envelope(output.at, output.len);
-	is_result = json_is_array(json_object_get(envelope, output_known_by[o->kind])) ||
+	is_result = json_is_array(json_object_get(envelope, provider_result_keys[entry->kind])) ||
 	            json_is_object(json_object_get(envelope, "error"));
 	json_decref(envelope);
-	return is_result || json_object_get(o->text, "outputSchema") != NULL;
+	return is_result || json_object_get(entry->definition, "outputSchema") != NULL;
 }
 
-void output_tell(struct call *c, struct bytes_view said, const char *failed)
+void provider_result_send(struct call *c, struct bytes_view output, const char *failure)
 {
 	const char *uri = json_string_value(json_object_get(c->params, "uri"));
-	char message[OUTPUT_MESSAGE_MAX];
+	char message[PROVIDER_ERROR_MAX];
 	struct buf result;
 	int code;
 
-	if (is_oversized_result(c->offer, said)) {
+	if (is_oversized_result(c->entry, output)) {
 		call_fail(c, RPC_INTERNAL_ERROR,
 		          "the call ran, but its result has " RPC_TOO_COMPLEX);
 		return;
 	}
-	if (output_error(said, &code, message)) {
+	if (provider_parse_error(output, &code, message)) {
 		call_fail(c, code, message);
 		return;
 	}
-	if (failed != NULL && c->offer->kind != OFFER_TOOL) {
-		call_fail(c, RPC_INTERNAL_ERROR, failed);
+	if (failure != NULL && c->entry->kind != CATALOG_TOOL) {
+		call_fail(c, RPC_INTERNAL_ERROR, failure);
 		return;
 	}
 	buf_init(&result, SIZE_MAX);
-	output_put(&result, c->offer, uri == NULL ? c->offer->name : uri, said, failed);
+	provider_result_encode(&result, c->entry, uri == NULL ? c->entry->name : uri, output,
+	                       failure);
 	if (buf_status(&result) == ST_OK)
-		call_end(c, buf_view(&result));
+		call_complete(c, buf_view(&result));
 	else
 		call_fail(c, RPC_INTERNAL_ERROR, status_text(buf_status(&result)));
 	buf_close(&result);
 }
 
-json_t *output_line(const char *line, size_t len)
+json_t *provider_parse_control_line(const char *line, size_t len)
 {
-	json_t *said = len > 0 && line[0] == '{' && !rpc_too_complex(line, len)
-	                   ? json_loadb(line, len, 0, NULL)
-	                   : NULL;
+	json_t *output = len > 0 && line[0] == '{' && !rpc_too_complex(line, len)
+	                     ? json_loadb(line, len, 0, NULL)
+	                     : NULL;
 
-	if (json_object_get(said, "progress") != NULL || json_object_get(said, "log") != NULL ||
-	    json_object_get(said, "ask") != NULL || json_object_get(said, "changed") != NULL ||
-	    json_object_get(said, "later") != NULL)
-		return said;
-	json_decref(said);
+	if (json_object_get(output, "progress") != NULL || json_object_get(output, "log") != NULL ||
+	    json_object_get(output, "ask") != NULL || json_object_get(output, "changed") != NULL ||
+	    json_object_get(output, "later") != NULL)
+		return output;
+	json_decref(output);
 	return NULL;
 }

@@ -8,29 +8,30 @@
 #include "base/cursor.h"
 #include "mcp/catalog.h"
 
-enum { OUTPUT_MESSAGE_MAX = 256 };
+enum { PROVIDER_ERROR_MAX = 256 };
 
 /* For each kind of catalog entry, the name of the array that identifies a JSON object as a complete
  * MCP result: "content", "contents" or "messages". */
-extern const char *const output_known_by[OFFER_KINDS];
+extern const char *const provider_result_keys[CATALOG_KINDS];
 
 /* Append the MCP result for a call to entry to b. Output that is already a result (JSON with
  * content, contents or messages) is passed through; other output is wrapped as text. failure is
  * NULL on success, or an error message that replaces empty output. uri is used only for
  * resources. */
-void output_put(struct buf *b, const struct offer *o, const char *uri, struct bytes_view said,
-                const char *failed);
+void provider_result_encode(struct buf *b, const struct catalog_entry *entry, const char *uri,
+                            struct bytes_view output, const char *failure);
 
 /* Return true if output is a JSON-RPC error, {"error": {"code": ..., "message": ...}}, and extract
  * its code and message. */
-bool output_error(struct bytes_view said, int *ret_code, char ret_message[OUTPUT_MESSAGE_MAX]);
+bool provider_parse_error(struct bytes_view output, int *ret_code,
+                          char ret_message[PROVIDER_ERROR_MAX]);
 
 struct call;
 
 /* Finish a call with the output of a command or Erlang function, converted to an MCP result or a
  * JSON-RPC error. failure is NULL on success, or an error message. A failed tool yields a result
  * with isError; any other failure yields a JSON-RPC error. */
-void output_tell(struct call *c, struct bytes_view said, const char *failed);
+void provider_result_send(struct call *c, struct bytes_view output, const char *failure);
 
 /* Parse a line of a command's stderr as one of these control messages:
  *
@@ -41,6 +42,6 @@ void output_tell(struct call *c, struct bytes_view said, const char *failed);
  *   {"later": true}
  *
  * Returns a new reference, or NULL if the line is plain text. */
-json_t *output_line(const char *line, size_t len);
+json_t *provider_parse_control_line(const char *line, size_t len);
 
 #endif

@@ -15,17 +15,17 @@
 static const char manifest[] = "SKILL.md";
 
 /* A file loaded from the skills directory. */
-struct file {
-	char *path;         /* relative to the skills directory; owned */
-	json_t *head;       /* NULL unless the file is a SKILL.md; owned */
-	json_t *entry;      /* URI, digest and size for the skill's resource list; owned */
-	struct buf content; /* owned */
-	bool offered;
+struct skill_file {
+	char *path;          /* relative to the skills directory; owned */
+	json_t *frontmatter; /* NULL unless the file is a SKILL.md; owned */
+	json_t *entry;       /* URI, digest and size for the skill's resource list; owned */
+	struct buf content;  /* owned */
+	bool registered;
 };
 
 struct skills {
 	struct provider provider;
-	struct file *files; /* in directory traversal order; owned */
+	struct skill_file *files; /* in directory traversal order; owned */
 	size_t n;
 	size_t bytes; /* total size of all files */
 };
@@ -33,7 +33,7 @@ struct skills {
 /* --- Call execution -------------------------------------------------------------------------- */
 
 /* Encode content as a JSON string in standard base64. Returns NULL if out of memory. */
-static json_t *blob_of(struct bytes_view content)
+static json_t *encode_base64(struct bytes_view content)
 {
 	const size_t len = (content.len + 2) / 3 * 4;
 	char *text = malloc(len + 1);
@@ -47,23 +47,24 @@ static json_t *blob_of(struct bytes_view content)
 	return blob;
 }
 
-static json_t *contents_of(const struct offer *o)
+static json_t *build_read_result(const struct catalog_entry *o)
 {
-	const struct file *file = o->work;
+	const struct skill_file *file = o->provider_data;
 	const struct bytes_view content = buf_view(&file->content);
 	json_t *text = json_stringn(content.len == 0 ? "" : (const char *)content.at, content.len);
 	const char *key = text == NULL ? "blob" : "text"; /* invalid UTF-8 is sent as a blob */
 
 	if (text == NULL)
-		text = blob_of(content);
+		text = encode_base64(content);
 	return json_pack("{s:[{s:s, s:O, s:o}]}", "contents", "uri", o->name, "mimeType",
-	                 json_object_get(o->text, "mimeType"), key, text);
+	                 json_object_get(o->definition, "mimeType"), key, text);
 }
 
-static void begin(struct provider *p, struct call *c)
+static void start_call(struct provider *p, struct call *c)
 {
-	json_t *result = c->offer->kind == OFFER_SKILL ? json_pack("{s:O}", "skill", c->offer->text)
-	                                               : contents_of(c->offer);
+	json_t *result = c->entry->kind == CATALOG_SKILL
+	                     ? json_pack("{s:O}", "skill", c->entry->definition)
+	                     : build_read_result(c->entry);
 	struct buf text;
 
 	(void)p;
@@ -71,7 +72,7 @@ static void begin(struct provider *p, struct call *c)
 	if (result != NULL)
 		rpc_put_value(&text, result);
 	if (result != NULL && buf_status(&text) == ST_OK)
-		call_end(c, buf_view(&text));
+		call_complete(c, buf_view(&text));
 	else
 		call_fail(c, RPC_INTERNAL_ERROR, status_text(ST_NOMEM));
 	buf_close(&text);
@@ -79,7 +80,7 @@ static void begin(struct provider *p, struct call *c)
 }
 
 /* There is nothing to cancel, because every call finishes before start_call() returns. */
-static void cancel(struct provider *p, struct call *c)
+static void cancel_call(struct provider *p, struct call *c)
 {
 	(void)p;
 	(void)c;
@@ -87,7 +88,7 @@ static void cancel(struct provider *p, struct call *c)
 
 /* --- Catalog entries ------------------------------------------------------------------------- */
 
-static const char *leaf_of(const char *path)
+static const char *path_basename(const char *path)
 {
 	const char *slash = strrchr(path, '/');
 
@@ -96,7 +97,7 @@ static const char *leaf_of(const char *path)
 
 /* Append skill://PATH, percent-encoding characters not allowed in a URI path (RFC 3986, section
  * 3.3). */
-static void put_uri(struct buf *b, const char *path)
+static void append_skill_uri(struct buf *b, const char *path)
 {
 	static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	                              "0123456789-._~!$&'()*+,;=:@/";
@@ -110,7 +111,7 @@ static void put_uri(struct buf *b, const char *path)
 	}
 }
 
-static json_t *digest_of(struct bytes_view content)
+static json_t *format_sha256(struct bytes_view content)
 {
 	uint8_t hash[EVP_MAX_MD_SIZE];
 	char text[sizeof "sha256:" + (size_t)2 * EVP_MAX_MD_SIZE] = "sha256:";
@@ -124,14 +125,14 @@ static json_t *digest_of(struct bytes_view content)
 	return json_string(text);
 }
 
-static const char *type_of(const struct file *f)
+static const char *guess_mime_type(const struct skill_file *f)
 {
 	static const char *const known[][2] = {
 	    {".md", "text/markdown"},  {".json", "application/json"}, {".html", "text/html"},
 	    {".csv", "text/csv"},      {".png", "image/png"},         {".jpg", "image/jpeg"},
 	    {".svg", "image/svg+xml"}, {".pdf", "application/pdf"},
 	};
-	const char *dot = strrchr(leaf_of(f->path), '.');
+	const char *dot = strrchr(path_basename(f->path), '.');
 
 	for (size_t i = 0; dot != NULL && i < sizeof known / sizeof known[0]; i++) {
 		if (strcmp(dot, known[i][0]) == 0)
@@ -143,195 +144,205 @@ static const char *type_of(const struct file *f)
 }
 
 /* Add a file to the catalog as a resource. A file shared by nested skills is added only once. */
-static enum status offer_file(struct skills *s, struct file *f, struct catalog *into, char *why)
+static enum status register_file(struct skills *s, struct skill_file *f, struct catalog *catalog,
+                                 char *error)
 {
-	struct offer_of o = {.kind = OFFER_RESOURCE, .provider = &s->provider, .work = f};
-	json_t *name = json_object_get(f->head, "name");
+	struct catalog_entry_spec o = {
+	    .kind = CATALOG_RESOURCE, .provider = &s->provider, .provider_data = f};
+	json_t *name = json_object_get(f->frontmatter, "name");
 	enum status st;
 
-	if (f->offered)
+	if (f->registered)
 		return ST_OK;
-	f->offered = true;
-	o.text = json_pack("{s:O, s:o, s:O*, s:s, s:O}", "uri", json_object_get(f->entry, "uri"),
-	                   "name", name == NULL ? json_string(leaf_of(f->path)) : json_incref(name),
-	                   "description", json_object_get(f->head, "description"), "mimeType",
-	                   type_of(f), "size", json_object_get(f->entry, "size"));
-	st = o.text == NULL ? ST_NOMEM : catalog_add(into, &o, why);
-	json_decref(o.text);
+	f->registered = true;
+	o.definition =
+	    json_pack("{s:O, s:o, s:O*, s:s, s:O}", "uri", json_object_get(f->entry, "uri"), "name",
+	              name == NULL ? json_string(path_basename(f->path)) : json_incref(name),
+	              "description", json_object_get(f->frontmatter, "description"), "mimeType",
+	              guess_mime_type(f), "size", json_object_get(f->entry, "size"));
+	st = o.definition == NULL ? ST_NOMEM : catalog_add(catalog, &o, error);
+	json_decref(o.definition);
 	return st;
 }
 
-static enum status wrong(char *why, const char *what)
+static enum status validation_error(char *error, const char *message)
 {
-	(void)snprintf(why, SCHEMA_WHY_MAX, "%s", what);
+	(void)snprintf(error, SCHEMA_REASON_MAX, "%s", message);
 	return ST_INVALID;
 }
 
 /* Add the skill defined by the SKILL.md file f to the catalog, with all files in its directory
  * tree. */
-static enum status offer_skill(struct skills *s, struct file *f, struct catalog *into, char *why)
+static enum status register_skill(struct skills *s, struct skill_file *f, struct catalog *catalog,
+                                  char *error)
 {
-	struct offer_of o = {.kind = OFFER_SKILL, .provider = &s->provider, .work = f};
-	const size_t dir = strlen(f->path) - strlen(manifest); /* includes the slash */
-	const char *name = json_string_value(json_object_get(f->head, "name"));
+	struct catalog_entry_spec o = {
+	    .kind = CATALOG_SKILL, .provider = &s->provider, .provider_data = f};
+	const size_t dir_len = strlen(f->path) - strlen(manifest); /* includes the slash */
+	const char *name = json_string_value(json_object_get(f->frontmatter, "name"));
 	const size_t len = strlen(name);
 	json_t *files = json_array();
 	enum status st = ST_OK;
 	size_t bytes = 0;
 
-	if (dir < len + 1 || strncmp(f->path + dir - 1 - len, name, len) != 0 ||
-	    (dir > len + 1 && f->path[dir - 2 - len] != '/'))
-		st = wrong(why, "its folder must have the name that it says");
+	if (dir_len < len + 1 || strncmp(f->path + dir_len - 1 - len, name, len) != 0 ||
+	    (dir_len > len + 1 && f->path[dir_len - 2 - len] != '/'))
+		st = validation_error(error, "its folder must have the name that it says");
 	for (size_t i = 0; st == ST_OK && i < s->n; i++) {
-		if (strncmp(s->files[i].path, f->path, dir) != 0)
+		if (strncmp(s->files[i].path, f->path, dir_len) != 0)
 			continue;
 		bytes += s->files[i].content.len;
-		st = offer_file(s, &s->files[i], into, why);
+		st = register_file(s, &s->files[i], catalog, error);
 		if (st == ST_OK && json_array_append(files, s->files[i].entry) != 0)
 			st = ST_NOMEM;
 	}
 	if (st == ST_OK && (json_array_size(files) > SKILL_FILES_MAX || bytes > SKILL_BYTES_MAX))
-		st = wrong(why, "a skill may have 512 files and 16 MiB");
-	o.text = json_pack("{s:O, s:O, s:O}", "uri", json_object_get(f->entry, "uri"),
-	                   "frontmatter", f->head, "resources", files);
+		st = validation_error(error, "a skill may have 512 files and 16 MiB");
+	o.definition = json_pack("{s:O, s:O, s:O}", "uri", json_object_get(f->entry, "uri"),
+	                         "frontmatter", f->frontmatter, "resources", files);
 	if (st == ST_OK)
-		st = o.text == NULL ? ST_NOMEM : catalog_add(into, &o, why);
-	json_decref(o.text);
+		st = o.definition == NULL ? ST_NOMEM : catalog_add(catalog, &o, error);
+	json_decref(o.definition);
 	json_decref(files);
 	return st;
 }
 
 /* --- Directory scanning ---------------------------------------------------------------------- */
 
-static enum status read_content(const char *path, struct buf *ret, char *why)
+static enum status read_content(const char *path, struct buf *ret, char *error)
 {
 	FILE *file = fopen(path, "re");
-	uint8_t part[4096];
+	uint8_t chunk[4096];
 	size_t n;
 
 	if (file == NULL) {
-		(void)snprintf(why, SCHEMA_WHY_MAX, "%s", strerror(errno));
+		(void)snprintf(error, SCHEMA_REASON_MAX, "%s", strerror(errno));
 		return ST_IO;
 	}
 	buf_init(ret, SKILLS_FILE_MAX);
-	while ((n = fread(part, 1, sizeof part, file)) > 0 && buf_status(ret) == ST_OK)
-		buf_bytes(ret, part, n);
+	while ((n = fread(chunk, 1, sizeof chunk, file)) > 0 && buf_status(ret) == ST_OK)
+		buf_bytes(ret, chunk, n);
 	if (ferror(file) != 0)
 		ret->st = ST_IO;
 	(void)fclose(file);
-	return buf_status(ret) == ST_LIMIT ? wrong(why, "a file may have 8 MiB") : buf_status(ret);
+	return buf_status(ret) == ST_LIMIT ? validation_error(error, "a file may have 8 MiB")
+	                                   : buf_status(ret);
 }
 
-static enum status describe(struct file *f, char *why)
+static enum status build_file_metadata(struct skill_file *f, char *error)
 {
-	char reason[SKILL_WHY_MAX];
+	char reason[SKILL_REASON_MAX];
 	json_t *text = NULL;
 	struct buf uri;
 
-	if (strcmp(leaf_of(f->path), manifest) == 0) {
-		f->head = skill_head(buf_view(&f->content), reason);
-		if (f->head == NULL)
-			return wrong(why, reason);
+	if (strcmp(path_basename(f->path), manifest) == 0) {
+		f->frontmatter = skill_parse_frontmatter(buf_view(&f->content), reason);
+		if (f->frontmatter == NULL)
+			return validation_error(error, reason);
 	}
-	buf_init(&uri, OFFER_NAME_MAX);
-	put_uri(&uri, f->path);
+	buf_init(&uri, CATALOG_NAME_MAX);
+	append_skill_uri(&uri, f->path);
 	if (buf_status(&uri) == ST_OK)
 		text = json_stringn((const char *)uri.base, uri.len);
 	buf_close(&uri);
-	f->entry = json_pack("{s:o, s:o, s:I}", "uri", text, "digest",
-	                     digest_of(buf_view(&f->content)), "size", (json_int_t)f->content.len);
+	f->entry =
+	    json_pack("{s:o, s:o, s:I}", "uri", text, "digest",
+	              format_sha256(buf_view(&f->content)), "size", (json_int_t)f->content.len);
 	return f->entry == NULL ? ST_NOMEM : ST_OK;
 }
 
-static enum status add_file(struct skills *s, const char *path, const char *below, char *why)
+static enum status add_file(struct skills *s, const char *path, const char *relative_path,
+                            char *error)
 {
-	struct file *files = realloc(s->files, (s->n + 1) * sizeof *files);
-	struct file *f;
+	struct skill_file *files = realloc(s->files, (s->n + 1) * sizeof *files);
+	struct skill_file *f;
 	enum status st;
 
 	if (files == NULL)
 		return ST_NOMEM;
 	s->files = files;
 	f = &files[s->n++];
-	*f = (struct file){.path = strdup(below)};
+	*f = (struct skill_file){.path = strdup(relative_path)};
 	if (f->path == NULL)
 		return ST_NOMEM;
-	st = read_content(path, &f->content, why);
+	st = read_content(path, &f->content, error);
 	s->bytes += f->content.len;
 	if (st == ST_OK && s->bytes > SKILLS_BYTES_MAX)
-		st = wrong(why, "all files together may have 64 MiB");
-	return st == ST_OK ? describe(f, why) : st;
+		st = validation_error(error, "all files together may have 64 MiB");
+	return st == ST_OK ? build_file_metadata(f, error) : st;
 }
 
 /* Return true if path resolves to a file under root. Skills come from third parties, so their
  * symbolic links must not expose other files on this host. */
-static bool is_inside(const char *path, const char *root)
+static bool is_under_root(const char *path, const char *root)
 {
 	char *file = realpath(path, NULL);
-	char *folder = realpath(root, NULL);
-	const size_t len = folder == NULL ? 0 : strlen(folder);
-	const bool inside = file != NULL && len > 0 && strncmp(file, folder, len) == 0 &&
+	char *dir = realpath(root, NULL);
+	const size_t len = dir == NULL ? 0 : strlen(dir);
+	const bool inside = file != NULL && len > 0 && strncmp(file, dir, len) == 0 &&
 	                    (file[len] == '/' || len == 1);
 
 	free(file);
-	free(folder);
+	free(dir);
 	return inside;
 }
 
 /* Process one entry of the directory traversal: load a regular file, skip a hidden one or report an
  * error. */
-static enum status visit(struct skills *s, FTS *tree, FTSENT *at, const char *root, char *why)
+static enum status visit_entry(struct skills *s, FTS *tree, FTSENT *entry, const char *root,
+                               char *error)
 {
-	if (at->fts_level > 0 && at->fts_name[0] == '.') {
-		(void)fts_set(tree, at, FTS_SKIP); /* editor and version control files */
+	if (entry->fts_level > 0 && entry->fts_name[0] == '.') {
+		(void)fts_set(tree, entry, FTS_SKIP); /* editor and version control files */
 		return ST_OK;
 	}
-	switch (at->fts_info) {
+	switch (entry->fts_info) {
 	case FTS_F:
-		if (at->fts_level == 0)
-			return wrong(why, "it must be a folder");
-		if (!is_inside(at->fts_path, root))
-			return wrong(why, "a link that leads out of the folder of skills");
-		return add_file(s, at->fts_path, at->fts_path + strlen(root) + 1, why);
+		if (entry->fts_level == 0)
+			return validation_error(error, "it must be a folder");
+		if (!is_under_root(entry->fts_path, root))
+			return validation_error(error,
+			                        "a link that leads out of the folder of skills");
+		return add_file(s, entry->fts_path, entry->fts_path + strlen(root) + 1, error);
 	case FTS_DNR:
 	case FTS_ERR:
 	case FTS_NS:
-		(void)wrong(why, strerror(at->fts_errno));
-		return at->fts_errno == ENOENT ? ST_NOT_FOUND : ST_INVALID;
+		(void)validation_error(error, strerror(entry->fts_errno));
+		return entry->fts_errno == ENOENT ? ST_NOT_FOUND : ST_INVALID;
 	case FTS_SLNONE:
-		return wrong(why, "a link that leads nowhere");
+		return validation_error(error, "a link that leads nowhere");
 	case FTS_DC:
-		return wrong(why, "a link leads back to a folder around it");
+		return validation_error(error, "a link leads back to a folder around it");
 	default:
 		return ST_OK;
 	}
 }
 
-static int by_name(const FTSENT **a, const FTSENT **b)
+static int compare_names(const FTSENT **a, const FTSENT **b)
 {
 	return strcmp((*a)->fts_name, (*b)->fts_name);
 }
 
-static enum status read_folder(struct skills *s, const char *folder, char why[SKILLS_WHY_MAX])
+static enum status scan_directory(struct skills *s, const char *dir, char error[SKILLS_ERROR_MAX])
 {
-	char *path = strdup(folder);
+	char *path = strdup(dir);
 	char *const paths[] = {path, NULL};
-	char reason[SCHEMA_WHY_MAX] = "";
+	char reason[SCHEMA_REASON_MAX] = "";
 	enum status st = ST_OK;
 	FTS *tree;
-	FTSENT *at;
+	FTSENT *entry;
 
 	if (path == NULL)
 		return ST_NOMEM;
 	while (strlen(path) > 1 && path[strlen(path) - 1] == '/')
 		path[strlen(path) - 1] = '\0';
-	tree = fts_open(paths, FTS_LOGICAL | FTS_NOCHDIR, by_name);
+	tree = fts_open(paths, FTS_LOGICAL | FTS_NOCHDIR, compare_names);
 	if (tree == NULL)
 		st = ST_NOMEM;
-	while (st == ST_OK && (at = fts_read(tree)) != NULL) {
-		st = visit(s, tree, at, path, reason);
+	while (st == ST_OK && (entry = fts_read(tree)) != NULL) {
+		st = visit_entry(s, tree, entry, path, reason);
 		if (st != ST_OK)
-			(void)snprintf(why, SKILLS_WHY_MAX, "%s: %s", at->fts_path,
+			(void)snprintf(error, SKILLS_ERROR_MAX, "%s: %s", entry->fts_path,
 			               reason[0] == '\0' ? status_text(st) : reason);
 	}
 	if (tree != NULL)
@@ -340,29 +351,29 @@ static enum status read_folder(struct skills *s, const char *folder, char why[SK
 	return st;
 }
 
-enum status skills_open(const char *folder, struct catalog *into, struct skills **ret,
-                        char why[SKILLS_WHY_MAX])
+enum status skills_open(const char *dir, struct catalog *catalog, struct skills **ret,
+                        char error[SKILLS_ERROR_MAX])
 {
-	const size_t before = catalog_count(into, OFFER_SKILL);
+	const size_t before = catalog_count(catalog, CATALOG_SKILL);
 	struct skills *s = calloc(1, sizeof *s);
-	char reason[SCHEMA_WHY_MAX] = "";
+	char reason[SCHEMA_REASON_MAX] = "";
 	enum status st;
 
-	(void)snprintf(why, SKILLS_WHY_MAX, "%s: %s", folder, status_text(ST_NOMEM));
+	(void)snprintf(error, SKILLS_ERROR_MAX, "%s: %s", dir, status_text(ST_NOMEM));
 	if (s == NULL)
 		return ST_NOMEM;
-	s->provider = (struct provider){.begin = begin, .cancel = cancel};
-	st = read_folder(s, folder, why);
+	s->provider = (struct provider){.start = start_call, .cancel = cancel_call};
+	st = scan_directory(s, dir, error);
 	for (size_t i = 0; st == ST_OK && i < s->n; i++) {
-		if (s->files[i].head == NULL)
+		if (s->files[i].frontmatter == NULL)
 			continue;
-		st = offer_skill(s, &s->files[i], into, reason);
+		st = register_skill(s, &s->files[i], catalog, reason);
 		if (st != ST_OK)
-			(void)snprintf(why, SKILLS_WHY_MAX, "%s/%s: %s", folder, s->files[i].path,
+			(void)snprintf(error, SKILLS_ERROR_MAX, "%s/%s: %s", dir, s->files[i].path,
 			               reason[0] == '\0' ? status_text(st) : reason);
 	}
-	if (st == ST_OK && catalog_count(into, OFFER_SKILL) == before) {
-		(void)snprintf(why, SKILLS_WHY_MAX, "%s: no folder in it has a %s", folder,
+	if (st == ST_OK && catalog_count(catalog, CATALOG_SKILL) == before) {
+		(void)snprintf(error, SKILLS_ERROR_MAX, "%s: no folder in it has a %s", dir,
 		               manifest);
 		st = ST_INVALID;
 	}
@@ -379,7 +390,7 @@ void skills_free(struct skills *s)
 		return;
 	for (size_t i = 0; i < s->n; i++) {
 		json_decref(s->files[i].entry);
-		json_decref(s->files[i].head);
+		json_decref(s->files[i].frontmatter);
 		buf_close(&s->files[i].content);
 		free(s->files[i].path);
 	}

@@ -16,14 +16,14 @@ enum {
 	SKILL_BYTES_MAX = 16 << 20,  /* bytes per skill, as the specification requires */
 	SKILLS_FILE_MAX = 8 << 20,   /* bytes per file, so that a response fits in a message */
 	SKILLS_BYTES_MAX = 64 << 20, /* total size of all files, which stay in memory */
-	SKILLS_WHY_MAX = 1024,
+	SKILLS_ERROR_MAX = 1024,
 };
 
 /* Load the skills under dir and add them and their files to the catalog, which borrows them from
  * *ret. On failure, returns ST_INVALID, ST_NOT_FOUND, ST_IO, ST_LIMIT or ST_NOMEM, and error names
  * the file and the cause. */
-CHECKED enum status skills_open(const char *folder, struct catalog *into, struct skills **ret,
-                                char why[SKILLS_WHY_MAX]);
+CHECKED enum status skills_open(const char *dir, struct catalog *catalog, struct skills **ret,
+                                char error[SKILLS_ERROR_MAX]);
 /* Free the skills provider and the files it has loaded. Accepts NULL. */
 void skills_free(struct skills *s);
 

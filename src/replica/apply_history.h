@@ -10,54 +10,55 @@
 #include "cluster/limits.h"
 
 enum {
-	COURSE_MARKS = 4096,      /* about 15 minutes of continuous writes */
-	COURSE_GAP_US = 200000,   /* minimum time between samples */
-	COURSE_STEP_US = 1000000, /* interval for sampling members */
-	COURSE_STEPS = 5          /* member samples that a rate is averaged over */
+	APPLY_HISTORY_SAMPLES = 4096,    /* about 15 minutes of continuous writes */
+	APPLY_HISTORY_GAP_US = 200000,   /* minimum time between samples */
+	APPLY_HISTORY_POLL_US = 1000000, /* interval for sampling members */
+	APPLY_RATE_WINDOW = 5            /* member samples that a rate is averaged over */
 };
 
 /* This node's progress in applying the Raft log at one point in time. */
-struct course_mark {
+struct apply_sample {
 	uint64_t index;
 	uint64_t bytes; /* cumulative command bytes, from an arbitrary baseline */
 	int64_t at_us;  /* time at which this node applied the index */
 };
 
 /* Ring buffer of one member's recent log indexes, used to calculate its apply rate. */
-struct course_member {
+struct apply_history_member {
 	char name[NODE_NAME_MAX]; /* empty if the slot is unused */
-	uint64_t index[COURSE_STEPS];
-	int64_t at_us[COURSE_STEPS];
+	uint64_t index[APPLY_RATE_WINDOW];
+	int64_t at_us[APPLY_RATE_WINDOW];
 	size_t n; /* total samples recorded */
 };
 
 /* Recent progress of this node and the other members through the Raft log, used to estimate
  * replication lag. Zero-initialize before use. */
-struct course {
-	struct course_mark marks[COURSE_MARKS]; /* ring buffer */
+struct apply_history {
+	struct apply_sample samples[APPLY_HISTORY_SAMPLES]; /* ring buffer */
 	size_t first;
 	size_t n;
-	struct course_mark now; /* most recent position, even if not in the ring */
-	struct course_member members[MEMBERS_MAX];
+	struct apply_sample latest; /* most recent position, even if not in the ring */
+	struct apply_history_member members[MEMBERS_MAX];
 };
 
 /* Record that this node has applied the Raft log up to index. bytes is the cumulative size of the
  * applied commands. The samples are reset if either value decreases. */
-void course_note(struct course *c, uint64_t index, uint64_t bytes, int64_t now_us);
+void apply_history_record(struct apply_history *h, uint64_t index, uint64_t bytes, int64_t now_us);
 
 /* Estimate the command bytes between the log indexes from and to, by interpolating or extrapolating
  * the samples. Returns 0 if to <= from or the history is empty. */
-uint64_t course_bytes(const struct course *c, uint64_t from, uint64_t to);
+uint64_t apply_history_bytes(const struct apply_history *h, uint64_t from, uint64_t to);
 
 /* Estimate the lag of a member at index: the microseconds since this node first applied a later
  * entry, or 0 if it has not. The result is a lower bound if index predates the history. */
-int64_t course_age_us(const struct course *c, uint64_t index, int64_t now_us);
+int64_t apply_history_lag_us(const struct apply_history *h, uint64_t index, int64_t now_us);
 
 /* Record the log index that the named member has reached. Call once every APPLY_HISTORY_POLL_US. */
-void course_step(struct course *c, const char *name, uint64_t index, int64_t now_us);
+void apply_history_record_member(struct apply_history *h, const char *name, uint64_t index,
+                                 int64_t now_us);
 
 /* Return the rate at which the named member has recently applied the log, in bytes per second, or 0
  * if there are too few samples. */
-double course_rate(const struct course *c, const char *name);
+double apply_history_rate(const struct apply_history *h, const char *name);
 
 #endif

@@ -14,6 +14,6 @@ enum { CHANGES_STREAM = 1 };
 
 /* Publish a change notification to all nodes. Copies text. Call from the thread that owns s.
  * Delivery is best effort: if it fails, readers discover the change on their next query. */
-void changes_tell(struct state *s, struct bytes_view text);
+void changes_publish(struct state *s, struct bytes_view text);
 
 #endif

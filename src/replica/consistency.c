@@ -6,88 +6,91 @@
 
 enum { BUCKETS_BYTES = STORE_BUCKETS * sizeof(uint64_t) };
 
-struct audit_round *audit_round_new(uint64_t number)
+struct consistency_check *consistency_check_new(uint64_t number)
 {
-	struct audit_round *r = calloc(1, sizeof *r);
+	struct consistency_check *check = calloc(1, sizeof *check);
 
-	if (r == NULL)
+	if (check == NULL)
 		return NULL;
-	r->number = number;
-	r->truth = SIZE_MAX;
-	return r;
+	check->number = number;
+	check->reference = SIZE_MAX;
+	return check;
 }
 
-static void forget_objects(struct audit_node *node)
+static void free_objects(struct consistency_node *node)
 {
 	free(node->objects);
 	node->objects = NULL;
 	node->n_objects = 0;
-	node->told = false;
+	node->objects_valid = false;
 }
 
-void audit_round_free(struct audit_round *r)
+void consistency_check_free(struct consistency_check *check)
 {
-	if (r == NULL)
+	if (check == NULL)
 		return;
-	for (size_t i = 0; i < r->n; i++) {
-		free(r->nodes[i].buckets);
-		forget_objects(&r->nodes[i]);
+	for (size_t i = 0; i < check->n; i++) {
+		free(check->nodes[i].buckets);
+		free_objects(&check->nodes[i]);
 	}
-	free(r);
+	free(check);
 }
 
-struct audit_node *audit_round_add(struct audit_round *r, const char *name, bool asked)
+struct consistency_node *consistency_check_add_node(struct consistency_check *check,
+                                                    const char *name, bool reachable)
 {
-	struct audit_node *node = &r->nodes[r->n++];
+	struct consistency_node *node = &check->nodes[check->n++];
 
-	assert(r->n <= MEMBERS_MAX && strlen(name) < sizeof node->name);
+	assert(check->n <= MEMBERS_MAX && strlen(name) < sizeof node->name);
 	memcpy(node->name, name, strlen(name) + 1);
-	node->outcome = asked ? AUDIT_WAITING : AUDIT_UNREACHABLE;
+	node->outcome = reachable ? CONSISTENCY_WAITING : CONSISTENCY_UNREACHABLE;
 	return node;
 }
 
-struct audit_node *audit_round_node(struct audit_round *r, const char *name)
+struct consistency_node *consistency_check_find_node(struct consistency_check *check,
+                                                     const char *name)
 {
-	for (size_t i = 0; i < r->n; i++) {
-		if (strcmp(r->nodes[i].name, name) == 0)
-			return &r->nodes[i];
+	for (size_t i = 0; i < check->n; i++) {
+		if (strcmp(check->nodes[i].name, name) == 0)
+			return &check->nodes[i];
 	}
 	return NULL;
 }
 
-enum status audit_round_report(struct audit_round *r, const char *name,
-                               const struct audit_message *m)
+enum status consistency_check_add_report(struct consistency_check *check, const char *name,
+                                         const struct consistency_message *m)
 {
-	struct audit_node *node = audit_round_node(r, name);
+	struct consistency_node *node = consistency_check_find_node(check, name);
 	struct cursor list = m->list;
 	struct cursor buckets = m->buckets;
 
-	if (node == NULL || node->outcome != AUDIT_WAITING || m->round != r->number ||
-	    m->index != r->index)
+	if (node == NULL || node->outcome != CONSISTENCY_WAITING || m->round != check->number ||
+	    m->index != check->index)
 		return ST_NOT_FOUND;
-	node->n_damaged = m->n_damaged;
+	node->n_corrupt_buckets = m->n_corrupt_buckets;
 	node->sessions = m->sessions;
-	for (node->n_found = 0; node->n_found < m->n; node->n_found++)
-		node->found[node->n_found] = audit_next_object(&list);
-	if (m->standing == AUDIT_GONE) {
-		node->outcome = node->n_damaged > 0 ? AUDIT_DAMAGED : AUDIT_NO_MARK;
+	for (node->n_corrupt_objects = 0; node->n_corrupt_objects < m->n; node->n_corrupt_objects++)
+		node->corrupt_objects[node->n_corrupt_objects] = consistency_next_object(&list);
+	if (m->checkpoint_status == CHECKPOINT_UNAVAILABLE) {
+		node->outcome =
+		    node->n_corrupt_buckets > 0 ? CONSISTENCY_CORRUPT : CONSISTENCY_NO_CHECKPOINT;
 		return ST_OK;
 	}
 	node->buckets = malloc(BUCKETS_BYTES);
 	if (node->buckets == NULL)
 		return ST_NOMEM;
 	for (unsigned i = 0; i < STORE_BUCKETS; i++)
-		node->buckets[i] = audit_next_u64(&buckets);
+		node->buckets[i] = consistency_next_u64(&buckets);
 	node->digest = m->digest;
-	node->rest = m->rest;
-	node->outcome = node->n_damaged > 0 ? AUDIT_DAMAGED : AUDIT_EQUAL;
+	node->meta_digest = m->meta_digest;
+	node->outcome = node->n_corrupt_buckets > 0 ? CONSISTENCY_CORRUPT : CONSISTENCY_EQUAL;
 	return ST_OK;
 }
 
-bool audit_round_waits(const struct audit_round *r)
+bool consistency_check_is_waiting(const struct consistency_check *check)
 {
-	for (size_t i = 0; i < r->n; i++) {
-		if (r->nodes[i].outcome == AUDIT_WAITING)
+	for (size_t i = 0; i < check->n; i++) {
+		if (check->nodes[i].outcome == CONSISTENCY_WAITING)
 			return true;
 	}
 	return false;
@@ -95,113 +98,120 @@ bool audit_round_waits(const struct audit_round *r)
 
 /* --- Evaluation ------------------------------------------------------------------------------ */
 
-static bool is_same(const struct audit_node *a, const struct audit_node *b)
+static bool digests_equal(const struct consistency_node *a, const struct consistency_node *b)
 {
 	return a->buckets != NULL && b->buckets != NULL && a->digest == b->digest &&
-	       a->rest == b->rest && memcmp(a->buckets, b->buckets, BUCKETS_BYTES) == 0;
+	       a->meta_digest == b->meta_digest &&
+	       memcmp(a->buckets, b->buckets, BUCKETS_BYTES) == 0;
 }
 
-static bool is_sound(const struct audit_node *node)
+static bool is_healthy_voter(const struct consistency_node *node)
 {
-	return node->voter && node->buckets != NULL && node->n_damaged == 0;
+	return node->voter && node->buckets != NULL && node->n_corrupt_buckets == 0;
 }
 
-static void find_truth(struct audit_round *r)
+static void select_reference(struct consistency_check *check)
 {
-	for (size_t i = 0; i < r->n; i++) {
+	for (size_t i = 0; i < check->n; i++) {
 		size_t agreeing = 0;
 
-		r->n_voters += r->nodes[i].voter;
-		for (size_t k = 0; is_sound(&r->nodes[i]) && k < r->n; k++)
-			agreeing += is_sound(&r->nodes[k]) && is_same(&r->nodes[i], &r->nodes[k]);
-		if (agreeing > r->agreeing) {
-			r->agreeing = agreeing;
-			r->truth = i;
+		check->n_voters += check->nodes[i].voter;
+		for (size_t k = 0; is_healthy_voter(&check->nodes[i]) && k < check->n; k++)
+			agreeing += is_healthy_voter(&check->nodes[k]) &&
+			            digests_equal(&check->nodes[i], &check->nodes[k]);
+		if (agreeing > check->agreeing) {
+			check->agreeing = agreeing;
+			check->reference = i;
 		}
 	}
-	r->majority = r->agreeing > r->n_voters / 2;
+	check->majority = check->agreeing > check->n_voters / 2;
 }
 
-static bool differs_in(const struct audit_round *r, unsigned bucket)
+static bool bucket_differs(const struct consistency_check *check, unsigned bucket)
 {
-	const struct audit_node *truth = &r->nodes[r->truth];
+	const struct consistency_node *reference = &check->nodes[check->reference];
 
-	for (size_t i = 0; i < r->n; i++) {
-		if (r->nodes[i].buckets != NULL &&
-		    r->nodes[i].buckets[bucket] != truth->buckets[bucket])
+	for (size_t i = 0; i < check->n; i++) {
+		if (check->nodes[i].buckets != NULL &&
+		    check->nodes[i].buckets[bucket] != reference->buckets[bucket])
 			return true;
 	}
 	return false;
 }
 
-static void find_buckets(struct audit_round *r)
+static void find_divergent_buckets(struct consistency_check *check)
 {
-	for (unsigned b = 0; r->truth != SIZE_MAX && b < STORE_BUCKETS; b++) {
-		if (!differs_in(r, b))
+	for (unsigned b = 0; check->reference != SIZE_MAX && b < STORE_BUCKETS; b++) {
+		if (!bucket_differs(check, b))
 			continue;
-		if (r->n_buckets < AUDIT_BUCKETS_MAX)
-			r->buckets[r->n_buckets++] = b;
-		r->differing++;
+		if (check->n_buckets < CONSISTENCY_BUCKETS_MAX)
+			check->buckets[check->n_buckets++] = b;
+		check->differing++;
 	}
 }
 
-static void add_key(struct audit_round *r, const struct audit_key *key)
+static void add_finding(struct consistency_check *check, const struct consistency_finding *finding)
 {
-	if (r->n_keys < AUDIT_KEYS_MAX)
-		r->keys[r->n_keys++] = *key;
+	if (check->n_findings < CONSISTENCY_FINDINGS_MAX)
+		check->findings[check->n_findings++] = *finding;
 }
 
-static void name_damage(struct audit_round *r, size_t at)
+static void record_corrupt_objects(struct consistency_check *check, size_t node_index)
 {
-	const struct audit_node *node = &r->nodes[at];
+	const struct consistency_node *node = &check->nodes[node_index];
 
-	for (size_t i = 0; i < node->n_found; i++) {
-		const struct audit_key key = {.node = at,
-		                              .fault = AUDIT_CHANGED,
-		                              .bucket = store_bucket_of(&node->found[i].id),
-		                              .kind = node->found[i].kind,
-		                              .id = node->found[i].id};
+	for (size_t i = 0; i < node->n_corrupt_objects; i++) {
+		const struct consistency_finding finding = {
+		    .node = node_index,
+		    .fault = OBJECT_FAULT_CORRUPT,
+		    .bucket = store_bucket_of(&node->corrupt_objects[i].id),
+		    .kind = node->corrupt_objects[i].kind,
+		    .id = node->corrupt_objects[i].id};
 
-		add_key(r, &key);
+		add_finding(check, &finding);
 	}
 }
 
-void audit_round_judge(struct audit_round *r)
+void consistency_check_evaluate(struct consistency_check *check)
 {
-	find_truth(r);
-	r->equal = true;
-	for (size_t i = 0; i < r->n; i++) {
-		struct audit_node *node = &r->nodes[i];
+	select_reference(check);
+	check->equal = true;
+	for (size_t i = 0; i < check->n; i++) {
+		struct consistency_node *node = &check->nodes[i];
 
-		if (node->outcome == AUDIT_WAITING)
-			node->outcome = AUDIT_SILENT;
-		if (node->outcome == AUDIT_EQUAL &&
-		    (r->truth == SIZE_MAX || !is_same(node, &r->nodes[r->truth])))
-			node->outcome = AUDIT_DIFFERS;
-		if (node->outcome == AUDIT_DIFFERS && r->truth != SIZE_MAX)
-			r->rest |= node->rest != r->nodes[r->truth].rest;
-		if (node->outcome >= AUDIT_EQUAL)
-			r->compared++;
-		if (node->outcome > AUDIT_EQUAL)
-			r->equal = false;
-		name_damage(r, i);
+		if (node->outcome == CONSISTENCY_WAITING)
+			node->outcome = CONSISTENCY_NO_REPLY;
+		if (node->outcome == CONSISTENCY_EQUAL &&
+		    (check->reference == SIZE_MAX ||
+		     !digests_equal(node, &check->nodes[check->reference])))
+			node->outcome = CONSISTENCY_DIVERGED;
+		if (node->outcome == CONSISTENCY_DIVERGED && check->reference != SIZE_MAX)
+			check->meta_differs |=
+			    node->meta_digest != check->nodes[check->reference].meta_digest;
+		if (node->outcome >= CONSISTENCY_EQUAL)
+			check->compared++;
+		if (node->outcome > CONSISTENCY_EQUAL)
+			check->equal = false;
+		record_corrupt_objects(check, i);
 	}
-	find_buckets(r);
+	find_divergent_buckets(check);
 }
 
-bool audit_round_condemns(const struct audit_round *r, const struct audit_node *node)
+bool consistency_check_needs_resync(const struct consistency_check *check,
+                                    const struct consistency_node *node)
 {
-	return r->majority && node->outcome > AUDIT_EQUAL;
+	return check->majority && node->outcome > CONSISTENCY_EQUAL;
 }
 
-size_t audit_round_agreeing(const struct audit_round *r, uint64_t ids[MEMBERS_MAX])
+size_t consistency_check_agreeing_voters(const struct consistency_check *check,
+                                         uint64_t ids[MEMBERS_MAX])
 {
 	size_t n = 0;
 
-	for (size_t i = 0; r->truth != SIZE_MAX && i < r->n; i++) {
-		const struct audit_node *node = &r->nodes[i];
+	for (size_t i = 0; check->reference != SIZE_MAX && i < check->n; i++) {
+		const struct consistency_node *node = &check->nodes[i];
 
-		if (is_sound(node) && is_same(node, &r->nodes[r->truth]))
+		if (is_healthy_voter(node) && digests_equal(node, &check->nodes[check->reference]))
 			ids[n++] = node->raft_id;
 	}
 	return n;
@@ -209,90 +219,93 @@ size_t audit_round_agreeing(const struct audit_round *r, uint64_t ids[MEMBERS_MA
 
 /* --- Object comparison ----------------------------------------------------------------------- */
 
-enum status audit_round_objects(struct audit_round *r, const char *name,
-                                const struct audit_message *m)
+enum status consistency_check_add_objects(struct consistency_check *check, const char *name,
+                                          const struct consistency_message *m)
 {
-	struct audit_node *node = audit_round_node(r, name);
+	struct consistency_node *node = consistency_check_find_node(check, name);
 	struct cursor list = m->list;
 
-	if (node == NULL || node->buckets == NULL || m->round != r->number)
+	if (node == NULL || node->buckets == NULL || m->round != check->number)
 		return ST_NOT_FOUND;
-	forget_objects(node);
+	free_objects(node);
 	node->objects = malloc((m->n + 1) * sizeof *node->objects);
 	if (node->objects == NULL)
 		return ST_NOMEM;
 	for (size_t i = 0; i < m->n; i++)
-		node->objects[i] = audit_next_object(&list);
+		node->objects[i] = consistency_next_object(&list);
 	node->n_objects = m->n;
 	/* If the bucket has changed since the checkpoint, differences may be due to later
 	 * writes. */
-	node->told = m->digest == node->buckets[m->bucket];
+	node->objects_valid = m->digest == node->buckets[m->bucket];
 	return ST_OK;
 }
 
 /* Record the objects in which one node differs from the reference replica. Both lists are sorted by
  * ID. */
-static void compare_lists(struct audit_round *r, size_t at, unsigned bucket)
+static void compare_objects(struct consistency_check *check, size_t node_index, unsigned bucket)
 {
-	const struct audit_node *truth = &r->nodes[r->truth];
-	const struct audit_node *node = &r->nodes[at];
+	const struct consistency_node *reference = &check->nodes[check->reference];
+	const struct consistency_node *node = &check->nodes[node_index];
 	size_t a = 0;
 	size_t b = 0;
 
-	while (a < node->n_objects || b < truth->n_objects) {
-		struct audit_key key = {.node = at, .bucket = bucket};
+	while (a < node->n_objects || b < reference->n_objects) {
+		struct consistency_finding finding = {.node = node_index, .bucket = bucket};
 		const struct object_digests *o = &node->objects[a];
 		int order = 1;
 
 		if (a < node->n_objects)
-			order =
-			    b == truth->n_objects
-			        ? -1
-			        : memcmp(o->id.bytes, truth->objects[b].id.bytes, SESSION_ID_BYTES);
-		key.fault = order < 0 ? AUDIT_EXTRA : order > 0 ? AUDIT_MISSING : AUDIT_OTHER;
+			order = b == reference->n_objects
+			            ? -1
+			            : memcmp(o->id.bytes, reference->objects[b].id.bytes,
+			                     SESSION_ID_BYTES);
+		finding.fault = order < 0   ? OBJECT_FAULT_EXTRA
+		                : order > 0 ? OBJECT_FAULT_MISSING
+		                            : OBJECT_FAULT_MISMATCH;
 		if (order > 0)
-			o = &truth->objects[b];
-		key.id = o->id;
-		key.kind = o->kind;
-		if (order != 0 || o->digest != truth->objects[b].digest)
-			add_key(r, &key);
+			o = &reference->objects[b];
+		finding.id = o->id;
+		finding.kind = o->kind;
+		if (order != 0 || o->digest != reference->objects[b].digest)
+			add_finding(check, &finding);
 		a += order <= 0;
 		b += order >= 0;
 	}
 }
 
-void audit_round_compare(struct audit_round *r, unsigned bucket)
+void consistency_check_compare_bucket(struct consistency_check *check, unsigned bucket)
 {
-	for (size_t i = 0; r->truth != SIZE_MAX && i < r->n; i++) {
-		if (i != r->truth && r->nodes[i].told && r->nodes[r->truth].told)
-			compare_lists(r, i, bucket);
+	for (size_t i = 0; check->reference != SIZE_MAX && i < check->n; i++) {
+		if (i != check->reference && check->nodes[i].objects_valid &&
+		    check->nodes[check->reference].objects_valid)
+			compare_objects(check, i, bucket);
 	}
-	for (size_t i = 0; i < r->n; i++)
-		forget_objects(&r->nodes[i]);
+	for (size_t i = 0; i < check->n; i++)
+		free_objects(&check->nodes[i]);
 }
 
-const char *audit_outcome_name(enum audit_outcome outcome)
+const char *consistency_outcome_name(enum consistency_outcome outcome)
 {
 	static const char *const names[] = {
-	    [AUDIT_UNREACHABLE] = "unreachable",
-	    [AUDIT_WAITING] = "waiting",
-	    [AUDIT_SILENT] = "silent",
-	    [AUDIT_NO_MARK] = "later_state",
-	    [AUDIT_EQUAL] = "equal",
-	    [AUDIT_DIFFERS] = "differs",
-	    [AUDIT_DAMAGED] = "damaged",
+	    [CONSISTENCY_UNREACHABLE] = "unreachable",
+	    [CONSISTENCY_WAITING] = "waiting",
+	    [CONSISTENCY_NO_REPLY] = "silent",
+	    [CONSISTENCY_NO_CHECKPOINT] = "later_state",
+	    [CONSISTENCY_EQUAL] = "equal",
+	    [CONSISTENCY_DIVERGED] = "differs",
+	    [CONSISTENCY_CORRUPT] = "damaged",
 	};
 
 	return names[outcome];
 }
 
-const char *audit_fault_name(enum audit_fault fault)
+const char *consistency_fault_name(enum consistency_fault fault)
 {
 	static const char *const names[] = {
-	    [AUDIT_CHANGED] = "memory_changed",
-	    [AUDIT_OTHER] = "differs",
-	    [AUDIT_MISSING] = "missing",
-	    [AUDIT_EXTRA] = "extra",
+	    [OBJECT_FAULT_CORRUPT] = "memory_changed",
+	    [OBJECT_FAULT_MISMATCH] = "differs",
+	    [OBJECT_FAULT_MISSING] = "missing",
+	    [OBJECT_FAULT_EXTRA] = "extra",
 	};
 
 	return names[fault];

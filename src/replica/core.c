@@ -9,33 +9,33 @@
 
 enum {
 	MEMBER_MESSAGE_MAX = 4 << 20, /* bytes; well above the largest log entry message */
-	NOTE_MAX = 4096,              /* bytes of text per event */
-	RUN_ROUNDS_MAX = 64,          /* before core_run() yields to the event loop */
-	WATCHERS_US = 2000,           /* per core_run(); a tenth of the heartbeat interval */
+	EVENT_TEXT_MAX = 4096,        /* bytes of text per event */
+	RUN_ITERATIONS_MAX = 64,      /* before core_run() yields to the event loop */
+	WATCH_BUDGET_US = 2000,       /* per core_run(); a tenth of the heartbeat interval */
 };
 
 void core_emit(struct core *c, const struct core_event *ev)
 {
-	c->ops.event(c->ops.arg, ev);
+	c->ops.on_event(c->ops.arg, ev);
 }
 
-void core_sample(struct core *c)
+void core_refresh_view(struct core *c)
 {
-	uint64_t moves;
+	uint64_t generation;
 
 	if (c->consensus == NULL || !c->started) {
 		memset(&c->view, 0, sizeof c->view);
 		return;
 	}
-	moves = consensus_moves(c->consensus);
-	if (c->view.started && moves == c->sampled)
+	generation = consensus_generation(c->consensus);
+	if (c->view.started && generation == c->view_generation)
 		c->view.promise_us = consensus_promise_us(c->consensus);
 	else
-		consensus_view(c->consensus, &c->view);
+		consensus_get_view(c->consensus, &c->view);
 	c->view.state_version = store_version(c->store);
-	c->view.disk_hangs = c->disk_hangs;
-	c->view.disk_short = c->disk_gone || consensus_disk_short(c->consensus);
-	c->sampled = moves;
+	c->view.disk_hung = c->disk_stalled;
+	c->view.disk_low = c->disk_lost || consensus_disk_low(c->consensus);
+	c->view_generation = generation;
 }
 
 struct cluster_event core_cluster_event(struct core *c, enum cluster_event_type type)
@@ -58,7 +58,7 @@ static void begin_message(struct core *c, enum member_channel channel)
 	buf_u8(&c->out, (uint8_t)channel);
 }
 
-static void send_message(struct core *c, const char *peer, enum traffic traffic)
+static void send_message(struct core *c, const char *peer, enum traffic_class traffic)
 {
 	if (buf_status(&c->out) == ST_OK)
 		buf_u32(&c->out, core_checksum(c->out.base, c->out.len));
@@ -69,107 +69,109 @@ static void send_message(struct core *c, const char *peer, enum traffic traffic)
 	c->sending = false;
 }
 
-void core_send(struct core *c, const char *peer, enum member_channel channel, enum traffic traffic,
-               const uint8_t *bytes, size_t len)
+void core_send(struct core *c, const char *peer, enum member_channel channel,
+               enum traffic_class traffic, const uint8_t *bytes, size_t len)
 {
 	begin_message(c, channel);
 	buf_bytes(&c->out, bytes, len);
 	send_message(c, peer, traffic);
 }
 
-void core_forward(struct core *c, const char *peer, const struct forward *f, enum traffic traffic)
+void core_forward(struct core *c, const char *peer, const struct forward_message *f,
+                  enum traffic_class traffic)
 {
 	begin_message(c, CHANNEL_FORWARD);
 	forward_encode(f, &c->out);
 	send_message(c, peer, traffic);
 }
 
-static int64_t ask_now(void *arg)
+static int64_t get_now_us(void *arg)
 {
 	struct core *c = arg;
 
 	return c->ops.now_us(c->ops.arg);
 }
 
-static bool ask_votes_muted(void *arg)
+static bool is_voting_suspended(void *arg)
 {
 	struct core *c = arg;
 
-	return cluster_votes_muted(c->cluster, c->ops.now_us(c->ops.arg));
+	return cluster_must_abstain(c->cluster, c->ops.now_us(c->ops.arg));
 }
 
 static void send_raft(void *arg, uint64_t raft_id, const char *name, const uint8_t *bytes,
-                      size_t len, enum traffic traffic)
+                      size_t len, enum traffic_class traffic)
 {
 	struct core *c = arg;
-	const uint64_t there = cluster_peer_id(c->cluster, name);
+	const uint64_t current_id = cluster_peer_id(c->cluster, name);
 
 	/* Drop the message if the recipient lost its disk and a new incarnation has its name. */
-	if (there != 0 && there != raft_id)
+	if (current_id != 0 && current_id != raft_id)
 		return;
 	core_send(c, name, CHANNEL_RAFT, traffic, bytes, len);
 }
 
-static size_t ask_backlog(void *arg, const char *name)
+static size_t get_backlog(void *arg, const char *name)
 {
 	const struct core *c = arg;
 
 	return c->ops.backlog(c->ops.arg, name);
 }
 
-static void note_changed(void *arg)
+static void on_consensus_changed(void *arg)
 {
 	struct core *c = arg;
 
 	c->dirty = true;
 }
 
-static void tell_fatal(void *arg, const char *why)
+static void on_consensus_fatal(void *arg, const char *reason)
 {
 	const struct core *c = arg;
 	const struct core_event ev = {
-	    .type = store_beyond(c->store) != 0 ? CORE_REFUSED : CORE_FATAL, .text = why};
+	    .type = store_unsupported_version(c->store) != 0 ? CORE_EV_INCOMPATIBLE : CORE_EV_FATAL,
+	    .text = reason};
 
 	core_emit(arg, &ev);
 }
 
-static void tell_loading(void *arg, uint64_t done, uint64_t all)
+static void on_load_progress(void *arg, uint64_t done, uint64_t total)
 {
 	const struct core *c = arg;
 
-	c->ops.loading(c->ops.arg, done, all);
+	c->ops.on_load_progress(c->ops.arg, done, total);
 }
 
-static void tell_trace(void *arg, int level, const char *text)
+static void on_consensus_trace(void *arg, int level, const char *text)
 {
-	const struct core_event ev = {.type = CORE_TRACE, .level = level, .text = text};
+	const struct core_event ev = {.type = CORE_EV_TRACE, .level = level, .text = text};
 
 	core_emit(arg, &ev);
 }
 
 /* Verify that the data directory belongs to this node's name. Otherwise the node would impersonate
  * another member. */
-static enum status check_name(struct core *c, const char **why)
+static enum status check_node_name(struct core *c, const char **reason)
 {
 	size_t i;
 
-	core_sample(c);
+	core_refresh_view(c);
 	for (i = 0; i < c->view.n_members; i++) {
 		if (c->view.members[i].id != c->view.self_id ||
 		    strcmp(c->view.members[i].name, c->config.cluster.self) == 0)
 			continue;
-		buf_reset(&c->note);
-		buf_printf(&c->note,
+		buf_reset(&c->event_text);
+		buf_printf(&c->event_text,
 		           "it belongs to node '%s', this node is '%s': start it under its "
 		           "own name, or use another data directory",
 		           c->view.members[i].name, c->config.cluster.self);
-		*why = buf_text(&c->note);
+		*reason = buf_text(&c->event_text);
 		return ST_INVALID;
 	}
 	return ST_OK;
 }
 
-enum status core_start_consensus(struct core *c, bool bootstrap, const char **why)
+enum status core_start_consensus(struct core *c, bool bootstrap, const char **reason)
 {
 	const struct identity *id = cluster_identity(c->cluster);
 	const struct consensus_config config = {
@@ -181,26 +183,26 @@ enum status core_start_consensus(struct core *c, bool bootstrap, const char **wh
 	    .snapshot_threshold = c->config.snapshot_threshold,
 	    .snapshot_trailing = c->config.snapshot_trailing,
 	    .snapshot_bytes = c->config.snapshot_bytes,
-	    .mark_bytes = c->config.mark_bytes,
+	    .checkpoint_bytes = c->config.checkpoint_bytes,
 	    .block_bytes = c->config.block_bytes,
 	    .seed = c->ops.random(c->ops.arg),
 	};
 	const struct consensus_ops ops = {
 	    .arg = c,
-	    .now_us = ask_now,
-	    .votes_muted = ask_votes_muted,
+	    .now_us = get_now_us,
+	    .voting_suppressed = is_voting_suspended,
 	    .send = send_raft,
-	    .backlog = c->ops.backlog != NULL ? ask_backlog : NULL,
-	    .changed = note_changed,
-	    .proposed = core_proposed,
-	    .fatal = tell_fatal,
-	    .loading = c->ops.loading != NULL ? tell_loading : NULL,
-	    .trace = c->config.trace ? tell_trace : NULL,
+	    .backlog_bytes = c->ops.backlog != NULL ? get_backlog : NULL,
+	    .on_state_change = on_consensus_changed,
+	    .on_proposal_done = core_on_proposal_done,
+	    .on_fatal = on_consensus_fatal,
+	    .on_load_progress = c->ops.on_load_progress != NULL ? on_load_progress : NULL,
+	    .trace = c->config.trace ? on_consensus_trace : NULL,
 	};
 	enum status st;
 
 	assert(!c->started);
-	*why = "the consensus log cannot be opened";
+	*reason = "the consensus log cannot be opened";
 	if (c->consensus == NULL) {
 		st = consensus_new(&config, &ops, &c->disks, c->store, &c->consensus);
 		if (st != ST_OK)
@@ -209,22 +211,22 @@ enum status core_start_consensus(struct core *c, bool bootstrap, const char **wh
 	if (bootstrap) {
 		st = consensus_bootstrap(c->consensus, id);
 		if (st != ST_OK && st != ST_EXISTS) {
-			*why = "the founding configuration cannot be written";
+			*reason = "the founding configuration cannot be written";
 			return st;
 		}
 	}
-	st = consensus_start(c->consensus, why);
+	st = consensus_start(c->consensus, reason);
 	if (st != ST_OK)
 		return st;
 	c->started = true;
 	c->dirty = true;
-	c->noted_vote = consensus_loaded_vote(c->consensus, &c->noted_vote_term);
-	return check_name(c, why);
+	c->reported_vote = consensus_loaded_vote(c->consensus, &c->reported_vote_term);
+	return check_node_name(c, reason);
 }
 
 enum status core_new(const struct core_config *config, const struct core_ops *ops,
                      const struct identity *identity, const struct consensus_disks *disks,
-                     struct fault *fault, struct core **ret)
+                     struct parse_error *fault, struct core **ret)
 {
 	struct core *c = calloc(1, sizeof *c);
 	enum status st;
@@ -238,13 +240,13 @@ enum status core_new(const struct core_config *config, const struct core_ops *op
 	st = store_new(&c->store);
 	if (st != ST_OK)
 		goto err_core;
-	st = watches_new(&c->watches);
+	st = watch_table_new(&c->watches);
 	if (st != ST_OK)
 		goto err_store;
 	store_set_watches(c->store, c->watches);
-	if (config->cluster.state_takes != 0)
-		store_take_up_to(c->store, config->cluster.state_takes);
-	c->config.cluster.state_takes = store_newest(c->store);
+	if (config->cluster.max_state_version != 0)
+		store_set_max_version(c->store, config->cluster.max_state_version);
+	c->config.cluster.max_state_version = store_max_version(c->store);
 	st = cluster_new(&c->config.cluster, identity, ops->now_us(ops->arg), fault, &c->cluster);
 	if (st != ST_OK)
 		goto err_watches;
@@ -256,14 +258,14 @@ enum status core_new(const struct core_config *config, const struct core_ops *op
 	/* Start at a random ID so that late replies to the previous process match no new
 	 * request. */
 	c->requests.next_id = c->origin;
-	serve_init(&c->serve);
+	leader_pending_init(&c->pending);
 	housekeeping_init(&c->housekeeping);
 	buf_init(&c->out, MEMBER_MESSAGE_MAX);
-	buf_init(&c->note, NOTE_MAX);
+	buf_init(&c->event_text, EVENT_TEXT_MAX);
 	*ret = c;
 	return ST_OK;
 err_watches:
-	watches_free(c->watches);
+	watch_table_free(c->watches);
 err_store:
 	store_free(c->store);
 err_core:
@@ -271,7 +273,7 @@ err_core:
 	return st;
 }
 
-enum status core_start(struct core *c, const char **why)
+enum status core_start(struct core *c, const char **reason)
 {
 	const struct identity *id = cluster_identity(c->cluster);
 	enum status st;
@@ -280,10 +282,11 @@ enum status core_start(struct core *c, const char **why)
 		return ST_OK;
 	/* A bootstrap member that crashed between persisting its identity and writing its first log
 	 * entry bootstraps again. The same identity record produces the same entry. */
-	st = core_start_consensus(c, id->state == IDENTITY_FOUNDER && !id->logged, why);
+	st =
+	    core_start_consensus(c, id->state == IDENTITY_BOOTSTRAPPED && !id->log_written, reason);
 	/* A node that has lost acknowledged entries must not vote under its old identity. */
-	if (st == ST_OK && id->logged && c->view.last_stored == 0) {
-		*why = "the log is empty, but this node has stored entries in it";
+	if (st == ST_OK && id->log_written && c->view.last_stored == 0) {
+		*reason = "the log is empty, but this node has stored entries in it";
 		st = ST_CORRUPT;
 	}
 	return st;
@@ -292,10 +295,10 @@ enum status core_start(struct core *c, const char **why)
 void core_close(struct core *c, void (*closed_cb)(void *arg), void *arg)
 {
 	c->closing = true;
-	core_review_orders(c, true);
-	requests_refuse(&c->requests, ST_CLOSED);
-	requests_deliver(&c->requests);
-	core_audit_close(c);
+	core_poll_membership(c, true);
+	requests_fail_all(&c->requests, ST_CLOSED);
+	requests_run_callbacks(&c->requests);
+	core_consistency_close(c);
 	if (c->consensus == NULL)
 		closed_cb(arg);
 	else
@@ -306,16 +309,16 @@ void core_free(struct core *c)
 {
 	if (c == NULL)
 		return;
-	core_audit_free(c);
-	serve_close(&c->serve);
+	core_consistency_free(c);
+	leader_pending_close(&c->pending);
 	requests_close(&c->requests);
 	if (c->consensus != NULL)
 		consensus_free(c->consensus);
 	cluster_free(c->cluster);
 	store_free(c->store);
-	watches_free(c->watches);
+	watch_table_free(c->watches);
 	buf_close(&c->out);
-	buf_close(&c->note);
+	buf_close(&c->event_text);
 	free(c->reports.items);
 	free(c);
 }
@@ -325,21 +328,21 @@ void core_step(struct core *c, const struct cluster_event *ev)
 	struct cluster_actions actions;
 
 	cluster_step(c->cluster, ev, &actions);
-	core_perform(c, &actions);
+	core_run_actions(c, &actions);
 }
 
 /* Emit CORE_EV_LEADER if a new leader was elected or the leader was lost. */
-static void note_leader(struct core *c)
+static void report_leader_change(struct core *c)
 {
-	struct core_event ev = {.type = CORE_LEADER, .term = c->view.term, .text = ""};
+	struct core_event ev = {.type = CORE_EV_LEADER, .term = c->view.term, .text = ""};
 
-	if (c->view.leader_id == c->noted_leader && c->view.term == c->noted_term)
+	if (c->view.leader_id == c->reported_leader && c->view.term == c->reported_term)
 		return;
 	/* Do not report term changes while an election is still in progress. */
-	if (c->view.leader_id == 0 && c->noted_leader == 0)
+	if (c->view.leader_id == 0 && c->reported_leader == 0)
 		return;
-	c->noted_leader = c->view.leader_id;
-	c->noted_term = c->view.term;
+	c->reported_leader = c->view.leader_id;
+	c->reported_term = c->view.term;
 	ev.peer = core_leader_name(c);
 	if (ev.peer == NULL)
 		ev.peer = "";
@@ -348,102 +351,103 @@ static void note_leader(struct core *c)
 
 /* Run one iteration: pass Raft's progress to the cluster state machine, then send and complete
  * pending requests. */
-static void turn(struct core *c)
+static void run_iteration(struct core *c)
 {
 	int64_t now_us = c->ops.now_us(c->ops.arg);
 	struct cluster_event ev;
 
-	core_tell_downs(c);
-	core_tell_stranger(c);
+	core_flush_link_failures(c);
+	core_flush_nonmember(c);
 	if (c->started && now_us >= consensus_deadline_us(c->consensus))
 		consensus_tick(c->consensus);
-	core_sample(c);
+	core_refresh_view(c);
 	if (c->dirty || now_us >= cluster_deadline_us(c->cluster)) {
 		c->dirty = false;
 		ev = core_cluster_event(c, CLUSTER_TICK);
 		core_step(c, &ev);
-		core_sample(c);
+		core_refresh_view(c);
 	}
-	if (c->view.last_stored > 0 && cluster_note_logged(c->cluster))
-		core_persist(c);
-	core_note_vote(c);
-	note_leader(c);
-	core_drop_stale_asks(c);
-	core_review_orders(c, false);
-	core_review_requests(c, now_us);
+	if (c->view.last_stored > 0 && cluster_mark_log_nonempty(c->cluster))
+		core_persist_identity(c);
+	core_emit_vote(c);
+	report_leader_change(c);
+	core_fail_stale_replies(c);
+	core_poll_membership(c, false);
+	core_poll_requests(c, now_us);
 	if (c->started) {
-		core_housekeeping(c, now_us);
-		core_audit_step(c, now_us);
+		core_housekeeping_step(c, now_us);
+		core_consistency_step(c, now_us);
 		core_sync_step(c, now_us);
-		consensus_set_election(
+		consensus_set_election_timeout(
 		    c->consensus,
 		    (unsigned)(failure_detector_election_us(&c->failure_detector) / 1000));
 		core_send_writes(c, now_us);
 		core_send_reads(c, now_us);
-		consensus_flush_gathered(c->consensus);
+		consensus_flush_if_due(c->consensus);
 		consensus_announce_commit(c->consensus);
-		core_note_disk(c, c->view.role == ROLE_LEADER && consensus_disk_full(c->consensus),
-		               consensus_disk_short(c->consensus));
-		core_open_round(c);
-		core_sample(c);
-		requests_serve(&c->requests, c->view.last_applied);
+		core_update_disk_alarm(
+		    c, c->view.role == ROLE_LEADER && consensus_disk_full(c->consensus),
+		    consensus_disk_low(c->consensus));
+		core_start_round(c);
+		core_refresh_view(c);
+		requests_finish_reads(&c->requests, c->view.last_applied);
 	}
 	core_reports_step(c, now_us);
-	requests_deliver(&c->requests);
+	requests_run_callbacks(&c->requests);
 }
 
 /* Deliver watch notifications for up to WATCH_BUDGET_US. An object may have thousands of watchers,
  * and one watcher may copy 16 MiB, so an unbounded loop would starve the peer links. */
-static void tell_watchers(struct core *c)
+static void notify_watchers(struct core *c)
 {
-	const int64_t until_us = c->ops.now_us(c->ops.arg) + WATCHERS_US;
+	const int64_t until_us = c->ops.now_us(c->ops.arg) + WATCH_BUDGET_US;
 
 	do
-		watches_tell(c->watches, 1);
-	while (watches_waiting(c->watches) && c->ops.now_us(c->ops.arg) < until_us);
+		watch_table_dispatch(c->watches, 1);
+	while (watch_table_has_pending(c->watches) && c->ops.now_us(c->ops.arg) < until_us);
 }
 
-static int64_t due_us(const struct core *c);
+static int64_t next_iteration_us(const struct core *c);
 
 int64_t core_run(struct core *c)
 {
 	unsigned i;
 
-	for (i = 0; i < RUN_ROUNDS_MAX && !c->closing; i++) {
-		turn(c);
-		if (due_us(c) > c->ops.now_us(c->ops.arg))
+	for (i = 0; i < RUN_ITERATIONS_MAX && !c->closing; i++) {
+		run_iteration(c);
+		if (next_iteration_us(c) > c->ops.now_us(c->ops.arg))
 			break;
 	}
-	tell_watchers(c);
+	notify_watchers(c);
 	return core_deadline_us(c);
 }
 
 int64_t core_deadline_us(const struct core *c)
 {
-	return watches_waiting(c->watches) ? 0 : due_us(c);
+	return watch_table_has_pending(c->watches) ? 0 : next_iteration_us(c);
 }
 
-static int64_t due_us(const struct core *c)
+static int64_t next_iteration_us(const struct core *c)
 {
-	int64_t at = cluster_deadline_us(c->cluster);
+	int64_t deadline = cluster_deadline_us(c->cluster);
 	int64_t other;
 
 	if (c->dirty || !queue_empty(&c->requests.done))
 		return 0;
 	if (c->started) {
 		other = consensus_deadline_us(c->consensus);
-		at = other < at ? other : at;
-		other = core_audit_deadline_us(c);
-		at = other < at ? other : at;
+		deadline = other < deadline ? other : deadline;
+		other = core_consistency_deadline_us(c);
+		deadline = other < deadline ? other : deadline;
 		other = housekeeping_deadline_us(&c->housekeeping, &c->view);
-		at = other < at ? other : at;
+		deadline = other < deadline ? other : deadline;
 	}
-	if (c->requests.n > 0 && c->review_us < at)
-		at = c->review_us;
-	other = core_orders_deadline_us(c);
-	at = other < at ? other : at;
+	if (c->requests.n > 0 && c->next_poll_us < deadline)
+		deadline = c->next_poll_us;
+	other = core_membership_deadline_us(c);
+	deadline = other < deadline ? other : deadline;
 	other = core_reports_deadline_us(c);
-	return other < at ? other : at;
+	return other < deadline ? other : deadline;
 }
 
 int64_t core_log_ms(struct core *c)
@@ -456,14 +460,14 @@ bool core_reads_valid(struct core *c)
 {
 	if (!c->config.reads_by_lease)
 		return true; /* quorum-confirmed reads do not depend on a clock */
-	core_sample(c);
+	core_refresh_view(c);
 	if (c->view.role != ROLE_LEADER)
 		return true; /* follower reads are always quorum-confirmed */
 	return c->view.term_committed &&
 	       cluster_may_serve(c->cluster, &c->view, c->ops.now_us(c->ops.arg));
 }
 
-struct watches *core_watches(struct core *c)
+struct watch_table *core_watches(struct core *c)
 {
 	return c->watches;
 }
@@ -478,7 +482,7 @@ const struct identity *core_identity(const struct core *c)
 	return cluster_identity(c->cluster);
 }
 
-size_t core_pending(const struct core *c)
+size_t core_pending_count(const struct core *c)
 {
 	return c->requests.n;
 }

@@ -26,23 +26,23 @@ struct core;
 /* Events that the replica reports through core_ops.on_event. The fields of struct core_event that
  * each one sets are in parentheses. */
 enum core_event_type {
-	CORE_STATE,     /* cluster state changed (from, to, reachable, needed, text) */
-	CORE_MEMBER,    /* a peer became reachable or unreachable (peer, up) */
-	CORE_LEADER,    /* the leader changed; peer is "" if there is none (peer, term) */
-	CORE_VOTE,      /* this node voted for a candidate (peer, term) */
-	CORE_ORPHANED,  /* the leader exited, so this node starts an election (peer, term) */
-	CORE_MAJORITY,  /* a quorum confirmed the leader after a member became unreachable */
-	CORE_PAUSED,    /* this process stalled, causing the events that follow (span_us) */
-	CORE_COUNTDOWN, /* minority shutdown countdown started or was canceled (up) */
-	CORE_SHUTDOWN,  /* the countdown expired; the node stops if force is set */
-	CORE_ALARM,     /* an alarm was raised or cleared (alarm, up, text) */
-	CORE_FOUNDED,   /* the node's identity changed (text) */
-	CORE_CHANGE,    /* this leader started a membership change step (peer, text) */
-	CORE_SYNC,      /* a snapshot transfer is running or has ended (up, text) */
-	CORE_SNAPSHOTTER, /* a local snapshot is complete (text) */
-	CORE_TRACE,       /* diagnostic message, from 1 = error to 5 = trace (level, text) */
-	CORE_FATAL,       /* the node cannot continue safely (text) */
-	CORE_REFUSED,     /* the cluster's state version is too new for this node (text) */
+	CORE_EV_STATE,        /* cluster state changed (from, to, reachable, needed, text) */
+	CORE_EV_MEMBER,       /* a peer became reachable or unreachable (peer, up) */
+	CORE_EV_LEADER,       /* the leader changed; peer is "" if there is none (peer, term) */
+	CORE_EV_VOTE,         /* this node voted for a candidate (peer, term) */
+	CORE_EV_LEADER_DEAD,  /* the leader exited, so this node starts an election (peer, term) */
+	CORE_EV_QUORUM,       /* a quorum confirmed the leader after a member became unreachable */
+	CORE_EV_STALLED,      /* this process stalled, causing the events that follow (span_us) */
+	CORE_EV_COUNTDOWN,    /* minority shutdown countdown started or was canceled (up) */
+	CORE_EV_SHUTDOWN,     /* the countdown expired; the node stops if force is set */
+	CORE_EV_ALARM,        /* an alarm was raised or cleared (alarm, up, text) */
+	CORE_EV_BOOTSTRAPPED, /* the node's identity changed (text) */
+	CORE_EV_MEMBERSHIP,   /* this leader started a membership change step (peer, text) */
+	CORE_EV_SYNC,         /* a snapshot transfer is running or has ended (up, text) */
+	CORE_EV_SNAPSHOT,     /* a local snapshot is complete (text) */
+	CORE_EV_TRACE,        /* diagnostic message, from 1 = error to 5 = trace (level, text) */
+	CORE_EV_FATAL,        /* the node cannot continue safely (text) */
+	CORE_EV_INCOMPATIBLE, /* the cluster's state version is too new for this node (text) */
 };
 
 /* An event reported by the replica, such as a leader change or an alarm. type determines which
@@ -73,7 +73,7 @@ struct core_ops {
 	int64_t (*now_us)(void *arg);  /* current CLOCK_BOOTTIME, not cached */
 	int64_t (*wall_ms)(void *arg); /* milliseconds since the epoch */
 	uint64_t (*random)(void *arg); /* from the operating system, or a simulator's seed */
-	void (*send)(void *arg, const char *peer, enum traffic traffic, const uint8_t *bytes,
+	void (*send)(void *arg, const char *peer, enum traffic_class traffic, const uint8_t *bytes,
 	             size_t len);
 	/* Return the bytes of normal-priority messages still queued for peer. May be NULL if links
 	 * never queue. */
@@ -82,18 +82,18 @@ struct core_ops {
 	enum status (*persist)(void *arg, const struct identity *id);
 	/* Write a noncritical identity update in the background, in order with persist(). Failures
 	 * are not reported. If NULL, persist() is used. */
-	void (*persist_soon)(void *arg, const struct identity *id);
+	void (*persist_async)(void *arg, const struct identity *id);
 	/* Move this incarnation's Raft data aside and restart the process as an empty node. */
-	void (*reset)(void *arg, const char *why);
-	void (*event)(void *arg, const struct core_event *ev);
+	void (*reset)(void *arg, const char *reason);
+	void (*on_event)(void *arg, const struct core_event *ev);
 	/* Report how many bytes of the stored state core_start() has loaded. May be NULL. */
-	void (*loading)(void *arg, uint64_t done, uint64_t all);
+	void (*on_load_progress)(void *arg, uint64_t done, uint64_t total);
 	/* Start or stop maintaining a link to peer. Links to the expected members are always
 	 * maintained. May be NULL if all nodes are connected. */
-	void (*keep)(void *arg, const char *peer, bool keep);
+	void (*maintain_link)(void *arg, const char *peer, bool keep);
 	/* Complete the status report that this node sends to its peers. The state and session count
 	 * are already set in *ret. May be NULL. */
-	void (*report)(void *arg, struct member_report *ret);
+	void (*fill_report)(void *arg, struct member_report *ret);
 };
 
 /* Cluster, Raft and store settings of one replica. */
@@ -105,15 +105,15 @@ struct core_config {
 	unsigned heartbeat_ms;
 	unsigned snapshot_threshold;
 	unsigned snapshot_trailing;
-	uint64_t snapshot_bytes; /* command bytes between snapshots; 0 to count only entries */
-	uint64_t mark_bytes;     /* command bytes between commit checkpoints */
-	uint32_t block_bytes;    /* snapshot bytes fetched per message; 0 for the maximum */
-	bool trace;          /* emit Raft trace events, at the cost of formatting each message */
+	uint64_t snapshot_bytes;   /* command bytes between snapshots; 0 to count only entries */
+	uint64_t checkpoint_bytes; /* command bytes between commit checkpoints */
+	uint32_t block_bytes;      /* snapshot bytes fetched per message; 0 for the maximum */
+	bool trace; /* emit Raft trace events, at the cost of formatting each message */
 	/* reads = lease: the leader serves reads locally under its lease */
 	bool reads_by_lease;
 	int64_t request_timeout_us;
-	int64_t audit_us; /* time between checks; 0 for on demand only */
-	int64_t scrub_us; /* time to scrub the whole store; 0 disables it */
+	int64_t consistency_interval_us; /* time between checks; 0 for on demand only */
+	int64_t scrub_period_us;         /* time to scrub the whole store; 0 disables it */
 	/* store limits to set while leader; 0 leaves them unchanged */
 	struct store_limits limits;
 };
@@ -122,11 +122,11 @@ struct core_config {
  * core. Returns ST_OK, ST_NOMEM, or ST_INVALID with details in *fault. */
 CHECKED enum status core_new(const struct core_config *config, const struct core_ops *ops,
                              const struct identity *identity, const struct consensus_disks *disks,
-                             struct fault *fault, struct core **ret);
+                             struct parse_error *fault, struct core **ret);
 
 /* Start the replica, loading its Raft log if the node already has an identity. On failure, returns
  * an error such as ST_CORRUPT or ST_IO with a description in *reason. */
-CHECKED enum status core_start(struct core *c, const char **why);
+CHECKED enum status core_start(struct core *c, const char **reason);
 
 /* Fail all pending requests and stop Raft. closed_cb is called once no operation is in flight,
  * possibly before this returns. */
@@ -144,23 +144,24 @@ void core_link_up(struct core *c, const char *peer, uint64_t epoch);
 void core_link_down(struct core *c, const char *peer, uint64_t epoch);
 /* Notify the replica that a liveness connection, which detects the peer's exit, is open next to the
  * link identified by epoch. Ignored with reads = lease. */
-void core_link_life(struct core *c, const char *peer, uint64_t epoch, const struct link_ends *ends);
+void core_link_liveness_up(struct core *c, const char *peer, uint64_t epoch,
+                           const struct link_endpoints *ends);
 
 /* Notify the replica that the process of peer has exited, as detected by the liveness connection of
  * the link identified by epoch. */
 void core_link_dead(struct core *c, const char *peer, uint64_t epoch);
 /* Notify the replica that peer was reached, but one of the two nodes rejected the connection for
  * the given reason. */
-void core_link_refused(struct core *c, const char *peer, enum node_refusal why);
+void core_link_rejected(struct core *c, const char *peer, enum node_refusal reason);
 
 /* Process a member channel message received from peer on the link identified by epoch. */
-void core_message(struct core *c, const char *peer, uint64_t epoch, const uint8_t *bytes,
+void core_receive(struct core *c, const char *peer, uint64_t epoch, const uint8_t *bytes,
                   size_t len);
 
 /* Process a message from a node that is not connected as a member. A valid cluster message
  * indicates that the sender considers this node part of its own cluster; anything else is
  * ignored. */
-void core_stranger(struct core *c, const char *peer, const uint8_t *bytes, size_t len);
+void core_receive_nonmember(struct core *c, const char *peer, const uint8_t *bytes, size_t len);
 
 /* Return the time at which core_run() is next due, on the core_ops.now_us clock, or 0 if work is
  * already pending. */
@@ -191,21 +192,21 @@ CHECKED enum status core_read(struct core *c, bool confirm, core_done_cb cb, voi
 
 /* Return the registry of watches on store objects (see store/watch.h). core_run() delivers their
  * notifications. */
-struct watches *core_watches(struct core *c);
+struct watch_table *core_watches(struct core *c);
 
 /* A session was used by a read: if it has a time to live, that begins anew. Written
  * down with others, not now. */
-void core_used(struct core *c, const struct session_id *id);
+void core_touch(struct core *c, const struct session_id *id);
 
 /* This process among all that ever ran: the origin of its commands, the owner of its sessions. */
 uint64_t core_origin(const struct core *c);
 
 /* Return the ID that identifies this run of the node's process in cluster heartbeats. */
-uint64_t core_process(const struct core *c);
+uint64_t core_process_id(const struct core *c);
 
 /* Return what this node knows about the liveness of a member's process. process is that member's
  * core_process_id(). */
-enum cluster_sight core_sight(const struct core *c, uint64_t process);
+enum run_liveness core_process_liveness(const struct core *c, uint64_t process);
 
 /* Return true if data just read from the store may be sent to the client. With reads = lease, this
  * checks that the leader's lease still holds: call it between reading and replying, and repeat the
@@ -232,24 +233,24 @@ void core_explain(const struct core *c, struct cluster_explanation *ret);
 /* The latest status report from one cluster member, which may be this node. */
 struct core_report {
 	char name[NODE_NAME_MAX];
-	int64_t heard_us; /* CLOCK_BOOTTIME */
-	struct member_report said;
+	int64_t received_us; /* CLOCK_BOOTTIME */
+	struct member_report report;
 };
 
 /* Return the named member's latest status report, valid until the next core_run(). Returns NULL if
  * it has sent none, because it runs an older release or was never reachable. */
-const struct core_report *core_report(const struct core *c, const char *name);
+const struct core_report *core_member_report(const struct core *c, const char *name);
 /* Send this node's updated status report to its peers in the next event loop iteration. */
-void core_report_soon(struct core *c);
+void core_schedule_report(struct core *c);
 
 /* Return the estimated offset between the named member's clock and this node's. */
-struct clock_offset core_clock(const struct core *c, const char *name);
+struct clock_offset core_clock_offset(const struct core *c, const char *name);
 
 /* Disk space condition, as reported by the disk space alarm. */
 enum core_disk {
-	CORE_DISK_ENOUGH,
-	CORE_DISK_SHORT, /* this node has no reserve space left */
-	CORE_DISK_FULL,  /* leader only: a majority is out of space, so writes are rejected */
+	CORE_DISK_OK,
+	CORE_DISK_LOW,  /* this node has no reserve space left */
+	CORE_DISK_FULL, /* leader only: a majority is out of space, so writes are rejected */
 };
 
 /* Return whether disk space is sufficient, low on this node, or exhausted on a majority of the
@@ -257,15 +258,15 @@ enum core_disk {
 enum core_disk core_disk_space(const struct core *c);
 /* Set whether this node's on-disk data will be lost when it stops. While set, the node is not
  * counted among the members that can store entries. */
-void core_disk_gone(struct core *c, bool gone);
+void core_set_disk_lost(struct core *c, bool lost);
 
 /* Set whether the disk is unresponsive. While it is, this node does not vote and does not remain
- * leader for long. See consensus_disk_hangs(). */
-void core_disk_hangs(struct core *c, bool hangs);
+ * leader for long. See consensus_set_disk_stalled(). */
+void core_set_disk_stalled(struct core *c, bool stalled);
 
 /* Return the Raft state cached by the last loop iteration, without refreshing it. Valid until the
  * next call into the core. */
-const struct raft_view *core_view(const struct core *c);
+const struct raft_view *core_raft_view(const struct core *c);
 
 /* Return the current state of this node's cluster state machine, such as CLUSTER_FENCED. */
 enum cluster_state core_state(const struct core *c);
@@ -274,27 +275,28 @@ enum cluster_state core_state(const struct core *c);
 bool core_may_serve(const struct core *c);
 /* Return true once the members have agreed on a state version. It is false only in a new cluster,
  * where writes wait until then. */
-bool core_agreed(const struct core *c);
+bool core_has_state_version(const struct core *c);
 /* Return true if client requests are currently rejected, with the status in *ret_reason. A brief
  * period without a leader does not cause rejection. */
-bool core_refuses(const struct core *c, enum status *ret_why);
+bool core_rejects_requests(const struct core *c, enum status *ret_reason);
 
 /* Fill ret with the sorted names of up to cap reachable members, including this node, and return
  * their number. */
-size_t core_members_in_sight(const struct core *c, char ret[][NODE_NAME_MAX], size_t cap);
+size_t core_reachable_members(const struct core *c, char ret[][NODE_NAME_MAX], size_t cap);
 
 /* Completion callback for an operator's membership command. st is ST_OK once the membership plan is
  * recorded or leadership is transferred. text is the message for the operator. */
-typedef void (*core_order_cb)(void *arg, enum status st, const char *text);
+typedef void (*core_membership_cb)(void *arg, enum status st, const char *text);
 
 /* Submit an operator's membership command, forwarding it to the leader if necessary. cb is called
  * exactly once, possibly before this returns. */
-void core_order(struct core *c, const struct order *order, core_order_cb cb, void *arg);
+void core_change_membership(struct core *c, const struct membership_command *command,
+                            core_membership_cb cb, void *arg);
 
 /* Bootstrap a new cluster from the n expected members in names. text receives a message for the
- * operator. See cluster_found(). */
-CHECKED enum status core_found(struct core *c, const char names[][NODE_NAME_MAX], size_t n,
-                               char text[ORDER_TEXT_MAX]);
+ * operator. See cluster_bootstrap(). */
+CHECKED enum status core_bootstrap(struct core *c, const char names[][NODE_NAME_MAX], size_t n,
+                                   char text[CHANGE_TEXT_MAX]);
 
 /* Discard this node's in-memory view of the members so that it is rebuilt. See
  * cluster_reset_view(). */
@@ -302,11 +304,11 @@ void core_reset_view(struct core *c);
 
 /* Transfer Raft leadership before a planned shutdown, then call done_cb. If this node is not the
  * leader, done_cb is called immediately. */
-void core_hand_over(struct core *c, void (*done_cb)(void *arg), void *arg);
+void core_transfer_leadership(struct core *c, void (*done_cb)(void *arg), void *arg);
 
 /* Return the number of read and write requests that have not completed. */
-size_t core_pending(const struct core *c);
+size_t core_pending_count(const struct core *c);
 /* Return the number of requests rejected since startup because too many were pending. */
-uint64_t core_refused(const struct core *c);
+uint64_t core_rejected_count(const struct core *c);
 
 #endif

@@ -17,28 +17,28 @@
 
 enum {
 	/* covers a scrub (2 s per million objects) and disk lag */
-	AUDIT_PATIENCE_US = 30000000,
-	AUDIT_LOOK_US = 1000000,       /* one round trip for a bucket's objects */
-	AUDIT_CALL_US = 3000000,       /* a corrupt node's first retry; longer than a check */
-	AUDIT_CALL_MAX_US = 300000000, /* upper bound on the exponential backoff */
-	AUDIT_HEAL_US = 3000000,       /* lets members catch up after a partition heals */
-	AUDIT_STEP_US = 1000,          /* pause between scrub steps, to let other work run */
-	AUDIT_STEP_OBJECTS = 1024,     /* objects per step; takes at most 1 ms */
-	AUDIT_REPORT_MAX = 16384,      /* fits all bucket digests and the corrupt objects */
-	AUDIT_MESSAGE_MAX = 512 * 1024 /* fits the object digests of one bucket */
+	REPORT_TIMEOUT_US = 30000000,
+	INSPECT_TIMEOUT_US = 1000000,   /* one round trip for a bucket's objects */
+	CHECK_RETRY_MIN_US = 3000000,   /* a corrupt node's first retry; longer than a check */
+	CHECK_RETRY_MAX_US = 300000000, /* upper bound on the exponential backoff */
+	HEAL_CHECK_DELAY_US = 3000000,  /* lets members catch up after a partition heals */
+	SCRUB_STEP_US = 1000,           /* pause between scrub steps, to let other work run */
+	SCRUB_STEP_OBJECTS = 1024,      /* objects per step; takes at most 1 ms */
+	CHECK_REPORT_MAX = 16384,       /* fits all bucket digests and the corrupt objects */
+	OBJECTS_REPLY_MAX = 512 * 1024  /* fits the object digests of one bucket */
 };
 
-void core_send_audit(struct core *c, const char *peer, struct buf *b)
+void core_consistency_send(struct core *c, const char *peer, struct buf *b)
 {
 	if (buf_status(b) == ST_OK)
-		core_send(c, peer, CHANNEL_AUDIT, TRAFFIC_NORMAL, b->base, b->len);
+		core_send(c, peer, CHANNEL_CONSISTENCY, TRAFFIC_NORMAL, b->base, b->len);
 	buf_close(b);
 }
 
-void core_audit_told(const struct core *c, uint64_t index, uint64_t digest, uint64_t *ret_index,
-                     uint64_t *ret_digest)
+void core_checkpoint_to_state(const struct core *c, uint64_t index, uint64_t digest,
+                              uint64_t *ret_index, uint64_t *ret_digest)
 {
-	const struct store_mark *mark = store_mark(c->store, index);
+	const struct digest_checkpoint *mark = store_find_checkpoint(c->store, index);
 
 	*ret_index = mark == NULL ? index : mark->state_index;
 	*ret_digest = mark == NULL || mark->digest != digest ? digest : mark->state_digest;
@@ -46,66 +46,72 @@ void core_audit_told(const struct core *c, uint64_t index, uint64_t digest, uint
 
 /* --- Responder ------------------------------------------------------------------------------- */
 
-static void take_ask(struct core *c, const char *peer, const struct audit_message *m)
+static void handle_report_request(struct core *c, const char *peer,
+                                  const struct consistency_message *m)
 {
-	struct core_audit *a = &c->audit;
+	struct core_consistency *state = &c->consistency;
 
-	for (size_t i = 0; i < AUDIT_ASKED_MAX; i++) {
-		struct audit_asked *asked = &a->asked[i];
+	for (size_t i = 0; i < CONSISTENCY_REQUESTS_MAX; i++) {
+		struct consistency_request *request = &state->requests[i];
 
-		if (asked->used && strcmp(asked->peer, peer) != 0)
+		if (request->used && strcmp(request->peer, peer) != 0)
 			continue;
-		*asked = (struct audit_asked){.used = true, .round = m->round, .index = m->index};
-		memcpy(asked->peer, peer, strlen(peer) + 1);
-		asked->until_us = c->ops.now_us(c->ops.arg) + AUDIT_PATIENCE_US;
-		scrub_begin(&a->fast);
-		a->fast_us = 0;
+		*request = (struct consistency_request){
+		    .used = true, .round = m->round, .index = m->index};
+		memcpy(request->peer, peer, strlen(peer) + 1);
+		request->deadline_us = c->ops.now_us(c->ops.arg) + REPORT_TIMEOUT_US;
+		scrub_begin(&state->fast_scrub);
+		state->fast_scrub_us = 0;
 		c->dirty = true;
 		return;
 	}
 }
 
-static void take_report(struct core *c, const char *name, const struct audit_message *m)
+static void handle_report(struct core *c, const char *name, const struct consistency_message *m)
 {
-	struct audit_round *r = c->audit.round;
+	struct consistency_check *check = c->consistency.check;
 
-	if (r != NULL && c->audit.stage == AUDIT_ASKING && audit_round_report(r, name, m) == ST_OK)
+	if (check != NULL && c->consistency.stage == CONSISTENCY_COLLECTING &&
+	    consistency_check_add_report(check, name, m) == ST_OK)
 		c->dirty = true;
 }
 
-static void answer(struct core *c, struct audit_asked *asked)
+static void send_report(struct core *c, struct consistency_request *request)
 {
-	const struct scrub *s = &c->audit.fast;
-	struct audit_message m = {.round = asked->round,
-	                          .index = asked->index,
-	                          .sessions = store_count(c->store),
-	                          .n_damaged =
-	                              s->damaged < STORE_BUCKETS ? s->damaged : STORE_BUCKETS};
+	const struct scrub *s = &c->consistency.fast_scrub;
+	struct consistency_message m = {.round = request->round,
+	                                .index = request->index,
+	                                .sessions = store_session_count(c->store),
+	                                .n_corrupt_buckets = s->corrupt_buckets < STORE_BUCKETS
+	                                                         ? s->corrupt_buckets
+	                                                         : STORE_BUCKETS};
 	struct buf b;
 
-	asked->used = false;
-	buf_init(&b, AUDIT_REPORT_MAX);
-	audit_put_report(&b, &m, s->found, s->n_found, store_mark(c->store, asked->index));
-	if (asked->peer[0] != '\0') {
-		core_send_audit(c, asked->peer, &b);
+	request->used = false;
+	buf_init(&b, CHECK_REPORT_MAX);
+	consistency_encode_report(&b, &m, s->found, s->n_found,
+	                          store_find_checkpoint(c->store, request->index));
+	if (request->peer[0] != '\0') {
+		core_consistency_send(c, request->peer, &b);
 		return;
 	}
-	if (buf_status(&b) == ST_OK && audit_decode(b.base, b.len, &m) == ST_OK)
-		take_report(c, c->config.cluster.self, &m);
+	if (buf_status(&b) == ST_OK && consistency_decode(b.base, b.len, &m) == ST_OK)
+		handle_report(c, c->config.cluster.self, &m);
 	buf_close(&b);
 }
 
-static void answer_all(struct core *c, int64_t now_us)
+static void send_ready_reports(struct core *c, int64_t now_us)
 {
-	struct core_audit *a = &c->audit;
+	struct core_consistency *state = &c->consistency;
 
-	for (size_t i = 0; i < AUDIT_ASKED_MAX; i++) {
-		struct audit_asked *asked = &a->asked[i];
+	for (size_t i = 0; i < CONSISTENCY_REQUESTS_MAX; i++) {
+		struct consistency_request *request = &state->requests[i];
 
-		if (asked->used && now_us >= asked->until_us)
-			asked->used = false;
-		if (asked->used && a->fast.left == 0 && store_index(c->store) >= asked->index)
-			answer(c, asked);
+		if (request->used && now_us >= request->deadline_us)
+			request->used = false;
+		if (request->used && state->fast_scrub.remaining == 0 &&
+		    store_index(c->store) >= request->index)
+			send_report(c, request);
 	}
 }
 
@@ -115,137 +121,142 @@ struct object_list {
 	size_t n;
 };
 
-static void on_object(void *arg, const struct object_digests *o)
+static void collect_object(void *arg, const struct object_digests *o)
 {
 	struct object_list *list = arg;
 
-	if (list->n < AUDIT_OBJECTS_MAX)
+	if (list->n < CONSISTENCY_OBJECTS_MAX)
 		list->items[list->n++] = *o;
 }
 
-static void answer_objects(struct core *c, const char *peer, const struct audit_message *ask)
+static void send_objects(struct core *c, const char *peer,
+                         const struct consistency_message *request)
 {
-	struct audit_message m = {.round = ask->round,
-	                          .bucket = ask->bucket,
-	                          .index = store_index(c->store),
-	                          .digest = store_bucket_digest(c->store, ask->bucket)};
+	struct consistency_message m = {.round = request->round,
+	                                .bucket = request->bucket,
+	                                .index = store_index(c->store),
+	                                .digest = store_bucket_digest(c->store, request->bucket)};
 	struct object_list list = {0};
 	enum status st = ST_NOT_FOUND;
 	struct buf b;
 
-	list.items = malloc(AUDIT_OBJECTS_MAX * sizeof *list.items);
+	list.items = malloc(CONSISTENCY_OBJECTS_MAX * sizeof *list.items);
 	if (list.items == NULL)
 		return;
-	store_bucket_visit(c->store, ask->bucket, on_object, &list);
-	buf_init(&b, AUDIT_MESSAGE_MAX);
-	audit_put_objects(&b, &m, list.items, list.n);
+	store_bucket_visit(c->store, request->bucket, collect_object, &list);
+	buf_init(&b, OBJECTS_REPLY_MAX);
+	consistency_encode_objects(&b, &m, list.items, list.n);
 	free(list.items);
 	if (peer[0] != '\0') {
-		core_send_audit(c, peer, &b);
+		core_consistency_send(c, peer, &b);
 		return;
 	}
-	if (buf_status(&b) == ST_OK && audit_decode(b.base, b.len, &m) == ST_OK)
-		st = audit_round_objects(c->audit.round, c->config.cluster.self, &m);
+	if (buf_status(&b) == ST_OK && consistency_decode(b.base, b.len, &m) == ST_OK)
+		st =
+		    consistency_check_add_objects(c->consistency.check, c->config.cluster.self, &m);
 	(void)st; /* if out of memory, the bucket is reported without its objects */
 	buf_close(&b);
 }
 
 /* --- Initiator ------------------------------------------------------------------------------- */
 
-static void tell_unequal(struct core *c, const struct audit_round *r)
+static void raise_divergence_alarm(struct core *c, const struct consistency_check *check)
 {
-	buf_reset(&c->note);
-	buf_printf(&c->note, "%s: at index %" PRIu64 ", %u buckets:", alarm_subject(ALARM_DIFFER),
-	           r->index, r->differing);
-	for (size_t i = 0; i < r->n; i++) {
-		if (r->nodes[i].outcome > AUDIT_EQUAL)
-			buf_printf(&c->note, " %s %s%s;", r->nodes[i].name,
-			           audit_outcome_name(r->nodes[i].outcome),
-			           r->nodes[i].replaced ? " and starts over" : "");
+	buf_reset(&c->event_text);
+	buf_printf(&c->event_text,
+	           "%s: at index %" PRIu64 ", %u buckets:", alarm_title(ALARM_DIFFER), check->index,
+	           check->differing);
+	for (size_t i = 0; i < check->n; i++) {
+		if (check->nodes[i].outcome > CONSISTENCY_EQUAL)
+			buf_printf(&c->event_text, " %s %s%s;", check->nodes[i].name,
+			           consistency_outcome_name(check->nodes[i].outcome),
+			           check->nodes[i].resync_requested ? " and starts over" : "");
 	}
-	if (r->majority)
-		buf_printf(&c->note, " %zu voters agree", r->agreeing);
+	if (check->majority)
+		buf_printf(&c->event_text, " %zu voters agree", check->agreeing);
 	else
-		buf_printf(&c->note, " no majority agrees, nobody is replaced");
-	core_alarm(c, ALARM_DIFFER, true, buf_text(&c->note));
+		buf_printf(&c->event_text, " no majority agrees, nobody is replaced");
+	core_set_alarm(c, ALARM_DIFFER, true, buf_text(&c->event_text));
 }
 
-static void conclude(struct core *c, struct audit_round *r)
+static void record_check_result(struct core *c, struct consistency_check *check)
 {
-	struct core_audit *a = &c->audit;
-	size_t wrong = 0;
+	struct core_consistency *state = &c->consistency;
+	size_t n_divergent = 0;
 
-	for (size_t i = 0; i < r->n; i++)
-		wrong += r->nodes[i].outcome > AUDIT_EQUAL;
-	a->totals.rounds++;
-	core_audit_told(c, r->index, r->truth == SIZE_MAX ? 0 : r->nodes[r->truth].digest,
-	                &a->totals.index, &a->totals.digest);
-	a->totals.equal = r->equal;
-	a->totals.unequal += !r->equal;
-	if (!r->equal && (wrong != a->wrong || r->majority))
-		tell_unequal(c, r);
-	if (wrong == 0 && a->wrong > 0)
-		core_alarm(c, ALARM_DIFFER, false, alarm_subject(ALARM_DIFFER));
-	a->wrong = wrong;
+	for (size_t i = 0; i < check->n; i++)
+		n_divergent += check->nodes[i].outcome > CONSISTENCY_EQUAL;
+	state->stats.checks++;
+	core_checkpoint_to_state(
+	    c, check->index,
+	    check->reference == SIZE_MAX ? 0 : check->nodes[check->reference].digest,
+	    &state->stats.index, &state->stats.digest);
+	state->stats.equal = check->equal;
+	state->stats.mismatches += !check->equal;
+	if (!check->equal && (n_divergent != state->n_divergent || check->majority))
+		raise_divergence_alarm(c, check);
+	if (n_divergent == 0 && state->n_divergent > 0)
+		core_set_alarm(c, ALARM_DIFFER, false, alarm_title(ALARM_DIFFER));
+	state->n_divergent = n_divergent;
 }
 
 /* Invoke the callbacks waiting for the check. The list is copied first because a callback may start
  * another check. */
-static void tell_waiters(struct core *c, enum status st, const struct audit_round *r)
+static void notify_waiters(struct core *c, enum status st, const struct consistency_check *check)
 {
-	struct audit_waiter waiters[AUDIT_WAITERS_MAX];
-	const size_t n = c->audit.n_waiters;
+	struct consistency_waiter waiters[CONSISTENCY_WAITERS_MAX];
+	const size_t n = c->consistency.n_waiters;
 
-	memcpy(waiters, c->audit.waiters, n * sizeof waiters[0]);
-	c->audit.n_waiters = 0;
+	memcpy(waiters, c->consistency.waiters, n * sizeof waiters[0]);
+	c->consistency.n_waiters = 0;
 	for (size_t i = 0; i < n; i++)
-		waiters[i].cb(waiters[i].arg, st, r);
+		waiters[i].cb(waiters[i].arg, st, check);
 }
 
-static void finish(struct core *c, enum status st)
+static void finish_check(struct core *c, enum status st)
 {
-	struct core_audit *a = &c->audit;
-	struct audit_round *r = a->round;
+	struct core_consistency *state = &c->consistency;
+	struct consistency_check *check = state->check;
 
-	a->stage = AUDIT_IDLE;
-	a->round = NULL;
-	a->next_us = c->ops.now_us(c->ops.arg) + c->config.audit_us;
-	a->heal_us = INT64_MAX;
+	state->stage = CONSISTENCY_IDLE;
+	state->check = NULL;
+	state->next_check_us = c->ops.now_us(c->ops.arg) + c->config.consistency_interval_us;
+	state->heal_check_us = INT64_MAX;
 	if (st == ST_OK) {
-		core_tell_verdict(c, r);
-		conclude(c, r);
+		core_send_check_result(c, check);
+		record_check_result(c, check);
 	} else {
-		a->totals.failed++;
+		state->stats.failed++;
 	}
-	tell_waiters(c, st, st == ST_OK ? r : NULL);
-	audit_round_free(r);
+	notify_waiters(c, st, st == ST_OK ? check : NULL);
+	consistency_check_free(check);
 }
 
-static void ask_objects(struct core *c, unsigned bucket)
+static void request_objects(struct core *c, unsigned bucket)
 {
-	struct audit_round *r = c->audit.round;
-	struct audit_message m = {.round = r->number, .bucket = bucket};
+	struct consistency_check *check = c->consistency.check;
+	struct consistency_message m = {.round = check->number, .bucket = bucket};
 
-	for (size_t i = 0; i < r->n; i++) {
+	for (size_t i = 0; i < check->n; i++) {
 		struct buf b;
 
-		if (r->nodes[i].buckets == NULL)
+		if (check->nodes[i].buckets == NULL)
 			continue;
-		if (r->nodes[i].self) {
-			answer_objects(c, "", &m);
+		if (check->nodes[i].self) {
+			send_objects(c, "", &m);
 			continue;
 		}
-		buf_init(&b, AUDIT_REPORT_MAX);
-		audit_put_ask_objects(&b, r->number, bucket);
-		core_send_audit(c, r->nodes[i].name, &b);
+		buf_init(&b, CHECK_REPORT_MAX);
+		consistency_encode_get_objects(&b, check->number, bucket);
+		core_consistency_send(c, check->nodes[i].name, &b);
 	}
-	c->audit.until_us = c->ops.now_us(c->ops.arg) + AUDIT_LOOK_US;
+	c->consistency.deadline_us = c->ops.now_us(c->ops.arg) + INSPECT_TIMEOUT_US;
 }
 
-static bool all_told(const struct audit_round *r)
+static bool all_objects_received(const struct consistency_check *check)
 {
-	for (size_t i = 0; i < r->n; i++) {
-		if (r->nodes[i].buckets != NULL && r->nodes[i].objects == NULL)
+	for (size_t i = 0; i < check->n; i++) {
+		if (check->nodes[i].buckets != NULL && check->nodes[i].objects == NULL)
 			return false;
 	}
 	return true;
@@ -253,40 +264,43 @@ static bool all_told(const struct audit_round *r)
 
 /* Stop waiting for members that have disconnected or have a new incarnation, since they will not
  * reply. */
-static void drop_lost(struct core *c, struct audit_round *r)
+static void skip_disconnected_members(struct core *c, struct consistency_check *check)
 {
-	for (size_t i = 0; i < r->n; i++) {
-		struct audit_node *node = &r->nodes[i];
+	for (size_t i = 0; i < check->n; i++) {
+		struct consistency_node *node = &check->nodes[i];
 
-		if (node->outcome == AUDIT_WAITING && !node->self &&
+		if (node->outcome == CONSISTENCY_WAITING && !node->self &&
 		    cluster_peer_id(c->cluster, node->name) != node->raft_id)
-			node->outcome = AUDIT_SILENT;
+			node->outcome = CONSISTENCY_NO_REPLY;
 	}
 }
 
-static void step_round(struct core *c, int64_t now_us)
+static void advance_check(struct core *c, int64_t now_us)
 {
-	struct core_audit *a = &c->audit;
-	struct audit_round *r = a->round;
+	struct core_consistency *state = &c->consistency;
+	struct consistency_check *check = state->check;
 
-	drop_lost(c, r);
-	if (a->stage == AUDIT_ASKING && (!audit_round_waits(r) || now_us >= a->until_us)) {
-		audit_round_judge(r);
-		a->looking = 0;
-		a->stage = AUDIT_LOOKING;
-		if (r->n_buckets > 0)
-			ask_objects(c, r->buckets[0]);
-	} else if (a->stage == AUDIT_LOOKING && a->looking < r->n_buckets &&
-	           (all_told(r) || now_us >= a->until_us)) {
-		audit_round_compare(r, r->buckets[a->looking++]);
-		if (a->looking < r->n_buckets)
-			ask_objects(c, r->buckets[a->looking]);
+	skip_disconnected_members(c, check);
+	if (state->stage == CONSISTENCY_COLLECTING &&
+	    (!consistency_check_is_waiting(check) || now_us >= state->deadline_us)) {
+		consistency_check_evaluate(check);
+		state->bucket_cursor = 0;
+		state->stage = CONSISTENCY_INSPECTING;
+		if (check->n_buckets > 0)
+			request_objects(c, check->buckets[0]);
+	} else if (state->stage == CONSISTENCY_INSPECTING &&
+	           state->bucket_cursor < check->n_buckets &&
+	           (all_objects_received(check) || now_us >= state->deadline_us)) {
+		consistency_check_compare_bucket(check, check->buckets[state->bucket_cursor++]);
+		if (state->bucket_cursor < check->n_buckets)
+			request_objects(c, check->buckets[state->bucket_cursor]);
 	}
-	if (a->stage == AUDIT_LOOKING && a->looking == r->n_buckets)
-		finish(c, ST_OK);
+	if (state->stage == CONSISTENCY_INSPECTING && state->bucket_cursor == check->n_buckets)
+		finish_check(c, ST_OK);
 }
 
-static const struct member_status *seen(const struct cluster_status *status, const char *name)
+static const struct member_status *find_member_status(const struct cluster_status *status,
+                                                      const char *name)
 {
 	for (size_t i = 0; i < status->n_members; i++) {
 		if (strcmp(status->members[i].name, name) == 0)
@@ -295,45 +309,45 @@ static const struct member_status *seen(const struct cluster_status *status, con
 	return NULL;
 }
 
-static void ask_member(struct core *c, const struct raft_voter *member,
-                       const struct cluster_status *status)
+static void request_report(struct core *c, const struct raft_member *member,
+                           const struct cluster_status *status)
 {
-	struct audit_round *r = c->audit.round;
-	const struct member_status *m = seen(status, member->name);
+	struct consistency_check *check = c->consistency.check;
+	const struct member_status *m = find_member_status(status, member->name);
 	const bool self = member->id == c->view.self_id;
-	const struct audit_message ask = {.round = r->number, .index = r->index};
-	struct audit_node *node;
+	const struct consistency_message request = {.round = check->number, .index = check->index};
+	struct consistency_node *node;
 	struct buf b;
 
-	if (member->spare || audit_round_node(r, member->name) != NULL)
+	if (member->spare || consistency_check_find_node(check, member->name) != NULL)
 		return;
-	node = audit_round_add(
-	    r, member->name,
-	    self || (m != NULL && m->heard && m->hears_us && m->raft_id == member->id));
+	node = consistency_check_add_node(
+	    check, member->name,
+	    self || (m != NULL && m->reachable && m->sees_local_node && m->raft_id == member->id));
 	node->raft_id = member->id;
 	node->self = self;
 	node->voter = member->voter;
 	if (self) {
-		take_ask(c, "", &ask);
-	} else if (node->outcome == AUDIT_WAITING) {
-		buf_init(&b, AUDIT_REPORT_MAX);
-		audit_put_ask(&b, r->number, r->index);
-		core_send_audit(c, node->name, &b);
+		handle_report_request(c, "", &request);
+	} else if (node->outcome == CONSISTENCY_WAITING) {
+		buf_init(&b, CHECK_REPORT_MAX);
+		consistency_encode_get_report(&b, check->number, check->index);
+		core_consistency_send(c, node->name, &b);
 	}
 }
 
-static void marked(void *arg, enum status st, const uint8_t *result, size_t len)
+static void on_checkpoint_applied(void *arg, enum status st, const uint8_t *result, size_t len)
 {
 	struct core *c = arg;
-	struct core_audit *a = &c->audit;
+	struct core_consistency *state = &c->consistency;
 	struct cluster_status *status = NULL;
 	struct raft_view *raft = NULL;
-	struct store_answer said;
+	struct store_reply reply;
 
 	if (st == ST_OK)
-		st = store_result_decode(result, len, &said);
+		st = store_result_decode(result, len, &reply);
 	if (st == ST_OK)
-		st = store_result_status(said.result);
+		st = store_result_status(reply.result);
 	if (st == ST_OK) {
 		status = malloc(sizeof *status);
 		raft = malloc(sizeof *raft);
@@ -341,226 +355,228 @@ static void marked(void *arg, enum status st, const uint8_t *result, size_t len)
 	}
 	if (st == ST_OK) {
 		core_status(c, status, raft);
-		a->stage = AUDIT_ASKING;
-		a->round->index = said.revision;
-		a->until_us = c->ops.now_us(c->ops.arg) + AUDIT_PATIENCE_US;
+		state->stage = CONSISTENCY_COLLECTING;
+		state->check->index = reply.revision;
+		state->deadline_us = c->ops.now_us(c->ops.arg) + REPORT_TIMEOUT_US;
 		for (size_t i = 0; i < c->view.n_members; i++)
-			ask_member(c, &c->view.members[i], status);
+			request_report(c, &c->view.members[i], status);
 	}
 	free(status);
 	free(raft);
 	if (st != ST_OK)
-		finish(c, st);
+		finish_check(c, st);
 }
 
-static void begin(struct core *c)
+static void start_check(struct core *c)
 {
-	const struct command_head head = {0};
+	const struct command_header header = {0};
 	enum status st;
 	struct buf b;
 
-	c->audit.stage = AUDIT_MARKING;
+	c->consistency.stage = CONSISTENCY_CHECKPOINTING;
 	buf_init(&b, COMMAND_MAX);
-	command_mark(&b, &head);
+	command_checkpoint(&b, &header);
 	st = buf_status(&b);
 	if (st == ST_OK)
-		st = core_write(c, b.base, b.len, marked, c);
+		st = core_write(c, b.base, b.len, on_checkpoint_applied, c);
 	if (st != ST_OK)
-		finish(c, st);
+		finish_check(c, st);
 	buf_close(&b);
 }
 
-void core_validate(struct core *c, core_audit_cb cb, void *arg)
+void core_check_consistency(struct core *c, core_consistency_cb cb, void *arg)
 {
-	struct core_audit *a = &c->audit;
-	struct audit_round *fresh = NULL;
+	struct core_consistency *state = &c->consistency;
+	struct consistency_check *new_check = NULL;
 	enum status st = ST_OK;
 
-	if (a->stage == AUDIT_IDLE)
-		fresh = audit_round_new(++a->number);
+	if (state->stage == CONSISTENCY_IDLE)
+		new_check = consistency_check_new(++state->last_round);
 	if (c->closing)
 		st = ST_CLOSED;
-	else if (a->n_waiters == AUDIT_WAITERS_MAX)
+	else if (state->n_waiters == CONSISTENCY_WAITERS_MAX)
 		st = ST_BUSY;
-	else if (a->stage == AUDIT_IDLE && fresh == NULL)
+	else if (state->stage == CONSISTENCY_IDLE && new_check == NULL)
 		st = ST_NOMEM;
 	if (st != ST_OK) {
-		audit_round_free(fresh);
+		consistency_check_free(new_check);
 		if (cb != NULL)
 			cb(arg, st, NULL);
 		return;
 	}
 	if (cb != NULL)
-		a->waiters[a->n_waiters++] = (struct audit_waiter){cb, arg};
-	if (fresh == NULL)
+		state->waiters[state->n_waiters++] = (struct consistency_waiter){cb, arg};
+	if (new_check == NULL)
 		return; /* share the result of the check in progress */
-	a->round = fresh;
-	begin(c);
+	state->check = new_check;
+	start_check(c);
 }
 
 /* --- Messages ------------------------------------------------------------------------ */
 
-void core_take_audit(struct core *c, const char *peer, const uint8_t *bytes, size_t len)
+void core_consistency_receive(struct core *c, const char *peer, const uint8_t *bytes, size_t len)
 {
-	struct audit_message m;
+	struct consistency_message m;
 	enum status st = ST_OK;
 
-	if (!c->started || audit_decode(bytes, len, &m) != ST_OK)
+	if (!c->started || consistency_decode(bytes, len, &m) != ST_OK)
 		return; /* ignore unsupported or malformed messages */
 	switch (m.type) {
-	case AUDIT_ASK:
-		take_ask(c, peer, &m);
+	case CONSISTENCY_MSG_GET_REPORT:
+		handle_report_request(c, peer, &m);
 		break;
-	case AUDIT_REPORT:
-		take_report(c, peer, &m);
+	case CONSISTENCY_MSG_REPORT:
+		handle_report(c, peer, &m);
 		break;
-	case AUDIT_ASK_OBJECTS:
-		answer_objects(c, peer, &m);
+	case CONSISTENCY_MSG_GET_OBJECTS:
+		send_objects(c, peer, &m);
 		break;
-	case AUDIT_OBJECTS:
-		if (c->audit.stage == AUDIT_LOOKING &&
-		    c->audit.looking < c->audit.round->n_buckets &&
-		    c->audit.round->buckets[c->audit.looking] == m.bucket)
-			st = audit_round_objects(c->audit.round, peer, &m);
+	case CONSISTENCY_MSG_OBJECTS:
+		if (c->consistency.stage == CONSISTENCY_INSPECTING &&
+		    c->consistency.bucket_cursor < c->consistency.check->n_buckets &&
+		    c->consistency.check->buckets[c->consistency.bucket_cursor] == m.bucket)
+			st = consistency_check_add_objects(c->consistency.check, peer, &m);
 		c->dirty = st == ST_OK || c->dirty;
 		break;
-	case AUDIT_VERDICT:
-		core_take_verdict(c, &m);
+	case CONSISTENCY_MSG_RESULT:
+		core_handle_check_result(c, &m);
 		break;
-	case AUDIT_CALL:
-		if (c->audit.stage == AUDIT_IDLE)
-			core_validate(c, NULL, NULL);
+	case CONSISTENCY_MSG_START_CHECK:
+		if (c->consistency.stage == CONSISTENCY_IDLE)
+			core_check_consistency(c, NULL, NULL);
 		break;
-	case AUDIT_ASK_SYNC:
-		core_answer_sync(c, peer, m.round);
+	case CONSISTENCY_MSG_GET_PROGRESS:
+		core_send_progress(c, peer, m.round);
 		break;
 	default:
-		core_take_sync(c, peer, &m);
+		core_handle_progress(c, peer, &m);
 		break;
 	}
 }
 
 /* --- Timers ---------------------------------------------------------------------------------- */
 
-static void call_for_help(struct core *c, int64_t now_us)
+static void request_check_from_peer(struct core *c, int64_t now_us)
 {
-	struct core_audit *a = &c->audit;
+	struct core_consistency *state = &c->consistency;
 	const size_t n = c->view.n_members;
 	struct buf b;
 
-	a->patience_us = a->patience_us == 0 ? AUDIT_CALL_US : 2 * a->patience_us;
-	if (a->patience_us > AUDIT_CALL_MAX_US)
-		a->patience_us = AUDIT_CALL_MAX_US;
-	a->call_us = now_us + a->patience_us;
+	state->backoff_us = state->backoff_us == 0 ? CHECK_RETRY_MIN_US : 2 * state->backoff_us;
+	if (state->backoff_us > CHECK_RETRY_MAX_US)
+		state->backoff_us = CHECK_RETRY_MAX_US;
+	state->next_request_us = now_us + state->backoff_us;
 	for (size_t i = 0; i < n; i++) {
-		const struct raft_voter *member = &c->view.members[a->called++ % n];
+		const struct raft_member *member = &c->view.members[state->next_peer++ % n];
 
 		if (member->id == c->view.self_id || cluster_peer_id(c->cluster, member->name) == 0)
 			continue;
-		buf_init(&b, AUDIT_REPORT_MAX);
-		audit_put_call(&b, ++a->number);
-		core_send_audit(c, member->name, &b);
+		buf_init(&b, CHECK_REPORT_MAX);
+		consistency_encode_start_check(&b, ++state->last_round);
+		core_consistency_send(c, member->name, &b);
 		return;
 	}
 }
 
-static void sweep(struct core *c, int64_t now_us)
+static void advance_scrubs(struct core *c, int64_t now_us)
 {
-	struct core_audit *a = &c->audit;
+	struct core_consistency *state = &c->consistency;
 
-	if (a->fast.left > 0 && now_us >= a->fast_us) {
-		a->fast_us = now_us + AUDIT_STEP_US;
-		(void)scrub_step(&a->fast, c->store, AUDIT_STEP_OBJECTS);
-		if (a->fast.damaged > 0)
-			core_note_damage(c, &a->fast);
+	if (state->fast_scrub.remaining > 0 && now_us >= state->fast_scrub_us) {
+		state->fast_scrub_us = now_us + SCRUB_STEP_US;
+		(void)scrub_step(&state->fast_scrub, c->store, SCRUB_STEP_OBJECTS);
+		if (state->fast_scrub.corrupt_buckets > 0)
+			core_handle_corruption(c, &state->fast_scrub);
 	}
-	if (c->config.scrub_us == 0 || now_us < a->slow_us)
+	if (c->config.scrub_period_us == 0 || now_us < state->slow_scrub_us)
 		return;
-	a->slow_us = now_us + c->config.scrub_us / STORE_BUCKETS;
-	if (a->slow.left == 0)
-		scrub_begin(&a->slow);
-	(void)scrub_step(&a->slow, c->store, 1);
-	if (a->slow.damaged > 0)
-		core_note_damage(c, &a->slow);
+	state->slow_scrub_us = now_us + c->config.scrub_period_us / STORE_BUCKETS;
+	if (state->slow_scrub.remaining == 0)
+		scrub_begin(&state->slow_scrub);
+	(void)scrub_step(&state->slow_scrub, c->store, 1);
+	if (state->slow_scrub.corrupt_buckets > 0)
+		core_handle_corruption(c, &state->slow_scrub);
 }
 
 /* Return true if this node is the leader and an automatic consistency check is due. */
-static bool is_time(const struct core *c, int64_t now_us)
+static bool is_check_due(const struct core *c, int64_t now_us)
 {
-	const struct core_audit *a = &c->audit;
+	const struct core_consistency *state = &c->consistency;
 
-	return c->config.audit_us > 0 && a->stage == AUDIT_IDLE && c->view.role == ROLE_LEADER &&
-	       c->view.term_committed && (now_us >= a->next_us || now_us >= a->heal_us);
+	return c->config.consistency_interval_us > 0 && state->stage == CONSISTENCY_IDLE &&
+	       c->view.role == ROLE_LEADER && c->view.term_committed &&
+	       (now_us >= state->next_check_us || now_us >= state->heal_check_us);
 }
 
-void core_audit_step(struct core *c, int64_t now_us)
+void core_consistency_step(struct core *c, int64_t now_us)
 {
-	struct core_audit *a = &c->audit;
+	struct core_consistency *state = &c->consistency;
 
-	if (a->next_us == 0) {
-		a->next_us = now_us + c->config.audit_us;
-		a->heal_us = INT64_MAX;
+	if (state->next_check_us == 0) {
+		state->next_check_us = now_us + c->config.consistency_interval_us;
+		state->heal_check_us = INT64_MAX;
 	}
-	sweep(c, now_us);
-	answer_all(c, now_us);
-	if (is_time(c, now_us)) {
-		a->next_us = now_us + c->config.audit_us;
-		a->heal_us = INT64_MAX;
-		core_validate(c, NULL, NULL);
+	advance_scrubs(c, now_us);
+	send_ready_reports(c, now_us);
+	if (is_check_due(c, now_us)) {
+		state->next_check_us = now_us + c->config.consistency_interval_us;
+		state->heal_check_us = INT64_MAX;
+		core_check_consistency(c, NULL, NULL);
 	}
-	if (a->stage >= AUDIT_ASKING)
-		step_round(c, now_us);
-	if (a->totals.damaged && !a->resetting && now_us >= a->call_us)
-		call_for_help(c, now_us);
-	core_full_step(c, now_us);
+	if (state->stage >= CONSISTENCY_COLLECTING)
+		advance_check(c, now_us);
+	if (state->stats.corrupt && !state->resetting && now_us >= state->next_request_us)
+		request_check_from_peer(c, now_us);
+	core_resync_step(c, now_us);
 }
 
-int64_t core_audit_deadline_us(const struct core *c)
+int64_t core_consistency_deadline_us(const struct core *c)
 {
-	const struct core_audit *a = &c->audit;
-	const int64_t full = core_full_deadline_us(c);
-	int64_t at = core_sync_deadline_us(c);
+	const struct core_consistency *state = &c->consistency;
+	const int64_t resync_deadline = core_resync_deadline_us(c);
+	int64_t deadline = core_sync_deadline_us(c);
 
-	if (full < at)
-		at = full;
-	if (a->fast.left > 0 && a->fast_us < at)
-		at = a->fast_us;
-	if (c->config.scrub_us > 0 && a->slow_us < at)
-		at = a->slow_us;
-	if (a->stage >= AUDIT_ASKING && a->until_us < at)
-		at = a->until_us;
-	if (a->totals.damaged && !a->resetting && a->call_us < at)
-		at = a->call_us;
-	if (is_time(c, INT64_MAX)) {
-		at = a->next_us < at ? a->next_us : at;
-		at = a->heal_us < at ? a->heal_us : at;
+	if (resync_deadline < deadline)
+		deadline = resync_deadline;
+	if (state->fast_scrub.remaining > 0 && state->fast_scrub_us < deadline)
+		deadline = state->fast_scrub_us;
+	if (c->config.scrub_period_us > 0 && state->slow_scrub_us < deadline)
+		deadline = state->slow_scrub_us;
+	if (state->stage >= CONSISTENCY_COLLECTING && state->deadline_us < deadline)
+		deadline = state->deadline_us;
+	if (state->stats.corrupt && !state->resetting && state->next_request_us < deadline)
+		deadline = state->next_request_us;
+	if (is_check_due(c, INT64_MAX)) {
+		deadline = state->next_check_us < deadline ? state->next_check_us : deadline;
+		deadline = state->heal_check_us < deadline ? state->heal_check_us : deadline;
 	}
-	return at;
+	return deadline;
 }
 
-void core_audit_healed(struct core *c)
+void core_consistency_on_peer_up(struct core *c)
 {
-	c->audit.heal_us = c->ops.now_us(c->ops.arg) + AUDIT_HEAL_US;
+	c->consistency.heal_check_us = c->ops.now_us(c->ops.arg) + HEAL_CHECK_DELAY_US;
 }
 
-void core_audit_totals(const struct core *c, struct audit_totals *ret)
+void core_consistency_stats(const struct core *c, struct consistency_stats *ret)
 {
-	*ret = c->audit.totals;
-	ret->sweeps = c->audit.slow.sweeps + c->audit.fast.sweeps;
-	ret->looked = c->audit.slow.looked + c->audit.fast.looked;
+	*ret = c->consistency.stats;
+	ret->scrub_passes = c->consistency.slow_scrub.sweeps + c->consistency.fast_scrub.sweeps;
+	ret->objects_scrubbed =
+	    c->consistency.slow_scrub.objects_checked + c->consistency.fast_scrub.objects_checked;
 }
 
-void core_audit_close(struct core *c)
+void core_consistency_close(struct core *c)
 {
-	tell_waiters(c, ST_CLOSED, NULL);
-	core_full_close(c);
+	notify_waiters(c, ST_CLOSED, NULL);
+	core_resync_close(c);
 	core_sync_close(c);
 }
 
-void core_audit_free(struct core *c)
+void core_consistency_free(struct core *c)
 {
-	audit_round_free(c->audit.round);
-	free(c->audit.poll);
-	c->audit.round = NULL;
-	c->audit.poll = NULL;
+	consistency_check_free(c->consistency.check);
+	free(c->consistency.poll);
+	c->consistency.check = NULL;
+	c->consistency.poll = NULL;
 }

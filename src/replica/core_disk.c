@@ -5,10 +5,10 @@
 /* How long a shortage must last before the alarm is raised. A reserve used up by a burst of writes
  * or snapshots recovers within the local delay. The majority delay is shorter because writes are
  * being rejected. */
-enum { SHORT_US = 5000000, FULL_US = 1000000 };
+enum { LOCAL_ALARM_DELAY_US = 5000000, MAJORITY_ALARM_DELAY_US = 1000000 };
 
-static const char *const texts[] = {
-    [CORE_DISK_SHORT] =
+static const char *const alarm_texts[] = {
+    [CORE_DISK_LOW] =
         "disk full: this node has no space in reserve, and may be unable to store what comes; free "
         "space in its data directory, it catches up by itself",
     [CORE_DISK_FULL] =
@@ -16,52 +16,53 @@ static const char *const texts[] = {
         "free space in the data directories, service returns by itself",
 };
 
-static void tell(struct core *c, bool up)
+static void set_disk_alarm(struct core *c, bool active)
 {
-	core_alarm(c, ALARM_DISK_FULL, up,
-	           up ? texts[c->disk_space] : alarm_subject(ALARM_DISK_FULL));
+	core_set_alarm(c, ALARM_DISK_FULL, active,
+	               active ? alarm_texts[c->disk_space] : alarm_title(ALARM_DISK_FULL));
 }
 
 /* Return true if condition has been true for at least duration_us. *since_us tracks when it became
  * true, and is 0 while it is false. */
-static bool lasts(int64_t *since_us, bool so, int64_t now_us, int64_t long_us)
+static bool is_sustained(int64_t *since_us, bool condition, int64_t now_us, int64_t duration_us)
 {
-	if (!so || *since_us == 0)
-		*since_us = so ? now_us : 0;
-	return so && now_us - *since_us >= long_us;
+	if (!condition || *since_us == 0)
+		*since_us = condition ? now_us : 0;
+	return condition && now_us - *since_us >= duration_us;
 }
 
-void core_note_disk(struct core *c, bool majority_full, bool own_short)
+void core_update_disk_alarm(struct core *c, bool majority_full, bool local_low)
 {
 	const int64_t now_us = c->ops.now_us(c->ops.arg);
-	const bool is_short = lasts(&c->disk_short_us, own_short, now_us, SHORT_US);
-	enum core_disk now = is_short ? CORE_DISK_SHORT : CORE_DISK_ENOUGH;
+	const bool is_low =
+	    is_sustained(&c->disk_low_since_us, local_low, now_us, LOCAL_ALARM_DELAY_US);
+	enum core_disk level = is_low ? CORE_DISK_LOW : CORE_DISK_OK;
 
-	if (lasts(&c->disk_full_us, majority_full, now_us, FULL_US))
-		now = CORE_DISK_FULL;
-	if (now == c->disk_space)
+	if (is_sustained(&c->disk_full_since_us, majority_full, now_us, MAJORITY_ALARM_DELAY_US))
+		level = CORE_DISK_FULL;
+	if (level == c->disk_space)
 		return;
-	if (c->disk_space != CORE_DISK_ENOUGH)
-		tell(c, false);
-	c->disk_space = now;
-	if (now != CORE_DISK_ENOUGH)
-		tell(c, true);
+	if (c->disk_space != CORE_DISK_OK)
+		set_disk_alarm(c, false);
+	c->disk_space = level;
+	if (level != CORE_DISK_OK)
+		set_disk_alarm(c, true);
 }
 
-void core_disk_gone(struct core *c, bool gone)
+void core_set_disk_lost(struct core *c, bool lost)
 {
-	c->disk_gone = gone;
+	c->disk_lost = lost;
 	c->dirty = true;
 }
 
-void core_disk_hangs(struct core *c, bool hangs)
+void core_set_disk_stalled(struct core *c, bool stalled)
 {
-	if (c->disk_hangs == hangs)
+	if (c->disk_stalled == stalled)
 		return;
-	c->disk_hangs = hangs;
+	c->disk_stalled = stalled;
 	c->dirty = true;
 	if (c->consensus != NULL)
-		consensus_disk_hangs(c->consensus, hangs);
+		consensus_set_disk_stalled(c->consensus, stalled);
 }
 
 enum core_disk core_disk_space(const struct core *c)

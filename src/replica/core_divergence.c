@@ -9,59 +9,62 @@
 #include "replica/core_internal.h"
 
 enum {
-	FOUND_SHOWN = 4,          /* corrupt objects listed in the one-line alarm text */
-	VERDICT_MESSAGE_MAX = 256 /* bytes: the digests plus one Raft ID per member */
+	ALARM_OBJECTS_MAX = 4,   /* corrupt objects listed in the one-line alarm text */
+	RESULT_MESSAGE_MAX = 256 /* bytes: the digests plus one Raft ID per member */
 };
 
-static void name_found(struct core *c, const struct scrub *s)
+static void append_corrupt_objects(struct core *c, const struct scrub *s)
 {
-	char id[SESSION_ID_TEXT];
+	char id[SESSION_ID_STR_SIZE];
 	size_t i;
 
-	for (i = 0; i < s->n_found && i < FOUND_SHOWN; i++) {
-		session_id_text(&s->found[i].id, id);
-		buf_printf(&c->note, "%s %s (digest %016" PRIx64 ", counted %016" PRIx64 ")",
-		           i == 0 ? "" : ",", id, s->found[i].digest, s->found[i].recounted);
+	for (i = 0; i < s->n_found && i < ALARM_OBJECTS_MAX; i++) {
+		session_id_format(&s->found[i].id, id);
+		buf_printf(&c->event_text, "%s %s (digest %016" PRIx64 ", counted %016" PRIx64 ")",
+		           i == 0 ? "" : ",", id, s->found[i].digest, s->found[i].recomputed);
 	}
 	if (s->n_found > i)
-		buf_printf(&c->note, " and more");
+		buf_printf(&c->event_text, " and more");
 }
 
-void core_note_damage(struct core *c, const struct scrub *s)
+void core_handle_corruption(struct core *c, const struct scrub *s)
 {
-	if (c->audit.totals.damaged)
+	if (c->consistency.stats.corrupt)
 		return;
-	c->audit.totals.damaged = true;
-	c->audit.call_us = 0;
-	buf_reset(&c->note);
-	buf_printf(&c->note, "%s: %u of %u buckets at index %" PRIu64 ":",
-	           alarm_subject(ALARM_MEMORY), s->damaged, STORE_BUCKETS, store_index(c->store));
-	name_found(c, s);
-	buf_printf(&c->note, "; this node is fenced until it starts over with the others' state, "
-	                     "or is restarted");
-	core_alarm(c, ALARM_MEMORY, true, buf_text(&c->note));
+	c->consistency.stats.corrupt = true;
+	c->consistency.next_request_us = 0;
+	buf_reset(&c->event_text);
+	buf_printf(&c->event_text, "%s: %u of %u buckets at index %" PRIu64 ":",
+	           alarm_title(ALARM_MEMORY), s->corrupt_buckets, STORE_BUCKETS,
+	           store_index(c->store));
+	append_corrupt_objects(c, s);
+	buf_printf(&c->event_text,
+	           "; this node is fenced until it starts over with the others' state, "
+	           "or is restarted");
+	core_set_alarm(c, ALARM_MEMORY, true, buf_text(&c->event_text));
 	c->dirty = true;
 }
 
-static void start_over(struct core *c, const struct audit_message *m, const struct store_mark *mark)
+static void start_resync(struct core *c, const struct consistency_message *m,
+                         const struct digest_checkpoint *checkpoint)
 {
-	char why[ALARM_TEXT_MAX];
+	char reason[ALARM_TEXT_MAX];
 
-	if (mark != NULL && mark->digest != m->digest)
-		(void)snprintf(why, sizeof why,
+	if (checkpoint != NULL && checkpoint->digest != m->digest)
+		(void)snprintf(reason, sizeof reason,
 		               "this node's state differs from that of %zu voters who agree, at "
 		               "index %" PRIu64 ": digest %016" PRIx64 ", theirs %016" PRIx64,
-		               m->n, m->index, mark->digest, m->digest);
+		               m->n, m->index, checkpoint->digest, m->digest);
 	else
 		(void)snprintf(
-		    why, sizeof why,
+		    reason, sizeof reason,
 		    "this node's memory is damaged, and %zu voters agree on the state at "
 		    "index %" PRIu64 ": digest %016" PRIx64,
 		    m->n, m->index, m->digest);
-	c->audit.resetting = true;
-	c->audit.totals.damaged = true;
-	core_alarm(c, ALARM_DIFFER, true, why);
-	c->ops.reset(c->ops.arg, why);
+	c->consistency.resetting = true;
+	c->consistency.stats.corrupt = true;
+	core_set_alarm(c, ALARM_DIFFER, true, reason);
+	c->ops.reset(c->ops.arg, reason);
 }
 
 static bool is_other_voter(const struct core *c, uint64_t id)
@@ -73,69 +76,73 @@ static bool is_other_voter(const struct core *c, uint64_t id)
 	return false;
 }
 
-void core_take_verdict(struct core *c, const struct audit_message *m)
+void core_handle_check_result(struct core *c, const struct consistency_message *m)
 {
-	const struct store_mark *mark = store_mark(c->store, m->index);
+	const struct digest_checkpoint *checkpoint = store_find_checkpoint(c->store, m->index);
 	struct cursor list = m->list;
 	size_t others = 0;
 	size_t all = 0;
 
 	for (size_t i = 0; i < m->n; i++) {
-		const uint64_t id = audit_next_u64(&list);
+		const uint64_t id = consistency_next_u64(&list);
 		const bool other = is_other_voter(c, id);
 
 		others += other;
 		all += other || id == c->view.self_id;
 	}
-	if (c->audit.resetting || c->view.n_voters == 0)
+	if (c->consistency.resetting || c->view.n_voters == 0)
 		return;
-	if (c->audit.totals.damaged ||
-	    (mark != NULL && (mark->digest != m->digest || mark->rest != m->rest))) {
+	if (c->consistency.stats.corrupt ||
+	    (checkpoint != NULL &&
+	     (checkpoint->digest != m->digest || checkpoint->meta_digest != m->meta_digest))) {
 		if (others > c->view.n_voters / 2)
-			start_over(c, m, mark);
-	} else if (mark != NULL && all > c->view.n_voters / 2) {
-		core_audit_told(c, m->index, m->digest, &c->audit.totals.verified,
-		                &c->audit.totals.verified_digest);
+			start_resync(c, m, checkpoint);
+	} else if (checkpoint != NULL && all > c->view.n_voters / 2) {
+		core_checkpoint_to_state(c, m->index, m->digest,
+		                         &c->consistency.stats.verified_index,
+		                         &c->consistency.stats.verified_digest);
 	}
 }
 
-static void send_verdict(struct core *c, const struct audit_round *r, const struct audit_node *to)
+static void send_result_to(struct core *c, const struct consistency_check *r,
+                           const struct consistency_node *to)
 {
-	struct audit_message m = {.round = r->number,
-	                          .index = r->index,
-	                          .digest = r->nodes[r->truth].digest,
-	                          .rest = r->nodes[r->truth].rest};
+	struct consistency_message m = {.round = r->number,
+	                                .index = r->index,
+	                                .digest = r->nodes[r->reference].digest,
+	                                .meta_digest = r->nodes[r->reference].meta_digest};
 	uint64_t ids[MEMBERS_MAX];
 	struct buf b;
 
-	buf_init(&b, VERDICT_MESSAGE_MAX);
-	audit_put_verdict(&b, &m, ids, audit_round_agreeing(r, ids));
+	buf_init(&b, RESULT_MESSAGE_MAX);
+	consistency_encode_result(&b, &m, ids, consistency_check_agreeing_voters(r, ids));
 	if (!to->self) {
-		core_send_audit(c, to->name, &b);
+		core_consistency_send(c, to->name, &b);
 		return;
 	}
-	if (buf_status(&b) == ST_OK && audit_decode(b.base, b.len, &m) == ST_OK)
-		core_take_verdict(c, &m);
+	if (buf_status(&b) == ST_OK && consistency_decode(b.base, b.len, &m) == ST_OK)
+		core_handle_check_result(c, &m);
 	buf_close(&b);
 }
 
 /* At most one member is resynced per check, because the cluster cannot spare a second one while the
  * first is unavailable. */
-void core_tell_verdict(struct core *c, struct audit_round *r)
+void core_send_check_result(struct core *c, struct consistency_check *check)
 {
-	struct audit_node *condemned = NULL;
+	struct consistency_node *to_resync = NULL;
 
-	for (size_t i = 0; i < r->n && r->majority; i++) {
-		struct audit_node *node = &r->nodes[i];
+	for (size_t i = 0; i < check->n && check->majority; i++) {
+		struct consistency_node *node = &check->nodes[i];
 
-		if (audit_round_condemns(r, node) && (condemned == NULL || condemned->self))
-			condemned = node;
-		else if (node->outcome == AUDIT_EQUAL)
-			send_verdict(c, r, node);
+		if (consistency_check_needs_resync(check, node) &&
+		    (to_resync == NULL || to_resync->self))
+			to_resync = node;
+		else if (node->outcome == CONSISTENCY_EQUAL)
+			send_result_to(c, check, node);
 	}
-	if (condemned == NULL)
+	if (to_resync == NULL)
 		return;
-	condemned->replaced = true;
-	c->audit.totals.condemned++;
-	send_verdict(c, r, condemned);
+	to_resync->resync_requested = true;
+	c->consistency.stats.resyncs++;
+	send_result_to(c, check, to_resync);
 }

@@ -9,11 +9,11 @@
 #include "store/limits.h"
 #include "store/objects.h"
 
-enum { BACKGROUND_JOBS_A_TURN = BACKGROUND_JOBS }; /* enough for all jobs from one sweep */
-static_assert((int)HOUSEKEEPING_TIME_MS < (int)LOG_CLOCK_AHEAD_MS,
+enum { JOBS_PER_STEP_MAX = BACKGROUND_JOB_COUNT }; /* enough for all jobs from one sweep */
+static_assert((int)HOUSEKEEPING_CLOCK_MAX_MS < (int)LOG_CLOCK_MAX_AHEAD_MS,
               "the time is written before it waits");
 
-static struct housekeeping_view housekeeping_view(struct core *c, int64_t now_us)
+static struct housekeeping_view make_housekeeping_view(struct core *c, int64_t now_us)
 {
 	const struct housekeeping_view v = {
 	    .now_us = now_us,
@@ -30,16 +30,16 @@ static struct housekeeping_view housekeeping_view(struct core *c, int64_t now_us
  * sweep finds the work again. */
 static void background_job_done(void *arg, enum status st, const uint8_t *result, size_t len)
 {
-	bool *under_way = arg;
+	bool *in_flight = arg;
 
 	(void)st;
 	(void)result;
 	(void)len;
-	*under_way = false;
+	*in_flight = false;
 }
 
 /* The session IDs of an in-flight touch command, kept for retry. */
-struct uses {
+struct touch_batch {
 	struct core *core;
 	size_t n;
 	struct session_id ids[];
@@ -47,41 +47,42 @@ struct uses {
 
 /* If the touch command may have failed, queue its IDs again. Fill at most half a batch, because a
  * full batch would be retried without delay. */
-static void uses_told(void *arg, enum status st, const uint8_t *result, size_t len)
+static void on_touch_done(void *arg, enum status st, const uint8_t *result, size_t len)
 {
-	struct uses *u = arg;
-	struct housekeeping *h = &u->core->housekeeping;
+	struct touch_batch *batch = arg;
+	struct housekeeping *h = &batch->core->housekeeping;
 
-	background_job_done(&h->under_way[BACKGROUND_JOB_TOUCH], st, result, len);
-	for (size_t i = 0; st != ST_OK && i < u->n && h->n_used < TOUCH_MAX / 2; i++)
-		(void)housekeeping_use(h, &u->ids[i], u->core->ops.now_us(u->core->ops.arg));
-	free(u);
+	background_job_done(&h->in_flight[BACKGROUND_JOB_TOUCH], st, result, len);
+	for (size_t i = 0; st != ST_OK && i < batch->n && h->n_touched < TOUCH_BATCH_MAX / 2; i++)
+		(void)housekeeping_touch(h, &batch->ids[i],
+		                         batch->core->ops.now_us(batch->core->ops.arg));
+	free(batch);
 }
 
-static struct uses *uses_of(struct core *c)
+static struct touch_batch *touch_batch_new(struct core *c)
 {
-	const size_t bytes = c->housekeeping.n_used * sizeof c->housekeeping.used[0];
-	struct uses *u = malloc(sizeof *u + bytes);
+	const size_t bytes = c->housekeeping.n_touched * sizeof c->housekeeping.touched[0];
+	struct touch_batch *batch = malloc(sizeof *batch + bytes);
 
-	if (u == NULL)
+	if (batch == NULL)
 		return NULL;
-	u->core = c;
-	u->n = c->housekeeping.n_used;
-	memcpy(u->ids, c->housekeeping.used, bytes);
-	return u;
+	batch->core = c;
+	batch->n = c->housekeeping.n_touched;
+	memcpy(batch->ids, c->housekeeping.touched, bytes);
+	return batch;
 }
 
-static void propose(struct core *c, enum background_job background_job)
+static void propose_job(struct core *c, enum background_job job)
 {
-	struct uses *uses = background_job == BACKGROUND_JOB_TOUCH ? uses_of(c) : NULL;
-	void *arg = uses != NULL ? (void *)uses : &c->housekeeping.under_way[background_job];
-	core_done_cb done = uses != NULL ? uses_told : background_job_done;
-	const struct command_head head = {0};
+	struct touch_batch *batch = job == BACKGROUND_JOB_TOUCH ? touch_batch_new(c) : NULL;
+	void *arg = batch != NULL ? (void *)batch : &c->housekeeping.in_flight[job];
+	core_done_cb done = batch != NULL ? on_touch_done : background_job_done;
+	const struct command_header head = {0};
 	enum status st;
 	struct buf b;
 
 	buf_init(&b, COMMAND_MAX);
-	housekeeping_command(&c->housekeeping, background_job, &head, &b);
+	housekeeping_encode_job(&c->housekeeping, job, &head, &b);
 	st = buf_status(&b);
 	if (st == ST_OK)
 		st = core_write(c, b.base, b.len, done, arg);
@@ -90,16 +91,16 @@ static void propose(struct core *c, enum background_job background_job)
 	buf_close(&b);
 }
 
-static void tell_leader(struct core *c)
+static void announce_presence(struct core *c)
 {
 	const char *leader = core_leader_name(c);
-	struct forward f = {.type = FORWARD_PRESENT, .request = c->origin};
+	struct forward_message f = {.type = FORWARD_PRESENCE, .request_id = c->origin};
 	struct buf b;
 
 	if (leader == NULL)
 		return;
 	buf_init(&b, sizeof(uint32_t));
-	buf_u32(&b, store_newest(c->store));
+	buf_u32(&b, store_max_version(c->store));
 	f.bytes = b.base;
 	f.len = b.len;
 	if (buf_status(&b) == ST_OK)
@@ -109,59 +110,58 @@ static void tell_leader(struct core *c)
 
 /* Log that a member does not support the cluster's state version. That member shuts down when it
  * reaches the upgrade. */
-static void tell_too_old(struct core *c, uint64_t raft_id, uint32_t takes)
+static void log_outdated_member(struct core *c, uint64_t raft_id, uint32_t max_version)
 {
 	const char *name = core_member_name(c, raft_id);
-	struct core_event ev = {.type = CORE_TRACE, .level = 1};
+	struct core_event ev = {.type = CORE_EV_TRACE, .level = 1};
 
-	if (name == NULL || c->too_old == raft_id)
+	if (name == NULL || c->outdated_member_id == raft_id)
 		return;
-	c->too_old = raft_id;
-	buf_reset(&c->note);
-	buf_printf(&c->note,
+	c->outdated_member_id = raft_id;
+	buf_reset(&c->event_text);
+	buf_printf(&c->event_text,
 	           "%s takes the state up to version %u, this cluster's has version %u: it is "
 	           "refused until the members' release is installed there, or "
 	           "ERLMCP_STATE_VERSION_MAX removed",
-	           name, takes, store_version(c->store));
-	ev.text = buf_text(&c->note);
+	           name, max_version, store_version(c->store));
+	ev.text = buf_text(&c->event_text);
 	core_emit(c, &ev);
 }
 
-void core_take_present(struct core *c, uint64_t raft_id, const struct forward *f)
+void core_handle_presence(struct core *c, uint64_t raft_id, const struct forward_message *f)
 {
 	struct cursor cursor = cursor_of(f->bytes, f->len);
 	struct presence p = {0};
 
 	/* Ignore any fields that a later release appends after the version. */
-	if (f->request == 0 || cursor_u32(&cursor, &p.version) != ST_OK)
+	if (f->request_id == 0 || cursor_u32(&cursor, &p.version) != ST_OK)
 		return;
-	housekeeping_heard(&c->housekeeping, &c->view, raft_id, &p, c->ops.now_us(c->ops.arg));
+	housekeeping_on_presence(&c->housekeeping, &c->view, raft_id, &p,
+	                         c->ops.now_us(c->ops.arg));
 	if (p.version < store_version(c->store))
-		tell_too_old(c, raft_id, p.version);
+		log_outdated_member(c, raft_id, p.version);
 }
 
-void core_housekeeping(struct core *c, int64_t now_us)
+void core_housekeeping_step(struct core *c, int64_t now_us)
 {
-	const struct housekeeping_view v = housekeeping_view(c, now_us);
-	enum background_job background_job;
+	const struct housekeeping_view v = make_housekeeping_view(c, now_us);
+	enum background_job job;
 	unsigned i;
 
-	if (housekeeping_tells(&c->housekeeping, &v))
-		tell_leader(c);
-	for (i = 0;
-	     i < BACKGROUND_JOBS_A_TURN && housekeeping_next(&c->housekeeping, &v, &background_job);
-	     i++)
-		propose(c, background_job);
+	if (housekeeping_poll_announce(&c->housekeeping, &v))
+		announce_presence(c);
+	for (i = 0; i < JOBS_PER_STEP_MAX && housekeeping_next_job(&c->housekeeping, &v, &job); i++)
+		propose_job(c, job);
 }
 
-void core_used(struct core *c, const struct session_id *id)
+void core_touch(struct core *c, const struct session_id *id)
 {
 	const int64_t now_us = c->ops.now_us(c->ops.arg);
 
-	if (!store_is_mortal(c->store, id) || housekeeping_use(&c->housekeeping, id, now_us))
+	if (!store_has_ttl(c->store, id) || housekeeping_touch(&c->housekeeping, id, now_us))
 		return;
-	propose(c, BACKGROUND_JOB_TOUCH);
-	(void)housekeeping_use(&c->housekeeping, id, now_us);
+	propose_job(c, BACKGROUND_JOB_TOUCH);
+	(void)housekeeping_touch(&c->housekeeping, id, now_us);
 }
 
 uint64_t core_origin(const struct core *c)

@@ -6,33 +6,35 @@
 #include "base/cursor.h"
 #include "replica/core_internal.h"
 
-static struct cluster_event event_of(struct core *c, enum cluster_event_type type, const char *peer)
+static struct cluster_event make_peer_event(struct core *c, enum cluster_event_type type,
+                                            const char *peer)
 {
 	struct cluster_event ev;
 
-	core_sample(c);
+	core_refresh_view(c);
 	ev = core_cluster_event(c, type);
 	ev.peer = peer;
 	return ev;
 }
 
-static void link_event(struct core *c, enum cluster_event_type type, const char *peer,
-                       uint64_t epoch)
+static void dispatch_link_event(struct core *c, enum cluster_event_type type, const char *peer,
+                                uint64_t epoch)
 {
-	struct cluster_event ev = event_of(c, type, peer);
+	struct cluster_event ev = make_peer_event(c, type, peer);
 
 	ev.epoch = epoch;
 	core_step(c, &ev);
 }
 
-void core_link_life(struct core *c, const char *peer, uint64_t epoch, const struct link_ends *ends)
+void core_link_liveness_up(struct core *c, const char *peer, uint64_t epoch,
+                           const struct link_endpoints *ends)
 {
 	struct cluster_event ev;
 
 	/* Lease-based reads must depend only on clocks, so liveness connections are ignored. */
 	if (c->config.reads_by_lease)
 		return;
-	ev = event_of(c, CLUSTER_LINK_LIFE, peer);
+	ev = make_peer_event(c, CLUSTER_LIVENESS_UP, peer);
 	ev.epoch = epoch;
 	ev.ends = *ends;
 	core_step(c, &ev);
@@ -40,14 +42,14 @@ void core_link_life(struct core *c, const char *peer, uint64_t epoch, const stru
 
 void core_link_dead(struct core *c, const char *peer, uint64_t epoch)
 {
-	link_event(c, CLUSTER_LINK_DEAD, peer, epoch);
+	dispatch_link_event(c, CLUSTER_PEER_EXITED, peer, epoch);
 }
 
-void core_link_refused(struct core *c, const char *peer, enum node_refusal why)
+void core_link_rejected(struct core *c, const char *peer, enum node_refusal reason)
 {
-	struct cluster_event ev = event_of(c, CLUSTER_REFUSED, peer);
+	struct cluster_event ev = make_peer_event(c, CLUSTER_REFUSED, peer);
 
-	ev.refusal = why;
+	ev.refusal = reason;
 	core_step(c, &ev);
 }
 
@@ -55,48 +57,49 @@ void core_link_up(struct core *c, const char *peer, uint64_t epoch)
 {
 	const uint64_t id = cluster_peer_id(c->cluster, peer);
 
-	link_event(c, CLUSTER_LINK_UP, peer, epoch);
+	dispatch_link_event(c, CLUSTER_LINK_UP, peer, epoch);
 	if (c->started && !c->closing && id != 0)
-		consensus_link_reset(c->consensus, id);
+		consensus_on_link_reset(c->consensus, id);
 }
 
 void core_link_down(struct core *c, const char *peer, uint64_t epoch)
 {
-	struct late_down *late;
+	struct deferred_link_down *deferred;
 
 	if (!c->sending) {
-		link_event(c, CLUSTER_LINK_DOWN, peer, epoch);
+		dispatch_link_event(c, CLUSTER_LINK_DOWN, peer, epoch);
 		return;
 	}
 	/* A send detected the failure, possibly from within libraft, so the state machine cannot
 	 * run now. One slot per member suffices, because a link is only reestablished in a later
 	 * iteration. */
-	assert(c->n_downs < MEMBERS_MAX && strlen(peer) < NODE_NAME_MAX);
-	late = &c->downs[c->n_downs++];
-	memcpy(late->peer, peer, strlen(peer) + 1);
-	late->epoch = epoch;
+	assert(c->n_failed_links < MEMBERS_MAX && strlen(peer) < NODE_NAME_MAX);
+	deferred = &c->failed_links[c->n_failed_links++];
+	memcpy(deferred->peer, peer, strlen(peer) + 1);
+	deferred->epoch = epoch;
 	c->dirty = true;
 }
 
-void core_tell_downs(struct core *c)
+void core_flush_link_failures(struct core *c)
 {
 	size_t i;
 
 	assert(!c->sending);
-	for (i = 0; i < c->n_downs; i++)
-		link_event(c, CLUSTER_LINK_DOWN, c->downs[i].peer, c->downs[i].epoch);
-	c->n_downs = 0;
+	for (i = 0; i < c->n_failed_links; i++)
+		dispatch_link_event(c, CLUSTER_LINK_DOWN, c->failed_links[i].peer,
+		                    c->failed_links[i].epoch);
+	c->n_failed_links = 0;
 }
 
-void core_tell_stranger(struct core *c)
+void core_flush_nonmember(struct core *c)
 {
 	char name[NODE_NAME_MAX];
 
-	if (c->stranger[0] == '\0')
+	if (c->nonmember[0] == '\0')
 		return;
-	memcpy(name, c->stranger, sizeof name);
-	c->stranger[0] = '\0';
-	link_event(c, CLUSTER_STRANGER, name, 0);
+	memcpy(name, c->nonmember, sizeof name);
+	c->nonmember[0] = '\0';
+	dispatch_link_event(c, CLUSTER_UNKNOWN_PEER, name, 0);
 }
 
 static bool serves_clients(const struct core *c)
@@ -106,15 +109,15 @@ static bool serves_clients(const struct core *c)
 	return state == CLUSTER_SERVING || state == CLUSTER_DEGRADED;
 }
 
-static void take_cluster(struct core *c, const char *peer, uint64_t epoch, const uint8_t *bytes,
-                         size_t len)
+static void handle_cluster_message(struct core *c, const char *peer, uint64_t epoch,
+                                   const uint8_t *bytes, size_t len)
 {
 	struct cluster_event ev;
 
-	core_sample(c);
+	core_refresh_view(c);
 	ev = core_cluster_event(c, CLUSTER_MESSAGE);
 	if (serves_clients(c)) /* gaps during bootstrap and catch-up are not network jitter */
-		failure_detector_heard(&c->failure_detector, peer, epoch, ev.now_us);
+		failure_detector_on_heartbeat(&c->failure_detector, peer, epoch, ev.now_us);
 	ev.peer = peer;
 	ev.epoch = epoch;
 	ev.bytes = bytes;
@@ -122,9 +125,9 @@ static void take_cluster(struct core *c, const char *peer, uint64_t epoch, const
 	core_step(c, &ev);
 }
 
-static void take_raft(struct core *c, const char *peer, const uint8_t *bytes, size_t len)
+static void handle_raft_message(struct core *c, const char *peer, const uint8_t *bytes, size_t len)
 {
-	struct core_event ev = {.type = CORE_TRACE, .level = 2, .peer = peer};
+	struct core_event ev = {.type = CORE_EV_TRACE, .level = 2, .peer = peer};
 	const uint64_t id = cluster_peer_id(c->cluster, peer);
 	enum status st;
 
@@ -139,9 +142,10 @@ static void take_raft(struct core *c, const char *peer, const uint8_t *bytes, si
 	 * failure. */
 	if (st == ST_INVALID || st == ST_CLOSED)
 		ev.level = 4;
-	buf_reset(&c->note);
-	buf_printf(&c->note, "dropped a consensus message of '%s': %s", peer, status_text(st));
-	ev.text = buf_text(&c->note);
+	buf_reset(&c->event_text);
+	buf_printf(&c->event_text, "dropped a consensus message of '%s': %s", peer,
+	           status_text(st));
+	ev.text = buf_text(&c->event_text);
 	core_emit(c, &ev);
 }
 
@@ -150,36 +154,36 @@ uint32_t core_checksum(const uint8_t *bytes, size_t len)
 	return (uint32_t)XXH3_64bits(bytes, len);
 }
 
-static bool is_intact(const uint8_t *bytes, size_t len)
+static bool checksum_matches(const uint8_t *bytes, size_t len)
 {
-	struct cursor sum = cursor_of(bytes + len, MESSAGE_SUM_BYTES);
-	uint32_t said;
+	struct cursor trailer = cursor_of(bytes + len, MESSAGE_CHECKSUM_BYTES);
+	uint32_t expected;
 
-	return cursor_u32(&sum, &said) == ST_OK && said == core_checksum(bytes, len);
+	return cursor_u32(&trailer, &expected) == ST_OK && expected == core_checksum(bytes, len);
 }
 
 /* Any Erlang node can send us a binary, so only a valid cluster-channel message identifies the
  * sender as a non-member. Handling it may replace the link being read, so it is deferred to the
  * next loop iteration. */
-void core_stranger(struct core *c, const char *peer, const uint8_t *bytes, size_t len)
+void core_receive_nonmember(struct core *c, const char *peer, const uint8_t *bytes, size_t len)
 {
-	if (c->stranger[0] != '\0' || strlen(peer) >= sizeof c->stranger || c->closing)
+	if (c->nonmember[0] != '\0' || strlen(peer) >= sizeof c->nonmember || c->closing)
 		return;
-	if (len < 1 + MESSAGE_SUM_BYTES || bytes[0] != CHANNEL_CLUSTER ||
-	    !is_intact(bytes, len - MESSAGE_SUM_BYTES))
+	if (len < 1 + MESSAGE_CHECKSUM_BYTES || bytes[0] != CHANNEL_CLUSTER ||
+	    !checksum_matches(bytes, len - MESSAGE_CHECKSUM_BYTES))
 		return;
-	memcpy(c->stranger, peer, strlen(peer) + 1);
+	memcpy(c->nonmember, peer, strlen(peer) + 1);
 	c->dirty = true;
 }
 
-static void tell_damaged(struct core *c, const char *peer, size_t len)
+static void log_bad_checksum(struct core *c, const char *peer, size_t len)
 {
-	struct core_event ev = {.type = CORE_TRACE, .level = 1, .peer = peer};
+	struct core_event ev = {.type = CORE_EV_TRACE, .level = 1, .peer = peer};
 
-	buf_reset(&c->note);
-	buf_printf(&c->note, "dropped a message of '%s': its %zu bytes were changed on the way",
-	           peer, len);
-	ev.text = buf_text(&c->note);
+	buf_reset(&c->event_text);
+	buf_printf(&c->event_text,
+	           "dropped a message of '%s': its %zu bytes were changed on the way", peer, len);
+	ev.text = buf_text(&c->event_text);
 	core_emit(c, &ev);
 }
 
@@ -192,42 +196,42 @@ static bool is_member(const struct core *c, uint64_t id)
 	return false;
 }
 
-void core_message(struct core *c, const char *peer, uint64_t epoch, const uint8_t *bytes,
+void core_receive(struct core *c, const char *peer, uint64_t epoch, const uint8_t *bytes,
                   size_t len)
 {
 	uint64_t id;
 
-	if (len < 1 + MESSAGE_SUM_BYTES || c->closing)
+	if (len < 1 + MESSAGE_CHECKSUM_BYTES || c->closing)
 		return;
 	/* TCP's 16-bit checksum misses some corruption, and no module would detect a corrupted term
 	 * or log entry. */
-	len -= MESSAGE_SUM_BYTES;
-	if (!is_intact(bytes, len)) {
-		tell_damaged(c, peer, len);
+	len -= MESSAGE_CHECKSUM_BYTES;
+	if (!checksum_matches(bytes, len)) {
+		log_bad_checksum(c, peer, len);
 		return;
 	}
 	switch (bytes[0]) {
 	case CHANNEL_CLUSTER:
-		take_cluster(c, peer, epoch, bytes + 1, len - 1);
+		handle_cluster_message(c, peer, epoch, bytes + 1, len - 1);
 		break;
 	case CHANNEL_RAFT:
-		take_raft(c, peer, bytes + 1, len - 1);
+		handle_raft_message(c, peer, bytes + 1, len - 1);
 		break;
 	case CHANNEL_FORWARD:
 		/* Only members of this cluster may forward reads and writes. */
 		if (is_member(c, cluster_peer_id(c->cluster, peer)))
-			core_take_forward(c, peer, bytes + 1, len - 1);
+			core_handle_forward(c, peer, bytes + 1, len - 1);
 		break;
-	case CHANNEL_AUDIT:
+	case CHANNEL_CONSISTENCY:
 		/* A member fetching its first snapshot has no Raft configuration yet, but must
 		 * still report its progress. */
 		id = cluster_peer_id(c->cluster, peer);
 		if (is_member(c, id) || (id != 0 && c->view.n_members == 0))
-			core_take_audit(c, peer, bytes + 1, len - 1);
+			core_consistency_receive(c, peer, bytes + 1, len - 1);
 		break;
 	case CHANNEL_REPORT:
 		/* Reports are also accepted from nodes that have not joined a cluster yet. */
-		core_take_report(c, peer, bytes + 1, len - 1);
+		core_handle_report(c, peer, bytes + 1, len - 1);
 		break;
 	default:
 		break; /* ignore channels added by later releases */

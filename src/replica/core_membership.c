@@ -12,102 +12,105 @@
 #include "replica/core_internal.h"
 
 enum {
-	ORDER_PATIENCE_US = 10000000, /* allows for two commits and an election */
-	ORDER_HELD_US = 5000000,      /* maximum time a command stays deferred */
-	ORDER_RETRY_US = 20000,       /* retry interval for deferred commands */
+	FORWARD_TIMEOUT_US = 10000000, /* allows for two commits and an election */
+	DEFER_TIMEOUT_US = 5000000,    /* maximum time a command stays deferred */
+	DEFER_RETRY_US = 20000,        /* retry interval for deferred commands */
 };
 
 /* A membership command that this node is executing or has deferred. */
-struct carried {
+struct membership_op {
 	struct core *core;
-	struct asker from;
-	core_order_cb cb; /* set for local commands only */
+	struct requester from;
+	core_membership_cb cb; /* set for local commands only */
 	void *arg;
-	struct order order;
+	struct membership_command command;
 	int64_t deadline_us; /* the command is not deferred beyond this time */
-	struct order_verdict verdict;
+	struct membership_decision decision;
 };
 
-static void answer(struct carried *o, enum status st, const char *text)
+static void finish_op(struct membership_op *op, enum status st, const char *text)
 {
-	struct forward f = {.type = FORWARD_ORDERED,
-	                    .request = o->from.request,
-	                    .st = st,
-	                    .bytes = (const uint8_t *)text,
-	                    .len = strlen(text)};
+	struct forward_message f = {.type = FORWARD_MEMBERSHIP_REPLY,
+	                            .request_id = op->from.request_id,
+	                            .st = st,
+	                            .bytes = (const uint8_t *)text,
+	                            .len = strlen(text)};
 
-	if (o->from.local)
-		o->cb(o->arg, st, text);
+	if (op->from.local)
+		op->cb(op->arg, st, text);
 	else
-		core_forward(o->core, o->from.peer, &f, TRAFFIC_NORMAL);
-	free(o);
+		core_forward(op->core, op->from.peer, &f, TRAFFIC_NORMAL);
+	free(op);
 }
 
 /* Log the command and the node it came from, so that operators can later trace the cause of a
  * change. */
-static void tell(struct carried *o)
+static void log_op(struct membership_op *op)
 {
-	static const char *const words[] = {
-	    [ORDER_PLAN] = "", [ORDER_CANCEL] = "cancel", [ORDER_TRANSFER] = "transfer-leader"};
-	const struct order *order = &o->order;
-	struct core *c = o->core;
-	struct core_event ev = {.type = CORE_CHANGE, .term = c->view.term};
+	static const char *const type_names[] = {[MEMBERSHIP_CMD_PLAN] = "",
+	                                         [MEMBERSHIP_CMD_CANCEL] = "cancel",
+	                                         [MEMBERSHIP_CMD_TRANSFER] = "transfer-leader"};
+	const struct membership_command *command = &op->command;
+	struct core *c = op->core;
+	struct core_event ev = {.type = CORE_EV_MEMBERSHIP, .term = c->view.term};
 
-	buf_reset(&c->note);
-	buf_printf(&c->note, "ordered %s%s: %s%s", o->from.local ? "here" : "at ",
-	           o->from.local ? "" : o->from.peer, words[order->type],
-	           order->type == ORDER_PLAN ? plan_kind_name(order->kind) : "");
-	if (order->type != ORDER_CANCEL)
-		buf_printf(&c->note, " %s%s%s", order->subject,
-		           order->other[0] == '\0' ? "" : " for ", order->other);
-	buf_printf(&c->note, " (%s)", o->verdict.text);
-	ev.peer = order->type == ORDER_CANCEL ? "" : order->subject;
-	ev.text = buf_text(&c->note);
+	buf_reset(&c->event_text);
+	buf_printf(&c->event_text, "ordered %s%s: %s%s", op->from.local ? "here" : "at ",
+	           op->from.local ? "" : op->from.peer, type_names[command->type],
+	           command->type == MEMBERSHIP_CMD_PLAN ? plan_kind_name(command->kind) : "");
+	if (command->type != MEMBERSHIP_CMD_CANCEL)
+		buf_printf(&c->event_text, " %s%s%s", command->subject,
+		           command->other[0] == '\0' ? "" : " for ", command->other);
+	buf_printf(&c->event_text, " (%s)", op->decision.text);
+	ev.peer = command->type == MEMBERSHIP_CMD_CANCEL ? "" : command->subject;
+	ev.text = buf_text(&c->event_text);
 	core_emit(c, &ev);
 }
 
-static void carried_out(void *arg, enum status st)
+static void on_change_done(void *arg, enum status st)
 {
-	struct carried *o = arg;
+	struct membership_op *op = arg;
 
-	o->core->changing = false;
-	o->core->dirty = true;
+	op->core->changing = false;
+	op->core->dirty = true;
 	if (st == ST_OK) {
-		tell(o);
-		answer(o, ST_OK, o->verdict.text);
+		log_op(op);
+		finish_op(op, ST_OK, op->decision.text);
 		return;
 	}
-	answer(o, ST_UNKNOWN,
-	       "leadership changed meanwhile: it may have begun; look at `cluster status`, or "
-	       "order it again");
+	finish_op(op, ST_UNKNOWN,
+	          "leadership changed meanwhile: it may have begun; look at `cluster status`, or "
+	          "order it again");
 }
 
-static void handed_over(void *arg, enum status st)
+static void on_transfer_done(void *arg, enum status st)
 {
-	struct carried *o = arg;
+	struct membership_op *op = arg;
 
-	tell(o);
+	log_op(op);
 	if (st == ST_OK)
-		answer(o, ST_OK, o->verdict.text);
+		finish_op(op, ST_OK, op->decision.text);
 	else
-		answer(o, ST_TIMEOUT, "it did not take over in time; an election decides");
+		finish_op(op, ST_TIMEOUT, "it did not take over in time; an election decides");
 }
 
-static enum status carry_out(struct core *c, const struct order *order, struct carried *o)
+static enum status execute_op(struct core *c, const struct membership_command *command,
+                              struct membership_op *op)
 {
 	enum status st;
 
 	if (c->changing || !c->view.config_committed)
 		return ST_AGAIN;
-	if (order->type == ORDER_TRANSFER) {
+	if (command->type == MEMBERSHIP_CMD_TRANSFER) {
 		cluster_release_lease(c->cluster);
-		return consensus_transfer(c->consensus, o->verdict.raft_id, handed_over, o);
+		return consensus_transfer_leadership(c->consensus, op->decision.raft_id,
+		                                     on_transfer_done, op);
 	}
-	if (order->type == ORDER_CANCEL) {
-		st = consensus_remove(c->consensus, o->verdict.plan.id, carried_out, o);
+	if (command->type == MEMBERSHIP_CMD_CANCEL) {
+		st = consensus_remove(c->consensus, op->decision.plan.id, on_change_done, op);
 	} else {
-		o->verdict.plan.id = c->ops.random(c->ops.arg) | 1;
-		st = consensus_record_plan(c->consensus, &o->verdict.plan, carried_out, o);
+		op->decision.plan.id = c->ops.random(c->ops.arg) | 1;
+		st = consensus_record_plan(c->consensus, &op->decision.plan, on_change_done, op);
 	}
 	c->changing = st == ST_OK;
 	return st;
@@ -115,62 +118,64 @@ static enum status carry_out(struct core *c, const struct order *order, struct c
 
 /* Defer a command so that it is validated again later, e.g. after the current plan step commits.
  * Returns false if its deadline has passed or no slot is free. */
-static bool hold(struct core *c, struct carried *o)
+static bool defer_op(struct core *c, struct membership_op *op)
 {
-	if (c->ops.now_us(c->ops.arg) >= o->deadline_us)
+	if (c->ops.now_us(c->ops.arg) >= op->deadline_us)
 		return false;
-	for (size_t i = 0; i < ORDERS_MAX; i++) {
-		if (c->held[i] == NULL) {
-			c->held[i] = o;
-			c->held_us = c->ops.now_us(c->ops.arg);
+	for (size_t i = 0; i < MEMBERSHIP_OPS_MAX; i++) {
+		if (c->deferred_ops[i] == NULL) {
+			c->deferred_ops[i] = op;
+			c->deferred_us = c->ops.now_us(c->ops.arg);
 			return true;
 		}
 	}
 	return false;
 }
 
-static void lead(struct core *c, struct carried *o)
+static void validate_and_execute(struct core *c, struct membership_op *op)
 {
 	enum status st;
 
-	core_sample(c);
-	cluster_judge(c->cluster, &c->view, c->ops.now_us(c->ops.arg), &o->order, &o->verdict);
-	st = o->verdict.st;
+	core_refresh_view(c);
+	cluster_validate_command(c->cluster, &c->view, c->ops.now_us(c->ops.arg), &op->command,
+	                         &op->decision);
+	st = op->decision.st;
 	if (st == ST_OK) {
-		st = carry_out(c, &o->order, o);
+		st = execute_op(c, &op->command, op);
 		if (st == ST_OK)
 			return;
-		(void)snprintf(o->verdict.text, sizeof o->verdict.text,
+		(void)snprintf(op->decision.text, sizeof op->decision.text,
 		               "the change cannot begin: %s", status_text(st));
 	}
 	/* ST_BUSY from libraft is also transient, so retry it too. */
-	if ((st == ST_AGAIN || (st == ST_BUSY && o->verdict.st == ST_OK)) && hold(c, o))
+	if ((st == ST_AGAIN || (st == ST_BUSY && op->decision.st == ST_OK)) && defer_op(c, op))
 		return;
-	answer(o, st == ST_AGAIN ? ST_BUSY : st, o->verdict.text);
+	finish_op(op, st == ST_AGAIN ? ST_BUSY : st, op->decision.text);
 }
 
 /* --- Submission and forwarding --------------------------------------------------------------- */
 
-static void ask_leader(struct core *c, const struct order *order, core_order_cb cb, void *arg)
+static void forward_to_leader(struct core *c, const struct membership_command *command,
+                              core_membership_cb cb, void *arg)
 {
-	struct forward f = {.type = FORWARD_ORDER};
-	struct order_wait *w = NULL;
+	struct forward_message f = {.type = FORWARD_MEMBERSHIP};
+	struct membership_waiter *w = NULL;
 	struct buf b;
 
-	for (size_t i = 0; i < ORDERS_MAX && w == NULL; i++)
-		w = c->orders[i].id == 0 ? &c->orders[i] : NULL;
+	for (size_t i = 0; i < MEMBERSHIP_OPS_MAX && w == NULL; i++)
+		w = c->forwarded_ops[i].id == 0 ? &c->forwarded_ops[i] : NULL;
 	if (w == NULL) {
 		cb(arg, ST_BUSY, "too many orders are waiting: try again");
 		return;
 	}
 	w->id = c->requests.next_id++;
-	w->deadline_us = c->ops.now_us(c->ops.arg) + ORDER_PATIENCE_US;
+	w->deadline_us = c->ops.now_us(c->ops.arg) + FORWARD_TIMEOUT_US;
 	w->cb = cb;
 	w->arg = arg;
 	buf_init(&b, (size_t)4 * NODE_NAME_MAX);
-	forward_put_order(&b, order);
+	forward_encode_membership(&b, command);
 	assert(buf_status(&b) != ST_LIMIT);
-	f.request = w->id;
+	f.request_id = w->id;
 	f.bytes = b.base;
 	f.len = b.len;
 	if (buf_status(&b) == ST_OK)
@@ -179,138 +184,141 @@ static void ask_leader(struct core *c, const struct order *order, core_order_cb 
 }
 
 /* Execute a local command, or forward it to the leader. Defer it while no leader is known. */
-static void dispatch(struct core *c, struct carried *o)
+static void dispatch_op(struct core *c, struct membership_op *op)
 {
-	struct carried copy = *o;
+	struct membership_op copy = *op;
 
 	if (c->view.role == ROLE_LEADER) {
-		lead(c, o);
+		validate_and_execute(c, op);
 	} else if (core_leader_name(c) != NULL) {
-		free(o);
-		ask_leader(c, &copy.order, copy.cb, copy.arg);
-	} else if (!hold(c, o)) {
-		answer(o, ST_NO_LEADER, "no leader is known now: try again");
+		free(op);
+		forward_to_leader(c, &copy.command, copy.cb, copy.arg);
+	} else if (!defer_op(c, op)) {
+		finish_op(op, ST_NO_LEADER, "no leader is known now: try again");
 	}
 }
 
-void core_order(struct core *c, const struct order *order, core_order_cb cb, void *arg)
+void core_change_membership(struct core *c, const struct membership_command *command,
+                            core_membership_cb cb, void *arg)
 {
 	struct cluster_status *status;
 	struct raft_view raft;
-	struct carried *o;
-	enum status why;
+	struct membership_op *op;
+	enum status reason;
 
-	core_sample(c);
+	core_refresh_view(c);
 	/* membership commands do not need an up-to-date store */
-	if (core_refuses(c, &why) && why != ST_BEHIND) {
+	if (core_rejects_requests(c, &reason) && reason != ST_BEHIND) {
 		status = malloc(sizeof *status);
 		if (status != NULL)
 			core_status(c, status, &raft);
-		cb(arg, why, status == NULL ? status_text(why) : status->why);
+		cb(arg, reason, status == NULL ? status_text(reason) : status->reason);
 		free(status);
 		return;
 	}
-	o = calloc(1, sizeof *o);
-	if (o == NULL) {
+	op = calloc(1, sizeof *op);
+	if (op == NULL) {
 		cb(arg, ST_NOMEM, status_text(ST_NOMEM));
 		return;
 	}
-	*o = (struct carried){.core = c, .from = {.local = true}, .cb = cb, .arg = arg};
-	o->order = *order;
-	o->deadline_us = c->ops.now_us(c->ops.arg) + ORDER_HELD_US;
-	dispatch(c, o);
+	*op = (struct membership_op){.core = c, .from = {.local = true}, .cb = cb, .arg = arg};
+	op->command = *command;
+	op->deadline_us = c->ops.now_us(c->ops.arg) + DEFER_TIMEOUT_US;
+	dispatch_op(c, op);
 }
 
-void core_take_order(struct core *c, const struct asker *from, const uint8_t *bytes, size_t len)
+void core_handle_membership_request(struct core *c, const struct requester *from,
+                                    const uint8_t *bytes, size_t len)
 {
-	struct carried *o;
-	struct order order;
+	struct membership_op *op;
+	struct membership_command command;
 
-	if (forward_get_order(bytes, len, &order) != ST_OK)
+	if (forward_decode_membership(bytes, len, &command) != ST_OK)
 		return;
-	o = calloc(1, sizeof *o);
-	if (o == NULL)
+	op = calloc(1, sizeof *op);
+	if (op == NULL)
 		return;
-	o->core = c;
-	o->from = *from;
-	o->order = order;
-	o->deadline_us = c->ops.now_us(c->ops.arg) + ORDER_HELD_US;
-	lead(c, o);
+	op->core = c;
+	op->from = *from;
+	op->command = command;
+	op->deadline_us = c->ops.now_us(c->ops.arg) + DEFER_TIMEOUT_US;
+	validate_and_execute(c, op);
 }
 
-static void finish(struct order_wait *w, enum status st, const char *text)
+static void complete_waiter(struct membership_waiter *w, enum status st, const char *text)
 {
-	struct order_wait done = *w;
+	struct membership_waiter done = *w;
 
 	w->id = 0;
 	done.cb(done.arg, st, text);
 }
 
-void core_take_ordered(struct core *c, const struct forward *f)
+void core_handle_membership_reply(struct core *c, const struct forward_message *f)
 {
-	char text[ORDER_TEXT_MAX];
+	char text[CHANGE_TEXT_MAX];
 	size_t len = f->len < sizeof text ? f->len : sizeof text - 1;
 
 	memcpy(text, f->bytes, len);
 	text[len] = '\0';
-	for (size_t i = 0; i < ORDERS_MAX; i++) {
-		if (c->orders[i].id != 0 && c->orders[i].id == f->request) {
-			finish(&c->orders[i], f->st, text);
+	for (size_t i = 0; i < MEMBERSHIP_OPS_MAX; i++) {
+		if (c->forwarded_ops[i].id != 0 && c->forwarded_ops[i].id == f->request_id) {
+			complete_waiter(&c->forwarded_ops[i], f->st, text);
 			return;
 		}
 	}
 }
 
-void core_review_orders(struct core *c, bool closing)
+void core_poll_membership(struct core *c, bool closing)
 {
 	const int64_t now_us = c->ops.now_us(c->ops.arg);
 
-	for (size_t i = 0; i < ORDERS_MAX; i++) {
-		struct order_wait *w = &c->orders[i];
-		struct carried *o = c->held[i];
+	for (size_t i = 0; i < MEMBERSHIP_OPS_MAX; i++) {
+		struct membership_waiter *w = &c->forwarded_ops[i];
+		struct membership_op *op = c->deferred_ops[i];
 
-		c->held[i] = NULL;
-		if (o != NULL && closing)
-			answer(o, ST_CLOSED, "this node stops");
-		else if (o != NULL && o->from.local)
-			dispatch(c, o);
-		else if (o != NULL)
-			lead(c, o);
+		c->deferred_ops[i] = NULL;
+		if (op != NULL && closing)
+			finish_op(op, ST_CLOSED, "this node stops");
+		else if (op != NULL && op->from.local)
+			dispatch_op(c, op);
+		else if (op != NULL)
+			validate_and_execute(c, op);
 		if (w->id != 0 && closing)
-			finish(w, ST_CLOSED, "this node stops");
+			complete_waiter(w, ST_CLOSED, "this node stops");
 		else if (w->id != 0 && w->deadline_us <= now_us)
-			finish(w, ST_TIMEOUT,
-			       "the leader did not answer in time: look at `cluster status`, or "
-			       "order it again");
+			complete_waiter(
+			    w, ST_TIMEOUT,
+			    "the leader did not answer in time: look at `cluster status`, or "
+			    "order it again");
 	}
 }
 
-int64_t core_orders_deadline_us(const struct core *c)
+int64_t core_membership_deadline_us(const struct core *c)
 {
 	int64_t at = INT64_MAX;
 
-	for (size_t i = 0; i < ORDERS_MAX; i++) {
-		if (c->orders[i].id != 0 && c->orders[i].deadline_us < at)
-			at = c->orders[i].deadline_us;
-		if (c->held[i] != NULL && c->held_us + ORDER_RETRY_US < at)
-			at = c->held_us + ORDER_RETRY_US;
+	for (size_t i = 0; i < MEMBERSHIP_OPS_MAX; i++) {
+		if (c->forwarded_ops[i].id != 0 && c->forwarded_ops[i].deadline_us < at)
+			at = c->forwarded_ops[i].deadline_us;
+		if (c->deferred_ops[i] != NULL && c->deferred_us + DEFER_RETRY_US < at)
+			at = c->deferred_us + DEFER_RETRY_US;
 	}
 	return at;
 }
 
 /* --- Node-local commands --------------------------------------------------------------------- */
 
-enum status core_found(struct core *c, const char names[][NODE_NAME_MAX], size_t n,
-                       char text[ORDER_TEXT_MAX])
+enum status core_bootstrap(struct core *c, const char names[][NODE_NAME_MAX], size_t n,
+                           char text[CHANGE_TEXT_MAX])
 {
 	struct cluster_event ev;
 	struct cluster_actions actions;
 	enum status st;
 
-	core_sample(c);
+	core_refresh_view(c);
 	ev = core_cluster_event(c, CLUSTER_TICK);
-	st = cluster_found(c->cluster, &ev, names, n, text, &actions);
-	core_perform(c, &actions);
+	st = cluster_bootstrap(c->cluster, &ev, names, n, text, &actions);
+	core_run_actions(c, &actions);
 	c->dirty = true;
 	return st;
 }
@@ -320,9 +328,9 @@ void core_reset_view(struct core *c)
 	struct cluster_event ev;
 	struct cluster_actions actions;
 
-	core_sample(c);
+	core_refresh_view(c);
 	ev = core_cluster_event(c, CLUSTER_TICK);
 	cluster_reset_view(c->cluster, &ev, &actions);
-	core_perform(c, &actions);
+	core_run_actions(c, &actions);
 	c->dirty = true;
 }

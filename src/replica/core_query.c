@@ -10,13 +10,13 @@ void core_status(const struct core *c, struct cluster_status *status, struct raf
 {
 	memset(raft, 0, sizeof *raft);
 	if (c->consensus != NULL && c->started)
-		consensus_view(c->consensus, raft);
-	raft->disk_short |= c->disk_gone;
+		consensus_get_view(c->consensus, raft);
+	raft->disk_low |= c->disk_lost;
 	cluster_status(c->cluster, raft, c->ops.now_us(c->ops.arg), status);
-	if (!c->audit.totals.damaged)
+	if (!c->consistency.stats.corrupt)
 		return;
 	status->state = CLUSTER_FENCED;
-	(void)snprintf(status->why, sizeof status->why,
+	(void)snprintf(status->reason, sizeof status->reason,
 	               "this node's state is not that of the others, or its memory changed by "
 	               "itself: it starts over once a majority of the others agrees");
 }
@@ -26,12 +26,12 @@ void core_explain(const struct core *c, struct cluster_explanation *ret)
 	cluster_explain(c->cluster, &c->view, c->ops.now_us(c->ops.arg), ret);
 }
 
-struct clock_offset core_clock(const struct core *c, const char *name)
+struct clock_offset core_clock_offset(const struct core *c, const char *name)
 {
-	return cluster_clock(c->cluster, name, c->ops.now_us(c->ops.arg));
+	return cluster_clock_offset(c->cluster, name, c->ops.now_us(c->ops.arg));
 }
 
-const struct raft_view *core_view(const struct core *c)
+const struct raft_view *core_raft_view(const struct core *c)
 {
 	return &c->view;
 }
@@ -46,17 +46,17 @@ bool core_may_serve(const struct core *c)
 	return cluster_may_serve(c->cluster, &c->view, c->ops.now_us(c->ops.arg));
 }
 
-uint64_t core_process(const struct core *c)
+uint64_t core_process_id(const struct core *c)
 {
-	return cluster_run(c->cluster);
+	return cluster_run_id(c->cluster);
 }
 
-enum cluster_sight core_sight(const struct core *c, uint64_t process)
+enum run_liveness core_process_liveness(const struct core *c, uint64_t process)
 {
-	return cluster_sight(c->cluster, process, c->ops.now_us(c->ops.arg));
+	return cluster_run_liveness(c->cluster, process, c->ops.now_us(c->ops.arg));
 }
 
-size_t core_members_in_sight(const struct core *c, char ret[][NODE_NAME_MAX], size_t cap)
+size_t core_reachable_members(const struct core *c, char ret[][NODE_NAME_MAX], size_t cap)
 {
 	struct cluster_status status;
 	struct raft_view raft;
@@ -65,47 +65,48 @@ size_t core_members_in_sight(const struct core *c, char ret[][NODE_NAME_MAX], si
 
 	core_status(c, &status, &raft);
 	for (i = 0; i < status.n_members && n < cap; i++) {
-		if (status.members[i].member && (status.members[i].self || status.members[i].heard))
+		if (status.members[i].member &&
+		    (status.members[i].self || status.members[i].reachable))
 			memcpy(ret[n++], status.members[i].name, NODE_NAME_MAX);
 	}
 	return n;
 }
 
-struct hand_over {
+struct transfer_waiter {
 	void (*done_cb)(void *arg);
 	void *arg;
 };
 
-static void handed_over(void *arg, enum status st)
+static void on_transfer_done(void *arg, enum status st)
 {
-	struct hand_over copy = *(struct hand_over *)arg;
+	struct transfer_waiter copy = *(struct transfer_waiter *)arg;
 
 	(void)st; /* shutdown proceeds even if the transfer failed; an election follows */
 	free(arg);
 	copy.done_cb(copy.arg);
 }
 
-void core_hand_over(struct core *c, void (*done_cb)(void *arg), void *arg)
+void core_transfer_leadership(struct core *c, void (*done_cb)(void *arg), void *arg)
 {
-	struct hand_over *h;
+	struct transfer_waiter *waiter;
 
-	core_sample(c);
+	core_refresh_view(c);
 	if (c->view.role != ROLE_LEADER || c->view.n_voters < 2)
 		goto out;
-	h = malloc(sizeof *h);
-	if (h == NULL)
+	waiter = malloc(sizeof *waiter);
+	if (waiter == NULL)
 		goto out;
-	h->done_cb = done_cb;
-	h->arg = arg;
+	waiter->done_cb = done_cb;
+	waiter->arg = arg;
 	cluster_release_lease(c->cluster);
-	if (consensus_transfer(c->consensus, 0, handed_over, h) == ST_OK)
+	if (consensus_transfer_leadership(c->consensus, 0, on_transfer_done, waiter) == ST_OK)
 		return;
-	free(h);
+	free(waiter);
 out:
 	done_cb(arg);
 }
 
-uint64_t core_refused(const struct core *c)
+uint64_t core_rejected_count(const struct core *c)
 {
-	return c->requests.refused;
+	return c->requests.rejected;
 }

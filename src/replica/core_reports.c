@@ -6,11 +6,11 @@
 #include "replica/core_internal.h"
 #include "store/store.h"
 
-enum { REPORT_STEP_US = 1000000 }; /* frequent enough for status displays */
+enum { REPORT_INTERVAL_US = 1000000 }; /* frequent enough for status displays */
 
 /* Return the member's slot or, if it has none, the least recently updated slot. Returns NULL if out
  * of memory. */
-static struct core_report *place_for(struct core_reports *r, const char *name)
+static struct core_report *find_report_slot(struct core_reports *r, const char *name)
 {
 	struct core_report *ret;
 
@@ -18,43 +18,43 @@ static struct core_report *place_for(struct core_reports *r, const char *name)
 		r->items = calloc(MEMBERS_MAX, sizeof *r->items);
 	ret = r->items;
 	for (size_t i = 0; ret != NULL && i < MEMBERS_MAX; i++) {
-		struct core_report *one = &r->items[i];
+		struct core_report *slot = &r->items[i];
 
-		if (strcmp(one->name, name) == 0)
-			return one;
-		if (one->heard_us < ret->heard_us)
-			ret = one;
+		if (strcmp(slot->name, name) == 0)
+			return slot;
+		if (slot->received_us < ret->received_us)
+			ret = slot;
 	}
 	return ret;
 }
 
-static void keep(struct core *c, const char *name, const struct member_report *said)
+static void save_report(struct core *c, const char *name, const struct member_report *report)
 {
-	struct core_report *place = place_for(&c->reports, name);
+	struct core_report *slot = find_report_slot(&c->reports, name);
 
-	if (place == NULL || strlen(name) >= sizeof place->name)
+	if (slot == NULL || strlen(name) >= sizeof slot->name)
 		return; /* safe to drop: reports are periodic */
-	memcpy(place->name, name, strlen(name) + 1);
-	place->heard_us = c->ops.now_us(c->ops.arg);
-	place->said = *said;
+	memcpy(slot->name, name, strlen(name) + 1);
+	slot->received_us = c->ops.now_us(c->ops.arg);
+	slot->report = *report;
 }
 
-void core_take_report(struct core *c, const char *peer, const uint8_t *bytes, size_t len)
+void core_handle_report(struct core *c, const char *peer, const uint8_t *bytes, size_t len)
 {
-	struct member_report said;
+	struct member_report report;
 
-	if (report_decode(bytes, len, &said) == ST_OK)
-		keep(c, peer, &said);
+	if (report_decode(bytes, len, &report) == ST_OK)
+		save_report(c, peer, &report);
 }
 
 /* Send the report to every connected peer, whether or not that peer is receiving our heartbeats. */
-static void send_all(struct core *c, const struct member_report *said)
+static void broadcast_report(struct core *c, const struct member_report *report)
 {
 	struct cluster_status *status = malloc(sizeof *status);
 	struct buf b;
 
 	buf_init(&b, REPORT_BYTES_MAX);
-	report_encode(said, &b);
+	report_encode(report, &b);
 	if (status != NULL && buf_status(&b) == ST_OK) {
 		cluster_status(c->cluster, &c->view, c->ops.now_us(c->ops.arg), status);
 		/* Send as urgent, to bypass the large messages queued for a member that is catching
@@ -71,29 +71,29 @@ static void send_all(struct core *c, const struct member_report *said)
 
 void core_reports_step(struct core *c, int64_t now_us)
 {
-	struct member_report said = {0};
+	struct member_report report = {0};
 
-	if (c->ops.report == NULL || now_us < c->reports.next_us)
+	if (c->ops.fill_report == NULL || now_us < c->reports.next_us)
 		return;
-	c->reports.next_us = now_us + REPORT_STEP_US;
-	said.state_ms = (uint64_t)(now_us - cluster_state_since_us(c->cluster)) / 1000;
-	said.sessions = store_count(c->store);
-	c->ops.report(c->ops.arg, &said);
-	keep(c, c->config.cluster.self, &said);
-	send_all(c, &said);
+	c->reports.next_us = now_us + REPORT_INTERVAL_US;
+	report.state_ms = (uint64_t)(now_us - cluster_state_since_us(c->cluster)) / 1000;
+	report.sessions = store_session_count(c->store);
+	c->ops.fill_report(c->ops.arg, &report);
+	save_report(c, c->config.cluster.self, &report);
+	broadcast_report(c, &report);
 }
 
 int64_t core_reports_deadline_us(const struct core *c)
 {
-	return c->ops.report == NULL ? INT64_MAX : c->reports.next_us;
+	return c->ops.fill_report == NULL ? INT64_MAX : c->reports.next_us;
 }
 
-void core_report_soon(struct core *c)
+void core_schedule_report(struct core *c)
 {
 	c->reports.next_us = 0;
 }
 
-const struct core_report *core_report(const struct core *c, const char *name)
+const struct core_report *core_member_report(const struct core *c, const char *name)
 {
 	for (size_t i = 0; c->reports.items != NULL && i < MEMBERS_MAX; i++) {
 		if (strcmp(c->reports.items[i].name, name) == 0)

@@ -9,27 +9,27 @@
 enum {
 	PENDING_POLL_US = 20000, /* interval between checks of pending requests */
 	/* election timeouts to wait for a leader before rejecting requests */
-	ELECTION_PATIENCE = 4,
+	LEADER_WAIT_TIMEOUTS = 4,
 };
 
 /* Queue a request, failing it if this node cannot serve. Returns NULL if it cannot be queued. */
-static struct request *submit(struct core *c, bool read, const uint8_t *bytes, size_t len,
-                              core_done_cb cb, void *arg)
+static struct request *submit_request(struct core *c, bool read, const uint8_t *bytes, size_t len,
+                                      core_done_cb cb, void *arg)
 {
 	const int64_t now_us = c->ops.now_us(c->ops.arg);
 	struct request *q = requests_add(&c->requests, read, bytes, len,
 	                                 now_us + c->config.request_timeout_us, cb, arg);
-	enum status why;
+	enum status reason;
 
-	if (q != NULL && core_refuses(c, &why))
-		requests_finish(&c->requests, q, why, NULL, 0);
+	if (q != NULL && core_rejects_requests(c, &reason))
+		requests_finish(&c->requests, q, reason, NULL, 0);
 	return q;
 }
 
 enum status core_write(struct core *c, const uint8_t *bytes, size_t len, core_done_cb cb, void *arg)
 {
-	struct request *q = submit(c, false, bytes, len, cb, arg);
-	const struct origin origin = {c->origin, ++c->seq};
+	struct request *q = submit_request(c, false, bytes, len, cb, arg);
+	const struct command_origin origin = {c->origin, ++c->seq};
 
 	if (q == NULL)
 		return ST_BUSY;
@@ -40,29 +40,29 @@ enum status core_write(struct core *c, const uint8_t *bytes, size_t len, core_do
 
 enum status core_read(struct core *c, bool confirm, core_done_cb cb, void *arg)
 {
-	struct request *q = submit(c, true, NULL, 0, cb, arg);
+	struct request *q = submit_request(c, true, NULL, 0, cb, arg);
 
 	if (q == NULL)
 		return ST_BUSY;
-	q->confirm = confirm;
+	q->force_confirm = confirm;
 	return ST_OK;
 }
 
 /* Client writes stay queued until the members of a new cluster have agreed on a state version. */
 void core_send_writes(struct core *c, int64_t now_us)
 {
-	const bool agreed = core_agreed(c);
+	const bool has_version = core_has_state_version(c);
 	const char *leader = core_leader_name(c);
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
 	if (leader == NULL)
 		return;
-	QUEUE_EACH (pos, after, &c->requests.queued) {
+	QUEUE_EACH (pos, next, &c->requests.queued) {
 		struct request *q = CONTAINER_OF(pos, struct request, link);
-		const struct asker self = {.local = true, .request = q->id};
+		const struct requester self = {.local = true, .request_id = q->id};
 
-		if (!agreed && command_type_of(q->bytes) != COMMAND_UPGRADE)
+		if (!has_version && command_type_of(q->bytes) != COMMAND_UPGRADE)
 			continue;
 
 		requests_mark_sent(&c->requests, q, &c->view, now_us);
@@ -72,10 +72,10 @@ void core_send_writes(struct core *c, int64_t now_us)
 				/* too many proposals in flight; retry in the next iteration */
 				return;
 		} else {
-			struct forward f = {.type = FORWARD_WRITE,
-			                    .request = q->id,
-			                    .bytes = q->bytes,
-			                    .len = q->len};
+			struct forward_message f = {.type = FORWARD_WRITE,
+			                            .request_id = q->id,
+			                            .bytes = q->bytes,
+			                            .len = q->len};
 
 			core_forward(c, leader, &f, TRAFFIC_NORMAL);
 		}
@@ -85,7 +85,7 @@ void core_send_writes(struct core *c, int64_t now_us)
 void core_send_reads(struct core *c, int64_t now_us)
 {
 	const char *leader = core_leader_name(c);
-	struct forward f = {.type = FORWARD_READ};
+	struct forward_message f = {.type = FORWARD_READ};
 	struct read_batch *b;
 
 	if (leader == NULL)
@@ -97,34 +97,33 @@ void core_send_reads(struct core *c, int64_t now_us)
 	b = requests_open_batch(&c->requests, &c->view, now_us);
 	if (b == NULL)
 		return;
-	f.request = b->id;
-	if (c->view.role == ROLE_LEADER && c->config.reads_by_lease && !b->confirm &&
+	f.request_id = b->id;
+	if (c->view.role == ROLE_LEADER && c->config.reads_by_lease && !b->force_confirm &&
 	    core_reads_valid(c)) {
-		b->confirmed =
-		    true; /* the reader checks core_reads_valid() again after reading */
+		b->confirmed = true; /* the reader checks core_reads_valid() again after reading */
 		b->index = c->view.commit;
 	} else if (c->view.role == ROLE_LEADER) {
-		const struct asker self = {.local = true, .request = b->id};
+		const struct requester self = {.local = true, .request_id = b->id};
 
-		core_note_read(c, &self);
+		core_queue_read(c, &self);
 	} else {
 		core_forward(c, leader, &f, TRAFFIC_URGENT);
 	}
 }
 
-bool core_agreed(const struct core *c)
+bool core_has_state_version(const struct core *c)
 {
 	return store_version(c->store) != STATE_VERSION_NONE;
 }
 
-bool core_refuses(const struct core *c, enum status *ret_why)
+bool core_rejects_requests(const struct core *c, enum status *ret_reason)
 {
 	if (c->closing) {
-		*ret_why = ST_CLOSED;
+		*ret_reason = ST_CLOSED;
 		return true;
 	}
-	if (c->audit.totals.damaged) {
-		*ret_why = ST_FENCED;
+	if (c->consistency.stats.corrupt) {
+		*ret_reason = ST_FENCED;
 		return true;
 	}
 	switch (cluster_state(c->cluster)) {
@@ -133,44 +132,45 @@ bool core_refuses(const struct core *c, enum status *ret_why)
 		 * are then confirmed as usual. If it takes too long, assume that there is a leader
 		 * which this node cannot reach. */
 		/* a stalled disk cannot persist a new term */
-		*ret_why = c->disk_hangs ? ST_BEHIND : ST_FENCED;
+		*ret_reason = c->disk_stalled ? ST_BEHIND : ST_FENCED;
 		return cluster_in_minority(c->cluster, &c->view) ||
 		       c->ops.now_us(c->ops.arg) -
 		               cluster_election_possible_us(c->cluster, &c->view) >
-		           ELECTION_PATIENCE * failure_detector_election_us(&c->failure_detector);
+		           LEADER_WAIT_TIMEOUTS *
+		               failure_detector_election_us(&c->failure_detector);
 	case CLUSTER_FORMING:
-		*ret_why = ST_NO_LEADER;
+		*ret_reason = ST_NO_LEADER;
 		return true;
 	case CLUSTER_STOPPED:
-		*ret_why = ST_CLOSED;
+		*ret_reason = ST_CLOSED;
 		return true;
 	default:
-		if (!cluster_left_behind(c->cluster))
+		if (!cluster_log_is_stalled(c->cluster))
 			return false;
-		*ret_why = ST_BEHIND;
+		*ret_reason = ST_BEHIND;
 		return true;
 	}
 }
 
-void core_review_requests(struct core *c, int64_t now_us)
+void core_poll_requests(struct core *c, int64_t now_us)
 {
-	enum status why;
-	const bool refuses = core_refuses(c, &why);
+	enum status reason;
+	const bool rejecting = core_rejects_requests(c, &reason);
 
 	/* Wake all watchers, which would otherwise wait for updates that only other nodes
 	 * receive. */
-	if (refuses && !c->refusing)
-		watches_note(c->watches, NULL);
-	c->refusing = refuses;
-	if (refuses) {
-		requests_refuse(&c->requests, why);
+	if (rejecting && !c->rejecting)
+		watch_table_mark_changed(c->watches, NULL);
+	c->rejecting = rejecting;
+	if (rejecting) {
+		requests_fail_all(&c->requests, reason);
 		return;
 	}
-	if (c->view.leader_id == c->reviewed_leader && c->view.term == c->reviewed_term &&
-	    now_us < c->review_us)
+	if (c->view.leader_id == c->polled_leader && c->view.term == c->polled_term &&
+	    now_us < c->next_poll_us)
 		return;
-	c->reviewed_leader = c->view.leader_id;
-	c->reviewed_term = c->view.term;
-	c->review_us = now_us + PENDING_POLL_US;
-	requests_review(&c->requests, &c->view, now_us);
+	c->polled_leader = c->view.leader_id;
+	c->polled_term = c->view.term;
+	c->next_poll_us = now_us + PENDING_POLL_US;
+	requests_retry_or_expire(&c->requests, &c->view, now_us);
 }

@@ -13,26 +13,26 @@
 #include "replica/core_internal.h"
 
 enum {
-	FULL_LOOK_US = 250000,  /* short enough for interactive use */
-	FULL_AGAIN_US = 1000000 /* delay after a failed comparison, e.g. during an election */
+	RESYNC_POLL_US = 250000,  /* short enough for interactive use */
+	RESYNC_RETRY_US = 1000000 /* delay after a failed comparison, e.g. during an election */
 };
 
-static void tell(struct core *c, enum status st)
+static void finish_resync(struct core *c, enum status st)
 {
-	struct core_full *f = &c->full;
-	struct full_waiter waiters[FULL_WAITERS_MAX];
-	const struct full_report report = f->report;
-	const size_t n = f->n_waiters;
+	struct core_resync *resync = &c->resync;
+	struct resync_waiter waiters[RESYNC_WAITERS_MAX];
+	const struct resync_report report = resync->report;
+	const size_t n = resync->n_waiters;
 
-	memcpy(waiters, f->waiters, n * sizeof waiters[0]);
-	memset(f, 0, sizeof *f);
+	memcpy(waiters, resync->waiters, n * sizeof waiters[0]);
+	memset(resync, 0, sizeof *resync);
 	for (size_t i = 0; i < n; i++)
 		waiters[i].cb(waiters[i].arg, st, st == ST_OK ? &report : NULL);
 }
 
-static struct full_node *node_of(struct full_report *r, const char *name)
+static struct resync_node *find_or_add_node(struct resync_report *r, const char *name)
 {
-	struct full_node *node;
+	struct resync_node *node;
 
 	for (size_t i = 0; i < r->n; i++) {
 		if (strcmp(r->nodes[i].name, name) == 0)
@@ -45,154 +45,156 @@ static struct full_node *node_of(struct full_report *r, const char *name)
 	return node;
 }
 
-static void note(const struct core *c, struct full_node *node, const struct audit_round *r,
-                 const struct audit_node *from)
+static void record_outcome(const struct core *c, struct resync_node *node,
+                           const struct consistency_check *r, const struct consistency_node *from)
 {
-	const bool compared = from->outcome >= AUDIT_EQUAL;
+	const bool compared = from->outcome >= CONSISTENCY_EQUAL;
 
-	if (node->action == FULL_STARTS_OVER && !compared)
+	if (node->outcome == RESYNC_IN_PROGRESS && !compared)
 		return; /* still rejoining */
 	node->self = from->self;
-	node->replaced |= from->replaced;
+	node->replaced |= from->resync_requested;
 	node->index = 0;
 	node->digest = 0;
 	if (compared)
-		core_audit_told(c, r->index, from->digest, &node->index, &node->digest);
-	if (from->replaced) {
-		node->action = FULL_STARTS_OVER;
+		core_checkpoint_to_state(c, r->index, from->digest, &node->index, &node->digest);
+	if (from->resync_requested) {
+		node->outcome = RESYNC_IN_PROGRESS;
 		node->voter = from->voter;
-		node->was = from->raft_id;
-	} else if (from->outcome == AUDIT_EQUAL) {
-		node->action = node->replaced ? FULL_REPLACED : FULL_VERIFIED;
+		node->old_raft_id = from->raft_id;
+	} else if (from->outcome == CONSISTENCY_EQUAL) {
+		node->outcome = node->replaced ? RESYNC_REPLACED : RESYNC_VERIFIED;
 	} else if (compared) {
-		node->action = FULL_DIFFERS;
+		node->outcome = RESYNC_DIVERGED;
 	} else {
-		node->action =
-		    from->outcome == AUDIT_UNREACHABLE ? FULL_UNREACHABLE : FULL_NOT_COMPARED;
+		node->outcome = from->outcome == CONSISTENCY_UNREACHABLE ? RESYNC_UNREACHABLE
+		                                                         : RESYNC_NOT_COMPARED;
 	}
 }
 
 /* Return true if another member is resyncing and this node is not. A node that must resync itself
  * has to reply while it still can. */
-static bool is_awaited(const struct full_report *r)
+static bool must_wait_for_rejoin(const struct resync_report *r)
 {
 	bool awaited = false;
 
 	for (size_t i = 0; i < r->n; i++) {
-		if (r->nodes[i].action == FULL_STARTS_OVER && r->nodes[i].self)
+		if (r->nodes[i].outcome == RESYNC_IN_PROGRESS && r->nodes[i].self)
 			return false;
-		awaited |= r->nodes[i].action == FULL_STARTS_OVER;
+		awaited |= r->nodes[i].outcome == RESYNC_IN_PROGRESS;
 	}
 	return awaited;
 }
 
-static void compared(void *arg, enum status st, const struct audit_round *r)
+static void on_check_done(void *arg, enum status st, const struct consistency_check *r)
 {
 	struct core *c = arg;
-	struct core_full *f = &c->full;
+	struct core_resync *resync = &c->resync;
 	const int64_t now_us = c->ops.now_us(c->ops.arg);
 
-	if (f->stage != FULL_COMPARING)
+	if (resync->stage != RESYNC_COMPARING)
 		return; /* the resync has already finished */
-	if (st != ST_OK && (f->report.n == 0 || c->closing)) {
-		tell(c, st);
+	if (st != ST_OK && (resync->report.n == 0 || c->closing)) {
+		finish_resync(c, st);
 		return;
 	}
 	for (size_t i = 0; st == ST_OK && i < r->n; i++) {
-		struct full_node *node = node_of(&f->report, r->nodes[i].name);
+		struct resync_node *node = find_or_add_node(&resync->report, r->nodes[i].name);
 
 		if (node != NULL)
-			note(c, node, r, &r->nodes[i]);
+			record_outcome(c, node, r, &r->nodes[i]);
 	}
-	if (!is_awaited(&f->report)) {
-		tell(c, ST_OK);
+	if (!must_wait_for_rejoin(&resync->report)) {
+		finish_resync(c, ST_OK);
 		return;
 	}
-	f->stage = FULL_RETURNING;
-	f->look_us = now_us + (st == ST_OK ? FULL_LOOK_US : FULL_AGAIN_US);
+	resync->stage = RESYNC_REJOINING;
+	resync->next_poll_us = now_us + (st == ST_OK ? RESYNC_POLL_US : RESYNC_RETRY_US);
 	c->dirty = true;
 }
 
-void core_full(struct core *c, core_full_cb cb, void *arg)
+void core_resync(struct core *c, core_resync_cb cb, void *arg)
 {
-	struct core_full *f = &c->full;
+	struct core_resync *resync = &c->resync;
 
-	if (c->closing || f->n_waiters == FULL_WAITERS_MAX) {
+	if (c->closing || resync->n_waiters == RESYNC_WAITERS_MAX) {
 		cb(arg, c->closing ? ST_CLOSED : ST_BUSY, NULL);
 		return;
 	}
-	f->waiters[f->n_waiters++] = (struct full_waiter){cb, arg};
-	if (f->stage != FULL_IDLE)
+	resync->waiters[resync->n_waiters++] = (struct resync_waiter){cb, arg};
+	if (resync->stage != RESYNC_IDLE)
 		return; /* share the result of the running resync */
-	f->stage = FULL_COMPARING;
-	f->until_us = c->ops.now_us(c->ops.arg) + FULL_PATIENCE_US;
-	core_validate(c, compared, c);
+	resync->stage = RESYNC_COMPARING;
+	resync->deadline_us = c->ops.now_us(c->ops.arg) + RESYNC_TIMEOUT_US;
+	core_check_consistency(c, on_check_done, c);
 }
 
 /* Return true if the member is reachable again, as a new incarnation in its previous role. */
-static bool is_back(const struct core *c, const struct full_node *node)
+static bool has_rejoined(const struct core *c, const struct resync_node *node)
 {
 	for (size_t i = 0; i < c->view.n_members; i++) {
-		const struct raft_voter *m = &c->view.members[i];
+		const struct raft_member *m = &c->view.members[i];
 
-		if (strcmp(m->name, node->name) == 0 && m->id != node->was && !m->spare &&
+		if (strcmp(m->name, node->name) == 0 && m->id != node->old_raft_id && !m->spare &&
 		    (m->voter || !node->voter))
 			return cluster_peer_id(c->cluster, m->name) == m->id;
 	}
 	return false;
 }
 
-static bool all_back(const struct core *c)
+static bool all_rejoined(const struct core *c)
 {
-	const struct full_report *r = &c->full.report;
+	const struct resync_report *r = &c->resync.report;
 
 	for (size_t i = 0; i < r->n; i++) {
-		if (r->nodes[i].action == FULL_STARTS_OVER && !is_back(c, &r->nodes[i]))
+		if (r->nodes[i].outcome == RESYNC_IN_PROGRESS && !has_rejoined(c, &r->nodes[i]))
 			return false;
 	}
 	return true;
 }
 
-void core_full_step(struct core *c, int64_t now_us)
+void core_resync_step(struct core *c, int64_t now_us)
 {
-	struct core_full *f = &c->full;
+	struct core_resync *resync = &c->resync;
 
-	if (f->report.n == 0)
+	if (resync->report.n == 0)
 		return; /* idle, or still in the first comparison */
-	if (now_us >= f->until_us) {
-		f->report.late = true;
-		tell(c, ST_OK);
-	} else if (f->stage == FULL_RETURNING && now_us >= f->look_us) {
-		f->look_us = now_us + FULL_LOOK_US;
-		if (!all_back(c))
+	if (now_us >= resync->deadline_us) {
+		resync->report.timed_out = true;
+		finish_resync(c, ST_OK);
+	} else if (resync->stage == RESYNC_REJOINING && now_us >= resync->next_poll_us) {
+		resync->next_poll_us = now_us + RESYNC_POLL_US;
+		if (!all_rejoined(c))
 			return;
-		f->stage = FULL_COMPARING;
-		core_validate(c, compared, c);
+		resync->stage = RESYNC_COMPARING;
+		core_check_consistency(c, on_check_done, c);
 	}
 }
 
-int64_t core_full_deadline_us(const struct core *c)
+int64_t core_resync_deadline_us(const struct core *c)
 {
-	const struct core_full *f = &c->full;
+	const struct core_resync *resync = &c->resync;
 
-	if (f->report.n == 0)
+	if (resync->report.n == 0)
 		return INT64_MAX;
-	return f->stage == FULL_RETURNING && f->look_us < f->until_us ? f->look_us : f->until_us;
+	return resync->stage == RESYNC_REJOINING && resync->next_poll_us < resync->deadline_us
+	           ? resync->next_poll_us
+	           : resync->deadline_us;
 }
 
-void core_full_close(struct core *c)
+void core_resync_close(struct core *c)
 {
-	if (c->full.stage != FULL_IDLE)
-		tell(c, ST_CLOSED);
+	if (c->resync.stage != RESYNC_IDLE)
+		finish_resync(c, ST_CLOSED);
 }
 
-const char *full_action_name(enum full_action action)
+const char *resync_outcome_name(enum resync_outcome outcome)
 {
 	static const char *const names[] = {
-	    [FULL_UNREACHABLE] = "unreachable", [FULL_NOT_COMPARED] = "not_compared",
-	    [FULL_DIFFERS] = "differs",         [FULL_STARTS_OVER] = "starts_over",
-	    [FULL_REPLACED] = "replaced",       [FULL_VERIFIED] = "verified",
+	    [RESYNC_UNREACHABLE] = "unreachable", [RESYNC_NOT_COMPARED] = "not_compared",
+	    [RESYNC_DIVERGED] = "differs",        [RESYNC_IN_PROGRESS] = "starts_over",
+	    [RESYNC_REPLACED] = "replaced",       [RESYNC_VERIFIED] = "verified",
 	};
 
-	return names[action];
+	return names[outcome];
 }

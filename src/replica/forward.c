@@ -7,33 +7,33 @@
 
 enum { FORWARD_VERSION = 1 };
 
-void forward_encode(const struct forward *f, struct buf *b)
+void forward_encode(const struct forward_message *f, struct buf *b)
 {
 	buf_u8(b, FORWARD_VERSION);
 	buf_u8(b, (uint8_t)f->type);
-	buf_u64(b, f->request);
+	buf_u64(b, f->request_id);
 	switch (f->type) {
 	case FORWARD_WRITE:
-	case FORWARD_ORDER:
-	case FORWARD_PRESENT:
+	case FORWARD_MEMBERSHIP:
+	case FORWARD_PRESENCE:
 		buf_bytes(b, f->bytes, f->len);
 		break;
 	case FORWARD_READ:
 		break;
-	case FORWARD_DONE:
-	case FORWARD_ORDERED:
+	case FORWARD_WRITE_REPLY:
+	case FORWARD_MEMBERSHIP_REPLY:
 		buf_u8(b, (uint8_t)f->st);
 		buf_u64(b, f->index);
 		buf_bytes(b, f->bytes, f->len);
 		break;
-	case FORWARD_INDEX:
+	case FORWARD_READ_REPLY:
 		buf_u8(b, (uint8_t)f->st);
 		buf_u64(b, f->index);
 		break;
 	}
 }
 
-static enum status decode_answer(struct cursor *c, struct forward *f)
+static enum status decode_reply_header(struct cursor *c, struct forward_message *f)
 {
 	uint8_t st;
 
@@ -43,10 +43,10 @@ static enum status decode_answer(struct cursor *c, struct forward *f)
 	return ST_OK;
 }
 
-enum status forward_decode(const uint8_t *bytes, size_t len, struct forward *ret)
+enum status forward_decode(const uint8_t *bytes, size_t len, struct forward_message *ret)
 {
 	struct cursor c = cursor_of(bytes, len);
-	struct forward f = {0};
+	struct forward_message f = {0};
 	uint8_t version;
 	uint8_t type;
 	enum status st = ST_OK;
@@ -55,16 +55,17 @@ enum status forward_decode(const uint8_t *bytes, size_t len, struct forward *ret
 		return ST_MALFORMED;
 	if (version != FORWARD_VERSION)
 		return ST_UNSUPPORTED;
-	if (cursor_u8(&c, &type) != ST_OK || cursor_u64(&c, &f.request) != ST_OK)
+	if (cursor_u8(&c, &type) != ST_OK || cursor_u64(&c, &f.request_id) != ST_OK)
 		return ST_MALFORMED;
-	if (type < FORWARD_WRITE || type > FORWARD_PRESENT)
+	if (type < FORWARD_WRITE || type > FORWARD_PRESENCE)
 		return ST_MALFORMED;
 	f.type = (enum forward_type)type;
-	if (f.type == FORWARD_DONE || f.type == FORWARD_INDEX || f.type == FORWARD_ORDERED)
-		st = decode_answer(&c, &f);
+	if (f.type == FORWARD_WRITE_REPLY || f.type == FORWARD_READ_REPLY ||
+	    f.type == FORWARD_MEMBERSHIP_REPLY)
+		st = decode_reply_header(&c, &f);
 	if (st != ST_OK)
 		return st;
-	if ((f.type == FORWARD_READ || f.type == FORWARD_INDEX) && c.left != 0)
+	if ((f.type == FORWARD_READ || f.type == FORWARD_READ_REPLY) && c.left != 0)
 		return ST_MALFORMED;
 	f.bytes = c.at;
 	f.len = c.left;
@@ -72,28 +73,29 @@ enum status forward_decode(const uint8_t *bytes, size_t len, struct forward *ret
 	return ST_OK;
 }
 
-void forward_put_order(struct buf *b, const struct order *order)
+void forward_encode_membership(struct buf *b, const struct membership_command *command)
 {
-	buf_u8(b, (uint8_t)order->type);
-	buf_u8(b, (uint8_t)order->kind);
-	buf_text16(b, order->subject);
-	buf_text16(b, order->other);
+	buf_u8(b, (uint8_t)command->type);
+	buf_u8(b, (uint8_t)command->kind);
+	buf_text16(b, command->subject);
+	buf_text16(b, command->other);
 }
 
-enum status forward_get_order(const uint8_t *bytes, size_t len, struct order *ret)
+enum status forward_decode_membership(const uint8_t *bytes, size_t len,
+                                      struct membership_command *ret)
 {
 	struct cursor c = cursor_of(bytes, len);
-	struct order order;
+	struct membership_command command;
 	uint8_t type;
 	uint8_t kind;
 
-	if (cursor_u8(&c, &type) != ST_OK || type > ORDER_TRANSFER ||
-	    cursor_u8(&c, &kind) != ST_OK || kind >= PLAN_KINDS ||
-	    cursor_text16(&c, order.subject, sizeof order.subject) != ST_OK ||
-	    cursor_text16(&c, order.other, sizeof order.other) != ST_OK || c.left != 0)
+	if (cursor_u8(&c, &type) != ST_OK || type > MEMBERSHIP_CMD_TRANSFER ||
+	    cursor_u8(&c, &kind) != ST_OK || kind >= PLAN_KIND_COUNT ||
+	    cursor_text16(&c, command.subject, sizeof command.subject) != ST_OK ||
+	    cursor_text16(&c, command.other, sizeof command.other) != ST_OK || c.left != 0)
 		return ST_MALFORMED;
-	order.type = (enum order_type)type;
-	order.kind = (enum plan_kind)kind;
-	*ret = order;
+	command.type = (enum membership_command_type)type;
+	command.kind = (enum plan_kind)kind;
+	*ret = command;
 	return ST_OK;
 }

@@ -24,38 +24,38 @@
 enum forward_type {
 	FORWARD_WRITE = 1,
 	FORWARD_READ,
-	FORWARD_DONE,
-	FORWARD_INDEX,
-	FORWARD_ORDER,   /* an operator's membership command */
-	FORWARD_ORDERED,
-	FORWARD_PRESENT, /* announces the sender's origin ID and state version; has no reply */
+	FORWARD_WRITE_REPLY,
+	FORWARD_READ_REPLY,
+	FORWARD_MEMBERSHIP, /* an operator's membership command */
+	FORWARD_MEMBERSHIP_REPLY,
+	FORWARD_PRESENCE, /* announces the sender's origin ID and state version; has no reply */
 };
 
 /* A request forwarded to the leader, or the leader's reply. */
-struct forward {
+struct forward_message {
 	enum forward_type type;
-	uint64_t request; /* chosen by the requester and echoed in the reply */
-	enum status st;   /* replies only */
-	uint64_t index;   /* replies only: log index of the write, or read index */
-	const uint8_t
-	    *bytes; /* payload; after decoding, points into the input */
+	uint64_t request_id;  /* chosen by the requester and echoed in the reply */
+	enum status st;       /* replies only */
+	uint64_t index;       /* replies only: log index of the write, or read index */
+	const uint8_t *bytes; /* payload; after decoding, points into the input */
 	size_t len;
 };
 
 /* Append the wire encoding of f to b. Check buf_status() for errors. */
-void forward_encode(const struct forward *f, struct buf *b);
+void forward_encode(const struct forward_message *f, struct buf *b);
 
 /* Decode a forwarded request or reply. ret->bytes points into the input. Returns ST_MALFORMED if it
  * is truncated or invalid, or ST_UNSUPPORTED for another format version. */
-CHECKED enum status forward_decode(const uint8_t *bytes, size_t len, struct forward *ret);
+CHECKED enum status forward_decode(const uint8_t *bytes, size_t len, struct forward_message *ret);
 
-struct order;
+struct membership_command;
 
 /* Append a membership command to b as the payload of a FORWARD_MEMBERSHIP message. */
-void forward_put_order(struct buf *b, const struct order *order);
+void forward_encode_membership(struct buf *b, const struct membership_command *command);
 
 /* Decode the payload of a FORWARD_MEMBERSHIP message. Returns ST_MALFORMED if it is truncated, too
  * long or invalid. */
-CHECKED enum status forward_get_order(const uint8_t *bytes, size_t len, struct order *ret);
+CHECKED enum status forward_decode_membership(const uint8_t *bytes, size_t len,
+                                              struct membership_command *ret);
 
 #endif

@@ -6,8 +6,9 @@
 #include "store/command.h"
 #include "store/objects.h"
 
-static_assert((size_t)HOUSEKEEPING_SLOTS >= 2 * (size_t)TOUCH_MAX, "the hash is at most half full");
-static_assert((size_t)TOUCH_MAX < UINT16_MAX, "a slot holds a place");
+static_assert((size_t)HOUSEKEEPING_SLOTS >= 2 * (size_t)TOUCH_BATCH_MAX,
+              "the hash is at most half full");
+static_assert((size_t)TOUCH_BATCH_MAX < UINT16_MAX, "a slot holds a place");
 
 void housekeeping_init(struct housekeeping *h)
 {
@@ -18,7 +19,7 @@ void housekeeping_init(struct housekeeping *h)
 
 /* Return the hash slot that holds id, or the free slot where it belongs. The whole ID is hashed,
  * because IDs chosen by clients need not be random. */
-static uint16_t *slot_of(struct housekeeping *h, const struct session_id *id)
+static uint16_t *find_touch_slot(struct housekeeping *h, const struct session_id *id)
 {
 	size_t at = 0;
 	unsigned i;
@@ -28,50 +29,50 @@ static uint16_t *slot_of(struct housekeeping *h, const struct session_id *id)
 	for (;; at++) {
 		uint16_t *slot = &h->slots[at % HOUSEKEEPING_SLOTS];
 
-		if (*slot == 0 || memcmp(&h->used[*slot - 1], id, sizeof *id) == 0)
+		if (*slot == 0 || memcmp(&h->touched[*slot - 1], id, sizeof *id) == 0)
 			return slot;
 	}
 }
 
-bool housekeeping_use(struct housekeeping *h, const struct session_id *id, int64_t now_us)
+bool housekeeping_touch(struct housekeeping *h, const struct session_id *id, int64_t now_us)
 {
-	uint16_t *slot = slot_of(h, id);
+	uint16_t *slot = find_touch_slot(h, id);
 
 	if (*slot != 0)
 		return true;
-	if (h->n_used == TOUCH_MAX)
+	if (h->n_touched == TOUCH_BATCH_MAX)
 		return false;
-	if (h->n_used == 0)
-		h->touch_us = now_us + HOUSEKEEPING_TOUCH_US;
-	h->used[h->n_used++] = *id;
-	*slot = (uint16_t)h->n_used;
+	if (h->n_touched == 0)
+		h->next_touch_us = now_us + HOUSEKEEPING_TOUCH_US;
+	h->touched[h->n_touched++] = *id;
+	*slot = (uint16_t)h->n_touched;
 	return true;
 }
 
-static void forget_uses(struct housekeeping *h)
+static void clear_touches(struct housekeeping *h)
 {
 	memset(h->slots, 0, sizeof h->slots);
-	h->n_used = 0;
+	h->n_touched = 0;
 }
 
 /* --- Presence announcements ------------------------------------------------------------------ */
 
-bool housekeeping_tells(struct housekeeping *h, const struct housekeeping_view *v)
+bool housekeeping_poll_announce(struct housekeeping *h, const struct housekeeping_view *v)
 {
 	const struct raft_view *raft = v->raft;
 
 	if (!raft->started || raft->leader_id == 0 || raft->role == ROLE_LEADER)
 		return false;
-	if (raft->leader_id == h->told_leader && raft->term == h->told_term &&
-	    v->now_us < h->present_us)
+	if (raft->leader_id == h->announced_leader && raft->term == h->announced_term &&
+	    v->now_us < h->next_announce_us)
 		return false;
-	h->told_leader = raft->leader_id;
-	h->told_term = raft->term;
-	h->present_us = v->now_us + HOUSEKEEPING_PRESENT_US;
+	h->announced_leader = raft->leader_id;
+	h->announced_term = raft->term;
+	h->next_announce_us = v->now_us + HOUSEKEEPING_ANNOUNCE_US;
 	return true;
 }
 
-static struct housekeeping_process *process_of(struct housekeeping *h, uint64_t raft_id)
+static struct housekeeping_process *find_process(struct housekeeping *h, uint64_t raft_id)
 {
 	size_t i;
 
@@ -83,19 +84,19 @@ static struct housekeeping_process *process_of(struct housekeeping *h, uint64_t 
 }
 
 /* Discard the leader state if it was collected in a different term. */
-static void follow_term(struct housekeeping *h, uint64_t term, int64_t now_us)
+static void reset_on_term_change(struct housekeeping *h, uint64_t term, int64_t now_us)
 {
 	if (h->term == term)
 		return;
 	h->term = term;
-	h->term_us = now_us;
+	h->term_start_us = now_us;
 	h->n_processes = 0;
-	h->n_due = 0;
-	h->sweep_us = 0;
+	h->n_expired = 0;
+	h->next_sweep_us = 0;
 }
 
-void housekeeping_heard(struct housekeeping *h, const struct raft_view *raft, uint64_t raft_id,
-                        const struct presence *p, int64_t now_us)
+void housekeeping_on_presence(struct housekeeping *h, const struct raft_view *raft,
+                              uint64_t raft_id, const struct presence *p, int64_t now_us)
 {
 	struct housekeeping_process *process;
 
@@ -103,8 +104,8 @@ void housekeeping_heard(struct housekeeping *h, const struct raft_view *raft, ui
 		return;
 	/* Members announce themselves as soon as they know the leader, which can be before its term
 	 * has a committed entry. */
-	follow_term(h, raft->term, now_us);
-	process = process_of(h, raft_id);
+	reset_on_term_change(h, raft->term, now_us);
+	process = find_process(h, raft_id);
 
 	if (process == NULL) {
 		if (h->n_processes == MEMBERS_MAX)
@@ -113,7 +114,7 @@ void housekeeping_heard(struct housekeeping *h, const struct raft_view *raft, ui
 		process->raft_id = raft_id;
 	}
 	process->presence = *p;
-	process->heard_us = now_us;
+	process->received_us = now_us;
 }
 
 static bool is_member(const struct raft_view *raft, uint64_t raft_id)
@@ -127,7 +128,7 @@ static bool is_member(const struct raft_view *raft, uint64_t raft_id)
 	return false;
 }
 
-static void drop_strangers(struct housekeeping *h, const struct raft_view *raft)
+static void drop_former_members(struct housekeeping *h, const struct raft_view *raft)
 {
 	size_t i = 0;
 
@@ -140,7 +141,8 @@ static void drop_strangers(struct housekeeping *h, const struct raft_view *raft)
 }
 
 /* Return true if every other member has announced itself at or after since_us. */
-static bool all_told_since(struct housekeeping *h, const struct raft_view *raft, int64_t since_us)
+static bool all_announced_since(struct housekeeping *h, const struct raft_view *raft,
+                                int64_t since_us)
 {
 	size_t i;
 
@@ -149,8 +151,8 @@ static bool all_told_since(struct housekeeping *h, const struct raft_view *raft,
 
 		if (raft->members[i].id == raft->self_id)
 			continue;
-		p = process_of(h, raft->members[i].id);
-		if (p == NULL || p->heard_us < since_us)
+		p = find_process(h, raft->members[i].id);
+		if (p == NULL || p->received_us < since_us)
 			return false;
 	}
 	return true;
@@ -160,34 +162,36 @@ static bool all_told_since(struct housekeeping *h, const struct raft_view *raft,
 
 /* Return how much log clock time may remain unpersisted, and thus be lost in a failover. Limiting
  * it to half the leader's tenure lets sessions expire even when leadership changes frequently. */
-static int64_t unwritten_max_ms(const struct housekeeping *h, const struct housekeeping_view *v)
+static int64_t clock_update_interval_ms(const struct housekeeping *h,
+                                        const struct housekeeping_view *v)
 {
-	const int64_t half_ms = (v->now_us - h->term_us) / 2000;
+	const int64_t half_ms = (v->now_us - h->term_start_us) / 2000;
 
-	if (half_ms < HOUSEKEEPING_TIME_MIN_MS)
-		return HOUSEKEEPING_TIME_MIN_MS;
-	return half_ms < HOUSEKEEPING_TIME_MS ? half_ms : HOUSEKEEPING_TIME_MS;
+	if (half_ms < HOUSEKEEPING_CLOCK_MIN_MS)
+		return HOUSEKEEPING_CLOCK_MIN_MS;
+	return half_ms < HOUSEKEEPING_CLOCK_MAX_MS ? half_ms : HOUSEKEEPING_CLOCK_MAX_MS;
 }
 
-static void sweep(struct housekeeping *h, const struct housekeeping_view *v)
+static void sweep_store(struct housekeeping *h, const struct housekeeping_view *v)
 {
-	drop_strangers(h, v->raft);
-	if (!h->under_way[BACKGROUND_JOB_EXPIRE])
-		h->n_due =
-		    store_expired(v->store, &h->expiry_scan, v->log_ms - HOUSEKEEPING_GRACE_MS,
-		                  HOUSEKEEPING_STEPS, h->due, EXPIRE_MAX);
-	h->late = v->log_ms - store_time_ms(v->store) >= unwritten_max_ms(h, v) &&
-	          store_next_expiry(v->store) < INT64_MAX;
+	drop_former_members(h, v->raft);
+	if (!h->in_flight[BACKGROUND_JOB_EXPIRE])
+		h->n_expired =
+		    store_scan_expired(v->store, &h->expiry_scan, v->log_ms - HOUSEKEEPING_GRACE_MS,
+		                       HOUSEKEEPING_SCAN_BUDGET, h->expired, EXPIRE_BATCH_MAX);
+	h->clock_update_due =
+	    v->log_ms - store_time_ms(v->store) >= clock_update_interval_ms(h, v) &&
+	    store_next_expiry(v->store) < INT64_MAX;
 }
 
 /* Return the newest state version that all members support, or STATE_VERSION_NONE if it is not yet
  * known. */
-static uint32_t version_of_all(struct housekeeping *h, const struct housekeeping_view *v)
+static uint32_t common_state_version(struct housekeeping *h, const struct housekeeping_view *v)
 {
-	uint32_t newest = store_newest(v->store);
+	uint32_t newest = store_max_version(v->store);
 	size_t i;
 
-	if (!all_told_since(h, v->raft, v->now_us - HOUSEKEEPING_FRESH_US))
+	if (!all_announced_since(h, v->raft, v->now_us - HOUSEKEEPING_PRESENCE_TTL_US))
 		return STATE_VERSION_NONE;
 	for (i = 0; i < h->n_processes; i++) {
 		if (h->processes[i].presence.version < newest)
@@ -196,78 +200,79 @@ static uint32_t version_of_all(struct housekeeping *h, const struct housekeeping
 	return newest;
 }
 
-static bool may_upgrade(struct housekeeping *h, const struct housekeeping_view *v)
+static bool prepare_upgrade(struct housekeeping *h, const struct housekeeping_view *v)
 {
-	const uint32_t present = store_version(v->store);
+	const uint32_t current = store_version(v->store);
 
-	if (h->under_way[BACKGROUND_JOB_UPGRADE] || present >= store_newest(v->store) ||
+	if (h->in_flight[BACKGROUND_JOB_UPGRADE] || current >= store_max_version(v->store) ||
 	    !v->raft->config_committed)
 		return false;
-	h->upgrade = version_of_all(h, v);
+	h->target_version = common_state_version(h, v);
 	/* No writes are accepted until there is a state version, so do not wait indefinitely for an
 	 * unreachable member. */
-	if (h->upgrade == STATE_VERSION_NONE && present == STATE_VERSION_NONE &&
-	    v->now_us - h->term_us >= HOUSEKEEPING_SETTLE_US)
-		h->upgrade = STATE_VERSION_FIRST;
-	return h->upgrade > present;
+	if (h->target_version == STATE_VERSION_NONE && current == STATE_VERSION_NONE &&
+	    v->now_us - h->term_start_us >= HOUSEKEEPING_SETTLE_US)
+		h->target_version = STATE_VERSION_FIRST;
+	return h->target_version > current;
 }
 
-static bool differs(uint64_t wanted, uint64_t present)
+static bool limit_differs(uint64_t wanted, uint64_t current)
 {
-	return wanted != 0 && wanted != present;
+	return wanted != 0 && wanted != current;
 }
 
-static bool may_limit(struct housekeeping *h, const struct housekeeping_view *v)
+static bool prepare_limits_update(struct housekeeping *h, const struct housekeeping_view *v)
 {
 	struct store_usage usage;
 
-	if (h->under_way[BACKGROUND_JOB_LIMITS] || store_version(v->store) == STATE_VERSION_NONE)
+	if (h->in_flight[BACKGROUND_JOB_LIMITS] || store_version(v->store) == STATE_VERSION_NONE)
 		return false;
 	store_usage(v->store, &usage);
 	h->limits = v->limits;
-	return differs(v->limits.sessions, usage.limits.sessions) ||
-	       differs(v->limits.bytes, usage.limits.bytes) ||
-	       differs(v->limits.session_bytes, usage.limits.session_bytes) ||
-	       differs(v->limits.value_bytes, usage.limits.value_bytes) ||
-	       differs(v->limits.principal_sessions, usage.limits.principal_sessions);
+	return limit_differs(v->limits.sessions, usage.limits.sessions) ||
+	       limit_differs(v->limits.bytes, usage.limits.bytes) ||
+	       limit_differs(v->limits.session_bytes, usage.limits.session_bytes) ||
+	       limit_differs(v->limits.value_bytes, usage.limits.value_bytes) ||
+	       limit_differs(v->limits.principal_sessions, usage.limits.principal_sessions);
 }
 
-static bool leads(const struct raft_view *raft)
+static bool is_active_leader(const struct raft_view *raft)
 {
 	return raft->started && raft->role == ROLE_LEADER && raft->term_committed &&
 	       !raft->transferring;
 }
 
-static bool next_of_leader(struct housekeeping *h, const struct housekeeping_view *v,
-                           enum background_job *ret)
+static bool next_leader_job(struct housekeeping *h, const struct housekeeping_view *v,
+                            enum background_job *ret)
 {
-	follow_term(h, v->raft->term, v->now_us);
-	if (v->now_us >= h->sweep_us) {
-		h->sweep_us = v->now_us + HOUSEKEEPING_SWEEP_US;
-		sweep(h, v);
+	reset_on_term_change(h, v->raft->term, v->now_us);
+	if (v->now_us >= h->next_sweep_us) {
+		h->next_sweep_us = v->now_us + HOUSEKEEPING_SWEEP_US;
+		sweep_store(h, v);
 	}
-	if (may_upgrade(h, v))
+	if (prepare_upgrade(h, v))
 		*ret = BACKGROUND_JOB_UPGRADE;
-	else if (may_limit(h, v))
+	else if (prepare_limits_update(h, v))
 		*ret = BACKGROUND_JOB_LIMITS;
-	else if (h->n_due > 0 && !h->under_way[BACKGROUND_JOB_EXPIRE])
+	else if (h->n_expired > 0 && !h->in_flight[BACKGROUND_JOB_EXPIRE])
 		*ret = BACKGROUND_JOB_EXPIRE;
-	else if (h->late && !h->under_way[BACKGROUND_JOB_TIME])
-		*ret = BACKGROUND_JOB_TIME;
+	else if (h->clock_update_due && !h->in_flight[BACKGROUND_JOB_CLOCK])
+		*ret = BACKGROUND_JOB_CLOCK;
 	else
 		return false;
 	return true;
 }
 
-bool housekeeping_next(struct housekeeping *h, const struct housekeeping_view *v,
-                       enum background_job *ret)
+bool housekeeping_next_job(struct housekeeping *h, const struct housekeeping_view *v,
+                           enum background_job *ret)
 {
-	if (h->n_used > 0 && (v->now_us >= h->touch_us || h->n_used == TOUCH_MAX)) {
+	if (h->n_touched > 0 &&
+	    (v->now_us >= h->next_touch_us || h->n_touched == TOUCH_BATCH_MAX)) {
 		*ret = BACKGROUND_JOB_TOUCH;
 		return true;
 	}
-	if (leads(v->raft))
-		return next_of_leader(h, v, ret);
+	if (is_active_leader(v->raft))
+		return next_leader_job(h, v, ret);
 	if (v->raft->role != ROLE_LEADER)
 		h->term = 0;
 	return false;
@@ -275,27 +280,27 @@ bool housekeeping_next(struct housekeeping *h, const struct housekeeping_view *v
 
 /* --- Commands -------------------------------------------------------------------------- */
 
-void housekeeping_command(struct housekeeping *h, enum background_job background_job,
-                          const struct command_head *head, struct buf *b)
+void housekeeping_encode_job(struct housekeeping *h, enum background_job job,
+                             const struct command_header *head, struct buf *b)
 {
-	h->under_way[background_job] = true;
-	h->late = false; /* every command carries the log clock */
-	switch (background_job) {
-	case BACKGROUND_JOBS:
+	h->in_flight[job] = true;
+	h->clock_update_due = false; /* every command carries the log clock */
+	switch (job) {
+	case BACKGROUND_JOB_COUNT:
 		break;
 	case BACKGROUND_JOB_TOUCH:
-		command_touch(b, head, h->used, h->n_used);
-		forget_uses(h);
+		command_touch(b, head, h->touched, h->n_touched);
+		clear_touches(h);
 		break;
 	case BACKGROUND_JOB_EXPIRE:
-		command_expire(b, head, h->due, h->n_due);
-		h->n_due = 0;
+		command_expire(b, head, h->expired, h->n_expired);
+		h->n_expired = 0;
 		break;
-	case BACKGROUND_JOB_TIME:
+	case BACKGROUND_JOB_CLOCK:
 		command_touch(b, head, NULL, 0);
 		break;
 	case BACKGROUND_JOB_UPGRADE:
-		command_upgrade(b, head, h->upgrade);
+		command_upgrade(b, head, h->target_version);
 		break;
 	case BACKGROUND_JOB_LIMITS:
 		command_limits(b, head, &h->limits);
@@ -307,13 +312,13 @@ int64_t housekeeping_deadline_us(const struct housekeeping *h, const struct raft
 {
 	int64_t at = INT64_MAX;
 
-	if (h->n_used > 0)
-		at = h->touch_us;
+	if (h->n_touched > 0)
+		at = h->next_touch_us;
 	if (!raft->started)
 		return at;
-	if (leads(raft))
-		return h->sweep_us < at ? h->sweep_us : at;
-	if (raft->leader_id != 0 && raft->role != ROLE_LEADER && h->present_us < at)
-		at = h->present_us;
+	if (is_active_leader(raft))
+		return h->next_sweep_us < at ? h->next_sweep_us : at;
+	if (raft->leader_id != 0 && raft->role != ROLE_LEADER && h->next_announce_us < at)
+		at = h->next_announce_us;
 	return at;
 }

@@ -8,44 +8,44 @@
 #include "store/objects.h"
 #include "store/stream.h"
 
-enum { EVENTS_BYTES_MAX = 64 << 20 }; /* reply size limit; well above the largest event */
+enum { REPLY_BYTES_MAX = 64 << 20 }; /* reply size limit; well above the largest event */
 
 /* An IPC_WRITE request in flight. */
-struct write {
-	struct state_call call;
-	struct port *port;
+struct ipc_write {
+	struct state_write call;
+	struct ipc_server *server;
 	uint64_t ticket;
 };
 
 /* An IPC_FOLLOW request that is waiting for stream events. */
-struct follow {
+struct ipc_follow {
 	struct watch watch;
-	struct state_look read;
+	struct state_query read;
 	struct queue bucket;
-	struct queue owned; /* link in ipc_server.with_owner, if listed */
-	struct port *port;
+	struct queue owner_link; /* link in ipc_server.with_owner, if listed */
+	struct ipc_server *server;
 	uint64_t ticket;
 	uint32_t stream;
 	uint64_t after;
 	size_t max;
 	uint64_t owner; /* process that produces the events, or 0 for any */
-	bool patient;
-	bool awaits;    /* keep waiting if the session does not exist yet */
-	bool asking;    /* a confirmed read is in flight */
-	bool forgotten; /* canceled during that read; freed when it completes */
-	enum port_outcome found;
+	bool owner_grace;
+	bool wait_for_session; /* keep waiting if the session does not exist yet */
+	bool confirming;       /* a confirmed read is in flight */
+	bool canceled;         /* canceled during that read; freed when it completes */
+	enum ipc_outcome outcome;
 	uint64_t first;
 	struct buf events;
 };
 
-struct port_request *port_request_new(enum port_ask ask, uint64_t ticket, const uint8_t *bytes,
-                                      size_t len)
+struct ipc_request *ipc_request_new(enum ipc_request_type type, uint64_t ticket,
+                                    const uint8_t *bytes, size_t len)
 {
-	struct port_request *r = calloc(1, sizeof *r + len);
+	struct ipc_request *r = calloc(1, sizeof *r + len);
 
 	if (r == NULL)
 		return NULL;
-	r->ask = ask;
+	r->type = type;
 	r->ticket = ticket;
 	r->len = len;
 	if (len > 0)
@@ -53,10 +53,10 @@ struct port_request *port_request_new(enum port_ask ask, uint64_t ticket, const 
 	return r;
 }
 
-struct port_reply *port_reply_new(uint64_t ticket, enum port_outcome outcome, const uint8_t *bytes,
-                                  size_t len)
+struct ipc_reply *ipc_reply_new(uint64_t ticket, enum ipc_outcome outcome, const uint8_t *bytes,
+                                size_t len)
 {
-	struct port_reply *r = calloc(1, sizeof *r + len + 1);
+	struct ipc_reply *r = calloc(1, sizeof *r + len + 1);
 
 	if (r == NULL)
 		return NULL;
@@ -70,63 +70,63 @@ struct port_reply *port_reply_new(uint64_t ticket, enum port_outcome outcome, co
 
 /* Every request must get a reply. If even the ST_NOMEM reply cannot be allocated, abort, as
  * store_apply() does. */
-void port_reply(struct port *p, uint64_t ticket, struct port_reply *r)
+void ipc_send_reply(struct ipc_server *server, uint64_t ticket, struct ipc_reply *r)
 {
 	if (r == NULL) {
-		r = port_reply_new(ticket, PORT_REFUSED, NULL, 0);
+		r = ipc_reply_new(ticket, IPC_REJECTED, NULL, 0);
 		assert(r != NULL);
 		r->st = ST_NOMEM;
 	}
-	p->ops.reply(p->ops.arg, r);
+	server->ops.reply(server->ops.arg, r);
 }
 
 /* --- Writes ------------------------------------------------------------------------------ */
 
-static void written(struct state_call *c, enum status st, const struct store_answer *answer)
+static void on_write_done(struct state_write *c, enum status st, const struct store_reply *reply)
 {
-	struct write *w = CONTAINER_OF(c, struct write, call);
-	struct port_reply *r = port_reply_new(w->ticket, PORT_DONE, c->result, c->result_len);
+	struct ipc_write *w = CONTAINER_OF(c, struct ipc_write, call);
+	struct ipc_reply *r = ipc_reply_new(w->ticket, IPC_DONE, c->result, c->result_len);
 
-	(void)answer;
+	(void)reply;
 	if (r != NULL)
 		r->st = st;
-	port_reply(w->port, w->ticket, r);
+	ipc_send_reply(w->server, w->ticket, r);
 	free(w);
 }
 
-static void take_write(struct port *p, const struct port_request *r)
+static void handle_write(struct ipc_server *server, const struct ipc_request *r)
 {
-	struct write *w = calloc(1, sizeof *w);
+	struct ipc_write *w = calloc(1, sizeof *w);
 
 	if (w == NULL) {
-		port_reply(p, r->ticket, NULL);
+		ipc_send_reply(server, r->ticket, NULL);
 		return;
 	}
-	w->port = p;
+	w->server = server;
 	w->ticket = r->ticket;
-	w->call.done = written;
-	state_send(p->state, &w->call, r->bytes, r->len);
+	w->call.done = on_write_done;
+	state_submit(server->state, &w->call, r->bytes, r->len);
 }
 
 /* --- Stream readers -------------------------------------------------------------------------- */
 
-static struct queue *bucket_of(struct port *p, uint64_t ticket)
+static struct queue *follow_bucket(struct ipc_server *server, uint64_t ticket)
 {
-	return &p->follows[ticket % FOLLOW_BUCKETS];
+	return &server->follows[ticket % FOLLOW_BUCKETS];
 }
 
-static void follow_free(struct follow *f)
+static void follow_free(struct ipc_follow *f)
 {
-	state_unwatch(f->port->state, &f->watch);
+	state_unwatch(f->server->state, &f->watch);
 	queue_remove(&f->bucket);
-	queue_remove(&f->owned);
+	queue_remove(&f->owner_link);
 	buf_close(&f->events);
 	free(f);
 }
 
-static bool put_event(void *arg, const struct event_view *event)
+static bool encode_event(void *arg, const struct event_view *event)
 {
-	struct follow *f = arg;
+	struct ipc_follow *f = arg;
 
 	if (f->events.len > 0 && f->events.len + event->len > f->max)
 		return false;
@@ -136,7 +136,7 @@ static bool put_event(void *arg, const struct event_view *event)
 	return true;
 }
 
-bool port_next_event(struct cursor *c, uint64_t *ret_number, struct bytes_view *ret_event)
+bool ipc_next_event(struct cursor *c, uint64_t *ret_number, struct bytes_view *ret_event)
 {
 	uint32_t len;
 
@@ -149,165 +149,165 @@ bool port_next_event(struct cursor *c, uint64_t *ret_number, struct bytes_view *
 
 /* Backpressure check. Without it, copying large events for thousands of readers could exhaust
  * memory. */
-static bool has_room(const struct port *p)
+static bool has_capacity(const struct ipc_server *server)
 {
-	return p->ops.room == NULL || p->ops.room(p->ops.arg);
+	return server->ops.has_capacity == NULL || server->ops.has_capacity(server->ops.arg);
 }
 
 /* Collect the events now available to a reader and set its outcome. IPC_EVENTS with an empty buffer
  * means that it must wait. */
-static void search(struct follow *f, const struct store *store)
+static void collect_events(struct ipc_follow *f, const struct store *store)
 {
 	const struct streams *streams;
 	struct session_view session;
 
 	buf_reset(&f->events);
 	f->first = 0;
-	f->found = PORT_LATER;
-	if (!has_room(f->port))
+	f->outcome = IPC_RETRY;
+	if (!has_capacity(f->server))
 		return;
-	f->found = f->awaits ? PORT_EVENTS : PORT_NO_SESSION;
-	if (store_get(store, &f->watch.id, &session) != ST_OK)
+	f->outcome = f->wait_for_session ? IPC_EVENTS : IPC_NO_SESSION;
+	if (store_get_session(store, &f->watch.id, &session) != ST_OK)
 		return;
-	f->found = PORT_EVENTS;
+	f->outcome = IPC_EVENTS;
 	streams = store_streams(store, &f->watch.id);
 	if (streams != NULL &&
-	    streams_replay(streams, f->stream, f->after, put_event, f, &f->first) == ST_OK)
+	    streams_replay(streams, f->stream, f->after, encode_event, f, &f->first) == ST_OK)
 		return;
 	/* A stream is created by its first event, so a reader at position 0 waits if the stream
 	 * does not exist. */
 	if (f->first > 0)
-		f->found = PORT_GONE;
+		f->outcome = IPC_TRIMMED;
 	else if (f->after > 0)
-		f->found = PORT_CLOSED;
+		f->outcome = IPC_CLOSED;
 }
 
-static void tell(struct follow *f, enum status st)
+static void follow_finish(struct ipc_follow *f, enum status st)
 {
-	struct port_reply *r = NULL;
+	struct ipc_reply *r = NULL;
 
 	if (buf_status(&f->events) == ST_OK)
-		r = port_reply_new(f->ticket, st == ST_OK ? f->found : PORT_REFUSED, f->events.base,
-		                   st == ST_OK ? f->events.len : 0);
+		r = ipc_reply_new(f->ticket, st == ST_OK ? f->outcome : IPC_REJECTED,
+		                  f->events.base, st == ST_OK ? f->events.len : 0);
 	if (r != NULL) {
 		r->st = st;
 		r->first = f->first;
 	}
-	port_reply(f->port, f->ticket, r);
+	ipc_send_reply(f->server, f->ticket, r);
 	follow_free(f);
 }
 
-static bool has_owner(const struct follow *f)
+static bool owner_may_be_alive(const struct ipc_follow *f)
 {
-	return f->owner == 0 || state_may_work(f->port->state, f->owner, f->patient);
+	return f->owner == 0 || state_process_is_alive(f->server->state, f->owner, f->owner_grace);
 }
 
 /* If there is an outcome to report, send the reply, free f and return true. Otherwise return
  * false. */
-static bool tell_found(struct follow *f)
+static bool follow_try_finish(struct ipc_follow *f)
 {
 	enum status st = ST_OK;
 
-	if (f->found != PORT_EVENTS || f->events.len > 0) {
-		tell(f, ST_OK);
+	if (f->outcome != IPC_EVENTS || f->events.len > 0) {
+		follow_finish(f, ST_OK);
 		return true;
 	}
 	/* A node that cannot serve receives no new events, so reject the reader to make it switch
 	 * nodes. */
-	if (!state_refuses(f->port->state, &st) && has_owner(f))
+	if (!state_rejects_requests(f->server->state, &st) && owner_may_be_alive(f))
 		return false;
 	if (st == ST_OK)
-		f->found = PORT_LOST;
-	tell(f, st);
+		f->outcome = IPC_OWNER_LOST;
+	follow_finish(f, st);
 	return true;
 }
 
 /* Register a waiting reader for the periodic liveness check of its owner, if it has one. */
-static void wait_for_news(struct follow *f)
+static void monitor_owner(struct ipc_follow *f)
 {
 	if (f->owner != 0)
-		queue_push(&f->port->owned, &f->owned);
+		queue_push(&f->server->with_owner, &f->owner_link);
 }
 
 /* Watch callback. Applied events are committed, so they can be sent without another confirmed
  * read. */
-static void changed(struct watch *w)
+static void on_session_changed(struct watch *w)
 {
-	struct follow *f = CONTAINER_OF(w, struct follow, watch);
+	struct ipc_follow *f = CONTAINER_OF(w, struct ipc_follow, watch);
 
-	search(f, state_store(f->port->state));
-	(void)tell_found(f);
+	collect_events(f, state_store(f->server->state));
+	(void)follow_try_finish(f);
 }
 
-static void look(struct state_look *l, const struct store *store)
+static void read_noop(struct state_query *op, const struct store *store)
 {
-	(void)l;
+	(void)op;
 	(void)store; /* on_session_changed() reads the store later */
 }
 
 /* Thousands of reads may be confirmed at once, so schedule each as a watch notification instead of
  * replying here. */
-static void looked(struct state_look *l, enum status st)
+static void on_read_confirmed(struct state_query *op, enum status st)
 {
-	struct follow *f = CONTAINER_OF(l, struct follow, read);
+	struct ipc_follow *f = CONTAINER_OF(op, struct ipc_follow, read);
 
-	f->asking = false;
-	if (f->forgotten)
+	f->confirming = false;
+	if (f->canceled)
 		follow_free(f);
 	else if (st == ST_OK) {
-		wait_for_news(f);
-		state_watch_now(f->port->state, &f->watch);
+		monitor_owner(f);
+		state_watch_now(f->server->state, &f->watch);
 	} else
-		tell(f, st);
+		follow_finish(f, st);
 }
 
-static void take_follow(struct port *p, const struct port_request *r)
+static void handle_follow(struct ipc_server *server, const struct ipc_request *r)
 {
-	struct follow *f = calloc(1, sizeof *f);
+	struct ipc_follow *f = calloc(1, sizeof *f);
 
 	if (f == NULL) {
-		port_reply(p, r->ticket, NULL);
+		ipc_send_reply(server, r->ticket, NULL);
 		return;
 	}
-	f->port = p;
+	f->server = server;
 	f->ticket = r->ticket;
 	f->stream = r->stream;
 	f->after = r->after;
 	f->max = r->max;
 	f->owner = r->owner;
-	f->patient = r->patient;
-	f->awaits = r->awaits;
-	queue_init(&f->owned);
+	f->owner_grace = r->owner_grace;
+	f->wait_for_session = r->wait_for_session;
+	queue_init(&f->owner_link);
 	f->watch.id = r->id;
-	f->watch.tell = changed;
-	buf_init(&f->events, EVENTS_BYTES_MAX);
-	queue_push(bucket_of(p, f->ticket), &f->bucket);
+	f->watch.on_change = on_session_changed;
+	buf_init(&f->events, REPLY_BYTES_MAX);
+	queue_push(follow_bucket(server, f->ticket), &f->bucket);
 	if (!r->confirm) {
-		search(f, state_store(p->state));
-		if (tell_found(f))
+		collect_events(f, state_store(server->state));
+		if (follow_try_finish(f))
 			return;
-		state_watch(p->state, &f->watch);
-		wait_for_news(f);
+		state_watch(server->state, &f->watch);
+		monitor_owner(f);
 		return;
 	}
-	f->asking = true;
-	f->read.look = look;
-	f->read.done = looked;
-	state_read(p->state, &f->read);
+	f->confirming = true;
+	f->read.on_read = read_noop;
+	f->read.done = on_read_confirmed;
+	state_read(server->state, &f->read);
 }
 
-static void forget(struct port *p, uint64_t ticket)
+static void handle_cancel(struct ipc_server *server, uint64_t ticket)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, bucket_of(p, ticket)) {
-		struct follow *f = CONTAINER_OF(pos, struct follow, bucket);
+	QUEUE_EACH (pos, next, follow_bucket(server, ticket)) {
+		struct ipc_follow *f = CONTAINER_OF(pos, struct ipc_follow, bucket);
 
 		if (f->ticket != ticket)
 			continue;
-		if (f->asking)
-			f->forgotten = true;
+		if (f->confirming)
+			f->canceled = true;
 		else
 			follow_free(f);
 	}
@@ -315,90 +315,90 @@ static void forget(struct port *p, uint64_t ticket)
 
 /* --- Status queries -------------------------------------------------------------------------- */
 
-static void take_page(struct port *p, const struct port_request *r)
+static void handle_query(struct ipc_server *server, const struct ipc_request *r)
 {
-	struct port_reply *page = NULL;
+	struct ipc_reply *reply = NULL;
 	uint64_t first;
 	struct buf b;
 
-	buf_init(&b, EVENTS_BYTES_MAX);
-	first = p->ops.page(p->ops.arg, r->stream, r->bytes, r->len, &b);
+	buf_init(&b, REPLY_BYTES_MAX);
+	first = server->ops.query(server->ops.arg, r->stream, r->bytes, r->len, &b);
 	if (buf_status(&b) == ST_OK)
-		page = port_reply_new(r->ticket, PORT_DONE, b.base, b.len);
-	if (page != NULL)
-		page->first = first;
-	port_reply(p, r->ticket, page);
+		reply = ipc_reply_new(r->ticket, IPC_DONE, b.base, b.len);
+	if (reply != NULL)
+		reply->first = first;
+	ipc_send_reply(server, r->ticket, reply);
 	buf_close(&b);
 }
 
 /* --- Dispatch and lifecycle ------------------------------------------------------------------ */
 
-void port_take(struct port *p, struct port_request *r)
+void ipc_handle_request(struct ipc_server *server, struct ipc_request *r)
 {
-	switch (r->ask) {
-	case PORT_WRITE:
-		take_write(p, r);
+	switch (r->type) {
+	case IPC_WRITE:
+		handle_write(server, r);
 		break;
-	case PORT_FOLLOW:
-		take_follow(p, r);
+	case IPC_FOLLOW:
+		handle_follow(server, r);
 		break;
-	case PORT_FORGET:
-		forget(p, r->ticket);
+	case IPC_CANCEL:
+		handle_cancel(server, r->ticket);
 		break;
-	case PORT_PAGE:
-		take_page(p, r);
+	case IPC_QUERY:
+		handle_query(server, r);
 		break;
-	case PORT_SESSION:
-		port_take_session(p, r);
+	case IPC_SESSION:
+		ipc_handle_session(server, r);
 		return;
 	}
 	free(r);
 }
 
-void port_turn(struct port *p, int64_t now_us)
+void ipc_server_poll(struct ipc_server *server, int64_t now_us)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	if (queue_empty(&p->owned) || now_us - p->looked_us < PORT_LOOK_US)
+	if (queue_empty(&server->with_owner) || now_us - server->last_poll_us < IPC_OWNER_POLL_US)
 		return;
-	p->looked_us = now_us;
-	QUEUE_EACH (pos, after, &p->owned) {
-		struct follow *f = CONTAINER_OF(pos, struct follow, owned);
+	server->last_poll_us = now_us;
+	QUEUE_EACH (pos, next, &server->with_owner) {
+		struct ipc_follow *f = CONTAINER_OF(pos, struct ipc_follow, owner_link);
 
-		if (!has_owner(f))
-			changed(&f->watch);
+		if (!owner_may_be_alive(f))
+			on_session_changed(&f->watch);
 	}
 }
 
-enum status port_new(struct state *state, const struct port_ops *ops, struct port **ret)
+enum status ipc_server_new(struct state *state, const struct ipc_ops *ops, struct ipc_server **ret)
 {
-	struct port *p = malloc(sizeof *p);
+	struct ipc_server *server = malloc(sizeof *server);
 
-	if (p == NULL)
+	if (server == NULL)
 		return ST_NOMEM;
-	p->state = state;
-	p->ops = *ops;
-	p->looked_us = 0;
-	queue_init(&p->owned);
+	server->state = state;
+	server->ops = *ops;
+	server->last_poll_us = 0;
+	queue_init(&server->with_owner);
 	for (size_t i = 0; i < FOLLOW_BUCKETS; i++)
-		queue_init(&p->follows[i]);
-	*ret = p;
+		queue_init(&server->follows[i]);
+	*ret = server;
 	return ST_OK;
 }
 
-void port_free(struct port *p)
+void ipc_server_free(struct ipc_server *server)
 {
-	if (p == NULL)
+	if (server == NULL)
 		return;
 	for (size_t i = 0; i < FOLLOW_BUCKETS; i++) {
-		while (!queue_empty(&p->follows[i])) {
-			struct follow *f =
-			    CONTAINER_OF(queue_front(&p->follows[i]), struct follow, bucket);
+		while (!queue_empty(&server->follows[i])) {
+			struct ipc_follow *f = CONTAINER_OF(queue_front(&server->follows[i]),
+			                                    struct ipc_follow, bucket);
 
-			assert(!f->asking);
+			assert(!f->confirming);
 			follow_free(f);
 		}
 	}
-	free(p);
+	free(server);
 }

@@ -8,23 +8,23 @@
 enum { FOLLOW_BUCKETS = 4096 };
 
 /* The replica-side endpoint that executes requests from other threads. */
-struct port {
+struct ipc_server {
 	struct state *state;
-	struct port_ops ops;
+	struct ipc_ops ops;
 	/* pending IPC_FOLLOW requests, hashed by ticket */
 	struct queue follows[FOLLOW_BUCKETS];
-	struct queue owned;                   /* the subset that waits on a specific owner process */
-	int64_t looked_us;                    /* time of the last owner liveness check */
+	struct queue with_owner; /* the subset that waits on a specific owner process */
+	int64_t last_poll_us;    /* time of the last owner liveness check */
 };
 
 /* Allocate a reply with a NUL-terminated copy of bytes. Returns NULL if out of memory. */
-struct port_reply *port_reply_new(uint64_t ticket, enum port_outcome outcome, const uint8_t *bytes,
-                                  size_t len);
+struct ipc_reply *ipc_reply_new(uint64_t ticket, enum ipc_outcome outcome, const uint8_t *bytes,
+                                size_t len);
 /* Send a reply and take ownership of it. If r is NULL because allocation failed, send IPC_REJECTED
  * with ST_NOMEM instead. */
-void port_reply(struct port *p, uint64_t ticket, struct port_reply *r);
+void ipc_send_reply(struct ipc_server *server, uint64_t ticket, struct ipc_reply *r);
 
 /* Execute an IPC_SESSION request with a linearizable read. Takes ownership of the request. */
-void port_take_session(struct port *p, struct port_request *q);
+void ipc_handle_session(struct ipc_server *server, struct ipc_request *request);
 
 #endif

@@ -4,116 +4,122 @@
 #include <stdlib.h>
 #include <string.h>
 
-void serve_init(struct serve *s)
+void leader_pending_init(struct leader_pending *pending)
 {
-	memset(s, 0, sizeof *s);
-	queue_init(&s->proposals);
-	queue_init(&s->asks);
+	memset(pending, 0, sizeof *pending);
+	queue_init(&pending->proposals);
+	queue_init(&pending->replies);
 }
 
-void serve_close(struct serve *s)
+void leader_pending_close(struct leader_pending *pending)
 {
-	while (!queue_empty(&s->proposals))
-		serve_forget(s, CONTAINER_OF(queue_front(&s->proposals), struct proposal, link));
-	while (!queue_empty(&s->asks))
-		serve_drop(s, CONTAINER_OF(queue_front(&s->asks), struct ask, link));
-	assert(s->n == 0);
+	while (!queue_empty(&pending->proposals))
+		leader_pending_remove_proposal(
+		    pending, CONTAINER_OF(queue_front(&pending->proposals), struct proposal, link));
+	while (!queue_empty(&pending->replies))
+		leader_pending_remove_reply(pending, CONTAINER_OF(queue_front(&pending->replies),
+		                                                  struct pending_reply, link));
+	assert(pending->n == 0);
 }
 
-struct proposal *serve_propose(struct serve *s, const struct asker *from)
+struct proposal *leader_pending_add_proposal(struct leader_pending *pending,
+                                             const struct requester *from)
 {
 	struct proposal *p;
 
-	if (s->n >= SERVE_MAX)
+	if (pending->n >= LEADER_PENDING_MAX)
 		return NULL;
 	p = malloc(sizeof *p);
 	if (p == NULL)
 		return NULL;
 	p->from = *from;
-	queue_push(&s->proposals, &p->link);
-	s->n++;
+	queue_push(&pending->proposals, &p->link);
+	pending->n++;
 	return p;
 }
 
-void serve_forget(struct serve *s, struct proposal *p)
+void leader_pending_remove_proposal(struct leader_pending *pending, struct proposal *p)
 {
 	queue_remove(&p->link);
 	free(p);
-	s->n--;
+	pending->n--;
 }
 
-struct ask *serve_ask(struct serve *s, const struct asker *from, uint64_t term, uint64_t index,
-                      const uint8_t *result, size_t len)
+struct pending_reply *leader_pending_add_reply(struct leader_pending *pending,
+                                               const struct requester *from, uint64_t term,
+                                               uint64_t index, const uint8_t *result, size_t len)
 {
-	struct ask *a;
+	struct pending_reply *reply;
 
-	if (s->n >= SERVE_MAX)
+	if (pending->n >= LEADER_PENDING_MAX)
 		return NULL;
-	a = calloc(1, sizeof *a);
-	if (a == NULL)
+	reply = calloc(1, sizeof *reply);
+	if (reply == NULL)
 		return NULL;
-	a->from = *from;
-	a->term = term;
-	a->index = index;
+	reply->from = *from;
+	reply->term = term;
+	reply->index = index;
 	if (result != NULL) {
-		a->write = true;
-		a->result = malloc(len + 1);
-		if (a->result == NULL) {
-			free(a);
+		reply->write = true;
+		reply->result = malloc(len + 1);
+		if (reply->result == NULL) {
+			free(reply);
 			return NULL;
 		}
-		memcpy(a->result, result, len);
-		a->len = len;
+		memcpy(reply->result, result, len);
+		reply->len = len;
 	}
-	queue_push(&s->asks, &a->link);
-	s->n++;
-	return a;
+	queue_push(&pending->replies, &reply->link);
+	pending->n++;
+	return reply;
 }
 
-void serve_drop(struct serve *s, struct ask *a)
+void leader_pending_remove_reply(struct leader_pending *pending, struct pending_reply *reply)
 {
-	queue_remove(&a->link);
-	free(a->result);
-	free(a);
-	s->n--;
+	queue_remove(&reply->link);
+	free(reply->result);
+	free(reply);
+	pending->n--;
 }
 
-bool serve_wants_round(const struct serve *s)
+bool leader_pending_needs_round(const struct leader_pending *pending)
 {
 	/* Rounds are assigned in order, so only the newest reply needs checking. */
-	return !queue_empty(&s->asks) && CONTAINER_OF(s->asks.prev, struct ask, link)->round == 0;
+	return !queue_empty(&pending->replies) &&
+	       CONTAINER_OF(pending->replies.prev, struct pending_reply, link)->round == 0;
 }
 
-void serve_join_round(struct serve *s, uint64_t round)
+void leader_pending_assign_round(struct leader_pending *pending, uint64_t round)
 {
 	struct queue *pos;
 
 	assert(round > 0);
-	for (pos = s->asks.prev; pos != &s->asks; pos = pos->prev) {
-		struct ask *a = CONTAINER_OF(pos, struct ask, link);
+	for (pos = pending->replies.prev; pos != &pending->replies; pos = pos->prev) {
+		struct pending_reply *reply = CONTAINER_OF(pos, struct pending_reply, link);
 
-		if (a->round != 0)
+		if (reply->round != 0)
 			break;
-		a->round = round;
+		reply->round = round;
 	}
 }
 
-struct ask *serve_confirmed(const struct serve *s, uint64_t term, uint64_t round)
+struct pending_reply *leader_pending_peek_confirmed(const struct leader_pending *pending,
+                                                    uint64_t term, uint64_t round)
 {
-	struct ask *a;
+	struct pending_reply *reply;
 
-	if (queue_empty(&s->asks))
+	if (queue_empty(&pending->replies))
 		return NULL;
-	a = CONTAINER_OF(queue_front(&s->asks), struct ask, link);
-	return a->term == term && a->round != 0 && a->round <= round ? a : NULL;
+	reply = CONTAINER_OF(queue_front(&pending->replies), struct pending_reply, link);
+	return reply->term == term && reply->round != 0 && reply->round <= round ? reply : NULL;
 }
 
-struct ask *serve_stale(const struct serve *s, uint64_t term)
+struct pending_reply *leader_pending_peek_stale(const struct leader_pending *pending, uint64_t term)
 {
-	struct ask *a;
+	struct pending_reply *reply;
 
-	if (queue_empty(&s->asks))
+	if (queue_empty(&pending->replies))
 		return NULL;
-	a = CONTAINER_OF(queue_front(&s->asks), struct ask, link);
-	return a->term != term ? a : NULL;
+	reply = CONTAINER_OF(queue_front(&pending->replies), struct pending_reply, link);
+	return reply->term != term ? reply : NULL;
 }

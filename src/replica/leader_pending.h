@@ -16,27 +16,27 @@
 #include "cluster/limits.h"
 
 /* limit on pending proposals plus replies; four nodes' worth of requests */
-enum { SERVE_MAX = 262144 };
+enum { LEADER_PENDING_MAX = 262144 };
 
 /* The sender of a request to the leader, to which the reply is addressed. */
-struct asker {
+struct requester {
 	bool local;
 	char peer[NODE_NAME_MAX]; /* node name, if not local */
-	uint64_t request;         /* the sender's ID for the request or read batch */
+	uint64_t request_id;      /* the sender's ID for the request or read batch */
 };
 
 /* A command submitted to Raft and awaiting its result. The struct's address is the tag passed to
  * consensus_propose(). */
 struct proposal {
 	struct queue link;
-	struct asker from;
+	struct requester from;
 	bool appends_event; /* the command appends to a stream */
 };
 
 /* A reply that is withheld until a quorum confirms this node's leadership. */
-struct ask {
+struct pending_reply {
 	struct queue link;
-	struct asker from;
+	struct requester from;
 	bool write;      /* a committed write waiting for the larger quorum, rather than a read */
 	uint64_t round;  /* confirmation round; 0 until assigned */
 	uint64_t term;   /* term in which the reply was queued */
@@ -46,45 +46,49 @@ struct ask {
 };
 
 /* The requests that the leader has accepted but not yet answered. n counts both lists. */
-struct serve {
+struct leader_pending {
 	size_t n;
 	struct queue proposals; /* list of struct proposal */
-	struct queue asks;      /* list of struct pending_reply, oldest first */
+	struct queue replies;   /* list of struct pending_reply, oldest first */
 };
 
 /* Initialize an empty table of pending requests. */
-void serve_init(struct serve *s);
+void leader_pending_init(struct leader_pending *pending);
 
 /* Free all pending proposals and replies without notifying the requesters. */
-void serve_close(struct serve *s);
+void leader_pending_close(struct leader_pending *pending);
 
 /* Start tracking a proposal for a requester. The table owns the entry. Returns NULL if out of
  * memory or LEADER_PENDING_MAX is reached. */
-struct proposal *serve_propose(struct serve *s, const struct asker *from);
+struct proposal *leader_pending_add_proposal(struct leader_pending *pending,
+                                             const struct requester *from);
 
 /* Remove a proposal from the table and free it. */
-void serve_forget(struct serve *s, struct proposal *p);
+void leader_pending_remove_proposal(struct leader_pending *pending, struct proposal *p);
 
 /* Queue a reply until leadership is confirmed. result is NULL for a read; for a write it is copied.
  * Returns NULL if out of memory or LEADER_PENDING_MAX is reached. */
-struct ask *serve_ask(struct serve *s, const struct asker *from, uint64_t term, uint64_t index,
-                      const uint8_t *result, size_t len);
+struct pending_reply *leader_pending_add_reply(struct leader_pending *pending,
+                                               const struct requester *from, uint64_t term,
+                                               uint64_t index, const uint8_t *result, size_t len);
 
 /* Remove a pending reply from the table and free it. */
-void serve_drop(struct serve *s, struct ask *a);
+void leader_pending_remove_reply(struct leader_pending *pending, struct pending_reply *reply);
 
 /* Return true if any pending reply has not been assigned to a leadership confirmation round. */
-bool serve_wants_round(const struct serve *s);
+bool leader_pending_needs_round(const struct leader_pending *pending);
 
 /* Assign all unassigned replies to the given confirmation round, which must be nonzero. */
-void serve_join_round(struct serve *s, uint64_t round);
+void leader_pending_assign_round(struct leader_pending *pending, uint64_t round);
 
 /* Return the oldest pending reply if it belongs to this term and to this confirmation round or an
  * earlier one, otherwise NULL. It stays in the table. */
-struct ask *serve_confirmed(const struct serve *s, uint64_t term, uint64_t round);
+struct pending_reply *leader_pending_peek_confirmed(const struct leader_pending *pending,
+                                                    uint64_t term, uint64_t round);
 
 /* Return the oldest pending reply if it was queued in a different term and so can no longer be
  * confirmed, otherwise NULL. It stays in the table. */
-struct ask *serve_stale(const struct serve *s, uint64_t term);
+struct pending_reply *leader_pending_peek_stale(const struct leader_pending *pending,
+                                                uint64_t term);
 
 #endif

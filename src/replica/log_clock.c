@@ -1,21 +1,21 @@
 #include "replica/log_clock.h"
 
-int64_t log_clock_read(struct log_clock *k, bool leads, int64_t state_ms, int64_t now_us)
+int64_t log_clock_read(struct log_clock *clk, bool is_leader, int64_t state_ms, int64_t now_us)
 {
-	int64_t passed_us = now_us - k->read_us;
+	int64_t elapsed_us = now_us - clk->last_read_us;
 
-	if (passed_us < 0)
-		passed_us = 0;
-	if (passed_us > LOG_CLOCK_STEP_US)
-		passed_us = LOG_CLOCK_STEP_US;
-	k->read_us = now_us;
-	if (leads)
-		k->time_us += passed_us;
+	if (elapsed_us < 0)
+		elapsed_us = 0;
+	if (elapsed_us > LOG_CLOCK_MAX_STEP_US)
+		elapsed_us = LOG_CLOCK_MAX_STEP_US;
+	clk->last_read_us = now_us;
+	if (is_leader)
+		clk->time_us += elapsed_us;
 	/* Catch up with time written by other leaders. Only the leader may run ahead of the
 	 * store. */
-	if (!leads || k->time_us < state_ms * 1000)
-		k->time_us = state_ms * 1000;
-	if (k->time_us > (state_ms + LOG_CLOCK_AHEAD_MS) * 1000)
-		k->time_us = (state_ms + LOG_CLOCK_AHEAD_MS) * 1000;
-	return k->time_us / 1000;
+	if (!is_leader || clk->time_us < state_ms * 1000)
+		clk->time_us = state_ms * 1000;
+	if (clk->time_us > (state_ms + LOG_CLOCK_MAX_AHEAD_MS) * 1000)
+		clk->time_us = (state_ms + LOG_CLOCK_MAX_AHEAD_MS) * 1000;
+	return clk->time_us / 1000;
 }

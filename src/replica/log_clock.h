@@ -14,21 +14,21 @@
 
 /* Maximum advance of the log clock between two readings. Even an idle leader wakes up to send
  * heartbeats, so a longer gap means that the process was stalled. */
-enum { LOG_CLOCK_STEP_US = 1000000 };
+enum { LOG_CLOCK_MAX_STEP_US = 1000000 };
 /* Maximum lead of the log clock over the last applied command; slightly more than the interval at
  * which it is persisted. A leader that cannot write, e.g. because disks are full, cannot refresh
  * TTLs either, so the clock must stop. */
-enum { LOG_CLOCK_AHEAD_MS = 11000 };
+enum { LOG_CLOCK_MAX_AHEAD_MS = 11000 };
 
 /* A node's copy of the replicated clock on which TTLs run. */
 struct log_clock {
-	int64_t time_us; /* current log clock value */
-	int64_t read_us; /* local monotonic time of the last reading */
+	int64_t time_us;      /* current log clock value */
+	int64_t last_read_us; /* local monotonic time of the last reading */
 };
 
 /* Advance the log clock and return it in milliseconds. state_ms is the timestamp of the last
  * applied command, which is also the result on a follower. Call at least once per event loop
  * iteration. */
-int64_t log_clock_read(struct log_clock *k, bool leads, int64_t state_ms, int64_t now_us);
+int64_t log_clock_read(struct log_clock *clk, bool is_leader, int64_t state_ms, int64_t now_us);
 
 #endif

@@ -6,27 +6,27 @@
 #include "base/status.h"
 #include "store/command.h"
 
-struct parts;
+struct multipart;
 struct state;
 
-enum { PARTS_AHEAD = 8 }; /* 512 KiB in total, less than a link's send buffer */
+enum { MULTIPART_IN_FLIGHT_MAX = 8 }; /* 512 KiB in total, less than a link's send buffer */
 
 /* Create a multipart upload with the given ID and a copy of data. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status parts_new(const struct session_id *upload, struct bytes_view text,
-                              struct parts **ret);
+CHECKED enum status multipart_new(const struct session_id *upload_id, struct bytes_view data,
+                                  struct multipart **ret);
 
 /* Return the upload's ID. The pointer is valid until p is freed. */
-const struct session_id *parts_upload(const struct parts *p);
+const struct session_id *multipart_upload_id(const struct multipart *p);
 
 /* Completion callback of a multipart upload. st is the first error in delivering a part. If it is
  * ST_OK, result is the store's first error, or RESULT_OK if it accepted all parts. */
-typedef void (*parts_done_cb)(void *arg, enum status st, enum store_result result);
+typedef void (*multipart_done_cb)(void *arg, enum status st, enum store_result result);
 
 /* Send all parts of the upload, taking ownership of p. done is called exactly once, after p has
  * been freed. It is called before this returns only on failure. */
-void parts_send(struct parts *p, struct state *s, parts_done_cb done, void *arg);
+void multipart_send(struct multipart *p, struct state *s, multipart_done_cb done, void *arg);
 
 /* Free an upload that has not been passed to multipart_send(). */
-void parts_free(struct parts *p);
+void multipart_free(struct multipart *p);
 
 #endif

@@ -14,18 +14,18 @@
 #include "cluster/limits.h"
 
 enum {
-	REPORT_SOFTWARE_MAX = 32, /* size of the software version string */
-	REPORT_ALARMS_MAX = 8,    /* alarms included in full; any others are only counted */
-	REPORT_WORD_MAX = 40,     /* size of an alarm's name, as used in metric labels */
-	REPORT_BYTES_MAX = 16384  /* upper bound on the size of an encoded report */
+	REPORT_SOFTWARE_MAX = 32,   /* size of the software version string */
+	REPORT_ALARMS_MAX = 8,      /* alarms included in full; any others are only counted */
+	REPORT_ALARM_NAME_MAX = 40, /* size of an alarm's name, as used in metric labels */
+	REPORT_BYTES_MAX = 16384    /* upper bound on the size of an encoded report */
 };
 
 #define REPORT_UNKNOWN UINT64_MAX
 
 /* An active alarm in a member's status report. */
 struct report_alarm {
-	/* from alarm_word(); unknown names from later releases are valid */
-	char word[REPORT_WORD_MAX];
+	/* from alarm_label(); unknown names from later releases are valid */
+	char name[REPORT_ALARM_NAME_MAX];
 	char text[ALARM_TEXT_MAX];
 	uint64_t age_ms; /* time since the alarm was raised */
 };
@@ -34,20 +34,20 @@ struct report_alarm {
 struct member_report {
 	char software[REPORT_SOFTWARE_MAX];
 	uint64_t uptime_ms;
-	uint64_t state_ms;   /* time spent in the current cluster state */
-	uint64_t sessions;   /* sessions in the member's store */
-	uint64_t clients;    /* open client connections */
-	uint64_t disk_free;  /* free bytes in the data directory, or REPORT_UNKNOWN */
-	uint64_t disk_size;  /* size of that file system in bytes, or REPORT_UNKNOWN */
-	uint64_t paused_ms;  /* duration of the last process stall; 0 if there was none */
-	uint64_t stopping;   /* 1 if shutdown was requested */
-	uint64_t paused_ago; /* time since the last stall ended */
-	uint64_t n_alarms;   /* number of active alarms; may exceed REPORT_ALARMS_MAX */
+	uint64_t state_ms;      /* time spent in the current cluster state */
+	uint64_t sessions;      /* sessions in the member's store */
+	uint64_t clients;       /* open client connections */
+	uint64_t disk_free;     /* free bytes in the data directory, or REPORT_UNKNOWN */
+	uint64_t disk_size;     /* size of that file system in bytes, or REPORT_UNKNOWN */
+	uint64_t paused_ms;     /* duration of the last process stall; 0 if there was none */
+	uint64_t stopping;      /* 1 if shutdown was requested */
+	uint64_t paused_ago_ms; /* time since the last stall ended */
+	uint64_t n_alarms;      /* number of active alarms; may exceed REPORT_ALARMS_MAX */
 	struct report_alarm alarms[REPORT_ALARMS_MAX];
 };
 
 /* Return the number of valid entries in r->alarms. */
-static inline size_t report_alarms(const struct member_report *r)
+static inline size_t report_alarm_count(const struct member_report *r)
 {
 	return r->n_alarms < REPORT_ALARMS_MAX ? (size_t)r->n_alarms : REPORT_ALARMS_MAX;
 }

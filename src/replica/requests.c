@@ -43,7 +43,7 @@ static void free_all(struct requests *r, struct queue *list)
 void requests_close(struct requests *r)
 {
 	while (!queue_empty(&r->batches))
-		requests_drop_batch(
+		requests_requeue_batch(
 		    r, CONTAINER_OF(queue_front(&r->batches), struct read_batch, link));
 	free_all(r, &r->queued);
 	free_all(r, &r->sent);
@@ -53,13 +53,13 @@ void requests_close(struct requests *r)
 }
 
 /* What it is, what it says, until when, whom to tell: NOLINTNEXTLINE(readability-function-size) */
-struct request *requests_add(struct requests *r, bool read, const uint8_t *bytes, size_t len,
+struct request *requests_add(struct requests *r, bool is_read, const uint8_t *bytes, size_t len,
                              int64_t deadline_us, core_done_cb cb, void *arg)
 {
 	struct request *q;
 
 	if (r->n >= REQUESTS_MAX) {
-		r->refused++;
+		r->rejected++;
 		return NULL;
 	}
 	q = calloc(1, sizeof *q);
@@ -75,11 +75,11 @@ struct request *requests_add(struct requests *r, bool read, const uint8_t *bytes
 		q->len = len;
 	}
 	q->id = r->next_id++;
-	q->read = read;
+	q->is_read = is_read;
 	q->deadline_us = deadline_us;
 	q->cb = cb;
 	q->arg = arg;
-	queue_push(read ? &r->waiting : &r->queued, &q->link);
+	queue_push(is_read ? &r->waiting : &r->queued, &q->link);
 	queue_push(bucket_of(r, q->id), &q->bucket);
 	r->n++;
 	return q;
@@ -88,12 +88,12 @@ struct request *requests_add(struct requests *r, bool read, const uint8_t *bytes
 struct request *requests_find(struct requests *r, uint64_t id)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, bucket_of(r, id)) {
+	QUEUE_EACH (pos, next, bucket_of(r, id)) {
 		struct request *q = CONTAINER_OF(pos, struct request, bucket);
 
-		if (q->id == id && !q->read && q->state != REQUEST_DONE)
+		if (q->id == id && !q->is_read && q->state != REQUEST_DONE)
 			return q;
 	}
 	return NULL;
@@ -125,9 +125,9 @@ void requests_finish(struct requests *r, struct request *q, enum status st, cons
 void requests_mark_sent(struct requests *r, struct request *q, const struct raft_view *raft,
                         int64_t now_us)
 {
-	assert(!q->read && q->state == REQUEST_QUEUED);
+	assert(!q->is_read && q->state == REQUEST_QUEUED);
 	q->state = REQUEST_SENT;
-	q->sent_again = q->ever_sent;
+	q->resent = q->ever_sent;
 	q->ever_sent = true;
 	q->sent_us = now_us;
 	q->leader_id = raft->leader_id;
@@ -138,7 +138,7 @@ void requests_mark_sent(struct requests *r, struct request *q, const struct raft
 
 void requests_requeue(struct requests *r, struct request *q)
 {
-	assert(!q->read && q->state == REQUEST_SENT);
+	assert(!q->is_read && q->state == REQUEST_SENT);
 	q->state = REQUEST_QUEUED;
 	queue_remove(&q->link);
 	queue_push(&r->queued, &q->link);
@@ -160,12 +160,12 @@ struct read_batch *requests_open_batch(struct requests *r, const struct raft_vie
 
 		queue_remove(front);
 		queue_push(&b->reads, front);
-		b->confirm |= CONTAINER_OF(front, struct request, link)->confirm;
+		b->force_confirm |= CONTAINER_OF(front, struct request, link)->force_confirm;
 	}
 	b->id = r->next_id++;
 	b->leader_id = raft->leader_id;
 	b->term = raft->term;
-	b->asked_us = now_us;
+	b->sent_us = now_us;
 	queue_push(&r->batches, &b->link);
 	return b;
 }
@@ -173,9 +173,9 @@ struct read_batch *requests_open_batch(struct requests *r, const struct raft_vie
 struct read_batch *requests_find_batch(struct requests *r, uint64_t id)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &r->batches) {
+	QUEUE_EACH (pos, next, &r->batches) {
 		struct read_batch *b = CONTAINER_OF(pos, struct read_batch, link);
 
 		if (b->id == id)
@@ -190,42 +190,43 @@ static uint64_t id_of(struct queue *link)
 }
 
 /* Preserve arrival order, so that a cancellation cannot overtake the call it cancels. */
-void requests_drop_batch(struct requests *r, struct read_batch *b)
+void requests_requeue_batch(struct requests *r, struct read_batch *b)
 {
-	struct queue *later = &r->waiting;
+	struct queue *insert_before = &r->waiting;
 
 	while (!queue_empty(&b->reads)) {
 		struct queue *last = b->reads.prev;
 
-		while (later->prev != &r->waiting && id_of(later->prev) > id_of(last))
-			later = later->prev;
+		while (insert_before->prev != &r->waiting &&
+		       id_of(insert_before->prev) > id_of(last))
+			insert_before = insert_before->prev;
 		queue_remove(last);
-		queue_push(later, last);
+		queue_push(insert_before, last);
 	}
 	queue_remove(&b->link);
 	free(b);
 }
 
-static bool asked_in_vain(uint64_t leader_id, uint64_t term, int64_t asked_us,
-                          const struct raft_view *raft, int64_t now_us)
+static bool needs_retry(uint64_t leader_id, uint64_t term, int64_t sent_us,
+                        const struct raft_view *raft, int64_t now_us)
 {
 	return leader_id != raft->leader_id || term != raft->term ||
-	       now_us - asked_us >= REQUEST_RETRY_US;
+	       now_us - sent_us >= REQUEST_RETRY_US;
 }
 
-static void review_sent(struct requests *r, const struct raft_view *raft, int64_t now_us)
+static void retry_writes(struct requests *r, const struct raft_view *raft, int64_t now_us)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &r->sent) {
+	QUEUE_EACH (pos, next, &r->sent) {
 		struct request *q = CONTAINER_OF(pos, struct request, link);
 
 		/* The consensus layer completes writes in this node's own log exactly once, so they
 		 * are never resent. */
 		if (q->leader_id == raft->self_id)
 			continue;
-		if (asked_in_vain(q->leader_id, q->term, q->sent_us, raft, now_us))
+		if (needs_retry(q->leader_id, q->term, q->sent_us, raft, now_us))
 			requests_requeue(r, q);
 	}
 }
@@ -237,47 +238,47 @@ static void finish_batch(struct requests *r, struct read_batch *b)
 
 		requests_finish(r, q, ST_OK, NULL, 0);
 	}
-	requests_drop_batch(r, b);
+	requests_requeue_batch(r, b);
 }
 
-void requests_serve(struct requests *r, uint64_t applied)
+void requests_finish_reads(struct requests *r, uint64_t applied_index)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &r->batches) {
+	QUEUE_EACH (pos, next, &r->batches) {
 		struct read_batch *b = CONTAINER_OF(pos, struct read_batch, link);
 
-		if (b->confirmed && applied >= b->index)
+		if (b->confirmed && applied_index >= b->index)
 			finish_batch(r, b);
 	}
 }
 
 /* When a batch is retried, retry all later unconfirmed batches too, so that they cannot complete
  * before it. */
-static void review_batches(struct requests *r, const struct raft_view *raft, int64_t now_us)
+static void retry_batches(struct requests *r, const struct raft_view *raft, int64_t now_us)
 {
 	struct queue *pos;
-	struct queue *after;
-	bool again = false;
+	struct queue *next;
+	bool retry = false;
 
-	QUEUE_EACH (pos, after, &r->batches) {
+	QUEUE_EACH (pos, next, &r->batches) {
 		struct read_batch *b = CONTAINER_OF(pos, struct read_batch, link);
 
 		if (b->confirmed)
 			continue;
-		again = again || asked_in_vain(b->leader_id, b->term, b->asked_us, raft, now_us);
-		if (again)
-			requests_drop_batch(r, b);
+		retry = retry || needs_retry(b->leader_id, b->term, b->sent_us, raft, now_us);
+		if (retry)
+			requests_requeue_batch(r, b);
 	}
 }
 
-static void expire(struct requests *r, struct queue *list, int64_t now_us)
+static void expire_requests(struct requests *r, struct queue *list, int64_t now_us)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, list) {
+	QUEUE_EACH (pos, next, list) {
 		struct request *q = CONTAINER_OF(pos, struct request, link);
 
 		if (q->deadline_us > now_us)
@@ -286,21 +287,21 @@ static void expire(struct requests *r, struct queue *list, int64_t now_us)
 	}
 }
 
-void requests_review(struct requests *r, const struct raft_view *raft, int64_t now_us)
+void requests_retry_or_expire(struct requests *r, const struct raft_view *raft, int64_t now_us)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	review_sent(r, raft, now_us);
-	review_batches(r, raft, now_us);
-	expire(r, &r->queued, now_us);
-	expire(r, &r->sent, now_us);
-	expire(r, &r->waiting, now_us);
-	QUEUE_EACH (pos, after, &r->batches) /* NOLINT(clang-analyzer-unix.Malloc): see queue.h */
-		expire(r, &CONTAINER_OF(pos, struct read_batch, link)->reads, now_us);
+	retry_writes(r, raft, now_us);
+	retry_batches(r, raft, now_us);
+	expire_requests(r, &r->queued, now_us);
+	expire_requests(r, &r->sent, now_us);
+	expire_requests(r, &r->waiting, now_us);
+	QUEUE_EACH (pos, next, &r->batches) /* NOLINT(clang-analyzer-unix.Malloc): see queue.h */
+		expire_requests(r, &CONTAINER_OF(pos, struct read_batch, link)->reads, now_us);
 }
 
-static void refuse_list(struct requests *r, struct queue *list, enum status st)
+static void fail_requests(struct requests *r, struct queue *list, enum status st)
 {
 	while (!queue_empty(list)) {
 		struct request *q = CONTAINER_OF(queue_front(list), struct request, link);
@@ -309,17 +310,17 @@ static void refuse_list(struct requests *r, struct queue *list, enum status st)
 	}
 }
 
-void requests_refuse(struct requests *r, enum status st)
+void requests_fail_all(struct requests *r, enum status st)
 {
 	while (!queue_empty(&r->batches))
-		requests_drop_batch(
+		requests_requeue_batch(
 		    r, CONTAINER_OF(queue_front(&r->batches), struct read_batch, link));
-	refuse_list(r, &r->queued, st);
-	refuse_list(r, &r->sent, st);
-	refuse_list(r, &r->waiting, st);
+	fail_requests(r, &r->queued, st);
+	fail_requests(r, &r->sent, st);
+	fail_requests(r, &r->waiting, st);
 }
 
-void requests_deliver(struct requests *r)
+void requests_run_callbacks(struct requests *r)
 {
 	while (!queue_empty(&r->done)) {
 		struct request *q = CONTAINER_OF(queue_front(&r->done), struct request, link);

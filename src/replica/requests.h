@@ -22,8 +22,8 @@
 #include "replica/core.h"
 
 enum {
-	REQUESTS_MAX = 65536, /* pending requests per node; at 1 KiB each, less than 100 MiB */
-	REQUEST_BUCKETS = 1024,    /* size of the hash table of pending requests */
+	REQUESTS_MAX = 65536,   /* pending requests per node; at 1 KiB each, less than 100 MiB */
+	REQUEST_BUCKETS = 1024, /* size of the hash table of pending requests */
 	/* delay before an unanswered request is resent: several round trips, but less than the
 	 * minimum election timeout */
 	REQUEST_RETRY_US = 150000,
@@ -38,10 +38,10 @@ struct request {
 	struct queue bucket; /* in requests.by_id */
 	uint64_t id;         /* sequence number, local to this node */
 	enum request_state state;
-	bool read;           /* true for a read, false for a write */
-	bool confirm;        /* read needs a confirmation round even with reads = lease */
+	bool is_read;        /* true for a read, false for a write */
+	bool force_confirm;  /* read needs a confirmation round even with reads = lease */
 	bool ever_sent;      /* write may have reached a leader */
-	bool sent_again;     /* write was resent; an earlier attempt may still commit */
+	bool resent;         /* write was resent; an earlier attempt may still commit */
 	int64_t deadline_us; /* time at which the request times out */
 	int64_t sent_us;     /* time of the last attempt */
 	uint64_t leader_id;  /* leader that the last attempt was sent to */
@@ -61,17 +61,17 @@ struct read_batch {
 	uint64_t id;        /* echoed in the leader's reply */
 	uint64_t leader_id;
 	uint64_t term;
-	uint64_t index; /* read index that must be applied first; valid once confirmed */
-	bool confirm;   /* a read needs a confirmation round even with reads = lease */
-	bool confirmed; /* the leader has confirmed the read index */
-	int64_t asked_us;
+	uint64_t index;     /* read index that must be applied first; valid once confirmed */
+	bool force_confirm; /* a read needs a confirmation round even with reads = lease */
+	bool confirmed;     /* the leader has confirmed the read index */
+	int64_t sent_us;
 };
 
 /* All pending reads and writes that originate on this node, queued by state and indexed by ID. */
 struct requests {
 	uint64_t next_id;
 	size_t n;             /* total number of requests in all lists */
-	uint64_t refused;     /* requests rejected because REQUESTS_MAX was reached */
+	uint64_t rejected;    /* requests rejected because REQUESTS_MAX was reached */
 	struct queue queued;  /* writes to send, oldest first */
 	struct queue sent;    /* writes awaiting a reply */
 	struct queue waiting; /* reads not yet assigned to a batch */
@@ -88,7 +88,7 @@ void requests_close(struct requests *r);
 /* Queue a read, or a write with a copy of the encoded command in bytes. cb is invoked by
  * requests_run_callbacks() once the request finishes or times out at deadline_us. Returns the
  * request, which r owns, or NULL if out of memory or REQUESTS_MAX requests are pending. */
-struct request *requests_add(struct requests *r, bool read, const uint8_t *bytes, size_t len,
+struct request *requests_add(struct requests *r, bool is_read, const uint8_t *bytes, size_t len,
                              int64_t deadline_us, core_done_cb cb, void *arg);
 
 /* Return the unfinished write with the given ID, or NULL if there is none. */
@@ -114,24 +114,24 @@ struct read_batch *requests_open_batch(struct requests *r, const struct raft_vie
 /* Return the read batch with the given ID, or NULL if there is none. */
 struct read_batch *requests_find_batch(struct requests *r, uint64_t id);
 /* Free read batch b and return its reads to the waiting list, in arrival order. */
-void requests_drop_batch(struct requests *r, struct read_batch *b);
+void requests_requeue_batch(struct requests *r, struct read_batch *b);
 
 /* Finish, with ST_OK, the reads of every confirmed batch whose read index is at most
  * applied_index. */
-void requests_serve(struct requests *r, uint64_t applied);
+void requests_finish_reads(struct requests *r, uint64_t applied_index);
 
 /* Requeue requests whose leader has changed or has not replied within REQUEST_RETRY_US, and fail
  * those past their deadline: with ST_UNKNOWN for a write that was sent, otherwise ST_NO_LEADER.
  * Scans all pending requests, so call it only after a leader change or at
  * requests_deadline_us(). */
-void requests_review(struct requests *r, const struct raft_view *raft, int64_t now_us);
+void requests_retry_or_expire(struct requests *r, const struct raft_view *raft, int64_t now_us);
 
 /* Fail all pending requests with st, because the node is fenced or shutting down. Writes that were
  * already sent fail with ST_UNKNOWN instead, since they may still commit. */
-void requests_refuse(struct requests *r, enum status st);
+void requests_fail_all(struct requests *r, enum status st);
 
 /* Invoke the callback of each finished request and free the request. Callbacks may add new
  * requests. */
-void requests_deliver(struct requests *r);
+void requests_run_callbacks(struct requests *r);
 
 #endif

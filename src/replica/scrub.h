@@ -11,13 +11,13 @@
 /* Progress and findings of the scrubber, which recomputes the store's digests to detect memory
  * corruption. Zero-initialize before use. */
 struct scrub {
-	unsigned next;    /* next bucket to check */
-	unsigned left;    /* buckets remaining in this sweep; 0 if idle */
-	uint64_t sweeps;  /* number of completed sweeps */
-	uint64_t looked;  /* total number of objects checked */
-	unsigned damaged; /* buckets with a digest mismatch in this sweep */
+	unsigned next_bucket;     /* next bucket to check */
+	unsigned remaining;       /* buckets remaining in this sweep; 0 if idle */
+	uint64_t sweeps;          /* number of completed sweeps */
+	uint64_t objects_checked; /* total number of objects checked */
+	unsigned corrupt_buckets; /* buckets with a digest mismatch in this sweep */
 	size_t n_found;
-	struct object_digests found[AUDIT_FOUND_MAX]; /* first corrupt objects found */
+	struct object_digests found[CONSISTENCY_CORRUPT_MAX]; /* first corrupt objects found */
 };
 
 /* Start a scrub sweep over all buckets. If one is in progress, keep its findings and extend it to a
@@ -26,6 +26,6 @@ void scrub_begin(struct scrub *s);
 
 /* Advance the scrub sweep in progress by at least one bucket, stopping after about `budget`
  * objects. Large objects count as several. Returns true when the sweep is complete. */
-bool scrub_step(struct scrub *s, const struct store *store, unsigned objects);
+bool scrub_step(struct scrub *s, const struct store *store, unsigned budget);
 
 #endif

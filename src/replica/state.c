@@ -20,7 +20,7 @@ struct state {
 	uint64_t owner;                       /* owner ID for sessions that this process claims */
 	uint64_t secret;                      /* random input for deriving upload IDs */
 	uint64_t uploads;                     /* counter for deriving upload IDs */
-	size_t waiting_bytes;                 /* memory reserved by pending writes */
+	size_t pending_bytes;                 /* memory reserved by pending writes */
 	struct buf command;                   /* scratch buffer for encoding */
 	struct queue streams[STREAM_BUCKETS]; /* pending appends, oldest first */
 };
@@ -63,143 +63,143 @@ void state_free(struct state *s)
 /* --- Writes ---------------------------------------------------------------------------------- */
 
 /* Return the oldest pending append with the given stream hash, or NULL. */
-static struct state_call *first_of(struct state *s, uint64_t stream)
+static struct state_write *oldest_append(struct state *s, uint64_t stream)
 {
 	struct queue *bucket = &s->streams[stream % STREAM_BUCKETS];
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, bucket) {
-		struct state_call *c = CONTAINER_OF(pos, struct state_call, link);
+	QUEUE_EACH (pos, next, bucket) {
+		struct state_write *c = CONTAINER_OF(pos, struct state_write, link);
 
-		if (c->stream == stream)
+		if (c->stream_hash == stream)
 			return c;
 	}
 	return NULL;
 }
 
-static void tell(struct state_call *c, enum status st, const uint8_t *result, size_t len)
+static void finish_write(struct state_write *c, enum status st, const uint8_t *result, size_t len)
 {
-	struct store_answer answer = {.result = RESULT_OK};
+	struct store_reply reply = {.result = RESULT_OK};
 
 	queue_remove(&c->link);
-	c->state->waiting_bytes -= c->waiting_bytes;
-	c->waiting_bytes = 0;
-	buf_close(&c->held);
-	parts_free(c->parts);
+	c->state->pending_bytes -= c->pending_bytes;
+	c->pending_bytes = 0;
+	buf_close(&c->deferred);
+	multipart_free(c->parts);
 	c->parts = NULL;
-	if (st == ST_OK && store_result_decode(result, len, &answer) != ST_OK) {
-		c->why = "its result cannot be read";
+	if (st == ST_OK && store_result_decode(result, len, &reply) != ST_OK) {
+		c->error = "its result cannot be read";
 		st = ST_UNKNOWN;
 	}
-	if (st == ST_INVALID && c->why == NULL)
-		c->why = "the leader cannot read it: its release may be older";
+	if (st == ST_INVALID && c->error == NULL)
+		c->error = "the leader cannot read it: its release may be older";
 	c->result = st == ST_OK ? result : NULL;
 	c->result_len = st == ST_OK ? len : 0;
-	c->done(c, st, &answer);
+	c->done(c, st, &reply);
 }
 
-static void written(void *arg, enum status st, const uint8_t *result, size_t len)
+static void on_write_done(void *arg, enum status st, const uint8_t *result, size_t len)
 {
-	state_told(arg, st, result, len);
+	state_write_complete(arg, st, result, len);
 }
 
 /* Pass the command to the replica. If this fails, no completion follows. */
-static enum status start(struct state_call *c, const uint8_t *bytes, size_t len)
+static enum status send_command(struct state_write *c, const uint8_t *bytes, size_t len)
 {
 	struct state *s = c->state;
 
 	if (s->core != NULL)
-		return core_write(s->core, bytes, len, written, c);
+		return core_write(s->core, bytes, len, on_write_done, c);
 	s->send(s->arg, c, bytes, len);
 	return ST_OK;
 }
 
 /* Submit the command once its upload is complete. If a part failed, the command was never sent, so
  * its outcome is not ST_UNKNOWN. */
-static void on_parts(void *arg, enum status st, enum store_result result)
+static void on_upload_done(void *arg, enum status st, enum store_result result)
 {
-	const struct store_answer answer = {.result = result};
+	const struct store_reply reply = {.result = result};
 	uint8_t encoded[RESULT_BYTES_MAX];
-	struct state_call *c = arg;
+	struct state_write *c = arg;
 
 	if (st == ST_OK && result != RESULT_OK) {
-		state_told(c, ST_OK, encoded, result_encode(&answer, encoded));
+		state_write_complete(c, ST_OK, encoded, result_encode(&reply, encoded));
 		return;
 	}
 	if (st == ST_OK)
-		st = start(c, c->held.base, c->held.len);
+		st = send_command(c, c->deferred.base, c->deferred.len);
 	if (st != ST_OK)
-		state_told(c, st == ST_UNKNOWN ? ST_NO_LEADER : st, NULL, 0);
+		state_write_complete(c, st == ST_UNKNOWN ? ST_NO_LEADER : st, NULL, 0);
 }
 
-static enum status launch(struct state_call *c, const uint8_t *bytes, size_t len)
+static enum status start_write(struct state_write *c, const uint8_t *bytes, size_t len)
 {
-	struct parts *parts = c->parts;
+	struct multipart *parts = c->parts;
 
-	c->under_way = true;
+	c->in_flight = true;
 	if (parts == NULL)
-		return start(c, bytes, len);
+		return send_command(c, bytes, len);
 	c->parts = NULL;
-	parts_send(parts, c->state, on_parts, c);
+	multipart_send(parts, c->state, on_upload_done, c);
 	return ST_OK;
 }
 
 /* Start the next deferred append on a stream, completing any that fail immediately. */
-static void go_on(struct state *s, uint64_t stream)
+static void start_next_append(struct state *s, uint64_t stream)
 {
-	struct state_call *c;
+	struct state_write *c;
 	enum status st;
 
-	while ((c = first_of(s, stream)) != NULL && !c->under_way) {
-		st = launch(c, c->held.base, c->held.len);
+	while ((c = oldest_append(s, stream)) != NULL && !c->in_flight) {
+		st = start_write(c, c->deferred.base, c->deferred.len);
 		if (st == ST_OK)
 			return;
-		tell(c, st, NULL, 0);
+		finish_write(c, st, NULL, 0);
 	}
 }
 
-void state_told(struct state_call *c, enum status st, const uint8_t *result, size_t len)
+void state_write_complete(struct state_write *c, enum status st, const uint8_t *result, size_t len)
 {
 	struct state *s = c->state;
-	const uint64_t stream = c->stream;
+	const uint64_t stream = c->stream_hash;
 
-	tell(c, st, result, len);
+	finish_write(c, st, result, len);
 	if (stream != 0)
-		go_on(s, stream);
+		start_next_append(s, stream);
 }
 
 /* Reserve len bytes until the write completes. Returns false if the limit would be exceeded. */
-static bool take_room(struct state_call *c, size_t len)
+static bool reserve_memory(struct state_write *c, size_t len)
 {
 	struct state *s = c->state;
 
-	if (len > STATE_WAITING_MAX - s->waiting_bytes)
+	if (len > STATE_PENDING_BYTES_MAX - s->pending_bytes)
 		return false;
-	s->waiting_bytes += len;
-	c->waiting_bytes += len;
+	s->pending_bytes += len;
+	c->pending_bytes += len;
 	return true;
 }
 
 /* Copy the command so that it can be sent after its upload and any earlier appends. */
-static bool hold(struct state_call *c, const uint8_t *bytes, size_t len)
+static bool defer_command(struct state_write *c, const uint8_t *bytes, size_t len)
 {
-	buf_init(&c->held, len);
-	buf_bytes(&c->held, bytes, len);
-	return buf_status(&c->held) == ST_OK;
+	buf_init(&c->deferred, len);
+	buf_bytes(&c->deferred, bytes, len);
+	return buf_status(&c->deferred) == ST_OK;
 }
 
 /* Return the nonzero stream hash of an append, or 0 for a command that needs no ordering. */
-static uint64_t stream_of(const struct command *cmd)
+static uint64_t hash_stream(const struct command *cmd)
 {
 	if (cmd->type != COMMAND_APPEND)
 		return 0;
 	return XXH64(cmd->id.bytes, sizeof cmd->id.bytes, cmd->fields.numbers[0]) | 1;
 }
 
-void state_send(struct state *s, struct state_call *c, const uint8_t *bytes, size_t len)
+void state_submit(struct state *s, struct state_write *c, const uint8_t *bytes, size_t len)
 {
-	struct fault fault = {.what = "malformed command"};
+	struct parse_error fault = {.reason = "malformed command"};
 	enum status st = ST_OK;
 	struct command cmd;
 	bool first = true;
@@ -207,199 +207,199 @@ void state_send(struct state *s, struct state_call *c, const uint8_t *bytes, siz
 	c->state = s;
 	queue_init(&c->link);
 	if (command_decode(bytes, len, &cmd, &fault) != ST_OK) {
-		c->why = fault.what;
-		tell(c, ST_INVALID, NULL, 0);
+		c->error = fault.reason;
+		finish_write(c, ST_INVALID, NULL, 0);
 		return;
 	}
 	/* Upload parts are covered by the reservation for the whole value. */
-	if (cmd.type != COMMAND_UPLOAD && !take_room(c, len)) {
-		tell(c, ST_BUSY, NULL, 0);
+	if (cmd.type != COMMAND_UPLOAD && !reserve_memory(c, len)) {
+		finish_write(c, ST_BUSY, NULL, 0);
 		return;
 	}
-	c->stream = stream_of(&cmd);
-	if (c->stream != 0) {
-		first = first_of(s, c->stream) == NULL;
-		queue_push(&s->streams[c->stream % STREAM_BUCKETS], &c->link);
+	c->stream_hash = hash_stream(&cmd);
+	if (c->stream_hash != 0) {
+		first = oldest_append(s, c->stream_hash) == NULL;
+		queue_push(&s->streams[c->stream_hash % STREAM_BUCKETS], &c->link);
 	}
-	if ((!first || c->parts != NULL) && !hold(c, bytes, len))
+	if ((!first || c->parts != NULL) && !defer_command(c, bytes, len))
 		st = ST_BUSY;
 	else if (first)
-		st = launch(c, bytes, len);
+		st = start_write(c, bytes, len);
 	if (st != ST_OK)
-		state_told(c, st, NULL, 0);
+		state_write_complete(c, st, NULL, 0);
 }
 
 /* --- Commands -------------------------------------------------------------------------------- */
 
-static struct buf *begin(struct state *s, struct state_call *c)
+static struct buf *begin_command(struct state *s, struct state_write *c)
 {
 	c->state = s;
 	buf_reset(&s->command);
 	return &s->command;
 }
 
-static void refuse(struct state_call *c, enum status st, const char *why)
+static void reject_write(struct state_write *c, enum status st, const char *reason)
 {
 	queue_init(&c->link);
-	c->why = why;
-	tell(c, st, NULL, 0);
+	c->error = reason;
+	finish_write(c, st, NULL, 0);
 }
 
-static void end(struct state_call *c)
+static void submit_command(struct state_write *c)
 {
 	const struct buf *b = &c->state->command;
 
 	if (buf_status(b) == ST_OK)
-		state_send(c->state, c, b->base, b->len);
+		state_submit(c->state, c, b->base, b->len);
 	else
-		refuse(c, ST_INVALID, "the command is too long");
+		reject_write(c, ST_INVALID, "the command is too long");
 }
 
 /* If the value is too large for one command, prepare a multipart upload, reference it in the
  * command header and empty *value. On failure, complete c with an error and return false. */
-static bool shorten(struct state *s, struct state_call *c, struct bytes_view *text)
+static bool prepare_upload(struct state *s, struct state_write *c, struct bytes_view *value)
 {
 	const uint64_t words[] = {s->secret, ++s->uploads};
 	struct session_id id;
 	XXH128_hash_t hash;
 
 	c->state = s;
-	if (text->len <= TEXT_BYTES_MAX)
+	if (value->len <= INLINE_VALUE_MAX)
 		return true;
-	if (text->len > VALUE_BYTES_MAX) {
-		refuse(c, ST_INVALID, "a text has at most 16 MiB");
+	if (value->len > VALUE_BYTES_MAX) {
+		reject_write(c, ST_INVALID, "a text has at most 16 MiB");
 		return false;
 	}
 	hash = XXH3_128bits_withSeed(words, sizeof words, s->owner);
 	memcpy(id.bytes, &hash, sizeof id.bytes);
-	if (!take_room(c, text->len) || parts_new(&id, *text, &c->parts) != ST_OK) {
-		refuse(c, ST_BUSY, NULL);
+	if (!reserve_memory(c, value->len) || multipart_new(&id, *value, &c->parts) != ST_OK) {
+		reject_write(c, ST_BUSY, NULL);
 		return false;
 	}
-	c->head.upload = parts_upload(c->parts)->bytes;
-	c->head.upload_sum = command_text_sum(text->at, text->len);
-	*text = (struct bytes_view){NULL, 0};
+	c->head.upload_id = multipart_upload_id(c->parts)->bytes;
+	c->head.upload_checksum = command_value_checksum(value->at, value->len);
+	*value = (struct bytes_view){NULL, 0};
 	return true;
 }
 
-static void send_fields(struct state *s, struct state_call *c, enum command_type type,
+static void send_fields(struct state *s, struct state_write *c, enum command_type type,
                         const struct command_fields *f)
 {
-	command_fields(begin(s, c), &c->head, type, &c->id, f);
-	end(c);
+	command_fields(begin_command(s, c), &c->head, type, &c->id, f);
+	submit_command(c);
 }
 
-void state_create(struct state *s, struct state_call *c, const struct session_attrs *attrs)
+void state_create(struct state *s, struct state_write *c, const struct session_attrs *attrs)
 {
-	command_create(begin(s, c), &c->head, &c->id, attrs);
-	end(c);
+	command_create(begin_command(s, c), &c->head, &c->id, attrs);
+	submit_command(c);
 }
 
-void state_put(struct state *s, struct state_call *c, const struct command_key *key,
+void state_put(struct state *s, struct state_write *c, const struct command_key *key,
                struct bytes_view value)
 {
-	if (!shorten(s, c, &value))
+	if (!prepare_upload(s, c, &value))
 		return;
-	command_put(begin(s, c), &c->head, &c->id, key, value.at, value.len);
-	end(c);
+	command_put(begin_command(s, c), &c->head, &c->id, key, value.at, value.len);
+	submit_command(c);
 }
 
-void state_unset(struct state *s, struct state_call *c, const struct command_key *key)
+void state_unset(struct state *s, struct state_write *c, const struct command_key *key)
 {
-	command_unset(begin(s, c), &c->head, &c->id, key);
-	end(c);
+	command_unset(begin_command(s, c), &c->head, &c->id, key);
+	submit_command(c);
 }
 
-void state_delete(struct state *s, struct state_call *c)
+void state_delete(struct state *s, struct state_write *c)
 {
-	command_delete(begin(s, c), &c->head, &c->id);
-	end(c);
+	command_delete(begin_command(s, c), &c->head, &c->id);
+	submit_command(c);
 }
 
-void state_claim(struct state *s, struct state_call *c)
+void state_claim(struct state *s, struct state_write *c)
 {
-	command_claim(begin(s, c), &c->head, &c->id, s->owner);
-	end(c);
+	command_claim(begin_command(s, c), &c->head, &c->id, s->owner);
+	submit_command(c);
 }
 
-void state_append(struct state *s, struct state_call *c, uint64_t stream, uint64_t keep,
+void state_append(struct state *s, struct state_write *c, uint64_t stream, uint64_t keep,
                   struct bytes_view event)
 {
-	struct command_fields f = {.numbers = {stream, keep}, .texts = {event}};
+	struct command_fields f = {.numbers = {stream, keep}, .strings = {event}};
 
-	if (shorten(s, c, &f.texts[0]))
+	if (prepare_upload(s, c, &f.strings[0]))
 		send_fields(s, c, COMMAND_APPEND, &f);
 }
 
-void state_trim(struct state *s, struct state_call *c, uint64_t stream, uint64_t last)
+void state_trim(struct state *s, struct state_write *c, uint64_t stream, uint64_t last)
 {
 	const struct command_fields f = {.numbers = {stream, last}};
 
 	send_fields(s, c, COMMAND_TRIM, &f);
 }
 
-void state_close(struct state *s, struct state_call *c, uint64_t stream)
+void state_close_stream(struct state *s, struct state_write *c, uint64_t stream)
 {
 	const struct command_fields f = {.numbers = {stream}};
 
 	send_fields(s, c, COMMAND_CLOSE, &f);
 }
 
-void state_upload(struct state *s, struct state_call *c, size_t len, uint64_t part,
+void state_upload(struct state *s, struct state_write *c, size_t len, uint64_t part,
                   struct bytes_view bytes)
 {
-	const struct command_fields f = {.numbers = {len, part}, .texts = {bytes}};
+	const struct command_fields f = {.numbers = {len, part}, .strings = {bytes}};
 
 	send_fields(s, c, COMMAND_UPLOAD, &f);
 }
 
 /* --- Reads ----------------------------------------------------------------------------------- */
 
-static void read_done(void *arg, enum status st, const uint8_t *result, size_t len)
+static void on_read_ready(void *arg, enum status st, const uint8_t *result, size_t len)
 {
-	struct state_look *l = arg;
-	struct core *core = l->state->core;
+	struct state_query *query = arg;
+	struct core *core = query->state->core;
 
 	(void)result;
 	(void)len;
 	if (st == ST_OK)
-		l->look(l, core_store(core));
+		query->on_read(query, core_store(core));
 	/* With reads = lease, the data is valid only if the lease still holds after the read. */
 	if (st == ST_OK && !core_reads_valid(core)) {
-		l->confirmed = true;
-		st = core_read(core, true, read_done, l);
+		query->force_confirm = true;
+		st = core_read(core, true, on_read_ready, query);
 		if (st == ST_OK)
 			return;
 	}
-	l->done(l, st);
+	query->done(query, st);
 }
 
-void state_read(struct state *s, struct state_look *l)
+void state_read(struct state *s, struct state_query *query)
 {
 	enum status st;
 
-	l->state = s;
-	st = core_read(s->core, l->confirmed, read_done, l);
+	query->state = s;
+	st = core_read(s->core, query->force_confirm, on_read_ready, query);
 	if (st != ST_OK)
-		l->done(l, st);
+		query->done(query, st);
 }
 
 /* --- Watches --------------------------------------------------------------------------------- */
 
 void state_watch(struct state *s, struct watch *w)
 {
-	watches_add(core_watches(s->core), w);
+	watch_table_add(core_watches(s->core), w);
 }
 
 void state_watch_now(struct state *s, struct watch *w)
 {
 	state_watch(s, w);
-	watches_call(core_watches(s->core), w);
+	watch_table_trigger(core_watches(s->core), w);
 }
 
 void state_unwatch(struct state *s, struct watch *w)
 {
-	watches_remove(core_watches(s->core), w);
+	watch_table_remove(core_watches(s->core), w);
 }
 
 const struct store *state_store(const struct state *s)
@@ -407,22 +407,23 @@ const struct store *state_store(const struct state *s)
 	return core_store(s->core);
 }
 
-bool state_refuses(const struct state *s, enum status *ret_why)
+bool state_rejects_requests(const struct state *s, enum status *ret_reason)
 {
-	return core_refuses(s->core, ret_why);
+	return core_rejects_requests(s->core, ret_reason);
 }
 
-void state_used(struct state *s, const struct session_id *id)
+void state_touch(struct state *s, const struct session_id *id)
 {
-	core_used(s->core, id);
+	core_touch(s->core, id);
 }
 
-uint64_t state_process(const struct state *s)
+uint64_t state_process_id(const struct state *s)
 {
-	return core_process(s->core);
+	return core_process_id(s->core);
 }
 
-bool state_may_work(const struct state *s, uint64_t process, bool patient)
+bool state_process_is_alive(const struct state *s, uint64_t process, bool allow_unreachable)
 {
-	return core_sight(s->core, process) <= (patient ? SIGHT_SILENT : SIGHT_HEARD);
+	return core_process_liveness(s->core, process) <=
+	       (allow_unreachable ? RUN_SUSPECT : RUN_ALIVE);
 }

@@ -29,50 +29,50 @@ struct state;
 
 /* An asynchronous write to the replicated store. Zero it, set id, done and any header options, and
  * keep it alive until done() is called. */
-struct state_call {
+struct state_write {
 	struct session_id id; /* target object; for a create, 128 new random bits */
 	/* The caller sets the preconditions (epoch, principal) and the idempotency key (sequence or
 	 * request_id); the other fields are filled in automatically. Referenced strings must stay
 	 * valid until the submitting function returns. */
-	struct command_head head;
+	struct command_header head;
 	/* Called exactly once, on completion. With ST_OK, the last argument holds the command's
 	 * result. With ST_INVALID, `error` describes what is wrong with the command. ST_FENCED,
 	 * ST_BEHIND, ST_NO_LEADER, ST_BUSY, ST_NO_SPACE and ST_CLOSED mean that the write was not
 	 * applied; ST_UNKNOWN means that it may have been. */
-	void (*done)(struct state_call *c, enum status st, const struct store_answer *answer);
-	const char *why;       /* error description; valid only during done() */
+	void (*done)(struct state_write *c, enum status st, const struct store_reply *reply);
+	const char *error;     /* error description; valid only during done() */
 	const uint8_t *result; /* result in encoded form; see store_result_decode() */
 	size_t result_len;
 
 	/* Private fields. */
 	struct state *state;
-	struct queue link;    /* in the hash bucket of its stream; appends only */
-	uint64_t stream;      /* hash of session and stream ID; 0 if not an append */
-	struct parts *parts;  /* upload of a value too large for the command, or NULL */
-	struct buf held;      /* command that waits for its upload or an earlier append */
-	size_t waiting_bytes; /* bytes counted toward STATE_PENDING_BYTES_MAX */
-	bool under_way;
+	struct queue link;       /* in the hash bucket of its stream; appends only */
+	uint64_t stream_hash;    /* hash of session and stream ID; 0 if not an append */
+	struct multipart *parts; /* upload of a value too large for the command, or NULL */
+	struct buf deferred;     /* command that waits for its upload or an earlier append */
+	size_t pending_bytes;    /* bytes counted toward STATE_PENDING_BYTES_MAX */
+	bool in_flight;
 };
 
 /* An asynchronous linearizable read of the replicated store. Zero it, set the callbacks, pass it to
  * state_read() and keep it alive until done() is called. */
-struct state_look {
+struct state_query {
 	/* Copy the required data from the store. Called again if the read is retried, in which case
 	 * the earlier data must be discarded. */
-	void (*look)(struct state_look *l, const struct store *store);
+	void (*on_read)(struct state_query *query, const struct store *store);
 	/* Called exactly once, on completion. With ST_OK, the data from the last on_read() may be
 	 * returned to the client. Otherwise on_read() was not called, or its data must be
 	 * discarded. */
-	void (*done)(struct state_look *l, enum status st);
+	void (*done)(struct state_query *query, enum status st);
 
-	bool confirmed; /* require a confirmation round even with reads = lease */
+	bool force_confirm; /* require a confirmation round even with reads = lease */
 
 	struct state *state; /* private */
 };
 
 /* Memory limit for pending writes and their values, including those of clients that have
  * disconnected. Writes beyond the limit fail with ST_BUSY. */
-#define STATE_WAITING_MAX ((size_t)256 << 20)
+#define STATE_PENDING_BYTES_MAX ((size_t)256 << 20)
 
 /* Create a client of the replicated store for use on the event loop of core, which must outlive it.
  * secret is a random value that makes upload IDs unguessable. Returns ST_OK or ST_NOMEM. */
@@ -80,7 +80,7 @@ CHECKED enum status state_new(struct core *core, uint64_t secret, struct state *
 
 /* Forward the encoded command of write c to the replica's thread. The callback must copy bytes and
  * arrange for state_write_complete() to be called with the outcome. */
-typedef void (*state_send_cb)(void *arg, struct state_call *c, const uint8_t *bytes, size_t len);
+typedef void (*state_send_cb)(void *arg, struct state_write *c, const uint8_t *bytes, size_t len);
 
 /* Create a client of the replicated store for use outside the replica's thread. Commands are
  * forwarded through send. Reads and watches are not supported; use ipc.h for those. owner is the
@@ -91,53 +91,53 @@ CHECKED enum status state_new_remote(uint64_t owner, uint64_t secret, state_send
 
 /* Complete write c with status st and its encoded result. Calls c->done(), then submits the next
  * append waiting on the same stream, if any. */
-void state_told(struct state_call *c, enum status st, const uint8_t *result, size_t len);
+void state_write_complete(struct state_write *c, enum status st, const uint8_t *result, size_t len);
 
 /* Free a store client, which must have no pending operations or watches. s may be NULL. */
 void state_free(struct state *s);
 
 /* Create session c->id in the replicated store and call c->done(). The result carries the session's
  * epoch, used to fence former owners, and its revision, used for conditional writes. */
-void state_create(struct state *s, struct state_call *c, const struct session_attrs *attrs);
+void state_create(struct state *s, struct state_write *c, const struct session_attrs *attrs);
 
 /* Set a key of session c->id to a copy of value and call c->done(). A value too large for one
  * command is uploaded in parts first. */
-void state_put(struct state *s, struct state_call *c, const struct command_key *key,
+void state_put(struct state *s, struct state_write *c, const struct command_key *key,
                struct bytes_view value);
 
 /* Remove a key from session c->id and call c->done() with the outcome. */
-void state_unset(struct state *s, struct state_call *c, const struct command_key *key);
+void state_unset(struct state *s, struct state_write *c, const struct command_key *key);
 
 /* Delete session c->id from the replicated store and call c->done() with the outcome. */
-void state_delete(struct state *s, struct state_call *c);
+void state_delete(struct state *s, struct state_write *c);
 /* Make this process the owner of session c->id. The result passed to c->done() carries the new
  * epoch, which fences the previous owner. */
-void state_claim(struct state *s, struct state_call *c);
+void state_claim(struct state *s, struct state_write *c);
 
 /* Append an event to a stream of session c->id, retaining only the newest `keep` events, or all if
  * keep is 0. The result passed to c->done() has the event's number in its detail field. */
-void state_append(struct state *s, struct state_call *c, uint64_t stream, uint64_t keep,
+void state_append(struct state *s, struct state_write *c, uint64_t stream, uint64_t keep,
                   struct bytes_view event);
 
 /* Remove the events numbered up to `last` from a stream of session c->id and call c->done(). */
-void state_trim(struct state *s, struct state_call *c, uint64_t stream, uint64_t last);
+void state_trim(struct state *s, struct state_write *c, uint64_t stream, uint64_t last);
 
 /* Delete an event stream of session c->id and call c->done() with the outcome. */
-void state_close(struct state *s, struct state_call *c, uint64_t stream);
+void state_close_stream(struct state *s, struct state_write *c, uint64_t stream);
 
 /* Write one part (numbered from 0) of upload c->id, whose total size is len bytes. Only needed by
  * callers that manage an upload themselves: the other write functions split values of up to
  * VALUE_BYTES_MAX automatically. */
-void state_upload(struct state *s, struct state_call *c, size_t len, uint64_t part,
+void state_upload(struct state *s, struct state_write *c, size_t len, uint64_t part,
                   struct bytes_view bytes);
 
 /* Validate and submit an already encoded command, which may come from an untrusted client. The ID
  * and header in c are ignored. A malformed command completes with ST_INVALID. */
-void state_send(struct state *s, struct state_call *c, const uint8_t *bytes, size_t len);
+void state_submit(struct state *s, struct state_write *c, const uint8_t *bytes, size_t len);
 
 /* Start a linearizable read. Calls query->on_read() once the local store is up to date, then
  * query->done(). On failure, done() may run before this function returns. Replica thread only. */
-void state_read(struct state *s, struct state_look *l);
+void state_read(struct state *s, struct state_query *query);
 
 /* Watch an object, which need not exist yet. The callback of w runs after each loop iteration in
  * which the object was created, changed or deleted, and also when the whole store is replaced or
@@ -155,17 +155,17 @@ void state_unwatch(struct state *s, struct watch *w);
  * state_read() for linearizable reads. Replica thread only. */
 const struct store *state_store(const struct state *s);
 /* Record that an object was used, which restarts its TTL if it has one. */
-void state_used(struct state *s, const struct session_id *id);
-/* Return the ID that identifies this process in cluster heartbeats; see core_process(). */
-uint64_t state_process(const struct state *s);
+void state_touch(struct state *s, const struct session_id *id);
+/* Return the ID that identifies this process in cluster heartbeats; see core_process_id(). */
+uint64_t state_process_id(const struct state *s);
 
 /* Return whether the node process with the given ID is presumed to be running. By default it must
  * be reachable; with allow_unreachable, it is presumed to be running until it is known to have
  * stopped. */
-bool state_may_work(const struct state *s, uint64_t process, bool patient);
+bool state_process_is_alive(const struct state *s, uint64_t process, bool allow_unreachable);
 /* Return true, with the reason in *ret_reason, if this node is currently rejecting client requests.
  * Watchers should then expect no further updates here, although other nodes may still be
  * serving. */
-bool state_refuses(const struct state *s, enum status *ret_why);
+bool state_rejects_requests(const struct state *s, enum status *ret_reason);
 
 #endif

@@ -13,7 +13,7 @@ enum {
 	FORMAT_VERSION = 2,
 	MAGIC_LEN = 8,
 	FRAME_LEN = MAGIC_LEN + 4 + 4, /* magic, version and body length */
-	SUM_LEN = 8,
+	CHECKSUM_LEN = 8,
 };
 
 static const char magic[MAGIC_LEN + 1] = "ERLMCPBK";
@@ -29,42 +29,42 @@ struct record {
 	const uint8_t *bytes; /* payload; points into the file contents */
 };
 
-void archive_put_head(struct buf *b, const struct archive_head *head)
+void archive_put_header(struct buf *b, const struct archive_header *header)
 {
 	const size_t start = b->len;
-	const size_t node_len = strlen(head->node);
+	const size_t node_len = strlen(header->node);
 
 	assert(node_len < ARCHIVE_NODE_MAX);
 	buf_bytes(b, magic, MAGIC_LEN);
 	buf_u32(b, FORMAT_VERSION);
 	buf_u32(b, (uint32_t)(5 * 8 + 2 * 4 + 2 + node_len));
-	buf_u64(b, head->cluster_id);
-	buf_u64(b, head->index);
-	buf_u64(b, head->digest);
-	buf_u64(b, head->sessions);
-	buf_u64(b, (uint64_t)head->created_ms);
-	buf_u32(b, head->state_version);
-	buf_u32(b, head->promise_max_ms);
-	buf_text16(b, head->node);
+	buf_u64(b, header->cluster_id);
+	buf_u64(b, header->index);
+	buf_u64(b, header->digest);
+	buf_u64(b, header->sessions);
+	buf_u64(b, (uint64_t)header->created_ms);
+	buf_u32(b, header->state_version);
+	buf_u32(b, header->promise_max_ms);
+	buf_text16(b, header->node);
 	if (buf_status(b) == ST_OK)
 		buf_u64(b, chunk_checksum(b->base + start, b->len - start));
 }
 
 size_t archive_begin_chunk(struct buf *b)
 {
-	const size_t at = b->len;
+	const size_t offset = b->len;
 
-	(void)buf_extend(b, ARCHIVE_RECORD_BYTES);
-	return at;
+	(void)buf_extend(b, ARCHIVE_RECORD_HEADER_LEN);
+	return offset;
 }
 
-void archive_end_chunk(struct buf *b, size_t at, const struct manifest *m, unsigned chunk)
+void archive_end_chunk(struct buf *b, size_t offset, const struct manifest *m, unsigned chunk)
 {
 	const size_t end = b->len;
 
 	if (buf_status(b) != ST_OK)
 		return;
-	b->len = at;
+	b->len = offset;
 	buf_u32(b, RECORD_CHUNK);
 	buf_u32(b, chunk);
 	buf_u64(b, m->chunks[chunk].len);
@@ -90,210 +90,218 @@ void archive_put_manifest(struct buf *b, const struct manifest *m)
 	buf_close(&encoded);
 }
 
-enum status archive_write(struct store *s, const struct archive_head *from, struct buf *b)
+enum status archive_write(struct store *s, const struct archive_header *source, struct buf *b)
 {
-	struct archive_head head = *from;
+	struct archive_header header = *source;
 	enum status st = ST_OK;
-	struct image *im;
+	struct store_snapshot *snapshot;
 	unsigned chunk;
-	size_t at = 0;
+	size_t offset = 0;
 
-	head.index = store_index(s);
-	head.digest = store_digest(s);
-	head.sessions = store_count(s);
-	head.state_version = store_version(s);
-	archive_put_head(b, &head);
-	st = image_begin(s, &im);
+	header.index = store_index(s);
+	header.digest = store_digest(s);
+	header.sessions = store_session_count(s);
+	header.state_version = store_version(s);
+	archive_put_header(b, &header);
+	st = snapshot_begin(s, &snapshot);
 	if (st != ST_OK)
 		return st;
 	while (st == ST_OK) {
-		at = archive_begin_chunk(b);
-		st = image_next(im, b, &chunk);
+		offset = archive_begin_chunk(b);
+		st = snapshot_next_chunk(snapshot, b, &chunk);
 		if (st == ST_OK)
-			archive_end_chunk(b, at, image_manifest(im), chunk);
+			archive_end_chunk(b, offset, snapshot_manifest(snapshot), chunk);
 	}
 	if (st == ST_NOT_FOUND) {
-		b->len = at;
-		archive_put_manifest(b, image_manifest(im));
+		b->len = offset;
+		archive_put_manifest(b, snapshot_manifest(snapshot));
 	}
-	image_end(im);
+	snapshot_end(snapshot);
 	return st == ST_NOT_FOUND ? buf_status(b) : st;
 }
 
-static enum status fail(struct fault *fault, enum status st, size_t at, const char *what)
+static enum status set_fault(struct parse_error *fault, enum status st, size_t offset,
+                             const char *message)
 {
 	fault->st = st;
-	fault->at = at;
-	fault->what = what;
+	fault->offset = offset;
+	fault->reason = message;
 	return st;
 }
 
 /* Validate the file header's magic, version, length and checksum. Sets *ret_len to its total
  * size. */
-static enum status open_frame(const uint8_t *bytes, size_t len, size_t *ret_len,
-                              struct fault *fault)
+static enum status verify_header(const uint8_t *bytes, size_t len, size_t *ret_len,
+                                 struct parse_error *fault)
 {
 	struct cursor c = cursor_of(bytes, len);
-	const uint8_t *at;
+	const uint8_t *field;
 	uint32_t version;
 	uint32_t size;
-	uint64_t sum;
+	uint64_t checksum;
 
-	if (cursor_bytes(&c, MAGIC_LEN, &at) != ST_OK || memcmp(at, magic, MAGIC_LEN) != 0)
-		return fail(fault, ST_MALFORMED, 0, "this is no backup: it does not begin as one");
+	if (cursor_bytes(&c, MAGIC_LEN, &field) != ST_OK || memcmp(field, magic, MAGIC_LEN) != 0)
+		return set_fault(fault, ST_MALFORMED, 0,
+		                 "this is no backup: it does not begin as one");
 	if (cursor_u32(&c, &version) != ST_OK || cursor_u32(&c, &size) != ST_OK)
-		return fail(fault, ST_MALFORMED, len, "the file is cut short within its head");
+		return set_fault(fault, ST_MALFORMED, len, "the file is cut short within its head");
 	if (version > FORMAT_VERSION)
-		return fail(fault, ST_UNSUPPORTED, MAGIC_LEN,
-		            "written by a newer release, in a format that this one does not know");
-	if (version == 0 || size > ARCHIVE_HEAD_MAX)
-		return fail(fault, ST_MALFORMED, MAGIC_LEN, "an impossible version or length");
+		return set_fault(
+		    fault, ST_UNSUPPORTED, MAGIC_LEN,
+		    "written by a newer release, in a format that this one does not know");
+	if (version == 0 || size > ARCHIVE_HEADER_MAX)
+		return set_fault(fault, ST_MALFORMED, MAGIC_LEN, "an impossible version or length");
 	if (version < FORMAT_VERSION)
-		return fail(fault, ST_UNSUPPORTED, MAGIC_LEN,
-		            "written by an older release with an incompatible state format");
-	if (cursor_bytes(&c, size, &at) != ST_OK || cursor_u64(&c, &sum) != ST_OK)
-		return fail(fault, ST_MALFORMED, len, "the file is cut short within its head");
-	if (sum != chunk_checksum(bytes, FRAME_LEN + size))
-		return fail(fault, ST_MALFORMED, 0, "the head does not match its checksum");
-	*ret_len = FRAME_LEN + size + SUM_LEN;
+		return set_fault(fault, ST_UNSUPPORTED, MAGIC_LEN,
+		                 "written by an older release with an incompatible state format");
+	if (cursor_bytes(&c, size, &field) != ST_OK || cursor_u64(&c, &checksum) != ST_OK)
+		return set_fault(fault, ST_MALFORMED, len, "the file is cut short within its head");
+	if (checksum != chunk_checksum(bytes, FRAME_LEN + size))
+		return set_fault(fault, ST_MALFORMED, 0, "the head does not match its checksum");
+	*ret_len = FRAME_LEN + size + CHECKSUM_LEN;
 	return ST_OK;
 }
 
-static enum status take_head(const uint8_t *bytes, size_t len, struct archive_head *ret,
-                             size_t *ret_len, struct fault *fault)
+static enum status parse_header(const uint8_t *bytes, size_t len, struct archive_header *ret,
+                                size_t *ret_len, struct parse_error *fault)
 {
-	struct archive_head head = {0};
+	struct archive_header header = {0};
 	struct cursor c;
 	uint64_t created;
 	enum status st;
 	size_t size;
 
-	st = open_frame(bytes, len, &size, fault);
+	st = verify_header(bytes, len, &size, fault);
 	if (st != ST_OK)
 		return st;
-	c = cursor_of(bytes + FRAME_LEN, size - FRAME_LEN - SUM_LEN);
-	if (cursor_u64(&c, &head.cluster_id) != ST_OK || cursor_u64(&c, &head.index) != ST_OK ||
-	    cursor_u64(&c, &head.digest) != ST_OK || cursor_u64(&c, &head.sessions) != ST_OK ||
-	    cursor_u64(&c, &created) != ST_OK || cursor_u32(&c, &head.state_version) != ST_OK ||
-	    cursor_u32(&c, &head.promise_max_ms) != ST_OK ||
-	    cursor_text16(&c, head.node, sizeof head.node) != ST_OK || c.left != 0 ||
-	    head.promise_max_ms == 0)
-		return fail(fault, ST_MALFORMED, FRAME_LEN, "an impossible value in the head");
-	head.created_ms = (int64_t)created;
-	*ret = head;
+	c = cursor_of(bytes + FRAME_LEN, size - FRAME_LEN - CHECKSUM_LEN);
+	if (cursor_u64(&c, &header.cluster_id) != ST_OK || cursor_u64(&c, &header.index) != ST_OK ||
+	    cursor_u64(&c, &header.digest) != ST_OK || cursor_u64(&c, &header.sessions) != ST_OK ||
+	    cursor_u64(&c, &created) != ST_OK || cursor_u32(&c, &header.state_version) != ST_OK ||
+	    cursor_u32(&c, &header.promise_max_ms) != ST_OK ||
+	    cursor_text16(&c, header.node, sizeof header.node) != ST_OK || c.left != 0 ||
+	    header.promise_max_ms == 0)
+		return set_fault(fault, ST_MALFORMED, FRAME_LEN, "an impossible value in the head");
+	header.created_ms = (int64_t)created;
+	*ret = header;
 	*ret_len = size;
 	return ST_OK;
 }
 
 /* Parse the record at offset and verify its checksum. */
-static enum status take_record(const uint8_t *bytes, size_t len, size_t at, struct record *ret,
-                               struct fault *fault)
+static enum status parse_record(const uint8_t *bytes, size_t len, size_t offset, struct record *ret,
+                                struct parse_error *fault)
 {
-	struct cursor c = cursor_of(bytes + at, len - at);
+	struct cursor c = cursor_of(bytes + offset, len - offset);
 	struct record r;
 
 	if (cursor_u32(&c, &r.kind) != ST_OK || cursor_u32(&c, &r.chunk) != ST_OK ||
 	    cursor_u64(&c, &r.len) != ST_OK || cursor_u64(&c, &r.checksum) != ST_OK)
-		return fail(fault, ST_MALFORMED, len, "the file is cut short: its end is missing");
+		return set_fault(fault, ST_MALFORMED, len,
+		                 "the file is cut short: its end is missing");
 	if (r.kind != RECORD_CHUNK && r.kind != RECORD_MANIFEST)
-		return fail(fault, ST_MALFORMED, at,
-		            "neither a chunk nor the manifest begins here");
-	if (r.chunk >= IMAGE_CHUNKS)
-		return fail(fault, ST_MALFORMED, at + 4, "there is no chunk with this number");
+		return set_fault(fault, ST_MALFORMED, offset,
+		                 "neither a chunk nor the manifest begins here");
+	if (r.chunk >= SNAPSHOT_CHUNKS)
+		return set_fault(fault, ST_MALFORMED, offset + 4,
+		                 "there is no chunk with this number");
 	if (r.len > c.left)
-		return fail(fault, ST_MALFORMED, len,
-		            "the file is cut short, or the length of its last part is damaged");
+		return set_fault(
+		    fault, ST_MALFORMED, len,
+		    "the file is cut short, or the length of its last part is damaged");
 	r.bytes = c.at;
 	if (chunk_checksum(r.bytes, (size_t)r.len) != r.checksum)
-		return fail(fault, ST_MALFORMED, at,
-		            "what begins here does not match its checksum: it is damaged");
+		return set_fault(fault, ST_MALFORMED, offset,
+		                 "what begins here does not match its checksum: it is damaged");
 	*ret = r;
 	return ST_OK;
 }
 
 /* Verify every record and decode the manifest, which must be the last. */
-static enum status find_manifest(const uint8_t *bytes, size_t len, size_t at, struct manifest *ret,
-                                 struct fault *fault)
+static enum status find_manifest(const uint8_t *bytes, size_t len, size_t offset,
+                                 struct manifest *ret, struct parse_error *fault)
 {
 	struct record r;
 	enum status st;
 
 	do {
-		st = take_record(bytes, len, at, &r, fault);
+		st = parse_record(bytes, len, offset, &r, fault);
 		if (st != ST_OK)
 			return st;
 		if (r.kind == RECORD_CHUNK)
-			at += ARCHIVE_RECORD_BYTES + (size_t)r.len;
+			offset += ARCHIVE_RECORD_HEADER_LEN + (size_t)r.len;
 	} while (r.kind == RECORD_CHUNK);
 	st = manifest_decode(r.bytes, (size_t)r.len, ret, fault);
-	fault->at += at + ARCHIVE_RECORD_BYTES;
+	fault->offset += offset + ARCHIVE_RECORD_HEADER_LEN;
 	if (st != ST_OK)
 		return st;
-	at += ARCHIVE_RECORD_BYTES + (size_t)r.len;
-	return at == len ? ST_OK : fail(fault, ST_MALFORMED, at, "something follows the end");
+	offset += ARCHIVE_RECORD_HEADER_LEN + (size_t)r.len;
+	return offset == len ? ST_OK
+	                     : set_fault(fault, ST_MALFORMED, offset, "something follows the end");
 }
 
 /* Pass all chunks to the loader. find_manifest() has already validated the records. */
-static enum status load_chunks(const uint8_t *bytes, size_t len, size_t at,
-                               struct image_loader *loader, struct fault *fault)
+static enum status load_chunks(const uint8_t *bytes, size_t len, size_t offset,
+                               struct snapshot_loader *loader, struct parse_error *fault)
 {
 	struct record r;
 	enum status st;
 
 	for (;;) {
-		st = take_record(bytes, len, at, &r, fault);
+		st = parse_record(bytes, len, offset, &r, fault);
 		if (st != ST_OK || r.kind == RECORD_MANIFEST)
 			return st;
-		at += ARCHIVE_RECORD_BYTES;
-		st = image_load_chunk(loader, r.chunk, r.bytes, (size_t)r.len, fault);
+		offset += ARCHIVE_RECORD_HEADER_LEN;
+		st = snapshot_load_chunk(loader, r.chunk, r.bytes, (size_t)r.len, fault);
 		if (st != ST_OK) {
-			fault->at += at;
+			fault->offset += offset;
 			return st;
 		}
-		at += (size_t)r.len;
+		offset += (size_t)r.len;
 	}
 }
 
-static enum status build(const uint8_t *bytes, size_t len, size_t at, const struct manifest *m,
-                         struct store *s, struct fault *fault)
+static enum status restore_snapshot(const uint8_t *bytes, size_t len, size_t offset,
+                                    const struct manifest *m, struct store *s,
+                                    struct parse_error *fault)
 {
-	struct image_loader *loader;
-	enum status st = image_load(m, store_newest(s), &loader);
+	struct snapshot_loader *loader;
+	enum status st = snapshot_load_begin(m, store_max_version(s), &loader);
 
 	if (st == ST_UNSUPPORTED)
-		return fail(fault, st, at,
-		            "a newer release wrote this state: restore it with that one");
+		return set_fault(fault, st, offset,
+		                 "a newer release wrote this state: restore it with that one");
 	if (st != ST_OK)
-		return fail(fault, st, at, "out of memory");
-	st = load_chunks(bytes, len, at, loader, fault);
+		return set_fault(fault, st, offset, "out of memory");
+	st = load_chunks(bytes, len, offset, loader, fault);
 	if (st != ST_OK) {
-		image_load_abort(loader);
+		snapshot_load_abort(loader);
 		return st;
 	}
-	return image_load_finish(loader, s, fault);
+	return snapshot_load_finish(loader, s, fault);
 }
 
 enum status archive_restore(const uint8_t *bytes, size_t len, struct store *s,
-                            struct archive_head *ret, struct fault *fault)
+                            struct archive_header *ret, struct parse_error *fault)
 {
-	struct archive_head head;
+	struct archive_header header;
 	struct manifest *m;
 	enum status st;
-	size_t at;
+	size_t offset;
 
-	st = take_head(bytes, len, &head, &at, fault);
+	st = parse_header(bytes, len, &header, &offset, fault);
 	if (st != ST_OK)
 		return st;
 	m = malloc(sizeof *m);
 	if (m == NULL)
-		return fail(fault, ST_NOMEM, 0, "out of memory");
-	st = find_manifest(bytes, len, at, m, fault);
-	if (st == ST_OK && (m->index != head.index || m->digest != head.digest))
-		st = fail(fault, ST_MALFORMED, 0, "head and manifest are of different states");
+		return set_fault(fault, ST_NOMEM, 0, "out of memory");
+	st = find_manifest(bytes, len, offset, m, fault);
+	if (st == ST_OK && (m->index != header.index || m->digest != header.digest))
+		st = set_fault(fault, ST_MALFORMED, 0, "head and manifest are of different states");
 	if (st == ST_OK)
-		st = build(bytes, len, at, m, s, fault);
+		st = restore_snapshot(bytes, len, offset, m, s, fault);
 	free(m);
 	if (st == ST_OK)
-		*ret = head;
+		*ret = header;
 	return st;
 }

@@ -19,13 +19,13 @@ struct manifest;
 struct store;
 
 enum {
-	ARCHIVE_NODE_MAX = 256,   /* maximum node name size, including the NUL */
-	ARCHIVE_HEAD_MAX = 512,   /* maximum size of the encoded file header */
-	ARCHIVE_RECORD_BYTES = 24 /* size of the header before each record's payload */
+	ARCHIVE_NODE_MAX = 256,        /* maximum node name size, including the NUL */
+	ARCHIVE_HEADER_MAX = 512,      /* maximum size of the encoded file header */
+	ARCHIVE_RECORD_HEADER_LEN = 24 /* size of the header before each record's payload */
 };
 
 /* Header of a backup file, which identifies its source and summarizes the store it contains. */
-struct archive_head {
+struct archive_header {
 	uint64_t cluster_id;         /* source cluster */
 	uint64_t index;              /* log index of the last applied command */
 	uint64_t digest;             /* digest of the whole store */
@@ -38,7 +38,7 @@ struct archive_head {
 
 /* Append the encoded backup file header and its checksum to b. Errors are reported by
  * buf_status(). */
-void archive_put_head(struct buf *b, const struct archive_head *head);
+void archive_put_header(struct buf *b, const struct archive_header *header);
 
 /* Start a chunk record of a backup by reserving space for its header in b. Returns the header's
  * offset; append the chunk data, then pass the offset to archive_end_chunk(). */
@@ -46,20 +46,21 @@ size_t archive_begin_chunk(struct buf *b);
 
 /* Fill in the record header that archive_begin_chunk() reserved at offset, taking the chunk's
  * length and checksum from manifest m. */
-void archive_end_chunk(struct buf *b, size_t at, const struct manifest *m, unsigned chunk);
+void archive_end_chunk(struct buf *b, size_t offset, const struct manifest *m, unsigned chunk);
 /* Append the manifest record, which ends a backup file, to b. Errors are reported by
  * buf_status(). */
 void archive_put_manifest(struct buf *b, const struct manifest *m);
 
 /* Append a complete backup of s to b in one call. Suitable only if the store fits in memory several
  * times. source supplies the cluster, node and time; the header fields that describe the store are
- * filled in. Returns ST_OK, ST_NOMEM, or ST_LIMIT as for image_begin(). */
-CHECKED enum status archive_write(struct store *s, const struct archive_head *from, struct buf *b);
+ * filled in. Returns ST_OK, ST_NOMEM, or ST_LIMIT as for snapshot_begin(). */
+CHECKED enum status archive_write(struct store *s, const struct archive_header *source,
+                                  struct buf *b);
 
 /* Read a whole backup into s, which is new; everything is checked, down to the digest of the
  * whole state. ST_MALFORMED, ST_UNSUPPORTED (another format), ST_NOMEM: fault->at is the
  * offset in the file, fault->what the rule. s is as before then. */
 CHECKED enum status archive_restore(const uint8_t *bytes, size_t len, struct store *s,
-                                    struct archive_head *ret, struct fault *fault);
+                                    struct archive_header *ret, struct parse_error *fault);
 
 #endif

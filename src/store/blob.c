@@ -8,146 +8,146 @@
 
 #include "base/queue.h"
 
-struct large {
-	uint64_t hash;    /* sum of the hashes of the parts written so far */
-	uint64_t claimed; /* expected hash minus the hashes of the loaded parts */
-	size_t len;       /* size of bytes[] */
-	size_t holders;
+struct blob_header {
+	uint64_t hash;       /* sum of the hashes of the parts written so far */
+	uint64_t unverified; /* expected hash minus the hashes of the loaded parts */
+	size_t len;          /* size of bytes[] */
+	size_t refcount;
 	uint8_t bytes[];
 };
 
-static struct large *of(const uint8_t *large)
+static struct blob_header *header_of(const uint8_t *blob)
 {
 	/* Readers have const bytes; only the count of holders changes once all parts are there.
 	 * NOLINTNEXTLINE(performance-no-int-to-ptr) */
-	return (struct large *)(uintptr_t)(large - offsetof(struct large, bytes));
+	return (struct blob_header *)(uintptr_t)(blob - offsetof(struct blob_header, bytes));
 }
 
 /* --- Blobs ----------------------------------------------------------------------------------- */
 
-uint8_t *large_new(size_t len)
+uint8_t *blob_new(size_t len)
 {
-	struct large *l = calloc(1, sizeof *l + len);
+	struct blob_header *header = calloc(1, sizeof *header + len);
 
-	if (l == NULL)
+	if (header == NULL)
 		return NULL;
-	l->len = len;
-	l->holders = 1;
-	return l->bytes;
+	header->len = len;
+	header->refcount = 1;
+	return header->bytes;
 }
 
-void large_hold(const uint8_t *large)
+void blob_ref(const uint8_t *blob)
 {
-	assert(of(large)->holders > 0);
-	of(large)->holders++;
+	assert(header_of(blob)->refcount > 0);
+	header_of(blob)->refcount++;
 }
 
-void large_release(const uint8_t *large)
+void blob_unref(const uint8_t *blob)
 {
-	struct large *l;
+	struct blob_header *header;
 
-	if (large == NULL)
+	if (blob == NULL)
 		return;
-	l = of(large);
-	assert(l->holders > 0);
-	if (--l->holders == 0)
-		free(l);
+	header = header_of(blob);
+	assert(header->refcount > 0);
+	if (--header->refcount == 0)
+		free(header);
 }
 
-size_t large_parts(size_t len)
+size_t blob_part_count(size_t len)
 {
 	return (len + UPLOAD_PART_BYTES - 1) / UPLOAD_PART_BYTES;
 }
 
-size_t large_part_len(size_t len, size_t part)
+size_t blob_part_len(size_t len, size_t part)
 {
 	const size_t left = len - part * UPLOAD_PART_BYTES;
 
-	assert(part < large_parts(len));
+	assert(part < blob_part_count(len));
 	return left < UPLOAD_PART_BYTES ? left : UPLOAD_PART_BYTES;
 }
 
-static uint64_t part_hash(const uint8_t *text, size_t len, size_t part)
+static uint64_t part_hash(const uint8_t *data, size_t len, size_t part)
 {
-	return XXH64(text + part * UPLOAD_PART_BYTES, large_part_len(len, part), part + 1);
+	return XXH64(data + part * UPLOAD_PART_BYTES, blob_part_len(len, part), part + 1);
 }
 
-uint64_t large_sum(const uint8_t *text, size_t len)
+uint64_t blob_compute_hash(const uint8_t *data, size_t len)
 {
 	uint64_t sum = 0;
 
-	for (size_t i = 0; i < large_parts(len); i++)
-		sum += part_hash(text, len, i);
+	for (size_t i = 0; i < blob_part_count(len); i++)
+		sum += part_hash(data, len, i);
 	return sum;
 }
 
-static uint64_t put_part(uint8_t *large, size_t part, const uint8_t *bytes)
+static uint64_t copy_part(uint8_t *blob, size_t part, const uint8_t *bytes)
 {
-	memcpy(large + part * UPLOAD_PART_BYTES, bytes, large_part_len(of(large)->len, part));
-	return large_part_hash(large, part);
+	memcpy(blob + part * UPLOAD_PART_BYTES, bytes, blob_part_len(header_of(blob)->len, part));
+	return blob_part_hash(blob, part);
 }
 
-void large_write(uint8_t *large, size_t part, const uint8_t *bytes)
+void blob_write_part(uint8_t *blob, size_t part, const uint8_t *bytes)
 {
-	of(large)->hash += put_part(large, part, bytes);
+	header_of(blob)->hash += copy_part(blob, part, bytes);
 }
 
-void large_claim(uint8_t *large, uint64_t sum)
+void blob_expect_hash(uint8_t *blob, uint64_t hash)
 {
-	of(large)->hash = sum;
-	of(large)->claimed = sum;
+	header_of(blob)->hash = hash;
+	header_of(blob)->unverified = hash;
 }
 
-void large_prove(uint8_t *large, size_t part, const uint8_t *bytes)
+void blob_load_part(uint8_t *blob, size_t part, const uint8_t *bytes)
 {
-	of(large)->claimed -= put_part(large, part, bytes);
+	header_of(blob)->unverified -= copy_part(blob, part, bytes);
 }
 
-bool large_is_proved(const uint8_t *large)
+bool blob_is_verified(const uint8_t *blob)
 {
-	return of(large)->claimed == 0;
+	return header_of(blob)->unverified == 0;
 }
 
-uint64_t large_hash(const uint8_t *large)
+uint64_t blob_hash(const uint8_t *blob)
 {
-	return of(large)->hash;
+	return header_of(blob)->hash;
 }
 
-uint64_t large_part_hash(const uint8_t *large, size_t part)
+uint64_t blob_part_hash(const uint8_t *blob, size_t part)
 {
-	return part_hash(large, of(large)->len, part);
+	return part_hash(blob, header_of(blob)->len, part);
 }
 
 /* --- Values of any size ---------------------------------------------------------------------- */
 
-size_t text_room(size_t len)
+size_t value_inline_size(size_t len)
 {
-	return is_large(len) ? 0 : len;
+	return is_blob_size(len) ? 0 : len;
 }
 
-const uint8_t *text_keep(uint8_t *room, const uint8_t *from, size_t len)
+const uint8_t *value_retain(uint8_t *inline_buf, const uint8_t *src, size_t len)
 {
-	if (is_large(len)) {
-		large_hold(from);
-		return from;
+	if (is_blob_size(len)) {
+		blob_ref(src);
+		return src;
 	}
 	if (len > 0)
-		memcpy(room, from, len);
-	return room;
+		memcpy(inline_buf, src, len);
+	return inline_buf;
 }
 
-void text_drop(const uint8_t *text, size_t len)
+void value_release(const uint8_t *data, size_t len)
 {
-	if (is_large(len))
-		large_release(text);
+	if (is_blob_size(len))
+		blob_unref(data);
 }
 
-uint64_t text_hash(const uint8_t *text, size_t len, uint64_t seed, bool recount)
+uint64_t value_hash(const uint8_t *data, size_t len, uint64_t seed, bool recompute)
 {
 	uint64_t sum;
 
-	if (!is_large(len))
-		return XXH64(text, len, seed);
-	sum = recount ? large_sum(text, len) : large_hash(text);
+	if (!is_blob_size(len))
+		return XXH64(data, len, seed);
+	sum = recompute ? blob_compute_hash(data, len) : blob_hash(data);
 	return XXH64(&sum, sizeof sum, seed);
 }

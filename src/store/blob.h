@@ -15,69 +15,69 @@
 #include "store/limits.h"
 
 /* Return whether a value of len bytes is stored as a reference-counted blob rather than inline. */
-static inline bool is_large(size_t len)
+static inline bool is_blob_size(size_t len)
 {
-	return len > TEXT_BYTES_MAX;
+	return len > INLINE_VALUE_MAX;
 }
 
 /* --- Blobs ----------------------------------------------------------------------------------- */
 
 /* Allocate a zero-filled blob of len bytes with one reference. Returns a pointer to its data, or
  * NULL if out of memory. len may be small, since small values can be uploaded too. */
-uint8_t *large_new(size_t len);
+uint8_t *blob_new(size_t len);
 
 /* Acquire a reference to a blob allocated by blob_new(). Not thread-safe. */
-void large_hold(const uint8_t *large);
+void blob_ref(const uint8_t *blob);
 
 /* Release a reference to a blob, and free the blob if it was the last. blob may be NULL. */
-void large_release(const uint8_t *large);
+void blob_unref(const uint8_t *blob);
 
 /* Return the size of the given part of a len-byte blob. All parts but the last have
  * UPLOAD_PART_BYTES. */
-size_t large_part_len(size_t len, size_t part);
+size_t blob_part_len(size_t len, size_t part);
 
 /* Return the number of parts needed to upload a value of len bytes. */
-size_t large_parts(size_t len);
+size_t blob_part_count(size_t len);
 
 /* Copy one part into a blob and add it to the blob's hash. Each part may be written only once. */
-void large_write(uint8_t *large, size_t part, const uint8_t *bytes);
+void blob_write_part(uint8_t *blob, size_t part, const uint8_t *bytes);
 /* Return the blob's cached hash: the sum of the hashes of the parts written so far. */
-uint64_t large_hash(const uint8_t *large);
+uint64_t blob_hash(const uint8_t *blob);
 
 /* Compute the hash of one part of a blob from its current content. */
-uint64_t large_part_hash(const uint8_t *large, size_t part);
+uint64_t blob_part_hash(const uint8_t *blob, size_t part);
 
 /* Set a blob's hash before its content is loaded from a snapshot (reading.h). Supply the content
  * with blob_load_part(), then check it with blob_is_verified(). */
-void large_claim(uint8_t *large, uint64_t sum);
+void blob_expect_hash(uint8_t *blob, uint64_t hash);
 
 /* Copy one part into a blob and count it toward the hash given to blob_expect_hash(). */
-void large_prove(uint8_t *large, size_t part, const uint8_t *bytes);
+void blob_load_part(uint8_t *blob, size_t part, const uint8_t *bytes);
 
 /* Return whether the hashes of the loaded parts add up to the hash given to blob_expect_hash(). */
-bool large_is_proved(const uint8_t *large);
+bool blob_is_verified(const uint8_t *blob);
 
 /* --- Values of any size ---------------------------------------------------------------------- */
 
 /* Return the inline storage that a value needs after its containing struct: len bytes, or 0 if it
  * is stored as a blob. */
-size_t text_room(size_t len);
+size_t value_inline_size(size_t len);
 
 /* Retain a value and return a pointer to the retained bytes. A small value is copied to inline_buf,
  * which must hold value_inline_size(len) bytes. Otherwise src must be a blob, and a reference is
  * acquired. Undo with value_release(). */
-const uint8_t *text_keep(uint8_t *room, const uint8_t *from, size_t len);
+const uint8_t *value_retain(uint8_t *inline_buf, const uint8_t *src, size_t len);
 
 /* Release a value returned by value_retain(). Drops the reference to a blob; does nothing for an
  * inline value. */
-void text_drop(const uint8_t *text, size_t len);
+void value_release(const uint8_t *data, size_t len);
 
 /* Return the seeded hash of a stored value. For a blob, the cached hash is used unless recompute is
  * set. */
-uint64_t text_hash(const uint8_t *text, size_t len, uint64_t seed, bool recount);
+uint64_t value_hash(const uint8_t *data, size_t len, uint64_t seed, bool recompute);
 
 /* Compute the hash that a blob with this content would have: the sum of its parts' hashes. data
  * need not be a blob. */
-uint64_t large_sum(const uint8_t *text, size_t len);
+uint64_t blob_compute_hash(const uint8_t *data, size_t len);
 
 #endif

@@ -7,7 +7,7 @@
 #include "store/internal.h"
 #include "store/snapshot.h"
 
-enum { SUB_BUCKET_FIRST = 4 /* capacity of a sub-bucket's first allocation */ };
+enum { INITIAL_CAPACITY = 4 /* capacity of a sub-bucket's first allocation */ };
 
 static_assert(STORE_BUCKETS == 1 << 10 && SUB_BUCKETS == 1 << 3, "the bits that name a shelf");
 
@@ -40,8 +40,8 @@ static int item_compare(const struct sub_bucket_item *item, uint64_t prefix,
 	return memcmp(item->object->id.bytes, id->bytes, SESSION_ID_BYTES);
 }
 
-uint32_t sub_bucket_place(const struct sub_bucket *sub_bucket, const struct session_id *id,
-                          bool *ret_found)
+uint32_t sub_bucket_search(const struct sub_bucket *sub_bucket, const struct session_id *id,
+                           bool *ret_found)
 {
 	uint64_t prefix = prefix_of(id);
 	uint32_t low = 0;
@@ -66,15 +66,15 @@ struct object *bucket_find(const struct bucket *b, const struct session_id *id)
 {
 	const struct sub_bucket *sub_bucket = &b->sub_buckets[sub_bucket_of(id)];
 	bool found;
-	uint32_t at = sub_bucket_place(sub_bucket, id, &found);
+	uint32_t pos = sub_bucket_search(sub_bucket, id, &found);
 
-	return found ? sub_bucket->items[at].object : NULL;
+	return found ? sub_bucket->items[pos].object : NULL;
 }
 
 static enum status sub_bucket_grow(struct sub_bucket *sub_bucket)
 {
 	uint32_t cap =
-	    sub_bucket->cap == 0 ? SUB_BUCKET_FIRST : sub_bucket->cap + sub_bucket->cap / 2;
+	    sub_bucket->cap == 0 ? INITIAL_CAPACITY : sub_bucket->cap + sub_bucket->cap / 2;
 	struct sub_bucket_item *items = realloc(sub_bucket->items, cap * sizeof *items);
 
 	if (items == NULL)
@@ -89,14 +89,14 @@ enum status bucket_add(struct bucket *b, struct object *o)
 	struct sub_bucket *sub_bucket = &b->sub_buckets[sub_bucket_of(&o->id)];
 	struct sub_bucket_item *item;
 	bool found;
-	uint32_t at;
+	uint32_t pos;
 
 	if (sub_bucket->n == sub_bucket->cap && sub_bucket_grow(sub_bucket) != ST_OK)
 		return ST_NOMEM;
-	at = sub_bucket_place(sub_bucket, &o->id, &found);
+	pos = sub_bucket_search(sub_bucket, &o->id, &found);
 	assert(!found);
-	item = &sub_bucket->items[at];
-	memmove(item + 1, item, (sub_bucket->n - at) * sizeof *item);
+	item = &sub_bucket->items[pos];
+	memmove(item + 1, item, (sub_bucket->n - pos) * sizeof *item);
 	item->prefix = prefix_of(&o->id);
 	item->object = o;
 	sub_bucket->n++;
@@ -108,12 +108,12 @@ void bucket_remove(struct bucket *b, const struct object *o)
 	struct sub_bucket *sub_bucket = &b->sub_buckets[sub_bucket_of(&o->id)];
 	struct sub_bucket_item *item;
 	bool found;
-	uint32_t at = sub_bucket_place(sub_bucket, &o->id, &found);
+	uint32_t pos = sub_bucket_search(sub_bucket, &o->id, &found);
 
-	item = &sub_bucket->items[at];
+	item = &sub_bucket->items[pos];
 	assert(found && item->object == o);
 	sub_bucket->n--;
-	memmove(item, item + 1, (sub_bucket->n - at) * sizeof *item);
+	memmove(item, item + 1, (sub_bucket->n - pos) * sizeof *item);
 	if (sub_bucket->n > 0)
 		return;
 	free(sub_bucket->items);
@@ -122,7 +122,7 @@ void bucket_remove(struct bucket *b, const struct object *o)
 	sub_bucket->due_ms = INT64_MAX;
 }
 
-int sub_bucket_order(const struct sub_bucket_item *a, const struct sub_bucket_item *b)
+int sub_bucket_compare(const struct sub_bucket_item *a, const struct sub_bucket_item *b)
 {
 	return item_compare(a, b->prefix, &b->object->id);
 }

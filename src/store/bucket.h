@@ -26,14 +26,14 @@ struct sub_bucket {
 	struct sub_bucket_item *items; /* sorted by ID; owned */
 	uint32_t n;                    /* number of items */
 	uint32_t cap;                  /* capacity of items */
-	int64_t due_ms;                /* lower bound on the next expiry; INT64_MAX if nothing expires */
+	int64_t due_ms; /* lower bound on the next expiry; INT64_MAX if nothing expires */
 };
 
 /* The store objects whose IDs share their leading 10 bits. Each bucket has its own digest and is
  * encoded as one snapshot chunk. */
 struct bucket {
-	uint64_t digest;                            /* sum of the objects' digests */
-	uint64_t changed;                           /* log index of the last change */
+	uint64_t digest;        /* sum of the objects' digests */
+	uint64_t changed_index; /* log index of the last change */
 	/* indexed by the next three bits of the ID */
 	struct sub_bucket sub_buckets[SUB_BUCKETS];
 };
@@ -43,8 +43,8 @@ unsigned sub_bucket_of(const struct session_id *id);
 
 /* Return the index of the first item whose ID is greater than or equal to id, using binary search.
  * Sets *ret_found to whether it is an exact match. */
-uint32_t sub_bucket_place(const struct sub_bucket *sub_bucket, const struct session_id *id,
-                          bool *ret_found);
+uint32_t sub_bucket_search(const struct sub_bucket *sub_bucket, const struct session_id *id,
+                           bool *ret_found);
 
 /* Return the object with the given ID in bucket b, or NULL if there is none. */
 struct object *bucket_find(const struct bucket *b, const struct session_id *id);
@@ -57,7 +57,7 @@ void bucket_remove(struct bucket *b, const struct object *o);
 
 /* Compare two items by object ID, with a result like memcmp(). They must come from sub-buckets that
  * cover the same ID range. */
-int sub_bucket_order(const struct sub_bucket_item *a, const struct sub_bucket_item *b);
+int sub_bucket_compare(const struct sub_bucket_item *a, const struct sub_bucket_item *b);
 
 /* Empty a bucket by calling release on each object and freeing the sub-bucket arrays. Safe on a
  * zeroed bucket. */

@@ -7,7 +7,7 @@
 
 /* Extend the buffer only once: these tables are by far the largest part of chunk 0, and a command
  * waits while they are encoded. */
-static void put_recent(const struct recent *r, struct buf *b)
+static void dedup_encode(const struct dedup_table *r, struct buf *b)
 {
 	size_t len = 0;
 	uint8_t *at;
@@ -15,10 +15,10 @@ static void put_recent(const struct recent *r, struct buf *b)
 
 	buf_u32(b, (uint32_t)r->n);
 	for (i = 0; i < r->n; i++)
-		len += 2U + recent_at(r, i)->key_len + recent_at(r, i)->result_len;
+		len += 2U + dedup_at(r, i)->key_len + dedup_at(r, i)->result_len;
 	at = buf_extend(b, len);
 	for (i = 0; at != NULL && i < r->n; i++) {
-		const struct recent_item *item = recent_at(r, i);
+		const struct dedup_item *item = dedup_at(r, i);
 
 		*at++ = item->key_len;
 		memcpy(at, item->key, item->key_len);
@@ -37,11 +37,11 @@ static void origins_encode(const struct store *s, struct buf *b)
 	for (i = 0; i < s->n_origins; i++) {
 		buf_u64(b, s->origins[i].id);
 		buf_u64(b, s->origins[i].seq);
-		buf_u64(b, s->origins[i].used);
+		buf_u64(b, s->origins[i].last_index);
 	}
 }
 
-static void rest_encode(const struct store *s, struct buf *b)
+static void meta_encode(const struct store *s, struct buf *b)
 {
 	buf_u32(b, s->version);
 	buf_u64(b, s->limits.sessions);
@@ -52,24 +52,24 @@ static void rest_encode(const struct store *s, struct buf *b)
 	buf_u64(b, (uint64_t)s->time_ms);
 	buf_u64(b, (uint64_t)s->wall_ms);
 	origins_encode(s, b);
-	put_recent(&s->pairs, b);
-	put_recent(&s->named, b);
+	dedup_encode(&s->by_origin, b);
+	dedup_encode(&s->by_request_id, b);
 }
 
-void object_encode(const struct object *o, struct draft *d)
+void object_encode(const struct object *o, struct gather_buf *d)
 {
-	struct buf *b = &d->text;
-	const size_t start = draft_len(d);
+	struct buf *b = &d->buf;
+	const size_t start = gather_buf_len(d);
 	const size_t at = b->len;
 
 	buf_u8(b, o->kind);
 	buf_u32(b, 0);
 	buf_bytes(b, o->id.bytes, SESSION_ID_BYTES);
 	object_ops_of(o->kind)->encode(o, d);
-	buf_u32_at(b, at + 1, (uint32_t)(draft_len(d) - start - 5));
+	buf_u32_at(b, at + 1, (uint32_t)(gather_buf_len(d) - start - 5));
 }
 
-static void bucket_encode(const struct bucket *bucket, struct draft *d)
+static void bucket_encode(const struct bucket *bucket, struct gather_buf *d)
 {
 	uint32_t n = 0;
 	unsigned i;
@@ -77,7 +77,7 @@ static void bucket_encode(const struct bucket *bucket, struct draft *d)
 
 	for (i = 0; i < SUB_BUCKETS; i++)
 		n += bucket->sub_buckets[i].n;
-	buf_u32(&d->text, n);
+	buf_u32(&d->buf, n);
 	for (i = 0; i < SUB_BUCKETS; i++) {
 		for (k = 0; k < bucket->sub_buckets[i].n; k++)
 			object_encode(bucket->sub_buckets[i].items[k].object, d);
@@ -97,36 +97,36 @@ bool chunk_is_empty(const struct store *s, unsigned chunk)
 	return true;
 }
 
-void chunk_encode(const struct store *s, unsigned chunk, struct draft *d)
+void chunk_encode(const struct store *s, unsigned chunk, struct gather_buf *d)
 {
-	assert(chunk < IMAGE_CHUNKS);
+	assert(chunk < SNAPSHOT_CHUNKS);
 	if (chunk == 0)
-		rest_encode(s, &d->text);
+		meta_encode(s, &d->buf);
 	else
 		bucket_encode(&s->buckets[chunk - 1], d);
 }
 
 /* Check that an item's timestamp is not earlier than *prev_ms, and update *prev_ms. Out-of-order
  * items would expire late. Items without a timestamp always pass. */
-static bool follows(int64_t *before_ms, const uint8_t *item, size_t prefix)
+static bool check_time_order(int64_t *prev_ms, const uint8_t *item, size_t prefix)
 {
 	struct cursor c = cursor_of(item, prefix);
 	uint64_t time_ms;
 
 	if (prefix == 0)
 		return true;
-	if (cursor_u64(&c, &time_ms) != ST_OK || time_ms > INT64_MAX ||
-	    (int64_t)time_ms < *before_ms)
+	if (cursor_u64(&c, &time_ms) != ST_OK || time_ms > INT64_MAX || (int64_t)time_ms < *prev_ms)
 		return false;
-	*before_ms = (int64_t)time_ms;
+	*prev_ms = (int64_t)time_ms;
 	return true;
 }
 
 /* Decode a deduplication table. Each result is preceded by `prefix` bytes that start with a
  * timestamp. */
-static enum status get_recent(struct cursor *c, struct recent *r, size_t key_bytes, size_t prefix)
+static enum status dedup_decode(struct cursor *c, struct dedup_table *r, size_t key_bytes,
+                                size_t prefix)
 {
-	struct store_answer answer;
+	struct store_reply reply;
 	int64_t time_ms = 0;
 	const uint8_t *result;
 	const uint8_t *key;
@@ -141,12 +141,12 @@ static enum status get_recent(struct cursor *c, struct recent *r, size_t key_byt
 		if (cursor_u8(c, &key_len) != ST_OK || key_len != key_bytes ||
 		    cursor_bytes(c, key_len, &key) != ST_OK || cursor_u8(c, &result_len) != ST_OK ||
 		    cursor_bytes(c, result_len, &result) != ST_OK ||
-		    result_len > RECENT_RESULT_MAX || result_len < prefix ||
-		    !follows(&time_ms, result, prefix) ||
-		    store_result_decode(result + prefix, result_len - prefix, &answer) != ST_OK ||
-		    recent_find(r, key, key_len) != NULL)
+		    result_len > DEDUP_RESULT_MAX || result_len < prefix ||
+		    !check_time_order(&time_ms, result, prefix) ||
+		    store_result_decode(result + prefix, result_len - prefix, &reply) != ST_OK ||
+		    dedup_find(r, key, key_len) != NULL)
 			return ST_MALFORMED;
-		st = recent_add(r, key, key_len, result, result_len);
+		st = dedup_add(r, key, key_len, result, result_len);
 		if (st != ST_OK)
 			return st;
 	}
@@ -163,14 +163,15 @@ static enum status origins_decode(struct cursor *c, struct store *s)
 		struct origin_floor *o = &s->origins[s->n_origins];
 
 		if (cursor_u64(c, &o->id) != ST_OK || cursor_u64(c, &o->seq) != ST_OK ||
-		    cursor_u64(c, &o->used) != ST_OK || o->id == 0 || o->used > s->index)
+		    cursor_u64(c, &o->last_index) != ST_OK || o->id == 0 ||
+		    o->last_index > s->index)
 			return ST_MALFORMED;
 		s->origins_digest += origin_hash(o);
 	}
 	return ST_OK;
 }
 
-static enum status rest_decode(struct store *s, struct cursor *c)
+static enum status meta_decode(struct store *s, struct cursor *c)
 {
 	struct store_limits limits;
 	uint64_t times[2];
@@ -183,7 +184,7 @@ static enum status rest_decode(struct store *s, struct cursor *c)
 	    cursor_u64(c, &limits.value_bytes) != ST_OK ||
 	    cursor_u64(c, &limits.principal_sessions) != ST_OK ||
 	    cursor_u64(c, &times[0]) != ST_OK || cursor_u64(c, &times[1]) != ST_OK ||
-	    times[0] > INT64_MAX || times[1] > INT64_MAX || !limits_possible(&limits))
+	    times[0] > INT64_MAX || times[1] > INT64_MAX || !store_limits_valid(&limits))
 		return ST_MALFORMED;
 	s->version = version;
 	s->limits = limits;
@@ -191,14 +192,14 @@ static enum status rest_decode(struct store *s, struct cursor *c)
 	s->wall_ms = (int64_t)times[1];
 	st = origins_decode(c, s);
 	if (st == ST_OK)
-		st = get_recent(c, &s->pairs, PAIR_BYTES, 0);
+		st = dedup_decode(c, &s->by_origin, ORIGIN_KEY_BYTES, 0);
 	if (st == ST_OK)
-		st = get_recent(c, &s->named, NAME_KEY_BYTES, NAMED_PREFIX);
+		st = dedup_decode(c, &s->by_request_id, REQUEST_KEY_BYTES, RESULT_PREFIX_BYTES);
 	return st;
 }
 
-static enum status object_read(struct cursor *c, struct reading *r, const struct store *s,
-                               unsigned bucket, struct object **ret)
+static enum status decode_object(struct cursor *c, struct chunk_reader *r, const struct store *s,
+                                 unsigned bucket, struct object **ret)
 {
 	const uint8_t *bytes;
 	struct session_id id;
@@ -213,7 +214,7 @@ static enum status object_read(struct cursor *c, struct reading *r, const struct
 		return ST_UNSUPPORTED;
 	memcpy(id.bytes, bytes, SESSION_ID_BYTES);
 	body = cursor_of(bytes + SESSION_ID_BYTES, len - SESSION_ID_BYTES);
-	if (store_bucket_of(&id) != bucket || store_object(s, &id) != NULL)
+	if (store_bucket_of(&id) != bucket || store_find_object(s, &id) != NULL)
 		return ST_MALFORMED;
 	return object_ops_of(kind)->decode(&id, &body, r, ret);
 }
@@ -229,7 +230,7 @@ static size_t objects_count(const struct store *s)
 }
 
 static enum status bucket_decode(struct store *s, unsigned bucket, struct cursor *c,
-                                 struct reading *r)
+                                 struct chunk_reader *r)
 {
 	struct object *o;
 	enum status st;
@@ -238,7 +239,7 @@ static enum status bucket_decode(struct store *s, unsigned bucket, struct cursor
 	if (cursor_u32(c, &n) != ST_OK)
 		return ST_MALFORMED;
 	for (; n > 0; n--) {
-		st = object_read(c, r, s, bucket, &o);
+		st = decode_object(c, r, s, bucket, &o);
 		if (st != ST_OK)
 			return st;
 		st = store_add(s, o);
@@ -253,27 +254,27 @@ static enum status bucket_decode(struct store *s, unsigned bucket, struct cursor
 	return ST_OK;
 }
 
-enum status chunk_decode(struct store *s, unsigned chunk, struct cursor *c, struct reading *r)
+enum status chunk_decode(struct store *s, unsigned chunk, struct cursor *c, struct chunk_reader *r)
 {
 	enum status st;
 
-	assert(chunk < IMAGE_CHUNKS);
+	assert(chunk < SNAPSHOT_CHUNKS);
 	r->index = s->index;
-	st = chunk == 0 ? rest_decode(s, c) : bucket_decode(s, chunk - 1, c, r);
+	st = chunk == 0 ? meta_decode(s, c) : bucket_decode(s, chunk - 1, c, r);
 	if (st != ST_OK)
 		return st;
 	return c->left != 0 ? ST_MALFORMED : ST_OK;
 }
 
-static void rest_forget(struct store *s)
+static void meta_discard(struct store *s)
 {
-	recent_clear(&s->pairs);
-	recent_clear(&s->named);
+	dedup_clear(&s->by_origin);
+	dedup_clear(&s->by_request_id);
 	s->n_origins = 0;
 	s->origins_digest = 0;
 }
 
-static void bucket_forget(struct store *s, struct bucket *b)
+static void bucket_discard(struct store *s, struct bucket *b)
 {
 	unsigned i;
 
@@ -283,11 +284,11 @@ static void bucket_forget(struct store *s, struct bucket *b)
 	}
 }
 
-void chunk_forget(struct store *s, unsigned chunk)
+void chunk_discard(struct store *s, unsigned chunk)
 {
-	assert(chunk < IMAGE_CHUNKS);
+	assert(chunk < SNAPSHOT_CHUNKS);
 	if (chunk == 0)
-		rest_forget(s);
+		meta_discard(s);
 	else
-		bucket_forget(s, &s->buckets[chunk - 1]);
+		bucket_discard(s, &s->buckets[chunk - 1]);
 }

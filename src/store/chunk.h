@@ -11,20 +11,20 @@ bool chunk_is_empty(const struct store *s, unsigned chunk);
 
 /* Append the encoding of one snapshot chunk of s to d. Errors are reported by
  * buf_status(&d->buf). */
-void chunk_encode(const struct store *s, unsigned chunk, struct draft *d);
+void chunk_encode(const struct store *s, unsigned chunk, struct gather_buf *d);
 
 /* Append one object to d in the snapshot chunk format: kind, length, ID and content. */
-void object_encode(const struct object *o, struct draft *d);
+void object_encode(const struct object *o, struct gather_buf *d);
 
 /* Decode all of c as one snapshot chunk into s. The store must contain nothing from this chunk yet,
- * and its index must be the snapshot's. Blob contents are copied later by reading_step(). Returns
- * ST_OK, ST_MALFORMED, ST_UNSUPPORTED or ST_NOMEM. If either function fails, call chunk_discard()
- * to remove the partially loaded data. */
+ * and its index must be the snapshot's. Blob contents are copied later by chunk_reader_step().
+ * Returns ST_OK, ST_MALFORMED, ST_UNSUPPORTED or ST_NOMEM. If either function fails, call
+ * chunk_discard() to remove the partially loaded data. */
 CHECKED enum status chunk_decode(struct store *s, unsigned chunk, struct cursor *c,
-                                 struct reading *r);
+                                 struct chunk_reader *r);
 
 /* Remove the data that chunk_decode() loaded into s for a chunk, so that it can be decoded again
  * after a failure. */
-void chunk_forget(struct store *s, unsigned chunk);
+void chunk_discard(struct store *s, unsigned chunk);
 
 #endif

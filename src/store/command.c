@@ -4,7 +4,7 @@
 
 #include "store/blob.h"
 
-static enum status decode_stamps(struct cursor *c, struct command_head *h)
+static enum status decode_origin_and_time(struct cursor *c, struct command_header *h)
 {
 	uint64_t now_ms;
 	uint64_t wall_ms;
@@ -18,7 +18,7 @@ static enum status decode_stamps(struct cursor *c, struct command_head *h)
 	return ST_OK;
 }
 
-static enum status decode_guards(struct cursor *c, struct command_head *h)
+static enum status decode_guards(struct cursor *c, struct command_header *h)
 {
 	uint16_t len;
 
@@ -33,7 +33,7 @@ static enum status decode_guards(struct cursor *c, struct command_head *h)
 }
 
 /* Decode the sequence number or request ID that identifies a client retry. */
-static enum status decode_retry(struct cursor *c, unsigned flags, struct command_head *h)
+static enum status decode_retry(struct cursor *c, unsigned flags, struct command_header *h)
 {
 	uint8_t len;
 
@@ -50,19 +50,19 @@ static enum status decode_retry(struct cursor *c, unsigned flags, struct command
 }
 
 /* Decode the ID and checksum of the upload that holds the command's value, if any. */
-static enum status decode_upload(struct cursor *c, unsigned flags, struct command_head *h)
+static enum status decode_upload(struct cursor *c, unsigned flags, struct command_header *h)
 {
 	if ((flags & FLAG_UPLOAD) == 0)
 		return ST_OK;
-	if (cursor_bytes(c, SESSION_ID_BYTES, &h->upload) != ST_OK)
+	if (cursor_bytes(c, SESSION_ID_BYTES, &h->upload_id) != ST_OK)
 		return ST_MALFORMED;
-	return cursor_u64(c, &h->upload_sum);
+	return cursor_u64(c, &h->upload_checksum);
 }
 
-static enum status decode_head(struct cursor *c, struct command_head *h)
+static enum status decode_header(struct cursor *c, struct command_header *h)
 {
 	const unsigned both = FLAG_SEQUENCE | FLAG_REQUEST_ID;
-	enum status st = decode_stamps(c, h);
+	enum status st = decode_origin_and_time(c, h);
 	uint8_t flags;
 
 	if (st != ST_OK || cursor_u8(c, &flags) != ST_OK)
@@ -78,7 +78,7 @@ static enum status decode_head(struct cursor *c, struct command_head *h)
 	return st != ST_OK ? st : decode_upload(c, flags, h);
 }
 
-static enum status decode_text(struct cursor *c, const uint8_t **ret, size_t *ret_len)
+static enum status decode_string(struct cursor *c, const uint8_t **ret, size_t *ret_len)
 {
 	uint32_t len;
 
@@ -88,28 +88,28 @@ static enum status decode_text(struct cursor *c, const uint8_t **ret, size_t *re
 	return ST_OK;
 }
 
-static enum status body_create(struct cursor *c, struct command *cmd)
+static enum status decode_create(struct cursor *c, struct command *cmd)
 {
 	struct session_attrs *a = &cmd->attrs;
 
 	if (cursor_u64(c, &a->owner) != ST_OK || cursor_u64(c, &a->ttl_ms) != ST_OK ||
-	    decode_text(c, &a->info, &a->info_len) != ST_OK ||
-	    decode_text(c, &a->protocol, &a->protocol_len) != ST_OK ||
-	    decode_text(c, &a->capabilities, &a->capabilities_len) != ST_OK)
+	    decode_string(c, &a->info, &a->info_len) != ST_OK ||
+	    decode_string(c, &a->protocol, &a->protocol_len) != ST_OK ||
+	    decode_string(c, &a->capabilities, &a->capabilities_len) != ST_OK)
 		return ST_MALFORMED;
-	return decode_text(c, &a->principal, &a->principal_len);
+	return decode_string(c, &a->principal, &a->principal_len);
 }
 
 static enum status decode_key(struct cursor *c, struct command *cmd)
 {
 	struct command_key *key = &cmd->key;
-	uint8_t checked;
+	uint8_t conditional;
 	uint16_t len;
 
-	if (cursor_u8(c, &checked) != ST_OK || checked > 1)
+	if (cursor_u8(c, &conditional) != ST_OK || conditional > 1)
 		return ST_MALFORMED;
-	key->checked = checked == 1;
-	if (key->checked && cursor_u64(c, &key->expected) != ST_OK)
+	key->conditional = conditional == 1;
+	if (key->conditional && cursor_u64(c, &key->expected) != ST_OK)
 		return ST_MALFORMED;
 	if (cursor_u16(c, &len) != ST_OK || cursor_bytes(c, len, &key->bytes) != ST_OK)
 		return ST_MALFORMED;
@@ -117,33 +117,34 @@ static enum status decode_key(struct cursor *c, struct command *cmd)
 	return ST_OK;
 }
 
-static enum status body_put(struct cursor *c, struct command *cmd)
+static enum status decode_put(struct cursor *c, struct command *cmd)
 {
 	enum status st = decode_key(c, cmd);
 
-	return st != ST_OK ? st
-	                   : decode_text(c, &cmd->fields.texts[0].at, &cmd->fields.texts[0].len);
+	return st != ST_OK
+	           ? st
+	           : decode_string(c, &cmd->fields.strings[0].at, &cmd->fields.strings[0].len);
 }
 
-static enum status decode_list(struct cursor *c, struct command *cmd, size_t item)
+static enum status decode_list(struct cursor *c, struct command *cmd, size_t item_size)
 {
 	const uint8_t *items;
 	uint32_t n;
 
-	if (cursor_u32(c, &n) != ST_OK || n > c->left / item ||
-	    cursor_bytes(c, n * item, &items) != ST_OK)
+	if (cursor_u32(c, &n) != ST_OK || n > c->left / item_size ||
+	    cursor_bytes(c, n * item_size, &items) != ST_OK)
 		return ST_MALFORMED;
-	cmd->list = cursor_of(items, n * item);
+	cmd->list = cursor_of(items, n * item_size);
 	cmd->n = n;
 	return ST_OK;
 }
 
-static enum status body_touch(struct cursor *c, struct command *cmd)
+static enum status decode_touch(struct cursor *c, struct command *cmd)
 {
 	return decode_list(c, cmd, SESSION_ID_BYTES);
 }
 
-static enum status body_expire(struct cursor *c, struct command *cmd)
+static enum status decode_expire(struct cursor *c, struct command *cmd)
 {
 	return decode_list(c, cmd, SESSION_ID_BYTES + 8 + 8);
 }
@@ -157,15 +158,15 @@ static const struct {
 	uint8_t large;   /* 1-based index of the string that may be uploaded; 0 if none */
 	/* decodes the rest; optional */
 	enum status (*body)(struct cursor *c, struct command *cmd);
-} shapes[COMMAND_TYPES] = {
-    [COMMAND_CREATE] = {true, true, 0, 0, 0, body_create},
-    [COMMAND_PUT] = {true, true, 0, 0, 1, body_put},
+} layouts[COMMAND_TYPES] = {
+    [COMMAND_CREATE] = {true, true, 0, 0, 0, decode_create},
+    [COMMAND_PUT] = {true, true, 0, 0, 1, decode_put},
     [COMMAND_DELETE] = {true, true, 0, 0, 0, NULL},
     [COMMAND_UNSET] = {true, true, 0, 0, 0, decode_key},
     [COMMAND_CLAIM] = {true, true, 1, 0, 0, NULL},
-    [COMMAND_TOUCH] = {true, false, 0, 0, 0, body_touch},
-    [COMMAND_EXPIRE] = {true, false, 0, 0, 0, body_expire},
-    [COMMAND_MARK] = {true, false, 0, 0, 0, NULL},
+    [COMMAND_TOUCH] = {true, false, 0, 0, 0, decode_touch},
+    [COMMAND_EXPIRE] = {true, false, 0, 0, 0, decode_expire},
+    [COMMAND_CHECKPOINT] = {true, false, 0, 0, 0, NULL},
     [COMMAND_UPGRADE] = {true, false, 1, 0, 0, NULL},
     [COMMAND_LIMITS] = {true, false, 5, 0, 0, NULL},
     [COMMAND_APPEND] = {true, true, 2, 1, 1, NULL},
@@ -177,33 +178,33 @@ static const struct {
 
 bool command_has_id(enum command_type type)
 {
-	return shapes[type].has_id;
+	return layouts[type].has_id;
 }
 
-void command_shape(enum command_type type, unsigned *ret_numbers, unsigned *ret_texts)
+void command_field_counts(enum command_type type, unsigned *ret_numbers, unsigned *ret_strings)
 {
-	*ret_numbers = shapes[type].numbers;
-	*ret_texts = shapes[type].texts;
+	*ret_numbers = layouts[type].numbers;
+	*ret_strings = layouts[type].texts;
 }
 
-struct bytes_view *command_large_text(struct command *cmd)
+struct bytes_view *command_blob_field(struct command *cmd)
 {
-	const unsigned large = shapes[cmd->type].large;
+	const unsigned field = layouts[cmd->type].large;
 
-	return large == 0 ? NULL : &cmd->fields.texts[large - 1];
+	return field == 0 ? NULL : &cmd->fields.strings[field - 1];
 }
 
-uint64_t command_text_sum(const uint8_t *text, size_t len)
+uint64_t command_value_checksum(const uint8_t *value, size_t len)
 {
-	return large_sum(text, len);
+	return blob_compute_hash(value, len);
 }
 
 /* A command may refer to an upload only if its type allows one and it has no inline value. */
-static bool names_its_text(struct command *cmd)
+static bool upload_ref_is_valid(struct command *cmd)
 {
-	const struct bytes_view *text = command_large_text(cmd);
+	const struct bytes_view *value = command_blob_field(cmd);
 
-	return cmd->head.upload == NULL || (text != NULL && text->len == 0);
+	return cmd->head.upload_id == NULL || (value != NULL && value->len == 0);
 }
 
 static enum status decode_body(struct cursor *c, struct command *cmd)
@@ -211,24 +212,24 @@ static enum status decode_body(struct cursor *c, struct command *cmd)
 	struct command_fields *f = &cmd->fields;
 	unsigned i;
 
-	for (i = 0; i < shapes[cmd->type].numbers; i++) {
+	for (i = 0; i < layouts[cmd->type].numbers; i++) {
 		if (cursor_u64(c, &f->numbers[i]) != ST_OK)
 			return ST_MALFORMED;
 	}
-	for (i = 0; i < shapes[cmd->type].texts; i++) {
-		if (decode_text(c, &f->texts[i].at, &f->texts[i].len) != ST_OK)
+	for (i = 0; i < layouts[cmd->type].texts; i++) {
+		if (decode_string(c, &f->strings[i].at, &f->strings[i].len) != ST_OK)
 			return ST_MALFORMED;
 	}
-	if (shapes[cmd->type].body != NULL && shapes[cmd->type].body(c, cmd) != ST_OK)
+	if (layouts[cmd->type].body != NULL && layouts[cmd->type].body(c, cmd) != ST_OK)
 		return ST_MALFORMED;
-	return names_its_text(cmd) ? ST_OK : ST_MALFORMED;
+	return upload_ref_is_valid(cmd) ? ST_OK : ST_MALFORMED;
 }
 
 static enum status decode_id(struct cursor *c, struct command *cmd)
 {
 	const uint8_t *id;
 
-	if (!shapes[cmd->type].has_id)
+	if (!layouts[cmd->type].has_id)
 		return ST_OK;
 	if (cursor_bytes(c, SESSION_ID_BYTES, &id) != ST_OK)
 		return ST_MALFORMED;
@@ -236,16 +237,17 @@ static enum status decode_id(struct cursor *c, struct command *cmd)
 	return ST_OK;
 }
 
-static enum status command_fault(struct fault *fault, enum status st, size_t at, const char *what)
+static enum status command_fault(struct parse_error *fault, enum status st, size_t at,
+                                 const char *message)
 {
 	fault->st = st;
-	fault->at = at;
-	fault->what = what;
+	fault->offset = at;
+	fault->reason = message;
 	return st;
 }
 
 enum status command_decode(const uint8_t *bytes, size_t len, struct command *ret,
-                           struct fault *fault)
+                           struct parse_error *fault)
 {
 	struct cursor c = cursor_of(bytes, len);
 	struct command cmd;
@@ -260,10 +262,10 @@ enum status command_decode(const uint8_t *bytes, size_t len, struct command *ret
 		return command_fault(fault, ST_MALFORMED, 0, "no version and type");
 	if (version != COMMAND_VERSION)
 		return command_fault(fault, ST_UNSUPPORTED, 0, "unknown command version");
-	if (type >= COMMAND_TYPES || !shapes[type].known)
+	if (type >= COMMAND_TYPES || !layouts[type].known)
 		return command_fault(fault, ST_UNSUPPORTED, 1, "unknown command type");
 	cmd.type = (enum command_type)type;
-	st = decode_head(&c, &cmd.head);
+	st = decode_header(&c, &cmd.head);
 	cmd.body = c;
 	if (st == ST_OK)
 		st = decode_id(&c, &cmd);
@@ -278,17 +280,17 @@ enum status command_decode(const uint8_t *bytes, size_t len, struct command *ret
 	return ST_OK;
 }
 
-enum status command_check(const uint8_t *bytes, size_t len, struct fault *fault)
+enum status command_check(const uint8_t *bytes, size_t len, struct parse_error *fault)
 {
 	struct command cmd;
 
 	return command_decode(bytes, len, &cmd, fault);
 }
 
-uint64_t command_upgrades_to(const uint8_t *bytes, size_t len)
+uint64_t command_upgrade_version(const uint8_t *bytes, size_t len)
 {
 	struct command cmd;
-	struct fault fault;
+	struct parse_error fault;
 
 	/* Check the type byte first to avoid decoding other commands. */
 	if (len < 2 || bytes[0] != COMMAND_VERSION || bytes[1] != COMMAND_UPGRADE ||

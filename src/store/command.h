@@ -21,13 +21,13 @@ enum command_type {
 	COMMAND_CREATE = 1,
 	COMMAND_PUT = 2,
 	COMMAND_DELETE = 3,
-	COMMAND_UNSET = 4,   /* remove a key from a session */
-	COMMAND_CLAIM = 5,   /* set a session's owner and start a new epoch */
-	COMMAND_TOUCH = 6,   /* mark sessions as used at the command's time */
-	COMMAND_EXPIRE = 7,  /* delete expired objects, unless used since the proposer's scan */
-	COMMAND_MARK = 8,    /* record the digests at this log index */
-	COMMAND_UPGRADE = 9, /* switch to a newer state version that all members support */
-	COMMAND_LIMITS = 10, /* set the store's capacity limits */
+	COMMAND_UNSET = 4,      /* remove a key from a session */
+	COMMAND_CLAIM = 5,      /* set a session's owner and start a new epoch */
+	COMMAND_TOUCH = 6,      /* mark sessions as used at the command's time */
+	COMMAND_EXPIRE = 7,     /* delete expired objects, unless used since the proposer's scan */
+	COMMAND_CHECKPOINT = 8, /* record the digests at this log index */
+	COMMAND_UPGRADE = 9,    /* switch to a newer state version that all members support */
+	COMMAND_LIMITS = 10,    /* set the store's capacity limits */
 
 	/* Event stream commands. An append returns the number of the new event. */
 	COMMAND_APPEND = 16, /* stream ID, number of events to retain | event */
@@ -60,7 +60,7 @@ struct session_attrs {
 struct command_key {
 	const uint8_t *bytes;
 	size_t len;
-	bool checked;      /* apply only if the key's revision equals `expected` */
+	bool conditional;  /* apply only if the key's revision equals `expected` */
 	uint64_t expected; /* required revision; 0 if the key must not exist */
 };
 
@@ -73,65 +73,65 @@ struct expiry {
 };
 
 /* Append to b a command that creates session id with attributes a. */
-void command_create(struct buf *b, const struct command_head *h, const struct session_id *id,
+void command_create(struct buf *b, const struct command_header *h, const struct session_id *id,
                     const struct session_attrs *a);
 
 /* Append to b a command that sets a key of session id to value. */
-void command_put(struct buf *b, const struct command_head *h, const struct session_id *id,
+void command_put(struct buf *b, const struct command_header *h, const struct session_id *id,
                  const struct command_key *key, const uint8_t *value, size_t value_len);
 
 /* Append to b a command that removes a key from session id. */
-void command_unset(struct buf *b, const struct command_head *h, const struct session_id *id,
+void command_unset(struct buf *b, const struct command_header *h, const struct session_id *id,
                    const struct command_key *key);
 
 /* Append to b a command that deletes session id. */
-void command_delete(struct buf *b, const struct command_head *h, const struct session_id *id);
+void command_delete(struct buf *b, const struct command_header *h, const struct session_id *id);
 
 /* Append to b a command that assigns session id to owner under a new epoch. */
-void command_claim(struct buf *b, const struct command_head *h, const struct session_id *id,
+void command_claim(struct buf *b, const struct command_header *h, const struct session_id *id,
                    uint64_t owner);
-/* Append to b a command that restarts the TTLs of n sessions. n must not exceed TOUCH_MAX. */
-void command_touch(struct buf *b, const struct command_head *h, const struct session_id *ids,
+/* Append to b a command that restarts the TTLs of n sessions. n must not exceed TOUCH_BATCH_MAX. */
+void command_touch(struct buf *b, const struct command_header *h, const struct session_id *ids,
                    size_t n);
 /* Append to b a command that deletes n expired objects, except those used or changed in the
- * meantime. n must not exceed EXPIRE_MAX. */
-void command_expire(struct buf *b, const struct command_head *h, const struct expiry *list,
+ * meantime. n must not exceed EXPIRE_BATCH_MAX. */
+void command_expire(struct buf *b, const struct command_header *h, const struct expiry *list,
                     size_t n);
 
 /* Append to b a command that makes every replica record its digests at the same log index, for a
  * consistency check. */
-void command_mark(struct buf *b, const struct command_head *h);
+void command_checkpoint(struct buf *b, const struct command_header *h);
 
 /* Append to b a command that raises the store's state version to version. */
-void command_upgrade(struct buf *b, const struct command_head *h, uint32_t version);
+void command_upgrade(struct buf *b, const struct command_header *h, uint32_t version);
 
 /* Append to b a command that sets the store's capacity limits. A field of 0 leaves that limit
  * unchanged. */
-void command_limits(struct buf *b, const struct command_head *h, const struct store_limits *l);
+void command_limits(struct buf *b, const struct command_header *h, const struct store_limits *l);
 
 /* Maximum number of integer and string arguments of a command. */
-enum { COMMAND_NUMBERS = 5, COMMAND_TEXTS = 1 };
+enum { COMMAND_NUMBERS = 5, COMMAND_STRINGS = 1 };
 
 /* The integer and string arguments of a store command, in the order documented in enum
  * command_type. Strings are borrowed. */
 struct command_fields {
 	uint64_t numbers[COMMAND_NUMBERS];
-	struct bytes_view texts[COMMAND_TEXTS];
+	struct bytes_view strings[COMMAND_STRINGS];
 };
 /* Append to b a stream or upload command for object id, with the arguments in f. type must be
  * COMMAND_APPEND or higher. */
-void command_fields(struct buf *b, const struct command_head *h, enum command_type type,
+void command_fields(struct buf *b, const struct command_header *h, enum command_type type,
                     const struct session_id *id, const struct command_fields *f);
 /* Return whether commands of this type target a single object and therefore carry its ID. */
 bool command_has_id(enum command_type type);
 /* Get the number of integer and string arguments (struct command_fields) that a command type
  * has. */
-void command_shape(enum command_type type, unsigned *ret_numbers, unsigned *ret_texts);
+void command_field_counts(enum command_type type, unsigned *ret_numbers, unsigned *ret_strings);
 
 /* A decoded store command. Its pointers refer to the buffer passed to command_decode(). */
 struct command {
 	enum command_type type;
-	struct command_head head;
+	struct command_header head;
 	struct cursor body; /* encoded bytes after the header */
 	struct session_id id;
 	struct session_attrs attrs; /* CREATE */
@@ -145,19 +145,19 @@ struct command {
 
 /* Return the argument of cmd that can be supplied by a multipart upload instead of inline, or NULL
  * if its type has none. */
-struct bytes_view *command_large_text(struct command *cmd);
+struct bytes_view *command_blob_field(struct command *cmd);
 /* Compute the checksum of a complete value, as carried in the header of a command that refers to
  * its upload. */
-uint64_t command_text_sum(const uint8_t *text, size_t len);
+uint64_t command_value_checksum(const uint8_t *value, size_t len);
 
 /* Return the target state version of an encoded upgrade command, or 0 if bytes is not a valid
  * upgrade command. */
-uint64_t command_upgrades_to(const uint8_t *bytes, size_t len);
+uint64_t command_upgrade_version(const uint8_t *bytes, size_t len);
 
 /* Decode one command into *ret, whose pointers will refer to bytes. Returns ST_OK, ST_UNSUPPORTED
  * for an unknown version, type or flag, or ST_MALFORMED for any other error, with details in
  * *fault. */
 CHECKED enum status command_decode(const uint8_t *bytes, size_t len, struct command *ret,
-                                   struct fault *fault);
+                                   struct parse_error *fault);
 
 #endif

@@ -4,14 +4,14 @@
 #include "store/limits.h"
 
 /* Return the flags that indicate which optional fields follow. The low two bits are the guards. */
-static uint8_t flags_of(const struct command_head *h)
+static uint8_t header_flags(const struct command_header *h)
 {
 	return (uint8_t)(h->guards | (h->sequence != 0 ? FLAG_SEQUENCE : 0) |
 	                 (h->request_id_len > 0 ? FLAG_REQUEST_ID : 0) |
-	                 (h->upload != NULL ? FLAG_UPLOAD : 0));
+	                 (h->upload_id != NULL ? FLAG_UPLOAD : 0));
 }
 
-static void encode_head(struct buf *b, enum command_type type, const struct command_head *h)
+static void encode_header(struct buf *b, enum command_type type, const struct command_header *h)
 {
 	assert(h->request_id_len <= REQUEST_ID_MAX && h->principal_len <= UINT16_MAX);
 	buf_u8(b, COMMAND_VERSION);
@@ -20,7 +20,7 @@ static void encode_head(struct buf *b, enum command_type type, const struct comm
 	buf_u64(b, h->origin.seq);
 	buf_u64(b, (uint64_t)h->now_ms);
 	buf_u64(b, (uint64_t)h->wall_ms);
-	buf_u8(b, flags_of(h));
+	buf_u8(b, header_flags(h));
 	if ((h->guards & GUARD_EPOCH) != 0)
 		buf_u64(b, h->epoch);
 	if ((h->guards & GUARD_PRINCIPAL) != 0) {
@@ -33,94 +33,94 @@ static void encode_head(struct buf *b, enum command_type type, const struct comm
 		buf_u8(b, (uint8_t)h->request_id_len);
 		buf_bytes(b, h->request_id, h->request_id_len);
 	}
-	if (h->upload != NULL) {
-		buf_bytes(b, h->upload, SESSION_ID_BYTES);
-		buf_u64(b, h->upload_sum);
+	if (h->upload_id != NULL) {
+		buf_bytes(b, h->upload_id, SESSION_ID_BYTES);
+		buf_u64(b, h->upload_checksum);
 	}
 }
 
-static void encode_session(struct buf *b, enum command_type type, const struct command_head *h,
-                           const struct session_id *id)
+static void encode_header_and_id(struct buf *b, enum command_type type,
+                                 const struct command_header *h, const struct session_id *id)
 {
-	encode_head(b, type, h);
+	encode_header(b, type, h);
 	buf_bytes(b, id->bytes, SESSION_ID_BYTES);
 }
 
-static void encode_text(struct buf *b, const uint8_t *text, size_t len)
+static void encode_string(struct buf *b, const uint8_t *text, size_t len)
 {
 	assert(len <= UINT32_MAX);
 	buf_u32(b, (uint32_t)len);
 	buf_bytes(b, text, len);
 }
 
-void command_create(struct buf *b, const struct command_head *h, const struct session_id *id,
+void command_create(struct buf *b, const struct command_header *h, const struct session_id *id,
                     const struct session_attrs *a)
 {
-	encode_session(b, COMMAND_CREATE, h, id);
+	encode_header_and_id(b, COMMAND_CREATE, h, id);
 	buf_u64(b, a->owner);
 	buf_u64(b, a->ttl_ms);
-	encode_text(b, a->info, a->info_len);
-	encode_text(b, a->protocol, a->protocol_len);
-	encode_text(b, a->capabilities, a->capabilities_len);
-	encode_text(b, a->principal, a->principal_len);
+	encode_string(b, a->info, a->info_len);
+	encode_string(b, a->protocol, a->protocol_len);
+	encode_string(b, a->capabilities, a->capabilities_len);
+	encode_string(b, a->principal, a->principal_len);
 }
 
 static void encode_key(struct buf *b, const struct command_key *key)
 {
 	assert(key->len <= UINT16_MAX);
-	buf_u8(b, key->checked);
-	if (key->checked)
+	buf_u8(b, key->conditional);
+	if (key->conditional)
 		buf_u64(b, key->expected);
 	buf_u16(b, (uint16_t)key->len);
 	buf_bytes(b, key->bytes, key->len);
 }
 
-void command_put(struct buf *b, const struct command_head *h, const struct session_id *id,
+void command_put(struct buf *b, const struct command_header *h, const struct session_id *id,
                  const struct command_key *key, const uint8_t *value, size_t value_len)
 {
-	encode_session(b, COMMAND_PUT, h, id);
+	encode_header_and_id(b, COMMAND_PUT, h, id);
 	encode_key(b, key);
-	encode_text(b, value, value_len);
+	encode_string(b, value, value_len);
 }
 
-void command_unset(struct buf *b, const struct command_head *h, const struct session_id *id,
+void command_unset(struct buf *b, const struct command_header *h, const struct session_id *id,
                    const struct command_key *key)
 {
-	encode_session(b, COMMAND_UNSET, h, id);
+	encode_header_and_id(b, COMMAND_UNSET, h, id);
 	encode_key(b, key);
 }
 
-void command_delete(struct buf *b, const struct command_head *h, const struct session_id *id)
+void command_delete(struct buf *b, const struct command_header *h, const struct session_id *id)
 {
-	encode_session(b, COMMAND_DELETE, h, id);
+	encode_header_and_id(b, COMMAND_DELETE, h, id);
 }
 
-void command_claim(struct buf *b, const struct command_head *h, const struct session_id *id,
+void command_claim(struct buf *b, const struct command_header *h, const struct session_id *id,
                    uint64_t owner)
 {
-	encode_session(b, COMMAND_CLAIM, h, id);
+	encode_header_and_id(b, COMMAND_CLAIM, h, id);
 	buf_u64(b, owner);
 }
 
-void command_touch(struct buf *b, const struct command_head *h, const struct session_id *ids,
+void command_touch(struct buf *b, const struct command_header *h, const struct session_id *ids,
                    size_t n)
 {
 	size_t i;
 
-	assert(n <= TOUCH_MAX);
-	encode_head(b, COMMAND_TOUCH, h);
+	assert(n <= TOUCH_BATCH_MAX);
+	encode_header(b, COMMAND_TOUCH, h);
 	buf_u32(b, (uint32_t)n);
 	for (i = 0; i < n; i++)
 		buf_bytes(b, ids[i].bytes, SESSION_ID_BYTES);
 }
 
-void command_expire(struct buf *b, const struct command_head *h, const struct expiry *list,
+void command_expire(struct buf *b, const struct command_header *h, const struct expiry *list,
                     size_t n)
 {
 	size_t i;
 
-	assert(n <= EXPIRE_MAX);
-	encode_head(b, COMMAND_EXPIRE, h);
+	assert(n <= EXPIRE_BATCH_MAX);
+	encode_header(b, COMMAND_EXPIRE, h);
 	buf_u32(b, (uint32_t)n);
 	for (i = 0; i < n; i++) {
 		buf_bytes(b, list[i].id.bytes, SESSION_ID_BYTES);
@@ -129,20 +129,20 @@ void command_expire(struct buf *b, const struct command_head *h, const struct ex
 	}
 }
 
-void command_mark(struct buf *b, const struct command_head *h)
+void command_checkpoint(struct buf *b, const struct command_header *h)
 {
-	encode_head(b, COMMAND_MARK, h);
+	encode_header(b, COMMAND_CHECKPOINT, h);
 }
 
-void command_upgrade(struct buf *b, const struct command_head *h, uint32_t version)
+void command_upgrade(struct buf *b, const struct command_header *h, uint32_t version)
 {
-	encode_head(b, COMMAND_UPGRADE, h);
+	encode_header(b, COMMAND_UPGRADE, h);
 	buf_u64(b, version);
 }
 
-void command_limits(struct buf *b, const struct command_head *h, const struct store_limits *l)
+void command_limits(struct buf *b, const struct command_header *h, const struct store_limits *l)
 {
-	encode_head(b, COMMAND_LIMITS, h);
+	encode_header(b, COMMAND_LIMITS, h);
 	buf_u64(b, l->sessions);
 	buf_u64(b, l->bytes);
 	buf_u64(b, l->session_bytes);
@@ -150,18 +150,18 @@ void command_limits(struct buf *b, const struct command_head *h, const struct st
 	buf_u64(b, l->principal_sessions);
 }
 
-void command_fields(struct buf *b, const struct command_head *h, enum command_type type,
+void command_fields(struct buf *b, const struct command_header *h, enum command_type type,
                     const struct session_id *id, const struct command_fields *f)
 {
 	unsigned numbers;
-	unsigned texts;
+	unsigned strings;
 	unsigned i;
 
 	assert(type >= COMMAND_APPEND);
-	command_shape(type, &numbers, &texts);
-	encode_session(b, type, h, id);
+	command_field_counts(type, &numbers, &strings);
+	encode_header_and_id(b, type, h, id);
 	for (i = 0; i < numbers; i++)
 		buf_u64(b, f->numbers[i]);
-	for (i = 0; i < texts; i++)
-		encode_text(b, f->texts[i].at, f->texts[i].len);
+	for (i = 0; i < strings; i++)
+		encode_string(b, f->strings[i].at, f->strings[i].len);
 }

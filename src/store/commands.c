@@ -7,7 +7,7 @@
 #include "base/cursor.h"
 
 /* Return the limit that creating this session would exceed, or RESULT_OK. */
-static enum store_result create_limit(const struct store *s, const struct session_attrs *a)
+static enum store_result check_create_limits(const struct store *s, const struct session_attrs *a)
 {
 	size_t len = a->info_len + a->protocol_len + a->capabilities_len + a->principal_len;
 
@@ -22,7 +22,7 @@ static enum store_result create_limit(const struct store *s, const struct sessio
 	if (a->ttl_ms > SESSION_TTL_MAX_MS)
 		return RESULT_TTL_LIMIT;
 	/* Check the per-principal limit first, because the caller can act on it. */
-	if (principals_sessions(&s->principals, a->principal, a->principal_len) >=
+	if (principals_session_count(&s->principals, a->principal, a->principal_len) >=
 	    s->limits.principal_sessions)
 		return RESULT_PRINCIPAL_SESSIONS_LIMIT;
 	if (s->n[OBJECT_SESSION] >= s->limits.sessions)
@@ -32,18 +32,18 @@ static enum store_result create_limit(const struct store *s, const struct sessio
 	return RESULT_OK;
 }
 
-static enum status do_create(struct store *s, const struct command *cmd,
-                             struct store_answer *answer)
+static enum status execute_create(struct store *s, const struct command *cmd,
+                                  struct store_reply *reply)
 {
 	struct session *session;
 	enum status st;
 
-	if (store_object(s, &cmd->id) != NULL) {
-		answer->result = RESULT_EXISTS;
+	if (store_find_object(s, &cmd->id) != NULL) {
+		reply->result = RESULT_EXISTS;
 		return ST_OK;
 	}
-	answer->result = create_limit(s, &cmd->attrs);
-	if (answer->result != RESULT_OK)
+	reply->result = check_create_limits(s, &cmd->attrs);
+	if (reply->result != RESULT_OK)
 		return ST_OK;
 	st = session_new(&cmd->id, &cmd->attrs, &session);
 	if (st != ST_OK)
@@ -51,14 +51,14 @@ static enum status do_create(struct store *s, const struct command *cmd,
 	session->created_ms = cmd->head.wall_ms;
 	session->active_ms = cmd->head.now_ms;
 	session->revision = s->index;
-	session->epoch = store_fence(s);
+	session->epoch = store_new_epoch(s);
 	st = store_add(s, &session->object);
 	if (st != ST_OK) {
 		session_ops.free(&session->object);
 		return st;
 	}
-	answer->revision = session->revision;
-	answer->epoch = session->epoch;
+	reply->revision = session->revision;
+	reply->epoch = session->epoch;
 	return ST_OK;
 }
 
@@ -66,40 +66,40 @@ static enum status do_create(struct store *s, const struct command *cmd,
  * knowing the ID is sufficient. */
 bool command_permitted(struct object *o, const struct command *cmd)
 {
-	const struct command_head *h = &cmd->head;
+	const struct command_header *h = &cmd->head;
 	struct session_attrs attrs;
 
 	if ((h->guards & GUARD_PRINCIPAL) == 0 || o->kind != OBJECT_SESSION)
 		return true;
-	session_attrs_of(session_of(o), &attrs);
+	session_get_attrs(session_of(o), &attrs);
 	return attrs.principal_len == h->principal_len &&
 	       memcmp(attrs.principal, h->principal, h->principal_len) == 0;
 }
 
 struct session *command_session(const struct store *s, const struct command *cmd,
-                                struct store_answer *answer)
+                                struct store_reply *reply)
 {
-	const struct command_head *h = &cmd->head;
-	struct session *session = store_find(s, &cmd->id);
+	const struct command_header *h = &cmd->head;
+	struct session *session = store_find_session(s, &cmd->id);
 
 	if (session == NULL) {
-		answer->result = RESULT_NOT_FOUND;
+		reply->result = RESULT_NOT_FOUND;
 		return NULL;
 	}
 	if (!command_permitted(&session->object, cmd)) {
-		answer->result = RESULT_PRINCIPAL;
+		reply->result = RESULT_PRINCIPAL;
 		return NULL;
 	}
 	if ((h->guards & GUARD_EPOCH) != 0 && h->epoch != session->epoch) {
-		answer->result = RESULT_STALE_EPOCH;
-		answer->epoch = session->epoch;
+		reply->result = RESULT_STALE_EPOCH;
+		reply->epoch = session->epoch;
 		return NULL;
 	}
 	return session;
 }
 
 /* Advance the session's last-use time, which never decreases. */
-static void session_used(struct session *session, const struct command *cmd)
+static void touch_session(struct session *session, const struct command *cmd)
 {
 	if (cmd->head.now_ms > session->active_ms)
 		session->active_ms = cmd->head.now_ms;
@@ -107,142 +107,145 @@ static void session_used(struct session *session, const struct command *cmd)
 
 /* Update the session's last-use time and revision. Call between store_begin_change() and
  * store_end_change(). */
-static void session_written(const struct store *s, struct session *session,
-                            const struct command *cmd, struct store_answer *answer)
+static void record_session_write(const struct store *s, struct session *session,
+                                 const struct command *cmd, struct store_reply *reply)
 {
-	session_used(session, cmd);
+	touch_session(session, cmd);
 	session->revision = s->index;
-	answer->revision = session->revision;
-	answer->epoch = session->epoch;
+	reply->revision = session->revision;
+	reply->epoch = session->epoch;
 }
 
 /* Position of a command's key within its session. */
-struct place {
+struct key_slot {
 	struct session *session;
-	uint32_t at;             /* index in the session's keys */
-	const struct entry *old; /* existing entry, or NULL */
+	uint32_t index;             /* index in the session's keys */
+	const struct kv_entry *old; /* existing entry, or NULL */
 };
 
-static bool expected(const struct command_key *key, const struct entry *old,
-                     struct store_answer *answer)
+static bool check_revision(const struct command_key *key, const struct kv_entry *old,
+                           struct store_reply *reply)
 {
 	uint64_t revision = old == NULL ? 0 : old->revision;
 
-	if (!key->checked || key->expected == revision)
+	if (!key->conditional || key->expected == revision)
 		return true;
-	answer->result = RESULT_CONFLICT;
-	answer->detail = revision;
+	reply->result = RESULT_CONFLICT;
+	reply->detail = revision;
 	return false;
 }
 
 /* Locate the command's key and check all preconditions. Returns false with the reason in *reply if
  * one fails. */
-static bool key_place(const struct store *s, const struct command *cmd, struct place *ret,
-                      struct store_answer *answer)
+static bool find_key_slot(const struct store *s, const struct command *cmd, struct key_slot *ret,
+                          struct store_reply *reply)
 {
 	bool found;
 
-	ret->session = command_session(s, cmd, answer);
+	ret->session = command_session(s, cmd, reply);
 	if (ret->session == NULL)
 		return false;
-	ret->at = session_key_place(ret->session, cmd->key.bytes, cmd->key.len, &found);
-	ret->old = found ? ret->session->keys[ret->at] : NULL;
-	return expected(&cmd->key, ret->old, answer);
+	ret->index = session_key_search(ret->session, cmd->key.bytes, cmd->key.len, &found);
+	ret->old = found ? ret->session->keys[ret->index] : NULL;
+	return check_revision(&cmd->key, ret->old, reply);
 }
 
 /* Return the limit that this put would exceed, or RESULT_OK. */
-static enum store_result put_limit(const struct store *s, const struct command *cmd,
-                                   const struct place *place)
+static enum store_result check_put_limits(const struct store *s, const struct command *cmd,
+                                          const struct key_slot *slot)
 {
-	const struct bytes_view *value = &cmd->fields.texts[0];
+	const struct bytes_view *value = &cmd->fields.strings[0];
 	size_t grow = value->len;
 	size_t shrink = 0;
 
 	if (cmd->key.len == 0 || cmd->key.len > SESSION_KEY_MAX)
 		return RESULT_KEY_LIMIT;
-	if (value->len > command_text_max(s, cmd))
+	if (value->len > command_value_max(s, cmd))
 		return RESULT_VALUE_LIMIT;
-	if (place->old != NULL)
-		shrink = place->old->value_len;
+	if (slot->old != NULL)
+		shrink = slot->old->value_len;
 	else
 		grow += ENTRY_OVERHEAD + cmd->key.len;
 	if (grow <= shrink)
 		return RESULT_OK;
-	if (session_bytes(place->session) + grow - shrink > s->limits.session_bytes)
+	if (session_bytes(slot->session) + grow - shrink > s->limits.session_bytes)
 		return RESULT_SESSION_LIMIT;
 	if (s->bytes + grow - shrink > s->limits.bytes)
 		return RESULT_STORE_LIMIT;
 	return RESULT_OK;
 }
 
-static enum status do_put(struct store *s, const struct command *cmd, struct store_answer *answer)
+static enum status execute_put(struct store *s, const struct command *cmd,
+                               struct store_reply *reply)
 {
-	struct entry *entry;
-	struct place place;
+	struct kv_entry *entry;
+	struct key_slot slot;
 	enum status st;
 
-	if (!key_place(s, cmd, &place, answer))
+	if (!find_key_slot(s, cmd, &slot, reply))
 		return ST_OK;
-	answer->result = put_limit(s, cmd, &place);
-	if (answer->result != RESULT_OK)
+	reply->result = check_put_limits(s, cmd, &slot);
+	if (reply->result != RESULT_OK)
 		return ST_OK;
-	st = entry_new(&cmd->id, &cmd->key, &cmd->fields.texts[0], s->index, &entry);
+	st = kv_entry_new(&cmd->id, &cmd->key, &cmd->fields.strings[0], s->index, &entry);
 	if (st != ST_OK)
 		return st;
-	store_change(s, &place.session->object);
-	st = session_key_put(place.session, place.at, place.old != NULL, entry);
+	store_begin_change(s, &slot.session->object);
+	st = session_key_put(slot.session, slot.index, slot.old != NULL, entry);
 	if (st == ST_OK)
-		session_written(s, place.session, cmd, answer);
-	store_changed(s, &place.session->object);
+		record_session_write(s, slot.session, cmd, reply);
+	store_end_change(s, &slot.session->object);
 	if (st != ST_OK)
-		entry_free(entry);
+		kv_entry_free(entry);
 	return st;
 }
 
-static enum status do_unset(struct store *s, const struct command *cmd, struct store_answer *answer)
+static enum status execute_unset(struct store *s, const struct command *cmd,
+                                 struct store_reply *reply)
 {
-	struct place place;
+	struct key_slot slot;
 
-	if (!key_place(s, cmd, &place, answer))
+	if (!find_key_slot(s, cmd, &slot, reply))
 		return ST_OK;
-	if (place.old == NULL) {
-		answer->result = RESULT_NO_KEY;
+	if (slot.old == NULL) {
+		reply->result = RESULT_NO_KEY;
 		return ST_OK;
 	}
-	store_change(s, &place.session->object);
-	session_key_drop(place.session, place.at);
-	session_written(s, place.session, cmd, answer);
-	store_changed(s, &place.session->object);
+	store_begin_change(s, &slot.session->object);
+	session_key_remove(slot.session, slot.index);
+	record_session_write(s, slot.session, cmd, reply);
+	store_end_change(s, &slot.session->object);
 	return ST_OK;
 }
 
-static enum status do_delete(struct store *s, const struct command *cmd,
-                             struct store_answer *answer)
+static enum status execute_delete(struct store *s, const struct command *cmd,
+                                  struct store_reply *reply)
 {
-	struct session *session = command_session(s, cmd, answer);
+	struct session *session = command_session(s, cmd, reply);
 
 	if (session == NULL)
 		return ST_OK;
 	store_drop(s, &session->object);
-	answer->revision = s->index;
+	reply->revision = s->index;
 	return ST_OK;
 }
 
-static enum status do_claim(struct store *s, const struct command *cmd, struct store_answer *answer)
+static enum status execute_claim(struct store *s, const struct command *cmd,
+                                 struct store_reply *reply)
 {
-	struct session *session = command_session(s, cmd, answer);
+	struct session *session = command_session(s, cmd, reply);
 
 	if (session == NULL)
 		return ST_OK;
-	store_change(s, &session->object);
+	store_begin_change(s, &session->object);
 	session->owner = cmd->fields.numbers[0];
-	session->epoch = store_fence(s);
-	session_written(s, session, cmd, answer);
-	store_changed(s, &session->object);
+	session->epoch = store_new_epoch(s);
+	record_session_write(s, session, cmd, reply);
+	store_end_change(s, &session->object);
 	return ST_OK;
 }
 
-static void list_id(struct cursor *list, struct session_id *ret)
+static void read_list_id(struct cursor *list, struct session_id *ret)
 {
 	const uint8_t *bytes = NULL;
 	enum status st = cursor_bytes(list, SESSION_ID_BYTES, &bytes);
@@ -252,7 +255,7 @@ static void list_id(struct cursor *list, struct session_id *ret)
 	memcpy(ret->bytes, bytes, SESSION_ID_BYTES);
 }
 
-static uint64_t list_u64(struct cursor *list)
+static uint64_t read_list_u64(struct cursor *list)
 {
 	uint64_t v = 0;
 	enum status st = cursor_u64(list, &v);
@@ -262,139 +265,140 @@ static uint64_t list_u64(struct cursor *list)
 	return v;
 }
 
-static enum status do_touch(struct store *s, const struct command *cmd, struct store_answer *answer)
+static enum status execute_touch(struct store *s, const struct command *cmd,
+                                 struct store_reply *reply)
 {
 	struct cursor list = cmd->list;
 	size_t n;
 
-	if (cmd->n > TOUCH_MAX) {
-		answer->result = RESULT_BATCH_LIMIT;
+	if (cmd->n > TOUCH_BATCH_MAX) {
+		reply->result = RESULT_BATCH_LIMIT;
 		return ST_OK;
 	}
 	for (n = cmd->n; n > 0; n--) {
 		struct session_id id;
 		struct object *o;
 
-		list_id(&list, &id);
-		o = store_object(s, &id);
+		read_list_id(&list, &id);
+		o = store_find_object(s, &id);
 		if (o == NULL || o->kind != OBJECT_SESSION)
 			continue;
-		answer->detail++;
-		if (object_ops_of(o->kind)->seen(o).active_ms >= cmd->head.now_ms)
+		reply->detail++;
+		if (object_ops_of(o->kind)->version(o).active_ms >= cmd->head.now_ms)
 			continue;
-		store_change(s, o);
-		session_used(session_of(o), cmd);
-		store_changed(s, o);
+		store_begin_change(s, o);
+		touch_session(session_of(o), cmd);
+		store_end_change(s, o);
 	}
-	answer->revision = s->index;
+	reply->revision = s->index;
 	return ST_OK;
 }
 
 /* An object expires only if it has not been used or changed since the proposer observed it, and is
  * due on the log clock. */
-static bool expires(const struct object *o, const struct object_seen *seen, int64_t now_ms)
+static bool should_expire(const struct object *o, const struct object_version *seen, int64_t now_ms)
 {
 	const struct object_ops *ops = object_ops_of(o->kind);
-	const struct object_seen now = ops->seen(o);
+	const struct object_version now = ops->version(o);
 
 	return now.active_ms == seen->active_ms && now.revision == seen->revision &&
-	       ops->due_ms(o) <= now_ms;
+	       ops->expiry_ms(o) <= now_ms;
 }
 
-static enum status do_expire(struct store *s, const struct command *cmd,
-                             struct store_answer *answer)
+static enum status execute_expire(struct store *s, const struct command *cmd,
+                                  struct store_reply *reply)
 {
 	struct cursor list = cmd->list;
 	size_t n;
 
-	if (cmd->n > EXPIRE_MAX) {
-		answer->result = RESULT_BATCH_LIMIT;
+	if (cmd->n > EXPIRE_BATCH_MAX) {
+		reply->result = RESULT_BATCH_LIMIT;
 		return ST_OK;
 	}
 	for (n = cmd->n; n > 0; n--) {
-		struct object_seen seen;
+		struct object_version seen;
 		struct session_id id;
 		struct object *o;
 
-		list_id(&list, &id);
-		seen.active_ms = (int64_t)list_u64(&list);
-		seen.revision = list_u64(&list);
-		o = store_object(s, &id);
-		if (o == NULL || !expires(o, &seen, cmd->head.now_ms))
+		read_list_id(&list, &id);
+		seen.active_ms = (int64_t)read_list_u64(&list);
+		seen.revision = read_list_u64(&list);
+		o = store_find_object(s, &id);
+		if (o == NULL || !should_expire(o, &seen, cmd->head.now_ms))
 			continue;
 		store_drop(s, o);
-		answer->detail++;
+		reply->detail++;
 	}
-	answer->revision = s->index;
+	reply->revision = s->index;
 	return ST_OK;
 }
 
-static enum status do_mark(struct store *s, const struct command *cmd, struct store_answer *answer)
+static enum status execute_checkpoint(struct store *s, const struct command *cmd,
+                                      struct store_reply *reply)
 {
 	(void)cmd;
-	answer->revision = s->index;
-	return mark_take(s);
+	reply->revision = s->index;
+	return store_record_checkpoint(s);
 }
 
-static enum status do_upgrade(struct store *s, const struct command *cmd,
-                              struct store_answer *answer)
+static enum status execute_upgrade(struct store *s, const struct command *cmd,
+                                   struct store_reply *reply)
 {
 	if (cmd->fields.numbers[0] > s->version) {
-		store_change_rest(s);
+		store_begin_meta_change(s);
 		s->version = (uint32_t)cmd->fields.numbers[0];
 	}
-	answer->revision = s->index;
-	answer->detail = s->version;
+	reply->revision = s->index;
+	reply->detail = s->version;
 	return ST_OK;
 }
 
-static uint64_t limit_of(uint64_t wanted, uint64_t present)
+static uint64_t limit_or_current(uint64_t requested, uint64_t current)
 {
-	return wanted != 0 ? wanted : present;
+	return requested != 0 ? requested : current;
 }
 
-static enum status do_limits(struct store *s, const struct command *cmd,
-                             struct store_answer *answer)
+static enum status execute_limits(struct store *s, const struct command *cmd,
+                                  struct store_reply *reply)
 {
 	const uint64_t *numbers = cmd->fields.numbers;
 	const struct store_limits limits = {
-	    .sessions = limit_of(numbers[0], s->limits.sessions),
-	    .bytes = limit_of(numbers[1], s->limits.bytes),
-	    .session_bytes = limit_of(numbers[2], s->limits.session_bytes),
-	    .value_bytes = limit_of(numbers[3], s->limits.value_bytes),
-	    .principal_sessions = limit_of(numbers[4], s->limits.principal_sessions)};
+	    .sessions = limit_or_current(numbers[0], s->limits.sessions),
+	    .bytes = limit_or_current(numbers[1], s->limits.bytes),
+	    .session_bytes = limit_or_current(numbers[2], s->limits.session_bytes),
+	    .value_bytes = limit_or_current(numbers[3], s->limits.value_bytes),
+	    .principal_sessions = limit_or_current(numbers[4], s->limits.principal_sessions)};
 
-	if (!limits_possible(&limits)) {
-		answer->result = RESULT_LIMITS_LIMIT;
+	if (!store_limits_valid(&limits)) {
+		reply->result = RESULT_LIMITS_LIMIT;
 		return ST_OK;
 	}
-	store_change_rest(s);
+	store_begin_meta_change(s);
 	s->limits = limits;
-	answer->revision = s->index;
+	reply->revision = s->index;
 	return ST_OK;
 }
 
-static const command_cb deeds[COMMAND_TYPES] = {
-    [COMMAND_CREATE] = do_create,
-    [COMMAND_PUT] = do_put,
-    [COMMAND_DELETE] = do_delete,
-    [COMMAND_UNSET] = do_unset,
-    [COMMAND_CLAIM] = do_claim,
-    [COMMAND_TOUCH] = do_touch,
-    [COMMAND_EXPIRE] = do_expire,
-    [COMMAND_MARK] = do_mark,
-    [COMMAND_UPGRADE] = do_upgrade,
-    [COMMAND_LIMITS] = do_limits,
-    [COMMAND_APPEND] = do_append,
-    [COMMAND_TRIM] = do_trim,
-    [COMMAND_CLOSE] = do_close,
-    [COMMAND_UPLOAD] = do_upload,
-    [COMMAND_UPLOAD_DELETE] = do_upload_delete,
+static const command_cb handlers[COMMAND_TYPES] = {
+    [COMMAND_CREATE] = execute_create,
+    [COMMAND_PUT] = execute_put,
+    [COMMAND_DELETE] = execute_delete,
+    [COMMAND_UNSET] = execute_unset,
+    [COMMAND_CLAIM] = execute_claim,
+    [COMMAND_TOUCH] = execute_touch,
+    [COMMAND_EXPIRE] = execute_expire,
+    [COMMAND_CHECKPOINT] = execute_checkpoint,
+    [COMMAND_UPGRADE] = execute_upgrade,
+    [COMMAND_LIMITS] = execute_limits,
+    [COMMAND_APPEND] = execute_append,
+    [COMMAND_TRIM] = execute_trim,
+    [COMMAND_CLOSE] = execute_close,
+    [COMMAND_UPLOAD] = execute_upload,
+    [COMMAND_UPLOAD_DELETE] = execute_upload_delete,
 };
 
-enum status command_carry_out(struct store *s, const struct command *cmd,
-                              struct store_answer *answer)
+enum status command_execute(struct store *s, const struct command *cmd, struct store_reply *reply)
 {
-	assert(deeds[cmd->type] != NULL);
-	return deeds[cmd->type](s, cmd, answer);
+	assert(handlers[cmd->type] != NULL);
+	return handlers[cmd->type](s, cmd, reply);
 }

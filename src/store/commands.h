@@ -8,12 +8,12 @@
 /* Execute cmd against the store. The caller initializes *reply with RESULT_OK and the command's
  * object ID. Returns ST_OK with the outcome in *reply, even if the command is rejected, or
  * ST_NOMEM, which is fatal. */
-CHECKED enum status command_carry_out(struct store *s, const struct command *cmd,
-                                      struct store_answer *answer);
+CHECKED enum status command_execute(struct store *s, const struct command *cmd,
+                                    struct store_reply *reply);
 
 /* Handler for one command type, with the same contract as command_execute(). */
 typedef enum status (*command_cb)(struct store *s, const struct command *cmd,
-                                  struct store_answer *answer);
+                                  struct store_reply *reply);
 
 /* Return whether cmd may access object o. A command with a principal guard may access only that
  * principal's sessions. */
@@ -22,41 +22,41 @@ bool command_permitted(struct object *o, const struct command *cmd);
 /* Return the session that cmd targets. If it does not exist, or the principal or epoch guard fails,
  * return NULL with the reason in *reply. */
 struct session *command_session(const struct store *s, const struct command *cmd,
-                                struct store_answer *answer);
+                                struct store_reply *reply);
 
 /* Return the maximum size of cmd's value in bytes: the store's configured limit if it was uploaded,
- * or TEXT_BYTES_MAX if it is inline. */
-size_t command_text_max(const struct store *s, const struct command *cmd);
+ * or INLINE_VALUE_MAX if it is inline. */
+size_t command_value_max(const struct store *s, const struct command *cmd);
 
 /* Attach the uploaded value that cmd refers to, and remove the upload from the store even if it is
  * incomplete. cmd holds a reference to the value until upload_release(). The result is RESULT_OK on
  * success or if cmd uses no upload, RESULT_NO_UPLOAD if it does not exist, and RESULT_UPLOAD_PARTS
  * for missing parts or a checksum mismatch. */
-struct store_answer upload_take(struct store *s, struct command *cmd);
+struct store_reply upload_consume(struct store *s, struct command *cmd);
 
 /* Release the blob reference that upload_consume() attached to cmd, if any. */
 void upload_release(struct command *cmd);
 
 /* Execute COMMAND_UPLOAD: store one part of a value, creating the upload if necessary. The reply's
  * detail is the number of parts still missing. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status do_upload(struct store *s, const struct command *cmd,
-                              struct store_answer *answer);
+CHECKED enum status execute_upload(struct store *s, const struct command *cmd,
+                                   struct store_reply *reply);
 
 /* Execute COMMAND_UPLOAD_DELETE: discard an upload, or report RESULT_NO_UPLOAD in *reply. */
-CHECKED enum status do_upload_delete(struct store *s, const struct command *cmd,
-                                     struct store_answer *answer);
+CHECKED enum status execute_upload_delete(struct store *s, const struct command *cmd,
+                                          struct store_reply *reply);
 
 /* Event stream commands, implemented in commands_parts.c. */
-CHECKED enum status do_append(struct store *s, const struct command *cmd,
-                              struct store_answer *answer);
+CHECKED enum status execute_append(struct store *s, const struct command *cmd,
+                                   struct store_reply *reply);
 
 /* Execute COMMAND_TRIM: remove a stream's events up to a given number. The outcome is stored in
  * *reply. */
-CHECKED enum status do_trim(struct store *s, const struct command *cmd,
-                            struct store_answer *answer);
+CHECKED enum status execute_trim(struct store *s, const struct command *cmd,
+                                 struct store_reply *reply);
 
 /* Execute COMMAND_CLOSE: delete an event stream of a session. The outcome is stored in *reply. */
-CHECKED enum status do_close(struct store *s, const struct command *cmd,
-                             struct store_answer *answer);
+CHECKED enum status execute_close(struct store *s, const struct command *cmd,
+                                  struct store_reply *reply);
 
 #endif

@@ -3,15 +3,15 @@
 #include "store/stream.h"
 
 /* Context of a command that modifies a session. */
-struct change {
+struct session_change {
 	struct store *store;
 	const struct command *cmd;
 	struct session *session;
-	struct store_answer *answer;
+	struct store_reply *reply;
 };
 
 /* Return the limit that adding `grow` bytes to the session would exceed, or RESULT_OK. */
-static enum store_result grow_limit(const struct change *c, int64_t grow)
+static enum store_result check_growth_limits(const struct session_change *c, int64_t grow)
 {
 	const size_t cost = grow > 0 ? (size_t)grow : 0;
 
@@ -26,40 +26,41 @@ static enum store_result grow_limit(const struct change *c, int64_t grow)
 
 /* Check the command's guards, then run apply between store_begin_change() and
  * store_end_change(). */
-static enum status change(struct store *s, const struct command *cmd, struct store_answer *answer,
-                          enum status (*deed)(struct change *c))
+static enum status modify_session(struct store *s, const struct command *cmd,
+                                  struct store_reply *reply,
+                                  enum status (*apply)(struct session_change *c))
 {
-	struct change c = {s, cmd, command_session(s, cmd, answer), answer};
+	struct session_change c = {s, cmd, command_session(s, cmd, reply), reply};
 	enum status st;
 
 	if (c.session == NULL)
 		return ST_OK;
-	store_change(s, &c.session->object);
-	st = deed(&c);
-	session_settle(c.session);
-	if (st == ST_OK && answer->result == RESULT_OK) {
+	store_begin_change(s, &c.session->object);
+	st = apply(&c);
+	session_free_empty_parts(c.session);
+	if (st == ST_OK && reply->result == RESULT_OK) {
 		c.session->revision = s->index;
-		answer->revision = s->index;
-		answer->epoch = c.session->epoch;
+		reply->revision = s->index;
+		reply->epoch = c.session->epoch;
 	}
-	store_changed(s, &c.session->object);
+	store_end_change(s, &c.session->object);
 	return st;
 }
 
 /* Get the command's stream ID. Fails with RESULT_NO_STREAM if it does not fit in 32 bits. */
-static bool stream_of(const struct change *c, uint32_t *ret)
+static bool get_stream_id(const struct session_change *c, uint32_t *ret)
 {
 	if (c->cmd->fields.numbers[0] > UINT32_MAX) {
-		c->answer->result = RESULT_NO_STREAM;
+		c->reply->result = RESULT_NO_STREAM;
 		return false;
 	}
 	*ret = (uint32_t)c->cmd->fields.numbers[0];
 	return true;
 }
 
-static enum store_result append_result(enum stream_limit what)
+static enum store_result append_result(enum stream_limit limit)
 {
-	switch (what) {
+	switch (limit) {
 	case STREAM_LIMIT_NONE:
 		break;
 	case STREAM_LIMIT_LENGTH:
@@ -72,77 +73,79 @@ static enum store_result append_result(enum stream_limit what)
 	return RESULT_OK;
 }
 
-static enum status append(struct change *c)
+static enum status append_event(struct session_change *c)
 {
 	const struct command_fields *f = &c->cmd->fields;
 	const uint64_t keep = f->numbers[1] < EVENTS_MAX ? f->numbers[1] : EVENTS_MAX;
-	struct append a = {.keep = (uint32_t)keep,
-	                   .revision = c->store->index,
-	                   .bytes = f->texts[0].at,
-	                   .len = f->texts[0].len};
-	enum stream_limit what = STREAM_LIMIT_NONE;
+	struct stream_append_args a = {.keep = (uint32_t)keep,
+	                               .revision = c->store->index,
+	                               .bytes = f->strings[0].at,
+	                               .len = f->strings[0].len};
+	enum stream_limit limit = STREAM_LIMIT_NONE;
 	enum status st;
 
-	if (!stream_of(c, &a.stream))
+	if (!get_stream_id(c, &a.stream))
 		return ST_OK;
-	if (a.len > command_text_max(c->store, c->cmd)) {
-		c->answer->result = RESULT_EVENT_LIMIT;
+	if (a.len > command_value_max(c->store, c->cmd)) {
+		c->reply->result = RESULT_EVENT_LIMIT;
 		return ST_OK;
 	}
-	c->answer->result = grow_limit(c, streams_cost(session_part(c->session, PART_STREAMS), &a));
-	if (c->answer->result != RESULT_OK)
+	c->reply->result =
+	    check_growth_limits(c, streams_append_cost(session_part(c->session, PART_STREAMS), &a));
+	if (c->reply->result != RESULT_OK)
 		return ST_OK;
-	st = session_part_make(c->session, PART_STREAMS);
+	st = session_ensure_part(c->session, PART_STREAMS);
 	if (st == ST_OK)
-		st = streams_append(session_part(c->session, PART_STREAMS), &a, &c->answer->detail,
-		                    &what);
-	c->answer->result = append_result(what);
+		st = streams_append(session_part(c->session, PART_STREAMS), &a, &c->reply->detail,
+		                    &limit);
+	c->reply->result = append_result(limit);
 	return st == ST_LIMIT ? ST_OK : st;
 }
 
-enum status do_append(struct store *s, const struct command *cmd, struct store_answer *answer)
+enum status execute_append(struct store *s, const struct command *cmd, struct store_reply *reply)
 {
-	return change(s, cmd, answer, append);
+	return modify_session(s, cmd, reply, append_event);
 }
 
 /* Convert ST_NOT_FOUND from a stream operation to the result RESULT_NO_STREAM. */
-static enum status stream_found(struct change *c, enum status st)
+static enum status map_stream_status(struct session_change *c, enum status st)
 {
 	if (st == ST_NOT_FOUND) {
-		c->answer->result = RESULT_NO_STREAM;
+		c->reply->result = RESULT_NO_STREAM;
 		return ST_OK;
 	}
 	return st;
 }
 
-static enum status trim(struct change *c)
+static enum status trim_stream(struct session_change *c)
 {
 	struct streams *streams = session_part(c->session, PART_STREAMS);
 	uint32_t stream;
 
-	if (!stream_of(c, &stream))
+	if (!get_stream_id(c, &stream))
 		return ST_OK;
-	return stream_found(c, streams == NULL
-	                           ? ST_NOT_FOUND
-	                           : streams_trim(streams, stream, c->cmd->fields.numbers[1]));
+	return map_stream_status(c, streams == NULL
+	                                ? ST_NOT_FOUND
+	                                : streams_trim(streams, stream, c->cmd->fields.numbers[1]));
 }
 
-enum status do_trim(struct store *s, const struct command *cmd, struct store_answer *answer)
+enum status execute_trim(struct store *s, const struct command *cmd, struct store_reply *reply)
 {
-	return change(s, cmd, answer, trim);
+	return modify_session(s, cmd, reply, trim_stream);
 }
 
-static enum status close_stream(struct change *c)
+static enum status close_stream(struct session_change *c)
 {
 	struct streams *streams = session_part(c->session, PART_STREAMS);
 	uint32_t stream;
 
-	if (!stream_of(c, &stream))
+	if (!get_stream_id(c, &stream))
 		return ST_OK;
-	return stream_found(c, streams == NULL ? ST_NOT_FOUND : streams_drop(streams, stream));
+	return map_stream_status(c,
+	                         streams == NULL ? ST_NOT_FOUND : streams_remove(streams, stream));
 }
 
-enum status do_close(struct store *s, const struct command *cmd, struct store_answer *answer)
+enum status execute_close(struct store *s, const struct command *cmd, struct store_reply *reply)
 {
-	return change(s, cmd, answer, close_stream);
+	return modify_session(s, cmd, reply, close_stream);
 }

@@ -7,40 +7,40 @@
 #include "store/objects.h"
 
 /* Context of one content_hash_page() call. */
-struct visit {
+struct page_context {
 	const struct store *store;
-	content_cb cb;
+	content_hash_cb cb;
 	void *arg;
 };
 
-static void add_number(uint64_t *sum, uint64_t number)
+static void hash_number(uint64_t *hash, uint64_t number)
 {
-	*sum = XXH64(&number, sizeof number, *sum);
+	*hash = XXH64(&number, sizeof number, *hash);
 }
 
 /* Include the length, so that the boundaries between strings affect the hash. */
-static void add_bytes(uint64_t *sum, const uint8_t *bytes, size_t len)
+static void hash_bytes(uint64_t *hash, const uint8_t *bytes, size_t len)
 {
-	add_number(sum, len);
+	hash_number(hash, len);
 	if (len > 0)
-		*sum = XXH64(bytes, len, *sum);
+		*hash = XXH64(bytes, len, *hash);
 }
 
-static void add_key(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
-                    size_t value_len)
+static void hash_key(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                     size_t value_len)
 {
-	add_bytes(arg, key, key_len);
-	add_bytes(arg, value, value_len);
+	hash_bytes(arg, key, key_len);
+	hash_bytes(arg, value, value_len);
 }
 
-static bool add_event(void *arg, const struct event_view *event)
+static bool hash_event(void *arg, const struct event_view *event)
 {
-	add_number(arg, event->number);
-	add_bytes(arg, event->bytes, event->len);
+	hash_number(arg, event->number);
+	hash_bytes(arg, event->bytes, event->len);
 	return true;
 }
 
-static void add_streams(uint64_t *sum, const struct streams *streams)
+static void hash_streams(uint64_t *hash, const struct streams *streams)
 {
 	struct stream_view stream;
 	uint64_t first;
@@ -52,35 +52,35 @@ static void add_streams(uint64_t *sum, const struct streams *streams)
 		enum status st;
 
 		streams_at(streams, i, &stream);
-		add_number(sum, stream.id);
-		add_number(sum, stream.next);
-		st = streams_replay(streams, stream.id, stream.first - 1, add_event, sum, &first);
+		hash_number(hash, stream.id);
+		hash_number(hash, stream.next);
+		st = streams_replay(streams, stream.id, stream.first - 1, hash_event, hash, &first);
 		assert(st == ST_OK);
 	}
 }
 
 static void visit_session(void *arg, const struct session_view *session)
 {
-	const struct visit *v = arg;
-	uint64_t sum = 0;
+	const struct page_context *v = arg;
+	uint64_t hash = 0;
 	enum status st;
 
-	add_bytes(&sum, session->info, session->info_len);
-	add_bytes(&sum, session->protocol, session->protocol_len);
-	add_bytes(&sum, session->capabilities, session->capabilities_len);
-	add_bytes(&sum, session->principal, session->principal_len);
-	add_number(&sum, session->ttl_ms);
-	add_number(&sum, session->n_keys);
-	st = store_keys(v->store, &session->id, add_key, &sum);
+	hash_bytes(&hash, session->info, session->info_len);
+	hash_bytes(&hash, session->protocol, session->protocol_len);
+	hash_bytes(&hash, session->capabilities, session->capabilities_len);
+	hash_bytes(&hash, session->principal, session->principal_len);
+	hash_number(&hash, session->ttl_ms);
+	hash_number(&hash, session->n_keys);
+	st = store_foreach_key(v->store, &session->id, hash_key, &hash);
 	assert(st == ST_OK);
-	add_streams(&sum, store_streams(v->store, &session->id));
-	v->cb(v->arg, &session->id, sum);
+	hash_streams(&hash, store_streams(v->store, &session->id));
+	v->cb(v->arg, &session->id, hash);
 }
 
-size_t content_page(const struct store *s, const struct session_id *after, size_t max,
-                    content_cb cb, void *arg)
+size_t content_hash_page(const struct store *s, const struct session_id *after, size_t max,
+                         content_hash_cb cb, void *arg)
 {
-	struct visit v = {s, cb, arg};
+	struct page_context v = {s, cb, arg};
 
-	return store_page(s, after, max, visit_session, &v);
+	return store_list_sessions(s, after, max, visit_session, &v);
 }

@@ -14,11 +14,11 @@
 #include "store/store.h"
 
 /* Callback that receives the ID of a session and the hash of its client-visible content. */
-typedef void (*content_cb)(void *arg, const struct session_id *id, uint64_t content);
+typedef void (*content_hash_cb)(void *arg, const struct session_id *id, uint64_t hash);
 
 /* Visit at most max sessions after `after` (NULL: from the first), in order of their ids.
  * Returns how many; less than max: there are no more. */
-size_t content_page(const struct store *s, const struct session_id *after, size_t max,
-                    content_cb cb, void *arg);
+size_t content_hash_page(const struct store *s, const struct session_id *after, size_t max,
+                         content_hash_cb cb, void *arg);
 
 #endif

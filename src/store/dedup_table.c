@@ -6,181 +6,183 @@
 
 #include <xxhash.h>
 
-enum { CAP_FIRST = 64 }; /* small, so that an idle node uses little memory */
+enum { INITIAL_CAPACITY = 64 }; /* small, so that an idle node uses little memory */
 
-void recent_init(struct recent *r, size_t max, uint64_t seed)
+void dedup_init(struct dedup_table *t, size_t max, uint64_t seed)
 {
 	assert(max > 0 && (max & (max - 1)) == 0);
-	memset(r, 0, sizeof *r);
-	r->max = max;
-	r->seed = seed;
+	memset(t, 0, sizeof *t);
+	t->max = max;
+	t->seed = seed;
 }
 
-void recent_close(struct recent *r)
+void dedup_close(struct dedup_table *t)
 {
-	free(r->items);
-	free(r->slots);
-	r->items = NULL;
-	r->slots = NULL;
-	r->cap = 0;
-	r->n = 0;
+	free(t->items);
+	free(t->slots);
+	t->items = NULL;
+	t->slots = NULL;
+	t->cap = 0;
+	t->n = 0;
 }
 
-void recent_clear(struct recent *r)
+void dedup_clear(struct dedup_table *t)
 {
-	if (r->cap > 0)
-		memset(r->slots, 0, 2 * r->cap * sizeof *r->slots);
-	r->first = 0;
-	r->n = 0;
-	r->digest = 0;
+	if (t->cap > 0)
+		memset(t->slots, 0, 2 * t->cap * sizeof *t->slots);
+	t->first = 0;
+	t->n = 0;
+	t->digest = 0;
 }
 
-static uint32_t key_hash(const struct recent *r, const uint8_t *key, size_t key_len)
+static uint32_t key_hash(const struct dedup_table *t, const uint8_t *key, size_t key_len)
 {
-	return (uint32_t)XXH64(key, key_len, r->seed);
+	return (uint32_t)XXH64(key, key_len, t->seed);
 }
 
-static uint64_t hash_of(const struct recent *r, const struct recent_item *item)
+static uint64_t item_hash(const struct dedup_table *t, const struct dedup_item *item)
 {
-	uint64_t hash = XXH64(item->key, item->key_len, r->seed + 1);
+	uint64_t hash = XXH64(item->key, item->key_len, t->seed + 1);
 
 	return XXH64(item->result, item->result_len, hash);
 }
 
-static bool item_is(const struct recent_item *item, const uint8_t *key, size_t key_len)
+static bool item_matches(const struct dedup_item *item, const uint8_t *key, size_t key_len)
 {
 	return item->key_len == key_len && memcmp(item->key, key, key_len) == 0;
 }
 
-static bool slot_is(const struct recent *r, const struct recent_slot *slot, uint32_t hash,
-                    const uint8_t *key, size_t key_len)
+static bool slot_matches(const struct dedup_table *t, const struct dedup_slot *slot, uint32_t hash,
+                         const uint8_t *key, size_t key_len)
 {
-	return slot->hash == hash && item_is(&r->items[slot->place - 1], key, key_len);
+	return slot->hash == hash && item_matches(&t->items[slot->pos - 1], key, key_len);
 }
 
 /* Return the slot that holds key, or the empty slot where it would be inserted. */
-static size_t slot_of(const struct recent *r, uint32_t hash, const uint8_t *key, size_t key_len)
+static size_t find_slot(const struct dedup_table *t, uint32_t hash, const uint8_t *key,
+                        size_t key_len)
 {
-	size_t mask = 2 * r->cap - 1;
+	size_t mask = 2 * t->cap - 1;
 	size_t slot = hash & mask;
 
-	while (r->slots[slot].place != 0 && !slot_is(r, &r->slots[slot], hash, key, key_len))
+	while (t->slots[slot].pos != 0 && !slot_matches(t, &t->slots[slot], hash, key, key_len))
 		slot = (slot + 1) & mask;
 	return slot;
 }
 
-const struct recent_item *recent_find(const struct recent *r, const uint8_t *key, size_t key_len)
+const struct dedup_item *dedup_find(const struct dedup_table *t, const uint8_t *key, size_t key_len)
 {
 	size_t slot;
 
-	if (r->n == 0)
+	if (t->n == 0)
 		return NULL;
-	slot = slot_of(r, key_hash(r, key, key_len), key, key_len);
-	return r->slots[slot].place == 0 ? NULL : &r->items[r->slots[slot].place - 1];
+	slot = find_slot(t, key_hash(t, key, key_len), key, key_len);
+	return t->slots[slot].pos == 0 ? NULL : &t->items[t->slots[slot].pos - 1];
 }
 
-const struct recent_item *recent_at(const struct recent *r, size_t i)
+const struct dedup_item *dedup_at(const struct dedup_table *t, size_t i)
 {
-	assert(i < r->n);
-	return &r->items[(r->first + i) & (r->cap - 1)];
+	assert(i < t->n);
+	return &t->items[(t->first + i) & (t->cap - 1)];
 }
 
-const struct recent_item *recent_victim(const struct recent *r)
+const struct dedup_item *dedup_next_victim(const struct dedup_table *t)
 {
-	return r->n == r->max ? recent_at(r, 0) : NULL;
+	return t->n == t->max ? dedup_at(t, 0) : NULL;
 }
 
 /* Empty a slot using backward-shift deletion, which keeps probe sequences short. */
-static void slot_clear(struct recent *r, size_t slot)
+static void slot_clear(struct dedup_table *t, size_t slot)
 {
-	size_t mask = 2 * r->cap - 1;
+	size_t mask = 2 * t->cap - 1;
 	size_t hole = slot;
 	size_t next = (slot + 1) & mask;
 
-	while (r->slots[next].place != 0) {
-		size_t home = r->slots[next].hash & mask;
+	while (t->slots[next].pos != 0) {
+		size_t home = t->slots[next].hash & mask;
 
 		if (((next - home) & mask) >= ((next - hole) & mask)) {
-			r->slots[hole] = r->slots[next];
+			t->slots[hole] = t->slots[next];
 			hole = next;
 		}
 		next = (next + 1) & mask;
 	}
-	r->slots[hole].place = 0;
+	t->slots[hole].pos = 0;
 }
 
-void recent_drop(struct recent *r)
+void dedup_evict_oldest(struct dedup_table *t)
 {
-	const struct recent_item *item = recent_at(r, 0);
+	const struct dedup_item *item = dedup_at(t, 0);
 
-	r->digest -= hash_of(r, item);
-	slot_clear(r, slot_of(r, key_hash(r, item->key, item->key_len), item->key, item->key_len));
-	r->first = (r->first + 1) & (r->cap - 1);
-	r->n--;
+	t->digest -= item_hash(t, item);
+	slot_clear(t,
+	           find_slot(t, key_hash(t, item->key, item->key_len), item->key, item->key_len));
+	t->first = (t->first + 1) & (t->cap - 1);
+	t->n--;
 }
 
 /* Add items[pos] to the hash index. Its key must not be indexed yet. */
-static void slot_put(struct recent *r, size_t place)
+static void slot_insert(struct dedup_table *t, size_t pos)
 {
-	const struct recent_item *item = &r->items[place];
-	uint32_t hash = key_hash(r, item->key, item->key_len);
-	struct recent_slot *slot = &r->slots[slot_of(r, hash, item->key, item->key_len)];
+	const struct dedup_item *item = &t->items[pos];
+	uint32_t hash = key_hash(t, item->key, item->key_len);
+	struct dedup_slot *slot = &t->slots[find_slot(t, hash, item->key, item->key_len)];
 
-	assert(slot->place == 0);
-	slot->place = (uint32_t)(place + 1);
+	assert(slot->pos == 0);
+	slot->pos = (uint32_t)(pos + 1);
 	slot->hash = hash;
 }
 
-static enum status recent_grow(struct recent *r)
+static enum status dedup_grow(struct dedup_table *t)
 {
-	size_t cap = r->cap == 0 ? CAP_FIRST : 2 * r->cap;
-	struct recent_item *items;
-	struct recent_slot *slots;
+	size_t cap = t->cap == 0 ? INITIAL_CAPACITY : 2 * t->cap;
+	struct dedup_item *items;
+	struct dedup_slot *slots;
 	size_t i;
 
-	if (cap > r->max)
-		cap = r->max;
+	if (cap > t->max)
+		cap = t->max;
 	items = malloc(cap * sizeof *items);
 	if (items == NULL)
 		return ST_NOMEM;
 	slots = calloc(2 * cap, sizeof *slots);
 	if (slots == NULL)
 		goto err_items;
-	for (i = 0; i < r->n; i++)
-		items[i] = *recent_at(r, i);
-	free(r->items);
-	free(r->slots);
-	r->items = items;
-	r->slots = slots;
-	r->cap = cap;
-	r->first = 0;
-	for (i = 0; i < r->n; i++)
-		slot_put(r, i);
+	for (i = 0; i < t->n; i++)
+		items[i] = *dedup_at(t, i);
+	free(t->items);
+	free(t->slots);
+	t->items = items;
+	t->slots = slots;
+	t->cap = cap;
+	t->first = 0;
+	for (i = 0; i < t->n; i++)
+		slot_insert(t, i);
 	return ST_OK;
 err_items:
 	free(items);
 	return ST_NOMEM;
 }
 
-enum status recent_add(struct recent *r, const uint8_t *key, size_t key_len, const uint8_t *result,
-                       size_t result_len)
+enum status dedup_add(struct dedup_table *t, const uint8_t *key, size_t key_len,
+                      const uint8_t *result, size_t result_len)
 {
-	struct recent_item *item;
-	size_t place;
+	struct dedup_item *item;
+	size_t pos;
 
-	assert(key_len > 0 && key_len <= RECENT_KEY_MAX && result_len <= RECENT_RESULT_MAX);
-	if (r->n == r->cap && r->cap < r->max && recent_grow(r) != ST_OK)
+	assert(key_len > 0 && key_len <= DEDUP_KEY_MAX && result_len <= DEDUP_RESULT_MAX);
+	if (t->n == t->cap && t->cap < t->max && dedup_grow(t) != ST_OK)
 		return ST_NOMEM;
-	if (r->n == r->max)
-		recent_drop(r);
-	place = (r->first + r->n) & (r->cap - 1);
-	item = &r->items[place];
+	if (t->n == t->max)
+		dedup_evict_oldest(t);
+	pos = (t->first + t->n) & (t->cap - 1);
+	item = &t->items[pos];
 	item->key_len = (uint8_t)key_len;
 	memcpy(item->key, key, key_len);
 	item->result_len = (uint8_t)result_len;
 	memcpy(item->result, result, result_len);
-	slot_put(r, place);
-	r->n++;
-	r->digest += hash_of(r, item);
+	slot_insert(t, pos);
+	t->n++;
+	t->digest += item_hash(t, item);
 	return ST_OK;
 }

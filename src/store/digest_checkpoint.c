@@ -12,58 +12,60 @@ static uint64_t digest_before(struct store *s)
 	const uint64_t index = s->index;
 	uint64_t digest;
 
-	s->index = s->before;
+	s->index = s->prev_index;
 	digest = store_digest(s);
 	s->index = index;
 	return digest;
 }
 
-enum status mark_take(struct store *s)
+enum status store_record_checkpoint(struct store *s)
 {
-	struct store_mark *mark;
+	struct digest_checkpoint *checkpoint;
 	unsigned i;
 
-	if (s->marks == NULL) {
-		s->marks = calloc(MARKS_MAX, sizeof *s->marks);
-		if (s->marks == NULL)
+	if (s->checkpoints == NULL) {
+		s->checkpoints = calloc(DIGEST_CHECKPOINTS_MAX, sizeof *s->checkpoints);
+		if (s->checkpoints == NULL)
 			return ST_NOMEM;
-		s->next_mark = 0;
+		s->next_checkpoint = 0;
 	}
-	mark = &s->marks[s->next_mark];
-	s->next_mark = (s->next_mark + 1) % MARKS_MAX;
-	mark->index = s->index;
-	mark->digest = store_digest(s);
-	mark->state_index = s->before;
-	mark->state_digest = digest_before(s);
-	mark->rest = store_rest_digest(s);
+	checkpoint = &s->checkpoints[s->next_checkpoint];
+	s->next_checkpoint = (s->next_checkpoint + 1) % DIGEST_CHECKPOINTS_MAX;
+	checkpoint->index = s->index;
+	checkpoint->digest = store_digest(s);
+	checkpoint->state_index = s->prev_index;
+	checkpoint->state_digest = digest_before(s);
+	checkpoint->meta_digest = store_meta_digest(s);
 	for (i = 0; i < STORE_BUCKETS; i++)
-		mark->buckets[i] = s->buckets[i].digest;
+		checkpoint->buckets[i] = s->buckets[i].digest;
 	return ST_OK;
 }
 
 /* Search newest first, because checkpoints in the same log entry share an index. */
-const struct store_mark *store_mark(const struct store *s, uint64_t index)
+const struct digest_checkpoint *store_find_checkpoint(const struct store *s, uint64_t index)
 {
 	size_t i;
 
-	for (i = 1; s->marks != NULL && i <= MARKS_MAX; i++) {
-		const struct store_mark *mark =
-		    &s->marks[(s->next_mark + MARKS_MAX - i) % MARKS_MAX];
+	for (i = 1; s->checkpoints != NULL && i <= DIGEST_CHECKPOINTS_MAX; i++) {
+		const struct digest_checkpoint *checkpoint =
+		    &s->checkpoints[(s->next_checkpoint + DIGEST_CHECKPOINTS_MAX - i) %
+		                    DIGEST_CHECKPOINTS_MAX];
 
-		if (mark->index == index && index != 0)
-			return mark;
+		if (checkpoint->index == index && index != 0)
+			return checkpoint;
 	}
 	return NULL;
 }
 
-const struct store_mark *store_mark_last(const struct store *s)
+const struct digest_checkpoint *store_last_checkpoint(const struct store *s)
 {
-	const struct store_mark *mark;
+	const struct digest_checkpoint *checkpoint;
 
-	if (s->marks == NULL)
+	if (s->checkpoints == NULL)
 		return NULL;
-	mark = &s->marks[(s->next_mark + MARKS_MAX - 1) % MARKS_MAX];
-	return mark->index == 0 ? NULL : mark;
+	checkpoint = &s->checkpoints[(s->next_checkpoint + DIGEST_CHECKPOINTS_MAX - 1) %
+	                             DIGEST_CHECKPOINTS_MAX];
+	return checkpoint->index == 0 ? NULL : checkpoint;
 }
 
 static void sub_bucket_visit(const struct sub_bucket *sub_bucket, store_object_cb cb, void *arg)
@@ -75,7 +77,7 @@ static void sub_bucket_visit(const struct sub_bucket *sub_bucket, store_object_c
 		const struct object_digests digests = {.id = o->id,
 		                                       .kind = o->kind,
 		                                       .digest = object_digest(o),
-		                                       .recounted = object_recount(o),
+		                                       .recomputed = object_recompute_digest(o),
 		                                       .bytes = object_ops_of(o->kind)->bytes(o)};
 
 		cb(arg, &digests);
@@ -91,15 +93,15 @@ void store_bucket_visit(const struct store *s, unsigned bucket, store_object_cb 
 		sub_bucket_visit(&s->buckets[bucket].sub_buckets[i], cb, arg);
 }
 
-static void add_recounted(void *arg, const struct object_digests *object)
+static void add_recomputed(void *arg, const struct object_digests *object)
 {
-	*(uint64_t *)arg += object->recounted;
+	*(uint64_t *)arg += object->recomputed;
 }
 
-uint64_t store_bucket_recount(const struct store *s, unsigned bucket)
+uint64_t store_bucket_recompute_digest(const struct store *s, unsigned bucket)
 {
 	uint64_t sum = 0;
 
-	store_bucket_visit(s, bucket, add_recounted, &sum);
+	store_bucket_visit(s, bucket, add_recomputed, &sum);
 	return sum;
 }

@@ -9,28 +9,28 @@
 #include "store/snapshot.h"
 
 /* The digests of a store at one log index, which replicas compare to detect divergence. */
-struct store_mark {
-	uint64_t index;                  /* log index of the checkpoint command; 0 if unused */
-	uint64_t digest;                 /* store digest before the command, computed with its index */
-	uint64_t state_index;            /* log index of the preceding command */
-	uint64_t state_digest;           /* store_digest() at state_index */
-	uint64_t rest;                   /* digest of the state outside the buckets */
+struct digest_checkpoint {
+	uint64_t index;        /* log index of the checkpoint command; 0 if unused */
+	uint64_t digest;       /* store digest before the command, computed with its index */
+	uint64_t state_index;  /* log index of the preceding command */
+	uint64_t state_digest; /* store_digest() at state_index */
+	uint64_t meta_digest;  /* digest of the state outside the buckets */
 	uint64_t buckets[STORE_BUCKETS]; /* digest of each bucket */
 };
 
 /* Return the digest checkpoint recorded at a log index, or NULL if this replica did not record one
- * or it is no longer among the last MARKS_MAX. */
-const struct store_mark *store_mark(const struct store *s, uint64_t index);
+ * or it is no longer among the last DIGEST_CHECKPOINTS_MAX. */
+const struct digest_checkpoint *store_find_checkpoint(const struct store *s, uint64_t index);
 /* Return the store's most recent digest checkpoint, or NULL if there is none. */
-const struct store_mark *store_mark_last(const struct store *s);
+const struct digest_checkpoint *store_last_checkpoint(const struct store *s);
 
 /* The maintained and recomputed digests of one object, as reported by store_bucket_visit(). */
 struct object_digests {
 	struct session_id id;
-	unsigned kind;      /* enum object_kind */
-	uint64_t digest;    /* maintained incrementally on each change */
-	uint64_t recounted; /* computed from the content; differs if memory is corrupt */
-	size_t bytes;       /* accounted size, used to estimate the cost of hashing */
+	unsigned kind;       /* enum object_kind */
+	uint64_t digest;     /* maintained incrementally on each change */
+	uint64_t recomputed; /* computed from the content; differs if memory is corrupt */
+	size_t bytes;        /* accounted size, used to estimate the cost of hashing */
 };
 typedef void (*store_object_cb)(void *arg, const struct object_digests *object);
 /* Recompute the digest of each object in a bucket and pass it to cb, in ID order. */

@@ -6,125 +6,127 @@
 
 #include "store/blob.h"
 
-void draft_init(struct draft *d)
+void gather_buf_init(struct gather_buf *d)
 {
 	memset(d, 0, sizeof *d);
-	buf_init(&d->text, SIZE_MAX);
+	buf_init(&d->buf, SIZE_MAX);
 }
 
-void draft_reset(struct draft *d)
+void gather_buf_reset(struct gather_buf *d)
 {
 	size_t i;
 
 	for (i = 0; i < d->n; i++)
-		large_release(d->gaps[i].large);
+		blob_unref(d->slices[i].blob);
 	d->n = 0;
-	d->gap_bytes = 0;
-	buf_reset(&d->text);
+	d->slice_bytes = 0;
+	buf_reset(&d->buf);
 }
 
-void draft_close(struct draft *d)
+void gather_buf_close(struct gather_buf *d)
 {
-	draft_reset(d);
-	free(d->gaps);
-	buf_close(&d->text);
-	d->gaps = NULL;
+	gather_buf_reset(d);
+	free(d->slices);
+	buf_close(&d->buf);
+	d->slices = NULL;
 	d->cap = 0;
 }
 
-size_t draft_len(const struct draft *d)
+size_t gather_buf_len(const struct gather_buf *d)
 {
-	return d->text.len + d->gap_bytes;
+	return d->buf.len + d->slice_bytes;
 }
 
-static struct gap *roomy(struct draft *d, size_t more)
+static struct blob_slice *reserve_slices(struct gather_buf *d, size_t extra)
 {
 	size_t cap = d->cap == 0 ? 4 : d->cap;
-	struct gap *gaps;
+	struct blob_slice *slices;
 
-	if (d->n + more <= d->cap)
-		return d->gaps;
-	while (cap < d->n + more)
+	if (d->n + extra <= d->cap)
+		return d->slices;
+	while (cap < d->n + extra)
 		cap *= 2;
-	gaps = realloc(d->gaps, cap * sizeof *gaps);
-	if (gaps == NULL)
+	slices = realloc(d->slices, cap * sizeof *slices);
+	if (slices == NULL)
 		return NULL;
-	d->gaps = gaps;
+	d->slices = slices;
 	d->cap = cap;
-	return gaps;
+	return slices;
 }
 
-void draft_large(struct draft *d, const uint8_t *large, const uint8_t *from, size_t len)
+void gather_buf_add_blob(struct gather_buf *d, const uint8_t *blob, const uint8_t *src, size_t len)
 {
-	if (d->text.st != ST_OK)
+	if (d->buf.st != ST_OK)
 		return;
-	if (roomy(d, 1) == NULL) {
-		d->text.st = ST_NOMEM;
-		return;
-	}
-	large_hold(large);
-	d->gaps[d->n++] = (struct gap){d->text.len, large, from, len};
-	d->gap_bytes += len;
-}
-
-void draft_text(struct draft *d, const uint8_t *text, size_t len)
-{
-	if (!is_large(len)) {
-		buf_bytes(&d->text, text, len);
+	if (reserve_slices(d, 1) == NULL) {
+		d->buf.st = ST_NOMEM;
 		return;
 	}
-	buf_u64(&d->text, large_hash(text));
-	draft_large(d, text, text, len);
+	blob_ref(blob);
+	d->slices[d->n++] = (struct blob_slice){d->buf.len, blob, src, len};
+	d->slice_bytes += len;
 }
 
-void draft_append(struct draft *d, const struct draft *from)
+void gather_buf_add_value(struct gather_buf *d, const uint8_t *value, size_t len)
 {
-	const size_t start = d->text.len;
+	if (!is_blob_size(len)) {
+		buf_bytes(&d->buf, value, len);
+		return;
+	}
+	buf_u64(&d->buf, blob_hash(value));
+	gather_buf_add_blob(d, value, value, len);
+}
+
+void gather_buf_append(struct gather_buf *d, const struct gather_buf *src)
+{
+	const size_t start = d->buf.len;
 	size_t i;
 
-	buf_bytes(&d->text, from->text.base, from->text.len);
-	if (d->text.st != ST_OK)
+	buf_bytes(&d->buf, src->buf.base, src->buf.len);
+	if (d->buf.st != ST_OK)
 		return;
-	if (roomy(d, from->n) == NULL && from->n > 0) {
-		d->text.st = ST_NOMEM;
+	if (reserve_slices(d, src->n) == NULL && src->n > 0) {
+		d->buf.st = ST_NOMEM;
 		return;
 	}
-	for (i = 0; i < from->n; i++) {
-		large_hold(from->gaps[i].large);
-		d->gaps[d->n] = from->gaps[i];
-		d->gaps[d->n++].at += start;
+	for (i = 0; i < src->n; i++) {
+		blob_ref(src->slices[i].blob);
+		d->slices[d->n] = src->slices[i];
+		d->slices[d->n++].offset += start;
 	}
-	d->gap_bytes += from->gap_bytes;
+	d->slice_bytes += src->slice_bytes;
 }
 
-static size_t least(size_t a, size_t b)
+static size_t min_size(size_t a, size_t b)
 {
 	return a < b ? a : b;
 }
 
-size_t draft_read(const struct draft *d, struct draft_place *p, uint8_t *to, size_t max)
+size_t gather_buf_read(const struct gather_buf *d, struct gather_buf_pos *p, uint8_t *dst,
+                       size_t max)
 {
-	size_t done = 0;
+	size_t copied = 0;
 
-	while (done < max && p->done < draft_len(d)) {
-		const struct gap *gap = p->gap < d->n ? &d->gaps[p->gap] : NULL;
+	while (copied < max && p->offset < gather_buf_len(d)) {
+		const struct blob_slice *slice = p->slice < d->n ? &d->slices[p->slice] : NULL;
 		size_t len;
 
-		if (gap != NULL && gap->at == p->text) {
-			len = least(max - done, gap->len - p->in);
-			memcpy(to + done, gap->from + p->in, len);
-			p->in += len;
-			if (p->in == gap->len) {
-				p->gap++;
-				p->in = 0;
+		if (slice != NULL && slice->offset == p->buf_offset) {
+			len = min_size(max - copied, slice->len - p->slice_offset);
+			memcpy(dst + copied, slice->start + p->slice_offset, len);
+			p->slice_offset += len;
+			if (p->slice_offset == slice->len) {
+				p->slice++;
+				p->slice_offset = 0;
 			}
 		} else {
-			len = least(max - done, (gap != NULL ? gap->at : d->text.len) - p->text);
-			memcpy(to + done, d->text.base + p->text, len);
-			p->text += len;
+			len = min_size(max - copied, (slice != NULL ? slice->offset : d->buf.len) -
+			                                 p->buf_offset);
+			memcpy(dst + copied, d->buf.base + p->buf_offset, len);
+			p->buf_offset += len;
 		}
-		done += len;
-		p->done += len;
+		copied += len;
+		p->offset += len;
 	}
-	return done;
+	return copied;
 }

@@ -11,17 +11,17 @@ static struct sub_bucket *sub_bucket_at(const struct store *s, unsigned at)
 
 /* Scan a sub-bucket from scan->pos and return the number of expired objects found. A scan from
  * start to end also updates its expiry bound. */
-static size_t sub_bucket_expired(struct sub_bucket *sub_bucket, struct expiry_scan *scan,
-                                 int64_t now_ms, struct expiry *list, size_t max)
+static size_t scan_sub_bucket(struct sub_bucket *sub_bucket, struct expiry_scan *scan,
+                              int64_t now_ms, struct expiry *list, size_t max)
 {
-	const bool whole = scan->place == 0;
+	const bool from_start = scan->pos == 0;
 	int64_t due_ms = INT64_MAX;
 	size_t n = 0;
 
-	for (; scan->place < sub_bucket->n; scan->place++) {
-		const struct object *o = sub_bucket->items[scan->place].object;
+	for (; scan->pos < sub_bucket->n; scan->pos++) {
+		const struct object *o = sub_bucket->items[scan->pos].object;
 		const struct object_ops *ops = object_ops_of(o->kind);
-		int64_t due = ops->due_ms(o);
+		int64_t due = ops->expiry_ms(o);
 
 		due_ms = due < due_ms ? due : due_ms;
 		if (due > now_ms)
@@ -29,18 +29,18 @@ static size_t sub_bucket_expired(struct sub_bucket *sub_bucket, struct expiry_sc
 		if (n == max)
 			return n;
 		list[n].id = o->id;
-		list[n].active_ms = ops->seen(o).active_ms;
-		list[n++].revision = ops->seen(o).revision;
+		list[n].active_ms = ops->version(o).active_ms;
+		list[n++].revision = ops->version(o).revision;
 	}
-	if (whole)
+	if (from_start)
 		sub_bucket->due_ms = due_ms;
-	scan->place = 0;
+	scan->pos = 0;
 	scan->sub_bucket = (scan->sub_bucket + 1) % ALL_SUB_BUCKETS;
 	return n;
 }
 
-size_t store_expired(struct store *s, struct expiry_scan *scan, int64_t now_ms, size_t steps,
-                     struct expiry *list, size_t max)
+size_t store_scan_expired(struct store *s, struct expiry_scan *scan, int64_t now_ms, size_t steps,
+                          struct expiry *list, size_t max)
 {
 	size_t n = 0;
 	unsigned sub_buckets;
@@ -52,9 +52,9 @@ size_t store_expired(struct store *s, struct expiry_scan *scan, int64_t now_ms, 
 
 		if (sub_bucket->due_ms <= now_ms) {
 			cost += sub_bucket->n;
-			n += sub_bucket_expired(sub_bucket, scan, now_ms, list + n, max - n);
+			n += scan_sub_bucket(sub_bucket, scan, now_ms, list + n, max - n);
 		} else {
-			scan->place = 0;
+			scan->pos = 0;
 			scan->sub_bucket = (scan->sub_bucket + 1) % ALL_SUB_BUCKETS;
 		}
 		steps -= cost < steps ? cost : steps;

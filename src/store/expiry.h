@@ -15,14 +15,14 @@
  * remains valid across any change to the store. */
 struct expiry_scan {
 	unsigned sub_bucket; /* next sub-bucket to scan */
-	uint32_t place;      /* item to resume at, if the last scan filled its list */
+	uint32_t pos;        /* item to resume at, if the last scan filled its list */
 };
 
 /* Continue the scan and fill list with up to max objects that expire at or before now_ms on the log
  * clock. Stops after inspecting about `steps` objects and sub-buckets. Returns the number found. s
  * is not const because the cached expiry bounds are updated. */
-size_t store_expired(struct store *s, struct expiry_scan *scan, int64_t now_ms, size_t steps,
-                     struct expiry *list, size_t max);
+size_t store_scan_expired(struct store *s, struct expiry_scan *scan, int64_t now_ms, size_t steps,
+                          struct expiry *list, size_t max);
 
 /* Return a lower bound on the time at which the next object expires, in milliseconds on the log
  * clock, or INT64_MAX if nothing expires. */

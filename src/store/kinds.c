@@ -28,7 +28,7 @@ const struct part_ops *part_ops_of(unsigned kind)
 
 /* Mix an object's ID and kind into its content digest. A session's digest already includes its ID
  * and is returned unchanged. */
-static uint64_t object_mix(const struct object *o, uint64_t digest)
+static uint64_t digest_with_identity(const struct object *o, uint64_t digest)
 {
 	uint64_t fields[4];
 
@@ -42,12 +42,12 @@ static uint64_t object_mix(const struct object *o, uint64_t digest)
 
 uint64_t object_digest(const struct object *o)
 {
-	return object_mix(o, object_ops_of(o->kind)->digest(o));
+	return digest_with_identity(o, object_ops_of(o->kind)->digest(o));
 }
 
-uint64_t object_recount(const struct object *o)
+uint64_t object_recompute_digest(const struct object *o)
 {
-	return object_mix(o, object_ops_of(o->kind)->recount(o));
+	return digest_with_identity(o, object_ops_of(o->kind)->recompute_digest(o));
 }
 
 void object_free(struct object *o)

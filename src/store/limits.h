@@ -7,63 +7,63 @@
 #define STORE_LIMITS_H
 
 enum {
-	REQUEST_ID_MAX = 64,        /* bytes; fits a UUID or a hash in text form */
-	SESSION_INFO_MAX = 4096,    /* bytes of client name, version and capabilities (JSON) */
-	SESSION_KEY_MAX = 256,      /* bytes; fits a path-like name */
+	REQUEST_ID_MAX = 64,     /* bytes; fits a UUID or a hash in text form */
+	SESSION_INFO_MAX = 4096, /* bytes of client name, version and capabilities (JSON) */
+	SESSION_KEY_MAX = 256,   /* bytes; fits a path-like name */
 	/* Largest value carried inside a command, small enough never to fill a proposal batch.
 	 * Larger values are uploaded in parts (upload.h). */
-	TEXT_BYTES_MAX = 64 * 1024,
-	UPLOAD_PART_BYTES =
-	    60 * 1024,          /* Size of every upload part except the last, chosen so that upload commands are no larger than other commands. */
-	UPLOAD_IDLE_MS = 60000, /* an upload with no writes for this long is discarded */
-	UPLOAD_OVERHEAD = 192,  /* bytes charged per upload, in addition to its data */
+	INLINE_VALUE_MAX = 64 * 1024,
+	UPLOAD_PART_BYTES = 60 * 1024, /* Size of every upload part except the last, chosen so that
+	                                  upload commands are no larger than other commands. */
+	UPLOAD_IDLE_MS = 60000,        /* an upload with no writes for this long is discarded */
+	UPLOAD_OVERHEAD = 192,         /* bytes charged per upload, in addition to its data */
 	/* default and upper bound of store_limits.value_bytes */
 	VALUE_BYTES_MAX = 16 * 1024 * 1024,
 	/* Lower bound of store_limits.session_bytes, the quota that keeps one client from crowding
 	 * out the others. */
 	SESSION_BYTES_MIN = 1024 * 1024,
 	/* default session quota; fits twenty 1 MiB values */
-	SESSION_BYTES_NEW = 32 * 1024 * 1024,
+	SESSION_BYTES_DEFAULT = 32 * 1024 * 1024,
 	/* upper bound of the session quota; several sessions may share a snapshot chunk */
 	SESSION_BYTES_MAX = 128 * 1024 * 1024,
-	SESSION_OVERHEAD = 128,                /* bytes charged per session, in addition to its data */
-	ENTRY_OVERHEAD = 64,                   /* bytes charged per key, in addition to its data */
+	SESSION_OVERHEAD = 128, /* bytes charged per session, in addition to its data */
+	ENTRY_OVERHEAD = 64,    /* bytes charged per key, in addition to its data */
 	/* results cached in each deduplication table (by origin, and by request ID) */
-	RECENT_MAX = 65536,
+	DEDUP_ENTRIES_MAX = 65536,
 	/* Client sequence numbers tracked per session for deduplication. Exceeds the number of
 	 * commands that a client has in flight. */
 	SEQUENCE_WINDOW = 32,
-	SEQUENCE_OVERHEAD = 64,  /* bytes charged per tracked sequence number */
-	RETRY_ID_MS = 600000,    /* how long a request ID is deduplicated (10 minutes) */
-	CREATE_ID_BYTES = 16,    /* request ID of a create command: 128 random bits */
-	ORIGINS_MAX = 1024,      /* node incarnations tracked for deduplication */
-	STREAMS_MAX = 256,       /* open streams per session; each in-flight request uses one */
-	STREAM_OVERHEAD = 64,    /* bytes charged per stream */
+	SEQUENCE_OVERHEAD = 64,       /* bytes charged per tracked sequence number */
+	REQUEST_ID_TTL_MS = 600000,   /* how long a request ID is deduplicated (10 minutes) */
+	CREATE_REQUEST_ID_BYTES = 16, /* request ID of a create command: 128 random bits */
+	ORIGINS_MAX = 1024,           /* node incarnations tracked for deduplication */
+	STREAMS_MAX = 256,    /* open streams per session; each in-flight request uses one */
+	STREAM_OVERHEAD = 64, /* bytes charged per stream */
 	/* events retained per stream; covers a disconnection of several minutes */
 	EVENTS_MAX = 1024,
-	EVENT_OVERHEAD = 32,     /* bytes charged per event, in addition to its data */
+	EVENT_OVERHEAD = 32, /* bytes charged per event, in addition to its data */
 	/* buffer size for an encoded result (currently at most 41 bytes) */
 	STORE_RESULT_MAX = 64,
 	/* bytes; fits the largest inline value with its key, IDs and framing */
 	COMMAND_MAX = 80 * 1024,
-	SESSIONS_MAX = 2 * 1024 * 1024,  /* twice the session count used in benchmarks */
+	SESSIONS_MAX = 2 * 1024 * 1024, /* twice the session count used in benchmarks */
 	/* Default session limit per principal: a third of SESSIONS_MAX, so that two principals
 	 * cannot fill the store. */
-	PRINCIPAL_SESSIONS_NEW = 700000,
+	PRINCIPAL_SESSIONS_DEFAULT = 700000,
 	SESSION_PROTOCOL_MAX = 32,       /* bytes; an MCP protocol version is a date */
 	SESSION_CAPABILITIES_MAX = 4096, /* bytes of negotiated capabilities (JSON) */
 	SESSION_PRINCIPAL_MAX = 256,     /* bytes; fits a name and its issuer, or their hash */
-	TOUCH_MAX = 4096,                /* sessions per touch command (64 KiB of IDs) */
-	EXPIRE_MAX = 2048,               /* sessions per expire command (64 KiB) */
+	TOUCH_BATCH_MAX = 4096,          /* sessions per touch command (64 KiB of IDs) */
+	EXPIRE_BATCH_MAX = 2048,         /* sessions per expire command (64 KiB) */
 	OBJECTS_MAX = 2 * 1024 * 1024,   /* uploads in progress */
 	/* Low bits of an epoch, which hold the command's position within its log entry. Matches the
 	 * width of an entry's command count. */
-	FENCE_BITS = 16,
+	EPOCH_POSITION_BITS = 16,
 	/* digest checkpoints retained: eight consistency checks, or a few minutes */
-	MARKS_MAX = 8,
+	DIGEST_CHECKPOINTS_MAX = 8,
 	/* concurrent snapshots: one for the disk, the others for members catching up at different
 	 * indexes */
-	IMAGES_MAX = 4,
+	ACTIVE_SNAPSHOTS_MAX = 4,
 };
 
 /* Upper bound of store_limits.bytes, which covers all data and per-item overheads. Sized so that a

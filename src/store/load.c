@@ -8,87 +8,90 @@
 
 #include "store/chunk.h"
 
-struct image_loader {
-	struct manifest manifest; /* describes the snapshot being loaded */
-	struct store *store;      /* store under construction; owned */
-	bool there[IMAGE_CHUNKS]; /* true for chunks that are loaded or empty */
-	unsigned missing;         /* number of chunks still to load */
-	size_t summed;            /* bytes of the current chunk checksummed so far */
-	XXH3_state_t *sum;        /* running checksum of the current chunk; owned */
-	struct reading reading;   /* deferred blob copies of the current chunk */
+struct snapshot_loader {
+	struct manifest manifest;     /* describes the snapshot being loaded */
+	struct store *store;          /* store under construction; owned */
+	bool loaded[SNAPSHOT_CHUNKS]; /* true for chunks that are loaded or empty */
+	unsigned missing;             /* number of chunks still to load */
+	size_t checksummed;           /* bytes of the current chunk checksummed so far */
+	XXH3_state_t *checksum;       /* running checksum of the current chunk; owned */
+	struct chunk_reader reader;   /* deferred blob copies of the current chunk */
 };
 
-enum status image_load(const struct manifest *m, uint32_t newest, struct image_loader **ret)
+enum status snapshot_load_begin(const struct manifest *m, uint32_t max_version,
+                                struct snapshot_loader **ret)
 {
-	struct image_loader *l;
+	struct snapshot_loader *l;
 	enum status st;
 	unsigned i;
 
-	if (m->state_version > newest)
+	if (m->state_version > max_version)
 		return ST_UNSUPPORTED;
 	l = calloc(1, sizeof *l);
 	if (l == NULL)
 		return ST_NOMEM;
 	st = ST_NOMEM;
-	l->sum = XXH3_createState();
-	if (l->sum == NULL)
+	l->checksum = XXH3_createState();
+	if (l->checksum == NULL)
 		goto err_loader;
 	st = store_new(&l->store);
 	if (st != ST_OK)
 		goto err_sum;
 	l->manifest = *m;
-	for (i = 0; i < IMAGE_CHUNKS; i++) {
-		l->there[i] = m->chunks[i].len == 0;
-		l->missing += !l->there[i];
+	for (i = 0; i < SNAPSHOT_CHUNKS; i++) {
+		l->loaded[i] = m->chunks[i].len == 0;
+		l->missing += !l->loaded[i];
 	}
 	l->store->index = m->index;
 	*ret = l;
 	return ST_OK;
 err_sum:
-	(void)XXH3_freeState(l->sum);
+	(void)XXH3_freeState(l->checksum);
 err_loader:
 	free(l);
 	return st;
 }
 
-static enum status load_fault(struct fault *fault, enum status st, size_t at, const char *what)
+static enum status load_fault(struct parse_error *fault, enum status st, size_t at,
+                              const char *what)
 {
 	fault->st = st;
-	fault->at = at;
-	fault->what = what;
+	fault->offset = at;
+	fault->reason = what;
 	return st;
 }
 
 static uint64_t chunk_digest(const struct store *s, unsigned chunk)
 {
-	return chunk == 0 ? store_rest_digest(s) : s->buckets[chunk - 1].digest;
+	return chunk == 0 ? store_meta_digest(s) : s->buckets[chunk - 1].digest;
 }
 
 /* Checksum up to SNAPSHOT_CHECKSUM_BYTES more of the chunk. Returns true once the whole chunk is
  * covered. */
-static bool count_sum(struct image_loader *l, const uint8_t *bytes, size_t len)
+static bool checksum_step(struct snapshot_loader *l, const uint8_t *bytes, size_t len)
 {
-	const size_t left = len - l->summed;
-	const size_t n = left < IMAGE_SUM_BYTES ? left : IMAGE_SUM_BYTES;
+	const size_t left = len - l->checksummed;
+	const size_t n = left < SNAPSHOT_CHECKSUM_BYTES ? left : SNAPSHOT_CHECKSUM_BYTES;
 
-	if (l->summed == 0)
-		(void)XXH3_64bits_reset(l->sum);
-	(void)XXH3_64bits_update(l->sum, bytes + l->summed, n);
-	l->summed += n;
-	return l->summed == len;
+	if (l->checksummed == 0)
+		(void)XXH3_64bits_reset(l->checksum);
+	(void)XXH3_64bits_update(l->checksum, bytes + l->checksummed, n);
+	l->checksummed += n;
+	return l->checksummed == len;
 }
 
 /* Verify a chunk's checksum, decode it and verify its digest. Blob contents are copied later. */
-static enum status read_chunk(struct image_loader *l, unsigned chunk, const uint8_t *bytes,
-                              size_t len, struct fault *fault)
+static enum status decode_and_verify_chunk(struct snapshot_loader *l, unsigned chunk,
+                                           const uint8_t *bytes, size_t len,
+                                           struct parse_error *fault)
 {
 	const struct chunk_info *info = &l->manifest.chunks[chunk];
 	struct cursor c = cursor_of(bytes, len);
 	enum status st;
 
-	if (XXH3_64bits_digest(l->sum) != info->checksum)
+	if (XXH3_64bits_digest(l->checksum) != info->checksum)
 		return load_fault(fault, ST_MALFORMED, 0, "wrong checksum");
-	st = chunk_decode(l->store, chunk, &c, &l->reading);
+	st = chunk_decode(l->store, chunk, &c, &l->reader);
 	if (st != ST_OK)
 		return load_fault(fault, st, len - c.left,
 		                  st == ST_NOMEM ? "out of memory" : "impossible content");
@@ -97,29 +100,29 @@ static enum status read_chunk(struct image_loader *l, unsigned chunk, const uint
 	return ST_OK;
 }
 
-static enum status load_step(struct image_loader *l, unsigned chunk, const uint8_t *bytes,
-                             size_t len, struct fault *fault)
+static enum status load_step(struct snapshot_loader *l, unsigned chunk, const uint8_t *bytes,
+                             size_t len, struct parse_error *fault)
 {
 	enum status st = ST_OK;
 
-	if (l->summed < len) {
-		if (!count_sum(l, bytes, len))
+	if (l->checksummed < len) {
+		if (!checksum_step(l, bytes, len))
 			return ST_BUSY;
-		st = read_chunk(l, chunk, bytes, len, fault);
+		st = decode_and_verify_chunk(l, chunk, bytes, len, fault);
 	}
 	if (st != ST_OK)
 		return st;
-	st = reading_step(&l->reading, IMAGE_STEP_BYTES);
+	st = chunk_reader_step(&l->reader, SNAPSHOT_STEP_BYTES);
 	return st == ST_MALFORMED ? load_fault(fault, st, 0, "wrong sum of a large text") : st;
 }
 
-enum status image_load_step(struct image_loader *l, unsigned chunk, const uint8_t *bytes,
-                            size_t len, struct fault *fault)
+enum status snapshot_load_step(struct snapshot_loader *l, unsigned chunk, const uint8_t *bytes,
+                               size_t len, struct parse_error *fault)
 {
 	const struct chunk_info *info;
 	enum status st;
 
-	if (chunk >= IMAGE_CHUNKS || l->there[chunk])
+	if (chunk >= SNAPSHOT_CHUNKS || l->loaded[chunk])
 		return load_fault(fault, ST_MALFORMED, 0, "no such chunk is missing");
 	info = &l->manifest.chunks[chunk];
 	if (len != info->len)
@@ -128,29 +131,29 @@ enum status image_load_step(struct image_loader *l, unsigned chunk, const uint8_
 	st = load_step(l, chunk, bytes, len, fault);
 	if (st == ST_BUSY)
 		return st;
-	reading_close(&l->reading);
-	l->summed = 0;
+	chunk_reader_close(&l->reader);
+	l->checksummed = 0;
 	if (st != ST_OK) {
-		chunk_forget(l->store, chunk);
+		chunk_discard(l->store, chunk);
 		return st;
 	}
-	l->there[chunk] = true;
+	l->loaded[chunk] = true;
 	l->missing--;
 	return ST_OK;
 }
 
-enum status image_load_chunk(struct image_loader *l, unsigned chunk, const uint8_t *bytes,
-                             size_t len, struct fault *fault)
+enum status snapshot_load_chunk(struct snapshot_loader *l, unsigned chunk, const uint8_t *bytes,
+                                size_t len, struct parse_error *fault)
 {
 	enum status st;
 
 	do {
-		st = image_load_step(l, chunk, bytes, len, fault);
+		st = snapshot_load_step(l, chunk, bytes, len, fault);
 	} while (st == ST_BUSY);
 	return st;
 }
 
-static enum status load_check(const struct image_loader *l, struct fault *fault)
+static enum status verify_loaded_store(const struct snapshot_loader *l, struct parse_error *fault)
 {
 	if (l->missing > 0)
 		return load_fault(fault, ST_MALFORMED, 0, "chunks are missing");
@@ -161,30 +164,31 @@ static enum status load_check(const struct image_loader *l, struct fault *fault)
 	return ST_OK;
 }
 
-enum status image_load_finish(struct image_loader *l, struct store *s, struct fault *fault)
+enum status snapshot_load_finish(struct snapshot_loader *l, struct store *s,
+                                 struct parse_error *fault)
 {
-	enum status st = load_check(l, fault);
+	enum status st = verify_loaded_store(l, fault);
 	unsigned i;
 
 	if (st != ST_OK) {
-		image_load_abort(l);
+		snapshot_load_abort(l);
 		return st;
 	}
-	l->store->rest_changed = l->manifest.chunks[0].changed;
+	l->store->meta_changed_index = l->manifest.chunks[0].modified_index;
 	for (i = 0; i < STORE_BUCKETS; i++)
-		l->store->buckets[i].changed = l->manifest.chunks[1 + i].changed;
-	store_become(s, l->store);
-	(void)XXH3_freeState(l->sum);
+		l->store->buckets[i].changed_index = l->manifest.chunks[1 + i].modified_index;
+	store_replace(s, l->store);
+	(void)XXH3_freeState(l->checksum);
 	free(l);
 	return ST_OK;
 }
 
-void image_load_abort(struct image_loader *l)
+void snapshot_load_abort(struct snapshot_loader *l)
 {
 	if (l == NULL)
 		return;
-	reading_close(&l->reading);
-	(void)XXH3_freeState(l->sum);
+	chunk_reader_close(&l->reader);
+	(void)XXH3_freeState(l->checksum);
 	store_free(l->store);
 	free(l);
 }

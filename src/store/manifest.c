@@ -9,8 +9,8 @@
 enum {
 	MANIFEST_MAGIC = 0x454D414E, /* "EMAN" */
 	MANIFEST_VERSION = 1,
-	MANIFEST_HEAD = 4 + 2,             /* magic, version */
-	MANIFEST_FRAME = MANIFEST_HEAD + 8 /* header plus trailing checksum */
+	MANIFEST_HEADER_LEN = 4 + 2,                   /* magic, version */
+	MANIFEST_FRAMING_LEN = MANIFEST_HEADER_LEN + 8 /* header plus trailing checksum */
 };
 
 /* Upper bound on the size of a chunk. Because accounted sizes include per-item overheads, no
@@ -28,14 +28,14 @@ void manifest_encode(const struct manifest *m, struct buf *b)
 	buf_u32(b, m->state_version);
 	buf_u64(b, m->index);
 	buf_u64(b, m->digest);
-	for (i = 0; i < IMAGE_CHUNKS; i++)
+	for (i = 0; i < SNAPSHOT_CHUNKS; i++)
 		n += m->chunks[i].len > 0;
 	buf_u32(b, n);
-	for (i = 0; i < IMAGE_CHUNKS; i++) {
+	for (i = 0; i < SNAPSHOT_CHUNKS; i++) {
 		if (m->chunks[i].len == 0)
 			continue;
 		buf_u16(b, (uint16_t)i);
-		buf_u64(b, m->chunks[i].changed);
+		buf_u64(b, m->chunks[i].modified_index);
 		buf_u64(b, m->chunks[i].digest);
 		buf_u64(b, m->chunks[i].checksum);
 		buf_u64(b, m->chunks[i].len);
@@ -44,40 +44,42 @@ void manifest_encode(const struct manifest *m, struct buf *b)
 		buf_u64(b, XXH64(b->base + start, b->len - start, 0));
 }
 
-static enum status manifest_fault(struct fault *fault, enum status st, size_t at, const char *what)
+static enum status manifest_fault(struct parse_error *fault, enum status st, size_t at,
+                                  const char *what)
 {
 	fault->st = st;
-	fault->at = at;
-	fault->what = what;
+	fault->offset = at;
+	fault->reason = what;
 	return st;
 }
 
 /* Decode one chunk descriptor. Descriptors are in ascending order and omit empty buckets; *next is
  * the lowest chunk number allowed. */
-static enum status get_chunk(struct cursor *c, struct manifest *m, unsigned *next)
+static enum status decode_chunk_info(struct cursor *c, struct manifest *m, unsigned *next)
 {
-	struct chunk_info *ret;
+	struct chunk_info *info;
 	uint16_t chunk;
 
-	if (cursor_u16(c, &chunk) != ST_OK || chunk < *next || chunk >= IMAGE_CHUNKS)
+	if (cursor_u16(c, &chunk) != ST_OK || chunk < *next || chunk >= SNAPSHOT_CHUNKS)
 		return ST_MALFORMED;
 	*next = chunk + 1U;
-	ret = &m->chunks[chunk];
-	if (cursor_u64(c, &ret->changed) != ST_OK || cursor_u64(c, &ret->digest) != ST_OK ||
-	    cursor_u64(c, &ret->checksum) != ST_OK || cursor_u64(c, &ret->len) != ST_OK ||
-	    ret->changed > m->index || ret->len == 0 || ret->len > CHUNK_LEN_MAX)
+	info = &m->chunks[chunk];
+	if (cursor_u64(c, &info->modified_index) != ST_OK ||
+	    cursor_u64(c, &info->digest) != ST_OK || cursor_u64(c, &info->checksum) != ST_OK ||
+	    cursor_u64(c, &info->len) != ST_OK || info->modified_index > m->index ||
+	    info->len == 0 || info->len > CHUNK_LEN_MAX)
 		return ST_MALFORMED;
 	return ST_OK;
 }
 
-static enum status manifest_frame(const uint8_t *bytes, size_t len, struct fault *fault)
+static enum status verify_framing(const uint8_t *bytes, size_t len, struct parse_error *fault)
 {
 	struct cursor c = cursor_of(bytes, len);
 	uint64_t checksum;
 	uint16_t version;
 	uint32_t magic;
 
-	if (len < MANIFEST_FRAME || cursor_u32(&c, &magic) != ST_OK ||
+	if (len < MANIFEST_FRAMING_LEN || cursor_u32(&c, &magic) != ST_OK ||
 	    cursor_u16(&c, &version) != ST_OK)
 		return manifest_fault(fault, ST_MALFORMED, 0, "too short for a manifest");
 	if (magic != MANIFEST_MAGIC)
@@ -92,17 +94,17 @@ static enum status manifest_frame(const uint8_t *bytes, size_t len, struct fault
 
 uint32_t manifest_state_version(const uint8_t *bytes, size_t len)
 {
-	struct fault fault;
+	struct parse_error fault;
 	struct cursor c;
 	uint32_t version;
 
-	if (manifest_frame(bytes, len, &fault) != ST_OK)
+	if (verify_framing(bytes, len, &fault) != ST_OK)
 		return 0;
-	c = cursor_of(bytes + MANIFEST_HEAD, len - MANIFEST_HEAD);
+	c = cursor_of(bytes + MANIFEST_HEADER_LEN, len - MANIFEST_HEADER_LEN);
 	return cursor_u32(&c, &version) == ST_OK ? version : 0;
 }
 
-enum status manifest_check(const uint8_t *bytes, size_t len, struct fault *fault,
+enum status manifest_check(const uint8_t *bytes, size_t len, struct parse_error *fault,
                            uint64_t *ret_index)
 {
 	struct manifest m;
@@ -114,7 +116,7 @@ enum status manifest_check(const uint8_t *bytes, size_t len, struct fault *fault
 }
 
 enum status manifest_decode(const uint8_t *bytes, size_t len, struct manifest *ret,
-                            struct fault *fault)
+                            struct parse_error *fault)
 {
 	struct cursor c;
 	struct manifest m;
@@ -123,17 +125,17 @@ enum status manifest_decode(const uint8_t *bytes, size_t len, struct manifest *r
 	uint32_t chunks;
 	unsigned i;
 
-	st = manifest_frame(bytes, len, fault);
+	st = verify_framing(bytes, len, fault);
 	if (st != ST_OK)
 		return st;
-	c = cursor_of(bytes + MANIFEST_HEAD, len - MANIFEST_FRAME);
+	c = cursor_of(bytes + MANIFEST_HEADER_LEN, len - MANIFEST_FRAMING_LEN);
 	if (cursor_u32(&c, &m.state_version) != ST_OK || cursor_u64(&c, &m.index) != ST_OK ||
 	    cursor_u64(&c, &m.digest) != ST_OK || cursor_u32(&c, &chunks) != ST_OK || chunks == 0 ||
-	    chunks > IMAGE_CHUNKS)
+	    chunks > SNAPSHOT_CHUNKS)
 		return manifest_fault(fault, ST_MALFORMED, 6, "impossible head");
 	memset(m.chunks, 0, sizeof m.chunks);
 	for (i = 0; i < chunks; i++) {
-		if (get_chunk(&c, &m, &next) != ST_OK)
+		if (decode_chunk_info(&c, &m, &next) != ST_OK)
 			return manifest_fault(fault, ST_MALFORMED, len - 8 - c.left,
 			                      "impossible chunk");
 	}

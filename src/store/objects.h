@@ -12,6 +12,6 @@
 const struct streams *store_streams(const struct store *s, const struct session_id *id);
 
 /* Return true if an object with this ID exists and will expire when left idle. */
-bool store_is_mortal(const struct store *s, const struct session_id *id);
+bool store_has_ttl(const struct store *s, const struct session_id *id);
 
 #endif

@@ -9,7 +9,8 @@
  * time; recount computes the same number anew from the content, so that memory which changed by
  * itself is found. It need not contain the id of what it belongs to: the store mixes that in.
  * encode is canonical: equal content gives equal bytes on every node, whatever the history.
- * Whoever changes one calls store_change() before and store_changed() after (internal.h). */
+ * Whoever changes one calls store_begin_change() before and store_end_change() after (internal.h).
+ */
 #ifndef STORE_PART_H
 #define STORE_PART_H
 
@@ -31,12 +32,12 @@ struct part_ops {
 	/* Return the size charged to the session and store quotas: the data plus a fixed overhead
 	 * per item, independent of the allocator. */
 	size_t (*bytes)(const void *part);
-	uint64_t (*digest)(const void *part);  /* cached digest; 0 if the part is empty */
-	uint64_t (*recount)(const void *part); /* rehash the content */
-	void (*encode)(const void *part, struct draft *d);
+	uint64_t (*digest)(const void *part);           /* cached digest; 0 if the part is empty */
+	uint64_t (*recompute_digest)(const void *part); /* rehash the content */
+	void (*encode)(const void *part, struct gather_buf *d);
 	/* Decode a part, consuming all of c. Returns ST_NOMEM, or ST_MALFORMED for content that no
 	 * sequence of commands could produce, including content that exceeds a limit. */
-	enum status (*decode)(struct cursor *c, struct reading *r, void **ret);
+	enum status (*decode)(struct cursor *c, struct chunk_reader *r, void **ret);
 	void (*free)(void *part); /* accepts NULL */
 };
 
@@ -55,29 +56,29 @@ struct object {
 
 /* The state of an object when it was selected for expiry. If it differs when the expire command is
  * applied, the object was used in the meantime. */
-struct object_seen {
+struct object_version {
 	int64_t active_ms; /* time of last use, on the log clock */
 	uint64_t revision; /* log index of the last change */
 };
 
 /* Operations on one kind of top-level store object. */
 struct object_ops {
-	size_t (*bytes)(const struct object *o);     /* size charged to the store quota */
+	size_t (*bytes)(const struct object *o); /* size charged to the store quota */
 	/* cached content digest; need not cover the ID */
 	uint64_t (*digest)(const struct object *o);
-	uint64_t (*recount)(const struct object *o); /* rehash, ignoring cached hashes */
+	uint64_t (*recompute_digest)(const struct object *o); /* rehash, ignoring cached hashes */
 	/* Return the expiry time on the log clock, or INT64_MAX if the object never expires. */
-	int64_t (*due_ms)(const struct object *o);
-	struct object_seen (*seen)(const struct object *o);
+	int64_t (*expiry_ms)(const struct object *o);
+	struct object_version (*version)(const struct object *o);
 	/* Return the address of the object's pointer to the struct sequence_window that it owns, or
 	 * NULL if there is no such slot. If the second argument is true, the slot is allocated on
 	 * demand and NULL means out of memory. */
-	void **(*sequence)(struct object *o, bool make);
+	void **(*sequence_slot)(struct object *o, bool make);
 	/* Encode the object's body. The store encodes the kind, length and ID. */
-	void (*encode)(const struct object *o, struct draft *d);
+	void (*encode)(const struct object *o, struct gather_buf *d);
 	/* Decode an object's body, consuming all of c. Returns ST_MALFORMED for invalid content, or
 	 * ST_NOMEM. */
-	enum status (*decode)(const struct session_id *id, struct cursor *c, struct reading *r,
+	enum status (*decode)(const struct session_id *id, struct cursor *c, struct chunk_reader *r,
 	                      struct object **ret);
 	void (*free)(struct object *o); /* accepts NULL */
 };

@@ -9,23 +9,23 @@
 
 #include "store/session.h"
 
-enum { BUCKET_FIRST = 4 };
+enum { BUCKET_INITIAL_CAP = 4 };
 
-static bool is_counted(const struct object *o)
+static bool has_principal(const struct object *o)
 {
 	return o->kind == OBJECT_SESSION && session_of_const(o)->principal_len > 0;
 }
 
-static uint64_t hash_of(const struct object *o)
+static uint64_t principal_hash(const struct object *o)
 {
 	struct session_attrs attrs;
 
-	session_attrs_of(session_of_const(o), &attrs);
+	session_get_attrs(session_of_const(o), &attrs);
 	return XXH64(attrs.principal, attrs.principal_len, 0);
 }
 
 /* Return the index of the first item whose hash is >= hash. *ret_found reports an exact match. */
-static uint32_t place_of(const struct principal_bucket *b, uint64_t hash, bool *ret_found)
+static uint32_t bucket_lower_bound(const struct principal_bucket *b, uint64_t hash, bool *ret_found)
 {
 	uint32_t low = 0;
 	uint32_t high = b->n;
@@ -44,7 +44,7 @@ static uint32_t place_of(const struct principal_bucket *b, uint64_t hash, bool *
 
 static enum status bucket_grow(struct principal_bucket *b)
 {
-	const uint32_t cap = b->cap == 0 ? BUCKET_FIRST : b->cap + b->cap / 2;
+	const uint32_t cap = b->cap == 0 ? BUCKET_INITIAL_CAP : b->cap + b->cap / 2;
 	struct principal_count *items = realloc(b->items, cap * sizeof *items);
 
 	if (items == NULL)
@@ -62,11 +62,11 @@ enum status principals_add(struct principals *p, const struct object *o)
 	bool found;
 	uint32_t at;
 
-	if (!is_counted(o))
+	if (!has_principal(o))
 		return ST_OK;
-	hash = hash_of(o);
+	hash = principal_hash(o);
 	b = &p->buckets[hash % PRINCIPAL_BUCKETS];
-	at = place_of(b, hash, &found);
+	at = bucket_lower_bound(b, hash, &found);
 	if (!found) {
 		if (b->n == b->cap && bucket_grow(b) != ST_OK)
 			return ST_NOMEM;
@@ -86,11 +86,11 @@ void principals_remove(struct principals *p, const struct object *o)
 	uint64_t hash;
 	bool found;
 
-	if (!is_counted(o))
+	if (!has_principal(o))
 		return;
-	hash = hash_of(o);
+	hash = principal_hash(o);
 	b = &p->buckets[hash % PRINCIPAL_BUCKETS];
-	item = &b->items[place_of(b, hash, &found)];
+	item = &b->items[bucket_lower_bound(b, hash, &found)];
 	assert(found);
 	if (--item->sessions > 0)
 		return;
@@ -102,7 +102,7 @@ void principals_remove(struct principals *p, const struct object *o)
 	*b = (struct principal_bucket){.n = 0};
 }
 
-uint32_t principals_sessions(const struct principals *p, const uint8_t *name, size_t len)
+uint32_t principals_session_count(const struct principals *p, const uint8_t *name, size_t len)
 {
 	const struct principal_bucket *b;
 	uint64_t hash;
@@ -113,7 +113,7 @@ uint32_t principals_sessions(const struct principals *p, const uint8_t *name, si
 		return 0;
 	hash = XXH64(name, len, 0);
 	b = &p->buckets[hash % PRINCIPAL_BUCKETS];
-	at = place_of(b, hash, &found);
+	at = bucket_lower_bound(b, hash, &found);
 	return found ? b->items[at].sessions : 0;
 }
 

@@ -42,7 +42,7 @@ CHECKED enum status principals_add(struct principals *p, const struct object *o)
 void principals_remove(struct principals *p, const struct object *o);
 
 /* Return the number of sessions that belong to the named principal, or 0 if the name is empty. */
-uint32_t principals_sessions(const struct principals *p, const uint8_t *name, size_t len);
+uint32_t principals_session_count(const struct principals *p, const uint8_t *name, size_t len);
 
 /* Free the table's memory and leave it empty. Safe on a zeroed struct. */
 void principals_close(struct principals *p);

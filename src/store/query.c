@@ -4,11 +4,11 @@
 #include "store/internal.h"
 #include "store/objects.h"
 
-static void view_of(const struct session *session, struct session_view *ret)
+static void fill_session_view(const struct session *session, struct session_view *ret)
 {
 	struct session_attrs attrs;
 
-	session_attrs_of(session, &attrs);
+	session_get_attrs(session, &attrs);
 	ret->id = session->object.id;
 	ret->created_ms = session->created_ms;
 	ret->active_ms = session->active_ms;
@@ -28,57 +28,58 @@ static void view_of(const struct session *session, struct session_view *ret)
 	ret->bytes = session_bytes(session);
 }
 
-enum status store_get(const struct store *s, const struct session_id *id, struct session_view *ret)
+enum status store_get_session(const struct store *s, const struct session_id *id,
+                              struct session_view *ret)
 {
-	const struct session *session = store_find(s, id);
+	const struct session *session = store_find_session(s, id);
 
 	if (session == NULL)
 		return ST_NOT_FOUND;
-	view_of(session, ret);
+	fill_session_view(session, ret);
 	return ST_OK;
 }
 
-enum status store_keys(const struct store *s, const struct session_id *id, store_key_cb cb,
-                       void *arg)
+enum status store_foreach_key(const struct store *s, const struct session_id *id, store_key_cb cb,
+                              void *arg)
 {
-	const struct session *session = store_find(s, id);
+	const struct session *session = store_find_session(s, id);
 	uint32_t i;
 
 	if (session == NULL)
 		return ST_NOT_FOUND;
 	for (i = 0; i < session->n_keys; i++) {
-		const struct entry *entry = session->keys[i];
+		const struct kv_entry *entry = session->keys[i];
 
 		cb(arg, entry->bytes, entry->key_len, entry->value, entry->value_len);
 	}
 	return ST_OK;
 }
 
-enum status store_value_view(const struct store *s, const struct session_id *id, const uint8_t *key,
-                             size_t key_len, struct value_view *ret)
+enum status store_get_value_view(const struct store *s, const struct session_id *id,
+                                 const uint8_t *key, size_t key_len, struct value_view *ret)
 {
-	const struct session *session = store_find(s, id);
-	const struct entry *entry;
-	uint32_t place;
+	const struct session *session = store_find_session(s, id);
+	const struct kv_entry *entry;
+	uint32_t pos;
 	bool found;
 
 	if (session == NULL)
 		return ST_NOT_FOUND;
-	place = session_key_place(session, key, key_len, &found);
+	pos = session_key_search(session, key, key_len, &found);
 	if (!found)
 		return ST_NOT_FOUND;
-	entry = session->keys[place];
+	entry = session->keys[pos];
 	ret->bytes = entry->value;
 	ret->len = entry->value_len;
 	ret->revision = entry->revision;
 	return ST_OK;
 }
 
-enum status store_value(const struct store *s, const struct session_id *id, const uint8_t *key,
-                        size_t key_len, const uint8_t **value, size_t *value_len)
+enum status store_get_value(const struct store *s, const struct session_id *id, const uint8_t *key,
+                            size_t key_len, const uint8_t **value, size_t *value_len)
 {
 	struct value_view view;
-	enum status st = store_value_view(s, id, key, key_len, &view);
+	enum status st = store_get_value_view(s, id, key, key_len, &view);
 
 	if (st != ST_OK)
 		return st;
@@ -87,7 +88,7 @@ enum status store_value(const struct store *s, const struct session_id *id, cons
 	return ST_OK;
 }
 
-size_t store_count(const struct store *s)
+size_t store_session_count(const struct store *s)
 {
 	return s->n[OBJECT_SESSION];
 }
@@ -107,14 +108,14 @@ void store_usage(const struct store *s, struct store_usage *ret)
 }
 
 /* A request to visit up to max sessions. */
-struct visit {
+struct visitor {
 	size_t max;
 	void *arg;
 	store_session_cb session_cb;
 };
 
-static size_t sub_bucket_page(const struct sub_bucket *sub_bucket, uint32_t at, size_t max,
-                              struct visit *v)
+static size_t visit_sub_bucket(const struct sub_bucket *sub_bucket, uint32_t at, size_t max,
+                               struct visitor *v)
 {
 	size_t n = 0;
 
@@ -124,17 +125,18 @@ static size_t sub_bucket_page(const struct sub_bucket *sub_bucket, uint32_t at, 
 
 		if (o->kind != OBJECT_SESSION)
 			continue;
-		view_of(session_of(o), &view);
+		fill_session_view(session_of(o), &view);
 		v->session_cb(v->arg, &view);
 		n++;
 	}
 	return n;
 }
 
-static size_t page(const struct store *s, const struct session_id *after, struct visit *v)
+static size_t visit_objects(const struct store *s, const struct session_id *after,
+                            struct visitor *v)
 {
 	unsigned at = 0; /* sub-bucket index across all buckets */
-	uint32_t place = 0;
+	uint32_t pos = 0;
 	size_t n = 0;
 	bool found;
 
@@ -142,39 +144,40 @@ static size_t page(const struct store *s, const struct session_id *after, struct
 		unsigned bucket = store_bucket_of(after);
 
 		at = bucket * SUB_BUCKETS + sub_bucket_of(after);
-		place = sub_bucket_place(&s->buckets[bucket].sub_buckets[sub_bucket_of(after)],
-		                         after, &found);
-		place += found;
+		pos = sub_bucket_search(&s->buckets[bucket].sub_buckets[sub_bucket_of(after)],
+		                        after, &found);
+		pos += found;
 	}
-	for (; at < STORE_BUCKETS * SUB_BUCKETS && n < v->max; at++, place = 0)
-		n += sub_bucket_page(&s->buckets[at / SUB_BUCKETS].sub_buckets[at % SUB_BUCKETS],
-		                     place, v->max - n, v);
+	for (; at < STORE_BUCKETS * SUB_BUCKETS && n < v->max; at++, pos = 0)
+		n += visit_sub_bucket(&s->buckets[at / SUB_BUCKETS].sub_buckets[at % SUB_BUCKETS],
+		                      pos, v->max - n, v);
 	return n;
 }
 
-size_t store_page(const struct store *s, const struct session_id *after, size_t max,
-                  store_session_cb cb, void *arg)
+size_t store_list_sessions(const struct store *s, const struct session_id *after, size_t max,
+                           store_session_cb cb, void *arg)
 {
-	struct visit v = {.max = max, .arg = arg, .session_cb = cb};
+	struct visitor v = {.max = max, .arg = arg, .session_cb = cb};
 
-	return page(s, after, &v);
+	return visit_objects(s, after, &v);
 }
 
-static const void *part_of(const struct store *s, const struct session_id *id, enum part_kind kind)
+static const void *find_session_part(const struct store *s, const struct session_id *id,
+                                     enum part_kind kind)
 {
-	const struct session *session = store_find(s, id);
+	const struct session *session = store_find_session(s, id);
 
 	return session == NULL || session->parts == NULL ? NULL : session->parts[kind];
 }
 
 const struct streams *store_streams(const struct store *s, const struct session_id *id)
 {
-	return part_of(s, id, PART_STREAMS);
+	return find_session_part(s, id, PART_STREAMS);
 }
 
-bool store_is_mortal(const struct store *s, const struct session_id *id)
+bool store_has_ttl(const struct store *s, const struct session_id *id)
 {
-	const struct object *o = store_object(s, id);
+	const struct object *o = store_find_object(s, id);
 
-	return o != NULL && object_ops_of(o->kind)->due_ms(o) != INT64_MAX;
+	return o != NULL && object_ops_of(o->kind)->expiry_ms(o) != INT64_MAX;
 }

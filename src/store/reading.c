@@ -4,74 +4,75 @@
 
 #include "store/blob.h"
 
-void reading_close(struct reading *r)
+void chunk_reader_close(struct chunk_reader *r)
 {
 	for (size_t i = 0; i < r->n; i++)
-		large_release(r->parts[i].large);
-	free(r->parts);
-	r->parts = NULL;
+		blob_unref(r->copies[i].blob);
+	free(r->copies);
+	r->copies = NULL;
 	r->n = 0;
 	r->cap = 0;
 	r->done = 0;
 }
 
-enum status reading_add(struct reading *r, uint8_t *large, size_t part, const uint8_t *from)
+enum status chunk_reader_defer_copy(struct chunk_reader *r, uint8_t *blob, size_t part,
+                                    const uint8_t *src)
 {
 	if (r->n == r->cap) {
 		const size_t cap = r->cap == 0 ? 16 : 2 * r->cap;
-		struct reading_part *parts = realloc(r->parts, cap * sizeof *parts);
+		struct deferred_copy *copies = realloc(r->copies, cap * sizeof *copies);
 
-		if (parts == NULL)
+		if (copies == NULL)
 			return ST_NOMEM;
-		r->parts = parts;
+		r->copies = copies;
 		r->cap = cap;
 	}
-	large_hold(large);
-	r->parts[r->n++] = (struct reading_part){large, part, from};
+	blob_ref(blob);
+	r->copies[r->n++] = (struct deferred_copy){blob, part, src};
 	return ST_OK;
 }
 
-enum status reading_text(struct reading *r, struct cursor *c, size_t len, size_t max,
-                         const uint8_t **ret)
+enum status chunk_reader_read_value(struct chunk_reader *r, struct cursor *c, size_t len,
+                                    size_t max, const uint8_t **ret)
 {
 	const uint8_t *bytes;
 	enum status st = ST_OK;
-	uint64_t sum = 0;
-	uint8_t *large;
+	uint64_t checksum = 0;
+	uint8_t *blob;
 
-	if (len > max || (is_large(len) && cursor_u64(c, &sum) != ST_OK) ||
+	if (len > max || (is_blob_size(len) && cursor_u64(c, &checksum) != ST_OK) ||
 	    cursor_bytes(c, len, &bytes) != ST_OK)
 		return ST_MALFORMED;
-	if (!is_large(len)) {
+	if (!is_blob_size(len)) {
 		*ret = bytes;
 		return ST_OK;
 	}
-	large = large_new(len);
-	if (large == NULL)
+	blob = blob_new(len);
+	if (blob == NULL)
 		return ST_NOMEM;
-	large_claim(large, sum);
-	for (size_t i = 0; i < large_parts(len) && st == ST_OK; i++)
-		st = reading_add(r, large, i, bytes + i * UPLOAD_PART_BYTES);
+	blob_expect_hash(blob, checksum);
+	for (size_t i = 0; i < blob_part_count(len) && st == ST_OK; i++)
+		st = chunk_reader_defer_copy(r, blob, i, bytes + i * UPLOAD_PART_BYTES);
 	if (st != ST_OK) {
-		large_release(large);
+		blob_unref(blob);
 		return st;
 	}
-	*ret = large;
+	*ret = blob;
 	return ST_OK;
 }
 
-enum status reading_step(struct reading *r, size_t bytes)
+enum status chunk_reader_step(struct chunk_reader *r, size_t budget)
 {
-	for (size_t did = 0; r->done < r->n; did += UPLOAD_PART_BYTES) {
-		const struct reading_part *p = &r->parts[r->done];
+	for (size_t copied = 0; r->done < r->n; copied += UPLOAD_PART_BYTES) {
+		const struct deferred_copy *p = &r->copies[r->done];
 
-		if (did >= bytes)
+		if (copied >= budget)
 			return ST_BUSY;
-		large_prove(p->large, p->part, p->from);
+		blob_load_part(p->blob, p->part, p->src);
 		r->done++;
 	}
 	for (size_t i = 0; i < r->n; i++) {
-		if (!large_is_proved(r->parts[i].large))
+		if (!blob_is_verified(r->copies[i].blob))
 			return ST_MALFORMED;
 	}
 	return ST_OK;

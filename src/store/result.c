@@ -13,33 +13,33 @@ static void put_u64(uint8_t *at, uint64_t v)
 		at[i] = (uint8_t)(v >> (56 - 8 * i));
 }
 
-size_t result_encode(const struct store_answer *answer, uint8_t ret[RESULT_BYTES_MAX])
+size_t result_encode(const struct store_reply *reply, uint8_t ret[RESULT_BYTES_MAX])
 {
-	ret[0] = (uint8_t)answer->result;
-	put_u64(ret + 1, answer->revision);
-	put_u64(ret + 9, answer->epoch);
-	memcpy(ret + 17, answer->id.bytes, SESSION_ID_BYTES);
-	if (answer->detail == 0)
+	ret[0] = (uint8_t)reply->result;
+	put_u64(ret + 1, reply->revision);
+	put_u64(ret + 9, reply->epoch);
+	memcpy(ret + 17, reply->id.bytes, SESSION_ID_BYTES);
+	if (reply->detail == 0)
 		return RESULT_BYTES;
-	put_u64(ret + RESULT_BYTES, answer->detail);
+	put_u64(ret + RESULT_BYTES, reply->detail);
 	return RESULT_BYTES_MAX;
 }
 
-enum status store_result_decode(const uint8_t *bytes, size_t len, struct store_answer *ret)
+enum status store_result_decode(const uint8_t *bytes, size_t len, struct store_reply *ret)
 {
 	struct cursor c = cursor_of(bytes, len);
-	struct store_answer answer = {.detail = 0};
+	struct store_reply reply = {.detail = 0};
 	const uint8_t *id;
 	uint8_t result;
 
-	if (cursor_u8(&c, &result) != ST_OK || cursor_u64(&c, &answer.revision) != ST_OK ||
-	    cursor_u64(&c, &answer.epoch) != ST_OK ||
+	if (cursor_u8(&c, &result) != ST_OK || cursor_u64(&c, &reply.revision) != ST_OK ||
+	    cursor_u64(&c, &reply.epoch) != ST_OK ||
 	    cursor_bytes(&c, SESSION_ID_BYTES, &id) != ST_OK || result >= RESULT_COUNT ||
-	    (c.left > 0 && cursor_u64(&c, &answer.detail) != ST_OK))
+	    (c.left > 0 && cursor_u64(&c, &reply.detail) != ST_OK))
 		return ST_MALFORMED;
-	memcpy(answer.id.bytes, id, SESSION_ID_BYTES);
-	answer.result = (enum store_result)result;
-	*ret = answer;
+	memcpy(reply.id.bytes, id, SESSION_ID_BYTES);
+	reply.result = (enum store_result)result;
+	*ret = reply;
 	return ST_OK;
 }
 

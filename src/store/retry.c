@@ -12,7 +12,7 @@
 
 /* Layout of a value in the request ID table: u64 timestamp, u64 command fingerprint, encoded
  * result. */
-enum { AT_BODY = 8, AT_RESULT = NAMED_PREFIX };
+enum { FINGERPRINT_OFFSET = 8, RESULT_OFFSET = RESULT_PREFIX_BYTES };
 
 static bool is_create(const struct command *cmd)
 {
@@ -28,30 +28,30 @@ static bool is_delete(const struct command *cmd)
 /* Hash a command's content, to detect reuse of an identifier for a different command. For a create,
  * only the principal is hashed, because each node that receives the request generates a different
  * session ID and owner. */
-static uint64_t body_of(const struct command *cmd)
+static uint64_t command_fingerprint(const struct command *cmd)
 {
 	const uint64_t type = (uint64_t)cmd->type;
 
 	if (cmd->type == COMMAND_CREATE)
 		return XXH64(cmd->attrs.principal, cmd->attrs.principal_len, type);
 	/* Each attempt uses a new upload, so hash the value's checksum and not the upload ID. */
-	return XXH64(cmd->body.at, cmd->body.left, type ^ cmd->head.upload_sum);
+	return XXH64(cmd->body.at, cmd->body.left, type ^ cmd->head.upload_checksum);
 }
 
 /* --- Deduplication by request ID (store-wide) ------------------------------------------------ */
 
 /* Build the deduplication key. A create is keyed by its unguessable request ID. Other commands are
  * keyed by a hash of the object ID, request ID and sequence number. */
-static void name_key(const struct command *cmd, uint8_t ret[NAME_KEY_BYTES])
+static void build_dedup_key(const struct command *cmd, uint8_t ret[REQUEST_KEY_BYTES])
 {
-	const struct command_head *h = &cmd->head;
+	const struct command_header *h = &cmd->head;
 	uint8_t name[SESSION_ID_BYTES + REQUEST_ID_MAX];
 	XXH128_hash_t hash;
 
 	ret[0] = is_create(cmd) ? (uint8_t)cmd->type : 0;
 	if (is_create(cmd)) {
-		assert(h->request_id_len == CREATE_ID_BYTES);
-		memcpy(ret + 1, h->request_id, CREATE_ID_BYTES);
+		assert(h->request_id_len == CREATE_REQUEST_ID_BYTES);
+		memcpy(ret + 1, h->request_id, CREATE_REQUEST_ID_BYTES);
 		return;
 	}
 	memcpy(name, cmd->id.bytes, SESSION_ID_BYTES);
@@ -61,98 +61,101 @@ static void name_key(const struct command *cmd, uint8_t ret[NAME_KEY_BYTES])
 	memcpy(ret + 1, &hash, sizeof hash);
 }
 
-static uint64_t word_at(const struct recent_item *item, size_t at)
+static uint64_t read_u64_at(const struct dedup_item *item, size_t at)
 {
 	struct cursor c = cursor_of(item->result + at, sizeof(uint64_t));
 	uint64_t v = 0;
 	enum status st = cursor_u64(&c, &v);
 
-	assert(item->result_len > AT_RESULT && st == ST_OK);
+	assert(item->result_len > RESULT_OFFSET && st == ST_OK);
 	(void)st;
 	return v;
 }
 
-static bool is_forgotten(const struct recent_item *item, int64_t now_ms)
+static bool is_expired(const struct dedup_item *item, int64_t now_ms)
 {
-	return now_ms - (int64_t)word_at(item, 0) > RETRY_ID_MS;
+	return now_ms - (int64_t)read_u64_at(item, 0) > REQUEST_ID_TTL_MS;
 }
 
-static bool name_known(const struct store *s, const struct command *cmd,
-                       struct store_answer *answer)
+static bool lookup_by_request_id(const struct store *s, const struct command *cmd,
+                                 struct store_reply *reply)
 {
-	const struct recent_item *item;
-	uint8_t key[NAME_KEY_BYTES];
+	const struct dedup_item *item;
+	uint8_t key[REQUEST_KEY_BYTES];
 	enum status st;
 
-	name_key(cmd, key);
-	item = recent_find(&s->named, key, sizeof key);
-	if (item == NULL || is_forgotten(item, cmd->head.now_ms))
+	build_dedup_key(cmd, key);
+	item = dedup_find(&s->by_request_id, key, sizeof key);
+	if (item == NULL || is_expired(item, cmd->head.now_ms))
 		return false;
-	if (word_at(item, AT_BODY) != body_of(cmd)) {
-		answer->result = RESULT_REUSED;
+	if (read_u64_at(item, FINGERPRINT_OFFSET) != command_fingerprint(cmd)) {
+		reply->result = RESULT_REUSED;
 		return true;
 	}
-	st = store_result_decode(item->result + AT_RESULT, item->result_len - AT_RESULT, answer);
+	st = store_result_decode(item->result + RESULT_OFFSET, item->result_len - RESULT_OFFSET,
+	                         reply);
 	assert(st == ST_OK);
 	(void)st;
 	return true;
 }
 
-static enum status name_keep(struct store *s, const struct command *cmd,
-                             const struct store_answer *answer)
+static enum status record_by_request_id(struct store *s, const struct command *cmd,
+                                        const struct store_reply *reply)
 {
-	const uint64_t words[2] = {(uint64_t)cmd->head.now_ms, body_of(cmd)};
-	uint8_t value[RECENT_RESULT_MAX];
-	uint8_t key[NAME_KEY_BYTES];
+	const uint64_t words[2] = {(uint64_t)cmd->head.now_ms, command_fingerprint(cmd)};
+	uint8_t value[DEDUP_RESULT_MAX];
+	uint8_t key[REQUEST_KEY_BYTES];
 	unsigned i;
 
-	name_key(cmd, key);
-	for (i = 0; i < AT_RESULT; i++)
+	build_dedup_key(cmd, key);
+	for (i = 0; i < RESULT_OFFSET; i++)
 		value[i] = (uint8_t)(words[i / 8] >> (56 - 8 * (i % 8)));
-	store_change_rest(s);
-	while (s->named.n > 0 && is_forgotten(recent_at(&s->named, 0), cmd->head.now_ms))
-		recent_drop(&s->named);
-	return recent_add(&s->named, key, sizeof key, value,
-	                  AT_RESULT + result_encode(answer, value + AT_RESULT));
+	store_begin_meta_change(s);
+	while (s->by_request_id.n > 0 &&
+	       is_expired(dedup_at(&s->by_request_id, 0), cmd->head.now_ms))
+		dedup_evict_oldest(&s->by_request_id);
+	return dedup_add(&s->by_request_id, key, sizeof key, value,
+	                 RESULT_OFFSET + result_encode(reply, value + RESULT_OFFSET));
 }
 
 /* --- Deduplication by sequence number (per object) ------------------------------------------- */
 
-static bool number_known(struct object *o, const struct command *cmd, struct store_answer *answer)
+static bool lookup_by_sequence(struct object *o, const struct command *cmd,
+                               struct store_reply *reply)
 {
-	void **sequence = object_ops_of(o->kind)->sequence(o, false);
+	void **sequence = object_ops_of(o->kind)->sequence_slot(o, false);
 
 	if (sequence == NULL || *sequence == NULL)
 		return false;
-	switch (sequence_find(*sequence, cmd->head.sequence, body_of(cmd), answer)) {
+	switch (sequence_find(*sequence, cmd->head.sequence, command_fingerprint(cmd), reply)) {
 	case ST_OK:
 		return true;
 	case ST_EXISTS:
-		answer->result = RESULT_REUSED;
+		reply->result = RESULT_REUSED;
 		return true;
 	case ST_UNKNOWN:
-		answer->result = RESULT_TOO_OLD;
+		reply->result = RESULT_TOO_OLD;
 		return true;
 	default:
 		return false;
 	}
 }
 
-static enum status number_keep(struct store *s, struct object *o, const struct command *cmd,
-                               const struct store_answer *answer)
+static enum status record_by_sequence(struct store *s, struct object *o, const struct command *cmd,
+                                      const struct store_reply *reply)
 {
 	enum status st = ST_OK;
 	void **sequence;
 
-	store_change(s, o);
-	sequence = object_ops_of(o->kind)->sequence(o, true);
+	store_begin_change(s, o);
+	sequence = object_ops_of(o->kind)->sequence_slot(o, true);
 	if (sequence == NULL)
 		st = ST_NOMEM;
 	else if (*sequence == NULL)
 		st = sequence_new(sequence);
 	if (st == ST_OK)
-		st = sequence_add(*sequence, cmd->head.sequence, body_of(cmd), answer);
-	store_changed(s, o);
+		st = sequence_add(*sequence, cmd->head.sequence, command_fingerprint(cmd), reply);
+	store_end_change(s, o);
 	return st;
 }
 
@@ -160,53 +163,53 @@ static enum status number_keep(struct store *s, struct object *o, const struct c
 
 /* Return true if cmd is subject to deduplication. Upload commands are exempt because they detect
  * duplicates themselves. */
-static bool is_named(const struct command *cmd)
+static bool needs_dedup(const struct command *cmd)
 {
 	return (cmd->head.sequence != 0 || cmd->head.request_id_len > 0) &&
 	       cmd->type != COMMAND_UPLOAD && cmd->type != COMMAND_UPLOAD_DELETE;
 }
 
-bool retry_known(const struct store *s, const struct command *cmd, struct store_answer *answer)
+bool retry_lookup(const struct store *s, const struct command *cmd, struct store_reply *reply)
 {
-	const bool by_name = cmd->head.sequence == 0;
+	const bool by_request_id = cmd->head.sequence == 0;
 	struct object *o;
 
-	if (!is_named(cmd))
+	if (!needs_dedup(cmd))
 		return false;
 	if (!command_has_id(cmd->type) ||
-	    (is_create(cmd) && cmd->head.request_id_len != CREATE_ID_BYTES)) {
-		answer->result = RESULT_REQUEST_ID;
+	    (is_create(cmd) && cmd->head.request_id_len != CREATE_REQUEST_ID_BYTES)) {
+		reply->result = RESULT_REQUEST_ID;
 		return true;
 	}
-	o = is_create(cmd) ? NULL : store_object(s, &cmd->id);
+	o = is_create(cmd) ? NULL : store_find_object(s, &cmd->id);
 	/* Do not reveal cached results to another principal; normal processing rejects the
 	 * command. */
 	if (o != NULL && !command_permitted(o, cmd))
 		return false;
-	if ((by_name || is_delete(cmd)) && name_known(s, cmd, answer))
+	if ((by_request_id || is_delete(cmd)) && lookup_by_request_id(s, cmd, reply))
 		return true;
-	return !by_name && o != NULL && number_known(o, cmd, answer);
+	return !by_request_id && o != NULL && lookup_by_sequence(o, cmd, reply);
 }
 
 /* Return true if the target does not exist or the command can never succeed: epochs only increase,
  * and an upload is consumed by the first command that references it. A retry is rejected again, so
  * the result is not cached and the identifier remains available to a legitimate caller. */
-static bool is_refused_for_good(enum store_result result)
+static bool is_permanent_rejection(enum store_result result)
 {
 	return result == RESULT_NOT_FOUND || result == RESULT_PRINCIPAL ||
 	       result == RESULT_STALE_EPOCH || result == RESULT_NO_UPLOAD ||
 	       result == RESULT_UPLOAD_PARTS;
 }
 
-enum status retry_keep(struct store *s, const struct command *cmd,
-                       const struct store_answer *answer)
+enum status retry_record(struct store *s, const struct command *cmd,
+                         const struct store_reply *reply)
 {
 	struct object *o;
 
-	if (!is_named(cmd) || is_refused_for_good(answer->result))
+	if (!needs_dedup(cmd) || is_permanent_rejection(reply->result))
 		return ST_OK;
-	o = is_create(cmd) ? NULL : store_object(s, &cmd->id);
+	o = is_create(cmd) ? NULL : store_find_object(s, &cmd->id);
 	if (cmd->head.sequence != 0 && o != NULL)
-		return number_keep(s, o, cmd, answer);
-	return name_keep(s, cmd, answer);
+		return record_by_sequence(s, o, cmd, reply);
+	return record_by_request_id(s, cmd, reply);
 }

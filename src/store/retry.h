@@ -1,5 +1,5 @@
 /* Deduplication of commands that a client retries, possibly through another node. A retry is
- * identified by the sequence number or request ID in struct command_head. */
+ * identified by the sequence number or request ID in struct command_header. */
 #ifndef STORE_RETRY_H
 #define STORE_RETRY_H
 
@@ -12,12 +12,12 @@ struct store;
 /* Check whether cmd is a client retry. Returns true if it must not be executed, with *reply set to
  * the original result or to an error (an invalid, reused or outdated identifier). Returns false if
  * it should be processed normally. */
-bool retry_known(const struct store *s, const struct command *cmd, struct store_answer *answer);
+bool retry_lookup(const struct store *s, const struct command *cmd, struct store_reply *reply);
 
 /* Record the reply to a newly executed command so that retry_lookup() can return it for retries.
  * Does nothing if the command has no sequence number or request ID, or was permanently rejected.
  * Returns ST_OK or ST_NOMEM. */
-CHECKED enum status retry_keep(struct store *s, const struct command *cmd,
-                               const struct store_answer *answer);
+CHECKED enum status retry_record(struct store *s, const struct command *cmd,
+                                 const struct store_reply *reply);
 
 #endif

@@ -8,31 +8,31 @@
 
 #include "store/limits.h"
 
-enum { SEED_SEQUENCE = 9, SEED_NEWEST = 10, WORDS = 6 };
+enum { SEED_SEQUENCE = 9, SEED_HIGHEST = 10, ITEM_WORDS = 6 };
 
 /* The cached result of one command. All fields are uint64_t, so the struct can be hashed and
  * encoded as an array. */
-struct item {
+struct window_item {
 	uint64_t number;
-	uint64_t body;     /* hash of the command's content */
-	uint64_t result;   /* enum store_result */
-	uint64_t revision; /* revision, epoch and detail are as in struct store_reply */
+	uint64_t fingerprint; /* hash of the command's content */
+	uint64_t result;      /* enum store_result */
+	uint64_t revision;    /* revision, epoch and detail are as in struct store_reply */
 	uint64_t epoch;
 	uint64_t detail;
 };
-static_assert(sizeof(struct item) == WORDS * sizeof(uint64_t), "an item is its words");
+static_assert(sizeof(struct window_item) == ITEM_WORDS * sizeof(uint64_t), "an item is its words");
 
-struct sequence {
-	struct item *items; /* in arrival order; owned */
+struct sequence_window {
+	struct window_item *items; /* in arrival order; owned */
 	uint32_t n;
 	uint32_t cap;
-	uint64_t newest; /* highest sequence number seen */
-	uint64_t digest; /* sum of the hashes of the items and of highest */
+	uint64_t highest; /* highest sequence number seen */
+	uint64_t digest;  /* sum of the hashes of the items and of highest */
 };
 
 enum status sequence_new(void **ret)
 {
-	struct sequence *s = calloc(1, sizeof *s);
+	struct sequence_window *s = calloc(1, sizeof *s);
 
 	if (s == NULL)
 		return ST_NOMEM;
@@ -40,34 +40,34 @@ enum status sequence_new(void **ret)
 	return ST_OK;
 }
 
-static uint64_t item_hash(const struct item *item)
+static uint64_t item_hash(const struct window_item *item)
 {
 	return XXH64(item, sizeof *item, SEED_SEQUENCE);
 }
 
-static uint64_t newest_hash(uint64_t newest)
+static uint64_t highest_hash(uint64_t highest)
 {
-	return newest == 0 ? 0 : XXH64(&newest, sizeof newest, SEED_NEWEST);
+	return highest == 0 ? 0 : XXH64(&highest, sizeof highest, SEED_HIGHEST);
 }
 
-static bool is_too_old(const struct sequence *s, uint64_t number)
+static bool is_too_old(const struct sequence_window *s, uint64_t number)
 {
-	return s->newest >= SEQUENCE_WINDOW && number <= s->newest - SEQUENCE_WINDOW;
+	return s->highest >= SEQUENCE_WINDOW && number <= s->highest - SEQUENCE_WINDOW;
 }
 
-enum status sequence_find(const struct sequence *s, uint64_t number, uint64_t body,
-                          struct store_answer *ret)
+enum status sequence_find(const struct sequence_window *s, uint64_t number, uint64_t fingerprint,
+                          struct store_reply *ret)
 {
 	uint32_t i;
 
 	if (is_too_old(s, number))
 		return ST_UNKNOWN;
 	for (i = 0; i < s->n; i++) {
-		const struct item *item = &s->items[i];
+		const struct window_item *item = &s->items[i];
 
 		if (item->number != number)
 			continue;
-		if (item->body != body)
+		if (item->fingerprint != fingerprint)
 			return ST_EXISTS;
 		ret->result = (enum store_result)item->result;
 		ret->revision = item->revision;
@@ -78,7 +78,7 @@ enum status sequence_find(const struct sequence *s, uint64_t number, uint64_t bo
 	return ST_NOT_FOUND;
 }
 
-static void forget_old(struct sequence *s)
+static void evict_old_items(struct sequence_window *s)
 {
 	uint32_t kept = 0;
 	uint32_t i;
@@ -92,11 +92,11 @@ static void forget_old(struct sequence *s)
 	s->n = kept;
 }
 
-static enum status push(struct sequence *s, const struct item *item)
+static enum status append_item(struct sequence_window *s, const struct window_item *item)
 {
 	if (s->n == s->cap) {
 		const uint32_t cap = s->cap == 0 ? 2 : 2 * s->cap;
-		struct item *items = realloc(s->items, cap * sizeof *items);
+		struct window_item *items = realloc(s->items, cap * sizeof *items);
 
 		if (items == NULL)
 			return ST_NOMEM;
@@ -108,47 +108,47 @@ static enum status push(struct sequence *s, const struct item *item)
 	return ST_OK;
 }
 
-static void note_newest(struct sequence *s, uint64_t number)
+static void advance_window(struct sequence_window *s, uint64_t number)
 {
-	if (number <= s->newest)
+	if (number <= s->highest)
 		return;
-	s->digest += newest_hash(number) - newest_hash(s->newest);
-	s->newest = number;
+	s->digest += highest_hash(number) - highest_hash(s->highest);
+	s->highest = number;
 }
 
-enum status sequence_add(struct sequence *s, uint64_t number, uint64_t body,
-                         const struct store_answer *answer)
+enum status sequence_add(struct sequence_window *s, uint64_t number, uint64_t fingerprint,
+                         const struct store_reply *reply)
 {
-	const struct item item = {.number = number,
-	                          .body = body,
-	                          .result = answer->result,
-	                          .revision = answer->revision,
-	                          .epoch = answer->epoch,
-	                          .detail = answer->detail};
+	const struct window_item item = {.number = number,
+	                                 .fingerprint = fingerprint,
+	                                 .result = reply->result,
+	                                 .revision = reply->revision,
+	                                 .epoch = reply->epoch,
+	                                 .detail = reply->detail};
 
 	assert(number != 0 && !is_too_old(s, number));
-	note_newest(s, number);
-	forget_old(s);
+	advance_window(s, number);
+	evict_old_items(s);
 	assert(s->n < SEQUENCE_WINDOW);
-	return push(s, &item);
+	return append_item(s, &item);
 }
 
 /* --- Session part operations ----------------------------------------------------------------- */
 
 static size_t part_bytes(const void *part)
 {
-	return SEQUENCE_OVERHEAD * (size_t)((const struct sequence *)part)->n;
+	return SEQUENCE_OVERHEAD * (size_t)((const struct sequence_window *)part)->n;
 }
 
 static uint64_t part_digest(const void *part)
 {
-	return ((const struct sequence *)part)->digest;
+	return ((const struct sequence_window *)part)->digest;
 }
 
-static uint64_t part_recount(const void *part)
+static uint64_t part_recompute_digest(const void *part)
 {
-	const struct sequence *s = part;
-	uint64_t digest = newest_hash(s->newest);
+	const struct sequence_window *s = part;
+	uint64_t digest = highest_hash(s->highest);
 	uint32_t i;
 
 	for (i = 0; i < s->n; i++)
@@ -156,46 +156,46 @@ static uint64_t part_recount(const void *part)
 	return digest;
 }
 
-void sequence_encode(const struct sequence *s, struct buf *b)
+void sequence_encode(const struct sequence_window *s, struct buf *b)
 {
-	uint64_t words[WORDS];
+	uint64_t words[ITEM_WORDS];
 	uint32_t i;
 	unsigned k;
 
-	buf_u64(b, s->newest);
+	buf_u64(b, s->highest);
 	buf_u8(b, (uint8_t)s->n);
 	for (i = 0; i < s->n; i++) {
 		memcpy(words, &s->items[i], sizeof words);
-		for (k = 0; k < WORDS; k++)
+		for (k = 0; k < ITEM_WORDS; k++)
 			buf_u64(b, words[k]);
 	}
 }
 
-static void part_encode(const void *part, struct draft *d)
+static void part_encode(const void *part, struct gather_buf *d)
 {
-	sequence_encode(part, &d->text);
+	sequence_encode(part, &d->buf);
 }
 
-static enum status decode_item(struct cursor *c, struct sequence *s)
+static enum status decode_item(struct cursor *c, struct sequence_window *s)
 {
-	uint64_t words[WORDS];
-	struct item item;
+	uint64_t words[ITEM_WORDS];
+	struct window_item item;
 	unsigned k;
 
-	for (k = 0; k < WORDS; k++) {
+	for (k = 0; k < ITEM_WORDS; k++) {
 		if (cursor_u64(c, &words[k]) != ST_OK)
 			return ST_MALFORMED;
 	}
 	memcpy(&item, words, sizeof item);
-	if (item.number == 0 || item.number > s->newest || is_too_old(s, item.number) ||
+	if (item.number == 0 || item.number > s->highest || is_too_old(s, item.number) ||
 	    item.result >= RESULT_COUNT)
 		return ST_MALFORMED;
-	return push(s, &item);
+	return append_item(s, &item);
 }
 
 static void part_free(void *part)
 {
-	struct sequence *s = part;
+	struct sequence_window *s = part;
 
 	if (s == NULL)
 		return;
@@ -203,21 +203,21 @@ static void part_free(void *part)
 	free(s);
 }
 
-static enum status part_decode(struct cursor *c, struct reading *r, void **ret)
+static enum status part_decode(struct cursor *c, struct chunk_reader *r, void **ret)
 {
-	uint64_t newest;
+	uint64_t highest;
 	enum status st;
 	void *part;
 	uint8_t n;
 
 	(void)r;
-	if (cursor_u64(c, &newest) != ST_OK || cursor_u8(c, &n) != ST_OK || n == 0 ||
+	if (cursor_u64(c, &highest) != ST_OK || cursor_u8(c, &n) != ST_OK || n == 0 ||
 	    n > SEQUENCE_WINDOW)
 		return ST_MALFORMED;
 	st = sequence_new(&part);
 	if (st != ST_OK)
 		return st;
-	note_newest(part, newest);
+	advance_window(part, highest);
 	for (; n > 0 && st == ST_OK; n--)
 		st = decode_item(c, part);
 	if (st == ST_OK && c->left != 0)
@@ -233,7 +233,7 @@ static enum status part_decode(struct cursor *c, struct reading *r, void **ret)
 const struct part_ops sequence_ops = {
     .bytes = part_bytes,
     .digest = part_digest,
-    .recount = part_recount,
+    .recompute_digest = part_recompute_digest,
     .encode = part_encode,
     .decode = part_decode,
     .free = part_free,

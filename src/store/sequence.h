@@ -16,7 +16,7 @@
 #include "store/part.h"
 #include "store/store.h"
 
-struct sequence;
+struct sequence_window;
 
 /* Allocate an empty struct sequence_window, returned as void * like other session parts. Free it
  * with sequence_ops.free(). Returns ST_OK or ST_NOMEM. */
@@ -27,16 +27,16 @@ CHECKED enum status sequence_new(void **ret);
  * Returns ST_OK for a retry, with the original reply (except its id) in *ret; ST_NOT_FOUND if the
  * number is unused; ST_EXISTS if a different command used it; or ST_UNKNOWN if it is below the
  * window. */
-CHECKED enum status sequence_find(const struct sequence *s, uint64_t number, uint64_t body,
-                                  struct store_answer *ret);
+CHECKED enum status sequence_find(const struct sequence_window *s, uint64_t number,
+                                  uint64_t fingerprint, struct store_reply *ret);
 
 /* Record the reply for an unused, nonzero sequence number, and evict entries that fall below the
  * window. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status sequence_add(struct sequence *s, uint64_t number, uint64_t body,
-                                 const struct store_answer *answer);
+CHECKED enum status sequence_add(struct sequence_window *s, uint64_t number, uint64_t fingerprint,
+                                 const struct store_reply *reply);
 
 /* Append the deduplication window to b: the highest sequence number (u64), the entry count (u8),
  * then six u64 fields per entry. */
-void sequence_encode(const struct sequence *s, struct buf *b);
+void sequence_encode(const struct sequence_window *s, struct buf *b);
 
 #endif

@@ -25,22 +25,23 @@ static uint64_t session_hash(const struct session *session, uint64_t info_hash, 
 	return XXH64(fields, sizeof fields, SEED_SESSION);
 }
 
-static uint64_t entry_hash(const struct session_id *id, const struct entry *entry, bool recount)
+static uint64_t entry_hash(const struct session_id *id, const struct kv_entry *entry,
+                           bool recompute)
 {
 	uint64_t hash = XXH64(id->bytes, SESSION_ID_BYTES, SEED_ENTRY);
 
 	hash = XXH64(entry->bytes, entry->key_len, hash);
-	hash = text_hash(entry->value, entry->value_len, hash, recount);
+	hash = value_hash(entry->value, entry->value_len, hash, recompute);
 	return XXH64(&entry->revision, sizeof entry->revision, hash);
 }
 
-static uint64_t info_hash_of(const struct session *session)
+static uint64_t compute_info_hash(const struct session *session)
 {
-	return XXH64(session->texts, session->info_len, SEED_SESSION);
+	return XXH64(session->attr_data, session->info_len, SEED_SESSION);
 }
 
 /* Hash the protocol version, capabilities and principal. Returns 0 if all three are empty. */
-static uint64_t attrs_hash_of(const struct session *session)
+static uint64_t compute_attrs_hash(const struct session *session)
 {
 	const uint64_t lens[] = {session->protocol_len, session->capabilities_len,
 	                         session->principal_len};
@@ -49,10 +50,10 @@ static uint64_t attrs_hash_of(const struct session *session)
 
 	if (len == 0)
 		return 0;
-	return XXH64(session->texts + session->info_len, len, XXH64(lens, sizeof lens, 0));
+	return XXH64(session->attr_data + session->info_len, len, XXH64(lens, sizeof lens, 0));
 }
 
-static uint8_t *text_put(uint8_t *at, const uint8_t *text, size_t len)
+static uint8_t *append_bytes(uint8_t *at, const uint8_t *text, size_t len)
 {
 	if (len > 0)
 		memcpy(at, text, len);
@@ -80,20 +81,20 @@ enum status session_new(const struct session_id *id, const struct session_attrs 
 	session->protocol_len = (uint8_t)a->protocol_len;
 	session->capabilities_len = (uint16_t)a->capabilities_len;
 	session->principal_len = (uint16_t)a->principal_len;
-	at = text_put(session->texts, a->info, a->info_len);
-	at = text_put(at, a->protocol, a->protocol_len);
-	at = text_put(at, a->capabilities, a->capabilities_len);
-	text_put(at, a->principal, a->principal_len);
-	session->info_hash = info_hash_of(session);
-	session->attrs_hash = attrs_hash_of(session);
+	at = append_bytes(session->attr_data, a->info, a->info_len);
+	at = append_bytes(at, a->protocol, a->protocol_len);
+	at = append_bytes(at, a->capabilities, a->capabilities_len);
+	append_bytes(at, a->principal, a->principal_len);
+	session->info_hash = compute_info_hash(session);
+	session->attrs_hash = compute_attrs_hash(session);
 	session->bytes = (uint32_t)(SESSION_OVERHEAD + len);
 	*ret = session;
 	return ST_OK;
 }
 
-void session_attrs_of(const struct session *session, struct session_attrs *ret)
+void session_get_attrs(const struct session *session, struct session_attrs *ret)
 {
-	const uint8_t *at = session->texts;
+	const uint8_t *at = session->attr_data;
 
 	ret->info = at;
 	ret->info_len = session->info_len;
@@ -116,7 +117,7 @@ static void session_free(struct object *o)
 	if (session == NULL)
 		return;
 	for (k = 0; k < session->n_keys; k++)
-		entry_free(session->keys[k]);
+		kv_entry_free(session->keys[k]);
 	free(session->keys);
 	for (i = 0; session->parts != NULL && i < PART_KINDS; i++) {
 		if (session->parts[i] != NULL)
@@ -138,7 +139,7 @@ size_t session_bytes(const struct session *session)
 	return bytes;
 }
 
-static uint64_t parts_digest(const struct session *session, bool recount)
+static uint64_t parts_digest(const struct session *session, bool recompute)
 {
 	uint64_t fields[4];
 	uint64_t sum = 0;
@@ -151,7 +152,7 @@ static uint64_t parts_digest(const struct session *session, bool recount)
 		if (session->parts[i] == NULL)
 			continue;
 		fields[2] = i;
-		fields[3] = (recount ? ops->recount : ops->digest)(session->parts[i]);
+		fields[3] = (recompute ? ops->recompute_digest : ops->digest)(session->parts[i]);
 		if (fields[3] != 0)
 			sum += XXH64(fields, sizeof fields, SEED_PART);
 	}
@@ -166,10 +167,11 @@ static uint64_t session_digest(const struct object *o)
 	       session->keys_digest + parts_digest(session, false);
 }
 
-static uint64_t session_recount(const struct object *o)
+static uint64_t session_recompute_digest(const struct object *o)
 {
 	const struct session *session = session_of_const(o);
-	uint64_t sum = session_hash(session, info_hash_of(session), attrs_hash_of(session));
+	uint64_t sum =
+	    session_hash(session, compute_info_hash(session), compute_attrs_hash(session));
 	uint32_t i;
 
 	for (i = 0; i < session->n_keys; i++)
@@ -177,7 +179,7 @@ static uint64_t session_recount(const struct object *o)
 	return sum + parts_digest(session, true);
 }
 
-static int64_t session_due_ms(const struct object *o)
+static int64_t session_expiry_ms(const struct object *o)
 {
 	const struct session *session = session_of_const(o);
 	int64_t due;
@@ -188,19 +190,19 @@ static int64_t session_due_ms(const struct object *o)
 	return due;
 }
 
-static struct object_seen session_seen(const struct object *o)
+static struct object_version session_version(const struct object *o)
 {
 	const struct session *session = session_of_const(o);
-	const struct object_seen seen = {session->active_ms, session->revision};
+	const struct object_version seen = {session->active_ms, session->revision};
 
 	return seen;
 }
 
-static void **session_sequence(struct object *o, bool make)
+static void **session_sequence_slot(struct object *o, bool create)
 {
 	struct session *session = session_of(o);
 
-	if (session->parts == NULL && make)
+	if (session->parts == NULL && create)
 		session->parts = calloc(PART_KINDS, sizeof(void *));
 	return session->parts == NULL ? NULL : &session->parts[PART_SEQUENCE];
 }
@@ -210,10 +212,10 @@ static size_t session_object_bytes(const struct object *o)
 	return session_bytes(session_of_const(o));
 }
 
-enum status entry_new(const struct session_id *id, const struct command_key *key,
-                      const struct bytes_view *value, uint64_t revision, struct entry **ret)
+enum status kv_entry_new(const struct session_id *id, const struct command_key *key,
+                         const struct bytes_view *value, uint64_t revision, struct kv_entry **ret)
 {
-	struct entry *entry = malloc(sizeof *entry + key->len + text_room(value->len));
+	struct kv_entry *entry = malloc(sizeof *entry + key->len + value_inline_size(value->len));
 
 	assert(key->len > 0 && key->len <= SESSION_KEY_MAX && value->len <= VALUE_BYTES_MAX);
 	if (entry == NULL)
@@ -222,19 +224,19 @@ enum status entry_new(const struct session_id *id, const struct command_key *key
 	entry->value_len = (uint32_t)value->len;
 	entry->revision = revision;
 	memcpy(entry->bytes, key->bytes, key->len);
-	entry->value = text_keep(entry->bytes + key->len, value->at, value->len);
+	entry->value = value_retain(entry->bytes + key->len, value->at, value->len);
 	entry->hash = entry_hash(id, entry, false);
 	*ret = entry;
 	return ST_OK;
 }
 
-void entry_free(struct entry *entry)
+void kv_entry_free(struct kv_entry *entry)
 {
-	text_drop(entry->value, entry->value_len);
+	value_release(entry->value, entry->value_len);
 	free(entry);
 }
 
-static int key_compare(const struct entry *entry, const uint8_t *key, size_t key_len)
+static int key_compare(const struct kv_entry *entry, const uint8_t *key, size_t key_len)
 {
 	size_t len = entry->key_len < key_len ? entry->key_len : key_len;
 	int order = len == 0 ? 0 : memcmp(entry->bytes, key, len);
@@ -244,8 +246,8 @@ static int key_compare(const struct entry *entry, const uint8_t *key, size_t key
 	return (entry->key_len > key_len) - (entry->key_len < key_len);
 }
 
-uint32_t session_key_place(const struct session *session, const uint8_t *key, size_t key_len,
-                           bool *ret_found)
+uint32_t session_key_search(const struct session *session, const uint8_t *key, size_t key_len,
+                            bool *ret_found)
 {
 	uint32_t low = 0;
 	uint32_t high = session->n_keys;
@@ -269,36 +271,36 @@ uint32_t session_key_place(const struct session *session, const uint8_t *key, si
 static enum status keys_grow(struct session *session)
 {
 	size_t n = session->n_keys;
-	struct entry **keys;
+	struct kv_entry **keys;
 
 	if ((n & (n - 1)) != 0)
 		return ST_OK;
-	keys = realloc(session->keys, (n == 0 ? 1 : 2 * n) * sizeof(struct entry *));
+	keys = realloc(session->keys, (n == 0 ? 1 : 2 * n) * sizeof(struct kv_entry *));
 	if (keys == NULL)
 		return ST_NOMEM;
 	session->keys = keys;
 	return ST_OK;
 }
 
-static uint32_t entry_bytes(const struct entry *entry)
+static uint32_t entry_bytes(const struct kv_entry *entry)
 {
 	return ENTRY_OVERHEAD + entry->key_len + entry->value_len;
 }
 
-enum status session_key_put(struct session *session, uint32_t place, bool replace,
-                            struct entry *entry)
+enum status session_key_put(struct session *session, uint32_t pos, bool replace,
+                            struct kv_entry *entry)
 {
-	struct entry **at;
+	struct kv_entry **at;
 
 	if (!replace && keys_grow(session) != ST_OK)
 		return ST_NOMEM;
-	at = &session->keys[place];
+	at = &session->keys[pos];
 	if (replace) {
 		session->keys_digest -= (*at)->hash;
 		session->bytes -= entry_bytes(*at);
-		entry_free(*at);
+		kv_entry_free(*at);
 	} else {
-		memmove(at + 1, at, (session->n_keys - place) * sizeof(struct entry *));
+		memmove(at + 1, at, (session->n_keys - pos) * sizeof(struct kv_entry *));
 		session->n_keys++;
 	}
 	*at = entry;
@@ -307,16 +309,16 @@ enum status session_key_put(struct session *session, uint32_t place, bool replac
 	return ST_OK;
 }
 
-void session_key_drop(struct session *session, uint32_t place)
+void session_key_remove(struct session *session, uint32_t pos)
 {
-	struct entry **at = &session->keys[place];
+	struct kv_entry **at = &session->keys[pos];
 
-	assert(place < session->n_keys);
+	assert(pos < session->n_keys);
 	session->keys_digest -= (*at)->hash;
 	session->bytes -= entry_bytes(*at);
-	entry_free(*at);
+	kv_entry_free(*at);
 	session->n_keys--;
-	memmove(at, at + 1, (session->n_keys - place) * sizeof(struct entry *));
+	memmove(at, at + 1, (session->n_keys - pos) * sizeof(struct kv_entry *));
 	if (session->n_keys > 0)
 		return;
 	free(session->keys);
@@ -326,10 +328,10 @@ void session_key_drop(struct session *session, uint32_t place)
 const struct object_ops session_ops = {
     .bytes = session_object_bytes,
     .digest = session_digest,
-    .recount = session_recount,
-    .due_ms = session_due_ms,
-    .seen = session_seen,
-    .sequence = session_sequence,
+    .recompute_digest = session_recompute_digest,
+    .expiry_ms = session_expiry_ms,
+    .version = session_version,
+    .sequence_slot = session_sequence_slot,
     .encode = session_encode,
     .decode = session_decode,
     .free = session_free,

@@ -4,7 +4,7 @@
 
 static const char digits[] = "0123456789abcdef";
 
-void session_id_text(const struct session_id *id, char ret[SESSION_ID_TEXT])
+void session_id_format(const struct session_id *id, char ret[SESSION_ID_STR_SIZE])
 {
 	size_t i;
 
@@ -12,12 +12,12 @@ void session_id_text(const struct session_id *id, char ret[SESSION_ID_TEXT])
 		ret[2 * i] = digits[id->bytes[i] >> 4];
 		ret[2 * i + 1] = digits[id->bytes[i] & 15];
 	}
-	ret[SESSION_ID_TEXT - 1] = '\0';
+	ret[SESSION_ID_STR_SIZE - 1] = '\0';
 }
 
 /* Return the value of a hexadecimal digit, or -1. Uppercase is accepted because users paste IDs
  * from other tools. */
-static int digit_of(char c)
+static int hex_digit_value(char c)
 {
 	if (c >= '0' && c <= '9')
 		return c - '0';
@@ -33,11 +33,11 @@ enum status session_id_parse(const char *text, size_t len, struct session_id *re
 	struct session_id id;
 	size_t i;
 
-	if (len != SESSION_ID_TEXT - 1)
+	if (len != SESSION_ID_STR_SIZE - 1)
 		return ST_INVALID;
 	for (i = 0; i < SESSION_ID_BYTES; i++) {
-		int high = digit_of(text[2 * i]);
-		int low = digit_of(text[2 * i + 1]);
+		int high = hex_digit_value(text[2 * i]);
+		int low = hex_digit_value(text[2 * i + 1]);
 
 		if (high < 0 || low < 0)
 			return ST_INVALID;

@@ -19,7 +19,7 @@ static enum status part_new(enum part_kind kind, void **ret)
 	return st;
 }
 
-enum status session_part_make(struct session *session, enum part_kind kind)
+enum status session_ensure_part(struct session *session, enum part_kind kind)
 {
 	if (session->parts == NULL) {
 		session->parts = calloc(PART_KINDS, sizeof(void *));
@@ -31,7 +31,7 @@ enum status session_part_make(struct session *session, enum part_kind kind)
 	return part_new(kind, &session->parts[kind]);
 }
 
-void session_settle(struct session *session)
+void session_free_empty_parts(struct session *session)
 {
 	bool any = false;
 	unsigned i;

@@ -17,14 +17,14 @@ static unsigned parts_count(const struct session *session)
 	return n;
 }
 
-static void encode_parts(const struct session *session, struct draft *d)
+static void encode_parts(const struct session *session, struct gather_buf *d)
 {
-	struct buf *b = &d->text;
+	struct buf *b = &d->buf;
 	unsigned i;
 
 	buf_u8(b, (uint8_t)parts_count(session));
 	for (i = 0; session->parts != NULL && i < PART_KINDS; i++) {
-		size_t start = draft_len(d);
+		size_t start = gather_buf_len(d);
 		size_t at = b->len;
 
 		if (session->parts[i] == NULL)
@@ -32,13 +32,13 @@ static void encode_parts(const struct session *session, struct draft *d)
 		buf_u8(b, (uint8_t)i);
 		buf_u32(b, 0);
 		part_ops_of(i)->encode(session->parts[i], d);
-		buf_u32_at(b, at + 1, (uint32_t)(draft_len(d) - start - 5));
+		buf_u32_at(b, at + 1, (uint32_t)(gather_buf_len(d) - start - 5));
 	}
 }
 
-void session_encode(const struct object *o, struct draft *d)
+void session_encode(const struct object *o, struct gather_buf *d)
 {
-	struct buf *b = &d->text;
+	struct buf *b = &d->buf;
 	const struct session *session = session_of_const(o);
 	const uint64_t numbers[] = {(uint64_t)session->created_ms,
 	                            (uint64_t)session->active_ms,
@@ -56,21 +56,21 @@ void session_encode(const struct object *o, struct draft *d)
 	buf_u8(b, session->protocol_len);
 	buf_u16(b, session->capabilities_len);
 	buf_u16(b, session->principal_len);
-	buf_bytes(b, session->texts, len);
+	buf_bytes(b, session->attr_data, len);
 	buf_u32(b, session->n_keys);
 	for (i = 0; i < session->n_keys; i++) {
-		const struct entry *entry = session->keys[i];
+		const struct kv_entry *entry = session->keys[i];
 
 		buf_u64(b, entry->revision);
 		buf_u16(b, entry->key_len);
 		buf_u32(b, entry->value_len);
 		buf_bytes(b, entry->bytes, entry->key_len);
-		draft_text(d, entry->value, entry->value_len);
+		gather_buf_add_value(d, entry->value, entry->value_len);
 	}
 	encode_parts(session, d);
 }
 
-static enum status decode_texts(struct cursor *c, struct session_attrs *a)
+static enum status decode_attrs(struct cursor *c, struct session_attrs *a)
 {
 	uint8_t protocol_len;
 	uint16_t lens[3];
@@ -92,8 +92,8 @@ static enum status decode_texts(struct cursor *c, struct session_attrs *a)
 }
 
 /* Decode the fields that precede the keys, and allocate the session. */
-static enum status decode_head(const struct session_id *id, struct cursor *c, uint64_t index,
-                               struct session **ret)
+static enum status decode_header(const struct session_id *id, struct cursor *c, uint64_t index,
+                                 struct session **ret)
 {
 	struct session_attrs attrs;
 	struct session *session;
@@ -105,8 +105,8 @@ static enum status decode_head(const struct session_id *id, struct cursor *c, ui
 		if (cursor_u64(c, &numbers[i]) != ST_OK)
 			return ST_MALFORMED;
 	}
-	if (decode_texts(c, &attrs) != ST_OK || numbers[2] == 0 ||
-	    numbers[2] >> FENCE_BITS > index || numbers[3] > index ||
+	if (decode_attrs(c, &attrs) != ST_OK || numbers[2] == 0 ||
+	    numbers[2] >> EPOCH_POSITION_BITS > index || numbers[3] > index ||
 	    numbers[5] > SESSION_TTL_MAX_MS)
 		return ST_MALFORMED;
 	attrs.owner = numbers[4];
@@ -122,31 +122,31 @@ static enum status decode_head(const struct session_id *id, struct cursor *c, ui
 	return ST_OK;
 }
 
-enum status session_take_key(struct session *session, const struct command_key *key,
-                             const struct bytes_view *value, uint64_t revision)
+enum status session_restore_key(struct session *session, const struct command_key *key,
+                                const struct bytes_view *value, uint64_t revision)
 {
-	struct entry *entry;
+	struct kv_entry *entry;
 	enum status st;
-	uint32_t place;
+	uint32_t pos;
 	bool found;
 
-	place = session_key_place(session, key->bytes, key->len, &found);
+	pos = session_key_search(session, key->bytes, key->len, &found);
 	if (found || key->len == 0 || key->len > SESSION_KEY_MAX)
 		return ST_MALFORMED;
-	st = entry_new(&session->object.id, key, value, revision, &entry);
+	st = kv_entry_new(&session->object.id, key, value, revision, &entry);
 	if (st != ST_OK)
 		return st;
-	st = session_key_put(session, place, false, entry);
+	st = session_key_put(session, pos, false, entry);
 	if (st != ST_OK) {
-		entry_free(entry);
+		kv_entry_free(entry);
 		return st;
 	}
 	return session->bytes > SESSION_BYTES_MAX ? ST_MALFORMED : ST_OK;
 }
 
-static enum status decode_key(struct cursor *c, struct reading *r, struct session *session)
+static enum status decode_key(struct cursor *c, struct chunk_reader *r, struct session *session)
 {
-	struct command_key key = {.checked = false};
+	struct command_key key = {.conditional = false};
 	struct bytes_view value;
 	uint64_t revision;
 	uint32_t value_len;
@@ -159,15 +159,15 @@ static enum status decode_key(struct cursor *c, struct reading *r, struct sessio
 		return ST_MALFORMED;
 	key.len = key_len;
 	value.len = value_len;
-	st = reading_text(r, c, value_len, VALUE_BYTES_MAX, &value.at);
+	st = chunk_reader_read_value(r, c, value_len, VALUE_BYTES_MAX, &value.at);
 	if (st != ST_OK)
 		return st;
-	st = session_take_key(session, &key, &value, revision);
-	text_drop(value.at, value.len);
+	st = session_restore_key(session, &key, &value, revision);
+	value_release(value.at, value.len);
 	return st;
 }
 
-static enum status decode_part(struct cursor *c, struct reading *r, struct session *session)
+static enum status decode_part(struct cursor *c, struct chunk_reader *r, struct session *session)
 {
 	const uint8_t *bytes;
 	struct cursor body;
@@ -190,7 +190,8 @@ static enum status decode_part(struct cursor *c, struct reading *r, struct sessi
 	return part_ops_of(kind)->decode(&body, r, &session->parts[kind]);
 }
 
-static enum status decode_rest(struct cursor *c, struct reading *r, struct session *session)
+static enum status decode_keys_and_parts(struct cursor *c, struct chunk_reader *r,
+                                         struct session *session)
 {
 	enum status st = ST_OK;
 	uint8_t parts;
@@ -213,16 +214,16 @@ static enum status decode_rest(struct cursor *c, struct reading *r, struct sessi
 	           : ST_OK;
 }
 
-enum status session_decode(const struct session_id *id, struct cursor *c, struct reading *r,
+enum status session_decode(const struct session_id *id, struct cursor *c, struct chunk_reader *r,
                            struct object **ret)
 {
 	struct session *session;
 	enum status st;
 
-	st = decode_head(id, c, r->index, &session);
+	st = decode_header(id, c, r->index, &session);
 	if (st != ST_OK)
 		return st;
-	st = decode_rest(c, r, session);
+	st = decode_keys_and_parts(c, r, session);
 	if (st != ST_OK) {
 		session_ops.free(&session->object);
 		return st;

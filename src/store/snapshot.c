@@ -18,100 +18,101 @@
 #include "store/chunk.h"
 
 /* An object as it was when the snapshot began. The draft is empty if the object did not exist. */
-struct kept {
-	struct object object; /* key in the bucket of preimages */
-	struct draft draft;   /* the object in chunk format */
+struct preimage {
+	struct object object;    /* key in the bucket of preimages */
+	struct gather_buf draft; /* the object in chunk format */
 };
 
-struct image {
-	struct store *store;               /* borrowed; NULL once the snapshot is invalidated */
-	enum status why;                   /* reason for the invalidation */
+struct store_snapshot {
+	struct store *store; /* borrowed; NULL once the snapshot is invalidated */
+	enum status error;   /* reason for the invalidation */
 	/* lengths and checksums are filled in as chunks are encoded */
 	struct manifest manifest;
-	struct manifest older;             /* earlier manifest whose unchanged chunks are reused */
-	bool reuses;
-	bool done[IMAGE_CHUNKS];           /* the chunk is captured, reused or empty */
-	unsigned next;                     /* all chunks below this number are done */
-	struct draft rest;                 /* chunk 0, saved before its first change */
-	struct draft draft;                /* chunk being serialized; empty between chunks */
-	struct draft_place place;          /* read position in draft */
-	unsigned chunk;                    /* number of the chunk in draft */
-	XXH3_state_t *sum;                 /* running checksum of that chunk; owned */
-	struct bucket kept[STORE_BUCKETS]; /* a struct preimage for each changed object */
-	size_t kept_bytes;                 /* total size of preimages and global_preimage */
+	struct manifest base; /* earlier manifest whose unchanged chunks are reused */
+	bool has_base;
+	bool done[SNAPSHOT_CHUNKS];             /* the chunk is captured, reused or empty */
+	unsigned next;                          /* all chunks below this number are done */
+	struct gather_buf global_preimage;      /* chunk 0, saved before its first change */
+	struct gather_buf draft;                /* chunk being serialized; empty between chunks */
+	struct gather_buf_pos pos;              /* read position in draft */
+	unsigned chunk;                         /* number of the chunk in draft */
+	XXH3_state_t *checksum;                 /* running checksum of that chunk; owned */
+	struct bucket preimages[STORE_BUCKETS]; /* a struct preimage for each changed object */
+	size_t cow_bytes;                       /* total size of preimages and global_preimage */
 };
 
-enum status image_begin(struct store *s, struct image **ret)
+enum status snapshot_begin(struct store *s, struct store_snapshot **ret)
 {
-	struct image *im;
+	struct store_snapshot *snap;
 	unsigned i;
 
-	if (s->n_images == IMAGES_MAX)
+	if (s->n_snapshots == ACTIVE_SNAPSHOTS_MAX)
 		return ST_LIMIT;
-	im = calloc(1, sizeof *im);
-	if (im == NULL)
+	snap = calloc(1, sizeof *snap);
+	if (snap == NULL)
 		return ST_NOMEM;
-	im->sum = XXH3_createState();
-	if (im->sum == NULL) {
-		free(im);
+	snap->checksum = XXH3_createState();
+	if (snap->checksum == NULL) {
+		free(snap);
 		return ST_NOMEM;
 	}
-	im->store = s;
-	draft_init(&im->rest);
-	draft_init(&im->draft);
-	im->manifest.index = s->index;
-	im->manifest.digest = store_digest(s);
-	im->manifest.state_version = s->version;
-	im->manifest.chunks[0].changed = s->rest_changed;
-	im->manifest.chunks[0].digest = store_rest_digest(s);
+	snap->store = s;
+	gather_buf_init(&snap->global_preimage);
+	gather_buf_init(&snap->draft);
+	snap->manifest.index = s->index;
+	snap->manifest.digest = store_digest(s);
+	snap->manifest.state_version = s->version;
+	snap->manifest.chunks[0].modified_index = s->meta_changed_index;
+	snap->manifest.chunks[0].digest = store_meta_digest(s);
 	for (i = 0; i < STORE_BUCKETS; i++) {
-		im->done[1 + i] = chunk_is_empty(s, 1 + i);
-		if (im->done[1 + i])
+		snap->done[1 + i] = chunk_is_empty(s, 1 + i);
+		if (snap->done[1 + i])
 			continue;
-		im->manifest.chunks[1 + i].changed = s->buckets[i].changed;
-		im->manifest.chunks[1 + i].digest = s->buckets[i].digest;
+		snap->manifest.chunks[1 + i].modified_index = s->buckets[i].changed_index;
+		snap->manifest.chunks[1 + i].digest = s->buckets[i].digest;
 	}
-	s->images[s->n_images++] = im;
-	*ret = im;
+	s->snapshots[s->n_snapshots++] = snap;
+	*ret = snap;
 	return ST_OK;
 }
 
-static void detach(struct image *im, enum status why)
+static void detach_from_store(struct store_snapshot *snap, enum status reason)
 {
-	struct store *s = im->store;
+	struct store *s = snap->store;
 	unsigned i;
 
 	if (s == NULL)
 		return;
-	for (i = 0; s->images[i] != im; i++)
-		assert(i + 1 < s->n_images);
-	s->images[i] = s->images[--s->n_images];
-	im->store = NULL;
-	im->why = why;
+	for (i = 0; s->snapshots[i] != snap; i++)
+		assert(i + 1 < s->n_snapshots);
+	s->snapshots[i] = s->snapshots[--s->n_snapshots];
+	snap->store = NULL;
+	snap->error = reason;
 }
 
-static void kept_free(struct object *o)
+static void preimage_free(struct object *o)
 {
-	struct kept *kept = (struct kept *)o;
+	struct preimage *saved = (struct preimage *)o;
 
-	draft_close(&kept->draft);
-	free(kept);
+	gather_buf_close(&saved->draft);
+	free(saved);
 }
 
-void image_spoil_all(struct store *s)
+void snapshot_abort_all(struct store *s)
 {
-	while (s->n_images > 0)
-		detach(s->images[0], ST_CLOSED);
+	while (s->n_snapshots > 0)
+		detach_from_store(s->snapshots[0], ST_CLOSED);
 }
 
 /* Return true if the chunk is unchanged since the base snapshot. */
-static bool is_known(const struct image *im, unsigned chunk)
+static bool can_reuse_chunk(const struct store_snapshot *snap, unsigned chunk)
 {
-	const struct chunk_info *old = &im->older.chunks[chunk];
-	const struct chunk_info *now = &im->manifest.chunks[chunk];
+	const struct chunk_info *old = &snap->base.chunks[chunk];
+	const struct chunk_info *now = &snap->manifest.chunks[chunk];
 
-	return im->reuses && now->changed <= old->changed && now->digest == old->digest &&
-	       im->manifest.state_version == im->older.state_version;
+	return snap->has_base && now->modified_index <= old->modified_index &&
+	       now->digest == old->digest &&
+	       snap->manifest.state_version == snap->base.state_version;
 }
 
 uint64_t chunk_checksum(const uint8_t *bytes, size_t len)
@@ -119,107 +120,108 @@ uint64_t chunk_checksum(const uint8_t *bytes, size_t len)
 	return XXH3_64bits(bytes, len);
 }
 
-static enum status keep(struct image *im, const struct session_id *id, const struct object *o)
+static enum status save_preimage(struct store_snapshot *snap, const struct session_id *id,
+                                 const struct object *o)
 {
-	struct bucket *bucket = &im->kept[store_bucket_of(id)];
-	struct kept *kept;
+	struct bucket *bucket = &snap->preimages[store_bucket_of(id)];
+	struct preimage *saved;
 	enum status st;
 
 	if (bucket_find(bucket, id) != NULL)
 		return ST_OK;
-	kept = calloc(1, sizeof *kept);
-	if (kept == NULL)
+	saved = calloc(1, sizeof *saved);
+	if (saved == NULL)
 		return ST_NOMEM;
-	draft_init(&kept->draft);
+	gather_buf_init(&saved->draft);
 	if (o != NULL)
-		object_encode(o, &kept->draft);
-	kept->object.id = *id;
-	st = buf_status(&kept->draft.text);
+		object_encode(o, &saved->draft);
+	saved->object.id = *id;
+	st = buf_status(&saved->draft.buf);
 	if (st == ST_OK)
-		st = bucket_add(bucket, &kept->object);
+		st = bucket_add(bucket, &saved->object);
 	if (st != ST_OK) {
-		kept_free(&kept->object);
+		preimage_free(&saved->object);
 		return st;
 	}
-	im->kept_bytes += sizeof *kept + kept->draft.text.len;
+	snap->cow_bytes += sizeof *saved + saved->draft.buf.len;
 	return ST_OK;
 }
 
-void image_keep(struct store *s, const struct session_id *id, const struct object *o)
+void snapshot_preserve_object(struct store *s, const struct session_id *id, const struct object *o)
 {
 	unsigned chunk = 1 + store_bucket_of(id);
-	unsigned i = s->n_images;
+	unsigned i = s->n_snapshots;
 
 	while (i-- > 0) {
-		struct image *im = s->images[i];
+		struct store_snapshot *snap = s->snapshots[i];
 
-		if (im->done[chunk] || is_known(im, chunk))
+		if (snap->done[chunk] || can_reuse_chunk(snap, chunk))
 			continue;
 		/* On failure, only the snapshot is invalidated; the command still proceeds. */
-		if (keep(im, id, o) != ST_OK)
-			detach(im, ST_UNKNOWN);
+		if (save_preimage(snap, id, o) != ST_OK)
+			detach_from_store(snap, ST_UNKNOWN);
 	}
 }
 
-void image_keep_rest(struct store *s)
+void snapshot_preserve_meta(struct store *s)
 {
-	unsigned i = s->n_images;
+	unsigned i = s->n_snapshots;
 
 	while (i-- > 0) {
-		struct image *im = s->images[i];
+		struct store_snapshot *snap = s->snapshots[i];
 
-		if (im->done[0] || im->rest.text.len > 0 || is_known(im, 0))
+		if (snap->done[0] || snap->global_preimage.buf.len > 0 || can_reuse_chunk(snap, 0))
 			continue;
-		chunk_encode(s, 0, &im->rest);
-		im->kept_bytes += im->rest.text.len;
-		if (buf_status(&im->rest.text) != ST_OK)
-			detach(im, ST_UNKNOWN);
+		chunk_encode(s, 0, &snap->global_preimage);
+		snap->cow_bytes += snap->global_preimage.buf.len;
+		if (buf_status(&snap->global_preimage.buf) != ST_OK)
+			detach_from_store(snap, ST_UNKNOWN);
 	}
 }
 
-void image_reuse(struct image *im, const struct manifest *older)
+void snapshot_set_base(struct store_snapshot *snap, const struct manifest *base)
 {
-	im->reuses = older != NULL;
-	if (older != NULL)
-		im->older = *older;
+	snap->has_base = base != NULL;
+	if (base != NULL)
+		snap->base = *base;
 }
 
 /* Return the next chunk to encode, or SNAPSHOT_CHUNKS if none remains. Reusable chunks are skipped,
  * and their descriptors copied from the base manifest. */
-static unsigned next_todo(struct image *im)
+static unsigned find_next_chunk(struct store_snapshot *snap)
 {
-	for (; im->next < IMAGE_CHUNKS; im->next++) {
-		if (im->done[im->next])
+	for (; snap->next < SNAPSHOT_CHUNKS; snap->next++) {
+		if (snap->done[snap->next])
 			continue;
-		if (!is_known(im, im->next))
+		if (!can_reuse_chunk(snap, snap->next))
 			break;
-		im->manifest.chunks[im->next] = im->older.chunks[im->next];
-		im->done[im->next] = true;
+		snap->manifest.chunks[snap->next] = snap->base.chunks[snap->next];
+		snap->done[snap->next] = true;
 	}
-	return im->next;
+	return snap->next;
 }
 
 /* Encode a sub-bucket in ID order, substituting preimages for live objects. Returns the number of
  * objects encoded. */
-static uint32_t sub_bucket_encode(const struct sub_bucket *live, const struct sub_bucket *kept,
-                                  struct draft *d)
+static uint32_t sub_bucket_encode(const struct sub_bucket *live, const struct sub_bucket *saved,
+                                  struct gather_buf *d)
 {
 	uint32_t count = 0;
 	uint32_t at = 0;
 	uint32_t i;
 
-	for (i = 0; i < kept->n; i++) {
-		const struct kept *old = (const struct kept *)kept->items[i].object;
+	for (i = 0; i < saved->n; i++) {
+		const struct preimage *old = (const struct preimage *)saved->items[i].object;
 
-		for (; at < live->n && sub_bucket_order(&live->items[at], &kept->items[i]) < 0;
+		for (; at < live->n && sub_bucket_compare(&live->items[at], &saved->items[i]) < 0;
 		     at++) {
 			object_encode(live->items[at].object, d);
 			count++;
 		}
-		if (at < live->n && sub_bucket_order(&live->items[at], &kept->items[i]) == 0)
+		if (at < live->n && sub_bucket_compare(&live->items[at], &saved->items[i]) == 0)
 			at++;
-		count += old->draft.text.len > 0;
-		draft_append(d, &old->draft);
+		count += old->draft.buf.len > 0;
+		gather_buf_append(d, &old->draft);
 	}
 	for (; at < live->n; at++) {
 		object_encode(live->items[at].object, d);
@@ -228,139 +230,139 @@ static uint32_t sub_bucket_encode(const struct sub_bucket *live, const struct su
 	return count;
 }
 
-static void bucket_as_it_was(const struct image *im, unsigned bucket, struct draft *d)
+static void capture_bucket(const struct store_snapshot *snap, unsigned bucket, struct gather_buf *d)
 {
 	uint32_t n = 0;
 	unsigned i;
 
-	buf_u32(&d->text, 0);
+	buf_u32(&d->buf, 0);
 	for (i = 0; i < SUB_BUCKETS; i++)
-		n += sub_bucket_encode(&im->store->buckets[bucket].sub_buckets[i],
-		                       &im->kept[bucket].sub_buckets[i], d);
-	buf_u32_at(&d->text, 0, n);
+		n += sub_bucket_encode(&snap->store->buckets[bucket].sub_buckets[i],
+		                       &snap->preimages[bucket].sub_buckets[i], d);
+	buf_u32_at(&d->buf, 0, n);
 }
 
-static void chunk_as_it_was(struct image *im, unsigned chunk, struct draft *d)
+static void capture_chunk(struct store_snapshot *snap, unsigned chunk, struct gather_buf *d)
 {
 	if (chunk > 0)
-		bucket_as_it_was(im, chunk - 1, d);
-	else if (im->rest.text.len > 0)
-		buf_bytes(&d->text, im->rest.text.base, im->rest.text.len);
+		capture_bucket(snap, chunk - 1, d);
+	else if (snap->global_preimage.buf.len > 0)
+		buf_bytes(&d->buf, snap->global_preimage.buf.base, snap->global_preimage.buf.len);
 	else
-		chunk_encode(im->store, 0, d);
+		chunk_encode(snap->store, 0, d);
 }
 
-static void kept_drop(struct image *im, unsigned chunk)
+static void free_chunk_preimages(struct store_snapshot *snap, unsigned chunk)
 {
-	struct bucket *kept;
+	struct bucket *saved;
 	unsigned i;
 	uint32_t k;
 
 	if (chunk == 0) {
-		im->kept_bytes -= im->rest.text.len;
-		draft_close(&im->rest);
+		snap->cow_bytes -= snap->global_preimage.buf.len;
+		gather_buf_close(&snap->global_preimage);
 		return;
 	}
-	kept = &im->kept[chunk - 1];
+	saved = &snap->preimages[chunk - 1];
 	for (i = 0; i < SUB_BUCKETS; i++) {
-		for (k = 0; k < kept->sub_buckets[i].n; k++)
-			im->kept_bytes -=
-			    sizeof(struct kept) +
-			    ((const struct kept *)kept->sub_buckets[i].items[k].object)
-			        ->draft.text.len;
+		for (k = 0; k < saved->sub_buckets[i].n; k++)
+			snap->cow_bytes -=
+			    sizeof(struct preimage) +
+			    ((const struct preimage *)saved->sub_buckets[i].items[k].object)
+			        ->draft.buf.len;
 	}
-	bucket_close(kept, kept_free);
+	bucket_close(saved, preimage_free);
 }
 
 /* Capture the next chunk as a draft, which later changes to the store do not affect. */
-static enum status begin_chunk(struct image *im)
+static enum status begin_chunk(struct store_snapshot *snap)
 {
-	const unsigned chunk = next_todo(im);
+	const unsigned chunk = find_next_chunk(snap);
 	enum status st;
 
-	if (chunk == IMAGE_CHUNKS)
+	if (chunk == SNAPSHOT_CHUNKS)
 		return ST_NOT_FOUND;
-	chunk_as_it_was(im, chunk, &im->draft);
-	st = buf_status(&im->draft.text);
+	capture_chunk(snap, chunk, &snap->draft);
+	st = buf_status(&snap->draft.buf);
 	if (st != ST_OK) {
-		draft_reset(&im->draft);
+		gather_buf_reset(&snap->draft);
 		return st;
 	}
-	im->chunk = chunk;
-	im->done[chunk] = true;
-	kept_drop(im, chunk);
+	snap->chunk = chunk;
+	snap->done[chunk] = true;
+	free_chunk_preimages(snap, chunk);
 	return ST_OK;
 }
 
-static void end_chunk(struct image *im)
+static void end_chunk(struct store_snapshot *snap)
 {
-	struct chunk_info *info = &im->manifest.chunks[im->chunk];
+	struct chunk_info *info = &snap->manifest.chunks[snap->chunk];
 
-	info->len = im->place.done;
-	info->checksum = XXH3_64bits_digest(im->sum);
-	draft_reset(&im->draft);
-	memset(&im->place, 0, sizeof im->place);
+	info->len = snap->pos.offset;
+	info->checksum = XXH3_64bits_digest(snap->checksum);
+	gather_buf_reset(&snap->draft);
+	memset(&snap->pos, 0, sizeof snap->pos);
 }
 
-enum status image_step(struct image *im, struct buf *b, unsigned *ret_chunk)
+enum status snapshot_step(struct store_snapshot *snap, struct buf *b, unsigned *ret_chunk)
 {
 	enum status st;
 	uint8_t *at;
 	size_t left;
 
-	if (im->store == NULL)
-		return im->why;
-	if (draft_len(&im->draft) == 0) {
-		st = begin_chunk(im);
+	if (snap->store == NULL)
+		return snap->error;
+	if (gather_buf_len(&snap->draft) == 0) {
+		st = begin_chunk(snap);
 		if (st != ST_OK)
 			return st;
 	}
-	if (im->place.done == 0) {
-		if (buf_extend(b, draft_len(&im->draft)) == NULL)
+	if (snap->pos.offset == 0) {
+		if (buf_extend(b, gather_buf_len(&snap->draft)) == NULL)
 			return buf_status(b);
-		(void)XXH3_64bits_reset(im->sum);
+		(void)XXH3_64bits_reset(snap->checksum);
 	}
-	left = draft_len(&im->draft) - im->place.done;
+	left = gather_buf_len(&snap->draft) - snap->pos.offset;
 	at = b->base + b->len - left;
-	left -= draft_read(&im->draft, &im->place, at, IMAGE_STEP_BYTES);
-	(void)XXH3_64bits_update(im->sum, at, (size_t)(b->base + b->len - left - at));
+	left -= gather_buf_read(&snap->draft, &snap->pos, at, SNAPSHOT_STEP_BYTES);
+	(void)XXH3_64bits_update(snap->checksum, at, (size_t)(b->base + b->len - left - at));
 	if (left > 0)
 		return ST_BUSY;
-	*ret_chunk = im->chunk;
-	end_chunk(im);
+	*ret_chunk = snap->chunk;
+	end_chunk(snap);
 	return ST_OK;
 }
 
-enum status image_next(struct image *im, struct buf *b, unsigned *ret_chunk)
+enum status snapshot_next_chunk(struct store_snapshot *snap, struct buf *b, unsigned *ret_chunk)
 {
 	enum status st;
 
 	do {
-		st = image_step(im, b, ret_chunk);
+		st = snapshot_step(snap, b, ret_chunk);
 	} while (st == ST_BUSY);
 	return st;
 }
 
-const struct manifest *image_manifest(const struct image *im)
+const struct manifest *snapshot_manifest(const struct store_snapshot *snap)
 {
-	return &im->manifest;
+	return &snap->manifest;
 }
 
-size_t image_kept_bytes(const struct image *im)
+size_t snapshot_cow_bytes(const struct store_snapshot *snap)
 {
-	return im->kept_bytes;
+	return snap->cow_bytes;
 }
 
-void image_end(struct image *im)
+void snapshot_end(struct store_snapshot *snap)
 {
 	unsigned i;
 
-	if (im == NULL)
+	if (snap == NULL)
 		return;
-	detach(im, ST_CLOSED);
-	for (i = 0; i < IMAGE_CHUNKS; i++)
-		kept_drop(im, i);
-	draft_close(&im->draft);
-	(void)XXH3_freeState(im->sum);
-	free(im);
+	detach_from_store(snap, ST_CLOSED);
+	for (i = 0; i < SNAPSHOT_CHUNKS; i++)
+		free_chunk_preimages(snap, i);
+	gather_buf_close(&snap->draft);
+	(void)XXH3_freeState(snap->checksum);
+	free(snap);
 }

@@ -25,30 +25,30 @@
 #include "store/store.h"
 
 enum {
-	STORE_BUCKETS = 1024,             /* with 1 million sessions, about 1,000 (0.3 MB) per bucket */
-	IMAGE_CHUNKS = 1 + STORE_BUCKETS, /* the global state, then one per bucket */
-	MANIFEST_MAX = 64 + IMAGE_CHUNKS * 42, /* maximum encoded size in bytes */
+	STORE_BUCKETS = 1024, /* with 1 million sessions, about 1,000 (0.3 MB) per bucket */
+	SNAPSHOT_CHUNKS = 1 + STORE_BUCKETS,      /* the global state, then one per bucket */
+	MANIFEST_MAX = 64 + SNAPSHOT_CHUNKS * 42, /* maximum encoded size in bytes */
 	/* bytes copied per step; about 1 ms into newly allocated memory */
-	IMAGE_STEP_BYTES = 512 * 1024,
-	IMAGE_SUM_BYTES = 4 * 1024 * 1024 /* bytes checksummed per load step */
+	SNAPSHOT_STEP_BYTES = 512 * 1024,
+	SNAPSHOT_CHECKSUM_BYTES = 4 * 1024 * 1024 /* bytes checksummed per load step */
 };
 
 /* The manifest's descriptor of one snapshot chunk. For an empty bucket, all fields are 0 and no
  * chunk is stored or sent. */
 struct chunk_info {
-	uint64_t changed;  /* log index of the last change; identifies the chunk's version */
-	uint64_t digest;   /* digest of the content, as from store_bucket_digest() */
-	uint64_t checksum; /* XXH3 of the encoded chunk */
-	uint64_t len;      /* encoded size in bytes */
+	uint64_t modified_index; /* log index of the last change; identifies the chunk's version */
+	uint64_t digest;         /* digest of the content, as from store_bucket_digest() */
+	uint64_t checksum;       /* XXH3 of the encoded chunk */
+	uint64_t len;            /* encoded size in bytes */
 };
 
 /* The table of contents of a store snapshot. */
 struct manifest {
-	uint64_t index;                         /* log index of the last command included */
-	uint64_t digest;                        /* store_digest() at that index */
-	uint32_t state_version;                 /* format of the chunks */
+	uint64_t index;         /* log index of the last command included */
+	uint64_t digest;        /* store_digest() at that index */
+	uint32_t state_version; /* format of the chunks */
 	/* chunk 0 is the global state; bucket i is chunk i + 1 */
-	struct chunk_info chunks[IMAGE_CHUNKS];
+	struct chunk_info chunks[SNAPSHOT_CHUNKS];
 };
 
 /* Append the encoded manifest and its checksum to b. Errors are reported through buf_status(). */
@@ -57,7 +57,7 @@ void manifest_encode(const struct manifest *m, struct buf *b);
  * checksum, or ST_UNSUPPORTED for an unknown format version. On failure, *fault has the offset and
  * reason. */
 CHECKED enum status manifest_decode(const uint8_t *bytes, size_t len, struct manifest *ret,
-                                    struct fault *fault);
+                                    struct parse_error *fault);
 
 /* Return the state version of an encoded manifest, even a version that this release does not
  * support. Returns 0 if the header or checksum is invalid. */
@@ -65,19 +65,19 @@ uint32_t manifest_state_version(const uint8_t *bytes, size_t len);
 
 /* Validate an encoded manifest and return its log index in *ret_index. Fails like
  * manifest_decode(). */
-CHECKED enum status manifest_check(const uint8_t *bytes, size_t len, struct fault *fault,
+CHECKED enum status manifest_check(const uint8_t *bytes, size_t len, struct parse_error *fault,
                                    uint64_t *ret_index);
 
 /* Return the XXH3 checksum of an encoded snapshot chunk, as stored in chunk_info.checksum. */
 uint64_t chunk_checksum(const uint8_t *bytes, size_t len);
 
-struct image; /* a snapshot in progress */
+struct store_snapshot; /* a snapshot in progress */
 
 /* Start a snapshot at the store's current index. Call this only between log entries, never between
  * two commands of one entry. The snapshot borrows s until snapshot_end().
  *
  * Returns ST_LIMIT if ACTIVE_SNAPSHOTS_MAX snapshots are already in progress, or ST_NOMEM. */
-CHECKED enum status image_begin(struct store *s, struct image **ret);
+CHECKED enum status snapshot_begin(struct store *s, struct store_snapshot **ret);
 
 /* Append the snapshot's next nonempty chunk to b and set *ret_chunk to its number. Chunks are
  * produced in ascending order.
@@ -86,61 +86,64 @@ CHECKED enum status image_begin(struct store *s, struct image **ret);
  * means that b could not hold the chunk, which remains to be encoded. Two errors are permanent:
  * ST_CLOSED if the store was replaced or freed, and ST_UNKNOWN if copy-on-write ran out of
  * memory. */
-CHECKED enum status image_next(struct image *im, struct buf *b, unsigned *ret_chunk);
+CHECKED enum status snapshot_next_chunk(struct store_snapshot *snap, struct buf *b,
+                                        unsigned *ret_chunk);
 
 /* Incremental form of snapshot_next_chunk() that writes at most SNAPSHOT_STEP_BYTES per call. On
  * ST_BUSY, call it again with the same b. The appended bytes are not valid until it returns
  * ST_OK. */
-CHECKED enum status image_step(struct image *im, struct buf *b, unsigned *ret_chunk);
+CHECKED enum status snapshot_step(struct store_snapshot *snap, struct buf *b, unsigned *ret_chunk);
 
 /* Make the snapshot incremental relative to an earlier manifest, which is copied.
  * snapshot_next_chunk() then skips unchanged chunks and reuses their descriptors from base. If base
  * is NULL, all chunks are encoded. */
-void image_reuse(struct image *im, const struct manifest *older);
+void snapshot_set_base(struct store_snapshot *snap, const struct manifest *base);
 
 /* Return the manifest, which the snapshot owns. It is complete once snapshot_next_chunk() has
  * returned ST_NOT_FOUND. */
-const struct manifest *image_manifest(const struct image *im);
+const struct manifest *snapshot_manifest(const struct store_snapshot *snap);
 
 /* Return the bytes that the snapshot holds in copy-on-write copies of state modified since it
  * began. */
-size_t image_kept_bytes(const struct image *im);
+size_t snapshot_cow_bytes(const struct store_snapshot *snap);
 
 /* Free a snapshot, whether or not it is complete. Accepts NULL. */
-void image_end(struct image *im);
+void snapshot_end(struct store_snapshot *snap);
 
-struct image_loader; /* a snapshot being loaded */
+struct snapshot_loader; /* a snapshot being loaded */
 
 /* Start loading the snapshot described by m, which is copied. Release the loader with
  * snapshot_load_finish() or snapshot_load_abort(). Returns ST_UNSUPPORTED if the snapshot's state
  * version exceeds max_version, or ST_NOMEM. */
-CHECKED enum status image_load(const struct manifest *m, uint32_t newest,
-                               struct image_loader **ret);
+CHECKED enum status snapshot_load_begin(const struct manifest *m, uint32_t max_version,
+                                        struct snapshot_loader **ret);
 
 /* Verify and load one snapshot chunk. Each nonempty chunk must be loaded exactly once, in any
  * order. Returns ST_MALFORMED if the chunk is invalid or does not match the manifest. On failure,
  * *fault has the offset and reason. */
-CHECKED enum status image_load_chunk(struct image_loader *l, unsigned chunk, const uint8_t *bytes,
-                                     size_t len, struct fault *fault);
+CHECKED enum status snapshot_load_chunk(struct snapshot_loader *l, unsigned chunk,
+                                        const uint8_t *bytes, size_t len,
+                                        struct parse_error *fault);
 
 /* Incremental form of snapshot_load_chunk() that does a bounded amount of work. On ST_BUSY, call it
  * again with the same buffer. Only one chunk may be in progress at a time. */
-CHECKED enum status image_load_step(struct image_loader *l, unsigned chunk, const uint8_t *bytes,
-                                    size_t len, struct fault *fault);
+CHECKED enum status snapshot_load_step(struct snapshot_loader *l, unsigned chunk,
+                                       const uint8_t *bytes, size_t len, struct parse_error *fault);
 
 /* Verify that all chunks are loaded and the store digest matches the manifest, then replace the
  * contents of s with the loaded state. On ST_MALFORMED, s is unchanged. Always frees l. */
-CHECKED enum status image_load_finish(struct image_loader *l, struct store *s, struct fault *fault);
+CHECKED enum status snapshot_load_finish(struct snapshot_loader *l, struct store *s,
+                                         struct parse_error *fault);
 
 /* Free a snapshot loader and the partially loaded state. Accepts NULL. */
-void image_load_abort(struct image_loader *l);
+void snapshot_load_abort(struct snapshot_loader *l);
 
 /* Return the cached digest of a bucket, which is updated on every change. */
 uint64_t store_bucket_digest(const struct store *s, unsigned bucket);
 
 /* Recompute a bucket's digest from its content. A mismatch with store_bucket_digest() indicates
  * memory corruption. */
-uint64_t store_bucket_recount(const struct store *s, unsigned bucket);
+uint64_t store_bucket_recompute_digest(const struct store *s, unsigned bucket);
 /* Return the index of the bucket to which an object ID maps. */
 unsigned store_bucket_of(const struct session_id *id);
 

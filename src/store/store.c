@@ -31,14 +31,14 @@ enum status store_new(struct store **ret)
 	if (s->buckets == NULL)
 		goto err_store;
 	buckets_init(s->buckets);
-	recent_init(&s->pairs, RECENT_MAX, SEED_PAIRS);
-	recent_init(&s->named, RECENT_MAX, SEED_NAMED);
+	dedup_init(&s->by_origin, DEDUP_ENTRIES_MAX, SEED_BY_ORIGIN);
+	dedup_init(&s->by_request_id, DEDUP_ENTRIES_MAX, SEED_BY_REQUEST_ID);
 	s->limits = (struct store_limits){.sessions = SESSIONS_MAX,
 	                                  .bytes = STORE_BYTES_MAX,
-	                                  .session_bytes = SESSION_BYTES_NEW,
+	                                  .session_bytes = SESSION_BYTES_DEFAULT,
 	                                  .value_bytes = VALUE_BYTES_MAX,
-	                                  .principal_sessions = PRINCIPAL_SESSIONS_NEW};
-	s->newest = state_version_newest;
+	                                  .principal_sessions = PRINCIPAL_SESSIONS_DEFAULT};
+	s->max_version = state_version_newest;
 	*ret = s;
 	return ST_OK;
 err_store:
@@ -46,11 +46,11 @@ err_store:
 	return ST_NOMEM;
 }
 
-bool limits_possible(const struct store_limits *l)
+bool store_limits_valid(const struct store_limits *l)
 {
 	return l->sessions > 0 && l->sessions <= SESSIONS_MAX && l->bytes > 0 &&
 	       l->bytes <= STORE_BYTES_MAX && l->session_bytes >= SESSION_BYTES_MIN &&
-	       l->session_bytes <= SESSION_BYTES_MAX && l->value_bytes >= TEXT_BYTES_MAX &&
+	       l->session_bytes <= SESSION_BYTES_MAX && l->value_bytes >= INLINE_VALUE_MAX &&
 	       l->value_bytes <= VALUE_BYTES_MAX && l->principal_sessions > 0 &&
 	       l->principal_sessions <= SESSIONS_MAX;
 }
@@ -62,67 +62,67 @@ static void store_close(struct store *s)
 	for (i = 0; i < STORE_BUCKETS; i++)
 		bucket_close(&s->buckets[i], object_free);
 	free(s->buckets);
-	recent_close(&s->pairs);
-	recent_close(&s->named);
+	dedup_close(&s->by_origin);
+	dedup_close(&s->by_request_id);
 	principals_close(&s->principals);
-	free(s->marks);
+	free(s->checkpoints);
 }
 
 void store_free(struct store *s)
 {
 	if (s == NULL)
 		return;
-	image_spoil_all(s);
+	snapshot_abort_all(s);
 	store_close(s);
 	free(s);
 }
 
-uint64_t store_answered(const struct store *s, enum store_result how)
+uint64_t store_result_count(const struct store *s, enum store_result result)
 {
-	assert(how < RESULT_COUNT);
-	return s->answered[how];
+	assert(result < RESULT_COUNT);
+	return s->result_counts[result];
 }
 
-void store_become(struct store *s, struct store *fresh)
+void store_replace(struct store *s, struct store *fresh)
 {
-	assert(fresh->n_images == 0);
-	image_spoil_all(s);
+	assert(fresh->n_snapshots == 0);
+	snapshot_abort_all(s);
 	store_close(s);
-	fresh->newest = s->newest;
-	fresh->met = s->met;
+	fresh->max_version = s->max_version;
+	fresh->unsupported_version = s->unsupported_version;
 	fresh->watches = s->watches;
-	memcpy(fresh->answered, s->answered, sizeof fresh->answered);
+	memcpy(fresh->result_counts, s->result_counts, sizeof fresh->result_counts);
 	*s = *fresh;
-	store_meet(s, s->version);
+	store_observe_version(s, s->version);
 	free(fresh);
-	watches_note(s->watches, NULL);
+	watch_table_mark_changed(s->watches, NULL);
 }
 
-void store_set_watches(struct store *s, struct watches *w)
+void store_set_watches(struct store *s, struct watch_table *w)
 {
 	s->watches = w;
 }
 
-void store_take_up_to(struct store *s, uint32_t newest)
+void store_set_max_version(struct store *s, uint32_t max_version)
 {
-	assert(newest >= STATE_VERSION_FIRST);
-	s->newest = newest;
+	assert(max_version >= STATE_VERSION_FIRST);
+	s->max_version = max_version;
 }
 
-uint32_t store_newest(const struct store *s)
+uint32_t store_max_version(const struct store *s)
 {
-	return s->newest;
+	return s->max_version;
 }
 
-void store_meet(struct store *s, uint32_t version)
+void store_observe_version(struct store *s, uint32_t version)
 {
-	if (version > s->newest && version > s->met)
-		s->met = version;
+	if (version > s->max_version && version > s->unsupported_version)
+		s->unsupported_version = version;
 }
 
-uint32_t store_beyond(const struct store *s)
+uint32_t store_unsupported_version(const struct store *s)
 {
-	return s->met;
+	return s->unsupported_version;
 }
 
 uint32_t store_version(const struct store *s)
@@ -130,25 +130,25 @@ uint32_t store_version(const struct store *s)
 	return s->version;
 }
 
-struct object *store_object(const struct store *s, const struct session_id *id)
+struct object *store_find_object(const struct store *s, const struct session_id *id)
 {
 	return bucket_find(&s->buckets[store_bucket_of(id)], id);
 }
 
-struct session *store_find(const struct store *s, const struct session_id *id)
+struct session *store_find_session(const struct store *s, const struct session_id *id)
 {
-	struct object *o = store_object(s, id);
+	struct object *o = store_find_object(s, id);
 
 	return o != NULL && o->kind == OBJECT_SESSION ? session_of(o) : NULL;
 }
 
 /* Add an object to the digests and byte totals, and update its sub-bucket's earliest expiry
  * time. */
-static void bucket_came(struct store *s, struct bucket *b, const struct object *o)
+static void account_object(struct store *s, struct bucket *b, const struct object *o)
 {
 	const uint64_t digest = object_digest(o);
 	const size_t bytes = object_ops_of(o->kind)->bytes(o);
-	const int64_t due_ms = object_ops_of(o->kind)->due_ms(o);
+	const int64_t due_ms = object_ops_of(o->kind)->expiry_ms(o);
 	struct sub_bucket *sub_bucket = &b->sub_buckets[sub_bucket_of(&o->id)];
 
 	b->digest += digest;
@@ -159,7 +159,7 @@ static void bucket_came(struct store *s, struct bucket *b, const struct object *
 		sub_bucket->due_ms = due_ms;
 }
 
-static void bucket_went(struct store *s, struct bucket *b, const struct object *o)
+static void unaccount_object(struct store *s, struct bucket *b, const struct object *o)
 {
 	const uint64_t digest = object_digest(o);
 	const size_t bytes = object_ops_of(o->kind)->bytes(o);
@@ -172,31 +172,31 @@ static void bucket_went(struct store *s, struct bucket *b, const struct object *
 
 /* Mark the bucket for id as modified and return it. Active snapshots first save o, the current
  * object, which is NULL if the ID is being added. */
-static struct bucket *bucket_change(struct store *s, const struct session_id *id,
-                                    const struct object *o)
+static struct bucket *prepare_bucket_write(struct store *s, const struct session_id *id,
+                                           const struct object *o)
 {
 	unsigned at = store_bucket_of(id);
 
-	if (s->n_images > 0)
-		image_keep(s, id, o);
-	s->buckets[at].changed = s->index;
+	if (s->n_snapshots > 0)
+		snapshot_preserve_object(s, id, o);
+	s->buckets[at].changed_index = s->index;
 	return &s->buckets[at];
 }
 
-void store_change(struct store *s, struct object *o)
+void store_begin_change(struct store *s, struct object *o)
 {
-	bucket_went(s, bucket_change(s, &o->id, o), o);
+	unaccount_object(s, prepare_bucket_write(s, &o->id, o), o);
 }
 
-void store_changed(struct store *s, struct object *o)
+void store_end_change(struct store *s, struct object *o)
 {
-	bucket_came(s, &s->buckets[store_bucket_of(&o->id)], o);
-	watches_note(s->watches, &o->id);
+	account_object(s, &s->buckets[store_bucket_of(&o->id)], o);
+	watch_table_mark_changed(s->watches, &o->id);
 }
 
 enum status store_add(struct store *s, struct object *o)
 {
-	struct bucket *b = bucket_change(s, &o->id, NULL);
+	struct bucket *b = prepare_bucket_write(s, &o->id, NULL);
 	enum status st = principals_add(&s->principals, o);
 
 	if (st != ST_OK)
@@ -207,38 +207,38 @@ enum status store_add(struct store *s, struct object *o)
 		return st;
 	}
 	s->n[o->kind]++;
-	bucket_came(s, b, o);
-	watches_note(s->watches, &o->id);
+	account_object(s, b, o);
+	watch_table_mark_changed(s->watches, &o->id);
 	return ST_OK;
 }
 
 void store_drop(struct store *s, struct object *o)
 {
-	struct bucket *b = bucket_change(s, &o->id, o);
+	struct bucket *b = prepare_bucket_write(s, &o->id, o);
 
-	watches_note(s->watches, &o->id);
-	bucket_went(s, b, o);
+	watch_table_mark_changed(s->watches, &o->id);
+	unaccount_object(s, b, o);
 	bucket_remove(b, o);
 	principals_remove(&s->principals, o);
 	s->n[o->kind]--;
 	object_free(o);
 }
 
-void store_change_rest(struct store *s)
+void store_begin_meta_change(struct store *s)
 {
-	if (s->n_images > 0)
-		image_keep_rest(s);
-	s->rest_changed = s->index;
+	if (s->n_snapshots > 0)
+		snapshot_preserve_meta(s);
+	s->meta_changed_index = s->index;
 }
 
 uint64_t origin_hash(const struct origin_floor *o)
 {
-	const uint64_t fields[] = {o->id, o->seq, o->used};
+	const uint64_t fields[] = {o->id, o->seq, o->last_index};
 
 	return XXH64(fields, sizeof fields, SEED_ORIGINS);
 }
 
-uint64_t store_rest_digest(const struct store *s)
+uint64_t store_meta_digest(const struct store *s)
 {
 	const uint64_t fields[] = {s->version,
 	                           s->limits.sessions,
@@ -248,14 +248,14 @@ uint64_t store_rest_digest(const struct store *s)
 	                           s->limits.principal_sessions,
 	                           (uint64_t)s->time_ms,
 	                           (uint64_t)s->wall_ms,
-	                           s->pairs.digest,
-	                           s->pairs.n,
-	                           s->named.digest,
-	                           s->named.n,
+	                           s->by_origin.digest,
+	                           s->by_origin.n,
+	                           s->by_request_id.digest,
+	                           s->by_request_id.n,
 	                           s->origins_digest,
 	                           s->n_origins};
 
-	return XXH64(fields, sizeof fields, SEED_REST);
+	return XXH64(fields, sizeof fields, SEED_META);
 }
 
 /* The sums are maintained incrementally, so only a few fields need hashing here. */
@@ -263,7 +263,7 @@ uint64_t store_digest(const struct store *s)
 {
 	const uint64_t fields[] = {
 	    s->index, s->digest,           s->n[OBJECT_SESSION], s->n[OBJECT_UPLOAD],
-	    s->bytes, store_rest_digest(s)};
+	    s->bytes, store_meta_digest(s)};
 
 	return XXH64(fields, sizeof fields, SEED_STATE);
 }
@@ -274,9 +274,9 @@ uint64_t store_bucket_digest(const struct store *s, unsigned bucket)
 	return s->buckets[bucket].digest;
 }
 
-uint64_t store_fence(const struct store *s)
+uint64_t store_new_epoch(const struct store *s)
 {
-	return s->index << FENCE_BITS | s->nth;
+	return s->index << EPOCH_POSITION_BITS | s->entry_pos;
 }
 
 uint64_t store_index(const struct store *s)

@@ -16,19 +16,19 @@ struct store;
 
 /* Identifies a command by the node that submitted it. The node's retries carry the same pair, so
  * the command takes effect only once. */
-struct origin {
+struct command_origin {
 	uint64_t id;  /* Raft ID (incarnation) of the submitting node */
 	uint64_t seq; /* incremented for each new command from that node */
 };
 
 /* A session ID is 128 random bits. Its text form is 32 lowercase hexadecimal digits and a NUL. */
-enum { SESSION_ID_BYTES = 16, SESSION_ID_TEXT = 33 };
+enum { SESSION_ID_BYTES = 16, SESSION_ID_STR_SIZE = 33 };
 struct session_id {
 	uint8_t bytes[SESSION_ID_BYTES];
 };
 
 /* Format a session ID as a NUL-terminated lowercase hexadecimal string. */
-void session_id_text(const struct session_id *id, char ret[SESSION_ID_TEXT]);
+void session_id_format(const struct session_id *id, char ret[SESSION_ID_STR_SIZE]);
 
 /* Parse a session ID from exactly 32 hexadecimal digits of either case. Returns ST_OK or
  * ST_INVALID. */
@@ -40,15 +40,15 @@ CHECKED enum status store_new(struct store **ret);
 
 /* Free a store and invalidate any snapshots in progress. Accepts NULL. */
 void store_free(struct store *s);
-struct watches;
+struct watch_table;
 
 /* Set the watches to notify when objects change (watch.h). The store borrows w. NULL disables
  * notifications. */
-void store_set_watches(struct store *s, struct watches *w);
+void store_set_watches(struct store *s, struct watch_table *w);
 
 /* Header common to all store commands. The command bodies are defined in command.h. */
-struct command_head {
-	struct origin origin;
+struct command_header {
+	struct command_origin origin;
 	/* The log clock in milliseconds, on which TTLs run. It advances with the leader's monotonic
 	 * clock, never goes backward, and pauses while there is no leader. */
 	int64_t now_ms;
@@ -59,11 +59,11 @@ struct command_head {
 	/* Opaque ID, retained for REQUEST_ID_TTL_MS while among the newest DEDUP_ENTRIES_MAX. A
 	 * create requires CREATE_REQUEST_ID_BYTES random bytes. */
 	const uint8_t *request_id;
-	size_t request_id_len;     /* at most REQUEST_ID_MAX; 0 if unused */
+	size_t request_id_len; /* at most REQUEST_ID_MAX; 0 if unused */
 	/* A value larger than INLINE_VALUE_MAX is sent beforehand with COMMAND_UPLOAD, and the
 	 * inline value is left empty. The command consumes the upload regardless of its result. */
-	const uint8_t *upload; /* upload ID, or NULL */
-	uint64_t upload_sum;   /* command_text_sum() of the complete value */
+	const uint8_t *upload_id; /* upload ID, or NULL */
+	uint64_t upload_checksum; /* command_value_checksum() of the complete value */
 	/* Preconditions that the session must meet for the command to take effect. */
 	uint8_t guards;           /* bitmask of GUARD_* flags */
 	uint64_t epoch;           /* expected fencing token, with GUARD_EPOCH */
@@ -73,14 +73,14 @@ struct command_head {
 enum { GUARD_EPOCH = 1, GUARD_PRINCIPAL = 2 };
 /* Overwrite the origin in an encoded command, such as one that a client encoded. The command must
  * be well-formed. */
-void command_stamp_origin(uint8_t *bytes, const struct origin *origin);
+void command_stamp_origin(uint8_t *bytes, const struct command_origin *origin);
 /* Overwrite the log clock and wall clock timestamps in an encoded command. The leader calls this
  * when it appends the command to its log. */
 void command_stamp_time(uint8_t *bytes, int64_t now_ms, int64_t wall_ms);
 
 /* Return ST_OK if the buffer holds exactly one well-formed command; otherwise describe the error in
  * *fault. Used before proposing a command, and again on commands forwarded by peers. */
-CHECKED enum status command_check(const uint8_t *bytes, size_t len, struct fault *fault);
+CHECKED enum status command_check(const uint8_t *bytes, size_t len, struct parse_error *fault);
 
 /* Return the enum command_type of an encoded command, which must be well-formed. */
 unsigned command_type_of(const uint8_t *bytes);
@@ -132,7 +132,7 @@ enum store_result {
 };
 
 /* The outcome of applying one command to the store. */
-struct store_answer {
+struct store_reply {
 	enum store_result result;
 	/* on RESULT_OK, log index of the change (of the original, for a retry) */
 	uint64_t revision;
@@ -148,7 +148,7 @@ struct store_answer {
 
 /* Decode a command result produced by store_apply(), locally or on a peer. Returns ST_OK or
  * ST_MALFORMED. */
-CHECKED enum status store_result_decode(const uint8_t *bytes, size_t len, struct store_answer *ret);
+CHECKED enum status store_result_decode(const uint8_t *bytes, size_t len, struct store_reply *ret);
 /* Return a static, human-readable message for a result code. */
 const char *store_result_text(enum store_result result);
 /* Map a result code to the closest enum status. Unknown codes map to ST_UNSUPPORTED. */
@@ -186,22 +186,22 @@ struct session_view {
 
 /* Look up a session. The view is valid until the next store_apply(). Returns ST_OK or
  * ST_NOT_FOUND. */
-CHECKED enum status store_get(const struct store *s, const struct session_id *id,
-                              struct session_view *ret);
+CHECKED enum status store_get_session(const struct store *s, const struct session_id *id,
+                                      struct session_view *ret);
 typedef void (*store_key_cb)(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                              size_t value_len);
 /* Call cb for each key-value pair of a session, in bytewise key order. Returns ST_NOT_FOUND if the
  * session does not exist. */
-CHECKED enum status store_keys(const struct store *s, const struct session_id *id, store_key_cb cb,
-                               void *arg);
+CHECKED enum status store_foreach_key(const struct store *s, const struct session_id *id,
+                                      store_key_cb cb, void *arg);
 
 /* Return the number of sessions in the store. */
-size_t store_count(const struct store *s);
+size_t store_session_count(const struct store *s);
 typedef void (*store_session_cb)(void *arg, const struct session_view *session);
 /* Call cb for up to max sessions in ID order, starting after the given ID, or at the beginning if
  * after is NULL. Returns the number visited; fewer than max means that no sessions remain. */
-size_t store_page(const struct store *s, const struct session_id *after, size_t max,
-                  store_session_cb cb, void *arg);
+size_t store_list_sessions(const struct store *s, const struct session_id *after, size_t max,
+                           store_session_cb cb, void *arg);
 
 /* Return the digest of the whole store in constant time. It is equal on all replicas at the same
  * log index. */
@@ -217,9 +217,9 @@ int64_t store_wall_ms(const struct store *s, int64_t time_ms);
 
 /* Get the value of a session's key. The value is valid until the next store_apply(). Returns
  * ST_NOT_FOUND if the session or the key does not exist. */
-CHECKED enum status store_value(const struct store *s, const struct session_id *id,
-                                const uint8_t *key, size_t key_len, const uint8_t **value,
-                                size_t *value_len);
+CHECKED enum status store_get_value(const struct store *s, const struct session_id *id,
+                                    const uint8_t *key, size_t key_len, const uint8_t **value,
+                                    size_t *value_len);
 /* A key's value and its revision, which can be used for compare-and-set. */
 struct value_view {
 	const uint8_t *bytes; /* valid until the next store_apply() */
@@ -229,8 +229,9 @@ struct value_view {
 
 /* Get the value and revision of a session's key. Returns ST_NOT_FOUND if the session or the key
  * does not exist. */
-CHECKED enum status store_value_view(const struct store *s, const struct session_id *id,
-                                     const uint8_t *key, size_t key_len, struct value_view *ret);
+CHECKED enum status store_get_value_view(const struct store *s, const struct session_id *id,
+                                         const uint8_t *key, size_t key_len,
+                                         struct value_view *ret);
 /* Return the total bytes charged to the store quota, including per-item overheads. */
 size_t store_bytes(const struct store *s);
 
@@ -246,19 +247,19 @@ uint32_t store_version(const struct store *s);
 
 /* Set the highest state version that this node accepts. The default is state_version_newest; an
  * operator can pin a lower one. */
-void store_take_up_to(struct store *s, uint32_t newest);
+void store_set_max_version(struct store *s, uint32_t max_version);
 
 /* Return the highest state version that this node accepts. */
-uint32_t store_newest(const struct store *s);
+uint32_t store_max_version(const struct store *s);
 
 /* Record a state version seen in a command or snapshot. If it exceeds store_max_version(),
  * store_unsupported_version() reports it. */
-void store_meet(struct store *s, uint32_t version);
+void store_observe_version(struct store *s, uint32_t version);
 
 /* Return the highest state version seen that this node does not accept, or 0 if there is none. A
  * nonzero value means that the cluster upgraded without this node: anything applied since is
  * invalid, and the node must stop. */
-uint32_t store_beyond(const struct store *s);
+uint32_t store_unsupported_version(const struct store *s);
 
 /* Replicated quotas of the store. In a command that sets them, 0 leaves a limit unchanged. */
 struct store_limits {
@@ -283,6 +284,6 @@ void store_usage(const struct store *s, struct store_usage *ret);
 
 /* Return how many commands this node has applied with the given result since it started, for
  * example to report how often a limit was reached. Deduplicated retries are not counted. */
-uint64_t store_answered(const struct store *s, enum store_result how);
+uint64_t store_result_count(const struct store *s, enum store_result result);
 
 #endif

@@ -9,14 +9,14 @@
 
 #include "store/blob.h"
 
-enum { SEED_STREAM = 3, SEED_EVENT = 4, SEED_BEGIN = 8, BEGIN_FIRST = 1 };
+enum { SEED_STREAM = 3, SEED_EVENT = 4, SEED_START_NUMBER = 8, FIRST_EVENT_NUMBER = 1 };
 
 struct event {
 	uint64_t hash;        /* contribution to the digest */
 	uint64_t revision;    /* log index of the append command */
 	const uint8_t *bytes; /* points to inline_data, or holds a blob reference (blob.h) */
 	size_t len;
-	uint8_t room[];
+	uint8_t inline_data[];
 };
 
 /* One event stream. It uses a plain array instead of a ring buffer because streams are short and
@@ -34,9 +34,9 @@ struct streams {
 	struct stream *items; /* sorted by ID; owned */
 	size_t n;
 	size_t cap;
-	size_t bytes;    /* size charged to quotas */
-	uint64_t begin;  /* first event number for new streams */
-	uint64_t digest; /* sum of the hashes of the streams, events and start_number */
+	size_t bytes;          /* size charged to quotas */
+	uint64_t start_number; /* first event number for new streams */
+	uint64_t digest;       /* sum of the hashes of the streams, events and start_number */
 };
 
 static uint64_t stream_hash(const struct stream *st)
@@ -47,26 +47,26 @@ static uint64_t stream_hash(const struct stream *st)
 }
 
 /* Hash the start number. The initial value hashes to 0 so that an empty part has digest 0. */
-static uint64_t begin_hash(uint64_t begin)
+static uint64_t start_number_hash(uint64_t start)
 {
-	return begin == BEGIN_FIRST ? 0 : XXH64(&begin, sizeof begin, SEED_BEGIN);
+	return start == FIRST_EVENT_NUMBER ? 0 : XXH64(&start, sizeof start, SEED_START_NUMBER);
 }
 
-static uint64_t event_hash(uint32_t stream, uint64_t number, const struct event *e, bool recount)
+static uint64_t event_hash(uint32_t stream, uint64_t number, const struct event *e, bool recompute)
 {
 	const uint64_t fields[] = {stream, number, e->revision};
 	uint64_t seed = XXH64(fields, sizeof fields, SEED_EVENT);
 
-	return text_hash(e->bytes, e->len, seed, recount);
+	return value_hash(e->bytes, e->len, seed, recompute);
 }
 
 static void event_free(struct event *e)
 {
-	text_drop(e->bytes, e->len);
+	value_release(e->bytes, e->len);
 	free(e);
 }
 
-static size_t kept(const struct stream *st)
+static size_t event_count(const struct stream *st)
 {
 	return (size_t)(st->next - st->first);
 }
@@ -77,7 +77,7 @@ enum status streams_new(struct streams **ret)
 
 	if (s == NULL)
 		return ST_NOMEM;
-	s->begin = BEGIN_FIRST;
+	s->start_number = FIRST_EVENT_NUMBER;
 	*ret = s;
 	return ST_OK;
 }
@@ -86,7 +86,7 @@ static void stream_close(struct stream *st)
 {
 	size_t i;
 
-	for (i = 0; i < kept(st); i++)
+	for (i = 0; i < event_count(st); i++)
 		event_free(st->events[i]); /* NOLINT(clang-analyzer-core.CallAndMessage): set */
 	free(st->events);
 }
@@ -105,7 +105,7 @@ static void streams_free(void *part)
 }
 
 /* Return the index of the first stream whose ID is >= id. */
-static size_t place_of(const struct streams *s, uint32_t id)
+static size_t stream_lower_bound(const struct streams *s, uint32_t id)
 {
 	size_t low = 0;
 	size_t high = s->n;
@@ -121,38 +121,38 @@ static size_t place_of(const struct streams *s, uint32_t id)
 	return low;
 }
 
-static struct stream *find(const struct streams *s, uint32_t id)
+static struct stream *find_stream(const struct streams *s, uint32_t id)
 {
-	size_t at = place_of(s, id);
+	size_t at = stream_lower_bound(s, id);
 
 	return at < s->n && s->items[at].id == id ? &s->items[at] : NULL;
 }
 
 /* Ensure capacity for one more element. Returns the possibly reallocated array, or NULL if out of
  * memory, in which case the array is unchanged. */
-static void *roomy(void *items, size_t *cap, size_t n, size_t size)
+static void *reserve_one(void *items, size_t *cap, size_t n, size_t size)
 {
-	size_t want = *cap == 0 ? 4 : 2 * *cap;
+	size_t new_cap = *cap == 0 ? 4 : 2 * *cap;
 	void *grown;
 
 	if (n < *cap)
 		return items;
-	grown = realloc(items, want * size);
+	grown = realloc(items, new_cap * size);
 	if (grown != NULL)
-		*cap = want;
+		*cap = new_cap;
 	return grown;
 }
 
 static enum status add_stream(struct streams *s, uint32_t id, struct stream **ret)
 {
-	const struct stream fresh = {.id = id, .first = s->begin, .next = s->begin};
-	struct stream *items = roomy(s->items, &s->cap, s->n, sizeof *items);
+	const struct stream fresh = {.id = id, .first = s->start_number, .next = s->start_number};
+	struct stream *items = reserve_one(s->items, &s->cap, s->n, sizeof *items);
 	size_t at;
 
 	if (items == NULL)
 		return ST_NOMEM;
 	s->items = items;
-	at = place_of(s, id);
+	at = stream_lower_bound(s, id);
 	memmove(&s->items[at + 1], &s->items[at], (s->n - at) * sizeof *s->items);
 	s->items[at] = fresh;
 	s->n++;
@@ -177,48 +177,50 @@ static void drop_oldest(struct streams *s, struct stream *st, size_t n)
 		st->bytes -= e->len;
 		event_free(e);
 	}
-	memmove(st->events, st->events + n, (kept(st) - n) * sizeof(struct event *));
+	memmove(st->events, st->events + n, (event_count(st) - n) * sizeof(struct event *));
 	st->first += n;
 	s->digest += stream_hash(st);
 }
 
-int64_t streams_cost(const struct streams *s, const struct append *a)
+int64_t streams_append_cost(const struct streams *s, const struct stream_append_args *a)
 {
-	const struct stream *st = s == NULL ? NULL : find(s, a->stream);
+	const struct stream *st = s == NULL ? NULL : find_stream(s, a->stream);
 	int64_t cost = EVENT_OVERHEAD + (int64_t)a->len;
 	size_t i;
 
 	if (st == NULL)
 		return cost + STREAM_OVERHEAD;
-	for (i = 0; a->keep != 0 && i + a->keep < kept(st) + 1; i++)
+	for (i = 0; a->keep != 0 && i + a->keep < event_count(st) + 1; i++)
 		cost -= EVENT_OVERHEAD + (int64_t)st->events[i]->len;
 	return cost;
 }
 
-static enum stream_limit limit_of(const struct streams *s, const struct append *a)
+static enum stream_limit check_append_limits(const struct streams *s,
+                                             const struct stream_append_args *a)
 {
-	const struct stream *st = find(s, a->stream);
-	size_t stay;
+	const struct stream *st = find_stream(s, a->stream);
+	size_t retained;
 
 	if (a->len > VALUE_BYTES_MAX)
 		return STREAM_LIMIT_LENGTH;
 	if (st == NULL && s->n >= STREAMS_MAX)
 		return STREAM_LIMIT_STREAMS;
-	stay = st == NULL ? 1 : kept(st) + 1;
-	if (a->keep != 0 && a->keep < stay)
-		stay = a->keep;
-	return stay > EVENTS_MAX ? STREAM_LIMIT_EVENTS : STREAM_LIMIT_NONE;
+	retained = st == NULL ? 1 : event_count(st) + 1;
+	if (a->keep != 0 && a->keep < retained)
+		retained = a->keep;
+	return retained > EVENTS_MAX ? STREAM_LIMIT_EVENTS : STREAM_LIMIT_NONE;
 }
 
-static enum status event_new(const struct append *a, uint64_t number, struct event **ret)
+static enum status event_new(const struct stream_append_args *a, uint64_t number,
+                             struct event **ret)
 {
-	struct event *e = malloc(sizeof *e + text_room(a->len));
+	struct event *e = malloc(sizeof *e + value_inline_size(a->len));
 
 	if (e == NULL)
 		return ST_NOMEM;
 	e->revision = a->revision;
 	e->len = a->len;
-	e->bytes = text_keep(e->room, a->bytes, a->len);
+	e->bytes = value_retain(e->inline_data, a->bytes, a->len);
 	e->hash = event_hash(a->stream, number, e, false);
 	*ret = e;
 	return ST_OK;
@@ -226,13 +228,14 @@ static enum status event_new(const struct append *a, uint64_t number, struct eve
 
 static enum status push_event(struct streams *s, struct stream *st, struct event *e)
 {
-	struct event **events = roomy(st->events, &st->cap, kept(st), sizeof(struct event *));
+	struct event **events =
+	    reserve_one(st->events, &st->cap, event_count(st), sizeof(struct event *));
 
 	if (events == NULL)
 		return ST_NOMEM;
 	st->events = events;
 	s->digest -= stream_hash(st);
-	st->events[kept(st)] = e;
+	st->events[event_count(st)] = e;
 	st->next++;
 	st->bytes += e->len;
 	s->bytes += EVENT_OVERHEAD + e->len;
@@ -240,23 +243,23 @@ static enum status push_event(struct streams *s, struct stream *st, struct event
 	return ST_OK;
 }
 
-enum status streams_append(struct streams *s, const struct append *a, uint64_t *ret_number,
-                           enum stream_limit *ret_what)
+enum status streams_append(struct streams *s, const struct stream_append_args *a,
+                           uint64_t *ret_number, enum stream_limit *ret_limit)
 {
-	struct stream *st = find(s, a->stream);
+	struct stream *st = find_stream(s, a->stream);
 	struct event *e;
 
-	*ret_what = limit_of(s, a);
-	if (*ret_what != STREAM_LIMIT_NONE)
+	*ret_limit = check_append_limits(s, a);
+	if (*ret_limit != STREAM_LIMIT_NONE)
 		return ST_LIMIT;
-	if (event_new(a, st == NULL ? s->begin : st->next, &e) != ST_OK)
+	if (event_new(a, st == NULL ? s->start_number : st->next, &e) != ST_OK)
 		return ST_NOMEM;
 	if (st == NULL && add_stream(s, a->stream, &st) != ST_OK)
 		goto err_event;
 	if (push_event(s, st, e) != ST_OK)
 		goto err_event;
-	if (a->keep != 0 && kept(st) > a->keep)
-		drop_oldest(s, st, kept(st) - a->keep);
+	if (a->keep != 0 && event_count(st) > a->keep)
+		drop_oldest(s, st, event_count(st) - a->keep);
 	*ret_number = st->next - 1;
 	return ST_OK;
 err_event:
@@ -266,12 +269,12 @@ err_event:
 
 enum status streams_trim(struct streams *s, uint32_t stream, uint64_t last)
 {
-	struct stream *st = find(s, stream);
+	struct stream *st = find_stream(s, stream);
 
 	if (st == NULL)
 		return ST_NOT_FOUND;
 	if (last >= st->next)
-		drop_oldest(s, st, kept(st));
+		drop_oldest(s, st, event_count(st));
 	else if (last >= st->first)
 		drop_oldest(s, st, (size_t)(last - st->first + 1));
 	return ST_OK;
@@ -279,27 +282,27 @@ enum status streams_trim(struct streams *s, uint32_t stream, uint64_t last)
 
 /* Raise the first event number for new streams. The first increase is charged STREAM_OVERHEAD,
  * which the stream being closed has just released, so closing a stream never exceeds a quota. */
-static void set_begin(struct streams *s, uint64_t begin)
+static void raise_start_number(struct streams *s, uint64_t start)
 {
-	if (begin <= s->begin)
+	if (start <= s->start_number)
 		return;
-	if (s->begin == BEGIN_FIRST)
+	if (s->start_number == FIRST_EVENT_NUMBER)
 		s->bytes += STREAM_OVERHEAD;
-	s->digest += begin_hash(begin) - begin_hash(s->begin);
-	s->begin = begin;
+	s->digest += start_number_hash(start) - start_number_hash(s->start_number);
+	s->start_number = start;
 }
 
-enum status streams_drop(struct streams *s, uint32_t stream)
+enum status streams_remove(struct streams *s, uint32_t stream)
 {
-	struct stream *st = find(s, stream);
+	struct stream *st = find_stream(s, stream);
 	size_t at;
 
 	if (st == NULL)
 		return ST_NOT_FOUND;
-	drop_oldest(s, st, kept(st));
+	drop_oldest(s, st, event_count(st));
 	s->digest -= stream_hash(st);
 	s->bytes -= STREAM_OVERHEAD;
-	set_begin(s, st->next);
+	raise_start_number(s, st->next);
 	stream_close(st);
 	at = (size_t)(st - s->items);
 	memmove(st, st + 1, (s->n - at - 1) * sizeof *st);
@@ -325,7 +328,7 @@ void streams_at(const struct streams *s, size_t i, struct stream_view *ret)
 
 enum status streams_get(const struct streams *s, uint32_t stream, struct stream_view *ret)
 {
-	const struct stream *st = find(s, stream);
+	const struct stream *st = find_stream(s, stream);
 
 	if (st == NULL)
 		return ST_NOT_FOUND;
@@ -336,7 +339,7 @@ enum status streams_get(const struct streams *s, uint32_t stream, struct stream_
 enum status streams_replay(const struct streams *s, uint32_t stream, uint64_t after,
                            stream_event_cb cb, void *arg, uint64_t *ret_first)
 {
-	const struct stream *st = find(s, stream);
+	const struct stream *st = find_stream(s, stream);
 	uint64_t number;
 
 	if (st == NULL) {
@@ -369,10 +372,10 @@ static uint64_t part_digest(const void *part)
 	return ((const struct streams *)part)->digest;
 }
 
-static uint64_t part_recount(const void *part)
+static uint64_t part_recompute_digest(const void *part)
 {
 	const struct streams *s = part;
-	uint64_t digest = begin_hash(s->begin);
+	uint64_t digest = start_number_hash(s->start_number);
 	size_t i;
 	size_t k;
 
@@ -380,7 +383,7 @@ static uint64_t part_recount(const void *part)
 		const struct stream *st = &s->items[i];
 
 		digest += stream_hash(st);
-		for (k = 0; k < kept(st); k++)
+		for (k = 0; k < event_count(st); k++)
 			digest += event_hash(st->id, st->first + k, st->events[k], true);
 	}
 	return digest;
@@ -389,10 +392,10 @@ static uint64_t part_recount(const void *part)
 /* Encode the streams as a u16 count, then for each stream a u32 ID, u64 first event number, u32
  * event count and the events (u64 revision, u32 length, data). If a stream was ever closed, the u64
  * start number for new streams follows. */
-static void part_encode(const void *part, struct draft *d)
+static void part_encode(const void *part, struct gather_buf *d)
 {
 	const struct streams *s = part;
-	struct buf *b = &d->text;
+	struct buf *b = &d->buf;
 	size_t i;
 	size_t k;
 
@@ -402,21 +405,21 @@ static void part_encode(const void *part, struct draft *d)
 
 		buf_u32(b, st->id);
 		buf_u64(b, st->first);
-		buf_u32(b, (uint32_t)kept(st));
-		for (k = 0; k < kept(st); k++) {
+		buf_u32(b, (uint32_t)event_count(st));
+		for (k = 0; k < event_count(st); k++) {
 			buf_u64(b, st->events[k]->revision);
 			buf_u32(b, (uint32_t)st->events[k]->len);
-			draft_text(d, st->events[k]->bytes, st->events[k]->len);
+			gather_buf_add_value(d, st->events[k]->bytes, st->events[k]->len);
 		}
 	}
-	if (s->begin != BEGIN_FIRST)
-		buf_u64(b, s->begin);
+	if (s->start_number != FIRST_EVENT_NUMBER)
+		buf_u64(b, s->start_number);
 }
 
-static enum status decode_event(struct cursor *c, struct reading *r, struct streams *s,
+static enum status decode_event(struct cursor *c, struct chunk_reader *r, struct streams *s,
                                 struct stream *st)
 {
-	struct append a = {.stream = st->id};
+	struct stream_append_args a = {.stream = st->id};
 	struct event *e;
 	enum status status;
 	uint32_t len;
@@ -424,11 +427,11 @@ static enum status decode_event(struct cursor *c, struct reading *r, struct stre
 	if (cursor_u64(c, &a.revision) != ST_OK || cursor_u32(c, &len) != ST_OK)
 		return ST_MALFORMED;
 	a.len = len;
-	status = reading_text(r, c, len, VALUE_BYTES_MAX, &a.bytes);
+	status = chunk_reader_read_value(r, c, len, VALUE_BYTES_MAX, &a.bytes);
 	if (status != ST_OK)
 		return status;
 	status = event_new(&a, st->next, &e);
-	text_drop(a.bytes, a.len);
+	value_release(a.bytes, a.len);
 	if (status != ST_OK)
 		return status;
 	status = push_event(s, st, e);
@@ -437,7 +440,7 @@ static enum status decode_event(struct cursor *c, struct reading *r, struct stre
 	return status;
 }
 
-static enum status decode_stream(struct cursor *c, struct reading *r, struct streams *s)
+static enum status decode_stream(struct cursor *c, struct chunk_reader *r, struct streams *s)
 {
 	struct stream *st;
 	enum status status = ST_OK;
@@ -460,20 +463,20 @@ static enum status decode_stream(struct cursor *c, struct reading *r, struct str
 	return status;
 }
 
-static enum status decode_begin(struct cursor *c, struct streams *s)
+static enum status decode_start_number(struct cursor *c, struct streams *s)
 {
-	uint64_t begin;
+	uint64_t start;
 
 	if (c->left == 0)
 		return ST_OK;
-	if (cursor_u64(c, &begin) != ST_OK || c->left != 0 || begin <= BEGIN_FIRST ||
-	    begin > UINT64_MAX - EVENTS_MAX)
+	if (cursor_u64(c, &start) != ST_OK || c->left != 0 || start <= FIRST_EVENT_NUMBER ||
+	    start > UINT64_MAX - EVENTS_MAX)
 		return ST_MALFORMED;
-	set_begin(s, begin);
+	raise_start_number(s, start);
 	return ST_OK;
 }
 
-static enum status part_decode(struct cursor *c, struct reading *r, void **ret)
+static enum status part_decode(struct cursor *c, struct chunk_reader *r, void **ret)
 {
 	struct streams *s = NULL;
 	enum status st;
@@ -485,7 +488,7 @@ static enum status part_decode(struct cursor *c, struct reading *r, void **ret)
 	while (st == ST_OK && n-- > 0)
 		st = decode_stream(c, r, s);
 	if (st == ST_OK)
-		st = decode_begin(c, s);
+		st = decode_start_number(c, s);
 	if (st != ST_OK) {
 		streams_free(s);
 		return st;
@@ -497,7 +500,7 @@ static enum status part_decode(struct cursor *c, struct reading *r, void **ret)
 const struct part_ops streams_ops = {
     .bytes = part_bytes,
     .digest = part_digest,
-    .recount = part_recount,
+    .recompute_digest = part_recompute_digest,
     .encode = part_encode,
     .decode = part_decode,
     .free = streams_free,

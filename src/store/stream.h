@@ -51,7 +51,7 @@ enum stream_limit {
 };
 
 /* Parameters for appending one event to a stream. */
-struct append {
+struct stream_append_args {
 	uint32_t stream;
 	uint32_t keep;     /* number of newest events to retain; 0 retains all */
 	uint64_t revision; /* log index of the command */
@@ -62,11 +62,11 @@ struct append {
 /* Append an event, creating the stream if necessary, then trim the stream to its newest a->keep
  * events (unless that is 0). Returns ST_OK with the event's number in *ret_number, ST_LIMIT with
  * the exceeded limit in *ret_limit, or ST_NOMEM. */
-CHECKED enum status streams_append(struct streams *s, const struct append *a, uint64_t *ret_number,
-                                   enum stream_limit *ret_what);
+CHECKED enum status streams_append(struct streams *s, const struct stream_append_args *a,
+                                   uint64_t *ret_number, enum stream_limit *ret_limit);
 /* Return the net change in quota bytes that an append would cause. It can be negative if a->keep
  * evicts events. s may be NULL. */
-int64_t streams_cost(const struct streams *s, const struct append *a);
+int64_t streams_append_cost(const struct streams *s, const struct stream_append_args *a);
 
 /* Remove a stream's events up to and including number last. Returns ST_NOT_FOUND if the stream does
  * not exist. */
@@ -74,7 +74,7 @@ CHECKED enum status streams_trim(struct streams *s, uint32_t stream, uint64_t la
 
 /* Remove a stream and its events. Streams created later start above its event numbers. Returns
  * ST_NOT_FOUND if the stream does not exist. */
-CHECKED enum status streams_drop(struct streams *s, uint32_t stream);
+CHECKED enum status streams_remove(struct streams *s, uint32_t stream);
 
 /* Get the summary of the stream with the given ID. Returns ST_OK or ST_NOT_FOUND. */
 CHECKED enum status streams_get(const struct streams *s, uint32_t stream, struct stream_view *ret);

@@ -17,9 +17,9 @@ struct upload;
 /* Read-only summary of a multipart upload's progress. */
 struct upload_view {
 	struct session_id id;
-	int64_t active_ms; /* log clock time of the latest part */
-	size_t len;        /* total length of the value in bytes */
-	size_t missing;    /* number of parts not yet received */
+	int64_t active_ms;    /* log clock time of the latest part */
+	size_t len;           /* total length of the value in bytes */
+	size_t missing_parts; /* number of parts not yet received */
 };
 
 /* Create an empty multipart upload for a value of len bytes (1 to VALUE_BYTES_MAX). Returns ST_OK
@@ -30,21 +30,21 @@ CHECKED enum status upload_new(const struct session_id *id, size_t len, struct u
 struct object *upload_object(struct upload *u);
 
 /* Return the upload that contains o, whose kind must be OBJECT_UPLOAD. */
-struct upload *upload_of(struct object *o);
+struct upload *upload_from_object(struct object *o);
 
 /* Copy the upload's ID, length and progress into *ret. */
 void upload_view(const struct upload *u, struct upload_view *ret);
 
 /* Copy one zero-based part into the upload and refresh its idle timeout. The data of a duplicate
  * part is ignored. now_ms is log clock time, and revision is the command's log index. */
-void upload_write(struct upload *u, size_t part, const uint8_t *bytes, int64_t now_ms,
-                  uint64_t revision);
+void upload_write_part(struct upload *u, size_t part, const uint8_t *bytes, int64_t now_ms,
+                       uint64_t revision);
 
-/* Return a borrowed view of the uploaded value, which text_keep() can retain. All parts must have
- * been received. */
-struct bytes_view upload_text(const struct upload *u);
+/* Return a borrowed view of the uploaded value, which value_retain() can retain. All parts must
+ * have been received. */
+struct bytes_view upload_data(const struct upload *u);
 
 /* Return the sum of the hashes of the upload's received parts. */
-uint64_t upload_sum(const struct upload *u);
+uint64_t upload_hash_sum(const struct upload *u);
 
 #endif

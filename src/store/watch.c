@@ -4,109 +4,110 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct watches {
+struct watch_table {
 	struct queue buckets[WATCH_BUCKETS];
-	struct queue changed;
-	size_t n;
+	struct queue pending;
+	size_t count;
 };
 
 /* IDs are random, so any of their bits can serve as a hash. */
-static struct queue *bucket_of(struct watches *w, const struct session_id *id)
+static struct queue *bucket_of(struct watch_table *w, const struct session_id *id)
 {
 	const size_t hash = (size_t)id->bytes[14] << 8 | id->bytes[15];
 
 	return &w->buckets[hash % WATCH_BUCKETS];
 }
 
-enum status watches_new(struct watches **ret)
+enum status watch_table_new(struct watch_table **ret)
 {
-	struct watches *w = malloc(sizeof *w);
+	struct watch_table *w = malloc(sizeof *w);
 
 	if (w == NULL)
 		return ST_NOMEM;
 	for (size_t i = 0; i < WATCH_BUCKETS; i++)
 		queue_init(&w->buckets[i]);
-	queue_init(&w->changed);
-	w->n = 0;
+	queue_init(&w->pending);
+	w->count = 0;
 	*ret = w;
 	return ST_OK;
 }
 
-void watches_free(struct watches *w)
+void watch_table_free(struct watch_table *w)
 {
-	assert(w == NULL || w->n == 0);
+	assert(w == NULL || w->count == 0);
 	free(w);
 }
 
-void watches_add(struct watches *w, struct watch *watch)
+void watch_table_add(struct watch_table *w, struct watch *watch)
 {
-	assert(!watch->active && watch->tell != NULL);
-	queue_push(bucket_of(w, &watch->id), &watch->bucket);
-	queue_init(&watch->changed);
+	assert(!watch->active && watch->on_change != NULL);
+	queue_push(bucket_of(w, &watch->id), &watch->bucket_link);
+	queue_init(&watch->pending_link);
 	watch->active = true;
-	w->n++;
+	w->count++;
 }
 
-void watches_remove(struct watches *w, struct watch *watch)
+void watch_table_remove(struct watch_table *w, struct watch *watch)
 {
 	if (!watch->active)
 		return;
-	queue_remove(&watch->bucket);
-	queue_remove(&watch->changed);
+	queue_remove(&watch->bucket_link);
+	queue_remove(&watch->pending_link);
 	watch->active = false;
-	w->n--;
+	w->count--;
 }
 
-static void note(struct watches *w, struct watch *watch)
+static void mark_pending(struct watch_table *w, struct watch *watch)
 {
-	if (queue_empty(&watch->changed))
-		queue_push(&w->changed, &watch->changed);
+	if (queue_empty(&watch->pending_link))
+		queue_push(&w->pending, &watch->pending_link);
 }
 
-void watches_call(struct watches *w, struct watch *watch)
+void watch_table_trigger(struct watch_table *w, struct watch *watch)
 {
 	assert(watch->active);
-	note(w, watch);
+	mark_pending(w, watch);
 }
 
-static void note_bucket(struct watches *w, struct queue *bucket, const struct session_id *id)
+static void mark_bucket_pending(struct watch_table *w, struct queue *bucket,
+                                const struct session_id *id)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, bucket) {
-		struct watch *watch = CONTAINER_OF(pos, struct watch, bucket);
+	QUEUE_EACH (pos, next, bucket) {
+		struct watch *watch = CONTAINER_OF(pos, struct watch, bucket_link);
 
 		if (id == NULL || memcmp(&watch->id, id, sizeof *id) == 0)
-			note(w, watch);
+			mark_pending(w, watch);
 	}
 }
 
-void watches_note(struct watches *w, const struct session_id *id)
+void watch_table_mark_changed(struct watch_table *w, const struct session_id *id)
 {
-	if (w == NULL || w->n == 0)
+	if (w == NULL || w->count == 0)
 		return;
 	if (id != NULL) {
-		note_bucket(w, bucket_of(w, id), id);
+		mark_bucket_pending(w, bucket_of(w, id), id);
 		return;
 	}
 	for (size_t i = 0; i < WATCH_BUCKETS; i++)
-		note_bucket(w, &w->buckets[i], NULL);
+		mark_bucket_pending(w, &w->buckets[i], NULL);
 }
 
-void watches_tell(struct watches *w, unsigned max)
+void watch_table_dispatch(struct watch_table *w, unsigned max)
 {
 	struct queue *front;
 
-	while (max-- > 0 && (front = queue_front(&w->changed)) != NULL) {
-		struct watch *watch = CONTAINER_OF(front, struct watch, changed);
+	while (max-- > 0 && (front = queue_front(&w->pending)) != NULL) {
+		struct watch *watch = CONTAINER_OF(front, struct watch, pending_link);
 
-		queue_remove(&watch->changed);
-		watch->tell(watch);
+		queue_remove(&watch->pending_link);
+		watch->on_change(watch);
 	}
 }
 
-bool watches_waiting(const struct watches *w)
+bool watch_table_has_pending(const struct watch_table *w)
 {
-	return !queue_empty(&w->changed);
+	return !queue_empty(&w->pending);
 }

@@ -1,8 +1,8 @@
 /* The change feed: who asked for a session hears when a command
  * changed it, made it or ended it. Not replicated: each node tells those who asked there.
  *
- * Commands only note what changed; watches_tell() makes the calls once the turn's commands are
- * applied, one for each object however often it changed. A command that finds nobody watching
+ * Commands only note what changed; watch_table_dispatch() makes the calls once the turn's commands
+ * are applied, one for each object however often it changed. A command that finds nobody watching
  * costs one comparison. */
 #ifndef STORE_WATCH_H
 #define STORE_WATCH_H
@@ -23,36 +23,36 @@ struct watch {
 	struct session_id id;
 	/* Called after the object changes. May add and remove watches, but must not modify the
 	 * store. */
-	void (*tell)(struct watch *w);
-	struct queue bucket;
-	struct queue changed; /* link in the pending list; self-linked if not pending */
+	void (*on_change)(struct watch *w);
+	struct queue bucket_link;
+	struct queue pending_link; /* link in the pending list; self-linked if not pending */
 	bool active;
 };
 
-struct watches;
+struct watch_table;
 
 /* Create an empty table of watches on store objects. Returns ST_OK or ST_NOMEM. Free it with
  * watch_table_free(). */
-CHECKED enum status watches_new(struct watches **ret);
+CHECKED enum status watch_table_new(struct watch_table **ret);
 
 /* Free a watch table, which must be empty. Accepts NULL. */
-void watches_free(struct watches *w);
+void watch_table_free(struct watch_table *w);
 
 /* Register an inactive watch for the store object watch->id. The caller owns the watch and must
  * keep it valid until watch_table_remove(). */
-void watches_add(struct watches *w, struct watch *watch);
+void watch_table_add(struct watch_table *w, struct watch *watch);
 /* Queue a registered watch for watch_table_dispatch(), as if its object had changed. */
-void watches_call(struct watches *w, struct watch *watch);
+void watch_table_trigger(struct watch_table *w, struct watch *watch);
 /* Unregister a watch and discard its pending notification. Does nothing if it is not registered. */
-void watches_remove(struct watches *w, struct watch *watch);
+void watch_table_remove(struct watch_table *w, struct watch *watch);
 
 /* Mark the watches on the store object with this ID as pending. A NULL id marks all watches, for
  * use after the whole state is replaced. Does nothing if w is NULL. */
-void watches_note(struct watches *w, const struct session_id *id);
+void watch_table_mark_changed(struct watch_table *w, const struct session_id *id);
 /* Run the on_change callbacks of up to max pending watches, oldest first. */
-void watches_tell(struct watches *w, unsigned max);
+void watch_table_dispatch(struct watch_table *w, unsigned max);
 
 /* Return whether any watch is waiting for watch_table_dispatch(). */
-bool watches_waiting(const struct watches *w);
+bool watch_table_has_pending(const struct watch_table *w);
 
 #endif

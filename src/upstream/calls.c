@@ -11,80 +11,81 @@
 #include "upstream/internal.h"
 #include "upstream/transport.h"
 
-enum { HOLD_MS = 2000 }; /* clients respond to roots/list immediately or not at all */
+enum { ROOTS_WAIT_MS = 2000 }; /* clients respond to roots/list immediately or not at all */
 
 /* --- Call completion ------------------------------------------------------------------------- */
 
-static int64_t now_us(const struct instance *r)
+static int64_t now_us(const struct instance *inst)
 {
-	const struct servers_ops *ops = &r->server->all->ops;
+	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
 
 	return ops->now_us(ops->arg);
 }
 
 /* Release the unanswered input request of a finished call. Another call may have caused the
  * request, so requeue it if the upstream is still waiting; otherwise reject it. */
-static void leave_question(struct work *w)
+static void release_input_request(struct upstream_call *uc)
 {
-	struct instance *r = w->instance;
+	struct instance *inst = uc->instance;
 
-	if (w->question == 0 || r->client == NULL)
+	if (uc->input_id == 0 || inst->client == NULL)
 		return;
-	if (!w->roots && !queue_empty(&r->works) && mcp_client_wonders(r->client, w->question))
-		(void)json_array_insert(r->questions, 0, w->asks);
+	if (!uc->input_is_roots && !queue_empty(&inst->calls) &&
+	    mcp_client_input_pending(inst->client, uc->input_id))
+		(void)json_array_insert(inst->input_requests, 0, uc->input_request);
 	else
-		mcp_client_answer(r->client, w->question, NULL);
+		mcp_client_provide_input(inst->client, uc->input_id, NULL);
 }
 
-static void work_free(struct work *w)
+static void upstream_call_free(struct upstream_call *uc)
 {
-	histogram_add(&w->instance->server->times, now_us(w->instance) - w->begun_us);
-	queue_remove(&w->link);
-	leave_question(w);
-	json_decref(w->asks);
-	json_decref(w->result);
-	free(w);
+	histogram_add(&uc->instance->upstream->latency, now_us(uc->instance) - uc->started_us);
+	queue_remove(&uc->link);
+	release_input_request(uc);
+	json_decref(uc->input_request);
+	json_decref(uc->result);
+	free(uc);
 }
 
-void work_lose(struct work *w, const char *why)
+void upstream_call_abort(struct upstream_call *uc, const char *reason)
 {
-	struct call *c = w->call;
-	char text[SERVERS_WHY_MAX + 256];
+	struct call *c = uc->call;
+	char text[UPSTREAM_REASON_MAX + 256];
 
-	(void)snprintf(text, sizeof text, "%.64s: %s%s", w->instance->server->name, why,
-	               c->offer->read_only || w->undone
+	(void)snprintf(text, sizeof text, "%.64s: %s%s", uc->instance->upstream->name, reason,
+	               c->entry->read_only || uc->not_executed
 	                   ? ""
 	                   : ". Outcome unknown: it may have happened. Look before "
 	                     "you do it again");
-	work_free(w);
-	output_tell(c, (struct bytes_view){NULL, 0}, text);
+	upstream_call_free(uc);
+	provider_result_send(c, (struct bytes_view){NULL, 0}, text);
 }
 
 /* If a stateful upstream was restarted, append a one-time notice to the tool result. */
-static void add_note(struct instance *r, const struct call *c, json_t *result)
+static void append_restart_notice(struct instance *inst, const struct call *c, json_t *result)
 {
 	json_t *content = json_object_get(result, "content");
 
-	if (!r->forgot || c->offer->kind != OFFER_TOOL || !json_is_array(content))
+	if (!inst->state_lost || c->entry->kind != CATALOG_TOOL || !json_is_array(content))
 		return;
-	r->forgot = false;
+	inst->state_lost = false;
 	(void)json_array_append_new(
 	    content, json_pack("{s:s, s:o}", "type", "text", "text",
 	                       json_sprintf("Note: the server \"%s\" began anew since your last "
 	                                    "call. What it had in memory is gone.",
-	                                    r->server->name)));
+	                                    inst->upstream->name)));
 }
 
-void work_end(struct work *w)
+void upstream_call_finish(struct upstream_call *uc)
 {
-	struct call *c = w->call;
+	struct call *c = uc->call;
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
-	rpc_put_value(&text, w->result);
-	work_free(w);
+	rpc_put_value(&text, uc->result);
+	upstream_call_free(uc);
 	if (buf_status(&text) == ST_OK)
-		call_end(c, buf_view(&text));
+		call_complete(c, buf_view(&text));
 	else
 		call_fail(c, RPC_INTERNAL_ERROR, status_text(buf_status(&text)));
 	buf_close(&text);
@@ -93,47 +94,47 @@ void work_end(struct work *w)
 /* Servers often send roots/list at startup, and we relay it on the stream of an active call. A fast
  * call would close that stream before the client could respond, so delay its result until the
  * response arrives or ROOTS_WAIT_MS elapses. */
-void work_take_result(struct work *w, json_t *result)
+void upstream_call_handle_result(struct upstream_call *uc, json_t *result)
 {
-	struct instance *r = w->instance;
+	struct instance *inst = uc->instance;
 
-	r->remembers = transport_remembers(r->transport);
-	r->retry.failures = 0;
-	if (!r->server->shared)
-		server_hide(r->server, json_object_get(result, "content"));
-	add_note(r, w->call, result);
-	w->result = json_incref(result);
-	w->held_ms = servers_now_ms(r->server->all);
-	if (w->question == 0 || !w->roots)
-		work_end(w);
+	inst->has_state = transport_has_state(inst->transport);
+	inst->backoff.failures = 0;
+	if (!inst->upstream->shared)
+		upstream_add_unlisted_resources(inst->upstream, json_object_get(result, "content"));
+	append_restart_notice(inst, uc->call, result);
+	uc->result = json_incref(result);
+	uc->held_since_ms = upstream_set_now_ms(inst->upstream->set);
+	if (uc->input_id == 0 || !uc->input_is_roots)
+		upstream_call_finish(uc);
 }
 
-void instance_end_held(struct instance *r, int64_t now_ms)
+void instance_flush_held_results(struct instance *inst, int64_t now_ms)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &r->works) {
-		struct work *w = CONTAINER_OF(pos, struct work, link);
+	QUEUE_EACH (pos, next, &inst->calls) {
+		struct upstream_call *uc = CONTAINER_OF(pos, struct upstream_call, link);
 
-		if (w->result != NULL && now_ms - w->held_ms >= HOLD_MS)
-			work_end(w);
+		if (uc->result != NULL && now_ms - uc->held_since_ms >= ROOTS_WAIT_MS)
+			upstream_call_finish(uc);
 	}
 }
 
-void work_refuse(struct work *w, const json_t *error)
+void upstream_call_handle_error(struct upstream_call *uc, const json_t *error)
 {
-	struct call *c = w->call;
-	char late[64];
+	struct call *c = uc->call;
+	char reason[64];
 
 	if (error == NULL) {
-		(void)snprintf(late, sizeof late, "no answer within %" PRId64 " s",
-		               w->instance->server->time_ms / 1000);
-		work_mark_abandoned(w);
-		work_lose(w, late);
+		(void)snprintf(reason, sizeof reason, "no answer within %" PRId64 " s",
+		               uc->instance->upstream->timeout_ms / 1000);
+		upstream_call_mark_abandoned(uc);
+		upstream_call_abort(uc, reason);
 		return;
 	}
-	work_free(w);
+	upstream_call_free(uc);
 	call_fail(c, (int)json_integer_value(json_object_get(error, "code")),
 	          json_string_value(json_object_get(error, "message")));
 }
@@ -142,9 +143,9 @@ void work_refuse(struct work *w, const json_t *error)
 
 /* Copy the call's _meta without the keys reserved by MCP, which apply only to the hop between the
  * client and the gateway. */
-static json_t *meta_of(const struct call *c)
+static json_t *build_upstream_meta(const struct call *c)
 {
-	static const char ours[] = MCP_META("");
+	static const char reserved_prefix[] = MCP_META("");
 	json_t *original = json_object_get(c->params, "_meta");
 	json_t *meta = json_is_object(original) ? json_copy(original) : json_object();
 	const char *key;
@@ -153,7 +154,7 @@ static json_t *meta_of(const struct call *c)
 
 	json_object_foreach_safe(meta, next, key, value)
 	{
-		if (strncmp(key, ours, sizeof ours - 1) == 0)
+		if (strncmp(key, reserved_prefix, sizeof reserved_prefix - 1) == 0)
 			(void)json_object_del(meta, key);
 	}
 	return meta;
@@ -161,162 +162,168 @@ static json_t *meta_of(const struct call *c)
 
 /* Build the params of the upstream request. Names lose their catalog prefix, and fields specific to
  * the client's protocol version are dropped. */
-static json_t *params_of(const struct call *c)
+static json_t *build_upstream_params(const struct call *c)
 {
-	static const char *const passed[] = {"arguments", "uri", "argument", "context"};
-	const bool named = c->offer->kind == OFFER_TOOL || c->offer->kind == OFFER_PROMPT;
+	static const char *const forwarded_keys[] = {"arguments", "uri", "argument", "context"};
+	const bool named = c->entry->kind == CATALOG_TOOL || c->entry->kind == CATALOG_PROMPT;
 	json_t *ref = json_copy(json_object_get(c->params, "ref"));
-	json_t *params = json_pack("{s:o, s:o*}", "_meta", meta_of(c), "ref", ref);
+	json_t *params = json_pack("{s:o, s:o*}", "_meta", build_upstream_meta(c), "ref", ref);
 
-	for (size_t i = 0; i < sizeof passed / sizeof passed[0]; i++)
-		(void)json_object_set(params, passed[i], json_object_get(c->params, passed[i]));
+	for (size_t i = 0; i < sizeof forwarded_keys / sizeof forwarded_keys[0]; i++)
+		(void)json_object_set(params, forwarded_keys[i],
+		                      json_object_get(c->params, forwarded_keys[i]));
 	if (named)
-		(void)json_object_set(ref == NULL ? params : ref, "name", c->offer->target);
+		(void)json_object_set(ref == NULL ? params : ref, "name", c->entry->target);
 	return params;
 }
 
-bool work_send(struct work *w)
+bool upstream_call_send(struct upstream_call *uc)
 {
-	const struct call *c = w->call;
-	const struct server *s = w->instance->server;
-	const int64_t deadline_ms = servers_now_ms(s->all) + s->time_ms;
+	const struct call *c = uc->call;
+	const struct upstream *up = uc->instance->upstream;
+	const int64_t deadline_ms = upstream_set_now_ms(up->set) + up->timeout_ms;
 
-	w->request = mcp_client_request(w->instance->client, c->method, params_of(c), deadline_ms);
-	return w->request != 0;
+	uc->request_id = mcp_client_request(uc->instance->client, c->method,
+	                                    build_upstream_params(c), deadline_ms);
+	return uc->request_id != 0;
 }
 
-void instance_work(struct instance *r, struct call *c)
+void instance_start_call(struct instance *inst, struct call *c)
 {
-	struct work *w = calloc(1, sizeof *w);
+	struct upstream_call *uc = calloc(1, sizeof *uc);
 
-	if (w == NULL) {
+	if (uc == NULL) {
 		call_fail(c, RPC_INTERNAL_ERROR, status_text(ST_NOMEM));
 		return;
 	}
-	w->instance = r;
-	w->begun_us = now_us(r);
-	w->call = c;
-	w->client = instance_identify_client(r, c);
-	c->work = w;
-	r->used_ms = servers_now_ms(r->server->all);
-	queue_push(&r->works, &w->link);
-	if (work_send(w))
-		instance_turn(r);
+	uc->instance = inst;
+	uc->started_us = now_us(inst);
+	uc->call = c;
+	uc->client = instance_identify_client(inst, c);
+	c->provider_data = uc;
+	inst->last_used_ms = upstream_set_now_ms(inst->upstream->set);
+	queue_push(&inst->calls, &uc->link);
+	if (upstream_call_send(uc))
+		instance_process_events(inst);
 	else
-		work_lose(w, status_text(ST_NOMEM));
+		upstream_call_abort(uc, status_text(ST_NOMEM));
 }
 
-void instance_cancel(struct call *c)
+void instance_cancel_call(struct call *c)
 {
-	struct work *w = c->work;
-	struct instance *r = w->instance;
+	struct upstream_call *uc = c->provider_data;
+	struct instance *inst = uc->instance;
 
-	if (r->ready && w->result == NULL)
-		work_mark_abandoned(w);
-	if (r->client != NULL)
-		mcp_client_cancel(r->client, w->request);
-	work_free(w);
-	instance_turn(r);
+	if (inst->ready && uc->result == NULL)
+		upstream_call_mark_abandoned(uc);
+	if (inst->client != NULL)
+		mcp_client_cancel(inst->client, uc->request_id);
+	upstream_call_free(uc);
+	instance_process_events(inst);
 }
 
 /* --- Input requests -------------------------------------------------------------------------- */
 
 /* Forward the client's response to the upstream. If there is none, roots/list gets an empty
  * list. */
-static void answer(struct instance *r, uint64_t question, bool roots, json_t *said)
+static void send_input_response(struct instance *inst, uint64_t input_id, bool roots,
+                                json_t *response)
 {
-	json_t *none = roots ? json_pack("{s:[]}", "roots") : NULL;
+	json_t *empty_roots = roots ? json_pack("{s:[]}", "roots") : NULL;
 
-	mcp_client_answer(r->client, question, json_is_object(said) ? said : none);
-	json_decref(none);
+	mcp_client_provide_input(inst->client, input_id,
+	                         json_is_object(response) ? response : empty_roots);
+	json_decref(empty_roots);
 }
 
-static void on_answered(struct call *c, json_t *answers)
+static void on_input_response(struct call *c, json_t *responses)
 {
-	struct work *w = c->work;
-	struct instance *r = w->instance;
-	const uint64_t question = w->question;
+	struct upstream_call *uc = c->provider_data;
+	struct instance *inst = uc->instance;
+	const uint64_t input_id = uc->input_id;
 
-	w->question = 0;
-	answer(r, question, w->roots, json_object_iter_value(json_object_iter(answers)));
-	if (w->result != NULL)
-		work_end(w);
-	instance_turn(r);
+	uc->input_id = 0;
+	send_input_response(inst, input_id, uc->input_is_roots,
+	                    json_object_iter_value(json_object_iter(responses)));
+	if (uc->result != NULL)
+		upstream_call_finish(uc);
+	instance_process_events(inst);
 }
 
 /* Return the client's newest call that can carry an input request, or NULL. Older calls are more
  * likely to have lost their connection. *ret_active is set if the client has any call in flight. */
-static struct work *find_listener(struct instance *r, uint64_t client, bool *ret_active)
+static struct upstream_call *find_relay_call(struct instance *inst, uint64_t client,
+                                             bool *ret_active)
 {
-	struct work *found = NULL;
+	struct upstream_call *found = NULL;
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
 	*ret_active = false;
-	QUEUE_EACH (pos, after, &r->works) {
-		struct work *w = CONTAINER_OF(pos, struct work, link);
+	QUEUE_EACH (pos, next, &inst->calls) {
+		struct upstream_call *uc = CONTAINER_OF(pos, struct upstream_call, link);
 
-		if (w->client != client)
+		if (uc->client != client)
 			continue;
 		*ret_active = true;
-		if (w->question == 0 && w->result == NULL)
-			found = w;
+		if (uc->input_id == 0 && uc->result == NULL)
+			found = uc;
 	}
 	return found;
 }
 
 /* Deliver or reject a queued input request. Returns false if it has to wait: all calls of its
  * client carry other input requests, or it is a roots/list for a session with no call in flight. */
-static bool dispatch_question(struct instance *r, size_t index)
+static bool dispatch_input_request(struct instance *inst, size_t index)
 {
-	json_t *next = json_incref(json_array_get(r->questions, index));
-	const uint64_t client = (uint64_t)json_integer_value(json_object_get(next, "client"));
+	json_t *queued = json_incref(json_array_get(inst->input_requests, index));
+	const uint64_t client = (uint64_t)json_integer_value(json_object_get(queued, "client"));
 	bool active;
-	struct work *w = find_listener(r, client, &active);
-	const uint64_t number = (uint64_t)json_integer_value(json_object_get(next, "number"));
-	json_t *asked = json_object_get(next, "asked");
-	const char *method = json_string_value(json_object_get(asked, "method"));
+	struct upstream_call *uc = find_relay_call(inst, client, &active);
+	const uint64_t input_id = (uint64_t)json_integer_value(json_object_get(queued, "number"));
+	json_t *request = json_object_get(queued, "asked");
+	const char *method = json_string_value(json_object_get(request, "method"));
 	const bool roots = method != NULL && strcmp(method, "roots/list") == 0;
 	char name[32];
 
-	if (w == NULL && (active || (roots && client == CLIENT_OWNER))) {
-		json_decref(next);
+	if (uc == NULL && (active || (roots && client == CLIENT_OWNER))) {
+		json_decref(queued);
 		return false;
 	}
-	(void)json_array_remove(r->questions, index);
-	if (w == NULL) {
-		answer(r, number, roots, NULL);
+	(void)json_array_remove(inst->input_requests, index);
+	if (uc == NULL) {
+		send_input_response(inst, input_id, roots, NULL);
 	} else {
-		w->question = number;
-		json_decref(w->asks);
-		w->asks = json_incref(next);
-		w->roots = roots;
-		(void)snprintf(name, sizeof name, "question%u", ++w->asked);
-		call_ask(w->call, json_pack("{s:O}", name, asked), on_answered);
+		uc->input_id = input_id;
+		json_decref(uc->input_request);
+		uc->input_request = json_incref(queued);
+		uc->input_is_roots = roots;
+		(void)snprintf(name, sizeof name, "question%u", ++uc->input_count);
+		call_request_input(uc->call, json_pack("{s:O}", name, request), on_input_response);
 	}
-	json_decref(next);
+	json_decref(queued);
 	return true;
 }
 
-bool instance_ask_next(struct instance *r)
+bool instance_dispatch_input_request(struct instance *inst)
 {
-	for (size_t i = 0; i < json_array_size(r->questions); i++) {
-		if (dispatch_question(r, i))
+	for (size_t i = 0; i < json_array_size(inst->input_requests); i++) {
+		if (dispatch_input_request(inst, i))
 			return true;
 	}
 	return false;
 }
 
-struct work *instance_find_work(struct instance *r, uint64_t request)
+struct upstream_call *instance_find_call(struct instance *inst, uint64_t request_id)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &r->works) {
-		struct work *w = CONTAINER_OF(pos, struct work, link);
+	QUEUE_EACH (pos, next, &inst->calls) {
+		struct upstream_call *uc = CONTAINER_OF(pos, struct upstream_call, link);
 
-		if (w->request == request)
-			return w;
+		if (uc->request_id == request_id)
+			return uc;
 	}
 	return NULL;
 }

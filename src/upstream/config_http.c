@@ -7,7 +7,7 @@
 #include "upstream/credentials.h"
 #include "upstream/internal.h"
 
-const char *server_url(const json_t *entry)
+const char *upstream_config_url(const json_t *entry)
 {
 	static const char *const names[] = {"url", "serverUrl", "httpUrl"};
 	const char *url = NULL;
@@ -19,52 +19,53 @@ const char *server_url(const json_t *entry)
 
 /* Map "type" ("sse", "http", "streamable-http", "streamableHttp", ...) to a transport. If it is
  * missing or unrecognized, the transport is detected by probing the server. */
-static enum mcp_http_kind kind_of(const json_t *entry)
+static enum mcp_http_kind read_transport_kind(const json_t *entry)
 {
 	const char *type = json_string_value(json_object_get(entry, "type"));
 
 	if (type == NULL)
-		return MCP_HTTP_ANY;
-	return strcmp(type, "sse") == 0               ? MCP_HTTP_EVENTS
+		return MCP_HTTP_AUTO;
+	return strcmp(type, "sse") == 0               ? MCP_HTTP_LEGACY_SSE
 	       : strcmp(type, "http") == 0            ? MCP_HTTP_STREAMABLE
 	       : strncmp(type, "streamable", 10) == 0 ? MCP_HTTP_STREAMABLE
-	                                              : MCP_HTTP_ANY;
+	                                              : MCP_HTTP_AUTO;
 }
 
 /* Read an optional string and expand its variables. The caller frees *ret, which is left unchanged
  * if the key is missing. */
-static enum status read_text(const json_t *from, const char *name, bool expands, char **ret,
-                             char *why)
+static enum status read_string(const json_t *object, const char *name, bool expand, char **ret,
+                               char *reason)
 {
-	const json_t *value = json_object_get(from, name);
+	const json_t *value = json_object_get(object, name);
 
 	if (value == NULL)
 		return ST_OK;
 	if (!json_is_string(value))
-		return servers_wrong(why, "it must be a text: ", name);
-	*ret = servers_expand(json_string_value(value), expands, why);
-	return *ret != NULL ? ST_OK : why[0] == '\0' ? ST_NOMEM : ST_INVALID;
+		return upstream_config_error(reason, "it must be a text: ", name);
+	*ret = upstream_config_expand(json_string_value(value), expand, reason);
+	return *ret != NULL ? ST_OK : reason[0] == '\0' ? ST_NOMEM : ST_INVALID;
 }
 
 /* Validate and append one header. Errors omit the value, because it may be a secret. */
-static enum status put_header(struct buf *b, json_t *headers, const char *name, bool expands,
-                              char *why)
+static enum status append_header(struct buf *b, json_t *headers, const char *name, bool expand,
+                                 char *reason)
 {
-	static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
-	                              "0123456789!#$%&'*+-.^_`|~"; /* RFC 9110, 5.6.2 */
+	static const char token_chars[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+	                                  "0123456789!#$%&'*+-.^_`|~"; /* RFC 9110, 5.6.2 */
 	char *value = NULL;
-	enum status st = read_text(headers, name, expands, &value, why);
+	enum status st = read_string(headers, name, expand, &value, reason);
 
-	if (st == ST_OK &&
-	    (name[0] == '\0' || name[strspn(name, letters)] != '\0' || !head_is_plain(value)))
-		st = servers_wrong(why, "it has a place in no request, the header ", name);
+	if (st == ST_OK && (name[0] == '\0' || name[strspn(name, token_chars)] != '\0' ||
+	                    !mcp_header_value_is_safe(value)))
+		st = upstream_config_error(reason, "it has a place in no request, the header ",
+		                           name);
 	if (st == ST_OK)
 		buf_printf(b, "%s: %s\n", name, value);
 	free(value);
 	return st;
 }
 
-static enum status read_headers(json_t *headers, bool expands, char **ret, char *why)
+static enum status read_headers(json_t *headers, bool expand, char **ret, char *reason)
 {
 	enum status st = ST_OK;
 	const char *name;
@@ -74,11 +75,11 @@ static enum status read_headers(json_t *headers, bool expands, char **ret, char 
 	if (headers == NULL)
 		return ST_OK;
 	if (!json_is_object(headers))
-		return servers_wrong(why, "headers must be an object", "");
+		return upstream_config_error(reason, "headers must be an object", "");
 	buf_init(&b, SIZE_MAX);
 	json_object_foreach (headers, name, value) {
 		if (st == ST_OK)
-			st = put_header(&b, headers, name, expands, why);
+			st = append_header(&b, headers, name, expand, reason);
 	}
 	if (st == ST_OK)
 		*ret = buf_text(&b) == NULL ? NULL : strdup(buf_text(&b));
@@ -88,13 +89,14 @@ static enum status read_headers(json_t *headers, bool expands, char **ret, char 
 
 /* Read the OAuth client credentials. Desktop clients also use "oauth" for browser login, so an
  * object without tokenUrl is ignored with a warning. */
-static enum status read_oauth(const struct server *s, const json_t *oauth, bool expands, char *why)
+static enum status read_oauth(const struct upstream *up, const json_t *oauth, bool expand,
+                              char *reason)
 {
-	struct credentials_config *config = credentials_config(s->credentials);
+	struct credentials_config *config = credentials_config(up->credentials);
 	const struct {
 		const char *name;
 		char **ret;
-	} texts[] = {
+	} fields[] = {
 	    {"tokenUrl", &config->token_url},         {"clientId", &config->client_id},
 	    {"clientSecret", &config->client_secret}, {"scope", &config->scope},
 	    {"resource", &config->resource},
@@ -104,40 +106,42 @@ static enum status read_oauth(const struct server *s, const json_t *oauth, bool 
 	if (oauth == NULL)
 		return ST_OK;
 	if (json_object_get(oauth, "tokenUrl") == NULL) {
-		server_log(s, SERVERS_WARNING,
-		           "oauth is passed over: nobody can log in here, and for a token of its "
-		           "own it needs tokenUrl, clientId and clientSecret");
+		upstream_log(up, UPSTREAM_LOG_WARNING,
+		             "oauth is passed over: nobody can log in here, and for a token of its "
+		             "own it needs tokenUrl, clientId and clientSecret");
 		return ST_OK;
 	}
-	for (size_t i = 0; i < sizeof texts / sizeof texts[0] && st == ST_OK; i++)
-		st = read_text(oauth, texts[i].name, expands, texts[i].ret, why);
+	for (size_t i = 0; i < sizeof fields / sizeof fields[0] && st == ST_OK; i++)
+		st = read_string(oauth, fields[i].name, expand, fields[i].ret, reason);
 	if (st == ST_OK && (config->client_id == NULL || config->client_secret == NULL ||
 	                    url_origin_length(config->token_url) == 0))
-		return servers_wrong(
-		    why, "oauth needs tokenUrl, a URL, with clientId and clientSecret", "");
+		return upstream_config_error(
+		    reason, "oauth needs tokenUrl, a URL, with clientId and clientSecret", "");
 	return st;
 }
 
-enum status server_read_url(struct server *s, const json_t *entry, bool expands, char *why)
+enum status upstream_read_http_config(struct upstream *up, const json_t *entry, bool expand,
+                                      char *reason)
 {
 	struct credentials_config *config;
 	enum status st;
 
-	s->credentials = credentials_new();
-	s->url = servers_expand(server_url(entry), expands, why);
-	if (s->credentials == NULL || s->url == NULL)
-		return why[0] == '\0' ? ST_NOMEM : ST_INVALID;
-	if (url_origin_length(s->url) == 0)
-		return servers_wrong(why, "url must begin with http:// or https://, and a host",
-		                     "");
-	s->kind = kind_of(entry);
-	config = credentials_config(s->credentials);
-	st = read_headers(json_object_get(entry, "headers"), expands, &config->headers, why);
+	up->credentials = credentials_new();
+	up->url = upstream_config_expand(upstream_config_url(entry), expand, reason);
+	if (up->credentials == NULL || up->url == NULL)
+		return reason[0] == '\0' ? ST_NOMEM : ST_INVALID;
+	if (url_origin_length(up->url) == 0)
+		return upstream_config_error(
+		    reason, "url must begin with http:// or https://, and a host", "");
+	up->kind = read_transport_kind(entry);
+	config = credentials_config(up->credentials);
+	st = read_headers(json_object_get(entry, "headers"), expand, &config->headers, reason);
 	if (st == ST_OK)
-		st = read_text(entry, "tokenFile", expands, &config->token_file, why);
+		st = read_string(entry, "tokenFile", expand, &config->token_file, reason);
 	if (st == ST_OK)
-		st = read_oauth(s, json_object_get(entry, "oauth"), expands, why);
+		st = read_oauth(up, json_object_get(entry, "oauth"), expand, reason);
 	if (st == ST_OK && config->token_file != NULL && config->token_url != NULL)
-		return servers_wrong(why, "it can have tokenFile or oauth, not both", "");
+		return upstream_config_error(reason, "it can have tokenFile or oauth, not both",
+		                             "");
 	return st;
 }

@@ -89,7 +89,7 @@ static bool is_pattern_list(const json_t *list, bool allow_negation)
 	return json_is_array(list);
 }
 
-static enum status check_value(const struct entry_key *key, const json_t *value, char *why)
+static enum status check_value(const struct entry_key *key, const json_t *value, char *reason)
 {
 	const char *expected;
 
@@ -104,7 +104,7 @@ static enum status check_value(const struct entry_key *key, const json_t *value,
 		expected = "an array of tool name patterns without \"!\", such as [\"delete_*\"]";
 	else
 		return ST_OK;
-	(void)snprintf(why, SERVERS_WHY_MAX, "\"%s\" must be %s", key->name, expected);
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "\"%s\" must be %s", key->name, expected);
 	return ST_INVALID;
 }
 
@@ -118,7 +118,7 @@ static bool is_harmless_key(const char *name, const json_t *value)
 	if (strcmp(name, "sandboxEnabled") == 0 || strcmp(name, "sandbox") == 0)
 		return json_is_false(value);
 	if (strcmp(name, "status") == 0)
-		return text != NULL && !servers_is_state(text) &&
+		return text != NULL && !upstream_is_valid_scope(text) &&
 		       strcasecmp(text, "disabled") != 0 && strcasecmp(text, "inactive") != 0;
 	for (size_t i = 0; i < COUNT(harmless); i++) {
 		if (strcmp(harmless[i], name) == 0)
@@ -142,24 +142,24 @@ static bool resembles_restriction(const char *name, const json_t *value)
 	return false;
 }
 
-static enum status check_unknown_key(const struct server *s, const char *name, const json_t *value,
-                                     char *why)
+static enum status check_unknown_key(const struct upstream *up, const char *name,
+                                     const json_t *value, char *reason)
 {
 	const char *nearest = spelling_nearest(name, entry_key_name, COUNT(entry_keys));
 
 	if (is_harmless_key(name, value) ||
 	    (nearest == NULL && !resembles_restriction(name, value))) {
-		server_log(s, SERVERS_NOTICE, "ignoring unknown key \"%.64s\"", name);
+		upstream_log(up, UPSTREAM_LOG_NOTICE, "ignoring unknown key \"%.64s\"", name);
 		return ST_OK;
 	}
 	/* "disallowedTools" is closest to "allowedTools", which would invert the list. */
 	if (nearest != NULL && (find_entry_key(nearest)->type != KEY_ALLOW_LIST ||
 	                        spelling_distance(name, nearest) == 1))
-		(void)snprintf(why, SERVERS_WHY_MAX, "unknown key \"%.64s\" (did you mean \"%s\"?)",
-		               name, nearest);
+		(void)snprintf(reason, UPSTREAM_REASON_MAX,
+		               "unknown key \"%.64s\" (did you mean \"%s\"?)", name, nearest);
 	else
 		(void)snprintf(
-		    why, SERVERS_WHY_MAX,
+		    reason, UPSTREAM_REASON_MAX,
 		    "unknown key \"%.64s\" looks like a restriction that would not be enforced; "
 		    "remove it, and use \"tools\" to allow tools or \"disabledTools\" to deny them",
 		    name);
@@ -179,16 +179,16 @@ static void remove_null_keys(json_t *entry)
 	}
 }
 
-enum status server_check_keys(const struct server *s, char *why)
+enum status upstream_check_keys(const struct upstream *up, char *reason)
 {
 	const char *name;
 	json_t *value;
 
-	remove_null_keys(s->entry);
-	json_object_foreach (s->entry, name, value) {
+	remove_null_keys(up->entry);
+	json_object_foreach (up->entry, name, value) {
 		const struct entry_key *key = find_entry_key(name);
-		const enum status st = key != NULL ? check_value(key, value, why)
-		                                   : check_unknown_key(s, name, value, why);
+		const enum status st = key != NULL ? check_value(key, value, reason)
+		                                   : check_unknown_key(up, name, value, reason);
 
 		if (st != ST_OK)
 			return st;
@@ -263,7 +263,7 @@ static bool is_global_filter(const char *name, const json_t *value)
 	       may_deny_mcp_tools(json_object_get(value, "deny"));
 }
 
-const char *servers_find_global_filter(json_t *file)
+const char *upstream_config_find_global_filter(json_t *file)
 {
 	const char *name;
 	json_t *value;
@@ -277,7 +277,7 @@ const char *servers_find_global_filter(json_t *file)
 
 /* --- Tool filters -------------------------------------------------------------------------- */
 
-bool server_fits(const json_t *patterns, const char *name)
+bool patterns_match(const json_t *patterns, const char *name)
 {
 	bool has_positive = false;
 	bool matched = false;
@@ -308,39 +308,39 @@ static const char *deny_pattern(const struct entry_key *key, const json_t *item)
 }
 
 /* Operators copy names from their client, which shows them with the prefix. */
-static bool pattern_denies(const struct server *s, const char *pattern, const char *name)
+static bool pattern_denies(const struct upstream *up, const char *pattern, const char *name)
 {
 	char *prefixed;
 	bool denies;
 
-	if (fnmatch(pattern, name, 0) == 0 || asprintf(&prefixed, "%s%s", s->prefix, name) < 0)
+	if (fnmatch(pattern, name, 0) == 0 || asprintf(&prefixed, "%s%s", up->prefix, name) < 0)
 		return true;
 	denies = fnmatch(pattern, prefixed, 0) == 0;
 	free(prefixed);
 	return denies;
 }
 
-bool server_allows_tool(const struct server *s, const char *name)
+bool upstream_allows_tool(const struct upstream *up, const char *name)
 {
 	for (size_t k = 0; k < COUNT(entry_keys); k++) {
-		const json_t *list = json_object_get(s->entry, entry_keys[k].name);
+		const json_t *list = json_object_get(up->entry, entry_keys[k].name);
 		const json_t *item;
 		size_t i;
 
 		if (entry_keys[k].type == KEY_ALLOW_LIST && list != NULL &&
-		    !server_fits(list, name))
+		    !patterns_match(list, name))
 			return false;
 		json_array_foreach (list, i, item) {
 			const char *pattern = deny_pattern(&entry_keys[k], item);
 
-			if (pattern != NULL && pattern_denies(s, pattern, name))
+			if (pattern != NULL && pattern_denies(up, pattern, name))
 				return false;
 		}
 	}
 	return true;
 }
 
-static bool pattern_denies_any(const struct server *s, const char *pattern, const json_t *tools)
+static bool pattern_denies_any(const struct upstream *up, const char *pattern, const json_t *tools)
 {
 	const json_t *tool;
 	size_t i;
@@ -348,25 +348,25 @@ static bool pattern_denies_any(const struct server *s, const char *pattern, cons
 	json_array_foreach (tools, i, tool) {
 		const char *name = json_string_value(json_object_get(tool, "name"));
 
-		if (name != NULL && pattern_denies(s, pattern, name))
+		if (name != NULL && pattern_denies(up, pattern, name))
 			return true;
 	}
 	return false;
 }
 
-void server_warn_unmatched_filters(const struct server *s, const json_t *tools)
+void upstream_warn_unmatched_filters(const struct upstream *up, const json_t *tools)
 {
 	for (size_t k = 0; k < COUNT(entry_keys) && json_array_size(tools) > 0; k++) {
-		const json_t *list = json_object_get(s->entry, entry_keys[k].name);
+		const json_t *list = json_object_get(up->entry, entry_keys[k].name);
 		const json_t *item;
 		size_t i;
 
 		json_array_foreach (list, i, item) {
 			const char *pattern = deny_pattern(&entry_keys[k], item);
 
-			if (pattern != NULL && !pattern_denies_any(s, pattern, tools))
-				server_log(
-				    s, SERVERS_WARNING,
+			if (pattern != NULL && !pattern_denies_any(up, pattern, tools))
+				upstream_log(
+				    up, UPSTREAM_LOG_WARNING,
 				    "\"%.128s\" in \"%s\" matches no tool; check its spelling",
 				    json_string_value(item), entry_keys[k].name);
 		}

@@ -14,27 +14,27 @@
 #include "mcp/jsonrpc.h"
 #include "upstream/http_pool.h"
 
-enum { LASTS_MAX_S = 366 * 24 * 3600 /* longer lifetimes are treated as unlimited */ };
+enum { LIFETIME_MAX_S = 366 * 24 * 3600 /* longer lifetimes are treated as unlimited */ };
 
 struct credentials {
-	struct http_user user; /* must be first; attached during a token request */
-	unsigned holders;
-	struct credentials_config config; /* owns its strings */
-	struct buf token;                 /* empty if there is no token */
-	int64_t got_ms;                   /* when the token was obtained */
-	int64_t ends_ms;                  /* when the token expires */
-	int64_t renew_ms;                 /* when to start renewing the token */
-	char why[CREDENTIALS_WHY_MAX];    /* why the last attempt failed, or "" */
+	struct http_pool_user user; /* must be first; attached during a token request */
+	unsigned refcount;
+	struct credentials_config config;   /* owns its strings */
+	struct buf token;                   /* empty if there is no token */
+	int64_t obtained_ms;                /* when the token was obtained */
+	int64_t expires_ms;                 /* when the token expires */
+	int64_t renew_ms;                   /* when to start renewing the token */
+	char error[CREDENTIALS_REASON_MAX]; /* why the last attempt failed, or "" */
 
-	int64_t looked_ms; /* last check of the token file */
-	struct timespec changed;
+	int64_t polled_ms; /* last check of the token file */
+	struct timespec mtime;
 	ino_t inode;
 
-	int64_t tried_ms;  /* start of the last token request */
-	uint64_t exchange; /* token request in flight, or 0 */
-	bool over;
-	unsigned code;
-	struct buf answer;
+	int64_t requested_ms; /* start of the last token request */
+	uint64_t request_id;  /* token request in flight, or 0 */
+	bool request_done;
+	unsigned http_status;
+	struct buf response;
 };
 
 /* --- Token file ------------------------------------------------------------------------------ */
@@ -45,35 +45,36 @@ static void set_token(struct credentials *c, int64_t now_ms, const char *text, s
 		len--;
 	buf_reset(&c->token);
 	buf_bytes(&c->token, text, len);
-	c->got_ms = now_ms;
-	c->why[0] = '\0';
+	c->obtained_ms = now_ms;
+	c->error[0] = '\0';
 	if (len > 0 && buf_text(&c->token) != NULL && strlen(buf_text(&c->token)) == len &&
-	    head_is_plain(buf_text(&c->token)))
+	    mcp_header_value_is_safe(buf_text(&c->token)))
 		return;
 	buf_reset(&c->token);
-	(void)snprintf(c->why, sizeof c->why, "what should be its token has a place in no header");
+	(void)snprintf(c->error, sizeof c->error,
+	               "what should be its token has a place in no header");
 }
 
 /* Reload the token file if it changed: Kubernetes and secret agents rotate tokens before they
  * expire. A blocking read is acceptable because such files are small and normally memory-backed. */
-static void look_at_file(struct credentials *c, int64_t now_ms)
+static void poll_token_file(struct credentials *c, int64_t now_ms)
 {
 	const char *path = c->config.token_file;
-	char text[CREDENTIALS_FILE_MAX];
+	char text[CREDENTIALS_TOKEN_MAX];
 	struct stat st;
 	ssize_t len;
 	int fd;
 
-	if (c->looked_ms != 0 && now_ms - c->looked_ms < CREDENTIALS_LOOK_MS)
+	if (c->polled_ms != 0 && now_ms - c->polled_ms < CREDENTIALS_POLL_MS)
 		return;
-	c->looked_ms = now_ms;
+	c->polled_ms = now_ms;
 	fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 	if (fd < 0 || fstat(fd, &st) != 0) {
-		(void)snprintf(c->why, sizeof c->why, "%s: %s", path, strerror(errno));
+		(void)snprintf(c->error, sizeof c->error, "%s: %s", path, strerror(errno));
 	} else if (c->token.len == 0 || st.st_ino != c->inode ||
-	           memcmp(&st.st_mtim, &c->changed, sizeof c->changed) != 0) {
+	           memcmp(&st.st_mtim, &c->mtime, sizeof c->mtime) != 0) {
 		c->inode = st.st_ino;
-		c->changed = st.st_mtim;
+		c->mtime = st.st_mtim;
 		len = read(fd, text, sizeof text);
 		set_token(c, now_ms, text, len < 0 ? 0 : (size_t)len);
 	}
@@ -83,20 +84,20 @@ static void look_at_file(struct credentials *c, int64_t now_ms)
 
 /* --- OAuth client credentials grant ---------------------------------------------------------- */
 
-static void put_encoded(struct buf *b, const char *text)
+static void append_percent_encoded(struct buf *b, const char *text)
 {
-	static const char plain[] =
+	static const char unreserved[] =
 	    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~";
 
 	for (; *text != '\0'; text++) {
-		if (strchr(plain, *text) != NULL)
+		if (strchr(unreserved, *text) != NULL)
 			buf_u8(b, (uint8_t)*text);
 		else
 			buf_printf(b, "%%%02X", (unsigned char)*text);
 	}
 }
 
-void credentials_put_form(struct buf *b, const struct credentials_config *config)
+void credentials_encode_token_request(struct buf *b, const struct credentials_config *config)
 {
 	const struct {
 		const char *name;
@@ -113,131 +114,136 @@ void credentials_put_form(struct buf *b, const struct credentials_config *config
 		if (fields[i].value == NULL)
 			continue;
 		buf_printf(b, "&%s=", fields[i].name);
-		put_encoded(b, fields[i].value);
+		append_percent_encoded(b, fields[i].value);
 	}
 }
 
-static void on_head(struct http_user *u, uint64_t exchange, const struct http_client_head *head)
+static void on_headers(struct http_pool_user *u, uint64_t request_id,
+                       const struct http_client_head *headers)
 {
 	struct credentials *c = (struct credentials *)u;
 
-	(void)exchange;
-	c->code = head->code;
+	(void)request_id;
+	c->http_status = headers->code;
 }
 
-static void on_body(struct http_user *u, uint64_t exchange, const void *bytes, size_t len)
+static void on_body(struct http_pool_user *u, uint64_t request_id, const void *bytes, size_t len)
 {
 	struct credentials *c = (struct credentials *)u;
 
-	(void)exchange;
-	buf_bytes(&c->answer, bytes, len);
+	(void)request_id;
+	buf_bytes(&c->response, bytes, len);
 }
 
-static void refuse(struct credentials *c, const char *why)
+static void set_oauth_error(struct credentials *c, const char *reason)
 {
-	(void)snprintf(c->why, sizeof c->why, "its authorization server gives no token: %s", why);
+	(void)snprintf(c->error, sizeof c->error, "its authorization server gives no token: %s",
+	               reason);
 }
 
 /* Compute the expiry and renewal times. With a lifetime of 0 seconds, the token is used until the
  * upstream rejects it. */
-static void set_end(struct credentials *c, int64_t now_ms, double seconds)
+static void set_expiry(struct credentials *c, int64_t now_ms, double seconds)
 {
-	const int64_t lasts_ms =
-	    seconds > 0 && seconds < LASTS_MAX_S ? (int64_t)(seconds * 1000) : 0;
-	const int64_t early_ms =
-	    lasts_ms / 4 < CREDENTIALS_EARLY_MS ? lasts_ms / 4 : CREDENTIALS_EARLY_MS;
+	const int64_t lifetime_ms =
+	    seconds > 0 && seconds < LIFETIME_MAX_S ? (int64_t)(seconds * 1000) : 0;
+	const int64_t margin_ms = lifetime_ms / 4 < CREDENTIALS_RENEW_MARGIN_MS
+	                              ? lifetime_ms / 4
+	                              : CREDENTIALS_RENEW_MARGIN_MS;
 
-	c->ends_ms = lasts_ms == 0 ? INT64_MAX : now_ms + lasts_ms;
-	c->renew_ms = lasts_ms == 0 ? INT64_MAX : c->ends_ms - early_ms;
+	c->expires_ms = lifetime_ms == 0 ? INT64_MAX : now_ms + lifetime_ms;
+	c->renew_ms = lifetime_ms == 0 ? INT64_MAX : c->expires_ms - margin_ms;
 }
 
 /* Parse a token response (RFC 6749, 5.1 and 5.2). Only the error code is reported, because the
  * other error fields may be sensitive. */
-static void take_token(struct credentials *c, int64_t now_ms)
+static void parse_token_response(struct credentials *c, int64_t now_ms)
 {
-	char why[RPC_WHY_MAX];
-	json_t *root = rpc_parse(c->answer.base, c->answer.len, why);
+	char reason[RPC_REASON_MAX];
+	json_t *root = rpc_parse(c->response.base, c->response.len, reason);
 	const json_t *token = json_object_get(root, "access_token");
-	const json_t *lasts = json_object_get(root, "expires_in");
+	const json_t *expires_in = json_object_get(root, "expires_in");
 	const char *error = json_string_value(json_object_get(root, "error"));
 
 	if (json_is_string(token)) {
 		set_token(c, now_ms, json_string_value(token), json_string_length(token));
-		set_end(c, now_ms, json_number_value(lasts));
+		set_expiry(c, now_ms, json_number_value(expires_in));
 	} else {
-		(void)snprintf(why, sizeof why, "HTTP %u%s%.100s", c->code,
+		(void)snprintf(reason, sizeof reason, "HTTP %u%s%.100s", c->http_status,
 		               error == NULL ? "" : ": ", error == NULL ? "" : error);
-		refuse(c, why);
+		set_oauth_error(c, reason);
 	}
 	json_decref(root);
 }
 
-static void on_over(struct http_user *u, uint64_t exchange, const char *failure, bool sent)
+static void on_complete(struct http_pool_user *u, uint64_t request_id, const char *failure,
+                        bool sent)
 {
 	struct credentials *c = (struct credentials *)u;
 
-	(void)exchange;
+	(void)request_id;
 	(void)sent;
-	c->over = true;
+	c->request_done = true;
 	if (failure != NULL)
-		refuse(c, failure);
+		set_oauth_error(c, failure);
 }
 
 /* Nothing to do: transports waiting for the token poll again on their next tick. */
-static void turn(struct http_user *u)
+static void on_process(struct http_pool_user *u)
 {
 	(void)u;
 }
 
-static void ask(struct credentials *c, struct http_pool *pool, int64_t now_ms)
+static void request_token(struct credentials *c, struct http_pool *pool, int64_t now_ms)
 {
-	static const struct http_user_ops ops = {on_head, on_body, on_over, turn};
-	struct http_client_request q = {
+	static const struct http_pool_user_ops ops = {on_headers, on_body, on_complete, on_process};
+	struct http_client_request req = {
 	    .method = "POST",
 	    .url = c->config.token_url,
 	    .headers =
 	        "Content-Type: application/x-www-form-urlencoded\nAccept: application/json\n",
-	    .time_ms = CREDENTIALS_PATIENCE_MS,
+	    .timeout_ms = CREDENTIALS_TIMEOUT_MS,
 	};
 	struct buf form;
 
-	c->exchange = http_pool_enter(pool, &c->user, &ops) + 1;
-	c->tried_ms = now_ms;
-	c->over = false;
-	c->code = 0;
-	c->why[0] = '\0';
-	buf_reset(&c->answer);
+	c->request_id = http_pool_attach(pool, &c->user, &ops) + 1;
+	c->requested_ms = now_ms;
+	c->request_done = false;
+	c->http_status = 0;
+	c->error[0] = '\0';
+	buf_reset(&c->response);
 	buf_init(&form, SIZE_MAX);
-	credentials_put_form(&form, &c->config);
-	q.exchange = c->exchange;
-	q.body = buf_view(&form);
-	http_pool_ask(&c->user, &q);
+	credentials_encode_token_request(&form, &c->config);
+	req.id = c->request_id;
+	req.body = buf_view(&form);
+	http_pool_send(&c->user, &req);
 	buf_close(&form);
 }
 
-static void look_at_server(struct credentials *c, struct http_pool *pool, int64_t now_ms)
+static void poll_oauth_token(struct credentials *c, struct http_pool *pool, int64_t now_ms)
 {
-	if (c->exchange != 0 && c->over) {
-		credentials_stop(c);
-		if (c->why[0] == '\0')
-			take_token(c, now_ms);
-	} else if (c->exchange == 0 && (c->token.len == 0 || now_ms >= c->renew_ms) &&
-	           now_ms - c->tried_ms >= CREDENTIALS_AGAIN_MS) {
-		ask(c, pool, now_ms);
+	if (c->request_id != 0 && c->request_done) {
+		credentials_cancel_request(c);
+		if (c->error[0] == '\0')
+			parse_token_response(c, now_ms);
+	} else if (c->request_id == 0 && (c->token.len == 0 || now_ms >= c->renew_ms) &&
+	           now_ms - c->requested_ms >= CREDENTIALS_RETRY_MS) {
+		request_token(c, pool, now_ms);
 	}
-	if (now_ms >= c->ends_ms)
+	if (now_ms >= c->expires_ms)
 		buf_reset(&c->token);
 }
 
 /* --- Public interface ------------------------------------------------------------------------ */
 
-enum status credentials_put(struct credentials *c, struct http_pool *pool, int64_t now_ms,
-                            struct buf *b, char ret_why[CREDENTIALS_WHY_MAX])
+enum status credentials_append_headers(struct credentials *c, struct http_pool *pool,
+                                       int64_t now_ms, struct buf *b,
+                                       char ret_reason[CREDENTIALS_REASON_MAX])
 {
 	if (c->config.token_file != NULL)
-		look_at_file(c, now_ms);
+		poll_token_file(c, now_ms);
 	else if (c->config.token_url != NULL)
-		look_at_server(c, pool, now_ms);
+		poll_oauth_token(c, pool, now_ms);
 	if (c->config.headers != NULL)
 		buf_printf(b, "%s", c->config.headers);
 	if (c->config.token_file == NULL && c->config.token_url == NULL)
@@ -246,26 +252,26 @@ enum status credentials_put(struct credentials *c, struct http_pool *pool, int64
 		buf_printf(b, "Authorization: Bearer %s\n", buf_text(&c->token));
 		return buf_status(b);
 	}
-	if (c->why[0] == '\0')
+	if (c->error[0] == '\0')
 		return ST_AGAIN;
-	(void)snprintf(ret_why, CREDENTIALS_WHY_MAX, "%s", c->why);
+	(void)snprintf(ret_reason, CREDENTIALS_REASON_MAX, "%s", c->error);
 	return ST_REFUSED;
 }
 
-void credentials_denied(struct credentials *c, int64_t now_ms)
+void credentials_invalidate(struct credentials *c, int64_t now_ms)
 {
-	if (c->token.len == 0 || now_ms - c->got_ms < CREDENTIALS_AGAIN_MS)
+	if (c->token.len == 0 || now_ms - c->obtained_ms < CREDENTIALS_RETRY_MS)
 		return;
 	buf_reset(&c->token);
-	c->looked_ms = 0;
+	c->polled_ms = 0;
 }
 
-void credentials_stop(struct credentials *c)
+void credentials_cancel_request(struct credentials *c)
 {
-	if (c == NULL || c->exchange == 0)
+	if (c == NULL || c->request_id == 0)
 		return;
-	http_pool_leave(&c->user);
-	c->exchange = 0;
+	http_pool_detach(&c->user);
+	c->request_id = 0;
 }
 
 struct credentials_config *credentials_config(struct credentials *c)
@@ -279,24 +285,24 @@ struct credentials *credentials_new(void)
 
 	if (c == NULL)
 		return NULL;
-	c->holders = 1;
-	c->tried_ms = -CREDENTIALS_AGAIN_MS;
-	buf_init(&c->token, CREDENTIALS_FILE_MAX);
-	buf_init(&c->answer, CREDENTIALS_FILE_MAX);
+	c->refcount = 1;
+	c->requested_ms = -CREDENTIALS_RETRY_MS;
+	buf_init(&c->token, CREDENTIALS_TOKEN_MAX);
+	buf_init(&c->response, CREDENTIALS_TOKEN_MAX);
 	return c;
 }
 
-struct credentials *credentials_hold(struct credentials *c)
+struct credentials *credentials_ref(struct credentials *c)
 {
-	c->holders++;
+	c->refcount++;
 	return c;
 }
 
-void credentials_free(struct credentials *c)
+void credentials_unref(struct credentials *c)
 {
-	if (c == NULL || --c->holders > 0)
+	if (c == NULL || --c->refcount > 0)
 		return;
-	credentials_stop(c);
+	credentials_cancel_request(c);
 	free(c->config.headers);
 	free(c->config.token_file);
 	free(c->config.token_url);
@@ -305,6 +311,6 @@ void credentials_free(struct credentials *c)
 	free(c->config.scope);
 	free(c->config.resource);
 	buf_close(&c->token);
-	buf_close(&c->answer);
+	buf_close(&c->response);
 	free(c);
 }

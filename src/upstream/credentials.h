@@ -15,12 +15,12 @@ struct credentials;
 struct http_pool;
 
 enum {
-	CREDENTIALS_FILE_MAX = 64 << 10, /* size limit of a token or token response, in bytes */
-	CREDENTIALS_LOOK_MS = 1000,      /* interval between checks of the token file */
-	CREDENTIALS_EARLY_MS = 60000,    /* renew at most this long before expiry */
-	CREDENTIALS_PATIENCE_MS = 15000, /* timeout of a token request */
-	CREDENTIALS_AGAIN_MS = 5000,     /* minimum interval between token requests */
-	CREDENTIALS_WHY_MAX = 512,
+	CREDENTIALS_TOKEN_MAX = 64 << 10,    /* size limit of a token or token response, in bytes */
+	CREDENTIALS_POLL_MS = 1000,          /* interval between checks of the token file */
+	CREDENTIALS_RENEW_MARGIN_MS = 60000, /* renew at most this long before expiry */
+	CREDENTIALS_TIMEOUT_MS = 15000,      /* timeout of a token request */
+	CREDENTIALS_RETRY_MS = 5000,         /* minimum interval between token requests */
+	CREDENTIALS_REASON_MAX = 512,
 };
 
 /* Authentication settings of an HTTP upstream. Unset fields are NULL. All strings are
@@ -38,11 +38,11 @@ struct credentials_config {
 /* Create empty upstream credentials with a reference count of 1. Returns NULL if out of memory. */
 struct credentials *credentials_new(void);
 /* Take a reference to c and return c. Release it with credentials_unref(). */
-struct credentials *credentials_hold(struct credentials *c);
+struct credentials *credentials_ref(struct credentials *c);
 
 /* Release a reference. Releasing the last one cancels any token request and frees c. Accepts
  * NULL. */
-void credentials_free(struct credentials *c);
+void credentials_unref(struct credentials *c);
 /* Return the settings embedded in c, which the caller must fill in before first using c. */
 struct credentials_config *credentials_config(struct credentials *c);
 
@@ -51,17 +51,18 @@ struct credentials_config *credentials_config(struct credentials *c);
  *
  * Returns ST_OK, ST_AGAIN while waiting for a token, ST_REFUSED with ret_reason if no token could
  * be obtained, or ST_NOMEM. */
-CHECKED enum status credentials_put(struct credentials *c, struct http_pool *pool, int64_t now_ms,
-                                    struct buf *b, char ret_why[CREDENTIALS_WHY_MAX]);
+CHECKED enum status credentials_append_headers(struct credentials *c, struct http_pool *pool,
+                                               int64_t now_ms, struct buf *b,
+                                               char ret_reason[CREDENTIALS_REASON_MAX]);
 /* Discard the cached token after the upstream rejected it, since it may have expired. A token
  * obtained within the last CREDENTIALS_RETRY_MS is kept. */
-void credentials_denied(struct credentials *c, int64_t now_ms);
+void credentials_invalidate(struct credentials *c, int64_t now_ms);
 /* Cancel any OAuth token request in flight. Call this before closing the HTTP pool. Accepts
  * NULL. */
-void credentials_stop(struct credentials *c);
+void credentials_cancel_request(struct credentials *c);
 
 /* Append the form-encoded body of an OAuth client credentials token request (RFC 6749, 4.4.2) to
  * b. */
-void credentials_put_form(struct buf *b, const struct credentials_config *config);
+void credentials_encode_token_request(struct buf *b, const struct credentials_config *config);
 
 #endif

@@ -19,20 +19,23 @@ struct uv_loop_s;
 
 /* Registration with the upstream HTTP connection pool. Embed it in the struct that sends requests,
  * and initialize it with http_pool_attach(). */
-struct http_user {
-	const struct http_user_ops *ops;
+struct http_pool_user {
+	const struct http_pool_user_ops *ops;
 	struct http_pool *pool;
-	struct queue awake; /* private: link in the pool's list of users with events */
+	struct queue ready_link; /* private: link in the pool's list of users with events */
 };
 
 /* Callbacks for requests sent through the HTTP pool. The first three only record the response. In
  * on_complete, failure is NULL on success, and sent is true if the request may have reached the
  * server. on_process runs after each batch of events and may call back into the pool. */
-struct http_user_ops {
-	void (*head)(struct http_user *u, uint64_t exchange, const struct http_client_head *head);
-	void (*body)(struct http_user *u, uint64_t exchange, const void *bytes, size_t len);
-	void (*over)(struct http_user *u, uint64_t exchange, const char *failure, bool sent);
-	void (*turn)(struct http_user *u);
+struct http_pool_user_ops {
+	void (*on_headers)(struct http_pool_user *u, uint64_t request_id,
+	                   const struct http_client_head *headers);
+	void (*on_body)(struct http_pool_user *u, uint64_t request_id, const void *bytes,
+	                size_t len);
+	void (*on_complete)(struct http_pool_user *u, uint64_t request_id, const char *failure,
+	                    bool sent);
+	void (*on_process)(struct http_pool_user *u);
 };
 
 /* Create an HTTP connection pool on loop. SSL_CERT_FILE, if set, names the trusted CA certificates.
@@ -44,19 +47,20 @@ void http_pool_close(struct http_pool *p);
 
 /* Register u with the HTTP pool. Returns the base of a range of 2^32 request IDs reserved for u,
  * which numbers its requests from base + 1. ops must outlive the registration. */
-uint64_t http_pool_enter(struct http_pool *p, struct http_user *u, const struct http_user_ops *ops);
+uint64_t http_pool_attach(struct http_pool *p, struct http_pool_user *u,
+                          const struct http_pool_user_ops *ops);
 /* Unregister u from its HTTP pool and cancel its requests. No more callbacks run for u. */
-void http_pool_leave(struct http_user *u);
+void http_pool_detach(struct http_pool_user *u);
 /* Send an HTTP request and deliver the response to u's callbacks. req->arg is ignored. If out of
  * memory, on_complete reports the failure before this returns. */
-void http_pool_ask(struct http_user *u, const struct http_client_request *q);
+void http_pool_send(struct http_pool_user *u, const struct http_client_request *req);
 /* Send a best-effort HTTP request. The response and any error are discarded. */
-void http_pool_tell(struct http_pool *p, const struct http_client_request *q);
+void http_pool_send_oneway(struct http_pool *p, const struct http_client_request *req);
 
 /* Cancel an HTTP request without running its callbacks. Does nothing if it has already
  * completed. */
-void http_pool_drop(struct http_user *u, uint64_t exchange);
+void http_pool_cancel(struct http_pool_user *u, uint64_t request_id);
 /* Pause or resume reading the responses to all of u's HTTP requests, to apply backpressure. */
-void http_pool_pause(struct http_user *u, bool pause);
+void http_pool_pause(struct http_pool_user *u, bool pause);
 
 #endif

@@ -9,315 +9,324 @@
 #include "upstream/transport.h"
 
 enum {
-	NOTE_MAX = 255,   /* bytes of a stderr line that are logged */
-	LINE_COST = 4096, /* per-line processing overhead, charged in bytes */
+	LOGGED_LINE_MAX = 255, /* bytes of a stderr line that are logged */
+	LINE_COST = 4096,      /* per-line processing overhead, charged in bytes */
 	/* Log and progress output that may accompany each response without counting as a flood. */
 	RESPONSE_ALLOWANCE = 16 * LINE_COST,
 };
 
 /* --- Subscriptions and backoff --------------------------------------------------------------- */
 
-static void watch(struct instance *r, const char *uri, bool wanted)
+static void send_subscription(struct instance *inst, const char *uri, bool subscribe)
 {
-	const struct server *s = r->server;
+	const struct upstream *up = inst->upstream;
 
-	mcp_client_watch(r->client, uri, wanted, servers_now_ms(s->all) + s->time_ms);
+	mcp_client_set_subscription(inst->client, uri, subscribe,
+	                            upstream_set_now_ms(up->set) + up->timeout_ms);
 }
 
-void instance_watch(struct instance *r, const char *uri, bool wanted)
+void instance_set_subscription(struct instance *inst, const char *uri, bool subscribe)
 {
-	if (wanted)
-		(void)json_object_set_new(r->watched, uri, json_true());
+	if (subscribe)
+		(void)json_object_set_new(inst->subscriptions, uri, json_true());
 	else
-		(void)json_object_del(r->watched, uri);
-	if (!r->ready)
+		(void)json_object_del(inst->subscriptions, uri);
+	if (!inst->ready)
 		return;
-	watch(r, uri, wanted);
-	instance_turn(r);
+	send_subscription(inst, uri, subscribe);
+	instance_process_events(inst);
 }
 
-void retry_failed(struct retry *r, int64_t now_ms, const char *why)
+void upstream_backoff_record_failure(struct upstream_backoff *backoff, int64_t now_ms,
+                                     const char *reason)
 {
-	const unsigned doublings = r->failures == 0 ? 0 : r->failures - 1;
-	int64_t pause_ms = r->failures == 0 ? 0 : SERVER_PAUSE_MAX_MS;
+	const unsigned doublings = backoff->failures == 0 ? 0 : backoff->failures - 1;
+	int64_t delay_ms = backoff->failures == 0 ? 0 : UPSTREAM_BACKOFF_MAX_MS;
 
-	if (r->failures > 0 && doublings < 6)
-		pause_ms = (int64_t)1000 << doublings;
-	r->failures++;
-	r->again_ms = now_ms + pause_ms;
-	(void)snprintf(r->why, sizeof r->why, "%s", why);
+	if (backoff->failures > 0 && doublings < 6)
+		delay_ms = (int64_t)1000 << doublings;
+	backoff->failures++;
+	backoff->retry_at_ms = now_ms + delay_ms;
+	(void)snprintf(backoff->reason, sizeof backoff->reason, "%s", reason);
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
-void instance_stop(struct instance *r)
+void instance_stop(struct instance *inst)
 {
-	if (r->transport != NULL)
-		transport_leave(r->transport);
-	mcp_client_free(r->client);
-	json_array_clear(r->questions);
-	r->transport = NULL;
-	r->client = NULL;
-	r->ready = false;
-	r->abandoned_until_ms = 0;
-	r->forgot = r->forgot || (r->remembers && !r->server->shared);
-	r->remembers = r->outdated = false;
+	if (inst->transport != NULL)
+		transport_close(inst->transport);
+	mcp_client_free(inst->client);
+	json_array_clear(inst->input_requests);
+	inst->transport = NULL;
+	inst->client = NULL;
+	inst->ready = false;
+	inst->abandoned_until_ms = 0;
+	inst->state_lost = inst->state_lost || (inst->has_state && !inst->upstream->shared);
+	inst->has_state = inst->outdated = false;
 }
 
 /* Resend a call that is read-only or was not executed, restarting the instance if necessary. A call
  * is retried at most once, and not while an input request is pending. Returns true if it was
  * resent. */
-static bool go_on(struct work *w, bool asks)
+static bool retry_call(struct upstream_call *uc, bool input_pending)
 {
-	struct instance *r = w->instance;
-	char why[SERVERS_WHY_MAX];
+	struct instance *inst = uc->instance;
+	char reason[UPSTREAM_REASON_MAX];
 
-	if (w->again || asks || (!w->call->offer->read_only && !w->undone) ||
-	    (r->transport == NULL && !instance_start(r, why)))
+	if (uc->retried || input_pending || (!uc->call->entry->read_only && !uc->not_executed) ||
+	    (inst->transport == NULL && !instance_start(inst, reason)))
 		return false;
-	w->again = true;
-	w->undone = false;
-	return work_send(w);
+	uc->retried = true;
+	uc->not_executed = false;
+	return upstream_call_send(uc);
 }
 
-void instance_go_on(struct instance *r, bool came_up, const char *why)
+void instance_recover_calls(struct instance *inst, bool was_ready, const char *reason)
 {
 	struct queue *front;
-	struct queue works;
+	struct queue calls;
 
-	queue_init(&works);
-	while ((front = queue_front(&r->works)) != NULL) {
+	queue_init(&calls);
+	while ((front = queue_front(&inst->calls)) != NULL) {
 		queue_remove(front);
-		queue_push(&works, front);
+		queue_push(&calls, front);
 	}
-	while ((front = queue_front(&works)) != NULL) {
-		struct work *w = CONTAINER_OF(front, struct work, link);
-		const bool asks = w->question != 0;
+	while ((front = queue_front(&calls)) != NULL) {
+		struct upstream_call *uc = CONTAINER_OF(front, struct upstream_call, link);
+		const bool input_pending = uc->input_id != 0;
 
-		w->question = 0;
-		w->undone = w->undone || !came_up;
+		uc->input_id = 0;
+		uc->not_executed = uc->not_executed || !was_ready;
 		queue_remove(front);
-		queue_push(&r->works, front);
-		if (w->result != NULL)
-			work_end(w);
-		else if (!came_up || !go_on(w, asks))
-			work_lose(w, why);
+		queue_push(&inst->calls, front);
+		if (uc->result != NULL)
+			upstream_call_finish(uc);
+		else if (!was_ready || !retry_call(uc, input_pending))
+			upstream_call_abort(uc, reason);
 	}
 }
 
 /* Handle an instance that exited or became unusable: stop it, then retry or fail its calls. */
-static void over(struct instance *r, const char *why)
+static void handle_failure(struct instance *inst, const char *reason)
 {
-	struct server *s = r->server;
-	const bool came_up = r->ready;
+	struct upstream *up = inst->upstream;
+	const bool was_ready = inst->ready;
 
-	server_log(s, SERVERS_WARNING, "%s", why);
-	(void)snprintf(s->why, sizeof s->why, "%s", why);
-	s->restarts++;
-	retry_failed(came_up ? &r->retry : &s->retry, servers_now_ms(s->all), why);
-	if (s->url != NULL) {
-		s->own = false;
-		s->looked_ms -= SERVER_LOOK_MS;
+	upstream_log(up, UPSTREAM_LOG_WARNING, "%s", reason);
+	(void)snprintf(up->last_error, sizeof up->last_error, "%s", reason);
+	up->restarts++;
+	upstream_backoff_record_failure(was_ready ? &inst->backoff : &up->backoff,
+	                                upstream_set_now_ms(up->set), reason);
+	if (up->url != NULL) {
+		up->lists_fetched = false;
+		up->refreshed_ms -= UPSTREAM_REFRESH_MS;
 	}
-	instance_stop(r);
-	instance_go_on(r, came_up, why);
+	instance_stop(inst);
+	instance_recover_calls(inst, was_ready, reason);
 }
 
 /* Stop reading while unsolicited output exceeds the budget, so that a flooding upstream cannot
  * monopolize the HTTP thread. */
-static void update_throttle(struct instance *r)
+static void update_throttle(struct instance *inst)
 {
-	const bool over_budget = r->said > r->may_say;
+	const bool over_budget = inst->output_bytes > inst->output_budget;
 
-	if (r->transport == NULL || over_budget == r->throttled)
+	if (inst->transport == NULL || over_budget == inst->throttled)
 		return;
-	r->throttled = over_budget;
-	transport_pause(r->transport, over_budget);
+	inst->throttled = over_budget;
+	transport_pause(inst->transport, over_budget);
 }
 
 /* The current message answers a pending request. Clients determine the rate of those, so it does
  * not count against the budget. */
-static void refund_response(struct instance *r)
+static void refund_response(struct instance *inst)
 {
-	const size_t refund = r->message_cost + RESPONSE_ALLOWANCE;
+	const size_t refund = inst->message_cost + RESPONSE_ALLOWANCE;
 
-	r->said -= r->said < refund ? r->said : refund;
-	r->message_cost = 0;
+	inst->output_bytes -= inst->output_bytes < refund ? inst->output_bytes : refund;
+	inst->message_cost = 0;
 }
 
 /* Start a new throttling interval. The budget is halved for as long as the upstream exceeds it,
  * because the HTTP thread has other connections to serve. */
-static void hear_again(struct instance *r)
+static void reset_output_budget(struct instance *inst)
 {
-	const bool too_much = r->said > r->may_say;
+	const bool over_budget = inst->output_bytes > inst->output_budget;
 
-	r->said = 0;
-	if (too_much && r->may_say > SERVER_SAID_MIN)
-		r->may_say /= 2;
-	else if (!too_much && r->may_say < SERVER_SAID_MAX)
-		r->may_say *= 2;
-	update_throttle(r);
+	inst->output_bytes = 0;
+	if (over_budget && inst->output_budget > UPSTREAM_OUTPUT_BUDGET_MIN)
+		inst->output_budget /= 2;
+	else if (!over_budget && inst->output_budget < UPSTREAM_OUTPUT_BUDGET_MAX)
+		inst->output_budget *= 2;
+	update_throttle(inst);
 }
 
-static void on_said(void *arg, const char *line, size_t len, uint64_t origin)
+static void on_message(void *arg, const char *line, size_t len, uint64_t origin)
 {
-	struct instance *r = arg;
+	struct instance *inst = arg;
 
 	/* A sessionless upstream was replaced by one with sessions. Stop before the handshake
 	 * completes and releases the queued calls. */
-	if (instance_would_share_session(r)) {
-		r->server->sessionless = false;
-		mcp_client_fail(r->client, SERVER_SESSION_REQUIRED);
+	if (instance_would_share_session(inst)) {
+		inst->upstream->sessionless = false;
+		mcp_client_fail(inst->client, UPSTREAM_SESSION_REQUIRED);
 	}
-	r->message_cost = len + LINE_COST;
-	r->said += r->message_cost;
-	if (!r->ready && !transport_remembers(r->transport))
-		mcp_client_has_no_session(r->client);
-	mcp_client_response_line(r->client, servers_now_ms(r->server->all), line, len, origin);
-	instance_turn(r);
-	r->message_cost = 0;
-	update_throttle(r);
+	inst->message_cost = len + LINE_COST;
+	inst->output_bytes += inst->message_cost;
+	if (!inst->ready && !transport_has_state(inst->transport))
+		mcp_client_set_sessionless(inst->client);
+	mcp_client_feed_response_line(inst->client, upstream_set_now_ms(inst->upstream->set), line,
+	                              len, origin);
+	instance_process_events(inst);
+	inst->message_cost = 0;
+	update_throttle(inst);
 }
 
 /* Log a line of upstream output, subject to a rate limit. */
-static void log_line(struct server *s, const char *before, const char *line, size_t len)
+static void log_output(struct upstream *up, const char *prefix, const char *line, size_t len)
 {
-	const int64_t now_ms = servers_now_ms(s->all);
+	const int64_t now_ms = upstream_set_now_ms(up->set);
 
-	if (now_ms - s->lines_ms >= SERVER_LINES_MS) {
-		s->lines_ms = now_ms;
-		s->lines = 0;
+	if (now_ms - up->log_window_ms >= UPSTREAM_LOG_WINDOW_MS) {
+		up->log_window_ms = now_ms;
+		up->log_lines = 0;
 	}
-	if (++s->lines < SERVER_LINES_MAX)
-		server_log(s, SERVERS_INFO, "%s%.*s", before, (int)len, line);
-	else if (s->lines == SERVER_LINES_MAX)
-		server_log(s, SERVERS_INFO, "it says more than is written here");
+	if (++up->log_lines < UPSTREAM_LOG_LINES_MAX)
+		upstream_log(up, UPSTREAM_LOG_INFO, "%s%.*s", prefix, (int)len, line);
+	else if (up->log_lines == UPSTREAM_LOG_LINES_MAX)
+		upstream_log(up, UPSTREAM_LOG_INFO, "it says more than is written here");
 }
 
 /* An MCP server logs to stderr, sometimes heavily, so stderr counts against the output budget. */
-static void on_line(void *arg, const char *line, size_t len)
+static void on_stderr(void *arg, const char *line, size_t len)
 {
-	struct instance *r = arg;
-	struct server *s = r->server;
-	const size_t n = len < NOTE_MAX ? len : NOTE_MAX;
+	struct instance *inst = arg;
+	struct upstream *up = inst->upstream;
+	const size_t n = len < LOGGED_LINE_MAX ? len : LOGGED_LINE_MAX;
 
-	r->said += len + LINE_COST;
-	update_throttle(r);
+	inst->output_bytes += len + LINE_COST;
+	update_throttle(inst);
 	if (strspn(line, " \t\r") < len)
-		(void)snprintf(s->said, sizeof s->said, "%.*s", (int)n, line);
-	log_line(s, "", line, n);
+		(void)snprintf(up->last_stderr, sizeof up->last_stderr, "%.*s", (int)n, line);
+	log_output(up, "", line, n);
 }
 
-static void on_lost(void *arg, uint64_t request, const char *why, bool undone)
+static void on_request_failed(void *arg, uint64_t request, const char *reason, bool not_executed)
 {
-	struct instance *r = arg;
+	struct instance *inst = arg;
 
-	mcp_client_lose(r->client, servers_now_ms(r->server->all), request, why, undone);
-	instance_turn(r);
+	mcp_client_fail_request(inst->client, upstream_set_now_ms(inst->upstream->set), request,
+	                        reason, not_executed);
+	instance_process_events(inst);
 }
 
-static void on_ended(void *arg, const char *why, uint64_t undone)
+static void on_close(void *arg, const char *reason, uint64_t unexecuted_id)
 {
-	struct instance *r = arg;
-	struct work *w = undone == 0 ? NULL : instance_find_work(r, undone);
-	const bool turning = r->turning;
+	struct instance *inst = arg;
+	struct upstream_call *uc =
+	    unexecuted_id == 0 ? NULL : instance_find_call(inst, unexecuted_id);
+	const bool was_processing = inst->processing;
 
-	r->transport = NULL;
-	if (w != NULL)
-		w->undone = true;
-	r->turning = true;
-	over(r, why);
-	r->turning = turning;
-	instance_turn(r);
+	inst->transport = NULL;
+	if (uc != NULL)
+		uc->not_executed = true;
+	inst->processing = true;
+	handle_failure(inst, reason);
+	inst->processing = was_processing;
+	instance_process_events(inst);
 }
 
 static bool is_read_only_request(void *arg, uint64_t request)
 {
-	const struct work *w = instance_find_work(arg, request);
+	const struct upstream_call *uc = instance_find_call(arg, request);
 
-	return w != NULL && w->call->offer->read_only;
+	return uc != NULL && uc->call->entry->read_only;
 }
 
-static const char *is_too_soon(const struct instance *r, int64_t now_ms)
+static const char *start_blocked_reason(const struct instance *inst, int64_t now_ms)
 {
-	if (r->server->common && now_ms - r->server->all->lived_ms >= CHILD_GUARD_PATIENCE_MS)
+	if (inst->upstream->cluster_wide &&
+	    now_ms - inst->upstream->set->last_tick_ms >= SUBPROCESS_WATCHDOG_STALL_MS)
 		return "this node stood still: another one may have it now";
-	if (now_ms < r->retry.again_ms)
-		return r->retry.why;
-	return now_ms < r->server->retry.again_ms ? r->server->retry.why : NULL;
+	if (now_ms < inst->backoff.retry_at_ms)
+		return inst->backoff.reason;
+	return now_ms < inst->upstream->backoff.retry_at_ms ? inst->upstream->backoff.reason : NULL;
 }
 
-bool instance_start(struct instance *r, char ret_why[SERVERS_WHY_MAX])
+bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
 {
-	struct server *s = r->server;
-	const int64_t now_ms = servers_now_ms(s->all);
-	const struct transport_ops ops = {.arg = r,
-	                                  .said = on_said,
-	                                  .noted = on_line,
-	                                  .lost = on_lost,
-	                                  .ended = on_ended,
+	struct upstream *up = inst->upstream;
+	const int64_t now_ms = upstream_set_now_ms(up->set);
+	const struct transport_ops ops = {.arg = inst,
+	                                  .on_message = on_message,
+	                                  .on_stderr = on_stderr,
+	                                  .on_request_failed = on_request_failed,
+	                                  .on_close = on_close,
 	                                  .is_read_only = is_read_only_request};
-	const struct mcp_client_config client = {
-	    .asks = !s->shared, .roots = s->forward_roots, .patience_ms = s->time_ms};
-	const char *before = is_too_soon(r, now_ms);
+	const struct mcp_client_config client = {.accepts_input_requests = !up->shared,
+	                                         .roots = up->forward_roots,
+	                                         .timeout_ms = up->timeout_ms};
+	const char *blocked = start_blocked_reason(inst, now_ms);
 	enum status st;
 
-	if (before != NULL) {
-		(void)snprintf(ret_why, SERVERS_WHY_MAX, "%s", before);
+	if (blocked != NULL) {
+		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", blocked);
 		return false;
 	}
-	(void)snprintf(ret_why, SERVERS_WHY_MAX, "%s", status_text(ST_NOMEM));
-	st = mcp_client_new(&client, now_ms, &r->client);
+	(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
+	st = mcp_client_new(&client, now_ms, &inst->client);
 	if (st == ST_OK)
-		st = s->url != NULL ? transport_open_http(s, &ops, &r->transport, ret_why)
-		                    : transport_open_process(s, &ops, &r->transport, ret_why);
+		st = up->url != NULL ? transport_open_http(up, &ops, &inst->transport, ret_reason)
+		                     : transport_open_stdio(up, &ops, &inst->transport, ret_reason);
 	if (st == ST_OK) {
-		r->began_ms = now_ms;
-		r->said = 0;
-		r->may_say = SERVER_SAID_MAX;
-		r->throttled = false;
+		inst->started_ms = now_ms;
+		inst->output_bytes = 0;
+		inst->output_budget = UPSTREAM_OUTPUT_BUDGET_MAX;
+		inst->throttled = false;
 		return true;
 	}
-	mcp_client_free(r->client);
-	r->client = NULL;
-	(void)snprintf(s->why, sizeof s->why, "%s", ret_why);
-	retry_failed(&s->retry, now_ms, ret_why);
-	server_log(s, SERVERS_WARNING, "%s", ret_why);
+	mcp_client_free(inst->client);
+	inst->client = NULL;
+	(void)snprintf(up->last_error, sizeof up->last_error, "%s", ret_reason);
+	upstream_backoff_record_failure(&up->backoff, now_ms, ret_reason);
+	upstream_log(up, UPSTREAM_LOG_WARNING, "%s", ret_reason);
 	return false;
 }
 
 /* Each resource update reaches all nodes through the Raft log, so updates are coalesced and
  * published once per tick (ten times per second). */
-static void tell_updated(struct instance *r)
+static void flush_resource_updates(struct instance *inst)
 {
-	const struct servers_ops *ops = &r->server->all->ops;
+	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
 	const char *uri;
 	json_t *value;
 
-	json_object_foreach (r->updated, uri, value)
-		ops->updated(ops->arg, uri);
-	json_object_clear(r->updated);
+	json_object_foreach (inst->updated_uris, uri, value)
+		ops->on_resource_updated(ops->arg, uri);
+	json_object_clear(inst->updated_uris);
 }
 
-void instance_tick(struct instance *r, int64_t now_ms)
+void instance_tick(struct instance *inst, int64_t now_ms)
 {
-	if (r->client == NULL)
+	if (inst->client == NULL)
 		return;
-	hear_again(r);
-	tell_updated(r);
-	instance_end_held(r, now_ms);
-	mcp_client_tick(r->client, now_ms);
-	instance_turn(r);
-	if (r->transport != NULL)
-		transport_tick(r->transport);
-	if (r->transport != NULL && queue_empty(&r->works) &&
-	    (r->outdated || (!r->server->shared && now_ms - r->used_ms >= SERVER_IDLE_MS)))
-		instance_stop(r);
+	reset_output_budget(inst);
+	flush_resource_updates(inst);
+	instance_flush_held_results(inst, now_ms);
+	mcp_client_tick(inst->client, now_ms);
+	instance_process_events(inst);
+	if (inst->transport != NULL)
+		transport_tick(inst->transport);
+	if (inst->transport != NULL && queue_empty(&inst->calls) &&
+	    (inst->outdated ||
+	     (!inst->upstream->shared && now_ms - inst->last_used_ms >= UPSTREAM_IDLE_MS)))
+		instance_stop(inst);
 }
 
 /* --- Events from the upstream ---------------------------------------------------------------- */
 
-static void tell_progress(struct call *c, json_t *params)
+static void forward_progress(struct call *c, json_t *params)
 {
 	const json_t *total = json_object_get(params, "total");
 
@@ -327,161 +336,162 @@ static void tell_progress(struct call *c, json_t *params)
 }
 
 /* Deliver a log message through the recipient's newest call, or drop it if there is none. */
-static void tell_log(struct instance *r, const struct mcp_client_event *e)
+static void forward_log_message(struct instance *inst, const struct mcp_client_event *e)
 {
 	const char *level = json_string_value(json_object_get(e->value, "level"));
-	const uint64_t client = instance_find_recipient(r, e->origin);
+	const uint64_t client = instance_find_recipient(inst, e->origin);
 	json_t *data = json_object_get(e->value, "data");
 
-	for (struct queue *pos = r->works.prev; pos != &r->works && data != NULL; pos = pos->prev) {
-		const struct work *w = CONTAINER_OF(pos, struct work, link);
+	for (struct queue *pos = inst->calls.prev; pos != &inst->calls && data != NULL;
+	     pos = pos->prev) {
+		const struct upstream_call *uc = CONTAINER_OF(pos, struct upstream_call, link);
 
-		if (w->client != client)
+		if (uc->client != client)
 			continue;
-		call_log(w->call, level == NULL ? "info" : level, json_incref(data));
+		call_log(uc->call, level == NULL ? "info" : level, json_incref(data));
 		return;
 	}
 }
 
 /* The recipient is fixed on arrival, because the calls in flight may change while it is queued. */
-static void queue_question(struct instance *r, const struct mcp_client_event *e)
+static void queue_input_request(struct instance *inst, const struct mcp_client_event *e)
 {
-	const uint64_t client = instance_find_recipient(r, e->origin);
+	const uint64_t client = instance_find_recipient(inst, e->origin);
 	const char *method = json_string_value(json_object_get(e->value, "method"));
 
-	if (client == CLIENT_UNKNOWN && !queue_empty(&r->works))
-		log_line(r->server,
-		         "rejected a request that cannot be attributed to one client: ", method,
-		         strnlen(method, NOTE_MAX));
-	(void)json_array_append_new(r->questions,
+	if (client == CLIENT_UNKNOWN && !queue_empty(&inst->calls))
+		log_output(inst->upstream,
+		           "rejected a request that cannot be attributed to one client: ", method,
+		           strnlen(method, LOGGED_LINE_MAX));
+	(void)json_array_append_new(inst->input_requests,
 	                            json_pack("{s:I, s:I, s:O}", "number", (json_int_t)e->request,
 	                                      "client", (json_int_t)client, "asked", e->value));
 }
 
-static void take_instructions(struct server *s, json_t *text)
+static void set_instructions(struct upstream *up, json_t *text)
 {
-	json_decref(s->instructions);
-	s->instructions = NULL;
-	if (json_string_length(text) > SERVER_INSTRUCTIONS_MAX)
-		server_log(s, SERVERS_NOTICE, "its instructions are too long: passed over");
+	json_decref(up->instructions);
+	up->instructions = NULL;
+	if (json_string_length(text) > UPSTREAM_INSTRUCTIONS_MAX)
+		upstream_log(up, UPSTREAM_LOG_NOTICE, "its instructions are too long: passed over");
 	else if (json_string_length(text) > 0)
-		s->instructions = json_incref(text);
+		up->instructions = json_incref(text);
 }
 
 /* Handle a completed handshake. init_result is the upstream's result for initialize. */
-static void on_ready(struct instance *r, const json_t *hello)
+static void on_ready(struct instance *inst, const json_t *init_result)
 {
-	const char *version =
-	    json_string_value(json_object_get(json_object_get(hello, "serverInfo"), "version"));
+	const char *version = json_string_value(
+	    json_object_get(json_object_get(init_result, "serverInfo"), "version"));
 	const char *uri;
-	json_t *wanted;
+	json_t *value;
 
-	json_object_foreach (r->watched, uri, wanted)
-		watch(r, uri, true);
-	(void)snprintf(r->server->version, sizeof r->server->version, "%s",
+	json_object_foreach (inst->subscriptions, uri, value)
+		send_subscription(inst, uri, true);
+	(void)snprintf(inst->upstream->version, sizeof inst->upstream->version, "%s",
 	               version == NULL ? "" : version);
-	r->ready = true;
-	if (instance_runs(r))
-		r->server->sessionless = !transport_remembers(r->transport);
-	take_instructions(r->server, json_object_get(hello, "instructions"));
-	r->server->retry.failures = 0;
-	server_log(r->server, SERVERS_INFO, "up after %" PRId64 " ms",
-	           servers_now_ms(r->server->all) - r->began_ms);
+	inst->ready = true;
+	if (instance_is_running(inst))
+		inst->upstream->sessionless = !transport_has_state(inst->transport);
+	set_instructions(inst->upstream, json_object_get(init_result, "instructions"));
+	inst->upstream->backoff.failures = 0;
+	upstream_log(inst->upstream, UPSTREAM_LOG_INFO, "up after %" PRId64 " ms",
+	             upstream_set_now_ms(inst->upstream->set) - inst->started_ms);
 }
 
 /* Deliver progress, a result or an error to a call. uc is NULL if the call has already finished. */
-static void act_on_work(struct work *w, const struct mcp_client_event *e)
+static void handle_call_event(struct upstream_call *uc, const struct mcp_client_event *e)
 {
-	if (w == NULL)
+	if (uc == NULL)
 		return;
-	if (e->type == MCP_SERVER_PROGRESS)
-		tell_progress(w->call, e->value);
-	else if (e->type == MCP_SERVER_ANSWERS)
-		work_take_result(w, e->value);
+	if (e->type == CLIENT_EV_PROGRESS)
+		forward_progress(uc->call, e->value);
+	else if (e->type == CLIENT_EV_RESULT)
+		upstream_call_handle_result(uc, e->value);
 	else
-		work_refuse(w, e->value);
+		upstream_call_handle_error(uc, e->value);
 }
 
-static void take_lists(struct instance *r, json_t *lists)
+static void handle_lists(struct instance *inst, json_t *lists)
 {
-	struct server *s = r->server;
-	const struct servers_ops *ops = &s->all->ops;
+	struct upstream *up = inst->upstream;
+	const struct upstream_set_ops *ops = &up->set->ops;
 
-	s->own = true;
-	(void)json_object_set_new(lists, "version", json_string(s->version));
-	(void)json_object_set_new(lists, "sessionless", json_boolean(s->sessionless));
-	if (server_listed(s, lists, r->taken))
-		ops->told(ops->arg, s->name, lists);
+	up->lists_fetched = true;
+	(void)json_object_set_new(lists, "version", json_string(up->version));
+	(void)json_object_set_new(lists, "sessionless", json_boolean(up->sessionless));
+	if (upstream_update_catalog(up, lists, inst->assigned))
+		ops->publish_lists(ops->arg, up->name, lists);
 }
 
 /* Handle a request whose response will never arrive. A read-only call is retried on the same
  * transport. */
-static void lose(struct work *w, const struct mcp_client_event *e)
+static void handle_lost_request(struct upstream_call *uc, const struct mcp_client_event *e)
 {
-	if (w == NULL)
+	if (uc == NULL)
 		return;
-	w->undone = e->undone;
-	if (!e->undone)
-		work_mark_abandoned(w);
-	if (e->undone || !go_on(w, w->question != 0))
-		work_lose(w, e->why);
+	uc->not_executed = e->not_executed;
+	if (!e->not_executed)
+		upstream_call_mark_abandoned(uc);
+	if (e->not_executed || !retry_call(uc, uc->input_id != 0))
+		upstream_call_abort(uc, e->reason);
 }
 
-static void act(struct instance *r, const struct mcp_client_event *e)
+static void handle_event(struct instance *inst, const struct mcp_client_event *e)
 {
 	switch (e->type) {
-	case MCP_SERVER_IS_TOLD:
-		transport_say(r->transport, e->text.at, e->text.len);
+	case CLIENT_EV_SEND:
+		transport_send(inst->transport, e->text.at, e->text.len);
 		break;
-	case MCP_SERVER_READY:
-		on_ready(r, e->value);
+	case CLIENT_EV_READY:
+		on_ready(inst, e->value);
 		break;
-	case MCP_SERVER_LISTS:
-		take_lists(r, e->value);
+	case CLIENT_EV_LISTS:
+		handle_lists(inst, e->value);
 		break;
-	case MCP_SERVER_ANSWERS:
-	case MCP_SERVER_REFUSES:
-		refund_response(r);
-		act_on_work(instance_find_work(r, e->request), e);
+	case CLIENT_EV_RESULT:
+	case CLIENT_EV_ERROR:
+		refund_response(inst);
+		handle_call_event(instance_find_call(inst, e->request), e);
 		break;
-	case MCP_SERVER_PROGRESS:
-		act_on_work(instance_find_work(r, e->request), e);
+	case CLIENT_EV_PROGRESS:
+		handle_call_event(instance_find_call(inst, e->request), e);
 		break;
-	case MCP_SERVER_LOSES:
-		lose(instance_find_work(r, e->request), e);
+	case CLIENT_EV_REQUEST_LOST:
+		handle_lost_request(instance_find_call(inst, e->request), e);
 		break;
-	case MCP_SERVER_LOGS:
-		tell_log(r, e);
+	case CLIENT_EV_LOG:
+		forward_log_message(inst, e);
 		break;
-	case MCP_SERVER_ASKS:
-		queue_question(r, e);
+	case CLIENT_EV_INPUT_REQUEST:
+		queue_input_request(inst, e);
 		break;
-	case MCP_SERVER_UPDATES:
-		if (json_object_get(r->watched, json_string_value(e->value)) != NULL)
-			(void)json_object_set_new(r->updated, json_string_value(e->value),
+	case CLIENT_EV_RESOURCE_UPDATED:
+		if (json_object_get(inst->subscriptions, json_string_value(e->value)) != NULL)
+			(void)json_object_set_new(inst->updated_uris, json_string_value(e->value),
 			                          json_true());
 		break;
-	case MCP_SERVER_NOISE:
-		log_line(r->server, "no message of MCP: ", e->why, strlen(e->why));
+	case CLIENT_EV_INVALID_LINE:
+		log_output(inst->upstream, "no message of MCP: ", e->reason, strlen(e->reason));
 		break;
-	case MCP_SERVER_FAILED:
-		over(r, e->why);
+	case CLIENT_EV_FAILED:
+		handle_failure(inst, e->reason);
 		break;
 	}
 }
 
-void instance_turn(struct instance *r)
+void instance_process_events(struct instance *inst)
 {
 	struct mcp_client_event e;
 
-	if (r->turning)
+	if (inst->processing)
 		return;
-	r->turning = true;
-	while (r->client != NULL) {
-		if (mcp_client_next(r->client, &e))
-			act(r, &e);
-		else if (!instance_ask_next(r))
+	inst->processing = true;
+	while (inst->client != NULL) {
+		if (mcp_client_next_event(inst->client, &e))
+			handle_event(inst, &e);
+		else if (!instance_dispatch_input_request(inst))
 			break;
 	}
-	r->turning = false;
+	inst->processing = false;
 }

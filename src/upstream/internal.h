@@ -19,7 +19,7 @@
 #include "mcp/client/http.h"
 #include "upstream/upstream.h"
 
-struct child_guard;
+struct subprocess_watchdog;
 struct credentials;
 struct file_watch;
 struct http_pool;
@@ -27,211 +27,213 @@ struct mcp_client;
 struct transport;
 
 enum {
-	SERVER_NAME_MAX = 128,      /* bytes */
-	SERVER_WORDS_MAX = 256,     /* entries in argv, and in the environment */
-	SERVER_INSTANCES_MAX = 256, /* concurrent processes per upstream */
-	SERVER_SESSIONS_MAX =
-	    4096, /* running or stopped instances per upstream */
-	SERVER_IDLE_MS = 1800000,    /* an unshared instance is stopped when idle this long */
-	SERVER_LINES_MAX = 20,       /* output lines logged per window */
-	SERVER_LINES_MS = 10000,     /* window of the log rate limit */
-	SERVER_SAID_MAX = 1 << 20,   /* largest output budget, in bytes per tick */
-	SERVER_SAID_MIN = 1 << 15,   /* smallest output budget, in bytes per tick */
-	SERVER_PAUSE_MAX_MS = 60000, /* longest delay between start attempts */
-	SERVER_LOOK_MS = 300000,     /* interval for refetching an HTTP upstream's lists */
-	SERVER_INSTRUCTIONS_MAX = 16 << 10, /* bytes; sent to every client */
-	SERVER_HIDDEN_MAX = 1024,           /* unlisted resources; the newest are kept */
+	UPSTREAM_NAME_MAX = 128,        /* bytes */
+	UPSTREAM_ARGS_MAX = 256,        /* entries in argv, and in the environment */
+	UPSTREAM_PROCESSES_MAX = 256,   /* concurrent processes per upstream */
+	UPSTREAM_INSTANCES_MAX = 4096,  /* running or stopped instances per upstream */
+	UPSTREAM_IDLE_MS = 1800000,     /* an unshared instance is stopped when idle this long */
+	UPSTREAM_LOG_LINES_MAX = 20,    /* output lines logged per window */
+	UPSTREAM_LOG_WINDOW_MS = 10000, /* window of the log rate limit */
+	UPSTREAM_OUTPUT_BUDGET_MAX = 1 << 20, /* largest output budget, in bytes per tick */
+	UPSTREAM_OUTPUT_BUDGET_MIN = 1 << 15, /* smallest output budget, in bytes per tick */
+	UPSTREAM_BACKOFF_MAX_MS = 60000,      /* longest delay between start attempts */
+	UPSTREAM_REFRESH_MS = 300000,         /* interval for refetching an HTTP upstream's lists */
+	UPSTREAM_INSTRUCTIONS_MAX = 16 << 10, /* bytes; sent to every client */
+	UPSTREAM_UNLISTED_MAX = 1024,         /* unlisted resources; the newest are kept */
 };
 
 /* All upstream MCP servers of a node, and the resources they share. */
-struct servers {
-	struct servers_options options;
-	struct servers_ops ops;
+struct upstream_set {
+	struct upstream_set_options options;
+	struct upstream_set_ops ops;
 	struct uv_loop_s *loop;
-	struct child_guard *guard;
+	struct subprocess_watchdog *guard;
 	struct http_pool *pool; /* for HTTP upstreams; NULL until first needed */
 	struct catalog *catalog;
-	char *path;           /* configuration file; owned */
-	json_t *file;         /* parsed configuration; owned */
-	struct queue servers; /* includes removed upstreams, which may still be referenced */
+	char *path;             /* configuration file; owned */
+	json_t *file;           /* parsed configuration; owned */
+	struct queue upstreams; /* includes removed upstreams, which may still be referenced */
 	struct file_watch *watch;
-	int64_t looked_ms; /* last check of the configuration file */
-	int64_t lived_ms;  /* used to detect event loop stalls */
+	int64_t polled_ms;    /* last check of the configuration file */
+	int64_t last_tick_ms; /* used to detect event loop stalls */
 };
 
 /* Exponential backoff state for restarting a failed upstream. */
-struct retry {
+struct upstream_backoff {
 	unsigned failures; /* consecutive failures */
-	int64_t again_ms;
-	char why[SERVERS_WHY_MAX]; /* cause of the last failure */
+	int64_t retry_at_ms;
+	char reason[UPSTREAM_REASON_MAX]; /* cause of the last failure */
 };
 
 /* Configuration and runtime state of one MCP server behind the gateway. */
-struct server {
+struct upstream {
 	struct provider provider; /* must be first */
-	struct provider_memory memory;
+	struct provider_affinity affinity;
 	struct queue link;
-	struct servers *all;
-	bool gone;                        /* no longer in the configuration file */
-	char *name;                       /* key in the configuration file; owned */
-	json_t *entry;                    /* JSON entry in the configuration file; owned */
-	char *prefix;                     /* prepended to tool and prompt names; owned */
-	char *argv[SERVER_WORDS_MAX + 1]; /* owned, as are env and cwd */
-	char *env[SERVER_WORDS_MAX + 1];
-	char *dir;                       /* working directory, or NULL to inherit the node's */
+	struct upstream_set *set;
+	bool removed;                      /* no longer in the configuration file */
+	char *name;                        /* key in the configuration file; owned */
+	json_t *entry;                     /* JSON entry in the configuration file; owned */
+	char *prefix;                      /* prepended to tool and prompt names; owned */
+	char *argv[UPSTREAM_ARGS_MAX + 1]; /* owned, as are env and cwd */
+	char *env[UPSTREAM_ARGS_MAX + 1];
+	char *cwd;                       /* working directory, or NULL to inherit the node's */
 	char *url;                       /* owned; NULL for a stdio upstream */
 	enum mcp_http_kind kind;         /* HTTP transport variant */
 	struct credentials *credentials; /* HTTP only; holds a reference */
 	bool forward_roots;              /* the upstream may request its client's roots */
-	int64_t time_ms;                 /* limit for each call and for startup */
+	int64_t timeout_ms;              /* limit for each call and for startup */
 	uint64_t memory_max;             /* per-process limit in bytes, or 0 for no limit */
 	bool per_user;                   /* one instance per principal */
 	bool sessionless;                /* its last handshake over HTTP created no session */
 	bool shared;                     /* all clients of a node share one instance */
-	bool common;                     /* one instance in the whole cluster; implies shared */
-	bool here;                       /* this node owns the cluster-wide instance */
-	bool asked;                      /* the lookup of lists known to other nodes has finished */
-	bool own;                        /* this node fetched the lists from the upstream itself */
+	bool cluster_wide;               /* one instance in the whole cluster; implies shared */
+	bool placed_here;                /* this node owns the cluster-wide instance */
+	bool lists_synced;               /* the lookup of lists known to other nodes has finished */
+	bool lists_fetched;              /* this node fetched the lists from the upstream itself */
 
-	json_t *told;              /* unfiltered tool, resource and prompt lists; owned; NULL until known */
-	int64_t looked_ms;         /* when the lists were last requested */
-	size_t found[OFFER_KINDS]; /* listed catalog entries, by kind */
-	json_t *instructions;      /* string from initialize, or NULL; owned */
-	json_t *hidden;            /* resources created for individual clients; owned */
-	struct retry retry;        /* for failures during startup */
-	struct queue instances;    /* least recently used first */
+	json_t *lists; /* unfiltered tool, resource and prompt lists; owned; NULL until known */
+	int64_t refreshed_ms;               /* when the lists were last requested */
+	size_t entry_counts[CATALOG_KINDS]; /* listed catalog entries, by kind */
+	json_t *instructions;               /* string from initialize, or NULL; owned */
+	json_t *unlisted;                   /* resources created for individual clients; owned */
+	struct upstream_backoff backoff;    /* for failures during startup */
+	struct queue instances;             /* least recently used first */
 	unsigned n_instances;
 
 	/* from serverInfo; for the next fields, see metrics/upstream_stats.h */
 	char version[64];
-	char why[256];
-	char said[256];
+	char last_error[256];
+	char last_stderr[256];
 	uint64_t restarts;
-	struct histogram times;
+	struct histogram latency;
 	enum upstream_state state;
-	int64_t since_ms;
-	unsigned lines;   /* output lines in the current rate limit window */
-	int64_t lines_ms; /* start of that window */
+	int64_t state_since_ms;
+	unsigned log_lines;    /* output lines in the current rate limit window */
+	int64_t log_window_ms; /* start of that window */
 };
 
 /* One process of a stdio upstream, or one session with an HTTP upstream. The struct outlives the
  * process or session, so that its client can be notified of lost state after a restart. */
 struct instance {
 	struct queue link;
-	struct server *server;
-	struct call_owner owner;
-	bool taken;                  /* owner is set; false for a spare or shared instance */
+	struct upstream *upstream;
+	struct affinity_key owner;
+	bool assigned;               /* owner is set; false for a spare or shared instance */
 	struct transport *transport; /* NULL while stopped */
 	struct mcp_client *client;
 	bool ready;
-	bool turning;   /* reentrancy guard for instance_process_events() */
-	bool outdated;  /* the configuration changed; stop when idle */
-	bool remembers; /* may hold state from calls since it started */
-	bool forgot;    /* state was lost, and the client has not been notified */
-	bool throttled; /* reading is paused because output_bytes exceeds output_budget */
-	struct queue works;
+	bool processing; /* reentrancy guard for instance_process_events() */
+	bool outdated;   /* the configuration changed; stop when idle */
+	bool has_state;  /* may hold state from calls since it started */
+	bool state_lost; /* state was lost, and the client has not been notified */
+	bool throttled;  /* reading is paused because output_bytes exceeds output_budget */
+	struct queue calls;
 	size_t message_cost; /* share of output_bytes charged for the current message */
 
-	json_t *questions; /* input requests waiting for delivery; owned */
-	size_t said;       /* output charged since the last tick */
-	size_t may_say;    /* bytes per tick before reading is paused */
-	json_t *updated;   /* updated URIs to publish on the next tick; owned */
-	json_t *watched;   /* set of subscribed resource URIs; owned */
-	int64_t began_ms;
-	int64_t used_ms;
-	struct retry retry; /* for failures after a successful handshake */
+	json_t *input_requests; /* input requests waiting for delivery; owned */
+	size_t output_bytes;    /* output charged since the last tick */
+	size_t output_budget;   /* bytes per tick before reading is paused */
+	json_t *updated_uris;   /* updated URIs to publish on the next tick; owned */
+	json_t *subscriptions;  /* set of subscribed resource URIs; owned */
+	int64_t started_ms;
+	int64_t last_used_ms;
+	struct upstream_backoff backoff; /* for failures after a successful handshake */
 
 	uint64_t sessionless_calls; /* generates client IDs for calls without a session */
-	uint64_t
-	    abandoned_client; /* client whose calls may still run upstream; CLIENT_UNKNOWN if several */
+	uint64_t abandoned_client;  /* client whose calls may still run upstream; CLIENT_UNKNOWN if
+	                               several */
 	int64_t abandoned_until_ms; /* when those calls are assumed to have stopped */
 };
 
 /* State of one in-flight call to an upstream instance. */
-struct work {
+struct upstream_call {
 	struct queue link;
 	struct instance *instance;
 	struct call *call;
-	uint64_t client;   /* from instance_identify_client() */
-	uint64_t request;  /* JSON-RPC ID sent to the upstream */
-	uint64_t question; /* input request awaiting the client's response, or 0 */
-	json_t *asks;      /* that request's queue entry; owned */
-	bool roots;        /* that request is roots/list */
-	unsigned asked;    /* input requests relayed so far */
-	bool again;        /* the call has already been resent once */
-	bool undone;       /* the upstream is known not to have started the call */
-	json_t *result;    /* held until the roots/list response arrives; owned */
-	int64_t held_ms;   /* when the result arrived */
-	int64_t begun_us;
+	uint64_t client;       /* from instance_identify_client() */
+	uint64_t request_id;   /* JSON-RPC ID sent to the upstream */
+	uint64_t input_id;     /* input request awaiting the client's response, or 0 */
+	json_t *input_request; /* that request's queue entry; owned */
+	bool input_is_roots;   /* that request is roots/list */
+	unsigned input_count;  /* input requests relayed so far */
+	bool retried;          /* the call has already been resent once */
+	bool not_executed;     /* the upstream is known not to have started the call */
+	json_t *result;        /* held until the roots/list response arrives; owned */
+	int64_t held_since_ms; /* when the result arrived */
+	int64_t started_us;
 };
 
 /* Return the monotonic time in milliseconds. */
-static inline int64_t servers_now_ms(const struct servers *s)
+static inline int64_t upstream_set_now_ms(const struct upstream_set *set)
 {
-	return s->ops.now_us(s->ops.arg) / 1000;
+	return set->ops.now_us(set->ops.arg) / 1000;
 }
 /* Log a printf-style message, prefixed with the upstream's name. */
-void server_log(const struct server *s, enum servers_weight weight, const char *fmt, ...)
+void upstream_log(const struct upstream *up, enum upstream_log_level level, const char *fmt, ...)
     PRINTF(3, 4);
 
 /* config.c */
 
 /* Load the JSON configuration file at path into set->file. Returns ST_OK, ST_NOMEM, or ST_INVALID
  * with a message in reason. */
-CHECKED enum status servers_load(struct servers *s, const char *path, char why[SERVERS_WHY_MAX]);
+CHECKED enum status upstream_config_load(struct upstream_set *set, const char *path,
+                                         char reason[UPSTREAM_REASON_MAX]);
 /* Create an upstream for each enabled entry of the loaded configuration, set->file. Stops at the
  * first error and returns ST_INVALID or ST_NOMEM with a message in reason. */
-CHECKED enum status servers_read(struct servers *s, char why[SERVERS_WHY_MAX]);
+CHECKED enum status upstream_config_parse(struct upstream_set *set,
+                                          char reason[UPSTREAM_REASON_MAX]);
 /* Return a copy of text, which the caller frees. If expand is true, substitute environment
  * variables for ${NAME}, ${env:NAME} and ${NAME:-default}. Returns NULL for an invalid reference,
  * with a message in reason (UPSTREAM_REASON_MAX bytes), or if out of memory, with reason
  * unchanged. */
-char *servers_expand(const char *text, bool expands, char *why);
+char *upstream_config_expand(const char *text, bool expand, char *reason);
 /* Write message followed by detail to reason (UPSTREAM_REASON_MAX bytes), and return ST_INVALID. */
-CHECKED enum status servers_wrong(char *why, const char *what, const char *which);
+CHECKED enum status upstream_config_error(char *reason, const char *message, const char *detail);
 
 /* Unlink an upstream from its set and free it. It must have no instances. */
-void server_free(struct server *s);
+void upstream_free(struct upstream *up);
 
 /* config_keys.c */
 
 /* Validate the keys of up->entry and log those that are ignored. Returns ST_INVALID, with the fix
  * in reason (UPSTREAM_REASON_MAX bytes), for a wrong type, a likely typo or an unsupported
  * restriction. */
-CHECKED enum status server_check_keys(const struct server *s, char *why);
+CHECKED enum status upstream_check_keys(const struct upstream *up, char *reason);
 /* Return the static name of a top-level key that holds a tool or server filter, or NULL. */
-const char *servers_find_global_filter(json_t *file);
+const char *upstream_config_find_global_filter(json_t *file);
 /* Match name against an array of glob patterns. A pattern that starts with "!" excludes names, and
  * an array of only such patterns matches all other names. An empty or NULL array matches nothing.
  */
-bool server_fits(const json_t *patterns, const char *name);
+bool patterns_match(const json_t *patterns, const char *name);
 /* Return whether the tool with this unprefixed name passes all of the upstream's allow lists and
  * deny lists. */
-bool server_allows_tool(const struct server *s, const char *name);
+bool upstream_allows_tool(const struct upstream *up, const char *name);
 /* Log a warning for each deny pattern that matches none of the upstream's tool definitions. */
-void server_warn_unmatched_filters(const struct server *s, const json_t *tools);
+void upstream_warn_unmatched_filters(const struct upstream *up, const json_t *tools);
 
 /* config_http.c */
 
 /* Return the URL of an upstream's configuration entry, borrowed from entry. Returns NULL if the
  * entry has no URL or has a "command", which takes precedence. */
-const char *server_url(const json_t *entry);
+const char *upstream_config_url(const json_t *entry);
 
 /* Read an HTTP upstream's URL, transport type and credentials from its configuration entry,
  * substituting environment variables if expand is true. Returns ST_OK, ST_NOMEM, or ST_INVALID with
  * a message in reason (UPSTREAM_REASON_MAX bytes). */
-CHECKED enum status server_read_url(struct server *s, const json_t *entry, bool expands, char *why);
+CHECKED enum status upstream_read_http_config(struct upstream *up, const json_t *entry, bool expand,
+                                              char *reason);
 
 /* reload.c */
 
 /* Check the upstream configuration file at most once per second, and apply any changes. If the file
  * is invalid, log a warning and keep the current configuration. */
-void servers_reload_tick(struct servers *all, int64_t now_ms);
+void upstream_set_reload_tick(struct upstream_set *set, int64_t now_ms);
 
 /* upstream.c */
 
 /* Install the upstream's provider callbacks, so that the gateway can dispatch calls to it. */
-void server_serve(struct server *s);
+void upstream_init_provider(struct upstream *up);
 
 /* catalog.c */
 
@@ -240,49 +242,50 @@ void server_serve(struct server *s);
  *
  * Set per_client if the lists came from one client's instance. Its resources may be private, so
  * they are added as unlisted, unless these are the first lists received. */
-bool server_listed(struct server *s, json_t *lists, bool to_one);
+bool upstream_update_catalog(struct upstream *up, json_t *lists, bool per_client);
 /* Register resources that the upstream created for one client. resources is a borrowed array from
  * resources/list or from a result's content. The entries can be resolved by URI but are never
  * listed, since other clients' instances do not have them. */
-void server_hide(struct server *s, json_t *resources);
+void upstream_add_unlisted_resources(struct upstream *up, json_t *resources);
 
 /* instance.c */
 
 /* Record a failure and schedule the next attempt. The first retry is immediate; later ones wait 1
  * s, 2 s, 4 s and so on, up to UPSTREAM_BACKOFF_MAX_MS. */
-void retry_failed(struct retry *r, int64_t now_ms, const char *why);
+void upstream_backoff_record_failure(struct upstream_backoff *backoff, int64_t now_ms,
+                                     const char *reason);
 
 /* Return whether the instance's transport is open. The MCP handshake may still be in progress. */
-static inline bool instance_runs(const struct instance *r)
+static inline bool instance_is_running(const struct instance *inst)
 {
-	return r->transport != NULL;
+	return inst->transport != NULL;
 }
 
 /* Start the instance's process or HTTP transport and queue the MCP handshake. Returns false, with a
  * message in ret_reason, if the start fails or is not allowed yet, as during backoff. */
-bool instance_start(struct instance *r, char ret_why[SERVERS_WHY_MAX]);
+bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX]);
 /* Stop the instance's process or HTTP session, if any. The instance can be started again. Calls in
  * flight stay queued for instance_recover_calls(). */
-void instance_stop(struct instance *r);
+void instance_stop(struct instance *inst);
 /* Resolve the calls that were in flight when the instance stopped. If it had completed its
  * handshake (was_ready), read-only and unexecuted calls are retried once on a restarted instance.
  * Results already received are delivered, and all other calls fail with reason. */
-void instance_go_on(struct instance *r, bool came_up, const char *why);
+void instance_recover_calls(struct instance *inst, bool was_ready, const char *reason);
 
 /* Subscribe to or unsubscribe from updates of the upstream resource uri. Subscriptions are restored
  * when the instance restarts. */
-void instance_watch(struct instance *r, const char *uri, bool wanted);
+void instance_set_subscription(struct instance *inst, const char *uri, bool subscribe);
 
 /* Run an instance's periodic work: reset its output budget, publish resource updates, check
  * timeouts, and stop it if it is idle or outdated. now_ms is monotonic time. */
-void instance_tick(struct instance *r, int64_t now_ms);
+void instance_tick(struct instance *inst, int64_t now_ms);
 /* Handle all queued events of the instance's MCP client, and dispatch its input requests. A
  * reentrant call returns immediately. */
-void instance_turn(struct instance *r);
+void instance_process_events(struct instance *inst);
 
 /* isolation.c */
 
-#define SERVER_SESSION_REQUIRED \
+#define UPSTREAM_SESSION_REQUIRED \
 	"the upstream requires a session: reconnect with protocol version 2025-11-25 or earlier"
 
 enum {
@@ -291,49 +294,49 @@ enum {
 };
 
 /* Return whether the upstream can serve only clients that have a session. */
-bool server_requires_session(const struct server *s);
+bool upstream_requires_session(const struct upstream *up);
 /* Return whether a `state: session` instance has both upstream state and sessionless clients.
  * Nothing may be sent to such an instance. */
-bool instance_would_share_session(const struct instance *r);
+bool instance_would_share_session(const struct instance *inst);
 /* Return a number that is equal only for calls known to come from the same client. */
-uint64_t instance_identify_client(struct instance *r, const struct call *c);
+uint64_t instance_identify_client(struct instance *inst, const struct call *c);
 /* Record that a call ends without a response, so the upstream may still be running it. */
-void work_mark_abandoned(const struct work *w);
+void upstream_call_mark_abandoned(const struct upstream_call *uc);
 /* Return the client that an upstream request or log message is meant for, or CLIENT_UNKNOWN.
  * origin is the request that caused the message, or 0 if the transport cannot tell. */
-uint64_t instance_find_recipient(struct instance *r, uint64_t origin);
+uint64_t instance_find_recipient(struct instance *inst, uint64_t origin);
 
 /* calls.c */
 
 /* Send call c to a running upstream instance. On failure, c may complete before this returns. */
-void instance_work(struct instance *r, struct call *c);
+void instance_start_call(struct instance *inst, struct call *c);
 
 /* Cancel a call started with instance_start_call() and free its upstream state. No result is
  * delivered for c. */
-void instance_cancel(struct call *c);
+void instance_cancel_call(struct call *c);
 /* Queue the call's JSON-RPC request for the upstream, with a new ID and deadline. Returns false if
  * out of memory. */
-CHECKED bool work_send(struct work *w);
+CHECKED bool upstream_call_send(struct upstream_call *uc);
 /* Fail a call that received no upstream response, and free uc. The client receives reason, followed
  * by "Outcome unknown" for a mutating call that may have been executed. */
-void work_lose(struct work *w, const char *why);
+void upstream_call_abort(struct upstream_call *uc, const char *reason);
 /* Complete the call with the result stored in uc->result, and free uc. */
-void work_end(struct work *w);
+void upstream_call_finish(struct upstream_call *uc);
 /* Complete the call with the upstream's result (borrowed), and free uc. If a roots/list request is
  * pending on the call, both are deferred until the client responds or the wait times out. */
-void work_take_result(struct work *w, json_t *result);
+void upstream_call_handle_result(struct upstream_call *uc, json_t *result);
 /* Fail the call with the upstream's JSON-RPC error object, and free uc. A NULL error means that the
  * request timed out. */
-void work_refuse(struct work *w, const json_t *error);
+void upstream_call_handle_error(struct upstream_call *uc, const json_t *error);
 
 /* Return the in-flight call with this upstream JSON-RPC request ID, or NULL. */
-struct work *instance_find_work(struct instance *r, uint64_t request);
+struct upstream_call *instance_find_call(struct instance *inst, uint64_t request_id);
 
 /* Complete the calls whose results have been held too long waiting for the client's roots/list
  * response. */
-void instance_end_held(struct instance *r, int64_t now_ms);
+void instance_flush_held_results(struct instance *inst, int64_t now_ms);
 /* Relay to a client, or reject, one queued input request (elicitation, sampling or roots). Returns
  * false if the queue is empty or all requests have to wait. */
-bool instance_ask_next(struct instance *r);
+bool instance_dispatch_input_request(struct instance *inst);
 
 #endif

@@ -7,7 +7,7 @@
 #include "os/file_watch.h"
 #include "upstream/internal.h"
 
-enum { LOOK_MS = 1000 /* interval between checks of the file */ };
+enum { POLL_INTERVAL_MS = 1000 /* interval between checks of the file */ };
 
 #define SWAP(one, other)                      \
 	do {                                  \
@@ -18,185 +18,187 @@ enum { LOOK_MS = 1000 /* interval between checks of the file */ };
 
 /* Swap only the configured settings. The struct keeps its address and name, which other modules
  * refer to. */
-static void swap_entries(struct server *a, struct server *b)
+static void swap_settings(struct upstream *a, struct upstream *b)
 {
 	SWAP(a->entry, b->entry);
 	SWAP(a->prefix, b->prefix);
-	for (size_t i = 0; i < SERVER_WORDS_MAX; i++) {
+	for (size_t i = 0; i < UPSTREAM_ARGS_MAX; i++) {
 		SWAP(a->argv[i], b->argv[i]);
 		SWAP(a->env[i], b->env[i]);
 	}
-	SWAP(a->dir, b->dir);
+	SWAP(a->cwd, b->cwd);
 	SWAP(a->url, b->url);
 	SWAP(a->kind, b->kind);
 	SWAP(a->credentials, b->credentials);
 	SWAP(a->forward_roots, b->forward_roots);
-	SWAP(a->time_ms, b->time_ms);
+	SWAP(a->timeout_ms, b->timeout_ms);
 	SWAP(a->memory_max, b->memory_max);
 }
 
 /* Stop idle instances now, and busy ones once their calls finish. Clients get a restart notice with
  * their next result. */
-static void stop_instances(struct server *s)
+static void stop_instances(struct upstream *up)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &s->instances) {
-		struct instance *r = CONTAINER_OF(pos, struct instance, link);
+	QUEUE_EACH (pos, next, &up->instances) {
+		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-		r->retry = (struct retry){0};
-		if (queue_empty(&r->works) && !r->turning)
-			instance_stop(r);
+		inst->backoff = (struct upstream_backoff){0};
+		if (queue_empty(&inst->calls) && !inst->processing)
+			instance_stop(inst);
 		else
-			r->outdated = true;
+			inst->outdated = true;
 	}
 }
 
 /* Rebuild the catalog entries under the new configuration, using the cached lists until the
  * upstream sends new ones. */
-static void offer_again(struct server *s)
+static void rebuild_catalog(struct upstream *up)
 {
-	json_t *told = s->told;
+	json_t *lists = up->lists;
 
-	s->told = NULL;
-	if (told != NULL)
-		(void)server_listed(s, told, false);
-	s->own = false; /* triggers a refetch */
-	json_decref(told);
+	up->lists = NULL;
+	if (lists != NULL)
+		(void)upstream_update_catalog(up, lists, false);
+	up->lists_fetched = false; /* triggers a refetch */
+	json_decref(lists);
 }
 
 /* Withdraw an upstream's catalog entries and stop its instances. successor is its replacement of
  * the same name, or NULL; it inherits the lists until it has fetched its own. */
-static void end(struct server *s, struct server *successor)
+static void retire_upstream(struct upstream *up, struct upstream *successor)
 {
-	json_t *none = json_pack("{s:[], s:[], s:[], s:[]}", "tools", "resources",
-	                         "resourceTemplates", "prompts");
+	json_t *empty_lists = json_pack("{s:[], s:[], s:[], s:[]}", "tools", "resources",
+	                                "resourceTemplates", "prompts");
 
 	if (successor == NULL) {
-		server_log(s, SERVERS_NOTICE, "it is not in the file any more");
+		upstream_log(up, UPSTREAM_LOG_NOTICE, "it is not in the file any more");
 	} else {
-		server_log(s, SERVERS_NOTICE, "its state changed in the file: it begins anew");
-		successor->told = json_deep_copy(s->told);
+		upstream_log(up, UPSTREAM_LOG_NOTICE,
+		             "its state changed in the file: it begins anew");
+		successor->lists = json_deep_copy(up->lists);
 	}
-	s->gone = true;
-	json_decref(s->hidden);
-	s->hidden = NULL;
-	(void)server_listed(s, none, false);
-	json_decref(none);
-	stop_instances(s);
+	up->removed = true;
+	json_decref(up->unlisted);
+	up->unlisted = NULL;
+	(void)upstream_update_catalog(up, empty_lists, false);
+	json_decref(empty_lists);
+	stop_instances(up);
 }
 
 /* Apply the newly parsed settings in `up` to the existing upstream `old`, and free `up`. */
-static void change(struct server *old, struct server *s)
+static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 {
-	server_log(old, SERVERS_NOTICE, "it changed in the file");
-	swap_entries(old, s);
-	if (s->told != NULL)
-		SWAP(old->told, s->told);
-	old->gone = false;
-	old->retry = (struct retry){0};
+	upstream_log(old, UPSTREAM_LOG_NOTICE, "it changed in the file");
+	swap_settings(old, up);
+	if (up->lists != NULL)
+		SWAP(old->lists, up->lists);
+	old->removed = false;
+	old->backoff = (struct upstream_backoff){0};
 	stop_instances(old);
-	offer_again(old);
-	server_free(s);
+	rebuild_catalog(old);
+	upstream_free(up);
 }
 
-static struct server *find_named(const struct queue *servers, const char *name)
+static struct upstream *find_by_name(const struct queue *upstreams, const char *name)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, servers) {
-		struct server *s = CONTAINER_OF(pos, struct server, link);
+	QUEUE_EACH (pos, next, upstreams) {
+		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		if (strcmp(s->name, name) == 0)
-			return s;
+		if (strcmp(up->name, name) == 0)
+			return up;
 	}
 	return NULL;
 }
 
 /* Find the upstream with the same name and "state". A different "state" counts as a different
  * upstream, because a provider's kind of placement cannot change. */
-static struct server *find(const struct queue *servers, const struct server *like)
+static struct upstream *find_by_name_and_scope(const struct queue *upstreams,
+                                               const struct upstream *key)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, servers) {
-		struct server *s = CONTAINER_OF(pos, struct server, link);
+	QUEUE_EACH (pos, next, upstreams) {
+		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		if (strcmp(s->name, like->name) == 0 && s->shared == like->shared &&
-		    s->common == like->common && s->per_user == like->per_user)
-			return s;
+		if (strcmp(up->name, key->name) == 0 && up->shared == key->shared &&
+		    up->cluster_wide == key->cluster_wide && up->per_user == key->per_user)
+			return up;
 	}
 	return NULL;
 }
 
-static void take(struct servers *all, struct servers *next)
+static void apply_config(struct upstream_set *set, struct upstream_set *parsed)
 {
 	struct queue *front;
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &all->servers) {
-		struct server *s = CONTAINER_OF(pos, struct server, link);
+	QUEUE_EACH (pos, next, &set->upstreams) {
+		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		if (!s->gone && find(&next->servers, s) == NULL)
-			end(s, find_named(&next->servers, s->name));
+		if (!up->removed && find_by_name_and_scope(&parsed->upstreams, up) == NULL)
+			retire_upstream(up, find_by_name(&parsed->upstreams, up->name));
 	}
-	while ((front = queue_front(&next->servers)) != NULL) {
-		struct server *s = CONTAINER_OF(front, struct server, link);
-		struct server *old = find(&all->servers, s);
+	while ((front = queue_front(&parsed->upstreams)) != NULL) {
+		struct upstream *up = CONTAINER_OF(front, struct upstream, link);
+		struct upstream *old = find_by_name_and_scope(&set->upstreams, up);
 
 		queue_remove(front);
 		if (old == NULL) {
-			s->all = all;
-			server_serve(s);
-			queue_push(&all->servers, front);
-			offer_again(s);
-		} else if (old->gone || json_equal(old->entry, s->entry) != 1) {
-			change(old, s);
+			up->set = set;
+			upstream_init_provider(up);
+			queue_push(&set->upstreams, front);
+			rebuild_catalog(up);
+		} else if (old->removed || json_equal(old->entry, up->entry) != 1) {
+			reconfigure_upstream(old, up);
 		} else {
-			server_free(s);
+			upstream_free(up);
 		}
 	}
 }
 
-static void reload(struct servers *all)
+static void reload_config(struct upstream_set *set)
 {
-	struct servers next = {.options = all->options, .ops = all->ops};
-	char text[SERVERS_WHY_MAX + 64];
-	char why[SERVERS_WHY_MAX] = "out of memory";
+	struct upstream_set parsed = {.options = set->options, .ops = set->ops};
+	char text[UPSTREAM_REASON_MAX + 64];
+	char reason[UPSTREAM_REASON_MAX] = "out of memory";
 	struct queue *front;
 	enum status st;
 
-	queue_init(&next.servers);
-	st = servers_load(&next, all->path, why);
-	if (st == ST_OK && json_equal(next.file, all->file) != 1) {
-		st = servers_read(&next, why);
+	queue_init(&parsed.upstreams);
+	st = upstream_config_load(&parsed, set->path, reason);
+	if (st == ST_OK && json_equal(parsed.file, set->file) != 1) {
+		st = upstream_config_parse(&parsed, reason);
 		if (st == ST_OK) {
-			take(all, &next);
-			json_decref(all->file);
-			all->file = json_incref(next.file);
+			apply_config(set, &parsed);
+			json_decref(set->file);
+			set->file = json_incref(parsed.file);
 		}
 	}
 	if (st != ST_OK) {
-		(void)snprintf(text, sizeof text, "file %s. All servers stay as they are", why);
-		all->ops.log(all->ops.arg, SERVERS_WARNING, text);
+		(void)snprintf(text, sizeof text, "file %s. All servers stay as they are", reason);
+		set->ops.log(set->ops.arg, UPSTREAM_LOG_WARNING, text);
 	}
-	while ((front = queue_front(&next.servers)) != NULL)
-		server_free(CONTAINER_OF(front, struct server, link));
-	json_decref(next.file);
-	free(next.path);
+	while ((front = queue_front(&parsed.upstreams)) != NULL)
+		upstream_free(CONTAINER_OF(front, struct upstream, link));
+	json_decref(parsed.file);
+	free(parsed.path);
 }
 
-void servers_reload_tick(struct servers *all, int64_t now_ms)
+void upstream_set_reload_tick(struct upstream_set *set, int64_t now_ms)
 {
-	if (now_ms - all->looked_ms < LOOK_MS)
+	if (now_ms - set->polled_ms < POLL_INTERVAL_MS)
 		return;
-	all->looked_ms = now_ms;
-	if (all->watch == NULL && file_watch_open(all->loop, all->path, &all->watch) != ST_OK)
+	set->polled_ms = now_ms;
+	if (set->watch == NULL && file_watch_open(set->loop, set->path, &set->watch) != ST_OK)
 		return;
-	if (file_watch_look(all->watch))
-		reload(all);
+	if (file_watch_poll(set->watch))
+		reload_config(set);
 }

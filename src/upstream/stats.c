@@ -6,70 +6,71 @@
 
 /* Derive the reported state. any_ready is true if an instance has completed its handshake. An
  * upstream that fails repeatedly is reported as failed even during a new start attempt. */
-static enum upstream_state state_of(const struct server *s, const struct upstream_figures *f,
-                                    bool works)
+static enum upstream_state derive_state(const struct upstream *up,
+                                        const struct upstream_stats *stats, bool any_ready)
 {
-	if (f->processes > 0 && (works || s->retry.failures == 0))
-		return s->told == NULL ? UPSTREAM_STARTING : UPSTREAM_UP;
-	if (s->common && !s->here)
+	if (stats->processes > 0 && (any_ready || up->backoff.failures == 0))
+		return up->lists == NULL ? UPSTREAM_STARTING : UPSTREAM_UP;
+	if (up->cluster_wide && !up->placed_here)
 		return UPSTREAM_ELSEWHERE;
-	if (s->retry.failures > 0)
+	if (up->backoff.failures > 0)
 		return UPSTREAM_FAILED;
-	return s->told == NULL ? UPSTREAM_STARTING : UPSTREAM_RESTING;
+	return up->lists == NULL ? UPSTREAM_STARTING : UPSTREAM_RESTING;
 }
 
-static bool count(const struct server *s, struct upstream_figures *f)
+static bool count_instances(const struct upstream *up, struct upstream_stats *stats)
 {
-	bool works = false;
+	bool any_ready = false;
 	struct queue *pos;
-	struct queue *after;
-	struct queue *work;
 	struct queue *next;
+	struct queue *call;
+	struct queue *next_call;
 
-	QUEUE_EACH (pos, after, &s->instances) {
-		const struct instance *r = CONTAINER_OF(pos, struct instance, link);
+	QUEUE_EACH (pos, next, &up->instances) {
+		const struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-		works = works || r->ready;
-		f->processes += instance_runs(r);
-		f->clients += r->taken && instance_runs(r);
-		QUEUE_EACH (work, next, &r->works)
-			f->calls++;
+		any_ready = any_ready || inst->ready;
+		stats->processes += instance_is_running(inst);
+		stats->clients += inst->assigned && instance_is_running(inst);
+		QUEUE_EACH (call, next_call, &inst->calls)
+			stats->calls++;
 	}
-	return works;
+	return any_ready;
 }
 
-static void put(struct server *s, struct upstream_figures *f)
+static void collect_stats(struct upstream *up, struct upstream_stats *stats)
 {
-	const int64_t now_ms = servers_now_ms(s->all);
+	const int64_t now_ms = upstream_set_now_ms(up->set);
 
-	memset(f, 0, sizeof *f);
-	(void)snprintf(f->name, sizeof f->name, "%s", s->name);
-	(void)snprintf(f->version, sizeof f->version, "%s", s->version);
-	(void)snprintf(f->why, sizeof f->why, "%s", s->why);
-	(void)snprintf(f->said, sizeof f->said, "%s", s->said);
-	f->tools = (uint32_t)s->found[OFFER_TOOL];
-	f->resources = (uint32_t)(s->found[OFFER_RESOURCE] + s->found[OFFER_TEMPLATE]);
-	f->prompts = (uint32_t)s->found[OFFER_PROMPT];
-	f->restarts = s->restarts;
-	f->times = s->times;
-	f->state = state_of(s, f, count(s, f));
-	if (f->state != s->state || s->since_ms == 0)
-		s->since_ms = now_ms;
-	s->state = f->state;
-	f->since_ms = now_ms - s->since_ms;
+	memset(stats, 0, sizeof *stats);
+	(void)snprintf(stats->name, sizeof stats->name, "%s", up->name);
+	(void)snprintf(stats->version, sizeof stats->version, "%s", up->version);
+	(void)snprintf(stats->last_error, sizeof stats->last_error, "%s", up->last_error);
+	(void)snprintf(stats->last_stderr, sizeof stats->last_stderr, "%s", up->last_stderr);
+	stats->tools = (uint32_t)up->entry_counts[CATALOG_TOOL];
+	stats->resources =
+	    (uint32_t)(up->entry_counts[CATALOG_RESOURCE] + up->entry_counts[CATALOG_TEMPLATE]);
+	stats->prompts = (uint32_t)up->entry_counts[CATALOG_PROMPT];
+	stats->restarts = up->restarts;
+	stats->latency = up->latency;
+	stats->state = derive_state(up, stats, count_instances(up, stats));
+	if (stats->state != up->state || up->state_since_ms == 0)
+		up->state_since_ms = now_ms;
+	up->state = stats->state;
+	stats->state_age_ms = now_ms - up->state_since_ms;
 }
 
-size_t servers_figures(struct servers *all, struct upstream_figures ret[UPSTREAMS_MAX])
+size_t upstream_set_get_stats(struct upstream_set *set, struct upstream_stats ret[UPSTREAMS_MAX])
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 	size_t n = 0;
 
-	QUEUE_EACH (pos, after, &all->servers) {
-		struct server *s = CONTAINER_OF(pos, struct server, link);
+	QUEUE_EACH (pos, next, &set->upstreams) {
+		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		if (n < UPSTREAMS_MAX && !s->gone)
-			put(s, &ret[n++]);
+		if (n < UPSTREAMS_MAX && !up->removed)
+			collect_stats(up, &ret[n++]);
 	}
 	return n;
 }

@@ -9,7 +9,7 @@
 
 #include "base/status.h"
 
-struct server;
+struct upstream;
 struct transport;
 
 /* Callbacks from an upstream transport to its owner. Unless noted otherwise, they may call
@@ -18,17 +18,18 @@ struct transport_ops {
 	void *arg;
 	/* Called for each message, without its line terminator. origin is the ID of the request
 	 * whose HTTP response carried it, or 0 if unknown. */
-	void (*said)(void *arg, const char *line, size_t len, uint64_t origin);
+	void (*on_message)(void *arg, const char *line, size_t len, uint64_t origin);
 	/* Called for each line that the process writes to stderr. */
-	void (*noted)(void *arg, const char *line, size_t len);
+	void (*on_stderr)(void *arg, const char *line, size_t len);
 	/* Called when a response to this request can no longer arrive, even if one was already
 	 * delivered. not_executed is true if the server is known not to have started the
 	 * request. */
-	void (*lost)(void *arg, uint64_t request, const char *why, bool undone);
+	void (*on_request_failed)(void *arg, uint64_t request, const char *reason,
+	                          bool not_executed);
 	/* Called when the transport has terminated. It frees itself, so do not call
 	 * transport_close(). not_executed is the ID of a request that the server is known not to
 	 * have started, or 0. */
-	void (*ended)(void *arg, const char *why, uint64_t undone);
+	void (*on_close)(void *arg, const char *reason, uint64_t not_executed);
 	/* Returns true if the call with this JSON-RPC ID is known to be read-only. Unlike the other
 	 * callbacks, it must not close the transport. */
 	bool (*is_read_only)(void *arg, uint64_t request);
@@ -37,11 +38,11 @@ struct transport_ops {
 /* Methods of an upstream transport implementation (stdio or HTTP), called through the transport_*()
  * wrappers. */
 struct transport_type {
-	void (*say)(struct transport *t, const void *lines, size_t len);
+	void (*send)(struct transport *t, const void *lines, size_t len);
 	void (*pause)(struct transport *t, bool pause);
 	void (*tick)(struct transport *t);
-	bool (*remembers)(const struct transport *t);
-	void (*leave)(struct transport *t);
+	bool (*has_state)(const struct transport *t);
+	void (*close)(struct transport *t);
 };
 
 /* Base of an upstream transport. Each implementation embeds it as its first member. */
@@ -50,9 +51,9 @@ struct transport {
 };
 
 /* Send len bytes of newline-delimited JSON-RPC messages to the upstream. */
-static inline void transport_say(struct transport *t, const void *lines, size_t len)
+static inline void transport_send(struct transport *t, const void *lines, size_t len)
 {
-	t->type->say(t, lines, len);
+	t->type->send(t, lines, len);
 }
 
 /* Pause or resume reading from the upstream, to apply backpressure. */
@@ -69,27 +70,27 @@ static inline void transport_tick(struct transport *t)
 
 /* Return whether closing the transport could discard state in the upstream. This is always true for
  * stdio, and true for HTTP if the server created a session. */
-static inline bool transport_remembers(const struct transport *t)
+static inline bool transport_has_state(const struct transport *t)
 {
-	return t->type->remembers(t);
+	return t->type->has_state(t);
 }
 
 /* Shut down the transport gracefully and free it. No more callbacks run. */
-static inline void transport_leave(struct transport *t)
+static inline void transport_close(struct transport *t)
 {
-	t->type->leave(t);
+	t->type->close(t);
 }
 
 /* Spawn the upstream's command and open a transport on its stdin and stdout. ops is copied, and no
  * callback runs before this returns. On failure, reason (UPSTREAM_REASON_MAX bytes) receives a
  * message. */
-CHECKED enum status transport_open_process(struct server *s, const struct transport_ops *ops,
-                                           struct transport **ret, char *why);
+CHECKED enum status transport_open_stdio(struct upstream *up, const struct transport_ops *ops,
+                                         struct transport **ret, char *reason);
 
 /* Open a transport to the upstream's URL, using the shared connection pool. ops is copied, and no
  * callback runs before this returns. On failure, reason (UPSTREAM_REASON_MAX bytes) receives a
  * message. */
-CHECKED enum status transport_open_http(struct server *s, const struct transport_ops *ops,
-                                        struct transport **ret, char *why);
+CHECKED enum status transport_open_http(struct upstream *up, const struct transport_ops *ops,
+                                        struct transport **ret, char *reason);
 
 #endif

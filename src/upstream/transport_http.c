@@ -11,236 +11,247 @@
 #include "upstream/http_pool.h"
 #include "upstream/internal.h"
 
-enum { LEAVE_MS = 1000 /* short, because an undeleted session expires anyway */ };
+enum { SESSION_DELETE_TIMEOUT_MS = 1000 /* short, because an undeleted session expires anyway */ };
 
-struct remote {
+struct http_transport {
 	struct transport transport; /* must be first */
-	struct http_user user;
+	struct http_pool_user user;
 	struct transport_ops ops;
-	const struct server *server;
+	const struct upstream *upstream;
 	/* reference to the credentials configured for this URL */
 	struct credentials *credentials;
 	struct mcp_http *http;
 	struct buf headers; /* buffer for request headers */
-	bool turning;
-	bool left; /* no more callbacks may run */
+	bool processing;
+	bool closed; /* no more callbacks may run */
 };
 
-static int64_t now_ms(const struct remote *r)
+static int64_t now_ms(const struct http_transport *ht)
 {
-	return servers_now_ms(r->server->all);
+	return upstream_set_now_ms(ht->upstream->set);
 }
 
 /* --- HTTP pool callbacks --------------------------------------------------------------------- */
 
-static void on_head(struct http_user *u, uint64_t exchange, const struct http_client_head *h)
+static void on_headers(struct http_pool_user *u, uint64_t request_id,
+                       const struct http_client_head *h)
 {
-	const struct remote *r = CONTAINER_OF(u, struct remote, user);
-	const struct mcp_http_head head = {
-	    .code = h->code, .type = h->type, .session = h->session, .location = h->location};
+	const struct http_transport *ht = CONTAINER_OF(u, struct http_transport, user);
+	const struct mcp_http_headers headers = {.status_code = h->code,
+	                                         .content_type = h->type,
+	                                         .session_id = h->session,
+	                                         .location = h->location};
 
-	mcp_http_head(r->http, now_ms(r), exchange, &head);
+	mcp_http_on_headers(ht->http, now_ms(ht), request_id, &headers);
 }
 
-static void on_body(struct http_user *u, uint64_t exchange, const void *bytes, size_t len)
+static void on_body(struct http_pool_user *u, uint64_t request_id, const void *bytes, size_t len)
 {
-	const struct remote *r = CONTAINER_OF(u, struct remote, user);
+	const struct http_transport *ht = CONTAINER_OF(u, struct http_transport, user);
 
-	mcp_http_body(r->http, now_ms(r), exchange, bytes, len);
+	mcp_http_on_body(ht->http, now_ms(ht), request_id, bytes, len);
 }
 
-static void on_over(struct http_user *u, uint64_t exchange, const char *failure, bool sent)
+static void on_complete(struct http_pool_user *u, uint64_t request_id, const char *failure,
+                        bool sent)
 {
-	const struct remote *r = CONTAINER_OF(u, struct remote, user);
+	const struct http_transport *ht = CONTAINER_OF(u, struct http_transport, user);
 
-	mcp_http_over(r->http, now_ms(r), exchange, failure, sent);
+	mcp_http_on_complete(ht->http, now_ms(ht), request_id, failure, sent);
 }
 
 /* --- State machine actions ------------------------------------------------------------------- */
 
 /* Send a request. ht->headers already holds the credentials, and the request's own headers are
  * appended temporarily. */
-static void ask(struct remote *r, const struct mcp_http_action *a)
+static void send_request(struct http_transport *ht, const struct mcp_http_action *a)
 {
-	const size_t credentials = r->headers.len;
-	struct http_client_request q = {
-	    .exchange = a->exchange,
+	const size_t credentials_len = ht->headers.len;
+	struct http_client_request req = {
+	    .id = a->http_id,
 	    .method = a->method,
 	    .url = a->url,
 	    .body = a->text,
-	    .once = a->once,
+	    .at_most_once = a->no_retry,
 	};
 
-	buf_printf(&r->headers, "%s", a->headers);
-	q.headers = buf_text(&r->headers);
-	if (q.headers != NULL)
-		http_pool_ask(&r->user, &q);
+	buf_printf(&ht->headers, "%s", a->headers);
+	req.headers = buf_text(&ht->headers);
+	if (req.headers != NULL)
+		http_pool_send(&ht->user, &req);
 	else
-		mcp_http_over(r->http, now_ms(r), a->exchange, status_text(ST_NOMEM), false);
-	r->headers.len = credentials;
+		mcp_http_on_complete(ht->http, now_ms(ht), a->http_id, status_text(ST_NOMEM),
+		                     false);
+	ht->headers.len = credentials_len;
 }
 
-static void over(struct remote *r, const char *why, uint64_t undone)
+static void fail_transport(struct http_transport *ht, const char *reason, uint64_t unexecuted_id)
 {
-	const struct transport_ops ops = r->ops;
-	char text[SERVERS_WHY_MAX];
+	const struct transport_ops ops = ht->ops;
+	char text[UPSTREAM_REASON_MAX];
 
-	r->left = true;
-	(void)snprintf(text, sizeof text, "%s", why);
-	ops.ended(ops.arg, text, undone);
+	ht->closed = true;
+	(void)snprintf(text, sizeof text, "%s", reason);
+	ops.on_close(ops.arg, text, unexecuted_id);
 }
 
 /* Rebuild the credential headers. Requests are held while a token is pending, and the transport
  * fails if none can be obtained. */
-static void find_credentials(struct remote *r)
+static void refresh_credentials(struct http_transport *ht)
 {
-	char why[CREDENTIALS_WHY_MAX];
+	char reason[CREDENTIALS_REASON_MAX];
 	enum status st;
 
-	buf_reset(&r->headers);
-	st = credentials_put(r->credentials, r->user.pool, now_ms(r), &r->headers, why);
-	mcp_http_hold(r->http, st != ST_OK);
+	buf_reset(&ht->headers);
+	st = credentials_append_headers(ht->credentials, ht->user.pool, now_ms(ht), &ht->headers,
+	                                reason);
+	mcp_http_set_paused(ht->http, st != ST_OK);
 	if (st != ST_OK && st != ST_AGAIN)
-		over(r, st == ST_REFUSED ? why : status_text(st), 0);
+		fail_transport(ht, st == ST_REFUSED ? reason : status_text(st), 0);
 }
 
-static void act(struct remote *r, const struct mcp_http_action *a)
+static void run_action(struct http_transport *ht, const struct mcp_http_action *a)
 {
 	switch (a->type) {
-	case MCP_HTTP_SAYS:
-		r->ops.said(r->ops.arg, (const char *)a->text.at, a->text.len, a->origin);
+	case MCP_HTTP_MESSAGE:
+		ht->ops.on_message(ht->ops.arg, (const char *)a->text.at, a->text.len,
+		                   a->origin_id);
 		break;
-	case MCP_HTTP_LOSES:
-		r->ops.lost(r->ops.arg, a->request, a->why, a->undone);
+	case MCP_HTTP_REQUEST_FAILED:
+		ht->ops.on_request_failed(ht->ops.arg, a->request_id, a->reason, a->not_executed);
 		break;
-	case MCP_HTTP_ASKS:
-		ask(r, a);
+	case MCP_HTTP_START_REQUEST:
+		send_request(ht, a);
 		break;
-	case MCP_HTTP_DROPS:
-		http_pool_drop(&r->user, a->exchange);
+	case MCP_HTTP_ABORT_REQUEST:
+		http_pool_cancel(&ht->user, a->http_id);
 		break;
-	case MCP_HTTP_DENIED:
-		credentials_denied(r->credentials, now_ms(r));
-		find_credentials(r);
+	case MCP_HTTP_UNAUTHORIZED:
+		credentials_invalidate(ht->credentials, now_ms(ht));
+		refresh_credentials(ht);
 		break;
-	case MCP_HTTP_ENDS:
-		over(r, a->why, a->request);
+	case MCP_HTTP_CLOSED:
+		fail_transport(ht, a->reason, a->request_id);
 		break;
 	}
 }
 
-static void remote_free(struct remote *r)
+static void http_transport_free(struct http_transport *ht)
 {
-	http_pool_leave(&r->user);
-	mcp_http_free(r->http);
-	credentials_free(r->credentials);
-	buf_close(&r->headers);
-	free(r);
+	http_pool_detach(&ht->user);
+	mcp_http_free(ht->http);
+	credentials_unref(ht->credentials);
+	buf_close(&ht->headers);
+	free(ht);
 }
 
-static void turn(struct remote *r)
+static void process_actions(struct http_transport *ht)
 {
 	struct mcp_http_action a;
 
-	if (r->turning)
+	if (ht->processing)
 		return;
-	r->turning = true;
-	find_credentials(r);
-	while (!r->left && mcp_http_next(r->http, &a))
-		act(r, &a);
-	r->turning = false;
-	if (r->left)
-		remote_free(r);
+	ht->processing = true;
+	refresh_credentials(ht);
+	while (!ht->closed && mcp_http_next_action(ht->http, &a))
+		run_action(ht, &a);
+	ht->processing = false;
+	if (ht->closed)
+		http_transport_free(ht);
 }
 
-static void on_turn(struct http_user *u)
+static void on_process(struct http_pool_user *u)
 {
-	turn(CONTAINER_OF(u, struct remote, user));
+	process_actions(CONTAINER_OF(u, struct http_transport, user));
 }
 
 /* --- Transport methods ----------------------------------------------------------------------- */
 
-static void say(struct transport *t, const void *lines, size_t len)
+static void http_transport_send(struct transport *t, const void *lines, size_t len)
 {
-	struct remote *r = (struct remote *)t;
+	struct http_transport *ht = (struct http_transport *)t;
 
-	mcp_http_say(r->http, now_ms(r), lines, len);
-	turn(r);
+	mcp_http_send(ht->http, now_ms(ht), lines, len);
+	process_actions(ht);
 }
 
-static void pause_it(struct transport *t, bool pause)
+static void http_transport_pause(struct transport *t, bool pause)
 {
-	http_pool_pause(&((struct remote *)t)->user, pause);
+	http_pool_pause(&((struct http_transport *)t)->user, pause);
 }
 
-static void tick(struct transport *t)
+static void http_transport_tick(struct transport *t)
 {
-	struct remote *r = (struct remote *)t;
+	struct http_transport *ht = (struct http_transport *)t;
 
-	mcp_http_tick(r->http, now_ms(r));
-	turn(r);
+	mcp_http_tick(ht->http, now_ms(ht));
+	process_actions(ht);
 }
 
-static bool remembers(const struct transport *t)
+static bool http_transport_has_state(const struct transport *t)
 {
-	return mcp_http_has_session(((const struct remote *)t)->http);
+	return mcp_http_has_session(((const struct http_transport *)t)->http);
 }
 
-static void leave(struct transport *t)
+static void http_transport_close(struct transport *t)
 {
-	struct remote *r = (struct remote *)t;
+	struct http_transport *ht = (struct http_transport *)t;
 	struct mcp_http_action a;
 
-	if (mcp_http_leave(r->http, &a)) {
-		buf_printf(&r->headers, "%s", a.headers);
-		if (buf_text(&r->headers) != NULL)
-			http_pool_tell(r->user.pool, &(struct http_client_request){
-			                                 .exchange = a.exchange,
-			                                 .method = a.method,
-			                                 .url = a.url,
-			                                 .headers = buf_text(&r->headers),
-			                                 .time_ms = LEAVE_MS,
-			                             });
+	if (mcp_http_delete_session(ht->http, &a)) {
+		buf_printf(&ht->headers, "%s", a.headers);
+		if (buf_text(&ht->headers) != NULL)
+			http_pool_send_oneway(ht->user.pool,
+			                      &(struct http_client_request){
+			                          .id = a.http_id,
+			                          .method = a.method,
+			                          .url = a.url,
+			                          .headers = buf_text(&ht->headers),
+			                          .timeout_ms = SESSION_DELETE_TIMEOUT_MS,
+			                      });
 	}
-	r->left = true;
-	if (!r->turning)
-		remote_free(r);
+	ht->closed = true;
+	if (!ht->processing)
+		http_transport_free(ht);
 }
 
-enum status transport_open_http(struct server *s, const struct transport_ops *ops,
-                                struct transport **ret, char *why)
+enum status transport_open_http(struct upstream *up, const struct transport_ops *ops,
+                                struct transport **ret, char *reason)
 {
-	static const struct transport_type type = {say, pause_it, tick, remembers, leave};
-	static const struct http_user_ops user = {on_head, on_body, on_over, on_turn};
-	struct remote *r = calloc(1, sizeof *r);
-	enum status st = r == NULL ? ST_NOMEM : ST_OK;
+	static const struct transport_type type = {http_transport_send, http_transport_pause,
+	                                           http_transport_tick, http_transport_has_state,
+	                                           http_transport_close};
+	static const struct http_pool_user_ops user = {on_headers, on_body, on_complete,
+	                                               on_process};
+	struct http_transport *ht = calloc(1, sizeof *ht);
+	enum status st = ht == NULL ? ST_NOMEM : ST_OK;
 
-	if (st == ST_OK && s->all->pool == NULL)
-		st = http_pool_open(s->all->loop, &s->all->pool);
+	if (st == ST_OK && up->set->pool == NULL)
+		st = http_pool_open(up->set->loop, &up->set->pool);
 	if (st == ST_OK) {
 		const struct mcp_http_config config = {
-		    .url = s->url,
-		    .kind = s->kind,
+		    .url = up->url,
+		    .kind = up->kind,
 		    .is_read_only = ops->is_read_only,
 		    .arg = ops->arg,
-		    .exchanges = http_pool_enter(s->all->pool, &r->user, &user)};
+		    .http_id_base = http_pool_attach(up->set->pool, &ht->user, &user)};
 
-		*r = (struct remote){.transport = {&type},
-		                     .user = r->user,
-		                     .ops = *ops,
-		                     .server = s,
-		                     .credentials = credentials_hold(s->credentials)};
-		buf_init(&r->headers, SIZE_MAX);
-		queue_init(&r->user.awake);
-		st = mcp_http_new(&config, now_ms(r), &r->http);
+		*ht = (struct http_transport){.transport = {&type},
+		                              .user = ht->user,
+		                              .ops = *ops,
+		                              .upstream = up,
+		                              .credentials = credentials_ref(up->credentials)};
+		buf_init(&ht->headers, SIZE_MAX);
+		queue_init(&ht->user.ready_link);
+		st = mcp_http_new(&config, now_ms(ht), &ht->http);
 	}
 	if (st == ST_OK) {
-		*ret = &r->transport;
+		*ret = &ht->transport;
 		return ST_OK;
 	}
-	if (r != NULL)
-		credentials_free(r->credentials);
-	free(r);
-	(void)snprintf(why, SERVERS_WHY_MAX, "%s", status_text(st));
+	if (ht != NULL)
+		credentials_unref(ht->credentials);
+	free(ht);
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(st));
 	return st;
 }

@@ -10,110 +10,114 @@
 #include "os/subprocess.h"
 #include "upstream/internal.h"
 
-struct process {
+struct stdio_transport {
 	struct transport transport; /* must be first */
 	struct transport_ops ops;
-	const struct server *server;
-	struct child *child;
-	int64_t began_ms;
-	char last[256]; /* last non-blank line, for the exit message */
+	const struct upstream *upstream;
+	struct subprocess *child;
+	int64_t started_ms;
+	char last_stderr[256]; /* last non-blank line, for the exit message */
 };
 
-static void on_said(void *arg, const char *line, size_t len)
+static void on_stdout(void *arg, const char *line, size_t len)
 {
-	const struct process *p = arg;
+	const struct stdio_transport *p = arg;
 
-	p->ops.said(p->ops.arg, line, len, 0);
+	p->ops.on_message(p->ops.arg, line, len, 0);
 }
 
-static void on_line(void *arg, const char *line, size_t len)
+static void on_stderr(void *arg, const char *line, size_t len)
 {
-	struct process *p = arg;
-	const int n = (int)(len < sizeof p->last ? len : sizeof p->last - 1);
+	struct stdio_transport *p = arg;
+	const int n = (int)(len < sizeof p->last_stderr ? len : sizeof p->last_stderr - 1);
 
 	if (strspn(line, " \t\r") < len)
-		(void)snprintf(p->last, sizeof p->last, "%.*s", n, line);
-	p->ops.noted(p->ops.arg, line, len);
+		(void)snprintf(p->last_stderr, sizeof p->last_stderr, "%.*s", n, line);
+	p->ops.on_stderr(p->ops.arg, line, len);
 }
 
-static void on_ended(void *arg, const struct child_end *end)
+static void on_process_exit(void *arg, const struct subprocess_result *end)
 {
-	struct process *p = arg;
+	struct stdio_transport *p = arg;
 	const struct transport_ops ops = p->ops;
-	const int64_t lived_ms = servers_now_ms(p->server->all) - p->began_ms;
-	char why[SERVERS_WHY_MAX];
+	const int64_t uptime_ms = upstream_set_now_ms(p->upstream->set) - p->started_ms;
+	char reason[UPSTREAM_REASON_MAX];
 
-	(void)snprintf(why, sizeof why,
-	               end->why == CHILD_EXITED      ? "exited %d after %" PRId64 " ms%s%s"
-	               : end->why == CHILD_SIGNALLED ? "ended by signal %d after %" PRId64 " ms%s%s"
-	                                             : "said a line of more than %d MiB",
-	               end->why == CHILD_TALKATIVE ? MCP_CLIENT_LINE_MAX >> 20 : end->code,
-	               lived_ms, p->last[0] == '\0' ? "" : ": ", p->last);
+	(void)snprintf(
+	    reason, sizeof reason,
+	    end->reason == SUBPROCESS_EXITED     ? "exited %d after %" PRId64 " ms%s%s"
+	    : end->reason == SUBPROCESS_SIGNALED ? "ended by signal %d after %" PRId64 " ms%s%s"
+	                                         : "said a line of more than %d MiB",
+	    end->reason == SUBPROCESS_OUTPUT_LIMIT ? MCP_CLIENT_LINE_MAX >> 20 : end->code,
+	    uptime_ms, p->last_stderr[0] == '\0' ? "" : ": ", p->last_stderr);
 	free(p);
-	ops.ended(ops.arg, why, 0);
+	ops.on_close(ops.arg, reason, 0);
 }
 
-static void say(struct transport *t, const void *lines, size_t len)
+static void stdio_transport_send(struct transport *t, const void *lines, size_t len)
 {
-	child_say(((struct process *)t)->child, lines, len);
+	subprocess_write(((struct stdio_transport *)t)->child, lines, len);
 }
 
-static void pause_it(struct transport *t, bool pause)
+static void stdio_transport_pause(struct transport *t, bool pause)
 {
-	child_pause(((struct process *)t)->child, pause);
+	subprocess_pause_output(((struct stdio_transport *)t)->child, pause);
 }
 
-static void tick(struct transport *t)
+static void stdio_transport_tick(struct transport *t)
 {
 	(void)t;
 }
 
-static bool remembers(const struct transport *t)
+static bool stdio_transport_has_state(const struct transport *t)
 {
 	(void)t;
 	return true;
 }
 
-static void leave(struct transport *t)
+static void stdio_transport_close(struct transport *t)
 {
-	struct process *p = (struct process *)t;
+	struct stdio_transport *p = (struct stdio_transport *)t;
 
-	child_leave(p->child);
+	subprocess_stop(p->child);
 	free(p);
 }
 
-enum status transport_open_process(struct server *s, const struct transport_ops *ops,
-                                   struct transport **ret, char *why)
+enum status transport_open_stdio(struct upstream *up, const struct transport_ops *ops,
+                                 struct transport **ret, char *reason)
 {
-	static const struct transport_type type = {say, pause_it, tick, remembers, leave};
-	const struct child_config config = {.argv = s->argv,
-	                                    .env = s->env,
-	                                    .dir = s->dir,
-	                                    .memory = s->memory_max,
-	                                    .output_max = MCP_CLIENT_LINE_MAX,
-	                                    .talks = true,
-	                                    .lines = true,
-	                                    .guard = s->all->guard,
-	                                    .only_with_us = s->common};
-	struct process *p = calloc(1, sizeof *p);
-	const struct child_ops child = {
-	    .arg = p, .line = on_line, .said = on_said, .ended = on_ended};
-	char cause[CHILD_WHY_MAX] = "out of memory";
+	static const struct transport_type type = {stdio_transport_send, stdio_transport_pause,
+	                                           stdio_transport_tick, stdio_transport_has_state,
+	                                           stdio_transport_close};
+	const struct subprocess_config config = {.argv = up->argv,
+	                                         .env = up->env,
+	                                         .dir = up->cwd,
+	                                         .memory_max = up->memory_max,
+	                                         .output_max = MCP_CLIENT_LINE_MAX,
+	                                         .interactive = true,
+	                                         .line_mode = true,
+	                                         .watchdog = up->set->guard,
+	                                         .kill_on_stall = up->cluster_wide};
+	struct stdio_transport *p = calloc(1, sizeof *p);
+	const struct subprocess_ops child = {
+	    .arg = p, .on_stderr = on_stderr, .on_stdout = on_stdout, .on_exit = on_process_exit};
+	char cause[SUBPROCESS_ERRMSG_MAX] = "out of memory";
 	enum status st = ST_NOMEM;
 
 	if (p != NULL) {
-		*p = (struct process){.transport = {&type},
-		                      .ops = *ops,
-		                      .server = s,
-		                      .began_ms = servers_now_ms(s->all)};
-		st = child_start(s->all->loop, &config, &child,
-		                 (struct bytes_view){(const uint8_t *)"", 0}, &p->child, cause);
+		*p = (struct stdio_transport){.transport = {&type},
+		                              .ops = *ops,
+		                              .upstream = up,
+		                              .started_ms = upstream_set_now_ms(up->set)};
+		st =
+		    subprocess_start(up->set->loop, &config, &child,
+		                     (struct bytes_view){(const uint8_t *)"", 0}, &p->child, cause);
 	}
 	if (st == ST_OK) {
 		*ret = &p->transport;
 		return ST_OK;
 	}
 	free(p);
-	(void)snprintf(why, SERVERS_WHY_MAX, "%.512s: %s", s->argv[0], cause);
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%.512s: %s", up->argv[0], cause);
 	return st;
 }

@@ -17,107 +17,107 @@
 #include "upstream/http_pool.h"
 #include "upstream/internal.h"
 
-void server_log(const struct server *s, enum servers_weight weight, const char *fmt, ...)
+void upstream_log(const struct upstream *up, enum upstream_log_level level, const char *fmt, ...)
 {
 	struct buf text;
 	va_list args;
 
-	buf_init(&text, (size_t)2 * SERVERS_WHY_MAX);
-	buf_printf(&text, "%.64s: ", s->name);
+	buf_init(&text, (size_t)2 * UPSTREAM_REASON_MAX);
+	buf_printf(&text, "%.64s: ", up->name);
 	va_start(args, fmt);
 	buf_vprintf(&text, fmt, args);
 	va_end(args);
 	if (buf_text(&text) != NULL)
-		s->all->ops.log(s->all->ops.arg, weight, (const char *)text.base);
+		up->set->ops.log(up->set->ops.arg, level, (const char *)text.base);
 	buf_close(&text);
 }
 
-void servers_put_instructions(const struct servers *all, struct buf *b)
+void upstream_set_append_instructions(const struct upstream_set *set, struct buf *b)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 	unsigned n = b->len > 0;
 
-	QUEUE_EACH (pos, after, &all->servers)
-		n += !CONTAINER_OF(pos, struct server, link)->gone;
-	QUEUE_EACH (pos, after, &all->servers) {
-		const struct server *s = CONTAINER_OF(pos, struct server, link);
+	QUEUE_EACH (pos, next, &set->upstreams)
+		n += !CONTAINER_OF(pos, struct upstream, link)->removed;
+	QUEUE_EACH (pos, next, &set->upstreams) {
+		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		if (s->instructions == NULL || s->gone)
+		if (up->instructions == NULL || up->removed)
 			continue;
 		buf_printf(b, "%s", b->len > 0 ? "\n\n" : "");
-		if (n > 1 && s->prefix[0] != '\0')
-			buf_printf(b, "About \"%s\", whose tools begin with \"%s\":\n", s->name,
-			           s->prefix);
+		if (n > 1 && up->prefix[0] != '\0')
+			buf_printf(b, "About \"%s\", whose tools begin with \"%s\":\n", up->name,
+			           up->prefix);
 		else if (n > 1)
-			buf_printf(b, "About \"%s\":\n", s->name);
-		buf_printf(b, "%s", json_string_value(s->instructions));
+			buf_printf(b, "About \"%s\":\n", up->name);
+		buf_printf(b, "%s", json_string_value(up->instructions));
 	}
 }
 
 /* --- Instance assignment --------------------------------------------------------------------- */
 
-static void instance_free(struct instance *r)
+static void instance_free(struct instance *inst)
 {
-	assert(queue_empty(&r->works) && !r->turning);
-	instance_stop(r);
-	queue_remove(&r->link);
-	r->server->n_instances--;
-	json_decref(r->questions);
-	json_decref(r->watched);
-	json_decref(r->updated);
-	free(r);
+	assert(queue_empty(&inst->calls) && !inst->processing);
+	instance_stop(inst);
+	queue_remove(&inst->link);
+	inst->upstream->n_instances--;
+	json_decref(inst->input_requests);
+	json_decref(inst->subscriptions);
+	json_decref(inst->updated_uris);
+	free(inst);
 }
 
-static struct instance *instance_new(struct server *s)
+static struct instance *instance_new(struct upstream *up)
 {
-	struct instance *r = calloc(1, sizeof *r);
+	struct instance *inst = calloc(1, sizeof *inst);
 
-	if (r == NULL)
+	if (inst == NULL)
 		return NULL;
-	r->server = s;
-	r->questions = json_array();
-	r->watched = json_object();
-	r->updated = json_object();
-	r->used_ms = servers_now_ms(s->all);
-	queue_init(&r->works);
-	queue_push(&s->instances, &r->link);
-	s->n_instances++;
-	return r;
+	inst->upstream = up;
+	inst->input_requests = json_array();
+	inst->subscriptions = json_object();
+	inst->updated_uris = json_object();
+	inst->last_used_ms = upstream_set_now_ms(up->set);
+	queue_init(&inst->calls);
+	queue_push(&up->instances, &inst->link);
+	up->n_instances++;
+	return inst;
 }
 
 /* Return the instance that serves key, otherwise an unassigned spare, otherwise NULL. */
-static struct instance *find_instance(struct server *s, const struct call_owner *c)
+static struct instance *find_instance(struct upstream *up, const struct affinity_key *key)
 {
-	struct instance *waiting = NULL;
+	struct instance *spare = NULL;
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &s->instances) {
-		struct instance *r = CONTAINER_OF(pos, struct instance, link);
+	QUEUE_EACH (pos, next, &up->instances) {
+		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-		if (s->shared || (r->taken && memcmp(&r->owner, c, sizeof *c) == 0))
-			return r;
-		if (!r->taken)
-			waiting = r;
+		if (up->shared || (inst->assigned && memcmp(&inst->owner, key, sizeof *key) == 0))
+			return inst;
+		if (!inst->assigned)
+			spare = inst;
 	}
-	return waiting;
+	return spare;
 }
 
 /* At the instance limit, evict the least recently used idle instance. Returns false if all are
  * busy. */
-static bool make_room(struct server *s)
+static bool ensure_instance_slot(struct upstream *up)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	if (s->n_instances < SERVER_SESSIONS_MAX)
+	if (up->n_instances < UPSTREAM_INSTANCES_MAX)
 		return true;
-	QUEUE_EACH (pos, after, &s->instances) {
-		struct instance *r = CONTAINER_OF(pos, struct instance, link);
+	QUEUE_EACH (pos, next, &up->instances) {
+		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-		if (queue_empty(&r->works) && !r->turning) {
-			instance_free(r);
+		if (queue_empty(&inst->calls) && !inst->processing) {
+			instance_free(inst);
 			return true;
 		}
 	}
@@ -126,27 +126,27 @@ static bool make_room(struct server *s)
 
 /* At the process limit, stop the least recently used idle process. Its instance is kept so that the
  * client gets a restart notice. Returns false if all are busy. */
-static bool make_process_room(struct server *s)
+static bool ensure_process_slot(struct upstream *up)
 {
 	struct instance *idle = NULL;
 	unsigned n = 0;
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	if (s->url != NULL)
+	if (up->url != NULL)
 		return true;
 	/* False positive: the analyzer misses that instances are unlinked before they are freed. */
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
-	QUEUE_EACH (pos, after, &s->instances) {
-		struct instance *r = CONTAINER_OF(pos, struct instance, link);
+	QUEUE_EACH (pos, next, &up->instances) {
+		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-		if (!instance_runs(r))
+		if (!instance_is_running(inst))
 			continue;
 		n++;
-		if (idle == NULL && queue_empty(&r->works) && !r->turning)
-			idle = r;
+		if (idle == NULL && queue_empty(&inst->calls) && !inst->processing)
+			idle = inst;
 	}
-	if (n < SERVER_INSTANCES_MAX)
+	if (n < UPSTREAM_PROCESSES_MAX)
 		return true;
 	if (idle != NULL)
 		instance_stop(idle);
@@ -155,154 +155,156 @@ static bool make_process_room(struct server *s)
 
 /* Assign a spare instance to a client, and prompt the upstream to request the roots again now that
  * a client can respond. */
-static void take_instance(struct instance *r, const struct call_owner *c)
+static void assign_instance(struct instance *inst, const struct affinity_key *key)
 {
-	r->taken = true;
-	r->owner = *c;
-	if (r->client != NULL)
-		mcp_client_roots_changed(r->client);
+	inst->assigned = true;
+	inst->owner = *key;
+	if (inst->client != NULL)
+		mcp_client_roots_changed(inst->client);
 }
 
 /* Find or create the instance for key, without starting it. Returns NULL if there is no
  * capacity. */
-static struct instance *give_instance(struct server *s, const struct call_owner *c)
+static struct instance *get_or_create_instance(struct upstream *up, const struct affinity_key *key)
 {
-	struct instance *r = find_instance(s, c);
+	struct instance *inst = find_instance(up, key);
 
-	if (r == NULL && make_room(s))
-		r = instance_new(s);
-	if (r == NULL)
+	if (inst == NULL && ensure_instance_slot(up))
+		inst = instance_new(up);
+	if (inst == NULL)
 		return NULL;
-	queue_remove(&r->link);
-	queue_push(&s->instances, &r->link);
-	if (!r->taken && !s->shared)
-		take_instance(r, c);
-	return r;
+	queue_remove(&inst->link);
+	queue_push(&up->instances, &inst->link);
+	if (!inst->assigned && !up->shared)
+		assign_instance(inst, key);
+	return inst;
 }
 
 /* Return the instance for key, starting it if necessary, or NULL with a message in ret_reason. */
-static struct instance *use_instance(struct server *s, const struct call_owner *c,
-                                     char ret_why[SERVERS_WHY_MAX])
+static struct instance *get_running_instance(struct upstream *up, const struct affinity_key *key,
+                                             char ret_reason[UPSTREAM_REASON_MAX])
 {
-	struct instance *r = give_instance(s, c);
+	struct instance *inst = get_or_create_instance(up, key);
 
-	if (r != NULL && instance_would_share_session(r))
-		s->sessionless = false;
+	if (inst != NULL && instance_would_share_session(inst))
+		up->sessionless = false;
 	/* The entry node checked this, but its view of the upstream may be out of date. */
-	if (c->is_principal && server_requires_session(s)) {
-		(void)snprintf(ret_why, SERVERS_WHY_MAX, "%s", SERVER_SESSION_REQUIRED);
+	if (key->is_principal && upstream_requires_session(up)) {
+		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", UPSTREAM_SESSION_REQUIRED);
 		return NULL;
 	}
-	if (r != NULL && instance_runs(r))
-		return r;
-	if (r == NULL || !make_process_room(s)) {
-		(void)snprintf(ret_why, SERVERS_WHY_MAX, "all that may run at a time are at work");
+	if (inst != NULL && instance_is_running(inst))
+		return inst;
+	if (inst == NULL || !ensure_process_slot(up)) {
+		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX,
+		               "all that may run at a time are at work");
 		return NULL;
 	}
-	return instance_start(r, ret_why) ? r : NULL;
+	return instance_start(inst, ret_reason) ? inst : NULL;
 }
 
-void servers_learn(struct provider *p, json_t *lists)
+void upstream_import_lists(struct provider *p, json_t *lists)
 {
-	struct server *s = (struct server *)p;
-	json_t *copy = json_is_object(lists) && !s->gone ? json_copy(lists) : NULL;
+	struct upstream *up = (struct upstream *)p;
+	json_t *copy = json_is_object(lists) && !up->removed ? json_copy(lists) : NULL;
 
-	s->asked = true;
-	if (copy != NULL && !s->own)
-		s->sessionless = json_is_true(json_object_get(copy, "sessionless"));
+	up->lists_synced = true;
+	if (copy != NULL && !up->lists_fetched)
+		up->sessionless = json_is_true(json_object_get(copy, "sessionless"));
 	if (copy != NULL)
-		(void)server_listed(s, copy, false);
+		(void)upstream_update_catalog(up, copy, false);
 	json_decref(copy);
 }
 
-bool servers_are_known(const struct servers *all)
+bool upstream_set_catalog_ready(const struct upstream_set *set)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &all->servers) {
-		const struct server *s = CONTAINER_OF(pos, struct server, link);
+	QUEUE_EACH (pos, next, &set->upstreams) {
+		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		if (!s->asked && s->told == NULL)
+		if (!up->lists_synced && up->lists == NULL)
 			return false;
 	}
 	return true;
 }
 
-static void arrive_common(struct server *s)
+static void attach_cluster_wide(struct upstream *up)
 {
-	struct queue *front = queue_front(&s->instances);
+	struct queue *front = queue_front(&up->instances);
 
-	s->here = true;
+	up->placed_here = true;
 	/* No other node has taken over the calls that were in flight when the instance stopped. */
 	if (front != NULL)
-		instance_go_on(CONTAINER_OF(front, struct instance, link), true,
-		               "it was stopped, as this node was cut off");
+		instance_recover_calls(CONTAINER_OF(front, struct instance, link), true,
+		                       "it was stopped, as this node was cut off");
 }
 
 /* Stop the cluster-wide instance immediately, because two instances must never write the same files
  * concurrently. Other nodes take over its calls. */
-static void leave_common(struct server *s)
+static void detach_cluster_wide(struct upstream *up)
 {
-	struct queue *front = queue_front(&s->instances);
+	struct queue *front = queue_front(&up->instances);
 
-	s->here = false;
+	up->placed_here = false;
 	if (front != NULL)
 		instance_stop(CONTAINER_OF(front, struct instance, link));
 }
 
 /* Called when this node becomes the owner for key. Any state left from an earlier placement is
  * stale and is discarded. */
-static void arrive(struct provider *provider, const struct call_owner *c, bool forgot)
+static void upstream_attach(struct provider *provider, const struct affinity_key *key,
+                            bool state_lost)
 {
-	struct server *s = (struct server *)provider;
-	struct instance *r = s->common ? NULL : give_instance(s, c);
+	struct upstream *up = (struct upstream *)provider;
+	struct instance *inst = up->cluster_wide ? NULL : get_or_create_instance(up, key);
 
-	if (s->common)
-		arrive_common(s);
-	if (r == NULL)
+	if (up->cluster_wide)
+		attach_cluster_wide(up);
+	if (inst == NULL)
 		return; /* without capacity, the call itself reports the error */
-	if (r->remembers)
-		instance_stop(r);
-	r->forgot = forgot;
+	if (inst->has_state)
+		instance_stop(inst);
+	inst->state_lost = state_lost;
 }
 
 /* Called when this node is no longer the owner for key. A busy instance is stopped once its calls
  * finish or are canceled by a takeover. */
-static void leave(struct provider *provider, const struct call_owner *c)
+static void upstream_detach(struct provider *provider, const struct affinity_key *key)
 {
-	struct server *s = (struct server *)provider;
-	struct instance *r = find_instance(s, c);
+	struct upstream *up = (struct upstream *)provider;
+	struct instance *inst = find_instance(up, key);
 
-	if (s->common)
-		leave_common(s);
-	if (r == NULL || !r->taken)
+	if (up->cluster_wide)
+		detach_cluster_wide(up);
+	if (inst == NULL || !inst->assigned)
 		return;
-	if (queue_empty(&r->works) && !r->turning)
-		instance_free(r);
+	if (queue_empty(&inst->calls) && !inst->processing)
+		instance_free(inst);
 	else
-		r->used_ms = INT64_MIN / 2;
+		inst->last_used_ms = INT64_MIN / 2;
 }
 
-static void begin(struct provider *provider, struct call *c)
+static void upstream_start_call(struct provider *provider, struct call *c)
 {
-	struct server *s = (struct server *)provider;
-	char failed[SERVERS_WHY_MAX];
-	char text[SERVERS_WHY_MAX];
-	struct instance *r = use_instance(s, &c->owner, failed);
+	struct upstream *up = (struct upstream *)provider;
+	char reason[UPSTREAM_REASON_MAX];
+	char text[UPSTREAM_REASON_MAX];
+	struct instance *inst = get_running_instance(up, &c->affinity_key, reason);
 
-	if (r != NULL) {
-		instance_work(r, c);
+	if (inst != NULL) {
+		instance_start_call(inst, c);
 		return;
 	}
-	(void)snprintf(text, sizeof text, "%.64s: %.900s", s->name, failed);
-	output_tell(c, (struct bytes_view){NULL, 0}, text);
+	(void)snprintf(text, sizeof text, "%.64s: %.900s", up->name, reason);
+	provider_result_send(c, (struct bytes_view){NULL, 0}, text);
 }
 
-static void cancel(struct provider *provider, struct call *c)
+static void upstream_cancel_call(struct provider *provider, struct call *c)
 {
 	(void)provider;
-	instance_cancel(c);
+	instance_cancel_call(c);
 }
 
 /* --- Periodic work --------------------------------------------------------------------------- */
@@ -310,166 +312,170 @@ static void cancel(struct provider *provider, struct call *c)
 /* Start an instance to fetch the upstream's lists if necessary, and keep it as a spare for the
  * first client. A cluster-wide upstream is always kept running on its owner. The lists of an HTTP
  * upstream are refreshed periodically, because it can be redeployed without notice. */
-static void look(struct server *s, int64_t now_ms)
+static void poll_upstream(struct upstream *up, int64_t now_ms)
 {
-	static const struct call_owner nobody;
-	const bool is_old = s->url != NULL && now_ms - s->looked_ms >= SERVER_LOOK_MS;
-	char why[SERVERS_WHY_MAX];
+	static const struct affinity_key no_client;
+	const bool lists_stale =
+	    up->url != NULL && now_ms - up->refreshed_ms >= UPSTREAM_REFRESH_MS;
+	char reason[UPSTREAM_REASON_MAX];
 	struct queue *pos;
-	struct queue *after;
-	struct instance *r;
+	struct queue *next;
+	struct instance *inst;
 
-	if (s->gone)
+	if (up->removed)
 		return;
-	s->all->ops.settle(s->all->ops.arg, &s->provider, s->name, s->here);
-	if ((s->common && !s->here) || (s->own && !s->common && !is_old) ||
-	    now_ms < s->retry.again_ms)
+	up->set->ops.poll_cluster(up->set->ops.arg, &up->provider, up->name, up->placed_here);
+	if ((up->cluster_wide && !up->placed_here) ||
+	    (up->lists_fetched && !up->cluster_wide && !lists_stale) ||
+	    now_ms < up->backoff.retry_at_ms)
 		return;
-	QUEUE_EACH (pos, after, &s->instances) {
-		r = CONTAINER_OF(pos, struct instance, link);
-		if (r->transport == NULL)
+	QUEUE_EACH (pos, next, &up->instances) {
+		inst = CONTAINER_OF(pos, struct instance, link);
+		if (inst->transport == NULL)
 			continue;
-		if (r->ready && is_old) {
-			s->looked_ms = now_ms;
-			mcp_client_look(r->client);
+		if (inst->ready && lists_stale) {
+			up->refreshed_ms = now_ms;
+			mcp_client_refresh_lists(inst->client);
 		}
 		return;
 	}
-	r = find_instance(s, &nobody);
-	if (r == NULL && make_room(s))
-		r = instance_new(s);
-	if (r == NULL)
+	inst = find_instance(up, &no_client);
+	if (inst == NULL && ensure_instance_slot(up))
+		inst = instance_new(up);
+	if (inst == NULL)
 		return;
-	r->used_ms = s->looked_ms = now_ms;
-	(void)instance_start(r, why);
+	inst->last_used_ms = up->refreshed_ms = now_ms;
+	(void)instance_start(inst, reason);
 }
 
 /* An instance with a pending restart notice is not warm: the notice is sent only once, so that
  * response must not be lost. */
-static bool is_warm(struct provider *provider, const struct call_owner *c)
+static bool is_warm(struct provider *provider, const struct affinity_key *key)
 {
-	const struct instance *r = find_instance((struct server *)provider, c);
+	const struct instance *inst = find_instance((struct upstream *)provider, key);
 
-	return r != NULL && r->taken && instance_runs(r) && !r->forgot;
+	return inst != NULL && inst->assigned && instance_is_running(inst) && !inst->state_lost;
 }
 
-void server_serve(struct server *s)
+void upstream_init_provider(struct upstream *up)
 {
-	s->memory =
-	    (struct provider_memory){s->name, s->common, arrive, leave, is_warm, s->per_user};
-	s->provider = (struct provider){begin, cancel, s->shared && !s->common ? NULL : &s->memory};
+	up->affinity = (struct provider_affinity){
+	    up->name, up->cluster_wide, upstream_attach, upstream_detach, is_warm, up->per_user};
+	up->provider = (struct provider){upstream_start_call, upstream_cancel_call,
+	                                 up->shared && !up->cluster_wide ? NULL : &up->affinity};
 }
 
-void servers_tick(struct servers *all)
+void upstream_set_tick(struct upstream_set *set)
 {
-	const int64_t now_ms = servers_now_ms(all);
+	const int64_t now_ms = upstream_set_now_ms(set);
 	struct queue *pos;
-	struct queue *after;
-	struct queue *one;
 	struct queue *next;
+	struct queue *item;
+	struct queue *next_item;
 
-	all->lived_ms = now_ms;
-	QUEUE_EACH (pos, after, &all->servers) {
-		struct server *s = CONTAINER_OF(pos, struct server, link);
+	set->last_tick_ms = now_ms;
+	QUEUE_EACH (pos, next, &set->upstreams) {
+		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		if (s->here)
-			child_guard_live(all->guard);
-		look(s, now_ms);
-		QUEUE_EACH (one, next, &s->instances)
-			instance_tick(CONTAINER_OF(one, struct instance, link), now_ms);
+		if (up->placed_here)
+			subprocess_watchdog_heartbeat(set->guard);
+		poll_upstream(up, now_ms);
+		QUEUE_EACH (item, next_item, &up->instances)
+			instance_tick(CONTAINER_OF(item, struct instance, link), now_ms);
 	}
-	servers_reload_tick(all, now_ms);
+	upstream_set_reload_tick(set, now_ms);
 }
 
-void servers_watch(struct servers *all, const struct call_owner *c, const char *uri, bool wanted)
+void upstream_set_subscribe(struct upstream_set *set, const struct affinity_key *key,
+                            const char *uri, bool subscribe)
 {
-	const struct offer *offer = catalog_find(all->catalog, OFFER_RESOURCE, uri);
-	char why[SERVERS_WHY_MAX];
-	struct instance *r;
+	const struct catalog_entry *entry = catalog_find(set->catalog, CATALOG_RESOURCE, uri);
+	char reason[UPSTREAM_REASON_MAX];
+	struct instance *inst;
 
-	if (offer == NULL)
-		offer = catalog_match(all->catalog, uri);
-	if (offer == NULL || offer->provider->begin != begin)
+	if (entry == NULL)
+		entry = catalog_match(set->catalog, uri);
+	if (entry == NULL || entry->provider->start != upstream_start_call)
 		return;
-	r = use_instance((struct server *)offer->provider, c, why);
+	inst = get_running_instance((struct upstream *)entry->provider, key, reason);
 	/* Never unsubscribe a shared instance, since other clients may still be subscribed. */
-	if (r != NULL && (wanted || (!r->server->shared && !c->is_principal)))
-		instance_watch(r, uri, wanted);
+	if (inst != NULL && (subscribe || (!inst->upstream->shared && !key->is_principal)))
+		instance_set_subscription(inst, uri, subscribe);
 }
 
 /* --- Startup and shutdown -------------------------------------------------------------------- */
 
-enum status servers_open(const char *path, const struct servers_options *options,
-                         const struct servers_ops *ops, struct servers **ret,
-                         char why[SERVERS_WHY_MAX])
+enum status upstream_set_open(const char *path, const struct upstream_set_options *options,
+                              const struct upstream_set_ops *ops, struct upstream_set **ret,
+                              char reason[UPSTREAM_REASON_MAX])
 {
-	struct servers *s = calloc(1, sizeof *s);
+	struct upstream_set *set = calloc(1, sizeof *set);
 	enum status st;
 
-	if (s == NULL)
+	if (set == NULL)
 		return ST_NOMEM;
-	s->options = *options;
-	s->ops = *ops;
-	queue_init(&s->servers);
-	st = servers_load(s, path, why);
+	set->options = *options;
+	set->ops = *ops;
+	queue_init(&set->upstreams);
+	st = upstream_config_load(set, path, reason);
 	if (st == ST_OK)
-		st = servers_read(s, why);
+		st = upstream_config_parse(set, reason);
 	if (st == ST_OK) {
-		st = child_guard_open(&s->guard);
+		st = subprocess_watchdog_open(&set->guard);
 		if (st != ST_OK)
-			(void)snprintf(why, SERVERS_WHY_MAX, "cannot start the guard process: %s",
-			               strerror(errno));
+			(void)snprintf(reason, UPSTREAM_REASON_MAX,
+			               "cannot start the guard process: %s", strerror(errno));
 	}
 	if (st == ST_OK)
-		*ret = s;
+		*ret = set;
 	else
-		servers_free(s);
+		upstream_set_free(set);
 	return st;
 }
 
-void servers_run_on(struct servers *all, struct uv_loop_s *loop, const struct servers_ops *ops,
-                    struct catalog *into)
+void upstream_set_start(struct upstream_set *set, struct uv_loop_s *loop,
+                        const struct upstream_set_ops *ops, struct catalog *catalog)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	all->loop = loop;
-	all->ops = *ops;
-	all->lived_ms = servers_now_ms(all);
-	all->catalog = into;
-	QUEUE_EACH (pos, after, &all->servers)
-		server_serve(CONTAINER_OF(pos, struct server, link));
+	set->loop = loop;
+	set->ops = *ops;
+	set->last_tick_ms = upstream_set_now_ms(set);
+	set->catalog = catalog;
+	QUEUE_EACH (pos, next, &set->upstreams)
+		upstream_init_provider(CONTAINER_OF(pos, struct upstream, link));
 }
 
-void servers_close(struct servers *all)
+void upstream_set_close(struct upstream_set *set)
 {
 	struct queue *pos;
-	struct queue *after;
-	struct queue *one;
+	struct queue *next;
+	struct queue *item;
 
-	file_watch_close(all->watch);
-	all->watch = NULL;
-	QUEUE_EACH (pos, after, &all->servers) {
-		struct server *s = CONTAINER_OF(pos, struct server, link);
+	file_watch_close(set->watch);
+	set->watch = NULL;
+	QUEUE_EACH (pos, next, &set->upstreams) {
+		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		while ((one = queue_front(&s->instances)) != NULL)
-			instance_free(CONTAINER_OF(one, struct instance, link));
-		credentials_stop(s->credentials);
+		while ((item = queue_front(&up->instances)) != NULL)
+			instance_free(CONTAINER_OF(item, struct instance, link));
+		credentials_cancel_request(up->credentials);
 	}
-	http_pool_close(all->pool);
-	all->pool = NULL;
+	http_pool_close(set->pool);
+	set->pool = NULL;
 }
 
-void servers_free(struct servers *all)
+void upstream_set_free(struct upstream_set *set)
 {
-	struct queue *one;
+	struct queue *item;
 
-	if (all == NULL)
+	if (set == NULL)
 		return;
-	while ((one = queue_front(&all->servers)) != NULL)
-		server_free(CONTAINER_OF(one, struct server, link));
-	child_guard_close(all->guard);
-	json_decref(all->file);
-	free(all->path);
-	free(all);
+	while ((item = queue_front(&set->upstreams)) != NULL)
+		upstream_free(CONTAINER_OF(item, struct upstream, link));
+	subprocess_watchdog_close(set->guard);
+	json_decref(set->file);
+	free(set->path);
+	free(set);
 }

@@ -5,35 +5,37 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static struct audit_round *round_of(const struct audit_message *m)
+static struct consistency_check *create_round(const struct consistency_message *m)
 {
 	static const char *const names[] = {"a@host", "b@host"};
-	struct audit_round *r = audit_round_new(m->round);
+	struct consistency_check *r = consistency_check_new(m->round);
 
 	for (size_t i = 0; r != NULL && i < 2; i++) {
 		r->index = m->index;
-		audit_round_add(r, names[i], true)->voter = true;
+		consistency_check_add_node(r, names[i], true)->voter = true;
 	}
 	return r;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	struct audit_message m;
-	struct audit_round *r;
+	struct consistency_message m;
+	struct consistency_check *r;
 
-	if (audit_decode(data, size, &m) != ST_OK)
+	if (consistency_decode(data, size, &m) != ST_OK)
 		return 0;
-	r = round_of(&m);
+	r = create_round(&m);
 	if (r == NULL)
 		return 0;
-	if (m.type == AUDIT_REPORT && audit_round_report(r, "b@host", &m) == ST_OK) {
-		audit_round_judge(r);
-		if (r->majority || r->n_keys > AUDIT_KEYS_MAX)
+	if (m.type == CONSISTENCY_MSG_REPORT &&
+	    consistency_check_add_report(r, "b@host", &m) == ST_OK) {
+		consistency_check_evaluate(r);
+		if (r->majority || r->n_findings > CONSISTENCY_FINDINGS_MAX)
 			abort(); /* one report from two voters is not a majority */
 	}
-	if (m.type == AUDIT_OBJECTS && audit_round_objects(r, "b@host", &m) == ST_OK)
+	if (m.type == CONSISTENCY_MSG_OBJECTS &&
+	    consistency_check_add_objects(r, "b@host", &m) == ST_OK)
 		abort(); /* objects must be rejected before the report */
-	audit_round_free(r);
+	consistency_check_free(r);
 	return 0;
 }

@@ -8,58 +8,59 @@
 #include "lines.h"
 #include "mcp/jsonrpc.h"
 
-enum { TURNS_MAX = 10000 };
+enum { ITERATIONS_MAX = 10000 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* Process all pending actions and store the ID of the latest HTTP request in *last. Returns true if
  * the bridge has terminated. */
-static bool act(struct bridge *b, uint64_t *last)
+static bool drain_actions(struct bridge *b, uint64_t *last)
 {
 	struct bridge_action a;
 
-	for (int i = 0; i < TURNS_MAX; i++) {
-		if (!bridge_next(b, &a))
+	for (int i = 0; i < ITERATIONS_MAX; i++) {
+		if (!bridge_next_action(b, &a))
 			return false;
-		if (a.type == BRIDGE_SAY)
-			check_lines(a.text);
-		else if (a.type == BRIDGE_ASK)
-			*last = a.exchange;
-		else if (a.type == BRIDGE_END)
+		if (a.type == BRIDGE_OUTPUT)
+			assert_json_lines(a.text);
+		else if (a.type == BRIDGE_HTTP_SEND)
+			*last = a.http_id;
+		else if (a.type == BRIDGE_EXIT)
 			return true;
 	}
 	abort(); /* the bridge produces actions endlessly */
 }
 
 /* Apply one input event: an opcode letter, followed by its arguments up to the next 0xff byte. */
-static void happen(struct bridge *b, int64_t *now_ms, uint64_t last, struct bytes_view event)
+static void apply_event(struct bridge *b, int64_t *now_ms, uint64_t last, struct bytes_view event)
 {
 	static const unsigned codes[] = {200, 202, 400, 404, 405, 502, 503};
-	const uint8_t what = event.at[0];
-	const uint8_t how = event.len > 1 ? event.at[1] : 0;
-	const struct bridge_head head = {
-	    .code = codes[how % 7], .streams = how >= 128, .session = "s"};
+	const uint8_t opcode = event.at[0];
+	const uint8_t param = event.len > 1 ? event.at[1] : 0;
+	const struct bridge_response_headers head = {
+	    .status = codes[param % 7], .is_sse = param >= 128, .session_id = "s"};
 
-	switch (what) {
+	switch (opcode) {
 	case 'h':
-		bridge_head(b, *now_ms, last, &head);
+		bridge_on_headers(b, *now_ms, last, &head);
 		break;
 	case 'b':
-		bridge_body(b, *now_ms, last, event.at + 1, event.len - 1);
+		bridge_on_body(b, *now_ms, last, event.at + 1, event.len - 1);
 		break;
 	case 'o':
-		bridge_over(b, *now_ms, last, how % 2 == 0 ? NULL : "broken", how % 3 == 0);
+		bridge_on_complete(b, *now_ms, last, param % 2 == 0 ? NULL : "broken",
+		                   param % 3 == 0);
 		break;
 	case 't':
-		*now_ms += (int64_t)10 * how;
+		*now_ms += (int64_t)10 * param;
 		bridge_tick(b, *now_ms);
 		break;
 	case 'e':
-		bridge_input_ended(b, *now_ms, true);
+		bridge_on_input_eof(b, *now_ms, true);
 		break;
 	default:
-		bridge_input(b, *now_ms, event.at, event.len);
-		bridge_input(b, *now_ms, "\n", 1);
+		bridge_on_input(b, *now_ms, event.at, event.len);
+		bridge_on_input(b, *now_ms, "\n", 1);
 	}
 }
 
@@ -70,28 +71,28 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct bridge *b;
 	int64_t now_ms = 0;
 	uint64_t last = 0;
-	bool over = false;
+	bool finished = false;
 
 	if (bridge_new(&config, now_ms, &b) != ST_OK)
 		return 0;
-	while (size > 0 && !over) {
+	while (size > 0 && !finished) {
 		const uint8_t *end = memchr(data, 0xff, size);
 		const size_t len = end == NULL ? size : (size_t)(end - data);
 
 		if (len > 0)
-			happen(b, &now_ms, last, (struct bytes_view){data, len});
-		over = act(b, &last);
+			apply_event(b, &now_ms, last, (struct bytes_view){data, len});
+		finished = drain_actions(b, &last);
 		data += end == NULL ? len : len + 1;
 		size -= end == NULL ? len : len + 1;
 	}
 	/* In any state, the bridge must terminate in bounded time after the end of input. */
-	bridge_input_ended(b, now_ms, true);
-	for (int i = 0; i < TURNS_MAX && !over; i++) {
+	bridge_on_input_eof(b, now_ms, true);
+	for (int i = 0; i < ITERATIONS_MAX && !finished; i++) {
 		now_ms += bridge_tick_ms(b);
 		bridge_tick(b, now_ms);
-		over = act(b, &last);
+		finished = drain_actions(b, &last);
 	}
-	assert(over);
+	assert(finished);
 	bridge_free(b);
 	return 0;
 }

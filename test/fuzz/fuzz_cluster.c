@@ -16,25 +16,25 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 union body {
 	struct wire_heartbeat heartbeat;
 	struct wire_hello hello;
-	struct wire_found found;
+	struct wire_bootstrap bootstrap;
 	struct wire_join join;
 	struct wire_outdated outdated;
 	struct wire_roster roster;
 	struct wire_removed removed;
-	struct wire_petition petition;
-	struct wire_ends ends;
-	struct wire_ended ended;
+	struct wire_membership_request membership_request;
+	struct wire_endpoints ends;
+	struct wire_process_exit ended;
 };
 
-static enum status get_body(struct cursor *c, enum wire_type type, union body *ret)
+static enum status decode_body(struct cursor *c, enum wire_type type, union body *ret)
 {
 	switch (type) {
 	case WIRE_HEARTBEAT:
 		return wire_get_heartbeat(c, &ret->heartbeat);
 	case WIRE_HELLO:
 		return wire_get_hello(c, &ret->hello);
-	case WIRE_FOUND:
-		return wire_get_found(c, &ret->found);
+	case WIRE_BOOTSTRAP:
+		return wire_get_bootstrap(c, &ret->bootstrap);
 	case WIRE_JOIN:
 		return wire_get_join(c, &ret->join);
 	case WIRE_OUTDATED:
@@ -43,24 +43,24 @@ static enum status get_body(struct cursor *c, enum wire_type type, union body *r
 		return wire_get_roster(c, &ret->roster);
 	case WIRE_REMOVED:
 		return wire_get_removed(c, &ret->removed);
-	case WIRE_PETITION:
-		return wire_get_petition(c, &ret->petition);
-	case WIRE_ENDS:
-		return wire_get_ends(c, &ret->ends);
-	case WIRE_ENDED:
-		return wire_get_ended(c, &ret->ended);
+	case WIRE_MEMBERSHIP_REQUEST:
+		return wire_get_membership_request(c, &ret->membership_request);
+	case WIRE_ENDPOINTS:
+		return wire_get_endpoints(c, &ret->ends);
+	case WIRE_PROCESS_EXIT:
+		return wire_get_process_exit(c, &ret->ended);
 	}
 	return ST_MALFORMED;
 }
 
-static void message(const uint8_t *data, size_t size)
+static void fuzz_message(const uint8_t *data, size_t size)
 {
 	struct cursor c = {.at = data, .left = size};
 	union body *body = malloc(sizeof *body);
-	struct wire_head head;
+	struct wire_header head;
 
 	assert(body != NULL);
-	if (wire_get_head(&c, &head) == ST_OK && get_body(&c, head.type, body) == ST_OK) {
+	if (wire_get_header(&c, &head) == ST_OK && decode_body(&c, head.type, body) == ST_OK) {
 		/* A hello message from a newer release may have additional fields. */
 		assert(c.left == 0 || head.type == WIRE_HELLO);
 		assert(head.raft_id != 0);
@@ -68,10 +68,10 @@ static void message(const uint8_t *data, size_t size)
 	free(body);
 }
 
-static void identity(const uint8_t *data, size_t size)
+static void fuzz_identity(const uint8_t *data, size_t size)
 {
 	struct identity id;
-	struct fault fault;
+	struct parse_error fault;
 	struct buf b;
 
 	if (identity_decode(data, size, &id, &fault) != ST_OK)
@@ -84,7 +84,7 @@ static void identity(const uint8_t *data, size_t size)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	message(data, size);
-	identity(data, size);
+	fuzz_message(data, size);
+	fuzz_identity(data, size);
 	return 0;
 }

@@ -8,26 +8,27 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void ask(const uint8_t *data, size_t size)
+static void fuzz_request(const uint8_t *data, size_t size)
 {
-	struct control_ask asked;
+	struct control_request_frame request;
 	struct buf b;
 
-	if (control_ask_decode(data, size, &asked) != ST_OK)
+	if (control_request_decode(data, size, &request) != ST_OK)
 		return;
 	buf_init(&b, CONTROL_REQUEST_MAX * 2);
-	control_ask_encode(&b, asked.verb, (const char *const *)asked.args, asked.n_args);
+	control_request_encode(&b, request.command, (const char *const *)request.args,
+	                       request.n_args);
 	assert(b.len == size && memcmp(b.base, data, size) == 0);
 	buf_close(&b);
-	control_ask_close(&asked);
+	control_request_frame_close(&request);
 }
 
-static void said(const uint8_t *data, size_t size)
+static void fuzz_reply(const uint8_t *data, size_t size)
 {
-	struct control_said answer;
+	struct control_reply_frame reply;
 
-	if (control_said_decode(data, size, &answer) == ST_OK)
-		assert(answer.out_len + answer.err_len <= size);
+	if (control_reply_decode(data, size, &reply) == ST_OK)
+		assert(reply.out_len + reply.err_len <= size);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -37,7 +38,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (control_frame_length(data, size, CONTROL_REQUEST_MAX, &length) != ST_OK ||
 	    length > size)
 		return 0;
-	ask(data, length);
-	said(data, length);
+	fuzz_request(data, length);
+	fuzz_reply(data, length);
 	return 0;
 }

@@ -7,25 +7,26 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static enum host_answer answer(void *arg, uint32_t call, const char *module, const char *function,
-                               const struct term *const args[], size_t n_args, struct arena *arena,
-                               const struct term **ret)
+static enum host_call_result stub_host_call(void *arg, uint32_t call, const char *module,
+                                            const char *function, const struct term *const args[],
+                                            size_t n_args, struct arena *arena,
+                                            const struct term **ret)
 {
-	static const enum host_answer answers[] = {HOST_VALUE, HOST_RAISE, HOST_UNDEFINED,
-	                                           HOST_WAIT};
+	static const enum host_call_result results[] = {HOST_VALUE, HOST_RAISE, HOST_UNDEFINED,
+	                                                HOST_PENDING};
 
 	(void)arg;
 	(void)module;
 	(void)function;
 	*ret = n_args > 0 ? args[0] : term_nil(arena);
-	return *ret == NULL ? HOST_UNDEFINED : answers[call % 4];
+	return *ret == NULL ? HOST_UNDEFINED : results[call % 4];
 }
 
-static void run(const uint8_t *data, size_t size)
+static void fuzz_eval(const uint8_t *data, size_t size)
 {
 	const struct eval_limits limits = {
 	    .steps = 20000, .memory = 1 << 20, .depth = 500, .calls = 8};
-	const struct eval_host host = {.call = answer};
+	const struct eval_host host = {.call = stub_host_call};
 	struct eval_result r;
 	struct eval *e;
 	struct buf out;
@@ -34,11 +35,11 @@ static void run(const uint8_t *data, size_t size)
 		return;
 	buf_init(&out, 1 << 22);
 	eval_run(e, &r);
-	for (uint32_t call = 3; r.outcome == EVAL_WAIT; call += 4) {
+	for (uint32_t call = 3; r.outcome == EVAL_PENDING; call += 4) {
 		struct arena a;
 
 		arena_init(&a, 4096);
-		if (eval_answer(e, call, call % 8 == 3, term_atom(&a, "later")) != ST_OK)
+		if (eval_complete_call(e, call, call % 8 == 3, term_atom(&a, "later")) != ST_OK)
 			abort();
 		arena_close(&a);
 		eval_run(e, &r);
@@ -48,7 +49,7 @@ static void run(const uint8_t *data, size_t size)
 	eval_free(e);
 }
 
-static void consult(const uint8_t *data, size_t size)
+static void fuzz_consult(const uint8_t *data, size_t size)
 {
 	const struct term *t;
 	const char *message;
@@ -65,7 +66,7 @@ static void consult(const uint8_t *data, size_t size)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	run(data, size);
-	consult(data, size);
+	fuzz_eval(data, size);
+	fuzz_consult(data, size);
 	return 0;
 }

@@ -12,7 +12,7 @@ enum { OUT_MAX = 64 << 10 };
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* Feed packets with 16-bit length prefixes until the input ends or the handshake fails. */
-static void feed(struct handshake *h, const uint8_t *data, size_t size, struct buf *out)
+static void feed_packets(struct handshake *h, const uint8_t *data, size_t size, struct buf *out)
 {
 	size_t at = 0;
 
@@ -22,27 +22,27 @@ static void feed(struct handshake *h, const uint8_t *data, size_t size, struct b
 		at += 2;
 		if (len > size - at)
 			len = size - at;
-		if (handshake_packet(h, data + at, len, out) != ST_OK)
+		if (handshake_process_packet(h, data + at, len, out) != ST_OK)
 			return;
 		assert(h->state != HANDSHAKE_DONE);
 		at += len;
-		if (h->state == HANDSHAKE_DECIDE) {
-			enum handshake_verdict verdict =
-			    len % 2 ? HANDSHAKE_OK : HANDSHAKE_IS_ALIVE;
+		if (h->state == HANDSHAKE_WAIT_DECISION) {
+			enum handshake_decision decision =
+			    len % 2 ? HANDSHAKE_OK : HANDSHAKE_ALREADY_CONNECTED;
 
-			if (handshake_decide(h, verdict, h->self, "given@host", out) != ST_OK)
+			if (handshake_decide(h, decision, h->self, "given@host", out) != ST_OK)
 				return;
 		}
 	}
 }
 
-static void side(const char *peer, const uint8_t *data, size_t size)
+static void run_handshake(const char *peer, const uint8_t *data, size_t size)
 {
-	struct handshake_start start = {.self = "erlmcp@10.77.0.1",
-	                                .cookie = "a secret that no input knows",
-	                                .peer = peer,
-	                                .creation = 5,
-	                                .challenge = 0x12345678};
+	struct handshake_params start = {.self = "erlmcp@10.77.0.1",
+	                                 .cookie = "a secret that no input knows",
+	                                 .peer = peer,
+	                                 .creation = 5,
+	                                 .challenge = 0x12345678};
 	struct handshake h;
 	struct buf out;
 
@@ -51,13 +51,13 @@ static void side(const char *peer, const uint8_t *data, size_t size)
 		handshake_accept(&h, &start);
 	else
 		handshake_connect(&h, &start, &out);
-	feed(&h, data, size, &out);
+	feed_packets(&h, data, size, &out);
 	buf_close(&out);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	side(NULL, data, size);
-	side("erlmcp@10.77.0.2", data, size);
+	run_handshake(NULL, data, size);
+	run_handshake("erlmcp@10.77.0.2", data, size);
 	return 0;
 }

@@ -11,18 +11,18 @@ enum { PAGE_MAX = 64 << 20 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void show(const struct incident *s)
+static void render_all_formats(const struct incident *s)
 {
 	struct buf b;
 
 	buf_init(&b, PAGE_MAX);
-	incident_print(s, true, true, &b);
+	incident_format_text(s, true, true, &b);
 	buf_reset(&b);
-	incident_print(s, false, false, &b);
+	incident_format_text(s, false, false, &b);
 	buf_reset(&b);
-	incident_json(s, false, &b);
+	incident_format_json(s, false, &b);
 	buf_reset(&b);
-	incident_html(s, &b);
+	incident_format_html(s, &b);
 	buf_close(&b);
 }
 
@@ -30,7 +30,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static const char *const names[] = {"a", "b", "c"};
 	struct incident s;
-	size_t taken;
+	size_t n_loaded;
 
 	incident_init(&s);
 	for (size_t i = 0; i < 3 && size > 0; i++) {
@@ -40,15 +40,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 		buf_init(&b, PAGE_MAX);
 		buf_bytes(&b, data, len);
-		(void)incident_add(&s, &b, names[i], INCIDENT_FILE);
+		(void)incident_add_events(&s, &b, names[i], INCIDENT_FILE);
 		buf_close(&b);
 		data += end == NULL ? len : len + 1;
 		size -= end == NULL ? len : len + 1;
 	}
-	taken = s.n_events;
-	if (incident_order(&s) == ST_OK)
-		show(&s);
-	assert(s.n_events == taken);
+	n_loaded = s.n_events;
+	if (incident_sort(&s) == ST_OK)
+		render_all_formats(&s);
+	assert(s.n_events == n_loaded);
 	for (size_t i = 0; i < s.n_events; i++)
 		assert(s.events[i].record != NULL);
 	incident_close(&s);

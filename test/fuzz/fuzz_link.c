@@ -20,7 +20,7 @@ static bool drain(struct link_in *in)
 	enum status st;
 
 	while ((st = link_in_next(in, &item, &body)) == ST_OK) {
-		struct message message;
+		struct dist_message message;
 		struct arena a;
 
 		if (item != LINK_MESSAGE)
@@ -41,7 +41,8 @@ static void read_all(bool headers, size_t chunk, const uint8_t *data, size_t siz
 	while (size > 0) {
 		size_t n = size < chunk ? size : chunk;
 
-		if (link_in_feed(&in, data, n) != ST_OK || !drain(&in) || link_in_end(&in) != ST_OK)
+		if (link_in_feed(&in, data, n) != ST_OK || !drain(&in) ||
+		    link_in_feed_end(&in) != ST_OK)
 			break;
 		data += n;
 		size -= n;

@@ -10,12 +10,12 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void read_message(const uint8_t *data, size_t size)
+static void fuzz_message(const uint8_t *data, size_t size)
 {
-	char why[SCHEMA_WHY_MAX];
+	char reason[SCHEMA_REASON_MAX];
 	struct rpc_message m;
 	const char *rule;
-	json_t *value = rpc_parse(data, size, why);
+	json_t *value = rpc_parse(data, size, reason);
 	struct schema *s;
 	struct buf b;
 
@@ -23,71 +23,72 @@ static void read_message(const uint8_t *data, size_t size)
 	if (value == NULL)
 		return;
 	buf_init(&b, SIZE_MAX);
-	if (rpc_read(value, &m, &rule) == ST_OK && m.id != NULL)
+	if (rpc_decode(value, &m, &rule) == ST_OK && m.id != NULL)
 		rpc_put_result(&b, m.id, (struct bytes_view){(const uint8_t *)"{}", 2});
 	buf_close(&b);
 	/* Validate the input's "value" member against its "schema" member. */
-	if (schema_new(json_object_get(value, "schema"), &s, why) == ST_OK) {
+	if (schema_new(json_object_get(value, "schema"), &s, reason) == ST_OK) {
 		if (json_object_get(value, "value") != NULL)
-			(void)schema_check(s, json_object_get(value, "value"), why);
+			(void)schema_validate(s, json_object_get(value, "value"), reason);
 		schema_free(s);
 	}
 	json_decref(value);
 }
 
-static void read_id(const uint8_t *data, size_t size)
+static void fuzz_event_id(const uint8_t *data, size_t size)
 {
-	struct event_place back;
-	struct event_place p;
-	char id[EVENT_ID_MAX];
+	struct sse_event_id parsed;
+	struct sse_event_id p;
+	char id[SSE_EVENT_ID_MAX];
 
-	if (!event_id_parse((const char *)data, size, &p))
+	if (!sse_event_id_parse((const char *)data, size, &p))
 		return;
-	event_id(&p, "1", id);
-	assert(event_id_parse(id, strlen(id), &back));
-	assert(back.stream == p.stream && back.number == p.number && back.progress == p.progress);
+	sse_event_id_format(&p, "1", id);
+	assert(sse_event_id_parse(id, strlen(id), &parsed));
+	assert(parsed.stream == p.stream && parsed.number == p.number &&
+	       parsed.progress == p.progress);
 }
 
-static void read_record(const uint8_t *data, size_t size)
+static void fuzz_journal_event(const uint8_t *data, size_t size)
 {
 	const struct bytes_view bytes = {data, size};
-	struct record r = {.begun = false};
-	struct record_event e;
+	struct journal r = {.started = false};
+	struct journal_event e;
 	struct buf b;
 
-	if (record_read(bytes, &e) != ST_OK)
+	if (journal_event_decode(bytes, &e) != ST_OK)
 		return;
-	(void)record_take(&r, &e);
+	(void)journal_apply(&r, &e);
 	buf_init(&b, SIZE_MAX);
-	record_put(&b, &e);
+	journal_event_encode(&b, &e);
 	assert(b.len == size && memcmp(b.base, data, size) == 0);
 	buf_close(&b);
 }
 
 /* Check that forged resume tokens, and valid tokens with a modified byte, are rejected. */
-static void read_place(const uint8_t *data, size_t size)
+static void fuzz_resume_token(const uint8_t *data, size_t size)
 {
-	static const uint8_t key[PLACE_KEY_BYTES] = {1};
-	struct place p = {.stream = size, .event = 1};
-	char text[PLACE_TEXT_MAX];
-	struct place back;
+	static const uint8_t key[RESUME_TOKEN_KEY_BYTES] = {1};
+	struct resume_token p = {.stream = size, .event = 1};
+	char text[RESUME_TOKEN_TEXT_MAX];
+	struct resume_token parsed;
 
 	if (size < 2)
 		return;
 	memcpy(text, data, size < sizeof text ? size : sizeof text);
 	text[size < sizeof text ? size : sizeof text - 1] = '\0';
-	assert(!place_parse(text, 0, key, &back));
-	place_text(&p, data[0], key, text);
-	assert(place_parse(text, data[0], key, &back) && back.stream == size);
+	assert(!resume_token_parse(text, 0, key, &parsed));
+	resume_token_format(&p, data[0], key, text);
+	assert(resume_token_parse(text, data[0], key, &parsed) && parsed.stream == size);
 	text[data[1] % strlen(text)] ^= 1;
-	assert(!place_parse(text, data[0], key, &back));
+	assert(!resume_token_parse(text, data[0], key, &parsed));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	read_place(data, size);
-	read_message(data, size);
-	read_id(data, size);
-	read_record(data, size);
+	fuzz_resume_token(data, size);
+	fuzz_message(data, size);
+	fuzz_event_id(data, size);
+	fuzz_journal_event(data, size);
 	return 0;
 }

@@ -7,90 +7,91 @@
 #include "mcp/client/client.h"
 #include "mcp/jsonrpc.h"
 
-enum { PATIENCE_MS = 1000, REQUESTS_MAX = 64 };
+enum { TIMEOUT_MS = 1000, REQUESTS_MAX = 64 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-struct world {
+struct fuzz_state {
 	struct mcp_client *c;
 	int64_t now_ms;
-	uint64_t waiting[REQUESTS_MAX]; /* IDs of requests that have not completed */
+	uint64_t pending[REQUESTS_MAX]; /* IDs of requests that have not completed */
 	size_t n;
 	bool failed;
 };
 
-static void end_request(struct world *w, uint64_t request)
+static void complete_request(struct fuzz_state *fs, uint64_t request)
 {
 	size_t i = 0;
 
-	while (i < w->n && w->waiting[i] != request)
+	while (i < fs->n && fs->pending[i] != request)
 		i++;
-	assert(i < w->n); /* only a pending request may complete, and only once */
-	w->waiting[i] = w->waiting[--w->n];
+	assert(i < fs->n); /* only a pending request may complete, and only once */
+	fs->pending[i] = fs->pending[--fs->n];
 }
 
-static void look(struct world *w)
+static void drain_events(struct fuzz_state *fs)
 {
 	struct mcp_client_event e;
 
-	while (mcp_client_next(w->c, &e)) {
-		assert(!w->failed || e.type == MCP_SERVER_IS_TOLD);
-		if (e.type == MCP_SERVER_IS_TOLD)
-			check_lines(e.text);
-		else if (e.type == MCP_SERVER_ANSWERS || e.type == MCP_SERVER_REFUSES)
-			end_request(w, e.request);
-		else if (e.type == MCP_SERVER_ASKS && e.request % 2 == 0)
-			mcp_client_answer(w->c, e.request, e.value);
-		else if (e.type == MCP_SERVER_FAILED)
-			w->failed = true;
+	while (mcp_client_next_event(fs->c, &e)) {
+		assert(!fs->failed || e.type == CLIENT_EV_SEND);
+		if (e.type == CLIENT_EV_SEND)
+			assert_json_lines(e.text);
+		else if (e.type == CLIENT_EV_RESULT || e.type == CLIENT_EV_ERROR)
+			complete_request(fs, e.request);
+		else if (e.type == CLIENT_EV_INPUT_REQUEST && e.request % 2 == 0)
+			mcp_client_provide_input(fs->c, e.request, e.value);
+		else if (e.type == CLIENT_EV_FAILED)
+			fs->failed = true;
 	}
 }
 
 /* Apply one input line. Its first letter selects a call ('c'), a cancellation ('x') or a clock tick
  * ('t'). Any other line is output from the upstream. */
-static void happen(struct world *w, const char *line, size_t len)
+static void apply_line(struct fuzz_state *fs, const char *line, size_t len)
 {
 	switch (line[0]) {
 	case 'c':
-		if (w->n < REQUESTS_MAX)
-			w->waiting[w->n++] = mcp_client_request(w->c, "tools/call", json_object(),
-			                                        w->now_ms + PATIENCE_MS);
+		if (fs->n < REQUESTS_MAX)
+			fs->pending[fs->n++] = mcp_client_request(
+			    fs->c, "tools/call", json_object(), fs->now_ms + TIMEOUT_MS);
 		break;
 	case 'x':
-		if (w->n > 0)
-			mcp_client_cancel(w->c, w->waiting[--w->n]);
+		if (fs->n > 0)
+			mcp_client_cancel(fs->c, fs->pending[--fs->n]);
 		break;
 	case 't':
-		w->now_ms += PATIENCE_MS / 4;
-		mcp_client_tick(w->c, w->now_ms);
+		fs->now_ms += TIMEOUT_MS / 4;
+		mcp_client_tick(fs->c, fs->now_ms);
 		break;
 	default:
-		mcp_client_line(w->c, w->now_ms, line, len);
+		mcp_client_feed_line(fs->c, fs->now_ms, line, len);
 	}
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	const struct mcp_client_config config = {
-	    .asks = size % 2 == 0, .roots = size % 3 != 0, .patience_ms = PATIENCE_MS};
-	struct world w = {0};
+	const struct mcp_client_config config = {.accepts_input_requests = size % 2 == 0,
+	                                         .roots = size % 3 != 0,
+	                                         .timeout_ms = TIMEOUT_MS};
+	struct fuzz_state fs = {0};
 
-	if (mcp_client_new(&config, 0, &w.c) != ST_OK)
+	if (mcp_client_new(&config, 0, &fs.c) != ST_OK)
 		return 0;
-	look(&w);
+	drain_events(&fs);
 	while (size > 0) {
 		const uint8_t *end = memchr(data, '\n', size);
 		const size_t len = end == NULL ? size : (size_t)(end - data);
 
 		if (len > 0)
-			happen(&w, (const char *)data, len);
-		look(&w);
+			apply_line(&fs, (const char *)data, len);
+		drain_events(&fs);
 		data += end == NULL ? len : len + 1;
 		size -= end == NULL ? len : len + 1;
 	}
-	mcp_client_tick(w.c, w.now_ms + PATIENCE_MS);
-	look(&w);
-	assert(w.failed || w.n == 0);
-	mcp_client_free(w.c);
+	mcp_client_tick(fs.c, fs.now_ms + TIMEOUT_MS);
+	drain_events(&fs);
+	assert(fs.failed || fs.n == 0);
+	mcp_client_free(fs.c);
 	return 0;
 }

@@ -12,7 +12,7 @@ enum { OPEN_MAX = 256, CALLS_MAX = 100 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-struct world {
+struct fuzz_state {
 	struct mcp_http *h;
 	int64_t now_ms;
 	uint64_t open[OPEN_MAX]; /* IDs of open HTTP requests, oldest first */
@@ -23,47 +23,47 @@ struct world {
 	bool ended;
 };
 
-static void close_exchange(struct world *w, uint64_t exchange)
+static void close_request(struct fuzz_state *fs, uint64_t request_id)
 {
 	size_t i = 0;
 
-	while (i < w->n && w->open[i] != exchange)
+	while (i < fs->n && fs->open[i] != request_id)
 		i++;
-	assert(i < w->n);
-	memmove(w->open + i, w->open + i + 1, (w->n - i - 1) * sizeof w->open[0]);
-	w->n--;
+	assert(i < fs->n);
+	memmove(fs->open + i, fs->open + i + 1, (fs->n - i - 1) * sizeof fs->open[0]);
+	fs->n--;
 }
 
-static void ask(struct world *w, const struct mcp_http_action *a)
+static void open_request(struct fuzz_state *fs, const struct mcp_http_action *a)
 {
-	assert(!w->ended && a->exchange > w->last && w->n < OPEN_MAX);
+	assert(!fs->ended && a->http_id > fs->last && fs->n < OPEN_MAX);
 	assert(strncasecmp(a->url, "http://a/", 9) == 0 && strpbrk(a->url, " \r\n") == NULL);
 	assert(strchr(a->headers, '\r') == NULL);
-	w->last = w->open[w->n++] = a->exchange;
+	fs->last = fs->open[fs->n++] = a->http_id;
 }
 
-static void look(struct world *w)
+static void drain_actions(struct fuzz_state *fs)
 {
 	struct mcp_http_action a;
 
-	while (mcp_http_next(w->h, &a)) {
-		if (a.type == MCP_HTTP_ASKS) {
-			ask(w, &a);
-		} else if (a.type == MCP_HTTP_DROPS) {
-			close_exchange(w, a.exchange);
-		} else if (a.type == MCP_HTTP_LOSES) {
-			assert(a.request >= 2 && a.request < 2 + w->calls);
-			assert(!w->lost[a.request - 2]);
-			w->lost[a.request - 2] = true;
-		} else if (a.type == MCP_HTTP_ENDS) {
-			assert(!w->ended && a.why[0] != '\0');
-			w->ended = true;
+	while (mcp_http_next_action(fs->h, &a)) {
+		if (a.type == MCP_HTTP_START_REQUEST) {
+			open_request(fs, &a);
+		} else if (a.type == MCP_HTTP_ABORT_REQUEST) {
+			close_request(fs, a.http_id);
+		} else if (a.type == MCP_HTTP_REQUEST_FAILED) {
+			assert(a.request_id >= 2 && a.request_id < 2 + fs->calls);
+			assert(!fs->lost[a.request_id - 2]);
+			fs->lost[a.request_id - 2] = true;
+		} else if (a.type == MCP_HTTP_CLOSED) {
+			assert(!fs->ended && a.reason[0] != '\0');
+			fs->ended = true;
 		}
 	}
 }
 
 /* Send a JSON-RPC request, or a notification if id is 0. params must be a JSON object. */
-static void say(struct world *w, const char *method, unsigned id, const char *params)
+static void send_message(struct fuzz_state *fs, const char *method, unsigned id, const char *params)
 {
 	char line[256];
 	char name[32] = "";
@@ -73,71 +73,72 @@ static void say(struct world *w, const char *method, unsigned id, const char *pa
 	(void)snprintf(line, sizeof line,
 	               "{\"jsonrpc\":\"2.0\",%s\"method\":\"%s\",\"params\":%s}\n", name, method,
 	               params);
-	mcp_http_say(w->h, w->now_ms, line, strlen(line));
+	mcp_http_send(fs->h, fs->now_ms, line, strlen(line));
 }
 
 /* Deliver response headers described by text, such as "200eLOCATION": the status code, 'e' for an
  * event stream, and the Location header. Even status codes carry the session ID "s". */
-static void answer_head(struct world *w, uint64_t exchange, const char *text)
+static void deliver_headers(struct fuzz_state *fs, uint64_t request_id, const char *text)
 {
 	char *rest;
 	const unsigned code = (unsigned)strtoul(text, &rest, 10) % 1000;
-	const struct mcp_http_head head = {.code = code,
-	                                   .type = *rest == 'e' ? "text/event-stream" : "",
-	                                   .session = code % 2 == 0 ? "s" : "",
-	                                   .location = *rest == '\0' ? "" : rest + 1};
+	const struct mcp_http_headers head = {.status_code = code,
+	                                      .content_type =
+	                                          *rest == 'e' ? "text/event-stream" : "",
+	                                      .session_id = code % 2 == 0 ? "s" : "",
+	                                      .location = *rest == '\0' ? "" : rest + 1};
 
-	mcp_http_head(w->h, w->now_ms, exchange, &head);
+	mcp_http_on_headers(fs->h, fs->now_ms, request_id, &head);
 }
 
 /* Apply one input line, whose first letter selects the operation. Response operations apply to the
  * newest open HTTP request in lowercase and to the oldest in uppercase. "|" represents a
  * newline. */
-static void happen(struct world *w, char *line)
+static void apply_line(struct fuzz_state *fs, char *line)
 {
 	static const char modern[] =
 	    "{\"name\":\"t\",\"arguments\":{\"a\":\"\u00e4\"},"
 	    "\"_meta\":{\"io.modelcontextprotocol/protocolVersion\":\"2026-07-28\"}}";
-	const uint64_t newest = w->n == 0 ? 0 : w->open[w->n - 1];
-	const uint64_t exchange = w->n == 0 || line[0] >= 'a' ? newest : w->open[0];
+	const uint64_t newest = fs->n == 0 ? 0 : fs->open[fs->n - 1];
+	const uint64_t request_id = fs->n == 0 || line[0] >= 'a' ? newest : fs->open[0];
 
 	for (char *at = line; *at != '\0'; at++)
 		*at = *at == '|' ? '\n' : *at;
 	switch (line[0]) {
 	case 'c':
-		if (w->calls < CALLS_MAX)
-			say(w, "tools/call", 2 + w->calls++, "{}");
+		if (fs->calls < CALLS_MAX)
+			send_message(fs, "tools/call", 2 + fs->calls++, "{}");
 		break;
 	case 'm':
-		if (w->calls < CALLS_MAX)
-			say(w, w->calls % 2 == 0 ? "tools/list" : "tools/call", 2 + w->calls,
-			    modern);
-		w->calls += w->calls < CALLS_MAX;
+		if (fs->calls < CALLS_MAX)
+			send_message(fs, fs->calls % 2 == 0 ? "tools/list" : "tools/call",
+			             2 + fs->calls, modern);
+		fs->calls += fs->calls < CALLS_MAX;
 		break;
 	case 'i':
-		say(w, "notifications/initialized", 0, "{}");
+		send_message(fs, "notifications/initialized", 0, "{}");
 		break;
 	case 'x':
-		say(w, "notifications/cancelled", 0, "{\"requestId\":2}");
+		send_message(fs, "notifications/cancelled", 0, "{\"requestId\":2}");
 		break;
 	case 't':
-		w->now_ms += 500;
-		mcp_http_tick(w->h, w->now_ms);
+		fs->now_ms += 500;
+		mcp_http_tick(fs->h, fs->now_ms);
 		break;
 	case 'h':
 	case 'H':
-		answer_head(w, exchange, line + 1);
+		deliver_headers(fs, request_id, line + 1);
 		break;
 	case 'b':
 	case 'B':
-		mcp_http_body(w->h, w->now_ms, exchange, line + 1, strlen(line + 1));
+		mcp_http_on_body(fs->h, fs->now_ms, request_id, line + 1, strlen(line + 1));
 		break;
 	case 'o':
 	case 'O':
-		if (exchange != 0) {
-			close_exchange(w, exchange);
-			mcp_http_over(w->h, w->now_ms, exchange, line[1] == '\0' ? NULL : line + 1,
-			              line[1] != 'n');
+		if (request_id != 0) {
+			close_request(fs, request_id);
+			mcp_http_on_complete(fs->h, fs->now_ms, request_id,
+			                     line[1] == '\0' ? NULL : line + 1, line[1] != 'n');
 		}
 		break;
 	default:
@@ -150,21 +151,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	const struct mcp_http_config config = {.url = "http://a/mcp",
 	                                       .kind = (enum mcp_http_kind)(size % 3)};
 	char *text = calloc(1, size + 1);
-	struct world w = {.now_ms = 1000};
+	struct fuzz_state fs = {.now_ms = 1000};
 	char *rest;
 
 	assert(text != NULL);
 	if (size > 0)
 		memcpy(text, data, size);
-	assert(mcp_http_new(&config, w.now_ms, &w.h) == ST_OK);
-	say(&w, "initialize", 1, "{}");
-	look(&w);
+	assert(mcp_http_new(&config, fs.now_ms, &fs.h) == ST_OK);
+	send_message(&fs, "initialize", 1, "{}");
+	drain_actions(&fs);
 	for (char *line = strtok_r(text, "\n", &rest); line != NULL;
 	     line = strtok_r(NULL, "\n", &rest)) {
-		happen(&w, line);
-		look(&w);
+		apply_line(&fs, line);
+		drain_actions(&fs);
 	}
-	mcp_http_free(w.h);
+	mcp_http_free(fs.h);
 	free(text);
 	return 0;
 }

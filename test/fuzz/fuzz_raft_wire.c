@@ -12,7 +12,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void same_bytes(const struct buf *b, const uint8_t *data, size_t size)
+static void assert_same_bytes(const struct buf *b, const uint8_t *data, size_t size)
 {
 	assert(buf_status(b) == ST_OK);
 	assert(b->len == size && memcmp(b->base, data, size) == 0);
@@ -20,7 +20,7 @@ static void same_bytes(const struct buf *b, const uint8_t *data, size_t size)
 
 /* Return true if encoding preserves the entry's payload. libraft leaves the payload of a barrier
  * uninitialized, so the encoder replaces it with zeros. */
-static bool is_plain(const struct wire_entry *entry)
+static bool is_canonical(const struct wire_entry *entry)
 {
 	for (size_t i = 0; entry->type == RAFT_BARRIER && i < entry->len; i++) {
 		if (entry->bytes[i] != 0)
@@ -31,26 +31,26 @@ static bool is_plain(const struct wire_entry *entry)
 
 /* Encode a decoded AppendEntries message into b. Returns false if the result is allowed to differ
  * from the input. */
-static bool walk_entries(struct wire *w, struct buf *b)
+static bool reencode_entries(struct wire_raft_message *w, struct buf *b)
 {
 	struct raft_append_entries *a = &w->message.append_entries;
-	struct wire_walk walk = wire_walk(w);
+	struct wire_entry_iter walk = wire_iter_begin(w);
 	struct wire_entry entry;
 	enum status st;
 	bool ok = true;
 	bool same = true;
 
-	while (wire_next(&walk, &entry)) {
+	while (wire_iter_next(&walk, &entry)) {
 		if (entry.type == RAFT_CHANGE)
-			ok &= wire_configuration_ok(entry.bytes, entry.len);
-		same &= is_plain(&entry);
+			ok &= wire_config_is_valid(entry.bytes, entry.len);
+		same &= is_canonical(&entry);
 	}
 	(void)ok;
 	a->n_entries = w->n;
 	a->entries = NULL;
 	if (w->n > 0) {
-		walk = wire_walk(w);
-		st = wire_entries(&walk, w->n, &a->entries);
+		walk = wire_iter_begin(w);
+		st = wire_copy_entries(&walk, w->n, &a->entries);
 		assert(st == ST_OK);
 	}
 	wire_encode(b, &w->message, 0, w->n);
@@ -61,12 +61,12 @@ static bool walk_entries(struct wire *w, struct buf *b)
 	return same;
 }
 
-static bool copy_snapshot(struct wire *w, struct buf *b)
+static bool reencode_snapshot(struct wire_raft_message *w, struct buf *b)
 {
 	struct raft_message m = w->message;
-	enum status st = wire_snapshot(w, &m.install_snapshot);
+	enum status st = wire_copy_snapshot(w, &m.install_snapshot);
 
-	if (wire_servers_ok(w))
+	if (wire_snapshot_config_is_valid(w))
 		assert(st == ST_OK);
 	if (st != ST_OK)
 		return false;
@@ -83,7 +83,7 @@ static void check_configuration(const uint8_t *data, size_t size)
 	struct raft_buffer buf;
 	int rv;
 
-	if (!wire_configuration_ok(data, size))
+	if (!wire_config_is_valid(data, size))
 		return;
 	buf.base = raft_malloc(size);
 	assert(buf.base != NULL);
@@ -99,28 +99,30 @@ static void check_configuration(const uint8_t *data, size_t size)
 static void check_chunk(const uint8_t *data, size_t size)
 {
 	struct chunk_block block;
-	struct chunk_want want;
+	struct chunk_request want;
 	struct chunk_name name;
 	struct buf b;
 
-	if (!wire_is_chunk(data, size))
+	if (!wire_is_chunk_message(data, size))
 		return;
 	buf_init(&b, 2 * (size_t)BLOCK_MAX);
-	if (data[1] == WIRE_WANT && wire_decode_want(data, size, &want) == ST_OK)
-		wire_encode_want(&b, &want);
-	else if (data[1] == WIRE_BLOCK && wire_decode_block(data, size, &block) == ST_OK)
-		wire_encode_block(&b, &block);
-	else if (data[1] == WIRE_BAD && wire_decode_bad(data, size, &name) == ST_OK)
-		wire_encode_bad(&b, &name);
+	if (data[1] == WIRE_CHUNK_REQUEST && wire_decode_chunk_request(data, size, &want) == ST_OK)
+		wire_encode_chunk_request(&b, &want);
+	else if (data[1] == WIRE_CHUNK_BLOCK &&
+	         wire_decode_chunk_block(data, size, &block) == ST_OK)
+		wire_encode_chunk_block(&b, &block);
+	else if (data[1] == WIRE_CHUNK_CORRUPT &&
+	         wire_decode_chunk_corrupt(data, size, &name) == ST_OK)
+		wire_encode_chunk_corrupt(&b, &name);
 	if (b.len > 0)
-		same_bytes(&b, data, size);
+		assert_same_bytes(&b, data, size);
 	buf_close(&b);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	bool same = true;
-	struct wire w;
+	struct wire_raft_message w;
 	struct buf b;
 
 	check_configuration(data, size);
@@ -130,20 +132,20 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	buf_init(&b, WIRE_MESSAGE_MAX);
 	switch (w.kind) {
 	case RAFT_APPEND_ENTRIES:
-		same = walk_entries(&w, &b);
+		same = reencode_entries(&w, &b);
 		break;
 	case RAFT_INSTALL_SNAPSHOT:
-		same = copy_snapshot(&w, &b);
+		same = reencode_snapshot(&w, &b);
 		break;
-	case WIRE_HAND_OVER:
-		wire_encode_hand_over(&b, &w.hand_over);
+	case WIRE_LEADER_TRANSFER:
+		wire_encode_leader_transfer(&b, &w.transfer);
 		break;
 	default:
 		wire_encode(&b, &w.message, 0, 0);
 		break;
 	}
 	if (same)
-		same_bytes(&b, data, size);
+		assert_same_bytes(&b, data, size);
 	buf_close(&b);
 	return 0;
 }

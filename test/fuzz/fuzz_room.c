@@ -12,7 +12,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static struct cluster *room_new(bool empty)
+static struct cluster *create_cluster(bool empty)
 {
 	const struct cluster_config config = {
 	    .self = "a@h",
@@ -25,13 +25,13 @@ static struct cluster *room_new(bool empty)
 	    .promise_max_us = 300000,
 	};
 	const struct identity id = {
-	    .state = empty ? IDENTITY_EMPTY : IDENTITY_FOUNDER,
+	    .state = empty ? IDENTITY_EMPTY : IDENTITY_BOOTSTRAPPED,
 	    .cluster_id = empty ? 0 : 77,
 	    .raft_id = 1,
 	    .boot = 1,
 	    .promise_max_ms = 300,
 	};
-	struct fault fault;
+	struct parse_error fault;
 	struct cluster *c;
 	enum status st = cluster_new(&config, &id, 1, &fault, &c);
 
@@ -40,42 +40,43 @@ static struct cluster *room_new(bool empty)
 
 /* Build a message from the fuzzed bytes. Half of the messages get a valid header, so that the body
  * reaches its decoder. */
-static void message(struct buf *b, uint8_t how, const uint8_t *bytes, size_t len)
+static void build_message(struct buf *b, uint8_t param, const uint8_t *bytes, size_t len)
 {
-	const bool empty = how & 0x10;
-	const struct wire_head head = {
-	    .type = (enum wire_type)(1 + how % WIRE_ENDED),
+	const bool empty = param & 0x10;
+	const struct wire_header head = {
+	    .type = (enum wire_type)(1 + param % WIRE_PROCESS_EXIT),
 	    .cluster_id = empty ? 0 : 77,
 	    .raft_id = 2,
-	    .boot = how >> 6,
-	    .run = 5,
-	    .identity = empty ? IDENTITY_EMPTY : IDENTITY_FOUNDER,
+	    .boot_count = param >> 6,
+	    .run_id = 5,
+	    .identity = empty ? IDENTITY_EMPTY : IDENTITY_BOOTSTRAPPED,
 	};
 
 	buf_reset(b);
-	if (how & 0x20)
-		wire_put_head(b, &head);
+	if (param & 0x20)
+		wire_put_header(b, &head);
 	buf_bytes(b, bytes, len);
 }
 
-static void one_event(struct cluster *c, struct cluster_event *ev, struct cursor *in, struct buf *b)
+static void apply_next_event(struct cluster *c, struct cluster_event *ev, struct cursor *in,
+                             struct buf *b)
 {
 	struct cluster_actions actions;
 	const uint8_t *bytes = NULL;
 	uint8_t type = 0;
-	uint8_t how = 0;
+	uint8_t param = 0;
 	uint16_t len = 0;
 
-	if (cursor_u8(in, &type) != ST_OK || cursor_u8(in, &how) != ST_OK)
+	if (cursor_u8(in, &type) != ST_OK || cursor_u8(in, &param) != ST_OK)
 		return;
 	ev->type = (enum cluster_event_type)(type & 3);
 	ev->peer = type & 4 ? "b@h" : "c@h";
-	ev->now_us += (int64_t)how * 1000;
-	ev->random += how;
+	ev->now_us += (int64_t)param * 1000;
+	ev->random += param;
 	if (ev->type == CLUSTER_MESSAGE &&
 	    (cursor_u16(in, &len) != ST_OK || cursor_bytes(in, len % 2048, &bytes) != ST_OK))
 		return;
-	message(b, how, bytes, bytes == NULL ? 0 : len % 2048);
+	build_message(b, param, bytes, bytes == NULL ? 0 : len % 2048);
 	ev->bytes = b->base;
 	ev->len = b->len;
 	cluster_step(c, ev, &actions);
@@ -85,7 +86,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	const struct raft_view view = {0}; /* Raft never starts, so the node must not serve */
 	struct cursor in = cursor_of(data, size);
-	struct cluster *c = room_new(size > 0 && data[0] & 0x80);
+	struct cluster *c = create_cluster(size > 0 && data[0] & 0x80);
 	struct cluster_event ev = {.now_us = 1, .raft = &view, .epoch = 1, .random = 3};
 	struct cluster_status status;
 	struct buf b;
@@ -95,7 +96,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	buf_init(&b, CLUSTER_MESSAGE_MAX);
 	for (size_t left = 0; left != in.left;) {
 		left = in.left;
-		one_event(c, &ev, &in, &b);
+		apply_next_event(c, &ev, &in, &b);
 		assert(!cluster_may_serve(c, &view, ev.now_us));
 	}
 	cluster_status(c, &view, ev.now_us, &status);

@@ -10,37 +10,38 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void finish(struct services *s, struct arena *a, uint64_t id)
+static void finish_call(struct services *s, struct arena *a, uint64_t id)
 {
 	static const char *const classes[] = {NULL, "error", "exit", "throw"};
 	struct service_outcome outcome = {classes[id % 4], term_atom(a, "value")};
 	struct service_result result;
 
-	if (services_finish(s, a, id, &outcome, &result) == ST_OK && s->n_calls > SERVICE_CALLS_MAX)
+	if (services_complete_call(s, a, id, &outcome, &result) == ST_OK &&
+	    s->n_calls > SERVICE_CALLS_MAX)
 		abort();
 }
 
-static void serve(struct services *s, const struct link_body *body, uint64_t id)
+static void dispatch_message(struct services *s, const struct link_body *body, uint64_t id)
 {
 	struct service_result result;
-	struct message message;
+	struct dist_message message;
 	struct arena a;
 	const uint8_t *bytes;
 	size_t len;
 
-	if (control_member_payload(body, &bytes, &len) && len > body->len)
+	if (dist_decode_member_payload(body, &bytes, &len) && len > body->len)
 		abort();
 	arena_init(&a, 1 << 22);
 	if (link_decode(body, &a, &message) == ST_OK &&
-	    services_message(s, &a, &message, id, &result) == ST_OK &&
+	    services_receive(s, &a, &message, id, &result) == ST_OK &&
 	    result.event == SERVICE_CALL && id % 2 == 0)
-		finish(s, &a, id);
+		finish_call(s, &a, id);
 	arena_close(&a);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	struct control_self self = {"self@host", 7};
+	struct dist_identity self = {"self@host", 7};
 	const struct link_body *body = NULL;
 	enum link_item item;
 	struct services s;
@@ -59,9 +60,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		while (st == ST_OK) {
 			st = link_in_next(&in, &item, &body);
 			if (st == ST_OK && item == LINK_MESSAGE)
-				serve(&s, body, ++id);
+				dispatch_message(&s, body, ++id);
 		}
-		if (st == ST_AGAIN && link_in_end(&in) != ST_OK)
+		if (st == ST_AGAIN && link_in_feed_end(&in) != ST_OK)
 			st = ST_LIMIT;
 	}
 	services_close(&s);

@@ -21,8 +21,8 @@ static void apply_all(struct store *s, const uint8_t *data, size_t size)
 
 	while (size - at >= 2) {
 		size_t len = (size_t)data[at] << 8 | data[at + 1];
-		struct store_answer answer;
-		struct fault fault;
+		struct store_reply reply;
+		struct parse_error fault;
 		struct buf result;
 		enum status st;
 
@@ -32,10 +32,10 @@ static void apply_all(struct store *s, const uint8_t *data, size_t size)
 		buf_init(&result, RESULT_MAX);
 		st = store_apply(s, index, data + at, len, &result);
 		assert(st == ST_OK);
-		st = store_result_decode(result.base, result.len, &answer);
+		st = store_result_decode(result.base, result.len, &reply);
 		assert(st == ST_OK);
 		if (command_check(data + at, len, &fault) != ST_OK)
-			assert(answer.result != RESULT_OK);
+			assert(reply.result != RESULT_OK);
 		buf_close(&result);
 		index++;
 		at += len;
@@ -45,8 +45,8 @@ static void apply_all(struct store *s, const uint8_t *data, size_t size)
 static void restore_input(struct store *s, const uint8_t *data, size_t size)
 {
 	uint64_t digest = store_digest(s);
-	struct archive_head head;
-	struct fault fault;
+	struct archive_header head;
+	struct parse_error fault;
 
 	if (archive_restore(data, size, s, &head, &fault) != ST_OK)
 		assert(store_digest(s) == digest);
@@ -55,11 +55,11 @@ static void restore_input(struct store *s, const uint8_t *data, size_t size)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct store *s;
-	enum status st = state_new(&s);
+	enum status st = test_store_new(&s);
 
 	assert(st == ST_OK);
 	apply_all(s, data, size);
-	store_free(state_copy(s));
+	store_free(test_store_copy(s));
 	restore_input(s, data, size);
 	store_free(s);
 	return 0;

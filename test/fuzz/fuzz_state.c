@@ -22,10 +22,10 @@ enum { INDEX = 1 << 20 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static struct store *founded(void)
+static struct store *create_store(void)
 {
 	struct store *s;
-	enum status st = state_new(&s);
+	enum status st = test_store_new(&s);
 
 	assert(st == ST_OK);
 	(void)st;
@@ -41,11 +41,11 @@ static void set_checksum(uint8_t *bytes, size_t len)
 		bytes[len - 8 + i] = (uint8_t)(sum >> (56 - 8 * i));
 }
 
-static void read_manifest(const uint8_t *data, size_t size)
+static void fuzz_manifest(const uint8_t *data, size_t size)
 {
 	struct manifest *m = malloc(2 * sizeof *m);
 	uint8_t *bytes = malloc(size + 1);
-	struct fault fault;
+	struct parse_error fault;
 	enum status st;
 	struct buf b;
 
@@ -68,56 +68,57 @@ static void read_manifest(const uint8_t *data, size_t size)
 
 static uint64_t digest_of(const struct store *s, unsigned chunk)
 {
-	return chunk == 0 ? store_rest_digest(s) : store_bucket_digest(s, chunk - 1);
+	return chunk == 0 ? store_meta_digest(s) : store_bucket_digest(s, chunk - 1);
 }
 
-static void encode(const struct store *s, unsigned chunk, struct buf *b)
+static void encode_chunk(const struct store *s, unsigned chunk, struct buf *b)
 {
-	struct draft_place place = {0};
-	struct draft d;
+	struct gather_buf_pos position = {0};
+	struct gather_buf d;
 	uint8_t *at;
 
-	draft_init(&d);
+	gather_buf_init(&d);
 	chunk_encode(s, chunk, &d);
-	assert(buf_status(&d.text) == ST_OK);
-	at = buf_extend(b, draft_len(&d));
+	assert(buf_status(&d.buf) == ST_OK);
+	at = buf_extend(b, gather_buf_len(&d));
 	assert(at != NULL);
-	(void)draft_read(&d, &place, at, draft_len(&d));
-	draft_close(&d);
+	(void)gather_buf_read(&d, &position, at, gather_buf_len(&d));
+	gather_buf_close(&d);
 }
 
-static enum status decode(struct store *s, unsigned chunk, struct cursor *c)
+static enum status decode_chunk(struct store *s, unsigned chunk, struct cursor *c)
 {
-	struct reading r = {0};
+	struct chunk_reader r = {0};
 	enum status st = chunk_decode(s, chunk, c, &r);
 
 	if (st == ST_OK)
-		st = reading_step(&r, SIZE_MAX);
-	reading_close(&r);
+		st = chunk_reader_step(&r, SIZE_MAX);
+	chunk_reader_close(&r);
 	return st;
 }
 
-static void read_again(const struct store *s, unsigned chunk)
+static void check_chunk_round_trip(const struct store *s, unsigned chunk)
 {
-	struct store *copy = founded();
+	struct store *copy = create_store();
 	struct cursor c;
 	enum status st;
 	struct buf b;
 
 	copy->index = INDEX;
 	buf_init(&b, SIZE_MAX);
-	encode(s, chunk, &b);
+	encode_chunk(s, chunk, &b);
 	c = cursor_of(b.base, b.len);
-	st = decode(copy, chunk, &c);
+	st = decode_chunk(copy, chunk, &c);
 	assert(st == ST_OK && digest_of(copy, chunk) == digest_of(s, chunk));
-	assert(store_bytes(copy) == store_bytes(s) && store_count(copy) == store_count(s));
+	assert(store_bytes(copy) == store_bytes(s) &&
+	       store_session_count(copy) == store_session_count(s));
 	if (chunk > 0)
-		assert(store_bucket_recount(copy, chunk - 1) == digest_of(s, chunk));
+		assert(store_bucket_recompute_digest(copy, chunk - 1) == digest_of(s, chunk));
 	buf_close(&b);
 	store_free(copy);
 }
 
-static void read_chunk(const uint8_t *data, size_t size)
+static void fuzz_chunk(const uint8_t *data, size_t size)
 {
 	struct store *s;
 	struct cursor c;
@@ -125,72 +126,72 @@ static void read_chunk(const uint8_t *data, size_t size)
 
 	if (size < 2)
 		return;
-	s = founded();
+	s = create_store();
 	s->index = INDEX;
-	chunk = ((unsigned)data[0] << 8 | data[1]) % IMAGE_CHUNKS;
+	chunk = ((unsigned)data[0] << 8 | data[1]) % SNAPSHOT_CHUNKS;
 	c = cursor_of(data + 2, size - 2);
-	if (decode(s, chunk, &c) == ST_OK) {
-		read_again(s, chunk);
+	if (decode_chunk(s, chunk, &c) == ST_OK) {
+		check_chunk_round_trip(s, chunk);
 	} else {
-		chunk_forget(s, chunk);
-		assert(store_count(s) == 0 && store_bytes(s) == 0 && s->digest == 0);
+		chunk_discard(s, chunk);
+		assert(store_session_count(s) == 0 && store_bytes(s) == 0 && s->digest == 0);
 	}
 	store_free(s);
 }
 
 /* Take a snapshot of the store, load it into a new store and compare the digests. */
-static void survive_image(struct store *s)
+static void check_snapshot_round_trip(struct store *s)
 {
 	struct manifest *m = malloc(sizeof *m);
-	struct buf *chunks = calloc(IMAGE_CHUNKS, sizeof *chunks);
-	struct store *copy = founded();
-	struct image_loader *l;
-	struct image *im;
-	struct fault fault;
+	struct buf *chunks = calloc(SNAPSHOT_CHUNKS, sizeof *chunks);
+	struct store *copy = create_store();
+	struct snapshot_loader *l;
+	struct store_snapshot *snapshot;
+	struct parse_error fault;
 	enum status st;
 	unsigned chunk;
 	struct buf b;
 	unsigned i;
 
 	assert(m != NULL && chunks != NULL);
-	st = image_begin(s, &im);
+	st = snapshot_begin(s, &snapshot);
 	assert(st == ST_OK);
 	for (;;) {
 		buf_init(&b, SIZE_MAX);
-		st = image_next(im, &b, &chunk);
+		st = snapshot_next_chunk(snapshot, &b, &chunk);
 		if (st != ST_OK)
 			break;
 		chunks[chunk] = b;
 	}
 	assert(st == ST_NOT_FOUND);
-	*m = *image_manifest(im);
-	image_end(im);
-	st = image_load(m, STATE_VERSION_FIRST, &l);
+	*m = *snapshot_manifest(snapshot);
+	snapshot_end(snapshot);
+	st = snapshot_load_begin(m, STATE_VERSION_FIRST, &l);
 	assert(st == ST_OK);
-	for (i = 0; i < IMAGE_CHUNKS; i++) {
+	for (i = 0; i < SNAPSHOT_CHUNKS; i++) {
 		if (m->chunks[i].len == 0)
 			continue;
-		st = image_load_chunk(l, i, chunks[i].base, chunks[i].len, &fault);
+		st = snapshot_load_chunk(l, i, chunks[i].base, chunks[i].len, &fault);
 		assert(st == ST_OK);
 		buf_close(&chunks[i]);
 	}
-	st = image_load_finish(l, copy, &fault);
+	st = snapshot_load_finish(l, copy, &fault);
 	assert(st == ST_OK && store_digest(copy) == store_digest(s));
 	store_free(copy);
 	free(chunks);
 	free(m);
 }
 
-static void apply_all(const uint8_t *data, size_t size)
+static void fuzz_commands(const uint8_t *data, size_t size)
 {
-	struct store *s = founded();
+	struct store *s = create_store();
 	uint64_t index = 2;
 	unsigned i;
 
 	while (size >= 2) {
 		size_t len = (size_t)data[0] << 8 | data[1];
-		struct store_answer answer;
-		struct fault fault;
+		struct store_reply reply;
+		struct parse_error fault;
 		struct buf result;
 		enum status st;
 
@@ -201,17 +202,17 @@ static void apply_all(const uint8_t *data, size_t size)
 		buf_init(&result, STORE_RESULT_MAX);
 		st = store_apply(s, index++, data, len, &result);
 		assert(st == ST_OK);
-		st = store_result_decode(result.base, result.len, &answer);
+		st = store_result_decode(result.base, result.len, &reply);
 		assert(st == ST_OK);
 		if (command_check(data, len, &fault) != ST_OK)
-			assert(answer.result != RESULT_OK);
+			assert(reply.result != RESULT_OK);
 		buf_close(&result);
 		data += len;
 		size -= len;
 	}
 	for (i = 0; i < STORE_BUCKETS; i++)
-		assert(store_bucket_recount(s, i) == store_bucket_digest(s, i));
-	survive_image(s);
+		assert(store_bucket_recompute_digest(s, i) == store_bucket_digest(s, i));
+	check_snapshot_round_trip(s);
 	store_free(s);
 }
 
@@ -220,10 +221,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (size == 0)
 		return 0;
 	if (data[0] == 0)
-		read_manifest(data + 1, size - 1);
+		fuzz_manifest(data + 1, size - 1);
 	else if (data[0] == 1)
-		read_chunk(data + 1, size - 1);
+		fuzz_chunk(data + 1, size - 1);
 	else if (data[0] == 2)
-		apply_all(data + 1, size - 1);
+		fuzz_commands(data + 1, size - 1);
 	return 0;
 }

@@ -15,32 +15,33 @@ static void fuzz_segment(const struct crc *c, const uint8_t *data, size_t size)
 	struct segment_scan scan;
 
 	segment_scan(c, data, size, &scan);
-	assert(scan.good <= size && (scan.batches == 0 || scan.good > SEGMENT_WORD));
-	assert(scan.dirty || (!scan.cut && !scan.later));
-	assert(!scan.later || (scan.later_at >= scan.good && scan.later_at < size));
+	assert(scan.valid_len <= size && (scan.batches == 0 || scan.valid_len > SEGMENT_WORD));
+	assert(scan.dirty || (!scan.truncated && !scan.has_later_batch));
+	assert(!scan.has_later_batch ||
+	       (scan.later_batch_offset >= scan.valid_len && scan.later_batch_offset < size));
 }
 
 /* Check that decoding and encoding a metadata checksum file reproduces the input. */
-static void fuzz_seal(const struct crc *c, const uint8_t *data, size_t size)
+static void fuzz_metadata_checksum(const struct crc *c, const uint8_t *data, size_t size)
 {
-	uint8_t again[SEAL_BYTES];
-	struct seal seal;
+	uint8_t encoded[METADATA_CHECKSUM_BYTES];
+	struct metadata_checksum checksum;
 
-	if (seal_decode(c, data, size, &seal) != ST_OK)
+	if (metadata_checksum_decode(c, data, size, &checksum) != ST_OK)
 		return;
-	seal_encode(c, &seal, again);
-	assert(size == SEAL_BYTES && memcmp(again, data, size) == 0);
+	metadata_checksum_encode(c, &checksum, encoded);
+	assert(size == METADATA_CHECKSUM_BYTES && memcmp(encoded, data, size) == 0);
 }
 
-static void fuzz_mark(const struct crc *c, const uint8_t *data, size_t size)
+static void fuzz_commit_checkpoint(const struct crc *c, const uint8_t *data, size_t size)
 {
-	uint8_t again[MARK_BYTES];
-	struct commit_mark mark;
+	uint8_t encoded[COMMIT_CHECKPOINT_BYTES];
+	struct commit_checkpoint checkpoint;
 
-	if (mark_decode(c, data, size, &mark) != ST_OK)
+	if (commit_checkpoint_decode(c, data, size, &checkpoint) != ST_OK)
 		return;
-	mark_encode(c, &mark, again);
-	assert(size == MARK_BYTES && memcmp(again, data, size) == 0);
+	commit_checkpoint_encode(c, &checkpoint, encoded);
+	assert(size == COMMIT_CHECKPOINT_BYTES && memcmp(encoded, data, size) == 0);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -56,7 +57,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		fuzz_segment(&crc, data + 1, size - 1);
 		break;
 	case 1:
-		fuzz_seal(&crc, data + 1, size - 1);
+		fuzz_metadata_checksum(&crc, data + 1, size - 1);
 		break;
 	case 2:
 		if (metadata_decode(data + 1, size - 1, &metadata) == ST_OK)
@@ -66,7 +67,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		(void)!snapshot_meta_check(&crc, data + 1, size - 1);
 		break;
 	default:
-		fuzz_mark(&crc, data + 1, size - 1);
+		fuzz_commit_checkpoint(&crc, data + 1, size - 1);
 	}
 	return 0;
 }

@@ -12,16 +12,17 @@ enum { MEMORY_MAX = 8 << 20, TEXT_MAX = 4 << 20 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void encode_again(struct arena *a, const struct term *t)
+static void check_round_trip(struct arena *a, const struct term *t)
 {
-	const struct term *again;
+	const struct term *decoded;
 	struct buf b;
 	size_t used;
 
 	buf_init(&b, TEXT_MAX);
-	if (term_encode(t, &b) == ST_OK && term_decode(a, b.base, b.len, &used, &again) == ST_OK) {
+	if (term_encode(t, &b) == ST_OK &&
+	    term_decode(a, b.base, b.len, &used, &decoded) == ST_OK) {
 		assert(used == b.len);
-		assert(term_compare(t, again, true) == 0);
+		assert(term_compare(t, decoded, true) == 0);
 	}
 	buf_close(&b);
 }
@@ -40,7 +41,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		term_print(&text, t);
 		term_print_pretty(&text, t, 80);
 		buf_close(&text);
-		encode_again(&a, t);
+		check_round_trip(&a, t);
 	}
 	arena_close(&a);
 	return 0;

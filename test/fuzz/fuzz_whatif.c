@@ -13,10 +13,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	struct whatif_question q = {.n = NODES};
-	struct whatif_cut cut;
+	struct whatif_input q = {.n = NODES};
+	struct whatif_faults partition;
 	char text[SPEC_MAX];
-	char why[WHATIF_TEXT_MAX] = "";
+	char reason[WHATIF_TEXT_MAX] = "";
 
 	if (size >= sizeof text)
 		return 0;
@@ -25,10 +25,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	for (size_t i = 0; i < NODES; i++)
 		(void)snprintf(q.members[i].name, sizeof q.members[i].name, "erlmcp@host-%zu.lan",
 		               i);
-	if (whatif_parse(&q, text, &cut, why) != ST_OK)
-		assert(why[0] != '\0');
+	if (whatif_parse(&q, text, &partition, reason) != ST_OK)
+		assert(reason[0] != '\0');
 	else
 		for (size_t i = 0; i < NODES; i++)
-			assert(!cut.blocked[i][i]);
+			assert(!partition.blocked[i][i]);
 	return 0;
 }

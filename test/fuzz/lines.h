@@ -9,7 +9,7 @@
 #include "base/cursor.h"
 
 /* Assert that text consists of newline-terminated lines that each hold one JSON object. */
-static inline void check_lines(struct bytes_view text)
+static inline void assert_json_lines(struct bytes_view text)
 {
 	while (text.len > 0) {
 		const uint8_t *end = memchr(text.at, '\n', text.len);

@@ -14,26 +14,26 @@
 
 enum { PATH_LEN = sizeof "/events/" - 1, EVENT_MAX = 1 << 20 };
 
-static void answer(struct frontend *f, uint64_t connection, unsigned code, const char *text)
+static void send_text(struct frontend *f, uint64_t connection, unsigned code, const char *text)
 {
-	struct http_answer a = {
-	    .code = code, .type = "text/plain", .body = text, .len = strlen(text)};
+	struct http_response a = {
+	    .code = code, .content_type = "text/plain", .body = text, .len = strlen(text)};
 
-	frontend_answer(f, connection, &a);
+	frontend_respond(f, connection, &a);
 }
 
 /* Parse SESSION/STREAM after the route prefix. Returns false if the path is malformed. */
-static bool take_place(const struct http_text *path, struct frontend_place *ret)
+static bool parse_stream_path(const struct http_text *path, struct stream_cursor *ret)
 {
 	const char *at = path->at + PATH_LEN;
 	const size_t len = path->len - PATH_LEN;
 	char number[12] = "";
 
-	if (len < SESSION_ID_TEXT + 1 || len > SESSION_ID_TEXT + 10 ||
-	    at[SESSION_ID_TEXT - 1] != '/' ||
-	    session_id_parse(at, SESSION_ID_TEXT - 1, &ret->session) != ST_OK)
+	if (len < SESSION_ID_STR_SIZE + 1 || len > SESSION_ID_STR_SIZE + 10 ||
+	    at[SESSION_ID_STR_SIZE - 1] != '/' ||
+	    session_id_parse(at, SESSION_ID_STR_SIZE - 1, &ret->session) != ST_OK)
 		return false;
-	memcpy(number, at + SESSION_ID_TEXT, len - SESSION_ID_TEXT);
+	memcpy(number, at + SESSION_ID_STR_SIZE, len - SESSION_ID_STR_SIZE);
 	ret->stream = (uint32_t)strtoul(number, NULL, 10);
 	return ret->stream > 0;
 }
@@ -42,43 +42,43 @@ static bool take_place(const struct http_text *path, struct frontend_place *ret)
 
 struct reader {
 	struct frontend_client client;
-	struct frontend_ask ask;
-	struct frontend_place place;
-	bool begun; /* the response headers have been sent */
+	struct replica_request request;
+	struct stream_cursor cursor;
+	bool headers_sent; /* the response headers have been sent */
 };
 
-static void go_on(struct frontend_client *c)
+static void request_events(struct frontend_client *c)
 {
 	struct reader *r = CONTAINER_OF(c, struct reader, client);
 
-	if (r->ask.ticket == 0)
-		frontend_follow(c->frontend, &r->ask, &r->place);
+	if (r->request.id == 0)
+		frontend_read_events(c->frontend, &r->request, &r->cursor);
 }
 
-static void on_gone(struct frontend_client *c)
+static void on_disconnect(struct frontend_client *c)
 {
 	struct reader *r = CONTAINER_OF(c, struct reader, client);
 
-	frontend_forget(c->frontend, &r->ask);
+	frontend_cancel_request(c->frontend, &r->request);
 	free(r);
 }
 
-static void finish(struct reader *r, const struct port_reply *reply)
+static void finish_reader(struct reader *r, const struct ipc_reply *reply)
 {
 	struct frontend *f = r->client.frontend;
 	const uint64_t connection = r->client.connection;
 
 	frontend_detach(&r->client);
-	if (r->begun)
-		frontend_end(f, connection);
-	else if (reply->outcome == PORT_REFUSED)
-		answer(f, connection, 503, "ask another node\n");
+	if (r->headers_sent)
+		frontend_end_stream(f, connection);
+	else if (reply->outcome == IPC_REJECTED)
+		send_text(f, connection, 503, "ask another node\n");
 	else
-		answer(f, connection, 404, "there is no such session or stream\n");
+		send_text(f, connection, 404, "there is no such session or stream\n");
 	free(r);
 }
 
-static void put_event(struct buf *b, uint64_t number, const struct bytes_view *event)
+static void format_sse_event(struct buf *b, uint64_t number, const struct bytes_view *event)
 {
 	buf_printf(b, "id: %" PRIu64 "\ndata: ", number);
 	for (size_t i = 0; i < event->len; i++) {
@@ -89,58 +89,58 @@ static void put_event(struct buf *b, uint64_t number, const struct bytes_view *e
 	buf_printf(b, "\n\n");
 }
 
-static void on_events(struct frontend_ask *a, const struct port_reply *reply)
+static void on_events(struct replica_request *a, const struct ipc_reply *reply)
 {
-	struct reader *r = CONTAINER_OF(a, struct reader, ask);
-	struct http_answer head = {.code = 200};
+	struct reader *r = CONTAINER_OF(a, struct reader, request);
+	struct http_response response = {.code = 200};
 	struct bytes_view event;
 	struct cursor c;
 	struct buf text;
 
-	if (reply->outcome == PORT_GONE) {
-		r->place.after = reply->first - 1;
-		go_on(&r->client);
+	if (reply->outcome == IPC_TRIMMED) {
+		r->cursor.after = reply->first - 1;
+		request_events(&r->client);
 		return;
 	}
-	if (reply->outcome != PORT_EVENTS) {
-		finish(r, reply);
+	if (reply->outcome != IPC_EVENTS) {
+		finish_reader(r, reply);
 		return;
 	}
 	buf_init(&text, 64 << 20);
 	c = cursor_of(reply->bytes, reply->len);
-	while (port_next_event(&c, &r->place.after, &event))
-		put_event(&text, r->place.after, &event);
-	r->place.confirm = false;
-	if (!r->begun)
-		frontend_begin(r->client.frontend, r->client.connection, &head);
-	r->begun = true;
+	while (ipc_next_event(&c, &r->cursor.after, &event))
+		format_sse_event(&text, r->cursor.after, &event);
+	r->cursor.confirm = false;
+	if (!r->headers_sent)
+		frontend_begin_stream(r->client.frontend, r->client.connection, &response);
+	r->headers_sent = true;
 	/* If the send buffer is full, the drain callback resumes reading. */
 	if (frontend_write(r->client.frontend, r->client.connection, text.base, text.len))
-		go_on(&r->client);
+		request_events(&r->client);
 	buf_close(&text);
 }
 
-static void get(struct frontend *f, uint64_t connection, const struct http_request *q,
-                const struct frontend_place *place)
+static void handle_get(struct frontend *f, uint64_t connection, const struct http_request *q,
+                       const struct stream_cursor *cursor)
 {
 	const struct http_text *last = http_header(&q->head, "last-event-id");
 	struct reader *r = calloc(1, sizeof *r);
 	char number[24] = "";
 
 	if (r == NULL) {
-		answer(f, connection, 503, "out of memory\n");
+		send_text(f, connection, 503, "out of memory\n");
 		return;
 	}
 	if (last != NULL && last->len < sizeof number)
 		memcpy(number, last->at, last->len);
-	r->place = *place;
-	r->place.after = strtoull(number, NULL, 10);
-	r->place.confirm = true;
-	r->client.gone = on_gone;
-	r->client.drained = go_on;
-	r->ask.told = on_events;
+	r->cursor = *cursor;
+	r->cursor.after = strtoull(number, NULL, 10);
+	r->cursor.confirm = true;
+	r->client.on_disconnect = on_disconnect;
+	r->client.on_drain = request_events;
+	r->request.on_reply = on_events;
 	frontend_attach(f, &r->client, connection);
-	go_on(&r->client);
+	request_events(&r->client);
 }
 
 /* --- Writing --------------------------------------------------------------------------------- */
@@ -148,59 +148,59 @@ static void get(struct frontend *f, uint64_t connection, const struct http_reque
 struct writer {
 	struct frontend *frontend;
 	uint64_t connection;
-	struct state_call call;
+	struct state_write call;
 };
 
-static void on_written(struct state_call *c, enum status st, const struct store_answer *a)
+static void on_written(struct state_write *c, enum status st, const struct store_reply *a)
 {
 	struct writer *w = CONTAINER_OF(c, struct writer, call);
 	char number[32];
 
 	(void)snprintf(number, sizeof number, "%" PRIu64 "\n", a->detail);
 	if (st != ST_OK)
-		answer(w->frontend, w->connection, 503, status_text(st));
+		send_text(w->frontend, w->connection, 503, status_text(st));
 	else if (a->result != RESULT_OK)
-		answer(w->frontend, w->connection, 409, store_result_text(a->result));
+		send_text(w->frontend, w->connection, 409, store_result_text(a->result));
 	else
-		answer(w->frontend, w->connection, 200, number);
+		send_text(w->frontend, w->connection, 200, number);
 	free(w);
 }
 
-static void post(struct frontend *f, uint64_t connection, const struct http_request *q,
-                 const struct frontend_place *place)
+static void handle_post(struct frontend *f, uint64_t connection, const struct http_request *q,
+                        const struct stream_cursor *cursor)
 {
 	struct writer *w = calloc(1, sizeof *w);
 
 	if (w == NULL) {
-		answer(f, connection, 503, "out of memory\n");
+		send_text(f, connection, 503, "out of memory\n");
 		return;
 	}
 	w->frontend = f;
 	w->connection = connection;
-	w->call.id = place->session;
+	w->call.id = cursor->session;
 	w->call.done = on_written;
-	state_append(frontend_state(f), &w->call, place->stream, 0,
+	state_append(frontend_state(f), &w->call, cursor->stream, 0,
 	             (struct bytes_view){q->body, q->body_len});
 }
 
 static void on_request(struct frontend *f, uint64_t connection, const struct http_request *q)
 {
-	struct frontend_place place = {.after = 0};
+	struct stream_cursor cursor = {.after = 0};
 
-	if (!take_place(&q->head.path, &place))
-		answer(f, connection, 404, "ask for /events/SESSION/STREAM\n");
-	else if (q->head.verb == VERB_POST)
-		post(f, connection, q, &place);
+	if (!parse_stream_path(&q->head.path, &cursor))
+		send_text(f, connection, 404, "ask for /events/SESSION/STREAM\n");
+	else if (q->head.method == HTTP_METHOD_POST)
+		handle_post(f, connection, q, &cursor);
 	else
-		get(f, connection, q, &place);
+		handle_get(f, connection, q, &cursor);
 }
 
 const struct route node_routes[] = {
     PROBE_ROUTES,
     {"/events/",
      "events of a session",
-     1U << VERB_GET | 1U << VERB_POST,
-     {.body_max = EVENT_MAX, .is_long = true},
+     1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_POST,
+     {.body_max = EVENT_MAX, .long_running = true},
      on_request,
      NULL},
     {.path = NULL},

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const char hello[] =
+static const char initialize_result[] =
     "{\"protocolVersion\":\"2025-11-25\",\"capabilities\":{\"tools\":{}},\"serverInfo\":{\"name\":"
     "\"small\",\"version\":\"1\"}}";
-static const char tools[] =
+static const char tools_list_result[] =
     "{\"tools\":[{\"name\":\"count\",\"inputSchema\":{\"type\":\"object\"},\"annotations\":{"
     "\"readOnlyHint\":true}}]}";
 
@@ -25,9 +25,9 @@ int main(void)
 		if (id == NULL)
 			continue;
 		if (strstr(line, "\"initialize\"") != NULL) {
-			result = hello;
+			result = initialize_result;
 		} else if (strstr(line, "\"tools/list\"") != NULL) {
-			result = tools;
+			result = tools_list_result;
 		} else if (strstr(line, "\"tools/call\"") != NULL) {
 			(void)snprintf(text, sizeof text,
 			               "{\"content\":[{\"type\":\"text\",\"text\":\"%u\"}]}",

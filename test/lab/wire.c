@@ -48,7 +48,7 @@
 enum {
 	PORTS_MAX = 16,        /* hosts and the observer */
 	FRAME_MAX = 2048,      /* MTU of 1500 plus headers; the devices do not use offloading */
-	WAITING_MAX = 32768,   /* frames; far more than a saturated link carries in 20 ms */
+	IN_FLIGHT_MAX = 32768, /* frames; far more than a saturated link carries in 20 ms */
 	BURST_MAX = 64,        /* frames read from one port before polling the others */
 	COMMAND_MAX = 256,     /* maximum command length in bytes */
 	MILLION = 1000000,     /* probabilities are in parts per million (ppm) */
@@ -58,7 +58,7 @@ enum {
 
 /* Fault settings and counters for the traffic from one port to another. */
 struct direction {
-	bool cut;              /* drop all frames */
+	bool blocked;          /* drop all frames */
 	uint32_t loss;         /* probability of dropping a frame, in ppm */
 	uint32_t duplicate;    /* probability of duplicating a frame, in ppm */
 	uint32_t reorder;      /* probability of reordering a frame, in ppm */
@@ -67,11 +67,11 @@ struct direction {
 	int64_t last_due_ns;   /* latest delivery time, used to keep frames in order */
 	int64_t kbit;          /* bandwidth in kbit/s, or 0 for unlimited */
 	int64_t queue_max;     /* transmit queue capacity in bytes */
-	int64_t line_free_ns;  /* time at which the transmit queue will be empty */
-	struct prng dice;      /* seeded from the global seed and both port numbers */
-	uint64_t n_passed;     /* frames written to the receiving device */
+	int64_t busy_until_ns; /* time at which the transmit queue will be empty */
+	struct prng prng;      /* seeded from the global seed and both port numbers */
+	uint64_t n_delivered;  /* frames written to the receiving device */
 	uint64_t n_lost;       /* frames dropped by random loss, overflow or write errors */
-	uint64_t n_cut;        /* frames dropped while blocked */
+	uint64_t n_blocked;    /* frames dropped while blocked */
 	uint64_t n_duplicated; /* extra copies created */
 	uint64_t n_reordered;  /* frames delayed for reordering */
 	uint64_t n_bytes;      /* bytes delivered */
@@ -93,8 +93,8 @@ struct wire {
 	int epoll;
 	uint64_t sequence; /* sequence number of the next frame */
 	struct direction directions[PORTS_MAX][PORTS_MAX];
-	struct frame *waiting[WAITING_MAX]; /* min-heap ordered by delivery time */
-	size_t n_waiting;
+	struct frame *in_flight[IN_FLIGHT_MAX]; /* min-heap ordered by delivery time */
+	size_t n_in_flight;
 	char line[COMMAND_MAX]; /* partially read command */
 	size_t line_len;
 };
@@ -115,46 +115,47 @@ static bool is_before(const struct frame *a, const struct frame *b)
 /* Add a frame to the heap, which takes ownership of it. */
 static void heap_push(struct wire *w, struct frame *f)
 {
-	size_t at = w->n_waiting++;
+	size_t at = w->n_in_flight++;
 
-	assert(at < WAITING_MAX);
-	while (at > 0 && is_before(f, w->waiting[(at - 1) / 2])) {
-		w->waiting[at] = w->waiting[(at - 1) / 2];
+	assert(at < IN_FLIGHT_MAX);
+	while (at > 0 && is_before(f, w->in_flight[(at - 1) / 2])) {
+		w->in_flight[at] = w->in_flight[(at - 1) / 2];
 		at = (at - 1) / 2;
 	}
-	w->waiting[at] = f;
+	w->in_flight[at] = f;
 }
 
 static struct frame *heap_pop(struct wire *w)
 {
-	struct frame *first = w->waiting[0];
-	struct frame *last = w->waiting[--w->n_waiting];
+	struct frame *first = w->in_flight[0];
+	struct frame *last = w->in_flight[--w->n_in_flight];
 	size_t at = 0;
 
 	for (;;) {
 		size_t child = 2 * at + 1;
 
-		if (child >= w->n_waiting)
+		if (child >= w->n_in_flight)
 			break;
-		if (child + 1 < w->n_waiting && is_before(w->waiting[child + 1], w->waiting[child]))
+		if (child + 1 < w->n_in_flight &&
+		    is_before(w->in_flight[child + 1], w->in_flight[child]))
 			child++;
-		if (!is_before(w->waiting[child], last))
+		if (!is_before(w->in_flight[child], last))
 			break;
-		w->waiting[at] = w->waiting[child];
+		w->in_flight[at] = w->in_flight[child];
 		at = child;
 	}
-	w->waiting[at] = last;
+	w->in_flight[at] = last;
 	return first;
 }
 
-static void arrive(struct wire *w, const struct frame *f)
+static void deliver_frame(struct wire *w, const struct frame *f)
 {
 	struct direction *d = &w->directions[f->from][f->to];
 
-	if (d->cut) {
-		d->n_cut++;
+	if (d->blocked) {
+		d->n_blocked++;
 	} else if (write(w->ports[f->to], f->bytes, f->len) == (ssize_t)f->len) {
-		d->n_passed++;
+		d->n_delivered++;
 		d->n_bytes += f->len;
 	} else {
 		d->n_lost++;
@@ -165,10 +166,10 @@ static void deliver_due(struct wire *w)
 {
 	int64_t now = now_ns();
 
-	while (w->n_waiting > 0 && w->waiting[0]->due_ns <= now) {
+	while (w->n_in_flight > 0 && w->in_flight[0]->due_ns <= now) {
 		struct frame *f = heap_pop(w);
 
-		arrive(w, f);
+		deliver_frame(w, f);
 		free(f);
 	}
 }
@@ -177,8 +178,8 @@ static void set_timer(const struct wire *w)
 {
 	struct itimerspec when = {0};
 
-	if (w->n_waiting > 0) {
-		int64_t due = w->waiting[0]->due_ns;
+	if (w->n_in_flight > 0) {
+		int64_t due = w->in_flight[0]->due_ns;
 
 		when.it_value.tv_sec = due / 1000000000;
 		when.it_value.tv_nsec = due % 1000000000;
@@ -186,41 +187,41 @@ static void set_timer(const struct wire *w)
 	(void)timerfd_settime(w->timer, TFD_TIMER_ABSTIME, &when, NULL);
 }
 
-static bool happens(struct direction *d, uint32_t millionths)
+static bool random_chance(struct direction *d, uint32_t millionths)
 {
-	return prng_range(&d->dice, 1, MILLION) <= millionths;
+	return prng_range(&d->prng, 1, MILLION) <= millionths;
 }
 
 /* Return the time needed to transmit the bytes. At 1 kbit/s, one bit takes a million
  * nanoseconds. */
-static int64_t line_ns(const struct direction *d, int64_t bytes)
+static int64_t transmit_time_ns(const struct direction *d, int64_t bytes)
 {
 	return bytes * 8 * MILLION / d->kbit;
 }
 
 /* Add len bytes to the transmit queue. Returns the time at which their transmission completes, or
  * -1 if the queue is full. */
-static int64_t sent_at(struct direction *d, size_t len)
+static int64_t schedule_transmit(struct direction *d, size_t len)
 {
 	int64_t now = now_ns();
 
 	if (d->kbit == 0)
 		return now;
-	if (d->line_free_ns < now)
-		d->line_free_ns = now;
-	if (d->line_free_ns - now > line_ns(d, d->queue_max))
+	if (d->busy_until_ns < now)
+		d->busy_until_ns = now;
+	if (d->busy_until_ns - now > transmit_time_ns(d, d->queue_max))
 		return -1;
-	d->line_free_ns += line_ns(d, (int64_t)len);
-	return d->line_free_ns;
+	d->busy_until_ns += transmit_time_ns(d, (int64_t)len);
+	return d->busy_until_ns;
 }
 
 /* Choose the delivery time of a frame sent at sent_ns, applying delay, jitter and reordering. */
-static int64_t due_at(struct direction *d, int64_t sent_ns)
+static int64_t schedule_delivery(struct direction *d, int64_t sent_ns)
 {
 	int64_t due = sent_ns + d->delay_us * NS_PER_US;
 
-	due += prng_range(&d->dice, 0, d->jitter_us) * NS_PER_US;
-	if (happens(d, d->reorder)) {
+	due += prng_range(&d->prng, 0, d->jitter_us) * NS_PER_US;
+	if (random_chance(d, d->reorder)) {
 		d->n_reordered++;
 		return due + (REORDER_MIN_US + d->jitter_us) * NS_PER_US;
 	}
@@ -230,27 +231,27 @@ static int64_t due_at(struct direction *d, int64_t sent_ns)
 	return due;
 }
 
-static void enter(struct wire *w, int from, int to, const uint8_t *bytes, size_t len)
+static void enqueue_frame(struct wire *w, int from, int to, const uint8_t *bytes, size_t len)
 {
 	struct direction *d = &w->directions[from][to];
 	struct frame *f;
 	int64_t sent_ns;
 
-	if (d->cut) {
-		d->n_cut++;
+	if (d->blocked) {
+		d->n_blocked++;
 		return;
 	}
-	if (happens(d, d->loss) || w->n_waiting == WAITING_MAX) {
+	if (random_chance(d, d->loss) || w->n_in_flight == IN_FLIGHT_MAX) {
 		d->n_lost++;
 		return;
 	}
-	sent_ns = sent_at(d, len);
+	sent_ns = schedule_transmit(d, len);
 	f = sent_ns < 0 ? NULL : malloc(sizeof *f + len);
 	if (f == NULL) {
 		d->n_lost++;
 		return;
 	}
-	f->due_ns = due_at(d, sent_ns);
+	f->due_ns = schedule_delivery(d, sent_ns);
 	f->sequence = w->sequence++;
 	f->from = from;
 	f->to = to;
@@ -259,20 +260,21 @@ static void enter(struct wire *w, int from, int to, const uint8_t *bytes, size_t
 	heap_push(w, f);
 }
 
-static void enter_copies(struct wire *w, int from, int to, const uint8_t *bytes, size_t len)
+static void enqueue_with_duplicate(struct wire *w, int from, int to, const uint8_t *bytes,
+                                   size_t len)
 {
 	struct direction *d = &w->directions[from][to];
 
-	enter(w, from, to, bytes, len);
-	if (!d->cut && happens(d, d->duplicate)) {
+	enqueue_frame(w, from, to, bytes, len);
+	if (!d->blocked && random_chance(d, d->duplicate)) {
 		d->n_duplicated++;
-		enter(w, from, to, bytes, len);
+		enqueue_frame(w, from, to, bytes, len);
 	}
 }
 
 /* Return a frame's destination port, which is the last byte of its MAC address. Returns 0 for a
  * multicast or broadcast address and -1 for an unknown address. */
-static int port_of(const struct wire *w, const uint8_t *frame)
+static int destination_port(const struct wire *w, const uint8_t *frame)
 {
 	static const uint8_t prefix[] = {0x02, 0x00, 0x0a, 0x4d, 0x00};
 
@@ -285,11 +287,11 @@ static int port_of(const struct wire *w, const uint8_t *frame)
 
 static void switch_frame(struct wire *w, int from, const uint8_t *frame, size_t len)
 {
-	int port = port_of(w, frame);
+	int port = destination_port(w, frame);
 
 	for (int to = 0; to < w->n_ports; to++) {
 		if (to != from && (port == 0 || port == to + 1))
-			enter_copies(w, from, to, frame, len);
+			enqueue_with_duplicate(w, from, to, frame, len);
 	}
 }
 
@@ -306,7 +308,7 @@ static void read_port(struct wire *w, int from)
 	}
 }
 
-static void shape(struct direction *d, const long long v[5])
+static void set_shaping(struct direction *d, const long long v[5])
 {
 	d->loss = (uint32_t)v[0];
 	d->delay_us = v[1];
@@ -316,12 +318,12 @@ static void shape(struct direction *d, const long long v[5])
 }
 
 /* Execute one command and print the reply to standard output. */
-static void command(struct wire *w, const char *line)
+static void execute_command(struct wire *w, const char *line)
 {
-	char verb[16];
+	char name[16];
 	long long v[5] = {0};
 	int from, to;
-	int n = sscanf(line, "%15s %d %d %lld %lld %lld %lld %lld", verb, &from, &to, &v[0], &v[1],
+	int n = sscanf(line, "%15s %d %d %lld %lld %lld %lld %lld", name, &from, &to, &v[0], &v[1],
 	               &v[2], &v[3], &v[4]);
 	struct direction *d;
 
@@ -330,18 +332,18 @@ static void command(struct wire *w, const char *line)
 		return;
 	}
 	d = &w->directions[from - 1][to - 1];
-	if (strcmp(verb, "cut") == 0) {
-		d->cut = true;
-	} else if (strcmp(verb, "join") == 0) {
-		d->cut = false;
-	} else if (strcmp(verb, "shape") == 0 && n == 8) {
-		shape(d, v);
-	} else if (strcmp(verb, "rate") == 0 && n == 5 && v[0] >= 0 && v[1] >= 0) {
+	if (strcmp(name, "cut") == 0) {
+		d->blocked = true;
+	} else if (strcmp(name, "join") == 0) {
+		d->blocked = false;
+	} else if (strcmp(name, "shape") == 0 && n == 8) {
+		set_shaping(d, v);
+	} else if (strcmp(name, "rate") == 0 && n == 5 && v[0] >= 0 && v[1] >= 0) {
 		d->kbit = v[0];
 		d->queue_max = v[1];
-	} else if (strcmp(verb, "count") == 0) {
-		printf("ok %llu %llu %llu %llu %llu %llu\n", (unsigned long long)d->n_passed,
-		       (unsigned long long)d->n_lost, (unsigned long long)d->n_cut,
+	} else if (strcmp(name, "count") == 0) {
+		printf("ok %llu %llu %llu %llu %llu %llu\n", (unsigned long long)d->n_delivered,
+		       (unsigned long long)d->n_lost, (unsigned long long)d->n_blocked,
 		       (unsigned long long)d->n_duplicated, (unsigned long long)d->n_reordered,
 		       (unsigned long long)d->n_bytes);
 		return;
@@ -368,13 +370,13 @@ static bool read_commands(struct wire *w)
 		}
 		w->line[w->line_len] = '\0';
 		w->line_len = 0;
-		command(w, w->line);
+		execute_command(w, w->line);
 	}
 	fflush(stdout);
 	return true;
 }
 
-static void watch(const struct wire *w, int fd, int tag)
+static void watch_fd(const struct wire *w, int fd, int tag)
 {
 	struct epoll_event ev = {.events = EPOLLIN, .data.u32 = (uint32_t)tag};
 
@@ -386,7 +388,7 @@ static void watch(const struct wire *w, int fd, int tag)
 
 enum { TAG_COMMANDS = PORTS_MAX, TAG_TIMER };
 
-static void run(struct wire *w)
+static void run_event_loop(struct wire *w)
 {
 	struct epoll_event events[PORTS_MAX + 2];
 
@@ -431,7 +433,7 @@ static void seed_directions(struct wire *w, uint64_t seed)
 {
 	for (uint64_t from = 0; from < PORTS_MAX; from++) {
 		for (uint64_t to = 0; to < PORTS_MAX; to++)
-			w->directions[from][to].dice.state = seed << 8 | from << 4 | to;
+			w->directions[from][to].prng.state = seed << 8 | from << 4 | to;
 	}
 }
 
@@ -448,13 +450,13 @@ int main(int argc, char **argv)
 	w->timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
 	for (int i = 2; i < argc; i++) {
 		w->ports[w->n_ports] = open_port(argv[i]);
-		watch(w, w->ports[w->n_ports], w->n_ports);
+		watch_fd(w, w->ports[w->n_ports], w->n_ports);
 		w->n_ports++;
 	}
-	watch(w, STDIN_FILENO, TAG_COMMANDS);
-	watch(w, w->timer, TAG_TIMER);
+	watch_fd(w, STDIN_FILENO, TAG_COMMANDS);
+	watch_fd(w, w->timer, TAG_TIMER);
 	printf("ready\n");
 	fflush(stdout);
-	run(w);
+	run_event_loop(w);
 	return 0;
 }

@@ -12,26 +12,32 @@
 
 #include "disk_node.h"
 
-enum { DEPTH = 4, NUMBERS_MAX = 4000, TURNS_MAX = 30000, CANNOT_START = 2, DISK_FAILED = 3 };
+enum {
+	IN_FLIGHT_MAX = 4,
+	NUMBERS_MAX = 4000,
+	ITERATIONS_MAX = 30000,
+	CANNOT_START = 2,
+	DISK_FAILED = 3
+};
 
-static unsigned settled;
+static unsigned completed;
 
 /* Count a completed proposal, and acknowledge it only if it committed. After a loss of leadership,
  * for example because the machine stalled, the outcome is unknown. */
-static void settle(struct disk_node *node, uint64_t tag, enum status st)
+static void on_proposal_done(struct disk_node *node, uint64_t tag, enum status st)
 {
 	(void)node;
 	if (st == ST_OK)
 		printf("ok %u\n", (unsigned)tag);
-	settled++;
+	completed++;
 }
 
 /* Run one event loop iteration. Returns false if a disk has failed. */
-static bool turn(struct disk_group *g)
+static bool run_once(struct disk_group *g)
 {
 	unsigned i;
 
-	disk_group_turn(g);
+	disk_group_run_once(g);
 	for (i = 0; i < g->n; i++) {
 		if (g->nodes[i].fatal)
 			return false;
@@ -39,78 +45,79 @@ static bool turn(struct disk_group *g)
 	return true;
 }
 
-static bool elect(struct disk_group *g)
+static bool wait_for_leader(struct disk_group *g)
 {
-	unsigned turns;
+	unsigned iterations;
 
-	for (turns = 0; turns < TURNS_MAX && disk_group_leader(g) < 0; turns++) {
-		if (!turn(g))
+	for (iterations = 0; iterations < ITERATIONS_MAX && disk_group_leader(g) < 0;
+	     iterations++) {
+		if (!run_once(g))
 			return false;
 	}
 	return disk_group_leader(g) >= 0;
 }
 
-static void show(struct disk_group *g)
+static void print_recovered_state(struct disk_group *g)
 {
 	struct disk_node *leader = &g->nodes[disk_group_leader(g)];
 	struct raft_view view;
 	unsigned i;
 
-	consensus_view(leader->consensus, &view);
+	consensus_get_view(leader->consensus, &view);
 	for (i = 1; i < NUMBERS_MAX; i++) {
-		if (disk_node_has(leader, i))
+		if (disk_node_has_session(leader, i))
 			printf("has %u\n", i);
 	}
 	/* The term is printed last. If it is missing, the process was killed and the list above may
 	 * be incomplete. */
 	printf("term %llu\n", (unsigned long long)view.term);
 	for (i = 0; i < g->n; i++)
-		g->nodes[i].proposed = settle;
+		g->nodes[i].on_proposal_done = on_proposal_done;
 }
 
 /* Propose up to count sessions to the current leader, numbered consecutively starting at `from`.
  * Stores the number proposed in *ret_sent. Returns false on an unexpected error. */
 static bool propose(struct disk_group *g, unsigned from, unsigned count, unsigned *ret_sent)
 {
-	const int at = disk_group_leader(g);
-	enum status st = at < 0 ? ST_NOT_LEADER : ST_OK;
+	const int leader = disk_group_leader(g);
+	enum status st = leader < 0 ? ST_NOT_LEADER : ST_OK;
 	unsigned sent = 0;
 
 	while (st == ST_OK && sent < count) {
-		st = disk_node_create(&g->nodes[at], from + sent, from + sent);
+		st = disk_node_create_session(&g->nodes[leader], from + sent, from + sent);
 		if (st == ST_OK)
 			sent++;
 	}
-	if (at >= 0)
-		consensus_flush(g->nodes[at].consensus);
+	if (leader >= 0)
+		consensus_flush(g->nodes[leader].consensus);
 	*ret_sent = sent;
 	/* ST_NO_SPACE means that no log space is preallocated. The storage backend reports the
 	 * cause when it retries. */
 	return st == ST_OK || st == ST_NOT_LEADER || st == ST_NO_SPACE;
 }
 
-static int run(struct disk_group *g, unsigned first, unsigned count)
+static int run_workload(struct disk_group *g, unsigned first, unsigned count)
 {
 	unsigned sent = 0;
-	unsigned turns;
+	unsigned iterations;
 	unsigned more;
 
-	if (!elect(g))
+	if (!wait_for_leader(g))
 		return DISK_FAILED;
-	show(g);
-	for (turns = 0; turns < TURNS_MAX && settled < count; turns++) {
-		more = DEPTH - (sent - settled);
+	print_recovered_state(g);
+	for (iterations = 0; iterations < ITERATIONS_MAX && completed < count; iterations++) {
+		more = IN_FLIGHT_MAX - (sent - completed);
 		more = more < count - sent ? more : count - sent;
 		if (!propose(g, first + sent, more, &more))
 			return DISK_FAILED;
 		sent += more;
-		if (!turn(g))
+		if (!run_once(g))
 			return DISK_FAILED;
 	}
-	return settled == count ? EXIT_SUCCESS : DISK_FAILED;
+	return completed == count ? EXIT_SUCCESS : DISK_FAILED;
 }
 
-static unsigned number(const char *text)
+static unsigned parse_unsigned(const char *text)
 {
 	return (unsigned)strtoul(text, NULL, 10);
 }
@@ -118,21 +125,21 @@ static unsigned number(const char *text)
 int main(int argc, char **argv)
 {
 	struct disk_group g;
-	const char *why = "";
+	const char *reason = "";
 	unsigned i;
 
 	if (argc != 5)
 		return EXIT_FAILURE;
 	setvbuf(stdout, NULL, _IOLBF, 0);
-	disk_group_init(&g, number(argv[2]), argv[1]);
+	disk_group_init(&g, parse_unsigned(argv[2]), argv[1]);
 	g.config.snapshot_threshold = 16;
 	g.config.snapshot_trailing = 4;
 	for (i = 0; i < g.n; i++) {
-		if (disk_node_start(&g, i, &why) != ST_OK) {
-			printf("cannot start: %s\n", why);
+		if (disk_node_start(&g, i, &reason) != ST_OK) {
+			printf("cannot start: %s\n", reason);
 			return CANNOT_START;
 		}
 	}
 	/* Exit without cleanup, as a killed process would. */
-	exit(run(&g, number(argv[3]), number(argv[4])));
+	exit(run_workload(&g, parse_unsigned(argv[3]), parse_unsigned(argv[4])));
 }

@@ -7,8 +7,8 @@
 
 int main(void)
 {
-	char why[SCHEMA_WHY_MAX];
-	unsigned differ = 0;
+	char reason[SCHEMA_REASON_MAX];
+	unsigned mismatches = 0;
 	unsigned pairs = 0;
 	char *line = NULL;
 	size_t cap = 0;
@@ -19,11 +19,11 @@ int main(void)
 		bool valid = false;
 
 		pairs++;
-		if (schema_new(json_object_get(pair, "schema"), &s, why) == ST_OK)
-			valid = schema_check(s, json_object_get(pair, "value"), why);
+		if (schema_new(json_object_get(pair, "schema"), &s, reason) == ST_OK)
+			valid = schema_validate(s, json_object_get(pair, "value"), reason);
 		if (s == NULL || valid != json_is_true(json_object_get(pair, "valid"))) {
-			differ++;
-			(void)printf("# we: %s %s\n# %s", valid ? "valid" : "not valid:", why,
+			mismatches++;
+			(void)printf("# we: %s %s\n# %s", valid ? "valid" : "not valid:", reason,
 			             line);
 		}
 		schema_free(s);
@@ -31,6 +31,6 @@ int main(void)
 	}
 	free(line);
 	(void)printf("%sok 1 - %u schemas and values: ajv says the same\n1..1\n",
-	             pairs > 0 && differ == 0 ? "" : "not ", pairs);
-	return pairs > 0 && differ == 0 ? 0 : 1;
+	             pairs > 0 && mismatches == 0 ? "" : "not ", pairs);
+	return pairs > 0 && mismatches == 0 ? 0 : 1;
 }

@@ -12,24 +12,24 @@ static int last_status;
 
 static void open_disk(void)
 {
-	const struct disk_ops nobody = {0};
+	const struct disk_ops no_ops = {0};
 
-	disk_open(&disk, &nobody, &now_us, &random_source);
+	disk_open(&disk, &no_ops, &now_us, &random_source);
 }
 
-static void appended(struct raft_io_append *request, int status)
+static void on_append(struct raft_io_append *request, int status)
 {
 	(void)request;
 	last_status = status;
 }
 
-static void stored(struct raft_io_snapshot_put *request, int status)
+static void on_snapshot_put(struct raft_io_snapshot_put *request, int status)
 {
 	(void)request;
 	last_status = status;
 }
 
-static void closed(struct raft_io *io)
+static void on_close(struct raft_io *io)
 {
 	(void)io;
 }
@@ -48,27 +48,27 @@ static void append(unsigned n)
 		entries[i].buf.len = 1;
 	}
 	last_status = -1;
-	assert_int_equal(disk.log.io.append(&disk.log.io, &request, entries, n, appended), 0);
+	assert_int_equal(disk.log.io.append(&disk.log.io, &request, entries, n, on_append), 0);
 	now_us += 1000;
 	disk_run(&disk);
 }
 
-static void begin(void)
+static void setup(void)
 {
 	disk_init(&disk);
 	open_disk();
 	assert_int_equal(disk.log.io.set_term(&disk.log.io, 1), 0);
 }
 
-static void end(void)
+static void teardown(void)
 {
-	disk.log.io.close(&disk.log.io, closed);
+	disk.log.io.close(&disk.log.io, on_close);
 	disk_close(&disk);
 }
 
 /* Reopen the disk and load the log, as after a restart. Returns the libraft error code and stores
  * the number of entries in *n. */
-static int load(size_t *n)
+static int reload_log(size_t *n)
 {
 	struct raft_snapshot *snapshot;
 	struct raft_entry *entries;
@@ -77,7 +77,7 @@ static int load(size_t *n)
 	raft_id vote;
 	int rv;
 
-	disk.log.io.close(&disk.log.io, closed);
+	disk.log.io.close(&disk.log.io, on_close);
 	open_disk();
 	rv = disk.log.io.load(&disk.log.io, &term, &vote, &snapshot, &start, &entries, n);
 	if (rv != 0)
@@ -89,94 +89,94 @@ static int load(size_t *n)
 	return 0;
 }
 
-TEST(what_was_written_is_loaded)
+TEST(appended_entries_survive_restart)
 {
 	size_t n = 0;
 
-	begin();
+	setup();
 	append(2);
 	assert_int_equal(last_status, 0);
 	append(3);
-	assert_int_equal(load(&n), 0);
+	assert_int_equal(reload_log(&n), 0);
 	assert_int_equal(n, 5);
-	end();
+	teardown();
 }
 
-TEST(rot_is_named_when_it_is_loaded)
+TEST(corruption_is_reported_on_load)
 {
 	size_t n;
 
-	begin();
+	setup();
 	append(2);
 	append(2);
-	assert_string_equal(disk_rot(&disk, DISK_ENTRY, 1), "open segment");
-	assert_true(disk_rotten(&disk));
-	assert_int_equal(load(&n), RAFT_CORRUPT);
+	assert_string_equal(disk_corrupt(&disk, DISK_ENTRY, 1), "open segment");
+	assert_true(disk_is_corrupt(&disk));
+	assert_int_equal(reload_log(&n), RAFT_CORRUPT);
 	assert_string_equal(disk.log.io.errmsg, "open-1: checksum mismatch");
-	end();
+	teardown();
 }
 
-TEST(metadata_rots_until_both_files_are_replaced)
+TEST(metadata_is_corrupt_until_both_files_are_rewritten)
 {
 	size_t n;
 
-	begin();
-	assert_string_equal(disk_rot(&disk, DISK_METADATA, 0), "metadata");
-	assert_int_equal(load(&n), RAFT_CORRUPT);
+	setup();
+	assert_string_equal(disk_corrupt(&disk, DISK_METADATA, 0), "metadata");
+	assert_int_equal(reload_log(&n), RAFT_CORRUPT);
 	assert_int_equal(disk.log.io.set_term(&disk.log.io, 2), 0);
-	assert_int_equal(load(&n), RAFT_CORRUPT);
+	assert_int_equal(reload_log(&n), RAFT_CORRUPT);
 	assert_int_equal(disk.log.io.set_vote(&disk.log.io, 9), 0);
-	assert_int_equal(load(&n), 0);
-	end();
+	assert_int_equal(reload_log(&n), 0);
+	teardown();
 }
 
-TEST(the_last_write_of_an_open_segment_does_not_rot)
+TEST(last_write_of_open_segment_is_never_corrupted)
 {
 	size_t n = 0;
 
-	begin();
+	setup();
 	append(2);
 	append(2);
-	assert_null(disk_rot(&disk, DISK_ENTRY, 3));
-	assert_int_equal(load(&n), 0);
+	assert_null(disk_corrupt(&disk, DISK_ENTRY, 3));
+	assert_int_equal(reload_log(&n), 0);
 	/* Loading the log closed the open segment, so the entry can now be corrupted. */
-	assert_string_equal(disk_rot(&disk, DISK_ENTRY, 3), "closed segment");
-	assert_int_equal(load(&n), RAFT_CORRUPT);
-	end();
+	assert_string_equal(disk_corrupt(&disk, DISK_ENTRY, 3), "closed segment");
+	assert_int_equal(reload_log(&n), RAFT_CORRUPT);
+	teardown();
 }
 
-TEST(a_truncation_that_failed_lets_nothing_through)
+TEST(failed_truncation_fails_later_appends)
 {
 	size_t n = 0;
 
-	begin();
+	setup();
 	append(3);
-	disk.failures = DISK_TRUNCATE;
+	disk.failures = DISK_FAIL_TRUNCATE;
 	assert_int_equal(disk.log.io.truncate(&disk.log.io, 2), 0);
 	append(1);
 	assert_int_equal(last_status, RAFT_IOERR);
-	assert_int_equal(load(&n), 0);
+	assert_int_equal(reload_log(&n), 0);
 	assert_int_equal(n, 3);
-	end();
+	teardown();
 }
 
-TEST(a_write_that_failed_ends_all_writing)
+TEST(failed_write_fails_later_appends)
 {
 	size_t n = 0;
 
-	begin();
+	setup();
 	append(1);
-	disk.failures = DISK_WRITE;
+	disk.failures = DISK_FAIL_WRITE;
 	append(2);
 	assert_int_equal(last_status, RAFT_IOERR);
 	append(1);
 	assert_int_equal(last_status, RAFT_IOERR);
-	assert_int_equal(load(&n), 0);
+	assert_int_equal(reload_log(&n), 0);
 	assert_in_range(n, 1, 3);
-	end();
+	teardown();
 }
 
-TEST(a_snapshot_that_failed_leaves_the_log)
+TEST(failed_snapshot_preserves_log)
 {
 	static uint8_t content = 1;
 	struct raft_buffer buf = {.base = &content, .len = 1};
@@ -184,49 +184,50 @@ TEST(a_snapshot_that_failed_leaves_the_log)
 	struct raft_io_snapshot_put request;
 	size_t n = 0;
 
-	begin();
+	setup();
 	append(3);
 	raft_configuration_init(&snapshot.configuration);
-	disk.failures = DISK_PUT;
-	assert_int_equal(disk.log.io.snapshot_put(&disk.log.io, 1, &request, &snapshot, stored), 0);
+	disk.failures = DISK_FAIL_PUT;
+	assert_int_equal(
+	    disk.log.io.snapshot_put(&disk.log.io, 1, &request, &snapshot, on_snapshot_put), 0);
 	now_us += 1000;
 	disk_run(&disk);
 	assert_int_equal(last_status, RAFT_IOERR);
-	assert_int_equal(load(&n), 0);
+	assert_int_equal(reload_log(&n), 0);
 	assert_int_equal(n, 3);
-	end();
+	teardown();
 }
 
-TEST(an_identity_that_cannot_be_written_stays_as_it_was)
+TEST(failed_identity_write_preserves_old_identity)
 {
 	struct identity id = {.boot = 1};
 
-	begin();
-	assert_int_equal(disk_persist(&disk, &id), ST_OK);
+	setup();
+	assert_int_equal(disk_write_identity(&disk, &id), ST_OK);
 	id.boot = 2;
 	disk.full = true;
-	assert_int_equal(disk_persist(&disk, &id), ST_NO_SPACE);
+	assert_int_equal(disk_write_identity(&disk, &id), ST_NO_SPACE);
 	disk.full = false;
-	disk.failures = DISK_PERSIST;
-	assert_int_equal(disk_persist(&disk, &id), ST_IO);
+	disk.failures = DISK_FAIL_IDENTITY;
+	assert_int_equal(disk_write_identity(&disk, &id), ST_IO);
 	assert_int_equal(disk.image.identity.boot, 1);
-	assert_string_equal(disk_rot(&disk, DISK_IDENTITY, 0), "identity");
-	assert_int_equal(disk_persist(&disk, &id), ST_OK);
-	assert_false(disk_rotten(&disk));
-	end();
+	assert_string_equal(disk_corrupt(&disk, DISK_IDENTITY, 0), "identity");
+	assert_int_equal(disk_write_identity(&disk, &id), ST_OK);
+	assert_false(disk_is_corrupt(&disk));
+	teardown();
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(what_was_written_is_loaded),
-	    cmocka_unit_test(rot_is_named_when_it_is_loaded),
-	    cmocka_unit_test(metadata_rots_until_both_files_are_replaced),
-	    cmocka_unit_test(the_last_write_of_an_open_segment_does_not_rot),
-	    cmocka_unit_test(a_truncation_that_failed_lets_nothing_through),
-	    cmocka_unit_test(a_write_that_failed_ends_all_writing),
-	    cmocka_unit_test(a_snapshot_that_failed_leaves_the_log),
-	    cmocka_unit_test(an_identity_that_cannot_be_written_stays_as_it_was),
+	    cmocka_unit_test(appended_entries_survive_restart),
+	    cmocka_unit_test(corruption_is_reported_on_load),
+	    cmocka_unit_test(metadata_is_corrupt_until_both_files_are_rewritten),
+	    cmocka_unit_test(last_write_of_open_segment_is_never_corrupted),
+	    cmocka_unit_test(failed_truncation_fails_later_appends),
+	    cmocka_unit_test(failed_write_fails_later_appends),
+	    cmocka_unit_test(failed_snapshot_preserves_log),
+	    cmocka_unit_test(failed_identity_write_preserves_old_identity),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -6,34 +6,35 @@
 #include "testing.h"
 
 /* Compare field by field, because struct padding may differ. */
-static void assert_same(const struct plan *x, const struct plan *y)
+static void assert_plans_equal(const struct plan *x, const struct plan *y)
 {
 	assert_true(x->seed == y->seed && x->nodes == y->nodes && x->standbys == y->standbys &&
-	            x->framed == y->framed && x->held == y->held && x->length_us == y->length_us &&
-	            x->n == y->n);
+	            x->framed == y->framed && x->old_release_node == y->old_release_node &&
+	            x->length_us == y->length_us && x->n == y->n);
 	for (size_t i = 0; i < x->n; i++) {
 		const struct plan_fault *a = &x->faults[i];
 		const struct plan_fault *b = &y->faults[i];
 
-		assert_true(a->at_us == b->at_us && a->for_us == b->for_us && a->kind == b->kind &&
-		            a->a == b->a && a->b == b->b && a->amount == b->amount);
+		assert_true(a->at_us == b->at_us && a->duration_us == b->duration_us &&
+		            a->kind == b->kind && a->a == b->a && a->b == b->b &&
+		            a->amount == b->amount);
 	}
 }
 
-static void the_same_seed_makes_the_same_plan(void **state)
+static void same_seed_generates_same_plan(void **state)
 {
 	struct plan x;
 	struct plan y;
 
 	(void)state;
 	for (uint64_t seed = 1; seed < 200; seed++) {
-		plan_make(seed, 0, 0, &x);
-		plan_make(seed, 0, 0, &y);
-		assert_same(&x, &y);
+		plan_generate(seed, 0, 0, &x);
+		plan_generate(seed, 0, 0, &y);
+		assert_plans_equal(&x, &y);
 	}
 }
 
-static void a_printed_plan_is_read_back(void **state)
+static void plan_round_trips_through_text(void **state)
 {
 	(void)state;
 	for (uint64_t seed = 1; seed < 200; seed++) {
@@ -43,16 +44,16 @@ static void a_printed_plan_is_read_back(void **state)
 		FILE *file = tmpfile();
 
 		assert_non_null(file);
-		plan_make(seed, 0, 0, &x);
+		plan_generate(seed, 0, 0, &x);
 		plan_print(&x, file);
 		rewind(file);
 		assert_int_equal(plan_read(file, &y, &line), ST_OK);
-		assert_same(&x, &y);
+		assert_plans_equal(&x, &y);
 		assert_int_equal(fclose(file), 0);
 	}
 }
 
-static void a_line_that_makes_no_sense_is_named(void **state)
+static void parse_error_reports_line_number(void **state)
 {
 	static const char *const bad[] = {
 	    "1.0 explode 1 0 for 0.0 amount 0\n",     "1.0 crash 9 0 for 0.0 amount 0\n",
@@ -78,9 +79,9 @@ static void a_line_that_makes_no_sense_is_named(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(the_same_seed_makes_the_same_plan),
-	    cmocka_unit_test(a_printed_plan_is_read_back),
-	    cmocka_unit_test(a_line_that_makes_no_sense_is_named),
+	    cmocka_unit_test(same_seed_generates_same_plan),
+	    cmocka_unit_test(plan_round_trips_through_text),
+	    cmocka_unit_test(parse_error_reports_line_number),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -15,39 +15,39 @@
 
 #include "consensus/storage.h"
 
-enum { ROOM = 8192 };
+enum { SPARE_BYTES = 8192 };
 
-static void path_of(const char *dir, const char *name, char ret[512])
+static void join_path(const char *dir, const char *name, char ret[512])
 {
 	snprintf(ret, 512, "%.300s/%.100s", dir, name);
 }
 
 /* Read the file f->name from dir. Returns false if it has been deleted or renamed. */
-static bool take_file(struct image_file *f, const char *dir)
+static bool read_file(struct dir_image_file *f, const char *dir)
 {
 	struct stat info;
 	char path[512];
 	uint8_t *bytes;
 	int fd;
 
-	path_of(dir, f->name, path);
+	join_path(dir, f->name, path);
 	fd = open(path, O_RDONLY);
 	if (fd < 0)
 		return false;
 	fstat(fd, &info);
 	f->size = (size_t)info.st_size;
-	bytes = calloc(1, f->size + ROOM);
+	bytes = calloc(1, f->size + SPARE_BYTES);
 	assert(bytes != NULL);
 	assert(read(fd, bytes, f->size) == (ssize_t)f->size);
 	close(fd);
 	for (f->used = f->size; f->used > 0 && bytes[f->used - 1] == 0; f->used--)
 		;
-	f->bytes = realloc(bytes, f->used + ROOM);
+	f->bytes = realloc(bytes, f->used + SPARE_BYTES);
 	assert(f->bytes != NULL);
 	return true;
 }
 
-void image_take(struct image *image, const char *dir)
+void dir_image_read(struct dir_image *image, const char *dir)
 {
 	struct dirent *entry;
 	DIR *d = opendir(dir);
@@ -55,31 +55,31 @@ void image_take(struct image *image, const char *dir)
 	assert(d != NULL);
 	image->n = 0;
 	while ((entry = readdir(d)) != NULL) {
-		struct image_file *f = &image->files[image->n];
+		struct dir_image_file *f = &image->files[image->n];
 
 		/* Skip subdirectories, such as the one that holds the snapshot chunks. */
 		if (entry->d_name[0] == '.' || entry->d_type == DT_DIR)
 			continue;
-		assert(image->n < IMAGE_FILES_MAX);
+		assert(image->n < DIR_IMAGE_FILES_MAX);
 		snprintf(f->name, sizeof f->name, "%.79s", entry->d_name);
-		if (take_file(f, dir)) {
+		if (read_file(f, dir)) {
 			image->n++;
 			continue;
 		}
 		/* A running node changed the directory, so restart the scan. */
-		image_free(image);
+		dir_image_free(image);
 		rewinddir(d);
 	}
 	closedir(d);
 }
 
-void image_free(struct image *image)
+void dir_image_free(struct dir_image *image)
 {
 	while (image->n > 0)
 		free(image->files[--image->n].bytes);
 }
 
-static void empty(const char *dir)
+static void clear_directory(const char *dir)
 {
 	struct dirent *entry;
 	DIR *d = opendir(dir);
@@ -90,18 +90,18 @@ static void empty(const char *dir)
 	closedir(d);
 }
 
-void image_put(const struct image *image, const char *dir)
+void dir_image_write(const struct dir_image *image, const char *dir)
 {
 	char path[512];
 	size_t i;
 
-	empty(dir);
+	clear_directory(dir);
 	for (i = 0; i < image->n; i++) {
-		const struct image_file *f = &image->files[i];
+		const struct dir_image_file *f = &image->files[i];
 		const size_t n = f->used < f->size ? f->used : f->size;
 		int fd;
 
-		path_of(dir, f->name, path);
+		join_path(dir, f->name, path);
 		fd = open(path, O_WRONLY | O_CREAT, 0600);
 		assert(fd >= 0);
 		assert(write(fd, f->bytes, n) == (ssize_t)n);
@@ -110,13 +110,14 @@ void image_put(const struct image *image, const char *dir)
 	}
 }
 
-struct image_file *image_find(struct image *image, const char *prefix, const char *suffix)
+struct dir_image_file *dir_image_find(struct dir_image *image, const char *prefix,
+                                      const char *suffix)
 {
-	struct image_file *found = NULL;
+	struct dir_image_file *found = NULL;
 	size_t i;
 
 	for (i = 0; i < image->n; i++) {
-		struct image_file *f = &image->files[i];
+		struct dir_image_file *f = &image->files[i];
 		const size_t len = strlen(f->name);
 
 		if (strncmp(f->name, prefix, strlen(prefix)) == 0 && len >= strlen(suffix) &&
@@ -128,7 +129,7 @@ struct image_file *image_find(struct image *image, const char *prefix, const cha
 	return found;
 }
 
-static uint32_t mix(uint32_t digest, const void *base, size_t len)
+static uint32_t fnv1a_update(uint32_t digest, const void *base, size_t len)
 {
 	const uint8_t *bytes = base;
 	size_t i;
@@ -138,7 +139,8 @@ static uint32_t mix(uint32_t digest, const void *base, size_t len)
 	return digest;
 }
 
-static void take_entries(struct loaded_log *ret, struct raft_entry *entries, size_t digest_n)
+static void hash_and_free_entries(struct loaded_log *ret, struct raft_entry *entries,
+                                  size_t digest_n)
 {
 	void *batch = NULL;
 	size_t i;
@@ -146,8 +148,10 @@ static void take_entries(struct loaded_log *ret, struct raft_entry *entries, siz
 	ret->digest = 2166136261u;
 	for (i = 0; i < ret->n; i++) {
 		if (i < digest_n) {
-			ret->digest = mix(ret->digest, &entries[i].term, sizeof entries[i].term);
-			ret->digest = mix(ret->digest, entries[i].buf.base, entries[i].buf.len);
+			ret->digest =
+			    fnv1a_update(ret->digest, &entries[i].term, sizeof entries[i].term);
+			ret->digest =
+			    fnv1a_update(ret->digest, entries[i].buf.base, entries[i].buf.len);
 		}
 	}
 	for (i = 0; i < ret->n; i++) {
@@ -159,7 +163,7 @@ static void take_entries(struct loaded_log *ret, struct raft_entry *entries, siz
 	raft_free(entries);
 }
 
-static void drop_snapshot(struct raft_snapshot *snapshot)
+static void free_snapshot(struct raft_snapshot *snapshot)
 {
 	unsigned i;
 
@@ -172,27 +176,27 @@ static void drop_snapshot(struct raft_snapshot *snapshot)
 	raft_free(snapshot);
 }
 
-static void closed(struct raft_io *io)
+static void on_close(struct raft_io *io)
 {
 	(void)io;
 }
 
 /* Open the storage in dir. Load the log if ret->term is 0; otherwise persist ret->term and
  * ret->vote. */
-static void with_storage(const char *dir, size_t digest_n, struct loaded_log *ret)
+static void load_or_write_vote(const char *dir, size_t digest_n, struct loaded_log *ret)
 {
 	struct raft_snapshot *snapshot = NULL;
 	struct raft_entry *entries = NULL;
 	struct storage *storage;
 	raft_index start;
 	struct raft_io *io;
-	const char *why;
+	const char *reason;
 	uv_loop_t loop;
 	raft_term term;
 	raft_id vote;
 
 	uv_loop_init(&loop);
-	assert(storage_open(&loop, dir, &storage, &why) == ST_OK);
+	assert(storage_open(&loop, dir, &storage, &reason) == ST_OK);
 	io = storage_io(storage);
 	ret->rv = io->init(io, 10, "n0@disk#a");
 	if (ret->rv == 0 && ret->term != 0) {
@@ -204,12 +208,12 @@ static void with_storage(const char *dir, size_t digest_n, struct loaded_log *re
 		ret->term = term;
 		ret->vote = vote;
 		if (ret->rv == 0) {
-			take_entries(ret, entries, digest_n);
-			drop_snapshot(snapshot);
+			hash_and_free_entries(ret, entries, digest_n);
+			free_snapshot(snapshot);
 		}
 	}
-	snprintf(ret->why, sizeof ret->why, "%s", io->errmsg);
-	io->close(io, closed);
+	snprintf(ret->errmsg, sizeof ret->errmsg, "%s", io->errmsg);
+	io->close(io, on_close);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	storage_close(storage);
 	uv_loop_close(&loop);
@@ -218,13 +222,13 @@ static void with_storage(const char *dir, size_t digest_n, struct loaded_log *re
 void log_load(const char *dir, size_t digest_n, struct loaded_log *ret)
 {
 	memset(ret, 0, sizeof *ret);
-	with_storage(dir, digest_n, ret);
+	load_or_write_vote(dir, digest_n, ret);
 }
 
-void log_vote(const char *dir, uint64_t term, uint64_t vote)
+void log_write_vote(const char *dir, uint64_t term, uint64_t vote)
 {
 	struct loaded_log log = {.term = term, .vote = vote};
 
-	with_storage(dir, 0, &log);
+	load_or_write_vote(dir, 0, &log);
 	assert(log.rv == 0);
 }

@@ -21,53 +21,53 @@ static int64_t now_us(void *arg)
 	return (int64_t)ts.tv_sec * 1000000 + ts.tv_nsec / 1000;
 }
 
-static bool votes_muted(void *arg)
+static bool voting_suppressed(void *arg)
 {
 	(void)arg;
 	return false;
 }
 
 static void send_cb(void *arg, uint64_t raft_id, const char *name, const uint8_t *bytes, size_t len,
-                    enum traffic traffic)
+                    enum traffic_class traffic)
 {
 	struct disk_node *node = arg;
 	struct disk_group *g = node->group;
-	struct disk_letter *letter = malloc(sizeof *letter + len);
+	struct disk_message *msg = malloc(sizeof *msg + len);
 
 	(void)name;
 	(void)traffic;
-	assert(letter != NULL);
-	letter->next = NULL;
-	letter->from = node->at;
-	for (letter->to = 0; g->nodes[letter->to].id != raft_id; letter->to++)
+	assert(msg != NULL);
+	msg->next = NULL;
+	msg->from = node->index;
+	for (msg->to = 0; g->nodes[msg->to].id != raft_id; msg->to++)
 		;
-	letter->len = len;
-	memcpy(letter->bytes, bytes, len);
-	*g->last = letter;
-	g->last = &letter->next;
+	msg->len = len;
+	memcpy(msg->bytes, bytes, len);
+	*g->last = msg;
+	g->last = &msg->next;
 }
 
-static void proposed(void *arg, uint64_t tag, enum status st, uint64_t index, const uint8_t *result,
-                     size_t len)
+static void on_proposal_done(void *arg, uint64_t tag, enum status st, uint64_t index,
+                             const uint8_t *result, size_t len)
 {
 	struct disk_node *node = arg;
 
 	(void)index;
 	(void)result;
 	(void)len;
-	if (node->proposed != NULL)
-		node->proposed(node, tag, st);
+	if (node->on_proposal_done != NULL)
+		node->on_proposal_done(node, tag, st);
 }
 
-static void fatal(void *arg, const char *why)
+static void on_fatal(void *arg, const char *reason)
 {
 	struct disk_node *node = arg;
 
-	fprintf(stderr, "# fatal: %s\n", why);
+	fprintf(stderr, "# fatal: %s\n", reason);
 	node->fatal = true;
 }
 
-static void tick(uv_timer_t *timer)
+static void on_wakeup(uv_timer_t *timer)
 {
 	(void)timer;
 }
@@ -81,7 +81,7 @@ void disk_group_init(struct disk_group *g, unsigned n, const char *dir)
 	g->last = &g->first;
 	uv_loop_init(&g->loop);
 	uv_timer_init(&g->loop, &g->timer);
-	uv_timer_start(&g->timer, tick, 1, 1);
+	uv_timer_start(&g->timer, on_wakeup, 1, 1);
 	g->config.election_ms = 250;
 	g->config.election_max_ms = 1000;
 	g->config.heartbeat_ms = 25;
@@ -91,7 +91,7 @@ void disk_group_init(struct disk_group *g, unsigned n, const char *dir)
 		struct disk_node *node = &g->nodes[i];
 
 		node->group = g;
-		node->at = i;
+		node->index = i;
 		node->id = 10 + i;
 		snprintf(node->name, sizeof node->name, "n%u@disk", i);
 		snprintf(node->dir, sizeof node->dir, "%.100s/%u", dir, i);
@@ -101,23 +101,23 @@ void disk_group_init(struct disk_group *g, unsigned n, const char *dir)
 
 void disk_group_close(struct disk_group *g)
 {
-	struct disk_letter *letter;
+	struct disk_message *msg;
 	unsigned i;
 
 	for (i = 0; i < g->n; i++) {
 		if (g->nodes[i].consensus != NULL)
 			disk_node_stop(g, i);
 	}
-	while ((letter = g->first) != NULL) {
-		g->first = letter->next;
-		free(letter);
+	while ((msg = g->first) != NULL) {
+		g->first = msg->next;
+		free(msg);
 	}
 	uv_close((uv_handle_t *)&g->timer, NULL);
 	uv_run(&g->loop, UV_RUN_DEFAULT);
 	uv_loop_close(&g->loop);
 }
 
-static void found(struct disk_group *g, struct disk_node *node)
+static void bootstrap_node(struct disk_group *g, struct disk_node *node)
 {
 	struct identity *identity = calloc(1, sizeof *identity);
 	unsigned i;
@@ -133,48 +133,48 @@ static void found(struct disk_group *g, struct disk_node *node)
 	free(identity);
 }
 
-enum status disk_node_start(struct disk_group *g, unsigned at, const char **why)
+enum status disk_node_start(struct disk_group *g, unsigned idx, const char **reason)
 {
-	struct disk_node *node = &g->nodes[at];
+	struct disk_node *node = &g->nodes[idx];
 	const struct consensus_ops ops = {.arg = node,
 	                                  .now_us = now_us,
-	                                  .votes_muted = votes_muted,
+	                                  .voting_suppressed = voting_suppressed,
 	                                  .send = send_cb,
-	                                  .proposed = proposed,
-	                                  .fatal = fatal};
+	                                  .on_proposal_done = on_proposal_done,
+	                                  .on_fatal = on_fatal};
 	struct consensus_config config = g->config;
 	struct consensus_disks disks;
 	enum status st;
 
 	config.raft_id = node->id;
 	config.name = node->name;
-	config.seed = (uint64_t)now_us(NULL) + at;
+	config.seed = (uint64_t)now_us(NULL) + idx;
 	node->closed = false;
-	st = storage_open(&g->loop, node->dir, &node->storage, why);
+	st = storage_open(&g->loop, node->dir, &node->storage, reason);
 	assert(st == ST_OK);
-	storage_on_failure(node->storage, fatal, node);
-	st = state_new(&node->store);
+	storage_on_failure(node->storage, on_fatal, node);
+	st = test_store_new(&node->store);
 	assert(st == ST_OK);
 	disks.log = storage_io(node->storage);
 	disks.chunks = storage_chunks(node->storage);
 	st = consensus_new(&config, &ops, &disks, node->store, &node->consensus);
 	assert(st == ST_OK);
-	found(g, node);
-	return consensus_start(node->consensus, why);
+	bootstrap_node(g, node);
+	return consensus_start(node->consensus, reason);
 }
 
-static void closed(void *arg)
+static void on_closed(void *arg)
 {
 	struct disk_node *node = arg;
 
 	node->closed = true;
 }
 
-void disk_node_stop(struct disk_group *g, unsigned at)
+void disk_node_stop(struct disk_group *g, unsigned idx)
 {
-	struct disk_node *node = &g->nodes[at];
+	struct disk_node *node = &g->nodes[idx];
 
-	consensus_close(node->consensus, closed, node);
+	consensus_close(node->consensus, on_closed, node);
 	while (!node->closed)
 		uv_run(&g->loop, UV_RUN_ONCE);
 	consensus_free(node->consensus);
@@ -185,30 +185,30 @@ void disk_node_stop(struct disk_group *g, unsigned at)
 	node->store = NULL;
 }
 
-static void deliver(struct disk_group *g)
+static void deliver_messages(struct disk_group *g)
 {
-	struct disk_letter *letter;
+	struct disk_message *msg;
 
-	while ((letter = g->first) != NULL) {
-		struct disk_node *to = &g->nodes[letter->to];
-		const struct disk_node *from = &g->nodes[letter->from];
+	while ((msg = g->first) != NULL) {
+		struct disk_node *to = &g->nodes[msg->to];
+		const struct disk_node *from = &g->nodes[msg->from];
 
-		g->first = letter->next;
+		g->first = msg->next;
 		if (g->first == NULL)
 			g->last = &g->first;
 		if (to->consensus != NULL)
-			(void)!consensus_receive(to->consensus, from->id, from->name, letter->bytes,
-			                         letter->len);
-		free(letter);
+			(void)!consensus_receive(to->consensus, from->id, from->name, msg->bytes,
+			                         msg->len);
+		free(msg);
 	}
 }
 
-void disk_group_turn(struct disk_group *g)
+void disk_group_run_once(struct disk_group *g)
 {
 	unsigned i;
 
 	uv_run(&g->loop, UV_RUN_ONCE);
-	deliver(g);
+	deliver_messages(g);
 	for (i = 0; i < g->n; i++) {
 		struct disk_node *node = &g->nodes[i];
 
@@ -216,7 +216,7 @@ void disk_group_turn(struct disk_group *g)
 		    consensus_deadline_us(node->consensus) <= now_us(NULL))
 			consensus_tick(node->consensus);
 	}
-	deliver(g);
+	deliver_messages(g);
 }
 
 int disk_group_leader(struct disk_group *g)
@@ -228,14 +228,14 @@ int disk_group_leader(struct disk_group *g)
 
 		if (g->nodes[i].consensus == NULL)
 			continue;
-		consensus_view(g->nodes[i].consensus, &view);
+		consensus_get_view(g->nodes[i].consensus, &view);
 		if (view.role == ROLE_LEADER && view.term_committed)
 			return (int)i;
 	}
 	return -1;
 }
 
-static struct session_id id_of(uint32_t number)
+static struct session_id make_session_id(uint32_t number)
 {
 	struct session_id id = {.bytes = {(uint8_t)(number >> 24), (uint8_t)(number >> 16),
 	                                  (uint8_t)(number >> 8), (uint8_t)number}};
@@ -243,12 +243,12 @@ static struct session_id id_of(uint32_t number)
 	return id;
 }
 
-enum status disk_node_create(struct disk_node *node, uint32_t number, uint64_t tag)
+enum status disk_node_create_session(struct disk_node *node, uint32_t number, uint64_t tag)
 {
-	const struct session_id id = id_of(number);
+	const struct session_id id = make_session_id(number);
 	const struct session_attrs attrs = {.info = (const uint8_t *)"on disk", .info_len = 7};
 	/* Session numbers are never reused, so retries need not be distinguished. */
-	const struct command_head head = {.origin = {node->id, number}, .now_ms = 1};
+	const struct command_header head = {.origin = {node->id, number}, .now_ms = 1};
 	uint8_t *proposed;
 	struct buf b;
 	enum status st;
@@ -260,12 +260,12 @@ enum status disk_node_create(struct disk_node *node, uint32_t number, uint64_t t
 	return st;
 }
 
-bool disk_node_has(const struct disk_node *node, uint32_t number)
+bool disk_node_has_session(const struct disk_node *node, uint32_t number)
 {
-	const struct session_id id = id_of(number);
+	const struct session_id id = make_session_id(number);
 	struct session_view view;
 
-	return store_get(node->store, &id, &view) == ST_OK;
+	return store_get_session(node->store, &id, &view) == ST_OK;
 }
 
 void disk_dir_make(char ret[DISK_DIR_MAX])
@@ -277,7 +277,7 @@ void disk_dir_make(char ret[DISK_DIR_MAX])
 		abort();
 }
 
-static void remove_flat(const char *dir)
+static void remove_leaf_directory(const char *dir)
 {
 	struct dirent *entry;
 	DIR *d = opendir(dir);
@@ -297,9 +297,9 @@ void disk_dir_remove(const char *dir)
 
 	for (i = 0; i < DISK_NODES_MAX; i++) {
 		snprintf(path, sizeof path, "%s/%u/state", dir, i);
-		remove_flat(path);
+		remove_leaf_directory(path);
 		snprintf(path, sizeof path, "%s/%u", dir, i);
-		remove_flat(path);
+		remove_leaf_directory(path);
 	}
-	remove_flat(dir);
+	remove_leaf_directory(dir);
 }

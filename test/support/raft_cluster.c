@@ -14,7 +14,7 @@ struct packet {
 	int64_t due_us;
 	unsigned from;
 	unsigned to;
-	enum traffic traffic;
+	enum traffic_class traffic;
 	size_t len;
 	uint8_t bytes[];
 };
@@ -26,25 +26,25 @@ static int64_t now_us(void *arg)
 	return node->cluster->now_us;
 }
 
-static bool votes_muted(void *arg)
+static bool voting_suppressed(void *arg)
 {
 	struct rc_node *node = arg;
 
-	return node->muted;
+	return node->voting_suppressed;
 }
 
-static void packet_put(struct raft_cluster *rc, struct packet *p)
+static void enqueue_packet(struct raft_cluster *rc, struct packet *p)
 {
-	struct queue *pos = rc->wire.prev;
+	struct queue *pos = rc->in_flight.prev;
 
-	while (pos != &rc->wire && CONTAINER_OF(pos, struct packet, link)->due_us > p->due_us)
+	while (pos != &rc->in_flight && CONTAINER_OF(pos, struct packet, link)->due_us > p->due_us)
 		pos = pos->prev;
 	queue_push(pos->next, &p->link);
 }
 
 /* Multiplier for the reported send backlog, so that a few small test messages saturate a slow
  * link. */
-enum { NARROW = 100 };
+enum { BACKLOG_SCALE = 100 };
 
 static size_t backlog(void *arg, const char *name)
 {
@@ -57,35 +57,35 @@ static size_t backlog(void *arg, const char *name)
 		;
 	if (rc->byte_us == 0 || to == rc->n)
 		return 0;
-	left_us = rc->free_us[node->at][to] - rc->now_us;
-	return left_us <= 0 ? 0 : (size_t)(left_us / rc->byte_us) * NARROW;
+	left_us = rc->busy_until_us[node->index][to] - rc->now_us;
+	return left_us <= 0 ? 0 : (size_t)(left_us / rc->byte_us) * BACKLOG_SCALE;
 }
 
 /* Apply the bandwidth limit to a message and return the time at which its transmission
  * completes. */
-static int64_t sent_us(struct raft_cluster *rc, unsigned from, unsigned to, enum traffic traffic,
-                       size_t len)
+static int64_t schedule_transmit(struct raft_cluster *rc, unsigned from, unsigned to,
+                                 enum traffic_class traffic, size_t len)
 {
-	int64_t *free_us = &rc->free_us[from][to];
+	int64_t *busy_until_us = &rc->busy_until_us[from][to];
 
 	if (traffic != TRAFFIC_NORMAL)
 		return rc->now_us;
-	if (*free_us < rc->now_us)
-		*free_us = rc->now_us;
-	*free_us += (int64_t)len * rc->byte_us;
-	return *free_us;
+	if (*busy_until_us < rc->now_us)
+		*busy_until_us = rc->now_us;
+	*busy_until_us += (int64_t)len * rc->byte_us;
+	return *busy_until_us;
 }
 
 /* Choose a delivery time that preserves the message order within each node pair and traffic
  * class. */
-static int64_t arrival(struct raft_cluster *rc, unsigned from, unsigned to, enum traffic traffic,
-                       int64_t at_us)
+static int64_t delivery_time_us(struct raft_cluster *rc, unsigned from, unsigned to,
+                                enum traffic_class traffic, int64_t at_us)
 {
 	int64_t due_us = at_us + rc->latency_us + prng_range(&rc->prng, 0, rc->latency_us / 2);
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &rc->wire) {
+	QUEUE_EACH (pos, after, &rc->in_flight) {
 		struct packet *p = CONTAINER_OF(pos, struct packet, link);
 
 		if (p->from == from && p->to == to && p->due_us > due_us &&
@@ -96,7 +96,7 @@ static int64_t arrival(struct raft_cluster *rc, unsigned from, unsigned to, enum
 }
 
 static void send_cb(void *arg, uint64_t raft_id, const char *name, const uint8_t *bytes, size_t len,
-                    enum traffic traffic)
+                    enum traffic_class traffic)
 {
 	struct rc_node *node = arg;
 	struct raft_cluster *rc = node->cluster;
@@ -107,52 +107,53 @@ static void send_cb(void *arg, uint64_t raft_id, const char *name, const uint8_t
 		;
 	if (to == rc->n || strcmp(rc->nodes[to].name, name) != 0)
 		return; /* the test configured a member that does not exist */
-	if (rc->spy != NULL)
-		rc->spy(node->at, to, bytes, len);
-	if (rc->cut[node->at][to] || !rc->nodes[to].up)
+	if (rc->on_send != NULL)
+		rc->on_send(node->index, to, bytes, len);
+	if (rc->blocked[node->index][to] || !rc->nodes[to].up)
 		return;
 	p = malloc(sizeof *p + len);
 	assert(p != NULL);
-	p->due_us = arrival(rc, node->at, to, traffic, sent_us(rc, node->at, to, traffic, len));
+	p->due_us = delivery_time_us(rc, node->index, to, traffic,
+	                             schedule_transmit(rc, node->index, to, traffic, len));
 	p->traffic = traffic;
-	p->from = node->at;
+	p->from = node->index;
 	p->to = to;
 	p->len = len;
 	memcpy(p->bytes, bytes, len);
-	packet_put(rc, p);
+	enqueue_packet(rc, p);
 }
 
-static void proposed(void *arg, uint64_t tag, enum status st, uint64_t index, const uint8_t *result,
-                     size_t len)
+static void on_proposal_done(void *arg, uint64_t tag, enum status st, uint64_t index,
+                             const uint8_t *result, size_t len)
 {
 	struct rc_node *node = arg;
 	struct rc_outcome *o = &node->cluster->outcomes[tag % RC_TAGS];
-	struct store_answer answer;
+	struct store_reply reply;
 
-	o->told = true;
-	o->times++;
+	o->done = true;
+	o->n_callbacks++;
 	o->st = st;
 	o->index = index;
 	if (st == ST_OK)
-		assert(store_result_decode(result, len, &answer) == ST_OK);
+		assert(store_result_decode(result, len, &reply) == ST_OK);
 }
 
-static void fatal(void *arg, const char *why)
+static void on_fatal(void *arg, const char *reason)
 {
 	struct rc_node *node = arg;
 
-	(void)why;
+	(void)reason;
 	node->fatal = true;
 }
 
-static void node_init(struct raft_cluster *rc, unsigned at)
+static void node_init(struct raft_cluster *rc, unsigned idx)
 {
-	struct rc_node *node = &rc->nodes[at];
+	struct rc_node *node = &rc->nodes[idx];
 
 	node->cluster = rc;
-	node->at = at;
-	node->id = 1000 + (uint64_t)prng_range(&rc->prng, 0, 89) * 10 + at;
-	snprintf(node->name, sizeof node->name, "n%u@test", at);
+	node->index = idx;
+	node->id = 1000 + (uint64_t)prng_range(&rc->prng, 0, 89) * 10 + idx;
+	snprintf(node->name, sizeof node->name, "n%u@test", idx);
 	disk_init(&node->disk);
 }
 
@@ -166,7 +167,7 @@ void rc_init(struct raft_cluster *rc, unsigned n, uint64_t seed)
 	rc->now_us = 1000000;
 	rc->latency_us = 400;
 	rc->next_tag = 1;
-	queue_init(&rc->wire);
+	queue_init(&rc->in_flight);
 	rc->config.election_ms = 250;
 	rc->config.election_max_ms = 1000;
 	rc->config.heartbeat_ms = 25;
@@ -174,18 +175,18 @@ void rc_init(struct raft_cluster *rc, unsigned n, uint64_t seed)
 	rc->config.snapshot_trailing = 1000;
 	for (i = 0; i < n; i++) {
 		node_init(rc, i);
-		rc->nodes[i].founder = true;
+		rc->nodes[i].initial_member = true;
 	}
 }
 
-struct rc_node *rc_join(struct raft_cluster *rc)
+struct rc_node *rc_add_node(struct raft_cluster *rc)
 {
 	assert(rc->n < RC_MAX);
 	node_init(rc, rc->n);
 	return &rc->nodes[rc->n++];
 }
 
-static void found(struct raft_cluster *rc, struct rc_node *node)
+static void bootstrap_node(struct raft_cluster *rc, struct rc_node *node)
 {
 	struct identity *identity = calloc(1, sizeof *identity);
 	enum status st;
@@ -195,7 +196,7 @@ static void found(struct raft_cluster *rc, struct rc_node *node)
 	for (i = 0; i < rc->n; i++) {
 		struct identity_member *member;
 
-		if (!rc->nodes[i].founder)
+		if (!rc->nodes[i].initial_member)
 			continue;
 		member = &identity->members[identity->n_members++];
 		snprintf(member->name, sizeof member->name, "%s", rc->nodes[i].name);
@@ -207,39 +208,39 @@ static void found(struct raft_cluster *rc, struct rc_node *node)
 	free(identity);
 }
 
-void rc_start(struct raft_cluster *rc, unsigned at)
+void rc_start(struct raft_cluster *rc, unsigned idx)
 {
-	struct rc_node *node = &rc->nodes[at];
+	struct rc_node *node = &rc->nodes[idx];
 	struct consensus_config config = rc->config;
 	const struct consensus_ops ops = {.arg = node,
 	                                  .now_us = now_us,
-	                                  .votes_muted = votes_muted,
+	                                  .voting_suppressed = voting_suppressed,
 	                                  .send = send_cb,
-	                                  .backlog = backlog,
-	                                  .proposed = proposed,
-	                                  .fatal = fatal};
-	const struct disk_ops nobody = {.arg = node};
+	                                  .backlog_bytes = backlog,
+	                                  .on_proposal_done = on_proposal_done,
+	                                  .on_fatal = on_fatal};
+	const struct disk_ops no_ops = {.arg = node};
 	const struct consensus_disks disks = {&node->disk.log.io, &node->disk.chunks.disk};
-	const char *why;
+	const char *reason;
 	enum status st;
 
 	assert(!node->up);
 	config.raft_id = node->id;
 	config.name = node->name;
 	config.seed = prng_next(&rc->prng);
-	disk_open(&node->disk, &nobody, &rc->now_us, &rc->disk_prng);
-	st = state_new(&node->store);
+	disk_open(&node->disk, &no_ops, &rc->now_us, &rc->disk_prng);
+	st = test_store_new(&node->store);
 	assert(st == ST_OK);
-	if (node->takes != 0)
-		store_take_up_to(node->store, node->takes);
+	if (node->max_version != 0)
+		store_set_max_version(node->store, node->max_version);
 	st = consensus_new(&config, &ops, &disks, node->store, &node->consensus);
 	assert(st == ST_OK);
-	if (node->founder)
-		found(rc, node);
+	if (node->initial_member)
+		bootstrap_node(rc, node);
 	node->up = true;
 	node->closed = false;
-	node->begun = consensus_start(node->consensus, &why);
-	assert(node->begun == ST_OK || node->takes != 0);
+	node->start_status = consensus_start(node->consensus, &reason);
+	assert(node->start_status == ST_OK || node->max_version != 0);
 }
 
 void rc_start_all(struct raft_cluster *rc)
@@ -250,19 +251,19 @@ void rc_start_all(struct raft_cluster *rc)
 		rc_start(rc, i);
 }
 
-static void closed(void *arg)
+static void on_closed(void *arg)
 {
 	struct rc_node *node = arg;
 
 	node->closed = true;
 }
 
-void rc_stop(struct raft_cluster *rc, unsigned at)
+void rc_stop(struct raft_cluster *rc, unsigned idx)
 {
-	struct rc_node *node = &rc->nodes[at];
+	struct rc_node *node = &rc->nodes[idx];
 
 	node->up = false;
-	consensus_close(node->consensus, closed, node);
+	consensus_close(node->consensus, on_closed, node);
 	assert(node->closed);
 	consensus_free(node->consensus);
 	store_free(node->store);
@@ -280,21 +281,21 @@ void rc_close(struct raft_cluster *rc)
 			rc_stop(rc, i);
 		disk_close(&rc->nodes[i].disk);
 	}
-	while ((front = queue_front(&rc->wire)) != NULL) {
+	while ((front = queue_front(&rc->in_flight)) != NULL) {
 		queue_remove(front);
 		free(CONTAINER_OF(front, struct packet, link));
 	}
 }
 
-void rc_isolate(struct raft_cluster *rc, unsigned at, bool cut)
+void rc_isolate(struct raft_cluster *rc, unsigned idx, bool blocked)
 {
 	unsigned i;
 
 	for (i = 0; i < RC_MAX; i++) {
-		if (i == at)
+		if (i == idx)
 			continue;
-		rc->cut[at][i] = cut;
-		rc->cut[i][at] = cut;
+		rc->blocked[idx][i] = blocked;
+		rc->blocked[i][idx] = blocked;
 	}
 }
 
@@ -305,9 +306,9 @@ enum status rc_inject(struct raft_cluster *rc, unsigned from, unsigned to, const
 	                         bytes, len);
 }
 
-static void deliver(struct raft_cluster *rc)
+static void deliver_next_packet(struct raft_cluster *rc)
 {
-	struct queue *front = queue_front(&rc->wire);
+	struct queue *front = queue_front(&rc->in_flight);
 	struct packet *p;
 
 	if (front == NULL)
@@ -316,7 +317,7 @@ static void deliver(struct raft_cluster *rc)
 	if (p->due_us > rc->now_us)
 		return;
 	queue_remove(&p->link);
-	if (rc->nodes[p->to].up && !rc->cut[p->from][p->to]) {
+	if (rc->nodes[p->to].up && !rc->blocked[p->from][p->to]) {
 		enum status st = rc_inject(rc, p->from, p->to, p->bytes, p->len);
 
 		/* The receiver may drop a message, but must be able to decode it. */
@@ -326,9 +327,9 @@ static void deliver(struct raft_cluster *rc)
 	free(p);
 }
 
-static int64_t next_us(const struct raft_cluster *rc)
+static int64_t next_event_us(const struct raft_cluster *rc)
 {
-	struct queue *front = queue_front(&rc->wire);
+	struct queue *front = queue_front(&rc->in_flight);
 	int64_t due_us =
 	    front == NULL ? INT64_MAX : CONTAINER_OF(front, struct packet, link)->due_us;
 	unsigned i;
@@ -349,7 +350,7 @@ static int64_t next_us(const struct raft_cluster *rc)
 
 static void step(struct raft_cluster *rc, int64_t end_us)
 {
-	int64_t due_us = next_us(rc);
+	int64_t due_us = next_event_us(rc);
 	unsigned i;
 
 	rc->steps++;
@@ -366,14 +367,14 @@ static void step(struct raft_cluster *rc, int64_t end_us)
 		if (consensus_deadline_us(node->consensus) <= rc->now_us)
 			consensus_tick(node->consensus);
 	}
-	deliver(rc);
+	deliver_next_packet(rc);
 	for (i = 0; i < rc->n; i++) {
 		if (rc->nodes[i].up)
 			consensus_announce_commit(rc->nodes[i].consensus);
 	}
 }
 
-bool rc_run_until(struct raft_cluster *rc, rc_until until, unsigned arg, int64_t ms)
+bool rc_run_until(struct raft_cluster *rc, rc_predicate until, unsigned arg, int64_t ms)
 {
 	int64_t end_us = rc->now_us + ms * 1000;
 
@@ -390,13 +391,13 @@ void rc_run_ms(struct raft_cluster *rc, int64_t ms)
 	(void)rc_run_until(rc, NULL, 0, ms);
 }
 
-struct raft_view rc_view(struct raft_cluster *rc, unsigned at)
+struct raft_view rc_view(struct raft_cluster *rc, unsigned idx)
 {
 	struct raft_view view;
 
 	memset(&view, 0, sizeof view);
-	if (rc->nodes[at].up)
-		consensus_view(rc->nodes[at].consensus, &view);
+	if (rc->nodes[idx].up)
+		consensus_get_view(rc->nodes[idx].consensus, &view);
 	return view;
 }
 
@@ -425,14 +426,14 @@ bool rc_has_leader(struct raft_cluster *rc, unsigned arg)
 	return leader >= 0 && rc_view(rc, (unsigned)leader).term_committed;
 }
 
-bool rc_other_leads(struct raft_cluster *rc, unsigned arg)
+bool rc_has_other_leader(struct raft_cluster *rc, unsigned arg)
 {
 	int leader = rc_leader(rc);
 
 	return leader >= 0 && leader != (int)arg && rc_view(rc, (unsigned)leader).term_committed;
 }
 
-struct session_id rc_session(unsigned number)
+struct session_id rc_session_id(unsigned number)
 {
 	const uint32_t spread = number * 2654435761U;
 	const struct session_id id = {.bytes = {(uint8_t)(spread >> 24), (uint8_t)(spread >> 16),
@@ -446,29 +447,29 @@ unsigned rc_follower(struct raft_cluster *rc)
 	return rc_leader(rc) == 2 ? 1 : 2;
 }
 
-bool rc_in_sync(struct raft_cluster *rc, unsigned at)
+bool rc_in_sync(struct raft_cluster *rc, unsigned idx)
 {
 	int leader = rc_leader(rc);
 
-	return leader >= 0 && rc->nodes[at].up &&
-	       store_digest(rc->nodes[at].store) == store_digest(rc->nodes[leader].store);
+	return leader >= 0 && rc->nodes[idx].up &&
+	       store_digest(rc->nodes[idx].store) == store_digest(rc->nodes[leader].store);
 }
 
-static struct command_head next_head(struct rc_node *node)
+static struct command_header next_command_header(struct rc_node *node)
 {
-	const struct command_head head = {.origin = {node->id, ++node->commands},
-	                                  .now_ms = node->cluster->now_us / 1000};
+	const struct command_header head = {.origin = {node->id, ++node->commands},
+	                                    .now_ms = node->cluster->now_us / 1000};
 
 	return head;
 }
 
 /* Propose the command in b and close b. Returns the proposal's tag, or 0 if it is rejected. */
-static uint64_t propose(struct raft_cluster *rc, unsigned at, struct buf *b, enum status *st)
+static uint64_t propose(struct raft_cluster *rc, unsigned idx, struct buf *b, enum status *st)
 {
 	uint64_t tag = rc->next_tag;
 	uint8_t *proposed;
 
-	*st = consensus_propose(rc->nodes[at].consensus, tag, b->base, b->len, &proposed);
+	*st = consensus_propose(rc->nodes[idx].consensus, tag, b->base, b->len, &proposed);
 	buf_close(b);
 	if (*st != ST_OK)
 		return 0;
@@ -476,42 +477,42 @@ static uint64_t propose(struct raft_cluster *rc, unsigned at, struct buf *b, enu
 	return rc->next_tag++;
 }
 
-uint64_t rc_create(struct raft_cluster *rc, unsigned at, unsigned number, enum status *st)
+uint64_t rc_create_session(struct raft_cluster *rc, unsigned idx, unsigned number, enum status *st)
 {
-	const struct command_head head = next_head(&rc->nodes[at]);
+	const struct command_header head = next_command_header(&rc->nodes[idx]);
 	const struct session_attrs attrs = {.info = (const uint8_t *)"test", .info_len = 4};
-	const struct session_id id = rc_session(number);
+	const struct session_id id = rc_session_id(number);
 	struct buf b;
 
 	buf_init(&b, 1024);
 	command_create(&b, &head, &id, &attrs);
-	return propose(rc, at, &b, st);
+	return propose(rc, idx, &b, st);
 }
 
-uint64_t rc_upgrade(struct raft_cluster *rc, unsigned at, uint32_t version, enum status *st)
+uint64_t rc_upgrade(struct raft_cluster *rc, unsigned idx, uint32_t version, enum status *st)
 {
-	const struct command_head head = next_head(&rc->nodes[at]);
+	const struct command_header head = next_command_header(&rc->nodes[idx]);
 	struct buf b;
 
 	buf_init(&b, 1024);
 	command_upgrade(&b, &head, version);
-	return propose(rc, at, &b, st);
+	return propose(rc, idx, &b, st);
 }
 
-static bool told(struct raft_cluster *rc, unsigned tag)
+static bool is_proposal_done(struct raft_cluster *rc, unsigned tag)
 {
-	return rc->outcomes[tag % RC_TAGS].told;
+	return rc->outcomes[tag % RC_TAGS].done;
 }
 
 bool rc_wait(struct raft_cluster *rc, uint64_t tag, int64_t ms)
 {
-	return rc_run_until(rc, told, (unsigned)tag, ms);
+	return rc_run_until(rc, is_proposal_done, (unsigned)tag, ms);
 }
 
 void rc_change_cb(void *arg, enum status st)
 {
 	struct raft_cluster *rc = arg;
 
-	rc->change = st;
-	rc->change_told = true;
+	rc->change_status = st;
+	rc->change_done = true;
 }

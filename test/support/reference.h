@@ -14,29 +14,29 @@ enum { REFERENCE_BYTES_MAX = 1 << 20 };
 /* Fail the test unless the file named by the environment variable env_var equals the output of
  * generate(). command is the shell command that the failure message suggests for regenerating the
  * file. */
-static inline void assert_reference(const char *variable, void (*make)(struct buf *b),
-                                    const char *command)
+static inline void assert_doc_up_to_date(const char *env_var, void (*generate)(struct buf *b),
+                                         const char *command)
 {
-	const char *path = getenv(variable);
+	const char *path = getenv(env_var);
 	FILE *f = path == NULL ? NULL : fopen(path, "re");
-	struct buf made;
-	struct buf found;
+	struct buf expected;
+	struct buf actual;
 	int c;
 
 	if (f == NULL)
-		fail_msg("%s names no file", variable);
-	buf_init(&made, REFERENCE_BYTES_MAX);
-	buf_init(&found, REFERENCE_BYTES_MAX);
-	make(&made);
+		fail_msg("%s names no file", env_var);
+	buf_init(&expected, REFERENCE_BYTES_MAX);
+	buf_init(&actual, REFERENCE_BYTES_MAX);
+	generate(&expected);
 	while ((c = fgetc(f)) != EOF)
-		buf_u8(&found, (uint8_t)c);
+		buf_u8(&actual, (uint8_t)c);
 	(void)fclose(f);
-	assert_non_null(buf_text(&made));
-	assert_non_null(buf_text(&found));
-	if (strcmp(buf_text(&made), buf_text(&found)) != 0)
+	assert_non_null(buf_text(&expected));
+	assert_non_null(buf_text(&actual));
+	if (strcmp(buf_text(&expected), buf_text(&actual)) != 0)
 		fail_msg("it is another one; run: %s > %s", command, path);
-	buf_close(&made);
-	buf_close(&found);
+	buf_close(&expected);
+	buf_close(&actual);
 }
 
 #endif

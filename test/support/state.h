@@ -9,7 +9,7 @@
 
 /* Create an empty store that is already at the first state version, so that no upgrade command is
  * needed. The caller frees it with store_free(). */
-static inline enum status state_new(struct store **ret)
+static inline enum status test_store_new(struct store **ret)
 {
 	enum status st = store_new(ret);
 
@@ -20,12 +20,12 @@ static inline enum status state_new(struct store **ret)
 
 /* Copy a store by backing it up and restoring the backup, and assert that the copy matches. The
  * caller frees it with store_free(). */
-static inline struct store *state_copy(struct store *s)
+static inline struct store *test_store_copy(struct store *s)
 {
-	const struct archive_head from = {.cluster_id = 1, .promise_max_ms = 1};
-	struct archive_head head;
+	const struct archive_header from = {.cluster_id = 1, .promise_max_ms = 1};
+	struct archive_header head;
 	struct store *copy;
-	struct fault fault;
+	struct parse_error fault;
 	enum status st;
 	struct buf b;
 
@@ -34,7 +34,7 @@ static inline struct store *state_copy(struct store *s)
 	assert(st == ST_OK);
 	st = store_new(&copy);
 	assert(st == ST_OK);
-	store_take_up_to(copy, store_newest(s));
+	store_set_max_version(copy, store_max_version(s));
 	st = archive_restore(b.base, b.len, copy, &head, &fault);
 	assert(st == ST_OK);
 	assert(head.index == store_index(s) && store_index(copy) == store_index(s));

@@ -12,56 +12,56 @@
 #include "control/server.h"
 
 enum {
-	ASK_MS = 5000,
-	LATE_MS = 100,     /* several heartbeats; a longer gap suggests a failing member */
-	AGAIN_MS = 100,    /* while a member's heartbeat is late */
-	AGAIN_MAX = 20,    /* enough for that member to respond or time out */
-	WAIT_MS = 1000,    /* polling interval of --wait */
-	WAIT_MAX_S = 3600, /* a hook that waits longer is stuck */
-	WHY_MAX = 4096,
+	REQUEST_TIMEOUT_MS = 5000,
+	LATE_MS = 100,           /* several heartbeats; a longer gap suggests a failing member */
+	RETRY_INTERVAL_MS = 100, /* while a member's heartbeat is late */
+	RETRIES_MAX = 20,        /* enough for that member to respond or time out */
+	WAIT_POLL_MS = 1000,     /* polling interval of --wait */
+	WAIT_MAX_S = 3600,       /* a hook that waits longer is stuck */
+	REASON_MAX = 4096,
 	TEXT_MAX = 8192, /* the reason after line wrapping */
 };
 
 /* --- Evaluation ------------------------------------------------------------------------------ */
 
 /* Return true if the member is serving and lags by no more than it can apply quickly. */
-static bool keeps_up(const json_t *m)
+static bool is_caught_up(const json_t *m)
 {
 	enum { LAG_MAX = 256 };
-	const char *state = page_text(m, "state");
+	const char *state = json_get_str(m, "state");
 
 	return (strcmp(state, "serving") == 0 || strcmp(state, "degraded") == 0) &&
-	       page_integer(m, "lag") <= LAG_MAX;
+	       json_get_int(m, "lag") <= LAG_MAX;
 }
 
 /* Return true if the member reports a stalled disk or a missing data directory. It detects this
  * several seconds before its peers do. */
-static bool has_no_disk(const json_t *m)
+static bool has_disk_alarm(const json_t *m)
 {
 	const json_t *alarm;
 	size_t i;
 
 	json_array_foreach (json_object_get(json_object_get(m, "said"), "alarms"), i, alarm) {
-		const char *word = page_text(alarm, "word");
+		const char *name = json_get_str(alarm, "word");
 
-		if (strcmp(word, "disk_hangs") == 0 || strcmp(word, "data_directory_gone") == 0)
+		if (strcmp(name, "disk_hangs") == 0 || strcmp(name, "data_directory_gone") == 0)
 			return true;
 	}
 	return false;
 }
 
 /* Return why a voter cannot be counted toward the quorum, or NULL if it is healthy. */
-static const char *failing(const json_t *m)
+static const char *unhealthy_reason(const json_t *m)
 {
-	if (!page_truth(m, "heard") && !page_truth(m, "self"))
+	if (!json_get_bool(m, "heard") && !json_get_bool(m, "self"))
 		return "is not heard";
-	if (!page_truth(m, "hears_us"))
+	if (!json_get_bool(m, "hears_us"))
 		return "does not hear this node";
-	if (page_truth(json_object_get(m, "said"), "stopping"))
+	if (json_get_bool(json_object_get(m, "said"), "stopping"))
 		return "is stopping";
-	if (json_is_false(json_object_get(m, "storing")) || has_no_disk(m))
+	if (json_is_false(json_object_get(m, "storing")) || has_disk_alarm(m))
 		return "stores nothing";
-	return keeps_up(m) ? NULL : "is not in step yet";
+	return is_caught_up(m) ? NULL : "is not in step yet";
 }
 
 static bool is_late(const json_t *m)
@@ -70,60 +70,63 @@ static bool is_late(const json_t *m)
 }
 
 /* The voters that would remain after the node is stopped. */
-struct rest {
+struct remaining_voters {
 	long long voters; /* total in the cluster */
-	const json_t *sound[MEMBERS_MAX];
-	size_t n;            /* entries in healthy[] */
-	const char *unknown; /* a member that reaches a voter this node cannot, or NULL */
-	bool late;           /* a healthy voter's heartbeat is late */
+	const json_t *healthy[MEMBERS_MAX];
+	size_t n;             /* entries in healthy[] */
+	const char *observer; /* a member that reaches a voter this node cannot, or NULL */
+	bool late;            /* a healthy voter's heartbeat is late */
 };
 
 /* Return the name of a member that receives m's heartbeats, or NULL if there is none. */
-static const char *heard_at(const json_t *status, const json_t *m)
+static const char *find_observer(const json_t *status, const json_t *m)
 {
 	const json_t *e;
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "edges"), i, e) {
-		if (strcmp(page_text(e, "from"), page_text(m, "name")) == 0 && page_truth(e, "up"))
-			return page_text(e, "to");
+		if (strcmp(json_get_str(e, "from"), json_get_str(m, "name")) == 0 &&
+		    json_get_bool(e, "up"))
+			return json_get_str(e, "to");
 	}
 	return NULL;
 }
 
-static void find_rest(const json_t *status, const char *node, struct rest *ret, struct buf *trouble)
+static void collect_remaining(const json_t *status, const char *node, struct remaining_voters *ret,
+                              struct buf *problems)
 {
 	const json_t *m;
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "members"), i, m) {
-		const char *why = failing(m);
+		const char *reason = unhealthy_reason(m);
 
-		if (!page_truth(m, "voter"))
+		if (!json_get_bool(m, "voter"))
 			continue;
 		ret->voters++;
-		if (strcmp(page_text(m, "name"), node) == 0)
+		if (strcmp(json_get_str(m, "name"), node) == 0)
 			continue;
-		if (why != NULL)
-			buf_printf(trouble, "; %s %s", page_text(m, "name"), why);
-		if (why != NULL && !page_truth(m, "heard") && heard_at(status, m) != NULL)
-			ret->unknown = heard_at(status, m);
-		if (why == NULL && ret->n < MEMBERS_MAX)
-			ret->sound[ret->n++] = m;
-		ret->late |= why == NULL && is_late(m);
+		if (reason != NULL)
+			buf_printf(problems, "; %s %s", json_get_str(m, "name"), reason);
+		if (reason != NULL && !json_get_bool(m, "heard") &&
+		    find_observer(status, m) != NULL)
+			ret->observer = find_observer(status, m);
+		if (reason == NULL && ret->n < MEMBERS_MAX)
+			ret->healthy[ret->n++] = m;
+		ret->late |= reason == NULL && is_late(m);
 	}
 }
 
 /* Return true if connectivity between a and b is down in either direction. */
-static bool is_cut(const json_t *status, const json_t *a, const json_t *b)
+static bool is_partitioned(const json_t *status, const json_t *a, const json_t *b)
 {
-	const char *const names[] = {page_text(a, "name"), page_text(b, "name")};
+	const char *const names[] = {json_get_str(a, "name"), json_get_str(b, "name")};
 	const json_t *e;
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "edges"), i, e) {
-		const char *from = page_text(e, "from");
-		const char *to = page_text(e, "to");
+		const char *from = json_get_str(e, "from");
+		const char *to = json_get_str(e, "to");
 
 		if (json_is_false(json_object_get(e, "up")) &&
 		    ((strcmp(from, names[0]) == 0 && strcmp(to, names[1]) == 0) ||
@@ -135,23 +138,26 @@ static bool is_cut(const json_t *status, const json_t *a, const json_t *b)
 
 /* Return the number of healthy voters that the best connected one could lead, including itself.
  * Broken links are appended to problems. */
-static long long count_together(const json_t *status, const struct rest *rest, struct buf *trouble)
+static long long count_connected(const json_t *status, const struct remaining_voters *remaining,
+                                 struct buf *problems)
 {
 	long long most = 0;
 
-	for (size_t i = 0; i < rest->n; i++) {
-		long long together = 1;
+	for (size_t i = 0; i < remaining->n; i++) {
+		long long connected = 1;
 
-		for (size_t j = 0; j < rest->n; j++) {
-			const bool cut = i != j && is_cut(status, rest->sound[i], rest->sound[j]);
+		for (size_t j = 0; j < remaining->n; j++) {
+			const bool partitioned =
+			    i != j &&
+			    is_partitioned(status, remaining->healthy[i], remaining->healthy[j]);
 
-			together += i != j && !cut;
-			if (cut && i < j)
-				buf_printf(trouble, "; %s and %s do not hear each other",
-				           page_text(rest->sound[i], "name"),
-				           page_text(rest->sound[j], "name"));
+			connected += i != j && !partitioned;
+			if (partitioned && i < j)
+				buf_printf(problems, "; %s and %s do not hear each other",
+				           json_get_str(remaining->healthy[i], "name"),
+				           json_get_str(remaining->healthy[j], "name"));
 		}
-		most = together > most ? together : most;
+		most = connected > most ? connected : most;
 	}
 	return most;
 }
@@ -162,142 +168,146 @@ static const json_t *find_member(const json_t *status, const char *node)
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "members"), i, m) {
-		if (strcmp(page_text(m, "name"), node) == 0)
+		if (strcmp(json_get_str(m, "name"), node) == 0)
 			return m;
 	}
 	return NULL;
 }
 
 /* Return the number of voters required both to serve and to commit writes. */
-static long long needed(const json_t *status, long long voters)
+static long long required_voters(const json_t *status, long long voters)
 {
-	const long long serve = page_integer(status, "needed");
+	const long long serve = json_get_int(status, "needed");
 
 	return serve > voters / 2 + 1 ? serve : voters / 2 + 1;
 }
 
-static enum may_stop_verdict judge_rest(const struct rest *rest, long long together, long long need)
+static enum may_stop_result evaluate_remaining(const struct remaining_voters *remaining,
+                                               long long connected, long long quorum)
 {
-	if (together < need)
-		return together == rest->voters - 1 ? MAY_STOP_NEVER : MAY_STOP_NO;
-	return rest->late ? MAY_STOP_SOON : MAY_STOP_YES;
+	if (connected < quorum)
+		return connected == remaining->voters - 1 ? MAY_STOP_NEVER : MAY_STOP_NO;
+	return remaining->late ? MAY_STOP_RETRY : MAY_STOP_YES;
 }
 
-enum may_stop_verdict may_stop_judge(const json_t *status, const char *node, struct buf *why)
+enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, struct buf *reason)
 {
 	const json_t *m = find_member(status, node);
-	enum may_stop_verdict verdict = MAY_STOP_NO;
-	struct rest rest = {0};
-	struct buf trouble;
-	long long together;
-	long long need;
+	enum may_stop_result result = MAY_STOP_NO;
+	struct remaining_voters remaining = {0};
+	struct buf problems;
+	long long connected;
+	long long quorum;
 
-	if (m == NULL || !page_truth(m, "voter")) {
-		buf_printf(why, "%s has no vote: the cluster does not need it", node);
+	if (m == NULL || !json_get_bool(m, "voter")) {
+		buf_printf(reason, "%s has no vote: the cluster does not need it", node);
 		return MAY_STOP_YES;
 	}
-	buf_init(&trouble, WHY_MAX);
-	find_rest(status, node, &rest, &trouble);
-	together = count_together(status, &rest, &trouble);
-	need = needed(status, rest.voters);
-	if (!page_truth(status, "serving")) {
-		buf_printf(why,
+	buf_init(&problems, REASON_MAX);
+	collect_remaining(status, node, &remaining, &problems);
+	connected = count_connected(status, &remaining, &problems);
+	quorum = required_voters(status, remaining.voters);
+	if (!json_get_bool(status, "serving")) {
+		buf_printf(reason,
 		           "this node does not serve now, and cannot tell; ask another one: %s",
-		           page_text(status, "why"));
-	} else if (page_text(status, "change")[0] != '\0') {
-		buf_printf(why, "the members are being changed: %s", page_text(status, "change"));
-	} else if (together < need && rest.unknown != NULL) {
-		buf_printf(why, "this node cannot tell%s here, but at %s: ask there",
-		           buf_text(&trouble), rest.unknown);
+		           json_get_str(status, "why"));
+	} else if (json_get_str(status, "change")[0] != '\0') {
+		buf_printf(reason, "the members are being changed: %s",
+		           json_get_str(status, "change"));
+	} else if (connected < quorum && remaining.observer != NULL) {
+		buf_printf(reason, "this node cannot tell%s here, but at %s: ask there",
+		           buf_text(&problems), remaining.observer);
 	} else {
-		verdict = judge_rest(&rest, together, need);
-		buf_printf(why, "without %s %lld of %lld voters would serve, %lld %s needed%s",
-		           node, together, rest.voters, need, need == 1 ? "is" : "are",
-		           buf_text(&trouble) == NULL ? "" : buf_text(&trouble));
+		result = evaluate_remaining(&remaining, connected, quorum);
+		buf_printf(reason, "without %s %lld of %lld voters would serve, %lld %s needed%s",
+		           node, connected, remaining.voters, quorum, quorum == 1 ? "is" : "are",
+		           buf_text(&problems) == NULL ? "" : buf_text(&problems));
 	}
-	buf_close(&trouble);
-	return verdict;
+	buf_close(&problems);
+	return result;
 }
 
 /* --- Querying the node ----------------------------------------------------------------------- */
 
-static void pause_ms(long ms)
+static void sleep_ms(long ms)
 {
 	const struct timespec span = {ms / 1000, (ms % 1000) * 1000000L};
 
 	(void)nanosleep(&span, NULL);
 }
 
-static int ask(struct cli *c, const char *node, enum may_stop_verdict *ret, struct buf *why)
+static int check_once(struct cli *c, const char *node, enum may_stop_result *ret,
+                      struct buf *reason)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
-	                                        0, ASK_MS};
-	struct control_answer a;
+	                                        0, REQUEST_TIMEOUT_MS};
+	struct control_result response;
 	json_t *status;
 
-	if (cli_ask(c, &request, &a) != CLI_OK)
+	if (cli_request(c, &request, &response) != CLI_OK)
 		return CLI_DOWN;
-	status = json_loadb((const char *)a.out.base, a.out.len, 0, NULL);
-	buf_reset(why);
+	status = json_loadb((const char *)response.out.base, response.out.len, 0, NULL);
+	buf_reset(reason);
 	if (json_is_object(status))
-		*ret = may_stop_judge(status, node, why);
+		*ret = may_stop_evaluate(status, node, reason);
 	else
 		(void)fprintf(stderr, "%s: the node's answer is not a status\n", c->program);
-	buf_close(&a.out);
-	buf_close(&a.err);
+	buf_close(&response.out);
+	buf_close(&response.err);
 	json_decref(status);
-	return buf_text(why) == NULL || why->len == 0 ? CLI_DOWN : CLI_OK;
+	return buf_text(reason) == NULL || reason->len == 0 ? CLI_DOWN : CLI_OK;
 }
 
 /* Evaluate the status, retrying for a limited time while a voter's heartbeat is late. */
-static int ask_surely(struct cli *c, const char *node, enum may_stop_verdict *ret, struct buf *why)
+static int check_with_retry(struct cli *c, const char *node, enum may_stop_result *ret,
+                            struct buf *reason)
 {
-	int code = ask(c, node, ret, why);
+	int code = check_once(c, node, ret, reason);
 
-	for (int i = 0; i < AGAIN_MAX && code == CLI_OK && *ret == MAY_STOP_SOON; i++) {
-		pause_ms(AGAIN_MS);
-		code = ask(c, node, ret, why);
+	for (int i = 0; i < RETRIES_MAX && code == CLI_OK && *ret == MAY_STOP_RETRY; i++) {
+		sleep_ms(RETRY_INTERVAL_MS);
+		code = check_once(c, node, ret, reason);
 	}
 	return code;
 }
 
-static void print(bool yes, const char *why)
+static void print_result(bool yes, const char *reason)
 {
 	struct buf b;
-	const struct page p = {NULL, &b, false};
+	const struct formatter p = {NULL, &b, false};
 
 	buf_init(&b, TEXT_MAX);
 	buf_printf(&b, yes ? "yes:" : "no: ");
-	page_sentence(&p, why, 4, 1);
+	format_wrapped(&p, reason, 4, 1);
 	(void)fwrite(b.base, 1, b.len, stdout);
 	buf_close(&b);
 }
 
-static int answer(struct cli *c, const char *node, long wait_s)
+static int check_and_report(struct cli *c, const char *node, long wait_s)
 {
-	const time_t until = time(NULL) + wait_s;
-	enum may_stop_verdict verdict = MAY_STOP_NO;
-	struct buf why;
+	const time_t deadline = time(NULL) + wait_s;
+	enum may_stop_result result = MAY_STOP_NO;
+	struct buf reason;
 	int code;
 
-	buf_init(&why, WHY_MAX);
-	code = ask_surely(c, node, &verdict, &why);
-	while (code == CLI_OK && verdict != MAY_STOP_YES && verdict != MAY_STOP_NEVER &&
-	       time(NULL) < until) {
-		pause_ms(WAIT_MS);
-		code = ask_surely(c, node, &verdict, &why);
+	buf_init(&reason, REASON_MAX);
+	code = check_with_retry(c, node, &result, &reason);
+	while (code == CLI_OK && result != MAY_STOP_YES && result != MAY_STOP_NEVER &&
+	       time(NULL) < deadline) {
+		sleep_ms(WAIT_POLL_MS);
+		code = check_with_retry(c, node, &result, &reason);
 	}
 	if (code == CLI_OK) {
-		print(verdict == MAY_STOP_YES, buf_text(&why));
-		code = verdict == MAY_STOP_YES ? CLI_OK : CLI_FAILED;
+		print_result(result == MAY_STOP_YES, buf_text(&reason));
+		code = result == MAY_STOP_YES ? CLI_OK : CLI_FAILED;
 	}
-	buf_close(&why);
+	buf_close(&reason);
 	return code;
 }
 
-int may_stop(struct cli *c, int argc, char **argv)
+int may_stop_command(struct cli *c, int argc, char **argv)
 {
-	const char *word = NULL;
+	const char *name = NULL;
 	char node[NODE_NAME_MAX];
 	long wait_s = 0;
 	char *end = NULL;
@@ -305,7 +315,7 @@ int may_stop(struct cli *c, int argc, char **argv)
 
 	for (int i = 0; i < argc; i++) {
 		if (strcmp(argv[i], "--wait") != 0) {
-			word = argv[i];
+			name = argv[i];
 			continue;
 		}
 		wait_s = i + 1 < argc ? strtol(argv[++i], &end, 10) : -1;
@@ -315,10 +325,10 @@ int may_stop(struct cli *c, int argc, char **argv)
 			return CLI_USAGE;
 		}
 	}
-	code = cli_load(c, CLI_ASK);
-	remote_name(c, word == NULL ? c->config.values.node_name : word, node, sizeof node);
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
+	remote_node_name(c, name == NULL ? c->config.values.node_name : name, node, sizeof node);
 	if (code == CLI_OK)
-		code = answer(c, node, wait_s);
+		code = check_and_report(c, node, wait_s);
 	config_close(&c->config);
 	return code;
 }

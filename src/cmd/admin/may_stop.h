@@ -13,19 +13,19 @@ struct cli;
 
 /* Run `erlmcp-admin may-stop [NODE] [--wait SECONDS]`. Returns the exit code: 0 if the cluster
  * would keep serving without NODE, 1 if not, and 2 if the local node cannot be queried. */
-int may_stop(struct cli *c, int argc, char **argv);
+int may_stop_command(struct cli *c, int argc, char **argv);
 
 /* Whether a node can be stopped without losing the quorum. */
-enum may_stop_verdict {
+enum may_stop_result {
 	MAY_STOP_YES,
 	MAY_STOP_NO,
 	/* the other voters are all healthy but too few; waiting will not help */
 	MAY_STOP_NEVER,
-	MAY_STOP_SOON,  /* a remaining voter's heartbeat is late; check again shortly */
+	MAY_STOP_RETRY, /* a remaining voter's heartbeat is late; check again shortly */
 };
 
 /* Decide from a `cluster status` JSON document whether node can be stopped without losing the
  * quorum, and append an explanation to reason. Performs no I/O. */
-enum may_stop_verdict may_stop_judge(const json_t *status, const char *node, struct buf *why);
+enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, struct buf *reason);
 
 #endif

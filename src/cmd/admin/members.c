@@ -10,16 +10,16 @@
 #include "cli/format.h"
 
 enum {
-	ORDER_MS = 15000,    /* the node itself waits up to 10 s for the leader */
-	WAIT_S = 120,        /* long enough for a new member to catch up */
-	POLL_MS = 200,       /* interval between progress checks */
-	GRACE_POLLS = 5,     /* the change may not have reached the local node yet */
-	WHY_MAX = 65536,     /* a rejection, including its quorum calculation */
-	WORDS_MAX = 18,      /* a command and the maximum number of nodes */
-	NAME_LIST_MAX = 4096 /* names separated by commas */
+	COMMAND_TIMEOUT_MS = 15000, /* the node itself waits up to 10 s for the leader */
+	CHANGE_TIMEOUT_S = 120,     /* long enough for a new member to catch up */
+	POLL_MS = 200,              /* interval between progress checks */
+	GRACE_POLLS = 5,            /* the change may not have reached the local node yet */
+	REASON_MAX = 65536,         /* a rejection, including its quorum calculation */
+	ARGS_MAX = 18,              /* a command and the maximum number of nodes */
+	NAME_LIST_MAX = 4096        /* names separated by commas */
 };
 
-static void pause_ms(long ms)
+static void sleep_ms(long ms)
 {
 	const struct timespec span = {ms / 1000, (ms % 1000) * 1000000L};
 
@@ -28,142 +28,143 @@ static void pause_ms(long ms)
 
 /* Copy the local node's description of the membership change in progress into ret, or "" if there
  * is none. Returns ret, or NULL if the node does not respond. */
-static const char *change_now(struct cli *c, char *ret, size_t cap)
+static const char *fetch_current_change(struct cli *c, char *ret, size_t cap)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
 	                                        0, 5000};
-	struct control_answer a;
+	struct control_result response;
 	const char *change;
 	json_t *status;
 
-	if (control_call(&request, &a) != ST_OK)
+	if (control_call(&request, &response) != ST_OK)
 		return NULL;
-	status = json_loadb((const char *)a.out.base, a.out.len, 0, NULL);
+	status = json_loadb((const char *)response.out.base, response.out.len, 0, NULL);
 	change = json_string_value(json_object_get(status, "change"));
 	(void)snprintf(ret, cap, "%s", change == NULL ? "" : change);
 	json_decref(status);
-	buf_close(&a.out);
-	buf_close(&a.err);
+	buf_close(&response.out);
+	buf_close(&response.err);
 	return ret;
 }
 
 /* Wait for the membership change to complete, printing a line for each step. */
-static int await_end(struct cli *c)
+static int wait_for_change(struct cli *c)
 {
 	char last[1024] = "";
-	char now[1024];
+	char current[1024];
 	int idle = 0;
 
-	for (int polls = 0; polls < WAIT_S * 1000 / POLL_MS; polls++) {
-		if (change_now(c, now, sizeof now) == NULL) {
+	for (int polls = 0; polls < CHANGE_TIMEOUT_S * 1000 / POLL_MS; polls++) {
+		if (fetch_current_change(c, current, sizeof current) == NULL) {
 			(void)printf("this host's node does not answer any more: it stopped\n");
 			return CLI_OK;
 		}
-		if (now[0] != '\0' && strcmp(now, last) != 0) {
-			(void)printf("%s\n", now);
+		if (current[0] != '\0' && strcmp(current, last) != 0) {
+			(void)printf("%s\n", current);
 			(void)fflush(stdout);
-			memcpy(last, now, sizeof last);
+			memcpy(last, current, sizeof last);
 		}
-		if (now[0] == '\0' && (last[0] != '\0' || idle++ == GRACE_POLLS)) {
+		if (current[0] == '\0' && (last[0] != '\0' || idle++ == GRACE_POLLS)) {
 			(void)printf("done\n");
 			return CLI_OK;
 		}
-		pause_ms(POLL_MS);
+		sleep_ms(POLL_MS);
 	}
 	(void)fprintf(
 	    stderr,
 	    "erlmcp-admin: not done after %d s, it goes on: see `cluster status`, or end it "
 	    "with `cluster cancel`\n",
-	    WAIT_S);
+	    CHANGE_TIMEOUT_S);
 	return CLI_FAILED;
 }
 
 /* Split a comma-separated list of names in place and append them to args. Returns the new count. */
-static size_t split(char *list, const char *words[], size_t n)
+static size_t split_names(char *list, const char *args[], size_t n)
 {
 	char *rest = list;
-	char *word;
+	char *name;
 
-	while (n < WORDS_MAX && (word = strsep(&rest, ",")) != NULL) {
-		if (word[0] != '\0')
-			words[n++] = word;
+	while (n < ARGS_MAX && (name = strsep(&rest, ",")) != NULL) {
+		if (name[0] != '\0')
+			args[n++] = name;
 	}
 	return n;
 }
 
 /* Convert a subcommand to its API name in place: transfer-leader becomes transfer_leader. */
-static const char *function_of(char *name)
+static const char *to_api_name(char *name)
 {
 	for (char *dash = strchr(name, '-'); dash != NULL; dash = strchr(dash, '-'))
 		*dash = '_';
 	return name;
 }
 
-static bool is_instant(const char *function)
+static bool completes_immediately(const char *function)
 {
 	return strcmp(function, "transfer_leader") == 0 || strcmp(function, "cancel") == 0 ||
 	       strcmp(function, "found") == 0;
 }
 
 /* Print the reason for a rejection to stderr, wrapped if that is a terminal. */
-static void say_refused(const char *why)
+static void print_rejection(const char *reason)
 {
 	struct buf b;
-	const struct page p = {NULL, &b, false};
+	const struct formatter p = {NULL, &b, false};
 
 	if (!isatty(STDERR_FILENO)) {
-		(void)fprintf(stderr, "refused: %s", why);
+		(void)fprintf(stderr, "refused: %s", reason);
 		return;
 	}
-	buf_init(&b, WHY_MAX);
+	buf_init(&b, REASON_MAX);
 	buf_printf(&b, "refused:");
-	page_sentence(&p, why, (int)strlen("refused:"), 1);
+	format_wrapped(&p, reason, (int)strlen("refused:"), 1);
 	(void)fwrite(b.base, 1, b.len, stderr);
 	buf_close(&b);
 }
 
-static int order(struct cli *c, const char *const *words, size_t n)
+static int submit_command(struct cli *c, const char *const *args, size_t n)
 {
-	const struct control_request request = {c->config.values.data_dir, "order", words, n,
-	                                        ORDER_MS};
-	struct control_answer a;
-	int code = cli_ask(c, &request, &a);
+	const struct control_request request = {c->config.values.data_dir, "order", args, n,
+	                                        COMMAND_TIMEOUT_MS};
+	struct control_result response;
+	int code = cli_request(c, &request, &response);
 
 	if (code != CLI_OK)
 		return code;
-	code = a.exit_code;
-	(void)fwrite(a.out.base, 1, a.out.len, stdout);
+	code = response.exit_code;
+	(void)fwrite(response.out.base, 1, response.out.len, stdout);
 	(void)fflush(stdout);
-	if (a.err.len > 0 && buf_text(&a.err) != NULL)
-		say_refused(buf_text(&a.err));
-	buf_close(&a.out);
-	buf_close(&a.err);
+	if (response.err.len > 0 && buf_text(&response.err) != NULL)
+		print_rejection(buf_text(&response.err));
+	buf_close(&response.out);
+	buf_close(&response.err);
 	return code;
 }
 
-int members_order(struct cli *c, int argc, char **argv)
+int members_command(struct cli *c, int argc, char **argv)
 {
-	const char *words[WORDS_MAX];
+	const char *args[ARGS_MAX];
 	char list[NAME_LIST_MAX];
 	size_t n = 0;
-	int code = cli_load(c, CLI_ASK);
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 
-	words[n++] = function_of(argv[0]);
-	for (int i = 1; i < argc && n < WORDS_MAX; i++) {
+	args[n++] = to_api_name(argv[0]);
+	for (int i = 1; i < argc && n < ARGS_MAX; i++) {
 		if (strncmp(argv[i], "--", 2) == 0)
 			continue;
 		(void)snprintf(list, sizeof list, "%s", argv[i]);
-		if (strcmp(words[0], "found") == 0)
-			n = split(list, words, n);
+		if (strcmp(args[0], "found") == 0)
+			n = split_names(list, args, n);
 		else
-			words[n++] = argv[i];
+			args[n++] = argv[i];
 	}
-	if (cli_flag(argc, argv, "--standby") && n < WORDS_MAX)
-		words[n++] = "standby";
+	if (cli_has_flag(argc, argv, "--standby") && n < ARGS_MAX)
+		args[n++] = "standby";
 	if (code == CLI_OK)
-		code = order(c, words, n);
-	if (code == CLI_OK && !is_instant(words[0]) && !cli_flag(argc, argv, "--no-wait"))
-		code = await_end(c);
+		code = submit_command(c, args, n);
+	if (code == CLI_OK && !completes_immediately(args[0]) &&
+	    !cli_has_flag(argc, argv, "--no-wait"))
+		code = wait_for_change(c);
 	config_close(&c->config);
 	return code;
 }

@@ -8,7 +8,7 @@ struct cli;
  * subcommand, followed by node names and flags in any order. Returns the exit code: 0 if it
  * completed (or started, with --no-wait), 1 if it was rejected or timed out, and 2 if the local
  * node is unreachable. */
-int members_order(struct cli *c, int argc, char **argv);
+int members_command(struct cli *c, int argc, char **argv);
 
 /* Flags that the membership commands accept, for the command table. */
 #define MEMBERS_FLAGS "--standby", "--no-wait", "--members"

@@ -7,17 +7,17 @@
 #include "metrics/metrics_table.h"
 
 enum {
-	ASK_MS = 5000,
+	REQUEST_TIMEOUT_MS = 5000,
 	TEXT_MAX = 1024 * 1024, /* ample for the metrics reference */
 };
 
-static int reference(void)
+static int print_reference(void)
 {
 	struct buf b;
 	int code = CLI_FAILED;
 
 	buf_init(&b, TEXT_MAX);
-	metrics_reference(&b);
+	metrics_print_reference(&b);
 	if (buf_status(&b) == ST_OK && fwrite(b.base, 1, b.len, stdout) == b.len)
 		code = CLI_OK;
 	else
@@ -26,21 +26,21 @@ static int reference(void)
 	return code;
 }
 
-int metrics_show(struct cli *c, int argc, char **argv)
+int metrics_command(struct cli *c, int argc, char **argv)
 {
-	const char *what[1];
+	const char *args[1];
 	size_t n = 0;
 	int code;
 
-	if (cli_flag(argc, argv, "--reference"))
-		return reference();
+	if (cli_has_flag(argc, argv, "--reference"))
+		return print_reference();
 	for (int i = 0; i < argc; i++) {
 		if (strncmp(argv[i], "--", 2) != 0 && n == 0)
-			what[n++] = argv[i];
+			args[n++] = argv[i];
 	}
-	code = cli_load(c, CLI_ASK);
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
-		code = cli_relay(c, "metrics", what, n, ASK_MS);
+		code = cli_relay(c, "metrics", args, n, REQUEST_TIMEOUT_MS);
 	config_close(&c->config);
 	return code;
 }

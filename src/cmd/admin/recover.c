@@ -21,28 +21,28 @@
 #include "store/store.h"
 
 enum {
-	WHY_MAX = 512,
-	BACKUP_MS = 3600 * 1000, /* allows for gigabytes of state on a slow disk */
+	ERROR_MAX = 512,
+	BACKUP_TIMEOUT_MS = 3600 * 1000, /* allows for gigabytes of state on a slow disk */
 };
 
 /* The result of pinging the cluster's members. */
-struct survey {
+struct probe_result {
 	unsigned voters;
 	unsigned alive; /* voters that responded, plus this node if it is a voter */
 	bool up[MEMBERS_MAX];
 };
 
-static int refused(const struct cli *c, const char *why)
+static int report_failure(const struct cli *c, const char *error)
 {
-	(void)fprintf(stderr, "%s: %s\n", c->program, why);
+	(void)fprintf(stderr, "%s: %s\n", c->program, error);
 	return CLI_FAILED;
 }
 
 /* Lock the data directory so that no node can run in it. Returns the lock's file descriptor, or
  * prints an error and returns -1. */
-static int lock(const struct cli *c, const char *data_dir)
+static int lock_data_dir(const struct cli *c, const char *data_dir)
 {
-	char why[WHY_MAX];
+	char error[ERROR_MAX];
 	pid_t holder = 0;
 	int fd;
 
@@ -53,9 +53,9 @@ static int lock(const struct cli *c, const char *data_dir)
 		              c->program, data_dir, (long)holder);
 		return -1;
 	}
-	if (lockfile_take(data_dir, c->program, &fd, why, sizeof why) == ST_OK)
+	if (lockfile_acquire(data_dir, c->program, &fd, error, sizeof error) == ST_OK)
 		return fd;
-	(void)fprintf(stderr, "%s: %s\n", c->program, why);
+	(void)fprintf(stderr, "%s: %s\n", c->program, error);
 	return -1;
 }
 
@@ -63,66 +63,68 @@ static int lock(const struct cli *c, const char *data_dir)
 
 /* Ping the other members over Erlang distribution, the same path that they use to reach each
  * other. */
-static enum status survey(const struct cli *c, const struct rescue *r, struct survey *ret)
+static enum status probe_members(const struct cli *c, const struct recovery_info *r,
+                                 struct probe_result *ret)
 {
 	const struct node_config *v = &c->config.values;
 	const char *at = strchr(r->name, '@');
 	char name[NODE_NAME_MAX + 32];
-	const struct tool_config config = {name, v->short_names, v->cookie, (uint16_t)v->epmd_port};
-	struct survey s = {0};
-	char why[WHY_MAX] = "";
-	struct tool *tool = NULL;
+	const struct dist_client_config config = {name, v->short_names, v->cookie,
+	                                          (uint16_t)v->epmd_port};
+	struct probe_result s = {0};
+	char error[ERROR_MAX] = "";
+	struct dist_client *client = NULL;
 	enum status st;
 
 	(void)snprintf(name, sizeof name, "recover%ld%s", (long)getpid(),
 	               at == NULL ? "@localhost" : at);
-	st = tool_open(&config, &tool, why, sizeof why);
+	st = dist_client_open(&config, &client, error, sizeof error);
 	if (st != ST_OK) {
 		(void)fprintf(stderr, "%s: the other members cannot be looked for: %s\n",
-		              c->program, why);
+		              c->program, error);
 		return st;
 	}
 	for (size_t i = 0; i < r->log.n_members; i++) {
 		const struct offline_member *m = &r->log.members[i];
 		const bool self = m->id == r->identity.raft_id;
 
-		s.up[i] = !self && tool_ping(tool, m->name);
+		s.up[i] = !self && dist_client_ping(client, m->name);
 		s.voters += m->voter;
 		s.alive += m->voter && (self || s.up[i]);
 	}
-	tool_close(tool);
+	dist_client_close(client);
 	*ret = s;
 	return ST_OK;
 }
 
-static void show_members(const struct rescue *r, const struct survey *s)
+static void show_members(const struct recovery_info *r, const struct probe_result *s)
 {
 	(void)printf("members:\n");
 	for (size_t i = 0; i < r->log.n_members; i++) {
 		const struct offline_member *m = &r->log.members[i];
-		const char *what = "DOES NOT ANSWER: lost";
+		const char *state = "DOES NOT ANSWER: lost";
 
 		if (m->id == r->identity.raft_id)
-			what = "this one";
+			state = "this one";
 		else if (s->up[i])
-			what = "answers: a survivor, which has to join anew";
-		(void)printf("  %-40s %-8s %s\n", m->name, m->voter ? "voter" : "standby", what);
+			state = "answers: a survivor, which has to join anew";
+		(void)printf("  %-40s %-8s %s\n", m->name, m->voter ? "voter" : "standby", state);
 	}
 	(void)printf("%u of %u voters are here, %u are a majority\n\n", s->alive, s->voters,
 	             s->voters / 2 + 1);
 }
 
-static void show_log(const struct rescue *r, const struct store *s)
+static void show_log(const struct recovery_info *r, const struct store *s)
 {
 	(void)printf("node      %s\ncluster   %016" PRIx64 "\n", r->name, r->identity.cluster_id);
 	(void)printf("stored    up to index %" PRIu64 " in term %" PRIu64 "; up to %" PRIu64
 	             " certainly committed\n",
 	             r->log.last_index, r->log.term, r->log.snapshot_index);
-	(void)printf("state     %zu sessions, digest %016" PRIx64 "\n\n", store_count(s),
+	(void)printf("state     %zu sessions, digest %016" PRIx64 "\n\n", store_session_count(s),
 	             store_digest(s));
 }
 
-static void show_losses(const struct rescue *r)
+static void show_consequences(const struct recovery_info *r)
 {
 	(void)printf(
 	    "kept:     everything that is stored here, up to index %" PRIu64 ", committed or not\n"
@@ -139,7 +141,7 @@ static void show_losses(const struct rescue *r)
 }
 
 /* Return why recovery is unnecessary or impossible on this node, or NULL if it can proceed. */
-static const char *needless(const struct rescue *r, const struct survey *s)
+static const char *rejection_reason(const struct recovery_info *r, const struct probe_result *s)
 {
 	if (s->voters == 1 && s->alive == 1)
 		return "not needed: this node is the only voter. Start it";
@@ -154,41 +156,41 @@ static const char *needless(const struct rescue *r, const struct survey *s)
 
 /* Complete a recovery or restore that was interrupted after its commit point. Returns the exit
  * code, or -1 if the caller should continue with its own operation. */
-static int finish_begun(const struct cli *c, bool yes)
+static int finish_interrupted(const struct cli *c, bool confirmed)
 {
 	const char *data_dir = c->config.values.data_dir;
-	char why[OFFLINE_WHY_MAX] = "";
-	char aside[ASIDE_NAME_MAX] = "";
+	char error[OFFLINE_ERRMSG_MAX] = "";
+	char old_log_dir[ARCHIVE_NAME_MAX] = "";
 	struct identity id;
-	struct fault fault;
+	struct parse_error fault;
 	enum status st;
 
-	if (!yes && rescue_is_decided(data_dir)) {
+	if (!confirmed && recovery_is_pending(data_dir)) {
 		(void)printf(
 		    "A new cluster was decided on here, and the command was interrupted: it "
 		    "is finished\nby doing it again, or when the node starts. Nothing was "
 		    "changed.\n");
 		return CLI_OK;
 	}
-	st = rescue_finish(data_dir, aside, why);
+	st = recovery_finish(data_dir, old_log_dir, error);
 	if (st == ST_NOT_FOUND)
 		return -1;
 	if (st != ST_OK)
-		return refused(c, why);
+		return report_failure(c, error);
 	if (identity_load(data_dir, &id, &fault) != ST_OK)
 		return -1; /* the interrupted operation only moved the data aside */
 	(void)printf("finished what was interrupted: this node is cluster %016" PRIx64
 	             " now. Start it, and\nadmit others with `cluster join NODE`.\n",
 	             id.cluster_id);
-	if (aside[0] != '\0')
-		(void)printf("The old log is kept in %s/%s.\n", data_dir, aside);
+	if (old_log_dir[0] != '\0')
+		(void)printf("The old log is kept in %s/%s.\n", data_dir, old_log_dir);
 	return CLI_OK;
 }
 
-static int found_anew(const struct cli *c, const struct rescue *r, struct store *s)
+static int bootstrap_recovered(const struct cli *c, const struct recovery_info *r, struct store *s)
 {
 	const char *data_dir = c->config.values.data_dir;
-	const struct rescue_plan plan = {
+	const struct recovery_plan plan = {
 	    .name = r->name,
 	    .promise_max_ms = r->identity.promise_max_ms,
 	    .term = r->log.term + 1,
@@ -196,12 +198,12 @@ static int found_anew(const struct cli *c, const struct rescue *r, struct store 
 	    .parent_id = r->identity.cluster_id,
 	    .parent_index = r->log.last_index,
 	};
-	char why[OFFLINE_WHY_MAX] = "";
-	char aside[ASIDE_NAME_MAX];
+	char error[OFFLINE_ERRMSG_MAX] = "";
+	char old_log_dir[ARCHIVE_NAME_MAX];
 	struct identity id;
 
-	if (rescue_found(data_dir, s, &plan, &id, aside, why) != ST_OK)
-		return refused(c, why);
+	if (recovery_bootstrap(data_dir, s, &plan, &id, old_log_dir, error) != ST_OK)
+		return report_failure(c, error);
 	(void)printf(
 	    "recovered: cluster %016" PRIx64 " begins at index %" PRIu64 " of cluster %016" PRIx64
 	    ".\n"
@@ -210,52 +212,52 @@ static int found_anew(const struct cli *c, const struct rescue *r, struct store 
 	    "others\nwith `cluster join NODE` (a survivor of the old cluster: `cluster "
 	    "resolve` on it first).\nWhen as many vote as ERLMCP_QUORUM_SIZE says, it "
 	    "counts again.\n",
-	    id.cluster_id, plan.parent_index, plan.parent_id, data_dir, aside);
+	    id.cluster_id, plan.parent_index, plan.parent_id, data_dir, old_log_dir);
 	return CLI_OK;
 }
 
-static int recover(const struct cli *c, struct store *s, bool yes)
+static int run_recovery(const struct cli *c, struct store *s, bool confirmed)
 {
-	const char *needless_why;
-	char why[OFFLINE_WHY_MAX] = "";
-	struct survey found;
-	struct rescue r;
+	const char *rejection;
+	char error[OFFLINE_ERRMSG_MAX] = "";
+	struct probe_result probe;
+	struct recovery_info r;
 
-	if (rescue_look(c->config.values.data_dir, s, &r, why) != ST_OK)
-		return refused(c, why);
-	if (survey(c, &r, &found) != ST_OK)
+	if (recovery_inspect(c->config.values.data_dir, s, &r, error) != ST_OK)
+		return report_failure(c, error);
+	if (probe_members(c, &r, &probe) != ST_OK)
 		return CLI_FAILED;
 	show_log(&r, s);
-	show_members(&r, &found);
+	show_members(&r, &probe);
 	(void)fflush(stdout);
-	needless_why = needless(&r, &found);
-	if (needless_why != NULL)
-		return refused(c, needless_why);
-	show_losses(&r);
-	if (yes)
-		return found_anew(c, &r, s);
+	rejection = rejection_reason(&r, &probe);
+	if (rejection != NULL)
+		return report_failure(c, rejection);
+	show_consequences(&r);
+	if (confirmed)
+		return bootstrap_recovered(c, &r, s);
 	(void)printf("Nothing was changed. When the members that do not answer are stopped for "
 	             "good, do it\nwith --yes.\n");
 	return CLI_OK;
 }
 
-int recover_cluster(struct cli *c, int argc, char **argv)
+int recover_command(struct cli *c, int argc, char **argv)
 {
-	const bool yes = cli_flag(argc, argv, "--yes");
+	const bool confirmed = cli_has_flag(argc, argv, "--yes");
 	struct store *s = NULL;
-	int code = cli_load(c, CLI_ASK);
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 	int fd = -1;
 
 	if (code != CLI_OK)
 		goto out;
 	code = CLI_FAILED;
-	fd = lock(c, c->config.values.data_dir);
+	fd = lock_data_dir(c, c->config.values.data_dir);
 	if (fd >= 0)
-		code = finish_begun(c, yes);
+		code = finish_interrupted(c, confirmed);
 	if (code < 0 && store_new(&s) == ST_OK)
-		code = recover(c, s, yes);
+		code = run_recovery(c, s, confirmed);
 	if (code < 0)
-		code = refused(c, "out of memory");
+		code = report_failure(c, "out of memory");
 	store_free(s);
 	if (fd >= 0)
 		(void)close(fd);
@@ -275,19 +277,19 @@ static bool map_file(const struct cli *c, const char *path, struct backup_file *
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	struct stat info;
-	void *at = MAP_FAILED;
+	void *map = MAP_FAILED;
 
 	if (fd >= 0 && fstat(fd, &info) == 0 && info.st_size > 0)
-		at = mmap(NULL, (size_t)info.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
-	if (at == MAP_FAILED)
+		map = mmap(NULL, (size_t)info.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
+	if (map == MAP_FAILED)
 		(void)fprintf(stderr, "%s: %s: %s\n", c->program, path,
 		              fd >= 0 && info.st_size == 0 ? "the file is empty: no backup"
 		                                           : strerror(errno));
 	if (fd >= 0)
 		(void)close(fd);
-	if (at == MAP_FAILED)
+	if (map == MAP_FAILED)
 		return false;
-	ret->map = at;
+	ret->map = map;
 	ret->len = (size_t)info.st_size;
 	return true;
 }
@@ -295,9 +297,9 @@ static bool map_file(const struct cli *c, const char *path, struct backup_file *
 /* Load an entire backup into s. On failure, print the file, offset, cause and remedy, and return
  * false. */
 static bool read_backup(const struct cli *c, const char *path, struct store *s,
-                        struct archive_head *ret)
+                        struct archive_header *ret)
 {
-	struct fault fault = {ST_OK, 0, ""};
+	struct parse_error fault = {ST_OK, 0, ""};
 	struct backup_file file;
 	enum status st;
 
@@ -308,37 +310,37 @@ static bool read_backup(const struct cli *c, const char *path, struct store *s,
 	if (st == ST_OK)
 		return true;
 	(void)fprintf(stderr, "%s: %s: byte %zu: %s. Nothing of it was used; %s\n", c->program,
-	              path, fault.at, fault.what,
+	              path, fault.offset, fault.reason,
 	              st == ST_UNSUPPORTED ? "use the release that wrote it"
 	                                   : "use another backup");
 	return false;
 }
 
-static void show_backup(const struct archive_head *head, const struct store *s)
+static void show_backup(const struct archive_header *header, const struct store *s)
 {
-	const time_t created = (time_t)(head->created_ms / 1000);
+	const time_t created = (time_t)(header->created_ms / 1000);
 	char when[64] = "";
 	struct tm tm;
 
 	if (gmtime_r(&created, &tm) != NULL)
 		(void)strftime(when, sizeof when, "%Y-%m-%d %H:%M:%S UTC", &tm);
-	(void)printf("made      %s by %s\ncluster   %016" PRIx64 "\n", when, head->node,
-	             head->cluster_id);
+	(void)printf("made      %s by %s\ncluster   %016" PRIx64 "\n", when, header->node,
+	             header->cluster_id);
 	(void)printf("state     index %" PRIu64 ", %zu sessions, digest %016" PRIx64
 	             ", state version %u\n",
-	             head->index, store_count(s), store_digest(s), head->state_version);
+	             header->index, store_session_count(s), store_digest(s), header->state_version);
 }
 
-static int verify(const struct cli *c, const char *path)
+static int verify_backup(const struct cli *c, const char *path)
 {
-	struct archive_head head;
+	struct archive_header header;
 	struct store *s;
 	int code = CLI_FAILED;
 
 	if (store_new(&s) != ST_OK)
-		return refused(c, "out of memory");
-	if (read_backup(c, path, s, &head)) {
-		show_backup(&head, s);
+		return report_failure(c, "out of memory");
+	if (read_backup(c, path, s, &header)) {
+		show_backup(&header, s);
 		(void)printf("whole: every part and the digest of the state match\n");
 		code = CLI_OK;
 	}
@@ -346,54 +348,55 @@ static int verify(const struct cli *c, const char *path)
 	return code;
 }
 
-int recover_backup(struct cli *c, int argc, char **argv)
+int backup_command(struct cli *c, int argc, char **argv)
 {
 	char path[PATH_MAX + 256];
-	char here[PATH_MAX];
+	char cwd[PATH_MAX];
 	const char *args[1] = {path};
 	int code;
 
 	if (argc == 2 && strcmp(argv[0], "verify") == 0)
-		return verify(c, argv[1]);
+		return verify_backup(c, argv[1]);
 	if (argc != 1) {
 		(void)fprintf(stderr, "usage: %s backup FILE | backup verify FILE\n", c->program);
 		return CLI_USAGE;
 	}
 	/* Make the path absolute: the node writes the file and has its own working directory. */
 	if (argv[0][0] == '/')
-		here[0] = '\0';
-	else if (getcwd(here, sizeof here - 1) == NULL)
-		return refused(c, "the present directory has no name: give the whole path");
+		cwd[0] = '\0';
+	else if (getcwd(cwd, sizeof cwd - 1) == NULL)
+		return report_failure(c, "the present directory has no name: give the whole path");
 	else
-		memcpy(here + strlen(here), "/", 2);
-	if (snprintf(path, sizeof path, "%s%s", here, argv[0]) >= PATH_MAX)
-		return refused(c, "the path is too long");
-	code = cli_load(c, CLI_ASK);
+		memcpy(cwd + strlen(cwd), "/", 2);
+	if (snprintf(path, sizeof path, "%s%s", cwd, argv[0]) >= PATH_MAX)
+		return report_failure(c, "the path is too long");
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
-		code = cli_relay(c, "backup", args, 1, BACKUP_MS);
+		code = cli_relay(c, "backup", args, 1, BACKUP_TIMEOUT_MS);
 	config_close(&c->config);
 	return code;
 }
 
 /* --- restore ------------------------------------------------------------------------- */
 
-static int restore_here(const struct cli *c, const struct archive_head *head, struct store *s)
+static int bootstrap_restored(const struct cli *c, const struct archive_header *header,
+                              struct store *s)
 {
 	const struct node_config *v = &c->config.values;
-	const struct rescue_plan plan = {
+	const struct recovery_plan plan = {
 	    .name = v->node_name,
-	    .promise_max_ms = head->promise_max_ms,
+	    .promise_max_ms = header->promise_max_ms,
 	    .term = 1,
-	    .index = head->index + 1,
-	    .parent_id = head->cluster_id,
-	    .parent_index = head->index,
+	    .index = header->index + 1,
+	    .parent_id = header->cluster_id,
+	    .parent_index = header->index,
 	};
-	char why[OFFLINE_WHY_MAX] = "";
-	char aside[ASIDE_NAME_MAX];
+	char error[OFFLINE_ERRMSG_MAX] = "";
+	char old_log_dir[ARCHIVE_NAME_MAX];
 	struct identity id;
 
-	if (rescue_found(v->data_dir, s, &plan, &id, aside, why) != ST_OK)
-		return refused(c, why);
+	if (recovery_bootstrap(v->data_dir, s, &plan, &id, old_log_dir, error) != ST_OK)
+		return report_failure(c, error);
 	(void)printf(
 	    "restored: %s is cluster %016" PRIx64 " now.\n"
 	    "Start it: it serves alone, whatever ERLMCP_QUORUM_SIZE says, and admit others, "
@@ -405,7 +408,7 @@ static int restore_here(const struct cli *c, const struct archive_head *head, st
 
 /* Return true if the data directory has no Raft log or identity, which a restore must never
  * overwrite. Otherwise print an error. */
-static bool is_fresh(const struct cli *c)
+static bool check_data_dir_empty(const struct cli *c)
 {
 	static const char *const parts[] = {"raft", "identity"};
 	const char *data_dir = c->config.values.data_dir;
@@ -426,34 +429,34 @@ static bool is_fresh(const struct cli *c)
 	return true;
 }
 
-static int restore(const struct cli *c, const char *path, bool dry)
+static int restore_backup(const struct cli *c, const char *path, bool dry_run)
 {
-	struct archive_head head;
+	struct archive_header header;
 	struct store *s;
 	int code = CLI_FAILED;
 	int fd = -1;
 
 	if (store_new(&s) != ST_OK)
-		return refused(c, "out of memory");
-	if (!read_backup(c, path, s, &head))
+		return report_failure(c, "out of memory");
+	if (!read_backup(c, path, s, &header))
 		goto out;
-	show_backup(&head, s);
+	show_backup(&header, s);
 	(void)fflush(stdout);
-	fd = lock(c, c->config.values.data_dir);
+	fd = lock_data_dir(c, c->config.values.data_dir);
 	if (fd < 0)
 		goto out;
-	code = finish_begun(c, !dry);
+	code = finish_interrupted(c, !dry_run);
 	if (code >= 0)
 		goto out;
 	code = CLI_FAILED;
-	if (!is_fresh(c))
+	if (!check_data_dir_empty(c))
 		goto out;
 	code = CLI_OK;
-	if (dry)
+	if (dry_run)
 		(void)printf("It can be restored into %s, for %s. Nothing was changed.\n",
 		             c->config.values.data_dir, c->config.values.node_name);
 	else
-		code = restore_here(c, &head, s);
+		code = bootstrap_restored(c, &header, s);
 out:
 	if (fd >= 0)
 		(void)close(fd);
@@ -461,18 +464,18 @@ out:
 	return code;
 }
 
-int recover_restore(struct cli *c, int argc, char **argv)
+int restore_command(struct cli *c, int argc, char **argv)
 {
-	const bool dry = cli_flag(argc, argv, "--dry-run");
+	const bool dry_run = cli_has_flag(argc, argv, "--dry-run");
 	const char *path = NULL;
-	int code = cli_load(c, CLI_ASK);
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 
 	for (int i = 0; i < argc; i++) {
 		if (strncmp(argv[i], "--", 2) != 0)
 			path = argv[i];
 	}
 	if (code == CLI_OK)
-		code = path == NULL ? CLI_USAGE : restore(c, path, dry);
+		code = path == NULL ? CLI_USAGE : restore_backup(c, path, dry_run);
 	config_close(&c->config);
 	return code;
 }

@@ -7,14 +7,14 @@ struct cli;
 /* Run `erlmcp-admin cluster recover [--yes]` on a stopped node after permanent quorum loss. Reports
  * what would be kept and, with --yes, creates a new single-node cluster from the node's data.
  * Returns the process exit code. */
-int recover_cluster(struct cli *c, int argc, char **argv);
+int recover_command(struct cli *c, int argc, char **argv);
 
 /* Run `erlmcp-admin backup [verify] FILE`: have the running node write a backup, or verify one
  * offline. Returns the process exit code. */
-int recover_backup(struct cli *c, int argc, char **argv);
+int backup_command(struct cli *c, int argc, char **argv);
 
 /* Run `erlmcp-admin restore FILE [--dry-run]`: create a new single-node cluster from a backup. The
  * node must be stopped and its data directory empty. Returns the process exit code. */
-int recover_restore(struct cli *c, int argc, char **argv);
+int restore_command(struct cli *c, int argc, char **argv);
 
 #endif

@@ -14,91 +14,92 @@
 #include "store/store.h"
 
 enum {
-	ASK_MS = 10000,
+	RPC_TIMEOUT_MS = 10000,
 	SHOWN_MAX = 10,            /* IDs listed per kind of difference */
 	PAGE_MEMORY_MAX = 8 << 20, /* arena limit for one reply */
-	HEX_TEXT = 17,
+	HEX_TEXT_SIZE = 17,
 };
 
-enum how { ONLY_THIS, ONLY_THAT, DIFFERS, HOW };
+enum difference_kind { ONLY_THIS, ONLY_THAT, DIFFERS, DIFFERENCE_KINDS };
 
 /* One of the two clusters being compared. */
-struct side {
-	const char *word; /* "THIS" or "THAT" */
-	const char *node; /* the member to query */
-	char cluster[HEX_TEXT];
-	char digest[HEX_TEXT];
+struct compared_cluster {
+	const char *label; /* "THIS" or "THAT" */
+	const char *node;  /* the member to query */
+	char cluster[HEX_TEXT_SIZE];
+	char digest[HEX_TEXT_SIZE];
 	int64_t index;
 	int64_t sessions;
 	size_t n_members;
 	char members[MEMBERS_MAX][NODE_NAME_MAX];
 	/* The page of its sessions that is being compared. */
 	struct arena arena;
-	const struct term *rest;    /* list of {Id, Digest} not compared yet */
-	char last[SESSION_ID_TEXT]; /* last ID consumed, or "" at the start */
-	bool over;                  /* there are no more pages */
+	const struct term *remaining;      /* list of {Id, Digest} not compared yet */
+	char last_id[SESSION_ID_STR_SIZE]; /* last ID consumed, or "" at the start */
+	bool exhausted;                    /* there are no more pages */
 };
 
 /* Sessions that exist in only one cluster, or whose content differs. */
 struct difference {
 	uint64_t n;
-	char ids[SHOWN_MAX][SESSION_ID_TEXT];
+	char ids[SHOWN_MAX][SESSION_ID_STR_SIZE];
 };
 
 struct resolve {
 	const struct cli *cli;
-	struct tool *tool;
-	struct side sides[2];
-	struct difference differences[HOW];
+	struct dist_client *client;
+	struct compared_cluster clusters[2];
+	struct difference differences[DIFFERENCE_KINDS];
 };
 
 /* Call erlmcp_recovery:function(args...) on node. Returns Value for {ok, Value}, or the atom ok. On
  * failure, prints an error and returns NULL. */
-static const struct term *ask(struct resolve *r, const char *node, const char *function,
-                              const struct term *args, struct arena *arena)
+static const struct term *recovery_rpc(struct resolve *r, const char *node, const char *function,
+                                       const struct term *args, struct arena *arena)
 {
-	const struct tool_call call = {node, "erlmcp_recovery", function, args, ASK_MS};
-	const struct term *got = NULL;
+	const struct dist_client_call call = {node, "erlmcp_recovery", function, args,
+	                                      RPC_TIMEOUT_MS};
+	const struct term *reply = NULL;
 
-	if (tool_rpc(r->tool, &call, arena, &got) != ST_OK) {
+	if (dist_client_rpc(r->client, &call, arena, &reply) != ST_OK) {
 		(void)fprintf(stderr, "%s: %s does not answer\n", r->cli->program, node);
 		return NULL;
 	}
-	if (term_is_atom(got, "ok"))
-		return got;
-	if (term_type(got) == TERM_TUPLE && term_tuple_size(got) == 2 &&
-	    term_is_atom(term_element(got, 0), "ok"))
-		return term_element(got, 1);
+	if (term_is_atom(reply, "ok"))
+		return reply;
+	if (term_type(reply) == TERM_TUPLE && term_tuple_size(reply) == 2 &&
+	    term_is_atom(term_element(reply, 0), "ok"))
+		return term_element(reply, 1);
 	(void)fprintf(stderr, "%s: %s cannot do this: it is of an earlier release, or refuses\n",
 	              r->cli->program, node);
 	return NULL;
 }
 
-static bool take_text(const struct term *t, char *ret, size_t cap)
+static bool copy_text(const struct term *t, char *ret, size_t cap)
 {
 	size_t len;
 
 	return term_text(t, ret, cap, &len) == ST_OK;
 }
 
-static bool summarize(struct resolve *r, struct side *s)
+static bool fetch_summary(struct resolve *r, struct compared_cluster *s)
 {
 	struct arena arena;
-	const struct term *got;
+	const struct term *reply;
 	bool ok = false;
 
 	arena_init(&arena, PAGE_MEMORY_MAX);
-	got = ask(r, s->node, "summary", term_nil(&arena), &arena);
-	if (got != NULL && term_type(got) == TERM_TUPLE && term_tuple_size(got) == 5) {
-		const struct term *rest = term_element(got, 4);
+	reply = recovery_rpc(r, s->node, "summary", term_nil(&arena), &arena);
+	if (reply != NULL && term_type(reply) == TERM_TUPLE && term_tuple_size(reply) == 5) {
+		const struct term *rest = term_element(reply, 4);
 
-		s->index = term_int_value(term_element(got, 1));
-		s->sessions = term_int_value(term_element(got, 2));
-		ok = take_text(term_element(got, 0), s->cluster, sizeof s->cluster) &&
-		     take_text(term_element(got, 3), s->digest, sizeof s->digest);
+		s->index = term_int_value(term_element(reply, 1));
+		s->sessions = term_int_value(term_element(reply, 2));
+		ok = copy_text(term_element(reply, 0), s->cluster, sizeof s->cluster) &&
+		     copy_text(term_element(reply, 3), s->digest, sizeof s->digest);
 		for (; term_length(rest) > 0 && s->n_members < MEMBERS_MAX; rest = term_tail(rest))
 			ok = ok &&
-			     take_text(term_head(rest), s->members[s->n_members++], NODE_NAME_MAX);
+			     copy_text(term_head(rest), s->members[s->n_members++], NODE_NAME_MAX);
 	}
 	arena_close(&arena);
 	return ok;
@@ -107,96 +108,98 @@ static bool summarize(struct resolve *r, struct side *s)
 /* --- Comparison ------------------------------------------------------------------------------ */
 
 /* Fetch the next page if the current one is used up. Returns false if the call fails. */
-static bool fetch(struct resolve *r, struct side *s)
+static bool fetch_page(struct resolve *r, struct compared_cluster *s)
 {
 	const struct term *args[2];
-	const struct term *got;
+	const struct term *reply;
 
-	if (s->over || (s->rest != NULL && term_length(s->rest) > 0))
+	if (s->exhausted || (s->remaining != NULL && term_length(s->remaining) > 0))
 		return true;
 	arena_close(&s->arena);
 	arena_init(&s->arena, PAGE_MEMORY_MAX);
 	args[0] = term_atom(&s->arena, "sessions");
-	args[1] = s->last[0] == '\0' ? term_atom(&s->arena, "first")
-	                             : term_binary(&s->arena, s->last, strlen(s->last));
-	got = ask(r, s->node, "contents", term_list(&s->arena, args, 2), &s->arena);
-	if (got == NULL)
+	args[1] = s->last_id[0] == '\0' ? term_atom(&s->arena, "first")
+	                                : term_binary(&s->arena, s->last_id, strlen(s->last_id));
+	reply = recovery_rpc(r, s->node, "contents", term_list(&s->arena, args, 2), &s->arena);
+	if (reply == NULL)
 		return false;
-	s->rest = got;
-	s->over = term_length(got) <= 0;
+	s->remaining = reply;
+	s->exhausted = term_length(reply) <= 0;
 	return true;
 }
 
 /* Read the ID and digest of the next object without consuming it. IDs are ordered bytewise. Returns
  * false at the end of the list or if the entry is malformed. */
-static bool peek(const struct side *s, char ret_id[SESSION_ID_TEXT], char ret_digest[HEX_TEXT])
+static bool peek_entry(const struct compared_cluster *s, char ret_id[SESSION_ID_STR_SIZE],
+                       char ret_digest[HEX_TEXT_SIZE])
 {
 	const struct term *pair;
 
-	if (s->over)
+	if (s->exhausted)
 		return false;
-	pair = term_head(s->rest);
+	pair = term_head(s->remaining);
 	return term_type(pair) == TERM_TUPLE && term_tuple_size(pair) == 2 &&
-	       take_text(term_element(pair, 0), ret_id, SESSION_ID_TEXT) &&
-	       take_text(term_element(pair, 1), ret_digest, HEX_TEXT);
+	       copy_text(term_element(pair, 0), ret_id, SESSION_ID_STR_SIZE) &&
+	       copy_text(term_element(pair, 1), ret_digest, HEX_TEXT_SIZE);
 }
 
-static void step_over(struct side *s, const char *id)
+static void consume_entry(struct compared_cluster *s, const char *id)
 {
-	memcpy(s->last, id, SESSION_ID_TEXT);
-	s->rest = term_tail(s->rest);
+	memcpy(s->last_id, id, SESSION_ID_STR_SIZE);
+	s->remaining = term_tail(s->remaining);
 }
 
-static void note(struct difference *d, const char *id)
+static void add_difference(struct difference *d, const char *id)
 {
 	if (d->n < SHOWN_MAX)
-		memcpy(d->ids[d->n], id, SESSION_ID_TEXT);
+		memcpy(d->ids[d->n], id, SESSION_ID_STR_SIZE);
 	d->n++;
 }
 
 /* Compare the objects of one kind by merging the two lists, which are sorted by ID. */
-static bool compare(struct resolve *r)
+static bool compare_clusters(struct resolve *r)
 {
 	struct difference *differences = r->differences;
-	struct side *a = &r->sides[0];
-	struct side *b = &r->sides[1];
-	char id[2][SESSION_ID_TEXT];
-	char digest[2][HEX_TEXT];
+	struct compared_cluster *a = &r->clusters[0];
+	struct compared_cluster *b = &r->clusters[1];
+	char id[2][SESSION_ID_STR_SIZE];
+	char digest[2][HEX_TEXT_SIZE];
 
 	for (;;) {
 		bool have[2];
 		int order;
 
-		if (!fetch(r, a) || !fetch(r, b))
+		if (!fetch_page(r, a) || !fetch_page(r, b))
 			return false;
-		have[0] = peek(a, id[0], digest[0]);
-		have[1] = peek(b, id[1], digest[1]);
+		have[0] = peek_entry(a, id[0], digest[0]);
+		have[1] = peek_entry(b, id[1], digest[1]);
 		if (!have[0] && !have[1])
-			return a->over && b->over;
+			return a->exhausted && b->exhausted;
 		order = !have[0] ? 1 : !have[1] ? -1 : strcmp(id[0], id[1]);
 		if (order < 0)
-			note(&differences[ONLY_THIS], id[0]);
+			add_difference(&differences[ONLY_THIS], id[0]);
 		else if (order > 0)
-			note(&differences[ONLY_THAT], id[1]);
+			add_difference(&differences[ONLY_THAT], id[1]);
 		else if (strcmp(digest[0], digest[1]) != 0)
-			note(&differences[DIFFERS], id[0]);
+			add_difference(&differences[DIFFERS], id[0]);
 		if (order <= 0)
-			step_over(a, id[0]);
+			consume_entry(a, id[0]);
 		if (order >= 0)
-			step_over(b, id[1]);
+			consume_entry(b, id[1]);
 	}
 }
 
 static void show_differences(const struct resolve *r)
 {
-	static const char *const how[HOW] = {"only in THIS", "only in THAT", "that differ"};
+	static const char *const labels[DIFFERENCE_KINDS] = {"only in THIS", "only in THAT",
+	                                                     "that differ"};
 
-	for (size_t i = 0; i < HOW; i++) {
+	for (size_t i = 0; i < DIFFERENCE_KINDS; i++) {
 		const struct difference *d = &r->differences[i];
-		char what[32];
+		char heading[32];
 
-		(void)snprintf(what, sizeof what, "sessions %s", how[i]);
-		(void)printf("%-22s %" PRIu64 "\n", what, d->n);
+		(void)snprintf(heading, sizeof heading, "sessions %s", labels[i]);
+		(void)printf("%-22s %" PRIu64 "\n", heading, d->n);
 		for (uint64_t k = 0; k < d->n && k < SHOWN_MAX; k++)
 			(void)printf("        %s\n", d->ids[k]);
 		if (d->n > SHOWN_MAX)
@@ -204,14 +207,14 @@ static void show_differences(const struct resolve *r)
 	}
 }
 
-static void show(const struct resolve *r)
+static void show_comparison(const struct resolve *r)
 {
 	for (size_t i = 0; i < 2; i++) {
-		const struct side *s = &r->sides[i];
+		const struct compared_cluster *s = &r->clusters[i];
 
 		(void)printf("%s  cluster %s, asked through %s:\n      index %" PRId64 ", %" PRId64
 		             " sessions, digest %s\n",
-		             s->word, s->cluster, s->node, s->index, s->sessions, s->digest);
+		             s->label, s->cluster, s->node, s->index, s->sessions, s->digest);
 		for (size_t k = 0; k < s->n_members; k++)
 			(void)printf("        %s\n", s->members[k]);
 	}
@@ -221,7 +224,7 @@ static void show(const struct resolve *r)
 
 /* --- Discarding a cluster -------------------------------------------------------------------- */
 
-static bool is_member(const struct side *s, const char *name)
+static bool is_member(const struct compared_cluster *s, const char *name)
 {
 	for (size_t i = 0; i < s->n_members; i++) {
 		if (strcmp(s->members[i], name) == 0)
@@ -233,24 +236,26 @@ static bool is_member(const struct side *s, const char *name)
 /* Instruct each member of the discarded cluster to move its data aside, except those that have
  * already joined the kept one. The operator must repeat the command for members that do not
  * respond. */
-static int give_up(struct resolve *r, const struct side *lost, const struct side *kept)
+static int discard_cluster(struct resolve *r, const struct compared_cluster *discarded,
+                           const struct compared_cluster *kept)
 {
 	struct arena arena;
 	int code = CLI_OK;
 
-	for (size_t i = 0; i < lost->n_members; i++) {
+	for (size_t i = 0; i < discarded->n_members; i++) {
 		const struct term *id;
 		bool ok;
 
-		if (is_member(kept, lost->members[i]))
+		if (is_member(kept, discarded->members[i]))
 			continue;
 		arena_init(&arena, PAGE_MEMORY_MAX);
-		id = term_binary(&arena, lost->cluster, strlen(lost->cluster));
-		ok = ask(r, lost->members[i], "give_up", term_list(&arena, &id, 1), &arena) != NULL;
+		id = term_binary(&arena, discarded->cluster, strlen(discarded->cluster));
+		ok = recovery_rpc(r, discarded->members[i], "give_up", term_list(&arena, &id, 1),
+		                  &arena) != NULL;
 		if (ok)
 			(void)printf("%s sets its data aside; then, on the other side:\n"
 			             "      erlmcp-admin cluster join %s\n",
-			             lost->members[i], lost->members[i]);
+			             discarded->members[i], discarded->members[i]);
 		else
 			code = CLI_FAILED;
 		arena_close(&arena);
@@ -259,15 +264,15 @@ static int give_up(struct resolve *r, const struct side *lost, const struct side
 		(void)fprintf(stderr,
 		              "%s: who did not answer still belongs to cluster %s: do this again "
 		              "when it is there, naming it\n",
-		              r->cli->program, lost->cluster);
+		              r->cli->program, discarded->cluster);
 	return code;
 }
 
 /* Return true if the clusters are distinct and have a common origin. Otherwise print an error. */
 static bool is_resolvable(const struct resolve *r)
 {
-	const struct side *a = &r->sides[0];
-	const struct side *b = &r->sides[1];
+	const struct compared_cluster *a = &r->clusters[0];
+	const struct compared_cluster *b = &r->clusters[1];
 
 	if (strcmp(a->cluster, b->cluster) == 0) {
 		(void)fprintf(stderr,
@@ -275,7 +280,7 @@ static bool is_resolvable(const struct resolve *r)
 		              r->cli->program, a->node, b->node);
 		return false;
 	}
-	if (identity_related(strtoull(a->cluster, NULL, 16), strtoull(b->cluster, NULL, 16)))
+	if (identity_same_lineage(strtoull(a->cluster, NULL, 16), strtoull(b->cluster, NULL, 16)))
 		return true;
 	(void)fprintf(stderr,
 	              "%s: cluster %s of %s and cluster %s of %s never were one: none was "
@@ -286,65 +291,66 @@ static bool is_resolvable(const struct resolve *r)
 	return false;
 }
 
-static int resolve(struct resolve *r, const char *keep, bool yes)
+static int resolve_split_brain(struct resolve *r, const char *keep, bool confirmed)
 {
 	const size_t kept = strcmp(keep, "THIS") == 0 ? 0 : 1;
-	const struct side *lost = &r->sides[1 - kept];
+	const struct compared_cluster *discarded = &r->clusters[1 - kept];
 
-	if (!summarize(r, &r->sides[0]) || !summarize(r, &r->sides[1]) || !is_resolvable(r) ||
-	    !compare(r))
+	if (!fetch_summary(r, &r->clusters[0]) || !fetch_summary(r, &r->clusters[1]) ||
+	    !is_resolvable(r) || !compare_clusters(r))
 		return CLI_FAILED;
-	show(r);
-	if (yes)
-		return give_up(r, lost, &r->sides[kept]);
+	show_comparison(r);
+	if (confirmed)
+		return discard_cluster(r, discarded, &r->clusters[kept]);
 	(void)printf(
 	    "\nNothing was changed. With --yes the members of %s (cluster %s)\n"
 	    "set their data aside and wait to be admitted to the other one; what only they\n"
 	    "have is served no more. Make a backup of it before, if it matters.\n",
-	    lost->word, lost->cluster);
+	    discarded->label, discarded->cluster);
 	return CLI_OK;
 }
 
-static int open_and_resolve(const struct cli *c, const char *node, const char *keep, bool yes)
+static int open_and_resolve(const struct cli *c, const char *node, const char *keep, bool confirmed)
 {
 	struct resolve r = {.cli = c};
 	const struct node_config *v = &c->config.values;
 	const char *at = strchr(v->node_name, '@');
 	char name[NODE_NAME_MAX + 32];
-	const struct tool_config config = {name, v->short_names, v->cookie, (uint16_t)v->epmd_port};
-	char why[512] = "";
+	const struct dist_client_config config = {name, v->short_names, v->cookie,
+	                                          (uint16_t)v->epmd_port};
+	char error[512] = "";
 	int code;
 
 	(void)snprintf(name, sizeof name, "resolve%ld%s", (long)getpid(), at);
-	r.sides[0] = (struct side){.word = "THIS", .node = v->node_name};
-	r.sides[1] = (struct side){.word = "THAT", .node = node};
-	arena_init(&r.sides[0].arena, PAGE_MEMORY_MAX);
-	arena_init(&r.sides[1].arena, PAGE_MEMORY_MAX);
-	if (tool_open(&config, &r.tool, why, sizeof why) != ST_OK) {
-		(void)fprintf(stderr, "%s: %s\n", c->program, why);
+	r.clusters[0] = (struct compared_cluster){.label = "THIS", .node = v->node_name};
+	r.clusters[1] = (struct compared_cluster){.label = "THAT", .node = node};
+	arena_init(&r.clusters[0].arena, PAGE_MEMORY_MAX);
+	arena_init(&r.clusters[1].arena, PAGE_MEMORY_MAX);
+	if (dist_client_open(&config, &r.client, error, sizeof error) != ST_OK) {
+		(void)fprintf(stderr, "%s: %s\n", c->program, error);
 		return CLI_FAILED;
 	}
-	code = resolve(&r, keep, yes);
-	tool_close(r.tool);
-	arena_close(&r.sides[0].arena);
-	arena_close(&r.sides[1].arena);
+	code = resolve_split_brain(&r, keep, confirmed);
+	dist_client_close(r.client);
+	arena_close(&r.clusters[0].arena);
+	arena_close(&r.clusters[1].arena);
 	return code;
 }
 
-int resolve_cluster(struct cli *c, int argc, char **argv)
+int resolve_command(struct cli *c, int argc, char **argv)
 {
-	const bool yes = cli_flag(argc, argv, "--yes");
-	const char *words[2] = {NULL, NULL};
+	const bool confirmed = cli_has_flag(argc, argv, "--yes");
+	const char *args[2] = {NULL, NULL};
 	size_t n = 0;
 	int code;
 
 	/* resolve NODE --keep THIS|THAT */
 	for (int i = 1; i < argc; i++) {
 		if (strncmp(argv[i], "--", 2) != 0 && n < 2)
-			words[n++] = argv[i];
+			args[n++] = argv[i];
 	}
-	if (n != 2 || !cli_flag(argc, argv, "--keep") || strchr(words[0], '@') == NULL ||
-	    (strcmp(words[1], "THIS") != 0 && strcmp(words[1], "THAT") != 0)) {
+	if (n != 2 || !cli_has_flag(argc, argv, "--keep") || strchr(args[0], '@') == NULL ||
+	    (strcmp(args[1], "THIS") != 0 && strcmp(args[1], "THAT") != 0)) {
 		(void)fprintf(
 		    stderr,
 		    "usage: %s cluster resolve NODE --keep THIS|THAT [--yes]\n  NODE is a "
@@ -352,9 +358,9 @@ int resolve_cluster(struct cli *c, int argc, char **argv)
 		    c->program);
 		return CLI_USAGE;
 	}
-	code = cli_load(c, CLI_ASK);
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
-		code = open_and_resolve(c, words[0], words[1], yes);
+		code = open_and_resolve(c, args[0], args[1], confirmed);
 	config_close(&c->config);
 	return code;
 }

@@ -10,17 +10,17 @@ struct cli;
  * members are in sync, --json prints the node's raw report, and --full runs a consistency check
  * first. Returns the exit code: 0 if all members are in sync, 1 if not, and 2 if the local node
  * cannot be queried. */
-int sync_show(struct cli *c, int argc, char **argv);
+int sync_command(struct cli *c, int argc, char **argv);
 
 #define SYNC_FLAGS "--full"
 
 /* Render a `cluster sync` JSON report into the empty buffer b as one line that lists the lagging
  * members, with a progress bar for each snapshot transfer. Returns ST_MALFORMED for an invalid
  * report, otherwise the status of b. */
-CHECKED enum status sync_line(const struct buf *json, struct buf *b);
+CHECKED enum status sync_render_progress(const struct buf *json, struct buf *b);
 
 /* Render a `cluster sync` JSON report as a table of each member's replication progress, and append
  * it to b. Returns ST_MALFORMED for an invalid report, otherwise the status of b. */
-CHECKED enum status sync_text(const struct buf *json, struct buf *b);
+CHECKED enum status sync_render_table(const struct buf *json, struct buf *b);
 
 #endif

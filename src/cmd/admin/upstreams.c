@@ -11,28 +11,28 @@
 #include "control/server.h"
 #include "erlang/net/blocking_client.h"
 
-enum { ASK_MS = 3000, ANSWER_MAX = 1 << 20, SPAN_MAX = 32 };
+enum { REQUEST_TIMEOUT_MS = 3000, RESPONSE_MAX = 1 << 20, DURATION_TEXT_MAX = 32 };
 
 /* --- Formatting ------------------------------------------------------------------------------ */
 
 static bool has_failed(const json_t *u)
 {
-	return strcmp(page_text(u, "state"), "failed") == 0;
+	return strcmp(json_get_str(u, "state"), "failed") == 0;
 }
 
-static const json_t *find(const json_t *list, const char *name)
+static const json_t *find_upstream(const json_t *list, const char *name)
 {
 	const json_t *u;
 	size_t i;
 
 	json_array_foreach (list, i, u) {
-		if (strcmp(page_text(u, "name"), name) == 0)
+		if (strcmp(json_get_str(u, "name"), name) == 0)
 			return u;
 	}
 	return NULL;
 }
 
-static void put_times(struct buf *b, const json_t *u)
+static void print_latency(struct buf *b, const json_t *u)
 {
 	const json_t *p99 = json_object_get(u, "p99_ms");
 
@@ -42,120 +42,122 @@ static void put_times(struct buf *b, const json_t *u)
 }
 
 /* Print the status line of one upstream on one node, followed by the reason if it has failed. */
-static void put_at(struct page *p, const char *node, const json_t *u)
+static void print_node_row(struct formatter *p, const char *node, const json_t *u)
 {
-	struct buf *b = p->b;
-	char span[SPAN_MAX];
-	const long long clients = page_integer(u, "clients");
-	const long long restarts = page_integer(u, "restarts");
-	const char *state = page_text(u, "state");
+	struct buf *b = p->out;
+	char duration[DURATION_TEXT_MAX];
+	const long long clients = json_get_int(u, "clients");
+	const long long restarts = json_get_int(u, "restarts");
+	const char *state = json_get_str(u, "state");
 
 	buf_printf(b, "  %-24.24s ", node);
-	page_coloured(p, has_failed(u) ? "31" : "32", state);
+	format_colored(p, has_failed(u) ? "31" : "32", state);
 	buf_printf(b, "%*s %-9s", (int)(10 - strlen(state)), "",
-	           page_span(u, "state_ms", span, sizeof span));
+	           format_duration_field(u, "state_ms", duration, sizeof duration));
 	buf_printf(b, " %lld client%s%s", clients, clients == 1 ? "" : "s", "");
-	put_times(b, u);
+	print_latency(b, u);
 	if (restarts > 0)
 		buf_printf(b, ", ended %lld time%s", restarts, restarts == 1 ? "" : "s");
 	buf_printf(b, "\n");
 	if (has_failed(u)) {
 		buf_printf(b, "      ");
-		page_sentence(p, page_text(u, "why"), 6, 6);
+		format_wrapped(p, json_get_str(u, "why"), 6, 6);
 	}
 }
 
-static void put_title(struct page *p, const char *name, json_t *told)
+static void print_heading(struct formatter *p, const char *name, json_t *by_node)
 {
 	const char *first = NULL;
-	bool differ = false;
+	bool versions_differ = false;
 	const json_t *u = NULL;
 	const char *node;
 	json_t *list;
 
-	json_object_foreach (told, node, list) {
-		const json_t *here = find(list, name);
-		const char *version = here == NULL ? "" : page_text(here, "version");
+	json_object_foreach (by_node, node, list) {
+		const json_t *entry = find_upstream(list, name);
+		const char *version = entry == NULL ? "" : json_get_str(entry, "version");
 
-		if (here != NULL && (u == NULL || page_integer(here, "tools") > 0))
-			u = here;
+		if (entry != NULL && (u == NULL || json_get_int(entry, "tools") > 0))
+			u = entry;
 		if (version[0] == '\0')
 			continue;
-		differ = differ || (first != NULL && strcmp(first, version) != 0);
+		versions_differ = versions_differ || (first != NULL && strcmp(first, version) != 0);
 		first = version;
 	}
-	buf_printf(p->b, "%s%s%s: %lld tools, %lld resources, %lld prompts\n", name,
-	           first == NULL ? "" : " ", first == NULL ? "" : first, page_integer(u, "tools"),
-	           page_integer(u, "resources"), page_integer(u, "prompts"));
-	if (differ)
-		page_sentence(
+	buf_printf(p->out, "%s%s%s: %lld tools, %lld resources, %lld prompts\n", name,
+	           first == NULL ? "" : " ", first == NULL ? "" : first, json_get_int(u, "tools"),
+	           json_get_int(u, "resources"), json_get_int(u, "prompts"));
+	if (versions_differ)
+		format_wrapped(
 		    p,
 		    "  Its version is not the same at all nodes: clients may find other tools "
 		    "at each. Name the version in the command.\n",
 		    2, 0);
 }
 
-bool upstreams_text(json_t *told, bool colour, struct buf *b)
+bool upstreams_format_report(json_t *by_node, bool color, struct buf *b)
 {
-	struct page p = {.b = b, .colour = colour};
+	struct formatter p = {.out = b, .color = color};
 	json_t *names = json_object();
-	bool good = true;
-	bool answers = false;
+	bool healthy = true;
+	bool any_responded = false;
 	const char *node;
 	const char *name;
 	json_t *list;
 	json_t *u;
 	size_t i;
 
-	json_object_foreach (told, node, list) {
+	json_object_foreach (by_node, node, list) {
 		json_array_foreach (list, i, u)
-			(void)json_object_set_new(names, page_text(u, "name"), json_true());
+			(void)json_object_set_new(names, json_get_str(u, "name"), json_true());
 		if (json_is_null(list))
 			buf_printf(b, "%s does not answer.\n", node);
-		answers = answers || !json_is_null(list);
+		any_responded = any_responded || !json_is_null(list);
 	}
 	json_object_foreach (names, name, u) {
-		put_title(&p, name, told);
-		json_object_foreach (told, node, list) {
-			const json_t *at = find(list, name);
+		print_heading(&p, name, by_node);
+		json_object_foreach (by_node, node, list) {
+			const json_t *entry = find_upstream(list, name);
 
-			if (at != NULL)
-				put_at(&p, node, at);
-			good = good && !has_failed(at);
+			if (entry != NULL)
+				print_node_row(&p, node, entry);
+			healthy = healthy && !has_failed(entry);
 		}
 	}
-	if (answers && json_object_size(names) == 0)
+	if (any_responded && json_object_size(names) == 0)
 		buf_printf(b, "There are none: the setting mcp_config names them.\n");
 	json_decref(names);
-	return good && answers;
+	return healthy && any_responded;
 }
 
 /* --- Querying nodes -------------------------------------------------------------------------- */
 
-static void ask(struct tool *t, const char *node, json_t *told)
+static void query_node(struct dist_client *t, const char *node, json_t *by_node)
 {
-	const struct remote_call call = {
-	    .node = node, .module = "erlmcp_upstreams", .function = "list", .timeout_ms = ASK_MS};
+	const struct remote_call call = {.node = node,
+	                                 .module = "erlmcp_upstreams",
+	                                 .function = "list",
+	                                 .timeout_ms = REQUEST_TIMEOUT_MS};
 	json_t *list = NULL;
 	struct buf b;
 
-	buf_init(&b, ANSWER_MAX);
-	if (remote_text(t, &call, &b) == ST_OK)
+	buf_init(&b, RESPONSE_MAX);
+	if (remote_call_text(t, &call, &b) == ST_OK)
 		list = json_loadb((const char *)b.base, b.len, 0, NULL);
-	(void)json_object_set_new(told, node, list == NULL ? json_null() : list);
+	(void)json_object_set_new(by_node, node, list == NULL ? json_null() : list);
 	buf_close(&b);
 }
 
 /* Fetch the cluster status from the local node. The caller owns the result. Returns NULL on
  * failure; a failed request has already been reported to the user. */
-static json_t *ask_here(struct cli *c)
+static json_t *fetch_local_status(struct cli *c)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
-	                                        0, ASK_MS};
-	struct control_answer a;
+	                                        0, REQUEST_TIMEOUT_MS};
+	struct control_result a;
 	json_t *status;
 
-	if (cli_ask(c, &request, &a) != CLI_OK)
+	if (cli_request(c, &request, &a) != CLI_OK)
 		return NULL;
 	status = json_loadb((const char *)a.out.base, a.out.len, 0, NULL);
 	buf_close(&a.out);
@@ -165,53 +167,54 @@ static json_t *ask_here(struct cli *c)
 
 /* Collect the upstreams of every member known to the local node or, if it is down, of every member
  * in the configuration. The caller owns the result. */
-static json_t *ask_all(struct cli *c)
+static json_t *query_all_nodes(struct cli *c)
 {
 	const struct node_config *v = &c->config.values;
-	json_t *told = json_object();
-	struct tool *t = remote_open(c);
+	json_t *by_node = json_object();
+	struct dist_client *t = remote_open(c);
 	json_t *status;
 	const json_t *m;
 	size_t i;
 
 	if (t == NULL) {
-		json_decref(told);
+		json_decref(by_node);
 		return NULL;
 	}
-	status = ask_here(c);
+	status = fetch_local_status(c);
 	json_array_foreach (json_object_get(status, "members"), i, m) {
-		const char *name = page_text(m, "name");
+		const char *name = json_get_str(m, "name");
 
-		if (strcmp(name, page_text(status, "node")) == 0)
-			(void)json_object_set(told, name, json_object_get(status, "upstreams"));
+		if (strcmp(name, json_get_str(status, "node")) == 0)
+			(void)json_object_set(by_node, name, json_object_get(status, "upstreams"));
 		else
-			ask(t, name, told);
+			query_node(t, name, by_node);
 	}
 	for (i = 0; status == NULL && i < v->n_expected; i++)
-		ask(t, v->expected[i], told);
+		query_node(t, v->expected[i], by_node);
 	json_decref(status);
-	tool_close(t);
-	return told;
+	dist_client_close(t);
+	return by_node;
 }
 
 int upstreams_show(struct cli *c, int argc, char **argv)
 {
-	int code = cli_load(c, CLI_ASK);
-	json_t *told = code == CLI_OK ? ask_all(c) : NULL;
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
+	json_t *by_node = code == CLI_OK ? query_all_nodes(c) : NULL;
 	struct buf b;
 
-	buf_init(&b, ANSWER_MAX);
-	if (code == CLI_OK && told == NULL)
+	buf_init(&b, RESPONSE_MAX);
+	if (code == CLI_OK && by_node == NULL)
 		code = CLI_DOWN;
-	if (told != NULL) {
-		code = upstreams_text(told, show_colour(stdout), &b) ? CLI_OK : CLI_FAILED;
-		if (cli_flag(argc, argv, "--json"))
-			(void)json_dumpf(told, stdout, JSON_INDENT(2));
+	if (by_node != NULL) {
+		code = upstreams_format_report(by_node, cli_use_color(stdout), &b) ? CLI_OK
+		                                                                   : CLI_FAILED;
+		if (cli_has_flag(argc, argv, "--json"))
+			(void)json_dumpf(by_node, stdout, JSON_INDENT(2));
 		else
 			(void)fwrite(b.base, 1, b.len, stdout);
 	}
 	buf_close(&b);
-	json_decref(told);
+	json_decref(by_node);
 	config_close(&c->config);
 	return code;
 }

@@ -17,6 +17,6 @@ int upstreams_show(struct cli *c, int argc, char **argv);
 /* Append a human-readable report of all upstreams to b. by_node maps each node name to its array of
  * upstreams (format: node/upstreams_json.h), or to null if the node did not respond. Returns false
  * if an upstream has failed on any node, or if no node responded. */
-bool upstreams_text(json_t *told, bool colour, struct buf *b);
+bool upstreams_format_report(json_t *by_node, bool color, struct buf *b);
 
 #endif

@@ -15,24 +15,24 @@
 
 enum { TEXT_MAX = 1 << 20, NAME_MAX_WIDTH = 30, SPEC_MAX = 4096 };
 
-struct asking {
-	struct whatif_question q;
-	struct whatif_cut cut;
-	struct whatif_answer answer;
+struct prediction {
+	struct whatif_input input;
+	struct whatif_faults fault;
+	struct whatif_result result;
 	bool live;     /* settings and members come from a running node */
 	bool minority; /* that node has no quorum, so its view of its peers is unreliable */
 };
 
 /* --- Simulation input ------------------------------------------------------------------------ */
 
-static int64_t us_of(const json_t *settings, const char *key, int64_t otherwise)
+static int64_t setting_us(const json_t *settings, const char *key, int64_t default_us)
 {
 	const json_t *v = json_object_get(settings, key);
 
-	return json_is_number(v) ? (int64_t)(json_number_value(v) * 1000) : otherwise;
+	return json_is_number(v) ? (int64_t)(json_number_value(v) * 1000) : default_us;
 }
 
-static size_t find_member(const struct whatif_question *q, const char *name)
+static size_t find_member(const struct whatif_input *q, const char *name)
 {
 	size_t i = 0;
 
@@ -43,38 +43,40 @@ static size_t find_member(const struct whatif_question *q, const char *name)
 
 /* Load the faults that exist now. A member that is unreachable from all others is treated as dead;
  * each reported loss of heartbeats becomes a blocked link. */
-static void take_present(struct whatif_question *q, const json_t *members)
+static void load_current_faults(struct whatif_input *q, const json_t *members)
 {
 	const json_t *name;
 	const json_t *m;
-	size_t at;
+	size_t idx;
 	size_t i;
 
-	json_array_foreach (members, at, m) {
-		const json_t *deaf = json_object_get(m, "unheard_by");
+	json_array_foreach (members, idx, m) {
+		const json_t *unreachable_from = json_object_get(m, "unheard_by");
 
-		if (at == q->n)
+		if (idx == q->n)
 			break;
-		q->hangs[at] = page_truth(m, "disk_hangs");
-		q->fenced[at] = page_truth(m, "fenced");
-		q->unstored[at] = q->hangs[at] || json_is_false(json_object_get(m, "storing"));
-		q->now.dead[at] = q->n > 1 && json_array_size(deaf) >= q->n - 1;
-		json_array_foreach (deaf, i, name) {
+		q->disk_stalled[idx] = json_get_bool(m, "disk_hangs");
+		q->fenced[idx] = json_get_bool(m, "fenced");
+		q->unwritable[idx] =
+		    q->disk_stalled[idx] || json_is_false(json_object_get(m, "storing"));
+		q->current_faults.dead[idx] =
+		    q->n > 1 && json_array_size(unreachable_from) >= q->n - 1;
+		json_array_foreach (unreachable_from, i, name) {
 			const size_t to = find_member(q, json_string_value(name));
 
 			if (to < q->n)
-				q->now.blocked[at][to] = true;
+				q->current_faults.blocked[idx][to] = true;
 		}
 	}
 }
 
 /* Load settings and members from the running node's status, since its configuration files may have
  * changed after it started. */
-static bool take_live(struct asking *a, const struct buf *json)
+static bool load_from_status(struct prediction *a, const struct buf *json)
 {
 	json_t *all = json_loadb((const char *)json->base, json->len, 0, NULL);
 	const json_t *s = json_object_get(all, "settings");
-	struct cluster_config *c = &a->q.config;
+	struct cluster_config *c = &a->input.config;
 	const json_t *m;
 	size_t i;
 
@@ -82,48 +84,48 @@ static bool take_live(struct asking *a, const struct buf *json)
 		json_decref(all);
 		return false;
 	}
-	c->quorum_size = (unsigned)page_integer(s, "quorum_size");
-	c->heartbeat_interval_us = us_of(s, "heartbeat_ms", c->heartbeat_interval_us);
-	c->detection_us = us_of(s, "detection_ms", c->detection_us);
-	c->lease_guard_us = us_of(s, "lease_guard_ms", c->lease_guard_us);
-	c->promise_max_us = us_of(s, "promise_max_ms", c->promise_max_us);
-	c->shutdown_delay_us = us_of(s, "shutdown_delay_ms", c->shutdown_delay_us);
-	c->start_period_us = us_of(s, "start_period_ms", c->start_period_us);
-	c->standby_after_us = us_of(s, "standby_after_ms", c->standby_after_us);
-	c->force_shutdown = page_truth(s, "force_shutdown");
-	a->q.election_us = us_of(s, "election_ms", a->q.election_us);
-	a->q.term = (uint64_t)page_integer(all, "term");
+	c->quorum_size = (unsigned)json_get_int(s, "quorum_size");
+	c->heartbeat_interval_us = setting_us(s, "heartbeat_ms", c->heartbeat_interval_us);
+	c->detection_us = setting_us(s, "detection_ms", c->detection_us);
+	c->lease_guard_us = setting_us(s, "lease_guard_ms", c->lease_guard_us);
+	c->promise_max_us = setting_us(s, "promise_max_ms", c->promise_max_us);
+	c->shutdown_delay_us = setting_us(s, "shutdown_delay_ms", c->shutdown_delay_us);
+	c->start_period_us = setting_us(s, "start_period_ms", c->start_period_us);
+	c->standby_after_us = setting_us(s, "standby_after_ms", c->standby_after_us);
+	c->force_shutdown = json_get_bool(s, "force_shutdown");
+	a->input.election_us = setting_us(s, "election_ms", a->input.election_us);
+	a->input.term = (uint64_t)json_get_int(all, "term");
 	json_array_foreach (json_object_get(all, "members"), i, m) {
-		struct raft_voter *v = &a->q.members[a->q.n];
+		struct raft_member *v = &a->input.members[a->input.n];
 
-		if (a->q.n == MEMBERS_MAX)
+		if (a->input.n == MEMBERS_MAX)
 			break;
-		*v = (struct raft_voter){.id = ++a->q.n, .voter = page_truth(m, "voter")};
-		(void)snprintf(v->name, sizeof v->name, "%s", page_text(m, "name"));
-		if (page_truth(m, "leads"))
-			a->q.leader_id = v->id;
+		*v = (struct raft_member){.id = ++a->input.n, .voter = json_get_bool(m, "voter")};
+		(void)snprintf(v->name, sizeof v->name, "%s", json_get_str(m, "name"));
+		if (json_get_bool(m, "leads"))
+			a->input.leader_id = v->id;
 	}
-	take_present(&a->q, json_object_get(all, "members"));
-	a->minority = page_integer(all, "reachable") < page_integer(all, "needed");
+	load_current_faults(&a->input, json_object_get(all, "members"));
+	a->minority = json_get_int(all, "reachable") < json_get_int(all, "needed");
 	json_decref(all);
 	a->live = true;
-	return a->q.n > 0;
+	return a->input.n > 0;
 }
 
-static void take_files(struct asking *a, const struct node_config *v)
+static void load_from_config(struct prediction *a, const struct node_config *v)
 {
 	for (size_t i = 0; i < v->n_expected; i++) {
-		struct raft_voter *m = &a->q.members[a->q.n];
+		struct raft_member *m = &a->input.members[a->input.n];
 
-		*m = (struct raft_voter){.id = ++a->q.n, .voter = true};
+		*m = (struct raft_member){.id = ++a->input.n, .voter = true};
 		memcpy(m->name, v->expected[i], sizeof m->name);
 	}
 }
 
-static bool node_answers(const struct cli *c)
+static bool ping_local_node(const struct cli *c)
 {
 	const struct control_request ping = {c->config.values.data_dir, "ping", NULL, 0, 2000};
-	struct control_answer a;
+	struct control_result a;
 
 	if (control_call(&ping, &a) != ST_OK)
 		return false;
@@ -132,95 +134,100 @@ static bool node_answers(const struct cli *c)
 	return true;
 }
 
-static void gather(struct cli *c, struct asking *a)
+static void load_input(struct cli *c, struct prediction *a)
 {
 	struct buf json;
 
-	config_cluster(&c->config.values, &a->q.config);
-	a->q.election_us = (int64_t)c->config.values.election_ms * 1000;
-	if (node_answers(c) && explain_ask(c, NULL, &json) == CLI_OK) {
-		(void)take_live(a, &json);
+	config_to_cluster_config(&c->config.values, &a->input.config);
+	a->input.election_us = (int64_t)c->config.values.election_ms * 1000;
+	if (ping_local_node(c) && explain_fetch(c, NULL, &json) == CLI_OK) {
+		(void)load_from_status(a, &json);
 		buf_close(&json);
 	}
-	if (a->q.n == 0)
-		take_files(a, &c->config.values);
+	if (a->input.n == 0)
+		load_from_config(a, &c->config.values);
 }
 
 /* --- Text output ----------------------------------------------------------------------------- */
 
-static const char *name_of(const struct asking *a, size_t at)
+static const char *member_name(const struct prediction *a, size_t idx)
 {
-	return a->q.members[at].name;
+	return a->input.members[idx].name;
 }
 
 /* Return a node's state name. An unreachable member is simulated as dead but may only be
  * partitioned, so it is shown as "away". */
-static const char *word_of(const struct asking *a, size_t at)
+static const char *member_state_name(const struct prediction *a, size_t idx)
 {
-	const struct whatif_node *n = &a->answer.nodes[at];
+	const struct whatif_node *n = &a->result.nodes[idx];
 
 	if (n->dead)
-		return a->cut.dead[at] ? "dead" : "away";
-	return cluster_state_name(n->now.state);
+		return a->fault.dead[idx] ? "dead" : "away";
+	return cluster_state_name(n->explanation.state);
 }
 
-static void say_node(const struct page *p, const struct asking *a, size_t at)
+static void print_node_row(const struct formatter *p, const struct prediction *a, size_t idx)
 {
-	const struct whatif_node *n = &a->answer.nodes[at];
-	const char *role = n->leads ? "leader" : a->q.members[at].voter ? "voter" : "standby";
-	const char *word = word_of(a, at);
+	const struct whatif_node *n = &a->result.nodes[idx];
+	const char *role = n->is_leader                  ? "leader"
+	                   : a->input.members[idx].voter ? "voter"
+	                                                 : "standby";
+	const char *state = member_state_name(a, idx);
 	char when[32] = "-";
-	char sight[32];
+	char reachable[32];
 
 	if (n->fenced_us >= 0 && !n->dead)
-		(void)page_span_of((double)n->fenced_us / 1000, when, sizeof when);
-	buf_printf(p->b, "   %-*.*s  %-8s  ", NAME_MAX_WIDTH, NAME_MAX_WIDTH, name_of(a, at), role);
-	page_coloured(p, n->dead ? "31;1" : page_state_colour(word), word);
-	(void)snprintf(sight, sizeof sight, "%u (%u needed)", n->now.reachable, n->now.needed);
+		(void)format_duration_ms((double)n->fenced_us / 1000, when, sizeof when);
+	buf_printf(p->out, "   %-*.*s  %-8s  ", NAME_MAX_WIDTH, NAME_MAX_WIDTH, member_name(a, idx),
+	           role);
+	format_colored(p, n->dead ? "31;1" : format_state_color(state), state);
+	(void)snprintf(reachable, sizeof reachable, "%u (%u needed)", n->explanation.reachable,
+	               n->explanation.needed);
 	if (n->dead)
-		buf_printf(p->b, "\n");
+		buf_printf(p->out, "\n");
 	else
-		buf_printf(p->b, "%*s %-13s %10s\n", (int)(strlen(word) < 9 ? 9 - strlen(word) : 0),
-		           "", sight, when);
+		buf_printf(p->out, "%*s %-13s %10s\n",
+		           (int)(strlen(state) < 9 ? 9 - strlen(state) : 0), "", reachable, when);
 }
 
-static void say_why(const struct page *p, const struct asking *a, size_t at)
+static void print_node_reason(const struct formatter *p, const struct prediction *a, size_t idx)
 {
-	const struct whatif_node *n = &a->answer.nodes[at];
-	char head[NODE_NAME_MAX + 256];
+	const struct whatif_node *n = &a->result.nodes[idx];
+	char heading[NODE_NAME_MAX + 256];
 
 	if (n->dead)
 		return;
-	(void)snprintf(head, sizeof head, "%s: %s", name_of(a, at), cause_text(n->now.cause)->rule);
-	buf_u8(p->b, '\n');
-	page_sentence(p, head, 0, 0);
-	page_sentence(p, n->now.why, 2, 0);
-	if (n->now.countdown_left_us >= 0 && a->q.config.force_shutdown)
-		buf_printf(p->b,
+	(void)snprintf(heading, sizeof heading, "%s: %s", member_name(a, idx),
+	               cause_text(n->explanation.cause)->rule);
+	buf_u8(p->out, '\n');
+	format_wrapped(p, heading, 0, 0);
+	format_wrapped(p, n->explanation.reason, 2, 0);
+	if (n->explanation.countdown_left_us >= 0 && a->input.config.force_shutdown)
+		buf_printf(p->out,
 		           "  It stops by itself %" PRId64 " s after that (FORCE_SHUTDOWN).\n",
-		           a->q.config.shutdown_delay_us / 1000000);
+		           a->input.config.shutdown_delay_us / 1000000);
 }
 
-static unsigned serving(const struct asking *a)
+static unsigned count_serving(const struct prediction *a)
 {
 	unsigned n = 0;
 
-	for (size_t i = 0; i < a->answer.n; i++) {
-		const struct whatif_node *node = &a->answer.nodes[i];
+	for (size_t i = 0; i < a->result.n; i++) {
+		const struct whatif_node *node = &a->result.nodes[i];
 
-		n += !node->dead &&
-		     (node->now.state == CLUSTER_SERVING || node->now.state == CLUSTER_DEGRADED);
+		n += !node->dead && (node->explanation.state == CLUSTER_SERVING ||
+		                     node->explanation.state == CLUSTER_DEGRADED);
 	}
 	return n;
 }
 
-static const char *why_nobody(const struct asking *a)
+static const char *outage_reason(const struct prediction *a)
 {
-	if (a->answer.waits_for_disks)
+	if (a->result.blocked_on_disks)
 		return "a new leader has to store an entry at a majority first, and too few disks "
 		       "take any";
-	for (size_t i = 0; i < a->q.n; i++) {
-		if (a->q.hangs[i])
+	for (size_t i = 0; i < a->input.n; i++) {
+		if (a->input.disk_stalled[i])
 			return "no side has a majority of members whose disks answer";
 	}
 	return "no side has a majority";
@@ -228,168 +235,173 @@ static const char *why_nobody(const struct asking *a)
 
 /* Return how many more voters the leader can lose and keep a quorum. Voters with a stalled disk are
  * not counted. */
-static unsigned spare(const struct asking *a, const struct whatif_node *leader)
+static unsigned failure_tolerance(const struct prediction *a, const struct whatif_node *leader)
 {
-	unsigned n = leader->now.reachable;
+	unsigned n = leader->explanation.reachable;
 
-	for (size_t i = 0; i < a->q.n; i++)
-		n -= leader->reaches[i] && a->q.members[i].voter && a->q.hangs[i];
-	return n > leader->now.needed ? n - leader->now.needed : 0;
+	for (size_t i = 0; i < a->input.n; i++)
+		n -= leader->reaches[i] && a->input.members[i].voter && a->input.disk_stalled[i];
+	return n > leader->explanation.needed ? n - leader->explanation.needed : 0;
 }
 
-static void say_verdict(const struct page *p, const struct asking *a)
+static void print_outcome(const struct formatter *p, const struct prediction *a)
 {
 	const struct whatif_node *l;
 	char when[32];
 
-	if (a->answer.leader < 0) {
-		page_coloured(p, "31;1", "Nobody would serve");
-		buf_printf(p->b, ": %s.\n", why_nobody(a));
+	if (a->result.leader < 0) {
+		format_colored(p, "31;1", "Nobody would serve");
+		buf_printf(p->out, ": %s.\n", outage_reason(a));
 		return;
 	}
-	l = &a->answer.nodes[a->answer.leader];
-	page_coloured(p, a->answer.writes ? "32;1" : "33;1", "The cluster would serve on");
-	buf_printf(p->b, ", on %u of %zu nodes.\n", serving(a), a->answer.n);
-	if (!a->answer.writes) {
-		page_coloured(p, "31;1", "Only reads would be answered");
-		buf_printf(p->b, ": writes wait for disks, %u can store.\n", a->answer.storing);
+	l = &a->result.nodes[a->result.leader];
+	format_colored(p, a->result.can_write ? "32;1" : "33;1", "The cluster would serve on");
+	buf_printf(p->out, ", on %u of %zu nodes.\n", count_serving(a), a->result.n);
+	if (!a->result.can_write) {
+		format_colored(p, "31;1", "Only reads would be answered");
+		buf_printf(p->out, ": writes wait for disks, %u can store.\n",
+		           a->result.n_writable);
 	}
-	buf_printf(p->b, "Leader: %s", name_of(a, (size_t)a->answer.leader));
-	if (l->led_us >= 0)
-		buf_printf(p->b, ", who takes over about %s after the cut\n",
-		           page_span_of((double)l->led_us / 1000, when, sizeof when));
+	buf_printf(p->out, "Leader: %s", member_name(a, (size_t)a->result.leader));
+	if (l->elected_us >= 0)
+		buf_printf(p->out, ", who takes over about %s after the cut\n",
+		           format_duration_ms((double)l->elected_us / 1000, when, sizeof when));
 	else
-		buf_printf(p->b, ", as before\n");
-	if (spare(a, l) == 0)
-		buf_printf(p->b, "One more voter lost there would stop it.\n");
+		buf_printf(p->out, ", as before\n");
+	if (failure_tolerance(a, l) == 0)
+		buf_printf(p->out, "One more voter lost there would stop it.\n");
 	else
-		buf_printf(p->b, "%u more voter%s could be lost there.\n", spare(a, l),
-		           spare(a, l) == 1 ? "" : "s");
+		buf_printf(p->out, "%u more voter%s could be lost there.\n",
+		           failure_tolerance(a, l), failure_tolerance(a, l) == 1 ? "" : "s");
 }
 
-static void say_advice(const struct page *p, const struct asking *a)
+static void print_advice(const struct formatter *p, const struct prediction *a)
 {
-	char head[NODE_NAME_MAX + 64];
+	char heading[NODE_NAME_MAX + 64];
 
-	if (a->answer.stand_in[0] != '\0') {
-		char span[32];
+	if (a->result.promotion[0] != '\0') {
+		char duration[32];
 
-		buf_printf(
-		    p->b, "\nAfter %s (standby_after) a standby takes over:\n",
-		    page_span_of((double)a->q.config.standby_after_us / 1000, span, sizeof span));
-		page_sentence(p, a->answer.stand_in, 2, 0);
+		buf_printf(p->out, "\nAfter %s (standby_after) a standby takes over:\n",
+		           format_duration_ms((double)a->input.config.standby_after_us / 1000,
+		                              duration, sizeof duration));
+		format_wrapped(p, a->result.promotion, 2, 0);
 	}
-	for (size_t i = 0; i < a->answer.n; i++) {
-		if (a->answer.remove[i][0] == '\0')
+	for (size_t i = 0; i < a->result.n; i++) {
+		if (a->result.leave_reply[i][0] == '\0')
 			continue;
-		(void)snprintf(head, sizeof head, "\n`cluster leave %s` would be answered:\n",
-		               name_of(a, i));
-		buf_printf(p->b, "%s", head);
-		page_sentence(p, a->answer.remove[i], 2, 0);
+		(void)snprintf(heading, sizeof heading, "\n`cluster leave %s` would be answered:\n",
+		               member_name(a, i));
+		buf_printf(p->out, "%s", heading);
+		format_wrapped(p, a->result.leave_reply[i], 2, 0);
 	}
 }
 
 /* Print the faults that already exist before the simulated one. */
-static void say_present(const struct page *p, const struct asking *a)
+static void print_current_faults(const struct formatter *p, const struct prediction *a)
 {
-	for (size_t i = 0; i < a->q.n; i++) {
-		if (a->q.now.dead[i])
-			buf_printf(p->b, "%s is away now: down or cut off.\n", name_of(a, i));
-		else if (a->q.hangs[i])
-			buf_printf(p->b, "The disk of %s hangs now: it votes for nobody.\n",
-			           name_of(a, i));
-		else if (a->q.unstored[i])
-			buf_printf(p->b, "%s stores nothing now.\n", name_of(a, i));
-		for (size_t j = 0; j < a->q.n; j++) {
-			if (a->q.now.blocked[i][j] && !a->q.now.dead[i] && !a->q.now.dead[j])
-				buf_printf(p->b, "%s does not hear %s now.\n", name_of(a, j),
-				           name_of(a, i));
+	for (size_t i = 0; i < a->input.n; i++) {
+		if (a->input.current_faults.dead[i])
+			buf_printf(p->out, "%s is away now: down or cut off.\n", member_name(a, i));
+		else if (a->input.disk_stalled[i])
+			buf_printf(p->out, "The disk of %s hangs now: it votes for nobody.\n",
+			           member_name(a, i));
+		else if (a->input.unwritable[i])
+			buf_printf(p->out, "%s stores nothing now.\n", member_name(a, i));
+		for (size_t j = 0; j < a->input.n; j++) {
+			if (a->input.current_faults.blocked[i][j] &&
+			    !a->input.current_faults.dead[i] && !a->input.current_faults.dead[j])
+				buf_printf(p->out, "%s does not hear %s now.\n", member_name(a, j),
+				           member_name(a, i));
 		}
 	}
 }
 
-static void say_basis(const struct page *p, const struct asking *a)
+static void print_input_source(const struct formatter *p, const struct prediction *a)
 {
-	page_sentence(p,
-	              a->live ? "Played in virtual time with the node's own settings and the "
-	                        "members as they are now."
-	                      : "The node does not run: played with the settings of its files and "
-	                        "the expected members.",
-	              0, 0);
+	format_wrapped(p,
+	               a->live ? "Played in virtual time with the node's own settings and the "
+	                         "members as they are now."
+	                       : "The node does not run: played with the settings of its files and "
+	                         "the expected members.",
+	               0, 0);
 }
 
-static void answer_text(const struct page *p, const struct asking *a)
+static void format_report(const struct formatter *p, const struct prediction *a)
 {
 	char when[32];
 
 	if (a->minority)
-		buf_printf(p->b, "This node has too few in sight to know. If those that it does "
-		                 "not hear are up:\n");
-	say_verdict(p, a);
-	buf_printf(p->b, "\n%s after the cut:\n",
-	           page_span_of((double)a->answer.at_us / 1000, when, sizeof when));
-	buf_printf(p->b, "   %-*s  %-8s  %-9s %-13s %10s\n", NAME_MAX_WIDTH, "Member", "Role",
+		buf_printf(p->out, "This node has too few in sight to know. If those that it does "
+		                   "not hear are up:\n");
+	print_outcome(p, a);
+	buf_printf(p->out, "\n%s after the cut:\n",
+	           format_duration_ms((double)a->result.elapsed_us / 1000, when, sizeof when));
+	buf_printf(p->out, "   %-*s  %-8s  %-9s %-13s %10s\n", NAME_MAX_WIDTH, "Member", "Role",
 	           "State", "In sight", "Fenced at");
-	for (size_t i = 0; i < a->answer.n; i++)
-		say_node(p, a, i);
-	for (size_t i = 0; i < a->answer.n; i++)
-		say_why(p, a, i);
-	say_advice(p, a);
-	buf_u8(p->b, '\n');
-	say_present(p, a);
-	say_basis(p, a);
+	for (size_t i = 0; i < a->result.n; i++)
+		print_node_row(p, a, i);
+	for (size_t i = 0; i < a->result.n; i++)
+		print_node_reason(p, a, i);
+	print_advice(p, a);
+	buf_u8(p->out, '\n');
+	print_current_faults(p, a);
+	print_input_source(p, a);
 }
 
 /* --- JSON output ----------------------------------------------------------------------------- */
 
-static json_t *ms_of(int64_t us)
+static json_t *duration_ms_json(int64_t us)
 {
 	return us < 0 ? json_null() : json_real((double)us / 1000.0);
 }
 
-static json_t *reaches(const struct asking *a, const struct whatif_node *n)
+static json_t *reachable_json(const struct prediction *a, const struct whatif_node *n)
 {
 	json_t *list = json_array();
 
-	for (size_t i = 0; i < a->answer.n; i++) {
+	for (size_t i = 0; i < a->result.n; i++) {
 		if (n->reaches[i])
-			(void)json_array_append_new(list, json_string(name_of(a, i)));
+			(void)json_array_append_new(list, json_string(member_name(a, i)));
 	}
 	return list;
 }
 
-static json_t *node_json(const struct asking *a, size_t at)
+static json_t *node_json(const struct prediction *a, size_t idx)
 {
-	const struct whatif_node *n = &a->answer.nodes[at];
+	const struct whatif_node *n = &a->result.nodes[idx];
 
 	if (n->dead)
-		return json_pack("{s:s, s:b, s:s}", "name", name_of(a, at), "voter",
-		                 a->q.members[at].voter, "state", word_of(a, at));
+		return json_pack("{s:s, s:b, s:s}", "name", member_name(a, idx), "voter",
+		                 a->input.members[idx].voter, "state", member_state_name(a, idx));
 	return json_pack(
 	    "{s:s, s:b, s:s, s:b, s:s, s:s, s:i, s:i, s:o, s:o, s:o, s:o, s:o}", "name",
-	    name_of(a, at), "voter", a->q.members[at].voter, "state", word_of(a, at), "leads",
-	    n->leads, "cause", cause_text(n->now.cause)->word, "why", n->now.why, "reachable",
-	    (int)n->now.reachable, "needed", (int)n->now.needed, "reaches", reaches(a, n),
-	    "fenced_after_ms", ms_of(n->fenced_us), "led_after_ms", ms_of(n->led_us),
-	    "countdown_left_ms", ms_of(n->now.countdown_left_us), "leave",
-	    a->answer.remove[at][0] == '\0' ? json_null() : json_string(a->answer.remove[at]));
+	    member_name(a, idx), "voter", a->input.members[idx].voter, "state",
+	    member_state_name(a, idx), "leads", n->is_leader, "cause",
+	    cause_text(n->explanation.cause)->name, "why", n->explanation.reason, "reachable",
+	    (int)n->explanation.reachable, "needed", (int)n->explanation.needed, "reaches",
+	    reachable_json(a, n), "fenced_after_ms", duration_ms_json(n->fenced_us), "led_after_ms",
+	    duration_ms_json(n->elected_us), "countdown_left_ms",
+	    duration_ms_json(n->explanation.countdown_left_us), "leave",
+	    a->result.leave_reply[idx][0] == '\0' ? json_null()
+	                                          : json_string(a->result.leave_reply[idx]));
 }
 
-static int print_json(const struct asking *a)
+static int print_json(const struct prediction *a)
 {
 	json_t *nodes = json_array();
-	const int leader = a->answer.leader;
+	const int leader = a->result.leader;
 	json_t *root;
 
-	for (size_t i = 0; i < a->answer.n; i++)
+	for (size_t i = 0; i < a->result.n; i++)
 		(void)json_array_append_new(nodes, node_json(a, i));
 	root = json_pack(
 	    "{s:i, s:b, s:b, s:b, s:b, s:o, s:i, s:o, s:o}", "version", 1, "live", a->live,
-	    "minority", a->minority, "survives", leader >= 0, "writes", a->answer.writes, "leader",
-	    leader < 0 ? json_null() : json_string(name_of(a, (size_t)leader)), "serving",
-	    (int)serving(a), "standby",
-	    a->answer.stand_in[0] == '\0' ? json_null() : json_string(a->answer.stand_in), "nodes",
-	    nodes);
+	    "minority", a->minority, "survives", leader >= 0, "writes", a->result.can_write,
+	    "leader", leader < 0 ? json_null() : json_string(member_name(a, (size_t)leader)),
+	    "serving", (int)count_serving(a), "standby",
+	    a->result.promotion[0] == '\0' ? json_null() : json_string(a->result.promotion),
+	    "nodes", nodes);
 	if (root == NULL)
 		return CLI_FAILED;
 	(void)json_dumpf(root, stdout, JSON_COMPACT);
@@ -398,14 +410,14 @@ static int print_json(const struct asking *a)
 	return CLI_OK;
 }
 
-static int print_text(const struct asking *a)
+static int print_text(const struct prediction *a)
 {
 	struct buf b;
-	const struct page p = {NULL, &b, show_colour(stdout)};
+	const struct formatter p = {NULL, &b, cli_use_color(stdout)};
 	int code = CLI_OK;
 
 	buf_init(&b, TEXT_MAX);
-	answer_text(&p, a);
+	format_report(&p, a);
 	if (buf_status(&b) == ST_OK)
 		(void)fwrite(b.base, 1, b.len, stdout);
 	else
@@ -414,17 +426,17 @@ static int print_text(const struct asking *a)
 	return code;
 }
 
-static int ask(struct cli *c, struct asking *a, const char *spec, bool json)
+static int run_prediction(struct cli *c, struct prediction *a, const char *spec, bool json)
 {
-	char why[WHATIF_TEXT_MAX] = "out of memory";
+	char error[WHATIF_TEXT_MAX] = "out of memory";
 
-	gather(c, a);
-	if (whatif_parse(&a->q, spec, &a->cut, why) != ST_OK) {
-		(void)fprintf(stderr, "%s: %s\n", c->program, why);
+	load_input(c, a);
+	if (whatif_parse(&a->input, spec, &a->fault, error) != ST_OK) {
+		(void)fprintf(stderr, "%s: %s\n", c->program, error);
 		return CLI_USAGE;
 	}
-	if (whatif_run(&a->q, &a->cut, &a->answer, why) != ST_OK) {
-		(void)fprintf(stderr, "%s: these settings cannot work: %s\n", c->program, why);
+	if (whatif_run(&a->input, &a->fault, &a->result, error) != ST_OK) {
+		(void)fprintf(stderr, "%s: these settings cannot work: %s\n", c->program, error);
 		return CLI_CONFIG;
 	}
 	return json ? print_json(a) : print_text(a);
@@ -432,9 +444,9 @@ static int ask(struct cli *c, struct asking *a, const char *spec, bool json)
 
 int whatif_show(struct cli *c, int argc, char **argv)
 {
-	struct asking *a = calloc(1, sizeof *a);
+	struct prediction *a = calloc(1, sizeof *a);
 	char spec[SPEC_MAX] = "";
-	int code = cli_load(c, CLI_ASK);
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 
 	for (int i = 0; i < argc; i++) {
 		const size_t len = strlen(spec);
@@ -443,7 +455,8 @@ int whatif_show(struct cli *c, int argc, char **argv)
 			(void)snprintf(spec + len, sizeof spec - len, "%s ", argv[i]);
 	}
 	if (code == CLI_OK)
-		code = a == NULL ? CLI_FAILED : ask(c, a, spec, cli_flag(argc, argv, "--json"));
+		code = a == NULL ? CLI_FAILED
+		                 : run_prediction(c, a, spec, cli_has_flag(argc, argv, "--json"));
 	config_close(&c->config);
 	free(a);
 	return code;

@@ -24,8 +24,8 @@ enum { EPMD_PORT = 4369 };
 struct options {
 	uint16_t port;
 	bool daemon;
-	enum epmd_type ask; /* request to send, or 0 to run the server */
-	const char *name;   /* argument of -stop */
+	enum epmd_message_type request; /* request to send, or 0 to run the server */
+	const char *name;               /* argument of -stop */
 };
 
 static int usage(void)
@@ -48,9 +48,9 @@ static bool port_parse(const char *text, uint16_t *ret)
 
 /* Options without an argument. Those with request 0 are accepted for compatibility and ignored. */
 static const struct {
-	const char *word;
-	enum epmd_type ask;
-} words[] = {
+	const char *name;
+	enum epmd_message_type request;
+} flags[] = {
     {"-names", EPMD_NAMES}, {"-kill", EPMD_KILL},          {"-d", 0},
     {"-debug", 0},          {"-relaxed_command_check", 0},
 };
@@ -58,9 +58,9 @@ static const struct {
 /* Parse the option at argv[0]. Returns the number of arguments consumed, or 0 if it is invalid. */
 static int option_parse(struct options *o, int argc, char **argv)
 {
-	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
-		if (strcmp(argv[0], words[i].word) == 0) {
-			o->ask = words[i].ask != 0 ? words[i].ask : o->ask;
+	for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+		if (strcmp(argv[0], flags[i].name) == 0) {
+			o->request = flags[i].request != 0 ? flags[i].request : o->request;
 			return 1;
 		}
 	}
@@ -73,7 +73,7 @@ static int option_parse(struct options *o, int argc, char **argv)
 	if (strcmp(argv[0], "-port") == 0)
 		return port_parse(argv[1], &o->port) ? 2 : 0;
 	if (strcmp(argv[0], "-stop") == 0) {
-		o->ask = EPMD_STOP;
+		o->request = EPMD_STOP;
 		o->name = argv[1];
 		return 2;
 	}
@@ -102,17 +102,17 @@ static bool options_parse(struct options *o, int argc, char **argv)
 
 /* Connect to the local EPMD, trying IPv4 and IPv6 since it may listen on only one. Returns the
  * socket, or -1 on failure. */
-static int dial(uint16_t port)
+static int connect_local(uint16_t port)
 {
 	static const char *const loopbacks[] = {"127.0.0.1", "::1"};
-	const struct timeval patience = {.tv_sec = 5};
+	const struct timeval timeout = {.tv_sec = 5};
 	union address to;
 
 	for (size_t i = 0; i < 2 && address_parse(loopbacks[i], port, &to); i++) {
 		const int fd = socket(to.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 		if (fd >= 0 &&
-		    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience) == 0 &&
+		    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) == 0 &&
 		    connect(fd, &to.any, address_len(&to)) == 0)
 			return fd;
 		if (fd >= 0)
@@ -122,10 +122,10 @@ static int dial(uint16_t port)
 }
 
 /* Send the request to the local EPMD and read the response until EOF. */
-static bool ask(const struct options *o, struct buf *answer)
+static bool query_epmd(const struct options *o, struct buf *response)
 {
-	struct epmd_request request = {.type = o->ask};
-	const int fd = dial(o->port);
+	struct epmd_request request = {.type = o->request};
+	const int fd = connect_local(o->port);
 	struct buf out;
 	uint8_t chunk[4096];
 	ssize_t n = -1;
@@ -139,27 +139,27 @@ static bool ask(const struct options *o, struct buf *answer)
 	if (buf_status(&out) == ST_OK &&
 	    send(fd, out.base, out.len, MSG_NOSIGNAL) == (ssize_t)out.len) {
 		while ((n = recv(fd, chunk, sizeof chunk, 0)) > 0)
-			buf_bytes(answer, chunk, (size_t)n);
+			buf_bytes(response, chunk, (size_t)n);
 	}
 	buf_close(&out);
 	close(fd);
-	return n == 0 && buf_status(answer) == ST_OK;
+	return n == 0 && buf_status(response) == ST_OK;
 }
 
-static int show_names(const struct options *o, const struct buf *answer)
+static int show_names(const struct options *o, const struct buf *response)
 {
-	if (answer->len < 4) {
+	if (response->len < 4) {
 		printf("epmd: no answer from local epmd\n");
 		return 1;
 	}
 	printf("epmd: up and running on port %u with data:\n", o->port);
-	fwrite(answer->base + 4, 1, answer->len - 4, stdout);
+	fwrite(response->base + 4, 1, response->len - 4, stdout);
 	return 0;
 }
 
-static int show_kill(const struct buf *answer)
+static int show_kill(const struct buf *response)
 {
-	if (answer->len == 2 && memcmp(answer->base, "OK", 2) == 0) {
+	if (response->len == 2 && memcmp(response->base, "OK", 2) == 0) {
 		printf("Killed\n");
 		return 0;
 	}
@@ -167,40 +167,40 @@ static int show_kill(const struct buf *answer)
 	return 1;
 }
 
-static int show_stop(const struct buf *answer)
+static int show_stop(const struct buf *response)
 {
-	if (answer->len > 0)
-		printf("%.*s\n", (int)answer->len, (const char *)answer->base);
+	if (response->len > 0)
+		printf("%.*s\n", (int)response->len, (const char *)response->base);
 	else
 		printf("Stopping a live node's name is not allowed.\n");
-	return answer->len == 7 && memcmp(answer->base, "STOPPED", 7) == 0 ? 0 : 1;
+	return response->len == 7 && memcmp(response->base, "STOPPED", 7) == 0 ? 0 : 1;
 }
 
-static int client(const struct options *o)
+static int run_client(const struct options *o)
 {
-	struct buf answer;
+	struct buf response;
 	int code = 1;
 
-	buf_init(&answer, EPMD_ANSWER_MAX);
-	if (!ask(o, &answer))
+	buf_init(&response, EPMD_RESPONSE_MAX);
+	if (!query_epmd(o, &response))
 		fprintf(stderr, "epmd: Cannot connect to local epmd\n");
-	else if (o->ask == EPMD_NAMES)
-		code = show_names(o, &answer);
-	else if (o->ask == EPMD_KILL)
-		code = show_kill(&answer);
+	else if (o->request == EPMD_NAMES)
+		code = show_names(o, &response);
+	else if (o->request == EPMD_KILL)
+		code = show_kill(&response);
 	else
-		code = show_stop(&answer);
-	buf_close(&answer);
+		code = show_stop(&response);
+	buf_close(&response);
 	return code;
 }
 
-static int server(const struct options *o)
+static int run_server(const struct options *o)
 {
 	enum status st;
 
 	if (o->daemon && daemon(0, 0) != 0)
 		return 1;
-	st = epmd_alone(o->port);
+	st = epmd_daemon_run(o->port);
 	if (st == ST_OK)
 		return 0;
 	fprintf(stderr, "epmd: port %u: %s\n", o->port,
@@ -214,5 +214,5 @@ int main(int argc, char **argv)
 
 	if (!options_parse(&o, argc, argv))
 		return usage();
-	return o.ask != 0 ? client(&o) : server(&o);
+	return o.request != 0 ? run_client(&o) : run_server(&o);
 }

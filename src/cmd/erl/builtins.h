@@ -9,7 +9,7 @@
 #include "base/status.h"
 #include "erlang/eval/eval.h"
 
-struct tool;
+struct dist_client;
 
 /* State used by the built-in functions of bin/erl: node identity, distribution client and exit
  * status. */
@@ -18,24 +18,24 @@ struct erl_host {
 	const char *cookie;
 	bool distributed; /* -name or -sname was given */
 	uint16_t epmd_port;
-	struct tool *tool; /* opened by erl_host_open() when distributed */
-	bool halted;       /* halt() was called: nothing more is evaluated */
-	bool stopping;     /* init:stop() was called: exit after the remaining expressions */
-	int exit_code;     /* status passed to halt() or init:stop() */
+	struct dist_client *client; /* opened by erl_host_open() when distributed */
+	bool halted;                /* halt() was called: nothing more is evaluated */
+	bool stopping; /* init:stop() was called: exit after the remaining expressions */
+	int exit_code; /* status passed to halt() or init:stop() */
 };
 
 /* Open the Erlang distribution client if h->distributed is set. The caller must first set name,
  * cookie, distributed and epmd_port. On failure, writes a message to error. */
-CHECKED enum status erl_host_open(struct erl_host *h, char *why, size_t why_cap);
+CHECKED enum status erl_host_open(struct erl_host *h, char *error, size_t error_cap);
 
 /* Close the Erlang distribution client, if one is open. */
 void erl_host_close(struct erl_host *h);
 
 /* Evaluator callback that runs the built-in module:function(args). arg is the struct erl_host.
  * Returns HOST_VALUE or HOST_RAISE with the result or exception reason in *ret, allocated from
- * arena; HOST_WAIT after halt(); or HOST_UNDEFINED for an unknown function. */
-enum host_answer erl_host_call(void *arg, uint32_t call, const char *module, const char *function,
-                               const struct term *const args[], size_t n_args, struct arena *arena,
-                               const struct term **ret);
+ * arena; HOST_PENDING after halt(); or HOST_UNDEFINED for an unknown function. */
+enum host_call_result erl_host_call(void *arg, uint32_t call, const char *module,
+                                    const char *function, const struct term *const args[],
+                                    size_t n_args, struct arena *arena, const struct term **ret);
 
 #endif

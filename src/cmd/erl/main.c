@@ -21,12 +21,12 @@ enum {
 enum { ERL_OK = 0, ERL_FAILED = 1, ERL_USAGE = 64 };
 
 struct job {
-	const char *eval;                /* source text for -eval, or NULL for -s */
-	const char *words[JOB_ARGS_MAX]; /* -s: module, function, arguments */
-	size_t n_words;
+	const char *eval;               /* source text for -eval, or NULL for -s */
+	const char *args[JOB_ARGS_MAX]; /* -s: module, function, arguments */
+	size_t n_args;
 };
 
-struct erl {
+struct erl_options {
 	const char *name;   /* value of -name or -sname, or NULL if not distributed */
 	bool short_name;    /* -sname */
 	const char *cookie; /* value of -setcookie, or NULL to use ~/.erlang.cookie */
@@ -36,7 +36,7 @@ struct erl {
 	size_t n_jobs;
 };
 
-static int usage(const char *what)
+static int usage(const char *message)
 {
 	(void)fprintf(
 	    stderr,
@@ -45,31 +45,31 @@ static int usage(const char *what)
 	    "           -eval EXPRESSIONS... [-s init stop]\n"
 	    "       erl -version\n"
 	    "This is erlmcp's subset of erl, for hosts without Erlang: expressions only.\n",
-	    what);
+	    message);
 	return ERL_USAGE;
 }
 
 /* Flag handlers. Each receives the n values that follow the flag, and returns false if their number
  * is wrong. */
-static bool take_name(struct erl *e, char **values, int n)
+static bool handle_name(struct erl_options *e, char **values, int n)
 {
 	e->name = n == 1 ? values[0] : NULL;
 	return n == 1;
 }
 
-static bool take_sname(struct erl *e, char **values, int n)
+static bool handle_sname(struct erl_options *e, char **values, int n)
 {
 	e->short_name = true;
-	return take_name(e, values, n);
+	return handle_name(e, values, n);
 }
 
-static bool take_cookie(struct erl *e, char **values, int n)
+static bool handle_cookie(struct erl_options *e, char **values, int n)
 {
 	e->cookie = n == 1 ? values[0] : NULL;
 	return n == 1;
 }
 
-static bool take_noshell(struct erl *e, char **values, int n)
+static bool handle_noshell(struct erl_options *e, char **values, int n)
 {
 	(void)values;
 	(void)n;
@@ -77,7 +77,7 @@ static bool take_noshell(struct erl *e, char **values, int n)
 	return true;
 }
 
-static bool take_version(struct erl *e, char **values, int n)
+static bool handle_version(struct erl_options *e, char **values, int n)
 {
 	(void)values;
 	(void)n;
@@ -85,7 +85,7 @@ static bool take_version(struct erl *e, char **values, int n)
 	return true;
 }
 
-static bool take_ignored(struct erl *e, char **values, int n)
+static bool handle_ignored(struct erl_options *e, char **values, int n)
 {
 	(void)e;
 	(void)values;
@@ -93,52 +93,52 @@ static bool take_ignored(struct erl *e, char **values, int n)
 	return true;
 }
 
-static bool take_eval(struct erl *e, char **values, int n)
+static bool handle_eval(struct erl_options *e, char **values, int n)
 {
 	for (int i = 0; i < n && e->n_jobs < JOBS_MAX; i++)
 		e->jobs[e->n_jobs++].eval = values[i];
 	return n > 0;
 }
 
-static bool take_start(struct erl *e, char **values, int n)
+static bool handle_start(struct erl_options *e, char **values, int n)
 {
 	struct job *job = &e->jobs[e->n_jobs];
 
 	if (n < 1 || n > JOB_ARGS_MAX || e->n_jobs == JOBS_MAX)
 		return false;
 	for (int i = 0; i < n; i++)
-		job->words[job->n_words++] = values[i];
+		job->args[job->n_args++] = values[i];
 	e->n_jobs++;
 	return true;
 }
 
 static const struct {
 	const char *name;
-	bool (*take)(struct erl *e, char **values, int n);
+	bool (*handler)(struct erl_options *e, char **values, int n);
 } flags[] = {
-    {"-name", take_name},
-    {"-sname", take_sname},
-    {"-setcookie", take_cookie},
-    {"-noshell", take_noshell},
-    {"-noinput", take_noshell},
-    {"-eval", take_eval},
-    {"-s", take_start},
-    {"-run", take_start},
-    {"-version", take_version},
-    {"+V", take_version},
-    {"-hidden", take_ignored},
-    {"-kernel", take_ignored},
-    {"-connect_all", take_ignored},
-    {"-boot", take_ignored},
-    {"-mode", take_ignored},
-    {"-start_epmd", take_ignored},
-    {"-dist_listen", take_ignored},
-    {"-smp", take_ignored},
+    {"-name", handle_name},
+    {"-sname", handle_sname},
+    {"-setcookie", handle_cookie},
+    {"-noshell", handle_noshell},
+    {"-noinput", handle_noshell},
+    {"-eval", handle_eval},
+    {"-s", handle_start},
+    {"-run", handle_start},
+    {"-version", handle_version},
+    {"+V", handle_version},
+    {"-hidden", handle_ignored},
+    {"-kernel", handle_ignored},
+    {"-connect_all", handle_ignored},
+    {"-boot", handle_ignored},
+    {"-mode", handle_ignored},
+    {"-start_epmd", handle_ignored},
+    {"-dist_listen", handle_ignored},
+    {"-smp", handle_ignored},
 };
 
 /* Parse one flag and its values. Returns the number of arguments consumed, or 0 after printing a
  * usage error. */
-static int take(struct erl *e, int argc, char **argv)
+static int parse_flag(struct erl_options *e, int argc, char **argv)
 {
 	char text[160];
 	int n = 1;
@@ -148,7 +148,7 @@ static int take(struct erl *e, int argc, char **argv)
 	for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
 		if (strcmp(flags[i].name, argv[0]) != 0)
 			continue;
-		if (flags[i].take(e, argv + 1, n - 1))
+		if (flags[i].handler(e, argv + 1, n - 1))
 			return n;
 		(void)snprintf(text, sizeof text, "wrong number of values behind %s", argv[0]);
 		(void)usage(text);
@@ -191,27 +191,27 @@ static int evaluate(struct erl_host *h, const char *text)
 
 /* Run `-s Module [Function [Argument...]]`, which calls Module:Function([Argument...]), or
  * Module:Function() if there are no arguments. Function defaults to start. */
-static int start(struct erl_host *h, const struct job *job)
+static int run_start_job(struct erl_host *h, const struct job *job)
 {
 	struct buf text;
 	int code = ERL_FAILED;
 
 	buf_init(&text, PRINTED_MAX);
-	buf_printf(&text, "'%s':'%s'(", job->words[0], job->n_words > 1 ? job->words[1] : "start");
-	for (size_t i = 2; i < job->n_words; i++)
-		buf_printf(&text, "%s'%s'", i == 2 ? "[" : ",", job->words[i]);
-	buf_printf(&text, "%s).", job->n_words > 2 ? "]" : "");
+	buf_printf(&text, "'%s':'%s'(", job->args[0], job->n_args > 1 ? job->args[1] : "start");
+	for (size_t i = 2; i < job->n_args; i++)
+		buf_printf(&text, "%s'%s'", i == 2 ? "[" : ",", job->args[i]);
+	buf_printf(&text, "%s).", job->n_args > 2 ? "]" : "");
 	if (buf_text(&text) != NULL)
 		code = evaluate(h, (const char *)text.base);
 	buf_close(&text);
 	return code;
 }
 
-static int run_jobs(struct erl_host *h, const struct erl *e)
+static int run_jobs(struct erl_host *h, const struct erl_options *e)
 {
 	for (size_t i = 0; i < e->n_jobs; i++) {
-		const int code =
-		    e->jobs[i].eval != NULL ? evaluate(h, e->jobs[i].eval) : start(h, &e->jobs[i]);
+		const int code = e->jobs[i].eval != NULL ? evaluate(h, e->jobs[i].eval)
+		                                         : run_start_job(h, &e->jobs[i]);
 
 		if (h->halted)
 			return h->exit_code;
@@ -223,7 +223,7 @@ static int run_jobs(struct erl_host *h, const struct erl *e)
 
 /* Resolve the full node name and the cookie as a node would, by passing the flags to the
  * configuration loader. No cookie is needed without distribution. */
-static enum status settle(const struct erl *e, struct config *c)
+static enum status load_config(const struct erl_options *e, struct config *c)
 {
 	char home[CONFIG_PATH_MAX + 8];
 	char cookie[CONFIG_TEXT_MAX];
@@ -258,16 +258,16 @@ static enum status settle(const struct erl *e, struct config *c)
 	return config_load(&in, c);
 }
 
-static int run(const struct erl *e)
+static int run_erl(const struct erl_options *e)
 {
 	struct config *c = calloc(1, sizeof *c);
 	struct erl_host h = {.distributed = e->name != NULL};
-	char why[512];
+	char error[512];
 	int code = ERL_FAILED;
 
 	if (c == NULL)
 		return code;
-	if (settle(e, c) != ST_OK) {
+	if (load_config(e, c) != ST_OK) {
 		for (size_t i = 0; i < c->n_diagnostics; i++) {
 			if (c->diagnostics[i].severity == DIAGNOSTIC_ERROR)
 				(void)fprintf(stderr, "erl: %s\n", c->diagnostics[i].text);
@@ -276,10 +276,10 @@ static int run(const struct erl *e)
 		h.name = e->name == NULL ? "nonode@nohost" : c->values.node_name;
 		h.cookie = c->values.cookie;
 		h.epmd_port = (uint16_t)c->values.epmd_port;
-		if (erl_host_open(&h, why, sizeof why) == ST_OK)
+		if (erl_host_open(&h, error, sizeof error) == ST_OK)
 			code = run_jobs(&h, e);
 		else
-			(void)fprintf(stderr, "erl: %s\n", why);
+			(void)fprintf(stderr, "erl: %s\n", error);
 		erl_host_close(&h);
 	}
 	config_close(c);
@@ -290,11 +290,11 @@ static int run(const struct erl *e)
 int main(int argc, char **argv)
 {
 	static const char version[] = "erlmcp " ERLMCP_VERSION " (a subset of erl, no emulator)";
-	struct erl e = {.name = NULL};
+	struct erl_options e = {.name = NULL};
 
 	for (int i = 1; i < argc;) {
 		const int n =
-		    strcmp(argv[i], "-extra") == 0 ? argc - i : take(&e, argc - i, argv + i);
+		    strcmp(argv[i], "-extra") == 0 ? argc - i : parse_flag(&e, argc - i, argv + i);
 
 		if (n == 0)
 			return ERL_USAGE;
@@ -308,5 +308,5 @@ int main(int argc, char **argv)
 		return usage("nothing to evaluate: give -eval EXPRESSIONS");
 	if (!e.noshell)
 		return usage("there is no shell here: give -noshell");
-	return run(&e);
+	return run_erl(&e);
 }

@@ -16,107 +16,108 @@
 #include "os/lockfile.h"
 #include "upstream/upstream.h"
 
-static int remove_one(const char *path, const struct stat *info, int type, struct FTW *at)
+static int remove_entry(const char *path, const struct stat *info, int type, struct FTW *ftw)
 {
 	(void)info;
 	(void)type;
-	(void)at;
+	(void)ftw;
 	return remove(path);
 }
 
-static void remove_all(const char *dir)
+static void remove_tree(const char *dir)
 {
-	(void)nftw(dir, remove_one, 8, FTW_DEPTH | FTW_PHYS);
+	(void)nftw(dir, remove_entry, 8, FTW_DEPTH | FTW_PHYS);
 }
 
-static int guard(struct cli *c, const struct own_node *n, int life)
+static int supervisor_main(struct cli *c, const struct local_cluster *cluster, int liveness_fd)
 {
 	int code;
 
 	/* Leave the foreground process group so that terminal signals such as SIGINT do not reach
 	 * the supervisor or the nodes. */
 	(void)setpgid(0, 0);
-	code = own_guard_run(c, n, life);
-	remove_all(n->dir);
+	code = supervisor_run(c, cluster, liveness_fd);
+	remove_tree(cluster->dir);
 	return code;
 }
 
-static int start(struct cli *c, struct own_node *n)
+static int fork_supervisor(struct cli *c, struct local_cluster *cluster)
 {
-	int life[2];
+	int pipe_fds[2];
 
-	if (pipe2(life, O_CLOEXEC) != 0)
+	if (pipe2(pipe_fds, O_CLOEXEC) != 0)
 		return CLI_FAILED;
-	n->life = life[1];
+	cluster->liveness_fd = pipe_fds[1];
 	(void)fflush(NULL);
-	n->guard = fork();
-	if (n->guard == 0) {
-		(void)close(life[1]);
-		_exit(guard(c, n, life[0]));
+	cluster->supervisor_pid = fork();
+	if (cluster->supervisor_pid == 0) {
+		(void)close(pipe_fds[1]);
+		_exit(supervisor_main(c, cluster, pipe_fds[0]));
 	}
-	(void)close(life[0]);
-	return n->guard < 0 ? CLI_FAILED : CLI_OK;
+	(void)close(pipe_fds[0]);
+	return cluster->supervisor_pid < 0 ? CLI_FAILED : CLI_OK;
 }
 
-int own_node_start(struct cli *c, const struct own_node_config *config, struct own_node *ret)
+int local_cluster_start(struct cli *c, const struct local_cluster_config *config,
+                        struct local_cluster *ret)
 {
-	const char *temporary = getenv("TMPDIR");
+	const char *tmpdir = getenv("TMPDIR");
 	int code;
 
-	if (config->state != NULL && !servers_is_state(config->state)) {
+	if (config->default_state != NULL && !upstream_is_valid_scope(config->default_state)) {
 		(void)fprintf(
 		    stderr,
 		    "erlmcp: invalid --state \"%s\": use session, user, shared or cluster\n",
-		    config->state);
+		    config->default_state);
 		return CLI_USAGE;
 	}
-	ret->state = config->state;
-	ret->nodes = config->nodes;
+	ret->default_state = config->default_state;
+	ret->n_nodes = config->n_nodes;
 	(void)snprintf(ret->dir, sizeof ret->dir, "%.40s/erlmcp-%s-XXXXXX",
-	               temporary == NULL || temporary[0] == '\0' ? "/tmp" : temporary,
-	               config->name);
+	               tmpdir == NULL || tmpdir[0] == '\0' ? "/tmp" : tmpdir, config->name);
 	if (mkdtemp(ret->dir) == NULL) {
 		(void)fprintf(stderr, "erlmcp: there is no place for the node's state: %s: %s\n",
 		              ret->dir, strerror(errno));
 		return CLI_FAILED;
 	}
-	code = own_settings_make(c, config, ret) ? cli_load(c, CLI_RUN) : CLI_FAILED;
+	code = local_config_init(c, config, ret) ? cli_load_config(c, CLI_LOAD_RUN) : CLI_FAILED;
 	if (code == CLI_OK)
-		code = start(c, ret);
+		code = fork_supervisor(c, ret);
 	if (code == CLI_OK)
 		return CLI_OK;
 	if (code == CLI_FAILED)
 		(void)fprintf(stderr, "erlmcp: no node can be started: %s\n", strerror(errno));
-	ret->guard = 0;
-	remove_all(ret->dir);
+	ret->supervisor_pid = 0;
+	remove_tree(ret->dir);
 	return code;
 }
 
-bool own_node_ended(struct own_node *n, int *ret_code)
+bool local_cluster_poll_exit(struct local_cluster *cluster, int *ret_code)
 {
 	int status;
 
-	if (n->guard == 0 || waitpid(n->guard, &status, WNOHANG) != n->guard)
+	if (cluster->supervisor_pid == 0 ||
+	    waitpid(cluster->supervisor_pid, &status, WNOHANG) != cluster->supervisor_pid)
 		return false;
-	n->guard = 0;
+	cluster->supervisor_pid = 0;
 	*ret_code = WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_START;
 	return true;
 }
 
-void own_node_stop(struct own_node *n)
+void local_cluster_stop(struct local_cluster *cluster)
 {
-	if (n->guard == 0)
+	if (cluster->supervisor_pid == 0)
 		return;
-	(void)close(n->life);
-	(void)waitpid(n->guard, NULL, 0);
-	n->guard = 0;
+	(void)close(cluster->liveness_fd);
+	(void)waitpid(cluster->supervisor_pid, NULL, 0);
+	cluster->supervisor_pid = 0;
 }
 
-pid_t own_node_process(const struct own_node *n, unsigned number)
+pid_t local_cluster_node_pid(const struct local_cluster *cluster, unsigned index)
 {
-	char dir[sizeof n->dir + 16];
+	char dir[sizeof cluster->dir + 16];
 	pid_t pid = 0;
 
-	(void)snprintf(dir, sizeof dir, "%s/%u", n->dir, number + 1);
+	(void)snprintf(dir, sizeof dir, "%s/%u", cluster->dir, index + 1);
 	return lockfile_holder(dir, &pid) == ST_OK ? pid : 0;
 }

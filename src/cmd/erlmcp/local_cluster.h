@@ -16,27 +16,27 @@
 
 struct cli;
 
-enum { OWN_NODES_MAX = 9 };
+enum { LOCAL_NODES_MAX = 9 };
 
 /* Parameters for local_cluster_start(). */
-struct own_node_config {
+struct local_cluster_config {
 	const char *name;      /* used in node and directory names, e.g. "serve" */
 	const char *log_level; /* default, overridden by --log-level */
-	unsigned nodes;        /* cluster size */
-	unsigned port;         /* preferred HTTP port of a single-node cluster, or 0 for any */
+	unsigned n_nodes;      /* cluster size */
+	unsigned http_port;    /* preferred HTTP port of a single-node cluster, or 0 for any */
 	/* Contents of the mcp_config file (borrowed), or NULL to use the user's setting. */
 	json_t *servers;
 	/* Default "state" setting of upstreams (borrowed), or NULL for "session". */
-	const char *state;
+	const char *default_state;
 };
 
 /* Handle to a temporary loopback cluster and the supervisor process that runs its nodes. */
-struct own_node {
-	pid_t guard;       /* 0 if the supervisor is not running */
-	int life;          /* write end of the liveness pipe; closing it stops the cluster */
-	const char *state; /* from local_cluster_config */
-	unsigned nodes;
-	unsigned ports[OWN_NODES_MAX]; /* node i listens on 127.0.0.(i + 1) */
+struct local_cluster {
+	pid_t supervisor_pid; /* 0 if the supervisor is not running */
+	int liveness_fd;      /* write end of the liveness pipe; closing it stops the cluster */
+	const char *default_state; /* from local_cluster_config */
+	unsigned n_nodes;
+	unsigned http_ports[LOCAL_NODES_MAX]; /* node i listens on 127.0.0.(i + 1) */
 	char dir[64];
 	char url[64]; /* MCP endpoint of the first node */
 };
@@ -44,15 +44,16 @@ struct own_node {
 /* Create the temporary directory, load c->config and fork the supervisor, which starts the nodes.
  * *ret must be zeroed. Returns CLI_OK, or another exit code after printing the error to stderr.
  * Must be called before any threads are created. */
-int own_node_start(struct cli *c, const struct own_node_config *config, struct own_node *ret);
+int local_cluster_start(struct cli *c, const struct local_cluster_config *config,
+                        struct local_cluster *ret);
 /* Check, without blocking, whether the cluster has exited. If so, reap the supervisor, store its
  * exit code in *ret_code and return true. A multi-node cluster exits when a node exits with an
  * error; nodes that are killed or stopped are restarted. */
-bool own_node_ended(struct own_node *n, int *ret_code);
+bool local_cluster_poll_exit(struct local_cluster *cluster, int *ret_code);
 /* Stop the cluster and block until its processes have exited and its directory is removed. Does
  * nothing if it is not running. */
-void own_node_stop(struct own_node *n);
+void local_cluster_stop(struct local_cluster *cluster);
 /* Return the process ID of the node with the given zero-based index, or 0 if it is not running. */
-pid_t own_node_process(const struct own_node *n, unsigned number);
+pid_t local_cluster_node_pid(const struct local_cluster *cluster, unsigned index);
 
 #endif

@@ -13,7 +13,7 @@
 #include "cmd/erlmcp/local_cluster.h"
 
 enum {
-	TEXT_MAX = 48,
+	OPTION_VALUE_MAX = 48,
 	PORT_TRIES = 100, /* attempts to find a port that is free on every node address */
 };
 
@@ -21,21 +21,21 @@ enum {
 static struct {
 	const char *kind;
 	long owner;
-	char names[OWN_NODES_MAX * TEXT_MAX]; /* all node names, comma-separated */
-	char name[TEXT_MAX];
-	char quorum[TEXT_MAX];
-	char dir[sizeof((struct own_node *)0)->dir + 16];
-	char host[TEXT_MAX];
-	char dist[TEXT_MAX];
-	char http[TEXT_MAX];
-	char servers[sizeof((struct own_node *)0)->dir + 16];
-} texts;
+	char names[LOCAL_NODES_MAX * OPTION_VALUE_MAX]; /* all node names, comma-separated */
+	char name[OPTION_VALUE_MAX];
+	char quorum[OPTION_VALUE_MAX];
+	char dir[sizeof((struct local_cluster *)0)->dir + 16];
+	char host[OPTION_VALUE_MAX];
+	char dist[OPTION_VALUE_MAX];
+	char http[OPTION_VALUE_MAX];
+	char servers[sizeof((struct local_cluster *)0)->dir + 16];
+} option_values;
 
 /* The socket stays bound for the life of the process but never listens. A node can therefore still
  * listen on the port, while the kernel will not assign it to another process. */
-unsigned own_port(unsigned host, unsigned wanted)
+unsigned local_reserve_port(unsigned host, unsigned requested)
 {
-	union address address = address_loopback(host, (uint16_t)wanted);
+	union address address = address_loopback(host, (uint16_t)requested);
 	socklen_t len = sizeof address;
 	const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	const int on = 1;
@@ -49,13 +49,13 @@ unsigned own_port(unsigned host, unsigned wanted)
 
 /* Reserve the same distribution port on every node address, since there is no EPMD to look ports
  * up. Returns 0 on failure. */
-static unsigned common_port(unsigned nodes)
+static unsigned reserve_dist_port(unsigned nodes)
 {
 	for (unsigned i = 0; i < PORT_TRIES; i++) {
-		const unsigned port = own_port(1, 0);
+		const unsigned port = local_reserve_port(1, 0);
 		unsigned host = 2;
 
-		while (port != 0 && host <= nodes && own_port(host, port) == port)
+		while (port != 0 && host <= nodes && local_reserve_port(host, port) == port)
 			host++;
 		if (port == 0 || host > nodes)
 			return port;
@@ -63,99 +63,107 @@ static unsigned common_port(unsigned nodes)
 	return 0;
 }
 
-static bool find_ports(const struct own_node_config *config, struct own_node *n)
+static bool reserve_ports(const struct local_cluster_config *config, struct local_cluster *cluster)
 {
-	const unsigned dist = common_port(n->nodes);
+	const unsigned dist = reserve_dist_port(cluster->n_nodes);
 
 	if (dist == 0)
 		return false;
-	(void)snprintf(texts.dist, sizeof texts.dist, "%u", dist);
-	for (unsigned i = 0; i < n->nodes; i++) {
-		const unsigned wanted = n->nodes == 1 ? config->port : 0;
+	(void)snprintf(option_values.dist, sizeof option_values.dist, "%u", dist);
+	for (unsigned i = 0; i < cluster->n_nodes; i++) {
+		const unsigned requested = cluster->n_nodes == 1 ? config->http_port : 0;
 
-		n->ports[i] = wanted == 0 ? 0 : own_port(i + 1, wanted);
-		if (n->ports[i] == 0)
-			n->ports[i] = own_port(i + 1, 0);
-		if (n->ports[i] == 0)
+		cluster->http_ports[i] = requested == 0 ? 0 : local_reserve_port(i + 1, requested);
+		if (cluster->http_ports[i] == 0)
+			cluster->http_ports[i] = local_reserve_port(i + 1, 0);
+		if (cluster->http_ports[i] == 0)
 			return false;
 	}
-	(void)snprintf(n->url, sizeof n->url, "http://127.0.0.1:%u/mcp", n->ports[0]);
+	(void)snprintf(cluster->url, sizeof cluster->url, "http://127.0.0.1:%u/mcp",
+	               cluster->http_ports[0]);
 	return true;
 }
 
-static void name_node(unsigned number, char *ret, size_t cap)
+static void format_node_name(unsigned index, char *ret, size_t cap)
 {
-	(void)snprintf(ret, cap, "%s-%ld-%u@127.0.0.%u", texts.kind, texts.owner, number + 1,
-	               number + 1);
+	(void)snprintf(ret, cap, "%s-%ld-%u@127.0.0.%u", option_values.kind, option_values.owner,
+	               index + 1, index + 1);
 }
 
-void own_settings_turn(const struct own_node *n, unsigned number)
+void local_config_select_node(const struct local_cluster *cluster, unsigned index)
 {
-	name_node(number, texts.name, sizeof texts.name);
-	(void)snprintf(texts.dir, sizeof texts.dir, "%s/%u", n->dir, number + 1);
-	(void)snprintf(texts.host, sizeof texts.host, "127.0.0.%u", number + 1);
-	(void)snprintf(texts.http, sizeof texts.http, "%u", n->ports[number]);
+	format_node_name(index, option_values.name, sizeof option_values.name);
+	(void)snprintf(option_values.dir, sizeof option_values.dir, "%s/%u", cluster->dir,
+	               index + 1);
+	(void)snprintf(option_values.host, sizeof option_values.host, "127.0.0.%u", index + 1);
+	(void)snprintf(option_values.http, sizeof option_values.http, "%u",
+	               cluster->http_ports[index]);
 }
 
-static void write_texts(const struct own_node_config *config, const struct own_node *n)
+static void format_option_values(const struct local_cluster_config *config,
+                                 const struct local_cluster *cluster)
 {
 	size_t len = 0;
 
-	texts.kind = config->name;
-	texts.owner = (long)getpid();
-	for (unsigned i = 0; i < n->nodes; i++) {
+	option_values.kind = config->name;
+	option_values.owner = (long)getpid();
+	for (unsigned i = 0; i < cluster->n_nodes; i++) {
 		if (i > 0)
-			texts.names[len++] = ',';
-		name_node(i, texts.names + len, TEXT_MAX - 1);
-		len += strlen(texts.names + len);
+			option_values.names[len++] = ',';
+		format_node_name(i, option_values.names + len, OPTION_VALUE_MAX - 1);
+		len += strlen(option_values.names + len);
 	}
-	(void)snprintf(texts.quorum, sizeof texts.quorum, "%u", n->nodes);
-	(void)snprintf(texts.servers, sizeof texts.servers, "%s/servers.json", n->dir);
-	own_settings_turn(n, 0);
+	(void)snprintf(option_values.quorum, sizeof option_values.quorum, "%u", cluster->n_nodes);
+	(void)snprintf(option_values.servers, sizeof option_values.servers, "%s/servers.json",
+	               cluster->dir);
+	local_config_select_node(cluster, 0);
 }
 
-static bool add_options(struct cli *c, const struct own_node_config *config)
+static bool add_options(struct cli *c, const struct local_cluster_config *config)
 {
-	const char *const weak[] = {"--log-level", config->log_level};
+	const char *const defaults[] = {"--log-level", config->log_level};
 	const char *const options[][2] = {
-	    {"--node-name", texts.name},
-	    {"--seed-nodes", texts.names},
-	    {"--quorum-size", texts.quorum},
+	    {"--node-name", option_values.name},
+	    {"--seed-nodes", option_values.names},
+	    {"--quorum-size", option_values.quorum},
 	    {"--join", "no"},
-	    {"--data-dir", texts.dir},
-	    {"--dist-interface", texts.host},
-	    {"--dist-listen-min", texts.dist},
-	    {"--dist-listen-max", texts.dist},
+	    {"--data-dir", option_values.dir},
+	    {"--dist-interface", option_values.host},
+	    {"--dist-listen-min", option_values.dist},
+	    {"--dist-listen-max", option_values.dist},
 	    {"--epmd-port", "0"},
-	    {"--http-interface", texts.host},
-	    {"--http-port", texts.http},
+	    {"--http-interface", option_values.host},
+	    {"--http-port", option_values.http},
 	    {"--client-port", "0"},
-	    {"--mcp-config", texts.servers},
+	    {"--mcp-config", option_values.servers},
 	};
-	const size_t words =
+	const size_t n_args =
 	    sizeof options / sizeof options[0][0] - (config->servers == NULL ? 2 : 0);
 
-	if (c->n_options + words + 2 > CLI_OPTIONS_MAX)
+	if (c->n_options + n_args + 2 > CLI_OPTIONS_MAX)
 		return false;
 	/* Put the default log level first so that the user's --log-level overrides it. */
 	memmove(c->options + 2, c->options, c->n_options * sizeof c->options[0]);
 	/* As in argv, the option strings are not const but are never modified. */
-	memcpy(c->options, weak, sizeof weak);
+	memcpy(c->options, defaults, sizeof defaults);
 	c->n_options += 2;
-	memcpy(c->options + c->n_options, options, words * sizeof options[0][0]);
-	c->n_options += words;
+	memcpy(c->options + c->n_options, options, n_args * sizeof options[0][0]);
+	c->n_options += n_args;
 	return true;
 }
 
-bool own_settings_make(struct cli *c, const struct own_node_config *config, struct own_node *n)
+bool local_config_init(struct cli *c, const struct local_cluster_config *config,
+                       struct local_cluster *cluster)
 {
 	char cookie[2 * sizeof(uint64_t) + 1];
 	uint64_t secret;
 
-	if (!find_ports(config, n) || getrandom(&secret, sizeof secret, 0) != sizeof secret)
+	if (!reserve_ports(config, cluster) ||
+	    getrandom(&secret, sizeof secret, 0) != sizeof secret)
 		return false;
-	write_texts(config, n);
-	if (config->servers != NULL && json_dump_file(config->servers, texts.servers, 0) != 0)
+	format_option_values(config, cluster);
+	if (config->servers != NULL &&
+	    json_dump_file(config->servers, option_values.servers, 0) != 0)
 		return false;
 	(void)snprintf(cookie, sizeof cookie, "%016llx", (unsigned long long)secret);
 	return add_options(c, config) && setenv("ERLANG_COOKIE", cookie, 1) == 0;

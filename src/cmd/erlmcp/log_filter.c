@@ -4,7 +4,7 @@
 #include <string.h>
 
 /* Return the length of the "MCP server NAME" prefix of text. */
-static size_t subject(const char *text)
+static size_t server_prefix_len(const char *text)
 {
 	const char *colon = strstr(text, ": ");
 
@@ -13,40 +13,41 @@ static size_t subject(const char *text)
 
 /* Drop the history of the server named in text. After a warning, a repeat of an earlier message
  * indicates a state change and must be shown. */
-static void forget(struct news *n, const char *text)
+static void clear_server_history(struct log_filter *filter, const char *text)
 {
-	const size_t len = subject(text);
+	const size_t len = server_prefix_len(text);
 
-	for (unsigned i = 0; i < NEWS_LINES_MAX; i++) {
-		if (strncmp(n->said[i], text, len) == 0)
-			n->said[i][0] = '\0';
+	for (unsigned i = 0; i < LOG_FILTER_LINES_MAX; i++) {
+		if (strncmp(filter->history[i], text, len) == 0)
+			filter->history[i][0] = '\0';
 	}
 }
 
-static bool is_known(const struct news *n, const char *text)
+static bool is_duplicate(const struct log_filter *filter, const char *text)
 {
-	for (unsigned i = 0; i < NEWS_LINES_MAX; i++) {
-		if (strncmp(n->said[i], text, NEWS_TEXT_MAX - 1) == 0)
+	for (unsigned i = 0; i < LOG_FILTER_LINES_MAX; i++) {
+		if (strncmp(filter->history[i], text, LOG_FILTER_TEXT_MAX - 1) == 0)
 			return true;
 	}
 	return false;
 }
 
-bool news_is(struct news *n, const char *line)
+bool log_filter_accept(struct log_filter *filter, const char *line)
 {
-	const bool warns = strstr(line, "[warning] ") != NULL;
+	const bool is_warning = strstr(line, "[warning] ") != NULL;
 	const char *text = strstr(line, "] MCP server ");
 
-	if (text == NULL && (warns || strstr(line, "[notice] ") != NULL))
+	if (text == NULL && (is_warning || strstr(line, "[notice] ") != NULL))
 		return false;
 	if (text == NULL)
 		text = strstr(line, "[error] ");
 	if (text == NULL)
 		return true;
-	if (is_known(n, text))
+	if (is_duplicate(filter, text))
 		return false;
-	if (warns)
-		forget(n, text);
-	(void)snprintf(n->said[n->next++ % NEWS_LINES_MAX], NEWS_TEXT_MAX, "%s", text);
+	if (is_warning)
+		clear_server_history(filter, text);
+	(void)snprintf(filter->history[filter->next++ % LOG_FILTER_LINES_MAX], LOG_FILTER_TEXT_MAX,
+	               "%s", text);
 	return true;
 }

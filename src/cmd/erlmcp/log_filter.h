@@ -8,18 +8,18 @@
 #include <stddef.h>
 
 enum {
-	NEWS_LINES_MAX = 64, /* history size; lines evicted from it may be shown again */
-	NEWS_TEXT_MAX = 256,
+	LOG_FILTER_LINES_MAX = 64, /* history size; lines evicted from it may be shown again */
+	LOG_FILTER_TEXT_MAX = 256,
 };
 
 /* Ring buffer of recently shown log messages, used to suppress duplicates. */
-struct news {
-	char said[NEWS_LINES_MAX][NEWS_TEXT_MAX];
+struct log_filter {
+	char history[LOG_FILTER_LINES_MAX][LOG_FILTER_TEXT_MAX];
 	unsigned next; /* next slot to overwrite, modulo the history size */
 };
 
 /* Return true if the log line should be shown, and record it so that duplicates are suppressed.
  * line has no trailing newline. The filter must be zeroed before first use. */
-bool news_is(struct news *n, const char *line);
+bool log_filter_accept(struct log_filter *filter, const char *line);
 
 #endif

@@ -11,68 +11,71 @@
 #include "node/node.h"
 
 enum {
-	ASK_MS = 5000,   /* even a fenced node replies within a second */
-	EVAL_MS = 60000, /* expressions may ping nodes and wait for the cluster */
+	CONTROL_TIMEOUT_MS = 5000, /* even a fenced node replies within a second */
+	EVAL_TIMEOUT_MS = 60000,   /* expressions may ping nodes and wait for the cluster */
 };
 
-static int ask(struct cli *c, const char *verb, const char *const *args, size_t n, int timeout_ms)
+static int relay_command(struct cli *c, const char *command, const char *const *args, size_t n,
+                         int timeout_ms)
 {
-	int code = cli_load(c, CLI_ASK);
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 
 	if (code == CLI_OK)
-		code = cli_relay(c, verb, args, n, timeout_ms);
+		code = cli_relay(c, command, args, n, timeout_ms);
 	config_close(&c->config);
 	return code;
 }
 
-static int ping(struct cli *c, int argc, char **argv)
+static int cmd_ping(struct cli *c, int argc, char **argv)
 {
 	(void)argc;
 	(void)argv;
-	return ask(c, "ping", NULL, 0, ASK_MS) == CLI_OK ? CLI_OK : CLI_FAILED;
+	return relay_command(c, "ping", NULL, 0, CONTROL_TIMEOUT_MS) == CLI_OK ? CLI_OK
+	                                                                       : CLI_FAILED;
 }
 
-static int pid(struct cli *c, int argc, char **argv)
+static int cmd_pid(struct cli *c, int argc, char **argv)
 {
 	(void)argc;
 	(void)argv;
-	return ask(c, "pid", NULL, 0, ASK_MS);
+	return relay_command(c, "pid", NULL, 0, CONTROL_TIMEOUT_MS);
 }
 
-static int eval(struct cli *c, int argc, char **argv)
+static int cmd_eval(struct cli *c, int argc, char **argv)
 {
-	return ask(c, "eval", (const char *const *)argv, (size_t)argc, EVAL_MS);
+	return relay_command(c, "eval", (const char *const *)argv, (size_t)argc, EVAL_TIMEOUT_MS);
 }
 
-static int rpc(struct cli *c, int argc, char **argv)
+static int cmd_rpc(struct cli *c, int argc, char **argv)
 {
-	return ask(c, "rpc", (const char *const *)argv, (size_t)argc, EVAL_MS);
+	return relay_command(c, "rpc", (const char *const *)argv, (size_t)argc, EVAL_TIMEOUT_MS);
 }
 
-static int status(struct cli *c, int argc, char **argv)
+static int cmd_status(struct cli *c, int argc, char **argv)
 {
-	struct control_answer a;
-	int code = cli_load(c, CLI_ASK);
+	struct control_result reply;
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
-	                                        0, ASK_MS};
+	                                        0, CONTROL_TIMEOUT_MS};
 
 	if (code == CLI_OK)
-		code = cli_ask(c, &request, &a);
+		code = cli_request(c, &request, &reply);
 	config_close(&c->config);
 	if (code != CLI_OK)
 		return code;
-	if (cli_flag(argc, argv, "--json")) {
-		(void)fwrite(a.out.base, 1, a.out.len, stdout);
-		code = show_serving(&a.out) ? CLI_OK : CLI_FAILED;
+	if (cli_has_flag(argc, argv, "--json")) {
+		(void)fwrite(reply.out.base, 1, reply.out.len, stdout);
+		code = cli_status_is_serving(&reply.out) ? CLI_OK : CLI_FAILED;
 	} else {
-		code = show_summary(&a.out, show_colour(stdout)) ? CLI_OK : CLI_FAILED;
+		code = cli_status_print_summary(&reply.out, cli_use_color(stdout)) ? CLI_OK
+		                                                                   : CLI_FAILED;
 	}
-	buf_close(&a.out);
-	buf_close(&a.err);
+	buf_close(&reply.out);
+	buf_close(&reply.err);
 	return code;
 }
 
-static int print(struct buf *b)
+static int print_and_close(struct buf *b)
 {
 	const bool ok = buf_status(b) == ST_OK;
 
@@ -84,39 +87,39 @@ static int print(struct buf *b)
 	return ok ? CLI_OK : CLI_FAILED;
 }
 
-enum { TEXT_MAX = 1024 * 1024 }; /* ample for the settings reference */
+enum { OUTPUT_MAX = 1024 * 1024 }; /* ample for the settings reference */
 
-static int config_table(int argc, char **argv)
+static int print_config_help(int argc, char **argv)
 {
 	struct buf b;
 
-	buf_init(&b, TEXT_MAX);
-	if (cli_flag(argc, argv, "--json"))
+	buf_init(&b, OUTPUT_MAX);
+	if (cli_has_flag(argc, argv, "--json"))
 		config_help_json(&b);
-	else if (cli_flag(argc, argv, "--markdown"))
+	else if (cli_has_flag(argc, argv, "--markdown"))
 		config_help_markdown(&b);
 	else
 		config_help(&b);
-	return print(&b);
+	return print_and_close(&b);
 }
 
-static int config(struct cli *c, int argc, char **argv)
+static int cmd_config(struct cli *c, int argc, char **argv)
 {
 	struct buf b;
 	int code;
 
-	if (cli_flag(argc, argv, "--help"))
-		return config_table(argc, argv);
-	code = cli_load(c, CLI_SHOW);
+	if (cli_has_flag(argc, argv, "--help"))
+		return print_config_help(argc, argv);
+	code = cli_load_config(c, CLI_LOAD_SHOW);
 	if (code == CLI_OK) {
-		buf_init(&b, TEXT_MAX);
-		if (cli_flag(argc, argv, "--json"))
+		buf_init(&b, OUTPUT_MAX);
+		if (cli_has_flag(argc, argv, "--json"))
 			config_print_json(&c->config, &b);
 		else
 			config_print(&c->config, &b);
-		code = print(&b);
-		if (!cli_flag(argc, argv, "--json"))
-			cli_diagnostics(c, DIAGNOSTIC_NOTE);
+		code = print_and_close(&b);
+		if (!cli_has_flag(argc, argv, "--json"))
+			cli_print_diagnostics(c, DIAGNOSTIC_NOTE);
 		if (c->config.n_errors > 0)
 			code = CLI_CONFIG;
 	}
@@ -125,20 +128,20 @@ static int config(struct cli *c, int argc, char **argv)
 }
 
 /* List the functions in the API registry. Does not need a running node. */
-static int functions(struct cli *c, int argc, char **argv)
+static int cmd_functions(struct cli *c, int argc, char **argv)
 {
-	const char *words[2] = {NULL, NULL};
+	const char *names[2] = {NULL, NULL};
 	size_t n = 0;
 	struct buf b;
 
 	for (int i = 0; i < argc; i++) {
 		if (strncmp(argv[i], "--", 2) != 0 && n < 2)
-			words[n++] = argv[i];
+			names[n++] = argv[i];
 	}
-	buf_init(&b, TEXT_MAX);
-	if (cli_flag(argc, argv, "--markdown")) {
+	buf_init(&b, OUTPUT_MAX);
+	if (cli_has_flag(argc, argv, "--markdown")) {
 		api_help_markdown(&b);
-	} else if (!api_help_text(words[0], words[1], &b)) {
+	} else if (!api_help_text(names[0], names[1], &b)) {
 		(void)fprintf(stderr,
 		              "%s: there is no such function; `erlmcp functions` lists the "
 		              "modules\n",
@@ -146,10 +149,10 @@ static int functions(struct cli *c, int argc, char **argv)
 		buf_close(&b);
 		return CLI_USAGE;
 	}
-	return print(&b);
+	return print_and_close(&b);
 }
 
-static int help(struct cli *c, int argc, char **argv);
+static int cmd_help(struct cli *c, int argc, char **argv);
 
 static const char *const json_flag[] = {"--json", NULL};
 static const char *const stdio_flags[] = {"--connect", "--state", NULL};
@@ -157,7 +160,7 @@ static const char *const serve_flags[] = {"--config", "--nodes", "--state", NULL
 static const char *const functions_flags[] = {"--markdown", NULL};
 static const char *const config_flags[] = {"--json", "--help", "--markdown", NULL};
 
-static const struct cli_verb verbs[] = {
+static const struct cli_command commands[] = {
     {"foreground", "", "Run the node here; the log goes to standard output.", 0, 0, NULL, true,
      run_foreground},
     {"start", "", "Run the node detached; returns when it is up.", 0, 0, NULL, true, run_start},
@@ -172,26 +175,27 @@ static const struct cli_verb verbs[] = {
      "that a desktop client's file names. With several nodes it tells how to kill one. STATE "
      "selects who shares a server: session (default), user, shared or cluster.",
      0, 3, serve_flags, true, run_serve},
-    {"ping", "", "pong and exit code 0 when the node answers.", 0, 0, NULL, true, ping},
-    {"pid", "", "The node's process id.", 0, 0, NULL, true, pid},
+    {"ping", "", "pong and exit code 0 when the node answers.", 0, 0, NULL, true, cmd_ping},
+    {"pid", "", "The node's process id.", 0, 0, NULL, true, cmd_pid},
     {"status", "[--json]", "Whether the node serves, and its cluster in brief.", 0, 0, json_flag,
-     true, status},
-    {"eval", "EXPRESSION", "Evaluate Erlang expressions in the node.", 1, 1, NULL, false, eval},
+     true, cmd_status},
+    {"eval", "EXPRESSION", "Evaluate Erlang expressions in the node.", 1, 1, NULL, false, cmd_eval},
     {"rpc", "MODULE FUNCTION [ARGS]", "Call a function; ARGS is an Erlang list.", 2, 3, NULL, false,
-     rpc},
+     cmd_rpc},
     {"config", "[--json]", "Effective values and their origin; --help: all keys.", 0, 0,
-     config_flags, true, config},
+     config_flags, true, cmd_config},
     {"functions", "[MODULE [FUNCTION]] [--markdown]",
      "What can be called with eval and rpc, with examples.", 0, 2, functions_flags, false,
-     functions},
-    {"version", "", "The version of this program.", 0, 0, NULL, false, cli_pages_version},
+     cmd_functions},
+    {"version", "", "The version of this program.", 0, 0, NULL, false, cli_cmd_version},
     {"completion", "bash|zsh", "The script that completes this program's words.", 1, 1, NULL, false,
-     cli_pages_completion},
-    {"man", "", "This program's manual page, as roff.", 0, 0, NULL, false, cli_pages_man},
-    {"help", "[exit-codes]", "This text, or what the exit codes mean.", 0, 1, NULL, false, help},
+     cli_cmd_completion},
+    {"man", "", "This program's manual page, as roff.", 0, 0, NULL, false, cli_cmd_man},
+    {"help", "[exit-codes]", "This text, or what the exit codes mean.", 0, 1, NULL, false,
+     cmd_help},
 };
 
-enum { VERBS = sizeof verbs / sizeof verbs[0] };
+enum { N_COMMANDS = sizeof commands / sizeof commands[0] };
 
 static const struct cli_exit_text exit_codes[] = {
     {CLI_OK, "success; a node that was asked to stop ends with this, too"},
@@ -207,30 +211,32 @@ static const struct cli_exit_text exit_codes[] = {
     {CLI_CONFIG, "the configuration is wrong; each error names input, place and remedy"},
 };
 
-static const struct cli_pages pages = {
+static const struct cli_help pages = {
     .program = "erlmcp",
-    .what = "runs a node of an erlmcp cluster, and asks it",
-    .about = "KEY is any key of `erlmcp config --help`, with - for _. Environment: ERLMCP_ROOT "
-             "(release directory), ERLMCP_VM_ARGS, ERLMCP_SYS_CONFIG (files), and those that "
-             "`erlmcp config --help` names.",
-    .verbs = verbs,
-    .n_verbs = VERBS,
-    .exits = exit_codes,
-    .n_exits = sizeof exit_codes / sizeof exit_codes[0],
+    .summary = "runs a node of an erlmcp cluster, and asks it",
+    .description =
+        "KEY is any key of `erlmcp config --help`, with - for _. Environment: ERLMCP_ROOT "
+        "(release directory), ERLMCP_VM_ARGS, ERLMCP_SYS_CONFIG (files), and those that "
+        "`erlmcp config --help` names.",
+    .commands = commands,
+    .n_commands = N_COMMANDS,
+    .exit_codes = exit_codes,
+    .n_exit_codes = sizeof exit_codes / sizeof exit_codes[0],
 };
 
-static int help(struct cli *c, int argc, char **argv)
+static int cmd_help(struct cli *c, int argc, char **argv)
 {
 	if (argc == 0)
-		return cli_pages_help(c, argc, argv);
+		return cli_cmd_help(c, argc, argv);
 	if (strcmp(argv[0], "exit-codes") == 0) {
 		for (size_t i = 0; i < sizeof exit_codes / sizeof exit_codes[0]; i++)
 			(void)printf("%3d  %s\n", exit_codes[i].code, exit_codes[i].text);
 		return CLI_OK;
 	}
-	for (size_t i = 0; i < VERBS; i++) {
-		if (strcmp(verbs[i].name, argv[0]) == 0) {
-			cli_pages_verb(verbs[i].name, verbs[i].args, verbs[i].help);
+	for (size_t i = 0; i < N_COMMANDS; i++) {
+		if (strcmp(commands[i].name, argv[0]) == 0) {
+			cli_print_command_help(commands[i].name, commands[i].args,
+			                       commands[i].help);
 			return CLI_OK;
 		}
 	}
@@ -240,7 +246,7 @@ static int help(struct cli *c, int argc, char **argv)
 
 int main(int argc, char **argv)
 {
-	struct cli c = {.program = "erlmcp", .pages = &pages};
+	struct cli c = {.program = "erlmcp", .help = &pages};
 
-	return cli_main(&c, verbs, VERBS, argc, argv);
+	return cli_main(&c, commands, N_COMMANDS, argc, argv);
 }

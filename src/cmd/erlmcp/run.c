@@ -20,15 +20,15 @@
 #include "os/lockfile.h"
 
 enum {
-	UP_MS = 30000,   /* startup fails if the node does not respond in this time */
-	ALONE_MS = 5000, /* maximum wait for a single-node cluster to start serving */
-	STOP_MS = 30000, /* allows for leadership transfer and flushing */
-	ASK_MS = 5000,
+	START_TIMEOUT_MS = 30000,  /* startup fails if the node does not respond in this time */
+	SERVING_TIMEOUT_MS = 5000, /* maximum wait for a single-node cluster to start serving */
+	STOP_TIMEOUT_MS = 30000,   /* allows for leadership transfer and flushing */
+	CONTROL_TIMEOUT_MS = 5000,
 	POLL_MS = 20,
-	TAIL_MAX = 4096, /* bytes of the log to print when startup fails */
+	LOG_TAIL_MAX = 4096, /* bytes of the log to print when startup fails */
 };
 
-static void pause_ms(int ms)
+static void sleep_ms(int ms)
 {
 	const struct timespec ts = {ms / 1000, (ms % 1000) * 1000000L};
 
@@ -46,55 +46,55 @@ static void log_diagnostics(const struct config *config, struct log *log)
 
 /* Raise the file descriptor limit as far as allowed. Returns false if it is too low to run a
  * node. */
-static bool take_descriptors(const struct node_config *v, struct log *log)
+static bool raise_fd_limit(const struct node_config *v, struct log *log)
 {
-	const unsigned n = listener_descriptors();
+	const unsigned n = listener_raise_fd_limit();
 
-	if (n < LISTENER_DESCRIPTORS_MIN)
+	if (n < LISTENER_FDS_MIN)
 		log_line(log, LOG_ERROR,
 		         "This process may open only %u files, and a node needs %d: raise the hard "
 		         "limit (ulimit -Hn, LimitNOFILE)",
-		         n, LISTENER_DESCRIPTORS_MIN);
-	else if (n < LISTENER_DESCRIPTORS_FEW)
+		         n, LISTENER_FDS_MIN);
+	else if (n < LISTENER_FDS_WARN)
 		log_line(
 		    log, LOG_WARNING,
 		    "This process may open only %u files, so it has %u places for HTTP clients "
 		    "instead of %u: raise the hard limit (ulimit -Hn, LimitNOFILE)",
-		    n, listener_places_http(v->http_connections + HTTP_PLACES_LOANED),
-		    v->http_connections + HTTP_PLACES_LOANED);
-	return n >= LISTENER_DESCRIPTORS_MIN;
+		    n, listener_http_conn_limit(v->http_max_connections + HTTP_EVICTABLE_SLOTS),
+		    v->http_max_connections + HTTP_EVICTABLE_SLOTS);
+	return n >= LISTENER_FDS_MIN;
 }
 
 int run_node(struct cli *c, bool detached)
 {
 	const struct node_config *v = &c->config.values;
-	const struct log_config how = {
+	const struct log_config log_config = {
 	    .level = (enum log_level)v->log_level,
 	    .json = v->log_format == LOG_FORMAT_JSON,
 	    .node = v->node_name,
 	    .dir = detached ? v->log_dir : NULL,
-	    .file_bytes = v->log_file_bytes,
-	    .files = v->log_files,
+	    .max_file_bytes = v->log_file_bytes,
+	    .max_files = v->log_files,
 	};
 	struct log *log;
-	char why[512];
+	char error[512];
 	int code;
 
 	/* A closed output pipe must not kill the node. */
 	(void)signal(SIGPIPE, SIG_IGN);
-	if (log_open(&how, &log, why, sizeof why) != ST_OK) {
-		(void)fprintf(stderr, "erlmcp: %s\n", why);
+	if (log_open(&log_config, &log, error, sizeof error) != ST_OK) {
+		(void)fprintf(stderr, "erlmcp: %s\n", error);
 		return EXIT_START;
 	}
 	log_diagnostics(&c->config, log);
-	code = take_descriptors(v, log) ? node_main(v, log) : EXIT_START;
+	code = raise_fd_limit(v, log) ? node_main(v, log) : EXIT_START;
 	log_close(log);
 	return code;
 }
 
 int run_foreground(struct cli *c, int argc, char **argv)
 {
-	int code = cli_load(c, CLI_RUN);
+	int code = cli_load_config(c, CLI_LOAD_RUN);
 
 	(void)argc;
 	(void)argv;
@@ -105,19 +105,19 @@ int run_foreground(struct cli *c, int argc, char **argv)
 }
 
 /* Result of pinging a node on its control socket. */
-enum life { LIFE_SILENT, LIFE_LOADING, LIFE_UP };
+enum ping_result { PING_NO_REPLY, PING_LOADING, PING_UP };
 
-static enum life ask_life(const struct cli *c, int timeout_ms)
+static enum ping_result ping_node(const struct cli *c, int timeout_ms)
 {
 	const struct control_request request = {c->config.values.data_dir, "ping", NULL, 0,
 	                                        timeout_ms};
-	struct control_answer a;
+	struct control_result reply;
 
-	if (control_call(&request, &a) != ST_OK)
-		return LIFE_SILENT;
-	buf_close(&a.out);
-	buf_close(&a.err);
-	return a.exit_code == 0 ? LIFE_UP : LIFE_LOADING;
+	if (control_call(&request, &reply) != ST_OK)
+		return PING_NO_REPLY;
+	buf_close(&reply.out);
+	buf_close(&reply.err);
+	return reply.exit_code == 0 ? PING_UP : PING_LOADING;
 }
 
 static void log_path(const struct cli *c, const char *name, char *ret, size_t cap)
@@ -144,24 +144,24 @@ static bool detach(const struct cli *c)
 	       dup2(crash, STDERR_FILENO) >= 0;
 }
 
-static void show_tail(const char *path, off_t from)
+static void print_log_tail(const char *path, off_t from)
 {
-	char text[TAIL_MAX];
+	char text[LOG_TAIL_MAX];
 	const int fd = open(path, O_RDONLY | O_CLOEXEC);
 	struct stat info;
 	ssize_t n;
 
 	if (fd < 0)
 		return;
-	if (fstat(fd, &info) == 0 && info.st_size - from > TAIL_MAX)
-		from = info.st_size - TAIL_MAX;
+	if (fstat(fd, &info) == 0 && info.st_size - from > LOG_TAIL_MAX)
+		from = info.st_size - LOG_TAIL_MAX;
 	n = pread(fd, text, sizeof text, from);
 	if (n > 0)
 		(void)fwrite(text, 1, (size_t)n, stderr);
 	close(fd);
 }
 
-static off_t size_of(const char *path)
+static off_t file_size(const char *path)
 {
 	struct stat info;
 
@@ -170,33 +170,33 @@ static off_t size_of(const char *path)
 
 /* Wait for a single-node cluster to start serving, which happens shortly after startup. Returns
  * immediately if the node has to wait for peers. */
-static void await_service(const struct cli *c)
+static void wait_until_serving(const struct cli *c)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
 	                                        0, 1000};
-	struct control_answer a;
-	bool serves = c->config.values.n_expected > 1;
+	struct control_result reply;
+	bool serving = c->config.values.n_expected > 1;
 
-	for (int waited = 0; !serves && waited < ALONE_MS; waited += POLL_MS) {
-		if (control_call(&request, &a) != ST_OK)
+	for (int waited = 0; !serving && waited < SERVING_TIMEOUT_MS; waited += POLL_MS) {
+		if (control_call(&request, &reply) != ST_OK)
 			return;
-		serves = show_serving(&a.out);
-		buf_close(&a.out);
-		buf_close(&a.err);
-		if (!serves)
-			pause_ms(POLL_MS);
+		serving = cli_status_is_serving(&reply.out);
+		buf_close(&reply.out);
+		buf_close(&reply.err);
+		if (!serving)
+			sleep_ms(POLL_MS);
 	}
 }
 
 /* Wait until the child is up or exits. The timeout does not run while the node reports that it is
  * loading. */
-static int wait_up(const struct cli *c, pid_t child)
+static int wait_for_startup(const struct cli *c, pid_t child)
 {
 	const char *node = c->config.values.node_name;
-	enum life life;
+	enum ping_result ping;
 	int status = 0;
 
-	for (int waited = 0; waited < UP_MS; waited += POLL_MS) {
+	for (int waited = 0; waited < START_TIMEOUT_MS; waited += POLL_MS) {
 		if (waitpid(child, &status, WNOHANG) == child) {
 			if (WIFEXITED(status))
 				(void)fprintf(stderr,
@@ -208,22 +208,22 @@ static int wait_up(const struct cli *c, pid_t child)
 				              node, WTERMSIG(status));
 			return CLI_FAILED;
 		}
-		life = ask_life(c, 1000);
-		if (life == LIFE_UP) {
-			await_service(c);
+		ping = ping_node(c, 1000);
+		if (ping == PING_UP) {
+			wait_until_serving(c);
 			(void)printf("node %s is up (process %ld)\n", node, (long)child);
 			return CLI_OK;
 		}
-		if (life == LIFE_LOADING)
+		if (ping == PING_LOADING)
 			waited = 0;
-		pause_ms(POLL_MS);
+		sleep_ms(POLL_MS);
 	}
 	(void)fprintf(stderr, "erlmcp: node %s (process %ld) does not answer after %d s:\n", node,
-	              (long)child, UP_MS / 1000);
+	              (long)child, START_TIMEOUT_MS / 1000);
 	return CLI_FAILED;
 }
 
-static int launch(struct cli *c)
+static int start_daemon(struct cli *c)
 {
 	char log[CONFIG_PATH_MAX + 16];
 	char crash[CONFIG_PATH_MAX + 16];
@@ -238,7 +238,7 @@ static int launch(struct cli *c)
 		              c->config.values.log_dir, strerror(errno));
 		return CLI_FAILED;
 	}
-	from = size_of(log);
+	from = file_size(log);
 	(void)fflush(NULL);
 	child = fork();
 	if (child < 0) {
@@ -247,23 +247,23 @@ static int launch(struct cli *c)
 	}
 	if (child == 0)
 		exit(detach(c) ? run_node(c, true) : EXIT_START);
-	code = wait_up(c, child);
+	code = wait_for_startup(c, child);
 	if (code != CLI_OK) {
-		show_tail(log, from);
-		show_tail(crash, 0);
+		print_log_tail(log, from);
+		print_log_tail(crash, 0);
 	}
 	return code;
 }
 
 int run_start(struct cli *c, int argc, char **argv)
 {
-	int code = cli_load(c, CLI_RUN);
+	int code = cli_load_config(c, CLI_LOAD_RUN);
 	pid_t pid;
 
 	(void)argc;
 	(void)argv;
 	if (code == CLI_OK) {
-		cli_diagnostics(c, DIAGNOSTIC_WARNING);
+		cli_print_diagnostics(c, DIAGNOSTIC_WARNING);
 		if (lockfile_holder(c->config.values.data_dir, &pid) == ST_OK) {
 			(void)fprintf(
 			    stderr,
@@ -272,21 +272,21 @@ int run_start(struct cli *c, int argc, char **argv)
 			    c->config.values.node_name, (long)pid, c->config.values.data_dir);
 			code = CLI_FAILED;
 		} else {
-			code = launch(c);
+			code = start_daemon(c);
 		}
 	}
 	config_close(&c->config);
 	return code;
 }
 
-static int stop_loaded(struct cli *c)
+static int stop_and_wait(struct cli *c)
 {
 	const char *dir = c->config.values.data_dir;
-	int code = cli_relay(c, "stop", NULL, 0, ASK_MS);
+	int code = cli_relay(c, "stop", NULL, 0, CONTROL_TIMEOUT_MS);
 
-	if (code == CLI_OK && lockfile_wait(dir, STOP_MS) != ST_OK) {
+	if (code == CLI_OK && lockfile_wait(dir, STOP_TIMEOUT_MS) != ST_OK) {
 		(void)fprintf(stderr, "erlmcp: node %s has not ended after %d s\n",
-		              c->config.values.node_name, STOP_MS / 1000);
+		              c->config.values.node_name, STOP_TIMEOUT_MS / 1000);
 		code = CLI_FAILED;
 	}
 	return code;
@@ -294,27 +294,27 @@ static int stop_loaded(struct cli *c)
 
 int run_stop(struct cli *c, int argc, char **argv)
 {
-	int code = cli_load(c, CLI_ASK);
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 
 	(void)argc;
 	(void)argv;
 	if (code == CLI_OK)
-		code = stop_loaded(c);
+		code = stop_and_wait(c);
 	config_close(&c->config);
 	return code;
 }
 
 int run_restart(struct cli *c, int argc, char **argv)
 {
-	int code = cli_load(c, CLI_RUN);
+	int code = cli_load_config(c, CLI_LOAD_RUN);
 	pid_t pid;
 
 	(void)argc;
 	(void)argv;
 	if (code == CLI_OK && lockfile_holder(c->config.values.data_dir, &pid) == ST_OK)
-		code = stop_loaded(c);
+		code = stop_and_wait(c);
 	if (code == CLI_OK)
-		code = launch(c);
+		code = start_daemon(c);
 	config_close(&c->config);
 	return code;
 }

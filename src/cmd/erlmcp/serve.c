@@ -17,39 +17,39 @@
 #include "cmd/erlmcp/main.h"
 #include "cmd/erlmcp/serve_nodes.h"
 
-enum { LOOK_MS = 20 }; /* interval for checking whether the node is listening */
+enum { POLL_MS = 20 }; /* interval for checking whether the node is listening */
 
 /* Return true if arg looks like a package or script name, rather than an option or inline code as
  * in "node -e". */
-static bool is_name(const char *word)
+static bool is_package_name(const char *arg)
 {
 	enum { NAME_MAX_BYTES = 100 };
-	const size_t len = strlen(word);
+	const size_t len = strlen(arg);
 
-	return word[0] != '-' && len <= NAME_MAX_BYTES &&
-	       strspn(word,
+	return arg[0] != '-' && len <= NAME_MAX_BYTES &&
+	       strspn(arg,
 	              "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789@/._-+:") ==
 	           len;
 }
 
 /* Derive the server's name for the log: the package or script that the command runs, or else the
  * command itself. */
-static const char *name_of(int argc, char **argv)
+static const char *derive_server_name(int argc, char **argv)
 {
-	const char *word = argv[0];
+	const char *arg = argv[0];
 	const char *slash;
 
-	for (int i = 1; i < argc && word == argv[0]; i++) {
-		if (is_name(argv[i]))
-			word = argv[i];
+	for (int i = 1; i < argc && arg == argv[0]; i++) {
+		if (is_package_name(argv[i]))
+			arg = argv[i];
 	}
-	slash = strrchr(word, '/');
-	return slash == NULL || slash[1] == '\0' ? word : slash + 1;
+	slash = strrchr(arg, '/');
+	return slash == NULL || slash[1] == '\0' ? arg : slash + 1;
 }
 
 /* Build an "mcpServers" document with this command as its only server and no name prefix. Returns
  * NULL if an argument is not valid UTF-8. */
-static json_t *servers_of(int argc, char **argv)
+static json_t *build_servers_json(int argc, char **argv)
 {
 	json_t *args = json_array();
 
@@ -59,11 +59,12 @@ static json_t *servers_of(int argc, char **argv)
 		json_decref(args);
 		return NULL;
 	}
-	return json_pack("{s:{s:{s:s, s:o, s:s, s:b}}}", "mcpServers", name_of(argc, argv),
-	                 "command", argv[0], "args", args, "prefix", "", "expand", false);
+	return json_pack("{s:{s:{s:s, s:o, s:s, s:b}}}", "mcpServers",
+	                 derive_server_name(argc, argv), "command", argv[0], "args", args, "prefix",
+	                 "", "expand", false);
 }
 
-static void print_page(const char *url)
+static void print_banner(const char *url)
 {
 	(void)printf("MCP clients find your servers at %s\n\n"
 	             "  Claude Code    claude mcp add --transport http erlmcp %s\n"
@@ -78,57 +79,60 @@ static void print_page(const char *url)
 	(void)fflush(stdout);
 }
 
-static bool listens(unsigned port)
+static bool is_listening(unsigned port)
 {
 	const union address address = address_loopback(1, (uint16_t)port);
 	const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	const bool does = connect(fd, &address.any, address_len(&address)) == 0;
+	const bool connected = connect(fd, &address.any, address_len(&address)) == 0;
 
 	(void)close(fd);
-	return does;
+	return connected;
 }
 
 /* Wait until a termination signal arrives or the node exits. Returns the exit code. */
-static int watch(struct own_node *n, unsigned port)
+static int serve_single_node(struct local_cluster *cluster, unsigned port)
 {
-	const struct timespec soon = {0, LOOK_MS * 1000000L};
-	bool told = false;
-	sigset_t ends;
+	const struct timespec poll_interval = {0, POLL_MS * 1000000L};
+	bool banner_printed = false;
+	sigset_t signals;
 	int code = CLI_OK;
-	int number = 0;
+	int signum = 0;
 
-	(void)sigemptyset(&ends);
-	(void)sigaddset(&ends, SIGINT);
-	(void)sigaddset(&ends, SIGTERM);
-	(void)sigaddset(&ends, SIGHUP);
-	(void)sigaddset(&ends, SIGCHLD);
-	(void)sigprocmask(SIG_BLOCK, &ends, NULL);
-	while (number <= 0 || number == SIGCHLD) {
-		if (own_node_ended(n, &code)) {
+	(void)sigemptyset(&signals);
+	(void)sigaddset(&signals, SIGINT);
+	(void)sigaddset(&signals, SIGTERM);
+	(void)sigaddset(&signals, SIGHUP);
+	(void)sigaddset(&signals, SIGCHLD);
+	(void)sigprocmask(SIG_BLOCK, &signals, NULL);
+	while (signum <= 0 || signum == SIGCHLD) {
+		if (local_cluster_poll_exit(cluster, &code)) {
 			(void)fprintf(stderr, "erlmcp: the node ended (exit code %d)\n", code);
 			return code;
 		}
-		if (!told && listens(port)) {
-			print_page(n->url);
-			told = true;
+		if (!banner_printed && is_listening(port)) {
+			print_banner(cluster->url);
+			banner_printed = true;
 		}
-		number = told ? sigwaitinfo(&ends, NULL) : sigtimedwait(&ends, NULL, &soon);
+		signum = banner_printed ? sigwaitinfo(&signals, NULL)
+		                        : sigtimedwait(&signals, NULL, &poll_interval);
 	}
-	own_node_stop(n);
+	local_cluster_stop(cluster);
 	return CLI_OK;
 }
 
 /* Return the configured or default HTTP port, so that the URL stays the same between runs. */
-static unsigned usual_port(struct cli *c)
+static unsigned preferred_port(struct cli *c)
 {
-	const unsigned port = cli_load(c, CLI_ASK) == CLI_OK ? c->config.values.http_port : 0;
+	const unsigned port =
+	    cli_load_config(c, CLI_LOAD_CONNECT) == CLI_OK ? c->config.values.http_port : 0;
 
 	config_close(&c->config);
 	return port;
 }
 
 /* Parse the option-value pairs before "--". Returns false if one is unknown or invalid. */
-static bool read_words(int argc, char **argv, struct own_node_config *own, char **ret_file)
+static bool parse_options(int argc, char **argv, struct local_cluster_config *config,
+                          char **ret_file)
 {
 	for (int i = 0; i < argc; i += 2) {
 		if (i + 1 == argc)
@@ -136,10 +140,10 @@ static bool read_words(int argc, char **argv, struct own_node_config *own, char 
 		if (strcmp(argv[i], "--config") == 0)
 			*ret_file = argv[i + 1];
 		else if (strcmp(argv[i], "--state") == 0)
-			own->state = argv[i + 1];
+			config->default_state = argv[i + 1];
 		else if (strcmp(argv[i], "--nodes") == 0 && argv[i + 1][0] >= '1' &&
-		         argv[i + 1][0] <= '0' + OWN_NODES_MAX && argv[i + 1][1] == '\0')
-			own->nodes = (unsigned)(argv[i + 1][0] - '0');
+		         argv[i + 1][0] <= '0' + LOCAL_NODES_MAX && argv[i + 1][1] == '\0')
+			config->n_nodes = (unsigned)(argv[i + 1][0] - '0');
 		else
 			return false;
 	}
@@ -152,23 +156,24 @@ static int usage(void)
 	    stderr,
 	    "usage: erlmcp serve [--nodes 1..%d] [--state STATE] --config FILE\n"
 	    "       erlmcp serve [--nodes 1..%d] [--state STATE] -- COMMAND [ARGUMENT...]\n",
-	    OWN_NODES_MAX, OWN_NODES_MAX);
+	    LOCAL_NODES_MAX, LOCAL_NODES_MAX);
 	return CLI_USAGE;
 }
 
-static int serve(struct cli *c, struct own_node_config *own)
+static int run_local_cluster(struct cli *c, struct local_cluster_config *config)
 {
-	struct own_node n = {0};
+	struct local_cluster cluster = {0};
 	unsigned port;
 	int code;
 
-	own->port = usual_port(c);
-	code = own_node_start(c, own, &n);
-	if (code == CLI_OK && own->nodes == 1) {
-		code = watch(&n, c->config.values.http_port);
+	config->http_port = preferred_port(c);
+	code = local_cluster_start(c, config, &cluster);
+	if (code == CLI_OK && config->n_nodes == 1) {
+		code = serve_single_node(&cluster, c->config.values.http_port);
 	} else if (code == CLI_OK) {
-		port = own->port == 0 ? 0 : own_port(1, own->port);
-		code = serve_nodes(&n, port == 0 ? own_port(1, 0) : port, print_page);
+		port = config->http_port == 0 ? 0 : local_reserve_port(1, config->http_port);
+		code = serve_nodes(&cluster, port == 0 ? local_reserve_port(1, 0) : port,
+		                   print_banner);
 	}
 	config_close(&c->config);
 	return code;
@@ -176,28 +181,29 @@ static int serve(struct cli *c, struct own_node_config *own)
 
 int run_serve(struct cli *c, int argc, char **argv)
 {
-	struct own_node_config own = {.name = "serve", .log_level = "notice", .nodes = 1};
+	struct local_cluster_config config = {.name = "serve", .log_level = "notice", .n_nodes = 1};
 	char mcp_config[] = "--mcp-config";
 	char *file = NULL;
-	int own_words = 0;
+	int n_option_args = 0;
 	int code;
 
-	while (own_words < argc && strcmp(argv[own_words], "--") != 0)
-		own_words++;
-	if (!read_words(own_words, argv, &own, &file) || (file == NULL) != (own_words + 1 < argc) ||
-	    c->n_options + 2 > CLI_OPTIONS_MAX)
+	while (n_option_args < argc && strcmp(argv[n_option_args], "--") != 0)
+		n_option_args++;
+	if (!parse_options(n_option_args, argv, &config, &file) ||
+	    (file == NULL) != (n_option_args + 1 < argc) || c->n_options + 2 > CLI_OPTIONS_MAX)
 		return usage();
 	if (file != NULL) {
 		c->options[c->n_options++] = mcp_config;
 		c->options[c->n_options++] = file;
 	} else {
-		own.servers = servers_of(argc - own_words - 1, argv + own_words + 1);
-		if (own.servers == NULL) {
+		config.servers =
+		    build_servers_json(argc - n_option_args - 1, argv + n_option_args + 1);
+		if (config.servers == NULL) {
 			(void)fprintf(stderr, "erlmcp: the command must be UTF-8\n");
 			return CLI_USAGE;
 		}
 	}
-	code = serve(c, &own);
-	json_decref(own.servers);
+	code = run_local_cluster(c, &config);
+	json_decref(config.servers);
 	return code;
 }

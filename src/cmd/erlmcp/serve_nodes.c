@@ -12,16 +12,16 @@
 #include "net/listener.h"
 #include "os/loop.h"
 
-enum { LOOK_US = 200 * 1000 }; /* interval for checking whether the cluster has exited */
+enum { POLL_US = 200 * 1000 }; /* interval for checking whether the cluster has exited */
 
-struct host {
+struct serve_state {
 	struct loop *loop;
-	struct balancer *balancer;
-	struct own_node *nodes;
-	unsigned serving;              /* bit i is set while node i is serving */
-	pid_t killable[OWN_NODES_MAX]; /* last PID printed per node, or 0 */
-	bool over;
-	int code;
+	struct http_proxy *balancer;
+	struct local_cluster *cluster;
+	unsigned serving_mask;               /* bit i is set while node i is serving */
+	pid_t printed_pids[LOCAL_NODES_MAX]; /* last PID printed per node, or 0 */
+	bool stopping;
+	int exit_code;
 };
 
 static int64_t now_us(void *arg)
@@ -35,20 +35,20 @@ static int64_t now_us(void *arg)
 
 static int64_t deadline_us(void *arg)
 {
-	return now_us(arg) + LOOK_US;
+	return now_us(arg) + POLL_US;
 }
 
 /* Print the commands for killing each node. A two-node cluster loses its quorum if either node is
  * killed. */
-static void invite(struct host *h)
+static void print_kill_commands(struct serve_state *state)
 {
-	const unsigned n = h->nodes->nodes;
+	const unsigned n = state->cluster->n_nodes;
 
 	(void)printf("\n%u nodes serve them. Kill one: %s.\n\n", n,
 	             n > 2 ? "calls go on at the others" : "calls wait until it is back");
 	for (unsigned i = 0; i < n; i++) {
-		h->killable[i] = own_node_process(h->nodes, i);
-		(void)printf("  kill -9 %-8ld # node %u\n", (long)h->killable[i], i + 1);
+		state->printed_pids[i] = local_cluster_node_pid(state->cluster, i);
+		(void)printf("  kill -9 %-8ld # node %u\n", (long)state->printed_pids[i], i + 1);
 	}
 	(void)printf("\nIt starts again by itself, and has all that it had.\n");
 	(void)fflush(stdout);
@@ -56,88 +56,89 @@ static void invite(struct host *h)
 
 /* Report that a node is serving again, unless its PID is unchanged: on a busy machine a node can
  * briefly stop serving without restarting. */
-static void greet(struct host *h, unsigned server)
+static void report_restart(struct serve_state *state, unsigned index)
 {
-	const pid_t pid = own_node_process(h->nodes, server);
+	const pid_t pid = local_cluster_node_pid(state->cluster, index);
 
-	if (pid == h->killable[server])
+	if (pid == state->printed_pids[index])
 		return;
-	h->killable[server] = pid;
-	(void)fprintf(stderr, "erlmcp: node %u is back: kill -9 %ld\n", server + 1, (long)pid);
+	state->printed_pids[index] = pid;
+	(void)fprintf(stderr, "erlmcp: node %u is back: kill -9 %ld\n", index + 1, (long)pid);
 }
 
-static void on_changed(void *arg, unsigned server, bool serves)
+static void on_health_changed(void *arg, unsigned index, bool serving)
 {
-	struct host *h = arg;
+	struct serve_state *state = arg;
 
-	if (serves)
-		h->serving |= 1U << server;
+	if (serving)
+		state->serving_mask |= 1U << index;
 	else
-		h->serving &= ~(1U << server);
-	if (serves && h->killable[0] != 0)
-		greet(h, server);
-	else if (h->serving == (1U << h->nodes->nodes) - 1)
-		invite(h);
+		state->serving_mask &= ~(1U << index);
+	if (serving && state->printed_pids[0] != 0)
+		report_restart(state, index);
+	else if (state->serving_mask == (1U << state->cluster->n_nodes) - 1)
+		print_kill_commands(state);
 }
 
-static void end(struct host *h)
+static void begin_shutdown(struct serve_state *state)
 {
-	if (h->over)
+	if (state->stopping)
 		return;
-	h->over = true;
-	balancer_close(h->balancer);
-	loop_close(h->loop);
+	state->stopping = true;
+	http_proxy_close(state->balancer);
+	loop_close(state->loop);
 }
 
-static void on_signal(void *arg, int number)
+static void on_signal(void *arg, int signum)
 {
-	(void)number;
-	end(arg);
+	(void)signum;
+	begin_shutdown(arg);
 }
 
-static void turn(void *arg)
+static void on_iteration(void *arg)
 {
-	struct host *h = arg;
+	struct serve_state *state = arg;
 
-	if (h->over || !own_node_ended(h->nodes, &h->code))
+	if (state->stopping || !local_cluster_poll_exit(state->cluster, &state->exit_code))
 		return;
-	(void)fprintf(stderr, "erlmcp: the nodes ended (exit code %d)\n", h->code);
-	end(h);
+	(void)fprintf(stderr, "erlmcp: the nodes ended (exit code %d)\n", state->exit_code);
+	begin_shutdown(state);
 }
 
-static void find_servers(const struct own_node *n, struct balancer_config *ret)
+static void set_backends(const struct local_cluster *cluster, struct http_proxy_config *ret)
 {
-	ret->n_servers = n->nodes;
-	for (unsigned i = 0; i < n->nodes; i++)
-		ret->servers[i] = address_loopback(i + 1, (uint16_t)n->ports[i]);
+	ret->n_backends = cluster->n_nodes;
+	for (unsigned i = 0; i < cluster->n_nodes; i++)
+		ret->backends[i] = address_loopback(i + 1, (uint16_t)cluster->http_ports[i]);
 }
 
-int serve_nodes(struct own_node *n, unsigned port, void (*welcome)(const char *url))
+int serve_nodes(struct local_cluster *cluster, unsigned port, void (*on_ready)(const char *url))
 {
-	struct host h = {.nodes = n, .code = CLI_OK};
-	const struct loop_ops ops = {.arg = &h,
-	                             .turn = turn,
+	struct serve_state state = {.cluster = cluster, .exit_code = CLI_OK};
+	const struct loop_ops ops = {.arg = &state,
+	                             .on_iteration = on_iteration,
 	                             .deadline_us = deadline_us,
 	                             .now_us = now_us,
-	                             .signalled = on_signal};
-	const struct balancer_ops balancer = {.arg = &h, .changed = on_changed};
-	struct balancer_config config = {.interface = "127.0.0.1", .port = (uint16_t)port};
+	                             .on_signal = on_signal};
+	const struct http_proxy_ops balancer = {.arg = &state,
+	                                        .on_health_change = on_health_changed};
+	struct http_proxy_config config = {.interface = "127.0.0.1", .port = (uint16_t)port};
 	char url[64];
 
-	find_servers(n, &config);
-	(void)listener_descriptors();
-	if (loop_new(&ops, &h.loop) != ST_OK ||
-	    balancer_open(loop_uv(h.loop), &config, &balancer, &h.balancer) != ST_OK ||
-	    loop_start(h.loop) != ST_OK) {
+	set_backends(cluster, &config);
+	(void)listener_raise_fd_limit();
+	if (loop_new(&ops, &state.loop) != ST_OK ||
+	    http_proxy_open(loop_uv(state.loop), &config, &balancer, &state.balancer) != ST_OK ||
+	    loop_start(state.loop) != ST_OK) {
 		(void)fprintf(stderr, "erlmcp: there are not enough memory or files\n");
-		own_node_stop(n);
+		local_cluster_stop(cluster);
 		return CLI_FAILED;
 	}
 	(void)snprintf(url, sizeof url, "http://127.0.0.1:%u/mcp", port);
-	welcome(url);
-	loop_run(h.loop);
-	own_node_stop(n);
-	balancer_free(h.balancer);
-	loop_free(h.loop);
-	return h.code;
+	on_ready(url);
+	loop_run(state.loop);
+	local_cluster_stop(cluster);
+	http_proxy_free(state.balancer);
+	loop_free(state.loop);
+	return state.exit_code;
 }

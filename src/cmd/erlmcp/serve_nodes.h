@@ -2,11 +2,11 @@
 #ifndef CMD_ERLMCP_SERVE_NODES_H
 #define CMD_ERLMCP_SERVE_NODES_H
 
-struct own_node;
+struct local_cluster;
 
 /* Run a load balancer for the cluster on 127.0.0.1:port until a termination signal arrives or the
  * cluster exits. on_ready is called with the MCP URL once clients can connect. Stops the cluster
  * and returns the exit code. */
-int serve_nodes(struct own_node *n, unsigned port, void (*welcome)(const char *url));
+int serve_nodes(struct local_cluster *cluster, unsigned port, void (*on_ready)(const char *url));
 
 #endif

@@ -19,20 +19,20 @@
 #include "os/stdio_stream.h"
 
 enum {
-	CONNECT_MS = 1500,    /* nodes are assumed to be on a nearby network */
-	UNSAID_MAX = 1 << 20, /* pause reading while more bytes than this await stdout */
-	LAST_WORDS_MS = 1000, /* time for the client to read pending output at exit */
+	CONNECT_TIMEOUT_MS = 1500,    /* nodes are assumed to be on a nearby network */
+	PENDING_OUTPUT_MAX = 1 << 20, /* pause reading while more bytes than this await stdout */
+	DRAIN_TIMEOUT_MS = 1000,      /* time for the client to read pending output at exit */
 };
 
-struct desk {
+struct bridge_driver {
 	struct loop *loop;
 	struct bridge *bridge;
 	struct http_client *http;
-	struct stdio *stdio;
-	struct own_node node;
-	int64_t ticked_ms;
-	int64_t over_ms; /* time at which the final output drain began, or 0 */
-	int code;
+	struct stdio_stream *stdio;
+	struct local_cluster cluster;
+	int64_t last_tick_ms;
+	int64_t drain_start_ms; /* time at which the final output drain began, or 0 */
+	int exit_code;
 };
 
 static int64_t now_us(void *arg)
@@ -53,183 +53,188 @@ static int64_t now_ms(void)
 
 /* --- Event callbacks ------------------------------------------------------------------------- */
 
-static void on_head(void *arg, uint64_t exchange, const struct http_client_head *h)
+static void on_headers(void *arg, uint64_t request_id, const struct http_client_head *h)
 {
-	static const char streams[] = "text/event-stream";
-	const struct desk *d = arg;
-	const struct bridge_head head = {
-	    .code = h->code,
-	    .streams = strncasecmp(h->type, streams, sizeof streams - 1) == 0,
-	    .session = h->session,
+	static const char sse_type[] = "text/event-stream";
+	const struct bridge_driver *d = arg;
+	const struct bridge_response_headers headers = {
+	    .status = h->code,
+	    .is_sse = strncasecmp(h->type, sse_type, sizeof sse_type - 1) == 0,
+	    .session_id = h->session,
 	};
 
-	bridge_head(d->bridge, now_ms(), exchange, &head);
+	bridge_on_headers(d->bridge, now_ms(), request_id, &headers);
 }
 
-static void on_body(void *arg, uint64_t exchange, const void *bytes, size_t len)
+static void on_body(void *arg, uint64_t request_id, const void *bytes, size_t len)
 {
-	const struct desk *d = arg;
+	const struct bridge_driver *d = arg;
 
-	bridge_body(d->bridge, now_ms(), exchange, bytes, len);
+	bridge_on_body(d->bridge, now_ms(), request_id, bytes, len);
 }
 
-static void on_over(void *arg, uint64_t exchange, const char *failure, bool sent)
+static void on_request_complete(void *arg, uint64_t request_id, const char *failure, bool sent)
 {
-	const struct desk *d = arg;
+	const struct bridge_driver *d = arg;
 
-	bridge_over(d->bridge, now_ms(), exchange, failure, sent);
+	bridge_on_complete(d->bridge, now_ms(), request_id, failure, sent);
 }
 
 static void on_input(void *arg, const void *bytes, size_t len)
 {
-	const struct desk *d = arg;
+	const struct bridge_driver *d = arg;
 
-	bridge_input(d->bridge, now_ms(), bytes, len);
+	bridge_on_input(d->bridge, now_ms(), bytes, len);
 }
 
-static void on_input_ended(void *arg)
+static void on_input_eof(void *arg)
 {
-	const struct desk *d = arg;
+	const struct bridge_driver *d = arg;
 
-	bridge_input_ended(d->bridge, now_ms(), true);
+	bridge_on_input_eof(d->bridge, now_ms(), true);
 }
 
-static void on_output_broken(void *arg)
+static void on_output_error(void *arg)
 {
-	const struct desk *d = arg;
+	const struct bridge_driver *d = arg;
 
-	bridge_input_ended(d->bridge, now_ms(), false);
+	bridge_on_input_eof(d->bridge, now_ms(), false);
 }
 
-static void on_signal(void *arg, int number)
+static void on_signal(void *arg, int signum)
 {
-	(void)number;
-	on_output_broken(arg);
+	(void)signum;
+	on_output_error(arg);
 }
 
 /* --- Bridge actions -------------------------------------------------------------------------- */
 
-static void act(struct desk *d, const struct bridge_action *a)
+static void execute_action(struct bridge_driver *d, const struct bridge_action *a)
 {
 	const struct http_client_request request = {
-	    .exchange = a->exchange,
+	    .id = a->http_id,
 	    .arg = d,
 	    .method = a->method,
 	    .url = a->url,
 	    .headers = a->headers,
 	    .body = a->text,
-	    .once = a->once,
+	    .at_most_once = a->no_retry,
 	};
 
 	switch (a->type) {
-	case BRIDGE_SAY:
-		stdio_say(d->stdio, a->text.at, a->text.len);
+	case BRIDGE_OUTPUT:
+		stdio_write(d->stdio, a->text.at, a->text.len);
 		break;
 	case BRIDGE_WARN:
 		/* A local node logs its own problems. */
-		if (d->node.guard != 0)
+		if (d->cluster.supervisor_pid != 0)
 			break;
 		(void)fprintf(stderr, "erlmcp: %.*s", (int)a->text.len, (const char *)a->text.at);
 		break;
-	case BRIDGE_DROP:
-		http_client_drop(d->http, a->exchange);
+	case BRIDGE_HTTP_ABORT:
+		http_client_cancel(d->http, a->http_id);
 		break;
-	case BRIDGE_ASK:
+	case BRIDGE_HTTP_SEND:
 		/* The bridge cannot continue if this small allocation fails. */
-		if (http_client_ask(d->http, &request) != ST_OK)
+		if (http_client_send(d->http, &request) != ST_OK)
 			abort();
 		break;
-	case BRIDGE_END:
-		d->over_ms = now_ms();
+	case BRIDGE_EXIT:
+		d->drain_start_ms = now_ms();
 		break;
 	}
 }
 
 /* Stop the local node and the event loop. Exit immediately if an I/O thread is busy, since it could
  * block forever on stdin or stdout. */
-static void finish(struct desk *d)
+static void shut_down(struct bridge_driver *d)
 {
-	own_node_stop(&d->node);
+	local_cluster_stop(&d->cluster);
 	if (stdio_is_busy(d->stdio))
-		_exit(d->code);
+		_exit(d->exit_code);
 	http_client_close(d->http);
 	d->http = NULL;
 	loop_close(d->loop);
 }
 
-static void turn(void *arg)
+static void on_iteration(void *arg)
 {
-	struct desk *d = arg;
+	struct bridge_driver *d = arg;
 	struct bridge_action action;
-	bool clogged;
+	bool output_full;
 
-	if (now_ms() - d->ticked_ms >= bridge_tick_ms(d->bridge)) {
-		d->ticked_ms = now_ms();
-		bridge_tick(d->bridge, d->ticked_ms);
+	if (now_ms() - d->last_tick_ms >= bridge_tick_ms(d->bridge)) {
+		d->last_tick_ms = now_ms();
+		bridge_tick(d->bridge, d->last_tick_ms);
 	}
-	if (own_node_ended(&d->node, &d->code)) {
-		(void)fprintf(stderr, "erlmcp: the client's node ended (exit code %d)\n", d->code);
-		d->over_ms = now_ms();
+	if (local_cluster_poll_exit(&d->cluster, &d->exit_code)) {
+		(void)fprintf(stderr, "erlmcp: the client's node ended (exit code %d)\n",
+		              d->exit_code);
+		d->drain_start_ms = now_ms();
 	}
-	while (d->over_ms == 0 && bridge_next(d->bridge, &action))
-		act(d, &action);
-	if (d->over_ms != 0) {
-		if (stdio_unsaid(d->stdio) == 0 || now_ms() - d->over_ms >= LAST_WORDS_MS)
-			finish(d);
+	while (d->drain_start_ms == 0 && bridge_next_action(d->bridge, &action))
+		execute_action(d, &action);
+	if (d->drain_start_ms != 0) {
+		if (stdio_pending_bytes(d->stdio) == 0 ||
+		    now_ms() - d->drain_start_ms >= DRAIN_TIMEOUT_MS)
+			shut_down(d);
 		return;
 	}
-	clogged = stdio_unsaid(d->stdio) > UNSAID_MAX;
-	http_client_pause(d->http, NULL, clogged);
-	stdio_listen(d->stdio, !clogged && !bridge_is_full(d->bridge));
+	output_full = stdio_pending_bytes(d->stdio) > PENDING_OUTPUT_MAX;
+	http_client_pause(d->http, NULL, output_full);
+	stdio_set_reading(d->stdio, !output_full && !bridge_is_full(d->bridge));
 }
 
 static int64_t deadline_us(void *arg)
 {
-	const struct desk *d = arg;
+	const struct bridge_driver *d = arg;
 
-	return (d->ticked_ms + bridge_tick_ms(d->bridge)) * 1000;
+	return (d->last_tick_ms + bridge_tick_ms(d->bridge)) * 1000;
 }
 
 /* --- Startup --------------------------------------------------------------------------------- */
 
-static int serve(struct desk *d)
+static int run_event_loop(struct bridge_driver *d)
 {
 	const struct loop_ops ops = {.arg = d,
-	                             .turn = turn,
+	                             .on_iteration = on_iteration,
 	                             .deadline_us = deadline_us,
 	                             .now_us = now_us,
-	                             .signalled = on_signal};
-	const struct http_client_config nodes = {.connect_ms = CONNECT_MS};
-	const struct http_client_ops http = {.head = on_head, .body = on_body, .over = on_over};
-	const struct stdio_ops stdio = {
-	    .arg = d, .input = on_input, .ended = on_input_ended, .broken = on_output_broken};
+	                             .on_signal = on_signal};
+	const struct http_client_config http_config = {.connect_timeout_ms = CONNECT_TIMEOUT_MS};
+	const struct http_client_ops http = {
+	    .on_headers = on_headers, .on_body = on_body, .on_complete = on_request_complete};
+	const struct stdio_ops stdio = {.arg = d,
+	                                .on_data = on_input,
+	                                .on_eof = on_input_eof,
+	                                .on_write_error = on_output_error};
 
 	(void)signal(SIGPIPE, SIG_IGN);
-	(void)listener_descriptors(); /* each request needs its own connection */
+	(void)listener_raise_fd_limit(); /* each request needs its own connection */
 	if (loop_new(&ops, &d->loop) != ST_OK ||
-	    http_client_open(loop_uv(d->loop), &nodes, &http, &d->http) != ST_OK ||
+	    http_client_open(loop_uv(d->loop), &http_config, &http, &d->http) != ST_OK ||
 	    stdio_open(loop_uv(d->loop), &stdio, &d->stdio) != ST_OK ||
 	    loop_start(d->loop) != ST_OK) {
 		(void)fprintf(stderr, "erlmcp: there are not enough memory or files\n");
-		own_node_stop(&d->node);
+		local_cluster_stop(&d->cluster);
 		return CLI_FAILED;
 	}
 	loop_run(d->loop);
 	stdio_free(d->stdio);
 	loop_free(d->loop);
-	return d->code;
+	return d->exit_code;
 }
 
 /* Split a comma-separated URL list in place. Returns the number of URLs, or 0 after printing an
  * error. */
-static size_t split(char *urls, const char *ret[BRIDGE_NODES_MAX])
+static size_t split_urls(char *urls, const char *ret[BRIDGE_NODES_MAX])
 {
 	size_t n = 0;
 	char *rest;
 
 	for (char *url = strtok_r(urls, ", ", &rest); url != NULL;
 	     url = strtok_r(NULL, ", ", &rest)) {
-		if (!bridge_knows_url(url)) {
+		if (!bridge_url_is_valid(url)) {
 			(void)fprintf(stderr,
 			              "erlmcp: \"%s\" is no URL such as http://10.0.0.1:8080/mcp\n",
 			              url);
@@ -246,10 +251,11 @@ static size_t split(char *urls, const char *ret[BRIDGE_NODES_MAX])
 	return 0;
 }
 
-static int connect_to(struct desk *d, char *urls, const char *token)
+static int create_bridge(struct bridge_driver *d, char *urls, const char *token)
 {
 	const char *parts[BRIDGE_NODES_MAX];
-	struct bridge_config config = {.urls = parts, .n_urls = split(urls, parts), .token = token};
+	struct bridge_config config = {
+	    .urls = parts, .n_urls = split_urls(urls, parts), .token = token};
 	enum status st;
 
 	if (config.n_urls == 0)
@@ -267,29 +273,29 @@ static int connect_to(struct desk *d, char *urls, const char *token)
 int run_stdio(struct cli *c, int argc, char **argv)
 {
 	const char *token = getenv("ERLMCP_MCP_TOKEN");
-	const bool connects = cli_flag(argc, argv, "--connect");
+	const bool remote = cli_has_flag(argc, argv, "--connect");
 	const char *state = argc == 2 && strcmp(argv[0], "--state") == 0 ? argv[1] : NULL;
-	const struct own_node_config own = {
-	    .name = "stdio", .log_level = "warning", .nodes = 1, .state = state};
-	struct desk d = {.code = CLI_OK};
+	const struct local_cluster_config local_config = {
+	    .name = "stdio", .log_level = "warning", .n_nodes = 1, .default_state = state};
+	struct bridge_driver d = {.exit_code = CLI_OK};
 	int code = CLI_OK;
 
-	if (argc != (connects || state != NULL ? 2 : 0)) {
+	if (argc != (remote || state != NULL ? 2 : 0)) {
 		(void)fprintf(stderr,
 		              "usage: erlmcp stdio [--connect URL[,URL...] | --state STATE]\n");
 		return CLI_USAGE;
 	}
-	if (connects)
-		code = connect_to(&d, strcmp(argv[0], "--connect") == 0 ? argv[1] : argv[0],
-		                  token == NULL ? "" : token);
+	if (remote)
+		code = create_bridge(&d, strcmp(argv[0], "--connect") == 0 ? argv[1] : argv[0],
+		                     token == NULL ? "" : token);
 	else
-		code = own_node_start(c, &own, &d.node);
-	if (code == CLI_OK && !connects)
-		code = connect_to(&d, d.node.url, c->config.values.mcp_token);
+		code = local_cluster_start(c, &local_config, &d.cluster);
+	if (code == CLI_OK && !remote)
+		code = create_bridge(&d, d.cluster.url, c->config.values.mcp_token);
 	if (code == CLI_OK)
-		code = serve(&d);
+		code = run_event_loop(&d);
 	else
-		own_node_stop(&d.node);
+		local_cluster_stop(&d.cluster);
 	bridge_free(d.bridge);
 	config_close(&c->config);
 	return code;

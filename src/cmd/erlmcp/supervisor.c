@@ -21,27 +21,27 @@
 #include "node/node.h"
 
 enum {
-	STOP_MS = 5000,  /* short, because no node remains to take over leadership */
-	AGAIN_MS = 1000, /* gives the other nodes time to detect the failure */
-	LINE_MAX = 4096, /* longer log lines are split */
+	STOP_TIMEOUT_MS = 5000,  /* short, because no node remains to take over leadership */
+	RESTART_DELAY_MS = 1000, /* gives the other nodes time to detect the failure */
+	LINE_MAX = 4096,         /* longer log lines are split */
 };
 
-struct life {
+struct node_process {
 	pid_t pid; /* 0 if not running */
 	int pidfd;
-	int log; /* pipe from the node's log, or -1 if it logs directly to stderr */
-	size_t len;
-	char line[LINE_MAX]; /* incomplete log line read so far */
-	int64_t again_ms;    /* monotonic time of the next start */
+	int log_fd; /* pipe from the node's log, or -1 if it logs directly to stderr */
+	size_t line_len;
+	char line[LINE_MAX];   /* incomplete log line read so far */
+	int64_t restart_at_ms; /* monotonic time of the next start */
 };
 
-struct guard {
-	struct cli *c;
-	const struct own_node *n;
-	struct news news;
-	struct life lives[OWN_NODES_MAX];
-	bool over; /* all nodes are being stopped; do not restart any */
-	int code;
+struct supervisor {
+	struct cli *cli;
+	const struct local_cluster *cluster;
+	struct log_filter log_filter;
+	struct node_process nodes[LOCAL_NODES_MAX];
+	bool stopping; /* all nodes are being stopped; do not restart any */
+	int exit_code;
 };
 
 static int64_t now_ms(void)
@@ -55,124 +55,127 @@ static int64_t now_ms(void)
 /* --- Starting a node ------------------------------------------------------------------------- */
 
 /* Entry point of a forked node. Redirects stdout to stderr, where MCP clients collect logs. */
-static int live(const struct guard *g, unsigned number, int log, pid_t guard)
+static int node_process_main(const struct supervisor *sup, unsigned index, int log_fd,
+                             pid_t supervisor_pid)
 {
 	const int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
 
 	if (null < 0 || dup2(null, STDIN_FILENO) < 0 ||
-	    (log >= 0 && dup2(log, STDERR_FILENO) < 0) || dup2(STDERR_FILENO, STDOUT_FILENO) < 0 ||
-	    prctl(PR_SET_PDEATHSIG, SIGTERM) != 0 || getppid() != guard)
+	    (log_fd >= 0 && dup2(log_fd, STDERR_FILENO) < 0) ||
+	    dup2(STDERR_FILENO, STDOUT_FILENO) < 0 || prctl(PR_SET_PDEATHSIG, SIGTERM) != 0 ||
+	    getppid() != supervisor_pid)
 		return EXIT_START;
-	if (number > 0) {
-		config_close(&g->c->config);
-		own_settings_turn(g->n, number);
-		if (cli_load(g->c, CLI_RUN) != CLI_OK)
+	if (index > 0) {
+		config_close(&sup->cli->config);
+		local_config_select_node(sup->cluster, index);
+		if (cli_load_config(sup->cli, CLI_LOAD_RUN) != CLI_OK)
 			return EXIT_START;
 	}
-	g->c->config.values.local = true;
-	g->c->config.values.default_state = g->n->state;
-	return run_node(g->c, false);
+	sup->cli->config.values.local = true;
+	sup->cli->config.values.default_state = sup->cluster->default_state;
+	return run_node(sup->cli, false);
 }
 
 /* Filter the logs of a multi-node cluster, which would flood the terminal, unless the user passed
  * --log-level. */
-static bool is_filtered(const struct guard *g)
+static bool should_filter_logs(const struct supervisor *sup)
 {
 	size_t levels = 0;
 
-	for (size_t i = 0; i < g->c->n_options; i++)
-		levels += strncmp(g->c->options[i], "--log-level", 11) == 0;
-	return g->n->nodes > 1 && levels == 1;
+	for (size_t i = 0; i < sup->cli->n_options; i++)
+		levels += strncmp(sup->cli->options[i], "--log-level", 11) == 0;
+	return sup->cluster->n_nodes > 1 && levels == 1;
 }
 
-static void start(struct guard *g, unsigned number)
+static void start_node(struct supervisor *sup, unsigned index)
 {
-	struct life *l = &g->lives[number];
+	struct node_process *node = &sup->nodes[index];
 	const pid_t self = getpid();
-	int log[2] = {-1, -1};
+	int log_pipe[2] = {-1, -1};
 
-	if (is_filtered(g) && pipe2(log, O_CLOEXEC | O_NONBLOCK) != 0)
-		log[0] = log[1] = -1;
-	l->pid = fork();
-	if (l->pid == 0)
-		exit(live(g, number, log[1], self));
-	if (log[1] >= 0)
-		(void)close(log[1]);
-	l->log = log[0];
-	l->len = 0;
-	l->again_ms = INT64_MAX;
-	if (l->pid > 0) {
-		l->pidfd = (int)syscall(SYS_pidfd_open, l->pid, 0);
+	if (should_filter_logs(sup) && pipe2(log_pipe, O_CLOEXEC | O_NONBLOCK) != 0)
+		log_pipe[0] = log_pipe[1] = -1;
+	node->pid = fork();
+	if (node->pid == 0)
+		exit(node_process_main(sup, index, log_pipe[1], self));
+	if (log_pipe[1] >= 0)
+		(void)close(log_pipe[1]);
+	node->log_fd = log_pipe[0];
+	node->line_len = 0;
+	node->restart_at_ms = INT64_MAX;
+	if (node->pid > 0) {
+		node->pidfd = (int)syscall(SYS_pidfd_open, node->pid, 0);
 		return;
 	}
-	l->pid = 0;
-	g->over = true;
-	g->code = EXIT_START;
+	node->pid = 0;
+	sup->stopping = true;
+	sup->exit_code = EXIT_START;
 }
 
 /* --- Log forwarding -------------------------------------------------------------------------- */
 
-static void tell(struct guard *g, struct life *l)
+static void flush_log_line(struct supervisor *sup, struct node_process *node)
 {
-	l->line[l->len] = '\0';
-	l->len = 0;
-	if (news_is(&g->news, l->line))
-		(void)fprintf(stderr, "%s\n", l->line);
+	node->line[node->line_len] = '\0';
+	node->line_len = 0;
+	if (log_filter_accept(&sup->log_filter, node->line))
+		(void)fprintf(stderr, "%s\n", node->line);
 }
 
-static void listen_to(struct guard *g, struct life *l)
+static void read_node_log(struct supervisor *sup, struct node_process *node)
 {
 	char bytes[LINE_MAX];
 	ssize_t n;
 
-	while ((n = read(l->log, bytes, sizeof bytes)) > 0) {
+	while ((n = read(node->log_fd, bytes, sizeof bytes)) > 0) {
 		for (ssize_t i = 0; i < n; i++) {
 			if (bytes[i] != '\n')
-				l->line[l->len++] = bytes[i];
-			if (bytes[i] == '\n' || l->len == LINE_MAX - 1)
-				tell(g, l);
+				node->line[node->line_len++] = bytes[i];
+			if (bytes[i] == '\n' || node->line_len == LINE_MAX - 1)
+				flush_log_line(sup, node);
 		}
 	}
 }
 
 /* --- Node exit ------------------------------------------------------------------------------- */
 
-static void bury(struct guard *g, unsigned number)
+static void reap_node(struct supervisor *sup, unsigned index)
 {
-	struct life *l = &g->lives[number];
+	struct node_process *node = &sup->nodes[index];
 	int status = 0;
 
-	if (waitpid(l->pid, &status, 0) != l->pid)
+	if (waitpid(node->pid, &status, 0) != node->pid)
 		status = 0;
-	if (l->log >= 0) {
-		listen_to(g, l);
-		(void)close(l->log);
+	if (node->log_fd >= 0) {
+		read_node_log(sup, node);
+		(void)close(node->log_fd);
 	}
-	(void)close(l->pidfd);
-	if (!g->over && (g->n->nodes == 1 || (WIFEXITED(status) && WEXITSTATUS(status) != 0))) {
-		g->over = true;
-		g->code = WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_START;
+	(void)close(node->pidfd);
+	if (!sup->stopping &&
+	    (sup->cluster->n_nodes == 1 || (WIFEXITED(status) && WEXITSTATUS(status) != 0))) {
+		sup->stopping = true;
+		sup->exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_START;
 	}
-	if (!g->over) {
-		(void)fprintf(stderr, "erlmcp: node %u ended (%s); it starts again\n", number + 1,
+	if (!sup->stopping) {
+		(void)fprintf(stderr, "erlmcp: node %u ended (%s); it starts again\n", index + 1,
 		              WIFSIGNALED(status) ? strsignal(WTERMSIG(status)) : "Stopped");
-		l->again_ms = now_ms() + AGAIN_MS;
+		node->restart_at_ms = now_ms() + RESTART_DELAY_MS;
 	}
-	l->pid = 0;
-	l->log = -1;
+	node->pid = 0;
+	node->log_fd = -1;
 }
 
 /* --- Main loop ------------------------------------------------------------------------------- */
 
 /* Return the milliseconds until the next restart or deadline_ms, whichever is earlier, or -1 if
  * there is neither. */
-static int patience(const struct guard *g, int64_t end_ms)
+static int poll_timeout_ms(const struct supervisor *sup, int64_t deadline_ms)
 {
-	int64_t next_ms = end_ms;
+	int64_t next_ms = deadline_ms;
 
-	for (unsigned i = 0; i < g->n->nodes && !g->over; i++) {
-		if (g->lives[i].pid == 0 && g->lives[i].again_ms < next_ms)
-			next_ms = g->lives[i].again_ms;
+	for (unsigned i = 0; i < sup->cluster->n_nodes && !sup->stopping; i++) {
+		if (sup->nodes[i].pid == 0 && sup->nodes[i].restart_at_ms < next_ms)
+			next_ms = sup->nodes[i].restart_at_ms;
 	}
 	if (next_ms == INT64_MAX)
 		return -1;
@@ -181,71 +184,71 @@ static int patience(const struct guard *g, int64_t end_ms)
 
 /* Wait for log output and node exits, and handle them. Pass -1 as liveness_fd to ignore the parent.
  * Returns false if the deadline has passed, the parent has closed the pipe or poll() fails. */
-static bool turn(struct guard *g, int life, int64_t end_ms)
+static bool poll_events(struct supervisor *sup, int liveness_fd, int64_t deadline_ms)
 {
-	struct pollfd files[1 + 2 * OWN_NODES_MAX] = {{.fd = life}};
-	const unsigned n = g->n->nodes;
+	struct pollfd fds[1 + 2 * LOCAL_NODES_MAX] = {{.fd = liveness_fd}};
+	const unsigned n = sup->cluster->n_nodes;
 
 	for (unsigned i = 0; i < n; i++) {
-		files[1 + i] = (struct pollfd){.fd = g->lives[i].pid == 0 ? -1 : g->lives[i].pidfd,
-		                               .events = POLLIN};
-		files[1 + n + i] = (struct pollfd){.fd = g->lives[i].log, .events = POLLIN};
+		fds[1 + i] = (struct pollfd){
+		    .fd = sup->nodes[i].pid == 0 ? -1 : sup->nodes[i].pidfd, .events = POLLIN};
+		fds[1 + n + i] = (struct pollfd){.fd = sup->nodes[i].log_fd, .events = POLLIN};
 	}
-	if (poll(files, 1 + 2 * n, patience(g, end_ms)) < 0)
+	if (poll(fds, 1 + 2 * n, poll_timeout_ms(sup, deadline_ms)) < 0)
 		return errno == EINTR;
 	for (unsigned i = 0; i < n; i++) {
-		if (files[1 + n + i].revents != 0)
-			listen_to(g, &g->lives[i]);
-		if (files[1 + i].revents != 0)
-			bury(g, i);
+		if (fds[1 + n + i].revents != 0)
+			read_node_log(sup, &sup->nodes[i]);
+		if (fds[1 + i].revents != 0)
+			reap_node(sup, i);
 	}
-	return files[0].revents == 0 && now_ms() < end_ms;
+	return fds[0].revents == 0 && now_ms() < deadline_ms;
 }
 
-static void signal_all(const struct guard *g, int number)
+static void signal_all(const struct supervisor *sup, int signum)
 {
-	for (unsigned i = 0; i < g->n->nodes; i++) {
-		if (g->lives[i].pid != 0)
-			(void)kill(g->lives[i].pid, number);
+	for (unsigned i = 0; i < sup->cluster->n_nodes; i++) {
+		if (sup->nodes[i].pid != 0)
+			(void)kill(sup->nodes[i].pid, signum);
 	}
 }
 
-static bool any_lives(const struct guard *g)
+static bool any_node_running(const struct supervisor *sup)
 {
-	for (unsigned i = 0; i < g->n->nodes; i++) {
-		if (g->lives[i].pid != 0)
+	for (unsigned i = 0; i < sup->cluster->n_nodes; i++) {
+		if (sup->nodes[i].pid != 0)
 			return true;
 	}
 	return false;
 }
 
-static void end_all(struct guard *g)
+static void stop_all_nodes(struct supervisor *sup)
 {
-	const int64_t end_ms = now_ms() + STOP_MS;
+	const int64_t deadline_ms = now_ms() + STOP_TIMEOUT_MS;
 
-	g->over = true;
-	signal_all(g, SIGTERM);
-	while (any_lives(g) && turn(g, -1, end_ms))
+	sup->stopping = true;
+	signal_all(sup, SIGTERM);
+	while (any_node_running(sup) && poll_events(sup, -1, deadline_ms))
 		;
-	signal_all(g, SIGKILL);
-	while (any_lives(g) && turn(g, -1, INT64_MAX))
+	signal_all(sup, SIGKILL);
+	while (any_node_running(sup) && poll_events(sup, -1, INT64_MAX))
 		;
 }
 
-int own_guard_run(struct cli *c, const struct own_node *n, int life)
+int supervisor_run(struct cli *c, const struct local_cluster *cluster, int liveness_fd)
 {
-	static struct guard g;
+	static struct supervisor sup;
 
-	g.c = c;
-	g.n = n;
-	for (unsigned i = 0; i < n->nodes; i++)
-		g.lives[i].log = -1;
+	sup.cli = c;
+	sup.cluster = cluster;
+	for (unsigned i = 0; i < cluster->n_nodes; i++)
+		sup.nodes[i].log_fd = -1;
 	do {
-		for (unsigned i = 0; i < n->nodes && !g.over; i++) {
-			if (g.lives[i].pid == 0 && g.lives[i].again_ms <= now_ms())
-				start(&g, i);
+		for (unsigned i = 0; i < cluster->n_nodes && !sup.stopping; i++) {
+			if (sup.nodes[i].pid == 0 && sup.nodes[i].restart_at_ms <= now_ms())
+				start_node(&sup, i);
 		}
-	} while (!g.over && turn(&g, life, INT64_MAX));
-	end_all(&g);
-	return g.code;
+	} while (!sup.stopping && poll_events(&sup, liveness_fd, INT64_MAX));
+	stop_all_nodes(&sup);
+	return sup.exit_code;
 }

@@ -3,43 +3,43 @@
 
 #include <assert.h>
 
-void dial_init(struct dial *d, int64_t now_ms)
+void dial_backoff_init(struct dial_backoff *d, int64_t now_ms)
 {
 	d->failures = 0;
-	d->next_ms = now_ms;
+	d->next_attempt_ms = now_ms;
 }
 
-static int64_t dial_step(unsigned failures)
+static int64_t backoff_interval_ms(unsigned failures)
 {
-	int64_t step = DIAL_FIRST_MS;
+	int64_t step = DIAL_BACKOFF_INITIAL_MS;
 
-	while (failures-- > 0 && step < DIAL_CAP_MS)
+	while (failures-- > 0 && step < DIAL_BACKOFF_MAX_MS)
 		step *= 2;
-	return step < DIAL_CAP_MS ? step : DIAL_CAP_MS;
+	return step < DIAL_BACKOFF_MAX_MS ? step : DIAL_BACKOFF_MAX_MS;
 }
 
-void dial_failed(struct dial *d, int64_t now_ms, uint64_t random)
+void dial_backoff_on_failure(struct dial_backoff *d, int64_t now_ms, uint64_t random)
 {
-	int64_t step = dial_step(d->failures);
+	int64_t step = backoff_interval_ms(d->failures);
 	int64_t wait = step / 2 + (int64_t)(random % (uint64_t)(step / 2 + 1));
 
-	assert(wait > 0 && wait <= DIAL_CAP_MS);
+	assert(wait > 0 && wait <= DIAL_BACKOFF_MAX_MS);
 	if (d->failures < UINT32_MAX)
 		d->failures++;
-	d->next_ms = now_ms + wait;
+	d->next_attempt_ms = now_ms + wait;
 }
 
-void dial_alive(struct dial *d, int64_t now_ms)
+void dial_backoff_reset(struct dial_backoff *d, int64_t now_ms)
 {
 	d->failures = 0;
-	d->next_ms = now_ms;
+	d->next_attempt_ms = now_ms;
 }
 
-int64_t dial_patience(int64_t connect_ms)
+int64_t dial_timeout_ms(int64_t connect_ms)
 {
-	int64_t patience = DIAL_CONNECT_MIN_MS / 2 + 8 * connect_ms;
+	int64_t timeout_ms = DIAL_TIMEOUT_MIN_MS / 2 + 8 * connect_ms;
 
-	if (connect_ms < 0 || patience > DIAL_CONNECT_MS)
-		return DIAL_CONNECT_MS;
-	return patience < DIAL_CONNECT_MIN_MS ? DIAL_CONNECT_MIN_MS : patience;
+	if (connect_ms < 0 || timeout_ms > DIAL_TIMEOUT_MAX_MS)
+		return DIAL_TIMEOUT_MAX_MS;
+	return timeout_ms < DIAL_TIMEOUT_MIN_MS ? DIAL_TIMEOUT_MIN_MS : timeout_ms;
 }

@@ -10,31 +10,31 @@
 #include <stdint.h>
 
 enum {
-	DIAL_FIRST_MS = 50, /* backoff interval for the first retry */
-	DIAL_CAP_MS = 200,  /* maximum delay between attempts */
-	DIAL_CONNECT_MIN_MS = 100,
-	DIAL_CONNECT_MS = 300,    /* retry a lost SYN sooner than the kernel's 1 s */
-	DIAL_HANDSHAKE_MS = 2000, /* time allowed from connection to authentication */
+	DIAL_BACKOFF_INITIAL_MS = 50, /* backoff interval for the first retry */
+	DIAL_BACKOFF_MAX_MS = 200,    /* maximum delay between attempts */
+	DIAL_TIMEOUT_MIN_MS = 100,
+	DIAL_TIMEOUT_MAX_MS = 300,        /* retry a lost SYN sooner than the kernel's 1 s */
+	DIAL_HANDSHAKE_TIMEOUT_MS = 2000, /* time allowed from connection to authentication */
 };
 
 /* Backoff state for connection attempts to one peer. */
-struct dial {
-	unsigned failures; /* consecutive failed attempts */
-	int64_t next_ms;   /* earliest time of the next attempt */
+struct dial_backoff {
+	unsigned failures;       /* consecutive failed attempts */
+	int64_t next_attempt_ms; /* earliest time of the next attempt */
 };
 
 /* Initialize the backoff so that the first connection attempt is allowed at now_ms. */
-void dial_init(struct dial *d, int64_t now_ms);
+void dial_backoff_init(struct dial_backoff *d, int64_t now_ms);
 /* Record a failed connection attempt, and schedule the next one after 50% to 100% of the current
  * backoff interval. random is any random value and supplies the jitter. */
-void dial_failed(struct dial *d, int64_t now_ms, uint64_t random);
+void dial_backoff_on_failure(struct dial_backoff *d, int64_t now_ms, uint64_t random);
 /* Reset the backoff and allow an immediate connection attempt. Call when the peer is known to be
  * alive. */
-void dial_alive(struct dial *d, int64_t now_ms);
+void dial_backoff_reset(struct dial_backoff *d, int64_t now_ms);
 
 /* Return the connect timeout for a peer whose previous connection took connect_ms to establish
  * (negative if it has never connected). A partition drops the SYN, so a shorter timeout detects
  * sooner that the partition has healed. */
-int64_t dial_patience(int64_t connect_ms);
+int64_t dial_timeout_ms(int64_t connect_ms);
 
 #endif

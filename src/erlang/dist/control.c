@@ -20,9 +20,9 @@ enum {
 	REF_BITS = 18,
 };
 
-static const char member_name[] = "erlmcp";
+static const char registered_name[] = "erlmcp";
 
-const struct term *control_pid(struct arena *a, const struct control_self *self, uint64_t number)
+const struct term *dist_make_pid(struct arena *a, const struct dist_identity *self, uint64_t number)
 {
 	struct term_node_id id = {.node = self->node, .creation = self->creation};
 
@@ -31,7 +31,7 @@ const struct term *control_pid(struct arena *a, const struct control_self *self,
 	return term_pid(a, &id);
 }
 
-const struct term *control_ref(struct arena *a, const struct control_self *self, uint64_t number)
+const struct term *dist_make_ref(struct arena *a, const struct dist_identity *self, uint64_t number)
 {
 	struct term_node_id id = {.node = self->node, .creation = self->creation, .n_words = 3};
 
@@ -40,30 +40,30 @@ const struct term *control_ref(struct arena *a, const struct control_self *self,
 	return term_ref(a, &id);
 }
 
-static bool is_ours(const struct term *t, enum term_type type, const struct control_self *self)
+static bool is_local_id(const struct term *t, enum term_type type, const struct dist_identity *self)
 {
 	return t != NULL && term_type(t) == type &&
 	       strcmp(term_node_id(t)->node, self->node) == 0 &&
 	       term_node_id(t)->creation == self->creation;
 }
 
-bool control_pid_number(const struct term *t, const struct control_self *self, uint64_t *ret)
+bool dist_pid_number(const struct term *t, const struct dist_identity *self, uint64_t *ret)
 {
-	if (!is_ours(t, TERM_PID, self))
+	if (!is_local_id(t, TERM_PID, self))
 		return false;
 	*ret = term_node_id(t)->id | (uint64_t)term_node_id(t)->serial << PID_BITS;
 	return true;
 }
 
-bool control_ref_number(const struct term *t, const struct control_self *self, uint64_t *ret)
+bool dist_ref_number(const struct term *t, const struct dist_identity *self, uint64_t *ret)
 {
-	if (!is_ours(t, TERM_REF, self) || term_node_id(t)->n_words != 3)
+	if (!is_local_id(t, TERM_REF, self) || term_node_id(t)->n_words != 3)
 		return false;
 	*ret = term_node_id(t)->words[0] | (uint64_t)term_node_id(t)->words[1] << REF_BITS;
 	return true;
 }
 
-static void put_atom(struct buf *b, const char *text)
+static void encode_atom(struct buf *b, const char *text)
 {
 	size_t len = strlen(text);
 
@@ -73,22 +73,22 @@ static void put_atom(struct buf *b, const char *text)
 	buf_bytes(b, text, len);
 }
 
-void control_member_head(struct buf *b, const struct control_self *self)
+void dist_encode_member_header(struct buf *b, const struct dist_identity *self)
 {
 	buf_u8(b, TAG_SMALL_TUPLE);
 	buf_u8(b, 4);
 	buf_u8(b, TAG_SMALL_INT);
 	buf_u8(b, CONTROL_REG_SEND);
 	buf_u8(b, TAG_NEW_PID);
-	put_atom(b, self->node);
-	buf_u32(b, CONTROL_PID_SELF);
+	encode_atom(b, self->node);
+	buf_u32(b, DIST_PID_SELF);
 	buf_u32(b, 0);
 	buf_u32(b, self->creation);
-	put_atom(b, "");
-	put_atom(b, member_name);
+	encode_atom(b, "");
+	encode_atom(b, registered_name);
 }
 
-void control_binary_head(uint8_t ret[CONTROL_BINARY_HEAD], size_t len)
+void dist_encode_binary_header(uint8_t ret[DIST_BINARY_HEADER_SIZE], size_t len)
 {
 	assert(len <= UINT32_MAX);
 	ret[0] = TAG_BINARY;
@@ -98,7 +98,7 @@ void control_binary_head(uint8_t ret[CONTROL_BINARY_HEAD], size_t len)
 
 /* Consume a SMALL_ATOM_UTF8_EXT atom and return true if it equals text. A NULL text matches any
  * atom. */
-static bool take_atom(struct cursor *c, const char *text)
+static bool match_atom(struct cursor *c, const char *text)
 {
 	const uint8_t *bytes;
 	uint8_t tag;
@@ -110,20 +110,20 @@ static bool take_atom(struct cursor *c, const char *text)
 	return text == NULL || (len == strlen(text) && memcmp(bytes, text, len) == 0);
 }
 
-bool control_member_payload(const struct link_body *body, const uint8_t **ret, size_t *ret_len)
+bool dist_decode_member_payload(const struct link_body *body, const uint8_t **ret, size_t *ret_len)
 {
-	static const uint8_t begin[] = {TAG_SMALL_TUPLE, 4, TAG_SMALL_INT, CONTROL_REG_SEND,
-	                                TAG_NEW_PID};
+	static const uint8_t prefix[] = {TAG_SMALL_TUPLE, 4, TAG_SMALL_INT, CONTROL_REG_SEND,
+	                                 TAG_NEW_PID};
 	struct cursor c = cursor_of(body->base, body->len);
 	const uint8_t *bytes;
 	uint32_t len;
 	uint8_t tag;
 
-	if (body->versioned || cursor_bytes(&c, sizeof begin, &bytes) != ST_OK ||
-	    memcmp(bytes, begin, sizeof begin) != 0)
+	if (body->versioned || cursor_bytes(&c, sizeof prefix, &bytes) != ST_OK ||
+	    memcmp(bytes, prefix, sizeof prefix) != 0)
 		return false;
-	if (!take_atom(&c, NULL) || cursor_bytes(&c, 12, &bytes) != ST_OK || !take_atom(&c, "") ||
-	    !take_atom(&c, member_name))
+	if (!match_atom(&c, NULL) || cursor_bytes(&c, 12, &bytes) != ST_OK || !match_atom(&c, "") ||
+	    !match_atom(&c, registered_name))
 		return false;
 	if (cursor_u8(&c, &tag) != ST_OK || tag != TAG_BINARY || cursor_u32(&c, &len) != ST_OK ||
 	    len != c.left)

@@ -15,7 +15,7 @@ struct term;
 struct link_body;
 
 /* Operation code of an Erlang distribution control message: the first element of its tuple. */
-enum control_op {
+enum dist_control_op {
 	CONTROL_LINK = 1,
 	CONTROL_SEND = 2,
 	CONTROL_EXIT = 3,
@@ -43,43 +43,45 @@ enum control_op {
 
 enum {
 	/* Number of the pid that represents the node itself. */
-	CONTROL_PID_SELF = 1,
+	DIST_PID_SELF = 1,
 	/* First pid number used for calls in progress. */
-	CONTROL_PID_CALLS = 1000,
+	DIST_PID_CALL_BASE = 1000,
 };
 /* First number of the local pids that receive messages from processes this node spawned on a
  * peer. */
-#define CONTROL_PID_OURS ((uint64_t)1 << 40)
+#define DIST_PID_SPAWN_BASE ((uint64_t)1 << 40)
 
 /* This node's Erlang identity as seen by one peer. The name may be the node's loopback alias. */
-struct control_self {
+struct dist_identity {
 	const char *node;
 	uint32_t creation;
 };
 
 /* Build the local Erlang pid with the given number, allocated in arena a. */
-const struct term *control_pid(struct arena *a, const struct control_self *self, uint64_t number);
+const struct term *dist_make_pid(struct arena *a, const struct dist_identity *self,
+                                 uint64_t number);
 
 /* Build the local Erlang reference with the given number, allocated in arena a. */
-const struct term *control_ref(struct arena *a, const struct control_self *self, uint64_t number);
+const struct term *dist_make_ref(struct arena *a, const struct dist_identity *self,
+                                 uint64_t number);
 /* If t is a pid of the node self, store its number in *ret and return true. Inverse of
  * dist_make_pid(). */
-bool control_pid_number(const struct term *t, const struct control_self *self, uint64_t *ret);
+bool dist_pid_number(const struct term *t, const struct dist_identity *self, uint64_t *ret);
 
 /* If t is a reference of the node self, store its number in *ret and return true. Inverse of
  * dist_make_ref(). */
-bool control_ref_number(const struct term *t, const struct control_self *self, uint64_t *ret);
+bool dist_ref_number(const struct term *t, const struct dist_identity *self, uint64_t *ret);
 
 /* Append to b the control tuple {REG_SEND, Pid, '', erlmcp} that starts every message between
  * cluster members. It is the same for all messages on a link, and is followed by the payload as an
  * Erlang binary; see dist_encode_binary_header(). */
-void control_member_head(struct buf *b, const struct control_self *self);
-enum { CONTROL_BINARY_HEAD = 5 };
+void dist_encode_member_header(struct buf *b, const struct dist_identity *self);
+enum { DIST_BINARY_HEADER_SIZE = 5 };
 
 /* Write the external term format header (BINARY_EXT tag and length) for a binary of len bytes. */
-void control_binary_head(uint8_t ret[CONTROL_BINARY_HEAD], size_t len);
+void dist_encode_binary_header(uint8_t ret[DIST_BINARY_HEADER_SIZE], size_t len);
 /* Extract the binary payload of a message between cluster members. *ret points into body. Returns
  * false if body is any other kind of distribution message. */
-bool control_member_payload(const struct link_body *body, const uint8_t **ret, size_t *ret_len);
+bool dist_decode_member_payload(const struct link_body *body, const uint8_t **ret, size_t *ret_len);
 
 #endif

@@ -16,8 +16,9 @@ static enum status node_decode(struct cursor *c, struct epmd_node *ret)
 
 	memset(&n, 0, sizeof n);
 	if (cursor_u16(c, &n.port) != ST_OK || cursor_u8(c, &n.node_type) != ST_OK ||
-	    cursor_u8(c, &n.protocol) != ST_OK || cursor_u16(c, &n.highest) != ST_OK ||
-	    cursor_u16(c, &n.lowest) != ST_OK || cursor_text16(c, n.name, sizeof n.name) != ST_OK)
+	    cursor_u8(c, &n.protocol) != ST_OK || cursor_u16(c, &n.highest_version) != ST_OK ||
+	    cursor_u16(c, &n.lowest_version) != ST_OK ||
+	    cursor_text16(c, n.name, sizeof n.name) != ST_OK)
 		return ST_MALFORMED;
 	if (n.name[0] == '\0')
 		return ST_MALFORMED;
@@ -36,15 +37,15 @@ static void node_encode(struct buf *b, const struct epmd_node *n)
 	buf_u16(b, n->port);
 	buf_u8(b, n->node_type);
 	buf_u8(b, n->protocol);
-	buf_u16(b, n->highest);
-	buf_u16(b, n->lowest);
+	buf_u16(b, n->highest_version);
+	buf_u16(b, n->lowest_version);
 	buf_text16(b, n->name);
 	buf_u16(b, n->extra_len);
 	buf_bytes(b, n->extra, n->extra_len);
 }
 
 /* Copy the rest of the request to ret as a NUL-terminated node name. */
-static enum status rest_name(struct cursor *c, char ret[EPMD_NAME_MAX])
+static enum status decode_trailing_name(struct cursor *c, char ret[EPMD_NAME_MAX])
 {
 	if (c->left == 0 || memchr(c->at, 0, c->left) != NULL)
 		return ST_MALFORMED;
@@ -62,7 +63,7 @@ static enum status body_decode(struct cursor *c, struct epmd_request *ret)
 		return node_decode(c, &ret->node);
 	case EPMD_PORT2:
 	case EPMD_STOP:
-		return rest_name(c, ret->node.name);
+		return decode_trailing_name(c, ret->node.name);
 	case EPMD_NAMES:
 	case EPMD_DUMP:
 	case EPMD_KILL:
@@ -97,7 +98,7 @@ enum status epmd_request_decode(const uint8_t *bytes, size_t len, size_t *ret_us
 	c = cursor_of(body, body_len);
 	if (cursor_u8(&c, &type) != ST_OK)
 		return ST_MALFORMED;
-	r.type = (enum epmd_type)type;
+	r.type = (enum epmd_message_type)type;
 	st = body_decode(&c, &r);
 	if (st != ST_OK)
 		return st;
@@ -129,11 +130,11 @@ void epmd_request_encode(struct buf *b, const struct epmd_request *r)
 	}
 }
 
-enum status epmd_alive_decode(const uint8_t *bytes, size_t len, uint32_t *ret_creation)
+enum status epmd_alive_response_decode(const uint8_t *bytes, size_t len, uint32_t *ret_creation)
 {
 	struct cursor c = cursor_of(bytes, len);
 	uint32_t creation;
-	uint16_t small;
+	uint16_t creation16;
 	uint8_t type;
 	uint8_t result;
 
@@ -147,9 +148,9 @@ enum status epmd_alive_decode(const uint8_t *bytes, size_t len, uint32_t *ret_cr
 		if (cursor_u32(&c, &creation) != ST_OK)
 			return ST_AGAIN;
 	} else {
-		if (cursor_u16(&c, &small) != ST_OK)
+		if (cursor_u16(&c, &creation16) != ST_OK)
 			return ST_AGAIN;
-		creation = small;
+		creation = creation16;
 	}
 	if (result != 0)
 		return ST_REFUSED;
@@ -157,7 +158,7 @@ enum status epmd_alive_decode(const uint8_t *bytes, size_t len, uint32_t *ret_cr
 	return ST_OK;
 }
 
-enum status epmd_port_decode(const uint8_t *bytes, size_t len, struct epmd_node *ret)
+enum status epmd_port_response_decode(const uint8_t *bytes, size_t len, struct epmd_node *ret)
 {
 	struct cursor c = cursor_of(bytes, len);
 	uint16_t name_len;
@@ -186,9 +187,9 @@ enum status epmd_port_decode(const uint8_t *bytes, size_t len, struct epmd_node 
 }
 
 /* Parse one line of a NAMES response, of the form "name NAME at port PORT". */
-static enum status names_line(const char *line, size_t len, struct epmd_node *ret)
+static enum status parse_names_line(const char *line, size_t len, struct epmd_node *ret)
 {
-	static const char between[] = " at port ";
+	static const char separator[] = " at port ";
 	const char *name = line + 5;
 	const char *port;
 	char text[8];
@@ -196,12 +197,12 @@ static enum status names_line(const char *line, size_t len, struct epmd_node *re
 
 	if (len < 5 || memcmp(line, "name ", 5) != 0)
 		return ST_MALFORMED;
-	port = memmem(name, len - 5, between, sizeof between - 1);
+	port = memmem(name, len - 5, separator, sizeof separator - 1);
 	if (port == NULL || (size_t)(port - name) >= EPMD_NAME_MAX)
 		return ST_MALFORMED;
 	memset(ret, 0, sizeof *ret);
 	memcpy(ret->name, name, (size_t)(port - name));
-	port += sizeof between - 1;
+	port += sizeof separator - 1;
 	port_len = (size_t)(line + len - port);
 	if (port_len == 0 || port_len >= sizeof text)
 		return ST_MALFORMED;
@@ -211,34 +212,34 @@ static enum status names_line(const char *line, size_t len, struct epmd_node *re
 	return ST_OK;
 }
 
-enum status epmd_names_next(const uint8_t *bytes, size_t len, size_t *at, struct epmd_node *ret)
+enum status epmd_names_next(const uint8_t *bytes, size_t len, size_t *offset, struct epmd_node *ret)
 {
 	struct epmd_node n;
 	const char *line;
 	const char *end;
 	enum status st;
 
-	if (*at == 0)
-		*at = 4; /* skip EPMD's own port number */
-	if (*at >= len)
+	if (*offset == 0)
+		*offset = 4; /* skip EPMD's own port number */
+	if (*offset >= len)
 		return ST_NOT_FOUND;
-	line = (const char *)bytes + *at;
-	end = memchr(line, '\n', len - *at);
+	line = (const char *)bytes + *offset;
+	end = memchr(line, '\n', len - *offset);
 	if (end == NULL)
 		return ST_MALFORMED;
-	st = names_line(line, (size_t)(end - line), &n);
+	st = parse_names_line(line, (size_t)(end - line), &n);
 	if (st != ST_OK)
 		return st;
-	*at += (size_t)(end - line) + 1;
+	*offset += (size_t)(end - line) + 1;
 	*ret = n;
 	return ST_OK;
 }
 
-void epmd_server_init(struct epmd_server *s, uint16_t port, bool may_stop)
+void epmd_server_init(struct epmd_server *s, uint16_t port, bool allow_kill)
 {
 	memset(s, 0, sizeof *s);
 	s->port = port;
-	s->may_stop = may_stop;
+	s->allow_kill = allow_kill;
 }
 
 static struct epmd_entry *entry_by_name(struct epmd_server *s, const char *name)
@@ -261,20 +262,22 @@ static struct epmd_entry *entry_by_conn(struct epmd_server *s, uint64_t conn)
 
 /* Append the response to a registration: ALIVE2_X_RESP if the node supports distribution version 6,
  * otherwise the older ALIVE2_RESP. */
-static void alive_answer(struct buf *out, const struct epmd_node *n, bool ok, uint32_t creation)
+static void encode_alive_response(struct buf *out, const struct epmd_node *n, bool ok,
+                                  uint32_t creation)
 {
-	bool wide = n->highest >= DIST_VERSION_HIGH;
+	bool extended = n->highest_version >= DIST_VERSION_HIGH;
 
-	buf_u8(out, wide ? EPMD_ALIVE2_X_RESP : EPMD_ALIVE2_RESP);
+	buf_u8(out, extended ? EPMD_ALIVE2_X_RESP : EPMD_ALIVE2_RESP);
 	buf_u8(out, ok ? 0 : 1);
-	if (wide)
+	if (extended)
 		buf_u32(out, creation);
 	else
 		buf_u16(out, (uint16_t)(creation % 3 + 1));
 }
 
-static enum status step_alive(struct epmd_server *s, const struct epmd_caller *caller,
-                              const struct epmd_node *n, struct buf *out, enum epmd_after *ret)
+static enum status handle_register(struct epmd_server *s, const struct epmd_caller *caller,
+                                   const struct epmd_node *n, struct buf *out,
+                                   enum epmd_action *ret)
 {
 	struct epmd_entry *e;
 
@@ -282,19 +285,19 @@ static enum status step_alive(struct epmd_server *s, const struct epmd_caller *c
 		return ST_REFUSED;
 	e = entry_by_name(s, n->name) == NULL ? entry_by_conn(s, 0) : NULL;
 	if (e == NULL) {
-		alive_answer(out, n, false, 99);
-		*ret = EPMD_AFTER_CLOSE;
+		encode_alive_response(out, n, false, 99);
+		*ret = EPMD_ACTION_CLOSE;
 		return ST_OK;
 	}
 	e->conn = caller->conn;
 	e->node = *n;
 	/* Creation numbers 0 to 3 belong to nodes older than distribution version 6. */
-	alive_answer(out, n, true, caller->creation < 4 ? 4 : caller->creation);
-	*ret = EPMD_AFTER_KEEP;
+	encode_alive_response(out, n, true, caller->creation < 4 ? 4 : caller->creation);
+	*ret = EPMD_ACTION_KEEP_OPEN;
 	return ST_OK;
 }
 
-static void step_port(struct epmd_server *s, const char *name, struct buf *out)
+static void handle_port_lookup(struct epmd_server *s, const char *name, struct buf *out)
 {
 	const struct epmd_entry *e = entry_by_name(s, name);
 
@@ -304,7 +307,7 @@ static void step_port(struct epmd_server *s, const char *name, struct buf *out)
 		node_encode(out, &e->node);
 }
 
-static void step_list(const struct epmd_server *s, bool dump, struct buf *out)
+static void handle_list(const struct epmd_server *s, bool dump, struct buf *out)
 {
 	buf_u32(out, s->port);
 	for (size_t i = 0; i < EPMD_ENTRIES_MAX; i++) {
@@ -320,54 +323,54 @@ static void step_list(const struct epmd_server *s, bool dump, struct buf *out)
 	}
 }
 
-static enum epmd_after step_kill(struct epmd_server *s, const struct epmd_caller *caller,
-                                 struct buf *out)
+static enum epmd_action handle_kill(struct epmd_server *s, const struct epmd_caller *caller,
+                                    struct buf *out)
 {
-	bool obey = s->may_stop && caller->local && epmd_server_names(s) == 0;
+	bool allowed = s->allow_kill && caller->local && epmd_server_name_count(s) == 0;
 
-	buf_bytes(out, obey ? "OK" : "NO", 2);
-	return obey ? EPMD_AFTER_QUIT : EPMD_AFTER_CLOSE;
+	buf_bytes(out, allowed ? "OK" : "NO", 2);
+	return allowed ? EPMD_ACTION_QUIT : EPMD_ACTION_CLOSE;
 }
 
 /* Handle a STOP request without unregistering the name. Only closing the owning connection removes
  * a registration. */
-static void step_stop(struct epmd_server *s, const char *name, struct buf *out)
+static void handle_stop(struct epmd_server *s, const char *name, struct buf *out)
 {
 	if (entry_by_name(s, name) == NULL)
 		buf_bytes(out, "NOEXIST", 7);
 }
 
-enum status epmd_server_step(struct epmd_server *s, const struct epmd_caller *caller,
-                             const struct epmd_request *request, struct buf *out,
-                             enum epmd_after *ret)
+enum status epmd_server_handle_request(struct epmd_server *s, const struct epmd_caller *caller,
+                                       const struct epmd_request *request, struct buf *out,
+                                       enum epmd_action *ret)
 {
 	assert(caller->conn != 0);
 	switch (request->type) {
 	case EPMD_ALIVE2:
-		return step_alive(s, caller, &request->node, out, ret);
+		return handle_register(s, caller, &request->node, out, ret);
 	case EPMD_PORT2:
-		step_port(s, request->node.name, out);
+		handle_port_lookup(s, request->node.name, out);
 		break;
 	case EPMD_NAMES:
-		step_list(s, false, out);
+		handle_list(s, false, out);
 		break;
 	case EPMD_DUMP:
-		step_list(s, true, out);
+		handle_list(s, true, out);
 		break;
 	case EPMD_KILL:
-		*ret = step_kill(s, caller, out);
+		*ret = handle_kill(s, caller, out);
 		return ST_OK;
 	case EPMD_STOP:
-		step_stop(s, request->node.name, out);
+		handle_stop(s, request->node.name, out);
 		break;
 	default:
 		return ST_MALFORMED;
 	}
-	*ret = EPMD_AFTER_CLOSE;
+	*ret = EPMD_ACTION_CLOSE;
 	return ST_OK;
 }
 
-void epmd_server_gone(struct epmd_server *s, uint64_t conn)
+void epmd_server_on_disconnect(struct epmd_server *s, uint64_t conn)
 {
 	struct epmd_entry *e;
 
@@ -377,7 +380,7 @@ void epmd_server_gone(struct epmd_server *s, uint64_t conn)
 		memset(e, 0, sizeof *e);
 }
 
-size_t epmd_server_names(const struct epmd_server *s)
+size_t epmd_server_name_count(const struct epmd_server *s)
 {
 	size_t n = 0;
 

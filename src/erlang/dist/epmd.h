@@ -17,7 +17,7 @@
 #include "base/status.h"
 #include "erlang/dist/limits.h"
 
-enum epmd_type {
+enum epmd_message_type {
 	EPMD_DUMP = 100,
 	EPMD_KILL = 107,
 	EPMD_NAMES = 110,
@@ -42,15 +42,15 @@ struct epmd_node {
 	uint16_t port;            /* distribution listening port */
 	uint8_t node_type;        /* EPMD_NODE_* */
 	uint8_t protocol;         /* 0 for TCP */
-	uint16_t highest;         /* range of supported distribution versions */
-	uint16_t lowest;
+	uint16_t highest_version; /* range of supported distribution versions */
+	uint16_t lowest_version;
 	uint8_t extra[EPMD_EXTRA_MAX]; /* opaque data, returned unchanged in lookups */
 	uint16_t extra_len;
 };
 
 /* A request to the Erlang port mapper (EPMD). */
 struct epmd_request {
-	enum epmd_type type;
+	enum epmd_message_type type;
 	struct epmd_node node; /* ALIVE2 uses all fields; PORT2 and STOP use only the name */
 };
 
@@ -65,14 +65,16 @@ void epmd_request_encode(struct buf *b, const struct epmd_request *request);
 
 /* Decode EPMD's response to a registration (ALIVE2_REQ), which assigns the node's creation number.
  * Returns ST_AGAIN if it is incomplete, or ST_REFUSED if the name is already in use. */
-CHECKED enum status epmd_alive_decode(const uint8_t *bytes, size_t len, uint32_t *ret_creation);
+CHECKED enum status epmd_alive_response_decode(const uint8_t *bytes, size_t len,
+                                               uint32_t *ret_creation);
 /* Decode EPMD's response to a port lookup (PORT_PLEASE2_REQ). Returns ST_AGAIN if it is incomplete,
  * or ST_NOT_FOUND if the node is not registered. */
-CHECKED enum status epmd_port_decode(const uint8_t *bytes, size_t len, struct epmd_node *ret);
+CHECKED enum status epmd_port_response_decode(const uint8_t *bytes, size_t len,
+                                              struct epmd_node *ret);
 /* Parse the next node name and port from EPMD's response to NAMES_REQ, and advance *offset, which
  * must initially be 0. Returns ST_NOT_FOUND after the last node, or ST_MALFORMED for an invalid
  * line. */
-CHECKED enum status epmd_names_next(const uint8_t *bytes, size_t len, size_t *at,
+CHECKED enum status epmd_names_next(const uint8_t *bytes, size_t len, size_t *offset,
                                     struct epmd_node *ret);
 
 /* A slot in the EPMD server's table of registered nodes. */
@@ -83,14 +85,14 @@ struct epmd_entry {
 
 /* Protocol state of an EPMD server: its settings and registered nodes. */
 struct epmd_server {
-	uint16_t port; /* listening port, reported in NAMES responses */
-	bool may_stop; /* honor KILL requests when no name is registered */
+	uint16_t port;   /* listening port, reported in NAMES responses */
+	bool allow_kill; /* honor KILL requests when no name is registered */
 	struct epmd_entry entries[EPMD_ENTRIES_MAX];
 };
 
 /* What to do after sending an EPMD response: keep the connection open, close it, or stop the
  * server. */
-enum epmd_after { EPMD_AFTER_KEEP, EPMD_AFTER_CLOSE, EPMD_AFTER_QUIT };
+enum epmd_action { EPMD_ACTION_KEEP_OPEN, EPMD_ACTION_CLOSE, EPMD_ACTION_QUIT };
 
 /* Context that the I/O layer supplies with each request to the EPMD server. */
 struct epmd_caller {
@@ -101,16 +103,17 @@ struct epmd_caller {
 
 /* Initialize an EPMD server with no registrations. port is the listening port it reports. If
  * allow_kill is true, a local KILL request stops the server while no name is registered. */
-void epmd_server_init(struct epmd_server *s, uint16_t port, bool may_stop);
+void epmd_server_init(struct epmd_server *s, uint16_t port, bool allow_kill);
 /* Handle one EPMD request: append the response to out, and store in *ret what to do with the
  * connection. Returns ST_MALFORMED for an unknown request type, or ST_REFUSED for a remote or
  * repeated registration; the caller must then close the connection. */
-CHECKED enum status epmd_server_step(struct epmd_server *s, const struct epmd_caller *caller,
-                                     const struct epmd_request *request, struct buf *out,
-                                     enum epmd_after *ret);
+CHECKED enum status epmd_server_handle_request(struct epmd_server *s,
+                                               const struct epmd_caller *caller,
+                                               const struct epmd_request *request, struct buf *out,
+                                               enum epmd_action *ret);
 /* Remove the registration, if any, owned by the closed connection conn. */
-void epmd_server_gone(struct epmd_server *s, uint64_t conn);
+void epmd_server_on_disconnect(struct epmd_server *s, uint64_t conn);
 /* Return the number of node names registered with the EPMD server. */
-size_t epmd_server_names(const struct epmd_server *s);
+size_t epmd_server_name_count(const struct epmd_server *s);
 
 #endif

@@ -16,7 +16,7 @@
 
 /* The atoms listed in a distribution header, indexed by ATOM_CACHE_REF value. The strings are
  * borrowed. */
-struct etf_refs {
+struct etf_atom_refs {
 	const char *const *atoms;
 	size_t n;
 };
@@ -24,6 +24,7 @@ struct etf_refs {
 /* Copy one Erlang term from c to out, prepending the ETF version byte and replacing atom cache
  * references with atoms from refs. Returns ST_MALFORMED for an invalid term, ST_LIMIT if funs are
  * nested too deeply, or else the status of out. */
-CHECKED enum status etf_copy(struct cursor *c, const struct etf_refs *refs, struct buf *out);
+CHECKED enum status etf_copy_term(struct cursor *c, const struct etf_atom_refs *refs,
+                                  struct buf *out);
 
 #endif

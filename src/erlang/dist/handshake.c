@@ -13,31 +13,32 @@ enum { DIGEST_LEN = 16 };
 
 #define BIT(n) (1U << (n))
 
-static const unsigned handshake_next[HANDSHAKE_STATES] = {
-    [HANDSHAKE_NAME] = BIT(HANDSHAKE_DECIDE) | BIT(HANDSHAKE_FAILED),
-    [HANDSHAKE_DECIDE] = BIT(HANDSHAKE_ALIVE) | BIT(HANDSHAKE_COMPLEMENT) | BIT(HANDSHAKE_REPLY) |
-                         BIT(HANDSHAKE_FAILED),
-    [HANDSHAKE_ALIVE] = BIT(HANDSHAKE_COMPLEMENT) | BIT(HANDSHAKE_REPLY) | BIT(HANDSHAKE_FAILED),
-    [HANDSHAKE_COMPLEMENT] = BIT(HANDSHAKE_REPLY) | BIT(HANDSHAKE_FAILED),
-    [HANDSHAKE_REPLY] = BIT(HANDSHAKE_VERIFIED) | BIT(HANDSHAKE_FAILED),
+static const unsigned allowed_transitions[HANDSHAKE_STATE_COUNT] = {
+    [HANDSHAKE_WAIT_NAME] = BIT(HANDSHAKE_WAIT_DECISION) | BIT(HANDSHAKE_FAILED),
+    [HANDSHAKE_WAIT_DECISION] = BIT(HANDSHAKE_WAIT_ALIVE_REPLY) | BIT(HANDSHAKE_WAIT_COMPLEMENT) |
+                                BIT(HANDSHAKE_WAIT_REPLY) | BIT(HANDSHAKE_FAILED),
+    [HANDSHAKE_WAIT_ALIVE_REPLY] =
+        BIT(HANDSHAKE_WAIT_COMPLEMENT) | BIT(HANDSHAKE_WAIT_REPLY) | BIT(HANDSHAKE_FAILED),
+    [HANDSHAKE_WAIT_COMPLEMENT] = BIT(HANDSHAKE_WAIT_REPLY) | BIT(HANDSHAKE_FAILED),
+    [HANDSHAKE_WAIT_REPLY] = BIT(HANDSHAKE_VERIFIED) | BIT(HANDSHAKE_FAILED),
     [HANDSHAKE_VERIFIED] = BIT(HANDSHAKE_DONE) | BIT(HANDSHAKE_FAILED),
-    [HANDSHAKE_STATUS] = BIT(HANDSHAKE_CHALLENGE) | BIT(HANDSHAKE_FAILED),
-    [HANDSHAKE_CHALLENGE] = BIT(HANDSHAKE_ACK) | BIT(HANDSHAKE_FAILED),
-    [HANDSHAKE_ACK] = BIT(HANDSHAKE_DONE) | BIT(HANDSHAKE_FAILED),
+    [HANDSHAKE_WAIT_STATUS] = BIT(HANDSHAKE_WAIT_CHALLENGE) | BIT(HANDSHAKE_FAILED),
+    [HANDSHAKE_WAIT_CHALLENGE] = BIT(HANDSHAKE_WAIT_ACK) | BIT(HANDSHAKE_FAILED),
+    [HANDSHAKE_WAIT_ACK] = BIT(HANDSHAKE_DONE) | BIT(HANDSHAKE_FAILED),
     [HANDSHAKE_DONE] = 0,
     [HANDSHAKE_FAILED] = 0,
 };
 
-static void handshake_move(struct handshake *h, enum handshake_state next)
+static void handshake_transition(struct handshake *h, enum handshake_state next)
 {
-	assert(h->state < HANDSHAKE_STATES && (handshake_next[h->state] & BIT(next)));
+	assert(h->state < HANDSHAKE_STATE_COUNT && (allowed_transitions[h->state] & BIT(next)));
 	h->state = next;
 }
 
-static enum status failed(struct handshake *h, enum status st, const char *why)
+static enum status fail_handshake(struct handshake *h, enum status st, const char *reason)
 {
-	handshake_move(h, HANDSHAKE_FAILED);
-	h->why = why;
+	handshake_transition(h, HANDSHAKE_FAILED);
+	h->error = reason;
 	return st;
 }
 
@@ -103,30 +104,30 @@ static void packet_end(struct buf *out, size_t begin)
 	out->base[begin - 2] = (uint8_t)len;
 }
 
-static void handshake_begin(struct handshake *h, const struct handshake_start *start)
+static void handshake_init(struct handshake *h, const struct handshake_params *params)
 {
-	assert(dist_name_valid(start->self));
+	assert(dist_name_valid(params->self));
 	memset(h, 0, sizeof *h);
-	snprintf(h->self, sizeof h->self, "%s", start->self);
-	h->cookie = start->cookie;
-	h->creation = start->creation;
-	h->challenge = start->challenge;
+	snprintf(h->self, sizeof h->self, "%s", params->self);
+	h->cookie = params->cookie;
+	h->creation = params->creation;
+	h->challenge = params->challenge;
 }
 
-void handshake_accept(struct handshake *h, const struct handshake_start *start)
+void handshake_accept(struct handshake *h, const struct handshake_params *params)
 {
-	handshake_begin(h, start);
-	h->state = HANDSHAKE_NAME;
+	handshake_init(h, params);
+	h->state = HANDSHAKE_WAIT_NAME;
 }
 
-void handshake_connect(struct handshake *h, const struct handshake_start *start, struct buf *out)
+void handshake_connect(struct handshake *h, const struct handshake_params *params, struct buf *out)
 {
 	size_t begin;
 
-	assert(dist_name_valid(start->peer));
-	handshake_begin(h, start);
-	h->state = HANDSHAKE_STATUS;
-	snprintf(h->peer, sizeof h->peer, "%s", start->peer);
+	assert(dist_name_valid(params->peer));
+	handshake_init(h, params);
+	h->state = HANDSHAKE_WAIT_STATUS;
+	snprintf(h->peer, sizeof h->peer, "%s", params->peer);
 	begin = packet_begin(out, 'N');
 	buf_u64(out, DIST_FLAGS_SELF);
 	buf_u32(out, h->creation);
@@ -156,7 +157,7 @@ static void write_challenge(struct handshake *h, struct buf *out)
 /* Parse a version 5 name message, which has no name length and only 32 flag bits. A peer that
  * supports version 6 indicates this in the flags, and sends the remaining flags and its creation
  * later. */
-static enum status read_old_name(struct handshake *h, struct cursor *c)
+static enum status read_v5_name(struct handshake *h, struct cursor *c)
 {
 	uint16_t version;
 	uint32_t flags;
@@ -168,11 +169,11 @@ static enum status read_old_name(struct handshake *h, struct cursor *c)
 	memcpy(h->peer, c->at, c->left);
 	h->peer[c->left] = '\0';
 	h->peer_flags = flags;
-	h->old_name = true;
+	h->v5_name = true;
 	return ST_OK;
 }
 
-static enum status read_new_name(struct handshake *h, struct cursor *c)
+static enum status read_v6_name(struct handshake *h, struct cursor *c)
 {
 	/* "Any extra data after the node name must be ignored." */
 	if (cursor_u64(c, &h->peer_flags) != ST_OK || cursor_u32(c, &h->peer_creation) != ST_OK ||
@@ -181,7 +182,7 @@ static enum status read_new_name(struct handshake *h, struct cursor *c)
 	return ST_OK;
 }
 
-static bool flags_suffice(uint64_t flags, uint64_t mandatory)
+static bool has_mandatory_flags(uint64_t flags, uint64_t mandatory)
 {
 	/* DFLAG_MANDATORY_25_DIGEST implies all flags that are mandatory in OTP 25. */
 	if (flags & DFLAG_MANDATORY_25_DIGEST)
@@ -194,79 +195,82 @@ static enum status read_name(struct handshake *h, struct cursor *c, uint8_t tag,
 	enum status st = ST_MALFORMED;
 
 	if (tag == 'N')
-		st = read_new_name(h, c);
+		st = read_v6_name(h, c);
 	else if (tag == 'n')
-		st = read_old_name(h, c);
+		st = read_v5_name(h, c);
 	if (st != ST_OK) {
 		h->peer[0] = '\0';
-		return failed(h, ST_MALFORMED, "not an Erlang node: no name where one belongs");
+		return fail_handshake(h, ST_MALFORMED,
+		                      "not an Erlang node: no name where one belongs");
 	}
-	h->wants_name = (h->peer_flags & DFLAG_NAME_ME) != 0 && strchr(h->peer, '@') == NULL;
-	if (!h->wants_name && !dist_name_valid(h->peer)) {
+	h->name_requested = (h->peer_flags & DFLAG_NAME_ME) != 0 && strchr(h->peer, '@') == NULL;
+	if (!h->name_requested && !dist_name_valid(h->peer)) {
 		h->peer[0] = '\0';
-		return failed(h, ST_MALFORMED, "its node name is not of the form name@host");
+		return fail_handshake(h, ST_MALFORMED,
+		                      "its node name is not of the form name@host");
 	}
 	/* A version 5 name message carries only the low 32 flag bits. */
-	if (!flags_suffice(h->peer_flags,
-	                   h->old_name ? (uint64_t)DFLAG_HANDSHAKE_23 : DIST_FLAGS_MANDATORY_25)) {
+	if (!has_mandatory_flags(h->peer_flags, h->v5_name ? (uint64_t)DFLAG_HANDSHAKE_23
+	                                                   : DIST_FLAGS_MANDATORY_25)) {
 		write_status(out, "not_allowed");
-		return failed(h, ST_UNSUPPORTED,
-		              "it speaks a distribution protocol older than OTP 25's");
+		return fail_handshake(h, ST_UNSUPPORTED,
+		                      "it speaks a distribution protocol older than OTP 25's");
 	}
-	handshake_move(h, HANDSHAKE_DECIDE);
+	handshake_transition(h, HANDSHAKE_WAIT_DECISION);
 	return ST_OK;
 }
 
-static void go_on(struct handshake *h, struct buf *out)
+static void begin_challenge(struct handshake *h, struct buf *out)
 {
 	write_challenge(h, out);
-	handshake_move(h, h->old_name ? HANDSHAKE_COMPLEMENT : HANDSHAKE_REPLY);
+	handshake_transition(h, h->v5_name ? HANDSHAKE_WAIT_COMPLEMENT : HANDSHAKE_WAIT_REPLY);
 }
 
-static void write_named(struct handshake *h, const char *given, struct buf *out)
+static void write_named_status(struct handshake *h, const char *assigned_name, struct buf *out)
 {
 	size_t begin = packet_begin(out, 's');
 
 	buf_bytes(out, "named:", 6);
-	buf_text16(out, given);
+	buf_text16(out, assigned_name);
 	buf_u32(out, h->peer_creation);
 	packet_end(out, begin);
-	snprintf(h->peer, sizeof h->peer, "%s", given);
+	snprintf(h->peer, sizeof h->peer, "%s", assigned_name);
 }
 
-enum status handshake_decide(struct handshake *h, enum handshake_verdict verdict, const char *self,
-                             const char *given, struct buf *out)
+enum status handshake_decide(struct handshake *h, enum handshake_decision decision,
+                             const char *self, const char *assigned_name, struct buf *out)
 {
-	assert(h->state == HANDSHAKE_DECIDE);
+	assert(h->state == HANDSHAKE_WAIT_DECISION);
 	assert(dist_name_valid(self));
 	snprintf(h->self, sizeof h->self, "%s", self);
-	switch (verdict) {
+	switch (decision) {
 	case HANDSHAKE_OK:
-		if (h->wants_name && given != NULL)
-			write_named(h, given, out);
+		if (h->name_requested && assigned_name != NULL)
+			write_named_status(h, assigned_name, out);
 		else
 			write_status(out, "ok");
-		go_on(h, out);
+		begin_challenge(h, out);
 		return ST_OK;
 	case HANDSHAKE_OK_SIMULTANEOUS:
 		write_status(out, "ok_simultaneous");
-		go_on(h, out);
+		begin_challenge(h, out);
 		return ST_OK;
-	case HANDSHAKE_IS_ALIVE:
+	case HANDSHAKE_ALREADY_CONNECTED:
 		write_status(out, "alive");
-		handshake_move(h, HANDSHAKE_ALIVE);
+		handshake_transition(h, HANDSHAKE_WAIT_ALIVE_REPLY);
 		return ST_OK;
 	case HANDSHAKE_NOK:
 		write_status(out, "nok");
-		return failed(h, ST_EXISTS, "simultaneous connect: the other attempt goes on");
+		return fail_handshake(h, ST_EXISTS,
+		                      "simultaneous connect: the other attempt goes on");
 	case HANDSHAKE_NOT_ALLOWED:
 		break;
 	}
 	write_status(out, "not_allowed");
-	return failed(h, ST_REFUSED, "not allowed");
+	return fail_handshake(h, ST_REFUSED, "not allowed");
 }
 
-static bool rest_is(const struct cursor *c, const char *text)
+static bool remaining_equals(const struct cursor *c, const char *text)
 {
 	return c->left == strlen(text) && memcmp(c->at, text, c->left) == 0;
 }
@@ -275,9 +279,9 @@ static bool rest_is(const struct cursor *c, const char *text)
  * and wants to continue with this one. */
 static enum status read_alive(struct handshake *h, struct cursor *c, uint8_t tag, struct buf *out)
 {
-	if (tag != 's' || !rest_is(c, "true"))
-		return failed(h, ST_EXISTS, "a connection to it is already up");
-	go_on(h, out);
+	if (tag != 's' || !remaining_equals(c, "true"))
+		return fail_handshake(h, ST_EXISTS, "a connection to it is already up");
+	begin_challenge(h, out);
 	return ST_OK;
 }
 
@@ -287,27 +291,27 @@ static enum status read_complement(struct handshake *h, struct cursor *c, uint8_
 
 	if (tag != 'c' || cursor_u32(c, &high) != ST_OK ||
 	    cursor_u32(c, &h->peer_creation) != ST_OK)
-		return failed(h, ST_MALFORMED, "malformed handshake: complement expected");
+		return fail_handshake(h, ST_MALFORMED, "malformed handshake: complement expected");
 	h->peer_flags |= (uint64_t)high << 32;
-	if (!flags_suffice(h->peer_flags, DIST_FLAGS_MANDATORY_25))
-		return failed(h, ST_UNSUPPORTED,
-		              "it speaks a distribution protocol older than OTP 25's");
-	handshake_move(h, HANDSHAKE_REPLY);
+	if (!has_mandatory_flags(h->peer_flags, DIST_FLAGS_MANDATORY_25))
+		return fail_handshake(h, ST_UNSUPPORTED,
+		                      "it speaks a distribution protocol older than OTP 25's");
+	handshake_transition(h, HANDSHAKE_WAIT_REPLY);
 	return ST_OK;
 }
 
 /* Verify the peer's digest of our challenge, using a constant-time comparison. */
-static enum status check_digest(struct handshake *h, const uint8_t *theirs)
+static enum status check_digest(struct handshake *h, const uint8_t *peer_digest)
 {
 	uint8_t digest[DIGEST_LEN];
 	enum status st = handshake_digest(h->cookie, h->challenge, digest);
 
 	if (st != ST_OK)
-		return failed(h, st, "MD5 is not available");
-	if (CRYPTO_memcmp(digest, theirs, sizeof digest) == 0)
+		return fail_handshake(h, st, "MD5 is not available");
+	if (CRYPTO_memcmp(digest, peer_digest, sizeof digest) == 0)
 		return ST_OK;
-	h->refusal = REFUSAL_COOKIE;
-	return failed(h, ST_REFUSED, "wrong cookie");
+	h->refusal = REFUSAL_WRONG_COOKIE;
+	return fail_handshake(h, ST_REFUSED, "wrong cookie");
 }
 
 static enum status write_digest(struct handshake *h, struct buf *out)
@@ -316,7 +320,7 @@ static enum status write_digest(struct handshake *h, struct buf *out)
 	enum status st = handshake_digest(h->cookie, h->peer_challenge, digest);
 
 	if (st != ST_OK)
-		return failed(h, st, "MD5 is not available");
+		return fail_handshake(h, st, "MD5 is not available");
 	buf_bytes(out, digest, sizeof digest);
 	return ST_OK;
 }
@@ -328,23 +332,23 @@ static enum status read_reply(struct handshake *h, struct cursor *c, uint8_t tag
 
 	if (tag != 'r' || cursor_u32(c, &h->peer_challenge) != ST_OK ||
 	    cursor_bytes(c, DIGEST_LEN, &digest) != ST_OK || c->left != 0)
-		return failed(h, ST_MALFORMED, "malformed handshake: digest expected");
+		return fail_handshake(h, ST_MALFORMED, "malformed handshake: digest expected");
 	st = check_digest(h, digest);
 	/* Send the reason so that erlmcp peers can report it. Erlang/OTP would just disconnect, and
 	 * treats any status here as a disconnect. */
 	if (h->refusal != REFUSAL_NONE)
-		write_status(out, refusal_word(h->refusal));
+		write_status(out, refusal_to_string(h->refusal));
 	if (st != ST_OK)
 		return st;
-	handshake_move(h, HANDSHAKE_VERIFIED);
+	handshake_transition(h, HANDSHAKE_VERIFIED);
 	return ST_OK;
 }
 
-void handshake_refuse_name(struct handshake *h, struct buf *out)
+void handshake_reject_duplicate_name(struct handshake *h, struct buf *out)
 {
 	assert(h->state == HANDSHAKE_VERIFIED);
-	write_status(out, refusal_word(REFUSAL_NAME));
-	(void)failed(h, ST_REFUSED, "duplicate node name");
+	write_status(out, refusal_to_string(REFUSAL_DUPLICATE_NAME));
+	(void)fail_handshake(h, ST_REFUSED, "duplicate node name");
 }
 
 enum status handshake_confirm(struct handshake *h, struct buf *out)
@@ -358,26 +362,27 @@ enum status handshake_confirm(struct handshake *h, struct buf *out)
 	if (st != ST_OK)
 		return st;
 	packet_end(out, begin);
-	handshake_move(h, HANDSHAKE_DONE);
+	handshake_transition(h, HANDSHAKE_DONE);
 	return ST_OK;
 }
 
 static enum status read_status(struct handshake *h, struct cursor *c, uint8_t tag, struct buf *out)
 {
 	if (tag != 's')
-		return failed(h, ST_MALFORMED, "malformed handshake: status expected");
-	if (rest_is(c, "nok"))
-		return failed(h, ST_EXISTS, "simultaneous connect: the other attempt goes on");
-	if (rest_is(c, "not_allowed"))
-		return failed(h, ST_REFUSED, "it does not allow this node to connect");
-	if (rest_is(c, "alive"))
+		return fail_handshake(h, ST_MALFORMED, "malformed handshake: status expected");
+	if (remaining_equals(c, "nok"))
+		return fail_handshake(h, ST_EXISTS,
+		                      "simultaneous connect: the other attempt goes on");
+	if (remaining_equals(c, "not_allowed"))
+		return fail_handshake(h, ST_REFUSED, "it does not allow this node to connect");
+	if (remaining_equals(c, "alive"))
 		write_status(out, "true");
-	else if (rest_is(c, "ok_simultaneous"))
+	else if (remaining_equals(c, "ok_simultaneous"))
 		h->simultaneous = true;
-	else if (!rest_is(c, "ok"))
-		return failed(h, ST_MALFORMED, "malformed handshake: unknown status");
+	else if (!remaining_equals(c, "ok"))
+		return fail_handshake(h, ST_MALFORMED, "malformed handshake: unknown status");
 	/* "alive" is followed by the challenge alone, without a second status. */
-	handshake_move(h, HANDSHAKE_CHALLENGE);
+	handshake_transition(h, HANDSHAKE_WAIT_CHALLENGE);
 	return ST_OK;
 }
 
@@ -389,38 +394,39 @@ static enum status read_challenge(struct handshake *h, struct cursor *c, uint8_t
 	enum status st;
 
 	if (tag == 'n')
-		return failed(h, ST_UNSUPPORTED,
-		              "it speaks a distribution protocol older than OTP 25's");
+		return fail_handshake(h, ST_UNSUPPORTED,
+		                      "it speaks a distribution protocol older than OTP 25's");
 	if (tag != 'N' || cursor_u64(c, &h->peer_flags) != ST_OK ||
 	    cursor_u32(c, &h->peer_challenge) != ST_OK ||
 	    cursor_u32(c, &h->peer_creation) != ST_OK ||
 	    cursor_text16(c, name, sizeof name) != ST_OK)
-		return failed(h, ST_MALFORMED, "malformed handshake: challenge expected");
+		return fail_handshake(h, ST_MALFORMED, "malformed handshake: challenge expected");
 	if (strcmp(name, h->peer) != 0)
-		return failed(h, ST_REFUSED, "another node answers at its address");
-	if (!flags_suffice(h->peer_flags, DIST_FLAGS_MANDATORY_25))
-		return failed(h, ST_UNSUPPORTED,
-		              "it speaks a distribution protocol older than OTP 25's");
+		return fail_handshake(h, ST_REFUSED, "another node answers at its address");
+	if (!has_mandatory_flags(h->peer_flags, DIST_FLAGS_MANDATORY_25))
+		return fail_handshake(h, ST_UNSUPPORTED,
+		                      "it speaks a distribution protocol older than OTP 25's");
 	begin = packet_begin(out, 'r');
 	buf_u32(out, h->challenge);
 	st = write_digest(h, out);
 	if (st != ST_OK)
 		return st;
 	packet_end(out, begin);
-	handshake_move(h, HANDSHAKE_ACK);
+	handshake_transition(h, HANDSHAKE_WAIT_ACK);
 	return ST_OK;
 }
 
-static enum status read_refusal(struct handshake *h, const struct cursor *c)
+static enum status read_rejection(struct handshake *h, const struct cursor *c)
 {
-	static const char *const texts[REFUSALS] = {
+	static const char *const texts[REFUSAL_COUNT] = {
 	    [REFUSAL_NONE] = "it refuses this node",
-	    [REFUSAL_COOKIE] = "it refuses this node: wrong cookie",
-	    [REFUSAL_NAME] = "it refuses this node: duplicate node name, a live one has it",
+	    [REFUSAL_WRONG_COOKIE] = "it refuses this node: wrong cookie",
+	    [REFUSAL_DUPLICATE_NAME] =
+	        "it refuses this node: duplicate node name, a live one has it",
 	};
 
-	h->refusal = refusal_of(c->at, c->left);
-	return failed(h, ST_REFUSED, texts[h->refusal]);
+	h->refusal = refusal_from_string(c->at, c->left);
+	return fail_handshake(h, ST_REFUSED, texts[h->refusal]);
 }
 
 static enum status read_ack(struct handshake *h, struct cursor *c, uint8_t tag)
@@ -429,44 +435,46 @@ static enum status read_ack(struct handshake *h, struct cursor *c, uint8_t tag)
 	enum status st;
 
 	if (tag == 's')
-		return read_refusal(h, c);
+		return read_rejection(h, c);
 	if (tag != 'a' || cursor_bytes(c, DIGEST_LEN, &digest) != ST_OK || c->left != 0)
-		return failed(h, ST_MALFORMED, "malformed handshake: digest expected");
+		return fail_handshake(h, ST_MALFORMED, "malformed handshake: digest expected");
 	st = check_digest(h, digest);
 	if (st != ST_OK)
 		return st;
-	handshake_move(h, HANDSHAKE_DONE);
+	handshake_transition(h, HANDSHAKE_DONE);
 	return ST_OK;
 }
 
-enum status handshake_packet(struct handshake *h, const uint8_t *bytes, size_t len, struct buf *out)
+enum status handshake_process_packet(struct handshake *h, const uint8_t *bytes, size_t len,
+                                     struct buf *out)
 {
 	struct cursor c = cursor_of(bytes, len);
 	uint8_t tag;
 
 	if (len > HANDSHAKE_PACKET_MAX || cursor_u8(&c, &tag) != ST_OK)
-		return failed(h, ST_MALFORMED, "malformed handshake: empty or oversized packet");
+		return fail_handshake(h, ST_MALFORMED,
+		                      "malformed handshake: empty or oversized packet");
 	switch (h->state) {
-	case HANDSHAKE_NAME:
+	case HANDSHAKE_WAIT_NAME:
 		return read_name(h, &c, tag, out);
-	case HANDSHAKE_ALIVE:
+	case HANDSHAKE_WAIT_ALIVE_REPLY:
 		return read_alive(h, &c, tag, out);
-	case HANDSHAKE_COMPLEMENT:
+	case HANDSHAKE_WAIT_COMPLEMENT:
 		return read_complement(h, &c, tag);
-	case HANDSHAKE_REPLY:
+	case HANDSHAKE_WAIT_REPLY:
 		return read_reply(h, &c, tag, out);
-	case HANDSHAKE_STATUS:
+	case HANDSHAKE_WAIT_STATUS:
 		return read_status(h, &c, tag, out);
-	case HANDSHAKE_CHALLENGE:
+	case HANDSHAKE_WAIT_CHALLENGE:
 		return read_challenge(h, &c, tag, out);
-	case HANDSHAKE_ACK:
+	case HANDSHAKE_WAIT_ACK:
 		return read_ack(h, &c, tag);
-	case HANDSHAKE_DECIDE:
+	case HANDSHAKE_WAIT_DECISION:
 	case HANDSHAKE_VERIFIED:
 	case HANDSHAKE_DONE:
 	case HANDSHAKE_FAILED:
-	case HANDSHAKE_STATES:
+	case HANDSHAKE_STATE_COUNT:
 		break;
 	}
-	return failed(h, ST_MALFORMED, "malformed handshake: it speaks out of turn");
+	return fail_handshake(h, ST_MALFORMED, "malformed handshake: it speaks out of turn");
 }

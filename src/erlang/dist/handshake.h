@@ -73,31 +73,31 @@
 	 DFLAG_FRAGMENTS | DFLAG_SPAWN | DFLAG_ALIAS)
 
 enum handshake_state {
-	HANDSHAKE_NAME,       /* acceptor: waiting for the peer's name */
-	HANDSHAKE_DECIDE,     /* acceptor: waiting for handshake_decide() */
-	HANDSHAKE_ALIVE,      /* acceptor: sent "alive"; waiting for "true" or "false" */
-	HANDSHAKE_COMPLEMENT, /* acceptor: waiting for the rest of a version 5 name */
-	HANDSHAKE_REPLY,      /* acceptor: waiting for the peer's digest */
-	HANDSHAKE_VERIFIED,   /* acceptor: cookie verified; waiting for handshake_confirm() */
-	HANDSHAKE_STATUS,     /* initiator: waiting for the peer's status */
-	HANDSHAKE_CHALLENGE,  /* initiator: waiting for the peer's challenge */
-	HANDSHAKE_ACK,        /* initiator: waiting for the peer's digest */
-	HANDSHAKE_DONE,       /* both sides are authenticated */
+	HANDSHAKE_WAIT_NAME,        /* acceptor: waiting for the peer's name */
+	HANDSHAKE_WAIT_DECISION,    /* acceptor: waiting for handshake_decide() */
+	HANDSHAKE_WAIT_ALIVE_REPLY, /* acceptor: sent "alive"; waiting for "true" or "false" */
+	HANDSHAKE_WAIT_COMPLEMENT,  /* acceptor: waiting for the rest of a version 5 name */
+	HANDSHAKE_WAIT_REPLY,       /* acceptor: waiting for the peer's digest */
+	HANDSHAKE_VERIFIED,         /* acceptor: cookie verified; waiting for handshake_confirm() */
+	HANDSHAKE_WAIT_STATUS,      /* initiator: waiting for the peer's status */
+	HANDSHAKE_WAIT_CHALLENGE,   /* initiator: waiting for the peer's challenge */
+	HANDSHAKE_WAIT_ACK,         /* initiator: waiting for the peer's digest */
+	HANDSHAKE_DONE,             /* both sides are authenticated */
 	HANDSHAKE_FAILED,
-	HANDSHAKE_STATES,
+	HANDSHAKE_STATE_COUNT,
 };
 
 /* The acceptor's decision on an incoming distribution connection, sent as the handshake status. */
-enum handshake_verdict {
+enum handshake_decision {
 	HANDSHAKE_OK,
 	HANDSHAKE_OK_SIMULTANEOUS, /* accept, and abandon our own outgoing attempt */
 	HANDSHAKE_NOK,             /* reject, because our own outgoing attempt continues */
 	HANDSHAKE_NOT_ALLOWED,
-	HANDSHAKE_IS_ALIVE, /* a connection to that node already exists */
+	HANDSHAKE_ALREADY_CONNECTED, /* a connection to that node already exists */
 };
 
 /* Parameters for starting an Erlang distribution handshake. */
-struct handshake_start {
+struct handshake_params {
 	const char *self;   /* local node name */
 	const char *cookie; /* borrowed; must outlive the handshake */
 	const char *peer;   /* expected peer name when connecting; NULL when accepting */
@@ -116,24 +116,24 @@ struct handshake {
 	uint32_t peer_challenge;    /* challenge received from the peer */
 	uint64_t peer_flags;        /* all DFLAG_* bits that the peer advertised */
 	uint32_t peer_creation;     /* creation number of the peer */
-	bool old_name;              /* peer sent the version 5 name message */
-	bool wants_name;            /* peer requested a dynamic name (DFLAG_NAME_ME) */
+	bool v5_name;               /* peer sent the version 5 name message */
+	bool name_requested;        /* peer requested a dynamic name (DFLAG_NAME_ME) */
 	bool simultaneous;          /* initiator: peer abandoned its own attempt for this one */
-	const char *why;            /* static error message, set on failure */
+	const char *error;          /* static error message, set on failure */
 	enum node_refusal refusal;  /* cause of a failure that retrying will not fix */
 };
 
 /* Initialize h for an incoming distribution connection. It then waits for the peer's name. */
-void handshake_accept(struct handshake *h, const struct handshake_start *start);
+void handshake_accept(struct handshake *h, const struct handshake_params *params);
 /* Initialize h for an outgoing distribution connection, and append the initial name packet to
  * out. */
-void handshake_connect(struct handshake *h, const struct handshake_start *start, struct buf *out);
+void handshake_connect(struct handshake *h, const struct handshake_params *params, struct buf *out);
 
 /* Process one handshake packet, without its length prefix, and append any response to out. On
  * failure, h->error gives the reason; the caller should send any final packet in out and must close
  * the connection. */
-CHECKED enum status handshake_packet(struct handshake *h, const uint8_t *bytes, size_t len,
-                                     struct buf *out);
+CHECKED enum status handshake_process_packet(struct handshake *h, const uint8_t *bytes, size_t len,
+                                             struct buf *out);
 
 /* Accept or reject the connecting node h->peer, and append the resulting packets to out. Requires
  * state HANDSHAKE_WAIT_DECISION.
@@ -141,8 +141,8 @@ CHECKED enum status handshake_packet(struct handshake *h, const uint8_t *bytes, 
  * self is the name by which the peer knows this node. assigned_name is the name for a peer that
  * requested a dynamic one, or NULL. Returns ST_EXISTS for HANDSHAKE_NOK, ST_REFUSED for
  * HANDSHAKE_NOT_ALLOWED, and ST_OK otherwise. */
-CHECKED enum status handshake_decide(struct handshake *h, enum handshake_verdict verdict,
-                                     const char *self, const char *given, struct buf *out);
+CHECKED enum status handshake_decide(struct handshake *h, enum handshake_decision decision,
+                                     const char *self, const char *assigned_name, struct buf *out);
 
 /* Complete an incoming handshake by appending the challenge acknowledgment, which the peer is
  * waiting for, to out. Requires state HANDSHAKE_VERIFIED. */
@@ -150,7 +150,7 @@ CHECKED enum status handshake_confirm(struct handshake *h, struct buf *out);
 
 /* Fail an incoming handshake because a running node already has the peer's name, and append the
  * duplicate_name status to out. Requires state HANDSHAKE_VERIFIED. */
-void handshake_refuse_name(struct handshake *h, struct buf *out);
+void handshake_reject_duplicate_name(struct handshake *h, struct buf *out);
 
 /* Compute the handshake digest: the MD5 of the cookie followed by the challenge in decimal. Fails
  * with ST_NOMEM, or ST_UNSUPPORTED if MD5 is unavailable. */

@@ -14,8 +14,8 @@ enum {
 	 * several times the number accepted per loop iteration: connections that a peer abandoned
 	 * in the backlog while this process was stalled are seen to be closed by the next
 	 * iteration. */
-	DIST_STRANGERS_PER_ADDRESS = 80,
-	DIST_STRANGERS_MAX = 256,
+	DIST_UNAUTHENTICATED_PER_ADDRESS = 80,
+	DIST_UNAUTHENTICATED_MAX = 256,
 
 	/* Maximum size of an EPMD request: two strings of up to EPMD_NAME_MAX plus fewer than 20
 	 * bytes. */
@@ -28,7 +28,7 @@ enum {
 	EPMD_ENTRIES_MAX = 128,
 	/* Maximum size of an EPMD response. The largest lists all names, at under 320 bytes
 	 * each. */
-	EPMD_ANSWER_MAX = 64 * 1024,
+	EPMD_RESPONSE_MAX = 64 * 1024,
 
 	/* Maximum size of a frame on an established link. Peers that support fragmentation send 64
 	 * KiB frames; others (libei) send whole messages. */
@@ -44,7 +44,7 @@ enum {
 	LINK_HEADER_REFS_MAX = 255,
 	/* Fragment size for outgoing messages. At 100 Mbit/s, one fragment delays a heartbeat by
 	 * just over a millisecond. */
-	LINK_FRAGMENT = 16 * 1024,
+	LINK_FRAGMENT_SIZE = 16 * 1024,
 	/* Maximum size of an outgoing control message: two node names and three numbers. */
 	LINK_CONTROL_MAX = 4 * 1024,
 	/* Maximum queued bytes per priority class. Further sends fail with ST_BUSY. */
@@ -59,14 +59,14 @@ enum {
 	/* Bounds of the send window (bytes in flight). The minimum is what 8 Mbit/s carries in a
 	 * quarter of the shortest election timeout; the maximum is what a fast network carries
 	 * between two window checks. */
-	LINK_ROOM_MIN = 64 * 1024,
-	LINK_ROOM_MAX = 16 * 1024 * 1024,
+	LINK_WINDOW_MIN = 64 * 1024,
+	LINK_WINDOW_MAX = 16 * 1024 * 1024,
 	/* Acceptable queuing delay for a packet; shorter than the heartbeat interval. The send
 	 * window shrinks when this is exceeded. */
-	LINK_LATE_US = 20000,
+	LINK_TARGET_DELAY_US = 20000,
 
 	/* Maximum nesting depth of funs in a message. */
-	ETF_FUNS_MAX = 16,
+	ETF_FUN_DEPTH_MAX = 16,
 
 	/* Maximum number of pending calls per peer. */
 	SERVICE_CALLS_MAX = 1024,

@@ -15,7 +15,7 @@ enum {
 	HEADER = 68,
 	FRAGMENT_FIRST = 69,
 	FRAGMENT_NEXT = 70,
-	FRAME_HEAD = 4,
+	FRAME_HEADER_SIZE = 4,
 };
 
 /* A fragmented message that is being reassembled. */
@@ -32,7 +32,7 @@ void link_in_init(struct link_in *in, bool headers)
 {
 	memset(in, 0, sizeof *in);
 	in->headers = headers;
-	buf_init(&in->rest, FRAME_HEAD + (size_t)LINK_FRAME_MAX);
+	buf_init(&in->pending, FRAME_HEADER_SIZE + (size_t)LINK_FRAME_MAX);
 }
 
 static void partial_free(struct link_partial *p)
@@ -51,55 +51,56 @@ void link_in_close(struct link_in *in)
 		next = p->next;
 		partial_free(p);
 	}
-	partial_free(in->whole);
-	for (size_t i = 0; in->cache != NULL && i < LINK_CACHE_ENTRIES; i++)
-		free(in->cache[i]);
-	free(in->cache);
-	buf_close(&in->rest);
+	partial_free(in->reassembled);
+	for (size_t i = 0; in->atom_cache != NULL && i < LINK_CACHE_ENTRIES; i++)
+		free(in->atom_cache[i]);
+	free(in->atom_cache);
+	buf_close(&in->pending);
 	memset(in, 0, sizeof *in);
 }
 
 enum status link_in_feed(struct link_in *in, const uint8_t *bytes, size_t len)
 {
 	assert(in->unread.left == 0);
-	if (in->rest.len == 0) {
+	if (in->pending.len == 0) {
 		in->unread = cursor_of(bytes, len);
-		in->in_rest = false;
+		in->reading_pending = false;
 		return ST_OK;
 	}
-	buf_bytes(&in->rest, bytes, len);
-	in->unread = cursor_of(in->rest.base, in->rest.len);
-	in->in_rest = true;
-	return buf_status(&in->rest);
+	buf_bytes(&in->pending, bytes, len);
+	in->unread = cursor_of(in->pending.base, in->pending.len);
+	in->reading_pending = true;
+	return buf_status(&in->pending);
 }
 
-enum status link_in_end(struct link_in *in)
+enum status link_in_feed_end(struct link_in *in)
 {
-	if (in->in_rest)
-		buf_consume(&in->rest, in->rest.len - in->unread.left);
+	if (in->reading_pending)
+		buf_consume(&in->pending, in->pending.len - in->unread.left);
 	else
-		buf_bytes(&in->rest, in->unread.at, in->unread.left);
+		buf_bytes(&in->pending, in->unread.at, in->unread.left);
 	in->unread = cursor_of(NULL, 0);
-	return buf_status(&in->rest);
+	return buf_status(&in->pending);
 }
 
-static enum status cache_put(struct link_in *in, size_t at, const uint8_t *text, size_t len)
+static enum status atom_cache_store(struct link_in *in, size_t slot, const uint8_t *text,
+                                    size_t len)
 {
 	char *copy;
 
 	if (memchr(text, 0, len) != NULL)
 		return ST_MALFORMED;
-	if (in->cache == NULL)
-		in->cache = calloc(LINK_CACHE_ENTRIES, sizeof *in->cache);
+	if (in->atom_cache == NULL)
+		in->atom_cache = calloc(LINK_CACHE_ENTRIES, sizeof *in->atom_cache);
 	copy = malloc(len + 1);
-	if (in->cache == NULL || copy == NULL) {
+	if (in->atom_cache == NULL || copy == NULL) {
 		free(copy);
 		return ST_NOMEM;
 	}
 	memcpy(copy, text, len);
 	copy[len] = '\0';
-	free(in->cache[at]);
-	in->cache[at] = copy;
+	free(in->atom_cache[slot]);
+	in->atom_cache[slot] = copy;
 	return ST_OK;
 }
 
@@ -112,7 +113,7 @@ static uint8_t header_nibble(const uint8_t *flags, size_t i)
 }
 
 /* Return true if the header being parsed already references this cached atom. */
-static bool header_names(const struct link_in *in, const char *atom)
+static bool header_references_atom(const struct link_in *in, const char *atom)
 {
 	for (size_t i = 0; i < in->body.n_atoms; i++) {
 		if (in->body.atoms[i] == atom)
@@ -121,45 +122,47 @@ static bool header_names(const struct link_in *in, const char *atom)
 	return false;
 }
 
-static enum status header_atom(struct link_in *in, struct cursor *c, uint8_t nibble, bool wide)
+static enum status read_atom_ref(struct link_in *in, struct cursor *c, uint8_t nibble,
+                                 bool long_atoms)
 {
 	const uint8_t *text;
 	uint16_t len;
 	uint8_t low;
-	uint8_t narrow;
-	size_t at;
+	uint8_t len8;
+	size_t slot;
 	enum status st;
 
 	if (cursor_u8(c, &low) != ST_OK)
 		return ST_MALFORMED;
-	at = (size_t)(nibble & 7) << 8 | low;
+	slot = (size_t)(nibble & 7) << 8 | low;
 	if (nibble & 8) {
-		if (wide) {
+		if (long_atoms) {
 			st = cursor_u16(c, &len);
 		} else {
-			st = cursor_u8(c, &narrow);
-			len = st == ST_OK ? narrow : 0;
+			st = cursor_u8(c, &len8);
+			len = st == ST_OK ? len8 : 0;
 		}
 		if (st != ST_OK || cursor_bytes(c, len, &text) != ST_OK)
 			return ST_MALFORMED;
 		/* Replacing this cache entry would free an atom that the message references. */
-		if (in->cache != NULL && in->cache[at] != NULL && header_names(in, in->cache[at]))
+		if (in->atom_cache != NULL && in->atom_cache[slot] != NULL &&
+		    header_references_atom(in, in->atom_cache[slot]))
 			return ST_MALFORMED;
-		st = cache_put(in, at, text, len);
+		st = atom_cache_store(in, slot, text, len);
 		if (st != ST_OK)
 			return st;
 	}
-	if (in->cache == NULL || in->cache[at] == NULL)
+	if (in->atom_cache == NULL || in->atom_cache[slot] == NULL)
 		return ST_MALFORMED;
-	in->body.atoms[in->body.n_atoms++] = in->cache[at];
+	in->body.atoms[in->body.n_atoms++] = in->atom_cache[slot];
 	return ST_OK;
 }
 
-static enum status header_read(struct link_in *in, struct cursor *c)
+static enum status read_dist_header(struct link_in *in, struct cursor *c)
 {
 	const uint8_t *flags;
 	uint8_t n;
-	bool wide;
+	bool long_atoms;
 	enum status st;
 
 	in->body.n_atoms = 0;
@@ -169,9 +172,9 @@ static enum status header_read(struct link_in *in, struct cursor *c)
 		return ST_OK;
 	if (cursor_bytes(c, n / 2U + 1, &flags) != ST_OK)
 		return ST_MALFORMED;
-	wide = header_nibble(flags, n) & 1;
+	long_atoms = header_nibble(flags, n) & 1;
 	for (size_t i = 0; i < n; i++) {
-		st = header_atom(in, c, header_nibble(flags, i), wide);
+		st = read_atom_ref(in, c, header_nibble(flags, i), long_atoms);
 		if (st != ST_OK)
 			return st;
 	}
@@ -191,13 +194,13 @@ static struct link_partial **partial_find(struct link_in *in, uint64_t sequence)
  * because the atom cache may change before the last fragment arrives. */
 static struct link_partial *partial_new(const struct link_body *body)
 {
-	size_t texts = 0;
+	size_t atom_bytes = 0;
 	struct link_partial *p;
 	char *text;
 
 	for (size_t i = 0; i < body->n_atoms; i++)
-		texts += strlen(body->atoms[i]) + 1;
-	p = calloc(1, sizeof *p + body->n_atoms * sizeof p->atoms[0] + texts);
+		atom_bytes += strlen(body->atoms[i]) + 1;
+	p = calloc(1, sizeof *p + body->n_atoms * sizeof p->atoms[0] + atom_bytes);
 	if (p == NULL)
 		return NULL;
 	text = (char *)(p->atoms + body->n_atoms);
@@ -230,7 +233,7 @@ static void partial_finish(struct link_in *in, struct link_partial **at)
 	*at = p->next;
 	in->n_partials--;
 	in->partial_bytes -= p->bytes.len;
-	in->whole = p;
+	in->reassembled = p;
 	in->body.base = p->bytes.base;
 	in->body.len = p->bytes.len;
 	in->body.n_atoms = p->n_atoms;
@@ -238,7 +241,7 @@ static void partial_finish(struct link_in *in, struct link_partial **at)
 		in->body.atoms[i] = p->atoms[i];
 }
 
-static enum status fragment_first(struct link_in *in, struct cursor *c)
+static enum status read_first_fragment(struct link_in *in, struct cursor *c)
 {
 	uint64_t sequence;
 	uint64_t fragment;
@@ -248,7 +251,7 @@ static enum status fragment_first(struct link_in *in, struct cursor *c)
 	if (cursor_u64(c, &sequence) != ST_OK || cursor_u64(c, &fragment) != ST_OK ||
 	    fragment == 0 || *partial_find(in, sequence) != NULL)
 		return ST_MALFORMED;
-	st = header_read(in, c);
+	st = read_dist_header(in, c);
 	if (st != ST_OK)
 		return st;
 	if (fragment == 1) {
@@ -270,7 +273,7 @@ static enum status fragment_first(struct link_in *in, struct cursor *c)
 	return st == ST_OK ? ST_AGAIN : st;
 }
 
-static enum status fragment_next(struct link_in *in, struct cursor *c)
+static enum status read_next_fragment(struct link_in *in, struct cursor *c)
 {
 	struct link_partial **at;
 	uint64_t sequence;
@@ -294,7 +297,7 @@ static enum status fragment_next(struct link_in *in, struct cursor *c)
 
 /* Parse one frame. Returns ST_OK if in->body now holds a complete message, or ST_AGAIN if a
  * fragment was buffered and more are expected. */
-static enum status frame_read(struct link_in *in, struct cursor *c)
+static enum status read_frame(struct link_in *in, struct cursor *c)
 {
 	uint8_t magic;
 	uint8_t kind;
@@ -314,15 +317,15 @@ static enum status frame_read(struct link_in *in, struct cursor *c)
 		return ST_MALFORMED;
 	switch (kind) {
 	case HEADER:
-		if (header_read(in, c) != ST_OK)
+		if (read_dist_header(in, c) != ST_OK)
 			return ST_MALFORMED;
 		in->body.base = c->at;
 		in->body.len = c->left;
 		return ST_OK;
 	case FRAGMENT_FIRST:
-		return fragment_first(in, c);
+		return read_first_fragment(in, c);
 	case FRAGMENT_NEXT:
-		return fragment_next(in, c);
+		return read_next_fragment(in, c);
 	default:
 		return ST_MALFORMED;
 	}
@@ -336,8 +339,8 @@ enum status link_in_next(struct link_in *in, enum link_item *ret, const struct l
 	uint32_t len;
 	enum status st;
 
-	partial_free(in->whole);
-	in->whole = NULL;
+	partial_free(in->reassembled);
+	in->reassembled = NULL;
 	for (;;) {
 		probe = in->unread;
 		if (cursor_u32(&probe, &len) != ST_OK)
@@ -352,7 +355,7 @@ enum status link_in_next(struct link_in *in, enum link_item *ret, const struct l
 			return ST_OK;
 		}
 		frame = cursor_of(content, len);
-		st = frame_read(in, &frame);
+		st = read_frame(in, &frame);
 		if (st == ST_AGAIN)
 			continue;
 		if (st != ST_OK)
@@ -364,10 +367,10 @@ enum status link_in_next(struct link_in *in, enum link_item *ret, const struct l
 }
 
 /* Decode the term at cursor c of a message body, resolving atom cache references. */
-static enum status decode_next(const struct link_body *body, struct cursor *c, struct arena *a,
-                               const struct term **ret)
+static enum status decode_next_term(const struct link_body *body, struct cursor *c, struct arena *a,
+                                    const struct term **ret)
 {
-	const struct etf_refs refs = {body->atoms, body->n_atoms};
+	const struct etf_atom_refs refs = {body->atoms, body->n_atoms};
 	const uint8_t *skipped;
 	struct buf copy;
 	enum status st;
@@ -378,26 +381,26 @@ static enum status decode_next(const struct link_body *body, struct cursor *c, s
 		return st == ST_OK ? cursor_bytes(c, used, &skipped) : st;
 	}
 	buf_init(&copy, SERVICE_ARENA_MAX);
-	st = etf_copy(c, &refs, &copy);
+	st = etf_copy_term(c, &refs, &copy);
 	if (st == ST_OK)
 		st = term_decode(a, copy.base, copy.len, &used, ret);
 	buf_close(&copy);
 	return st;
 }
 
-enum status link_decode(const struct link_body *body, struct arena *a, struct message *ret)
+enum status link_decode(const struct link_body *body, struct arena *a, struct dist_message *ret)
 {
 	struct cursor c = cursor_of(body->base, body->len);
-	const struct term *refusal = term_atom(a, "system_limit");
-	struct message m = {NULL, NULL};
-	enum status st = decode_next(body, &c, a, &m.control);
+	const struct term *limit_atom = term_atom(a, "system_limit");
+	struct dist_message m = {NULL, NULL};
+	enum status st = decode_next_term(body, &c, a, &m.control);
 
 	if (st != ST_OK)
 		return st;
 	if (c.left > 0)
-		st = decode_next(body, &c, a, &m.payload);
-	if (st == ST_LIMIT && refusal != NULL) {
-		m.payload = refusal;
+		st = decode_next_term(body, &c, a, &m.payload);
+	if (st == ST_LIMIT && limit_atom != NULL) {
+		m.payload = limit_atom;
 		st = ST_OK;
 	}
 	if (st == ST_OK)

@@ -38,7 +38,7 @@ struct link_body {
 };
 
 /* A decoded Erlang distribution message: a control tuple and an optional payload. */
-struct message {
+struct dist_message {
 	const struct term *control;
 	const struct term *payload; /* NULL if the message has no payload */
 };
@@ -50,15 +50,15 @@ enum link_item { LINK_TICK, LINK_MESSAGE };
  * reassembly. */
 struct link_in {
 	bool headers;                  /* frames carry distribution headers */
-	struct buf rest;               /* buffered bytes of an incomplete frame */
+	struct buf pending;            /* buffered bytes of an incomplete frame */
 	struct cursor unread;          /* unparsed input, in the caller's buffer or in pending */
-	bool in_rest;                  /* unread points into pending */
-	char **cache;                  /* LINK_CACHE_ENTRIES atoms, by cache index; owned */
+	bool reading_pending;          /* unread points into pending */
+	char **atom_cache;             /* LINK_CACHE_ENTRIES atoms, by cache index; owned */
 	struct link_partial *partials; /* messages being reassembled; owned list */
 	size_t n_partials;
-	size_t partial_bytes;       /* total size of partials */
-	struct link_partial *whole; /* backs body; freed by the next link_in_next() */
-	struct link_body body;      /* most recently returned message */
+	size_t partial_bytes;             /* total size of partials */
+	struct link_partial *reassembled; /* backs body; freed by the next link_in_next() */
+	struct link_body body;            /* most recently returned message */
 };
 
 /* Initialize the receive state of a connection. Set headers if both nodes advertised
@@ -81,11 +81,12 @@ CHECKED enum status link_in_next(struct link_in *in, enum link_item *ret,
                                  const struct link_body **ret_body);
 /* Buffer any input left unparsed since link_in_feed(), so that the caller can reuse its read
  * buffer. Fails if the input cannot be buffered. */
-CHECKED enum status link_in_end(struct link_in *in);
+CHECKED enum status link_in_feed_end(struct link_in *in);
 
 /* Decode a received message into terms allocated from the arena. A payload that exceeds the term
  * depth or size limit is replaced by the atom system_limit, so that the failure can be reported to
  * a caller waiting for a result. */
-CHECKED enum status link_decode(const struct link_body *body, struct arena *a, struct message *ret);
+CHECKED enum status link_decode(const struct link_body *body, struct arena *a,
+                                struct dist_message *ret);
 
 #endif

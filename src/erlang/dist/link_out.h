@@ -1,9 +1,9 @@
 /* Send side of an established Erlang distribution connection: priority queues and fragmentation.
  *
  * Urgent messages are sent before normal ones, and normal ones before bulk. If the peer supports
- * it, a message longer than LINK_FRAGMENT is fragmented. A write batch holds at most one fragment
- * per priority class, so even a very large message delays a heartbeat by only one fragment. A
- * partially written frame is always completed first.
+ * it, a message longer than LINK_FRAGMENT_SIZE is fragmented. A write batch holds at most one
+ * fragment per priority class, so even a very large message delays a heartbeat by only one
+ * fragment. A partially written frame is always completed first.
  *
  * Call link_out_batch() to get the buffers to write, then link_out_consume() with the number of
  * bytes that the kernel accepted. Neither step copies message data. */
@@ -35,17 +35,17 @@ struct link_parts {
 	struct link_chunk tail;    /* continuation of the payload; may be empty */
 };
 
-enum { LINK_PIECE_HEAD = 4 + 2 + 8 + 8 + 1 };
+enum { LINK_FRAGMENT_HEADER_SIZE = 4 + 2 + 8 + 8 + 1 };
 
 /* Buffer for the header of the fragment being sent. Each priority class has one. */
-struct link_piece {
-	uint8_t head[LINK_PIECE_HEAD];
-	bool used; /* referenced by the current write batch */
+struct link_fragment {
+	uint8_t header[LINK_FRAGMENT_HEADER_SIZE];
+	bool in_use; /* referenced by the current write batch */
 };
 
 /* Content of a write batch entry: a complete frame, a fragment header or fragment data. Determines
  * how the message is updated or freed once the entry has been written. */
-enum link_entry_kind { LINK_ENTRY_WHOLE, LINK_ENTRY_HEAD, LINK_ENTRY_SLICE };
+enum link_entry_kind { LINK_ENTRY_FRAME, LINK_ENTRY_FRAG_HEADER, LINK_ENTRY_FRAG_DATA };
 
 /* Associates one chunk of a write batch with the message it belongs to. */
 struct link_entry {
@@ -60,13 +60,13 @@ struct link_out {
 	bool fragments;                    /* the peer supports fragmented messages */
 	struct queue queues[LINK_CLASSES]; /* FIFOs of struct link_out_message */
 	size_t queued[LINK_CLASSES];       /* bytes in messages not yet fully written */
-	struct link_piece pieces[LINK_CLASSES];
+	struct link_fragment frag_headers[LINK_CLASSES];
 	struct link_chunk chunks[LINK_CHUNKS_MAX];  /* current batch, in write order */
 	struct link_entry entries[LINK_CHUNKS_MAX]; /* metadata for each chunk */
 	size_t n_batch;
-	size_t room;       /* per-batch byte limit for each non-urgent class */
-	bool begun;        /* the first frame of the batch is partially written */
-	uint64_t sequence; /* sequence ID of the latest fragmented message */
+	size_t window;      /* per-batch byte limit for each non-urgent class */
+	bool partial_write; /* the first frame of the batch is partially written */
+	uint64_t sequence;  /* sequence ID of the latest fragmented message */
 };
 
 /* Initialize empty send queues. headers and fragments indicate whether the peer supports
@@ -78,17 +78,17 @@ void link_out_close(struct link_out *out);
 
 /* Copy a message into the send queue of priority class klass. Returns ST_BUSY if that queue is
  * full, ST_LIMIT if the message exceeds the maximum size, or ST_NOMEM. */
-CHECKED enum status link_out_message(struct link_out *out, enum link_class klass,
+CHECKED enum status link_out_enqueue(struct link_out *out, enum link_class klass,
                                      const struct link_parts *parts);
 /* Queue a tick (an empty keep-alive frame) with urgent priority. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status link_out_tick(struct link_out *out);
 
 /* Set the flow control limit for subsequent write batches. A non-urgent class stops adding messages
  * to a batch once it has added window bytes. Urgent messages are exempt. */
-void link_out_bound(struct link_out *out, size_t room);
+void link_out_set_window(struct link_out *out, size_t window);
 
 /* Return true if any normal or bulk message is waiting to be written. */
-bool link_out_waits(const struct link_out *out);
+bool link_out_has_nonurgent(const struct link_out *out);
 
 /* Get the next buffers to write to the socket. Points *ret at up to LINK_CHUNKS_MAX chunks and
  * returns their number, or 0 if nothing can be sent. The chunks are valid until
@@ -97,9 +97,9 @@ size_t link_out_batch(struct link_out *out, const struct link_chunk **ret);
 
 /* Advance the current batch by the number of bytes written to the socket. Completed messages are
  * freed. Frames not yet started are requeued so that urgent messages can overtake them. */
-void link_out_wrote(struct link_out *out, size_t bytes);
+void link_out_consume(struct link_out *out, size_t bytes);
 
 /* Return the total size in bytes of all messages that have not been fully written. */
-size_t link_out_queued(const struct link_out *out);
+size_t link_out_queued_bytes(const struct link_out *out);
 
 #endif

@@ -2,50 +2,51 @@
 
 #include "erlang/dist/limits.h"
 
-void link_room_init(struct link_room *r)
+void link_window_init(struct link_window *w)
 {
-	*r = (struct link_room){.bytes = LINK_ROOM_MIN};
+	*w = (struct link_window){.size = LINK_WINDOW_MIN};
 }
 
-size_t link_room_left(const struct link_room *r)
+size_t link_window_available(const struct link_window *w)
 {
-	return r->ahead < r->bytes ? r->bytes - r->ahead : 0;
+	return w->in_flight < w->size ? w->size - w->in_flight : 0;
 }
 
-void link_room_took(struct link_room *r, size_t bytes)
+void link_window_consume(struct link_window *w, size_t bytes)
 {
-	r->ahead += bytes;
+	w->in_flight += bytes;
 }
 
-static size_t within(size_t bytes)
+static size_t clamp_window(size_t bytes)
 {
-	if (bytes < LINK_ROOM_MIN)
-		return LINK_ROOM_MIN;
-	return bytes < LINK_ROOM_MAX ? bytes : LINK_ROOM_MAX;
+	if (bytes < LINK_WINDOW_MIN)
+		return LINK_WINDOW_MIN;
+	return bytes < LINK_WINDOW_MAX ? bytes : LINK_WINDOW_MAX;
 }
 
 /* Resize the window according to the queuing delay. Called at most once per round trip, because a
  * change takes that long to have a measurable effect. */
-static void reckon(struct link_room *r, const struct link_path *path)
+static void resize_window(struct link_window *w, const struct link_tcp_stats *stats)
 {
-	const uint32_t late_us =
-	    path->rtt_us > path->min_rtt_us ? path->rtt_us - path->min_rtt_us : 0;
+	const uint32_t delay_us =
+	    stats->rtt_us > stats->min_rtt_us ? stats->rtt_us - stats->min_rtt_us : 0;
 
-	if (late_us > 2 * LINK_LATE_US)
-		r->bytes = within(r->bytes / 2);
-	else if (late_us > LINK_LATE_US)
-		r->bytes = within(r->bytes - r->bytes / 8);
-	else if (r->used_up)
-		r->bytes = within(r->bytes + r->bytes / (late_us > LINK_LATE_US / 4 ? 8 : 1));
-	r->used_up = false;
+	if (delay_us > 2 * LINK_TARGET_DELAY_US)
+		w->size = clamp_window(w->size / 2);
+	else if (delay_us > LINK_TARGET_DELAY_US)
+		w->size = clamp_window(w->size - w->size / 8);
+	else if (w->was_full)
+		w->size =
+		    clamp_window(w->size + w->size / (delay_us > LINK_TARGET_DELAY_US / 4 ? 8 : 1));
+	w->was_full = false;
 }
 
-void link_room_learn(struct link_room *r, const struct link_path *path, int64_t now_us)
+void link_window_update(struct link_window *w, const struct link_tcp_stats *stats, int64_t now_us)
 {
-	r->used_up |= link_room_left(r) == 0;
-	r->ahead = path->under_way;
-	if (now_us < r->next_us || path->min_rtt_us == 0)
+	w->was_full |= link_window_available(w) == 0;
+	w->in_flight = stats->unacked_bytes;
+	if (now_us < w->next_resize_us || stats->min_rtt_us == 0)
 		return;
-	reckon(r, path);
-	r->next_us = now_us + path->rtt_us;
+	resize_window(w, stats);
+	w->next_resize_us = now_us + stats->rtt_us;
 }

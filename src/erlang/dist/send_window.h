@@ -15,34 +15,34 @@
 #include <stdint.h>
 
 /* Statistics of a TCP connection, as reported by the kernel. */
-struct link_path {
-	uint32_t rtt_us;     /* smoothed round-trip time */
-	uint32_t min_rtt_us; /* recent minimum round-trip time, or 0 if unknown */
-	size_t under_way;    /* bytes written to the socket but not yet acknowledged */
+struct link_tcp_stats {
+	uint32_t rtt_us;      /* smoothed round-trip time */
+	uint32_t min_rtt_us;  /* recent minimum round-trip time, or 0 if unknown */
+	size_t unacked_bytes; /* bytes written to the socket but not yet acknowledged */
 	/* Size on the wire of a full packet that is repeatedly lost while later, smaller packets
 	 * arrive (a path MTU black hole), or 0 if there is no such packet. */
-	unsigned vanishes;
+	unsigned blackhole_size;
 };
 
 /* Send window of one distribution link. Limits the unacknowledged bytes so that bulk data in
  * network buffers does not delay heartbeats. */
-struct link_room {
-	size_t bytes;    /* maximum bytes in flight */
-	size_t ahead;    /* upper bound on the bytes currently in flight */
-	bool used_up;    /* the window was full since the last resize */
-	int64_t next_us; /* earliest time of the next resize */
+struct link_window {
+	size_t size;            /* maximum bytes in flight */
+	size_t in_flight;       /* upper bound on the bytes currently in flight */
+	bool was_full;          /* the window was full since the last resize */
+	int64_t next_resize_us; /* earliest time of the next resize */
 };
 
 /* Initialize the send window to its minimum size, with no bytes in flight. */
-void link_room_init(struct link_room *r);
+void link_window_init(struct link_window *w);
 
 /* Return the number of bytes that the send window allows to be written now. */
-size_t link_room_left(const struct link_room *r);
+size_t link_window_available(const struct link_window *w);
 /* Count bytes that were written to the socket against the send window. */
-void link_room_took(struct link_room *r, size_t bytes);
+void link_window_consume(struct link_window *w, size_t bytes);
 /* Refresh the in-flight byte count from the kernel's TCP statistics, and resize the window at most
  * once per round trip. Call this when data is waiting but the window is full, then check
  * link_window_available() again. */
-void link_room_learn(struct link_room *r, const struct link_path *path, int64_t now_us);
+void link_window_update(struct link_window *w, const struct link_tcp_stats *stats, int64_t now_us);
 
 #endif

@@ -8,36 +8,36 @@
 #include "erlang/term/term.h"
 
 /* Calling convention of an incoming Erlang RPC, which determines how its result is delivered. */
-enum call_kind {
-	CALL_GEN,   /* send {Tag, Result} to an alias or a pid */
-	CALL_OLD,   /* send {rex, Result} */
-	CALL_ERPC,  /* exit with a reason such as {Res, return, Value} */
-	CALL_SPAWN, /* exit with an ordinary reason */
-	CALL_CAST,  /* no reply */
+enum service_call_kind {
+	RPC_GEN_CALL, /* send {Tag, Result} to an alias or a pid */
+	RPC_LEGACY,   /* send {rex, Result} */
+	RPC_ERPC,     /* exit with a reason such as {Res, return, Value} */
+	RPC_SPAWN,    /* exit with an ordinary reason */
+	RPC_CAST,     /* no reply */
 };
 
-enum { OPTION_LINK = 1, OPTION_MONITOR = 2 };
+enum { SPAWN_OPT_LINK = 1, SPAWN_OPT_MONITOR = 2 };
 
 /* An incoming Erlang RPC that is still running, with the data needed to build its reply. */
 struct service_call {
 	struct service_call *next;
 	uint64_t id;
-	enum call_kind kind;
+	enum service_call_kind kind;
 	unsigned options; /* SPAWN_OPT_* flags of a spawn request */
 	struct buf terms; /* encoded {From, Tag, Result, {M, F, Args, []}} */
 };
 
 /* An incoming Erlang RPC, parsed from a distribution message. The terms are borrowed. */
-struct call_request {
-	enum call_kind kind;
+struct service_request {
+	enum service_call_kind kind;
 	unsigned options;
-	const struct term *from;   /* pid of the caller */
-	const struct term *tag;    /* gen_call tag, spawn request ID, or nil */
-	const struct term *result; /* term that erpc expects in the exit reason, or nil */
+	const struct term *from;       /* pid of the caller */
+	const struct term *tag;        /* gen_call tag, spawn request ID, or nil */
+	const struct term *result_tag; /* term that erpc expects in the exit reason, or nil */
 	const struct term *module;
 	const struct term *function;
 	const struct term *args;
-	const struct term *leader; /* NULL if absent */
+	const struct term *group_leader; /* NULL if absent */
 };
 
 /* Build the tuple {w, x, y, z} in the arena. Returns NULL if allocation fails. */
@@ -45,9 +45,9 @@ const struct term *service_tuple4(struct arena *a, const struct term *w, const s
                                   const struct term *y, const struct term *z);
 /* Return the element at zero-based index i if t is a tuple of size n, otherwise NULL. t may be
  * NULL. */
-const struct term *service_field(const struct term *t, size_t n, size_t i);
+const struct term *service_tuple_get(const struct term *t, size_t n, size_t i);
 /* Return true if t is a tuple of size n whose first element is the atom tag. t may be NULL. */
-bool service_is_tuple(const struct term *t, size_t n, const char *first);
+bool service_is_tagged(const struct term *t, size_t n, const char *tag);
 
 /* Return true if t is not NULL and has the given type. */
 bool service_is_type(const struct term *t, enum term_type type);
@@ -81,20 +81,22 @@ void service_reply_exit(const struct services *s, struct arena *a, struct servic
 
 /* Append the SPAWN_REPLY for req to ret->out. result is the new pid or an error atom, and flags
  * holds the SPAWN_OPT_* options that took effect. */
-void service_reply_spawn(struct arena *a, struct service_result *ret, const struct call_request *q,
-                         unsigned flags, const struct term *result);
+void service_reply_spawn(struct arena *a, struct service_result *ret,
+                         const struct service_request *req, unsigned flags,
+                         const struct term *result);
 
 /* Handle a message about a process that this node spawned on the peer. op and size are the opcode
  * and arity of the control tuple. Returns true with the event in *ret, or false if the message
  * concerns no such process. */
-bool service_spawn_heard(const struct services *s, const struct message *in, int op, size_t size,
-                         struct service_result *ret);
+bool service_spawn_receive(const struct services *s, const struct dist_message *in, int op,
+                           size_t size, struct service_result *ret);
 
 /* Register an incoming RPC as pending call id and set a SERVICE_CALL event in *ret. A malformed
  * request is ignored, and one that exceeds SERVICE_CALLS_MAX is rejected with system_limit; both
  * return ST_OK without an event. */
-enum status service_call_begin(struct services *s, struct arena *a, const struct call_request *q,
-                               uint64_t id, struct service_result *ret);
+enum status service_call_begin(struct services *s, struct arena *a,
+                               const struct service_request *req, uint64_t id,
+                               struct service_result *ret);
 /* Find a pending call by ID. Returns the address of the list pointer that refers to it, or of the
  * terminating NULL pointer if there is no such call. */
 struct service_call **service_call_find(struct services *s, uint64_t id);

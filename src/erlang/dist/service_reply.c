@@ -13,18 +13,18 @@ const struct term *service_tuple4(struct arena *a, const struct term *w, const s
 	return term_tuple(a, items, 4);
 }
 
-const struct term *service_field(const struct term *t, size_t n, size_t i)
+const struct term *service_tuple_get(const struct term *t, size_t n, size_t i)
 {
 	if (t == NULL || term_type(t) != TERM_TUPLE || term_tuple_size(t) != n)
 		return NULL;
 	return term_element(t, i);
 }
 
-bool service_is_tuple(const struct term *t, size_t n, const char *first)
+bool service_is_tagged(const struct term *t, size_t n, const char *tag)
 {
-	const struct term *x = service_field(t, n, 0);
+	const struct term *x = service_tuple_get(t, n, 0);
 
-	return x != NULL && term_is_atom(x, first);
+	return x != NULL && term_is_atom(x, tag);
 }
 
 bool service_is_type(const struct term *t, enum term_type type)
@@ -43,7 +43,7 @@ void service_reply(struct service_result *ret, const struct term *control,
 
 const struct term *service_self_pid(const struct services *s, struct arena *a)
 {
-	return control_pid(a, &s->self, CONTROL_PID_SELF);
+	return dist_make_pid(a, &s->self, DIST_PID_SELF);
 }
 
 /* {SEND, Unused, ToPid}: "Unused is kept for backward compatibility". */
@@ -67,13 +67,13 @@ static void service_reply_alias(const struct services *s, struct arena *a,
 void service_reply_gen(const struct services *s, struct arena *a, struct service_result *ret,
                        const struct term *to, const struct term *tag, const struct term *value)
 {
-	const struct term *answer = term_tuple2(a, tag, value);
+	const struct term *reply = term_tuple2(a, tag, value);
 
 	if (service_is_type(tag, TERM_CONS) && term_is_atom(term_head(tag), "alias") &&
 	    service_is_type(term_tail(tag), TERM_REF))
-		service_reply_alias(s, a, ret, term_tail(tag), answer);
+		service_reply_alias(s, a, ret, term_tail(tag), reply);
 	else
-		service_reply_send(a, ret, to, answer);
+		service_reply_send(a, ret, to, reply);
 }
 
 /* {MONITOR_P_EXIT, FromProc, ToPid, Ref, Reason}, or the variant with Reason as the payload. */
@@ -104,10 +104,11 @@ void service_reply_exit(const struct services *s, struct arena *a, struct servic
 }
 
 /* {SPAWN_REPLY, ReqId, To, Flags, Result} */
-void service_reply_spawn(struct arena *a, struct service_result *ret, const struct call_request *q,
-                         unsigned flags, const struct term *result)
+void service_reply_spawn(struct arena *a, struct service_result *ret,
+                         const struct service_request *req, unsigned flags,
+                         const struct term *result)
 {
-	const struct term *items[5] = {term_int(a, CONTROL_SPAWN_REPLY), q->tag, q->from,
+	const struct term *items[5] = {term_int(a, CONTROL_SPAWN_REPLY), req->tag, req->from,
 	                               term_int(a, flags), result};
 
 	service_reply(ret, term_tuple(a, items, 5), NULL);

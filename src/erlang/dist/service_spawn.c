@@ -13,13 +13,13 @@
 #include "erlang/dist/service_internal.h"
 
 /* Build the local pid that receives messages and signals from remote process id. */
-static const struct term *ear(const struct services *s, struct arena *a, uint64_t id)
+static const struct term *parent_pid(const struct services *s, struct arena *a, uint64_t id)
 {
-	return control_pid(a, &s->self, CONTROL_PID_OURS + id);
+	return dist_make_pid(a, &s->self, DIST_PID_SPAWN_BASE + id);
 }
 
-static const struct term *args_with(struct arena *a, const struct term *args,
-                                    const struct term *last)
+static const struct term *append_arg(struct arena *a, const struct term *args,
+                                     const struct term *last)
 {
 	const int64_t n = term_length(args);
 	const struct term **items = arena_alloc(a, ((size_t)n + 1) * sizeof(const struct term *));
@@ -33,54 +33,55 @@ static const struct term *args_with(struct arena *a, const struct term *args,
 	return term_list(a, items, (size_t)n + 1);
 }
 
-struct message services_spawn(const struct services *s, struct arena *a, uint64_t id,
-                              const struct service_function *f)
+struct dist_message services_build_spawn(const struct services *s, struct arena *a, uint64_t id,
+                                         const struct service_function *f)
 {
-	const struct term *ref = control_ref(a, &s->self, id);
-	const struct term *me = ear(s, a, id);
+	const struct term *ref = dist_make_ref(a, &s->self, id);
+	const struct term *parent = parent_pid(s, a, id);
 	const struct term *options[] = {term_atom(a, "link"), term_atom(a, "monitor")};
-	const struct term *what =
+	const struct term *mfa =
 	    term_tuple3(a, term_atom(a, "erpc"), term_atom(a, "execute_call"), term_int(a, 4));
 	const struct term *args[] = {ref, term_atom(a, f->module), term_atom(a, f->function),
-	                             f->hears ? args_with(a, f->args, me) : f->args};
+	                             f->pass_reply_pid ? append_arg(a, f->args, parent) : f->args};
 	const struct term *control[] = {term_int(a, CONTROL_SPAWN_REQUEST),
 	                                ref,
-	                                me,
+	                                parent,
 	                                f->group_leader,
-	                                what,
+	                                mfa,
 	                                term_list(a, options, 2)};
-	struct message m = {term_tuple(a, control, 6), term_list(a, args, 4)};
+	struct dist_message m = {term_tuple(a, control, 6), term_list(a, args, 4)};
 
 	if (m.payload == NULL)
 		m.control = NULL;
 	return m;
 }
 
-struct message services_kill(const struct services *s, struct arena *a, uint64_t id,
-                             const struct term *pid)
+struct dist_message services_build_kill(const struct services *s, struct arena *a, uint64_t id,
+                                        const struct term *pid)
 {
 	const struct term *kill = term_atom(a, "kill");
-	const struct term *me = ear(s, a, id);
+	const struct term *parent = parent_pid(s, a, id);
 
 	if (s->payload_exit)
-		return (struct message){term_tuple3(a, term_int(a, CONTROL_PAYLOAD_EXIT2), me, pid),
-		                        kill};
-	return (struct message){service_tuple4(a, term_int(a, CONTROL_EXIT2), me, pid, kill), NULL};
+		return (struct dist_message){
+		    term_tuple3(a, term_int(a, CONTROL_PAYLOAD_EXIT2), parent, pid), kill};
+	return (struct dist_message){
+	    service_tuple4(a, term_int(a, CONTROL_EXIT2), parent, pid, kill), NULL};
 }
 
 /* Convert the exit reason of erpc:execute_call/4 into a return value or an exception. */
-static struct service_outcome outcome_of(const struct term *ref, const struct term *reason)
+static struct service_outcome parse_erpc_outcome(const struct term *ref, const struct term *reason)
 {
 	static const char *const classes[] = {"error", "exit", "throw"};
-	const struct term *how;
+	const struct term *kind;
 
 	if (service_is_type(reason, TERM_TUPLE) && term_tuple_size(reason) >= 3 &&
 	    term_compare(term_element(reason, 0), ref, true) == 0) {
-		how = term_element(reason, 1);
-		if (term_is_atom(how, "return"))
+		kind = term_element(reason, 1);
+		if (term_is_atom(kind, "return"))
 			return (struct service_outcome){NULL, term_element(reason, 2)};
 		for (size_t i = 0; i < sizeof classes / sizeof classes[0]; i++) {
-			if (term_is_atom(how, classes[i]))
+			if (term_is_atom(kind, classes[i]))
 				return (struct service_outcome){classes[i],
 				                                term_element(reason, 2)};
 		}
@@ -89,16 +90,16 @@ static struct service_outcome outcome_of(const struct term *ref, const struct te
 }
 
 /* Handle {SPAWN_REPLY, ReqId, To, Flags, Result}, where Result is a pid or an error atom. */
-static bool on_reply(const struct services *s, const struct term *control,
-                     struct service_result *ret)
+static bool on_spawn_reply(const struct services *s, const struct term *control,
+                           struct service_result *ret)
 {
 	ret->result = term_element(control, 4);
 	ret->event = SERVICE_SPAWNED;
 	if (term_type(ret->result) != TERM_PID) {
-		ret->event = SERVICE_ENDED;
+		ret->event = SERVICE_EXITED;
 		ret->outcome = (struct service_outcome){"exit", ret->result};
 	}
-	return control_ref_number(term_element(control, 1), &s->self, &ret->id);
+	return dist_ref_number(term_element(control, 1), &s->self, &ret->id);
 }
 
 /* Handle {MONITOR_P_EXIT, FromProc, ToPid, Ref, Reason}, or the variant with Reason as the
@@ -108,41 +109,42 @@ static bool on_down(const struct services *s, const struct term *control, const 
 {
 	const struct term *ref = term_element(control, 3);
 
-	if (reason == NULL || !control_ref_number(ref, &s->self, &ret->id))
+	if (reason == NULL || !dist_ref_number(ref, &s->self, &ret->id))
 		return false;
-	ret->event = SERVICE_ENDED;
-	ret->outcome = outcome_of(ref, reason);
+	ret->event = SERVICE_EXITED;
+	ret->outcome = parse_erpc_outcome(ref, reason);
 	return true;
 }
 
 /* Handle {SEND, Unused, ToPid} or {SEND_SENDER, FromPid, ToPid} from a spawned process. */
-static bool on_said(const struct services *s, const struct message *in, struct service_result *ret)
+static bool on_process_message(const struct services *s, const struct dist_message *in,
+                               struct service_result *ret)
 {
 	if (in->payload == NULL ||
-	    !control_pid_number(term_element(in->control, 2), &s->self, &ret->id) ||
-	    ret->id < CONTROL_PID_OURS)
+	    !dist_pid_number(term_element(in->control, 2), &s->self, &ret->id) ||
+	    ret->id < DIST_PID_SPAWN_BASE)
 		return false;
-	ret->id -= CONTROL_PID_OURS;
-	ret->event = SERVICE_SAID;
+	ret->id -= DIST_PID_SPAWN_BASE;
+	ret->event = SERVICE_MESSAGE;
 	ret->result = in->payload;
 	return true;
 }
 
-bool service_spawn_heard(const struct services *s, const struct message *in, int op, size_t size,
-                         struct service_result *ret)
+bool service_spawn_receive(const struct services *s, const struct dist_message *in, int op,
+                           size_t size, struct service_result *ret)
 {
-	struct service_result r = {.event = SERVICE_NOTHING};
-	bool heard = false;
+	struct service_result r = {.event = SERVICE_NONE};
+	bool handled = false;
 
 	if (op == CONTROL_SPAWN_REPLY && size == 5)
-		heard = on_reply(s, in->control, &r);
+		handled = on_spawn_reply(s, in->control, &r);
 	else if (op == CONTROL_MONITOR_P_EXIT && size == 5)
-		heard = on_down(s, in->control, term_element(in->control, 4), &r);
+		handled = on_down(s, in->control, term_element(in->control, 4), &r);
 	else if (op == CONTROL_PAYLOAD_MONITOR_P_EXIT && size == 4)
-		heard = on_down(s, in->control, in->payload, &r);
+		handled = on_down(s, in->control, in->payload, &r);
 	else if ((op == CONTROL_SEND || op == CONTROL_SEND_SENDER) && size == 3)
-		heard = on_said(s, in, &r);
-	if (heard)
+		handled = on_process_message(s, in, &r);
+	if (handled)
 		*ret = r;
-	return heard;
+	return handled;
 }

@@ -24,7 +24,7 @@ struct service_call;
 
 /* Per-connection state of the standard Erlang node services (ping, RPC, monitors and links). */
 struct services {
-	struct control_self self;   /* local identity as seen by the peer; node is borrowed */
+	struct dist_identity self;  /* local identity as seen by the peer; node is borrowed */
 	bool payload_exit;          /* the peer accepts exit reasons as payloads */
 	struct service_call *calls; /* pending incoming calls; owned list */
 	size_t n_calls;
@@ -32,13 +32,13 @@ struct services {
 
 /* Event produced by a message from an Erlang peer. Its data is in struct service_result. */
 enum service_event {
-	SERVICE_NOTHING,
+	SERVICE_NONE,
 	SERVICE_CALL,  /* run module:function(args), then call services_complete_call() */
 	SERVICE_REPLY, /* result is the reply to outgoing call id */
 	/* Events for process id, started with services_build_spawn(): */
 	SERVICE_SPAWNED, /* the process started; result is its pid */
-	SERVICE_SAID,    /* the process sent the term in result */
-	SERVICE_ENDED,   /* the process exited or failed to start; see outcome */
+	SERVICE_MESSAGE, /* the process sent the term in result */
+	SERVICE_EXITED,  /* the process exited or failed to start; see outcome */
 };
 
 /* Outcome of an Erlang function call. value is the return value or the exception reason. */
@@ -51,20 +51,20 @@ struct service_outcome {
  * terms are allocated from the caller's arena. */
 struct service_result {
 	enum service_event event;
-	struct message out[2]; /* messages to send to the peer, in order */
+	struct dist_message out[2]; /* messages to send to the peer, in order */
 	size_t n_out;
 	const char *module; /* set for SERVICE_CALL */
 	const char *function;
 	const struct term *args;         /* a proper list */
 	const struct term *group_leader; /* a pid or NULL */
-	uint64_t id;                     /* call_id for SERVICE_CALL, else the outgoing request's ID */
-	const struct term *result;       /* reply, spawned pid or process message */
-	struct service_outcome outcome;  /* set for SERVICE_EXITED */
+	uint64_t id;               /* call_id for SERVICE_CALL, else the outgoing request's ID */
+	const struct term *result; /* reply, spawned pid or process message */
+	struct service_outcome outcome; /* set for SERVICE_EXITED */
 };
 
 /* Initialize the service state for one peer connection. self->node must outlive s. Set payload_exit
  * if the peer accepts exit reasons as message payloads. */
-void services_init(struct services *s, const struct control_self *self, bool payload_exit);
+void services_init(struct services *s, const struct dist_identity *self, bool payload_exit);
 
 /* Free all pending calls from the peer without replying to them. */
 void services_close(struct services *s);
@@ -72,41 +72,43 @@ void services_close(struct services *s);
 /* Process a message from an Erlang peer and store the resulting event and replies in *ret. If the
  * message starts an RPC, it is assigned call_id. Unknown messages are ignored. Errors include
  * ST_MALFORMED for an invalid control message and ST_NOMEM. */
-CHECKED enum status services_message(struct services *s, struct arena *a, const struct message *in,
-                                     uint64_t call_id, struct service_result *ret);
+CHECKED enum status services_receive(struct services *s, struct arena *a,
+                                     const struct dist_message *in, uint64_t call_id,
+                                     struct service_result *ret);
 /* Complete a pending incoming RPC and store the replies to send in ret->out. Returns ST_NOT_FOUND
  * if the remote caller is no longer waiting. On ST_NOMEM the call remains pending. */
-CHECKED enum status services_finish(struct services *s, struct arena *a, uint64_t call_id,
-                                    const struct service_outcome *outcome,
-                                    struct service_result *ret);
+CHECKED enum status services_complete_call(struct services *s, struct arena *a, uint64_t call_id,
+                                           const struct service_outcome *outcome,
+                                           struct service_result *ret);
 
 /* Build the is_auth request that net_adm:ping/1 sends to net_kernel. The reply arrives as a
  * SERVICE_REPLY event with this id. The message's control term is NULL if allocation fails. */
-struct message services_ping(const struct services *s, struct arena *a, uint64_t id);
+struct dist_message services_build_ping(const struct services *s, struct arena *a, uint64_t id);
 
 /* Build a request for the peer's RPC server (rex) to run module:function(args). The reply arrives
  * as a SERVICE_REPLY event with this id. The message's control term is NULL if allocation fails. */
-struct message services_rpc(const struct services *s, struct arena *a, uint64_t id,
-                            const char *module, const char *function, const struct term *args);
+struct dist_message services_build_rpc(const struct services *s, struct arena *a, uint64_t id,
+                                       const char *module, const char *function,
+                                       const struct term *args);
 
 /* The function to run in a process spawned on an Erlang peer. */
 struct service_function {
 	const char *module;
 	const char *function;
-	const struct term *args;         /* a proper list */
+	const struct term *args; /* a proper list */
 	/* pid on the peer that receives the process's output */
 	const struct term *group_leader;
-	bool hears; /* append a pid to args, for sending messages back to this node */
+	bool pass_reply_pid; /* append a pid to args, for sending messages back to this node */
 };
 /* Build a request to run f in a new linked and monitored process on the peer, in the manner of
  * erpc:call/4. Events for the process carry this id. The message's control term is NULL if
  * allocation fails. */
-struct message services_spawn(const struct services *s, struct arena *a, uint64_t id,
-                              const struct service_function *f);
+struct dist_message services_build_spawn(const struct services *s, struct arena *a, uint64_t id,
+                                         const struct service_function *f);
 
 /* Build an exit signal that kills the remote process pid. id must be the value that was passed to
  * services_build_spawn(). */
-struct message services_kill(const struct services *s, struct arena *a, uint64_t id,
-                             const struct term *pid);
+struct dist_message services_build_kill(const struct services *s, struct arena *a, uint64_t id,
+                                        const struct term *pid);
 
 #endif

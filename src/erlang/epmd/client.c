@@ -10,14 +10,14 @@ struct epmd_query {
 	uv_connect_t connect;
 	epmd_query_cb cb; /* NULL once completed or canceled */
 	void *arg;
-	enum epmd_type type; /* request type */
+	enum epmd_message_type type; /* request type */
 	bool connected;
 	struct buf out;   /* encoded request */
 	struct buf in;    /* response received so far */
 	char chunk[4096]; /* read buffer */
 };
 
-static void query_closed(uv_handle_t *handle)
+static void on_query_closed(uv_handle_t *handle)
 {
 	struct epmd_query *q = handle->data;
 
@@ -26,19 +26,19 @@ static void query_closed(uv_handle_t *handle)
 	free(q);
 }
 
-static void query_end(struct epmd_query *q, const char *why)
+static void finish_query(struct epmd_query *q, const char *error)
 {
 	epmd_query_cb cb = q->cb;
 
 	q->cb = NULL;
 	if (uv_is_closing((uv_handle_t *)&q->tcp))
 		return;
-	uv_close((uv_handle_t *)&q->tcp, query_closed);
+	uv_close((uv_handle_t *)&q->tcp, on_query_closed);
 	if (cb != NULL)
-		cb(q->arg, why == NULL ? q->in.base : NULL, q->in.len, why);
+		cb(q->arg, error == NULL ? q->in.base : NULL, q->in.len, error);
 }
 
-static void query_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
+static void on_query_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 {
 	struct epmd_query *q = handle->data;
 
@@ -47,14 +47,15 @@ static void query_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 }
 
 /* Return true if the response is complete without waiting for EOF (PORT2 queries only). */
-static bool query_complete(const struct epmd_query *q)
+static bool response_is_complete(const struct epmd_query *q)
 {
 	struct epmd_node node;
 
-	return q->type == EPMD_PORT2 && epmd_port_decode(q->in.base, q->in.len, &node) != ST_AGAIN;
+	return q->type == EPMD_PORT2 &&
+	       epmd_port_response_decode(q->in.base, q->in.len, &node) != ST_AGAIN;
 }
 
-static void query_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
+static void on_query_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 {
 	struct epmd_query *q = stream->data;
 
@@ -63,17 +64,17 @@ static void query_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 	if (n > 0) {
 		buf_bytes(&q->in, chunk->base, (size_t)n);
 		if (buf_status(&q->in) != ST_OK)
-			query_end(q, "EPMD's answer is too long");
-		else if (query_complete(q))
-			query_end(q, NULL);
+			finish_query(q, "EPMD's answer is too long");
+		else if (response_is_complete(q))
+			finish_query(q, NULL);
 	} else if (n == UV_EOF) {
-		query_end(q, q->in.len > 0 ? NULL : "EPMD closed the connection");
+		finish_query(q, q->in.len > 0 ? NULL : "EPMD closed the connection");
 	} else if (n < 0) {
-		query_end(q, "the connection to EPMD broke");
+		finish_query(q, "the connection to EPMD broke");
 	}
 }
 
-static void query_connected(uv_connect_t *req, int status)
+static void on_query_connect(uv_connect_t *req, int status)
 {
 	struct epmd_query *q = req->data;
 	uv_buf_t bytes = uv_buf_init((char *)q->out.base, (unsigned)q->out.len);
@@ -82,10 +83,10 @@ static void query_connected(uv_connect_t *req, int status)
 		return;
 	q->connected = status == 0;
 	if (!q->connected)
-		query_end(q, "EPMD does not answer there");
+		finish_query(q, "EPMD does not answer there");
 	else if (uv_try_write((uv_stream_t *)&q->tcp, &bytes, 1) != (int)q->out.len ||
-	         uv_read_start((uv_stream_t *)&q->tcp, query_alloc, query_read) != 0)
-		query_end(q, "the connection to EPMD broke");
+	         uv_read_start((uv_stream_t *)&q->tcp, on_query_alloc, on_query_read) != 0)
+		finish_query(q, "the connection to EPMD broke");
 }
 
 enum status epmd_query_start(struct uv_loop_s *loop, const union address *address,
@@ -101,7 +102,7 @@ enum status epmd_query_start(struct uv_loop_s *loop, const union address *addres
 	q->type = request->type;
 	q->connect.data = q;
 	buf_init(&q->out, EPMD_REQUEST_MAX);
-	buf_init(&q->in, EPMD_ANSWER_MAX);
+	buf_init(&q->in, EPMD_RESPONSE_MAX);
 	epmd_request_encode(&q->out, request);
 	if (buf_status(&q->out) != ST_OK || uv_tcp_init(loop, &q->tcp) != 0) {
 		buf_close(&q->out);
@@ -109,9 +110,9 @@ enum status epmd_query_start(struct uv_loop_s *loop, const union address *addres
 		return ST_NOMEM;
 	}
 	q->tcp.data = q;
-	if (uv_tcp_connect(&q->connect, &q->tcp, &address->any, query_connected) != 0) {
+	if (uv_tcp_connect(&q->connect, &q->tcp, &address->any, on_query_connect) != 0) {
 		q->cb = NULL;
-		query_end(q, "no connection");
+		finish_query(q, "no connection");
 		return ST_IO;
 	}
 	*ret = q;
@@ -126,5 +127,5 @@ bool epmd_query_connected(const struct epmd_query *q)
 void epmd_query_cancel(struct epmd_query *q)
 {
 	q->cb = NULL;
-	query_end(q, "cancelled");
+	finish_query(q, "cancelled");
 }

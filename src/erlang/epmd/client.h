@@ -18,7 +18,7 @@ struct epmd_query;
  * callback, and error is NULL. On failure, bytes is NULL and error describes the cause. A PORT2
  * query completes as soon as the response is whole, a NAMES query when EPMD closes the
  * connection. */
-typedef void (*epmd_query_cb)(void *arg, const uint8_t *bytes, size_t len, const char *why);
+typedef void (*epmd_query_cb)(void *arg, const uint8_t *bytes, size_t len, const char *error);
 
 /* Connect to the EPMD at address and send request. Unless the query is canceled, cb is called once
  * on loop, after which the query frees itself. Returns ST_NOMEM or ST_IO, without calling cb, if

@@ -8,56 +8,56 @@
 #include "erlang/epmd/server.h"
 #include "net/listener.h"
 
-enum { SIGNALS = 2 };
+enum { N_SIGNALS = 2 };
 
-struct alone {
+struct epmd_daemon {
 	uv_loop_t loop;
-	struct epmd_serve *serve;
-	uv_signal_t signals[SIGNALS]; /* SIGTERM and SIGINT */
+	struct epmd_service *service;
+	uv_signal_t signals[N_SIGNALS]; /* SIGTERM and SIGINT */
 	bool stopping;
 };
 
-static void alone_stop(void *arg)
+static void stop_daemon(void *arg)
 {
-	struct alone *a = arg;
+	struct epmd_daemon *d = arg;
 
-	if (a->stopping)
+	if (d->stopping)
 		return;
-	a->stopping = true;
-	epmd_serve_close(a->serve, NULL, NULL);
-	for (size_t i = 0; i < SIGNALS; i++)
-		uv_close((uv_handle_t *)&a->signals[i], NULL);
+	d->stopping = true;
+	epmd_service_close(d->service, NULL, NULL);
+	for (size_t i = 0; i < N_SIGNALS; i++)
+		uv_close((uv_handle_t *)&d->signals[i], NULL);
 }
 
-static void alone_signal(uv_signal_t *handle, int signum)
+static void on_stop_signal(uv_signal_t *handle, int signum)
 {
 	(void)signum;
-	alone_stop(handle->data);
+	stop_daemon(handle->data);
 }
 
-enum status epmd_alone(uint16_t port)
+enum status epmd_daemon_run(uint16_t port)
 {
-	static const int numbers[SIGNALS] = {SIGTERM, SIGINT};
-	struct alone a;
+	static const int signums[N_SIGNALS] = {SIGTERM, SIGINT};
+	struct epmd_daemon d;
 	bool failed = false;
 	enum status st;
 
-	(void)listener_descriptors();
-	memset(&a, 0, sizeof a);
-	if (uv_loop_init(&a.loop) != 0)
+	(void)listener_raise_fd_limit();
+	memset(&d, 0, sizeof d);
+	if (uv_loop_init(&d.loop) != 0)
 		return ST_NOMEM;
-	st = epmd_serve_open(&a.loop, port, true, alone_stop, &a, &a.serve);
+	st = epmd_service_open(&d.loop, port, true, stop_daemon, &d, &d.service);
 	if (st != ST_OK) {
-		(void)uv_loop_close(&a.loop);
+		(void)uv_loop_close(&d.loop);
 		return st;
 	}
-	for (size_t i = 0; i < SIGNALS; i++) {
-		a.signals[i].data = &a;
-		failed |= uv_signal_init(&a.loop, &a.signals[i]) != 0;
-		failed |= uv_signal_start(&a.signals[i], alone_signal, numbers[i]) != 0;
+	for (size_t i = 0; i < N_SIGNALS; i++) {
+		d.signals[i].data = &d;
+		failed |= uv_signal_init(&d.loop, &d.signals[i]) != 0;
+		failed |= uv_signal_start(&d.signals[i], on_stop_signal, signums[i]) != 0;
 	}
 	if (failed)
-		alone_stop(&a);
-	uv_run(&a.loop, UV_RUN_DEFAULT);
-	return uv_loop_close(&a.loop) != 0 || failed ? ST_IO : ST_OK;
+		stop_daemon(&d);
+	uv_run(&d.loop, UV_RUN_DEFAULT);
+	return uv_loop_close(&d.loop) != 0 || failed ? ST_IO : ST_OK;
 }

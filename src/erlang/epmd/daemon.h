@@ -8,6 +8,6 @@
 
 /* Run a standalone Erlang port mapper (EPMD) on port. Blocks until SIGTERM, SIGINT or an accepted
  * KILL request. Returns ST_EXISTS if the port is already in use. */
-CHECKED enum status epmd_alone(uint16_t port);
+CHECKED enum status epmd_daemon_run(uint16_t port);
 
 #endif

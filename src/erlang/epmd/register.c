@@ -11,18 +11,18 @@
 #include "net/limits.h"
 
 enum register_state {
-	REGISTER_IDLE,   /* waiting for the retry timer */
-	REGISTER_ASKING, /* connecting or waiting for the response */
-	REGISTER_DONE,   /* registered for as long as the connection stays open */
+	REGISTER_IDLE,    /* waiting for the retry timer */
+	REGISTER_PENDING, /* connecting or waiting for the response */
+	REGISTER_DONE,    /* registered for as long as the connection stays open */
 	REGISTER_SERVING,
 	REGISTER_STATES,
 };
 
 #define BIT(n) (1U << (n))
 
-static const unsigned register_next[REGISTER_STATES] = {
-    [REGISTER_IDLE] = BIT(REGISTER_ASKING) | BIT(REGISTER_IDLE),
-    [REGISTER_ASKING] = BIT(REGISTER_IDLE) | BIT(REGISTER_DONE) | BIT(REGISTER_SERVING),
+static const unsigned valid_transitions[REGISTER_STATES] = {
+    [REGISTER_IDLE] = BIT(REGISTER_PENDING) | BIT(REGISTER_IDLE),
+    [REGISTER_PENDING] = BIT(REGISTER_IDLE) | BIT(REGISTER_DONE) | BIT(REGISTER_SERVING),
     [REGISTER_DONE] = BIT(REGISTER_IDLE),
     [REGISTER_SERVING] = 0,
 };
@@ -31,7 +31,7 @@ static const unsigned register_next[REGISTER_STATES] = {
  * attempt may start before the close completes. */
 struct register_conn {
 	struct epmd_register *owner; /* the connection is stale if owner->conn differs */
-	bool six;                    /* connecting to ::1 because 127.0.0.1 failed */
+	bool ipv6;                   /* connecting to ::1 because 127.0.0.1 failed */
 	uv_tcp_t tcp;
 	uv_connect_t connect;
 	struct buf in;
@@ -43,52 +43,52 @@ struct epmd_register {
 	struct uv_loop_s *loop;
 	uint16_t port;
 	struct epmd_node node;
-	uv_timer_t timer;           /* timeout when pending, retry delay when idle */
-	struct register_conn *conn; /* set when pending or registered */
-	struct epmd_serve *serve;   /* embedded EPMD, set when serving */
-	bool told_taken;            /* the name conflict was reported through cb */
-	unsigned unanswered;        /* consecutive attempts without a response */
+	uv_timer_t timer;              /* timeout when pending, retry delay when idle */
+	struct register_conn *conn;    /* set when pending or registered */
+	struct epmd_service *embedded; /* embedded EPMD, set when serving */
+	bool conflict_reported;        /* the name conflict was reported through cb */
+	unsigned unanswered;           /* consecutive attempts without a response */
 	epmd_register_cb cb;
 	void *arg;
 	bool closing;
-	size_t open; /* handles, connections and servers not yet closed */
+	size_t n_open; /* handles, connections and servers not yet closed */
 	void (*closed_cb)(void *arg);
 	void *closed_arg;
 };
 
-static void attempt(struct epmd_register *r, bool six);
+static void start_registration(struct epmd_register *r, bool ipv6);
 
-static void register_move(struct epmd_register *r, enum register_state next)
+static void set_state(struct epmd_register *r, enum register_state next)
 {
-	assert(register_next[r->state] & BIT(next));
+	assert(valid_transitions[r->state] & BIT(next));
 	r->state = next;
 }
 
-static void register_maybe_closed(void *arg)
+static void register_unref(void *arg)
 {
 	struct epmd_register *r = arg;
 
-	r->open--;
-	if (!r->closing || r->open > 0)
+	r->n_open--;
+	if (!r->closing || r->n_open > 0)
 		return;
 	if (r->closed_cb != NULL)
 		r->closed_cb(r->closed_arg);
 	free(r);
 }
 
-static void timer_closed(uv_handle_t *handle)
+static void on_timer_closed(uv_handle_t *handle)
 {
-	register_maybe_closed(handle->data);
+	register_unref(handle->data);
 }
 
-static void conn_closed(uv_handle_t *handle)
+static void on_conn_closed(uv_handle_t *handle)
 {
 	struct register_conn *c = handle->data;
 	struct epmd_register *r = c->owner;
 
 	buf_close(&c->in);
 	free(c);
-	register_maybe_closed(r);
+	register_unref(r);
 }
 
 static void conn_drop(struct epmd_register *r)
@@ -97,71 +97,71 @@ static void conn_drop(struct epmd_register *r)
 
 	r->conn = NULL;
 	if (c != NULL)
-		uv_close((uv_handle_t *)&c->tcp, conn_closed);
+		uv_close((uv_handle_t *)&c->tcp, on_conn_closed);
 }
 
 /* Count an attempt that got no response. Repeated failures are reported once, since they suggest
  * that another program is using the EPMD port. */
-static void note_unanswered(struct epmd_register *r)
+static void count_unanswered_attempt(struct epmd_register *r)
 {
-	if (++r->unanswered == EPMD_UNANSWERED_TOLD)
+	if (++r->unanswered == EPMD_WARN_AFTER_ATTEMPTS)
 		r->cb(r->arg, true,
 		      "what listens on EPMD's port of this host does not answer: no other node "
 		      "finds this one; stop that program");
 }
 
-static void timer_due(uv_timer_t *timer)
+static void on_timer(uv_timer_t *timer)
 {
 	struct epmd_register *r = timer->data;
 
-	if (r->state == REGISTER_ASKING) {
-		note_unanswered(r);
+	if (r->state == REGISTER_PENDING) {
+		count_unanswered_attempt(r);
 		conn_drop(r);
-		register_move(r, REGISTER_IDLE);
+		set_state(r, REGISTER_IDLE);
 	}
-	attempt(r, false);
+	start_registration(r, false);
 }
 
-static void retry_in(struct epmd_register *r, uint64_t ms)
+static void schedule_retry(struct epmd_register *r, uint64_t ms)
 {
 	int rc;
 
 	conn_drop(r);
-	register_move(r, REGISTER_IDLE);
+	set_state(r, REGISTER_IDLE);
 	if (r->closing)
 		return;
-	rc = uv_timer_start(&r->timer, timer_due, ms, 0);
+	rc = uv_timer_start(&r->timer, on_timer, ms, 0);
 	assert(rc == 0);
 }
 
-static void serve_instead(struct epmd_register *r)
+static void start_embedded_epmd(struct epmd_register *r)
 {
-	if (epmd_serve_open(r->loop, r->port, false, NULL, NULL, &r->serve) != ST_OK) {
+	if (epmd_service_open(r->loop, r->port, false, NULL, NULL, &r->embedded) != ST_OK) {
 		/* Another node bound the port first, or is not accepting connections yet. */
-		retry_in(r, EPMD_RETRY_MS);
+		schedule_retry(r, EPMD_RETRY_MS);
 		return;
 	}
-	r->open++;
+	r->n_open++;
 	conn_drop(r);
 	uv_timer_stop(&r->timer);
-	register_move(r, REGISTER_SERVING);
-	if (epmd_serve_register(r->serve, &r->node) != ST_OK)
+	set_state(r, REGISTER_SERVING);
+	if (epmd_service_register(r->embedded, &r->node) != ST_OK)
 		r->cb(r->arg, true, "our own EPMD does not take our name");
 	else
 		r->cb(r->arg, false,
 		      "no EPMD answers on this host: serving its protocol ourselves");
 }
 
-static void on_answer(struct epmd_register *r)
+static void handle_alive_response(struct epmd_register *r)
 {
 	struct register_conn *c = r->conn;
 	uint32_t creation;
 
-	switch (epmd_alive_decode(c->in.base, c->in.len, &creation)) {
+	switch (epmd_alive_response_decode(c->in.base, c->in.len, &creation)) {
 	case ST_OK:
 		uv_timer_stop(&r->timer);
-		register_move(r, REGISTER_DONE);
-		r->told_taken = false;
+		set_state(r, REGISTER_DONE);
+		r->conflict_reported = false;
 		r->unanswered = 0;
 		buf_reset(&c->in);
 		r->cb(r->arg, false, "registered with the EPMD of this host");
@@ -169,19 +169,19 @@ static void on_answer(struct epmd_register *r)
 	case ST_AGAIN:
 		return;
 	case ST_REFUSED:
-		if (!r->told_taken)
+		if (!r->conflict_reported)
 			r->cb(r->arg, true,
 			      "EPMD knows another live node of this name on this host: stop that "
 			      "one or choose another name");
-		r->told_taken = true;
+		r->conflict_reported = true;
 		break;
 	default:
 		break;
 	}
-	retry_in(r, EPMD_TAKEN_RETRY_MS);
+	schedule_retry(r, EPMD_NAME_IN_USE_RETRY_MS);
 }
 
-static void conn_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
+static void on_conn_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 {
 	struct register_conn *c = handle->data;
 
@@ -189,7 +189,7 @@ static void conn_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 	*ret = uv_buf_init(c->chunk, sizeof c->chunk);
 }
 
-static void conn_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
+static void on_conn_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 {
 	struct register_conn *c = stream->data;
 	struct epmd_register *r = c->owner;
@@ -197,20 +197,20 @@ static void conn_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 	if (c != r->conn)
 		return;
 	if (n < 0) {
-		if (r->state == REGISTER_ASKING)
-			note_unanswered(r);
+		if (r->state == REGISTER_PENDING)
+			count_unanswered_attempt(r);
 		/* If EPMD exited after registration, retry immediately to take over its port. */
-		retry_in(r, r->state == REGISTER_DONE ? 0 : EPMD_RETRY_MS);
+		schedule_retry(r, r->state == REGISTER_DONE ? 0 : EPMD_RETRY_MS);
 		return;
 	}
 	buf_bytes(&c->in, chunk->base, (size_t)n);
-	if (r->state == REGISTER_ASKING)
-		on_answer(r);
+	if (r->state == REGISTER_PENDING)
+		handle_alive_response(r);
 	else
 		buf_reset(&c->in); /* no data is expected after registration */
 }
 
-static void conn_connected(uv_connect_t *req, int status)
+static void on_connect(uv_connect_t *req, int status)
 {
 	struct register_conn *c = req->data;
 	struct epmd_register *r = c->owner;
@@ -221,14 +221,14 @@ static void conn_connected(uv_connect_t *req, int status)
 
 	if (c != r->conn)
 		return;
-	if (status != 0 && !c->six) {
+	if (status != 0 && !c->ipv6) {
 		conn_drop(r);
-		register_move(r, REGISTER_IDLE);
-		attempt(r, true);
+		set_state(r, REGISTER_IDLE);
+		start_registration(r, true);
 		return;
 	}
 	if (status != 0) {
-		serve_instead(r);
+		start_embedded_epmd(r);
 		return;
 	}
 	request.node = r->node;
@@ -237,43 +237,43 @@ static void conn_connected(uv_connect_t *req, int status)
 	bytes = uv_buf_init((char *)out.base, (unsigned)out.len);
 	sent = buf_status(&out) == ST_OK &&
 	       uv_try_write((uv_stream_t *)&c->tcp, &bytes, 1) == (int)out.len &&
-	       uv_read_start((uv_stream_t *)&c->tcp, conn_alloc, conn_read) == 0;
+	       uv_read_start((uv_stream_t *)&c->tcp, on_conn_alloc, on_conn_read) == 0;
 	buf_close(&out);
 	if (!sent)
-		retry_in(r, EPMD_RETRY_MS);
+		schedule_retry(r, EPMD_RETRY_MS);
 }
 
-static void attempt(struct epmd_register *r, bool six)
+static void start_registration(struct epmd_register *r, bool ipv6)
 {
-	const union address to = six ? (union address){.six = {.sin6_family = AF_INET6,
+	const union address to = ipv6 ? (union address){.v6 = {.sin6_family = AF_INET6,
 	                                                       .sin6_port = htons(r->port),
 	                                                       .sin6_addr = IN6ADDR_LOOPBACK_INIT}}
-	                             : address_loopback(1, r->port);
+	                              : address_loopback(1, r->port);
 	struct register_conn *c = calloc(1, sizeof *c);
 	int rc;
 
 	assert(r->conn == NULL);
 	if (c == NULL || uv_tcp_init(r->loop, &c->tcp) != 0) {
 		free(c);
-		retry_in(r, EPMD_RETRY_MS);
+		schedule_retry(r, EPMD_RETRY_MS);
 		return;
 	}
 	buf_init(&c->in, sizeof c->chunk);
 	c->owner = r;
-	c->six = six;
+	c->ipv6 = ipv6;
 	c->tcp.data = c;
 	c->connect.data = c;
 	r->conn = c;
-	r->open++;
-	register_move(r, REGISTER_ASKING);
-	rc = uv_timer_start(&r->timer, timer_due, EPMD_ATTEMPT_MS, 0);
+	r->n_open++;
+	set_state(r, REGISTER_PENDING);
+	rc = uv_timer_start(&r->timer, on_timer, EPMD_ATTEMPT_MS, 0);
 	assert(rc == 0);
-	if (uv_tcp_connect(&c->connect, &c->tcp, &to.any, conn_connected) == 0)
+	if (uv_tcp_connect(&c->connect, &c->tcp, &to.any, on_connect) == 0)
 		return;
-	if (six)
-		serve_instead(r); /* this host has no IPv6 */
+	if (ipv6)
+		start_embedded_epmd(r); /* this host has no IPv6 */
 	else
-		retry_in(r, EPMD_RETRY_MS);
+		schedule_retry(r, EPMD_RETRY_MS);
 }
 
 enum status epmd_register_open(struct uv_loop_s *loop, uint16_t port, const struct epmd_node *node,
@@ -287,13 +287,13 @@ enum status epmd_register_open(struct uv_loop_s *loop, uint16_t port, const stru
 	rc = uv_timer_init(loop, &r->timer);
 	assert(rc == 0);
 	r->timer.data = r;
-	r->open = 1;
+	r->n_open = 1;
 	r->loop = loop;
 	r->port = port;
 	r->node = *node;
 	r->cb = cb;
 	r->arg = arg;
-	attempt(r, false);
+	start_registration(r, false);
 	*ret = r;
 	return ST_OK;
 }
@@ -305,7 +305,7 @@ void epmd_register_close(struct epmd_register *r, void (*closed_cb)(void *arg), 
 	r->closed_cb = closed_cb;
 	r->closed_arg = arg;
 	conn_drop(r);
-	if (r->serve != NULL)
-		epmd_serve_close(r->serve, register_maybe_closed, r);
-	uv_close((uv_handle_t *)&r->timer, timer_closed);
+	if (r->embedded != NULL)
+		epmd_service_close(r->embedded, register_unref, r);
+	uv_close((uv_handle_t *)&r->timer, on_timer_closed);
 }

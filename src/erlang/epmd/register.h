@@ -16,7 +16,7 @@ struct epmd_register;
 
 /* Reports a change in EPMD registration status. text is a message for the log. failed is true if
  * other nodes cannot discover this one, because its name is in use or EPMD is not responding. */
-typedef void (*epmd_register_cb)(void *arg, bool taken, const char *text);
+typedef void (*epmd_register_cb)(void *arg, bool failed, const char *text);
 
 /* Start registering node with the local EPMD on port, and keep it registered until
  * epmd_register_close(). Starts an embedded EPMD if none is listening. Copies *node and reports

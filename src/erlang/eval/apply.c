@@ -7,13 +7,13 @@
 
 /* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers are meant */
 
-bool apply_is_fun(const struct term *t, unsigned arity)
+bool is_fun_of_arity(const struct term *t, unsigned arity)
 {
-	return term_type(t) == TERM_FUN && term_fun_of(t)->arity == arity;
+	return term_type(t) == TERM_FUN && term_fun_value(t)->arity == arity;
 }
 
-static const struct term *undefined(struct machine *m, const char *module, const char *function,
-                                    size_t n)
+static const struct term *raise_undef(struct machine *m, const char *module, const char *function,
+                                      size_t n)
 {
 	struct buf text;
 	const char *copy = NULL;
@@ -33,31 +33,31 @@ static const struct term *undefined(struct machine *m, const char *module, const
 
 /* Return the result of a host call recorded in this or an earlier run of the program. Returns NULL
  * and sets m->signal if the call is pending or failed. */
-static const struct term *answered(struct machine *m, const struct host_call *c, const char *module,
-                                   const char *function, size_t n)
+static const struct term *host_call_result(struct machine *m, const struct host_call *c,
+                                           const char *module, const char *function, size_t n)
 {
 	switch (c->state) {
-	case CALL_PENDING:
+	case HOST_CALL_PENDING:
 		m->signal = SIGNAL_WAIT;
 		return NULL;
-	case CALL_VALUE:
+	case HOST_CALL_RETURNED:
 		return c->value;
-	case CALL_RAISE:
+	case HOST_CALL_RAISED:
 		return machine_error(m, c->value);
-	case CALL_UNDEFINED:
-		return undefined(m, module, function, n);
+	case HOST_CALL_UNDEFINED:
+		return raise_undef(m, module, function, n);
 	}
 	return NULL;
 }
 
-static bool ask_host(struct machine *m, uint32_t number, const char *module, const char *function,
-                     const struct term *const args[], size_t n)
+static bool start_host_call(struct machine *m, uint32_t number, const char *module,
+                            const char *function, const struct term *const args[], size_t n)
 {
 	struct host_calls *calls = m->calls;
-	struct host_call *c = &calls->at[number];
+	struct host_call *c = &calls->items[number];
 	const struct term **copies = arena_alloc(&calls->arena, (n + 1) * sizeof *copies);
 	const struct term *value = NULL;
-	enum host_answer answer = HOST_UNDEFINED;
+	enum host_call_result result = HOST_UNDEFINED;
 
 	for (size_t i = 0; copies != NULL && i < n; i++) {
 		copies[i] = term_copy(&calls->arena, args[i]);
@@ -67,15 +67,15 @@ static bool ask_host(struct machine *m, uint32_t number, const char *module, con
 	if (copies == NULL)
 		return false;
 	if (m->host != NULL && m->host->call != NULL)
-		answer = m->host->call(m->host->arg, number, module, function, copies, n,
+		result = m->host->call(m->host->arg, number, module, function, copies, n,
 		                       &calls->arena, &value);
-	if ((answer == HOST_VALUE || answer == HOST_RAISE) && value == NULL)
+	if ((result == HOST_VALUE || result == HOST_RAISE) && value == NULL)
 		return false;
 	c->value = value;
-	c->state = answer == HOST_VALUE   ? CALL_VALUE
-	           : answer == HOST_RAISE ? CALL_RAISE
-	           : answer == HOST_WAIT  ? CALL_PENDING
-	                                  : CALL_UNDEFINED;
+	c->state = result == HOST_VALUE     ? HOST_CALL_RETURNED
+	           : result == HOST_RAISE   ? HOST_CALL_RAISED
+	           : result == HOST_PENDING ? HOST_CALL_PENDING
+	                                    : HOST_CALL_UNDEFINED;
 	calls->n++;
 	return true;
 }
@@ -86,11 +86,11 @@ static const struct term *call_host(struct machine *m, const char *module, const
 	const uint32_t number = m->next_call;
 
 	if (number >= m->limits->calls)
-		return machine_limit(m, "too many calls of the node's functions");
-	if (number == m->calls->n && !ask_host(m, number, module, function, args, n))
-		return machine_limit(m, "the arguments or answers of calls are too large");
+		return machine_raise_limit(m, "too many calls of the node's functions");
+	if (number == m->calls->n && !start_host_call(m, number, module, function, args, n))
+		return machine_raise_limit(m, "the arguments or answers of calls are too large");
 	m->next_call++;
-	return answered(m, &m->calls->at[number], module, function, n);
+	return host_call_result(m, &m->calls->items[number], module, function, n);
 }
 
 const struct term *apply_function(struct machine *m, const char *module, const char *function,
@@ -106,28 +106,28 @@ const struct term *apply_function(struct machine *m, const char *module, const c
 	v = b->fn(m, args);
 	machine_leave(m);
 	if (v == NULL && m->signal == SIGNAL_NONE)
-		return machine_limit(m, NULL);
+		return machine_raise_limit(m, NULL);
 	return m->signal == SIGNAL_NONE ? v : NULL;
 }
 
-static const struct term *badarity(struct machine *m, const struct term *fun,
-                                   const struct term *const args[], size_t n)
+static const struct term *raise_badarity(struct machine *m, const struct term *fun,
+                                         const struct term *const args[], size_t n)
 {
 	const struct term *list = term_list(m->arena, args, n);
 
-	return machine_error_with(m, "badarity", term_tuple2(m->arena, fun, list));
+	return machine_error_tagged(m, "badarity", term_tuple2(m->arena, fun, list));
 }
 
-static enum match match_head(struct machine *m, const struct ast_clause *c,
-                             const struct term *const args[], const struct binding **env)
+static enum match match_clause_head(struct machine *m, const struct ast_clause *c,
+                                    const struct term *const args[], const struct binding **env)
 {
 	const struct binding *barrier = *env;
 	enum match result = MATCH_YES;
 
 	for (size_t i = 0; result == MATCH_YES && i < c->n_patterns; i++)
 		result = match_pattern(m, c->patterns[i], args[i], env, barrier);
-	if (result == MATCH_YES && !control_guards(m, c, *env))
-		return m->signal == SIGNAL_NONE ? MATCH_NO : MATCH_FAILED;
+	if (result == MATCH_YES && !eval_guards(m, c, *env))
+		return m->signal == SIGNAL_NONE ? MATCH_NO : MATCH_ERROR;
 	return result;
 }
 
@@ -135,7 +135,7 @@ static enum match match_head(struct machine *m, const struct ast_clause *c,
 static const struct term *call_closure(struct machine *m, const struct term *fun,
                                        const struct term *const args[])
 {
-	const struct closure *closure = term_fun_of(fun)->closure;
+	const struct closure *closure = term_fun_value(fun)->closure;
 	const struct ast *x = closure->fun;
 
 	for (size_t i = 0; i < x->n_clauses; i++) {
@@ -144,11 +144,11 @@ static const struct term *call_closure(struct machine *m, const struct term *fun
 
 		if (x->name != NULL && !machine_bind(m, x->name, fun, &env))
 			return NULL;
-		result = match_head(m, &x->clauses[i], args, &env);
-		if (result == MATCH_FAILED)
+		result = match_clause_head(m, &x->clauses[i], args, &env);
+		if (result == MATCH_ERROR)
 			return NULL;
 		if (result == MATCH_YES)
-			return machine_body(m, x->clauses[i].body, &env, true);
+			return machine_eval_body(m, x->clauses[i].body, &env, true);
 	}
 	return machine_error_atom(m, "function_clause");
 }
@@ -159,12 +159,12 @@ static const struct term *call_once(struct machine *m, const struct term *fun,
 	const struct term_fun *f;
 
 	if (term_type(fun) != TERM_FUN)
-		return machine_error_with(m, "badfun", fun);
-	f = term_fun_of(fun);
+		return machine_error_tagged(m, "badfun", fun);
+	f = term_fun_value(fun);
 	if (f->kind == TERM_FUN_OPAQUE)
-		return machine_error_with(m, "badfun", fun);
+		return machine_error_tagged(m, "badfun", fun);
 	if (f->arity != n)
-		return badarity(m, fun, args, n);
+		return raise_badarity(m, fun, args, n);
 	if (f->kind == TERM_FUN_EXPORT)
 		return apply_function(m, f->module, f->function, args, n);
 	return call_closure(m, fun, args);
@@ -184,26 +184,26 @@ const struct term *apply_fun(struct machine *m, const struct term *fun,
 		if (!machine_charge(m, 1))
 			v = NULL;
 		else
-			v = call_once(m, fun, m->tail_args, m->tail_n);
+			v = call_once(m, fun, m->tail_args, m->n_tail_args);
 	}
 	m->tail_fun = NULL;
 	machine_leave(m);
 	if (v == NULL && m->signal == SIGNAL_NONE)
-		return machine_limit(m, NULL);
+		return machine_raise_limit(m, NULL);
 	return m->signal == SIGNAL_NONE ? v : NULL;
 }
 
-static const struct term **arguments(struct machine *m, const struct ast *x,
-                                     const struct binding **env)
+static const struct term **eval_arguments(struct machine *m, const struct ast *x,
+                                          const struct binding **env)
 {
-	const struct term **args = arena_alloc(m->arena, x->n_kids * sizeof *args);
+	const struct term **args = arena_alloc(m->arena, x->n_children * sizeof *args);
 
 	if (args == NULL) {
-		(void)machine_limit(m, NULL);
+		(void)machine_raise_limit(m, NULL);
 		return NULL;
 	}
-	for (size_t i = 1; i < x->n_kids; i++) {
-		args[i - 1] = machine_eval(m, x->kids[i], env, false);
+	for (size_t i = 1; i < x->n_children; i++) {
+		args[i - 1] = machine_eval(m, x->children[i], env, false);
 		if (args[i - 1] == NULL)
 			return NULL;
 	}
@@ -213,48 +213,48 @@ static const struct term **arguments(struct machine *m, const struct ast *x,
 static const struct term *call_remote(struct machine *m, const struct ast *x,
                                       const struct binding **env)
 {
-	const struct ast *callee = x->kids[0];
-	const struct term *module = machine_eval(m, callee->kids[0], env, false);
+	const struct ast *callee = x->children[0];
+	const struct term *module = machine_eval(m, callee->children[0], env, false);
 	const struct term *function;
 	const struct term **args;
 
 	if (module == NULL)
 		return NULL;
-	function = machine_eval(m, callee->kids[1], env, false);
-	args = function == NULL ? NULL : arguments(m, x, env);
+	function = machine_eval(m, callee->children[1], env, false);
+	args = function == NULL ? NULL : eval_arguments(m, x, env);
 	if (args == NULL)
 		return NULL;
 	if (term_type(module) != TERM_ATOM || term_type(function) != TERM_ATOM)
 		return machine_error_atom(m, "badarg");
 	return apply_function(m, term_atom_text(module), term_atom_text(function), args,
-	                      x->n_kids - 1);
+	                      x->n_children - 1);
 }
 
 const struct term *apply_call(struct machine *m, const struct ast *x, const struct binding **env,
                               bool tail)
 {
-	const struct ast *callee = x->kids[0];
+	const struct ast *callee = x->children[0];
 	const struct term **args;
 	const struct term *fun;
 
 	if (callee->kind == AST_REMOTE)
 		return call_remote(m, x, env);
 	if (callee->kind == AST_LITERAL && term_type(callee->value) == TERM_ATOM) {
-		args = arguments(m, x, env);
+		args = eval_arguments(m, x, env);
 		if (args == NULL)
 			return NULL;
 		return apply_function(m, "erlang", term_atom_text(callee->value), args,
-		                      x->n_kids - 1);
+		                      x->n_children - 1);
 	}
 	fun = machine_eval(m, callee, env, false);
-	args = fun == NULL ? NULL : arguments(m, x, env);
+	args = fun == NULL ? NULL : eval_arguments(m, x, env);
 	if (args == NULL)
 		return NULL;
 	if (!tail)
-		return apply_fun(m, fun, args, x->n_kids - 1);
+		return apply_fun(m, fun, args, x->n_children - 1);
 	m->tail_fun = fun;
 	m->tail_args = args;
-	m->tail_n = x->n_kids - 1;
+	m->n_tail_args = x->n_children - 1;
 	return fun;
 }
 /* NOLINTEND(bugprone-sizeof-expression) */

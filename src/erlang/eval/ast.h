@@ -78,7 +78,7 @@ struct ast_segment {
 	const struct ast *value;
 	const struct ast *size; /* NULL for the type's default size */
 	enum segment_type type;
-	bool little;
+	bool little_endian;
 	bool is_signed;
 	unsigned unit; /* the segment has size * unit bits */
 };
@@ -111,8 +111,8 @@ struct ast {
 	unsigned column;
 	const struct term *value; /* value of an AST_LITERAL */
 	const char *name;         /* variable or fun name; interned, so comparable by pointer */
-	const struct ast **kids;
-	size_t n_kids;
+	const struct ast **children;
+	size_t n_children;
 	const struct ast *tail;
 	const bool *exact; /* for each AST_MAP pair, true for := and false for => */
 	const struct ast_clause *clauses;

@@ -12,7 +12,7 @@
 void bits_writer_init(struct bits_writer *w)
 {
 	buf_init(&w->bytes, EVAL_BITS_MAX / 8 + 1);
-	w->n = 0;
+	w->n_bits = 0;
 }
 
 void bits_writer_close(struct bits_writer *w)
@@ -20,23 +20,23 @@ void bits_writer_close(struct bits_writer *w)
 	buf_close(&w->bytes);
 }
 
-const struct term *bits_writer_term(struct machine *m, struct bits_writer *w)
+const struct term *bits_writer_to_term(struct machine *m, struct bits_writer *w)
 {
-	static const uint8_t none[1];
+	static const uint8_t empty[1];
 
 	if (buf_status(&w->bytes) != ST_OK)
-		return machine_limit(m, NULL);
-	return term_bitstring(m->arena, w->bytes.base == NULL ? none : w->bytes.base, w->n);
+		return machine_raise_limit(m, NULL);
+	return term_bitstring(m->arena, w->bytes.base == NULL ? empty : w->bytes.base, w->n_bits);
 }
 
-void bits_copy(uint8_t *ret, const uint8_t *bytes, size_t from, size_t n)
+void bits_copy(uint8_t *ret, const uint8_t *bytes, size_t bit_offset, size_t n)
 {
-	const unsigned shift = from % 8;
+	const unsigned shift = bit_offset % 8;
 	const size_t len = (n + 7) / 8;
 
 	if (n == 0)
 		return;
-	bytes += from / 8;
+	bytes += bit_offset / 8;
 	if (shift == 0) {
 		memcpy(ret, bytes, len);
 	} else {
@@ -50,9 +50,10 @@ void bits_copy(uint8_t *ret, const uint8_t *bytes, size_t from, size_t n)
 		ret[len - 1] &= (uint8_t)(0xff00u >> (n % 8));
 }
 
-bool bits_put(struct machine *m, struct bits_writer *w, const uint8_t *bytes, size_t from, size_t n)
+bool bits_write(struct machine *m, struct bits_writer *w, const uint8_t *bytes, size_t bit_offset,
+                size_t n)
 {
-	const size_t used = w->n % 8;
+	const size_t used = w->n_bits % 8;
 	size_t taken = 0;
 	uint8_t *at;
 
@@ -62,29 +63,29 @@ bool bits_put(struct machine *m, struct bits_writer *w, const uint8_t *bytes, si
 		uint8_t first = 0;
 
 		taken = n < 8 - used ? n : 8 - used;
-		bits_copy(&first, bytes, from, taken);
+		bits_copy(&first, bytes, bit_offset, taken);
 		w->bytes.base[w->bytes.len - 1] |= (uint8_t)(first >> used);
 	}
 	if (n > taken) {
 		at = buf_extend(&w->bytes, (n - taken + 7) / 8);
 		if (at == NULL) {
-			(void)machine_limit(m, NULL);
+			(void)machine_raise_limit(m, NULL);
 			return false;
 		}
-		bits_copy(at, bytes, from + taken, n - taken);
+		bits_copy(at, bytes, bit_offset + taken, n - taken);
 	}
-	w->n += n;
+	w->n_bits += n;
 	return true;
 }
 
-bool bits_append(struct machine *m, struct bits_writer *w, const struct term *t, size_t n)
+bool bits_append_term(struct machine *m, struct bits_writer *w, const struct term *t, size_t n)
 {
 	assert(n <= term_bit_size(t));
-	return bits_put(m, w, term_binary_bytes(t).base, 0, n);
+	return bits_write(m, w, term_binary_bytes(t).base, 0, n);
 }
 
-bool bits_field_size(struct machine *m, const struct ast_segment *s, const struct binding **env,
-                     size_t *ret)
+bool bits_segment_size(struct machine *m, const struct ast_segment *s, const struct binding **env,
+                       size_t *ret)
 {
 	const struct term *t;
 	int64_t size;
@@ -102,7 +103,7 @@ bool bits_field_size(struct machine *m, const struct ast_segment *s, const struc
 	if (size < 0)
 		return false;
 	if (size > EVAL_BITS_MAX / (int64_t)s->unit) {
-		(void)machine_limit(m, "a binary is too large");
+		(void)machine_raise_limit(m, "a binary is too large");
 		return false;
 	}
 	*ret = (size_t)size * s->unit;
@@ -117,7 +118,7 @@ static bool badarg(struct machine *m)
 
 /* Store the low len bytes of integer v in little-endian two's complement. magnitude is scratch
  * space for the absolute value. */
-static void to_little(const struct term *v, uint8_t *bytes, size_t len, uint8_t *magnitude)
+static void encode_integer_le(const struct term *v, uint8_t *bytes, size_t len, uint8_t *magnitude)
 {
 	const size_t count = integer_byte_count(v);
 	unsigned carry = 1;
@@ -135,7 +136,7 @@ static void to_little(const struct term *v, uint8_t *bytes, size_t len, uint8_t 
 	}
 }
 
-static void reverse(uint8_t *bytes, size_t len)
+static void reverse_bytes(uint8_t *bytes, size_t len)
 {
 	for (size_t i = 0; i < len / 2; i++) {
 		uint8_t b = bytes[i];
@@ -145,11 +146,11 @@ static void reverse(uint8_t *bytes, size_t len)
 	}
 }
 
-static bool put_integer(struct machine *m, struct bits_writer *w, const struct term *v, size_t n,
-                        bool little)
+static bool write_integer(struct machine *m, struct bits_writer *w, const struct term *v, size_t n,
+                          bool little)
 {
 	const size_t len = (n + 7) / 8;
-	const size_t part = n % 8;
+	const size_t extra_bits = n % 8;
 	uint8_t *magnitude;
 	uint8_t *bytes;
 
@@ -160,15 +161,16 @@ static bool put_integer(struct machine *m, struct bits_writer *w, const struct t
 	bytes = arena_alloc(m->arena, len);
 	magnitude = arena_alloc(m->arena, integer_byte_count(v) + 1);
 	if (bytes == NULL || magnitude == NULL) {
-		(void)machine_limit(m, NULL);
+		(void)machine_raise_limit(m, NULL);
 		return false;
 	}
-	to_little(v, bytes, len, magnitude);
+	encode_integer_le(v, bytes, len, magnitude);
 	if (little)
-		return bits_put(m, w, bytes, 0, n - part) &&
-		       (part == 0 || bits_put(m, w, &bytes[len - 1], 8 - part, part));
-	reverse(bytes, len);
-	return bits_put(m, w, bytes, 8 * len - n, n);
+		return bits_write(m, w, bytes, 0, n - extra_bits) &&
+		       (extra_bits == 0 ||
+		        bits_write(m, w, &bytes[len - 1], 8 - extra_bits, extra_bits));
+	reverse_bytes(bytes, len);
+	return bits_write(m, w, bytes, 8 * len - n, n);
 }
 
 double bits_half_to_double(uint16_t half)
@@ -200,8 +202,8 @@ uint16_t bits_double_to_half(double v)
 	                          (unsigned)nearbyint(ldexp(fraction, 11))));
 }
 
-static bool put_float(struct machine *m, struct bits_writer *w, const struct term *t, size_t n,
-                      bool little)
+static bool write_float(struct machine *m, struct bits_writer *w, const struct term *t, size_t n,
+                        bool little)
 {
 	uint8_t bytes[8];
 	uint64_t bits;
@@ -232,12 +234,12 @@ static bool put_float(struct machine *m, struct bits_writer *w, const struct ter
 	for (size_t i = 0; i < n / 8; i++)
 		bytes[i] = (uint8_t)(bits >> (n - 8 - 8 * i));
 	if (little)
-		reverse(bytes, n / 8);
-	return bits_put(m, w, bytes, 0, n);
+		reverse_bytes(bytes, n / 8);
+	return bits_write(m, w, bytes, 0, n);
 }
 
-static bool put_unicode(struct machine *m, struct bits_writer *w, const struct term *t,
-                        const struct ast_segment *s)
+static bool write_unicode(struct machine *m, struct bits_writer *w, const struct term *t,
+                          const struct ast_segment *s)
 {
 	uint8_t bytes[4];
 	uint32_t code;
@@ -247,30 +249,30 @@ static bool put_unicode(struct machine *m, struct bits_writer *w, const struct t
 		return badarg(m);
 	code = (uint32_t)term_int_value(t);
 	if (s->type == SEGMENT_UTF8)
-		return bits_put(m, w, bytes, 0, 8 * utf8_write(bytes, code));
+		return bits_write(m, w, bytes, 0, 8 * utf8_write(bytes, code));
 	if (s->type == SEGMENT_UTF16 && code > 0xffff) {
 		uint32_t pair = (0xd800 + ((code - 0x10000) >> 10)) << 16 |
 		                (0xdc00 + ((code - 0x10000) & 0x3ff));
 
 		for (size_t i = 0; i < 4; i++)
 			bytes[i] = (uint8_t)(pair >> (24 - 8 * i));
-		if (s->little) {
-			reverse(bytes, 2);
-			reverse(bytes + 2, 2);
+		if (s->little_endian) {
+			reverse_bytes(bytes, 2);
+			reverse_bytes(bytes + 2, 2);
 		}
-		return bits_put(m, w, bytes, 0, 32);
+		return bits_write(m, w, bytes, 0, 32);
 	}
 	if (s->type == SEGMENT_UTF16)
 		len = 2;
 	for (size_t i = 0; i < len; i++)
 		bytes[i] = (uint8_t)(code >> (8 * (len - 1 - i)));
-	if (s->little)
-		reverse(bytes, len);
-	return bits_put(m, w, bytes, 0, 8 * len);
+	if (s->little_endian)
+		reverse_bytes(bytes, len);
+	return bits_write(m, w, bytes, 0, 8 * len);
 }
 
-static bool put_binary(struct machine *m, struct bits_writer *w, const struct term *t,
-                       const struct ast_segment *s, const struct binding **env)
+static bool write_binary(struct machine *m, struct bits_writer *w, const struct term *t,
+                         const struct ast_segment *s, const struct binding **env)
 {
 	size_t n;
 
@@ -280,51 +282,51 @@ static bool put_binary(struct machine *m, struct bits_writer *w, const struct te
 	if (s->size != NULL) {
 		size_t wanted;
 
-		if (!bits_field_size(m, s, env, &wanted) || wanted > n)
+		if (!bits_segment_size(m, s, env, &wanted) || wanted > n)
 			return badarg(m);
 		n = wanted;
 	} else if (n % s->unit != 0) {
 		return badarg(m);
 	}
-	return bits_append(m, w, t, n);
+	return bits_append_term(m, w, t, n);
 }
 
-static bool put_value(struct machine *m, struct bits_writer *w, const struct term *t,
-                      const struct ast_segment *s, const struct binding **env)
+static bool write_value(struct machine *m, struct bits_writer *w, const struct term *t,
+                        const struct ast_segment *s, const struct binding **env)
 {
 	size_t n;
 
 	switch (s->type) {
 	case SEGMENT_BINARY:
-		return put_binary(m, w, t, s, env);
+		return write_binary(m, w, t, s, env);
 	case SEGMENT_UTF8:
 	case SEGMENT_UTF16:
 	case SEGMENT_UTF32:
-		return put_unicode(m, w, t, s);
+		return write_unicode(m, w, t, s);
 	case SEGMENT_INTEGER:
 	case SEGMENT_FLOAT:
 		break;
 	}
-	if (!bits_field_size(m, s, env, &n))
+	if (!bits_segment_size(m, s, env, &n))
 		return badarg(m);
 	if (s->type == SEGMENT_FLOAT)
-		return put_float(m, w, t, n, s->little);
-	return put_integer(m, w, t, n, s->little);
+		return write_float(m, w, t, n, s->little_endian);
+	return write_integer(m, w, t, n, s->little_endian);
 }
 
-static bool put_segment(struct machine *m, struct bits_writer *w, const struct ast_segment *s,
-                        const struct binding **env)
+static bool write_segment(struct machine *m, struct bits_writer *w, const struct ast_segment *s,
+                          const struct binding **env)
 {
 	const struct ast *x = s->value;
 	const struct term *t;
 
 	if (x->kind != AST_LITERAL || !term_is_list(x->value)) {
 		t = machine_eval(m, x, env, false);
-		return t != NULL && put_value(m, w, t, s, env);
+		return t != NULL && write_value(m, w, t, s, env);
 	}
 	/* <<"text":16>> is <<$t:16, $e:16, ...>>. */
 	for (t = x->value; term_type(t) == TERM_CONS; t = term_tail(t)) {
-		if (!put_value(m, w, term_head(t), s, env))
+		if (!write_value(m, w, term_head(t), s, env))
 			return false;
 	}
 	return true;
@@ -339,9 +341,9 @@ const struct term *bits_construct(struct machine *m, const struct ast *x,
 
 	bits_writer_init(&w);
 	for (size_t i = 0; ok && i < x->n_items; i++)
-		ok = put_segment(m, &w, &x->segments[i], env);
+		ok = write_segment(m, &w, &x->segments[i], env);
 	if (ok)
-		t = bits_writer_term(m, &w);
+		t = bits_writer_to_term(m, &w);
 	bits_writer_close(&w);
 	return t;
 }

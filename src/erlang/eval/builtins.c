@@ -30,7 +30,7 @@ const struct builtin *builtin_find(const char *module, const char *function, siz
 	return NULL;
 }
 
-bool builtin_in_guards(const char *function, size_t arity)
+bool builtin_is_guard_bif(const char *function, size_t arity)
 {
 	for (const struct builtin *b = builtins_guards; b->name != NULL; b++) {
 		if (b->arity == arity && strcmp(b->name, function) == 0)

@@ -45,14 +45,14 @@ static inline const struct term *badarg(struct machine *m)
 }
 
 /* Raise the Erlang error function_clause (no clause matches the arguments). Always returns NULL. */
-static inline const struct term *no_clause(struct machine *m)
+static inline const struct term *function_clause(struct machine *m)
 {
 	return machine_error_atom(m, "function_clause");
 }
 
 /* If t is an integer other than a bignum, store it in *ret and return true. Otherwise return false
  * without raising an exception. */
-static inline bool small_int(const struct term *t, int64_t *ret)
+static inline bool get_small_int(const struct term *t, int64_t *ret)
 {
 	if (term_type(t) != TERM_INT)
 		return false;
@@ -61,22 +61,22 @@ static inline bool small_int(const struct term *t, int64_t *ret)
 }
 
 /* Result of call_predicate(). PREDICATE_FAILED means that evaluation stopped; see m->signal. */
-enum verdict { VERDICT_FALSE, VERDICT_TRUE, VERDICT_FAILED };
+enum predicate_result { PREDICATE_FALSE, PREDICATE_TRUE, PREDICATE_FAILED };
 
 /* Call the Erlang predicate fun on x. A non-boolean result raises the error {tag, Result}. Returns
  * PREDICATE_FAILED in that case, or if the call itself fails. */
-static inline enum verdict ask(struct machine *m, const struct term *fun, const struct term *x,
-                               const char *tag)
+static inline enum predicate_result call_predicate(struct machine *m, const struct term *fun,
+                                                   const struct term *x, const char *tag)
 {
 	const struct term *v = apply_fun(m, fun, &x, 1);
 
 	if (v != NULL && term_is_atom(v, "true"))
-		return VERDICT_TRUE;
+		return PREDICATE_TRUE;
 	if (v != NULL && term_is_atom(v, "false"))
-		return VERDICT_FALSE;
+		return PREDICATE_FALSE;
 	if (v != NULL)
-		(void)machine_error_with(m, tag, v);
-	return VERDICT_FAILED;
+		(void)machine_error_tagged(m, tag, v);
+	return PREDICATE_FAILED;
 }
 
 #endif

@@ -5,7 +5,7 @@
 #include "erlang/eval/limits.h"
 #include "erlang/eval/text.h"
 
-static bool bytes_of(const struct term *t, struct term_bytes *ret)
+static bool get_binary_bytes(const struct term *t, struct term_bytes *ret)
 {
 	if (term_type(t) != TERM_BINARY || term_bit_size(t) % 8 != 0)
 		return false;
@@ -16,33 +16,34 @@ static bool bytes_of(const struct term *t, struct term_bytes *ret)
 /* Search patterns, given as one binary or a list of binaries. If several match at the same offset,
  * the longest wins. */
 struct patterns {
-	struct vec at;
+	struct vec binaries;
 };
 
-static bool patterns_of(struct machine *m, const struct term *t, struct patterns *ret)
+static bool parse_patterns(struct machine *m, const struct term *t, struct patterns *ret)
 {
 	struct term_bytes bytes;
 
 	*ret = (struct patterns){{0}};
 	if (!term_is_list(t))
-		return bytes_of(t, &bytes) && bytes.len > 0 && vec_push(m, &ret->at, t);
+		return get_binary_bytes(t, &bytes) && bytes.len > 0 &&
+		       vec_push(m, &ret->binaries, t);
 	if (term_length(t) < 1)
 		return false;
 	for (; term_type(t) == TERM_CONS; t = term_tail(t)) {
-		if (!bytes_of(term_head(t), &bytes) || bytes.len == 0 ||
-		    !vec_push(m, &ret->at, term_head(t)))
+		if (!get_binary_bytes(term_head(t), &bytes) || bytes.len == 0 ||
+		    !vec_push(m, &ret->binaries, term_head(t)))
 			return false;
 	}
 	return true;
 }
 
 /* Return the length of the longest pattern that matches at this position, or 0 if none does. */
-static size_t longest_at(const struct patterns *p, const uint8_t *at, size_t left)
+static size_t longest_match_len(const struct patterns *p, const uint8_t *at, size_t left)
 {
 	size_t best = 0;
 
-	for (size_t i = 0; i < p->at.n; i++) {
-		struct term_bytes b = term_binary_bytes(p->at.at[i]);
+	for (size_t i = 0; i < p->binaries.n; i++) {
+		struct term_bytes b = term_binary_bytes(p->binaries.items[i]);
 
 		if (b.len <= left && b.len > best && memcmp(at, b.base, b.len) == 0)
 			best = b.len;
@@ -56,9 +57,9 @@ static bool next_match(struct machine *m, const struct patterns *p, const struct
                        size_t from, size_t *ret_at, size_t *ret_len)
 {
 	for (size_t at = from; at < b->len; at++) {
-		size_t len = longest_at(p, b->base + at, b->len - at);
+		size_t len = longest_match_len(p, b->base + at, b->len - at);
 
-		if (at % 16 == 0 && !machine_charge(m, 1 + p->at.n))
+		if (at % 16 == 0 && !machine_charge(m, 1 + p->binaries.n))
 			return false;
 		if (len > 0) {
 			*ret_at = at;
@@ -69,7 +70,7 @@ static bool next_match(struct machine *m, const struct patterns *p, const struct
 	return false;
 }
 
-static const struct term *part(struct machine *m, size_t at, size_t len)
+static const struct term *make_part_tuple(struct machine *m, size_t at, size_t len)
 {
 	return term_tuple2(m->arena, term_int(m->arena, (int64_t)at),
 	                   term_int(m->arena, (int64_t)len));
@@ -82,10 +83,10 @@ BUILTIN(match)
 	size_t at;
 	size_t len;
 
-	if (!bytes_of(args[0], &b) || !patterns_of(m, args[1], &p))
+	if (!get_binary_bytes(args[0], &b) || !parse_patterns(m, args[1], &p))
 		return badarg(m);
 	if (next_match(m, &p, &b, 0, &at, &len))
-		return part(m, at, len);
+		return make_part_tuple(m, at, len);
 	return m->signal == SIGNAL_NONE ? term_atom(m->arena, "nomatch") : NULL;
 }
 
@@ -98,14 +99,14 @@ BUILTIN(matches)
 	size_t at;
 	size_t len;
 
-	if (!bytes_of(args[0], &b) || !patterns_of(m, args[1], &p))
+	if (!get_binary_bytes(args[0], &b) || !parse_patterns(m, args[1], &p))
 		return badarg(m);
 	while (next_match(m, &p, &b, from, &at, &len)) {
-		if (!vec_push(m, &v, part(m, at, len)))
+		if (!vec_push(m, &v, make_part_tuple(m, at, len)))
 			return NULL;
 		from = at + len;
 	}
-	return m->signal == SIGNAL_NONE ? vec_list(m, &v) : NULL;
+	return m->signal == SIGNAL_NONE ? vec_to_list(m, &v) : NULL;
 }
 
 struct split_options {
@@ -114,7 +115,7 @@ struct split_options {
 	bool trim_all; /* drop all empty parts */
 };
 
-static bool split_options_of(const struct term *t, struct split_options *ret)
+static bool parse_split_options(const struct term *t, struct split_options *ret)
 {
 	*ret = (struct split_options){false, false, false};
 	for (; term_type(t) == TERM_CONS; t = term_tail(t)) {
@@ -150,7 +151,7 @@ static const struct term *split(struct machine *m, const struct term *const args
 	size_t at;
 	size_t len;
 
-	if (!bytes_of(args[0], &b) || !patterns_of(m, args[1], &p))
+	if (!get_binary_bytes(args[0], &b) || !parse_patterns(m, args[1], &p))
 		return badarg(m);
 	while (next_match(m, &p, &b, from, &at, &len)) {
 		if (!push_part(m, &v, o, b.base + from, at - from))
@@ -161,9 +162,9 @@ static const struct term *split(struct machine *m, const struct term *const args
 	}
 	if (m->signal != SIGNAL_NONE || !push_part(m, &v, o, b.base + from, b.len - from))
 		return NULL;
-	while (o->trim && v.n > 0 && term_bit_size(v.at[v.n - 1]) == 0)
+	while (o->trim && v.n > 0 && term_bit_size(v.items[v.n - 1]) == 0)
 		v.n--;
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
 BUILTIN(split_2)
@@ -177,12 +178,12 @@ BUILTIN(split_3)
 {
 	struct split_options o;
 
-	return split_options_of(args[2], &o) ? split(m, args, &o) : badarg(m);
+	return parse_split_options(args[2], &o) ? split(m, args, &o) : badarg(m);
 }
 
 static const struct term *replace(struct machine *m, const struct term *const args[], bool global)
 {
-	struct term_bytes with;
+	struct term_bytes replacement;
 	struct term_bytes b;
 	struct patterns p;
 	const struct term *t = NULL;
@@ -191,12 +192,13 @@ static const struct term *replace(struct machine *m, const struct term *const ar
 	size_t at;
 	size_t len;
 
-	if (!bytes_of(args[0], &b) || !patterns_of(m, args[1], &p) || !bytes_of(args[2], &with))
+	if (!get_binary_bytes(args[0], &b) || !parse_patterns(m, args[1], &p) ||
+	    !get_binary_bytes(args[2], &replacement))
 		return badarg(m);
-	buf_init(&out, EVAL_MEMORY);
+	buf_init(&out, EVAL_DEFAULT_MEMORY);
 	while (next_match(m, &p, &b, from, &at, &len)) {
 		buf_bytes(&out, b.base + from, at - from);
-		buf_bytes(&out, with.base, with.len);
+		buf_bytes(&out, replacement.base, replacement.len);
 		from = at + len;
 		if (!global)
 			break;
@@ -217,7 +219,7 @@ BUILTIN(replace_4)
 {
 	struct split_options o;
 
-	return split_options_of(args[3], &o) ? replace(m, args, o.global) : badarg(m);
+	return parse_split_options(args[3], &o) ? replace(m, args, o.global) : badarg(m);
 }
 
 BUILTIN(at)
@@ -225,7 +227,8 @@ BUILTIN(at)
 	struct term_bytes b;
 	int64_t i;
 
-	if (!bytes_of(args[0], &b) || !small_int(args[1], &i) || i < 0 || i >= (int64_t)b.len)
+	if (!get_binary_bytes(args[0], &b) || !get_small_int(args[1], &i) || i < 0 ||
+	    i >= (int64_t)b.len)
 		return badarg(m);
 	return term_int(m->arena, b.base[i]);
 }
@@ -234,27 +237,28 @@ BUILTIN(first)
 {
 	struct term_bytes b;
 
-	return bytes_of(args[0], &b) && b.len > 0 ? term_int(m->arena, b.base[0]) : badarg(m);
+	return get_binary_bytes(args[0], &b) && b.len > 0 ? term_int(m->arena, b.base[0])
+	                                                  : badarg(m);
 }
 
 BUILTIN(last)
 {
 	struct term_bytes b;
 
-	return bytes_of(args[0], &b) && b.len > 0 ? term_int(m->arena, b.base[b.len - 1])
-	                                          : badarg(m);
+	return get_binary_bytes(args[0], &b) && b.len > 0 ? term_int(m->arena, b.base[b.len - 1])
+	                                                  : badarg(m);
 }
 
-static const struct term *copies(struct machine *m, const struct term *t, int64_t n)
+static const struct term *repeat_binary(struct machine *m, const struct term *t, int64_t n)
 {
 	struct term_bytes b;
 	const struct term *out;
 	uint8_t *bytes;
 
-	if (!bytes_of(t, &b) || n < 0)
+	if (!get_binary_bytes(t, &b) || n < 0)
 		return badarg(m);
 	if (b.len > 0 && n > EVAL_BITS_MAX / 8 / (int64_t)b.len)
-		return machine_limit(m, "a binary is too large");
+		return machine_raise_limit(m, "a binary is too large");
 	if (!machine_charge(m, b.len * (uint64_t)n / 256))
 		return NULL;
 	out = term_binary_new(m->arena, b.len * (size_t)n, &bytes);
@@ -265,14 +269,14 @@ static const struct term *copies(struct machine *m, const struct term *t, int64_
 
 BUILTIN(copy_1)
 {
-	return copies(m, args[0], 1);
+	return repeat_binary(m, args[0], 1);
 }
 
 BUILTIN(copy_2)
 {
 	int64_t n;
 
-	return small_int(args[1], &n) ? copies(m, args[0], n) : badarg(m);
+	return get_small_int(args[1], &n) ? repeat_binary(m, args[0], n) : badarg(m);
 }
 
 BUILTIN(part_3)
@@ -295,14 +299,14 @@ BUILTIN(from_list)
 	return apply_function(m, "erlang", "list_to_binary", args, 1);
 }
 
-static const struct term *hex(struct machine *m, const struct term *t)
+static const struct term *binary_to_hex(struct machine *m, const struct term *t)
 {
 	static const char digits[] = "0123456789ABCDEF";
 	struct term_bytes b;
 	const struct term *out;
 	uint8_t *bytes;
 
-	if (!bytes_of(t, &b) || !machine_charge(m, b.len / 64))
+	if (!get_binary_bytes(t, &b) || !machine_charge(m, b.len / 64))
 		return badarg(m);
 	out = term_binary_new(m->arena, 2 * b.len, &bytes);
 	for (size_t i = 0; out != NULL && i < b.len; i++) {
@@ -314,7 +318,7 @@ static const struct term *hex(struct machine *m, const struct term *t)
 
 BUILTIN(encode_hex)
 {
-	return hex(m, args[0]);
+	return binary_to_hex(m, args[0]);
 }
 
 const struct builtin builtins_binary[] = {
@@ -337,35 +341,35 @@ const struct builtin builtins_binary[] = {
     {NULL, 0, NULL},
 };
 
-static const struct term *characters(struct machine *m, const struct term *t,
-                                     const struct term *encoding, bool list)
+static const struct term *convert_characters(struct machine *m, const struct term *t,
+                                             const struct term *encoding, bool list)
 {
 	struct chars c;
 	const bool latin1 = encoding != NULL && term_is_atom(encoding, "latin1");
 
-	if (!text_chars(m, t, latin1 ? TEXT_LATIN1 : TEXT_UTF8, &c))
+	if (!text_flatten_chardata(m, t, latin1 ? TEXT_LATIN1 : TEXT_UTF8, &c))
 		return badarg(m);
-	return list ? text_list(m, c.at, c.n) : text_binary(m, c.at, c.n);
+	return list ? text_to_list(m, c.data, c.n) : text_to_binary(m, c.data, c.n);
 }
 
 BUILTIN(to_list_1)
 {
-	return characters(m, args[0], NULL, true);
+	return convert_characters(m, args[0], NULL, true);
 }
 
 BUILTIN(to_list_2)
 {
-	return characters(m, args[0], args[1], true);
+	return convert_characters(m, args[0], args[1], true);
 }
 
 BUILTIN(to_binary_1)
 {
-	return characters(m, args[0], NULL, false);
+	return convert_characters(m, args[0], NULL, false);
 }
 
 BUILTIN(to_binary_2)
 {
-	return characters(m, args[0], args[1], false);
+	return convert_characters(m, args[0], args[1], false);
 }
 
 /* unicode:characters_to_binary/3. Any output encoding other than latin1 is treated as UTF-8. */
@@ -375,11 +379,11 @@ BUILTIN(to_binary_3)
 	const bool latin1 = term_is_atom(args[1], "latin1");
 	const struct term *list;
 
-	if (!text_chars(m, args[0], latin1 ? TEXT_LATIN1 : TEXT_UTF8, &c))
+	if (!text_flatten_chardata(m, args[0], latin1 ? TEXT_LATIN1 : TEXT_UTF8, &c))
 		return badarg(m);
 	if (!term_is_atom(args[2], "latin1"))
-		return text_binary(m, c.at, c.n);
-	list = text_list(m, c.at, c.n);
+		return text_to_binary(m, c.data, c.n);
+	list = text_to_list(m, c.data, c.n);
 	return list == NULL ? NULL : apply_function(m, "erlang", "list_to_binary", &list, 1);
 }
 

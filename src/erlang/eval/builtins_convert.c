@@ -16,12 +16,12 @@ enum { NUMBER_TEXT_MAX = INTEGER_BITS_MAX + 16, DECIMALS_MAX = 253 };
 /* Convert t, a Latin-1 character list if list is set and a binary otherwise, to a C string stored
  * in out. Returns NULL if t has the wrong type or contains a NUL. The caller must always close
  * out. */
-static const char *plain_text(struct machine *m, const struct term *t, bool list, struct buf *out)
+static const char *to_c_string(struct machine *m, const struct term *t, bool list, struct buf *out)
 {
 	buf_init(out, EVAL_TEXT_MAX);
 	if (list != term_is_list(t) || (!list && term_type(t) != TERM_BINARY))
 		return NULL;
-	if (!text_bytes(m, t, out) || buf_text(out) == NULL)
+	if (!text_flatten_iolist(m, t, out) || buf_text(out) == NULL)
 		return NULL;
 	return memchr(out->base, 0, out->len) == NULL ? buf_text(out) : NULL;
 }
@@ -40,7 +40,7 @@ BUILTIN(atom_to_binary)
 	return term_binary(m->arena, term_atom_text(args[0]), strlen(term_atom_text(args[0])));
 }
 
-static const struct term *atom_of_chars(struct machine *m, const struct chars *c)
+static const struct term *chars_to_atom(struct machine *m, const struct chars *c)
 {
 	uint8_t text[ATOM_BYTES_MAX];
 	size_t len = 0;
@@ -48,9 +48,9 @@ static const struct term *atom_of_chars(struct machine *m, const struct chars *c
 	if (c->n > ATOM_BYTES_MAX / 4)
 		return machine_error_atom(m, "system_limit");
 	for (size_t i = 0; i < c->n; i++) {
-		if (c->at[i] == 0)
+		if (c->data[i] == 0)
 			return badarg(m);
-		len += utf8_write(text + len, c->at[i]);
+		len += utf8_write(text + len, c->data[i]);
 	}
 	return term_atom_n(m->arena, (const char *)text, len);
 }
@@ -63,18 +63,18 @@ BUILTIN(list_to_atom)
 		if (term_type(term_head(l)) != TERM_INT)
 			return badarg(m);
 	}
-	if (!term_is_list(args[0]) || !text_chars(m, args[0], TEXT_UTF8, &c))
+	if (!term_is_list(args[0]) || !text_flatten_chardata(m, args[0], TEXT_UTF8, &c))
 		return badarg(m);
-	return atom_of_chars(m, &c);
+	return chars_to_atom(m, &c);
 }
 
 BUILTIN(binary_to_atom)
 {
 	struct chars c;
 
-	if (term_type(args[0]) != TERM_BINARY || !text_chars(m, args[0], TEXT_UTF8, &c))
+	if (term_type(args[0]) != TERM_BINARY || !text_flatten_chardata(m, args[0], TEXT_UTF8, &c))
 		return badarg(m);
-	return atom_of_chars(m, &c);
+	return chars_to_atom(m, &c);
 }
 
 static const struct term *to_integer(struct machine *m, const struct term *t, bool list,
@@ -84,7 +84,7 @@ static const struct term *to_integer(struct machine *m, const struct term *t, bo
 	enum status st = ST_INVALID;
 	struct buf text;
 
-	if (base >= 2 && base <= 36 && plain_text(m, t, list, &text) != NULL)
+	if (base >= 2 && base <= 36 && to_c_string(m, t, list, &text) != NULL)
 		st = integer_parse(m->arena, (const char *)text.base, text.len, (unsigned)base, &v);
 	buf_close(&text);
 	if (st == ST_LIMIT)
@@ -92,12 +92,12 @@ static const struct term *to_integer(struct machine *m, const struct term *t, bo
 	return st == ST_OK ? v : badarg(m);
 }
 
-static const struct term *to_integer_in(struct machine *m, const struct term *const args[],
-                                        bool list)
+static const struct term *to_integer_with_base(struct machine *m, const struct term *const args[],
+                                               bool list)
 {
 	int64_t base;
 
-	if (!small_int(args[1], &base) || base < 2 || base > 36)
+	if (!get_small_int(args[1], &base) || base < 2 || base > 36)
 		return badarg(m);
 	return to_integer(m, args[0], list, base);
 }
@@ -109,7 +109,7 @@ BUILTIN(list_to_integer)
 
 BUILTIN(list_to_integer_2)
 {
-	return to_integer_in(m, args, true);
+	return to_integer_with_base(m, args, true);
 }
 
 BUILTIN(binary_to_integer)
@@ -119,7 +119,7 @@ BUILTIN(binary_to_integer)
 
 BUILTIN(binary_to_integer_2)
 {
-	return to_integer_in(m, args, false);
+	return to_integer_with_base(m, args, false);
 }
 
 /* Check for Erlang float syntax, [+-]digits.digits[e[+-]digits], which is stricter than
@@ -148,7 +148,7 @@ static bool is_float_text(const char *text)
 static const struct term *to_float(struct machine *m, const struct term *t, bool list)
 {
 	struct buf text;
-	const char *s = plain_text(m, t, list, &text);
+	const char *s = to_c_string(m, t, list, &text);
 	double v = s != NULL && is_float_text(s) ? strtod(s, NULL) : INFINITY;
 
 	buf_close(&text);
@@ -165,8 +165,8 @@ BUILTIN(binary_to_float)
 	return to_float(m, args[0], false);
 }
 
-static const struct term *from_integer(struct machine *m, const struct term *t, int64_t base,
-                                       bool list)
+static const struct term *integer_to_text(struct machine *m, const struct term *t, int64_t base,
+                                          bool list)
 {
 	const struct term *v = NULL;
 	struct buf text;
@@ -184,65 +184,65 @@ static const struct term *from_integer(struct machine *m, const struct term *t, 
 
 BUILTIN(integer_to_list)
 {
-	return from_integer(m, args[0], 10, true);
+	return integer_to_text(m, args[0], 10, true);
 }
 
 BUILTIN(integer_to_binary)
 {
-	return from_integer(m, args[0], 10, false);
+	return integer_to_text(m, args[0], 10, false);
 }
 
 BUILTIN(integer_to_list_2)
 {
 	int64_t base;
 
-	return small_int(args[1], &base) ? from_integer(m, args[0], base, true) : badarg(m);
+	return get_small_int(args[1], &base) ? integer_to_text(m, args[0], base, true) : badarg(m);
 }
 
 BUILTIN(integer_to_binary_2)
 {
 	int64_t base;
 
-	return small_int(args[1], &base) ? from_integer(m, args[0], base, false) : badarg(m);
+	return get_small_int(args[1], &base) ? integer_to_text(m, args[0], base, false) : badarg(m);
 }
 
-struct float_form {
-	char form; /* 'e': scientific, 'f': decimals, 's': shortest */
+struct float_format {
+	char notation; /* 'e': scientific, 'f': decimals, 's': shortest */
 	int64_t digits;
 	bool compact;
 };
 
-static bool float_option(const struct term *t, struct float_form *form)
+static bool parse_float_option(const struct term *t, struct float_format *format)
 {
 	if (term_is_atom(t, "compact")) {
-		form->compact = true;
+		format->compact = true;
 		return true;
 	}
 	if (term_is_atom(t, "short")) {
-		form->form = 's';
+		format->notation = 's';
 		return true;
 	}
 	if (term_type(t) != TERM_TUPLE || term_tuple_size(t) != 2 ||
-	    !small_int(term_element(t, 1), &form->digits) || form->digits < 0)
+	    !get_small_int(term_element(t, 1), &format->digits) || format->digits < 0)
 		return false;
-	if (term_is_atom(term_element(t, 0), "decimals") && form->digits <= DECIMALS_MAX)
-		form->form = 'f';
-	else if (term_is_atom(term_element(t, 0), "scientific") && form->digits <= 249)
-		form->form = 'e';
+	if (term_is_atom(term_element(t, 0), "decimals") && format->digits <= DECIMALS_MAX)
+		format->notation = 'f';
+	else if (term_is_atom(term_element(t, 0), "scientific") && format->digits <= 249)
+		format->notation = 'e';
 	else
 		return false;
 	return true;
 }
 
-static void drop_zeros(struct buf *text)
+static void trim_trailing_zeros(struct buf *text)
 {
 	while (text->len > 1 && text->base[text->len - 1] == '0' &&
 	       text->base[text->len - 2] != '.')
 		text->len--;
 }
 
-static const struct term *from_float(struct machine *m, const struct term *t,
-                                     const struct float_form *form, bool list)
+static const struct term *float_to_text(struct machine *m, const struct term *t,
+                                        const struct float_format *format, bool list)
 {
 	const struct term *v = NULL;
 	struct buf text;
@@ -250,14 +250,14 @@ static const struct term *from_float(struct machine *m, const struct term *t,
 	if (term_type(t) != TERM_FLOAT)
 		return badarg(m);
 	buf_init(&text, 1024);
-	if (form->form == 's')
+	if (format->notation == 's')
 		term_print_float(&text, term_float_value(t));
-	else if (form->form == 'f')
-		decimal_plain(&text, term_float_value(t), (int)form->digits);
+	else if (format->notation == 'f')
+		decimal_format_plain(&text, term_float_value(t), (int)format->digits);
 	else
-		buf_printf(&text, "%.*e", (int)form->digits, term_float_value(t));
-	if (form->form == 'f' && form->compact && form->digits > 0)
-		drop_zeros(&text);
+		buf_printf(&text, "%.*e", (int)format->digits, term_float_value(t));
+	if (format->notation == 'f' && format->compact && format->digits > 0)
+		trim_trailing_zeros(&text);
 	if (buf_status(&text) == ST_OK)
 		v = list ? text_from_utf8(m, text.base, text.len)
 		         : term_binary(m->arena, text.base, text.len);
@@ -265,44 +265,44 @@ static const struct term *from_float(struct machine *m, const struct term *t,
 	return v;
 }
 
-static const struct term *from_float_with(struct machine *m, const struct term *const args[],
-                                          bool list)
+static const struct term *float_to_text_opts(struct machine *m, const struct term *const args[],
+                                             bool list)
 {
-	struct float_form form = {'e', 20, false};
+	struct float_format format = {'e', 20, false};
 	const struct term *l = args[1];
 
 	for (; term_type(l) == TERM_CONS; l = term_tail(l)) {
-		if (!float_option(term_head(l), &form))
+		if (!parse_float_option(term_head(l), &format))
 			return badarg(m);
 	}
-	return term_type(l) == TERM_NIL ? from_float(m, args[0], &form, list) : badarg(m);
+	return term_type(l) == TERM_NIL ? float_to_text(m, args[0], &format, list) : badarg(m);
 }
 
 BUILTIN(float_to_list)
 {
-	const struct float_form form = {'e', 20, false};
+	const struct float_format format = {'e', 20, false};
 
-	return from_float(m, args[0], &form, true);
+	return float_to_text(m, args[0], &format, true);
 }
 
 BUILTIN(float_to_binary)
 {
-	const struct float_form form = {'e', 20, false};
+	const struct float_format format = {'e', 20, false};
 
-	return from_float(m, args[0], &form, false);
+	return float_to_text(m, args[0], &format, false);
 }
 
 BUILTIN(float_to_list_2)
 {
-	return from_float_with(m, args, true);
+	return float_to_text_opts(m, args, true);
 }
 
 BUILTIN(float_to_binary_2)
 {
-	return from_float_with(m, args, false);
+	return float_to_text_opts(m, args, false);
 }
 
-static const struct term *bytes_list(struct machine *m, const uint8_t *bytes, size_t n)
+static const struct term *bytes_to_list(struct machine *m, const uint8_t *bytes, size_t n)
 {
 	const struct term *list = term_nil(m->arena);
 
@@ -320,7 +320,7 @@ BUILTIN(binary_to_list)
 	if (term_type(args[0]) != TERM_BINARY || term_bit_size(args[0]) % 8 != 0)
 		return badarg(m);
 	bytes = term_binary_bytes(args[0]);
-	return bytes_list(m, bytes.base, bytes.len);
+	return bytes_to_list(m, bytes.base, bytes.len);
 }
 
 BUILTIN(binary_to_list_3)
@@ -329,16 +329,16 @@ BUILTIN(binary_to_list_3)
 	int64_t first;
 	int64_t last;
 
-	if (term_type(args[0]) != TERM_BINARY || !small_int(args[1], &first) ||
-	    !small_int(args[2], &last))
+	if (term_type(args[0]) != TERM_BINARY || !get_small_int(args[1], &first) ||
+	    !get_small_int(args[2], &last))
 		return badarg(m);
 	bytes = term_binary_bytes(args[0]);
 	if (first < 1 || last < first || last > (int64_t)bytes.len)
 		return badarg(m);
-	return bytes_list(m, bytes.base + first - 1, (size_t)(last - first + 1));
+	return bytes_to_list(m, bytes.base + first - 1, (size_t)(last - first + 1));
 }
 
-static const struct term *printed(struct machine *m, const struct term *t)
+static const struct term *print_to_list(struct machine *m, const struct term *t)
 {
 	const struct term *v = NULL;
 	struct buf text;
@@ -353,22 +353,22 @@ static const struct term *printed(struct machine *m, const struct term *t)
 
 BUILTIN(pid_to_list)
 {
-	return term_type(args[0]) == TERM_PID ? printed(m, args[0]) : badarg(m);
+	return term_type(args[0]) == TERM_PID ? print_to_list(m, args[0]) : badarg(m);
 }
 
 BUILTIN(ref_to_list)
 {
-	return term_type(args[0]) == TERM_REF ? printed(m, args[0]) : badarg(m);
+	return term_type(args[0]) == TERM_REF ? print_to_list(m, args[0]) : badarg(m);
 }
 
 BUILTIN(port_to_list)
 {
-	return term_type(args[0]) == TERM_PORT ? printed(m, args[0]) : badarg(m);
+	return term_type(args[0]) == TERM_PORT ? print_to_list(m, args[0]) : badarg(m);
 }
 
 BUILTIN(fun_to_list)
 {
-	return term_type(args[0]) == TERM_FUN ? printed(m, args[0]) : badarg(m);
+	return term_type(args[0]) == TERM_FUN ? print_to_list(m, args[0]) : badarg(m);
 }
 
 const struct builtin builtins_convert[] = {

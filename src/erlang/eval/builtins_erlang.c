@@ -11,9 +11,9 @@ BUILTIN(apply_2)
 {
 	struct vec v;
 
-	if (!vec_of_list(m, args[1], &v))
+	if (!vec_from_list(m, args[1], &v))
 		return badarg(m);
-	return apply_fun(m, args[0], v.at, v.n);
+	return apply_fun(m, args[0], v.items, v.n);
 }
 
 BUILTIN(apply_3)
@@ -21,9 +21,9 @@ BUILTIN(apply_3)
 	struct vec v;
 
 	if (term_type(args[0]) != TERM_ATOM || term_type(args[1]) != TERM_ATOM ||
-	    !vec_of_list(m, args[2], &v))
+	    !vec_from_list(m, args[2], &v))
 		return badarg(m);
-	return apply_function(m, term_atom_text(args[0]), term_atom_text(args[1]), v.at, v.n);
+	return apply_function(m, term_atom_text(args[0]), term_atom_text(args[1]), v.items, v.n);
 }
 
 BUILTIN(do_error)
@@ -54,13 +54,14 @@ BUILTIN(do_raise)
 
 /* Copy the elements of a tuple into an arena array with one spare slot. Returns NULL if an
  * evaluation limit is exceeded. */
-static const struct term **elements(struct machine *m, const struct term *t, size_t *ret_n)
+static const struct term **copy_tuple_elements(struct machine *m, const struct term *t,
+                                               size_t *ret_n)
 {
 	const size_t n = term_tuple_size(t);
 	const struct term **items = arena_alloc(m->arena, (n + 1) * sizeof *items);
 
 	if (items == NULL || !machine_charge(m, n / 4)) {
-		(void)machine_limit(m, NULL);
+		(void)machine_raise_limit(m, NULL);
 		return NULL;
 	}
 	for (size_t i = 0; i < n; i++)
@@ -75,10 +76,10 @@ BUILTIN(setelement)
 	int64_t at;
 	size_t n;
 
-	if (!small_int(args[0], &at) || term_type(args[1]) != TERM_TUPLE || at < 1 ||
+	if (!get_small_int(args[0], &at) || term_type(args[1]) != TERM_TUPLE || at < 1 ||
 	    at > (int64_t)term_tuple_size(args[1]))
 		return badarg(m);
-	items = elements(m, args[1], &n);
+	items = copy_tuple_elements(m, args[1], &n);
 	if (items == NULL)
 		return NULL;
 	items[at - 1] = args[2];
@@ -92,7 +93,7 @@ BUILTIN(append_element)
 
 	if (term_type(args[0]) != TERM_TUPLE)
 		return badarg(m);
-	items = elements(m, args[0], &n);
+	items = copy_tuple_elements(m, args[0], &n);
 	if (items == NULL)
 		return NULL;
 	items[n] = args[1];
@@ -105,10 +106,10 @@ BUILTIN(insert_element)
 	int64_t at;
 	size_t n;
 
-	if (!small_int(args[0], &at) || term_type(args[1]) != TERM_TUPLE || at < 1 ||
+	if (!get_small_int(args[0], &at) || term_type(args[1]) != TERM_TUPLE || at < 1 ||
 	    at > (int64_t)term_tuple_size(args[1]) + 1)
 		return badarg(m);
-	items = elements(m, args[1], &n);
+	items = copy_tuple_elements(m, args[1], &n);
 	if (items == NULL)
 		return NULL;
 	memmove(&items[at], &items[at - 1], (n - (size_t)(at - 1)) * sizeof *items);
@@ -122,10 +123,10 @@ BUILTIN(delete_element)
 	int64_t at;
 	size_t n;
 
-	if (!small_int(args[0], &at) || term_type(args[1]) != TERM_TUPLE || at < 1 ||
+	if (!get_small_int(args[0], &at) || term_type(args[1]) != TERM_TUPLE || at < 1 ||
 	    at > (int64_t)term_tuple_size(args[1]))
 		return badarg(m);
-	items = elements(m, args[1], &n);
+	items = copy_tuple_elements(m, args[1], &n);
 	if (items == NULL)
 		return NULL;
 	memmove(&items[at - 1], &items[at], (n - (size_t)at) * sizeof *items);
@@ -137,7 +138,7 @@ BUILTIN(make_tuple)
 	const struct term **items;
 	int64_t n;
 
-	if (!small_int(args[0], &n) || n < 0)
+	if (!get_small_int(args[0], &n) || n < 0)
 		return badarg(m);
 	if (n > TERM_WEIGHT_MAX)
 		return machine_error_atom(m, "system_limit");
@@ -145,7 +146,7 @@ BUILTIN(make_tuple)
 	            ? arena_alloc(m->arena, ((size_t)n + 1) * sizeof *items)
 	            : NULL;
 	if (items == NULL)
-		return machine_limit(m, NULL);
+		return machine_raise_limit(m, NULL);
 	for (int64_t i = 0; i < n; i++)
 		items[i] = args[1];
 	return term_tuple(m->arena, items, (size_t)n);
@@ -158,7 +159,7 @@ BUILTIN(tuple_to_list)
 
 	if (term_type(args[0]) != TERM_TUPLE)
 		return badarg(m);
-	items = elements(m, args[0], &n);
+	items = copy_tuple_elements(m, args[0], &n);
 	return items == NULL ? NULL : term_list(m->arena, items, n);
 }
 
@@ -166,9 +167,9 @@ BUILTIN(list_to_tuple)
 {
 	struct vec v;
 
-	if (!vec_of_list(m, args[0], &v))
+	if (!vec_from_list(m, args[0], &v))
 		return badarg(m);
-	return term_tuple(m->arena, v.at, v.n);
+	return term_tuple(m->arena, v.items, v.n);
 }
 
 BUILTIN(binary_part)
@@ -177,8 +178,8 @@ BUILTIN(binary_part)
 	int64_t len;
 	int64_t size;
 
-	if (term_type(args[0]) != TERM_BINARY || !small_int(args[1], &start) ||
-	    !small_int(args[2], &len))
+	if (term_type(args[0]) != TERM_BINARY || !get_small_int(args[1], &start) ||
+	    !get_small_int(args[2], &len))
 		return badarg(m);
 	size = (int64_t)term_binary_bytes(args[0]).len;
 	if (len < 0 && len >= -size) {
@@ -193,14 +194,14 @@ BUILTIN(binary_part)
 
 BUILTIN(binary_part_2)
 {
-	const struct term *three[3];
+	const struct term *call_args[3];
 
 	if (term_type(args[1]) != TERM_TUPLE || term_tuple_size(args[1]) != 2)
 		return badarg(m);
-	three[0] = args[0];
-	three[1] = term_element(args[1], 0);
-	three[2] = term_element(args[1], 1);
-	return binary_part(m, three);
+	call_args[0] = args[0];
+	call_args[1] = term_element(args[1], 0);
+	call_args[2] = term_element(args[1], 1);
+	return binary_part(m, call_args);
 }
 
 BUILTIN(split_binary)
@@ -208,7 +209,7 @@ BUILTIN(split_binary)
 	struct term_bytes bytes;
 	int64_t at;
 
-	if (term_type(args[0]) != TERM_BINARY || !small_int(args[1], &at))
+	if (term_type(args[0]) != TERM_BINARY || !get_small_int(args[1], &at))
 		return badarg(m);
 	bytes = term_binary_bytes(args[0]);
 	if (at < 0 || at > (int64_t)bytes.len)
@@ -222,8 +223,8 @@ BUILTIN(iolist_size)
 	struct buf bytes;
 	const struct term *t = NULL;
 
-	buf_init(&bytes, EVAL_MEMORY);
-	if (text_bytes(m, args[0], &bytes))
+	buf_init(&bytes, EVAL_DEFAULT_MEMORY);
+	if (text_flatten_iolist(m, args[0], &bytes))
 		t = term_int(m->arena, (int64_t)bytes.len);
 	buf_close(&bytes);
 	return t == NULL ? badarg(m) : t;
@@ -234,8 +235,8 @@ BUILTIN(iolist_to_binary)
 	struct buf bytes;
 	const struct term *t = NULL;
 
-	buf_init(&bytes, EVAL_MEMORY);
-	if (text_bytes(m, args[0], &bytes))
+	buf_init(&bytes, EVAL_DEFAULT_MEMORY);
+	if (text_flatten_iolist(m, args[0], &bytes))
 		t = term_binary(m->arena, bytes.base, bytes.len);
 	buf_close(&bytes);
 	return t == NULL && !m->arena->failed ? badarg(m) : t;
@@ -247,12 +248,12 @@ BUILTIN(to_external)
 	const struct term *t = NULL;
 	enum status st;
 
-	buf_init(&bytes, EVAL_MEMORY);
+	buf_init(&bytes, EVAL_DEFAULT_MEMORY);
 	st = machine_charge(m, term_weight(args[0])) ? term_encode(args[0], &bytes) : ST_LIMIT;
 	if (st == ST_OK)
 		t = term_binary(m->arena, bytes.base, bytes.len);
 	else if (st != ST_UNSUPPORTED)
-		(void)machine_limit(m, NULL);
+		(void)machine_raise_limit(m, NULL);
 	buf_close(&bytes);
 	return st == ST_UNSUPPORTED ? badarg(m) : t;
 }
@@ -271,7 +272,7 @@ BUILTIN(from_external)
 		return NULL;
 	st = term_decode(m->arena, bytes.base, bytes.len, &used, &t);
 	if (st == ST_LIMIT || st == ST_NOMEM)
-		return machine_limit(m, NULL);
+		return machine_raise_limit(m, NULL);
 	return st == ST_OK ? t : badarg(m);
 }
 

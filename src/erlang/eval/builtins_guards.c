@@ -5,98 +5,98 @@
 #include "erlang/eval/builtins.h"
 #include "erlang/term/integer.h"
 
-static const struct term *answer(struct machine *m, bool v)
+static const struct term *make_bool(struct machine *m, bool v)
 {
 	return term_bool(m->arena, v);
 }
 
 BUILTIN(is_atom)
 {
-	return answer(m, term_type(args[0]) == TERM_ATOM);
+	return make_bool(m, term_type(args[0]) == TERM_ATOM);
 }
 
 BUILTIN(is_binary)
 {
-	return answer(m, term_type(args[0]) == TERM_BINARY && term_bit_size(args[0]) % 8 == 0);
+	return make_bool(m, term_type(args[0]) == TERM_BINARY && term_bit_size(args[0]) % 8 == 0);
 }
 
 BUILTIN(is_bitstring)
 {
-	return answer(m, term_type(args[0]) == TERM_BINARY);
+	return make_bool(m, term_type(args[0]) == TERM_BINARY);
 }
 
 BUILTIN(is_boolean)
 {
-	return answer(m, term_is_atom(args[0], "true") || term_is_atom(args[0], "false"));
+	return make_bool(m, term_is_atom(args[0], "true") || term_is_atom(args[0], "false"));
 }
 
 BUILTIN(is_float)
 {
-	return answer(m, term_type(args[0]) == TERM_FLOAT);
+	return make_bool(m, term_type(args[0]) == TERM_FLOAT);
 }
 
 BUILTIN(is_function_1)
 {
-	return answer(m, term_type(args[0]) == TERM_FUN);
+	return make_bool(m, term_type(args[0]) == TERM_FUN);
 }
 
 BUILTIN(is_function_2)
 {
 	int64_t arity;
 
-	if (!small_int(args[1], &arity) || arity < 0)
+	if (!get_small_int(args[1], &arity) || arity < 0)
 		return badarg(m);
-	return answer(m, arity <= 255 && apply_is_fun(args[0], (unsigned)arity));
+	return make_bool(m, arity <= 255 && is_fun_of_arity(args[0], (unsigned)arity));
 }
 
 BUILTIN(is_integer)
 {
-	return answer(m, term_is_integer(args[0]));
+	return make_bool(m, term_is_integer(args[0]));
 }
 
 BUILTIN(is_list)
 {
-	return answer(m, term_is_list(args[0]));
+	return make_bool(m, term_is_list(args[0]));
 }
 
 BUILTIN(is_map)
 {
-	return answer(m, term_type(args[0]) == TERM_MAP);
+	return make_bool(m, term_type(args[0]) == TERM_MAP);
 }
 
 BUILTIN(is_map_key)
 {
 	if (term_type(args[1]) != TERM_MAP)
-		return machine_error_with(m, "badmap", args[1]);
-	return answer(m, term_map_get(args[1], args[0]) != NULL);
+		return machine_error_tagged(m, "badmap", args[1]);
+	return make_bool(m, term_map_get(args[1], args[0]) != NULL);
 }
 
 BUILTIN(is_number)
 {
-	return answer(m, term_is_integer(args[0]) || term_type(args[0]) == TERM_FLOAT);
+	return make_bool(m, term_is_integer(args[0]) || term_type(args[0]) == TERM_FLOAT);
 }
 
 BUILTIN(is_pid)
 {
-	return answer(m, term_type(args[0]) == TERM_PID);
+	return make_bool(m, term_type(args[0]) == TERM_PID);
 }
 
 BUILTIN(is_port)
 {
-	return answer(m, term_type(args[0]) == TERM_PORT);
+	return make_bool(m, term_type(args[0]) == TERM_PORT);
 }
 
 BUILTIN(is_reference)
 {
-	return answer(m, term_type(args[0]) == TERM_REF);
+	return make_bool(m, term_type(args[0]) == TERM_REF);
 }
 
 BUILTIN(is_tuple)
 {
-	return answer(m, term_type(args[0]) == TERM_TUPLE);
+	return make_bool(m, term_type(args[0]) == TERM_TUPLE);
 }
 
-static bool is_record_of(const struct term *t, const struct term *tag)
+static bool has_record_tag(const struct term *t, const struct term *tag)
 {
 	return term_type(t) == TERM_TUPLE && term_tuple_size(t) > 0 &&
 	       term_compare(term_element(t, 0), tag, true) == 0;
@@ -106,17 +106,17 @@ BUILTIN(is_record_2)
 {
 	if (term_type(args[1]) != TERM_ATOM)
 		return badarg(m);
-	return answer(m, is_record_of(args[0], args[1]));
+	return make_bool(m, has_record_tag(args[0], args[1]));
 }
 
 BUILTIN(is_record_3)
 {
 	int64_t size;
 
-	if (term_type(args[1]) != TERM_ATOM || !small_int(args[2], &size))
+	if (term_type(args[1]) != TERM_ATOM || !get_small_int(args[2], &size))
 		return badarg(m);
-	return answer(m,
-	              is_record_of(args[0], args[1]) && (int64_t)term_tuple_size(args[0]) == size);
+	return make_bool(m, has_record_tag(args[0], args[1]) &&
+	                        (int64_t)term_tuple_size(args[0]) == size);
 }
 
 BUILTIN(do_abs)
@@ -144,33 +144,34 @@ BUILTIN(byte_size)
 	return term_int(m->arena, (int64_t)term_binary_bytes(args[0]).len);
 }
 
-static const struct term *rounded(struct machine *m, const struct term *t, double (*how)(double))
+static const struct term *round_to_integer(struct machine *m, const struct term *t,
+                                           double (*round_fn)(double))
 {
 	if (term_is_integer(t))
 		return t;
 	if (term_type(t) != TERM_FLOAT)
 		return badarg(m);
-	return integer_from_double(m->arena, how(term_float_value(t)));
+	return integer_from_double(m->arena, round_fn(term_float_value(t)));
 }
 
 BUILTIN(do_ceil)
 {
-	return rounded(m, args[0], ceil);
+	return round_to_integer(m, args[0], ceil);
 }
 
 BUILTIN(do_floor)
 {
-	return rounded(m, args[0], floor);
+	return round_to_integer(m, args[0], floor);
 }
 
 BUILTIN(do_round)
 {
-	return rounded(m, args[0], round);
+	return round_to_integer(m, args[0], round);
 }
 
 BUILTIN(do_trunc)
 {
-	return rounded(m, args[0], trunc);
+	return round_to_integer(m, args[0], trunc);
 }
 
 BUILTIN(to_float)
@@ -188,7 +189,7 @@ BUILTIN(element)
 {
 	int64_t n;
 
-	if (!small_int(args[0], &n) || term_type(args[1]) != TERM_TUPLE || n < 1 ||
+	if (!get_small_int(args[0], &n) || term_type(args[1]) != TERM_TUPLE || n < 1 ||
 	    n > (int64_t)term_tuple_size(args[1]))
 		return badarg(m);
 	return term_element(args[1], (size_t)n - 1);
@@ -216,15 +217,15 @@ BUILTIN(map_get)
 	const struct term *v;
 
 	if (term_type(args[1]) != TERM_MAP)
-		return machine_error_with(m, "badmap", args[1]);
+		return machine_error_tagged(m, "badmap", args[1]);
 	v = term_map_get(args[1], args[0]);
-	return v == NULL ? machine_error_with(m, "badkey", args[0]) : v;
+	return v == NULL ? machine_error_tagged(m, "badkey", args[0]) : v;
 }
 
 BUILTIN(map_size)
 {
 	if (term_type(args[0]) != TERM_MAP)
-		return machine_error_with(m, "badmap", args[0]);
+		return machine_error_tagged(m, "badmap", args[0]);
 	return term_int(m->arena, (int64_t)term_map_size(args[0]));
 }
 

@@ -7,48 +7,48 @@
 #include "erlang/eval/format.h"
 #include "erlang/eval/limits.h"
 
-static const struct term *put(struct machine *m, const uint32_t *at, size_t n)
+static const struct term *write_output(struct machine *m, const uint32_t *codes, size_t n)
 {
 	uint8_t bytes[4];
 
 	for (size_t i = 0; i < n; i++)
-		buf_bytes(m->output, bytes, utf8_write(bytes, at[i]));
+		buf_bytes(m->output, bytes, utf8_write(bytes, codes[i]));
 	if (buf_status(m->output) != ST_OK)
-		return machine_limit(m, "too much output");
+		return machine_raise_limit(m, "too much output");
 	return term_atom(m->arena, "ok");
 }
 
-static const struct term *format_out(struct machine *m, const struct term *format,
-                                     const struct term *args)
+static const struct term *write_formatted(struct machine *m, const struct term *format,
+                                          const struct term *args)
 {
 	struct chars out = {0};
 
-	return format_text(m, format, args, &out) ? put(m, out.at, out.n) : NULL;
+	return format_text(m, format, args, &out) ? write_output(m, out.data, out.n) : NULL;
 }
 
 BUILTIN(io_format_1)
 {
-	return format_out(m, args[0], term_nil(m->arena));
+	return write_formatted(m, args[0], term_nil(m->arena));
 }
 
 BUILTIN(io_format_2)
 {
-	return format_out(m, args[0], args[1]);
+	return write_formatted(m, args[0], args[1]);
 }
 
 /* io:format/3. The device argument is ignored because there is only one output stream. */
 BUILTIN(io_format_3)
 {
-	return format_out(m, args[1], args[2]);
+	return write_formatted(m, args[1], args[2]);
 }
 
 BUILTIN(io_put_chars)
 {
 	struct chars c;
 
-	if (!text_chars(m, args[0], TEXT_UTF8, &c))
+	if (!text_flatten_chardata(m, args[0], TEXT_UTF8, &c))
 		return badarg(m);
-	return put(m, c.at, c.n);
+	return write_output(m, c.data, c.n);
 }
 
 BUILTIN(io_put_chars_2)
@@ -60,10 +60,11 @@ BUILTIN(io_nl)
 {
 	static const uint32_t newline = '\n';
 
-	return put(m, &newline, 1);
+	return write_output(m, &newline, 1);
 }
 
-static const struct term *printed(struct machine *m, const struct term *t, bool pretty, bool out)
+static const struct term *render_term(struct machine *m, const struct term *t, bool pretty,
+                                      bool to_output)
 {
 	const struct term_print_options o = {.pretty = pretty, .column = 1, .width = 80};
 	const struct term *v = NULL;
@@ -77,11 +78,11 @@ static const struct term *printed(struct machine *m, const struct term *t, bool 
 	else
 		term_print(&text, t);
 	if (buf_status(&text) != ST_OK) {
-		(void)machine_limit(m, "too much output");
-	} else if (out) {
+		(void)machine_raise_limit(m, "too much output");
+	} else if (to_output) {
 		buf_bytes(m->output, text.base, text.len);
 		v = buf_status(m->output) == ST_OK ? term_atom(m->arena, "ok")
-		                                   : machine_limit(m, "too much output");
+		                                   : machine_raise_limit(m, "too much output");
 	} else {
 		v = text_from_utf8(m, text.base, text.len);
 	}
@@ -91,32 +92,32 @@ static const struct term *printed(struct machine *m, const struct term *t, bool 
 
 BUILTIN(io_write)
 {
-	return printed(m, args[0], false, true);
+	return render_term(m, args[0], false, true);
 }
 
 BUILTIN(io_print)
 {
-	return printed(m, args[0], true, true);
+	return render_term(m, args[0], true, true);
 }
 
 BUILTIN(io_lib_format)
 {
 	struct chars out = {0};
 
-	return format_text(m, args[0], args[1], &out) ? text_list(m, out.at, out.n) : NULL;
+	return format_text(m, args[0], args[1], &out) ? text_to_list(m, out.data, out.n) : NULL;
 }
 
 BUILTIN(io_lib_write)
 {
-	return printed(m, args[0], false, false);
+	return render_term(m, args[0], false, false);
 }
 
 BUILTIN(io_lib_print)
 {
-	return printed(m, args[0], true, false);
+	return render_term(m, args[0], true, false);
 }
 
-static bool printable(const struct term *t, bool unicode)
+static bool is_printable_list(const struct term *t, bool unicode)
 {
 	if (term_length(t) < 0)
 		return false;
@@ -124,7 +125,7 @@ static bool printable(const struct term *t, bool unicode)
 		const struct term *x = term_head(t);
 		int64_t c;
 
-		if (!small_int(x, &c))
+		if (!get_small_int(x, &c))
 			return false;
 		if (!((c >= 32 && c <= 126) || (c >= 0xa0 && c <= 0xff) || (c >= 8 && c <= 13) ||
 		      c == 27 || (unicode && c > 0xff && utf8_is_code_point(c))))
@@ -135,44 +136,44 @@ static bool printable(const struct term *t, bool unicode)
 
 BUILTIN(io_lib_printable)
 {
-	return term_bool(m->arena, printable(args[0], false));
+	return term_bool(m->arena, is_printable_list(args[0], false));
 }
 
 BUILTIN(io_lib_printable_unicode)
 {
-	return term_bool(m->arena, printable(args[0], true));
+	return term_bool(m->arena, is_printable_list(args[0], true));
 }
 
 /* Implement help/0,1,2 by printing the text returned by the host function erlmcp_help:text. */
-static const struct term *help(struct machine *m, const struct term *const args[], size_t n)
+static const struct term *print_help(struct machine *m, const struct term *const args[], size_t n)
 {
-	const struct term *told = apply_function(m, "erlmcp_help", "text", args, n);
+	const struct term *result = apply_function(m, "erlmcp_help", "text", args, n);
 	struct term_bytes text;
 
-	if (told == NULL)
+	if (result == NULL)
 		return NULL;
-	if (term_type(told) != TERM_TUPLE || term_tuple_size(told) != 2 ||
-	    term_type(term_element(told, 1)) != TERM_BINARY)
-		return told;
-	text = term_binary_bytes(term_element(told, 1));
+	if (term_type(result) != TERM_TUPLE || term_tuple_size(result) != 2 ||
+	    term_type(term_element(result, 1)) != TERM_BINARY)
+		return result;
+	text = term_binary_bytes(term_element(result, 1));
 	buf_bytes(m->output, text.base, text.len);
 	return buf_status(m->output) == ST_OK ? term_atom(m->arena, "ok")
-	                                      : machine_limit(m, "too much output");
+	                                      : machine_raise_limit(m, "too much output");
 }
 
 BUILTIN(help_0)
 {
-	return help(m, args, 0);
+	return print_help(m, args, 0);
 }
 
 BUILTIN(help_1)
 {
-	return help(m, args, 1);
+	return print_help(m, args, 1);
 }
 
 BUILTIN(help_2)
 {
-	return help(m, args, 2);
+	return print_help(m, args, 2);
 }
 
 const struct builtin builtins_help[] = {

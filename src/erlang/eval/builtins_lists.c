@@ -6,14 +6,14 @@
 BUILTIN(all)
 {
 	if (term_length(args[1]) < 0)
-		return machine_error_with(m, "case_clause", args[1]);
+		return machine_error_tagged(m, "case_clause", args[1]);
 	EACH(m, l, args[1])
 	{
-		enum verdict v = ask(m, args[0], term_head(l), "case_clause");
+		enum predicate_result v = call_predicate(m, args[0], term_head(l), "case_clause");
 
-		if (v == VERDICT_FALSE)
+		if (v == PREDICATE_FALSE)
 			return term_bool(m->arena, false);
-		if (v == VERDICT_FAILED)
+		if (v == PREDICATE_FAILED)
 			return NULL;
 	}
 	return term_bool(m->arena, true);
@@ -22,14 +22,14 @@ BUILTIN(all)
 BUILTIN(any)
 {
 	if (term_length(args[1]) < 0)
-		return machine_error_with(m, "case_clause", args[1]);
+		return machine_error_tagged(m, "case_clause", args[1]);
 	EACH(m, l, args[1])
 	{
-		enum verdict v = ask(m, args[0], term_head(l), "case_clause");
+		enum predicate_result v = call_predicate(m, args[0], term_head(l), "case_clause");
 
-		if (v == VERDICT_TRUE)
+		if (v == PREDICATE_TRUE)
 			return term_bool(m->arena, true);
-		if (v == VERDICT_FAILED)
+		if (v == PREDICATE_FAILED)
 			return NULL;
 	}
 	return term_bool(m->arena, false);
@@ -40,13 +40,13 @@ BUILTIN(append_1)
 	struct vec lists;
 	const struct term *out;
 
-	if (!vec_of_list(m, args[0], &lists))
-		return no_clause(m);
+	if (!vec_from_list(m, args[0], &lists))
+		return function_clause(m);
 	if (lists.n == 0)
 		return args[0];
-	out = lists.at[lists.n - 1];
+	out = lists.items[lists.n - 1];
 	for (size_t i = lists.n - 1; i > 0 && out != NULL; i--)
-		out = operator_append(m, lists.at[i - 1], out);
+		out = operator_append(m, lists.items[i - 1], out);
 	return out;
 }
 
@@ -67,31 +67,32 @@ BUILTIN(delete)
 	EACH(m, l, args[1])
 	{
 		if (term_compare(term_head(l), args[0], true) == 0)
-			return term_list_tail(m->arena, v.at, v.n, term_tail(l));
+			return term_list_tail(m->arena, v.items, v.n, term_tail(l));
 		if (!vec_push(m, &v, term_head(l)))
 			return NULL;
 	}
-	return term_length(args[1]) < 0 ? no_clause(m) : args[1];
+	return term_length(args[1]) < 0 ? function_clause(m) : args[1];
 }
 
 BUILTIN(filter)
 {
 	struct vec v = {0};
 
-	if (!apply_is_fun(args[0], 1))
-		return no_clause(m);
+	if (!is_fun_of_arity(args[0], 1))
+		return function_clause(m);
 	if (term_length(args[1]) < 0)
-		return machine_error_with(m, "bad_generator", args[1]);
+		return machine_error_tagged(m, "bad_generator", args[1]);
 	EACH(m, l, args[1])
 	{
-		enum verdict verdict = ask(m, args[0], term_head(l), "bad_filter");
+		enum predicate_result result =
+		    call_predicate(m, args[0], term_head(l), "bad_filter");
 
-		if (verdict == VERDICT_FAILED)
+		if (result == PREDICATE_FAILED)
 			return NULL;
-		if (verdict == VERDICT_TRUE && !vec_push(m, &v, term_head(l)))
+		if (result == PREDICATE_TRUE && !vec_push(m, &v, term_head(l)))
 			return NULL;
 	}
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
 BUILTIN(filtermap)
@@ -99,7 +100,7 @@ BUILTIN(filtermap)
 	struct vec v = {0};
 
 	if (term_length(args[1]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	EACH(m, l, args[1])
 	{
 		const struct term *x = term_head(l);
@@ -111,11 +112,11 @@ BUILTIN(filtermap)
 		    term_is_atom(term_element(r, 0), "true"))
 			x = term_element(r, 1);
 		else if (!term_is_atom(r, "true"))
-			return machine_error_with(m, "case_clause", r);
+			return machine_error_tagged(m, "case_clause", r);
 		if (!vec_push(m, &v, x))
 			return NULL;
 	}
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
 BUILTIN(flatmap)
@@ -124,7 +125,7 @@ BUILTIN(flatmap)
 	struct vec v = {0};
 
 	if (term_length(args[1]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	EACH(m, l, args[1])
 	{
 		const struct term *x = term_head(l);
@@ -133,7 +134,7 @@ BUILTIN(flatmap)
 			return NULL;
 	}
 	while (v.n > 0 && out != NULL)
-		out = operator_append(m, v.at[--v.n], out);
+		out = operator_append(m, v.items[--v.n], out);
 	return out;
 }
 
@@ -141,15 +142,15 @@ BUILTIN(foldl)
 {
 	const struct term *acc = args[1];
 
-	if (!apply_is_fun(args[0], 2))
-		return no_clause(m);
+	if (!is_fun_of_arity(args[0], 2))
+		return function_clause(m);
 	if (term_length(args[2]) < 0)
-		return machine_error_with(m, "case_clause", args[2]);
+		return machine_error_tagged(m, "case_clause", args[2]);
 	EACH(m, l, args[2])
 	{
-		const struct term *two[] = {term_head(l), acc};
+		const struct term *call_args[] = {term_head(l), acc};
 
-		acc = apply_fun(m, args[0], two, 2);
+		acc = apply_fun(m, args[0], call_args, 2);
 		if (acc == NULL)
 			return NULL;
 	}
@@ -161,20 +162,20 @@ BUILTIN(foldr)
 	const struct term *acc = args[1];
 	struct vec v;
 
-	if (!apply_is_fun(args[0], 2) || !vec_of_list(m, args[2], &v))
-		return no_clause(m);
+	if (!is_fun_of_arity(args[0], 2) || !vec_from_list(m, args[2], &v))
+		return function_clause(m);
 	while (v.n > 0 && acc != NULL) {
-		const struct term *two[] = {v.at[--v.n], acc};
+		const struct term *call_args[] = {v.items[--v.n], acc};
 
-		acc = apply_fun(m, args[0], two, 2);
+		acc = apply_fun(m, args[0], call_args, 2);
 	}
 	return acc;
 }
 
 BUILTIN(foreach)
 {
-	if (term_length(args[1]) < 0 || !apply_is_fun(args[0], 1))
-		return no_clause(m);
+	if (term_length(args[1]) < 0 || !is_fun_of_arity(args[0], 1))
+		return function_clause(m);
 	EACH(m, l, args[1])
 	{
 		const struct term *x = term_head(l);
@@ -190,7 +191,7 @@ BUILTIN(last)
 	const struct term *l = args[0];
 
 	if (term_length(l) < 1 || !machine_charge(m, (uint64_t)term_length(l) / 4))
-		return no_clause(m);
+		return function_clause(m);
 	while (term_type(term_tail(l)) == TERM_CONS)
 		l = term_tail(l);
 	return term_head(l);
@@ -200,10 +201,10 @@ BUILTIN(map)
 {
 	struct vec v = {0};
 
-	if (!apply_is_fun(args[0], 1))
-		return no_clause(m);
+	if (!is_fun_of_arity(args[0], 1))
+		return function_clause(m);
 	if (term_length(args[1]) < 0)
-		return machine_error_with(m, "case_clause", args[1]);
+		return machine_error_tagged(m, "case_clause", args[1]);
 	EACH(m, l, args[1])
 	{
 		const struct term *x = term_head(l);
@@ -211,7 +212,7 @@ BUILTIN(map)
 		if (!vec_push(m, &v, apply_fun(m, args[0], &x, 1)))
 			return NULL;
 	}
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
 static const struct term *map_fold(struct machine *m, const struct term *const args[], bool right)
@@ -220,21 +221,21 @@ static const struct term *map_fold(struct machine *m, const struct term *const a
 	struct vec v;
 	const struct term *list;
 
-	if (!vec_of_list(m, args[2], &v))
-		return no_clause(m);
+	if (!vec_from_list(m, args[2], &v))
+		return function_clause(m);
 	for (size_t i = 0; i < v.n; i++) {
 		const size_t at = right ? v.n - 1 - i : i;
-		const struct term *two[] = {v.at[at], acc};
-		const struct term *r = apply_fun(m, args[0], two, 2);
+		const struct term *call_args[] = {v.items[at], acc};
+		const struct term *r = apply_fun(m, args[0], call_args, 2);
 
 		if (r == NULL)
 			return NULL;
 		if (term_type(r) != TERM_TUPLE || term_tuple_size(r) != 2)
-			return machine_error_with(m, "badmatch", r);
-		v.at[at] = term_element(r, 0);
+			return machine_error_tagged(m, "badmatch", r);
+		v.items[at] = term_element(r, 0);
 		acc = term_element(r, 1);
 	}
-	list = vec_list(m, &v);
+	list = vec_to_list(m, &v);
 	return term_tuple2(m->arena, list, acc);
 }
 
@@ -248,12 +249,12 @@ BUILTIN(mapfoldr)
 	return map_fold(m, args, true);
 }
 
-static const struct term *extreme(struct machine *m, const struct term *list, int sign)
+static const struct term *find_min_or_max(struct machine *m, const struct term *list, int sign)
 {
 	const struct term *best;
 
 	if (term_length(list) < 1)
-		return no_clause(m);
+		return function_clause(m);
 	best = term_head(list);
 	EACH(m, l, term_tail(list))
 	{
@@ -265,12 +266,12 @@ static const struct term *extreme(struct machine *m, const struct term *list, in
 
 BUILTIN(do_max)
 {
-	return extreme(m, args[0], 1);
+	return find_min_or_max(m, args[0], 1);
 }
 
 BUILTIN(do_min)
 {
-	return extreme(m, args[0], -1);
+	return find_min_or_max(m, args[0], -1);
 }
 
 BUILTIN(member)
@@ -287,7 +288,7 @@ BUILTIN(member)
 
 /* Return the tail of l after n elements, or NULL if l is too short or the step limit is
  * exceeded. */
-static const struct term *skip(struct machine *m, const struct term *l, int64_t n)
+static const struct term *skip_elements(struct machine *m, const struct term *l, int64_t n)
 {
 	for (; n > 0; n--) {
 		if (term_type(l) != TERM_CONS || !machine_charge(m, 1))
@@ -302,10 +303,10 @@ BUILTIN(nth)
 	const struct term *l;
 	int64_t n;
 
-	if (!small_int(args[0], &n) || n < 1)
-		return no_clause(m);
-	l = skip(m, args[1], n - 1);
-	return l != NULL && term_type(l) == TERM_CONS ? term_head(l) : no_clause(m);
+	if (!get_small_int(args[0], &n) || n < 1)
+		return function_clause(m);
+	l = skip_elements(m, args[1], n - 1);
+	return l != NULL && term_type(l) == TERM_CONS ? term_head(l) : function_clause(m);
 }
 
 BUILTIN(nthtail)
@@ -313,10 +314,10 @@ BUILTIN(nthtail)
 	const struct term *l;
 	int64_t n;
 
-	if (!small_int(args[0], &n) || n < 0)
-		return no_clause(m);
-	l = skip(m, args[1], n);
-	return l != NULL && term_is_list(l) ? l : no_clause(m);
+	if (!get_small_int(args[0], &n) || n < 0)
+		return function_clause(m);
+	l = skip_elements(m, args[1], n);
+	return l != NULL && term_is_list(l) ? l : function_clause(m);
 }
 
 static const struct term *reverse_onto(struct machine *m, const struct term *list,
@@ -333,7 +334,7 @@ static const struct term *reverse_onto(struct machine *m, const struct term *lis
 
 BUILTIN(reverse)
 {
-	return term_length(args[0]) < 0 ? no_clause(m)
+	return term_length(args[0]) < 0 ? function_clause(m)
 	                                : reverse_onto(m, args[0], term_nil(m->arena));
 }
 
@@ -345,14 +346,14 @@ BUILTIN(reverse_2)
 BUILTIN(search)
 {
 	if (term_length(args[1]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	EACH(m, l, args[1])
 	{
-		enum verdict v = ask(m, args[0], term_head(l), "case_clause");
+		enum predicate_result v = call_predicate(m, args[0], term_head(l), "case_clause");
 
-		if (v == VERDICT_TRUE)
+		if (v == PREDICATE_TRUE)
 			return term_tuple2(m->arena, term_atom(m->arena, "value"), term_head(l));
-		if (v == VERDICT_FAILED)
+		if (v == PREDICATE_FAILED)
 			return NULL;
 	}
 	return term_bool(m->arena, false);
@@ -363,7 +364,7 @@ BUILTIN(sum)
 	const struct term *sum = term_int(m->arena, 0);
 
 	if (term_length(args[0]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	EACH(m, l, args[0])
 	{
 		sum = operator_binary(m, OP_PLUS, sum, term_head(l));

@@ -6,9 +6,9 @@
 /* NOLINTBEGIN(misc-no-recursion): recursion is bounded by TERM_DEPTH_MAX */
 
 /* Convert one element of the argument of lists:concat/1 to a string. */
-static const struct term *thing_to_list(struct machine *m, const struct term *t)
+static const struct term *element_to_string(struct machine *m, const struct term *t)
 {
-	static const char *const makers[] = {
+	static const char *const converters[] = {
 	    [TERM_INT] = "integer_to_list",
 	    [TERM_BIG] = "integer_to_list",
 	    [TERM_FLOAT] = "float_to_list",
@@ -18,8 +18,8 @@ static const struct term *thing_to_list(struct machine *m, const struct term *t)
 	if (term_is_list(t))
 		return t;
 	if (term_type(t) > TERM_ATOM)
-		return no_clause(m);
-	return apply_function(m, "erlang", makers[term_type(t)], &t, 1);
+		return function_clause(m);
+	return apply_function(m, "erlang", converters[term_type(t)], &t, 1);
 }
 
 BUILTIN(concat)
@@ -28,13 +28,13 @@ BUILTIN(concat)
 	const struct term *list;
 
 	if (term_length(args[0]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	EACH(m, l, args[0])
 	{
-		if (!vec_push(m, &v, thing_to_list(m, term_head(l))))
+		if (!vec_push(m, &v, element_to_string(m, term_head(l))))
 			return NULL;
 	}
-	list = vec_list(m, &v);
+	list = vec_to_list(m, &v);
 	return list == NULL ? NULL : apply_function(m, "lists", "append", &list, 1);
 }
 
@@ -43,10 +43,10 @@ BUILTIN(duplicate)
 	const struct term *list = term_nil(m->arena);
 	int64_t n;
 
-	if (!small_int(args[0], &n) || n < 0)
-		return no_clause(m);
+	if (!get_small_int(args[0], &n) || n < 0)
+		return function_clause(m);
 	if (n > TERM_WEIGHT_MAX)
-		return machine_limit(m, "a list is too long");
+		return machine_raise_limit(m, "a list is too long");
 	for (; n > 0 && list != NULL && machine_charge(m, 1); n--)
 		list = term_cons(m->arena, args[1], list);
 	return list;
@@ -58,14 +58,14 @@ static const struct term *enumerate(struct machine *m, int64_t at, int64_t step,
 	struct vec v = {0};
 
 	if (term_length(list) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	EACH(m, l, list)
 	{
 		if (!vec_push(m, &v, term_tuple2(m->arena, term_int(m->arena, at), term_head(l))))
 			return NULL;
 		at += step;
 	}
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
 BUILTIN(enumerate_1)
@@ -77,7 +77,7 @@ BUILTIN(enumerate_2)
 {
 	int64_t at;
 
-	return small_int(args[0], &at) ? enumerate(m, at, 1, args[1]) : no_clause(m);
+	return get_small_int(args[0], &at) ? enumerate(m, at, 1, args[1]) : function_clause(m);
 }
 
 BUILTIN(flatlength)
@@ -85,7 +85,7 @@ BUILTIN(flatlength)
 	int64_t n = 0;
 
 	if (term_length(args[0]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	EACH(m, l, args[0])
 	{
 		const struct term *x = term_head(l);
@@ -111,7 +111,7 @@ static bool flatten_into(struct machine *m, const struct term *list, struct vec 
 		const struct term *x = term_head(l);
 
 		if (term_length(x) < 0 && term_is_list(x)) {
-			(void)no_clause(m);
+			(void)function_clause(m);
 			return false;
 		}
 		if (term_is_list(x) ? !flatten_into(m, x, v) : !vec_push(m, v, x))
@@ -125,8 +125,8 @@ BUILTIN(flatten)
 	struct vec v = {0};
 
 	if (term_length(args[0]) < 0)
-		return no_clause(m);
-	return flatten_into(m, args[0], &v) ? vec_list(m, &v) : NULL;
+		return function_clause(m);
+	return flatten_into(m, args[0], &v) ? vec_to_list(m, &v) : NULL;
 }
 
 BUILTIN(flatten_2)
@@ -134,8 +134,9 @@ BUILTIN(flatten_2)
 	struct vec v = {0};
 
 	if (term_length(args[0]) < 0)
-		return no_clause(m);
-	return flatten_into(m, args[0], &v) ? term_list_tail(m->arena, v.at, v.n, args[1]) : NULL;
+		return function_clause(m);
+	return flatten_into(m, args[0], &v) ? term_list_tail(m->arena, v.items, v.n, args[1])
+	                                    : NULL;
 }
 
 BUILTIN(join)
@@ -143,7 +144,7 @@ BUILTIN(join)
 	struct vec v = {0};
 
 	if (term_length(args[1]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	EACH(m, l, args[1])
 	{
 		if (v.n > 0 && !vec_push(m, &v, args[0]))
@@ -151,10 +152,11 @@ BUILTIN(join)
 		if (!vec_push(m, &v, term_head(l)))
 			return NULL;
 	}
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
-static const struct term *sequence(struct machine *m, int64_t first, int64_t last, int64_t step)
+static const struct term *make_sequence(struct machine *m, int64_t first, int64_t last,
+                                        int64_t step)
 {
 	const struct term *list = term_nil(m->arena);
 	int64_t n;
@@ -163,7 +165,7 @@ static const struct term *sequence(struct machine *m, int64_t first, int64_t las
 		return list;
 	n = (last - first) / step;
 	if (n >= TERM_WEIGHT_MAX)
-		return machine_limit(m, "a list is too long");
+		return machine_raise_limit(m, "a list is too long");
 	for (; n >= 0 && list != NULL && machine_charge(m, 1); n--)
 		list = term_cons(m->arena, term_int(m->arena, first + n * step), list);
 	return list;
@@ -174,9 +176,9 @@ BUILTIN(seq_2)
 	int64_t first;
 	int64_t last;
 
-	if (!small_int(args[0], &first) || !small_int(args[1], &last) || first - 1 > last)
-		return no_clause(m);
-	return sequence(m, first, last, 1);
+	if (!get_small_int(args[0], &first) || !get_small_int(args[1], &last) || first - 1 > last)
+		return function_clause(m);
+	return make_sequence(m, first, last, 1);
 }
 
 BUILTIN(seq_3)
@@ -184,18 +186,20 @@ BUILTIN(seq_3)
 	int64_t first;
 	int64_t last;
 	int64_t step;
-	const int64_t far = INT64_MAX / 4;
+	const int64_t limit = INT64_MAX / 4;
 
-	if (!small_int(args[0], &first) || !small_int(args[1], &last) || !small_int(args[2], &step))
+	if (!get_small_int(args[0], &first) || !get_small_int(args[1], &last) ||
+	    !get_small_int(args[2], &step))
 		return badarg(m);
-	if (first > far || first < -far || last > far || last < -far || step > far || step < -far)
-		return machine_limit(m, "a list is too long");
+	if (first > limit || first < -limit || last > limit || last < -limit || step > limit ||
+	    step < -limit)
+		return machine_raise_limit(m, "a list is too long");
 	if ((step > 0 && first - step > last) || (step < 0 && first - step < last) ||
 	    (step == 0 && first != last))
 		return badarg(m);
 	if (step == 0)
 		return term_list(m->arena, args, 1);
-	return sequence(m, first, last, step);
+	return make_sequence(m, first, last, step);
 }
 
 const struct builtin builtins_lists_make[] = {

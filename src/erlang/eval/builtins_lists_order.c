@@ -7,43 +7,43 @@
 /* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers are meant */
 
 /* Ordering for a list sort. Erlang term order is used if fun is NULL. */
-struct order {
+struct sort_order {
 	const struct term *fun; /* fun(X, Y) that returns true if X may precede Y */
 	size_t key;             /* 1-based tuple index of the key, or 0 for the whole term */
 };
 
-static const struct term *key_of(const struct order *o, const struct term *t)
+static const struct term *sort_key(const struct sort_order *o, const struct term *t)
 {
 	return o->key == 0 ? t : term_element(t, o->key - 1);
 }
 
 /* Return true if x sorts before or equal to y. */
-static bool before(struct machine *m, const struct order *o, const struct term *x,
-                   const struct term *y)
+static bool less_or_equal(struct machine *m, const struct sort_order *o, const struct term *x,
+                          const struct term *y)
 {
-	const struct term *two[] = {x, y};
+	const struct term *call_args[] = {x, y};
 	const struct term *v;
 
 	if (o->fun == NULL) {
-		x = key_of(o, x);
-		y = key_of(o, y);
+		x = sort_key(o, x);
+		y = sort_key(o, y);
 		return machine_charge(m, 1 + (term_weight(x) < term_weight(y) ? term_weight(x)
 		                                                              : term_weight(y)) /
 		                                 8) &&
 		       term_compare(x, y, false) <= 0;
 	}
-	v = apply_fun(m, o->fun, two, 2);
+	v = apply_fun(m, o->fun, call_args, 2);
 	return v != NULL && term_is_atom(v, "true");
 }
 
-static void merge(struct machine *m, const struct order *o, const struct term **to,
-                  const struct term *const from[], size_t half, size_t n)
+static void merge_runs(struct machine *m, const struct sort_order *o, const struct term **to,
+                       const struct term *const from[], size_t half, size_t n)
 {
 	size_t i = 0;
 	size_t j = half;
 
 	for (size_t k = 0; k < n; k++) {
-		if (j == n || (i < half && before(m, o, from[i], from[j])))
+		if (j == n || (i < half && less_or_equal(m, o, from[i], from[j])))
 			to[k] = from[i++];
 		else
 			to[k] = from[j++];
@@ -53,9 +53,9 @@ static void merge(struct machine *m, const struct order *o, const struct term **
 }
 
 /* Sort v with a stable bottom-up merge sort. */
-static bool sort_vec(struct machine *m, const struct order *o, struct vec *v)
+static bool sort_vec(struct machine *m, const struct sort_order *o, struct vec *v)
 {
-	const struct term **from = v->at;
+	const struct term **from = v->items;
 	const struct term **to = arena_alloc(m->arena, (v->n + 1) * sizeof *to);
 
 	if (to == NULL)
@@ -67,87 +67,90 @@ static bool sort_vec(struct machine *m, const struct order *o, struct vec *v)
 			size_t left = v->n - at;
 			size_t half = left < width ? left : width;
 
-			merge(m, o, to + at, from + at, half, left < 2 * width ? left : 2 * width);
+			merge_runs(m, o, to + at, from + at, half,
+			           left < 2 * width ? left : 2 * width);
 			if (m->signal != SIGNAL_NONE)
 				return false;
 		}
 		from = to;
 		to = swap;
 	}
-	v->at = from;
+	v->items = from;
 	return true;
 }
 
 /* Remove consecutive equal elements, keeping the first of each run. */
-static void drop_equals(struct machine *m, const struct order *o, struct vec *v)
+static void remove_duplicates(struct machine *m, const struct sort_order *o, struct vec *v)
 {
 	size_t kept = 0;
 
 	for (size_t i = 0; i < v->n && m->signal == SIGNAL_NONE; i++) {
 		if (kept > 0) {
-			const struct term *last = v->at[kept - 1];
+			const struct term *last = v->items[kept - 1];
 
-			if (o->fun == NULL
-			        ? term_compare(key_of(o, last), key_of(o, v->at[i]), false) == 0
-			        : before(m, o, last, v->at[i]) && before(m, o, v->at[i], last))
+			if (o->fun == NULL ? term_compare(sort_key(o, last),
+			                                  sort_key(o, v->items[i]), false) == 0
+			                   : less_or_equal(m, o, last, v->items[i]) &&
+			                         less_or_equal(m, o, v->items[i], last))
 				continue;
 		}
-		v->at[kept++] = v->at[i];
+		v->items[kept++] = v->items[i];
 	}
 	v->n = kept;
 }
 
-static const struct term *sorted(struct machine *m, const struct order *o, const struct term *list,
-                                 bool unique)
+static const struct term *sort_list(struct machine *m, const struct sort_order *o,
+                                    const struct term *list, bool unique)
 {
 	struct vec v;
 
-	if (!vec_of_list(m, list, &v))
-		return o->key > 0 ? machine_error_with(m, "case_clause", list) : no_clause(m);
+	if (!vec_from_list(m, list, &v))
+		return o->key > 0 ? machine_error_tagged(m, "case_clause", list)
+		                  : function_clause(m);
 	for (size_t i = 0; o->key > 0 && i < v.n; i++) {
-		if (term_type(v.at[i]) != TERM_TUPLE || term_tuple_size(v.at[i]) < o->key)
+		if (term_type(v.items[i]) != TERM_TUPLE || term_tuple_size(v.items[i]) < o->key)
 			return badarg(m);
 	}
 	if (!sort_vec(m, o, &v))
 		return NULL;
 	if (unique)
-		drop_equals(m, o, &v);
-	return m->signal == SIGNAL_NONE ? vec_list(m, &v) : NULL;
+		remove_duplicates(m, o, &v);
+	return m->signal == SIGNAL_NONE ? vec_to_list(m, &v) : NULL;
 }
 
 BUILTIN(sort)
 {
-	const struct order o = {NULL, 0};
+	const struct sort_order o = {NULL, 0};
 
-	return sorted(m, &o, args[0], false);
+	return sort_list(m, &o, args[0], false);
 }
 
 BUILTIN(sort_2)
 {
-	const struct order o = {args[0], 0};
+	const struct sort_order o = {args[0], 0};
 
-	return apply_is_fun(args[0], 2) ? sorted(m, &o, args[1], false) : no_clause(m);
+	return is_fun_of_arity(args[0], 2) ? sort_list(m, &o, args[1], false) : function_clause(m);
 }
 
 BUILTIN(usort)
 {
-	const struct order o = {NULL, 0};
+	const struct sort_order o = {NULL, 0};
 
-	return sorted(m, &o, args[0], true);
+	return sort_list(m, &o, args[0], true);
 }
 
 BUILTIN(usort_2)
 {
-	const struct order o = {args[0], 0};
+	const struct sort_order o = {args[0], 0};
 
-	return apply_is_fun(args[0], 2) ? sorted(m, &o, args[1], true) : no_clause(m);
+	return is_fun_of_arity(args[0], 2) ? sort_list(m, &o, args[1], true) : function_clause(m);
 }
 
-static bool key_arg(const struct term *t, struct order *o)
+static bool parse_key_index(const struct term *t, struct sort_order *o)
 {
 	int64_t key;
 
-	if (!small_int(t, &key) || key < 1)
+	if (!get_small_int(t, &key) || key < 1)
 		return false;
 	o->key = (size_t)key;
 	return true;
@@ -155,36 +158,36 @@ static bool key_arg(const struct term *t, struct order *o)
 
 BUILTIN(keysort)
 {
-	struct order o = {NULL, 0};
+	struct sort_order o = {NULL, 0};
 
-	return key_arg(args[0], &o) ? sorted(m, &o, args[1], false) : no_clause(m);
+	return parse_key_index(args[0], &o) ? sort_list(m, &o, args[1], false) : function_clause(m);
 }
 
 BUILTIN(ukeysort)
 {
-	struct order o = {NULL, 0};
+	struct sort_order o = {NULL, 0};
 
-	return key_arg(args[0], &o) ? sorted(m, &o, args[1], true) : no_clause(m);
+	return parse_key_index(args[0], &o) ? sort_list(m, &o, args[1], true) : function_clause(m);
 }
 
 /* lists:merge/2. Merge two sorted lists. */
 BUILTIN(merge_2)
 {
-	const struct order o = {NULL, 0};
+	const struct sort_order o = {NULL, 0};
 	struct vec x;
 	struct vec y;
 	struct vec out = {0};
 
-	if (!vec_of_list(m, args[0], &x) || !vec_of_list(m, args[1], &y))
-		return no_clause(m);
+	if (!vec_from_list(m, args[0], &x) || !vec_from_list(m, args[1], &y))
+		return function_clause(m);
 	out.n = x.n + y.n;
-	out.at = arena_alloc(m->arena, 2 * (out.n + 1) * sizeof *out.at);
-	if (out.at == NULL)
+	out.items = arena_alloc(m->arena, 2 * (out.n + 1) * sizeof *out.items);
+	if (out.items == NULL)
 		return NULL;
-	memcpy(out.at + out.n, x.at, x.n * sizeof *out.at);
-	memcpy(out.at + out.n + x.n, y.at, y.n * sizeof *out.at);
-	merge(m, &o, out.at, out.at + out.n, x.n, out.n);
-	return m->signal == SIGNAL_NONE ? vec_list(m, &out) : NULL;
+	memcpy(out.items + out.n, x.items, x.n * sizeof *out.items);
+	memcpy(out.items + out.n + x.n, y.items, y.n * sizeof *out.items);
+	merge_runs(m, &o, out.items, out.items + out.n, x.n, out.n);
+	return m->signal == SIGNAL_NONE ? vec_to_list(m, &out) : NULL;
 }
 
 BUILTIN(merge_1)
@@ -192,12 +195,12 @@ BUILTIN(merge_1)
 	struct vec lists;
 	const struct term *out = term_nil(m->arena);
 
-	if (!vec_of_list(m, args[0], &lists))
-		return no_clause(m);
+	if (!vec_from_list(m, args[0], &lists))
+		return function_clause(m);
 	for (size_t i = 0; i < lists.n && out != NULL; i++) {
-		const struct term *two[] = {out, lists.at[i]};
+		const struct term *call_args[] = {out, lists.items[i]};
 
-		out = merge_2(m, two);
+		out = merge_2(m, call_args);
 	}
 	return out;
 }
@@ -213,9 +216,9 @@ static bool has_key(const struct term *t, size_t n, const struct term *key)
 static const struct term *find_key(struct machine *m, const struct term *key,
                                    const struct term *position, const struct term *list)
 {
-	struct order o = {NULL, 0};
+	struct sort_order o = {NULL, 0};
 
-	if (!key_arg(position, &o) || term_length(list) < 0)
+	if (!parse_key_index(position, &o) || term_length(list) < 0)
 		return badarg(m);
 	for (; term_type(list) == TERM_CONS; list = term_tail(list)) {
 		if (!machine_charge(m, 1))
@@ -254,8 +257,8 @@ BUILTIN(keysearch)
 }
 
 /* Return a copy of list with the element at cell replaced by x, or removed if x is NULL. */
-static const struct term *with_cell(struct machine *m, const struct term *list,
-                                    const struct term *cell, const struct term *x)
+static const struct term *replace_cell(struct machine *m, const struct term *list,
+                                       const struct term *cell, const struct term *x)
 {
 	const struct term *tail = term_tail(cell);
 	struct vec v = {0};
@@ -266,7 +269,7 @@ static const struct term *with_cell(struct machine *m, const struct term *list,
 	}
 	if (x != NULL)
 		tail = term_cons(m->arena, x, tail);
-	return term_list_tail(m->arena, v.at, v.n, tail);
+	return term_list_tail(m->arena, v.items, v.n, tail);
 }
 
 BUILTIN(keydelete)
@@ -274,11 +277,11 @@ BUILTIN(keydelete)
 	const struct term *cell;
 
 	if (term_length(args[2]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	cell = find_key(m, args[0], args[1], args[2]);
 	if (cell == NULL)
 		return NULL;
-	return term_type(cell) == TERM_CONS ? with_cell(m, args[2], cell, NULL) : args[2];
+	return term_type(cell) == TERM_CONS ? replace_cell(m, args[2], cell, NULL) : args[2];
 }
 
 BUILTIN(keyreplace)
@@ -286,11 +289,11 @@ BUILTIN(keyreplace)
 	const struct term *cell;
 
 	if (term_length(args[2]) < 0 || term_type(args[3]) != TERM_TUPLE)
-		return no_clause(m);
+		return function_clause(m);
 	cell = find_key(m, args[0], args[1], args[2]);
 	if (cell == NULL)
 		return NULL;
-	return term_type(cell) == TERM_CONS ? with_cell(m, args[2], cell, args[3]) : args[2];
+	return term_type(cell) == TERM_CONS ? replace_cell(m, args[2], cell, args[3]) : args[2];
 }
 
 BUILTIN(keystore)
@@ -299,15 +302,15 @@ BUILTIN(keystore)
 	struct vec v;
 
 	if (term_length(args[2]) < 0 || term_type(args[3]) != TERM_TUPLE)
-		return no_clause(m);
+		return function_clause(m);
 	cell = find_key(m, args[0], args[1], args[2]);
 	if (cell == NULL)
 		return NULL;
 	if (term_type(cell) == TERM_CONS)
-		return with_cell(m, args[2], cell, args[3]);
-	if (!vec_of_list(m, args[2], &v) || !vec_push(m, &v, args[3]))
+		return replace_cell(m, args[2], cell, args[3]);
+	if (!vec_from_list(m, args[2], &v) || !vec_push(m, &v, args[3]))
 		return NULL;
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
 BUILTIN(keytake)
@@ -315,38 +318,38 @@ BUILTIN(keytake)
 	const struct term *cell;
 
 	if (term_length(args[2]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	cell = find_key(m, args[0], args[1], args[2]);
 	if (cell == NULL)
 		return NULL;
 	if (term_type(cell) != TERM_CONS)
 		return term_bool(m->arena, false);
 	return term_tuple3(m->arena, term_atom(m->arena, "value"), term_head(cell),
-	                   with_cell(m, args[2], cell, NULL));
+	                   replace_cell(m, args[2], cell, NULL));
 }
 
 BUILTIN(keymap)
 {
-	struct order o = {NULL, 0};
+	struct sort_order o = {NULL, 0};
 	struct vec v;
 
-	if (!key_arg(args[1], &o) || !vec_of_list(m, args[2], &v))
-		return no_clause(m);
+	if (!parse_key_index(args[1], &o) || !vec_from_list(m, args[2], &v))
+		return function_clause(m);
 	for (size_t i = 0; i < v.n; i++) {
-		const struct term *three[] = {args[1], v.at[i], NULL};
+		const struct term *call_args[] = {args[1], v.items[i], NULL};
 		const struct term *x;
 
-		if (term_type(v.at[i]) != TERM_TUPLE || term_tuple_size(v.at[i]) < o.key)
+		if (term_type(v.items[i]) != TERM_TUPLE || term_tuple_size(v.items[i]) < o.key)
 			return badarg(m);
-		x = term_element(v.at[i], o.key - 1);
-		three[2] = apply_fun(m, args[0], &x, 1);
-		if (three[2] == NULL)
+		x = term_element(v.items[i], o.key - 1);
+		call_args[2] = apply_fun(m, args[0], &x, 1);
+		if (call_args[2] == NULL)
 			return NULL;
-		v.at[i] = apply_function(m, "erlang", "setelement", three, 3);
-		if (v.at[i] == NULL)
+		v.items[i] = apply_function(m, "erlang", "setelement", call_args, 3);
+		if (v.items[i] == NULL)
 			return NULL;
 	}
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
 BUILTIN(uniq)
@@ -354,18 +357,18 @@ BUILTIN(uniq)
 	struct vec v = {0};
 
 	if (term_length(args[0]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	for (const struct term *l = args[0]; term_type(l) == TERM_CONS; l = term_tail(l)) {
 		bool seen = false;
 
 		if (!machine_charge(m, 1 + v.n / 4))
 			return NULL;
 		for (size_t i = 0; !seen && i < v.n; i++)
-			seen = term_compare(v.at[i], term_head(l), true) == 0;
+			seen = term_compare(v.items[i], term_head(l), true) == 0;
 		if (!seen && !vec_push(m, &v, term_head(l)))
 			return NULL;
 	}
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
 const struct builtin builtins_lists_order[] = {

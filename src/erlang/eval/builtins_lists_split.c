@@ -7,30 +7,30 @@ BUILTIN(droplast)
 {
 	struct vec v;
 
-	if (!vec_of_list(m, args[0], &v) || v.n == 0)
-		return no_clause(m);
+	if (!vec_from_list(m, args[0], &v) || v.n == 0)
+		return function_clause(m);
 	v.n--;
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
 /* Append the leading elements that satisfy the predicate fun to v, and store the rest of the list
  * in *ret_rest. Returns false on error. */
-static bool while_true(struct machine *m, const struct term *fun, const struct term *list,
-                       struct vec *v, const struct term **ret_rest)
+static bool split_while(struct machine *m, const struct term *fun, const struct term *list,
+                        struct vec *v, const struct term **ret_rest)
 {
 	for (; term_type(list) == TERM_CONS; list = term_tail(list)) {
-		enum verdict verdict;
+		enum predicate_result result;
 
 		if (!machine_charge(m, 1))
 			return false;
-		verdict = ask(m, fun, term_head(list), "case_clause");
-		if (verdict == VERDICT_FALSE)
+		result = call_predicate(m, fun, term_head(list), "case_clause");
+		if (result == PREDICATE_FALSE)
 			break;
-		if (verdict != VERDICT_TRUE || !vec_push(m, v, term_head(list)))
+		if (result != PREDICATE_TRUE || !vec_push(m, v, term_head(list)))
 			return false;
 	}
 	if (!term_is_list(list)) {
-		(void)no_clause(m);
+		(void)function_clause(m);
 		return false;
 	}
 	*ret_rest = list;
@@ -42,7 +42,7 @@ BUILTIN(dropwhile)
 	const struct term *rest;
 	struct vec v = {0};
 
-	return while_true(m, args[0], args[1], &v, &rest) ? rest : NULL;
+	return split_while(m, args[0], args[1], &v, &rest) ? rest : NULL;
 }
 
 BUILTIN(takewhile)
@@ -50,7 +50,7 @@ BUILTIN(takewhile)
 	const struct term *rest;
 	struct vec v = {0};
 
-	return while_true(m, args[0], args[1], &v, &rest) ? vec_list(m, &v) : NULL;
+	return split_while(m, args[0], args[1], &v, &rest) ? vec_to_list(m, &v) : NULL;
 }
 
 BUILTIN(splitwith)
@@ -58,9 +58,9 @@ BUILTIN(splitwith)
 	const struct term *rest;
 	struct vec v = {0};
 
-	if (!while_true(m, args[0], args[1], &v, &rest))
+	if (!split_while(m, args[0], args[1], &v, &rest))
 		return NULL;
-	return term_tuple2(m->arena, vec_list(m, &v), rest);
+	return term_tuple2(m->arena, vec_to_list(m, &v), rest);
 }
 
 BUILTIN(partition)
@@ -69,19 +69,20 @@ BUILTIN(partition)
 	struct vec no = {0};
 
 	if (term_length(args[1]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	for (const struct term *l = args[1]; term_type(l) == TERM_CONS; l = term_tail(l)) {
-		enum verdict v = machine_charge(m, 1) ? ask(m, args[0], term_head(l), "case_clause")
-		                                      : VERDICT_FAILED;
+		enum predicate_result v =
+		    machine_charge(m, 1) ? call_predicate(m, args[0], term_head(l), "case_clause")
+		                         : PREDICATE_FAILED;
 
-		if (v == VERDICT_FAILED ||
-		    !vec_push(m, v == VERDICT_TRUE ? &yes : &no, term_head(l)))
+		if (v == PREDICATE_FAILED ||
+		    !vec_push(m, v == PREDICATE_TRUE ? &yes : &no, term_head(l)))
 			return NULL;
 	}
-	return term_tuple2(m->arena, vec_list(m, &yes), vec_list(m, &no));
+	return term_tuple2(m->arena, vec_to_list(m, &yes), vec_to_list(m, &no));
 }
 
-static bool same(struct machine *m, const struct term *x, const struct term *y)
+static bool exactly_equal(struct machine *m, const struct term *x, const struct term *y)
 {
 	return machine_charge(m, 1) && term_compare(x, y, true) == 0;
 }
@@ -92,12 +93,12 @@ BUILTIN(prefix)
 	const struct term *y = args[1];
 
 	for (; term_type(x) == TERM_CONS; x = term_tail(x)) {
-		if (term_type(y) != TERM_CONS || !same(m, term_head(x), term_head(y)))
+		if (term_type(y) != TERM_CONS || !exactly_equal(m, term_head(x), term_head(y)))
 			return term_bool(m->arena, false);
 		y = term_tail(y);
 	}
 	if (!term_is_list(x) || !term_is_list(y))
-		return no_clause(m);
+		return function_clause(m);
 	return term_bool(m->arena, true);
 }
 
@@ -119,7 +120,7 @@ BUILTIN(split)
 	const struct term *l = args[1];
 	int64_t n;
 
-	if (!small_int(args[0], &n) || n < 0 || !term_is_list(l))
+	if (!get_small_int(args[0], &n) || n < 0 || !term_is_list(l))
 		return badarg(m);
 	for (; n > 0; n--) {
 		if (term_type(l) != TERM_CONS)
@@ -128,11 +129,12 @@ BUILTIN(split)
 			return NULL;
 		l = term_tail(l);
 	}
-	return term_tuple2(m->arena, vec_list(m, &v), l);
+	return term_tuple2(m->arena, vec_to_list(m, &v), l);
 }
 
 /* Return up to n elements of l, starting at the 1-based index first. */
-static const struct term *part(struct machine *m, const struct term *l, int64_t first, int64_t n)
+static const struct term *make_sublist(struct machine *m, const struct term *l, int64_t first,
+                                       int64_t n)
 {
 	struct vec v = {0};
 
@@ -148,16 +150,16 @@ static const struct term *part(struct machine *m, const struct term *l, int64_t 
 			return NULL;
 		l = term_tail(l);
 	}
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
 BUILTIN(sublist_2)
 {
 	int64_t n;
 
-	if (!small_int(args[1], &n) || n < 0 || !term_is_list(args[0]))
-		return no_clause(m);
-	return part(m, args[0], 1, n);
+	if (!get_small_int(args[1], &n) || n < 0 || !term_is_list(args[0]))
+		return function_clause(m);
+	return make_sublist(m, args[0], 1, n);
 }
 
 BUILTIN(sublist_3)
@@ -165,10 +167,10 @@ BUILTIN(sublist_3)
 	int64_t first;
 	int64_t n;
 
-	if (!small_int(args[1], &first) || !small_int(args[2], &n) || first < 1 || n < 0 ||
+	if (!get_small_int(args[1], &first) || !get_small_int(args[2], &n) || first < 1 || n < 0 ||
 	    !term_is_list(args[0]))
-		return no_clause(m);
-	return part(m, args[0], first, n);
+		return function_clause(m);
+	return make_sublist(m, args[0], first, n);
 }
 
 /* Zip n lists of equal length. Corresponding elements are combined by fun, or into a tuple if fun
@@ -183,7 +185,7 @@ static const struct term *zip(struct machine *m, const struct term *fun,
 	for (size_t i = 0; i < n; i++) {
 		at[i] = lists[i];
 		if (term_length(at[i]) < 0 || term_length(at[i]) != term_length(at[0]))
-			return no_clause(m);
+			return function_clause(m);
 	}
 	while (term_type(at[0]) == TERM_CONS) {
 		if (!machine_charge(m, 1))
@@ -197,7 +199,7 @@ static const struct term *zip(struct machine *m, const struct term *fun,
 		                          : apply_fun(m, fun, row, n)))
 			return NULL;
 	}
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
 BUILTIN(zip_2)
@@ -226,12 +228,12 @@ static const struct term *unzip(struct machine *m, const struct term *list, size
 	const struct term *lists[3];
 
 	if (term_length(list) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	for (; term_type(list) == TERM_CONS; list = term_tail(list)) {
 		const struct term *row = term_head(list);
 
 		if (term_type(row) != TERM_TUPLE || term_tuple_size(row) != n)
-			return no_clause(m);
+			return function_clause(m);
 		for (size_t i = 0; i < n; i++) {
 			if (!machine_charge(m, 1) ||
 			    !vec_push(m, &columns[i], term_element(row, i)))
@@ -239,7 +241,7 @@ static const struct term *unzip(struct machine *m, const struct term *list, size
 		}
 	}
 	for (size_t i = 0; i < n; i++)
-		lists[i] = vec_list(m, &columns[i]);
+		lists[i] = vec_to_list(m, &columns[i]);
 	return term_tuple(m->arena, lists, n);
 }
 

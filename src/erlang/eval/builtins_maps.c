@@ -5,7 +5,7 @@
 
 static const struct term *badmap(struct machine *m, const struct term *t)
 {
-	return machine_error_with(m, "badmap", t);
+	return machine_error_tagged(m, "badmap", t);
 }
 
 static bool is_map(const struct term *t)
@@ -14,18 +14,18 @@ static bool is_map(const struct term *t)
 }
 
 /* Keys and values of a map under construction, in parallel vectors. */
-struct pairs {
+struct map_builder {
 	struct vec keys;
 	struct vec values;
 };
 
-static bool push_pair(struct machine *m, struct pairs *p, const struct term *key,
+static bool push_pair(struct machine *m, struct map_builder *p, const struct term *key,
                       const struct term *value)
 {
 	return machine_charge(m, 1) && vec_push(m, &p->keys, key) && vec_push(m, &p->values, value);
 }
 
-static bool push_map(struct machine *m, struct pairs *p, const struct term *map)
+static bool push_map(struct machine *m, struct map_builder *p, const struct term *map)
 {
 	for (size_t i = 0; i < term_map_size(map); i++) {
 		if (!push_pair(m, p, term_map_key(map, i), term_map_value(map, i)))
@@ -34,41 +34,41 @@ static bool push_map(struct machine *m, struct pairs *p, const struct term *map)
 	return true;
 }
 
-static const struct term *made(struct machine *m, const struct pairs *p)
+static const struct term *build_map(struct machine *m, const struct map_builder *p)
 {
 	if (m->signal != SIGNAL_NONE)
 		return NULL;
-	return term_map(m->arena, p->keys.at, p->values.at, p->keys.n);
+	return term_map(m->arena, p->keys.items, p->values.items, p->keys.n);
 }
 
-static const struct term *pair(struct machine *m, const struct term *map, size_t i)
+static const struct term *entry_to_tuple(struct machine *m, const struct term *map, size_t i)
 {
 	return term_tuple2(m->arena, term_map_key(map, i), term_map_value(map, i));
 }
 
 BUILTIN(new)
 {
-	const struct pairs p = {{0}, {0}};
+	const struct map_builder p = {{0}, {0}};
 
-	return made(m, &p);
+	return build_map(m, &p);
 }
 
 BUILTIN(keys)
 {
-	struct pairs p = {{0}, {0}};
+	struct map_builder p = {{0}, {0}};
 
 	if (!is_map(args[0]))
 		return badmap(m, args[0]);
-	return push_map(m, &p, args[0]) ? vec_list(m, &p.keys) : NULL;
+	return push_map(m, &p, args[0]) ? vec_to_list(m, &p.keys) : NULL;
 }
 
 BUILTIN(values)
 {
-	struct pairs p = {{0}, {0}};
+	struct map_builder p = {{0}, {0}};
 
 	if (!is_map(args[0]))
 		return badmap(m, args[0]);
-	return push_map(m, &p, args[0]) ? vec_list(m, &p.values) : NULL;
+	return push_map(m, &p, args[0]) ? vec_to_list(m, &p.values) : NULL;
 }
 
 BUILTIN(to_list)
@@ -78,15 +78,15 @@ BUILTIN(to_list)
 	if (!is_map(args[0]))
 		return badmap(m, args[0]);
 	for (size_t i = 0; i < term_map_size(args[0]); i++) {
-		if (!machine_charge(m, 1) || !vec_push(m, &v, pair(m, args[0], i)))
+		if (!machine_charge(m, 1) || !vec_push(m, &v, entry_to_tuple(m, args[0], i)))
 			return NULL;
 	}
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
 BUILTIN(from_list)
 {
-	struct pairs p = {{0}, {0}};
+	struct map_builder p = {{0}, {0}};
 
 	if (term_length(args[0]) < 0)
 		return badarg(m);
@@ -98,12 +98,12 @@ BUILTIN(from_list)
 		if (!push_pair(m, &p, term_element(x, 0), term_element(x, 1)))
 			return NULL;
 	}
-	return made(m, &p);
+	return build_map(m, &p);
 }
 
 BUILTIN(from_keys)
 {
-	struct pairs p = {{0}, {0}};
+	struct map_builder p = {{0}, {0}};
 
 	if (term_length(args[0]) < 0)
 		return badarg(m);
@@ -111,7 +111,7 @@ BUILTIN(from_keys)
 		if (!push_pair(m, &p, term_head(l), args[1]))
 			return NULL;
 	}
-	return made(m, &p);
+	return build_map(m, &p);
 }
 
 BUILTIN(get_2)
@@ -121,7 +121,7 @@ BUILTIN(get_2)
 	if (!is_map(args[1]))
 		return badmap(m, args[1]);
 	v = term_map_get(args[1], args[0]);
-	return v == NULL ? machine_error_with(m, "badkey", args[0]) : v;
+	return v == NULL ? machine_error_tagged(m, "badkey", args[0]) : v;
 }
 
 BUILTIN(get_3)
@@ -160,19 +160,19 @@ BUILTIN(size)
 	return term_int(m->arena, (int64_t)term_map_size(args[0]));
 }
 
-static const struct term *put_in(struct machine *m, const struct term *map, const struct term *key,
-                                 const struct term *value)
+static const struct term *copy_with_entry(struct machine *m, const struct term *map,
+                                          const struct term *key, const struct term *value)
 {
-	struct pairs p = {{0}, {0}};
+	struct map_builder p = {{0}, {0}};
 
 	if (!push_map(m, &p, map) || !push_pair(m, &p, key, value))
 		return NULL;
-	return made(m, &p);
+	return build_map(m, &p);
 }
 
 BUILTIN(put)
 {
-	return is_map(args[2]) ? put_in(m, args[2], args[0], args[1]) : badmap(m, args[2]);
+	return is_map(args[2]) ? copy_with_entry(m, args[2], args[0], args[1]) : badmap(m, args[2]);
 }
 
 BUILTIN(update)
@@ -180,8 +180,8 @@ BUILTIN(update)
 	if (!is_map(args[2]))
 		return badmap(m, args[2]);
 	if (term_map_get(args[2], args[0]) == NULL)
-		return machine_error_with(m, "badkey", args[0]);
-	return put_in(m, args[2], args[0], args[1]);
+		return machine_error_tagged(m, "badkey", args[0]);
+	return copy_with_entry(m, args[2], args[0], args[1]);
 }
 
 static const struct term *update_with(struct machine *m, const struct term *key,
@@ -192,13 +192,13 @@ static const struct term *update_with(struct machine *m, const struct term *key,
 
 	if (!is_map(map))
 		return badmap(m, map);
-	if (!apply_is_fun(fun, 1))
+	if (!is_fun_of_arity(fun, 1))
 		return badarg(m);
 	v = term_map_get(map, key);
 	if (v == NULL && init == NULL)
-		return machine_error_with(m, "badkey", key);
+		return machine_error_tagged(m, "badkey", key);
 	v = v == NULL ? init : apply_fun(m, fun, &v, 1);
-	return v == NULL ? NULL : put_in(m, map, key, v);
+	return v == NULL ? NULL : copy_with_entry(m, map, key, v);
 }
 
 BUILTIN(update_with_3)
@@ -213,53 +213,53 @@ BUILTIN(update_with_4)
 
 /* Return a map of the entries whose keys are in the map key_set if keep is true, or of all other
  * entries if keep is false. */
-static const struct term *restricted(struct machine *m, const struct term *map,
-                                     const struct term *among, bool keep)
+static const struct term *filter_by_keys(struct machine *m, const struct term *map,
+                                         const struct term *key_set, bool keep)
 {
-	struct pairs p = {{0}, {0}};
+	struct map_builder p = {{0}, {0}};
 
 	for (size_t i = 0; i < term_map_size(map); i++) {
 		const struct term *key = term_map_key(map, i);
 
-		if ((term_map_get(among, key) != NULL) == keep &&
+		if ((term_map_get(key_set, key) != NULL) == keep &&
 		    !push_pair(m, &p, key, term_map_value(map, i)))
 			return NULL;
 	}
-	return made(m, &p);
+	return build_map(m, &p);
 }
 
-static const struct term *restricted_to_list(struct machine *m, const struct term *keys,
+static const struct term *filter_by_key_list(struct machine *m, const struct term *keys,
                                              const struct term *map, bool keep)
 {
-	const struct term *two[] = {keys, term_bool(m->arena, true)};
-	const struct term *among;
+	const struct term *call_args[] = {keys, term_bool(m->arena, true)};
+	const struct term *key_set;
 
 	if (!is_map(map))
 		return badmap(m, map);
 	if (term_length(keys) < 0)
 		return badarg(m);
-	among = from_keys(m, two);
-	return among == NULL ? NULL : restricted(m, map, among, keep);
+	key_set = from_keys(m, call_args);
+	return key_set == NULL ? NULL : filter_by_keys(m, map, key_set, keep);
 }
 
 BUILTIN(with)
 {
-	return restricted_to_list(m, args[0], args[1], true);
+	return filter_by_key_list(m, args[0], args[1], true);
 }
 
 BUILTIN(without)
 {
-	return restricted_to_list(m, args[0], args[1], false);
+	return filter_by_key_list(m, args[0], args[1], false);
 }
 
 BUILTIN(remove_key)
 {
-	const struct term *one;
+	const struct term *key_list;
 
 	if (!is_map(args[1]))
 		return badmap(m, args[1]);
-	one = term_cons(m->arena, args[0], term_nil(m->arena));
-	return one == NULL ? NULL : restricted_to_list(m, one, args[1], false);
+	key_list = term_cons(m->arena, args[0], term_nil(m->arena));
+	return key_list == NULL ? NULL : filter_by_key_list(m, key_list, args[1], false);
 }
 
 BUILTIN(take)
@@ -276,7 +276,7 @@ BUILTIN(take)
 
 BUILTIN(merge)
 {
-	struct pairs p = {{0}, {0}};
+	struct map_builder p = {{0}, {0}};
 
 	for (size_t i = 0; i < 2; i++) {
 		if (!is_map(args[i]))
@@ -284,30 +284,30 @@ BUILTIN(merge)
 	}
 	if (!push_map(m, &p, args[0]) || !push_map(m, &p, args[1]))
 		return NULL;
-	return made(m, &p);
+	return build_map(m, &p);
 }
 
 BUILTIN(merge_with)
 {
-	struct pairs p = {{0}, {0}};
+	struct map_builder p = {{0}, {0}};
 
 	if (!is_map(args[1]) || !is_map(args[2]))
 		return badmap(m, is_map(args[1]) ? args[2] : args[1]);
-	if (!apply_is_fun(args[0], 3))
+	if (!is_fun_of_arity(args[0], 3))
 		return badarg(m);
 	if (!push_map(m, &p, args[1]))
 		return NULL;
 	for (size_t i = 0; i < term_map_size(args[2]); i++) {
 		const struct term *key = term_map_key(args[2], i);
-		const struct term *three[] = {key, term_map_get(args[1], key),
-		                              term_map_value(args[2], i)};
+		const struct term *call_args[] = {key, term_map_get(args[1], key),
+		                                  term_map_value(args[2], i)};
 		const struct term *v =
-		    three[1] == NULL ? three[2] : apply_fun(m, args[0], three, 3);
+		    call_args[1] == NULL ? call_args[2] : apply_fun(m, args[0], call_args, 3);
 
 		if (v == NULL || !push_pair(m, &p, key, v))
 			return NULL;
 	}
-	return made(m, &p);
+	return build_map(m, &p);
 }
 
 BUILTIN(intersect)
@@ -316,59 +316,62 @@ BUILTIN(intersect)
 		if (!is_map(args[i]))
 			return badmap(m, args[i]);
 	}
-	return restricted(m, args[1], args[0], true);
+	return filter_by_keys(m, args[1], args[0], true);
 }
 
 BUILTIN(map)
 {
-	struct pairs p = {{0}, {0}};
+	struct map_builder p = {{0}, {0}};
 
 	if (!is_map(args[1]))
 		return badmap(m, args[1]);
-	if (!apply_is_fun(args[0], 2))
+	if (!is_fun_of_arity(args[0], 2))
 		return badarg(m);
 	for (size_t i = 0; i < term_map_size(args[1]); i++) {
-		const struct term *two[] = {term_map_key(args[1], i), term_map_value(args[1], i)};
+		const struct term *call_args[] = {term_map_key(args[1], i),
+		                                  term_map_value(args[1], i)};
 
-		if (!push_pair(m, &p, two[0], apply_fun(m, args[0], two, 2)))
+		if (!push_pair(m, &p, call_args[0], apply_fun(m, args[0], call_args, 2)))
 			return NULL;
 	}
-	return made(m, &p);
+	return build_map(m, &p);
 }
 
 BUILTIN(filter)
 {
-	struct pairs p = {{0}, {0}};
+	struct map_builder p = {{0}, {0}};
 
 	if (!is_map(args[1]))
 		return badmap(m, args[1]);
-	if (!apply_is_fun(args[0], 2))
+	if (!is_fun_of_arity(args[0], 2))
 		return badarg(m);
 	for (size_t i = 0; i < term_map_size(args[1]); i++) {
-		const struct term *two[] = {term_map_key(args[1], i), term_map_value(args[1], i)};
-		const struct term *v = apply_fun(m, args[0], two, 2);
+		const struct term *call_args[] = {term_map_key(args[1], i),
+		                                  term_map_value(args[1], i)};
+		const struct term *v = apply_fun(m, args[0], call_args, 2);
 
 		if (v == NULL)
 			return NULL;
-		if (term_is_atom(v, "true") && !push_pair(m, &p, two[0], two[1]))
+		if (term_is_atom(v, "true") && !push_pair(m, &p, call_args[0], call_args[1]))
 			return NULL;
 		if (!term_is_atom(v, "true") && !term_is_atom(v, "false"))
-			return machine_error_with(m, "case_clause", v);
+			return machine_error_tagged(m, "case_clause", v);
 	}
-	return made(m, &p);
+	return build_map(m, &p);
 }
 
 BUILTIN(filtermap)
 {
-	struct pairs p = {{0}, {0}};
+	struct map_builder p = {{0}, {0}};
 
 	if (!is_map(args[1]))
 		return badmap(m, args[1]);
-	if (!apply_is_fun(args[0], 2))
+	if (!is_fun_of_arity(args[0], 2))
 		return badarg(m);
 	for (size_t i = 0; i < term_map_size(args[1]); i++) {
-		const struct term *two[] = {term_map_key(args[1], i), term_map_value(args[1], i)};
-		const struct term *v = apply_fun(m, args[0], two, 2);
+		const struct term *call_args[] = {term_map_key(args[1], i),
+		                                  term_map_value(args[1], i)};
+		const struct term *v = apply_fun(m, args[0], call_args, 2);
 
 		if (v == NULL)
 			return NULL;
@@ -376,13 +379,13 @@ BUILTIN(filtermap)
 			continue;
 		if (term_type(v) == TERM_TUPLE && term_tuple_size(v) == 2 &&
 		    term_is_atom(term_element(v, 0), "true"))
-			two[1] = term_element(v, 1);
+			call_args[1] = term_element(v, 1);
 		else if (!term_is_atom(v, "true"))
-			return machine_error_with(m, "case_clause", v);
-		if (!push_pair(m, &p, two[0], two[1]))
+			return machine_error_tagged(m, "case_clause", v);
+		if (!push_pair(m, &p, call_args[0], call_args[1]))
 			return NULL;
 	}
-	return made(m, &p);
+	return build_map(m, &p);
 }
 
 BUILTIN(fold)
@@ -391,13 +394,13 @@ BUILTIN(fold)
 
 	if (!is_map(args[2]))
 		return badmap(m, args[2]);
-	if (!apply_is_fun(args[0], 3))
+	if (!is_fun_of_arity(args[0], 3))
 		return badarg(m);
 	for (size_t i = 0; acc != NULL && i < term_map_size(args[2]); i++) {
-		const struct term *three[] = {term_map_key(args[2], i), term_map_value(args[2], i),
-		                              acc};
+		const struct term *call_args[] = {term_map_key(args[2], i),
+		                                  term_map_value(args[2], i), acc};
 
-		acc = apply_fun(m, args[0], three, 3);
+		acc = apply_fun(m, args[0], call_args, 3);
 	}
 	return acc;
 }
@@ -406,12 +409,13 @@ BUILTIN(foreach)
 {
 	if (!is_map(args[1]))
 		return badmap(m, args[1]);
-	if (!apply_is_fun(args[0], 2))
+	if (!is_fun_of_arity(args[0], 2))
 		return badarg(m);
 	for (size_t i = 0; i < term_map_size(args[1]); i++) {
-		const struct term *two[] = {term_map_key(args[1], i), term_map_value(args[1], i)};
+		const struct term *call_args[] = {term_map_key(args[1], i),
+		                                  term_map_value(args[1], i)};
 
-		if (apply_fun(m, args[0], two, 2) == NULL)
+		if (apply_fun(m, args[0], call_args, 2) == NULL)
 			return NULL;
 	}
 	return term_atom(m->arena, "ok");

@@ -4,7 +4,7 @@
 #include "erlang/eval/builtins.h"
 #include "erlang/term/integer.h"
 
-static bool number(const struct term *t, double *ret)
+static bool number_to_double(const struct term *t, double *ret)
 {
 	if (term_type(t) == TERM_FLOAT) {
 		*ret = term_float_value(t);
@@ -13,38 +13,38 @@ static bool number(const struct term *t, double *ret)
 	return term_is_integer(t) && integer_to_double(t, ret) == ST_OK;
 }
 
-static const struct term *one(struct machine *m, const struct term *const args[],
-                              double (*f)(double))
+static const struct term *apply_unary(struct machine *m, const struct term *const args[],
+                                      double (*f)(double))
 {
 	double x;
 
-	if (!number(args[0], &x))
+	if (!number_to_double(args[0], &x))
 		return machine_error_atom(m, "badarg");
 	x = f(x);
 	return isfinite(x) ? term_float(m->arena, x) : machine_error_atom(m, "badarith");
 }
 
-static const struct term *two(struct machine *m, const struct term *const args[],
-                              double (*f)(double, double))
+static const struct term *apply_binary(struct machine *m, const struct term *const args[],
+                                       double (*f)(double, double))
 {
 	double x;
 	double y;
 
-	if (!number(args[0], &x) || !number(args[1], &y))
+	if (!number_to_double(args[0], &x) || !number_to_double(args[1], &y))
 		return machine_error_atom(m, "badarg");
 	x = f(x, y);
 	return isfinite(x) ? term_float(m->arena, x) : machine_error_atom(m, "badarith");
 }
 
-#define MATH_1(name, f)                   \
-	BUILTIN(name)                     \
-	{                                 \
-		return one(m, args, (f)); \
+#define MATH_1(name, f)                           \
+	BUILTIN(name)                             \
+	{                                         \
+		return apply_unary(m, args, (f)); \
 	}
-#define MATH_2(name, f)                   \
-	BUILTIN(name)                     \
-	{                                 \
-		return two(m, args, (f)); \
+#define MATH_2(name, f)                            \
+	BUILTIN(name)                              \
+	{                                          \
+		return apply_binary(m, args, (f)); \
 	}
 MATH_1(math_acos, acos)
 MATH_1(math_asin, asin)

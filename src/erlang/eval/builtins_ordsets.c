@@ -52,10 +52,10 @@ BUILTIN(del_element)
 
 BUILTIN(intersection)
 {
-	const struct term *only = subtract(m, args);
-	const struct term *two[] = {args[0], only};
+	const struct term *difference = subtract(m, args);
+	const struct term *call_args[] = {args[0], difference};
 
-	return only == NULL ? NULL : subtract(m, two);
+	return difference == NULL ? NULL : subtract(m, call_args);
 }
 
 BUILTIN(is_subset)

@@ -4,7 +4,7 @@
 #include "erlang/eval/builtins.h"
 
 /* Return true if x is a property list entry for key: either {Key, ...} or the bare atom Key. */
-static bool is_entry(const struct term *x, const struct term *key)
+static bool entry_has_key(const struct term *x, const struct term *key)
 {
 	if (term_type(x) == TERM_TUPLE && term_tuple_size(x) >= 1)
 		return term_compare(term_element(x, 0), key, true) == 0;
@@ -21,29 +21,29 @@ static const struct term *entry_value(struct machine *m, const struct term *x)
 }
 
 /* Return the first entry for key. Returns NULL if there is none, or on error (m->signal is set). */
-static const struct term *first_entry(struct machine *m, const struct term *key,
-                                      const struct term *list)
+static const struct term *find_entry(struct machine *m, const struct term *key,
+                                     const struct term *list)
 {
 	for (; term_type(list) == TERM_CONS; list = term_tail(list)) {
 		if (!machine_charge(m, 1))
 			return NULL;
-		if (is_entry(term_head(list), key))
+		if (entry_has_key(term_head(list), key))
 			return term_head(list);
 	}
 	if (term_type(list) != TERM_NIL)
-		(void)no_clause(m);
+		(void)function_clause(m);
 	return NULL;
 }
 
 static const struct term *get_value(struct machine *m, const struct term *key,
-                                    const struct term *list, const struct term *otherwise)
+                                    const struct term *list, const struct term *fallback)
 {
-	const struct term *x = first_entry(m, key, list);
+	const struct term *x = find_entry(m, key, list);
 	const struct term *v = x == NULL ? NULL : entry_value(m, x);
 
 	if (m->signal != SIGNAL_NONE)
 		return NULL;
-	return v == NULL ? otherwise : v;
+	return v == NULL ? fallback : v;
 }
 
 BUILTIN(get_value_2)
@@ -65,12 +65,12 @@ BUILTIN(get_bool)
 
 BUILTIN(is_defined)
 {
-	const struct term *x = first_entry(m, args[0], args[1]);
+	const struct term *x = find_entry(m, args[0], args[1]);
 
 	return m->signal == SIGNAL_NONE ? term_bool(m->arena, x != NULL) : NULL;
 }
 
-static const struct term *as_tuple(struct machine *m, const struct term *x)
+static const struct term *expand_entry(struct machine *m, const struct term *x)
 {
 	if (term_type(x) != TERM_ATOM)
 		return x;
@@ -79,57 +79,57 @@ static const struct term *as_tuple(struct machine *m, const struct term *x)
 
 BUILTIN(lookup)
 {
-	const struct term *x = first_entry(m, args[0], args[1]);
+	const struct term *x = find_entry(m, args[0], args[1]);
 
 	if (m->signal != SIGNAL_NONE)
 		return NULL;
-	return x == NULL ? term_atom(m->arena, "none") : as_tuple(m, x);
+	return x == NULL ? term_atom(m->arena, "none") : expand_entry(m, x);
 }
 
-enum collect { COLLECT_VALUES, COLLECT_ENTRIES, COLLECT_OTHERS };
+enum collect_mode { COLLECT_VALUES, COLLECT_ENTRIES, COLLECT_OTHERS };
 
-static const struct term *collect(struct machine *m, const struct term *const args[],
-                                  enum collect what)
+static const struct term *collect_entries(struct machine *m, const struct term *const args[],
+                                          enum collect_mode mode)
 {
 	struct vec v = {0};
 
 	if (term_length(args[1]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	for (const struct term *l = args[1]; term_type(l) == TERM_CONS; l = term_tail(l)) {
 		const struct term *x = term_head(l);
 
 		if (!machine_charge(m, 1))
 			return NULL;
-		if (is_entry(x, args[0]) == (what == COLLECT_OTHERS))
+		if (entry_has_key(x, args[0]) == (mode == COLLECT_OTHERS))
 			continue;
-		if (what == COLLECT_VALUES)
+		if (mode == COLLECT_VALUES)
 			x = entry_value(m, x);
-		else if (what == COLLECT_ENTRIES)
-			x = as_tuple(m, x);
-		if (x == NULL && what == COLLECT_VALUES)
+		else if (mode == COLLECT_ENTRIES)
+			x = expand_entry(m, x);
+		if (x == NULL && mode == COLLECT_VALUES)
 			continue;
 		if (!vec_push(m, &v, x))
 			return NULL;
 	}
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
 BUILTIN(get_all_values)
 {
-	return collect(m, args, COLLECT_VALUES);
+	return collect_entries(m, args, COLLECT_VALUES);
 }
 
 BUILTIN(lookup_all)
 {
-	return collect(m, args, COLLECT_ENTRIES);
+	return collect_entries(m, args, COLLECT_ENTRIES);
 }
 
 BUILTIN(delete)
 {
-	return collect(m, args, COLLECT_OTHERS);
+	return collect_entries(m, args, COLLECT_OTHERS);
 }
 
-static const struct term *key_of(const struct term *x)
+static const struct term *entry_key(const struct term *x)
 {
 	if (term_type(x) == TERM_ATOM)
 		return x;
@@ -142,14 +142,14 @@ BUILTIN(get_keys)
 	const struct term *list;
 
 	if (term_length(args[0]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	for (const struct term *l = args[0]; term_type(l) == TERM_CONS; l = term_tail(l)) {
-		const struct term *key = key_of(term_head(l));
+		const struct term *key = entry_key(term_head(l));
 
 		if (!machine_charge(m, 1) || (key != NULL && !vec_push(m, &v, key)))
 			return NULL;
 	}
-	list = vec_list(m, &v);
+	list = vec_to_list(m, &v);
 	return list == NULL ? NULL : apply_function(m, "lists", "usort", &list, 1);
 }
 
@@ -160,15 +160,15 @@ BUILTIN(to_map)
 	const struct term *list;
 
 	if (term_length(args[0]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	for (const struct term *l = args[0]; term_type(l) == TERM_CONS; l = term_tail(l)) {
 		const struct term *x = term_head(l);
-		bool entry = key_of(x) != NULL && entry_value(m, x) != NULL;
+		bool entry = entry_key(x) != NULL && entry_value(m, x) != NULL;
 
-		if (!machine_charge(m, 1) || (entry && !vec_push(m, &pairs, as_tuple(m, x))))
+		if (!machine_charge(m, 1) || (entry && !vec_push(m, &pairs, expand_entry(m, x))))
 			return NULL;
 	}
-	list = vec_list(m, &pairs);
+	list = vec_to_list(m, &pairs);
 	list = list == NULL ? NULL : apply_function(m, "lists", "reverse", &list, 1);
 	return list == NULL ? NULL : apply_function(m, "maps", "from_list", &list, 1);
 }
@@ -194,33 +194,34 @@ BUILTIN(property_2)
 	return t == NULL ? NULL : property_1(m, &t);
 }
 
-static const struct term *each(struct machine *m, const struct term *list,
-                               const struct term *(*how)(struct machine *, const struct term *))
+static const struct term *map_entries(struct machine *m, const struct term *list,
+                                      const struct term *(*fn)(struct machine *,
+                                                               const struct term *))
 {
 	struct vec v = {0};
 
 	if (term_length(list) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	for (; term_type(list) == TERM_CONS; list = term_tail(list)) {
-		if (!machine_charge(m, 1) || !vec_push(m, &v, how(m, term_head(list))))
+		if (!machine_charge(m, 1) || !vec_push(m, &v, fn(m, term_head(list))))
 			return NULL;
 	}
-	return vec_list(m, &v);
+	return vec_to_list(m, &v);
 }
 
 BUILTIN(unfold)
 {
-	return each(m, args[0], as_tuple);
+	return map_entries(m, args[0], expand_entry);
 }
 
-static const struct term *as_property(struct machine *m, const struct term *t)
+static const struct term *compact_entry(struct machine *m, const struct term *t)
 {
 	return property_1(m, &t);
 }
 
 BUILTIN(compact)
 {
-	return each(m, args[0], as_property);
+	return map_entries(m, args[0], compact_entry);
 }
 
 const struct builtin builtins_proplists[] = {

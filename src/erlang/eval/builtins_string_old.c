@@ -5,11 +5,11 @@
 #include "erlang/eval/limits.h"
 #include "erlang/eval/text.h"
 
-static bool flat_chars(struct machine *m, const struct term *t, struct chars *ret)
+static bool get_string_arg(struct machine *m, const struct term *t, struct chars *ret)
 {
-	if (term_length(t) >= 0 && text_chars(m, t, TEXT_UTF8, ret))
+	if (term_length(t) >= 0 && text_flatten_chardata(m, t, TEXT_UTF8, ret))
 		return true;
-	(void)no_clause(m);
+	(void)function_clause(m);
 	return false;
 }
 
@@ -24,12 +24,12 @@ BUILTIN(join)
 	const struct term *list;
 
 	if (term_length(args[0]) < 1)
-		return term_type(args[0]) == TERM_NIL ? args[0] : no_clause(m);
+		return term_type(args[0]) == TERM_NIL ? args[0] : function_clause(m);
 	for (const struct term *l = args[0]; term_type(l) == TERM_CONS; l = term_tail(l)) {
 		if ((v.n > 0 && !vec_push(m, &v, args[1])) || !vec_push(m, &v, term_head(l)))
 			return NULL;
 	}
-	list = vec_list(m, &v);
+	list = vec_to_list(m, &v);
 	return list == NULL ? NULL : apply_function(m, "lists", "append", &list, 1);
 }
 
@@ -38,18 +38,20 @@ BUILTIN(tokens)
 	return apply_function(m, "string", "lexemes", args, 2);
 }
 
-static const struct term *position(struct machine *m, const struct term *const args[], bool last)
+static const struct term *find_substring(struct machine *m, const struct term *const args[],
+                                         bool last)
 {
 	struct chars c;
 	struct chars pattern;
 	int64_t found = 0;
 
-	if (!flat_chars(m, args[0], &c) || !flat_chars(m, args[1], &pattern))
+	if (!get_string_arg(m, args[0], &c) || !get_string_arg(m, args[1], &pattern))
 		return NULL;
 	for (size_t at = 0; at + pattern.n <= c.n && (last || found == 0); at++) {
 		if (!machine_charge(m, 1 + pattern.n / 8))
 			return NULL;
-		if (pattern.n > 0 && memcmp(c.at + at, pattern.at, pattern.n * sizeof *c.at) == 0)
+		if (pattern.n > 0 &&
+		    memcmp(c.data + at, pattern.data, pattern.n * sizeof *c.data) == 0)
 			found = (int64_t)at + 1;
 	}
 	return term_int(m->arena, found);
@@ -57,22 +59,21 @@ static const struct term *position(struct machine *m, const struct term *const a
 
 BUILTIN(str)
 {
-	return position(m, args, false);
+	return find_substring(m, args, false);
 }
 
 BUILTIN(rstr)
 {
-	return position(m, args, true);
+	return find_substring(m, args, true);
 }
 
-static const struct term *char_position(struct machine *m, const struct term *const args[],
-                                        bool last)
+static const struct term *find_char(struct machine *m, const struct term *const args[], bool last)
 {
 	int64_t found = 0;
 	int64_t at = 0;
 
 	if (term_length(args[0]) < 0)
-		return no_clause(m);
+		return function_clause(m);
 	for (const struct term *l = args[0]; term_type(l) == TERM_CONS; l = term_tail(l)) {
 		at++;
 		if (!machine_charge(m, 1))
@@ -85,30 +86,30 @@ static const struct term *char_position(struct machine *m, const struct term *co
 
 BUILTIN(chr)
 {
-	return char_position(m, args, false);
+	return find_char(m, args, false);
 }
 
 BUILTIN(rchr)
 {
-	return char_position(m, args, true);
+	return find_char(m, args, true);
 }
 
 BUILTIN(substr_2)
 {
-	const struct term *two[] = {NULL, args[0]};
+	const struct term *call_args[] = {NULL, args[0]};
 	int64_t from;
 
-	if (!small_int(args[1], &from) || from < 1)
-		return no_clause(m);
-	two[0] = term_int(m->arena, from - 1);
-	return two[0] == NULL ? NULL : apply_function(m, "lists", "nthtail", two, 2);
+	if (!get_small_int(args[1], &from) || from < 1)
+		return function_clause(m);
+	call_args[0] = term_int(m->arena, from - 1);
+	return call_args[0] == NULL ? NULL : apply_function(m, "lists", "nthtail", call_args, 2);
 }
 
 BUILTIN(substr_3)
 {
-	const struct term *two[] = {substr_2(m, args), args[2]};
+	const struct term *call_args[] = {substr_2(m, args), args[2]};
 
-	return two[0] == NULL ? NULL : apply_function(m, "lists", "sublist", two, 2);
+	return call_args[0] == NULL ? NULL : apply_function(m, "lists", "sublist", call_args, 2);
 }
 
 static const struct term *strip(struct machine *m, const struct term *t, const struct term *side,
@@ -121,14 +122,14 @@ static const struct term *strip(struct machine *m, const struct term *t, const s
 	size_t from = 0;
 
 	if (!left && !right)
-		return no_clause(m);
-	if (!flat_chars(m, t, &c))
+		return function_clause(m);
+	if (!get_string_arg(m, t, &c))
 		return NULL;
-	while (left && from < c.n && c.at[from] == code)
+	while (left && from < c.n && c.data[from] == code)
 		from++;
-	while (right && c.n > from && c.at[c.n - 1] == code)
+	while (right && c.n > from && c.data[c.n - 1] == code)
 		c.n--;
-	return text_list(m, c.at == NULL ? NULL : c.at + from, c.n - from);
+	return text_to_list(m, c.data == NULL ? NULL : c.data + from, c.n - from);
 }
 
 BUILTIN(strip_1)
@@ -145,15 +146,16 @@ BUILTIN(strip_3)
 {
 	int64_t code;
 
-	return small_int(args[2], &code) ? strip(m, args[0], args[1], (uint32_t)code)
-	                                 : no_clause(m);
+	return get_small_int(args[2], &code) ? strip(m, args[0], args[1], (uint32_t)code)
+	                                     : function_clause(m);
 }
 
-static const struct term *case_of(struct machine *m, const struct term *t, const char *function)
+static const struct term *convert_case(struct machine *m, const struct term *t,
+                                       const char *function)
 {
 	int64_t code;
 
-	if (small_int(t, &code)) {
+	if (get_small_int(t, &code)) {
 		const struct term *list = term_list(m->arena, &t, 1);
 		const struct term *v =
 		    list == NULL ? NULL : apply_function(m, "string", function, &list, 1);
@@ -165,18 +167,18 @@ static const struct term *case_of(struct machine *m, const struct term *t, const
 
 BUILTIN(to_upper)
 {
-	return case_of(m, args[0], "uppercase");
+	return convert_case(m, args[0], "uppercase");
 }
 
 BUILTIN(to_lower)
 {
-	return case_of(m, args[0], "lowercase");
+	return convert_case(m, args[0], "lowercase");
 }
 
-static const struct term *repeated(struct machine *m, const struct term *x, const struct term *n)
+static const struct term *repeat_text(struct machine *m, const struct term *x, const struct term *n)
 {
-	const struct term *lists[] = {n, x};
-	const struct term *list = apply_function(m, "lists", "duplicate", lists, 2);
+	const struct term *call_args[] = {n, x};
+	const struct term *list = apply_function(m, "lists", "duplicate", call_args, 2);
 
 	if (list == NULL || !term_is_list(x))
 		return list;
@@ -185,18 +187,18 @@ static const struct term *repeated(struct machine *m, const struct term *x, cons
 
 BUILTIN(copies)
 {
-	return repeated(m, args[0], args[1]);
+	return repeat_text(m, args[0], args[1]);
 }
 
 BUILTIN(chars)
 {
-	return repeated(m, args[0], args[1]);
+	return repeat_text(m, args[0], args[1]);
 }
 
 /* Truncate or pad the string args[0] to args[1] characters. align is 'l', 'r' or 'c', for
  * string:left, string:right or string:centre. */
-static const struct term *fitted(struct machine *m, const struct term *const args[], uint32_t pad,
-                                 char side)
+static const struct term *justify(struct machine *m, const struct term *const args[], uint32_t pad,
+                                  char align)
 {
 	struct chars c;
 	struct chars out = {0};
@@ -204,64 +206,65 @@ static const struct term *fitted(struct machine *m, const struct term *const arg
 	int64_t before;
 	int64_t skip;
 
-	if (!small_int(args[1], &n) || n < 0)
-		return no_clause(m);
+	if (!get_small_int(args[1], &n) || n < 0)
+		return function_clause(m);
 	if (n > EVAL_FIELD_MAX)
-		return machine_limit(m, "a pad is too long");
-	if (!flat_chars(m, args[0], &c))
+		return machine_raise_limit(m, "a pad is too long");
+	if (!get_string_arg(m, args[0], &c))
 		return NULL;
 	before = n - (int64_t)c.n;
-	if (side == 'l')
+	if (align == 'l')
 		before = 0;
-	else if (side == 'c')
+	else if (align == 'c')
 		before = before >= 0 ? before / 2 : -(-before / 2);
 	skip = before < 0 ? -before : 0;
 	for (int64_t i = 0; i < n; i++) {
 		int64_t at = i - before;
 
-		if (!text_push(m, &out, at >= skip && at < (int64_t)c.n ? c.at[at] : pad))
+		if (!text_push(m, &out, at >= skip && at < (int64_t)c.n ? c.data[at] : pad))
 			return NULL;
 	}
-	return text_list(m, out.at, out.n);
+	return text_to_list(m, out.data, out.n);
 }
 
-static const struct term *fitted_with(struct machine *m, const struct term *const args[], char side)
+static const struct term *justify_with_pad(struct machine *m, const struct term *const args[],
+                                           char align)
 {
 	int64_t pad;
 
-	if (!small_int(args[2], &pad))
-		return no_clause(m);
-	return fitted(m, args, (uint32_t)pad, side);
+	if (!get_small_int(args[2], &pad))
+		return function_clause(m);
+	return justify(m, args, (uint32_t)pad, align);
 }
 
 BUILTIN(left_2)
 {
-	return fitted(m, args, ' ', 'l');
+	return justify(m, args, ' ', 'l');
 }
 
 BUILTIN(left_3)
 {
-	return fitted_with(m, args, 'l');
+	return justify_with_pad(m, args, 'l');
 }
 
 BUILTIN(right_2)
 {
-	return fitted(m, args, ' ', 'r');
+	return justify(m, args, ' ', 'r');
 }
 
 BUILTIN(right_3)
 {
-	return fitted_with(m, args, 'r');
+	return justify_with_pad(m, args, 'r');
 }
 
 BUILTIN(centre_2)
 {
-	return fitted(m, args, ' ', 'c');
+	return justify(m, args, ' ', 'c');
 }
 
 BUILTIN(centre_3)
 {
-	return fitted_with(m, args, 'c');
+	return justify_with_pad(m, args, 'c');
 }
 
 const struct builtin builtins_string_old[] = {

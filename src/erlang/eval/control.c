@@ -16,11 +16,11 @@ static void clear_signal(struct machine *m)
 
 /* Evaluate one guard of a guard sequence. Returns true if all its tests are true; a test that
  * raises an exception counts as false. */
-static bool tests_hold(struct machine *m, const struct ast *tests, const struct binding *env)
+static bool eval_guard(struct machine *m, const struct ast *tests, const struct binding *env)
 {
-	for (size_t i = 0; i < tests->n_kids; i++) {
+	for (size_t i = 0; i < tests->n_children; i++) {
 		const struct binding *inner = env;
-		const struct term *v = machine_eval(m, tests->kids[i], &inner, false);
+		const struct term *v = machine_eval(m, tests->children[i], &inner, false);
 
 		if (m->signal == SIGNAL_RAISE)
 			clear_signal(m);
@@ -30,10 +30,10 @@ static bool tests_hold(struct machine *m, const struct ast *tests, const struct 
 	return true;
 }
 
-bool control_guards(struct machine *m, const struct ast_clause *c, const struct binding *env)
+bool eval_guards(struct machine *m, const struct ast_clause *c, const struct binding *env)
 {
 	for (size_t i = 0; i < c->n_guards && m->signal == SIGNAL_NONE; i++) {
-		if (tests_hold(m, c->guards[i], env))
+		if (eval_guard(m, c->guards[i], env))
 			return m->signal == SIGNAL_NONE;
 	}
 	return c->n_guards == 0;
@@ -41,17 +41,17 @@ bool control_guards(struct machine *m, const struct ast_clause *c, const struct 
 
 /* Return the first clause whose pattern and guards accept value, and add its bindings to *env.
  * Returns NULL if no clause matches or if evaluation sets m->signal. */
-static const struct ast_clause *choose(struct machine *m, const struct ast_clause *clauses,
-                                       size_t n, const struct term *value,
-                                       const struct binding **env)
+static const struct ast_clause *select_clause(struct machine *m, const struct ast_clause *clauses,
+                                              size_t n, const struct term *value,
+                                              const struct binding **env)
 {
 	for (size_t i = 0; i < n; i++) {
 		const struct binding *inner = *env;
 		enum match result = match_pattern(m, clauses[i].patterns[0], value, &inner, NULL);
 
-		if (result == MATCH_FAILED)
+		if (result == MATCH_ERROR)
 			return NULL;
-		if (result == MATCH_YES && control_guards(m, &clauses[i], inner)) {
+		if (result == MATCH_YES && eval_guards(m, &clauses[i], inner)) {
 			*env = inner;
 			return &clauses[i];
 		}
@@ -61,26 +61,26 @@ static const struct ast_clause *choose(struct machine *m, const struct ast_claus
 	return NULL;
 }
 
-const struct term *control_case(struct machine *m, const struct ast *x, const struct binding **env,
-                                bool tail)
+const struct term *eval_case(struct machine *m, const struct ast *x, const struct binding **env,
+                             bool tail)
 {
-	const struct term *v = machine_eval(m, x->kids[0], env, false);
+	const struct term *v = machine_eval(m, x->children[0], env, false);
 	const struct ast_clause *c;
 
 	if (v == NULL)
 		return NULL;
-	c = choose(m, x->clauses, x->n_clauses, v, env);
+	c = select_clause(m, x->clauses, x->n_clauses, v, env);
 	if (c != NULL)
-		return machine_body(m, c->body, env, tail);
-	return m->signal == SIGNAL_NONE ? machine_error_with(m, "case_clause", v) : NULL;
+		return machine_eval_body(m, c->body, env, tail);
+	return m->signal == SIGNAL_NONE ? machine_error_tagged(m, "case_clause", v) : NULL;
 }
 
-const struct term *control_if(struct machine *m, const struct ast *x, const struct binding **env,
-                              bool tail)
+const struct term *eval_if(struct machine *m, const struct ast *x, const struct binding **env,
+                           bool tail)
 {
 	for (size_t i = 0; i < x->n_clauses; i++) {
-		if (control_guards(m, &x->clauses[i], *env))
-			return machine_body(m, x->clauses[i].body, env, tail);
+		if (eval_guards(m, &x->clauses[i], *env))
+			return machine_eval_body(m, x->clauses[i].body, env, tail);
 		if (m->signal != SIGNAL_NONE)
 			return NULL;
 	}
@@ -89,7 +89,8 @@ const struct term *control_if(struct machine *m, const struct ast *x, const stru
 
 /* Run the first catch clause that matches the pending exception. If none matches, raise the
  * exception again. */
-static const struct term *handle(struct machine *m, const struct ast *x, const struct binding *env)
+static const struct term *handle_exception(struct machine *m, const struct ast *x,
+                                           const struct binding *env)
 {
 	const char *klass = m->klass;
 	const struct term *reason = m->reason;
@@ -105,15 +106,15 @@ static const struct term *handle(struct machine *m, const struct ast *x, const s
 
 		if (result == MATCH_YES)
 			result = match_pattern(m, c->patterns[1], reason, &inner, NULL);
-		if (result == MATCH_FAILED)
+		if (result == MATCH_ERROR)
 			return NULL;
 		if (result == MATCH_NO)
 			continue;
 		if (c->stack != NULL &&
 		    !machine_bind(m, c->stack->name, term_nil(m->arena), &inner))
 			return NULL;
-		if (control_guards(m, c, inner))
-			return machine_body(m, c->body, &inner, false);
+		if (eval_guards(m, c, inner))
+			return machine_eval_body(m, c->body, &inner, false);
 		if (m->signal != SIGNAL_NONE)
 			return NULL;
 	}
@@ -122,28 +123,28 @@ static const struct term *handle(struct machine *m, const struct ast *x, const s
 	return NULL;
 }
 
-static const struct term *try_protected(struct machine *m, const struct ast *x,
-                                        const struct binding *env)
+static const struct term *eval_try_catch(struct machine *m, const struct ast *x,
+                                         const struct binding *env)
 {
 	const struct binding *inner = env;
-	const struct term *v = machine_body(m, x->kids[0], &inner, false);
+	const struct term *v = machine_eval_body(m, x->children[0], &inner, false);
 	const struct ast_clause *c;
 
 	if (v == NULL)
-		return m->signal == SIGNAL_RAISE ? handle(m, x, env) : NULL;
+		return m->signal == SIGNAL_RAISE ? handle_exception(m, x, env) : NULL;
 	if (x->n_clauses == 0)
 		return v;
 	/* A try expression does not catch exceptions raised in its own "of" clauses. */
-	c = choose(m, x->clauses, x->n_clauses, v, &inner);
+	c = select_clause(m, x->clauses, x->n_clauses, v, &inner);
 	if (c != NULL)
-		return machine_body(m, c->body, &inner, false);
-	return m->signal == SIGNAL_NONE ? machine_error_with(m, "try_clause", v) : NULL;
+		return machine_eval_body(m, c->body, &inner, false);
+	return m->signal == SIGNAL_NONE ? machine_error_tagged(m, "try_clause", v) : NULL;
 }
 
-const struct term *control_try(struct machine *m, const struct ast *x, const struct binding **env)
+const struct term *eval_try(struct machine *m, const struct ast *x, const struct binding **env)
 {
 	const struct binding *inner = *env;
-	const struct term *v = try_protected(m, x, *env);
+	const struct term *v = eval_try_catch(m, x, *env);
 	const struct term *reason = m->reason;
 	const char *detail = m->detail;
 	const char *klass = m->klass;
@@ -151,7 +152,7 @@ const struct term *control_try(struct machine *m, const struct ast *x, const str
 	if (x->after == NULL || (v == NULL && m->signal != SIGNAL_RAISE))
 		return v;
 	clear_signal(m);
-	if (machine_body(m, x->after, &inner, false) == NULL)
+	if (machine_eval_body(m, x->after, &inner, false) == NULL)
 		return NULL;
 	if (v == NULL) {
 		(void)machine_raise(m, klass, reason);
@@ -162,10 +163,10 @@ const struct term *control_try(struct machine *m, const struct ast *x, const str
 
 /* The result is {'EXIT',{Reason,Stack}} for an error, {'EXIT',Reason} for an exit, and the thrown
  * value for a throw. */
-const struct term *control_catch(struct machine *m, const struct ast *x, const struct binding **env)
+const struct term *eval_catch(struct machine *m, const struct ast *x, const struct binding **env)
 {
 	const struct binding *inner = *env;
-	const struct term *v = machine_eval(m, x->kids[0], &inner, false);
+	const struct term *v = machine_eval(m, x->children[0], &inner, false);
 	const struct term *reason = m->reason;
 	const char *klass = m->klass;
 
@@ -183,7 +184,7 @@ const struct term *control_catch(struct machine *m, const struct ast *x, const s
 
 /* Evaluation state of a list or binary comprehension. */
 struct comprehension {
-	const struct ast *x;
+	const struct ast *ast;
 	struct vec out;          /* result of a list comprehension */
 	struct bits_writer bits; /* result of a binary comprehension */
 };
@@ -191,39 +192,39 @@ struct comprehension {
 static bool run_qualifier(struct machine *m, struct comprehension *c, size_t i,
                           const struct binding *env);
 
-static bool yield(struct machine *m, struct comprehension *c, const struct binding *env)
+static bool emit_element(struct machine *m, struct comprehension *c, const struct binding *env)
 {
-	const struct term *v = machine_eval(m, c->x->kids[0], &env, false);
+	const struct term *v = machine_eval(m, c->ast->children[0], &env, false);
 
 	if (v == NULL)
 		return false;
-	if (c->x->kind == AST_LIST_COMP) {
+	if (c->ast->kind == AST_LIST_COMP) {
 		if (vec_push(m, &c->out, v))
 			return true;
-		(void)machine_limit(m, NULL);
+		(void)machine_raise_limit(m, NULL);
 		return false;
 	}
 	if (term_type(v) != TERM_BINARY) {
 		(void)machine_error_atom(m, "badarg");
 		return false;
 	}
-	return bits_append(m, &c->bits, v, term_bit_size(v));
+	return bits_append_term(m, &c->bits, v, term_bit_size(v));
 }
 
 /* Return true if x is a valid guard expression. A call qualifies only if it is to a guard BIF. */
-static bool is_guard(struct machine *m, const struct ast *x)
+static bool is_guard_expr(struct machine *m, const struct ast *x)
 {
 	const struct ast *callee;
 	bool ok = true;
 	size_t i = 0;
 
 	if (x->kind == AST_CALL) {
-		callee = x->kids[0];
-		if (callee->kind == AST_REMOTE && callee->kids[0]->kind == AST_LITERAL &&
-		    term_is_atom(callee->kids[0]->value, "erlang"))
-			callee = callee->kids[1];
+		callee = x->children[0];
+		if (callee->kind == AST_REMOTE && callee->children[0]->kind == AST_LITERAL &&
+		    term_is_atom(callee->children[0]->value, "erlang"))
+			callee = callee->children[1];
 		if (callee->kind != AST_LITERAL || term_type(callee->value) != TERM_ATOM ||
-		    !builtin_in_guards(term_atom_text(callee->value), x->n_kids - 1))
+		    !builtin_is_guard_bif(term_atom_text(callee->value), x->n_children - 1))
 			return false;
 		i = 1;
 	} else if (x->kind > AST_ORELSE || (x->kind == AST_BINARY_OP && x->op >= OP_APPEND)) {
@@ -231,8 +232,8 @@ static bool is_guard(struct machine *m, const struct ast *x)
 	}
 	if (!machine_enter(m))
 		return false;
-	for (; ok && i < x->n_kids; i++)
-		ok = is_guard(m, x->kids[i]);
+	for (; ok && i < x->n_children; i++)
+		ok = is_guard_expr(m, x->children[i]);
 	machine_leave(m);
 	return ok && (x->tail == NULL || x->kind != AST_MAP);
 }
@@ -240,8 +241,8 @@ static bool is_guard(struct machine *m, const struct ast *x)
 static bool run_filter(struct machine *m, struct comprehension *c, size_t i,
                        const struct binding *env)
 {
-	const struct ast *filter = c->x->qualifiers[i].source;
-	const bool guard = is_guard(m, filter);
+	const struct ast *filter = c->ast->qualifiers[i].source;
+	const bool guard = is_guard_expr(m, filter);
 	const struct term *v =
 	    m->signal == SIGNAL_NONE ? machine_eval(m, filter, &env, false) : NULL;
 
@@ -256,14 +257,14 @@ static bool run_filter(struct machine *m, struct comprehension *c, size_t i,
 		return run_qualifier(m, c, i + 1, env);
 	if (guard || term_is_atom(v, "false"))
 		return true;
-	(void)machine_error_with(m, "bad_filter", v);
+	(void)machine_error_tagged(m, "bad_filter", v);
 	return false;
 }
 
-static bool run_list(struct machine *m, struct comprehension *c, size_t i,
-                     const struct binding *env)
+static bool run_list_generator(struct machine *m, struct comprehension *c, size_t i,
+                               const struct binding *env)
 {
-	const struct ast_qualifier *q = &c->x->qualifiers[i];
+	const struct ast_qualifier *q = &c->ast->qualifiers[i];
 	const struct binding *source_env = env;
 	const struct term *list = machine_eval(m, q->source, &source_env, false);
 
@@ -276,21 +277,21 @@ static bool run_list(struct machine *m, struct comprehension *c, size_t i,
 		if (!machine_charge(m, 1))
 			return false;
 		result = match_pattern(m, q->pattern, term_head(list), &inner, env);
-		if (result == MATCH_FAILED)
+		if (result == MATCH_ERROR)
 			return false;
 		if (result == MATCH_YES && !run_qualifier(m, c, i + 1, inner))
 			return false;
 	}
 	if (term_type(list) == TERM_NIL)
 		return true;
-	(void)machine_error_with(m, "bad_generator", list);
+	(void)machine_error_tagged(m, "bad_generator", list);
 	return false;
 }
 
-static bool run_bits(struct machine *m, struct comprehension *c, size_t i,
-                     const struct binding *env)
+static bool run_bits_generator(struct machine *m, struct comprehension *c, size_t i,
+                               const struct binding *env)
 {
-	const struct ast_qualifier *q = &c->x->qualifiers[i];
+	const struct ast_qualifier *q = &c->ast->qualifiers[i];
 	const struct binding *source_env = env;
 	const struct term *source = machine_eval(m, q->source, &source_env, false);
 	size_t at = 0;
@@ -298,7 +299,7 @@ static bool run_bits(struct machine *m, struct comprehension *c, size_t i,
 	if (source == NULL)
 		return false;
 	if (term_type(source) != TERM_BINARY || q->pattern->kind != AST_BINARY) {
-		(void)machine_error_with(m, "bad_generator", source);
+		(void)machine_error_tagged(m, "bad_generator", source);
 		return false;
 	}
 	for (;;) {
@@ -306,7 +307,7 @@ static bool run_bits(struct machine *m, struct comprehension *c, size_t i,
 		size_t before = at;
 		enum match result = bits_match_at(m, q->pattern, source, &at, &inner, env);
 
-		if (result == MATCH_FAILED || !machine_charge(m, 1))
+		if (result == MATCH_ERROR || !machine_charge(m, 1))
 			return false;
 		if (result == MATCH_YES && !run_qualifier(m, c, i + 1, inner))
 			return false;
@@ -322,29 +323,30 @@ static bool run_qualifier(struct machine *m, struct comprehension *c, size_t i,
 {
 	bool ok;
 
-	if (i == c->x->n_items)
-		return yield(m, c, env);
+	if (i == c->ast->n_items)
+		return emit_element(m, c, env);
 	if (!machine_enter(m))
 		return false;
-	if (c->x->qualifiers[i].pattern == NULL)
+	if (c->ast->qualifiers[i].pattern == NULL)
 		ok = run_filter(m, c, i, env);
-	else if (c->x->qualifiers[i].bits)
-		ok = run_bits(m, c, i, env);
+	else if (c->ast->qualifiers[i].bits)
+		ok = run_bits_generator(m, c, i, env);
 	else
-		ok = run_list(m, c, i, env);
+		ok = run_list_generator(m, c, i, env);
 	machine_leave(m);
 	return ok;
 }
 
-const struct term *control_comprehension(struct machine *m, const struct ast *x,
-                                         const struct binding *env)
+const struct term *eval_comprehension(struct machine *m, const struct ast *x,
+                                      const struct binding *env)
 {
-	struct comprehension c = {.x = x};
+	struct comprehension c = {.ast = x};
 	const struct term *v = NULL;
 
 	bits_writer_init(&c.bits);
 	if (run_qualifier(m, &c, 0, env))
-		v = x->kind == AST_LIST_COMP ? vec_list(m, &c.out) : bits_writer_term(m, &c.bits);
+		v = x->kind == AST_LIST_COMP ? vec_to_list(m, &c.out)
+		                             : bits_writer_to_term(m, &c.bits);
 	bits_writer_close(&c.bits);
 	return v;
 }

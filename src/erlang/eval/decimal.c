@@ -16,7 +16,7 @@ struct decimal {
 	bool negative;
 };
 
-static void decimal_of(double v, struct decimal *ret)
+static void decimal_from_double(double v, struct decimal *ret)
 {
 	char text[64];
 
@@ -55,11 +55,11 @@ static void round_to(struct decimal *d, int keep)
 	d->exponent++;
 }
 
-void decimal_fixed(struct buf *b, double v, int decimals)
+void decimal_format_fixed(struct buf *b, double v, int decimals)
 {
 	struct decimal d;
 
-	decimal_of(v, &d);
+	decimal_from_double(v, &d);
 	round_to(&d, d.exponent + 1 + decimals);
 	if (d.negative)
 		buf_u8(b, '-');
@@ -72,12 +72,12 @@ void decimal_fixed(struct buf *b, double v, int decimals)
 		buf_u8(b, i >= 0 && i < DIGITS ? (uint8_t)d.digits[i] : '0');
 }
 
-void decimal_scientific(struct buf *b, double v, int digits)
+void decimal_format_scientific(struct buf *b, double v, int digits)
 {
 	struct decimal d;
 
 	assert(digits >= 2);
-	decimal_of(v, &d);
+	decimal_from_double(v, &d);
 	round_to(&d, digits);
 	buf_printf(b, "%s%c.", d.negative ? "-" : "", d.digits[0]);
 	for (int i = 1; i < digits; i++)
@@ -85,7 +85,7 @@ void decimal_scientific(struct buf *b, double v, int digits)
 	buf_printf(b, "e%+d", d.exponent);
 }
 
-void decimal_plain(struct buf *b, double v, int decimals)
+void decimal_format_plain(struct buf *b, double v, int decimals)
 {
 	const double exact_below = 9007199254740992.0; /* 2^53; larger doubles are integers */
 	const int scaled_max = 15;                     /* scaling by up to 10^15 is exact */

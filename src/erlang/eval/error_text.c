@@ -54,8 +54,9 @@ static void print_badarity(struct buf *b, const struct term *t)
 	const int64_t n = term_length(term_element(t, 1));
 
 	buf_printf(b, "%s with arity %u called with ",
-	           term_fun_of(fun)->kind == TERM_FUN_LOCAL ? "interpreted function" : "function",
-	           term_fun_of(fun)->arity);
+	           term_fun_value(fun)->kind == TERM_FUN_LOCAL ? "interpreted function"
+	                                                       : "function",
+	           term_fun_value(fun)->arity);
 	if (n >= 0 && n <= 2)
 		buf_printf(b, "%s", words[n]);
 	else
@@ -146,10 +147,10 @@ void eval_print(const struct eval_result *r, struct buf *b)
 	case EVAL_EXCEPTION:
 		print_exception(b, r);
 		break;
-	case EVAL_SYNTAX:
+	case EVAL_SYNTAX_ERROR:
 		buf_printf(b, "** %u:%u: %s", r->line, r->column, r->message);
 		break;
-	case EVAL_WAIT:
+	case EVAL_PENDING:
 		return;
 	}
 	buf_u8(b, '\n');

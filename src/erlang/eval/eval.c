@@ -9,17 +9,17 @@
 #include "erlang/eval/parser.h"
 
 const struct eval_limits eval_limits_default = {
-    .steps = EVAL_STEPS,
-    .memory = EVAL_MEMORY,
-    .depth = EVAL_DEPTH,
-    .calls = EVAL_CALLS,
+    .steps = EVAL_DEFAULT_STEPS,
+    .memory = EVAL_DEFAULT_MEMORY,
+    .depth = EVAL_DEFAULT_DEPTH,
+    .calls = EVAL_DEFAULT_CALLS,
 };
 
 struct eval {
-	struct arena program;     /* holds the syntax tree */
-	const struct ast *body;   /* NULL if parsing failed */
-	struct parse_fault fault; /* set if parsing failed */
-	enum status parsed;
+	struct arena program;            /* holds the syntax tree */
+	const struct ast *body;          /* NULL if parsing failed */
+	struct syntax_error parse_error; /* set if parsing failed */
+	enum status parse_status;
 	struct eval_host host;
 	struct eval_limits limits;
 	struct host_calls calls; /* host call results, cached between runs */
@@ -37,13 +37,13 @@ enum status eval_new(const char *text, size_t len, const struct eval_host *host,
 	e->limits = limits != NULL ? *limits : eval_limits_default;
 	if (host != NULL)
 		e->host = *host;
-	e->calls.at = calloc(e->limits.calls + (size_t)1, sizeof *e->calls.at);
-	if (e->calls.at == NULL)
+	e->calls.items = calloc(e->limits.calls + (size_t)1, sizeof *e->calls.items);
+	if (e->calls.items == NULL)
 		goto err_eval;
 	arena_init(&e->program, EVAL_AST_MAX);
-	arena_init(&e->calls.arena, EVAL_ANSWERS_MAX);
+	arena_init(&e->calls.arena, EVAL_HOST_RESULTS_MAX);
 	buf_init(&e->output, EVAL_OUTPUT_MAX);
-	e->parsed = parse_program(&e->program, text, len, &e->body, &e->fault);
+	e->parse_status = parse_program(&e->program, text, len, &e->body, &e->parse_error);
 	*ret = e;
 	return ST_OK;
 err_eval:
@@ -59,11 +59,11 @@ void eval_free(struct eval *e)
 	arena_close(&e->calls.arena);
 	arena_close(&e->program);
 	buf_close(&e->output);
-	free(e->calls.at);
+	free(e->calls.items);
 	free(e);
 }
 
-static void finish(struct machine *m, const struct term *value, struct eval_result *ret)
+static void fill_result(struct machine *m, const struct term *value, struct eval_result *ret)
 {
 	switch (m->signal) {
 	case SIGNAL_NONE:
@@ -84,13 +84,13 @@ static void finish(struct machine *m, const struct term *value, struct eval_resu
 		ret->message = m->detail;
 		break;
 	case SIGNAL_WAIT:
-		ret->outcome = EVAL_WAIT;
+		ret->outcome = EVAL_PENDING;
 		break;
 	}
 }
 
 /* Create the system_limit atom. The run's arena may be exhausted, so it is reset first. */
-static const struct term *limit_reason(struct eval *e)
+static const struct term *make_limit_reason(struct eval *e)
 {
 	arena_close(&e->values);
 	arena_init(&e->values, 4096);
@@ -109,34 +109,34 @@ void eval_run(struct eval *e, struct eval_result *ret)
 	const struct binding *env = NULL;
 	const char *text;
 
-	*ret = (struct eval_result){.outcome = EVAL_SYNTAX};
-	if (e->parsed != ST_OK) {
-		ret->line = e->fault.line;
-		ret->column = e->fault.column;
-		ret->message = e->fault.message;
+	*ret = (struct eval_result){.outcome = EVAL_SYNTAX_ERROR};
+	if (e->parse_status != ST_OK) {
+		ret->line = e->parse_error.line;
+		ret->column = e->parse_error.column;
+		ret->message = e->parse_error.message;
 		ret->output = "";
 		return;
 	}
 	arena_close(&e->values);
 	arena_init(&e->values, e->limits.memory);
 	buf_reset(&e->output);
-	finish(&m, machine_body(&m, e->body, &env, false), ret);
+	fill_result(&m, machine_eval_body(&m, e->body, &env, false), ret);
 	if (m.signal == SIGNAL_LIMIT)
-		ret->reason = limit_reason(e);
+		ret->reason = make_limit_reason(e);
 	text = buf_text(&e->output);
 	ret->output = text == NULL ? "" : text;
 	ret->output_len = text == NULL ? 0 : e->output.len;
 }
 
-enum status eval_answer(struct eval *e, uint32_t call, bool ok, const struct term *value)
+enum status eval_complete_call(struct eval *e, uint32_t call, bool ok, const struct term *value)
 {
 	const struct term *copy;
 
-	assert(call < e->calls.n && e->calls.at[call].state == CALL_PENDING);
+	assert(call < e->calls.n && e->calls.items[call].state == HOST_CALL_PENDING);
 	copy = term_copy(&e->calls.arena, value);
 	if (copy == NULL)
 		return ST_LIMIT;
-	e->calls.at[call].value = copy;
-	e->calls.at[call].state = ok ? CALL_VALUE : CALL_RAISE;
+	e->calls.items[call].value = copy;
+	e->calls.items[call].state = ok ? HOST_CALL_RETURNED : HOST_CALL_RAISED;
 	return ST_OK;
 }

@@ -20,18 +20,18 @@
 #include "erlang/term/term.h"
 
 enum eval_outcome {
-	EVAL_VALUE,     /* evaluation produced a value */
-	EVAL_EXCEPTION, /* an exception was raised or a limit was exceeded */
-	EVAL_SYNTAX,    /* the source text could not be parsed */
-	EVAL_WAIT,      /* a host call is pending; run again after eval_complete_call() */
+	EVAL_VALUE,        /* evaluation produced a value */
+	EVAL_EXCEPTION,    /* an exception was raised or a limit was exceeded */
+	EVAL_SYNTAX_ERROR, /* the source text could not be parsed */
+	EVAL_PENDING,      /* a host call is pending; run again after eval_complete_call() */
 };
 
 /* Result of eval_host.call, which executes an Erlang function on behalf of the evaluator. */
-enum host_answer {
+enum host_call_result {
 	HOST_VALUE,     /* *ret is the return value */
 	HOST_RAISE,     /* *ret is the reason of an exception of class error */
 	HOST_UNDEFINED, /* no such function: the evaluator raises undef */
-	HOST_WAIT,      /* the host will call eval_complete_call() later */
+	HOST_PENDING,   /* the host will call eval_complete_call() later */
 };
 
 /* Interface through which the evaluator calls functions that it does not implement itself. */
@@ -39,9 +39,9 @@ struct eval_host {
 	void *arg;
 	/* Execute module:function(args). `call` is the zero-based sequence number of the host call
 	 * within this evaluation. args stay valid until eval_free(). */
-	enum host_answer (*call)(void *arg, uint32_t call, const char *module, const char *function,
-	                         const struct term *const args[], size_t n_args,
-	                         struct arena *arena, const struct term **ret);
+	enum host_call_result (*call)(void *arg, uint32_t call, const char *module,
+	                              const char *function, const struct term *const args[],
+	                              size_t n_args, struct arena *arena, const struct term **ret);
 	/* The pid that self() returns, or NULL for a placeholder local pid like <0.0.0>. */
 	const struct term *self;
 };
@@ -80,7 +80,7 @@ struct eval_result {
 	/* one-line description of the syntax error, undefined function, exceeded limit or bad
 	 * argument; otherwise NULL */
 	const char *message;
-	const char *output;        /* NUL-terminated output of io:format etc. */
+	const char *output; /* NUL-terminated output of io:format etc. */
 	size_t output_len;
 };
 
@@ -91,7 +91,8 @@ void eval_run(struct eval *e, struct eval_result *ret);
 /* Supply the result of the pending host call with sequence number `call`. value is copied; it is
  * the return value if ok is true, and otherwise the reason of an error exception. Returns ST_LIMIT
  * if there is no memory for the copy. */
-CHECKED enum status eval_answer(struct eval *e, uint32_t call, bool ok, const struct term *value);
+CHECKED enum status eval_complete_call(struct eval *e, uint32_t call, bool ok,
+                                       const struct term *value);
 
 /* Append a result to b as the Erlang shell prints it, followed by a newline: the value formatted
  * with ~p, or "** exception error: ...". Appends nothing for EVAL_PENDING. */

@@ -13,7 +13,7 @@ bool machine_bind(struct machine *m, const char *name, const struct term *value,
 	struct binding *b = arena_alloc(m->arena, sizeof *b);
 
 	if (b == NULL) {
-		(void)machine_limit(m, NULL);
+		(void)machine_raise_limit(m, NULL);
 		return false;
 	}
 	b->name = name;
@@ -23,14 +23,14 @@ bool machine_bind(struct machine *m, const char *name, const struct term *value,
 	return true;
 }
 
-static const struct term *variable(struct machine *m, const struct ast *x,
-                                   const struct binding *env)
+static const struct term *eval_variable(struct machine *m, const struct ast *x,
+                                        const struct binding *env)
 {
 	for (; env != NULL; env = env->next) {
 		if (env->name == x->name)
 			return env->value;
 	}
-	(void)machine_error_with(m, "unbound", term_atom(m->arena, x->name));
+	(void)machine_error_tagged(m, "unbound", term_atom(m->arena, x->name));
 	m->line = x->line;
 	m->column = x->column;
 	return NULL;
@@ -38,17 +38,18 @@ static const struct term *variable(struct machine *m, const struct ast *x,
 
 /* Evaluate the children of x, starting at index `from`. Returns their values, or NULL with
  * m->signal set. A spare slot avoids a zero-size allocation. */
-static const struct term **eval_kids(struct machine *m, const struct ast *x, size_t from,
-                                     const struct binding **env)
+static const struct term **eval_children(struct machine *m, const struct ast *x, size_t from,
+                                         const struct binding **env)
 {
-	const struct term **values = arena_alloc(m->arena, (x->n_kids - from + 1) * sizeof *values);
+	const struct term **values =
+	    arena_alloc(m->arena, (x->n_children - from + 1) * sizeof *values);
 
 	if (values == NULL) {
-		(void)machine_limit(m, NULL);
+		(void)machine_raise_limit(m, NULL);
 		return NULL;
 	}
-	for (size_t i = from; i < x->n_kids; i++) {
-		values[i - from] = machine_eval(m, x->kids[i], env, false);
+	for (size_t i = from; i < x->n_children; i++) {
+		values[i - from] = machine_eval(m, x->children[i], env, false);
 		if (values[i - from] == NULL)
 			return NULL;
 	}
@@ -58,7 +59,7 @@ static const struct term **eval_kids(struct machine *m, const struct ast *x, siz
 static const struct term *make_list(struct machine *m, const struct ast *x,
                                     const struct binding **env)
 {
-	const struct term **values = eval_kids(m, x, 0, env);
+	const struct term **values = eval_children(m, x, 0, env);
 	const struct term *tail = term_nil(m->arena);
 
 	if (values == NULL)
@@ -68,27 +69,27 @@ static const struct term *make_list(struct machine *m, const struct ast *x,
 		if (tail == NULL)
 			return NULL;
 	}
-	return term_list_tail(m->arena, values, x->n_kids, tail);
+	return term_list_tail(m->arena, values, x->n_children, tail);
 }
 
 static const struct term *make_tuple(struct machine *m, const struct ast *x,
                                      const struct binding **env)
 {
-	const struct term **values = eval_kids(m, x, 0, env);
+	const struct term **values = eval_children(m, x, 0, env);
 
-	return values == NULL ? NULL : term_tuple(m->arena, values, x->n_kids);
+	return values == NULL ? NULL : term_tuple(m->arena, values, x->n_children);
 }
 
 /* Copy the keys and then the values of the map base (which may be NULL) into one array, leaving n
  * free slots after each group. Returns NULL with m->signal set on failure. */
-static const struct term **update_base(struct machine *m, const struct term *base, size_t n,
-                                       size_t *ret_size)
+static const struct term **copy_map_entries(struct machine *m, const struct term *base, size_t n,
+                                            size_t *ret_size)
 {
 	const size_t size = base == NULL ? 0 : term_map_size(base);
 	const struct term **pairs = arena_alloc(m->arena, 2 * (size + n + 1) * sizeof *pairs);
 
 	if (pairs == NULL || !machine_charge(m, size)) {
-		(void)machine_limit(m, NULL);
+		(void)machine_raise_limit(m, NULL);
 		return NULL;
 	}
 	for (size_t i = 0; i < size; i++) {
@@ -114,7 +115,7 @@ static bool has_key(const struct term *base, const struct term *const keys[], si
 static const struct term *make_map(struct machine *m, const struct ast *x,
                                    const struct binding **env)
 {
-	const size_t n = x->n_kids / 2;
+	const size_t n = x->n_children / 2;
 	const struct term *base = NULL;
 	const struct term **values;
 	const struct term **pairs;
@@ -125,69 +126,72 @@ static const struct term *make_map(struct machine *m, const struct ast *x,
 		if (base == NULL)
 			return NULL;
 	}
-	values = eval_kids(m, x, 0, env);
+	values = eval_children(m, x, 0, env);
 	if (values == NULL)
 		return NULL;
 	if (base != NULL && term_type(base) != TERM_MAP)
-		return machine_error_with(m, "badmap", base);
-	pairs = update_base(m, base, n, &size);
+		return machine_error_tagged(m, "badmap", base);
+	pairs = copy_map_entries(m, base, n, &size);
 	if (pairs == NULL)
 		return NULL;
 	for (size_t i = 0; i < n; i++) {
 		const struct term *key = values[2 * i];
 
 		if (x->exact[i] && !has_key(base, pairs + size, i, key))
-			return machine_error_with(m, "badkey", key);
+			return machine_error_tagged(m, "badkey", key);
 		pairs[size + i] = key;
 		pairs[2 * size + n + i] = values[2 * i + 1];
 	}
 	return term_map(m->arena, pairs, pairs + size + n, size + n);
 }
 
-static const struct term *unary(struct machine *m, const struct ast *x, const struct binding **env)
+static const struct term *eval_unary_op(struct machine *m, const struct ast *x,
+                                        const struct binding **env)
 {
-	const struct term *v = machine_eval(m, x->kids[0], env, false);
+	const struct term *v = machine_eval(m, x->children[0], env, false);
 
 	return v == NULL ? NULL : operator_unary(m, x->op, v);
 }
 
-static const struct term *binary(struct machine *m, const struct ast *x, const struct binding **env)
+static const struct term *eval_binary_op(struct machine *m, const struct ast *x,
+                                         const struct binding **env)
 {
-	const struct term *left = machine_eval(m, x->kids[0], env, false);
+	const struct term *left = machine_eval(m, x->children[0], env, false);
 	const struct term *right;
 
 	if (left == NULL)
 		return NULL;
-	right = machine_eval(m, x->kids[1], env, false);
+	right = machine_eval(m, x->children[1], env, false);
 	return right == NULL ? NULL : operator_binary(m, x->op, left, right);
 }
 
 /* Evaluate andalso or orelse. The right operand is skipped if the left one determines the
  * result. */
-static const struct term *short_circuit(struct machine *m, const struct ast *x,
-                                        const struct binding **env, bool tail)
+static const struct term *eval_short_circuit(struct machine *m, const struct ast *x,
+                                             const struct binding **env, bool tail)
 {
-	const struct term *left = machine_eval(m, x->kids[0], env, false);
+	const struct term *left = machine_eval(m, x->children[0], env, false);
 	const char *decides = x->kind == AST_ANDALSO ? "false" : "true";
 	const char *other = x->kind == AST_ANDALSO ? "true" : "false";
 
 	if (left == NULL || term_is_atom(left, decides))
 		return left;
 	if (!term_is_atom(left, other))
-		return machine_error_with(m, "badarg", left);
-	return machine_eval(m, x->kids[1], env, tail);
+		return machine_error_tagged(m, "badarg", left);
+	return machine_eval(m, x->children[1], env, tail);
 }
 
-static const struct term *match(struct machine *m, const struct ast *x, const struct binding **env)
+static const struct term *eval_match(struct machine *m, const struct ast *x,
+                                     const struct binding **env)
 {
-	const struct term *v = machine_eval(m, x->kids[1], env, false);
+	const struct term *v = machine_eval(m, x->children[1], env, false);
 	enum match result;
 
 	if (v == NULL)
 		return NULL;
-	result = match_pattern(m, x->kids[0], v, env, NULL);
+	result = match_pattern(m, x->children[0], v, env, NULL);
 	if (result == MATCH_NO)
-		return machine_error_with(m, "badmatch", v);
+		return machine_error_tagged(m, "badmatch", v);
 	return result == MATCH_YES ? v : NULL;
 }
 
@@ -201,7 +205,7 @@ static const struct term *make_fun(struct machine *m, const struct ast *x,
 	struct term_fun fun = {.kind = TERM_FUN_LOCAL, .module = "erl_eval"};
 
 	if (closure == NULL)
-		return machine_limit(m, NULL);
+		return machine_raise_limit(m, NULL);
 	closure->fun = x;
 	closure->env = env;
 	fun.arity = (unsigned)arity;
@@ -213,11 +217,11 @@ static const struct term *make_fun(struct machine *m, const struct ast *x,
 
 /* Evaluate fun M:F/A or fun F/A. There are no local functions, so the second form refers to module
  * erlang. */
-static const struct term *fun_reference(struct machine *m, const struct ast *x,
-                                        const struct binding **env)
+static const struct term *eval_fun_ref(struct machine *m, const struct ast *x,
+                                       const struct binding **env)
 {
-	const struct term **values = eval_kids(m, x, 0, env);
-	const size_t last = x->n_kids - 1;
+	const struct term **values = eval_children(m, x, 0, env);
+	const size_t last = x->n_children - 1;
 	struct term_fun fun = {.kind = TERM_FUN_EXPORT, .module = "erlang"};
 
 	if (values == NULL)
@@ -233,14 +237,15 @@ static const struct term *fun_reference(struct machine *m, const struct ast *x,
 	return term_fun(m->arena, &fun);
 }
 
-const struct term *machine_body(struct machine *m, const struct ast *block,
-                                const struct binding **env, bool tail)
+const struct term *machine_eval_body(struct machine *m, const struct ast *block,
+                                     const struct binding **env, bool tail)
 {
 	const struct term *value = NULL;
 
 	assert(block->kind == AST_BLOCK);
-	for (size_t i = 0; i < block->n_kids; i++) {
-		value = machine_eval(m, block->kids[i], env, tail && i + 1 == block->n_kids);
+	for (size_t i = 0; i < block->n_children; i++) {
+		value =
+		    machine_eval(m, block->children[i], env, tail && i + 1 == block->n_children);
 		if (value == NULL)
 			return NULL;
 	}
@@ -254,7 +259,7 @@ static const struct term *eval_node(struct machine *m, const struct ast *x,
 	case AST_LITERAL:
 		return x->value;
 	case AST_VAR:
-		return variable(m, x, *env);
+		return eval_variable(m, x, *env);
 	case AST_LIST:
 		return make_list(m, x, env);
 	case AST_TUPLE:
@@ -264,35 +269,35 @@ static const struct term *eval_node(struct machine *m, const struct ast *x,
 	case AST_BINARY:
 		return bits_construct(m, x, env);
 	case AST_UNARY:
-		return unary(m, x, env);
+		return eval_unary_op(m, x, env);
 	case AST_BINARY_OP:
-		return binary(m, x, env);
+		return eval_binary_op(m, x, env);
 	case AST_ANDALSO:
 	case AST_ORELSE:
-		return short_circuit(m, x, env, tail);
+		return eval_short_circuit(m, x, env, tail);
 	case AST_MATCH:
-		return match(m, x, env);
+		return eval_match(m, x, env);
 	case AST_CALL:
 		return apply_call(m, x, env, tail);
 	case AST_REMOTE:
 		return machine_error_atom(m, "badarg");
 	case AST_BLOCK:
-		return machine_body(m, x, env, tail);
+		return machine_eval_body(m, x, env, tail);
 	case AST_CASE:
-		return control_case(m, x, env, tail);
+		return eval_case(m, x, env, tail);
 	case AST_IF:
-		return control_if(m, x, env, tail);
+		return eval_if(m, x, env, tail);
 	case AST_TRY:
-		return control_try(m, x, env);
+		return eval_try(m, x, env);
 	case AST_CATCH:
-		return control_catch(m, x, env);
+		return eval_catch(m, x, env);
 	case AST_FUN:
 		return make_fun(m, x, *env);
 	case AST_FUN_REF:
-		return fun_reference(m, x, env);
+		return eval_fun_ref(m, x, env);
 	case AST_LIST_COMP:
 	case AST_BIN_COMP:
-		return control_comprehension(m, x, *env);
+		return eval_comprehension(m, x, *env);
 	}
 	return NULL;
 }
@@ -308,7 +313,7 @@ const struct term *machine_eval(struct machine *m, const struct ast *x, const st
 	value = eval_node(m, x, env, tail);
 	machine_leave(m);
 	if (value == NULL && m->signal == SIGNAL_NONE)
-		return machine_limit(m, NULL);
+		return machine_raise_limit(m, NULL);
 	return m->signal == SIGNAL_NONE ? value : NULL;
 }
 /* NOLINTEND(misc-no-recursion,bugprone-sizeof-expression) */

@@ -11,29 +11,29 @@
 #include "erlang/term/integer.h"
 
 /* Formatter state, including the fields of the current control sequence, ~F.P.PadModC. */
-struct control {
+struct formatter {
 	struct chars *out;
 	const struct term *args; /* remaining arguments */
 	int64_t width;           /* field width F, or -1 if omitted */
 	int64_t precision;       /* precision P, or -1 if omitted */
 	uint32_t pad;
-	bool left;       /* F was negative */
+	bool left_align; /* F was negative */
 	bool unicode;    /* the t modifier */
 	bool no_strings; /* the l modifier */
 };
 
-struct source {
-	const uint32_t *at;
+struct format_cursor {
+	const uint32_t *pos;
 	const uint32_t *end;
 };
 
-static bool fail(struct machine *m)
+static bool fail_badarg(struct machine *m)
 {
 	(void)badarg(m);
 	return false;
 }
 
-static const struct term *next_arg(struct machine *m, struct control *c)
+static const struct term *next_arg(struct machine *m, struct formatter *c)
 {
 	const struct term *t;
 
@@ -46,10 +46,10 @@ static const struct term *next_arg(struct machine *m, struct control *c)
 	return t;
 }
 
-static bool repeat(struct machine *m, struct chars *out, uint32_t code, int64_t n)
+static bool repeat_char(struct machine *m, struct chars *out, uint32_t code, int64_t n)
 {
 	if (n > EVAL_FIELD_MAX) {
-		(void)machine_limit(m, "a field is too wide");
+		(void)machine_raise_limit(m, "a field is too wide");
 		return false;
 	}
 	for (; n > 0; n--) {
@@ -61,7 +61,8 @@ static bool repeat(struct machine *m, struct chars *out, uint32_t code, int64_t 
 
 /* Write n characters, padded to the field width. Text that is too long is truncated if `clip` is
  * set, and otherwise replaced with asterisks. */
-static bool field(struct machine *m, struct control *c, const uint32_t *at, size_t n, bool cut)
+static bool write_field(struct machine *m, struct formatter *c, const uint32_t *at, size_t n,
+                        bool clip)
 {
 	const int64_t width = c->width;
 
@@ -73,26 +74,27 @@ static bool field(struct machine *m, struct control *c, const uint32_t *at, size
 		return true;
 	}
 	if ((int64_t)n > width) {
-		if (!cut)
-			return repeat(m, c->out, '*', width);
+		if (!clip)
+			return repeat_char(m, c->out, '*', width);
 		n = (size_t)width;
 	}
-	if (!c->left && !repeat(m, c->out, c->pad, width - (int64_t)n))
+	if (!c->left_align && !repeat_char(m, c->out, c->pad, width - (int64_t)n))
 		return false;
 	for (size_t i = 0; i < n; i++) {
 		if (!text_push(m, c->out, at[i]))
 			return false;
 	}
-	return !c->left || repeat(m, c->out, c->pad, width - (int64_t)n);
+	return !c->left_align || repeat_char(m, c->out, c->pad, width - (int64_t)n);
 }
 
 /* Decode UTF-8 text and write it with write_field(). */
-static bool field_utf8(struct machine *m, struct control *c, const struct buf *text, bool cut)
+static bool write_field_utf8(struct machine *m, struct formatter *c, const struct buf *text,
+                             bool clip)
 {
 	struct chars chars = {0};
 
 	if (buf_status(text) != ST_OK) {
-		(void)machine_limit(m, "the output is too long");
+		(void)machine_raise_limit(m, "the output is too long");
 		return false;
 	}
 	for (size_t at = 0; at < text->len;) {
@@ -104,20 +106,20 @@ static bool field_utf8(struct machine *m, struct control *c, const struct buf *t
 			return false;
 		at += width;
 	}
-	return field(m, c, chars.at, chars.n, cut);
+	return write_field(m, c, chars.data, chars.n, clip);
 }
 
 /* Return the 1-based output column, which ~p needs for line wrapping. */
-static unsigned column(const struct chars *out)
+static unsigned current_column(const struct chars *out)
 {
 	size_t at = out->n;
 
-	while (at > 0 && out->at[at - 1] != '\n')
+	while (at > 0 && out->data[at - 1] != '\n')
 		at--;
 	return (unsigned)(out->n - at) + 1;
 }
 
-static bool print_term(struct machine *m, struct control *c, bool pretty, unsigned depth)
+static bool print_term(struct machine *m, struct formatter *c, bool pretty, unsigned depth)
 {
 	const struct term *t = next_arg(m, c);
 	struct term_print_options o = {.pretty = pretty, .unicode = c->unicode, .depth = depth};
@@ -127,7 +129,7 @@ static bool print_term(struct machine *m, struct control *c, bool pretty, unsign
 	if (t == NULL || !machine_charge(m, term_weight(t)))
 		return false;
 	o.no_strings = c->no_strings;
-	o.column = c->precision > 0 ? (unsigned)c->precision : column(c->out);
+	o.column = c->precision > 0 ? (unsigned)c->precision : current_column(c->out);
 	o.width = c->width >= 0 ? (unsigned)c->width : 80;
 	buf_init(&text, EVAL_OUTPUT_MAX);
 	if (pretty || depth > 0)
@@ -136,12 +138,12 @@ static bool print_term(struct machine *m, struct control *c, bool pretty, unsign
 		term_print(&text, t);
 	if (pretty)
 		c->width = -1;
-	ok = field_utf8(m, c, &text, false);
+	ok = write_field_utf8(m, c, &text, false);
 	buf_close(&text);
 	return ok;
 }
 
-static bool print_deep(struct machine *m, struct control *c, bool pretty)
+static bool print_term_to_depth(struct machine *m, struct formatter *c, bool pretty)
 {
 	const struct term *first = c->args;
 	const struct term *depth;
@@ -153,21 +155,21 @@ static bool print_deep(struct machine *m, struct control *c, bool pretty)
 	depth = next_arg(m, c);
 	if (depth == NULL)
 		return false;
-	if (!small_int(depth, &n))
-		return fail(m);
+	if (!get_small_int(depth, &n))
+		return fail_badarg(m);
 	first = term_cons(m->arena, term_head(first), c->args);
 	if (first == NULL)
 		return false;
 	if (n == 0) {
 		static const uint32_t dots[] = {'.', '.', '.'};
 
-		return field(m, c, dots, 3, false);
+		return write_field(m, c, dots, 3, false);
 	}
 	c->args = first;
 	return print_term(m, c, pretty, n < 0 ? 0 : (unsigned)(n > 100000 ? 100000 : n));
 }
 
-static bool print_string(struct machine *m, struct control *c)
+static bool print_string(struct machine *m, struct formatter *c)
 {
 	const struct term *t = next_arg(m, c);
 	struct chars chars = {0};
@@ -178,24 +180,24 @@ static bool print_string(struct machine *m, struct control *c)
 		const char *text = term_atom_text(t);
 		const struct term *list = text_from_utf8(m, text, strlen(text));
 
-		if (list == NULL || !text_chars(m, list, TEXT_UTF8, &chars))
+		if (list == NULL || !text_flatten_chardata(m, list, TEXT_UTF8, &chars))
 			return false;
-	} else if (!text_chars(m, t, c->unicode ? TEXT_UTF8 : TEXT_LATIN1, &chars)) {
-		return fail(m);
+	} else if (!text_flatten_chardata(m, t, c->unicode ? TEXT_UTF8 : TEXT_LATIN1, &chars)) {
+		return fail_badarg(m);
 	}
 	for (size_t i = 0; !c->unicode && i < chars.n; i++) {
-		if (chars.at[i] > 255)
-			return fail(m);
+		if (chars.data[i] > 255)
+			return fail_badarg(m);
 	}
 	if (c->precision >= 0 && c->precision < (int64_t)chars.n)
 		chars.n = (size_t)c->precision;
 	/* Without a field width, the precision also serves as the width. */
 	if (c->width < 0 && c->precision > (int64_t)chars.n)
 		c->width = c->precision;
-	return field(m, c, chars.at, chars.n, true);
+	return write_field(m, c, chars.data, chars.n, true);
 }
 
-static bool print_char(struct machine *m, struct control *c)
+static bool print_char(struct machine *m, struct formatter *c)
 {
 	const struct term *t = next_arg(m, c);
 	struct chars chars = {0};
@@ -205,16 +207,16 @@ static bool print_char(struct machine *m, struct control *c)
 	if (t == NULL)
 		return false;
 	if (term_type(t) != TERM_INT || !utf8_is_code_point(term_int_value(t)))
-		return fail(m);
+		return fail_badarg(m);
 	code = (uint32_t)term_int_value(t);
 	if (!c->unicode)
 		code &= 0xff;
-	return repeat(m, &chars, code, n) && field(m, c, chars.at, chars.n, true);
+	return repeat_char(m, &chars, code, n) && write_field(m, c, chars.data, chars.n, true);
 }
 
 /* Format an integer: without a prefix for ~b and ~B, with a base prefix for ~+ and ~#, and with a
  * prefix taken from the next argument for ~x and ~X. */
-static bool print_integer(struct machine *m, struct control *c, uint32_t code)
+static bool print_integer(struct machine *m, struct formatter *c, uint32_t code)
 {
 	const struct term *t = next_arg(m, c);
 	const int64_t base = c->precision >= 0 ? c->precision : 10;
@@ -226,7 +228,7 @@ static bool print_integer(struct machine *m, struct control *c, uint32_t code)
 	if (t == NULL)
 		return false;
 	if (!term_is_integer(t) || base < 2 || base > 36)
-		return fail(m);
+		return fail_badarg(m);
 	if (code == 'x' || code == 'X') {
 		const struct term *p = next_arg(m, c);
 
@@ -234,8 +236,8 @@ static bool print_integer(struct machine *m, struct control *c, uint32_t code)
 			return false;
 		if (term_type(p) == TERM_ATOM)
 			p = text_from_utf8(m, term_atom_text(p), strlen(term_atom_text(p)));
-		if (p == NULL || !text_chars(m, p, TEXT_UTF8, &prefix))
-			return fail(m);
+		if (p == NULL || !text_flatten_chardata(m, p, TEXT_UTF8, &prefix))
+			return fail_badarg(m);
 	}
 	buf_init(&text, EVAL_TEXT_MAX);
 	if (integer_sign(t) < 0) {
@@ -245,20 +247,20 @@ static bool print_integer(struct machine *m, struct control *c, uint32_t code)
 	for (size_t i = 0; i < prefix.n; i++) {
 		uint8_t bytes[4];
 
-		buf_bytes(&text, bytes, utf8_write(bytes, prefix.at[i]));
+		buf_bytes(&text, bytes, utf8_write(bytes, prefix.data[i]));
 	}
 	if (code == '+' || code == '#')
 		buf_printf(&text, "%d#", (int)base);
 	if (t != NULL)
 		integer_print(&text, t, (unsigned)base, lower);
-	ok = t != NULL && field_utf8(m, c, &text, false);
+	ok = t != NULL && write_field_utf8(m, c, &text, false);
 	buf_close(&text);
 	return ok;
 }
 
 /* Format a float for ~g: in fixed notation if 0.1 <= |v| < 10000 and the precision suffices,
  * otherwise in scientific notation. */
-static void general(struct buf *text, double v, int precision)
+static void format_general(struct buf *text, double v, int precision)
 {
 	const double size = fabs(v);
 
@@ -266,14 +268,14 @@ static void general(struct buf *text, double v, int precision)
 		int digits = size < 1 ? 0 : size < 10 ? 1 : size < 100 ? 2 : size < 1000 ? 3 : 4;
 
 		if (precision > digits) {
-			decimal_fixed(text, v, precision - digits);
+			decimal_format_fixed(text, v, precision - digits);
 			return;
 		}
 	}
-	decimal_scientific(text, v, precision < 2 ? 2 : precision);
+	decimal_format_scientific(text, v, precision < 2 ? 2 : precision);
 }
 
-static bool print_float(struct machine *m, struct control *c, uint32_t code)
+static bool print_float(struct machine *m, struct formatter *c, uint32_t code)
 {
 	const struct term *t = next_arg(m, c);
 	const int precision = c->precision >= 0 ? (int)c->precision : 6;
@@ -284,21 +286,21 @@ static bool print_float(struct machine *m, struct control *c, uint32_t code)
 	if (t == NULL)
 		return false;
 	if (term_type(t) != TERM_FLOAT || precision < (code == 'e' ? 2 : 1) || precision > 1000)
-		return fail(m);
+		return fail_badarg(m);
 	v = term_float_value(t);
 	buf_init(&text, 4096);
 	if (code == 'f')
-		decimal_fixed(&text, v, precision);
+		decimal_format_fixed(&text, v, precision);
 	else if (code == 'e')
-		decimal_scientific(&text, v, precision);
+		decimal_format_scientific(&text, v, precision);
 	else
-		general(&text, v, precision);
-	ok = field_utf8(m, c, &text, false);
+		format_general(&text, v, precision);
+	ok = write_field_utf8(m, c, &text, false);
 	buf_close(&text);
 	return ok;
 }
 
-static bool carry_out(struct machine *m, struct control *c, uint32_t code)
+static bool apply_control(struct machine *m, struct formatter *c, uint32_t code)
 {
 	switch (code) {
 	case 'p':
@@ -306,9 +308,9 @@ static bool carry_out(struct machine *m, struct control *c, uint32_t code)
 	case 'w':
 		return print_term(m, c, false, 0);
 	case 'P':
-		return print_deep(m, c, true);
+		return print_term_to_depth(m, c, true);
 	case 'W':
-		return print_deep(m, c, false);
+		return print_term_to_depth(m, c, false);
 	case 's':
 		return print_string(m, c);
 	case 'c':
@@ -328,48 +330,50 @@ static bool carry_out(struct machine *m, struct control *c, uint32_t code)
 		return next_arg(m, c) != NULL;
 	case 'n':
 	case '~':
-		return repeat(m, c->out, code == 'n' ? '\n' : '~', c->width >= 0 ? c->width : 1);
+		return repeat_char(m, c->out, code == 'n' ? '\n' : '~',
+		                   c->width >= 0 ? c->width : 1);
 	default:
-		return fail(m);
+		return fail_badarg(m);
 	}
 }
 
 /* Parse a width or precision: a decimal number, or * to use the next argument. Leaves *ret
  * unchanged if neither is present. */
-static bool read_number(struct machine *m, struct source *s, struct control *c, int64_t *ret)
+static bool read_number(struct machine *m, struct format_cursor *s, struct formatter *c,
+                        int64_t *ret)
 {
 	int64_t v = 0;
 
-	if (s->at < s->end && *s->at == '*') {
+	if (s->pos < s->end && *s->pos == '*') {
 		const struct term *t = next_arg(m, c);
 
-		s->at++;
+		s->pos++;
 		if (t == NULL)
 			return false;
-		return small_int(t, ret) ? true : fail(m);
+		return get_small_int(t, ret) ? true : fail_badarg(m);
 	}
-	if (s->at == s->end || *s->at < '0' || *s->at > '9')
+	if (s->pos == s->end || *s->pos < '0' || *s->pos > '9')
 		return true;
-	while (s->at < s->end && *s->at >= '0' && *s->at <= '9') {
-		v = v * 10 + (*s->at++ - '0');
+	while (s->pos < s->end && *s->pos >= '0' && *s->pos <= '9') {
+		v = v * 10 + (*s->pos++ - '0');
 		if (v > EVAL_FIELD_MAX)
-			return fail(m);
+			return fail_badarg(m);
 	}
 	*ret = v;
 	return true;
 }
 
-static bool read_control(struct machine *m, struct source *s, struct control *c)
+static bool read_control(struct machine *m, struct format_cursor *s, struct formatter *c)
 {
 	bool negative = false;
 
 	c->width = -1;
 	c->precision = -1;
 	c->pad = ' ';
-	c->left = c->unicode = c->no_strings = false;
-	if (s->at < s->end && *s->at == '-') {
+	c->left_align = c->unicode = c->no_strings = false;
+	if (s->pos < s->end && *s->pos == '-') {
 		negative = true;
-		s->at++;
+		s->pos++;
 	}
 	if (!read_number(m, s, c, &c->width))
 		return false;
@@ -377,53 +381,53 @@ static bool read_control(struct machine *m, struct source *s, struct control *c)
 		negative = true;
 		c->width = -c->width;
 	}
-	c->left = negative;
-	if (s->at < s->end && *s->at == '.') {
-		s->at++;
+	c->left_align = negative;
+	if (s->pos < s->end && *s->pos == '.') {
+		s->pos++;
 		if (!read_number(m, s, c, &c->precision))
 			return false;
-		if (s->at + 1 < s->end && *s->at == '.') {
-			c->pad = s->at[1];
-			s->at += 2;
+		if (s->pos + 1 < s->end && *s->pos == '.') {
+			c->pad = s->pos[1];
+			s->pos += 2;
 		}
 	}
-	for (; s->at < s->end && (*s->at == 't' || *s->at == 'l' || *s->at == 'k'); s->at++) {
-		c->unicode = c->unicode || *s->at == 't';
-		c->no_strings = c->no_strings || *s->at == 'l';
+	for (; s->pos < s->end && (*s->pos == 't' || *s->pos == 'l' || *s->pos == 'k'); s->pos++) {
+		c->unicode = c->unicode || *s->pos == 't';
+		c->no_strings = c->no_strings || *s->pos == 'l';
 	}
-	return s->at < s->end ? true : fail(m);
+	return s->pos < s->end ? true : fail_badarg(m);
 }
 
-static bool format_chars(struct machine *m, struct source *s, struct control *c)
+static bool format_chars(struct machine *m, struct format_cursor *s, struct formatter *c)
 {
-	while (s->at < s->end) {
-		uint32_t code = *s->at++;
+	while (s->pos < s->end) {
+		uint32_t code = *s->pos++;
 
 		if (code != '~') {
 			if (!text_push(m, c->out, code))
 				return false;
 			continue;
 		}
-		if (!read_control(m, s, c) || !carry_out(m, c, *s->at++))
+		if (!read_control(m, s, c) || !apply_control(m, c, *s->pos++))
 			return false;
 	}
-	return term_type(c->args) == TERM_NIL ? true : fail(m);
+	return term_type(c->args) == TERM_NIL ? true : fail_badarg(m);
 }
 
 bool format_text(struct machine *m, const struct term *format, const struct term *args,
                  struct chars *out)
 {
-	struct control c = {.out = out, .args = args};
-	struct source s;
+	struct formatter c = {.out = out, .args = args};
+	struct format_cursor s;
 	struct chars chars;
 
 	if (term_type(format) == TERM_ATOM)
 		format = text_from_utf8(m, term_atom_text(format), strlen(term_atom_text(format)));
 	if (format == NULL)
 		return false;
-	if (!text_chars(m, format, TEXT_UTF8, &chars) || !term_is_list(args))
-		return fail(m);
-	s.at = chars.at;
-	s.end = chars.at == NULL ? NULL : chars.at + chars.n;
+	if (!text_flatten_chardata(m, format, TEXT_UTF8, &chars) || !term_is_list(args))
+		return fail_badarg(m);
+	s.pos = chars.data;
+	s.end = chars.data == NULL ? NULL : chars.data + chars.n;
 	return format_chars(m, &s, &c);
 }

@@ -14,8 +14,8 @@ enum token_kind {
 	TOKEN_FLOAT,
 	TOKEN_CHAR,
 	TOKEN_STRING,
-	TOKEN_WORD,  /* a reserved word */
-	TOKEN_PUNCT, /* an operator or delimiter, such as "->" or "<<" */
+	TOKEN_KEYWORD, /* a reserved word */
+	TOKEN_PUNCT,   /* an operator or delimiter, such as "->" or "<<" */
 };
 
 /* An Erlang token and its position in the source text. */
@@ -30,7 +30,7 @@ struct token {
 /* State of the Erlang lexer. It may be copied for lookahead. */
 struct lexer {
 	struct arena *arena; /* holds token text and values */
-	const char *at;      /* next unread byte */
+	const char *pos;     /* next unread byte */
 	const char *end;
 	unsigned line;
 	unsigned column;

@@ -13,7 +13,7 @@ enum {
 	 * parser. */
 	EVAL_NESTING_MAX = 300,
 	/* Maximum number of distinct variables in a program. Lookup is a linear search. */
-	EVAL_NAMES_MAX = 256,
+	EVAL_VARIABLES_MAX = 256,
 	/* Maximum bytes that io:format and related functions may write in one run. The output is
 	 * meant for a human reader. */
 	EVAL_OUTPUT_MAX = 1024 * 1024,
@@ -23,15 +23,15 @@ enum {
 	/* Maximum size of one binary in bits (16 MiB). */
 	EVAL_BITS_MAX = 128 * 1024 * 1024,
 	/* Maximum bytes of cached host call results in one evaluation. */
-	EVAL_ANSWERS_MAX = 64 * 1024 * 1024,
+	EVAL_HOST_RESULTS_MAX = 64 * 1024 * 1024,
 	/* Default limits. The step and memory budgets each run out in well under 100 ms on a slow
 	 * core, which bounds how long an evaluation stalls the event loop. Each level of depth uses
 	 * about 400 bytes of the main thread's 8 MiB stack in a release build, and 800 with
 	 * sanitizers. */
-	EVAL_STEPS = 2 * 1000 * 1000,
-	EVAL_MEMORY = 32 * 1024 * 1024,
-	EVAL_DEPTH = 5000,
-	EVAL_CALLS = 1000,
+	EVAL_DEFAULT_STEPS = 2 * 1000 * 1000,
+	EVAL_DEFAULT_MEMORY = 32 * 1024 * 1024,
+	EVAL_DEFAULT_DEPTH = 5000,
+	EVAL_DEFAULT_CALLS = 1000,
 };
 
 #endif

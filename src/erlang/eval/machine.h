@@ -10,7 +10,7 @@
 #include "erlang/eval/eval.h"
 
 /* The reason why the interpreter is unwinding. Unrelated to POSIX signals. */
-enum signal {
+enum eval_signal {
 	SIGNAL_NONE,
 	SIGNAL_RAISE, /* an exception was raised; see machine.klass and machine.reason */
 	SIGNAL_LIMIT, /* a resource limit was exceeded; see machine.detail */
@@ -28,14 +28,14 @@ struct binding {
 /* State and result of one call to eval_host.call, cached so that a restarted run does not repeat
  * it. */
 struct host_call {
-	enum { CALL_PENDING, CALL_VALUE, CALL_RAISE, CALL_UNDEFINED } state;
+	enum { HOST_CALL_PENDING, HOST_CALL_RETURNED, HOST_CALL_RAISED, HOST_CALL_UNDEFINED } state;
 	const struct term *value;
 };
 
 /* All host calls of an evaluation, indexed by sequence number. */
 struct host_calls {
 	struct arena arena; /* holds arguments and results until eval_free() */
-	struct host_call *at;
+	struct host_call *items;
 	uint32_t n;
 };
 
@@ -51,7 +51,7 @@ struct machine {
 	uint64_t steps;
 	unsigned depth;
 
-	enum signal signal;
+	enum eval_signal signal;
 	const char *klass;
 	const struct term *reason;
 	const char *detail; /* error detail, e.g. the exceeded limit or undefined function */
@@ -61,7 +61,7 @@ struct machine {
 	/* A pending tail call, which the caller's trampoline loop executes. */
 	const struct term *tail_fun;
 	const struct term *const *tail_args;
-	size_t tail_n;
+	size_t n_tail_args;
 };
 
 /* An interpreted fun: its syntax tree and the environment it captured. */
@@ -81,14 +81,14 @@ struct builtin {
 
 /* A growable array of terms, allocated from the interpreter's arena. */
 struct vec {
-	const struct term **at;
+	const struct term **items;
 	size_t n;
 	size_t cap;
 };
 
 /* Result of pattern matching. MATCH_ERROR means that evaluation failed and machine.signal is
  * set. */
-enum match { MATCH_NO, MATCH_YES, MATCH_FAILED };
+enum match { MATCH_NO, MATCH_YES, MATCH_ERROR };
 
 /* Raise an Erlang exception of class klass ("error", "exit" or "throw"), unless m->signal is
  * already set. A NULL reason is treated as memory exhaustion. Always returns NULL. */
@@ -101,11 +101,11 @@ const struct term *machine_error(struct machine *m, const struct term *reason);
 const struct term *machine_error_atom(struct machine *m, const char *reason);
 
 /* Raise an Erlang error with the reason {Tag, X}. Always returns NULL. */
-const struct term *machine_error_with(struct machine *m, const char *tag, const struct term *x);
+const struct term *machine_error_tagged(struct machine *m, const char *tag, const struct term *x);
 
 /* Abort the run with an uncatchable system_limit error. detail describes the exceeded limit; NULL
  * means memory. Always returns NULL. */
-const struct term *machine_limit(struct machine *m, const char *detail);
+const struct term *machine_raise_limit(struct machine *m, const char *detail);
 /* Charge steps against the run's step budget. Returns false and sets SIGNAL_LIMIT if the budget
  * would be exceeded. */
 bool machine_charge(struct machine *m, uint64_t steps);
@@ -122,10 +122,10 @@ void machine_leave(struct machine *m);
 bool vec_push(struct machine *m, struct vec *v, const struct term *t);
 /* Copy the elements of the list t into *ret. Returns false if t is not a proper list or a limit is
  * exceeded; only the latter sets m->signal. */
-bool vec_of_list(struct machine *m, const struct term *t, struct vec *ret);
+bool vec_from_list(struct machine *m, const struct term *t, struct vec *ret);
 
 /* Build an Erlang list from the elements of v. Returns NULL if the arena is exhausted. */
-const struct term *vec_list(struct machine *m, const struct vec *v);
+const struct term *vec_to_list(struct machine *m, const struct vec *v);
 
 /* Evaluate the expression x and add any new bindings to *env. tail is true if x is in tail
  * position. Returns the value, or NULL with m->signal set. */
@@ -134,8 +134,8 @@ const struct term *machine_eval(struct machine *m, const struct ast *x, const st
 
 /* Evaluate the expressions of an AST_BLOCK in order. Returns the last value, or NULL with m->signal
  * set. */
-const struct term *machine_body(struct machine *m, const struct ast *block,
-                                const struct binding **env, bool tail);
+const struct term *machine_eval_body(struct machine *m, const struct ast *block,
+                                     const struct binding **env, bool tail);
 
 /* Prepend a binding of the interned variable name to *env. Returns false and sets SIGNAL_LIMIT if
  * the arena is exhausted. */
@@ -144,28 +144,27 @@ bool machine_bind(struct machine *m, const char *name, const struct term *value,
 
 /* Evaluate a case expression. Returns NULL on failure, and raises case_clause if no clause
  * matches. */
-const struct term *control_case(struct machine *m, const struct ast *x, const struct binding **env,
-                                bool tail);
+const struct term *eval_case(struct machine *m, const struct ast *x, const struct binding **env,
+                             bool tail);
 
 /* Evaluate an if expression. Returns NULL on failure, and raises if_clause if no guard is true. */
-const struct term *control_if(struct machine *m, const struct ast *x, const struct binding **env,
-                              bool tail);
+const struct term *eval_if(struct machine *m, const struct ast *x, const struct binding **env,
+                           bool tail);
 
 /* Evaluate a try expression, including its of, catch and after sections. Returns NULL on
  * failure. */
-const struct term *control_try(struct machine *m, const struct ast *x, const struct binding **env);
+const struct term *eval_try(struct machine *m, const struct ast *x, const struct binding **env);
 
 /* Evaluate `catch Expr`, which converts an exception to a value. Returns NULL if a limit is
  * exceeded or a host call is pending. */
-const struct term *control_catch(struct machine *m, const struct ast *x,
-                                 const struct binding **env);
+const struct term *eval_catch(struct machine *m, const struct ast *x, const struct binding **env);
 
 /* Evaluate a list or binary comprehension. Returns NULL on failure. */
-const struct term *control_comprehension(struct machine *m, const struct ast *x,
-                                         const struct binding *env);
+const struct term *eval_comprehension(struct machine *m, const struct ast *x,
+                                      const struct binding *env);
 /* Return true if clause c has no guards or one of them succeeds. An exception only fails the guard
  * that raised it; any other signal stays set and makes the result false. */
-bool control_guards(struct machine *m, const struct ast_clause *c, const struct binding *env);
+bool eval_guards(struct machine *m, const struct ast_clause *c, const struct binding *env);
 
 /* Match value against pattern and add new bindings to *env. The bindings from barrier to the end of
  * the list are treated as unbound, so that a fun head can shadow outer variables. barrier may be
@@ -213,11 +212,11 @@ const struct term *apply_call(struct machine *m, const struct ast *x, const stru
                               bool tail);
 
 /* Return true if t is a fun of the given arity. */
-bool apply_is_fun(const struct term *t, unsigned arity);
+bool is_fun_of_arity(const struct term *t, unsigned arity);
 
 /* Look up the builtin module:function/arity. Returns NULL if there is none. */
 const struct builtin *builtin_find(const char *module, const char *function, size_t arity);
 /* Return true if erlang:function/arity may be called in a guard. */
-bool builtin_in_guards(const char *function, size_t arity);
+bool builtin_is_guard_bif(const char *function, size_t arity);
 
 #endif

@@ -12,7 +12,7 @@
  * arrays of pointers are meant */
 
 /* Erlang operator precedence. A higher level binds more tightly. */
-enum level {
+enum precedence {
 	LEVEL_CATCH,
 	LEVEL_MATCH,
 	LEVEL_ORELSE,
@@ -24,58 +24,58 @@ enum level {
 	LEVEL_PREFIX,
 };
 
-enum side { LEFT, RIGHT, NEITHER };
+enum associativity { ASSOC_LEFT, ASSOC_RIGHT, ASSOC_NONE };
 
-static const struct operator_row {
+static const struct operator_def {
 	const char *text;
 	enum ast_kind kind;
 	enum ast_op op;
-	enum level level;
-	enum side side;
+	enum precedence level;
+	enum associativity assoc;
 } operators[] = {
-    {"=", AST_MATCH, OP_EXACT, LEVEL_MATCH, RIGHT},
-    {"!", AST_BINARY_OP, OP_SEND, LEVEL_MATCH, RIGHT},
-    {"orelse", AST_ORELSE, OP_OR, LEVEL_ORELSE, RIGHT},
-    {"andalso", AST_ANDALSO, OP_AND, LEVEL_ANDALSO, RIGHT},
-    {"==", AST_BINARY_OP, OP_EQUAL, LEVEL_COMPARE, NEITHER},
-    {"/=", AST_BINARY_OP, OP_NOT_EQUAL, LEVEL_COMPARE, NEITHER},
-    {"=<", AST_BINARY_OP, OP_LESS_EQUAL, LEVEL_COMPARE, NEITHER},
-    {"<", AST_BINARY_OP, OP_LESS, LEVEL_COMPARE, NEITHER},
-    {">=", AST_BINARY_OP, OP_GREATER_EQUAL, LEVEL_COMPARE, NEITHER},
-    {">", AST_BINARY_OP, OP_GREATER, LEVEL_COMPARE, NEITHER},
-    {"=:=", AST_BINARY_OP, OP_EXACT, LEVEL_COMPARE, NEITHER},
-    {"=/=", AST_BINARY_OP, OP_NOT_EXACT, LEVEL_COMPARE, NEITHER},
-    {"++", AST_BINARY_OP, OP_APPEND, LEVEL_LIST, RIGHT},
-    {"--", AST_BINARY_OP, OP_SUBTRACT, LEVEL_LIST, RIGHT},
-    {"+", AST_BINARY_OP, OP_PLUS, LEVEL_ADD, LEFT},
-    {"-", AST_BINARY_OP, OP_MINUS, LEVEL_ADD, LEFT},
-    {"bor", AST_BINARY_OP, OP_BOR, LEVEL_ADD, LEFT},
-    {"bxor", AST_BINARY_OP, OP_BXOR, LEVEL_ADD, LEFT},
-    {"bsl", AST_BINARY_OP, OP_BSL, LEVEL_ADD, LEFT},
-    {"bsr", AST_BINARY_OP, OP_BSR, LEVEL_ADD, LEFT},
-    {"or", AST_BINARY_OP, OP_OR, LEVEL_ADD, LEFT},
-    {"xor", AST_BINARY_OP, OP_XOR, LEVEL_ADD, LEFT},
-    {"*", AST_BINARY_OP, OP_TIMES, LEVEL_MULTIPLY, LEFT},
-    {"/", AST_BINARY_OP, OP_DIVIDE, LEVEL_MULTIPLY, LEFT},
-    {"div", AST_BINARY_OP, OP_DIV, LEVEL_MULTIPLY, LEFT},
-    {"rem", AST_BINARY_OP, OP_REM, LEVEL_MULTIPLY, LEFT},
-    {"band", AST_BINARY_OP, OP_BAND, LEVEL_MULTIPLY, LEFT},
-    {"and", AST_BINARY_OP, OP_AND, LEVEL_MULTIPLY, LEFT},
+    {"=", AST_MATCH, OP_EXACT, LEVEL_MATCH, ASSOC_RIGHT},
+    {"!", AST_BINARY_OP, OP_SEND, LEVEL_MATCH, ASSOC_RIGHT},
+    {"orelse", AST_ORELSE, OP_OR, LEVEL_ORELSE, ASSOC_RIGHT},
+    {"andalso", AST_ANDALSO, OP_AND, LEVEL_ANDALSO, ASSOC_RIGHT},
+    {"==", AST_BINARY_OP, OP_EQUAL, LEVEL_COMPARE, ASSOC_NONE},
+    {"/=", AST_BINARY_OP, OP_NOT_EQUAL, LEVEL_COMPARE, ASSOC_NONE},
+    {"=<", AST_BINARY_OP, OP_LESS_EQUAL, LEVEL_COMPARE, ASSOC_NONE},
+    {"<", AST_BINARY_OP, OP_LESS, LEVEL_COMPARE, ASSOC_NONE},
+    {">=", AST_BINARY_OP, OP_GREATER_EQUAL, LEVEL_COMPARE, ASSOC_NONE},
+    {">", AST_BINARY_OP, OP_GREATER, LEVEL_COMPARE, ASSOC_NONE},
+    {"=:=", AST_BINARY_OP, OP_EXACT, LEVEL_COMPARE, ASSOC_NONE},
+    {"=/=", AST_BINARY_OP, OP_NOT_EXACT, LEVEL_COMPARE, ASSOC_NONE},
+    {"++", AST_BINARY_OP, OP_APPEND, LEVEL_LIST, ASSOC_RIGHT},
+    {"--", AST_BINARY_OP, OP_SUBTRACT, LEVEL_LIST, ASSOC_RIGHT},
+    {"+", AST_BINARY_OP, OP_PLUS, LEVEL_ADD, ASSOC_LEFT},
+    {"-", AST_BINARY_OP, OP_MINUS, LEVEL_ADD, ASSOC_LEFT},
+    {"bor", AST_BINARY_OP, OP_BOR, LEVEL_ADD, ASSOC_LEFT},
+    {"bxor", AST_BINARY_OP, OP_BXOR, LEVEL_ADD, ASSOC_LEFT},
+    {"bsl", AST_BINARY_OP, OP_BSL, LEVEL_ADD, ASSOC_LEFT},
+    {"bsr", AST_BINARY_OP, OP_BSR, LEVEL_ADD, ASSOC_LEFT},
+    {"or", AST_BINARY_OP, OP_OR, LEVEL_ADD, ASSOC_LEFT},
+    {"xor", AST_BINARY_OP, OP_XOR, LEVEL_ADD, ASSOC_LEFT},
+    {"*", AST_BINARY_OP, OP_TIMES, LEVEL_MULTIPLY, ASSOC_LEFT},
+    {"/", AST_BINARY_OP, OP_DIVIDE, LEVEL_MULTIPLY, ASSOC_LEFT},
+    {"div", AST_BINARY_OP, OP_DIV, LEVEL_MULTIPLY, ASSOC_LEFT},
+    {"rem", AST_BINARY_OP, OP_REM, LEVEL_MULTIPLY, ASSOC_LEFT},
+    {"band", AST_BINARY_OP, OP_BAND, LEVEL_MULTIPLY, ASSOC_LEFT},
+    {"and", AST_BINARY_OP, OP_AND, LEVEL_MULTIPLY, ASSOC_LEFT},
 };
 
-static const struct operator_row prefixes[] = {
-    {"+", AST_UNARY, OP_PLUS, LEVEL_PREFIX, RIGHT},
-    {"-", AST_UNARY, OP_MINUS, LEVEL_PREFIX, RIGHT},
-    {"bnot", AST_UNARY, OP_BNOT, LEVEL_PREFIX, RIGHT},
-    {"not", AST_UNARY, OP_NOT, LEVEL_PREFIX, RIGHT},
+static const struct operator_def prefixes[] = {
+    {"+", AST_UNARY, OP_PLUS, LEVEL_PREFIX, ASSOC_RIGHT},
+    {"-", AST_UNARY, OP_MINUS, LEVEL_PREFIX, ASSOC_RIGHT},
+    {"bnot", AST_UNARY, OP_BNOT, LEVEL_PREFIX, ASSOC_RIGHT},
+    {"not", AST_UNARY, OP_NOT, LEVEL_PREFIX, ASSOC_RIGHT},
 };
 
 bool parser_out_of_memory(struct parser *p)
 {
 	if (p->st == ST_OK) {
 		p->st = ST_LIMIT;
-		p->fault = (struct parse_fault){p->token.line, p->token.column,
-		                                "the program is too large"};
+		p->error = (struct syntax_error){p->token.line, p->token.column,
+		                                 "the program is too large"};
 	}
 	return false;
 }
@@ -92,13 +92,13 @@ bool parser_advance(struct parser *p)
 	if (st != ST_INVALID)
 		return parser_out_of_memory(p);
 	p->st = st;
-	p->fault = (struct parse_fault){p->token.line, p->token.column, p->lexer.message};
+	p->error = (struct syntax_error){p->token.line, p->token.column, p->lexer.message};
 	return false;
 }
 
 bool parser_at(const struct parser *p, const char *text)
 {
-	if (p->st != ST_OK || (p->token.kind != TOKEN_WORD && p->token.kind != TOKEN_PUNCT))
+	if (p->st != ST_OK || (p->token.kind != TOKEN_KEYWORD && p->token.kind != TOKEN_PUNCT))
 		return false;
 	return strcmp(p->token.text, text) == 0;
 }
@@ -116,11 +116,11 @@ bool parser_expect(struct parser *p, const char *text)
 	return false;
 }
 
-const struct ast *parser_fail(struct parser *p, const char *what)
+const struct ast *parser_fail(struct parser *p, const char *message)
 {
 	if (p->st == ST_OK) {
 		p->st = ST_INVALID;
-		p->fault = (struct parse_fault){p->token.line, p->token.column, what};
+		p->error = (struct syntax_error){p->token.line, p->token.column, message};
 	}
 	return NULL;
 }
@@ -147,7 +147,7 @@ const struct ast *parser_unexpected(struct parser *p)
 	return parser_fail(p, copy == NULL ? "syntax error" : copy);
 }
 
-struct ast *parser_node(struct parser *p, enum ast_kind kind)
+struct ast *parser_new_node(struct parser *p, enum ast_kind kind)
 {
 	struct ast *x = p->st == ST_OK ? arena_alloc(p->arena, sizeof *x) : NULL;
 
@@ -161,7 +161,7 @@ struct ast *parser_node(struct parser *p, enum ast_kind kind)
 	return x;
 }
 
-void *parser_array(struct parser *p, size_t n, size_t size)
+void *parser_alloc_array(struct parser *p, size_t n, size_t size)
 {
 	void *at = p->st == ST_OK ? arena_alloc(p->arena, (n + 1) * size) : NULL;
 
@@ -170,38 +170,38 @@ void *parser_array(struct parser *p, size_t n, size_t size)
 	return at;
 }
 
-bool parser_push(struct parser *p, struct items *items, const struct ast *x)
+bool parser_push(struct parser *p, struct ast_vec *items, const struct ast *x)
 {
 	if (x == NULL)
 		return false;
 	if (items->n == items->cap) {
 		size_t cap = items->cap == 0 ? 4 : items->cap * 2;
-		const struct ast **at = parser_array(p, cap, sizeof *at);
+		const struct ast **at = parser_alloc_array(p, cap, sizeof *at);
 
 		if (at == NULL)
 			return false;
 		if (items->n > 0)
-			memcpy(at, items->at, items->n * sizeof *at);
-		items->at = at;
+			memcpy(at, items->nodes, items->n * sizeof *at);
+		items->nodes = at;
 		items->cap = cap;
 	}
-	items->at[items->n++] = x;
+	items->nodes[items->n++] = x;
 	return true;
 }
 
 const char *parser_intern(struct parser *p, const char *text)
 {
-	struct name *name;
+	struct interned_name *name;
 
-	for (const struct name *n = p->names; n != NULL; n = n->next) {
+	for (const struct interned_name *n = p->names; n != NULL; n = n->next) {
 		if (strcmp(n->text, text) == 0)
 			return n->text;
 	}
-	if (p->n_names == EVAL_NAMES_MAX) {
+	if (p->n_names == EVAL_VARIABLES_MAX) {
 		(void)parser_fail(p, "too many variables");
 		return NULL;
 	}
-	name = parser_array(p, 1, sizeof *name);
+	name = parser_alloc_array(p, 1, sizeof *name);
 	if (name == NULL)
 		return NULL;
 	name->text = text;
@@ -211,15 +211,15 @@ const char *parser_intern(struct parser *p, const char *text)
 	return text;
 }
 
-const struct ast *parser_with_kids(struct ast *x, const struct items *items)
+const struct ast *parser_set_children(struct ast *x, const struct ast_vec *items)
 {
-	x->kids = items->at;
-	x->n_kids = items->n;
+	x->children = items->nodes;
+	x->n_children = items->n;
 	return x;
 }
 
-static const struct operator_row *find_operator(const struct parser *p,
-                                                const struct operator_row *rows, size_t n)
+static const struct operator_def *find_operator(const struct parser *p,
+                                                const struct operator_def *rows, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		if (parser_at(p, rows[i].text))
@@ -228,56 +228,58 @@ static const struct operator_row *find_operator(const struct parser *p,
 	return NULL;
 }
 
-static const struct ast *climb(struct parser *p, enum level level);
+static const struct ast *parse_precedence(struct parser *p, enum precedence level);
 
-static const struct ast *prefixed(struct parser *p)
+static const struct ast *parse_prefix(struct parser *p)
 {
-	const struct operator_row *row =
+	const struct operator_def *row =
 	    find_operator(p, prefixes, sizeof prefixes / sizeof *prefixes);
-	struct items items = {0};
+	struct ast_vec items = {0};
 	struct ast *x;
 
 	if (row == NULL)
 		return parse_primary(p);
-	x = parser_node(p, AST_UNARY);
+	x = parser_new_node(p, AST_UNARY);
 	if (x == NULL || !parser_advance(p))
 		return NULL;
 	x->op = row->op;
-	if (!parser_push(p, &items, climb(p, LEVEL_PREFIX)))
+	if (!parser_push(p, &items, parse_precedence(p, LEVEL_PREFIX)))
 		return NULL;
-	return parser_with_kids(x, &items);
+	return parser_set_children(x, &items);
 }
 
-static const struct ast *infix(struct parser *p, const struct operator_row *row,
-                               const struct ast *left)
+static const struct ast *parse_infix(struct parser *p, const struct operator_def *row,
+                                     const struct ast *left)
 {
-	struct ast *x = parser_node(p, row->kind);
-	struct items items = {0};
+	struct ast *x = parser_new_node(p, row->kind);
+	struct ast_vec items = {0};
 
 	if (x == NULL || !parser_advance(p) || !parser_push(p, &items, left))
 		return NULL;
 	x->op = row->op;
 	x->line = left->line;
 	x->column = left->column;
-	if (!parser_push(p, &items, climb(p, row->side == RIGHT ? row->level : row->level + 1)))
+	if (!parser_push(
+	        p, &items,
+	        parse_precedence(p, row->assoc == ASSOC_RIGHT ? row->level : row->level + 1)))
 		return NULL;
-	return parser_with_kids(x, &items);
+	return parser_set_children(x, &items);
 }
 
-static const struct ast *climb_from(struct parser *p, enum level level)
+static const struct ast *parse_operators(struct parser *p, enum precedence level)
 {
-	const struct ast *left = prefixed(p);
+	const struct ast *left = parse_prefix(p);
 
 	while (left != NULL) {
-		const struct operator_row *row =
+		const struct operator_def *row =
 		    find_operator(p, operators, sizeof operators / sizeof *operators);
 
 		if (row == NULL || row->level < level)
 			break;
-		left = infix(p, row, left);
+		left = parse_infix(p, row, left);
 		/* Comparisons are non-associative: a < b < c is a syntax error. */
-		if (row->side == NEITHER && left != NULL) {
-			const struct operator_row *next =
+		if (row->assoc == ASSOC_NONE && left != NULL) {
+			const struct operator_def *next =
 			    find_operator(p, operators, sizeof operators / sizeof *operators);
 
 			if (next != NULL && next->level == row->level)
@@ -287,40 +289,40 @@ static const struct ast *climb_from(struct parser *p, enum level level)
 	return left;
 }
 
-static const struct ast *climb(struct parser *p, enum level level)
+static const struct ast *parse_precedence(struct parser *p, enum precedence level)
 {
 	const struct ast *x;
 
 	if (p->nesting == EVAL_NESTING_MAX)
 		return parser_fail(p, "expression is nested too deeply");
 	p->nesting++;
-	x = climb_from(p, level);
+	x = parse_operators(p, level);
 	p->nesting--;
 	return x;
 }
 
 const struct ast *parse_expr(struct parser *p)
 {
-	struct items items = {0};
+	struct ast_vec items = {0};
 	struct ast *x;
 
 	if (!parser_at(p, "catch"))
-		return climb(p, LEVEL_MATCH);
+		return parse_precedence(p, LEVEL_MATCH);
 	if (p->nesting == EVAL_NESTING_MAX)
 		return parser_fail(p, "expression is nested too deeply");
-	x = parser_node(p, AST_CATCH);
+	x = parser_new_node(p, AST_CATCH);
 	if (x == NULL || !parser_advance(p))
 		return NULL;
 	p->nesting++;
 	(void)parser_push(p, &items, parse_expr(p));
 	p->nesting--;
-	return p->st == ST_OK ? parser_with_kids(x, &items) : NULL;
+	return p->st == ST_OK ? parser_set_children(x, &items) : NULL;
 }
 
 const struct ast *parse_body(struct parser *p)
 {
-	struct ast *x = parser_node(p, AST_BLOCK);
-	struct items items = {0};
+	struct ast *x = parser_new_node(p, AST_BLOCK);
+	struct ast_vec items = {0};
 
 	if (x == NULL)
 		return NULL;
@@ -328,10 +330,10 @@ const struct ast *parse_body(struct parser *p)
 		if (!parser_push(p, &items, parse_expr(p)))
 			return NULL;
 	} while (parser_accept(p, ","));
-	return parser_with_kids(x, &items);
+	return parser_set_children(x, &items);
 }
 
-static enum status parse_all(struct parser *p, bool keep_dotted, struct items *items)
+static enum status parse_all(struct parser *p, bool keep_dotted, struct ast_vec *items)
 {
 	(void)parser_advance(p);
 	while (p->st == ST_OK && p->token.kind != TOKEN_END) {
@@ -339,8 +341,8 @@ static enum status parse_all(struct parser *p, bool keep_dotted, struct items *i
 
 		if (body != NULL && keep_dotted)
 			(void)parser_push(p, items, body);
-		for (size_t i = 0; body != NULL && !keep_dotted && i < body->n_kids; i++)
-			(void)parser_push(p, items, body->kids[i]);
+		for (size_t i = 0; body != NULL && !keep_dotted && i < body->n_children; i++)
+			(void)parser_push(p, items, body->children[i]);
 		if (p->st != ST_OK)
 			break;
 		if (p->token.kind == TOKEN_DOT)
@@ -351,39 +353,39 @@ static enum status parse_all(struct parser *p, bool keep_dotted, struct items *i
 	return p->st;
 }
 
-static enum status parse(struct arena *a, const char *text, size_t len, bool dotted,
-                         const struct ast **ret, struct parse_fault *ret_fault)
+static enum status parse_source(struct arena *a, const char *text, size_t len, bool dotted,
+                                const struct ast **ret, struct syntax_error *ret_error)
 {
 	struct parser p = {.arena = a};
-	struct items items = {0};
+	struct ast_vec items = {0};
 	struct ast *x;
 
 	if (len > EVAL_TEXT_MAX) {
-		*ret_fault = (struct parse_fault){1, 1, "the program is too large"};
+		*ret_error = (struct syntax_error){1, 1, "the program is too large"};
 		return ST_LIMIT;
 	}
 	lexer_init(&p.lexer, a, text, len);
 	(void)parse_all(&p, dotted, &items);
 	if (items.n == 0 && !dotted)
 		(void)parser_fail(&p, "there is no expression");
-	x = parser_node(&p, AST_BLOCK);
+	x = parser_new_node(&p, AST_BLOCK);
 	if (p.st != ST_OK) {
-		*ret_fault = p.fault;
+		*ret_error = p.error;
 		return p.st;
 	}
-	*ret = parser_with_kids(x, &items);
+	*ret = parser_set_children(x, &items);
 	return ST_OK;
 }
 
 enum status parse_program(struct arena *a, const char *text, size_t len, const struct ast **ret,
-                          struct parse_fault *ret_fault)
+                          struct syntax_error *ret_error)
 {
-	return parse(a, text, len, false, ret, ret_fault);
+	return parse_source(a, text, len, false, ret, ret_error);
 }
 
-enum status parse_dotted(struct arena *a, const char *text, size_t len, const struct ast **ret,
-                         struct parse_fault *ret_fault)
+enum status parse_dot_terminated(struct arena *a, const char *text, size_t len,
+                                 const struct ast **ret, struct syntax_error *ret_error)
 {
-	return parse(a, text, len, true, ret, ret_fault);
+	return parse_source(a, text, len, true, ret, ret_error);
 }
 /* NOLINTEND(misc-no-recursion,bugprone-sizeof-expression) */

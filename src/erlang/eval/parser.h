@@ -5,7 +5,7 @@
 #include "erlang/eval/ast.h"
 
 /* A parse error and its 1-based position in the source text. */
-struct parse_fault {
+struct syntax_error {
 	unsigned line;
 	unsigned column;
 	const char *message; /* static, or allocated from the parser's arena */
@@ -14,11 +14,11 @@ struct parse_fault {
 /* Parse Erlang expressions into one AST_BLOCK allocated from a. Returns ST_INVALID for a syntax
  * error or excessive nesting, or ST_LIMIT if the program is too large; both set *ret_error. */
 CHECKED enum status parse_program(struct arena *a, const char *text, size_t len,
-                                  const struct ast **ret, struct parse_fault *ret_fault);
+                                  const struct ast **ret, struct syntax_error *ret_error);
 
 /* Like parse_program(), but every expression sequence must end with a dot and becomes a separate
  * child of the returned AST_BLOCK. Empty input is allowed. */
-CHECKED enum status parse_dotted(struct arena *a, const char *text, size_t len,
-                                 const struct ast **ret, struct parse_fault *ret_fault);
+CHECKED enum status parse_dot_terminated(struct arena *a, const char *text, size_t len,
+                                         const struct ast **ret, struct syntax_error *ret_error);
 
 #endif

@@ -6,17 +6,17 @@
 #include "erlang/term/term.h"
 
 /* Type specifiers of a binary segment. A field is -1 if it was not specified. */
-struct spec {
+struct segment_spec {
 	int type;
 	int unit;
 	int sign;
 	int little;
 };
 
-static const struct spec_word {
+static const struct specifier {
 	const char *text;
-	struct spec says; /* fields that the specifier does not set are -1 */
-} spec_words[] = {
+	struct segment_spec spec; /* fields that the specifier does not set are -1 */
+} specifiers[] = {
     {"integer", {SEGMENT_INTEGER, -1, -1, -1}},
     {"float", {SEGMENT_FLOAT, -1, -1, -1}},
     {"binary", {SEGMENT_BINARY, -1, -1, -1}},
@@ -33,23 +33,23 @@ static const struct spec_word {
     {"native", {-1, -1, -1, 1}},
 };
 
-static bool apply_word(struct spec *spec, const struct spec *says)
+static bool merge_spec(struct segment_spec *spec, const struct segment_spec *update)
 {
-	if (says->type >= 0) {
-		if (spec->type >= 0 && spec->type != says->type)
+	if (update->type >= 0) {
+		if (spec->type >= 0 && spec->type != update->type)
 			return false;
-		spec->type = says->type;
+		spec->type = update->type;
 	}
-	if (says->unit >= 0)
-		spec->unit = says->unit;
-	if (says->sign >= 0)
-		spec->sign = says->sign;
-	if (says->little >= 0)
-		spec->little = says->little;
+	if (update->unit >= 0)
+		spec->unit = update->unit;
+	if (update->sign >= 0)
+		spec->sign = update->sign;
+	if (update->little >= 0)
+		spec->little = update->little;
 	return true;
 }
 
-static bool parse_unit(struct parser *p, struct spec *spec)
+static bool parse_unit(struct parser *p, struct segment_spec *spec)
 {
 	if (!parser_expect(p, ":"))
 		return false;
@@ -62,7 +62,7 @@ static bool parse_unit(struct parser *p, struct spec *spec)
 	return parser_advance(p);
 }
 
-static bool parse_spec_word(struct parser *p, struct spec *spec)
+static bool parse_specifier(struct parser *p, struct segment_spec *spec)
 {
 	if (p->st != ST_OK || p->token.kind != TOKEN_ATOM) {
 		(void)parser_unexpected(p);
@@ -70,10 +70,10 @@ static bool parse_spec_word(struct parser *p, struct spec *spec)
 	}
 	if (strcmp(p->token.text, "unit") == 0)
 		return parser_advance(p) && parse_unit(p, spec);
-	for (size_t i = 0; i < sizeof spec_words / sizeof *spec_words; i++) {
-		if (strcmp(spec_words[i].text, p->token.text) != 0)
+	for (size_t i = 0; i < sizeof specifiers / sizeof *specifiers; i++) {
+		if (strcmp(specifiers[i].text, p->token.text) != 0)
 			continue;
-		if (!apply_word(spec, &spec_words[i].says)) {
+		if (!merge_spec(spec, &specifiers[i].spec)) {
 			(void)parser_fail(p, "conflicting types of a binary's field");
 			return false;
 		}
@@ -83,35 +83,35 @@ static bool parse_spec_word(struct parser *p, struct spec *spec)
 	return false;
 }
 
-static const struct ast *field_value(struct parser *p)
+static const struct ast *parse_segment_value(struct parser *p)
 {
 	static const char *const signs[] = {"-", "+", "bnot"};
 	static const enum ast_op ops[] = {OP_MINUS, OP_PLUS, OP_BNOT};
-	struct items items = {0};
+	struct ast_vec items = {0};
 	struct ast *x;
 
 	for (size_t i = 0; i < sizeof signs / sizeof *signs; i++) {
 		if (!parser_at(p, signs[i]))
 			continue;
-		x = parser_node(p, AST_UNARY);
+		x = parser_new_node(p, AST_UNARY);
 		if (x == NULL || !parser_advance(p) || !parser_push(p, &items, parse_operand(p)))
 			return NULL;
 		x->op = ops[i];
-		x->kids = items.at;
-		x->n_kids = items.n;
+		x->children = items.nodes;
+		x->n_children = items.n;
 		return x;
 	}
 	return parse_operand(p);
 }
 
-static bool parse_field(struct parser *p, struct ast_segment *segment)
+static bool parse_segment(struct parser *p, struct ast_segment *segment)
 {
 	static const unsigned units[] = {
 	    [SEGMENT_INTEGER] = 1, [SEGMENT_FLOAT] = 1, [SEGMENT_BINARY] = 8,
 	    [SEGMENT_UTF8] = 1,    [SEGMENT_UTF16] = 1, [SEGMENT_UTF32] = 1,
 	};
-	struct spec spec = {-1, -1, -1, -1};
-	const struct ast *value = field_value(p);
+	struct segment_spec spec = {-1, -1, -1, -1};
+	const struct ast *value = parse_segment_value(p);
 
 	if (value == NULL)
 		return false;
@@ -123,24 +123,24 @@ static bool parse_field(struct parser *p, struct ast_segment *segment)
 	segment->value = value;
 	if (parser_accept(p, "/")) {
 		do {
-			if (!parse_spec_word(p, &spec))
+			if (!parse_specifier(p, &spec))
 				return false;
 		} while (parser_accept(p, "-"));
 	}
 	segment->type = spec.type < 0 ? SEGMENT_INTEGER : (enum segment_type)spec.type;
 	segment->unit = spec.unit < 0 ? units[segment->type] : (unsigned)spec.unit;
 	segment->is_signed = spec.sign == 1;
-	segment->little = spec.little == 1;
+	segment->little_endian = spec.little == 1;
 	return p->st == ST_OK;
 }
 
-static bool grow_fields(struct parser *p, struct ast_segment **at, size_t n, size_t *cap)
+static bool grow_segments(struct parser *p, struct ast_segment **at, size_t n, size_t *cap)
 {
 	struct ast_segment *grown;
 
 	if (n < *cap)
 		return true;
-	grown = parser_array(p, *cap == 0 ? 4 : *cap * 2, sizeof *grown);
+	grown = parser_alloc_array(p, *cap == 0 ? 4 : *cap * 2, sizeof *grown);
 	if (grown == NULL)
 		return false;
 	if (n > 0)
@@ -150,38 +150,38 @@ static bool grow_fields(struct parser *p, struct ast_segment **at, size_t n, siz
 	return true;
 }
 
-static const struct ast *binary_comprehension(struct parser *p, struct ast *x,
-                                              const struct ast *body)
+static const struct ast *parse_binary_comprehension(struct parser *p, struct ast *x,
+                                                    const struct ast *body)
 {
-	struct items items = {0};
+	struct ast_vec items = {0};
 
 	x->kind = AST_BIN_COMP;
 	if (!parser_push(p, &items, body) || !parse_qualifiers(p, x, ">>"))
 		return NULL;
-	x->kids = items.at;
-	x->n_kids = items.n;
+	x->children = items.nodes;
+	x->n_children = items.n;
 	return x;
 }
 
 const struct ast *parse_binary(struct parser *p)
 {
-	struct ast *x = parser_node(p, AST_BINARY);
-	struct ast_segment *fields = NULL;
+	struct ast *x = parser_new_node(p, AST_BINARY);
+	struct ast_segment *segments = NULL;
 	size_t cap = 0;
 	size_t n = 0;
 
 	if (x == NULL || !parser_advance(p))
 		return NULL;
 	while (!parser_at(p, ">>")) {
-		if (!grow_fields(p, &fields, n, &cap) || !parse_field(p, &fields[n]))
+		if (!grow_segments(p, &segments, n, &cap) || !parse_segment(p, &segments[n]))
 			return NULL;
 		n++;
 		if (n == 1 && parser_accept(p, "||"))
-			return binary_comprehension(p, x, fields[0].value);
+			return parse_binary_comprehension(p, x, segments[0].value);
 		if (!parser_accept(p, ","))
 			break;
 	}
-	x->segments = fields;
+	x->segments = segments;
 	x->n_items = n;
 	return parser_expect(p, ">>") ? x : NULL;
 }
@@ -197,7 +197,7 @@ bool parse_qualifiers(struct parser *p, struct ast *x, const char *closing)
 			struct ast_qualifier *grown;
 
 			cap = cap == 0 ? 4 : cap * 2;
-			grown = parser_array(p, cap, sizeof *grown);
+			grown = parser_alloc_array(p, cap, sizeof *grown);
 			if (grown == NULL)
 				return false;
 			if (n > 0)

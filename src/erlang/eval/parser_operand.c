@@ -4,9 +4,9 @@
 
 /* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers are meant */
 
-static const struct ast *literal(struct parser *p)
+static const struct ast *parse_literal(struct parser *p)
 {
-	struct ast *x = parser_node(p, AST_LITERAL);
+	struct ast *x = parser_new_node(p, AST_LITERAL);
 
 	if (x == NULL)
 		return NULL;
@@ -15,9 +15,9 @@ static const struct ast *literal(struct parser *p)
 }
 
 /* Parse a string literal. Adjacent literals are concatenated. */
-static const struct ast *string(struct parser *p)
+static const struct ast *parse_string(struct parser *p)
 {
-	struct ast *x = parser_node(p, AST_LITERAL);
+	struct ast *x = parser_new_node(p, AST_LITERAL);
 	const struct term **chars;
 	size_t n = 0;
 
@@ -29,7 +29,7 @@ static const struct ast *string(struct parser *p)
 	while (p->st == ST_OK && p->token.kind == TOKEN_STRING) {
 		size_t len = (size_t)term_length(x->value);
 
-		chars = parser_array(p, len, sizeof *chars);
+		chars = parser_alloc_array(p, len, sizeof *chars);
 		if (chars == NULL)
 			return NULL;
 		n = 0;
@@ -43,9 +43,9 @@ static const struct ast *string(struct parser *p)
 	return p->st == ST_OK ? x : NULL;
 }
 
-static const struct ast *variable(struct parser *p)
+static const struct ast *parse_variable(struct parser *p)
 {
-	struct ast *x = parser_node(p, AST_VAR);
+	struct ast *x = parser_new_node(p, AST_VAR);
 
 	if (x == NULL)
 		return NULL;
@@ -54,7 +54,7 @@ static const struct ast *variable(struct parser *p)
 }
 
 /* Parse comma-separated expressions into items, and consume the closing bracket. */
-static bool sequence(struct parser *p, const char *closing, struct items *items)
+static bool parse_sequence(struct parser *p, const char *closing, struct ast_vec *items)
 {
 	if (parser_accept(p, closing))
 		return p->st == ST_OK;
@@ -65,20 +65,21 @@ static bool sequence(struct parser *p, const char *closing, struct items *items)
 	return parser_expect(p, closing);
 }
 
-static const struct ast *comprehension(struct parser *p, struct ast *x, const struct ast *body)
+static const struct ast *parse_list_comprehension(struct parser *p, struct ast *x,
+                                                  const struct ast *body)
 {
-	struct items items = {0};
+	struct ast_vec items = {0};
 
 	x->kind = AST_LIST_COMP;
 	if (!parser_push(p, &items, body) || !parse_qualifiers(p, x, "]"))
 		return NULL;
-	return parser_with_kids(x, &items);
+	return parser_set_children(x, &items);
 }
 
-static const struct ast *list(struct parser *p)
+static const struct ast *parse_list(struct parser *p)
 {
-	struct ast *x = parser_node(p, AST_LIST);
-	struct items items = {0};
+	struct ast *x = parser_new_node(p, AST_LIST);
+	struct ast_vec items = {0};
 
 	if (x == NULL || !parser_advance(p))
 		return NULL;
@@ -91,32 +92,32 @@ static const struct ast *list(struct parser *p)
 		if (!parser_push(p, &items, parse_expr(p)))
 			return NULL;
 		if (items.n == 1 && parser_accept(p, "||"))
-			return comprehension(p, x, items.at[0]);
+			return parse_list_comprehension(p, x, items.nodes[0]);
 	} while (parser_accept(p, ","));
 	if (parser_accept(p, "|")) {
 		x->tail = parse_expr(p);
 		if (x->tail == NULL)
 			return NULL;
 	}
-	return parser_expect(p, "]") ? parser_with_kids(x, &items) : NULL;
+	return parser_expect(p, "]") ? parser_set_children(x, &items) : NULL;
 }
 
-static const struct ast *tuple(struct parser *p)
+static const struct ast *parse_tuple(struct parser *p)
 {
-	struct ast *x = parser_node(p, AST_TUPLE);
-	struct items items = {0};
+	struct ast *x = parser_new_node(p, AST_TUPLE);
+	struct ast_vec items = {0};
 
-	if (x == NULL || !parser_advance(p) || !sequence(p, "}", &items))
+	if (x == NULL || !parser_advance(p) || !parse_sequence(p, "}", &items))
 		return NULL;
-	return parser_with_kids(x, &items);
+	return parser_set_children(x, &items);
 }
 
 /* Parse #{...}: a new map, or an update of the expression base if that is not NULL. */
-static const struct ast *map(struct parser *p, const struct ast *updated)
+static const struct ast *parse_map(struct parser *p, const struct ast *base)
 {
-	struct ast *x = parser_node(p, AST_MAP);
-	struct items items = {0};
-	struct items exact = {0};
+	struct ast *x = parser_new_node(p, AST_MAP);
+	struct ast_vec items = {0};
+	struct ast_vec exact = {0};
 	bool *flags;
 
 	if (x == NULL || !parser_advance(p))
@@ -124,13 +125,13 @@ static const struct ast *map(struct parser *p, const struct ast *updated)
 	if (!parser_at(p, "{"))
 		return parser_fail(p, "records are not supported");
 	(void)parser_advance(p);
-	x->tail = updated;
+	x->tail = base;
 	while (!parser_at(p, "}")) {
 		if (!parser_push(p, &items, parse_expr(p)))
 			return NULL;
 		if (!parser_at(p, "=>") && !parser_at(p, ":="))
 			return parser_unexpected(p);
-		if (!parser_push(p, &exact, parser_at(p, ":=") ? x : items.at[items.n - 1]))
+		if (!parser_push(p, &exact, parser_at(p, ":=") ? x : items.nodes[items.n - 1]))
 			return NULL;
 		if (!parser_advance(p) || !parser_push(p, &items, parse_expr(p)))
 			return NULL;
@@ -141,16 +142,16 @@ static const struct ast *map(struct parser *p, const struct ast *updated)
 	}
 	if (!parser_expect(p, "}"))
 		return NULL;
-	flags = parser_array(p, exact.n, sizeof *flags);
+	flags = parser_alloc_array(p, exact.n, sizeof *flags);
 	if (flags == NULL)
 		return NULL;
 	for (size_t i = 0; i < exact.n; i++)
-		flags[i] = exact.at[i] == x;
+		flags[i] = exact.nodes[i] == x;
 	x->exact = flags;
-	return parser_with_kids(x, &items);
+	return parser_set_children(x, &items);
 }
 
-static const struct ast *parenthesis(struct parser *p)
+static const struct ast *parse_parenthesized(struct parser *p)
 {
 	const struct ast *x;
 
@@ -167,55 +168,55 @@ const struct ast *parse_operand(struct parser *p)
 	case TOKEN_INTEGER:
 	case TOKEN_FLOAT:
 	case TOKEN_CHAR:
-		return literal(p);
+		return parse_literal(p);
 	case TOKEN_STRING:
-		return string(p);
+		return parse_string(p);
 	case TOKEN_VAR:
-		return variable(p);
-	case TOKEN_WORD:
-		return parse_word(p);
+		return parse_variable(p);
+	case TOKEN_KEYWORD:
+		return parse_keyword_expr(p);
 	case TOKEN_END:
 	case TOKEN_DOT:
 	case TOKEN_PUNCT:
 		break;
 	}
 	if (parser_at(p, "("))
-		return parenthesis(p);
+		return parse_parenthesized(p);
 	if (parser_at(p, "["))
-		return list(p);
+		return parse_list(p);
 	if (parser_at(p, "{"))
-		return tuple(p);
+		return parse_tuple(p);
 	if (parser_at(p, "<<"))
 		return parse_binary(p);
 	if (parser_at(p, "#"))
-		return map(p, NULL);
+		return parse_map(p, NULL);
 	return parser_unexpected(p);
 }
 
-static const struct ast *call(struct parser *p, const struct ast *callee)
+static const struct ast *parse_call(struct parser *p, const struct ast *callee)
 {
-	struct ast *x = parser_node(p, AST_CALL);
-	struct items items = {0};
+	struct ast *x = parser_new_node(p, AST_CALL);
+	struct ast_vec items = {0};
 
 	if (x == NULL || !parser_advance(p) || !parser_push(p, &items, callee) ||
-	    !sequence(p, ")", &items))
+	    !parse_sequence(p, ")", &items))
 		return NULL;
 	x->line = callee->line;
 	x->column = callee->column;
-	return parser_with_kids(x, &items);
+	return parser_set_children(x, &items);
 }
 
-static const struct ast *remote(struct parser *p, const struct ast *module)
+static const struct ast *parse_remote(struct parser *p, const struct ast *module)
 {
-	struct ast *x = parser_node(p, AST_REMOTE);
-	struct items items = {0};
+	struct ast *x = parser_new_node(p, AST_REMOTE);
+	struct ast_vec items = {0};
 
 	if (x == NULL || !parser_advance(p) || !parser_push(p, &items, module) ||
 	    !parser_push(p, &items, parse_operand(p)))
 		return NULL;
 	x->line = module->line;
 	x->column = module->column;
-	return parser_with_kids(x, &items);
+	return parser_set_children(x, &items);
 }
 
 const struct ast *parse_primary(struct parser *p)
@@ -224,11 +225,11 @@ const struct ast *parse_primary(struct parser *p)
 
 	while (x != NULL) {
 		if (parser_at(p, "("))
-			x = call(p, x);
+			x = parse_call(p, x);
 		else if (parser_at(p, ":"))
-			x = remote(p, x);
+			x = parse_remote(p, x);
 		else if (parser_at(p, "#"))
-			x = map(p, x);
+			x = parse_map(p, x);
 		else
 			break;
 	}

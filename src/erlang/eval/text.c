@@ -13,15 +13,15 @@ bool text_push(struct machine *m, struct chars *c, uint32_t code)
 		uint32_t *at = arena_alloc(m->arena, cap * sizeof *at);
 
 		if (at == NULL) {
-			(void)machine_limit(m, NULL);
+			(void)machine_raise_limit(m, NULL);
 			return false;
 		}
 		if (c->n > 0)
-			memcpy(at, c->at, c->n * sizeof *at);
-		c->at = at;
+			memcpy(at, c->data, c->n * sizeof *at);
+		c->data = at;
 		c->cap = cap;
 	}
-	c->at[c->n++] = code;
+	c->data[c->n++] = code;
 	return true;
 }
 
@@ -30,7 +30,7 @@ static bool push_bytes(struct machine *m, const struct term *t, enum text_encodi
 {
 	struct term_bytes bytes = term_binary_bytes(t);
 
-	if (bytes.tail != 8 || !machine_charge(m, bytes.len / 8))
+	if (bytes.tail_bits != 8 || !machine_charge(m, bytes.len / 8))
 		return false;
 	for (size_t at = 0; at < bytes.len;) {
 		uint32_t code = bytes.base[at];
@@ -67,25 +67,25 @@ static bool push_text(struct machine *m, const struct term *t, enum text_encodin
 	return term_type(t) == TERM_NIL;
 }
 
-bool text_chars(struct machine *m, const struct term *t, enum text_encoding binaries,
-                struct chars *ret)
+bool text_flatten_chardata(struct machine *m, const struct term *t, enum text_encoding encoding,
+                           struct chars *ret)
 {
 	*ret = (struct chars){0};
-	return push_text(m, t, binaries, ret);
+	return push_text(m, t, encoding, ret);
 }
 
-const struct term *text_list(struct machine *m, const uint32_t *at, size_t n)
+const struct term *text_to_list(struct machine *m, const uint32_t *codes, size_t n)
 {
 	const struct term *list = term_nil(m->arena);
 
 	if (!machine_charge(m, n / 4))
 		return NULL;
 	while (n > 0)
-		list = term_cons(m->arena, term_int(m->arena, at[--n]), list);
+		list = term_cons(m->arena, term_int(m->arena, codes[--n]), list);
 	return list;
 }
 
-const struct term *text_binary(struct machine *m, const uint32_t *at, size_t n)
+const struct term *text_to_binary(struct machine *m, const uint32_t *codes, size_t n)
 {
 	const struct term *t;
 	uint8_t *bytes;
@@ -94,17 +94,17 @@ const struct term *text_binary(struct machine *m, const uint32_t *at, size_t n)
 	if (!machine_charge(m, n / 16))
 		return NULL;
 	for (size_t i = 0; i < n; i++)
-		len += utf8_width(at[i]);
+		len += utf8_width(codes[i]);
 	t = term_binary_new(m->arena, len, &bytes);
 	if (t == NULL)
 		return NULL;
 	for (size_t i = 0; i < n; i++)
-		bytes += utf8_write(bytes, at[i]);
+		bytes += utf8_write(bytes, codes[i]);
 	return t;
 }
 
 /* Recursion is bounded by TERM_DEPTH_MAX. */
-bool text_bytes(struct machine *m, const struct term *t, struct buf *out)
+bool text_flatten_iolist(struct machine *m, const struct term *t, struct buf *out)
 {
 	for (; term_type(t) == TERM_CONS; t = term_tail(t)) {
 		const struct term *x = term_head(t);
@@ -115,11 +115,11 @@ bool text_bytes(struct machine *m, const struct term *t, struct buf *out)
 			if (term_int_value(x) < 0 || term_int_value(x) > 255)
 				return false;
 			buf_u8(out, (uint8_t)term_int_value(x));
-		} else if (!text_bytes(m, x, out)) {
+		} else if (!text_flatten_iolist(m, x, out)) {
 			return false;
 		}
 	}
-	if (term_type(t) == TERM_BINARY && term_binary_bytes(t).tail == 8) {
+	if (term_type(t) == TERM_BINARY && term_binary_bytes(t).tail_bits == 8) {
 		struct term_bytes bytes = term_binary_bytes(t);
 
 		buf_bytes(out, bytes.base, bytes.len);
@@ -128,7 +128,7 @@ bool text_bytes(struct machine *m, const struct term *t, struct buf *out)
 	}
 	if (buf_status(out) == ST_OK)
 		return machine_charge(m, term_weight(t) / 16);
-	(void)machine_limit(m, NULL);
+	(void)machine_raise_limit(m, NULL);
 	return false;
 }
 
@@ -148,6 +148,6 @@ const struct term *text_from_utf8(struct machine *m, const void *text, size_t le
 			return NULL;
 		at += width;
 	}
-	return text_list(m, c.at, c.n);
+	return text_to_list(m, c.data, c.n);
 }
 /* NOLINTEND(misc-no-recursion) */

@@ -13,11 +13,11 @@
 enum {
 	RESULT_MAX = 64 * 1024 * 1024, /* maximum size of an encoded RPC result in bytes */
 	TICKTIME_S = 60,
-	SILENCE_MS = 5000,
+	IDLE_TIMEOUT_MS = 5000,
 	RPC_MAX_MS = 3600 * 1000, /* upper bound on timeouts, including "infinity" */
 };
 
-struct tool {
+struct dist_client {
 	uv_loop_t loop;
 	struct net *net;
 	bool done; /* the operation that run_until_done() waits for has completed */
@@ -40,12 +40,12 @@ static void ignore_up(void *arg, const char *node, uint64_t epoch)
 	(void)epoch;
 }
 
-static void ignore_down(void *arg, const char *node, uint64_t epoch, const char *why)
+static void ignore_down(void *arg, const char *node, uint64_t epoch, const char *reason)
 {
 	(void)arg;
 	(void)node;
 	(void)epoch;
-	(void)why;
+	(void)reason;
 }
 
 /* The client does not serve incoming calls; the remote caller times out. */
@@ -55,20 +55,20 @@ static void ignore_call(void *arg, const struct net_call *call)
 	(void)call;
 }
 
-static void ignore_foreign(void *arg, const char *node, bool up, const char *why)
+static void ignore_foreign(void *arg, const char *node, bool up, const char *reason)
 {
 	(void)arg;
 	(void)node;
 	(void)up;
-	(void)why;
+	(void)reason;
 }
 
-static void ignore_refused(void *arg, const char *node, const char *address, const char *why)
+static void ignore_rejected(void *arg, const char *node, const char *address, const char *reason)
 {
 	(void)arg;
 	(void)node;
 	(void)address;
-	(void)why;
+	(void)reason;
 }
 
 static void ignore_trace(void *arg, const char *text)
@@ -79,24 +79,24 @@ static void ignore_trace(void *arg, const char *text)
 
 /* Run the event loop until the current operation completes. Operations in net.h have their own
  * timeouts, so this always returns. */
-static void run(struct tool *t)
+static void run_until_done(struct dist_client *client)
 {
-	while (!t->done)
-		(void)uv_run(&t->loop, UV_RUN_ONCE);
+	while (!client->done)
+		(void)uv_run(&client->loop, UV_RUN_ONCE);
 }
 
-static enum status open_net(struct tool *t, const struct tool_config *config, char *why,
-                            size_t why_cap)
+static enum status open_net(struct dist_client *client, const struct dist_client_config *config,
+                            char *errbuf, size_t errbuf_size)
 {
 	const struct net_ops ops = {
-	    .arg = t,
-	    .member_up = ignore_up,
-	    .member_down = ignore_down,
-	    .member_message = ignore_message,
-	    .call = ignore_call,
-	    .foreign = ignore_foreign,
-	    .refused = ignore_refused,
-	    .trace = ignore_trace,
+	    .arg = client,
+	    .on_member_up = ignore_up,
+	    .on_member_down = ignore_down,
+	    .on_member_message = ignore_message,
+	    .on_call = ignore_call,
+	    .on_foreign_node = ignore_foreign,
+	    .on_rejected = ignore_rejected,
+	    .on_trace = ignore_trace,
 	};
 	struct net_config *net = calloc(1, sizeof *net);
 	const char *reason = status_text(ST_NOMEM);
@@ -108,107 +108,107 @@ static enum status open_net(struct tool *t, const struct tool_config *config, ch
 		net->short_names = config->short_names;
 		net->epmd_port = config->epmd_port;
 		net->ticktime_s = TICKTIME_S;
-		net->member_silence_ms = SILENCE_MS;
-		st = net_open(&t->loop, net, &ops, &t->net, &reason);
+		net->peer_idle_timeout_ms = IDLE_TIMEOUT_MS;
+		st = net_open(&client->loop, net, &ops, &client->net, &reason);
 	}
 	if (st != ST_OK)
-		(void)snprintf(why, why_cap, "%s", reason);
+		(void)snprintf(errbuf, errbuf_size, "%s", reason);
 	free(net);
 	return st;
 }
 
-enum status tool_open(const struct tool_config *config, struct tool **ret, char *why,
-                      size_t why_cap)
+enum status dist_client_open(const struct dist_client_config *config, struct dist_client **ret,
+                             char *errbuf, size_t errbuf_size)
 {
-	struct tool *t = calloc(1, sizeof *t);
+	struct dist_client *client = calloc(1, sizeof *client);
 	enum status st;
 
-	if (t == NULL || uv_loop_init(&t->loop) != 0) {
-		free(t);
-		(void)snprintf(why, why_cap, "%s", status_text(ST_NOMEM));
+	if (client == NULL || uv_loop_init(&client->loop) != 0) {
+		free(client);
+		(void)snprintf(errbuf, errbuf_size, "%s", status_text(ST_NOMEM));
 		return ST_NOMEM;
 	}
-	st = open_net(t, config, why, why_cap);
+	st = open_net(client, config, errbuf, errbuf_size);
 	if (st != ST_OK)
 		goto err_loop;
-	*ret = t;
+	*ret = client;
 	return ST_OK;
 err_loop:
-	(void)uv_run(&t->loop, UV_RUN_DEFAULT);
-	(void)uv_loop_close(&t->loop);
-	free(t);
+	(void)uv_run(&client->loop, UV_RUN_DEFAULT);
+	(void)uv_loop_close(&client->loop);
+	free(client);
 	return st;
 }
 
 static void closed_cb(void *arg)
 {
-	((struct tool *)arg)->done = true;
+	((struct dist_client *)arg)->done = true;
 }
 
-void tool_close(struct tool *t)
+void dist_client_close(struct dist_client *client)
 {
-	if (t == NULL)
+	if (client == NULL)
 		return;
-	t->done = false;
-	net_close(t->net, closed_cb, t);
-	run(t);
-	net_free(t->net);
-	(void)uv_run(&t->loop, UV_RUN_DEFAULT);
-	(void)uv_loop_close(&t->loop);
-	free(t);
+	client->done = false;
+	net_close(client->net, closed_cb, client);
+	run_until_done(client);
+	net_free(client->net);
+	(void)uv_run(&client->loop, UV_RUN_DEFAULT);
+	(void)uv_loop_close(&client->loop);
+	free(client);
 }
 
-struct ping {
-	struct tool *tool;
+struct ping_context {
+	struct dist_client *client;
 	bool pong;
 };
 
 static void ping_cb(void *arg, bool pong)
 {
-	struct ping *p = arg;
+	struct ping_context *p = arg;
 
 	p->pong = pong;
-	p->tool->done = true;
+	p->client->done = true;
 }
 
-bool tool_ping(struct tool *t, const char *node)
+bool dist_client_ping(struct dist_client *client, const char *node)
 {
-	struct ping p = {t, false};
+	struct ping_context p = {client, false};
 
-	t->done = false;
-	net_ping(t->net, node, ping_cb, &p);
-	run(t);
+	client->done = false;
+	net_ping(client->net, node, ping_cb, &p);
+	run_until_done(client);
 	return p.pong;
 }
 
-struct rpc {
-	struct tool *tool;
+struct rpc_context {
+	struct dist_client *client;
 	struct buf result; /* encoded copy; the term is valid only during the callback */
 	enum status st;
 };
 
-static void rpc_cb(void *arg, const struct term *result, const char *why)
+static void rpc_cb(void *arg, const struct term *result, const char *reason)
 {
-	struct rpc *r = arg;
+	struct rpc_context *r = arg;
 
-	(void)why;
+	(void)reason;
 	r->st = result == NULL ? ST_CLOSED : term_encode(result, &r->result);
-	r->tool->done = true;
+	r->client->done = true;
 }
 
-enum status tool_rpc(struct tool *t, const struct tool_call *call, struct arena *arena,
-                     const struct term **ret)
+enum status dist_client_rpc(struct dist_client *client, const struct dist_client_call *call,
+                            struct arena *arena, const struct term **ret)
 {
 	const unsigned timeout_ms = call->timeout_ms > RPC_MAX_MS ? RPC_MAX_MS : call->timeout_ms;
-	struct rpc r = {.tool = t};
+	struct rpc_context r = {.client = client};
 	enum status st;
 	size_t used;
 
 	buf_init(&r.result, RESULT_MAX);
-	t->done = false;
-	net_rpc(t->net, call->node, call->module, call->function, call->args, timeout_ms, rpc_cb,
-	        &r);
-	run(t);
+	client->done = false;
+	net_rpc(client->net, call->node, call->module, call->function, call->args, timeout_ms,
+	        rpc_cb, &r);
+	run_until_done(client);
 	st = r.st;
 	if (st == ST_OK)
 		st = term_decode(arena, r.result.base, r.result.len, &used, ret);
@@ -216,41 +216,41 @@ enum status tool_rpc(struct tool *t, const struct tool_call *call, struct arena 
 	return st;
 }
 
-struct names {
-	struct tool *tool;
-	struct net_name *ret;
+struct names_context {
+	struct dist_client *client;
+	struct net_epmd_entry *ret;
 	size_t cap;
 	size_t n;
-	bool answered;
+	bool replied;
 };
 
-static void names_cb(void *arg, const struct net_name *names, size_t n, const char *why)
+static void names_cb(void *arg, const struct net_epmd_entry *names, size_t n, const char *reason)
 {
-	struct names *q = arg;
+	struct names_context *q = arg;
 
-	(void)why;
-	q->answered = names != NULL;
+	(void)reason;
+	q->replied = names != NULL;
 	q->n = names == NULL ? 0 : n < q->cap ? n : q->cap;
 	if (q->n > 0)
 		memcpy(q->ret, names, q->n * sizeof *names);
-	q->tool->done = true;
+	q->client->done = true;
 }
 
-enum status tool_names(struct tool *t, const char *host, struct net_name *ret, size_t cap,
-                       size_t *ret_n)
+enum status dist_client_epmd_names(struct dist_client *client, const char *host,
+                                   struct net_epmd_entry *ret, size_t cap, size_t *ret_n)
 {
-	struct names q = {.tool = t, .ret = ret, .cap = cap};
+	struct names_context q = {.client = client, .ret = ret, .cap = cap};
 
-	t->done = false;
-	net_names(t->net, host, names_cb, &q);
-	run(t);
-	if (!q.answered)
+	client->done = false;
+	net_epmd_names(client->net, host, names_cb, &q);
+	run_until_done(client);
+	if (!q.replied)
 		return ST_NOT_FOUND;
 	*ret_n = q.n;
 	return ST_OK;
 }
 
-size_t tool_nodes(const struct tool *t, char ret[][NET_NAME_MAX], size_t cap)
+size_t dist_client_nodes(const struct dist_client *client, char ret[][NET_NAME_MAX], size_t cap)
 {
-	return net_foreign(t->net, ret, cap);
+	return net_list_foreign_nodes(client->net, ret, cap);
 }

@@ -14,10 +14,10 @@
 
 struct arena;
 struct term;
-struct tool;
+struct dist_client;
 
 /* Identity and settings of a blocking Erlang distribution client. */
-struct tool_config {
+struct dist_client_config {
 	const char *name; /* the client's own node name */
 	bool short_names;
 	const char *cookie;
@@ -26,18 +26,18 @@ struct tool_config {
 
 /* Create a blocking Erlang distribution client, to be released with dist_client_close(). On
  * failure, returns the error status and writes a message to errbuf. */
-CHECKED enum status tool_open(const struct tool_config *config, struct tool **ret, char *why,
-                              size_t why_cap);
+CHECKED enum status dist_client_open(const struct dist_client_config *config,
+                                     struct dist_client **ret, char *errbuf, size_t errbuf_size);
 
 /* Close all connections, wait until they are closed and free the client, which may be NULL. */
-void tool_close(struct tool *t);
+void dist_client_close(struct dist_client *client);
 
 /* Ping an Erlang node, like net_adm:ping/1, and wait for the result. Returns true if the node
  * replies. */
-bool tool_ping(struct tool *t, const char *node);
+bool dist_client_ping(struct dist_client *client, const char *node);
 
 /* A remote call of module:function(args) on an Erlang node, for dist_client_rpc(). */
-struct tool_call {
+struct dist_client_call {
 	const char *node;
 	const char *module;
 	const char *function;
@@ -48,16 +48,16 @@ struct tool_call {
 /* Call a remote function, like rpc:call/5, and wait for the result, which is allocated from arena.
  * Returns ST_CLOSED if the connection fails or the call times out, and ST_NOMEM or ST_LIMIT if the
  * result cannot be stored. */
-CHECKED enum status tool_rpc(struct tool *t, const struct tool_call *call, struct arena *arena,
-                             const struct term **ret);
+CHECKED enum status dist_client_rpc(struct dist_client *client, const struct dist_client_call *call,
+                                    struct arena *arena, const struct term **ret);
 
 /* List the nodes registered with EPMD on host, like net_adm:names/1. Stores up to cap entries in
  * ret and their count in *ret_n. Returns ST_NOT_FOUND if EPMD does not respond. */
-CHECKED enum status tool_names(struct tool *t, const char *host, struct net_name *ret, size_t cap,
-                               size_t *ret_n);
+CHECKED enum status dist_client_epmd_names(struct dist_client *client, const char *host,
+                                           struct net_epmd_entry *ret, size_t cap, size_t *ret_n);
 
 /* Store the names of up to cap connected nodes in ret, like nodes(connected), and return their
  * count. */
-size_t tool_nodes(const struct tool *t, char ret[][NET_NAME_MAX], size_t cap);
+size_t dist_client_nodes(const struct dist_client *client, char ret[][NET_NAME_MAX], size_t cap);
 
 #endif

@@ -15,18 +15,18 @@
 #include "net/socket.h"
 
 /* The largest handshake write consists of two packets: a status and a challenge. */
-enum { HELLO_OUT_MAX = 2 * HANDSHAKE_PACKET_MAX };
+enum { HANDSHAKE_WRITE_MAX = 2 * HANDSHAKE_PACKET_MAX };
 
 /* Return how long to wait for traffic on a member's existing link before a new connection with the
  * same node name replaces it. */
-static int64_t rival_ms(const struct net *n)
+static int64_t name_conflict_wait_ms(const struct net *n)
 {
-	return (int64_t)n->config.member_silence_ms / 2 + 20;
+	return (int64_t)n->config.peer_idle_timeout_ms / 2 + 20;
 }
 
 /* Write out to the socket and release it. Handshake packets are small and the send buffer is empty,
  * so a short write is treated as a failure and returns false. */
-static bool hello_write(struct net_conn *c, struct buf *out)
+static bool write_packets(struct net_conn *c, struct buf *out)
 {
 	uv_buf_t bytes = uv_buf_init((char *)out->base, (unsigned)out->len);
 	bool ok = buf_status(out) == ST_OK;
@@ -39,25 +39,26 @@ static bool hello_write(struct net_conn *c, struct buf *out)
 	return ok;
 }
 
-void hello_connected(struct net_conn *c)
+void conn_handshake_start(struct net_conn *c)
 {
 	struct net *n = c->net;
-	struct handshake_start start = {.self = n->config.name,
-	                                .cookie = n->config.cookie,
-	                                .peer = c->peer->name,
-	                                .creation = n->creation};
+	struct handshake_params start = {.self = n->config.name,
+	                                 .cookie = n->config.cookie,
+	                                 .peer = c->peer->name,
+	                                 .creation = n->creation};
 	struct buf out;
 
 	net_socket_random(&start.challenge, sizeof start.challenge);
-	buf_init(&out, HELLO_OUT_MAX);
+	buf_init(&out, HANDSHAKE_WRITE_MAX);
 	handshake_connect(&c->handshake, &start, &out);
 	/* Allow for two round trips and the peer's duplicate name check. The timeout is short so
 	 * that a partition during the handshake does not delay the next attempt for long. */
 	c->deadline_ms = net_now(n) + NET_FOREIGN_HANDSHAKE_MS;
 	if (c->peer->member)
-		c->deadline_ms = net_now(n) + rival_ms(n) + 4 * dial_patience(c->peer->connect_ms);
+		c->deadline_ms = net_now(n) + name_conflict_wait_ms(n) +
+		                 4 * dial_timeout_ms(c->peer->connect_ms);
 	net_wake_at(n, c->deadline_ms);
-	if (!hello_write(c, &out))
+	if (!write_packets(c, &out))
 		conn_close(c, "the connection broke during the handshake");
 }
 
@@ -65,7 +66,7 @@ void hello_connected(struct net_conn *c)
  * client named x@127.0.0.1 that connects over loopback expects that host in our name, regardless of
  * the configured one. Members always get the real name, even if the whole cluster runs on loopback
  * addresses. */
-static void self_name(const struct net_conn *c, char ret[NET_NAME_MAX])
+static void choose_local_name(const struct net_conn *c, char ret[NET_NAME_MAX])
 {
 	const char *host = dist_name_host(c->handshake.peer);
 	const struct net_peer *peer = peer_find(c->net, c->handshake.peer);
@@ -75,10 +76,10 @@ static void self_name(const struct net_conn *c, char ret[NET_NAME_MAX])
 	              (address_parse(host, 0, &address) && address_is_loopback(&address)));
 
 	snprintf(ret, NET_NAME_MAX, "%s", c->net->config.name);
-	if (alias && strlen(c->net->alive) + 1 + strlen(host) < NET_NAME_MAX) {
-		size_t len = strlen(c->net->alive);
+	if (alias && strlen(c->net->alive_name) + 1 + strlen(host) < NET_NAME_MAX) {
+		size_t len = strlen(c->net->alive_name);
 
-		memcpy(ret, c->net->alive, len);
+		memcpy(ret, c->net->alive_name, len);
 		ret[len] = '@';
 		snprintf(ret + len + 1, NET_NAME_MAX - len - 1, "%s", host);
 	}
@@ -86,48 +87,50 @@ static void self_name(const struct net_conn *c, char ret[NET_NAME_MAX])
 
 /* Decide whether the incoming connection c may proceed, given any outgoing attempt to the same
  * peer. */
-static enum handshake_verdict glare(struct net_conn *c, struct net_peer *p, const char *self)
+static enum handshake_decision resolve_simultaneous(struct net_conn *c, struct net_peer *p,
+                                                    const char *self)
 {
-	const struct net_conn *own = p->conn;
+	const struct net_conn *outgoing = p->conn;
 
-	if (p->stage != ATTEMPT_CONN || own->state == CONN_CONNECTING)
+	if (p->stage != ATTEMPT_CONN || outgoing->state == CONN_CONNECTING)
 		return HANDSHAKE_OK; /* our attempt has not reached the peer yet */
 	if (strcmp(self, p->name) < 0)
 		return HANDSHAKE_OK_SIMULTANEOUS;
-	if (net_now(c->net) - own->since_ms > NET_ATTEMPT_PATIENCE_MS)
+	if (net_now(c->net) - outgoing->since_ms > NET_OUTBOUND_PRIORITY_MS)
 		return HANDSHAKE_OK;
 	return HANDSHAKE_NOK;
 }
 
-static enum handshake_verdict judge(struct net_conn *c, const char *self)
+static enum handshake_decision admit_peer(struct net_conn *c, const char *self)
 {
 	struct net *n = c->net;
-	enum handshake_verdict verdict;
+	enum handshake_decision decision;
 	struct net_peer *p;
 
 	if (strcmp(c->handshake.peer, self) == 0 ||
 	    strcmp(c->handshake.peer, n->config.name) == 0) {
-		net_refused(n, c->handshake.peer, c->address,
-		            "duplicate node name: it calls itself as this node");
+		net_report_rejection(n, c->handshake.peer, c->address,
+		                     "duplicate node name: it calls itself as this node");
 		return HANDSHAKE_NOT_ALLOWED;
 	}
-	if (peer_get(n, c->handshake.peer, &p) != ST_OK) {
-		net_refused(n, c->handshake.peer, c->address, "too many nodes are connected");
+	if (peer_find_or_create(n, c->handshake.peer, &p) != ST_OK) {
+		net_report_rejection(n, c->handshake.peer, c->address,
+		                     "too many nodes are connected");
 		return HANDSHAKE_NOT_ALLOWED;
 	}
-	verdict = glare(c, p, self);
-	if (verdict == HANDSHAKE_NOK)
-		return verdict;
+	decision = resolve_simultaneous(c, p, self);
+	if (decision == HANDSHAKE_NOK)
+		return decision;
 	/* Keep our own attempt running until this connection is authenticated, so that an impostor
 	 * cannot cancel it merely by claiming the peer's name. */
 	c->peer = p;
 	if (!p->member)
 		c->deadline_ms = c->since_ms + NET_FOREIGN_HANDSHAKE_MS;
-	return verdict;
+	return decision;
 }
 
 /* Generate a random node name for a peer that sent only its host and requested a dynamic name. */
-static void name_caller(const struct net_conn *c, char ret[DIST_NAME_MAX])
+static void generate_peer_name(const struct net_conn *c, char ret[DIST_NAME_MAX])
 {
 	uint32_t random[2];
 
@@ -135,45 +138,46 @@ static void name_caller(const struct net_conn *c, char ret[DIST_NAME_MAX])
 	snprintf(ret, DIST_NAME_MAX, "n%08x%08x@%.200s", random[0], random[1], c->handshake.peer);
 }
 
-static enum status hello_decide(struct net_conn *c, struct buf *out)
+static enum status handle_peer_name(struct net_conn *c, struct buf *out)
 {
 	char self[NET_NAME_MAX];
-	char given[DIST_NAME_MAX];
-	bool named = c->handshake.wants_name;
+	char dynamic_name[DIST_NAME_MAX];
+	bool wants_name = c->handshake.name_requested;
 
-	if (named) {
-		name_caller(c, given);
-		snprintf(c->handshake.peer, sizeof c->handshake.peer, "%s", given);
+	if (wants_name) {
+		generate_peer_name(c, dynamic_name);
+		snprintf(c->handshake.peer, sizeof c->handshake.peer, "%s", dynamic_name);
 	}
-	self_name(c, self);
-	return handshake_decide(&c->handshake, judge(c, self), self, named ? given : NULL, out);
+	choose_local_name(c, self);
+	return handshake_decide(&c->handshake, admit_peer(c, self), self,
+	                        wants_name ? dynamic_name : NULL, out);
 }
 
 /* Report a rejected handshake with a member, for outgoing connections only. An impostor can claim
  * any name when it connects, but cannot accept connections at the member's address. */
-static void tell_refusal(struct net_conn *c)
+static void report_member_rejection(struct net_conn *c)
 {
 	const struct net_ops *ops = &c->net->ops;
 
-	if (c->outgoing && c->peer != NULL && c->peer->member && c->peer->up == NULL &&
-	    c->handshake.refusal != REFUSAL_NONE && ops->member_refused != NULL)
-		ops->member_refused(ops->arg, c->peer->name, c->handshake.refusal);
+	if (c->outgoing && c->peer != NULL && c->peer->member && c->peer->link == NULL &&
+	    c->handshake.refusal != REFUSAL_NONE && ops->on_member_rejected != NULL)
+		ops->on_member_rejected(ops->arg, c->peer->name, c->handshake.refusal);
 }
 
-static void hello_failed(struct net_conn *c)
+static void handle_handshake_error(struct net_conn *c)
 {
-	const char *why = c->handshake.why;
+	const char *reason = c->handshake.error;
 
 	/* Losing a simultaneous connect is not an error, and rejections of outgoing connections are
 	 * reported by report_member_rejection(). */
 	if ((!c->outgoing || c->handshake.refusal == REFUSAL_NONE) &&
-	    strncmp(why, "simultaneous", 12) != 0 && strcmp(why, "not allowed") != 0)
-		net_refused(c->net, c->handshake.peer, c->address, why);
-	tell_refusal(c);
-	conn_close(c, why);
+	    strncmp(reason, "simultaneous", 12) != 0 && strcmp(reason, "not allowed") != 0)
+		net_report_rejection(c->net, c->handshake.peer, c->address, reason);
+	report_member_rejection(c);
+	conn_close(c, reason);
 }
 
-static void hello_up(struct net_conn *c)
+static void establish_link(struct net_conn *c)
 {
 	struct net *n = c->net;
 	struct net_peer *p = c->peer;
@@ -183,29 +187,29 @@ static void hello_up(struct net_conn *c)
 		p->conn = NULL;
 		p->stage = ATTEMPT_NONE;
 	}
-	peer_attempt_drop(p);
-	if (link_begin(c) != ST_OK) {
+	peer_attempt_cancel(p);
+	if (link_init(c) != ST_OK) {
 		conn_close(c, "out of memory");
 		return;
 	}
-	life_drop(p);
-	conn_move(c, CONN_UP);
+	liveness_conn_close_all(p);
+	conn_set_state(c, CONN_UP);
 	c->epoch = ++n->last_epoch;
 	c->since_ms = net_now(n);
-	c->heard_ms = c->since_ms;
-	p->up = c;
-	p->reconnects++;
+	c->last_read_ms = c->since_ms;
+	p->link = c;
+	p->n_connects++;
 	net_wake_at(n, c->since_ms);
 	net_trace(n, "link to %s (epoch %llu, %s) is up", p->name, (unsigned long long)c->epoch,
 	          c->address);
-	if (p->member && n->ops.member_up != NULL)
-		n->ops.member_up(n->ops.arg, p->name, c->epoch);
-	else if (!p->member && n->ops.foreign != NULL)
-		n->ops.foreign(n->ops.arg, p->name, true, "connected");
+	if (p->member && n->ops.on_member_up != NULL)
+		n->ops.on_member_up(n->ops.arg, p->name, c->epoch);
+	else if (!p->member && n->ops.on_foreign_node != NULL)
+		n->ops.on_foreign_node(n->ops.arg, p->name, true, "connected");
 	if (c->state == CONN_UP)
-		life_open(c);
+		liveness_conn_open(c);
 	if (c->state == CONN_UP)
-		net_requests_up(p);
+		net_requests_send_pending(p);
 	/* Bytes received after the last handshake packet belong to the link. */
 	memset(&c->packets, 0, sizeof c->packets);
 	if (c->state == CONN_UP && rest.len > 0)
@@ -214,101 +218,103 @@ static void hello_up(struct net_conn *c)
 }
 
 /* Close the peer's current link and replace it with c. */
-static void hello_replace(struct net_conn *c)
+static void replace_link(struct net_conn *c)
 {
-	assert(c->peer->up != NULL && c->peer->up != c);
-	conn_close(c->peer->up, "replaced by a newer connection");
-	if (c->state != CONN_CLOSED && c->peer->up == NULL)
-		hello_up(c);
+	assert(c->peer->link != NULL && c->peer->link != c);
+	conn_close(c->peer->link, "replaced by a newer connection");
+	if (c->state != CONN_CLOSED && c->peer->link == NULL)
+		establish_link(c);
 	else
 		conn_close(c, "overtaken by another connection");
 }
 
 /* Return true if the link `old` takes precedence over c. After a simultaneous connect, both sides
  * keep the connection initiated by the node with the greater name. */
-static bool older_stays(const struct net_conn *c, const struct net_conn *old)
+static bool existing_link_wins(const struct net_conn *c, const struct net_conn *old)
 {
 	bool we_are_greater = strcmp(c->handshake.self, c->peer->name) > 0;
 
 	if (old->handshake.peer_creation != c->handshake.peer_creation)
 		return false;
-	if (old->outgoing == c->outgoing || net_now(c->net) - old->since_ms > NET_GLARE_MS)
+	if (old->outgoing == c->outgoing ||
+	    net_now(c->net) - old->since_ms > NET_SIMULTANEOUS_CONNECT_MS)
 		return false;
 	return old->outgoing == we_are_greater;
 }
 
 /* Make a mutually authenticated connection the peer's link, unless the existing link takes
  * precedence. */
-static void hello_done(struct net_conn *c)
+static void complete_handshake(struct net_conn *c)
 {
-	if (c->peer->up == NULL)
-		hello_up(c);
-	else if (older_stays(c, c->peer->up))
+	if (c->peer->link == NULL)
+		establish_link(c);
+	else if (existing_link_wins(c, c->peer->link))
 		conn_close(c, "simultaneous connect: the other connection stays");
 	else
-		hello_replace(c);
+		replace_link(c);
 }
 
 /* Send the challenge acknowledgment to an authenticated peer and complete the handshake. */
-static void hello_confirm(struct net_conn *c)
+static void send_challenge_ack(struct net_conn *c)
 {
 	struct buf out;
 	enum status st;
 
-	buf_init(&out, HELLO_OUT_MAX);
+	buf_init(&out, HANDSHAKE_WRITE_MAX);
 	st = handshake_confirm(&c->handshake, &out);
-	if (!hello_write(c, &out) || st != ST_OK)
+	if (!write_packets(c, &out) || st != ST_OK)
 		conn_close(c, "the connection broke during the handshake");
 	else
-		hello_done(c);
+		complete_handshake(c);
 }
 
 /* Accept an authenticated incoming connection, or defer the decision if it may come from a second
  * node that uses a member's name. */
-static void hello_verified(struct net_conn *c)
+static void on_peer_authenticated(struct net_conn *c)
 {
-	const struct net_conn *old = c->peer->up;
+	const struct net_conn *old = c->peer->link;
 
 	if (old == NULL || !c->peer->member ||
 	    old->handshake.peer_creation == c->handshake.peer_creation) {
-		hello_confirm(c);
+		send_challenge_ack(c);
 		return;
 	}
-	conn_move(c, CONN_RIVAL);
+	conn_set_state(c, CONN_NAME_CONFLICT);
 	c->since_ms = net_now(c->net);
-	c->deadline_ms = c->since_ms + rival_ms(c->net);
+	c->deadline_ms = c->since_ms + name_conflict_wait_ms(c->net);
 	net_wake_at(c->net, c->deadline_ms);
 }
 
-static void hello_refuse_name(struct net_conn *c)
+static void reject_duplicate_name(struct net_conn *c)
 {
 	struct buf out;
 
-	buf_init(&out, HELLO_OUT_MAX);
-	handshake_refuse_name(&c->handshake, &out);
-	(void)hello_write(c, &out); /* best effort: the connection is about to close */
+	buf_init(&out, HANDSHAKE_WRITE_MAX);
+	handshake_reject_duplicate_name(&c->handshake, &out);
+	(void)write_packets(c, &out); /* best effort: the connection is about to close */
 }
 
-int64_t hello_rival_tick(struct net_conn *c, int64_t now_ms)
+int64_t conn_name_conflict_tick(struct net_conn *c, int64_t now_ms)
 {
-	const struct net_conn *old = c->peer->up;
+	const struct net_conn *old = c->peer->link;
 
-	if (old != NULL && old->heard_ms > c->since_ms) {
-		net_refused(c->net, c->peer->name, c->address,
-		            "duplicate node name: a node of this name is connected and alive");
-		hello_refuse_name(c);
+	if (old != NULL && old->last_read_ms > c->since_ms) {
+		net_report_rejection(
+		    c->net, c->peer->name, c->address,
+		    "duplicate node name: a node of this name is connected and alive");
+		reject_duplicate_name(c);
 		conn_close(c, "duplicate node name");
 		return INT64_MAX;
 	}
 	if (old != NULL && now_ms < c->deadline_ms)
 		return c->deadline_ms;
-	hello_confirm(c);
+	send_challenge_ack(c);
 	return INT64_MAX;
 }
 
 /* Process one buffered handshake packet. Returns false if no complete packet is available or
  * processing must stop. */
-static bool hello_packet(struct net_conn *c)
+static bool process_packet(struct net_conn *c)
 {
 	struct cursor at = cursor_of(c->packets.base, c->packets.len);
 	const uint8_t *packet;
@@ -320,37 +326,37 @@ static bool hello_packet(struct net_conn *c)
 		return false;
 	if (len <= HANDSHAKE_PACKET_MAX && cursor_bytes(&at, len, &packet) != ST_OK)
 		return false;
-	if (len <= HANDSHAKE_PACKET_MAX && life_accept(c, packet, len))
+	if (len <= HANDSHAKE_PACKET_MAX && liveness_conn_accept(c, packet, len))
 		return false;
-	buf_init(&out, HELLO_OUT_MAX);
-	st = handshake_packet(&c->handshake, len <= HANDSHAKE_PACKET_MAX ? packet : at.at, len,
-	                      &out);
-	if (st == ST_OK && c->handshake.state == HANDSHAKE_DECIDE)
-		st = hello_decide(c, &out);
+	buf_init(&out, HANDSHAKE_WRITE_MAX);
+	st = handshake_process_packet(&c->handshake, len <= HANDSHAKE_PACKET_MAX ? packet : at.at,
+	                              len, &out);
+	if (st == ST_OK && c->handshake.state == HANDSHAKE_WAIT_DECISION)
+		st = handle_peer_name(c, &out);
 	if (len <= HANDSHAKE_PACKET_MAX)
 		buf_consume(&c->packets, 2U + len);
-	if (!hello_write(c, &out) && st == ST_OK) {
+	if (!write_packets(c, &out) && st == ST_OK) {
 		conn_close(c, "the connection broke during the handshake");
 		return false;
 	}
 	if (st != ST_OK) {
-		hello_failed(c);
+		handle_handshake_error(c);
 		return false;
 	}
 	return true;
 }
 
-void hello_read(struct net_conn *c, const uint8_t *bytes, size_t len)
+void conn_handshake_read(struct net_conn *c, const uint8_t *bytes, size_t len)
 {
 	buf_bytes(&c->packets, bytes, len);
 	if (buf_status(&c->packets) != ST_OK) {
 		conn_close(c, "too many bytes during the handshake");
 		return;
 	}
-	while (c->state == CONN_HANDSHAKE && hello_packet(c)) {
+	while (c->state == CONN_HANDSHAKE && process_packet(c)) {
 		if (c->handshake.state == HANDSHAKE_VERIFIED)
-			hello_verified(c);
+			on_peer_authenticated(c);
 		else if (c->handshake.state == HANDSHAKE_DONE)
-			hello_done(c);
+			complete_handshake(c);
 	}
 }

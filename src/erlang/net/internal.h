@@ -28,13 +28,13 @@ struct epmd_register;
 struct net_resolve;
 
 enum conn_state {
-	CONN_CONNECTING, /* outgoing TCP connect in progress */
-	CONN_HANDSHAKE,  /* exchanging names and cookie challenges */
-	CONN_RIVAL,      /* authenticated; checking whether the old link is still alive */
+	CONN_CONNECTING,    /* outgoing TCP connect in progress */
+	CONN_HANDSHAKE,     /* exchanging names and cookie challenges */
+	CONN_NAME_CONFLICT, /* authenticated; checking whether the old link is still alive */
 	CONN_UP,
-	CONN_LIFE,   /* idle liveness connection; see liveness.c */
-	CONN_CLOSED, /* waiting for libuv's close callback */
-	CONN_STATES,
+	CONN_LIVENESS, /* idle liveness connection; see liveness.c */
+	CONN_CLOSED,   /* waiting for libuv's close callback */
+	CONN_STATE_COUNT,
 };
 
 /* A TCP connection to another Erlang node. It is freed asynchronously after conn_close(). */
@@ -43,33 +43,33 @@ struct net_conn {
 	struct queue dirty; /* in net.dirty while output is waiting to be flushed */
 	struct net *net;
 	enum conn_state state; /* changed only by conn_set_state() */
-	struct place place;    /* incoming only; protected from eviction once authenticated */
+	struct conn_slot slot; /* incoming only; protected from eviction once authenticated */
 	bool outgoing;
-	bool life;    /* outgoing only: opened as a liveness connection */
-	bool writing; /* an asynchronous write is in progress */
-	bool suspect; /* idle timeout expired; poll once more before closing */
+	bool is_liveness;  /* outgoing only: opened as a liveness connection */
+	bool writing;      /* an asynchronous write is in progress */
+	bool idle_expired; /* idle timeout expired; poll once more before closing */
 	uv_tcp_t tcp;
 	uv_connect_t connect;
 	uv_write_t write;
 	size_t writing_bytes;  /* size of the write in progress */
 	struct net_peer *peer; /* remote node, or NULL until its name is known */
-	union address own;
+	union address local;
 	union address remote;
 	char address[ADDRESS_TEXT_MAX]; /* remote address as text */
 	struct handshake handshake;
 	struct buf packets; /* received handshake bytes not yet processed */
 	struct link_in in;
 	struct link_out out;
-	struct link_room room; /* limits non-urgent data in flight */
-	bool large_lost;       /* on_mtu_blackhole has been called */
-	bool held;             /* output is waiting for the send window */
+	struct link_window window; /* limits non-urgent data in flight */
+	bool blackhole_reported;   /* on_mtu_blackhole has been called */
+	bool window_blocked;       /* output is waiting for the send window */
 	struct services services;
-	struct buf member_head; /* encoded control message for sends to a member */
-	uint64_t epoch;   /* epoch of the link; a liveness connection shares it */
-	int64_t since_ms; /* time of creation, or of entering CONN_NAME_CONFLICT or CONN_UP */
+	struct buf member_header; /* encoded control message for sends to a member */
+	uint64_t epoch;           /* epoch of the link; a liveness connection shares it */
+	int64_t since_ms;    /* time of creation, or of entering CONN_NAME_CONFLICT or CONN_UP */
 	int64_t deadline_ms; /* deadline of the current state */
-	int64_t heard_ms;
-	int64_t said_ms;
+	int64_t last_read_ms;
+	int64_t last_write_ms;
 	uint64_t bytes_in;
 	uint64_t bytes_out;
 };
@@ -83,22 +83,22 @@ struct net_peer {
 	struct net *net;
 	char name[NET_NAME_MAX];
 	bool member;
-	struct net_conn *up; /* established link, or NULL */
+	struct net_conn *link; /* established link, or NULL */
 	enum attempt_stage stage;
 	int64_t stage_deadline_ms;
-	bool extended; /* extended once because EPMD accepted the connection */
+	bool deadline_extended;        /* extended once because EPMD accepted the connection */
 	struct net_resolve *resolving; /* at most one lookup; may outlive its attempt */
 	struct epmd_query *query;
 	struct net_conn *conn;         /* connection of the current attempt */
 	struct address_list addresses; /* last DNS result, most recently reached first */
-	unsigned turn;                 /* index of the address being tried */
-	bool nameless;                 /* NET_REASON_HOST_NOT_FOUND has been reported */
-	int64_t connect_ms; /* duration of the last TCP connect, or -1 if unknown */
-	struct dial dial;
-	size_t waiting; /* pending outgoing requests that need this peer */
-	uint64_t reconnects;
-	uint64_t past_in;  /* bytes received on earlier links */
-	uint64_t past_out; /* bytes sent on earlier links */
+	unsigned address_index;        /* index of the address being tried */
+	bool dns_error_reported;       /* NET_REASON_HOST_NOT_FOUND has been reported */
+	int64_t connect_ms;            /* duration of the last TCP connect, or -1 if unknown */
+	struct dial_backoff backoff;
+	size_t n_requests; /* pending outgoing requests that need this peer */
+	uint64_t n_connects;
+	uint64_t prior_bytes_in;  /* bytes received on earlier links */
+	uint64_t prior_bytes_out; /* bytes sent on earlier links */
 };
 
 /* A pending outgoing request to an Erlang node: a ping, an RPC or a spawned remote process. */
@@ -126,10 +126,10 @@ struct net_names_query {
 	struct net_resolve *resolving;
 	struct epmd_query *query;
 	struct address_list addresses;
-	unsigned turn;       /* index of the address being queried */
-	int64_t deadline_ms; /* deadline for the current address */
-	int64_t end_ms;
-	const char *why; /* error to report if no address responds */
+	unsigned address_index; /* index of the address being queried */
+	int64_t deadline_ms;    /* deadline for the current address */
+	int64_t final_deadline_ms;
+	const char *reason; /* error to report if no address responds */
 	net_names_cb cb;
 	void *arg;
 };
@@ -140,13 +140,13 @@ struct net {
 	struct uv_loop_s *loop;
 	struct net_config config;
 	struct net_ops ops;
-	char alive[NET_NAME_MAX]; /* the part of the local node name before the @ */
+	char alive_name[NET_NAME_MAX]; /* the part of the local node name before the @ */
 	uint32_t creation;
 	uint16_t port;
 	size_t n_listeners;
 	/* configured interface, plus loopback for local clients */
 	struct listener *listeners[3];
-	struct places *places;         /* limits incoming connections */
+	struct conn_limiter *limiter; /* limits incoming connections */
 	uv_timer_t timer;
 	int64_t timer_at_ms; /* next timer expiry, or INT64_MAX if not armed */
 	uv_prepare_t prepare;
@@ -159,12 +159,12 @@ struct net {
 	size_t n_peers;
 	size_t n_requests;
 	uint64_t last_epoch;
-	uint64_t last_call;    /* last ID assigned to an incoming call */
-	uint64_t last_request; /* last ID assigned to an outgoing request */
+	uint64_t last_call_id;    /* last ID assigned to an incoming call */
+	uint64_t last_request_id; /* last ID assigned to an outgoing request */
 	struct epmd_register *registration;
 	struct prng jitter; /* used only for reconnect backoff */
-	struct refusals refusals;
-	uint64_t n_refused;
+	struct log_throttle log_throttle;
+	uint64_t n_rejected;
 	char *read_buffer; /* NET_READ_MAX bytes, shared by all connections */
 	bool closing;
 	size_t handles; /* open handles that net_close() must wait for */
@@ -178,8 +178,8 @@ int64_t net_now(const struct net *n);
 
 /* Complete net_close() if the last handle has closed: free the peers and invoke the close
  * callback. */
-void net_maybe_closed(struct net *n);
-/* Arm the transport's timer to fire no later than at_ms, on the net_now() clock. Does nothing
+void net_maybe_finish_close(struct net *n);
+/* Arm the transport's timer to fire no later than deadline_ms, on the net_now() clock. Does nothing
  * during shutdown. */
 void net_wake_at(struct net *n, int64_t at_ms);
 
@@ -187,36 +187,36 @@ void net_wake_at(struct net *n, int64_t at_ms);
 void net_trace(struct net *n, const char *fmt, ...) PRINTF(2, 3);
 /* Count a rejected connection and report it to net_ops.on_rejected, subject to rate limiting
  * (net/log_throttle.h). */
-void net_refused(struct net *n, const char *node, const char *address, const char *why);
+void net_report_rejection(struct net *n, const char *node, const char *address, const char *reason);
 
 /* Return the peer with the given node name, or NULL if there is none. */
 struct net_peer *peer_find(struct net *n, const char *name);
 
 /* Find or create the peer with the given node name. Returns ST_LIMIT if there are too many peers,
  * or ST_NOMEM. */
-CHECKED enum status peer_get(struct net *n, const char *name, struct net_peer **ret);
+CHECKED enum status peer_find_or_create(struct net *n, const char *name, struct net_peer **ret);
 
 /* Cancel the peer's connection attempt and DNS lookup, remove it from the peer list and free it. */
 void peer_free(struct net_peer *p);
 /* Cancel the outgoing connection attempt to p, if there is one. */
-void peer_attempt_drop(struct net_peer *p);
+void peer_attempt_cancel(struct net_peer *p);
 /* End a failed connection attempt and schedule a retry with backoff. If the peer has no link, its
  * unsent requests fail with the given reason. */
-void peer_attempt_failed(struct net_peer *p, const char *why);
+void peer_attempt_failed(struct net_peer *p, const char *reason);
 /* Try the peer's next address after the current one proved unreachable. If none is left, fail the
  * connection attempt with the given reason. */
-void peer_attempt_missed(struct net_peer *p, const char *why);
+void peer_try_next_address(struct net_peer *p, const char *reason);
 /* Record that a TCP connect to p succeeded after elapsed_ms, and prefer that address in future
  * attempts. */
-void peer_attempt_reached(struct net_peer *p, int64_t took_ms);
+void peer_attempt_connected(struct net_peer *p, int64_t elapsed_ms);
 /* Return the connect timeout in milliseconds for the peer address currently being tried. */
-int64_t peer_patience(const struct net_peer *p);
+int64_t peer_connect_timeout_ms(const struct net_peer *p);
 /* Start or time out a connection attempt to p if one is due. Returns the next deadline in
  * milliseconds, or INT64_MAX if there is none. */
 int64_t peer_tick(struct net_peer *p, int64_t now_ms);
 /* Free a non-member peer that has no connections, requests or connection attempt. Only the timer
  * callback may call this, so that a peer is never freed while a caller still uses it. */
-void peer_maybe_forget(struct net_peer *p);
+void peer_free_if_unused(struct net_peer *p);
 
 /* Allocate a connection and add it to n->conns. Release it with conn_close(). Returns ST_NOMEM or
  * ST_IO on failure. */
@@ -228,23 +228,23 @@ CHECKED enum status conn_connect(struct net_conn *c, struct net_peer *peer,
                                  const union address *address);
 /* Listener callback: start the handshake on an accepted socket. arg is the struct net. Takes
  * ownership of fd if it returns ST_OK. */
-CHECKED enum status conn_came(void *arg, int fd, const union address *from);
+CHECKED enum status conn_on_accept(void *arg, int fd, const union address *from);
 
 /* Listener callback: close the connection whose slot the connection limiter has selected for
  * eviction. */
-void conn_leave(void *arg, struct place *place);
+void conn_on_evict(void *arg, struct conn_slot *slot);
 
 /* Listener callback: report a connection that the connection limiter rejected. arg is the struct
  * net. */
-void conn_refused(void *arg, const union address *from);
+void conn_on_reject(void *arg, const union address *from);
 
 /* Close a connection and report the lost link or failed attempt with the given reason. c is freed
  * in libuv's close callback; until then, further calls do nothing. */
-void conn_close(struct net_conn *c, const char *why);
+void conn_close(struct net_conn *c, const char *reason);
 
 /* Change the state of c, asserting that the transition is valid, and update its connection limiter
  * slot. */
-void conn_move(struct net_conn *c, enum conn_state next);
+void conn_set_state(struct net_conn *c, enum conn_state next);
 
 /* Process the timeouts and keep-alives of c, which may close it. Returns the next deadline in
  * milliseconds, or INT64_MAX if there is none. */
@@ -252,18 +252,18 @@ int64_t conn_tick(struct net_conn *c, int64_t now_ms);
 
 /* Buffer bytes received during the distribution handshake and process all complete packets. May
  * establish the link or close c. */
-void hello_read(struct net_conn *c, const uint8_t *bytes, size_t len);
+void conn_handshake_read(struct net_conn *c, const uint8_t *bytes, size_t len);
 
 /* Start the distribution handshake on a newly connected outgoing socket, and arm its timeout. */
-void hello_connected(struct net_conn *c);
+void conn_handshake_start(struct net_conn *c);
 /* Resolve a connection that claims the name of an already connected member. It is rejected as a
  * duplicate if the old link has received data since, and accepted if that link closes or stays idle
  * until the deadline. Returns the deadline while undecided, otherwise INT64_MAX. */
-int64_t hello_rival_tick(struct net_conn *c, int64_t now_ms);
+int64_t conn_name_conflict_tick(struct net_conn *c, int64_t now_ms);
 
 /* Initialize framing, flow control and services on c from the flags negotiated in the handshake.
  * Fails only if memory runs out. */
-CHECKED enum status link_begin(struct net_conn *c);
+CHECKED enum status link_init(struct net_conn *c);
 
 /* Release the link buffers and services of c. Does not close the socket. */
 void link_close(struct net_conn *c);
@@ -278,7 +278,7 @@ void link_flush(struct net_conn *c);
 
 /* Schedule the queued output of c to be written in this loop iteration, or write it now if it has
  * reached NET_FLUSH_BYTES. */
-void link_dirty(struct net_conn *c);
+void link_schedule_flush(struct net_conn *c);
 
 /* Send a keep-alive if one is due, retry blocked output and enforce the idle timeout. Returns the
  * next deadline in milliseconds, or INT64_MAX if the link was closed. */
@@ -286,36 +286,36 @@ int64_t link_tick(struct net_conn *c, int64_t now_ms);
 
 /* Encode a distribution message and queue it on c at normal priority. Fails if the message is too
  * large, the queue is full or memory runs out. */
-CHECKED enum status link_send_message(struct net_conn *c, const struct message *m);
+CHECKED enum status link_send_message(struct net_conn *c, const struct dist_message *m);
 
 /* Open the liveness connection for a newly established link, which detects when the peer's process
  * exits. Does nothing unless this node initiated the link and the peer is a member. */
-void life_open(struct net_conn *link);
+void liveness_conn_open(struct net_conn *link);
 /* Close all liveness connections to p, including those that are still connecting. */
-void life_drop(struct net_peer *p);
+void liveness_conn_close_all(struct net_peer *p);
 
 /* Send the authentication packet on a newly connected liveness connection. Closes c if the write
  * fails or its link is no longer current. */
-void life_connected(struct net_conn *c);
+void liveness_conn_on_connect(struct net_conn *c);
 /* Check whether the first packet of an incoming connection identifies it as a liveness connection.
  * If so, attach it to its link, or close it if it is invalid, and return true. */
-bool life_accept(struct net_conn *c, const uint8_t *packet, size_t len);
+bool liveness_conn_accept(struct net_conn *c, const uint8_t *packet, size_t len);
 /* Close a liveness connection after any read event. If the peer sent a FIN, its process has exited,
  * which is reported to net_ops.on_member_dead. */
-void life_over(struct net_conn *c);
+void liveness_conn_on_read(struct net_conn *c);
 /* Close the socket of a liveness connection with a TCP reset, because the peer interprets a FIN as
  * process exit. During net_close(), send a FIN instead. */
-void life_close(struct net_conn *c, uv_close_cb closed_cb);
+void liveness_conn_close_socket(struct net_conn *c, uv_close_cb closed_cb);
 
 /* Send the requests that were waiting for the link to p to be established. */
-void net_requests_up(struct net_peer *p);
+void net_requests_send_pending(struct net_peer *p);
 /* Fail the requests to p that were sent on conn, after that link is lost. If conn is NULL, fail the
  * unsent requests instead, after a failed connection attempt. */
-void net_requests_down(struct net_peer *p, const struct net_conn *conn, const char *why);
+void net_requests_fail(struct net_peer *p, const struct net_conn *conn, const char *reason);
 
 /* Complete the ping or RPC with the given ID by passing result to its callback. Unknown IDs are
  * ignored. */
-void net_requests_answer(struct net *n, uint64_t id, const struct term *result);
+void net_requests_on_reply(struct net *n, uint64_t id, const struct term *result);
 
 /* Time out expired requests and EPMD queries. Returns the next deadline in milliseconds, or
  * INT64_MAX if there is none. */
@@ -325,30 +325,31 @@ int64_t net_requests_tick(struct net *n, int64_t now_ms);
 void net_requests_close(struct net *n);
 /* Allocate an outgoing request with the callback argument arg, or return NULL if out of memory. The
  * caller must free it with net_request_free() unless net_request_start() succeeds. */
-struct net_request *request_new(struct net *n, void *arg);
+struct net_request *net_request_new(struct net *n, void *arg);
 
 /* Free a request that is not queued, without invoking its callback. q may be NULL. */
-void request_free(struct net_request *q);
+void net_request_free(struct net_request *q);
 /* Send q to node, or queue it until the link is established. The caller must have set its callback
  * and call. Takes ownership of q on success. */
-CHECKED enum status request_start(struct net *n, const char *node, int64_t timeout_ms,
-                                  struct net_request *q);
+CHECKED enum status net_request_start(struct net *n, const char *node, int64_t timeout_ms,
+                                      struct net_request *q);
 /* Return the pending request with the given ID, or NULL if there is none or it has not been sent
  * yet. */
-struct net_request *request_find(struct net *n, uint64_t id);
+struct net_request *net_request_find(struct net *n, uint64_t id);
 /* Invoke the request's callback with result, or with NULL and the failure reason, and free the
  * request. Kills its remote process if that is still running. */
-void request_end(struct net *n, struct net_request *q, const struct term *result, const char *why);
+void net_request_finish(struct net *n, struct net_request *q, const struct term *result,
+                        const char *reason);
 
 /* Build the message that spawns the remote process of request q, allocating from a. call is the
  * decoded q->call. */
-struct message process_message(const struct net_request *q, const struct net_conn *c,
-                               struct arena *a, const struct term *call);
+struct dist_message net_process_spawn_message(const struct net_request *q, const struct net_conn *c,
+                                              struct arena *a, const struct term *call);
 /* Kill the remote process spawned by q. Does nothing if its pid is not known yet or the link is
  * down. */
-void process_kill(const struct net_request *q);
+void net_process_kill(const struct net_request *q);
 /* Handle an event of a process started with net_spawn(): it was spawned, sent a message or
  * exited. */
-void net_process_heard(struct net *n, const struct service_result *r);
+void net_process_on_event(struct net *n, const struct service_result *r);
 
 #endif

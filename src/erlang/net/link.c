@@ -14,35 +14,35 @@
 
 /* Return the keep-alive interval: a quarter of the idle timeout for a member (at least 10 ms), or a
  * quarter of net_ticktime for other nodes. */
-static int64_t tick_ms(const struct net_conn *c)
+static int64_t keepalive_interval_ms(const struct net_conn *c)
 {
 	const struct net_config *config = &c->net->config;
 
 	if (!c->peer->member)
 		return (int64_t)config->ticktime_s * 1000 / 4;
-	return config->member_silence_ms < 40 ? 10 : config->member_silence_ms / 4;
+	return config->peer_idle_timeout_ms < 40 ? 10 : config->peer_idle_timeout_ms / 4;
 }
 
-static int64_t silence_ms(const struct net_conn *c)
+static int64_t idle_timeout_ms(const struct net_conn *c)
 {
 	if (!c->peer->member)
 		return (int64_t)c->net->config.ticktime_s * 1000;
-	return c->net->config.member_silence_ms;
+	return c->net->config.peer_idle_timeout_ms;
 }
 
-enum status link_begin(struct net_conn *c)
+enum status link_init(struct net_conn *c)
 {
-	struct control_self self = {c->handshake.self, c->net->creation};
+	struct dist_identity self = {c->handshake.self, c->net->creation};
 	uint64_t flags = c->handshake.peer_flags & DIST_FLAGS_SELF;
 	bool headers = (flags & DFLAG_DIST_HDR_ATOM_CACHE) != 0;
 
 	link_in_init(&c->in, headers);
 	link_out_init(&c->out, headers, (flags & DFLAG_FRAGMENTS) != 0);
-	link_room_init(&c->room);
+	link_window_init(&c->window);
 	services_init(&c->services, &self, (flags & DFLAG_EXIT_PAYLOAD) != 0);
-	buf_init(&c->member_head, LINK_CONTROL_MAX);
-	control_member_head(&c->member_head, &self);
-	return buf_status(&c->member_head);
+	buf_init(&c->member_header, LINK_CONTROL_MAX);
+	dist_encode_member_header(&c->member_header, &self);
+	return buf_status(&c->member_header);
 }
 
 /* Also safe for a connection that never completed the handshake. */
@@ -51,18 +51,18 @@ void link_close(struct net_conn *c)
 	link_in_close(&c->in);
 	link_out_close(&c->out);
 	services_close(&c->services);
-	buf_close(&c->member_head);
+	buf_close(&c->member_header);
 }
 
-void link_dirty(struct net_conn *c)
+void link_schedule_flush(struct net_conn *c)
 {
 	if (queue_empty(&c->dirty))
 		queue_push(&c->net->dirty, &c->dirty);
-	if (link_out_queued(&c->out) >= NET_FLUSH_BYTES)
+	if (link_out_queued_bytes(&c->out) >= NET_FLUSH_BYTES)
 		link_flush(c);
 }
 
-static void link_written(uv_write_t *req, int status)
+static void link_on_write(uv_write_t *req, int status)
 {
 	struct net_conn *c = req->data;
 
@@ -74,9 +74,9 @@ static void link_written(uv_write_t *req, int status)
 		return;
 	}
 	c->bytes_out += c->writing_bytes;
-	c->said_ms = net_now(c->net);
-	link_room_took(&c->room, c->writing_bytes);
-	link_out_wrote(&c->out, c->writing_bytes);
+	c->last_write_ms = net_now(c->net);
+	link_window_consume(&c->window, c->writing_bytes);
+	link_out_consume(&c->out, c->writing_bytes);
 	link_flush(c);
 }
 
@@ -93,7 +93,7 @@ static uv_buf_t chunk_buf(const struct link_chunk *chunk)
 
 /* The socket buffer is full. Pass libuv a small batch, starting with any partially written message,
  * and resume in the write callback. */
-static void link_wait(struct net_conn *c)
+static void link_write_async(struct net_conn *c)
 {
 	const struct link_chunk *chunks;
 	uv_buf_t bufs[LINK_CHUNKS_MAX];
@@ -102,7 +102,7 @@ static void link_wait(struct net_conn *c)
 	unsigned i = 0;
 
 	/* Take at least two chunks, to keep a fragment's header and payload together. */
-	while (i < n && (i < 2 || bytes + chunks[i].len <= LINK_FRAGMENT)) {
+	while (i < n && (i < 2 || bytes + chunks[i].len <= LINK_FRAGMENT_SIZE)) {
 		bufs[i] = chunk_buf(&chunks[i]);
 		bytes += chunks[i].len;
 		i++;
@@ -111,7 +111,7 @@ static void link_wait(struct net_conn *c)
 		return;
 	c->writing_bytes = bytes;
 	c->writing = true;
-	if (uv_write(&c->write, (uv_stream_t *)&c->tcp, bufs, i, link_written) != 0) {
+	if (uv_write(&c->write, (uv_stream_t *)&c->tcp, bufs, i, link_on_write) != 0) {
 		c->writing = false;
 		conn_close(c, "cannot write");
 	}
@@ -119,7 +119,7 @@ static void link_wait(struct net_conn *c)
 
 /* Write the chunks with one non-blocking writev. Returns ST_AGAIN after a short write, or ST_CLOSED
  * if an error closed the connection. */
-static enum status link_write(struct net_conn *c, const struct link_chunk *chunks, size_t n)
+static enum status link_try_write(struct net_conn *c, const struct link_chunk *chunks, size_t n)
 {
 	uv_buf_t bufs[LINK_CHUNKS_MAX];
 	size_t bytes = 0;
@@ -136,35 +136,35 @@ static enum status link_write(struct net_conn *c, const struct link_chunk *chunk
 	}
 	if (rc > 0) {
 		c->bytes_out += (uint64_t)rc;
-		link_room_took(&c->room, (size_t)rc);
-		c->said_ms = net_now(c->net);
+		link_window_consume(&c->window, (size_t)rc);
+		c->last_write_ms = net_now(c->net);
 	}
-	link_out_wrote(&c->out, rc > 0 ? (size_t)rc : 0);
+	link_out_consume(&c->out, rc > 0 ? (size_t)rc : 0);
 	return rc >= 0 && (size_t)rc == bytes ? ST_OK : ST_AGAIN;
 }
 
 /* Apply flow control: hold back non-urgent output while the send window is full. */
-static void link_bound(struct net_conn *c)
+static void apply_send_window(struct net_conn *c)
 {
-	struct link_path path;
+	struct link_tcp_stats path;
 	uv_os_fd_t fd;
 
-	c->held = false;
-	if (!link_out_waits(&c->out))
+	c->window_blocked = false;
+	if (!link_out_has_nonurgent(&c->out))
 		return;
-	if (link_room_left(&c->room) == 0 && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0) {
-		net_socket_path(fd, &path);
-		link_room_learn(&c->room, &path, (int64_t)(uv_hrtime() / 1000));
+	if (link_window_available(&c->window) == 0 && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0) {
+		net_socket_path_stats(fd, &path);
+		link_window_update(&c->window, &path, (int64_t)(uv_hrtime() / 1000));
 	}
-	link_out_bound(&c->out, link_room_left(&c->room));
-	c->held = link_room_left(&c->room) == 0;
-	if (c->held)
-		net_wake_at(c->net, net_now(c->net) + NET_ROOM_MS);
+	link_out_set_window(&c->out, link_window_available(&c->window));
+	c->window_blocked = link_window_available(&c->window) == 0;
+	if (c->window_blocked)
+		net_wake_at(c->net, net_now(c->net) + NET_SEND_WINDOW_POLL_MS);
 }
 
-static size_t link_next(struct net_conn *c, const struct link_chunk **ret)
+static size_t link_next_batch(struct net_conn *c, const struct link_chunk **ret)
 {
-	link_bound(c);
+	apply_send_window(c);
 	return link_out_batch(&c->out, ret);
 }
 
@@ -176,19 +176,19 @@ void link_flush(struct net_conn *c)
 	queue_remove(&c->dirty);
 	if (c->state != CONN_UP || c->writing)
 		return;
-	while ((n = link_next(c, &chunks)) > 0) {
-		enum status st = link_write(c, chunks, n);
+	while ((n = link_next_batch(c, &chunks)) > 0) {
+		enum status st = link_try_write(c, chunks, n);
 
 		if (st == ST_CLOSED)
 			return;
 		if (st == ST_AGAIN) {
-			link_wait(c);
+			link_write_async(c);
 			return;
 		}
 	}
 }
 
-enum status link_send_message(struct net_conn *c, const struct message *m)
+enum status link_send_message(struct net_conn *c, const struct dist_message *m)
 {
 	struct link_parts parts;
 	struct buf control;
@@ -206,16 +206,16 @@ enum status link_send_message(struct net_conn *c, const struct message *m)
 	if (st == ST_OK) {
 		parts.control = (struct link_chunk){control.base, control.len};
 		parts.payload = (struct link_chunk){payload.base, payload.len};
-		st = link_out_message(&c->out, LINK_NORMAL, &parts);
+		st = link_out_enqueue(&c->out, LINK_NORMAL, &parts);
 	}
 	buf_close(&control);
 	buf_close(&payload);
 	if (st == ST_OK)
-		link_dirty(c);
+		link_schedule_flush(c);
 	return st;
 }
 
-static void link_call(struct net_conn *c, const struct service_result *r)
+static void dispatch_call(struct net_conn *c, const struct service_result *r)
 {
 	struct net *n = c->net;
 	struct net_call call = {.from = c->peer->name,
@@ -226,22 +226,23 @@ static void link_call(struct net_conn *c, const struct service_result *r)
 	                        .group_leader = r->group_leader,
 	                        .id = r->id};
 
-	if (n->ops.call != NULL)
-		n->ops.call(n->ops.arg, &call);
+	if (n->ops.on_call != NULL)
+		n->ops.on_call(n->ops.arg, &call);
 }
 
 /* Decode a message and pass it to the Erlang services, which handle everything except cluster
  * payloads. */
-static enum status link_serve(struct net_conn *c, struct arena *a, const struct link_body *body)
+static enum status dispatch_to_services(struct net_conn *c, struct arena *a,
+                                        const struct link_body *body)
 {
 	struct service_result result;
-	struct message message;
+	struct dist_message message;
 	enum status st;
 
 	st = link_decode(body, a, &message);
 	if (st != ST_OK)
 		return st;
-	st = services_message(&c->services, a, &message, ++c->net->last_call, &result);
+	st = services_receive(&c->services, a, &message, ++c->net->last_call_id, &result);
 	if (st != ST_OK)
 		return st;
 	for (size_t i = 0; i < result.n_out; i++) {
@@ -250,15 +251,15 @@ static enum status link_serve(struct net_conn *c, struct arena *a, const struct 
 			return st;
 	}
 	if (result.event == SERVICE_REPLY)
-		net_requests_answer(c->net, result.id, result.result);
+		net_requests_on_reply(c->net, result.id, result.result);
 	else if (result.event == SERVICE_CALL)
-		link_call(c, &result);
-	else if (result.event != SERVICE_NOTHING)
-		net_process_heard(c->net, &result);
+		dispatch_call(c, &result);
+	else if (result.event != SERVICE_NONE)
+		net_process_on_event(c->net, &result);
 	return ST_OK;
 }
 
-static void link_message(struct net_conn *c, const struct link_body *body)
+static void dispatch_message(struct net_conn *c, const struct link_body *body)
 {
 	struct net *n = c->net;
 	const uint8_t *bytes;
@@ -266,37 +267,38 @@ static void link_message(struct net_conn *c, const struct link_body *body)
 	size_t len;
 	enum status st;
 
-	if (!c->peer->member && n->ops.member_stranger != NULL &&
-	    control_member_payload(body, &bytes, &len)) {
-		n->ops.member_stranger(n->ops.arg, c->peer->name, bytes, len);
+	if (!c->peer->member && n->ops.on_nonmember_message != NULL &&
+	    dist_decode_member_payload(body, &bytes, &len)) {
+		n->ops.on_nonmember_message(n->ops.arg, c->peer->name, bytes, len);
 		return;
 	}
-	if (c->peer->member && control_member_payload(body, &bytes, &len)) {
-		if (n->ops.member_message != NULL)
-			n->ops.member_message(n->ops.arg, c->peer->name, c->epoch, bytes, len);
+	if (c->peer->member && dist_decode_member_payload(body, &bytes, &len)) {
+		if (n->ops.on_member_message != NULL)
+			n->ops.on_member_message(n->ops.arg, c->peer->name, c->epoch, bytes, len);
 		return;
 	}
 	arena_init(&arena, SERVICE_ARENA_MAX);
-	st = link_serve(c, &arena, body);
+	st = dispatch_to_services(c, &arena, body);
 	arena_close(&arena);
 	if (st == ST_OK)
 		return;
 	net_trace(n, "a message of %s was dropped: %s", c->peer->name, status_text(st));
 	if (st == ST_MALFORMED) {
-		net_refused(n, c->peer->name, c->address, "a message that is not Erlang's");
+		net_report_rejection(n, c->peer->name, c->address,
+		                     "a message that is not Erlang's");
 		conn_close(c, "malformed message");
 	}
 }
 
-static void link_misbehaved(struct net_conn *c, enum status st)
+static void handle_protocol_error(struct net_conn *c, enum status st)
 {
-	const char *why = st == ST_LIMIT ? "a frame or message beyond all limits"
-	                                 : "bytes that are no distribution frames";
+	const char *reason = st == ST_LIMIT ? "a frame or message beyond all limits"
+	                                    : "bytes that are no distribution frames";
 
 	if (st == ST_NOMEM)
-		why = "out of memory";
-	net_refused(c->net, c->peer->name, c->address, why);
-	conn_close(c, why);
+		reason = "out of memory";
+	net_report_rejection(c->net, c->peer->name, c->address, reason);
+	conn_close(c, reason);
 }
 
 void link_read(struct net_conn *c, const uint8_t *bytes, size_t len)
@@ -310,63 +312,63 @@ void link_read(struct net_conn *c, const uint8_t *bytes, size_t len)
 		if (st != ST_OK)
 			break;
 		if (item == LINK_MESSAGE)
-			link_message(c, body);
+			dispatch_message(c, body);
 		if (c->state != CONN_UP)
 			return; /* the message handler closed the connection */
 	}
 	if (st == ST_AGAIN)
-		st = link_in_end(&c->in);
+		st = link_in_feed_end(&c->in);
 	if (st != ST_OK)
-		link_misbehaved(c, st);
+		handle_protocol_error(c, st);
 }
 
 /* Detect a path MTU black hole and report it once. Small packets get through, but a lost large one
  * blocks all later data, which would otherwise look like a partition. */
-static void look_for_large_losses(struct net_conn *c)
+static void check_mtu_blackhole(struct net_conn *c)
 {
 	const struct net_ops *ops = &c->net->ops;
-	struct link_path path;
+	struct link_tcp_stats path;
 	uv_os_fd_t fd;
 
-	if (c->large_lost || !c->peer->member || ops->large_lost == NULL ||
+	if (c->blackhole_reported || !c->peer->member || ops->on_mtu_blackhole == NULL ||
 	    uv_fileno((uv_handle_t *)&c->tcp, &fd) != 0)
 		return;
-	net_socket_path(fd, &path);
-	c->large_lost = path.vanishes > 0;
-	if (c->large_lost)
-		ops->large_lost(ops->arg, c->peer->name, path.vanishes);
+	net_socket_path_stats(fd, &path);
+	c->blackhole_reported = path.blackhole_size > 0;
+	if (c->blackhole_reported)
+		ops->on_mtu_blackhole(ops->arg, c->peer->name, path.blackhole_size);
 }
 
 int64_t link_tick(struct net_conn *c, int64_t now_ms)
 {
-	int64_t silent_at = c->heard_ms + silence_ms(c);
-	int64_t tick_at = c->said_ms + tick_ms(c);
+	int64_t idle_deadline = c->last_read_ms + idle_timeout_ms(c);
+	int64_t tick_at = c->last_write_ms + keepalive_interval_ms(c);
 
-	look_for_large_losses(c);
-	if (now_ms >= silent_at && !c->suspect) {
+	check_mtu_blackhole(c);
+	if (now_ms >= idle_deadline && !c->idle_expired) {
 		/* This process may have stalled while data arrived. Poll the socket once more
 		 * before closing it. */
-		c->suspect = true;
+		c->idle_expired = true;
 		return now_ms + 1;
 	}
-	if (now_ms >= silent_at) {
+	if (now_ms >= idle_deadline) {
 		conn_close(c, c->peer->member ? "silent" : "net_tick_timeout");
 		return INT64_MAX;
 	}
-	if (c->held) {
+	if (c->window_blocked) {
 		link_flush(c);
 		if (c->state != CONN_UP)
 			return INT64_MAX;
 	}
 	if (now_ms >= tick_at) {
-		if (link_out_queued(&c->out) == 0) {
+		if (link_out_queued_bytes(&c->out) == 0) {
 			if (link_out_tick(&c->out) == ST_OK)
-				link_dirty(c);
+				link_schedule_flush(c);
 		}
-		c->said_ms = now_ms;
-		tick_at = now_ms + tick_ms(c);
+		c->last_write_ms = now_ms;
+		tick_at = now_ms + keepalive_interval_ms(c);
 	}
-	if (c->held && now_ms + NET_ROOM_MS < tick_at)
-		tick_at = now_ms + NET_ROOM_MS;
-	return silent_at < tick_at ? silent_at : tick_at;
+	if (c->window_blocked && now_ms + NET_SEND_WINDOW_POLL_MS < tick_at)
+		tick_at = now_ms + NET_SEND_WINDOW_POLL_MS;
+	return idle_deadline < tick_at ? idle_deadline : tick_at;
 }

@@ -16,31 +16,32 @@
 #include "erlang/net/internal.h"
 #include "net/socket.h"
 
-enum { LIFE_TAG = 'l', DIGEST_LEN = 16, LIFE_PACKET = 1 + DIGEST_LEN };
+enum { LIVENESS_TAG = 'l', DIGEST_LEN = 16, LIVENESS_PACKET_LEN = 1 + DIGEST_LEN };
 
 /* Compute the digest that authenticates a liveness connection from the cookie and the link's two
  * handshake challenges, which both sides know. */
-static bool digest_of(const struct net_conn *link, uint8_t ret[DIGEST_LEN])
+static bool compute_link_digest(const struct net_conn *link, uint8_t ret[DIGEST_LEN])
 {
 	const struct handshake *h = &link->handshake;
 
 	return handshake_digest(h->cookie, h->challenge ^ h->peer_challenge, ret) == ST_OK;
 }
 
-static void life_up(struct net_conn *c, const struct net_conn *link)
+static void liveness_conn_establish(struct net_conn *c, const struct net_conn *link)
 {
 	struct net *n = c->net;
 
 	c->epoch = link->epoch;
-	conn_move(c, CONN_LIFE);
+	conn_set_state(c, CONN_LIVENESS);
 	/* Without TCP keep-alive, a firewall could expire the idle connection and drop its FIN. */
-	(void)uv_tcp_keepalive(&c->tcp, 1, NET_LIFE_PROBE_S);
-	if (n->ops.member_life != NULL)
-		n->ops.member_life(n->ops.arg, c->peer->name, c->epoch, address_end(&c->own),
-		                   address_end(&c->remote));
+	(void)uv_tcp_keepalive(&c->tcp, 1, NET_LIVENESS_KEEPALIVE_S);
+	if (n->ops.on_liveness_up != NULL)
+		n->ops.on_liveness_up(n->ops.arg, c->peer->name, c->epoch,
+		                      address_endpoint_id(&c->local),
+		                      address_endpoint_id(&c->remote));
 }
 
-void life_drop(struct net_peer *p)
+void liveness_conn_close_all(struct net_peer *p)
 {
 	struct queue *pos;
 	struct queue *after;
@@ -48,39 +49,39 @@ void life_drop(struct net_peer *p)
 	QUEUE_EACH (pos, after, &p->net->conns) {
 		struct net_conn *c = CONTAINER_OF(pos, struct net_conn, queue);
 
-		if (c->peer == p && (c->life || c->state == CONN_LIFE))
+		if (c->peer == p && (c->is_liveness || c->state == CONN_LIVENESS))
 			conn_close(c, "the life line of an older link");
 	}
 }
 
-void life_open(struct net_conn *link)
+void liveness_conn_open(struct net_conn *link)
 {
 	struct net_peer *p = link->peer;
 	struct net_conn *c;
 
 	if (!p->member || !link->outgoing || conn_new(p->net, true, &c) != ST_OK)
 		return;
-	c->life = true;
+	c->is_liveness = true;
 	c->epoch = link->epoch;
 	if (conn_connect(c, p, &link->remote) != ST_OK)
 		conn_close(c, "no connection");
 }
 
-void life_connected(struct net_conn *c)
+void liveness_conn_on_connect(struct net_conn *c)
 {
-	const struct net_conn *link = c->peer->up;
-	uint8_t packet[2 + LIFE_PACKET] = {0, LIFE_PACKET, LIFE_TAG};
+	const struct net_conn *link = c->peer->link;
+	uint8_t packet[2 + LIVENESS_PACKET_LEN] = {0, LIVENESS_PACKET_LEN, LIVENESS_TAG};
 	uv_buf_t bytes = uv_buf_init((char *)packet, sizeof packet);
 
-	if (link == NULL || link->epoch != c->epoch || !digest_of(link, packet + 3) ||
+	if (link == NULL || link->epoch != c->epoch || !compute_link_digest(link, packet + 3) ||
 	    uv_try_write((uv_stream_t *)&c->tcp, &bytes, 1) != (int)sizeof packet)
 		conn_close(c, "no life line");
 	else
-		life_up(c, link);
+		liveness_conn_establish(c, link);
 }
 
 /* Return the incoming member link that matches the received digest, or NULL if there is none. */
-static const struct net_conn *link_of(const struct net *n, const uint8_t *theirs)
+static const struct net_conn *find_link_by_digest(const struct net *n, const uint8_t *received)
 {
 	uint8_t digest[DIGEST_LEN];
 	const struct queue *pos;
@@ -89,16 +90,17 @@ static const struct net_conn *link_of(const struct net *n, const uint8_t *theirs
 		const struct net_peer *p =
 		    (const struct net_peer *)((const char *)pos - offsetof(struct net_peer, queue));
 
-		if (p->member && p->up != NULL && !p->up->outgoing && digest_of(p->up, digest) &&
-		    CRYPTO_memcmp(digest, theirs, sizeof digest) == 0)
-			return p->up;
+		if (p->member && p->link != NULL && !p->link->outgoing &&
+		    compute_link_digest(p->link, digest) &&
+		    CRYPTO_memcmp(digest, received, sizeof digest) == 0)
+			return p->link;
 	}
 	return NULL;
 }
 
 /* Return true if link already has a liveness connection. Only one is allowed, so that an
  * eavesdropper cannot replay the digest. */
-static bool has_life(const struct net_conn *link)
+static bool has_liveness_conn(const struct net_conn *link)
 {
 	const struct net *n = link->net;
 	const struct queue *pos;
@@ -107,41 +109,42 @@ static bool has_life(const struct net_conn *link)
 		const struct net_conn *c =
 		    (const struct net_conn *)((const char *)pos - offsetof(struct net_conn, queue));
 
-		if (c->state == CONN_LIFE && c->peer == link->peer && c->epoch == link->epoch)
+		if (c->state == CONN_LIVENESS && c->peer == link->peer && c->epoch == link->epoch)
 			return true;
 	}
 	return false;
 }
 
-bool life_accept(struct net_conn *c, const uint8_t *packet, size_t len)
+bool liveness_conn_accept(struct net_conn *c, const uint8_t *packet, size_t len)
 {
 	const struct net_conn *link;
 
-	if (c->outgoing || c->handshake.state != HANDSHAKE_NAME || len != LIFE_PACKET ||
-	    packet[0] != LIFE_TAG)
+	if (c->outgoing || c->handshake.state != HANDSHAKE_WAIT_NAME ||
+	    len != LIVENESS_PACKET_LEN || packet[0] != LIVENESS_TAG)
 		return false;
-	link = link_of(c->net, packet + 1);
-	if (link == NULL || has_life(link)) {
+	link = find_link_by_digest(c->net, packet + 1);
+	if (link == NULL || has_liveness_conn(link)) {
 		conn_close(c, "the life line of no link");
 		return true;
 	}
 	c->peer = link->peer;
-	life_up(c, link);
+	liveness_conn_establish(c, link);
 	return true;
 }
 
-void life_over(struct net_conn *c)
+void liveness_conn_on_read(struct net_conn *c)
 {
 	struct net *n = c->net;
 	uv_os_fd_t fd;
-	const bool dead = uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 && net_socket_ended(fd);
+	const bool dead =
+	    uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 && net_socket_received_fin(fd);
 
 	conn_close(c, "the life line ended");
-	if (dead && n->ops.member_dead != NULL)
-		n->ops.member_dead(n->ops.arg, c->peer->name, c->epoch);
+	if (dead && n->ops.on_member_dead != NULL)
+		n->ops.on_member_dead(n->ops.arg, c->peer->name, c->epoch);
 }
 
-void life_close(struct net_conn *c, uv_close_cb closed_cb)
+void liveness_conn_close_socket(struct net_conn *c, uv_close_cb closed_cb)
 {
 	int rc;
 

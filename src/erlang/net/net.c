@@ -24,37 +24,37 @@ void net_trace(struct net *n, const char *fmt, ...)
 	char text[512];
 	va_list args;
 
-	if (n->ops.trace == NULL)
+	if (n->ops.on_trace == NULL)
 		return;
 	va_start(args, fmt);
 	vsnprintf(text, sizeof text, fmt, args);
 	va_end(args);
-	n->ops.trace(n->ops.arg, text);
+	n->ops.on_trace(n->ops.arg, text);
 }
 
-void net_refused(struct net *n, const char *node, const char *address, const char *why)
+void net_report_rejection(struct net *n, const char *node, const char *address, const char *reason)
 {
-	uint64_t left_out;
+	uint64_t suppressed;
 	char text[256];
 
-	n->n_refused++;
-	if (n->ops.refused == NULL ||
-	    !refusals_tell(&n->refusals, net_now(n), node, address, why, &left_out))
+	n->n_rejected++;
+	if (n->ops.on_rejected == NULL ||
+	    !log_throttle_allow(&n->log_throttle, net_now(n), node, address, reason, &suppressed))
 		return;
-	if (left_out > 0) {
-		snprintf(text, sizeof text, "%s (%llu more were refused that are not told)", why,
-		         (unsigned long long)left_out);
-		why = text;
+	if (suppressed > 0) {
+		snprintf(text, sizeof text, "%s (%llu more were refused that are not told)", reason,
+		         (unsigned long long)suppressed);
+		reason = text;
 	}
-	n->ops.refused(n->ops.arg, node, address, why);
+	n->ops.on_rejected(n->ops.arg, node, address, reason);
 }
 
-uint64_t net_refusals(const struct net *n)
+uint64_t net_rejection_count(const struct net *n)
 {
-	return n->n_refused;
+	return n->n_rejected;
 }
 
-static int64_t earlier(int64_t x, int64_t y)
+static int64_t min_deadline(int64_t x, int64_t y)
 {
 	return x < y ? x : y;
 }
@@ -69,13 +69,14 @@ static void net_tick(uv_timer_t *timer)
 
 	n->timer_at_ms = INT64_MAX;
 	QUEUE_EACH (pos, after, &n->conns)
-		next = earlier(next, conn_tick(CONTAINER_OF(pos, struct net_conn, queue), now));
-	next = earlier(next, net_requests_tick(n, now));
+		next =
+		    min_deadline(next, conn_tick(CONTAINER_OF(pos, struct net_conn, queue), now));
+	next = min_deadline(next, net_requests_tick(n, now));
 	QUEUE_EACH (pos, after, &n->peers) {
 		struct net_peer *p = CONTAINER_OF(pos, struct net_peer, queue);
 
-		next = earlier(next, peer_tick(p, now));
-		peer_maybe_forget(p);
+		next = min_deadline(next, peer_tick(p, now));
+		peer_free_if_unused(p);
 	}
 	net_wake_at(n, next);
 }
@@ -100,38 +101,38 @@ void net_flush(struct net *n)
 		link_flush(CONTAINER_OF(front, struct net_conn, dirty));
 }
 
-static void net_before_wait(uv_prepare_t *prepare)
+static void net_before_poll(uv_prepare_t *prepare)
 {
 	net_flush(prepare->data);
 }
 
-static void net_after_wait(uv_check_t *check)
+static void net_after_poll(uv_check_t *check)
 {
 	net_flush(check->data);
 }
 
-static void net_registered(void *arg, bool taken, const char *text)
+static void on_epmd_registration(void *arg, bool name_in_use, const char *text)
 {
 	struct net *n = arg;
 
-	if (taken)
-		net_refused(n, n->config.name, "EPMD", text);
+	if (name_in_use)
+		net_report_rejection(n, n->config.name, "EPMD", text);
 	else
 		net_trace(n, "%s", text);
 }
 
-static enum status config_check(const struct net_config *config, const char **why)
+static enum status validate_config(const struct net_config *config, const char **reason)
 {
 	if (!dist_name_valid(config->name)) {
-		*why = "the node name is not of the form name@host";
+		*reason = "the node name is not of the form name@host";
 		return ST_INVALID;
 	}
 	if (config->n_members > NET_MEMBERS_MAX) {
-		*why = "too many members";
+		*reason = "too many members";
 		return ST_LIMIT;
 	}
-	if (config->ticktime_s == 0 || config->member_silence_ms == 0) {
-		*why = "net_ticktime and the silence of members must be greater than 0";
+	if (config->ticktime_s == 0 || config->peer_idle_timeout_ms == 0) {
+		*reason = "net_ticktime and the silence of members must be greater than 0";
 		return ST_INVALID;
 	}
 	return ST_OK;
@@ -139,11 +140,11 @@ static enum status config_check(const struct net_config *config, const char **wh
 
 /* Listen on the first free port between listen_min and listen_max. */
 static enum status listen_in_range(const struct net_config *config, int *ret_fd, uint16_t *ret_port,
-                                   const char **why)
+                                   const char **reason)
 {
 	enum status st = ST_INVALID;
 
-	*why = "inet_dist_listen_min is greater than inet_dist_listen_max: exchange them";
+	*reason = "inet_dist_listen_min is greater than inet_dist_listen_max: exchange them";
 	for (unsigned port = config->listen_min; port <= config->listen_max; port++) {
 		st = net_socket_listen(config->interface, (uint16_t)port, ret_fd);
 		if (st == ST_OK)
@@ -152,19 +153,20 @@ static enum status listen_in_range(const struct net_config *config, int *ret_fd,
 			break;
 	}
 	if (st == ST_EXISTS)
-		*why =
+		*reason =
 		    "every port from inet_dist_listen_min to inet_dist_listen_max is in use: stop "
 		    "what listens there or widen the range";
 	else if (st == ST_INVALID && config->listen_min <= config->listen_max)
-		*why =
+		*reason =
 		    "inet_dist_use_interface is not an address of this host: use one of its own, "
 		    "or leave the setting out to listen on all";
 	else if (st == ST_REFUSED)
-		*why = "cannot listen between inet_dist_listen_min and inet_dist_listen_max: ports "
-		       "below 1024 need privileges";
+		*reason =
+		    "cannot listen between inet_dist_listen_min and inet_dist_listen_max: ports "
+		    "below 1024 need privileges";
 	else if (st != ST_OK && st != ST_INVALID)
-		*why = "cannot open the distribution socket: check the limit on open files, and "
-		       "that the kernel supports the address family";
+		*reason = "cannot open the distribution socket: check the limit on open files, and "
+		          "that the kernel supports the address family";
 	return st;
 }
 
@@ -174,7 +176,8 @@ static void net_init(struct net *n, struct uv_loop_s *loop, const struct net_con
 	n->loop = loop;
 	n->config = *config;
 	n->ops = *ops;
-	snprintf(n->alive, sizeof n->alive, "%.*s", (int)strcspn(config->name, "@"), config->name);
+	snprintf(n->alive_name, sizeof n->alive_name, "%.*s", (int)strcspn(config->name, "@"),
+	         config->name);
 	net_socket_random(&n->creation, sizeof n->creation);
 	net_socket_random(&n->jitter, sizeof n->jitter);
 	/* Creations 0 to 3 belong to nodes that predate protocol version 6. */
@@ -188,7 +191,7 @@ static void net_init(struct net *n, struct uv_loop_s *loop, const struct net_con
 }
 
 /* Assert the success of a libuv call that cannot fail with valid arguments. */
-static void must(int rc)
+static void assert_uv_ok(int rc)
 {
 	assert(rc == 0);
 }
@@ -198,51 +201,55 @@ static void net_start_handles(struct net *n)
 	n->timer.data = n;
 	n->prepare.data = n;
 	n->check.data = n;
-	must(uv_timer_init(n->loop, &n->timer));
-	must(uv_prepare_init(n->loop, &n->prepare));
-	must(uv_check_init(n->loop, &n->check));
-	must(uv_prepare_start(&n->prepare, net_before_wait));
-	must(uv_check_start(&n->check, net_after_wait));
+	assert_uv_ok(uv_timer_init(n->loop, &n->timer));
+	assert_uv_ok(uv_prepare_init(n->loop, &n->prepare));
+	assert_uv_ok(uv_check_init(n->loop, &n->check));
+	assert_uv_ok(uv_prepare_start(&n->prepare, net_before_poll));
+	assert_uv_ok(uv_check_start(&n->check, net_after_poll));
 	n->handles += 3;
 }
 
 /* Start accepting connections on the listening socket fd. Takes ownership of fd on success. */
 static enum status net_start_listener(struct net *n, int fd)
 {
-	const struct listener_ops ops = {
-	    .arg = n, .came = conn_came, .leave = conn_leave, .refused = conn_refused};
+	const struct listener_ops ops = {.arg = n,
+	                                 .on_accept = conn_on_accept,
+	                                 .evict = conn_on_evict,
+	                                 .on_reject = conn_on_reject};
 	enum status st;
 
 	assert(n->n_listeners < sizeof n->listeners / sizeof n->listeners[0]);
-	st = listener_open(n->loop, fd, n->places, &ops, &n->listeners[n->n_listeners]);
+	st = listener_open(n->loop, fd, n->limiter, &ops, &n->listeners[n->n_listeners]);
 	n->handles += st == ST_OK;
 	n->n_listeners += st == ST_OK;
 	return st;
 }
 
 /* Open the distribution port and create its connection limiter. */
-static enum status net_start_listening(struct net *n, const char **why)
+static enum status net_start_listening(struct net *n, const char **reason)
 {
-	const unsigned strangers = listener_places(DIST_STRANGERS_MAX, LISTENER_STRANGERS);
-	const struct places_limits limits = {
-	    .most = DIST_STRANGERS_MAX + NET_FOREIGN_MAX + NET_MEMBERS_MAX,
-	    .loans = strangers,
-	    .per_address =
-	        strangers < DIST_STRANGERS_PER_ADDRESS ? strangers : DIST_STRANGERS_PER_ADDRESS,
-	    .grace_ms = PLACES_GRACE_MS};
+	const unsigned max_unauth =
+	    listener_conn_limit(DIST_UNAUTHENTICATED_MAX, LISTENER_UNAUTH_DIVISOR);
+	const struct conn_limits limits = {
+	    .max_connections = DIST_UNAUTHENTICATED_MAX + NET_FOREIGN_MAX + NET_MEMBERS_MAX,
+	    .max_evictable = max_unauth,
+	    .max_per_address = max_unauth < DIST_UNAUTHENTICATED_PER_ADDRESS
+	                           ? max_unauth
+	                           : DIST_UNAUTHENTICATED_PER_ADDRESS,
+	    .grace_ms = CONN_EVICTION_GRACE_MS};
 	enum status st;
 	int fd;
 
-	st = listen_in_range(&n->config, &fd, &n->port, why);
+	st = listen_in_range(&n->config, &fd, &n->port, reason);
 	if (st != ST_OK)
 		return st;
-	st = places_new(&limits, &n->places);
+	st = conn_limiter_new(&limits, &n->limiter);
 	if (st == ST_OK)
 		st = net_start_listener(n, fd);
 	if (st == ST_OK)
 		return ST_OK;
-	*why = "the distribution's port cannot be served: out of memory or descriptors";
-	places_free(n->places);
+	*reason = "the distribution's port cannot be served: out of memory or descriptors";
+	conn_limiter_free(n->limiter);
 	close(fd);
 	return st;
 }
@@ -279,30 +286,30 @@ static enum status net_start_epmd(struct net *n)
 {
 	struct epmd_node node = {.port = n->port,
 	                         .node_type = EPMD_NODE_HIDDEN,
-	                         .highest = DIST_VERSION_HIGH,
-	                         .lowest = DIST_VERSION_LOW};
+	                         .highest_version = DIST_VERSION_HIGH,
+	                         .lowest_version = DIST_VERSION_LOW};
 	enum status st;
 
-	memcpy(node.name, n->alive, sizeof node.name);
-	st = epmd_register_open(n->loop, n->config.epmd_port, &node, net_registered, n,
+	memcpy(node.name, n->alive_name, sizeof node.name);
+	st = epmd_register_open(n->loop, n->config.epmd_port, &node, on_epmd_registration, n,
 	                        &n->registration);
 	n->handles += st == ST_OK;
 	return st;
 }
 
 enum status net_open(struct uv_loop_s *loop, const struct net_config *config,
-                     const struct net_ops *ops, struct net **ret, const char **why)
+                     const struct net_ops *ops, struct net **ret, const char **reason)
 {
 	struct net *n;
-	enum status st = config_check(config, why);
+	enum status st = validate_config(config, reason);
 
 	if (st != ST_OK)
 		return st;
-	*why = "out of memory";
+	*reason = "out of memory";
 	n = calloc(1, sizeof *n);
 	if (n == NULL)
 		return ST_NOMEM;
-	net_socket_no_sigpipe();
+	net_socket_ignore_sigpipe();
 	net_init(n, loop, config, ops);
 	n->read_buffer = malloc(NET_READ_MAX);
 	if (n->read_buffer == NULL) {
@@ -310,7 +317,7 @@ enum status net_open(struct uv_loop_s *loop, const struct net_config *config,
 		goto err_net;
 	}
 	if (config->listen) {
-		st = net_start_listening(n, why);
+		st = net_start_listening(n, reason);
 		if (st != ST_OK)
 			goto err_read_buffer;
 		net_start_loopbacks(n);
@@ -334,7 +341,7 @@ err_net:
 	return st;
 }
 
-void net_maybe_closed(struct net *n)
+void net_maybe_finish_close(struct net *n)
 {
 	struct queue *front;
 
@@ -345,7 +352,7 @@ void net_maybe_closed(struct net *n)
 		peer_free(CONTAINER_OF(front, struct net_peer, queue));
 	free(n->read_buffer);
 	n->read_buffer = NULL;
-	places_free(n->places);
+	conn_limiter_free(n->limiter);
 	if (n->closed_cb != NULL)
 		n->closed_cb(n->closed_arg);
 }
@@ -355,15 +362,15 @@ static void net_handle_closed(uv_handle_t *handle)
 	struct net *n = handle->data;
 
 	n->handles--;
-	net_maybe_closed(n);
+	net_maybe_finish_close(n);
 }
 
-static void net_part_closed(void *arg)
+static void net_component_closed(void *arg)
 {
 	struct net *n = arg;
 
 	n->handles--;
-	net_maybe_closed(n);
+	net_maybe_finish_close(n);
 }
 
 void net_close(struct net *n, void (*closed_cb)(void *arg), void *arg)
@@ -378,13 +385,13 @@ void net_close(struct net *n, void (*closed_cb)(void *arg), void *arg)
 	n->closed_arg = arg;
 	net_requests_close(n);
 	QUEUE_EACH (pos, after, &n->peers)
-		peer_attempt_drop(CONTAINER_OF(pos, struct net_peer, queue));
+		peer_attempt_cancel(CONTAINER_OF(pos, struct net_peer, queue));
 	QUEUE_EACH (pos, after, &n->conns)
 		conn_close(CONTAINER_OF(pos, struct net_conn, queue), "this node stops");
 	if (n->registration != NULL)
-		epmd_register_close(n->registration, net_part_closed, n);
+		epmd_register_close(n->registration, net_component_closed, n);
 	for (size_t i = 0; i < n->n_listeners; i++)
-		listener_close(n->listeners[i], net_part_closed, n);
+		listener_close(n->listeners[i], net_component_closed, n);
 	uv_close((uv_handle_t *)&n->timer, net_handle_closed);
 	uv_close((uv_handle_t *)&n->prepare, net_handle_closed);
 	uv_close((uv_handle_t *)&n->check, net_handle_closed);
@@ -401,35 +408,36 @@ uint16_t net_port(const struct net *n)
 	return n->port;
 }
 
-static const enum link_class classes[NET_CLASSES] = {
+static const enum link_class link_priorities[NET_PRIORITY_COUNT] = {
     [NET_URGENT] = LINK_URGENT, [NET_NORMAL] = LINK_NORMAL, [NET_BULK] = LINK_BULK};
 
-size_t net_backlog(struct net *n, const char *node, enum net_class klass)
+size_t net_queued_bytes(struct net *n, const char *node, enum net_priority priority)
 {
 	const struct net_peer *p = peer_find(n, node);
 
-	return p == NULL || p->up == NULL ? 0 : p->up->out.queued[classes[klass]];
+	return p == NULL || p->link == NULL ? 0 : p->link->out.queued[link_priorities[priority]];
 }
 
-enum status net_send(struct net *n, const char *node, enum net_class klass, const uint8_t *bytes,
-                     size_t len)
+enum status net_send(struct net *n, const char *node, enum net_priority priority,
+                     const uint8_t *bytes, size_t len)
 {
 	const struct net_peer *p = peer_find(n, node);
-	uint8_t head[CONTROL_BINARY_HEAD];
+	uint8_t header[DIST_BINARY_HEADER_SIZE];
 	struct link_parts parts;
 	enum status st;
 
-	if (p == NULL || !p->member || p->up == NULL || p->up->state != CONN_UP)
+	if (p == NULL || !p->member || p->link == NULL || p->link->state != CONN_UP)
 		return ST_CLOSED;
 	if (len > LINK_MESSAGE_MAX)
 		return ST_LIMIT;
-	control_binary_head(head, len);
-	parts.control = (struct link_chunk){p->up->member_head.base, p->up->member_head.len};
-	parts.payload = (struct link_chunk){head, sizeof head};
+	dist_encode_binary_header(header, len);
+	parts.control =
+	    (struct link_chunk){p->link->member_header.base, p->link->member_header.len};
+	parts.payload = (struct link_chunk){header, sizeof header};
 	parts.tail = (struct link_chunk){bytes, len};
-	st = link_out_message(&p->up->out, classes[klass], &parts);
+	st = link_out_enqueue(&p->link->out, link_priorities[priority], &parts);
 	if (st == ST_OK)
-		link_dirty(p->up);
+		link_schedule_flush(p->link);
 	return st;
 }
 
@@ -440,16 +448,16 @@ enum status net_member_add(struct net *n, const char *node)
 
 	if (!dist_name_valid(node) || strcmp(node, n->config.name) == 0)
 		return ST_INVALID;
-	st = peer_get(n, node, &p);
+	st = peer_find_or_create(n, node, &p);
 	if (st != ST_OK || p->member)
 		return st;
 	p->member = true;
-	dial_alive(&p->dial, net_now(n));
+	dial_backoff_reset(&p->backoff, net_now(n));
 	net_wake_at(n, net_now(n));
 	/* Close any link the node had as a non-member, so that it is reestablished as a member
 	 * link. */
-	if (p->up != NULL)
-		conn_close(p->up, "became a member");
+	if (p->link != NULL)
+		conn_close(p->link, "became a member");
 	return ST_OK;
 }
 
@@ -459,15 +467,15 @@ void net_member_remove(struct net *n, const char *node)
 
 	if (p == NULL || !p->member)
 		return;
-	peer_attempt_drop(p);
-	if (p->up != NULL)
-		conn_close(p->up, "no member any more");
-	life_drop(p);
+	peer_attempt_cancel(p);
+	if (p->link != NULL)
+		conn_close(p->link, "no member any more");
+	liveness_conn_close_all(p);
 	p->member = false;
 	net_wake_at(n, net_now(n));
 }
 
-size_t net_foreign(const struct net *n, char ret[][NET_NAME_MAX], size_t cap)
+size_t net_list_foreign_nodes(const struct net *n, char ret[][NET_NAME_MAX], size_t cap)
 {
 	const struct queue *pos;
 	size_t count = 0;
@@ -476,31 +484,31 @@ size_t net_foreign(const struct net *n, char ret[][NET_NAME_MAX], size_t cap)
 		const struct net_peer *p =
 		    (const struct net_peer *)((const char *)pos - offsetof(struct net_peer, queue));
 
-		if (!p->member && p->up != NULL)
+		if (!p->member && p->link != NULL)
 			memcpy(ret[count++], p->name, NET_NAME_MAX);
 	}
 	return count;
 }
 
-static void link_status(const struct net_peer *p, struct net_link_status *ret)
+static void get_link_status(const struct net_peer *p, struct net_link_status *ret)
 {
 	memset(ret, 0, sizeof *ret);
 	memcpy(ret->node, p->name, sizeof ret->node);
 	ret->member = p->member;
-	ret->reconnects = p->reconnects > 0 ? p->reconnects - 1 : 0;
-	ret->bytes_in = p->past_in;
-	ret->bytes_out = p->past_out;
-	if (p->up == NULL)
+	ret->reconnects = p->n_connects > 0 ? p->n_connects - 1 : 0;
+	ret->bytes_in = p->prior_bytes_in;
+	ret->bytes_out = p->prior_bytes_out;
+	if (p->link == NULL)
 		return;
 	ret->up = true;
-	ret->epoch = p->up->epoch;
-	ret->bytes_in += p->up->bytes_in;
-	ret->bytes_out += p->up->bytes_out;
-	ret->queued = link_out_queued(&p->up->out);
-	memcpy(ret->address, p->up->address, sizeof ret->address);
+	ret->epoch = p->link->epoch;
+	ret->bytes_in += p->link->bytes_in;
+	ret->bytes_out += p->link->bytes_out;
+	ret->queued_bytes = link_out_queued_bytes(&p->link->out);
+	memcpy(ret->address, p->link->address, sizeof ret->address);
 }
 
-size_t net_links(const struct net *n, struct net_link_status *ret, size_t cap)
+size_t net_list_links(const struct net *n, struct net_link_status *ret, size_t cap)
 {
 	const struct queue *pos;
 	size_t count = 0;
@@ -509,8 +517,8 @@ size_t net_links(const struct net *n, struct net_link_status *ret, size_t cap)
 		const struct net_peer *p =
 		    (const struct net_peer *)((const char *)pos - offsetof(struct net_peer, queue));
 
-		if (p->member || p->up != NULL)
-			link_status(p, &ret[count++]);
+		if (p->member || p->link != NULL)
+			get_link_status(p, &ret[count++]);
 	}
 	return count;
 }

@@ -24,7 +24,7 @@ struct arena;
 enum { NET_MEMBERS_MAX = 16, NET_NAME_MAX = 256, NET_COOKIE_MAX = 256 };
 
 /* Send priority of a message to a cluster member, from highest to lowest. */
-enum net_class { NET_URGENT, NET_NORMAL, NET_BULK, NET_CLASSES };
+enum net_priority { NET_URGENT, NET_NORMAL, NET_BULK, NET_PRIORITY_COUNT };
 
 /* Settings of the Erlang distribution transport. net_open() copies them. */
 struct net_config {
@@ -33,15 +33,14 @@ struct net_config {
 	char cookie[NET_COOKIE_MAX];
 	char members[NET_MEMBERS_MAX][NET_NAME_MAX]; /* names of the other members */
 	size_t n_members;
-	char interface[64];  /* listen address (inet_dist_use_interface); "" for all */
-	uint16_t listen_min; /* first port of the listen range, normally 9100 */
-	uint16_t listen_max; /* last port of the listen range, normally 9105 */
-	uint16_t epmd_port;  /* normally 4369 */
-	unsigned ticktime_s; /* net_ticktime: idle timeout for non-member nodes */
-	unsigned
-	    member_silence_ms; /* reconnect a member's link after this long without input */
-	bool listen;           /* accept connections; false for a client */
-	bool epmd;             /* register with EPMD, or act as EPMD */
+	char interface[64];            /* listen address (inet_dist_use_interface); "" for all */
+	uint16_t listen_min;           /* first port of the listen range, normally 9100 */
+	uint16_t listen_max;           /* last port of the listen range, normally 9105 */
+	uint16_t epmd_port;            /* normally 4369 */
+	unsigned ticktime_s;           /* net_ticktime: idle timeout for non-member nodes */
+	unsigned peer_idle_timeout_ms; /* reconnect a member's link after this long without input */
+	bool listen;                   /* accept connections; false for a client */
+	bool epmd;                     /* register with EPMD, or act as EPMD */
 };
 
 /* An incoming call of module:function(args) from an Erlang node or command-line client. Complete it
@@ -59,50 +58,50 @@ struct net_call {
 
 /* Reasons passed to net_ops.on_connect_status that callers may compare against. Other strings are
  * possible. */
-#define NET_NAME_UNKNOWN    "its host name has no address"
-#define NET_NAME_UNANSWERED "no name server answers for its host name"
-#define NET_NAME_KNOWN      "its host name has an address now"
-#define NET_NOT_REGISTERED  "EPMD of its host does not know it"
-#define NET_UNANSWERED      "no answer in time"
+#define NET_REASON_HOST_NOT_FOUND "its host name has no address"
+#define NET_REASON_DNS_TIMEOUT    "no name server answers for its host name"
+#define NET_REASON_HOST_RESOLVED  "its host name has an address now"
+#define NET_REASON_NOT_REGISTERED "EPMD of its host does not know it"
+#define NET_REASON_EPMD_TIMEOUT   "no answer in time"
 
 /* Event callbacks of the Erlang distribution transport. They run on its event loop and receive arg
  * as their first argument. */
 struct net_ops {
 	void *arg;
-	void (*member_up)(void *arg, const char *node, uint64_t epoch);
-	void (*member_down)(void *arg, const char *node, uint64_t epoch, const char *why);
+	void (*on_member_up)(void *arg, const char *node, uint64_t epoch);
+	void (*on_member_down)(void *arg, const char *node, uint64_t epoch, const char *reason);
 	/* A liveness connection (liveness.c) was established for the link with this epoch. The last
 	 * two arguments are its local and remote endpoints as this host sees them, encoded by
-	 * address_end(). May be NULL. */
-	void (*member_life)(void *arg, const char *node, uint64_t epoch, uint64_t own,
-	                    uint64_t other);
+	 * address_endpoint_id(). May be NULL. */
+	void (*on_liveness_up)(void *arg, const char *node, uint64_t epoch, uint64_t own,
+	                       uint64_t other);
 	/* The member's process has exited: its kernel closed the liveness connection with a FIN.
 	 * This can follow on_member_down. May be NULL. */
-	void (*member_dead)(void *arg, const char *node, uint64_t epoch);
+	void (*on_member_dead)(void *arg, const char *node, uint64_t epoch);
 	/* A payload that a member sent with net_send() has arrived. bytes is valid only during the
 	 * callback. */
-	void (*member_message)(void *arg, const char *node, uint64_t epoch, const uint8_t *bytes,
-	                       size_t len);
+	void (*on_member_message)(void *arg, const char *node, uint64_t epoch, const uint8_t *bytes,
+	                          size_t len);
 	/* A non-member sent a cluster message, so it considers this node part of its cluster. The
 	 * callback must not add or remove members. May be NULL. */
-	void (*member_stranger)(void *arg, const char *node, const uint8_t *bytes, size_t len);
-	void (*call)(void *arg, const struct net_call *call);
+	void (*on_nonmember_message)(void *arg, const char *node, const uint8_t *bytes, size_t len);
+	void (*on_call)(void *arg, const struct net_call *call);
 	/* A non-member node connected (up is true) or disconnected. */
-	void (*foreign)(void *arg, const char *node, bool up, const char *why);
+	void (*on_foreign_node)(void *arg, const char *node, bool up, const char *reason);
 	/* A connection was rejected, for example for a wrong cookie, malformed data, a duplicate
 	 * name or an unknown protocol. The reason is one line. Reports are rate limited
 	 * (net/log_throttle.h). */
-	void (*refused)(void *arg, const char *node, const char *address, const char *why);
-	void (*trace)(void *arg, const char *text);
+	void (*on_rejected)(void *arg, const char *node, const char *address, const char *reason);
+	void (*on_trace)(void *arg, const char *text);
 	/* Packets of the given size do not reach the node, although smaller ones do. Called at most
 	 * once per connection. May be NULL. */
-	void (*large_lost)(void *arg, const char *node, unsigned bytes);
+	void (*on_mtu_blackhole)(void *arg, const char *node, unsigned bytes);
 	/* A member is reachable, but one side rejected the handshake. Called for every such
 	 * attempt. May be NULL. */
-	void (*member_refused)(void *arg, const char *node, enum node_refusal why);
+	void (*on_member_rejected)(void *arg, const char *node, enum node_refusal reason);
 	/* A member is still unreachable, for the given reason. Called at increasing intervals. May
 	 * be NULL. */
-	void (*waiting)(void *arg, const char *node, const char *why);
+	void (*on_connect_status)(void *arg, const char *node, const char *reason);
 };
 
 /* Create the Erlang distribution transport on loop: listen and register with EPMD if configured,
@@ -111,7 +110,7 @@ struct net_ops {
  * On failure, such as ST_EXISTS if all ports are in use, *reason is a static message that describes
  * the cause and the fix. */
 CHECKED enum status net_open(struct uv_loop_s *loop, const struct net_config *config,
-                             const struct net_ops *ops, struct net **ret, const char **why);
+                             const struct net_ops *ops, struct net **ret, const char **reason);
 /* Close the transport asynchronously and invoke closed_cb when done. Members interpret this as the
  * exit of the process, so call it only after the node has stopped serving requests. */
 void net_close(struct net *n, void (*closed_cb)(void *arg), void *arg);
@@ -127,12 +126,12 @@ uint16_t net_port(const struct net *n);
  *
  * Returns ST_CLOSED if there is no link, ST_BUSY if the queue for this priority is full, or
  * ST_LIMIT if the message is too large. Nothing is queued on failure. */
-CHECKED enum status net_send(struct net *n, const char *node, enum net_class klass,
+CHECKED enum status net_send(struct net *n, const char *node, enum net_priority priority,
                              const uint8_t *bytes, size_t len);
 
 /* Return the number of bytes queued for a member at the given priority and not yet written to the
  * socket, or 0 if there is no link. */
-size_t net_backlog(struct net *n, const char *node, enum net_class klass);
+size_t net_queued_bytes(struct net *n, const char *node, enum net_priority priority);
 
 /* Write the queued output of all links now. Otherwise, it is written before the event loop next
  * polls. */
@@ -154,7 +153,7 @@ void net_ping(struct net *n, const char *node, net_ping_cb cb, void *arg);
 
 /* Completion callback of net_rpc(). result is valid only during the callback. On failure, it is
  * NULL and the last argument describes the error. */
-typedef void (*net_rpc_cb)(void *arg, const struct term *result, const char *why);
+typedef void (*net_rpc_cb)(void *arg, const struct term *result, const char *reason);
 
 /* Call module:function(args) on a node through its rex server, like rpc:call/5, connecting first if
  * necessary. cb is invoked once, possibly before this returns. */
@@ -163,29 +162,29 @@ void net_rpc(struct net *n, const char *node, const char *module, const char *fu
 
 /* Describes a process for net_spawn() to start on a remote Erlang node. The process runs one
  * function and is linked to this node, so it exits if the connection is lost. */
-struct net_function {
+struct net_spawn_spec {
 	const char *module;
 	const char *function;
 	const struct term *args;         /* a proper list */
 	const struct term *group_leader; /* remote pid that receives the process's output */
-	bool hears;          /* append an argument: a pid whose messages go to on_message */
+	bool pass_reply_pid; /* append an argument: a pid whose messages go to on_message */
 	unsigned timeout_ms; /* the process is killed after this time */
 };
 
 /* Callbacks for a remote Erlang process started with net_spawn(). */
 struct net_process_ops {
 	void *arg;
-	void (*said)(void *arg, const struct term *message);
+	void (*on_message)(void *arg, const struct term *message);
 	/* Called once when the process ends, but not after net_kill(). If the last argument is not
 	 * NULL, it explains why the outcome is unknown. Otherwise, klass is NULL and value is the
 	 * return value, or klass is "error", "exit" or "throw" and value is the exception
 	 * reason. */
-	void (*ended)(void *arg, const char *klass, const struct term *value, const char *why);
+	void (*on_exit)(void *arg, const char *klass, const struct term *value, const char *reason);
 };
 /* Start a process on a remote Erlang node and store an ID for net_kill() in *ret_id. The arguments
  * are copied. On failure (ST_INVALID, ST_LIMIT, ST_NOMEM, ST_BUSY or ST_CLOSED), nothing is started
  * and no callback is invoked. */
-CHECKED enum status net_spawn(struct net *n, const char *node, const struct net_function *f,
+CHECKED enum status net_spawn(struct net *n, const char *node, const struct net_spawn_spec *f,
                               const struct net_process_ops *ops, uint64_t *ret_id);
 
 /* Kill a remote process started with net_spawn(). Its callbacks are not invoked again. Unknown IDs
@@ -193,15 +192,16 @@ CHECKED enum status net_spawn(struct net *n, const char *node, const struct net_
 void net_kill(struct net *n, uint64_t id);
 
 /* A node registered with EPMD: its name without the host, and its distribution port. */
-struct net_name {
+struct net_epmd_entry {
 	char name[NET_NAME_MAX];
 	uint16_t port;
 };
-typedef void (*net_names_cb)(void *arg, const struct net_name *names, size_t n, const char *why);
+typedef void (*net_names_cb)(void *arg, const struct net_epmd_entry *names, size_t n,
+                             const char *reason);
 
 /* List the nodes registered with EPMD on host, like net_adm:names/1. cb is invoked once, with
  * entries that are valid only during the callback, or with NULL and an error message. */
-void net_names(struct net *n, const char *host, net_names_cb cb, void *arg);
+void net_epmd_names(struct net *n, const char *host, net_names_cb cb, void *arg);
 
 /* Complete an incoming call (struct net_call) by sending its return value. Returns ST_NOT_FOUND if
  * the call is unknown or the caller has disconnected. */
@@ -214,11 +214,11 @@ CHECKED enum status net_call_fail(struct net *n, uint64_t call_id, const char *k
 
 /* Return the total number of rejected connections, including those whose reports were suppressed by
  * rate limiting. */
-uint64_t net_refusals(const struct net *n);
+uint64_t net_rejection_count(const struct net *n);
 
 /* Store the names of up to cap connected non-member nodes in ret and return their count. These
  * nodes appear in nodes(hidden) and nodes(connected), but not in nodes(). */
-size_t net_foreign(const struct net *n, char ret[][NET_NAME_MAX], size_t cap);
+size_t net_list_foreign_nodes(const struct net *n, char ret[][NET_NAME_MAX], size_t cap);
 
 /* State and statistics of the link to one peer, for status output and metrics. */
 struct net_link_status {
@@ -229,12 +229,12 @@ struct net_link_status {
 	uint64_t reconnects;
 	uint64_t bytes_in; /* total over the current and all earlier links */
 	uint64_t bytes_out;
-	size_t queued;
+	size_t queued_bytes;
 	char address[64];
 };
 
 /* Store the link status of the members and of connected non-members in ret, up to cap entries.
  * Returns the number of entries. */
-size_t net_links(const struct net *n, struct net_link_status *ret, size_t cap);
+size_t net_list_links(const struct net *n, struct net_link_status *ret, size_t cap);
 
 #endif

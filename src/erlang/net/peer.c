@@ -28,7 +28,7 @@ struct net_peer *peer_find(struct net *n, const char *name)
 	return NULL;
 }
 
-enum status peer_get(struct net *n, const char *name, struct net_peer **ret)
+enum status peer_find_or_create(struct net *n, const char *name, struct net_peer **ret)
 {
 	struct net_peer *p = peer_find(n, name);
 
@@ -41,7 +41,7 @@ enum status peer_get(struct net *n, const char *name, struct net_peer **ret)
 		p->net = n;
 		snprintf(p->name, sizeof p->name, "%s", name);
 		p->connect_ms = -1;
-		dial_init(&p->dial, net_now(n));
+		dial_backoff_init(&p->backoff, net_now(n));
 		queue_push(&n->peers, &p->queue);
 		n->n_peers++;
 	}
@@ -51,7 +51,7 @@ enum status peer_get(struct net *n, const char *name, struct net_peer **ret)
 
 void peer_free(struct net_peer *p)
 {
-	peer_attempt_drop(p);
+	peer_attempt_cancel(p);
 	if (p->resolving != NULL)
 		net_resolve_cancel(p->resolving);
 	p->net->n_peers--;
@@ -87,21 +87,21 @@ static void peer_unlink_conns(const struct net_peer *p)
 	}
 }
 
-void peer_maybe_forget(struct net_peer *p)
+void peer_free_if_unused(struct net_peer *p)
 {
-	if (p->member || p->waiting > 0 || p->stage != ATTEMPT_NONE || peer_in_use(p))
+	if (p->member || p->n_requests > 0 || p->stage != ATTEMPT_NONE || peer_in_use(p))
 		return;
 	peer_unlink_conns(p);
 	peer_free(p);
 }
 
-void peer_attempt_drop(struct net_peer *p)
+void peer_attempt_cancel(struct net_peer *p)
 {
 	struct epmd_query *query = p->query;
 	struct net_conn *conn = p->conn;
 
 	p->stage = ATTEMPT_NONE;
-	p->turn = 0;
+	p->address_index = 0;
 	p->query = NULL;
 	p->conn = NULL;
 	if (query != NULL)
@@ -112,72 +112,72 @@ void peer_attempt_drop(struct net_peer *p)
 
 /* Throttle reports of consecutive connection failures. Report the 16th (after a few seconds), 64th,
  * 256th and 1024th, and then every 4096th (about every ten minutes). */
-static bool is_worth_telling(unsigned failures)
+static bool should_report_failure(unsigned failures)
 {
 	return failures == 16 || failures == 64 || failures == 256 || failures == 1024 ||
 	       (failures > 0 && failures % 4096 == 0);
 }
 
-void peer_attempt_failed(struct net_peer *p, const char *why)
+void peer_attempt_failed(struct net_peer *p, const char *reason)
 {
 	struct net *n = p->net;
 
 	p->conn = NULL;
-	peer_attempt_drop(p);
-	if (p->up == NULL)
-		net_requests_down(p, NULL, why);
-	dial_failed(&p->dial, net_now(n), prng_next(&n->jitter));
-	net_wake_at(n, p->dial.next_ms);
-	if (p->member && p->up == NULL && n->ops.waiting != NULL &&
-	    is_worth_telling(p->dial.failures)) {
-		p->nameless |= strcmp(why, NET_NAME_UNKNOWN) == 0;
-		n->ops.waiting(n->ops.arg, p->name, why);
+	peer_attempt_cancel(p);
+	if (p->link == NULL)
+		net_requests_fail(p, NULL, reason);
+	dial_backoff_on_failure(&p->backoff, net_now(n), prng_next(&n->jitter));
+	net_wake_at(n, p->backoff.next_attempt_ms);
+	if (p->member && p->link == NULL && n->ops.on_connect_status != NULL &&
+	    should_report_failure(p->backoff.failures)) {
+		p->dns_error_reported |= strcmp(reason, NET_REASON_HOST_NOT_FOUND) == 0;
+		n->ops.on_connect_status(n->ops.arg, p->name, reason);
 	}
 }
 
 /* Try the peer's next address without backing off, or fail the attempt if no address is left. */
-void peer_attempt_missed(struct net_peer *p, const char *why)
+void peer_try_next_address(struct net_peer *p, const char *reason)
 {
-	const unsigned next = p->turn + 1;
+	const unsigned next = p->address_index + 1;
 
 	if (next >= p->addresses.n) {
-		peer_attempt_failed(p, why);
+		peer_attempt_failed(p, reason);
 		return;
 	}
 	p->conn = NULL;
-	peer_attempt_drop(p);
-	p->turn = next;
-	p->dial.next_ms = net_now(p->net);
-	net_wake_at(p->net, p->dial.next_ms);
+	peer_attempt_cancel(p);
+	p->address_index = next;
+	p->backoff.next_attempt_ms = net_now(p->net);
+	net_wake_at(p->net, p->backoff.next_attempt_ms);
 }
 
-void peer_attempt_reached(struct net_peer *p, int64_t took_ms)
+void peer_attempt_connected(struct net_peer *p, int64_t elapsed_ms)
 {
-	const union address first = p->addresses.at[0];
+	const union address first = p->addresses.addrs[0];
 
-	p->connect_ms = took_ms;
-	p->addresses.at[0] = p->addresses.at[p->turn];
-	p->addresses.at[p->turn] = first;
-	p->turn = 0;
+	p->connect_ms = elapsed_ms;
+	p->addresses.addrs[0] = p->addresses.addrs[p->address_index];
+	p->addresses.addrs[p->address_index] = first;
+	p->address_index = 0;
 }
 
 /* The measured connect time applies only to the first address; the others use the default
  * timeout. */
-int64_t peer_patience(const struct net_peer *p)
+int64_t peer_connect_timeout_ms(const struct net_peer *p)
 {
-	return dial_patience(p->turn == 0 ? p->connect_ms : -1);
+	return dial_timeout_ms(p->address_index == 0 ? p->connect_ms : -1);
 }
 
-static void stage_set(struct net_peer *p, enum attempt_stage stage, int64_t patience_ms)
+static void set_stage(struct net_peer *p, enum attempt_stage stage, int64_t timeout_ms)
 {
 	p->stage = stage;
-	p->stage_deadline_ms = net_now(p->net) + patience_ms;
+	p->stage_deadline_ms = net_now(p->net) + timeout_ms;
 	net_wake_at(p->net, p->stage_deadline_ms);
 }
 
 static void attempt_connect(struct net_peer *p, uint16_t port)
 {
-	union address address = p->addresses.at[p->turn];
+	union address address = p->addresses.addrs[p->address_index];
 	struct net_conn *c;
 
 	address_set_port(&address, port);
@@ -191,26 +191,26 @@ static void attempt_connect(struct net_peer *p, uint16_t port)
 		conn_close(c, "no connection");
 }
 
-static void attempt_answered(void *arg, const uint8_t *bytes, size_t len, const char *why)
+static void on_epmd_reply(void *arg, const uint8_t *bytes, size_t len, const char *reason)
 {
 	struct net_peer *p = arg;
 	struct epmd_node node;
 
 	p->query = NULL;
 	if (bytes == NULL)
-		peer_attempt_missed(p, why);
-	else if (epmd_port_decode(bytes, len, &node) != ST_OK)
-		peer_attempt_failed(p, NET_NOT_REGISTERED);
+		peer_try_next_address(p, reason);
+	else if (epmd_port_response_decode(bytes, len, &node) != ST_OK)
+		peer_attempt_failed(p, NET_REASON_NOT_REGISTERED);
 	else
 		attempt_connect(p, node.port);
 }
 
 /* Query EPMD on the peer's host for its port. The result is not cached, because a restarted node
  * may listen on a different port. When EPMD is disabled, all nodes use the same port. */
-static void attempt_ask(struct net_peer *p)
+static void attempt_query_epmd(struct net_peer *p)
 {
 	struct epmd_request request = {.type = EPMD_PORT2};
-	union address address = p->addresses.at[p->turn];
+	union address address = p->addresses.addrs[p->address_index];
 	size_t len = strcspn(p->name, "@");
 
 	if (p->net->config.listen && !p->net->config.epmd) {
@@ -222,105 +222,107 @@ static void attempt_ask(struct net_peer *p)
 		request.node.name[len] = '\0';
 	}
 	address_set_port(&address, p->net->config.epmd_port);
-	stage_set(p, ATTEMPT_EPMD, peer_patience(p));
-	if (epmd_query_start(p->net->loop, &address, &request, attempt_answered, p, &p->query) !=
+	set_stage(p, ATTEMPT_EPMD, peer_connect_timeout_ms(p));
+	if (epmd_query_start(p->net->loop, &address, &request, on_epmd_reply, p, &p->query) !=
 	    ST_OK)
-		peer_attempt_missed(p, "no connection to EPMD");
+		peer_try_next_address(p, "no connection to EPMD");
 }
 
 /* Store the peer's resolved addresses, with the one that last worked first, so that a broken
  * address family does not delay every attempt. */
-static void addresses_take(struct net_peer *p, const struct address_list *found)
+static void update_addresses(struct net_peer *p, const struct address_list *found)
 {
-	const union address last = p->addresses.at[0];
+	const union address last = p->addresses.addrs[0];
 
 	p->addresses = *found;
-	p->turn = 0;
+	p->address_index = 0;
 	for (unsigned i = 1; i < found->n; i++) {
-		if (address_is_same_host(&found->at[i], &last)) {
-			p->addresses.at[0] = found->at[i];
-			p->addresses.at[i] = found->at[0];
+		if (address_is_same_host(&found->addrs[i], &last)) {
+			p->addresses.addrs[0] = found->addrs[i];
+			p->addresses.addrs[i] = found->addrs[0];
 		}
 	}
 }
 
 /* Report that the peer's host name resolves again, if a resolution failure was reported earlier. */
-static void tell_known_again(struct net_peer *p, bool known)
+static void report_dns_recovery(struct net_peer *p, bool resolved)
 {
 	const struct net_ops *ops = &p->net->ops;
 
-	if (known && p->nameless && p->up == NULL && ops->waiting != NULL)
-		ops->waiting(ops->arg, p->name, NET_NAME_KNOWN);
-	p->nameless &= !known;
+	if (resolved && p->dns_error_reported && p->link == NULL && ops->on_connect_status != NULL)
+		ops->on_connect_status(ops->arg, p->name, NET_REASON_HOST_RESOLVED);
+	p->dns_error_reported &= !resolved;
 }
 
-static void attempt_resolved(void *arg, const struct address_list *found)
+static void on_host_resolved(void *arg, const struct address_list *found)
 {
 	struct net_peer *p = arg;
 
 	p->resolving = NULL;
 	if (found != NULL)
-		addresses_take(p, found);
-	tell_known_again(p, found != NULL);
+		update_addresses(p, found);
+	report_dns_recovery(p, found != NULL);
 	if (p->stage != ATTEMPT_RESOLVE)
 		return; /* late result; the next attempt can use the addresses */
 	if (found != NULL)
-		attempt_ask(p);
+		attempt_query_epmd(p);
 	else
-		peer_attempt_failed(p, NET_NAME_UNKNOWN);
+		peer_attempt_failed(p, NET_REASON_HOST_NOT_FOUND);
 }
 
 static void attempt_start(struct net_peer *p)
 {
 	const char *host = dist_name_host(p->name);
 
-	p->extended = false;
-	if (p->turn > 0) {
-		attempt_ask(p);
+	p->deadline_extended = false;
+	if (p->address_index > 0) {
+		attempt_query_epmd(p);
 		return;
 	}
-	if (address_parse(host, 0, &p->addresses.at[0])) {
+	if (address_parse(host, 0, &p->addresses.addrs[0])) {
 		p->addresses.n = 1;
-		attempt_ask(p);
+		attempt_query_epmd(p);
 		return;
 	}
-	stage_set(p, ATTEMPT_RESOLVE, DIAL_CONNECT_MS);
+	set_stage(p, ATTEMPT_RESOLVE, DIAL_TIMEOUT_MAX_MS);
 	if (p->resolving == NULL &&
-	    net_resolve_start(p->net->loop, host, attempt_resolved, p, &p->resolving) != ST_OK)
+	    net_resolve_start(p->net->loop, host, on_host_resolved, p, &p->resolving) != ST_OK)
 		peer_attempt_failed(p, "its host name cannot be resolved");
 }
 
 /* Handle a timeout in name resolution or in the EPMD query. A partition may affect the resolver
  * too, so fall back to the cached addresses. An EPMD that accepted the connection is reachable and
  * may just be busy, so extend its deadline once. */
-static void attempt_late(struct net_peer *p)
+static void handle_attempt_timeout(struct net_peer *p)
 {
-	bool there = p->stage == ATTEMPT_EPMD && epmd_query_connected(p->query);
+	bool epmd_connected = p->stage == ATTEMPT_EPMD && epmd_query_connected(p->query);
 
 	if (p->stage == ATTEMPT_RESOLVE && p->addresses.n > 0) {
-		attempt_ask(p);
-	} else if (there && !p->extended) {
-		p->extended = true;
-		p->stage_deadline_ms += DIAL_CONNECT_MS;
+		attempt_query_epmd(p);
+	} else if (epmd_connected && !p->deadline_extended) {
+		p->deadline_extended = true;
+		p->stage_deadline_ms += DIAL_TIMEOUT_MAX_MS;
 	} else {
-		peer_attempt_missed(p, p->stage == ATTEMPT_RESOLVE ? NET_NAME_UNANSWERED
-		                                                   : NET_UNANSWERED);
+		peer_try_next_address(p, p->stage == ATTEMPT_RESOLVE ? NET_REASON_DNS_TIMEOUT
+		                                                     : NET_REASON_EPMD_TIMEOUT);
 	}
 }
 
 int64_t peer_tick(struct net_peer *p, int64_t now_ms)
 {
-	bool wanted = p->up == NULL && (p->member || p->waiting > 0) && !p->net->closing;
+	bool should_connect =
+	    p->link == NULL && (p->member || p->n_requests > 0) && !p->net->closing;
 
 	if (p->stage == ATTEMPT_RESOLVE || p->stage == ATTEMPT_EPMD) {
 		if (now_ms >= p->stage_deadline_ms)
-			attempt_late(p);
-	} else if (p->stage == ATTEMPT_NONE && wanted && now_ms >= p->dial.next_ms) {
+			handle_attempt_timeout(p);
+	} else if (p->stage == ATTEMPT_NONE && should_connect &&
+	           now_ms >= p->backoff.next_attempt_ms) {
 		attempt_start(p);
 	}
 	if (p->stage == ATTEMPT_RESOLVE || p->stage == ATTEMPT_EPMD)
 		return p->stage_deadline_ms;
-	if (p->stage == ATTEMPT_NONE && p->up == NULL && (p->member || p->waiting > 0))
-		return p->dial.next_ms;
+	if (p->stage == ATTEMPT_NONE && p->link == NULL && (p->member || p->n_requests > 0))
+		return p->backoff.next_attempt_ms;
 	return INT64_MAX;
 }

@@ -12,32 +12,34 @@
 
 /* Consecutive retransmissions that suggest a path MTU black hole; fewer can be random loss. A total
  * outage is distinguished by the absence of selective acknowledgments for later segments. */
-enum { IN_VAIN = 4 };
+enum { BLACKHOLE_RETRANSMITS = 4 };
 
 /* Detect a path MTU black hole: large segments are lost repeatedly while later ones arrive. Returns
  * the path MTU in that case, otherwise 0. in_flight is the number of bytes sent but not
  * acknowledged. */
-static unsigned vanishing(const struct tcp_info *info, size_t in_flight)
+static unsigned detect_mtu_blackhole(const struct tcp_info *info, size_t in_flight)
 {
 	const bool large = 2 * in_flight > (size_t)info->tcpi_unacked * info->tcpi_snd_mss;
 
-	return large && info->tcpi_retransmits >= IN_VAIN && info->tcpi_sacked > 0 ? info->tcpi_pmtu
-	                                                                           : 0;
+	return large && info->tcpi_retransmits >= BLACKHOLE_RETRANSMITS && info->tcpi_sacked > 0
+	           ? info->tcpi_pmtu
+	           : 0;
 }
 
-void net_socket_path(int fd, struct link_path *ret)
+void net_socket_path_stats(int fd, struct link_tcp_stats *ret)
 {
 	struct tcp_info info;
 	socklen_t len = sizeof info;
-	int under_way = 0;
+	int queued_bytes = 0;
 
 	memset(&info, 0, sizeof info);
 	memset(ret, 0, sizeof *ret);
-	if (ioctl(fd, SIOCOUTQ, &under_way) == 0 && under_way > 0)
-		ret->under_way = (size_t)under_way;
+	if (ioctl(fd, SIOCOUTQ, &queued_bytes) == 0 && queued_bytes > 0)
+		ret->unacked_bytes = (size_t)queued_bytes;
 	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0)
 		return;
-	ret->vanishes = vanishing(&info, ret->under_way - info.tcpi_notsent_bytes);
+	ret->blackhole_size =
+	    detect_mtu_blackhole(&info, ret->unacked_bytes - info.tcpi_notsent_bytes);
 	if (info.tcpi_min_rtt == UINT32_MAX)
 		return;
 	ret->rtt_us = info.tcpi_rtt;

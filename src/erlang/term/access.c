@@ -47,7 +47,7 @@ struct term_bytes term_binary_bytes(const struct term *t)
 size_t term_bit_size(const struct term *t)
 {
 	assert(t->type == TERM_BINARY);
-	return t->bytes.len == 0 ? 0 : t->bytes.len * 8 - 8 + t->bytes.tail;
+	return t->bytes.len == 0 ? 0 : t->bytes.len * 8 - 8 + t->bytes.tail_bits;
 }
 
 size_t term_tuple_size(const struct term *t)
@@ -126,13 +126,13 @@ const struct term_node_id *term_node_id(const struct term *t)
 	return t->id;
 }
 
-const struct term_fun *term_fun_of(const struct term *t)
+const struct term_fun *term_fun_value(const struct term *t)
 {
 	assert(t->type == TERM_FUN);
 	return t->fun;
 }
 
-static enum status text_of_bytes(const void *bytes, size_t len, char *ret, size_t cap,
+static enum status bytes_to_text(const void *bytes, size_t len, char *ret, size_t cap,
                                  size_t *ret_len)
 {
 	if (len >= cap)
@@ -144,7 +144,7 @@ static enum status text_of_bytes(const void *bytes, size_t len, char *ret, size_
 	return ST_OK;
 }
 
-static enum status text_of_list(const struct term *t, char *ret, size_t cap, size_t *ret_len)
+static enum status list_to_text(const struct term *t, char *ret, size_t cap, size_t *ret_len)
 {
 	size_t len = 0;
 
@@ -168,10 +168,10 @@ static enum status text_of_list(const struct term *t, char *ret, size_t cap, siz
 enum status term_text(const struct term *t, char *ret, size_t cap, size_t *ret_len)
 {
 	if (t->type == TERM_ATOM)
-		return text_of_bytes(t->atom.text, t->atom.len, ret, cap, ret_len);
-	if (t->type == TERM_BINARY && t->bytes.tail == 8)
-		return text_of_bytes(t->bytes.base, t->bytes.len, ret, cap, ret_len);
+		return bytes_to_text(t->atom.text, t->atom.len, ret, cap, ret_len);
+	if (t->type == TERM_BINARY && t->bytes.tail_bits == 8)
+		return bytes_to_text(t->bytes.base, t->bytes.len, ret, cap, ret_len);
 	if (term_length(t) >= 0)
-		return text_of_list(t, ret, cap, ret_len);
+		return list_to_text(t, ret, cap, ret_len);
 	return ST_INVALID;
 }

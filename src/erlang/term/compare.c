@@ -10,7 +10,7 @@
 
 #define ORDER(x, y) (((x) > (y)) - ((x) < (y)))
 
-static int rank(const struct term *t)
+static int type_rank(const struct term *t)
 {
 	return t->type <= TERM_FLOAT ? TERM_INT : t->type;
 }
@@ -24,7 +24,7 @@ static int compare_bytes(const struct term_bytes *x, const struct term_bytes *y)
 		return order;
 	if (x->len != y->len)
 		return ORDER(x->len, y->len);
-	return ORDER(x->tail, y->tail);
+	return ORDER(x->tail_bits, y->tail_bits);
 }
 
 static int compare_ids(const struct term_node_id *x, const struct term_node_id *y)
@@ -113,7 +113,7 @@ int term_compare(const struct term *x, const struct term *y, bool exact)
 
 	if (x == y)
 		return 0;
-	order = ORDER(rank(x), rank(y));
+	order = ORDER(type_rank(x), type_rank(y));
 	if (order != 0)
 		return order;
 	switch ((enum term_type)x->type) {

@@ -25,9 +25,9 @@ struct decoder {
 	unsigned depth; /* current nesting depth, at most ETF_DEPTH_MAX */
 };
 
-static enum status decode(struct decoder *d, const struct term **ret);
+static enum status decode_term(struct decoder *d, const struct term **ret);
 
-static enum status made(const struct term *t, const struct term **ret)
+static enum status set_result(const struct term *t, const struct term **ret)
 {
 	if (t == NULL)
 		return ST_LIMIT;
@@ -74,7 +74,7 @@ static enum status decode_small_int(struct decoder *d, uint8_t tag, const struct
 	(void)tag;
 	if (cursor_u8(&d->in, &v) != ST_OK)
 		return ST_MALFORMED;
-	return made(term_int(d->arena, v), ret);
+	return set_result(term_int(d->arena, v), ret);
 }
 
 static enum status decode_int(struct decoder *d, uint8_t tag, const struct term **ret)
@@ -84,7 +84,7 @@ static enum status decode_int(struct decoder *d, uint8_t tag, const struct term 
 	(void)tag;
 	if (cursor_u32(&d->in, &v) != ST_OK)
 		return ST_MALFORMED;
-	return made(term_int(d->arena, (int32_t)v), ret);
+	return set_result(term_int(d->arena, (int32_t)v), ret);
 }
 
 static enum status decode_big(struct decoder *d, uint8_t tag, const struct term **ret)
@@ -110,10 +110,10 @@ static enum status decode_float(struct decoder *d, uint8_t tag, const struct ter
 	memcpy(&v, &bits, sizeof v);
 	if (!isfinite(v))
 		return ST_MALFORMED;
-	return made(term_float(d->arena, v), ret);
+	return set_result(term_float(d->arena, v), ret);
 }
 
-static enum status decode_old_float(struct decoder *d, uint8_t tag, const struct term **ret)
+static enum status decode_legacy_float(struct decoder *d, uint8_t tag, const struct term **ret)
 {
 	enum { TEXT_LEN = 31 };
 	const uint8_t *bytes;
@@ -129,7 +129,7 @@ static enum status decode_old_float(struct decoder *d, uint8_t tag, const struct
 	v = strtod(text, &end);
 	if (end == text || *end != '\0' || !isfinite(v))
 		return ST_MALFORMED;
-	return made(term_float(d->arena, v), ret);
+	return set_result(term_float(d->arena, v), ret);
 }
 
 static enum status atom_from_utf8(struct decoder *d, const uint8_t *bytes, size_t len,
@@ -150,7 +150,7 @@ static enum status atom_from_utf8(struct decoder *d, const uint8_t *bytes, size_
 	}
 	if (count > ATOM_BYTES_MAX / 4)
 		return ST_MALFORMED;
-	return made(term_atom_n(d->arena, (const char *)bytes, len), ret);
+	return set_result(term_atom_n(d->arena, (const char *)bytes, len), ret);
 }
 
 static enum status decode_atom_utf8(struct decoder *d, uint8_t tag, const struct term **ret)
@@ -181,7 +181,7 @@ static enum status decode_atom_latin1(struct decoder *d, uint8_t tag, const stru
 static enum status decode_atom(struct decoder *d, const char **ret)
 {
 	const struct term *t;
-	enum status st = decode(d, &t);
+	enum status st = decode_term(d, &t);
 
 	if (st != ST_OK)
 		return st;
@@ -213,7 +213,7 @@ static enum status decode_pid(struct decoder *d, uint8_t tag, const struct term 
 	    read_creation(d, tag == ERL_NEW_PID_EXT, &id.creation) != ST_OK)
 		return ST_MALFORMED;
 	id.id = number;
-	return made(term_pid(d->arena, &id), ret);
+	return set_result(term_pid(d->arena, &id), ret);
 }
 
 static enum status decode_port(struct decoder *d, uint8_t tag, const struct term **ret)
@@ -234,7 +234,7 @@ static enum status decode_port(struct decoder *d, uint8_t tag, const struct term
 	}
 	if (read_creation(d, tag != ERL_PORT_EXT, &id.creation) != ST_OK)
 		return ST_MALFORMED;
-	return made(term_port(d->arena, &id), ret);
+	return set_result(term_port(d->arena, &id), ret);
 }
 
 static enum status decode_ref(struct decoder *d, uint8_t tag, const struct term **ret)
@@ -260,7 +260,7 @@ static enum status decode_ref(struct decoder *d, uint8_t tag, const struct term 
 		if (cursor_u32(&d->in, &id.words[i]) != ST_OK)
 			return ST_MALFORMED;
 	}
-	return made(term_ref(d->arena, &id), ret);
+	return set_result(term_ref(d->arena, &id), ret);
 }
 
 /* Decode n terms into an arena-allocated array. Each term takes at least one byte, which bounds
@@ -276,7 +276,7 @@ static enum status decode_items(struct decoder *d, size_t n, const struct term *
 	if (items == NULL)
 		return ST_LIMIT;
 	for (size_t i = 0; st == ST_OK && i < n; i++)
-		st = decode(d, &items[i]);
+		st = decode_term(d, &items[i]);
 	if (st == ST_OK)
 		*ret = items;
 	return st;
@@ -291,13 +291,13 @@ static enum status decode_tuple(struct decoder *d, uint8_t tag, const struct ter
 	if (read_size(d, tag == ERL_SMALL_TUPLE_EXT ? 1 : 4, &n) != ST_OK || n > ETF_ARITY_MAX)
 		return ST_MALFORMED;
 	st = decode_items(d, n, &items);
-	return st == ST_OK ? made(term_tuple(d->arena, items, n), ret) : st;
+	return st == ST_OK ? set_result(term_tuple(d->arena, items, n), ret) : st;
 }
 
 static enum status decode_nil(struct decoder *d, uint8_t tag, const struct term **ret)
 {
 	(void)tag;
-	return made(term_nil(d->arena), ret);
+	return set_result(term_nil(d->arena), ret);
 }
 
 static enum status decode_string(struct decoder *d, uint8_t tag, const struct term **ret)
@@ -311,7 +311,7 @@ static enum status decode_string(struct decoder *d, uint8_t tag, const struct te
 		return ST_MALFORMED;
 	while (len > 0)
 		list = term_cons(d->arena, term_int(d->arena, bytes[--len]), list);
-	return made(list, ret);
+	return set_result(list, ret);
 }
 
 static enum status decode_list(struct decoder *d, uint8_t tag, const struct term **ret)
@@ -326,8 +326,8 @@ static enum status decode_list(struct decoder *d, uint8_t tag, const struct term
 		return ST_MALFORMED;
 	st = decode_items(d, n, &items);
 	if (st == ST_OK)
-		st = decode(d, &tail);
-	return st == ST_OK ? made(term_list_tail(d->arena, items, n, tail), ret) : st;
+		st = decode_term(d, &tail);
+	return st == ST_OK ? set_result(term_list_tail(d->arena, items, n, tail), ret) : st;
 }
 
 static enum status decode_map(struct decoder *d, uint8_t tag, const struct term **ret)
@@ -350,7 +350,7 @@ static enum status decode_map(struct decoder *d, uint8_t tag, const struct term 
 		keys[i] = items[2 * i];
 		keys[n + i] = items[2 * i + 1];
 	}
-	st = made(term_map(d->arena, keys, keys + n, n), ret);
+	st = set_result(term_map(d->arena, keys, keys + n, n), ret);
 	if (st == ST_OK && term_map_size(*ret) != n)
 		return ST_MALFORMED; /* duplicate key */
 	return st;
@@ -364,7 +364,7 @@ static enum status decode_binary(struct decoder *d, uint8_t tag, const struct te
 	(void)tag;
 	if (read_block(d, 4, &bytes, &len) != ST_OK)
 		return ST_MALFORMED;
-	return made(term_binary(d->arena, bytes, len), ret);
+	return set_result(term_binary(d->arena, bytes, len), ret);
 }
 
 static enum status decode_bits(struct decoder *d, uint8_t tag, const struct term **ret)
@@ -379,7 +379,7 @@ static enum status decode_bits(struct decoder *d, uint8_t tag, const struct term
 		return ST_MALFORMED;
 	if (tail > 8 || (len == 0) != (tail == 0))
 		return ST_MALFORMED;
-	return made(term_bitstring(d->arena, bytes, len == 0 ? 0 : len * 8 - 8 + tail), ret);
+	return set_result(term_bitstring(d->arena, bytes, len == 0 ? 0 : len * 8 - 8 + tail), ret);
 }
 
 static enum status decode_export(struct decoder *d, uint8_t tag, const struct term **ret)
@@ -393,13 +393,13 @@ static enum status decode_export(struct decoder *d, uint8_t tag, const struct te
 	if (st == ST_OK)
 		st = decode_atom(d, &fun.function);
 	if (st == ST_OK)
-		st = decode(d, &arity);
+		st = decode_term(d, &arity);
 	if (st != ST_OK)
 		return st;
 	if (arity->type != TERM_INT || arity->integer < 0 || arity->integer > 255)
 		return ST_MALFORMED;
 	fun.arity = (unsigned)arity->integer;
-	return made(term_fun(d->arena, &fun), ret);
+	return set_result(term_fun(d->arena, &fun), ret);
 }
 
 /* Decode and discard n terms. Used to find the end of a closure's free variables. */
@@ -414,7 +414,7 @@ static enum status decode_fun(struct decoder *d, uint8_t tag, const struct term 
 {
 	struct term_fun fun = {.kind = TERM_FUN_OPAQUE};
 	const uint8_t *start = d->in.at - 1;
-	const uint8_t *unused;
+	const uint8_t *checksum;
 	enum status st;
 	uint32_t n_free;
 	uint32_t size;
@@ -423,8 +423,8 @@ static enum status decode_fun(struct decoder *d, uint8_t tag, const struct term 
 	(void)tag;
 	/* Size (including this field), arity, 16-byte checksum, index, number of free variables. */
 	if (cursor_u32(&d->in, &size) != ST_OK || cursor_u8(&d->in, &arity) != ST_OK ||
-	    cursor_bytes(&d->in, 16, &unused) != ST_OK || cursor_u32(&d->in, &fun.index) != ST_OK ||
-	    cursor_u32(&d->in, &n_free) != ST_OK)
+	    cursor_bytes(&d->in, 16, &checksum) != ST_OK ||
+	    cursor_u32(&d->in, &fun.index) != ST_OK || cursor_u32(&d->in, &n_free) != ST_OK)
 		return ST_MALFORMED;
 	st = decode_atom(d, &fun.module);
 	if (st == ST_OK)
@@ -433,13 +433,13 @@ static enum status decode_fun(struct decoder *d, uint8_t tag, const struct term 
 	if (st != ST_OK)
 		return st;
 	fun.arity = arity;
-	fun.uniq = (uint32_t)unused[0] << 24 | (uint32_t)unused[1] << 16 |
-	           (uint32_t)unused[2] << 8 | unused[3];
+	fun.uniq = (uint32_t)checksum[0] << 24 | (uint32_t)checksum[1] << 16 |
+	           (uint32_t)checksum[2] << 8 | checksum[3];
 	fun.raw = start;
 	fun.raw_len = (size_t)(d->in.at - start);
 	if (fun.raw_len != (size_t)size + 1)
 		return ST_MALFORMED;
-	return made(term_fun(d->arena, &fun), ret);
+	return set_result(term_fun(d->arena, &fun), ret);
 }
 
 typedef enum status decode_fn(struct decoder *d, uint8_t tag, const struct term **ret);
@@ -450,7 +450,7 @@ static decode_fn *const decoders[256] = {
     [ERL_SMALL_BIG_EXT] = decode_big,
     [ERL_LARGE_BIG_EXT] = decode_big,
     [ETF_NEW_FLOAT] = decode_float,
-    [ERL_FLOAT_EXT] = decode_old_float,
+    [ERL_FLOAT_EXT] = decode_legacy_float,
     [ERL_ATOM_UTF8_EXT] = decode_atom_utf8,
     [ERL_SMALL_ATOM_UTF8_EXT] = decode_atom_utf8,
     [ERL_ATOM_EXT] = decode_atom_latin1,
@@ -476,7 +476,7 @@ static decode_fn *const decoders[256] = {
 };
 
 /* Decode one term. Recursion is bounded by ETF_DEPTH_MAX. */
-static enum status decode(struct decoder *d, const struct term **ret)
+static enum status decode_term(struct decoder *d, const struct term **ret)
 {
 	enum status st;
 	uint8_t tag;
@@ -500,7 +500,7 @@ enum status term_decode_bare(struct arena *a, const uint8_t *bytes, size_t len, 
 {
 	struct decoder d = {.in = cursor_of(bytes, len), .arena = a};
 	const struct term *t;
-	enum status st = decode(&d, &t);
+	enum status st = decode_term(&d, &t);
 
 	if (st != ST_OK)
 		return st;

@@ -10,7 +10,7 @@
 
 /* NOLINTBEGIN(misc-no-recursion): recursion is bounded by TERM_DEPTH_MAX */
 
-static enum status encode(struct buf *b, const struct term *t);
+static enum status encode_term(struct buf *b, const struct term *t);
 
 static void encode_atom(struct buf *b, const char *text, size_t len)
 {
@@ -62,7 +62,7 @@ static void encode_float(struct buf *b, double v)
 	buf_u64(b, bits);
 }
 
-static void encode_identity(struct buf *b, const struct term *t)
+static void encode_identifier(struct buf *b, const struct term *t)
 {
 	const struct term_node_id *id = t->id;
 
@@ -108,12 +108,12 @@ static enum status encode_fun(struct buf *b, const struct term_fun *fun)
 
 static void encode_bytes(struct buf *b, const struct term_bytes *bytes)
 {
-	const bool whole = bytes->tail == 8;
+	const bool byte_aligned = bytes->tail_bits == 8;
 
-	buf_u8(b, whole ? ERL_BINARY_EXT : ERL_BIT_BINARY_EXT);
+	buf_u8(b, byte_aligned ? ERL_BINARY_EXT : ERL_BIT_BINARY_EXT);
 	buf_u32(b, (uint32_t)bytes->len);
-	if (!whole)
-		buf_u8(b, (uint8_t)bytes->tail);
+	if (!byte_aligned)
+		buf_u8(b, (uint8_t)bytes->tail_bits);
 	buf_bytes(b, bytes->base, bytes->len);
 }
 
@@ -148,8 +148,8 @@ static enum status encode_list(struct buf *b, const struct term *t)
 	buf_u8(b, ERL_LIST_EXT);
 	buf_u32(b, n);
 	for (; st == ST_OK && t->type == TERM_CONS; t = t->cons.tail)
-		st = encode(b, t->cons.head);
-	return st == ST_OK ? encode(b, t) : st;
+		st = encode_term(b, t->cons.head);
+	return st == ST_OK ? encode_term(b, t) : st;
 }
 
 static enum status encode_tuple(struct buf *b, const struct term *t)
@@ -164,7 +164,7 @@ static enum status encode_tuple(struct buf *b, const struct term *t)
 		buf_u32(b, (uint32_t)t->tuple.n);
 	}
 	for (size_t i = 0; st == ST_OK && i < t->tuple.n; i++)
-		st = encode(b, t->tuple.items[i]);
+		st = encode_term(b, t->tuple.items[i]);
 	return st;
 }
 
@@ -175,15 +175,15 @@ static enum status encode_map(struct buf *b, const struct term *t)
 	buf_u8(b, ERL_MAP_EXT);
 	buf_u32(b, (uint32_t)t->map.n);
 	for (size_t i = 0; st == ST_OK && i < t->map.n; i++) {
-		st = encode(b, t->map.keys[i]);
+		st = encode_term(b, t->map.keys[i]);
 		if (st == ST_OK)
-			st = encode(b, t->map.values[i]);
+			st = encode_term(b, t->map.values[i]);
 	}
 	return st;
 }
 
 /* Encode one term, stopping early on a buffer error. Recursion is bounded by TERM_DEPTH_MAX. */
-static enum status encode(struct buf *b, const struct term *t)
+static enum status encode_term(struct buf *b, const struct term *t)
 {
 	if (buf_status(b) != ST_OK)
 		return buf_status(b);
@@ -201,7 +201,7 @@ static enum status encode(struct buf *b, const struct term *t)
 	case TERM_REF:
 	case TERM_PORT:
 	case TERM_PID:
-		encode_identity(b, t);
+		encode_identifier(b, t);
 		return ST_OK;
 	case TERM_FUN:
 		return encode_fun(b, t->fun);
@@ -223,7 +223,7 @@ static enum status encode(struct buf *b, const struct term *t)
 
 enum status term_encode_bare(const struct term *t, struct buf *b)
 {
-	enum status st = encode(b, t);
+	enum status st = encode_term(b, t);
 
 	return st == ST_OK ? buf_status(b) : st;
 }

@@ -14,7 +14,7 @@ _Static_assert(sizeof(mp_limb_t) == sizeof(uint64_t) && GMP_NAIL_BITS == 0,
 enum { BYTES_MAX = INTEGER_BITS_MAX / 8 };
 
 /* A read-only GMP view of an integer term, which shares the term's limbs. */
-struct view {
+struct gmp_view {
 	mpz_t z;
 	mp_limb_t limb; /* storage for the magnitude of a TERM_INT */
 };
@@ -24,7 +24,7 @@ static uint64_t magnitude(int64_t v)
 	return v < 0 ? 0 - (uint64_t)v : (uint64_t)v;
 }
 
-static void view_init(struct view *v, const struct term *t)
+static void gmp_view_init(struct gmp_view *v, const struct term *t)
 {
 	assert(term_is_integer(t));
 	if (t->type == TERM_BIG) {
@@ -46,7 +46,7 @@ static bool fits_int64(const mpz_t z)
 	return bits == 64 && mpz_sgn(z) < 0 && mpz_scan1(z, 0) == 63;
 }
 
-static enum status settle(struct arena *a, const mpz_t z, const struct term **ret)
+static enum status term_from_mpz(struct arena *a, const mpz_t z, const struct term **ret)
 {
 	const struct term *t;
 	struct term_big big = {NULL, mpz_size(z), mpz_sgn(z) < 0};
@@ -68,7 +68,7 @@ static enum status settle(struct arena *a, const mpz_t z, const struct term **re
 	return ST_OK;
 }
 
-static enum status shift(mpz_t z, const mpz_t x, const struct term *count, bool left)
+static enum status compute_shift(mpz_t z, const mpz_t x, const struct term *count, bool left)
 {
 	int64_t n;
 
@@ -167,8 +167,8 @@ enum status integer_compute(struct arena *a, enum integer_op op, const struct te
                             const struct term *y, const struct term **ret)
 {
 	const bool is_shift = op == INTEGER_SHIFT_LEFT || op == INTEGER_SHIFT_RIGHT;
-	struct view vx;
-	struct view vy;
+	struct gmp_view vx;
+	struct gmp_view vy;
 	enum status st;
 	int64_t small;
 	mpz_t z;
@@ -184,13 +184,13 @@ enum status integer_compute(struct arena *a, enum integer_op op, const struct te
 		*ret = t;
 		return ST_OK;
 	}
-	view_init(&vx, x);
-	view_init(&vy, y);
+	gmp_view_init(&vx, x);
+	gmp_view_init(&vy, y);
 	mpz_init(z);
-	st =
-	    is_shift ? shift(z, vx.z, y, op == INTEGER_SHIFT_LEFT) : compute_big(z, op, vx.z, vy.z);
+	st = is_shift ? compute_shift(z, vx.z, y, op == INTEGER_SHIFT_LEFT)
+	              : compute_big(z, op, vx.z, vy.z);
 	if (st == ST_OK)
-		st = settle(a, z, ret);
+		st = term_from_mpz(a, z, ret);
 	mpz_clear(z);
 	return st;
 }
@@ -233,7 +233,7 @@ const struct term *integer_from_double(struct arena *a, double v)
 	if (v > -9.2e18 && v < 9.2e18)
 		return term_int(a, (int64_t)v);
 	mpz_init_set_d(z, v);
-	if (settle(a, z, &t) != ST_OK)
+	if (term_from_mpz(a, z, &t) != ST_OK)
 		t = NULL;
 	mpz_clear(z);
 	return t;
@@ -241,23 +241,23 @@ const struct term *integer_from_double(struct arena *a, double v)
 
 int integer_compare_double(const struct term *t, double v)
 {
-	struct view view;
+	struct gmp_view view;
 	int order;
 
-	view_init(&view, t);
+	gmp_view_init(&view, t);
 	order = mpz_cmp_d(view.z, v);
 	return (order > 0) - (order < 0);
 }
 
 static int compare_integers(const struct term *x, const struct term *y)
 {
-	struct view vx;
-	struct view vy;
+	struct gmp_view vx;
+	struct gmp_view vy;
 
 	if (x->type == TERM_INT && y->type == TERM_INT)
 		return (x->integer > y->integer) - (x->integer < y->integer);
-	view_init(&vx, x);
-	view_init(&vy, y);
+	gmp_view_init(&vx, x);
+	gmp_view_init(&vy, y);
 	return mpz_cmp(vx.z, vy.z);
 }
 
@@ -315,20 +315,20 @@ enum status integer_parse(struct arena *a, const char *text, size_t len, unsigne
 	free(copy);
 	if (negative)
 		mpz_neg(z, z);
-	st = settle(a, z, ret);
+	st = term_from_mpz(a, z, ret);
 	mpz_clear(z);
 	return st;
 }
 
-void integer_print(struct buf *b, const struct term *t, unsigned base, bool lower)
+void integer_print(struct buf *b, const struct term *t, unsigned base, bool lowercase)
 {
 	char small[72];
-	struct view view;
+	struct gmp_view view;
 	char *text = small;
 	size_t len;
 
 	assert(base >= 2 && base <= 36);
-	view_init(&view, t);
+	gmp_view_init(&view, t);
 	len = mpz_sizeinbase(view.z, (int)base) + 2;
 	if (len > sizeof small)
 		text = malloc(len);
@@ -336,7 +336,7 @@ void integer_print(struct buf *b, const struct term *t, unsigned base, bool lowe
 		b->st = b->st == ST_OK ? ST_NOMEM : b->st;
 		return;
 	}
-	(void)mpz_get_str(text, lower ? (int)base : -(int)base, view.z);
+	(void)mpz_get_str(text, lowercase ? (int)base : -(int)base, view.z);
 	buf_bytes(b, text, strlen(text));
 	if (text != small)
 		free(text);
@@ -356,23 +356,23 @@ enum status integer_from_bytes(struct arena *a, const uint8_t *bytes, size_t len
 	mpz_import(z, len, -1, 1, 0, 0, bytes);
 	if (negative)
 		mpz_neg(z, z);
-	st = settle(a, z, ret);
+	st = term_from_mpz(a, z, ret);
 	mpz_clear(z);
 	return st;
 }
 
 size_t integer_byte_count(const struct term *t)
 {
-	struct view view;
+	struct gmp_view view;
 
-	view_init(&view, t);
+	gmp_view_init(&view, t);
 	return integer_sign(t) == 0 ? 0 : (mpz_sizeinbase(view.z, 2) + 7) / 8;
 }
 
 void integer_to_bytes(const struct term *t, uint8_t *ret)
 {
-	struct view view;
+	struct gmp_view view;
 
-	view_init(&view, t);
+	gmp_view_init(&view, t);
 	(void)mpz_export(ret, NULL, -1, 1, 0, 0, view.z);
 }

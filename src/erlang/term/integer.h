@@ -51,7 +51,7 @@ CHECKED enum status integer_parse(struct arena *a, const char *text, size_t len,
 
 /* Append an integer term to b in the given base (2 to 36). Letters are uppercase unless lowercase
  * is set. */
-void integer_print(struct buf *b, const struct term *t, unsigned base, bool lower);
+void integer_print(struct buf *b, const struct term *t, unsigned base, bool lowercase);
 
 /* Create an integer term from a sign and a little-endian magnitude of len bytes. Returns ST_LIMIT
  * if the value is too large, or ST_NOMEM. */

@@ -13,9 +13,10 @@
 /* Characters of a printable binary that ~P shows per level of the depth limit. */
 enum { STRING_CHARS_PER_DEPTH = 4 };
 
-static bool measure(struct measurer *m, const struct term *t, unsigned depth, struct node *ret);
+static bool measure_subterm(struct measurer *m, const struct term *t, unsigned depth,
+                            struct layout_node *ret);
 
-static long characters(const char *text, size_t len)
+static long count_utf8_chars(const char *text, size_t len)
 {
 	long n = 0;
 
@@ -25,7 +26,7 @@ static long characters(const char *text, size_t len)
 }
 
 /* Initialize a leaf node with a copy of m->text. Returns false if out of memory. */
-static bool text_node(struct measurer *m, enum shape shape, struct node *ret)
+static bool init_text_node(struct measurer *m, enum layout_shape shape, struct layout_node *ret)
 {
 	ret->shape = shape;
 	ret->len = m->text.len;
@@ -34,11 +35,11 @@ static bool text_node(struct measurer *m, enum shape shape, struct node *ret)
 	ret->text = arena_copy(&m->scratch, m->text.base, m->text.len);
 	if (ret->text == NULL)
 		return false;
-	ret->width = characters(ret->text, ret->len);
+	ret->width = count_utf8_chars(ret->text, ret->len);
 	return true;
 }
 
-static bool fixed_node(const char *text, struct node *ret)
+static bool init_literal_node(const char *text, struct layout_node *ret)
 {
 	ret->shape = SHAPE_TEXT;
 	ret->text = text;
@@ -55,46 +56,48 @@ static bool list_is_text(const struct term *t)
 		const struct term *c = t->cons.head;
 
 		if (c->type != TERM_INT || c->integer < 0 || c->integer > 0xff ||
-		    !print_is_text((uint32_t)c->integer))
+		    !print_is_printable((uint32_t)c->integer))
 			return false;
 	}
 	return true;
 }
 
-static bool measure_string(struct measurer *m, const struct term *t, struct node *ret)
+static bool measure_string(struct measurer *m, const struct term *t, struct layout_node *ret)
 {
 	buf_u8(&m->text, '"');
 	for (; t->type == TERM_CONS; t = t->cons.tail)
 		print_char(&m->text, (uint32_t)t->cons.head->integer, '"', false);
 	buf_u8(&m->text, '"');
-	return text_node(m, SHAPE_TEXT, ret);
+	return init_text_node(m, SHAPE_TEXT, ret);
 }
 
-static bool kids_alloc(struct measurer *m, size_t n, struct node *ret, struct node **ret_kids)
+static bool alloc_children(struct measurer *m, size_t n, struct layout_node *ret,
+                           struct layout_node **ret_children)
 {
-	struct node *kids = arena_alloc(&m->scratch, (n + 1) * sizeof *kids);
+	struct layout_node *children = arena_alloc(&m->scratch, (n + 1) * sizeof *children);
 
-	ret->kids = kids;
+	ret->children = children;
 	ret->n = n;
-	*ret_kids = kids;
-	return kids != NULL;
+	*ret_children = children;
+	return children != NULL;
 }
 
-static unsigned deeper(unsigned depth, size_t by)
+static unsigned reduce_depth(unsigned depth, size_t by)
 {
 	return depth == 0 ? 0 : (unsigned)(depth - by);
 }
 
-static void sum_width(struct node *node, long brackets)
+static void sum_width(struct layout_node *node, long brackets)
 {
 	node->width = brackets + (node->n > 0 ? (long)node->n - 1 : 0);
 	for (size_t i = 0; i < node->n; i++)
-		node->width += node->kids[i].width;
+		node->width += node->children[i].width;
 }
 
-static bool measure_list(struct measurer *m, const struct term *t, unsigned depth, struct node *ret)
+static bool measure_list(struct measurer *m, const struct term *t, unsigned depth,
+                         struct layout_node *ret)
 {
-	struct node *kids;
+	struct layout_node *children;
 	size_t n = 0;
 
 	for (const struct term *l = t;; l = l->cons.tail) {
@@ -108,45 +111,46 @@ static bool measure_list(struct measurer *m, const struct term *t, unsigned dept
 	}
 	if (depth > 0 && n >= depth) {
 		n = depth;
-		ret->dots = true;
+		ret->truncated = true;
 	}
 	ret->shape = SHAPE_LIST;
-	if (!kids_alloc(m, n, ret, &kids))
+	if (!alloc_children(m, n, ret, &children))
 		return false;
 	for (size_t i = 0; i < n; i++) {
-		if (ret->dots && i + 1 == n)
-			(void)fixed_node("...", &kids[i]);
-		else if (!measure(m, t->type == TERM_CONS ? t->cons.head : t, deeper(depth, i + 1),
-		                  &kids[i]))
+		if (ret->truncated && i + 1 == n)
+			(void)init_literal_node("...", &children[i]);
+		else if (!measure_subterm(m, t->type == TERM_CONS ? t->cons.head : t,
+		                          reduce_depth(depth, i + 1), &children[i]))
 			return false;
 		t = t->type == TERM_CONS ? t->cons.tail : t;
 	}
-	if (ret->dots)
+	if (ret->truncated)
 		ret->improper = true;
 	sum_width(ret, 2);
 	return true;
 }
 
 static bool measure_tuple(struct measurer *m, const struct term *t, unsigned depth,
-                          struct node *ret)
+                          struct layout_node *ret)
 {
-	struct node *kids;
+	struct layout_node *children;
 	size_t shown = t->tuple.n;
 
 	if (depth == 1)
-		return fixed_node("{...}", ret);
+		return init_literal_node("{...}", ret);
 	if (depth > 0 && shown >= depth) {
 		shown = depth;
-		ret->dots = true;
+		ret->truncated = true;
 	}
 	ret->shape =
 	    t->tuple.n > 1 && t->tuple.items[0]->type == TERM_ATOM ? SHAPE_TAGGED : SHAPE_TUPLE;
-	if (!kids_alloc(m, shown, ret, &kids))
+	if (!alloc_children(m, shown, ret, &children))
 		return false;
 	for (size_t i = 0; i < shown; i++) {
-		if (ret->dots && i + 1 == shown)
-			(void)fixed_node("...", &kids[i]);
-		else if (!measure(m, t->tuple.items[i], deeper(depth, i + 1), &kids[i]))
+		if (ret->truncated && i + 1 == shown)
+			(void)init_literal_node("...", &children[i]);
+		else if (!measure_subterm(m, t->tuple.items[i], reduce_depth(depth, i + 1),
+		                          &children[i]))
 			return false;
 	}
 	sum_width(ret, 2);
@@ -154,37 +158,39 @@ static bool measure_tuple(struct measurer *m, const struct term *t, unsigned dep
 }
 
 static bool measure_pair(struct measurer *m, const struct term *key, const struct term *value,
-                         unsigned depth, struct node *ret)
+                         unsigned depth, struct layout_node *ret)
 {
-	struct node *kids;
+	struct layout_node *children;
 
 	ret->shape = SHAPE_PAIR;
-	if (!kids_alloc(m, 2, ret, &kids) || !measure(m, key, depth, &kids[0]) ||
-	    !measure(m, value, depth, &kids[1]))
+	if (!alloc_children(m, 2, ret, &children) ||
+	    !measure_subterm(m, key, depth, &children[0]) ||
+	    !measure_subterm(m, value, depth, &children[1]))
 		return false;
-	ret->width = kids[0].width + 4 + kids[1].width;
+	ret->width = children[0].width + 4 + children[1].width;
 	return true;
 }
 
-static bool measure_map(struct measurer *m, const struct term *t, unsigned depth, struct node *ret)
+static bool measure_map(struct measurer *m, const struct term *t, unsigned depth,
+                        struct layout_node *ret)
 {
-	struct node *kids;
+	struct layout_node *children;
 	size_t shown = t->map.n;
 
 	if (depth == 1)
-		return fixed_node("#{...}", ret);
+		return init_literal_node("#{...}", ret);
 	if (depth > 0 && shown >= depth) {
 		shown = depth;
-		ret->dots = true;
+		ret->truncated = true;
 	}
 	ret->shape = SHAPE_MAP;
-	if (!kids_alloc(m, shown, ret, &kids))
+	if (!alloc_children(m, shown, ret, &children))
 		return false;
 	for (size_t i = 0; i < shown; i++) {
-		if (ret->dots && i + 1 == shown)
-			(void)fixed_node("...", &kids[i]);
-		else if (!measure_pair(m, t->map.keys[i], t->map.values[i], deeper(depth, 1),
-		                       &kids[i]))
+		if (ret->truncated && i + 1 == shown)
+			(void)init_literal_node("...", &children[i]);
+		else if (!measure_pair(m, t->map.keys[i], t->map.values[i], reduce_depth(depth, 1),
+		                       &children[i]))
 			return false;
 	}
 	sum_width(ret, 3);
@@ -196,48 +202,48 @@ static bool measure_map(struct measurer *m, const struct term *t, unsigned depth
 static bool bytes_are_text(const struct term_bytes *bytes, size_t len)
 {
 	for (size_t i = 0; i < len; i++) {
-		if (!print_is_text(bytes->base[i]))
+		if (!print_is_printable(bytes->base[i]))
 			return false;
 	}
-	return len > 0 && bytes->tail == 8;
+	return len > 0 && bytes->tail_bits == 8;
 }
 
 /* Return whether a binary is printed as <<"..."/utf8>>: valid UTF-8, all printable and not all
  * ASCII. */
 static bool bytes_are_utf8(const struct term_bytes *bytes)
 {
-	bool wide = false;
+	bool multibyte = false;
 	uint32_t code;
 
 	for (size_t at = 0; at < bytes->len;) {
 		size_t width = utf8_read(bytes->base + at, bytes->len - at, &code);
 
-		if (width == 0 || !print_is_text(code))
+		if (width == 0 || !print_is_printable(code))
 			return false;
-		wide = wide || width > 1;
+		multibyte = multibyte || width > 1;
 		at += width;
 	}
-	return wide && bytes->tail == 8;
+	return multibyte && bytes->tail_bits == 8;
 }
 
 static bool measure_bytes(struct measurer *m, const struct term *t, unsigned depth,
-                          struct node *ret)
+                          struct layout_node *ret)
 {
 	const struct term_bytes *bytes = &t->bytes;
 	size_t shown = bytes->len;
-	const bool strings = !m->o->no_strings;
-	const bool utf8 = strings && m->o->unicode && bytes_are_utf8(bytes);
+	const bool strings = !m->options->no_strings;
+	const bool utf8 = strings && m->options->unicode && bytes_are_utf8(bytes);
 	uint32_t code;
 
 	if (bytes->len == 0)
-		return fixed_node("<<>>", ret);
+		return init_literal_node("<<>>", ret);
 	if (depth == 1)
-		return fixed_node("<<...>>", ret);
+		return init_literal_node("<<...>>", ret);
 	if (depth > 0 && shown > (size_t)STRING_CHARS_PER_DEPTH * (depth - 1))
 		shown = (size_t)STRING_CHARS_PER_DEPTH * (depth - 1);
 	if (!utf8 && !(strings && bytes_are_text(bytes, shown))) {
 		print_bytes(&m->text, t, depth);
-		return text_node(m, SHAPE_BYTES, ret);
+		return init_text_node(m, SHAPE_BYTES, ret);
 	}
 	buf_bytes(&m->text, "<<\"", 3);
 	for (size_t at = 0; at < shown;) {
@@ -246,29 +252,32 @@ static bool measure_bytes(struct measurer *m, const struct term *t, unsigned dep
 		code = bytes->base[at];
 		if (utf8)
 			width = utf8_read(bytes->base + at, bytes->len - at, &code);
-		print_char(&m->text, code, '"', m->o->unicode);
+		print_char(&m->text, code, '"', m->options->unicode);
 		at += width;
 	}
 	buf_printf(&m->text, "\"%s%s>>", utf8 ? "/utf8" : "", shown < bytes->len ? "..." : "");
-	return text_node(m, SHAPE_TEXT, ret);
+	return init_text_node(m, SHAPE_TEXT, ret);
 }
 
 /* Build the layout subtree for t. Recursion is bounded by TERM_DEPTH_MAX. */
-static bool measure(struct measurer *m, const struct term *t, unsigned depth, struct node *ret)
+static bool measure_subterm(struct measurer *m, const struct term *t, unsigned depth,
+                            struct layout_node *ret)
 {
 	memset(ret, 0, sizeof *ret);
 	buf_reset(&m->text);
 	switch ((enum term_type)t->type) {
 	case TERM_NIL:
-		return fixed_node("[]", ret);
+		return init_literal_node("[]", ret);
 	case TERM_CONS:
-		if (depth != 1 && !m->o->no_strings && list_is_text(t))
+		if (depth != 1 && !m->options->no_strings && list_is_text(t))
 			return measure_string(m, t, ret);
 		return measure_list(m, t, depth, ret);
 	case TERM_TUPLE:
-		return t->tuple.n == 0 ? fixed_node("{}", ret) : measure_tuple(m, t, depth, ret);
+		return t->tuple.n == 0 ? init_literal_node("{}", ret)
+		                       : measure_tuple(m, t, depth, ret);
 	case TERM_MAP:
-		return t->map.n == 0 ? fixed_node("#{}", ret) : measure_map(m, t, depth, ret);
+		return t->map.n == 0 ? init_literal_node("#{}", ret)
+		                     : measure_map(m, t, depth, ret);
 	case TERM_BINARY:
 		return measure_bytes(m, t, depth, ret);
 	case TERM_INT:
@@ -279,8 +288,8 @@ static bool measure(struct measurer *m, const struct term *t, unsigned depth, st
 	case TERM_FUN:
 	case TERM_PORT:
 	case TERM_PID:
-		print_leaf(&m->text, t, m->o->unicode);
-		return text_node(m, SHAPE_TEXT, ret);
+		print_leaf(&m->text, t, m->options->unicode);
+		return init_text_node(m, SHAPE_TEXT, ret);
 	}
 	return false;
 }
@@ -288,7 +297,7 @@ static bool measure(struct measurer *m, const struct term *t, unsigned depth, st
 void measure_init(struct measurer *m, const struct term_print_options *o)
 {
 	memset(m, 0, sizeof *m);
-	m->o = o;
+	m->options = o;
 	arena_init(&m->scratch, PRINT_SCRATCH_MAX);
 	buf_init(&m->text, PRINT_SCRATCH_MAX);
 }
@@ -299,8 +308,8 @@ void measure_close(struct measurer *m)
 	arena_close(&m->scratch);
 }
 
-bool measure_term(struct measurer *m, const struct term *t, struct node *ret)
+bool measure_term(struct measurer *m, const struct term *t, struct layout_node *ret)
 {
-	return measure(m, t, m->o->depth, ret);
+	return measure_subterm(m, t, m->options->depth, ret);
 }
 /* NOLINTEND(misc-no-recursion) */

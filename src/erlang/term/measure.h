@@ -4,7 +4,7 @@
 
 #include "erlang/term/term.h"
 
-enum shape {
+enum layout_shape {
 	SHAPE_TEXT,  /* never split across lines */
 	SHAPE_BYTES, /* <<1,2,3>>; may wrap after a comma */
 	SHAPE_LIST,
@@ -15,20 +15,20 @@ enum shape {
 };
 
 /* One subterm in the pretty-printer's layout tree. */
-struct node {
-	enum shape shape;
-	bool improper;           /* SHAPE_LIST: the last child follows a "|" */
-	bool dots;               /* the last child is "..." */
-	size_t n;                /* number of children */
-	long width;              /* width in characters if printed on one line */
-	const struct node *kids;
-	const char *text;        /* UTF-8 text of SHAPE_TEXT and SHAPE_BYTES */
-	size_t len;              /* length of text in bytes */
+struct layout_node {
+	enum layout_shape shape;
+	bool improper;  /* SHAPE_LIST: the last child follows a "|" */
+	bool truncated; /* the last child is "..." */
+	size_t n;       /* number of children */
+	long width;     /* width in characters if printed on one line */
+	const struct layout_node *children;
+	const char *text; /* UTF-8 text of SHAPE_TEXT and SHAPE_BYTES */
+	size_t len;       /* length of text in bytes */
 };
 
 /* State for building the layout tree of a term. */
 struct measurer {
-	const struct term_print_options *o;
+	const struct term_print_options *options;
 	struct arena scratch; /* owns the layout nodes */
 	struct buf text;      /* text of the current leaf */
 };
@@ -41,6 +41,6 @@ void measure_close(struct measurer *m);
 
 /* Build the pretty-printer's layout tree for t, with its root in *ret. The tree is valid until
  * measure_close(). Returns false if scratch memory is exhausted. */
-bool measure_term(struct measurer *m, const struct term *t, struct node *ret);
+bool measure_term(struct measurer *m, const struct term *t, struct layout_node *ret);
 
 #endif

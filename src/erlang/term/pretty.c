@@ -13,13 +13,13 @@
 
 struct printer {
 	struct buf *out;
-	long line_max;   /* line width in columns */
-	long chars_max;  /* maximum characters per line, excluding indentation */
+	long line_max;  /* line width in columns */
+	long chars_max; /* maximum characters per line, excluding indentation */
 	/* indentation of tagged tuple elements; <= 0 aligns them after the tag */
 	long tag_indent;
 };
 
-static void write_line(struct printer *p, const struct node *node)
+static void write_unwrapped(struct printer *p, const struct layout_node *node)
 {
 	static const char *const open[] = {
 	    [SHAPE_LIST] = "[", [SHAPE_TUPLE] = "{", [SHAPE_TAGGED] = "{", [SHAPE_MAP] = "#{"};
@@ -30,302 +30,308 @@ static void write_line(struct printer *p, const struct node *node)
 		return;
 	}
 	if (node->shape == SHAPE_PAIR) {
-		write_line(p, &node->kids[0]);
+		write_unwrapped(p, &node->children[0]);
 		buf_bytes(p->out, " => ", 4);
-		write_line(p, &node->kids[1]);
+		write_unwrapped(p, &node->children[1]);
 		return;
 	}
 	buf_bytes(p->out, open[node->shape], strlen(open[node->shape]));
 	for (size_t i = 0; i < node->n; i++) {
 		if (i > 0)
 			buf_u8(p->out, list && node->improper && i + 1 == node->n ? '|' : ',');
-		write_line(p, &node->kids[i]);
+		write_unwrapped(p, &node->children[i]);
 	}
 	buf_u8(p->out, list ? ']' : '}');
 }
 
 /* The output position at which the pretty-printer lays out a node. */
-struct place {
-	long col;    /* column of the node's first character, 1-based */
-	long indent; /* indentation of the container's continuation lines */
-	long last;   /* number of closing brackets directly after the node */
-	long width;  /* characters already on this line, excluding indentation */
+struct layout_pos {
+	long col;       /* column of the node's first character, 1-based */
+	long indent;    /* indentation of the container's continuation lines */
+	long n_closing; /* number of closing brackets directly after the node */
+	long width;     /* characters already on this line, excluding indentation */
 };
 
-static bool is_flat(const struct node *node)
+static bool is_flat(const struct layout_node *node)
 {
 	if (node->shape == SHAPE_PAIR)
-		return node->kids[0].shape == SHAPE_TEXT && node->kids[1].shape == SHAPE_TEXT;
+		return node->children[0].shape == SHAPE_TEXT &&
+		       node->children[1].shape == SHAPE_TEXT;
 	return node->shape == SHAPE_TEXT;
 }
 
-static bool fits(const struct printer *p, const struct node *node, const struct place *at)
+static bool fits_on_line(const struct printer *p, const struct layout_node *node,
+                         const struct layout_pos *pos)
 {
-	return node->width < p->line_max - at->col - at->last &&
-	       node->width + at->width + at->last <= p->chars_max;
+	return node->width < p->line_max - pos->col - pos->n_closing &&
+	       node->width + pos->width + pos->n_closing <= p->chars_max;
 }
 
 /* Return whether another element and its leading comma fit on the current line. n_closing is the
  * number of closing brackets after it. */
-static bool follows(const struct printer *p, const struct node *node, const struct place *at,
-                    long last)
+static bool fits_after_comma(const struct printer *p, const struct layout_node *node,
+                             const struct layout_pos *pos, long n_closing)
 {
 	long width = node->width + 1;
 
 	if (!is_flat(node))
 		return false;
-	if (last == 0)
-		last = 1; /* reserve a column for the trailing comma */
-	return width < p->line_max - at->col - last && at->width + width + last <= p->chars_max;
+	if (n_closing == 0)
+		n_closing = 1; /* reserve a column for the trailing comma */
+	return width < p->line_max - pos->col - n_closing &&
+	       pos->width + width + n_closing <= p->chars_max;
 }
 
 /* Print a node with line breaks. If p->out is NULL, do a dry run instead, which returns false if
  * p->tag_indent leaves too little space. */
-static bool lay_out(struct printer *p, const struct node *node, struct place at);
+static bool lay_out_node(struct printer *p, const struct layout_node *node, struct layout_pos pos);
 
-static void put(struct printer *p, const char *text)
+static void emit_text(struct printer *p, const char *text)
 {
 	if (p->out != NULL)
 		buf_bytes(p->out, text, strlen(text));
 }
 
-static void put_line(struct printer *p, const struct node *node)
+static void emit_unwrapped(struct printer *p, const struct layout_node *node)
 {
 	if (p->out != NULL)
-		write_line(p, node);
+		write_unwrapped(p, node);
 }
 
-static void new_line(struct printer *p, long indent)
+static void emit_newline(struct printer *p, long indent)
 {
-	uint8_t *at;
+	uint8_t *pos;
 
 	if (p->out == NULL)
 		return;
 	buf_u8(p->out, '\n');
-	at = buf_extend(p->out, (size_t)indent);
-	if (at != NULL)
-		memset(at, ' ', (size_t)indent);
+	pos = buf_extend(p->out, (size_t)indent);
+	if (pos != NULL)
+		memset(pos, ' ', (size_t)indent);
 }
 
 /* Lay out key => value. *ret_used receives the columns used, or the full line width if the pair is
  * compound or was wrapped. */
-static bool lay_out_pair(struct printer *p, const struct node *pair, struct place at,
+static bool lay_out_pair(struct printer *p, const struct layout_node *pair, struct layout_pos pos,
                          long *ret_used)
 {
 	const long indent = p->tag_indent > 0 ? p->tag_indent : 4;
-	struct place value = {at.col + indent, at.indent + indent, at.last, 0};
+	struct layout_pos value = {pos.col + indent, pos.indent + indent, pos.n_closing, 0};
 
 	*ret_used = p->line_max;
-	if (fits(p, pair, &at)) {
-		put_line(p, pair);
+	if (fits_on_line(p, pair, &pos)) {
+		emit_unwrapped(p, pair);
 		if (is_flat(pair))
 			*ret_used = pair->width;
 		return true;
 	}
-	if (!lay_out(p, &pair->kids[0], at))
+	if (!lay_out_node(p, &pair->children[0], pos))
 		return false;
-	put(p, " =>");
-	new_line(p, value.indent);
-	return lay_out(p, &pair->kids[1], value);
+	emit_text(p, " =>");
+	emit_newline(p, value.indent);
+	return lay_out_node(p, &pair->children[1], value);
 }
 
-static bool lay_out_element(struct printer *p, const struct node *node, struct place at,
-                            long *ret_used)
+static bool lay_out_element(struct printer *p, const struct layout_node *node,
+                            struct layout_pos pos, long *ret_used)
 {
 	if (node->shape == SHAPE_PAIR)
-		return lay_out_pair(p, node, at, ret_used);
-	if (is_flat(node) && fits(p, node, &at)) {
-		put_line(p, node);
+		return lay_out_pair(p, node, pos, ret_used);
+	if (is_flat(node) && fits_on_line(p, node, &pos)) {
+		emit_unwrapped(p, node);
 		*ret_used = node->width;
 		return true;
 	}
 	*ret_used = p->line_max;
-	return lay_out(p, node, at);
+	return lay_out_node(p, node, pos);
 }
 
 /* Return the number of closing brackets directly after child i. A child that precedes "|" or "..."
  * is also treated as the last one. */
-static long last_of(const struct node *node, size_t i, const struct place *at)
+static long count_closing_brackets(const struct layout_node *node, size_t i,
+                                   const struct layout_pos *pos)
 {
-	const size_t tail = node->dots || (node->shape == SHAPE_LIST && node->improper);
+	const size_t tail = node->truncated || (node->shape == SHAPE_LIST && node->improper);
 
-	return i + 1 + tail >= node->n ? at->last + 1 : 0;
+	return i + 1 + tail >= node->n ? pos->n_closing + 1 : 0;
 }
 
 /* Lay out the children from index i on; the earlier ones have already been printed. col0 is the
  * column of elements that start a new line. */
-static bool lay_out_rest(struct printer *p, const struct node *node, size_t i, long col0,
-                         struct place at)
+static bool lay_out_rest(struct printer *p, const struct layout_node *node, size_t i, long col0,
+                         struct layout_pos pos)
 {
 	const bool list = node->shape == SHAPE_LIST;
 
 	for (; i < node->n; i++) {
-		const struct node *kid = &node->kids[i];
+		const struct layout_node *child = &node->children[i];
 		const bool end = i + 1 == node->n;
 		const bool bar = list && node->improper && end;
-		const long last = last_of(node, i, &at);
-		struct place start;
+		const long n_closing = count_closing_brackets(node, i, &pos);
+		struct layout_pos start;
 		long used;
 
-		put(p, bar ? "|" : ",");
-		if (node->dots && end) {
-			put_line(p, kid);
+		emit_text(p, bar ? "|" : ",");
+		if (node->truncated && end) {
+			emit_unwrapped(p, child);
 			return true;
 		}
-		if (follows(p, kid, &at, last)) {
-			put_line(p, kid);
-			at.col += kid->width + 1;
-			at.width += kid->width + 1;
+		if (fits_after_comma(p, child, &pos, n_closing)) {
+			emit_unwrapped(p, child);
+			pos.col += child->width + 1;
+			pos.width += child->width + 1;
 			continue;
 		}
-		new_line(p, at.indent);
+		emit_newline(p, pos.indent);
 		/* As in Erlang, the dry run measures an improper tail from the current column. */
-		start = (struct place){bar && p->out == NULL ? at.col : col0, at.indent, last, 0};
-		if (!lay_out_element(p, kid, start, &used))
+		start = (struct layout_pos){bar && p->out == NULL ? pos.col : col0, pos.indent,
+		                            n_closing, 0};
+		if (!lay_out_element(p, child, start, &used))
 			return false;
-		at.col = col0 + used;
-		at.width = used;
+		pos.col = col0 + used;
+		pos.width = used;
 	}
 	return true;
 }
 
-static bool lay_out_elements(struct printer *p, const struct node *node, size_t i, struct place at)
+static bool lay_out_elements(struct printer *p, const struct layout_node *node, size_t i,
+                             struct layout_pos pos)
 {
-	const long col0 = at.col;
-	struct place first = at;
+	const long col0 = pos.col;
+	struct layout_pos first = pos;
 	const bool pairs = node->shape == SHAPE_MAP;
 	long used;
 
 	assert(i < node->n);
-	first.last = last_of(node, i, &at);
-	if (node->dots && i + 1 == node->n) {
-		put_line(p, &node->kids[i]);
+	first.n_closing = count_closing_brackets(node, i, &pos);
+	if (node->truncated && i + 1 == node->n) {
+		emit_unwrapped(p, &node->children[i]);
 		return true;
 	}
-	if (!lay_out_element(p, &node->kids[i], first, &used))
+	if (!lay_out_element(p, &node->children[i], first, &used))
 		return false;
-	at.col += used;
-	at.width = pairs && p->out != NULL ? used : at.width + used;
-	return lay_out_rest(p, node, i + 1, col0, at);
+	pos.col += used;
+	pos.width = pairs && p->out != NULL ? used : pos.width + used;
+	return lay_out_rest(p, node, i + 1, col0, pos);
 }
 
-static bool lay_out_tagged(struct printer *p, const struct node *node, struct place at)
+static bool lay_out_tagged(struct printer *p, const struct layout_node *node, struct layout_pos pos)
 {
-	const struct node *tag = &node->kids[0];
-	const long behind = tag->width + 2;
-	const bool under = p->tag_indent > 0 && behind > p->tag_indent;
-	const long indent = under ? p->tag_indent : behind;
-	const long tag_col = at.col + behind;
-	const long col0 = at.col + indent;
-	bool room;
+	const struct layout_node *tag = &node->children[0];
+	const long tag_width = tag->width + 2;
+	const bool fixed_indent = p->tag_indent > 0 && tag_width > p->tag_indent;
+	const long indent = fixed_indent ? p->tag_indent : tag_width;
+	const long tag_col = pos.col + tag_width;
+	const long col0 = pos.col + indent;
+	bool has_space;
 
-	if (under)
-		room = p->chars_max + col0 <= p->line_max || col0 <= p->line_max / 2;
+	if (fixed_indent)
+		has_space = p->chars_max + col0 <= p->line_max || col0 <= p->line_max / 2;
 	else
-		room = p->chars_max + tag_col < p->line_max || tag_col < p->line_max / 2;
-	if (p->out == NULL && !room)
+		has_space = p->chars_max + tag_col < p->line_max || tag_col < p->line_max / 2;
+	if (p->out == NULL && !has_space)
 		return false;
-	put_line(p, tag);
-	at.indent += indent;
-	at.col = tag_col;
-	at.width += tag->width;
-	if (under)
-		return lay_out_rest(p, node, 1, col0, at);
-	put(p, ",");
-	at.width++;
-	return lay_out_elements(p, node, 1, at);
+	emit_unwrapped(p, tag);
+	pos.indent += indent;
+	pos.col = tag_col;
+	pos.width += tag->width;
+	if (fixed_indent)
+		return lay_out_rest(p, node, 1, col0, pos);
+	emit_text(p, ",");
+	pos.width++;
+	return lay_out_elements(p, node, 1, pos);
 }
 
 /* Print a binary as <<1,2,3>>, wrapping lines only between bytes. */
-static void lay_out_bytes(struct printer *p, const struct node *node, struct place at)
+static void lay_out_bytes(struct printer *p, const struct layout_node *node, struct layout_pos pos)
 {
-	long room = p->line_max - (at.col + 2);
+	long columns = p->line_max - (pos.col + 2);
 	const char *text = node->text + 2;
 	const char *end = node->text + node->len - 2;
 	long left;
 
 	if (p->out == NULL)
 		return;
-	if (room > p->chars_max - 4 - at.width)
-		room = p->chars_max - 4 - at.width;
-	room = room - at.last < 8 ? 8 : room - at.last;
-	left = room;
-	put(p, "<<");
+	if (columns > p->chars_max - 4 - pos.width)
+		columns = p->chars_max - 4 - pos.width;
+	columns = columns - pos.n_closing < 8 ? 8 : columns - pos.n_closing;
+	left = columns;
+	emit_text(p, "<<");
 	while (text < end) {
 		const char *comma = memchr(text, ',', (size_t)(end - text));
 		const long len = (long)((comma == NULL ? end : comma + 1) - text);
 
 		if (len > left) {
-			new_line(p, at.indent + 2);
-			left = room;
+			emit_newline(p, pos.indent + 2);
+			left = columns;
 		}
 		buf_bytes(p->out, text, (size_t)len);
 		left -= len;
 		text += len;
 	}
-	put(p, ">>");
+	emit_text(p, ">>");
 }
 
 /* Recursion is bounded by TERM_DEPTH_MAX. */
-static bool lay_out(struct printer *p, const struct node *node, struct place at)
+static bool lay_out_node(struct printer *p, const struct layout_node *node, struct layout_pos pos)
 {
 	const long open = node->shape == SHAPE_MAP ? 2 : 1;
 	const bool list = node->shape == SHAPE_LIST;
 	bool ok;
 
-	if (node->shape == SHAPE_TEXT || fits(p, node, &at)) {
-		put_line(p, node);
+	if (node->shape == SHAPE_TEXT || fits_on_line(p, node, &pos)) {
+		emit_unwrapped(p, node);
 		return true;
 	}
 	if (node->shape == SHAPE_BYTES) {
-		lay_out_bytes(p, node, at);
+		lay_out_bytes(p, node, pos);
 		return true;
 	}
-	put(p, list ? "[" : node->shape == SHAPE_MAP ? "#{" : "{");
-	at.width += 1;
+	emit_text(p, list ? "[" : node->shape == SHAPE_MAP ? "#{" : "{");
+	pos.width += 1;
 	if (node->shape == SHAPE_TAGGED) {
-		ok = lay_out_tagged(p, node, at);
+		ok = lay_out_tagged(p, node, pos);
 	} else {
-		at.col += open;
-		at.indent += open;
-		at.width += p->out == NULL && node->shape == SHAPE_MAP;
-		ok = lay_out_elements(p, node, 0, at);
+		pos.col += open;
+		pos.indent += open;
+		pos.width += p->out == NULL && node->shape == SHAPE_MAP;
+		ok = lay_out_elements(p, node, 0, pos);
 	}
-	put(p, list ? "]" : "}");
+	emit_text(p, list ? "]" : "}");
 	return ok;
 }
 
 /* Choose the indentation for tagged tuples: aligned after the tag (-1) if the whole term fits that
  * way, otherwise 4 columns, or 1 as a last resort. */
-static long choose_indent(struct printer *p, const struct node *root, struct place at)
+static long choose_indent(struct printer *p, const struct layout_node *root, struct layout_pos pos)
 {
 	struct buf *out = p->out;
 	long chosen = 1;
 
 	p->out = NULL;
 	p->tag_indent = -1;
-	if (lay_out(p, root, at)) {
+	if (lay_out_node(p, root, pos)) {
 		chosen = -1;
 	} else {
 		p->tag_indent = 4;
-		if (lay_out(p, root, at))
+		if (lay_out_node(p, root, pos))
 			chosen = 4;
 	}
 	p->out = out;
 	return chosen;
 }
 
-static void print_nodes(struct printer *p, const struct node *root, long column)
+static void print_nodes(struct printer *p, const struct layout_node *root, long column)
 {
-	struct place at = {column, column - 1, 0, 0};
+	struct layout_pos pos = {column, column - 1, 0, 0};
 
 	p->chars_max = root->width;
 	if (p->line_max == 0 || root->width < p->line_max - column || root->shape == SHAPE_TEXT) {
-		write_line(p, root);
+		write_unwrapped(p, root);
 		return;
 	}
-	p->tag_indent = choose_indent(p, root, at);
-	(void)lay_out(p, root, at);
+	p->tag_indent = choose_indent(p, root, pos);
+	(void)lay_out_node(p, root, pos);
 }
 
 void term_print_with(struct buf *b, const struct term *t, const struct term_print_options *o)
@@ -333,7 +339,7 @@ void term_print_with(struct buf *b, const struct term *t, const struct term_prin
 	struct term_print_options options = *o;
 	struct printer p = {.out = b, .line_max = (long)o->width};
 	struct measurer m;
-	struct node root;
+	struct layout_node root;
 
 	if (!o->pretty) {
 		options.no_strings = true;

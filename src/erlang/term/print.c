@@ -13,14 +13,14 @@
 
 /* NOLINTBEGIN(misc-no-recursion): recursion is bounded by TERM_DEPTH_MAX */
 
-void print_code(struct buf *b, uint32_t code)
+void print_code_point(struct buf *b, uint32_t code)
 {
 	uint8_t bytes[4];
 
 	buf_bytes(b, bytes, utf8_write(bytes, code));
 }
 
-bool print_is_text(uint32_t code)
+bool print_is_printable(uint32_t code)
 {
 	return (code >= ' ' && code <= '~') || (code >= 0xa0 && code <= 0xff) ||
 	       (code >= '\b' && code <= '\r') || code == 27;
@@ -35,7 +35,7 @@ void print_char(struct buf *b, uint32_t code, char quote, bool unicode)
 		return;
 	}
 	if ((code >= ' ' && code <= '~') || (code >= 0xa0 && (code <= 0xff || unicode))) {
-		print_code(b, code);
+		print_code_point(b, code);
 		return;
 	}
 	if (code > 0xff) {
@@ -116,7 +116,7 @@ static void print_atom(struct buf *b, const char *text, size_t len, bool unicode
 
 /* Increment the last mantissa digit of "d.ddde+xx" in place, with carry. Returns false on
  * overflow. */
-static bool raise_last_digit(char *text)
+static bool increment_last_digit(char *text)
 {
 	char *at = strchr(text, 'e') - 1;
 
@@ -135,12 +135,12 @@ static bool raise_last_digit(char *text)
 /* Format v with the given precision and return whether the text parses back to v. The next higher
  * decimal is tried too: at a power of two, doubles are spaced more closely below than above, so it
  * may round-trip when the nearest one does not. */
-static bool decimal_of(double v, int precision, char *text, size_t cap)
+static bool format_round_trip(double v, int precision, char *text, size_t cap)
 {
 	(void)snprintf(text, cap, "%.*e", precision, v);
 	if (strtod(text, NULL) == v)
 		return true;
-	return raise_last_digit(text) && strtod(text, NULL) == v;
+	return increment_last_digit(text) && strtod(text, NULL) == v;
 }
 
 /* Find the shortest decimal 0.d1d2d3... * 10^exponent that parses back to v, which must be
@@ -151,7 +151,7 @@ static int shortest_digits(double v, char digits[20], int *exponent)
 	int precision = 0;
 	int n = 0;
 
-	while (!decimal_of(v, precision, text, sizeof text) && precision < 17)
+	while (!format_round_trip(v, precision, text, sizeof text) && precision < 17)
 		precision++;
 	*exponent = (int)strtol(strchr(text, 'e') + 1, NULL, 10) + 1;
 	for (const char *c = text; *c != 'e'; c++) {
@@ -164,7 +164,7 @@ static int shortest_digits(double v, char digits[20], int *exponent)
 	return n;
 }
 
-static void print_plain(struct buf *b, const char *digits, int n, int exponent)
+static void print_fixed_point(struct buf *b, const char *digits, int n, int exponent)
 {
 	if (exponent <= 0) {
 		buf_printf(b, "0.%.*s%s", -exponent, "0000000000000000000000", digits);
@@ -199,7 +199,7 @@ void term_print_float(struct buf *b, double v)
 	else
 		plain_len = exponent >= n ? exponent + 2 : n + 1;
 	if (v < scientific_from && plain_len <= (int)strlen(scientific))
-		print_plain(b, digits, n, exponent);
+		print_fixed_point(b, digits, n, exponent);
 	else
 		buf_bytes(b, scientific, strlen(scientific));
 }
@@ -276,11 +276,11 @@ void print_bytes(struct buf *b, const struct term *t, size_t max)
 			buf_bytes(b, "...", 3);
 			break;
 		}
-		if (i + 1 < bytes->len || bytes->tail == 8)
+		if (i + 1 < bytes->len || bytes->tail_bits == 8)
 			buf_printf(b, "%u", (unsigned)bytes->base[i]);
 		else
-			buf_printf(b, "%u:%u", (unsigned)(bytes->base[i] >> (8 - bytes->tail)),
-			           bytes->tail);
+			buf_printf(b, "%u:%u", (unsigned)(bytes->base[i] >> (8 - bytes->tail_bits)),
+			           bytes->tail_bits);
 	}
 	buf_bytes(b, ">>", 2);
 }
@@ -289,12 +289,12 @@ static void write_term(struct buf *b, const struct term *t, bool unicode);
 
 static void write_list(struct buf *b, const struct term *t, bool unicode)
 {
-	char before = '[';
+	char separator = '[';
 
 	for (; t->type == TERM_CONS && buf_status(b) == ST_OK; t = t->cons.tail) {
-		buf_u8(b, (uint8_t)before);
+		buf_u8(b, (uint8_t)separator);
 		write_term(b, t->cons.head, unicode);
-		before = ',';
+		separator = ',';
 	}
 	if (t->type != TERM_NIL && t->type != TERM_CONS) {
 		buf_u8(b, '|');

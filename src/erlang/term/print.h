@@ -18,9 +18,9 @@ void print_bytes(struct buf *b, const struct term *t, size_t max);
 
 /* Return whether a code point is printable Latin-1, the test that Erlang's ~p uses to detect
  * strings. */
-bool print_is_text(uint32_t code);
+bool print_is_printable(uint32_t code);
 
 /* Append a Unicode code point to b as UTF-8, without escaping. */
-void print_code(struct buf *b, uint32_t code);
+void print_code_point(struct buf *b, uint32_t code);
 
 #endif

@@ -221,7 +221,8 @@ const struct term *term_string(struct arena *a, const char *utf8)
 
 /* Accumulate the depth and weight of a compound term from its children. Returns false if a child is
  * NULL. */
-static bool sum_up(const struct term *const items[], size_t n, size_t *depth, uint64_t *weight)
+static bool add_depth_and_weight(const struct term *const items[], size_t n, size_t *depth,
+                                 uint64_t *weight)
 {
 	for (size_t i = 0; i < n; i++) {
 		if (items[i] == NULL)
@@ -242,7 +243,7 @@ const struct term *term_tuple(struct arena *a, const struct term *const items[],
 
 	if (n == 0)
 		return &empty_tuple;
-	if (!sum_up(items, n, &depth, &weight))
+	if (!add_depth_and_weight(items, n, &depth, &weight))
 		return NULL;
 	t = term_alloc(a, TERM_TUPLE, depth, weight);
 	copy = t == NULL ? NULL : arena_alloc(a, n * sizeof *copy);
@@ -269,7 +270,7 @@ const struct term *term_tuple3(struct arena *a, const struct term *x, const stru
 	return term_tuple(a, items, 3);
 }
 
-struct pair {
+struct map_pair {
 	const struct term *key;
 	const struct term *value;
 	size_t order; /* input position; the last duplicate key wins */
@@ -277,8 +278,8 @@ struct pair {
 
 static int pair_compare(const void *x, const void *y)
 {
-	const struct pair *p = x;
-	const struct pair *q = y;
+	const struct map_pair *p = x;
+	const struct map_pair *q = y;
 	int order = term_compare(p->key, q->key, true);
 
 	if (order != 0)
@@ -287,7 +288,7 @@ static int pair_compare(const void *x, const void *y)
 }
 
 /* Sort pairs by key, keeping only the last pair for each key. Returns the new count. */
-static size_t pairs_settle(struct pair *pairs, size_t n)
+static size_t sort_and_dedup_pairs(struct map_pair *pairs, size_t n)
 {
 	size_t kept = 0;
 
@@ -300,7 +301,7 @@ static size_t pairs_settle(struct pair *pairs, size_t n)
 	return kept;
 }
 
-static bool keys_ascend(const struct term *const keys[], size_t n)
+static bool keys_are_sorted(const struct term *const keys[], size_t n)
 {
 	for (size_t i = 1; i < n; i++) {
 		if (term_compare(keys[i - 1], keys[i], true) >= 0)
@@ -310,15 +311,16 @@ static bool keys_ascend(const struct term *const keys[], size_t n)
 }
 
 /* Create a map from keys that are already sorted and unique. */
-static const struct term *map_of(struct arena *a, const struct term *const keys[],
-                                 const struct term *const values[], size_t n)
+static const struct term *map_from_sorted(struct arena *a, const struct term *const keys[],
+                                          const struct term *const values[], size_t n)
 {
 	const struct term **copy;
 	struct term *t;
 	size_t depth = 1;
 	uint64_t weight = 1;
 
-	if (!sum_up(keys, n, &depth, &weight) || !sum_up(values, n, &depth, &weight))
+	if (!add_depth_and_weight(keys, n, &depth, &weight) ||
+	    !add_depth_and_weight(values, n, &depth, &weight))
 		return NULL;
 	t = term_alloc(a, TERM_MAP, depth, weight);
 	copy = t == NULL ? NULL : arena_alloc(a, (2 * n + 1) * sizeof *copy);
@@ -338,30 +340,30 @@ const struct term *term_map(struct arena *a, const struct term *const keys[],
                             const struct term *const values[], size_t n)
 {
 	const struct term **sorted;
-	struct pair *pairs;
+	struct map_pair *pairs;
 
 	for (size_t i = 0; i < n; i++) {
 		if (keys[i] == NULL || values[i] == NULL)
 			return NULL;
 	}
-	if (keys_ascend(keys, n))
-		return map_of(a, keys, values, n);
+	if (keys_are_sorted(keys, n))
+		return map_from_sorted(a, keys, values, n);
 	pairs = arena_alloc(a, n * sizeof *pairs);
 	sorted = arena_alloc(a, 2 * n * sizeof *sorted);
 	if (pairs == NULL || sorted == NULL)
 		return NULL;
 	for (size_t i = 0; i < n; i++)
-		pairs[i] = (struct pair){keys[i], values[i], i};
-	n = pairs_settle(pairs, n);
+		pairs[i] = (struct map_pair){keys[i], values[i], i};
+	n = sort_and_dedup_pairs(pairs, n);
 	for (size_t i = 0; i < n; i++) {
 		sorted[i] = pairs[i].key;
 		sorted[n + i] = pairs[i].value;
 	}
-	return map_of(a, sorted, sorted + n, n);
+	return map_from_sorted(a, sorted, sorted + n, n);
 }
 
-static const struct term *identity(struct arena *a, enum term_type type,
-                                   const struct term_node_id *id)
+static const struct term *make_identifier(struct arena *a, enum term_type type,
+                                          const struct term_node_id *id)
 {
 	struct term *t = term_alloc(a, type, 1, 1);
 	struct term_node_id *copy = t == NULL ? NULL : arena_alloc(a, sizeof *copy);
@@ -384,18 +386,18 @@ static const struct term *identity(struct arena *a, enum term_type type,
 
 const struct term *term_pid(struct arena *a, const struct term_node_id *id)
 {
-	return identity(a, TERM_PID, id);
+	return make_identifier(a, TERM_PID, id);
 }
 
 const struct term *term_port(struct arena *a, const struct term_node_id *id)
 {
-	return identity(a, TERM_PORT, id);
+	return make_identifier(a, TERM_PORT, id);
 }
 
 const struct term *term_ref(struct arena *a, const struct term_node_id *id)
 {
 	assert(id->n_words >= 1 && id->n_words <= 5);
-	return identity(a, TERM_REF, id);
+	return make_identifier(a, TERM_REF, id);
 }
 
 const struct term *term_fun(struct arena *a, const struct term_fun *fun)
@@ -471,7 +473,7 @@ const struct term *term_copy(struct arena *a, const struct term *t)
 	case TERM_REF:
 	case TERM_PORT:
 	case TERM_PID:
-		return identity(a, (enum term_type)t->type, t->id);
+		return make_identifier(a, (enum term_type)t->type, t->id);
 	case TERM_FUN:
 		return term_fun(a, t->fun);
 	case TERM_BINARY:

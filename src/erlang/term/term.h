@@ -47,8 +47,8 @@ struct term;
 /* A borrowed view of the contents of a binary or bitstring. */
 struct term_bytes {
 	const uint8_t *base;
-	size_t len;    /* length in bytes, including a partial last byte */
-	unsigned tail; /* bits used in the last byte, 1..8; 8 for a binary */
+	size_t len;         /* length in bytes, including a partial last byte */
+	unsigned tail_bits; /* bits used in the last byte, 1..8; 8 for a binary */
 };
 
 /* The fields of an Erlang pid, port or reference, as in the external term format. */
@@ -201,7 +201,7 @@ const struct term *term_map_get(const struct term *t, const struct term *key);
 const struct term_node_id *term_node_id(const struct term *t);
 
 /* Return the fields of t, which must be a TERM_FUN. */
-const struct term_fun *term_fun_of(const struct term *t);
+const struct term_fun *term_fun_value(const struct term *t);
 
 /* Return whether t, which may have any type, is a TERM_INT or TERM_BIG. */
 bool term_is_integer(const struct term *t);

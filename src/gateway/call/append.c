@@ -10,71 +10,71 @@
 static const uint8_t marker_principal[] = "markers";
 static const struct session_attrs marker_attrs = {.principal = marker_principal,
                                                   .principal_len = sizeof marker_principal - 1,
-                                                  .ttl_ms = MCP_KEPT_US / 1000};
+                                                  .ttl_ms = JOURNAL_RETENTION_US / 1000};
 
-static void on_appended(struct state_call *call, enum status st, const struct store_answer *answer)
+static void on_appended(struct state_write *call, enum status st, const struct store_reply *reply)
 {
 	struct append *a = CONTAINER_OF(call, struct append, call);
 
-	a->done(a, st, answer);
+	a->done(a, st, reply);
 }
 
-static void send(struct append *a)
+static void submit_append(struct append *a)
 {
-	a->tries++;
+	a->attempts++;
 	memset(&a->call, 0, sizeof a->call);
-	a->call.id = a->place.session;
-	a->call.head.request_id = (const uint8_t *)a->id;
-	a->call.head.request_id_len = sizeof a->id;
+	a->call.id = a->target.session;
+	a->call.head.request_id = (const uint8_t *)a->request_id;
+	a->call.head.request_id_len = sizeof a->request_id;
 	a->call.done = on_appended;
 	if (a->marker)
-		state_create(frontend_state(a->mcp->frontend), &a->call, &marker_attrs);
+		state_create(frontend_state(a->gateway->frontend), &a->call, &marker_attrs);
 	else
-		state_append(frontend_state(a->mcp->frontend), &a->call, a->place.stream, a->keep,
-		             buf_view(&a->event));
+		state_append(frontend_state(a->gateway->frontend), &a->call, a->target.stream,
+		             a->keep, buf_view(&a->event));
 }
 
 void append_begin(struct append *a)
 {
-	a->id[0] = frontend_random(a->mcp->frontend);
-	a->id[1] = frontend_random(a->mcp->frontend);
-	queue_init(&a->again);
-	send(a);
+	a->request_id[0] = frontend_random(a->gateway->frontend);
+	a->request_id[1] = frontend_random(a->gateway->frontend);
+	queue_init(&a->retry_link);
+	submit_append(a);
 }
 
-void append_again(struct append *a)
+void append_retry(struct append *a)
 {
-	queue_push(&a->mcp->unwritten, &a->again);
+	queue_push(&a->gateway->append_retry_queue, &a->retry_link);
 }
 
 void append_free(struct append *a)
 {
-	queue_remove(&a->again);
+	queue_remove(&a->retry_link);
 	buf_close(&a->event);
 	free(a);
 }
 
-void append_tick(struct mcp *m)
+void append_tick(struct gateway *gw)
 {
-	struct queue unwritten;
+	struct queue pending;
 	struct queue *front;
 
 	/* Use a temporary queue, because appends that fail again rejoin the retry queue. */
-	queue_init(&unwritten);
-	while ((front = queue_front(&m->unwritten)) != NULL) {
+	queue_init(&pending);
+	while ((front = queue_front(&gw->append_retry_queue)) != NULL) {
 		queue_remove(front);
-		queue_push(&unwritten, front);
+		queue_push(&pending, front);
 	}
-	while ((front = queue_front(&unwritten)) != NULL) {
+	while ((front = queue_front(&pending)) != NULL) {
 		queue_remove(front);
-		send(CONTAINER_OF(front, struct append, again));
+		submit_append(CONTAINER_OF(front, struct append, retry_link));
 	}
 }
 
-void append_close_all(struct mcp *m)
+void append_close_all(struct gateway *gw)
 {
 	struct queue *front;
 
-	while ((front = queue_front(&m->unwritten)) != NULL)
-		append_free(CONTAINER_OF(front, struct append, again));
+	while ((front = queue_front(&gw->append_retry_queue)) != NULL)
+		append_free(CONTAINER_OF(front, struct append, retry_link));
 }

@@ -8,350 +8,356 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-const struct refusal exchange_cancelled = {200, RPC_REFUSED, "the request was cancelled"};
-const struct refusal exchange_gone = {404, RPC_NO_SESSION, "Session not found"};
+const struct abort_error abort_canceled = {200, RPC_REJECTED, "the request was cancelled"};
+const struct abort_error abort_session_not_found = {404, RPC_SESSION_NOT_FOUND,
+                                                    "Session not found"};
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
 /* Switch all subscribers to SSE so that they receive keep-alive comments. */
-static void begin_streams(struct exchange *x)
+static void upgrade_to_sse(struct gateway_call *gc)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &x->subscribers)
-		response_begin(CONTAINER_OF(pos, struct subscriber, in_exchange)->response);
+	QUEUE_EACH (pos, after, &gc->subscribers)
+		response_start_sse(CONTAINER_OF(pos, struct subscriber, call_link)->response);
 }
 
-void exchange_be_patient(struct exchange *x)
+void gateway_call_arm_keepalive(struct gateway_call *gc)
 {
-	if (!mcp_resumes(x->session.version) && !queue_empty(&x->subscribers))
-		later_put(x->mcp->patience, &x->hold);
+	if (!mcp_supports_resumption(gc->session.version) && !queue_empty(&gc->subscribers))
+		timer_queue_add(gc->gateway->upgrade_timers, &gc->timer);
 }
 
-void exchange_hold(struct exchange *x)
+void gateway_call_defer_journal(struct gateway_call *gc)
 {
-	if (mcp_resumes(x->session.version))
-		later_put(x->mcp->holds, &x->hold);
-	exchange_be_patient(x);
+	if (mcp_supports_resumption(gc->session.version))
+		timer_queue_add(gc->gateway->journal_timers, &gc->timer);
+	gateway_call_arm_keepalive(gc);
 }
 
-static void on_hold_over(struct later_call *hold)
+static void on_timer(struct timer_queue_entry *timer)
 {
-	struct exchange *x = CONTAINER_OF(hold, struct exchange, hold);
+	struct gateway_call *gc = CONTAINER_OF(timer, struct gateway_call, timer);
 
-	exchange_enter(x);
-	if (mcp_resumes(x->session.version))
-		exchange_record(x);
-	else if (!x->lingers)
-		begin_streams(x);
+	gateway_call_ref(gc);
+	if (mcp_supports_resumption(gc->session.version))
+		gateway_call_start_journal(gc);
+	else if (!gc->lingering)
+		upgrade_to_sse(gc);
 	else
-		exchange_be_patient(x);
-	x->lingers = false;
-	exchange_exit(x);
+		gateway_call_arm_keepalive(gc);
+	gc->lingering = false;
+	gateway_call_unref(gc);
 }
 
-struct exchange *exchange_new(struct mcp *m, const struct mcp_session *s)
+struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_session *s)
 {
-	struct exchange *x = calloc(1, sizeof *x);
+	struct gateway_call *gc = calloc(1, sizeof *gc);
 
-	if (x == NULL)
+	if (gc == NULL)
 		return NULL;
-	x->mcp = m;
-	x->session = *s;
-	x->progress = -1;
-	x->hold.due = on_hold_over;
-	queue_init(&x->hold.link);
-	queue_init(&x->subscribers);
-	queue_init(&x->looks);
-	queue_init(&x->link);
-	queue_init(&x->adrift);
-	queue_init(&x->told);
-	queue_init(&x->talks);
-	queue_init(&x->placing.link);
-	buf_init(&x->response, SIZE_MAX);
-	buf_init(&x->said, MCP_SAID_MAX);
-	return x;
+	gc->gateway = gw;
+	gc->session = *s;
+	gc->progress = -1;
+	gc->timer.on_expire = on_timer;
+	queue_init(&gc->timer.link);
+	queue_init(&gc->subscribers);
+	queue_init(&gc->status_waiters);
+	queue_init(&gc->link);
+	queue_init(&gc->retry_link);
+	queue_init(&gc->entries);
+	queue_init(&gc->flush_link);
+	queue_init(&gc->lookup.link);
+	buf_init(&gc->response, SIZE_MAX);
+	buf_init(&gc->notifications, NOTIFICATION_BUFFER_MAX);
+	return gc;
 }
 
-static void forget_questions(struct exchange *x)
+static void clear_input_state(struct gateway_call *gc)
 {
-	x->answered = NULL;
-	json_decref(x->asking);
-	json_decref(x->answers);
-	x->asking = x->answers = NULL;
+	gc->on_input = NULL;
+	json_decref(gc->input_requests);
+	json_decref(gc->input_responses);
+	gc->input_requests = gc->input_responses = NULL;
 }
 
-static void exchange_free(struct exchange *x)
+static void gateway_call_free(struct gateway_call *gc)
 {
-	forget_questions(x);
-	frontend_forget(x->mcp->frontend, &x->follow);
-	later_drop(&x->hold);
-	queue_remove(&x->link);
-	queue_remove(&x->adrift);
-	queue_remove(&x->talks);
-	placement_forget(&x->placing);
-	exchange_forget_told(x);
-	buf_close(&x->response);
-	buf_close(&x->said);
-	if (x->request == NULL)
-		json_decref(x->id);
-	json_decref(x->request);
-	retained_release(&x->retained);
-	offer_release(x->call.offer);
-	free(x);
+	clear_input_state(gc);
+	frontend_cancel_request(gc->gateway->frontend, &gc->follow);
+	timer_queue_cancel(&gc->timer);
+	queue_remove(&gc->link);
+	queue_remove(&gc->retry_link);
+	queue_remove(&gc->flush_link);
+	placement_lookup_cancel(&gc->lookup);
+	gateway_call_clear_cache(gc);
+	buf_close(&gc->response);
+	buf_close(&gc->notifications);
+	if (gc->request == NULL)
+		json_decref(gc->id);
+	json_decref(gc->request);
+	retained_release(&gc->retained);
+	catalog_entry_unref(gc->call.entry);
+	free(gc);
 }
 
 /* Return whether this node wrote a BEGIN event and has yet to learn whether it was the first, which
  * decides whether it executes the call. */
-static bool is_to_begin(const struct exchange *x)
+static bool begin_is_pending(const struct gateway_call *gc)
 {
-	return x->begin != 0 && !x->record.begun && !x->over;
+	return gc->begin_event != 0 && !gc->journal.started && !gc->finished;
 }
 
 /* Return whether this node has an unresolved claim. If the claim wins, this node must continue the
  * call, because other nodes will see a live owner and wait. */
-static bool is_to_claim(const struct exchange *x)
+static bool claim_is_pending(const struct gateway_call *gc)
 {
-	return x->claiming && !x->record.ended && !x->over;
+	return gc->claiming && !gc->journal.ended && !gc->finished;
 }
 
 /* A journaled call keeps running without subscribers, because its client may resume it. A call
  * without a journal cannot be resumed, so it is canceled. */
-void exchange_exit(struct exchange *x)
+void gateway_call_unref(struct gateway_call *gc)
 {
-	assert(x->busy > 0);
-	if (x->busy == 1 && x->working && queue_empty(&x->subscribers) && x->state == EXCHANGE_HELD)
-		exchange_stop_work(x);
-	if (--x->busy == 0 && !x->working && x->writes == 0 && !x->lingers && !is_to_begin(x) &&
-	    !is_to_claim(x) && !exchange_is_on_way(x) && queue_empty(&x->subscribers) &&
-	    queue_empty(&x->looks))
-		exchange_free(x);
+	assert(gc->refs > 0);
+	if (gc->refs == 1 && gc->executing && queue_empty(&gc->subscribers) &&
+	    gc->state == CALL_LOCAL)
+		gateway_call_cancel_provider(gc);
+	if (--gc->refs == 0 && !gc->executing && gc->pending_writes == 0 && !gc->lingering &&
+	    !begin_is_pending(gc) && !claim_is_pending(gc) && !gateway_call_is_routing(gc) &&
+	    queue_empty(&gc->subscribers) && queue_empty(&gc->status_waiters))
+		gateway_call_free(gc);
 }
 
 /* --- Subscribers ----------------------------------------------------------------------------- */
 
-struct subscriber *exchange_subscribe(struct exchange *x, struct response *r)
+struct subscriber *gateway_call_subscribe(struct gateway_call *gc, struct response *r)
 {
 	struct subscriber *s = calloc(1, sizeof *s);
 
 	if (s == NULL)
 		return NULL;
-	s->exchange = x;
+	s->call = gc;
 	s->response = r;
 	s->last.progress = -1;
-	queue_push(&x->subscribers, &s->in_exchange);
-	queue_push(&r->waiting, &s->in_response);
+	queue_push(&gc->subscribers, &s->call_link);
+	queue_push(&r->subscribers, &s->response_link);
 	return s;
 }
 
-struct response *exchange_unsubscribe(struct subscriber *s)
+struct response *gateway_call_unsubscribe(struct subscriber *s)
 {
 	struct response *r = s->response;
 
-	queue_remove(&s->in_exchange);
-	queue_remove(&s->in_response);
+	queue_remove(&s->call_link);
+	queue_remove(&s->response_link);
 	free(s);
 	return r;
 }
 
-void exchange_leave(struct subscriber *s)
+void gateway_call_on_disconnect(struct subscriber *s)
 {
-	struct exchange *x = s->exchange;
-	const bool streams = s->response->streams;
+	struct gateway_call *gc = s->call;
+	const bool streaming = s->response->streaming;
 
-	exchange_enter(x);
-	(void)exchange_unsubscribe(s);
+	gateway_call_ref(gc);
+	(void)gateway_call_unsubscribe(s);
 	/* In MCP 2026-07-28, closing the stream cancels the call. A client that was waiting for a
 	 * plain JSON response may still retry with the same input responses. */
-	if (x->session.version == MCP_2026_07_28 && x->state == EXCHANGE_RECORDED && streams &&
-	    queue_empty(&x->subscribers) && !x->task && !x->record.ended)
-		exchange_append(x, &(struct record_event){.type = RECORD_CANCEL});
-	exchange_exit(x);
+	if (gc->session.version == MCP_2026_07_28 && gc->state == CALL_JOURNALED && streaming &&
+	    queue_empty(&gc->subscribers) && !gc->is_task && !gc->journal.ended)
+		gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_CANCEL});
+	gateway_call_unref(gc);
 }
 
-void exchange_tell_end(struct exchange *x, uint64_t event, struct bytes_view text)
+void gateway_call_send_response(struct gateway_call *gc, uint64_t event, struct bytes_view text)
 {
 	struct queue *front;
 
-	while ((front = queue_front(&x->subscribers)) != NULL) {
-		struct subscriber *s = CONTAINER_OF(front, struct subscriber, in_exchange);
-		const struct event_place place = {x->place.stream, event, -1};
-		struct response *r = exchange_unsubscribe(s);
+	while ((front = queue_front(&gc->subscribers)) != NULL) {
+		struct subscriber *s = CONTAINER_OF(front, struct subscriber, call_link);
+		const struct sse_event_id id = {gc->cursor.stream, event, -1};
+		struct response *r = gateway_call_unsubscribe(s);
 
 		if (r->id != NULL)
-			modern_final(r, text);
+			modern_send_response(r, text);
 		else
-			response_final(
-			    r, event != 0 && mcp_resumes(x->session.version) ? &place : NULL, text);
+			response_send_final(
+			    r,
+			    event != 0 && mcp_supports_resumption(gc->session.version) ? &id : NULL,
+			    text);
 	}
 }
 
-void exchange_tell_task(struct exchange *x)
+void gateway_call_send_task(struct gateway_call *gc)
 {
-	struct place place = {.stream = x->place.stream};
+	struct resume_token token = {.stream = gc->cursor.stream};
 	struct queue *front;
 
-	memcpy(place.home, x->session.id.bytes, sizeof place.home);
-	while ((front = queue_front(&x->subscribers)) != NULL)
-		tasks_made(
-		    exchange_unsubscribe(CONTAINER_OF(front, struct subscriber, in_exchange)),
-		    &place, frontend_wall_ms(x->mcp->frontend));
+	memcpy(token.session, gc->session.id.bytes, sizeof token.session);
+	while ((front = queue_front(&gc->subscribers)) != NULL)
+		tasks_send_created(
+		    gateway_call_unsubscribe(CONTAINER_OF(front, struct subscriber, call_link)),
+		    &token, frontend_wall_ms(gc->gateway->frontend));
 }
 
-void exchange_tell_none(struct exchange *x, const struct refusal *refusal)
+void gateway_call_abort_subscribers(struct gateway_call *gc, const struct abort_error *error)
 {
 	struct queue *front;
 
-	while ((front = queue_front(&x->subscribers)) != NULL) {
+	while ((front = queue_front(&gc->subscribers)) != NULL) {
 		struct response *r =
-		    exchange_unsubscribe(CONTAINER_OF(front, struct subscriber, in_exchange));
+		    gateway_call_unsubscribe(CONTAINER_OF(front, struct subscriber, call_link));
 
-		if (r->streams)
+		if (r->streaming)
 			response_close(r);
 		else
-			response_refuse(r, refusal->code, r->id != NULL ? r->id : x->id,
-			                refusal->error, refusal->why);
+			response_send_error(r, error->http_status, r->id != NULL ? r->id : gc->id,
+			                    error->rpc_code, error->message);
 	}
 }
 
 /* --- Input requests -------------------------------------------------------------------------- */
 
-static bool is_able(const struct exchange *x, const char *method)
+static bool client_supports(const struct gateway_call *gc, const char *method)
 {
 	static const struct {
 		const char *method;
-		enum mcp_ability ability;
-	} needs[] = {{"sampling/createMessage", CAN_SAMPLE},
-	             {"elicitation/create", CAN_ELICIT},
-	             {"roots/list", CAN_ROOTS}};
+		enum client_capability capability;
+	} needs[] = {{"sampling/createMessage", CLIENT_CAP_SAMPLING},
+	             {"elicitation/create", CLIENT_CAP_ELICITATION},
+	             {"roots/list", CLIENT_CAP_ROOTS}};
 
 	for (size_t i = 0; i < sizeof needs / sizeof needs[0]; i++) {
 		if (strcmp(needs[i].method, method) == 0)
-			return (x->session.abilities & needs[i].ability) != 0;
+			return (gc->session.capabilities & needs[i].capability) != 0;
 	}
 	return false;
 }
 
-void exchange_answer(struct exchange *x)
+void gateway_call_deliver_input(struct gateway_call *gc)
 {
-	const call_answered_cb answered = x->answered;
-	json_t *answers = x->answers;
+	const call_input_cb on_input = gc->on_input;
+	json_t *responses = gc->input_responses;
 	const char *name;
-	json_t *question;
+	json_t *request;
 
-	json_object_foreach (x->asking, name, question) {
-		if (json_object_get(answers, name) == NULL)
-			(void)json_object_set_new(answers, name, json_null());
+	json_object_foreach (gc->input_requests, name, request) {
+		if (json_object_get(responses, name) == NULL)
+			(void)json_object_set_new(responses, name, json_null());
 	}
-	x->answers = NULL;
-	forget_questions(x);
-	answered(&x->call, answers);
-	json_decref(answers);
+	gc->input_responses = NULL;
+	clear_input_state(gc);
+	on_input(&gc->call, responses);
+	json_decref(responses);
 }
 
 /* Return the input responses that the client included in the request after an earlier input
  * request, or NULL. */
-static const json_t *brought_by(const struct exchange *x)
+static const json_t *supplied_input_responses(const struct gateway_call *gc)
 {
-	struct queue *front = x->state == EXCHANGE_HELD ? queue_front(&x->subscribers) : NULL;
+	struct queue *front = gc->state == CALL_LOCAL ? queue_front(&gc->subscribers) : NULL;
 
 	return front == NULL
 	           ? NULL
-	           : CONTAINER_OF(front, struct subscriber, in_exchange)->response->answers;
+	           : CONTAINER_OF(front, struct subscriber, call_link)->response->input_responses;
 }
 
-static void on_ask(struct call *c, json_t *questions, call_answered_cb answered)
+static void on_input_request(struct call *c, json_t *requests, call_input_cb on_input)
 {
-	struct exchange *x = exchange_of(c);
-	const json_t *brought = brought_by(x);
+	struct gateway_call *gc = gateway_call_of(c);
+	const json_t *supplied = supplied_input_responses(gc);
 	const char *name;
-	json_t *question;
+	json_t *request;
 
-	assert(x->answered == NULL);
-	x->answered = answered;
+	assert(gc->on_input == NULL);
+	gc->on_input = on_input;
 	/* A speculative call does not know its client's capabilities yet. At shutdown, canceling
 	 * one call passes its elicitation to another, which is about to be canceled too. */
-	if (x->speculative || x->mcp->closing) {
-		x->asking = questions;
+	if (gc->speculative || gc->gateway->closing) {
+		gc->input_requests = requests;
 		return;
 	}
-	exchange_enter(x);
-	x->asking = json_object();
-	x->answers = json_object();
-	json_object_foreach (questions, name, question) {
-		const char *method = json_string_value(json_object_get(question, "method"));
+	gateway_call_ref(gc);
+	gc->input_requests = json_object();
+	gc->input_responses = json_object();
+	json_object_foreach (requests, name, request) {
+		const char *method = json_string_value(json_object_get(request, "method"));
 
-		if (brought != NULL && json_is_object(json_object_get(brought, name)))
-			(void)json_object_set(x->answers, name, json_object_get(brought, name));
-		else if (method != NULL && is_able(x, method))
-			(void)json_object_set(x->asking, name, question);
+		if (supplied != NULL && json_is_object(json_object_get(supplied, name)))
+			(void)json_object_set(gc->input_responses, name,
+			                      json_object_get(supplied, name));
+		else if (method != NULL && client_supports(gc, method))
+			(void)json_object_set(gc->input_requests, name, request);
 		else
-			(void)json_object_set_new(x->answers, name, json_null());
+			(void)json_object_set_new(gc->input_responses, name, json_null());
 	}
-	json_decref(questions);
-	if (json_object_size(x->asking) == 0)
-		exchange_answer(x);
-	else if (x->state == EXCHANGE_RECORDED)
-		exchange_record_questions(x);
+	json_decref(requests);
+	if (json_object_size(gc->input_requests) == 0)
+		gateway_call_deliver_input(gc);
+	else if (gc->state == CALL_JOURNALED)
+		gateway_call_journal_input_requests(gc);
 	else
-		exchange_record(x);
-	exchange_exit(x);
+		gateway_call_start_journal(gc);
+	gateway_call_unref(gc);
 }
 
-static void on_later(struct call *c)
+static void on_promote_to_task(struct call *c)
 {
-	struct exchange *x = exchange_of(c);
+	struct gateway_call *gc = gateway_call_of(c);
 
-	if (!x->may_be_task || x->task)
+	if (!gc->may_be_task || gc->is_task)
 		return;
-	exchange_enter(x);
-	x->task = true;
-	if (x->state == EXCHANGE_RECORDED)
-		exchange_record_later(x);
+	gateway_call_ref(gc);
+	gc->is_task = true;
+	if (gc->state == CALL_JOURNALED)
+		gateway_call_journal_task(gc);
 	else
-		exchange_record(x);
-	exchange_exit(x);
+		gateway_call_start_journal(gc);
+	gateway_call_unref(gc);
 }
 
-static void on_changed(struct call *c, const char *what, const char *uri)
+static void on_changed(struct call *c, const char *list, const char *uri)
 {
-	mcp_announce(exchange_of(c)->mcp, what, uri);
+	subscriptions_broadcast(gateway_call_of(c)->gateway, list, uri);
 }
 
 /* --- Completion ------------------------------------------------------------------------------ */
 
-static void finish(struct exchange *x)
+static void finish_call(struct gateway_call *gc)
 {
 	/* A provider that did not end the call itself still points to it. */
-	exchange_stop_work(x);
-	x->ended = true;
-	forget_questions(x);
-	if (x->state == EXCHANGE_RECORDED)
-		exchange_record_end(x);
-	else if (x->state == EXCHANGE_HELD)
-		exchange_tell_end(x, 0, (struct bytes_view){x->response.base, x->response.len});
+	gateway_call_cancel_provider(gc);
+	gc->has_response = true;
+	clear_input_state(gc);
+	if (gc->state == CALL_JOURNALED)
+		gateway_call_journal_response(gc);
+	else if (gc->state == CALL_LOCAL)
+		gateway_call_send_response(
+		    gc, 0, (struct bytes_view){gc->response.base, gc->response.len});
 }
 
-static void on_end(struct call *c, struct bytes_view result)
+static void on_result(struct call *c, struct bytes_view result)
 {
-	struct exchange *x = exchange_of(c);
+	struct gateway_call *gc = gateway_call_of(c);
 
-	exchange_enter(x);
-	x->working = false;
-	rpc_put_result(&x->response, x->id, result);
-	finish(x);
-	exchange_exit(x);
+	gateway_call_ref(gc);
+	gc->executing = false;
+	rpc_put_result(&gc->response, gc->id, result);
+	finish_call(gc);
+	gateway_call_unref(gc);
 }
 
-void exchange_fail(struct exchange *x, int code, const char *message)
+void gateway_call_fail(struct gateway_call *gc, int code, const char *message)
 {
-	buf_reset(&x->response);
-	rpc_put_error(&x->response, x->id, code, message, NULL);
-	finish(x);
+	buf_reset(&gc->response);
+	rpc_put_error(&gc->response, gc->id, code, message, NULL);
+	finish_call(gc);
 }
 
-void exchange_excuse(struct exchange *x, const char *text)
+void gateway_call_finish_tool_error(struct gateway_call *gc, const char *text)
 {
 	json_t *result = json_pack("{s:[{s:s, s:s}], s:b}", "content", "type", "text", "text", text,
 	                           "isError", true);
@@ -359,91 +365,93 @@ void exchange_excuse(struct exchange *x, const char *text)
 
 	buf_init(&b, SIZE_MAX);
 	rpc_put_value(&b, result);
-	buf_reset(&x->response);
-	rpc_put_result(&x->response, x->id, buf_view(&b));
+	buf_reset(&gc->response);
+	rpc_put_result(&gc->response, gc->id, buf_view(&b));
 	buf_close(&b);
 	json_decref(result);
-	finish(x);
+	finish_call(gc);
 }
 
 static void on_fail(struct call *c, int code, const char *message)
 {
-	struct exchange *x = exchange_of(c);
+	struct gateway_call *gc = gateway_call_of(c);
 
-	exchange_enter(x);
-	x->working = false;
-	exchange_fail(x, code, message);
-	exchange_exit(x);
+	gateway_call_ref(gc);
+	gc->executing = false;
+	gateway_call_fail(gc, code, message);
+	gateway_call_unref(gc);
 }
 
-static const struct call_ops call_ops = {on_end, on_fail,    exchange_progress, exchange_log,
-                                         on_ask, on_changed, on_later};
+static const struct call_ops call_ops = {on_result,         on_fail,          gateway_call_progress,
+                                         gateway_call_log,  on_input_request, on_changed,
+                                         on_promote_to_task};
 
 /* The reference keeps the entry valid if it is removed from the catalog during the call. */
-void exchange_keep_offer(struct exchange *x, const struct offer *offer)
+void gateway_call_set_entry(struct gateway_call *gc, const struct catalog_entry *entry)
 {
-	const struct offer *old = x->call.offer;
+	const struct catalog_entry *old = gc->call.entry;
 
-	x->call.offer = offer_hold(offer);
-	offer_release(old);
+	gc->call.entry = catalog_entry_ref(entry);
+	catalog_entry_unref(old);
 }
 
-uint64_t mcp_principal_digest(const struct mcp *m, const char *principal)
+uint64_t gateway_principal_digest(const struct gateway *gw, const char *principal)
 {
 	json_t *value = json_pack("{s:s}", "principal", principal);
-	const uint64_t digest = exchange_digest(m, value);
+	const uint64_t digest = gateway_json_digest(gw, value);
 
 	json_decref(value);
 	return digest;
 }
 
-struct call_owner mcp_owner(const struct provider *p, const struct mcp_session *s,
-                            uint64_t principal)
+struct affinity_key gateway_affinity_key(const struct provider *p, const struct mcp_session *s,
+                                         uint64_t principal)
 {
-	struct call_owner owner = {.is_principal = s->version == MCP_2026_07_28 ||
-	                                           (p->memory != NULL && p->memory->per_user)};
+	struct affinity_key key = {.is_principal = s->version == MCP_2026_07_28 ||
+	                                           (p->affinity != NULL && p->affinity->per_user)};
 
-	_Static_assert(sizeof owner.id == sizeof s->id, "an owner ID holds a session ID");
-	if (owner.is_principal)
-		memcpy(owner.id, &principal, sizeof principal);
+	_Static_assert(sizeof key.id == sizeof s->id, "an owner ID holds a session ID");
+	if (key.is_principal)
+		memcpy(key.id, &principal, sizeof principal);
 	else
-		memcpy(owner.id, s->id.bytes, sizeof owner.id);
-	return owner;
+		memcpy(key.id, s->id.bytes, sizeof key.id);
+	return key;
 }
 
-void exchange_work(struct exchange *x, const struct offer *offer)
+void gateway_call_dispatch(struct gateway_call *gc, const struct catalog_entry *entry)
 {
-	json_t *params = json_object_get(x->request, "params");
+	json_t *params = json_object_get(gc->request, "params");
 
-	exchange_keep_offer(x, offer);
-	x->fresh = false;
-	x->begun_us = frontend_now_us(x->mcp->frontend);
-	x->working = true;
-	x->progress = -1;
-	x->asked = 0;
-	x->call = (struct call){.offer = offer,
-	                        .method = json_string_value(json_object_get(x->request, "method")),
-	                        .owner = mcp_owner(offer->provider, &x->session, x->owner),
-	                        .params = params,
-	                        .ops = &call_ops};
-	if (x->session.version != MCP_2026_07_28)
-		memcpy(&x->call.session, x->session.id.bytes, sizeof x->call.session);
-	offer->provider->begin(offer->provider, &x->call);
+	gateway_call_set_entry(gc, entry);
+	gc->undispatched = false;
+	gc->dispatched_us = frontend_now_us(gc->gateway->frontend);
+	gc->executing = true;
+	gc->progress = -1;
+	gc->inputs_completed = 0;
+	gc->call = (struct call){
+	    .entry = entry,
+	    .method = json_string_value(json_object_get(gc->request, "method")),
+	    .affinity_key = gateway_affinity_key(entry->provider, &gc->session, gc->principal),
+	    .params = params,
+	    .ops = &call_ops};
+	if (gc->session.version != MCP_2026_07_28)
+		memcpy(&gc->call.session, gc->session.id.bytes, sizeof gc->call.session);
+	entry->provider->start(entry->provider, &gc->call);
 }
 
-void exchange_stop_work(struct exchange *x)
+void gateway_call_cancel_provider(struct gateway_call *gc)
 {
-	exchange_stay(x);
-	if (!x->working)
+	gateway_call_cancel_routing(gc);
+	if (!gc->executing)
 		return;
-	x->working = false;
-	forget_questions(x);
-	x->call.offer->provider->cancel(x->call.offer->provider, &x->call);
+	gc->executing = false;
+	clear_input_state(gc);
+	gc->call.entry->provider->cancel(gc->call.entry->provider, &gc->call);
 }
 
 /* --- Starting and canceling ------------------------------------------------------------------ */
 
-uint64_t exchange_digest(const struct mcp *m, const json_t *root)
+uint64_t gateway_json_digest(const struct gateway *gw, const json_t *root)
 {
 	uint8_t hash[EVP_MAX_MD_SIZE] = {0};
 	uint64_t digest;
@@ -452,59 +460,60 @@ uint64_t exchange_digest(const struct mcp *m, const json_t *root)
 	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, root);
 	if (buf_status(&text) == ST_OK)
-		(void)HMAC(EVP_sha256(), m->key, sizeof m->key, text.base, text.len, hash, NULL);
+		(void)HMAC(EVP_sha256(), gw->digest_key, sizeof gw->digest_key, text.base, text.len,
+		           hash, NULL);
 	buf_close(&text);
 	memcpy(&digest, hash, sizeof digest);
 	return digest;
 }
 
-void exchange_begin(struct response *r, const struct mcp_session *s, json_t *root,
-                    const struct offer *offer, uint32_t stream, uint64_t place)
+void gateway_call_start(struct response *r, const struct mcp_session *s, json_t *root,
+                        const struct catalog_entry *entry, uint32_t stream, uint64_t stored_owner)
 {
-	struct exchange *x = exchange_new(r->mcp, s);
+	struct gateway_call *gc = gateway_call_new(r->gateway, s);
 
-	if (x == NULL || exchange_subscribe(x, r) == NULL) {
-		free(x);
-		response_refuse(r, 503, json_object_get(root, "id"), RPC_REFUSED,
-		                status_text(ST_NOMEM));
+	if (gc == NULL || gateway_call_subscribe(gc, r) == NULL) {
+		free(gc);
+		response_send_error(r, 503, json_object_get(root, "id"), RPC_REJECTED,
+		                    status_text(ST_NOMEM));
 		return;
 	}
-	exchange_enter(x);
-	x->owner = r->owner;
-	x->request = json_incref(root);
-	retained_charge(&x->retained, x->mcp, root);
-	x->id = json_object_get(root, "id");
-	x->place.stream = stream;
-	queue_push(&r->mcp->held, &x->link);
-	x->may_be_task = r->task == TASKS_CREATE;
-	x->task = x->may_be_task && !offer->later;
-	x->known = place;
-	if (!offer->read_only || x->task) {
-		exchange_keep_offer(x, offer);
-		exchange_record(x);
+	gateway_call_ref(gc);
+	gc->principal = r->principal;
+	gc->request = json_incref(root);
+	retained_charge(&gc->retained, gc->gateway, root);
+	gc->id = json_object_get(root, "id");
+	gc->cursor.stream = stream;
+	queue_push(&r->gateway->local_calls, &gc->link);
+	gc->may_be_task = r->task == TASKS_CREATE;
+	gc->is_task = gc->may_be_task && !entry->task_deferred;
+	gc->stored_owner = stored_owner;
+	if (!entry->read_only || gc->is_task) {
+		gateway_call_set_entry(gc, entry);
+		gateway_call_start_journal(gc);
 	} else {
-		exchange_hold(x);
-		exchange_give(x, offer);
+		gateway_call_defer_journal(gc);
+		gateway_call_route(gc, entry);
 	}
-	exchange_exit(x);
+	gateway_call_unref(gc);
 }
 
-bool exchange_cancel(struct mcp *m, const struct session_id *session, const json_t *id)
+bool gateway_call_cancel(struct gateway *gw, const struct session_id *session, const json_t *id)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &m->held) {
-		struct exchange *x = CONTAINER_OF(pos, struct exchange, link);
+	QUEUE_EACH (pos, after, &gw->local_calls) {
+		struct gateway_call *gc = CONTAINER_OF(pos, struct gateway_call, link);
 
-		if (memcmp(&x->session.id, session, sizeof *session) != 0 ||
-		    json_equal(x->id, id) != 1)
+		if (memcmp(&gc->session.id, session, sizeof *session) != 0 ||
+		    json_equal(gc->id, id) != 1)
 			continue;
-		exchange_enter(x);
-		x->over = true;
-		exchange_stop_work(x);
-		exchange_tell_none(x, &exchange_cancelled);
-		exchange_exit(x);
+		gateway_call_ref(gc);
+		gc->finished = true;
+		gateway_call_cancel_provider(gc);
+		gateway_call_abort_subscribers(gc, &abort_canceled);
+		gateway_call_unref(gc);
 		return true;
 	}
 	return false;

@@ -9,159 +9,162 @@
 
 #include "gateway/call/call.h"
 
-bool exchange_is_on_way(const struct exchange *x)
+bool gateway_call_is_routing(const struct gateway_call *gc)
 {
-	return !x->over && !x->record.ended &&
-	       (x->there != 0 || x->marking ||
-	        (placement_is_sought(&x->placing) && x->state != EXCHANGE_HELD));
+	return !gc->finished && !gc->journal.ended &&
+	       (gc->forward_to != 0 || gc->marking ||
+	        (placement_lookup_pending(&gc->lookup) && gc->state != CALL_LOCAL));
 }
 
-void exchange_stay(struct exchange *x)
+void gateway_call_cancel_routing(struct gateway_call *gc)
 {
-	x->there = 0;
-	x->fresh = false;
-	x->marking = false;
-	placement_forget(&x->placing);
+	gc->forward_to = 0;
+	gc->undispatched = false;
+	gc->marking = false;
+	placement_lookup_cancel(&gc->lookup);
 }
 
-static struct placement_of of(const struct exchange *x)
+static struct placement_key placement_key_of(const struct gateway_call *gc)
 {
-	return (struct placement_of){.provider = x->call.offer->provider,
-	                             .session = x->session,
-	                             .owner =
-	                                 mcp_owner(x->call.offer->provider, &x->session, x->owner)};
+	return (struct placement_key){.provider = gc->call.entry->provider,
+	                              .session = gc->session,
+	                              .affinity = gateway_affinity_key(
+	                                  gc->call.entry->provider, &gc->session, gc->principal)};
 }
 
 /* Entry node */
 
-static void forward(struct exchange *x)
+static void forward_call(struct gateway_call *gc)
 {
-	const struct placement_of where = of(x);
-	struct forward f = {.type = FORWARD_REQUEST,
-	                    .to = x->there,
-	                    .stream = x->place.stream,
-	                    .claims = x->record.claims,
-	                    .version = (uint8_t)x->session.version,
-	                    .abilities = (uint8_t)x->session.abilities,
-	                    .level = (uint8_t)x->session.level,
-	                    .owner = x->owner};
+	const struct placement_key key = placement_key_of(gc);
+	struct forwarded_message f = {.type = FORWARD_REQUEST,
+	                              .to = gc->forward_to,
+	                              .stream = gc->cursor.stream,
+	                              .claims = gc->journal.claims,
+	                              .version = (uint8_t)gc->session.version,
+	                              .capabilities = (uint8_t)gc->session.capabilities,
+	                              .log_level = (uint8_t)gc->session.log_level,
+	                              .principal = gc->principal};
 	struct buf text;
 
-	memcpy(f.session, x->session.id.bytes, sizeof f.session);
+	memcpy(f.session, gc->session.id.bytes, sizeof f.session);
 	buf_init(&text, SIZE_MAX);
-	rpc_put_value(&text, x->request);
-	f.text = buf_view(&text);
-	placement_tell(x->mcp, &where, &f);
+	rpc_put_value(&text, gc->request);
+	f.payload = buf_view(&text);
+	placement_send(gc->gateway, &key, &f);
 	buf_close(&text);
 	/* Restart the journal read with the new owner, so that it reports that process's
 	 * failure. */
-	if (x->follow.ticket != 0) {
-		frontend_forget(x->mcp->frontend, &x->follow);
-		exchange_follow(x);
+	if (gc->follow.id != 0) {
+		frontend_cancel_request(gc->gateway->frontend, &gc->follow);
+		gateway_call_follow_journal(gc);
 	}
 }
 
-static void find(struct exchange *x);
+static void find_owner(struct gateway_call *gc);
 
-static void on_placed(struct placing *p, uint64_t process, enum status why)
+static void on_owner_found(struct placement_lookup *p, uint64_t process, enum status st)
 {
-	struct exchange *x = CONTAINER_OF(p, struct exchange, placing);
-	const struct refusal away = {503, RPC_REFUSED, status_text(why)};
+	struct gateway_call *gc = CONTAINER_OF(p, struct gateway_call, lookup);
+	const struct abort_error unavailable = {503, RPC_REJECTED, status_text(st)};
 
-	exchange_enter(x);
-	if (process == 0 && x->state == EXCHANGE_HELD) {
-		x->over = true;
-		exchange_tell_none(x, &away);
+	gateway_call_ref(gc);
+	if (process == 0 && gc->state == CALL_LOCAL) {
+		gc->finished = true;
+		gateway_call_abort_subscribers(gc, &unavailable);
 	} else if (process == 0) {
-		find(x);
-	} else if (process == x->mcp->process) {
-		exchange_work(x, x->call.offer);
+		find_owner(gc);
+	} else if (process == gc->gateway->process) {
+		gateway_call_dispatch(gc, gc->call.entry);
 	} else {
-		x->there = process;
-		if (x->state == EXCHANGE_HELD)
-			exchange_record(x);
-		else if (x->record.begun)
-			forward(x);
+		gc->forward_to = process;
+		if (gc->state == CALL_LOCAL)
+			gateway_call_start_journal(gc);
+		else if (gc->journal.started)
+			forward_call(gc);
 	}
-	exchange_exit(x);
+	gateway_call_unref(gc);
 }
 
-static void find(struct exchange *x)
+static void find_owner(struct gateway_call *gc)
 {
-	const struct placement_of where = of(x);
+	const struct placement_key key = placement_key_of(gc);
 
-	x->placing.told = on_placed;
-	placement_find(x->mcp, &where, x->lost, &x->placing);
+	gc->lookup.on_complete = on_owner_found;
+	placement_find(gc->gateway, &key, gc->failed_owner, &gc->lookup);
 }
 
 /* Return whether both the session and the local state show this node as the owner. The session
  * alone is insufficient: this node may have detached the instance, or may not yet know that its
  * claim succeeded. */
-static bool is_surely_here(const struct exchange *x)
+static bool is_confirmed_local(const struct gateway_call *gc)
 {
-	const struct placement_of where = of(x);
+	const struct placement_key key = placement_key_of(gc);
 
-	return x->known != 0 && x->known == x->mcp->process && placement_is_here(x->mcp, &where);
+	return gc->stored_owner != 0 && gc->stored_owner == gc->gateway->process &&
+	       placement_is_local(gc->gateway, &key);
 }
 
-void exchange_give(struct exchange *x, const struct offer *offer)
+void gateway_call_route(struct gateway_call *gc, const struct catalog_entry *entry)
 {
-	exchange_keep_offer(x, offer);
-	if (offer->provider->memory == NULL || is_surely_here(x)) {
-		exchange_work(x, offer);
+	gateway_call_set_entry(gc, entry);
+	if (entry->provider->affinity == NULL || is_confirmed_local(gc)) {
+		gateway_call_dispatch(gc, entry);
 		return;
 	}
-	x->fresh = true;
-	find(x);
+	gc->undispatched = true;
+	find_owner(gc);
 }
 
 /* A sessionless call has a session to itself, so its record is never evicted. */
-static bool needs_marker(const struct exchange *x)
+static bool needs_marker(const struct gateway_call *gc)
 {
-	return !x->record.again && x->session.version != MCP_2026_07_28 &&
-	       json_object_get(x->request, MCP_IDEMPOTENCY_KEY) != NULL;
+	return !gc->journal.retryable && gc->session.version != MCP_2026_07_28 &&
+	       json_object_get(gc->request, MCP_IDEMPOTENCY_KEY) != NULL;
 }
 
-void exchange_begun(struct exchange *x)
+void gateway_call_on_journal_started(struct gateway_call *gc)
 {
-	if (x->there != 0)
-		forward(x);
-	else if (needs_marker(x))
-		exchange_mark_dispatch(x);
-	else if (!placement_is_sought(&x->placing))
-		exchange_give(x, x->call.offer);
+	if (gc->forward_to != 0)
+		forward_call(gc);
+	else if (needs_marker(gc))
+		gateway_call_mark_dispatch(gc);
+	else if (!placement_lookup_pending(&gc->lookup))
+		gateway_call_route(gc, gc->call.entry);
 }
 
 /* Owner node */
 
-void exchange_take_up(struct mcp *m, const struct forward *f, json_t *root)
+void gateway_call_accept_forwarded(struct gateway *gw, const struct forwarded_message *f,
+                                   json_t *root)
 {
-	struct mcp_session s = {
-	    .version = (enum mcp_version)f->version, .abilities = f->abilities, .level = f->level};
-	struct exchange *x;
+	struct mcp_session s = {.version = (enum mcp_version)f->version,
+	                        .capabilities = f->capabilities,
+	                        .log_level = f->log_level};
+	struct gateway_call *gc;
 
 	memcpy(s.id.bytes, f->session, sizeof s.id.bytes);
-	x = exchange_open(m, &s, f->stream, f->owner);
-	exchange_enter(x);
+	gc = gateway_call_open(gw, &s, f->stream, f->principal);
+	gateway_call_ref(gc);
 	/* Another node may have claimed the call and forwarded it again. That node is now waiting,
 	 * so accept the newer request too. */
-	if (root != NULL && !x->working && (!x->remote || f->claims > x->wanted)) {
-		if (x->request == NULL)
-			json_decref(x->id);
-		json_decref(x->request);
-		x->request = json_incref(root);
-		retained_charge(&x->retained, m, root);
-		x->id = json_object_get(root, "id");
-		x->fresh = true;
-		x->remote = true;
-		x->wanted = f->claims;
-		x->claiming = true;
-		exchange_append(x, &(struct record_event){.type = RECORD_CLAIM,
-		                                          .owner = m->process,
-		                                          .before = f->from,
-		                                          .number = f->claims});
-		exchange_follow(x);
+	if (root != NULL && !gc->executing && (!gc->remote || f->claims > gc->claim_number)) {
+		if (gc->request == NULL)
+			json_decref(gc->id);
+		json_decref(gc->request);
+		gc->request = json_incref(root);
+		retained_charge(&gc->retained, gw, root);
+		gc->id = json_object_get(root, "id");
+		gc->undispatched = true;
+		gc->remote = true;
+		gc->claim_number = f->claims;
+		gc->claiming = true;
+		gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_CLAIM,
+		                                                .owner = gw->process,
+		                                                .prev_owner = f->from,
+		                                                .number = f->claims});
+		gateway_call_follow_journal(gc);
 	}
-	exchange_exit(x);
+	gateway_call_unref(gc);
 	json_decref(root);
 }

@@ -5,175 +5,191 @@
 
 #include "gateway/call/call.h"
 
-const struct told *exchange_told(const struct exchange *x, enum record_type type, uint32_t question)
+const struct journal_entry *gateway_call_find_event(const struct gateway_call *gc,
+                                                    enum journal_event_type type,
+                                                    uint32_t input_number)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &x->told) {
-		const struct told *t = CONTAINER_OF(pos, struct told, link);
+	QUEUE_EACH (pos, after, &gc->entries) {
+		const struct journal_entry *entry = CONTAINER_OF(pos, struct journal_entry, link);
 
-		if (t->type == type && t->question == question)
-			return t;
+		if (entry->type == type && entry->input_number == input_number)
+			return entry;
 	}
 	return NULL;
 }
 
 /* A sessionless client receives all input requests together, as one journal event. */
-static bool asks_at_once(const struct exchange *x)
+static bool batches_input_requests(const struct gateway_call *gc)
 {
-	return x->session.version == MCP_2026_07_28;
+	return gc->session.version == MCP_2026_07_28;
 }
 
-static void put_question(struct buf *b, const struct exchange *x, uint32_t number, json_t *question)
+static void put_input_request(struct buf *b, const struct gateway_call *gc, uint32_t number,
+                              json_t *request)
 {
-	const char *method = json_string_value(json_object_get(question, "method"));
-	char id[EVENT_ID_MAX];
+	const char *method = json_string_value(json_object_get(request, "method"));
+	char id[SSE_EVENT_ID_MAX];
 
-	if (asks_at_once(x)) {
-		rpc_put_value(b, question);
+	if (batches_input_requests(gc)) {
+		rpc_put_value(b, request);
 		return;
 	}
-	(void)snprintf(id, sizeof id, "%08" PRIx32 "-%" PRIu32, x->place.stream, number);
-	rpc_put_call(b, id, method, json_incref(json_object_get(question, "params")));
+	(void)snprintf(id, sizeof id, "%08" PRIx32 "-%" PRIu32, gc->cursor.stream, number);
+	rpc_put_request(b, id, method, json_incref(json_object_get(request, "params")));
 }
 
 /* Return a new reference to the first response for name in the input request with the given number,
  * or NULL. Responses to a batch may arrive in separate events. */
-static json_t *find_answer(const struct exchange *x, uint32_t number, const char *name)
+static json_t *find_input_response(const struct gateway_call *gc, uint32_t number, const char *name)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &x->told) {
-		const struct told *t = CONTAINER_OF(pos, struct told, link);
-		json_t *answer;
+	QUEUE_EACH (pos, after, &gc->entries) {
+		const struct journal_entry *entry = CONTAINER_OF(pos, struct journal_entry, link);
+		json_t *response;
 		json_t *all;
 
-		if (t->type != RECORD_ANSWER || t->question != number)
+		if (entry->type != JOURNAL_INPUT_RESPONSE || entry->input_number != number)
 			continue;
-		all = json_loadb((const char *)t->text, t->len, JSON_ALLOW_NUL, NULL);
-		answer = json_incref(json_object_get(all, name));
+		all = json_loadb((const char *)entry->text, entry->len, JSON_ALLOW_NUL, NULL);
+		response = json_incref(json_object_get(all, name));
 		json_decref(all);
-		if (answer != NULL)
-			return answer;
+		if (response != NULL)
+			return response;
 	}
 	return NULL;
 }
 
-static bool matches_recorded_question(const struct exchange *x, uint32_t number, json_t *question)
+static bool matches_journaled_request(const struct gateway_call *gc, uint32_t number,
+                                      json_t *request)
 {
-	const struct told *recorded = exchange_told(x, RECORD_QUESTION, number);
+	const struct journal_entry *recorded =
+	    gateway_call_find_event(gc, JOURNAL_INPUT_REQUEST, number);
 	struct buf text;
 	bool same;
 
 	buf_init(&text, SIZE_MAX);
-	put_question(&text, x, number, question);
+	put_input_request(&text, gc, number, request);
 	same = recorded != NULL && recorded->len == text.len &&
 	       memcmp(recorded->text, text.base, text.len) == 0;
 	buf_close(&text);
 	return same;
 }
 
-static void fail_changed_question(struct exchange *x)
+static void fail_input_mismatch(struct gateway_call *gc)
 {
-	exchange_fail(x, RPC_INTERNAL_ERROR,
-	              "Call failed after failover: the restarted call requested different input "
-	              "than the first attempt. Send the request again.");
+	gateway_call_fail(
+	    gc, RPC_INTERNAL_ERROR,
+	    "Call failed after failover: the restarted call requested different input "
+	    "than the first attempt. Send the request again.");
 }
 
-void exchange_take_answers(struct exchange *x)
+void gateway_call_collect_input(struct gateway_call *gc)
 {
-	const bool at_once = asks_at_once(x);
-	uint32_t number = x->asked + at_once;
+	const bool batched = batches_input_requests(gc);
+	uint32_t number = gc->inputs_completed + batched;
 	const char *name;
-	json_t *question;
+	json_t *request;
 
-	if (x->answered == NULL)
+	if (gc->on_input == NULL)
 		return;
-	json_object_foreach (x->asking, name, question) {
-		json_t *answer;
+	json_object_foreach (gc->input_requests, name, request) {
+		json_t *response;
 
-		number += !at_once;
-		answer = find_answer(x, number, at_once ? name : "result");
-		if (answer == NULL && (at_once || exchange_told(x, RECORD_ANSWER, number) == NULL))
+		number += !batched;
+		response = find_input_response(gc, number, batched ? name : "result");
+		if (response == NULL &&
+		    (batched ||
+		     gateway_call_find_event(gc, JOURNAL_INPUT_RESPONSE, number) == NULL))
 			return;
-		if (answer != NULL)
-			(void)json_object_set_new(x->answers, name, answer);
+		if (response != NULL)
+			(void)json_object_set_new(gc->input_responses, name, response);
 		/* A delayed write from the previous owner may have taken this input request's
 		 * number. */
-		if (!matches_recorded_question(x, number, at_once ? x->asking : question)) {
-			fail_changed_question(x);
+		if (!matches_journaled_request(gc, number,
+		                               batched ? gc->input_requests : request)) {
+			fail_input_mismatch(gc);
 			return;
 		}
 	}
-	x->asked = number;
-	exchange_answer(x);
+	gc->inputs_completed = number;
+	gateway_call_deliver_input(gc);
 }
 
 /* Journal an input request, unless an earlier attempt of the call already wrote one with this
  * number. Returns false if that request differs from this one. */
-static bool record_question(struct exchange *x, uint32_t number, json_t *question)
+static bool journal_input_request(struct gateway_call *gc, uint32_t number, json_t *request)
 {
-	const struct told *before = exchange_told(x, RECORD_QUESTION, number);
-	struct record_event e = {.type = RECORD_QUESTION};
+	const struct journal_entry *existing =
+	    gateway_call_find_event(gc, JOURNAL_INPUT_REQUEST, number);
+	struct journal_event e = {.type = JOURNAL_INPUT_REQUEST};
 	struct buf text;
 
-	if (before != NULL)
-		return matches_recorded_question(x, number, question);
+	if (existing != NULL)
+		return matches_journaled_request(gc, number, request);
 	buf_init(&text, SIZE_MAX);
-	put_question(&text, x, number, question);
-	e.text = buf_view(&text);
-	exchange_append(x, &e);
+	put_input_request(&text, gc, number, request);
+	e.payload = buf_view(&text);
+	gateway_call_append(gc, &e);
 	buf_close(&text);
 	return true;
 }
 
-void exchange_record_questions(struct exchange *x)
+void gateway_call_journal_input_requests(struct gateway_call *gc)
 {
-	uint32_t number = x->asked;
+	uint32_t number = gc->inputs_completed;
 	const char *name;
-	json_t *question;
+	json_t *request;
 	bool same = true;
 
-	exchange_record_said(x);
-	if (asks_at_once(x)) {
-		same = record_question(x, number + 1, x->asking);
+	gateway_call_journal_notifications(gc);
+	if (batches_input_requests(gc)) {
+		same = journal_input_request(gc, number + 1, gc->input_requests);
 	} else {
-		json_object_foreach (x->asking, name, question)
-			same = same && record_question(x, ++number, question);
+		json_object_foreach (gc->input_requests, name, request)
+			same = same && journal_input_request(gc, ++number, request);
 	}
 	if (same)
-		exchange_take_answers(x);
+		gateway_call_collect_input(gc);
 	else
-		fail_changed_question(x);
+		fail_input_mismatch(gc);
 }
 
 /* --- Task status ----------------------------------------------------------------------------- */
 
-json_t *exchange_pending(const struct exchange *x)
+json_t *gateway_call_pending_inputs(const struct gateway_call *gc)
 {
-	const struct told *t = exchange_told(x, RECORD_QUESTION, x->record.questions);
+	const struct journal_entry *entry =
+	    gateway_call_find_event(gc, JOURNAL_INPUT_REQUEST, gc->journal.input_requests);
 	json_t *pending = json_object();
-	json_t *asked;
+	json_t *requests;
 	const char *name;
-	json_t *question;
+	json_t *request;
 
-	asked = t == NULL ? NULL : json_loadb((const char *)t->text, t->len, JSON_ALLOW_NUL, NULL);
-	json_object_foreach (asked, name, question) {
-		json_t *answer = find_answer(x, x->record.questions, name);
+	requests = entry == NULL
+	               ? NULL
+	               : json_loadb((const char *)entry->text, entry->len, JSON_ALLOW_NUL, NULL);
+	json_object_foreach (requests, name, request) {
+		json_t *response = find_input_response(gc, gc->journal.input_requests, name);
 
-		if (answer == NULL)
-			(void)json_object_set(pending, name, question);
-		json_decref(answer);
+		if (response == NULL)
+			(void)json_object_set(pending, name, request);
+		json_decref(response);
 	}
-	json_decref(asked);
+	json_decref(requests);
 	return pending;
 }
 
-json_t *exchange_end(const struct exchange *x)
+json_t *gateway_call_get_response(const struct gateway_call *gc)
 {
-	const struct told *t = exchange_told(x, RECORD_END, x->record.questions);
+	const struct journal_entry *entry =
+	    gateway_call_find_event(gc, JOURNAL_END, gc->journal.input_requests);
 
-	return t == NULL ? NULL : json_loadb((const char *)t->text, t->len, JSON_ALLOW_NUL, NULL);
+	return entry == NULL
+	           ? NULL
+	           : json_loadb((const char *)entry->text, entry->len, JSON_ALLOW_NUL, NULL);
 }

@@ -9,71 +9,75 @@
 #include "gateway/call/call.h"
 
 enum {
-	TALK_MIN_US = 100000, /* minimum interval between journaled batches */
-	TALK_MAX_US = 5000000,
+	FLUSH_INTERVAL_MIN_US = 100000, /* minimum interval between journaled batches */
+	FLUSH_INTERVAL_MAX_US = 5000000,
 	/* the interval is the call's age divided by this, so that long calls write few events */
-	TALK_PART = 20,
+	FLUSH_AGE_DIVISOR = 20,
 };
 
-static void tell_one(struct subscriber *s, struct bytes_view text, double progress)
+static void send_notification(struct subscriber *s, struct bytes_view text, double progress)
 {
 	if (progress >= 0)
 		s->last.progress = progress;
-	response_begin(s->response);
-	response_event(s->response, mcp_resumes(s->exchange->session.version) ? &s->last : NULL, -1,
-	               text);
+	response_start_sse(s->response);
+	response_send_event(s->response,
+	                    mcp_supports_resumption(s->call->session.version) ? &s->last : NULL, -1,
+	                    text);
 }
 
 /* Send a progress notification with the subscriber's own progress token. Each sessionless request
  * that delivers input responses has a different token than the original request. Sends nothing if
  * it has no token. */
-static void tell_by_name(struct subscriber *s, struct bytes_view text, double progress)
+static void send_progress_with_token(struct subscriber *s, struct bytes_view text, double progress)
 {
 	json_t *message = json_loadb((const char *)text.at, text.len, JSON_ALLOW_NUL, NULL);
-	struct buf named;
+	struct buf rewritten;
 
-	buf_init(&named, SIZE_MAX);
-	if (s->response->token != NULL && json_object_set(json_object_get(message, "params"),
-	                                                  "progressToken", s->response->token) == 0)
-		rpc_put_value(&named, message);
-	if (named.len > 0 && buf_status(&named) == ST_OK)
-		tell_one(s, buf_view(&named), progress);
-	buf_close(&named);
+	buf_init(&rewritten, SIZE_MAX);
+	if (s->response->progress_token != NULL &&
+	    json_object_set(json_object_get(message, "params"), "progressToken",
+	                    s->response->progress_token) == 0)
+		rpc_put_value(&rewritten, message);
+	if (rewritten.len > 0 && buf_status(&rewritten) == ST_OK)
+		send_notification(s, buf_view(&rewritten), progress);
+	buf_close(&rewritten);
 	json_decref(message);
 }
 
 /* Send a notification to all subscribers, except those that have already seen this event or at
  * least this much progress. event is the journal event that contains it, or 0 if it is not
  * journaled. */
-static void tell_each(struct exchange *x, uint64_t event, double progress, struct bytes_view text)
+static void notify_subscribers(struct gateway_call *x, uint64_t event, double progress,
+                               struct bytes_view text)
 {
 	struct queue *pos;
 	struct queue *after;
 
 	QUEUE_EACH (pos, after, &x->subscribers) {
-		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, in_exchange);
+		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
 
 		if ((progress >= 0 && progress <= s->last.progress) ||
 		    (event != 0 && event <= s->last.number))
 			continue;
 		if (event != 0 && progress >= 0 && s->response->id != NULL)
-			tell_by_name(s, text, progress);
+			send_progress_with_token(s, text, progress);
 		else
-			tell_one(s, text, progress);
+			send_notification(s, text, progress);
 	}
 }
 
 /* Buffer a notification for later delivery, or drop it if the buffer is full. */
-static void keep(struct buf *said, double progress, struct bytes_view text)
+static void buffer_notification(struct buf *notifications, double progress, struct bytes_view text)
 {
-	if (text.len + sizeof progress + sizeof(uint32_t) > MCP_SAID_MAX - said->len)
+	if (text.len + sizeof progress + sizeof(uint32_t) >
+	    NOTIFICATION_BUFFER_MAX - notifications->len)
 		return;
-	buf_bytes(said, &progress, sizeof progress);
-	buf_u32(said, (uint32_t)text.len);
-	buf_bytes(said, text.at, text.len);
+	buf_bytes(notifications, &progress, sizeof progress);
+	buf_u32(notifications, (uint32_t)text.len);
+	buf_bytes(notifications, text.at, text.len);
 }
 
-static bool next_kept(struct cursor *c, double *ret_progress, struct bytes_view *ret_text)
+static bool next_notification(struct cursor *c, double *ret_progress, struct bytes_view *ret_text)
 {
 	const uint8_t *progress;
 	uint32_t len;
@@ -88,83 +92,85 @@ static bool next_kept(struct cursor *c, double *ret_progress, struct bytes_view 
 
 /* Encode a log level as a negative progress value, which distinguishes log messages from progress
  * notifications. Lower values are more severe. */
-static double mark_of(unsigned level)
+static double encode_log_level(unsigned level)
 {
 	return -1.0 - level;
 }
 
-static void say(struct exchange *x, double progress, struct bytes_view text)
+static void emit_notification(struct gateway_call *x, double progress, struct bytes_view text)
 {
 	if (x->speculative) {
-		keep(&x->said, progress, text);
+		buffer_notification(&x->notifications, progress, text);
 		return;
 	}
 	if (queue_empty(&x->subscribers) && !x->remote)
 		return;
-	if (!x->remote && (x->state == EXCHANGE_RECORDED || !mcp_resumes(x->session.version))) {
-		tell_each(x, 0, progress, text);
+	if (!x->remote &&
+	    (x->state == CALL_JOURNALED || !mcp_supports_resumption(x->session.version))) {
+		notify_subscribers(x, 0, progress, text);
 		return;
 	}
-	keep(&x->said, progress, text);
-	if (x->remote && queue_empty(&x->talks))
-		queue_push(&x->mcp->talks, &x->talks);
-	exchange_record(x);
+	buffer_notification(&x->notifications, progress, text);
+	if (x->remote && queue_empty(&x->flush_link))
+		queue_push(&x->gateway->flush_queue, &x->flush_link);
+	gateway_call_start_journal(x);
 }
 
-void exchange_say_kept(struct exchange *x)
+void gateway_call_emit_withheld(struct gateway_call *gc)
 {
-	struct buf kept = x->said;
-	struct cursor c = cursor_of(kept.base, kept.len);
+	struct buf withheld = gc->notifications;
+	struct cursor c = cursor_of(withheld.base, withheld.len);
 	struct bytes_view text;
 	double progress;
 
-	buf_init(&x->said, MCP_SAID_MAX);
-	while (next_kept(&c, &progress, &text)) {
-		if (progress >= 0 || progress <= mark_of(x->session.level))
-			say(x, progress, text);
+	buf_init(&gc->notifications, NOTIFICATION_BUFFER_MAX);
+	while (next_notification(&c, &progress, &text)) {
+		if (progress >= 0 || progress <= encode_log_level(gc->session.log_level))
+			emit_notification(gc, progress, text);
 	}
-	buf_close(&kept);
+	buf_close(&withheld);
 }
 
-void exchange_tell_said(struct exchange *x, struct bytes_view said, uint64_t event)
+void gateway_call_send_notifications(struct gateway_call *gc, struct bytes_view notifications,
+                                     uint64_t event)
 {
-	struct cursor c = cursor_of(said.at, said.len);
+	struct cursor c = cursor_of(notifications.at, notifications.len);
 	struct bytes_view text;
 	struct queue *pos;
 	struct queue *after;
 	double progress;
 
-	while (next_kept(&c, &progress, &text))
-		tell_each(x, event, progress, text);
-	QUEUE_EACH (pos, after, &x->subscribers) {
-		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, in_exchange);
+	while (next_notification(&c, &progress, &text))
+		notify_subscribers(gc, event, progress, text);
+	QUEUE_EACH (pos, after, &gc->subscribers) {
+		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
 
 		if (s->last.number < event)
 			s->last.number = event;
 	}
 }
 
-static json_t *number(double v)
+static json_t *number_to_json(double v)
 {
 	return floor(v) == v && fabs(v) < 1e15 ? json_integer((json_int_t)v) : json_real(v);
 }
 
 /* Return the client's current progress token, or NULL if it did not request progress. Each
  * sessionless request that delivers input responses has its own token. */
-static json_t *progress_token(const struct exchange *x)
+static json_t *progress_token(const struct gateway_call *x)
 {
 	struct queue *front = queue_front(&x->subscribers);
 
 	if (x->session.version == MCP_2026_07_28 && !x->remote)
-		return front == NULL
-		           ? NULL
-		           : CONTAINER_OF(front, struct subscriber, in_exchange)->response->token;
+		return front == NULL ? NULL
+		                     : CONTAINER_OF(front, struct subscriber, call_link)
+		                           ->response->progress_token;
 	return json_object_get(json_object_get(x->call.params, "_meta"), "progressToken");
 }
 
-void exchange_progress(struct call *c, double done, double total, const char *message)
+void gateway_call_progress(struct call *c, double done, double total, const char *message)
 {
-	struct exchange *x = exchange_of(c);
+	struct gateway_call *x = gateway_call_of(c);
 	json_t *token = progress_token(x);
 	json_t *params;
 	struct buf text;
@@ -172,68 +178,71 @@ void exchange_progress(struct call *c, double done, double total, const char *me
 	if (token == NULL || !(done > x->progress))
 		return;
 	x->progress = done;
-	params = json_pack("{s:O, s:o}", "progressToken", token, "progress", number(done));
+	params = json_pack("{s:O, s:o}", "progressToken", token, "progress", number_to_json(done));
 	if (total >= 0)
-		(void)json_object_set_new(params, "total", number(total));
+		(void)json_object_set_new(params, "total", number_to_json(total));
 	if (message != NULL)
 		(void)json_object_set_new(params, "message", json_text(message));
-	exchange_enter(x);
+	gateway_call_ref(x);
 	buf_init(&text, SIZE_MAX);
-	rpc_put_call(&text, NULL, "notifications/progress", params);
+	rpc_put_request(&text, NULL, "notifications/progress", params);
 	if (buf_status(&text) == ST_OK)
-		say(x, done, buf_view(&text));
+		emit_notification(x, done, buf_view(&text));
 	buf_close(&text);
-	exchange_exit(x);
+	gateway_call_unref(x);
 }
 
-void exchange_log(struct call *c, const char *level, json_t *data)
+void gateway_call_log(struct call *c, const char *level, json_t *data)
 {
-	struct exchange *x = exchange_of(c);
+	struct gateway_call *x = gateway_call_of(c);
 	struct buf text;
 
-	if (mcp_level(level) > 7 || mcp_level(level) < x->session.level) {
+	if (mcp_log_level_parse(level) > 7 || mcp_log_level_parse(level) < x->session.log_level) {
 		json_decref(data);
 		return;
 	}
-	exchange_enter(x);
+	gateway_call_ref(x);
 	buf_init(&text, SIZE_MAX);
-	rpc_put_call(
+	rpc_put_request(
 	    &text, NULL, "notifications/message",
-	    json_pack("{s:s, s:s, s:o}", "level", level, "logger", c->offer->name, "data", data));
+	    json_pack("{s:s, s:s, s:o}", "level", level, "logger", c->entry->name, "data", data));
 	if (buf_status(&text) == ST_OK)
-		say(x, mark_of(mcp_level(level)), buf_view(&text));
+		emit_notification(x, encode_log_level(mcp_log_level_parse(level)), buf_view(&text));
 	buf_close(&text);
-	exchange_exit(x);
+	gateway_call_unref(x);
 }
 
 /* --- Forwarding to the entry node ------------------------------------------------------------ */
 
-void exchange_record_said(struct exchange *x)
+void gateway_call_journal_notifications(struct gateway_call *gc)
 {
-	queue_remove(&x->talks);
-	if (!x->remote || x->said.len == 0)
+	queue_remove(&gc->flush_link);
+	if (!gc->remote || gc->notifications.len == 0)
 		return;
-	exchange_append(x, &(struct record_event){.type = RECORD_SAID, .text = buf_view(&x->said)});
-	buf_reset(&x->said);
-	x->talked_us = frontend_now_us(x->mcp->frontend);
+	gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_NOTIFICATION,
+	                                                .payload = buf_view(&gc->notifications)});
+	buf_reset(&gc->notifications);
+	gc->flushed_us = frontend_now_us(gc->gateway->frontend);
 }
 
-void exchange_talk(struct mcp *m)
+void gateway_flush_notifications(struct gateway *gw)
 {
-	const int64_t now_us = frontend_now_us(m->frontend);
+	const int64_t now_us = frontend_now_us(gw->frontend);
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &m->talks) {
-		struct exchange *x = CONTAINER_OF(pos, struct exchange, talks);
-		int64_t pause_us = (now_us - x->begun_us) / TALK_PART;
+	QUEUE_EACH (pos, after, &gw->flush_queue) {
+		struct gateway_call *x = CONTAINER_OF(pos, struct gateway_call, flush_link);
+		int64_t interval_us = (now_us - x->dispatched_us) / FLUSH_AGE_DIVISOR;
 
-		pause_us = pause_us < TALK_MIN_US ? TALK_MIN_US : pause_us;
-		pause_us = pause_us > TALK_MAX_US ? TALK_MAX_US : pause_us;
-		if (now_us - x->talked_us < pause_us)
+		interval_us =
+		    interval_us < FLUSH_INTERVAL_MIN_US ? FLUSH_INTERVAL_MIN_US : interval_us;
+		interval_us =
+		    interval_us > FLUSH_INTERVAL_MAX_US ? FLUSH_INTERVAL_MAX_US : interval_us;
+		if (now_us - x->flushed_us < interval_us)
 			continue;
-		exchange_enter(x);
-		exchange_record_said(x);
-		exchange_exit(x);
+		gateway_call_ref(x);
+		gateway_call_journal_notifications(x);
+		gateway_call_unref(x);
 	}
 }

@@ -5,88 +5,88 @@
  * response are buffered. */
 #include "gateway/call/call.h"
 
-static bool may_begin(const struct offer *offer, const json_t *root)
+static bool can_speculate(const struct catalog_entry *entry, const json_t *root)
 {
 	json_t *arguments = json_object_get(json_object_get(root, "params"), "arguments");
-	char why[SCHEMA_WHY_MAX];
+	char reason[SCHEMA_REASON_MAX];
 
-	if (offer == NULL || offer->kind != OFFER_TOOL || !offer->read_only ||
-	    offer->provider->memory == NULL || offer->provider->memory->common ||
-	    offer->provider->memory->per_user)
+	if (entry == NULL || entry->kind != CATALOG_TOOL || !entry->read_only ||
+	    entry->provider->affinity == NULL || entry->provider->affinity->cluster_wide ||
+	    entry->provider->affinity->per_user)
 		return false;
-	return offer->input == NULL ||
-	       (arguments != NULL && schema_check(offer->input, arguments, why));
+	return entry->input_schema == NULL ||
+	       (arguments != NULL && schema_validate(entry->input_schema, arguments, reason));
 }
 
-struct speculation speculation_begin(struct mcp *m, const struct session_id *session,
+struct speculation speculation_begin(struct gateway *gw, const struct session_id *session,
                                      const char *principal, json_t *root)
 {
-	struct placement_of of = {.session.id = *session};
-	struct speculation s = {.exchange = NULL};
-	const struct offer *offer;
+	struct placement_key key = {.session.id = *session};
+	struct speculation s = {.call = NULL};
+	const struct catalog_entry *entry;
 	struct rpc_message message;
-	const char *why;
+	const char *reason;
 	int code;
 
-	if (rpc_read(root, &message, &why) != ST_OK || message.kind != RPC_REQUEST)
+	if (rpc_decode(root, &message, &reason) != ST_OK || message.kind != RPC_REQUEST)
 		return s;
-	offer = mcp_offer(m, root, &code, &why);
-	if (!may_begin(offer, root))
+	entry = catalog_resolve(gw, root, &code, &reason);
+	if (!can_speculate(entry, root))
 		return s;
-	of.provider = offer->provider;
-	of.owner = mcp_owner(of.provider, &of.session, 0);
-	s.epoch = placement_epoch(m, &of, principal);
-	if (s.epoch == 0 || !of.provider->memory->is_warm(offer->provider, &of.owner))
+	key.provider = entry->provider;
+	key.affinity = gateway_affinity_key(key.provider, &key.session, 0);
+	s.epoch = placement_local_epoch(gw, &key, principal);
+	if (s.epoch == 0 || !key.provider->affinity->is_warm(entry->provider, &key.affinity))
 		return s;
-	s.exchange = exchange_new(m, &of.session);
-	if (s.exchange == NULL)
+	s.call = gateway_call_new(gw, &key.session);
+	if (s.call == NULL)
 		return s;
-	exchange_enter(s.exchange); /* released when confirmed or discarded */
-	s.exchange->speculative = true;
-	s.exchange->request = json_incref(root);
-	s.exchange->id = json_object_get(root, "id");
-	exchange_work(s.exchange, offer);
+	gateway_call_ref(s.call); /* released when confirmed or discarded */
+	s.call->speculative = true;
+	s.call->request = json_incref(root);
+	s.call->id = json_object_get(root, "id");
+	gateway_call_dispatch(s.call, entry);
 	return s;
 }
 
-void speculation_drop(struct speculation *s)
+void speculation_discard(struct speculation *s)
 {
-	if (s->exchange != NULL)
-		exchange_exit(s->exchange); /* cancels the call if it has no subscriber */
-	s->exchange = NULL;
+	if (s->call != NULL)
+		gateway_call_unref(s->call); /* cancels the call if it has no subscriber */
+	s->call = NULL;
 }
 
-static void ask_now(struct exchange *x)
+static void send_withheld_input_requests(struct gateway_call *x)
 {
-	const call_answered_cb answered = x->answered;
-	json_t *questions = x->asking;
+	const call_input_cb on_input = x->on_input;
+	json_t *requests = x->input_requests;
 
-	x->answered = NULL;
-	x->asking = NULL;
-	call_ask(&x->call, questions, answered);
+	x->on_input = NULL;
+	x->input_requests = NULL;
+	call_request_input(&x->call, requests, on_input);
 }
 
 bool speculation_confirm(struct speculation *s, struct response *r,
-                         const struct mcp_session *session, const struct port_session *read)
+                         const struct mcp_session *session, const struct ipc_session *read)
 {
-	struct exchange *x = s->exchange;
+	struct gateway_call *x = s->call;
 
-	if (x == NULL || placement_known_epoch(*read, x->call.offer->provider) != s->epoch ||
-	    exchange_subscribe(x, r) == NULL) {
-		speculation_drop(s);
+	if (x == NULL || placement_stored_epoch(*read, x->call.entry->provider) != s->epoch ||
+	    gateway_call_subscribe(x, r) == NULL) {
+		speculation_discard(s);
 		return false;
 	}
 	x->speculative = false;
-	retained_charge(&x->retained, x->mcp, x->request);
+	retained_charge(&x->retained, x->gateway, x->request);
 	x->session = *session;
-	x->owner = r->owner;
-	queue_push(&x->mcp->held, &x->link);
-	exchange_hold(x);
-	exchange_say_kept(x);
-	if (x->answered != NULL)
-		ask_now(x);
-	else if (x->ended && x->state == EXCHANGE_HELD)
-		exchange_tell_end(x, 0, buf_view(&x->response));
-	speculation_drop(s); /* the subscriber now keeps the call alive */
+	x->principal = r->principal;
+	queue_push(&x->gateway->local_calls, &x->link);
+	gateway_call_defer_journal(x);
+	gateway_call_emit_withheld(x);
+	if (x->on_input != NULL)
+		send_withheld_input_requests(x);
+	else if (x->has_response && x->state == CALL_LOCAL)
+		gateway_call_send_response(x, 0, buf_view(&x->response));
+	speculation_discard(s); /* the subscriber now keeps the call alive */
 	return true;
 }

@@ -7,23 +7,24 @@
 
 #include "gateway/call/call.h"
 
-enum { POLL_MS = 500 }; /* minimum polling interval advertised to clients */
+enum { POLL_INTERVAL_MS = 500 }; /* minimum polling interval advertised to clients */
 
-static bool is_declared(const struct rpc_message *message)
+static bool client_supports_tasks(const struct rpc_message *message)
 {
 	const json_t *meta = json_object_get(message->params, "_meta");
-	const json_t *can = json_object_get(meta, MCP_META("clientCapabilities"));
+	const json_t *capabilities = json_object_get(meta, MCP_META("clientCapabilities"));
 
-	return json_object_get(json_object_get(can, "extensions"), MCP_META("tasks")) != NULL;
+	return json_object_get(json_object_get(capabilities, "extensions"), MCP_META("tasks")) !=
+	       NULL;
 }
 
-bool tasks_wanted(const struct offer *offer, const struct rpc_message *message)
+bool tasks_supported(const struct catalog_entry *entry, const struct rpc_message *message)
 {
-	return offer->may_be_task && is_declared(message);
+	return entry->task_supported && client_supports_tasks(message);
 }
 
 /* Format Unix time in milliseconds as an RFC 3339 timestamp in UTC. */
-static json_t *time_text(int64_t wall_ms)
+static json_t *timestamp_to_json(int64_t wall_ms)
 {
 	const time_t seconds = (time_t)(wall_ms / 1000);
 	char text[40];
@@ -34,119 +35,123 @@ static json_t *time_text(int64_t wall_ms)
 	return json_sprintf("%s.%03dZ", text, (int)(wall_ms % 1000));
 }
 
-static json_t *describe(const struct response *r, const struct place *p, const char *status,
-                        int64_t begun_ms, int64_t changed_ms)
+static json_t *task_to_json(const struct response *r, const struct resume_token *token,
+                            const char *status, int64_t created_ms, int64_t updated_ms)
 {
-	char id[PLACE_TEXT_MAX];
+	char id[RESUME_TOKEN_TEXT_MAX];
 
-	place_text(p, r->owner, r->mcp->key, id);
+	resume_token_format(token, r->principal, r->gateway->digest_key, id);
 	return json_pack("{s:s, s:s, s:o, s:o, s:i, s:i}", "taskId", id, "status", status,
-	                 "createdAt", time_text(begun_ms), "lastUpdatedAt", time_text(changed_ms),
-	                 "ttlMs", MCP_HOME_MS, "pollIntervalMs", POLL_MS);
+	                 "createdAt", timestamp_to_json(created_ms), "lastUpdatedAt",
+	                 timestamp_to_json(updated_ms), "ttlMs", INTERNAL_SESSION_TTL_MS,
+	                 "pollIntervalMs", POLL_INTERVAL_MS);
 }
 
-void tasks_made(struct response *r, const struct place *p, int64_t wall_ms)
+void tasks_send_created(struct response *r, const struct resume_token *token, int64_t wall_ms)
 {
-	json_t *task = describe(r, p, "working", wall_ms, wall_ms);
+	json_t *task = task_to_json(r, token, "working", wall_ms, wall_ms);
 
 	(void)json_object_set_new(task, "resultType", json_string("task"));
-	modern_answer(r, task);
+	modern_send_result(r, task);
 }
 
 /* --- tasks/get, tasks/update and tasks/cancel ------------------------------------------------ */
 
-static void tell(struct response *r, const struct exchange *x, const struct place *p)
+static void handle_task_get(struct response *r, const struct gateway_call *x,
+                            const struct resume_token *token)
 {
-	json_t *end = exchange_end(x);
-	json_t *pending = exchange_pending(x);
-	json_t *result = json_object_get(end, "result");
+	json_t *response = gateway_call_get_response(x);
+	json_t *pending = gateway_call_pending_inputs(x);
+	json_t *result = json_object_get(response, "result");
 	const char *status = "working";
 	json_t *task;
 
-	if (end != NULL)
+	if (response != NULL)
 		status = result != NULL ? "completed" : "failed";
-	else if (x->record.ended)
+	else if (x->journal.ended)
 		status = "cancelled";
 	else if (json_object_size(pending) > 0)
 		status = "input_required";
-	task = describe(r, p, status, x->record.begun_ms, x->record.changed_ms);
-	if (end != NULL)
+	task = task_to_json(r, token, status, x->journal.started_ms, x->journal.updated_ms);
+	if (response != NULL)
 		(void)json_object_set(task, result != NULL ? "result" : "error",
-		                      result != NULL ? result : json_object_get(end, "error"));
-	else if (!x->record.ended && json_object_size(pending) > 0)
+		                      result != NULL ? result : json_object_get(response, "error"));
+	else if (!x->journal.ended && json_object_size(pending) > 0)
 		(void)json_object_set(task, "inputRequests", pending);
 	json_decref(pending);
-	json_decref(end);
-	modern_answer(r, task);
+	json_decref(response);
+	modern_send_result(r, task);
 }
 
 /* Handle tasks/update: journal the responses to pending input requests and ignore any others. */
-static void update(struct response *r, const struct exchange *x)
+static void handle_task_update(struct response *r, const struct gateway_call *x)
 {
-	json_t *pending = exchange_pending(x);
-	json_t *answers = json_object();
-	struct mcp *m = r->mcp;
-	struct record_event e = {.type = RECORD_ANSWER, .number = x->record.questions};
+	json_t *pending = gateway_call_pending_inputs(x);
+	json_t *responses = json_object();
+	struct gateway *m = r->gateway;
+	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE,
+	                          .number = x->journal.input_requests};
 	const char *name;
-	json_t *question;
+	json_t *request;
 	struct buf text;
 	json_t *id;
 
-	json_object_foreach (pending, name, question) {
-		json_t *answer = json_object_get(r->answers, name);
+	json_object_foreach (pending, name, request) {
+		json_t *response = json_object_get(r->input_responses, name);
 
-		if (json_is_object(answer))
-			(void)json_object_set(answers, name, answer);
+		if (json_is_object(response))
+			(void)json_object_set(responses, name, response);
 	}
 	json_decref(pending);
-	if (x->record.ended || json_object_size(answers) == 0) {
-		json_decref(answers);
-		modern_answer(r, json_object());
+	if (x->journal.ended || json_object_size(responses) == 0) {
+		json_decref(responses);
+		modern_send_result(r, json_object());
 		return;
 	}
 	buf_init(&text, SIZE_MAX);
-	rpc_put_value(&text, answers);
-	json_decref(answers);
-	e.text = (struct bytes_view){text.base, text.len};
+	rpc_put_value(&text, responses);
+	json_decref(responses);
+	e.payload = (struct bytes_view){text.base, text.len};
 	id = json_incref(r->id);
-	mcp_append(m, response_release(r), &x->session.id, x->place.stream, &e, id);
+	gateway_append_client_event(m, response_detach(r), &x->session.id, x->cursor.stream, &e,
+	                            id);
 	json_decref(id);
 	buf_close(&text);
 }
 
-static void cancel(struct response *r, const struct exchange *x)
+static void handle_task_cancel(struct response *r, const struct gateway_call *x)
 {
-	struct mcp *m = r->mcp;
+	struct gateway *m = r->gateway;
 	json_t *id;
 
-	if (x->record.ended) {
-		modern_answer(r, json_object());
+	if (x->journal.ended) {
+		modern_send_result(r, json_object());
 		return;
 	}
 	id = json_incref(r->id);
-	mcp_append(m, response_release(r), &x->session.id, x->place.stream,
-	           &(struct record_event){.type = RECORD_CANCEL}, id);
+	gateway_append_client_event(m, response_detach(r), &x->session.id, x->cursor.stream,
+	                            &(struct journal_event){.type = JOURNAL_CANCEL}, id);
 	json_decref(id);
 }
 
-void tasks_told(struct response *r, const struct exchange *x)
+void tasks_send_status(struct response *r, const struct gateway_call *gc)
 {
-	struct place place = {.stream = x->place.stream};
+	struct resume_token token = {.stream = gc->cursor.stream};
 
-	memcpy(place.home, x->session.id.bytes, sizeof place.home);
+	memcpy(token.session, gc->session.id.bytes, sizeof token.session);
 	switch (r->task) {
 	case TASKS_UPDATE:
-		update(r, x);
+		handle_task_update(r, gc);
 		break;
 	case TASKS_CANCEL:
-		cancel(r, x);
+		handle_task_cancel(r, gc);
 		break;
 	default:
-		tell(r, x, &place);
+		handle_task_get(r, gc, &token);
 	}
 }
 
-bool tasks_take(struct response *r, const struct rpc_message *message)
+bool tasks_handle_request(struct response *r, const struct rpc_message *message)
 {
 	static const struct {
 		const char *method;
@@ -155,8 +160,8 @@ bool tasks_take(struct response *r, const struct rpc_message *message)
 	               {"tasks/update", TASKS_UPDATE},
 	               {"tasks/cancel", TASKS_CANCEL}};
 	const char *id = json_string_value(json_object_get(message->params, "taskId"));
-	const struct mcp_session client = {.version = MCP_2026_07_28, .level = 8};
-	struct place place;
+	const struct mcp_session client = {.version = MCP_2026_07_28, .log_level = 8};
+	struct resume_token token;
 	size_t i = 0;
 
 	while (i < sizeof methods / sizeof methods[0] &&
@@ -165,13 +170,16 @@ bool tasks_take(struct response *r, const struct rpc_message *message)
 	if (i == sizeof methods / sizeof methods[0])
 		return false;
 	r->task = methods[i].task;
-	if (!is_declared(message)) {
-		modern_not_able(r, json_pack("{s:{s:{}}}", "extensions", MCP_META("tasks")));
-	} else if (id == NULL || !place_parse(id, r->owner, r->mcp->key, &place)) {
-		response_refuse(r, 200, r->id, RPC_INVALID_PARAMS, "there is no such task");
+	if (!client_supports_tasks(message)) {
+		modern_send_capability_error(
+		    r, json_pack("{s:{s:{}}}", "extensions", MCP_META("tasks")));
+	} else if (id == NULL ||
+	           !resume_token_parse(id, r->principal, r->gateway->digest_key, &token)) {
+		response_send_error(r, 200, r->id, RPC_INVALID_PARAMS, "there is no such task");
 	} else {
-		r->answers = json_incref(json_object_get(message->params, "inputResponses"));
-		modern_go_on(r, &client, &place);
+		r->input_responses =
+		    json_incref(json_object_get(message->params, "inputResponses"));
+		modern_resume(r, &client, &token);
 	}
 	return true;
 }

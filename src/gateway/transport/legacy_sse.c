@@ -15,33 +15,33 @@ enum {
 	/* reconnect delay: short because other nodes are available, but nonzero to avoid a busy
 	 * loop */
 	RETRY_MS = 100,
-	AWAY_MS = 1000, /* reconnect delay while the cluster is unavailable */
-	KEPT = 128,     /* most recent messages kept for resumption */
-	WRITE_TRIES = 50 /* 100 ms apart, enough to outlast an election */
+	UNAVAILABLE_RETRY_MS = 1000, /* reconnect delay while the cluster is unavailable */
+	RETAINED_EVENTS = 128,       /* most recent messages kept for resumption */
+	APPEND_ATTEMPTS_MAX = 50     /* 100 ms apart, enough to outlast an election */
 };
-static const char messages[] = "/sse/"; /* POST endpoint; the session ID is appended */
+static const char endpoint_prefix[] = "/sse/"; /* POST endpoint; the session ID is appended */
 
 /* --- Responses ------------------------------------------------------------------------------- */
 
-struct answers {
-	struct outlet outlet;
+struct legacy_sink {
+	struct response_sink base;
 	struct session_id session;
 };
 
 /* Retry transient append failures. A rejection by the store means that the session is deleted or
  * full, which cannot be reported to the client. */
-static void on_appended(struct append *a, enum status st, const struct store_answer *answer)
+static void on_appended(struct append *a, enum status st, const struct store_reply *reply)
 {
-	(void)answer;
-	if (st != ST_OK && st != ST_CLOSED && st != ST_INVALID && a->tries < WRITE_TRIES)
-		append_again(a);
+	(void)reply;
+	if (st != ST_OK && st != ST_CLOSED && st != ST_INVALID && a->attempts < APPEND_ATTEMPTS_MAX)
+		append_retry(a);
 	else
 		append_free(a);
 }
 
-static void on_tell(struct outlet *o, struct bytes_view message)
+static void legacy_sink_send(struct response_sink *o, struct bytes_view message)
 {
-	const struct answers *answers = CONTAINER_OF(o, struct answers, outlet);
+	const struct legacy_sink *sink = CONTAINER_OF(o, struct legacy_sink, base);
 	struct append *a;
 
 	if (message.len == 0)
@@ -49,70 +49,71 @@ static void on_tell(struct outlet *o, struct bytes_view message)
 	a = calloc(1, sizeof *a);
 	if (a == NULL)
 		return; /* the message is lost, as on a broken connection */
-	a->mcp = o->mcp;
-	a->place.session = answers->session;
-	a->place.stream = MCP_FEED;
-	a->keep = KEPT;
+	a->gateway = o->gateway;
+	a->target.session = sink->session;
+	a->target.stream = MCP_STREAM_SESSION;
+	a->keep = RETAINED_EVENTS;
 	a->done = on_appended;
 	buf_init(&a->event, SIZE_MAX);
 	buf_bytes(&a->event, message.at, message.len);
 	append_begin(a);
 }
 
-static void on_end(struct outlet *o)
+static void legacy_sink_end(struct response_sink *o)
 {
-	free(CONTAINER_OF(o, struct answers, outlet));
+	free(CONTAINER_OF(o, struct legacy_sink, base));
 }
 
-uint64_t old_answers(struct mcp *m, const struct session_id *session)
+uint64_t legacy_sse_open_sink(struct gateway *gw, const struct session_id *session)
 {
-	static const struct outlet_ops ops = {NULL, on_tell, on_end};
-	struct answers *a = calloc(1, sizeof *a);
+	static const struct response_sink_ops ops = {NULL, legacy_sink_send, legacy_sink_end};
+	struct legacy_sink *a = calloc(1, sizeof *a);
 
 	if (a == NULL)
 		return 0;
 	a->session = *session;
-	return outlet_open(m, &a->outlet, &ops);
+	return response_sink_open(gw, &a->base, &ops);
 }
 
 /* --- SSE stream ------------------------------------------------------------------------------ */
 
-void old_tell_endpoint(struct response *r)
+void legacy_sse_send_endpoint(struct response *r)
 {
-	const struct event_place place = {0, r->place.after, -1};
-	char session[SESSION_ID_TEXT];
-	char address[sizeof messages + SESSION_ID_TEXT];
+	const struct sse_event_id position = {0, r->cursor.after, -1};
+	char session[SESSION_ID_STR_SIZE];
+	char endpoint[sizeof endpoint_prefix + SESSION_ID_STR_SIZE];
 	struct buf event;
-	char id[EVENT_ID_MAX];
+	char id[SSE_EVENT_ID_MAX];
 
-	session_id_text(&r->place.session, session);
-	event_id(&place, session, id);
-	(void)snprintf(address, sizeof address, "%s%s", messages, session);
+	session_id_format(&r->cursor.session, session);
+	sse_event_id_format(&position, session, id);
+	(void)snprintf(endpoint, sizeof endpoint, "%s%s", endpoint_prefix, session);
 	buf_init(&event, 512);
 	buf_printf(&event, "event: endpoint\n");
-	event_put(&event, id, RETRY_MS,
-	          (struct bytes_view){(const uint8_t *)address, strlen(address)});
-	mcp_event(r->mcp, r->client.connection, buf_view(&event), (struct bytes_view){NULL, 0});
+	sse_append_event(&event, id, RETRY_MS,
+	                 (struct bytes_view){(const uint8_t *)endpoint, strlen(endpoint)});
+	gateway_sse_write(r->gateway, r->client.connection, buf_view(&event),
+	                  (struct bytes_view){NULL, 0});
 	buf_close(&event);
 }
 
 /* A GET /sse request that is waiting for its session to be created. */
-struct opening {
-	struct state_call call;
+struct pending_sse_open {
+	struct state_write call;
 	struct frontend_client client;
-	struct mcp *mcp;
-	bool left;
+	struct gateway *gateway;
+	bool disconnected;
 	char principal[MCP_PRINCIPAL_MAX];
 };
 
-static void on_gone(struct frontend_client *c)
+static void on_disconnect(struct frontend_client *c)
 {
-	CONTAINER_OF(c, struct opening, client)->left = true;
+	CONTAINER_OF(c, struct pending_sse_open, client)->disconnected = true;
 }
 
 /* Send a retry delay and close the stream. An SSE client reconnects after a stream ends, but never
  * after an HTTP error ("Server-sent events", "fail the connection"). */
-static void put_off(struct mcp *m, uint64_t connection)
+static void send_reconnect(struct gateway *m, uint64_t connection)
 {
 	struct response *r = response_new(m, connection, MCP_2024_11_05);
 	struct buf event;
@@ -120,50 +121,52 @@ static void put_off(struct mcp *m, uint64_t connection)
 	if (r == NULL)
 		return;
 	buf_init(&event, 64);
-	buf_printf(&event, "retry: %d\n\n", AWAY_MS);
-	response_begin(r);
-	mcp_event(m, connection, buf_view(&event), (struct bytes_view){NULL, 0});
+	buf_printf(&event, "retry: %d\n\n", UNAVAILABLE_RETRY_MS);
+	response_start_sse(r);
+	gateway_sse_write(m, connection, buf_view(&event), (struct bytes_view){NULL, 0});
 	response_close(r);
 	buf_close(&event);
 }
 
-static void on_created(struct state_call *call, enum status st, const struct store_answer *answer)
+static void on_session_created(struct state_write *call, enum status st,
+                               const struct store_reply *reply)
 {
-	static const struct event_place beginning = {.progress = -1};
-	struct opening *o = CONTAINER_OF(call, struct opening, call);
+	static const struct sse_event_id beginning = {.progress = -1};
+	struct pending_sse_open *o = CONTAINER_OF(call, struct pending_sse_open, call);
 	const uint64_t connection = o->client.connection;
 
-	if (!o->left) {
+	if (!o->disconnected) {
 		frontend_detach(&o->client);
 		if (st != ST_OK)
-			put_off(o->mcp, connection);
-		else if (answer->result != RESULT_OK)
-			mcp_refuse(o->mcp, connection, 503, NULL, RPC_REFUSED,
-			           store_result_text(answer->result));
+			send_reconnect(o->gateway, connection);
+		else if (reply->result != RESULT_OK)
+			gateway_send_error(o->gateway, connection, 503, NULL, RPC_REJECTED,
+			                   store_result_text(reply->result));
 		else
-			mcp_open_stream(o->mcp, connection, o->principal,
-			                &(struct stream_wish){
-			                    .session = call->id, .last = beginning, .old = true});
+			gateway_open_stream(o->gateway, connection, o->principal,
+			                    &(struct stream_request){.session = call->id,
+			                                             .last = beginning,
+			                                             .legacy_sse = true});
 	}
 	free(o);
 }
 
-static void begin_session(struct mcp *m, uint64_t connection, const char *principal)
+static void create_session(struct gateway *m, uint64_t connection, const char *principal)
 {
 	const char *protocol = mcp_version_name(MCP_2024_11_05);
 	const uint64_t random[2] = {frontend_random(m->frontend), frontend_random(m->frontend)};
-	struct opening *o = calloc(1, sizeof *o);
+	struct pending_sse_open *o = calloc(1, sizeof *o);
 
 	if (o == NULL) {
-		mcp_unable(m, connection, NULL, ST_NOMEM);
+		gateway_send_unavailable(m, connection, NULL, ST_NOMEM);
 		return;
 	}
-	o->mcp = m;
+	o->gateway = m;
 	(void)snprintf(o->principal, sizeof o->principal, "%s", principal);
-	o->client.gone = on_gone;
+	o->client.on_disconnect = on_disconnect;
 	frontend_attach(m->frontend, &o->client, connection);
 	memcpy(o->call.id.bytes, random, sizeof random);
-	o->call.done = on_created;
+	o->call.done = on_session_created;
 	state_create(frontend_state(m->frontend), &o->call,
 	             &(struct session_attrs){.protocol = (const uint8_t *)protocol,
 	                                     .protocol_len = strlen(protocol),
@@ -172,24 +175,24 @@ static void begin_session(struct mcp *m, uint64_t connection, const char *princi
 	                                     .ttl_ms = m->config.session_ttl_ms});
 }
 
-void old_get(struct mcp *m, uint64_t connection, const struct http_head *head,
-             const char *principal)
+void legacy_sse_get(struct gateway *gw, uint64_t connection, const struct http_head *head,
+                    const char *principal)
 {
 	const struct http_text *last = http_header(head, "last-event-id");
 	const char *session = last == NULL ? NULL : memchr(last->at, '_', last->len);
-	struct stream_wish wish = {.old = true};
+	struct stream_request request = {.legacy_sse = true};
 
-	if (session != NULL && event_id_parse(last->at, last->len, &wish.last) &&
+	if (session != NULL && sse_event_id_parse(last->at, last->len, &request.last) &&
 	    session_id_parse(session + 1, (size_t)(last->at + last->len - session - 1),
-	                     &wish.session) == ST_OK)
-		mcp_open_stream(m, connection, principal, &wish);
+	                     &request.session) == ST_OK)
+		gateway_open_stream(gw, connection, principal, &request);
 	else
-		begin_session(m, connection, principal);
+		create_session(gw, connection, principal);
 }
 
-bool old_session(const struct http_head *head, struct session_id *ret)
+bool legacy_sse_parse_session(const struct http_head *head, struct session_id *ret)
 {
-	const size_t skip = sizeof messages - 1;
+	const size_t skip = sizeof endpoint_prefix - 1;
 
 	return head->path.len > skip &&
 	       session_id_parse(head->path.at + skip, head->path.len - skip, ret) == ST_OK;

@@ -32,11 +32,11 @@ static size_t tree_bytes(json_t *value)
 	return bytes;
 }
 
-void retained_charge(struct retained *r, struct mcp *m, json_t *message)
+void retained_charge(struct retained *r, struct gateway *gw, json_t *message)
 {
 	retained_release(r);
-	*r = (struct retained){m, tree_bytes(message)};
-	m->retained_bytes += r->bytes;
+	*r = (struct retained){gw, tree_bytes(message)};
+	gw->retained_bytes += r->bytes;
 }
 
 void retained_release(struct retained *r)
@@ -54,34 +54,34 @@ bool retained_fits(const struct retained *r)
 }
 
 /* A POST request that is waiting for its session lookup. */
-struct post {
+struct pending_post {
 	struct frontend_client client;
-	struct frontend_ask ask;
-	struct mcp *mcp;
+	struct replica_request lookup;
+	struct gateway *gateway;
 	struct session_id session;
 	char principal[MCP_PRINCIPAL_MAX];
-	bool old;        /* MCP 2024-11-05: responses go to the session's SSE stream */
-	bool named;      /* the key uniquely identifies the request */
-	json_t *root;    /* a JSON-RPC message or batch; owned */
-	json_t *message; /* the message in root that is being dispatched */
+	bool legacy_sse;          /* MCP 2024-11-05: responses go to the session's SSE stream */
+	bool has_idempotency_key; /* the key uniquely identifies the request */
+	json_t *root;             /* a JSON-RPC message or batch; owned */
+	json_t *message;          /* the message in root that is being dispatched */
 	struct retained retained;
-	int64_t asked_us;
+	int64_t received_us;
 	struct speculation speculation;
 };
 
-static void post_free(struct post *p)
+static void post_free(struct pending_post *p)
 {
-	speculation_drop(&p->speculation);
+	speculation_discard(&p->speculation);
 	retained_release(&p->retained);
 	json_decref(p->root);
 	free(p);
 }
 
-static void on_gone(struct frontend_client *c)
+static void on_disconnect(struct frontend_client *c)
 {
-	struct post *p = CONTAINER_OF(c, struct post, client);
+	struct pending_post *p = CONTAINER_OF(c, struct pending_post, client);
 
-	frontend_forget(c->frontend, &p->ask);
+	frontend_cancel_request(c->frontend, &p->lookup);
 	post_free(p);
 }
 
@@ -89,38 +89,40 @@ static void on_gone(struct frontend_client *c)
 
 /* Return the prompt or resource template that a completion request refers to, or NULL if there is
  * none. */
-static const struct offer *find_completed(const struct mcp *m, const json_t *params)
+static const struct catalog_entry *find_completion_target(const struct gateway *m,
+                                                          const json_t *params)
 {
 	const json_t *ref = json_object_get(params, "ref");
 	const char *name = json_string_value(json_object_get(ref, "name"));
 	const char *uri = json_string_value(json_object_get(ref, "uri"));
 
 	if (name != NULL)
-		return catalog_find(m->config.catalog, OFFER_PROMPT, name);
-	return uri == NULL ? NULL : catalog_find(m->config.catalog, OFFER_TEMPLATE, uri);
+		return catalog_find(m->config.catalog, CATALOG_PROMPT, name);
+	return uri == NULL ? NULL : catalog_find(m->config.catalog, CATALOG_TEMPLATE, uri);
 }
 
-const struct offer *mcp_resource(const struct mcp *m, const char *uri)
+const struct catalog_entry *catalog_resolve_resource(const struct gateway *gw, const char *uri)
 {
-	const struct offer *offer = catalog_find(m->config.catalog, OFFER_RESOURCE, uri);
+	const struct catalog_entry *entry = catalog_find(gw->config.catalog, CATALOG_RESOURCE, uri);
 
-	return offer != NULL ? offer : catalog_match(m->config.catalog, uri);
+	return entry != NULL ? entry : catalog_match(gw->config.catalog, uri);
 }
 
-const struct offer *mcp_offer(const struct mcp *m, const json_t *root, int *ret_code,
-                              const char **ret_why)
+const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json_t *root,
+                                            int *ret_code, const char **ret_reason)
 {
 	static const struct {
 		const char *method;
 		const char *name;
 		const char *unknown;
-		enum offer_kind kind;
+		enum catalog_kind kind;
 		int code;
-	} asked[] = {
-	    {"tools/call", "name", "Unknown tool", OFFER_TOOL, RPC_INVALID_PARAMS},
-	    {"prompts/get", "name", "Unknown prompt", OFFER_PROMPT, RPC_INVALID_PARAMS},
-	    {"resources/read", "uri", "Resource not found", OFFER_RESOURCE, RPC_NO_RESOURCE},
-	    {"skills/get", "uri", "Unknown skill", OFFER_SKILL, RPC_INVALID_PARAMS},
+	} methods[] = {
+	    {"tools/call", "name", "Unknown tool", CATALOG_TOOL, RPC_INVALID_PARAMS},
+	    {"prompts/get", "name", "Unknown prompt", CATALOG_PROMPT, RPC_INVALID_PARAMS},
+	    {"resources/read", "uri", "Resource not found", CATALOG_RESOURCE,
+	     RPC_RESOURCE_NOT_FOUND},
+	    {"skills/get", "uri", "Unknown skill", CATALOG_SKILL, RPC_INVALID_PARAMS},
 	};
 	const char *method = json_string_value(json_object_get(root, "method"));
 	const json_t *params = json_object_get(root, "params");
@@ -131,61 +133,62 @@ const struct offer *mcp_offer(const struct mcp *m, const json_t *root, int *ret_
 	/* Some serializers write null for an absent field. */
 	if (meta != NULL && !json_is_object(meta) && !json_is_null(meta)) {
 		*ret_code = RPC_INVALID_PARAMS;
-		*ret_why = "Invalid params: _meta must be an object";
+		*ret_reason = "Invalid params: _meta must be an object";
 		return NULL;
 	}
 	*ret_code = 0;
-	while (i < sizeof asked / sizeof asked[0] && strcmp(asked[i].method, method) != 0)
+	while (i < sizeof methods / sizeof methods[0] && strcmp(methods[i].method, method) != 0)
 		i++;
 	if (strcmp(method, "completion/complete") == 0) {
-		const struct offer *offer = find_completed(m, params);
-		return offer != NULL && offer->minds_arguments ? offer : NULL;
+		const struct catalog_entry *entry = find_completion_target(gw, params);
+		return entry != NULL && entry->provider_validates ? entry : NULL;
 	}
-	if (i == sizeof asked / sizeof asked[0])
+	if (i == sizeof methods / sizeof methods[0])
 		return NULL;
-	name = json_string_value(json_object_get(params, asked[i].name));
-	*ret_code = name == NULL ? RPC_INVALID_PARAMS : asked[i].code;
-	*ret_why = name == NULL ? "params must name what is wanted: name, or uri of a resource"
-	                        : asked[i].unknown;
+	name = json_string_value(json_object_get(params, methods[i].name));
+	*ret_code = name == NULL ? RPC_INVALID_PARAMS : methods[i].code;
+	*ret_reason = name == NULL ? "params must name what is wanted: name, or uri of a resource"
+	                           : methods[i].unknown;
 	if (name == NULL)
 		return NULL;
-	if (strlen(name) != json_string_length(json_object_get(params, asked[i].name)))
+	if (strlen(name) != json_string_length(json_object_get(params, methods[i].name)))
 		return NULL; /* the name contains an embedded NUL */
-	if (asked[i].kind == OFFER_RESOURCE && strlen(name) > CATALOG_URI_MAX) {
+	if (methods[i].kind == CATALOG_RESOURCE && strlen(name) > CATALOG_URI_MAX) {
 		*ret_code = RPC_INVALID_PARAMS;
-		*ret_why = "uri exceeds the limit of 8192 bytes";
+		*ret_reason = "uri exceeds the limit of 8192 bytes";
 		return NULL;
 	}
-	if (asked[i].kind == OFFER_RESOURCE)
-		return mcp_resource(m, name);
-	return catalog_find(m->config.catalog, asked[i].kind, name);
+	if (methods[i].kind == CATALOG_RESOURCE)
+		return catalog_resolve_resource(gw, name);
+	return catalog_find(gw->config.catalog, methods[i].kind, name);
 }
 
-static void answer(struct response *r, const json_t *id, const struct buf *result)
+static void send_result(struct response *r, const json_t *id, const struct buf *result)
 {
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
 	rpc_put_result(&text, id, (struct bytes_view){result->base, result->len});
 	if (r->id != NULL)
-		modern_final(r, (struct bytes_view){text.base, text.len});
+		modern_send_response(r, (struct bytes_view){text.base, text.len});
 	else
-		response_final(r, NULL, (struct bytes_view){text.base, text.len});
+		response_send_final(r, NULL, (struct bytes_view){text.base, text.len});
 	buf_close(&text);
 }
 
 /* Return the name of the first required prompt argument that is missing, or NULL if all are
  * present. */
-static const char *find_missing(const struct offer *offer, const json_t *arguments)
+static const char *find_missing_argument(const struct catalog_entry *entry, const json_t *arguments)
 {
-	const json_t *known = json_object_get(offer->text, "arguments");
-	const json_t *one;
+	const json_t *declared = json_object_get(entry->definition, "arguments");
+	const json_t *argument;
 	size_t i;
 
-	json_array_foreach (known, i, one) {
-		const char *name = json_string_value(json_object_get(one, "name"));
+	json_array_foreach (declared, i, argument) {
+		const char *name = json_string_value(json_object_get(argument, "name"));
 
-		if (offer->kind == OFFER_PROMPT && json_is_true(json_object_get(one, "required")) &&
+		if (entry->kind == CATALOG_PROMPT &&
+		    json_is_true(json_object_get(argument, "required")) &&
 		    json_object_get(arguments, name) == NULL)
 			return name;
 	}
@@ -193,87 +196,92 @@ static const char *find_missing(const struct offer *offer, const json_t *argumen
 }
 
 /* Invalid tool arguments are reported in a tool result, so that the model can correct them. */
-bool mcp_has_good_arguments(struct response *r, const json_t *root, const struct offer *offer)
+bool gateway_validate_arguments(struct response *r, const json_t *root,
+                                const struct catalog_entry *entry)
 {
 	json_t *arguments = json_object_get(json_object_get(root, "params"), "arguments");
-	const char *missing = offer->minds_arguments ? NULL : find_missing(offer, arguments);
-	char why[SCHEMA_WHY_MAX];
+	const char *missing =
+	    entry->provider_validates ? NULL : find_missing_argument(entry, arguments);
+	char reason[SCHEMA_REASON_MAX];
 	struct buf result;
-	json_t *none;
-	json_t *told;
-	bool good;
+	json_t *empty;
+	json_t *tool_error;
+	bool valid;
 
 	if (missing != NULL) {
-		(void)snprintf(why, sizeof why, "the prompt needs the argument %.256s", missing);
-		response_refuse(r, 200, json_object_get(root, "id"), RPC_INVALID_PARAMS, why);
+		(void)snprintf(reason, sizeof reason, "the prompt needs the argument %.256s",
+		               missing);
+		response_send_error(r, 200, json_object_get(root, "id"), RPC_INVALID_PARAMS,
+		                    reason);
 		return false;
 	}
-	none = json_object();
-	good = offer->input == NULL ||
-	       schema_check(offer->input, arguments == NULL ? none : arguments, why);
-	json_decref(none);
-	if (good)
+	empty = json_object();
+	valid = entry->input_schema == NULL ||
+	        schema_validate(entry->input_schema, arguments == NULL ? empty : arguments, reason);
+	json_decref(empty);
+	if (valid)
 		return true;
-	told = json_pack("{s:[{s:s, s:o}], s:b}", "content", "type", "text", "text",
-	                 json_sprintf("Invalid arguments: %s", why), "isError", true);
+	tool_error = json_pack("{s:[{s:s, s:o}], s:b}", "content", "type", "text", "text",
+	                       json_sprintf("Invalid arguments: %s", reason), "isError", true);
 	buf_init(&result, SIZE_MAX);
-	rpc_put_value(&result, told);
-	json_decref(told);
-	answer(r, json_object_get(root, "id"), &result);
+	rpc_put_value(&result, tool_error);
+	json_decref(tool_error);
+	send_result(r, json_object_get(root, "id"), &result);
 	buf_close(&result);
 	return false;
 }
 
 /* --- Requests handled by the gateway --------------------------------------------------------- */
 
-static void answer_empty(struct response *r, const json_t *id)
+static void send_empty_result(struct response *r, const json_t *id)
 {
 	struct buf result;
 
 	buf_init(&result, 16);
 	buf_printf(&result, "{}");
-	answer(r, id, &result);
+	send_result(r, id, &result);
 	buf_close(&result);
 }
 
-static void answer_list(struct response *r, const struct rpc_message *m, enum offer_kind kind)
+static void handle_list(struct response *r, const struct rpc_message *m, enum catalog_kind kind)
 {
 	const json_t *cursor = json_object_get(m->params, "cursor");
 	struct buf result;
 
 	buf_init(&result, SIZE_MAX);
-	if (catalog_list(r->mcp->config.catalog, kind, json_string_value(cursor), &result) == ST_OK)
-		answer(r, m->id, &result);
+	if (catalog_list(r->gateway->config.catalog, kind, json_string_value(cursor), &result) ==
+	    ST_OK)
+		send_result(r, m->id, &result);
 	else
-		response_refuse(r, 200, m->id, RPC_INVALID_PARAMS, "Invalid cursor");
+		response_send_error(r, 200, m->id, RPC_INVALID_PARAMS, "Invalid cursor");
 	buf_close(&result);
 }
 
 /* Handle completion/complete: return the values of a prompt or template argument that start with
  * the given prefix. */
-void mcp_complete_argument(struct response *r, const struct rpc_message *m)
+void gateway_handle_completion(struct response *r, const struct rpc_message *m)
 {
 	enum { VALUES_MAX = 100 }; /* limit from the MCP specification, "Completion" */
 	const json_t *argument = json_object_get(m->params, "argument");
-	const char *begin = json_string_value(json_object_get(argument, "value"));
-	const char *which = json_string_value(json_object_get(argument, "name"));
-	const struct offer *offer = find_completed(r->mcp, m->params);
+	const char *prefix = json_string_value(json_object_get(argument, "value"));
+	const char *name = json_string_value(json_object_get(argument, "name"));
+	const struct catalog_entry *entry = find_completion_target(r->gateway, m->params);
 	json_t *values = json_array();
 	struct buf result;
 	size_t total = 0;
 	json_t *value;
 	size_t i;
 
-	if (offer == NULL || begin == NULL || which == NULL) {
+	if (entry == NULL || prefix == NULL || name == NULL) {
 		json_decref(values);
-		response_refuse(
+		response_send_error(
 		    r, 200, m->id, RPC_INVALID_PARAMS,
 		    "ref must name a prompt or a template, argument its name and value");
 		return;
 	}
-	json_array_foreach (json_object_get(offer->completes, which), i, value) {
+	json_array_foreach (json_object_get(entry->completions, name), i, value) {
 		if (!json_is_string(value) ||
-		    strncmp(json_string_value(value), begin, strlen(begin)) != 0)
+		    strncmp(json_string_value(value), prefix, strlen(prefix)) != 0)
 			continue;
 		if (total++ < VALUES_MAX)
 			(void)json_array_append(values, value);
@@ -283,15 +291,16 @@ void mcp_complete_argument(struct response *r, const struct rpc_message *m)
 	buf_init(&result, SIZE_MAX);
 	rpc_put_value(&result, value);
 	json_decref(value);
-	answer(r, m->id, &result);
+	send_result(r, m->id, &result);
 	buf_close(&result);
 }
 
 /* --- Message dispatch ------------------------------------------------------------------------ */
 
 /* Handle notifications/cancelled. The call may be running on any node. */
-static void cancel(struct post *p, uint64_t connection, const struct mcp_session *s,
-                   const struct port_session *session, const struct rpc_message *message)
+static void handle_cancellation(struct pending_post *p, uint64_t connection,
+                                const struct mcp_session *s, const struct ipc_session *session,
+                                const struct rpc_message *message)
 {
 	const json_t *id = json_object_get(message->params, "requestId");
 	uint32_t stream;
@@ -300,186 +309,195 @@ static void cancel(struct post *p, uint64_t connection, const struct mcp_session
 	buf_init(&text, SIZE_MAX);
 	if (id != NULL)
 		rpc_put_value(&text, id);
-	if (id == NULL || exchange_cancel(p->mcp, &s->id, id) ||
-	    !records_with_id(*session, buf_view(&text), &stream))
+	if (id == NULL || gateway_call_cancel(p->gateway, &s->id, id) ||
+	    !journal_find_by_request_id(*session, buf_view(&text), &stream))
 		/* unknown or finished calls are not errors */
-		mcp_done(p->mcp, connection, 202);
+		gateway_send_status(p->gateway, connection, 202);
 	else
-		mcp_append(p->mcp, connection, &s->id, stream,
-		           &(struct record_event){.type = RECORD_CANCEL}, NULL);
+		gateway_append_client_event(p->gateway, connection, &s->id, stream,
+		                            &(struct journal_event){.type = JOURNAL_CANCEL}, NULL);
 	buf_close(&text);
 }
 
 /* Journal the client's response to an input request, which any node may have sent. Its ID has the
  * form "STREAM-NUMBER". */
-static void take_response(struct post *p, uint64_t connection, const struct mcp_session *s,
-                          const struct port_session *session, const struct rpc_message *message)
+static void handle_input_response(struct pending_post *p, uint64_t connection,
+                                  const struct mcp_session *s, const struct ipc_session *session,
+                                  const struct rpc_message *message)
 {
 	const char *id = json_string_value(message->id);
-	struct record_event e = {.type = RECORD_ANSWER};
-	struct event_place place;
+	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE};
+	struct sse_event_id position;
 	struct buf text;
 
-	if (id == NULL || !event_id_parse(id, strlen(id), &place) || place.number > UINT32_MAX ||
-	    !records_has(*session, place.stream)) {
-		mcp_done(p->mcp, connection, 202); /* ignore late responses and unknown IDs */
+	if (id == NULL || !sse_event_id_parse(id, strlen(id), &position) ||
+	    position.number > UINT32_MAX || !journal_stream_is_active(*session, position.stream)) {
+		gateway_send_status(p->gateway, connection,
+		                    202); /* ignore late responses and unknown IDs */
 		return;
 	}
 	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, p->message);
-	e.number = (uint32_t)place.number;
-	e.text = (struct bytes_view){text.base, text.len};
-	mcp_append(p->mcp, connection, &s->id, place.stream, &e, NULL);
+	e.number = (uint32_t)position.number;
+	e.payload = (struct bytes_view){text.base, text.len};
+	gateway_append_client_event(p->gateway, connection, &s->id, position.stream, &e, NULL);
 	buf_close(&text);
 }
 
-static void take_call(struct response *r, struct post *p, const struct mcp_session *s,
-                      const struct port_session *session, const struct offer *offer)
+static void handle_call(struct response *r, struct pending_post *p, const struct mcp_session *s,
+                        const struct ipc_session *session, const struct catalog_entry *entry)
 {
-	struct event_place place = {.progress = -1};
+	struct sse_event_id position = {.progress = -1};
 
-	if (!mcp_has_good_arguments(r, p->message, offer))
+	if (!gateway_validate_arguments(r, p->message, entry))
 		return;
-	r->owner = mcp_principal_digest(p->mcp, p->principal);
-	records_make_room(p->mcp, &s->id, *session);
+	r->principal = gateway_principal_digest(p->gateway, p->principal);
+	journal_evict_completed(p->gateway, &s->id, *session);
 	if (speculation_confirm(&p->speculation, r, s, session))
 		return;
-	if (!offer->read_only &&
-	    records_place(*session, exchange_digest(p->mcp, p->message), p->named, &place.stream))
-		exchange_resume(r, s, &place);
+	if (!entry->read_only &&
+	    journal_select_stream(*session, gateway_json_digest(p->gateway, p->message),
+	                          p->has_idempotency_key, &position.stream))
+		gateway_call_resume(r, s, &position);
 	else
-		exchange_begin(r, s, p->message, offer, place.stream,
-		               placement_known(*session, offer->provider));
+		gateway_call_start(r, s, p->message, entry, position.stream,
+		                   placement_stored_owner(*session, entry->provider));
 }
 
-static void take_request(struct post *p, uint64_t connection, const struct mcp_session *s,
-                         const struct port_session *session, const struct rpc_message *message)
+static void dispatch_request(struct pending_post *p, uint64_t connection,
+                             const struct mcp_session *s, const struct ipc_session *session,
+                             const struct rpc_message *message)
 {
 	const char *method = message->method;
-	const struct offer *offer;
-	enum offer_kind kind;
+	const struct catalog_entry *entry;
+	enum catalog_kind kind;
 	struct response *r;
-	const char *why;
+	const char *reason;
 	int code;
 
 	if (strcmp(method, "logging/setLevel") == 0) {
-		mcp_set_level(p->mcp, connection, s, message);
+		gateway_handle_set_level(p->gateway, connection, s, message);
 		return;
 	}
 	if (strcmp(method, "resources/subscribe") == 0 ||
 	    strcmp(method, "resources/unsubscribe") == 0) {
-		mcp_subscribe(p->mcp, connection, s, p->principal, message, method[10] == 's');
+		gateway_handle_subscribe(p->gateway, connection, s, p->principal, message,
+		                         method[10] == 's');
 		return;
 	}
-	if (strcmp(method, "initialize") == 0 && p->old) {
-		mcp_introduce(p->mcp, connection, s, message);
+	if (strcmp(method, "initialize") == 0 && p->legacy_sse) {
+		gateway_handle_legacy_initialize(p->gateway, connection, s, message);
 		return;
 	}
-	r = response_new(p->mcp, connection, s->version);
+	r = response_new(p->gateway, connection, s->version);
 	if (r == NULL)
 		return;
-	r->asked_us = p->asked_us;
-	if (catalog_lists(method, &kind)) {
-		answer_list(r, message, kind);
+	r->received_us = p->received_us;
+	if (catalog_kind_from_method(method, &kind)) {
+		handle_list(r, message, kind);
 		return;
 	}
-	offer = mcp_offer(p->mcp, p->message, &code, &why);
-	if (offer != NULL)
-		take_call(r, p, s, session, offer);
+	entry = catalog_resolve(p->gateway, p->message, &code, &reason);
+	if (entry != NULL)
+		handle_call(r, p, s, session, entry);
 	else if (code != 0)
-		response_refuse(r, 200, message->id, code, why);
+		response_send_error(r, 200, message->id, code, reason);
 	else if (strcmp(method, "ping") == 0)
-		answer_empty(r, message->id);
+		send_empty_result(r, message->id);
 	else if (strcmp(method, "completion/complete") == 0)
-		mcp_complete_argument(r, message);
+		gateway_handle_completion(r, message);
 	else if (strcmp(method, "initialize") == 0)
-		response_refuse(r, 400, message->id, RPC_INVALID_REQUEST,
-		                "this session is initialized already");
+		response_send_error(r, 400, message->id, RPC_INVALID_REQUEST,
+		                    "this session is initialized already");
 	else
-		response_refuse(r, 200, message->id, RPC_NO_METHOD, "Method not found");
+		response_send_error(r, 200, message->id, RPC_METHOD_NOT_FOUND, "Method not found");
 }
 
-static void take_message(struct post *p, uint64_t connection, const struct mcp_session *s,
-                         const struct port_session *session, json_t *text)
+static void dispatch_message(struct pending_post *p, uint64_t connection,
+                             const struct mcp_session *s, const struct ipc_session *session,
+                             json_t *json)
 {
 	struct rpc_message message;
-	const char *rule;
+	const char *error;
 
-	p->message = text;
-	if (rpc_read(text, &message, &rule) != ST_OK)
-		mcp_refuse(p->mcp, connection, 400, message.id, RPC_INVALID_REQUEST, rule);
+	p->message = json;
+	if (rpc_decode(json, &message, &error) != ST_OK)
+		gateway_send_error(p->gateway, connection, 400, message.id, RPC_INVALID_REQUEST,
+		                   error);
 	else if (message.kind == RPC_REQUEST)
-		take_request(p, connection, s, session, &message);
+		dispatch_request(p, connection, s, session, &message);
 	else if (message.kind == RPC_RESPONSE)
-		take_response(p, connection, s, session, &message);
+		handle_input_response(p, connection, s, session, &message);
 	else if (strcmp(message.method, "notifications/cancelled") == 0)
-		cancel(p, connection, s, session, &message);
+		handle_cancellation(p, connection, s, session, &message);
 	else
-		mcp_done(p->mcp, connection, 202);
+		gateway_send_status(p->gateway, connection, 202);
 }
 
-static void take_batch(struct post *p, uint64_t connection, const struct mcp_session *s,
-                       const struct port_session *session)
+static void dispatch_batch(struct pending_post *p, uint64_t connection, const struct mcp_session *s,
+                           const struct ipc_session *session)
 {
 	uint64_t connections[RPC_BATCH_MAX];
-	json_t *text;
+	json_t *json;
 	size_t i;
 
-	if (!mcp_has_batches(s->version))
-		mcp_refuse(p->mcp, connection, 400, NULL, RPC_INVALID_REQUEST,
-		           "several messages in one array are a part of MCP 2025-03-26 alone");
-	else if (!batch_new(p->mcp, connection, json_array_size(p->root), connections))
-		mcp_unable(p->mcp, connection, NULL, ST_NOMEM);
+	if (!mcp_supports_batching(s->version))
+		gateway_send_error(
+		    p->gateway, connection, 400, NULL, RPC_INVALID_REQUEST,
+		    "several messages in one array are a part of MCP 2025-03-26 alone");
+	else if (!response_batch_new(p->gateway, connection, json_array_size(p->root), connections))
+		gateway_send_unavailable(p->gateway, connection, NULL, ST_NOMEM);
 	else
-		json_array_foreach (p->root, i, text)
-			take_message(p, connections[i], s, session, text);
+		json_array_foreach (p->root, i, json)
+			dispatch_message(p, connections[i], s, session, json);
 }
 
-static void take_old(struct post *p, uint64_t connection, const struct mcp_session *s,
-                     const struct port_session *session)
+static void dispatch_legacy_message(struct pending_post *p, uint64_t connection,
+                                    const struct mcp_session *s, const struct ipc_session *session)
 {
-	const uint64_t answers = old_answers(p->mcp, &p->session);
+	const uint64_t sink = legacy_sse_open_sink(p->gateway, &p->session);
 
-	if (answers == 0) {
-		mcp_unable(p->mcp, connection, NULL, ST_NOMEM);
+	if (sink == 0) {
+		gateway_send_unavailable(p->gateway, connection, NULL, ST_NOMEM);
 		return;
 	}
-	mcp_done(p->mcp, connection, 202);
-	take_message(p, answers, s, session, p->root);
+	gateway_send_status(p->gateway, connection, 202);
+	dispatch_message(p, sink, s, session, p->root);
 }
 
-static void on_session(struct frontend_ask *a, const struct port_reply *reply)
+static void on_session_lookup(struct replica_request *a, const struct ipc_reply *reply)
 {
-	struct post *p = CONTAINER_OF(a, struct post, ask);
+	struct pending_post *p = CONTAINER_OF(a, struct pending_post, lookup);
 	const uint64_t connection = p->client.connection;
-	const json_t *id =
-	    json_object_get(p->root, "id"); /* already validated; NULL for a batch */
-	struct port_session session;
+	const json_t *id = json_object_get(p->root, "id"); /* already validated; NULL for a batch */
+	struct ipc_session session;
 	struct mcp_session s;
 
 	frontend_detach(&p->client);
-	if (reply->outcome == PORT_REFUSED) {
-		mcp_unable(p->mcp, connection, id, reply->st);
-	} else if (reply->outcome != PORT_DONE || port_session(reply, &session) != ST_OK ||
-	           !mcp_read_session(&p->session, session, p->principal, &s)) {
-		mcp_refuse(p->mcp, connection, 404, id, RPC_NO_SESSION, "Session not found");
-	} else if (!mcp_knows_tools(p->mcp)) {
-		mcp_refuse(p->mcp, connection, 503, id, RPC_REFUSED, MCP_READS_TOOLS);
+	if (reply->outcome == IPC_REJECTED) {
+		gateway_send_unavailable(p->gateway, connection, id, reply->st);
+	} else if (reply->outcome != IPC_DONE || ipc_decode_session(reply, &session) != ST_OK ||
+	           !mcp_session_decode(&p->session, session, p->principal, &s)) {
+		gateway_send_error(p->gateway, connection, 404, id, RPC_SESSION_NOT_FOUND,
+		                   "Session not found");
+	} else if (!gateway_catalog_ready(p->gateway)) {
+		gateway_send_error(p->gateway, connection, 503, id, RPC_REJECTED,
+		                   CATALOG_LOADING_MESSAGE);
 	} else {
-		p->mcp->process = reply->first;
-		if (p->old)
-			take_old(p, connection, &s, &session);
+		p->gateway->process = reply->first;
+		if (p->legacy_sse)
+			dispatch_legacy_message(p, connection, &s, &session);
 		else if (json_is_array(p->root))
-			take_batch(p, connection, &s, &session);
+			dispatch_batch(p, connection, &s, &session);
 		else
-			take_message(p, connection, &s, &session, p->root);
+			dispatch_message(p, connection, &s, &session, p->root);
 	}
 	post_free(p);
 }
 
 /* --- HTTP ------------------------------------------------------------------------------------ */
 
-static bool holds(const struct http_head *head, const char *name, const char *type)
+static bool header_has_media_type(const struct http_head *head, const char *name, const char *type)
 {
 	const struct http_text *value = http_header(head, name);
 
@@ -487,16 +505,17 @@ static bool holds(const struct http_head *head, const char *name, const char *ty
 	                         memmem(value->at, value->len, "*/*", 3) != NULL);
 }
 
-static bool is_sound(struct mcp *m, uint64_t connection, const struct http_head *head)
+static bool validate_media_types(struct gateway *m, uint64_t connection,
+                                 const struct http_head *head)
 {
-	if (!holds(head, "accept", "application/json") ||
-	    !holds(head, "accept", "text/event-stream"))
-		mcp_refuse(m, connection, 406, NULL, RPC_REFUSED,
-		           "Not Acceptable: Accept must have application/json and "
-		           "text/event-stream");
-	else if (!holds(head, "content-type", "application/json"))
-		mcp_refuse(m, connection, 415, NULL, RPC_REFUSED,
-		           "Unsupported Media Type: Content-Type must be application/json");
+	if (!header_has_media_type(head, "accept", "application/json") ||
+	    !header_has_media_type(head, "accept", "text/event-stream"))
+		gateway_send_error(m, connection, 406, NULL, RPC_REJECTED,
+		                   "Not Acceptable: Accept must have application/json and "
+		                   "text/event-stream");
+	else if (!header_has_media_type(head, "content-type", "application/json"))
+		gateway_send_error(m, connection, 415, NULL, RPC_REJECTED,
+		                   "Unsupported Media Type: Content-Type must be application/json");
 	else
 		return true;
 	return false;
@@ -504,105 +523,109 @@ static bool is_sound(struct mcp *m, uint64_t connection, const struct http_head 
 
 /* Send 400 and return false if MCP-Protocol-Version names an unsupported version. The header is
  * optional, because the session stores the negotiated version. */
-static bool has_version(struct mcp *m, uint64_t connection, const struct http_head *head)
+static bool validate_version_header(struct gateway *m, uint64_t connection,
+                                    const struct http_head *head)
 {
 	const struct http_text *version = http_header(head, "mcp-protocol-version");
 
-	if (version == NULL || mcp_version_of(version->at, version->len) != MCP_NONE)
+	if (version == NULL || mcp_version_parse(version->at, version->len) != MCP_VERSION_NONE)
 		return true;
-	mcp_refuse(m, connection, 400, NULL, RPC_REFUSED,
-	           "Bad Request: MCP-Protocol-Version must be one of 2026-07-28, 2025-11-25, "
-	           "2025-06-18, 2025-03-26, 2024-11-05");
+	gateway_send_error(
+	    m, connection, 400, NULL, RPC_REJECTED,
+	    "Bad Request: MCP-Protocol-Version must be one of 2026-07-28, 2025-11-25, "
+	    "2025-06-18, 2025-03-26, 2024-11-05");
 	return false;
 }
 
-static const char name_header[] = MCP_IDEMPOTENCY_KEY;
+static const char idempotency_header[] = MCP_IDEMPOTENCY_KEY;
 
 /* Copy the Idempotency-Key header into the message, so that it is part of the message's digest. A
  * client that retries with the same key gets the original response
  * (draft-ietf-httpapi-idempotency-key-header). Each message of a batch gets the key; their IDs keep
  * the digests distinct. Returns false if the key is not UTF-8. */
-static bool take_name(const struct http_head *head, json_t *root)
+static bool attach_idempotency_key(const struct http_head *head, json_t *root)
 {
-	const struct http_text *name = http_header(head, name_header);
-	json_t *key = name == NULL ? NULL : json_stringn(name->at, name->len);
+	const struct http_text *header = http_header(head, idempotency_header);
+	json_t *key = header == NULL ? NULL : json_stringn(header->at, header->len);
 	const size_t count = json_is_array(root) ? json_array_size(root) : 1;
-	bool ok = name == NULL || key != NULL;
+	bool ok = header == NULL || key != NULL;
 
 	for (size_t i = 0; ok && i < count; i++) {
 		json_t *message = json_is_array(root) ? json_array_get(root, i) : root;
 
-		(void)json_object_del(message, name_header);
+		(void)json_object_del(message, idempotency_header);
 		if (key != NULL && json_is_object(message))
-			ok = json_object_set(message, name_header, key) == 0;
+			ok = json_object_set(message, idempotency_header, key) == 0;
 	}
 	json_decref(key);
 	return ok;
 }
 
 /* Start the session lookup for a POST request. Processing continues in on_session_lookup(). */
-static void take(struct mcp *m, uint64_t connection, const struct http_head *head, json_t *root,
-                 const char *principal, const struct session_id *session)
+static void start_session_lookup(struct gateway *m, uint64_t connection,
+                                 const struct http_head *head, json_t *root, const char *principal,
+                                 const struct session_id *session)
 {
-	struct post *p;
+	struct pending_post *p;
 
-	if (!take_name(head, root)) {
-		mcp_refuse(m, connection, 400, json_object_get(root, "id"), RPC_REFUSED,
-		           "Bad Request: Idempotency-Key must be UTF-8");
+	if (!attach_idempotency_key(head, root)) {
+		gateway_send_error(m, connection, 400, json_object_get(root, "id"), RPC_REJECTED,
+		                   "Bad Request: Idempotency-Key must be UTF-8");
 		return;
 	}
 	p = calloc(1, sizeof *p);
 	if (p == NULL) {
-		mcp_unable(m, connection, json_object_get(root, "id"), ST_NOMEM);
+		gateway_send_unavailable(m, connection, json_object_get(root, "id"), ST_NOMEM);
 		return;
 	}
-	p->mcp = m;
+	p->gateway = m;
 	p->root = json_incref(root);
 	retained_charge(&p->retained, m, root);
 	p->session = *session;
-	p->asked_us = frontend_now_us(m->frontend);
-	p->old = old_session(head, &p->session);
-	p->named = http_header(head, name_header) != NULL;
+	p->received_us = frontend_now_us(m->frontend);
+	p->legacy_sse = legacy_sse_parse_session(head, &p->session);
+	p->has_idempotency_key = http_header(head, idempotency_header) != NULL;
 	(void)snprintf(p->principal, sizeof p->principal, "%s", principal);
-	p->client.gone = on_gone;
-	p->ask.told = on_session;
-	p->ask.waits = true;
+	p->client.on_disconnect = on_disconnect;
+	p->lookup.on_reply = on_session_lookup;
+	p->lookup.deferrable = true;
 	frontend_attach(m->frontend, &p->client, connection);
-	frontend_session(m->frontend, &p->ask, session, MCP_KEYS, RECORD_HEAD_BYTES);
+	frontend_read_session(m->frontend, &p->lookup, session, MCP_KEY_PREFIX,
+	                      JOURNAL_HEADER_BYTES);
 	p->speculation = speculation_begin(m, session, principal, root);
 }
 
 /* Decode a single JSON-RPC message, or check the size of a batch. */
-static enum status read_message(json_t *root, struct rpc_message *ret, const char **ret_rule)
+static enum status read_message(json_t *root, struct rpc_message *ret, const char **ret_error)
 {
 	const size_t n = json_array_size(root);
 
 	if (!json_is_array(root))
-		return rpc_read(root, ret, ret_rule);
+		return rpc_decode(root, ret, ret_error);
 	memset(ret, 0, sizeof *ret);
-	*ret_rule = "an array has 1 to 50 messages";
+	*ret_error = "an array has 1 to 50 messages";
 	return n > 0 && n <= RPC_BATCH_MAX ? ST_OK : ST_INVALID;
 }
 
 /* Fail only the request if its ID is known. HTTP+SSE clients ignore the body of a successful POST,
  * so they need an error status. */
-static void refuse_too_complex(struct mcp *m, uint64_t connection, const struct http_request *q,
+static void reject_too_complex(struct gateway *m, uint64_t connection, const struct http_request *q,
                                bool sse)
 {
 	json_t *envelope = rpc_parse_envelope(q->body, q->body_len);
 	struct rpc_message message;
-	const char *rule;
+	const char *error;
 	const bool request =
-	    rpc_read(envelope, &message, &rule) == ST_OK && message.kind == RPC_REQUEST;
+	    rpc_decode(envelope, &message, &error) == ST_OK && message.kind == RPC_REQUEST;
 
-	mcp_refuse(m, connection, request && !sse ? 200 : 413, request ? message.id : NULL,
-	           RPC_INVALID_REQUEST, RPC_TOO_COMPLEX);
+	gateway_send_error(m, connection, request && !sse ? 200 : 413, request ? message.id : NULL,
+	                   RPC_INVALID_REQUEST, RPC_TOO_COMPLEX);
 	json_decref(envelope);
 }
 
 /* Small notifications and responses are always admitted, because they let pending calls end.
  * Returns false after sending the error. */
-static bool check_memory(struct mcp *m, uint64_t connection, json_t *root,
+static bool check_memory(struct gateway *m, uint64_t connection, json_t *root,
                          const struct rpc_message *message, bool sse)
 {
 	const bool request = json_is_object(root) && message->kind == RPC_REQUEST;
@@ -614,50 +637,51 @@ static bool check_memory(struct mcp *m, uint64_t connection, json_t *root,
 	           (json_is_object(root) && !request && trial.bytes <= SMALL_MESSAGE_BYTES);
 	retained_release(&trial);
 	if (!admitted)
-		mcp_refuse(m, connection, request && !sse ? 200 : 429, request ? message->id : NULL,
-		           RPC_REFUSED, MCP_OVERLOADED);
+		gateway_send_error(m, connection, request && !sse ? 200 : 429,
+		                   request ? message->id : NULL, RPC_REJECTED, MCP_OVERLOADED);
 	return admitted;
 }
 
-void mcp_post(struct mcp *m, uint64_t connection, const struct http_request *q,
-              const char *principal)
+void gateway_handle_post(struct gateway *gw, uint64_t connection, const struct http_request *req,
+                         const char *principal)
 {
 	struct rpc_message message;
 	struct session_id session;
-	char why[RPC_WHY_MAX];
-	const char *rule;
+	char reason[RPC_REASON_MAX];
+	const char *error;
 	enum status st;
 	json_t *root;
-	const bool old = old_session(&q->head, &session);
+	const bool legacy = legacy_sse_parse_session(&req->head, &session);
 
-	if (!old && !is_sound(m, connection, &q->head))
+	if (!legacy && !validate_media_types(gw, connection, &req->head))
 		return;
-	root = rpc_parse(q->body, q->body_len, why);
+	root = rpc_parse(req->body, req->body_len, reason);
 	if (root == NULL) {
-		if (rpc_too_complex(q->body, q->body_len))
-			refuse_too_complex(m, connection, q, old);
+		if (rpc_too_complex(req->body, req->body_len))
+			reject_too_complex(gw, connection, req, legacy);
 		else
-			mcp_refuse(m, connection, 400, NULL, RPC_PARSE_ERROR, why);
+			gateway_send_error(gw, connection, 400, NULL, RPC_PARSE_ERROR, reason);
 		return;
 	}
-	st = read_message(root, &message, &rule);
-	if (st == ST_OK && !check_memory(m, connection, root, &message, old)) {
+	st = read_message(root, &message, &error);
+	if (st == ST_OK && !check_memory(gw, connection, root, &message, legacy)) {
 		json_decref(root);
 		return;
 	}
 	if (st != ST_OK)
 		/* The official SDK clients treat a 400 as the end of their session. */
-		mcp_refuse(m, connection, st == ST_LIMIT && message.id != NULL && !old ? 200 : 400,
-		           message.id, RPC_INVALID_REQUEST, rule);
-	else if (!old && json_is_object(root) && modern_is(&q->head, &message))
-		modern_post(m, connection, q, root, principal);
-	else if (!old && !has_version(m, connection, &q->head))
+		gateway_send_error(gw, connection,
+		                   st == ST_LIMIT && message.id != NULL && !legacy ? 200 : 400,
+		                   message.id, RPC_INVALID_REQUEST, error);
+	else if (!legacy && json_is_object(root) && is_modern_request(&req->head, &message))
+		modern_post(gw, connection, req, root, principal);
+	else if (!legacy && !validate_version_header(gw, connection, &req->head))
 		; /* the error has already been sent */
-	else if (!old && message.kind == RPC_REQUEST && json_is_object(root) &&
+	else if (!legacy && message.kind == RPC_REQUEST && json_is_object(root) &&
 	         strcmp(message.method, "initialize") == 0 &&
-	         http_header(&q->head, "mcp-session-id") == NULL)
-		mcp_initialize(m, connection, &message, principal);
-	else if (old || mcp_session_header(m, connection, &q->head, &session))
-		take(m, connection, &q->head, root, principal, &session);
+	         http_header(&req->head, "mcp-session-id") == NULL)
+		gateway_handle_initialize(gw, connection, &message, principal);
+	else if (legacy || gateway_require_session_id(gw, connection, &req->head, &session))
+		start_session_lookup(gw, connection, &req->head, root, principal, &session);
 	json_decref(root);
 }

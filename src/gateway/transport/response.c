@@ -7,153 +7,159 @@
 
 #include "gateway/internal.h"
 
-static const char text_type[] = "application/json";
+static const char json_content_type[] = "application/json";
 
-void mcp_done(struct mcp *m, uint64_t connection, unsigned code)
+void gateway_send_status(struct gateway *gw, uint64_t connection, unsigned http_status)
 {
-	struct http_answer a = {.code = code, .fields = mcp_fields};
+	struct http_response a = {.code = http_status, .headers = gateway_headers};
 
-	mcp_answer(m, connection, &a);
+	gateway_send_response(gw, connection, &a);
 }
 
-void mcp_refuse(struct mcp *m, uint64_t connection, unsigned code, const json_t *id, int error,
-                const char *why)
+void gateway_send_error(struct gateway *gw, uint64_t connection, unsigned http_status,
+                        const json_t *id, int rpc_code, const char *reason)
 {
-	struct http_answer a = {.code = code, .type = text_type, .fields = mcp_fields};
+	struct http_response a = {
+	    .code = http_status, .content_type = json_content_type, .headers = gateway_headers};
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
-	rpc_put_error(&text, id, error, why, NULL);
+	rpc_put_error(&text, id, rpc_code, reason, NULL);
 	a.body = text.base;
 	a.len = buf_status(&text) == ST_OK ? text.len : 0;
-	mcp_answer(m, connection, &a);
+	gateway_send_response(gw, connection, &a);
 	buf_close(&text);
 }
 
-void mcp_unable(struct mcp *m, uint64_t connection, const json_t *id, enum status st)
+void gateway_send_unavailable(struct gateway *gw, uint64_t connection, const json_t *id,
+                              enum status st)
 {
-	char why[160];
+	char reason[160];
 
-	(void)snprintf(why, sizeof why, "%s; this attempt was not executed: try another node",
+	(void)snprintf(reason, sizeof reason, "%s; this attempt was not executed: try another node",
 	               status_text(st));
-	mcp_refuse(m, connection, 503, id, RPC_REFUSED, why);
+	gateway_send_error(gw, connection, 503, id, RPC_REJECTED, reason);
 }
 
 static void response_free(struct response *r)
 {
-	if (r->asked_us > 0)
-		frontend_note_call(r->mcp->frontend,
-		                   frontend_now_us(r->mcp->frontend) - r->asked_us);
-	queue_remove(&r->age);
-	queue_remove(&r->feed);
-	queue_remove(&r->hears);
-	frontend_forget(r->mcp->frontend, &r->news);
-	frontend_forget(r->mcp->frontend, &r->use);
-	modern_forget(r);
+	if (r->received_us > 0)
+		frontend_record_latency(r->gateway->frontend,
+		                        frontend_now_us(r->gateway->frontend) - r->received_us);
+	queue_remove(&r->idle_link);
+	queue_remove(&r->session_link);
+	queue_remove(&r->listener_link);
+	frontend_cancel_request(r->gateway->frontend, &r->follow);
+	frontend_cancel_request(r->gateway->frontend, &r->session_read);
+	modern_cancel_resume(r);
 	json_decref(r->id);
-	json_decref(r->token);
-	json_decref(r->answers);
-	json_decref(r->wanted);
-	json_decref(r->changed);
+	json_decref(r->progress_token);
+	json_decref(r->input_responses);
+	json_decref(r->filter);
+	json_decref(r->changed_uris);
 	free(r);
 }
 
-static void on_gone(struct frontend_client *c)
+static void on_disconnect(struct frontend_client *c)
 {
 	struct response *r = CONTAINER_OF(c, struct response, client);
 	struct queue *front;
 
-	while ((front = queue_front(&r->waiting)) != NULL)
-		exchange_leave(CONTAINER_OF(front, struct subscriber, in_response));
+	while ((front = queue_front(&r->subscribers)) != NULL)
+		gateway_call_on_disconnect(CONTAINER_OF(front, struct subscriber, response_link));
 	response_free(r);
 }
 
-struct response *response_new(struct mcp *m, uint64_t connection, enum mcp_version version)
+struct response *response_new(struct gateway *gw, uint64_t connection, enum mcp_version version)
 {
 	struct response *r = calloc(1, sizeof *r);
 
 	if (r == NULL) {
-		mcp_unable(m, connection, NULL, ST_NOMEM);
+		gateway_send_unavailable(gw, connection, NULL, ST_NOMEM);
 		return NULL;
 	}
-	r->mcp = m;
+	r->gateway = gw;
 	r->version = version;
-	r->client.gone = on_gone;
-	queue_init(&r->age);
-	queue_init(&r->feed);
-	queue_init(&r->hears);
-	queue_init(&r->waiting);
-	frontend_attach(m->frontend, &r->client, connection);
+	r->client.on_disconnect = on_disconnect;
+	queue_init(&r->idle_link);
+	queue_init(&r->session_link);
+	queue_init(&r->listener_link);
+	queue_init(&r->subscribers);
+	frontend_attach(gw->frontend, &r->client, connection);
 	return r;
 }
 
-void response_begin(struct response *r)
+void response_start_sse(struct response *r)
 {
-	struct http_answer head = {.code = 200, .fields = mcp_fields};
+	struct http_response head = {.code = 200, .headers = gateway_headers};
 
-	if (r->streams)
+	if (r->streaming)
 		return;
-	r->streams = true;
-	mcp_begin(r->mcp, r->client.connection, &head);
-	r->spoke_us = frontend_now_us(r->mcp->frontend);
-	queue_push(&r->mcp->responses, &r->age);
+	r->streaming = true;
+	gateway_sse_begin(r->gateway, r->client.connection, &head);
+	r->last_write_us = frontend_now_us(r->gateway->frontend);
+	queue_push(&r->gateway->sse_responses, &r->idle_link);
 }
 
-void response_event(struct response *r, const struct event_place *place, int retry_ms,
-                    struct bytes_view data)
+void response_send_event(struct response *r, const struct sse_event_id *position, int retry_ms,
+                         struct bytes_view data)
 {
-	const bool again = data.len == 0; /* needs a unique ID for a position already sent */
-	struct frontend *f = r->mcp->frontend;
-	char salt[SESSION_ID_TEXT] = "";
-	char id[EVENT_ID_MAX];
+	const bool priming = data.len == 0; /* needs a unique ID for a position already sent */
+	struct frontend *f = r->gateway->frontend;
+	char salt[SESSION_ID_STR_SIZE] = "";
+	char id[SSE_EVENT_ID_MAX];
 	struct buf event;
 
-	if (r->old)
-		session_id_text(&r->place.session, salt);
-	else if (again)
+	if (r->legacy_sse)
+		session_id_format(&r->cursor.session, salt);
+	else if (priming)
 		(void)snprintf(salt, sizeof salt, "%" PRIx32, (uint32_t)frontend_random(f));
-	if (place != NULL)
-		event_id(place, salt, id);
+	if (position != NULL)
+		sse_event_id_format(position, salt, id);
 	buf_init(&event, SIZE_MAX);
-	event_put(&event, place == NULL ? NULL : id, retry_ms, data);
+	sse_append_event(&event, position == NULL ? NULL : id, retry_ms, data);
 	if (buf_status(&event) == ST_OK)
-		mcp_event(r->mcp, r->client.connection, buf_view(&event), data);
+		gateway_sse_write(r->gateway, r->client.connection, buf_view(&event), data);
 	buf_close(&event);
-	queue_remove(&r->age);
-	queue_push(&r->mcp->responses, &r->age);
-	r->spoke_us = frontend_now_us(f);
+	queue_remove(&r->idle_link);
+	queue_push(&r->gateway->sse_responses, &r->idle_link);
+	r->last_write_us = frontend_now_us(f);
 }
 
 void response_close(struct response *r)
 {
-	if (r->open || !queue_empty(&r->waiting))
+	if (r->keep_open || !queue_empty(&r->subscribers))
 		return;
 	frontend_detach(&r->client);
 	/* Without a stream, the client is waiting for a JSON response that will never be produced,
 	 * so send 202. */
-	if (r->streams)
-		mcp_end(r->mcp, r->client.connection);
+	if (r->streaming)
+		gateway_sse_end(r->gateway, r->client.connection);
 	else
-		mcp_done(r->mcp, r->client.connection, 202);
+		gateway_send_status(r->gateway, r->client.connection, 202);
 	response_free(r);
 }
 
-void response_final(struct response *r, const struct event_place *place, struct bytes_view text)
+void response_send_final(struct response *r, const struct sse_event_id *position,
+                         struct bytes_view text)
 {
-	struct http_answer a = {
-	    .code = 200, .type = text_type, .fields = mcp_fields, .body = text.at, .len = text.len};
+	struct http_response a = {.code = 200,
+	                          .content_type = json_content_type,
+	                          .headers = gateway_headers,
+	                          .body = text.at,
+	                          .len = text.len};
 
-	if (r->streams) {
-		response_event(r, place, -1, text);
+	if (r->streaming) {
+		response_send_event(r, position, -1, text);
 		response_close(r);
 		return;
 	}
 	frontend_detach(&r->client);
-	mcp_answer(r->mcp, r->client.connection, &a);
+	gateway_send_response(r->gateway, r->client.connection, &a);
 	response_free(r);
 }
 
-uint64_t response_release(struct response *r)
+uint64_t response_detach(struct response *r)
 {
 	const uint64_t connection = r->client.connection;
 
@@ -162,41 +168,41 @@ uint64_t response_release(struct response *r)
 	return connection;
 }
 
-static void refuse(struct response *r, unsigned code, const struct buf *text)
+static void send_error_body(struct response *r, unsigned code, const struct buf *text)
 {
-	struct http_answer a = {.code = code,
-	                        .type = text_type,
-	                        .fields = mcp_fields,
-	                        .body = text->base,
-	                        .len = text->len};
+	struct http_response a = {.code = code,
+	                          .content_type = json_content_type,
+	                          .headers = gateway_headers,
+	                          .body = text->base,
+	                          .len = text->len};
 
-	if (r->streams) {
-		response_final(r, NULL, (struct bytes_view){text->base, text->len});
+	if (r->streaming) {
+		response_send_final(r, NULL, (struct bytes_view){text->base, text->len});
 		return;
 	}
 	frontend_detach(&r->client);
-	mcp_answer(r->mcp, r->client.connection, &a);
+	gateway_send_response(r->gateway, r->client.connection, &a);
 	response_free(r);
 }
 
-void response_refuse_with(struct response *r, unsigned code, int error, const char *why,
-                          json_t *data)
+void response_send_error_data(struct response *r, unsigned http_status, int rpc_code,
+                              const char *reason, json_t *data)
 {
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
-	rpc_put_error(&text, r->id, error, why, data);
-	refuse(r, code, &text);
+	rpc_put_error(&text, r->id, rpc_code, reason, data);
+	send_error_body(r, http_status, &text);
 	buf_close(&text);
 }
 
-void response_refuse(struct response *r, unsigned code, const json_t *id, int error,
-                     const char *why)
+void response_send_error(struct response *r, unsigned http_status, const json_t *id, int rpc_code,
+                         const char *reason)
 {
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
-	rpc_put_error(&text, id, error, why, NULL);
-	refuse(r, code, &text);
+	rpc_put_error(&text, id, rpc_code, reason, NULL);
+	send_error_body(r, http_status, &text);
 	buf_close(&text);
 }

@@ -6,132 +6,136 @@
 
 #include "gateway/internal.h"
 
-#define OUTLET (1ULL << 63) /* marks a connection ID as a sink; socket IDs count up from 1 */
+#define SINK_ID_FLAG (1ULL << 63) /* marks a connection ID as a sink; socket IDs count up from 1 \
+	                           */
 
-static struct outlet *outlet_of(uint64_t connection)
+static struct response_sink *sink_from_connection(uint64_t connection)
 {
-	if ((connection & OUTLET) == 0)
+	if ((connection & SINK_ID_FLAG) == 0)
 		return NULL;
 	/* NOLINTNEXTLINE(performance-no-int-to-ptr): outlet_open() made the number */
-	return (struct outlet *)(uintptr_t)(connection & ~OUTLET);
+	return (struct response_sink *)(uintptr_t)(connection & ~SINK_ID_FLAG);
 }
 
-uint64_t outlet_open(struct mcp *m, struct outlet *o, const struct outlet_ops *ops)
+uint64_t response_sink_open(struct gateway *gw, struct response_sink *sink,
+                            const struct response_sink_ops *ops)
 {
-	o->mcp = m;
-	o->ops = ops;
-	queue_push(&m->outlets, &o->link);
-	return (uint64_t)(uintptr_t)o | OUTLET;
+	sink->gateway = gw;
+	sink->ops = ops;
+	queue_push(&gw->sinks, &sink->link);
+	return (uint64_t)(uintptr_t)sink | SINK_ID_FLAG;
 }
 
-static void end(struct outlet *o)
+static void close_sink(struct response_sink *sink)
 {
-	queue_remove(&o->link);
-	o->ops->end(o);
+	queue_remove(&sink->link);
+	sink->ops->end(sink);
 }
 
-void outlet_close_all(struct mcp *m)
+void response_sink_close_all(struct gateway *gw)
 {
 	struct queue *front;
 
-	while ((front = queue_front(&m->outlets)) != NULL)
-		end(CONTAINER_OF(front, struct outlet, link));
+	while ((front = queue_front(&gw->sinks)) != NULL)
+		close_sink(CONTAINER_OF(front, struct response_sink, link));
 }
 
-void mcp_answer(struct mcp *m, uint64_t connection, struct http_answer *a)
+void gateway_send_response(struct gateway *gw, uint64_t connection, struct http_response *response)
 {
-	struct outlet *o = outlet_of(connection);
+	struct response_sink *sink = sink_from_connection(connection);
 
-	if (o == NULL) {
-		frontend_answer(m->frontend, connection, a);
+	if (sink == NULL) {
+		frontend_respond(gw->frontend, connection, response);
 		return;
 	}
-	if (a->len > 0)
-		o->ops->tell(o, (struct bytes_view){a->body, a->len});
-	end(o);
+	if (response->len > 0)
+		sink->ops->send(sink, (struct bytes_view){response->body, response->len});
+	close_sink(sink);
 }
 
-void mcp_begin(struct mcp *m, uint64_t connection, struct http_answer *head)
+void gateway_sse_begin(struct gateway *gw, uint64_t connection, struct http_response *head)
 {
-	struct outlet *o = outlet_of(connection);
+	struct response_sink *sink = sink_from_connection(connection);
 
-	if (o == NULL)
-		frontend_begin(m->frontend, connection, head);
-	else if (o->ops->begin != NULL)
-		o->ops->begin(o);
+	if (sink == NULL)
+		frontend_begin_stream(gw->frontend, connection, head);
+	else if (sink->ops->begin != NULL)
+		sink->ops->begin(sink);
 }
 
-void mcp_event(struct mcp *m, uint64_t connection, struct bytes_view event, struct bytes_view data)
+void gateway_sse_write(struct gateway *gw, uint64_t connection, struct bytes_view event,
+                       struct bytes_view data)
 {
-	struct outlet *o = outlet_of(connection);
+	struct response_sink *sink = sink_from_connection(connection);
 
-	if (o == NULL)
-		(void)frontend_write(m->frontend, connection, event.at, event.len);
+	if (sink == NULL)
+		(void)frontend_write(gw->frontend, connection, event.at, event.len);
 	else
-		o->ops->tell(o, data);
+		sink->ops->send(sink, data);
 }
 
-void mcp_end(struct mcp *m, uint64_t connection)
+void gateway_sse_end(struct gateway *gw, uint64_t connection)
 {
-	struct outlet *o = outlet_of(connection);
+	struct response_sink *sink = sink_from_connection(connection);
 
-	if (o == NULL)
-		frontend_end(m->frontend, connection);
+	if (sink == NULL)
+		frontend_end_stream(gw->frontend, connection);
 	else
-		end(o);
+		close_sink(sink);
 }
 
 /* --- JSON-RPC batches ------------------------------------------------------------------------ */
 
-struct batch_outlet {
-	struct outlet outlet;
+struct batch_sink {
+	struct response_sink base;
 	struct batch *batch;
 };
 
 struct batch {
 	struct frontend_client client;
-	struct mcp *mcp;
-	bool left;          /* the client disconnected; responses are discarded */
-	bool streams;       /* a slow call switched the batch to SSE */
-	size_t open;        /* number of sinks that have not ended */
-	struct buf answers; /* length-prefixed responses, buffered unless streaming */
-	struct batch_outlet outlets[];
+	struct gateway *gateway;
+	bool disconnected;    /* the client disconnected; responses are discarded */
+	bool streaming;       /* a slow call switched the batch to SSE */
+	size_t n_open;        /* number of sinks that have not ended */
+	struct buf responses; /* length-prefixed responses, buffered unless streaming */
+	struct batch_sink sinks[];
 };
 
-static void on_gone(struct frontend_client *c)
+static void on_disconnect(struct frontend_client *c)
 {
-	CONTAINER_OF(c, struct batch, client)->left = true;
+	CONTAINER_OF(c, struct batch, client)->disconnected = true;
 }
 
-static void put_event(struct batch *b, struct bytes_view data)
+static void batch_send_event(struct batch *b, struct bytes_view data)
 {
 	struct buf event;
 
 	buf_init(&event, SIZE_MAX);
 	if (data.len == 0)
-		event_comment(&event);
+		sse_append_keepalive(&event);
 	else
-		event_put(&event, NULL, -1, data);
-	if (buf_status(&event) == ST_OK && !b->left)
-		(void)frontend_write(b->mcp->frontend, b->client.connection, event.base, event.len);
+		sse_append_event(&event, NULL, -1, data);
+	if (buf_status(&event) == ST_OK && !b->disconnected)
+		(void)frontend_write(b->gateway->frontend, b->client.connection, event.base,
+		                     event.len);
 	buf_close(&event);
 }
 
-static void on_tell(struct outlet *o, struct bytes_view message)
+static void batch_sink_send(struct response_sink *sink, struct bytes_view message)
 {
-	struct batch *b = CONTAINER_OF(o, struct batch_outlet, outlet)->batch;
+	struct batch *b = CONTAINER_OF(sink, struct batch_sink, base)->batch;
 
-	if (b->streams) {
-		put_event(b, message);
+	if (b->streaming) {
+		batch_send_event(b, message);
 		return;
 	}
 	if (message.len == 0)
 		return; /* SSE keep-alive comment */
-	buf_u32(&b->answers, (uint32_t)message.len);
-	buf_bytes(&b->answers, message.at, message.len);
+	buf_u32(&b->responses, (uint32_t)message.len);
+	buf_bytes(&b->responses, message.at, message.len);
 }
 
-static bool next_answer(struct cursor *c, struct bytes_view *ret)
+static bool next_response(struct cursor *c, struct bytes_view *ret)
 {
 	uint32_t len;
 
@@ -141,77 +145,79 @@ static bool next_answer(struct cursor *c, struct bytes_view *ret)
 	return cursor_bytes(c, len, &ret->at) == ST_OK;
 }
 
-static void on_begin(struct outlet *o)
+static void batch_sink_begin(struct response_sink *sink)
 {
-	struct batch *b = CONTAINER_OF(o, struct batch_outlet, outlet)->batch;
-	struct cursor c = cursor_of(b->answers.base, b->answers.len);
-	struct http_answer head = {.code = 200, .fields = mcp_fields};
-	struct bytes_view one;
+	struct batch *b = CONTAINER_OF(sink, struct batch_sink, base)->batch;
+	struct cursor c = cursor_of(b->responses.base, b->responses.len);
+	struct http_response head = {.code = 200, .headers = gateway_headers};
+	struct bytes_view response;
 
-	if (b->streams)
+	if (b->streaming)
 		return;
-	b->streams = true;
-	if (!b->left)
-		frontend_begin(b->mcp->frontend, b->client.connection, &head);
-	while (next_answer(&c, &one))
-		put_event(b, one);
+	b->streaming = true;
+	if (!b->disconnected)
+		frontend_begin_stream(b->gateway->frontend, b->client.connection, &head);
+	while (next_response(&c, &response))
+		batch_send_event(b, response);
 }
 
-static void answer(struct batch *b)
+static void batch_send_responses(struct batch *b)
 {
-	struct cursor c = cursor_of(b->answers.base, b->answers.len);
-	struct http_answer a = {.code = 202, .fields = mcp_fields};
-	struct bytes_view one;
+	struct cursor c = cursor_of(b->responses.base, b->responses.len);
+	struct http_response a = {.code = 202, .headers = gateway_headers};
+	struct bytes_view response;
 	struct buf list;
 
 	buf_init(&list, SIZE_MAX);
-	while (next_answer(&c, &one)) {
+	while (next_response(&c, &response)) {
 		buf_printf(&list, list.len == 0 ? "[" : ",");
-		buf_bytes(&list, one.at, one.len);
+		buf_bytes(&list, response.at, response.len);
 	}
 	if (list.len > 0) {
 		buf_printf(&list, "]");
 		a.code = 200;
-		a.type = "application/json";
+		a.content_type = "application/json";
 		a.body = list.base;
 		a.len = list.len;
 	}
-	frontend_answer(b->mcp->frontend, b->client.connection, &a);
+	frontend_respond(b->gateway->frontend, b->client.connection, &a);
 	buf_close(&list);
 }
 
-static void on_end(struct outlet *o)
+static void batch_sink_end(struct response_sink *sink)
 {
-	struct batch *b = CONTAINER_OF(o, struct batch_outlet, outlet)->batch;
+	struct batch *b = CONTAINER_OF(sink, struct batch_sink, base)->batch;
 
-	if (--b->open > 0)
+	if (--b->n_open > 0)
 		return;
-	if (!b->left) {
+	if (!b->disconnected) {
 		frontend_detach(&b->client);
-		if (b->streams)
-			frontend_end(b->mcp->frontend, b->client.connection);
+		if (b->streaming)
+			frontend_end_stream(b->gateway->frontend, b->client.connection);
 		else
-			answer(b);
+			batch_send_responses(b);
 	}
-	buf_close(&b->answers);
+	buf_close(&b->responses);
 	free(b);
 }
 
-bool batch_new(struct mcp *m, uint64_t connection, size_t n, uint64_t *ret_connections)
+bool response_batch_new(struct gateway *gw, uint64_t connection, size_t n,
+                        uint64_t *ret_connections)
 {
-	static const struct outlet_ops ops = {on_begin, on_tell, on_end};
-	struct batch *b = calloc(1, sizeof *b + n * sizeof b->outlets[0]);
+	static const struct response_sink_ops ops = {batch_sink_begin, batch_sink_send,
+	                                             batch_sink_end};
+	struct batch *b = calloc(1, sizeof *b + n * sizeof b->sinks[0]);
 
 	if (b == NULL)
 		return false;
-	b->mcp = m;
-	b->open = n;
-	buf_init(&b->answers, SIZE_MAX);
+	b->gateway = gw;
+	b->n_open = n;
+	buf_init(&b->responses, SIZE_MAX);
 	for (size_t i = 0; i < n; i++) {
-		b->outlets[i].batch = b;
-		ret_connections[i] = outlet_open(m, &b->outlets[i].outlet, &ops);
+		b->sinks[i].batch = b;
+		ret_connections[i] = response_sink_open(gw, &b->sinks[i].base, &ops);
 	}
-	b->client.gone = on_gone;
-	frontend_attach(m->frontend, &b->client, connection);
+	b->client.on_disconnect = on_disconnect;
+	frontend_attach(gw->frontend, &b->client, connection);
 	return true;
 }

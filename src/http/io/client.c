@@ -12,41 +12,41 @@
 struct http_client {
 	struct http_client_ops ops;
 	struct http_client_config config;
-	char *authorities; /* owned copy that config.ca_file points to */
+	char *ca_file; /* owned copy that config.ca_file points to */
 	struct uv_loop_s *loop;
 	CURLM *multi;
 	uv_timer_t timer; /* drives libcurl's timeouts */
-	struct queue exchanges;
-	struct queue news; /* transfers with callbacks to run */
+	struct queue transfers;
+	struct queue pending; /* transfers with callbacks to run */
 	bool paused;
-	bool finishing; /* close after the last transfer finishes */
+	bool draining; /* close after the last transfer finishes */
 };
 
 /* One in-flight HTTP request and its response. */
-struct exchange {
+struct http_transfer {
 	struct queue link;
-	struct queue news; /* in client->pending, or unlinked */
+	struct queue pending_link; /* in client->pending, or unlinked */
 	struct http_client *client;
 	void *arg; /* callback argument; NULL disables the callbacks */
 	CURL *easy;
-	uint64_t name;
+	uint64_t id;
 	struct curl_slist *headers;
 	struct buf request; /* request body, unless libcurl has its own copy */
 	size_t sent;        /* request body bytes passed to libcurl */
-	bool headed;
-	bool told;
-	size_t taken;       /* response body bytes so far */
-	struct buf body;    /* response data not yet passed to on_body */
-	bool held;          /* set by http_client_pause() */
-	bool paused;        /* libcurl has paused the transfer */
-	bool limited;
-	bool over;
+	bool headers_received;
+	bool headers_delivered;
+	size_t received;      /* response body bytes so far */
+	struct buf body;      /* response data not yet passed to on_body */
+	bool pause_requested; /* set by http_client_pause() */
+	bool paused;          /* libcurl has paused the transfer */
+	bool has_timeout;
+	bool finished;
 	CURLcode result;
-	char why[CURL_ERROR_SIZE];
+	char error[CURL_ERROR_SIZE];
 };
 
 /* A socket that the loop polls on behalf of libcurl. */
-struct socket {
+struct socket_watcher {
 	uv_poll_t poll;
 	struct http_client *client;
 	curl_socket_t fd;
@@ -54,179 +54,182 @@ struct socket {
 
 /* --- Response delivery ----------------------------------------------------------------------- */
 
-static void exchange_free(struct exchange *x)
+static void transfer_free(struct http_transfer *t)
 {
-	(void)curl_multi_remove_handle(x->client->multi, x->easy);
-	curl_easy_cleanup(x->easy);
-	curl_slist_free_all(x->headers);
-	queue_remove(&x->link);
-	queue_remove(&x->news);
-	buf_close(&x->request);
-	buf_close(&x->body);
-	free(x);
+	(void)curl_multi_remove_handle(t->client->multi, t->easy);
+	curl_easy_cleanup(t->easy);
+	curl_slist_free_all(t->headers);
+	queue_remove(&t->link);
+	queue_remove(&t->pending_link);
+	buf_close(&t->request);
+	buf_close(&t->body);
+	free(t);
 }
 
-static void note(struct exchange *x)
+static void mark_pending(struct http_transfer *t)
 {
-	queue_remove(&x->news);
-	queue_push(&x->client->news, &x->news);
+	queue_remove(&t->pending_link);
+	queue_push(&t->client->pending, &t->pending_link);
 }
 
-static struct exchange *find(const struct http_client *c, uint64_t name)
+static struct http_transfer *find_transfer(const struct http_client *c, uint64_t id)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &c->exchanges) {
-		struct exchange *x = CONTAINER_OF(pos, struct exchange, link);
+	QUEUE_EACH (pos, after, &c->transfers) {
+		struct http_transfer *t = CONTAINER_OF(pos, struct http_transfer, link);
 
-		if (x->name == name)
-			return x;
+		if (t->id == id)
+			return t;
 	}
 	return NULL;
 }
 
-static const char *header(const struct exchange *x, const char *name)
+static const char *get_response_header(const struct http_transfer *t, const char *name)
 {
 	struct curl_header *h;
 
-	return curl_easy_header(x->easy, name, 0, CURLH_HEADER, -1, &h) == CURLHE_OK ? h->value
+	return curl_easy_header(t->easy, name, 0, CURLH_HEADER, -1, &h) == CURLHE_OK ? h->value
 	                                                                             : "";
 }
 
-static long number(const struct exchange *x, CURLINFO what)
+static long get_info_long(const struct http_transfer *t, CURLINFO what)
 {
 	long n = 0;
 
-	(void)curl_easy_getinfo(x->easy, what, &n);
+	(void)curl_easy_getinfo(t->easy, what, &n);
 	return n;
 }
 
-static void tell_head(const struct http_client_ops *ops, const struct exchange *x)
+static void deliver_headers(const struct http_client_ops *ops, const struct http_transfer *t)
 {
 	const struct http_client_head head = {
-	    .code = (unsigned)number(x, CURLINFO_RESPONSE_CODE),
-	    .type = header(x, "Content-Type"),
-	    .session = header(x, "Mcp-Session-Id"),
-	    .location = header(x, "Location"),
+	    .code = (unsigned)get_info_long(t, CURLINFO_RESPONSE_CODE),
+	    .type = get_response_header(t, "Content-Type"),
+	    .session = get_response_header(t, "Mcp-Session-Id"),
+	    .location = get_response_header(t, "Location"),
 	};
 
-	ops->head(x->arg, x->name, &head);
+	ops->on_headers(t->arg, t->id, &head);
 }
 
 /* NULL if the transfer succeeded. */
-static const char *failure_text(const struct exchange *x)
+static const char *failure_text(const struct http_transfer *t)
 {
-	if (x->result == CURLE_OK)
+	if (t->result == CURLE_OK)
 		return NULL;
-	/* A reused connection was lost, and on_again() kept libcurl from resending the request. */
-	if (x->result == CURLE_SEND_FAIL_REWIND)
+	/* A reused connection was lost, and on_upload_seek() kept libcurl from resending the
+	 * request. */
+	if (t->result == CURLE_SEND_FAIL_REWIND)
 		return "the connection was closed before a response arrived";
-	return x->why[0] != '\0' ? x->why : curl_easy_strerror(x->result);
+	return t->error[0] != '\0' ? t->error : curl_easy_strerror(t->result);
 }
 
 /* Run the transfer's pending callbacks, and free it if it has finished. */
-static void tell(struct exchange *x)
+static void run_transfer_callbacks(struct http_transfer *t)
 {
-	const struct http_client_ops ops = x->client->ops;
-	struct buf body = x->body;
+	const struct http_client_ops ops = t->client->ops;
+	struct buf body = t->body;
 
-	buf_init(&x->body, SIZE_MAX);
-	if (x->headed && !x->told && x->arg != NULL)
-		tell_head(&ops, x);
-	x->told = x->headed;
-	if (body.len > 0 && x->arg != NULL)
-		ops.body(x->arg, x->name, body.base, body.len);
+	buf_init(&t->body, SIZE_MAX);
+	if (t->headers_received && !t->headers_delivered && t->arg != NULL)
+		deliver_headers(&ops, t);
+	t->headers_delivered = t->headers_received;
+	if (body.len > 0 && t->arg != NULL)
+		ops.on_body(t->arg, t->id, body.base, body.len);
 	buf_close(&body);
-	if (x->over && x->arg != NULL)
-		ops.over(x->arg, x->name, failure_text(x), number(x, CURLINFO_REQUEST_SIZE) > 0);
-	if (x->over)
-		exchange_free(x);
+	if (t->finished && t->arg != NULL)
+		ops.on_complete(t->arg, t->id, failure_text(t),
+		                get_info_long(t, CURLINFO_REQUEST_SIZE) > 0);
+	if (t->finished)
+		transfer_free(t);
 }
 
 /* Collect finished transfers from libcurl and run all pending callbacks. Relies on the per-request
  * callbacks not starting or canceling transfers. */
-static void tell_all(struct http_client *c)
+static void run_pending_callbacks(struct http_client *c)
 {
 	struct queue *front;
 	CURLMsg *m;
 	int left;
 
 	while ((m = curl_multi_info_read(c->multi, &left)) != NULL) {
-		struct exchange *x;
+		struct http_transfer *t;
 		char *private;
 
 		(void)curl_easy_getinfo(m->easy_handle, CURLINFO_PRIVATE, &private);
-		x = (struct exchange *)(void *)private;
-		x->over = true;
-		x->result = m->data.result;
-		note(x);
+		t = (struct http_transfer *)(void *)private;
+		t->finished = true;
+		t->result = m->data.result;
+		mark_pending(t);
 	}
-	while ((front = queue_front(&c->news)) != NULL) {
+	while ((front = queue_front(&c->pending)) != NULL) {
 		queue_remove(front);
-		tell(CONTAINER_OF(front, struct exchange, news));
+		run_transfer_callbacks(CONTAINER_OF(front, struct http_transfer, pending_link));
 	}
-	if (c->finishing && queue_empty(&c->exchanges))
+	if (c->draining && queue_empty(&c->transfers))
 		http_client_close(c);
-	else if (c->ops.told != NULL)
-		c->ops.told(c->ops.all);
+	else if (c->ops.on_batch_end != NULL)
+		c->ops.on_batch_end(c->ops.batch_arg);
 }
 
-static size_t on_header(char *bytes, size_t one, size_t len, void *arg)
+static size_t on_header(char *bytes, size_t size, size_t len, void *arg)
 {
-	struct exchange *x = arg;
+	struct http_transfer *t = arg;
 
 	/* An empty line ends the headers, but a 1xx response is followed by another set. */
-	if (one * len <= 2 && (bytes[0] == '\r' || bytes[0] == '\n') &&
-	    number(x, CURLINFO_RESPONSE_CODE) >= 200) {
-		x->headed = true;
-		note(x);
+	if (size * len <= 2 && (bytes[0] == '\r' || bytes[0] == '\n') &&
+	    get_info_long(t, CURLINFO_RESPONSE_CODE) >= 200) {
+		t->headers_received = true;
+		mark_pending(t);
 	}
-	return one * len;
+	return size * len;
 }
 
-static size_t on_body(char *bytes, size_t one, size_t len, void *arg)
+static size_t on_body(char *bytes, size_t size, size_t len, void *arg)
 {
-	struct exchange *x = arg;
+	struct http_transfer *t = arg;
 
-	if ((x->client->paused || x->held) && x->taken >= HTTP_CLIENT_SHORT_MAX) {
-		x->paused = true;
+	if ((t->client->paused || t->pause_requested) &&
+	    t->received >= HTTP_CLIENT_PAUSE_THRESHOLD) {
+		t->paused = true;
 		return CURL_WRITEFUNC_PAUSE;
 	}
-	x->taken += one * len;
-	buf_bytes(&x->body, bytes, one * len);
-	note(x);
-	return buf_status(&x->body) == ST_OK ? one * len : 0;
+	t->received += size * len;
+	buf_bytes(&t->body, bytes, size * len);
+	mark_pending(t);
+	return buf_status(&t->body) == ST_OK ? size * len : 0;
 }
 
-static size_t on_request(char *room, size_t one, size_t len, void *arg)
+static size_t on_upload_read(char *dest, size_t size, size_t len, void *arg)
 {
-	struct exchange *x = arg;
-	const size_t left = x->request.len - x->sent;
-	const size_t n = one * len < left ? one * len : left;
+	struct http_transfer *t = arg;
+	const size_t left = t->request.len - t->sent;
+	const size_t n = size * len < left ? size * len : left;
 
 	if (n > 0)
-		memcpy(room, x->request.base + x->sent, n);
-	x->sent += n;
+		memcpy(dest, t->request.base + t->sent, n);
+	t->sent += n;
 	return n;
 }
 
 /* libcurl rewinds the body in order to resend the request. Allow that only if none of the body has
  * been read. */
-static int on_again(void *arg, curl_off_t at, int from)
+static int on_upload_seek(void *arg, curl_off_t offset, int origin)
 {
-	const struct exchange *x = arg;
+	const struct http_transfer *t = arg;
 
-	(void)at;
-	(void)from;
-	return x->sent == 0 ? CURL_SEEKFUNC_OK : CURL_SEEKFUNC_FAIL;
+	(void)offset;
+	(void)origin;
+	return t->sent == 0 ? CURL_SEEKFUNC_OK : CURL_SEEKFUNC_FAIL;
 }
 
 /* --- libcurl sockets and timer --------------------------------------------------------------- */
 
-static void on_event(uv_poll_t *poll, int status, int events)
+static void on_socket_ready(uv_poll_t *poll, int status, int events)
 {
-	struct socket *s = CONTAINER_OF(poll, struct socket, poll);
+	struct socket_watcher *s = CONTAINER_OF(poll, struct socket_watcher, poll);
 	struct http_client *c = s->client;
 	const int flags = status < 0 ? CURL_CSELECT_ERR
 	                             : ((events & UV_READABLE) != 0 ? CURL_CSELECT_IN : 0) |
@@ -234,18 +237,18 @@ static void on_event(uv_poll_t *poll, int status, int events)
 	int running;
 
 	(void)curl_multi_socket_action(c->multi, s->fd, flags, &running);
-	tell_all(c);
+	run_pending_callbacks(c);
 }
 
 static void on_socket_closed(uv_handle_t *handle)
 {
-	free(CONTAINER_OF(handle, struct socket, poll));
+	free(CONTAINER_OF(handle, struct socket_watcher, poll));
 }
 
-static int on_socket(CURL *easy, curl_socket_t fd, int what, void *arg, void *known)
+static int on_socket_update(CURL *easy, curl_socket_t fd, int what, void *arg, void *socket_arg)
 {
 	struct http_client *c = arg;
-	struct socket *s = known;
+	struct socket_watcher *s = socket_arg;
 	const int events =
 	    (what & CURL_POLL_IN ? UV_READABLE : 0) | (what & CURL_POLL_OUT ? UV_WRITABLE : 0);
 
@@ -266,19 +269,19 @@ static int on_socket(CURL *easy, curl_socket_t fd, int what, void *arg, void *kn
 		s->fd = fd;
 		(void)curl_multi_assign(c->multi, fd, s);
 	}
-	return uv_poll_start(&s->poll, events, on_event) == 0 ? 0 : -1;
+	return uv_poll_start(&s->poll, events, on_socket_ready) == 0 ? 0 : -1;
 }
 
-static void on_time(uv_timer_t *timer)
+static void on_timeout(uv_timer_t *timer)
 {
 	struct http_client *c = timer->data;
 	int running;
 
 	(void)curl_multi_socket_action(c->multi, CURL_SOCKET_TIMEOUT, 0, &running);
-	tell_all(c);
+	run_pending_callbacks(c);
 }
 
-static int on_timer(CURLM *multi, long wait_ms, void *arg)
+static int on_timer_update(CURLM *multi, long wait_ms, void *arg)
 {
 	struct http_client *c = arg;
 
@@ -286,14 +289,14 @@ static int on_timer(CURLM *multi, long wait_ms, void *arg)
 	if (wait_ms < 0)
 		(void)uv_timer_stop(&c->timer);
 	else
-		(void)uv_timer_start(&c->timer, on_time, (uint64_t)wait_ms, 0);
+		(void)uv_timer_start(&c->timer, on_timeout, (uint64_t)wait_ms, 0);
 	return 0;
 }
 
 /* --- Requests -------------------------------------------------------------------------------- */
 
 /* Convert newline-separated headers to a libcurl list. Returns NULL if out of memory. */
-static struct curl_slist *header_list(const char *headers)
+static struct curl_slist *build_header_list(const char *headers)
 {
 	/* Disable "Expect: 100-continue", which would delay large bodies. */
 	struct curl_slist *list = curl_slist_append(NULL, "Expect:");
@@ -301,11 +304,11 @@ static struct curl_slist *header_list(const char *headers)
 	while (list != NULL && *headers != '\0') {
 		const size_t len = strcspn(headers, "\n");
 		char *line = strndup(headers, len);
-		struct curl_slist *longer = line == NULL ? NULL : curl_slist_append(list, line);
+		struct curl_slist *appended = line == NULL ? NULL : curl_slist_append(list, line);
 
-		if (longer == NULL)
+		if (appended == NULL)
 			curl_slist_free_all(list);
-		list = longer;
+		list = appended;
 		free(line);
 		headers += len + (headers[len] == '\n' ? 1 : 0);
 	}
@@ -313,125 +316,126 @@ static struct curl_slist *header_list(const char *headers)
 }
 
 /* Return true if url has a loopback host. Such requests bypass any proxy set in the environment. */
-static bool is_here(const char *url)
+static bool is_loopback_url(const char *url)
 {
 	CURLU *parts = curl_url();
 	char *host = NULL;
-	bool here = false;
+	bool loopback = false;
 
 	if (parts != NULL && curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
 	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK)
-		here = strcmp(host, "localhost") == 0 || strncmp(host, "127.", 4) == 0 ||
-		       strcmp(host, "[::1]") == 0;
+		loopback = strcmp(host, "localhost") == 0 || strncmp(host, "127.", 4) == 0 ||
+		           strcmp(host, "[::1]") == 0;
 	curl_free(host);
 	curl_url_cleanup(parts);
-	return here;
+	return loopback;
 }
 
 /* Set the POST body. An at-most-once request on a shared connection uses read and seek callbacks,
  * so that libcurl cannot resend it. */
-static void describe_body(struct exchange *x, const struct http_client_request *q)
+static void set_body_options(struct http_transfer *t, const struct http_client_request *q)
 {
-	CURL *e = x->easy;
+	CURL *e = t->easy;
 
 	(void)curl_easy_setopt(e, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)q->body.len);
-	if (!q->once || !x->client->config.shares) {
+	if (!q->at_most_once || !t->client->config.multiplex) {
 		(void)curl_easy_setopt(e, CURLOPT_COPYPOSTFIELDS, q->body.at);
 		return;
 	}
-	buf_bytes(&x->request, q->body.at, q->body.len);
+	buf_bytes(&t->request, q->body.at, q->body.len);
 	(void)curl_easy_setopt(e, CURLOPT_POST, 1L);
-	(void)curl_easy_setopt(e, CURLOPT_READFUNCTION, on_request);
-	(void)curl_easy_setopt(e, CURLOPT_READDATA, x);
-	(void)curl_easy_setopt(e, CURLOPT_SEEKFUNCTION, on_again);
-	(void)curl_easy_setopt(e, CURLOPT_SEEKDATA, x);
+	(void)curl_easy_setopt(e, CURLOPT_READFUNCTION, on_upload_read);
+	(void)curl_easy_setopt(e, CURLOPT_READDATA, t);
+	(void)curl_easy_setopt(e, CURLOPT_SEEKFUNCTION, on_upload_seek);
+	(void)curl_easy_setopt(e, CURLOPT_SEEKDATA, t);
 }
 
-static void describe_connection(struct exchange *x, const struct http_client_request *q)
+static void set_connection_options(struct http_transfer *t, const struct http_client_request *q)
 {
-	const struct http_client_config *config = &x->client->config;
-	CURL *e = x->easy;
+	const struct http_client_config *config = &t->client->config;
+	CURL *e = t->easy;
 
 	(void)curl_easy_setopt(e, CURLOPT_PROTOCOLS_STR, "http,https");
 	(void)curl_easy_setopt(
 	    e, CURLOPT_HTTP_VERSION,
-	    (long)(config->shares ? CURL_HTTP_VERSION_2TLS : CURL_HTTP_VERSION_1_1));
-	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT, config->shares ? 1L : 0L);
-	(void)curl_easy_setopt(e, CURLOPT_FRESH_CONNECT, q->once && !config->shares ? 1L : 0L);
-	(void)curl_easy_setopt(e, CURLOPT_CONNECTTIMEOUT_MS, (long)config->connect_ms);
+	    (long)(config->multiplex ? CURL_HTTP_VERSION_2TLS : CURL_HTTP_VERSION_1_1));
+	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT, config->multiplex ? 1L : 0L);
+	(void)curl_easy_setopt(e, CURLOPT_FRESH_CONNECT,
+	                       q->at_most_once && !config->multiplex ? 1L : 0L);
+	(void)curl_easy_setopt(e, CURLOPT_CONNECTTIMEOUT_MS, (long)config->connect_timeout_ms);
 	(void)curl_easy_setopt(e, CURLOPT_TCP_KEEPALIVE, 1L);
-	if (config->authorities != NULL)
-		(void)curl_easy_setopt(e, CURLOPT_CAINFO, config->authorities);
-	if (is_here(q->url))
+	if (config->ca_file != NULL)
+		(void)curl_easy_setopt(e, CURLOPT_CAINFO, config->ca_file);
+	if (is_loopback_url(q->url))
 		(void)curl_easy_setopt(e, CURLOPT_PROXY, "");
 }
 
-static void describe(struct exchange *x, const struct http_client_request *q)
+static void set_request_options(struct http_transfer *t, const struct http_client_request *q)
 {
-	CURL *e = x->easy;
+	CURL *e = t->easy;
 
 	/* These calls can only fail for lack of memory, which then shows up as a failed request. */
-	(void)curl_easy_setopt(e, CURLOPT_PRIVATE, x);
-	(void)curl_easy_setopt(e, CURLOPT_ERRORBUFFER, x->why);
+	(void)curl_easy_setopt(e, CURLOPT_PRIVATE, t);
+	(void)curl_easy_setopt(e, CURLOPT_ERRORBUFFER, t->error);
 	(void)curl_easy_setopt(e, CURLOPT_URL, q->url);
-	(void)curl_easy_setopt(e, CURLOPT_HTTPHEADER, x->headers);
+	(void)curl_easy_setopt(e, CURLOPT_HTTPHEADER, t->headers);
 	(void)curl_easy_setopt(e, CURLOPT_HEADERFUNCTION, on_header);
-	(void)curl_easy_setopt(e, CURLOPT_HEADERDATA, x);
+	(void)curl_easy_setopt(e, CURLOPT_HEADERDATA, t);
 	(void)curl_easy_setopt(e, CURLOPT_WRITEFUNCTION, on_body);
-	(void)curl_easy_setopt(e, CURLOPT_WRITEDATA, x);
+	(void)curl_easy_setopt(e, CURLOPT_WRITEDATA, t);
 	(void)curl_easy_setopt(e, CURLOPT_NOSIGNAL, 1L);
-	(void)curl_easy_setopt(e, CURLOPT_TIMEOUT_MS, (long)q->time_ms);
-	describe_connection(x, q);
+	(void)curl_easy_setopt(e, CURLOPT_TIMEOUT_MS, (long)q->timeout_ms);
+	set_connection_options(t, q);
 	if (strcmp(q->method, "POST") == 0)
-		describe_body(x, q);
+		set_body_options(t, q);
 	else if (strcmp(q->method, "GET") != 0)
 		(void)curl_easy_setopt(e, CURLOPT_CUSTOMREQUEST, q->method);
 }
 
-enum status http_client_ask(struct http_client *c, const struct http_client_request *request)
+enum status http_client_send(struct http_client *c, const struct http_client_request *request)
 {
-	struct exchange *x = calloc(1, sizeof *x);
+	struct http_transfer *t = calloc(1, sizeof *t);
 
-	if (x == NULL)
+	if (t == NULL)
 		return ST_NOMEM;
-	x->client = c;
-	x->arg = request->arg;
-	x->name = request->exchange;
-	x->limited = request->time_ms > 0;
-	x->headers = header_list(request->headers);
-	x->easy = curl_easy_init();
-	buf_init(&x->request, SIZE_MAX);
-	buf_init(&x->body, SIZE_MAX);
-	queue_init(&x->news);
-	queue_push(&c->exchanges, &x->link);
-	if (x->headers != NULL && x->easy != NULL) {
-		describe(x, request);
-		if (buf_status(&x->request) == ST_OK &&
-		    curl_multi_add_handle(c->multi, x->easy) == CURLM_OK)
+	t->client = c;
+	t->arg = request->arg;
+	t->id = request->id;
+	t->has_timeout = request->timeout_ms > 0;
+	t->headers = build_header_list(request->headers);
+	t->easy = curl_easy_init();
+	buf_init(&t->request, SIZE_MAX);
+	buf_init(&t->body, SIZE_MAX);
+	queue_init(&t->pending_link);
+	queue_push(&c->transfers, &t->link);
+	if (t->headers != NULL && t->easy != NULL) {
+		set_request_options(t, request);
+		if (buf_status(&t->request) == ST_OK &&
+		    curl_multi_add_handle(c->multi, t->easy) == CURLM_OK)
 			return ST_OK;
 	}
-	exchange_free(x);
+	transfer_free(t);
 	return ST_NOMEM;
 }
 
-void http_client_drop(struct http_client *c, uint64_t exchange)
+void http_client_cancel(struct http_client *c, uint64_t request_id)
 {
-	struct exchange *x = find(c, exchange);
+	struct http_transfer *t = find_transfer(c, request_id);
 
-	if (x != NULL)
-		exchange_free(x);
+	if (t != NULL)
+		transfer_free(t);
 }
 
-void http_client_forget(struct http_client *c, const void *arg)
+void http_client_cancel_by_arg(struct http_client *c, const void *arg)
 {
 	struct queue *after;
 	struct queue *pos;
 
-	QUEUE_EACH (pos, after, &c->exchanges) {
-		struct exchange *x = CONTAINER_OF(pos, struct exchange, link);
+	QUEUE_EACH (pos, after, &c->transfers) {
+		struct http_transfer *t = CONTAINER_OF(pos, struct http_transfer, link);
 
-		if (x->arg == arg)
-			exchange_free(x);
+		if (t->arg == arg)
+			transfer_free(t);
 	}
 }
 
@@ -444,26 +448,26 @@ void http_client_pause(struct http_client *c, const void *arg, bool pause)
 		return;
 	if (arg == NULL)
 		c->paused = pause;
-	QUEUE_EACH (pos, after, &c->exchanges) {
-		struct exchange *x = CONTAINER_OF(pos, struct exchange, link);
+	QUEUE_EACH (pos, after, &c->transfers) {
+		struct http_transfer *t = CONTAINER_OF(pos, struct http_transfer, link);
 
-		if (arg != NULL && x->arg == arg)
-			x->held = pause;
-		if (c->paused || x->held || !x->paused)
+		if (arg != NULL && t->arg == arg)
+			t->pause_requested = pause;
+		if (c->paused || t->pause_requested || !t->paused)
 			continue;
-		x->paused = false;
-		(void)curl_easy_pause(x->easy, CURLPAUSE_CONT);
+		t->paused = false;
+		(void)curl_easy_pause(t->easy, CURLPAUSE_CONT);
 	}
 	/* Resuming may have buffered data. Deliver it from the event loop. */
 	if (!pause)
-		(void)uv_timer_start(&c->timer, on_time, 0, 0);
+		(void)uv_timer_start(&c->timer, on_timeout, 0, 0);
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
 static void client_free(struct http_client *c)
 {
-	free(c->authorities);
+	free(c->ca_file);
 	free(c);
 }
 
@@ -475,10 +479,10 @@ enum status http_client_open(struct uv_loop_s *loop, const struct http_client_co
 	if (c == NULL)
 		return ST_NOMEM;
 	c->config = *config;
-	if (config->authorities != NULL) {
-		c->authorities = strdup(config->authorities);
-		c->config.authorities = c->authorities;
-		if (c->authorities == NULL)
+	if (config->ca_file != NULL) {
+		c->ca_file = strdup(config->ca_file);
+		c->config.ca_file = c->ca_file;
+		if (c->ca_file == NULL)
 			goto err_client;
 	}
 	if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK)
@@ -488,13 +492,13 @@ enum status http_client_open(struct uv_loop_s *loop, const struct http_client_co
 		goto err_global;
 	c->ops = *ops;
 	c->loop = loop;
-	queue_init(&c->exchanges);
-	queue_init(&c->news);
+	queue_init(&c->transfers);
+	queue_init(&c->pending);
 	(void)uv_timer_init(loop, &c->timer);
 	c->timer.data = c;
-	(void)curl_multi_setopt(c->multi, CURLMOPT_SOCKETFUNCTION, on_socket);
+	(void)curl_multi_setopt(c->multi, CURLMOPT_SOCKETFUNCTION, on_socket_update);
 	(void)curl_multi_setopt(c->multi, CURLMOPT_SOCKETDATA, c);
-	(void)curl_multi_setopt(c->multi, CURLMOPT_TIMERFUNCTION, on_timer);
+	(void)curl_multi_setopt(c->multi, CURLMOPT_TIMERFUNCTION, on_timer_update);
 	(void)curl_multi_setopt(c->multi, CURLMOPT_TIMERDATA, c);
 	*ret = c;
 	return ST_OK;
@@ -516,29 +520,29 @@ void http_client_close(struct http_client *c)
 
 	if (c == NULL)
 		return;
-	while ((front = queue_front(&c->exchanges)) != NULL)
-		exchange_free(CONTAINER_OF(front, struct exchange, link));
+	while ((front = queue_front(&c->transfers)) != NULL)
+		transfer_free(CONTAINER_OF(front, struct http_transfer, link));
 	(void)curl_multi_cleanup(c->multi);
 	curl_global_cleanup();
 	uv_close((uv_handle_t *)&c->timer, on_closed);
 }
 
-void http_client_finish(struct http_client *c)
+void http_client_close_gracefully(struct http_client *c)
 {
 	struct queue *after;
 	struct queue *pos;
 
 	if (c == NULL)
 		return;
-	c->ops.told = NULL;
-	c->finishing = true;
-	QUEUE_EACH (pos, after, &c->exchanges) {
-		struct exchange *x = CONTAINER_OF(pos, struct exchange, link);
+	c->ops.on_batch_end = NULL;
+	c->draining = true;
+	QUEUE_EACH (pos, after, &c->transfers) {
+		struct http_transfer *t = CONTAINER_OF(pos, struct http_transfer, link);
 
-		x->arg = NULL;
-		if (!x->limited)
-			exchange_free(x);
+		t->arg = NULL;
+		if (!t->has_timeout)
+			transfer_free(t);
 	}
-	if (queue_empty(&c->exchanges))
+	if (queue_empty(&c->transfers))
 		http_client_close(c);
 }

@@ -16,7 +16,7 @@ struct uv_loop_s;
 
 enum {
 	/* body bytes received before a response can be paused */
-	HTTP_CLIENT_SHORT_MAX = 64 << 10,
+	HTTP_CLIENT_PAUSE_THRESHOLD = 64 << 10,
 };
 
 /* Status and selected headers of an HTTP response. Absent headers are empty strings. */
@@ -31,37 +31,37 @@ struct http_client_head {
  * must not start or cancel requests. */
 struct http_client_ops {
 	/* The response headers have arrived. The strings are valid only during the callback. */
-	void (*head)(void *arg, uint64_t exchange, const struct http_client_head *head);
-	void (*body)(void *arg, uint64_t exchange, const void *bytes, size_t len);
+	void (*on_headers)(void *arg, uint64_t request_id, const struct http_client_head *head);
+	void (*on_body)(void *arg, uint64_t request_id, const void *bytes, size_t len);
 	/* The request has finished. failure is an error message, or NULL if the response is
 	 * complete. sent is true if any part of the request was transmitted. */
-	void (*over)(void *arg, uint64_t exchange, const char *failure, bool sent);
+	void (*on_complete)(void *arg, uint64_t request_id, const char *failure, bool sent);
 	/* Called with batch_arg after all pending callbacks have run. It may start and cancel
 	 * requests. May be NULL. */
-	void (*told)(void *all);
-	void *all;
+	void (*on_batch_end)(void *batch_arg);
+	void *batch_arg;
 };
 
 /* Connection settings for all requests of an HTTP client. */
 struct http_client_config {
-	int64_t connect_ms; /* includes the TLS handshake */
+	int64_t connect_timeout_ms; /* includes the TLS handshake */
 	/* Multiplex requests over HTTP/2 if the server supports it. Otherwise concurrent requests
 	 * use separate connections, so that a lost connection affects only one. */
-	bool shares;
-	const char *authorities; /* CA certificate file; NULL uses the system trust store */
+	bool multiplex;
+	const char *ca_file; /* CA certificate file; NULL uses the system trust store */
 };
 
 /* An outgoing HTTP request, passed to http_client_send(). */
 struct http_client_request {
-	uint64_t exchange; /* chosen by the caller; unique and nonzero */
-	void *arg;         /* callback argument; NULL disables the callbacks */
+	uint64_t id; /* chosen by the caller; unique and nonzero */
+	void *arg;   /* callback argument; NULL disables the callbacks */
 	const char *method;
 	const char *url;
 	const char *headers; /* one "Name: value\n" line per header */
 	struct bytes_view body;
-	int64_t time_ms; /* for the whole request; 0 means no limit */
+	int64_t timeout_ms; /* for the whole request; 0 means no limit */
 	/* never resend the request, even if a reused connection turns out to be closed */
-	bool once;
+	bool at_most_once;
 };
 
 /* Create an HTTP client on loop, copying config and ops. Returns ST_OK or ST_NOMEM. Release it with
@@ -71,12 +71,12 @@ CHECKED enum status http_client_open(struct uv_loop_s *loop,
                                      const struct http_client_ops *ops, struct http_client **ret);
 /* Start an HTTP request, copying all of its data. Returns ST_NOMEM if it could not be started. All
  * other errors, including an invalid request, are reported through on_complete. */
-CHECKED enum status http_client_ask(struct http_client *c,
-                                    const struct http_client_request *request);
+CHECKED enum status http_client_send(struct http_client *c,
+                                     const struct http_client_request *request);
 /* Cancel a request. No further callbacks run for it. Does nothing if it has already finished. */
-void http_client_drop(struct http_client *c, uint64_t exchange);
+void http_client_cancel(struct http_client *c, uint64_t request_id);
 /* Cancel all requests whose callback argument is arg. No further callbacks run for them. */
-void http_client_forget(struct http_client *c, const void *arg);
+void http_client_cancel_by_arg(struct http_client *c, const void *arg);
 /* Pause or resume reading responses, for backpressure. Applies to the requests whose callback
  * argument is arg, or to the whole client if arg is NULL. The first HTTP_CLIENT_PAUSE_THRESHOLD
  * bytes of each body are always read. */
@@ -86,6 +86,6 @@ void http_client_pause(struct http_client *c, const void *arg, bool pause);
 void http_client_close(struct http_client *c);
 /* Close the client once the requests that have a timeout have finished. Other requests are canceled
  * immediately, and no further callbacks run. c may be NULL. */
-void http_client_finish(struct http_client *c);
+void http_client_close_gracefully(struct http_client *c);
 
 #endif

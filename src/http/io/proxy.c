@@ -12,44 +12,44 @@
 #include "net/tcp_request.h"
 
 enum {
-	CLIENTS = 256, /* hash buckets, keyed by connection ID */
-	CHECK_QUESTION_MAX = 128,
-	CHECK_ANSWER_MAX = 4096, /* only the start of the response is examined */
+	CLIENT_BUCKETS = 256, /* hash buckets, keyed by connection ID */
+	CHECK_REQUEST_MAX = 128,
+	CHECK_RESPONSE_MAX = 4096, /* only the start of the response is examined */
 };
 
 /* A client connection with a request in progress. */
 struct client {
-	struct balancer *balancer;
+	struct http_proxy *proxy;
 	struct queue link;
 	uint64_t connection;
 	struct buf request;
-	struct errand *errand; /* NULL while waiting to retry all backends */
-	unsigned server;       /* index of the current backend */
-	uint32_t tried;        /* bitmask of the backends already tried */
-	uint64_t since_ms;
-	bool answered;
+	struct tcp_request *backend_request; /* NULL while waiting to retry all backends */
+	unsigned backend;                    /* index of the current backend */
+	uint32_t tried;                      /* bitmask of the backends already tried */
+	uint64_t start_ms;
+	bool response_started;
 };
 
-struct check {
-	struct balancer *balancer;
-	struct errand *errand; /* NULL if no check is in progress */
-	struct buf answer;
-	unsigned turns; /* timer ticks since the check started */
+struct health_check {
+	struct http_proxy *proxy;
+	struct tcp_request *request; /* NULL if no check is in progress */
+	struct buf response;
+	unsigned ticks; /* timer ticks since the check started */
 };
 
-struct balancer {
+struct http_proxy {
 	struct uv_loop_s *loop;
-	struct balancer_config config;
-	struct balancer_ops ops;
+	struct http_proxy_config config;
+	struct http_proxy_ops ops;
 	struct http_server *http;
 	uv_timer_t timer;
 	struct balance balance;
-	struct buf question; /* GET /readyz */
-	struct check checks[BALANCE_SERVERS_MAX];
-	struct queue clients[CLIENTS];
-	uint64_t seed; /* random prefix of generated idempotency keys */
+	struct buf check_request; /* GET /readyz */
+	struct health_check checks[BALANCE_SERVERS_MAX];
+	struct queue clients[CLIENT_BUCKETS];
+	uint64_t key_prefix; /* random prefix of generated idempotency keys */
 	uint64_t requests;
-	uint8_t chunk[ERRAND_READ_MAX];
+	uint8_t read_buf[TCP_REQUEST_READ_MAX];
 };
 
 static int64_t now_us(void *arg)
@@ -62,19 +62,19 @@ static int64_t now_us(void *arg)
 
 static void client_free(struct client *c)
 {
-	errand_drop(c->errand);
+	tcp_request_close(c->backend_request);
 	buf_close(&c->request);
 	queue_remove(&c->link);
 	free(c);
 }
 
-static struct client *client_find(struct balancer *b, uint64_t connection)
+static struct client *client_find(struct http_proxy *proxy, uint64_t connection)
 {
-	struct queue *clients = &b->clients[connection % CLIENTS];
-	struct queue *after;
+	struct queue *clients = &proxy->clients[connection % CLIENT_BUCKETS];
+	struct queue *next;
 	struct queue *pos;
 
-	QUEUE_EACH (pos, after, clients) {
+	QUEUE_EACH (pos, next, clients) {
 		struct client *c = CONTAINER_OF(pos, struct client, link);
 
 		if (c->connection == connection)
@@ -83,97 +83,104 @@ static struct client *client_find(struct balancer *b, uint64_t connection)
 	return NULL;
 }
 
-static void on_came(void *arg, const uint8_t *bytes, size_t len);
-static void on_over(void *arg);
+static void on_backend_data(void *arg, const uint8_t *bytes, size_t len);
+static void on_backend_close(void *arg);
 
 /* Send the request to the next backend. If all have been tried, the timer retries it later. */
-static void client_go(struct client *c)
+static void try_next_backend(struct client *c)
 {
-	struct balancer *b = c->balancer;
-	const struct errand_ops ops = {
-	    .arg = c, .came = on_came, .over = on_over, .chunk = b->chunk};
+	struct http_proxy *proxy = c->proxy;
+	const struct tcp_request_ops ops = {.arg = c,
+	                                    .on_data = on_backend_data,
+	                                    .on_close = on_backend_close,
+	                                    .read_buf = proxy->read_buf};
 
-	errand_drop(c->errand);
-	c->errand = NULL;
+	tcp_request_close(c->backend_request);
+	c->backend_request = NULL;
 	do
-		c->server = balance_next(&b->balance, &c->tried);
-	while (c->server < b->balance.n && errand_begin(b->loop, &b->config.servers[c->server],
-	                                                &c->request, &ops, &c->errand) != ST_OK);
+		c->backend = balance_next_server(&proxy->balance, &c->tried);
+	while (c->backend < proxy->balance.n_servers &&
+	       tcp_request_start(proxy->loop, &proxy->config.backends[c->backend], &c->request,
+	                         &ops, &c->backend_request) != ST_OK);
 }
 
-static void client_give_up(struct client *c)
+static void send_unavailable(struct client *c)
 {
 	static const char text[] = "Service Unavailable: no server answers\n";
-	static const struct http_answer nobody = {
-	    .code = 503, .type = "text/plain; charset=utf-8", .body = text, .len = sizeof text - 1};
+	static const struct http_response unavailable = {.code = 503,
+	                                                 .content_type =
+	                                                     "text/plain; charset=utf-8",
+	                                                 .body = text,
+	                                                 .len = sizeof text - 1};
 
-	http_server_answer(c->balancer->http, c->connection, &nobody);
+	http_server_respond(c->proxy->http, c->connection, &unavailable);
 	client_free(c);
 }
 
-static void on_came(void *arg, const uint8_t *bytes, size_t len)
+static void on_backend_data(void *arg, const uint8_t *bytes, size_t len)
 {
 	struct client *c = arg;
-	struct http_server *http = c->balancer->http;
+	struct http_server *http = c->proxy->http;
 
-	if (!c->answered && balance_is_refusal(bytes, len)) {
-		client_go(c);
+	if (!c->response_started && balance_should_retry(bytes, len)) {
+		try_next_backend(c);
 		return;
 	}
-	if (!c->answered)
-		http_server_pass(http, c->connection);
-	c->answered = true;
+	if (!c->response_started)
+		http_server_begin_passthrough(http, c->connection);
+	c->response_started = true;
 	if (!http_server_write(http, c->connection, bytes, len))
-		errand_pause(c->errand, true);
+		tcp_request_set_paused(c->backend_request, true);
 }
 
-static void on_over(void *arg)
+static void on_backend_close(void *arg)
 {
 	struct client *c = arg;
 
-	if (!c->answered) {
-		client_go(c);
+	if (!c->response_started) {
+		try_next_backend(c);
 		return;
 	}
-	http_server_end(c->balancer->http, c->connection);
+	http_server_end_stream(c->proxy->http, c->connection);
 	client_free(c);
 }
 
-static void on_head(void *arg, uint64_t connection, const struct http_head *head,
-                    struct http_terms *ret)
+static void on_headers(void *arg, uint64_t connection, const struct http_head *head,
+                       struct http_request_limits *ret)
 {
 	(void)arg;
 	(void)connection;
 	(void)head;
 	ret->body_max = HTTP_BODY_MAX;
-	ret->is_long = true;
+	ret->long_running = true;
 }
 
 static void on_request(void *arg, uint64_t connection, const struct http_request *request)
 {
-	static const struct http_answer full = {.code = 503};
-	struct balancer *b = arg;
+	static const struct http_response unavailable = {.code = 503};
+	struct http_proxy *proxy = arg;
 	struct client *c = calloc(1, sizeof *c);
 	char key[40];
 
 	if (c == NULL) {
-		http_server_answer(b->http, connection, &full);
+		http_server_respond(proxy->http, connection, &unavailable);
 		return;
 	}
-	c->balancer = b;
+	c->proxy = proxy;
 	c->connection = connection;
-	c->since_ms = uv_now(b->loop);
-	queue_push(&b->clients[connection % CLIENTS], &c->link);
-	(void)snprintf(key, sizeof key, "%016" PRIx64 "-%" PRIu64, b->seed, b->requests++);
+	c->start_ms = uv_now(proxy->loop);
+	queue_push(&proxy->clients[connection % CLIENT_BUCKETS], &c->link);
+	(void)snprintf(key, sizeof key, "%016" PRIx64 "-%" PRIu64, proxy->key_prefix,
+	               proxy->requests++);
 	buf_init(&c->request, HTTP_BODY_MAX + 2 * HTTP_HEAD_MAX);
-	balance_request_put(&c->request, request, key);
+	balance_encode_request(&c->request, request, key);
 	if (buf_status(&c->request) == ST_OK)
-		client_go(c);
+		try_next_backend(c);
 	else
-		client_give_up(c);
+		send_unavailable(c);
 }
 
-static void on_gone(void *arg, uint64_t connection)
+static void on_disconnect(void *arg, uint64_t connection)
 {
 	struct client *c = client_find(arg, connection);
 
@@ -181,153 +188,155 @@ static void on_gone(void *arg, uint64_t connection)
 		client_free(c);
 }
 
-static void on_drained(void *arg, uint64_t connection)
+static void on_drain(void *arg, uint64_t connection)
 {
 	struct client *c = client_find(arg, connection);
 
 	if (c != NULL)
-		errand_pause(c->errand, false);
+		tcp_request_set_paused(c->backend_request, false);
 }
 
 /* --- Health checks and retries --------------------------------------------------------------- */
 
 /* Call visit for every client. The callback may free the client it is given. */
-static void each_client(struct balancer *b, void (*act)(struct client *c, unsigned server),
-                        unsigned server)
+static void for_each_client(struct http_proxy *proxy,
+                            void (*visit)(struct client *c, unsigned backend), unsigned backend)
 {
-	struct queue *after;
+	struct queue *next;
 	struct queue *pos;
 
-	for (unsigned i = 0; i < CLIENTS; i++) {
-		QUEUE_EACH (pos, after, &b->clients[i])
-			act(CONTAINER_OF(pos, struct client, link), server);
+	for (unsigned i = 0; i < CLIENT_BUCKETS; i++) {
+		QUEUE_EACH (pos, next, &proxy->clients[i])
+			visit(CONTAINER_OF(pos, struct client, link), backend);
 	}
 }
 
 /* Detach the client from an unhealthy backend. Its request is retried transparently unless the
  * response has started, in which case the client must reconnect. */
-static void leave(struct client *c, unsigned server)
+static void fail_over_client(struct client *c, unsigned backend)
 {
-	if (c->errand != NULL && c->server == server)
-		on_over(c);
+	if (c->backend_request != NULL && c->backend == backend)
+		on_backend_close(c);
 }
 
-static void go_on(struct client *c, unsigned server)
+static void retry_waiting_client(struct client *c, unsigned backend)
 {
-	(void)server;
-	if (c->errand != NULL)
+	(void)backend;
+	if (c->backend_request != NULL)
 		return;
-	if (uv_now(c->balancer->loop) - c->since_ms < BALANCER_PATIENCE_MS)
-		client_go(c);
+	if (uv_now(c->proxy->loop) - c->start_ms < HTTP_PROXY_RETRY_TIMEOUT_MS)
+		try_next_backend(c);
 	else
-		client_give_up(c);
+		send_unavailable(c);
 }
 
-static void check_over(void *arg)
+static void health_check_finish(void *arg)
 {
-	struct check *k = arg;
-	struct balancer *b = k->balancer;
-	const unsigned server = (unsigned)(k - b->checks);
-	const bool serves = balance_is_ready(k->answer.base, k->answer.len);
+	struct health_check *check = arg;
+	struct http_proxy *proxy = check->proxy;
+	const unsigned backend = (unsigned)(check - proxy->checks);
+	const bool healthy = balance_is_ready(check->response.base, check->response.len);
 
-	errand_drop(k->errand);
-	k->errand = NULL;
-	buf_close(&k->answer);
-	if (serves == b->balance.serves[server])
+	tcp_request_close(check->request);
+	check->request = NULL;
+	buf_close(&check->response);
+	if (healthy == proxy->balance.healthy[backend])
 		return;
-	b->balance.serves[server] = serves;
-	if (!serves)
-		each_client(b, leave, server);
-	b->ops.changed(b->ops.arg, server, serves);
+	proxy->balance.healthy[backend] = healthy;
+	if (!healthy)
+		for_each_client(proxy, fail_over_client, backend);
+	proxy->ops.on_health_change(proxy->ops.arg, backend, healthy);
 }
 
-static void check_came(void *arg, const uint8_t *bytes, size_t len)
+static void on_health_check_data(void *arg, const uint8_t *bytes, size_t len)
 {
-	struct check *k = arg;
+	struct health_check *check = arg;
 
-	buf_bytes(&k->answer, bytes, len);
+	buf_bytes(&check->response, bytes, len);
 }
 
-static void check_begin(struct check *k)
+static void health_check_start(struct health_check *check)
 {
-	struct balancer *b = k->balancer;
-	const struct errand_ops ops = {
-	    .arg = k, .came = check_came, .over = check_over, .chunk = b->chunk};
+	struct http_proxy *proxy = check->proxy;
+	const struct tcp_request_ops ops = {.arg = check,
+	                                    .on_data = on_health_check_data,
+	                                    .on_close = health_check_finish,
+	                                    .read_buf = proxy->read_buf};
 
-	k->turns = 0;
-	buf_init(&k->answer, CHECK_ANSWER_MAX);
+	check->ticks = 0;
+	buf_init(&check->response, CHECK_RESPONSE_MAX);
 	/* If no file descriptor is available, try again on the next tick. */
-	if (errand_begin(b->loop, &b->config.servers[k - b->checks], &b->question, &ops,
-	                 &k->errand) != ST_OK)
-		k->errand = NULL;
+	if (tcp_request_start(proxy->loop, &proxy->config.backends[check - proxy->checks],
+	                      &proxy->check_request, &ops, &check->request) != ST_OK)
+		check->request = NULL;
 }
 
 static void on_timer(uv_timer_t *timer)
 {
-	struct balancer *b = timer->data;
+	struct http_proxy *proxy = timer->data;
 
-	for (unsigned i = 0; i < b->balance.n; i++) {
-		struct check *k = &b->checks[i];
+	for (unsigned i = 0; i < proxy->balance.n_servers; i++) {
+		struct health_check *check = &proxy->checks[i];
 
-		if (k->errand != NULL && ++k->turns == BALANCER_SILENCE_CHECKS)
-			check_over(k);
-		if (k->errand == NULL)
-			check_begin(k);
+		if (check->request != NULL && ++check->ticks == HTTP_PROXY_CHECK_TIMEOUT_TICKS)
+			health_check_finish(check);
+		if (check->request == NULL)
+			health_check_start(check);
 	}
-	each_client(b, go_on, b->balance.n);
+	for_each_client(proxy, retry_waiting_client, proxy->balance.n_servers);
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
-enum status balancer_open(struct uv_loop_s *loop, const struct balancer_config *config,
-                          const struct balancer_ops *ops, struct balancer **ret)
+enum status http_proxy_open(struct uv_loop_s *loop, const struct http_proxy_config *config,
+                            const struct http_proxy_ops *ops, struct http_proxy **ret)
 {
 	const struct http_server_config http = {.interface = config->interface,
 	                                        .port = config->port,
-	                                        .connections = BALANCER_CONNECTIONS_MAX,
-	                                        .alone = true};
-	struct balancer *b = calloc(1, sizeof *b);
-	const struct http_server_ops serve = {.arg = b,
-	                                      .head = on_head,
-	                                      .request = on_request,
-	                                      .gone = on_gone,
-	                                      .drained = on_drained,
-	                                      .now_us = now_us};
+	                                        .max_connections = HTTP_PROXY_CONNECTIONS_MAX,
+	                                        .dedicated_loop = true};
+	struct http_proxy *proxy = calloc(1, sizeof *proxy);
+	const struct http_server_ops server_ops = {.arg = proxy,
+	                                           .on_headers = on_headers,
+	                                           .on_request = on_request,
+	                                           .on_disconnect = on_disconnect,
+	                                           .on_drain = on_drain,
+	                                           .now_us = now_us};
 	enum status st;
 
-	assert(config->n_servers > 0 && config->n_servers <= BALANCE_SERVERS_MAX);
-	if (b == NULL)
+	assert(config->n_backends > 0 && config->n_backends <= BALANCE_SERVERS_MAX);
+	if (proxy == NULL)
 		return ST_NOMEM;
-	net_socket_no_sigpipe();
-	net_socket_random(&b->seed, sizeof b->seed);
-	b->loop = loop;
-	b->config = *config;
-	b->ops = *ops;
-	b->balance.n = config->n_servers;
-	buf_init(&b->question, CHECK_QUESTION_MAX);
-	buf_printf(&b->question,
+	net_socket_ignore_sigpipe();
+	net_socket_random(&proxy->key_prefix, sizeof proxy->key_prefix);
+	proxy->loop = loop;
+	proxy->config = *config;
+	proxy->ops = *ops;
+	proxy->balance.n_servers = config->n_backends;
+	buf_init(&proxy->check_request, CHECK_REQUEST_MAX);
+	buf_printf(&proxy->check_request,
 	           "GET /readyz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
-	for (unsigned i = 0; i < CLIENTS; i++)
-		queue_init(&b->clients[i]);
-	for (unsigned i = 0; i < config->n_servers; i++)
-		b->checks[i].balancer = b;
-	st = buf_status(&b->question);
+	for (unsigned i = 0; i < CLIENT_BUCKETS; i++)
+		queue_init(&proxy->clients[i]);
+	for (unsigned i = 0; i < config->n_backends; i++)
+		proxy->checks[i].proxy = proxy;
+	st = buf_status(&proxy->check_request);
 	if (st == ST_OK)
-		st = http_server_open(loop, &http, &serve, &b->http);
+		st = http_server_open(loop, &http, &server_ops, &proxy->http);
 	if (st != ST_OK) {
-		balancer_free(b);
+		http_proxy_free(proxy);
 		return st;
 	}
-	(void)uv_timer_init(loop, &b->timer);
-	b->timer.data = b;
-	(void)uv_timer_start(&b->timer, on_timer, 0, BALANCER_CHECK_MS);
-	*ret = b;
+	(void)uv_timer_init(loop, &proxy->timer);
+	proxy->timer.data = proxy;
+	(void)uv_timer_start(&proxy->timer, on_timer, 0, HTTP_PROXY_CHECK_INTERVAL_MS);
+	*ret = proxy;
 	return ST_OK;
 }
 
-static void drop(struct client *c, unsigned server)
+static void discard_client(struct client *c, unsigned backend)
 {
-	(void)server;
+	(void)backend;
 	client_free(c);
 }
 
@@ -337,22 +346,22 @@ static void on_http_closed(void *arg)
 	(void)arg;
 }
 
-void balancer_close(struct balancer *b)
+void http_proxy_close(struct http_proxy *proxy)
 {
-	uv_close((uv_handle_t *)&b->timer, NULL);
-	for (unsigned i = 0; i < b->balance.n; i++) {
-		errand_drop(b->checks[i].errand);
-		buf_close(&b->checks[i].answer);
+	uv_close((uv_handle_t *)&proxy->timer, NULL);
+	for (unsigned i = 0; i < proxy->balance.n_servers; i++) {
+		tcp_request_close(proxy->checks[i].request);
+		buf_close(&proxy->checks[i].response);
 	}
-	each_client(b, drop, 0);
-	http_server_close(b->http, on_http_closed, b);
+	for_each_client(proxy, discard_client, 0);
+	http_server_close(proxy->http, on_http_closed, proxy);
 }
 
-void balancer_free(struct balancer *b)
+void http_proxy_free(struct http_proxy *proxy)
 {
-	if (b == NULL)
+	if (proxy == NULL)
 		return;
-	http_server_free(b->http);
-	buf_close(&b->question);
-	free(b);
+	http_server_free(proxy->http);
+	buf_close(&proxy->check_request);
+	free(proxy);
 }

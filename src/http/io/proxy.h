@@ -15,39 +15,39 @@
 #include "base/status.h"
 #include "http/balance.h"
 
-struct balancer;
+struct http_proxy;
 struct uv_loop_s;
 
 enum {
-	BALANCER_CHECK_MS = 200,
-	BALANCER_SILENCE_CHECKS = 5,     /* health check timeout, in check intervals */
-	BALANCER_PATIENCE_MS = 30000,    /* wait for a backend; MCP SDKs allow 60 s */
-	BALANCER_CONNECTIONS_MAX = 4096, /* clients; each also needs a backend connection */
+	HTTP_PROXY_CHECK_INTERVAL_MS = 200,
+	HTTP_PROXY_CHECK_TIMEOUT_TICKS = 5,  /* health check timeout, in check intervals */
+	HTTP_PROXY_RETRY_TIMEOUT_MS = 30000, /* wait for a backend; MCP SDKs allow 60 s */
+	HTTP_PROXY_CONNECTIONS_MAX = 4096,   /* clients; each also needs a backend connection */
 };
 
 /* Listen address of a reverse proxy and the backends that it forwards requests to. */
-struct balancer_config {
+struct http_proxy_config {
 	const char *interface; /* local IP address to listen on */
 	uint16_t port;
-	unsigned n_servers;
-	union address servers[BALANCE_SERVERS_MAX];
+	unsigned n_backends;
+	union address backends[BALANCE_SERVERS_MAX];
 };
 
 /* Proxy callbacks. on_health_change is called when the backend with the given index starts or stops
  * passing its health check. */
-struct balancer_ops {
+struct http_proxy_ops {
 	void *arg;
-	void (*changed)(void *arg, unsigned server, bool serves);
+	void (*on_health_change)(void *arg, unsigned backend, bool healthy);
 };
 
 /* Create a reverse proxy on loop and start listening. config and ops are copied. Returns ST_EXISTS
  * if the port is in use, ST_INVALID if the address is not local, ST_NOMEM or ST_IO. */
-CHECKED enum status balancer_open(struct uv_loop_s *loop, const struct balancer_config *config,
-                                  const struct balancer_ops *ops, struct balancer **ret);
+CHECKED enum status http_proxy_open(struct uv_loop_s *loop, const struct http_proxy_config *config,
+                                    const struct http_proxy_ops *ops, struct http_proxy **ret);
 /* Stop listening, stop the health checks and close all client and backend connections. Call
  * http_proxy_free() once the event loop has exited. */
-void balancer_close(struct balancer *b);
+void http_proxy_close(struct http_proxy *proxy);
 /* Free a closed proxy after its event loop has exited. Accepts NULL. */
-void balancer_free(struct balancer *b);
+void http_proxy_free(struct http_proxy *proxy);
 
 #endif

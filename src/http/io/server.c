@@ -12,23 +12,23 @@
 #include "net/socket.h"
 
 enum {
-	LOANED_PART = 4,            /* with a low limit, 1/4 of the slots stay evictable */
-	ROOM = HTTP_AHEAD_MAX / 2,  /* unsent bytes at which on_drain fires */
-	HEAVY = 4 * HTTP_AHEAD_MAX, /* smallest buffer worth shedding */
+	EVICTABLE_DIVISOR = 4, /* with a low limit, 1/4 of the slots stay evictable */
+	LOW_WATERMARK = HTTP_OUT_HIGH_WATER / 2,  /* unsent bytes at which on_drain fires */
+	SHED_MIN_BYTES = 4 * HTTP_OUT_HIGH_WATER, /* smallest buffer worth shedding */
 };
 
-struct peer {
+struct client {
 	struct http_socket socket;
 	struct http_server *server;
-	struct queue ready;  /* in server->ready, or unlinked */
-	struct queue due;    /* in one of server->timeouts, or unlinked */
-	enum http_wait wait; /* what the server has been waiting for since since_us */
+	struct queue ready_link;   /* in server->ready, or unlinked */
+	struct queue timeout_link; /* in one of server->timeouts, or unlinked */
+	enum http_wait wait;       /* what the server has been waiting for since since_us */
 	int64_t since_us;
-	struct place place;
+	struct conn_slot slot;
 	struct http_conn conn;
-	size_t held; /* this connection's share of server->buffered */
-	bool asked;  /* the application owns the request or its stream */
-	bool full;   /* the application is waiting for on_drain */
+	size_t buffered;    /* this connection's share of server->buffered */
+	bool dispatched;    /* the application owns the request or its stream */
+	bool write_blocked; /* the application is waiting for on_drain */
 	bool closing;
 	bool local; /* connected from a loopback address */
 };
@@ -36,31 +36,31 @@ struct peer {
 struct http_server {
 	struct uv_loop_s *loop;
 	struct listener *listener; /* NULL once the server stops accepting */
-	struct places *places;
+	struct conn_limiter *limiter;
 	struct http_server_config config;
-	unsigned places_max;
-	unsigned kept_max;  /* slots that may be protected from eviction */
-	uv_timer_t tick;    /* checks timeouts while any connection is open */
-	uv_idle_t turn;     /* runs the ready queue on the next loop iteration */
-	uv_timer_t rest;    /* active while the server yields the loop */
-	struct queue ready; /* clients that may have work, served round-robin */
+	unsigned max_slots;
+	unsigned max_protected; /* slots that may be protected from eviction */
+	uv_timer_t tick_timer;  /* checks timeouts while any connection is open */
+	uv_idle_t idle;         /* runs the ready queue on the next loop iteration */
+	uv_timer_t pause_timer; /* active while the server yields the loop */
+	struct queue ready;     /* clients that may have work, served round-robin */
 	/* Clients that the server is waiting for: one queue per kind of wait, oldest first. */
-	struct queue due[HTTP_WAITS];
+	struct queue timeouts[HTTP_WAIT_COUNT];
 	int64_t spent_us; /* time spent serving clients since the last pause */
 	bool running;     /* prevents reentry into run_ready_queue() */
 	struct http_server_ops ops;
-	size_t held; /* buffer bytes of all connections */
-	uint64_t displaced;
-	uint64_t refused;
+	size_t buffered; /* buffer bytes of all connections */
+	uint64_t evicted;
+	uint64_t rejected;
 	uint64_t shed;
 	unsigned open_handles;
 	bool closing;
 	void (*closed_cb)(void *arg);
 	void *closed_arg;
-	uint8_t chunk[HTTP_READ_MAX]; /* shared by all connections */
+	uint8_t read_buf[HTTP_READ_MAX]; /* shared by all connections */
 };
 
-static int64_t now_of(const struct http_server *s)
+static int64_t server_now_us(const struct http_server *s)
 {
 	return s->ops.now_us(s->ops.arg);
 }
@@ -71,310 +71,315 @@ static void handle_closed(struct http_server *s)
 		s->closed_cb(s->closed_arg);
 }
 
-static void peer_closed(uv_handle_t *handle)
+static void on_client_closed(uv_handle_t *handle)
 {
-	struct peer *p = handle->data;
-	struct http_server *s = p->server;
+	struct client *c = handle->data;
+	struct http_server *s = c->server;
 
-	free(p);
+	free(c);
 	handle_closed(s);
 }
 
-static void peer_close(struct peer *p)
+static void client_close(struct client *c)
 {
-	struct http_server *s = p->server;
-	const uint64_t connection = p->place.number;
+	struct http_server *s = c->server;
+	const uint64_t connection = c->slot.id;
 
-	if (p->closing)
+	if (c->closing)
 		return;
-	p->closing = true;
-	queue_remove(&p->ready);
-	queue_remove(&p->due);
-	places_leave(s->places, &p->place);
-	s->held -= p->held;
-	http_conn_close(&p->conn);
-	http_socket_close(&p->socket, peer_closed);
-	if (places_taken(s->places) == 0)
-		uv_timer_stop(&s->tick);
-	if (p->asked && s->ops.gone != NULL && !s->closing)
-		s->ops.gone(s->ops.arg, connection);
+	c->closing = true;
+	queue_remove(&c->ready_link);
+	queue_remove(&c->timeout_link);
+	conn_limiter_remove(s->limiter, &c->slot);
+	s->buffered -= c->buffered;
+	http_conn_close(&c->conn);
+	http_socket_close(&c->socket, on_client_closed);
+	if (conn_limiter_count(s->limiter) == 0)
+		uv_timer_stop(&s->tick_timer);
+	if (c->dispatched && s->ops.on_disconnect != NULL && !s->closing)
+		s->ops.on_disconnect(s->ops.arg, connection);
 }
 
-static void on_event(uv_poll_t *poll, int status, int events);
+static void on_socket_event(uv_poll_t *poll, int status, int events);
 
 /* Update the client's poll events, timeout queue and eviction rank to match its connection
  * state. */
-static void settle(struct peer *p)
+static void update_wait_state(struct client *c)
 {
-	static const enum place_rank ranks[HTTP_WAITS] = {
-	    [HTTP_WAIT_NONE] = PLACE_BUSY,    [HTTP_WAIT_REQUEST] = PLACE_IDLE,
-	    [HTTP_WAIT_HEAD] = PLACE_SLOW,    [HTTP_WAIT_BODY] = PLACE_WAITING,
-	    [HTTP_WAIT_TAKE] = PLACE_WAITING, [HTTP_WAIT_END] = PLACE_WAITING,
+	static const enum conn_priority ranks[HTTP_WAIT_COUNT] = {
+	    [HTTP_WAIT_NONE] = CONN_PRIORITY_BUSY,        [HTTP_WAIT_REQUEST] = CONN_PRIORITY_IDLE,
+	    [HTTP_WAIT_HEAD] = CONN_PRIORITY_SLOW,        [HTTP_WAIT_BODY] = CONN_PRIORITY_WAITING,
+	    [HTTP_WAIT_WRITABLE] = CONN_PRIORITY_WAITING, [HTTP_WAIT_CLOSE] = CONN_PRIORITY_WAITING,
 	};
-	struct http_server *s = p->server;
+	struct http_server *s = c->server;
 	int64_t since_us = 0;
 	enum http_wait wait;
-	enum place_rank rank;
+	enum conn_priority rank;
 
-	if (p->closing)
+	if (c->closing)
 		return;
-	http_socket_wait(&p->socket, &p->conn, on_event);
-	wait = http_conn_waits(&p->conn, &since_us);
+	http_socket_update_poll(&c->socket, &c->conn, on_socket_event);
+	wait = http_conn_wait_reason(&c->conn, &since_us);
 	/* A client in the ready queue is waiting for the server, so it does not count as slow. */
-	rank = queue_empty(&p->ready) ? ranks[wait] : PLACE_BUSY;
-	if (wait != p->wait || since_us != p->since_us) {
-		queue_remove(&p->due);
+	rank = queue_empty(&c->ready_link) ? ranks[wait] : CONN_PRIORITY_BUSY;
+	if (wait != c->wait || since_us != c->since_us) {
+		queue_remove(&c->timeout_link);
 		if (wait != HTTP_WAIT_NONE)
-			queue_push(&s->due[wait], &p->due);
-		p->wait = wait;
-		p->since_us = since_us;
+			queue_push(&s->timeouts[wait], &c->timeout_link);
+		c->wait = wait;
+		c->since_us = since_us;
 	}
-	if (p->asked && p->conn.is_long)
-		rank = PLACE_KEPT;
-	if (rank == p->place.rank && rank >= PLACE_BUSY)
+	if (c->dispatched && c->conn.long_running)
+		rank = CONN_PRIORITY_PROTECTED;
+	if (rank == c->slot.priority && rank >= CONN_PRIORITY_BUSY)
 		return;
-	places_move(s->places, &p->place, rank, (rank >= PLACE_BUSY ? now_of(s) : since_us) / 1000);
+	conn_limiter_set_priority(s->limiter, &c->slot, rank,
+	                          (rank >= CONN_PRIORITY_BUSY ? server_now_us(s) : since_us) /
+	                              1000);
 }
 
 /* Add the client to the ready queue unless it is already there. */
-static void make_ready(struct peer *p)
+static void schedule_client(struct client *c)
 {
-	if (!p->closing && queue_empty(&p->ready))
-		queue_push(&p->server->ready, &p->ready);
+	if (!c->closing && queue_empty(&c->ready_link))
+		queue_push(&c->server->ready, &c->ready_link);
 }
 
-static void run(struct http_server *s);
+static void run_ready_queue(struct http_server *s);
 
-static void on_event(uv_poll_t *poll, int status, int events)
+static void on_socket_event(uv_poll_t *poll, int status, int events)
 {
-	struct peer *p = poll->data;
-	struct http_server *s = p->server;
+	struct client *c = poll->data;
+	struct http_server *s = c->server;
 
 	/* A hangup while a request is being served means that the client abandoned the response. */
 	if (status != 0 || (events & UV_DISCONNECT) != 0 ||
 	    ((events & UV_READABLE) != 0 &&
-	     !http_socket_receive(&p->socket, &p->conn, now_of(s), s->chunk)))
-		peer_close(p);
-	make_ready(p);
-	settle(p);
-	run(s);
+	     !http_socket_receive(&c->socket, &c->conn, server_now_us(s), s->read_buf)))
+		client_close(c);
+	schedule_client(c);
+	update_wait_state(c);
+	run_ready_queue(s);
 }
 
 /* Pass the request headers to the application, which sets limits or responds immediately. */
-static void decide(struct peer *p)
+static void dispatch_headers(struct client *c)
 {
-	struct http_server *s = p->server;
-	struct http_terms terms = {0};
+	struct http_server *s = c->server;
+	struct http_request_limits limits = {0};
 
-	p->asked = true;
-	s->ops.head(s->ops.arg, p->place.number, &p->conn.request->head, &terms);
-	if (p->conn.state != HTTP_CONN_DECIDE)
+	c->dispatched = true;
+	s->ops.on_headers(s->ops.arg, c->slot.id, &c->conn.request->head, &limits);
+	if (c->conn.state != HTTP_CONN_HEAD_DONE)
 		return;
-	p->asked = false;
-	http_conn_accept(&p->conn, now_of(s), &terms);
+	c->dispatched = false;
+	http_conn_accept_body(&c->conn, server_now_us(s), &limits);
 }
 
-static void ask(struct peer *p)
+static void dispatch_request(struct client *c)
 {
-	static const struct http_field later[] = {{"Retry-After", "1"}, {NULL, NULL}};
+	static const struct http_field retry_after[] = {{"Retry-After", "1"}, {NULL, NULL}};
 	static const char text[] = "Service Unavailable: too many requests are being served\n";
-	static const struct http_answer full = {.code = 503,
-	                                        .type = "text/plain; charset=utf-8",
-	                                        .fields = later,
-	                                        .body = text,
-	                                        .len = sizeof text - 1};
-	struct http_server *s = p->server;
+	static const struct http_response unavailable = {.code = 503,
+	                                                 .content_type =
+	                                                     "text/plain; charset=utf-8",
+	                                                 .headers = retry_after,
+	                                                 .body = text,
+	                                                 .len = sizeof text - 1};
+	struct http_server *s = c->server;
 
-	if (p->conn.is_long && places_kept(s->places) >= s->kept_max) {
-		s->refused++;
-		http_conn_answer(&p->conn, now_of(s), &full);
+	if (c->conn.long_running && conn_limiter_protected_count(s->limiter) >= s->max_protected) {
+		s->rejected++;
+		http_conn_respond(&c->conn, server_now_us(s), &unavailable);
 		return;
 	}
-	p->asked = true;
-	s->ops.request(s->ops.arg, p->place.number, p->conn.request);
+	c->dispatched = true;
+	s->ops.on_request(s->ops.arg, c->slot.id, c->conn.request);
 }
 
 /* Update the memory accounting, and shed this connection if it is large and the total exceeds the
  * limit. */
-static void weigh(struct peer *p)
+static void enforce_memory_limit(struct client *c)
 {
-	struct http_server *s = p->server;
-	const size_t held = http_conn_held(&p->conn);
+	struct http_server *s = c->server;
+	const size_t buffered = http_conn_memory_usage(&c->conn);
 
-	s->held += held - p->held;
-	p->held = held;
-	if (s->held <= HTTP_HELD_MAX || held < HEAVY || !http_conn_shed(&p->conn, now_of(s)))
+	s->buffered += buffered - c->buffered;
+	c->buffered = buffered;
+	if (s->buffered <= HTTP_BUFFERED_MAX || buffered < SHED_MIN_BYTES ||
+	    !http_conn_shed(&c->conn, server_now_us(s)))
 		return;
-	s->refused++;
+	s->rejected++;
 	s->shed++;
-	make_ready(p);
+	schedule_client(c);
 }
 
 /* Parse buffered input and invoke the application's callbacks, which may respond synchronously. */
-static void present(struct peer *p)
+static void process_input(struct client *c)
 {
-	const struct http_server *s = p->server;
-	enum http_conn_state state = http_conn_next(&p->conn, now_of(s));
+	const struct http_server *s = c->server;
+	enum http_conn_state state = http_conn_advance(&c->conn, server_now_us(s));
 
-	if (state == HTTP_CONN_DECIDE) {
-		decide(p);
-		if (p->closing || p->conn.state != HTTP_CONN_BODY)
+	if (state == HTTP_CONN_HEAD_DONE) {
+		dispatch_headers(c);
+		if (c->closing || c->conn.state != HTTP_CONN_BODY)
 			return;
-		state = http_conn_next(&p->conn, now_of(s));
+		state = http_conn_advance(&c->conn, server_now_us(s));
 	}
-	if (state == HTTP_CONN_ASKED && !p->asked)
-		ask(p);
+	if (state == HTTP_CONN_HANDLING && !c->dispatched)
+		dispatch_request(c);
 }
 
 /* Process at most one request, then send as much output as the socket accepts. */
-static void serve(struct peer *p)
+static void serve_client(struct client *c)
 {
-	struct http_server *s = p->server;
+	struct http_server *s = c->server;
 	size_t unsent;
 
-	present(p);
-	if (p->closing)
+	process_input(c);
+	if (c->closing)
 		return;
-	if (!http_socket_send(&p->socket, &p->conn, now_of(s))) {
-		peer_close(p);
-		return;
-	}
-	weigh(p);
-	if (p->conn.state == HTTP_CONN_CLOSED) {
-		peer_close(p);
+	if (!http_socket_send(&c->socket, &c->conn, server_now_us(s))) {
+		client_close(c);
 		return;
 	}
-	(void)http_conn_out(&p->conn, &unsent);
-	if (p->full && unsent <= ROOM) {
-		p->full = false;
-		if (p->asked && s->ops.drained != NULL)
-			s->ops.drained(s->ops.arg, p->place.number);
+	enforce_memory_limit(c);
+	if (c->conn.state == HTTP_CONN_CLOSED) {
+		client_close(c);
+		return;
 	}
-	if (!p->closing && http_conn_is_ready(&p->conn))
-		make_ready(p);
-	settle(p);
+	(void)http_conn_pending_output(&c->conn, &unsent);
+	if (c->write_blocked && unsent <= LOW_WATERMARK) {
+		c->write_blocked = false;
+		if (c->dispatched && s->ops.on_drain != NULL)
+			s->ops.on_drain(s->ops.arg, c->slot.id);
+	}
+	if (!c->closing && http_conn_can_advance(&c->conn))
+		schedule_client(c);
+	update_wait_state(c);
 }
 
-static void on_turn(uv_idle_t *turn)
+static void on_idle(uv_idle_t *idle)
 {
-	(void)uv_idle_stop(turn);
-	run(turn->data);
+	(void)uv_idle_stop(idle);
+	run_ready_queue(idle->data);
 }
 
-static void on_rested(uv_timer_t *timer)
+static void on_pause_expired(uv_timer_t *timer)
 {
-	run(timer->data);
+	run_ready_queue(timer->data);
 }
 
 /* Yield to other work on the event loop at the end of a time slice. */
-static void pause_running(struct http_server *s)
+static void yield_loop(struct http_server *s)
 {
 	s->spent_us = 0;
-	if (s->config.alone) {
-		(void)uv_idle_start(&s->turn, on_turn);
+	if (s->config.dedicated_loop) {
+		(void)uv_idle_start(&s->idle, on_idle);
 		return;
 	}
 	uv_update_time(s->loop);
-	(void)uv_timer_start(&s->rest, on_rested, HTTP_REST_MS, 0);
+	(void)uv_timer_start(&s->pause_timer, on_pause_expired, HTTP_PAUSE_MS, 0);
 }
 
 /* Serve ready clients round-robin, one request each, because a client can pipeline thousands of
  * requests. */
-static void run(struct http_server *s)
+static void run_ready_queue(struct http_server *s)
 {
 	struct queue *front;
 
-	if (s->running || s->closing || uv_is_active((uv_handle_t *)&s->rest))
+	if (s->running || s->closing || uv_is_active((uv_handle_t *)&s->pause_timer))
 		return;
 	s->running = true;
-	while (s->spent_us < HTTP_SLICE_US && !s->closing &&
+	while (s->spent_us < HTTP_TIME_SLICE_US && !s->closing &&
 	       (front = queue_front(&s->ready)) != NULL) {
-		struct peer *p = CONTAINER_OF(front, struct peer, ready);
-		const int64_t since_us = now_of(s);
+		struct client *c = CONTAINER_OF(front, struct client, ready_link);
+		const int64_t since_us = server_now_us(s);
 
-		queue_remove(&p->ready);
-		serve(p);
-		s->spent_us += now_of(s) - since_us;
+		queue_remove(&c->ready_link);
+		serve_client(c);
+		s->spent_us += server_now_us(s) - since_us;
 	}
 	s->running = false;
-	if (s->spent_us >= HTTP_SLICE_US && !s->closing)
-		pause_running(s);
+	if (s->spent_us >= HTTP_TIME_SLICE_US && !s->closing)
+		yield_loop(s);
 }
 
 /* Find a connection whose request the application owns, and schedule it so that its output is sent
  * in one batch on the next loop iteration. Returns NULL if the connection is closed or closing. */
-static struct peer *owned(struct http_server *s, uint64_t connection)
+static struct client *find_and_schedule(struct http_server *s, uint64_t connection)
 {
-	struct place *place = places_find(s->places, connection);
-	struct peer *p;
+	struct conn_slot *slot = conn_limiter_find(s->limiter, connection);
+	struct client *c;
 
-	if (place == NULL)
+	if (slot == NULL)
 		return NULL;
-	p = CONTAINER_OF(place, struct peer, place);
-	assert(p->asked);
-	make_ready(p);
+	c = CONTAINER_OF(slot, struct client, slot);
+	assert(c->dispatched);
+	schedule_client(c);
 	if (!s->running)
-		(void)uv_idle_start(&s->turn, on_turn);
-	return p;
+		(void)uv_idle_start(&s->idle, on_idle);
+	return c;
 }
 
-void http_server_answer(struct http_server *s, uint64_t connection,
-                        const struct http_answer *answer)
+void http_server_respond(struct http_server *s, uint64_t connection,
+                         const struct http_response *response)
 {
-	struct peer *p = owned(s, connection);
+	struct client *c = find_and_schedule(s, connection);
 
-	if (p == NULL)
+	if (c == NULL)
 		return;
-	p->asked = false;
+	c->dispatched = false;
 	/* The request may have been aborted in the meantime. */
-	if (p->conn.state == HTTP_CONN_ASKED || p->conn.state == HTTP_CONN_DECIDE)
-		http_conn_answer(&p->conn, now_of(s), answer);
+	if (c->conn.state == HTTP_CONN_HANDLING || c->conn.state == HTTP_CONN_HEAD_DONE)
+		http_conn_respond(&c->conn, server_now_us(s), response);
 }
 
-void http_server_begin(struct http_server *s, uint64_t connection, const struct http_answer *head)
+void http_server_begin_stream(struct http_server *s, uint64_t connection,
+                              const struct http_response *head)
 {
-	struct peer *p = owned(s, connection);
+	struct client *c = find_and_schedule(s, connection);
 
-	if (p != NULL && p->conn.state == HTTP_CONN_ASKED)
-		http_conn_begin(&p->conn, now_of(s), head);
+	if (c != NULL && c->conn.state == HTTP_CONN_HANDLING)
+		http_conn_begin_stream(&c->conn, server_now_us(s), head);
 }
 
-void http_server_pass(struct http_server *s, uint64_t connection)
+void http_server_begin_passthrough(struct http_server *s, uint64_t connection)
 {
-	struct peer *p = owned(s, connection);
+	struct client *c = find_and_schedule(s, connection);
 
-	if (p != NULL && p->conn.state == HTTP_CONN_ASKED)
-		http_conn_pass(&p->conn, now_of(s));
+	if (c != NULL && c->conn.state == HTTP_CONN_HANDLING)
+		http_conn_begin_passthrough(&c->conn, server_now_us(s));
 }
 
 bool http_server_write(struct http_server *s, uint64_t connection, const void *bytes, size_t len)
 {
-	struct peer *p = owned(s, connection);
+	struct client *c = find_and_schedule(s, connection);
 	size_t unsent;
 
-	if (p == NULL)
+	if (c == NULL)
 		return false;
-	http_conn_write(&p->conn, now_of(s), bytes, len);
-	(void)http_conn_out(&p->conn, &unsent);
-	p->full = unsent > HTTP_AHEAD_MAX;
-	return !p->full;
+	http_conn_write(&c->conn, server_now_us(s), bytes, len);
+	(void)http_conn_pending_output(&c->conn, &unsent);
+	c->write_blocked = unsent > HTTP_OUT_HIGH_WATER;
+	return !c->write_blocked;
 }
 
-void http_server_end(struct http_server *s, uint64_t connection)
+void http_server_end_stream(struct http_server *s, uint64_t connection)
 {
-	struct peer *p = owned(s, connection);
+	struct client *c = find_and_schedule(s, connection);
 
-	if (p == NULL)
+	if (c == NULL)
 		return;
-	p->asked = false;
-	http_conn_end(&p->conn, now_of(s));
+	c->dispatched = false;
+	http_conn_end_stream(&c->conn, server_now_us(s));
 }
 
 bool http_server_is_local(const struct http_server *s, uint64_t connection)
 {
-	struct place *place = places_find(s->places, connection);
+	struct conn_slot *slot = conn_limiter_find(s->limiter, connection);
 
-	return place != NULL && CONTAINER_OF(place, struct peer, place)->local;
+	return slot != NULL && CONTAINER_OF(slot, struct client, slot)->local;
 }
 
 /* Handle expired timeouts. Each queue is in deadline order, so the scan stops at the first
@@ -382,70 +387,70 @@ bool http_server_is_local(const struct http_server *s, uint64_t connection)
 static void on_tick(uv_timer_t *timer)
 {
 	struct http_server *s = timer->data;
-	const int64_t now_us = now_of(s);
+	const int64_t now_us = server_now_us(s);
 	struct queue *front;
 
-	for (enum http_wait wait = HTTP_WAIT_NONE; wait < HTTP_WAITS; wait++) {
-		while ((front = queue_front(&s->due[wait])) != NULL) {
-			struct peer *p = CONTAINER_OF(front, struct peer, due);
+	for (enum http_wait wait = HTTP_WAIT_NONE; wait < HTTP_WAIT_COUNT; wait++) {
+		while ((front = queue_front(&s->timeouts[wait])) != NULL) {
+			struct client *c = CONTAINER_OF(front, struct client, timeout_link);
 
-			if (now_us - p->since_us < http_wait_max_us[wait])
+			if (now_us - c->since_us < http_wait_timeout_us[wait])
 				break;
-			queue_remove(&p->due);
-			p->wait = HTTP_WAIT_NONE;
+			queue_remove(&c->timeout_link);
+			c->wait = HTTP_WAIT_NONE;
 			/* Do not time out a client that is waiting for the server. */
-			if (queue_empty(&p->ready))
-				http_conn_tick(&p->conn, now_us);
-			make_ready(p);
+			if (queue_empty(&c->ready_link))
+				http_conn_tick(&c->conn, now_us);
+			schedule_client(c);
 		}
 	}
-	run(s);
+	run_ready_queue(s);
 }
 
-static enum status on_came(void *arg, int fd, const union address *from)
+static enum status on_accept(void *arg, int fd, const union address *from)
 {
 	struct http_server *s = arg;
-	struct peer *p = calloc(1, sizeof *p);
-	const int64_t now_us = now_of(s);
+	struct client *c = calloc(1, sizeof *c);
+	const int64_t now_us = server_now_us(s);
 
-	if (p == NULL || http_socket_open(&p->socket, s->loop, fd) != ST_OK) {
-		s->refused++;
-		free(p);
+	if (c == NULL || http_socket_open(&c->socket, s->loop, fd) != ST_OK) {
+		s->rejected++;
+		free(c);
 		return ST_NOMEM;
 	}
-	p->socket.poll.data = p;
-	p->server = s;
-	queue_init(&p->ready);
-	queue_init(&p->due);
-	http_conn_init(&p->conn, now_us);
-	p->local = address_is_loopback(from);
+	c->socket.poll.data = c;
+	c->server = s;
+	queue_init(&c->ready_link);
+	queue_init(&c->timeout_link);
+	http_conn_init(&c->conn, now_us);
+	c->local = address_is_loopback(from);
 	s->open_handles++;
-	places_enter(s->places, &p->place, address_network(from), now_us / 1000);
-	if (!uv_is_active((uv_handle_t *)&s->tick))
-		(void)uv_timer_start(&s->tick, on_tick, HTTP_TICK_MS, HTTP_TICK_MS);
-	settle(p);
+	conn_limiter_add(s->limiter, &c->slot, address_network(from), now_us / 1000);
+	if (!uv_is_active((uv_handle_t *)&s->tick_timer))
+		(void)uv_timer_start(&s->tick_timer, on_tick, HTTP_TICK_MS, HTTP_TICK_MS);
+	update_wait_state(c);
 	return ST_OK;
 }
 
-static void on_leave(void *arg, struct place *place)
+static void on_evict(void *arg, struct conn_slot *slot)
 {
 	struct http_server *s = arg;
 
-	s->displaced++;
-	peer_close(CONTAINER_OF(place, struct peer, place));
+	s->evicted++;
+	client_close(CONTAINER_OF(slot, struct client, slot));
 }
 
-static void on_refused(void *arg, const union address *from)
+static void on_reject(void *arg, const union address *from)
 {
 	struct http_server *s = arg;
 
 	(void)from;
-	s->refused++;
+	s->rejected++;
 }
 
-static int64_t now_ms_of(void *arg)
+static int64_t server_now_ms(void *arg)
 {
-	return now_of(arg) / 1000;
+	return server_now_us(arg) / 1000;
 }
 
 static void on_handle_closed(uv_handle_t *handle)
@@ -458,23 +463,25 @@ static void on_listener_closed(void *arg)
 	handle_closed(arg);
 }
 
-static unsigned smaller(unsigned a, unsigned b)
+static unsigned min_unsigned(unsigned a, unsigned b)
 {
 	return a < b ? a : b;
 }
 
 /* Create a server on the listening socket fd. Takes ownership of fd on success. */
-static enum status serve_on(struct uv_loop_s *loop, int fd, const struct http_server_config *config,
-                            const struct http_server_ops *ops, struct http_server **ret)
+static enum status server_create(struct uv_loop_s *loop, int fd,
+                                 const struct http_server_config *config,
+                                 const struct http_server_ops *ops, struct http_server **ret)
 {
-	const unsigned most = listener_places_http(config->connections + HTTP_PLACES_LOANED);
-	const struct places_limits limits = {most, most, most, PLACES_GRACE_MS};
+	const unsigned max_slots =
+	    listener_http_conn_limit(config->max_connections + HTTP_EVICTABLE_SLOTS);
+	const struct conn_limits limits = {max_slots, max_slots, max_slots, CONN_EVICTION_GRACE_MS};
 	struct http_server *s = calloc(1, sizeof *s);
-	const struct listener_ops accepts = {.arg = s,
-	                                     .came = on_came,
-	                                     .leave = on_leave,
-	                                     .refused = on_refused,
-	                                     .now_ms = now_ms_of};
+	const struct listener_ops accept_ops = {.arg = s,
+	                                        .on_accept = on_accept,
+	                                        .evict = on_evict,
+	                                        .on_reject = on_reject,
+	                                        .now_ms = server_now_ms};
 	enum status st;
 
 	if (s == NULL)
@@ -482,26 +489,27 @@ static enum status serve_on(struct uv_loop_s *loop, int fd, const struct http_se
 	s->ops = *ops;
 	s->loop = loop;
 	s->config = *config;
-	s->places_max = most;
-	s->kept_max = most - smaller(most / LOANED_PART, HTTP_PLACES_LOANED);
-	s->kept_max = smaller(s->kept_max, config->connections);
+	s->max_slots = max_slots;
+	s->max_protected =
+	    max_slots - min_unsigned(max_slots / EVICTABLE_DIVISOR, HTTP_EVICTABLE_SLOTS);
+	s->max_protected = min_unsigned(s->max_protected, config->max_connections);
 	queue_init(&s->ready);
-	for (enum http_wait wait = HTTP_WAIT_NONE; wait < HTTP_WAITS; wait++)
-		queue_init(&s->due[wait]);
-	st = places_new(&limits, &s->places);
+	for (enum http_wait wait = HTTP_WAIT_NONE; wait < HTTP_WAIT_COUNT; wait++)
+		queue_init(&s->timeouts[wait]);
+	st = conn_limiter_new(&limits, &s->limiter);
 	if (st == ST_OK)
-		st = listener_open(loop, fd, s->places, &accepts, &s->listener);
+		st = listener_open(loop, fd, s->limiter, &accept_ops, &s->listener);
 	if (st != ST_OK) {
 		http_server_free(s);
 		return st;
 	}
 	/* These libuv initializers cannot fail. */
-	(void)uv_timer_init(loop, &s->tick);
-	(void)uv_timer_init(loop, &s->rest);
-	(void)uv_idle_init(loop, &s->turn);
-	s->tick.data = s;
-	s->rest.data = s;
-	s->turn.data = s;
+	(void)uv_timer_init(loop, &s->tick_timer);
+	(void)uv_timer_init(loop, &s->pause_timer);
+	(void)uv_idle_init(loop, &s->idle);
+	s->tick_timer.data = s;
+	s->pause_timer.data = s;
+	s->idle.data = s;
 	s->open_handles = 4;
 	*ret = s;
 	return ST_OK;
@@ -513,32 +521,32 @@ enum status http_server_open(struct uv_loop_s *loop, const struct http_server_co
 	enum status st;
 	int fd;
 
-	assert(config->connections > 0 && config->connections <= HTTP_CONNECTIONS_MAX);
+	assert(config->max_connections > 0 && config->max_connections <= HTTP_CONNECTIONS_MAX);
 	st = net_socket_listen(config->interface, config->port, &fd);
 	if (st != ST_OK)
 		return st;
 	net_socket_tune_clients(fd);
-	st = serve_on(loop, fd, config, ops, ret);
+	st = server_create(loop, fd, config, ops, ret);
 	if (st != ST_OK)
 		close(fd);
 	return st;
 }
 
-enum status http_server_share(const struct http_server *of, struct uv_loop_s *loop,
-                              const struct http_server_ops *ops, struct http_server **ret)
+enum status http_server_open_shared(const struct http_server *primary, struct uv_loop_s *loop,
+                                    const struct http_server_ops *ops, struct http_server **ret)
 {
-	const int fd = listener_share(of->listener);
+	const int fd = listener_dup_fd(primary->listener);
 	enum status st = ST_IO;
 
 	if (fd < 0)
 		return st;
-	st = serve_on(loop, fd, &of->config, ops, ret);
+	st = server_create(loop, fd, &primary->config, ops, ret);
 	if (st != ST_OK)
 		close(fd);
 	return st;
 }
 
-void http_server_leave(struct http_server *s)
+void http_server_stop_accepting(struct http_server *s)
 {
 	if (s->listener != NULL)
 		listener_close(s->listener, on_listener_closed, s);
@@ -548,51 +556,51 @@ void http_server_leave(struct http_server *s)
 void http_server_close_idle(struct http_server *s)
 {
 	struct queue *pos;
-	struct queue *after;
+	struct queue *next;
 
-	QUEUE_EACH (pos, after, &s->due[HTTP_WAIT_REQUEST]) {
-		struct peer *p = CONTAINER_OF(pos, struct peer, due);
+	QUEUE_EACH (pos, next, &s->timeouts[HTTP_WAIT_REQUEST]) {
+		struct client *c = CONTAINER_OF(pos, struct client, timeout_link);
 
-		if (http_conn_is_idle(&p->conn))
-			peer_close(p);
+		if (http_conn_is_idle(&c->conn))
+			client_close(c);
 	}
 }
 
-void http_server_counts(const struct http_server *s, struct http_server_counts *ret)
+void http_server_get_stats(const struct http_server *s, struct http_server_stats *ret)
 {
-	*ret = (struct http_server_counts){.connections = places_taken(s->places),
-	                                   .places = s->places_max,
-	                                   .displaced = s->displaced,
-	                                   .refused = s->refused,
-	                                   .shed = s->shed};
-	ret->busiest_places = places_busiest(s->places, &ret->busiest);
+	*ret = (struct http_server_stats){.connections = conn_limiter_count(s->limiter),
+	                                  .max_connections = s->max_slots,
+	                                  .evicted = s->evicted,
+	                                  .rejected = s->rejected,
+	                                  .shed = s->shed};
+	ret->busiest_connections = conn_limiter_busiest_address(s->limiter, &ret->busiest_network);
 }
 
 void http_server_close(struct http_server *s, void (*closed_cb)(void *arg), void *arg)
 {
-	struct place *place;
+	struct conn_slot *slot;
 	size_t at = 0;
 
 	assert(!s->closing);
 	s->closing = true;
 	s->closed_cb = closed_cb;
 	s->closed_arg = arg;
-	while ((place = places_next(s->places, &at)) != NULL) {
-		struct peer *p = CONTAINER_OF(place, struct peer, place);
+	while ((slot = conn_limiter_next(s->limiter, &at)) != NULL) {
+		struct client *c = CONTAINER_OF(slot, struct client, slot);
 
-		(void)http_socket_send(&p->socket, &p->conn, now_of(s));
-		peer_close(p);
+		(void)http_socket_send(&c->socket, &c->conn, server_now_us(s));
+		client_close(c);
 	}
-	http_server_leave(s);
-	uv_close((uv_handle_t *)&s->tick, on_handle_closed);
-	uv_close((uv_handle_t *)&s->rest, on_handle_closed);
-	uv_close((uv_handle_t *)&s->turn, on_handle_closed);
+	http_server_stop_accepting(s);
+	uv_close((uv_handle_t *)&s->tick_timer, on_handle_closed);
+	uv_close((uv_handle_t *)&s->pause_timer, on_handle_closed);
+	uv_close((uv_handle_t *)&s->idle, on_handle_closed);
 }
 
 void http_server_free(struct http_server *s)
 {
 	if (s == NULL)
 		return;
-	places_free(s->places);
+	conn_limiter_free(s->limiter);
 	free(s);
 }

@@ -30,13 +30,13 @@ struct uv_loop_s;
 struct http_server;
 
 enum {
-	HTTP_PLACES_LOANED = 256, /* for probes, scrapers and new connections */
+	HTTP_EVICTABLE_SLOTS = 256, /* for probes, scrapers and new connections */
 	HTTP_CONNECTIONS_MAX = 60000,
 	/* total buffer bytes above which large requests and responses are aborted */
-	HTTP_HELD_MAX = 256 * 1024 * 1024,
-	HTTP_TICK_MS = 250,                /* interval between timeout checks */
-	HTTP_SLICE_US = 2000, /* work between pauses; 1/10 of the heartbeat interval */
-	HTTP_REST_MS = 2,     /* leaves half of the loop's time for other work */
+	HTTP_BUFFERED_MAX = 256 * 1024 * 1024,
+	HTTP_TICK_MS = 250,        /* interval between timeout checks */
+	HTTP_TIME_SLICE_US = 2000, /* work between pauses; 1/10 of the heartbeat interval */
+	HTTP_PAUSE_MS = 2,         /* leaves half of the loop's time for other work */
 };
 
 /* Listen address, connection limit and scheduling mode of an HTTP server. */
@@ -44,8 +44,8 @@ struct http_server_config {
 	const char *interface; /* local IPv4 or IPv6 address; "" for all interfaces */
 	uint16_t port;
 	/* limit on long-running requests; reduced if file descriptors are scarce */
-	unsigned connections;
-	bool alone;           /* no latency-sensitive work shares the loop, so never pause */
+	unsigned max_connections;
+	bool dedicated_loop; /* no latency-sensitive work shares the loop, so never pause */
 };
 
 /* Application callbacks of an HTTP server, called on its event loop. connection is the ID to pass
@@ -54,17 +54,17 @@ struct http_server_ops {
 	void *arg;
 	/* Called when the request headers have arrived. Either set the request's limits in *ret, or
 	 * respond immediately, in which case the rest of the request is not delivered. */
-	void (*head)(void *arg, uint64_t connection, const struct http_head *head,
-	             struct http_terms *ret);
+	void (*on_headers)(void *arg, uint64_t connection, const struct http_head *head,
+	                   struct http_request_limits *ret);
 	/* Called when the whole request has arrived. Respond exactly once, now or later; request
 	 * remains valid until then. */
-	void (*request)(void *arg, uint64_t connection, const struct http_request *request);
+	void (*on_request)(void *arg, uint64_t connection, const struct http_request *request);
 	/* Called if the connection closes before the application has responded or ended its stream.
 	 * May be NULL. */
-	void (*gone)(void *arg, uint64_t connection);
+	void (*on_disconnect)(void *arg, uint64_t connection);
 	/* Called when a stream can accept more data after http_server_write() returned false. May
 	 * be NULL. */
-	void (*drained)(void *arg, uint64_t connection);
+	void (*on_drain)(void *arg, uint64_t connection);
 	int64_t (*now_us)(void *arg); /* returns monotonic time in microseconds */
 };
 
@@ -77,53 +77,55 @@ CHECKED enum status http_server_open(struct uv_loop_s *loop,
 /* Create a second server on the listening socket of primary, so that another loop can serve
  * requests while primary's loop is blocked. Call it on the new loop's thread; primary must not be
  * used concurrently. Returns ST_IO or ST_NOMEM on failure. */
-CHECKED enum status http_server_share(const struct http_server *of, struct uv_loop_s *loop,
-                                      const struct http_server_ops *ops, struct http_server **ret);
+CHECKED enum status http_server_open_shared(const struct http_server *primary,
+                                            struct uv_loop_s *loop,
+                                            const struct http_server_ops *ops,
+                                            struct http_server **ret);
 
 /* Stop accepting connections; existing ones stay open. New connections are left to any other server
  * that shares the listening socket. */
-void http_server_leave(struct http_server *s);
+void http_server_stop_accepting(struct http_server *s);
 
 /* Close the keep-alive connections that are between requests (RFC 9112, 9.5). Call it on the
  * server's loop, but not from one of its callbacks. */
 void http_server_close_idle(struct http_server *s);
 
-
 /* Send a complete response to the pending request on a connection. The response is borrowed only
  * for this call. Does nothing if the connection has closed. */
-void http_server_answer(struct http_server *s, uint64_t connection,
-                        const struct http_answer *answer);
+void http_server_respond(struct http_server *s, uint64_t connection,
+                         const struct http_response *response);
 /* Start a streaming response by sending the headers and initial body in head. The content type
  * defaults to text/event-stream. Continue with http_server_write() and http_server_end_stream().
  * Does nothing if the connection has closed. */
-void http_server_begin(struct http_server *s, uint64_t connection, const struct http_answer *head);
+void http_server_begin_stream(struct http_server *s, uint64_t connection,
+                              const struct http_response *head);
 /* Start relaying another server's response. The bytes given to http_server_write(), including the
  * status line and headers, are sent unchanged. Does nothing if the connection has closed. */
-void http_server_pass(struct http_server *s, uint64_t connection);
+void http_server_begin_passthrough(struct http_server *s, uint64_t connection);
 /* Copy bytes to the output of a streaming response. Returns false if the connection has closed or
- * more than HTTP_AHEAD_MAX bytes are unsent; the caller should then wait for on_drain or
+ * more than HTTP_OUT_HIGH_WATER bytes are unsent; the caller should then wait for on_drain or
  * on_disconnect. The connection is closed if its backlog exceeds HTTP_OUT_MAX. */
 bool http_server_write(struct http_server *s, uint64_t connection, const void *bytes, size_t len);
 
 /* Finish a streaming or passthrough response. Does nothing if the connection has closed. */
-void http_server_end(struct http_server *s, uint64_t connection);
+void http_server_end_stream(struct http_server *s, uint64_t connection);
 
 /* Return true if the connection is still open and comes from a loopback address. */
 bool http_server_is_local(const struct http_server *s, uint64_t connection);
 
 /* Connection statistics of an HTTP server. The counters are totals since it was opened. */
-struct http_server_counts {
+struct http_server_stats {
 	uint64_t connections; /* currently open */
-	uint64_t places;
-	uint64_t displaced;   /* closed to admit others at the connection limit */
-	uint64_t refused;     /* closed on accept or sent 503, for lack of memory or slots */
-	uint64_t shed;        /* rejections caused by the buffer memory limit */
-	uint64_t busiest; /* address_network() value with the most evictable connections */
-	uint64_t busiest_places;
+	uint64_t max_connections;
+	uint64_t evicted;         /* closed to admit others at the connection limit */
+	uint64_t rejected;        /* closed on accept or sent 503, for lack of memory or slots */
+	uint64_t shed;            /* rejections caused by the buffer memory limit */
+	uint64_t busiest_network; /* address_network() value with the most evictable connections */
+	uint64_t busiest_connections;
 };
 
 /* Store the server's current connection statistics in *ret. */
-void http_server_counts(const struct http_server *s, struct http_server_counts *ret);
+void http_server_get_stats(const struct http_server *s, struct http_server_stats *ret);
 
 /* Start shutting down: send what can be sent without blocking and close all connections, without
  * calling on_disconnect. closed_cb runs once all handles are closed, after which the server may be

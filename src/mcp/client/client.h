@@ -22,34 +22,33 @@
 struct mcp_client;
 
 enum {
-	MCP_CLIENT_LINE_MAX = 12 << 20, /* a message must fit in a 16 MiB journal event */
-	MCP_CLIENT_NOISE_MAX = 1000,    /* consecutive lines that are not JSON-RPC */
-	MCP_CLIENT_QUESTIONS_MAX = 16,  /* pending at one time */
-	MCP_CLIENT_PAGES_MAX = 200,     /* pages fetched per list */
-	MCP_CLIENT_PING_MS =
-	    10000, /* for the ping sent after a call times out */
-	MCP_CLIENT_LIST_MS = 500, /* minimum time between list refreshes */
-	MCP_CLIENT_WHY_MAX = 512,
+	MCP_CLIENT_LINE_MAX = 12 << 20,      /* a message must fit in a 16 MiB journal event */
+	MCP_CLIENT_INVALID_LINES_MAX = 1000, /* consecutive lines that are not JSON-RPC */
+	MCP_CLIENT_INPUT_REQUESTS_MAX = 16,  /* pending at one time */
+	MCP_CLIENT_PAGES_MAX = 200,          /* pages fetched per list */
+	MCP_CLIENT_PING_TIMEOUT_MS = 10000,  /* for the ping sent after a call times out */
+	MCP_CLIENT_LIST_INTERVAL_MS = 500,   /* minimum time between list refreshes */
+	MCP_CLIENT_REASON_MAX = 512,
 };
 
 /* Events returned by mcp_client_next_event(). Comments refer to the fields of struct
  * mcp_client_event. */
 enum mcp_client_event_type {
-	MCP_SERVER_IS_TOLD, /* send the lines in text to the server */
-	MCP_SERVER_READY,   /* the handshake finished; value is its result */
+	CLIENT_EV_SEND,  /* send the lines in text to the server */
+	CLIENT_EV_READY, /* the handshake finished; value is its result */
 	/* lists were fetched; value is {"tools": [...], ...}, without any list that the server did
 	 * not return */
-	MCP_SERVER_LISTS,
-	MCP_SERVER_ANSWERS, /* request succeeded; value is its result */
+	CLIENT_EV_LISTS,
+	CLIENT_EV_RESULT, /* request succeeded; value is its result */
 	/* request failed; value is the JSON-RPC error, or NULL on timeout */
-	MCP_SERVER_REFUSES,
-	MCP_SERVER_LOSES,   /* request will get no response; see reason and not_executed */
-	MCP_SERVER_PROGRESS, /* value is the params of a progress notification for request */
-	MCP_SERVER_LOGS,     /* value is the params of a log notification */
-	MCP_SERVER_ASKS,     /* request is its handle; value has "method" and "params" */
-	MCP_SERVER_UPDATES,  /* value is the URI of the resource */
-	MCP_SERVER_NOISE,    /* reason is the start of a line that is not JSON-RPC */
-	MCP_SERVER_FAILED,   /* the client failed permanently; see reason */
+	CLIENT_EV_ERROR,
+	CLIENT_EV_REQUEST_LOST,     /* request will get no response; see reason and not_executed */
+	CLIENT_EV_PROGRESS,         /* value is the params of a progress notification for request */
+	CLIENT_EV_LOG,              /* value is the params of a log notification */
+	CLIENT_EV_INPUT_REQUEST,    /* request is its handle; value has "method" and "params" */
+	CLIENT_EV_RESOURCE_UPDATED, /* value is the URI of the resource */
+	CLIENT_EV_INVALID_LINE,     /* reason is the start of a line that is not JSON-RPC */
+	CLIENT_EV_FAILED,           /* the client failed permanently; see reason */
 };
 
 /* Event produced by the MCP client. value and text are borrowed and remain valid until the next
@@ -60,15 +59,15 @@ struct mcp_client_event {
 	uint64_t origin; /* request that caused a log or input request; 0 if unknown */
 	json_t *value;
 	struct bytes_view text;
-	char why[MCP_CLIENT_WHY_MAX];
-	bool undone; /* the server is known not to have started the request */
+	char reason[MCP_CLIENT_REASON_MAX];
+	bool not_executed; /* the server is known not to have started the request */
 };
 
 /* Capabilities that an MCP client declares to its server, and its timeout. */
 struct mcp_client_config {
-	bool asks;           /* accept the server's elicitation and sampling requests */
-	bool roots;          /* with accepts_input_requests: also declare roots and forward roots/list */
-	int64_t patience_ms; /* for the handshake and for each page of a list */
+	bool accepts_input_requests; /* accept the server's elicitation and sampling requests */
+	bool roots; /* with accepts_input_requests: also declare roots and forward roots/list */
+	int64_t timeout_ms; /* for the handshake and for each page of a list */
 };
 
 /* Create an MCP client and queue its initialize request, which mcp_client_next_event() returns for
@@ -81,23 +80,23 @@ void mcp_client_free(struct mcp_client *c);
 
 /* Dequeue the next event into *ret, or return false if there is none. Drain the events after every
  * call that changes the client's state. */
-bool mcp_client_next(struct mcp_client *c, struct mcp_client_event *ret);
+bool mcp_client_next_event(struct mcp_client *c, struct mcp_client_event *ret);
 
 /* Process one line of JSON-RPC received from the server, without its line terminator. Retrieve the
  * resulting events with mcp_client_next_event(). */
-void mcp_client_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len);
+void mcp_client_feed_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len);
 /* Like mcp_client_feed_line(), for a line that arrived in the HTTP response to the request with
  * this JSON-RPC ID (0 if unknown). Events caused by the line have that request as their origin. */
-void mcp_client_response_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len,
-                              uint64_t id);
+void mcp_client_feed_response_line(struct mcp_client *c, int64_t now_ms, const char *line,
+                                   size_t len, uint64_t id);
 /* Report that the transport cannot deliver a response to the request with this JSON-RPC ID. Set
  * not_executed if the server is known not to have started it. Does nothing if the request has
  * already completed. */
-void mcp_client_lose(struct mcp_client *c, int64_t now_ms, uint64_t request, const char *why,
-                     bool undone);
+void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, const char *reason,
+                             bool not_executed);
 /* Put the client in the failed state: ignore all further input and emit CLIENT_EV_FAILED with a
  * copy of reason. */
-void mcp_client_fail(struct mcp_client *c, const char *why);
+void mcp_client_fail(struct mcp_client *c, const char *reason);
 /* Expire overdue requests and start any pending list refresh. Call about ten times per second. */
 void mcp_client_tick(struct mcp_client *c, int64_t now_ms);
 
@@ -114,20 +113,21 @@ uint64_t mcp_client_request(struct mcp_client *c, const char *method, json_t *pa
 void mcp_client_cancel(struct mcp_client *c, uint64_t request);
 /* Subscribe to or unsubscribe from changes to the resource at uri. Changes are reported as
  * CLIENT_EV_RESOURCE_UPDATED. deadline_ms applies to the subscription request itself. */
-void mcp_client_watch(struct mcp_client *c, const char *uri, bool wanted, int64_t deadline_ms);
+void mcp_client_set_subscription(struct mcp_client *c, const char *uri, bool subscribe,
+                                 int64_t deadline_ms);
 /* Respond to an input request (elicitation, sampling or roots) from CLIENT_EV_INPUT_REQUEST. The
  * caller keeps ownership of result. Pass NULL if no downstream client can provide the input. */
-void mcp_client_answer(struct mcp_client *c, uint64_t question, json_t *result);
+void mcp_client_provide_input(struct mcp_client *c, uint64_t input_request, json_t *result);
 /* Return true if the server is still waiting for a response to the given input request
  * (elicitation, sampling or roots). */
-bool mcp_client_wonders(const struct mcp_client *c, uint64_t question);
+bool mcp_client_input_pending(const struct mcp_client *c, uint64_t input_request);
 /* Schedule a refresh of the server's tool, prompt and resource lists. Needed for servers that
  * cannot send list_changed notifications. */
-void mcp_client_look(struct mcp_client *c);
+void mcp_client_refresh_lists(struct mcp_client *c);
 /* Record that the server keeps no session and therefore cannot send requests to the client. The
  * client may then probe for MCP 2026-07-28, which supports input requests without a session. Call
  * before feeding the first line. */
-void mcp_client_has_no_session(struct mcp_client *c);
+void mcp_client_set_sessionless(struct mcp_client *c);
 /* Send notifications/roots/list_changed to the server. Does nothing unless the handshake is
  * complete, the protocol version has sessions and the roots capability was declared. */
 void mcp_client_roots_changed(struct mcp_client *c);

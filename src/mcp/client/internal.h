@@ -11,10 +11,10 @@
 #include "mcp/client/client.h"
 #include "mcp/jsonrpc.h"
 
-enum client_state { BEGINNING, READY, FAILED };
+enum client_state { CLIENT_INITIALIZING, CLIENT_READY, CLIENT_FAILED };
 enum request_kind {
 	REQUEST_CALL,
-	REQUEST_HELLO,
+	REQUEST_HANDSHAKE,
 	REQUEST_LIST,
 	REQUEST_LISTEN, /* long-lived subscriptions/listen request */
 	REQUEST_PROBE,  /* checks whether the server also supports MCP 2026-07-28 */
@@ -24,7 +24,7 @@ enum request_kind {
 /* A pending JSON-RPC request to an MCP server. */
 struct request {
 	struct queue link;
-	uint64_t number; /* stable identifier returned to the caller */
+	uint64_t handle; /* stable identifier returned to the caller */
 	uint64_t id;     /* JSON-RPC ID; changes when the request is resent */
 	enum request_kind kind;
 	int64_t deadline_ms;
@@ -33,127 +33,129 @@ struct request {
 
 	/* An MCP 2026-07-28 server can respond with input requests. The request is then resent with
 	 * the input responses. */
-	json_t *answers; /* owned; NULL if no input was requested */
-	json_t *state;   /* requestState to echo back, or NULL; owned */
-	unsigned open;   /* input requests still awaiting a response */
-	unsigned rounds;
+	json_t *input_responses; /* owned; NULL if no input was requested */
+	json_t *state;           /* requestState to echo back, or NULL; owned */
+	unsigned pending_inputs; /* input requests still awaiting a response */
+	unsigned input_rounds;
 };
 
 /* A pending server-to-client request: elicitation, sampling or roots. */
-struct question {
-	uint64_t number;         /* identifier given to the caller; 0 if the slot is free */
+struct client_input_request {
+	uint64_t handle;         /* identifier given to the caller; 0 if the slot is free */
 	json_t *id;              /* the server's JSON-RPC ID; owned; NULL if `request` is set */
 	struct request *request; /* MCP 2026-07-28: the request that needs this input */
 	char *name;              /* MCP 2026-07-28: key in inputRequests; owned */
 };
 
-/* An event waiting to be returned by mcp_client_next(). */
-struct event {
+/* An event waiting to be returned by mcp_client_next_event(). */
+struct queued_event {
 	struct queue link;
-	struct mcp_client_event e; /* event.value is owned */
+	struct mcp_client_event event; /* event.value is owned */
 };
 
 /* Protocol state of a client of one MCP server, independent of the transport. */
 struct mcp_client {
 	enum client_state state;
-	bool modern;      /* using MCP 2026-07-28, in which requests are self-contained */
-	bool sessionless; /* the transport has no session with the server */
-	json_t *hello;    /* saved while probing with server/discover; owned */
+	bool modern;               /* using MCP 2026-07-28, in which requests are self-contained */
+	bool sessionless;          /* the transport has no session with the server */
+	json_t *initialize_result; /* saved while probing with server/discover; owned */
 	struct mcp_client_config config;
 	/* most recently assigned request handle, input handle or JSON-RPC ID */
-	uint64_t number;
+	uint64_t last_id;
 	/* handle of the request that caused the current line, or 0 if unknown */
 	uint64_t origin;
 	struct queue requests;
-	struct question questions[MCP_CLIENT_QUESTIONS_MAX];
-	unsigned noise;               /* consecutive lines that were not valid JSON-RPC */
-	bool pinged;                  /* a ping was sent and nothing has been received since */
-	json_t *abilities;            /* the server's capabilities; owned */
-	json_t *watched;              /* object keyed by subscribed resource URI; owned */
-	struct queue events;          /* events not yet returned to the caller */
-	struct event *told;           /* event last returned to the caller; owned */
-	struct mcp_client_event lost; /* dummy event used when allocation fails */
-	struct buf out;               /* output queued for the server */
-	struct buf said;              /* output last returned to the caller for sending */
+	struct client_input_request input_requests[MCP_CLIENT_INPUT_REQUESTS_MAX];
+	unsigned invalid_lines; /* consecutive lines that were not valid JSON-RPC */
+	bool ping_pending;      /* a ping was sent and nothing has been received since */
+	json_t *capabilities;   /* the server's capabilities; owned */
+	json_t *subscriptions;  /* object keyed by subscribed resource URI; owned */
+	struct queue events;    /* events not yet returned to the caller */
+	struct queued_event *current_event;  /* event last returned to the caller; owned */
+	struct mcp_client_event dummy_event; /* dummy event used when allocation fails */
+	struct buf out;                      /* output queued for the server */
+	struct buf sending;                  /* output last returned to the caller for sending */
 
-	size_t listing; /* index of the list being fetched (see lists.c) */
+	size_t list_index; /* index of the list being fetched (see lists.c) */
 	unsigned pages;
-	bool again;        /* the lists must be fetched again */
-	int64_t listed_ms; /* when the last list fetch started */
-	json_t *found;     /* items fetched so far, keyed by list name; owned */
+	bool lists_stale;     /* the lists must be fetched again */
+	int64_t listed_ms;    /* when the last list fetch started */
+	json_t *list_results; /* items fetched so far, keyed by list name; owned */
 
-	uint64_t listens;  /* the active subscriptions/listen request, or 0 */
-	int64_t listen_ms; /* earliest time to send subscriptions/listen */
-	bool deaf;         /* the server rejected subscriptions/listen */
+	uint64_t listen_handle;  /* the active subscriptions/listen request, or 0 */
+	int64_t listen_due_ms;   /* earliest time to send subscriptions/listen */
+	bool listen_unsupported; /* the server rejected subscriptions/listen */
 };
 
 /* Implemented in client.c. */
 
 /* Queue an event and return it for the caller to fill in. Takes ownership of `value`. Never returns
  * NULL: if allocation fails, the event is dropped and a dummy is returned. */
-struct mcp_client_event *client_tell(struct mcp_client *c, enum mcp_client_event_type type,
-                                     json_t *value);
+struct mcp_client_event *client_emit_event(struct mcp_client *c, enum mcp_client_event_type type,
+                                           json_t *value);
 
-/* Mark the client as permanently failed and emit MCP_SERVER_FAILED with `prefix` followed by
+/* Mark the client as permanently failed and emit CLIENT_EV_FAILED with `prefix` followed by
  * `reason`. Does nothing if it has already failed. */
-void client_fail(struct mcp_client *c, const char *what, const char *why);
+void client_fail(struct mcp_client *c, const char *prefix, const char *reason);
 /* Send a request, or queue it until the handshake completes. Takes ownership of `params`. Returns
  * the request's handle, or 0 if allocation fails. */
-uint64_t client_ask(struct mcp_client *c, enum request_kind kind, const char *method,
-                    json_t *params, int64_t deadline_ms);
+uint64_t client_start_request(struct mcp_client *c, enum request_kind kind, const char *method,
+                              json_t *params, int64_t deadline_ms);
 /* Send a notification to the server. Takes ownership of `params`, which may be NULL. */
 void client_notify(struct mcp_client *c, const char *method, json_t *params);
 /* Return the pending request with this handle, or NULL. */
-struct request *client_find(struct mcp_client *c, uint64_t number);
+struct request *client_find_request(struct mcp_client *c, uint64_t handle);
 
 /* Serialize request `r` with `params` into the output buffer. `params` is borrowed. */
-void client_send(struct mcp_client *c, struct request *r, const json_t *params);
+void client_write_request(struct mcp_client *c, struct request *r, const json_t *params);
 
 /* Dequeue and free `r` and its pending input requests, without notifying the server. */
-void client_drop(struct mcp_client *c, struct request *r);
-/* Complete the handshake: send the queued requests, emit MCP_SERVER_READY and start fetching the
+void client_free_request(struct mcp_client *c, struct request *r);
+/* Complete the handshake: send the queued requests, emit CLIENT_EV_READY and start fetching the
  * lists. `result` is the initialize or server/discover result. */
-void client_ready(struct mcp_client *c, int64_t now_ms, json_t *hello);
+void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *result);
 
-/* Start fetching the server's tool, resource and prompt lists. Emits MCP_SERVER_LISTS when done. */
+/* Start fetching the server's tool, resource and prompt lists. Emits CLIENT_EV_LISTS when done. */
 
-void client_list(struct mcp_client *c, int64_t now_ms);
+void client_fetch_lists(struct mcp_client *c, int64_t now_ms);
 /* Handle one page of a list response, then request the next page or list. `result` is NULL if the
  * request failed. */
-void client_take_list(struct mcp_client *c, int64_t now_ms, const json_t *result,
-                      const json_t *error);
+void client_handle_list_page(struct mcp_client *c, int64_t now_ms, const json_t *result,
+                             const json_t *error);
 
 /* Implemented in modern.c. */
 
 /* If the error response to initialize indicates an MCP 2026-07-28 server, switch to that version
  * and send server/discover. Returns true if the request was sent. */
-bool client_modern_begin(struct mcp_client *c, int64_t now_ms, const json_t *error);
+bool client_modern_try_discover(struct mcp_client *c, int64_t now_ms, const json_t *error);
 /* Send server/discover to check whether a server that accepted initialize without creating a
  * session also supports MCP 2026-07-28. Keeps a reference to initialize_result as the fallback.
  * Returns false if no probe was sent. */
-bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *hello);
+bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *initialize_result);
 
 /* Complete the handshake after a server/discover probe. Uses MCP 2026-07-28 if `result` lists it,
  * and otherwise the version negotiated by initialize. `result` may be NULL. */
-void client_modern_take_probe(struct mcp_client *c, int64_t now_ms, json_t *result);
+void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *result);
 /* Return true if a server/discover result lists MCP 2026-07-28 as a supported version. */
-bool client_modern_is_hello(const json_t *result);
+bool client_modern_is_supported(const json_t *result);
 /* Add the per-request fields of MCP 2026-07-28 to params._meta: protocol version, client info,
  * capabilities and log level. */
-void client_modern_describe(const struct mcp_client *c, json_t *params);
+void client_modern_add_meta(const struct mcp_client *c, json_t *params);
 /* If `result` has type input_required, emit its input requests and return true. If they cannot be
  * forwarded, this also fails and frees `r`. Returns false for a final result. */
-bool client_modern_take_questions(struct mcp_client *c, struct request *r, const json_t *result);
+bool client_modern_handle_input_required(struct mcp_client *c, struct request *r,
+                                         const json_t *result);
 /* Record the response to input request `q` and release its slot. The original request is resent
  * once all its inputs have arrived. A NULL `result` means that no client can respond, and fails
  * that request. */
-void client_modern_answer(struct mcp_client *c, struct question *q, json_t *result);
+void client_modern_provide_input(struct mcp_client *c, struct client_input_request *q,
+                                 json_t *result);
 
 /* Open the subscriptions/listen stream for change notifications, if none is active and an attempt
  * is due. */
 void client_modern_tick(struct mcp_client *c, int64_t now_ms);
 /* Handle the end of the subscriptions/listen stream and mark the lists as stale. The stream is
  * reopened after a delay, unless the server returned an `error`. */
-void client_modern_deaf(struct mcp_client *c, int64_t now_ms, const json_t *error);
+void client_modern_handle_listen_end(struct mcp_client *c, int64_t now_ms, const json_t *error);
 
 #endif

@@ -8,23 +8,24 @@
 #include "mcp/protocol.h"
 
 enum {
-	ROUNDS_MAX = 64,       /* input_required results allowed per request */
-	LISTEN_AGAIN_MS = 5000 /* delay before reopening subscriptions/listen */
+	INPUT_ROUNDS_MAX = 64, /* input_required results allowed per request */
+	LISTEN_RETRY_MS = 5000 /* delay before reopening subscriptions/listen */
 };
 
-bool client_modern_begin(struct mcp_client *c, int64_t now_ms, const json_t *error)
+bool client_modern_try_discover(struct mcp_client *c, int64_t now_ms, const json_t *error)
 {
 	const json_int_t code = json_integer_value(json_object_get(error, "code"));
 
-	if (c->modern || (code != RPC_NO_METHOD && code != RPC_INVALID_PARAMS &&
-	                  code != RPC_HEADERS && code != RPC_NOT_ABLE && code != RPC_NO_VERSION))
+	if (c->modern || (code != RPC_METHOD_NOT_FOUND && code != RPC_INVALID_PARAMS &&
+	                  code != RPC_HEADER_MISMATCH && code != RPC_MISSING_CAPABILITY &&
+	                  code != RPC_UNSUPPORTED_VERSION))
 		return false;
 	c->modern = true;
-	return client_ask(c, REQUEST_HELLO, "server/discover", json_object(),
-	                  now_ms + c->config.patience_ms) != 0;
+	return client_start_request(c, REQUEST_HANDSHAKE, "server/discover", json_object(),
+	                            now_ms + c->config.timeout_ms) != 0;
 }
 
-bool client_modern_is_hello(const json_t *result)
+bool client_modern_is_supported(const json_t *result)
 {
 	const json_t *version;
 	size_t i;
@@ -38,40 +39,41 @@ bool client_modern_is_hello(const json_t *result)
 	return false;
 }
 
-void mcp_client_has_no_session(struct mcp_client *c)
+void mcp_client_set_sessionless(struct mcp_client *c)
 {
 	c->sessionless = true;
 }
 
-bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *hello)
+bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *initialize_result)
 {
 	json_t *params;
 
 	if (!c->sessionless || c->modern)
 		return false;
 	params = json_object();
-	client_modern_describe(c, params);
-	c->hello = json_incref(hello);
+	client_modern_add_meta(c, params);
+	c->initialize_result = json_incref(initialize_result);
 	client_notify(c, "notifications/initialized", NULL);
-	return client_ask(c, REQUEST_PROBE, "server/discover", params,
-	                  now_ms + c->config.patience_ms) != 0;
+	return client_start_request(c, REQUEST_PROBE, "server/discover", params,
+	                            now_ms + c->config.timeout_ms) != 0;
 }
 
-void client_modern_take_probe(struct mcp_client *c, int64_t now_ms, json_t *result)
+void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *result)
 {
-	c->modern = client_modern_is_hello(result);
-	client_ready(c, now_ms, c->modern ? result : c->hello);
+	c->modern = client_modern_is_supported(result);
+	client_finish_handshake(c, now_ms, c->modern ? result : c->initialize_result);
 }
 
-void client_modern_describe(const struct mcp_client *c, json_t *params)
+void client_modern_add_meta(const struct mcp_client *c, json_t *params)
 {
 	json_t *meta = json_object_get(params, "_meta");
-	json_t *able = c->config.asks
-	                   ? json_pack("{s:{}, s:{}, s:{}}", "sampling", "elicitation", "roots")
-	                   : json_object();
+	json_t *capabilities =
+	    c->config.accepts_input_requests
+	        ? json_pack("{s:{}, s:{}, s:{}}", "sampling", "elicitation", "roots")
+	        : json_object();
 
 	if (!c->config.roots)
-		(void)json_object_del(able, "roots");
+		(void)json_object_del(capabilities, "roots");
 	if (meta == NULL) {
 		meta = json_object();
 		(void)json_object_set_new(params, "_meta", meta);
@@ -81,7 +83,7 @@ void client_modern_describe(const struct mcp_client *c, json_t *params)
 	(void)json_object_set_new(
 	    meta, MCP_META("clientInfo"),
 	    json_pack("{s:s, s:s}", "name", "erlmcp", "version", ERLMCP_VERSION));
-	(void)json_object_set_new(meta, MCP_META("clientCapabilities"), able);
+	(void)json_object_set_new(meta, MCP_META("clientCapabilities"), capabilities);
 	/* Request all log levels, as for any upstream. Messages are filtered per downstream
 	 * client. */
 	(void)json_object_set_new(meta, MCP_META("logLevel"), json_string("debug"));
@@ -89,99 +91,105 @@ void client_modern_describe(const struct mcp_client *c, json_t *params)
 
 /* --- Input requests -------------------------------------------------------------------------- */
 
-static void refuse(struct mcp_client *c, struct request *r, const char *why)
+static void fail_request(struct mcp_client *c, struct request *r, const char *reason)
 {
-	client_tell(c, MCP_SERVER_REFUSES,
-	            json_pack("{s:i, s:s}", "code", RPC_INTERNAL_ERROR, "message", why))
-	    ->request = r->number;
-	client_drop(c, r);
+	client_emit_event(c, CLIENT_EV_ERROR,
+	                  json_pack("{s:i, s:s}", "code", RPC_INTERNAL_ERROR, "message", reason))
+	    ->request = r->handle;
+	client_free_request(c, r);
 }
 
 /* Resend the request under a new ID, with the collected input responses and requestState. */
-static void ask_again(struct mcp_client *c, struct request *r)
+static void resend_with_inputs(struct mcp_client *c, struct request *r)
 {
 	json_t *params = json_copy(r->params);
 
-	if (json_object_size(r->answers) > 0)
-		(void)json_object_set(params, "inputResponses", r->answers);
+	if (json_object_size(r->input_responses) > 0)
+		(void)json_object_set(params, "inputResponses", r->input_responses);
 	if (r->state != NULL)
 		(void)json_object_set(params, "requestState", r->state);
-	r->id = ++c->number;
-	client_send(c, r, params);
+	r->id = ++c->last_id;
+	client_write_request(c, r, params);
 	json_decref(params);
 }
 
 /* Register an input request and emit its event. Returns false if input requests are disabled, no
  * slot is free, or the request has no method. */
-static bool take_question(struct mcp_client *c, struct request *r, const char *name, json_t *asked)
+static bool add_input_request(struct mcp_client *c, struct request *r, const char *name,
+                              json_t *input)
 {
-	struct question *q = c->questions;
+	struct client_input_request *q = c->input_requests;
 	struct mcp_client_event *event;
 
-	while (q < c->questions + MCP_CLIENT_QUESTIONS_MAX && q->number != 0)
+	while (q < c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX && q->handle != 0)
 		q++;
-	if (!c->config.asks || q == c->questions + MCP_CLIENT_QUESTIONS_MAX ||
-	    !json_is_string(json_object_get(asked, "method")))
+	if (!c->config.accepts_input_requests ||
+	    q == c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX ||
+	    !json_is_string(json_object_get(input, "method")))
 		return false;
-	*q = (struct question){.number = ++c->number, .request = r, .name = strdup(name)};
-	r->open++;
-	if (json_object_get(asked, "params") == NULL)
-		(void)json_object_set_new(asked, "params", json_object());
-	event = client_tell(c, MCP_SERVER_ASKS, json_incref(asked));
-	event->request = q->number;
-	event->origin = r->number;
+	*q = (struct client_input_request){
+	    .handle = ++c->last_id, .request = r, .name = strdup(name)};
+	r->pending_inputs++;
+	if (json_object_get(input, "params") == NULL)
+		(void)json_object_set_new(input, "params", json_object());
+	event = client_emit_event(c, CLIENT_EV_INPUT_REQUEST, json_incref(input));
+	event->request = q->handle;
+	event->origin = r->handle;
 	return true;
 }
 
-bool client_modern_take_questions(struct mcp_client *c, struct request *r, const json_t *result)
+bool client_modern_handle_input_required(struct mcp_client *c, struct request *r,
+                                         const json_t *result)
 {
 	json_t *type = json_object_get(result, "resultType");
 	const char *name;
-	json_t *asked;
+	json_t *input;
 
 	if (r->params == NULL || !json_is_string(type) ||
 	    strcmp(json_string_value(type), "input_required") != 0)
 		return false;
-	json_decref(r->answers);
+	json_decref(r->input_responses);
 	json_decref(r->state);
-	r->answers = json_object();
+	r->input_responses = json_object();
 	r->state = json_incref(json_object_get(result, "requestState"));
-	if (++r->rounds > ROUNDS_MAX) {
-		refuse(c, r, "it asks without end");
+	if (++r->input_rounds > INPUT_ROUNDS_MAX) {
+		fail_request(c, r, "it asks without end");
 		return true;
 	}
-	json_object_foreach (json_object_get(result, "inputRequests"), name, asked) {
-		const char *method = json_string_value(json_object_get(asked, "method"));
+	json_object_foreach (json_object_get(result, "inputRequests"), name, input) {
+		const char *method = json_string_value(json_object_get(input, "method"));
 		const bool denied =
 		    !c->config.roots && method != NULL && strcmp(method, "roots/list") == 0;
 
-		if (!denied && take_question(c, r, name, asked))
+		if (!denied && add_input_request(c, r, name, input))
 			continue;
 		if (denied)
-			refuse(c, r,
-			       "the upstream requested the client's roots, but \"forwardRoots\" is "
-			       "off");
+			fail_request(
+			    c, r,
+			    "the upstream requested the client's roots, but \"forwardRoots\" is "
+			    "off");
 		else
-			refuse(c, r, "it asks for what no client of it can answer");
+			fail_request(c, r, "it asks for what no client of it can answer");
 		return true;
 	}
-	if (r->open == 0)
-		ask_again(c, r);
+	if (r->pending_inputs == 0)
+		resend_with_inputs(c, r);
 	return true;
 }
 
-void client_modern_answer(struct mcp_client *c, struct question *q, json_t *result)
+void client_modern_provide_input(struct mcp_client *c, struct client_input_request *q,
+                                 json_t *result)
 {
 	struct request *r = q->request;
 	char *name = q->name;
 
-	*q = (struct question){0};
+	*q = (struct client_input_request){0};
 	if (result == NULL || name == NULL) {
-		refuse(c, r, "it asks, and there is no client that could answer");
+		fail_request(c, r, "it asks, and there is no client that could answer");
 	} else {
-		(void)json_object_set(r->answers, name, result);
-		if (--r->open == 0)
-			ask_again(c, r);
+		(void)json_object_set(r->input_responses, name, result);
+		if (--r->pending_inputs == 0)
+			resend_with_inputs(c, r);
 	}
 	free(name);
 }
@@ -194,23 +202,24 @@ void client_modern_tick(struct mcp_client *c, int64_t now_ms)
 	const char *uri;
 	json_t *value;
 
-	if (c->state != READY || c->deaf || c->listens != 0 || now_ms < c->listen_ms)
+	if (c->state != CLIENT_READY || c->listen_unsupported || c->listen_handle != 0 ||
+	    now_ms < c->listen_due_ms)
 		return;
 	uris = json_array();
-	json_object_foreach (c->watched, uri, value)
+	json_object_foreach (c->subscriptions, uri, value)
 		(void)json_array_append_new(uris, json_string(uri));
-	c->listens =
-	    client_ask(c, REQUEST_LISTEN, "subscriptions/listen",
-	               json_pack("{s:{s:b, s:b, s:b, s:o}}", "notifications", "toolsListChanged",
-	                         true, "promptsListChanged", true, "resourcesListChanged", true,
-	                         "resourceSubscriptions", uris),
-	               INT64_MAX);
+	c->listen_handle = client_start_request(
+	    c, REQUEST_LISTEN, "subscriptions/listen",
+	    json_pack("{s:{s:b, s:b, s:b, s:o}}", "notifications", "toolsListChanged", true,
+	              "promptsListChanged", true, "resourcesListChanged", true,
+	              "resourceSubscriptions", uris),
+	    INT64_MAX);
 }
 
-void client_modern_deaf(struct mcp_client *c, int64_t now_ms, const json_t *error)
+void client_modern_handle_listen_end(struct mcp_client *c, int64_t now_ms, const json_t *error)
 {
-	c->deaf = c->deaf || error != NULL;
-	c->listens = 0;
-	c->listen_ms = now_ms + LISTEN_AGAIN_MS;
-	c->again = true; /* change notifications may have been missed */
+	c->listen_unsupported = c->listen_unsupported || error != NULL;
+	c->listen_handle = 0;
+	c->listen_due_ms = now_ms + LISTEN_RETRY_MS;
+	c->lists_stale = true; /* change notifications may have been missed */
 }

@@ -9,7 +9,7 @@
 #include "reference.h"
 #include "testing.h"
 
-static unsigned words_of(const char *args)
+static unsigned count_args(const char *args)
 {
 	unsigned n = args[0] != '\0';
 
@@ -18,19 +18,19 @@ static unsigned words_of(const char *args)
 	return n;
 }
 
-TEST(every_function_has_names_for_its_arguments_help_and_an_example)
+TEST(every_function_has_argument_names_help_and_example)
 {
 	const struct api_entry *e;
 
-	for (size_t i = 0; (e = api_at(i)) != NULL; i++) {
-		const struct api_help *h = api_help_of(e->module, e->function);
+	for (size_t i = 0; (e = api_entry_at(i)) != NULL; i++) {
+		const struct api_help *h = api_help_find(e->module, e->function);
 
 		if (h == NULL)
 			fail_msg("%s:%s has no help in api_help.c", e->module, e->function);
-		if (words_of(e->args) != e->arity)
+		if (count_args(e->args) != e->arity)
 			fail_msg("%s:%s/%u: arguments are named \"%s\"", e->module, e->function,
 			         e->arity, e->args);
-		assert_true(e->doc[0] != '\0' && h->more[0] != '\0');
+		assert_true(e->doc[0] != '\0' && h->details[0] != '\0');
 		assert_non_null(strstr(h->example, e->function));
 		assert_true(h->example[strlen(h->example) - 1] == '.');
 		assert_ptr_equal(api_find(e->module, e->function, e->arity), e);
@@ -41,7 +41,7 @@ TEST(help_fits_eighty_columns)
 {
 	const struct api_entry *e;
 
-	for (size_t i = 0; (e = api_at(i)) != NULL; i++) {
+	for (size_t i = 0; (e = api_entry_at(i)) != NULL; i++) {
 		size_t column = 0;
 		struct buf b;
 
@@ -56,29 +56,29 @@ TEST(help_fits_eighty_columns)
 	}
 }
 
-TEST(a_wrong_argument_is_found_by_its_name)
+TEST(argument_type_is_checked_by_parameter_name)
 {
 	struct arena a;
 	const struct term *args[3];
-	const char *wanted = "";
+	const char *expected = "";
 
 	arena_init(&a, 4096);
 	args[0] = term_binary(&a, "0123456789abcdef0123456789abcdef", 32);
 	args[1] = term_int(&a, 1);
 	args[2] = term_binary(&a, "v", 1);
-	assert_int_equal(api_wrong_argument(api_find("erlmcp_session", "put", 3), args, &wanted),
-	                 2);
-	assert_string_equal(wanted, "a binary, string or atom");
+	assert_int_equal(
+	    api_find_bad_argument(api_find("erlmcp_session", "put", 3), args, &expected), 2);
+	assert_string_equal(expected, "a binary, string or atom");
 	args[1] = term_atom(&a, "key");
-	assert_int_equal(api_wrong_argument(api_find("erlmcp_session", "put", 3), args, &wanted),
-	                 0);
+	assert_int_equal(
+	    api_find_bad_argument(api_find("erlmcp_session", "put", 3), args, &expected), 0);
 	args[0] = term_atom(&a, "nonsense");
-	assert_int_equal(api_wrong_argument(api_find("erlmcp_session", "get", 1), args, &wanted),
-	                 1);
+	assert_int_equal(
+	    api_find_bad_argument(api_find("erlmcp_session", "get", 1), args, &expected), 1);
 	arena_close(&a);
 }
 
-TEST(help_on_what_is_not_there_says_so)
+TEST(help_fails_for_unknown_module_or_function)
 {
 	struct buf b;
 
@@ -88,12 +88,12 @@ TEST(help_on_what_is_not_there_says_so)
 	buf_close(&b);
 }
 
-TEST(the_reference_is_made_of_the_registry)
+TEST(api_reference_is_up_to_date)
 {
-	assert_reference("API_REFERENCE", api_help_markdown, "erlmcp functions --markdown");
+	assert_doc_up_to_date("API_REFERENCE", api_help_markdown, "erlmcp functions --markdown");
 }
 
-TEST(an_answer_is_counted_as_what_it_is)
+TEST(results_map_to_metric_outcomes)
 {
 	static const struct {
 		const char *reason;
@@ -112,11 +112,11 @@ TEST(an_answer_is_counted_as_what_it_is)
 	error = term_atom(&a, "error");
 	for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++) {
 		const struct term *reason = term_atom(&a, errors[i].reason);
-		const struct term *told = term_tuple2(&a, reason, term_binary(&a, "why", 3));
+		const struct term *detailed = term_tuple2(&a, reason, term_binary(&a, "why", 3));
 
 		assert_int_equal(api_outcome(true, term_tuple2(&a, error, reason)),
 		                 errors[i].outcome);
-		assert_int_equal(api_outcome(true, term_tuple2(&a, error, told)),
+		assert_int_equal(api_outcome(true, term_tuple2(&a, error, detailed)),
 		                 errors[i].outcome);
 	}
 	assert_int_equal(api_outcome(true, term_atom(&a, "ok")), OUTCOME_OK);
@@ -132,12 +132,12 @@ TEST(an_answer_is_counted_as_what_it_is)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(every_function_has_names_for_its_arguments_help_and_an_example),
+	    cmocka_unit_test(every_function_has_argument_names_help_and_example),
 	    cmocka_unit_test(help_fits_eighty_columns),
-	    cmocka_unit_test(a_wrong_argument_is_found_by_its_name),
-	    cmocka_unit_test(help_on_what_is_not_there_says_so),
-	    cmocka_unit_test(the_reference_is_made_of_the_registry),
-	    cmocka_unit_test(an_answer_is_counted_as_what_it_is),
+	    cmocka_unit_test(argument_type_is_checked_by_parameter_name),
+	    cmocka_unit_test(help_fails_for_unknown_module_or_function),
+	    cmocka_unit_test(api_reference_is_up_to_date),
+	    cmocka_unit_test(results_map_to_metric_outcomes),
 	};
 
 	return RUN_TESTS(tests);

@@ -4,7 +4,7 @@
 #include "base/cursor.h"
 #include "testing.h"
 
-TEST(what_is_written_is_read_back)
+TEST(values_round_trip)
 {
 	struct buf b;
 	struct cursor c;
@@ -36,7 +36,7 @@ TEST(what_is_written_is_read_back)
 	buf_close(&b);
 }
 
-TEST(the_limit_is_sticky_and_nothing_is_half_written)
+TEST(limit_error_is_sticky_until_reset)
 {
 	struct buf b;
 
@@ -52,7 +52,7 @@ TEST(the_limit_is_sticky_and_nothing_is_half_written)
 	buf_close(&b);
 }
 
-TEST(a_short_read_changes_nothing)
+TEST(short_read_does_not_advance_cursor)
 {
 	const uint8_t bytes[] = {0, 9, 'x'};
 	struct cursor c = cursor_of(bytes, sizeof bytes);
@@ -79,9 +79,9 @@ TEST(text_is_formatted_and_consumed)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(what_is_written_is_read_back),
-	    cmocka_unit_test(the_limit_is_sticky_and_nothing_is_half_written),
-	    cmocka_unit_test(a_short_read_changes_nothing),
+	    cmocka_unit_test(values_round_trip),
+	    cmocka_unit_test(limit_error_is_sticky_until_reset),
+	    cmocka_unit_test(short_read_does_not_advance_cursor),
 	    cmocka_unit_test(text_is_formatted_and_consumed),
 	};
 

@@ -27,141 +27,143 @@
 #define DONE(id) "{\"jsonrpc\":\"2.0\",\"id\":" id ",\"result\":{}}"
 
 /* A bridge under test, with its virtual clock and the actions it has produced. */
-struct scene {
+struct fixture {
 	struct bridge *b;
 	int64_t now_ms;
-	struct buf trace;   /* actions since the last drain_trace(), excluding probes */
-	struct buf heads;   /* headers of the last request */
-	uint64_t asked;     /* ID of the latest HTTP request, excluding probes */
-	uint64_t probes[3]; /* ID of the latest readiness probe to each node */
+	struct buf trace;      /* actions since the last drain_trace(), excluding probes */
+	struct buf headers;    /* headers of the last request */
+	uint64_t last_request; /* ID of the latest HTTP request, excluding probes */
+	uint64_t probes[3];    /* ID of the latest readiness probe to each node */
 	bool ended;
 };
 
 /* Record a bridge action. The trace shows client output as "> TEXT" and HTTP requests as "METHOD
  * NODE". */
-static inline void take(struct scene *s, const struct bridge_action *a)
+static inline void record_action(struct fixture *f, const struct bridge_action *a)
 {
-	if (a->type == BRIDGE_SAY)
-		buf_printf(&s->trace, "> %.*s", (int)a->text.len, (const char *)a->text.at);
-	else if (a->type == BRIDGE_END)
-		s->ended = true;
-	if (a->type != BRIDGE_ASK)
+	if (a->type == BRIDGE_OUTPUT)
+		buf_printf(&f->trace, "> %.*s", (int)a->text.len, (const char *)a->text.at);
+	else if (a->type == BRIDGE_EXIT)
+		f->ended = true;
+	if (a->type != BRIDGE_HTTP_SEND)
 		return;
 	if (strstr(a->url, "/readyz") != NULL) {
-		s->probes[a->url[7] - 'a'] = a->exchange;
+		f->probes[a->url[7] - 'a'] = a->http_id;
 		return;
 	}
-	s->asked = a->exchange;
-	buf_reset(&s->heads);
-	buf_printf(&s->heads, "%s", a->headers);
-	buf_printf(&s->trace, "%s %c%s\n", a->method, a->url[7], a->once ? " once" : "");
+	f->last_request = a->http_id;
+	buf_reset(&f->headers);
+	buf_printf(&f->headers, "%s", a->headers);
+	buf_printf(&f->trace, "%s %c%s\n", a->method, a->url[7], a->no_retry ? " once" : "");
 }
 
 /* Record all pending bridge actions in the fixture. */
-static inline void run(struct scene *s)
+static inline void drain_actions(struct fixture *f)
 {
 	struct bridge_action a;
 
-	while (!s->ended && bridge_next(s->b, &a))
-		take(s, &a);
+	while (!f->ended && bridge_next_action(f->b, &a))
+		record_action(f, &a);
 }
 
 /* Process pending bridge actions, then return and clear the trace. The result is a static buffer
  * that the next call overwrites. */
-static const char *done(struct scene *s)
+static const char *drain_trace(struct fixture *f)
 {
 	static char text[8192];
 
-	run(s);
-	(void)snprintf(text, sizeof text, "%.*s", (int)s->trace.len, (char *)s->trace.base);
-	buf_reset(&s->trace);
+	drain_actions(f);
+	(void)snprintf(text, sizeof text, "%.*s", (int)f->trace.len, (char *)f->trace.base);
+	buf_reset(&f->trace);
 	return text;
 }
 
 /* Return true if the headers of the latest HTTP request contain line. */
-static inline bool head_has(struct scene *s, const char *line)
+static inline bool has_header(struct fixture *f, const char *line)
 {
-	return strstr(buf_text(&s->heads), line) != NULL;
+	return strstr(buf_text(&f->headers), line) != NULL;
 }
 
 /* Pass text to the bridge as input from the stdio client. */
-static inline void say(struct scene *s, const char *text)
+static inline void client_send(struct fixture *f, const char *text)
 {
-	bridge_input(s->b, s->now_ms, text, strlen(text));
+	bridge_on_input(f->b, f->now_ms, text, strlen(text));
 }
 
 /* Advance virtual time by at least ms milliseconds, running the bridge's timers. */
-static inline void pass(struct scene *s, int64_t ms)
+static inline void advance_ms(struct fixture *f, int64_t ms)
 {
-	for (int64_t end = s->now_ms + ms; s->now_ms < end;) {
-		s->now_ms += bridge_tick_ms(s->b);
-		bridge_tick(s->b, s->now_ms);
-		run(s);
+	for (int64_t end = f->now_ms + ms; f->now_ms < end;) {
+		f->now_ms += bridge_tick_ms(f->b);
+		bridge_tick(f->b, f->now_ms);
+		drain_actions(f);
 	}
 }
 
 /* Deliver HTTP response headers with the session ID "s1". streams selects an SSE response. */
-static inline void head(struct scene *s, uint64_t exchange, unsigned code, bool streams)
+static inline void respond_headers(struct fixture *f, uint64_t request_id, unsigned code,
+                                   bool streams)
 {
-	const struct bridge_head h = {.code = code, .streams = streams, .session = "s1"};
+	const struct bridge_response_headers h = {
+	    .status = code, .is_sse = streams, .session_id = "s1"};
 
-	bridge_head(s->b, s->now_ms, exchange, &h);
+	bridge_on_headers(f->b, f->now_ms, request_id, &h);
 }
 
 /* Deliver part of an HTTP response body to the bridge. */
-static inline void body(struct scene *s, uint64_t exchange, const char *text)
+static inline void respond_body(struct fixture *f, uint64_t request_id, const char *text)
 {
-	bridge_body(s->b, s->now_ms, exchange, text, strlen(text));
+	bridge_on_body(f->b, f->now_ms, request_id, text, strlen(text));
 }
 
 /* Deliver a complete, non-streaming HTTP response to the bridge. */
-static inline void answer(struct scene *s, uint64_t exchange, unsigned code, const char *text)
+static inline void respond(struct fixture *f, uint64_t request_id, unsigned code, const char *text)
 {
-	head(s, exchange, code, false);
-	body(s, exchange, text);
-	bridge_over(s->b, s->now_ms, exchange, NULL, true);
+	respond_headers(f, request_id, code, false);
+	respond_body(f, request_id, text);
+	bridge_on_complete(f->b, f->now_ms, request_id, NULL, true);
 }
 
 /* Fail an HTTP request with a connection reset. sent indicates that the node may have received the
  * request. */
-static inline void broke(struct scene *s, uint64_t exchange, bool sent)
+static inline void reset_connection(struct fixture *f, uint64_t request_id, bool sent)
 {
-	bridge_over(s->b, s->now_ms, exchange, "connection reset", sent);
+	bridge_on_complete(f->b, f->now_ms, request_id, "connection reset", sent);
 }
 
 /* Create a bridge that uses node a and has no session. Release it with teardown(). */
-static inline void begin(struct scene *s)
+static inline void setup(struct fixture *f)
 {
 	static const char *const urls[] = {"http://a/mcp", "http://b/mcp", "http://c/mcp"};
 	struct bridge_config config = {.urls = urls, .n_urls = 3, .token = "secret"};
 
-	memset(s, 0, sizeof *s);
-	buf_init(&s->trace, SIZE_MAX);
-	buf_init(&s->heads, SIZE_MAX);
-	s->now_ms = 1000;
+	memset(f, 0, sizeof *f);
+	buf_init(&f->trace, SIZE_MAX);
+	buf_init(&f->headers, SIZE_MAX);
+	f->now_ms = 1000;
 	/* The bridge picks its first node at random, so find a seed that picks node a. */
 	for (config.seed = 1;; config.seed++) {
-		assert_int_equal(bridge_new(&config, s->now_ms, &s->b), ST_OK);
-		say(s, MODERN("\"first\"", "ping", ""));
-		if (strcmp(done(s), "POST a\n") == 0)
+		assert_int_equal(bridge_new(&config, f->now_ms, &f->b), ST_OK);
+		client_send(f, MODERN("\"first\"", "ping", ""));
+		if (strcmp(drain_trace(f), "POST a\n") == 0)
 			break;
-		bridge_free(s->b);
+		bridge_free(f->b);
 	}
-	answer(s, s->asked, 200, DONE("\"first\""));
-	(void)done(s);
+	respond(f, f->last_request, 200, DONE("\"first\""));
+	(void)drain_trace(f);
 }
 
 /* Free the bridge and the fixture's buffers. */
-static inline void end(struct scene *s)
+static inline void teardown(struct fixture *f)
 {
-	bridge_free(s->b);
-	buf_close(&s->trace);
-	buf_close(&s->heads);
+	bridge_free(f->b);
+	buf_close(&f->trace);
+	buf_close(&f->headers);
 }
 
 /* Complete a tools/list request, so that the bridge knows the mutating tool "write" and the
  * read-only tool "look". */
-static inline void list_tools(struct scene *s)
+static inline void list_tools(struct fixture *f)
 {
 	static const char list[] =
 	    "{\"jsonrpc\":\"2.0\",\"id\":\"l\",\"result\":{\"tools\":[{\"name\":\"write\"},{"
@@ -169,24 +171,24 @@ static inline void list_tools(struct scene *s)
 	    "\"look\",\"annotations\":{\"readOnlyHint\":true},\"inputSchema\":{\"properties\":"
 	    "{\"at\":{\"x-mcp-header\":\"At\"}}}}]}}";
 
-	say(s, MODERN("\"l\"", "tools/list", ""));
-	(void)done(s);
-	answer(s, s->asked, 200, list);
-	(void)done(s);
+	client_send(f, MODERN("\"l\"", "tools/list", ""));
+	(void)drain_trace(f);
+	respond(f, f->last_request, 200, list);
+	(void)drain_trace(f);
 }
 
 /* Set up the fixture and initialize an MCP session on node a. Returns the HTTP request ID of the
  * session's GET stream. */
-static inline uint64_t open_session(struct scene *s)
+static inline uint64_t open_session(struct fixture *f)
 {
-	begin(s);
-	say(s, INITIALIZE);
-	assert_string_equal(done(s), "POST a\n");
-	answer(s, s->asked, 200, HELLO);
-	assert_string_equal(done(s), "> " HELLO "\nGET a\n");
-	head(s, s->asked, 200, true);
-	body(s, s->asked, "id: 1-0\ndata: \n\n");
-	return s->asked;
+	setup(f);
+	client_send(f, INITIALIZE);
+	assert_string_equal(drain_trace(f), "POST a\n");
+	respond(f, f->last_request, 200, HELLO);
+	assert_string_equal(drain_trace(f), "> " HELLO "\nGET a\n");
+	respond_headers(f, f->last_request, 200, true);
+	respond_body(f, f->last_request, "id: 1-0\ndata: \n\n");
+	return f->last_request;
 }
 
 #endif

@@ -5,210 +5,214 @@
 
 TEST(requests_wait_for_their_session)
 {
-	struct scene s;
+	struct fixture f;
 
-	begin(&s);
-	say(&s, INITIALIZE CALL("1", "t"));
-	assert_string_equal(done(&s), "POST a\n");
-	assert_false(head_has(&s, "Mcp-Session-Id"));
-	assert_true(head_has(&s, "Authorization: Bearer secret\n"));
-	answer(&s, s.asked, 200, HELLO);
-	assert_string_equal(done(&s), "> " HELLO "\nPOST a once\nGET a\n");
-	assert_true(head_has(&s, "Mcp-Session-Id: s1\nMCP-Protocol-Version: 2025-11-25\n"));
-	end(&s);
+	setup(&f);
+	client_send(&f, INITIALIZE CALL("1", "t"));
+	assert_string_equal(drain_trace(&f), "POST a\n");
+	assert_false(has_header(&f, "Mcp-Session-Id"));
+	assert_true(has_header(&f, "Authorization: Bearer secret\n"));
+	respond(&f, f.last_request, 200, HELLO);
+	assert_string_equal(drain_trace(&f), "> " HELLO "\nPOST a once\nGET a\n");
+	assert_true(has_header(&f, "Mcp-Session-Id: s1\nMCP-Protocol-Version: 2025-11-25\n"));
+	teardown(&f);
 }
 
-TEST(the_rest_of_an_answer_is_read_at_another_node)
+TEST(response_stream_resumes_on_another_node)
 {
-	struct scene s;
+	struct fixture f;
 
-	(void)open_session(&s);
-	say(&s, CALL("7", "t"));
-	assert_string_equal(done(&s), "POST a once\n");
-	head(&s, s.asked, 200, true);
-	body(&s, s.asked,
-	     "id: 9-0\ndata: \n\nid: 9-1\ndata: {\"jsonrpc\":\"2.0\",\n"
-	     "data: \"method\":\"notifications/progress\"}\n\ndata: {\"half");
-	broke(&s, s.asked, true);
+	(void)open_session(&f);
+	client_send(&f, CALL("7", "t"));
+	assert_string_equal(drain_trace(&f), "POST a once\n");
+	respond_headers(&f, f.last_request, 200, true);
+	respond_body(&f, f.last_request,
+	             "id: 9-0\ndata: \n\nid: 9-1\ndata: {\"jsonrpc\":\"2.0\",\n"
+	             "data: \"method\":\"notifications/progress\"}\n\ndata: {\"half");
+	reset_connection(&f, f.last_request, true);
 	assert_string_equal(
-	    done(&s), "> {\"jsonrpc\":\"2.0\", \"method\":\"notifications/progress\"}\nGET b\n");
-	assert_true(head_has(&s, "Last-Event-ID: 9-1\n"));
+	    drain_trace(&f),
+	    "> {\"jsonrpc\":\"2.0\", \"method\":\"notifications/progress\"}\nGET b\n");
+	assert_true(has_header(&f, "Last-Event-ID: 9-1\n"));
 	/* Node b is fenced, so it ends the stream with a retry hint. */
-	head(&s, s.asked, 200, true);
-	body(&s, s.asked, "id: 9-1_ff\nretry: 200\ndata: \n\n");
-	bridge_over(s.b, s.now_ms, s.asked, NULL, true);
-	pass(&s, 200);
-	assert_string_equal(done(&s), "GET c\n");
-	assert_true(head_has(&s, "Last-Event-ID: 9-1_ff\n"));
-	head(&s, s.asked, 200, true);
-	body(&s, s.asked, "id: 9-2\ndata: " DONE("7") "\n\n");
-	assert_string_equal(done(&s), "> " DONE("7") "\n");
-	end(&s);
+	respond_headers(&f, f.last_request, 200, true);
+	respond_body(&f, f.last_request, "id: 9-1_ff\nretry: 200\ndata: \n\n");
+	bridge_on_complete(f.b, f.now_ms, f.last_request, NULL, true);
+	advance_ms(&f, 200);
+	assert_string_equal(drain_trace(&f), "GET c\n");
+	assert_true(has_header(&f, "Last-Event-ID: 9-1_ff\n"));
+	respond_headers(&f, f.last_request, 200, true);
+	respond_body(&f, f.last_request, "id: 9-2\ndata: " DONE("7") "\n\n");
+	assert_string_equal(drain_trace(&f), "> " DONE("7") "\n");
+	teardown(&f);
 }
 
-TEST(a_call_that_may_have_begun_is_asked_again_under_its_name)
+TEST(interrupted_call_is_retried_with_same_idempotency_key)
 {
-	char name[256];
-	struct scene s;
+	char key_header[256];
+	struct fixture f;
 
-	(void)open_session(&s);
-	say(&s, CALL("7", "t"));
-	(void)done(&s);
-	assert_non_null(strstr(buf_text(&s.heads), "Idempotency-Key: "));
-	(void)snprintf(name, sizeof name, "%s", strstr(buf_text(&s.heads), "Idempotency-Key: "));
-	broke(&s, s.asked, true);
-	assert_string_equal(done(&s), "POST b once\n");
-	assert_true(head_has(&s, name));
-	answer(&s, s.asked, 503, "{}");
-	pass(&s, 200);
-	assert_string_equal(done(&s), "POST c once\n");
-	assert_true(head_has(&s, name));
-	answer(&s, s.asked, 200, DONE("7"));
-	assert_string_equal(done(&s), "> " DONE("7") "\n");
-	end(&s);
+	(void)open_session(&f);
+	client_send(&f, CALL("7", "t"));
+	(void)drain_trace(&f);
+	assert_non_null(strstr(buf_text(&f.headers), "Idempotency-Key: "));
+	(void)snprintf(key_header, sizeof key_header, "%s",
+	               strstr(buf_text(&f.headers), "Idempotency-Key: "));
+	reset_connection(&f, f.last_request, true);
+	assert_string_equal(drain_trace(&f), "POST b once\n");
+	assert_true(has_header(&f, key_header));
+	respond(&f, f.last_request, 503, "{}");
+	advance_ms(&f, 200);
+	assert_string_equal(drain_trace(&f), "POST c once\n");
+	assert_true(has_header(&f, key_header));
+	respond(&f, f.last_request, 200, DONE("7"));
+	assert_string_equal(drain_trace(&f), "> " DONE("7") "\n");
+	teardown(&f);
 }
 
-TEST(what_the_cluster_may_have_forgotten_is_not_done_twice)
+TEST(mutating_call_is_not_resent_after_too_many_later_calls)
 {
-	struct scene s;
+	struct fixture f;
 	uint64_t call;
 
-	(void)open_session(&s);
-	say(&s, CALL("7", "t"));
-	(void)done(&s);
-	call = s.asked;
-	for (int i = 0; i < BRIDGE_CALLS_SINCE; i++) {
-		say(&s, CALL("8", "t"));
-		(void)done(&s);
-		answer(&s, s.asked, 200, DONE("8"));
+	(void)open_session(&f);
+	client_send(&f, CALL("7", "t"));
+	(void)drain_trace(&f);
+	call = f.last_request;
+	for (int i = 0; i < BRIDGE_RESEND_WINDOW_CALLS; i++) {
+		client_send(&f, CALL("8", "t"));
+		(void)drain_trace(&f);
+		respond(&f, f.last_request, 200, DONE("8"));
 	}
-	(void)done(&s);
-	broke(&s, call, true);
-	assert_non_null(strstr(done(&s), "\"id\":7,\"result\":{\"content\":[{\"type\":\"text\","
-	                                 "\"text\":\"Outcome unknown"));
-	end(&s);
+	(void)drain_trace(&f);
+	reset_connection(&f, call, true);
+	assert_non_null(strstr(drain_trace(&f),
+	                       "\"id\":7,\"result\":{\"content\":[{\"type\":\"text\","
+	                       "\"text\":\"Outcome unknown"));
+	teardown(&f);
 }
 
-TEST(mutating_call_is_not_resent_after_its_record_may_have_expired)
+TEST(mutating_call_is_not_resent_after_its_journal_may_have_expired)
 {
-	struct scene s;
+	struct fixture f;
 
-	(void)open_session(&s);
-	say(&s, CALL("7", "t"));
-	(void)done(&s);
-	s.now_ms += BRIDGE_RESEND_MS;
-	broke(&s, s.asked, true);
-	assert_non_null(strstr(done(&s), "Outcome unknown"));
-	end(&s);
+	(void)open_session(&f);
+	client_send(&f, CALL("7", "t"));
+	(void)drain_trace(&f);
+	f.now_ms += BRIDGE_RESEND_WINDOW_MS;
+	reset_connection(&f, f.last_request, true);
+	assert_non_null(strstr(drain_trace(&f), "Outcome unknown"));
+	teardown(&f);
 }
 
-TEST(a_lost_session_begins_anew_with_all_that_was_set)
+TEST(lost_session_is_reinitialized_with_its_settings)
 {
 	static const char level[] = "{\"jsonrpc\":\"2.0\",\"id\":5,\"method\":\"logging/setLevel\","
 	                            "\"params\":{\"level\":\"debug\"}}\n";
-	struct scene s;
+	struct fixture f;
 	uint64_t old;
 
-	(void)open_session(&s);
-	say(&s, level);
-	(void)done(&s);
-	answer(&s, s.asked, 200, DONE("5"));
-	say(&s, CALL("6", "t"));
-	(void)done(&s);
-	old = s.asked;
-	say(&s, "{\"jsonrpc\":\"2.0\",\"id\":7,\"method\":\"ping\"}\n");
-	(void)done(&s);
+	(void)open_session(&f);
+	client_send(&f, level);
+	(void)drain_trace(&f);
+	respond(&f, f.last_request, 200, DONE("5"));
+	client_send(&f, CALL("6", "t"));
+	(void)drain_trace(&f);
+	old = f.last_request;
+	client_send(&f, "{\"jsonrpc\":\"2.0\",\"id\":7,\"method\":\"ping\"}\n");
+	(void)drain_trace(&f);
 	/* Call 7 is rejected because the session no longer exists. The outcome of call 6 is now
 	 * unknown. */
-	answer(&s, s.asked, 404, "{}");
-	assert_string_equal(done(&s), "POST a\n");
-	broke(&s, old, true);
-	assert_non_null(strstr(done(&s), "\"id\":6,\"result\""));
-	answer(&s, s.asked, 200, HELLO);
+	respond(&f, f.last_request, 404, "{}");
+	assert_string_equal(drain_trace(&f), "POST a\n");
+	reset_connection(&f, old, true);
+	assert_non_null(strstr(drain_trace(&f), "\"id\":6,\"result\""));
+	respond(&f, f.last_request, 200, HELLO);
 	/* The ping, notifications/initialized, the level, the stream; the client hears nothing. */
-	assert_string_equal(done(&s), "POST b\nPOST b\nPOST b\nGET b\n");
-	end(&s);
+	assert_string_equal(drain_trace(&f), "POST b\nPOST b\nPOST b\nGET b\n");
+	teardown(&f);
 }
 
-TEST(a_stream_that_was_away_says_that_lists_may_have_changed)
+TEST(stream_reconnect_sends_list_changed_notifications)
 {
-	struct scene s;
-	uint64_t feed = open_session(&s);
+	struct fixture f;
+	uint64_t stream = open_session(&f);
 
-	(void)done(&s);
-	broke(&s, feed, true);
-	assert_string_equal(done(&s), "GET b\n");
-	assert_true(head_has(&s, "Last-Event-ID: 1-0\n"));
-	head(&s, s.asked, 200, true);
-	pass(&s, 1000);
+	(void)drain_trace(&f);
+	reset_connection(&f, stream, true);
+	assert_string_equal(drain_trace(&f), "GET b\n");
+	assert_true(has_header(&f, "Last-Event-ID: 1-0\n"));
+	respond_headers(&f, f.last_request, 200, true);
+	advance_ms(&f, 1000);
 	assert_string_equal(
-	    done(&s),
+	    drain_trace(&f),
 	    "> "
 	    "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/tools/list_changed\",\"params\":{}}\n"
 	    "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/prompts/"
 	    "list_changed\",\"params\":{}}\n"
 	    "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/resources/"
 	    "list_changed\",\"params\":{}}\n");
-	end(&s);
+	teardown(&f);
 }
 
 /* --- Sessionless requests -------------------------------------------------------------------- */
 
-TEST(headers_say_what_the_body_does)
+TEST(mcp_headers_mirror_request_body)
 {
-	struct scene s;
+	struct fixture f;
 
-	begin(&s);
-	say(&s, MODERN("1", "prompts/get",
-	               ",\"name\":\"gr\xc3\xbc\xc3\x9f"
-	               "e\""));
-	assert_string_equal(done(&s), "POST a\n");
-	assert_true(head_has(&s, "MCP-Protocol-Version: 2026-07-28\nMcp-Method: prompts/get\n"
-	                         "Mcp-Name: =?base64?Z3LDvMOfZQ==?=\n"));
-	assert_false(head_has(&s, "Idempotency-Key"));
-	end(&s);
+	setup(&f);
+	client_send(&f, MODERN("1", "prompts/get",
+	                       ",\"name\":\"gr\xc3\xbc\xc3\x9f"
+	                       "e\""));
+	assert_string_equal(drain_trace(&f), "POST a\n");
+	assert_true(has_header(&f, "MCP-Protocol-Version: 2026-07-28\nMcp-Method: prompts/get\n"
+	                           "Mcp-Name: =?base64?Z3LDvMOfZQ==?=\n"));
+	assert_false(has_header(&f, "Idempotency-Key"));
+	teardown(&f);
 }
 
-TEST(a_call_without_a_session_has_a_name_too)
+TEST(sessionless_call_has_idempotency_key)
 {
-	char name[256];
-	struct scene s;
+	char key_header[256];
+	struct fixture f;
 
-	begin(&s);
-	list_tools(&s);
-	say(&s, MODERN("1", "tools/call", ",\"name\":\"write\""));
-	(void)done(&s);
-	assert_non_null(strstr(buf_text(&s.heads), "Idempotency-Key: "));
-	(void)snprintf(name, sizeof name, "%s", strstr(buf_text(&s.heads), "Idempotency-Key: "));
-	broke(&s, s.asked, true);
-	assert_string_equal(done(&s), "POST b once\n");
-	assert_true(head_has(&s, name));
+	setup(&f);
+	list_tools(&f);
+	client_send(&f, MODERN("1", "tools/call", ",\"name\":\"write\""));
+	(void)drain_trace(&f);
+	assert_non_null(strstr(buf_text(&f.headers), "Idempotency-Key: "));
+	(void)snprintf(key_header, sizeof key_header, "%s",
+	               strstr(buf_text(&f.headers), "Idempotency-Key: "));
+	reset_connection(&f, f.last_request, true);
+	assert_string_equal(drain_trace(&f), "POST b once\n");
+	assert_true(has_header(&f, key_header));
 	/* No node recovers, so the outcome of the call is unknown. */
-	while (s.now_ms < 1000 + 2 * BRIDGE_GIVE_UP_MS) {
-		if (strstr(done(&s), "\"text\":\"Outcome unknown") != NULL)
+	while (f.now_ms < 1000 + 2 * BRIDGE_RETRY_TIMEOUT_MS) {
+		if (strstr(drain_trace(&f), "\"text\":\"Outcome unknown") != NULL)
 			break;
-		broke(&s, s.asked, false);
-		pass(&s, 1000);
+		reset_connection(&f, f.last_request, false);
+		advance_ms(&f, 1000);
 	}
-	assert_true(s.now_ms < 1000 + 2 * BRIDGE_GIVE_UP_MS);
-	end(&s);
+	assert_true(f.now_ms < 1000 + 2 * BRIDGE_RETRY_TIMEOUT_MS);
+	teardown(&f);
 }
 
-TEST(what_is_known_to_read_is_asked_again)
+TEST(read_only_call_is_retried)
 {
-	struct scene s;
+	struct fixture f;
 
-	begin(&s);
-	list_tools(&s);
-	say(&s, MODERN("2", "tools/call", ",\"name\":\"look\",\"arguments\":{\"at\":3}"));
-	assert_string_equal(done(&s), "POST a\n");
-	assert_true(head_has(&s, "Mcp-Param-At: 3\n"));
-	broke(&s, s.asked, true);
-	assert_string_equal(done(&s), "POST b\n");
-	end(&s);
+	setup(&f);
+	list_tools(&f);
+	client_send(&f, MODERN("2", "tools/call", ",\"name\":\"look\",\"arguments\":{\"at\":3}"));
+	assert_string_equal(drain_trace(&f), "POST a\n");
+	assert_true(has_header(&f, "Mcp-Param-At: 3\n"));
+	reset_connection(&f, f.last_request, true);
+	assert_string_equal(drain_trace(&f), "POST b\n");
+	teardown(&f);
 }
 
-TEST(who_did_not_ask_for_the_tools_has_them_asked_for)
+TEST(tool_list_is_fetched_before_first_call)
 {
 	static const char first[] =
 	    "{\"jsonrpc\":\"2.0\",\"id\":\"tools\",\"result\":{\"tools\":[],"
@@ -216,62 +220,62 @@ TEST(who_did_not_ask_for_the_tools_has_them_asked_for)
 	static const char second[] =
 	    "{\"jsonrpc\":\"2.0\",\"id\":\"tools\",\"result\":{\"tools\":[{"
 	    "\"name\":\"t\",\"annotations\":{\"readOnlyHint\":true}}]}}";
-	struct scene s;
+	struct fixture f;
 
-	begin(&s);
-	say(&s, MODERN("1", "tools/call", ",\"name\":\"t\"")
-	            MODERN("2", "tools/call", ",\"name\":\"t\""));
-	assert_string_equal(done(&s), "POST a\n");
-	assert_true(head_has(&s, "Mcp-Method: tools/list\n"));
-	answer(&s, s.asked, 200, first);
-	assert_string_equal(done(&s), "POST a\n");
-	answer(&s, s.asked, 200, second);
-	assert_string_equal(done(&s), "POST a\nPOST a\n");
-	assert_true(head_has(&s, "Mcp-Method: tools/call\n"));
-	end(&s);
+	setup(&f);
+	client_send(&f, MODERN("1", "tools/call", ",\"name\":\"t\"")
+	                    MODERN("2", "tools/call", ",\"name\":\"t\""));
+	assert_string_equal(drain_trace(&f), "POST a\n");
+	assert_true(has_header(&f, "Mcp-Method: tools/list\n"));
+	respond(&f, f.last_request, 200, first);
+	assert_string_equal(drain_trace(&f), "POST a\n");
+	respond(&f, f.last_request, 200, second);
+	assert_string_equal(drain_trace(&f), "POST a\nPOST a\n");
+	assert_true(has_header(&f, "Mcp-Method: tools/call\n"));
+	teardown(&f);
 }
 
-TEST(a_subscription_goes_on_at_another_node)
+TEST(subscription_resumes_on_another_node)
 {
 	static const char acknowledged[] =
 	    "data: "
 	    "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/subscriptions/acknowledged\"}\n\n";
-	struct scene s;
+	struct fixture f;
 
-	begin(&s);
-	say(&s,
-	    MODERN("4", "subscriptions/listen", ",\"notifications\":{\"toolsListChanged\":true}"));
-	(void)done(&s);
-	head(&s, s.asked, 200, true);
-	body(&s, s.asked, acknowledged);
-	assert_non_null(strstr(done(&s), "acknowledged"));
-	broke(&s, s.asked, true);
-	assert_string_equal(done(&s), "POST b\n");
-	head(&s, s.asked, 200, true);
-	body(&s, s.asked, acknowledged);
-	pass(&s, 1000);
+	setup(&f);
+	client_send(&f, MODERN("4", "subscriptions/listen",
+	                       ",\"notifications\":{\"toolsListChanged\":true}"));
+	(void)drain_trace(&f);
+	respond_headers(&f, f.last_request, 200, true);
+	respond_body(&f, f.last_request, acknowledged);
+	assert_non_null(strstr(drain_trace(&f), "acknowledged"));
+	reset_connection(&f, f.last_request, true);
+	assert_string_equal(drain_trace(&f), "POST b\n");
+	respond_headers(&f, f.last_request, 200, true);
+	respond_body(&f, f.last_request, acknowledged);
+	advance_ms(&f, 1000);
 	assert_string_equal(
-	    done(&s),
+	    drain_trace(&f),
 	    "> {\"jsonrpc\":\"2.0\",\"method\":\"notifications/tools/list_changed\",\"params\":"
 	    "{\"_meta\":{\"io.modelcontextprotocol/subscriptionId\":4}}}\n");
-	end(&s);
+	teardown(&f);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(requests_wait_for_their_session),
-	    cmocka_unit_test(the_rest_of_an_answer_is_read_at_another_node),
-	    cmocka_unit_test(a_call_that_may_have_begun_is_asked_again_under_its_name),
-	    cmocka_unit_test(what_the_cluster_may_have_forgotten_is_not_done_twice),
-	    cmocka_unit_test(mutating_call_is_not_resent_after_its_record_may_have_expired),
-	    cmocka_unit_test(a_lost_session_begins_anew_with_all_that_was_set),
-	    cmocka_unit_test(a_stream_that_was_away_says_that_lists_may_have_changed),
-	    cmocka_unit_test(headers_say_what_the_body_does),
-	    cmocka_unit_test(a_call_without_a_session_has_a_name_too),
-	    cmocka_unit_test(what_is_known_to_read_is_asked_again),
-	    cmocka_unit_test(who_did_not_ask_for_the_tools_has_them_asked_for),
-	    cmocka_unit_test(a_subscription_goes_on_at_another_node),
+	    cmocka_unit_test(response_stream_resumes_on_another_node),
+	    cmocka_unit_test(interrupted_call_is_retried_with_same_idempotency_key),
+	    cmocka_unit_test(mutating_call_is_not_resent_after_too_many_later_calls),
+	    cmocka_unit_test(mutating_call_is_not_resent_after_its_journal_may_have_expired),
+	    cmocka_unit_test(lost_session_is_reinitialized_with_its_settings),
+	    cmocka_unit_test(stream_reconnect_sends_list_changed_notifications),
+	    cmocka_unit_test(mcp_headers_mirror_request_body),
+	    cmocka_unit_test(sessionless_call_has_idempotency_key),
+	    cmocka_unit_test(read_only_call_is_retried),
+	    cmocka_unit_test(tool_list_is_fetched_before_first_call),
+	    cmocka_unit_test(subscription_resumes_on_another_node),
 	};
 
 	return RUN_TESTS(tests);

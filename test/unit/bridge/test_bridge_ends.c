@@ -3,177 +3,177 @@
 
 /* --- Node failures --------------------------------------------------------------------------- */
 
-TEST(a_node_that_is_cut_off_holds_no_call)
+TEST(call_fails_over_when_probe_times_out)
 {
-	struct scene s;
+	struct fixture f;
 	uint64_t probe;
 
-	(void)open_session(&s);
-	say(&s, CALL("7", "t"));
-	(void)done(&s);
-	pass(&s, BRIDGE_WATCH_MS);
-	probe = s.probes[0];
+	(void)open_session(&f);
+	client_send(&f, CALL("7", "t"));
+	(void)drain_trace(&f);
+	advance_ms(&f, BRIDGE_PROBE_INTERVAL_MS);
+	probe = f.probes[0];
 	assert_int_not_equal(probe, 0);
-	pass(&s, BRIDGE_PROBE_MS + 100);
+	advance_ms(&f, BRIDGE_PROBE_TIMEOUT_MS + 100);
 	/* Both the session's stream and the call move to node b. */
-	assert_string_equal(done(&s), "GET b\nPOST b once\n");
-	end(&s);
+	assert_string_equal(drain_trace(&f), "GET b\nPOST b once\n");
+	teardown(&f);
 }
 
-TEST(an_election_is_no_reason_to_leave_a_node)
+TEST(fencing_triggers_failover_but_election_does_not)
 {
-	struct scene s;
+	struct fixture f;
 
-	(void)open_session(&s);
-	say(&s, CALL("7", "t"));
-	pass(&s, BRIDGE_WATCH_MS);
-	answer(&s, s.probes[0], 503, "no_leader: ...");
-	(void)done(&s);
-	say(&s, CALL("8", "t"));
-	assert_string_equal(done(&s), "POST a once\n");
-	pass(&s, BRIDGE_WATCH_MS);
-	answer(&s, s.probes[0], 503, "fenced: ...");
-	(void)done(&s);
-	say(&s, CALL("9", "t"));
-	assert_string_equal(done(&s), "POST b once\n");
-	end(&s);
+	(void)open_session(&f);
+	client_send(&f, CALL("7", "t"));
+	advance_ms(&f, BRIDGE_PROBE_INTERVAL_MS);
+	respond(&f, f.probes[0], 503, "no_leader: ...");
+	(void)drain_trace(&f);
+	client_send(&f, CALL("8", "t"));
+	assert_string_equal(drain_trace(&f), "POST a once\n");
+	advance_ms(&f, BRIDGE_PROBE_INTERVAL_MS);
+	respond(&f, f.probes[0], 503, "fenced: ...");
+	(void)drain_trace(&f);
+	client_send(&f, CALL("9", "t"));
+	assert_string_equal(drain_trace(&f), "POST b once\n");
+	teardown(&f);
 }
 
-TEST(nobody_waits_for_ever)
+TEST(request_times_out_when_all_nodes_fail)
 {
-	struct scene s;
+	struct fixture f;
 
-	begin(&s);
-	say(&s, MODERN("1", "ping", ""));
-	run(&s);
-	for (int i = 0; i < 1000 && s.trace.len < 1 << 20; i++) {
-		broke(&s, s.asked, false);
-		pass(&s, 50);
-		if (strstr(buf_text(&s.trace), "> ") != NULL)
+	setup(&f);
+	client_send(&f, MODERN("1", "ping", ""));
+	drain_actions(&f);
+	for (int i = 0; i < 1000 && f.trace.len < 1 << 20; i++) {
+		reset_connection(&f, f.last_request, false);
+		advance_ms(&f, 50);
+		if (strstr(buf_text(&f.trace), "> ") != NULL)
 			break;
 	}
-	assert_non_null(strstr(done(&s), "> {\"jsonrpc\":\"2.0\",\"id\":1,\"error\":"));
-	assert_in_range(s.now_ms, BRIDGE_GIVE_UP_MS, BRIDGE_GIVE_UP_MS + 5000);
-	end(&s);
+	assert_non_null(strstr(drain_trace(&f), "> {\"jsonrpc\":\"2.0\",\"id\":1,\"error\":"));
+	assert_in_range(f.now_ms, BRIDGE_RETRY_TIMEOUT_MS, BRIDGE_RETRY_TIMEOUT_MS + 5000);
+	teardown(&f);
 }
 
-TEST(refusals_are_told_with_the_id_of_their_request)
+TEST(rejection_is_reported_with_request_id)
 {
-	struct scene s;
+	struct fixture f;
 
-	begin(&s);
-	say(&s, MODERN("1", "nothing", ""));
-	(void)done(&s);
-	answer(&s, s.asked, 404,
-	       "{\"jsonrpc\":\"2.0\",\"id\":null,\"error\":{\"code\":-32601,\"message\":\"no\"}}");
+	setup(&f);
+	client_send(&f, MODERN("1", "nothing", ""));
+	(void)drain_trace(&f);
+	respond(&f, f.last_request, 404,
+	        "{\"jsonrpc\":\"2.0\",\"id\":null,\"error\":{\"code\":-32601,\"message\":\"no\"}}");
 	assert_string_equal(
-	    done(&s),
+	    drain_trace(&f),
 	    "> {\"jsonrpc\":\"2.0\",\"id\":1,\"error\":{\"code\":-32601,\"message\":\"no\"}}\n");
-	say(&s, MODERN("2", "ping", ""));
-	(void)done(&s);
-	answer(&s, s.asked, 401, "");
-	assert_non_null(strstr(done(&s), "ERLMCP_MCP_TOKEN"));
-	end(&s);
+	client_send(&f, MODERN("2", "ping", ""));
+	(void)drain_trace(&f);
+	respond(&f, f.last_request, 401, "");
+	assert_non_null(strstr(drain_trace(&f), "ERLMCP_MCP_TOKEN"));
+	teardown(&f);
 }
 
 /* --- Client input ---------------------------------------------------------------------------- */
 
-TEST(what_is_no_message_is_refused)
+TEST(invalid_json_rpc_is_rejected)
 {
-	struct scene s;
+	struct fixture f;
 
-	begin(&s);
-	say(&s, "\r\n{\"jsonrpc\":\"2.0\",\"id\":3}\nnothing");
-	assert_non_null(strstr(done(&s), "\"id\":3,\"error\":{\"code\":-32600"));
-	say(&s, " at all\n");
-	assert_non_null(strstr(done(&s), "\"id\":null,\"error\":{\"code\":-32700"));
-	end(&s);
+	setup(&f);
+	client_send(&f, "\r\n{\"jsonrpc\":\"2.0\",\"id\":3}\nnothing");
+	assert_non_null(strstr(drain_trace(&f), "\"id\":3,\"error\":{\"code\":-32600"));
+	client_send(&f, " at all\n");
+	assert_non_null(strstr(drain_trace(&f), "\"id\":null,\"error\":{\"code\":-32700"));
+	teardown(&f);
 }
 
-TEST(messages_in_one_array_are_asked_one_by_one)
+TEST(batch_is_split_into_separate_requests)
 {
 	static const char batch[] = "[" DONE("1") "," DONE("2") "]\n";
-	struct scene s;
+	struct fixture f;
 
-	begin(&s);
-	say(&s, batch);
-	assert_non_null(strstr(done(&s), "\"code\":-32600"));
-	say(&s, INITIALIZE);
-	(void)done(&s);
-	answer(&s, s.asked, 200,
-	       "{\"jsonrpc\":\"2.0\",\"id\":0,\"result\":{\"protocolVersion\":\"2025-03-26\"}}");
-	(void)done(&s);
-	say(&s, batch);
-	assert_string_equal(done(&s), "POST a\nPOST a\n");
-	end(&s);
+	setup(&f);
+	client_send(&f, batch);
+	assert_non_null(strstr(drain_trace(&f), "\"code\":-32600"));
+	client_send(&f, INITIALIZE);
+	(void)drain_trace(&f);
+	respond(&f, f.last_request, 200,
+	        "{\"jsonrpc\":\"2.0\",\"id\":0,\"result\":{\"protocolVersion\":\"2025-03-26\"}}");
+	(void)drain_trace(&f);
+	client_send(&f, batch);
+	assert_string_equal(drain_trace(&f), "POST a\nPOST a\n");
+	teardown(&f);
 }
 
-TEST(a_cancelled_call_is_not_answered)
+TEST(canceled_call_gets_no_response)
 {
 	static const char cancel[] = "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/cancelled\","
 	                             "\"params\":{\"requestId\":7}}\n";
-	struct scene s;
+	struct fixture f;
 	uint64_t call;
 
-	(void)open_session(&s);
-	say(&s, CALL("7", "t"));
-	(void)done(&s);
-	call = s.asked;
-	say(&s, cancel);
-	assert_string_equal(done(&s), "POST a\n");
-	answer(&s, s.asked, 202, "");
+	(void)open_session(&f);
+	client_send(&f, CALL("7", "t"));
+	(void)drain_trace(&f);
+	call = f.last_request;
+	client_send(&f, cancel);
+	assert_string_equal(drain_trace(&f), "POST a\n");
+	respond(&f, f.last_request, 202, "");
 	/* The call reached the node after its cancellation, so the cancellation is sent again. */
-	head(&s, call, 200, true);
-	assert_string_equal(done(&s), "POST a\n");
-	body(&s, call, "data: " DONE("7") "\n\n");
-	assert_string_equal(done(&s), "");
+	respond_headers(&f, call, 200, true);
+	assert_string_equal(drain_trace(&f), "POST a\n");
+	respond_body(&f, call, "data: " DONE("7") "\n\n");
+	assert_string_equal(drain_trace(&f), "");
 	/* A sessionless call is canceled by closing its connection. */
-	list_tools(&s);
-	say(&s, MODERN("7", "tools/call", ",\"name\":\"write\""));
-	(void)done(&s);
-	call = s.asked;
-	say(&s, cancel);
-	assert_string_equal(done(&s), "");
-	answer(&s, call, 200, DONE("7"));
-	assert_string_equal(done(&s), "");
-	end(&s);
+	list_tools(&f);
+	client_send(&f, MODERN("7", "tools/call", ",\"name\":\"write\""));
+	(void)drain_trace(&f);
+	call = f.last_request;
+	client_send(&f, cancel);
+	assert_string_equal(drain_trace(&f), "");
+	respond(&f, call, 200, DONE("7"));
+	assert_string_equal(drain_trace(&f), "");
+	teardown(&f);
 }
 
-TEST(the_end_of_the_input_ends_the_session)
+TEST(end_of_input_deletes_session)
 {
-	struct scene s;
+	struct fixture f;
 
-	(void)open_session(&s);
-	say(&s, CALL("7", "t"));
-	(void)done(&s);
-	bridge_input_ended(s.b, s.now_ms, true);
-	assert_string_equal(done(&s), "");
-	answer(&s, s.asked, 200, DONE("7"));
-	assert_string_equal(done(&s), "> " DONE("7") "\nDELETE a\n");
-	assert_false(s.ended);
-	answer(&s, s.asked, 202, "");
-	run(&s);
-	assert_true(s.ended);
-	end(&s);
+	(void)open_session(&f);
+	client_send(&f, CALL("7", "t"));
+	(void)drain_trace(&f);
+	bridge_on_input_eof(f.b, f.now_ms, true);
+	assert_string_equal(drain_trace(&f), "");
+	respond(&f, f.last_request, 200, DONE("7"));
+	assert_string_equal(drain_trace(&f), "> " DONE("7") "\nDELETE a\n");
+	assert_false(f.ended);
+	respond(&f, f.last_request, 202, "");
+	drain_actions(&f);
+	assert_true(f.ended);
+	teardown(&f);
 }
 
-TEST(a_session_that_cannot_be_ended_ends_by_itself)
+TEST(bridge_exits_when_session_delete_times_out)
 {
-	struct scene s;
+	struct fixture f;
 
-	(void)open_session(&s);
-	say(&s, CALL("7", "t"));
-	(void)done(&s);
-	bridge_input_ended(s.b, s.now_ms, false);
+	(void)open_session(&f);
+	client_send(&f, CALL("7", "t"));
+	(void)drain_trace(&f);
+	bridge_on_input_eof(f.b, f.now_ms, false);
 	/* The bridge stops waiting for the result of the call. */
-	assert_non_null(strstr(done(&s), "Outcome unknown"));
-	assert_true(s.asked != 0 && !s.ended);
-	pass(&s, BRIDGE_LEAVE_MS);
-	assert_true(s.ended);
-	end(&s);
+	assert_non_null(strstr(drain_trace(&f), "Outcome unknown"));
+	assert_true(f.last_request != 0 && !f.ended);
+	advance_ms(&f, BRIDGE_CLOSE_TIMEOUT_MS);
+	assert_true(f.ended);
+	teardown(&f);
 }
 
-TEST(wrong_urls_and_tokens_are_refused)
+TEST(invalid_urls_and_tokens_are_rejected)
 {
 	static const char *const wrong[] = {"localhost:8080", "http://", "http://a b/",
 	                                    "ftp://a/mcp"};
@@ -192,16 +192,16 @@ TEST(wrong_urls_and_tokens_are_refused)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_node_that_is_cut_off_holds_no_call),
-	    cmocka_unit_test(an_election_is_no_reason_to_leave_a_node),
-	    cmocka_unit_test(nobody_waits_for_ever),
-	    cmocka_unit_test(refusals_are_told_with_the_id_of_their_request),
-	    cmocka_unit_test(what_is_no_message_is_refused),
-	    cmocka_unit_test(messages_in_one_array_are_asked_one_by_one),
-	    cmocka_unit_test(a_cancelled_call_is_not_answered),
-	    cmocka_unit_test(the_end_of_the_input_ends_the_session),
-	    cmocka_unit_test(a_session_that_cannot_be_ended_ends_by_itself),
-	    cmocka_unit_test(wrong_urls_and_tokens_are_refused),
+	    cmocka_unit_test(call_fails_over_when_probe_times_out),
+	    cmocka_unit_test(fencing_triggers_failover_but_election_does_not),
+	    cmocka_unit_test(request_times_out_when_all_nodes_fail),
+	    cmocka_unit_test(rejection_is_reported_with_request_id),
+	    cmocka_unit_test(invalid_json_rpc_is_rejected),
+	    cmocka_unit_test(batch_is_split_into_separate_requests),
+	    cmocka_unit_test(canceled_call_gets_no_response),
+	    cmocka_unit_test(end_of_input_deletes_session),
+	    cmocka_unit_test(bridge_exits_when_session_delete_times_out),
+	    cmocka_unit_test(invalid_urls_and_tokens_are_rejected),
 	};
 
 	return RUN_TESTS(tests);

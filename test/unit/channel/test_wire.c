@@ -3,8 +3,8 @@
 #include "channel/wire.h"
 #include "testing.h"
 
-static const uint8_t nonce[CLIENT_NONCE] = {1, 2, 3};
-static const uint8_t proof[CLIENT_PROOF] = {4, 5, 6};
+static const uint8_t nonce[CLIENT_NONCE_SIZE] = {1, 2, 3};
+static const uint8_t proof[CLIENT_PROOF_SIZE] = {4, 5, 6};
 static const uint8_t id[16] = {7, 8, 9};
 
 static const struct client_frame frames[] = {
@@ -17,24 +17,24 @@ static const struct client_frame frames[] = {
     {.type = CLIENT_WELCOME, .proof = proof},
     {.type = CLIENT_REFUSED, .bytes = (const uint8_t *)"no", .len = 2},
     {.type = CLIENT_WRITE, .tag = UINT64_MAX, .bytes = (const uint8_t *)"command", .len = 7},
-    {.type = CLIENT_READ, .tag = 1, .id = id, .bytes = (const uint8_t *)"key", .len = 3},
+    {.type = CLIENT_READ, .tag = 1, .session_id = id, .bytes = (const uint8_t *)"key", .len = 3},
     {.type = CLIENT_DONE, .tag = 2, .outcome = CLIENT_UNKNOWN},
     {.type = CLIENT_DONE, .tag = 3, .bytes = (const uint8_t *)"v\0w", .len = 3},
 };
 
 enum { FRAMES = sizeof frames / sizeof frames[0] };
 
-static void assert_bytes(const uint8_t *is, const uint8_t *wanted, size_t len)
+static void assert_bytes(const uint8_t *actual, const uint8_t *expected, size_t len)
 {
-	if (wanted != NULL)
-		assert_memory_equal(is, wanted, len);
+	if (expected != NULL)
+		assert_memory_equal(actual, expected, len);
 }
 
-TEST(every_frame_is_read_back)
+TEST(every_frame_type_round_trips)
 {
 	for (size_t i = 0; i < FRAMES; i++) {
 		const struct client_frame *f = &frames[i];
-		struct client_frame back;
+		struct client_frame decoded;
 		struct buf b;
 		size_t len;
 
@@ -42,34 +42,34 @@ TEST(every_frame_is_read_back)
 		client_frame_encode(&b, f);
 		assert_int_equal(client_frame_length(b.base, b.len, CLIENT_FRAME_MAX, &len), ST_OK);
 		assert_int_equal(len, b.len);
-		assert_int_equal(client_frame_decode(b.base, b.len, &back), ST_OK);
-		assert_int_equal(back.type, f->type);
-		assert_true(back.tag == f->tag);
-		assert_int_equal(back.version, f->version);
-		assert_int_equal(back.outcome, f->outcome);
-		assert_int_equal(back.len, f->len);
-		assert_bytes(back.bytes, f->bytes, f->len);
-		assert_bytes(back.nonce, f->nonce, CLIENT_NONCE);
-		assert_bytes(back.proof, f->proof, CLIENT_PROOF);
-		assert_bytes(back.id, f->id, sizeof id);
+		assert_int_equal(client_frame_decode(b.base, b.len, &decoded), ST_OK);
+		assert_int_equal(decoded.type, f->type);
+		assert_true(decoded.tag == f->tag);
+		assert_int_equal(decoded.version, f->version);
+		assert_int_equal(decoded.outcome, f->outcome);
+		assert_int_equal(decoded.len, f->len);
+		assert_bytes(decoded.bytes, f->bytes, f->len);
+		assert_bytes(decoded.nonce, f->nonce, CLIENT_NONCE_SIZE);
+		assert_bytes(decoded.proof, f->proof, CLIENT_PROOF_SIZE);
+		assert_bytes(decoded.session_id, f->session_id, sizeof id);
 		buf_close(&b);
 	}
 }
 
-TEST(a_read_is_these_bytes)
+TEST(read_frame_has_expected_encoding)
 {
-	static const uint8_t wanted[] = {0, 0, 0, 28, 17, 0, 0, 0, 0, 0, 0, 0, 1, 7,   8,   9,
-	                                 0, 0, 0, 0,  0,  0, 0, 0, 0, 0, 0, 0, 0, 'k', 'e', 'y'};
+	static const uint8_t expected[] = {0, 0, 0, 28, 17, 0, 0, 0, 0, 0, 0, 0, 1, 7,   8,   9,
+	                                   0, 0, 0, 0,  0,  0, 0, 0, 0, 0, 0, 0, 0, 'k', 'e', 'y'};
 	struct buf b;
 
 	buf_init(&b, 4096);
 	client_frame_encode(&b, &frames[5]);
-	assert_int_equal(b.len, sizeof wanted);
-	assert_memory_equal(b.base, wanted, sizeof wanted);
+	assert_int_equal(b.len, sizeof expected);
+	assert_memory_equal(b.base, expected, sizeof expected);
 	buf_close(&b);
 }
 
-TEST(a_frame_that_is_not_all_there_is_waited_for)
+TEST(partial_frame_needs_more_input)
 {
 	struct buf b;
 	size_t len;
@@ -81,10 +81,10 @@ TEST(a_frame_that_is_not_all_there_is_waited_for)
 	buf_close(&b);
 }
 
-TEST(a_body_that_is_too_short_is_malformed)
+TEST(truncated_body_is_malformed)
 {
 	for (size_t i = 0; i < FRAMES; i++) {
-		struct client_frame back;
+		struct client_frame decoded;
 		struct buf b;
 
 		buf_init(&b, 4096);
@@ -92,11 +92,11 @@ TEST(a_body_that_is_too_short_is_malformed)
 		/* Truncate the fixed fields and adjust the length prefix, so that the frame appears
 		 * complete. */
 		for (size_t n = 5; n < b.len - frames[i].len; n++) {
-			const uint8_t head = b.base[3];
+			const uint8_t saved_len = b.base[3];
 
 			b.base[3] = (uint8_t)(n - 4);
-			assert_int_equal(client_frame_decode(b.base, n, &back), ST_MALFORMED);
-			b.base[3] = head;
+			assert_int_equal(client_frame_decode(b.base, n, &decoded), ST_MALFORMED);
+			b.base[3] = saved_len;
 		}
 		buf_close(&b);
 	}
@@ -104,38 +104,37 @@ TEST(a_body_that_is_too_short_is_malformed)
 
 TEST(limits_and_types_are_checked)
 {
-	static const uint8_t long_one[] = {0, 2, 0, 1, 16};
+	static const uint8_t oversized[] = {0, 2, 0, 1, 16};
 	static const uint8_t unknown[] = {0, 0, 0, 1, 99};
-	static const uint8_t nothing[] = {0, 0, 0, 0};
-	struct client_frame back;
+	static const uint8_t empty[] = {0, 0, 0, 0};
+	struct client_frame decoded;
 	size_t len;
 
-	assert_int_equal(client_frame_length(long_one, sizeof long_one, CLIENT_FRAME_MAX, &len),
+	assert_int_equal(client_frame_length(oversized, sizeof oversized, CLIENT_FRAME_MAX, &len),
 	                 ST_LIMIT);
-	assert_int_equal(client_frame_decode(unknown, sizeof unknown, &back), ST_UNSUPPORTED);
-	assert_int_equal(client_frame_length(nothing, sizeof nothing, CLIENT_FRAME_MAX, &len),
-	                 ST_OK);
-	assert_int_equal(client_frame_decode(nothing, sizeof nothing, &back), ST_MALFORMED);
+	assert_int_equal(client_frame_decode(unknown, sizeof unknown, &decoded), ST_UNSUPPORTED);
+	assert_int_equal(client_frame_length(empty, sizeof empty, CLIENT_FRAME_MAX, &len), ST_OK);
+	assert_int_equal(client_frame_decode(empty, sizeof empty, &decoded), ST_MALFORMED);
 }
 
-TEST(a_proof_is_good_for_one_side_one_cookie_and_these_nonces)
+TEST(proof_is_bound_to_role_cookie_and_nonces)
 {
-	uint8_t other_nonce[CLIENT_NONCE] = {9};
-	uint8_t one[CLIENT_PROOF];
-	uint8_t two[CLIENT_PROOF];
+	uint8_t other_nonce[CLIENT_NONCE_SIZE] = {9};
+	uint8_t one[CLIENT_PROOF_SIZE];
+	uint8_t two[CLIENT_PROOF_SIZE];
 
-	assert_int_equal(client_proof("cookie", false, nonce, other_nonce, one), ST_OK);
-	assert_int_equal(client_proof("cookie", false, nonce, other_nonce, two), ST_OK);
+	assert_int_equal(client_proof_compute("cookie", false, nonce, other_nonce, one), ST_OK);
+	assert_int_equal(client_proof_compute("cookie", false, nonce, other_nonce, two), ST_OK);
 	assert_true(client_proof_equal(one, two));
-	assert_int_equal(client_proof("cookie", true, nonce, other_nonce, two), ST_OK);
+	assert_int_equal(client_proof_compute("cookie", true, nonce, other_nonce, two), ST_OK);
 	assert_false(client_proof_equal(one, two));
-	assert_int_equal(client_proof("Cookie", false, nonce, other_nonce, two), ST_OK);
+	assert_int_equal(client_proof_compute("Cookie", false, nonce, other_nonce, two), ST_OK);
 	assert_false(client_proof_equal(one, two));
-	assert_int_equal(client_proof("cookie", false, other_nonce, nonce, two), ST_OK);
+	assert_int_equal(client_proof_compute("cookie", false, other_nonce, nonce, two), ST_OK);
 	assert_false(client_proof_equal(one, two));
 }
 
-TEST(every_outcome_has_a_text)
+TEST(every_outcome_has_a_description)
 {
 	for (unsigned i = 0; i <= CLIENT_INVALID; i++)
 		assert_non_null(client_outcome_text(i));
@@ -145,13 +144,13 @@ TEST(every_outcome_has_a_text)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(every_frame_is_read_back),
-	    cmocka_unit_test(a_read_is_these_bytes),
-	    cmocka_unit_test(a_frame_that_is_not_all_there_is_waited_for),
-	    cmocka_unit_test(a_body_that_is_too_short_is_malformed),
+	    cmocka_unit_test(every_frame_type_round_trips),
+	    cmocka_unit_test(read_frame_has_expected_encoding),
+	    cmocka_unit_test(partial_frame_needs_more_input),
+	    cmocka_unit_test(truncated_body_is_malformed),
 	    cmocka_unit_test(limits_and_types_are_checked),
-	    cmocka_unit_test(a_proof_is_good_for_one_side_one_cookie_and_these_nonces),
-	    cmocka_unit_test(every_outcome_has_a_text),
+	    cmocka_unit_test(proof_is_bound_to_role_cookie_and_nonces),
+	    cmocka_unit_test(every_outcome_has_a_description),
 	};
 
 	return RUN_TESTS(tests);

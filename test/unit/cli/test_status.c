@@ -34,7 +34,7 @@ static const char degraded[] =
     "{\"from\":\"erlmcp@n1\",\"to\":\"erlmcp@n3\",\"up\":null,\"age_ms\":null}],"
     "\"disagreements\":[],\"alarms\":[" ALARM "]}\n";
 
-static enum status render(const char *json, bool colour, bool everything, struct buf *b)
+static enum status render(const char *json, bool color, bool verbose, struct buf *b)
 {
 	struct buf in;
 	enum status st;
@@ -42,12 +42,12 @@ static enum status render(const char *json, bool colour, bool everything, struct
 	buf_init(&in, 65536);
 	buf_init(b, 65536);
 	buf_bytes(&in, json, strlen(json));
-	st = show_text(&in, colour, everything, b);
+	st = cli_status_render(&in, color, verbose, b);
 	buf_close(&in);
 	return st;
 }
 
-TEST(a_degraded_cluster_reads_like_this)
+TEST(degraded_cluster_has_expected_output)
 {
 	struct buf b;
 
@@ -81,7 +81,7 @@ TEST(a_degraded_cluster_reads_like_this)
 	buf_close(&b);
 }
 
-static const char cut_off[] =
+static const char partitioned[] =
     "{\"node\":\"erlmcp@n1\",\"state\":\"fenced\",\"why\":\"1 in sight\",\"state_age_ms\":4200.1,"
     "\"countdown_left_ms\":0,\"raft\":{\"term\":5,\"lease_left_ms\":0.0},\"members\":["
     "{\"name\":\"erlmcp@n1\",\"role\":\"candidate\",\"self\":true,\"heard\":true,"
@@ -92,11 +92,11 @@ static const char cut_off[] =
     "\"state\":null,\"last_contact_ms\":null,\"rtt_us\":null,\"lag\":null}]}";
 
 /* A partitioned node cannot know whether n2 has become leader or what has been committed since. */
-TEST(a_node_that_is_cut_off_says_nothing_that_it_cannot_know)
+TEST(partitioned_node_omits_stale_peer_state)
 {
 	struct buf b;
 
-	assert_int_equal(render(cut_off, false, false, &b), ST_OK);
+	assert_int_equal(render(partitioned, false, false, &b), ST_OK);
 	assert_string_equal(
 	    buf_text(&b),
 	    "erlmcp@n1: fenced for 4.2 s\n"
@@ -111,7 +111,7 @@ TEST(a_node_that_is_cut_off_says_nothing_that_it_cannot_know)
 }
 
 /* Long node names are common in Kubernetes. They must not be truncated or make a line too long. */
-TEST(long_names_stand_on_lines_of_their_own)
+TEST(long_names_are_printed_on_separate_lines)
 {
 	static const char status[] =
 	    "{\"state\":\"serving\",\"members\":["
@@ -129,7 +129,7 @@ TEST(long_names_stand_on_lines_of_their_own)
 }
 
 /* A rejected member is running, so it must not be shown as unreachable or partitioned. */
-TEST(a_member_that_is_refused_is_told_as_that)
+TEST(rejected_member_is_not_shown_as_unreachable)
 {
 	static const char status[] =
 	    "{\"state\":\"degraded\",\"members\":["
@@ -148,7 +148,7 @@ TEST(a_member_that_is_refused_is_told_as_that)
 	buf_close(&b);
 }
 
-TEST(the_summary_is_the_verdict_and_the_members)
+TEST(summary_omits_connectivity_matrix)
 {
 	struct buf b;
 
@@ -159,7 +159,7 @@ TEST(the_summary_is_the_verdict_and_the_members)
 	buf_close(&b);
 }
 
-TEST(colour_only_where_it_is_asked_for)
+TEST(color_is_used_when_enabled)
 {
 	struct buf b;
 
@@ -168,7 +168,7 @@ TEST(colour_only_where_it_is_asked_for)
 	buf_close(&b);
 }
 
-TEST(what_is_no_status_is_told)
+TEST(malformed_status_is_rejected)
 {
 	static const char *const bad[] = {
 	    "", "[]", "{}", "{\"state\":3}", "{\"state\":\"serving\"", "null"};
@@ -180,7 +180,7 @@ TEST(what_is_no_status_is_told)
 	}
 }
 
-TEST(long_sentences_are_broken_at_80_columns)
+TEST(long_text_wraps_at_80_columns)
 {
 	char text[600] = "{\"node\":\"a@b\",\"state\":\"fenced\",\"why\":\"";
 	const char *line;
@@ -207,7 +207,7 @@ TEST(missing_fields_are_shown_as_unknown)
 	buf_close(&b);
 }
 
-TEST(limits_are_shown_when_they_are_nearly_used_up_or_were_hit)
+TEST(limits_are_shown_when_nearly_reached_or_exceeded)
 {
 	static const char status[] =
 	    "{\"state\":\"serving\",\"limits\":["
@@ -230,7 +230,7 @@ TEST(limits_are_shown_when_they_are_nearly_used_up_or_were_hit)
 	buf_close(&b);
 }
 
-TEST(a_member_that_is_known_to_be_dead_is_not_cut_off)
+TEST(dead_member_is_not_shown_as_partitioned)
 {
 	static const char status[] =
 	    "{\"state\":\"degraded\",\"members\":[{\"name\":\"a\",\"self\":true},"
@@ -248,17 +248,17 @@ TEST(a_member_that_is_known_to_be_dead_is_not_cut_off)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_degraded_cluster_reads_like_this),
-	    cmocka_unit_test(a_node_that_is_cut_off_says_nothing_that_it_cannot_know),
-	    cmocka_unit_test(long_names_stand_on_lines_of_their_own),
-	    cmocka_unit_test(a_member_that_is_refused_is_told_as_that),
-	    cmocka_unit_test(the_summary_is_the_verdict_and_the_members),
-	    cmocka_unit_test(colour_only_where_it_is_asked_for),
-	    cmocka_unit_test(what_is_no_status_is_told),
-	    cmocka_unit_test(long_sentences_are_broken_at_80_columns),
+	    cmocka_unit_test(degraded_cluster_has_expected_output),
+	    cmocka_unit_test(partitioned_node_omits_stale_peer_state),
+	    cmocka_unit_test(long_names_are_printed_on_separate_lines),
+	    cmocka_unit_test(rejected_member_is_not_shown_as_unreachable),
+	    cmocka_unit_test(summary_omits_connectivity_matrix),
+	    cmocka_unit_test(color_is_used_when_enabled),
+	    cmocka_unit_test(malformed_status_is_rejected),
+	    cmocka_unit_test(long_text_wraps_at_80_columns),
 	    cmocka_unit_test(missing_fields_are_shown_as_unknown),
-	    cmocka_unit_test(limits_are_shown_when_they_are_nearly_used_up_or_were_hit),
-	    cmocka_unit_test(a_member_that_is_known_to_be_dead_is_not_cut_off),
+	    cmocka_unit_test(limits_are_shown_when_nearly_reached_or_exceeded),
+	    cmocka_unit_test(dead_member_is_not_shown_as_partitioned),
 	};
 
 	return RUN_TESTS(tests);

@@ -8,30 +8,30 @@
 
 enum { TERM = 5, CLUSTER = 77 };
 
-static void name_of(char peer, char *ret)
+static void format_peer_name(char peer, char *ret)
 {
 	(void)snprintf(ret, NODE_NAME_MAX, "erlmcp@%c", peer);
 }
 
-static uint64_t id_of(char peer)
+static uint64_t peer_raft_id(char peer)
 {
 	return (uint64_t)(peer - 'a') + 1;
 }
 
 /* Fill in the fields common to all events and pass the event to the cluster module. */
-static void step(struct one_room *r, char peer, struct cluster_event ev)
+static void deliver_event(struct node_fixture *f, char peer, struct cluster_event ev)
 {
 	char name[NODE_NAME_MAX];
 
-	name_of(peer, name);
-	ev.now_us = r->now_us;
-	ev.raft = &r->view;
+	format_peer_name(peer, name);
+	ev.now_us = f->now_us;
+	ev.raft = &f->view;
 	ev.peer = name;
 	ev.random = 1234;
-	cluster_step(r->c, &ev, &r->actions);
+	cluster_step(f->c, &ev, &f->actions);
 }
 
-void room_open(struct one_room *r, size_t n, unsigned quorum_size, bool leads)
+void fixture_open(struct node_fixture *f, size_t n, unsigned quorum_size, bool is_leader)
 {
 	struct cluster_config config = {
 	    .self = "erlmcp@a",
@@ -44,67 +44,70 @@ void room_open(struct one_room *r, size_t n, unsigned quorum_size, bool leads)
 	    .promise_max_us = 300000,
 	};
 	struct identity id = {
-	    .state = IDENTITY_FOUNDER,
+	    .state = IDENTITY_BOOTSTRAPPED,
 	    .cluster_id = CLUSTER,
 	    .raft_id = 1,
 	    .boot = 1,
 	    .promise_max_ms = 300,
 	};
-	struct fault fault;
+	struct parse_error fault;
 
-	memset(r, 0, sizeof *r);
-	r->now_us = ROOM_START_US;
-	r->run = 1;
-	r->view = (struct raft_view){
+	memset(f, 0, sizeof *f);
+	f->now_us = FIXTURE_START_US;
+	f->run_id = 1;
+	f->view = (struct raft_view){
 	    .started = true,
-	    .role = leads ? ROLE_LEADER : ROLE_FOLLOWER,
+	    .role = is_leader ? ROLE_LEADER : ROLE_FOLLOWER,
 	    .self_id = 1,
-	    .leader_id = leads ? 1 : 2,
+	    .leader_id = is_leader ? 1 : 2,
 	    .term = TERM,
 	    .commit = 10,
 	    .last_stored = 10,
 	    .last_applied = 10,
-	    .term_committed = leads,
-	    .promise_us = leads ? 0 : 200000,
+	    .term_committed = is_leader,
+	    .promise_us = is_leader ? 0 : 200000,
 	    .n_voters = n,
 	    .n_members = n,
 	};
 	for (size_t i = 0; i < n; i++) {
 		char peer = (char)('a' + (char)i);
 
-		name_of(peer, config.expected[i]);
-		name_of(peer, r->view.members[i].name);
-		r->view.members[i].id = id_of(peer);
-		r->view.members[i].voter = true;
+		format_peer_name(peer, config.expected[i]);
+		format_peer_name(peer, f->view.members[i].name);
+		f->view.members[i].id = peer_raft_id(peer);
+		f->view.members[i].voter = true;
 	}
-	if (cluster_new(&config, &id, r->now_us, &fault, &r->c) != ST_OK)
-		fail_msg("%s", fault.what);
+	if (cluster_new(&config, &id, f->now_us, &fault, &f->c) != ST_OK)
+		fail_msg("%s", fault.reason);
 	for (size_t i = 1; i < n; i++)
-		room_link(r, CLUSTER_LINK_UP, (char)('a' + (char)i), 1);
+		fixture_link_event(f, CLUSTER_LINK_UP, (char)('a' + (char)i), 1);
 }
 
-void room_link(struct one_room *r, enum cluster_event_type type, char peer, uint64_t epoch)
+void fixture_link_event(struct node_fixture *f, enum cluster_event_type type, char peer,
+                        uint64_t epoch)
 {
-	step(r, peer, (struct cluster_event){.type = type, .epoch = epoch});
+	deliver_event(f, peer, (struct cluster_event){.type = type, .epoch = epoch});
 }
 
-void room_link_life(struct one_room *r, char peer, uint64_t epoch, const struct link_ends *ends)
+void fixture_liveness_up(struct node_fixture *f, char peer, uint64_t epoch,
+                         const struct link_endpoints *ends)
 {
-	step(r, peer,
-	     (struct cluster_event){.type = CLUSTER_LINK_LIFE, .epoch = epoch, .ends = *ends});
+	deliver_event(
+	    f, peer,
+	    (struct cluster_event){.type = CLUSTER_LIVENESS_UP, .epoch = epoch, .ends = *ends});
 }
 
-void room_close(struct one_room *r)
+void fixture_close(struct node_fixture *f)
 {
-	cluster_free(r->c);
+	cluster_free(f->c);
 }
 
-void room_tick(struct one_room *r)
+void fixture_tick(struct node_fixture *f)
 {
-	step(r, 'a', (struct cluster_event){.type = CLUSTER_TICK});
+	deliver_event(f, 'a', (struct cluster_event){.type = CLUSTER_TICK});
 }
 
-struct wire_heartbeat room_heartbeat(const struct one_room *r, char peer)
+struct wire_heartbeat fixture_make_heartbeat(const struct node_fixture *f, char peer)
 {
 	struct wire_heartbeat heartbeat;
 	char name[NODE_NAME_MAX];
@@ -112,77 +115,78 @@ struct wire_heartbeat room_heartbeat(const struct one_room *r, char peer)
 	memset(&heartbeat, 0, sizeof heartbeat);
 	heartbeat.state = CLUSTER_SERVING;
 	heartbeat.sent_us = 1;
-	heartbeat.echo_us = r->now_us;
+	heartbeat.echo_us = f->now_us;
 	heartbeat.started = true;
-	heartbeat.role = r->view.leader_id == id_of(peer) ? ROLE_LEADER : ROLE_FOLLOWER;
+	heartbeat.role = f->view.leader_id == peer_raft_id(peer) ? ROLE_LEADER : ROLE_FOLLOWER;
 	heartbeat.term = TERM;
-	heartbeat.leader_id = r->view.leader_id;
+	heartbeat.leader_id = f->view.leader_id;
 	heartbeat.commit = 10;
 	heartbeat.applied = 10;
 	heartbeat.last_stored = 10;
 	heartbeat.n = 2;
-	name_of(peer, name);
-	heartbeat.names[0] = wire_name_hash(name);
-	heartbeat.names[1] = wire_name_hash("erlmcp@a");
+	format_peer_name(peer, name);
+	heartbeat.name_hashes[0] = wire_name_hash(name);
+	heartbeat.name_hashes[1] = wire_name_hash("erlmcp@a");
 	heartbeat.rows[0].version = 1;
 	heartbeat.rows[0].edges[1].up = true; /* the peer receives this node's heartbeats */
 	heartbeat.rows[1].age_ms = WIRE_AGE_UNKNOWN;
 	return heartbeat;
 }
 
-void room_message(struct one_room *r, char peer, uint64_t epoch, enum wire_type type,
-                  const struct buf *body)
+void fixture_recv_message(struct node_fixture *f, char peer, uint64_t epoch, enum wire_type type,
+                          const struct buf *body)
 {
-	const struct wire_head head = {
+	const struct wire_header head = {
 	    .type = type,
 	    .cluster_id = CLUSTER,
-	    .raft_id = id_of(peer),
-	    .boot = 1,
-	    .run = r->run,
-	    .identity = IDENTITY_FOUNDER,
+	    .raft_id = peer_raft_id(peer),
+	    .boot_count = 1,
+	    .run_id = f->run_id,
+	    .identity = IDENTITY_BOOTSTRAPPED,
 	};
 	struct buf b;
 
 	buf_init(&b, CLUSTER_MESSAGE_MAX);
-	wire_put_head(&b, &head);
+	wire_put_header(&b, &head);
 	buf_bytes(&b, body->base, body->len);
 	assert(buf_status(&b) == ST_OK);
-	step(r, peer,
-	     (struct cluster_event){
-	         .type = CLUSTER_MESSAGE, .epoch = epoch, .bytes = b.base, .len = b.len});
+	deliver_event(f, peer,
+	              (struct cluster_event){
+	                  .type = CLUSTER_MESSAGE, .epoch = epoch, .bytes = b.base, .len = b.len});
 	buf_close(&b);
 }
 
-void room_say(struct one_room *r, char peer, uint64_t epoch, const struct wire_heartbeat *heartbeat)
+void fixture_recv_heartbeat(struct node_fixture *f, char peer, uint64_t epoch,
+                            const struct wire_heartbeat *heartbeat)
 {
 	struct buf b;
 
 	buf_init(&b, CLUSTER_MESSAGE_MAX);
 	wire_put_heartbeat(&b, heartbeat);
-	room_message(r, peer, epoch, WIRE_HEARTBEAT, &b);
+	fixture_recv_message(f, peer, epoch, WIRE_HEARTBEAT, &b);
 	buf_close(&b);
 }
 
-const struct cluster_action *room_action(const struct one_room *r, enum cluster_action_type type,
-                                         size_t nth)
+const struct cluster_action *fixture_action(const struct node_fixture *f,
+                                            enum cluster_action_type type, size_t nth)
 {
-	for (size_t i = 0; i < r->actions.n; i++) {
-		if (r->actions.items[i].type == type && nth-- == 0)
-			return &r->actions.items[i];
+	for (size_t i = 0; i < f->actions.n; i++) {
+		if (f->actions.items[i].type == type && nth-- == 0)
+			return &f->actions.items[i];
 	}
 	return NULL;
 }
 
-struct wire_heartbeat room_sent(const struct one_room *r, char peer)
+struct wire_heartbeat fixture_sent_heartbeat(const struct node_fixture *f, char peer)
 {
 	const struct cluster_action *a;
 	struct wire_heartbeat heartbeat;
 
-	for (size_t i = 0; (a = room_action(r, CLUSTER_SEND, i)) != NULL; i++) {
+	for (size_t i = 0; (a = fixture_action(f, CLUSTER_SEND, i)) != NULL; i++) {
 		struct cursor c = cursor_of(a->bytes, a->len);
-		struct wire_head head;
+		struct wire_header head;
 
-		if (a->peer[strlen("erlmcp@")] == peer && wire_get_head(&c, &head) == ST_OK &&
+		if (a->peer[strlen("erlmcp@")] == peer && wire_get_header(&c, &head) == ST_OK &&
 		    head.type == WIRE_HEARTBEAT && wire_get_heartbeat(&c, &heartbeat) == ST_OK)
 			return heartbeat;
 	}

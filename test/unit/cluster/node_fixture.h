@@ -9,47 +9,49 @@
 #include "cluster/cluster.h"
 #include "cluster/wire.h"
 
-enum { ROOM_START_US = 1000000 };
+enum { FIXTURE_START_US = 1000000 };
 
 /* A single cluster module under test, with its inputs and latest output. */
-struct one_room {
+struct node_fixture {
 	struct cluster *c;
 	struct raft_view view; /* Raft state; the test may modify it */
 	int64_t now_us;
-	uint64_t run;                   /* process run ID sent in all peer messages */
+	uint64_t run_id;                /* process run ID sent in all peer messages */
 	struct cluster_actions actions; /* output of the last step */
 };
 
 /* Create the node under test as one of n voters. The leader of term 5 is this node if is_leader is
  * set, and peer 'b' otherwise. All links are up, but no heartbeat has been received. */
-void room_open(struct one_room *r, size_t n, unsigned quorum_size, bool leads);
+void fixture_open(struct node_fixture *f, size_t n, unsigned quorum_size, bool is_leader);
 
 /* Free the cluster module under test. */
-void room_close(struct one_room *r);
+void fixture_close(struct node_fixture *f);
 
 /* Deliver a timer tick at the fixture's current time, without advancing the clock. */
-void room_tick(struct one_room *r);
+void fixture_tick(struct node_fixture *f);
 /* Build a valid term 5 heartbeat from peer ('b', 'c' and so on). The peer's role follows from the
  * leader in the fixture's Raft state. */
-struct wire_heartbeat room_heartbeat(const struct one_room *r, char peer);
+struct wire_heartbeat fixture_make_heartbeat(const struct node_fixture *f, char peer);
 /* Deliver a heartbeat from peer over the link with the given epoch. The initial links have epoch
  * 1. */
-void room_say(struct one_room *r, char peer, uint64_t epoch,
-              const struct wire_heartbeat *heartbeat);
+void fixture_recv_heartbeat(struct node_fixture *f, char peer, uint64_t epoch,
+                            const struct wire_heartbeat *heartbeat);
 /* Deliver a cluster message from peer over the link with the given epoch. A valid header is
  * prepended to body. */
-void room_message(struct one_room *r, char peer, uint64_t epoch, enum wire_type type,
-                  const struct buf *body);
+void fixture_recv_message(struct node_fixture *f, char peer, uint64_t epoch, enum wire_type type,
+                          const struct buf *body);
 /* Notify the node that its link to peer has a liveness connection with the given endpoints. */
-void room_link_life(struct one_room *r, char peer, uint64_t epoch, const struct link_ends *ends);
+void fixture_liveness_up(struct node_fixture *f, char peer, uint64_t epoch,
+                         const struct link_endpoints *ends);
 
 /* Deliver a link event, such as CLUSTER_LINK_UP, for the link to peer with the given epoch. */
-void room_link(struct one_room *r, enum cluster_event_type type, char peer, uint64_t epoch);
+void fixture_link_event(struct node_fixture *f, enum cluster_event_type type, char peer,
+                        uint64_t epoch);
 /* Return the nth action (counted from 0) of the given type that the last step produced, or NULL if
  * there is none. */
-const struct cluster_action *room_action(const struct one_room *r, enum cluster_action_type type,
-                                         size_t nth);
+const struct cluster_action *fixture_action(const struct node_fixture *f,
+                                            enum cluster_action_type type, size_t nth);
 /* Return the heartbeat sent to peer in the last step. Fails the test if none was sent. */
-struct wire_heartbeat room_sent(const struct one_room *r, char peer);
+struct wire_heartbeat fixture_sent_heartbeat(const struct node_fixture *f, char peer);
 
 #endif

@@ -17,21 +17,21 @@ int64_t sim_clock_us(const struct sim_node *node)
 {
 	int64_t now = node->sim->now_us;
 
-	return node->zero_us + now + now / 1000000 * node->drift_ppm +
+	return node->clock_offset_us + now + now / 1000000 * node->drift_ppm +
 	       now % 1000000 * node->drift_ppm / 1000000;
 }
 
 struct sim_node *sim_node(struct sim *s, char name)
 {
-	size_t at = (size_t)(name - 'a');
+	size_t idx = (size_t)(name - 'a');
 
-	assert(at < s->n);
-	return &s->nodes[at];
+	assert(idx < s->n);
+	return &s->nodes[idx];
 }
 
 char sim_letter(const struct sim_node *node)
 {
-	return (char)('a' + (char)node->at);
+	return (char)('a' + (char)node->index);
 }
 
 static void trace(struct sim_node *node, const char *fmt, ...) PRINTF(2, 3);
@@ -68,27 +68,28 @@ static void packet_free(struct sim_packet *p)
 	free(p);
 }
 
-static void way_clear(struct sim_way *way)
+static void path_clear(struct sim_path *path)
 {
-	while (way->first != NULL) {
-		struct sim_packet *p = way->first;
+	while (path->first != NULL) {
+		struct sim_packet *p = path->first;
 
-		way->first = p->next;
+		path->first = p->next;
 		packet_free(p);
 	}
-	way->last = &way->first;
+	path->last = &path->first;
 }
 
-static void post(struct sim *s, size_t from, size_t to, const void *bytes, size_t len, bool raft)
+static void enqueue_packet(struct sim *s, size_t from, size_t to, const void *bytes, size_t len,
+                           bool raft)
 {
-	struct sim_way *way = &s->ways[from][to];
+	struct sim_path *path = &s->paths[from][to];
 	struct sim_packet *p;
 
 	if (s->links[from][to] == 0)
 		return;
 	p = calloc(1, sizeof *p);
 	assert(p != NULL);
-	p->at_us = s->now_us + way->delay_us;
+	p->at_us = s->now_us + path->delay_us;
 	p->link = s->links[from][to];
 	p->bytes = malloc(len);
 	assert(p->bytes != NULL);
@@ -98,8 +99,8 @@ static void post(struct sim *s, size_t from, size_t to, const void *bytes, size_
 		p->raft = (struct sim_raft_message *)(void *)p->bytes;
 		p->bytes = NULL;
 	}
-	*way->last = p;
-	way->last = &p->next;
+	*path->last = p;
+	path->last = &p->next;
 }
 
 static void on_raft_send(void *arg, const struct sim_raft_message *m)
@@ -108,14 +109,14 @@ static void on_raft_send(void *arg, const struct sim_raft_message *m)
 	const struct sim_node *to = sim_node_by_id(node->sim, m->to);
 
 	if (to != NULL)
-		post(node->sim, node->at, to->at, m, sizeof *m, true);
+		enqueue_packet(node->sim, node->index, to->index, m, sizeof *m, true);
 }
 
 /* --- Cluster actions ------------------------------------------------------------------------- */
 
-static bool muted(const struct sim_node *node)
+static bool must_abstain(const struct sim_node *node)
 {
-	return cluster_votes_muted(node->cluster, sim_clock_us(node));
+	return cluster_must_abstain(node->cluster, sim_clock_us(node));
 }
 
 static void bootstrap(struct sim_node *node)
@@ -142,13 +143,13 @@ static void change_config(struct sim_node *node, const struct cluster_action *a)
 		i++;
 	if (a->type == CLUSTER_PLAN || a->type == CLUSTER_PLAN_END) {
 		config.plan = a->plan; /* zeroed when the plan ends */
-	} else if (a->type == CLUSTER_EXPEL) {
+	} else if (a->type == CLUSTER_REMOVE) {
 		assert(i < config.n);
 		config.members[i] = config.members[--config.n];
 	} else if (a->type == CLUSTER_ADMIT) {
 		assert(i == config.n);
 		config.n++;
-		config.members[i] = (struct raft_voter){.id = a->raft_id};
+		config.members[i] = (struct raft_member){.id = a->raft_id};
 		(void)snprintf(config.members[i].name, NODE_NAME_MAX, "%s", a->peer);
 	} else {
 		assert(i < config.n);
@@ -159,15 +160,15 @@ static void change_config(struct sim_node *node, const struct cluster_action *a)
 
 static void trace_change(struct sim_node *node, const struct cluster_action *a)
 {
-	static const char *const words[] = {[CLUSTER_EXPEL] = "expels",
-	                                    [CLUSTER_ADMIT] = "admits",
-	                                    [CLUSTER_PROMOTE] = "promotes",
-	                                    [CLUSTER_DEMOTE] = "demotes"};
+	static const char *const labels[] = {[CLUSTER_REMOVE] = "expels",
+	                                     [CLUSTER_ADMIT] = "admits",
+	                                     [CLUSTER_PROMOTE] = "promotes",
+	                                     [CLUSTER_DEMOTE] = "demotes"};
 
 	if (a->type == CLUSTER_PLAN || a->type == CLUSTER_PLAN_END)
 		trace(node, "plan %s: %s", a->type == CLUSTER_PLAN ? "begins" : "ends", a->text);
 	else
-		trace(node, "%s %s", words[a->type], a->peer + strlen("erlmcp@"));
+		trace(node, "%s %s", labels[a->type], a->peer + strlen("erlmcp@"));
 }
 
 static void on_confirmed(struct sim_node *node, const struct cluster_action *a)
@@ -183,7 +184,7 @@ static void on_confirmed(struct sim_node *node, const struct cluster_action *a)
 
 static void node_stop(struct sim_node *node);
 
-static void perform_change(struct sim_node *node, const struct cluster_action *a)
+static void execute_raft_action(struct sim_node *node, const struct cluster_action *a)
 {
 	if (a->type == CLUSTER_BOOTSTRAP) {
 		trace(node, "bootstraps");
@@ -191,7 +192,7 @@ static void perform_change(struct sim_node *node, const struct cluster_action *a
 	} else if (a->type == CLUSTER_START) {
 		trace(node, "starts as a learner");
 		sim_raft_start(&node->raft, sim_clock_us(node));
-	} else if (a->type == CLUSTER_YIELD) {
+	} else if (a->type == CLUSTER_TRANSFER) {
 		trace(node, "yields to %s", a->peer + strlen("erlmcp@"));
 		cluster_release_lease(node->cluster);
 		node->released_term = node->raft.term;
@@ -204,17 +205,18 @@ static void perform_change(struct sim_node *node, const struct cluster_action *a
 
 /* Execute one cluster action. Returns false if it stopped the node, in which case the remaining
  * actions must be skipped. */
-static bool perform(struct sim_node *node, const struct cluster_action *a)
+static bool execute_action(struct sim_node *node, const struct cluster_action *a)
 {
 	struct sim *s = node->sim;
 
 	switch (a->type) {
 	case CLUSTER_SEND:
-		post(s, node->at, node_by_name(s, a->peer)->at, a->bytes, a->len, false);
+		enqueue_packet(s, node->index, node_by_name(s, a->peer)->index, a->bytes, a->len,
+		               false);
 		break;
 	case CLUSTER_STATE:
 		trace(node, "%s -> %s%s%s", cluster_state_name(a->from), cluster_state_name(a->to),
-		      s->with_why ? ": " : "", s->with_why ? a->text : "");
+		      s->trace_reasons ? ": " : "", s->trace_reasons ? a->text : "");
 		break;
 	case CLUSTER_PERSIST:
 		node->disk = *cluster_identity(node->cluster);
@@ -226,7 +228,7 @@ static bool perform(struct sim_node *node, const struct cluster_action *a)
 		trace(node, "%s %s", a->peer + strlen("erlmcp@"), a->up ? "connected" : "lost");
 		break;
 	case CLUSTER_MAJORITY:
-		if (s->with_why)
+		if (s->trace_reasons)
 			trace(node, "majority, %u of %u", a->reachable, a->needed);
 		break;
 	case CLUSTER_PAUSED:
@@ -242,10 +244,10 @@ static bool perform(struct sim_node *node, const struct cluster_action *a)
 	case CLUSTER_SHUTDOWN:
 		trace(node, "shutdown%s", a->force ? "" : " (dry run)");
 		break;
-	case CLUSTER_MEET:
-		s->met[node->at][node_by_name(s, a->peer)->at] = true;
+	case CLUSTER_CONNECT:
+		s->needs_reconnect[node->index][node_by_name(s, a->peer)->index] = true;
 		break;
-	case CLUSTER_PART:
+	case CLUSTER_DISCONNECT:
 		break;
 	case CLUSTER_RESET:
 		trace(node, "resets");
@@ -253,33 +255,33 @@ static bool perform(struct sim_node *node, const struct cluster_action *a)
 		node_stop(node);
 		return false;
 	default:
-		perform_change(node, a);
+		execute_raft_action(node, a);
 	}
 	return true;
 }
 
 /* --- Node events and lifecycle --------------------------------------------------------------- */
 
-static void step(struct sim_node *node, struct cluster_event *ev)
+static void step_node(struct sim_node *node, struct cluster_event *ev)
 {
 	struct cluster_actions actions;
 	struct raft_view view;
 	struct cluster *c = node->cluster;
-	bool on = true;
+	bool running = true;
 
 	sim_raft_view(&node->raft, sim_clock_us(node), &view);
 	ev->now_us = sim_clock_us(node);
-	ev->wall_us = node->wall_us == 0 ? 0 : ev->now_us - node->zero_us + node->wall_us;
+	ev->wall_us = node->wall_us == 0 ? 0 : ev->now_us - node->clock_offset_us + node->wall_us;
 	ev->raft = &view;
 	ev->random = prng_next(&node->sim->random);
 	cluster_step(c, ev, &actions);
-	for (size_t i = 0; i < actions.n && on; i++)
-		on = perform(node, &actions.items[i]);
-	if (on && cluster_state(c) != CLUSTER_STOPPED) {
-		sim_check(node->sim);
+	for (size_t i = 0; i < actions.n && running; i++)
+		running = execute_action(node, &actions.items[i]);
+	if (running && cluster_state(c) != CLUSTER_STOPPED) {
+		sim_check_invariants(node->sim);
 		return;
 	}
-	if (on)
+	if (running)
 		node_stop(node);
 	cluster_free(c);
 }
@@ -293,35 +295,35 @@ static void link_event(struct sim_node *node, const struct sim_node *peer, bool 
 	};
 
 	if (node->running)
-		step(node, &ev);
+		step_node(node, &ev);
 }
 
 static void link_close(struct sim *s, size_t a, size_t b)
 {
-	uint64_t number = s->links[a][b];
+	uint64_t epoch = s->links[a][b];
 
-	if (number == 0)
+	if (epoch == 0)
 		return;
 	s->links[a][b] = 0;
 	s->links[b][a] = 0;
-	s->redial_us[a][b] = s->now_us + SIM_REDIAL_US;
-	s->redial_us[b][a] = s->redial_us[a][b];
-	s->met[a][b] = false;
-	s->met[b][a] = false;
-	link_event(&s->nodes[a], &s->nodes[b], false, number);
-	link_event(&s->nodes[b], &s->nodes[a], false, number);
+	s->reconnect_us[a][b] = s->now_us + SIM_RECONNECT_US;
+	s->reconnect_us[b][a] = s->reconnect_us[a][b];
+	s->needs_reconnect[a][b] = false;
+	s->needs_reconnect[b][a] = false;
+	link_event(&s->nodes[a], &s->nodes[b], false, epoch);
+	link_event(&s->nodes[b], &s->nodes[a], false, epoch);
 }
 
 static void link_open(struct sim *s, size_t a, size_t b)
 {
-	uint64_t number = ++s->n_links;
+	uint64_t epoch = ++s->n_links;
 
-	s->links[a][b] = number;
-	s->links[b][a] = number;
-	s->ways[a][b].heard_us = s->now_us;
-	s->ways[b][a].heard_us = s->now_us;
-	link_event(&s->nodes[a], &s->nodes[b], true, number);
-	link_event(&s->nodes[b], &s->nodes[a], true, number);
+	s->links[a][b] = epoch;
+	s->links[b][a] = epoch;
+	s->paths[a][b].last_recv_us = s->now_us;
+	s->paths[b][a].last_recv_us = s->now_us;
+	link_event(&s->nodes[a], &s->nodes[b], true, epoch);
+	link_event(&s->nodes[b], &s->nodes[a], true, epoch);
 }
 
 /* Mark a node as stopped and close its links. The caller frees the cluster module, because one of
@@ -333,9 +335,9 @@ static void node_stop(struct sim_node *node)
 	node->running = false;
 	node->paused = false;
 	node->cluster = NULL;
-	sim_raft_forget(&node->raft);
+	sim_raft_crash(&node->raft);
 	for (size_t i = 0; i < s->n; i++)
-		link_close(s, node->at, i);
+		link_close(s, node->index, i);
 }
 
 void sim_kill(struct sim *s, char name)
@@ -359,15 +361,15 @@ void sim_wipe(struct sim *s, char name)
 	node->raft.arg = node;
 }
 
-static void start_one(struct sim_node *node)
+static void start_node(struct sim_node *node)
 {
-	struct fault fault;
+	struct parse_error fault;
 
 	assert(!node->running);
 	node->disk.boot++;
 	if (cluster_new(&node->config, &node->disk, sim_clock_us(node), &fault, &node->cluster) !=
 	    ST_OK)
-		fail_msg("%s", fault.what);
+		fail_msg("%s", fault.reason);
 	node->running = true;
 	if (node->disk.state != IDENTITY_EMPTY)
 		sim_raft_start(&node->raft, sim_clock_us(node));
@@ -376,7 +378,7 @@ static void start_one(struct sim_node *node)
 void sim_start(struct sim *s, const char *nodes)
 {
 	for (; *nodes != '\0'; nodes++)
-		start_one(sim_node(s, *nodes));
+		start_node(sim_node(s, *nodes));
 }
 
 void sim_pause(struct sim *s, char node)
@@ -391,30 +393,30 @@ void sim_resume(struct sim *s, char node)
 	trace(sim_node(s, node), "continues");
 	sim_node(s, node)->paused = false;
 	if (s->broken_clocks) /* the clock stops, as in a paused virtual machine */
-		sim_node(s, node)->zero_us -= s->now_us - sim_node(s, node)->paused_us;
+		sim_node(s, node)->clock_offset_us -= s->now_us - sim_node(s, node)->paused_us;
 }
 
 /* --- Setup and teardown ---------------------------------------------------------------------- */
 
-static void init_node(struct sim *s, size_t at, const struct sim_options *o)
+static void init_node(struct sim *s, size_t idx, const struct sim_options *o)
 {
-	struct sim_node *node = &s->nodes[at];
+	struct sim_node *node = &s->nodes[idx];
 	struct cluster_config *config = &node->config;
-	const size_t founders = o->founders != 0 ? o->founders : s->n;
+	const size_t initial_members = o->initial_members != 0 ? o->initial_members : s->n;
 
 	node->sim = s;
-	node->at = at;
+	node->index = idx;
 	(void)snprintf(node->name, sizeof node->name, "erlmcp@%c", sim_letter(node));
-	node->zero_us = prng_range(&s->random, 1, 1000000000);
+	node->clock_offset_us = prng_range(&s->random, 1, 1000000000);
 	memcpy(config->self, node->name, sizeof config->self);
-	config->n_expected = founders;
-	for (size_t i = 0; i < founders; i++)
+	config->n_expected = initial_members;
+	for (size_t i = 0; i < initial_members; i++)
 		(void)snprintf(config->expected[i], NODE_NAME_MAX, "erlmcp@%c", (char)('a' + i));
-	if (at >= founders) {
+	if (idx >= initial_members) {
 		config->n_expected = 2;
 		memcpy(config->expected[1], node->name, NODE_NAME_MAX);
 	}
-	config->quorum_size = o->quorum_size != 0 ? o->quorum_size : (unsigned)founders;
+	config->quorum_size = o->quorum_size != 0 ? o->quorum_size : (unsigned)initial_members;
 	config->standby_after_us = o->standby_after_us;
 	config->heartbeat_interval_us = SIM_HEARTBEAT_US;
 	config->detection_us = o->detection_us != 0 ? o->detection_us : SIM_DETECTION_US;
@@ -442,8 +444,8 @@ struct sim *sim_new(size_t n, const struct sim_options *options)
 	for (size_t i = 0; i < n; i++) {
 		init_node(s, i, options);
 		for (size_t j = 0; j < n; j++) {
-			s->ways[i][j].last = &s->ways[i][j].first;
-			s->ways[i][j].delay_us = 1000;
+			s->paths[i][j].last = &s->paths[i][j].first;
+			s->paths[i][j].delay_us = 1000;
 		}
 	}
 	return s;
@@ -453,7 +455,7 @@ void sim_free(struct sim *s)
 {
 	for (size_t i = 0; i < s->n; i++) {
 		for (size_t j = 0; j < s->n; j++)
-			way_clear(&s->ways[i][j]);
+			path_clear(&s->paths[i][j]);
 		cluster_free(s->nodes[i].cluster);
 	}
 	buf_close(&s->trace);
@@ -464,12 +466,12 @@ void sim_free(struct sim *s)
 
 void sim_drop_link(struct sim *s, char a, char b)
 {
-	link_close(s, sim_node(s, a)->at, sim_node(s, b)->at);
+	link_close(s, sim_node(s, a)->index, sim_node(s, b)->index);
 }
 
 /* --- Main loop ------------------------------------------------------------------------------- */
 
-static void deliver(struct sim *s, size_t from, size_t to, struct sim_packet *p)
+static void deliver_packet(struct sim *s, size_t from, size_t to, struct sim_packet *p)
 {
 	struct sim_node *node = &s->nodes[to];
 	struct cluster_event ev = {
@@ -481,53 +483,54 @@ static void deliver(struct sim *s, size_t from, size_t to, struct sim_packet *p)
 	};
 
 	if (p->link == s->links[from][to])
-		s->ways[from][to].heard_us = s->now_us;
+		s->paths[from][to].last_recv_us = s->now_us;
 	if (view_find(node->cluster, ev.peer) == NULL)
-		ev.type = CLUSTER_STRANGER;
+		ev.type = CLUSTER_UNKNOWN_PEER;
 	if (p->raft == NULL)
-		step(node, &ev);
+		step_node(node, &ev);
 	else if (p->link == s->links[from][to] &&
 	         cluster_peer_id(node->cluster, ev.peer) == p->raft->from)
-		sim_raft_receive(&node->raft, sim_clock_us(node), muted(node), p->raft);
+		sim_raft_receive(&node->raft, sim_clock_us(node), must_abstain(node), p->raft);
 }
 
-static void run_way(struct sim *s, size_t from, size_t to)
+static void deliver_due_packets(struct sim *s, size_t from, size_t to)
 {
-	struct sim_way *way = &s->ways[from][to];
+	struct sim_path *path = &s->paths[from][to];
 
-	while (!way->cut && s->nodes[to].running && !s->nodes[to].paused && way->first != NULL &&
-	       way->first->at_us <= s->now_us) {
-		struct sim_packet *p = way->first;
+	while (!path->blocked && s->nodes[to].running && !s->nodes[to].paused &&
+	       path->first != NULL && path->first->at_us <= s->now_us) {
+		struct sim_packet *p = path->first;
 
-		way->first = p->next;
-		if (way->first == NULL)
-			way->last = &way->first;
-		deliver(s, from, to, p);
+		path->first = p->next;
+		if (path->first == NULL)
+			path->last = &path->first;
+		deliver_packet(s, from, to, p);
 		packet_free(p);
 	}
 }
 
 /* Connect two running nodes if neither direction is blocked. Close their link if it has timed out
  * or needs to be reopened. */
-static void run_link(struct sim *s, size_t a, size_t b)
+static void update_link(struct sim *s, size_t a, size_t b)
 {
-	bool open = !s->ways[a][b].cut && !s->ways[b][a].cut;
+	bool open = !s->paths[a][b].blocked && !s->paths[b][a].blocked;
 	bool alive = s->nodes[a].running && s->nodes[b].running && !s->nodes[a].paused &&
 	             !s->nodes[b].paused;
-	bool silent = s->now_us - s->ways[a][b].heard_us > SIM_SILENCE_US ||
-	              s->now_us - s->ways[b][a].heard_us > SIM_SILENCE_US;
+	bool timed_out = s->now_us - s->paths[a][b].last_recv_us > SIM_IDLE_TIMEOUT_US ||
+	                 s->now_us - s->paths[b][a].last_recv_us > SIM_IDLE_TIMEOUT_US;
 
-	if (s->links[a][b] != 0 && alive && (silent || s->met[a][b] || s->met[b][a]))
+	if (s->links[a][b] != 0 && alive &&
+	    (timed_out || s->needs_reconnect[a][b] || s->needs_reconnect[b][a]))
 		link_close(s, a, b);
-	else if (s->links[a][b] == 0 && open && alive && s->now_us >= s->redial_us[a][b])
+	else if (s->links[a][b] == 0 && open && alive && s->now_us >= s->reconnect_us[a][b])
 		link_open(s, a, b);
 }
 
-static void run_node(struct sim_node *node)
+static void tick_node(struct sim_node *node)
 {
 	struct cluster_event ev = {.type = CLUSTER_TICK};
 
-	sim_raft_tick(&node->raft, sim_clock_us(node), muted(node));
+	sim_raft_tick(&node->raft, sim_clock_us(node), must_abstain(node));
 	if (node->raft.role == ROLE_LEADER && node->leader_term != node->raft.term) {
 		node->leader_term = (unsigned)node->raft.term;
 		trace(node, "leads term %u", node->leader_term);
@@ -535,7 +538,7 @@ static void run_node(struct sim_node *node)
 	if (node->raft.commit > 1 &&
 	    node->raft.log[node->raft.commit].term > node->sim->commit_term)
 		node->sim->commit_term = node->raft.log[node->raft.commit].term;
-	step(node, &ev);
+	step_node(node, &ev);
 }
 
 static void run_step(struct sim *s)
@@ -544,14 +547,14 @@ static void run_step(struct sim *s)
 	for (size_t i = 0; i < s->n; i++) {
 		for (size_t j = 0; j < s->n; j++) {
 			if (i != j)
-				run_way(s, i, j);
+				deliver_due_packets(s, i, j);
 			if (i < j)
-				run_link(s, i, j); /* deliver queued packets before closing */
+				update_link(s, i, j); /* deliver queued packets before closing */
 		}
 	}
 	for (size_t i = 0; i < s->n; i++) {
 		if (s->nodes[i].running && !s->nodes[i].paused)
-			run_node(&s->nodes[i]);
+			tick_node(&s->nodes[i]);
 	}
 }
 
@@ -573,7 +576,7 @@ void sim_transfer(struct sim *s, char to)
 	sim_raft_transfer(&node->raft, sim_clock_us(node), sim_node(s, to)->raft.id);
 }
 
-bool sim_round(struct sim *s, char name)
+bool sim_start_round(struct sim *s, char name)
 {
 	struct sim_node *node = sim_node(s, name);
 	struct cluster_event ev = {.type = CLUSTER_TICK, .now_us = sim_clock_us(node)};
@@ -584,17 +587,17 @@ bool sim_round(struct sim *s, char name)
 	sim_raft_view(&node->raft, ev.now_us, &view);
 	ev.raft = &view;
 	ev.random = prng_next(&s->random);
-	if (cluster_open_round(node->cluster, &ev, &round, &actions) != ST_OK)
+	if (cluster_start_round(node->cluster, &ev, &round, &actions) != ST_OK)
 		return false;
 	node->round = round;
 	node->round_term = view.term;
 	node->round_floor = s->commit_term;
 	for (size_t i = 0; i < actions.n; i++)
-		(void)perform(node, &actions.items[i]);
+		(void)execute_action(node, &actions.items[i]);
 	return true;
 }
 
 void sim_inject(struct sim *s, char from, char to, const uint8_t *bytes, size_t len)
 {
-	post(s, sim_node(s, from)->at, sim_node(s, to)->at, bytes, len, false);
+	enqueue_packet(s, sim_node(s, from)->index, sim_node(s, to)->index, bytes, len, false);
 }

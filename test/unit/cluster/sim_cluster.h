@@ -27,9 +27,9 @@
 
 enum {
 	SIM_NODES_MAX = 8,
-	SIM_SILENCE_US = 1000000,  /* a link that is idle for this long is closed */
-	SIM_REDIAL_US = 50000,     /* delay before a closed link reconnects */
-	SIM_DETECTION_US = 250000, /* default failure detection timeout */
+	SIM_IDLE_TIMEOUT_US = 1000000, /* a link that is idle for this long is closed */
+	SIM_RECONNECT_US = 50000,      /* delay before a closed link reconnects */
+	SIM_DETECTION_US = 250000,     /* default failure detection timeout */
 	SIM_TRACE_MAX = 1 << 20,
 };
 
@@ -44,10 +44,10 @@ struct sim_packet {
 };
 
 /* The simulated one-way network path from one node to another, with its packet queue. */
-struct sim_way {
-	bool cut;
+struct sim_path {
+	bool blocked;
 	int64_t delay_us;
-	int64_t heard_us; /* simulator time of the last delivery or connect */
+	int64_t last_recv_us; /* simulator time of the last delivery or connect */
 	struct sim_packet *first;
 	struct sim_packet **last;
 };
@@ -55,14 +55,14 @@ struct sim_way {
 /* A simulated node: its cluster module, Raft model, clock and persistent identity. */
 struct sim_node {
 	struct sim *sim;
-	size_t at;
+	size_t index;
 	char name[NODE_NAME_MAX];
 	bool running;
-	bool paused;          /* not scheduled, as after SIGSTOP */
-	int64_t zero_us;      /* node's monotonic clock at simulator time 0 */
-	int64_t wall_us;      /* wall clock at simulator time 0, or 0 for none */
-	int64_t drift_ppm;    /* positive if the node's clock runs fast */
-	struct identity disk; /* last persisted identity */
+	bool paused;             /* not scheduled, as after SIGSTOP */
+	int64_t clock_offset_us; /* node's monotonic clock at simulator time 0 */
+	int64_t wall_us;         /* wall clock at simulator time 0, or 0 for none */
+	int64_t drift_ppm;       /* positive if the node's clock runs fast */
+	struct identity disk;    /* last persisted identity */
 	struct cluster_config config;
 	struct cluster *cluster; /* NULL unless running */
 	struct sim_raft raft;
@@ -81,17 +81,17 @@ struct sim {
 	int64_t now_us;
 	size_t n;
 	struct sim_node nodes[SIM_NODES_MAX];
-	struct sim_way ways[SIM_NODES_MAX][SIM_NODES_MAX]; /* [from][to] */
-	uint64_t links[SIM_NODES_MAX][SIM_NODES_MAX];      /* link epoch, or 0 if down */
-	int64_t redial_us[SIM_NODES_MAX][SIM_NODES_MAX];
-	bool met[SIM_NODES_MAX][SIM_NODES_MAX]; /* reopen as a member link */
-	uint64_t n_links;                       /* total number of links opened */
+	struct sim_path paths[SIM_NODES_MAX][SIM_NODES_MAX]; /* [from][to] */
+	uint64_t links[SIM_NODES_MAX][SIM_NODES_MAX];        /* link epoch, or 0 if down */
+	int64_t reconnect_us[SIM_NODES_MAX][SIM_NODES_MAX];
+	bool needs_reconnect[SIM_NODES_MAX][SIM_NODES_MAX]; /* reopen as a member link */
+	uint64_t n_links;                                   /* total number of links opened */
 	struct sim_configs configs;
 	struct prng random;
 	uint64_t commit_term; /* highest term with a committed entry */
 	bool quiet;           /* disables the trace, for randomized tests */
 	bool broken_clocks;   /* clocks stop during pauses, so leases may overlap */
-	bool with_why;        /* include the reason for state changes in the trace */
+	bool trace_reasons;   /* include the reason for state changes in the trace */
 	struct buf trace;
 };
 
@@ -101,7 +101,7 @@ struct sim_options {
 	bool force_shutdown;
 	int64_t shutdown_delay_us; /* 0 for 10 seconds */
 	int64_t detection_us;      /* 0 for SIM_DETECTION_US */
-	size_t founders;           /* 0 for all; other nodes use a and themselves as seeds */
+	size_t initial_members;    /* 0 for all; other nodes use a and themselves as seeds */
 	int64_t standby_after_us;
 	uint64_t seed;
 };
@@ -115,7 +115,7 @@ void sim_free(struct sim *s);
 
 /* Set a node's seed nodes (ERLMCP_SEED_NODES), effective from its next start. names has one letter
  * per node, such as "abc". */
-void sim_expect(struct sim *s, char node, const char *names);
+void sim_set_seed_nodes(struct sim *s, char node, const char *names);
 
 /* Start the listed stopped nodes, given as one letter each, such as "abc". */
 void sim_start(struct sim *s, const char *nodes);
@@ -134,13 +134,13 @@ void sim_resume(struct sim *s, char node);
 
 /* Block traffic from one node to another without notifying either. The reverse direction is not
  * affected. */
-void sim_cut_way(struct sim *s, char from, char to);
+void sim_block_one_way(struct sim *s, char from, char to);
 
 /* Block traffic in both directions between two nodes without notifying either. */
-void sim_cut(struct sim *s, char a, char b);
+void sim_block_pair(struct sim *s, char a, char b);
 
 /* Partition the network into groups of nodes, written as in "ab|cde". */
-void sim_split(struct sim *s, const char *groups);
+void sim_partition(struct sim *s, const char *groups);
 
 /* Heal all network partitions. */
 void sim_heal(struct sim *s);
@@ -160,10 +160,10 @@ char sim_leader(const struct sim *s);
 /* Make the leader release its lease and start a leadership transfer to node `to`. */
 void sim_transfer(struct sim *s, char to);
 /* Start a leadership confirmation round on a node. Returns false if the node rejects it. */
-bool sim_round(struct sim *s, char node);
+bool sim_start_round(struct sim *s, char node);
 /* Create a simulation of n nodes, run it until the cluster has bootstrapped and is serving, and
  * clear the trace. Release the result with sim_free(). */
-struct sim *sim_serving(size_t n, const struct sim_options *options);
+struct sim *sim_new_serving(size_t n, const struct sim_options *options);
 
 /* Return the node with the given letter, where 'a' is the first node. */
 struct sim_node *sim_node(struct sim *s, char node);
@@ -174,7 +174,7 @@ struct sim_node *sim_node_by_id(struct sim *s, uint64_t raft_id);
 /* Return the letter that identifies a node, such as 'a' for erlmcp@a. */
 char sim_letter(const struct sim_node *node);
 /* Fail the test if the current state of the simulation violates a lease invariant. */
-void sim_check(struct sim *s);
+void sim_check_invariants(struct sim *s);
 
 /* Return a node's monotonic time in microseconds, including its offset and drift. */
 int64_t sim_clock_us(const struct sim_node *node);
@@ -187,7 +187,7 @@ void sim_status(struct sim *s, char node, struct cluster_status *ret);
 
 /* Return how long a node's leader has not been confirmed by a quorum, in microseconds, or 0 if it
  * is confirmed. */
-int64_t sim_doubt_us(struct sim *s, char node);
+int64_t sim_unconfirmed_us(struct sim *s, char node);
 
 /* Return true if a node is currently allowed to serve requests. */
 bool sim_may_serve(struct sim *s, char node);
@@ -197,12 +197,12 @@ void sim_inject(struct sim *s, char from, char to, const uint8_t *bytes, size_t 
 /* Submit an operator's membership change to the leader, as a real node would. subject and other are
  * node letters; other is 0 if unused. Returns the validation status and points *ret_text to a
  * message in a static buffer. */
-enum status sim_order(struct sim *s, enum plan_kind kind, char subject, char other,
-                      const char **ret_text);
+enum status sim_request_change(struct sim *s, enum plan_kind kind, char subject, char other,
+                               const char **ret_text);
 
 /* Request that the leader cancel its membership plan. Returns the validation status and points
  * *ret_text to a message in a static buffer. */
-enum status sim_order_cancel(struct sim *s, const char **ret_text);
+enum status sim_cancel_change(struct sim *s, const char **ret_text);
 
 /* Return the events traced since the trace was last cleared. The string is valid until the
  * simulation continues. */

@@ -21,7 +21,7 @@ void sim_raft_init(struct sim_raft *r, uint64_t id, struct sim_configs *configs,
 const struct sim_config *sim_raft_config(const struct sim_raft *r)
 {
 	for (size_t i = r->last; i > 0; i--) {
-		if (r->log[i].config != SIM_PLAIN)
+		if (r->log[i].config != SIM_NO_CONFIG)
 			return &r->configs->list[r->log[i].config];
 	}
 	return NULL;
@@ -39,7 +39,7 @@ static bool is_voter(const struct sim_raft *r, uint64_t id)
 }
 
 /* Rearrange peers[] to match the latest configuration, preserving the progress of known peers. */
-static void follow_config(struct sim_raft *r)
+static void sync_peers_with_config(struct sim_raft *r)
 {
 	const struct sim_config *config = sim_raft_config(r);
 	size_t n = config == NULL ? 0 : config->n;
@@ -63,7 +63,7 @@ static void follow_config(struct sim_raft *r)
 		r->peers[i].id = 0;
 }
 
-static void to_follower(struct sim_raft *r, int64_t now_us)
+static void become_follower(struct sim_raft *r, int64_t now_us)
 {
 	r->role = ROLE_FOLLOWER;
 	r->leader_id = 0;
@@ -77,14 +77,14 @@ static void set_term(struct sim_raft *r, uint64_t term, int64_t now_us)
 {
 	r->term = term;
 	r->voted_for = 0;
-	to_follower(r, now_us);
+	become_follower(r, now_us);
 }
 
-void sim_raft_forget(struct sim_raft *r)
+void sim_raft_crash(struct sim_raft *r)
 {
 	r->started = false;
 	r->commit = 0;
-	to_follower(r, 0);
+	become_follower(r, 0);
 }
 
 void sim_raft_bootstrap(struct sim_raft *r, int config)
@@ -96,8 +96,8 @@ void sim_raft_bootstrap(struct sim_raft *r, int config)
 	r->log[1] = (struct sim_entry){.term = 1, .config = config};
 }
 
-static void post(struct sim_raft *r, struct sim_raft_message *m, enum sim_raft_type type,
-                 uint64_t to, uint64_t term)
+static void send_message(struct sim_raft *r, struct sim_raft_message *m, enum sim_raft_type type,
+                         uint64_t to, uint64_t term)
 {
 	m->type = type;
 	m->from = r->id;
@@ -113,32 +113,32 @@ static void send_log(struct sim_raft *r, uint64_t to)
 	struct sim_raft_message m = {.last = r->last, .commit = r->commit};
 
 	memcpy(m.log, r->log, sizeof m.log);
-	post(r, &m, SIM_APPEND, to, r->term);
+	send_message(r, &m, SIM_APPEND, to, r->term);
 }
 
 static void advance_commit(struct sim_raft *r)
 {
 	const struct sim_config *config = sim_raft_config(r);
 
-	for (size_t at = r->last; at > r->commit && r->log[at].term == r->term; at--) {
+	for (size_t idx = r->last; idx > r->commit && r->log[idx].term == r->term; idx--) {
 		size_t voters = 0;
-		size_t have = 0;
+		size_t replicated = 0;
 
 		for (size_t i = 0; i < config->n; i++) {
 			voters += config->members[i].voter;
-			have += config->members[i].voter &&
-			        (config->members[i].id == r->id || r->peers[i].match >= at);
+			replicated += config->members[i].voter &&
+			              (config->members[i].id == r->id || r->peers[i].match >= idx);
 		}
-		if (have > voters / 2) {
-			r->commit = at;
+		if (replicated > voters / 2) {
+			r->commit = idx;
 			return;
 		}
 	}
 }
 
-static void heartbeat(struct sim_raft *r, int64_t now_us)
+static void send_heartbeats(struct sim_raft *r, int64_t now_us)
 {
-	follow_config(r);
+	sync_peers_with_config(r);
 	for (size_t i = 0; i < MEMBERS_MAX; i++) {
 		if (r->peers[i].id != 0 && r->peers[i].id != r->id)
 			send_log(r, r->peers[i].id);
@@ -157,45 +157,45 @@ bool sim_raft_append(struct sim_raft *r, int config)
 	return true;
 }
 
-static void to_leader(struct sim_raft *r, int64_t now_us)
+static void become_leader(struct sim_raft *r, int64_t now_us)
 {
 	r->role = ROLE_LEADER;
 	r->leader_id = r->id;
 	r->timer_us = now_us;
 	r->disrupt = false;
-	follow_config(r);
+	sync_peers_with_config(r);
 	for (size_t i = 0; i < MEMBERS_MAX; i++) {
 		r->peers[i].match = 0;
 		r->peers[i].contact_us = now_us;
 	}
-	(void)sim_raft_append(r, SIM_PLAIN);
-	heartbeat(r, now_us);
+	(void)sim_raft_append(r, SIM_NO_CONFIG);
+	send_heartbeats(r, now_us);
 }
 
-static bool has_contact(const struct sim_raft *r, int64_t now_us)
+static bool has_quorum_contact(const struct sim_raft *r, int64_t now_us)
 {
 	const struct sim_config *config = sim_raft_config(r);
 	size_t voters = 0;
-	size_t heard = 0;
+	size_t reachable = 0;
 
 	for (size_t i = 0; i < config->n; i++) {
 		voters += config->members[i].voter;
-		heard +=
+		reachable +=
 		    config->members[i].voter && (config->members[i].id == r->id ||
 		                                 now_us - r->peers[i].contact_us < SIM_ELECTION_US);
 	}
-	return heard > voters / 2;
+	return reachable > voters / 2;
 }
 
-static void lead(struct sim_raft *r, int64_t now_us)
+static void tick_leader(struct sim_raft *r, int64_t now_us)
 {
-	follow_config(r);
+	sync_peers_with_config(r);
 	if (r->transfer_to != 0 && now_us >= r->transfer_end_us)
 		r->transfer_to = 0;
-	if (!has_contact(r, now_us))
-		to_follower(r, now_us);
+	if (!has_quorum_contact(r, now_us))
+		become_follower(r, now_us);
 	else if (now_us >= r->heartbeat_us)
-		heartbeat(r, now_us);
+		send_heartbeats(r, now_us);
 }
 
 void sim_raft_transfer(struct sim_raft *r, int64_t now_us, uint64_t to)
@@ -207,34 +207,36 @@ void sim_raft_transfer(struct sim_raft *r, int64_t now_us, uint64_t to)
 	send_log(r, to);
 	r->transfer_to = to;
 	r->transfer_end_us = now_us + SIM_ELECTION_US;
-	post(r, &m, SIM_TIMEOUT_NOW, to, r->term);
+	send_message(r, &m, SIM_TIMEOUT_NOW, to, r->term);
 }
 
 /* --- Elections ------------------------------------------------------------------------------- */
 
-static void tally(struct sim_raft *r, int64_t now_us);
+static void tally_votes(struct sim_raft *r, int64_t now_us);
 
-static void ask_votes(struct sim_raft *r, int64_t now_us)
+static void request_votes(struct sim_raft *r, int64_t now_us)
 {
-	struct sim_raft_message m = {.pre = r->pre, .disrupt = r->disrupt, .last = r->last};
+	struct sim_raft_message m = {
+	    .pre_vote = r->pre_vote, .disrupt = r->disrupt, .last = r->last};
 
-	if (!r->pre) {
+	if (!r->pre_vote) {
 		r->term++;
 		r->voted_for = r->id;
 	}
 	r->timer_us = now_us;
 	r->timeout_us = prng_range(&r->random, SIM_ELECTION_US, 2 * (int64_t)SIM_ELECTION_US);
-	follow_config(r);
+	sync_peers_with_config(r);
 	memcpy(m.log, r->log, sizeof m.log);
 	for (size_t i = 0; i < MEMBERS_MAX; i++) {
 		r->peers[i].granted = r->peers[i].id == r->id;
 		if (r->peers[i].id != 0 && r->peers[i].id != r->id && is_voter(r, r->peers[i].id))
-			post(r, &m, SIM_VOTE_ASK, r->peers[i].id, r->term + (r->pre ? 1 : 0));
+			send_message(r, &m, SIM_REQUEST_VOTE, r->peers[i].id,
+			             r->term + (r->pre_vote ? 1 : 0));
 	}
-	tally(r, now_us);
+	tally_votes(r, now_us);
 }
 
-static void tally(struct sim_raft *r, int64_t now_us)
+static void tally_votes(struct sim_raft *r, int64_t now_us)
 {
 	const struct sim_config *config = sim_raft_config(r);
 	size_t voters = 0;
@@ -246,21 +248,21 @@ static void tally(struct sim_raft *r, int64_t now_us)
 	}
 	if (granted <= voters / 2)
 		return;
-	if (!r->pre) {
-		to_leader(r, now_us);
+	if (!r->pre_vote) {
+		become_leader(r, now_us);
 		return;
 	}
-	r->pre = false;
-	ask_votes(r, now_us);
+	r->pre_vote = false;
+	request_votes(r, now_us);
 }
 
-static void to_candidate(struct sim_raft *r, int64_t now_us, bool disrupt)
+static void become_candidate(struct sim_raft *r, int64_t now_us, bool disrupt)
 {
 	r->role = ROLE_CANDIDATE;
 	r->leader_id = 0;
 	r->disrupt = disrupt;
-	r->pre = !disrupt;
-	ask_votes(r, now_us);
+	r->pre_vote = !disrupt;
+	request_votes(r, now_us);
 }
 
 static bool log_is_older(const struct sim_raft_message *m, const struct sim_raft *r)
@@ -271,76 +273,76 @@ static bool log_is_older(const struct sim_raft_message *m, const struct sim_raft
 	return theirs < ours || (theirs == ours && m->last < r->last);
 }
 
-static void on_vote_ask(struct sim_raft *r, int64_t now_us, const struct sim_raft_message *m)
+static void on_request_vote(struct sim_raft *r, int64_t now_us, const struct sim_raft_message *m)
 {
-	struct sim_raft_message answer = {.pre = m->pre};
+	struct sim_raft_message reply = {.pre_vote = m->pre_vote};
 	bool has_leader = r->role == ROLE_LEADER || (r->role == ROLE_FOLLOWER && r->leader_id != 0);
 
 	if (has_leader && !m->disrupt)
 		goto answer;
-	if (!m->pre && m->term > r->term)
+	if (!m->pre_vote && m->term > r->term)
 		set_term(r, m->term, now_us);
 	if (m->term < r->term || !is_voter(r, r->id) || log_is_older(m, r))
 		goto answer;
-	if (m->pre) {
-		answer.granted = true;
+	if (m->pre_vote) {
+		reply.granted = true;
 	} else if (r->voted_for == 0 || r->voted_for == m->from) {
 		r->voted_for = m->from;
 		r->timer_us = now_us;
-		answer.granted = true;
+		reply.granted = true;
 	}
 answer:
-	post(r, &answer, SIM_VOTE, m->from, m->pre ? m->term : r->term);
+	send_message(r, &reply, SIM_VOTE_RESULT, m->from, m->pre_vote ? m->term : r->term);
 }
 
-static void on_vote(struct sim_raft *r, int64_t now_us, const struct sim_raft_message *m)
+static void on_vote_result(struct sim_raft *r, int64_t now_us, const struct sim_raft_message *m)
 {
-	if (r->role != ROLE_CANDIDATE || m->pre != r->pre || !m->granted ||
-	    m->term != r->term + (r->pre ? 1 : 0))
+	if (r->role != ROLE_CANDIDATE || m->pre_vote != r->pre_vote || !m->granted ||
+	    m->term != r->term + (r->pre_vote ? 1 : 0))
 		return;
 	for (size_t i = 0; i < MEMBERS_MAX; i++)
 		r->peers[i].granted |= r->peers[i].id == m->from;
-	tally(r, now_us);
+	tally_votes(r, now_us);
 }
 
 /* --- Follower -------------------------------------------------------------------------------- */
 
 static void on_append(struct sim_raft *r, int64_t now_us, const struct sim_raft_message *m)
 {
-	struct sim_raft_message answer = {.last = 0};
-	size_t at = 1;
+	struct sim_raft_message reply = {.last = 0};
+	size_t idx = 1;
 
 	if (m->term > r->term)
 		set_term(r, m->term, now_us);
 	if (m->term < r->term) {
-		post(r, &answer, SIM_APPENDED, m->from, r->term);
+		send_message(r, &reply, SIM_APPEND_RESULT, m->from, r->term);
 		return;
 	}
 	if (r->role == ROLE_CANDIDATE)
-		to_follower(r, now_us);
+		become_follower(r, now_us);
 	r->leader_id = m->from;
 	r->timer_us = now_us;
-	if (r->full) {
-		answer.last = r->last < m->last ? r->last : m->last;
-		post(r, &answer, SIM_APPENDED, m->from, r->term);
+	if (r->disk_full) {
+		reply.last = r->last < m->last ? r->last : m->last;
+		send_message(r, &reply, SIM_APPEND_RESULT, m->from, r->term);
 		return;
 	}
-	while (at <= m->last && at <= r->last && m->log[at].term == r->log[at].term)
-		at++;
+	while (idx <= m->last && idx <= r->last && m->log[idx].term == r->log[idx].term)
+		idx++;
 	/* A message that holds only a prefix of the local log was delayed and must not truncate the
 	 * log. */
-	if (at <= m->last) {
-		assert(at > r->commit);
+	if (idx <= m->last) {
+		assert(idx > r->commit);
 		memcpy(r->log, m->log, sizeof r->log);
 		r->last = m->last;
 	}
 	if (m->commit > r->commit)
 		r->commit = m->commit;
-	answer.last = m->last;
-	post(r, &answer, SIM_APPENDED, m->from, r->term);
+	reply.last = m->last;
+	send_message(r, &reply, SIM_APPEND_RESULT, m->from, r->term);
 }
 
-static void on_appended(struct sim_raft *r, int64_t now_us, const struct sim_raft_message *m)
+static void on_append_result(struct sim_raft *r, int64_t now_us, const struct sim_raft_message *m)
 {
 	if (m->term > r->term)
 		set_term(r, m->term, now_us); /* a leader steps down on a higher term */
@@ -356,32 +358,32 @@ static void on_appended(struct sim_raft *r, int64_t now_us, const struct sim_raf
 	advance_commit(r);
 }
 
-void sim_raft_receive(struct sim_raft *r, int64_t now_us, bool muted,
+void sim_raft_receive(struct sim_raft *r, int64_t now_us, bool abstain,
                       const struct sim_raft_message *m)
 {
 	if (!r->started || m->to != r->id)
 		return;
-	if (m->type == SIM_VOTE_ASK && !muted)
-		on_vote_ask(r, now_us, m);
-	else if (m->type == SIM_VOTE)
-		on_vote(r, now_us, m);
+	if (m->type == SIM_REQUEST_VOTE && !abstain)
+		on_request_vote(r, now_us, m);
+	else if (m->type == SIM_VOTE_RESULT)
+		on_vote_result(r, now_us, m);
 	else if (m->type == SIM_APPEND)
 		on_append(r, now_us, m);
-	else if (m->type == SIM_APPENDED)
-		on_appended(r, now_us, m);
+	else if (m->type == SIM_APPEND_RESULT)
+		on_append_result(r, now_us, m);
 	else if (m->type == SIM_TIMEOUT_NOW && r->leader_id == m->from && m->term == r->term &&
-	         m->last == r->last && is_voter(r, r->id) && !muted)
-		to_candidate(r, now_us, true);
+	         m->last == r->last && is_voter(r, r->id) && !abstain)
+		become_candidate(r, now_us, true);
 }
 
 void sim_raft_start(struct sim_raft *r, int64_t now_us)
 {
 	r->started = true;
 	r->commit = r->last > 0 ? 1 : 0; /* the bootstrap entry counts as committed */
-	to_follower(r, now_us);
+	become_follower(r, now_us);
 }
 
-void sim_raft_tick(struct sim_raft *r, int64_t now_us, bool muted)
+void sim_raft_tick(struct sim_raft *r, int64_t now_us, bool abstain)
 {
 	const struct sim_config *config = sim_raft_config(r);
 	bool alone = config != NULL && config->n == 1;
@@ -389,9 +391,9 @@ void sim_raft_tick(struct sim_raft *r, int64_t now_us, bool muted)
 	if (!r->started)
 		return;
 	if (r->role == ROLE_LEADER)
-		lead(r, now_us);
-	else if ((alone || now_us - r->timer_us >= r->timeout_us) && is_voter(r, r->id) && !muted)
-		to_candidate(r, now_us, false);
+		tick_leader(r, now_us);
+	else if ((alone || now_us - r->timer_us >= r->timeout_us) && is_voter(r, r->id) && !abstain)
+		become_candidate(r, now_us, false);
 }
 
 void sim_raft_view(const struct sim_raft *r, int64_t now_us, struct raft_view *ret)
@@ -409,7 +411,7 @@ void sim_raft_view(const struct sim_raft *r, int64_t now_us, struct raft_view *r
 	ret->term = r->term;
 	ret->commit = r->commit;
 	ret->last_stored = r->last > r->unstored ? r->last - r->unstored : 0;
-	ret->disk_short = r->full;
+	ret->disk_low = r->disk_full;
 	ret->last_applied = r->commit;
 	ret->term_committed = r->role == ROLE_LEADER && r->log[r->commit].term == r->term;
 	ret->transferring = r->transfer_to != 0;
@@ -428,5 +430,5 @@ void sim_raft_view(const struct sim_raft *r, int64_t now_us, struct raft_view *r
 		ret->plan = config->plan;
 	ret->config_committed = true;
 	for (size_t i = r->commit + 1; i <= r->last; i++)
-		ret->config_committed &= r->log[i].config == SIM_PLAIN;
+		ret->config_committed &= r->log[i].config == SIM_NO_CONFIG;
 }

@@ -20,13 +20,13 @@ enum {
 	SIM_CONFIGS_MAX = 64,     /* enough configurations for the longest test */
 	SIM_ELECTION_US = 150000, /* minimum election timeout; the maximum is twice this */
 	SIM_HEARTBEAT_US = 25000,
-	SIM_PLAIN = -1, /* marks a log entry that is not a configuration */
+	SIM_NO_CONFIG = -1, /* marks a log entry that is not a configuration */
 };
 
 /* A configuration in the Raft model: the members and the membership plan in progress. */
 struct sim_config {
 	size_t n;
-	struct raft_voter members[MEMBERS_MAX];
+	struct raft_member members[MEMBERS_MAX];
 	struct raft_plan plan;
 };
 
@@ -46,7 +46,13 @@ struct sim_entry {
 /* Copy a Raft configuration into the shared table and return its index. */
 int sim_configs_add(struct sim_configs *configs, const struct sim_config *config);
 
-enum sim_raft_type { SIM_VOTE_ASK, SIM_VOTE, SIM_APPEND, SIM_APPENDED, SIM_TIMEOUT_NOW };
+enum sim_raft_type {
+	SIM_REQUEST_VOTE,
+	SIM_VOTE_RESULT,
+	SIM_APPEND,
+	SIM_APPEND_RESULT,
+	SIM_TIMEOUT_NOW
+};
 
 /* A request or reply in the Raft model. from and to are Raft IDs. */
 struct sim_raft_message {
@@ -54,7 +60,7 @@ struct sim_raft_message {
 	uint64_t from;
 	uint64_t to;
 	uint64_t term;
-	bool pre;
+	bool pre_vote;
 	bool disrupt;  /* leadership transfer: vote even if there is a leader */
 	bool granted;  /* the vote was granted */
 	size_t last;   /* last index in log[], or the match index in a reply */
@@ -71,7 +77,7 @@ struct sim_raft {
 	uint64_t voted_for;
 	size_t last; /* the log consists of log[1..last] */
 	struct sim_entry log[SIM_LOG_MAX];
-	bool full;       /* the follower stores no new entries */
+	bool disk_full;  /* the follower stores no new entries */
 	size_t unstored; /* entries that a slow disk has not stored yet */
 	/* Volatile state */
 	bool started;
@@ -80,7 +86,7 @@ struct sim_raft {
 	int64_t timer_us;     /* time of the last leader contact or election start */
 	int64_t timeout_us;   /* randomized election timeout */
 	int64_t heartbeat_us; /* time of the leader's next heartbeat */
-	bool pre;             /* the candidate is in the pre-vote phase */
+	bool pre_vote;        /* the candidate is in the pre-vote phase */
 	bool disrupt;         /* a leadership transfer started this election */
 	size_t commit;
 	uint64_t transfer_to; /* target of the leadership transfer, or 0 for none */
@@ -101,7 +107,7 @@ struct sim_raft {
 void sim_raft_init(struct sim_raft *r, uint64_t id, struct sim_configs *configs, uint64_t seed);
 /* Simulate a crash: stop the server and reset its volatile state, keeping the term, vote and
  * log. */
-void sim_raft_forget(struct sim_raft *r);
+void sim_raft_crash(struct sim_raft *r);
 
 /* Write the configuration with index config as the first log entry, unless the log already has
  * entries. */
@@ -111,10 +117,10 @@ void sim_raft_bootstrap(struct sim_raft *r, int config);
 void sim_raft_start(struct sim_raft *r, int64_t now_us);
 
 /* Run the election, heartbeat and transfer timers. If abstain is set, no election is started. */
-void sim_raft_tick(struct sim_raft *r, int64_t now_us, bool muted);
+void sim_raft_tick(struct sim_raft *r, int64_t now_us, bool abstain);
 
 /* Process a Raft message. If abstain is set, RequestVote and TimeoutNow are ignored. */
-void sim_raft_receive(struct sim_raft *r, int64_t now_us, bool muted,
+void sim_raft_receive(struct sim_raft *r, int64_t now_us, bool abstain,
                       const struct sim_raft_message *m);
 /* Append an entry to the leader's log. config is a configuration index or SIM_NO_CONFIG. Returns
  * false if the server is not the leader or is transferring leadership. */

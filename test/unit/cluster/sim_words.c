@@ -21,15 +21,15 @@ struct sim_node *sim_node_by_id(struct sim *s, uint64_t raft_id)
 
 /* --- Partitions ------------------------------------------------------------------------------ */
 
-void sim_cut_way(struct sim *s, char from, char to)
+void sim_block_one_way(struct sim *s, char from, char to)
 {
-	s->ways[sim_node(s, from)->at][sim_node(s, to)->at].cut = true;
+	s->paths[sim_node(s, from)->index][sim_node(s, to)->index].blocked = true;
 }
 
-void sim_cut(struct sim *s, char a, char b)
+void sim_block_pair(struct sim *s, char a, char b)
 {
-	sim_cut_way(s, a, b);
-	sim_cut_way(s, b, a);
+	sim_block_one_way(s, a, b);
+	sim_block_one_way(s, b, a);
 }
 
 static int group_of(const char *groups, char node)
@@ -41,12 +41,12 @@ static int group_of(const char *groups, char node)
 	return group;
 }
 
-void sim_split(struct sim *s, const char *groups)
+void sim_partition(struct sim *s, const char *groups)
 {
 	for (size_t i = 0; i < s->n; i++) {
 		for (size_t j = 0; j < s->n; j++)
-			s->ways[i][j].cut = group_of(groups, sim_letter(&s->nodes[i])) !=
-			                    group_of(groups, sim_letter(&s->nodes[j]));
+			s->paths[i][j].blocked = group_of(groups, sim_letter(&s->nodes[i])) !=
+			                         group_of(groups, sim_letter(&s->nodes[j]));
 	}
 }
 
@@ -54,13 +54,13 @@ void sim_heal(struct sim *s)
 {
 	for (size_t i = 0; i < s->n; i++) {
 		for (size_t j = 0; j < s->n; j++)
-			s->ways[i][j].cut = false;
+			s->paths[i][j].blocked = false;
 	}
 }
 
 /* --- Waiting and status queries -------------------------------------------------------------- */
 
-void sim_expect(struct sim *s, char node, const char *names)
+void sim_set_seed_nodes(struct sim *s, char node, const char *names)
 {
 	struct cluster_config *config = &sim_node(s, node)->config;
 
@@ -91,7 +91,7 @@ void sim_await(struct sim *s, const char *nodes, enum cluster_state state, int64
 	}
 }
 
-struct sim *sim_serving(size_t n, const struct sim_options *options)
+struct sim *sim_new_serving(size_t n, const struct sim_options *options)
 {
 	struct sim *s = sim_new(n, options);
 	char all[SIM_NODES_MAX + 1] = "abcdefgh";
@@ -126,13 +126,13 @@ void sim_status(struct sim *s, char name, struct cluster_status *ret)
 	cluster_status(node->cluster, &view, sim_clock_us(node), ret);
 }
 
-int64_t sim_doubt_us(struct sim *s, char name)
+int64_t sim_unconfirmed_us(struct sim *s, char name)
 {
 	struct sim_node *node = sim_node(s, name);
 	struct raft_view view;
 
 	sim_raft_view(&node->raft, sim_clock_us(node), &view);
-	return cluster_doubt_us(node->cluster, &view, sim_clock_us(node));
+	return cluster_unconfirmed_us(node->cluster, &view, sim_clock_us(node));
 }
 
 bool sim_may_serve(struct sim *s, char name)
@@ -146,44 +146,45 @@ bool sim_may_serve(struct sim *s, char name)
 
 /* --- Operator commands ----------------------------------------------------------------------- */
 
-static enum status judge(struct sim *s, const struct order *order, const char **ret_text)
+static enum status submit_command(struct sim *s, const struct membership_command *command,
+                                  const char **ret_text)
 {
-	static struct order_verdict verdict;
+	static struct membership_decision result;
 	struct sim_node *leader = sim_node(s, sim_leader(s));
 	struct sim_config config;
 	struct raft_view view;
 
 	sim_raft_view(&leader->raft, sim_clock_us(leader), &view);
-	cluster_judge(leader->cluster, &view, sim_clock_us(leader), order, &verdict);
-	*ret_text = verdict.text;
-	if (verdict.st != ST_OK)
-		return verdict.st;
+	cluster_validate_command(leader->cluster, &view, sim_clock_us(leader), command, &result);
+	*ret_text = result.text;
+	if (result.st != ST_OK)
+		return result.st;
 	config = *sim_raft_config(&leader->raft);
-	if (order->type == ORDER_CANCEL)
-		memset(&verdict.plan, 0, sizeof verdict.plan);
+	if (command->type == MEMBERSHIP_CMD_CANCEL)
+		memset(&result.plan, 0, sizeof result.plan);
 	else
-		verdict.plan.id = prng_next(&s->random) | 1;
-	config.plan = verdict.plan;
+		result.plan.id = prng_next(&s->random) | 1;
+	config.plan = result.plan;
 	(void)sim_raft_append(&leader->raft, sim_configs_add(&s->configs, &config));
 	return ST_OK;
 }
 
-enum status sim_order(struct sim *s, enum plan_kind kind, char subject, char other,
-                      const char **ret_text)
+enum status sim_request_change(struct sim *s, enum plan_kind kind, char subject, char other,
+                               const char **ret_text)
 {
-	struct order order = {.type = ORDER_PLAN, .kind = kind};
+	struct membership_command command = {.type = MEMBERSHIP_CMD_PLAN, .kind = kind};
 
-	(void)snprintf(order.subject, sizeof order.subject, "erlmcp@%c", subject);
+	(void)snprintf(command.subject, sizeof command.subject, "erlmcp@%c", subject);
 	if (other != 0)
-		(void)snprintf(order.other, sizeof order.other, "erlmcp@%c", other);
-	return judge(s, &order, ret_text);
+		(void)snprintf(command.other, sizeof command.other, "erlmcp@%c", other);
+	return submit_command(s, &command, ret_text);
 }
 
-enum status sim_order_cancel(struct sim *s, const char **ret_text)
+enum status sim_cancel_change(struct sim *s, const char **ret_text)
 {
-	const struct order order = {.type = ORDER_CANCEL};
+	const struct membership_command command = {.type = MEMBERSHIP_CMD_CANCEL};
 
-	return judge(s, &order, ret_text);
+	return submit_command(s, &command, ret_text);
 }
 
 /* --- Trace ----------------------------------------------------------------------------------- */
@@ -239,7 +240,7 @@ static void check_lease(struct sim *s, size_t holder)
 	}
 }
 
-void sim_check(struct sim *s)
+void sim_check_invariants(struct sim *s)
 {
 	if (s->broken_clocks)
 		return;

@@ -5,9 +5,9 @@
 #include "sim_cluster.h"
 #include "testing.h"
 
-TEST(a_member_with_an_empty_disk_is_replaced_by_its_new_incarnation)
+TEST(wiped_member_is_replaced_by_new_incarnation)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	uint64_t lost = sim_node(s, 'c')->disk.raft_id;
 
 	sim_kill(s, 'c');
@@ -37,27 +37,27 @@ TEST(a_member_with_an_empty_disk_is_replaced_by_its_new_incarnation)
 
 /* A newly admitted member may vote immediately: no earlier process can have made promises under its
  * ID. */
-TEST(a_member_admitted_in_this_process_is_not_muted_but_mutes_after_a_restart)
+TEST(new_member_withholds_votes_only_after_restart)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	const struct sim_node *c = sim_node(s, 'c');
 
 	sim_kill(s, 'c');
 	sim_wipe(s, 'c');
 	sim_start(s, "c");
 	sim_await(s, "c", CLUSTER_SERVING, 5000);
-	assert_false(cluster_votes_muted(c->cluster, sim_clock_us(c)));
+	assert_false(cluster_must_abstain(c->cluster, sim_clock_us(c)));
 	sim_kill(s, 'c');
 	sim_start(s, "c");
-	assert_true(cluster_votes_muted(c->cluster, sim_clock_us(c)));
+	assert_true(cluster_must_abstain(c->cluster, sim_clock_us(c)));
 	sim_free(s);
 }
 
 /* The quorum is 2 of 2, so the removal of the lost incarnation cannot be committed. */
-TEST(a_lost_disk_in_a_cluster_of_two_is_not_expelled_and_the_reason_is_shown)
+TEST(wiped_member_of_two_is_not_removed_and_status_gives_reason)
 {
 	const struct sim_options options = {.quorum_size = 2, .seed = 1};
-	struct sim *s = sim_serving(2, &options);
+	struct sim *s = sim_new_serving(2, &options);
 	struct cluster_status status;
 
 	sim_kill(s, 'b');
@@ -70,17 +70,18 @@ TEST(a_lost_disk_in_a_cluster_of_two_is_not_expelled_and_the_reason_is_shown)
 	                "[  498] a: degraded -> fenced\n"
 	                "[  498] a: countdown begins, 1 of 2\n");
 	sim_status(s, 'a', &status);
-	assert_string_equal(status.why, "lease of leader erlmcp@b in term 2 ended 2.8 s ago; 1 in "
-	                                "sight, 2 needed; erlmcp@b is not admitted yet");
+	assert_string_equal(status.reason,
+	                    "lease of leader erlmcp@b in term 2 ended 2.8 s ago; 1 in "
+	                    "sight, 2 needed; erlmcp@b is not admitted yet");
 	assert_int_equal(status.side, SIDE_MINORITY);
 	sim_free(s);
 }
 
 /* Restore a backup taken two restarts ago: the node reports boot 2, but its peers have seen boot
  * 3. */
-TEST(a_rolled_back_disk_is_found_by_its_boot_counter_and_starts_over)
+TEST(disk_rollback_is_detected_by_boot_counter_and_resets_node)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	struct identity backup;
 
 	backup = sim_node(s, 'c')->disk;
@@ -116,9 +117,9 @@ TEST(a_rolled_back_disk_is_found_by_its_boot_counter_and_starts_over)
 
 /* Restore a backup taken one restart ago: the boot counter matches the one that the peers saw, but
  * the run ID differs. */
-TEST(a_disk_rolled_back_by_one_boot_is_found_by_the_process_that_announced_it)
+TEST(disk_rollback_by_one_boot_is_detected_by_run_id)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	struct identity backup = sim_node(s, 'c')->disk;
 
 	sim_kill(s, 'c');
@@ -150,13 +151,13 @@ TEST(a_disk_rolled_back_by_one_boot_is_found_by_the_process_that_announced_it)
 
 /* The identity file is intact but the log is truncated. The leader knows which entries the member
  * had stored. */
-TEST(a_log_that_lost_committed_entries_is_found_by_the_leader)
+TEST(leader_detects_loss_of_committed_entries)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	struct sim_node *leader = sim_node(s, sim_leader(s));
 
 	for (int i = 0; i < 10; i++) {
-		assert_true(sim_raft_append(&leader->raft, SIM_PLAIN));
+		assert_true(sim_raft_append(&leader->raft, SIM_NO_CONFIG));
 		sim_run_ms(s, 50);
 	}
 	sim_kill(s, 'c');
@@ -180,9 +181,9 @@ TEST(a_log_that_lost_committed_entries_is_found_by_the_leader)
 	sim_free(s);
 }
 
-TEST(what_a_rolled_back_member_says_does_not_count)
+TEST(rolled_back_member_does_not_count_toward_quorum)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	struct identity backup = sim_node(s, 'c')->disk;
 
 	sim_kill(s, 'c');
@@ -203,9 +204,9 @@ TEST(what_a_rolled_back_member_says_does_not_count)
 
 /* The new incarnation becomes leader after its promotion but before its old incarnation is removed,
  * so it must perform the removal itself. */
-TEST(a_newcomer_that_leads_removes_its_own_lost_incarnation)
+TEST(new_leader_removes_its_own_lost_incarnation)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	struct sim_node *c = sim_node(s, 'c');
 	uint64_t lost = c->disk.raft_id;
 
@@ -228,18 +229,18 @@ TEST(a_newcomer_that_leads_removes_its_own_lost_incarnation)
  * its four voters, the last is the old incarnation of c, which has rejoined. A quorum size of 5
  * requires three reachable voters, but b, although it sends promises, reports the leader as
  * unreachable. */
-static void come_back(struct one_room *r)
+static void setup_lost_incarnation_alarm(struct node_fixture *r)
 {
-	room_open(r, 3, 5, true);
-	r->view.members[3] = (struct raft_voter){.name = "erlmcp@c", .id = 30, .voter = true};
+	fixture_open(r, 3, 5, true);
+	r->view.members[3] = (struct raft_member){.name = "erlmcp@c", .id = 30, .voter = true};
 	r->view.n_members = r->view.n_voters = 4;
 	r->view.commit = 11;
 	for (char peer = 'b'; peer <= 'c'; peer++) {
-		struct wire_heartbeat heartbeat = room_heartbeat(r, peer);
+		struct wire_heartbeat heartbeat = fixture_make_heartbeat(r, peer);
 
 		heartbeat.promise_us = 200000;
 		heartbeat.rows[0].edges[1].up = peer == 'c';
-		room_say(r, peer, 1, &heartbeat);
+		fixture_recv_heartbeat(r, peer, 1, &heartbeat);
 	}
 	for (size_t i = 0; i < r->actions.n; i++) {
 		if (r->actions.items[i].type == CLUSTER_ALARM && r->actions.items[i].up &&
@@ -249,9 +250,9 @@ static void come_back(struct one_room *r)
 	fail_msg("no alarm was raised");
 }
 
-static void assert_over(const struct one_room *r)
+static void assert_alarm_cleared(const struct node_fixture *r)
 {
-	const struct cluster_action *a = room_action(r, CLUSTER_ALARM, 0);
+	const struct cluster_action *a = fixture_action(r, CLUSTER_ALARM, 0);
 
 	assert_non_null(a);
 	assert_false(a->up);
@@ -259,44 +260,41 @@ static void assert_over(const struct one_room *r)
 	assert_string_equal(a->peer, "erlmcp@c");
 }
 
-TEST(the_alarm_about_a_lost_incarnation_ends_when_it_is_gone)
+TEST(lost_incarnation_alarm_clears_on_removal)
 {
-	struct one_room r;
+	struct node_fixture r;
 
-	come_back(&r);
+	setup_lost_incarnation_alarm(&r);
 	r.view.n_members = r.view.n_voters = 3;
-	room_tick(&r);
-	assert_over(&r);
-	room_close(&r);
+	fixture_tick(&r);
+	assert_alarm_cleared(&r);
+	fixture_close(&r);
 }
 
-TEST(the_alarm_about_a_lost_incarnation_ends_on_who_leads_no_more)
+TEST(lost_incarnation_alarm_clears_on_step_down)
 {
-	struct one_room r;
+	struct node_fixture r;
 
-	come_back(&r);
+	setup_lost_incarnation_alarm(&r);
 	r.view.role = ROLE_FOLLOWER;
-	room_tick(&r);
-	assert_over(&r);
-	room_close(&r);
+	fixture_tick(&r);
+	assert_alarm_cleared(&r);
+	fixture_close(&r);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_member_with_an_empty_disk_is_replaced_by_its_new_incarnation),
-	    cmocka_unit_test(
-	        a_member_admitted_in_this_process_is_not_muted_but_mutes_after_a_restart),
-	    cmocka_unit_test(
-	        a_lost_disk_in_a_cluster_of_two_is_not_expelled_and_the_reason_is_shown),
-	    cmocka_unit_test(a_rolled_back_disk_is_found_by_its_boot_counter_and_starts_over),
-	    cmocka_unit_test(
-	        a_disk_rolled_back_by_one_boot_is_found_by_the_process_that_announced_it),
-	    cmocka_unit_test(a_log_that_lost_committed_entries_is_found_by_the_leader),
-	    cmocka_unit_test(what_a_rolled_back_member_says_does_not_count),
-	    cmocka_unit_test(a_newcomer_that_leads_removes_its_own_lost_incarnation),
-	    cmocka_unit_test(the_alarm_about_a_lost_incarnation_ends_when_it_is_gone),
-	    cmocka_unit_test(the_alarm_about_a_lost_incarnation_ends_on_who_leads_no_more),
+	    cmocka_unit_test(wiped_member_is_replaced_by_new_incarnation),
+	    cmocka_unit_test(new_member_withholds_votes_only_after_restart),
+	    cmocka_unit_test(wiped_member_of_two_is_not_removed_and_status_gives_reason),
+	    cmocka_unit_test(disk_rollback_is_detected_by_boot_counter_and_resets_node),
+	    cmocka_unit_test(disk_rollback_by_one_boot_is_detected_by_run_id),
+	    cmocka_unit_test(leader_detects_loss_of_committed_entries),
+	    cmocka_unit_test(rolled_back_member_does_not_count_toward_quorum),
+	    cmocka_unit_test(new_leader_removes_its_own_lost_incarnation),
+	    cmocka_unit_test(lost_incarnation_alarm_clears_on_removal),
+	    cmocka_unit_test(lost_incarnation_alarm_clears_on_step_down),
 	};
 
 	return RUN_TESTS(tests);

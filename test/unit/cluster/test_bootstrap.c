@@ -5,7 +5,7 @@
 #include "sim_cluster.h"
 #include "testing.h"
 
-TEST(two_of_three_wait_for_the_third_before_they_found)
+TEST(bootstrap_waits_for_all_expected_members)
 {
 	struct sim *s = sim_new(3, NULL);
 	struct cluster_status status;
@@ -17,22 +17,22 @@ TEST(two_of_three_wait_for_the_third_before_they_found)
 	sim_status(s, 'a', &status);
 	assert_int_equal(status.state, CLUSTER_FORMING);
 	assert_int_equal(status.side, SIDE_UNKNOWN);
-	assert_string_equal(status.why, "waiting for all 3 expected members to found a cluster; "
-	                                "erlmcp@c was never heard");
+	assert_string_equal(status.reason, "waiting for all 3 expected members to found a cluster; "
+	                                   "erlmcp@c was never heard");
 	sim_start(s, "c");
 	sim_await(s, "abc", CLUSTER_SERVING, 700);
 	sim_free(s);
 }
 
-TEST(all_founders_hold_the_same_record)
+TEST(initial_members_store_same_bootstrap_record)
 {
-	struct sim *s = sim_serving(5, NULL);
+	struct sim *s = sim_new_serving(5, NULL);
 	const struct identity *first = &sim_node(s, 'a')->disk;
 
 	for (char node = 'b'; node <= 'e'; node++) {
 		const struct identity *id = &sim_node(s, node)->disk;
 
-		assert_int_equal(id->state, IDENTITY_FOUNDER);
+		assert_int_equal(id->state, IDENTITY_BOOTSTRAPPED);
 		assert_true(id->cluster_id == first->cluster_id);
 		assert_int_equal(id->promise_max_ms, first->promise_max_ms);
 		assert_int_equal(id->n_members, 5);
@@ -44,14 +44,14 @@ TEST(all_founders_hold_the_same_record)
 
 /* Node a crashes after its bootstrap record has reached only b. Node b forwards it to c with the
  * same cluster ID and members. */
-TEST(a_record_is_offered_again_by_whoever_holds_it)
+TEST(any_holder_resends_bootstrap_record)
 {
 	struct sim *s = sim_new(3, NULL);
 
 	sim_start(s, "abc");
 	sim_run_ms(s, 3);
-	sim_cut(s, 'a', 'c');
-	sim_cut(s, 'b', 'c');
+	sim_block_pair(s, 'a', 'c');
+	sim_block_pair(s, 'b', 'c');
 	sim_run_ms(s, 2);
 	assert_trace(s, "[    2] b: a connected\n"
 	                "[    2] c: a connected\n"
@@ -82,14 +82,14 @@ TEST(a_record_is_offered_again_by_whoever_holds_it)
 
 /* Node c is unreachable until after the first commit. It is already in the configuration, so the
  * leader admits it under the same name and incarnation. */
-TEST(a_listed_member_that_missed_the_founding_is_invited_by_the_leader)
+TEST(leader_invites_member_that_missed_bootstrap)
 {
 	struct sim *s = sim_new(3, NULL);
 
 	sim_start(s, "abc");
 	sim_run_ms(s, 3);
-	sim_cut(s, 'a', 'c');
-	sim_cut(s, 'b', 'c');
+	sim_block_pair(s, 'a', 'c');
+	sim_block_pair(s, 'b', 'c');
 	sim_await(s, "ab", CLUSTER_DEGRADED, 1000);
 	sim_run_ms(s, 1500); /* the links time out, dropping the queued bootstrap record */
 	assert_int_equal(sim_state(s, 'c'), CLUSTER_FORMING);
@@ -111,15 +111,15 @@ TEST(a_listed_member_that_missed_the_founding_is_invited_by_the_leader)
 
 /* Nodes a and b bootstrap and commit without c, then b loses its disk. Nodes a and c would form a
  * quorum, but there is no leader to invite c. */
-TEST(a_record_is_offered_again_when_a_founder_lost_its_disk_and_nobody_leads)
+TEST(bootstrap_record_is_resent_after_disk_loss_without_leader)
 {
 	struct sim *s = sim_new(3, NULL);
 	uint64_t c;
 
 	sim_start(s, "abc");
 	sim_run_ms(s, 3);
-	sim_cut(s, 'a', 'c');
-	sim_cut(s, 'b', 'c');
+	sim_block_pair(s, 'a', 'c');
+	sim_block_pair(s, 'b', 'c');
 	sim_await(s, "ab", CLUSTER_DEGRADED, 1000);
 	sim_run_ms(s, 1500); /* the links time out, dropping the queued bootstrap record */
 	c = sim_node(s, 'c')->disk.raft_id;
@@ -130,14 +130,14 @@ TEST(a_record_is_offered_again_when_a_founder_lost_its_disk_and_nobody_leads)
 	sim_heal(s);
 	sim_start(s, "b");
 	sim_await(s, "abc", CLUSTER_SERVING, 3000);
-	assert_int_equal(sim_node(s, 'c')->disk.state, IDENTITY_FOUNDER);
+	assert_int_equal(sim_node(s, 'c')->disk.state, IDENTITY_BOOTSTRAPPED);
 	assert_true(sim_node(s, 'c')->disk.raft_id == c);
 	assert_int_equal(sim_node(s, 'b')->disk.state, IDENTITY_ADMITTED);
 	sim_free(s);
 }
 
 /* Store in ret_ids the Raft IDs of the configuration in the node's first log entry. */
-static void first_entry(struct sim *s, char node, uint64_t *ret_ids)
+static void get_initial_member_ids(struct sim *s, char node, uint64_t *ret_ids)
 {
 	const struct sim_raft *r = &sim_node(s, node)->raft;
 	const struct sim_config *config = &s->configs.list[r->log[1].config];
@@ -149,18 +149,18 @@ static void first_entry(struct sim *s, char node, uint64_t *ret_ids)
 
 /* Node e misses the bootstrap, and b is then replaced. The bootstrap record sent to e must list b's
  * original incarnation, so that the first log entry is identical on all nodes. */
-TEST(a_record_that_is_offered_late_names_the_founders_and_not_their_successors)
+TEST(late_bootstrap_record_lists_original_incarnations)
 {
 	struct sim *s = sim_new(5, NULL);
-	uint64_t founders[5];
+	uint64_t initial_ids[5];
 	uint64_t ids[5];
 
 	sim_start(s, "abcde");
 	sim_run_ms(s, 3);
-	sim_split(s, "abcd|e");
+	sim_partition(s, "abcd|e");
 	sim_await(s, "abcd", CLUSTER_DEGRADED, 1000);
 	sim_run_ms(s, 1500);
-	first_entry(s, 'a', founders);
+	get_initial_member_ids(s, 'a', initial_ids);
 	sim_kill(s, 'b');
 	sim_wipe(s, 'b');
 	sim_start(s, "b");
@@ -170,9 +170,9 @@ TEST(a_record_that_is_offered_late_names_the_founders_and_not_their_successors)
 	sim_start(s, "a");
 	sim_heal(s);
 	sim_run_ms(s, 1000);
-	assert_int_equal(sim_node(s, 'e')->disk.state, IDENTITY_FOUNDER);
-	first_entry(s, 'e', ids);
-	assert_memory_equal(ids, founders, sizeof ids);
+	assert_int_equal(sim_node(s, 'e')->disk.state, IDENTITY_BOOTSTRAPPED);
+	get_initial_member_ids(s, 'e', ids);
+	assert_memory_equal(ids, initial_ids, sizeof ids);
 	sim_start(s, "bcd");
 	sim_await(s, "abcde", CLUSTER_SERVING, 3000);
 	sim_free(s);
@@ -181,7 +181,7 @@ TEST(a_record_that_is_offered_late_names_the_founders_and_not_their_successors)
 /* After c has participated in the cluster, its disk is rolled back to before the bootstrap. The
  * bootstrap record lists its incarnation, but it has lost its votes. Its hello arrives before its
  * first heartbeat. */
-TEST(a_member_whose_disk_went_back_to_before_the_founding_is_not_given_the_record)
+TEST(rolled_back_member_does_not_bootstrap_again)
 {
 	struct sim *s = sim_new(5, NULL);
 	struct identity before;
@@ -209,7 +209,7 @@ TEST(a_member_whose_disk_went_back_to_before_the_founding_is_not_given_the_recor
 	sim_free(s);
 }
 
-TEST(a_founder_that_crashed_after_persisting_bootstraps_the_same_entry_again)
+TEST(bootstrap_resumes_after_crash)
 {
 	struct sim *s = sim_new(3, NULL);
 
@@ -218,19 +218,19 @@ TEST(a_founder_that_crashed_after_persisting_bootstraps_the_same_entry_again)
 	sim_kill(s, 'a');
 	sim_kill(s, 'b');
 	sim_kill(s, 'c');
-	assert_int_equal(sim_node(s, 'a')->disk.state, IDENTITY_FOUNDER);
+	assert_int_equal(sim_node(s, 'a')->disk.state, IDENTITY_BOOTSTRAPPED);
 	sim_start(s, "abc");
 	sim_await(s, "abc", CLUSTER_SERVING, 1500);
 	sim_free(s);
 }
 
-TEST(members_that_expect_different_names_say_so_and_do_not_found)
+TEST(mismatched_seed_lists_raise_alarm_and_block_bootstrap)
 {
 	struct sim *s = sim_new(3, NULL);
 
-	sim_expect(s, 'a', "abc");
-	sim_expect(s, 'b', "ab");
-	sim_expect(s, 'c', "abc");
+	sim_set_seed_nodes(s, 'a', "abc");
+	sim_set_seed_nodes(s, 'b', "ab");
+	sim_set_seed_nodes(s, 'c', "abc");
 	sim_start(s, "abc");
 	sim_run_ms(s, 2000);
 	assert_trace(s, "[    2] b: alarm raised: different expected members: erlmcp@c is expected "
@@ -251,7 +251,7 @@ TEST(members_that_expect_different_names_say_so_and_do_not_found)
 		assert_int_equal(sim_state(s, node), CLUSTER_FORMING);
 	/* Apply the fix that the alarm suggests. */
 	sim_kill(s, 'b');
-	sim_expect(s, 'b', "abc");
+	sim_set_seed_nodes(s, 'b', "abc");
 	sim_trace_clear(s);
 	sim_start(s, "b");
 	sim_await(s, "abc", CLUSTER_SERVING, 1500);
@@ -271,9 +271,9 @@ TEST(members_that_expect_different_names_say_so_and_do_not_found)
 }
 
 /* Node c restarts with a disk from another cluster that has the same node names. */
-TEST(two_clusters_with_the_same_names_refuse_each_other_and_raise_the_alarm)
+TEST(foreign_cluster_id_is_rejected_and_raises_alarm)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	struct identity *c = &sim_node(s, 'c')->disk;
 	struct cluster_status status;
 
@@ -300,7 +300,7 @@ TEST(two_clusters_with_the_same_names_refuse_each_other_and_raise_the_alarm)
 	                "[ 1581] c: countdown begins, 1 of 2\n");
 	sim_status(s, 'a', &status);
 	assert_int_equal(status.state, CLUSTER_DEGRADED);
-	assert_false(status.members[2].heard);
+	assert_false(status.members[2].reachable);
 	sim_kill(s, 'c');
 	sim_run_ms(s, 10);
 	assert_trace(s, "[ 2280] c: killed\n"
@@ -309,7 +309,7 @@ TEST(two_clusters_with_the_same_names_refuse_each_other_and_raise_the_alarm)
 	sim_free(s);
 }
 
-TEST(a_node_with_longer_promises_than_the_cluster_allows_is_not_let_in)
+TEST(node_exceeding_promise_bound_is_not_admitted)
 {
 	struct sim *s = sim_new(3, NULL);
 
@@ -340,9 +340,9 @@ TEST(a_node_with_longer_promises_than_the_cluster_allows_is_not_let_in)
 }
 
 /* Invalid messages are dropped and raise the alarm only once per link. */
-TEST(garbage_raises_one_alarm_and_changes_nothing)
+TEST(malformed_messages_are_ignored_and_raise_one_alarm)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
 	sim_inject(s, 'a', 'b', (const uint8_t *)"hello", 5);
 	sim_inject(s, 'a', 'b', (const uint8_t *)"\x02\x01", 2);
@@ -363,17 +363,17 @@ TEST(garbage_raises_one_alarm_and_changes_nothing)
 	sim_free(s);
 }
 
-TEST(a_configuration_that_breaks_a_rule_is_refused_with_the_rule)
+TEST(invalid_configuration_is_rejected_with_reason)
 {
 	struct sim *s = sim_new(3, NULL);
 	struct sim_node *a = sim_node(s, 'a');
 	struct cluster_config config = a->config;
 	struct cluster *c;
-	struct fault fault;
+	struct parse_error fault;
 
 	config.quorum_size = 0;
 	assert_int_equal(cluster_new(&config, &a->disk, 1, &fault, &c), ST_INVALID);
-	assert_string_equal(fault.what, "the quorum size must be from 1 to 1000");
+	assert_string_equal(fault.reason, "the quorum size must be from 1 to 1000");
 	config = a->config;
 	memcpy(config.expected[1], config.expected[0], NODE_NAME_MAX);
 	assert_int_equal(cluster_new(&config, &a->disk, 1, &fault, &c), ST_INVALID);
@@ -381,37 +381,32 @@ TEST(a_configuration_that_breaks_a_rule_is_refused_with_the_rule)
 	config.detection_us = config.heartbeat_interval_us;
 	assert_int_equal(cluster_new(&config, &a->disk, 1, &fault, &c), ST_INVALID);
 	config = a->config;
-	a->disk.state = IDENTITY_FOUNDER;
+	a->disk.state = IDENTITY_BOOTSTRAPPED;
 	assert_int_equal(cluster_new(&config, &a->disk, 1, &fault, &c), ST_INVALID);
 	a->disk.cluster_id = 1;
 	a->disk.promise_max_ms = 299;
 	assert_int_equal(cluster_new(&config, &a->disk, 1, &fault, &c), ST_INVALID);
 	assert_string_equal(
-	    fault.what, "election timeouts exceed the bound that this cluster was founded with");
+	    fault.reason, "election timeouts exceed the bound that this cluster was founded with");
 	sim_free(s);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(two_of_three_wait_for_the_third_before_they_found),
-	    cmocka_unit_test(all_founders_hold_the_same_record),
-	    cmocka_unit_test(a_record_is_offered_again_by_whoever_holds_it),
-	    cmocka_unit_test(a_listed_member_that_missed_the_founding_is_invited_by_the_leader),
-	    cmocka_unit_test(
-	        a_record_is_offered_again_when_a_founder_lost_its_disk_and_nobody_leads),
-	    cmocka_unit_test(
-	        a_record_that_is_offered_late_names_the_founders_and_not_their_successors),
-	    cmocka_unit_test(
-	        a_member_whose_disk_went_back_to_before_the_founding_is_not_given_the_record),
-	    cmocka_unit_test(
-	        a_founder_that_crashed_after_persisting_bootstraps_the_same_entry_again),
-	    cmocka_unit_test(members_that_expect_different_names_say_so_and_do_not_found),
-	    cmocka_unit_test(
-	        two_clusters_with_the_same_names_refuse_each_other_and_raise_the_alarm),
-	    cmocka_unit_test(a_node_with_longer_promises_than_the_cluster_allows_is_not_let_in),
-	    cmocka_unit_test(garbage_raises_one_alarm_and_changes_nothing),
-	    cmocka_unit_test(a_configuration_that_breaks_a_rule_is_refused_with_the_rule),
+	    cmocka_unit_test(bootstrap_waits_for_all_expected_members),
+	    cmocka_unit_test(initial_members_store_same_bootstrap_record),
+	    cmocka_unit_test(any_holder_resends_bootstrap_record),
+	    cmocka_unit_test(leader_invites_member_that_missed_bootstrap),
+	    cmocka_unit_test(bootstrap_record_is_resent_after_disk_loss_without_leader),
+	    cmocka_unit_test(late_bootstrap_record_lists_original_incarnations),
+	    cmocka_unit_test(rolled_back_member_does_not_bootstrap_again),
+	    cmocka_unit_test(bootstrap_resumes_after_crash),
+	    cmocka_unit_test(mismatched_seed_lists_raise_alarm_and_block_bootstrap),
+	    cmocka_unit_test(foreign_cluster_id_is_rejected_and_raises_alarm),
+	    cmocka_unit_test(node_exceeding_promise_bound_is_not_admitted),
+	    cmocka_unit_test(malformed_messages_are_ignored_and_raise_one_alarm),
+	    cmocka_unit_test(invalid_configuration_is_rejected_with_reason),
 	};
 
 	return RUN_TESTS(tests);

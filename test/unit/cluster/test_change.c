@@ -8,13 +8,13 @@
 #include "sim_cluster.h"
 #include "testing.h"
 
-static const char *said;
+static const char *reply_text;
 
 /* Create n nodes and bootstrap a cluster from a, b and c. The other nodes are not started and have
  * a as their only seed. */
-static struct sim *founded(size_t n)
+static struct sim *bootstrap_cluster(size_t n)
 {
-	const struct sim_options options = {.seed = 1, .founders = 3};
+	const struct sim_options options = {.seed = 1, .initial_members = 3};
 	struct sim *s = sim_new(n, &options);
 
 	sim_start(s, "abc");
@@ -23,7 +23,7 @@ static struct sim *founded(size_t n)
 	return s;
 }
 
-static bool under_way(struct sim *s)
+static bool change_in_progress(struct sim *s)
 {
 	struct cluster_status status;
 
@@ -31,9 +31,9 @@ static bool under_way(struct sim *s)
 	return status.change[0] != '\0';
 }
 
-static void await_end(struct sim *s)
+static void await_change(struct sim *s)
 {
-	for (int ms = 0; under_way(s); ms++) {
+	for (int ms = 0; change_in_progress(s); ms++) {
 		if (ms == 10000)
 			fail_msg("seed %" PRIu64 ": the change does not end:\n%s", s->seed,
 			         sim_trace(s));
@@ -41,7 +41,7 @@ static void await_end(struct sim *s)
 	}
 }
 
-static unsigned voters(struct sim *s, char node)
+static unsigned voter_count(struct sim *s, char node)
 {
 	struct cluster_status status;
 
@@ -49,22 +49,22 @@ static unsigned voters(struct sim *s, char node)
 	return status.configured;
 }
 
-TEST(a_newcomer_is_met_by_all_and_becomes_a_voter_on_order)
+TEST(join_command_makes_new_node_a_voter)
 {
-	struct sim *s = founded(4);
+	struct sim *s = bootstrap_cluster(4);
 
 	sim_start(s, "d");
 	sim_run_ms(s, 1500);
 	assert_int_equal(sim_state(s, 'd'), CLUSTER_FORMING);
 	sim_trace_clear(s);
-	assert_int_equal(sim_order(s, PLAN_JOIN, 'd', 0, &said), ST_OK);
-	assert_string_equal(said,
+	assert_int_equal(sim_request_change(s, PLAN_JOIN, 'd', 0, &reply_text), ST_OK);
+	assert_string_equal(reply_text,
 	                    "3 of 3 voters are up, 2 needed; with it as a voter: 4 of 4 up, 3 "
 	                    "needed. Note: 4 voters survive no more failures than 3");
-	assert_int_equal(sim_order(s, PLAN_LEAVE, 'c', 0, &said), ST_BUSY);
-	await_end(s);
+	assert_int_equal(sim_request_change(s, PLAN_LEAVE, 'c', 0, &reply_text), ST_BUSY);
+	await_change(s);
 	sim_await(s, "abcd", CLUSTER_SERVING, 2000);
-	assert_int_equal(voters(s, 'd'), 4);
+	assert_int_equal(voter_count(s, 'd'), 4);
 	assert_trace(s, "[ 1783] b: admits d\n"
 	                "[ 1784] b: serving -> degraded\n"
 	                "[ 1785] a: serving -> degraded\n"
@@ -80,20 +80,20 @@ TEST(a_newcomer_is_met_by_all_and_becomes_a_voter_on_order)
 	sim_free(s);
 }
 
-TEST(a_newcomer_that_was_started_to_join_needs_no_order)
+TEST(auto_join_needs_no_operator_command)
 {
-	struct sim *s = founded(5);
+	struct sim *s = bootstrap_cluster(5);
 
 	sim_node(s, 'd')->config.join = JOIN_VOTER;
 	sim_node(s, 'e')->config.join = JOIN_STANDBY;
 	sim_start(s, "de");
 	sim_await(s, "abcde", CLUSTER_SERVING, 5000);
 	sim_run_ms(s, 2000);
-	assert_int_equal(voters(s, 'e'), 4);
+	assert_int_equal(voter_count(s, 'e'), 4);
 	sim_free(s);
 }
 
-TEST(nodes_that_were_started_to_join_found_nothing)
+TEST(joining_nodes_do_not_bootstrap)
 {
 	struct sim *s = sim_new(3, NULL);
 
@@ -106,13 +106,13 @@ TEST(nodes_that_were_started_to_join_found_nothing)
 	sim_free(s);
 }
 
-TEST(the_leader_is_removed_and_stops_and_its_old_disk_stops_again)
+TEST(removed_leader_stops_and_stops_again_after_restart)
 {
-	struct sim *s = founded(3);
+	struct sim *s = bootstrap_cluster(3);
 	const char leader = sim_leader(s);
 
-	assert_int_equal(sim_order(s, PLAN_LEAVE, leader, 0, &said), ST_OK);
-	assert_non_null(strstr(said, "WARNING: two voters"));
+	assert_int_equal(sim_request_change(s, PLAN_LEAVE, leader, 0, &reply_text), ST_OK);
+	assert_non_null(strstr(reply_text, "WARNING: two voters"));
 	sim_run_ms(s, 2500);
 	assert_trace(s, "[  283] b: yields to a\n"
 	                "[  284] a: serving -> fenced\n"
@@ -137,15 +137,15 @@ TEST(the_leader_is_removed_and_stops_and_its_old_disk_stops_again)
 	sim_start(s, (char[]){leader, '\0'});
 	sim_run_ms(s, 1500);
 	assert_int_equal(sim_state(s, leader), CLUSTER_STOPPED);
-	assert_int_equal(voters(s, sim_leader(s)), 2);
+	assert_int_equal(voter_count(s, sim_leader(s)), 2);
 	sim_free(s);
 }
 
 /* The membership plan is stored in the log, so the next leader continues it. */
-TEST(a_replacement_goes_on_when_its_leader_dies_in_the_midst)
+TEST(replacement_continues_after_leader_crash)
 {
 	for (int64_t ms = 1; ms < 400; ms += 7) {
-		struct sim *s = founded(4);
+		struct sim *s = bootstrap_cluster(4);
 		char leader;
 		char old;
 
@@ -153,47 +153,48 @@ TEST(a_replacement_goes_on_when_its_leader_dies_in_the_midst)
 		sim_run_ms(s, 1500);
 		leader = sim_leader(s);
 		old = leader == 'c' ? 'b' : 'c';
-		assert_int_equal(sim_order(s, PLAN_REPLACE, 'd', old, &said), ST_OK);
+		assert_int_equal(sim_request_change(s, PLAN_REPLACE, 'd', old, &reply_text), ST_OK);
 		sim_run_ms(s, ms);
 		sim_kill(s, leader);
 		sim_run_ms(s, 1500);
 		sim_start(s, (char[]){leader, '\0'});
 		sim_run_ms(s, 2000);
-		await_end(s);
+		await_change(s);
 		/* If the command was lost with the leader, the plan never started; resubmit it. */
 		if (sim_state(s, old) != CLUSTER_STOPPED)
-			assert_int_equal(sim_order(s, PLAN_REPLACE, 'd', old, &said), ST_OK);
-		await_end(s);
+			assert_int_equal(sim_request_change(s, PLAN_REPLACE, 'd', old, &reply_text),
+			                 ST_OK);
+		await_change(s);
 		sim_await(s, "d", CLUSTER_SERVING, 2000);
-		assert_int_equal(voters(s, 'd'), 3);
+		assert_int_equal(voter_count(s, 'd'), 3);
 		sim_run_ms(s, 1000);
 		assert_int_equal(sim_state(s, old), CLUSTER_STOPPED);
 		sim_free(s);
 	}
 }
 
-TEST(a_change_that_waits_is_cancelled)
+TEST(blocked_change_can_be_canceled)
 {
-	struct sim *s = founded(4);
+	struct sim *s = bootstrap_cluster(4);
 
 	sim_start(s, "d");
 	sim_run_ms(s, 1500);
-	assert_int_equal(sim_order_cancel(s, &said), ST_NOT_FOUND);
-	assert_int_equal(sim_order(s, PLAN_JOIN, 'd', 0, &said), ST_OK);
+	assert_int_equal(sim_cancel_change(s, &reply_text), ST_NOT_FOUND);
+	assert_int_equal(sim_request_change(s, PLAN_JOIN, 'd', 0, &reply_text), ST_OK);
 	sim_kill(s, 'd');
 	sim_run_ms(s, 3000);
-	assert_true(under_way(s));
-	assert_int_equal(sim_order_cancel(s, &said), ST_OK);
-	assert_non_null(strstr(said, "waits for erlmcp@d, which is not in sight"));
+	assert_true(change_in_progress(s));
+	assert_int_equal(sim_cancel_change(s, &reply_text), ST_OK);
+	assert_non_null(strstr(reply_text, "waits for erlmcp@d, which is not in sight"));
 	sim_run_ms(s, 100);
-	assert_false(under_way(s));
-	assert_int_equal(voters(s, 'a'), 3);
+	assert_false(change_in_progress(s));
+	assert_int_equal(voter_count(s, 'a'), 3);
 	sim_free(s);
 }
 
-TEST(two_voters_are_an_alarm_until_there_is_a_third)
+TEST(two_voters_alarm_clears_when_third_joins)
 {
-	const struct sim_options options = {.seed = 1, .founders = 2, .quorum_size = 2};
+	const struct sim_options options = {.seed = 1, .initial_members = 2, .quorum_size = 2};
 	struct sim *s = sim_new(3, &options);
 
 	sim_start(s, "ab");
@@ -203,7 +204,7 @@ TEST(two_voters_are_an_alarm_until_there_is_a_third)
 	sim_start(s, "c");
 	sim_run_ms(s, 1500);
 	sim_trace_clear(s);
-	assert_int_equal(sim_order(s, PLAN_JOIN, 'c', 0, &said), ST_OK);
+	assert_int_equal(sim_request_change(s, PLAN_JOIN, 'c', 0, &reply_text), ST_OK);
 	sim_run_ms(s, 1000);
 	assert_non_null(strstr(sim_trace(s), "a: alarm cleared: two voters"));
 	sim_free(s);
@@ -217,14 +218,15 @@ static bool leader_serves(struct sim *s)
 	                          sim_state(s, leader) == CLUSTER_DEGRADED);
 }
 
-/* Run random membership commands and faults; sim_check() verifies the invariants after every step.
- * After healing, a leader must be serving once pending changes have had time to finish. */
-static void random_story(uint64_t seed)
+/* Run random membership commands and faults; sim_check_invariants() verifies the invariants after
+ * every step. After healing, a leader must be serving once pending changes have had time to finish.
+ */
+static void run_random_scenario(uint64_t seed)
 {
 	static const enum plan_kind kinds[] = {PLAN_JOIN,    PLAN_STANDBY, PLAN_LEAVE,
 	                                       PLAN_PROMOTE, PLAN_DEMOTE,  PLAN_REPLACE};
 	const struct sim_options options = {
-	    .seed = seed, .founders = 3, .standby_after_us = 1000000};
+	    .seed = seed, .initial_members = 3, .standby_after_us = 1000000};
 	struct sim *s = sim_new(6, &options);
 
 	s->quiet = getenv("SIM_SEED") == NULL;
@@ -237,9 +239,10 @@ static void random_story(uint64_t seed)
 		const int64_t dice = prng_range(&s->random, 0, 9);
 
 		if (dice < 5 && sim_leader(s) != '\0')
-			(void)sim_order(s, kinds[prng_range(&s->random, 0, 5)], node, other, &said);
+			(void)sim_request_change(s, kinds[prng_range(&s->random, 0, 5)], node,
+			                         other, &reply_text);
 		else if (dice < 6)
-			sim_cut(s, node, other == node ? (node == 'a' ? 'b' : 'a') : other);
+			sim_block_pair(s, node, other == node ? (node == 'a' ? 'b' : 'a') : other);
 		else if (dice < 8)
 			sim_heal(s);
 		else if (sim_node(s, node)->running && dice == 8)
@@ -265,7 +268,7 @@ static void random_story(uint64_t seed)
 	sim_free(s);
 }
 
-TEST(orders_and_faults_at_random_end_in_a_cluster_that_serves)
+TEST(cluster_serves_after_random_changes_and_faults)
 {
 	const char *one = getenv("SIM_SEED");
 	const char *runs = getenv("SIM_RUNS");
@@ -273,20 +276,20 @@ TEST(orders_and_faults_at_random_end_in_a_cluster_that_serves)
 	const uint64_t n = one != NULL ? 1 : runs != NULL ? strtoull(runs, NULL, 10) : 25;
 
 	for (uint64_t seed = first; seed < first + n; seed++)
-		random_story(seed);
+		run_random_scenario(seed);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_newcomer_is_met_by_all_and_becomes_a_voter_on_order),
-	    cmocka_unit_test(a_newcomer_that_was_started_to_join_needs_no_order),
-	    cmocka_unit_test(nodes_that_were_started_to_join_found_nothing),
-	    cmocka_unit_test(the_leader_is_removed_and_stops_and_its_old_disk_stops_again),
-	    cmocka_unit_test(a_replacement_goes_on_when_its_leader_dies_in_the_midst),
-	    cmocka_unit_test(a_change_that_waits_is_cancelled),
-	    cmocka_unit_test(two_voters_are_an_alarm_until_there_is_a_third),
-	    cmocka_unit_test(orders_and_faults_at_random_end_in_a_cluster_that_serves),
+	    cmocka_unit_test(join_command_makes_new_node_a_voter),
+	    cmocka_unit_test(auto_join_needs_no_operator_command),
+	    cmocka_unit_test(joining_nodes_do_not_bootstrap),
+	    cmocka_unit_test(removed_leader_stops_and_stops_again_after_restart),
+	    cmocka_unit_test(replacement_continues_after_leader_crash),
+	    cmocka_unit_test(blocked_change_can_be_canceled),
+	    cmocka_unit_test(two_voters_alarm_clears_when_third_joins),
+	    cmocka_unit_test(cluster_serves_after_random_changes_and_faults),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,9 +8,9 @@ enum { HOUR_S = 3600, MINUTE_MS = 60000 };
 static const int64_t epoch_us = 1700000000000000;
 
 /* Start a cluster of n nodes that report synchronized wall clocks. */
-static struct sim *with_clocks(unsigned n)
+static struct sim *start_with_wall_clocks(unsigned n)
 {
-	struct sim *s = sim_serving(n, NULL);
+	struct sim *s = sim_new_serving(n, NULL);
 
 	for (unsigned i = 0; i < n; i++)
 		sim_node(s, (char)('a' + i))->wall_us = epoch_us;
@@ -19,7 +19,7 @@ static struct sim *with_clocks(unsigned n)
 	return s;
 }
 
-static unsigned times(const char *text, const char *part)
+static unsigned count_occurrences(const char *text, const char *part)
 {
 	unsigned n = 0;
 
@@ -34,45 +34,46 @@ static void step_clock(struct sim *s, char name, int64_t seconds)
 	sim_run_ms(s, 1000);
 }
 
-TEST(all_members_name_the_one_whose_clock_was_set_wrong)
+TEST(all_members_identify_skewed_clock)
 {
-	struct sim *s = with_clocks(3);
+	struct sim *s = start_with_wall_clocks(3);
 
 	step_clock(s, 'b', HOUR_S);
-	assert_int_equal(times(sim_trace(s), "is 3600.0 s ahead of the others'"), 3);
-	assert_int_equal(times(sim_trace(s), "wall clock: that of "), 3);
+	assert_int_equal(count_occurrences(sim_trace(s), "is 3600.0 s ahead of the others'"), 3);
+	assert_int_equal(count_occurrences(sim_trace(s), "wall clock: that of "), 3);
 	step_clock(s, 'b', -HOUR_S);
 	/* The peers clear their alarms; b keeps reporting its clock jump for a while. */
-	assert_int_equal(times(sim_trace(s), "alarm cleared: wall clock"), 2);
+	assert_int_equal(count_occurrences(sim_trace(s), "alarm cleared: wall clock"), 2);
 	sim_run_ms(s, MINUTE_MS);
-	assert_int_equal(times(sim_trace(s), "alarm cleared: wall clock"), 3);
+	assert_int_equal(count_occurrences(sim_trace(s), "alarm cleared: wall clock"), 3);
 	step_clock(s, 'c', -10);
-	assert_int_equal(times(sim_trace(s), "is 10.0 s behind the others'"), 3);
+	assert_int_equal(count_occurrences(sim_trace(s), "is 10.0 s behind the others'"), 3);
 	sim_free(s);
 }
 
 /* With only two nodes left, the one with the correct clock must not be blamed. */
-TEST(half_of_the_clocks_accuse_nobody)
+TEST(skew_between_two_nodes_blames_neither)
 {
-	struct sim *s = with_clocks(3);
+	struct sim *s = start_with_wall_clocks(3);
 
 	step_clock(s, 'a', -HOUR_S);
-	assert_int_equal(times(sim_trace(s), "wall clock: that of "), 3);
+	assert_int_equal(count_occurrences(sim_trace(s), "wall clock: that of "), 3);
 	sim_kill(s, 'c');
 	sim_run_ms(s, 5000);
-	assert_int_equal(times(sim_trace(s), "wall clock: that of "), 3);
+	assert_int_equal(count_occurrences(sim_trace(s), "wall clock: that of "), 3);
 	sim_free(s);
-	s = with_clocks(3);
+	s = start_with_wall_clocks(3);
 	sim_kill(s, 'c');
 	sim_run_ms(s, 5000);
 	step_clock(s, 'a', -HOUR_S);
-	assert_int_equal(times(sim_trace(s), "too few others are here to tell which is wrong"), 2);
+	assert_int_equal(
+	    count_occurrences(sim_trace(s), "too few others are here to tell which is wrong"), 2);
 	sim_free(s);
 }
 
-TEST(what_ntp_leaves_is_no_alarm)
+TEST(small_skew_raises_no_alarm)
 {
-	struct sim *s = with_clocks(3);
+	struct sim *s = start_with_wall_clocks(3);
 
 	step_clock(s, 'a', 1);
 	step_clock(s, 'b', -1);
@@ -80,24 +81,24 @@ TEST(what_ntp_leaves_is_no_alarm)
 	sim_free(s);
 }
 
-TEST(who_is_alone_tells_of_its_own_jump_for_a_while)
+TEST(single_node_reports_clock_jump_temporarily)
 {
-	struct sim *s = with_clocks(1);
+	struct sim *s = start_with_wall_clocks(1);
 
 	step_clock(s, 'a', HOUR_S);
-	assert_int_equal(times(sim_trace(s), "jumped by 3600.0 s"), 1);
+	assert_int_equal(count_occurrences(sim_trace(s), "jumped by 3600.0 s"), 1);
 	sim_run_ms(s, MINUTE_MS);
-	assert_int_equal(times(sim_trace(s), "alarm cleared: wall clock"), 1);
+	assert_int_equal(count_occurrences(sim_trace(s), "alarm cleared: wall clock"), 1);
 	sim_free(s);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(all_members_name_the_one_whose_clock_was_set_wrong),
-	    cmocka_unit_test(half_of_the_clocks_accuse_nobody),
-	    cmocka_unit_test(what_ntp_leaves_is_no_alarm),
-	    cmocka_unit_test(who_is_alone_tells_of_its_own_jump_for_a_while),
+	    cmocka_unit_test(all_members_identify_skewed_clock),
+	    cmocka_unit_test(skew_between_two_nodes_blames_neither),
+	    cmocka_unit_test(small_skew_raises_no_alarm),
+	    cmocka_unit_test(single_node_reports_clock_jump_temporarily),
 	};
 
 	return RUN_TESTS(tests);

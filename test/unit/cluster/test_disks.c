@@ -19,7 +19,7 @@ static void lose_disk(struct sim *s, char node)
 	sim_wipe(s, node);
 }
 
-TEST(two_disks_lost_while_founding_are_told_by_the_holder_and_by_the_empty)
+TEST(majority_disk_loss_during_bootstrap_raises_alarm_on_all_nodes)
 {
 	struct sim *s = sim_new(3, NULL);
 
@@ -40,9 +40,9 @@ TEST(two_disks_lost_while_founding_are_told_by_the_holder_and_by_the_empty)
 	sim_free(s);
 }
 
-TEST(a_restored_disk_ends_the_alarm_and_the_other_member_is_replaced)
+TEST(restored_disk_clears_alarm_and_other_member_is_replaced)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	struct sim_node *b = sim_node(s, 'b');
 	struct sim_raft raft;
 	struct identity disk;
@@ -84,10 +84,10 @@ TEST(a_restored_disk_ends_the_alarm_and_the_other_member_is_replaced)
 	sim_free(s);
 }
 
-TEST(one_of_two_disks_lost_is_told)
+TEST(losing_one_of_two_disks_raises_alarm)
 {
 	const struct sim_options options = {.quorum_size = 2, .seed = 1};
-	struct sim *s = sim_serving(2, &options);
+	struct sim *s = sim_new_serving(2, &options);
 
 	lose_disk(s, 'b');
 	sim_start(s, "b");
@@ -103,9 +103,9 @@ TEST(one_of_two_disks_lost_is_told)
 
 /* Node c is merely unreachable and may still have its disk, so the quorum is not known to be
  * lost. */
-TEST(a_lost_disk_and_a_member_out_of_sight_are_no_alarm)
+TEST(lost_disk_plus_unreachable_member_raises_no_alarm)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
 	lose_disk(s, 'b');
 	sim_kill(s, 'c');
@@ -120,9 +120,9 @@ TEST(a_lost_disk_and_a_member_out_of_sight_are_no_alarm)
 }
 
 /* Two of five members are replaced normally while the others keep serving. */
-TEST(a_minority_of_disks_lost_is_no_alarm)
+TEST(minority_disk_loss_raises_no_alarm)
 {
-	struct sim *s = sim_serving(5, NULL);
+	struct sim *s = sim_new_serving(5, NULL);
 
 	lose_disk(s, 'd');
 	lose_disk(s, 'e');
@@ -135,11 +135,11 @@ TEST(a_minority_of_disks_lost_is_no_alarm)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(two_disks_lost_while_founding_are_told_by_the_holder_and_by_the_empty),
-	    cmocka_unit_test(a_restored_disk_ends_the_alarm_and_the_other_member_is_replaced),
-	    cmocka_unit_test(one_of_two_disks_lost_is_told),
-	    cmocka_unit_test(a_lost_disk_and_a_member_out_of_sight_are_no_alarm),
-	    cmocka_unit_test(a_minority_of_disks_lost_is_no_alarm),
+	    cmocka_unit_test(majority_disk_loss_during_bootstrap_raises_alarm_on_all_nodes),
+	    cmocka_unit_test(restored_disk_clears_alarm_and_other_member_is_replaced),
+	    cmocka_unit_test(losing_one_of_two_disks_raises_alarm),
+	    cmocka_unit_test(lost_disk_plus_unreachable_member_raises_no_alarm),
+	    cmocka_unit_test(minority_disk_loss_raises_no_alarm),
 	};
 
 	return RUN_TESTS(tests);

@@ -8,12 +8,12 @@
 #include "sim_cluster.h"
 #include "testing.h"
 
-static void five_blips_are_nothing(int64_t ms)
+static void assert_brief_partitions_are_harmless(int64_t ms)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
 	for (int i = 0; i < 5; i++) {
-		sim_split(s, "ac|b");
+		sim_partition(s, "ac|b");
 		sim_run_ms(s, ms);
 		sim_heal(s);
 		sim_run_ms(s, 400);
@@ -24,24 +24,24 @@ static void five_blips_are_nothing(int64_t ms)
 	sim_free(s);
 }
 
-TEST(a_blip_of_one_millisecond_is_nothing)
+TEST(partition_of_1_ms_has_no_effect)
 {
-	five_blips_are_nothing(1);
+	assert_brief_partitions_are_harmless(1);
 }
 
-TEST(a_blip_of_ten_milliseconds_is_nothing)
+TEST(partition_of_10_ms_has_no_effect)
 {
-	five_blips_are_nothing(10);
+	assert_brief_partitions_are_harmless(10);
 }
 
-TEST(a_blip_of_a_hundred_milliseconds_is_nothing)
+TEST(partition_of_100_ms_has_no_effect)
 {
-	five_blips_are_nothing(100);
+	assert_brief_partitions_are_harmless(100);
 }
 
-TEST(a_blip_that_costs_the_links_is_reconciled_at_once)
+TEST(dropped_links_reconnect_without_state_change)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	struct cluster_status a;
 	struct cluster_status b;
 
@@ -58,10 +58,10 @@ TEST(a_blip_that_costs_the_links_is_reconciled_at_once)
 
 TEST(flapping_at_one_hertz_never_serves_on_both_sides)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
 	for (int i = 0; i < 3; i++) {
-		sim_split(s, "ac|b");
+		sim_partition(s, "ac|b");
 		sim_run_ms(s, 500);
 		sim_heal(s);
 		sim_run_ms(s, 500);
@@ -129,16 +129,16 @@ TEST(flapping_at_one_hertz_never_serves_on_both_sides)
 	sim_free(s);
 }
 
-TEST(a_second_cut_during_healing_fences_again)
+TEST(second_partition_during_healing_keeps_node_fenced)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
-	sim_split(s, "a|bc");
+	sim_partition(s, "a|bc");
 	sim_run_ms(s, 3000);
 	sim_trace_clear(s);
 	sim_heal(s);
 	sim_run_ms(s, 10); /* links are up, nothing is confirmed yet */
-	sim_split(s, "a|bc");
+	sim_partition(s, "a|bc");
 	sim_run_ms(s, 600);
 	assert_trace(s, "[ 3282] b: a connected\n"
 	                "[ 3282] c: a connected\n"
@@ -169,22 +169,22 @@ TEST(a_second_cut_during_healing_fences_again)
 	sim_free(s);
 }
 
-static void slow_ways(struct sim *s)
+static void add_network_latency(struct sim *s)
 {
 	for (size_t i = 0; i < s->n; i++) {
 		for (size_t j = 0; j < s->n; j++)
-			s->ways[i][j].delay_us = 20000;
+			s->paths[i][j].delay_us = 20000;
 	}
 }
 
 /* Pause the leader (SIGSTOP) for ten lease durations while stale replies queue up in its
  * sockets. */
-TEST(a_leader_that_was_stopped_refuses_the_first_request_when_it_continues)
+TEST(paused_leader_rejects_first_request_after_resume)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
 	assert_int_equal(sim_leader(s), 'b');
-	slow_ways(s);
+	add_network_latency(s);
 	sim_run_ms(s, 500);
 	sim_trace_clear(s);
 	sim_pause(s, 'b');
@@ -192,7 +192,7 @@ TEST(a_leader_that_was_stopped_refuses_the_first_request_when_it_continues)
 	sim_resume(s, 'b');
 	/* The waiting request is read before any timer fires. */
 	assert_false(sim_may_serve(s, 'b'));
-	assert_false(sim_round(s, 'b'));
+	assert_false(sim_start_round(s, 'b'));
 	sim_run_ms(s, 500);
 	assert_trace(s, "[  780] b: stopped by a signal\n"
 	                "[  942] c: serving -> fenced\n"
@@ -223,16 +223,16 @@ TEST(a_leader_that_was_stopped_refuses_the_first_request_when_it_continues)
 	sim_free(s);
 }
 
-TEST(a_follower_that_was_stopped_does_not_believe_old_heartbeats_in_its_socket)
+TEST(paused_follower_ignores_stale_heartbeats)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
-	slow_ways(s);
+	add_network_latency(s);
 	sim_run_ms(s, 500);
 	sim_trace_clear(s);
 	sim_pause(s, 'c');
 	sim_run_ms(s, 900);
-	sim_split(s, "ab|c"); /* c resumes isolated, with only stale heartbeats to read */
+	sim_partition(s, "ab|c"); /* c resumes isolated, with only stale heartbeats to read */
 	sim_resume(s, 'c');
 	assert_false(sim_may_serve(s, 'c'));
 	sim_run_ms(s, 200);
@@ -251,18 +251,18 @@ TEST(a_follower_that_was_stopped_does_not_believe_old_heartbeats_in_its_socket)
 	sim_free(s);
 }
 
-TEST(a_restart_in_the_minority_neither_serves_nor_votes)
+TEST(node_restarted_in_minority_neither_serves_nor_votes)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
-	sim_split(s, "a|bc");
+	sim_partition(s, "a|bc");
 	sim_run_ms(s, 1000);
 	sim_kill(s, 'a');
 	sim_start(s, "a");
-	assert_true(cluster_votes_muted(sim_node(s, 'a')->cluster,
-	                                sim_clock_us(sim_node(s, 'a')) + 299999));
-	assert_false(cluster_votes_muted(sim_node(s, 'a')->cluster,
-	                                 sim_clock_us(sim_node(s, 'a')) + 300000));
+	assert_true(cluster_must_abstain(sim_node(s, 'a')->cluster,
+	                                 sim_clock_us(sim_node(s, 'a')) + 299999));
+	assert_false(cluster_must_abstain(sim_node(s, 'a')->cluster,
+	                                  sim_clock_us(sim_node(s, 'a')) + 300000));
 	sim_trace_clear(s);
 	sim_run_ms(s, 2000);
 	assert_trace(s, "[ 1281] a: forming -> syncing\n"
@@ -284,9 +284,9 @@ TEST(a_restart_in_the_minority_neither_serves_nor_votes)
 
 /* Leader b is paused while its lease is still valid. The lease depends on a promise that a loses
  * when it restarts. */
-TEST(a_restarted_voter_keeps_the_promises_that_it_forgot)
+TEST(restarted_voter_honors_earlier_promises)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
 	sim_pause(s, 'b');
 	sim_kill(s, 'a');
@@ -307,9 +307,9 @@ TEST(a_restarted_voter_keeps_the_promises_that_it_forgot)
 	sim_free(s);
 }
 
-TEST(a_leadership_transfer_moves_the_lease_and_everybody_serves_again)
+TEST(leadership_transfer_moves_lease_and_service_resumes)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
 	sim_transfer(s, 'c');
 	assert_false(sim_may_serve(s, 'b'));
@@ -329,11 +329,11 @@ TEST(a_leadership_transfer_moves_the_lease_and_everybody_serves_again)
 	sim_free(s);
 }
 
-TEST(a_leadership_transfer_that_a_cut_aborts_leaves_no_lease_in_that_term)
+TEST(aborted_transfer_leaves_no_lease_in_same_term)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
-	sim_cut(s, 'b', 'c');
+	sim_block_pair(s, 'b', 'c');
 	sim_transfer(s, 'c');
 	sim_run_ms(s, 1000);
 	assert_trace(s, "[  280] b: hands over to c\n"
@@ -363,11 +363,11 @@ TEST(a_leadership_transfer_that_a_cut_aborts_leaves_no_lease_in_that_term)
 
 /* Simulate an interface that comes back with a new address: links break immediately, and each
  * connection attempt resolves the name again. */
-TEST(a_changed_address_is_a_cut_with_new_links_afterwards)
+TEST(node_reconnects_after_address_change)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
-	sim_split(s, "a|bc");
+	sim_partition(s, "a|bc");
 	sim_drop_link(s, 'a', 'b');
 	sim_drop_link(s, 'a', 'c');
 	sim_run_ms(s, 2000);
@@ -396,20 +396,19 @@ TEST(a_changed_address_is_a_cut_with_new_links_afterwards)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_blip_of_one_millisecond_is_nothing),
-	    cmocka_unit_test(a_blip_of_ten_milliseconds_is_nothing),
-	    cmocka_unit_test(a_blip_of_a_hundred_milliseconds_is_nothing),
-	    cmocka_unit_test(a_blip_that_costs_the_links_is_reconciled_at_once),
+	    cmocka_unit_test(partition_of_1_ms_has_no_effect),
+	    cmocka_unit_test(partition_of_10_ms_has_no_effect),
+	    cmocka_unit_test(partition_of_100_ms_has_no_effect),
+	    cmocka_unit_test(dropped_links_reconnect_without_state_change),
 	    cmocka_unit_test(flapping_at_one_hertz_never_serves_on_both_sides),
-	    cmocka_unit_test(a_second_cut_during_healing_fences_again),
-	    cmocka_unit_test(a_leader_that_was_stopped_refuses_the_first_request_when_it_continues),
-	    cmocka_unit_test(
-	        a_follower_that_was_stopped_does_not_believe_old_heartbeats_in_its_socket),
-	    cmocka_unit_test(a_restart_in_the_minority_neither_serves_nor_votes),
-	    cmocka_unit_test(a_restarted_voter_keeps_the_promises_that_it_forgot),
-	    cmocka_unit_test(a_leadership_transfer_moves_the_lease_and_everybody_serves_again),
-	    cmocka_unit_test(a_leadership_transfer_that_a_cut_aborts_leaves_no_lease_in_that_term),
-	    cmocka_unit_test(a_changed_address_is_a_cut_with_new_links_afterwards),
+	    cmocka_unit_test(second_partition_during_healing_keeps_node_fenced),
+	    cmocka_unit_test(paused_leader_rejects_first_request_after_resume),
+	    cmocka_unit_test(paused_follower_ignores_stale_heartbeats),
+	    cmocka_unit_test(node_restarted_in_minority_neither_serves_nor_votes),
+	    cmocka_unit_test(restarted_voter_honors_earlier_promises),
+	    cmocka_unit_test(leadership_transfer_moves_lease_and_service_resumes),
+	    cmocka_unit_test(aborted_transfer_leaves_no_lease_in_same_term),
+	    cmocka_unit_test(node_reconnects_after_address_change),
 	};
 
 	return RUN_TESTS(tests);

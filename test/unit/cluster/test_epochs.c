@@ -4,7 +4,7 @@
 #include "node_fixture.h"
 #include "testing.h"
 
-static void link(struct one_room *r, enum cluster_event_type type, uint64_t epoch)
+static void deliver_link_event(struct node_fixture *r, enum cluster_event_type type, uint64_t epoch)
 {
 	const struct cluster_event ev = {.type = type,
 	                                 .now_us = r->now_us,
@@ -16,58 +16,58 @@ static void link(struct one_room *r, enum cluster_event_type type, uint64_t epoc
 	cluster_step(r->c, &ev, &r->actions);
 }
 
-static bool is_heard(const struct one_room *r)
+static bool any_peer_reachable(const struct node_fixture *r)
 {
 	struct cluster_status status;
 
 	cluster_status(r->c, &r->view, r->now_us, &status);
 	for (size_t i = 0; i < status.n_members; i++) {
-		if (!status.members[i].self && status.members[i].heard)
+		if (!status.members[i].self && status.members[i].reachable)
 			return true;
 	}
 	return false;
 }
 
-TEST(a_message_of_an_old_link_is_not_listened_to)
+TEST(message_from_old_link_is_ignored)
 {
-	struct one_room r;
+	struct node_fixture r;
 	struct wire_heartbeat heartbeat;
 
-	room_open(&r, 3, 3, true);
-	link(&r, CLUSTER_LINK_UP, 2);
+	fixture_open(&r, 3, 3, true);
+	deliver_link_event(&r, CLUSTER_LINK_UP, 2);
 	r.now_us += 1000;
-	heartbeat = room_heartbeat(&r, 'b');
-	room_say(&r, 'b', 1, &heartbeat);
-	assert_false(is_heard(&r));
-	room_say(&r, 'b', 2, &heartbeat);
-	assert_true(is_heard(&r));
-	room_close(&r);
+	heartbeat = fixture_make_heartbeat(&r, 'b');
+	fixture_recv_heartbeat(&r, 'b', 1, &heartbeat);
+	assert_false(any_peer_reachable(&r));
+	fixture_recv_heartbeat(&r, 'b', 2, &heartbeat);
+	assert_true(any_peer_reachable(&r));
+	fixture_close(&r);
 }
 
-TEST(the_end_of_an_old_link_does_not_end_the_new_one)
+TEST(old_link_close_does_not_close_new_link)
 {
-	struct one_room r;
+	struct node_fixture r;
 
-	room_open(&r, 3, 3, true);
-	link(&r, CLUSTER_LINK_UP, 2);
-	link(&r, CLUSTER_LINK_DOWN, 1);
+	fixture_open(&r, 3, 3, true);
+	deliver_link_event(&r, CLUSTER_LINK_UP, 2);
+	deliver_link_event(&r, CLUSTER_LINK_DOWN, 1);
 	r.now_us += 1000000;
-	room_tick(&r);
-	(void)room_sent(&r, 'b'); /* asserts that heartbeats are still sent to b */
-	link(&r, CLUSTER_LINK_DOWN, 2);
+	fixture_tick(&r);
+	(void)fixture_sent_heartbeat(&r, 'b'); /* asserts that heartbeats are still sent to b */
+	deliver_link_event(&r, CLUSTER_LINK_DOWN, 2);
 	r.now_us += 1000000;
-	room_tick(&r);
+	fixture_tick(&r);
 	for (size_t i = 0; i < r.actions.n; i++)
 		assert_false(r.actions.items[i].type == CLUSTER_SEND &&
 		             strcmp(r.actions.items[i].peer, "erlmcp@b") == 0);
-	room_close(&r);
+	fixture_close(&r);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_message_of_an_old_link_is_not_listened_to),
-	    cmocka_unit_test(the_end_of_an_old_link_does_not_end_the_new_one),
+	    cmocka_unit_test(message_from_old_link_is_ignored),
+	    cmocka_unit_test(old_link_close_does_not_close_new_link),
 	};
 
 	return RUN_TESTS(tests);

@@ -3,13 +3,13 @@
 #include "cluster/identity.h"
 #include "testing.h"
 
-static struct identity founder(void)
+static struct identity sample_identity(void)
 {
 	struct identity id;
 
 	memset(&id, 0, sizeof id);
-	id.state = IDENTITY_FOUNDER;
-	id.logged = true;
+	id.state = IDENTITY_BOOTSTRAPPED;
+	id.log_written = true;
 	id.cluster_id = 77;
 	id.raft_id = 42;
 	id.boot = 9;
@@ -17,38 +17,38 @@ static struct identity founder(void)
 	id.n_members = 2;
 	strcpy(id.members[0].name, "erlmcp@a");
 	id.members[0].raft_id = 42;
-	id.members[0].founder_id = 42;
+	id.members[0].bootstrap_id = 42;
 	strcpy(id.members[1].name, "erlmcp@b");
 	id.members[1].raft_id = 43;
 	id.members[1].boot = 2;
-	id.members[1].founder_id = 41;
+	id.members[1].bootstrap_id = 41;
 	return id;
 }
 
 static enum status decode(const struct buf *b, struct identity *ret)
 {
-	struct fault fault;
+	struct parse_error fault;
 
 	return identity_decode(b->base, b->len, ret, &fault);
 }
 
-TEST(an_identity_survives_the_disk)
+TEST(identity_round_trips)
 {
-	const struct identity id = founder();
-	struct identity back;
+	const struct identity id = sample_identity();
+	struct identity decoded;
 	struct buf b;
 
 	buf_init(&b, IDENTITY_FILE_MAX);
 	identity_encode(&id, &b);
-	assert_int_equal(decode(&b, &back), ST_OK);
-	assert_memory_equal(&id, &back, sizeof id);
+	assert_int_equal(decode(&b, &decoded), ST_OK);
+	assert_memory_equal(&id, &decoded, sizeof id);
 	buf_close(&b);
 }
 
-TEST(the_largest_identity_fits_its_file)
+TEST(largest_identity_fits_file_limit)
 {
-	struct identity id = founder();
-	struct identity back;
+	struct identity id = sample_identity();
+	struct identity decoded;
 	struct buf b;
 
 	id.n_members = MEMBERS_MAX;
@@ -59,80 +59,80 @@ TEST(the_largest_identity_fits_its_file)
 	buf_init(&b, IDENTITY_FILE_MAX);
 	identity_encode(&id, &b);
 	assert_int_equal(buf_status(&b), ST_OK);
-	assert_int_equal(decode(&b, &back), ST_OK);
-	assert_memory_equal(&id, &back, sizeof id);
+	assert_int_equal(decode(&b, &decoded), ST_OK);
+	assert_memory_equal(&id, &decoded, sizeof id);
 	buf_close(&b);
 }
 
-TEST(clusters_are_related_when_one_came_out_of_the_other_or_both_out_of_a_third)
+TEST(cluster_ids_with_common_ancestor_are_related)
 {
 	const uint64_t parent = 0x1122334455667788;
-	const uint64_t one = identity_successor(parent, 0xffffffff00000000);
-	const uint64_t two = identity_successor(one, 0x1234);
+	const uint64_t one = identity_derive_cluster_id(parent, 0xffffffff00000000);
+	const uint64_t two = identity_derive_cluster_id(one, 0x1234);
 
 	assert_true(one != parent && two != one && two != parent);
-	assert_true(identity_related(one, parent));
-	assert_true(identity_related(two, parent));
-	assert_true(identity_related(two, one));
-	assert_false(identity_related(parent, 0x1122334555667788));
-	assert_true(identity_successor(parent, parent) != parent);
+	assert_true(identity_same_lineage(one, parent));
+	assert_true(identity_same_lineage(two, parent));
+	assert_true(identity_same_lineage(two, one));
+	assert_false(identity_same_lineage(parent, 0x1122334555667788));
+	assert_true(identity_derive_cluster_id(parent, parent) != parent);
 }
 
-TEST(every_flipped_bit_and_every_cut_is_noticed)
+TEST(bit_flips_and_truncation_are_detected)
 {
-	const struct identity id = founder();
-	struct identity back;
-	struct fault fault;
+	const struct identity id = sample_identity();
+	struct identity decoded;
+	struct parse_error fault;
 	struct buf b;
 
 	buf_init(&b, IDENTITY_FILE_MAX);
 	identity_encode(&id, &b);
 	for (size_t i = 0; i < b.len * 8; i++) {
 		b.base[i / 8] ^= (uint8_t)(1U << i % 8);
-		assert_true(decode(&b, &back) != ST_OK);
+		assert_true(decode(&b, &decoded) != ST_OK);
 		b.base[i / 8] ^= (uint8_t)(1U << i % 8);
 	}
 	for (size_t len = 0; len < b.len; len++)
-		assert_int_equal(identity_decode(b.base, len, &back, &fault), ST_CORRUPT);
-	assert_int_equal(decode(&b, &back), ST_OK);
+		assert_int_equal(identity_decode(b.base, len, &decoded, &fault), ST_CORRUPT);
+	assert_int_equal(decode(&b, &decoded), ST_OK);
 	buf_close(&b);
 }
 
 TEST(a_recovered_cluster_remembers_its_parent)
 {
-	struct identity id = founder();
-	struct identity back;
+	struct identity id = sample_identity();
+	struct identity decoded;
 	struct buf b;
 
 	buf_init(&b, IDENTITY_FILE_MAX);
 	id.parent_id = 76;
 	id.parent_index = 1234;
 	identity_encode(&id, &b);
-	assert_int_equal(decode(&b, &back), ST_OK);
-	assert_memory_equal(&id, &back, sizeof id);
+	assert_int_equal(decode(&b, &decoded), ST_OK);
+	assert_memory_equal(&id, &decoded, sizeof id);
 	buf_reset(&b);
-	id.regrowing = true;
+	id.recovering = true;
 	identity_encode(&id, &b);
-	assert_int_equal(decode(&b, &back), ST_OK);
-	assert_memory_equal(&id, &back, sizeof id);
+	assert_int_equal(decode(&b, &decoded), ST_OK);
+	assert_memory_equal(&id, &decoded, sizeof id);
 	buf_close(&b);
 }
 
-TEST(a_newer_format_is_told_from_a_broken_one)
+TEST(newer_format_is_distinguished_from_corruption)
 {
-	const struct identity id = founder();
-	struct identity back;
-	struct fault fault;
+	const struct identity id = sample_identity();
+	struct identity decoded;
+	struct parse_error fault;
 	struct buf b;
 
 	buf_init(&b, IDENTITY_FILE_MAX);
 	identity_encode(&id, &b);
 	b.base[11] = 7;
-	assert_int_equal(identity_decode(b.base, b.len, &back, &fault), ST_UNSUPPORTED);
-	assert_string_equal(fault.what, "written by a newer release");
+	assert_int_equal(identity_decode(b.base, b.len, &decoded, &fault), ST_UNSUPPORTED);
+	assert_string_equal(fault.reason, "written by a newer release");
 	b.base[0] = 'e';
-	assert_int_equal(identity_decode(b.base, b.len, &back, &fault), ST_CORRUPT);
-	assert_string_equal(fault.what, "not an identity file");
+	assert_int_equal(identity_decode(b.base, b.len, &decoded, &fault), ST_CORRUPT);
+	assert_string_equal(fault.reason, "not an identity file");
 	buf_close(&b);
 }
 
@@ -147,9 +147,9 @@ static uint64_t checksum(const uint8_t *bytes, size_t len)
 
 TEST(older_formats_are_refused)
 {
-	const struct identity id = founder();
-	struct identity back;
-	struct fault fault;
+	const struct identity id = sample_identity();
+	struct identity decoded;
+	struct parse_error fault;
 	struct buf b;
 
 	buf_init(&b, IDENTITY_FILE_MAX);
@@ -158,52 +158,51 @@ TEST(older_formats_are_refused)
 		b.base[11] = version;
 		b.len -= sizeof(uint64_t);
 		buf_u64(&b, checksum(b.base, b.len));
-		assert_int_equal(identity_decode(b.base, b.len, &back, &fault), ST_UNSUPPORTED);
-		assert_non_null(strstr(fault.what, "older release"));
+		assert_int_equal(identity_decode(b.base, b.len, &decoded, &fault), ST_UNSUPPORTED);
+		assert_non_null(strstr(fault.reason, "older release"));
 	}
 	buf_close(&b);
 }
 
 /* Inconsistent fields are rejected even if the checksum is valid. */
-TEST(impossible_values_are_corrupt)
+TEST(inconsistent_fields_are_reported_as_corrupt)
 {
-	struct identity id = founder();
-	struct identity back;
+	struct identity id = sample_identity();
+	struct identity decoded;
 	struct buf b;
 
 	buf_init(&b, IDENTITY_FILE_MAX);
 	id.state = IDENTITY_EMPTY; /* contradicts the nonzero cluster ID */
 	identity_encode(&id, &b);
-	assert_int_equal(decode(&b, &back), ST_CORRUPT);
+	assert_int_equal(decode(&b, &decoded), ST_CORRUPT);
 	buf_reset(&b);
 	id.cluster_id = 0; /* still invalid: the log is marked as having entries */
 	identity_encode(&id, &b);
-	assert_int_equal(decode(&b, &back), ST_CORRUPT);
+	assert_int_equal(decode(&b, &decoded), ST_CORRUPT);
 	buf_reset(&b);
-	id = founder();
+	id = sample_identity();
 	id.members[1].raft_id = 0;
 	identity_encode(&id, &b);
-	assert_int_equal(decode(&b, &back), ST_CORRUPT);
+	assert_int_equal(decode(&b, &decoded), ST_CORRUPT);
 	buf_reset(&b);
-	id = founder();
+	id = sample_identity();
 	id.promise_max_ms = 0;
 	identity_encode(&id, &b);
-	assert_int_equal(decode(&b, &back), ST_CORRUPT);
+	assert_int_equal(decode(&b, &decoded), ST_CORRUPT);
 	buf_close(&b);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(an_identity_survives_the_disk),
-	    cmocka_unit_test(the_largest_identity_fits_its_file),
-	    cmocka_unit_test(
-	        clusters_are_related_when_one_came_out_of_the_other_or_both_out_of_a_third),
-	    cmocka_unit_test(every_flipped_bit_and_every_cut_is_noticed),
+	    cmocka_unit_test(identity_round_trips),
+	    cmocka_unit_test(largest_identity_fits_file_limit),
+	    cmocka_unit_test(cluster_ids_with_common_ancestor_are_related),
+	    cmocka_unit_test(bit_flips_and_truncation_are_detected),
 	    cmocka_unit_test(a_recovered_cluster_remembers_its_parent),
-	    cmocka_unit_test(a_newer_format_is_told_from_a_broken_one),
+	    cmocka_unit_test(newer_format_is_distinguished_from_corruption),
 	    cmocka_unit_test(older_formats_are_refused),
-	    cmocka_unit_test(impossible_values_are_corrupt),
+	    cmocka_unit_test(inconsistent_fields_are_reported_as_corrupt),
 	};
 
 	return RUN_TESTS(tests);

@@ -4,15 +4,15 @@
 #include "sim_cluster.h"
 #include "testing.h"
 
-static struct sim *talking(struct sim *s)
+static struct sim *trace_reasons(struct sim *s)
 {
-	s->with_why = true;
+	s->trace_reasons = true;
 	return s;
 }
 
-TEST(forming_to_syncing_to_serving_when_three_empty_members_found)
+TEST(forming_to_syncing_to_serving_on_bootstrap)
 {
-	struct sim *s = talking(sim_new(3, NULL));
+	struct sim *s = trace_reasons(sim_new(3, NULL));
 
 	sim_start(s, "abc");
 	sim_await(s, "abc", CLUSTER_SERVING, 700);
@@ -41,9 +41,9 @@ TEST(forming_to_syncing_to_serving_when_three_empty_members_found)
 	sim_free(s);
 }
 
-TEST(a_lone_node_founds_and_serves_by_itself)
+TEST(single_node_bootstraps_and_serves)
 {
-	struct sim *s = talking(sim_new(1, NULL));
+	struct sim *s = trace_reasons(sim_new(1, NULL));
 
 	sim_start(s, "a");
 	sim_await(s, "a", CLUSTER_SERVING, 100);
@@ -53,7 +53,7 @@ TEST(a_lone_node_founds_and_serves_by_itself)
 	                "catching up from 2\n"
 	                "[    2] a: syncing -> serving: leader erlmcp@a in term 2 is confirmed; 1 "
 	                "in sight, 1 needed\n");
-	assert_true(sim_round(s, 'a'));
+	assert_true(sim_start_round(s, 'a'));
 	assert_true(sim_node(s, 'a')->confirmed == 1);
 	sim_kill(s, 'a');
 	sim_start(s, "a");
@@ -69,7 +69,7 @@ TEST(a_lone_node_founds_and_serves_by_itself)
 
 TEST(serving_to_degraded_and_back_when_a_follower_dies_and_returns)
 {
-	struct sim *s = talking(sim_serving(3, NULL));
+	struct sim *s = trace_reasons(sim_new_serving(3, NULL));
 	char follower = sim_leader(s) == 'c' ? 'b' : 'c';
 
 	sim_kill(s, follower);
@@ -98,12 +98,12 @@ TEST(serving_to_degraded_and_back_when_a_follower_dies_and_returns)
 	sim_free(s);
 }
 
-TEST(serving_to_fenced_to_syncing_to_serving_when_a_follower_is_cut_off_and_healed)
+TEST(serving_to_fenced_and_back_when_partition_heals)
 {
-	struct sim *s = talking(sim_serving(3, NULL));
+	struct sim *s = trace_reasons(sim_new_serving(3, NULL));
 
 	assert_int_equal(sim_leader(s), 'b');
-	sim_split(s, "a|bc");
+	sim_partition(s, "a|bc");
 	sim_run_ms(s, 500);
 	assert_trace(
 	    s,
@@ -143,7 +143,7 @@ TEST(serving_to_fenced_to_syncing_to_serving_when_a_follower_is_cut_off_and_heal
 
 TEST(degraded_to_fenced_when_a_second_member_dies)
 {
-	struct sim *s = talking(sim_serving(3, NULL));
+	struct sim *s = trace_reasons(sim_new_serving(3, NULL));
 
 	sim_kill(s, 'a');
 	sim_run_ms(s, 500);
@@ -162,15 +162,15 @@ TEST(degraded_to_fenced_when_a_second_member_dies)
 	sim_free(s);
 }
 
-TEST(syncing_to_fenced_when_nobody_answers_after_a_restart)
+TEST(syncing_to_fenced_when_no_peer_responds_after_restart)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
 	sim_kill(s, 'a');
 	sim_kill(s, 'b');
 	sim_kill(s, 'c');
 	sim_trace_clear(s);
-	(void)talking(s);
+	(void)trace_reasons(s);
 	sim_start(s, "a");
 	sim_run_ms(s, 2000);
 	assert_trace(
@@ -182,12 +182,12 @@ TEST(syncing_to_fenced_when_nobody_answers_after_a_restart)
 	sim_free(s);
 }
 
-TEST(fenced_to_stopped_when_the_countdown_is_over)
+TEST(fenced_to_stopped_when_countdown_expires)
 {
 	const struct sim_options options = {.force_shutdown = true, .seed = 1};
-	struct sim *s = talking(sim_serving(3, &options));
+	struct sim *s = trace_reasons(sim_new_serving(3, &options));
 
-	sim_split(s, "a|bc");
+	sim_partition(s, "a|bc");
 	sim_run_ms(s, 9000);
 	assert_int_equal(sim_state(s, 'a'), CLUSTER_FENCED);
 	sim_run_ms(s, 2000);
@@ -213,11 +213,11 @@ TEST(fenced_to_stopped_when_the_countdown_is_over)
 	sim_free(s);
 }
 
-TEST(the_dry_run_tells_once_and_stays)
+TEST(dry_run_shutdown_is_reported_once_and_node_keeps_running)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
-	sim_split(s, "a|bc");
+	sim_partition(s, "a|bc");
 	sim_run_ms(s, 30000);
 	assert_trace(s, "[  498] a: serving -> fenced\n"
 	                "[  504] b: a lost\n"
@@ -232,16 +232,16 @@ TEST(the_dry_run_tells_once_and_stays)
 	sim_free(s);
 }
 
-TEST(healing_aborts_the_countdown_and_the_next_one_starts_anew)
+TEST(healing_aborts_and_resets_countdown)
 {
 	const struct sim_options options = {.force_shutdown = true, .seed = 1};
-	struct sim *s = sim_serving(3, &options);
+	struct sim *s = sim_new_serving(3, &options);
 
-	sim_split(s, "a|bc");
+	sim_partition(s, "a|bc");
 	sim_run_ms(s, 9000);
 	sim_heal(s);
 	sim_run_ms(s, 1000);
-	sim_split(s, "a|bc");
+	sim_partition(s, "a|bc");
 	sim_run_ms(s, 9000);
 	assert_trace(s, "[  498] a: serving -> fenced\n"
 	                "[  504] b: a lost\n"
@@ -274,10 +274,10 @@ TEST(healing_aborts_the_countdown_and_the_next_one_starts_anew)
 
 /* After a total outage, the first node to start must not shut down before the others have had time
  * to start. */
-TEST(a_cold_start_of_one_of_three_waits_for_the_start_period_before_its_countdown)
+TEST(cold_start_delays_countdown_by_start_period)
 {
 	const struct sim_options options = {.force_shutdown = true, .seed = 1};
-	struct sim *s = sim_serving(3, &options);
+	struct sim *s = sim_new_serving(3, &options);
 
 	sim_kill(s, 'a');
 	sim_kill(s, 'b');
@@ -297,10 +297,10 @@ TEST(a_cold_start_of_one_of_three_waits_for_the_start_period_before_its_countdow
 	sim_free(s);
 }
 
-TEST(a_cold_start_of_one_of_three_serves_when_the_second_comes_in_the_last_second)
+TEST(cold_start_serves_if_quorum_forms_just_before_shutdown)
 {
 	const struct sim_options options = {.force_shutdown = true, .seed = 1};
-	struct sim *s = sim_serving(3, &options);
+	struct sim *s = sim_new_serving(3, &options);
 
 	sim_kill(s, 'a');
 	sim_kill(s, 'b');
@@ -327,20 +327,17 @@ TEST(a_cold_start_of_one_of_three_serves_when_the_second_comes_in_the_last_secon
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(forming_to_syncing_to_serving_when_three_empty_members_found),
-	    cmocka_unit_test(a_lone_node_founds_and_serves_by_itself),
+	    cmocka_unit_test(forming_to_syncing_to_serving_on_bootstrap),
+	    cmocka_unit_test(single_node_bootstraps_and_serves),
 	    cmocka_unit_test(serving_to_degraded_and_back_when_a_follower_dies_and_returns),
-	    cmocka_unit_test(
-	        serving_to_fenced_to_syncing_to_serving_when_a_follower_is_cut_off_and_healed),
+	    cmocka_unit_test(serving_to_fenced_and_back_when_partition_heals),
 	    cmocka_unit_test(degraded_to_fenced_when_a_second_member_dies),
-	    cmocka_unit_test(syncing_to_fenced_when_nobody_answers_after_a_restart),
-	    cmocka_unit_test(fenced_to_stopped_when_the_countdown_is_over),
-	    cmocka_unit_test(the_dry_run_tells_once_and_stays),
-	    cmocka_unit_test(healing_aborts_the_countdown_and_the_next_one_starts_anew),
-	    cmocka_unit_test(
-	        a_cold_start_of_one_of_three_waits_for_the_start_period_before_its_countdown),
-	    cmocka_unit_test(
-	        a_cold_start_of_one_of_three_serves_when_the_second_comes_in_the_last_second),
+	    cmocka_unit_test(syncing_to_fenced_when_no_peer_responds_after_restart),
+	    cmocka_unit_test(fenced_to_stopped_when_countdown_expires),
+	    cmocka_unit_test(dry_run_shutdown_is_reported_once_and_node_keeps_running),
+	    cmocka_unit_test(healing_aborts_and_resets_countdown),
+	    cmocka_unit_test(cold_start_delays_countdown_by_start_period),
+	    cmocka_unit_test(cold_start_serves_if_quorum_forms_just_before_shutdown),
 	};
 
 	return RUN_TESTS(tests);

@@ -5,7 +5,8 @@
 #include "node_fixture.h"
 #include "testing.h"
 
-static void stranger(struct one_room *r, enum cluster_event_type type, struct buf *message)
+static void deliver_nonmember_event(struct node_fixture *r, enum cluster_event_type type,
+                                    struct buf *message)
 {
 	const struct cluster_event ev = {
 	    .type = type,
@@ -22,54 +23,59 @@ static void stranger(struct one_room *r, enum cluster_event_type type, struct bu
 }
 
 /* Deliver a hello from an empty nonmember that does not support the cluster's state version. */
-static void greet(struct one_room *r)
+static void deliver_nonmember_hello(struct node_fixture *r)
 {
-	const struct wire_head head = {
-	    .type = WIRE_HELLO, .raft_id = 99, .boot = 1, .run = 1, .identity = IDENTITY_EMPTY};
-	const struct wire_hello hello = {
-	    .promise_max_ms = 300, .n = 2, .names = {"erlmcp@a", "erlmcp@x"}, .takes = 1};
+	const struct wire_header head = {.type = WIRE_HELLO,
+	                                 .raft_id = 99,
+	                                 .boot_count = 1,
+	                                 .run_id = 1,
+	                                 .identity = IDENTITY_EMPTY};
+	const struct wire_hello hello = {.promise_max_ms = 300,
+	                                 .n = 2,
+	                                 .names = {"erlmcp@a", "erlmcp@x"},
+	                                 .max_state_version = 1};
 	struct buf b;
 
 	buf_init(&b, CLUSTER_MESSAGE_MAX);
-	wire_put_head(&b, &head);
+	wire_put_header(&b, &head);
 	wire_put_hello(&b, &hello);
 	assert_int_equal(buf_status(&b), ST_OK);
-	stranger(r, CLUSTER_MESSAGE, &b);
+	deliver_nonmember_event(r, CLUSTER_MESSAGE, &b);
 	buf_close(&b);
 }
 
-TEST(an_alarm_about_a_nonmember_ends_when_he_is_forgotten)
+TEST(alarm_clears_when_nonmember_expires)
 {
 	const struct cluster_action *a;
-	struct one_room r;
+	struct node_fixture r;
 
-	room_open(&r, 3, 3, false);
+	fixture_open(&r, 3, 3, false);
 	r.view.state_version = 2;
-	stranger(&r, CLUSTER_STRANGER, NULL);
-	assert_non_null(room_action(&r, CLUSTER_MEET, 0));
-	stranger(&r, CLUSTER_LINK_UP, NULL);
-	greet(&r);
-	a = room_action(&r, CLUSTER_ALARM, 0);
+	deliver_nonmember_event(&r, CLUSTER_UNKNOWN_PEER, NULL);
+	assert_non_null(fixture_action(&r, CLUSTER_CONNECT, 0));
+	deliver_nonmember_event(&r, CLUSTER_LINK_UP, NULL);
+	deliver_nonmember_hello(&r);
+	a = fixture_action(&r, CLUSTER_ALARM, 0);
 	assert_non_null(a);
 	assert_true(a->up);
 	assert_non_null(strstr(a->text, "state version too new"));
-	stranger(&r, CLUSTER_LINK_DOWN, NULL);
-	assert_null(room_action(&r, CLUSTER_ALARM, 0));
-	r.now_us += NONMEMBER_FORGET_US;
-	room_tick(&r);
-	a = room_action(&r, CLUSTER_ALARM, 0);
+	deliver_nonmember_event(&r, CLUSTER_LINK_DOWN, NULL);
+	assert_null(fixture_action(&r, CLUSTER_ALARM, 0));
+	r.now_us += NONMEMBER_TTL_US;
+	fixture_tick(&r);
+	a = fixture_action(&r, CLUSTER_ALARM, 0);
 	assert_non_null(a);
 	assert_false(a->up);
 	assert_string_equal(a->peer, "erlmcp@x");
 	assert_string_equal(a->text, "state version too new");
-	assert_non_null(room_action(&r, CLUSTER_PART, 0));
-	room_close(&r);
+	assert_non_null(fixture_action(&r, CLUSTER_DISCONNECT, 0));
+	fixture_close(&r);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(an_alarm_about_a_nonmember_ends_when_he_is_forgotten),
+	    cmocka_unit_test(alarm_clears_when_nonmember_expires),
 	};
 
 	return RUN_TESTS(tests);

@@ -9,10 +9,10 @@
 
 TEST(an_isolated_leader_is_fenced_before_the_majority_takes_over)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
 	assert_int_equal(sim_leader(s), 'b');
-	sim_split(s, "ac|b");
+	sim_partition(s, "ac|b");
 	sim_run_ms(s, 900);
 	assert_trace(s, "[  415] b: serving -> fenced\n"
 	                "[  423] c: serving -> fenced\n"
@@ -42,11 +42,11 @@ TEST(an_isolated_leader_is_fenced_before_the_majority_takes_over)
 	sim_free(s);
 }
 
-TEST(an_isolated_follower_is_fenced_and_the_others_go_on)
+TEST(isolated_follower_is_fenced_and_majority_keeps_serving)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
-	sim_split(s, "ab|c");
+	sim_partition(s, "ab|c");
 	sim_run_ms(s, 900);
 	assert_trace(s, "[  423] c: serving -> fenced\n"
 	                "[  504] b: c lost\n"
@@ -71,11 +71,11 @@ TEST(an_isolated_follower_is_fenced_and_the_others_go_on)
 	sim_free(s);
 }
 
-TEST(four_split_in_two_halves_serve_nowhere)
+TEST(split_2_2_fences_all_nodes)
 {
-	struct sim *s = sim_serving(4, NULL);
+	struct sim *s = sim_new_serving(4, NULL);
 
-	sim_split(s, "ab|cd");
+	sim_partition(s, "ab|cd");
 	sim_run_ms(s, 2000);
 	assert_trace(s, "[  360] c: serving -> fenced\n"
 	                "[  360] d: serving -> fenced\n"
@@ -119,11 +119,11 @@ TEST(four_split_in_two_halves_serve_nowhere)
 	sim_free(s);
 }
 
-TEST(five_split_two_one_two_serve_nowhere)
+TEST(split_2_1_2_fences_all_nodes)
 {
-	struct sim *s = sim_serving(5, NULL);
+	struct sim *s = sim_new_serving(5, NULL);
 
-	sim_split(s, "ab|c|de");
+	sim_partition(s, "ab|c|de");
 	sim_run_ms(s, 2000);
 	assert_trace(s, "[  415] b: serving -> fenced\n"
 	                "[  418] d: serving -> fenced\n"
@@ -189,12 +189,12 @@ TEST(five_split_two_one_two_serve_nowhere)
 }
 
 /* The leader reaches both followers, which cannot reach each other. */
-TEST(a_bridge_that_leads_keeps_all_three_serving)
+TEST(partition_between_followers_keeps_all_serving)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	struct cluster_status status;
 
-	sim_cut(s, 'a', 'c');
+	sim_block_pair(s, 'a', 'c');
 	sim_run_ms(s, 900);
 	assert_trace(s, "[  527] c: a lost\n"
 	                "[  527] c: serving -> degraded\n"
@@ -207,15 +207,16 @@ TEST(a_bridge_that_leads_keeps_all_three_serving)
 	assert_true(status.edges[0][2].known && !status.edges[0][2].up);
 	/* The edge's age counts from the last message, not from when the failure was detected. */
 	assert_in_range(status.edges[0][2].age_us, 900000, 930000);
-	assert_int_equal(status.edges[2][0].age_us / 1000, status.members[2].silent_us / 1000);
+	assert_int_equal(status.edges[2][0].age_us / 1000,
+	                 status.members[2].since_contact_us / 1000);
 	sim_free(s);
 }
 
-TEST(a_bridge_that_follows_keeps_the_leader_and_the_far_end_is_fenced)
+TEST(partial_partition_from_leader_fences_only_that_follower)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
-	sim_cut(s, 'b', 'c'); /* b is the leader; a still reaches both */
+	sim_block_pair(s, 'b', 'c'); /* b is the leader; a still reaches both */
 	sim_run_ms(s, 900);
 	assert_trace(s, "[  423] c: serving -> fenced\n"
 	                "[  504] b: c lost\n"
@@ -234,11 +235,11 @@ TEST(a_bridge_that_follows_keeps_the_leader_and_the_far_end_is_fenced)
 
 /* A leadership transfer briefly interrupts service, but lets the disconnected follower serve
  * again. */
-TEST(a_bridge_that_follows_takes_over_when_the_cut_lasts)
+TEST(lasting_partial_partition_transfers_leadership)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
-	sim_cut(s, 'b', 'c'); /* b is the leader; a still reaches both */
+	sim_block_pair(s, 'b', 'c'); /* b is the leader; a still reaches both */
 	sim_run_ms(s, 5000);
 	assert_int_equal(sim_leader(s), 'b');
 	sim_trace_clear(s);
@@ -262,14 +263,14 @@ TEST(a_bridge_that_follows_takes_over_when_the_cut_lasts)
 }
 
 /* Every node loses at least one link, so none reaches more peers than the leader. */
-TEST(a_leader_that_nobody_outreaches_leads_on)
+TEST(leader_stays_if_no_peer_is_better_connected)
 {
-	struct sim *s = sim_serving(5, NULL);
+	struct sim *s = sim_new_serving(5, NULL);
 
 	assert_int_equal(sim_leader(s), 'b');
-	sim_cut(s, 'b', 'e');
-	sim_cut(s, 'a', 'c');
-	sim_cut(s, 'a', 'd');
+	sim_block_pair(s, 'b', 'e');
+	sim_block_pair(s, 'a', 'c');
+	sim_block_pair(s, 'a', 'd');
 	sim_run_ms(s, 20000);
 	assert_int_equal(sim_leader(s), 'b');
 	assert_null(strstr(sim_trace(s), "yields"));
@@ -277,12 +278,12 @@ TEST(a_leader_that_nobody_outreaches_leads_on)
 }
 
 /* A flapping link does not justify a leadership transfer. */
-TEST(a_leader_that_is_cut_for_a_while_again_and_again_leads_on)
+TEST(flapping_link_does_not_transfer_leadership)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
 	for (int i = 0; i < 5; i++) {
-		sim_cut(s, 'b', 'c');
+		sim_block_pair(s, 'b', 'c');
 		sim_run_ms(s, 4000);
 		sim_heal(s);
 		sim_run_ms(s, 500);
@@ -292,12 +293,12 @@ TEST(a_leader_that_is_cut_for_a_while_again_and_again_leads_on)
 	sim_free(s);
 }
 
-TEST(a_leader_that_is_not_heard_loses_its_lease_to_those_who_hear_each_other)
+TEST(leader_that_cannot_send_loses_lease)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
-	sim_cut_way(s, 'b', 'a');
-	sim_cut_way(s, 'b', 'c');
+	sim_block_one_way(s, 'b', 'a');
+	sim_block_one_way(s, 'b', 'c');
 	sim_run_ms(s, 900);
 	assert_trace(s, "[  415] b: serving -> fenced\n"
 	                "[  423] c: serving -> fenced\n"
@@ -322,12 +323,12 @@ TEST(a_leader_that_is_not_heard_loses_its_lease_to_those_who_hear_each_other)
 	sim_free(s);
 }
 
-TEST(a_leader_that_does_not_hear_loses_its_lease_though_the_others_hear_it)
+TEST(leader_that_cannot_receive_loses_lease)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
-	sim_cut_way(s, 'a', 'b');
-	sim_cut_way(s, 'c', 'b');
+	sim_block_one_way(s, 'a', 'b');
+	sim_block_one_way(s, 'c', 'b');
 	sim_run_ms(s, 900);
 	assert_trace(s, "[  415] b: serving -> fenced\n"
 	                "[  498] a: serving -> fenced\n"
@@ -353,11 +354,11 @@ TEST(a_leader_that_does_not_hear_loses_its_lease_though_the_others_hear_it)
 	sim_free(s);
 }
 
-TEST(a_one_way_cut_between_followers_only_degrades)
+TEST(one_way_partition_between_followers_only_degrades)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 
-	sim_cut_way(s, 'a', 'c');
+	sim_block_one_way(s, 'a', 'c');
 	sim_run_ms(s, 900);
 	assert_trace(s, "[  527] c: a lost\n"
 	                "[  527] c: serving -> degraded\n"
@@ -367,16 +368,16 @@ TEST(a_one_way_cut_between_followers_only_degrades)
 
 /* All four followers receive from the leader, but it receives from only one. Raft alone would wait
  * for its quorum check and then an election timeout; transferring leadership is faster. */
-TEST(a_leader_that_few_answer_yields_to_one_who_reaches_a_majority)
+TEST(leader_without_quorum_transfers_to_peer_with_quorum)
 {
 	const struct sim_options options = {.detection_us = 75000, .seed = 1};
-	struct sim *s = sim_serving(5, &options);
+	struct sim *s = sim_new_serving(5, &options);
 	char leader = sim_leader(s);
-	char friend = leader == 'a' ? 'b' : 'a';
+	char connected_peer = leader == 'a' ? 'b' : 'a';
 
 	for (char node = 'a'; node <= 'e'; node++) {
-		if (node != leader && node != friend)
-			sim_cut_way(s, node, leader);
+		if (node != leader && node != connected_peer)
+			sim_block_one_way(s, node, leader);
 	}
 	sim_run_ms(s, 900);
 	assert_trace(s, "[  330] b: c lost\n"
@@ -412,19 +413,18 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(an_isolated_leader_is_fenced_before_the_majority_takes_over),
-	    cmocka_unit_test(an_isolated_follower_is_fenced_and_the_others_go_on),
-	    cmocka_unit_test(four_split_in_two_halves_serve_nowhere),
-	    cmocka_unit_test(five_split_two_one_two_serve_nowhere),
-	    cmocka_unit_test(a_bridge_that_leads_keeps_all_three_serving),
-	    cmocka_unit_test(a_bridge_that_follows_keeps_the_leader_and_the_far_end_is_fenced),
-	    cmocka_unit_test(a_bridge_that_follows_takes_over_when_the_cut_lasts),
-	    cmocka_unit_test(a_leader_that_nobody_outreaches_leads_on),
-	    cmocka_unit_test(a_leader_that_is_cut_for_a_while_again_and_again_leads_on),
-	    cmocka_unit_test(
-	        a_leader_that_is_not_heard_loses_its_lease_to_those_who_hear_each_other),
-	    cmocka_unit_test(a_leader_that_does_not_hear_loses_its_lease_though_the_others_hear_it),
-	    cmocka_unit_test(a_one_way_cut_between_followers_only_degrades),
-	    cmocka_unit_test(a_leader_that_few_answer_yields_to_one_who_reaches_a_majority),
+	    cmocka_unit_test(isolated_follower_is_fenced_and_majority_keeps_serving),
+	    cmocka_unit_test(split_2_2_fences_all_nodes),
+	    cmocka_unit_test(split_2_1_2_fences_all_nodes),
+	    cmocka_unit_test(partition_between_followers_keeps_all_serving),
+	    cmocka_unit_test(partial_partition_from_leader_fences_only_that_follower),
+	    cmocka_unit_test(lasting_partial_partition_transfers_leadership),
+	    cmocka_unit_test(leader_stays_if_no_peer_is_better_connected),
+	    cmocka_unit_test(flapping_link_does_not_transfer_leadership),
+	    cmocka_unit_test(leader_that_cannot_send_loses_lease),
+	    cmocka_unit_test(leader_that_cannot_receive_loses_lease),
+	    cmocka_unit_test(one_way_partition_between_followers_only_degrades),
+	    cmocka_unit_test(leader_without_quorum_transfers_to_peer_with_quorum),
 	};
 
 	return RUN_TESTS(tests);

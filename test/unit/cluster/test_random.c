@@ -14,7 +14,7 @@
 
 enum { RUNS = 120, FAULTS = 25 };
 
-static char any(struct sim *s)
+static char random_node(struct sim *s)
 {
 	return (char)prng_range(&s->random, 'a', 'a' + (int64_t)s->n - 1);
 }
@@ -30,7 +30,7 @@ static void random_split(struct sim *s)
 
 	for (size_t i = 0; i < s->n; i++) {
 		for (size_t j = 0; j < s->n; j++)
-			s->ways[i][j].cut = (sides >> i & 1) != (sides >> j & 1);
+			s->paths[i][j].blocked = (sides >> i & 1) != (sides >> j & 1);
 	}
 }
 
@@ -53,15 +53,15 @@ static void pause_or_resume(struct sim *s, char node)
 {
 	if (sim_node(s, node)->paused) {
 		sim_resume(s, node);
-		(void)sim_round(s, node); /* a queued request is handled first */
+		(void)sim_start_round(s, node); /* a queued request is handled first */
 	} else if (sim_node(s, node)->running)
 		sim_pause(s, node);
 }
 
-static void hand_over(struct sim *s)
+static void random_transfer(struct sim *s)
 {
 	char leader = sim_leader(s);
-	char to = any(s);
+	char to = random_node(s);
 
 	if (leader != '\0' && leader != to && is_up(s, leader))
 		sim_transfer(s, to);
@@ -69,15 +69,15 @@ static void hand_over(struct sim *s)
 
 static void random_fault(struct sim *s)
 {
-	char a = any(s);
-	char b = any(s);
+	char a = random_node(s);
+	char b = random_node(s);
 
 	switch (prng_range(&s->random, 0, 10)) {
 	case 0:
-		sim_cut_way(s, a, b);
+		sim_block_one_way(s, a, b);
 		break;
 	case 1:
-		sim_cut(s, a, b);
+		sim_block_pair(s, a, b);
 		break;
 	case 2:
 		random_split(s);
@@ -87,7 +87,7 @@ static void random_fault(struct sim *s)
 		sim_heal(s);
 		break;
 	case 5:
-		s->ways[a - 'a'][b - 'a'].delay_us = prng_range(&s->random, 0, 40000);
+		s->paths[a - 'a'][b - 'a'].delay_us = prng_range(&s->random, 0, 40000);
 		break;
 	case 6:
 		kill_or_start(s, a);
@@ -99,7 +99,7 @@ static void random_fault(struct sim *s)
 		restart(s, a);
 		break;
 	case 9:
-		hand_over(s);
+		random_transfer(s);
 		break;
 	default:
 		sim_drop_link(s, a, b);
@@ -112,11 +112,11 @@ static void open_rounds(struct sim *s)
 		char node = (char)('a' + (char)i);
 
 		if (is_up(s, node))
-			(void)sim_round(s, node);
+			(void)sim_start_round(s, node);
 	}
 }
 
-static void repair(struct sim *s)
+static void clear_faults(struct sim *s)
 {
 	sim_heal(s);
 	for (size_t i = 0; i < s->n; i++) {
@@ -127,11 +127,11 @@ static void repair(struct sim *s)
 		if (sim_node(s, node)->paused)
 			sim_resume(s, node);
 		for (size_t j = 0; j < s->n; j++)
-			s->ways[i][j].delay_us = 1000;
+			s->paths[i][j].delay_us = 1000;
 	}
 }
 
-static void one_run(uint64_t seed, bool broken_clocks, bool shown)
+static void run_seed(uint64_t seed, bool broken_clocks, bool print_trace)
 {
 	const struct sim_options options = {.seed = seed};
 	size_t n = 3 + seed % 3;
@@ -139,7 +139,7 @@ static void one_run(uint64_t seed, bool broken_clocks, bool shown)
 	struct sim *s = sim_new(n, &options);
 	const int64_t drift = broken_clocks ? 300000 : 4000;
 
-	s->quiet = !shown;
+	s->quiet = !print_trace;
 	s->broken_clocks = broken_clocks;
 	for (size_t i = 0; i < n; i++)
 		s->nodes[i].drift_ppm = prng_range(&s->random, -drift, drift);
@@ -150,42 +150,42 @@ static void one_run(uint64_t seed, bool broken_clocks, bool shown)
 		sim_run_ms(s, prng_range(&s->random, 1, 250));
 		open_rounds(s);
 	}
-	repair(s);
+	clear_faults(s);
 	sim_await(s, all, CLUSTER_SERVING, 5000);
-	if (shown)
+	if (print_trace)
 		(void)fputs(sim_trace(s), stderr);
 	sim_free(s);
 }
 
-static void many_runs(uint64_t first, bool broken_clocks)
+static void run_seeds(uint64_t first, bool broken_clocks)
 {
 	const char *only = getenv("SIM_SEED");
 	const char *runs = getenv("SIM_RUNS");
 	uint64_t n = runs != NULL ? strtoull(runs, NULL, 10) : RUNS;
 
 	if (only != NULL)
-		one_run(strtoull(only, NULL, 10), broken_clocks, true);
+		run_seed(strtoull(only, NULL, 10), broken_clocks, true);
 	for (uint64_t seed = first; only == NULL && seed < first + n; seed++)
-		one_run(seed, broken_clocks, false);
+		run_seed(seed, broken_clocks, false);
 }
 
-TEST(no_schedule_of_faults_gives_two_leases_or_a_dead_end)
+TEST(random_faults_never_overlap_leases_or_prevent_recovery)
 {
-	many_runs(1000, false);
+	run_seeds(1000, false);
 }
 
 /* Clocks drift by up to 30% and stop while their node is paused. Leases may then overlap, but a
  * deposed leader must still never confirm a round. */
-TEST(no_clock_whatsoever_makes_an_ended_leadership_confirm_a_round)
+TEST(deposed_leader_confirms_no_round_despite_faulty_clocks)
 {
-	many_runs(5000, true);
+	run_seeds(5000, true);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(no_schedule_of_faults_gives_two_leases_or_a_dead_end),
-	    cmocka_unit_test(no_clock_whatsoever_makes_an_ended_leadership_confirm_a_round),
+	    cmocka_unit_test(random_faults_never_overlap_leases_or_prevent_recovery),
+	    cmocka_unit_test(deposed_leader_confirms_no_round_despite_faulty_clocks),
 	};
 
 	return RUN_TESTS(tests);

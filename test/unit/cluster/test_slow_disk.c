@@ -6,7 +6,7 @@
 
 enum { LONG_MS = 5000 };
 
-static bool complains(struct sim *s)
+static bool slow_disk_alarm_raised(struct sim *s)
 {
 	return strstr(sim_trace(s), "slow disk: a majority had entries on disk") != NULL;
 }
@@ -20,24 +20,24 @@ static void write_slowly(struct sim *s, char node, int64_t slow_ms, int64_t paus
 	sim_run_ms(s, pause_ms);
 }
 
-TEST(a_leader_with_a_slow_disk_hands_leadership_over_and_says_why)
+TEST(leader_with_slow_disk_transfers_leadership_and_raises_alarm)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	const char slow = sim_leader(s);
 
 	sim_node(s, slow)->raft.unstored = 1;
-	sim_run_ms(s, SLOW_DISK_PATIENCE_US / 1000 - 100);
+	sim_run_ms(s, SLOW_DISK_GRACE_US / 1000 - 100);
 	assert_int_equal(sim_leader(s), slow);
 	sim_run_ms(s, LONG_MS);
 	assert_int_not_equal(sim_leader(s), slow);
-	assert_true(complains(s));
+	assert_true(slow_disk_alarm_raised(s));
 	sim_await(s, "abc", CLUSTER_SERVING, 500);
 	sim_free(s);
 }
 
 TEST(a_follower_with_a_slow_disk_changes_nothing)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	const char leader = sim_leader(s);
 
 	sim_node(s, leader == 'a' ? 'b' : 'a')->raft.unstored = 1;
@@ -47,9 +47,9 @@ TEST(a_follower_with_a_slow_disk_changes_nothing)
 	sim_free(s);
 }
 
-TEST(one_slow_write_is_no_slow_disk)
+TEST(isolated_slow_writes_raise_no_alarm)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	const char leader = sim_leader(s);
 
 	for (unsigned i = 0; i < 5; i++) {
@@ -61,9 +61,9 @@ TEST(one_slow_write_is_no_slow_disk)
 	sim_free(s);
 }
 
-TEST(one_slow_write_with_nothing_after_it_is_no_slow_disk)
+TEST(slow_write_followed_by_idle_raises_no_alarm)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	const char leader = sim_leader(s);
 
 	for (unsigned i = 0; i < 2; i++)
@@ -73,25 +73,25 @@ TEST(one_slow_write_with_nothing_after_it_is_no_slow_disk)
 	sim_free(s);
 }
 
-TEST(slow_writes_with_pauses_between_them_are_a_slow_disk)
+TEST(consecutive_slow_writes_raise_alarm_despite_pauses)
 {
-	struct sim *s = sim_serving(3, NULL);
+	struct sim *s = sim_new_serving(3, NULL);
 	const char slow = sim_leader(s);
 
 	for (unsigned i = 0; i < LONG_MS / 1000 && sim_leader(s) == slow; i++)
 		write_slowly(s, slow, 2 * SLOW_DISK_US / 1000, 600);
 	assert_int_not_equal(sim_leader(s), slow);
-	assert_true(complains(s));
+	assert_true(slow_disk_alarm_raised(s));
 	sim_free(s);
 }
 
-TEST(a_leader_that_nobody_can_relieve_complains_for_as_long_as_its_disk_is_slow)
+TEST(sole_voter_keeps_alarm_active_while_disk_is_slow)
 {
-	struct sim *s = sim_serving(1, NULL);
+	struct sim *s = sim_new_serving(1, NULL);
 
 	write_slowly(s, 'a', LONG_MS, 0);
-	assert_true(complains(s));
-	sim_run_ms(s, SLOW_DISK_TOLD_US / 1000 + 1000);
+	assert_true(slow_disk_alarm_raised(s));
+	sim_run_ms(s, SLOW_DISK_ALARM_US / 1000 + 1000);
 	assert_non_null(strstr(sim_trace(s), "alarm cleared: slow disk"));
 	sim_free(s);
 }
@@ -99,13 +99,12 @@ TEST(a_leader_that_nobody_can_relieve_complains_for_as_long_as_its_disk_is_slow)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_leader_with_a_slow_disk_hands_leadership_over_and_says_why),
+	    cmocka_unit_test(leader_with_slow_disk_transfers_leadership_and_raises_alarm),
 	    cmocka_unit_test(a_follower_with_a_slow_disk_changes_nothing),
-	    cmocka_unit_test(one_slow_write_is_no_slow_disk),
-	    cmocka_unit_test(one_slow_write_with_nothing_after_it_is_no_slow_disk),
-	    cmocka_unit_test(slow_writes_with_pauses_between_them_are_a_slow_disk),
-	    cmocka_unit_test(
-	        a_leader_that_nobody_can_relieve_complains_for_as_long_as_its_disk_is_slow),
+	    cmocka_unit_test(isolated_slow_writes_raise_no_alarm),
+	    cmocka_unit_test(slow_write_followed_by_idle_raises_no_alarm),
+	    cmocka_unit_test(consecutive_slow_writes_raise_alarm_despite_pauses),
+	    cmocka_unit_test(sole_voter_keeps_alarm_active_while_disk_is_slow),
 	};
 
 	return RUN_TESTS(tests);

@@ -4,28 +4,30 @@
 #include "sim_cluster.h"
 #include "testing.h"
 
-static const char *said;
+static const char *reply_text;
 
 /* Start voters a, b and c and standby d, which is promoted once a voter has been unreachable for
  * after_us. */
-static struct sim *with_standby(unsigned quorum_size, int64_t after_us)
+static struct sim *start_with_standby(unsigned quorum_size, int64_t after_us)
 {
-	const struct sim_options options = {
-	    .seed = 1, .founders = 3, .standby_after_us = after_us, .quorum_size = quorum_size};
+	const struct sim_options options = {.seed = 1,
+	                                    .initial_members = 3,
+	                                    .standby_after_us = after_us,
+	                                    .quorum_size = quorum_size};
 	struct sim *s = sim_new(4, &options);
 
 	sim_start(s, "abc");
 	sim_await(s, "abc", CLUSTER_SERVING, 2000);
 	sim_start(s, "d");
 	sim_run_ms(s, 1500);
-	assert_int_equal(sim_order(s, PLAN_STANDBY, 'd', 0, &said), ST_OK);
+	assert_int_equal(sim_request_change(s, PLAN_STANDBY, 'd', 0, &reply_text), ST_OK);
 	sim_run_ms(s, 1000);
 	sim_await(s, "abcd", CLUSTER_SERVING, 2000);
 	sim_trace_clear(s);
 	return s;
 }
 
-static bool votes(struct sim *s, char node)
+static bool is_voter(struct sim *s, char node)
 {
 	struct cluster_status status;
 
@@ -37,13 +39,13 @@ static bool votes(struct sim *s, char node)
 	return false;
 }
 
-TEST(a_standby_takes_over_after_the_set_time_and_the_lost_voter_returns_as_the_standby)
+TEST(standby_is_promoted_after_delay_and_voter_returns_as_standby)
 {
-	struct sim *s = with_standby(3, 2000000);
+	struct sim *s = start_with_standby(3, 2000000);
 
 	sim_kill(s, 'c');
 	sim_run_ms(s, 3500);
-	assert_true(votes(s, 'd') && !votes(s, 'c'));
+	assert_true(is_voter(s, 'd') && !is_voter(s, 'c'));
 	sim_start(s, "c");
 	sim_await(s, "abcd", CLUSTER_SERVING, 3000);
 	assert_trace(s, "[ 2780] c: killed\n"
@@ -70,13 +72,13 @@ TEST(a_standby_takes_over_after_the_set_time_and_the_lost_voter_returns_as_the_s
 	                "[ 6333] c: d connected\n"
 	                "[ 6333] c: degraded -> serving\n"
 	                "[ 6334] d: degraded -> serving\n");
-	assert_true(votes(s, 'd') && !votes(s, 'c'));
+	assert_true(is_voter(s, 'd') && !is_voter(s, 'c'));
 	sim_free(s);
 }
 
-TEST(a_short_absence_changes_nothing)
+TEST(short_outage_does_not_promote_standby)
 {
-	struct sim *s = with_standby(3, 2000000);
+	struct sim *s = start_with_standby(3, 2000000);
 
 	for (int i = 0; i < 3; i++) {
 		sim_kill(s, 'c');
@@ -84,60 +86,59 @@ TEST(a_short_absence_changes_nothing)
 		sim_start(s, "c");
 		sim_await(s, "c", CLUSTER_SERVING, 1000);
 	}
-	assert_true(votes(s, 'c') && !votes(s, 'd'));
+	assert_true(is_voter(s, 'c') && !is_voter(s, 'd'));
 	sim_free(s);
 }
 
-TEST(zero_turns_it_off)
+TEST(zero_delay_disables_standby_promotion)
 {
-	struct sim *s = with_standby(3, 0);
+	struct sim *s = start_with_standby(3, 0);
 
 	sim_kill(s, 'c');
 	sim_run_ms(s, 8000);
-	assert_true(votes(s, 'c') && !votes(s, 'd'));
+	assert_true(is_voter(s, 'c') && !is_voter(s, 'd'));
 	sim_free(s);
 }
 
 /* Other members still reach the voter, so it is only partitioned from the leader. */
-TEST(a_voter_whom_only_the_leader_cannot_hear_keeps_its_vote)
+TEST(voter_partitioned_only_from_leader_is_not_demoted)
 {
-	struct sim *s = with_standby(3, 2000000);
+	struct sim *s = start_with_standby(3, 2000000);
 	const char leader = sim_leader(s);
 	const char victim = leader == 'c' ? 'b' : 'c';
 
-	sim_cut(s, leader, victim);
+	sim_block_pair(s, leader, victim);
 	sim_run_ms(s, 4500);
-	assert_true(votes(s, victim) && !votes(s, 'd'));
+	assert_true(is_voter(s, victim) && !is_voter(s, 'd'));
 	sim_free(s);
 }
 
-TEST(below_the_floor_the_standby_is_added_and_nobody_loses_a_vote)
+TEST(promotion_below_quorum_size_demotes_no_voter)
 {
 	const struct sim_options options = {
-	    .seed = 1, .founders = 4, .standby_after_us = 2000000, .quorum_size = 5};
+	    .seed = 1, .initial_members = 4, .standby_after_us = 2000000, .quorum_size = 5};
 	struct sim *s = sim_new(5, &options);
 
 	sim_start(s, "abcd");
 	sim_await(s, "abcd", CLUSTER_SERVING, 2000);
 	sim_start(s, "e");
 	sim_run_ms(s, 1500);
-	assert_int_equal(sim_order(s, PLAN_STANDBY, 'e', 0, &said), ST_OK);
+	assert_int_equal(sim_request_change(s, PLAN_STANDBY, 'e', 0, &reply_text), ST_OK);
 	sim_run_ms(s, 1000);
 	sim_kill(s, sim_leader(s) == 'd' ? 'c' : 'd');
 	sim_run_ms(s, 4000);
-	assert_true(votes(s, 'e') && votes(s, 'c') && votes(s, 'd'));
+	assert_true(is_voter(s, 'e') && is_voter(s, 'c') && is_voter(s, 'd'));
 	sim_free(s);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(
-	        a_standby_takes_over_after_the_set_time_and_the_lost_voter_returns_as_the_standby),
-	    cmocka_unit_test(a_short_absence_changes_nothing),
-	    cmocka_unit_test(zero_turns_it_off),
-	    cmocka_unit_test(a_voter_whom_only_the_leader_cannot_hear_keeps_its_vote),
-	    cmocka_unit_test(below_the_floor_the_standby_is_added_and_nobody_loses_a_vote),
+	    cmocka_unit_test(standby_is_promoted_after_delay_and_voter_returns_as_standby),
+	    cmocka_unit_test(short_outage_does_not_promote_standby),
+	    cmocka_unit_test(zero_delay_disables_standby_promotion),
+	    cmocka_unit_test(voter_partitioned_only_from_leader_is_not_demoted),
+	    cmocka_unit_test(promotion_below_quorum_size_demotes_no_voter),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -7,9 +7,9 @@
 
 #include "testing.h"
 
-static struct whatif_question question(size_t n, unsigned quorum_size)
+static struct whatif_input make_query(size_t n, unsigned quorum_size)
 {
-	struct whatif_question q = {
+	struct whatif_input q = {
 	    .config =
 	        {
 	            .quorum_size = quorum_size,
@@ -34,177 +34,180 @@ static struct whatif_question question(size_t n, unsigned quorum_size)
 	return q;
 }
 
-static void ask(const struct whatif_question *q, const char *text, struct whatif_answer *ret)
+static void predict(const struct whatif_input *q, const char *text, struct whatif_result *ret)
 {
-	struct whatif_cut cut;
-	char why[WHATIF_TEXT_MAX];
+	struct whatif_faults scenario;
+	char error[WHATIF_TEXT_MAX];
 
-	if (whatif_parse(q, text, &cut, why) != ST_OK || whatif_run(q, &cut, ret, why) != ST_OK)
-		fail_msg("%s: %s", text, why);
+	if (whatif_parse(q, text, &scenario, error) != ST_OK ||
+	    whatif_run(q, &scenario, ret, error) != ST_OK)
+		fail_msg("%s: %s", text, error);
 }
 
 /* Assert the predicted states, one character per member: L leader, s serving, d degraded, f fenced,
  * - dead. */
-static void assert_states(const struct whatif_answer *a, const char *expected)
+static void assert_states(const struct whatif_result *a, const char *expected)
 {
 	char got[MEMBERS_MAX + 1] = "";
 
 	for (size_t i = 0; i < a->n; i++) {
 		const struct whatif_node *n = &a->nodes[i];
 
-		got[i] = cluster_state_name(n->now.state)[0];
+		got[i] = cluster_state_name(n->explanation.state)[0];
 		if (n->dead)
 			got[i] = '-';
-		else if (n->leads)
+		else if (n->is_leader)
 			got[i] = 'L';
 	}
 	assert_string_equal(got, expected);
 }
 
-static void assert_refused(const char *text, const char *expected)
+static void assert_parse_error(const char *text, const char *expected)
 {
-	const struct whatif_question q = question(3, 3);
-	struct whatif_cut cut;
-	char why[WHATIF_TEXT_MAX];
+	const struct whatif_input q = make_query(3, 3);
+	struct whatif_faults scenario;
+	char error[WHATIF_TEXT_MAX];
 
-	assert_int_equal(whatif_parse(&q, text, &cut, why), ST_INVALID);
-	assert_string_equal(why, expected);
+	assert_int_equal(whatif_parse(&q, text, &scenario, error), ST_INVALID);
+	assert_string_equal(error, expected);
 }
 
 #define ALL "; members are: erlmcp@host-a.example, erlmcp@host-b.example, erlmcp@host-c.example"
 
-TEST(a_cut_that_cannot_be_understood_names_the_members)
+TEST(invalid_scenario_is_rejected_with_reason)
 {
-	assert_refused("host-a,host-b|host-x", "\"host-x\" is no member" ALL);
-	assert_refused("host-|host-c", "\"host-\" fits several members" ALL);
-	assert_refused("host-a|host-b", "erlmcp@host-c.example is on no side: name it too, or end "
-	                                "the last side with \"*\" for all others");
-	assert_refused("host-a|host-a,*", "erlmcp@host-a.example is on two sides");
-	assert_refused("host-a", "\"host-a\": say a,b|c for two sides, a>b for one way, -c for a "
-	                         "death");
-	assert_refused("", "say a,b|c for two sides, a>b for one way, -c for a death");
-	assert_refused("host-a||host-b", "a name is missing");
-	assert_refused("-*", "name the members that die");
+	assert_parse_error("host-a,host-b|host-x", "\"host-x\" is no member" ALL);
+	assert_parse_error("host-|host-c", "\"host-\" fits several members" ALL);
+	assert_parse_error("host-a|host-b",
+	                   "erlmcp@host-c.example is on no side: name it too, or end "
+	                   "the last side with \"*\" for all others");
+	assert_parse_error("host-a|host-a,*", "erlmcp@host-a.example is on two sides");
+	assert_parse_error("host-a",
+	                   "\"host-a\": say a,b|c for two sides, a>b for one way, -c for a "
+	                   "death");
+	assert_parse_error("", "say a,b|c for two sides, a>b for one way, -c for a death");
+	assert_parse_error("host-a||host-b", "a name is missing");
+	assert_parse_error("-*", "name the members that die");
 }
 
-TEST(names_may_be_short_and_cuts_several)
+TEST(scenario_accepts_short_names_and_multiple_faults)
 {
-	const struct whatif_question q = question(4, 4);
-	struct whatif_cut cut;
-	char why[WHATIF_TEXT_MAX];
+	const struct whatif_input q = make_query(4, 4);
+	struct whatif_faults scenario;
+	char error[WHATIF_TEXT_MAX];
 
-	assert_int_equal(
-	    whatif_parse(&q, "host-a|erlmcp@host-b.example,* -host-c host-d>host-b", &cut, why),
-	    ST_OK);
-	assert_true(cut.dead[2] && !cut.dead[0] && !cut.dead[3]);
-	assert_true(cut.blocked[0][1] && cut.blocked[1][0] && cut.blocked[0][3]);
-	assert_true(cut.blocked[3][1] && !cut.blocked[1][3]);
+	assert_int_equal(whatif_parse(&q, "host-a|erlmcp@host-b.example,* -host-c host-d>host-b",
+	                              &scenario, error),
+	                 ST_OK);
+	assert_true(scenario.dead[2] && !scenario.dead[0] && !scenario.dead[3]);
+	assert_true(scenario.blocked[0][1] && scenario.blocked[1][0] && scenario.blocked[0][3]);
+	assert_true(scenario.blocked[3][1] && !scenario.blocked[1][3]);
 }
 
-TEST(the_majority_takes_over_from_a_leader_that_is_cut_off)
+TEST(majority_replaces_isolated_leader)
 {
-	const struct whatif_question q = question(3, 3);
-	struct whatif_answer a;
+	const struct whatif_input q = make_query(3, 3);
+	struct whatif_result a;
 
-	ask(&q, "host-a|host-b,host-c", &a);
+	predict(&q, "host-a|host-b,host-c", &a);
 	assert_states(&a, "fLd");
-	assert_int_equal(a.nodes[0].now.cause, CAUSE_MINORITY);
-	assert_int_equal(a.nodes[0].now.reachable, 1);
-	assert_int_equal(a.nodes[0].now.needed, 2);
+	assert_int_equal(a.nodes[0].explanation.cause, CAUSE_MINORITY);
+	assert_int_equal(a.nodes[0].explanation.reachable, 1);
+	assert_int_equal(a.nodes[0].explanation.needed, 2);
 	assert_true(a.nodes[0].fenced_us > 0);
-	assert_true(a.nodes[0].fenced_us < a.nodes[1].led_us);
-	assert_true(a.nodes[0].now.countdown_left_us > 0);
+	assert_true(a.nodes[0].fenced_us < a.nodes[1].elected_us);
+	assert_true(a.nodes[0].explanation.countdown_left_us > 0);
 }
 
-TEST(a_leader_in_the_majority_leads_on)
+TEST(leader_in_majority_remains_leader)
 {
-	const struct whatif_question q = question(5, 5);
-	struct whatif_answer a;
+	const struct whatif_input q = make_query(5, 5);
+	struct whatif_result a;
 
-	ask(&q, "host-a,host-b,host-c|host-d,host-e", &a);
+	predict(&q, "host-a,host-b,host-c|host-d,host-e", &a);
 	assert_states(&a, "Lddff");
-	assert_int_equal(a.nodes[0].led_us, -1);
-	assert_string_equal(a.remove[1], "");
-	assert_non_null(strstr(a.remove[3], "4 voters"));
+	assert_int_equal(a.nodes[0].elected_us, -1);
+	assert_string_equal(a.leave_reply[1], "");
+	assert_non_null(strstr(a.leave_reply[3], "4 voters"));
 }
 
-TEST(half_of_an_even_cluster_serves_nobody)
+TEST(even_split_fences_all_nodes)
 {
-	const struct whatif_question q = question(4, 4);
-	struct whatif_answer a;
+	const struct whatif_input q = make_query(4, 4);
+	struct whatif_result a;
 
-	ask(&q, "host-a,host-b|host-c,host-d", &a);
+	predict(&q, "host-a,host-b|host-c,host-d", &a);
 	assert_states(&a, "ffff");
 	assert_int_equal(a.leader, -1);
 }
 
 TEST(a_quorum_size_that_is_too_large_fences_a_majority)
 {
-	const struct whatif_question q = question(3, 5);
-	struct whatif_answer a;
+	const struct whatif_input q = make_query(3, 5);
+	struct whatif_result a;
 
-	ask(&q, "host-a,host-b|host-c", &a);
+	predict(&q, "host-a,host-b|host-c", &a);
 	assert_states(&a, "fff");
-	assert_int_equal(a.nodes[0].now.needed, 3);
+	assert_int_equal(a.nodes[0].explanation.needed, 3);
 }
 
-TEST(a_death_is_survived_and_the_second_one_is_not)
+TEST(three_nodes_survive_one_crash_but_not_two)
 {
-	const struct whatif_question q = question(3, 3);
-	struct whatif_answer a;
+	const struct whatif_input q = make_query(3, 3);
+	struct whatif_result a;
 
-	ask(&q, "-host-a", &a);
+	predict(&q, "-host-a", &a);
 	assert_states(&a, "-Ld");
-	ask(&q, "-host-a,-host-c", &a);
+	predict(&q, "-host-a,-host-c", &a);
 	assert_states(&a, "-f-");
 }
 
 /* The prediction includes failures that already exist. */
-TEST(who_is_away_now_counts_as_lost_already)
+TEST(existing_failures_are_included)
 {
-	struct whatif_question q = question(3, 3);
-	struct whatif_answer a;
+	struct whatif_input q = make_query(3, 3);
+	struct whatif_result a;
 
-	q.now.dead[2] = true;
-	ask(&q, "-host-b", &a);
+	q.current_faults.dead[2] = true;
+	predict(&q, "-host-b", &a);
 	assert_int_equal(a.leader, -1);
 	assert_states(&a, "f--");
 	/* Node c is running but already partitioned. */
-	q = question(3, 3);
-	q.now.blocked[2][0] = q.now.blocked[2][1] = true;
-	ask(&q, "-host-b", &a);
+	q = make_query(3, 3);
+	q.current_faults.blocked[2][0] = q.current_faults.blocked[2][1] = true;
+	predict(&q, "-host-b", &a);
 	assert_states(&a, "f-f");
 	assert_int_equal(a.nodes[2].fenced_us, -1); /* already fenced */
 	assert_true(a.nodes[0].fenced_us > 0);
 }
 
-TEST(who_stores_nothing_now_counts_for_no_write)
+TEST(member_with_stalled_disk_does_not_count_for_writes)
 {
-	struct whatif_question q = question(3, 3);
-	struct whatif_answer a;
+	struct whatif_input q = make_query(3, 3);
+	struct whatif_result a;
 
-	ask(&q, "-host-b", &a);
-	assert_true(a.writes && a.storing == 2);
-	q.unstored[2] = true;
-	ask(&q, "-host-b", &a);
+	predict(&q, "-host-b", &a);
+	assert_true(a.can_write && a.n_writable == 2);
+	q.unwritable[2] = true;
+	predict(&q, "-host-b", &a);
 	assert_states(&a, "L-d");
-	assert_true(!a.writes && a.storing == 1);
+	assert_true(!a.can_write && a.n_writable == 1);
 	/* A new leader must first store an entry, and a lagging member cannot win the election. */
-	ask(&q, "-host-a", &a);
+	predict(&q, "-host-a", &a);
 	assert_int_equal(a.leader, -1);
-	assert_true(a.waits_for_disks);
-	ask(&q, "host-a|host-b,host-c", &a);
+	assert_true(a.blocked_on_disks);
+	predict(&q, "host-a|host-b,host-c", &a);
 	assert_int_equal(a.leader, -1);
 }
 
-TEST(a_one_way_cut_counts_like_a_whole_one)
+TEST(one_way_partition_counts_as_two_way)
 {
-	const struct whatif_question q = question(3, 3);
-	struct whatif_answer a;
+	const struct whatif_input q = make_query(3, 3);
+	struct whatif_result a;
 
-	ask(&q, "host-a>*", &a);
+	predict(&q, "host-a>*", &a);
 	assert_states(&a, "fLd");
-	ask(&q, "host-a>host-c", &a);
+	predict(&q, "host-a>host-c", &a);
 	assert_false(a.nodes[0].reaches[2]);
 	assert_false(a.nodes[2].reaches[0]);
 	assert_true(a.nodes[1].reaches[0] && a.nodes[1].reaches[2]);
@@ -212,53 +215,53 @@ TEST(a_one_way_cut_counts_like_a_whole_one)
 	assert_states(&a, "dLd");
 }
 
-TEST(standbys_do_not_count_and_take_over)
+TEST(standby_is_promoted_but_does_not_count_toward_quorum)
 {
-	struct whatif_question q = question(4, 3);
-	struct whatif_answer a;
+	struct whatif_input q = make_query(4, 3);
+	struct whatif_result a;
 
 	q.members[3].voter = false;
 	q.config.standby_after_us = 600000000;
-	ask(&q, "host-a,host-b,host-d|host-c", &a);
+	predict(&q, "host-a,host-b,host-d|host-c", &a);
 	assert_states(&a, "Ldfd");
-	assert_non_null(strstr(a.stand_in, "standby erlmcp@host-d.example is ready"));
-	ask(&q, "host-a,host-d|host-b,host-c", &a);
+	assert_non_null(strstr(a.promotion, "standby erlmcp@host-d.example is ready"));
+	predict(&q, "host-a,host-d|host-b,host-c", &a);
 	assert_states(&a, "fLdf");
-	assert_string_equal(a.stand_in, "");
+	assert_string_equal(a.promotion, "");
 }
 
 TEST(a_member_whose_disk_hangs_neither_votes_nor_follows_a_new_leader)
 {
-	struct whatif_question q = question(3, 3);
-	struct whatif_answer a;
+	struct whatif_input q = make_query(3, 3);
+	struct whatif_result a;
 
-	q.hangs[2] = q.unstored[2] = true;
-	ask(&q, "-host-b", &a);
-	assert_true(a.leader == 0 && !a.writes);
-	ask(&q, "-host-a", &a);
+	q.disk_stalled[2] = q.unwritable[2] = true;
+	predict(&q, "-host-b", &a);
+	assert_true(a.leader == 0 && !a.can_write);
+	predict(&q, "-host-a", &a);
 	assert_states(&a, "-ff");
 	q.fenced[2] = true;
-	ask(&q, "-host-b", &a);
+	predict(&q, "-host-b", &a);
 	assert_states(&a, "f-f");
-	assert_int_equal(a.nodes[2].now.cause, CAUSE_DISK_HANGS);
-	ask(&q, "-host-c", &a);
+	assert_int_equal(a.nodes[2].explanation.cause, CAUSE_DISK_HANGS);
+	predict(&q, "-host-c", &a);
 	assert_states(&a, "Ld-");
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_cut_that_cannot_be_understood_names_the_members),
-	    cmocka_unit_test(names_may_be_short_and_cuts_several),
-	    cmocka_unit_test(the_majority_takes_over_from_a_leader_that_is_cut_off),
-	    cmocka_unit_test(a_leader_in_the_majority_leads_on),
-	    cmocka_unit_test(half_of_an_even_cluster_serves_nobody),
+	    cmocka_unit_test(invalid_scenario_is_rejected_with_reason),
+	    cmocka_unit_test(scenario_accepts_short_names_and_multiple_faults),
+	    cmocka_unit_test(majority_replaces_isolated_leader),
+	    cmocka_unit_test(leader_in_majority_remains_leader),
+	    cmocka_unit_test(even_split_fences_all_nodes),
 	    cmocka_unit_test(a_quorum_size_that_is_too_large_fences_a_majority),
-	    cmocka_unit_test(a_death_is_survived_and_the_second_one_is_not),
-	    cmocka_unit_test(who_is_away_now_counts_as_lost_already),
-	    cmocka_unit_test(who_stores_nothing_now_counts_for_no_write),
-	    cmocka_unit_test(a_one_way_cut_counts_like_a_whole_one),
-	    cmocka_unit_test(standbys_do_not_count_and_take_over),
+	    cmocka_unit_test(three_nodes_survive_one_crash_but_not_two),
+	    cmocka_unit_test(existing_failures_are_included),
+	    cmocka_unit_test(member_with_stalled_disk_does_not_count_for_writes),
+	    cmocka_unit_test(one_way_partition_counts_as_two_way),
+	    cmocka_unit_test(standby_is_promoted_but_does_not_count_toward_quorum),
 	    cmocka_unit_test(a_member_whose_disk_hangs_neither_votes_nor_follows_a_new_leader),
 	};
 

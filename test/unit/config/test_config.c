@@ -29,10 +29,10 @@ static bool fake_is_local(void *arg, const char *address)
 	return strcmp(address, "10.0.0.1") == 0;
 }
 
-static const struct config_host machine = {NULL, fake_hostname, fake_resolve, fake_is_local};
+static const struct config_host_ops fake_host = {NULL, fake_hostname, fake_resolve, fake_is_local};
 
 /* Inputs and results of one config_load() call. The files are written to a temporary directory. */
-struct scene {
+struct config_fixture {
 	char dir[64];
 	const char *vm_args;
 	const char *sys_config;
@@ -51,12 +51,12 @@ static void write_file(const char *path, const char *text)
 	assert_int_equal(fclose(f), 0);
 }
 
-static enum status load_with(struct scene *s, bool create_cookie)
+static enum status load_with(struct config_fixture *s, bool create_cookie)
 {
 	char vm_args[128];
 	char sys_config[128];
 	char home[128];
-	struct config_input in = {.host = &machine, .create_cookie = create_cookie};
+	struct config_input in = {.host = &fake_host, .create_cookie = create_cookie};
 	char *environment[16] = {home};
 	enum status st;
 
@@ -91,12 +91,12 @@ static enum status load_with(struct scene *s, bool create_cookie)
 	return st;
 }
 
-static enum status load(struct scene *s)
+static enum status load(struct config_fixture *s)
 {
 	return load_with(s, false);
 }
 
-static void done(struct scene *s)
+static void teardown(struct config_fixture *s)
 {
 	char cookie[128];
 
@@ -106,66 +106,68 @@ static void done(struct scene *s)
 	config_close(&s->c);
 }
 
-static void assert_says(const struct scene *s, const char *words)
+static void assert_diagnostic(const struct config_fixture *s, const char *expected)
 {
-	const bool found = strstr(s->text, words) != NULL;
+	const bool found = strstr(s->text, expected) != NULL;
 
 	if (!found) {
 		(void)fputs("expected: ", stderr);
-		(void)fputs(words, stderr);
+		(void)fputs(expected, stderr);
 		(void)fputs("\nfound:\n", stderr);
 		(void)fputs(s->text, stderr);
 	}
 	assert_true(found);
 }
 
-static const char *where(const struct scene *s, const char *name)
+static const char *origin_of(const struct config_fixture *s, const char *name)
 {
 	for (size_t i = 0; i < config_n_keys; i++) {
 		if (strcmp(config_keys[i].name, name) == 0)
-			return s->c.origins[i].where;
+			return s->c.origins[i].location;
 	}
 	fail();
 	return "";
 }
 
-static char *word(const char *text)
+static char *mutable_copy(const char *text)
 {
-	static char words[16][256];
+	static char slots[16][256];
 	static size_t next;
-	char *slot = words[next++ % 16];
+	char *slot = slots[next++ % 16];
 
-	(void)snprintf(slot, sizeof words[0], "%s", text);
+	(void)snprintf(slot, sizeof slots[0], "%s", text);
 	return slot;
 }
 
-TEST(each_source_is_stronger_than_the_one_before)
+TEST(sources_override_in_precedence_order)
 {
-	struct scene s = {
+	struct config_fixture s = {
 	    .sys_config = "[{erlmcp,[{heartbeat_ms,11},{detection_ms,110},{election_ms,210},"
 	                  "{log_level,error}]}].\n",
 	    .vm_args = "-erlmcp detection_ms 120 election_ms 220 log_level warning\n",
-	    .environment = {word("ERLMCP_ELECTION_MS=230"), word("ERLMCP_LOG_LEVEL=notice")},
-	    .options = {word("--log-level"), word("debug")},
+	    .environment = {mutable_copy("ERLMCP_ELECTION_MS=230"),
+	                    mutable_copy("ERLMCP_LOG_LEVEL=notice")},
+	    .options = {mutable_copy("--log-level"), mutable_copy("debug")},
 	};
 
 	assert_int_equal(load(&s), ST_OK);
-	assert_int_equal(s.c.values.member_silence_ms, 750);
+	assert_int_equal(s.c.values.peer_idle_timeout_ms, 750);
 	assert_int_equal(s.c.values.heartbeat_ms, 11);
 	assert_int_equal(s.c.values.detection_ms, 120);
 	assert_int_equal(s.c.values.election_ms, 230);
 	assert_int_equal(s.c.values.log_level, 0);
-	assert_string_equal(where(&s, "member_silence_ms"), "");
-	assert_non_null(strstr(where(&s, "heartbeat_ms"), "sys.config {erlmcp,[{heartbeat_ms,..."));
-	assert_non_null(strstr(where(&s, "detection_ms"), "vm.args:1:22"));
-	assert_string_equal(where(&s, "election_ms"), "environment ERLMCP_ELECTION_MS");
-	assert_string_equal(where(&s, "log_level"), "command line --log-level");
-	done(&s);
+	assert_string_equal(origin_of(&s, "member_silence_ms"), "");
+	assert_non_null(
+	    strstr(origin_of(&s, "heartbeat_ms"), "sys.config {erlmcp,[{heartbeat_ms,..."));
+	assert_non_null(strstr(origin_of(&s, "detection_ms"), "vm.args:1:22"));
+	assert_string_equal(origin_of(&s, "election_ms"), "environment ERLMCP_ELECTION_MS");
+	assert_string_equal(origin_of(&s, "log_level"), "command line --log-level");
+	teardown(&s);
 }
 
-TEST(sys_config_takes_erlang_values_of_every_kind)
+TEST(sys_config_accepts_all_erlang_value_types)
 {
-	struct scene s = {
+	struct config_fixture s = {
 	    .sys_config = "%% a comment\n"
 	                  "[{erlmcp,[{seed_nodes,['erlmcp@b',erlmcp@a]},{force_shutdown,true},\n"
 	                  "          {data_dir,\"/var/lib/x\"},{log_format,<<\"json\">>},\n"
@@ -182,59 +184,60 @@ TEST(sys_config_takes_erlang_values_of_every_kind)
 	assert_int_equal(s.c.values.log_format, LOG_FORMAT_JSON);
 	assert_string_equal(s.c.values.dist_interface, "10.0.0.1");
 	assert_int_equal(s.c.values.net_ticktime_s, 15);
-	assert_says(&s, "note: ");
-	assert_says(&s, "settings of sasl are not used");
-	done(&s);
+	assert_diagnostic(&s, "note: ");
+	assert_diagnostic(&s, "settings of sasl are not used");
+	teardown(&s);
 }
 
 TEST(a_syntax_error_in_sys_config_has_line_and_column)
 {
-	struct scene s = {.sys_config = "[{erlmcp,[\n  {quorum_size 3}\n]}].\n"};
+	struct config_fixture s = {.sys_config = "[{erlmcp,[\n  {quorum_size 3}\n]}].\n"};
 
 	assert_int_equal(load(&s), ST_INVALID);
-	assert_says(&s, "sys.config:2:");
-	done(&s);
+	assert_diagnostic(&s, "sys.config:2:");
+	teardown(&s);
 }
 
-TEST(sys_config_of_another_shape_is_explained)
+TEST(invalid_sys_config_structure_is_explained)
 {
-	struct scene s = {.sys_config = "{erlmcp,[]}.\n"};
-	struct scene pair = {.sys_config = "[{erlmcp,[quorum_size]}].\n"};
-	struct scene key = {.sys_config = "[{erlmcp,[{quorum_sise,3}]}].\n"};
+	struct config_fixture s = {.sys_config = "{erlmcp,[]}.\n"};
+	struct config_fixture pair = {.sys_config = "[{erlmcp,[quorum_size]}].\n"};
+	struct config_fixture key = {.sys_config = "[{erlmcp,[{quorum_sise,3}]}].\n"};
 
 	assert_int_equal(load(&s), ST_INVALID);
-	assert_says(&s, "must hold one list that ends with a dot");
-	done(&s);
+	assert_diagnostic(&s, "must hold one list that ends with a dot");
+	teardown(&s);
 	assert_int_equal(load(&pair), ST_INVALID);
-	assert_says(&pair, "is no {key,Value} pair");
-	done(&pair);
+	assert_diagnostic(&pair, "is no {key,Value} pair");
+	teardown(&pair);
 	assert_int_equal(load(&key), ST_OK);
-	assert_says(&key, "warning: ");
-	assert_says(&key, "was quorum_size meant?");
-	done(&key);
+	assert_diagnostic(&key, "warning: ");
+	assert_diagnostic(&key, "was quorum_size meant?");
+	teardown(&key);
 }
 
-TEST(a_node_without_seeds_and_quorum_is_a_cluster_of_its_own_and_says_so)
+TEST(no_seeds_or_quorum_size_means_single_node_cluster)
 {
-	struct scene s = {.vm_args = ""};
+	struct config_fixture s = {.vm_args = ""};
 
 	assert_int_equal(load(&s), ST_OK);
-	assert_true(s.c.values.alone);
+	assert_true(s.c.values.standalone);
 	assert_int_equal(s.c.values.quorum_size, 1);
 	assert_int_equal(s.c.values.n_expected, 1);
 	assert_string_equal(s.c.values.node_name, "erlmcp@host1");
 	assert_true(s.c.values.short_names);
 	assert_string_equal(s.c.values.expected[0], "erlmcp@host1");
-	assert_says(&s, "note: neither seed_nodes nor quorum_size is set");
-	done(&s);
+	assert_diagnostic(&s, "note: neither seed_nodes nor quorum_size is set");
+	teardown(&s);
 }
 
-TEST(seeds_may_hold_blanks_duplicates_and_the_node_itself)
+TEST(seeds_may_contain_spaces_duplicates_and_own_name)
 {
-	struct scene s = {
-	    .environment = {word("ERLMCP_NODE_NAME=erlmcp@b.example.com"),
-	                    word("ERLMCP_SEED_NODES= erlmcp@c.example.com,erlmcp@b.example.com ,, "
-	                         "erlmcp@c.example.com, erlmcp@a.example.com,")},
+	struct config_fixture s = {
+	    .environment = {mutable_copy("ERLMCP_NODE_NAME=erlmcp@b.example.com"),
+	                    mutable_copy(
+	                        "ERLMCP_SEED_NODES= erlmcp@c.example.com,erlmcp@b.example.com ,, "
+	                        "erlmcp@c.example.com, erlmcp@a.example.com,")},
 	};
 
 	assert_int_equal(load(&s), ST_OK);
@@ -243,56 +246,60 @@ TEST(seeds_may_hold_blanks_duplicates_and_the_node_itself)
 	assert_string_equal(s.c.values.expected[0], "erlmcp@a.example.com");
 	assert_string_equal(s.c.values.expected[2], "erlmcp@c.example.com");
 	assert_false(s.c.values.short_names);
-	assert_false(s.c.values.alone);
+	assert_false(s.c.values.standalone);
 	assert_int_equal(s.c.values.quorum_size, 3);
 	assert_null(strstr(s.text, "warning"));
-	done(&s);
+	teardown(&s);
 }
 
-TEST(a_quorum_size_that_differs_from_the_members_is_loudly_explained)
+TEST(quorum_size_mismatch_warns)
 {
-	struct scene s = {
-	    .environment = {word("ERLMCP_SEED_NODES=erlmcp@a,erlmcp@b,erlmcp@c"),
-	                    word("ERLMCP_NODE_NAME=erlmcp@a"), word("ERLMCP_QUORUM_SIZE=6")},
+	struct config_fixture s = {
+	    .environment = {mutable_copy("ERLMCP_SEED_NODES=erlmcp@a,erlmcp@b,erlmcp@c"),
+	                    mutable_copy("ERLMCP_NODE_NAME=erlmcp@a"),
+	                    mutable_copy("ERLMCP_QUORUM_SIZE=6")},
 	};
-	struct scene few = {.environment = {word("ERLMCP_QUORUM_SIZE=3")}};
+	struct config_fixture few = {.environment = {mutable_copy("ERLMCP_QUORUM_SIZE=3")}};
 
 	assert_int_equal(load(&s), ST_OK);
-	assert_says(&s,
-	            "warning: ERLMCP_QUORUM_SIZE is 6, but 3 members are expected: this node can "
-	            "never see as many as that needs and will not serve");
-	done(&s);
+	assert_diagnostic(
+	    &s, "warning: ERLMCP_QUORUM_SIZE is 6, but 3 members are expected: this node can "
+	        "never see as many as that needs and will not serve");
+	teardown(&s);
 	assert_int_equal(load(&few), ST_OK);
-	assert_false(few.c.values.alone);
-	assert_says(&few, "warning: ERLMCP_QUORUM_SIZE is 3, but 1 member is expected");
-	done(&few);
+	assert_false(few.c.values.standalone);
+	assert_diagnostic(&few, "warning: ERLMCP_QUORUM_SIZE is 3, but 1 member is expected");
+	teardown(&few);
 }
 
-TEST(bad_values_name_input_place_rule_and_remedy)
+TEST(invalid_value_error_has_value_origin_rule_and_fix)
 {
-	struct scene s = {
+	struct config_fixture s = {
 	    .vm_args = "\n  -kernel net_ticktime soon\n",
-	    .environment = {word("ERLMCP_QUORUM_SIZE=seventeen"), word("SHUTDOWN_DELAY=-1"),
-	                    word("FORCE_SHUTDOWN=maybe"), word("ERLMCP_SEED_NODES=host2"),
-	                    word("ERLMCP_LOG_LEVEL=loud")},
+	    .environment = {mutable_copy("ERLMCP_QUORUM_SIZE=seventeen"),
+	                    mutable_copy("SHUTDOWN_DELAY=-1"), mutable_copy("FORCE_SHUTDOWN=maybe"),
+	                    mutable_copy("ERLMCP_SEED_NODES=host2"),
+	                    mutable_copy("ERLMCP_LOG_LEVEL=loud")},
 	};
 
 	assert_int_equal(load(&s), ST_INVALID);
-	assert_says(&s,
-	            "error: quorum_size = \"seventeen\" (environment ERLMCP_QUORUM_SIZE): must be "
-	            "a whole number of nodes from 1 to 16; correct it, or remove it for the "
-	            "default 3");
-	assert_says(&s, "vm.args:2:24): must be a whole number of seconds from 1 to 3600");
-	assert_says(&s, "shutdown_delay = \"-1\" (environment SHUTDOWN_DELAY): must be a number of "
-	                "seconds from 0 to 86400");
-	assert_says(&s, "force_shutdown = \"maybe\" (environment FORCE_SHUTDOWN): must be true or "
-	                "false");
-	assert_says(&s, "holds \"host2\", which must be a node name such as");
-	assert_says(&s, "must be one of debug, info, notice, warning, error");
-	done(&s);
+	assert_diagnostic(
+	    &s, "error: quorum_size = \"seventeen\" (environment ERLMCP_QUORUM_SIZE): must be "
+	        "a whole number of nodes from 1 to 16; correct it, or remove it for the "
+	        "default 3");
+	assert_diagnostic(&s, "vm.args:2:24): must be a whole number of seconds from 1 to 3600");
+	assert_diagnostic(
+	    &s, "shutdown_delay = \"-1\" (environment SHUTDOWN_DELAY): must be a number of "
+	        "seconds from 0 to 86400");
+	assert_diagnostic(
+	    &s, "force_shutdown = \"maybe\" (environment FORCE_SHUTDOWN): must be true or "
+	        "false");
+	assert_diagnostic(&s, "holds \"host2\", which must be a node name such as");
+	assert_diagnostic(&s, "must be one of debug, info, notice, warning, error");
+	teardown(&s);
 }
 
-TEST(nonsense_in_vm_args_is_named_with_line_and_column)
+TEST(vm_args_error_has_line_and_column)
 {
 	static const struct {
 		const char *text;
@@ -313,38 +320,42 @@ TEST(nonsense_in_vm_args_is_named_with_line_and_column)
 	};
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-		struct scene s = {.vm_args = cases[i].text};
+		struct config_fixture s = {.vm_args = cases[i].text};
 
 		assert_int_equal(load(&s), ST_INVALID);
-		assert_says(&s, cases[i].words);
-		done(&s);
+		assert_diagnostic(&s, cases[i].words);
+		teardown(&s);
 	}
 }
 
-TEST(unknown_words_come_with_the_nearest_known_one)
+TEST(unknown_setting_suggests_closest_match)
 {
-	struct scene s = {
+	struct config_fixture s = {
 	    .vm_args = "-nmae a@b.c\n-kernel net_tiktime 60\n-erlmcp quorumsize 3\n-xyzzy\n",
-	    .environment = {word("ERLMCP_SEED_NODE=a@b"), word("ERLMCP_FORCE_SHUTDOWN=true"),
-	                    word("ERLMCP_SERVICE_HOST=10.0.0.9"), word("ERLMCP_ROOT=/opt/erlmcp")},
+	    .environment = {mutable_copy("ERLMCP_SEED_NODE=a@b"),
+	                    mutable_copy("ERLMCP_FORCE_SHUTDOWN=true"),
+	                    mutable_copy("ERLMCP_SERVICE_HOST=10.0.0.9"),
+	                    mutable_copy("ERLMCP_ROOT=/opt/erlmcp")},
 	};
 
 	assert_int_equal(load(&s), ST_OK);
-	assert_says(&s, "vm.args:1:1: flag -nmae is not known; was -name meant?");
-	assert_says(&s, "vm.args:2:9: -kernel net_tiktime is not known; was net_ticktime meant?");
-	assert_says(&s, "-erlmcp quorumsize is not known; was quorum_size meant?");
-	assert_says(&s, "flag -xyzzy is not known and not used");
-	assert_says(&s, "variable ERLMCP_SEED_NODE is not known; was ERLMCP_SEED_NODES meant?");
-	assert_says(&s, "ERLMCP_FORCE_SHUTDOWN is not known; was FORCE_SHUTDOWN meant?");
+	assert_diagnostic(&s, "vm.args:1:1: flag -nmae is not known; was -name meant?");
+	assert_diagnostic(&s,
+	                  "vm.args:2:9: -kernel net_tiktime is not known; was net_ticktime meant?");
+	assert_diagnostic(&s, "-erlmcp quorumsize is not known; was quorum_size meant?");
+	assert_diagnostic(&s, "flag -xyzzy is not known and not used");
+	assert_diagnostic(&s,
+	                  "variable ERLMCP_SEED_NODE is not known; was ERLMCP_SEED_NODES meant?");
+	assert_diagnostic(&s, "ERLMCP_FORCE_SHUTDOWN is not known; was FORCE_SHUTDOWN meant?");
 	assert_null(strstr(s.text, "SERVICE_HOST"));
 	assert_null(strstr(s.text, "ERLMCP_ROOT"));
-	done(&s);
+	teardown(&s);
 }
 
 /* The tuning example from runbook RB-010, verbatim. */
-TEST(the_runbooks_vm_args_is_accepted_and_its_traps_explained)
+TEST(runbook_vm_args_is_accepted_with_warnings)
 {
-	struct scene s = {
+	struct config_fixture s = {
 	    .vm_args = "# vm.args - distribution settings\n"
 	               "## Heartbeat\n"
 	               "-kernel net_ticktime 60\n"
@@ -360,15 +371,17 @@ TEST(the_runbooks_vm_args_is_accepted_and_its_traps_explained)
 
 	assert_int_equal(load(&s), ST_OK);
 	assert_string_equal(s.c.values.dist_interface, "10.0.0.1");
-	assert_says(&s, "vm.args:11:9: -kernel net_setup intensely: Erlang has no kernel parameter "
-	                "net_setup. Meant is close watching of the other nodes");
-	assert_says(&s, "warning: dist_interface 172.28.0.1 (inet_dist_use_interface) is not an "
-	                "address of this machine");
-	assert_says(&s, "Using 10.0.0.1 instead. Remedy: set it to this node's own address");
-	done(&s);
+	assert_diagnostic(
+	    &s, "vm.args:11:9: -kernel net_setup intensely: Erlang has no kernel parameter "
+	        "net_setup. Meant is close watching of the other nodes");
+	assert_diagnostic(&s,
+	                  "warning: dist_interface 172.28.0.1 (inet_dist_use_interface) is not an "
+	                  "address of this machine");
+	assert_diagnostic(&s, "Using 10.0.0.1 instead. Remedy: set it to this node's own address");
+	teardown(&s);
 }
 
-TEST(addresses_are_written_as_anywhere_or_as_in_erlang)
+TEST(addresses_accept_standard_and_erlang_syntax)
 {
 	static const char *const texts[][2] = {
 	    {"10.0.0.1", "10.0.0.1"},
@@ -387,35 +400,37 @@ TEST(addresses_are_written_as_anywhere_or_as_in_erlang)
 	};
 
 	for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-		struct scene s = {.options = {word("--http-interface"), word(texts[i][0])}};
+		struct config_fixture s = {
+		    .options = {mutable_copy("--http-interface"), mutable_copy(texts[i][0])}};
 
 		assert_int_equal(load(&s), texts[i][1] == NULL ? ST_INVALID : ST_OK);
 		assert_string_equal(s.c.values.http_interface,
 		                    texts[i][1] == NULL ? "" : texts[i][1]);
-		done(&s);
+		teardown(&s);
 	}
 }
 
 TEST(names_are_completed_as_erlang_does)
 {
-	struct scene s = {.vm_args = "-sname erlmcp\n"};
-	struct scene full = {.environment = {word("ERLMCP_NODE_NAME=erlmcp@10.0.0.1")}};
-	struct scene bare = {.environment = {word("ERLMCP_NODE_NAME=other")}};
+	struct config_fixture s = {.vm_args = "-sname erlmcp\n"};
+	struct config_fixture full = {
+	    .environment = {mutable_copy("ERLMCP_NODE_NAME=erlmcp@10.0.0.1")}};
+	struct config_fixture bare = {.environment = {mutable_copy("ERLMCP_NODE_NAME=other")}};
 
 	assert_int_equal(load(&s), ST_OK);
 	assert_string_equal(s.c.values.node_name, "erlmcp@host1");
-	done(&s);
+	teardown(&s);
 	assert_int_equal(load(&full), ST_OK);
 	assert_false(full.c.values.short_names);
-	done(&full);
+	teardown(&full);
 	assert_int_equal(load(&bare), ST_OK);
 	assert_string_equal(bare.c.values.node_name, "other@host1");
-	done(&bare);
+	teardown(&bare);
 }
 
-TEST(the_cookie_file_is_made_once_and_never_shown)
+TEST(cookie_file_is_created_and_cookie_is_redacted)
 {
-	struct scene s = {.vm_args = ""};
+	struct config_fixture s = {.vm_args = ""};
 	char path[128];
 	struct stat info;
 	struct buf b;
@@ -432,89 +447,95 @@ TEST(the_cookie_file_is_made_once_and_never_shown)
 	assert_non_null(strstr(buf_text(&b), "(set, fingerprint "));
 	assert_null(strstr(s.text, s.c.values.cookie));
 	buf_close(&b);
-	done(&s);
+	teardown(&s);
 }
 
-TEST(a_bad_cookie_is_refused_without_being_shown)
+TEST(invalid_cookie_is_rejected_and_redacted)
 {
 	static char variable[400] = "ERLANG_COOKIE=";
-	struct scene s = {.environment = {variable}};
-	struct scene option = {.options = {word("--cookie"), word("secret")}};
+	struct config_fixture s = {.environment = {variable}};
+	struct config_fixture option = {
+	    .options = {mutable_copy("--cookie"), mutable_copy("secret")}};
 
 	memset(variable + strlen(variable), 'x', 300);
 	assert_int_equal(load(&s), ST_INVALID);
-	assert_says(&s,
-	            "error: cookie (environment ERLANG_COOKIE): must be shorter than 256 bytes");
+	assert_diagnostic(
+	    &s, "error: cookie (environment ERLANG_COOKIE): must be shorter than 256 bytes");
 	assert_null(strstr(s.text, "xxx"));
-	done(&s);
+	teardown(&s);
 	assert_int_equal(load(&option), ST_INVALID);
 	assert_true(option.c.bad_options);
-	assert_says(&option, "does not belong on the command line");
+	assert_diagnostic(&option, "does not belong on the command line");
 	assert_null(strstr(option.text, "= \"secret\""));
-	done(&option);
+	teardown(&option);
 }
 
 /* A shell script or an editor can leave trailing whitespace, which makes the cookie differ from
  * that of the other nodes. */
-TEST(a_cookie_that_ends_with_a_blank_is_warned_about_with_its_origin_and_not_shown)
+TEST(cookie_with_trailing_whitespace_warns_and_is_redacted)
 {
-	struct scene line_end = {.environment = {word("ERLANG_COOKIE=secretsecret\n")}};
-	struct scene quoted = {.vm_args = "-setcookie \"secretsecret \"\n"};
-	struct scene sound = {.environment = {word("ERLANG_COOKIE=secret secret")}};
+	struct config_fixture line_end = {
+	    .environment = {mutable_copy("ERLANG_COOKIE=secretsecret\n")}};
+	struct config_fixture quoted = {.vm_args = "-setcookie \"secretsecret \"\n"};
+	struct config_fixture valid = {
+	    .environment = {mutable_copy("ERLANG_COOKIE=secret secret")}};
 
 	assert_int_equal(load(&line_end), ST_OK);
-	assert_says(&line_end,
-	            "warning: cookie (environment ERLANG_COOKIE): it ends with a line end");
+	assert_diagnostic(&line_end,
+	                  "warning: cookie (environment ERLANG_COOKIE): it ends with a line end");
 	assert_null(strstr(line_end.text, "secret"));
-	done(&line_end);
+	teardown(&line_end);
 	assert_int_equal(load(&quoted), ST_OK);
-	assert_says(&quoted, "warning: cookie (");
-	assert_says(&quoted, "vm.args:1:12): it ends with a blank");
+	assert_diagnostic(&quoted, "warning: cookie (");
+	assert_diagnostic(&quoted, "vm.args:1:12): it ends with a blank");
 	assert_null(strstr(quoted.text, "secret"));
-	done(&quoted);
-	assert_int_equal(load(&sound), ST_OK);
-	assert_null(strstr(sound.text, "cookie"));
-	done(&sound);
+	teardown(&quoted);
+	assert_int_equal(load(&valid), ST_OK);
+	assert_null(strstr(valid.text, "cookie"));
+	teardown(&valid);
 }
 
-TEST(keys_that_contradict_each_other_are_named_with_the_remedy)
+TEST(conflicting_settings_are_reported)
 {
-	struct scene s = {
-	    .options = {word("--dist-listen-min=9200"), word("--heartbeat-ms=200"),
-	                word("--election-max-ms=100")},
+	struct config_fixture s = {
+	    .options = {mutable_copy("--dist-listen-min=9200"), mutable_copy("--heartbeat-ms=200"),
+	                mutable_copy("--election-max-ms=100")},
 	};
 
 	assert_int_equal(load(&s), ST_INVALID);
-	assert_says(&s, "dist_listen_min is above dist_listen_max");
-	assert_says(&s, "heartbeat_ms is more than a fifth of election_ms");
-	assert_says(&s, "election_ms is above election_max_ms");
-	done(&s);
+	assert_diagnostic(&s, "dist_listen_min is above dist_listen_max");
+	assert_diagnostic(&s, "heartbeat_ms is more than a fifth of election_ms");
+	assert_diagnostic(&s, "election_ms is above election_max_ms");
+	teardown(&s);
 }
 
-TEST(an_empty_variable_is_as_good_as_none)
+TEST(empty_variable_is_treated_as_unset)
 {
-	struct scene s = {.environment = {word("ERLMCP_QUORUM_SIZE="), word("ERLMCP_SEED_NODES=")}};
+	struct config_fixture s = {.environment = {mutable_copy("ERLMCP_QUORUM_SIZE="),
+	                                           mutable_copy("ERLMCP_SEED_NODES=")}};
 
 	assert_int_equal(load(&s), ST_OK);
-	assert_true(s.c.values.alone);
-	done(&s);
+	assert_true(s.c.values.standalone);
+	teardown(&s);
 }
 
-TEST(http_takes_addresses_of_both_kinds)
+TEST(http_interface_accepts_ipv6)
 {
 	static const char v6[] = "2001:db8:1234:5678:9abc:def0:1234:5678";
-	struct scene s = {
-	    .environment = {word("ERLMCP_HTTP_INTERFACE=2001:db8:1234:5678:9abc:def0:1234:5678")}};
+	struct config_fixture s = {
+	    .environment = {
+	        mutable_copy("ERLMCP_HTTP_INTERFACE=2001:db8:1234:5678:9abc:def0:1234:5678")}};
 
 	assert_int_equal(load(&s), ST_OK);
 	assert_string_equal(s.c.values.http_interface, v6);
-	done(&s);
+	teardown(&s);
 }
 
 TEST(durations_and_sizes_have_units)
 {
-	struct scene s = {.options = {word("--shutdown-delay=250ms"), word("--start-period=2m"),
-	                              word("--log-file-size=2M")}};
+	struct config_fixture s = {.options = {mutable_copy("--shutdown-delay=250ms"),
+	                                       mutable_copy("--start-period=2m"),
+	                                       mutable_copy("--log-file-size=2M")}};
 	struct buf b;
 
 	assert_int_equal(load(&s), ST_OK);
@@ -526,10 +547,10 @@ TEST(durations_and_sizes_have_units)
 	assert_non_null(strstr(buf_text(&b), "shutdown_delay      = 250ms"));
 	assert_non_null(strstr(buf_text(&b), "log_file_size       = 2M"));
 	buf_close(&b);
-	done(&s);
+	teardown(&s);
 }
 
-TEST(every_key_has_help_and_a_place_to_set_it)
+TEST(every_setting_has_help_and_environment_variable)
 {
 	struct buf b;
 
@@ -543,52 +564,51 @@ TEST(every_key_has_help_and_a_place_to_set_it)
 	buf_close(&b);
 }
 
-TEST(the_reference_in_doc_is_what_the_table_says)
+TEST(reference_documentation_matches_settings_table)
 {
-	assert_reference("CONFIG_REFERENCE", config_help_markdown,
-	                 "erlmcp config --help --markdown");
+	assert_doc_up_to_date("CONFIG_REFERENCE", config_help_markdown,
+	                      "erlmcp config --help --markdown");
 }
 
-TEST(more_diagnostics_than_the_limit_are_counted)
+TEST(diagnostics_over_limit_are_counted)
 {
 	static char text[(CONFIG_DIAGNOSTICS_MAX + 10) * 8 + 1];
-	struct scene s = {.vm_args = text};
+	struct config_fixture s = {.vm_args = text};
 
 	for (size_t i = 0; i < CONFIG_DIAGNOSTICS_MAX + 10; i++)
 		memcpy(text + i * 8, "-nonono\n", 8);
 	assert_int_equal(load(&s), ST_OK);
 	assert_int_equal(s.c.n_diagnostics, CONFIG_DIAGNOSTICS_MAX);
 	assert_true(s.c.n_dropped >= 10);
-	done(&s);
+	teardown(&s);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(each_source_is_stronger_than_the_one_before),
-	    cmocka_unit_test(sys_config_takes_erlang_values_of_every_kind),
+	    cmocka_unit_test(sources_override_in_precedence_order),
+	    cmocka_unit_test(sys_config_accepts_all_erlang_value_types),
 	    cmocka_unit_test(a_syntax_error_in_sys_config_has_line_and_column),
-	    cmocka_unit_test(sys_config_of_another_shape_is_explained),
-	    cmocka_unit_test(a_node_without_seeds_and_quorum_is_a_cluster_of_its_own_and_says_so),
-	    cmocka_unit_test(seeds_may_hold_blanks_duplicates_and_the_node_itself),
-	    cmocka_unit_test(a_quorum_size_that_differs_from_the_members_is_loudly_explained),
-	    cmocka_unit_test(bad_values_name_input_place_rule_and_remedy),
-	    cmocka_unit_test(nonsense_in_vm_args_is_named_with_line_and_column),
-	    cmocka_unit_test(unknown_words_come_with_the_nearest_known_one),
-	    cmocka_unit_test(the_runbooks_vm_args_is_accepted_and_its_traps_explained),
-	    cmocka_unit_test(addresses_are_written_as_anywhere_or_as_in_erlang),
+	    cmocka_unit_test(invalid_sys_config_structure_is_explained),
+	    cmocka_unit_test(no_seeds_or_quorum_size_means_single_node_cluster),
+	    cmocka_unit_test(seeds_may_contain_spaces_duplicates_and_own_name),
+	    cmocka_unit_test(quorum_size_mismatch_warns),
+	    cmocka_unit_test(invalid_value_error_has_value_origin_rule_and_fix),
+	    cmocka_unit_test(vm_args_error_has_line_and_column),
+	    cmocka_unit_test(unknown_setting_suggests_closest_match),
+	    cmocka_unit_test(runbook_vm_args_is_accepted_with_warnings),
+	    cmocka_unit_test(addresses_accept_standard_and_erlang_syntax),
 	    cmocka_unit_test(names_are_completed_as_erlang_does),
-	    cmocka_unit_test(the_cookie_file_is_made_once_and_never_shown),
-	    cmocka_unit_test(a_bad_cookie_is_refused_without_being_shown),
-	    cmocka_unit_test(
-	        a_cookie_that_ends_with_a_blank_is_warned_about_with_its_origin_and_not_shown),
-	    cmocka_unit_test(keys_that_contradict_each_other_are_named_with_the_remedy),
-	    cmocka_unit_test(an_empty_variable_is_as_good_as_none),
-	    cmocka_unit_test(http_takes_addresses_of_both_kinds),
+	    cmocka_unit_test(cookie_file_is_created_and_cookie_is_redacted),
+	    cmocka_unit_test(invalid_cookie_is_rejected_and_redacted),
+	    cmocka_unit_test(cookie_with_trailing_whitespace_warns_and_is_redacted),
+	    cmocka_unit_test(conflicting_settings_are_reported),
+	    cmocka_unit_test(empty_variable_is_treated_as_unset),
+	    cmocka_unit_test(http_interface_accepts_ipv6),
 	    cmocka_unit_test(durations_and_sizes_have_units),
-	    cmocka_unit_test(every_key_has_help_and_a_place_to_set_it),
-	    cmocka_unit_test(the_reference_in_doc_is_what_the_table_says),
-	    cmocka_unit_test(more_diagnostics_than_the_limit_are_counted),
+	    cmocka_unit_test(every_setting_has_help_and_environment_variable),
+	    cmocka_unit_test(reference_documentation_matches_settings_table),
+	    cmocka_unit_test(diagnostics_over_limit_are_counted),
 	};
 
 	return RUN_TESTS(tests);

@@ -9,25 +9,25 @@
 #include "config/log.h"
 #include "testing.h"
 
-static const struct timespec at = {.tv_sec = 1795294319, .tv_nsec = 123456789};
+static const struct timespec timestamp = {.tv_sec = 1795294319, .tv_nsec = 123456789};
 
 static void assert_line(bool json, const char *text, const char *expected)
 {
 	struct buf b;
 
 	buf_init(&b, 4096);
-	log_format(&b, json, "erlmcp@a", &at, LOG_WARNING, text);
+	log_format(&b, json, "erlmcp@a", &timestamp, LOG_WARNING, text);
 	assert_string_equal(buf_text(&b), expected);
 	buf_close(&b);
 }
 
-TEST(an_event_is_one_line_with_the_runbook_text_byte_for_byte)
+TEST(text_line_preserves_runbook_message)
 {
 	assert_line(false, "⚠️  MINORITY PARTITION DETECTED",
 	            "2026-11-21T20:51:59.123Z [warning] ⚠️  MINORITY PARTITION DETECTED\n");
 }
 
-TEST(an_event_in_json_carries_the_node)
+TEST(json_line_includes_node_name)
 {
 	assert_line(true, "a \"b\" ✅",
 	            "{\"time\":\"2026-11-21T20:51:59.123Z\",\"level\":\"warning\","
@@ -35,7 +35,7 @@ TEST(an_event_in_json_carries_the_node)
 }
 
 /* Terminals interpret U+009B as ESC [, and U+2028 is a line separator. */
-TEST(control_characters_of_unicode_reach_no_terminal)
+TEST(unicode_control_characters_are_escaped)
 {
 	assert_line(false,
 	            "a\xc2\x9b"
@@ -49,7 +49,7 @@ TEST(control_characters_of_unicode_reach_no_terminal)
 	            "\"node\":\"erlmcp@a\",\"text\":\"\\u009b2J\"}\n");
 }
 
-TEST(what_a_stranger_sends_cannot_forge_a_line_or_move_the_cursor)
+TEST(untrusted_input_cannot_inject_lines_or_escape_sequences)
 {
 	assert_line(false, "a\nb\x1b[2J\xff\xc0\x80",
 	            "2026-11-21T20:51:59.123Z [warning] a\\nb\\x1b[2J\\xff\\xc0\\x80\n");
@@ -58,14 +58,17 @@ TEST(what_a_stranger_sends_cannot_forge_a_line_or_move_the_cursor)
 	            "\"node\":\"erlmcp@a\",\"text\":\"\\u0001\xef\xbf\xbd\"}\n");
 }
 
-static struct log *open_in(const char *dir, int64_t bytes, unsigned files)
+static struct log *open_log_in(const char *dir, int64_t bytes, unsigned files)
 {
-	const struct log_config config = {
-	    .level = LOG_INFO, .node = "a@b", .dir = dir, .file_bytes = bytes, .files = files};
+	const struct log_config config = {.level = LOG_INFO,
+	                                  .node = "a@b",
+	                                  .dir = dir,
+	                                  .max_file_bytes = bytes,
+	                                  .max_files = files};
 	struct log *l;
-	char why[256];
+	char error[256];
 
-	assert_int_equal(log_open(&config, &l, why, sizeof why), ST_OK);
+	assert_int_equal(log_open(&config, &l, error, sizeof error), ST_OK);
 	return l;
 }
 
@@ -77,7 +80,7 @@ static bool exists(const char *dir, const char *name)
 	return access(path, F_OK) == 0;
 }
 
-static void clear(const char *dir)
+static void remove_log_dir(const char *dir)
 {
 	static const char *const names[] = {"erlmcp.log", "erlmcp.log.1", "erlmcp.log.2"};
 	char path[256];
@@ -89,13 +92,13 @@ static void clear(const char *dir)
 	assert_int_equal(rmdir(dir), 0);
 }
 
-TEST(the_file_rotates_and_the_oldest_falls_off)
+TEST(rotation_deletes_oldest_file)
 {
 	char dir[] = "/tmp/erlmcp-log-XXXXXX";
 	struct log *l;
 
 	assert_non_null(mkdtemp(dir));
-	l = open_in(dir, 100, 2);
+	l = open_log_in(dir, 100, 2);
 	for (int i = 0; i < 8; i++)
 		log_line(l, LOG_INFO, "line %d of a log that is rotated", i);
 	log_close(l);
@@ -103,61 +106,62 @@ TEST(the_file_rotates_and_the_oldest_falls_off)
 	assert_true(exists(dir, "erlmcp.log.1"));
 	assert_true(exists(dir, "erlmcp.log.2"));
 	assert_false(exists(dir, "erlmcp.log.3"));
-	clear(dir);
+	remove_log_dir(dir);
 }
 
-TEST(unimportant_events_are_not_written)
+TEST(levels_below_threshold_are_disabled)
 {
 	char dir[] = "/tmp/erlmcp-log-XXXXXX";
 	struct log *l;
 
 	assert_non_null(mkdtemp(dir));
-	l = open_in(dir, 1 << 20, 2);
+	l = open_log_in(dir, 1 << 20, 2);
 	assert_false(log_enabled(l, LOG_DEBUG));
 	assert_true(log_enabled(l, LOG_ERROR));
 	log_close(l);
-	clear(dir);
+	remove_log_dir(dir);
 }
 
-TEST(a_directory_that_cannot_be_made_is_named)
+TEST(directory_creation_error_includes_path)
 {
-	const struct log_config config = {.dir = "/proc/none/log", .files = 1, .file_bytes = 100};
+	const struct log_config config = {
+	    .dir = "/proc/none/log", .max_files = 1, .max_file_bytes = 100};
 	struct log *l;
-	char why[256];
+	char error[256];
 
-	assert_int_equal(log_open(&config, &l, why, sizeof why), ST_IO);
-	assert_non_null(strstr(why, "/proc/none/log"));
+	assert_int_equal(log_open(&config, &l, error, sizeof error), ST_IO);
+	assert_non_null(strstr(error, "/proc/none/log"));
 }
 
 /* While the pipe is full, lines are dropped and counted. The count is logged once the pipe
  * drains. */
-TEST(a_reader_that_does_not_read_does_not_stop_the_node)
+TEST(full_pipe_does_not_block_logging)
 {
 	const struct log_config config = {.level = LOG_INFO};
 	const int saved = dup(STDOUT_FILENO);
 	static char sink[1 << 20];
 	struct log *l;
-	char why[256];
-	int ends[2];
+	char error[256];
+	int pipe_fds[2];
 	ssize_t n;
 
-	assert_int_equal(pipe(ends), 0);
-	assert_int_equal(fcntl(ends[0], F_SETFL, O_NONBLOCK), 0);
+	assert_int_equal(pipe(pipe_fds), 0);
+	assert_int_equal(fcntl(pipe_fds[0], F_SETFL, O_NONBLOCK), 0);
 	(void)fflush(stdout);
-	assert_true(dup2(ends[1], STDOUT_FILENO) >= 0);
-	assert_int_equal(log_open(&config, &l, why, sizeof why), ST_OK);
+	assert_true(dup2(pipe_fds[1], STDOUT_FILENO) >= 0);
+	assert_int_equal(log_open(&config, &l, error, sizeof error), ST_OK);
 	for (int i = 0; i < 4000; i++)
 		log_line(l, LOG_INFO, "a line that nobody reads, of a fair length, number %d", i);
-	n = read(ends[0], sink, sizeof sink - 1);
+	n = read(pipe_fds[0], sink, sizeof sink - 1);
 	log_line(l, LOG_INFO, "there is room again");
 	assert_true(n > 0);
-	n = read(ends[0], sink, sizeof sink - 1);
+	n = read(pipe_fds[0], sink, sizeof sink - 1);
 	sink[n < 0 ? 0 : n] = '\0';
 	log_close(l);
 	assert_true(dup2(saved, STDOUT_FILENO) >= 0);
 	close(saved);
-	close(ends[0]);
-	close(ends[1]);
+	close(pipe_fds[0]);
+	close(pipe_fds[1]);
 	assert_non_null(strstr(sink, "log lines could not be written\n"));
 	assert_non_null(strstr(sink, "there is room again\n"));
 }
@@ -165,13 +169,13 @@ TEST(a_reader_that_does_not_read_does_not_stop_the_node)
 /* A terminal may accept only part of a line and then block the writer. The logger must avoid
  * blocking without setting O_NONBLOCK on the file description that it shares with other
  * processes. */
-TEST(a_terminal_that_nobody_reads_does_not_stop_the_node)
+TEST(unread_terminal_does_not_block_logging)
 {
 	const struct log_config config = {.level = LOG_INFO};
 	const int saved = dup(STDOUT_FILENO);
 	static char sink[1 << 20];
 	struct log *l;
-	char why[256];
+	char error[256];
 	size_t n = 0;
 	int reader;
 	int terminal;
@@ -180,7 +184,7 @@ TEST(a_terminal_that_nobody_reads_does_not_stop_the_node)
 	assert_int_equal(fcntl(reader, F_SETFL, O_NONBLOCK), 0);
 	(void)fflush(stdout);
 	assert_true(dup2(terminal, STDOUT_FILENO) >= 0);
-	assert_int_equal(log_open(&config, &l, why, sizeof why), ST_OK);
+	assert_int_equal(log_open(&config, &l, error, sizeof error), ST_OK);
 	for (int i = 0; i < 4000; i++)
 		log_line(l, LOG_INFO, "a line that nobody reads, of a fair length, number %d", i);
 	for (ssize_t got; (got = read(reader, sink, sizeof sink)) > 0;)
@@ -201,29 +205,29 @@ TEST(a_terminal_that_nobody_reads_does_not_stop_the_node)
 	assert_non_null(strstr(sink, "there is room again\r\n"));
 }
 
-TEST(a_line_is_never_longer_than_a_pipe_takes_at_once)
+TEST(long_line_is_truncated_to_atomic_pipe_write_size)
 {
 	const struct log_config config = {.level = LOG_INFO, .json = true, .node = "a@b"};
 	const int saved = dup(STDOUT_FILENO);
 	static char text[LOG_LINE_MAX * 2];
 	static char line[LOG_LINE_MAX * 4];
 	struct log *l;
-	char why[256];
-	int ends[2];
+	char error[256];
+	int pipe_fds[2];
 	ssize_t n;
 
 	memset(text, 0x01, sizeof text - 1);
-	assert_int_equal(pipe(ends), 0);
+	assert_int_equal(pipe(pipe_fds), 0);
 	(void)fflush(stdout);
-	assert_true(dup2(ends[1], STDOUT_FILENO) >= 0);
-	assert_int_equal(log_open(&config, &l, why, sizeof why), ST_OK);
+	assert_true(dup2(pipe_fds[1], STDOUT_FILENO) >= 0);
+	assert_int_equal(log_open(&config, &l, error, sizeof error), ST_OK);
 	log_line(l, LOG_INFO, "%s", text);
-	n = read(ends[0], line, sizeof line);
+	n = read(pipe_fds[0], line, sizeof line);
 	log_close(l);
 	assert_true(dup2(saved, STDOUT_FILENO) >= 0);
 	close(saved);
-	close(ends[0]);
-	close(ends[1]);
+	close(pipe_fds[0]);
+	close(pipe_fds[1]);
 	assert_in_range(n, 1000, LOG_LINE_MAX);
 	assert_memory_equal(line + n - 6, "...\"}\n", 6);
 }
@@ -231,16 +235,16 @@ TEST(a_line_is_never_longer_than_a_pipe_takes_at_once)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(an_event_is_one_line_with_the_runbook_text_byte_for_byte),
-	    cmocka_unit_test(an_event_in_json_carries_the_node),
-	    cmocka_unit_test(control_characters_of_unicode_reach_no_terminal),
-	    cmocka_unit_test(what_a_stranger_sends_cannot_forge_a_line_or_move_the_cursor),
-	    cmocka_unit_test(the_file_rotates_and_the_oldest_falls_off),
-	    cmocka_unit_test(unimportant_events_are_not_written),
-	    cmocka_unit_test(a_directory_that_cannot_be_made_is_named),
-	    cmocka_unit_test(a_terminal_that_nobody_reads_does_not_stop_the_node),
-	    cmocka_unit_test(a_line_is_never_longer_than_a_pipe_takes_at_once),
-	    cmocka_unit_test(a_reader_that_does_not_read_does_not_stop_the_node),
+	    cmocka_unit_test(text_line_preserves_runbook_message),
+	    cmocka_unit_test(json_line_includes_node_name),
+	    cmocka_unit_test(unicode_control_characters_are_escaped),
+	    cmocka_unit_test(untrusted_input_cannot_inject_lines_or_escape_sequences),
+	    cmocka_unit_test(rotation_deletes_oldest_file),
+	    cmocka_unit_test(levels_below_threshold_are_disabled),
+	    cmocka_unit_test(directory_creation_error_includes_path),
+	    cmocka_unit_test(unread_terminal_does_not_block_logging),
+	    cmocka_unit_test(long_line_is_truncated_to_atomic_pipe_write_size),
+	    cmocka_unit_test(full_pipe_does_not_block_logging),
 	};
 
 	return RUN_TESTS(tests);

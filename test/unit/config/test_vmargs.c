@@ -12,7 +12,7 @@ static char printed[4096];
  * error. Returns a static buffer. */
 static const char *split(const char *text)
 {
-	struct vmargs_fault fault;
+	struct vmargs_error fault;
 	struct vmargs v;
 	struct arena a;
 	size_t used = 0;
@@ -21,13 +21,13 @@ static const char *split(const char *text)
 	printed[0] = '\0';
 	if (vmargs_parse(&a, text, strlen(text), &v, &fault) != ST_OK) {
 		(void)snprintf(printed, sizeof printed, "%u:%u %.24s", fault.line, fault.column,
-		               fault.what);
+		               fault.message);
 	} else {
 		for (size_t i = 0; i < v.n; i++)
-			used +=
-			    (size_t)snprintf(printed + used, sizeof printed - used,
-			                     v.words[i].flag ? "%s%s" : "%s[%s]",
-			                     v.words[i].flag && i > 0 ? "\n" : "", v.words[i].text);
+			used += (size_t)snprintf(printed + used, sizeof printed - used,
+			                         v.words[i].is_flag ? "%s%s" : "%s[%s]",
+			                         v.words[i].is_flag && i > 0 ? "\n" : "",
+			                         v.words[i].text);
 	}
 	arena_close(&a);
 	return printed;
@@ -50,13 +50,13 @@ TEST(a_number_and_a_quoted_dash_are_values)
 	assert_string_equal(split("-a -1 \"-b\" +A 64"), "-a[-1][-b]\n+A[64]");
 }
 
-TEST(nonsense_is_named_with_line_and_column)
+TEST(syntax_error_has_line_and_column)
 {
 	assert_string_equal(split("# fine\n  hello world"), "2:3 a value stands where a f");
 	assert_string_equal(split("-a b\n-name \"x"), "2:7 a quote is opened here a");
 }
 
-TEST(more_words_than_the_limit_are_refused)
+TEST(too_many_words_are_rejected)
 {
 	static char text[(VMARGS_WORDS_MAX + 1) * 3 + 1];
 
@@ -66,9 +66,9 @@ TEST(more_words_than_the_limit_are_refused)
 	assert_non_null(strstr(split(text), "more words"));
 }
 
-TEST(a_nul_byte_is_no_text)
+TEST(nul_byte_is_rejected)
 {
-	struct vmargs_fault fault;
+	struct vmargs_error fault;
 	struct vmargs v;
 	struct arena a;
 
@@ -79,9 +79,9 @@ TEST(a_nul_byte_is_no_text)
 	arena_close(&a);
 }
 
-TEST(running_out_of_memory_is_told_at_every_allocation)
+TEST(allocation_failure_is_reported)
 {
-	struct vmargs_fault fault;
+	struct vmargs_error fault;
 	struct vmargs v;
 	struct arena a;
 	size_t max = 1;
@@ -100,10 +100,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(words_are_split_as_erlexec_splits_them),
 	    cmocka_unit_test(a_number_and_a_quoted_dash_are_values),
-	    cmocka_unit_test(nonsense_is_named_with_line_and_column),
-	    cmocka_unit_test(more_words_than_the_limit_are_refused),
-	    cmocka_unit_test(a_nul_byte_is_no_text),
-	    cmocka_unit_test(running_out_of_memory_is_told_at_every_allocation),
+	    cmocka_unit_test(syntax_error_has_line_and_column),
+	    cmocka_unit_test(too_many_words_are_rejected),
+	    cmocka_unit_test(nul_byte_is_rejected),
+	    cmocka_unit_test(allocation_failure_is_reported),
 	};
 
 	return RUN_TESTS(tests);

@@ -15,189 +15,189 @@
 static struct {
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
-	unsigned leave;
-	unsigned begun;
+	unsigned permits;
+	unsigned started;
 	unsigned done;
-	unsigned long last;
+	unsigned long last_id;
 } kernel = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
 
 static void slow_destroy(unsigned long id)
 {
 	pthread_mutex_lock(&kernel.lock);
-	kernel.begun++;
+	kernel.started++;
 	pthread_cond_broadcast(&kernel.changed);
-	while (kernel.leave == 0)
+	while (kernel.permits == 0)
 		pthread_cond_wait(&kernel.changed, &kernel.lock);
-	kernel.leave--;
+	kernel.permits--;
 	kernel.done++;
-	kernel.last = id;
+	kernel.last_id = id;
 	pthread_mutex_unlock(&kernel.lock);
 }
 
-static void give_leave(unsigned n)
+static void grant_permits(unsigned n)
 {
 	pthread_mutex_lock(&kernel.lock);
-	kernel.leave += n;
+	kernel.permits += n;
 	pthread_cond_broadcast(&kernel.changed);
 	pthread_mutex_unlock(&kernel.lock);
 }
 
-static void wait_until_begun(unsigned n)
+static void await_destroy_calls(unsigned n)
 {
 	pthread_mutex_lock(&kernel.lock);
-	while (kernel.begun < n)
+	while (kernel.started < n)
 		pthread_cond_wait(&kernel.changed, &kernel.lock);
 	pthread_mutex_unlock(&kernel.lock);
 }
 
-static void make(struct contexts *c)
+static void init_reaper(struct aio_reaper *c)
 {
-	static const struct contexts empty = {.lock = PTHREAD_MUTEX_INITIALIZER,
-	                                      .wake = PTHREAD_COND_INITIALIZER,
-	                                      .destroy = slow_destroy};
+	static const struct aio_reaper empty = {.lock = PTHREAD_MUTEX_INITIALIZER,
+	                                        .wake = PTHREAD_COND_INITIALIZER,
+	                                        .destroy = slow_destroy};
 
 	*c = empty;
-	kernel.leave = kernel.begun = kernel.done = 0;
-	kernel.last = 0;
+	kernel.permits = kernel.started = kernel.done = 0;
+	kernel.last_id = 0;
 }
 
-TEST(an_idle_context_is_left_to_the_thread_and_the_stop_waits_for_it)
+TEST(idle_context_is_destroyed_in_background_and_stop_waits)
 {
-	struct contexts c;
+	struct aio_reaper c;
 
-	make(&c);
-	contexts_start(&c);
-	contexts_made(&c, 7);
-	contexts_submitted(&c, 7, 2);
-	contexts_fetched(&c, 7, 1);
-	contexts_fetched(&c, 7, 1);
-	assert_true(contexts_doom(&c, 7));
-	wait_until_begun(1);
+	init_reaper(&c);
+	aio_reaper_start(&c);
+	aio_reaper_track(&c, 7);
+	aio_reaper_on_submit(&c, 7, 2);
+	aio_reaper_on_complete(&c, 7, 1);
+	aio_reaper_on_complete(&c, 7, 1);
+	assert_true(aio_reaper_defer_destroy(&c, 7));
+	await_destroy_calls(1);
 	assert_int_equal(kernel.done, 0);
-	give_leave(1);
-	contexts_stop(&c);
+	grant_permits(1);
+	aio_reaper_stop(&c);
 	assert_int_equal(kernel.done, 1);
-	assert_int_equal(kernel.last, 7);
+	assert_int_equal(kernel.last_id, 7);
 	assert_int_equal(c.destroyed, 1);
 }
 
-TEST(a_context_with_a_write_in_flight_is_destroyed_at_once)
+TEST(busy_context_is_destroyed_synchronously)
 {
-	struct contexts c;
+	struct aio_reaper c;
 
-	make(&c);
-	contexts_start(&c);
-	contexts_made(&c, 7);
-	contexts_submitted(&c, 7, 2);
-	contexts_fetched(&c, 7, 1);
-	assert_false(contexts_doom(&c, 7));
-	contexts_stop(&c);
-	assert_int_equal(kernel.begun, 0);
+	init_reaper(&c);
+	aio_reaper_start(&c);
+	aio_reaper_track(&c, 7);
+	aio_reaper_on_submit(&c, 7, 2);
+	aio_reaper_on_complete(&c, 7, 1);
+	assert_false(aio_reaper_defer_destroy(&c, 7));
+	aio_reaper_stop(&c);
+	assert_int_equal(kernel.started, 0);
 }
 
-TEST(a_context_that_nobody_saw_being_made_is_destroyed_at_once)
+TEST(untracked_context_is_destroyed_synchronously)
 {
-	struct contexts c;
+	struct aio_reaper c;
 
-	make(&c);
-	contexts_start(&c);
-	contexts_submitted(&c, 7, 1);
-	contexts_fetched(&c, 7, 1);
-	assert_false(contexts_doom(&c, 7));
-	contexts_stop(&c);
+	init_reaper(&c);
+	aio_reaper_start(&c);
+	aio_reaper_on_submit(&c, 7, 1);
+	aio_reaper_on_complete(&c, 7, 1);
+	assert_false(aio_reaper_defer_destroy(&c, 7));
+	aio_reaper_stop(&c);
 }
 
-TEST(nothing_is_put_off_without_the_thread)
+TEST(destroy_is_not_deferred_without_reaper_thread)
 {
-	struct contexts c;
+	struct aio_reaper c;
 
-	make(&c);
-	contexts_made(&c, 7);
-	assert_false(contexts_doom(&c, 7));
-	contexts_start(&c);
-	contexts_stop(&c);
-	contexts_made(&c, 8);
-	assert_false(contexts_doom(&c, 8));
+	init_reaper(&c);
+	aio_reaper_track(&c, 7);
+	assert_false(aio_reaper_defer_destroy(&c, 7));
+	aio_reaper_start(&c);
+	aio_reaper_stop(&c);
+	aio_reaper_track(&c, 8);
+	assert_false(aio_reaper_defer_destroy(&c, 8));
 }
 
 /* The kernel may reuse a context ID as soon as it starts destroying the context. */
-TEST(an_id_that_is_used_again_is_a_new_context)
+TEST(reused_id_is_a_new_context)
 {
-	struct contexts c;
+	struct aio_reaper c;
 
-	make(&c);
-	contexts_start(&c);
-	contexts_made(&c, 7);
-	contexts_submitted(&c, 7, 1);
-	assert_false(contexts_doom(&c, 7));
-	contexts_made(&c, 7);
-	assert_true(contexts_doom(&c, 7));
-	wait_until_begun(1);
-	contexts_made(&c, 7);
-	contexts_submitted(&c, 7, 1);
-	assert_false(contexts_doom(&c, 7));
-	give_leave(1);
-	contexts_stop(&c);
+	init_reaper(&c);
+	aio_reaper_start(&c);
+	aio_reaper_track(&c, 7);
+	aio_reaper_on_submit(&c, 7, 1);
+	assert_false(aio_reaper_defer_destroy(&c, 7));
+	aio_reaper_track(&c, 7);
+	assert_true(aio_reaper_defer_destroy(&c, 7));
+	await_destroy_calls(1);
+	aio_reaper_track(&c, 7);
+	aio_reaper_on_submit(&c, 7, 1);
+	assert_false(aio_reaper_defer_destroy(&c, 7));
+	grant_permits(1);
+	aio_reaper_stop(&c);
 	assert_int_equal(kernel.done, 1);
 }
 
-TEST(more_than_can_wait_are_destroyed_at_once)
+TEST(destroy_is_synchronous_when_queue_is_full)
 {
-	struct contexts c;
+	struct aio_reaper c;
 
-	make(&c);
-	contexts_start(&c);
-	contexts_made(&c, 1);
-	assert_true(contexts_doom(&c, 1));
-	wait_until_begun(1);
-	for (unsigned long id = 2; id <= CONTEXTS_DOOMED_MAX + 2; id++) {
-		contexts_made(&c, id);
-		assert_int_equal(contexts_doom(&c, id), id <= CONTEXTS_DOOMED_MAX + 1);
+	init_reaper(&c);
+	aio_reaper_start(&c);
+	aio_reaper_track(&c, 1);
+	assert_true(aio_reaper_defer_destroy(&c, 1));
+	await_destroy_calls(1);
+	for (unsigned long id = 2; id <= AIO_REAPER_QUEUE_MAX + 2; id++) {
+		aio_reaper_track(&c, id);
+		assert_int_equal(aio_reaper_defer_destroy(&c, id), id <= AIO_REAPER_QUEUE_MAX + 1);
 	}
-	give_leave(CONTEXTS_DOOMED_MAX + 1);
-	contexts_stop(&c);
-	assert_int_equal(kernel.done, CONTEXTS_DOOMED_MAX + 1);
-	assert_int_equal(kernel.last, CONTEXTS_DOOMED_MAX + 1);
+	grant_permits(AIO_REAPER_QUEUE_MAX + 1);
+	aio_reaper_stop(&c);
+	assert_int_equal(kernel.done, AIO_REAPER_QUEUE_MAX + 1);
+	assert_int_equal(kernel.last_id, AIO_REAPER_QUEUE_MAX + 1);
 }
 
-TEST(more_contexts_than_can_be_known_are_destroyed_at_once)
+TEST(destroy_is_synchronous_when_tracking_table_is_full)
 {
-	struct contexts c;
+	struct aio_reaper c;
 
-	make(&c);
-	contexts_start(&c);
-	for (unsigned long id = 1; id <= CONTEXTS_MAX + 1; id++)
-		contexts_made(&c, id);
-	assert_false(contexts_doom(&c, CONTEXTS_MAX + 1));
-	assert_true(contexts_doom(&c, 1));
-	contexts_made(&c, CONTEXTS_MAX + 1);
-	give_leave(2);
-	assert_true(contexts_doom(&c, CONTEXTS_MAX + 1));
-	contexts_stop(&c);
+	init_reaper(&c);
+	aio_reaper_start(&c);
+	for (unsigned long id = 1; id <= AIO_CONTEXTS_MAX + 1; id++)
+		aio_reaper_track(&c, id);
+	assert_false(aio_reaper_defer_destroy(&c, AIO_CONTEXTS_MAX + 1));
+	assert_true(aio_reaper_defer_destroy(&c, 1));
+	aio_reaper_track(&c, AIO_CONTEXTS_MAX + 1);
+	grant_permits(2);
+	assert_true(aio_reaper_defer_destroy(&c, AIO_CONTEXTS_MAX + 1));
+	aio_reaper_stop(&c);
 	assert_int_equal(kernel.done, 2);
 }
 
 TEST(the_thread_runs_until_the_last_user_stops)
 {
-	struct contexts c;
+	struct aio_reaper c;
 
-	make(&c);
-	give_leave(2);
-	contexts_start(&c);
-	contexts_start(&c);
-	contexts_stop(&c);
-	contexts_made(&c, 7);
-	assert_true(contexts_doom(&c, 7));
-	contexts_stop(&c);
+	init_reaper(&c);
+	grant_permits(2);
+	aio_reaper_start(&c);
+	aio_reaper_start(&c);
+	aio_reaper_stop(&c);
+	aio_reaper_track(&c, 7);
+	assert_true(aio_reaper_defer_destroy(&c, 7));
+	aio_reaper_stop(&c);
 	assert_int_equal(kernel.done, 1);
-	contexts_start(&c);
-	contexts_made(&c, 8);
-	assert_true(contexts_doom(&c, 8));
-	contexts_stop(&c);
-	assert_int_equal(kernel.last, 8);
+	aio_reaper_start(&c);
+	aio_reaper_track(&c, 8);
+	assert_true(aio_reaper_defer_destroy(&c, 8));
+	aio_reaper_stop(&c);
+	assert_int_equal(kernel.last_id, 8);
 }
 
-TEST(other_system_calls_are_the_kernels_with_result_and_errno)
+TEST(other_syscalls_pass_through_result_and_errno)
 {
 	struct utsname name;
 	uint8_t bytes[16] = {0};
@@ -264,9 +264,9 @@ static int new_file(const char *dir)
 	return open(path, O_RDWR | O_CREAT, 0600);
 }
 
-TEST(a_real_context_is_put_off_once_its_completions_are_fetched)
+TEST(real_destroy_is_deferred_once_completions_are_fetched)
 {
-	const uint64_t before = contexts_own()->destroyed;
+	const uint64_t before = aio_reaper_global()->destroyed;
 	char dir[DISK_DIR_MAX];
 	struct io_event event;
 	aio_context_t busy = 0;
@@ -275,7 +275,7 @@ TEST(a_real_context_is_put_off_once_its_completions_are_fetched)
 
 	disk_dir_make(dir);
 	fd = new_file(dir);
-	contexts_start(contexts_own());
+	aio_reaper_start(aio_reaper_global());
 	assert_int_equal(syscall(SYS_io_setup, 1U, &busy), 0);
 	assert_int_equal(syscall(SYS_io_setup, 1U, &idle), 0);
 	assert_int_equal(submit_write(busy, fd), 1);
@@ -287,19 +287,19 @@ TEST(a_real_context_is_put_off_once_its_completions_are_fetched)
 	errno = 0;
 	assert_int_equal(syscall(SYS_io_destroy, busy), -1);
 	assert_int_equal(errno, EINVAL);
-	contexts_stop(contexts_own());
+	aio_reaper_stop(aio_reaper_global());
 	assert_int_equal(syscall(SYS_io_destroy, idle), -1);
-	assert_int_equal(contexts_own()->destroyed, before + 1);
+	assert_int_equal(aio_reaper_global()->destroyed, before + 1);
 	close(fd);
 	disk_dir_remove(dir);
 }
 
-TEST(what_the_kernel_refuses_is_not_in_flight)
+TEST(rejected_submission_is_not_counted_as_in_flight)
 {
-	const uint64_t before = contexts_own()->destroyed;
+	const uint64_t before = aio_reaper_global()->destroyed;
 	aio_context_t ctx = 0;
 
-	contexts_start(contexts_own());
+	aio_reaper_start(aio_reaper_global());
 	assert_int_equal(syscall(SYS_io_setup, 1U, &ctx), 0);
 	errno = 0;
 	assert_int_equal(submit_write(ctx, -1), -1);
@@ -307,46 +307,46 @@ TEST(what_the_kernel_refuses_is_not_in_flight)
 	assert_int_equal(syscall(SYS_io_submit, ctx, -1L, &ctx), -1);
 	assert_int_equal(errno, EINVAL);
 	assert_int_equal(syscall(SYS_io_destroy, ctx), 0);
-	contexts_stop(contexts_own());
-	assert_int_equal(contexts_own()->destroyed, before + 1);
+	aio_reaper_stop(aio_reaper_global());
+	assert_int_equal(aio_reaper_global()->destroyed, before + 1);
 }
 
 /* Verify that the linker routes libraft's system calls through the syscall() override. */
-TEST(the_contexts_of_libraft_are_put_off)
+TEST(libraft_contexts_are_destroyed_in_background)
 {
-	const uint64_t before = contexts_own()->destroyed;
+	const uint64_t before = aio_reaper_global()->destroyed;
 	char dir[DISK_DIR_MAX];
 	struct disk_group g;
-	const char *why = "";
+	const char *reason = "";
 
 	disk_dir_make(dir);
 	disk_group_init(&g, 1, dir);
-	assert_int_equal(disk_node_start(&g, 0, &why), ST_OK);
+	assert_int_equal(disk_node_start(&g, 0, &reason), ST_OK);
 	while (disk_group_leader(&g) < 0)
-		disk_group_turn(&g);
-	assert_int_equal(contexts_own()->n_known, 1);
+		disk_group_run_once(&g);
+	assert_int_equal(aio_reaper_global()->n_tracked, 1);
 	disk_group_close(&g);
-	assert_int_equal(contexts_own()->n_known, 0);
-	assert_true(contexts_own()->destroyed > before);
+	assert_int_equal(aio_reaper_global()->n_tracked, 0);
+	assert_true(aio_reaper_global()->destroyed > before);
 	disk_dir_remove(dir);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(an_idle_context_is_left_to_the_thread_and_the_stop_waits_for_it),
-	    cmocka_unit_test(a_context_with_a_write_in_flight_is_destroyed_at_once),
-	    cmocka_unit_test(a_context_that_nobody_saw_being_made_is_destroyed_at_once),
-	    cmocka_unit_test(nothing_is_put_off_without_the_thread),
-	    cmocka_unit_test(an_id_that_is_used_again_is_a_new_context),
-	    cmocka_unit_test(more_than_can_wait_are_destroyed_at_once),
-	    cmocka_unit_test(more_contexts_than_can_be_known_are_destroyed_at_once),
+	    cmocka_unit_test(idle_context_is_destroyed_in_background_and_stop_waits),
+	    cmocka_unit_test(busy_context_is_destroyed_synchronously),
+	    cmocka_unit_test(untracked_context_is_destroyed_synchronously),
+	    cmocka_unit_test(destroy_is_not_deferred_without_reaper_thread),
+	    cmocka_unit_test(reused_id_is_a_new_context),
+	    cmocka_unit_test(destroy_is_synchronous_when_queue_is_full),
+	    cmocka_unit_test(destroy_is_synchronous_when_tracking_table_is_full),
 	    cmocka_unit_test(the_thread_runs_until_the_last_user_stops),
-	    cmocka_unit_test(other_system_calls_are_the_kernels_with_result_and_errno),
+	    cmocka_unit_test(other_syscalls_pass_through_result_and_errno),
 	    cmocka_unit_test(all_six_arguments_reach_the_kernel),
-	    cmocka_unit_test(a_real_context_is_put_off_once_its_completions_are_fetched),
-	    cmocka_unit_test(what_the_kernel_refuses_is_not_in_flight),
-	    cmocka_unit_test(the_contexts_of_libraft_are_put_off),
+	    cmocka_unit_test(real_destroy_is_deferred_once_completions_are_fetched),
+	    cmocka_unit_test(rejected_submission_is_not_counted_as_in_flight),
+	    cmocka_unit_test(libraft_contexts_are_destroyed_in_background),
 	};
 
 	return RUN_TESTS(tests);

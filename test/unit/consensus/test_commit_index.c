@@ -29,8 +29,8 @@ static unsigned start_cluster(unsigned voters, uint64_t seed)
 	rc_start_all(&rc);
 	assert_true(rc_run_until(&rc, rc_has_leader, 0, SETTLE_MS));
 	leader = (unsigned)rc_leader(&rc);
-	standby = rc_join(&rc);
-	rc_start(&rc, standby->at);
+	standby = rc_add_node(&rc);
+	rc_start(&rc, standby->index);
 	assert_int_equal(consensus_add_learner(rc.nodes[leader].consensus, standby->id,
 	                                       standby->name, rc_change_cb, &rc),
 	                 ST_OK);
@@ -43,10 +43,10 @@ static void expect_prompt_writes(unsigned leader)
 	for (unsigned n = 1; n <= WRITES; n++) {
 		enum status st;
 
-		assert_int_not_equal(rc_create(&rc, leader, n, &st), 0);
+		assert_int_not_equal(rc_create_session(&rc, leader, n, &st), 0);
 		rc_run_ms(&rc, APPLY_MS);
 		for (unsigned i = 0; i < rc.n; i++)
-			assert_int_equal(store_count(rc.nodes[i].store), n);
+			assert_int_equal(store_session_count(rc.nodes[i].store), n);
 	}
 }
 
@@ -64,7 +64,7 @@ TEST(a_commit_costs_one_extra_message_per_member)
 {
 	const unsigned leader = start_cluster(3, 1);
 
-	rc.spy = count_message;
+	rc.on_send = count_message;
 	expect_prompt_writes(leader);
 	for (unsigned i = 0; i < rc.n; i++) {
 		/* Each entry, its commit index, and at most one heartbeat in total. */
@@ -82,12 +82,12 @@ static unsigned messages_for_consecutive_writes(bool expedite)
 	struct consensus *c = rc.nodes[leader].consensus;
 
 	rc.latency_us = 0;
-	rc.spy = count_message;
+	rc.on_send = count_message;
 	messages_to[follower] = 0;
 	for (unsigned n = 1; n <= WRITES; n++) {
 		enum status st;
 
-		assert_true(rc_wait(&rc, rc_create(&rc, leader, n, &st), APPLY_MS));
+		assert_true(rc_wait(&rc, rc_create_session(&rc, leader, n, &st), APPLY_MS));
 		if (expedite)
 			consensus_expedite_commit(c);
 		consensus_announce_commit(c);

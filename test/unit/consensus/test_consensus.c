@@ -11,18 +11,18 @@ enum { SEEDS = 200 };
 
 static struct raft_cluster rc;
 
-static unsigned elect(void)
+static unsigned elect_leader(void)
 {
 	assert_true(rc_run_until(&rc, rc_has_leader, 0, 3000));
 	return (unsigned)rc_leader(&rc);
 }
 
-static bool all_equal(struct raft_cluster *c, unsigned count)
+static bool all_have_session_count(struct raft_cluster *c, unsigned count)
 {
 	unsigned i;
 
 	for (i = 0; i < c->n; i++) {
-		if (c->nodes[i].up && store_count(c->nodes[i].store) != count)
+		if (c->nodes[i].up && store_session_count(c->nodes[i].store) != count)
 			return false;
 	}
 	return true;
@@ -42,14 +42,14 @@ static void assert_same_digests(void)
 	}
 }
 
-TEST(three_nodes_elect_a_leader_that_settles_its_term)
+TEST(elected_leader_commits_entry_in_its_term)
 {
 	struct raft_view view;
 	unsigned leader;
 
 	rc_init(&rc, 3, 1);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	view = rc_view(&rc, leader);
 	assert_true(view.term_committed);
 	assert_int_equal(view.n_voters, 3);
@@ -68,26 +68,26 @@ static struct {
 	unsigned to;
 	size_t bytes;
 	unsigned empty; /* number of messages without entries */
-} heard;
+} traffic;
 
-static void listen(unsigned from, unsigned to, const uint8_t *bytes, size_t len)
+static void count_traffic(unsigned from, unsigned to, const uint8_t *bytes, size_t len)
 {
 	(void)from;
 	(void)bytes;
-	if (to != heard.to)
+	if (to != traffic.to)
 		return;
 	if (len > 120)
-		heard.bytes += len;
+		traffic.bytes += len;
 	else
-		heard.empty++;
+		traffic.empty++;
 }
 
-static bool has_all(struct raft_cluster *c, unsigned at)
+static bool has_all_sessions(struct raft_cluster *c, unsigned at)
 {
-	return store_count(c->nodes[at].store) == 400;
+	return store_session_count(c->nodes[at].store) == 400;
 }
 
-TEST(entries_on_a_slow_line_are_sent_once_and_heartbeats_overtake_them)
+TEST(slow_link_sends_entries_once_and_prioritizes_heartbeats)
 {
 	struct raft_view view;
 	uint64_t tag = 0;
@@ -98,12 +98,12 @@ TEST(entries_on_a_slow_line_are_sent_once_and_heartbeats_overtake_them)
 
 	rc_init(&rc, 3, 77);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	slow = (leader + 1) % 3;
 	rc_isolate(&rc, slow, true);
 	rc_stop(&rc, slow);
 	for (unsigned i = 0; i < 400; i++) {
-		tag = rc_create(&rc, leader, i, &st);
+		tag = rc_create_session(&rc, leader, i, &st);
 		if (i % 20 == 0)
 			rc_run_ms(&rc, 5);
 	}
@@ -112,22 +112,22 @@ TEST(entries_on_a_slow_line_are_sent_once_and_heartbeats_overtake_them)
 	all = 400 * 100;
 	rc_isolate(&rc, slow, false);
 	rc_start(&rc, slow);
-	consensus_link_reset(rc.nodes[leader].consensus, rc.nodes[slow].id);
-	heard.to = slow;
-	heard.bytes = 0;
-	heard.empty = 0;
-	rc.spy = listen;
+	consensus_on_link_reset(rc.nodes[leader].consensus, rc.nodes[slow].id);
+	traffic.to = slow;
+	traffic.bytes = 0;
+	traffic.empty = 0;
+	rc.on_send = count_traffic;
 	rc.byte_us = 100; /* sending the whole backlog takes 3 to 4 seconds */
-	assert_true(rc_run_until(&rc, has_all, slow, 12000));
-	assert_in_range(heard.bytes, all / 3, 2 * all);
-	assert_true(heard.empty > 60);
+	assert_true(rc_run_until(&rc, has_all_sessions, slow, 12000));
+	assert_in_range(traffic.bytes, all / 3, 2 * all);
+	assert_true(traffic.empty > 60);
 	assert_true(rc_view(&rc, leader).term == view.term);
 	assert_true(rc_view(&rc, slow).leader_id == rc.nodes[leader].id);
-	rc.spy = NULL;
+	rc.on_send = NULL;
 	rc_close(&rc);
 }
 
-TEST(a_leader_that_closes_gives_back_what_still_waits)
+TEST(closing_leader_frees_queued_messages)
 {
 	enum status st;
 	unsigned leader;
@@ -135,17 +135,17 @@ TEST(a_leader_that_closes_gives_back_what_still_waits)
 
 	rc_init(&rc, 3, 78);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	rc.byte_us = 1000;
 	for (i = 0; i < 100; i++) {
-		(void)rc_create(&rc, leader, i, &st);
+		(void)rc_create_session(&rc, leader, i, &st);
 		rc_run_ms(&rc, 2);
 	}
 	rc_stop(&rc, leader);
 	rc_close(&rc);
 }
 
-TEST(a_proposal_is_applied_everywhere_and_told_once)
+TEST(proposal_is_applied_everywhere_and_completes_once)
 {
 	enum status st;
 	unsigned leader;
@@ -155,16 +155,16 @@ TEST(a_proposal_is_applied_everywhere_and_told_once)
 
 	rc_init(&rc, 3, 2);
 	rc_start_all(&rc);
-	leader = elect();
-	(void)rc_create(&rc, (leader + 1) % 3, 1, &st);
+	leader = elect_leader();
+	(void)rc_create_session(&rc, (leader + 1) % 3, 1, &st);
 	assert_int_equal(st, ST_NOT_LEADER);
 	first = rc.next_tag;
 	for (i = 0; i < 100; i++)
-		last = rc_create(&rc, leader, i, &st);
+		last = rc_create_session(&rc, leader, i, &st);
 	assert_true(rc_wait(&rc, last, 1000));
-	assert_true(rc_run_until(&rc, all_equal, 100, 1000));
+	assert_true(rc_run_until(&rc, all_have_session_count, 100, 1000));
 	for (i = 0; i < 100; i++) {
-		assert_int_equal(rc.outcomes[first + i].times, 1);
+		assert_int_equal(rc.outcomes[first + i].n_callbacks, 1);
 		assert_int_equal(rc.outcomes[first + i].st, ST_OK);
 		assert_true(rc.outcomes[first + i].index == rc.outcomes[last].index);
 	}
@@ -172,16 +172,16 @@ TEST(a_proposal_is_applied_everywhere_and_told_once)
 	rc_close(&rc);
 }
 
-TEST(a_single_voter_serves_at_once_even_when_muted)
+TEST(single_voter_serves_immediately_even_when_muted)
 {
 	enum status st;
 	uint64_t tag;
 
 	rc_init(&rc, 1, 3);
-	rc.nodes[0].muted = true;
+	rc.nodes[0].voting_suppressed = true;
 	rc_start_all(&rc);
 	assert_true(rc_run_until(&rc, rc_has_leader, 0, 100));
-	tag = rc_create(&rc, 0, 1, &st);
+	tag = rc_create_session(&rc, 0, 1, &st);
 	assert_int_equal(st, ST_OK);
 	assert_true(rc_wait(&rc, tag, 100));
 	assert_int_equal(rc.outcomes[tag].st, ST_OK);
@@ -190,25 +190,25 @@ TEST(a_single_voter_serves_at_once_even_when_muted)
 
 /* Isolate the leader of an n-node cluster at a random time. Returns the milliseconds until a new
  * leader can serve requests. */
-static int64_t take_over_ms(unsigned n, uint64_t seed)
+static int64_t failover_ms(unsigned n, uint64_t seed)
 {
 	int64_t start_us;
 	unsigned leader;
 
 	rc_init(&rc, n, seed);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	rc_run_ms(&rc, prng_range(&rc.prng, 300, 400));
 	leader = (unsigned)rc_leader(&rc);
 	start_us = rc.now_us;
 	rc_isolate(&rc, leader, true);
-	assert_true(rc_run_until(&rc, rc_other_leads, leader, 5000));
+	assert_true(rc_run_until(&rc, rc_has_other_leader, leader, 5000));
 	start_us = rc.now_us - start_us;
 	rc_close(&rc);
 	return start_us / 1000;
 }
 
-static int by_size(const void *a, const void *b)
+static int compare_int64(const void *a, const void *b)
 {
 	const int64_t *x = a;
 	const int64_t *y = b;
@@ -216,17 +216,17 @@ static int by_size(const void *a, const void *b)
 	return (*x > *y) - (*x < *y);
 }
 
-static void measure_take_over(unsigned n, int64_t median_ms, int64_t max_ms)
+static void measure_failover(unsigned n, int64_t median_ms, int64_t max_ms)
 {
 	int64_t took[SEEDS];
 	unsigned i;
 
 	for (i = 0; i < SEEDS; i++) {
-		took[i] = take_over_ms(n, 1000 + i);
+		took[i] = failover_ms(n, 1000 + i);
 		if (took[i] > max_ms)
 			print_message("# %u nodes, seed %u: %d ms\n", n, 1000 + i, (int)took[i]);
 	}
-	qsort(took, SEEDS, sizeof took[0], by_size);
+	qsort(took, SEEDS, sizeof took[0], compare_int64);
 	print_message("# take-over with %u voters: min %d median %d p99 %d max %d ms\n", n,
 	              (int)took[0], (int)took[SEEDS / 2], (int)took[SEEDS * 99 / 100],
 	              (int)took[SEEDS - 1]);
@@ -234,7 +234,7 @@ static void measure_take_over(unsigned n, int64_t median_ms, int64_t max_ms)
 	assert_true(took[SEEDS - 1] < max_ms);
 }
 
-TEST(a_longer_log_with_an_older_term_still_wins)
+TEST(longer_log_wins_election_despite_older_term)
 {
 	enum status st;
 	unsigned leader;
@@ -242,10 +242,10 @@ TEST(a_longer_log_with_an_older_term_still_wins)
 
 	rc_init(&rc, 3, 31);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	other = (leader + 1) % 3;
 	rc_isolate(&rc, leader, true);
-	assert_true(rc_create(&rc, leader, 1, &st) != 0);
+	assert_true(rc_create_session(&rc, leader, 1, &st) != 0);
 	rc_run_ms(&rc, 20);
 	rc_stop(&rc, 0);
 	rc_stop(&rc, 1);
@@ -259,11 +259,11 @@ TEST(a_longer_log_with_an_older_term_still_wins)
 	rc_start(&rc, other);
 	assert_true(rc_run_until(&rc, rc_has_leader, 0, 2000));
 	assert_int_equal(rc_leader(&rc), leader);
-	assert_int_equal(store_count(rc.nodes[leader].store), 1);
+	assert_int_equal(store_session_count(rc.nodes[leader].store), 1);
 	rc_close(&rc);
 }
 
-TEST(a_node_that_was_cut_off_comes_back_without_an_election)
+TEST(isolated_follower_rejoins_without_election)
 {
 	struct raft_view before;
 	unsigned leader;
@@ -271,7 +271,7 @@ TEST(a_node_that_was_cut_off_comes_back_without_an_election)
 
 	rc_init(&rc, 3, 32);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	rc_run_ms(&rc, 300);
 	other = (leader + 1) % 3;
 	before = rc_view(&rc, leader);
@@ -287,7 +287,7 @@ TEST(a_node_that_was_cut_off_comes_back_without_an_election)
 	rc_close(&rc);
 }
 
-TEST(a_cut_off_leader_steps_down_and_its_proposals_are_unknown)
+TEST(isolated_leader_steps_down_with_outcome_unknown)
 {
 	enum status st;
 	unsigned leader;
@@ -295,17 +295,17 @@ TEST(a_cut_off_leader_steps_down_and_its_proposals_are_unknown)
 
 	rc_init(&rc, 3, 33);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	rc_run_ms(&rc, 300);
 	rc_isolate(&rc, leader, true);
-	tag = rc_create(&rc, leader, 1, &st);
+	tag = rc_create_session(&rc, leader, 1, &st);
 	assert_true(rc_wait(&rc, tag, 1000));
 	assert_int_equal(rc.outcomes[tag].st, ST_UNKNOWN);
 	assert_int_not_equal(rc_view(&rc, leader).role, ROLE_LEADER);
 	rc_close(&rc);
 }
 
-TEST(a_great_backlog_is_cut_into_messages_and_entries)
+TEST(large_backlog_is_split_into_messages_and_entries)
 {
 	static uint8_t value[60000];
 	enum status st = ST_OK;
@@ -317,13 +317,13 @@ TEST(a_great_backlog_is_cut_into_messages_and_entries)
 
 	rc_init(&rc, 3, 34);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	behind = (leader + 1) % 3;
 	rc_isolate(&rc, behind, true);
-	tag = rc_create(&rc, leader, 1, &st);
+	tag = rc_create_session(&rc, leader, 1, &st);
 	assert_true(rc_wait(&rc, tag, 1000));
 	for (i = 0; i < 100; i++) {
-		const struct command_head head = {.origin = {77, i + 1}, .now_ms = 1};
+		const struct command_header head = {.origin = {77, i + 1}, .now_ms = 1};
 		const struct session_id id = {.bytes = {0, 0, 0, 1}};
 		const struct command_key key = {.bytes = value, .len = 1 + i % 10};
 		uint8_t *proposed;
@@ -345,7 +345,7 @@ TEST(a_great_backlog_is_cut_into_messages_and_entries)
 	rc_close(&rc);
 }
 
-TEST(too_many_proposals_are_refused_and_each_is_told_once)
+TEST(excess_proposals_are_rejected_and_others_complete_once)
 {
 	enum status st = ST_OK;
 	unsigned leader;
@@ -355,29 +355,29 @@ TEST(too_many_proposals_are_refused_and_each_is_told_once)
 
 	rc_init(&rc, 3, 35);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	rc_isolate(&rc, leader, true);
 	first = rc.next_tag;
-	while (n < RC_TAGS - 1 && rc_create(&rc, leader, n, &st) != 0) {
+	while (n < RC_TAGS - 1 && rc_create_session(&rc, leader, n, &st) != 0) {
 		consensus_flush(rc.nodes[leader].consensus);
 		n++;
 	}
 	assert_true(n == RC_TAGS - 1 || st == ST_BUSY);
 	rc_run_ms(&rc, 1000);
 	for (tag = first; tag < first + n; tag++) {
-		assert_int_equal(rc.outcomes[tag % RC_TAGS].times, 1);
+		assert_int_equal(rc.outcomes[tag % RC_TAGS].n_callbacks, 1);
 		assert_int_equal(rc.outcomes[tag % RC_TAGS].st, ST_UNKNOWN);
 	}
 	rc_close(&rc);
 }
 
-TEST(a_silent_leader_is_replaced_soon_after_the_last_needed_timer)
+TEST(leader_failover_time_is_bounded)
 {
-	measure_take_over(3, 450, 600);
-	measure_take_over(5, 450, 600);
+	measure_failover(3, 450, 600);
+	measure_failover(5, 450, 600);
 }
 
-TEST(while_an_entry_is_on_its_way_commands_gather_but_not_for_long)
+TEST(commands_are_batched_briefly_while_entry_is_in_flight)
 {
 	struct consensus *c;
 	unsigned leader;
@@ -388,25 +388,26 @@ TEST(while_an_entry_is_on_its_way_commands_gather_but_not_for_long)
 
 	rc_init(&rc, 3, 36);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	rc_isolate(&rc, leader, true);
 	c = rc.nodes[leader].consensus;
 	first = rc.next_tag;
 	for (i = 0; i < 10; i++) {
-		assert_true(rc_create(&rc, leader, i, &st) != 0);
-		consensus_flush_gathered(c);
+		assert_true(rc_create_session(&rc, leader, i, &st) != 0);
+		consensus_flush_if_due(c);
 		/* The first command is flushed immediately. The others are batched for at most
-		 * GATHER_MAX_US. */
-		assert_true(i == 0 || (consensus_deadline_us(c) > rc.now_us &&
-		                       consensus_deadline_us(c) <= rc.now_us + GATHER_MAX_US));
+		 * GROUP_COMMIT_DELAY_MAX_US. */
+		assert_true(i == 0 ||
+		            (consensus_deadline_us(c) > rc.now_us &&
+		             consensus_deadline_us(c) <= rc.now_us + GROUP_COMMIT_DELAY_MAX_US));
 	}
-	rc.now_us += GATHER_MAX_US;
+	rc.now_us += GROUP_COMMIT_DELAY_MAX_US;
 	assert_true(consensus_deadline_us(c) <= rc.now_us);
-	consensus_flush_gathered(c);
+	consensus_flush_if_due(c);
 	rc_isolate(&rc, leader, false);
 	rc_run_ms(&rc, 1000);
 	for (tag = first; tag < first + 10; tag++)
-		assert_true(rc.outcomes[tag % RC_TAGS].told &&
+		assert_true(rc.outcomes[tag % RC_TAGS].done &&
 		            rc.outcomes[tag % RC_TAGS].st == ST_OK);
 	/* The nine batched commands share one log entry. */
 	assert_true(rc.outcomes[(first + 1) % RC_TAGS].index > rc.outcomes[first % RC_TAGS].index);
@@ -417,129 +418,128 @@ TEST(while_an_entry_is_on_its_way_commands_gather_but_not_for_long)
 
 /* Propose n commands as one loop iteration would, and flush the batch if it is due. Returns the tag
  * of the first command. */
-static uint64_t turn_with(unsigned leader, unsigned n)
+static uint64_t propose_batch(unsigned leader, unsigned n)
 {
 	uint64_t first = rc.next_tag;
 	enum status st;
 	unsigned i;
 
 	for (i = 0; i < n; i++)
-		assert_true(rc_create(&rc, leader, 0, &st) != 0);
-	consensus_flush_gathered(rc.nodes[leader].consensus);
+		assert_true(rc_create_session(&rc, leader, 0, &st) != 0);
+	consensus_flush_if_due(rc.nodes[leader].consensus);
 	return first;
 }
 
 static uint64_t index_of(uint64_t tag)
 {
-	assert_true(rc.outcomes[tag % RC_TAGS].told);
+	assert_true(rc.outcomes[tag % RC_TAGS].done);
 	return rc.outcomes[tag % RC_TAGS].index;
 }
 
-static bool is_told(struct raft_cluster *c, unsigned tag)
+static bool is_completed(struct raft_cluster *c, unsigned tag)
 {
-	return c->outcomes[tag % RC_TAGS].told;
+	return c->outcomes[tag % RC_TAGS].done;
 }
 
-static void run_until_told(uint64_t tag)
+static void run_until_completed(uint64_t tag)
 {
-	assert_true(rc_run_until(&rc, is_told, (unsigned)tag, 1000));
+	assert_true(rc_run_until(&rc, is_completed, (unsigned)tag, 1000));
 }
 
-static unsigned start_three(uint64_t seed)
+static unsigned start_three_nodes(uint64_t seed)
 {
 	unsigned leader;
 
 	rc_init(&rc, 3, seed);
 	rc_start_all(&rc);
-	leader = elect();
-	run_until_told(turn_with(leader, 1));
-	/* Keep the commit latency below GATHER_MAX_US. */
+	leader = elect_leader();
+	run_until_completed(propose_batch(leader, 1));
+	/* Keep the commit latency below GROUP_COMMIT_DELAY_MAX_US. */
 	rc.latency_us = 50;
 	return leader;
 }
 
-TEST(who_was_answered_is_waited_for_and_then_one_entry_has_the_commands_of_all)
+TEST(group_commit_waits_for_follow_up_commands)
 {
-	unsigned leader = start_three(37);
-	uint64_t first = turn_with(leader, 2);
-	uint64_t second = turn_with(leader, 2);
+	unsigned leader = start_three_nodes(37);
+	uint64_t first = propose_batch(leader, 2);
+	uint64_t second = propose_batch(leader, 2);
 	uint64_t third;
 
-	run_until_told(first);
-	assert_false(is_told(&rc, (unsigned)second));
-	third = turn_with(leader, 1);
+	run_until_completed(first);
+	assert_false(is_completed(&rc, (unsigned)second));
+	third = propose_batch(leader, 1);
 	assert_true(consensus_deadline_us(rc.nodes[leader].consensus) > rc.now_us);
-	(void)turn_with(leader, 1);
-	run_until_told(third + 1);
+	(void)propose_batch(leader, 1);
+	run_until_completed(third + 1);
 	assert_true(index_of(second) > index_of(first));
 	assert_true(index_of(third) == index_of(second));
 	assert_true(index_of(third + 1) == index_of(second));
 	rc_close(&rc);
 }
 
-TEST(who_does_not_come_back_is_waited_for_no_longer_than_a_commit_took)
+TEST(group_commit_waits_at_most_one_commit_latency)
 {
-	unsigned leader = start_three(38);
+	unsigned leader = start_three_nodes(38);
 	int64_t before_us = rc.now_us;
-	uint64_t first = turn_with(leader, 2);
-	uint64_t second = turn_with(leader, 1);
+	uint64_t first = propose_batch(leader, 2);
+	uint64_t second = propose_batch(leader, 1);
 	const struct consensus *c = rc.nodes[leader].consensus;
 	int64_t took_us;
 
-	run_until_told(first);
+	run_until_completed(first);
 	took_us = rc.now_us - before_us;
 	assert_true(consensus_deadline_us(c) > rc.now_us);
 	assert_true(consensus_deadline_us(c) <= rc.now_us + took_us);
 	rc.now_us += took_us;
 	assert_true(consensus_deadline_us(c) <= rc.now_us);
-	(void)turn_with(leader, 0);
-	run_until_told(second);
+	(void)propose_batch(leader, 0);
+	run_until_completed(second);
 	rc_close(&rc);
 }
 
 /* Open-loop load: commands arrive at a fixed rate per commit, so delaying a flush never makes the
  * batch larger. */
-TEST(commands_that_wait_for_no_answer_are_soon_not_waited_for)
+TEST(group_commit_stops_waiting_under_open_loop_load)
 {
-	unsigned leader = start_three(39);
+	unsigned leader = start_three_nodes(39);
 	const struct consensus *c = rc.nodes[leader].consensus;
-	uint64_t under_way = turn_with(leader, 2);
+	uint64_t in_flight = propose_batch(leader, 2);
 	unsigned waits = 0;
 	unsigned i;
 
-	for (i = 0; i < GATHER_REST; i++) {
-		uint64_t next = turn_with(leader, 2);
+	for (i = 0; i < GROUP_COMMIT_COOLDOWN; i++) {
+		uint64_t next = propose_batch(leader, 2);
 
-		run_until_told(under_way);
+		run_until_completed(in_flight);
 		waits += consensus_deadline_us(c) > rc.now_us;
-		rc.now_us += GATHER_MAX_US;
-		(void)turn_with(leader, 0);
-		under_way = next;
+		rc.now_us += GROUP_COMMIT_DELAY_MAX_US;
+		(void)propose_batch(leader, 0);
+		in_flight = next;
 	}
-	assert_in_range(waits, 1, GATHER_MISSES_MAX);
-	run_until_told(under_way);
+	assert_in_range(waits, 1, GROUP_COMMIT_MISSES_MAX);
+	run_until_completed(in_flight);
 	rc_close(&rc);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(three_nodes_elect_a_leader_that_settles_its_term),
-	    cmocka_unit_test(entries_on_a_slow_line_are_sent_once_and_heartbeats_overtake_them),
-	    cmocka_unit_test(a_leader_that_closes_gives_back_what_still_waits),
-	    cmocka_unit_test(a_proposal_is_applied_everywhere_and_told_once),
-	    cmocka_unit_test(a_single_voter_serves_at_once_even_when_muted),
-	    cmocka_unit_test(a_longer_log_with_an_older_term_still_wins),
-	    cmocka_unit_test(a_node_that_was_cut_off_comes_back_without_an_election),
-	    cmocka_unit_test(a_cut_off_leader_steps_down_and_its_proposals_are_unknown),
-	    cmocka_unit_test(a_great_backlog_is_cut_into_messages_and_entries),
-	    cmocka_unit_test(too_many_proposals_are_refused_and_each_is_told_once),
-	    cmocka_unit_test(while_an_entry_is_on_its_way_commands_gather_but_not_for_long),
-	    cmocka_unit_test(
-	        who_was_answered_is_waited_for_and_then_one_entry_has_the_commands_of_all),
-	    cmocka_unit_test(who_does_not_come_back_is_waited_for_no_longer_than_a_commit_took),
-	    cmocka_unit_test(commands_that_wait_for_no_answer_are_soon_not_waited_for),
-	    cmocka_unit_test(a_silent_leader_is_replaced_soon_after_the_last_needed_timer),
+	    cmocka_unit_test(elected_leader_commits_entry_in_its_term),
+	    cmocka_unit_test(slow_link_sends_entries_once_and_prioritizes_heartbeats),
+	    cmocka_unit_test(closing_leader_frees_queued_messages),
+	    cmocka_unit_test(proposal_is_applied_everywhere_and_completes_once),
+	    cmocka_unit_test(single_voter_serves_immediately_even_when_muted),
+	    cmocka_unit_test(longer_log_wins_election_despite_older_term),
+	    cmocka_unit_test(isolated_follower_rejoins_without_election),
+	    cmocka_unit_test(isolated_leader_steps_down_with_outcome_unknown),
+	    cmocka_unit_test(large_backlog_is_split_into_messages_and_entries),
+	    cmocka_unit_test(excess_proposals_are_rejected_and_others_complete_once),
+	    cmocka_unit_test(commands_are_batched_briefly_while_entry_is_in_flight),
+	    cmocka_unit_test(group_commit_waits_for_follow_up_commands),
+	    cmocka_unit_test(group_commit_waits_at_most_one_commit_latency),
+	    cmocka_unit_test(group_commit_stops_waiting_under_open_loop_load),
+	    cmocka_unit_test(leader_failover_time_is_bounded),
 	};
 
 	return RUN_TESTS(tests);

@@ -15,52 +15,52 @@ void real_free(void *p) __asm__("__real_free");
 void *wrap_malloc(size_t size) __asm__("__wrap_malloc");
 void wrap_free(void *p) __asm__("__wrap_free");
 
-static size_t room = SIZE_MAX / 2;
+static size_t available_bytes = SIZE_MAX / 2;
 
 void *wrap_malloc(size_t size)
 {
-	void *p = size > room ? NULL : real_malloc(size);
+	void *p = size > available_bytes ? NULL : real_malloc(size);
 
 	if (p != NULL)
-		room -= malloc_usable_size(p);
+		available_bytes -= malloc_usable_size(p);
 	return p;
 }
 
 void wrap_free(void *p)
 {
 	if (p != NULL)
-		room += malloc_usable_size(p);
+		available_bytes += malloc_usable_size(p);
 	real_free(p);
 }
 
 /* Return how many blocks libraft can allocate once system memory is exhausted. All blocks are freed
  * again. */
-static unsigned blocks_got(void)
+static unsigned count_reserve_blocks(void)
 {
 	void *blocks[BLOCKS];
 	unsigned n = 0;
 
-	room = 0;
+	available_bytes = 0;
 	while (n < BLOCKS && (blocks[n] = raft_malloc(BLOCK)) != NULL)
 		n++;
 	for (unsigned i = 0; i < n; i++)
 		raft_free(blocks[i]);
-	room = SIZE_MAX / 2;
+	available_bytes = SIZE_MAX / 2;
 	return n;
 }
 
-TEST(a_refused_allocation_is_made_of_the_reserve_time_and_again)
+TEST(failed_allocations_repeatedly_fall_back_to_reserve)
 {
-	heap_reserve();
+	heap_install_reserve();
 	for (unsigned i = 0; i < 3; i++)
-		assert_in_range(blocks_got(), HEAP_RESERVE_BYTES / BLOCK - 1,
+		assert_in_range(count_reserve_blocks(), HEAP_RESERVE_BYTES / BLOCK - 1,
 		                HEAP_RESERVE_BYTES / BLOCK);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_refused_allocation_is_made_of_the_reserve_time_and_again),
+	    cmocka_unit_test(failed_allocations_repeatedly_fall_back_to_reserve),
 	};
 
 	return RUN_TESTS(tests);

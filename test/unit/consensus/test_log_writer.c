@@ -21,7 +21,7 @@ enum {
 	WRITE_BYTES_MAX = 2 * 1024 * 1024, /* must match log_writer.c */
 	APPENDS_MAX = 32,
 	WRITES_MAX = APPENDS_MAX + 1,
-	TURNS_MAX = 100000,
+	ITERATIONS_MAX = 100000,
 };
 
 /* Drives the storage backend as libraft does: it truncates the log before each append, usually at
@@ -31,13 +31,13 @@ struct writer {
 	uv_loop_t loop;
 	struct storage *storage;
 	struct raft_io *io;
-	raft_index last;  /* last log index */
-	raft_term term;   /* term of appended entries */
-	size_t kept;      /* entries on disk that have not been truncated */
-	size_t cut_to;    /* log length after a pending truncation, or SIZE_MAX */
-	unsigned pending; /* appends in progress */
-	unsigned n;       /* appends so far */
-	size_t len;       /* size of each entry in bytes */
+	raft_index last;     /* last log index */
+	raft_term term;      /* term of appended entries */
+	size_t durable;      /* entries on disk that have not been truncated */
+	size_t truncated_to; /* log length after a pending truncation, or SIZE_MAX */
+	unsigned pending;    /* appends in progress */
+	unsigned n;          /* appends so far */
+	size_t len;          /* size of each entry in bytes */
 	struct append {
 		struct raft_io_append request;
 		struct writer *w;
@@ -45,19 +45,19 @@ struct writer {
 		raft_index index;
 		uint8_t *bytes;
 	} appends[APPENDS_MAX];
-	struct image after[WRITES_MAX]; /* directory contents after each write */
-	size_t before[WRITES_MAX];      /* value of `durable` before each write */
+	struct dir_image after[WRITES_MAX]; /* directory contents after each write */
+	size_t before[WRITES_MAX];          /* value of `durable` before each write */
 	unsigned writes;
 };
 
-static void written(void *arg, int64_t us)
+static void on_written(void *arg, int64_t us)
 {
 	struct writer *w = arg;
 
 	(void)us;
 	assert_true(w->writes < WRITES_MAX);
-	w->before[w->writes] = w->kept;
-	image_take(&w->after[w->writes++], w->dir);
+	w->before[w->writes] = w->durable;
+	dir_image_read(&w->after[w->writes++], w->dir);
 }
 
 static void writer_init(struct writer *w)
@@ -65,7 +65,7 @@ static void writer_init(struct writer *w)
 	struct raft_configuration conf;
 	struct raft_snapshot *snapshot;
 	struct raft_entry *entries;
-	const char *why;
+	const char *reason;
 	raft_index start;
 	raft_term term;
 	raft_id vote;
@@ -74,7 +74,7 @@ static void writer_init(struct writer *w)
 	memset(w, 0, sizeof *w);
 	disk_dir_make(w->dir);
 	uv_loop_init(&w->loop);
-	assert_int_equal(storage_open(&w->loop, w->dir, &w->storage, &why), ST_OK);
+	assert_int_equal(storage_open(&w->loop, w->dir, &w->storage, &reason), ST_OK);
 	w->io = storage_io(w->storage);
 	assert_int_equal(w->io->init(w->io, 10, "n0@disk#a"), 0);
 	raft_configuration_init(&conf);
@@ -85,14 +85,14 @@ static void writer_init(struct writer *w)
 	assert_int_equal(n, 1);
 	raft_free(entries[0].batch);
 	raft_free(entries);
-	w->last = w->kept = n;
-	w->cut_to = SIZE_MAX;
+	w->last = w->durable = n;
+	w->truncated_to = SIZE_MAX;
 	w->term = 1;
 	w->len = ENTRY_BYTES;
-	storage_on_written(w->storage, written, w);
+	storage_on_written(w->storage, on_written, w);
 }
 
-static void closed(struct raft_io *io)
+static void on_closed(struct raft_io *io)
 {
 	(void)io;
 }
@@ -100,7 +100,7 @@ static void closed(struct raft_io *io)
 /* Close the storage and the loop. The directory copies remain valid until writer_free(). */
 static void writer_stop(struct writer *w)
 {
-	w->io->close(w->io, closed);
+	w->io->close(w->io, on_closed);
 	uv_run(&w->loop, UV_RUN_DEFAULT);
 	storage_close(w->storage);
 	assert_int_equal(uv_loop_close(&w->loop), 0);
@@ -109,13 +109,13 @@ static void writer_stop(struct writer *w)
 static void writer_free(struct writer *w)
 {
 	while (w->writes > 0)
-		image_free(&w->after[--w->writes]);
+		dir_image_free(&w->after[--w->writes]);
 	while (w->n > 0)
 		free(w->appends[--w->n].bytes);
 	disk_dir_remove(w->dir);
 }
 
-static void appended(struct raft_io_append *request, int status)
+static void on_appended(struct raft_io_append *request, int status)
 {
 	struct append *a = CONTAINER_OF(request, struct append, request);
 	struct writer *w = a->w;
@@ -124,8 +124,8 @@ static void appended(struct raft_io_append *request, int status)
 	w->pending--;
 	/* An entry that was truncated after it was submitted does not count as durable. */
 	if (a->entry.term == w->term)
-		w->cut_to = SIZE_MAX;
-	w->kept = a->index < w->cut_to ? a->index : w->cut_to;
+		w->truncated_to = SIZE_MAX;
+	w->durable = a->index < w->truncated_to ? a->index : w->truncated_to;
 }
 
 static void append_one(struct writer *w)
@@ -144,25 +144,25 @@ static void append_one(struct writer *w)
 	a->entry.buf.len = w->len;
 	assert_int_equal(w->io->truncate(w->io, a->index), 0);
 	w->pending++;
-	assert_int_equal(w->io->append(w->io, &a->request, &a->entry, 1, appended), 0);
+	assert_int_equal(w->io->append(w->io, &a->request, &a->entry, 1, on_appended), 0);
 }
 
 /* Truncate the log from `index` on and start a new term, as a new leader with conflicting entries
  * would. */
-static void cut(struct writer *w, raft_index index)
+static void truncate_log(struct writer *w, raft_index index)
 {
 	w->last = index - 1;
 	w->term++;
-	w->cut_to = index - 1;
-	if (w->kept > w->cut_to)
-		w->kept = w->cut_to;
+	w->truncated_to = index - 1;
+	if (w->durable > w->truncated_to)
+		w->durable = w->truncated_to;
 }
 
-static void finish(struct writer *w)
+static void wait_for_appends(struct writer *w)
 {
-	unsigned turns = 0;
+	unsigned iterations = 0;
 
-	while (w->pending > 0 && turns++ < TURNS_MAX)
+	while (w->pending > 0 && iterations++ < ITERATIONS_MAX)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_int_equal(w->pending, 0);
 }
@@ -171,7 +171,7 @@ static void finish(struct writer *w)
 
 /* Look up a file in a directory copy. Returns NULL if it is absent; byte_at() then reads zeros, as
  * in a preallocated segment. */
-static const struct image_file *find(const struct image *image, const char *name)
+static const struct dir_image_file *find_file(const struct dir_image *image, const char *name)
 {
 	for (size_t i = 0; i < image->n; i++) {
 		if (strcmp(image->files[i].name, name) == 0)
@@ -180,18 +180,19 @@ static const struct image_file *find(const struct image *image, const char *name
 	return NULL;
 }
 
-static uint8_t byte_at(const struct image_file *f, size_t at)
+static uint8_t byte_at(const struct dir_image_file *f, size_t at)
 {
 	return f != NULL && at < f->used ? f->bytes[at] : 0;
 }
 
 /* Return the open segment that differs between two directory copies, or NULL if none does. *ret
  * receives the offset of the first changed sector. */
-static struct image_file *changed(struct image *after, const struct image *before, size_t *ret)
+static struct dir_image_file *find_changed_segment(struct dir_image *after,
+                                                   const struct dir_image *before, size_t *ret)
 {
 	for (size_t i = 0; i < after->n; i++) {
-		struct image_file *f = &after->files[i];
-		const struct image_file *old = find(before, f->name);
+		struct dir_image_file *f = &after->files[i];
+		const struct dir_image_file *old = find_file(before, f->name);
 
 		if (strncmp(f->name, "open-", 5) != 0)
 			continue;
@@ -206,9 +207,9 @@ static struct image_file *changed(struct image *after, const struct image *befor
 }
 
 /* Which sectors of a torn write are lost. A disk may persist them in any order. */
-enum tear { END_MISSING, START_MISSING, ONE_MISSING, TEARS };
+enum tear_mode { END_MISSING, START_MISSING, ONE_MISSING, TEAR_MODES };
 
-static bool is_missing(enum tear how, size_t at, size_t boundary)
+static bool is_missing(enum tear_mode how, size_t at, size_t boundary)
 {
 	switch (how) {
 	case END_MISSING:
@@ -222,77 +223,77 @@ static bool is_missing(enum tear how, size_t at, size_t boundary)
 
 /* Tear write number `nr` in every mode at every sector, and check that all previously acknowledged
  * entries survive. Returns the number of cases checked. */
-static unsigned tear(struct writer *w, unsigned nr)
+static unsigned check_torn_write(struct writer *w, unsigned nr)
 {
-	static const struct image nothing;
-	const struct image *before = nr > 0 ? &w->after[nr - 1] : &nothing;
-	struct loaded_log whole;
+	static const struct dir_image nothing;
+	const struct dir_image *before = nr > 0 ? &w->after[nr - 1] : &nothing;
+	struct loaded_log intact;
 	struct loaded_log log;
-	struct image_file *f;
+	struct dir_image_file *f;
 	unsigned torn = 0;
 	size_t first = 0;
-	uint8_t *keep;
+	uint8_t *saved;
 	size_t used;
 
-	f = changed(&w->after[nr], before, &first);
+	f = find_changed_segment(&w->after[nr], before, &first);
 	if (f == NULL)
 		return 0;
-	image_put(&w->after[nr], w->dir);
-	log_load(w->dir, w->before[nr], &whole);
-	assert_int_equal(whole.rv, 0);
+	dir_image_write(&w->after[nr], w->dir);
+	log_load(w->dir, w->before[nr], &intact);
+	assert_int_equal(intact.rv, 0);
 	used = f->used;
-	keep = malloc(used);
-	assert_non_null(keep);
-	memcpy(keep, f->bytes, used);
+	saved = malloc(used);
+	assert_non_null(saved);
+	memcpy(saved, f->bytes, used);
 	for (size_t boundary = first; boundary < used; boundary += SECTOR) {
-		for (enum tear how = 0; how < TEARS; how++) {
+		for (enum tear_mode how = 0; how < TEAR_MODES; how++) {
 			for (size_t at = first; at < used; at++) {
 				if (is_missing(how, at, boundary))
-					f->bytes[at] = byte_at(find(before, f->name), at);
+					f->bytes[at] = byte_at(find_file(before, f->name), at);
 			}
-			image_put(&w->after[nr], w->dir);
+			dir_image_write(&w->after[nr], w->dir);
 			log_load(w->dir, w->before[nr], &log);
-			memcpy(f->bytes, keep, used);
+			memcpy(f->bytes, saved, used);
 			if (log.rv != 0)
 				fail_msg("write %u, torn at byte %zu (%d): %s", nr, boundary, how,
-				         log.why);
-			assert_true(log.n >= w->before[nr] && log.digest == whole.digest);
+				         log.errmsg);
+			assert_true(log.n >= w->before[nr] && log.digest == intact.digest);
 			torn++;
 		}
 	}
-	free(keep);
+	free(saved);
 	return torn;
 }
 
-static void tear_all(struct writer *w)
+static void check_all_torn_writes(struct writer *w)
 {
 	unsigned torn = 0;
 
 	for (unsigned nr = 0; nr < w->writes; nr++)
-		torn += tear(w, nr);
+		torn += check_torn_write(w, nr);
 	print_message("# %u appends in %u writes, torn in %u ways\n", w->n, w->writes, torn);
 	assert_true(torn > 0);
 }
 
 /* --- Tests ----------------------------------------------------------------------------------- */
 
-TEST(a_loss_of_power_while_appends_wait_leaves_a_healthy_log)
+TEST(log_survives_power_loss_with_queued_appends)
 {
 	struct writer w;
 
 	writer_init(&w);
 	for (unsigned i = 0; i < 8; i++)
 		append_one(&w);
-	finish(&w);
+	wait_for_appends(&w);
 	for (unsigned i = 0; i < 4; i++)
 		append_one(&w);
-	finish(&w);
+	wait_for_appends(&w);
 	writer_stop(&w);
-	tear_all(&w);
+	check_all_torn_writes(&w);
 	writer_free(&w);
 }
 
-TEST(a_loss_of_power_after_a_new_leader_cut_the_log_leaves_a_healthy_log)
+TEST(log_survives_power_loss_after_truncation)
 {
 	struct writer w;
 
@@ -300,22 +301,22 @@ TEST(a_loss_of_power_after_a_new_leader_cut_the_log_leaves_a_healthy_log)
 	for (unsigned i = 0; i < 5; i++)
 		append_one(&w);
 	/* The first append is in progress and the others are queued. */
-	cut(&w, 4);
+	truncate_log(&w, 4);
 	for (unsigned i = 0; i < 5; i++)
 		append_one(&w);
-	finish(&w);
+	wait_for_appends(&w);
 	/* No append is in progress. */
-	cut(&w, 6);
+	truncate_log(&w, 6);
 	for (unsigned i = 0; i < 5; i++)
 		append_one(&w);
-	finish(&w);
+	wait_for_appends(&w);
 	writer_stop(&w);
-	tear_all(&w);
+	check_all_torn_writes(&w);
 	writer_free(&w);
 }
 
 /* Return the total bytes used by all files in a directory copy. */
-static size_t used_by(const struct image *image)
+static size_t used_bytes(const struct dir_image *image)
 {
 	size_t sum = 0;
 
@@ -326,7 +327,7 @@ static size_t used_by(const struct image *image)
 
 /* A large backlog, as after a full disk recovers, must be written in bounded pieces to keep loop
  * iterations short. */
-TEST(however_much_waits_a_write_has_a_bound)
+TEST(write_size_is_bounded_regardless_of_backlog)
 {
 	size_t before = 0;
 	struct writer w;
@@ -335,10 +336,10 @@ TEST(however_much_waits_a_write_has_a_bound)
 	w.len = LARGE_BYTES;
 	for (unsigned i = 0; i < 12; i++)
 		append_one(&w);
-	finish(&w);
+	wait_for_appends(&w);
 	writer_stop(&w);
 	for (unsigned i = 0; i < w.writes; i++) {
-		const size_t used = used_by(&w.after[i]);
+		const size_t used = used_bytes(&w.after[i]);
 
 		assert_in_range(used - before, LARGE_BYTES, WRITE_BYTES_MAX + ENTRY_BYTES);
 		before = used;
@@ -349,9 +350,9 @@ TEST(however_much_waits_a_write_has_a_bound)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_loss_of_power_while_appends_wait_leaves_a_healthy_log),
-	    cmocka_unit_test(a_loss_of_power_after_a_new_leader_cut_the_log_leaves_a_healthy_log),
-	    cmocka_unit_test(however_much_waits_a_write_has_a_bound),
+	    cmocka_unit_test(log_survives_power_loss_with_queued_appends),
+	    cmocka_unit_test(log_survives_power_loss_after_truncation),
+	    cmocka_unit_test(write_size_is_bounded_regardless_of_backlog),
 	};
 
 	return RUN_TESTS(tests);

@@ -16,7 +16,7 @@
 
 enum { EXTENTS = 64, BYTES = 1024 * 1024 + 4096 };
 
-static int make(const char *dir, const char *name)
+static int create_file(const char *dir, const char *name)
 {
 	char path[DISK_DIR_MAX + 32];
 	int fd;
@@ -46,14 +46,14 @@ static bool is_written(int fd, bool *known)
 	return written;
 }
 
-TEST(an_open_segment_is_allocated_with_its_blocks_written)
+TEST(open_segment_has_no_unwritten_extents)
 {
 	char dir[DISK_DIR_MAX];
 	bool known;
 	int fd;
 
 	disk_dir_make(dir);
-	fd = make(dir, "open-7");
+	fd = create_file(dir, "open-7");
 	assert_true(segment_is_open(fd));
 	assert_int_equal(segment_allocate(fd, 0, BYTES), 0);
 	assert_int_equal(lseek(fd, 0, SEEK_END), BYTES);
@@ -70,7 +70,7 @@ TEST(other_files_are_only_allocated)
 	int fd;
 
 	disk_dir_make(dir);
-	fd = make(dir, "metadata1");
+	fd = create_file(dir, "metadata1");
 	assert_false(segment_is_open(fd));
 	assert_int_equal(segment_allocate(fd, 0, BYTES), 0);
 	assert_int_equal(lseek(fd, 0, SEEK_END), BYTES);
@@ -79,13 +79,13 @@ TEST(other_files_are_only_allocated)
 	disk_dir_remove(dir);
 }
 
-TEST(a_refused_allocation_is_told_as_the_error)
+TEST(failed_allocation_returns_errno)
 {
 	char dir[DISK_DIR_MAX];
 	int fd;
 
 	disk_dir_make(dir);
-	fd = make(dir, "open-7");
+	fd = create_file(dir, "open-7");
 	assert_int_equal(segment_allocate(fd, 0, 0), EINVAL);
 	close(fd);
 	assert_int_equal(segment_allocate(fd, 0, BYTES), EBADF);
@@ -94,7 +94,7 @@ TEST(a_refused_allocation_is_told_as_the_error)
 
 /* Without a spare file descriptor, the segment would be left half-created and stop the node, so the
  * allocation must fail. */
-TEST(a_segment_without_a_descriptor_to_spare_is_one_that_failed)
+TEST(allocation_fails_without_spare_descriptor)
 {
 	char dir[DISK_DIR_MAX];
 	struct rlimit before;
@@ -102,7 +102,7 @@ TEST(a_segment_without_a_descriptor_to_spare_is_one_that_failed)
 	int fd;
 
 	disk_dir_make(dir);
-	fd = make(dir, "open-7");
+	fd = create_file(dir, "open-7");
 	assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
 	none = before;
 	none.rlim_cur = 3;
@@ -115,20 +115,20 @@ TEST(a_segment_without_a_descriptor_to_spare_is_one_that_failed)
 }
 
 /* Checks that the linker routes libraft's own allocation call to segment_allocate(). */
-TEST(the_segments_that_libraft_makes_are_written_and_read_as_zeros)
+TEST(segments_created_by_libraft_are_zero_filled)
 {
 	static const uint8_t zeros[4096];
 	char dir[DISK_DIR_MAX];
 	char path[DISK_DIR_MAX + 32];
 	uint8_t block[sizeof zeros];
 	struct disk_group g;
-	const char *why = "";
+	const char *reason = "";
 	bool known;
 	int fd;
 
 	disk_dir_make(dir);
 	disk_group_init(&g, 1, dir);
-	assert_int_equal(disk_node_start(&g, 0, &why), ST_OK);
+	assert_int_equal(disk_node_start(&g, 0, &reason), ST_OK);
 	snprintf(path, sizeof path, "%s/0/open-2", dir);
 	assert_true(segment_exists(dir, "0"));
 	fd = open(path, O_RDONLY);
@@ -147,11 +147,11 @@ TEST(the_segments_that_libraft_makes_are_written_and_read_as_zeros)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(an_open_segment_is_allocated_with_its_blocks_written),
+	    cmocka_unit_test(open_segment_has_no_unwritten_extents),
 	    cmocka_unit_test(other_files_are_only_allocated),
-	    cmocka_unit_test(a_refused_allocation_is_told_as_the_error),
-	    cmocka_unit_test(a_segment_without_a_descriptor_to_spare_is_one_that_failed),
-	    cmocka_unit_test(the_segments_that_libraft_makes_are_written_and_read_as_zeros),
+	    cmocka_unit_test(failed_allocation_returns_errno),
+	    cmocka_unit_test(allocation_fails_without_spare_descriptor),
+	    cmocka_unit_test(segments_created_by_libraft_are_zero_filled),
 	};
 
 	return RUN_TESTS(tests);

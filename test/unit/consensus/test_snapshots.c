@@ -9,99 +9,99 @@
 #include "store/store.h"
 #include "testing.h"
 
-static unsigned wants;        /* chunk requests since the last reset */
-static unsigned blocks;       /* chunk blocks sent */
-static unsigned manifests_to; /* InstallSnapshot messages sent to node 2 */
+static unsigned chunk_requests; /* chunk requests since the last reset */
+static unsigned blocks;         /* chunk blocks sent */
+static unsigned installs_sent;  /* InstallSnapshot messages sent to node 2 */
 
-static void spy(unsigned from, unsigned to, const uint8_t *bytes, size_t len)
+static void count_messages(unsigned from, unsigned to, const uint8_t *bytes, size_t len)
 {
 	(void)from;
 	if (len < 2)
 		return;
-	wants += bytes[1] == WIRE_WANT;
-	blocks += bytes[1] == WIRE_BLOCK;
-	manifests_to += bytes[1] == RAFT_INSTALL_SNAPSHOT && to == 2;
+	chunk_requests += bytes[1] == WIRE_CHUNK_REQUEST;
+	blocks += bytes[1] == WIRE_CHUNK_BLOCK;
+	installs_sent += bytes[1] == RAFT_INSTALL_SNAPSHOT && to == 2;
 }
 
-static void begin(struct raft_cluster *rc, unsigned n, uint64_t seed)
+static void start_cluster(struct raft_cluster *rc, unsigned n, uint64_t seed)
 {
 	rc_init(rc, n, seed);
 	rc->config.snapshot_threshold = 40;
 	rc->config.snapshot_trailing = 5;
-	rc->spy = spy;
-	wants = 0;
+	rc->on_send = count_messages;
+	chunk_requests = 0;
 	blocks = 0;
-	manifests_to = 0;
+	installs_sent = 0;
 	rc_start_all(rc);
 	assert_true(rc_run_until(rc, rc_has_leader, 0, 5000));
 }
 
-static void create(struct raft_cluster *rc, unsigned from, unsigned n)
+static void create_sessions(struct raft_cluster *rc, unsigned from, unsigned n)
 {
 	unsigned i;
 
 	for (i = from; i < from + n; i++) {
 		enum status st;
-		uint64_t tag = rc_create(rc, (unsigned)rc_leader(rc), i, &st);
+		uint64_t tag = rc_create_session(rc, (unsigned)rc_leader(rc), i, &st);
 
 		assert_int_equal(st, ST_OK);
 		assert_true(rc_wait(rc, tag, 2000));
 	}
 }
 
-static bool snapshotter_taken(struct raft_cluster *rc, unsigned at)
+static bool has_snapshot(struct raft_cluster *rc, unsigned at)
 {
 	const struct disk_image *m = &rc->nodes[at].disk.image;
 
 	return m->has_snapshot && m->snapshot.index > rc->config.snapshot_threshold;
 }
 
-static unsigned chunks_of(const struct raft_cluster *rc, unsigned at)
+static unsigned count_chunks(const struct raft_cluster *rc, unsigned at)
 {
 	const struct raft_snapshot *s = &rc->nodes[at].disk.image.snapshot;
 	struct manifest m;
-	struct fault fault;
+	struct parse_error fault;
 	unsigned n = 0;
 	unsigned i;
 
 	assert_int_equal(manifest_decode(s->bufs[0].base, s->bufs[0].len, &m, &fault), ST_OK);
-	for (i = 0; i < IMAGE_CHUNKS; i++)
+	for (i = 0; i < SNAPSHOT_CHUNKS; i++)
 		n += m.chunks[i].len > 0;
 	return n;
 }
 
-TEST(who_fell_behind_fetches_only_what_differs)
+TEST(lagging_follower_fetches_only_changed_chunks)
 {
 	struct raft_cluster rc;
-	unsigned late;
+	unsigned lagging;
 
-	begin(&rc, 3, 1);
-	create(&rc, 1, 600);
-	late = rc_follower(&rc);
-	assert_true(rc_run_until(&rc, snapshotter_taken, late, 5000));
-	rc_isolate(&rc, late, true);
-	create(&rc, 601, 20);
-	create(&rc, 1, 500); /* duplicates grow the log but not the state */
-	wants = 0;
-	rc_isolate(&rc, late, false);
-	assert_true(rc_run_until(&rc, rc_in_sync, late, 20000));
-	assert_true(wants > 0);
-	print_message("# %u of %u chunks\n", wants, chunks_of(&rc, late));
-	assert_true(wants < chunks_of(&rc, late) * 3 / 4);
+	start_cluster(&rc, 3, 1);
+	create_sessions(&rc, 1, 600);
+	lagging = rc_follower(&rc);
+	assert_true(rc_run_until(&rc, has_snapshot, lagging, 5000));
+	rc_isolate(&rc, lagging, true);
+	create_sessions(&rc, 601, 20);
+	create_sessions(&rc, 1, 500); /* duplicates grow the log but not the state */
+	chunk_requests = 0;
+	rc_isolate(&rc, lagging, false);
+	assert_true(rc_run_until(&rc, rc_in_sync, lagging, 20000));
+	assert_true(chunk_requests > 0);
+	print_message("# %u of %u chunks\n", chunk_requests, count_chunks(&rc, lagging));
+	assert_true(chunk_requests < count_chunks(&rc, lagging) * 3 / 4);
 	rc_close(&rc);
 }
 
-TEST(an_empty_disk_fetches_everything_and_loads_it_again)
+TEST(new_member_fetches_full_snapshot_and_reloads_it)
 {
 	struct raft_cluster rc;
 	struct rc_node *node;
 	uint64_t digest;
 	unsigned at;
 
-	begin(&rc, 3, 2);
-	create(&rc, 1, 200);
-	node = rc_join(&rc);
-	at = node->at;
+	start_cluster(&rc, 3, 2);
+	create_sessions(&rc, 1, 200);
+	node = rc_add_node(&rc);
+	at = node->index;
 	rc_start(&rc, at);
 	assert_int_equal(consensus_add_learner(rc.nodes[rc_leader(&rc)].consensus, node->id,
 	                                       node->name, rc_change_cb, &rc),
@@ -115,100 +115,100 @@ TEST(an_empty_disk_fetches_everything_and_loads_it_again)
 	rc_close(&rc);
 }
 
-static bool some_blocks(struct raft_cluster *rc, unsigned n)
+static bool has_sent_blocks(struct raft_cluster *rc, unsigned n)
 {
 	(void)rc;
 	return blocks >= n;
 }
 
-TEST(a_broken_link_costs_only_what_was_on_its_way)
+TEST(snapshot_transfer_resumes_after_link_failure)
 {
 	struct raft_cluster rc;
 	unsigned before;
-	unsigned late;
+	unsigned lagging;
 
-	begin(&rc, 3, 3);
-	late = rc_follower(&rc);
-	rc_isolate(&rc, late, true);
-	create(&rc, 1, 300);
+	start_cluster(&rc, 3, 3);
+	lagging = rc_follower(&rc);
+	rc_isolate(&rc, lagging, true);
+	create_sessions(&rc, 1, 300);
 	blocks = 0;
-	rc_isolate(&rc, late, false);
-	assert_true(rc_run_until(&rc, some_blocks, 100, 20000));
-	rc_isolate(&rc, late, true);
+	rc_isolate(&rc, lagging, false);
+	assert_true(rc_run_until(&rc, has_sent_blocks, 100, 20000));
+	rc_isolate(&rc, lagging, true);
 	rc_run_ms(&rc, 1500);
 	before = blocks;
-	rc_isolate(&rc, late, false);
-	assert_true(rc_run_until(&rc, rc_in_sync, late, 30000));
-	assert_true(blocks - before < chunks_of(&rc, late));
+	rc_isolate(&rc, lagging, false);
+	assert_true(rc_run_until(&rc, rc_in_sync, lagging, 30000));
+	assert_true(blocks - before < count_chunks(&rc, lagging));
 	rc_close(&rc);
 }
 
-TEST(a_damaged_chunk_of_the_leader_is_written_anew)
+TEST(corrupt_chunk_on_leader_is_rewritten)
 {
 	struct raft_cluster rc;
 	unsigned leader;
-	unsigned late;
+	unsigned lagging;
 	unsigned i;
 
-	begin(&rc, 3, 4);
-	late = rc_follower(&rc);
-	rc_isolate(&rc, late, true);
-	create(&rc, 1, 200);
+	start_cluster(&rc, 3, 4);
+	lagging = rc_follower(&rc);
+	rc_isolate(&rc, lagging, true);
+	create_sessions(&rc, 1, 200);
 	leader = (unsigned)rc_leader(&rc);
 	rc_run_ms(&rc, 1000);
 	for (i = 0; i < 16; i++)
-		assert_non_null(chunks_rot(&rc.nodes[leader].disk.chunks, i));
-	rc_isolate(&rc, late, false);
-	assert_true(rc_run_until(&rc, rc_in_sync, late, 60000));
-	assert_false(chunks_rotten(&rc.nodes[leader].disk.chunks));
+		assert_non_null(sim_chunks_corrupt(&rc.nodes[leader].disk.chunks, i));
+	rc_isolate(&rc, lagging, false);
+	assert_true(rc_run_until(&rc, rc_in_sync, lagging, 60000));
+	assert_false(sim_chunks_damaged(&rc.nodes[leader].disk.chunks));
 	rc_close(&rc);
 }
 
-TEST(a_snapshotter_waits_for_a_full_disk_and_service_goes_on)
+TEST(full_disk_delays_snapshot_but_not_commands)
 {
 	struct raft_cluster rc;
 	unsigned leader;
 
-	begin(&rc, 3, 5);
+	start_cluster(&rc, 3, 5);
 	leader = (unsigned)rc_leader(&rc);
 	rc.nodes[leader].disk.chunks.full = true;
 	rc.nodes[leader].disk.full = true; /* disk_run() copies this to chunks.full */
-	create(&rc, 1, 120);
+	create_sessions(&rc, 1, 120);
 	rc_run_ms(&rc, 2000);
-	assert_false(snapshotter_taken(&rc, leader));
+	assert_false(has_snapshot(&rc, leader));
 	rc.nodes[leader].disk.full = false;
-	assert_true(rc_run_until(&rc, snapshotter_taken, leader, 5000));
+	assert_true(rc_run_until(&rc, has_snapshot, leader, 5000));
 	rc_close(&rc);
 }
 
-TEST(a_new_leader_finishes_what_the_old_one_began)
+TEST(snapshot_transfer_completes_after_leader_change)
 {
 	struct raft_cluster rc;
 	unsigned leader;
-	unsigned late;
+	unsigned lagging;
 
-	begin(&rc, 5, 6);
-	late = rc_leader(&rc) == 4 ? 3 : 4;
-	rc_isolate(&rc, late, true);
-	create(&rc, 1, 300);
+	start_cluster(&rc, 5, 6);
+	lagging = rc_leader(&rc) == 4 ? 3 : 4;
+	rc_isolate(&rc, lagging, true);
+	create_sessions(&rc, 1, 300);
 	blocks = 0;
-	rc_isolate(&rc, late, false);
-	assert_true(rc_run_until(&rc, some_blocks, 50, 20000));
+	rc_isolate(&rc, lagging, false);
+	assert_true(rc_run_until(&rc, has_sent_blocks, 50, 20000));
 	leader = (unsigned)rc_leader(&rc);
 	rc_stop(&rc, leader);
-	assert_true(rc_run_until(&rc, rc_other_leads, leader, 10000));
-	assert_true(rc_run_until(&rc, rc_in_sync, late, 60000));
+	assert_true(rc_run_until(&rc, rc_has_other_leader, leader, 10000));
+	assert_true(rc_run_until(&rc, rc_in_sync, lagging, 60000));
 	rc_close(&rc);
 }
 
-static struct chunk_name a_name(void)
+static struct chunk_name sample_chunk_name(void)
 {
 	const struct chunk_name name = {7, 0x1234, UINT64_C(0x89abcdef01234567)};
 
 	return name;
 }
 
-TEST(a_chunks_name_is_a_text_and_back)
+TEST(chunk_name_round_trips)
 {
 	static const char *const bad[] = {"chunk-0007-0000000000001234-89abcdef0123456",
 	                                  "chunk-7-0000000000001234-89abcdef01234567",
@@ -216,96 +216,98 @@ TEST(a_chunks_name_is_a_text_and_back)
 	                                  "chunk-0007-0000000000001234-89abcdef01234567.tmp",
 	                                  "chunk-0007",
 	                                  ""};
-	const struct chunk_name name = a_name();
-	struct chunk_name back;
-	char text[CHUNK_TEXT];
+	const struct chunk_name name = sample_chunk_name();
+	struct chunk_name parsed;
+	char text[CHUNK_NAME_MAX];
 	size_t i;
 
-	chunk_name_text(&name, text);
+	chunk_name_format(&name, text);
 	assert_string_equal(text, "chunk-0007-0000000000001234-89abcdef01234567");
-	assert_int_equal(chunk_name_parse(text, &back), ST_OK);
-	assert_true(back.chunk == 7 && back.changed == 0x1234 && back.checksum == name.checksum);
+	assert_int_equal(chunk_name_parse(text, &parsed), ST_OK);
+	assert_true(parsed.chunk == 7 && parsed.modified_index == 0x1234 &&
+	            parsed.checksum == name.checksum);
 	for (i = 0; i < sizeof bad / sizeof bad[0]; i++)
-		assert_int_equal(chunk_name_parse(bad[i], &back), ST_MALFORMED);
+		assert_int_equal(chunk_name_parse(bad[i], &parsed), ST_MALFORMED);
 }
 
-TEST(wants_and_blocks_are_read_as_they_were_written)
+TEST(chunk_requests_and_blocks_round_trip)
 {
-	const struct chunk_want want = {a_name(), 1000, 500};
-	const struct chunk_block block = {a_name(), 4, 10, (const uint8_t *)"abc", 3};
+	const struct chunk_request want = {sample_chunk_name(), 1000, 500};
+	const struct chunk_block block = {sample_chunk_name(), 4, 10, (const uint8_t *)"abc", 3};
 	struct chunk_block got_block;
-	struct chunk_want got_want;
+	struct chunk_request got_want;
 	struct buf b;
 	size_t i;
 
 	buf_init(&b, 4096);
-	wire_encode_want(&b, &want);
-	assert_true(wire_is_chunk(b.base, b.len));
-	assert_int_equal(wire_decode_want(b.base, b.len, &got_want), ST_OK);
+	wire_encode_chunk_request(&b, &want);
+	assert_true(wire_is_chunk_message(b.base, b.len));
+	assert_int_equal(wire_decode_chunk_request(b.base, b.len, &got_want), ST_OK);
 	assert_true(got_want.offset == 1000 && got_want.len == 500);
 	for (i = 0; i < b.len; i++)
-		assert_int_equal(wire_decode_want(b.base, i, &got_want), ST_MALFORMED);
+		assert_int_equal(wire_decode_chunk_request(b.base, i, &got_want), ST_MALFORMED);
 	buf_reset(&b);
-	wire_encode_block(&b, &block);
-	assert_int_equal(wire_decode_block(b.base, b.len, &got_block), ST_OK);
+	wire_encode_chunk_block(&b, &block);
+	assert_int_equal(wire_decode_chunk_block(b.base, b.len, &got_block), ST_OK);
 	assert_true(got_block.offset == 4 && got_block.total == 10 && got_block.len == 3);
 	assert_memory_equal(got_block.bytes, "abc", 3);
 	buf_close(&b);
 }
 
-TEST(impossible_parts_are_refused)
+TEST(invalid_chunk_ranges_are_rejected)
 {
-	const struct chunk_block beyond = {a_name(), 8, 10, (const uint8_t *)"abc", 3};
-	const struct chunk_block nothing = {a_name(), 3, 10, NULL, 0};
-	const struct chunk_want none = {a_name(), 0, 0};
+	const struct chunk_block beyond = {sample_chunk_name(), 8, 10, (const uint8_t *)"abc", 3};
+	const struct chunk_block nothing = {sample_chunk_name(), 3, 10, NULL, 0};
+	const struct chunk_request none = {sample_chunk_name(), 0, 0};
 	struct chunk_block block;
-	struct chunk_want want;
+	struct chunk_request want;
 	struct buf b;
 
 	buf_init(&b, 4096);
-	wire_encode_block(&b, &beyond);
-	assert_int_equal(wire_decode_block(b.base, b.len, &block), ST_MALFORMED);
+	wire_encode_chunk_block(&b, &beyond);
+	assert_int_equal(wire_decode_chunk_block(b.base, b.len, &block), ST_MALFORMED);
 	buf_reset(&b);
-	wire_encode_block(&b, &nothing);
-	assert_int_equal(wire_decode_block(b.base, b.len, &block), ST_MALFORMED);
+	wire_encode_chunk_block(&b, &nothing);
+	assert_int_equal(wire_decode_chunk_block(b.base, b.len, &block), ST_MALFORMED);
 	buf_reset(&b);
-	wire_encode_want(&b, &none);
-	assert_int_equal(wire_decode_want(b.base, b.len, &want), ST_MALFORMED);
+	wire_encode_chunk_request(&b, &none);
+	assert_int_equal(wire_decode_chunk_request(b.base, b.len, &want), ST_MALFORMED);
 	buf_close(&b);
 }
 
 static bool snapshots_taken(struct raft_cluster *rc, unsigned n)
 {
-	return consensus_snapshotter(rc->nodes[rc_leader(rc)].consensus)->nth >= n;
+	return consensus_get_snapshot_stats(rc->nodes[rc_leader(rc)].consensus)->count >= n;
 }
 
 /* Return the milliseconds needed to write a snapshot's new chunks at the throttled rate. */
-static int64_t paced_ms(const struct consensus_snapshotter *p)
+static int64_t paced_ms(const struct consensus_snapshot_stats *p)
 {
-	return (int64_t)(p->bytes_new + (uint64_t)p->chunks_new * SNAPSHOTTER_FILE_BYTES) /
-	       SNAPSHOTTER_BYTES_A_MS;
+	return (int64_t)(p->bytes_written +
+	                 (uint64_t)p->chunks_written * SNAPSHOTTER_SYNC_COST_BYTES) /
+	       SNAPSHOTTER_BYTES_PER_MS;
 }
 
-TEST(a_snapshotter_leaves_the_log_time_between_its_chunks)
+TEST(snapshot_writes_are_throttled)
 {
-	const struct consensus_snapshotter *p;
+	const struct consensus_snapshot_stats *p;
 	struct raft_cluster rc;
 
-	begin(&rc, 3, 8);
-	create(&rc, 1, 600);
+	start_cluster(&rc, 3, 8);
+	create_sessions(&rc, 1, 600);
 	assert_true(rc_run_until(&rc, snapshots_taken, 1, 10000));
-	p = consensus_snapshotter(rc.nodes[rc_leader(&rc)].consensus);
-	print_message("# %u of %u chunks in %lld ms\n", p->chunks_new, p->chunks,
+	p = consensus_get_snapshot_stats(rc.nodes[rc_leader(&rc)].consensus);
+	print_message("# %u of %u chunks in %lld ms\n", p->chunks_written, p->chunks,
 	              (long long)p->elapsed_ms);
-	assert_true(p->chunks_new > 20 && p->bytes_new <= p->bytes);
-	assert_true(p->elapsed_ms >= paced_ms(p) - SNAPSHOTTER_LAG_MS - 1);
+	assert_true(p->chunks_written > 20 && p->bytes_written <= p->bytes);
+	assert_true(p->elapsed_ms >= paced_ms(p) - SNAPSHOTTER_CATCH_UP_MS - 1);
 	assert_true(p->elapsed_ms <= 2 * paced_ms(p) + 50);
 	rc_close(&rc);
 }
 
-TEST(a_log_that_grows_faster_hurries_a_snapshotter)
+TEST(fast_log_growth_speeds_up_snapshot)
 {
-	const struct consensus_snapshotter *p;
+	const struct consensus_snapshot_stats *p;
 	struct raft_cluster rc;
 	unsigned n;
 
@@ -316,11 +318,11 @@ TEST(a_log_that_grows_faster_hurries_a_snapshotter)
 	rc_start_all(&rc);
 	assert_true(rc_run_until(&rc, rc_has_leader, 0, 5000));
 	for (n = 1; !snapshots_taken(&rc, 5); n++)
-		create(&rc, n, 1);
-	p = consensus_snapshotter(rc.nodes[rc_leader(&rc)].consensus);
-	print_message("# %u of %u chunks in %lld ms\n", p->chunks_new, p->chunks,
+		create_sessions(&rc, n, 1);
+	p = consensus_get_snapshot_stats(rc.nodes[rc_leader(&rc)].consensus);
+	print_message("# %u of %u chunks in %lld ms\n", p->chunks_written, p->chunks,
 	              (long long)p->elapsed_ms);
-	assert_true(p->chunks_new > 20);
+	assert_true(p->chunks_written > 20);
 	assert_true(p->elapsed_ms < paced_ms(p) / 2);
 	rc_close(&rc);
 }
@@ -328,17 +330,17 @@ TEST(a_log_that_grows_faster_hurries_a_snapshotter)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(who_fell_behind_fetches_only_what_differs),
-	    cmocka_unit_test(an_empty_disk_fetches_everything_and_loads_it_again),
-	    cmocka_unit_test(a_broken_link_costs_only_what_was_on_its_way),
-	    cmocka_unit_test(a_damaged_chunk_of_the_leader_is_written_anew),
-	    cmocka_unit_test(a_snapshotter_waits_for_a_full_disk_and_service_goes_on),
-	    cmocka_unit_test(a_new_leader_finishes_what_the_old_one_began),
-	    cmocka_unit_test(a_chunks_name_is_a_text_and_back),
-	    cmocka_unit_test(wants_and_blocks_are_read_as_they_were_written),
-	    cmocka_unit_test(impossible_parts_are_refused),
-	    cmocka_unit_test(a_snapshotter_leaves_the_log_time_between_its_chunks),
-	    cmocka_unit_test(a_log_that_grows_faster_hurries_a_snapshotter),
+	    cmocka_unit_test(lagging_follower_fetches_only_changed_chunks),
+	    cmocka_unit_test(new_member_fetches_full_snapshot_and_reloads_it),
+	    cmocka_unit_test(snapshot_transfer_resumes_after_link_failure),
+	    cmocka_unit_test(corrupt_chunk_on_leader_is_rewritten),
+	    cmocka_unit_test(full_disk_delays_snapshot_but_not_commands),
+	    cmocka_unit_test(snapshot_transfer_completes_after_leader_change),
+	    cmocka_unit_test(chunk_name_round_trips),
+	    cmocka_unit_test(chunk_requests_and_blocks_round_trip),
+	    cmocka_unit_test(invalid_chunk_ranges_are_rejected),
+	    cmocka_unit_test(snapshot_writes_are_throttled),
+	    cmocka_unit_test(fast_log_growth_speeds_up_snapshot),
 	};
 
 	return RUN_TESTS(tests);

@@ -13,23 +13,23 @@
 #include "disk_node.h"
 #include "testing.h"
 
-enum { TURNS_MAX = 20000, KILLS = 24, DEPTH = 8 };
+enum { ITERATIONS_MAX = 20000, KILLS = 24, DEPTH = 8 };
 
 static unsigned done_ok;
 
-static void count(struct disk_node *node, uint64_t tag, enum status st)
+static void count_committed(struct disk_node *node, uint64_t tag, enum status st)
 {
 	(void)node;
 	(void)tag;
 	done_ok += st == ST_OK;
 }
 
-static unsigned elect(struct disk_group *g)
+static unsigned elect_leader(struct disk_group *g)
 {
-	unsigned turns = 0;
+	unsigned iterations = 0;
 
-	while (disk_group_leader(g) < 0 && turns++ < TURNS_MAX)
-		disk_group_turn(g);
+	while (disk_group_leader(g) < 0 && iterations++ < ITERATIONS_MAX)
+		disk_group_run_once(g);
 	assert_true(disk_group_leader(g) >= 0);
 	return (unsigned)disk_group_leader(g);
 }
@@ -39,26 +39,27 @@ TEST(three_nodes_on_disks_elect_propose_and_apply)
 	char dir[DISK_DIR_MAX];
 	struct disk_group g;
 	struct disk_node *leader;
-	const char *why = "";
-	unsigned turns = 0;
+	const char *reason = "";
+	unsigned iterations = 0;
 	uint32_t i;
 
 	disk_dir_make(dir);
 	disk_group_init(&g, 3, dir);
 	for (i = 0; i < 3; i++)
-		assert_int_equal(disk_node_start(&g, i, &why), ST_OK);
-	leader = &g.nodes[elect(&g)];
-	leader->proposed = count;
+		assert_int_equal(disk_node_start(&g, i, &reason), ST_OK);
+	leader = &g.nodes[elect_leader(&g)];
+	leader->on_proposal_done = count_committed;
 	done_ok = 0;
 	for (i = 0; i < 200; i++)
-		assert_int_equal(disk_node_create(leader, i, i), ST_OK);
-	while (done_ok < 200 && turns++ < TURNS_MAX)
-		disk_group_turn(&g);
+		assert_int_equal(disk_node_create_session(leader, i, i), ST_OK);
+	while (done_ok < 200 && iterations++ < ITERATIONS_MAX)
+		disk_group_run_once(&g);
 	assert_int_equal(done_ok, 200);
-	while ((store_count(g.nodes[0].store) < 200 || store_count(g.nodes[1].store) < 200 ||
-	        store_count(g.nodes[2].store) < 200) &&
-	       turns++ < TURNS_MAX)
-		disk_group_turn(&g);
+	while ((store_session_count(g.nodes[0].store) < 200 ||
+	        store_session_count(g.nodes[1].store) < 200 ||
+	        store_session_count(g.nodes[2].store) < 200) &&
+	       iterations++ < ITERATIONS_MAX)
+		disk_group_run_once(&g);
 	assert_true(store_digest(g.nodes[0].store) == store_digest(g.nodes[1].store));
 	assert_true(store_digest(g.nodes[0].store) == store_digest(g.nodes[2].store));
 	disk_group_close(&g);
@@ -80,10 +81,10 @@ static void acknowledge(struct disk_node *node, uint64_t tag, enum status st)
 	done_ok++;
 }
 
-static void child(const char *dir, const uint8_t *seen, uint32_t next, int fd)
+static void run_child(const char *dir, const uint8_t *seen, uint32_t next, int fd)
 {
 	struct disk_group g;
-	const char *why = "";
+	const char *reason = "";
 	uint32_t i;
 	uint32_t sent = 0;
 
@@ -92,29 +93,29 @@ static void child(const char *dir, const uint8_t *seen, uint32_t next, int fd)
 	disk_group_init(&g, 1, dir);
 	g.config.snapshot_threshold = 64;
 	g.config.snapshot_trailing = 16;
-	if (disk_node_start(&g, 0, &why) != ST_OK) {
-		fprintf(stderr, "# start: %s\n", why);
+	if (disk_node_start(&g, 0, &reason) != ST_OK) {
+		fprintf(stderr, "# start: %s\n", reason);
 		_exit(2);
 	}
-	(void)elect(&g);
+	(void)elect_leader(&g);
 	for (i = 1; i <= next; i++) {
-		if (seen[i] && !disk_node_has(&g.nodes[0], i))
+		if (seen[i] && !disk_node_has_session(&g.nodes[0], i))
 			_exit(3);
 	}
 	if (write(fd, "V", 1) != 1)
 		_exit(4);
-	g.nodes[0].proposed = acknowledge;
+	g.nodes[0].on_proposal_done = acknowledge;
 	/* Skip numbers that the previous child may have committed without acknowledging them. */
 	next += DEPTH + 1;
 	for (;;) {
 		while (sent - done_ok < DEPTH) {
-			if (disk_node_create(&g.nodes[0], next, next) != ST_OK)
+			if (disk_node_create_session(&g.nodes[0], next, next) != ST_OK)
 				_exit(5);
 			consensus_flush(g.nodes[0].consensus);
 			next++;
 			sent++;
 		}
-		disk_group_turn(&g);
+		disk_group_run_once(&g);
 	}
 }
 
@@ -139,48 +140,48 @@ static uint32_t kill_after(pid_t pid, int fd, unsigned n, uint8_t *seen, size_t 
 	return highest;
 }
 
-TEST(held_appends_wait_to_be_submitted_and_none_waits_afterwards)
+TEST(held_appends_are_written_on_submit_or_release)
 {
 	char dir[DISK_DIR_MAX];
 	struct disk_group g;
 	struct disk_node *node;
-	const char *why = "";
-	unsigned turns;
+	const char *reason = "";
+	unsigned iterations;
 
 	disk_dir_make(dir);
 	disk_group_init(&g, 1, dir);
-	assert_int_equal(disk_node_start(&g, 0, &why), ST_OK);
-	node = &g.nodes[elect(&g)];
-	node->proposed = count;
+	assert_int_equal(disk_node_start(&g, 0, &reason), ST_OK);
+	node = &g.nodes[elect_leader(&g)];
+	node->on_proposal_done = count_committed;
 	done_ok = 0;
-	storage_hold(node->storage, true);
-	assert_int_equal(disk_node_create(node, 1, 1), ST_OK);
+	storage_defer_writes(node->storage, true);
+	assert_int_equal(disk_node_create_session(node, 1, 1), ST_OK);
 	consensus_flush(node->consensus);
-	for (turns = 0; turns < 200; turns++)
-		disk_group_turn(&g);
+	for (iterations = 0; iterations < 200; iterations++)
+		disk_group_run_once(&g);
 	assert_int_equal(done_ok, 0);
 	storage_submit(node->storage);
-	for (turns = 0; done_ok < 1 && turns < TURNS_MAX; turns++)
-		disk_group_turn(&g);
+	for (iterations = 0; done_ok < 1 && iterations < ITERATIONS_MAX; iterations++)
+		disk_group_run_once(&g);
 	assert_int_equal(done_ok, 1);
-	assert_int_equal(disk_node_create(node, 2, 2), ST_OK);
+	assert_int_equal(disk_node_create_session(node, 2, 2), ST_OK);
 	consensus_flush(node->consensus);
-	storage_hold(node->storage, false);
-	for (turns = 0; done_ok < 2 && turns < TURNS_MAX; turns++)
-		disk_group_turn(&g);
+	storage_defer_writes(node->storage, false);
+	for (iterations = 0; done_ok < 2 && iterations < ITERATIONS_MAX; iterations++)
+		disk_group_run_once(&g);
 	assert_int_equal(done_ok, 2);
 	disk_group_close(&g);
 	disk_dir_remove(dir);
 }
 
-TEST(what_was_acknowledged_survives_kill_9)
+TEST(acknowledged_writes_survive_sigkill)
 {
 	static uint8_t seen[1 << 20];
 	const struct disk_node *node;
 	struct prng prng = {4711};
 	char dir[DISK_DIR_MAX];
 	struct disk_group g;
-	const char *why = "";
+	const char *reason = "";
 	uint32_t next = 1;
 	uint32_t i;
 	unsigned round;
@@ -197,7 +198,7 @@ TEST(what_was_acknowledged_survives_kill_9)
 		assert_true(pid >= 0);
 		if (pid == 0) {
 			close(fds[0]);
-			child(dir, seen, next, fds[1]);
+			run_child(dir, seen, next, fds[1]);
 		}
 		close(fds[1]);
 		highest =
@@ -208,11 +209,11 @@ TEST(what_was_acknowledged_survives_kill_9)
 		next = highest > next ? highest : next;
 	}
 	disk_group_init(&g, 1, dir);
-	assert_int_equal(disk_node_start(&g, 0, &why), ST_OK);
-	(void)elect(&g);
+	assert_int_equal(disk_node_start(&g, 0, &reason), ST_OK);
+	(void)elect_leader(&g);
 	node = &g.nodes[0];
 	for (i = 1; i <= next; i++) {
-		if (seen[i] && !disk_node_has(node, i))
+		if (seen[i] && !disk_node_has_session(node, i))
 			fail_msg("%u was acknowledged and is gone", i);
 	}
 	print_message("# %u kills, highest acknowledged %u\n", KILLS, next);
@@ -222,36 +223,36 @@ TEST(what_was_acknowledged_survives_kill_9)
 
 /* Create n sessions on a single node. `snapshot` is the snapshot threshold in entries; at most one
  * snapshot is taken. */
-static void fill(const char *dir, unsigned n, unsigned snapshot)
+static void populate_log(const char *dir, unsigned n, unsigned snapshot)
 {
 	struct disk_group g;
-	const char *why = "";
-	unsigned turns = 0;
+	const char *reason = "";
+	unsigned iterations = 0;
 	uint32_t i;
 
 	disk_group_init(&g, 1, dir);
 	g.config.snapshot_threshold = snapshot;
 	g.config.snapshot_trailing = 5;
-	assert_int_equal(disk_node_start(&g, 0, &why), ST_OK);
-	(void)elect(&g);
-	g.nodes[0].proposed = count;
+	assert_int_equal(disk_node_start(&g, 0, &reason), ST_OK);
+	(void)elect_leader(&g);
+	g.nodes[0].on_proposal_done = count_committed;
 	for (i = 0; i < n; i++) {
 		done_ok = 0;
-		assert_int_equal(disk_node_create(&g.nodes[0], i, i), ST_OK);
-		while (done_ok == 0 && turns++ < TURNS_MAX)
-			disk_group_turn(&g);
+		assert_int_equal(disk_node_create_session(&g.nodes[0], i, i), ST_OK);
+		while (done_ok == 0 && iterations++ < ITERATIONS_MAX)
+			disk_group_run_once(&g);
 	}
 	/* Wait for the snapshot: an unfinished one leaves chunks that are never loaded. */
-	while (snapshot <= n && consensus_snapshotter(g.nodes[0].consensus)->nth == 0 &&
-	       turns++ < TURNS_MAX)
-		disk_group_turn(&g);
+	while (snapshot <= n && consensus_get_snapshot_stats(g.nodes[0].consensus)->count == 0 &&
+	       iterations++ < ITERATIONS_MAX)
+		disk_group_run_once(&g);
 	disk_group_close(&g);
 }
 
 /* Store in ret the lexically last file name in dir/sub that starts with prefix and contains part,
  * ignoring .meta files. */
-static void find_in(const char *dir, const char *sub, const char *prefix, const char *part,
-                    char ret[256])
+static void find_file_in(const char *dir, const char *sub, const char *prefix, const char *part,
+                         char ret[256])
 {
 	char path[DISK_DIR_MAX + 32];
 	struct dirent *entry;
@@ -273,7 +274,7 @@ static void find_in(const char *dir, const char *sub, const char *prefix, const 
 
 static void find_file(const char *dir, const char *prefix, const char *part, char ret[256])
 {
-	find_in(dir, "0", prefix, part, ret);
+	find_file_in(dir, "0", prefix, part, ret);
 }
 
 static int open_file(const char *dir, const char *name)
@@ -287,7 +288,7 @@ static int open_file(const char *dir, const char *name)
 	return fd;
 }
 
-static void flip(const char *dir, const char *name, off_t at)
+static void flip_bit(const char *dir, const char *name, off_t at)
 {
 	uint8_t byte;
 	int fd = open_file(dir, name);
@@ -298,20 +299,20 @@ static void flip(const char *dir, const char *name, off_t at)
 	close(fd);
 }
 
-static enum status start_again(const char *dir, char ret_why[400])
+static enum status restart_node(const char *dir, char ret_reason[400])
 {
 	struct disk_group g;
-	const char *why = "";
+	const char *reason = "";
 	enum status st;
 
 	disk_group_init(&g, 1, dir);
-	st = disk_node_start(&g, 0, &why);
-	snprintf(ret_why, 400, "%s", why);
+	st = disk_node_start(&g, 0, &reason);
+	snprintf(ret_reason, 400, "%s", reason);
 	disk_group_close(&g);
 	return st;
 }
 
-TEST(a_torn_open_segment_is_cut_and_loads)
+TEST(torn_open_segment_is_truncated_and_loaded)
 {
 	char from[DISK_DIR_MAX + 300];
 	char to[DISK_DIR_MAX + 300];
@@ -319,11 +320,11 @@ TEST(a_torn_open_segment_is_cut_and_loads)
 	uint8_t garbage[64];
 	struct stat before;
 	char name[256];
-	char why[400];
+	char reason[400];
 	int fd;
 
 	disk_dir_make(dir);
-	fill(dir, 20, 1000);
+	populate_log(dir, 20, 1000);
 	/* Simulate a crash: the segment is still open and its last write is incomplete. */
 	find_file(dir, "000", "-", name);
 	fd = open_file(dir, name);
@@ -335,75 +336,75 @@ TEST(a_torn_open_segment_is_cut_and_loads)
 	snprintf(from, sizeof from, "%s/0/%s", dir, name);
 	snprintf(to, sizeof to, "%s/0/open-9", dir);
 	assert_int_equal(rename(from, to), 0);
-	assert_int_equal(start_again(dir, why), ST_OK);
+	assert_int_equal(restart_node(dir, reason), ST_OK);
 	disk_dir_remove(dir);
 }
 
-TEST(a_damaged_closed_segment_is_named)
+TEST(corrupt_closed_segment_is_named_in_error)
 {
 	char dir[DISK_DIR_MAX];
 	char name[256];
-	char why[400];
+	char reason[400];
 	int fd;
 
 	disk_dir_make(dir);
-	fill(dir, 20, 1000);
+	populate_log(dir, 20, 1000);
 	find_file(dir, "000", "-", name);
-	flip(dir, name, 200);
-	assert_int_equal(start_again(dir, why), ST_CORRUPT);
-	assert_non_null(strstr(why, name));
-	flip(dir, name, 200);
-	assert_int_equal(start_again(dir, why), ST_OK);
+	flip_bit(dir, name, 200);
+	assert_int_equal(restart_node(dir, reason), ST_CORRUPT);
+	assert_non_null(strstr(reason, name));
+	flip_bit(dir, name, 200);
+	assert_int_equal(restart_node(dir, reason), ST_OK);
 	fd = open_file(dir, name);
 	assert_int_equal(ftruncate(fd, 100), 0);
 	close(fd);
-	assert_int_equal(start_again(dir, why), ST_CORRUPT);
-	assert_non_null(strstr(why, name));
+	assert_int_equal(restart_node(dir, reason), ST_CORRUPT);
+	assert_non_null(strstr(reason, name));
 	disk_dir_remove(dir);
 }
 
-TEST(a_damaged_snapshot_is_named)
+TEST(corrupt_snapshot_is_named_in_error)
 {
 	char dir[DISK_DIR_MAX];
 	char name[256];
-	char why[400];
+	char reason[400];
 
 	disk_dir_make(dir);
-	fill(dir, 60, 40);
+	populate_log(dir, 60, 40);
 	find_file(dir, "snapshot-", "-", name);
-	flip(dir, name, 40);
-	assert_int_equal(start_again(dir, why), ST_CORRUPT);
+	flip_bit(dir, name, 40);
+	assert_int_equal(restart_node(dir, reason), ST_CORRUPT);
 	/* libraft does not report the timestamp at the end of the name. */
 	*strrchr(name, '-') = '\0';
-	assert_non_null(strstr(why, name));
+	assert_non_null(strstr(reason, name));
 	disk_dir_remove(dir);
 }
 
-TEST(a_damaged_or_missing_chunk_is_named)
+TEST(corrupt_or_missing_chunk_is_named_in_error)
 {
 	char path[DISK_DIR_MAX + 400];
 	char dir[DISK_DIR_MAX];
 	char name[256];
 	char file[300];
-	char why[400];
+	char reason[400];
 
 	disk_dir_make(dir);
-	fill(dir, 60, 40);
-	find_in(dir, "0/state", "chunk-0000-", "", name);
+	populate_log(dir, 60, 40);
+	find_file_in(dir, "0/state", "chunk-0000-", "", name);
 	snprintf(file, sizeof file, "state/%s", name);
-	flip(dir, file, 20);
-	assert_int_equal(start_again(dir, why), ST_CORRUPT);
-	assert_non_null(strstr(why, name));
-	flip(dir, file, 20);
-	assert_int_equal(start_again(dir, why), ST_OK);
+	flip_bit(dir, file, 20);
+	assert_int_equal(restart_node(dir, reason), ST_CORRUPT);
+	assert_non_null(strstr(reason, name));
+	flip_bit(dir, file, 20);
+	assert_int_equal(restart_node(dir, reason), ST_OK);
 	snprintf(path, sizeof path, "%s/0/%s", dir, file);
 	assert_int_equal(unlink(path), 0);
-	assert_int_equal(start_again(dir, why), ST_CORRUPT);
-	assert_non_null(strstr(why, name));
+	assert_int_equal(restart_node(dir, reason), ST_CORRUPT);
+	assert_non_null(strstr(reason, name));
 	disk_dir_remove(dir);
 }
 
-TEST(an_interrupted_founding_is_done_again)
+TEST(interrupted_bootstrap_is_retried)
 {
 	static const uint8_t half[32] = {[0] = 1, [8] = 1, [16] = 1};
 	char path[DISK_DIR_MAX + 32];
@@ -417,7 +418,7 @@ TEST(an_interrupted_founding_is_done_again)
 	fd = open(path, O_CREAT | O_WRONLY, 0600);
 	assert_int_equal(write(fd, half, sizeof half), sizeof half);
 	close(fd);
-	fill(dir, 3, 1000);
+	populate_log(dir, 3, 1000);
 	disk_dir_remove(dir);
 }
 
@@ -425,13 +426,13 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(three_nodes_on_disks_elect_propose_and_apply),
-	    cmocka_unit_test(held_appends_wait_to_be_submitted_and_none_waits_afterwards),
-	    cmocka_unit_test(what_was_acknowledged_survives_kill_9),
-	    cmocka_unit_test(a_torn_open_segment_is_cut_and_loads),
-	    cmocka_unit_test(a_damaged_closed_segment_is_named),
-	    cmocka_unit_test(a_damaged_snapshot_is_named),
-	    cmocka_unit_test(a_damaged_or_missing_chunk_is_named),
-	    cmocka_unit_test(an_interrupted_founding_is_done_again),
+	    cmocka_unit_test(held_appends_are_written_on_submit_or_release),
+	    cmocka_unit_test(acknowledged_writes_survive_sigkill),
+	    cmocka_unit_test(torn_open_segment_is_truncated_and_loaded),
+	    cmocka_unit_test(corrupt_closed_segment_is_named_in_error),
+	    cmocka_unit_test(corrupt_snapshot_is_named_in_error),
+	    cmocka_unit_test(corrupt_or_missing_chunk_is_named_in_error),
+	    cmocka_unit_test(interrupted_bootstrap_is_retried),
 	};
 
 	return RUN_TESTS(tests);

@@ -13,7 +13,7 @@
 
 enum { STORES = 16, CHUNK_BYTES = 100000 };
 
-struct seen {
+struct completions {
 	unsigned n;                 /* completed store requests */
 	enum status stored[STORES]; /* result of each store request, by tag */
 	enum status synced;         /* result of the sync request (tag STORES) */
@@ -22,7 +22,7 @@ struct seen {
 
 static void on_stored(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len)
 {
-	struct seen *seen = arg;
+	struct completions *seen = arg;
 
 	assert_true(tag < STORES && len == CHUNK_BYTES);
 	seen->stored[tag] = st;
@@ -32,7 +32,7 @@ static void on_stored(void *arg, uint64_t tag, enum status st, uint8_t *bytes, s
 
 static void on_synced(void *arg, uint64_t tag, enum status st)
 {
-	struct seen *seen = arg;
+	struct completions *seen = arg;
 
 	assert_int_equal(tag, STORES);
 	seen->synced = st;
@@ -49,7 +49,7 @@ static void on_read(void *arg, uint64_t tag, enum status st, uint8_t *bytes, siz
 	fail_msg("nobody asked for it");
 }
 
-static uint8_t *content(void)
+static uint8_t *make_chunk(void)
 {
 	uint8_t *bytes = malloc(CHUNK_BYTES);
 
@@ -58,16 +58,16 @@ static uint8_t *content(void)
 	return bytes;
 }
 
-static void open_files(uv_loop_t *loop, const char *dir, struct seen *seen,
+static void open_files(uv_loop_t *loop, const char *dir, struct completions *seen,
                        struct chunk_files **ret)
 {
 	const struct chunk_disk_ops ops = {seen, on_stored, on_synced, on_read};
-	const char *why;
+	const char *reason;
 
 	memset(seen, 0, sizeof *seen);
 	assert_int_equal(uv_loop_init(loop), 0);
-	assert_int_equal(chunk_files_open(loop, dir, ret, &why), ST_OK);
-	chunk_files_disk(*ret)->listen(chunk_files_disk(*ret), &ops);
+	assert_int_equal(chunk_files_open(loop, dir, ret, &reason), ST_OK);
+	chunk_files_disk(*ret)->set_listener(chunk_files_disk(*ret), &ops);
 }
 
 static void close_files(uv_loop_t *loop, struct chunk_files *files)
@@ -77,13 +77,13 @@ static void close_files(uv_loop_t *loop, struct chunk_files *files)
 	assert_int_equal(uv_loop_close(loop), 0);
 }
 
-TEST(one_version_can_be_stored_by_several_at_a_time)
+TEST(same_chunk_can_be_stored_concurrently)
 {
 	const struct chunk_name name = {5, 0x123, 0x456};
 	char dir[DISK_DIR_MAX];
 	struct chunk_files *files;
 	struct chunk_disk *d;
-	struct seen seen;
+	struct completions seen;
 	uv_loop_t loop;
 	struct buf b;
 	unsigned i;
@@ -92,7 +92,7 @@ TEST(one_version_can_be_stored_by_several_at_a_time)
 	open_files(&loop, dir, &seen, &files);
 	d = chunk_files_disk(files);
 	for (i = 0; i < STORES; i++)
-		assert_int_equal(d->store(d, &name, content(), CHUNK_BYTES, i), ST_OK);
+		assert_int_equal(d->store(d, &name, make_chunk(), CHUNK_BYTES, i), ST_OK);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(seen.n, STORES);
 	for (i = 0; i < STORES; i++)
@@ -114,13 +114,13 @@ TEST(one_version_can_be_stored_by_several_at_a_time)
 	disk_dir_remove(dir);
 }
 
-TEST(a_chunk_that_is_not_there_is_not_found_and_leaves_the_bytes_alone)
+TEST(loading_missing_chunk_leaves_buffer_unchanged)
 {
 	const struct chunk_name name = {6, 1, 2};
 	char dir[DISK_DIR_MAX];
 	struct chunk_files *files;
 	struct chunk_disk *d;
-	struct seen seen;
+	struct completions seen;
 	uv_loop_t loop;
 	struct buf b;
 
@@ -137,38 +137,38 @@ TEST(a_chunk_that_is_not_there_is_not_found_and_leaves_the_bytes_alone)
 	disk_dir_remove(dir);
 }
 
-TEST(the_last_mark_is_kept_and_a_damaged_one_is_none)
+TEST(latest_commit_checkpoint_is_loaded_unless_corrupt)
 {
-	const struct commit_mark marks[] = {{9, 100, 3}, {9, 200, 4}};
+	const struct commit_checkpoint checkpoints[] = {{9, 100, 3}, {9, 200, 4}};
 	char dir[DISK_DIR_MAX];
 	char path[DISK_DIR_MAX + 16];
 	struct chunk_files *files;
-	struct commit_mark found;
+	struct commit_checkpoint found;
 	struct chunk_disk *d;
-	struct seen seen;
+	struct completions seen;
 	uv_loop_t loop;
 	unsigned i;
 
 	disk_dir_make(dir);
 	open_files(&loop, dir, &seen, &files);
 	d = chunk_files_disk(files);
-	assert_int_equal(d->marked(d, &found), ST_NOT_FOUND);
+	assert_int_equal(d->load_checkpoint(d, &found), ST_NOT_FOUND);
 	for (i = 0; i < 2; i++) {
-		assert_true(d->mark(d, &marks[i]));
+		assert_true(d->save_checkpoint(d, &checkpoints[i]));
 		/* Only one write may be in progress. The caller retries later with a newer
 		 * checkpoint. */
-		assert_false(d->mark(d, &marks[i]));
+		assert_false(d->save_checkpoint(d, &checkpoints[i]));
 		uv_run(&loop, UV_RUN_DEFAULT);
 	}
 	close_files(&loop, files);
 
 	open_files(&loop, dir, &seen, &files);
 	d = chunk_files_disk(files);
-	assert_int_equal(d->marked(d, &found), ST_OK);
+	assert_int_equal(d->load_checkpoint(d, &found), ST_OK);
 	assert_true(found.index == 200 && found.term == 4);
 	snprintf(path, sizeof path, "%s/committed", dir);
 	assert_int_equal(truncate(path, 20), 0);
-	assert_int_equal(d->marked(d, &found), ST_NOT_FOUND);
+	assert_int_equal(d->load_checkpoint(d, &found), ST_NOT_FOUND);
 	close_files(&loop, files);
 	disk_dir_remove(dir);
 }
@@ -176,9 +176,9 @@ TEST(the_last_mark_is_kept_and_a_damaged_one_is_none)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(one_version_can_be_stored_by_several_at_a_time),
-	    cmocka_unit_test(a_chunk_that_is_not_there_is_not_found_and_leaves_the_bytes_alone),
-	    cmocka_unit_test(the_last_mark_is_kept_and_a_damaged_one_is_none),
+	    cmocka_unit_test(same_chunk_can_be_stored_concurrently),
+	    cmocka_unit_test(loading_missing_chunk_leaves_buffer_unchanged),
+	    cmocka_unit_test(latest_commit_checkpoint_is_loaded_unless_corrupt),
 	};
 
 	return RUN_TESTS(tests);

@@ -14,7 +14,7 @@ enum { RUNS = 12, MESSAGES = 3000 };
 
 static struct raft_cluster rc;
 
-static unsigned elect(void)
+static unsigned elect_leader(void)
 {
 	assert_true(rc_run_until(&rc, rc_has_leader, 0, 5000));
 	return (unsigned)rc_leader(&rc);
@@ -22,7 +22,7 @@ static unsigned elect(void)
 
 /* Return a random value that is usually equal or close to `actual`, so that messages pass the first
  * validation checks. */
-static uint64_t near(uint64_t truth)
+static uint64_t perturb(uint64_t actual)
 {
 	switch (prng_range(&rc.prng, 0, 7)) {
 	case 0:
@@ -30,11 +30,11 @@ static uint64_t near(uint64_t truth)
 	case 1:
 		return 0;
 	case 2:
-		return truth + (uint64_t)prng_range(&rc.prng, 0, 20);
+		return actual + (uint64_t)prng_range(&rc.prng, 0, 20);
 	case 3:
-		return truth > 10 ? truth - (uint64_t)prng_range(&rc.prng, 0, 10) : 1;
+		return actual > 10 ? actual - (uint64_t)prng_range(&rc.prng, 0, 10) : 1;
 	default:
-		return truth;
+		return actual;
 	}
 }
 
@@ -68,7 +68,7 @@ static void make_entries(struct raft_append_entries *m, const struct raft_view *
 		struct raft_entry *e = &m->entries[i];
 
 		memset(e, 0, sizeof *e);
-		e->term = prng_range(&rc.prng, 0, 9) == 0 ? near(view->term) : term;
+		e->term = prng_range(&rc.prng, 0, 9) == 0 ? perturb(view->term) : term;
 		e->type = (enum raft_entry_type)prng_range(&rc.prng, 1, 3);
 		if (prng_range(&rc.prng, 0, 30) == 0)
 			e->type = (enum raft_entry_type)9;
@@ -85,13 +85,13 @@ static void make_append(struct raft_message *m, const struct raft_view *view)
 {
 	struct raft_append_entries *a = &m->append_entries;
 
-	a->term = near(view->term);
+	a->term = perturb(view->term);
 	a->prev_log_index =
-	    near(prng_range(&rc.prng, 0, 1) == 0 ? view->commit : view->last_stored);
-	a->prev_log_term = prng_range(&rc.prng, 0, 3) == 0 ? near(view->term) : view->term;
+	    perturb(prng_range(&rc.prng, 0, 1) == 0 ? view->commit : view->last_stored);
+	a->prev_log_term = prng_range(&rc.prng, 0, 3) == 0 ? perturb(view->term) : view->term;
 	if (a->prev_log_index == 0 && prng_range(&rc.prng, 0, 4) != 0)
 		a->prev_log_term = 0;
-	a->leader_commit = near(view->commit);
+	a->leader_commit = perturb(view->commit);
 	a->n_entries = (unsigned)prng_range(&rc.prng, 0, 5);
 	a->entries = calloc(a->n_entries + 1, sizeof *a->entries);
 	assert_non_null(a->entries);
@@ -111,17 +111,17 @@ static void free_append(struct raft_message *m)
  * request. */
 static void make_manifest(struct store *s, struct buf *ret)
 {
-	struct image *im;
+	struct store_snapshot *im;
 	struct buf chunk;
 	unsigned number;
 
-	assert_int_equal(image_begin(s, &im), ST_OK);
+	assert_int_equal(snapshot_begin(s, &im), ST_OK);
 	buf_init(&chunk, SIZE_MAX);
-	while (image_next(im, &chunk, &number) == ST_OK)
+	while (snapshot_next_chunk(im, &chunk, &number) == ST_OK)
 		buf_reset(&chunk);
 	buf_close(&chunk);
-	manifest_encode(image_manifest(im), ret);
-	image_end(im);
+	manifest_encode(snapshot_manifest(im), ret);
+	snapshot_end(im);
 }
 
 static void make_snapshot(struct raft_message *m, const struct raft_view *view, struct buf *data)
@@ -129,14 +129,14 @@ static void make_snapshot(struct raft_message *m, const struct raft_view *view, 
 	struct raft_install_snapshot *s = &m->install_snapshot;
 	struct raft_entry change;
 
-	s->term = near(view->term);
-	s->last_index = near(view->commit);
-	s->last_term = near(view->term);
-	s->conf_index = near(1);
+	s->term = perturb(view->term);
+	s->last_index = perturb(view->commit);
+	s->last_term = perturb(view->term);
+	s->conf_index = perturb(1);
 	raft_configuration_init(&s->conf);
 	memset(&change, 0, sizeof change);
 	(void)make_change(&change);
-	if (wire_configuration_ok(change.buf.base, change.buf.len) &&
+	if (wire_config_is_valid(change.buf.base, change.buf.len) &&
 	    raft_configuration_decode(&change.buf, &s->conf) != 0)
 		raft_configuration_init(&s->conf);
 	raft_free(change.buf.base);
@@ -148,14 +148,14 @@ static void make_snapshot(struct raft_message *m, const struct raft_view *view, 
 static void make_result(struct raft_message *m, const struct raft_view *view)
 {
 	if (m->type == RAFT_APPEND_ENTRIES_RESULT) {
-		m->append_entries_result.term = near(view->term);
+		m->append_entries_result.term = perturb(view->term);
 		m->append_entries_result.rejected =
-		    prng_range(&rc.prng, 0, 1) == 0 ? 0 : near(view->last_stored);
-		m->append_entries_result.last_log_index = near(view->last_stored);
+		    prng_range(&rc.prng, 0, 1) == 0 ? 0 : perturb(view->last_stored);
+		m->append_entries_result.last_log_index = perturb(view->last_stored);
 		m->append_entries_result.features = 1;
 		m->append_entries_result.capacity = 60000;
 	} else {
-		m->request_vote_result.term = near(view->term + 1);
+		m->request_vote_result.term = perturb(view->term + 1);
 		m->request_vote_result.vote_granted = prng_range(&rc.prng, 0, 1) == 0;
 		m->request_vote_result.pre_vote = prng_range(&rc.prng, 0, 1) == 0;
 	}
@@ -163,15 +163,15 @@ static void make_result(struct raft_message *m, const struct raft_view *view)
 
 static void make_vote(struct raft_message *m, const struct raft_view *view, unsigned from)
 {
-	m->request_vote.term = near(view->term);
-	m->request_vote.candidate_id = near(rc.nodes[from].id);
-	m->request_vote.last_log_index = near(view->last_stored);
-	m->request_vote.last_log_term = near(view->term);
+	m->request_vote.term = perturb(view->term);
+	m->request_vote.candidate_id = perturb(rc.nodes[from].id);
+	m->request_vote.last_log_index = perturb(view->last_stored);
+	m->request_vote.last_log_term = perturb(view->term);
 	m->request_vote.disrupt_leader = prng_range(&rc.prng, 0, 1) == 0;
 	m->request_vote.pre_vote = prng_range(&rc.prng, 0, 1) == 0;
 }
 
-static void inject(unsigned from, unsigned to)
+static void inject_random_message(unsigned from, unsigned to)
 {
 	struct raft_view view = rc_view(&rc, to);
 	struct raft_message m = {0};
@@ -198,9 +198,9 @@ static void inject(unsigned from, unsigned to)
 		make_snapshot(&m, &view, &data);
 		break;
 	case RAFT_TIMEOUT_NOW:
-		m.timeout_now.term = near(view.term);
-		m.timeout_now.last_log_index = near(view.last_stored);
-		m.timeout_now.last_log_term = near(view.term);
+		m.timeout_now.term = perturb(view.term);
+		m.timeout_now.last_log_index = perturb(view.last_stored);
+		m.timeout_now.last_log_term = perturb(view.term);
 		break;
 	}
 	wire_encode(&bytes, &m, 0, n);
@@ -214,7 +214,7 @@ static void inject(unsigned from, unsigned to)
 	buf_close(&data);
 }
 
-TEST(absurd_messages_never_abort_a_running_node)
+TEST(invalid_messages_never_abort_node)
 {
 	const char *env = getenv("SEED");
 	uint64_t seed = env != NULL ? strtoull(env, NULL, 10) : 1;
@@ -227,15 +227,15 @@ TEST(absurd_messages_never_abort_a_running_node)
 		rc.config.snapshot_threshold = 16;
 		rc.config.snapshot_trailing = 4;
 		rc_start_all(&rc);
-		(void)elect();
+		(void)elect_leader();
 		for (i = 0; i < MESSAGES; i++) {
 			int leader = rc_leader(&rc);
 			enum status st;
 
-			inject((unsigned)prng_range(&rc.prng, 0, 2),
-			       (unsigned)prng_range(&rc.prng, 0, 2));
+			inject_random_message((unsigned)prng_range(&rc.prng, 0, 2),
+			                      (unsigned)prng_range(&rc.prng, 0, 2));
 			if (i % 7 == 0 && leader >= 0)
-				(void)rc_create(&rc, (unsigned)leader, i, &st);
+				(void)rc_create_session(&rc, (unsigned)leader, i, &st);
 			if (prng_range(&rc.prng, 0, 3) == 0)
 				rc_run_ms(&rc, prng_range(&rc.prng, 0, 30));
 		}
@@ -259,14 +259,14 @@ static enum status send_append(unsigned from, unsigned to, const struct raft_app
 	return st;
 }
 
-TEST(a_second_leader_in_our_term_is_refused)
+TEST(second_leader_in_same_term_is_rejected)
 {
 	struct raft_append_entries a = {0};
 	unsigned leader;
 
 	rc_init(&rc, 3, 21);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	a.term = rc_view(&rc, leader).term;
 	a.prev_log_index = 1;
 	a.prev_log_term = 1;
@@ -275,19 +275,19 @@ TEST(a_second_leader_in_our_term_is_refused)
 	rc_close(&rc);
 }
 
-static struct raft_append_entries_result answer;
-static unsigned answers;
+static struct raft_append_entries_result last_reply;
+static unsigned n_replies;
 
-static void note_answer(unsigned from, unsigned to, const uint8_t *bytes, size_t len)
+static void record_reply(unsigned from, unsigned to, const uint8_t *bytes, size_t len)
 {
-	struct wire w;
+	struct wire_raft_message w;
 
 	(void)from;
 	(void)to;
 	if (wire_decode(bytes, len, &w) != ST_OK || w.kind != RAFT_APPEND_ENTRIES_RESULT)
 		return;
-	answer = w.message.append_entries_result;
-	answers++;
+	last_reply = w.message.append_entries_result;
+	n_replies++;
 }
 
 static void send_snapshot(unsigned from, unsigned to, raft_term term)
@@ -313,13 +313,13 @@ static void send_snapshot(unsigned from, unsigned to, raft_term term)
 
 static void expect_term_only(unsigned nth, raft_term term)
 {
-	assert_int_equal(answers, nth);
-	assert_true(answer.term == term);
-	assert_true(answer.rejected == 0);
-	assert_true(answer.last_log_index == 0);
+	assert_int_equal(n_replies, nth);
+	assert_true(last_reply.term == term);
+	assert_true(last_reply.rejected == 0);
+	assert_true(last_reply.last_log_index == 0);
 }
 
-TEST(a_leader_of_an_older_term_is_told_the_term_and_nothing_else)
+TEST(reply_to_stale_leader_contains_only_term)
 {
 	struct raft_append_entries a = {0};
 	unsigned leader;
@@ -327,17 +327,17 @@ TEST(a_leader_of_an_older_term_is_told_the_term_and_nothing_else)
 
 	rc_init(&rc, 3, 26);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	rc_isolate(&rc, leader, true);
-	assert_true(rc_run_until(&rc, rc_other_leads, leader, 3000));
+	assert_true(rc_run_until(&rc, rc_has_other_leader, leader, 3000));
 	rc_isolate(&rc, leader, false);
 	rc_run_ms(&rc, 500);
 	leader = (unsigned)rc_leader(&rc);
 	other = (leader + 1) % 3;
 	a.term = rc_view(&rc, other).term - 1;
 	assert_true(a.term > 0);
-	answers = 0;
-	rc.spy = note_answer;
+	n_replies = 0;
+	rc.on_send = record_reply;
 	assert_int_equal(send_append(leader, other, &a), ST_OK);
 	expect_term_only(1, a.term + 1);
 	a.prev_log_index = 1;
@@ -349,7 +349,7 @@ TEST(a_leader_of_an_older_term_is_told_the_term_and_nothing_else)
 	rc_close(&rc);
 }
 
-TEST(a_commit_index_is_never_taken_back)
+TEST(commit_index_never_decreases)
 {
 	struct raft_append_entries a = {0};
 	struct raft_view view;
@@ -361,9 +361,9 @@ TEST(a_commit_index_is_never_taken_back)
 
 	rc_init(&rc, 3, 22);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	for (i = 0; i < 20; i++) {
-		tag = rc_create(&rc, leader, i, &st);
+		tag = rc_create_session(&rc, leader, i, &st);
 		consensus_flush(rc.nodes[leader].consensus);
 	}
 	assert_true(rc_wait(&rc, tag, 1000));
@@ -379,7 +379,7 @@ TEST(a_commit_index_is_never_taken_back)
 	rc_close(&rc);
 }
 
-TEST(a_follower_learns_a_change_in_the_middle_of_a_message)
+TEST(follower_applies_configuration_in_middle_of_batch)
 {
 	struct rc_node *node;
 	unsigned leader;
@@ -389,20 +389,20 @@ TEST(a_follower_learns_a_change_in_the_middle_of_a_message)
 
 	rc_init(&rc, 3, 23);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	behind = (leader + 1) % 3;
 	rc_isolate(&rc, behind, true);
 	for (i = 0; i < 5; i++) {
-		(void)rc_create(&rc, leader, i, &st);
+		(void)rc_create_session(&rc, leader, i, &st);
 		consensus_flush(rc.nodes[leader].consensus);
 	}
-	node = rc_join(&rc);
+	node = rc_add_node(&rc);
 	assert_int_equal(consensus_add_learner(rc.nodes[leader].consensus, node->id, node->name,
 	                                       rc_change_cb, &rc),
 	                 ST_OK);
 	rc_run_ms(&rc, 300);
 	for (i = 5; i < 10; i++) {
-		(void)rc_create(&rc, leader, i, &st);
+		(void)rc_create_session(&rc, leader, i, &st);
 		consensus_flush(rc.nodes[leader].consensus);
 	}
 	rc_run_ms(&rc, 100);
@@ -410,10 +410,10 @@ TEST(a_follower_learns_a_change_in_the_middle_of_a_message)
 	rc_run_ms(&rc, 1000);
 	/* Make the follower leader. It can change the membership only if it knows that the previous
 	 * change is committed. */
-	assert_int_equal(consensus_transfer(rc.nodes[(unsigned)rc_leader(&rc)].consensus,
-	                                    rc.nodes[behind].id, rc_change_cb, &rc),
+	assert_int_equal(consensus_transfer_leadership(rc.nodes[(unsigned)rc_leader(&rc)].consensus,
+	                                               rc.nodes[behind].id, rc_change_cb, &rc),
 	                 ST_OK);
-	assert_true(rc_run_until(&rc, rc_other_leads, leader, 2000));
+	assert_true(rc_run_until(&rc, rc_has_other_leader, leader, 2000));
 	assert_int_equal(rc_leader(&rc), behind);
 	assert_int_equal(consensus_remove(rc.nodes[behind].consensus, node->id, rc_change_cb, &rc),
 	                 ST_OK);
@@ -445,15 +445,15 @@ static struct raft_entry configuration_of(unsigned n, raft_term term)
 
 /* Start a cluster and isolate a follower, so that the test can forge its leader's messages. Returns
  * the follower's index and stores the leader's in *ret_leader. */
-static unsigned lonely_follower(uint64_t seed, unsigned *ret_leader)
+static unsigned start_isolated_follower(uint64_t seed, unsigned *ret_leader)
 {
 	unsigned other;
 
 	rc_init(&rc, 3, seed);
 	rc_start_all(&rc);
-	(void)rc_join(&rc);
-	(void)rc_join(&rc);
-	*ret_leader = elect();
+	(void)rc_add_node(&rc);
+	(void)rc_add_node(&rc);
+	*ret_leader = elect_leader();
 	rc_run_ms(&rc, 200);
 	other = (*ret_leader + 1) % 3;
 	rc_isolate(&rc, other, true);
@@ -462,7 +462,8 @@ static unsigned lonely_follower(uint64_t seed, unsigned *ret_leader)
 
 /* Send an AppendEntries from a later term that conflicts at `index` and matches all earlier
  * entries. */
-static void contradict(unsigned from, unsigned to, raft_index index, raft_term prev_term)
+static void send_conflicting_entry(unsigned from, unsigned to, raft_index index,
+                                   raft_term prev_term)
 {
 	uint64_t nothing = 0;
 	struct raft_entry barrier = {.type = RAFT_BARRIER};
@@ -483,13 +484,13 @@ static void contradict(unsigned from, unsigned to, raft_index index, raft_term p
  *
  * If `together` is true, both arrive in one message, as from a leader that has since restarted.
  * Otherwise the second message also commits the first change. */
-static void two_changes_then_a_cut(bool together)
+static void check_second_change_truncated(bool together)
 {
 	struct raft_entry changes[2];
 	struct raft_append_entries a = {0};
 	struct raft_view before;
 	unsigned leader;
-	unsigned other = lonely_follower(27, &leader);
+	unsigned other = start_isolated_follower(27, &leader);
 
 	before = rc_view(&rc, other);
 	assert_int_equal(before.n_members, 3);
@@ -510,25 +511,25 @@ static void two_changes_then_a_cut(bool together)
 		assert_int_equal(send_append(leader, other, &a), ST_OK);
 	}
 	assert_int_equal(rc_view(&rc, other).n_members, 5);
-	contradict((other + 1) % 3 == leader ? (other + 2) % 3 : (other + 1) % 3, other,
-	           before.last_stored + 2, before.term);
+	send_conflicting_entry((other + 1) % 3 == leader ? (other + 2) % 3 : (other + 1) % 3, other,
+	                       before.last_stored + 2, before.term);
 	assert_int_equal(rc_view(&rc, other).n_members, 4);
 	raft_free(changes[0].buf.base);
 	raft_free(changes[1].buf.base);
 	rc_close(&rc);
 }
 
-TEST(of_two_changes_in_one_message_the_first_stays_when_the_second_is_cut_off)
+TEST(truncation_keeps_earlier_change_from_same_message)
 {
-	two_changes_then_a_cut(true);
+	check_second_change_truncated(true);
 }
 
-TEST(a_change_that_the_next_one_confirms_stays_when_that_is_cut_off)
+TEST(truncation_keeps_change_committed_by_next_message)
 {
-	two_changes_then_a_cut(false);
+	check_second_change_truncated(false);
 }
 
-TEST(a_failing_disk_is_told_and_silences_the_node)
+TEST(disk_failure_is_reported_and_stops_node)
 {
 	struct raft_view view;
 	unsigned leader;
@@ -536,16 +537,16 @@ TEST(a_failing_disk_is_told_and_silences_the_node)
 
 	rc_init(&rc, 3, 24);
 	rc_start_all(&rc);
-	leader = elect();
-	rc.nodes[leader].disk.failures = DISK_APPEND;
-	(void)rc_create(&rc, leader, 1, &st);
+	leader = elect_leader();
+	rc.nodes[leader].disk.failures = DISK_FAIL_APPEND;
+	(void)rc_create_session(&rc, leader, 1, &st);
 	consensus_flush(rc.nodes[leader].consensus);
 	assert_true(rc.nodes[leader].fatal);
-	assert_true(rc_run_until(&rc, rc_other_leads, leader, 3000));
-	rc_create(&rc, leader, 2, &st);
+	assert_true(rc_run_until(&rc, rc_has_other_leader, leader, 3000));
+	rc_create_session(&rc, leader, 2, &st);
 	assert_int_equal(st, ST_CLOSED);
 	leader = (unsigned)rc_leader(&rc);
-	rc.nodes[(leader + 1) % 3].disk.failures = DISK_META;
+	rc.nodes[(leader + 1) % 3].disk.failures = DISK_FAIL_META;
 	rc_isolate(&rc, leader, true);
 	rc_run_ms(&rc, 2000);
 	view = rc_view(&rc, (leader + 1) % 3);
@@ -562,25 +563,25 @@ TEST(full_disks_refuse_writes_and_recover)
 
 	rc_init(&rc, 3, 25);
 	rc_start_all(&rc);
-	leader = elect();
+	leader = elect_leader();
 	rc_run_ms(&rc, 100);
 	for (i = 0; i < 3; i++)
 		rc.nodes[i].disk.full = true;
 	rc_run_ms(&rc, 200);
 	for (i = 0; i < 3; i++)
-		assert_true(consensus_disk_short(rc.nodes[i].consensus));
-	(void)rc_create(&rc, leader, 1, &st);
+		assert_true(consensus_disk_low(rc.nodes[i].consensus));
+	(void)rc_create_session(&rc, leader, 1, &st);
 	assert_int_equal(st, ST_NO_SPACE);
 	/* A full disk does not prevent a node from becoming leader. */
 	rc_isolate(&rc, leader, true);
-	assert_true(rc_run_until(&rc, rc_other_leads, leader, 3000));
+	assert_true(rc_run_until(&rc, rc_has_other_leader, leader, 3000));
 	rc_isolate(&rc, leader, false);
 	for (i = 0; i < 3; i++)
 		rc.nodes[i].disk.full = false;
 	rc_run_ms(&rc, 500);
 	leader = (unsigned)rc_leader(&rc);
-	assert_false(consensus_disk_short(rc.nodes[leader].consensus));
-	tag = rc_create(&rc, leader, 2, &st);
+	assert_false(consensus_disk_low(rc.nodes[leader].consensus));
+	tag = rc_create_session(&rc, leader, 2, &st);
 	assert_int_equal(st, ST_OK);
 	assert_true(rc_wait(&rc, tag, 1000));
 	rc_close(&rc);
@@ -589,15 +590,14 @@ TEST(full_disks_refuse_writes_and_recover)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(absurd_messages_never_abort_a_running_node),
-	    cmocka_unit_test(a_second_leader_in_our_term_is_refused),
-	    cmocka_unit_test(a_leader_of_an_older_term_is_told_the_term_and_nothing_else),
-	    cmocka_unit_test(a_commit_index_is_never_taken_back),
-	    cmocka_unit_test(a_follower_learns_a_change_in_the_middle_of_a_message),
-	    cmocka_unit_test(
-	        of_two_changes_in_one_message_the_first_stays_when_the_second_is_cut_off),
-	    cmocka_unit_test(a_change_that_the_next_one_confirms_stays_when_that_is_cut_off),
-	    cmocka_unit_test(a_failing_disk_is_told_and_silences_the_node),
+	    cmocka_unit_test(invalid_messages_never_abort_node),
+	    cmocka_unit_test(second_leader_in_same_term_is_rejected),
+	    cmocka_unit_test(reply_to_stale_leader_contains_only_term),
+	    cmocka_unit_test(commit_index_never_decreases),
+	    cmocka_unit_test(follower_applies_configuration_in_middle_of_batch),
+	    cmocka_unit_test(truncation_keeps_earlier_change_from_same_message),
+	    cmocka_unit_test(truncation_keeps_change_committed_by_next_message),
+	    cmocka_unit_test(disk_failure_is_reported_and_stops_node),
 	    cmocka_unit_test(full_disks_refuse_writes_and_recover),
 	};
 

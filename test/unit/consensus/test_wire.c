@@ -19,14 +19,14 @@ static void make_entries(struct raft_entry *entries, unsigned n, uint8_t bytes[]
 	}
 }
 
-TEST(entries_come_back_in_one_batch)
+TEST(entries_are_decoded_into_one_batch)
 {
 	struct raft_message m = {.type = RAFT_APPEND_ENTRIES};
 	struct raft_entry entries[4];
 	struct raft_entry *copy;
-	struct wire_walk walk;
+	struct wire_entry_iter walk;
 	uint8_t bytes[4][8];
-	struct wire w;
+	struct wire_raft_message w;
 	struct buf b;
 
 	make_entries(entries, 4, bytes);
@@ -43,8 +43,8 @@ TEST(entries_come_back_in_one_batch)
 	assert_true(w.message.append_entries.prev_log_index == 12);
 	assert_true(w.message.append_entries.prev_log_term == 3);
 	assert_int_equal(w.n, 2);
-	walk = wire_walk(&w);
-	assert_int_equal(wire_entries(&walk, 2, &copy), ST_OK);
+	walk = wire_iter_begin(&w);
+	assert_int_equal(wire_copy_entries(&walk, 2, &copy), ST_OK);
 	assert_ptr_equal(copy[0].batch, copy[1].batch);
 	assert_memory_equal(copy[0].buf.base, "cccccccc", 8);
 	assert_memory_equal(copy[1].buf.base, "dddddddd", 8);
@@ -54,12 +54,12 @@ TEST(entries_come_back_in_one_batch)
 	buf_close(&b);
 }
 
-TEST(a_message_cut_anywhere_is_malformed)
+TEST(truncated_message_is_malformed)
 {
 	struct raft_message m = {.type = RAFT_APPEND_ENTRIES};
 	struct raft_entry entries[2];
 	uint8_t bytes[2][8];
-	struct wire w;
+	struct wire_raft_message w;
 	struct buf b;
 	unsigned type;
 	size_t i;
@@ -89,7 +89,7 @@ TEST(a_message_cut_anywhere_is_malformed)
 
 TEST(sizes_beyond_the_limits_allocate_nothing)
 {
-	struct wire w;
+	struct wire_raft_message w;
 	struct buf b;
 
 	buf_init(&b, 4096);
@@ -115,7 +115,7 @@ TEST(sizes_beyond_the_limits_allocate_nothing)
 	buf_close(&b);
 }
 
-TEST(only_sound_configurations_pass)
+TEST(invalid_configurations_are_rejected)
 {
 	struct raft_configuration conf;
 	struct raft_buffer buf;
@@ -128,28 +128,28 @@ TEST(only_sound_configurations_pass)
 	assert_int_equal(raft_configuration_encode(&conf, &buf), 0);
 	raft_configuration_close(&conf);
 	bytes = buf.base;
-	assert_true(wire_configuration_ok(bytes, buf.len));
+	assert_true(wire_config_is_valid(bytes, buf.len));
 	for (i = 0; i < buf.len - 8; i++)
-		assert_false(wire_configuration_ok(bytes, i));
+		assert_false(wire_config_is_valid(bytes, i));
 	bytes[1] = 200; /* server count exceeds the data */
-	assert_false(wire_configuration_ok(bytes, buf.len));
+	assert_false(wire_config_is_valid(bytes, buf.len));
 	bytes[1] = 2;
 	bytes[9] = 6; /* duplicate server ID */
-	assert_false(wire_configuration_ok(bytes, buf.len));
+	assert_false(wire_config_is_valid(bytes, buf.len));
 	bytes[9] = 5;
 	bytes[0] = 2; /* unknown format version */
-	assert_false(wire_configuration_ok(bytes, buf.len));
+	assert_false(wire_config_is_valid(bytes, buf.len));
 	raft_free(buf.base);
 }
 
 /* An allocator that fails after `left` successful allocations. */
-struct miser {
+struct failing_heap {
 	unsigned left;
 };
 
-static void *miser_malloc(void *data, size_t size)
+static void *failing_malloc(void *data, size_t size)
 {
-	struct miser *m = data;
+	struct failing_heap *m = data;
 
 	if (m->left == 0)
 		return NULL;
@@ -157,15 +157,15 @@ static void *miser_malloc(void *data, size_t size)
 	return malloc(size);
 }
 
-static void miser_free(void *data, void *ptr)
+static void failing_free(void *data, void *ptr)
 {
 	(void)data;
 	free(ptr);
 }
 
-static void *miser_realloc(void *data, void *ptr, size_t size)
+static void *failing_realloc(void *data, void *ptr, size_t size)
 {
-	struct miser *m = data;
+	struct failing_heap *m = data;
 
 	if (m->left == 0)
 		return NULL;
@@ -178,12 +178,14 @@ TEST(running_out_of_memory_leaks_nothing)
 	struct raft_message m = {.type = RAFT_APPEND_ENTRIES};
 	struct raft_entry entries[3];
 	struct raft_entry *copy;
-	struct wire_walk walk;
-	struct miser miser;
-	struct raft_heap heap = {
-	    .data = &miser, .malloc = miser_malloc, .free = miser_free, .realloc = miser_realloc};
+	struct wire_entry_iter walk;
+	struct failing_heap allocator;
+	struct raft_heap heap = {.data = &allocator,
+	                         .malloc = failing_malloc,
+	                         .free = failing_free,
+	                         .realloc = failing_realloc};
 	uint8_t bytes[3][8];
-	struct wire w;
+	struct wire_raft_message w;
 	struct buf b;
 	unsigned i;
 
@@ -195,24 +197,26 @@ TEST(running_out_of_memory_leaks_nothing)
 	assert_int_equal(wire_decode(b.base, b.len, &w), ST_OK);
 	raft_heap_set(&heap);
 	for (i = 0; i < 2; i++) {
-		miser.left = i;
-		walk = wire_walk(&w);
-		assert_int_equal(wire_entries(&walk, 3, &copy), ST_NOMEM);
-		assert_int_equal(walk.at, 0);
+		allocator.left = i;
+		walk = wire_iter_begin(&w);
+		assert_int_equal(wire_copy_entries(&walk, 3, &copy), ST_NOMEM);
+		assert_int_equal(walk.pos, 0);
 	}
 	raft_heap_set_default();
 	buf_close(&b);
 }
 
-TEST(a_snapshot_comes_back_or_leaves_nothing)
+TEST(snapshot_decodes_or_fails_without_leaks)
 {
 	struct raft_message m = {.type = RAFT_INSTALL_SNAPSHOT};
 	struct raft_install_snapshot *s = &m.install_snapshot;
 	struct raft_install_snapshot copy;
-	struct miser miser;
-	struct raft_heap heap = {
-	    .data = &miser, .malloc = miser_malloc, .free = miser_free, .realloc = miser_realloc};
-	struct wire w;
+	struct failing_heap allocator;
+	struct raft_heap heap = {.data = &allocator,
+	                         .malloc = failing_malloc,
+	                         .free = failing_free,
+	                         .realloc = failing_realloc};
+	struct wire_raft_message w;
 	struct buf b;
 	unsigned i;
 
@@ -224,13 +228,13 @@ TEST(a_snapshot_comes_back_or_leaves_nothing)
 	buf_init(&b, 4096);
 	wire_encode(&b, &m, 0, 0);
 	assert_int_equal(wire_decode(b.base, b.len, &w), ST_OK);
-	assert_true(wire_servers_ok(&w));
+	assert_true(wire_snapshot_config_is_valid(&w));
 	raft_heap_set(&heap);
 	for (i = 0;; i++) {
 		enum status st;
 
-		miser.left = i;
-		st = wire_snapshot(&w, &copy);
+		allocator.left = i;
+		st = wire_copy_snapshot(&w, &copy);
 		if (st == ST_OK)
 			break;
 		assert_int_equal(st, ST_NOMEM);
@@ -249,12 +253,12 @@ TEST(a_snapshot_comes_back_or_leaves_nothing)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(entries_come_back_in_one_batch),
-	    cmocka_unit_test(a_message_cut_anywhere_is_malformed),
+	    cmocka_unit_test(entries_are_decoded_into_one_batch),
+	    cmocka_unit_test(truncated_message_is_malformed),
 	    cmocka_unit_test(sizes_beyond_the_limits_allocate_nothing),
-	    cmocka_unit_test(only_sound_configurations_pass),
+	    cmocka_unit_test(invalid_configurations_are_rejected),
 	    cmocka_unit_test(running_out_of_memory_leaks_nothing),
-	    cmocka_unit_test(a_snapshot_comes_back_or_leaves_nothing),
+	    cmocka_unit_test(snapshot_decodes_or_fails_without_leaks),
 	};
 
 	return RUN_TESTS(tests);

@@ -14,63 +14,64 @@
 /* A control socket server that runs on the test's thread. Clients run in libuv's thread pool. */
 struct fixture {
 	uv_loop_t loop;
-	struct control *control;
+	struct control_server *control;
 	char dir[512];
-	char root[64]; /* temporary directory, removed at teardown */
-	uint64_t kept; /* ID of the request whose reply is deferred */
-	unsigned gone;
+	char root[64];        /* temporary directory, removed at teardown */
+	uint64_t deferred_id; /* ID of the request whose reply is deferred */
+	unsigned disconnects;
 };
 
 struct call {
 	uv_work_t work;
 	const char *dir;
-	const char *verb;
+	const char *command;
 	const char *arg;
 	int timeout_ms;
 	enum status st;
-	struct control_answer answer;
+	struct control_result reply;
 };
 
-static void on_request(void *arg, uint64_t id, const char *verb, const char *const *args,
+static void on_request(void *arg, uint64_t id, const char *command, const char *const *args,
                        size_t n_args)
 {
 	struct fixture *f = arg;
 
-	if (strcmp(verb, "echo") == 0)
+	if (strcmp(command, "echo") == 0)
 		control_reply_text(f->control, id, 3, n_args > 0 ? args[0] : "nothing", "said so");
 	else
-		f->kept = id;
+		f->deferred_id = id;
 }
 
-static void on_gone(void *arg, uint64_t id)
+static void on_disconnect(void *arg, uint64_t id)
 {
 	struct fixture *f = arg;
 
-	assert_int_equal(id, f->kept);
-	f->gone++;
+	assert_int_equal(id, f->deferred_id);
+	f->disconnects++;
 	uv_stop(&f->loop);
 }
 
 static void open_control(struct fixture *f)
 {
-	const struct control_ops ops = {f, on_request, on_gone};
-	char why[256];
+	const struct control_server_ops ops = {f, on_request, on_disconnect};
+	char reason[256];
 
-	assert_int_equal(control_open(&f->loop, f->dir, &ops, &f->control, why, sizeof why), ST_OK);
+	assert_int_equal(
+	    control_server_open(&f->loop, f->dir, &ops, &f->control, reason, sizeof reason), ST_OK);
 }
 
-static void set_up(struct fixture *f, const char *below)
+static void set_up(struct fixture *f, const char *subdir)
 {
 	memset(f, 0, sizeof *f);
 	(void)snprintf(f->root, sizeof f->root, "/tmp/erlmcp-control-XXXXXX");
 	assert_non_null(mkdtemp(f->root));
-	(void)snprintf(f->dir, sizeof f->dir, "%s%s", f->root, below);
-	if (below[0] != '\0')
+	(void)snprintf(f->dir, sizeof f->dir, "%s%s", f->root, subdir);
+	if (subdir[0] != '\0')
 		assert_int_equal(mkdir(f->dir, 0700), 0);
 	assert_int_equal(uv_loop_init(&f->loop), 0);
 }
 
-static void closed(void *arg)
+static void on_closed(void *arg)
 {
 	*(bool *)arg = true;
 }
@@ -80,10 +81,10 @@ static void tear_down(struct fixture *f)
 	bool done = false;
 
 	if (f->control != NULL) {
-		control_close(f->control, closed, &done);
+		control_server_close(f->control, on_closed, &done);
 		assert_int_equal(uv_run(&f->loop, UV_RUN_DEFAULT), 0);
 		assert_true(done);
-		control_free(f->control);
+		control_server_free(f->control);
 	}
 	assert_int_equal(uv_loop_close(&f->loop), 0);
 	if (strcmp(f->dir, f->root) != 0)
@@ -91,50 +92,51 @@ static void tear_down(struct fixture *f)
 	assert_int_equal(rmdir(f->root), 0);
 }
 
-static void work(uv_work_t *w)
+static void run_call(uv_work_t *w)
 {
 	struct call *call = w->data;
-	const struct control_request request = {call->dir, call->verb, &call->arg,
+	const struct control_request request = {call->dir, call->command, &call->arg,
 	                                        call->arg == NULL ? 0 : 1, call->timeout_ms};
 
-	call->st = control_call(&request, &call->answer);
+	call->st = control_call(&request, &call->reply);
 }
 
-static void worked(uv_work_t *w, int status)
+static void on_call_done(uv_work_t *w, int status)
 {
 	(void)status;
 	uv_stop(w->loop);
 }
 
-static struct call *ask(struct fixture *f, const char *verb, const char *arg, int timeout_ms)
+static struct call *start_call(struct fixture *f, const char *command, const char *arg,
+                               int timeout_ms)
 {
 	struct call *call = calloc(1, sizeof *call);
 
 	assert_non_null(call);
 	call->work.data = call;
 	call->dir = f->dir;
-	call->verb = verb;
+	call->command = command;
 	call->arg = arg;
 	call->timeout_ms = timeout_ms;
-	assert_int_equal(uv_queue_work(&f->loop, &call->work, work, worked), 0);
+	assert_int_equal(uv_queue_work(&f->loop, &call->work, run_call, on_call_done), 0);
 	return call;
 }
 
 static void assert_echo(struct fixture *f, const char *arg)
 {
-	struct call *call = ask(f, "echo", arg, 20000);
+	struct call *call = start_call(f, "echo", arg, 20000);
 
 	(void)uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(call->st, ST_OK);
-	assert_int_equal(call->answer.exit_code, 3);
-	assert_string_equal((const char *)call->answer.out.base, arg);
-	assert_string_equal((const char *)call->answer.err.base, "said so");
-	buf_close(&call->answer.out);
-	buf_close(&call->answer.err);
+	assert_int_equal(call->reply.exit_code, 3);
+	assert_string_equal((const char *)call->reply.out.base, arg);
+	assert_string_equal((const char *)call->reply.err.base, "said so");
+	buf_close(&call->reply.out);
+	buf_close(&call->reply.err);
 	free(call);
 }
 
-TEST(a_request_gets_its_reply_on_a_socket_of_the_owner_alone)
+TEST(request_is_served_on_owner_only_socket)
 {
 	struct fixture f;
 	struct stat info;
@@ -149,7 +151,7 @@ TEST(a_request_gets_its_reply_on_a_socket_of_the_owner_alone)
 	tear_down(&f);
 }
 
-TEST(a_large_request_and_reply_pass)
+TEST(large_request_and_reply_are_delivered)
 {
 	const size_t len = 900000;
 	char *text = malloc(len + 1);
@@ -165,31 +167,31 @@ TEST(a_large_request_and_reply_pass)
 	tear_down(&f);
 }
 
-TEST(a_path_too_long_for_a_socket_address_works_too)
+TEST(path_longer_than_sun_path_is_supported)
 {
-	char below[210];
+	char subdir[210];
 	struct fixture f;
 
-	memset(below, 'd', sizeof below);
-	below[0] = '/';
-	below[sizeof below - 1] = '\0';
-	set_up(&f, below);
+	memset(subdir, 'd', sizeof subdir);
+	subdir[0] = '/';
+	subdir[sizeof subdir - 1] = '\0';
+	set_up(&f, subdir);
 	open_control(&f);
 	assert_echo(&f, "far away");
 	tear_down(&f);
 }
 
-TEST(an_asker_that_gives_up_is_reported_and_its_reply_dropped)
+TEST(client_disconnect_is_reported_and_reply_dropped)
 {
 	struct fixture f;
 	struct call *call;
 
 	set_up(&f, "");
 	open_control(&f);
-	call = ask(&f, "wait", NULL, 50);
-	while (f.gone == 0)
+	call = start_call(&f, "wait", NULL, 50);
+	while (f.disconnects == 0)
 		(void)uv_run(&f.loop, UV_RUN_DEFAULT);
-	control_reply_text(f.control, f.kept, 0, "too late", NULL);
+	control_reply_text(f.control, f.deferred_id, 0, "too late", NULL);
 	while (uv_run(&f.loop, UV_RUN_NOWAIT) != 0 && call->st == ST_OK)
 		;
 	assert_int_equal(call->st, ST_TIMEOUT);
@@ -197,46 +199,47 @@ TEST(an_asker_that_gives_up_is_reported_and_its_reply_dropped)
 	free(call);
 }
 
-TEST(a_node_that_is_not_there_is_told_from_one_that_is_dead)
+TEST(missing_socket_is_distinguished_from_stale_socket)
 {
 	const struct control_request request = {"/tmp/erlmcp-no-such-directory", "ping", NULL, 0,
 	                                        100};
-	struct control_answer answer;
+	struct control_result reply;
 	struct sockaddr_un sa = {.sun_family = AF_UNIX};
 	struct fixture f;
 	struct control_request stale = request;
 	int fd;
 
-	assert_int_equal(control_call(&request, &answer), ST_NOT_FOUND);
+	assert_int_equal(control_call(&request, &reply), ST_NOT_FOUND);
 	set_up(&f, "");
 	(void)snprintf(sa.sun_path, sizeof sa.sun_path, "%.90s/control.sock", f.dir);
 	fd = socket(AF_UNIX, SOCK_STREAM, 0);
 	assert_int_equal(bind(fd, (struct sockaddr *)&sa, sizeof sa), 0);
 	close(fd);
 	stale.data_dir = f.dir;
-	assert_int_equal(control_call(&stale, &answer), ST_REFUSED);
+	assert_int_equal(control_call(&stale, &reply), ST_REFUSED);
 	/* A stale socket file is replaced. */
 	open_control(&f);
 	assert_echo(&f, "again");
 	tear_down(&f);
 }
 
-TEST(a_living_node_keeps_its_directory)
+TEST(socket_of_running_node_is_not_replaced)
 {
-	const struct control_ops ops = {NULL, on_request, NULL};
-	struct control *second;
+	const struct control_server_ops ops = {NULL, on_request, NULL};
+	struct control_server *second;
 	struct fixture f;
-	char why[256];
+	char reason[256];
 
 	set_up(&f, "");
 	open_control(&f);
-	assert_int_equal(control_open(&f.loop, f.dir, &ops, &second, why, sizeof why), ST_EXISTS);
-	assert_non_null(strstr(why, "another node answers"));
+	assert_int_equal(control_server_open(&f.loop, f.dir, &ops, &second, reason, sizeof reason),
+	                 ST_EXISTS);
+	assert_non_null(strstr(reason, "another node answers"));
 	assert_echo(&f, "still here");
 	tear_down(&f);
 }
 
-TEST(garbage_is_answered_with_words_and_hurts_nobody)
+TEST(malformed_request_gets_error_reply)
 {
 	static const uint8_t bad[] = {0, 0, 0, 2, 9, 9};
 	struct sockaddr_un sa = {.sun_family = AF_UNIX};
@@ -261,7 +264,7 @@ TEST(garbage_is_answered_with_words_and_hurts_nobody)
 	tear_down(&f);
 }
 
-TEST(a_crowd_of_silent_clients_locks_nobody_out)
+TEST(idle_clients_do_not_block_new_clients)
 {
 	struct sockaddr_un sa = {.sun_family = AF_UNIX};
 	int fds[CONTROL_CLIENTS_MAX + 4];
@@ -284,14 +287,14 @@ TEST(a_crowd_of_silent_clients_locks_nobody_out)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_request_gets_its_reply_on_a_socket_of_the_owner_alone),
-	    cmocka_unit_test(a_large_request_and_reply_pass),
-	    cmocka_unit_test(a_path_too_long_for_a_socket_address_works_too),
-	    cmocka_unit_test(an_asker_that_gives_up_is_reported_and_its_reply_dropped),
-	    cmocka_unit_test(a_node_that_is_not_there_is_told_from_one_that_is_dead),
-	    cmocka_unit_test(a_living_node_keeps_its_directory),
-	    cmocka_unit_test(garbage_is_answered_with_words_and_hurts_nobody),
-	    cmocka_unit_test(a_crowd_of_silent_clients_locks_nobody_out),
+	    cmocka_unit_test(request_is_served_on_owner_only_socket),
+	    cmocka_unit_test(large_request_and_reply_are_delivered),
+	    cmocka_unit_test(path_longer_than_sun_path_is_supported),
+	    cmocka_unit_test(client_disconnect_is_reported_and_reply_dropped),
+	    cmocka_unit_test(missing_socket_is_distinguished_from_stale_socket),
+	    cmocka_unit_test(socket_of_running_node_is_not_replaced),
+	    cmocka_unit_test(malformed_request_gets_error_reply),
+	    cmocka_unit_test(idle_clients_do_not_block_new_clients),
 	};
 
 	return RUN_TESTS(tests);

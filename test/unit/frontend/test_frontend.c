@@ -16,48 +16,49 @@
 #include "frontend/probes.h"
 #include "testing.h"
 
-enum { APPENDS = 10000, LOOKS = 10 };
+enum { APPENDS = 10000, CLOCK_READS = 10 };
 
 /* Written by the HTTP thread, and read by the test only after that thread has exited. */
-static struct state_call calls[APPENDS];
-static unsigned told;
+static struct state_write calls[APPENDS];
+static unsigned n_completed;
 
-static void on_told(struct state_call *c, enum status st, const struct store_answer *answer)
+static void on_append_done(struct state_write *c, enum status st, const struct store_reply *reply)
 {
 	(void)c;
-	(void)answer;
+	(void)reply;
 	assert(st != ST_OK);
-	told++;
+	n_completed++;
 }
 
 /* Route handler that queues APPENDS appends to one stream. Each waits for the previous one. */
 static void append_all(struct frontend *f, uint64_t connection, const struct http_request *q)
 {
-	struct http_answer done = {.code = 204};
+	struct http_response done = {.code = 204};
 
 	(void)q;
 	for (unsigned i = 0; i < APPENDS; i++) {
-		calls[i].done = on_told;
+		calls[i].done = on_append_done;
 		state_append(frontend_state(f), &calls[i], 1, 0,
 		             (struct bytes_view){(const uint8_t *)"x", 1});
 	}
-	frontend_answer(f, connection, &done);
+	frontend_respond(f, connection, &done);
 }
 
 static const struct route routes[] = {
-    PROBE_ROUTES, {"/append", NULL, 1U << VERB_GET, {0}, append_all, NULL}, {.path = NULL}};
+    PROBE_ROUTES, {"/append", NULL, 1U << HTTP_METHOD_GET, {0}, append_all, NULL}, {.path = NULL}};
 
 static atomic_int_fast64_t time_us;
-static atomic_uint looks;
+static atomic_uint clock_reads;
 
-static int64_t now(void *arg)
+static int64_t fake_clock(void *arg)
 {
 	(void)arg;
-	atomic_fetch_add(&looks, 1);
+	atomic_fetch_add(&clock_reads, 1);
 	return atomic_load(&time_us);
 }
 
-static uint64_t on_page(void *arg, uint32_t page, const uint8_t *bytes, size_t len, struct buf *ret)
+static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
+                                struct buf *ret)
 {
 	(void)arg;
 	(void)page;
@@ -67,11 +68,11 @@ static uint64_t on_page(void *arg, uint32_t page, const uint8_t *bytes, size_t l
 	return 200;
 }
 
-static uint64_t on_page_alone(void *arg, uint32_t page, int64_t still_us, struct buf *ret)
+static uint64_t on_status_stalled(void *arg, uint32_t page, int64_t stall_us, struct buf *ret)
 {
 	(void)arg;
 	(void)page;
-	(void)still_us;
+	(void)stall_us;
 	buf_printf(ret, "standing still\n");
 	return 503;
 }
@@ -89,40 +90,42 @@ static uint16_t free_port(void)
 	return ntohs(a.sin_port);
 }
 
-struct scene {
-	struct one one;
+struct fixture {
+	struct core_fixture replica;
 	struct state *state;
 	struct frontend *frontend;
 	uv_loop_t loop;
 	uint16_t port;
 };
 
-static void scene_open(struct scene *s)
+static void fixture_open(struct fixture *s)
 {
-	const struct frontend_ops ops = {
-	    .page = on_page, .page_alone = on_page_alone, .now_us = now, .wall_ms = now};
+	const struct frontend_ops ops = {.render_page = on_status_query,
+	                                 .render_fallback_page = on_status_stalled,
+	                                 .now_us = fake_clock,
+	                                 .wall_ms = fake_clock};
 	const struct frontend_config config = {
 	    .routes = routes,
-	    .http = {.interface = "127.0.0.1", .port = free_port(), .connections = 8}};
+	    .http = {.interface = "127.0.0.1", .port = free_port(), .max_connections = 8}};
 
-	(void)open_one(&s->one);
+	(void)core_fixture_open(&s->replica);
 	assert_int_equal(uv_loop_init(&s->loop), 0);
-	assert_int_equal(state_new(s->one.core, 1, &s->state), ST_OK);
+	assert_int_equal(state_new(s->replica.core, 1, &s->state), ST_OK);
 	assert_int_equal(frontend_open(&s->loop, &config, &ops, s->state, &s->frontend), ST_OK);
 	s->port = config.http.port;
 }
 
-static void scene_close(struct scene *s)
+static void fixture_close(struct fixture *s)
 {
 	assert_true(frontend_close(s->frontend));
 	assert_int_equal(uv_run(&s->loop, UV_RUN_DEFAULT), 0);
 	assert_int_equal(uv_loop_close(&s->loop), 0);
 	frontend_free(s->frontend);
-	close_one(&s->one);
+	core_fixture_close(&s->replica);
 	state_free(s->state);
 }
 
-static int ask(const struct scene *s, const char *path)
+static int send_get(const struct fixture *s, const char *path)
 {
 	const struct sockaddr_in a = {.sin_family = AF_INET,
 	                              .sin_port = htons(s->port),
@@ -136,55 +139,55 @@ static int ask(const struct scene *s, const char *path)
 	return fd;
 }
 
-static void hear(int fd, const char *wanted)
+static void expect_response(int fd, const char *prefix)
 {
 	char text[128];
 
-	assert_true(recv(fd, text, sizeof text, 0) > (ssize_t)strlen(wanted));
-	assert_memory_equal(text, wanted, strlen(wanted));
+	assert_true(recv(fd, text, sizeof text, 0) > (ssize_t)strlen(prefix));
+	assert_memory_equal(text, prefix, strlen(prefix));
 	close(fd);
 }
 
-static void await_looks(void)
+static void await_clock_reads(void)
 {
-	atomic_store(&looks, 0);
-	while (atomic_load(&looks) < LOOKS)
+	atomic_store(&clock_reads, 0);
+	while (atomic_load(&clock_reads) < CLOCK_READS)
 		(void)sched_yield();
 }
 
-TEST(all_appends_that_wait_are_told_when_it_ends)
+TEST(pending_appends_complete_at_shutdown)
 {
-	struct scene s;
+	struct fixture s;
 
-	scene_open(&s);
-	hear(ask(&s, "/append"), "HTTP/1.1 204");
-	scene_close(&s);
-	assert_int_equal(told, APPENDS);
+	fixture_open(&s);
+	expect_response(send_get(&s, "/append"), "HTTP/1.1 204");
+	fixture_close(&s);
+	assert_int_equal(n_completed, APPENDS);
 }
 
-TEST(a_node_whose_loop_turns_answers_itself_however_long_it_takes)
+TEST(probe_waits_for_slow_replica_that_is_not_stalled)
 {
-	struct scene s;
+	struct fixture s;
 	char byte;
 	int fd;
 
-	scene_open(&s);
-	frontend_turned(s.frontend, INT64_MAX / 2);
-	fd = ask(&s, "/readyz");
-	await_looks();
+	fixture_open(&s);
+	frontend_replica_tick(s.frontend, INT64_MAX / 2);
+	fd = send_get(&s, "/readyz");
+	await_clock_reads();
 	atomic_fetch_add(&time_us, (int64_t)1000 * MS);
-	await_looks();
+	await_clock_reads();
 	while (recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) != 1)
 		(void)uv_run(&s.loop, UV_RUN_NOWAIT);
-	hear(fd, "HTTP/1.1 200");
-	scene_close(&s);
+	expect_response(fd, "HTTP/1.1 200");
+	fixture_close(&s);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(all_appends_that_wait_are_told_when_it_ends),
-	    cmocka_unit_test(a_node_whose_loop_turns_answers_itself_however_long_it_takes),
+	    cmocka_unit_test(pending_appends_complete_at_shutdown),
+	    cmocka_unit_test(probe_waits_for_slow_replica_that_is_not_stalled),
 	};
 
 	return RUN_TESTS(tests);

@@ -24,12 +24,12 @@ static void put_key(struct buf *b, const char *name, const void *value, size_t l
 	buf_u64(b, 7);
 }
 
-TEST(where_a_server_lives_is_known_without_asking_again)
+TEST(session_read_includes_upstream_placement)
 {
-	const struct provider_memory memory = {.name = "files"};
-	const struct provider files = {.memory = &memory};
+	const struct provider_affinity affinity = {.name = "files"};
+	const struct provider files = {.affinity = &affinity};
 	const struct session_id id = {{1}};
-	struct port_session session = {
+	struct ipc_session session = {
 	    .protocol = view("2025-11-25"), .capabilities = view("{}"), .principal = view("")};
 	const uint64_t process = 42;
 	struct mcp_session s;
@@ -37,20 +37,20 @@ TEST(where_a_server_lives_is_known_without_asking_again)
 
 	buf_init(&keys, SIZE_MAX);
 	put_key(&keys, MCP_KEY_LEVEL, "\4", 1);
-	put_key(&keys, MCP_KEY_PLACE "files", &process, sizeof process);
+	put_key(&keys, MCP_KEY_PLACEMENT "files", &process, sizeof process);
 	buf_u8(&keys, 0);
 	assert_int_equal(buf_status(&keys), ST_OK);
 	session.keys = cursor_of(keys.base, keys.len);
-	assert_true(mcp_read_session(&id, session, "", &s));
-	assert_int_equal(s.level, 4);
-	assert_int_equal(placement_known(session, &files), process);
+	assert_true(mcp_session_decode(&id, session, "", &s));
+	assert_int_equal(s.log_level, 4);
+	assert_int_equal(placement_stored_owner(session, &files), process);
 	buf_close(&keys);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(where_a_server_lives_is_known_without_asking_again),
+	    cmocka_unit_test(session_read_includes_upstream_placement),
 	};
 
 	return RUN_TESTS(tests);

@@ -13,54 +13,54 @@
 #define SECOND ((int64_t)1000000)
 
 /* An HTTP connection under test, with a trace that has one line per request or response. */
-struct scene {
+struct conn_fixture {
 	struct http_conn c;
 	int64_t now_us;
-	struct http_terms terms;
+	struct http_request_limits limits;
 	bool hold; /* leave requests pending */
 	struct buf trace;
 };
 
-static inline void scene_open(struct scene *s)
+static inline void conn_fixture_open(struct conn_fixture *s)
 {
 	memset(s, 0, sizeof *s);
-	s->terms = (struct http_terms){1 << 20, true};
+	s->limits = (struct http_request_limits){1 << 20, true};
 	http_conn_init(&s->c, 0);
 	buf_init(&s->trace, 1 << 20);
 }
 
-static inline void scene_close(struct scene *s)
+static inline void conn_fixture_close(struct conn_fixture *s)
 {
 	http_conn_close(&s->c);
 	buf_close(&s->trace);
 }
 
 /* Return the number of output bytes waiting to be sent. */
-static inline size_t out_len(const struct scene *s)
+static inline size_t out_len(const struct conn_fixture *s)
 {
 	size_t len;
 
-	(void)http_conn_out(&s->c, &len);
+	(void)http_conn_pending_output(&s->c, &len);
 	return len;
 }
 
 /* Assert that the pending output equals `want`, and mark it as sent. */
-static inline void assert_out(struct scene *s, const char *want)
+static inline void assert_out(struct conn_fixture *s, const char *want)
 {
 	const size_t len = out_len(s);
 
 	assert_int_equal(len, strlen(want));
 	if (len == 0)
 		return;
-	assert_memory_equal(http_conn_out(&s->c, &(size_t){0}), want, len);
-	http_conn_sent(&s->c, s->now_us, len);
+	assert_memory_equal(http_conn_pending_output(&s->c, &(size_t){0}), want, len);
+	http_conn_consume_output(&s->c, s->now_us, len);
 }
 
 /* Append the status code of each pending response to the trace, and mark all output as sent. */
-static inline void take_out(struct scene *s)
+static inline void drain_output(struct conn_fixture *s)
 {
 	size_t left;
-	const char *at = (const char *)http_conn_out(&s->c, &left);
+	const char *at = (const char *)http_conn_pending_output(&s->c, &left);
 
 	while (at != NULL && left >= 9 && memcmp(at, "HTTP/1.1 ", 9) == 0) {
 		const char *end = memmem(at, left, "\r\n\r\n", 4);
@@ -81,22 +81,22 @@ static inline void take_out(struct scene *s)
 	}
 	assert_int_equal(left, 0);
 	if (out_len(s) > 0)
-		http_conn_sent(&s->c, s->now_us, out_len(s));
+		http_conn_consume_output(&s->c, s->now_us, out_len(s));
 }
 
 /* Accept and return the next request, regardless of its path. Returns NULL if no complete request
  * is available. */
-static inline const struct http_request *next_request(struct scene *s)
+static inline const struct http_request *next_request(struct conn_fixture *s)
 {
-	if (http_conn_next(&s->c, s->now_us) == HTTP_CONN_DECIDE)
-		http_conn_accept(&s->c, s->now_us, &s->terms);
-	return http_conn_next(&s->c, s->now_us) == HTTP_CONN_ASKED ? s->c.request : NULL;
+	if (http_conn_advance(&s->c, s->now_us) == HTTP_CONN_HEAD_DONE)
+		http_conn_accept_body(&s->c, s->now_us, &s->limits);
+	return http_conn_advance(&s->c, s->now_us) == HTTP_CONN_HANDLING ? s->c.request : NULL;
 }
 
 /* Trace each complete request and respond with 200 unless s->hold is set, then drain the output. */
-static inline void answer(struct scene *s)
+static inline void serve_requests(struct conn_fixture *s)
 {
-	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
+	const struct http_response a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
 	const struct http_request *q;
 
 	while ((q = next_request(s)) != NULL) {
@@ -104,34 +104,34 @@ static inline void answer(struct scene *s)
 		           (int)q->body_len, q->body_len > 0 ? (const char *)q->body : "");
 		if (s->hold)
 			break;
-		http_conn_answer(&s->c, s->now_us, &a);
+		http_conn_respond(&s->c, s->now_us, &a);
 	}
-	take_out(s);
+	drain_output(s);
 }
 
 /* Feed len bytes to the connection in pieces of `step` bytes, serving requests after each piece. */
-static inline void send_bytes(struct scene *s, const char *bytes, size_t len, size_t step)
+static inline void send_bytes(struct conn_fixture *s, const char *bytes, size_t len, size_t step)
 {
 	for (size_t at = 0; at < len; at += step) {
-		http_conn_take(&s->c, s->now_us, (const uint8_t *)bytes + at,
+		http_conn_feed(&s->c, s->now_us, (const uint8_t *)bytes + at,
 		               len - at < step ? len - at : step);
-		answer(s);
+		serve_requests(s);
 	}
 }
 
-static inline void send_text(struct scene *s, const char *text)
+static inline void send_text(struct conn_fixture *s, const char *text)
 {
 	send_bytes(s, text, strlen(text), strlen(text));
 }
 
 /* Feed text to the connection as received input, without handling any requests. */
-static inline void take_text(struct scene *s, const char *text)
+static inline void feed_text(struct conn_fixture *s, const char *text)
 {
-	http_conn_take(&s->c, s->now_us, (const uint8_t *)text, strlen(text));
+	http_conn_feed(&s->c, s->now_us, (const uint8_t *)text, strlen(text));
 }
 
 /* Assert that the trace equals `want`, and clear it. */
-static inline void assert_trace(struct scene *s, const char *want)
+static inline void assert_trace(struct conn_fixture *s, const char *want)
 {
 	assert_string_equal(s->trace.len == 0 ? "" : buf_text(&s->trace), want);
 	buf_reset(&s->trace);

@@ -17,7 +17,7 @@ static const struct {
     {"", false},
 };
 
-TEST(who_waits_for_a_leader_is_ready)
+TEST(backend_waiting_for_leader_counts_as_ready)
 {
 	for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++)
 		assert_int_equal(balance_is_ready(checks[i].answer, strlen(checks[i].answer)),
@@ -25,44 +25,44 @@ TEST(who_waits_for_a_leader_is_ready)
 	assert_false(balance_is_ready(NULL, 0));
 }
 
-TEST(requests_go_in_turns_to_those_who_serve)
+TEST(ready_backends_are_selected_round_robin)
 {
-	struct balance b = {.n = 3, .serves = {true, false, true}};
+	struct balance b = {.n_servers = 3, .healthy = {true, false, true}};
 
 	for (unsigned i = 0; i < 4; i++) {
 		uint32_t tried = 0;
 
-		assert_int_equal(balance_next(&b, &tried), i % 2 == 0 ? 2 : 0);
+		assert_int_equal(balance_next_server(&b, &tried), i % 2 == 0 ? 2 : 0);
 	}
 }
 
-TEST(a_request_goes_to_each_server_once_before_it_rests)
+TEST(each_backend_is_tried_once_before_backoff)
 {
-	struct balance b = {.n = 3, .serves = {true, true, true}};
+	struct balance b = {.n_servers = 3, .healthy = {true, true, true}};
 	uint32_t tried = 0;
 
-	assert_int_equal(balance_next(&b, &tried), 1);
-	assert_int_equal(balance_next(&b, &tried), 2);
-	b.serves[0] = false;
-	assert_int_equal(balance_next(&b, &tried), b.n);
-	assert_int_equal(balance_next(&b, &tried), 1);
+	assert_int_equal(balance_next_server(&b, &tried), 1);
+	assert_int_equal(balance_next_server(&b, &tried), 2);
+	b.healthy[0] = false;
+	assert_int_equal(balance_next_server(&b, &tried), b.n_servers);
+	assert_int_equal(balance_next_server(&b, &tried), 1);
 }
 
-TEST(when_nobody_serves_anybody_may)
+TEST(all_backends_are_tried_when_none_is_ready)
 {
-	struct balance b = {.n = 2};
+	struct balance b = {.n_servers = 2};
 	uint32_t tried = 0;
 
-	assert_int_equal(balance_next(&b, &tried), 1);
-	assert_int_equal(balance_next(&b, &tried), 0);
-	assert_int_equal(balance_next(&b, &tried), 2);
+	assert_int_equal(balance_next_server(&b, &tried), 1);
+	assert_int_equal(balance_next_server(&b, &tried), 0);
+	assert_int_equal(balance_next_server(&b, &tried), 2);
 }
 
-TEST(only_a_503_is_tried_elsewhere)
+TEST(only_503_is_retried_on_another_backend)
 {
-	assert_true(balance_is_refusal("HTTP/1.1 503 Service", 20));
-	assert_false(balance_is_refusal("HTTP/1.1 500 Intern", 19));
-	assert_false(balance_is_refusal("HTTP/1.1 50", 11));
+	assert_true(balance_should_retry("HTTP/1.1 503 Service", 20));
+	assert_false(balance_should_retry("HTTP/1.1 500 Intern", 19));
+	assert_false(balance_should_retry("HTTP/1.1 50", 11));
 }
 
 static const struct {
@@ -81,35 +81,35 @@ static const struct {
      "Connection: close\r\n\r\nx"},
 };
 
-TEST(a_server_gets_the_request_alone_on_its_connection_and_with_a_key)
+TEST(forwarded_request_has_connection_close_and_idempotency_key)
 {
 	for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
 		const struct http_request *r;
-		struct scene s;
+		struct conn_fixture s;
 		struct buf b;
 
-		scene_open(&s);
+		conn_fixture_open(&s);
 		buf_init(&b, 4096);
-		http_conn_take(&s.c, 0, (const uint8_t *)requests[i].sent,
+		http_conn_feed(&s.c, 0, (const uint8_t *)requests[i].sent,
 		               strlen(requests[i].sent));
 		r = next_request(&s);
 		assert_non_null(r);
-		balance_request_put(&b, r, "k");
+		balance_encode_request(&b, r, "k");
 		assert_string_equal(buf_text(&b), requests[i].want);
 		buf_close(&b);
-		scene_close(&s);
+		conn_fixture_close(&s);
 	}
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(who_waits_for_a_leader_is_ready),
-	    cmocka_unit_test(requests_go_in_turns_to_those_who_serve),
-	    cmocka_unit_test(a_request_goes_to_each_server_once_before_it_rests),
-	    cmocka_unit_test(when_nobody_serves_anybody_may),
-	    cmocka_unit_test(only_a_503_is_tried_elsewhere),
-	    cmocka_unit_test(a_server_gets_the_request_alone_on_its_connection_and_with_a_key),
+	    cmocka_unit_test(backend_waiting_for_leader_counts_as_ready),
+	    cmocka_unit_test(ready_backends_are_selected_round_robin),
+	    cmocka_unit_test(each_backend_is_tried_once_before_backoff),
+	    cmocka_unit_test(all_backends_are_tried_when_none_is_ready),
+	    cmocka_unit_test(only_503_is_retried_on_another_backend),
+	    cmocka_unit_test(forwarded_request_has_connection_close_and_idempotency_key),
 	};
 
 	return RUN_TESTS(tests);

@@ -3,7 +3,7 @@
 static const struct {
 	const char *sent;
 	const char *trace;
-} stories[] = {
+} cases[] = {
     {"GET /a HTTP/1.1\r\n" HOST "\r\n", "> /a []\n< 200\n"},
     {"GET /a HTTP/1.1\r\n" HOST "\r\nHEAD /b HTTP/1.1\r\n" HOST "\r\n",
      "> /a []\n< 200\n> /b []\n< 200\n"},
@@ -31,42 +31,42 @@ static const struct {
      "> /a []\n< 200\n< 505 close\n"},
 };
 
-TEST(what_is_sent_gets_the_same_answers_in_whatever_pieces_it_comes)
+TEST(responses_are_independent_of_read_size)
 {
-	for (size_t i = 0; i < sizeof stories / sizeof stories[0]; i++) {
-		const size_t len = strlen(stories[i].sent);
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		const size_t len = strlen(cases[i].sent);
 
 		for (size_t step = 1; step <= len; step += step < 8 ? 1 : len - step + 1) {
-			struct scene s;
+			struct conn_fixture s;
 
-			scene_open(&s);
-			send_bytes(&s, stories[i].sent, len, step);
-			take_out(&s);
-			if (strcmp(buf_text(&s.trace), stories[i].trace) != 0)
+			conn_fixture_open(&s);
+			send_bytes(&s, cases[i].sent, len, step);
+			drain_output(&s);
+			if (strcmp(buf_text(&s.trace), cases[i].trace) != 0)
 				fail_msg("story %zu in pieces of %zu: %s", i, step,
 				         buf_text(&s.trace));
-			scene_close(&s);
+			conn_fixture_close(&s);
 		}
 	}
 }
 
-TEST(head_has_no_body_but_tells_its_length)
+TEST(head_response_has_content_length_but_no_body)
 {
 	static const struct http_field fields[] = {{"X", "y"}, {NULL, NULL}};
-	const struct http_answer a = {200, "text/plain", fields, "yes\n", 4, 784111777, false};
-	struct scene s;
+	const struct http_response a = {200, "text/plain", fields, "yes\n", 4, 784111777, false};
+	struct conn_fixture s;
 
-	scene_open(&s);
+	conn_fixture_open(&s);
 	s.hold = true;
 	send_text(&s, "HEAD /a HTTP/1.1\r\n" HOST "\r\n");
-	http_conn_answer(&s.c, 0, &a);
+	http_conn_respond(&s.c, 0, &a);
 	assert_out(&s, "HTTP/1.1 200 OK\r\nDate: Sun, 06 Nov 1994 08:49:37 GMT\r\n"
 	               "Content-Type: text/plain\r\nContent-Length: 4\r\n"
 	               "Cache-Control: no-store\r\nX: y\r\n\r\n");
-	scene_close(&s);
+	conn_fixture_close(&s);
 }
 
-TEST(dates_are_right_over_leap_years)
+TEST(date_header_handles_leap_years)
 {
 	static const struct {
 		int64_t wall_s;
@@ -81,330 +81,329 @@ TEST(dates_are_right_over_leap_years)
 	};
 
 	for (size_t i = 0; i < sizeof dates / sizeof dates[0]; i++) {
-		const struct http_answer a = {200, "text/plain",    NULL, "",
-		                              0,   dates[i].wall_s, false};
+		const struct http_response a = {200, "text/plain",    NULL, "",
+		                                0,   dates[i].wall_s, false};
 		struct buf b;
 
 		buf_init(&b, 4096);
-		http_answer_put(&b, &a, false, true);
+		http_encode_response(&b, &a, false, true);
 		assert_non_null(strstr(buf_text(&b), dates[i].date));
 		buf_close(&b);
 	}
 }
 
-TEST(who_waits_to_be_asked_for_the_body_is_asked)
+TEST(expect_header_gets_100_continue)
 {
-	struct scene s;
+	struct conn_fixture s;
 
-	scene_open(&s);
+	conn_fixture_open(&s);
 	send_text(&s,
 	          "POST /p HTTP/1.1\r\n" HOST "Expect: 100-continue\r\nContent-Length: 2\r\n\r\n");
 	assert_trace(&s, "< 100\n");
 	send_text(&s, "ok");
 	assert_trace(&s, "> /p [ok]\n< 200\n");
-	scene_close(&s);
+	conn_fixture_close(&s);
 }
 
-TEST(a_head_that_comes_too_slowly_is_answered_and_cut_off)
+TEST(slow_headers_time_out_with_408)
 {
-	struct scene s;
+	struct conn_fixture s;
 
-	scene_open(&s);
+	conn_fixture_open(&s);
 	send_text(&s, "GET / HT");
-	for (s.now_us = SECOND; s.now_us < HTTP_HEAD_US; s.now_us += SECOND) {
+	for (s.now_us = SECOND; s.now_us < HTTP_HEAD_TIMEOUT_US; s.now_us += SECOND) {
 		send_text(&s, "T");
 		http_conn_tick(&s.c, s.now_us);
-		take_out(&s);
+		drain_output(&s);
 	}
 	assert_trace(&s, "");
-	http_conn_tick(&s.c, HTTP_HEAD_US);
-	take_out(&s);
+	http_conn_tick(&s.c, HTTP_HEAD_TIMEOUT_US);
+	drain_output(&s);
 	assert_trace(&s, "< 408 close\n");
 	assert_int_equal(s.c.state, HTTP_CONN_DRAIN);
-	http_conn_tick(&s.c, s.now_us + HTTP_DRAIN_US);
+	http_conn_tick(&s.c, s.now_us + HTTP_DRAIN_TIMEOUT_US);
 	assert_int_equal(s.c.state, HTTP_CONN_CLOSED);
-	scene_close(&s);
+	conn_fixture_close(&s);
 }
 
-TEST(a_body_that_comes_too_slowly_is_answered_and_cut_off)
+TEST(slow_body_times_out_with_408)
 {
-	struct scene s;
+	struct conn_fixture s;
 
-	scene_open(&s);
+	conn_fixture_open(&s);
 	send_text(&s, "POST / HTTP/1.1\r\n" HOST "Content-Length: 9\r\n\r\nx");
-	http_conn_tick(&s.c, HTTP_BODY_US - 1);
-	take_out(&s);
+	http_conn_tick(&s.c, HTTP_BODY_TIMEOUT_US - 1);
+	drain_output(&s);
 	assert_trace(&s, "");
-	http_conn_tick(&s.c, HTTP_BODY_US);
-	take_out(&s);
+	http_conn_tick(&s.c, HTTP_BODY_TIMEOUT_US);
+	drain_output(&s);
 	assert_trace(&s, "< 408 close\n");
-	scene_close(&s);
+	conn_fixture_close(&s);
 }
 
-TEST(an_idle_connection_is_closed_without_a_word)
+TEST(idle_connection_is_closed_without_response)
 {
-	struct scene s;
+	struct conn_fixture s;
 
-	scene_open(&s);
+	conn_fixture_open(&s);
 	send_text(&s, "GET /a HTTP/1.1\r\n" HOST "\r\n");
-	http_conn_tick(&s.c, HTTP_IDLE_US - 1);
+	http_conn_tick(&s.c, HTTP_IDLE_TIMEOUT_US - 1);
 	assert_int_equal(s.c.state, HTTP_CONN_HEAD);
-	http_conn_tick(&s.c, HTTP_IDLE_US);
+	http_conn_tick(&s.c, HTTP_IDLE_TIMEOUT_US);
 	assert_int_equal(s.c.state, HTTP_CONN_CLOSED);
 	assert_int_equal(out_len(&s), 0);
-	scene_close(&s);
+	conn_fixture_close(&s);
 }
 
-TEST(a_peer_that_takes_nothing_is_closed)
+TEST(send_timeout_closes_connection)
 {
-	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
-	struct scene s;
+	const struct http_response a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
+	struct conn_fixture s;
 
-	scene_open(&s);
+	conn_fixture_open(&s);
 	s.hold = true;
 	send_text(&s, "GET /a HTTP/1.1\r\n" HOST "\r\n");
-	http_conn_answer(&s.c, SECOND, &a);
-	http_conn_sent(&s.c, 5 * SECOND, 1);
-	http_conn_tick(&s.c, 5 * SECOND + HTTP_SEND_US - 1);
+	http_conn_respond(&s.c, SECOND, &a);
+	http_conn_consume_output(&s.c, 5 * SECOND, 1);
+	http_conn_tick(&s.c, 5 * SECOND + HTTP_SEND_TIMEOUT_US - 1);
 	assert_int_equal(s.c.state, HTTP_CONN_HEAD);
-	http_conn_tick(&s.c, 5 * SECOND + HTTP_SEND_US);
+	http_conn_tick(&s.c, 5 * SECOND + HTTP_SEND_TIMEOUT_US);
 	assert_int_equal(s.c.state, HTTP_CONN_CLOSED);
-	scene_close(&s);
+	conn_fixture_close(&s);
 }
 
-TEST(what_is_sent_ahead_is_bounded)
+TEST(pipelined_input_is_bounded)
 {
 	static char ahead[HTTP_HEAD_MAX];
-	struct scene s;
+	struct conn_fixture s;
 
-	scene_open(&s);
+	conn_fixture_open(&s);
 	s.hold = true;
 	send_text(&s, "GET /a HTTP/1.1\r\n" HOST "\r\n");
-	assert_true(http_conn_reads(&s.c));
-	http_conn_take(&s.c, 0, (const uint8_t *)ahead, sizeof ahead);
-	assert_false(http_conn_reads(&s.c));
-	scene_close(&s);
+	assert_true(http_conn_read_capacity(&s.c));
+	http_conn_feed(&s.c, 0, (const uint8_t *)ahead, sizeof ahead);
+	assert_false(http_conn_read_capacity(&s.c));
+	conn_fixture_close(&s);
 }
 
-TEST(an_end_in_the_middle_of_a_request_closes_and_after_it_lets_the_answer_out)
+TEST(eof_drops_partial_request_but_serves_complete_one)
 {
-	struct scene s;
+	struct conn_fixture s;
 
-	scene_open(&s);
+	conn_fixture_open(&s);
 	send_text(&s, "GET /a HT");
-	http_conn_ended(&s.c);
-	assert_int_equal(http_conn_next(&s.c, 0), HTTP_CONN_CLOSED);
-	scene_close(&s);
+	http_conn_feed_eof(&s.c);
+	assert_int_equal(http_conn_advance(&s.c, 0), HTTP_CONN_CLOSED);
+	conn_fixture_close(&s);
 
-	scene_open(&s);
-	take_text(&s, "GET /a HTTP/1.1\r\n" HOST "\r\nGET");
-	http_conn_ended(&s.c);
-	answer(&s);
+	conn_fixture_open(&s);
+	feed_text(&s, "GET /a HTTP/1.1\r\n" HOST "\r\nGET");
+	http_conn_feed_eof(&s.c);
+	serve_requests(&s);
 	assert_trace(&s, "> /a []\n< 200\n");
-	assert_int_equal(http_conn_next(&s.c, 0), HTTP_CONN_CLOSED);
-	scene_close(&s);
+	assert_int_equal(http_conn_advance(&s.c, 0), HTTP_CONN_CLOSED);
+	conn_fixture_close(&s);
 }
 
-TEST(who_ends_its_side_while_it_is_served_has_left)
+TEST(half_close_aborts_long_running_request)
 {
-	const struct http_answer head = {200, NULL, NULL, NULL, 0, 0, false};
-	struct scene s;
+	const struct http_response head = {200, NULL, NULL, NULL, 0, 0, false};
+	struct conn_fixture s;
 
 	for (unsigned begun = 0; begun < 2; begun++) {
-		scene_open(&s);
+		conn_fixture_open(&s);
 		s.hold = true;
 		send_text(&s, "GET /a HTTP/1.1\r\n" HOST "\r\n");
 		if (begun == 1)
-			http_conn_begin(&s.c, 0, &head);
-		assert_false(http_conn_is_ready(&s.c));
-		http_conn_ended(&s.c);
-		assert_true(http_conn_is_ready(&s.c));
-		assert_int_equal(http_conn_next(&s.c, 0), HTTP_CONN_CLOSED);
-		scene_close(&s);
+			http_conn_begin_stream(&s.c, 0, &head);
+		assert_false(http_conn_can_advance(&s.c));
+		http_conn_feed_eof(&s.c);
+		assert_true(http_conn_can_advance(&s.c));
+		assert_int_equal(http_conn_advance(&s.c, 0), HTTP_CONN_CLOSED);
+		conn_fixture_close(&s);
 	}
 }
 
-TEST(who_only_has_no_more_to_say_gets_a_short_answer)
+TEST(half_close_does_not_abort_short_request)
 {
-	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
-	struct scene s;
+	const struct http_response a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
+	struct conn_fixture s;
 
-	scene_open(&s);
+	conn_fixture_open(&s);
 	s.hold = true;
-	s.terms.is_long = false;
+	s.limits.long_running = false;
 	send_text(&s, "GET /a HTTP/1.1\r\n" HOST "\r\n");
-	http_conn_ended(&s.c);
-	assert_false(http_conn_is_ready(&s.c));
-	assert_int_equal(http_conn_next(&s.c, 0), HTTP_CONN_ASKED);
-	http_conn_answer(&s.c, 0, &a);
-	take_out(&s);
+	http_conn_feed_eof(&s.c);
+	assert_false(http_conn_can_advance(&s.c));
+	assert_int_equal(http_conn_advance(&s.c, 0), HTTP_CONN_HANDLING);
+	http_conn_respond(&s.c, 0, &a);
+	drain_output(&s);
 	assert_trace(&s, "> /a []\n< 200\n");
-	assert_int_equal(http_conn_next(&s.c, 0), HTTP_CONN_CLOSED);
-	scene_close(&s);
+	assert_int_equal(http_conn_advance(&s.c, 0), HTTP_CONN_CLOSED);
+	conn_fixture_close(&s);
 }
 
-TEST(a_body_that_grows_beyond_its_limit_is_refused)
+TEST(oversized_chunked_body_is_rejected)
 {
 	static char chunk[HTTP_READ_MAX / 4];
-	struct scene s;
+	struct conn_fixture s;
 	char line[32];
 
-	scene_open(&s);
+	conn_fixture_open(&s);
 	send_text(&s, "POST /p HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n");
 	memset(chunk, 'x', sizeof chunk);
 	(void)snprintf(line, sizeof line, "%zx\r\n", sizeof chunk);
-	for (size_t all = 0; all <= s.terms.body_max && s.c.state == HTTP_CONN_BODY;
+	for (size_t all = 0; all <= s.limits.body_max && s.c.state == HTTP_CONN_BODY;
 	     all += sizeof chunk) {
 		send_text(&s, line);
 		send_bytes(&s, chunk, sizeof chunk, sizeof chunk);
 		send_text(&s, "\r\n");
 	}
 	assert_trace(&s, "< 413 close\n");
-	scene_close(&s);
+	conn_fixture_close(&s);
 }
 
-TEST(who_does_not_take_answers_gets_no_more_of_them_made)
+TEST(unread_responses_pause_request_processing)
 {
-	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
-	struct scene s;
+	const struct http_response a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
+	struct conn_fixture s;
 	size_t sent = 0;
 
-	scene_open(&s);
+	conn_fixture_open(&s);
 	for (;;) {
-		while (http_conn_reads(&s.c) > 0) {
-			take_text(&s, "GET / HTTP/1.1\r\n" HOST "\r\n");
+		while (http_conn_read_capacity(&s.c) > 0) {
+			feed_text(&s, "GET / HTTP/1.1\r\n" HOST "\r\n");
 			sent++;
 		}
 		if (next_request(&s) == NULL)
 			break;
-		http_conn_answer(&s.c, 0, &a);
+		http_conn_respond(&s.c, 0, &a);
 		assert_true(sent < HTTP_OUT_MAX / sizeof "HTTP/1.1 200");
 	}
 	assert_int_equal(s.c.state, HTTP_CONN_HEAD);
-	assert_in_range(out_len(&s), HTTP_AHEAD_MAX, 2 * HTTP_AHEAD_MAX);
-	http_conn_sent(&s.c, 0, out_len(&s));
+	assert_in_range(out_len(&s), HTTP_OUT_HIGH_WATER, 2 * HTTP_OUT_HIGH_WATER);
+	http_conn_consume_output(&s.c, 0, out_len(&s));
 	assert_non_null(next_request(&s));
-	scene_close(&s);
+	conn_fixture_close(&s);
 }
 
-TEST(a_body_is_refused_before_it_is_sent)
+TEST(request_can_be_rejected_before_body_is_sent)
 {
-	static const struct http_field who[] = {{"WWW-Authenticate", "Bearer"}, {NULL, NULL}};
-	const struct http_answer no = {401, NULL, who, NULL, 0, 0, false};
-	struct scene s;
+	static const struct http_field challenge[] = {{"WWW-Authenticate", "Bearer"}, {NULL, NULL}};
+	const struct http_response rejection = {401, NULL, challenge, NULL, 0, 0, false};
+	struct conn_fixture s;
 
-	scene_open(&s);
-	s.terms.body_max = 9;
+	conn_fixture_open(&s);
+	s.limits.body_max = 9;
 	send_text(&s,
 	          "POST /p HTTP/1.1\r\n" HOST "Expect: 100-continue\r\nContent-Length: 10\r\n\r\n");
 	assert_trace(&s, "< 413 close\n");
-	scene_close(&s);
+	conn_fixture_close(&s);
 
-	scene_open(&s);
-	take_text(&s, "POST /p HTTP/1.1\r\n" HOST "Content-Length: 1\r\n\r\n");
-	assert_int_equal(http_conn_next(&s.c, 0), HTTP_CONN_DECIDE);
-	http_conn_answer(&s.c, 0, &no);
+	conn_fixture_open(&s);
+	feed_text(&s, "POST /p HTTP/1.1\r\n" HOST "Content-Length: 1\r\n\r\n");
+	assert_int_equal(http_conn_advance(&s.c, 0), HTTP_CONN_HEAD_DONE);
+	http_conn_respond(&s.c, 0, &rejection);
 	assert_out(&s, "HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n"
 	               "Cache-Control: no-store\r\nWWW-Authenticate: Bearer\r\n"
 	               "Connection: close\r\n\r\n");
 	/* Further input is read and discarded. */
 	assert_int_equal(s.c.state, HTTP_CONN_DRAIN);
-	assert_int_equal(http_conn_reads(&s.c), HTTP_READ_MAX);
-	scene_close(&s);
+	assert_int_equal(http_conn_read_capacity(&s.c), HTTP_READ_MAX);
+	conn_fixture_close(&s);
 }
 
 /* A rejected request without a body leaves no unread input, so the connection can be reused. */
-TEST(a_connection_outlives_the_refusal_of_a_request_without_a_body)
+TEST(rejecting_bodyless_request_keeps_connection_open)
 {
-	const struct http_answer no = {404, NULL, NULL, NULL, 0, 0, false};
-	struct scene s;
+	const struct http_response rejection = {404, NULL, NULL, NULL, 0, 0, false};
+	struct conn_fixture s;
 
-	scene_open(&s);
-	take_text(&s, "GET /a HTTP/1.1\r\n" HOST "\r\n");
-	assert_int_equal(http_conn_next(&s.c, 0), HTTP_CONN_DECIDE);
-	http_conn_answer(&s.c, 0, &no);
-	take_out(&s);
+	conn_fixture_open(&s);
+	feed_text(&s, "GET /a HTTP/1.1\r\n" HOST "\r\n");
+	assert_int_equal(http_conn_advance(&s.c, 0), HTTP_CONN_HEAD_DONE);
+	http_conn_respond(&s.c, 0, &rejection);
+	drain_output(&s);
 	send_text(&s, "GET /b HTTP/1.1\r\n" HOST "\r\n");
 	assert_trace(&s, "< 404\n> /b []\n< 200\n");
-	scene_close(&s);
+	conn_fixture_close(&s);
 }
 
-TEST(answers_without_a_body_tell_no_length)
+TEST(status_204_has_no_content_length)
 {
-	const struct http_answer a = {204, NULL, NULL, NULL, 0, 0, false};
+	const struct http_response a = {204, NULL, NULL, NULL, 0, 0, false};
 	struct buf b;
 
 	buf_init(&b, 4096);
-	http_answer_put(&b, &a, false, true);
+	http_encode_response(&b, &a, false, true);
 	assert_string_equal(buf_text(&b),
 	                    "HTTP/1.1 204 No Content\r\nCache-Control: no-store\r\n\r\n");
 	buf_close(&b);
 }
 
-TEST(a_request_is_not_slow_while_the_answer_before_it_is_taken_slowly)
+TEST(header_timeout_starts_after_previous_response_is_sent)
 {
-	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
-	struct scene s;
+	const struct http_response a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
+	struct conn_fixture s;
 
-	scene_open(&s);
+	conn_fixture_open(&s);
 	s.hold = true;
 	send_text(&s, "GET /a HTTP/1.1\r\n" HOST "\r\nGET /b");
-	http_conn_answer(&s.c, 0, &a);
-	for (s.now_us = 0; s.now_us < 2 * HTTP_HEAD_US; s.now_us += SECOND) {
-		http_conn_sent(&s.c, s.now_us, 1);
+	http_conn_respond(&s.c, 0, &a);
+	for (s.now_us = 0; s.now_us < 2 * HTTP_HEAD_TIMEOUT_US; s.now_us += SECOND) {
+		http_conn_consume_output(&s.c, s.now_us, 1);
 		http_conn_tick(&s.c, s.now_us);
 	}
 	assert_int_equal(s.c.state, HTTP_CONN_HEAD);
-	http_conn_sent(&s.c, s.now_us, out_len(&s));
-	http_conn_tick(&s.c, s.now_us + HTTP_HEAD_US - 1);
+	http_conn_consume_output(&s.c, s.now_us, out_len(&s));
+	http_conn_tick(&s.c, s.now_us + HTTP_HEAD_TIMEOUT_US - 1);
 	assert_int_equal(out_len(&s), 0);
-	http_conn_tick(&s.c, s.now_us + HTTP_HEAD_US);
+	http_conn_tick(&s.c, s.now_us + HTTP_HEAD_TIMEOUT_US);
 	assert_true(out_len(&s) > 0);
-	scene_close(&s);
+	conn_fixture_close(&s);
 }
 
-TEST(a_long_body_may_take_its_time_while_it_comes)
+TEST(upload_progress_extends_body_timeout)
 {
 	static char piece[HTTP_READ_MAX];
-	struct scene s;
+	struct conn_fixture s;
 
-	scene_open(&s);
+	conn_fixture_open(&s);
 	send_text(&s, "POST /p HTTP/1.1\r\n" HOST "Content-Length: 1000000\r\n\r\n");
 	for (unsigned i = 0; i < 10; i++) {
-		s.now_us += HTTP_BODY_US - 1;
+		s.now_us += HTTP_BODY_TIMEOUT_US - 1;
 		http_conn_tick(&s.c, s.now_us);
 		send_bytes(&s, piece, sizeof piece, sizeof piece);
 	}
 	assert_int_equal(s.c.state, HTTP_CONN_BODY);
-	http_conn_tick(&s.c, s.now_us + HTTP_BODY_US);
-	take_out(&s);
+	http_conn_tick(&s.c, s.now_us + HTTP_BODY_TIMEOUT_US);
+	drain_output(&s);
 	assert_trace(&s, "< 408 close\n");
-	scene_close(&s);
+	conn_fixture_close(&s);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(what_is_sent_gets_the_same_answers_in_whatever_pieces_it_comes),
-	    cmocka_unit_test(head_has_no_body_but_tells_its_length),
-	    cmocka_unit_test(dates_are_right_over_leap_years),
-	    cmocka_unit_test(who_waits_to_be_asked_for_the_body_is_asked),
-	    cmocka_unit_test(a_head_that_comes_too_slowly_is_answered_and_cut_off),
-	    cmocka_unit_test(a_body_that_comes_too_slowly_is_answered_and_cut_off),
-	    cmocka_unit_test(an_idle_connection_is_closed_without_a_word),
-	    cmocka_unit_test(a_peer_that_takes_nothing_is_closed),
-	    cmocka_unit_test(what_is_sent_ahead_is_bounded),
-	    cmocka_unit_test(
-	        an_end_in_the_middle_of_a_request_closes_and_after_it_lets_the_answer_out),
-	    cmocka_unit_test(who_ends_its_side_while_it_is_served_has_left),
-	    cmocka_unit_test(who_only_has_no_more_to_say_gets_a_short_answer),
-	    cmocka_unit_test(a_body_that_grows_beyond_its_limit_is_refused),
-	    cmocka_unit_test(who_does_not_take_answers_gets_no_more_of_them_made),
-	    cmocka_unit_test(a_body_is_refused_before_it_is_sent),
-	    cmocka_unit_test(a_connection_outlives_the_refusal_of_a_request_without_a_body),
-	    cmocka_unit_test(answers_without_a_body_tell_no_length),
-	    cmocka_unit_test(a_request_is_not_slow_while_the_answer_before_it_is_taken_slowly),
-	    cmocka_unit_test(a_long_body_may_take_its_time_while_it_comes),
+	    cmocka_unit_test(responses_are_independent_of_read_size),
+	    cmocka_unit_test(head_response_has_content_length_but_no_body),
+	    cmocka_unit_test(date_header_handles_leap_years),
+	    cmocka_unit_test(expect_header_gets_100_continue),
+	    cmocka_unit_test(slow_headers_time_out_with_408),
+	    cmocka_unit_test(slow_body_times_out_with_408),
+	    cmocka_unit_test(idle_connection_is_closed_without_response),
+	    cmocka_unit_test(send_timeout_closes_connection),
+	    cmocka_unit_test(pipelined_input_is_bounded),
+	    cmocka_unit_test(eof_drops_partial_request_but_serves_complete_one),
+	    cmocka_unit_test(half_close_aborts_long_running_request),
+	    cmocka_unit_test(half_close_does_not_abort_short_request),
+	    cmocka_unit_test(oversized_chunked_body_is_rejected),
+	    cmocka_unit_test(unread_responses_pause_request_processing),
+	    cmocka_unit_test(request_can_be_rejected_before_body_is_sent),
+	    cmocka_unit_test(rejecting_bodyless_request_keeps_connection_open),
+	    cmocka_unit_test(status_204_has_no_content_length),
+	    cmocka_unit_test(header_timeout_starts_after_previous_response_is_sent),
+	    cmocka_unit_test(upload_progress_extends_body_timeout),
 	};
 
 	return RUN_TESTS(tests);

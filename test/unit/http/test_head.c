@@ -8,36 +8,36 @@
 /* Parse a request line and headers, and summarize the result in ret: "METHOD PATH|QUERY CONNECTION
  * LENGTH" on success, "more" if the input is incomplete, or the HTTP status code if it is
  * rejected. */
-static void read_head(const char *text, char *ret, size_t cap)
+static void parse_and_summarize(const char *text, char *ret, size_t cap)
 {
-	static const char *const verbs[] = {"get", "head", "post", "delete", "options", "other"};
+	static const char *const methods[] = {"get", "head", "post", "delete", "options", "other"};
 	const uint8_t *bytes = (const uint8_t *)text;
-	struct http_refusal refusal = {0, ""};
+	struct http_error error = {0, ""};
 	struct http_head h;
 	char body[32];
 	size_t len = 0;
-	enum status st = http_head_length(bytes, strlen(text), 0, &len, &refusal);
+	enum status st = http_head_length(bytes, strlen(text), 0, &len, &error);
 
 	if (st == ST_OK)
-		st = http_head_parse(bytes, len, &h, &refusal);
+		st = http_head_parse(bytes, len, &h, &error);
 	if (st == ST_AGAIN) {
 		(void)snprintf(ret, cap, "more");
 		return;
 	}
 	if (st != ST_OK) {
-		(void)snprintf(ret, cap, "%u", refusal.code);
+		(void)snprintf(ret, cap, "%u", error.code);
 		return;
 	}
-	(void)snprintf(body, sizeof body, "%llu", (unsigned long long)h.length);
-	(void)snprintf(ret, cap, "%s %.*s|%.*s %s %s", verbs[h.verb], (int)h.path.len, h.path.at,
-	               (int)h.query.len, h.query.len > 0 ? h.query.at : "",
+	(void)snprintf(body, sizeof body, "%llu", (unsigned long long)h.content_length);
+	(void)snprintf(ret, cap, "%s %.*s|%.*s %s %s", methods[h.method], (int)h.path.len,
+	               h.path.at, (int)h.query.len, h.query.len > 0 ? h.query.at : "",
 	               h.keep_alive ? "keep" : "close", h.chunked ? "chunked" : body);
 }
 
 static const struct {
 	const char *head;
 	const char *want;
-} heads[] = {
+} cases[] = {
     {"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n", "get /metrics| keep 0"},
     {"GET /m?a=1&b HTTP/1.1\r\nHost: a\r\n\r\n", "get /m|a=1&b keep 0"},
     {"HEAD /%2e HTTP/1.1\r\nHOST:a\r\nConnection: x , CLOSE\r\n\r\n", "head /%2e| close 0"},
@@ -90,18 +90,18 @@ static const struct {
     {"POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n", "400"},
 };
 
-TEST(heads_are_read_or_refused_by_the_rules)
+TEST(valid_requests_are_parsed_and_invalid_ones_rejected)
 {
 	char got[256];
 
-	for (size_t i = 0; i < sizeof heads / sizeof heads[0]; i++) {
-		read_head(heads[i].head, got, sizeof got);
-		if (strcmp(got, heads[i].want) != 0)
-			fail_msg("%s: %s, wanted %s", heads[i].head, got, heads[i].want);
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		parse_and_summarize(cases[i].head, got, sizeof got);
+		if (strcmp(got, cases[i].want) != 0)
+			fail_msg("%s: %s, wanted %s", cases[i].head, got, cases[i].want);
 	}
 }
 
-TEST(too_long_a_head_is_refused_by_what_is_too_long)
+TEST(long_target_gets_414_and_long_header_gets_431)
 {
 	static char text[HTTP_HEAD_MAX + 100];
 	char got[256];
@@ -109,20 +109,20 @@ TEST(too_long_a_head_is_refused_by_what_is_too_long)
 
 	n = snprintf(text, sizeof text, "GET /");
 	memset(text + n, 'a', sizeof text - 1 - (size_t)n);
-	read_head(text, got, sizeof got);
+	parse_and_summarize(text, got, sizeof got);
 	assert_string_equal(got, "414");
 	n = snprintf(text, sizeof text, "GET / HTTP/1.1\r\nX: ");
 	memset(text + n, 'a', sizeof text - 1 - (size_t)n);
-	read_head(text, got, sizeof got);
+	parse_and_summarize(text, got, sizeof got);
 	assert_string_equal(got, "431");
 	n = snprintf(text, sizeof text, "GET /%0*d HTTP/1.1\r\nHost: a\r\n\r\n", HTTP_TARGET_MAX,
 	             0);
 	assert_true(n > HTTP_TARGET_MAX);
-	read_head(text, got, sizeof got);
+	parse_and_summarize(text, got, sizeof got);
 	assert_string_equal(got, "414");
 }
 
-TEST(one_header_too_many_is_refused)
+TEST(too_many_headers_are_rejected)
 {
 	char text[8192] = "GET / HTTP/1.1\r\nHost: a\r\n";
 	char got[256];
@@ -131,23 +131,23 @@ TEST(one_header_too_many_is_refused)
 	for (unsigned i = 1; i < HTTP_HEADERS_MAX; i++)
 		len += (size_t)snprintf(text + len, sizeof text - len, "X%u: 1\r\n", i);
 	memcpy(text + len, "\r\n", 3);
-	read_head(text, got, sizeof got);
+	parse_and_summarize(text, got, sizeof got);
 	assert_string_equal(got, "get /| keep 0");
 	memcpy(text + len, "Y: 1\r\n\r\n", 9);
-	read_head(text, got, sizeof got);
+	parse_and_summarize(text, got, sizeof got);
 	assert_string_equal(got, "431");
 }
 
-TEST(headers_are_found_in_any_case_and_lists_word_by_word)
+TEST(header_names_and_list_tokens_match_case_insensitively)
 {
 	const char *text = "GET / HTTP/1.1\r\nHost: a\r\nAccept:  one , Two\t\r\nX:\r\n\r\n";
-	struct http_refusal refusal;
+	struct http_error error;
 	struct http_head h;
 
-	assert_int_equal(http_head_parse((const uint8_t *)text, strlen(text), &h, &refusal), ST_OK);
-	assert_true(http_text_is(http_header(&h, "ACCEPT"), "one , Two"));
-	assert_true(http_list_holds(http_header(&h, "accept"), "two"));
-	assert_false(http_list_holds(http_header(&h, "accept"), "tw"));
+	assert_int_equal(http_head_parse((const uint8_t *)text, strlen(text), &h, &error), ST_OK);
+	assert_true(http_text_equals(http_header(&h, "ACCEPT"), "one , Two"));
+	assert_true(http_list_contains(http_header(&h, "accept"), "two"));
+	assert_false(http_list_contains(http_header(&h, "accept"), "tw"));
 	assert_int_equal(http_header(&h, "x")->len, 0);
 	assert_null(http_header(&h, "y"));
 }
@@ -155,10 +155,10 @@ TEST(headers_are_found_in_any_case_and_lists_word_by_word)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(heads_are_read_or_refused_by_the_rules),
-	    cmocka_unit_test(too_long_a_head_is_refused_by_what_is_too_long),
-	    cmocka_unit_test(one_header_too_many_is_refused),
-	    cmocka_unit_test(headers_are_found_in_any_case_and_lists_word_by_word),
+	    cmocka_unit_test(valid_requests_are_parsed_and_invalid_ones_rejected),
+	    cmocka_unit_test(long_target_gets_414_and_long_header_gets_431),
+	    cmocka_unit_test(too_many_headers_are_rejected),
+	    cmocka_unit_test(header_names_and_list_tokens_match_case_insensitively),
 	};
 
 	return RUN_TESTS(tests);

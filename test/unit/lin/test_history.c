@@ -9,26 +9,26 @@
 
 #include "lin/limits.h"
 
-static enum status take(struct history *h, const char *line, const char **why)
+static enum status parse_line(struct history *h, const char *line, const char **reason)
 {
-	struct fault fault = {ST_OK, 0, ""};
-	enum status st = history_line(h, line, strlen(line), &fault);
+	struct parse_error fault = {ST_OK, 0, ""};
+	enum status st = history_parse_line(h, line, strlen(line), &fault);
 
-	*why = fault.what;
+	*reason = fault.reason;
 	return st;
 }
 
-static void refused(struct history *h, const char *line, const char *why_expected)
+static void assert_rejected(struct history *h, const char *line, const char *expected_reason)
 {
-	const char *why;
+	const char *reason;
 	size_t n = h->n_ops;
 
-	assert_int_equal(take(h, line, &why), ST_MALFORMED);
-	assert_string_equal(why, why_expected);
+	assert_int_equal(parse_line(h, line, &reason), ST_MALFORMED);
+	assert_string_equal(reason, expected_reason);
 	assert_int_equal(h->n_ops, n);
 }
 
-TEST(what_is_written_is_what_was_read)
+TEST(history_round_trips)
 {
 	static const char text[] =
 	    "{\"process\":\"a\",\"type\":\"invoke\",\"f\":\"write\",\"key\":\"x\",\"value\":1,"
@@ -47,7 +47,7 @@ TEST(what_is_written_is_what_was_read)
 	    "\"time\":9}\n";
 	char copy[sizeof text];
 	struct history h;
-	struct fault fault;
+	struct parse_error fault;
 	size_t lines;
 	FILE *file = tmpfile();
 
@@ -67,11 +67,11 @@ TEST(what_is_written_is_what_was_read)
 	history_close(&h);
 }
 
-TEST(a_wrong_line_is_refused_with_its_reason)
+TEST(invalid_line_is_rejected_with_a_reason)
 {
 	static const struct {
 		const char *line;
-		const char *why;
+		const char *reason;
 	} lines[] = {
 	    {"[]", "not one JSON object"},
 	    {"{\"type\":\"done\"}", "type must be invoke, ok, fail or info"},
@@ -96,15 +96,15 @@ TEST(a_wrong_line_is_refused_with_its_reason)
 
 	assert_int_equal(history_init(&h), ST_OK);
 	for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++)
-		refused(&h, lines[i].line, lines[i].why);
+		assert_rejected(&h, lines[i].line, lines[i].reason);
 	history_close(&h);
 }
 
-TEST(a_line_without_end_is_a_limit)
+TEST(overlong_line_is_rejected)
 {
 	char *line = malloc(HISTORY_LINE_MAX + 2);
 	struct history h;
-	struct fault fault;
+	struct parse_error fault;
 	size_t number;
 	FILE *file;
 
@@ -114,7 +114,7 @@ TEST(a_line_without_end_is_a_limit)
 	assert_non_null(file);
 	assert_int_equal(history_init(&h), ST_OK);
 	assert_int_equal(history_load(&h, file, &fault, &number), ST_LIMIT);
-	assert_string_equal(fault.what, "the line is too long");
+	assert_string_equal(fault.reason, "the line is too long");
 	(void)fclose(file);
 	free(line);
 	history_close(&h);
@@ -123,27 +123,27 @@ TEST(a_line_without_end_is_a_limit)
 
 TEST(a_process_has_one_operation_at_a_time)
 {
-	struct history_op op = {.f = HISTORY_READ};
+	struct history_op op = {.type = HISTORY_READ};
 	struct history h;
 
 	assert_int_equal(history_init(&h), ST_OK);
-	assert_int_equal(history_integer(&h, 1, &op.process), ST_OK);
-	assert_int_equal(history_symbol(&h, "\"k\"", &op.key), ST_OK);
+	assert_int_equal(history_intern_integer(&h, 1, &op.process), ST_OK);
+	assert_int_equal(history_intern(&h, "\"k\"", &op.key), ST_OK);
 	assert_int_equal(history_invoke(&h, &op, 5), ST_OK);
 	assert_int_equal(history_invoke(&h, &op, 6), ST_BUSY);
 	assert_int_equal(history_return(&h, op.process, HISTORY_OK, op.process, 4), ST_INVALID);
 	assert_int_equal(history_return(&h, op.process, HISTORY_OK, op.process, 6), ST_OK);
 	assert_int_equal(history_return(&h, op.process, HISTORY_OK, op.process, 6), ST_NOT_FOUND);
-	assert_string_equal(history_text(&h, h.ops[0].value), "1");
+	assert_string_equal(history_symbol_text(&h, h.ops[0].value), "1");
 	history_close(&h);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(what_is_written_is_what_was_read),
-	    cmocka_unit_test(a_wrong_line_is_refused_with_its_reason),
-	    cmocka_unit_test(a_line_without_end_is_a_limit),
+	    cmocka_unit_test(history_round_trips),
+	    cmocka_unit_test(invalid_line_is_rejected_with_a_reason),
+	    cmocka_unit_test(overlong_line_is_rejected),
 	    cmocka_unit_test(a_process_has_one_operation_at_a_time),
 	};
 

@@ -21,15 +21,15 @@ enum {
 
 /* --- Brute-force reference checker ----------------------------------------------------------- */
 
-struct brute {
+struct brute_search {
 	const struct history *h;
 	bool used[BRUTE_OPS];
 };
 
 /* Apply op to the register *state. Returns false if op is inconsistent with that state. */
-static bool apply(const struct history_op *op, uint32_t *state)
+static bool apply_op(const struct history_op *op, uint32_t *state)
 {
-	switch (op->f) {
+	switch (op->type) {
 	case HISTORY_READ:
 		return op->outcome != HISTORY_OK || op->value == *state;
 	case HISTORY_CAS:
@@ -49,7 +49,7 @@ static bool apply(const struct history_op *op, uint32_t *state)
 
 /* Return true if operation `at` can be linearized next: no remaining successful operation returned
  * before it was invoked. */
-static bool may_be_next(const struct brute *b, size_t at)
+static bool may_be_next(const struct brute_search *b, size_t at)
 {
 	for (size_t i = 0; i < b->h->n_ops; i++) {
 		const struct history_op *op = &b->h->ops[i];
@@ -63,7 +63,7 @@ static bool may_be_next(const struct brute *b, size_t at)
 
 /* Return true if the remaining operations can be linearized, starting from the register value
  * `state`. The recursion depth is bounded by BRUTE_OPS. */
-static bool brute_order(struct brute *b, uint32_t state)
+static bool brute_order(struct brute_search *b, uint32_t state)
 {
 	bool all = true;
 
@@ -73,7 +73,7 @@ static bool brute_order(struct brute *b, uint32_t state)
 		if (b->used[i] || b->h->ops[i].outcome == HISTORY_FAIL)
 			continue;
 		all &= b->h->ops[i].outcome != HISTORY_OK;
-		if (!may_be_next(b, i) || !apply(&b->h->ops[i], &next))
+		if (!may_be_next(b, i) || !apply_op(&b->h->ops[i], &next))
 			continue;
 		b->used[i] = true;
 		if (brute_order(b, next))
@@ -83,9 +83,9 @@ static bool brute_order(struct brute *b, uint32_t state)
 	return all;
 }
 
-static bool brute(const struct history *h)
+static bool brute_is_linearizable(const struct history *h)
 {
-	struct brute b = {.h = h};
+	struct brute_search b = {.h = h};
 
 	assert_true(h->n_ops <= BRUTE_OPS);
 	return brute_order(&b, HISTORY_NULL);
@@ -99,7 +99,7 @@ static void random_event(struct history *h, struct prng *prng, const uint32_t *s
 	enum history_outcome outcome = HISTORY_OK;
 	int64_t dice = prng_range(prng, 0, 9);
 
-	if (h->symbols[op.process].open != 0) {
+	if (h->symbols[op.process].pending_op != 0) {
 		uint32_t value = symbols[prng_range(prng, 0, values)];
 
 		if (dice < 3)
@@ -107,12 +107,12 @@ static void random_event(struct history *h, struct prng *prng, const uint32_t *s
 		assert_int_equal(history_return(h, op.process, outcome, value, 0), ST_OK);
 		return;
 	}
-	op.f = (enum history_f)prng_range(prng, 0, HISTORY_FS - 1);
+	op.type = (enum history_op_type)prng_range(prng, 0, HISTORY_OP_TYPES - 1);
 	if (dice < 4)
-		op.f = dice < 2 ? HISTORY_READ : HISTORY_WRITE;
-	if (op.f != HISTORY_DELETE)
-		op.value = symbols[prng_range(prng, op.f != HISTORY_CAS, values)];
-	if (op.f == HISTORY_CAS)
+		op.type = dice < 2 ? HISTORY_READ : HISTORY_WRITE;
+	if (op.type != HISTORY_DELETE)
+		op.value = symbols[prng_range(prng, op.type != HISTORY_CAS, values)];
+	if (op.type == HISTORY_CAS)
 		op.expected = symbols[prng_range(prng, 0, values)];
 	assert_int_equal(history_invoke(h, &op, 0), ST_OK);
 }
@@ -127,13 +127,13 @@ static void random_history(struct history *h, uint64_t seed)
 
 	assert_int_equal(history_init(h), ST_OK);
 	for (int i = 1; i < 8; i++)
-		assert_int_equal(history_integer(h, i, &symbols[i]), ST_OK);
+		assert_int_equal(history_intern_integer(h, i, &symbols[i]), ST_OK);
 	while (h->n_ops < n)
 		random_event(h, &prng, symbols, values);
 	for (int i = 0; i < tail; i++) {
 		uint32_t process = symbols[prng_range(&prng, 1, 4)];
 
-		if (h->symbols[process].open != 0)
+		if (h->symbols[process].pending_op != 0)
 			assert_int_equal(history_return(h, process, HISTORY_OK,
 			                                symbols[prng_range(&prng, 0, values)], 0),
 			                 ST_OK);
@@ -141,25 +141,25 @@ static void random_history(struct history *h, uint64_t seed)
 }
 
 /* Assert that the counterexample reported in r is not linearizable on its own. */
-static void assert_reason(const struct history *h, const struct lin_result *r)
+static void assert_counterexample(const struct history *h, const struct lin_result *r)
 {
 	struct history part = *h;
 	struct history_op ops[BRUTE_OPS];
 	uint32_t end = 0;
 
-	assert_true(r->n_shown > 0 && r->n_shown <= h->n_ops);
-	for (size_t i = 0; i < r->n_shown; i++) {
-		ops[i] = h->ops[r->shown[i]];
+	assert_true(r->counterexample_len > 0 && r->counterexample_len <= h->n_ops);
+	for (size_t i = 0; i < r->counterexample_len; i++) {
+		ops[i] = h->ops[r->counterexample[i]];
 		if (ops[i].outcome == HISTORY_OK && ops[i].returned > end)
 			end = ops[i].returned;
 	}
 	assert_true(end > 0);
 	part.ops = ops;
-	part.n_ops = r->n_shown;
-	assert_false(brute(&part));
+	part.n_ops = r->counterexample_len;
+	assert_false(brute_is_linearizable(&part));
 }
 
-TEST(small_histories_get_the_verdict_of_all_orders)
+TEST(checker_agrees_with_brute_force_on_small_histories)
 {
 	uint64_t first = (uint64_t)time(NULL) * 1000003;
 	unsigned violated = 0;
@@ -173,7 +173,7 @@ TEST(small_histories_get_the_verdict_of_all_orders)
 		bool good;
 
 		random_history(&h, first + i);
-		good = brute(&h);
+		good = brute_is_linearizable(&h);
 		assert_int_equal(lin_check(&h, LIN_BUDGET_DEFAULT, &r), ST_OK);
 		if ((r.verdict == LIN_OK) != good || r.verdict == LIN_UNDECIDED) {
 			print_message("# seed %llu: rerun with SEED=%llu\n",
@@ -183,7 +183,7 @@ TEST(small_histories_get_the_verdict_of_all_orders)
 			fail();
 		}
 		if (!good)
-			assert_reason(&h, &r);
+			assert_counterexample(&h, &r);
 		violated += !good;
 		lin_result_close(&r);
 		history_close(&h);
@@ -197,7 +197,7 @@ TEST(small_histories_get_the_verdict_of_all_orders)
 
 /* Generator of linearizable histories. It simulates a correct register on which each operation
  * takes effect between its invocation and its return. */
-struct world {
+struct generator {
 	struct history h;
 	struct prng prng;
 	uint32_t state;
@@ -205,59 +205,59 @@ struct world {
 	uint32_t processes[BIG_PROCESSES];
 	uint32_t results[BIG_PROCESSES]; /* value that each process's read observed */
 	bool took_effect[BIG_PROCESSES];
-	int64_t values; /* number of distinct values, or 0 to make every write unique */
-	int64_t next;   /* last unique value generated */
-	unsigned infos; /* operations with unknown outcome, per thousand */
-	unsigned reads; /* percentage of operations that are reads */
+	int64_t values;         /* number of distinct values, or 0 to make every write unique */
+	int64_t last_value;     /* last unique value generated */
+	unsigned info_permille; /* operations with unknown outcome, per thousand */
+	unsigned read_percent;  /* percentage of operations that are reads */
 	int64_t now;
 };
 
-static void world_init(struct world *w, uint64_t seed)
+static void generator_init(struct generator *w, uint64_t seed)
 {
 	memset(w, 0, sizeof *w);
 	w->prng.state = seed;
-	w->reads = 60;
-	w->infos = 5;
+	w->read_percent = 60;
+	w->info_permille = 5;
 	assert_int_equal(history_init(&w->h), ST_OK);
-	assert_int_equal(history_symbol(&w->h, "\"x\"", &w->key), ST_OK);
+	assert_int_equal(history_intern(&w->h, "\"x\"", &w->key), ST_OK);
 	for (int i = 0; i < BIG_PROCESSES; i++)
-		assert_int_equal(history_integer(&w->h, i, &w->processes[i]), ST_OK);
+		assert_int_equal(history_intern_integer(&w->h, i, &w->processes[i]), ST_OK);
 }
 
-static void world_invoke(struct world *w, size_t at)
+static void generator_invoke(struct generator *w, size_t at)
 {
 	struct history_op op = {.process = w->processes[at], .key = w->key};
-	int64_t value = w->values == 0 ? ++w->next : prng_range(&w->prng, 1, w->values);
+	int64_t value = w->values == 0 ? ++w->last_value : prng_range(&w->prng, 1, w->values);
 
-	op.f = prng_range(&w->prng, 0, 99) < w->reads ? HISTORY_READ : HISTORY_WRITE;
-	if (op.f == HISTORY_WRITE)
-		assert_int_equal(history_integer(&w->h, value, &op.value), ST_OK);
+	op.type = prng_range(&w->prng, 0, 99) < w->read_percent ? HISTORY_READ : HISTORY_WRITE;
+	if (op.type == HISTORY_WRITE)
+		assert_int_equal(history_intern_integer(&w->h, value, &op.value), ST_OK);
 	assert_int_equal(history_invoke(&w->h, &op, w->now++), ST_OK);
 	w->took_effect[at] = false;
 }
 
-static void world_effect(struct world *w, size_t at)
+static void generator_apply(struct generator *w, size_t at)
 {
-	const struct history_op *op = &w->h.ops[w->h.symbols[w->processes[at]].open - 1];
+	const struct history_op *op = &w->h.ops[w->h.symbols[w->processes[at]].pending_op - 1];
 
 	w->took_effect[at] = true;
-	if (op->f == HISTORY_WRITE)
+	if (op->type == HISTORY_WRITE)
 		w->state = op->value;
 	w->results[at] = w->state;
 }
 
-static void world_run(struct world *w, size_t n)
+static void generator_run(struct generator *w, size_t n)
 {
 	while (w->h.n_ops < n) {
 		size_t at = (size_t)prng_range(&w->prng, 0, BIG_PROCESSES - 1);
 		enum history_outcome outcome = HISTORY_OK;
 
-		if (w->h.symbols[w->processes[at]].open == 0) {
-			world_invoke(w, at);
+		if (w->h.symbols[w->processes[at]].pending_op == 0) {
+			generator_invoke(w, at);
 		} else if (!w->took_effect[at]) {
-			world_effect(w, at);
+			generator_apply(w, at);
 		} else {
-			if (prng_range(&w->prng, 0, 999) < w->infos)
+			if (prng_range(&w->prng, 0, 999) < w->info_permille)
 				outcome = HISTORY_INFO;
 			assert_int_equal(history_return(&w->h, w->processes[at], outcome,
 			                                w->results[at], w->now++),
@@ -266,89 +266,89 @@ static void world_run(struct world *w, size_t n)
 	}
 }
 
-static void verdict_of(struct world *w, enum lin_verdict expected, size_t shown_max)
+static void assert_check_result(struct generator *w, enum lin_verdict expected, size_t shown_max)
 {
 	struct lin_result r;
 
 	assert_int_equal(lin_check(&w->h, LIN_BUDGET_DEFAULT, &r), ST_OK);
 	print_message("# %zu operations, %llu steps, %zu shown\n", w->h.n_ops,
-	              (unsigned long long)r.steps, r.n_shown);
+	              (unsigned long long)r.steps, r.counterexample_len);
 	assert_int_equal(r.verdict, expected);
-	assert_true(r.n_shown <= shown_max);
+	assert_true(r.counterexample_len <= shown_max);
 	lin_result_close(&r);
 }
 
-TEST(a_hundred_thousand_operations_forty_at_a_time_pass)
+TEST(large_concurrent_history_is_linearizable)
 {
-	struct world w;
+	struct generator w;
 
-	world_init(&w, 1);
-	world_run(&w, BIG_OPS);
-	verdict_of(&w, LIN_OK, 0);
+	generator_init(&w, 1);
+	generator_run(&w, BIG_OPS);
+	assert_check_result(&w, LIN_OK, 0);
 	history_close(&w.h);
 }
 
-TEST(mostly_writes_pass_too)
+TEST(write_heavy_history_is_linearizable)
 {
-	struct world w;
+	struct generator w;
 
-	world_init(&w, 2);
-	w.reads = 10;
-	world_run(&w, BIG_OPS);
-	verdict_of(&w, LIN_OK, 0);
+	generator_init(&w, 2);
+	w.read_percent = 10;
+	generator_run(&w, BIG_OPS);
+	assert_check_result(&w, LIN_OK, 0);
 	history_close(&w.h);
 }
 
-TEST(a_few_values_written_again_and_again_pass)
+TEST(history_with_repeated_values_is_linearizable)
 {
-	struct world w;
+	struct generator w;
 
-	world_init(&w, 3);
+	generator_init(&w, 3);
 	w.values = 3;
-	world_run(&w, BIG_OPS);
-	verdict_of(&w, LIN_OK, 0);
+	generator_run(&w, BIG_OPS);
+	assert_check_result(&w, LIN_OK, 0);
 	history_close(&w.h);
 }
 
-TEST(one_stale_read_among_a_hundred_thousand_operations_is_found_and_shown_alone)
+TEST(stale_read_in_large_history_yields_small_counterexample)
 {
-	struct world w;
-	struct history_op op = {.f = HISTORY_READ};
+	struct generator w;
+	struct history_op op = {.type = HISTORY_READ};
 	uint32_t old;
 
-	world_init(&w, 4);
-	world_run(&w, BIG_OPS / 2);
+	generator_init(&w, 4);
+	generator_run(&w, BIG_OPS / 2);
 	/* Complete all pending operations, write once more, and then read the previous value. */
 	for (size_t i = 0; i < BIG_PROCESSES; i++) {
-		if (w.h.symbols[w.processes[i]].open == 0)
+		if (w.h.symbols[w.processes[i]].pending_op == 0)
 			continue;
 		if (!w.took_effect[i])
-			world_effect(&w, i);
+			generator_apply(&w, i);
 		assert_int_equal(
 		    history_return(&w.h, w.processes[i], HISTORY_OK, w.results[i], w.now), ST_OK);
 	}
 	old = w.state;
-	w.reads = 0;
-	world_invoke(&w, 0);
-	world_effect(&w, 0);
+	w.read_percent = 0;
+	generator_invoke(&w, 0);
+	generator_apply(&w, 0);
 	assert_int_equal(history_return(&w.h, w.processes[0], HISTORY_OK, 0, w.now), ST_OK);
 	op.process = w.processes[1];
 	op.key = w.key;
 	assert_int_equal(history_invoke(&w.h, &op, w.now), ST_OK);
 	assert_int_equal(history_return(&w.h, op.process, HISTORY_OK, old, w.now), ST_OK);
-	w.reads = 60;
-	world_run(&w, BIG_OPS);
-	verdict_of(&w, LIN_VIOLATED, 4);
+	w.read_percent = 60;
+	generator_run(&w, BIG_OPS);
+	assert_check_result(&w, LIN_VIOLATED, 4);
 	history_close(&w.h);
 }
 
-TEST(too_small_a_budget_is_undecided)
+TEST(exhausted_budget_is_undecided)
 {
-	struct world w;
+	struct generator w;
 	struct lin_result r;
 
-	world_init(&w, 5);
-	world_run(&w, 1000);
+	generator_init(&w, 5);
+	generator_run(&w, 1000);
 	assert_int_equal(lin_check(&w.h, 100, &r), ST_OK);
 	assert_int_equal(r.verdict, LIN_UNDECIDED);
 	assert_int_equal(r.n_undecided, 1);
@@ -357,7 +357,7 @@ TEST(too_small_a_budget_is_undecided)
 	history_close(&w.h);
 }
 
-TEST(a_history_without_operations_is_linearizable)
+TEST(empty_history_is_linearizable)
 {
 	struct history h;
 	struct lin_result r;
@@ -372,14 +372,13 @@ TEST(a_history_without_operations_is_linearizable)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(small_histories_get_the_verdict_of_all_orders),
-	    cmocka_unit_test(a_hundred_thousand_operations_forty_at_a_time_pass),
-	    cmocka_unit_test(mostly_writes_pass_too),
-	    cmocka_unit_test(a_few_values_written_again_and_again_pass),
-	    cmocka_unit_test(
-	        one_stale_read_among_a_hundred_thousand_operations_is_found_and_shown_alone),
-	    cmocka_unit_test(too_small_a_budget_is_undecided),
-	    cmocka_unit_test(a_history_without_operations_is_linearizable),
+	    cmocka_unit_test(checker_agrees_with_brute_force_on_small_histories),
+	    cmocka_unit_test(large_concurrent_history_is_linearizable),
+	    cmocka_unit_test(write_heavy_history_is_linearizable),
+	    cmocka_unit_test(history_with_repeated_values_is_linearizable),
+	    cmocka_unit_test(stale_read_in_large_history_yields_small_counterexample),
+	    cmocka_unit_test(exhausted_budget_is_undecided),
+	    cmocka_unit_test(empty_history_is_linearizable),
 	};
 
 	return RUN_TESTS(tests);

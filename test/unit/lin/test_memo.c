@@ -6,7 +6,7 @@
 
 #include "base/prng.h"
 
-TEST(a_record_is_new_once)
+TEST(record_is_reported_as_new_only_once)
 {
 	struct memo m;
 	bool fresh;
@@ -25,7 +25,7 @@ TEST(a_record_is_new_once)
 	memo_close(&m);
 }
 
-TEST(records_beyond_the_limit_are_refused)
+TEST(records_beyond_the_limit_are_rejected)
 {
 	const uint64_t records[][1] = {{1}, {2}};
 	struct memo m;
@@ -42,8 +42,8 @@ TEST(records_beyond_the_limit_are_refused)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_record_is_new_once),
-	    cmocka_unit_test(records_beyond_the_limit_are_refused),
+	    cmocka_unit_test(record_is_reported_as_new_only_once),
+	    cmocka_unit_test(records_beyond_the_limit_are_rejected),
 	};
 
 	return RUN_TESTS(tests);

@@ -19,44 +19,44 @@ void *__wrap_calloc(size_t n, size_t size);
 void *__wrap_realloc(void *old, size_t size);
 char *__wrap_strdup(const char *text);
 
-static unsigned left; /* allocations until the injected failure; 0 disables it */
+static unsigned fail_countdown; /* allocations until the injected failure; 0 disables it */
 
-static bool fails(void)
+static bool should_fail(void)
 {
-	return left > 0 && --left == 0;
+	return fail_countdown > 0 && --fail_countdown == 0;
 }
 
 void *__wrap_malloc(size_t size)
 {
-	return fails() ? NULL : __real_malloc(size);
+	return should_fail() ? NULL : __real_malloc(size);
 }
 
 void *__wrap_calloc(size_t n, size_t size)
 {
-	return fails() ? NULL : __real_calloc(n, size);
+	return should_fail() ? NULL : __real_calloc(n, size);
 }
 
 void *__wrap_realloc(void *old, size_t size)
 {
-	return fails() ? NULL : __real_realloc(old, size);
+	return should_fail() ? NULL : __real_realloc(old, size);
 }
 
 char *__wrap_strdup(const char *text)
 {
-	return fails() ? NULL : __real_strdup(text);
+	return should_fail() ? NULL : __real_strdup(text);
 }
 
 /* Append one successful operation on key "x" to the history. The process number is also its
  * timestamp. */
-static enum status add(struct history *h, enum history_f f, int64_t process, int64_t value)
+static enum status add_op(struct history *h, enum history_op_type f, int64_t process, int64_t value)
 {
-	struct history_op op = {.f = f};
-	enum status st = history_integer(h, process, &op.process);
+	struct history_op op = {.type = f};
+	enum status st = history_intern_integer(h, process, &op.process);
 
 	if (st == ST_OK)
-		st = history_symbol(h, "\"x\"", &op.key);
+		st = history_intern(h, "\"x\"", &op.key);
 	if (st == ST_OK)
-		st = history_integer(h, value, &op.value);
+		st = history_intern_integer(h, value, &op.value);
 	if (st == ST_OK)
 		st = history_invoke(h, &op, process);
 	if (st == ST_OK)
@@ -66,18 +66,18 @@ static enum status add(struct history *h, enum history_f f, int64_t process, int
 
 /* Check a history of many sequential writes followed by a stale read. This exercises all array
  * growth and the shrinking of the counterexample. */
-static enum status stale(struct history *h, struct lin_result *r)
+static enum status check_stale_history(struct history *h, struct lin_result *r)
 {
 	enum status st = history_init(h);
 
 	for (int64_t i = 1; i <= 200 && st == ST_OK; i++)
-		st = add(h, HISTORY_WRITE, i, i);
+		st = add_op(h, HISTORY_WRITE, i, i);
 	if (st == ST_OK)
-		st = add(h, HISTORY_READ, 1000, 7);
+		st = add_op(h, HISTORY_READ, 1000, 7);
 	return st == ST_OK ? lin_check(h, LIN_BUDGET_DEFAULT, r) : st;
 }
 
-TEST(each_allocation_that_fails_is_told_and_leaks_nothing)
+TEST(every_allocation_failure_is_reported_without_leaks)
 {
 	enum status st = ST_NOMEM;
 	unsigned n = 0;
@@ -86,9 +86,9 @@ TEST(each_allocation_that_fails_is_told_and_leaks_nothing)
 		struct history h;
 		struct lin_result r = {.verdict = LIN_OK};
 
-		left = ++n;
-		st = stale(&h, &r);
-		left = 0;
+		fail_countdown = ++n;
+		st = check_stale_history(&h, &r);
+		fail_countdown = 0;
 		assert_true(st == ST_OK || st == ST_NOMEM);
 		assert_int_equal(r.verdict, st == ST_OK ? LIN_VIOLATED : LIN_OK);
 		lin_result_close(&r);
@@ -100,7 +100,7 @@ TEST(each_allocation_that_fails_is_told_and_leaks_nothing)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(each_allocation_that_fails_is_told_and_leaks_nothing),
+	    cmocka_unit_test(every_allocation_failure_is_reported_without_leaks),
 	};
 
 	return RUN_TESTS(tests);

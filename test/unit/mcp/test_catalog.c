@@ -7,23 +7,24 @@
 
 #include "testing.h"
 
-static enum status add(struct catalog *c, enum offer_kind kind, const char *text, char *why)
+static enum status add_entry(struct catalog *c, enum catalog_kind kind, const char *text,
+                             char *reason)
 {
 	json_t *value = json_loads(text, 0, NULL);
-	const struct offer_of o = {.kind = kind, .text = value};
+	const struct catalog_entry_spec o = {.kind = kind, .definition = value};
 	enum status st;
 
 	assert_non_null(value);
-	st = catalog_add(c, &o, why);
+	st = catalog_add(c, &o, reason);
 	json_decref(value);
 	return st;
 }
 
-TEST(lists_are_in_order_and_come_in_pages)
+TEST(lists_are_sorted_and_paginated)
 {
-	enum { TOOLS = 2 * OFFERS_PAGE + 1 };
+	enum { TOOLS = 2 * CATALOG_PAGE_SIZE + 1 };
 	char cursor[64] = "";
-	char why[SCHEMA_WHY_MAX];
+	char reason[SCHEMA_REASON_MAX];
 	struct catalog *c;
 	unsigned seen = 0;
 	struct buf b;
@@ -36,7 +37,7 @@ TEST(lists_are_in_order_and_come_in_pages)
 		(void)snprintf(text, sizeof text,
 		               "{\"name\":\"t%03u\",\"inputSchema\":{\"type\":\"object\"}}",
 		               i * 7 % TOOLS);
-		assert_int_equal(add(c, OFFER_TOOL, text, why), ST_OK);
+		assert_int_equal(add_entry(c, CATALOG_TOOL, text, reason), ST_OK);
 	}
 	buf_init(&b, 1 << 20);
 	for (;;) {
@@ -45,8 +46,8 @@ TEST(lists_are_in_order_and_come_in_pages)
 		size_t i;
 
 		buf_reset(&b);
-		assert_int_equal(catalog_list(c, OFFER_TOOL, cursor[0] == '\0' ? NULL : cursor, &b),
-		                 ST_OK);
+		assert_int_equal(
+		    catalog_list(c, CATALOG_TOOL, cursor[0] == '\0' ? NULL : cursor, &b), ST_OK);
 		page = json_loads(buf_text(&b), 0, NULL);
 		assert_non_null(page);
 		json_array_foreach (json_object_get(page, "tools"), i, tool) {
@@ -64,19 +65,21 @@ TEST(lists_are_in_order_and_come_in_pages)
 			break;
 	}
 	assert_int_equal(seen, TOOLS);
-	assert_int_equal(catalog_list(c, OFFER_TOOL, "7", &b), ST_INVALID);
+	assert_int_equal(catalog_list(c, CATALOG_TOOL, "7", &b), ST_INVALID);
 	buf_close(&b);
 	catalog_free(c);
 }
 
 TEST(a_resource_is_found_by_its_template)
 {
-	char why[SCHEMA_WHY_MAX];
+	char reason[SCHEMA_REASON_MAX];
 	struct catalog *c;
 
 	assert_int_equal(catalog_new(&c), ST_OK);
-	assert_int_equal(add(c, OFFER_TEMPLATE, "{\"uriTemplate\":\"a://{x}/b\"}", why), ST_OK);
-	assert_int_equal(add(c, OFFER_TEMPLATE, "{\"uriTemplate\":\"c://{x}.{y}\"}", why), ST_OK);
+	assert_int_equal(add_entry(c, CATALOG_TEMPLATE, "{\"uriTemplate\":\"a://{x}/b\"}", reason),
+	                 ST_OK);
+	assert_int_equal(
+	    add_entry(c, CATALOG_TEMPLATE, "{\"uriTemplate\":\"c://{x}.{y}\"}", reason), ST_OK);
 	assert_string_equal(catalog_match(c, "a://1/b")->name, "a://{x}/b");
 	assert_string_equal(catalog_match(c, "c://q.w.e")->name, "c://{x}.{y}");
 	assert_null(catalog_match(c, "a:///b"));
@@ -100,7 +103,7 @@ TEST(template_matching_agrees_with_fnmatch)
 	static const char *const templates[] = {"a", "b", "/", "{v}"};
 	static const char *const globs[] = {"a", "b", "/", "?*"};
 	static const char *const uris[] = {"a", "b", "/", "ab"};
-	char why[SCHEMA_WHY_MAX];
+	char reason[SCHEMA_REASON_MAX];
 	char pattern[32];
 	char text[64];
 	struct catalog *c;
@@ -109,7 +112,7 @@ TEST(template_matching_agrees_with_fnmatch)
 		nth_string(i, templates, pattern);
 		(void)snprintf(text, sizeof text, "{\"uriTemplate\":\"%s\"}", pattern);
 		assert_int_equal(catalog_new(&c), ST_OK);
-		assert_int_equal(add(c, OFFER_TEMPLATE, text, why), ST_OK);
+		assert_int_equal(add_entry(c, CATALOG_TEMPLATE, text, reason), ST_OK);
 		nth_string(i, globs, pattern);
 		for (unsigned j = 0; j < STRINGS; j++) {
 			nth_string(j, uris, text);
@@ -121,25 +124,25 @@ TEST(template_matching_agrees_with_fnmatch)
 	}
 }
 
-TEST(what_is_wrong_with_an_offer_is_named)
+TEST(invalid_entry_is_rejected_with_a_reason)
 {
-	char why[SCHEMA_WHY_MAX];
+	char reason[SCHEMA_REASON_MAX];
 	struct catalog *c;
 
 	assert_int_equal(catalog_new(&c), ST_OK);
-	assert_int_equal(add(c, OFFER_TOOL, "{\"name\":\"\"}", why), ST_INVALID);
-	assert_string_equal(why, "it needs a text as name");
-	assert_int_equal(add(c, OFFER_TOOL, "{\"name\":\"a\"}", why), ST_INVALID);
-	assert_string_equal(why, "inputSchema must have the type object");
-	assert_int_equal(add(c, OFFER_PROMPT, "{\"name\":\"a\"}", why), ST_OK);
-	assert_int_equal(add(c, OFFER_PROMPT, "{\"name\":\"a\"}", why), ST_EXISTS);
-	assert_string_equal(why, "there is another one with the name a");
+	assert_int_equal(add_entry(c, CATALOG_TOOL, "{\"name\":\"\"}", reason), ST_INVALID);
+	assert_string_equal(reason, "it needs a text as name");
+	assert_int_equal(add_entry(c, CATALOG_TOOL, "{\"name\":\"a\"}", reason), ST_INVALID);
+	assert_string_equal(reason, "inputSchema must have the type object");
+	assert_int_equal(add_entry(c, CATALOG_PROMPT, "{\"name\":\"a\"}", reason), ST_OK);
+	assert_int_equal(add_entry(c, CATALOG_PROMPT, "{\"name\":\"a\"}", reason), ST_EXISTS);
+	assert_string_equal(reason, "there is another one with the name a");
 	catalog_free(c);
 }
 
-TEST(members_that_clients_would_refuse_are_refused)
+TEST(fields_that_clients_would_reject_are_rejected)
 {
-	static const char *const wrong[][2] = {
+	static const char *const cases[][2] = {
 	    {"\"annotations\":5", "annotations must be an object"},
 	    {"\"title\":[65]", "title must be a text"},
 	    {"\"annotations\":{\"readOnlyHint\":\"true\"}",
@@ -149,53 +152,53 @@ TEST(members_that_clients_would_refuse_are_refused)
 	    {"\"arguments\":\"topic\"", "arguments must be a list"},
 	    {"\"arguments\":[{}]", "each of the arguments needs a text as name"},
 	};
-	char why[SCHEMA_WHY_MAX];
+	char reason[SCHEMA_REASON_MAX];
 	struct catalog *c;
 	char text[128];
 
 	assert_int_equal(catalog_new(&c), ST_OK);
-	for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-		(void)snprintf(text, sizeof text, "{\"name\":\"a\",%s}", wrong[i][0]);
-		assert_int_equal(add(c, OFFER_PROMPT, text, why), ST_INVALID);
-		assert_string_equal(why, wrong[i][1]);
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		(void)snprintf(text, sizeof text, "{\"name\":\"a\",%s}", cases[i][0]);
+		assert_int_equal(add_entry(c, CATALOG_PROMPT, text, reason), ST_INVALID);
+		assert_string_equal(reason, cases[i][1]);
 	}
-	assert_int_equal(catalog_count(c, OFFER_PROMPT), 0);
+	assert_int_equal(catalog_count(c, CATALOG_PROMPT), 0);
 	catalog_free(c);
 }
 
-TEST(what_a_provider_takes_back_stays_with_who_holds_it)
+TEST(removed_entry_stays_valid_while_referenced)
 {
-	const struct provider *nobody = NULL;
-	char why[SCHEMA_WHY_MAX];
-	const struct offer *held;
+	const struct provider *no_provider = NULL;
+	char reason[SCHEMA_REASON_MAX];
+	const struct catalog_entry *held;
 	struct catalog *c;
 	json_t *names;
 
 	assert_int_equal(catalog_new(&c), ST_OK);
-	assert_int_equal(add(c, OFFER_PROMPT, "{\"name\":\"a\"}", why), ST_OK);
-	assert_int_equal(add(c, OFFER_PROMPT, "{\"name\":\"b\"}", why), ST_OK);
-	assert_int_equal(add(c, OFFER_RESOURCE, "{\"uri\":\"b\"}", why), ST_OK);
-	held = offer_hold(catalog_find(c, OFFER_PROMPT, "b"));
-	catalog_remove(c, OFFER_PROMPT, nobody);
-	assert_null(catalog_find(c, OFFER_PROMPT, "b"));
+	assert_int_equal(add_entry(c, CATALOG_PROMPT, "{\"name\":\"a\"}", reason), ST_OK);
+	assert_int_equal(add_entry(c, CATALOG_PROMPT, "{\"name\":\"b\"}", reason), ST_OK);
+	assert_int_equal(add_entry(c, CATALOG_RESOURCE, "{\"uri\":\"b\"}", reason), ST_OK);
+	held = catalog_entry_ref(catalog_find(c, CATALOG_PROMPT, "b"));
+	catalog_remove(c, CATALOG_PROMPT, no_provider);
+	assert_null(catalog_find(c, CATALOG_PROMPT, "b"));
 	names = catalog_names(c, true);
 	assert_int_equal(json_object_size(json_object_get(names, "prompts")), 0);
 	assert_true(json_is_true(json_object_get(json_object_get(names, "resources"), "b")));
 	json_decref(names);
 	catalog_free(c);
 	assert_string_equal(held->name, "b");
-	offer_release(held);
+	catalog_entry_unref(held);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(lists_are_in_order_and_come_in_pages),
+	    cmocka_unit_test(lists_are_sorted_and_paginated),
 	    cmocka_unit_test(a_resource_is_found_by_its_template),
 	    cmocka_unit_test(template_matching_agrees_with_fnmatch),
-	    cmocka_unit_test(what_is_wrong_with_an_offer_is_named),
-	    cmocka_unit_test(members_that_clients_would_refuse_are_refused),
-	    cmocka_unit_test(what_a_provider_takes_back_stays_with_who_holds_it),
+	    cmocka_unit_test(invalid_entry_is_rejected_with_a_reason),
+	    cmocka_unit_test(fields_that_clients_would_reject_are_rejected),
+	    cmocka_unit_test(removed_entry_stays_valid_while_referenced),
 	};
 
 	return RUN_TESTS(tests);

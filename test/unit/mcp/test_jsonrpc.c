@@ -8,25 +8,25 @@
 
 static json_t *parse(const char *text)
 {
-	char why[RPC_WHY_MAX];
+	char reason[RPC_REASON_MAX];
 
-	return rpc_parse(text, strlen(text), why);
+	return rpc_parse(text, strlen(text), reason);
 }
 
 /* Return the reason why text is not a valid JSON-RPC message, or "" if it is valid. */
-static const char *rule_of(const char *text)
+static const char *validation_error(const char *text)
 {
 	struct rpc_message m;
-	const char *why = "";
+	const char *reason = "";
 	json_t *value = parse(text);
 
 	assert_non_null(value);
-	(void)!rpc_read(value, &m, &why);
+	(void)!rpc_decode(value, &m, &reason);
 	json_decref(value);
-	return why;
+	return reason;
 }
 
-TEST(texts_that_two_readers_could_understand_differently_are_refused)
+TEST(ambiguous_json_is_rejected)
 {
 	static const char *const bad[] = {
 	    "",           "{\"id\":1,\"id\":2}", "{\"a\":\"\xff\"}", "{\"a\":\"\\ud800\"}",
@@ -39,10 +39,10 @@ TEST(texts_that_two_readers_could_understand_differently_are_refused)
 
 /* Parse a request nested `levels` deep, counting the top-level object. The caller releases
  * *ret_value. */
-static enum status read_deep(size_t levels, struct rpc_message *ret, json_t **ret_value)
+static enum status parse_nested_request(size_t levels, struct rpc_message *ret, json_t **ret_value)
 {
 	char text[400] = "{\"jsonrpc\":\"2.0\",\"id\":7,\"method\":\"m\",\"params\":{\"a\":";
-	const char *why;
+	const char *reason;
 	size_t len = strlen(text);
 
 	memset(text + len, '[', levels - 2);
@@ -50,22 +50,22 @@ static enum status read_deep(size_t levels, struct rpc_message *ret, json_t **re
 	memcpy(text + len + 2 * (levels - 2), "}}", 3);
 	*ret_value = parse(text);
 	assert_non_null(*ret_value);
-	return rpc_read(*ret_value, ret, &why);
+	return rpc_decode(*ret_value, ret, &reason);
 }
 
-TEST(whose_message_is_too_deep_is_known)
+TEST(id_is_available_when_the_depth_limit_is_exceeded)
 {
 	struct rpc_message m;
 	json_t *value;
 
-	assert_int_equal(read_deep(RPC_DEPTH_MAX, &m, &value), ST_OK);
+	assert_int_equal(parse_nested_request(RPC_DEPTH_MAX, &m, &value), ST_OK);
 	json_decref(value);
-	assert_int_equal(read_deep(RPC_DEPTH_MAX + 1, &m, &value), ST_LIMIT);
+	assert_int_equal(parse_nested_request(RPC_DEPTH_MAX + 1, &m, &value), ST_LIMIT);
 	assert_int_equal(json_integer_value(m.id), 7);
 	json_decref(value);
 }
 
-TEST(large_integers_are_the_nearest_numbers_and_others_stay_exact)
+TEST(only_oversized_integers_are_rounded)
 {
 	json_t *value = parse("{\"id\":9007199254740991,\"a\":[18446744073709551616,-3,0.5]}");
 	struct buf b;
@@ -78,31 +78,37 @@ TEST(large_integers_are_the_nearest_numbers_and_others_stay_exact)
 	json_decref(value);
 }
 
-TEST(each_broken_rule_is_named)
+TEST(invalid_message_is_rejected_with_a_reason)
 {
-	assert_string_equal(rule_of("[]"), "a message is a JSON object");
-	assert_string_equal(rule_of("{\"id\":1,\"method\":\"ping\"}"), "jsonrpc must be \"2.0\"");
+	assert_string_equal(validation_error("[]"), "a message is a JSON object");
+	assert_string_equal(validation_error("{\"id\":1,\"method\":\"ping\"}"),
+	                    "jsonrpc must be \"2.0\"");
 	assert_non_null(
-	    strstr(rule_of("{\"jsonrpc\":\"2.0\",\"id\":null,\"method\":\"ping\"}"), "id must be"));
+	    strstr(validation_error("{\"jsonrpc\":\"2.0\",\"id\":null,\"method\":\"ping\"}"),
+	           "id must be"));
 	assert_non_null(
-	    strstr(rule_of("{\"jsonrpc\":\"2.0\",\"id\":1.5,\"method\":\"ping\"}"), "id must be"));
-	assert_non_null(strstr(rule_of("{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"p\\u0000\"}"),
-	                       "method must be"));
+	    strstr(validation_error("{\"jsonrpc\":\"2.0\",\"id\":1.5,\"method\":\"ping\"}"),
+	           "id must be"));
 	assert_non_null(
-	    strstr(rule_of("{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"ping\",\"params\":[]}"),
-	           "params must be"));
-	assert_non_null(strstr(rule_of("{\"jsonrpc\":\"2.0\",\"id\":1}"), "either a result"));
+	    strstr(validation_error("{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"p\\u0000\"}"),
+	           "method must be"));
+	assert_non_null(strstr(
+	    validation_error("{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"ping\",\"params\":[]}"),
+	    "params must be"));
 	assert_non_null(
-	    strstr(rule_of("{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":1,\"error\":{}}"), "either"));
-	assert_string_equal(rule_of("{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":{}}"), "");
+	    strstr(validation_error("{\"jsonrpc\":\"2.0\",\"id\":1}"), "either a result"));
+	assert_non_null(
+	    strstr(validation_error("{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":1,\"error\":{}}"),
+	           "either"));
+	assert_string_equal(validation_error("{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":{}}"), "");
 }
 
-static void assert_answer(const char *id)
+static void assert_id_echoed(const char *id)
 {
 	char request[128];
 	char wanted[128];
 	struct rpc_message m;
-	const char *why;
+	const char *reason;
 	json_t *value;
 	struct buf b;
 
@@ -110,7 +116,7 @@ static void assert_answer(const char *id)
 	               id);
 	(void)snprintf(wanted, sizeof wanted, "{\"jsonrpc\":\"2.0\",\"id\":%s,\"result\":{}}", id);
 	value = parse(request);
-	assert_int_equal(rpc_read(value, &m, &why), ST_OK);
+	assert_int_equal(rpc_decode(value, &m, &reason), ST_OK);
 	assert_int_equal(m.kind, RPC_REQUEST);
 	buf_init(&b, 1000);
 	rpc_put_result(&b, m.id, (struct bytes_view){(const uint8_t *)"{}", 2});
@@ -119,15 +125,15 @@ static void assert_answer(const char *id)
 	json_decref(value);
 }
 
-TEST(ids_come_back_as_they_were_sent)
+TEST(ids_are_echoed_unchanged)
 {
-	assert_answer("0");
-	assert_answer("-1");
-	assert_answer("9007199254740993");
-	assert_answer("9223372036854775807");
-	assert_answer("\"\"");
-	assert_answer("\"1\"");
-	assert_answer("\"\\\"\xc3\xa4\\\\\"");
+	assert_id_echoed("0");
+	assert_id_echoed("-1");
+	assert_id_echoed("9007199254740993");
+	assert_id_echoed("9223372036854775807");
+	assert_id_echoed("\"\"");
+	assert_id_echoed("\"1\"");
+	assert_id_echoed("\"\\\"\xc3\xa4\\\\\"");
 }
 
 TEST(errors_and_calls_are_written_in_one_line)
@@ -140,15 +146,15 @@ TEST(errors_and_calls_are_written_in_one_line)
 	                    "{\"jsonrpc\":\"2.0\",\"id\":null,\"error\":{\"code\":-32700,"
 	                    "\"message\":\"two\\nlines\",\"data\":{\"at\":3}}}");
 	buf_reset(&b);
-	rpc_put_call(&b, "a-1", "roots/list", json_object());
+	rpc_put_request(&b, "a-1", "roots/list", json_object());
 	assert_string_equal(
 	    buf_text(&b),
 	    "{\"jsonrpc\":\"2.0\",\"id\":\"a-1\",\"method\":\"roots/list\",\"params\":{}}");
 	buf_close(&b);
 }
 
-/* Encode a response with the given ID and result, and assert that rpc_result_in() extracts that
- * result. */
+/* Encode a response with the given ID and result, and assert that rpc_extract_result() extracts
+ * that result. */
 static void assert_result(const char *id, const char *result)
 {
 	json_t *value = json_loads(id, JSON_DECODE_ANY, NULL);
@@ -158,14 +164,14 @@ static void assert_result(const char *id, const char *result)
 	assert_non_null(value);
 	buf_init(&b, 1000);
 	rpc_put_result(&b, value, (struct bytes_view){(const uint8_t *)result, strlen(result)});
-	assert_true(rpc_result_in(buf_view(&b), &found));
+	assert_true(rpc_extract_result(buf_view(&b), &found));
 	assert_int_equal(found.len, strlen(result));
 	assert_memory_equal(found.at, result, found.len);
 	buf_close(&b);
 	json_decref(value);
 }
 
-TEST(a_result_is_found_whatever_its_id_looks_like)
+TEST(result_is_extracted_regardless_of_id)
 {
 	static const char *const ids[] = {
 	    "1", "\"\"", "\",\"", "\",\\\"result\\\":\"", "\"\\\\\\\",\\\"error\\\":{}\"", "\"}\"",
@@ -179,27 +185,28 @@ TEST(a_result_is_found_whatever_its_id_looks_like)
 
 TEST(an_error_has_no_result)
 {
-	static const char cut[] = "{\"id\":1,\"result\":";
+	static const char truncated[] = "{\"id\":1,\"result\":";
 	struct bytes_view found;
 	struct buf b;
 
 	buf_init(&b, 1000);
 	rpc_put_error(&b, NULL, 1, ",\"result\":", json_pack("{s:i, s:i}", "a", 1, "result", 2));
-	assert_false(rpc_result_in(buf_view(&b), &found));
+	assert_false(rpc_extract_result(buf_view(&b), &found));
 	buf_close(&b);
-	assert_false(rpc_result_in((struct bytes_view){(const uint8_t *)cut, strlen(cut)}, &found));
+	assert_false(rpc_extract_result(
+	    (struct bytes_view){(const uint8_t *)truncated, strlen(truncated)}, &found));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(texts_that_two_readers_could_understand_differently_are_refused),
-	    cmocka_unit_test(whose_message_is_too_deep_is_known),
-	    cmocka_unit_test(large_integers_are_the_nearest_numbers_and_others_stay_exact),
-	    cmocka_unit_test(each_broken_rule_is_named),
-	    cmocka_unit_test(ids_come_back_as_they_were_sent),
+	    cmocka_unit_test(ambiguous_json_is_rejected),
+	    cmocka_unit_test(id_is_available_when_the_depth_limit_is_exceeded),
+	    cmocka_unit_test(only_oversized_integers_are_rounded),
+	    cmocka_unit_test(invalid_message_is_rejected_with_a_reason),
+	    cmocka_unit_test(ids_are_echoed_unchanged),
 	    cmocka_unit_test(errors_and_calls_are_written_in_one_line),
-	    cmocka_unit_test(a_result_is_found_whatever_its_id_looks_like),
+	    cmocka_unit_test(result_is_extracted_regardless_of_id),
 	    cmocka_unit_test(an_error_has_no_result),
 	};
 

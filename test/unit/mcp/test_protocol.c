@@ -6,39 +6,41 @@
 
 #include "testing.h"
 
-/* Return true if mcp_complete_text() added the fields to result without parsing it. If so, also
- * assert that the output equals that of mcp_complete(). */
-static bool completes(const char *result)
+/* Return true if mcp_splice_result_meta() added the fields to result without parsing it. If so,
+ * also assert that the output equals that of mcp_add_result_meta(). */
+static bool fast_path_applies(const char *result)
 {
-	json_t *read = json_loads(result, 0, NULL);
+	json_t *parsed = json_loads(result, 0, NULL);
 	json_t *got;
 	struct buf b;
 	bool done;
 
-	assert_non_null(read);
+	assert_non_null(parsed);
 	buf_init(&b, 1000);
-	done = mcp_complete_text(&b, (struct bytes_view){(const uint8_t *)result, strlen(result)});
+	done = mcp_splice_result_meta(&b,
+	                              (struct bytes_view){(const uint8_t *)result, strlen(result)});
 	if (done) {
 		got = json_loadb((const char *)b.base, b.len, JSON_REJECT_DUPLICATES, NULL);
 		assert_non_null(got);
-		assert_true(json_equal(got, mcp_complete(read)));
+		assert_true(json_equal(got, mcp_add_result_meta(parsed)));
 		json_decref(got);
 	} else {
 		assert_int_equal(b.len, 0);
 	}
 	buf_close(&b);
-	json_decref(read);
+	json_decref(parsed);
 	return done;
 }
 
-TEST(what_is_added_to_a_text_is_what_is_added_to_its_value)
+TEST(fast_path_matches_the_parsing_path)
 {
-	assert_true(completes("{\"content\":[]}"));
-	assert_true(completes("{\"content\":[{\"text\":\"}\\\"_meta\\\":{\"}],\"isError\":true}"));
-	assert_true(completes("{\"a\":\"\\\\\\\"resultType\\\":\\n\"}"));
+	assert_true(fast_path_applies("{\"content\":[]}"));
+	assert_true(
+	    fast_path_applies("{\"content\":[{\"text\":\"}\\\"_meta\\\":{\"}],\"isError\":true}"));
+	assert_true(fast_path_applies("{\"a\":\"\\\\\\\"resultType\\\":\\n\"}"));
 }
 
-TEST(a_text_that_may_have_the_same_keys_is_left_alone)
+TEST(fast_path_is_skipped_when_keys_may_collide)
 {
 	static const char *const texts[] = {
 	    "{}",
@@ -54,14 +56,14 @@ TEST(a_text_that_may_have_the_same_keys_is_left_alone)
 	};
 
 	for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
-		assert_false(completes(texts[i]));
+		assert_false(fast_path_applies(texts[i]));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(what_is_added_to_a_text_is_what_is_added_to_its_value),
-	    cmocka_unit_test(a_text_that_may_have_the_same_keys_is_left_alone),
+	    cmocka_unit_test(fast_path_matches_the_parsing_path),
+	    cmocka_unit_test(fast_path_is_skipped_when_keys_may_collide),
 	};
 
 	return RUN_TESTS(tests);

@@ -6,46 +6,46 @@
 
 #include "testing.h"
 
-static const uint8_t key[PLACE_KEY_BYTES] = "ours";
-static const struct place somewhere = {{1, 2, 0xfe}, UINT64_MAX, 7, 3};
+static const uint8_t key[RESUME_TOKEN_KEY_BYTES] = "ours";
+static const struct resume_token sample_token = {{1, 2, 0xfe}, UINT64_MAX, 7, 3};
 
-TEST(a_place_comes_back)
+TEST(token_round_trips)
 {
-	char text[PLACE_TEXT_MAX];
-	struct place back;
+	char text[RESUME_TOKEN_TEXT_MAX];
+	struct resume_token parsed;
 
-	place_text(&somewhere, 42, key, text);
-	assert_true(place_parse(text, 42, key, &back));
-	assert_memory_equal(back.home, somewhere.home, sizeof back.home);
-	assert_true(back.stream == UINT64_MAX && back.event == 7 && back.question == 3);
+	resume_token_format(&sample_token, 42, key, text);
+	assert_true(resume_token_parse(text, 42, key, &parsed));
+	assert_memory_equal(parsed.session, sample_token.session, sizeof parsed.session);
+	assert_true(parsed.stream == UINT64_MAX && parsed.event == 7 && parsed.input_request == 3);
 }
 
-TEST(others_do_not_lead_anywhere)
+TEST(foreign_or_tampered_token_is_rejected)
 {
-	static const uint8_t other_key[PLACE_KEY_BYTES] = "theirs";
-	char text[PLACE_TEXT_MAX];
-	char long_text[PLACE_TEXT_MAX + 1];
-	struct place back;
+	static const uint8_t other_key[RESUME_TOKEN_KEY_BYTES] = "theirs";
+	char text[RESUME_TOKEN_TEXT_MAX];
+	char long_text[RESUME_TOKEN_TEXT_MAX + 1];
+	struct resume_token parsed;
 
-	place_text(&somewhere, 42, key, text);
-	assert_false(place_parse(text, 43, key, &back));
-	assert_false(place_parse(text, 42, other_key, &back));
+	resume_token_format(&sample_token, 42, key, text);
+	assert_false(resume_token_parse(text, 43, key, &parsed));
+	assert_false(resume_token_parse(text, 42, other_key, &parsed));
 	for (size_t i = 0; text[i] != '\0'; i++) {
 		text[i] ^= 1;
-		assert_false(place_parse(text, 42, key, &back));
+		assert_false(resume_token_parse(text, 42, key, &parsed));
 		text[i] ^= 1;
 	}
-	memset(long_text, '.', PLACE_TEXT_MAX);
-	long_text[PLACE_TEXT_MAX] = '\0';
-	assert_false(place_parse(long_text, 42, key, &back));
-	assert_false(place_parse("", 42, key, &back));
+	memset(long_text, '.', RESUME_TOKEN_TEXT_MAX);
+	long_text[RESUME_TOKEN_TEXT_MAX] = '\0';
+	assert_false(resume_token_parse(long_text, 42, key, &parsed));
+	assert_false(resume_token_parse("", 42, key, &parsed));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_place_comes_back),
-	    cmocka_unit_test(others_do_not_lead_anywhere),
+	    cmocka_unit_test(token_round_trips),
+	    cmocka_unit_test(foreign_or_tampered_token_is_rejected),
 	};
 
 	return RUN_TESTS(tests);

@@ -6,7 +6,7 @@
 
 #include "testing.h"
 
-static json_t *json(const char *text)
+static json_t *parse_json(const char *text)
 {
 	json_t *value = json_loads(text, JSON_DECODE_ANY, NULL);
 
@@ -14,42 +14,43 @@ static json_t *json(const char *text)
 	return value;
 }
 
-static void assert_why(const char *schema, const char *value, const char *wanted)
+static void assert_validation(const char *schema, const char *value, const char *wanted)
 {
-	json_t *text = json(schema);
-	json_t *checked = json(value);
-	char why[SCHEMA_WHY_MAX];
+	json_t *text = parse_json(schema);
+	json_t *checked = parse_json(value);
+	char reason[SCHEMA_REASON_MAX];
 	struct schema *s;
 
-	assert_int_equal(schema_new(text, &s, why), ST_OK);
-	assert_int_equal(schema_check(s, checked, why), wanted[0] == '\0');
-	assert_string_equal(why, wanted);
+	assert_int_equal(schema_new(text, &s, reason), ST_OK);
+	assert_int_equal(schema_validate(s, checked, reason), wanted[0] == '\0');
+	assert_string_equal(reason, wanted);
 	schema_free(s);
 	json_decref(checked);
 	json_decref(text);
 }
 
-TEST(a_reason_has_place_and_rule)
+TEST(error_gives_path_and_rule)
 {
 	static const char lines[] =
 	    "{\"type\":\"object\",\"required\":[\"lines\"],\"properties\":{\"lines\":{\"type\":"
 	    "\"array\","
 	    "\"items\":{\"properties\":{\"width\":{\"type\":\"integer\",\"minimum\":1}}}}}}";
 
-	assert_why(lines, "{\"lines\":[{\"width\":1},{},{\"width\":3.0}]}", "");
-	assert_why(lines, "{\"lines\":[{},{},{\"width\":0}]}",
-	           "/lines/2/width: must be at least 1");
-	assert_why(lines, "{\"lines\":[{\"width\":1.5}]}", "/lines/0/width: must be an integer");
-	assert_why(lines, "{}", "lines is missing");
-	assert_why("{\"additionalProperties\":false,\"properties\":{\"a\":true}}",
-	           "{\"a\":1,\"b\":1}", "has no property b");
-	assert_why("{\"enum\":[1,\"a\"]}", "2", "must be one of [1,\"a\"]");
-	assert_why("{\"maxLength\":2}", "\"\xc3\xa4\xc3\xb6\xc3\xbc\"",
-	           "must have at most 2 characters");
-	assert_why("{\"pattern\":\"^a+$\"}", "\"b\"", "must match ^a+$");
-	assert_why("{\"uniqueItems\":true}", "[1,2,1.0]", "items 0 and 2 are the same");
-	assert_why("{\"oneOf\":[{\"type\":\"number\"},{\"minimum\":3}]}", "4",
-	           "fits several of the forms of which it must have one");
+	assert_validation(lines, "{\"lines\":[{\"width\":1},{},{\"width\":3.0}]}", "");
+	assert_validation(lines, "{\"lines\":[{},{},{\"width\":0}]}",
+	                  "/lines/2/width: must be at least 1");
+	assert_validation(lines, "{\"lines\":[{\"width\":1.5}]}",
+	                  "/lines/0/width: must be an integer");
+	assert_validation(lines, "{}", "lines is missing");
+	assert_validation("{\"additionalProperties\":false,\"properties\":{\"a\":true}}",
+	                  "{\"a\":1,\"b\":1}", "has no property b");
+	assert_validation("{\"enum\":[1,\"a\"]}", "2", "must be one of [1,\"a\"]");
+	assert_validation("{\"maxLength\":2}", "\"\xc3\xa4\xc3\xb6\xc3\xbc\"",
+	                  "must have at most 2 characters");
+	assert_validation("{\"pattern\":\"^a+$\"}", "\"b\"", "must match ^a+$");
+	assert_validation("{\"uniqueItems\":true}", "[1,2,1.0]", "items 0 and 2 are the same");
+	assert_validation("{\"oneOf\":[{\"type\":\"number\"},{\"minimum\":3}]}", "4",
+	                  "fits several of the forms of which it must have one");
 }
 
 static const char over_budget[] = "schema validation exceeded its work limit";
@@ -59,29 +60,30 @@ TEST(a_schema_may_refer_to_itself)
 	static const char tree[] = "{\"properties\":{\"left\":{\"$ref\":\"#\"},\"v\":{\"$ref\":"
 	                           "\"#/$defs/a~1b\"}},\"$defs\":{\"a/b\":{\"type\":\"integer\"}}}";
 
-	assert_why(tree, "{\"left\":{\"left\":{\"v\":1}}}", "");
-	assert_why(tree, "{\"left\":{\"left\":{\"v\":\"x\"}}}", "/left/left/v: must be an integer");
-	assert_why("{\"$ref\":\"#\"}", "1", over_budget);
-	assert_why("{\"anyOf\":[{\"$ref\":\"#\"},{\"$ref\":\"#\"}]}", "1", over_budget);
+	assert_validation(tree, "{\"left\":{\"left\":{\"v\":1}}}", "");
+	assert_validation(tree, "{\"left\":{\"left\":{\"v\":\"x\"}}}",
+	                  "/left/left/v: must be an integer");
+	assert_validation("{\"$ref\":\"#\"}", "1", over_budget);
+	assert_validation("{\"anyOf\":[{\"$ref\":\"#\"},{\"$ref\":\"#\"}]}", "1", over_budget);
 }
 
-TEST(a_pattern_that_takes_too_long_does_not_match)
+TEST(slow_pattern_exceeds_the_work_limit)
 {
-	assert_why("{\"pattern\":\"^(a+)+$\"}",
-	           "\"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaab\"", over_budget);
+	assert_validation("{\"pattern\":\"^(a+)+$\"}",
+	                  "\"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaab\"", over_budget);
 }
 
 TEST(an_aborted_match_is_not_a_mismatch)
 {
-	assert_why("{\"not\":{\"pattern\":\"^(a+)+$|b\"}}",
-	           "\"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaab\"", over_budget);
+	assert_validation("{\"not\":{\"pattern\":\"^(a+)+$|b\"}}",
+	                  "\"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaab\"", over_budget);
 }
 
-TEST(what_is_wrong_with_a_schema_is_named)
+TEST(invalid_schema_is_rejected_with_a_reason)
 {
 	static const struct {
 		const char *schema;
-		const char *why;
+		const char *reason;
 	} bad[] = {
 	    {"1", "a schema must be an object, true or false"},
 	    {"{\"properties\":{\"a\":3}}", "a schema must be an object, true or false"},
@@ -91,12 +93,12 @@ TEST(what_is_wrong_with_a_schema_is_named)
 	};
 
 	for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-		json_t *text = json(bad[i].schema);
-		char why[SCHEMA_WHY_MAX];
+		json_t *text = parse_json(bad[i].schema);
+		char reason[SCHEMA_REASON_MAX];
 		struct schema *s;
 
-		assert_int_equal(schema_new(text, &s, why), ST_INVALID);
-		assert_string_equal(why, bad[i].why);
+		assert_int_equal(schema_new(text, &s, reason), ST_INVALID);
+		assert_string_equal(reason, bad[i].reason);
 		json_decref(text);
 	}
 }
@@ -104,11 +106,11 @@ TEST(what_is_wrong_with_a_schema_is_named)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_reason_has_place_and_rule),
+	    cmocka_unit_test(error_gives_path_and_rule),
 	    cmocka_unit_test(a_schema_may_refer_to_itself),
-	    cmocka_unit_test(a_pattern_that_takes_too_long_does_not_match),
+	    cmocka_unit_test(slow_pattern_exceeds_the_work_limit),
 	    cmocka_unit_test(an_aborted_match_is_not_a_mismatch),
-	    cmocka_unit_test(what_is_wrong_with_a_schema_is_named),
+	    cmocka_unit_test(invalid_schema_is_rejected_with_a_reason),
 	};
 
 	return RUN_TESTS(tests);

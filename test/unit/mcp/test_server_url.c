@@ -27,11 +27,11 @@ TEST(an_origin_is_scheme_and_host)
 		assert_int_equal(url_origin_length(urls[i].url), urls[i].len);
 }
 
-TEST(what_a_server_tells_is_on_itself_or_nothing)
+TEST(only_same_origin_urls_are_resolved)
 {
 	static const struct {
 		const char *base;
-		const char *told;
+		const char *reference;
 		const char *url; /* expected result, or NULL if rejected */
 	} cases[] = {
 	    {"http://a/x/mcp?k=1", "/messages?id=2", "http://a/messages?id=2"},
@@ -54,30 +54,30 @@ TEST(what_a_server_tells_is_on_itself_or_nothing)
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		char url[SERVER_URL_MAX] = "";
 
-		assert_int_equal(url_resolve(cases[i].base, cases[i].told, url),
+		assert_int_equal(url_resolve_same_origin(cases[i].base, cases[i].reference, url),
 		                 cases[i].url != NULL);
 		assert_string_equal(url, cases[i].url == NULL ? "" : cases[i].url);
 	}
 }
 
-TEST(none_is_longer_than_it_may_be)
+TEST(overlong_url_is_rejected)
 {
-	char told[SERVER_URL_MAX] = "/";
+	char reference[SERVER_URL_MAX] = "/";
 	char url[SERVER_URL_MAX];
 
-	memset(told + 1, 'x', sizeof told - 11);
-	assert_true(url_resolve("http://a", told, url)); /* just below the limit */
+	memset(reference + 1, 'x', sizeof reference - 11);
+	assert_true(url_resolve_same_origin("http://a", reference, url)); /* just below the limit */
 	assert_int_equal(strlen(url), SERVER_URL_MAX - 2);
-	strcat(told, "xx");
-	assert_false(url_resolve("http://a", told, url));
+	strcat(reference, "xx");
+	assert_false(url_resolve_same_origin("http://a", reference, url));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(an_origin_is_scheme_and_host),
-	    cmocka_unit_test(what_a_server_tells_is_on_itself_or_nothing),
-	    cmocka_unit_test(none_is_longer_than_it_may_be),
+	    cmocka_unit_test(only_same_origin_urls_are_resolved),
+	    cmocka_unit_test(overlong_url_is_rejected),
 	};
 
 	return RUN_TESTS(tests);

@@ -6,12 +6,13 @@
 
 #include "testing.h"
 
-static json_t *read_head(const char *text, char *why)
+static json_t *parse_front_matter(const char *text, char *reason)
 {
-	return skill_head((struct bytes_view){(const uint8_t *)text, strlen(text)}, why);
+	return skill_parse_frontmatter((struct bytes_view){(const uint8_t *)text, strlen(text)},
+	                               reason);
 }
 
-TEST(a_head_says_in_json_what_it_says_in_yaml)
+TEST(front_matter_is_converted_to_json)
 {
 	static const char file[] = "---\r\n"
 	                           "name: pdf-forms\r\n"
@@ -22,27 +23,27 @@ TEST(a_head_says_in_json_what_it_says_in_yaml)
 	                           "rank: -7\r\nshare: 0.5\r\nold: false\r\nnext:\r\n"
 	                           "list: [a, b]\r\n"
 	                           "---\r\n# Forms\r\n---\r\n";
-	char why[SKILL_WHY_MAX];
-	json_t *head = read_head(file, why);
+	char reason[SKILL_REASON_MAX];
+	json_t *front_matter = parse_front_matter(file, reason);
 	json_t *wanted = json_pack(
 	    "{s:s, s:s, s:s, s:{s:s}, s:s, s:i, s:f, s:b, s:n, s:[s, s]}", "name", "pdf-forms",
 	    "description", "Fill in forms.\n", "license", "MIT", "metadata", "version", "1.0",
 	    "since", "2026-07-28", "rank", -7, "share", 0.5, "old", 0, "next", "list", "a", "b");
 
 	assert_non_null(wanted);
-	if (head == NULL)
-		fail_msg("%s", why);
-	assert_true(json_equal(head, wanted));
+	if (front_matter == NULL)
+		fail_msg("%s", reason);
+	assert_true(json_equal(front_matter, wanted));
 	json_decref(wanted);
-	json_decref(head);
+	json_decref(front_matter);
 }
 
-TEST(what_clients_would_refuse_is_refused_here)
+TEST(invalid_front_matter_is_rejected)
 {
 	static const struct {
 		const char *file;
-		const char *why;
-	} wrong[] = {
+		const char *reason;
+	} cases[] = {
 	    {"", "must begin with YAML"},
 	    {"# Forms\n", "must begin with YAML"},
 	    {"---\nname: a\ndescription: b\n", "must begin with YAML"},
@@ -65,20 +66,21 @@ TEST(what_clients_would_refuse_is_refused_here)
 	     "too many values"},
 	};
 
-	for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-		char why[SKILL_WHY_MAX];
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		char reason[SKILL_REASON_MAX];
 
-		assert_null(read_head(wrong[i].file, why));
-		if (strstr(why, wrong[i].why) == NULL)
-			fail_msg("%s says \"%s\", not \"%s\"", wrong[i].file, why, wrong[i].why);
+		assert_null(parse_front_matter(cases[i].file, reason));
+		if (strstr(reason, cases[i].reason) == NULL)
+			fail_msg("%s says \"%s\", not \"%s\"", cases[i].file, reason,
+			         cases[i].reason);
 	}
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_head_says_in_json_what_it_says_in_yaml),
-	    cmocka_unit_test(what_clients_would_refuse_is_refused_here),
+	    cmocka_unit_test(front_matter_is_converted_to_json),
+	    cmocka_unit_test(invalid_front_matter_is_rejected),
 	};
 
 	return RUN_TESTS(tests);

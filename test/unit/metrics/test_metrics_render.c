@@ -14,7 +14,7 @@ static struct raft_view raft;
 
 /* Set up the metrics view for a cluster of n members. The first is this node, and the last is
  * unreachable. */
-static void scene(size_t n)
+static void setup_cluster(size_t n)
 {
 	memset(&status, 0, sizeof status);
 	memset(&raft, 0, sizeof raft);
@@ -23,7 +23,7 @@ static void scene(size_t n)
 	status.state = CLUSTER_DEGRADED;
 	status.quorum_size = (unsigned)n;
 	status.reachable = (unsigned)n - 1;
-	status.storing = status.reachable;
+	status.n_writable = status.reachable;
 	status.needed = (unsigned)n / 2 + 1;
 	status.countdown_left_us = -1;
 	status.n_members = n;
@@ -42,15 +42,15 @@ static void scene(size_t n)
 		m->self = i == 0;
 		m->voter = true;
 		m->member = true;
-		m->heard = i + 1 < n;
-		m->hears_us = true;
-		m->silent_us = 20000;
+		m->reachable = i + 1 < n;
+		m->sees_local_node = true;
+		m->since_contact_us = 20000;
 		m->rtt_us = i == 1 ? 250 : -1;
 		m->applied = 80;
 		raft.members[i].id = i + 1;
 		raft.members[i].match = 85;
 	}
-	metrics_view_cluster(&view, &status, &raft, 1000000);
+	metrics_view_set_cluster(&view, &status, &raft, 1000000);
 }
 
 static void assert_rendered(const char *pattern, enum exposition_format format, const char *want)
@@ -63,30 +63,30 @@ static void assert_rendered(const char *pattern, enum exposition_format format, 
 	buf_close(&b);
 }
 
-TEST(the_lost_member_is_down_and_counted_out)
+TEST(unreachable_member_is_down_and_not_counted)
 {
-	scene(3);
+	setup_cluster(3);
 	assert_rendered("erlang_up", FORMAT_PROMETHEUS,
 	                "# HELP erlang_up 1: this node hears that member, or is it; 0: it does "
 	                "not. For every expected member.\n# TYPE erlang_up gauge\n"
 	                "erlang_up{node=\"erlmcp@n0\"} 1\nerlang_up{node=\"erlmcp@n1\"} 1\n"
 	                "erlang_up{node=\"erlmcp@n2\"} 0\n");
 	assert_true(view.erlang_cluster_members == 2 && view.erlang_expected_members == 3);
-	assert_true(view.spare_members == 0);
+	assert_true(view.failure_tolerance == 0);
 }
 
-TEST(a_quorum_size_above_the_members_is_what_is_expected)
+TEST(larger_quorum_size_sets_expected_members)
 {
-	scene(3);
+	setup_cluster(3);
 	status.quorum_size = 5;
 	view.n_peers = 0;
-	metrics_view_cluster(&view, &status, &raft, 0);
+	metrics_view_set_cluster(&view, &status, &raft, 0);
 	assert_true(view.erlang_expected_members == 5);
 }
 
-TEST(what_is_not_known_is_absent)
+TEST(unknown_values_are_omitted)
 {
-	scene(3);
+	setup_cluster(3);
 	assert_rendered("shutdown_countdown_seconds", FORMAT_PROMETHEUS, "");
 	assert_rendered("link_rtt", FORMAT_PROMETHEUS,
 	                "# HELP erlmcp_link_rtt_seconds Smoothed round trip of heartbeats. Absent: "
@@ -94,19 +94,19 @@ TEST(what_is_not_known_is_absent)
 	                "erlmcp_link_rtt_seconds{node=\"erlmcp@n1\"} 0.00025\n");
 }
 
-TEST(only_the_leader_tells_what_the_others_have_stored)
+TEST(only_the_leader_reports_match_indexes)
 {
-	scene(3);
+	setup_cluster(3);
 	assert_true(view.peers[1].raft_match_index == 85);
 	raft.role = ROLE_FOLLOWER;
 	view.n_peers = 0;
-	metrics_view_cluster(&view, &status, &raft, 0);
+	metrics_view_set_cluster(&view, &status, &raft, 0);
 	assert_rendered("raft_match_index", FORMAT_PROMETHEUS, "");
 }
 
-TEST(openmetrics_names_families_without_total_and_ends)
+TEST(openmetrics_omits_total_from_family_names_and_adds_eof)
 {
-	scene(1);
+	setup_cluster(1);
 	view.process_cpu_seconds = 1.5;
 	assert_rendered("process_cpu", FORMAT_OPENMETRICS,
 	                "# HELP process_cpu_seconds User and system time.\n"
@@ -120,7 +120,7 @@ TEST(openmetrics_names_families_without_total_and_ends)
 
 TEST(label_values_are_escaped)
 {
-	scene(1);
+	setup_cluster(1);
 	view.node = "a\"b\\c\nd";
 	assert_rendered(
 	    "cluster_info", FORMAT_PROMETHEUS,
@@ -129,11 +129,11 @@ TEST(label_values_are_escaped)
 	    "erlmcp_cluster_info{node=\"a\\\"b\\\\c\\nd\",cluster_id=\"\"} 1\n");
 }
 
-TEST(buckets_grow_and_the_last_one_is_the_count)
+TEST(histogram_buckets_are_cumulative)
 {
 	struct buf b;
 
-	scene(1);
+	setup_cluster(1);
 	histogram_add(&metrics.heal, 2000000);
 	histogram_add(&metrics.heal, 900000000);
 	buf_init(&b, TEXT_MAX);
@@ -146,13 +146,13 @@ TEST(buckets_grow_and_the_last_one_is_the_count)
 	buf_close(&b);
 }
 
-TEST(each_metric_of_the_table_can_be_told)
+TEST(every_metric_can_be_rendered)
 {
 	struct buf b;
 
-	scene(MEMBERS_MAX);
+	setup_cluster(MEMBERS_MAX);
 	buf_init(&b, TEXT_MAX);
-	for (size_t i = 0; i < metrics_n; i++)
+	for (size_t i = 0; i < metrics_table_len; i++)
 		metrics_render(&view, FORMAT_OPENMETRICS, metrics_table[i].name, &b);
 	metrics_render(&view, FORMAT_OPENMETRICS, NULL, &b);
 	assert_int_equal(buf_status(&b), ST_OK);
@@ -166,14 +166,14 @@ TEST(each_metric_of_the_table_can_be_told)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(the_lost_member_is_down_and_counted_out),
-	    cmocka_unit_test(a_quorum_size_above_the_members_is_what_is_expected),
-	    cmocka_unit_test(what_is_not_known_is_absent),
-	    cmocka_unit_test(only_the_leader_tells_what_the_others_have_stored),
-	    cmocka_unit_test(openmetrics_names_families_without_total_and_ends),
+	    cmocka_unit_test(unreachable_member_is_down_and_not_counted),
+	    cmocka_unit_test(larger_quorum_size_sets_expected_members),
+	    cmocka_unit_test(unknown_values_are_omitted),
+	    cmocka_unit_test(only_the_leader_reports_match_indexes),
+	    cmocka_unit_test(openmetrics_omits_total_from_family_names_and_adds_eof),
 	    cmocka_unit_test(label_values_are_escaped),
-	    cmocka_unit_test(buckets_grow_and_the_last_one_is_the_count),
-	    cmocka_unit_test(each_metric_of_the_table_can_be_told),
+	    cmocka_unit_test(histogram_buckets_are_cumulative),
+	    cmocka_unit_test(every_metric_can_be_rendered),
 	};
 
 	return RUN_TESTS(tests);

@@ -8,249 +8,251 @@
 #include "testing.h"
 
 enum {
-	MOST = 256,
-	LOANS = 200,
+	SLOTS = 256,
+	EVICTABLE = 200,
 	PER_ADDRESS = 80,
 	GRACE_MS = 1000,
-	HONEST = 1, /* client addresses */
-	FLOOD = 100,
+	LEGIT_ADDR = 1, /* client addresses */
+	FLOOD_ADDR = 100,
 	SEEDS = 60,
 	STEPS = 4000,
 	HANDSHAKE_MS = 1800, /* high-latency handshake, longer than the grace period */
 };
 
-static const struct places_limits limits = {MOST, LOANS, PER_ADDRESS, GRACE_MS};
+static const struct conn_limits limits = {SLOTS, EVICTABLE, PER_ADDRESS, GRACE_MS};
 
-struct port {
-	struct places *places;
-	struct place conns[MOST + 1];
+struct fixture {
+	struct conn_limiter *limiter;
+	struct conn_slot conns[SLOTS + 1];
 	int64_t now_ms;
-	unsigned displaced;
-	unsigned refused;
+	unsigned evicted;
+	unsigned rejected;
 };
 
-static void port_open(struct port *p)
+static void fixture_open(struct fixture *p)
 {
 	memset(p, 0, sizeof *p);
 	p->now_ms = 1000000;
-	assert_int_equal(places_new(&limits, &p->places), ST_OK);
+	assert_int_equal(conn_limiter_new(&limits, &p->limiter), ST_OK);
 }
 
-static void port_close(struct port *p)
+static void fixture_close(struct fixture *p)
 {
-	struct place *place;
+	struct conn_slot *slot;
 	size_t at = 0;
 
-	while ((place = places_next(p->places, &at)) != NULL)
-		places_leave(p->places, place);
-	places_free(p->places);
+	while ((slot = conn_limiter_next(p->limiter, &at)) != NULL)
+		conn_limiter_remove(p->limiter, slot);
+	conn_limiter_free(p->limiter);
 }
 
 /* Simulate a new connection from address, evicting another if the limiter selects one. Returns its
  * slot, or NULL if it is rejected. */
-static struct place *come(struct port *p, uint32_t address)
+static struct conn_slot *connect_from(struct fixture *p, uint32_t address)
 {
-	struct place *leaves;
+	struct conn_slot *victim;
 	size_t i = 0;
 
-	if (!places_ask(p->places, address, p->now_ms, false, &leaves)) {
-		p->refused++;
+	if (!conn_limiter_admit(p->limiter, address, p->now_ms, false, &victim)) {
+		p->rejected++;
 		return NULL;
 	}
-	if (leaves != NULL) {
-		assert_int_not_equal(leaves->rank, PLACE_KEPT);
-		places_leave(p->places, leaves);
-		p->displaced++;
+	if (victim != NULL) {
+		assert_int_not_equal(victim->priority, CONN_PRIORITY_PROTECTED);
+		conn_limiter_remove(p->limiter, victim);
+		p->evicted++;
 	}
-	while (p->conns[i].number != 0)
+	while (p->conns[i].id != 0)
 		i++;
-	places_enter(p->places, &p->conns[i], address, p->now_ms);
-	assert_in_range(places_taken(p->places), 1, MOST);
-	assert_in_range(places_taken(p->places) - places_kept(p->places), 1, LOANS);
+	conn_limiter_add(p->limiter, &p->conns[i], address, p->now_ms);
+	assert_in_range(conn_limiter_count(p->limiter), 1, SLOTS);
+	assert_in_range(conn_limiter_count(p->limiter) - conn_limiter_protected_count(p->limiter),
+	                1, EVICTABLE);
 	return &p->conns[i];
 }
 
-static void crowd_in(struct port *p, uint32_t address, unsigned n)
+static void connect_many(struct fixture *p, uint32_t address, unsigned n)
 {
 	while (n-- > 0)
-		(void)come(p, address);
+		(void)connect_from(p, address);
 }
 
-TEST(an_address_gets_its_share_and_no_more)
+TEST(per_address_limit_is_enforced)
 {
-	struct port p;
+	struct fixture p;
 
-	port_open(&p);
-	crowd_in(&p, FLOOD, 1000);
-	assert_int_equal(places_taken(p.places), PER_ADDRESS);
-	assert_int_equal(p.refused, 1000 - PER_ADDRESS);
+	fixture_open(&p);
+	connect_many(&p, FLOOD_ADDR, 1000);
+	assert_int_equal(conn_limiter_count(p.limiter), PER_ADDRESS);
+	assert_int_equal(p.rejected, 1000 - PER_ADDRESS);
 	/* Later connections from that address evict only those whose grace period has expired. */
 	p.now_ms += GRACE_MS;
-	crowd_in(&p, FLOOD, 1000);
-	assert_int_equal(p.displaced, PER_ADDRESS);
-	assert_int_equal(places_taken(p.places), PER_ADDRESS);
-	port_close(&p);
+	connect_many(&p, FLOOD_ADDR, 1000);
+	assert_int_equal(p.evicted, PER_ADDRESS);
+	assert_int_equal(conn_limiter_count(p.limiter), PER_ADDRESS);
+	fixture_close(&p);
 }
 
-TEST(newcomers_do_not_displace_each_other_while_old_ones_stand)
+TEST(old_connections_are_evicted_before_new_ones)
 {
-	struct place *fresh[16];
-	struct port p;
+	struct conn_slot *fresh[16];
+	struct fixture p;
 
-	port_open(&p);
-	for (uint32_t i = 0; i < LOANS; i++)
-		assert_non_null(come(&p, 1000 + i));
+	fixture_open(&p);
+	for (uint32_t i = 0; i < EVICTABLE; i++)
+		assert_non_null(connect_from(&p, 1000 + i));
 	p.now_ms += GRACE_MS;
 	for (uint32_t i = 0; i < 16; i++)
-		fresh[i] = come(&p, 2000 + i / 4);
+		fresh[i] = connect_from(&p, 2000 + i / 4);
 	for (uint32_t i = 0; i < 16; i++)
 		assert_int_equal(fresh[i]->address, 2000 + i / 4);
-	assert_int_equal(p.displaced, 16);
-	port_close(&p);
+	assert_int_equal(p.evicted, 16);
+	fixture_close(&p);
 }
 
-TEST(one_more_of_a_crowd_of_hosts_gets_a_place)
+TEST(new_host_is_admitted_when_other_hosts_fill_all_slots)
 {
-	const struct places_limits all = {LOANS, LOANS, LOANS, GRACE_MS};
-	struct place *leaves;
-	struct port p = {.now_ms = 1};
+	const struct conn_limits all = {EVICTABLE, EVICTABLE, EVICTABLE, GRACE_MS};
+	struct conn_slot *victim;
+	struct fixture p = {.now_ms = 1};
 
-	assert_int_equal(places_new(&all, &p.places), ST_OK);
-	for (size_t i = 0; i < LOANS; i++)
-		places_enter(p.places, &p.conns[i], FLOOD + (uint32_t)i / 10, p.now_ms++);
-	assert_true(places_ask(p.places, HONEST, p.now_ms, false, &leaves));
-	assert_ptr_equal(leaves, &p.conns[0]);
-	port_close(&p);
+	assert_int_equal(conn_limiter_new(&all, &p.limiter), ST_OK);
+	for (size_t i = 0; i < EVICTABLE; i++)
+		conn_limiter_add(p.limiter, &p.conns[i], FLOOD_ADDR + (uint32_t)i / 10, p.now_ms++);
+	assert_true(conn_limiter_admit(p.limiter, LEGIT_ADDR, p.now_ms, false, &victim));
+	assert_ptr_equal(victim, &p.conns[0]);
+	fixture_close(&p);
 }
 
 /* All clients connect at once from a single address, as they do behind a proxy. */
-TEST(a_port_without_shares_refuses_nobody_and_displaces_the_oldest)
+TEST(oldest_is_evicted_when_there_is_no_per_address_limit)
 {
-	const struct places_limits all = {LOANS, LOANS, LOANS, GRACE_MS};
-	struct place *leaves;
-	struct port p = {.now_ms = 1};
+	const struct conn_limits all = {EVICTABLE, EVICTABLE, EVICTABLE, GRACE_MS};
+	struct conn_slot *victim;
+	struct fixture p = {.now_ms = 1};
 
-	assert_int_equal(places_new(&all, &p.places), ST_OK);
-	for (size_t i = 0; i < LOANS; i++) {
-		places_enter(p.places, &p.conns[i], HONEST, p.now_ms);
-		places_move(p.places, &p.conns[i], PLACE_BUSY, p.now_ms++);
+	assert_int_equal(conn_limiter_new(&all, &p.limiter), ST_OK);
+	for (size_t i = 0; i < EVICTABLE; i++) {
+		conn_limiter_add(p.limiter, &p.conns[i], LEGIT_ADDR, p.now_ms);
+		conn_limiter_set_priority(p.limiter, &p.conns[i], CONN_PRIORITY_BUSY, p.now_ms++);
 	}
-	assert_true(places_ask(p.places, HONEST, p.now_ms, false, &leaves));
-	assert_ptr_equal(leaves, &p.conns[0]);
-	places_leave(p.places, leaves);
-	places_enter(p.places, &p.conns[0], HONEST, p.now_ms);
+	assert_true(conn_limiter_admit(p.limiter, LEGIT_ADDR, p.now_ms, false, &victim));
+	assert_ptr_equal(victim, &p.conns[0]);
+	conn_limiter_remove(p.limiter, victim);
+	conn_limiter_add(p.limiter, &p.conns[0], LEGIT_ADDR, p.now_ms);
 	/* The new connection is idle, but is not the one evicted. */
-	assert_true(places_ask(p.places, HONEST, p.now_ms, false, &leaves));
-	assert_ptr_equal(leaves, &p.conns[1]);
-	port_close(&p);
+	assert_true(conn_limiter_admit(p.limiter, LEGIT_ADDR, p.now_ms, false, &victim));
+	assert_ptr_equal(victim, &p.conns[1]);
+	fixture_close(&p);
 }
 
-TEST(who_keeps_a_place_is_displaced_by_nobody)
+TEST(protected_connections_are_never_evicted)
 {
-	struct port p;
+	struct fixture p;
 
-	port_open(&p);
-	for (uint32_t i = 0; i < MOST; i++)
-		places_move(p.places, come(&p, i), PLACE_KEPT, p.now_ms);
+	fixture_open(&p);
+	for (uint32_t i = 0; i < SLOTS; i++)
+		conn_limiter_set_priority(p.limiter, connect_from(&p, i), CONN_PRIORITY_PROTECTED,
+		                          p.now_ms);
 	p.now_ms += GRACE_MS;
-	assert_null(come(&p, FLOOD));
-	assert_int_equal(places_kept(p.places), MOST);
-	port_close(&p);
+	assert_null(connect_from(&p, FLOOD_ADDR));
+	assert_int_equal(conn_limiter_protected_count(p.limiter), SLOTS);
+	fixture_close(&p);
 }
 
-TEST(the_busiest_address_is_known)
+TEST(busiest_address_is_reported)
 {
 	uint64_t address = 0;
-	struct port p;
+	struct fixture p;
 
-	port_open(&p);
-	assert_int_equal(places_busiest(p.places, &address), 0);
+	fixture_open(&p);
+	assert_int_equal(conn_limiter_busiest_address(p.limiter, &address), 0);
 	for (int i = 0; i < 20; i++)
-		assert_non_null(come(&p, FLOOD));
-	assert_non_null(come(&p, HONEST));
-	assert_int_equal(places_busiest(p.places, &address), 20);
-	assert_int_equal(address, FLOOD);
-	port_close(&p);
+		assert_non_null(connect_from(&p, FLOOD_ADDR));
+	assert_non_null(connect_from(&p, LEGIT_ADDR));
+	assert_int_equal(conn_limiter_busiest_address(p.limiter, &address), 20);
+	assert_int_equal(address, FLOOD_ADDR);
+	fixture_close(&p);
 }
 
-TEST(a_number_is_never_used_again)
+TEST(connection_ids_are_not_reused)
 {
-	struct port p;
-	uint64_t number;
-	struct place *place;
+	struct fixture p;
+	uint64_t id;
+	struct conn_slot *slot;
 
-	port_open(&p);
-	place = come(&p, HONEST);
-	number = place->number;
-	assert_ptr_equal(places_find(p.places, number), place);
-	places_leave(p.places, place);
-	places_leave(p.places, place);
-	assert_null(places_find(p.places, number));
-	place = come(&p, HONEST);
-	assert_int_not_equal(place->number, number);
-	assert_null(places_find(p.places, number));
-	assert_null(places_find(p.places, UINT64_MAX));
-	port_close(&p);
+	fixture_open(&p);
+	slot = connect_from(&p, LEGIT_ADDR);
+	id = slot->id;
+	assert_ptr_equal(conn_limiter_find(p.limiter, id), slot);
+	conn_limiter_remove(p.limiter, slot);
+	conn_limiter_remove(p.limiter, slot);
+	assert_null(conn_limiter_find(p.limiter, id));
+	slot = connect_from(&p, LEGIT_ADDR);
+	assert_int_not_equal(slot->id, id);
+	assert_null(conn_limiter_find(p.limiter, id));
+	assert_null(conn_limiter_find(p.limiter, UINT64_MAX));
+	fixture_close(&p);
 }
 
 /* Simulate a flood from a few addresses that connect and disconnect at random. Meanwhile, a
  * legitimate host repeatedly performs a handshake that outlasts the grace period, and must be
  * neither rejected nor evicted. */
-static void flood(struct port *p, struct prng *rng)
+static void run_flood(struct fixture *p, struct prng *rng)
 {
 	const uint32_t addresses = (uint32_t)prng_range(rng, 1, 4);
-	const int64_t hurry = prng_range(rng, 1, 40); /* maximum new connections per step */
-	struct place *nonmember = NULL;
-	uint64_t number = 0;
+	const int64_t max_rate = prng_range(rng, 1, 40); /* maximum new connections per step */
+	struct conn_slot *legit = NULL;
+	uint64_t id = 0;
 	int64_t until_ms = 0;
 
 	for (unsigned step = 0; step < STEPS; step++) {
 		p->now_ms += prng_range(rng, 0, 19);
-		for (int64_t i = prng_range(rng, 0, hurry); i > 0; i--)
-			(void)come(p, FLOOD + (uint32_t)prng_range(rng, 1, addresses));
-		for (int64_t i = prng_range(rng, 0, hurry); i > 0; i--) {
-			struct place *any = &p->conns[prng_range(rng, 0, MOST - 1)];
+		for (int64_t i = prng_range(rng, 0, max_rate); i > 0; i--)
+			(void)connect_from(p, FLOOD_ADDR + (uint32_t)prng_range(rng, 1, addresses));
+		for (int64_t i = prng_range(rng, 0, max_rate); i > 0; i--) {
+			struct conn_slot *any = &p->conns[prng_range(rng, 0, SLOTS - 1)];
 
-			if (any->number != 0 && any->address >= FLOOD)
-				places_leave(p->places, any);
+			if (any->id != 0 && any->address >= FLOOD_ADDR)
+				conn_limiter_remove(p->limiter, any);
 		}
-		if (nonmember == NULL) {
-			nonmember = come(p, HONEST);
-			assert_non_null(nonmember);
-			number = nonmember->number;
+		if (legit == NULL) {
+			legit = connect_from(p, LEGIT_ADDR);
+			assert_non_null(legit);
+			id = legit->id;
 			until_ms = p->now_ms + HANDSHAKE_MS;
 		}
-		assert_ptr_equal(places_find(p->places, number), nonmember);
+		assert_ptr_equal(conn_limiter_find(p->limiter, id), legit);
 		if (p->now_ms >= until_ms) {
-			places_leave(p->places, nonmember);
-			nonmember = NULL;
+			conn_limiter_remove(p->limiter, legit);
+			legit = NULL;
 		}
 	}
 }
 
-TEST(a_flood_neither_keeps_out_nor_displaces_an_honest_host)
+TEST(flood_neither_blocks_nor_evicts_a_legitimate_host)
 {
 	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
 		struct prng rng = {seed};
-		struct port p;
+		struct fixture p;
 
-		port_open(&p);
-		flood(&p, &rng);
-		port_close(&p);
+		fixture_open(&p);
+		run_flood(&p, &rng);
+		fixture_close(&p);
 	}
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(an_address_gets_its_share_and_no_more),
-	    cmocka_unit_test(newcomers_do_not_displace_each_other_while_old_ones_stand),
-	    cmocka_unit_test(one_more_of_a_crowd_of_hosts_gets_a_place),
-	    cmocka_unit_test(a_port_without_shares_refuses_nobody_and_displaces_the_oldest),
-	    cmocka_unit_test(who_keeps_a_place_is_displaced_by_nobody),
-	    cmocka_unit_test(the_busiest_address_is_known),
-	    cmocka_unit_test(a_number_is_never_used_again),
-	    cmocka_unit_test(a_flood_neither_keeps_out_nor_displaces_an_honest_host),
+	    cmocka_unit_test(per_address_limit_is_enforced),
+	    cmocka_unit_test(old_connections_are_evicted_before_new_ones),
+	    cmocka_unit_test(new_host_is_admitted_when_other_hosts_fill_all_slots),
+	    cmocka_unit_test(oldest_is_evicted_when_there_is_no_per_address_limit),
+	    cmocka_unit_test(protected_connections_are_never_evicted),
+	    cmocka_unit_test(busiest_address_is_reported),
+	    cmocka_unit_test(connection_ids_are_not_reused),
+	    cmocka_unit_test(flood_neither_blocks_nor_evicts_a_legitimate_host),
 	};
 
 	return RUN_TESTS(tests);

@@ -9,10 +9,10 @@ static const char cookie[] = "wrong cookie";
 
 /* Simulate n rejected handshakes, 1 ms apart, each with a unique node name and spread over the
  * given number of addresses. Returns how many would be logged. */
-static unsigned flood(struct refusals *r, unsigned n, unsigned addresses)
+static unsigned flood(struct log_throttle *r, unsigned n, unsigned addresses)
 {
-	unsigned told = 0;
-	uint64_t left_out;
+	unsigned logged = 0;
+	uint64_t suppressed;
 
 	for (unsigned i = 0; i < n; i++) {
 		char name[32];
@@ -20,44 +20,45 @@ static unsigned flood(struct refusals *r, unsigned n, unsigned addresses)
 
 		(void)snprintf(name, sizeof name, "n%u@a", i);
 		(void)snprintf(address, sizeof address, "10.0.0.%u", i % addresses);
-		told += refusals_tell(r, i, name, address, cookie, &left_out);
+		logged += log_throttle_allow(r, i, name, address, cookie, &suppressed);
 	}
-	return told;
+	return logged;
 }
 
-TEST(an_address_is_told_of_a_few_times)
+TEST(log_lines_are_limited_per_address)
 {
-	struct refusals r = {0};
+	struct log_throttle r = {0};
 
-	assert_int_equal(flood(&r, REFUSALS_MS, 1), REFUSALS_PER_ADDRESS);
+	assert_int_equal(flood(&r, LOG_THROTTLE_WINDOW_MS, 1), LOG_THROTTLE_MAX_PER_ADDRESS);
 }
 
-TEST(all_together_are_told_of_some_more_times)
+TEST(log_lines_are_limited_in_total)
 {
-	struct refusals r = {0};
+	struct log_throttle r = {0};
 
-	assert_int_equal(flood(&r, REFUSALS_MS, 200), REFUSALS_KEPT);
+	assert_int_equal(flood(&r, LOG_THROTTLE_WINDOW_MS, 200), LOG_THROTTLE_MAX);
 }
 
-TEST(another_host_with_a_wrong_cookie_is_told_during_the_flood)
+TEST(rejection_of_another_host_is_logged_during_a_flood)
 {
-	struct refusals r = {0};
-	uint64_t left_out = 0;
+	struct log_throttle r = {0};
+	uint64_t suppressed = 0;
 
 	(void)flood(&r, 5000, 1);
-	assert_true(refusals_tell(&r, 5000, "b@b", "10.0.1.1", cookie, &left_out));
-	assert_int_equal(left_out, 5000 - REFUSALS_PER_ADDRESS);
-	assert_false(refusals_tell(&r, 5001, "b@b", "10.0.1.1", cookie, &left_out));
-	assert_true(refusals_tell(&r, 5000 + REFUSALS_MS, "b@b", "10.0.1.1", cookie, &left_out));
-	assert_int_equal(left_out, 0);
+	assert_true(log_throttle_allow(&r, 5000, "b@b", "10.0.1.1", cookie, &suppressed));
+	assert_int_equal(suppressed, 5000 - LOG_THROTTLE_MAX_PER_ADDRESS);
+	assert_false(log_throttle_allow(&r, 5001, "b@b", "10.0.1.1", cookie, &suppressed));
+	assert_true(log_throttle_allow(&r, 5000 + LOG_THROTTLE_WINDOW_MS, "b@b", "10.0.1.1", cookie,
+	                               &suppressed));
+	assert_int_equal(suppressed, 0);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(an_address_is_told_of_a_few_times),
-	    cmocka_unit_test(all_together_are_told_of_some_more_times),
-	    cmocka_unit_test(another_host_with_a_wrong_cookie_is_told_during_the_flood),
+	    cmocka_unit_test(log_lines_are_limited_per_address),
+	    cmocka_unit_test(log_lines_are_limited_in_total),
+	    cmocka_unit_test(rejection_of_another_host_is_logged_during_a_flood),
 	};
 
 	return RUN_TESTS(tests);

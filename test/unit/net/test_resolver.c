@@ -12,10 +12,10 @@
 #include "net/resolver.h"
 #include "testing.h"
 
-enum { PATIENCE_MS = 10000 };
+enum { TIMEOUT_MS = 10000 };
 
-static sem_t answer_now; /* each lookup blocks on this semaphore */
-static sem_t answered;   /* posted by each lookup once it is released */
+static sem_t release_lookup; /* each lookup blocks on this semaphore */
+static sem_t lookup_done;    /* posted by each lookup once it is released */
 
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
                 struct addrinfo **ret)
@@ -24,9 +24,9 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
 	union address *address = (union address *)(found + 1);
 
 	assert(found != NULL && service == NULL && hints->ai_family == AF_UNSPEC);
-	while (sem_wait(&answer_now) != 0)
+	while (sem_wait(&release_lookup) != 0)
 		;
-	sem_post(&answered);
+	sem_post(&lookup_done);
 	if (strcmp(name, "known") != 0) {
 		free(found);
 		return EAI_NONAME;
@@ -43,16 +43,16 @@ void freeaddrinfo(struct addrinfo *found)
 	free(found);
 }
 
-struct answer {
-	unsigned times;
+struct lookup_result {
+	unsigned calls;
 	struct address_list found;
 };
 
-static void on_answer(void *arg, const struct address_list *found)
+static void on_resolved(void *arg, const struct address_list *found)
 {
-	struct answer *a = arg;
+	struct lookup_result *a = arg;
 
-	a->times++;
+	a->calls++;
 	if (found != NULL)
 		a->found = *found;
 }
@@ -60,84 +60,84 @@ static void on_answer(void *arg, const struct address_list *found)
 static int setup(void **state)
 {
 	(void)state;
-	return sem_init(&answer_now, 0, 0) != 0 || sem_init(&answered, 0, 0) != 0;
+	return sem_init(&release_lookup, 0, 0) != 0 || sem_init(&lookup_done, 0, 0) != 0;
 }
 
 static int teardown(void **state)
 {
 	(void)state;
-	return sem_destroy(&answer_now) != 0 || sem_destroy(&answered) != 0;
+	return sem_destroy(&release_lookup) != 0 || sem_destroy(&lookup_done) != 0;
 }
 
 /* Resolve host: start the lookup, unblock the fake resolver and run the loop to completion. */
-static struct answer ask(const char *host)
+static struct lookup_result resolve_host(const char *host)
 {
-	struct answer answer = {0};
-	struct net_resolve *question;
+	struct lookup_result result = {0};
+	struct net_resolve *lookup;
 	uv_loop_t loop;
 
 	assert_int_equal(uv_loop_init(&loop), 0);
-	assert_int_equal(net_resolve_start(&loop, host, on_answer, &answer, &question), ST_OK);
-	assert_int_equal(answer.times, 0);
-	sem_post(&answer_now);
+	assert_int_equal(net_resolve_start(&loop, host, on_resolved, &result, &lookup), ST_OK);
+	assert_int_equal(result.calls, 0);
+	sem_post(&release_lookup);
 	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	assert_int_equal(answer.times, 1);
-	return answer;
+	assert_int_equal(result.calls, 1);
+	return result;
 }
 
-static void the_answer_comes_in_the_loop(void **state)
+static void result_is_delivered_on_the_event_loop(void **state)
 {
-	struct answer answer = ask("known");
+	struct lookup_result result = resolve_host("known");
 
 	(void)state;
-	assert_int_equal(answer.found.n, 1);
-	assert_true(address_is_loopback(&answer.found.at[0]));
-	assert_int_equal(ask("unknown").found.n, 0);
+	assert_int_equal(result.found.n, 1);
+	assert_true(address_is_loopback(&result.found.addrs[0]));
+	assert_int_equal(resolve_host("unknown").found.n, 0);
 }
 
 /* A node must be able to shut down while its DNS server is unreachable. */
-static void nobody_waits_for_a_question_that_was_given_up(void **state)
+static void canceled_lookup_does_not_keep_the_loop_alive(void **state)
 {
-	struct answer answer = {0};
-	struct net_resolve *question;
+	struct lookup_result result = {0};
+	struct net_resolve *lookup;
 	uv_loop_t loop;
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
-	assert_int_equal(net_resolve_start(&loop, "known", on_answer, &answer, &question), ST_OK);
-	net_resolve_cancel(question);
+	assert_int_equal(net_resolve_start(&loop, "known", on_resolved, &result, &lookup), ST_OK);
+	net_resolve_cancel(lookup);
 	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	sem_post(&answer_now); /* the late result is discarded */
-	while (sem_wait(&answered) != 0)
+	sem_post(&release_lookup); /* the late result is discarded */
+	while (sem_wait(&lookup_done) != 0)
 		;
-	assert_int_equal(answer.times, 0);
+	assert_int_equal(result.calls, 0);
 }
 
-static void late(uv_timer_t *timer)
+static void on_timeout(uv_timer_t *timer)
 {
 	*(bool *)timer->data = true;
 }
 
 /* A job for libuv's thread pool. It represents work, such as log writes, that a hung resolver must
  * not block. */
-static void work(uv_work_t *work)
+static void run_job(uv_work_t *work)
 {
 	*(bool *)work->data = true;
 }
 
-static void worked(uv_work_t *work, int status)
+static void on_job_done(uv_work_t *work, int status)
 {
 	(void)work;
 	assert_int_equal(status, 0);
 }
 
-static void a_silent_resolver_holds_up_nothing_else(void **state)
+static void hung_resolver_does_not_block_the_thread_pool(void **state)
 {
-	enum { QUESTIONS = 8 }; /* more than the number of pool threads */
-	struct answer answers[QUESTIONS] = {0};
-	struct net_resolve *questions[QUESTIONS];
+	enum { LOOKUPS = 8 }; /* more than the number of pool threads */
+	struct lookup_result results[LOOKUPS] = {0};
+	struct net_resolve *lookups[LOOKUPS];
 	bool expired = false;
 	bool done = false;
 	uv_timer_t timer = {.data = &expired};
@@ -146,23 +146,23 @@ static void a_silent_resolver_holds_up_nothing_else(void **state)
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
-	for (size_t i = 0; i < QUESTIONS; i++)
+	for (size_t i = 0; i < LOOKUPS; i++)
 		assert_int_equal(
-		    net_resolve_start(&loop, "known", on_answer, &answers[i], &questions[i]),
+		    net_resolve_start(&loop, "known", on_resolved, &results[i], &lookups[i]),
 		    ST_OK);
-	assert_int_equal(uv_queue_work(&loop, &job, work, worked), 0);
+	assert_int_equal(uv_queue_work(&loop, &job, run_job, on_job_done), 0);
 	assert_int_equal(uv_timer_init(&loop, &timer), 0);
-	assert_int_equal(uv_timer_start(&timer, late, PATIENCE_MS, 0), 0);
+	assert_int_equal(uv_timer_start(&timer, on_timeout, TIMEOUT_MS, 0), 0);
 	while (!done && !expired)
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_true(done);
 	uv_close((uv_handle_t *)&timer, NULL);
-	for (size_t i = 0; i < QUESTIONS; i++)
-		sem_post(&answer_now);
+	for (size_t i = 0; i < LOOKUPS; i++)
+		sem_post(&release_lookup);
 	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	for (size_t i = 0; i < QUESTIONS; i++)
-		assert_true(answers[i].times == 1 && answers[i].found.n == 1);
+	for (size_t i = 0; i < LOOKUPS; i++)
+		assert_true(results[i].calls == 1 && results[i].found.n == 1);
 }
 
 #define RESOLVER_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -170,9 +170,9 @@ static void a_silent_resolver_holds_up_nothing_else(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    RESOLVER_TEST(the_answer_comes_in_the_loop),
-	    RESOLVER_TEST(nobody_waits_for_a_question_that_was_given_up),
-	    RESOLVER_TEST(a_silent_resolver_holds_up_nothing_else),
+	    RESOLVER_TEST(result_is_delivered_on_the_event_loop),
+	    RESOLVER_TEST(canceled_lookup_does_not_keep_the_loop_alive),
+	    RESOLVER_TEST(hung_resolver_does_not_block_the_thread_pool),
 	};
 
 	return RUN_TESTS(tests);

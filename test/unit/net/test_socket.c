@@ -9,7 +9,7 @@
 
 #include "testing.h"
 
-enum { PATIENCE_MS = 10000 };
+enum { TIMEOUT_MS = 10000 };
 
 /* Create a loopback TCP connection and store its two sockets in ret. */
 static void connect_pair(int ret[2])
@@ -32,28 +32,28 @@ static void await_events(int fd, short events)
 	struct pollfd poll_fd = {.fd = fd, .events = events};
 
 	while ((poll_fd.revents & events) == 0)
-		assert_int_equal(poll(&poll_fd, 1, PATIENCE_MS), 1);
+		assert_int_equal(poll(&poll_fd, 1, TIMEOUT_MS), 1);
 }
 
 /* An orderly close must be distinguished from a reset. read() alone cannot do that: once a write
  * has consumed the reset error, read() returns EOF in both cases. */
-TEST(only_an_orderly_end_counts_as_one)
+TEST(orderly_close_is_distinguished_from_reset)
 {
 	const struct linger reset = {.l_onoff = 1};
 	char byte = 0;
 	int fds[2];
 
-	net_socket_no_sigpipe();
+	net_socket_ignore_sigpipe();
 	connect_pair(fds);
-	assert_false(net_socket_ended(fds[0]));
+	assert_false(net_socket_received_fin(fds[0]));
 	close(fds[1]);
 	await_events(fds[0], POLLIN);
-	assert_true(net_socket_ended(fds[0]));
+	assert_true(net_socket_received_fin(fds[0]));
 	/* Writing to the closed peer triggers a reset, but the close still counts as orderly. */
 	assert_int_equal(write(fds[0], &byte, 1), 1);
 	await_events(fds[0], POLLERR);
 	assert_int_equal(read(fds[0], &byte, 1), 0);
-	assert_true(net_socket_ended(fds[0]));
+	assert_true(net_socket_received_fin(fds[0]));
 	close(fds[0]);
 
 	connect_pair(fds);
@@ -62,14 +62,14 @@ TEST(only_an_orderly_end_counts_as_one)
 	await_events(fds[0], POLLERR);
 	assert_int_equal(write(fds[0], &byte, 1), -1);
 	assert_int_equal(read(fds[0], &byte, 1), 0);
-	assert_false(net_socket_ended(fds[0]));
+	assert_false(net_socket_received_fin(fds[0]));
 	close(fds[0]);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(only_an_orderly_end_counts_as_one),
+	    cmocka_unit_test(orderly_close_is_distinguished_from_reset),
 	};
 
 	return RUN_TESTS(tests);

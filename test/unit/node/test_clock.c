@@ -13,7 +13,7 @@ int clock_gettime(clockid_t id, struct timespec *ret)
 	return 0;
 }
 
-TEST(time_counts_suspend)
+TEST(monotonic_time_includes_suspend)
 {
 	int64_t before_us;
 
@@ -26,7 +26,7 @@ TEST(time_counts_suspend)
 	assert_int_equal(node_now_us(NULL) - before_us, INT64_C(3600000000));
 }
 
-TEST(setting_the_date_does_not_move_time)
+TEST(setting_the_date_does_not_affect_monotonic_time)
 {
 	int64_t before_us = node_now_us(NULL);
 
@@ -38,8 +38,8 @@ TEST(setting_the_date_does_not_move_time)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(time_counts_suspend),
-	    cmocka_unit_test(setting_the_date_does_not_move_time),
+	    cmocka_unit_test(monotonic_time_includes_suspend),
+	    cmocka_unit_test(setting_the_date_does_not_affect_monotonic_time),
 	};
 
 	return RUN_TESTS(tests);

@@ -7,90 +7,90 @@
 
 static struct cluster_status cluster;
 
-static struct health_view serving(void)
+static struct health_inputs serving_view(void)
 {
 	memset(&cluster, 0, sizeof cluster);
 	cluster.state = CLUSTER_SERVING;
 	cluster.side = SIDE_MAJORITY;
 	cluster.reachable = 3;
 	cluster.needed = 2;
-	memcpy(cluster.why, "because", 8);
-	return (struct health_view){
-	    .node = "erlmcp@a", .may_serve = true, .agreed = true, .cluster = &cluster};
+	memcpy(cluster.reason, "because", 8);
+	return (struct health_inputs){
+	    .node = "erlmcp@a", .may_serve = true, .version_agreed = true, .cluster = &cluster};
 }
 
-static void assert_verdict(const struct health_view *v, bool ready, const char *reason)
+static void assert_health(const struct health_inputs *v, bool ready, const char *reason)
 {
-	const struct health h = health_of(v);
+	const struct health h = health_evaluate(v);
 
 	assert_string_equal(h.reason, reason);
 	assert_int_equal(h.ready, ready);
 	assert_true(strlen(h.remedy) > 3 && strlen(h.message) > 3);
 }
 
-TEST(a_node_that_serves_is_ready_with_and_without_worries)
+TEST(serving_node_stays_ready_despite_warnings)
 {
-	struct health_view v = serving();
+	struct health_inputs v = serving_view();
 
-	assert_verdict(&v, true, "ok");
-	v.alarms = 1;
-	assert_verdict(&v, true, "alarm");
+	assert_health(&v, true, "ok");
+	v.n_alarms = 1;
+	assert_health(&v, true, "alarm");
 	cluster.state = CLUSTER_DEGRADED;
-	assert_verdict(&v, true, "member_lost");
-	v.http_full = true;
-	assert_verdict(&v, true, "http_full");
-	cluster.unstored = 1;
-	assert_verdict(&v, true, "member_not_storing");
+	assert_health(&v, true, "member_lost");
+	v.http_at_limit = true;
+	assert_health(&v, true, "http_full");
+	cluster.n_unwritable = 1;
+	assert_health(&v, true, "member_not_storing");
 	v.disk_full = true;
-	assert_verdict(&v, true, "disk_full");
+	assert_health(&v, true, "disk_full");
 	/* reads would wait for entries that the node cannot store */
-	cluster.left_behind = true;
-	assert_verdict(&v, false, "left_behind");
+	cluster.log_stalled = true;
+	assert_health(&v, false, "left_behind");
 }
 
-TEST(a_node_that_does_not_serve_says_why)
+TEST(unready_node_reports_the_reason)
 {
-	struct health_view v = serving();
+	struct health_inputs v = serving_view();
 
-	v.agreed = false;
-	assert_verdict(&v, false, "founding");
+	v.version_agreed = false;
+	assert_health(&v, false, "founding");
 	v.may_serve = false;
-	assert_verdict(&v, false, "no_leader"); /* lease expired, state not yet updated */
+	assert_health(&v, false, "no_leader"); /* lease expired, state not yet updated */
 	cluster.state = CLUSTER_FENCED;
-	assert_verdict(&v, false, "no_leader");
+	assert_health(&v, false, "no_leader");
 	cluster.reachable = 1;
-	assert_verdict(&v, false, "no_majority");
-	cluster.refusal = REFUSAL_COOKIE; /* waiting would never resolve this */
-	assert_verdict(&v, false, "wrong_cookie");
-	cluster.refusal = REFUSAL_NAME;
-	assert_verdict(&v, false, "duplicate_name");
+	assert_health(&v, false, "no_majority");
+	cluster.refusal = REFUSAL_WRONG_COOKIE; /* waiting would never resolve this */
+	assert_health(&v, false, "wrong_cookie");
+	cluster.refusal = REFUSAL_DUPLICATE_NAME;
+	assert_health(&v, false, "duplicate_name");
 	cluster.refusal = REFUSAL_NONE;
 	cluster.state = CLUSTER_SYNCING;
-	assert_verdict(&v, false, "syncing");
+	assert_health(&v, false, "syncing");
 	cluster.configured = 3;
-	cluster.storing = 1;
-	cluster.unstored = 1;
-	assert_verdict(&v, false, "too_few_store");
+	cluster.n_writable = 1;
+	cluster.n_unwritable = 1;
+	assert_health(&v, false, "too_few_store");
 	cluster.state = CLUSTER_FORMING;
-	assert_verdict(&v, false, "forming");
+	assert_health(&v, false, "forming");
 	cluster.state = CLUSTER_STOPPED;
-	assert_verdict(&v, false, "removed");
-	v.disk_hangs = true;
-	assert_verdict(&v, false, "disk_hangs");
-	v.damaged = true;
-	assert_verdict(&v, false, "state_damaged");
+	assert_health(&v, false, "removed");
+	v.disk_stalled = true;
+	assert_health(&v, false, "disk_hangs");
+	v.corrupted = true;
+	assert_health(&v, false, "state_damaged");
 	v.starting = true;
-	assert_verdict(&v, false, "starting");
+	assert_health(&v, false, "starting");
 	v.loading = true;
-	assert_verdict(&v, false, "loading");
+	assert_health(&v, false, "loading");
 	v.stopping = true;
-	assert_verdict(&v, false, "stopping");
+	assert_health(&v, false, "stopping");
 }
 
-TEST(the_verdict_is_one_line_of_json)
+TEST(health_is_one_line_of_json)
 {
-	const struct health_view v = serving();
-	const struct health h = health_of(&v);
+	const struct health_inputs v = serving_view();
+	const struct health h = health_evaluate(&v);
 	struct buf b;
 	json_t *j;
 
@@ -110,9 +110,9 @@ TEST(the_verdict_is_one_line_of_json)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_node_that_serves_is_ready_with_and_without_worries),
-	    cmocka_unit_test(a_node_that_does_not_serve_says_why),
-	    cmocka_unit_test(the_verdict_is_one_line_of_json),
+	    cmocka_unit_test(serving_node_stays_ready_despite_warnings),
+	    cmocka_unit_test(unready_node_reports_the_reason),
+	    cmocka_unit_test(health_is_one_line_of_json),
 	};
 
 	return RUN_TESTS(tests);

@@ -10,48 +10,48 @@
 #include "node/identity_file.h"
 #include "testing.h"
 
-static char story[128]; /* intercepted calls, separated by spaces */
+static char trace[128]; /* intercepted calls, separated by spaces */
 
-static void tell(const char *word)
+static void trace_call(const char *name)
 {
-	size_t len = strlen(story);
+	size_t len = strlen(trace);
 
-	(void)snprintf(story + len, sizeof story - len, "%s ", word);
+	(void)snprintf(trace + len, sizeof trace - len, "%s ", name);
 }
 
 int fsync(int fd)
 {
-	struct stat about;
+	struct stat info;
 
-	assert_int_equal(fstat(fd, &about), 0);
-	tell(S_ISDIR(about.st_mode) ? "sync-directory" : "sync-file");
+	assert_int_equal(fstat(fd, &info), 0);
+	trace_call(S_ISDIR(info.st_mode) ? "sync-directory" : "sync-file");
 	return 0;
 }
 
 int rename(const char *from, const char *to)
 {
-	tell("rename");
+	trace_call("rename");
 	return renameat(AT_FDCWD, from, AT_FDCWD, to);
 }
 
-TEST(content_is_synced_before_it_gets_its_name)
+TEST(file_is_synced_before_rename)
 {
 	char dir[] = "/tmp/erlmcp-identity-XXXXXX";
 	char path[64];
-	struct identity id = {.state = IDENTITY_FOUNDER,
+	struct identity id = {.state = IDENTITY_BOOTSTRAPPED,
 	                      .cluster_id = 7,
 	                      .raft_id = 9,
 	                      .boot = 3,
 	                      .promise_max_ms = 2000};
-	struct identity back;
-	struct fault fault;
+	struct identity loaded;
+	struct parse_error fault;
 
 	assert_non_null(mkdtemp(dir));
-	story[0] = '\0';
+	trace[0] = '\0';
 	assert_int_equal(identity_store(dir, &id), ST_OK);
-	assert_string_equal(story, "sync-file rename sync-directory ");
-	assert_int_equal(identity_load(dir, &back, &fault), ST_OK);
-	assert_int_equal(back.boot, 3);
+	assert_string_equal(trace, "sync-file rename sync-directory ");
+	assert_int_equal(identity_load(dir, &loaded, &fault), ST_OK);
+	assert_int_equal(loaded.boot, 3);
 	(void)snprintf(path, sizeof path, "%s/identity", dir);
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(rmdir(dir), 0);
@@ -60,7 +60,7 @@ TEST(content_is_synced_before_it_gets_its_name)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(content_is_synced_before_it_gets_its_name),
+	    cmocka_unit_test(file_is_synced_before_rename),
 	};
 
 	return RUN_TESTS(tests);

@@ -7,39 +7,39 @@
 
 #include "testing.h"
 
-static void add(struct recent_lines *r, const char *lines)
+static void add_lines(struct recent_lines *r, const char *lines)
 {
 	recent_lines_add(r, lines, strlen(lines));
 }
 
-static void assert_told(const struct recent_lines *r, uint64_t from, const char *wanted)
+static void assert_lines_from(const struct recent_lines *r, uint64_t from, const char *wanted)
 {
 	struct buf b;
 
 	buf_init(&b, SIZE_MAX / 2);
-	recent_lines_put(r, from, &b);
+	recent_lines_read(r, from, &b);
 	assert_string_equal(buf_text(&b), wanted);
 	buf_close(&b);
 }
 
-TEST(each_line_is_told_once_to_who_asks_from_the_next_one_on)
+TEST(lines_are_returned_from_the_requested_number)
 {
 	struct recent_lines r;
 
 	recent_lines_init(&r);
-	assert_told(&r, 0, "");
-	add(&r, "one\ntwo\n");
-	add(&r, "three\n");
-	assert_int_equal(r.next, 4);
-	assert_told(&r, 0, "one\ntwo\nthree\n");
-	assert_told(&r, 1, "one\ntwo\nthree\n");
-	assert_told(&r, 3, "three\n");
-	assert_told(&r, 4, "");
-	assert_told(&r, 99, "");
+	assert_lines_from(&r, 0, "");
+	add_lines(&r, "one\ntwo\n");
+	add_lines(&r, "three\n");
+	assert_int_equal(r.next_seq, 4);
+	assert_lines_from(&r, 0, "one\ntwo\nthree\n");
+	assert_lines_from(&r, 1, "one\ntwo\nthree\n");
+	assert_lines_from(&r, 3, "three\n");
+	assert_lines_from(&r, 4, "");
+	assert_lines_from(&r, 99, "");
 	recent_lines_close(&r);
 }
 
-TEST(when_there_are_too_many_the_oldest_are_forgotten_whole)
+TEST(overflow_drops_the_oldest_whole_lines)
 {
 	struct recent_lines r;
 	char line[32];
@@ -48,13 +48,13 @@ TEST(when_there_are_too_many_the_oldest_are_forgotten_whole)
 	recent_lines_init(&r);
 	for (int i = 1; i <= 100000; i++) {
 		(void)snprintf(line, sizeof line, "%d\n", i);
-		add(&r, line);
+		add_lines(&r, line);
 		assert_true(r.text.len <= RECENT_LINES_BYTES);
 	}
-	assert_int_equal(r.next, 100001);
-	assert_told(&r, 99999, "99999\n100000\n");
+	assert_int_equal(r.next_seq, 100001);
+	assert_lines_from(&r, 99999, "99999\n100000\n");
 	buf_init(&b, SIZE_MAX / 2);
-	recent_lines_put(&r, 1, &b);
+	recent_lines_read(&r, 1, &b);
 	assert_true(b.len >= RECENT_LINES_BYTES / 2 - sizeof line);
 	assert_int_equal(buf_text(&b)[b.len - 8], '\n');
 	(void)snprintf(line, sizeof line, "%ld\n", strtol(buf_text(&b), NULL, 10));
@@ -63,7 +63,7 @@ TEST(when_there_are_too_many_the_oldest_are_forgotten_whole)
 	recent_lines_close(&r);
 }
 
-TEST(more_than_there_is_room_for_leaves_its_end)
+TEST(oversized_input_keeps_its_last_lines)
 {
 	enum { LINE = 64, ALL = 3 * RECENT_LINES_BYTES };
 	static char text[ALL + 1];
@@ -73,19 +73,19 @@ TEST(more_than_there_is_room_for_leaves_its_end)
 	for (size_t i = LINE - 1; i < ALL; i += LINE)
 		text[i] = '\n';
 	recent_lines_init(&r);
-	add(&r, "before\n");
+	add_lines(&r, "before\n");
 	recent_lines_add(&r, text, ALL);
 	assert_true(r.text.len <= RECENT_LINES_BYTES);
-	assert_told(&r, r.next - 1, text + ALL - LINE);
+	assert_lines_from(&r, r.next_seq - 1, text + ALL - LINE);
 	recent_lines_close(&r);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(each_line_is_told_once_to_who_asks_from_the_next_one_on),
-	    cmocka_unit_test(when_there_are_too_many_the_oldest_are_forgotten_whole),
-	    cmocka_unit_test(more_than_there_is_room_for_leaves_its_end),
+	    cmocka_unit_test(lines_are_returned_from_the_requested_number),
+	    cmocka_unit_test(overflow_drops_the_oldest_whole_lines),
+	    cmocka_unit_test(oversized_input_keeps_its_last_lines),
 	};
 
 	return RUN_TESTS(tests);

@@ -20,7 +20,7 @@ static void set_up(void)
 	memset(&cluster, 0, sizeof cluster);
 	memset(&raft, 0, sizeof raft);
 	cluster.state = CLUSTER_DEGRADED;
-	(void)snprintf(cluster.why, sizeof cluster.why, "erlmcp@c is lost");
+	(void)snprintf(cluster.reason, sizeof cluster.reason, "erlmcp@c is lost");
 	cluster.side = SIDE_MAJORITY;
 	cluster.reachable = 2;
 	cluster.needed = 2;
@@ -44,8 +44,8 @@ static void set_up(void)
 		m->voter = raft.members[i].voter = true;
 		m->member = true;
 		m->self = i == 0;
-		m->heard = m->linked = m->hears_us = i < 2;
-		m->silent_us = i == 2 ? -1 : 1500;
+		m->reachable = m->linked = m->sees_local_node = i < 2;
+		m->since_contact_us = i == 2 ? -1 : 1500;
 		m->rtt_us = i == 1 ? 300 : -1;
 		m->applied = 90;
 		m->state = CLUSTER_SERVING;
@@ -54,7 +54,7 @@ static void set_up(void)
 	cluster.edges[2][0] = (struct edge_status){true, false, 4000};
 }
 
-static json_t *made(const struct status_extra *extra)
+static json_t *render_status(const struct status_extra *extra)
 {
 	struct buf b;
 	json_t *j;
@@ -69,12 +69,12 @@ static json_t *made(const struct status_extra *extra)
 	return j;
 }
 
-static const char *text(json_t *j, const char *key)
+static const char *get_string(json_t *j, const char *key)
 {
 	return json_string_value(json_object_get(j, key));
 }
 
-TEST(the_verdict_stands_first_and_flat)
+TEST(summary_fields_come_first_at_top_level)
 {
 	const struct status_extra extra = {.node = "erlmcp@a", .now_us = 3000000};
 	const char head[] = "{\"version\":1,\"node\":\"erlmcp@a\",\"state\":\"degraded\","
@@ -96,26 +96,26 @@ TEST(members_carry_role_contact_and_lag)
 	json_t *m;
 
 	set_up();
-	j = made(&extra);
+	j = render_status(&extra);
 	m = json_array_get(json_object_get(j, "members"), 1);
-	assert_string_equal(text(m, "role"), "leader");
+	assert_string_equal(get_string(m, "role"), "leader");
 	assert_int_equal(json_integer_value(json_object_get(m, "lag")), 10);
 	assert_true(json_real_value(json_object_get(m, "last_contact_ms")) > 1.4);
 	m = json_array_get(json_object_get(j, "members"), 2);
-	assert_string_equal(text(m, "role"), "follower");
+	assert_string_equal(get_string(m, "role"), "follower");
 	assert_true(json_is_null(json_object_get(m, "last_contact_ms")));
 	assert_true(json_is_null(json_object_get(m, "lag")));
 	assert_true(json_real_value(json_object_get(j, "state_age_ms")) > 1999);
 	json_decref(j);
 }
 
-TEST(a_one_way_cut_is_a_disagreement)
+TEST(one_way_partition_is_listed_as_a_disagreement)
 {
 	const struct status_extra extra = {.node = "erlmcp@a"};
 	json_t *j;
 
 	set_up();
-	j = made(&extra);
+	j = render_status(&extra);
 	assert_int_equal(json_array_size(json_object_get(j, "disagreements")), 1);
 	assert_string_equal(
 	    json_string_value(json_array_get(json_object_get(j, "disagreements"), 0)),
@@ -123,55 +123,55 @@ TEST(a_one_way_cut_is_a_disagreement)
 	json_decref(j);
 }
 
-TEST(text_that_is_no_utf8_does_not_break_the_status)
+TEST(invalid_utf8_is_replaced)
 {
 	const struct status_alarm alarm = {"wall_clock", "garbage from \xff\xfe", 1};
 	const struct status_extra extra = {.node = "erlmcp@a", .alarms = &alarm, .n_alarms = 1};
 	json_t *j;
 
 	set_up();
-	j = made(&extra);
-	assert_string_equal(text(json_array_get(json_object_get(j, "alarms"), 0), "text"),
+	j = render_status(&extra);
+	assert_string_equal(get_string(json_array_get(json_object_get(j, "alarms"), 0), "text"),
 	                    "garbage from \xef\xbf\xbd\xef\xbf\xbd");
 	json_decref(j);
 }
 
 /* The report from b arrived one second ago, when its alarm had been active for two seconds. */
-TEST(members_say_what_is_true_of_themselves)
+TEST(members_include_their_self_reported_status)
 {
-	const struct core_report b = {.heard_us = 2000000,
-	                              .said = {.software = "9.9",
-	                                       .sessions = 5,
-	                                       .disk_free = 1000,
-	                                       .disk_size = REPORT_UNKNOWN,
-	                                       .stopping = 1,
-	                                       .paused_ms = 300,
-	                                       .paused_ago = 50,
-	                                       .n_alarms = 1,
-	                                       .alarms = {{"disk_full", "disk full", 2000}}}};
+	const struct core_report b = {.received_us = 2000000,
+	                              .report = {.software = "9.9",
+	                                         .sessions = 5,
+	                                         .disk_free = 1000,
+	                                         .disk_size = REPORT_UNKNOWN,
+	                                         .stopping = 1,
+	                                         .paused_ms = 300,
+	                                         .paused_ago_ms = 50,
+	                                         .n_alarms = 1,
+	                                         .alarms = {{"disk_full", "disk full", 2000}}}};
 	const struct status_extra extra = {
 	    .node = "erlmcp@a", .now_us = 3000000, .wall_ms = 10000, .reports = {NULL, &b}};
-	json_t *said;
+	json_t *report;
 	json_t *j;
 
 	set_up();
-	j = made(&extra);
-	said = json_object_get(json_array_get(json_object_get(j, "members"), 1), "said");
-	assert_string_equal(text(said, "software"), "9.9");
-	assert_true(json_is_true(json_object_get(said, "stopping")));
-	assert_int_equal(json_integer_value(json_object_get(said, "age_ms")), 1000);
-	assert_int_equal(json_integer_value(json_object_get(said, "disk_free_bytes")), 1000);
-	assert_true(json_is_null(json_object_get(said, "disk_size_bytes")));
-	assert_int_equal(json_integer_value(json_object_get(said, "paused_ago_ms")), 1050);
-	said = json_array_get(json_object_get(said, "alarms"), 0);
-	assert_string_equal(text(said, "word"), "disk_full");
-	assert_int_equal(json_integer_value(json_object_get(said, "since_ms")), 7000);
-	said = json_object_get(json_array_get(json_object_get(j, "members"), 2), "said");
-	assert_true(json_is_null(said));
+	j = render_status(&extra);
+	report = json_object_get(json_array_get(json_object_get(j, "members"), 1), "said");
+	assert_string_equal(get_string(report, "software"), "9.9");
+	assert_true(json_is_true(json_object_get(report, "stopping")));
+	assert_int_equal(json_integer_value(json_object_get(report, "age_ms")), 1000);
+	assert_int_equal(json_integer_value(json_object_get(report, "disk_free_bytes")), 1000);
+	assert_true(json_is_null(json_object_get(report, "disk_size_bytes")));
+	assert_int_equal(json_integer_value(json_object_get(report, "paused_ago_ms")), 1050);
+	report = json_array_get(json_object_get(report, "alarms"), 0);
+	assert_string_equal(get_string(report, "word"), "disk_full");
+	assert_int_equal(json_integer_value(json_object_get(report, "since_ms")), 7000);
+	report = json_object_get(json_array_get(json_object_get(j, "members"), 2), "said");
+	assert_true(json_is_null(report));
 	json_decref(j);
 }
 
-TEST(limits_tell_what_is_used_and_what_was_refused)
+TEST(limits_show_usage_and_rejections)
 {
 	const struct metrics_limit limits[] = {{"sessions", 3, 100, 1},
 	                                       {"value_bytes", NAN, 65536, 7}};
@@ -180,10 +180,10 @@ TEST(limits_tell_what_is_used_and_what_was_refused)
 	json_t *j;
 
 	set_up();
-	j = made(&extra);
+	j = render_status(&extra);
 	list = json_object_get(j, "limits");
 	assert_int_equal(json_array_size(list), 2);
-	assert_string_equal(text(json_array_get(list, 0), "name"), "sessions");
+	assert_string_equal(get_string(json_array_get(list, 0), "name"), "sessions");
 	assert_int_equal(json_integer_value(json_object_get(json_array_get(list, 0), "in_use")), 3);
 	assert_true(json_is_null(json_object_get(json_array_get(list, 1), "in_use")));
 	assert_int_equal(json_integer_value(json_object_get(json_array_get(list, 1), "limit")),
@@ -193,7 +193,7 @@ TEST(limits_tell_what_is_used_and_what_was_refused)
 	json_decref(j);
 }
 
-TEST(a_buffer_too_small_is_told)
+TEST(undersized_buffer_is_reported)
 {
 	const struct status_extra extra = {.node = "erlmcp@a"};
 	struct buf b;
@@ -208,13 +208,13 @@ TEST(a_buffer_too_small_is_told)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(the_verdict_stands_first_and_flat),
+	    cmocka_unit_test(summary_fields_come_first_at_top_level),
 	    cmocka_unit_test(members_carry_role_contact_and_lag),
-	    cmocka_unit_test(a_one_way_cut_is_a_disagreement),
-	    cmocka_unit_test(text_that_is_no_utf8_does_not_break_the_status),
-	    cmocka_unit_test(members_say_what_is_true_of_themselves),
-	    cmocka_unit_test(limits_tell_what_is_used_and_what_was_refused),
-	    cmocka_unit_test(a_buffer_too_small_is_told),
+	    cmocka_unit_test(one_way_partition_is_listed_as_a_disagreement),
+	    cmocka_unit_test(invalid_utf8_is_replaced),
+	    cmocka_unit_test(members_include_their_self_reported_status),
+	    cmocka_unit_test(limits_show_usage_and_rejections),
+	    cmocka_unit_test(undersized_buffer_is_reported),
 	};
 
 	return RUN_TESTS(tests);

@@ -4,49 +4,49 @@
 #include "os/async_writer.h"
 #include "testing.h"
 
-struct piece {
+struct block {
 	unsigned number;
-	char rest[1020];
+	char padding[1020];
 };
 
-struct disk {
-	pthread_mutex_t frozen;
+struct fake_disk {
+	pthread_mutex_t stall_lock;
 	unsigned in_order; /* number of blocks received in sequence */
 };
 
-static void on_write(void *arg, const void *piece, size_t len)
+static void on_write(void *arg, const void *data, size_t len)
 {
-	const struct piece *p = piece;
-	struct disk *d = arg;
+	const struct block *p = data;
+	struct fake_disk *d = arg;
 
-	pthread_mutex_lock(&d->frozen);
+	pthread_mutex_lock(&d->stall_lock);
 	d->in_order += len == sizeof *p && p->number == d->in_order;
-	pthread_mutex_unlock(&d->frozen);
+	pthread_mutex_unlock(&d->stall_lock);
 }
 
-TEST(a_frozen_disk_holds_up_nobody_and_gets_all_in_order_later)
+TEST(stalled_disk_neither_blocks_the_caller_nor_reorders_writes)
 {
-	struct disk d = {.frozen = PTHREAD_MUTEX_INITIALIZER};
-	struct piece p = {.number = 0};
-	struct write_behind *w;
+	struct fake_disk d = {.stall_lock = PTHREAD_MUTEX_INITIALIZER};
+	struct block p = {.number = 0};
+	struct async_writer *w;
 
-	assert_int_equal(write_behind_new(on_write, &d, &w), ST_OK);
-	pthread_mutex_lock(&d.frozen);
-	for (; p.number < WRITE_BEHIND_BYTES_MAX / sizeof p; p.number++)
-		assert_int_equal(write_behind_put(w, &p, sizeof p), ST_OK);
-	assert_int_equal(write_behind_put(w, &p, sizeof p), ST_LIMIT);
-	pthread_mutex_unlock(&d.frozen);
-	write_behind_flush(w);
+	assert_int_equal(async_writer_new(on_write, &d, &w), ST_OK);
+	pthread_mutex_lock(&d.stall_lock);
+	for (; p.number < ASYNC_WRITER_BYTES_MAX / sizeof p; p.number++)
+		assert_int_equal(async_writer_enqueue(w, &p, sizeof p), ST_OK);
+	assert_int_equal(async_writer_enqueue(w, &p, sizeof p), ST_LIMIT);
+	pthread_mutex_unlock(&d.stall_lock);
+	async_writer_flush(w);
 	assert_int_equal(d.in_order, p.number);
-	assert_int_equal(write_behind_put(w, &p, sizeof p), ST_OK);
-	write_behind_free(w);
+	assert_int_equal(async_writer_enqueue(w, &p, sizeof p), ST_OK);
+	async_writer_free(w);
 	assert_int_equal(d.in_order, p.number + 1);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_frozen_disk_holds_up_nobody_and_gets_all_in_order_later),
+	    cmocka_unit_test(stalled_disk_neither_blocks_the_caller_nor_reorders_writes),
 	};
 
 	return RUN_TESTS(tests);

@@ -8,7 +8,7 @@
 
 #include "testing.h"
 
-struct scene {
+struct fixture {
 	uv_loop_t loop;
 	struct file_watch *watch;
 	char path[64];
@@ -16,15 +16,15 @@ struct scene {
 
 /* Poll the watch once and wait for its asynchronous check to finish. Returns true if the poll
  * reported a change. */
-static bool look(struct scene *s)
+static bool poll_watch(struct fixture *s)
 {
-	const bool changed = file_watch_look(s->watch);
+	const bool changed = file_watch_poll(s->watch);
 
 	assert_int_equal(uv_run(&s->loop, UV_RUN_DEFAULT), 0);
 	return changed;
 }
 
-static void write_text(const char *path, const char *text)
+static void append_text(const char *path, const char *text)
 {
 	FILE *file = fopen(path, "a");
 
@@ -33,68 +33,68 @@ static void write_text(const char *path, const char *text)
 	assert_int_equal(fclose(file), 0);
 }
 
-static void begin(struct scene *s)
+static void fixture_open(struct fixture *s)
 {
-	*s = (struct scene){.path = "/tmp/erlmcp-watch-XXXXXX"};
+	*s = (struct fixture){.path = "/tmp/erlmcp-watch-XXXXXX"};
 	assert_int_equal(close(mkstemp(s->path)), 0);
 	assert_int_equal(uv_loop_init(&s->loop), 0);
 	assert_int_equal(file_watch_open(&s->loop, s->path, &s->watch), ST_OK);
 	/* A new watch reports one change, because the file may have changed since the caller read
 	 * it. */
-	assert_false(look(s));
-	assert_false(look(s));
-	assert_true(look(s));
-	assert_false(look(s));
+	assert_false(poll_watch(s));
+	assert_false(poll_watch(s));
+	assert_true(poll_watch(s));
+	assert_false(poll_watch(s));
 }
 
-static void end(struct scene *s)
+static void fixture_close(struct fixture *s)
 {
-	(void)file_watch_look(s->watch);
+	(void)file_watch_poll(s->watch);
 	file_watch_close(s->watch); /* close while a poll is in flight */
 	assert_int_equal(uv_run(&s->loop, UV_RUN_DEFAULT), 0);
 	assert_int_equal(uv_loop_close(&s->loop), 0);
 	(void)unlink(s->path);
 }
 
-TEST(a_change_is_told_once_when_it_is_over)
+TEST(change_is_reported_once_after_the_file_settles)
 {
-	struct scene s;
+	struct fixture s;
 
-	begin(&s);
-	write_text(s.path, "a");
-	assert_false(look(&s));
-	write_text(s.path, "b");
-	assert_false(look(&s));
-	assert_false(look(&s));
-	assert_true(look(&s));
-	assert_false(look(&s));
-	end(&s);
+	fixture_open(&s);
+	append_text(s.path, "a");
+	assert_false(poll_watch(&s));
+	append_text(s.path, "b");
+	assert_false(poll_watch(&s));
+	assert_false(poll_watch(&s));
+	assert_true(poll_watch(&s));
+	assert_false(poll_watch(&s));
+	fixture_close(&s);
 }
 
-TEST(another_file_in_its_place_is_a_change_and_so_is_none)
+TEST(replacement_and_removal_are_changes)
 {
 	char other[80];
-	struct scene s;
+	struct fixture s;
 
-	begin(&s);
+	fixture_open(&s);
 	(void)snprintf(other, sizeof other, "%s.new", s.path);
-	write_text(other, "");
+	append_text(other, "");
 	assert_int_equal(rename(other, s.path), 0);
-	assert_false(look(&s));
-	assert_false(look(&s));
-	assert_true(look(&s));
+	assert_false(poll_watch(&s));
+	assert_false(poll_watch(&s));
+	assert_true(poll_watch(&s));
 	assert_int_equal(unlink(s.path), 0);
-	assert_false(look(&s));
-	assert_false(look(&s));
-	assert_true(look(&s));
-	end(&s);
+	assert_false(poll_watch(&s));
+	assert_false(poll_watch(&s));
+	assert_true(poll_watch(&s));
+	fixture_close(&s);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_change_is_told_once_when_it_is_over),
-	    cmocka_unit_test(another_file_in_its_place_is_a_change_and_so_is_none),
+	    cmocka_unit_test(change_is_reported_once_after_the_file_settles),
+	    cmocka_unit_test(replacement_and_removal_are_changes),
 	};
 
 	return RUN_TESTS(tests);

@@ -11,14 +11,14 @@
 #include "os/lockfile.h"
 #include "testing.h"
 
-enum { TAKES = 500 };
+enum { ACQUISITIONS = 500 };
 
-TEST(the_lock_has_one_holder_and_ends_with_it)
+TEST(lock_is_exclusive_and_released_on_close)
 {
 	char root[] = "/tmp/erlmcp-lock-XXXXXX";
 	char dir[128];
 	char path[160];
-	char why[512];
+	char reason[512];
 	pid_t pid;
 	int fd;
 	int second;
@@ -26,15 +26,17 @@ TEST(the_lock_has_one_holder_and_ends_with_it)
 	assert_non_null(mkdtemp(root));
 	(void)snprintf(dir, sizeof dir, "%s/a/b", root);
 	assert_int_equal(lockfile_holder(dir, &pid), ST_NOT_FOUND);
-	assert_int_equal(lockfile_take(dir, "erlmcp@a", &fd, why, sizeof why), ST_OK);
+	assert_int_equal(lockfile_acquire(dir, "erlmcp@a", &fd, reason, sizeof reason), ST_OK);
 	assert_int_equal(lockfile_holder(dir, &pid), ST_OK);
 	assert_int_equal(pid, getpid());
-	assert_int_equal(lockfile_take(dir, "erlmcp@b", &second, why, sizeof why), ST_BUSY);
-	assert_non_null(strstr(why, "erlmcp@a"));
+	assert_int_equal(lockfile_acquire(dir, "erlmcp@b", &second, reason, sizeof reason),
+	                 ST_BUSY);
+	assert_non_null(strstr(reason, "erlmcp@a"));
 	assert_int_equal(lockfile_wait(dir, 30), ST_TIMEOUT);
 	close(fd);
 	assert_int_equal(lockfile_wait(dir, 30), ST_OK);
-	assert_int_equal(lockfile_take("/proc/none", "x", &second, why, sizeof why), ST_IO);
+	assert_int_equal(lockfile_acquire("/proc/none", "x", &second, reason, sizeof reason),
+	                 ST_IO);
 	(void)snprintf(path, sizeof path, "%s/lock", dir);
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(rmdir(dir), 0);
@@ -45,7 +47,7 @@ TEST(the_lock_has_one_holder_and_ends_with_it)
 
 /* Fork a process that queries the holder of dir's lock in a loop until it is killed. Returns its
  * PID. */
-static pid_t start_asker(const char *dir)
+static pid_t start_holder_poller(const char *dir)
 {
 	const pid_t child = fork();
 	pid_t pid;
@@ -59,33 +61,34 @@ static pid_t start_asker(const char *dir)
 	return child;
 }
 
-TEST(who_asks_for_the_holder_keeps_nobody_from_taking_the_lock)
+TEST(querying_the_holder_does_not_block_acquisition)
 {
 	char dir[] = "/tmp/erlmcp-lock-XXXXXX";
 	char path[64];
-	char why[512];
-	pid_t asker;
+	char reason[512];
+	pid_t poller;
 	int fd;
 
 	assert_non_null(mkdtemp(dir));
-	asker = start_asker(dir);
-	assert_true(asker > 0);
-	for (int i = 0; i < TAKES; i++) {
-		assert_int_equal(lockfile_take(dir, "erlmcp@a", &fd, why, sizeof why), ST_OK);
+	poller = start_holder_poller(dir);
+	assert_true(poller > 0);
+	for (int i = 0; i < ACQUISITIONS; i++) {
+		assert_int_equal(lockfile_acquire(dir, "erlmcp@a", &fd, reason, sizeof reason),
+		                 ST_OK);
 		close(fd);
 	}
-	assert_int_equal(kill(asker, SIGKILL), 0);
-	assert_int_equal(waitpid(asker, NULL, 0), asker);
+	assert_int_equal(kill(poller, SIGKILL), 0);
+	assert_int_equal(waitpid(poller, NULL, 0), poller);
 	(void)snprintf(path, sizeof path, "%s/lock", dir);
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(rmdir(dir), 0);
 }
 
-TEST(a_process_of_an_earlier_release_keeps_its_lock)
+TEST(lock_held_by_an_older_release_is_respected)
 {
 	char dir[] = "/tmp/erlmcp-lock-XXXXXX";
 	char path[64];
-	char why[512];
+	char reason[512];
 	int old;
 	int fd;
 
@@ -94,9 +97,9 @@ TEST(a_process_of_an_earlier_release_keeps_its_lock)
 	old = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0640);
 	assert_true(old >= 0);
 	assert_int_equal(flock(old, LOCK_EX), 0);
-	assert_int_equal(lockfile_take(dir, "erlmcp@a", &fd, why, sizeof why), ST_BUSY);
+	assert_int_equal(lockfile_acquire(dir, "erlmcp@a", &fd, reason, sizeof reason), ST_BUSY);
 	close(old);
-	assert_int_equal(lockfile_take(dir, "erlmcp@a", &fd, why, sizeof why), ST_OK);
+	assert_int_equal(lockfile_acquire(dir, "erlmcp@a", &fd, reason, sizeof reason), ST_OK);
 	close(fd);
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(rmdir(dir), 0);
@@ -105,9 +108,9 @@ TEST(a_process_of_an_earlier_release_keeps_its_lock)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(the_lock_has_one_holder_and_ends_with_it),
-	    cmocka_unit_test(who_asks_for_the_holder_keeps_nobody_from_taking_the_lock),
-	    cmocka_unit_test(a_process_of_an_earlier_release_keeps_its_lock),
+	    cmocka_unit_test(lock_is_exclusive_and_released_on_close),
+	    cmocka_unit_test(querying_the_holder_does_not_block_acquisition),
+	    cmocka_unit_test(lock_held_by_an_older_release_is_respected),
 	};
 
 	return RUN_TESTS(tests);

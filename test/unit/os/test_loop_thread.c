@@ -9,28 +9,29 @@
 #include "base/queue.h"
 #include "testing.h"
 
-enum { LETTERS = 20000 };
+enum { MESSAGES = 20000 };
 
-struct numbered {
-	struct letter letter;
+struct numbered_message {
+	struct mailbox_message message;
 	unsigned n;
 };
 
-struct pair {
-	struct thread *thread;
-	unsigned sent;  /* replies sent by the worker thread */
-	unsigned heard; /* replies received on the test's loop */
-	unsigned taken; /* messages processed by the worker thread */
+struct fixture {
+	struct loop_thread *thread;
+	unsigned sent;      /* replies sent by the worker thread */
+	unsigned received;  /* replies received on the test's loop */
+	unsigned processed; /* messages processed by the worker thread */
 	bool closed;
 };
 
-static void post(void (*how)(struct thread *t, struct letter *l), struct thread *t, unsigned n)
+static void post_numbered(void (*send_fn)(struct loop_thread *t, struct mailbox_message *l),
+                          struct loop_thread *t, unsigned n)
 {
-	struct numbered *l = malloc(sizeof *l);
+	struct numbered_message *l = malloc(sizeof *l);
 
 	assert(l != NULL);
 	l->n = n;
-	how(t, &l->letter);
+	send_fn(t, &l->message);
 }
 
 static enum status on_open(void *arg, struct uv_loop_s *loop)
@@ -42,16 +43,16 @@ static enum status on_open(void *arg, struct uv_loop_s *loop)
 
 /* Process only the oldest message on the worker thread, and send ten replies. Returns the remaining
  * messages. */
-static struct letter *on_take(void *arg, struct letter *oldest)
+static struct mailbox_message *on_message(void *arg, struct mailbox_message *oldest)
 {
-	struct letter *rest = oldest->next;
-	struct pair *p = arg;
+	struct mailbox_message *rest = oldest->next;
+	struct fixture *p = arg;
 
-	assert(CONTAINER_OF(oldest, struct numbered, letter)->n == p->taken);
-	p->taken++;
+	assert(CONTAINER_OF(oldest, struct numbered_message, message)->n == p->processed);
+	p->processed++;
 	free(oldest);
 	for (unsigned i = 0; i < 10; i++)
-		post(thread_send_from, p->thread, p->sent++);
+		post_numbered(loop_thread_send_to_parent, p->thread, p->sent++);
 	return rest;
 }
 
@@ -62,48 +63,48 @@ static void on_tick(void *arg)
 
 static void on_close(void *arg)
 {
-	struct pair *p = arg;
+	struct fixture *p = arg;
 
 	p->closed = true;
 }
 
 /* Process only the oldest reply, as a busy loop would. Returns the remaining replies. */
-static struct letter *on_hear(void *arg, struct letter *oldest)
+static struct mailbox_message *on_reply(void *arg, struct mailbox_message *oldest)
 {
-	struct letter *rest = oldest->next;
-	struct pair *p = arg;
+	struct mailbox_message *rest = oldest->next;
+	struct fixture *p = arg;
 
-	assert_int_equal(CONTAINER_OF(oldest, struct numbered, letter)->n, p->heard);
-	p->heard++;
+	assert_int_equal(CONTAINER_OF(oldest, struct numbered_message, message)->n, p->received);
+	p->received++;
 	free(oldest);
 	return rest;
 }
 
-TEST(no_letter_is_forgotten_when_they_are_taken_one_at_a_time)
+TEST(no_message_is_lost_when_processed_one_at_a_time)
 {
-	struct pair p = {.sent = 0};
-	const struct thread_ops ops = {.arg = &p,
-	                               .open = on_open,
-	                               .take = on_take,
-	                               .tick = on_tick,
-	                               .close = on_close,
-	                               .hear = on_hear};
+	struct fixture p = {.sent = 0};
+	const struct loop_thread_ops ops = {.arg = &p,
+	                                    .open = on_open,
+	                                    .on_thread_messages = on_message,
+	                                    .on_tick = on_tick,
+	                                    .close = on_close,
+	                                    .on_parent_messages = on_reply};
 	uv_loop_t loop;
 
 	assert_int_equal(uv_loop_init(&loop), 0);
-	assert_int_equal(thread_start(&loop, &ops, &p.thread), ST_OK);
-	for (unsigned i = 0; i < LETTERS / 10; i++) {
-		post(thread_send_to, p.thread, i);
+	assert_int_equal(loop_thread_start(&loop, &ops, &p.thread), ST_OK);
+	for (unsigned i = 0; i < MESSAGES / 10; i++) {
+		post_numbered(loop_thread_send, p.thread, i);
 		(void)uv_run(&loop, UV_RUN_NOWAIT);
 	}
-	while (p.heard < LETTERS)
+	while (p.received < MESSAGES)
 		(void)uv_run(&loop, UV_RUN_ONCE);
 	/* Messages sent before shutdown are still processed. */
 	for (unsigned i = 0; i < 100; i++)
-		post(thread_send_to, p.thread, LETTERS / 10 + i);
-	assert_true(thread_end(p.thread));
+		post_numbered(loop_thread_send, p.thread, MESSAGES / 10 + i);
+	assert_true(loop_thread_stop(p.thread));
 	assert_true(p.closed);
-	assert_int_equal(p.taken, LETTERS / 10 + 100);
+	assert_int_equal(p.processed, MESSAGES / 10 + 100);
 	(void)uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
@@ -111,7 +112,7 @@ TEST(no_letter_is_forgotten_when_they_are_taken_one_at_a_time)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(no_letter_is_forgotten_when_they_are_taken_one_at_a_time),
+	    cmocka_unit_test(no_message_is_lost_when_processed_one_at_a_time),
 	};
 
 	return RUN_TESTS(tests);

@@ -22,7 +22,7 @@ struct manager {
 static void manager_open(struct manager *m)
 {
 	struct sockaddr_un at = {.sun_family = AF_UNIX};
-	const struct timeval patience = {.tv_sec = 10};
+	const struct timeval timeout = {.tv_sec = 10};
 
 	(void)snprintf(m->dir, sizeof m->dir, "/tmp/erlmcp-notify-XXXXXX");
 	assert_non_null(mkdtemp(m->dir));
@@ -30,7 +30,7 @@ static void manager_open(struct manager *m)
 	(void)snprintf(at.sun_path, sizeof at.sun_path, "%s", m->path);
 	m->fd = socket(AF_UNIX, SOCK_DGRAM, 0);
 	assert_true(m->fd >= 0);
-	assert_int_equal(setsockopt(m->fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience), 0);
+	assert_int_equal(setsockopt(m->fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout), 0);
 	assert_int_equal(bind(m->fd, (const struct sockaddr *)&at, sizeof at), 0);
 	assert_int_equal(uv_loop_init(&m->loop), 0);
 }
@@ -44,7 +44,7 @@ static void manager_close(struct manager *m)
 	assert_int_equal(rmdir(m->dir), 0);
 }
 
-static void expect(const struct manager *m, const char *wanted)
+static void expect_notification(const struct manager *m, const char *wanted)
 {
 	char text[TEXT_MAX];
 	const ssize_t len = recv(m->fd, text, sizeof text - 1, 0);
@@ -54,10 +54,10 @@ static void expect(const struct manager *m, const char *wanted)
 	assert_string_equal(text, wanted);
 }
 
-TEST(the_manager_is_told_in_the_order_of_events)
+TEST(notifications_arrive_in_order)
 {
 	struct manager m;
-	struct notify *n;
+	struct sd_notifier *n;
 
 	manager_open(&m);
 	n = notify_open(&m.loop, m.path, 0);
@@ -66,10 +66,10 @@ TEST(the_manager_is_told_in_the_order_of_events)
 	notify_ready(n);
 	notify_status(n, "serving: all is well");
 	notify_stopping(n);
-	expect(&m, "EXTEND_TIMEOUT_USEC=60000000\nSTATUS=loading: soon");
-	expect(&m, "READY=1");
-	expect(&m, "STATUS=serving: all is well");
-	expect(&m, "STOPPING=1\nSTATUS=stopping");
+	expect_notification(&m, "EXTEND_TIMEOUT_USEC=60000000\nSTATUS=loading: soon");
+	expect_notification(&m, "READY=1");
+	expect_notification(&m, "STATUS=serving: all is well");
+	expect_notification(&m, "STOPPING=1\nSTATUS=stopping");
 	notify_close(n);
 	manager_close(&m);
 }
@@ -79,10 +79,10 @@ static void stop_waiting(uv_timer_t *timer)
 	uv_close((uv_handle_t *)timer, NULL);
 }
 
-TEST(the_watchdog_is_told_as_long_as_the_loop_turns)
+TEST(watchdog_is_notified_while_the_loop_runs)
 {
 	struct manager m;
-	struct notify *n;
+	struct sd_notifier *n;
 	uv_timer_t timer;
 
 	manager_open(&m);
@@ -91,16 +91,16 @@ TEST(the_watchdog_is_told_as_long_as_the_loop_turns)
 	assert_int_equal(uv_timer_init(&m.loop, &timer), 0);
 	assert_int_equal(uv_timer_start(&timer, stop_waiting, 100, 0), 0);
 	assert_int_equal(uv_run(&m.loop, UV_RUN_DEFAULT), 0);
-	expect(&m, "WATCHDOG=1");
-	expect(&m, "WATCHDOG=1");
+	expect_notification(&m, "WATCHDOG=1");
+	expect_notification(&m, "WATCHDOG=1");
 	notify_close(n);
 	manager_close(&m);
 }
 
-TEST(a_status_that_is_too_long_is_cut)
+TEST(overlong_status_is_truncated)
 {
 	struct manager m;
-	struct notify *n;
+	struct sd_notifier *n;
 	char text[TEXT_MAX];
 	char got[TEXT_MAX];
 
@@ -114,7 +114,7 @@ TEST(a_status_that_is_too_long_is_cut)
 	manager_close(&m);
 }
 
-TEST(without_a_manager_nothing_is_told)
+TEST(notifications_are_no_ops_without_a_manager)
 {
 	uv_loop_t loop;
 	char path[200];
@@ -136,10 +136,10 @@ TEST(without_a_manager_nothing_is_told)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(the_manager_is_told_in_the_order_of_events),
-	    cmocka_unit_test(the_watchdog_is_told_as_long_as_the_loop_turns),
-	    cmocka_unit_test(a_status_that_is_too_long_is_cut),
-	    cmocka_unit_test(without_a_manager_nothing_is_told),
+	    cmocka_unit_test(notifications_arrive_in_order),
+	    cmocka_unit_test(watchdog_is_notified_while_the_loop_runs),
+	    cmocka_unit_test(overlong_status_is_truncated),
+	    cmocka_unit_test(notifications_are_no_ops_without_a_manager),
 	};
 
 	return RUN_TESTS(tests);

@@ -9,93 +9,93 @@
 enum { WAIT_MS = 10000 }; /* generous even on a loaded machine */
 
 /* Counts of the callbacks made by the startup loop, protected by lock. */
-struct owner {
+struct fixture {
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
 	unsigned opened;
 	unsigned ticks;
-	unsigned left;
+	unsigned drains;
 	unsigned closed;
 	unsigned empty_after; /* number of polls until is_empty() returns true */
-	unsigned looks;
+	unsigned polls;
 	uv_timer_t handle; /* keeps the loop alive */
 	struct uv_loop_s *loop;
 };
 
-static void note(struct owner *o, unsigned *what)
+static void count_callback(struct fixture *o, unsigned *counter)
 {
 	pthread_mutex_lock(&o->lock);
-	(*what)++;
+	(*counter)++;
 	pthread_cond_signal(&o->changed);
 	pthread_mutex_unlock(&o->lock);
 }
 
-static void on_nothing(uv_timer_t *timer)
+static void on_timer_noop(uv_timer_t *timer)
 {
 	(void)timer;
 }
 
 static void on_open(void *arg, struct uv_loop_s *loop)
 {
-	struct owner *o = arg;
+	struct fixture *o = arg;
 
 	o->loop = loop;
 	assert_int_equal(uv_timer_init(loop, &o->handle), 0);
-	assert_int_equal(uv_timer_start(&o->handle, on_nothing, 1, 1), 0);
-	note(o, &o->opened);
+	assert_int_equal(uv_timer_start(&o->handle, on_timer_noop, 1, 1), 0);
+	count_callback(o, &o->opened);
 }
 
 static void on_tick(void *arg)
 {
-	struct owner *o = arg;
+	struct fixture *o = arg;
 
-	note(o, &o->ticks);
+	count_callback(o, &o->ticks);
 }
 
-static void on_leave(void *arg)
+static void on_drain(void *arg)
 {
-	struct owner *o = arg;
+	struct fixture *o = arg;
 
-	note(o, &o->left);
+	count_callback(o, &o->drains);
 }
 
 static bool is_empty(void *arg)
 {
-	struct owner *o = arg;
+	struct fixture *o = arg;
 
-	note(o, &o->looks);
-	return o->looks >= o->empty_after;
+	count_callback(o, &o->polls);
+	return o->polls >= o->empty_after;
 }
 
 static void on_close(void *arg)
 {
-	struct owner *o = arg;
+	struct fixture *o = arg;
 
 	uv_close((uv_handle_t *)&o->handle, NULL);
-	note(o, &o->closed);
+	count_callback(o, &o->closed);
 }
 
-static struct side *begin(struct owner *o, unsigned empty_after)
+static struct startup_loop *fixture_start(struct fixture *o, unsigned empty_after)
 {
-	const struct side_ops ops = {o, on_open, on_tick, on_leave, is_empty, on_close};
-	struct side *s;
+	const struct startup_loop_ops ops = {o, on_open, on_tick, on_drain, is_empty, on_close};
+	struct startup_loop *s;
 
 	memset(o, 0, sizeof *o);
 	o->empty_after = empty_after;
 	assert_int_equal(pthread_mutex_init(&o->lock, NULL), 0);
 	assert_int_equal(pthread_cond_init(&o->changed, NULL), 0);
-	assert_int_equal(side_start(&ops, &s), ST_OK);
+	assert_int_equal(startup_loop_start(&ops, &s), ST_OK);
 	return s;
 }
 
-static void finish(struct owner *o, struct side *s)
+static void fixture_stop(struct fixture *o, struct startup_loop *s)
 {
-	side_end(s);
+	startup_loop_stop(s);
 	pthread_cond_destroy(&o->changed);
 	pthread_mutex_destroy(&o->lock);
 }
 
-static void await_ticks(struct owner *o, unsigned wanted)
+static void await_ticks(struct fixture *o, unsigned wanted)
 {
 	struct timespec until;
 	int rv = 0;
@@ -109,61 +109,61 @@ static void await_ticks(struct owner *o, unsigned wanted)
 	assert_int_equal(rv, 0);
 }
 
-TEST(a_while_that_is_over_at_once_opens_nothing_that_stays_open)
+TEST(fast_startup_leaves_nothing_open)
 {
-	struct owner o;
+	struct fixture o;
 
-	finish(&o, begin(&o, 0));
+	fixture_stop(&o, fixture_start(&o, 0));
 	assert_int_equal(o.opened, o.closed);
-	assert_int_equal(o.opened, o.left);
+	assert_int_equal(o.opened, o.drains);
 }
 
-TEST(a_longer_one_has_a_loop_that_turns_until_it_ends)
+TEST(slow_startup_runs_the_loop_until_stopped)
 {
-	struct owner o;
-	struct side *s = begin(&o, 0);
+	struct fixture o;
+	struct startup_loop *s = fixture_start(&o, 0);
 
 	await_ticks(&o, 2);
-	finish(&o, s);
+	fixture_stop(&o, s);
 	assert_int_equal(o.opened, 1);
-	assert_int_equal(o.left, 1);
+	assert_int_equal(o.drains, 1);
 	assert_int_equal(o.closed, 1);
 }
 
-TEST(whoever_is_being_served_is_waited_for)
+TEST(stop_waits_for_active_clients)
 {
-	struct owner o;
-	struct side *s = begin(&o, 5);
+	struct fixture o;
+	struct startup_loop *s = fixture_start(&o, 5);
 
 	await_ticks(&o, 1);
-	finish(&o, s);
-	assert_int_equal(o.looks, 5);
+	fixture_stop(&o, s);
+	assert_int_equal(o.polls, 5);
 	assert_int_equal(o.closed, 1);
 }
 
-TEST(whoever_stays_is_not_waited_for_for_ever)
+TEST(wait_for_active_clients_is_bounded)
 {
-	struct owner o;
-	struct side *s = begin(&o, 1U << 30);
+	struct fixture o;
+	struct startup_loop *s = fixture_start(&o, 1U << 30);
 
 	await_ticks(&o, 1);
-	finish(&o, s);
-	assert_int_equal(o.looks, SIDE_LINGER_MS / SIDE_LOOK_MS + 1);
+	fixture_stop(&o, s);
+	assert_int_equal(o.polls, STARTUP_LOOP_DRAIN_MS / STARTUP_LOOP_POLL_MS + 1);
 	assert_int_equal(o.closed, 1);
 }
 
-TEST(it_can_end_at_any_moment_of_its_beginning)
+TEST(stop_is_safe_while_the_loop_is_opening)
 {
-	const struct timespec nearly = {.tv_nsec = (SIDE_PATIENCE_MS - 1) * 1000000L};
+	const struct timespec delay = {.tv_nsec = (STARTUP_LOOP_DELAY_MS - 1) * 1000000L};
 
 	for (unsigned i = 0; i < 4; i++) {
-		struct owner o;
-		struct side *s = begin(&o, 0);
+		struct fixture o;
+		struct startup_loop *s = fixture_start(&o, 0);
 
 		/* Race shutdown against the thread opening its loop. Either order must terminate
 		 * cleanly. */
-		(void)nanosleep(&nearly, NULL);
-		finish(&o, s);
+		(void)nanosleep(&delay, NULL);
+		fixture_stop(&o, s);
 		assert_int_equal(o.opened, o.closed);
 	}
 }
@@ -171,11 +171,11 @@ TEST(it_can_end_at_any_moment_of_its_beginning)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_while_that_is_over_at_once_opens_nothing_that_stays_open),
-	    cmocka_unit_test(a_longer_one_has_a_loop_that_turns_until_it_ends),
-	    cmocka_unit_test(whoever_is_being_served_is_waited_for),
-	    cmocka_unit_test(whoever_stays_is_not_waited_for_for_ever),
-	    cmocka_unit_test(it_can_end_at_any_moment_of_its_beginning),
+	    cmocka_unit_test(fast_startup_leaves_nothing_open),
+	    cmocka_unit_test(slow_startup_runs_the_loop_until_stopped),
+	    cmocka_unit_test(stop_waits_for_active_clients),
+	    cmocka_unit_test(wait_for_active_clients_is_bounded),
+	    cmocka_unit_test(stop_is_safe_while_the_loop_is_opening),
 	};
 
 	return RUN_TESTS(tests);

@@ -17,14 +17,14 @@
 
 struct run {
 	uv_loop_t loop;
-	struct child *child;
+	struct subprocess *child;
 	bool ended;
-	enum child_why why;
+	enum subprocess_exit_reason reason;
 	int code;
 	char output[4096];
 	size_t len; /* total output length, before truncation */
 	char lines[4096];
-	bool drops; /* abort the process at its first stdout line */
+	bool abort_on_output; /* abort the process at its first stdout line */
 };
 
 static void on_line(void *arg, const char *line, size_t len)
@@ -35,25 +35,25 @@ static void on_line(void *arg, const char *line, size_t len)
 	(void)snprintf(r->lines + strlen(r->lines), sizeof r->lines - strlen(r->lines), "[%.*s]",
 	               (int)len, line);
 	if (len == 1 && line[0] == '?')
-		child_say(r->child, "answer\n", 7);
+		subprocess_write(r->child, "answer\n", 7);
 }
 
-static void on_said(void *arg, const char *line, size_t len)
+static void on_stdout_line(void *arg, const char *line, size_t len)
 {
 	struct run *r = arg;
 
 	on_line(arg, line, len);
-	if (r->drops)
-		child_drop(r->child);
+	if (r->abort_on_output)
+		subprocess_kill(r->child);
 }
 
-static void on_ended(void *arg, const struct child_end *end)
+static void on_process_exit(void *arg, const struct subprocess_result *end)
 {
 	struct run *r = arg;
 
 	assert_false(r->ended);
 	r->ended = true;
-	r->why = end->why;
+	r->reason = end->reason;
 	r->code = end->code;
 	r->len = end->len;
 	if (end->len > 0)
@@ -61,8 +61,8 @@ static void on_ended(void *arg, const struct child_end *end)
 		       end->len < sizeof r->output ? end->len : sizeof r->output - 1);
 }
 
-static enum status start(struct run *r, const char *script, const struct child_config *limits,
-                         const char *input)
+static enum status start_script(struct run *r, const char *script,
+                                const struct subprocess_config *limits, const char *input)
 {
 	char shell[] = "sh";
 	char flag[] = "-c";
@@ -70,9 +70,11 @@ static enum status start(struct run *r, const char *script, const struct child_c
 	char only[] = "ONLY=this";
 	char *const argv[] = {shell, flag, strdup(script), NULL};
 	char *const env[] = {path, only, NULL};
-	struct child_config config = *limits;
-	const struct child_ops ops = {
-	    .arg = r, .line = on_line, .said = on_said, .ended = on_ended};
+	struct subprocess_config config = *limits;
+	const struct subprocess_ops ops = {.arg = r,
+	                                   .on_stderr = on_line,
+	                                   .on_stdout = on_stdout_line,
+	                                   .on_exit = on_process_exit};
 	enum status st;
 
 	memset(r, 0, sizeof *r);
@@ -81,59 +83,60 @@ static enum status start(struct run *r, const char *script, const struct child_c
 	config.env = env;
 	if (config.output_max == 0)
 		config.output_max = 1 << 20;
-	st = child_start(&r->loop, &config, &ops,
-	                 (struct bytes_view){(const uint8_t *)input, strlen(input)}, &r->child,
-	                 (char[CHILD_WHY_MAX]){0});
+	st = subprocess_start(&r->loop, &config, &ops,
+	                      (struct bytes_view){(const uint8_t *)input, strlen(input)}, &r->child,
+	                      (char[SUBPROCESS_ERRMSG_MAX]){0});
 	free(argv[2]);
 	return st;
 }
 
-static void finish(struct run *r)
+static void finish_loop(struct run *r)
 {
 	(void)uv_run(&r->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&r->loop), 0);
 }
 
-static void run(struct run *r, const char *script, const struct child_config *limits,
-                const char *input)
+static void run_script(struct run *r, const char *script, const struct subprocess_config *limits,
+                       const char *input)
 {
-	assert_int_equal(start(r, script, limits, input), ST_OK);
-	finish(r);
+	assert_int_equal(start_script(r, script, limits, input), ST_OK);
+	finish_loop(r);
 	assert_true(r->ended);
 }
 
-TEST(a_text_goes_in_and_a_text_comes_out)
+TEST(stdio_and_exit_code_are_passed_through)
 {
 	struct run r;
 
-	run(&r, "tr a-z A-Z; echo one >&2; printf two >&2; exit 3", &(struct child_config){0},
-	    "hello");
+	run_script(&r, "tr a-z A-Z; echo one >&2; printf two >&2; exit 3",
+	           &(struct subprocess_config){0}, "hello");
 	assert_string_equal(r.output, "HELLO");
 	assert_string_equal(r.lines, "[one][two]");
-	assert_int_equal(r.why, CHILD_EXITED);
+	assert_int_equal(r.reason, SUBPROCESS_EXITED);
 	assert_int_equal(r.code, 3);
 }
 
-TEST(an_empty_line_is_a_text_too)
+TEST(empty_line_is_delivered)
 {
 	struct run r;
 
-	run(&r, "echo >&2; echo one >&2", &(struct child_config){0}, "");
+	run_script(&r, "echo >&2; echo one >&2", &(struct subprocess_config){0}, "");
 	assert_string_equal(r.lines, "[][one]");
 }
 
-TEST(it_gets_nothing_of_ours_but_what_it_is_given)
+TEST(environment_and_descriptors_are_not_inherited)
 {
 	struct run r;
 
 	assert_int_equal(setenv("SECRET", "cookie", 1), 0);
-	run(&r, "env | grep -v -e ^PWD -e ^_ -e ^SHLVL | sort; ls /proc/self/fd | wc -l; pwd",
-	    &(struct child_config){.dir = "/usr"}, "");
+	run_script(&r,
+	           "env | grep -v -e ^PWD -e ^_ -e ^SHLVL | sort; ls /proc/self/fd | wc -l; pwd",
+	           &(struct subprocess_config){.dir = "/usr"}, "");
 	/* The four descriptors are stdin, stdout, stderr and the directory that ls reads. */
 	assert_string_equal(r.output, "ONLY=this\nPATH=/usr/bin:/bin\n4\n/usr\n");
 }
 
-TEST(large_texts_pass_both_ways)
+TEST(large_input_and_output_are_transferred)
 {
 	const size_t len = 3 << 20;
 	char *input = malloc(len + 1);
@@ -142,18 +145,18 @@ TEST(large_texts_pass_both_ways)
 	assert_non_null(input);
 	memset(input, 'x', len);
 	input[len] = '\0';
-	run(&r, "cat", &(struct child_config){.output_max = 4 << 20}, input);
+	run_script(&r, "cat", &(struct subprocess_config){.output_max = 4 << 20}, input);
 	assert_int_equal(r.len, len);
-	run(&r, "cat", &(struct child_config){.output_max = 1 << 20}, input);
-	assert_int_equal(r.why, CHILD_TALKATIVE);
-	run(&r, "exit 0", &(struct child_config){0}, input);
-	assert_int_equal(r.why, CHILD_EXITED);
+	run_script(&r, "cat", &(struct subprocess_config){.output_max = 1 << 20}, input);
+	assert_int_equal(r.reason, SUBPROCESS_OUTPUT_LIMIT);
+	run_script(&r, "exit 0", &(struct subprocess_config){0}, input);
+	assert_int_equal(r.reason, SUBPROCESS_EXITED);
 	free(input);
 }
 
 /* Wait until the process with the given decimal PID has exited, whether or not its new parent has
  * reaped it. */
-static void await_end(const char *pid)
+static void await_exit(const char *pid)
 {
 	char path[64];
 	char state = 'R';
@@ -170,69 +173,70 @@ static void await_end(const char *pid)
 	}
 }
 
-TEST(who_takes_too_long_goes_with_all_that_he_started)
+TEST(timeout_kills_the_process_and_its_descendants)
 {
 	struct run r;
 
-	run(&r, "sleep 100 & echo $!; sleep 100", &(struct child_config){.time_ms = 200}, "");
-	assert_int_equal(r.why, CHILD_LATE);
-	await_end(r.output);
+	run_script(&r, "sleep 100 & echo $!; sleep 100",
+	           &(struct subprocess_config){.timeout_ms = 200}, "");
+	assert_int_equal(r.reason, SUBPROCESS_TIMED_OUT);
+	await_exit(r.output);
 	/* Descendants are also killed when the process exits before the timeout. */
-	run(&r, "sleep 100 & echo $!", &(struct child_config){0}, "");
-	assert_int_equal(r.why, CHILD_EXITED);
-	await_end(r.output);
+	run_script(&r, "sleep 100 & echo $!", &(struct subprocess_config){0}, "");
+	assert_int_equal(r.reason, SUBPROCESS_EXITED);
+	await_exit(r.output);
 }
 
-TEST(who_is_dropped_says_nothing_any_more)
+TEST(aborted_process_triggers_no_callbacks)
 {
 	struct run r;
 
-	assert_int_equal(
-	    start(&r, "while :; do echo x; echo y >&2; done", &(struct child_config){0}, ""),
-	    ST_OK);
-	child_drop(r.child);
-	finish(&r);
+	assert_int_equal(start_script(&r, "while :; do echo x; echo y >&2; done",
+	                              &(struct subprocess_config){0}, ""),
+	                 ST_OK);
+	subprocess_kill(r.child);
+	finish_loop(&r);
 	assert_false(r.ended);
 	assert_string_equal(r.lines, "");
 }
 
-TEST(it_can_be_answered_while_it_runs)
+TEST(stdin_is_writable_while_the_process_runs)
 {
 	struct run r;
 
-	run(&r, "read -r a; echo '?' >&2; read -r b; echo \"$a $b\"",
-	    &(struct child_config){.talks = true}, "first\n");
+	run_script(&r, "read -r a; echo '?' >&2; read -r b; echo \"$a $b\"",
+	           &(struct subprocess_config){.interactive = true}, "first\n");
 	assert_string_equal(r.output, "first answer\n");
 }
 
-TEST(what_it_says_can_come_line_by_line)
+TEST(stdout_can_be_delivered_line_by_line)
 {
-	const struct child_config config = {.lines = true, .output_max = 5};
+	const struct subprocess_config config = {.line_mode = true, .output_max = 5};
 	struct run r;
 
-	run(&r, "printf '12345\\n\\nab'; printf 'c\\nlast'", &config, "");
+	run_script(&r, "printf '12345\\n\\nab'; printf 'c\\nlast'", &config, "");
 	assert_string_equal(r.lines, "[12345][][abc][last]");
-	run(&r, "echo 123456; sleep 100", &config, "");
-	assert_int_equal(r.why, CHILD_TALKATIVE);
+	run_script(&r, "echo 123456; sleep 100", &config, "");
+	assert_int_equal(r.reason, SUBPROCESS_OUTPUT_LIMIT);
 	assert_string_equal(r.lines, "");
 }
 
-TEST(who_is_dropped_by_his_own_words_says_nothing_more)
+TEST(abort_from_output_callback_stops_further_callbacks)
 {
 	struct run r;
 
-	assert_int_equal(
-	    start(&r, "echo 1; echo 2; sleep 100", &(struct child_config){.lines = true}, ""),
-	    ST_OK);
-	r.drops = true;
-	finish(&r);
+	assert_int_equal(start_script(&r, "echo 1; echo 2; sleep 100",
+	                              &(struct subprocess_config){.line_mode = true}, ""),
+	                 ST_OK);
+	r.abort_on_output = true;
+	finish_loop(&r);
 	assert_string_equal(r.lines, "[1]");
 	assert_false(r.ended);
 }
 
 /* Start a shell script and stop it gracefully. Stores in ret what the script wrote to $file, or ""
  * if it wrote nothing. */
-static void leave(const char *script, char ret[16])
+static void run_and_stop_gracefully(const char *script, char ret[16])
 {
 	char path[] = "/tmp/erlmcp-child-XXXXXX";
 	const int fd = mkstemp(path);
@@ -241,100 +245,102 @@ static void leave(const char *script, char ret[16])
 
 	assert_true(fd >= 0);
 	(void)snprintf(text, sizeof text, "file=%s; %s", path, script);
-	assert_int_equal(start(&r, text, &(struct child_config){.talks = true, .lines = true}, ""),
-	                 ST_OK);
-	child_leave(r.child);
-	finish(&r);
+	assert_int_equal(
+	    start_script(&r, text,
+	                 &(struct subprocess_config){.interactive = true, .line_mode = true}, ""),
+	    ST_OK);
+	subprocess_stop(r.child);
+	finish_loop(&r);
 	memset(ret, 0, 16);
 	assert_true(read(fd, ret, 15) >= 0);
 	(void)close(fd);
 	(void)unlink(path);
 }
 
-TEST(who_leaves_may_tidy_up)
+TEST(graceful_stop_lets_the_process_clean_up)
 {
 	char wrote[16];
 
-	leave("cat; echo input >$file", wrote);
+	run_and_stop_gracefully("cat; echo input >$file", wrote);
 	assert_string_equal(wrote, "input\n");
-	leave("trap 'echo asked >$file; exit' TERM; sleep 100 & wait", wrote);
+	run_and_stop_gracefully("trap 'echo asked >$file; exit' TERM; sleep 100 & wait", wrote);
 	assert_string_equal(wrote, "asked\n");
-	leave("trap '' TERM; sleep 100; echo never >$file", wrote);
+	run_and_stop_gracefully("trap '' TERM; sleep 100; echo never >$file", wrote);
 	assert_string_equal(wrote, "");
 }
 
 /* In a forked process, start a guarded subprocess, write the PID of its background child to pid_fd,
  * and then raise signo. Does not return. */
-static void be_ended(int tell, int by)
+static void spawn_guarded_and_raise(int pid_fd, int signo)
 {
-	struct child_config config = {.lines = true, .only_with_us = by == SIGSTOP};
+	struct subprocess_config config = {.line_mode = true, .kill_on_stall = signo == SIGSTOP};
 	struct run r;
 
-	if (child_guard_open(&config.guard) == ST_OK &&
-	    start(&r, "trap '' TERM HUP PIPE; sleep 100 & echo $!; wait; sleep 100", &config, "") ==
-	        ST_OK) {
+	if (subprocess_watchdog_open(&config.watchdog) == ST_OK &&
+	    start_script(&r, "trap '' TERM HUP PIPE; sleep 100 & echo $!; wait; sleep 100", &config,
+	                 "") == ST_OK) {
 		while (r.lines[0] == '\0')
 			(void)uv_run(&r.loop, UV_RUN_ONCE);
-		(void)!write(tell, r.lines + 1, strlen(r.lines) - 2);
+		(void)!write(pid_fd, r.lines + 1, strlen(r.lines) - 2);
 	}
-	(void)kill(getpid(), by);
+	(void)kill(getpid(), signo);
 	_exit(0);
 }
 
-static void end_by(int signal)
+static void assert_guard_cleans_up(int signal)
 {
 	char pid[32] = "";
-	int ends[2];
+	int pipe_fds[2];
 	pid_t child;
 
-	assert_int_equal(pipe2(ends, O_CLOEXEC), 0);
+	assert_int_equal(pipe2(pipe_fds, O_CLOEXEC), 0);
 	child = fork();
 	if (child == 0)
-		be_ended(ends[1], signal);
+		spawn_guarded_and_raise(pipe_fds[1], signal);
 	assert_int_equal(waitpid(child, NULL, WUNTRACED), child);
-	assert_true(read(ends[0], pid, sizeof pid - 1) > 0);
-	await_end(pid);
+	assert_true(read(pipe_fds[0], pid, sizeof pid - 1) > 0);
+	await_exit(pid);
 	if (signal == SIGSTOP) {
 		assert_int_equal(kill(child, SIGKILL), 0);
 		assert_int_equal(waitpid(child, NULL, 0), child);
 	}
-	(void)close(ends[0]);
-	(void)close(ends[1]);
+	(void)close(pipe_fds[0]);
+	(void)close(pipe_fds[1]);
 }
 
-TEST(a_guard_ends_what_a_killed_process_started)
+TEST(guard_kills_children_of_a_killed_parent)
 {
-	end_by(SIGKILL);
+	assert_guard_cleans_up(SIGKILL);
 }
 
-TEST(a_guard_ends_what_must_not_go_on_without_a_process_that_stands_still)
+TEST(guard_kills_dependent_children_of_a_stalled_parent)
 {
-	end_by(SIGSTOP);
+	assert_guard_cleans_up(SIGSTOP);
 }
 
-TEST(it_cannot_take_more_memory_than_it_may)
+TEST(memory_limit_is_enforced)
 {
 	struct run r;
 
-	run(&r, "x=$(head -c 200000000 /dev/zero | tr '\\0' x); echo ${#x}",
-	    &(struct child_config){.memory = 64 << 20}, "");
+	run_script(&r, "x=$(head -c 200000000 /dev/zero | tr '\\0' x); echo ${#x}",
+	           &(struct subprocess_config){.memory_max = 64 << 20}, "");
 	assert_true(r.code != 0 || strcmp(r.output, "200000000\n") != 0);
 }
 
-TEST(a_program_that_is_not_there_is_named_at_once)
+TEST(missing_executable_fails_immediately)
 {
 	char name[] = "there-is-no-such-program";
 	char *const argv[] = {name, NULL};
 	char *const env[] = {NULL};
-	const struct child_config config = {.argv = argv, .env = env, .output_max = 1};
-	const struct child_ops ops = {.ended = on_ended};
-	struct child *child;
+	const struct subprocess_config config = {.argv = argv, .env = env, .output_max = 1};
+	const struct subprocess_ops ops = {.on_exit = on_process_exit};
+	struct subprocess *child;
 	uv_loop_t loop;
 
 	assert_int_equal(uv_loop_init(&loop), 0);
-	assert_int_equal(child_start(&loop, &config, &ops,
-	                             (struct bytes_view){(const uint8_t *)"", 0}, &child,
-	                             (char[CHILD_WHY_MAX]){0}),
+	assert_int_equal(subprocess_start(&loop, &config, &ops,
+	                                  (struct bytes_view){(const uint8_t *)"", 0}, &child,
+	                                  (char[SUBPROCESS_ERRMSG_MAX]){0}),
 	                 ST_NOT_FOUND);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
@@ -342,11 +348,12 @@ TEST(a_program_that_is_not_there_is_named_at_once)
 /* Session, controlling terminal and nice value are fields 6, 7 and 19 of proc_pid_stat(5). */
 static bool child_is_scheduled_below_us(bool same_session)
 {
-	const int nice = getpriority(PRIO_PROCESS, 0) + CHILD_NICE;
+	const int nice = getpriority(PRIO_PROCESS, 0) + SUBPROCESS_NICE;
 	struct run r;
 	char *field;
 
-	run(&r, "read -r go; cut -d' ' -f6,7,19 /proc/$$/stat", &(struct child_config){0}, "go\n");
+	run_script(&r, "read -r go; cut -d' ' -f6,7,19 /proc/$$/stat",
+	           &(struct subprocess_config){0}, "go\n");
 	return (strtol(r.output, &field, 10) == getsid(0)) == same_session &&
 	       strtol(field, &field, 10) == 0 && strtol(field, NULL, 10) == (nice < 19 ? nice : 19);
 }
@@ -392,21 +399,21 @@ TEST(a_child_shares_our_session_at_lower_priority_without_a_terminal)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_text_goes_in_and_a_text_comes_out),
-	    cmocka_unit_test(an_empty_line_is_a_text_too),
-	    cmocka_unit_test(it_gets_nothing_of_ours_but_what_it_is_given),
+	    cmocka_unit_test(stdio_and_exit_code_are_passed_through),
+	    cmocka_unit_test(empty_line_is_delivered),
+	    cmocka_unit_test(environment_and_descriptors_are_not_inherited),
 	    cmocka_unit_test(a_child_shares_our_session_at_lower_priority_without_a_terminal),
-	    cmocka_unit_test(large_texts_pass_both_ways),
-	    cmocka_unit_test(who_takes_too_long_goes_with_all_that_he_started),
-	    cmocka_unit_test(who_is_dropped_says_nothing_any_more),
-	    cmocka_unit_test(it_can_be_answered_while_it_runs),
-	    cmocka_unit_test(what_it_says_can_come_line_by_line),
-	    cmocka_unit_test(who_is_dropped_by_his_own_words_says_nothing_more),
-	    cmocka_unit_test(who_leaves_may_tidy_up),
-	    cmocka_unit_test(a_guard_ends_what_a_killed_process_started),
-	    cmocka_unit_test(a_guard_ends_what_must_not_go_on_without_a_process_that_stands_still),
-	    cmocka_unit_test(it_cannot_take_more_memory_than_it_may),
-	    cmocka_unit_test(a_program_that_is_not_there_is_named_at_once),
+	    cmocka_unit_test(large_input_and_output_are_transferred),
+	    cmocka_unit_test(timeout_kills_the_process_and_its_descendants),
+	    cmocka_unit_test(aborted_process_triggers_no_callbacks),
+	    cmocka_unit_test(stdin_is_writable_while_the_process_runs),
+	    cmocka_unit_test(stdout_can_be_delivered_line_by_line),
+	    cmocka_unit_test(abort_from_output_callback_stops_further_callbacks),
+	    cmocka_unit_test(graceful_stop_lets_the_process_clean_up),
+	    cmocka_unit_test(guard_kills_children_of_a_killed_parent),
+	    cmocka_unit_test(guard_kills_dependent_children_of_a_stalled_parent),
+	    cmocka_unit_test(memory_limit_is_enforced),
+	    cmocka_unit_test(missing_executable_fails_immediately),
 	};
 
 	(void)signal(SIGPIPE, SIG_IGN);

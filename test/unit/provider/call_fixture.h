@@ -11,19 +11,19 @@
 
 /* A provider call and the JSON result with which it completed. Zero-initialize it and set call.ops
  * to &test_call_ops. */
-struct asker {
+struct test_call {
 	struct call call;
-	char said[256];
+	char result[256];
 };
 
-static void on_end(struct call *c, struct bytes_view result)
+static void capture_result(struct call *c, struct bytes_view result)
 {
-	struct asker *a = CONTAINER_OF(c, struct asker, call);
+	struct test_call *a = CONTAINER_OF(c, struct test_call, call);
 
-	assert_in_range(result.len, 1, sizeof a->said - 1);
-	memcpy(a->said, result.at, result.len);
+	assert_in_range(result.len, 1, sizeof a->result - 1);
+	memcpy(a->result, result.at, result.len);
 }
 
-static const struct call_ops asker_ops = {.end = on_end};
+static const struct call_ops test_call_ops = {.complete = capture_result};
 
 #endif

@@ -15,15 +15,15 @@
 
 enum { PATH_BYTES = 256 };
 
-static char folder[] = "/tmp/erlmcp-skills-XXXXXX";
+static char skills_dir[] = "/tmp/erlmcp-skills-XXXXXX";
 
-static void write_file(const char *below, const char *text)
+static void write_file(const char *relative_path, const char *text)
 {
 	char path[PATH_BYTES];
 	FILE *file;
 
-	(void)snprintf(path, sizeof path, "%s/%s", folder, below);
-	for (char *slash = strchr(path + sizeof folder, '/'); slash != NULL;
+	(void)snprintf(path, sizeof path, "%s/%s", skills_dir, relative_path);
+	for (char *slash = strchr(path + sizeof skills_dir, '/'); slash != NULL;
 	     slash = strchr(slash + 1, '/')) {
 		*slash = '\0';
 		(void)mkdir(path, 0700);
@@ -38,8 +38,8 @@ static void write_file(const char *below, const char *text)
 static int set_up(void **state)
 {
 	(void)state;
-	(void)snprintf(folder, sizeof folder, "/tmp/erlmcp-skills-XXXXXX");
-	return mkdtemp(folder) == NULL;
+	(void)snprintf(skills_dir, sizeof skills_dir, "/tmp/erlmcp-skills-XXXXXX");
+	return mkdtemp(skills_dir) == NULL;
 }
 
 static int tear_down(void **state)
@@ -47,47 +47,47 @@ static int tear_down(void **state)
 	char line[PATH_BYTES];
 
 	(void)state;
-	(void)snprintf(line, sizeof line, "rm -r '%s'", folder);
+	(void)snprintf(line, sizeof line, "rm -r '%s'", skills_dir);
 	return system(line); /* NOLINT(cert-env33-c): a name of our own */
 }
 
 /* Calling the provider */
 
-static json_t *answered;
+static json_t *last_result;
 
 static void on_end(struct call *c, struct bytes_view result)
 {
 	(void)c;
-	answered = json_loadb((const char *)result.at, result.len, 0, NULL);
+	last_result = json_loadb((const char *)result.at, result.len, 0, NULL);
 }
 
-static json_t *ask(const struct catalog *c, enum offer_kind kind, const char *uri)
+static json_t *call_entry(const struct catalog *c, enum catalog_kind kind, const char *uri)
 {
-	static const struct call_ops ops = {.end = on_end};
-	struct call call = {.offer = catalog_find(c, kind, uri), .ops = &ops};
+	static const struct call_ops ops = {.complete = on_end};
+	struct call call = {.entry = catalog_find(c, kind, uri), .ops = &ops};
 
-	assert_non_null(call.offer);
-	answered = NULL;
-	call.offer->provider->begin(call.offer->provider, &call);
-	assert_non_null(answered);
-	return answered;
+	assert_non_null(call.entry);
+	last_result = NULL;
+	call.entry->provider->start(call.entry->provider, &call);
+	assert_non_null(last_result);
+	return last_result;
 }
 
 static void expect_text(const struct catalog *c, const char *uri, const char *key, const char *text)
 {
-	json_t *result = ask(c, OFFER_RESOURCE, uri);
+	json_t *result = call_entry(c, CATALOG_RESOURCE, uri);
 	const json_t *content = json_array_get(json_object_get(result, "contents"), 0);
 
 	assert_string_equal(json_string_value(json_object_get(content, key)), text);
 	json_decref(result);
 }
 
-TEST(a_skill_has_all_files_below_it_with_their_digests)
+TEST(skill_lists_all_its_files_with_digests)
 {
 	static const char *const files[] = {
 	    "skill://team/forms/SKILL.md", "skill://team/forms/a%20b%25.txt",
 	    "skill://team/forms/inner/SKILL.md", "skill://team/forms/raw.bin"};
-	char why[SKILLS_WHY_MAX] = "";
+	char reason[SKILLS_ERROR_MAX] = "";
 	struct catalog *c;
 	struct skills *s;
 	json_t *result;
@@ -100,12 +100,12 @@ TEST(a_skill_has_all_files_below_it_with_their_digests)
 	write_file("team/forms/inner/SKILL.md", "---\nname: inner\ndescription: One more.\n---\n");
 	write_file("team/README.md", "belongs to no skill");
 	assert_int_equal(catalog_new(&c), ST_OK);
-	if (skills_open(folder, c, &s, why) != ST_OK)
-		fail_msg("%s", why);
-	assert_int_equal(catalog_count(c, OFFER_SKILL), 2);
-	assert_int_equal(catalog_count(c, OFFER_RESOURCE), 4);
+	if (skills_open(skills_dir, c, &s, reason) != ST_OK)
+		fail_msg("%s", reason);
+	assert_int_equal(catalog_count(c, CATALOG_SKILL), 2);
+	assert_int_equal(catalog_count(c, CATALOG_RESOURCE), 4);
 
-	result = ask(c, OFFER_SKILL, files[0]);
+	result = call_entry(c, CATALOG_SKILL, files[0]);
 	all = json_object_get(json_object_get(result, "skill"), "resources");
 	assert_int_equal(json_array_size(all), 4);
 	for (size_t i = 0; i < 4; i++)
@@ -122,54 +122,54 @@ TEST(a_skill_has_all_files_below_it_with_their_digests)
 	skills_free(s);
 }
 
-static void refuse(enum status wanted, const char *place, const char *rule)
+static void assert_rejected(enum status wanted, const char *path, const char *rule)
 {
-	char why[SKILLS_WHY_MAX] = "";
+	char reason[SKILLS_ERROR_MAX] = "";
 	struct catalog *c;
 	struct skills *s;
 
 	assert_int_equal(catalog_new(&c), ST_OK);
-	assert_int_equal(skills_open(folder, c, &s, why), wanted);
-	if (strstr(why, place) == NULL || strstr(why, rule) == NULL)
-		fail_msg("\"%s\" names neither \"%s\" nor \"%s\"", why, place, rule);
+	assert_int_equal(skills_open(skills_dir, c, &s, reason), wanted);
+	if (strstr(reason, path) == NULL || strstr(reason, rule) == NULL)
+		fail_msg("\"%s\" names neither \"%s\" nor \"%s\"", reason, path, rule);
 	catalog_free(c);
 }
 
-TEST(a_folder_with_a_mistake_is_refused_by_file_and_rule)
+TEST(invalid_directory_is_rejected_with_path_and_reason)
 {
 	char path[PATH_BYTES];
 
-	refuse(ST_INVALID, folder, "no folder in it has a SKILL.md");
+	assert_rejected(ST_INVALID, skills_dir, "no folder in it has a SKILL.md");
 	write_file("forms/SKILL.md", "---\nname: form\ndescription: b\n---\n");
-	refuse(ST_INVALID, "forms/SKILL.md", "its folder must have the name that it says");
+	assert_rejected(ST_INVALID, "forms/SKILL.md", "its folder must have the name that it says");
 	write_file("forms/SKILL.md", "---\nname: orms\ndescription: b\n---\n");
-	refuse(ST_INVALID, "forms/SKILL.md", "its folder must have the name that it says");
+	assert_rejected(ST_INVALID, "forms/SKILL.md", "its folder must have the name that it says");
 	write_file("forms/SKILL.md", "Fills in forms.");
-	refuse(ST_INVALID, "forms/SKILL.md", "must begin with YAML");
+	assert_rejected(ST_INVALID, "forms/SKILL.md", "must begin with YAML");
 	write_file("forms/SKILL.md", "---\nname: forms\ndescription: b\n---\n");
-	(void)snprintf(path, sizeof path, "%s/forms/loop", folder);
+	(void)snprintf(path, sizeof path, "%s/forms/loop", skills_dir);
 	assert_int_equal(symlink("..", path), 0);
-	refuse(ST_INVALID, "forms/loop", "leads back");
+	assert_rejected(ST_INVALID, "forms/loop", "leads back");
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(symlink("/etc/passwd", path), 0);
-	refuse(ST_INVALID, "forms/loop", "leads out of the folder");
+	assert_rejected(ST_INVALID, "forms/loop", "leads out of the folder");
 	assert_int_equal(unlink(path), 0);
-	(void)snprintf(path, sizeof path, "%s/forms/large", folder);
+	(void)snprintf(path, sizeof path, "%s/forms/large", skills_dir);
 	write_file("forms/large", "");
 	assert_int_equal(truncate(path, SKILLS_FILE_MAX + 1), 0);
-	refuse(ST_INVALID, "forms/large", "8 MiB");
+	assert_rejected(ST_INVALID, "forms/large", "8 MiB");
 	(void)unlink(path);
 	tear_down(NULL);
-	refuse(ST_NOT_FOUND, folder, "No such file");
-	assert_int_equal(mkdir(folder, 0700), 0);
+	assert_rejected(ST_NOT_FOUND, skills_dir, "No such file");
+	assert_int_equal(mkdir(skills_dir, 0700), 0);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test_setup_teardown(a_skill_has_all_files_below_it_with_their_digests,
-	                                    set_up, tear_down),
-	    cmocka_unit_test_setup_teardown(a_folder_with_a_mistake_is_refused_by_file_and_rule,
+	    cmocka_unit_test_setup_teardown(skill_lists_all_its_files_with_digests, set_up,
+	                                    tear_down),
+	    cmocka_unit_test_setup_teardown(invalid_directory_is_rejected_with_path_and_reason,
 	                                    set_up, tear_down),
 	};
 

@@ -5,11 +5,11 @@
 
 #include "testing.h"
 
-static const struct session_attrs plain;
+static const struct session_attrs default_attrs;
 
 static int64_t now_us(void *arg)
 {
-	return ((struct one *)arg)->now_us;
+	return ((struct core_fixture *)arg)->now_us;
 }
 
 static int64_t wall_ms(void *arg)
@@ -24,10 +24,10 @@ static uint64_t next_random(void *arg)
 	return 7;
 }
 
-static void on_send(void *arg, const char *peer, enum traffic traffic, const uint8_t *bytes,
+static void on_send(void *arg, const char *peer, enum traffic_class traffic, const uint8_t *bytes,
                     size_t len)
 {
-	struct one *o = arg;
+	struct core_fixture *o = arg;
 
 	(void)traffic;
 	assert_true(o->n_sent < SENT_MAX && len <= SENT_BYTES);
@@ -43,21 +43,21 @@ static enum status on_persist(void *arg, const struct identity *id)
 	return ST_OK;
 }
 
-static void on_reset(void *arg, const char *why)
+static void on_reset(void *arg, const char *reason)
 {
-	struct one *o = arg;
+	struct core_fixture *o = arg;
 
 	o->resets++;
-	(void)snprintf(o->why, sizeof o->why, "%s", why);
+	(void)snprintf(o->reset_reason, sizeof o->reset_reason, "%s", reason);
 }
 
 static void on_event(void *arg, const struct core_event *ev)
 {
-	struct one *o = arg;
+	struct core_fixture *o = arg;
 
-	if (ev->type == CORE_ALARM && !ev->up)
-		(void)snprintf(o->ended, sizeof o->ended, "%s", ev->text);
-	if (ev->type != CORE_ALARM || !ev->up)
+	if (ev->type == CORE_EV_ALARM && !ev->up)
+		(void)snprintf(o->cleared_alarm, sizeof o->cleared_alarm, "%s", ev->text);
+	if (ev->type != CORE_EV_ALARM || !ev->up)
 		return;
 	o->alarms++;
 	(void)snprintf(o->alarm, sizeof o->alarm, "%s", ev->text);
@@ -65,7 +65,7 @@ static void on_event(void *arg, const struct core_event *ev)
 
 static void add_member(struct raft_view *view, uint64_t id, const char *name, bool voter)
 {
-	struct raft_voter *m = &view->members[view->n_members++];
+	struct raft_member *m = &view->members[view->n_members++];
 
 	m->id = id;
 	m->voter = voter;
@@ -75,19 +75,19 @@ static void add_member(struct raft_view *view, uint64_t id, const char *name, bo
 
 /* Replace the core's store with one that holds ten sessions and a digest checkpoint. Returns the
  * log index of the checkpoint. */
-static uint64_t fill(struct core *c)
+static uint64_t populate_store(struct core *c)
 {
 	store_free(c->store);
-	c->store = founded();
+	c->store = new_store();
 	store_set_watches(c->store, c->watches);
 	steps_seq = 1;
 	for (unsigned i = 0; i < 10; i++)
-		assert_int_equal(create(c->store, i, &plain).result, RESULT_OK);
-	assert_int_equal(mark(c->store).result, RESULT_OK);
+		assert_int_equal(create(c->store, i, &default_attrs).result, RESULT_OK);
+	assert_int_equal(take_checkpoint(c->store).result, RESULT_OK);
 	return store_index(c->store);
 }
 
-uint64_t open_one(struct one *o)
+uint64_t core_fixture_open(struct core_fixture *o)
 {
 	const struct core_ops ops = {.arg = o,
 	                             .now_us = now_us,
@@ -96,7 +96,7 @@ uint64_t open_one(struct one *o)
 	                             .send = on_send,
 	                             .persist = on_persist,
 	                             .reset = on_reset,
-	                             .event = on_event};
+	                             .on_event = on_event};
 	const struct identity id = {.raft_id = SELF, .boot = 1};
 	struct core_config config = {.cluster = {.self = "erlmcp@a",
 	                                         .n_expected = 3,
@@ -110,7 +110,7 @@ uint64_t open_one(struct one *o)
 	                             .election_max_ms = 1000,
 	                             .heartbeat_ms = 25};
 	static const struct consensus_disks no_disks;
-	struct fault fault;
+	struct parse_error fault;
 
 	memset(o, 0, sizeof *o);
 	o->now_us = (int64_t)1000 * MS;
@@ -120,19 +120,19 @@ uint64_t open_one(struct one *o)
 	add_member(&o->core->view, SECOND, "erlmcp@b", true);
 	add_member(&o->core->view, THIRD, "erlmcp@c", true);
 	add_member(&o->core->view, LEARNER, "erlmcp@d", false);
-	return fill(o->core);
+	return populate_store(o->core);
 }
 
-static void closed(void *arg)
+static void on_closed(void *arg)
 {
 	*(bool *)arg = true;
 }
 
-void close_one(struct one *o)
+void core_fixture_close(struct core_fixture *o)
 {
 	bool done = false;
 
-	core_close(o->core, closed, &done);
+	core_close(o->core, on_closed, &done);
 	assert_true(done);
 	core_free(o->core);
 }

@@ -8,28 +8,28 @@
 #include "replica/scrub.h"
 #include "testing.h"
 
-enum { MEMBERS = 3, SESSIONS = 40, NUMBER = 7 };
+enum { MEMBERS = 3, SESSIONS = 40, ROUND_ID = 7 };
 
-static const struct session_attrs plain;
+static const struct session_attrs default_attrs;
 static const char *const names[] = {"erlmcp@a", "erlmcp@b", "erlmcp@c", "erlmcp@d"};
 
 /* Create MEMBERS stores with the same sessions and a digest checkpoint. The store at index
  * `divergent` differs in one key; pass MEMBERS to make all stores equal. */
-static void members_new(struct store *stores[MEMBERS], unsigned odd)
+static void members_new(struct store *stores[MEMBERS], unsigned divergent)
 {
-	const struct command_key key = key_of("k");
-	const struct command_key other = key_of("x");
+	const struct command_key key = make_key("k");
+	const struct command_key other = make_key("x");
 
 	for (unsigned m = 0; m < MEMBERS; m++) {
-		stores[m] = founded();
+		stores[m] = new_store();
 		steps_seq = 1;
 		for (unsigned i = 0; i < SESSIONS; i++) {
-			assert_int_equal(create(stores[m], i, &plain).result, RESULT_OK);
+			assert_int_equal(create(stores[m], i, &default_attrs).result, RESULT_OK);
 			assert_int_equal(
-			    put(stores[m], i, m == odd && i == 30 ? &other : &key).result,
+			    put_key(stores[m], i, m == divergent && i == 30 ? &other : &key).result,
 			    RESULT_OK);
 		}
-		assert_int_equal(mark(stores[m]).result, RESULT_OK);
+		assert_int_equal(take_checkpoint(stores[m]).result, RESULT_OK);
 	}
 }
 
@@ -39,79 +39,81 @@ static void members_free(struct store *stores[MEMBERS])
 		store_free(stores[m]);
 }
 
-static void flip(struct store *s, unsigned number)
+static void flip_value_bit(struct store *s, unsigned number)
 {
-	const struct command_key key = key_of("k");
-	const struct session_id id = id_of(number);
+	const struct command_key key = make_key("k");
+	const struct session_id id = make_id(number);
 	struct value_view value;
 	uint8_t *bit;
 
-	assert_int_equal(store_value_view(s, &id, key.bytes, key.len, &value), ST_OK);
+	assert_int_equal(store_get_value_view(s, &id, key.bytes, key.len, &value), ST_OK);
 	memcpy(&bit, &value.bytes, sizeof bit);
 	*bit ^= 4;
 }
 
-static void sweep(struct scrub *s, const struct store *store)
+static void run_full_scrub(struct scrub *s, const struct store *store)
 {
 	scrub_begin(s);
 	while (!scrub_step(s, store, 64))
-		assert_true(s->left < STORE_BUCKETS);
+		assert_true(s->remaining < STORE_BUCKETS);
 }
 
 /* Scrub the store, encode and decode the report that member `name` would send, and add it to the
  * round. */
-static void report(struct audit_round *r, const char *name, const struct store *s)
+static void deliver_report(struct consistency_check *r, const char *name, const struct store *s)
 {
 	struct scrub found = {0};
-	struct audit_message m = {.round = NUMBER, .index = r->index, .sessions = store_count(s)};
+	struct consistency_message m = {
+	    .round = ROUND_ID, .index = r->index, .sessions = store_session_count(s)};
 	struct buf b;
 
-	sweep(&found, s);
-	m.n_damaged = found.damaged;
+	run_full_scrub(&found, s);
+	m.n_corrupt_buckets = found.corrupt_buckets;
 	buf_init(&b, 1 << 16);
-	audit_put_report(&b, &m, found.found, found.n_found, store_mark(s, r->index));
-	assert_int_equal(audit_decode(b.base, b.len, &m), ST_OK);
-	assert_int_equal(audit_round_report(r, name, &m), ST_OK);
+	consistency_encode_report(&b, &m, found.found, found.n_found,
+	                          store_find_checkpoint(s, r->index));
+	assert_int_equal(consistency_decode(b.base, b.len, &m), ST_OK);
+	assert_int_equal(consistency_check_add_report(r, name, &m), ST_OK);
 	buf_close(&b);
 }
 
-struct list {
+struct digest_list {
 	struct object_digests items[SESSIONS];
 	size_t n;
 };
 
 static void on_object(void *arg, const struct object_digests *o)
 {
-	struct list *list = arg;
+	struct digest_list *list = arg;
 
 	list->items[list->n++] = *o;
 }
 
-static void tell_objects(struct audit_round *r, const char *name, const struct store *s,
-                         unsigned bucket)
+static void deliver_object_digests(struct consistency_check *r, const char *name,
+                                   const struct store *s, unsigned bucket)
 {
-	struct audit_message m = {
-	    .round = NUMBER, .bucket = bucket, .digest = store_bucket_digest(s, bucket)};
-	struct list list = {.n = 0};
+	struct consistency_message m = {
+	    .round = ROUND_ID, .bucket = bucket, .digest = store_bucket_digest(s, bucket)};
+	struct digest_list list = {.n = 0};
 	struct buf b;
 
 	store_bucket_visit(s, bucket, on_object, &list);
 	buf_init(&b, 1 << 16);
-	audit_put_objects(&b, &m, list.items, list.n);
-	assert_int_equal(audit_decode(b.base, b.len, &m), ST_OK);
-	assert_int_equal(audit_round_objects(r, name, &m), ST_OK);
+	consistency_encode_objects(&b, &m, list.items, list.n);
+	assert_int_equal(consistency_decode(b.base, b.len, &m), ST_OK);
+	assert_int_equal(consistency_check_add_objects(r, name, &m), ST_OK);
 	buf_close(&b);
 }
 
 /* Create a consistency check round in which all members are voters and none has reported yet. */
-static struct audit_round *round_new(struct store *const stores[MEMBERS])
+static struct consistency_check *round_new(struct store *const stores[MEMBERS])
 {
-	struct audit_round *r = audit_round_new(NUMBER);
+	struct consistency_check *r = consistency_check_new(ROUND_ID);
 
 	assert_non_null(r);
-	r->index = store_mark_last(stores[0])->index;
+	r->index = store_last_checkpoint(stores[0])->index;
 	for (unsigned m = 0; m < MEMBERS; m++) {
-		struct audit_node *node = audit_round_add(r, names[m], true);
+		struct consistency_node *node = consistency_check_add_node(r, names[m], true);
 
 		node->voter = true;
 		node->raft_id = 100 + m;
@@ -119,271 +121,273 @@ static struct audit_round *round_new(struct store *const stores[MEMBERS])
 	return r;
 }
 
-static struct audit_round *compare(struct store *const stores[MEMBERS])
+static struct consistency_check *run_round(struct store *const stores[MEMBERS])
 {
-	struct audit_round *r = round_new(stores);
+	struct consistency_check *r = round_new(stores);
 
 	for (unsigned m = 0; m < MEMBERS; m++) {
-		assert_true(audit_round_waits(r));
-		report(r, names[m], stores[m]);
+		assert_true(consistency_check_is_waiting(r));
+		deliver_report(r, names[m], stores[m]);
 	}
-	assert_false(audit_round_waits(r));
-	audit_round_judge(r);
+	assert_false(consistency_check_is_waiting(r));
+	consistency_check_evaluate(r);
 	return r;
 }
 
-TEST(equal_members_are_equal_and_nobody_is_condemned)
+TEST(equal_members_need_no_resync)
 {
 	struct store *stores[MEMBERS];
-	struct audit_round *r;
+	struct consistency_check *r;
 	uint64_t ids[MEMBERS_MAX];
 
 	members_new(stores, MEMBERS);
-	r = compare(stores);
+	r = run_round(stores);
 	assert_true(r->equal && r->majority);
 	assert_int_equal(r->compared, 3);
-	assert_int_equal(r->n_buckets + r->n_keys, 0);
+	assert_int_equal(r->n_buckets + r->n_findings, 0);
 	for (unsigned m = 0; m < MEMBERS; m++)
-		assert_false(audit_round_condemns(r, &r->nodes[m]));
-	assert_int_equal(audit_round_agreeing(r, ids), 3);
+		assert_false(consistency_check_needs_resync(r, &r->nodes[m]));
+	assert_int_equal(consistency_check_agreeing_voters(r, ids), 3);
 	assert_int_equal(ids[2], 102);
-	audit_round_free(r);
+	consistency_check_free(r);
 	members_free(stores);
 }
 
-TEST(a_member_that_differs_is_named_with_its_bucket_and_its_session)
+TEST(divergent_member_is_reported_with_bucket_and_session)
 {
 	struct store *stores[MEMBERS];
-	const struct session_id id = id_of(30);
-	struct audit_round *r;
+	const struct session_id id = make_id(30);
+	struct consistency_check *r;
 
 	members_new(stores, 1);
-	r = compare(stores);
+	r = run_round(stores);
 	assert_false(r->equal);
 	assert_true(r->majority);
 	assert_int_equal(r->agreeing, 2);
-	assert_int_equal(r->nodes[1].outcome, AUDIT_DIFFERS);
-	assert_true(audit_round_condemns(r, &r->nodes[1]));
-	assert_false(audit_round_condemns(r, &r->nodes[0]));
+	assert_int_equal(r->nodes[1].outcome, CONSISTENCY_DIVERGED);
+	assert_true(consistency_check_needs_resync(r, &r->nodes[1]));
+	assert_false(consistency_check_needs_resync(r, &r->nodes[0]));
 	assert_int_equal(r->n_buckets, 1);
 	assert_int_equal(r->buckets[0], store_bucket_of(&id));
 	for (unsigned m = 0; m < MEMBERS; m++)
-		tell_objects(r, names[m], stores[m], r->buckets[0]);
-	audit_round_compare(r, r->buckets[0]);
-	assert_int_equal(r->n_keys, 1);
-	assert_int_equal(r->keys[0].node, 1);
-	assert_int_equal(r->keys[0].fault, AUDIT_OTHER);
-	assert_memory_equal(&r->keys[0].id, &id, sizeof id);
-	audit_round_free(r);
+		deliver_object_digests(r, names[m], stores[m], r->buckets[0]);
+	consistency_check_compare_bucket(r, r->buckets[0]);
+	assert_int_equal(r->n_findings, 1);
+	assert_int_equal(r->findings[0].node, 1);
+	assert_int_equal(r->findings[0].fault, OBJECT_FAULT_MISMATCH);
+	assert_memory_equal(&r->findings[0].id, &id, sizeof id);
+	consistency_check_free(r);
 	members_free(stores);
 }
 
-TEST(what_changed_since_the_mark_is_not_blamed)
+TEST(changes_after_the_checkpoint_are_not_reported)
 {
 	struct store *stores[MEMBERS];
-	const struct command_key key = key_of("later");
-	struct audit_round *r;
+	const struct command_key key = make_key("later");
+	struct consistency_check *r;
 
 	members_new(stores, 1);
-	r = compare(stores);
-	assert_int_equal(put(stores[1], 30, &key).result, RESULT_OK);
+	r = run_round(stores);
+	assert_int_equal(put_key(stores[1], 30, &key).result, RESULT_OK);
 	for (unsigned m = 0; m < MEMBERS; m++)
-		tell_objects(r, names[m], stores[m], r->buckets[0]);
-	audit_round_compare(r, r->buckets[0]);
-	assert_int_equal(r->n_keys, 0);
-	audit_round_free(r);
+		deliver_object_digests(r, names[m], stores[m], r->buckets[0]);
+	consistency_check_compare_bucket(r, r->buckets[0]);
+	assert_int_equal(r->n_findings, 0);
+	consistency_check_free(r);
 	members_free(stores);
 }
 
-TEST(memory_that_changed_by_itself_is_named_though_all_digests_are_equal)
+TEST(memory_corruption_is_reported_despite_equal_digests)
 {
 	struct store *stores[MEMBERS];
-	const struct session_id id = id_of(11);
-	struct audit_round *r;
+	const struct session_id id = make_id(11);
+	struct consistency_check *r;
 
 	members_new(stores, MEMBERS);
-	flip(stores[2], 11);
-	r = compare(stores);
+	flip_value_bit(stores[2], 11);
+	r = run_round(stores);
 	assert_false(r->equal);
 	assert_int_equal(r->n_buckets, 0);
-	assert_int_equal(r->nodes[2].outcome, AUDIT_DAMAGED);
-	assert_int_equal(r->nodes[2].n_damaged, 1);
-	assert_true(audit_round_condemns(r, &r->nodes[2]));
-	assert_int_equal(r->n_keys, 1);
-	assert_int_equal(r->keys[0].fault, AUDIT_CHANGED);
-	assert_memory_equal(&r->keys[0].id, &id, sizeof id);
-	audit_round_free(r);
+	assert_int_equal(r->nodes[2].outcome, CONSISTENCY_CORRUPT);
+	assert_int_equal(r->nodes[2].n_corrupt_buckets, 1);
+	assert_true(consistency_check_needs_resync(r, &r->nodes[2]));
+	assert_int_equal(r->n_findings, 1);
+	assert_int_equal(r->findings[0].fault, OBJECT_FAULT_CORRUPT);
+	assert_memory_equal(&r->findings[0].id, &id, sizeof id);
+	consistency_check_free(r);
 	members_free(stores);
 }
 
-TEST(nobody_is_condemned_where_no_majority_agrees)
+TEST(no_resync_without_an_agreeing_majority)
 {
 	struct store *stores[MEMBERS];
-	struct audit_round *r;
+	struct consistency_check *r;
 
 	/* Two of three members are corrupted, and the third alone is not a majority. */
 	members_new(stores, MEMBERS);
-	flip(stores[0], 3);
-	flip(stores[1], 4);
-	r = compare(stores);
+	flip_value_bit(stores[0], 3);
+	flip_value_bit(stores[1], 4);
+	r = run_round(stores);
 	assert_int_equal(r->agreeing, 1);
 	assert_false(r->majority || r->equal);
 	for (unsigned m = 0; m < MEMBERS; m++)
-		assert_false(audit_round_condemns(r, &r->nodes[m]));
-	audit_round_free(r);
+		assert_false(consistency_check_needs_resync(r, &r->nodes[m]));
+	consistency_check_free(r);
 	members_free(stores);
 }
 
-TEST(a_member_alone_with_one_that_differs_condemns_nobody)
+TEST(tie_between_two_members_causes_no_resync)
 {
 	struct store *stores[MEMBERS];
-	struct audit_round *r;
+	struct consistency_check *r;
 
 	members_new(stores, 1);
 	r = round_new(stores);
-	report(r, names[0], stores[0]);
-	report(r, names[1], stores[1]);
-	audit_round_judge(r); /* the third member has not reported */
-	assert_int_equal(r->nodes[2].outcome, AUDIT_SILENT);
+	deliver_report(r, names[0], stores[0]);
+	deliver_report(r, names[1], stores[1]);
+	consistency_check_evaluate(r); /* the third member has not reported */
+	assert_int_equal(r->nodes[2].outcome, CONSISTENCY_NO_REPLY);
 	assert_int_equal(r->compared, 2);
 	assert_false(r->majority || r->equal);
-	assert_false(audit_round_condemns(r, &r->nodes[1]));
-	audit_round_free(r);
+	assert_false(consistency_check_needs_resync(r, &r->nodes[1]));
+	consistency_check_free(r);
 	members_free(stores);
 }
 
-TEST(a_member_that_took_over_a_later_state_is_not_compared)
+TEST(member_without_the_checkpoint_is_not_compared)
 {
 	struct store *stores[MEMBERS];
-	struct audit_round *r;
+	struct consistency_check *r;
 
 	members_new(stores, MEMBERS);
 	r = round_new(stores);
 	r->index++;
-	report(r, names[0], stores[0]);
-	audit_round_judge(r);
-	assert_int_equal(r->nodes[0].outcome, AUDIT_NO_MARK);
+	deliver_report(r, names[0], stores[0]);
+	consistency_check_evaluate(r);
+	assert_int_equal(r->nodes[0].outcome, CONSISTENCY_NO_CHECKPOINT);
 	assert_int_equal(r->compared, 0);
-	assert_int_equal(r->truth, SIZE_MAX);
-	audit_round_free(r);
+	assert_int_equal(r->reference, SIZE_MAX);
+	consistency_check_free(r);
 	members_free(stores);
 }
 
-TEST(answers_to_other_questions_and_of_strangers_are_dropped)
+TEST(wrong_round_nonmember_and_duplicate_reports_are_dropped)
 {
 	struct store *stores[MEMBERS];
-	struct audit_message m = {.round = NUMBER + 1, .standing = AUDIT_GONE};
-	struct audit_round *r;
+	struct consistency_message m = {.round = ROUND_ID + 1,
+	                                .checkpoint_status = CHECKPOINT_UNAVAILABLE};
+	struct consistency_check *r;
 
 	members_new(stores, MEMBERS);
 	r = round_new(stores);
 	m.index = r->index;
-	assert_int_equal(audit_round_report(r, names[0], &m), ST_NOT_FOUND);
-	m.round = NUMBER;
-	assert_int_equal(audit_round_report(r, names[3], &m), ST_NOT_FOUND);
-	assert_int_equal(audit_round_report(r, names[0], &m), ST_OK);
-	assert_int_equal(audit_round_report(r, names[0], &m), ST_NOT_FOUND);
-	audit_round_free(r);
+	assert_int_equal(consistency_check_add_report(r, names[0], &m), ST_NOT_FOUND);
+	m.round = ROUND_ID;
+	assert_int_equal(consistency_check_add_report(r, names[3], &m), ST_NOT_FOUND);
+	assert_int_equal(consistency_check_add_report(r, names[0], &m), ST_OK);
+	assert_int_equal(consistency_check_add_report(r, names[0], &m), ST_NOT_FOUND);
+	consistency_check_free(r);
 	members_free(stores);
 }
 
-static void cut_everywhere(struct buf *b, enum audit_type type)
+static void assert_strict_decoding(struct buf *b, enum consistency_message_type type)
 {
-	struct audit_message m;
+	struct consistency_message m;
 
 	assert_int_equal(buf_status(b), ST_OK);
-	assert_int_equal(audit_decode(b->base, b->len, &m), ST_OK);
+	assert_int_equal(consistency_decode(b->base, b->len, &m), ST_OK);
 	assert_int_equal(m.type, type);
-	assert_int_equal(m.round, NUMBER);
+	assert_int_equal(m.round, ROUND_ID);
 	for (size_t len = 0; len < b->len; len++)
-		assert_int_equal(audit_decode(b->base, len, &m), ST_MALFORMED);
+		assert_int_equal(consistency_decode(b->base, len, &m), ST_MALFORMED);
 	buf_u8(b, 0);
-	assert_int_equal(audit_decode(b->base, b->len, &m), ST_MALFORMED);
+	assert_int_equal(consistency_decode(b->base, b->len, &m), ST_MALFORMED);
 	b->base[0] = 2;
-	assert_int_equal(audit_decode(b->base, b->len, &m), ST_UNSUPPORTED);
+	assert_int_equal(consistency_decode(b->base, b->len, &m), ST_UNSUPPORTED);
 	buf_reset(b);
 }
 
-TEST(each_message_comes_back_and_is_refused_when_cut_short)
+TEST(messages_round_trip_and_are_rejected_when_truncated)
 {
-	const struct audit_sync sync = {.applied = 9, .bytes_all = 100, .bytes_done = 40};
-	const struct object_digests object = {.kind = 1, .digest = 5, .recounted = 6};
-	struct audit_message m = {.round = NUMBER, .index = 12, .digest = 3, .bucket = 1023};
+	const struct replica_progress sync = {.applied = 9, .bytes_total = 100, .bytes_done = 40};
+	const struct object_digests object = {.kind = 1, .digest = 5, .recomputed = 6};
+	struct consistency_message m = {
+	    .round = ROUND_ID, .index = 12, .digest = 3, .bucket = 1023};
 	const uint64_t ids[] = {4, 5};
 	struct buf b;
 
 	buf_init(&b, 1 << 16);
-	audit_put_ask(&b, NUMBER, 12);
-	cut_everywhere(&b, AUDIT_ASK);
-	audit_put_call(&b, NUMBER);
-	cut_everywhere(&b, AUDIT_CALL);
-	audit_put_ask_objects(&b, NUMBER, 1023);
-	cut_everywhere(&b, AUDIT_ASK_OBJECTS);
-	audit_put_objects(&b, &m, &object, 1);
-	cut_everywhere(&b, AUDIT_OBJECTS);
-	audit_put_report(&b, &m, &object, 1, NULL);
-	cut_everywhere(&b, AUDIT_REPORT);
-	audit_put_verdict(&b, &m, ids, 2);
-	cut_everywhere(&b, AUDIT_VERDICT);
-	audit_put_ask_sync(&b, NUMBER);
-	cut_everywhere(&b, AUDIT_ASK_SYNC);
-	audit_put_sync(&b, NUMBER, &sync);
-	assert_int_equal(audit_decode(b.base, b.len, &m), ST_OK);
-	assert_true(m.sync.applied == 9 && m.sync.bytes_done == 40);
-	cut_everywhere(&b, AUDIT_SYNC);
+	consistency_encode_get_report(&b, ROUND_ID, 12);
+	assert_strict_decoding(&b, CONSISTENCY_MSG_GET_REPORT);
+	consistency_encode_start_check(&b, ROUND_ID);
+	assert_strict_decoding(&b, CONSISTENCY_MSG_START_CHECK);
+	consistency_encode_get_objects(&b, ROUND_ID, 1023);
+	assert_strict_decoding(&b, CONSISTENCY_MSG_GET_OBJECTS);
+	consistency_encode_objects(&b, &m, &object, 1);
+	assert_strict_decoding(&b, CONSISTENCY_MSG_OBJECTS);
+	consistency_encode_report(&b, &m, &object, 1, NULL);
+	assert_strict_decoding(&b, CONSISTENCY_MSG_REPORT);
+	consistency_encode_result(&b, &m, ids, 2);
+	assert_strict_decoding(&b, CONSISTENCY_MSG_RESULT);
+	consistency_encode_get_progress(&b, ROUND_ID);
+	assert_strict_decoding(&b, CONSISTENCY_MSG_GET_PROGRESS);
+	consistency_encode_progress(&b, ROUND_ID, &sync);
+	assert_int_equal(consistency_decode(b.base, b.len, &m), ST_OK);
+	assert_true(m.progress.applied == 9 && m.progress.bytes_done == 40);
+	assert_strict_decoding(&b, CONSISTENCY_MSG_PROGRESS);
 	buf_close(&b);
 }
 
-TEST(impossible_numbers_are_refused)
+TEST(out_of_range_fields_are_rejected)
 {
-	const struct audit_sync more = {.bytes_all = 1, .bytes_done = 2};
-	struct audit_message m;
+	const struct replica_progress more = {.bytes_total = 1, .bytes_done = 2};
+	struct consistency_message m;
 	struct buf b;
 
 	buf_init(&b, 1 << 10);
-	audit_put_sync(&b, NUMBER, &more);
-	assert_int_equal(audit_decode(b.base, b.len, &m), ST_MALFORMED);
+	consistency_encode_progress(&b, ROUND_ID, &more);
+	assert_int_equal(consistency_decode(b.base, b.len, &m), ST_MALFORMED);
 	buf_reset(&b);
-	audit_put_ask_objects(&b, NUMBER, STORE_BUCKETS);
-	assert_int_equal(audit_decode(b.base, b.len, &m), ST_MALFORMED);
-	b.base[1] = AUDIT_TYPES; /* a message type from a later release */
-	assert_int_equal(audit_decode(b.base, b.len, &m), ST_UNSUPPORTED);
+	consistency_encode_get_objects(&b, ROUND_ID, STORE_BUCKETS);
+	assert_int_equal(consistency_decode(b.base, b.len, &m), ST_MALFORMED);
+	b.base[1] = CONSISTENCY_MSG_TYPES; /* a message type from a later release */
+	assert_int_equal(consistency_decode(b.base, b.len, &m), ST_UNSUPPORTED);
 	b.base[1] = 0;
-	assert_int_equal(audit_decode(b.base, b.len, &m), ST_MALFORMED);
+	assert_int_equal(consistency_decode(b.base, b.len, &m), ST_MALFORMED);
 	buf_close(&b);
 }
 
-TEST(a_sweep_looks_at_everything_a_little_at_a_time)
+TEST(scrub_covers_all_sessions_incrementally)
 {
 	struct store *stores[MEMBERS];
 	struct scrub s = {0};
 
 	members_new(stores, MEMBERS);
-	sweep(&s, stores[0]);
-	assert_int_equal(s.looked, SESSIONS);
+	run_full_scrub(&s, stores[0]);
+	assert_int_equal(s.objects_checked, SESSIONS);
 	assert_int_equal(s.sweeps, 1);
-	assert_int_equal(s.damaged + s.n_found, 0);
+	assert_int_equal(s.corrupt_buckets + s.n_found, 0);
 	for (unsigned i = 0; i < SESSIONS; i++)
-		flip(stores[0], i);
-	sweep(&s, stores[0]);
-	assert_int_equal(s.n_found, AUDIT_FOUND_MAX);
+		flip_value_bit(stores[0], i);
+	run_full_scrub(&s, stores[0]);
+	assert_int_equal(s.n_found, CONSISTENCY_CORRUPT_MAX);
 	members_free(stores);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(equal_members_are_equal_and_nobody_is_condemned),
-	    cmocka_unit_test(a_member_that_differs_is_named_with_its_bucket_and_its_session),
-	    cmocka_unit_test(what_changed_since_the_mark_is_not_blamed),
-	    cmocka_unit_test(memory_that_changed_by_itself_is_named_though_all_digests_are_equal),
-	    cmocka_unit_test(nobody_is_condemned_where_no_majority_agrees),
-	    cmocka_unit_test(a_member_alone_with_one_that_differs_condemns_nobody),
-	    cmocka_unit_test(a_member_that_took_over_a_later_state_is_not_compared),
-	    cmocka_unit_test(answers_to_other_questions_and_of_strangers_are_dropped),
-	    cmocka_unit_test(each_message_comes_back_and_is_refused_when_cut_short),
-	    cmocka_unit_test(impossible_numbers_are_refused),
-	    cmocka_unit_test(a_sweep_looks_at_everything_a_little_at_a_time),
+	    cmocka_unit_test(equal_members_need_no_resync),
+	    cmocka_unit_test(divergent_member_is_reported_with_bucket_and_session),
+	    cmocka_unit_test(changes_after_the_checkpoint_are_not_reported),
+	    cmocka_unit_test(memory_corruption_is_reported_despite_equal_digests),
+	    cmocka_unit_test(no_resync_without_an_agreeing_majority),
+	    cmocka_unit_test(tie_between_two_members_causes_no_resync),
+	    cmocka_unit_test(member_without_the_checkpoint_is_not_compared),
+	    cmocka_unit_test(wrong_round_nonmember_and_duplicate_reports_are_dropped),
+	    cmocka_unit_test(messages_round_trip_and_are_rejected_when_truncated),
+	    cmocka_unit_test(out_of_range_fields_are_rejected),
+	    cmocka_unit_test(scrub_covers_all_sessions_incrementally),
 	};
 
 	return RUN_TESTS(tests);

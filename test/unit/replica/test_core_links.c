@@ -14,20 +14,20 @@ struct message {
 };
 
 /* One node of a three-node cluster that has not bootstrapped yet, with the messages it has sent. */
-struct side {
+struct test_node {
 	struct core *core;
 	int64_t now_us;
-	uint64_t randoms; /* number of random values generated */
+	uint64_t n_random; /* number of random values generated */
 	struct message sent[MESSAGES_MAX];
-	size_t n;
-	unsigned heard;   /* events that reported a member as reachable */
-	unsigned dropped; /* messages reported as corrupted */
-	unsigned others;  /* events of any other type */
+	size_t n_sent;
+	unsigned member_up_events; /* events that reported a member as reachable */
+	unsigned dropped;          /* messages reported as corrupted */
+	unsigned other_events;     /* events of any other type */
 };
 
 static int64_t now_us(void *arg)
 {
-	return ((struct side *)arg)->now_us;
+	return ((struct test_node *)arg)->now_us;
 }
 
 static int64_t wall_ms(void *arg)
@@ -38,22 +38,22 @@ static int64_t wall_ms(void *arg)
 
 static uint64_t next_random(void *arg)
 {
-	return ++((struct side *)arg)->randoms;
+	return ++((struct test_node *)arg)->n_random;
 }
 
-static void on_send(void *arg, const char *peer, enum traffic traffic, const uint8_t *bytes,
+static void on_send(void *arg, const char *peer, enum traffic_class traffic, const uint8_t *bytes,
                     size_t len)
 {
-	struct side *s = arg;
-	struct message *m = &s->sent[s->n];
+	struct test_node *s = arg;
+	struct message *m = &s->sent[s->n_sent];
 
 	(void)traffic;
 	if (strcmp(peer, "erlmcp@c") == 0)
 		return;
-	assert_true(s->n < MESSAGES_MAX && len <= MESSAGE_MAX);
+	assert_true(s->n_sent < MESSAGES_MAX && len <= MESSAGE_MAX);
 	memcpy(m->bytes, bytes, len);
 	m->len = len;
-	s->n++;
+	s->n_sent++;
 }
 
 static enum status on_persist(void *arg, const struct identity *id)
@@ -63,25 +63,26 @@ static enum status on_persist(void *arg, const struct identity *id)
 	return ST_OK;
 }
 
-static void on_reset(void *arg, const char *why)
+static void on_reset(void *arg, const char *reason)
 {
 	(void)arg;
-	fail_msg("%s", why);
+	fail_msg("%s", reason);
 }
 
 static void on_event(void *arg, const struct core_event *ev)
 {
-	struct side *s = arg;
+	struct test_node *s = arg;
 
-	if (ev->type == CORE_MEMBER && ev->up)
-		s->heard++;
-	else if (ev->type == CORE_TRACE && strstr(ev->text, "were changed on the way") != NULL)
+	if (ev->type == CORE_EV_MEMBER && ev->up)
+		s->member_up_events++;
+	else if (ev->type == CORE_EV_TRACE && strstr(ev->text, "were changed on the way") != NULL)
 		s->dropped++;
 	else
-		s->others++;
+		s->other_events++;
 }
 
-static void open_side(struct side *s, const char *self, uint64_t raft_id, bool reads_by_lease)
+static void test_node_open(struct test_node *s, const char *self, uint64_t raft_id,
+                           bool reads_by_lease)
 {
 	const struct core_ops ops = {.arg = s,
 	                             .now_us = now_us,
@@ -90,7 +91,7 @@ static void open_side(struct side *s, const char *self, uint64_t raft_id, bool r
 	                             .send = on_send,
 	                             .persist = on_persist,
 	                             .reset = on_reset,
-	                             .event = on_event};
+	                             .on_event = on_event};
 	const struct identity id = {.raft_id = raft_id, .boot = 1};
 	struct core_config config = {
 	    .cluster = {.n_expected = 3,
@@ -106,7 +107,7 @@ static void open_side(struct side *s, const char *self, uint64_t raft_id, bool r
 	    .reads_by_lease = reads_by_lease,
 	};
 	static const struct consensus_disks no_disks;
-	struct fault fault;
+	struct parse_error fault;
 
 	memset(s, 0, sizeof *s);
 	s->now_us = 1000 * MS;
@@ -114,118 +115,118 @@ static void open_side(struct side *s, const char *self, uint64_t raft_id, bool r
 	assert_int_equal(core_new(&config, &ops, &id, &no_disks, &fault, &s->core), ST_OK);
 }
 
-static void closed(void *arg)
+static void on_closed(void *arg)
 {
 	*(bool *)arg = true;
 }
 
-static void close_side(struct side *s)
+static void test_node_close(struct test_node *s)
 {
 	bool done = false;
 
-	core_close(s->core, closed, &done);
+	core_close(s->core, on_closed, &done);
 	assert_true(done);
 	core_free(s->core);
 }
 
 /* Create nodes a and b and bring up the link between them. The initial messages from a are captured
  * in a->sent but not yet delivered to b. */
-static void meet(struct side *a, struct side *b)
+static void connect_nodes(struct test_node *a, struct test_node *b)
 {
-	open_side(a, "erlmcp@a", 1, false);
-	open_side(b, "erlmcp@b", 2, false);
+	test_node_open(a, "erlmcp@a", 1, false);
+	test_node_open(b, "erlmcp@b", 2, false);
 	core_link_up(b->core, "erlmcp@a", 1);
 	core_link_up(a->core, "erlmcp@b", 1);
 	core_run(a->core);
-	assert_true(a->n > 0);
-	assert_int_equal(b->heard, 0);
+	assert_true(a->n_sent > 0);
+	assert_int_equal(b->member_up_events, 0);
 }
 
-TEST(a_message_with_any_bit_flipped_is_dropped_and_told)
+TEST(message_with_flipped_bit_is_dropped_and_reported)
 {
-	struct side a;
-	struct side b;
+	struct test_node a;
+	struct test_node b;
 	unsigned flips = 0;
 
-	meet(&a, &b);
-	for (size_t i = 0; i < a.n; i++) {
+	connect_nodes(&a, &b);
+	for (size_t i = 0; i < a.n_sent; i++) {
 		struct message *m = &a.sent[i];
 
 		for (size_t bit = 0; bit < m->len * 8; bit++, flips++) {
 			m->bytes[bit / 8] ^= (uint8_t)(1U << bit % 8);
-			core_message(b.core, "erlmcp@a", 1, m->bytes, m->len);
+			core_receive(b.core, "erlmcp@a", 1, m->bytes, m->len);
 			m->bytes[bit / 8] ^= (uint8_t)(1U << bit % 8);
 		}
 	}
 	assert_int_equal(b.dropped, flips);
-	assert_int_equal(b.heard, 0);
-	assert_int_equal(b.others, 0);
-	close_side(&a);
-	close_side(&b);
+	assert_int_equal(b.member_up_events, 0);
+	assert_int_equal(b.other_events, 0);
+	test_node_close(&a);
+	test_node_close(&b);
 }
 
-TEST(a_message_that_was_cut_or_grew_is_dropped)
+TEST(truncated_or_extended_message_is_dropped)
 {
-	struct side a;
-	struct side b;
+	struct test_node a;
+	struct test_node b;
 
-	meet(&a, &b);
-	for (size_t i = 0; i < a.n; i++) {
+	connect_nodes(&a, &b);
+	for (size_t i = 0; i < a.n_sent; i++) {
 		struct message m = a.sent[i];
 
 		for (size_t len = 0; len < m.len; len++)
-			core_message(b.core, "erlmcp@a", 1, m.bytes, len);
+			core_receive(b.core, "erlmcp@a", 1, m.bytes, len);
 		m.bytes[m.len] = 0;
-		core_message(b.core, "erlmcp@a", 1, m.bytes, m.len + 1);
+		core_receive(b.core, "erlmcp@a", 1, m.bytes, m.len + 1);
 	}
-	assert_int_equal(b.heard, 0);
-	assert_int_equal(b.others, 0);
-	close_side(&a);
-	close_side(&b);
+	assert_int_equal(b.member_up_events, 0);
+	assert_int_equal(b.other_events, 0);
+	test_node_close(&a);
+	test_node_close(&b);
 }
 
-TEST(an_intact_message_is_heard)
+TEST(intact_message_marks_peer_reachable)
 {
-	struct side a;
-	struct side b;
+	struct test_node a;
+	struct test_node b;
 
-	meet(&a, &b);
-	for (size_t i = 0; i < a.n; i++)
-		core_message(b.core, "erlmcp@a", 1, a.sent[i].bytes, a.sent[i].len);
+	connect_nodes(&a, &b);
+	for (size_t i = 0; i < a.n_sent; i++)
+		core_receive(b.core, "erlmcp@a", 1, a.sent[i].bytes, a.sent[i].len);
 	b.now_us += MS;
 	core_run(b.core);
-	assert_int_equal(b.heard, 1);
+	assert_int_equal(b.member_up_events, 1);
 	assert_int_equal(b.dropped, 0);
-	close_side(&a);
-	close_side(&b);
+	test_node_close(&a);
+	test_node_close(&b);
 }
 
 /* With lease reads, a leader must never be declared dead on the evidence of a liveness connection:
  * the safety of its reads would then depend on more than clocks. */
-TEST(with_reads_by_lease_no_ends_of_a_life_line_are_told)
+TEST(liveness_endpoints_are_not_sent_with_lease_reads)
 {
-	const struct link_ends ends = {0x10001, 0x20002};
+	const struct link_endpoints ends = {0x10001, 0x20002};
 
 	for (int by_lease = 0; by_lease < 2; by_lease++) {
-		struct side a;
+		struct test_node a;
 		size_t before;
 
-		open_side(&a, "erlmcp@a", 1, by_lease);
+		test_node_open(&a, "erlmcp@a", 1, by_lease);
 		core_link_up(a.core, "erlmcp@b", 1);
-		before = a.n;
-		core_link_life(a.core, "erlmcp@b", 1, &ends);
-		assert_int_equal(a.n - before, by_lease ? 0 : 1);
-		close_side(&a);
+		before = a.n_sent;
+		core_link_liveness_up(a.core, "erlmcp@b", 1, &ends);
+		assert_int_equal(a.n_sent - before, by_lease ? 0 : 1);
+		test_node_close(&a);
 	}
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_message_with_any_bit_flipped_is_dropped_and_told),
-	    cmocka_unit_test(a_message_that_was_cut_or_grew_is_dropped),
-	    cmocka_unit_test(an_intact_message_is_heard),
-	    cmocka_unit_test(with_reads_by_lease_no_ends_of_a_life_line_are_told),
+	    cmocka_unit_test(message_with_flipped_bit_is_dropped_and_reported),
+	    cmocka_unit_test(truncated_or_extended_message_is_dropped),
+	    cmocka_unit_test(intact_message_marks_peer_reachable),
+	    cmocka_unit_test(liveness_endpoints_are_not_sent_with_lease_reads),
 	};
 
 	return RUN_TESTS(tests);

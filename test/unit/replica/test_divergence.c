@@ -8,135 +8,136 @@
 
 /* Deliver a consistency check result in which the n members in ids agree on the digest at index.
  * That digest is this node's own plus digest_delta, so a nonzero delta simulates divergence. */
-static void judge(struct one *o, uint64_t index, uint64_t change, const uint64_t *ids, size_t n)
+static void deliver_check_result(struct core_fixture *o, uint64_t index, uint64_t digest_delta,
+                                 const uint64_t *ids, size_t n)
 {
-	const struct store_mark *mine = store_mark(o->core->store, index);
-	struct audit_message m = {.round = 1, .index = index, .digest = change};
+	const struct digest_checkpoint *local = store_find_checkpoint(o->core->store, index);
+	struct consistency_message m = {.round = 1, .index = index, .digest = digest_delta};
 	struct buf b;
 
-	if (mine != NULL) {
-		m.digest += mine->digest;
-		m.rest = mine->rest;
+	if (local != NULL) {
+		m.digest += local->digest;
+		m.meta_digest = local->meta_digest;
 	}
 	buf_init(&b, 1024);
-	audit_put_verdict(&b, &m, ids, n);
-	assert_int_equal(audit_decode(b.base, b.len, &m), ST_OK);
-	core_take_verdict(o->core, &m);
+	consistency_encode_result(&b, &m, ids, n);
+	assert_int_equal(consistency_decode(b.base, b.len, &m), ST_OK);
+	core_handle_check_result(o->core, &m);
 	buf_close(&b);
 }
 
-static void damage(struct one *o)
+static void report_corruption(struct core_fixture *o)
 {
-	struct scrub s = {.damaged = 1, .n_found = 1};
+	struct scrub s = {.corrupt_buckets = 1, .n_found = 1};
 
-	s.found[0].id = id_of(3);
-	core_note_damage(o->core, &s);
+	s.found[0].id = make_id(3);
+	core_handle_corruption(o->core, &s);
 }
 
-static const uint64_t all[] = {SELF, SECOND, THIRD};
-static const uint64_t others[] = {SECOND, THIRD};
+static const uint64_t all_voters[] = {SELF, SECOND, THIRD};
+static const uint64_t other_voters[] = {SECOND, THIRD};
 
-TEST(a_state_that_a_majority_shares_is_noted_as_verified)
+TEST(state_shared_by_majority_is_verified)
 {
-	struct one o;
-	const uint64_t index = open_one(&o);
-	struct audit_totals t;
+	struct core_fixture o;
+	const uint64_t index = core_fixture_open(&o);
+	struct consistency_stats t;
 
-	judge(&o, index, 0, all, 3);
-	core_audit_totals(o.core, &t);
-	assert_true(t.verified == store_mark(o.core->store, index)->state_index);
-	assert_true(t.verified_digest == store_mark(o.core->store, index)->state_digest);
-	assert_false(t.damaged);
+	deliver_check_result(&o, index, 0, all_voters, 3);
+	core_consistency_stats(o.core, &t);
+	assert_true(t.verified_index == store_find_checkpoint(o.core->store, index)->state_index);
+	assert_true(t.verified_digest == store_find_checkpoint(o.core->store, index)->state_digest);
+	assert_false(t.corrupt);
 	assert_int_equal(o.resets, 0);
-	close_one(&o);
+	core_fixture_close(&o);
 }
 
-TEST(a_minority_that_agrees_verifies_nothing)
+TEST(minority_agreement_does_not_verify_state)
 {
-	struct one o;
-	const uint64_t index = open_one(&o);
+	struct core_fixture o;
+	const uint64_t index = core_fixture_open(&o);
 	const uint64_t alone[] = {SELF, LEARNER, 99};
-	struct audit_totals t;
+	struct consistency_stats t;
 
-	judge(&o, index, 0, alone, 3);
-	core_audit_totals(o.core, &t);
-	assert_true(t.verified == 0);
-	close_one(&o);
+	deliver_check_result(&o, index, 0, alone, 3);
+	core_consistency_stats(o.core, &t);
+	assert_true(t.verified_index == 0);
+	core_fixture_close(&o);
 }
 
-TEST(who_differs_from_a_majority_of_others_is_fenced_and_starts_over_once)
+TEST(divergent_member_is_fenced_and_reset_once)
 {
-	struct one o;
-	const uint64_t index = open_one(&o);
-	enum status why;
+	struct core_fixture o;
+	const uint64_t index = core_fixture_open(&o);
+	enum status reason;
 
-	assert_true(!core_refuses(o.core, &why) || why != ST_FENCED);
-	judge(&o, index, 1, others, 2);
+	assert_true(!core_rejects_requests(o.core, &reason) || reason != ST_FENCED);
+	deliver_check_result(&o, index, 1, other_voters, 2);
 	assert_int_equal(o.resets, 1);
-	assert_non_null(strstr(o.why, "differs from that of 2 voters who agree"));
-	assert_string_equal(o.why, o.alarm);
-	assert_true(core_refuses(o.core, &why));
-	assert_int_equal(why, ST_FENCED);
-	judge(&o, index, 1, others, 2);
+	assert_non_null(strstr(o.reset_reason, "differs from that of 2 voters who agree"));
+	assert_string_equal(o.reset_reason, o.alarm);
+	assert_true(core_rejects_requests(o.core, &reason));
+	assert_int_equal(reason, ST_FENCED);
+	deliver_check_result(&o, index, 1, other_voters, 2);
 	assert_int_equal(o.resets, 1);
-	close_one(&o);
+	core_fixture_close(&o);
 }
 
-TEST(nobody_starts_over_on_the_word_of_one_or_of_who_does_not_vote)
+TEST(single_voter_or_non_voters_cannot_trigger_reset)
 {
-	struct one o;
-	const uint64_t index = open_one(&o);
+	struct core_fixture o;
+	const uint64_t index = core_fixture_open(&o);
 	const uint64_t one_other[] = {SELF, SECOND};
 	const uint64_t no_voters[] = {SECOND, LEARNER, 99};
 
-	judge(&o, index, 1, one_other, 2);
-	judge(&o, index, 1, no_voters, 3);
-	damage(&o);
-	judge(&o, index, 0, one_other, 2);
+	deliver_check_result(&o, index, 1, one_other, 2);
+	deliver_check_result(&o, index, 1, no_voters, 3);
+	report_corruption(&o);
+	deliver_check_result(&o, index, 0, one_other, 2);
 	assert_int_equal(o.resets, 0);
-	close_one(&o);
+	core_fixture_close(&o);
 }
 
-TEST(what_is_said_of_an_index_without_a_mark_is_not_believed)
+TEST(result_without_local_checkpoint_is_ignored)
 {
-	struct one o;
-	const uint64_t index = open_one(&o);
-	struct audit_totals t;
+	struct core_fixture o;
+	const uint64_t index = core_fixture_open(&o);
+	struct consistency_stats t;
 
-	judge(&o, index + 5, 1, others, 2);
-	core_audit_totals(o.core, &t);
+	deliver_check_result(&o, index + 5, 1, other_voters, 2);
+	core_consistency_stats(o.core, &t);
 	assert_int_equal(o.resets, 0);
-	assert_true(t.verified == 0);
-	close_one(&o);
+	assert_true(t.verified_index == 0);
+	core_fixture_close(&o);
 }
 
-TEST(damaged_memory_fences_at_once_names_the_object_and_starts_over_by_a_verdict)
+TEST(corruption_fences_immediately_and_resets_after_check)
 {
-	struct one o;
-	const uint64_t index = open_one(&o);
-	char id[SESSION_ID_TEXT];
-	const struct session_id three = id_of(3);
-	enum status why;
+	struct core_fixture o;
+	const uint64_t index = core_fixture_open(&o);
+	char id[SESSION_ID_STR_SIZE];
+	const struct session_id three = make_id(3);
+	enum status reason;
 
-	damage(&o);
-	session_id_text(&three, id);
-	assert_true(core_refuses(o.core, &why));
-	assert_int_equal(why, ST_FENCED);
+	report_corruption(&o);
+	session_id_format(&three, id);
+	assert_true(core_rejects_requests(o.core, &reason));
+	assert_int_equal(reason, ST_FENCED);
 	assert_int_equal(o.alarms, 1);
 	assert_non_null(strstr(o.alarm, id));
-	damage(&o);
+	report_corruption(&o);
 	assert_int_equal(o.alarms, 1);
 	assert_int_equal(o.resets, 0);
-	judge(&o, index, 0, others, 2);
+	deliver_check_result(&o, index, 0, other_voters, 2);
 	assert_int_equal(o.resets, 1);
-	assert_non_null(strstr(o.why, "memory is damaged"));
-	close_one(&o);
+	assert_non_null(strstr(o.reset_reason, "memory is damaged"));
+	core_fixture_close(&o);
 }
 
-static struct audit_node *add(struct audit_round *r, const char *name, uint64_t id,
-                              enum audit_outcome outcome)
+static struct consistency_node *add_round_node(struct consistency_check *r, const char *name,
+                                               uint64_t id, enum consistency_outcome outcome)
 {
-	struct audit_node *node = audit_round_add(r, name, true);
+	struct consistency_node *node = consistency_check_add_node(r, name, true);
 
 	assert_non_null(node);
 	node->raft_id = id;
@@ -146,61 +147,60 @@ static struct audit_node *add(struct audit_round *r, const char *name, uint64_t 
 	return node;
 }
 
-TEST(one_member_a_round_is_told_to_start_over_and_the_judge_last)
+TEST(one_member_is_reset_per_round_and_coordinator_last)
 {
-	struct one o;
-	struct audit_round *r = audit_round_new(1);
-	const struct audit_node *self;
-	struct audit_totals t;
+	struct core_fixture o;
+	struct consistency_check *r = consistency_check_new(1);
+	const struct consistency_node *self;
+	struct consistency_stats t;
 
-	(void)open_one(&o);
+	(void)core_fixture_open(&o);
 	assert_non_null(r);
-	self = add(r, "erlmcp@a", SELF, AUDIT_DAMAGED);
-	(void)add(r, "erlmcp@b", SECOND, AUDIT_DIFFERS);
-	(void)add(r, "erlmcp@c", THIRD, AUDIT_EQUAL);
-	r->truth = 2;
+	self = add_round_node(r, "erlmcp@a", SELF, CONSISTENCY_CORRUPT);
+	(void)add_round_node(r, "erlmcp@b", SECOND, CONSISTENCY_DIVERGED);
+	(void)add_round_node(r, "erlmcp@c", THIRD, CONSISTENCY_EQUAL);
+	r->reference = 2;
 	r->majority = true;
-	core_tell_verdict(o.core, r);
-	core_audit_totals(o.core, &t);
-	assert_true(t.condemned == 1);
-	assert_false(self->replaced);
-	assert_true(audit_round_node(r, "erlmcp@b")->replaced);
+	core_send_check_result(o.core, r);
+	core_consistency_stats(o.core, &t);
+	assert_true(t.resyncs == 1);
+	assert_false(self->resync_requested);
+	assert_true(consistency_check_find_node(r, "erlmcp@b")->resync_requested);
 	assert_int_equal(o.resets, 0);
 	assert_int_equal(o.n_sent, 2);
 	assert_string_equal(o.sent[0].peer, "erlmcp@c");
 	assert_string_equal(o.sent[1].peer, "erlmcp@b");
-	audit_round_free(r);
-	close_one(&o);
+	consistency_check_free(r);
+	core_fixture_close(&o);
 }
 
-TEST(without_a_majority_nobody_is_told_anything)
+TEST(no_result_is_sent_without_majority)
 {
-	struct one o;
-	struct audit_round *r = audit_round_new(1);
+	struct core_fixture o;
+	struct consistency_check *r = consistency_check_new(1);
 
-	(void)open_one(&o);
+	(void)core_fixture_open(&o);
 	assert_non_null(r);
-	(void)add(r, "erlmcp@a", SELF, AUDIT_EQUAL);
-	(void)add(r, "erlmcp@b", SECOND, AUDIT_DIFFERS);
-	r->truth = 0;
-	core_tell_verdict(o.core, r);
+	(void)add_round_node(r, "erlmcp@a", SELF, CONSISTENCY_EQUAL);
+	(void)add_round_node(r, "erlmcp@b", SECOND, CONSISTENCY_DIVERGED);
+	r->reference = 0;
+	core_send_check_result(o.core, r);
 	assert_int_equal(o.n_sent, 0);
-	audit_round_free(r);
-	close_one(&o);
+	consistency_check_free(r);
+	core_fixture_close(&o);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_state_that_a_majority_shares_is_noted_as_verified),
-	    cmocka_unit_test(a_minority_that_agrees_verifies_nothing),
-	    cmocka_unit_test(who_differs_from_a_majority_of_others_is_fenced_and_starts_over_once),
-	    cmocka_unit_test(nobody_starts_over_on_the_word_of_one_or_of_who_does_not_vote),
-	    cmocka_unit_test(what_is_said_of_an_index_without_a_mark_is_not_believed),
-	    cmocka_unit_test(
-	        damaged_memory_fences_at_once_names_the_object_and_starts_over_by_a_verdict),
-	    cmocka_unit_test(one_member_a_round_is_told_to_start_over_and_the_judge_last),
-	    cmocka_unit_test(without_a_majority_nobody_is_told_anything),
+	    cmocka_unit_test(state_shared_by_majority_is_verified),
+	    cmocka_unit_test(minority_agreement_does_not_verify_state),
+	    cmocka_unit_test(divergent_member_is_fenced_and_reset_once),
+	    cmocka_unit_test(single_voter_or_non_voters_cannot_trigger_reset),
+	    cmocka_unit_test(result_without_local_checkpoint_is_ignored),
+	    cmocka_unit_test(corruption_fences_immediately_and_resets_after_check),
+	    cmocka_unit_test(one_member_is_reset_per_round_and_coordinator_last),
+	    cmocka_unit_test(no_result_is_sent_without_majority),
 	};
 
 	return RUN_TESTS(tests);

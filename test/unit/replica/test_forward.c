@@ -4,7 +4,7 @@
 #include "replica/forward.h"
 #include "testing.h"
 
-static void round_trip(const struct forward *in, struct forward *out, struct buf *b)
+static void round_trip(const struct forward_message *in, struct forward_message *out, struct buf *b)
 {
 	buf_reset(b);
 	forward_encode(in, b);
@@ -12,27 +12,28 @@ static void round_trip(const struct forward *in, struct forward *out, struct buf
 	assert_int_equal(forward_decode(b->base, b->len, out), ST_OK);
 }
 
-TEST(every_type_comes_back_as_it_was_sent)
+TEST(every_message_type_round_trips)
 {
-	const struct forward done = {.type = FORWARD_DONE,
-	                             .request = 9,
-	                             .st = ST_OK,
-	                             .index = 77,
-	                             .bytes = (const uint8_t *)"result",
-	                             .len = 6};
-	const struct forward write = {
-	    .type = FORWARD_WRITE, .request = 8, .bytes = (const uint8_t *)"cmd", .len = 3};
-	const struct forward index = {.type = FORWARD_INDEX, .request = 7, .st = ST_NOT_LEADER};
-	const struct forward present = {.type = FORWARD_PRESENT,
-	                                .request = 6,
-	                                .bytes = (const uint8_t *)"\0\0\0\2more",
-	                                .len = 8};
-	struct forward f;
+	const struct forward_message done = {.type = FORWARD_WRITE_REPLY,
+	                                     .request_id = 9,
+	                                     .st = ST_OK,
+	                                     .index = 77,
+	                                     .bytes = (const uint8_t *)"result",
+	                                     .len = 6};
+	const struct forward_message write = {
+	    .type = FORWARD_WRITE, .request_id = 8, .bytes = (const uint8_t *)"cmd", .len = 3};
+	const struct forward_message index = {
+	    .type = FORWARD_READ_REPLY, .request_id = 7, .st = ST_NOT_LEADER};
+	const struct forward_message present = {.type = FORWARD_PRESENCE,
+	                                        .request_id = 6,
+	                                        .bytes = (const uint8_t *)"\0\0\0\2more",
+	                                        .len = 8};
+	struct forward_message f;
 	struct buf b;
 
 	buf_init(&b, 1024);
 	round_trip(&done, &f, &b);
-	assert_true(f.request == 9 && f.index == 77 && f.len == 6);
+	assert_true(f.request_id == 9 && f.index == 77 && f.len == 6);
 	assert_memory_equal(f.bytes, "result", 6);
 	round_trip(&write, &f, &b);
 	assert_int_equal(f.type, FORWARD_WRITE);
@@ -40,38 +41,41 @@ TEST(every_type_comes_back_as_it_was_sent)
 	round_trip(&index, &f, &b);
 	assert_int_equal(f.st, ST_NOT_LEADER);
 	round_trip(&present, &f, &b);
-	assert_true(f.type == FORWARD_PRESENT && f.request == 6 && f.len == 8);
-	b.base[1] = FORWARD_PRESENT + 1;
+	assert_true(f.type == FORWARD_PRESENCE && f.request_id == 6 && f.len == 8);
+	b.base[1] = FORWARD_PRESENCE + 1;
 	assert_int_equal(forward_decode(b.base, b.len, &f), ST_MALFORMED);
 	buf_close(&b);
 }
 
-TEST(an_order_comes_back_as_it_was_given_and_nonsense_does_not)
+TEST(membership_command_round_trips_and_is_validated)
 {
-	const struct order order = {
-	    .type = ORDER_PLAN, .kind = PLAN_REPLACE, .subject = "erlmcp@d", .other = "erlmcp@c"};
-	struct order got;
+	const struct membership_command order = {.type = MEMBERSHIP_CMD_PLAN,
+	                                         .kind = PLAN_REPLACE,
+	                                         .subject = "erlmcp@d",
+	                                         .other = "erlmcp@c"};
+	struct membership_command got;
 	struct buf b;
 
 	buf_init(&b, 1024);
-	forward_put_order(&b, &order);
+	forward_encode_membership(&b, &order);
 	for (size_t len = 0; len < b.len; len++)
-		assert_int_equal(forward_get_order(b.base, len, &got), ST_MALFORMED);
-	assert_int_equal(forward_get_order(b.base, b.len, &got), ST_OK);
-	assert_true(got.type == ORDER_PLAN && got.kind == PLAN_REPLACE);
+		assert_int_equal(forward_decode_membership(b.base, len, &got), ST_MALFORMED);
+	assert_int_equal(forward_decode_membership(b.base, b.len, &got), ST_OK);
+	assert_true(got.type == MEMBERSHIP_CMD_PLAN && got.kind == PLAN_REPLACE);
 	assert_string_equal(got.subject, "erlmcp@d");
 	assert_string_equal(got.other, "erlmcp@c");
-	b.base[1] = PLAN_KINDS;
-	assert_int_equal(forward_get_order(b.base, b.len, &got), ST_MALFORMED);
-	b.base[0] = ORDER_TRANSFER + 1;
-	assert_int_equal(forward_get_order(b.base, b.len, &got), ST_MALFORMED);
+	b.base[1] = PLAN_KIND_COUNT;
+	assert_int_equal(forward_decode_membership(b.base, b.len, &got), ST_MALFORMED);
+	b.base[0] = MEMBERSHIP_CMD_TRANSFER + 1;
+	assert_int_equal(forward_decode_membership(b.base, b.len, &got), ST_MALFORMED);
 	buf_close(&b);
 }
 
-TEST(what_is_cut_short_foreign_or_too_long_is_refused)
+TEST(truncated_unknown_or_oversized_message_is_rejected)
 {
-	const struct forward index = {.type = FORWARD_INDEX, .request = 7, .st = ST_OK, .index = 3};
-	struct forward f;
+	const struct forward_message index = {
+	    .type = FORWARD_READ_REPLY, .request_id = 7, .st = ST_OK, .index = 3};
+	struct forward_message f;
 	struct buf b;
 	size_t len;
 
@@ -91,9 +95,9 @@ TEST(what_is_cut_short_foreign_or_too_long_is_refused)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(every_type_comes_back_as_it_was_sent),
-	    cmocka_unit_test(an_order_comes_back_as_it_was_given_and_nonsense_does_not),
-	    cmocka_unit_test(what_is_cut_short_foreign_or_too_long_is_refused),
+	    cmocka_unit_test(every_message_type_round_trips),
+	    cmocka_unit_test(membership_command_round_trips_and_is_validated),
+	    cmocka_unit_test(truncated_unknown_or_oversized_message_is_rejected),
 	};
 
 	return RUN_TESTS(tests);

@@ -7,71 +7,71 @@
 #include "store/watch.h"
 #include "testing.h"
 
-struct heard {
-	struct one *one; /* if not NULL, each reply advances this node's clock by 10 ms */
+struct reply_recorder {
+	struct core_fixture *node; /* if not NULL, each reply advances this node's clock by 10 ms */
 	unsigned n;
-	enum port_outcome outcome; /* outcome of the last reply */
+	enum ipc_outcome outcome; /* outcome of the last reply */
 	enum status st;
 };
 
-static void on_reply(void *arg, struct port_reply *reply)
+static void on_reply(void *arg, struct ipc_reply *reply)
 {
-	struct heard *h = arg;
+	struct reply_recorder *h = arg;
 
 	h->n++;
 	h->outcome = reply->outcome;
 	h->st = reply->st;
-	if (h->one != NULL)
-		h->one->now_us += (int64_t)10 * MS;
+	if (h->node != NULL)
+		h->node->now_us += (int64_t)10 * MS;
 	free(reply);
 }
 
-TEST(nobody_waits_for_events_at_a_node_that_cannot_serve)
+TEST(unavailable_node_rejects_subscription)
 {
-	struct heard heard = {.n = 0};
-	const struct port_ops ops = {.arg = &heard, .reply = on_reply};
-	struct port_request *r = port_request_new(PORT_FOLLOW, 1, NULL, 0);
+	struct reply_recorder replies = {.n = 0};
+	const struct ipc_ops ops = {.arg = &replies, .reply = on_reply};
+	struct ipc_request *r = ipc_request_new(IPC_FOLLOW, 1, NULL, 0);
 	struct state *s;
-	struct port *p;
-	struct one o;
+	struct ipc_server *p;
+	struct core_fixture o;
 
-	(void)open_one(&o);
+	(void)core_fixture_open(&o);
 	assert_int_equal(state_new(o.core, 1, &s), ST_OK);
-	assert_int_equal(port_new(s, &ops, &p), ST_OK);
+	assert_int_equal(ipc_server_new(s, &ops, &p), ST_OK);
 	assert_non_null(r);
-	r->id = id_of(1);
+	r->id = make_id(1);
 	r->stream = 1;
-	port_take(p, r);
-	assert_int_equal(heard.n, 1);
-	assert_int_equal(heard.outcome, PORT_REFUSED);
-	assert_int_equal(heard.st, ST_NO_LEADER);
-	port_free(p);
-	close_one(&o);
+	ipc_handle_request(p, r);
+	assert_int_equal(replies.n, 1);
+	assert_int_equal(replies.outcome, IPC_REJECTED);
+	assert_int_equal(replies.st, ST_NO_LEADER);
+	ipc_server_free(p);
+	core_fixture_close(&o);
 	state_free(s);
 }
 
-TEST(readers_who_come_together_are_told_a_slice_of_time_at_a_time)
+TEST(replies_to_concurrent_subscribers_are_time_sliced)
 {
-	struct heard heard = {.n = 0};
-	const struct port_ops ops = {.arg = &heard, .reply = on_reply};
+	struct reply_recorder replies = {.n = 0};
+	const struct ipc_ops ops = {.arg = &replies, .reply = on_reply};
 	struct queue *pos;
 	struct queue *after;
 	struct state *s;
-	struct port *p;
-	struct one o;
+	struct ipc_server *p;
+	struct core_fixture o;
 
-	(void)open_one(&o);
-	heard.one = &o;
+	(void)core_fixture_open(&o);
+	replies.node = &o;
 	assert_int_equal(state_new(o.core, 1, &s), ST_OK);
-	assert_int_equal(port_new(s, &ops, &p), ST_OK);
+	assert_int_equal(ipc_server_new(s, &ops, &p), ST_OK);
 	for (unsigned i = 1; i <= 4; i++) {
-		struct port_request *r = port_request_new(PORT_FOLLOW, i, NULL, 0);
+		struct ipc_request *r = ipc_request_new(IPC_FOLLOW, i, NULL, 0);
 
 		assert_non_null(r);
-		r->id = id_of(1);
+		r->id = make_id(1);
 		r->stream = 1;
 		r->confirm = true;
-		port_take(p, r);
+		ipc_handle_request(p, r);
 	}
 	/* Simulate a quorum confirming all four reads at once. */
 	QUEUE_EACH (pos, after, &o.core->requests.done)
@@ -79,90 +79,90 @@ TEST(readers_who_come_together_are_told_a_slice_of_time_at_a_time)
 	for (unsigned i = 1; i <= 4; i++) {
 		o.n_sent = 0;
 		(void)core_run(o.core);
-		assert_int_equal(heard.n, i);
+		assert_int_equal(replies.n, i);
 	}
-	port_free(p);
-	close_one(&o);
+	ipc_server_free(p);
+	core_fixture_close(&o);
 	state_free(s);
 }
 
 /* --- Watches --------------------------------------------------------------------------------- */
 
-struct slow {
+struct slow_watcher {
 	struct watch watch;
-	struct one *one;
-	unsigned told;
+	struct core_fixture *node;
+	unsigned notifications;
 };
 
-static void on_slow(struct watch *w)
+static void on_change_slow(struct watch *w)
 {
-	struct slow *slow = CONTAINER_OF(w, struct slow, watch);
+	struct slow_watcher *slow = CONTAINER_OF(w, struct slow_watcher, watch);
 
-	slow->told++;
-	slow->one->now_us += (int64_t)10 * MS;
+	slow->notifications++;
+	slow->node->now_us += (int64_t)10 * MS;
 }
 
-static unsigned told_of(const struct slow *slow, unsigned n)
+static unsigned total_notifications(const struct slow_watcher *slow, unsigned n)
 {
 	unsigned sum = 0;
 
 	while (n-- > 0)
-		sum += slow[n].told;
+		sum += slow[n].notifications;
 	return sum;
 }
 
-TEST(who_watches_takes_a_slice_of_time_however_slow_he_is)
+TEST(slow_watch_callbacks_are_time_sliced)
 {
-	struct slow slow[4] = {{.told = 0}};
+	struct slow_watcher slow[4] = {{.notifications = 0}};
 	struct state *s;
-	struct one o;
+	struct core_fixture o;
 
-	(void)open_one(&o);
+	(void)core_fixture_open(&o);
 	assert_int_equal(state_new(o.core, 1, &s), ST_OK);
 	for (unsigned i = 0; i < 4; i++) {
-		slow[i].watch = (struct watch){.id = id_of(1), .tell = on_slow};
-		slow[i].one = &o;
+		slow[i].watch = (struct watch){.id = make_id(1), .on_change = on_change_slow};
+		slow[i].node = &o;
 		state_watch(s, &slow[i].watch);
 	}
-	watches_note(o.core->watches, NULL);
+	watch_table_mark_changed(o.core->watches, NULL);
 	for (unsigned i = 1; i <= 4; i++) {
 		o.n_sent = 0;
 		(void)core_run(o.core);
-		assert_int_equal(told_of(slow, 4), i);
+		assert_int_equal(total_notifications(slow, 4), i);
 	}
 	for (unsigned i = 0; i < 4; i++)
 		state_unwatch(s, &slow[i].watch);
-	close_one(&o);
+	core_fixture_close(&o);
 	state_free(s);
 }
 
-TEST(who_watches_hears_once_that_the_node_serves_no_more)
+TEST(watcher_is_notified_once_when_node_is_unavailable)
 {
-	struct slow slow = {.watch = {.id = id_of(1), .tell = on_slow}};
+	struct slow_watcher slow = {.watch = {.id = make_id(1), .on_change = on_change_slow}};
 	struct state *s;
-	struct one o;
+	struct core_fixture o;
 
-	(void)open_one(&o);
+	(void)core_fixture_open(&o);
 	assert_int_equal(state_new(o.core, 1, &s), ST_OK);
-	slow.one = &o;
+	slow.node = &o;
 	state_watch(s, &slow.watch);
 	for (unsigned i = 0; i < 3; i++) {
 		o.n_sent = 0;
 		(void)core_run(o.core);
-		assert_int_equal(slow.told, 1);
+		assert_int_equal(slow.notifications, 1);
 	}
 	state_unwatch(s, &slow.watch);
-	close_one(&o);
+	core_fixture_close(&o);
 	state_free(s);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(nobody_waits_for_events_at_a_node_that_cannot_serve),
-	    cmocka_unit_test(readers_who_come_together_are_told_a_slice_of_time_at_a_time),
-	    cmocka_unit_test(who_watches_takes_a_slice_of_time_however_slow_he_is),
-	    cmocka_unit_test(who_watches_hears_once_that_the_node_serves_no_more),
+	    cmocka_unit_test(unavailable_node_rejects_subscription),
+	    cmocka_unit_test(replies_to_concurrent_subscribers_are_time_sliced),
+	    cmocka_unit_test(slow_watch_callbacks_are_time_sliced),
+	    cmocka_unit_test(watcher_is_notified_once_when_node_is_unavailable),
 	};
 
 	return RUN_TESTS(tests);

@@ -1,64 +1,64 @@
 #include "replica/leader_pending.h"
 #include "testing.h"
 
-static const struct asker somebody = {.local = true, .request = 1};
+static const struct requester requester = {.local = true, .request_id = 1};
 
-TEST(asks_are_confirmed_only_by_a_round_they_joined)
+TEST(request_is_confirmed_only_by_round_it_joined)
 {
-	struct serve s;
-	struct ask *early;
-	struct ask *late;
+	struct leader_pending s;
+	struct pending_reply *early;
+	struct pending_reply *late;
 
-	serve_init(&s);
-	early = serve_ask(&s, &somebody, 3, 10, NULL, 0);
-	assert_true(serve_wants_round(&s));
-	serve_join_round(&s, 5);
-	assert_false(serve_wants_round(&s));
-	late = serve_ask(&s, &somebody, 3, 11, NULL, 0);
-	assert_true(serve_wants_round(&s));
-	assert_null(serve_confirmed(&s, 3, 4));
-	assert_ptr_equal(serve_confirmed(&s, 3, 5), early);
-	serve_drop(&s, early);
+	leader_pending_init(&s);
+	early = leader_pending_add_reply(&s, &requester, 3, 10, NULL, 0);
+	assert_true(leader_pending_needs_round(&s));
+	leader_pending_assign_round(&s, 5);
+	assert_false(leader_pending_needs_round(&s));
+	late = leader_pending_add_reply(&s, &requester, 3, 11, NULL, 0);
+	assert_true(leader_pending_needs_round(&s));
+	assert_null(leader_pending_peek_confirmed(&s, 3, 4));
+	assert_ptr_equal(leader_pending_peek_confirmed(&s, 3, 5), early);
+	leader_pending_remove_reply(&s, early);
 	/* Round 5 started before the late request arrived, so it cannot confirm that request. */
-	assert_null(serve_confirmed(&s, 3, 5));
-	serve_join_round(&s, 6);
-	assert_ptr_equal(serve_confirmed(&s, 3, 6), late);
-	serve_close(&s);
+	assert_null(leader_pending_peek_confirmed(&s, 3, 5));
+	leader_pending_assign_round(&s, 6);
+	assert_ptr_equal(leader_pending_peek_confirmed(&s, 3, 6), late);
+	leader_pending_close(&s);
 }
 
-TEST(a_round_of_another_term_confirms_nothing)
+TEST(round_from_another_term_confirms_nothing)
 {
-	struct serve s;
-	struct ask *a;
+	struct leader_pending s;
+	struct pending_reply *a;
 
-	serve_init(&s);
-	a = serve_ask(&s, &somebody, 3, 10, NULL, 0);
-	serve_join_round(&s, 5);
-	assert_null(serve_confirmed(&s, 4, 9));
-	assert_ptr_equal(serve_stale(&s, 4), a);
-	assert_null(serve_stale(&s, 3));
-	serve_close(&s);
+	leader_pending_init(&s);
+	a = leader_pending_add_reply(&s, &requester, 3, 10, NULL, 0);
+	leader_pending_assign_round(&s, 5);
+	assert_null(leader_pending_peek_confirmed(&s, 4, 9));
+	assert_ptr_equal(leader_pending_peek_stale(&s, 4), a);
+	assert_null(leader_pending_peek_stale(&s, 3));
+	leader_pending_close(&s);
 }
 
-TEST(a_write_keeps_its_result_until_it_is_confirmed)
+TEST(write_keeps_result_until_confirmed)
 {
-	struct serve s;
-	struct ask *a;
+	struct leader_pending s;
+	struct pending_reply *a;
 
-	serve_init(&s);
-	a = serve_ask(&s, &somebody, 1, 2, (const uint8_t *)"ok", 2);
+	leader_pending_init(&s);
+	a = leader_pending_add_reply(&s, &requester, 1, 2, (const uint8_t *)"ok", 2);
 	assert_true(a->write);
 	assert_int_equal(a->len, 2);
 	assert_memory_equal(a->result, "ok", 2);
-	serve_close(&s);
+	leader_pending_close(&s);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(asks_are_confirmed_only_by_a_round_they_joined),
-	    cmocka_unit_test(a_round_of_another_term_confirms_nothing),
-	    cmocka_unit_test(a_write_keeps_its_result_until_it_is_confirmed),
+	    cmocka_unit_test(request_is_confirmed_only_by_round_it_joined),
+	    cmocka_unit_test(round_from_another_term_confirms_nothing),
+	    cmocka_unit_test(write_keeps_result_until_confirmed),
 	};
 
 	return RUN_TESTS(tests);

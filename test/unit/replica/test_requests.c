@@ -32,16 +32,16 @@ static struct request *add_write(struct requests *r, struct outcome *o, int64_t 
 	return q;
 }
 
-static struct raft_view led_by(uint64_t leader, uint64_t term)
+static struct raft_view view_with_leader(uint64_t leader, uint64_t term)
 {
 	struct raft_view view = {.started = true, .self_id = 1, .leader_id = leader, .term = term};
 
 	return view;
 }
 
-TEST(a_write_is_answered_once_with_its_result)
+TEST(write_completes_once_with_its_result)
 {
-	struct raft_view view = led_by(2, 1);
+	struct raft_view view = view_with_leader(2, 1);
 	struct outcome o = {0};
 	struct requests r;
 	struct request *q;
@@ -53,8 +53,8 @@ TEST(a_write_is_answered_once_with_its_result)
 	requests_finish(&r, q, ST_OK, (const uint8_t *)"done", 4);
 	assert_null(requests_find(&r, q->id));
 	assert_int_equal(o.calls, 0);
-	requests_deliver(&r);
-	requests_deliver(&r);
+	requests_run_callbacks(&r);
+	requests_run_callbacks(&r);
 	assert_int_equal(o.calls, 1);
 	assert_int_equal(o.st, ST_OK);
 	assert_string_equal(o.text, "done");
@@ -62,9 +62,9 @@ TEST(a_write_is_answered_once_with_its_result)
 	requests_close(&r);
 }
 
-TEST(a_write_is_sent_again_when_its_leader_is_gone_or_silent)
+TEST(write_is_resent_on_timeout_or_leader_change)
 {
-	struct raft_view view = led_by(2, 1);
+	struct raft_view view = view_with_leader(2, 1);
 	struct outcome o = {0};
 	struct requests r;
 	struct request *q;
@@ -72,20 +72,20 @@ TEST(a_write_is_sent_again_when_its_leader_is_gone_or_silent)
 	requests_init(&r);
 	q = add_write(&r, &o, INT64_MAX);
 	requests_mark_sent(&r, q, &view, 0);
-	requests_review(&r, &view, REQUEST_RETRY_US - 1);
+	requests_retry_or_expire(&r, &view, REQUEST_RETRY_US - 1);
 	assert_int_equal(q->state, REQUEST_SENT);
-	requests_review(&r, &view, REQUEST_RETRY_US);
+	requests_retry_or_expire(&r, &view, REQUEST_RETRY_US);
 	assert_int_equal(q->state, REQUEST_QUEUED);
 	requests_mark_sent(&r, q, &view, REQUEST_RETRY_US);
-	view = led_by(3, 2);
-	requests_review(&r, &view, REQUEST_RETRY_US + 1);
+	view = view_with_leader(3, 2);
+	requests_retry_or_expire(&r, &view, REQUEST_RETRY_US + 1);
 	assert_int_equal(q->state, REQUEST_QUEUED);
 	requests_close(&r);
 }
 
-TEST(what_this_nodes_own_log_holds_is_not_sent_again)
+TEST(write_in_local_log_is_not_resent)
 {
-	struct raft_view view = led_by(1, 1);
+	struct raft_view view = view_with_leader(1, 1);
 	struct outcome o = {0};
 	struct requests r;
 	struct request *q;
@@ -93,32 +93,32 @@ TEST(what_this_nodes_own_log_holds_is_not_sent_again)
 	requests_init(&r);
 	q = add_write(&r, &o, INT64_MAX);
 	requests_mark_sent(&r, q, &view, 0);
-	view = led_by(3, 2);
-	requests_review(&r, &view, 10 * REQUEST_RETRY_US);
+	view = view_with_leader(3, 2);
+	requests_retry_or_expire(&r, &view, 10 * REQUEST_RETRY_US);
 	assert_int_equal(q->state, REQUEST_SENT);
 	requests_close(&r);
 }
 
-TEST(a_write_over_time_is_unknown_only_when_it_was_sent)
+TEST(timed_out_write_is_unknown_only_if_sent)
 {
-	struct raft_view view = led_by(2, 1);
+	struct raft_view view = view_with_leader(2, 1);
 	struct outcome sent = {0};
-	struct outcome kept = {0};
+	struct outcome unsent = {0};
 	struct requests r;
 
 	requests_init(&r);
 	requests_mark_sent(&r, add_write(&r, &sent, 100), &view, 0);
-	(void)add_write(&r, &kept, 100);
-	requests_review(&r, &view, 100);
-	requests_deliver(&r);
+	(void)add_write(&r, &unsent, 100);
+	requests_retry_or_expire(&r, &view, 100);
+	requests_run_callbacks(&r);
 	assert_int_equal(sent.st, ST_UNKNOWN);
-	assert_int_equal(kept.st, ST_NO_LEADER);
+	assert_int_equal(unsent.st, ST_NO_LEADER);
 	requests_close(&r);
 }
 
-TEST(fencing_refuses_what_was_not_sent_and_admits_what_it_does_not_know)
+TEST(fencing_rejects_reads_and_reports_sent_writes_as_unknown)
 {
-	struct raft_view view = led_by(2, 1);
+	struct raft_view view = view_with_leader(2, 1);
 	struct outcome sent = {0};
 	struct outcome read = {0};
 	struct requests r;
@@ -127,8 +127,8 @@ TEST(fencing_refuses_what_was_not_sent_and_admits_what_it_does_not_know)
 	requests_mark_sent(&r, add_write(&r, &sent, 100), &view, 0);
 	assert_non_null(requests_add(&r, true, NULL, 0, 100, on_done, &read));
 	assert_non_null(requests_open_batch(&r, &view, 0));
-	requests_refuse(&r, ST_FENCED);
-	requests_deliver(&r);
+	requests_fail_all(&r, ST_FENCED);
+	requests_run_callbacks(&r);
 	assert_int_equal(sent.st, ST_UNKNOWN);
 	assert_int_equal(read.st, ST_FENCED);
 	assert_int_equal(r.n, 0);
@@ -137,7 +137,7 @@ TEST(fencing_refuses_what_was_not_sent_and_admits_what_it_does_not_know)
 
 TEST(reads_wait_for_their_index_to_be_confirmed_and_applied)
 {
-	struct raft_view view = led_by(2, 1);
+	struct raft_view view = view_with_leader(2, 1);
 	struct outcome first = {0};
 	struct outcome second = {0};
 	struct read_batch *batch;
@@ -149,26 +149,26 @@ TEST(reads_wait_for_their_index_to_be_confirmed_and_applied)
 	batch = requests_open_batch(&r, &view, 0);
 	assert_non_null(batch);
 	assert_null(requests_open_batch(&r, &view, 0));
-	requests_serve(&r, 50);
-	requests_deliver(&r);
+	requests_finish_reads(&r, 50);
+	requests_run_callbacks(&r);
 	assert_int_equal(first.calls, 0);
 	assert_ptr_equal(requests_find_batch(&r, batch->id), batch);
 	batch->confirmed = true;
 	batch->index = 7;
-	requests_serve(&r, 6);
-	requests_deliver(&r);
+	requests_finish_reads(&r, 6);
+	requests_run_callbacks(&r);
 	assert_int_equal(first.calls, 0);
-	requests_serve(&r, 7);
-	requests_deliver(&r);
+	requests_finish_reads(&r, 7);
+	requests_run_callbacks(&r);
 	assert_int_equal(first.calls, 1);
 	assert_int_equal(second.calls, 1);
 	assert_int_equal(second.st, ST_OK);
 	requests_close(&r);
 }
 
-TEST(a_batch_asked_in_vain_is_asked_again_under_a_new_number)
+TEST(retried_read_batch_gets_new_id)
 {
-	struct raft_view view = led_by(2, 1);
+	struct raft_view view = view_with_leader(2, 1);
 	struct outcome o = {0};
 	struct read_batch *batch;
 	struct requests r;
@@ -178,8 +178,8 @@ TEST(a_batch_asked_in_vain_is_asked_again_under_a_new_number)
 	assert_non_null(requests_add(&r, true, NULL, 0, INT64_MAX, on_done, &o));
 	batch = requests_open_batch(&r, &view, 0);
 	old = batch->id;
-	view = led_by(3, 2);
-	requests_review(&r, &view, 1);
+	view = view_with_leader(3, 2);
+	requests_retry_or_expire(&r, &view, 1);
 	assert_null(requests_find_batch(&r, old));
 	batch = requests_open_batch(&r, &view, 1);
 	assert_non_null(batch);
@@ -187,7 +187,7 @@ TEST(a_batch_asked_in_vain_is_asked_again_under_a_new_number)
 	requests_close(&r);
 }
 
-TEST(reads_that_are_asked_again_keep_their_order)
+TEST(retried_reads_keep_their_order)
 {
 	const struct raft_view raft = {.leader_id = 2, .term = 1};
 	struct request *reads[5];
@@ -200,7 +200,8 @@ TEST(reads_that_are_asked_again_keep_their_order)
 		if (i % 2 == 1)
 			assert_non_null(requests_open_batch(&r, &raft, i));
 	}
-	requests_review(&r, &raft, 1 + REQUEST_RETRY_US); /* only the first batch is overdue */
+	requests_retry_or_expire(&r, &raft,
+	                         1 + REQUEST_RETRY_US); /* only the first batch is overdue */
 	pos = r.waiting.next;
 	for (size_t i = 0; i < 5; i++, pos = pos->next)
 		assert_ptr_equal(pos, &reads[i]->link);
@@ -210,14 +211,14 @@ TEST(reads_that_are_asked_again_keep_their_order)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_write_is_answered_once_with_its_result),
-	    cmocka_unit_test(a_write_is_sent_again_when_its_leader_is_gone_or_silent),
-	    cmocka_unit_test(what_this_nodes_own_log_holds_is_not_sent_again),
-	    cmocka_unit_test(a_write_over_time_is_unknown_only_when_it_was_sent),
-	    cmocka_unit_test(fencing_refuses_what_was_not_sent_and_admits_what_it_does_not_know),
+	    cmocka_unit_test(write_completes_once_with_its_result),
+	    cmocka_unit_test(write_is_resent_on_timeout_or_leader_change),
+	    cmocka_unit_test(write_in_local_log_is_not_resent),
+	    cmocka_unit_test(timed_out_write_is_unknown_only_if_sent),
+	    cmocka_unit_test(fencing_rejects_reads_and_reports_sent_writes_as_unknown),
 	    cmocka_unit_test(reads_wait_for_their_index_to_be_confirmed_and_applied),
-	    cmocka_unit_test(a_batch_asked_in_vain_is_asked_again_under_a_new_number),
-	    cmocka_unit_test(reads_that_are_asked_again_keep_their_order),
+	    cmocka_unit_test(retried_read_batch_gets_new_id),
+	    cmocka_unit_test(retried_reads_keep_their_order),
 	};
 
 	return RUN_TESTS(tests);

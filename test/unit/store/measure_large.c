@@ -12,13 +12,13 @@
 #include "store/snapshot.h"
 #include "support/state.h"
 
-enum { SESSIONS = 10, TEXT = 15 * 1024 * 1024, KEYS = 2 };
+enum { SESSIONS = 10, BLOB_BYTES = 15 * 1024 * 1024, KEYS = 2 };
 
 /* Maximum and total duration of the steps of one operation. */
-struct longest {
-	const char *what;
-	double ms;
-	double all_ms;
+struct step_timing {
+	const char *label;
+	double max_ms;
+	double total_ms;
 };
 
 static struct store *store;
@@ -33,18 +33,19 @@ static double now_ms(void)
 	return (double)t.tv_sec * 1e3 + (double)t.tv_nsec / 1e6;
 }
 
-static void note(struct longest *l, double since_ms)
+static void record_step(struct step_timing *timing, double since_ms)
 {
 	const double took = now_ms() - since_ms;
 
-	l->all_ms += took;
-	if (took > l->ms)
-		l->ms = took;
+	timing->total_ms += took;
+	if (took > timing->max_ms)
+		timing->max_ms = took;
 }
 
-static void tell(const struct longest *l)
+static void print_timing(const struct step_timing *timing)
 {
-	printf("%-46s longest %8.3f ms, all %9.3f ms\n", l->what, l->ms, l->all_ms);
+	printf("%-46s longest %8.3f ms, all %9.3f ms\n", timing->label, timing->max_ms,
+	       timing->total_ms);
 }
 
 static void check(bool ok, const char *what)
@@ -55,16 +56,16 @@ static void check(bool ok, const char *what)
 	exit(1);
 }
 
-static struct session_id id_of(unsigned n)
+static struct session_id make_id(unsigned n)
 {
 	struct session_id id = {.bytes = {(uint8_t)(n * 37), (uint8_t)n}};
 
 	return id;
 }
 
-static void apply(struct longest *l)
+static void apply(struct step_timing *timing)
 {
-	struct store_answer answer;
+	struct store_reply reply;
 	double since;
 	struct buf result;
 
@@ -73,97 +74,98 @@ static void apply(struct longest *l)
 	check(store_apply(store, store_index(store) + 1, command.base, command.len, &result) ==
 	          ST_OK,
 	      "out of memory");
-	note(l, since);
-	check(store_result_decode(result.base, result.len, &answer) == ST_OK &&
-	          answer.result == RESULT_OK,
+	record_step(timing, since);
+	check(store_result_decode(result.base, result.len, &reply) == ST_OK &&
+	          reply.result == RESULT_OK,
 	      "a command was refused");
 	buf_close(&result);
 	buf_reset(&command);
 }
 
-static struct command_head next_head(void)
+static struct command_header next_header(void)
 {
-	const struct command_head h = {.origin = {1, ++last_seq}, .now_ms = 1000};
+	const struct command_header h = {.origin = {1, ++last_seq}, .now_ms = 1000};
 
 	return h;
 }
 
-static void upload(const struct session_id *id, const uint8_t *text, struct longest *l)
+static void upload(const struct session_id *id, const uint8_t *blob, struct step_timing *timing)
 {
-	for (size_t at = 0, n = 0; at < TEXT; at += UPLOAD_PART_BYTES, n++) {
-		const struct command_head h = next_head();
-		const size_t left = TEXT - at;
-		struct command_fields f = {.numbers = {TEXT, n}};
+	for (size_t at = 0, n = 0; at < BLOB_BYTES; at += UPLOAD_PART_BYTES, n++) {
+		const struct command_header h = next_header();
+		const size_t left = BLOB_BYTES - at;
+		struct command_fields f = {.numbers = {BLOB_BYTES, n}};
 
-		f.texts[0].at = text + at;
-		f.texts[0].len = left < UPLOAD_PART_BYTES ? left : UPLOAD_PART_BYTES;
+		f.strings[0].at = blob + at;
+		f.strings[0].len = left < UPLOAD_PART_BYTES ? left : UPLOAD_PART_BYTES;
 		command_fields(&command, &h, COMMAND_UPLOAD, id, &f);
-		apply(l);
+		apply(timing);
 	}
 }
 
-static void put(unsigned n, const char *name, const uint8_t *text, struct longest parts[2])
+static void put_blob(unsigned n, const char *name, const uint8_t *blob, struct step_timing parts[2])
 {
-	const struct session_id upload_id = id_of(UINT8_MAX);
-	const struct session_id id = id_of(n);
+	const struct session_id upload_id = make_id(UINT8_MAX);
+	const struct session_id id = make_id(n);
 	const struct command_key key = {.bytes = (const uint8_t *)name, .len = 1};
-	struct command_head h;
+	struct command_header h;
 
-	upload(&upload_id, text, &parts[0]);
-	h = next_head();
-	h.upload = upload_id.bytes;
-	h.upload_sum = command_text_sum(text, TEXT);
+	upload(&upload_id, blob, &parts[0]);
+	h = next_header();
+	h.upload_id = upload_id.bytes;
+	h.upload_checksum = command_value_checksum(blob, BLOB_BYTES);
 	command_put(&command, &h, &id, &key, NULL, 0);
 	apply(&parts[1]);
 }
 
-static void fill(unsigned sessions, const uint8_t *text)
+static void fill_sessions(unsigned sessions, const uint8_t *blob)
 {
-	struct longest l[] = {{.what = "apply a part"}, {.what = "take the text as a value"}};
+	struct step_timing timing[] = {{.label = "apply a part"},
+	                               {.label = "take the text as a value"}};
 	const struct session_attrs attrs = {.ttl_ms = 0};
-	struct longest creates = {0};
+	struct step_timing creates = {0};
 
 	for (unsigned i = 0; i < sessions; i++) {
-		const struct command_head h = next_head();
-		const struct session_id id = id_of(i);
+		const struct command_header h = next_header();
+		const struct session_id id = make_id(i);
 
 		command_create(&command, &h, &id, &attrs);
 		apply(&creates);
-		put(i, "a", text, l);
-		put(i, "b", text, l);
+		put_blob(i, "a", blob, timing);
+		put_blob(i, "b", blob, timing);
 	}
-	tell(&l[0]);
-	tell(&l[1]);
+	print_timing(&timing[0]);
+	print_timing(&timing[1]);
 }
 
-static void touch(unsigned sessions)
+static void modify_sessions(unsigned sessions)
 {
-	struct longest l = {.what = "change a full session while an image is taken"};
+	struct step_timing timing = {.label = "change a full session while an image is taken"};
 
 	for (unsigned i = 0; i < sessions; i++) {
-		const struct command_head h = next_head();
-		const struct session_id id = id_of(i);
+		const struct command_header h = next_header();
+		const struct session_id id = make_id(i);
 		const struct command_key key = {.bytes = (const uint8_t *)"a", .len = 1};
 
 		command_unset(&command, &h, &id, &key);
-		apply(&l);
+		apply(&timing);
 	}
-	tell(&l);
+	print_timing(&timing);
 }
 
 /* Measure encoding a snapshot and loading it again, chunk by chunk. */
-static void images(unsigned sessions)
+static void measure_snapshot(unsigned sessions)
 {
-	struct longest takes = {.what = "take an image, a step"};
-	struct longest loads = {.what = "load an image, a step"};
-	struct image_loader *loader = NULL;
-	struct buf *chunks = calloc(IMAGE_CHUNKS, sizeof *chunks);
+	struct step_timing encodes = {.label = "take an image, a step"};
+	struct step_timing loads = {.label = "load an image, a step"};
+	struct snapshot_loader *loader = NULL;
+	struct buf *chunks = calloc(SNAPSHOT_CHUNKS, sizeof *chunks);
 	enum status st = ST_OK;
-	struct fault fault;
-	struct image *im;
+	struct parse_error fault;
+	struct store_snapshot *snap;
 
-	check(chunks != NULL && image_begin(store, &im) == ST_OK, "no image");
-	touch(sessions);
+	check(chunks != NULL && snapshot_begin(store, &snap) == ST_OK, "no image");
+	modify_sessions(sessions);
 	while (st != ST_NOT_FOUND) {
 		unsigned chunk = 0;
 		struct buf b;
@@ -172,57 +174,59 @@ static void images(unsigned sessions)
 		do {
 			const double since = now_ms();
 
-			st = image_step(im, &b, &chunk);
-			note(&takes, since);
+			st = snapshot_step(snap, &b, &chunk);
+			record_step(&encodes, since);
 		} while (st == ST_BUSY);
 		check(st == ST_OK || st == ST_NOT_FOUND, "no chunk");
 		if (st == ST_OK)
 			chunks[chunk] = b;
 	}
-	tell(&takes);
-	check(image_load(image_manifest(im), STATE_VERSION_FIRST, &loader) == ST_OK, "no loader");
-	for (unsigned i = 0; i < IMAGE_CHUNKS; i++) {
+	print_timing(&encodes);
+	check(snapshot_load_begin(snapshot_manifest(snap), STATE_VERSION_FIRST, &loader) == ST_OK,
+	      "no loader");
+	for (unsigned i = 0; i < SNAPSHOT_CHUNKS; i++) {
 		st = chunks[i].len == 0 ? ST_OK : ST_BUSY;
 		while (st == ST_BUSY) {
 			const double since = now_ms();
 
-			st = image_load_step(loader, i, chunks[i].base, chunks[i].len, &fault);
-			note(&loads, since);
+			st = snapshot_load_step(loader, i, chunks[i].base, chunks[i].len, &fault);
+			record_step(&loads, since);
 		}
 		check(st == ST_OK, "no chunk");
 		buf_close(&chunks[i]);
 	}
-	tell(&loads);
-	image_end(im);
-	check(image_load_finish(loader, store, &fault) == ST_OK, "another state");
+	print_timing(&loads);
+	snapshot_end(snap);
+	check(snapshot_load_finish(loader, store, &fault) == ST_OK, "another state");
 	free(chunks);
 }
 
-static void recount(void)
+static void measure_scrub(void)
 {
-	struct longest l = {.what = "recount a bucket"};
+	struct step_timing timing = {.label = "recount a bucket"};
 
 	for (unsigned i = 0; i < STORE_BUCKETS; i++) {
 		const double since = now_ms();
 
-		check(store_bucket_recount(store, i) == store_bucket_digest(store, i), "damaged");
-		note(&l, since);
+		check(store_bucket_recompute_digest(store, i) == store_bucket_digest(store, i),
+		      "damaged");
+		record_step(&timing, since);
 	}
-	tell(&l);
+	print_timing(&timing);
 }
 
 int main(int argc, char **argv)
 {
 	const unsigned sessions = argc > 1 ? (unsigned)strtoul(argv[1], NULL, 10) : SESSIONS;
-	uint8_t *text = malloc(TEXT);
+	uint8_t *blob = malloc(BLOB_BYTES);
 
-	check(text != NULL && sessions < UINT8_MAX && state_new(&store) == ST_OK, "no memory");
-	memset(text, 'x', TEXT);
+	check(blob != NULL && sessions < UINT8_MAX && test_store_new(&store) == ST_OK, "no memory");
+	memset(blob, 'x', BLOB_BYTES);
 	buf_init(&command, COMMAND_MAX);
-	fill(sessions, text);
-	images(sessions);
-	recount();
-	free(text);
+	fill_sessions(sessions, blob);
+	measure_snapshot(sessions);
+	measure_scrub();
+	free(blob);
 	buf_close(&command);
 	store_free(store);
 	return 0;

@@ -15,13 +15,13 @@
 #include "store/snapshot.h"
 #include "support/state.h"
 
-enum { SESSIONS = 1000000, INFO = 64, VALUE = 256, SAMPLES = 200000, COMMAND_ROOM = 4096 };
+enum { SESSIONS = 1000000, INFO = 64, VALUE = 256, SAMPLES = 200000, COMMAND_CAPACITY = 4096 };
 
 static struct prng ids = {1};
 static uint64_t last_seq;
 
 /* Return this process's CPU time in seconds, which excludes time used by other processes. */
-static double now(void)
+static double cpu_seconds(void)
 {
 	struct timespec t;
 
@@ -30,7 +30,7 @@ static double now(void)
 }
 
 /* Resident memory in bytes. */
-static double resident(void)
+static double resident_bytes(void)
 {
 	FILE *f = fopen("/proc/self/statm", "r");
 	unsigned long pages = 0;
@@ -43,7 +43,7 @@ static double resident(void)
 	return (double)pages * 4096;
 }
 
-static void must(enum status st, const char *what)
+static void check_ok(enum status st, const char *what)
 {
 	if (st == ST_OK)
 		return;
@@ -64,20 +64,20 @@ static struct session_id next_id(void)
 static void apply(struct store *s, const struct buf *command, struct buf *result)
 {
 	buf_reset(result);
-	must(store_apply(s, store_index(s) + 1, command->base, command->len, result), "apply");
+	check_ok(store_apply(s, store_index(s) + 1, command->base, command->len, result), "apply");
 }
 
-static double create_all(struct store *s, size_t n, struct session_id *all)
+static double measure_creates(struct store *s, size_t n, struct session_id *all)
 {
 	static const uint8_t info[INFO];
 	const struct session_attrs attrs = {.info = info, .info_len = INFO, .ttl_ms = 1800000};
-	struct command_head h = {.origin = {.id = 1}};
-	double start = now();
+	struct command_header h = {.origin = {.id = 1}};
+	double start = cpu_seconds();
 	struct buf command;
 	struct buf result;
 	size_t i;
 
-	buf_init(&command, COMMAND_ROOM);
+	buf_init(&command, COMMAND_CAPACITY);
 	buf_init(&result, STORE_RESULT_MAX);
 	for (i = 0; i < n; i++) {
 		all[i] = next_id();
@@ -89,25 +89,26 @@ static double create_all(struct store *s, size_t n, struct session_id *all)
 	}
 	buf_close(&command);
 	buf_close(&result);
-	return now() - start;
+	return cpu_seconds() - start;
 }
 
-static double put_some(struct store *s, size_t n, const struct session_id *all, double *ret_worst)
+static double measure_puts(struct store *s, size_t n, const struct session_id *all,
+                           double *ret_worst)
 {
 	static const uint8_t value[VALUE];
 	const struct command_key key = {.bytes = (const uint8_t *)"state", .len = 5};
-	struct command_head h = {.origin = {.id = 1}};
-	double start = now();
+	struct command_header h = {.origin = {.id = 1}};
+	double start = cpu_seconds();
 	struct buf command;
 	struct buf result;
 	size_t i;
 
 	if (ret_worst != NULL)
 		*ret_worst = 0;
-	buf_init(&command, COMMAND_ROOM);
+	buf_init(&command, COMMAND_CAPACITY);
 	buf_init(&result, STORE_RESULT_MAX);
 	for (i = 0; i < SAMPLES; i++) {
-		double step = ret_worst == NULL ? 0 : now();
+		double step = ret_worst == NULL ? 0 : cpu_seconds();
 
 		h.origin.seq = ++last_seq;
 		h.now_ms = 1700001000000;
@@ -116,19 +117,19 @@ static double put_some(struct store *s, size_t n, const struct session_id *all, 
 		apply(s, &command, &result);
 		if (ret_worst == NULL)
 			continue;
-		step = now() - step;
+		step = cpu_seconds() - step;
 		*ret_worst = step > *ret_worst ? step : *ret_worst;
 	}
 	buf_close(&command);
 	buf_close(&result);
-	return now() - start;
+	return cpu_seconds() - start;
 }
 
-static double touch_some(struct store *s, size_t n, const struct session_id *all)
+static double measure_touches(struct store *s, size_t n, const struct session_id *all)
 {
-	const struct command_head h = {.now_ms = 1700002000000};
+	const struct command_header h = {.now_ms = 1700002000000};
 	struct session_id some[1000];
-	double start = now();
+	double start = cpu_seconds();
 	struct buf command;
 	struct buf result;
 	size_t i;
@@ -145,28 +146,28 @@ static double touch_some(struct store *s, size_t n, const struct session_id *all
 	}
 	buf_close(&command);
 	buf_close(&result);
-	return now() - start;
+	return cpu_seconds() - start;
 }
 
 /* Encode a complete snapshot into chunks[], copy its manifest to *ret and print the timings. */
-static void take(struct store *s, struct buf *chunks, struct manifest *ret)
+static void measure_snapshot(struct store *s, struct buf *chunks, struct manifest *ret)
 {
 	double longest = 0;
 	double start;
-	struct image *im;
+	struct store_snapshot *snap;
 	enum status st;
 	unsigned chunk;
 
-	start = now();
-	must(image_begin(s, &im), "image");
-	printf("image: begun in %.2f ms, ", (now() - start) * 1e3);
+	start = cpu_seconds();
+	check_ok(snapshot_begin(s, &snap), "image");
+	printf("image: begun in %.2f ms, ", (cpu_seconds() - start) * 1e3);
 	for (;;) {
-		double step = now();
+		double step = cpu_seconds();
 		struct buf b;
 
 		buf_init(&b, SIZE_MAX);
-		st = image_next(im, &b, &chunk);
-		step = now() - step;
+		st = snapshot_next_chunk(snap, &b, &chunk);
+		step = cpu_seconds() - step;
 		longest = step > longest ? step : longest;
 		if (st != ST_OK)
 			break;
@@ -175,81 +176,82 @@ static void take(struct store *s, struct buf *chunks, struct manifest *ret)
 		chunks[chunk] = b;
 	}
 	if (st != ST_NOT_FOUND)
-		must(st, "next chunk");
-	*ret = *image_manifest(im);
-	image_end(im);
-	printf("%.0f ms in all, longest step %.2f ms\n", (now() - start) * 1e3, longest * 1e3);
+		check_ok(st, "next chunk");
+	*ret = *snapshot_manifest(snap);
+	snapshot_end(snap);
+	printf("%.0f ms in all, longest step %.2f ms\n", (cpu_seconds() - start) * 1e3,
+	       longest * 1e3);
 }
 
-static void load(struct store *s, struct buf *chunks, const struct manifest *m)
+static void measure_load(struct store *s, struct buf *chunks, const struct manifest *m)
 {
 	struct store *copy;
-	struct image_loader *l;
-	struct fault fault;
-	double start = now();
+	struct snapshot_loader *l;
+	struct parse_error fault;
+	double start = cpu_seconds();
 	unsigned i;
 
-	must(store_new(&copy), "store");
-	must(image_load(m, STATE_VERSION_FIRST, &l), "loader");
-	for (i = 0; i < IMAGE_CHUNKS; i++)
+	check_ok(store_new(&copy), "store");
+	check_ok(snapshot_load_begin(m, STATE_VERSION_FIRST, &l), "loader");
+	for (i = 0; i < SNAPSHOT_CHUNKS; i++)
 		if (m->chunks[i].len > 0)
-			must(image_load_chunk(l, i, chunks[i].base, chunks[i].len, &fault),
-			     fault.what);
-	must(image_load_finish(l, copy, &fault), fault.what);
-	printf("load: %.2f s\n", now() - start);
+			check_ok(snapshot_load_chunk(l, i, chunks[i].base, chunks[i].len, &fault),
+			         fault.reason);
+	check_ok(snapshot_load_finish(l, copy, &fault), fault.reason);
+	printf("load: %.2f s\n", cpu_seconds() - start);
 	if (store_digest(copy) != store_digest(s))
 		printf("THE DIGESTS DIFFER\n");
-	start = now();
+	start = cpu_seconds();
 	store_free(copy);
-	printf("release: %.2f s\n", now() - start);
+	printf("release: %.2f s\n", cpu_seconds() - start);
 }
 
-static void puts_during_image(struct store *s, size_t n, const struct session_id *all)
+static void measure_puts_during_snapshot(struct store *s, size_t n, const struct session_id *all)
 {
-	struct image *im;
+	struct store_snapshot *snap;
 	double seconds;
 	double worst;
 
-	must(image_begin(s, &im), "image");
-	seconds = put_some(s, n, all, &worst);
+	check_ok(snapshot_begin(s, &snap), "image");
+	seconds = measure_puts(s, n, all, &worst);
 	printf("put while an image is taken, and looking at the clock: %.0f ns, worst %.2f ms, "
 	       "kept %.1f MB\n",
-	       seconds / SAMPLES * 1e9, worst * 1e3, (double)image_kept_bytes(im) / 1e6);
-	image_end(im);
+	       seconds / SAMPLES * 1e9, worst * 1e3, (double)snapshot_cow_bytes(snap) / 1e6);
+	snapshot_end(snap);
 }
 
-static void expire(struct store *s)
+static void measure_expiry(struct store *s)
 {
 	struct expiry_scan scan = {0, 0};
-	struct expiry *list = malloc(EXPIRE_MAX * sizeof *list);
-	double start = now();
+	struct expiry *list = malloc(EXPIRE_BATCH_MAX * sizeof *list);
+	double start = cpu_seconds();
 	size_t n;
 
 	if (list == NULL)
 		exit(1);
-	n = store_expired(s, &scan, 1700000000000, SIZE_MAX, list, EXPIRE_MAX);
-	printf("expiry, nothing due: %.1f us, %zu found\n", (now() - start) * 1e6, n);
-	start = now();
-	n = store_expired(s, &scan, 1800000000000, 4096, list, EXPIRE_MAX);
-	printf("expiry, all due: %.1f us, %zu found\n", (now() - start) * 1e6, n);
+	n = store_scan_expired(s, &scan, 1700000000000, SIZE_MAX, list, EXPIRE_BATCH_MAX);
+	printf("expiry, nothing due: %.1f us, %zu found\n", (cpu_seconds() - start) * 1e6, n);
+	start = cpu_seconds();
+	n = store_scan_expired(s, &scan, 1800000000000, 4096, list, EXPIRE_BATCH_MAX);
+	printf("expiry, all due: %.1f us, %zu found\n", (cpu_seconds() - start) * 1e6, n);
 	free(list);
 }
 
-static void recount(const struct store *s)
+static void measure_scrub(const struct store *s)
 {
-	double start = now();
+	double start = cpu_seconds();
 	unsigned wrong = 0;
 	unsigned i;
 
 	for (i = 0; i < STORE_BUCKETS; i++)
-		wrong += store_bucket_recount(s, i) != store_bucket_digest(s, i);
-	printf("recount: %.0f ms, %u buckets wrong\n", (now() - start) * 1e3, wrong);
+		wrong += store_bucket_recompute_digest(s, i) != store_bucket_digest(s, i);
+	printf("recount: %.0f ms, %u buckets wrong\n", (cpu_seconds() - start) * 1e3, wrong);
 }
 
 int main(int argc, char **argv)
 {
 	size_t n = argc > 1 ? strtoul(argv[1], NULL, 10) : SESSIONS;
-	static struct buf chunks[IMAGE_CHUNKS];
+	static struct buf chunks[SNAPSHOT_CHUNKS];
 	static struct manifest m;
 	struct session_id *all = malloc(n * sizeof *all);
 	struct store *s;
@@ -259,19 +261,19 @@ int main(int argc, char **argv)
 	if (all == NULL)
 		return 1;
 	memset(all, 1, n * sizeof *all);
-	must(state_new(&s), "store");
-	bytes = resident();
-	printf("create: %.0f ns\n", create_all(s, n, all) / (double)n * 1e9);
+	check_ok(test_store_new(&s), "store");
+	bytes = resident_bytes();
+	printf("create: %.0f ns\n", measure_creates(s, n, all) / (double)n * 1e9);
 	printf("memory: %.0f B a session (and %d B of information)\n",
-	       (resident() - bytes) / (double)n - INFO, INFO);
-	printf("put: %.0f ns\n", put_some(s, n, all, NULL) / SAMPLES * 1e9);
-	printf("touch: %.0f ns an id\n", touch_some(s, n, all) / SAMPLES * 1e9);
-	take(s, chunks, &m);
-	load(s, chunks, &m);
-	puts_during_image(s, n, all);
-	expire(s);
-	recount(s);
-	for (i = 0; i < IMAGE_CHUNKS; i++)
+	       (resident_bytes() - bytes) / (double)n - INFO, INFO);
+	printf("put: %.0f ns\n", measure_puts(s, n, all, NULL) / SAMPLES * 1e9);
+	printf("touch: %.0f ns an id\n", measure_touches(s, n, all) / SAMPLES * 1e9);
+	measure_snapshot(s, chunks, &m);
+	measure_load(s, chunks, &m);
+	measure_puts_during_snapshot(s, n, all);
+	measure_expiry(s);
+	measure_scrub(s);
+	for (i = 0; i < SNAPSHOT_CHUNKS; i++)
 		buf_close(&chunks[i]);
 	store_free(s);
 	free(all);

@@ -7,15 +7,15 @@
 
 /* --- Values ---------------------------------------------------------------------------------- */
 
-static struct model_text text_of(struct model *m)
+static struct model_value random_value(struct model *m)
 {
-	struct model_text t = {.len = model_pick(m, MODEL_TEXT + 1)};
+	struct model_value t = {.len = model_random(m, MODEL_VALUE_BYTES + 1)};
 
-	memset(t.bytes, (int)model_pick(m, 256), t.len);
+	memset(t.bytes, (int)model_random(m, 256), t.len);
 	return t;
 }
 
-static struct bytes_view view_of(const struct model_text *t)
+static struct bytes_view value_bytes(const struct model_value *t)
 {
 	const struct bytes_view v = {t->bytes, t->len};
 
@@ -30,87 +30,87 @@ static void drop_events(struct model_stream *s, size_t n)
 	s->n -= n;
 }
 
-static void step_append(struct model *m, struct buf *b, unsigned i, struct store_answer *ret)
+static void step_append(struct model *m, struct buf *b, unsigned i, struct store_reply *ret)
 {
 	struct model_session *x = &m->sessions[i];
-	struct command_head h = model_head(m);
+	struct command_header h = model_next_header(m);
 	const struct session_id id = model_id(i);
-	unsigned number = (unsigned)model_pick(m, MODEL_STREAMS);
+	unsigned number = (unsigned)model_random(m, MODEL_STREAMS);
 	struct model_stream *s = &x->streams[number];
-	struct model_event e = {.revision = m->index, .text = text_of(m)};
-	struct command_fields f = {.numbers = {number, 1 + model_pick(m, MODEL_EVENTS - 1)}};
+	struct model_event e = {.revision = m->index, .data = random_value(m)};
+	struct command_fields f = {.numbers = {number, 1 + model_random(m, MODEL_EVENTS - 1)}};
 
-	f.texts[0] = view_of(&e.text);
-	model_guard(m, x, &h);
+	f.strings[0] = value_bytes(&e.data);
+	model_add_guards(m, x, &h);
 	command_fields(b, &h, COMMAND_APPEND, &id, &f);
-	if (!model_guarded(x, &h, ret))
+	if (!model_check_guards(x, &h, ret))
 		return;
-	if (!s->there)
-		*s = (struct model_stream){.there = true, .next = x->begin + 1};
+	if (!s->exists)
+		*s = (struct model_stream){.exists = true, .next = x->last_closed_event + 1};
 	e.number = s->next++;
 	s->events[s->n++] = e;
 	if (s->n > f.numbers[1])
 		drop_events(s, s->n - f.numbers[1]);
-	model_changed(m, x, ret);
+	model_mark_changed(m, x, ret);
 	ret->detail = e.number;
 }
 
-static void step_trim(struct model *m, struct buf *b, unsigned i, struct store_answer *ret)
+static void step_trim(struct model *m, struct buf *b, unsigned i, struct store_reply *ret)
 {
 	struct model_session *x = &m->sessions[i];
-	struct command_head h = model_head(m);
+	struct command_header h = model_next_header(m);
 	const struct session_id id = model_id(i);
-	unsigned number = (unsigned)model_pick(m, MODEL_STREAMS);
+	unsigned number = (unsigned)model_random(m, MODEL_STREAMS);
 	struct model_stream *s = &x->streams[number];
-	uint64_t last = s->next + 2 - model_pick(m, s->next + 2 < 8 ? s->next + 3 : 8);
+	uint64_t last = s->next + 2 - model_random(m, s->next + 2 < 8 ? s->next + 3 : 8);
 	struct command_fields f = {.numbers = {number, last}};
 
-	model_guard(m, x, &h);
+	model_add_guards(m, x, &h);
 	command_fields(b, &h, COMMAND_TRIM, &id, &f);
-	if (!model_guarded(x, &h, ret))
+	if (!model_check_guards(x, &h, ret))
 		return;
-	if (!s->there) {
+	if (!s->exists) {
 		ret->result = RESULT_NO_STREAM;
 		return;
 	}
 	while (s->n > 0 && s->events[0].number <= last)
 		drop_events(s, 1);
-	model_changed(m, x, ret);
+	model_mark_changed(m, x, ret);
 }
 
-static void step_close(struct model *m, struct buf *b, unsigned i, struct store_answer *ret)
+static void step_close(struct model *m, struct buf *b, unsigned i, struct store_reply *ret)
 {
 	struct model_session *x = &m->sessions[i];
-	struct command_head h = model_head(m);
+	struct command_header h = model_next_header(m);
 	const struct session_id id = model_id(i);
-	unsigned number = (unsigned)model_pick(m, MODEL_STREAMS);
+	unsigned number = (unsigned)model_random(m, MODEL_STREAMS);
 	struct command_fields f = {.numbers = {number}};
 
-	model_guard(m, x, &h);
+	model_add_guards(m, x, &h);
 	command_fields(b, &h, COMMAND_CLOSE, &id, &f);
-	if (!model_guarded(x, &h, ret))
+	if (!model_check_guards(x, &h, ret))
 		return;
-	if (!x->streams[number].there) {
+	if (!x->streams[number].exists) {
 		ret->result = RESULT_NO_STREAM;
 		return;
 	}
-	if (x->streams[number].next - 1 > x->begin)
-		x->begin = x->streams[number].next - 1;
-	x->streams[number] = (struct model_stream){.there = false};
-	model_changed(m, x, ret);
+	if (x->streams[number].next - 1 > x->last_closed_event)
+		x->last_closed_event = x->streams[number].next - 1;
+	x->streams[number] = (struct model_stream){.exists = false};
+	model_mark_changed(m, x, ret);
 }
 
-typedef void (*step_fn)(struct model *m, struct buf *b, unsigned i, struct store_answer *ret);
+typedef void (*step_fn)(struct model *m, struct buf *b, unsigned i, struct store_reply *ret);
 
-void model_objects_step(struct model *m, struct buf *b, unsigned i, struct store_answer *ret)
+void model_streams_step(struct model *m, struct buf *b, unsigned i, struct store_reply *ret)
 {
-	static const step_fn of_sessions[] = {step_append, step_append, step_append, step_trim,
-	                                      step_close};
+	static const step_fn steps[] = {step_append, step_append, step_append, step_trim,
+	                                step_close};
 
 	/* Concentrate events in a few sessions. */
-	if (model_pick(m, 2) == 0)
+	if (model_random(m, 2) == 0)
 		i %= 3;
-	of_sessions[model_pick(m, sizeof of_sessions / sizeof of_sessions[0])](m, b, i, ret);
+	steps[model_random(m, sizeof steps / sizeof steps[0])](m, b, i, ret);
 }
 
 /* --- Comparison with the store --------------------------------------------------------------- */
@@ -127,7 +127,7 @@ static bool compare_event(void *arg, const struct event_view *event)
 
 	assert_true(r->at <= r->stream->n);
 	assert_true(event->number == want->number && event->revision == want->revision);
-	model_assert_text(&want->text, event->bytes, event->len);
+	model_assert_value(&want->data, event->bytes, event->len);
 	return true;
 }
 
@@ -138,7 +138,7 @@ static void compare_stream(const struct model_stream *want, unsigned number,
 	struct stream_view view;
 	uint64_t first;
 
-	if (!want->there) {
+	if (!want->exists) {
 		assert_true(streams == NULL || streams_get(streams, number, &view) == ST_NOT_FOUND);
 		return;
 	}
@@ -156,12 +156,12 @@ static void compare_stream(const struct model_stream *want, unsigned number,
 	assert_true(first == view.first);
 }
 
-void model_objects_compare(const struct model *m, const struct store *s)
+void model_streams_compare(const struct model *m, const struct store *s)
 {
 	for (unsigned i = 0; i < MODEL_SESSIONS; i++) {
 		const struct session_id id = model_id(i);
 
-		if (!m->sessions[i].there)
+		if (!m->sessions[i].exists)
 			continue;
 		for (unsigned k = 0; k < MODEL_STREAMS; k++)
 			compare_stream(&m->sessions[i].streams[k], k, store_streams(s, &id));

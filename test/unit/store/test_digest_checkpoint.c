@@ -7,14 +7,14 @@
 #include "store/limits.h"
 #include "testing.h"
 
-static const struct session_attrs plain;
+static const struct session_attrs default_attrs;
 
-TEST(a_mark_tells_which_bucket_differs)
+TEST(checkpoint_identifies_divergent_bucket)
 {
-	struct store *a = founded();
-	struct store *b = founded();
-	const struct command_key key = key_of("k");
-	const struct session_id id = id_of(2);
+	struct store *a = new_store();
+	struct store *b = new_store();
+	const struct command_key key = make_key("k");
+	const struct session_id id = make_id(2);
 	unsigned differ = 0;
 	uint64_t first;
 	uint64_t saved;
@@ -22,53 +22,55 @@ TEST(a_mark_tells_which_bucket_differs)
 
 	for (i = 0; i < 50; i++) {
 		saved = steps_seq;
-		assert_int_equal(create(a, i, &plain).result, RESULT_OK);
-		assert_int_equal(put(a, i, &key).result, RESULT_OK);
+		assert_int_equal(create(a, i, &default_attrs).result, RESULT_OK);
+		assert_int_equal(put_key(a, i, &key).result, RESULT_OK);
 		steps_seq = saved;
-		assert_int_equal(create(b, i, &plain).result, RESULT_OK);
-		assert_int_equal(put(b, i == 2 ? 2 : i, &key).result, RESULT_OK);
+		assert_int_equal(create(b, i, &default_attrs).result, RESULT_OK);
+		assert_int_equal(put_key(b, i == 2 ? 2 : i, &key).result, RESULT_OK);
 	}
-	assert_int_equal(mark(a).result, RESULT_OK);
-	assert_int_equal(mark(b).result, RESULT_OK);
+	assert_int_equal(take_checkpoint(a).result, RESULT_OK);
+	assert_int_equal(take_checkpoint(b).result, RESULT_OK);
 	first = store_index(a);
-	assert_true(store_mark(a, first)->digest == store_mark(b, first)->digest);
+	assert_true(store_find_checkpoint(a, first)->digest ==
+	            store_find_checkpoint(b, first)->digest);
 	saved = steps_seq;
-	assert_int_equal(put(a, 2, &key).result, RESULT_OK);
+	assert_int_equal(put_key(a, 2, &key).result, RESULT_OK);
 	steps_seq = saved;
-	assert_int_equal(put(b, 3, &key).result, RESULT_OK);
-	assert_int_equal(mark(a).result, RESULT_OK);
-	assert_int_equal(mark(b).result, RESULT_OK);
+	assert_int_equal(put_key(b, 3, &key).result, RESULT_OK);
+	assert_int_equal(take_checkpoint(a).result, RESULT_OK);
+	assert_int_equal(take_checkpoint(b).result, RESULT_OK);
 	for (i = 0; i < STORE_BUCKETS; i++)
-		differ += store_mark_last(a)->buckets[i] != store_mark_last(b)->buckets[i];
+		differ +=
+		    store_last_checkpoint(a)->buckets[i] != store_last_checkpoint(b)->buckets[i];
 	assert_int_equal(differ, 2);
-	assert_true(store_mark_last(a)->buckets[store_bucket_of(&id)] !=
-	            store_mark_last(b)->buckets[store_bucket_of(&id)]);
+	assert_true(store_last_checkpoint(a)->buckets[store_bucket_of(&id)] !=
+	            store_last_checkpoint(b)->buckets[store_bucket_of(&id)]);
 	/* Looking up an evicted checkpoint returns NULL rather than a different checkpoint. */
-	for (i = 0; i < MARKS_MAX; i++)
-		assert_int_equal(mark(a).result, RESULT_OK);
-	assert_null(store_mark(a, first));
-	assert_null(store_mark(a, 0));
+	for (i = 0; i < DIGEST_CHECKPOINTS_MAX; i++)
+		assert_int_equal(take_checkpoint(a).result, RESULT_OK);
+	assert_null(store_find_checkpoint(a, first));
+	assert_null(store_find_checkpoint(a, 0));
 	store_free(a);
 	store_free(b);
 }
 
-TEST(a_mark_names_the_state_before_it_by_index_and_digest)
+TEST(checkpoint_records_preceding_index_and_digest)
 {
-	struct store *s = founded();
+	struct store *s = new_store();
 	uint64_t digest;
 	uint64_t index;
 
-	assert_int_equal(create(s, 1, &plain).result, RESULT_OK);
+	assert_int_equal(create(s, 1, &default_attrs).result, RESULT_OK);
 	index = store_index(s);
 	digest = store_digest(s);
-	assert_int_equal(mark(s).result, RESULT_OK);
-	assert_true(store_mark_last(s)->state_index == index);
-	assert_true(store_mark_last(s)->state_digest == digest);
+	assert_int_equal(take_checkpoint(s).result, RESULT_OK);
+	assert_true(store_last_checkpoint(s)->state_index == index);
+	assert_true(store_last_checkpoint(s)->state_digest == digest);
 	assert_true(store_digest(s) != digest);
 	store_free(s);
 }
 
-TEST(the_digest_covers_the_revisions_of_keys)
+TEST(digest_covers_key_revisions)
 {
 	static const unsigned orders[2][3] = {{0, 1, 2}, {1, 0, 2}};
 	static const char *const names[] = {"x", "y", "z"};
@@ -77,13 +79,13 @@ TEST(the_digest_covers_the_revisions_of_keys)
 	unsigned k;
 
 	for (i = 0; i < 2; i++) {
-		stores[i] = founded();
+		stores[i] = new_store();
 		steps_seq = 100;
-		assert_int_equal(create(stores[i], 1, &plain).result, RESULT_OK);
+		assert_int_equal(create(stores[i], 1, &default_attrs).result, RESULT_OK);
 		for (k = 0; k < 3; k++) {
-			const struct command_key key = key_of(names[orders[i][k]]);
+			const struct command_key key = make_key(names[orders[i][k]]);
 
-			assert_int_equal(put(stores[i], 1, &key).result, RESULT_OK);
+			assert_int_equal(put_key(stores[i], 1, &key).result, RESULT_OK);
 		}
 	}
 	assert_true(store_bytes(stores[0]) == store_bytes(stores[1]));
@@ -92,47 +94,47 @@ TEST(the_digest_covers_the_revisions_of_keys)
 	store_free(stores[1]);
 }
 
-struct found {
+struct corruption_report {
 	struct session_id id;
-	unsigned wrong;
+	unsigned mismatches;
 };
 
-static void find_wrong(void *arg, const struct object_digests *object)
+static void record_mismatch(void *arg, const struct object_digests *object)
 {
-	struct found *found = arg;
+	struct corruption_report *found = arg;
 
-	if (object->digest == object->recounted)
+	if (object->digest == object->recomputed)
 		return;
-	found->wrong++;
+	found->mismatches++;
 	found->id = object->id;
 }
 
-TEST(a_bit_that_flipped_is_found_and_its_session_named)
+TEST(flipped_bit_is_traced_to_its_session)
 {
-	struct store *s = founded();
-	const struct command_key key = key_of("k");
-	const struct session_id id = id_of(30);
-	struct found found = {.wrong = 0};
+	struct store *s = new_store();
+	const struct command_key key = make_key("k");
+	const struct session_id id = make_id(30);
+	struct corruption_report found = {.mismatches = 0};
 	struct value_view value;
-	unsigned wrong = 0;
+	unsigned bad_buckets = 0;
 	unsigned i;
 	uint8_t *bit;
 
 	for (i = 0; i < 50; i++) {
-		assert_int_equal(create(s, i, &plain).result, RESULT_OK);
-		assert_int_equal(put(s, i, &key).result, RESULT_OK);
+		assert_int_equal(create(s, i, &default_attrs).result, RESULT_OK);
+		assert_int_equal(put_key(s, i, &key).result, RESULT_OK);
 	}
-	assert_int_equal(store_value_view(s, &id, key.bytes, key.len, &value), ST_OK);
+	assert_int_equal(store_get_value_view(s, &id, key.bytes, key.len, &value), ST_OK);
 	memcpy(&bit, &value.bytes, sizeof bit);
 	*bit ^= 4;
 	for (i = 0; i < STORE_BUCKETS; i++) {
-		if (store_bucket_recount(s, i) == store_bucket_digest(s, i))
+		if (store_bucket_recompute_digest(s, i) == store_bucket_digest(s, i))
 			continue;
-		wrong++;
-		store_bucket_visit(s, i, find_wrong, &found);
+		bad_buckets++;
+		store_bucket_visit(s, i, record_mismatch, &found);
 	}
-	assert_int_equal(wrong, 1);
-	assert_int_equal(found.wrong, 1);
+	assert_int_equal(bad_buckets, 1);
+	assert_int_equal(found.mismatches, 1);
 	assert_memory_equal(&found.id, &id, sizeof id);
 	store_free(s);
 }
@@ -140,10 +142,10 @@ TEST(a_bit_that_flipped_is_found_and_its_session_named)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_mark_tells_which_bucket_differs),
-	    cmocka_unit_test(a_mark_names_the_state_before_it_by_index_and_digest),
-	    cmocka_unit_test(the_digest_covers_the_revisions_of_keys),
-	    cmocka_unit_test(a_bit_that_flipped_is_found_and_its_session_named),
+	    cmocka_unit_test(checkpoint_identifies_divergent_bucket),
+	    cmocka_unit_test(checkpoint_records_preceding_index_and_digest),
+	    cmocka_unit_test(digest_covers_key_revisions),
+	    cmocka_unit_test(flipped_bit_is_traced_to_its_session),
 	};
 
 	return RUN_TESTS(tests);

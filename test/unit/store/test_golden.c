@@ -27,20 +27,20 @@ static const struct session_attrs attrs = {
     .ttl_ms = 60000,
 };
 static const struct command_key key = {
-    .bytes = (const uint8_t *)"key", .len = 3, .checked = true, .expected = 10};
+    .bytes = (const uint8_t *)"key", .len = 3, .conditional = true, .expected = 10};
 
-static struct command_head head_of(uint64_t seq)
+static struct command_header make_header(uint64_t seq)
 {
-	const struct command_head h = {.origin = {0x1122334455667788U, seq},
-	                               .request_id = (const uint8_t *)"sixteen bytes...",
-	                               .request_id_len = seq == 1 ? 16 : 0,
-	                               .sequence = seq == 2 ? 5 : 0,
-	                               .now_ms = 1700000000000 + (int64_t)seq,
-	                               .wall_ms = 1800000000000 + (int64_t)seq,
-	                               .guards = GUARD_EPOCH | GUARD_PRINCIPAL,
-	                               .epoch = (uint64_t)11 << FENCE_BITS,
-	                               .principal = (const uint8_t *)"alice",
-	                               .principal_len = 5};
+	const struct command_header h = {.origin = {0x1122334455667788U, seq},
+	                                 .request_id = (const uint8_t *)"sixteen bytes...",
+	                                 .request_id_len = seq == 1 ? 16 : 0,
+	                                 .sequence = seq == 2 ? 5 : 0,
+	                                 .now_ms = 1700000000000 + (int64_t)seq,
+	                                 .wall_ms = 1800000000000 + (int64_t)seq,
+	                                 .guards = GUARD_EPOCH | GUARD_PRINCIPAL,
+	                                 .epoch = (uint64_t)11 << EPOCH_POSITION_BITS,
+	                                 .principal = (const uint8_t *)"alice",
+	                                 .principal_len = 5};
 
 	return h;
 }
@@ -82,12 +82,12 @@ static const struct store_limits limits = {1000000, 1 << 30, 8 << 20, 1 << 20, 5
 
 /* Encode the i-th command of a fixed sequence of session commands into b, and set *ret_name to its
  * name. Returns false if i is past the end. */
-static bool story(unsigned i, struct buf *b, const char **ret_name)
+static bool encode_session_command(unsigned i, struct buf *b, const char **ret_name)
 {
 	static const char *const names[] = {"upgrade", "create", "put",    "claim",  "unset",
 	                                    "touch",   "expire", "limits", "delete", "mark"};
 	const struct expiry expiry = {id, 1700000000002, 11};
-	struct command_head h = head_of(i);
+	struct command_header h = make_header(i);
 	struct command_key unset = key;
 
 	unset.expected = 12;
@@ -124,22 +124,22 @@ static bool story(unsigned i, struct buf *b, const char **ret_name)
 		command_delete(b, &h, &other);
 		break;
 	default:
-		command_mark(b, &h);
+		command_checkpoint(b, &h);
 		break;
 	}
 	return true;
 }
 
-TEST(commands_have_the_bytes_of_before)
+TEST(session_commands_match_golden_files)
 {
-	struct fault fault;
+	struct parse_error fault;
 	const char *name;
 	char file[64];
 	struct buf b;
 	unsigned i;
 
 	buf_init(&b, COMMAND_MAX);
-	for (i = 0; story(i, &b, &name); i++) {
+	for (i = 0; encode_session_command(i, &b, &name); i++) {
 		assert_int_equal(command_check(b.base, b.len, &fault), ST_OK);
 		snprintf(file, sizeof file, "session-%s.v1", name);
 		assert_golden(file, &b);
@@ -157,7 +157,7 @@ static struct bytes_view text(const char *t)
 }
 
 /* The same for streams and uploads. */
-static bool second_story(unsigned i, struct buf *b, const char **ret_name)
+static bool encode_stream_command(unsigned i, struct buf *b, const char **ret_name)
 {
 	const struct {
 		const char *name;
@@ -172,31 +172,31 @@ static bool second_story(unsigned i, struct buf *b, const char **ret_name)
 	    {"upload-delete", COMMAND_UPLOAD_DELETE, &other, {{0}, {text("")}}},
 	    {"append-upload", COMMAND_APPEND, &id, {{3, 8}, {text("")}}},
 	};
-	struct command_head h = head_of(200 + i);
+	struct command_header h = make_header(200 + i);
 
 	if (i >= sizeof steps / sizeof steps[0])
 		return false;
 	*ret_name = steps[i].name;
 	h.guards = 0;
 	if (strstr(steps[i].name, "-upload") != NULL) {
-		h.upload = other.bytes;
-		h.upload_sum = 0x0102030405060708;
+		h.upload_id = other.bytes;
+		h.upload_checksum = 0x0102030405060708;
 	}
 	buf_reset(b);
 	command_fields(b, &h, steps[i].type, steps[i].id, &steps[i].fields);
 	return true;
 }
 
-TEST(commands_about_parts_and_objects_have_the_bytes_of_before)
+TEST(stream_and_upload_commands_match_golden_files)
 {
-	struct fault fault;
+	struct parse_error fault;
 	const char *name;
 	char file[64];
 	struct buf b;
 	unsigned i;
 
 	buf_init(&b, COMMAND_MAX);
-	for (i = 0; second_story(i, &b, &name); i++) {
+	for (i = 0; encode_stream_command(i, &b, &name); i++) {
 		assert_int_equal(command_check(b.base, b.len, &fault), ST_OK);
 		snprintf(file, sizeof file, "session-%s.v1", name);
 		assert_golden(file, &b);
@@ -206,9 +206,9 @@ TEST(commands_about_parts_and_objects_have_the_bytes_of_before)
 
 /* Return a new store with the session commands applied, followed by unguarded commands whose
  * results are compared with golden files. */
-static struct store *told(void)
+static struct store *build_session_store(void)
 {
-	struct command_head h = {.origin = {0x1122334455667788U, 100}, .now_ms = 1700000000100};
+	struct command_header h = {.origin = {0x1122334455667788U, 100}, .now_ms = 1700000000100};
 	const struct session_attrs old = {.info = (const uint8_t *)"old", .info_len = 3};
 	struct command_key plain = key;
 	struct store *s;
@@ -220,7 +220,7 @@ static struct store *told(void)
 	assert_int_equal(store_new(&s), ST_OK);
 	buf_init(&b, COMMAND_MAX);
 	buf_init(&result, STORE_RESULT_MAX);
-	for (i = 0; story(i, &b, &name); i++) {
+	for (i = 0; encode_session_command(i, &b, &name); i++) {
 		buf_reset(&result);
 		assert_int_equal(store_apply(s, 10 + i, b.base, b.len, &result), ST_OK);
 	}
@@ -229,7 +229,7 @@ static struct store *told(void)
 	buf_reset(&result);
 	assert_int_equal(store_apply(s, 30, b.base, b.len, &result), ST_OK);
 	buf_reset(&b);
-	plain.checked = false;
+	plain.conditional = false;
 	h.origin.seq++;
 	command_put(&b, &h, &id, &plain, (const uint8_t *)"value", 5);
 	buf_reset(&result);
@@ -247,9 +247,9 @@ static struct store *told(void)
 }
 
 /* Return a new store with the session, stream and upload commands applied. */
-static struct store *told_both(void)
+static struct store *build_full_store(void)
 {
-	struct store *s = told();
+	struct store *s = build_session_store();
 	struct buf result;
 	const char *name;
 	struct buf b;
@@ -257,7 +257,7 @@ static struct store *told_both(void)
 
 	buf_init(&b, COMMAND_MAX);
 	buf_init(&result, STORE_RESULT_MAX);
-	for (i = 0; second_story(i, &b, &name); i++) {
+	for (i = 0; encode_stream_command(i, &b, &name); i++) {
 		buf_reset(&result);
 		assert_int_equal(store_apply(s, 50 + i, b.base, b.len, &result), ST_OK);
 	}
@@ -266,15 +266,15 @@ static struct store *told_both(void)
 	return s;
 }
 
-TEST(the_state_has_the_bytes_of_before_and_is_read)
+TEST(backup_matches_golden_file_and_restores)
 {
-	const struct archive_head from = {.cluster_id = 1, .promise_max_ms = 1};
+	const struct archive_header from = {.cluster_id = 1, .promise_max_ms = 1};
 	static uint8_t bytes[1 << 16];
-	struct store *want = told_both();
-	struct archive_head head;
+	struct store *want = build_full_store();
+	struct archive_header header;
 	struct session_view view;
 	struct value_view value;
-	struct fault fault;
+	struct parse_error fault;
 	struct store *s;
 	struct buf b;
 	size_t n;
@@ -284,12 +284,12 @@ TEST(the_state_has_the_bytes_of_before_and_is_read)
 	assert_golden("session-backup.v2", &b);
 	n = read_file("session-backup.v2", bytes, sizeof bytes);
 	assert_int_equal(store_new(&s), ST_OK);
-	assert_int_equal(archive_restore(bytes, n, s, &head, &fault), ST_OK);
+	assert_int_equal(archive_restore(bytes, n, s, &header, &fault), ST_OK);
 	assert_true(store_digest(s) == store_digest(want));
-	assert_int_equal(store_get(s, &id, &view), ST_OK);
-	assert_true(view.owner == 78 && view.epoch == (uint64_t)13 << FENCE_BITS &&
+	assert_int_equal(store_get_session(s, &id, &view), ST_OK);
+	assert_true(view.owner == 78 && view.epoch == (uint64_t)13 << EPOCH_POSITION_BITS &&
 	            view.ttl_ms == 60000 && view.created_ms == 1800000000001);
-	assert_int_equal(store_value_view(s, &id, (const uint8_t *)"key", 3, &value), ST_OK);
+	assert_int_equal(store_get_value_view(s, &id, (const uint8_t *)"key", 3, &value), ST_OK);
 	assert_true(value.revision == 31);
 	assert_int_equal(streams_count(store_streams(s, &id)), 1);
 	buf_close(&b);
@@ -300,9 +300,9 @@ TEST(the_state_has_the_bytes_of_before_and_is_read)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(commands_have_the_bytes_of_before),
-	    cmocka_unit_test(commands_about_parts_and_objects_have_the_bytes_of_before),
-	    cmocka_unit_test(the_state_has_the_bytes_of_before_and_is_read),
+	    cmocka_unit_test(session_commands_match_golden_files),
+	    cmocka_unit_test(stream_and_upload_commands_match_golden_files),
+	    cmocka_unit_test(backup_matches_golden_file_and_restores),
 	};
 
 	return RUN_TESTS(tests);

@@ -13,7 +13,7 @@
 #include "support/state.h"
 #include "testing.h"
 
-static const struct session_attrs plain;
+static const struct session_attrs default_attrs;
 
 static struct bytes_view text(const char *s)
 {
@@ -22,27 +22,27 @@ static struct bytes_view text(const char *s)
 	return v;
 }
 
-static struct store_answer run_head(struct store *s, const struct command_head *h,
-                                    enum command_type type, unsigned number,
-                                    const struct command_fields *f)
+static struct store_reply run_with_header(struct store *s, const struct command_header *h,
+                                          enum command_type type, unsigned number,
+                                          const struct command_fields *f)
 {
-	const struct session_id id = id_of(number);
-	struct store_answer answer;
+	const struct session_id id = make_id(number);
+	struct store_reply reply;
 	struct buf b;
 
 	buf_init(&b, COMMAND_MAX);
 	command_fields(&b, h, type, &id, f);
-	answer = apply(s, &b);
+	reply = apply(s, &b);
 	buf_close(&b);
-	return answer;
+	return reply;
 }
 
-static struct store_answer run(struct store *s, enum command_type type, unsigned number,
-                               struct command_fields f)
+static struct store_reply run(struct store *s, enum command_type type, unsigned number,
+                              struct command_fields f)
 {
-	const struct command_head h = head_at(2000);
+	const struct command_header h = header_at(2000);
 
-	return run_head(s, &h, type, number, &f);
+	return run_with_header(s, &h, type, number, &f);
 }
 
 static bool count_events(void *arg, const struct event_view *event)
@@ -56,16 +56,16 @@ static bool count_events(void *arg, const struct event_view *event)
 
 TEST(events_are_numbered_replayed_and_trimmed)
 {
-	const struct command_fields event = {.numbers = {3, 4}, .texts = {text("event")}};
-	struct store *s = founded();
-	const struct session_id id = id_of(1);
+	const struct command_fields event = {.numbers = {3, 4}, .strings = {text("event")}};
+	struct store *s = new_store();
+	const struct session_id id = make_id(1);
 	struct session_view view;
 	uint64_t first;
 	unsigned n = 0;
 	size_t empty;
 	unsigned i;
 
-	assert_int_equal(create(s, 1, &plain).result, RESULT_OK);
+	assert_int_equal(create(s, 1, &default_attrs).result, RESULT_OK);
 	assert_int_equal(run(s, COMMAND_APPEND, 2, event).result, RESULT_NOT_FOUND);
 	empty = store_bytes(s);
 	assert_int_equal(run(s, COMMAND_TRIM, 1, event).result, RESULT_NO_STREAM);
@@ -79,7 +79,7 @@ TEST(events_are_numbered_replayed_and_trimmed)
 	                 ST_OK);
 	assert_int_equal(n, 2);
 	/* An append does not count as client activity. */
-	assert_int_equal(store_get(s, &id, &view), ST_OK);
+	assert_int_equal(store_get_session(s, &id, &view), ST_OK);
 	assert_true(view.active_ms == 1000 && view.revision == store_index(s));
 	assert_int_equal(run(s, COMMAND_TRIM, 1, (struct command_fields){.numbers = {3, 5}}).result,
 	                 RESULT_OK);
@@ -94,30 +94,30 @@ TEST(events_are_numbered_replayed_and_trimmed)
 	store_free(s);
 }
 
-TEST(an_append_that_keeps_few_makes_room_before_it_is_refused)
+TEST(append_evicts_old_events_before_checking_limit)
 {
-	static uint8_t bytes[TEXT_BYTES_MAX];
-	struct command_fields f = {.numbers = {1, 0}, .texts = {{bytes, 60000}}};
-	struct store *s = founded();
+	static uint8_t bytes[INLINE_VALUE_MAX];
+	struct command_fields f = {.numbers = {1, 0}, .strings = {{bytes, 60000}}};
+	struct store *s = new_store();
 	unsigned n = 0;
 
-	assert_int_equal(create(s, 1, &plain).result, RESULT_OK);
+	assert_int_equal(create(s, 1, &default_attrs).result, RESULT_OK);
 	while (run(s, COMMAND_APPEND, 1, f).result == RESULT_OK)
 		n++;
-	assert_true(n == SESSION_BYTES_NEW / (60000 + EVENT_OVERHEAD));
+	assert_true(n == SESSION_BYTES_DEFAULT / (60000 + EVENT_OVERHEAD));
 	/* The new event fits whether the append evicts one old event or all of them. */
 	f.numbers[1] = n;
 	assert_int_equal(run(s, COMMAND_APPEND, 1, f).result, RESULT_OK);
 	f.numbers[1] = n + 1;
 	assert_int_equal(run(s, COMMAND_APPEND, 1, f).result, RESULT_SESSION_LIMIT);
 	f.numbers[1] = 1;
-	f.texts[0].len = TEXT_BYTES_MAX;
+	f.strings[0].len = INLINE_VALUE_MAX;
 	assert_int_equal(run(s, COMMAND_APPEND, 1, f).result, RESULT_OK);
-	assert_true(store_bytes(s) < 2 * TEXT_BYTES_MAX);
+	assert_true(store_bytes(s) < 2 * INLINE_VALUE_MAX);
 	store_free(s);
 }
 
-static bool note_number(void *arg, const struct event_view *event)
+static bool record_event_number(void *arg, const struct event_view *event)
 {
 	uint64_t *number = arg;
 
@@ -130,29 +130,30 @@ static bool note_number(void *arg, const struct event_view *event)
 static enum status replay(const struct store *s, uint64_t after, uint64_t *ret_last,
                           uint64_t *ret_first)
 {
-	const struct session_id id = id_of(1);
+	const struct session_id id = make_id(1);
 
 	*ret_last = 0;
-	return streams_replay(store_streams(s, &id), 3, after, note_number, ret_last, ret_first);
+	return streams_replay(store_streams(s, &id), 3, after, record_event_number, ret_last,
+	                      ret_first);
 }
 
-TEST(a_stream_that_is_opened_anew_never_shows_its_numbers_again)
+TEST(reopened_stream_never_reuses_event_numbers)
 {
-	const struct command_fields event = {.numbers = {3, 0}, .texts = {text("event")}};
-	const struct command_fields over = {.numbers = {3}};
-	struct store *s = founded();
-	const struct session_id id = id_of(1);
+	const struct command_fields event = {.numbers = {3, 0}, .strings = {text("event")}};
+	const struct command_fields close_fields = {.numbers = {3}};
+	struct store *s = new_store();
+	const struct session_id id = make_id(1);
 	struct store *copy;
 	uint64_t first;
 	uint64_t last;
 	unsigned i;
 
-	assert_int_equal(create(s, 1, &plain).result, RESULT_OK);
+	assert_int_equal(create(s, 1, &default_attrs).result, RESULT_OK);
 	for (i = 1; i <= 3; i++)
 		assert_true(run(s, COMMAND_APPEND, 1, event).detail == i);
-	assert_int_equal(run(s, COMMAND_CLOSE, 1, over).result, RESULT_OK);
+	assert_int_equal(run(s, COMMAND_CLOSE, 1, close_fields).result, RESULT_OK);
 	/* The last event number survives a snapshot even when no stream is open. */
-	copy = state_copy(s);
+	copy = test_store_copy(s);
 	store_free(s);
 	assert_true(run(copy, COMMAND_APPEND, 1, event).detail == 4);
 	assert_true(run(copy, COMMAND_APPEND, 1, event).detail == 5);
@@ -164,23 +165,23 @@ TEST(a_stream_that_is_opened_anew_never_shows_its_numbers_again)
 	assert_true(last == 5);
 	/* A different stream also starts numbering after the closed one. */
 	assert_true(run(copy, COMMAND_APPEND, 1,
-	                (struct command_fields){.numbers = {9}, .texts = {text("event")}})
+	                (struct command_fields){.numbers = {9}, .strings = {text("event")}})
 	                .detail == 4);
 	assert_int_equal(streams_count(store_streams(copy, &id)), 2);
 	store_free(copy);
 }
 
-TEST(a_stream_that_is_opened_anew_goes_on_behind_the_closed_one)
+TEST(reopened_stream_continues_numbering)
 {
-	const struct command_fields event = {.numbers = {3, 0}, .texts = {text("event")}};
-	const struct command_fields over = {.numbers = {3}};
-	struct store *s = founded();
+	const struct command_fields event = {.numbers = {3, 0}, .strings = {text("event")}};
+	const struct command_fields close_fields = {.numbers = {3}};
+	struct store *s = new_store();
 
-	assert_int_equal(create(s, 1, &plain).result, RESULT_OK);
+	assert_int_equal(create(s, 1, &default_attrs).result, RESULT_OK);
 	assert_true(run(s, COMMAND_APPEND, 1, event).detail == 1);
-	assert_int_equal(run(s, COMMAND_CLOSE, 1, over).result, RESULT_OK);
+	assert_int_equal(run(s, COMMAND_CLOSE, 1, close_fields).result, RESULT_OK);
 	assert_true(run(s, COMMAND_APPEND, 1, event).detail == 2);
-	assert_int_equal(run(s, COMMAND_CLOSE, 1, over).result, RESULT_OK);
+	assert_int_equal(run(s, COMMAND_CLOSE, 1, close_fields).result, RESULT_OK);
 	assert_true(run(s, COMMAND_APPEND, 1, event).detail == 3);
 	store_free(s);
 }
@@ -194,53 +195,53 @@ static void add_content(void *arg, const struct session_id *id, uint64_t content
 	*sum += content * (2U * id->bytes[10] + 1);
 }
 
-static uint64_t content_of(const struct store *s)
+static uint64_t sum_content_hashes(const struct store *s)
 {
 	uint64_t sum = 0;
 
-	(void)content_page(s, NULL, SIZE_MAX, add_content, &sum);
+	(void)content_hash_page(s, NULL, SIZE_MAX, add_content, &sum);
 	return sum;
 }
 
-TEST(what_somebody_wrote_is_content_and_where_it_stands_in_the_log_is_not)
+TEST(content_hash_covers_data_but_not_log_position)
 {
-	const struct session_attrs owned = {.owner = 9, .principal = plain.principal};
-	const struct session_attrs mortal = {.ttl_ms = 60000};
-	const struct session_attrs alices = {.principal = (const uint8_t *)"alice",
-	                                     .principal_len = 5};
-	const struct command_fields event = {.numbers = {3, 0}, .texts = {text("event")}};
-	const struct command_fields other = {.numbers = {4}, .texts = {text("what?")}};
+	const struct session_attrs owned = {.owner = 9, .principal = default_attrs.principal};
+	const struct session_attrs with_ttl = {.ttl_ms = 60000};
+	const struct session_attrs alice_attrs = {.principal = (const uint8_t *)"alice",
+	                                          .principal_len = 5};
+	const struct command_fields event = {.numbers = {3, 0}, .strings = {text("event")}};
+	const struct command_fields other = {.numbers = {4}, .strings = {text("what?")}};
 	const struct command_fields trim = {.numbers = {3, 1}};
-	struct store *a = founded();
-	struct store *b = founded();
+	struct store *a = new_store();
+	struct store *b = new_store();
 	uint64_t seen[6];
 	size_t i;
 	size_t k;
 
 	/* Log indexes, timestamps and owners do not affect the content hash. */
-	assert_int_equal(create(a, 1, &plain).result, RESULT_OK);
-	assert_int_equal(mark(b).result, RESULT_OK);
+	assert_int_equal(create(a, 1, &default_attrs).result, RESULT_OK);
+	assert_int_equal(take_checkpoint(b).result, RESULT_OK);
 	assert_int_equal(create(b, 1, &owned).result, RESULT_OK);
-	assert_true(content_of(a) == content_of(b));
+	assert_true(sum_content_hashes(a) == sum_content_hashes(b));
 	for (i = 0; i < 2; i++) {
 		assert_int_equal(run(a, COMMAND_APPEND, 1, event).result, RESULT_OK);
 		assert_int_equal(run(b, COMMAND_APPEND, 1, event).result, RESULT_OK);
 	}
 	assert_int_equal(run(a, COMMAND_APPEND, 1, other).result, RESULT_OK);
 	assert_int_equal(run(b, COMMAND_APPEND, 1, other).result, RESULT_OK);
-	assert_true(content_of(a) == content_of(b));
+	assert_true(sum_content_hashes(a) == sum_content_hashes(b));
 	/* Each of these operations changes the content hash. */
-	seen[0] = content_of(a);
+	seen[0] = sum_content_hashes(a);
 	assert_int_equal(run(a, COMMAND_TRIM, 1, trim).result, RESULT_OK);
-	seen[1] = content_of(a);
+	seen[1] = sum_content_hashes(a);
 	assert_int_equal(run(a, COMMAND_APPEND, 1, event).result, RESULT_OK);
-	seen[2] = content_of(a);
+	seen[2] = sum_content_hashes(a);
 	assert_int_equal(run(a, COMMAND_APPEND, 1, other).result, RESULT_OK);
-	seen[3] = content_of(a);
-	assert_int_equal(create(a, 3, &mortal).result, RESULT_OK);
-	seen[4] = content_of(a);
-	assert_int_equal(create(b, 3, &alices).result, RESULT_OK);
-	seen[5] = content_of(b);
+	seen[3] = sum_content_hashes(a);
+	assert_int_equal(create(a, 3, &with_ttl).result, RESULT_OK);
+	seen[4] = sum_content_hashes(a);
+	assert_int_equal(create(b, 3, &alice_attrs).result, RESULT_OK);
+	seen[5] = sum_content_hashes(b);
 	for (i = 0; i < 6; i++) {
 		for (k = 0; k < i; k++)
 			assert_true(seen[i] != seen[k]);
@@ -251,15 +252,15 @@ TEST(what_somebody_wrote_is_content_and_where_it_stands_in_the_log_is_not)
 
 TEST(the_limits_of_streams_have_names)
 {
-	static uint8_t bytes[TEXT_BYTES_MAX + 1];
+	static uint8_t bytes[INLINE_VALUE_MAX + 1];
 	const struct bytes_view longer = {bytes, sizeof bytes};
-	struct command_fields f = {.numbers = {1, 0}, .texts = {longer}};
-	struct store *s = founded();
+	struct command_fields f = {.numbers = {1, 0}, .strings = {longer}};
+	struct store *s = new_store();
 	unsigned i;
 
-	assert_int_equal(create(s, 1, &plain).result, RESULT_OK);
+	assert_int_equal(create(s, 1, &default_attrs).result, RESULT_OK);
 	assert_int_equal(run(s, COMMAND_APPEND, 1, f).result, RESULT_EVENT_LIMIT);
-	f.texts[0].len = 1;
+	f.strings[0].len = 1;
 	for (i = 0; i < EVENTS_MAX; i++)
 		assert_int_equal(run(s, COMMAND_APPEND, 1, f).result, RESULT_OK);
 	assert_int_equal(run(s, COMMAND_APPEND, 1, f).result, RESULT_EVENTS_LIMIT);
@@ -271,7 +272,7 @@ TEST(the_limits_of_streams_have_names)
 	}
 	f.numbers[0] = 1 + i;
 	assert_int_equal(run(s, COMMAND_APPEND, 1, f).result, RESULT_STREAMS_LIMIT);
-	f.texts[0].len = TEXT_BYTES_MAX;
+	f.strings[0].len = INLINE_VALUE_MAX;
 	for (f.numbers[0] = 2; run(s, COMMAND_APPEND, 1, f).result == RESULT_OK;)
 		;
 	assert_int_equal(run(s, COMMAND_APPEND, 1, f).result, RESULT_SESSION_LIMIT);
@@ -282,7 +283,7 @@ TEST(the_limits_of_streams_have_names)
 
 enum { OBJECTS = 30, ROUNDS = 2500 };
 
-static uint64_t pick(struct prng *prng, uint64_t n)
+static uint64_t random_below(struct prng *prng, uint64_t n)
 {
 	return prng_next(prng) % n;
 }
@@ -292,17 +293,19 @@ static void random_command(struct prng *prng, uint64_t index, struct buf *b)
 	static const uint8_t bytes[64] = "some bytes for all of them";
 	static const enum command_type types[] = {COMMAND_APPEND, COMMAND_APPEND, COMMAND_TRIM,
 	                                          COMMAND_CLOSE};
-	const struct command_head h = {.origin = {1, index}, .now_ms = (int64_t)index};
-	const struct session_id id = id_of((unsigned)pick(prng, OBJECTS));
-	struct command_fields f = {.numbers = {pick(prng, 4), pick(prng, 4), pick(prng, 50)}};
-	struct expiry expiry = {id, (int64_t)(index - pick(prng, 80)), index - pick(prng, 80)};
+	const struct command_header h = {.origin = {1, index}, .now_ms = (int64_t)index};
+	const struct session_id id = make_id((unsigned)random_below(prng, OBJECTS));
+	struct command_fields f = {
+	    .numbers = {random_below(prng, 4), random_below(prng, 4), random_below(prng, 50)}};
+	struct expiry expiry = {id, (int64_t)(index - random_below(prng, 80)),
+	                        index - random_below(prng, 80)};
 	unsigned i;
 
-	for (i = 0; i < COMMAND_TEXTS; i++)
-		f.texts[i] = (struct bytes_view){bytes, pick(prng, sizeof bytes)};
-	switch (pick(prng, 8)) {
+	for (i = 0; i < COMMAND_STRINGS; i++)
+		f.strings[i] = (struct bytes_view){bytes, random_below(prng, sizeof bytes)};
+	switch (random_below(prng, 8)) {
 	case 0:
-		command_create(b, &h, &id, &plain);
+		command_create(b, &h, &id, &default_attrs);
 		break;
 	case 1:
 		command_delete(b, &h, &id);
@@ -314,22 +317,23 @@ static void random_command(struct prng *prng, uint64_t index, struct buf *b)
 		command_expire(b, &h, &expiry, 1);
 		break;
 	default:
-		command_fields(b, &h, types[pick(prng, sizeof types / sizeof types[0])], &id, &f);
+		command_fields(b, &h, types[random_below(prng, sizeof types / sizeof types[0])],
+		               &id, &f);
 		break;
 	}
 }
 
 /* Return a copy of s, loaded from a snapshot during which command is applied to s. The command is
  * then applied to the copy as well. */
-static struct store *copied(struct store *s, const struct buf *more)
+static struct store *copy_via_snapshot(struct store *s, const struct buf *command)
 {
 	static struct manifest m;
-	struct store *copy = founded();
+	struct store *copy = new_store();
 	uint64_t digest = store_digest(s);
-	struct image_loader *l;
-	unsigned order[IMAGE_CHUNKS];
-	struct fault fault;
-	struct image *im;
+	struct snapshot_loader *l;
+	unsigned order[SNAPSHOT_CHUNKS];
+	struct parse_error fault;
+	struct store_snapshot *snap;
 	struct buf result;
 	size_t at = 0;
 	size_t n = 0;
@@ -338,21 +342,23 @@ static struct store *copied(struct store *s, const struct buf *more)
 
 	buf_init(&b, SIZE_MAX);
 	buf_init(&result, STORE_RESULT_MAX);
-	assert_int_equal(image_begin(s, &im), ST_OK);
-	assert_int_equal(store_apply(s, store_index(s) + 1, more->base, more->len, &result), ST_OK);
-	while (image_next(im, &b, &order[n]) == ST_OK)
+	assert_int_equal(snapshot_begin(s, &snap), ST_OK);
+	assert_int_equal(store_apply(s, store_index(s) + 1, command->base, command->len, &result),
+	                 ST_OK);
+	while (snapshot_next_chunk(snap, &b, &order[n]) == ST_OK)
 		n++;
-	m = *image_manifest(im);
-	image_end(im);
-	assert_int_equal(image_load(&m, STATE_VERSION_FIRST, &l), ST_OK);
+	m = *snapshot_manifest(snap);
+	snapshot_end(snap);
+	assert_int_equal(snapshot_load_begin(&m, STATE_VERSION_FIRST, &l), ST_OK);
 	for (i = 0; i < n; at += m.chunks[order[i]].len, i++)
 		assert_int_equal(
-		    image_load_chunk(l, order[i], b.base + at, m.chunks[order[i]].len, &fault),
+		    snapshot_load_chunk(l, order[i], b.base + at, m.chunks[order[i]].len, &fault),
 		    ST_OK);
-	assert_int_equal(image_load_finish(l, copy, &fault), ST_OK);
+	assert_int_equal(snapshot_load_finish(l, copy, &fault), ST_OK);
 	assert_true(store_digest(copy) == digest);
 	buf_reset(&result);
-	assert_int_equal(store_apply(copy, store_index(s), more->base, more->len, &result), ST_OK);
+	assert_int_equal(store_apply(copy, store_index(s), command->base, command->len, &result),
+	                 ST_OK);
 	buf_close(&result);
 	buf_close(&b);
 	return copy;
@@ -365,32 +371,32 @@ static void assert_same(const struct store *a, const struct store *b)
 	assert_true(store_digest(a) == store_digest(b) && store_bytes(a) == store_bytes(b));
 	for (i = 0; i < STORE_BUCKETS; i++) {
 		assert_true(store_bucket_digest(a, i) == store_bucket_digest(b, i));
-		assert_true(store_bucket_digest(a, i) == store_bucket_recount(a, i));
+		assert_true(store_bucket_digest(a, i) == store_bucket_recompute_digest(a, i));
 	}
 }
 
-static unsigned soup(uint64_t seed)
+static unsigned run_random_commands(uint64_t seed)
 {
-	struct store *s = founded();
+	struct store *s = new_store();
 	struct prng prng = {seed};
 	unsigned done = 0;
 	uint64_t i;
 
 	for (i = 1; i <= ROUNDS; i++) {
-		struct store_answer answer;
+		struct store_reply reply;
 		struct store *copy;
 		struct buf b;
 
 		buf_init(&b, COMMAND_MAX);
 		random_command(&prng, i, &b);
 		if (i % 100 == 0) {
-			copy = copied(s, &b);
+			copy = copy_via_snapshot(s, &b);
 			assert_same(s, copy);
 			store_free(s);
 			s = copy;
 		} else {
-			answer = apply(s, &b);
-			done += answer.result == RESULT_OK;
+			reply = apply(s, &b);
+			done += reply.result == RESULT_OK;
 		}
 		buf_close(&b);
 	}
@@ -398,7 +404,7 @@ static unsigned soup(uint64_t seed)
 	return done;
 }
 
-TEST(random_commands_of_all_kinds_survive_images)
+TEST(snapshots_preserve_state_under_random_commands)
 {
 	const char *env = getenv("SEED");
 	uint64_t seed = env != NULL ? strtoull(env, NULL, 10) : 1;
@@ -406,7 +412,7 @@ TEST(random_commands_of_all_kinds_survive_images)
 
 	for (i = 0; i < (env != NULL ? 1U : 6U); i++, seed++) {
 		print_message("# SEED=%llu\n", (unsigned long long)seed);
-		assert_true(soup(seed) > ROUNDS / 5);
+		assert_true(run_random_commands(seed) > ROUNDS / 5);
 	}
 }
 
@@ -414,12 +420,12 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(events_are_numbered_replayed_and_trimmed),
-	    cmocka_unit_test(an_append_that_keeps_few_makes_room_before_it_is_refused),
-	    cmocka_unit_test(a_stream_that_is_opened_anew_never_shows_its_numbers_again),
-	    cmocka_unit_test(a_stream_that_is_opened_anew_goes_on_behind_the_closed_one),
-	    cmocka_unit_test(what_somebody_wrote_is_content_and_where_it_stands_in_the_log_is_not),
+	    cmocka_unit_test(append_evicts_old_events_before_checking_limit),
+	    cmocka_unit_test(reopened_stream_never_reuses_event_numbers),
+	    cmocka_unit_test(reopened_stream_continues_numbering),
+	    cmocka_unit_test(content_hash_covers_data_but_not_log_position),
 	    cmocka_unit_test(the_limits_of_streams_have_names),
-	    cmocka_unit_test(random_commands_of_all_kinds_survive_images),
+	    cmocka_unit_test(snapshots_preserve_state_under_random_commands),
 	};
 
 	return RUN_TESTS(tests);

@@ -9,10 +9,10 @@
 #include "support/state.h"
 #include "testing.h"
 
-static const struct command_head no_head;
+static const struct command_header empty_header;
 static const struct session_attrs no_attrs;
 
-static struct session_id id_of(unsigned number)
+static struct session_id make_id(unsigned number)
 {
 	struct session_id id = {.bytes = {0}};
 
@@ -22,9 +22,9 @@ static struct session_id id_of(unsigned number)
 	return id;
 }
 
-static struct command_head head_of(uint64_t origin, uint64_t seq)
+static struct command_header make_header(uint64_t origin, uint64_t seq)
 {
-	struct command_head h = no_head;
+	struct command_header h = empty_header;
 
 	h.origin.id = origin;
 	h.origin.seq = seq;
@@ -32,10 +32,10 @@ static struct command_head head_of(uint64_t origin, uint64_t seq)
 	return h;
 }
 
-static struct store_answer apply(struct store *s, struct buf *command)
+static struct store_reply apply(struct store *s, struct buf *command)
 {
-	struct store_answer answer;
-	struct fault fault;
+	struct store_reply reply;
+	struct parse_error fault;
 	struct buf result;
 
 	assert_int_equal(buf_status(command), ST_OK);
@@ -43,17 +43,17 @@ static struct store_answer apply(struct store *s, struct buf *command)
 	(void)!command_check(command->base, command->len, &fault);
 	assert_int_equal(store_apply(s, store_index(s) + 1, command->base, command->len, &result),
 	                 ST_OK);
-	assert_int_equal(store_result_decode(result.base, result.len, &answer), ST_OK);
+	assert_int_equal(store_result_decode(result.base, result.len, &reply), ST_OK);
 	buf_close(&result);
 	buf_reset(command);
-	return answer;
+	return reply;
 }
 
-static struct store_answer create(struct store *s, const struct command_head *h, unsigned number,
-                                  size_t info_len)
+static struct store_reply create(struct store *s, const struct command_header *h, unsigned number,
+                                 size_t info_len)
 {
-	const struct session_id id = id_of(number);
-	struct store_answer answer;
+	const struct session_id id = make_id(number);
+	struct store_reply reply;
 	uint8_t *info = calloc(1, info_len + 1);
 	const struct session_attrs attrs = {.info = info, .info_len = info_len};
 	struct buf b;
@@ -61,17 +61,17 @@ static struct store_answer create(struct store *s, const struct command_head *h,
 	assert_non_null(info);
 	buf_init(&b, 1 << 20);
 	command_create(&b, h, &id, &attrs);
-	answer = apply(s, &b);
+	reply = apply(s, &b);
 	buf_close(&b);
 	free(info);
-	return answer;
+	return reply;
 }
 
-static struct store_answer put(struct store *s, const struct command_head *h, unsigned number,
-                               size_t key_len, size_t value_len, uint8_t fill)
+static struct store_reply put_key(struct store *s, const struct command_header *h, unsigned number,
+                                  size_t key_len, size_t value_len, uint8_t fill)
 {
-	const struct session_id id = id_of(number);
-	struct store_answer answer;
+	const struct session_id id = make_id(number);
+	struct store_reply reply;
 	uint8_t *bytes = malloc(key_len + value_len + 1);
 	const struct command_key key = {.bytes = bytes, .len = key_len};
 	struct buf b;
@@ -80,194 +80,196 @@ static struct store_answer put(struct store *s, const struct command_head *h, un
 	memset(bytes, fill, key_len + value_len + 1);
 	buf_init(&b, 1 << 20);
 	command_put(&b, h, &id, &key, bytes + key_len, value_len);
-	answer = apply(s, &b);
+	reply = apply(s, &b);
 	buf_close(&b);
 	free(bytes);
-	return answer;
+	return reply;
 }
 
-static struct store_answer drop(struct store *s, const struct command_head *h, unsigned number)
+static struct store_reply delete_session(struct store *s, const struct command_header *h,
+                                         unsigned number)
 {
-	const struct session_id id = id_of(number);
-	struct store_answer answer;
+	const struct session_id id = make_id(number);
+	struct store_reply reply;
 	struct buf b;
 
 	buf_init(&b, 1024);
 	command_delete(&b, h, &id);
-	answer = apply(s, &b);
+	reply = apply(s, &b);
 	buf_close(&b);
-	return answer;
+	return reply;
 }
 
-static struct store *fresh(void)
+static struct store *new_store(void)
 {
 	struct store *s;
 
-	assert_int_equal(state_new(&s), ST_OK);
+	assert_int_equal(test_store_new(&s), ST_OK);
 	return s;
 }
 
-TEST(a_session_lives_from_create_to_delete)
+TEST(session_exists_from_create_to_delete)
 {
-	struct command_head h = head_of(7, 1);
-	const struct session_id id = id_of(1);
+	struct command_header h = make_header(7, 1);
+	const struct session_id id = make_id(1);
 	struct session_view view;
-	struct store_answer answer;
-	struct store *s = fresh();
+	struct store_reply reply;
+	struct store *s = new_store();
 
-	answer = create(s, &h, 1, 10);
-	assert_int_equal(answer.result, RESULT_OK);
-	assert_true(answer.revision == 1 && answer.epoch == (uint64_t)1 << FENCE_BITS);
-	h = head_of(7, 2);
+	reply = create(s, &h, 1, 10);
+	assert_int_equal(reply.result, RESULT_OK);
+	assert_true(reply.revision == 1 && reply.epoch == (uint64_t)1 << EPOCH_POSITION_BITS);
+	h = make_header(7, 2);
 	assert_int_equal(create(s, &h, 1, 10).result, RESULT_EXISTS);
-	h = head_of(7, 3);
-	assert_int_equal(put(s, &h, 2, 1, 1, 'x').result, RESULT_NOT_FOUND);
-	h = head_of(7, 4);
-	answer = put(s, &h, 1, 3, 5, 'x');
-	assert_int_equal(answer.result, RESULT_OK);
-	assert_true(answer.revision == 4);
-	assert_int_equal(store_get(s, &id, &view), ST_OK);
+	h = make_header(7, 3);
+	assert_int_equal(put_key(s, &h, 2, 1, 1, 'x').result, RESULT_NOT_FOUND);
+	h = make_header(7, 4);
+	reply = put_key(s, &h, 1, 3, 5, 'x');
+	assert_int_equal(reply.result, RESULT_OK);
+	assert_true(reply.revision == 4);
+	assert_int_equal(store_get_session(s, &id, &view), ST_OK);
 	assert_true(view.active_ms == 1004);
 	assert_true(view.revision == 4 && view.n_keys == 1 && view.info_len == 10);
-	h = head_of(7, 5);
-	answer = drop(s, &h, 1);
-	assert_int_equal(answer.result, RESULT_OK);
-	assert_int_equal(store_get(s, &id, &view), ST_NOT_FOUND);
-	h = head_of(7, 6);
-	assert_int_equal(drop(s, &h, 1).result, RESULT_NOT_FOUND);
-	assert_int_equal(store_count(s), 0);
+	h = make_header(7, 5);
+	reply = delete_session(s, &h, 1);
+	assert_int_equal(reply.result, RESULT_OK);
+	assert_int_equal(store_get_session(s, &id, &view), ST_NOT_FOUND);
+	h = make_header(7, 6);
+	assert_int_equal(delete_session(s, &h, 1).result, RESULT_NOT_FOUND);
+	assert_int_equal(store_session_count(s), 0);
 	assert_int_equal(store_bytes(s), 0);
 	store_free(s);
 }
 
-TEST(a_command_that_its_node_sends_again_takes_effect_once)
+TEST(command_resent_by_node_takes_effect_once)
 {
-	struct command_head h = head_of(7, 1);
-	struct store_answer first;
-	struct store_answer second;
-	struct store *s = fresh();
+	struct command_header h = make_header(7, 1);
+	struct store_reply first;
+	struct store_reply second;
+	struct store *s = new_store();
 
 	(void)create(s, &h, 1, 0);
-	h = head_of(7, 2);
-	first = put(s, &h, 1, 1, 1, 'x');
-	h = head_of(7, 3);
-	(void)put(s, &h, 1, 1, 1, 'y');
-	h = head_of(7, 2);
-	second = put(s, &h, 1, 1, 1, 'x');
+	h = make_header(7, 2);
+	first = put_key(s, &h, 1, 1, 1, 'x');
+	h = make_header(7, 3);
+	(void)put_key(s, &h, 1, 1, 1, 'y');
+	h = make_header(7, 2);
+	second = put_key(s, &h, 1, 1, 1, 'x');
 	assert_true(first.revision == second.revision && second.result == RESULT_OK);
 	/* Failed results are cached too. */
-	h = head_of(7, 4);
-	assert_int_equal(put(s, &h, 5, 1, 1, 'x').result, RESULT_NOT_FOUND);
-	h = head_of(7, 5);
+	h = make_header(7, 4);
+	assert_int_equal(put_key(s, &h, 5, 1, 1, 'x').result, RESULT_NOT_FOUND);
+	h = make_header(7, 5);
 	(void)create(s, &h, 5, 0);
-	h = head_of(7, 4);
-	assert_int_equal(put(s, &h, 5, 1, 1, 'x').result, RESULT_NOT_FOUND);
+	h = make_header(7, 4);
+	assert_int_equal(put_key(s, &h, 5, 1, 1, 'x').result, RESULT_NOT_FOUND);
 	store_free(s);
 }
 
-TEST(a_forgotten_command_is_refused_not_repeated)
+TEST(command_evicted_from_dedup_table_is_rejected)
 {
-	struct command_head h;
-	struct store *s = fresh();
+	struct command_header h;
+	struct store *s = new_store();
 	uint64_t i;
 
-	for (i = 1; i <= RECENT_MAX + 10; i++) {
-		h = head_of(7, i);
-		(void)drop(s, &h, 1);
+	for (i = 1; i <= DEDUP_ENTRIES_MAX + 10; i++) {
+		h = make_header(7, i);
+		(void)delete_session(s, &h, 1);
 	}
-	h = head_of(7, 5);
+	h = make_header(7, 5);
 	assert_int_equal(create(s, &h, 1, 0).result, RESULT_STALE);
-	h = head_of(7, 11);
+	h = make_header(7, 11);
 	assert_int_equal(create(s, &h, 1, 0).result, RESULT_NOT_FOUND);
 	/* Sequence numbers are tracked separately for each node. */
-	h = head_of(8, 5);
+	h = make_header(8, 5);
 	assert_int_equal(create(s, &h, 1, 0).result, RESULT_OK);
 	store_free(s);
 }
 
-TEST(every_limit_has_its_own_result)
+TEST(each_limit_has_distinct_result)
 {
-	struct store *s = fresh();
-	struct command_head h;
+	struct store *s = new_store();
+	struct command_header h;
 	uint64_t seq = 0;
 	struct buf b;
 	unsigned i;
 
-	h = head_of(7, ++seq);
+	h = make_header(7, ++seq);
 	buf_init(&b, COMMAND_MAX);
 	command_limits(&b, &h, &(struct store_limits){.session_bytes = SESSION_BYTES_MIN});
 	assert_int_equal(apply(s, &b).result, RESULT_OK);
 	buf_close(&b);
-	h = head_of(7, ++seq);
+	h = make_header(7, ++seq);
 	assert_int_equal(create(s, &h, 1, SESSION_INFO_MAX + 1).result, RESULT_INFO_LIMIT);
-	h = head_of(7, ++seq);
+	h = make_header(7, ++seq);
 	assert_int_equal(create(s, &h, 1, SESSION_INFO_MAX).result, RESULT_OK);
-	h = head_of(7, ++seq);
-	assert_int_equal(put(s, &h, 1, 0, 1, 'k').result, RESULT_KEY_LIMIT);
-	h = head_of(7, ++seq);
-	assert_int_equal(put(s, &h, 1, SESSION_KEY_MAX + 1, 1, 'k').result, RESULT_KEY_LIMIT);
-	h = head_of(7, ++seq);
-	assert_int_equal(put(s, &h, 1, 1, TEXT_BYTES_MAX + 1, 'k').result, RESULT_VALUE_LIMIT);
-	for (i = 0; i < SESSION_BYTES_MIN / TEXT_BYTES_MAX - 1; i++) {
-		h = head_of(7, ++seq);
-		assert_int_equal(put(s, &h, 1, 1, TEXT_BYTES_MAX, (uint8_t)('a' + i)).result,
+	h = make_header(7, ++seq);
+	assert_int_equal(put_key(s, &h, 1, 0, 1, 'k').result, RESULT_KEY_LIMIT);
+	h = make_header(7, ++seq);
+	assert_int_equal(put_key(s, &h, 1, SESSION_KEY_MAX + 1, 1, 'k').result, RESULT_KEY_LIMIT);
+	h = make_header(7, ++seq);
+	assert_int_equal(put_key(s, &h, 1, 1, INLINE_VALUE_MAX + 1, 'k').result,
+	                 RESULT_VALUE_LIMIT);
+	for (i = 0; i < SESSION_BYTES_MIN / INLINE_VALUE_MAX - 1; i++) {
+		h = make_header(7, ++seq);
+		assert_int_equal(put_key(s, &h, 1, 1, INLINE_VALUE_MAX, (uint8_t)('a' + i)).result,
 		                 RESULT_OK);
 	}
-	h = head_of(7, ++seq);
-	assert_int_equal(put(s, &h, 1, 1, TEXT_BYTES_MAX, 'z').result, RESULT_SESSION_LIMIT);
+	h = make_header(7, ++seq);
+	assert_int_equal(put_key(s, &h, 1, 1, INLINE_VALUE_MAX, 'z').result, RESULT_SESSION_LIMIT);
 	/* Replacing a value with one of the same size does not grow the session. */
-	h = head_of(7, ++seq);
-	assert_int_equal(put(s, &h, 1, 1, TEXT_BYTES_MAX, 'a').result, RESULT_OK);
-	assert_int_equal(store_answered(s, RESULT_INFO_LIMIT), 1);
-	assert_int_equal(store_answered(s, RESULT_KEY_LIMIT), 2);
-	assert_int_equal(store_answered(s, RESULT_VALUE_LIMIT), 1);
-	assert_int_equal(store_answered(s, RESULT_SESSION_LIMIT), 1);
-	assert_int_equal(store_answered(s, RESULT_SESSIONS_LIMIT), 0);
+	h = make_header(7, ++seq);
+	assert_int_equal(put_key(s, &h, 1, 1, INLINE_VALUE_MAX, 'a').result, RESULT_OK);
+	assert_int_equal(store_result_count(s, RESULT_INFO_LIMIT), 1);
+	assert_int_equal(store_result_count(s, RESULT_KEY_LIMIT), 2);
+	assert_int_equal(store_result_count(s, RESULT_VALUE_LIMIT), 1);
+	assert_int_equal(store_result_count(s, RESULT_SESSION_LIMIT), 1);
+	assert_int_equal(store_result_count(s, RESULT_SESSIONS_LIMIT), 0);
 	/* A retry that receives its cached result is not counted again. */
-	h = head_of(7, seq - 1);
-	assert_int_equal(put(s, &h, 1, 1, TEXT_BYTES_MAX, 'z').result, RESULT_SESSION_LIMIT);
-	assert_int_equal(store_answered(s, RESULT_SESSION_LIMIT), 1);
+	h = make_header(7, seq - 1);
+	assert_int_equal(put_key(s, &h, 1, 1, INLINE_VALUE_MAX, 'z').result, RESULT_SESSION_LIMIT);
+	assert_int_equal(store_result_count(s, RESULT_SESSION_LIMIT), 1);
 	store_free(s);
 }
 
 TEST(malformed_and_unknown_commands_change_nothing)
 {
-	struct store_answer answer;
-	struct store *s = fresh();
+	struct store_reply reply;
+	struct store *s = new_store();
 	const uint8_t unknown[] = {9, 1, 0};
 	const uint8_t type[] = {1, 99, 0};
-	const uint8_t cut[] = {1, 1, 0};
+	const uint8_t truncated[] = {1, 1, 0};
 	struct buf b;
 
 	buf_init(&b, 64);
 	buf_bytes(&b, unknown, sizeof unknown);
-	answer = apply(s, &b);
-	assert_int_equal(answer.result, RESULT_UNSUPPORTED);
+	reply = apply(s, &b);
+	assert_int_equal(reply.result, RESULT_UNSUPPORTED);
 	buf_bytes(&b, type, sizeof type);
 	assert_int_equal(apply(s, &b).result, RESULT_UNSUPPORTED);
-	buf_bytes(&b, cut, sizeof cut);
+	buf_bytes(&b, truncated, sizeof truncated);
 	assert_int_equal(apply(s, &b).result, RESULT_MALFORMED);
-	assert_int_equal(store_count(s), 0);
+	assert_int_equal(store_session_count(s), 0);
 	buf_close(&b);
 	store_free(s);
 }
 
-TEST(ids_are_read_back_from_their_text)
+TEST(session_id_round_trips_through_text)
 {
-	struct session_id id = id_of(0xabcdef);
-	char text[SESSION_ID_TEXT];
-	struct session_id back;
+	struct session_id id = make_id(0xabcdef);
+	char text[SESSION_ID_STR_SIZE];
+	struct session_id parsed;
 
-	session_id_text(&id, text);
+	session_id_format(&id, text);
 	assert_string_equal(text, "efcdab00000000000000000000000000");
-	assert_int_equal(session_id_parse(text, 32, &back), ST_OK);
-	assert_memory_equal(&id, &back, sizeof id);
-	assert_int_equal(session_id_parse(text, 31, &back), ST_INVALID);
+	assert_int_equal(session_id_parse(text, 32, &parsed), ST_OK);
+	assert_memory_equal(&id, &parsed, sizeof id);
+	assert_int_equal(session_id_parse(text, 31, &parsed), ST_INVALID);
 	text[4] = 'g';
-	assert_int_equal(session_id_parse(text, 32, &back), ST_INVALID);
+	assert_int_equal(session_id_parse(text, 32, &parsed), ST_INVALID);
 }
 
-static void collect(void *arg, const struct session_view *view)
+static void assert_ascending(void *arg, const struct session_view *view)
 {
 	struct session_id *last = arg;
 
@@ -275,17 +277,17 @@ static void collect(void *arg, const struct session_view *view)
 	*last = view->id;
 }
 
-TEST(sessions_are_listed_in_order_of_their_ids)
+TEST(sessions_are_listed_in_id_order)
 {
-	struct command_head h = head_of(0, 0);
-	struct session_id last = id_of(0);
-	struct store *s = fresh();
+	struct command_header h = make_header(0, 0);
+	struct session_id last = make_id(0);
+	struct store *s = new_store();
 	struct prng prng = {3};
 	unsigned i;
 
 	for (i = 0; i < 500; i++)
 		(void)create(s, &h, 1 + (unsigned)(prng_next(&prng) % 100000), 0);
-	(void)store_page(s, NULL, SIZE_MAX, collect, &last);
+	(void)store_list_sessions(s, NULL, SIZE_MAX, assert_ascending, &last);
 	store_free(s);
 }
 
@@ -293,7 +295,7 @@ TEST(sessions_are_listed_in_order_of_their_ids)
 enum { MODEL_SESSIONS = 12, MODEL_KEYS = 5, MODEL_STEPS = 4000 };
 
 struct model {
-	bool there[MODEL_SESSIONS];
+	bool exists[MODEL_SESSIONS];
 	int value[MODEL_SESSIONS][MODEL_KEYS]; /* -1 if the key does not exist */
 };
 
@@ -303,7 +305,7 @@ static size_t model_count(const struct model *m)
 	unsigned i;
 
 	for (i = 0; i < MODEL_SESSIONS; i++)
-		n += m->there[i];
+		n += m->exists[i];
 	return n;
 }
 
@@ -312,30 +314,31 @@ static void assert_model(const struct store *s, const struct model *m)
 	unsigned i;
 	unsigned k;
 
-	assert_int_equal(store_count(s), model_count(m));
+	assert_int_equal(store_session_count(s), model_count(m));
 	for (i = 0; i < MODEL_SESSIONS; i++) {
-		const struct session_id id = id_of(i);
+		const struct session_id id = make_id(i);
 		struct session_view view;
 
-		assert_int_equal(store_get(s, &id, &view), m->there[i] ? ST_OK : ST_NOT_FOUND);
-		for (k = 0; m->there[i] && k < MODEL_KEYS; k++) {
+		assert_int_equal(store_get_session(s, &id, &view),
+		                 m->exists[i] ? ST_OK : ST_NOT_FOUND);
+		for (k = 0; m->exists[i] && k < MODEL_KEYS; k++) {
 			const uint8_t key = (uint8_t)('a' + k);
 			const uint8_t *value;
 			size_t len;
 
 			if (m->value[i][k] < 0) {
-				assert_int_equal(store_value(s, &id, &key, 1, &value, &len),
+				assert_int_equal(store_get_value(s, &id, &key, 1, &value, &len),
 				                 ST_NOT_FOUND);
 				continue;
 			}
-			assert_int_equal(store_value(s, &id, &key, 1, &value, &len), ST_OK);
+			assert_int_equal(store_get_value(s, &id, &key, 1, &value, &len), ST_OK);
 			assert_int_equal(len, (size_t)(1 + m->value[i][k] % 7));
 			assert_int_equal(value[0], (uint8_t)m->value[i][k]);
 		}
 	}
 }
 
-static void model_put(struct buf *b, const struct command_head *h, const struct session_id *id,
+static void model_put(struct buf *b, const struct command_header *h, const struct session_id *id,
                       unsigned k, int value)
 {
 	const uint8_t key = (uint8_t)('a' + k);
@@ -348,30 +351,30 @@ static void model_put(struct buf *b, const struct command_head *h, const struct 
 
 /* Encode a random command into b, apply it to the model and return the expected result. */
 static enum store_result model_step(struct model *m, struct prng *prng,
-                                    const struct command_head *h, struct buf *b)
+                                    const struct command_header *h, struct buf *b)
 {
 	unsigned i = (unsigned)prng_range(prng, 0, MODEL_SESSIONS - 1);
 	unsigned k = (unsigned)prng_range(prng, 0, MODEL_KEYS - 1);
 	int value = (int)prng_range(prng, 0, 250);
-	const struct session_id id = id_of(i);
-	bool there = m->there[i];
+	const struct session_id id = make_id(i);
+	bool exists = m->exists[i];
 
 	switch (prng_range(prng, 0, 5)) {
 	case 0:
 		command_create(b, h, &id, &no_attrs);
-		m->there[i] = true;
-		if (!there)
+		m->exists[i] = true;
+		if (!exists)
 			memset(m->value[i], 0xff, sizeof m->value[i]);
-		return there ? RESULT_EXISTS : RESULT_OK;
+		return exists ? RESULT_EXISTS : RESULT_OK;
 	case 1:
 		command_delete(b, h, &id);
-		m->there[i] = false;
-		return there ? RESULT_OK : RESULT_NOT_FOUND;
+		m->exists[i] = false;
+		return exists ? RESULT_OK : RESULT_NOT_FOUND;
 	default:
 		model_put(b, h, &id, k, value);
-		if (there)
+		if (exists)
 			m->value[i][k] = value;
-		return there ? RESULT_OK : RESULT_NOT_FOUND;
+		return exists ? RESULT_OK : RESULT_NOT_FOUND;
 	}
 }
 
@@ -379,15 +382,15 @@ static void model_run(uint64_t seed)
 {
 	struct prng prng = {seed};
 	struct model m = {{false}, {{0}}};
-	struct store *a = fresh();
-	struct store *b = fresh();
+	struct store *a = new_store();
+	struct store *b = new_store();
 	struct buf last;
 	unsigned i;
 
 	buf_init(&last, 1024);
 	for (i = 1; i <= MODEL_STEPS; i++) {
-		struct command_head h = head_of(1 + i % 3, i);
-		struct store_answer first;
+		struct command_header h = make_header(1 + i % 3, i);
+		struct store_reply first;
 		struct buf cmd;
 		enum store_result want;
 
@@ -408,7 +411,7 @@ static void model_run(uint64_t seed)
 		}
 		assert_true(store_digest(a) == store_digest(b));
 		if (i % 500 == 0) {
-			struct store *copy = state_copy(a);
+			struct store *copy = test_store_copy(a);
 
 			assert_model(a, &m);
 			store_free(b);
@@ -421,7 +424,7 @@ static void model_run(uint64_t seed)
 	store_free(b);
 }
 
-TEST(random_commands_agree_with_a_simple_model)
+TEST(random_commands_match_simple_model)
 {
 	const char *env = getenv("SEED");
 	uint64_t seed = env != NULL ? strtoull(env, NULL, 10) : 1;
@@ -433,22 +436,22 @@ TEST(random_commands_agree_with_a_simple_model)
 	}
 }
 
-TEST(undoing_every_change_gives_the_digest_back)
+TEST(undoing_all_changes_restores_digest)
 {
-	struct command_head h = head_of(0, 0);
-	struct store *s = fresh();
-	struct store *other = fresh();
+	struct command_header h = make_header(0, 0);
+	struct store *s = new_store();
+	struct store *other = new_store();
 	unsigned i;
 
 	for (i = 0; i < 50; i++) {
 		(void)create(s, &h, i, i);
-		(void)put(s, &h, i, 1 + i % 9, i, (uint8_t)i);
+		(void)put_key(s, &h, i, 1 + i % 9, i, (uint8_t)i);
 		(void)create(other, &h, 100 + i, i);
-		(void)put(other, &h, 100 + i, 3, i, 1);
+		(void)put_key(other, &h, 100 + i, 3, i, 1);
 	}
 	for (i = 0; i < 50; i++) {
-		(void)drop(s, &h, i);
-		(void)drop(other, &h, 100 + i);
+		(void)delete_session(s, &h, i);
+		(void)delete_session(other, &h, 100 + i);
 	}
 	assert_true(store_digest(s) == store_digest(other));
 	store_free(s);
@@ -458,15 +461,15 @@ TEST(undoing_every_change_gives_the_digest_back)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_session_lives_from_create_to_delete),
-	    cmocka_unit_test(a_command_that_its_node_sends_again_takes_effect_once),
-	    cmocka_unit_test(a_forgotten_command_is_refused_not_repeated),
-	    cmocka_unit_test(every_limit_has_its_own_result),
+	    cmocka_unit_test(session_exists_from_create_to_delete),
+	    cmocka_unit_test(command_resent_by_node_takes_effect_once),
+	    cmocka_unit_test(command_evicted_from_dedup_table_is_rejected),
+	    cmocka_unit_test(each_limit_has_distinct_result),
 	    cmocka_unit_test(malformed_and_unknown_commands_change_nothing),
-	    cmocka_unit_test(ids_are_read_back_from_their_text),
-	    cmocka_unit_test(sessions_are_listed_in_order_of_their_ids),
-	    cmocka_unit_test(random_commands_agree_with_a_simple_model),
-	    cmocka_unit_test(undoing_every_change_gives_the_digest_back),
+	    cmocka_unit_test(session_id_round_trips_through_text),
+	    cmocka_unit_test(sessions_are_listed_in_id_order),
+	    cmocka_unit_test(random_commands_match_simple_model),
+	    cmocka_unit_test(undoing_all_changes_restores_digest),
 	};
 
 	return RUN_TESTS(tests);

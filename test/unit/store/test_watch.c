@@ -7,125 +7,125 @@
 #include "store/snapshot.h"
 #include "testing.h"
 
-static const struct session_attrs plain;
+static const struct session_attrs default_attrs;
 
-struct seen {
+struct watcher {
 	struct watch watch;
-	unsigned told;
+	unsigned notifications;
 	/* if not NULL, the callback signals another change on this set */
-	struct watches *again;
+	struct watch_table *retrigger;
 };
 
-static void tell(struct watch *w)
+static void on_change(struct watch *w)
 {
-	struct seen *seen = CONTAINER_OF(w, struct seen, watch);
+	struct watcher *watcher = CONTAINER_OF(w, struct watcher, watch);
 
-	seen->told++;
-	if (seen->again != NULL)
-		watches_note(seen->again, &w->id);
+	watcher->notifications++;
+	if (watcher->retrigger != NULL)
+		watch_table_mark_changed(watcher->retrigger, &w->id);
 }
 
-static void watch(struct watches *w, struct seen *seen, unsigned session)
+static void add_watcher(struct watch_table *w, struct watcher *watcher, unsigned session)
 {
-	memset(seen, 0, sizeof *seen);
-	seen->watch.id = id_of(session);
-	seen->watch.tell = tell;
-	watches_add(w, &seen->watch);
+	memset(watcher, 0, sizeof *watcher);
+	watcher->watch.id = make_id(session);
+	watcher->watch.on_change = on_change;
+	watch_table_add(w, &watcher->watch);
 }
 
-static struct store *watched(struct watches **ret)
+static struct store *new_watched_store(struct watch_table **ret)
 {
-	struct store *s = founded();
+	struct store *s = new_store();
 
-	assert_int_equal(watches_new(ret), ST_OK);
+	assert_int_equal(watch_table_new(ret), ST_OK);
 	store_set_watches(s, *ret);
 	return s;
 }
 
-static void done(struct store *s, struct watches *w)
+static void teardown(struct store *s, struct watch_table *w)
 {
 	store_free(s);
-	watches_free(w);
+	watch_table_free(w);
 }
 
-static struct store_answer drop(struct store *s, unsigned session)
+static struct store_reply delete_session(struct store *s, unsigned session)
 {
-	const struct command_head head = head_at(1);
-	const struct session_id id = id_of(session);
+	const struct command_header header = header_at(1);
+	const struct session_id id = make_id(session);
 	struct buf b;
 
 	buf_init(&b, 1024);
-	command_delete(&b, &head, &id);
+	command_delete(&b, &header, &id);
 	return apply(s, &b);
 }
 
-TEST(each_change_is_told_once_a_turn_to_who_watches_it)
+TEST(watcher_is_notified_once_per_iteration)
 {
-	const struct command_key key = key_of("k");
-	struct watches *w;
-	struct store *s = watched(&w);
-	struct seen first;
-	struct seen second;
+	const struct command_key key = make_key("k");
+	struct watch_table *w;
+	struct store *s = new_watched_store(&w);
+	struct watcher first;
+	struct watcher second;
 
-	watch(w, &first, 1);
-	watch(w, &second, 2);
-	assert_int_equal(create(s, 1, &plain).result, RESULT_OK);
-	assert_int_equal(put(s, 1, &key).result, RESULT_OK);
-	assert_int_equal(first.told, 0); /* notification is deferred */
-	assert_true(watches_waiting(w));
-	watches_tell(w, 9);
-	assert_int_equal(first.told, 1);
-	assert_int_equal(second.told, 0);
-	assert_false(watches_waiting(w));
-	assert_int_equal(drop(s, 1).result, RESULT_OK);
-	watches_tell(w, 9);
-	assert_int_equal(first.told, 2);
-	watches_remove(w, &first.watch);
-	watches_remove(w, &first.watch);
-	assert_int_equal(create(s, 1, &plain).result, RESULT_OK);
-	watches_tell(w, 9);
-	assert_int_equal(first.told, 2);
-	watches_remove(w, &second.watch);
-	done(s, w);
+	add_watcher(w, &first, 1);
+	add_watcher(w, &second, 2);
+	assert_int_equal(create(s, 1, &default_attrs).result, RESULT_OK);
+	assert_int_equal(put_key(s, 1, &key).result, RESULT_OK);
+	assert_int_equal(first.notifications, 0); /* notification is deferred */
+	assert_true(watch_table_has_pending(w));
+	watch_table_dispatch(w, 9);
+	assert_int_equal(first.notifications, 1);
+	assert_int_equal(second.notifications, 0);
+	assert_false(watch_table_has_pending(w));
+	assert_int_equal(delete_session(s, 1).result, RESULT_OK);
+	watch_table_dispatch(w, 9);
+	assert_int_equal(first.notifications, 2);
+	watch_table_remove(w, &first.watch);
+	watch_table_remove(w, &first.watch);
+	assert_int_equal(create(s, 1, &default_attrs).result, RESULT_OK);
+	watch_table_dispatch(w, 9);
+	assert_int_equal(first.notifications, 2);
+	watch_table_remove(w, &second.watch);
+	teardown(s, w);
 }
 
-TEST(who_has_not_had_his_turn_is_told_later)
+TEST(notification_beyond_budget_stays_pending)
 {
-	struct watches *w;
-	struct store *s = watched(&w);
-	struct seen seen;
+	struct watch_table *w;
+	struct store *s = new_watched_store(&w);
+	struct watcher watcher;
 
-	watch(w, &seen, 1);
-	seen.again = w;
-	assert_int_equal(create(s, 1, &plain).result, RESULT_OK);
-	watches_tell(w, 1);
-	assert_int_equal(seen.told, 1);
-	assert_true(watches_waiting(w));
-	watches_remove(w, &seen.watch);
-	assert_false(watches_waiting(w));
-	done(s, w);
+	add_watcher(w, &watcher, 1);
+	watcher.retrigger = w;
+	assert_int_equal(create(s, 1, &default_attrs).result, RESULT_OK);
+	watch_table_dispatch(w, 1);
+	assert_int_equal(watcher.notifications, 1);
+	assert_true(watch_table_has_pending(w));
+	watch_table_remove(w, &watcher.watch);
+	assert_false(watch_table_has_pending(w));
+	teardown(s, w);
 }
 
-TEST(a_command_that_was_refused_is_no_change)
+TEST(rejected_command_does_not_notify)
 {
-	const struct command_key key = key_of("k");
-	struct watches *w;
-	struct store *s = watched(&w);
-	struct seen seen;
+	const struct command_key key = make_key("k");
+	struct watch_table *w;
+	struct store *s = new_watched_store(&w);
+	struct watcher watcher;
 
-	watch(w, &seen, 1);
-	assert_int_equal(put(s, 1, &key).result, RESULT_NOT_FOUND);
-	assert_false(watches_waiting(w));
-	watches_remove(w, &seen.watch);
-	done(s, w);
+	add_watcher(w, &watcher, 1);
+	assert_int_equal(put_key(s, 1, &key).result, RESULT_NOT_FOUND);
+	assert_false(watch_table_has_pending(w));
+	watch_table_remove(w, &watcher.watch);
+	teardown(s, w);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(each_change_is_told_once_a_turn_to_who_watches_it),
-	    cmocka_unit_test(who_has_not_had_his_turn_is_told_later),
-	    cmocka_unit_test(a_command_that_was_refused_is_no_change),
+	    cmocka_unit_test(watcher_is_notified_once_per_iteration),
+	    cmocka_unit_test(notification_beyond_budget_stays_pending),
+	    cmocka_unit_test(rejected_command_does_not_notify),
 	};
 
 	return RUN_TESTS(tests);

@@ -12,23 +12,23 @@
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
-struct reading {
-	struct servers *servers;
-	char why[SERVERS_WHY_MAX];
+struct loaded_config {
+	struct upstream_set *upstreams;
+	char error[UPSTREAM_REASON_MAX];
 	char log[2048];
 };
 
-static void on_log(void *arg, enum servers_weight weight, const char *text)
+static void on_log(void *arg, enum upstream_log_level level, const char *text)
 {
-	struct reading *r = arg;
+	struct loaded_config *r = arg;
 	const size_t len = strlen(r->log);
 
-	(void)snprintf(r->log + len, sizeof r->log - len, "%d %s\n", (int)weight, text);
+	(void)snprintf(r->log + len, sizeof r->log - len, "%d %s\n", (int)level, text);
 }
 
-static enum status read_text(struct reading *r, const char *text)
+static enum status load_config(struct loaded_config *r, const char *text)
 {
-	const struct servers_ops ops = {.arg = r, .log = on_log};
+	const struct upstream_set_ops ops = {.arg = r, .log = on_log};
 	char path[] = "/tmp/erlmcp-servers-XXXXXX";
 	const int fd = mkstemp(path);
 	enum status st;
@@ -37,20 +37,21 @@ static enum status read_text(struct reading *r, const char *text)
 	assert_true(fd >= 0);
 	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
 	(void)close(fd);
-	st = servers_open(path, &(struct servers_options){0}, &ops, &r->servers, r->why);
+	st = upstream_set_open(path, &(struct upstream_set_options){0}, &ops, &r->upstreams,
+	                       r->error);
 	(void)unlink(path);
 	/* Strip the file name from the start of the error message. */
-	if (strstr(r->why, path) != NULL)
-		memmove(r->why, r->why + strlen(path), strlen(r->why) - strlen(path) + 1);
+	if (strstr(r->error, path) != NULL)
+		memmove(r->error, r->error + strlen(path), strlen(r->error) - strlen(path) + 1);
 	return st;
 }
 
-static const struct server *first(const struct reading *r)
+static const struct upstream *first_upstream(const struct loaded_config *r)
 {
-	return CONTAINER_OF(r->servers->servers.next, struct server, link);
+	return CONTAINER_OF(r->upstreams->upstreams.next, struct upstream, link);
 }
 
-static bool has_variable(const struct server *s, const char *text)
+static bool has_env_var(const struct upstream *s, const char *text)
 {
 	for (size_t i = 0; s->env[i] != NULL; i++) {
 		if (strcmp(s->env[i], text) == 0)
@@ -59,78 +60,79 @@ static bool has_variable(const struct server *s, const char *text)
 	return false;
 }
 
-TEST(a_file_of_desktop_clients_is_taken_as_it_is)
+TEST(desktop_client_config_is_accepted_unmodified)
 {
-	const struct server *web;
-	struct reading r;
+	const struct upstream *web;
+	struct loaded_config r;
 
 	assert_int_equal(setenv("FOLDER", "/data", 1), 0);
 	assert_int_equal(setenv("ERLANG_COOKIE", "secret", 1), 0);
 	assert_int_equal(
-	    read_text(&r,
-	              "{\"mcpServers\": {\"my files\": {\"type\": \"stdio\", \"command\": "
-	              "\"npx\", \"args\": [\"-y\", \"${FOLDER}/a\", \"${NONE:-b}c\"], \"env\": "
-	              "{\"KEY\": \"<${env:FOLDER}>\"}, \"autoApprove\": [], \"timeout\": 600000},"
-	              "\"off\": {\"command\": \"x\", \"disabled\": true},"
-	              "\"web\": {\"type\": \"sse\", \"url\": \"http://${NONE:-a}/mcp\","
-	              "\"headers\": {\"X-Key\": \"${ERLANG_COOKIE}\"},"
-	              "\"oauth\": {\"clientId\": \"x\"}}}, \"theme\": \"dark\"}"),
+	    load_config(&r,
+	                "{\"mcpServers\": {\"my files\": {\"type\": \"stdio\", \"command\": "
+	                "\"npx\", \"args\": [\"-y\", \"${FOLDER}/a\", \"${NONE:-b}c\"], \"env\": "
+	                "{\"KEY\": \"<${env:FOLDER}>\"}, \"autoApprove\": [], \"timeout\": 600000},"
+	                "\"off\": {\"command\": \"x\", \"disabled\": true},"
+	                "\"web\": {\"type\": \"sse\", \"url\": \"http://${NONE:-a}/mcp\","
+	                "\"headers\": {\"X-Key\": \"${ERLANG_COOKIE}\"},"
+	                "\"oauth\": {\"clientId\": \"x\"}}}, \"theme\": \"dark\"}"),
 	    ST_OK);
-	assert_string_equal(first(&r)->argv[2], "/data/a");
-	assert_string_equal(first(&r)->argv[3], "bc");
-	assert_null(first(&r)->argv[4]);
-	assert_string_equal(first(&r)->prefix, "my_files_");
-	assert_int_equal(first(&r)->time_ms, 600000);
-	assert_true(has_variable(first(&r), "KEY=</data>"));
-	assert_false(has_variable(first(&r), "ERLANG_COOKIE=secret"));
-	web = CONTAINER_OF(first(&r)->link.next, struct server, link);
+	assert_string_equal(first_upstream(&r)->argv[2], "/data/a");
+	assert_string_equal(first_upstream(&r)->argv[3], "bc");
+	assert_null(first_upstream(&r)->argv[4]);
+	assert_string_equal(first_upstream(&r)->prefix, "my_files_");
+	assert_int_equal(first_upstream(&r)->timeout_ms, 600000);
+	assert_true(has_env_var(first_upstream(&r), "KEY=</data>"));
+	assert_false(has_env_var(first_upstream(&r), "ERLANG_COOKIE=secret"));
+	web = CONTAINER_OF(first_upstream(&r)->link.next, struct upstream, link);
 	assert_string_equal(web->url, "http://a/mcp");
-	assert_int_equal(web->kind, MCP_HTTP_EVENTS);
+	assert_int_equal(web->kind, MCP_HTTP_LEGACY_SSE);
 	assert_string_equal(credentials_config(web->credentials)->headers, "X-Key: secret\n");
-	assert_ptr_equal(web->link.next, &r.servers->servers);
+	assert_ptr_equal(web->link.next, &r.upstreams->upstreams);
 	assert_string_equal(
 	    r.log,
 	    "1 my files: ignoring unknown key \"autoApprove\"\n"
 	    "2 web: oauth is passed over: nobody can log in here, and for a token of its own it "
 	    "needs tokenUrl, clientId and clientSecret\n");
-	servers_free(r.servers);
+	upstream_set_free(r.upstreams);
 }
 
-TEST(a_file_of_an_editor_may_have_comments)
+TEST(editor_config_may_contain_comments)
 {
-	struct reading r;
+	struct loaded_config r;
 
 	assert_int_equal(
-	    read_text(&r, "\xef\xbb\xbf// mine\n{\"servers\": { /* , */\n\"a\": "
-	                  "{\"command\": \"a//\\\",}/*\", \"args\": [\"/*\", \"b\" // c\n,]"
-	                  ", }\n,},} /**/ //"),
+	    load_config(&r, "\xef\xbb\xbf// mine\n{\"servers\": { /* , */\n\"a\": "
+	                    "{\"command\": \"a//\\\",}/*\", \"args\": [\"/*\", \"b\" // c\n,]"
+	                    ", }\n,},} /**/ //"),
 	    ST_OK);
-	assert_string_equal(first(&r)->argv[0], "a//\",}/*");
-	assert_string_equal(first(&r)->argv[1], "/*");
-	assert_string_equal(first(&r)->argv[2], "b");
-	assert_null(first(&r)->argv[3]);
+	assert_string_equal(first_upstream(&r)->argv[0], "a//\",}/*");
+	assert_string_equal(first_upstream(&r)->argv[1], "/*");
+	assert_string_equal(first_upstream(&r)->argv[2], "b");
+	assert_null(first_upstream(&r)->argv[3]);
 	assert_string_equal(r.log, "");
-	servers_free(r.servers);
+	upstream_set_free(r.upstreams);
 }
 
-TEST(who_needs_a_variable_that_nobody_has_is_left_out)
+TEST(upstream_with_unset_variable_is_skipped)
 {
-	struct reading r;
+	struct loaded_config r;
 
-	assert_int_equal(read_text(&r, "{\"mcpServers\": {\"a\": {\"command\": \"${NOT_SET}\"},"
-	                               "\"b\": {\"command\": \"x\", \"args\": [\"${input:key}\"]},"
-	                               "\"c\": {\"command\": \"x\"}}}"),
+	assert_int_equal(load_config(&r,
+	                             "{\"mcpServers\": {\"a\": {\"command\": \"${NOT_SET}\"},"
+	                             "\"b\": {\"command\": \"x\", \"args\": [\"${input:key}\"]},"
+	                             "\"c\": {\"command\": \"x\"}}}"),
 	                 ST_OK);
-	assert_string_equal(first(&r)->name, "c");
-	assert_ptr_equal(first(&r)->link.next, &r.servers->servers);
+	assert_string_equal(first_upstream(&r)->name, "c");
+	assert_ptr_equal(first_upstream(&r)->link.next, &r.upstreams->upstreams);
 	assert_string_equal(
 	    r.log,
 	    "2 a: left out: this variable is not set where the node runs: NOT_SET\n"
 	    "2 b: left out: only ${NAME} and ${NAME:-instead} are known, not ${input:key}\n");
-	servers_free(r.servers);
+	upstream_set_free(r.upstreams);
 }
 
-TEST(mistakes_are_named)
+TEST(invalid_config_reports_specific_error)
 {
 	static const struct {
 		const char *text;
@@ -158,27 +160,27 @@ TEST(mistakes_are_named)
 	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"tools\": \"read_*\"}}}",
 	     ": a: \"tools\" must be an array of tool name patterns, such as [\"read_*\"]"},
 	};
-	struct reading r;
+	struct loaded_config r;
 
 	for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-		assert_int_equal(read_text(&r, wrong[i].text), ST_INVALID);
-		assert_memory_equal(r.why, wrong[i].why, strlen(wrong[i].why));
+		assert_int_equal(load_config(&r, wrong[i].text), ST_INVALID);
+		assert_memory_equal(r.error, wrong[i].why, strlen(wrong[i].why));
 	}
 }
 
-static bool fits(const char *patterns, const char *name)
+static bool matches(const char *patterns, const char *name)
 {
 	json_t *list = json_loads(patterns, 0, NULL);
-	const bool does = server_fits(list, name);
+	const bool matched = patterns_match(list, name);
 
 	json_decref(list);
-	return does;
+	return matched;
 }
 
 /* --- Assignment of processes to clients ------------------------------------------------------ */
 
 /* A shell script that implements an MCP server with one tool, which returns the server's PID. */
-static const char teller[] =
+static const char pid_server_script[] =
     "while read -r line; do\n"
     "  id=${line#*'\"id\":'}\n"
     "  case $line in\n"
@@ -191,18 +193,18 @@ static const char teller[] =
     "  echo '{\"jsonrpc\":\"2.0\",\"id\":'${id%%,*}',\"result\":{'\"$r\"'}}'\n"
     "done";
 
-struct world {
-	struct reading reading;
+struct fixture {
+	struct loaded_config config;
 	struct catalog *catalog;
 	uv_loop_t loop;
 	int64_t now_ms;
 	struct call call;
-	char said[512]; /* empty until the call completes */
+	char result[512]; /* empty until the call completes */
 };
 
-static int64_t world_now(void *arg)
+static int64_t fixture_now_us(void *arg)
 {
-	const struct world *w = arg;
+	const struct fixture *w = arg;
 
 	return w->now_ms * 1000;
 }
@@ -213,7 +215,7 @@ static void on_changed(void *arg, const char *list)
 	(void)list;
 }
 
-static void on_settle(void *arg, struct provider *p, const char *name, bool here)
+static void on_placement(void *arg, struct provider *p, const char *name, bool here)
 {
 	(void)arg;
 	(void)p;
@@ -221,36 +223,36 @@ static void on_settle(void *arg, struct provider *p, const char *name, bool here
 	(void)here;
 }
 
-static void on_told(void *arg, const char *name, json_t *lists)
+static void on_lists(void *arg, const char *name, json_t *lists)
 {
 	(void)arg;
 	(void)name;
 	(void)lists;
 }
 
-static void on_world_log(void *arg, enum servers_weight weight, const char *text)
+static void discard_log(void *arg, enum upstream_log_level level, const char *text)
 {
 	(void)arg;
-	(void)weight;
+	(void)level;
 	(void)text;
 }
 
 static void on_end(struct call *c, struct bytes_view result)
 {
-	struct world *w = CONTAINER_OF(c, struct world, call);
+	struct fixture *w = CONTAINER_OF(c, struct fixture, call);
 
-	assert_in_range(result.len, 1, sizeof w->said - 1);
-	memcpy(w->said, result.at, result.len);
+	assert_in_range(result.len, 1, sizeof w->result - 1);
+	memcpy(w->result, result.at, result.len);
 }
 
-static void begin_with_script(struct world *w, const char *script)
+static void setup_with_script(struct fixture *w, const char *script)
 {
-	const struct servers_ops ops = {.arg = w,
-	                                .log = on_world_log,
-	                                .changed = on_changed,
-	                                .settle = on_settle,
-	                                .told = on_told,
-	                                .now_us = world_now};
+	const struct upstream_set_ops ops = {.arg = w,
+	                                     .log = discard_log,
+	                                     .on_list_changed = on_changed,
+	                                     .poll_cluster = on_placement,
+	                                     .publish_lists = on_lists,
+	                                     .now_us = fixture_now_us};
 
 	json_t *file = json_pack("{s:{s:{s:s, s:[s, s], s:s, s:b}}}", "mcpServers", "s", "command",
 	                         "sh", "args", "-c", script, "prefix", "", "expand", false);
@@ -258,205 +260,209 @@ static void begin_with_script(struct world *w, const char *script)
 
 	memset(w, 0, sizeof *w);
 	w->now_ms = 1000;
-	assert_int_equal(read_text(&w->reading, text), ST_OK);
+	assert_int_equal(load_config(&w->config, text), ST_OK);
 	free(text);
 	json_decref(file);
 	assert_int_equal(catalog_new(&w->catalog), ST_OK);
 	assert_int_equal(uv_loop_init(&w->loop), 0);
-	servers_run_on(w->reading.servers, &w->loop, &ops, w->catalog);
-	servers_tick(w->reading.servers);
-	while (catalog_count(w->catalog, OFFER_TOOL) == 0)
+	upstream_set_start(w->config.upstreams, &w->loop, &ops, w->catalog);
+	upstream_set_tick(w->config.upstreams);
+	while (catalog_count(w->catalog, CATALOG_TOOL) == 0)
 		assert_int_not_equal(uv_run(&w->loop, UV_RUN_ONCE), 0);
 }
 
-static void begin(struct world *w)
+static void setup(struct fixture *w)
 {
-	begin_with_script(w, teller);
+	setup_with_script(w, pid_server_script);
 }
 
 /* Call the tool as the client whose ID starts with the bytes client and sub_id, and return the PID
  * of the process that served it. *ret_restarted is set to whether the result contains a restart
  * notice. */
-static long call(struct world *w, uint8_t client, uint8_t more, bool *ret_noted)
+static long call_tool(struct fixture *w, uint8_t client, uint8_t sub_id, bool *ret_restarted)
 {
-	static const struct call_ops ops = {.end = on_end};
-	const struct offer *offer = catalog_find(w->catalog, OFFER_TOOL, "t");
+	static const struct call_ops ops = {.complete = on_end};
+	const struct catalog_entry *entry = catalog_find(w->catalog, CATALOG_TOOL, "t");
 
-	memset(w->said, 0, sizeof w->said);
-	w->call = (struct call){
-	    .offer = offer, .method = "tools/call", .owner = {.id = {client, more}}, .ops = &ops};
-	offer->provider->begin(offer->provider, &w->call);
-	while (w->said[0] == '\0')
+	memset(w->result, 0, sizeof w->result);
+	w->call = (struct call){.entry = entry,
+	                        .method = "tools/call",
+	                        .affinity_key = {.id = {client, sub_id}},
+	                        .ops = &ops};
+	entry->provider->start(entry->provider, &w->call);
+	while (w->result[0] == '\0')
 		assert_int_not_equal(uv_run(&w->loop, UV_RUN_ONCE), 0);
-	*ret_noted = strstr(w->said, "began anew") != NULL;
-	return strtol(strstr(w->said, "\"text\":\"") + 8, NULL, 10);
+	*ret_restarted = strstr(w->result, "began anew") != NULL;
+	return strtol(strstr(w->result, "\"text\":\"") + 8, NULL, 10);
 }
 
-static void end(struct world *w)
+static void teardown(struct fixture *w)
 {
-	servers_close(w->reading.servers);
+	upstream_set_close(w->config.upstreams);
 	assert_int_equal(uv_run(&w->loop, UV_RUN_DEFAULT), 0);
 	assert_int_equal(uv_loop_close(&w->loop), 0);
 	catalog_free(w->catalog);
-	servers_free(w->reading.servers);
+	upstream_set_free(w->config.upstreams);
 }
 
 /* Detach a client from the first upstream, as when its session ends or moves to another node. */
-static void forget(const struct reading *r, const struct call_owner *c)
+static void detach_client(const struct loaded_config *r, const struct affinity_key *c)
 {
-	struct server *s = CONTAINER_OF(r->servers->servers.next, struct server, link);
+	struct upstream *s = CONTAINER_OF(r->upstreams->upstreams.next, struct upstream, link);
 
-	s->memory.leave(&s->provider, c);
+	s->affinity.detach(&s->provider, c);
 }
 
-TEST(each_client_has_a_process_until_he_leaves_it_alone)
+TEST(each_client_keeps_its_process_until_idle_timeout)
 {
-	const struct call_owner first_one = {.id = {1}};
-	struct world w;
-	bool noted;
+	const struct affinity_key first_one = {.id = {1}};
+	struct fixture w;
+	bool restarted;
 	long one;
 	long two;
 
-	begin(&w);
-	one = call(&w, 1, 0, &noted);
-	two = call(&w, 2, 0, &noted);
+	setup(&w);
+	one = call_tool(&w, 1, 0, &restarted);
+	two = call_tool(&w, 2, 0, &restarted);
 	assert_int_not_equal(one, two);
 	/* Once a process has responded to these calls, it has also responded to all of its startup
 	 * requests. */
-	assert_int_equal(call(&w, 1, 0, &noted), one);
-	assert_int_equal(call(&w, 2, 0, &noted), two);
-	w.now_ms += SERVER_IDLE_MS - 1;
-	servers_tick(w.reading.servers);
-	assert_int_equal(call(&w, 2, 0, &noted), two);
+	assert_int_equal(call_tool(&w, 1, 0, &restarted), one);
+	assert_int_equal(call_tool(&w, 2, 0, &restarted), two);
+	w.now_ms += UPSTREAM_IDLE_MS - 1;
+	upstream_set_tick(w.config.upstreams);
+	assert_int_equal(call_tool(&w, 2, 0, &restarted), two);
 	w.now_ms++;
-	servers_tick(w.reading.servers);
-	assert_int_equal(call(&w, 2, 0, &noted), two);
-	assert_false(noted);
-	assert_int_not_equal(call(&w, 1, 0, &noted), one);
-	assert_true(noted);
-	(void)call(&w, 1, 0, &noted);
-	assert_false(noted); /* the restart is reported only once */
+	upstream_set_tick(w.config.upstreams);
+	assert_int_equal(call_tool(&w, 2, 0, &restarted), two);
+	assert_false(restarted);
+	assert_int_not_equal(call_tool(&w, 1, 0, &restarted), one);
+	assert_true(restarted);
+	(void)call_tool(&w, 1, 0, &restarted);
+	assert_false(restarted); /* the restart is reported only once */
 	/* After its session ends, a client gets a new process without a restart notice. */
-	one = call(&w, 1, 0, &noted);
-	forget(&w.reading, &first_one);
-	assert_int_not_equal(call(&w, 1, 0, &noted), one);
-	assert_false(noted);
-	end(&w);
+	one = call_tool(&w, 1, 0, &restarted);
+	detach_client(&w.config, &first_one);
+	assert_int_not_equal(call_tool(&w, 1, 0, &restarted), one);
+	assert_false(restarted);
+	teardown(&w);
 }
 
-static int n_processes(const struct world *w)
+static int n_processes(const struct fixture *w)
 {
-	const struct server *s = first(&w->reading);
+	const struct upstream *s = first_upstream(&w->config);
 	int n = 0;
 
 	for (struct queue *q = s->instances.next; q != &s->instances; q = q->next)
-		n += instance_runs(CONTAINER_OF(q, struct instance, link));
+		n += instance_is_running(CONTAINER_OF(q, struct instance, link));
 	return n;
 }
 
-/* The clock is frozen, so a call that had to wait for servers_tick() would never return. */
+/* The clock is frozen, so a call that had to wait for upstream_set_tick() would never return. */
 TEST(requested_responses_are_not_throttled)
 {
 	char script[1024];
-	struct world w;
-	bool noted;
+	struct fixture w;
+	bool restarted;
 
 	/* Each response is padded to 100 kB and comes with a log line. */
 	(void)snprintf(script, sizeof script, "%s\n%s",
-	               "echo() { printf 'log\\n' >&2; printf '%100000s\\n' \"$1\"; }", teller);
-	begin_with_script(&w, script);
+	               "echo() { printf 'log\\n' >&2; printf '%100000s\\n' \"$1\"; }",
+	               pid_server_script);
+	setup_with_script(&w, script);
 	for (int i = 0; i < 300; i++)
-		assert_true(call(&w, 1, 0, &noted) > 0);
-	end(&w);
+		assert_true(call_tool(&w, 1, 0, &restarted) > 0);
+	teardown(&w);
 }
 
 TEST(unsolicited_responses_are_throttled_until_the_next_tick)
 {
 	const struct instance *r;
 	char script[1024];
-	struct world w;
-	bool noted;
+	struct fixture w;
+	bool restarted;
 
 	/* The response to the first call is repeated forever. */
 	(void)snprintf(
 	    script, sizeof script, "%s\n%s",
-	    "echo() { case $1 in *content*) yes \"$1\" ;; esac; printf '%s\\n' \"$1\"; }", teller);
-	begin_with_script(&w, script);
-	(void)call(&w, 1, 0, &noted);
-	r = CONTAINER_OF(first(&w.reading)->instances.prev, struct instance, link);
+	    "echo() { case $1 in *content*) yes \"$1\" ;; esac; printf '%s\\n' \"$1\"; }",
+	    pid_server_script);
+	setup_with_script(&w, script);
+	(void)call_tool(&w, 1, 0, &restarted);
+	r = CONTAINER_OF(first_upstream(&w.config)->instances.prev, struct instance, link);
 	for (int tick = 0; tick < 3; tick++) {
 		size_t charged;
 
-		while (r->said <= r->may_say)
+		while (r->output_bytes <= r->output_budget)
 			assert_int_not_equal(uv_run(&w.loop, UV_RUN_ONCE), 0);
-		charged = r->said;
+		charged = r->output_bytes;
 		for (int i = 0; i < 1000; i++)
 			(void)uv_run(&w.loop, UV_RUN_NOWAIT);
-		assert_int_equal(r->said, charged);
-		assert_int_equal(r->may_say, SERVER_SAID_MAX >> tick);
-		servers_tick(w.reading.servers);
+		assert_int_equal(r->output_bytes, charged);
+		assert_int_equal(r->output_budget, UPSTREAM_OUTPUT_BUDGET_MAX >> tick);
+		upstream_set_tick(w.config.upstreams);
 	}
-	end(&w);
+	teardown(&w);
 }
 
-TEST(there_are_not_more_processes_than_may_be)
+TEST(process_limit_evicts_least_recently_used)
 {
-	struct world w;
-	bool noted;
+	struct fixture w;
+	bool restarted;
 	long one;
 
-	begin(&w);
-	one = call(&w, 1, 0, &noted);
-	for (int i = 1; i < SERVER_INSTANCES_MAX; i++)
-		(void)call(&w, 2, (uint8_t)i, &noted);
-	assert_int_equal(call(&w, 1, 0, &noted), one);
-	assert_int_equal(n_processes(&w), SERVER_INSTANCES_MAX);
-	(void)call(&w, 3, 0, &noted); /* evicts the least recently used process */
-	assert_int_equal(n_processes(&w), SERVER_INSTANCES_MAX);
-	assert_int_equal(call(&w, 1, 0, &noted), one);
-	assert_false(noted);
-	(void)call(&w, 2, 1, &noted);
-	assert_true(noted); /* the evicted client gets a restart notice */
-	end(&w);
+	setup(&w);
+	one = call_tool(&w, 1, 0, &restarted);
+	for (int i = 1; i < UPSTREAM_PROCESSES_MAX; i++)
+		(void)call_tool(&w, 2, (uint8_t)i, &restarted);
+	assert_int_equal(call_tool(&w, 1, 0, &restarted), one);
+	assert_int_equal(n_processes(&w), UPSTREAM_PROCESSES_MAX);
+	(void)call_tool(&w, 3, 0, &restarted); /* evicts the least recently used process */
+	assert_int_equal(n_processes(&w), UPSTREAM_PROCESSES_MAX);
+	assert_int_equal(call_tool(&w, 1, 0, &restarted), one);
+	assert_false(restarted);
+	(void)call_tool(&w, 2, 1, &restarted);
+	assert_true(restarted); /* the evicted client gets a restart notice */
+	teardown(&w);
 }
 
-TEST(patterns_allow_and_take_back)
+TEST(patterns_include_and_exclude_names)
 {
-	assert_false(fits("[]", "any"));
-	assert_true(fits("[\"read_*\", \"list\"]", "list"));
-	assert_true(fits("[\"read_*\", \"list\"]", "read_file"));
-	assert_false(fits("[\"read_*\", \"list\"]", "write_file"));
-	assert_true(fits("[\"!write_*\"]", "read_file"));
-	assert_false(fits("[\"!write_*\"]", "write_file"));
-	assert_false(fits("[\"*\", \"!write_*\"]", "write_file"));
-	assert_false(fits("[\"!write_*\", \"*\"]", "write_file"));
+	assert_false(matches("[]", "any"));
+	assert_true(matches("[\"read_*\", \"list\"]", "list"));
+	assert_true(matches("[\"read_*\", \"list\"]", "read_file"));
+	assert_false(matches("[\"read_*\", \"list\"]", "write_file"));
+	assert_true(matches("[\"!write_*\"]", "read_file"));
+	assert_false(matches("[\"!write_*\"]", "write_file"));
+	assert_false(matches("[\"*\", \"!write_*\"]", "write_file"));
+	assert_false(matches("[\"!write_*\", \"*\"]", "write_file"));
 }
 
-TEST(who_fails_again_and_again_is_tried_less_and_less)
+TEST(repeated_failures_back_off_exponentially)
 {
-	static const int64_t pauses_ms[] = {0, 1000, 2000, 4000, 8000, 16000, 32000, 60000, 60000};
-	struct retry r = {0};
+	static const int64_t delays_ms[] = {0, 1000, 2000, 4000, 8000, 16000, 32000, 60000, 60000};
+	struct upstream_backoff r = {0};
 
-	for (size_t i = 0; i < sizeof pauses_ms / sizeof pauses_ms[0]; i++) {
-		retry_failed(&r, 5000, "why");
-		assert_int_equal(r.again_ms, 5000 + pauses_ms[i]);
+	for (size_t i = 0; i < sizeof delays_ms / sizeof delays_ms[0]; i++) {
+		upstream_backoff_record_failure(&r, 5000, "why");
+		assert_int_equal(r.retry_at_ms, 5000 + delays_ms[i]);
 	}
-	assert_string_equal(r.why, "why");
+	assert_string_equal(r.reason, "why");
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_file_of_desktop_clients_is_taken_as_it_is),
-	    cmocka_unit_test(a_file_of_an_editor_may_have_comments),
-	    cmocka_unit_test(who_needs_a_variable_that_nobody_has_is_left_out),
-	    cmocka_unit_test(mistakes_are_named),
-	    cmocka_unit_test(each_client_has_a_process_until_he_leaves_it_alone),
+	    cmocka_unit_test(desktop_client_config_is_accepted_unmodified),
+	    cmocka_unit_test(editor_config_may_contain_comments),
+	    cmocka_unit_test(upstream_with_unset_variable_is_skipped),
+	    cmocka_unit_test(invalid_config_reports_specific_error),
+	    cmocka_unit_test(each_client_keeps_its_process_until_idle_timeout),
 	    cmocka_unit_test(requested_responses_are_not_throttled),
 	    cmocka_unit_test(unsolicited_responses_are_throttled_until_the_next_tick),
-	    cmocka_unit_test(there_are_not_more_processes_than_may_be),
-	    cmocka_unit_test(patterns_allow_and_take_back),
-	    cmocka_unit_test(who_fails_again_and_again_is_tried_less_and_less),
+	    cmocka_unit_test(process_limit_evicts_least_recently_used),
+	    cmocka_unit_test(patterns_include_and_exclude_names),
+	    cmocka_unit_test(repeated_failures_back_off_exponentially),
 	};
 
 	(void)signal(SIGPIPE, SIG_IGN);

@@ -14,50 +14,52 @@
 #include "os/lockfile.h"
 
 enum {
-	COOKIE_SHORT = 16,        /* 16 random letters provide 75 bits of entropy */
-	SYNCS = 16,               /* enough samples to catch a slow sync */
+	COOKIE_MIN_SAFE_LEN = 16, /* 16 random letters provide 75 bits of entropy */
+	SYNC_SAMPLES = 16,        /* enough samples to catch a slow sync */
 	SYNC_BYTES = 4096,        /* comparable to a small Raft log entry */
 	SPACE_FAILURE_MIB = 64,   /* too little for snapshots and the log's reserved space */
 	SPACE_WARNING_MIB = 1024, /* several times the growth of a busy log between snapshots */
 	MIB = 1024 * 1024,
 };
 
-void doctor_configuration(struct doctor *d)
+void doctor_check_config(struct doctor *d)
 {
-	const struct config *c = &d->c->config;
+	const struct config *c = &d->cli->config;
 	char warning[512];
 
 	for (size_t i = 0; i < c->n_diagnostics; i++) {
 		const struct config_diagnostic *x = &c->diagnostics[i];
 
 		if (x->severity != DIAGNOSTIC_NOTE)
-			doctor_say(
+			doctor_report(
 			    d, x->severity == DIAGNOSTIC_ERROR ? DOCTOR_FAILURE : DOCTOR_WARNING,
 			    "`erlmcp config` shows each value and where it comes from", "%s",
 			    x->text);
 	}
-	if (c->values.alone)
-		doctor_say(d, DOCTOR_WARNING,
-		           "set ERLMCP_SEED_NODES to the names of all members, on each of them",
-		           "a cluster of its own, without fault tolerance");
+	if (c->values.standalone)
+		doctor_report(d, DOCTOR_WARNING,
+		              "set ERLMCP_SEED_NODES to the names of all members, on each of them",
+		              "a cluster of its own, without fault tolerance");
 	if (config_quorum_warning(&c->values, warning, sizeof warning))
-		doctor_say(d, DOCTOR_WARNING,
-		           "set it to the number of members on every node (RB-008, False Positive)",
-		           "%s", warning);
+		doctor_report(
+		    d, DOCTOR_WARNING,
+		    "set it to the number of members on every node (RB-008, False Positive)", "%s",
+		    warning);
 	if (c->n_errors == 0)
-		doctor_say(d, DOCTOR_OK, NULL, "%s, %zu expected member%s, ERLMCP_QUORUM_SIZE %u",
-		           c->values.node_name, c->values.n_expected,
-		           c->values.n_expected == 1 ? "" : "s", c->values.quorum_size);
+		doctor_report(d, DOCTOR_OK, NULL,
+		              "%s, %zu expected member%s, ERLMCP_QUORUM_SIZE %u",
+		              c->values.node_name, c->values.n_expected,
+		              c->values.n_expected == 1 ? "" : "s", c->values.quorum_size);
 }
 
-const char *doctor_refuser(const struct doctor *d, const char *why)
+const char *doctor_find_rejected_peer(const struct doctor *d, const char *reason)
 {
 	const json_t *m;
 	size_t i;
 
-	json_array_foreach (json_object_get(d->told, "votes"), i, m) {
-		if (strcmp(page_text(m, "refused"), why) == 0)
-			return page_text(m, "name");
+	json_array_foreach (json_object_get(d->status, "votes"), i, m) {
+		if (strcmp(json_get_str(m, "refused"), reason) == 0)
+			return json_get_str(m, "name");
 	}
 	return NULL;
 }
@@ -65,63 +67,65 @@ const char *doctor_refuser(const struct doctor *d, const char *why)
 /* Report a cookie mismatch seen by the running node, whose cookie may differ from this shell's. */
 static void check_node_cookie(struct doctor *d)
 {
-	const char *refuser = doctor_refuser(d, "wrong_cookie");
+	const char *peer = doctor_find_rejected_peer(d, "wrong_cookie");
 
-	if (refuser != NULL)
-		doctor_say(
+	if (peer != NULL)
+		doctor_report(
 		    d, DOCTOR_FAILURE,
 		    "the node that is alone with its cookie needs the others', and a restart "
 		    "(RB-001, A node is refused)",
-		    "the running node and %s have different ones, and refuse each other", refuser);
+		    "the running node and %s have different ones, and refuse each other", peer);
 }
 
-void doctor_cookie(struct doctor *d)
+void doctor_check_cookie(struct doctor *d)
 {
-	const char *cookie = d->c->config.values.cookie;
+	const char *cookie = d->cli->config.values.cookie;
 	const size_t len = strlen(cookie);
 
 	check_node_cookie(d);
 	if (len == 0)
-		doctor_say(d, DOCTOR_FAILURE,
-		           "set ERLANG_COOKIE, the same on all members, or write it to "
-		           "~/.erlang.cookie (mode 0400)",
-		           "there is none");
-	else if (len < COOKIE_SHORT)
-		doctor_say(d, DOCTOR_WARNING,
-		           "who has it has everything: take at least 20 random letters, the same "
-		           "on all members",
-		           "it has only %zu characters", len);
+		doctor_report(d, DOCTOR_FAILURE,
+		              "set ERLANG_COOKIE, the same on all members, or write it to "
+		              "~/.erlang.cookie (mode 0400)",
+		              "there is none");
+	else if (len < COOKIE_MIN_SAFE_LEN)
+		doctor_report(
+		    d, DOCTOR_WARNING,
+		    "who has it has everything: take at least 20 random letters, the same "
+		    "on all members",
+		    "it has only %zu characters", len);
 	else
-		doctor_say(d, DOCTOR_OK, NULL, "%zu characters", len);
+		doctor_report(d, DOCTOR_OK, NULL, "%zu characters", len);
 }
 
 /* --- Permissions --------------------------------------------------------------------- */
 
-static void check_directory(struct doctor *d, const char *what, const char *path)
+static void check_directory(struct doctor *d, const char *kind, const char *path)
 {
-	const bool is_data = strcmp(what, "data") == 0;
+	const bool is_data = strcmp(kind, "data") == 0;
 	struct stat st;
 
 	if (stat(path, &st) != 0 && errno == ENOENT) {
-		doctor_say(d, DOCTOR_OK, NULL,
-		           d->up ? "the %s directory %s is not there, and not needed by this node"
-		                 : "the %s directory %s will be made at the first start",
-		           what, path);
+		doctor_report(d, DOCTOR_OK, NULL,
+		              d->node_up
+		                  ? "the %s directory %s is not there, and not needed by this node"
+		                  : "the %s directory %s will be made at the first start",
+		              kind, path);
 	} else if (access(path, R_OK | W_OK | X_OK) != 0 && errno == EROFS && !is_data) {
-		doctor_say(d, DOCTOR_OK, NULL,
-		           "%s is read-only: a node in the foreground logs to standard output",
-		           path);
+		doctor_report(d, DOCTOR_OK, NULL,
+		              "%s is read-only: a node in the foreground logs to standard output",
+		              path);
 	} else if (access(path, R_OK | W_OK | X_OK) != 0) {
-		doctor_say(d, DOCTOR_FAILURE,
-		           "run this as the node's user, or give the directory to it (chown)",
-		           "the %s directory %s: %s", what, path, strerror(errno));
+		doctor_report(d, DOCTOR_FAILURE,
+		              "run this as the node's user, or give the directory to it (chown)",
+		              "the %s directory %s: %s", kind, path, strerror(errno));
 	} else if (is_data && (st.st_mode & 0007) != 0) {
-		doctor_say(d, DOCTOR_WARNING,
-		           "chmod o-rwx it: the sessions of all clients are in it",
-		           "the %s directory %s is open to every user (mode %04o)", what, path,
-		           (unsigned)st.st_mode & 07777);
+		doctor_report(d, DOCTOR_WARNING,
+		              "chmod o-rwx it: the sessions of all clients are in it",
+		              "the %s directory %s is open to every user (mode %04o)", kind, path,
+		              (unsigned)st.st_mode & 07777);
 	} else {
-		doctor_say(d, DOCTOR_OK, NULL, "the %s directory %s can be written", what, path);
+		doctor_report(d, DOCTOR_OK, NULL, "the %s directory %s can be written", kind, path);
 	}
 }
 
@@ -135,16 +139,16 @@ static void check_cookie_file(struct doctor *d)
 		return;
 	(void)snprintf(path, sizeof path, "%s/.erlang.cookie", home);
 	if (stat(path, &st) == 0 && (st.st_mode & 0077) != 0)
-		doctor_say(d, DOCTOR_WARNING, "chmod 0400 it",
-		           "%s can be read by others (mode %04o)", path,
-		           (unsigned)st.st_mode & 07777);
+		doctor_report(d, DOCTOR_WARNING, "chmod 0400 it",
+		              "%s can be read by others (mode %04o)", path,
+		              (unsigned)st.st_mode & 07777);
 }
 
-void doctor_permissions(struct doctor *d)
+void doctor_check_permissions(struct doctor *d)
 {
-	check_directory(d, "data", d->c->config.values.data_dir);
-	if (d->c->config.values.log_dir[0] != '\0')
-		check_directory(d, "log", d->c->config.values.log_dir);
+	check_directory(d, "data", d->cli->config.values.data_dir);
+	if (d->cli->config.values.log_dir[0] != '\0')
+		check_directory(d, "log", d->cli->config.values.log_dir);
 	check_cookie_file(d);
 }
 
@@ -170,7 +174,7 @@ static double slowest_sync_ms(const char *dir)
 	fd = mkostemp(path, O_CLOEXEC);
 	if (fd < 0)
 		return -1;
-	for (int i = 0; i < SYNCS && worst >= 0; i++) {
+	for (int i = 0; i < SYNC_SAMPLES && worst >= 0; i++) {
 		const double begin = now_ms();
 
 		if (write(fd, page, sizeof page) != (ssize_t)sizeof page || fdatasync(fd) != 0)
@@ -196,61 +200,62 @@ static void check_space(struct doctor *d, const char *dir)
 		level = DOCTOR_FAILURE;
 	else if (mib < SPACE_WARNING_MIB)
 		level = DOCTOR_WARNING;
-	doctor_say(d, level,
-	           level == DOCTOR_OK
-	               ? NULL
-	               : "make room: without it writes are refused (they begin again "
-	                 "by themselves)",
-	           "%lld MiB of %lld MiB are free in %s", mib,
-	           (long long)(disk.f_blocks * disk.f_frsize / MIB), dir);
+	doctor_report(d, level,
+	              level == DOCTOR_OK
+	                  ? NULL
+	                  : "make room: without it writes are refused (they begin again "
+	                    "by themselves)",
+	              "%lld MiB of %lld MiB are free in %s", mib,
+	              (long long)(disk.f_blocks * disk.f_frsize / MIB), dir);
 	if (disk.f_files > 0 && disk.f_favail < 1000)
-		doctor_say(d, DOCTOR_WARNING, "remove small files, or make the file system anew",
-		           "only %llu files can be made in %s", (unsigned long long)disk.f_favail,
-		           dir);
+		doctor_report(d, DOCTOR_WARNING, "remove small files, or make the file system anew",
+		              "only %llu files can be made in %s",
+		              (unsigned long long)disk.f_favail, dir);
 }
 
 static void check_sync(struct doctor *d, const char *dir)
 {
-	const double limit_ms = d->c->config.values.election_ms;
+	const double limit_ms = d->cli->config.values.election_ms;
 	const double worst = slowest_sync_ms(dir);
 	const char *remedy = "the log needs a disk of its own, or a faster one; longer election "
 	                     "timeouts help against false alarms";
 
 	if (worst < 0)
-		doctor_say(d, DOCTOR_FAILURE, "repair the disk, or free space",
-		           "cannot write to %s: %s", dir, strerror(errno));
+		doctor_report(d, DOCTOR_FAILURE, "repair the disk, or free space",
+		              "cannot write to %s: %s", dir, strerror(errno));
 	else if (worst >= limit_ms)
-		doctor_say(d, DOCTOR_FAILURE, remedy,
-		           "the slowest of %d durable writes took %.1f ms: longer than an election "
-		           "timeout (%.0f ms)",
-		           SYNCS, worst, limit_ms);
+		doctor_report(
+		    d, DOCTOR_FAILURE, remedy,
+		    "the slowest of %d durable writes took %.1f ms: longer than an election "
+		    "timeout (%.0f ms)",
+		    SYNC_SAMPLES, worst, limit_ms);
 	else
-		doctor_say(
+		doctor_report(
 		    d, worst * 4 >= limit_ms ? DOCTOR_WARNING : DOCTOR_OK,
 		    worst * 4 >= limit_ms ? remedy : NULL,
 		    "the slowest of %d durable writes took %.1f ms (election timeout: %.0f ms)",
-		    SYNCS, worst, limit_ms);
+		    SYNC_SAMPLES, worst, limit_ms);
 }
 
 /* If the data directory does not exist yet, its closest existing ancestor is checked. */
-void doctor_disk(struct doctor *d)
+void doctor_check_disk(struct doctor *d)
 {
 	char dir[CLI_PATH_MAX];
 	char *slash;
 
-	(void)snprintf(dir, sizeof dir, "%s", d->c->config.values.data_dir);
+	(void)snprintf(dir, sizeof dir, "%s", d->cli->config.values.data_dir);
 	while (access(dir, F_OK) != 0 && (slash = strrchr(dir, '/')) != NULL && slash != dir)
 		*slash = '\0';
 	check_space(d, dir);
 	if (access(dir, W_OK) == 0)
 		check_sync(d, dir);
-	if (d->up && page_truth(json_object_get(d->told, "disk"), "short"))
-		doctor_say(
+	if (d->node_up && json_get_bool(json_object_get(d->status, "disk"), "short"))
+		doctor_report(
 		    d, DOCTOR_FAILURE, "make room where the data directory is",
 		    "this node has no space in reserve, and may be unable to store what comes");
-	if (d->up && page_truth(json_object_get(d->told, "disk"), "full"))
-		doctor_say(d, DOCTOR_FAILURE, "make room on the members whose disks are full",
-		           "this leader refuses writes: a majority has no space in reserve");
+	if (d->node_up && json_get_bool(json_object_get(d->status, "disk"), "full"))
+		doctor_report(d, DOCTOR_FAILURE, "make room on the members whose disks are full",
+		              "this leader refuses writes: a majority has no space in reserve");
 }
 
 /* --- Node ------------------------------------------------------------------------------------ */
@@ -260,7 +265,7 @@ static int process_state(long pid)
 {
 	char path[64];
 	char text[512];
-	const char *behind;
+	const char *comm_end;
 	size_t n;
 	FILE *f;
 
@@ -271,50 +276,51 @@ static int process_state(long pid)
 	n = fread(text, 1, sizeof text - 1, f);
 	(void)fclose(f);
 	text[n] = '\0';
-	behind = strrchr(text, ')');
-	return behind == NULL || strlen(behind) < 3 ? 0 : behind[2];
+	comm_end = strrchr(text, ')');
+	return comm_end == NULL || strlen(comm_end) < 3 ? 0 : comm_end[2];
 }
 
 /* Report a node whose process exists but does not respond. */
-static void say_silent(struct doctor *d, long pid)
+static void report_unresponsive(struct doctor *d, long pid)
 {
 	const int state = process_state(pid);
-	const char *node = d->c->config.values.node_name;
+	const char *node = d->cli->config.values.node_name;
 
 	if (state == 'T')
-		doctor_say(d, DOCTOR_FAILURE, "`kill -CONT` lets it go on, and it catches up",
-		           "%s (process %ld) was stopped by a signal", node, pid);
+		doctor_report(d, DOCTOR_FAILURE, "`kill -CONT` lets it go on, and it catches up",
+		              "%s (process %ld) was stopped by a signal", node, pid);
 	else if (state == 'D')
-		doctor_say(d, DOCTOR_FAILURE, DOCTOR_HANGS_REMEDY,
-		           "%s (process %ld) waits for its disk", node, pid);
+		doctor_report(d, DOCTOR_FAILURE, DOCTOR_DISK_STALL_REMEDY,
+		              "%s (process %ld) waits for its disk", node, pid);
 	else
-		doctor_say(d, DOCTOR_FAILURE, "look at its log; `erlmcp restart` when it stays so",
-		           "%s (process %ld) does not answer", node, pid);
+		doctor_report(d, DOCTOR_FAILURE,
+		              "look at its log; `erlmcp restart` when it stays so",
+		              "%s (process %ld) does not answer", node, pid);
 }
 
-void doctor_node(struct doctor *d)
+void doctor_check_node(struct doctor *d)
 {
-	const struct node_config *v = &d->c->config.values;
-	const char *state = page_text(d->told, "state");
+	const struct node_config *v = &d->cli->config.values;
+	const char *state = json_get_str(d->status, "state");
 	const bool serves = strcmp(state, "serving") == 0 || strcmp(state, "degraded") == 0;
 	char age[32];
 	pid_t pid = 0;
 
-	if (d->up) {
-		const json_t *rule = json_object_get(d->told, "rule");
+	if (d->node_up) {
+		const json_t *rule = json_object_get(d->status, "rule");
 
-		doctor_say(d,
-		           strcmp(state, "serving") == 0 ? DOCTOR_OK
-		           : serves                      ? DOCTOR_WARNING
-		                                         : DOCTOR_FAILURE,
-		           strcmp(state, "serving") == 0 ? NULL : page_text(rule, "remedy"),
-		           "%s has been %s for %s: %s", v->node_name, state,
-		           page_span(d->told, "state_age_ms", age, sizeof age),
-		           page_text(d->told, "why"));
+		doctor_report(d,
+		              strcmp(state, "serving") == 0 ? DOCTOR_OK
+		              : serves                      ? DOCTOR_WARNING
+		                                            : DOCTOR_FAILURE,
+		              strcmp(state, "serving") == 0 ? NULL : json_get_str(rule, "remedy"),
+		              "%s has been %s for %s: %s", v->node_name, state,
+		              format_duration_field(d->status, "state_age_ms", age, sizeof age),
+		              json_get_str(d->status, "why"));
 	} else if (lockfile_holder(v->data_dir, &pid) == ST_OK) {
-		say_silent(d, (long)pid);
+		report_unresponsive(d, (long)pid);
 	} else {
-		doctor_say(
+		doctor_report(
 		    d, DOCTOR_WARNING,
 		    "`erlmcp start`, or `docker start` its container; `erlmcp-admin timeline` "
 		    "tells why it stopped. If its process is there: its data directory was "
@@ -323,35 +329,36 @@ void doctor_node(struct doctor *d)
 	}
 }
 
-void doctor_alarms(struct doctor *d)
+void doctor_check_alarms(struct doctor *d)
 {
-	const json_t *alarms = json_object_get(d->told, "alarms");
+	const json_t *alarms = json_object_get(d->status, "alarms");
 	const json_t *alarm;
 	size_t i;
 
 	json_array_foreach (alarms, i, alarm)
-		doctor_say(d, DOCTOR_FAILURE, "RB-001 has a line for it", "%s",
-		           page_text(alarm, "text"));
+		doctor_report(d, DOCTOR_FAILURE, "RB-001 has a line for it", "%s",
+		              json_get_str(alarm, "text"));
 	if (json_array_size(alarms) == 0)
-		doctor_say(d, DOCTOR_OK, NULL, "%s",
-		           d->up ? "none stands at this node" : "this node does not run");
+		doctor_report(d, DOCTOR_OK, NULL, "%s",
+		              d->node_up ? "none stands at this node" : "this node does not run");
 }
 
-void doctor_limits(struct doctor *d)
+void doctor_check_limits(struct doctor *d)
 {
-	const json_t *http = json_object_get(d->told, "http");
-	const long long places = page_integer(http, "places");
-	const long long wanted = page_integer(http, "wanted");
+	const json_t *http = json_object_get(d->status, "http");
+	const long long max_conns = json_get_int(http, "places");
+	const long long configured = json_get_int(http, "wanted");
 
-	if (places > 0 && places < wanted)
-		doctor_say(d, DOCTOR_WARNING,
-		           "let it open 65536 (LimitNOFILE, ulimit -Hn), and restart it",
-		           "the node may open only %lld files: it has %lld places for HTTP clients "
-		           "instead of %lld",
-		           page_integer(http, "files"), places, wanted);
-	else if (d->up)
-		doctor_say(d, DOCTOR_OK, NULL, "the node may open %lld files",
-		           page_integer(http, "files"));
+	if (max_conns > 0 && max_conns < configured)
+		doctor_report(
+		    d, DOCTOR_WARNING,
+		    "let it open 65536 (LimitNOFILE, ulimit -Hn), and restart it",
+		    "the node may open only %lld files: it has %lld places for HTTP clients "
+		    "instead of %lld",
+		    json_get_int(http, "files"), max_conns, configured);
+	else if (d->node_up)
+		doctor_report(d, DOCTOR_OK, NULL, "the node may open %lld files",
+		              json_get_int(http, "files"));
 	else
-		doctor_say(d, DOCTOR_OK, NULL, "this node does not run");
+		doctor_report(d, DOCTOR_OK, NULL, "this node does not run");
 }

@@ -10,80 +10,82 @@
 #include "cli/cli.h"
 #include "cmd/admin/doctor/doctor.h"
 
-struct tool;
+struct dist_client;
 
 /* State of one `erlmcp-admin doctor` run. Each child process works on its own copy. */
 struct doctor {
-	struct cli *c;
-	const char *check;   /* name of the running check */
-	const char *subject; /* name of the node being checked, or "" */
-	json_t *findings;    /* the running check's {check, level, text, remedy} objects; owned */
-	json_t *all;         /* findings collected from all checks; owned */
-	bool json;           /* print one JSON document at the end instead of text */
-	int counts[3];       /* number of findings per severity level */
-	int worst;           /* highest severity so far (DOCTOR_*) */
-	bool up;             /* the local node responds */
-	json_t *told;        /* the local node's `explain` output, or NULL if it is down; owned */
-	struct tool *tool;   /* client for querying peers, or NULL if it could not be opened */
-	unsigned here;       /* voters that responded, including the local node */
+	struct cli *cli;
+	const char *check;       /* name of the running check */
+	const char *target_node; /* name of the node being checked, or "" */
+	json_t *findings;     /* the running check's {check, level, text, remedy} objects; owned */
+	json_t *all_findings; /* findings collected from all checks; owned */
+	bool json;            /* print one JSON document at the end instead of text */
+	int counts[3];        /* number of findings per severity level */
+	int worst_level;      /* highest severity so far (DOCTOR_*) */
+	bool node_up;         /* the local node responds */
+	json_t *status;       /* the local node's `explain` output, or NULL if it is down; owned */
+	struct dist_client
+	    *client; /* client for querying peers, or NULL if it could not be opened */
+	unsigned reachable_voters; /* voters that responded, including the local node */
 };
 
 /* Add a printf-style finding for the running check. level is DOCTOR_OK, DOCTOR_WARNING or
  * DOCTOR_FAILURE. remedy is the suggested fix, or NULL if no action is needed. */
-void doctor_say(struct doctor *d, int level, const char *remedy, const char *fmt, ...) PRINTF(4, 5);
+void doctor_report(struct doctor *d, int level, const char *remedy, const char *fmt, ...)
+    PRINTF(4, 5);
 
 /* Return the name of the first voter whose connection with the local node was rejected, by either
  * side, for the given reason (such as "wrong_cookie"), or NULL if there is none. The name is
  * borrowed from d. */
-const char *doctor_refuser(const struct doctor *d, const char *why);
+const char *doctor_find_rejected_peer(const struct doctor *d, const char *reason);
 
 /* The finding and suggested fix that are reported when a check times out. */
-struct doctor_late {
+struct doctor_timeout_finding {
 	const char *text;
 	const char *remedy;
 };
-#define DOCTOR_HANGS "the file system of the data directory does not answer"
-#define DOCTOR_HANGS_REMEDY                                                                   \
+#define DOCTOR_DISK_STALL "the file system of the data directory does not answer"
+#define DOCTOR_DISK_STALL_REMEDY                                                              \
 	"look at its mount and its server, and into the log of the system (dmesg); the node " \
 	"catches up by itself when the disk answers"
 
 /* Report the configuration's errors and warnings as findings in d. */
-void doctor_configuration(struct doctor *d);
+void doctor_check_config(struct doctor *d);
 
 /* Check that the Erlang cookie is set and long enough, and that no peer has a different one. */
-void doctor_cookie(struct doctor *d);
+void doctor_check_cookie(struct doctor *d);
 
 /* Check the permissions of the data directory, the log directory and the cookie file. */
-void doctor_permissions(struct doctor *d);
+void doctor_check_permissions(struct doctor *d);
 
 /* Check free space, free inodes and fdatasync() latency on the data directory's file system. */
-void doctor_disk(struct doctor *d);
+void doctor_check_disk(struct doctor *d);
 
 /* Report the local node's cluster state or, if it does not respond, the state of its process. */
-void doctor_node(struct doctor *d);
+void doctor_check_node(struct doctor *d);
 
 /* Report each active alarm of the local node as a failure. Alarms are only known while the node is
  * running. */
-void doctor_alarms(struct doctor *d);
+void doctor_check_alarms(struct doctor *d);
 
 /* Check that the node's open file limit allows the configured number of HTTP connections. */
-void doctor_limits(struct doctor *d);
+void doctor_check_limits(struct doctor *d);
 
 /* Check that the host name of d->target_node resolves, and warn if the lookup is slow. */
-void doctor_names(struct doctor *d);
+void doctor_check_dns(struct doctor *d);
 
 /* If the node is not running, check that its distribution and client ports are free. */
-void doctor_ports(struct doctor *d);
+void doctor_check_ports(struct doctor *d);
 
 /* Check that the local Erlang port mapper (EPMD) responds, and that the node is registered with it
  * if it is running. */
-void doctor_epmd(struct doctor *d);
+void doctor_check_epmd(struct doctor *d);
 
 /* Check the connectivity, version and clock offset of the peer d->target_node. Sets
  * d->reachable_voters to 1 if it is a voter and responds. */
-void doctor_peers(struct doctor *d);
+void doctor_check_peer(struct doctor *d);
 /* Check that enough voters responded to form a quorum. Must run after all peer checks have
  * finished. */
-void doctor_quorum(struct doctor *d);
+void doctor_check_quorum(struct doctor *d);
 
 #endif

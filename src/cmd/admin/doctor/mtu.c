@@ -15,45 +15,46 @@
 
 /* Common MTUs, largest first. They include those of PPPoE, VXLAN, WireGuard and nested tunnels over
  * Ethernet, and the IPv6 minimum. */
-static const unsigned sizes[] = {9000, 1500, 1492, 1480, 1450, 1440, 1420,
-                                 1400, 1380, 1350, 1300, 1280, 1200, 576};
+static const unsigned probe_sizes[] = {9000, 1500, 1492, 1480, 1450, 1440, 1420,
+                                       1400, 1380, 1350, 1300, 1280, 1200, 576};
 
 enum {
-	SIZES = sizeof sizes / sizeof sizes[0],
+	N_PROBES = sizeof probe_sizes / sizeof probe_sizes[0],
 	PACKET_MAX = 9000,
-	CONNECT_MS = 300,
-	ARRIVE_MS = 300, /* allows for a few retransmissions */
-	LOOK_MS = 20,
-	TCP_HEADER = 20,
-	TIMESTAMPS = 12,
+	CONNECT_TIMEOUT_MS = 300,
+	ACK_TIMEOUT_MS = 300, /* allows for a few retransmissions */
+	POLL_INTERVAL_MS = 20,
+	TCP_HEADER_LEN = 20,
+	TCP_TIMESTAMPS_LEN = 12,
 };
 
-static unsigned headers(int fd, int family)
+static unsigned header_len(int fd, int family)
 {
 	struct tcp_info info = {0};
 	socklen_t len = sizeof info;
 	const unsigned ip = family == AF_INET6 ? 40 : 20;
 
 	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0)
-		return ip + TCP_HEADER;
-	return ip + TCP_HEADER + ((info.tcpi_options & TCPI_OPT_TIMESTAMPS) != 0 ? TIMESTAMPS : 0);
+		return ip + TCP_HEADER_LEN;
+	return ip + TCP_HEADER_LEN +
+	       ((info.tcpi_options & TCPI_OPT_TIMESTAMPS) != 0 ? TCP_TIMESTAMPS_LEN : 0);
 }
 
-static int connect_soon(const struct addrinfo *at)
+static int connect_nonblocking(const struct addrinfo *addr)
 {
-	const int fd = socket(at->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	const int fd = socket(addr->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	const int yes = 1;
 
 	if (fd < 0)
 		return -1;
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
-	(void)connect(fd, at->ai_addr, at->ai_addrlen);
+	(void)connect(fd, addr->ai_addr, addr->ai_addrlen);
 	return fd;
 }
 
 /* Send a probe: zeros after a length prefix so large that the receiver never sees a complete
  * message. */
-static void send_packet(int fd, unsigned bytes)
+static void send_probe(int fd, unsigned bytes)
 {
 	static const char content[PACKET_MAX] = {'\xff', '\xff'};
 
@@ -61,12 +62,12 @@ static void send_packet(int fd, unsigned bytes)
 }
 
 /* Return true if the probe was acknowledged or the peer responded in any way. */
-static bool has_arrived(int fd)
+static bool probe_arrived(int fd)
 {
 	struct pollfd p = {.fd = fd, .events = POLLIN};
-	int left = 0;
+	int unacked = 0;
 
-	return poll(&p, 1, 0) == 1 || (ioctl(fd, SIOCOUTQ, &left) == 0 && left == 0);
+	return poll(&p, 1, 0) == 1 || (ioctl(fd, SIOCOUTQ, &unacked) == 0 && unacked == 0);
 }
 
 static void pause_ms(long ms)
@@ -77,32 +78,32 @@ static void pause_ms(long ms)
 }
 
 /* Find the name of the interface that has the socket's local address. */
-static void name_device(int fd, char ret[64])
+static void find_interface(int fd, char ret[64])
 {
-	struct sockaddr_storage own = {0};
-	socklen_t len = sizeof own;
+	struct sockaddr_storage local = {0};
+	socklen_t len = sizeof local;
 	struct ifaddrs *all = NULL;
 
 	ret[0] = '\0';
-	if (getsockname(fd, (struct sockaddr *)&own, &len) != 0 || getifaddrs(&all) != 0)
+	if (getsockname(fd, (struct sockaddr *)&local, &len) != 0 || getifaddrs(&all) != 0)
 		return;
 	for (const struct ifaddrs *i = all; i != NULL; i = i->ifa_next) {
 		const struct sockaddr_in *a = (const struct sockaddr_in *)(const void *)i->ifa_addr;
-		const struct sockaddr_in *b = (const struct sockaddr_in *)(const void *)&own;
+		const struct sockaddr_in *b = (const struct sockaddr_in *)(const void *)&local;
 		const struct sockaddr_in6 *a6 = (const struct sockaddr_in6 *)(const void *)a;
-		const struct sockaddr_in6 *b6 = (const struct sockaddr_in6 *)(const void *)&own;
+		const struct sockaddr_in6 *b6 = (const struct sockaddr_in6 *)(const void *)&local;
 
-		if (a == NULL || a->sin_family != own.ss_family)
+		if (a == NULL || a->sin_family != local.ss_family)
 			continue;
-		if (own.ss_family == AF_INET ? a->sin_addr.s_addr == b->sin_addr.s_addr
-		                             : memcmp(&a6->sin6_addr, &b6->sin6_addr, 16) == 0)
+		if (local.ss_family == AF_INET ? a->sin_addr.s_addr == b->sin_addr.s_addr
+		                               : memcmp(&a6->sin6_addr, &b6->sin6_addr, 16) == 0)
 			(void)snprintf(ret, 64, "%s", i->ifa_name);
 	}
 	freeifaddrs(all);
 }
 
 /* Return the kernel's path MTU estimate for the socket, or 0 if it is unknown. */
-static unsigned own_size(int fd, int family)
+static unsigned socket_mtu(int fd, int family)
 {
 	int mtu = 0;
 	socklen_t len = sizeof mtu;
@@ -114,16 +115,16 @@ static unsigned own_size(int fd, int family)
 	return mtu > 0 ? (unsigned)mtu : 0;
 }
 
-static bool await_all(const struct pollfd *fds, bool (*is_so)(int fd), long ms)
+static bool await_all(const struct pollfd *fds, bool (*predicate)(int fd), long ms)
 {
 	size_t n = 0;
 
-	for (long waited = 0; n < SIZES && waited < ms; waited += LOOK_MS) {
-		pause_ms(LOOK_MS);
-		for (n = 0; n < SIZES && is_so(fds[n].fd); n++)
+	for (long waited = 0; n < N_PROBES && waited < ms; waited += POLL_INTERVAL_MS) {
+		pause_ms(POLL_INTERVAL_MS);
+		for (n = 0; n < N_PROBES && predicate(fds[n].fd); n++)
 			;
 	}
-	return n == SIZES;
+	return n == N_PROBES;
 }
 
 static bool is_connected(int fd)
@@ -133,28 +134,28 @@ static bool is_connected(int fd)
 	return poll(&p, 1, 0) == 1;
 }
 
-void doctor_size(const struct addrinfo *at, struct passing *ret)
+void mtu_probe(const struct addrinfo *addr, struct mtu_probe_result *ret)
 {
-	struct pollfd fds[SIZES];
+	struct pollfd fds[N_PROBES];
 
 	memset(ret, 0, sizeof *ret);
-	for (size_t i = 0; i < SIZES; i++)
-		fds[i].fd = connect_soon(at);
-	if (await_all(fds, is_connected, CONNECT_MS)) {
-		ret->own = own_size(fds[0].fd, at->ai_family);
-		name_device(fds[0].fd, ret->device);
-		for (size_t i = 0; i < SIZES; i++) {
-			if (sizes[i] <= ret->own)
-				send_packet(fds[i].fd,
-				            sizes[i] - headers(fds[i].fd, at->ai_family));
+	for (size_t i = 0; i < N_PROBES; i++)
+		fds[i].fd = connect_nonblocking(addr);
+	if (await_all(fds, is_connected, CONNECT_TIMEOUT_MS)) {
+		ret->local_mtu = socket_mtu(fds[0].fd, addr->ai_family);
+		find_interface(fds[0].fd, ret->device);
+		for (size_t i = 0; i < N_PROBES; i++) {
+			if (probe_sizes[i] <= ret->local_mtu)
+				send_probe(fds[i].fd,
+				           probe_sizes[i] - header_len(fds[i].fd, addr->ai_family));
 		}
-		(void)await_all(fds, has_arrived, ARRIVE_MS);
-		for (size_t i = 0; i < SIZES && ret->most == 0; i++) {
-			if (sizes[i] <= ret->own && has_arrived(fds[i].fd))
-				ret->most = sizes[i];
+		(void)await_all(fds, probe_arrived, ACK_TIMEOUT_MS);
+		for (size_t i = 0; i < N_PROBES && ret->path_mtu == 0; i++) {
+			if (probe_sizes[i] <= ret->local_mtu && probe_arrived(fds[i].fd))
+				ret->path_mtu = probe_sizes[i];
 		}
 	}
-	for (size_t i = 0; i < SIZES; i++) {
+	for (size_t i = 0; i < N_PROBES; i++) {
 		if (fds[i].fd >= 0)
 			(void)close(fds[i].fd);
 	}

@@ -6,52 +6,53 @@
 
 /* Return true if e clears the raised alarm. A clear event carries only a prefix of the alarm's
  * message. */
-static bool is_end_of(const struct incident_event *e, const struct incident_event *raised)
+static bool clears_alarm(const struct incident_event *e, const struct incident_event *raised)
 {
-	const char *subject = incident_text_of(e, "why");
+	const char *subject = incident_event_str(e, "why");
 
-	return incident_is(e, "alarm") && incident_int_of(e, "up") == 0 &&
-	       strcmp(incident_text_of(e, "peer"), incident_text_of(raised, "peer")) == 0 &&
-	       strncmp(incident_text_of(raised, "why"), subject, strlen(subject)) == 0;
+	return incident_event_is(e, "alarm") && incident_event_int(e, "up") == 0 &&
+	       strcmp(incident_event_str(e, "peer"), incident_event_str(raised, "peer")) == 0 &&
+	       strncmp(incident_event_str(raised, "why"), subject, strlen(subject)) == 0;
 }
 
 /* Determine how long an alarm was active from the later events of the process that raised it. */
-static struct incident_alarm follow(const struct incident *s, const struct incident_event *raised)
+static struct incident_alarm trace_alarm(const struct incident *s,
+                                         const struct incident_event *raised)
 {
 	struct incident_alarm a = {
-	    .why = incident_text_of(raised, "why"),
+	    .message = incident_event_str(raised, "why"),
 	    .nodes = 1U << raised->node,
-	    .times = 1,
+	    .count = 1,
 	    .from_us = raised->at_us,
 	};
 
 	for (const struct incident_event *e = raised; e < s->events + s->n_events; e++) {
 		if (e->node != raised->node)
 			continue;
-		if (incident_is(e, "start"))
+		if (incident_event_is(e, "start"))
 			return a;
 		a.to_us = e->at_us;
-		a.over = is_end_of(e, raised);
-		if (a.over)
+		a.cleared = clears_alarm(e, raised);
+		if (a.cleared)
 			return a;
 	}
 	if (s->nodes[raised->node].source == INCIDENT_LIVE)
-		a.to_us = INCIDENT_STANDS;
+		a.to_us = INCIDENT_STILL_ACTIVE;
 	return a;
 }
 
-static void merge(struct incident_alarm *known, const struct incident_alarm *later)
+static void merge_alarm(struct incident_alarm *known, const struct incident_alarm *later)
 {
 	known->nodes |= later->nodes;
-	known->times += later->from_us > known->to_us;
+	known->count += later->from_us > known->to_us;
 	if (later->to_us < known->to_us)
 		return;
 	known->to_us = later->to_us;
-	known->over = later->over;
+	known->cleared = later->cleared;
 }
 
 /* Drop the alarm that ended earliest. */
-static void make_room(struct incident_alarms *all)
+static void evict_oldest(struct incident_alarms *all)
 {
 	size_t first = 0;
 
@@ -61,33 +62,33 @@ static void make_room(struct incident_alarms *all)
 	}
 	all->n--;
 	memmove(&all->list[first], &all->list[first + 1], (all->n - first) * sizeof all->list[0]);
-	all->more = true;
+	all->truncated = true;
 }
 
-static void add(struct incident_alarms *all, const struct incident_alarm *a)
+static void add_alarm(struct incident_alarms *all, const struct incident_alarm *a)
 {
 	for (size_t i = 0; i < all->n; i++) {
-		if (strcmp(all->list[i].why, a->why) == 0) {
-			merge(&all->list[i], a);
+		if (strcmp(all->list[i].message, a->message) == 0) {
+			merge_alarm(&all->list[i], a);
 			return;
 		}
 	}
 	if (all->n == INCIDENT_ALARMS_MAX)
-		make_room(all);
+		evict_oldest(all);
 	all->list[all->n++] = *a;
 }
 
-void incident_alarms(const struct incident *s, struct incident_alarms *ret)
+void incident_collect_alarms(const struct incident *s, struct incident_alarms *ret)
 {
 	*ret = (struct incident_alarms){0};
 	for (size_t i = 0; i < s->n_events; i++) {
 		const struct incident_event *e = &s->events[i];
 		struct incident_alarm a;
 
-		if (!incident_is(e, "alarm") || incident_int_of(e, "up") == 0)
+		if (!incident_event_is(e, "alarm") || incident_event_int(e, "up") == 0)
 			continue;
-		a = follow(s, e);
-		if (a.to_us == INCIDENT_STANDS || incident_wall_ms(s, a.to_us) >= s->since_ms)
-			add(ret, &a);
+		a = trace_alarm(s, e);
+		if (a.to_us == INCIDENT_STILL_ACTIVE || incident_wall_ms(s, a.to_us) >= s->since_ms)
+			add_alarm(ret, &a);
 	}
 }

@@ -4,77 +4,82 @@
 
 #include "cmd/admin/timeline/incident.h"
 
-enum { EDGE_US = 60000000 }; /* how far a sample may lie outside a node's recorded time range */
+enum {
+	RANGE_SLACK_US = 60000000
+}; /* how far a sample may lie outside a node's recorded time range */
 
 /* One measurement of the offset between the clocks of nodes a and b. */
-struct measure {
+struct offset_sample {
 	size_t a;
 	size_t b;
-	unsigned epoch_a;
+	unsigned boot_index_a;
 	int64_t at_us;     /* time of the measurement, on node a's clock */
 	int64_t offset_us; /* node b's clock minus node a's */
 	int64_t error_us;
 };
 
-struct clocks {
+struct offset_table {
 	const struct incident *s;
-	struct measure *items; /* owned */
+	struct offset_sample *samples; /* owned */
 	size_t n;
 };
 
 /* Range of CLOCK_BOOTTIME values observed on a node since its host last booted. */
-struct span {
+struct time_range {
 	int64_t first_us;
 	int64_t last_us;
 };
 
-static struct span seen(const struct incident *s, size_t node)
+static struct time_range observed_range(const struct incident *s, size_t node)
 {
-	struct span span = {s->nodes[node].boot_us, s->nodes[node].boot_us};
+	struct time_range range = {s->nodes[node].boot_us, s->nodes[node].boot_us};
 
 	for (size_t i = 0; i < s->n_events; i++) {
 		const struct incident_event *e = &s->events[i];
 
-		if (e->node != node || e->epoch != s->nodes[node].epoch)
+		if (e->node != node || e->boot_index != s->nodes[node].boot_index)
 			continue;
-		if (span.first_us == 0 || e->boot_us < span.first_us)
-			span.first_us = e->boot_us;
-		if (e->boot_us > span.last_us)
-			span.last_us = e->boot_us;
+		if (range.first_us == 0 || e->boot_us < range.first_us)
+			range.first_us = e->boot_us;
+		if (e->boot_us > range.last_us)
+			range.last_us = e->boot_us;
 	}
-	return span;
+	return range;
 }
 
-static bool fits(const struct clocks *c, const struct measure *m, const struct span *of_b)
+static bool is_from_latest_boot(const struct offset_table *c, const struct offset_sample *m,
+                                const struct time_range *range_b)
 {
-	const int64_t there = m->at_us + m->offset_us;
+	const int64_t b_us = m->at_us + m->offset_us;
 
-	return m->epoch_a == c->s->nodes[m->a].epoch && there >= of_b->first_us - EDGE_US &&
-	       there <= of_b->last_us + EDGE_US;
+	return m->boot_index_a == c->s->nodes[m->a].boot_index &&
+	       b_us >= range_b->first_us - RANGE_SLACK_US &&
+	       b_us <= range_b->last_us + RANGE_SLACK_US;
 }
 
-static void add_recorded(struct clocks *c, const struct span spans[])
+static void add_recorded_samples(struct offset_table *c, const struct time_range ranges[])
 {
 	const struct incident *s = c->s;
 
 	for (size_t i = 0; i < s->n_events; i++) {
 		const struct incident_event *e = &s->events[i];
-		struct measure m = {.a = e->node, .epoch_a = e->epoch, .at_us = e->boot_us};
-		const char *peer = incident_text_of(e, "peer");
+		struct offset_sample m = {
+		    .a = e->node, .boot_index_a = e->boot_index, .at_us = e->boot_us};
+		const char *peer = incident_event_str(e, "peer");
 
 		if (json_object_get(e->record, "error_us") == NULL)
 			continue;
 		while (m.b < s->n_nodes && strcmp(s->nodes[m.b].name, peer) != 0)
 			m.b++;
-		m.offset_us = incident_int_of(e, "offset_us");
-		m.error_us = incident_int_of(e, "error_us");
-		if (m.b < s->n_nodes && fits(c, &m, &spans[m.b]))
-			c->items[c->n++] = m;
+		m.offset_us = incident_event_int(e, "offset_us");
+		m.error_us = incident_event_int(e, "error_us");
+		if (m.b < s->n_nodes && is_from_latest_boot(c, &m, &ranges[m.b]))
+			c->samples[c->n++] = m;
 	}
 }
 
 /* Add a sample for each pair of queried nodes, derived from their offsets to our own clock. */
-static void add_asked(struct clocks *c)
+static void add_live_samples(struct offset_table *c)
 {
 	const struct incident *s = c->s;
 
@@ -84,81 +89,85 @@ static void add_asked(struct clocks *c)
 			const struct incident_node *y = &s->nodes[b];
 
 			if (a != b && x->error_us >= 0 && y->error_us >= 0)
-				c->items[c->n++] = (struct measure){a,
-				                                    b,
-				                                    x->epoch,
-				                                    x->boot_us,
-				                                    y->offset_us - x->offset_us,
-				                                    x->error_us + y->error_us};
+				c->samples[c->n++] =
+				    (struct offset_sample){a,
+				                           b,
+				                           x->boot_index,
+				                           x->boot_us,
+				                           y->offset_us - x->offset_us,
+				                           x->error_us + y->error_us};
 		}
 	}
 }
 
-static int64_t apart(int64_t x, int64_t y)
+static int64_t abs_diff(int64_t x, int64_t y)
 {
 	return x > y ? x - y : y - x;
 }
 
 /* Convert at_us from node a's clock to node b's in *ret, using the most accurate sample. Returns
  * the uncertainty in microseconds, or -1 if there is no sample. */
-static int64_t convert(const struct clocks *c, size_t a, size_t b, int64_t at_us, int64_t *ret)
+static int64_t convert_direct(const struct offset_table *c, size_t a, size_t b, int64_t at_us,
+                              int64_t *ret)
 {
 	int64_t best = -1;
 
 	for (size_t i = 0; i < c->n; i++) {
-		const struct measure *m = &c->items[i];
-		const bool ahead = m->a == a && m->b == b;
-		const int64_t then = ahead ? m->at_us : m->at_us + m->offset_us;
+		const struct offset_sample *m = &c->samples[i];
+		const bool forward = m->a == a && m->b == b;
+		const int64_t sampled_us = forward ? m->at_us : m->at_us + m->offset_us;
 		int64_t error;
 
-		if (!ahead && !(m->a == b && m->b == a))
+		if (!forward && !(m->a == b && m->b == a))
 			continue;
-		error = m->error_us + apart(at_us, then) / CLOCK_DRIFT_DIVISOR;
+		error = m->error_us + abs_diff(at_us, sampled_us) / CLOCK_DRIFT_DIVISOR;
 		if (best >= 0 && error >= best)
 			continue;
 		best = error;
-		*ret = ahead ? at_us + m->offset_us : at_us - m->offset_us;
+		*ret = forward ? at_us + m->offset_us : at_us - m->offset_us;
 	}
 	return best;
 }
 
 /* Like convert_direct(), but go through a third node if there is no direct sample. */
-static int64_t convert_by(const struct clocks *c, size_t a, size_t b, int64_t at_us, int64_t *ret)
+static int64_t convert_time(const struct offset_table *c, size_t a, size_t b, int64_t at_us,
+                            int64_t *ret)
 {
-	int64_t best = convert(c, a, b, at_us, ret);
+	int64_t best = convert_direct(c, a, b, at_us, ret);
 
-	for (size_t by = 0; best < 0 && by < c->s->n_nodes; by++) {
-		int64_t middle = 0;
-		int64_t there = 0;
-		const int64_t first = by == a || by == b ? -1 : convert(c, a, by, at_us, &middle);
-		const int64_t second = first < 0 ? -1 : convert(c, by, b, middle, &there);
+	for (size_t via = 0; best < 0 && via < c->s->n_nodes; via++) {
+		int64_t via_us = 0;
+		int64_t b_us = 0;
+		const int64_t first =
+		    via == a || via == b ? -1 : convert_direct(c, a, via, at_us, &via_us);
+		const int64_t second = first < 0 ? -1 : convert_direct(c, via, b, via_us, &b_us);
 
 		if (second < 0)
 			continue;
 		best = first + second;
-		*ret = there;
+		*ret = b_us;
 	}
 	return best;
 }
 
-static void map_event(const struct clocks *c, struct incident *s, struct incident_event *e)
+static void align_event(const struct offset_table *c, struct incident *s, struct incident_event *e)
 {
-	const bool booted = e->epoch != s->nodes[e->node].epoch;
+	const bool earlier_boot = e->boot_index != s->nodes[e->node].boot_index;
 
 	e->error_us = -1;
-	if (!booted && e->node == s->reference) {
+	if (!earlier_boot && e->node == s->reference) {
 		e->at_us = e->boot_us;
 		e->error_us = 0;
-	} else if (!booted) {
-		e->error_us = convert_by(c, e->node, s->reference, e->boot_us, &e->at_us);
+	} else if (!earlier_boot) {
+		e->error_us = convert_time(c, e->node, s->reference, e->boot_us, &e->at_us);
 	}
 	if (e->error_us < 0)
 		e->at_us = e->wall_ms * 1000 - s->wall_base_us;
-	if (s->nodes[e->node].worst_us >= 0)
-		s->nodes[e->node].worst_us =
-		    e->error_us < 0 || e->error_us > s->nodes[e->node].worst_us
+	if (s->nodes[e->node].max_error_us >= 0)
+		s->nodes[e->node].max_error_us =
+		    e->error_us < 0 || e->error_us > s->nodes[e->node].max_error_us
 		        ? e->error_us
-		        : s->nodes[e->node].worst_us;
+		        : s->nodes[e->node].max_error_us;
 }
 
 /* Choose the reference node: the first node or, if it has no events, the one with the most. */
@@ -173,30 +182,30 @@ static size_t choose_reference(const struct incident *s)
 	return best;
 }
 
-enum status incident_map(struct incident *s)
+enum status incident_align_clocks(struct incident *s)
 {
-	struct span spans[INCIDENT_NODES_MAX];
-	struct clocks c = {.s = s};
+	struct time_range ranges[INCIDENT_NODES_MAX];
+	struct offset_table c = {.s = s};
 
 	s->reference = choose_reference(s);
 	for (size_t i = 0; i < s->n_events; i++) {
 		const struct incident_event *e = &s->events[i];
 
-		if (e->node == s->reference && e->epoch == s->nodes[e->node].epoch)
+		if (e->node == s->reference && e->boot_index == s->nodes[e->node].boot_index)
 			s->wall_base_us = e->wall_ms * 1000 - e->boot_us;
 	}
-	c.items =
-	    calloc(s->n_events + (size_t)INCIDENT_NODES_MAX * INCIDENT_NODES_MAX, sizeof *c.items);
-	if (c.items == NULL)
+	c.samples = calloc(s->n_events + (size_t)INCIDENT_NODES_MAX * INCIDENT_NODES_MAX,
+	                   sizeof *c.samples);
+	if (c.samples == NULL)
 		return ST_NOMEM;
 	for (size_t i = 0; i < s->n_nodes; i++)
-		spans[i] = seen(s, i);
-	add_recorded(&c, spans);
-	add_asked(&c);
+		ranges[i] = observed_range(s, i);
+	add_recorded_samples(&c, ranges);
+	add_live_samples(&c);
 	for (size_t i = 0; i < s->n_nodes; i++)
-		s->nodes[i].worst_us = 0;
+		s->nodes[i].max_error_us = 0;
 	for (size_t i = 0; i < s->n_events; i++)
-		map_event(&c, s, &s->events[i]);
-	free(c.items);
+		align_event(&c, s, &s->events[i]);
+	free(c.samples);
 	return ST_OK;
 }

@@ -6,7 +6,7 @@
 #include "dashboard/web.h"
 
 /* Append JSON with '<' escaped, so that it cannot close the enclosing script element. */
-static void put_data(struct buf *b, const struct buf *json)
+static void append_escaped_json(struct buf *b, const struct buf *json)
 {
 	for (size_t i = 0; i < json->len; i++) {
 		if (json->base[i] == '<')
@@ -16,19 +16,19 @@ static void put_data(struct buf *b, const struct buf *json)
 	}
 }
 
-void incident_html(const struct incident *s, struct buf *b)
+void incident_format_html(const struct incident *s, struct buf *b)
 {
-	static const char place[] = "\"STORY\"";
+	static const char placeholder[] = "\"STORY\"";
 	static const char name[] = "timeline.html";
-	const struct web_file *page = web_file(name, sizeof name - 1);
-	const char *at = strstr(page->text, place);
+	const struct web_file *page = web_file_find(name, sizeof name - 1);
+	const char *at = strstr(page->text, placeholder);
 	struct buf json;
 
 	buf_init(&json, b->max);
-	incident_json(s, true, &json);
+	incident_format_json(s, true, &json);
 	buf_bytes(b, page->text, (size_t)(at - page->text));
-	put_data(b, &json);
-	buf_printf(b, "%s", at + sizeof place - 1);
+	append_escaped_json(b, &json);
+	buf_printf(b, "%s", at + sizeof placeholder - 1);
 	if (b->st == ST_OK)
 		b->st = buf_status(&json);
 	buf_close(&json);

@@ -22,16 +22,16 @@
 #include "node/recorder.h"
 
 enum {
-	ASK_MS = 5000,
-	CLOCK_ASKS = 5, /* round trips per node; the fastest one is used */
+	REQUEST_TIMEOUT_MS = 5000,
+	CLOCK_SAMPLES = 5, /* round trips per node; the fastest one is used */
 	RECORDER_MAX = 64 << 20,
-	PAGE_MAX = 256 << 20,
+	OUTPUT_MAX = 256 << 20,
 	DEFAULT_SINCE_S = 3600,
 	/* extra history to read, since clock offsets are recorded only periodically */
-	BEFORE_MS = 600000,
+	LOOKBACK_MS = 600000,
 };
 
-struct wish {
+struct timeline_options {
 	int64_t since_ms;
 	bool since_given;
 	const char *node;
@@ -61,7 +61,7 @@ static int64_t boot_us(void)
 }
 
 /* Convert an age such as "90" (seconds), "5m", "2h" or "1d" to Unix milliseconds. */
-static bool take_ago(const char *text, int64_t *ret)
+static bool parse_relative_time(const char *text, int64_t *ret)
 {
 	static const struct {
 		char unit;
@@ -83,7 +83,7 @@ static bool take_ago(const char *text, int64_t *ret)
 
 /* Convert a UTC time to Unix milliseconds. Accepts "2026-11-22T03:10:00", also with a space for the
  * T, or "03:10[:00]" for today. */
-static bool take_moment(const char *text, int64_t *ret)
+static bool parse_absolute_time(const char *text, int64_t *ret)
 {
 	static const char *const formats[] = {"%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M:%S",
 	                                      "%Y-%m-%dT%H:%M",    "%Y-%m-%d %H:%M",
@@ -107,28 +107,29 @@ static bool take_moment(const char *text, int64_t *ret)
 }
 
 /* Store the value of --since, --node or --html. Returns false if it is invalid. */
-static bool take_value(struct wish *w, const char *flag, const char *value)
+static bool parse_option(struct timeline_options *opts, const char *flag, const char *value)
 {
 	if (strcmp(flag, "--since") == 0) {
-		w->since_given = true;
-		return take_ago(value, &w->since_ms) || take_moment(value, &w->since_ms);
+		opts->since_given = true;
+		return parse_relative_time(value, &opts->since_ms) ||
+		       parse_absolute_time(value, &opts->since_ms);
 	}
 	if (strcmp(flag, "--node") == 0)
-		w->node = value;
+		opts->node = value;
 	else
-		w->html = value;
+		opts->html = value;
 	return true;
 }
 
-static bool take_words(struct wish *w, int argc, char **argv)
+static bool parse_args(struct timeline_options *opts, int argc, char **argv)
 {
 	for (int i = 0; i < argc; i++) {
 		if (strcmp(argv[i], "--json") == 0) {
-			w->json = true;
+			opts->json = true;
 		} else if (strcmp(argv[i], "--all") == 0) {
-			w->all = true;
+			opts->all = true;
 		} else if (strncmp(argv[i], "--", 2) == 0) {
-			if (i + 1 == argc || !take_value(w, argv[i], argv[i + 1])) {
+			if (i + 1 == argc || !parse_option(opts, argv[i], argv[i + 1])) {
 				(void)fprintf(stderr, "erlmcp-admin: %s %s: it needs %s\n", argv[i],
 				              i + 1 == argc ? "(nothing)" : argv[i + 1],
 				              strcmp(argv[i], "--since") == 0
@@ -138,23 +139,23 @@ static bool take_words(struct wish *w, int argc, char **argv)
 				return false;
 			}
 			i++;
-		} else if (w->n_files < INCIDENT_NODES_MAX) {
-			w->files[w->n_files++] = argv[i];
+		} else if (opts->n_files < INCIDENT_NODES_MAX) {
+			opts->files[opts->n_files++] = argv[i];
 		}
 	}
-	if (!w->since_given && w->n_files == 0)
-		w->since_ms = now_ms() - (int64_t)DEFAULT_SINCE_S * 1000;
+	if (!opts->since_given && opts->n_files == 0)
+		opts->since_ms = now_ms() - (int64_t)DEFAULT_SINCE_S * 1000;
 	return true;
 }
 
-static int64_t read_from_ms(const struct wish *w)
+static int64_t read_from_ms(const struct timeline_options *opts)
 {
-	return w->since_ms > BEFORE_MS ? w->since_ms - BEFORE_MS : 0;
+	return opts->since_ms > LOOKBACK_MS ? opts->since_ms - LOOKBACK_MS : 0;
 }
 
 /* --- Files --------------------------------------------------------------------------- */
 
-static bool read_one(const char *path, struct buf *b)
+static bool read_file(const char *path, struct buf *b)
 {
 	FILE *f = fopen(path, "re");
 	size_t n = 1;
@@ -162,17 +163,17 @@ static bool read_one(const char *path, struct buf *b)
 	if (f == NULL)
 		return false;
 	while (n > 0 && buf_status(b) == ST_OK) {
-		uint8_t *room = buf_extend(b, 65536);
+		uint8_t *dst = buf_extend(b, 65536);
 
-		n = room == NULL ? 0 : fread(room, 1, 65536, f);
-		b->len -= room == NULL ? 0 : 65536 - n;
+		n = dst == NULL ? 0 : fread(dst, 1, 65536, f);
+		b->len -= dst == NULL ? 0 : 65536 - n;
 	}
 	(void)fclose(f);
 	return buf_status(b) == ST_OK;
 }
 
 /* Load events from a flight recorder file or from the directory that contains it. */
-static bool add_path(struct incident *s, const struct wish *w, const char *path)
+static bool load_path(struct incident *s, const struct timeline_options *opts, const char *path)
 {
 	struct stat st;
 	struct buf b;
@@ -180,11 +181,11 @@ static bool add_path(struct incident *s, const struct wish *w, const char *path)
 
 	buf_init(&b, RECORDER_MAX);
 	if (stat(path, &st) == 0 && S_ISDIR(st.st_mode))
-		ok = recorder_read(path, read_from_ms(w), &b) == ST_OK;
+		ok = recorder_read(path, read_from_ms(opts), &b) == ST_OK;
 	else
-		ok = read_one(path, &b);
+		ok = read_file(path, &b);
 	if (ok)
-		(void)incident_add(s, &b, path, INCIDENT_FILE);
+		(void)incident_add_events(s, &b, path, INCIDENT_FILE);
 	else
 		(void)fprintf(stderr, "erlmcp-admin: %s cannot be read: %s\n", path,
 		              errno == 0 ? "it holds no flight recorder" : strerror(errno));
@@ -192,13 +193,13 @@ static bool add_path(struct incident *s, const struct wish *w, const char *path)
 	return ok;
 }
 
-static int gather_files(struct incident *s, const struct wish *w)
+static int load_files(struct incident *s, const struct timeline_options *opts)
 {
 	bool ok = true;
 
-	for (size_t i = 0; i < w->n_files; i++) {
+	for (size_t i = 0; i < opts->n_files; i++) {
 		errno = 0;
-		ok &= add_path(s, w, w->files[i]);
+		ok &= load_path(s, opts, opts->files[i]);
 	}
 	return ok ? CLI_OK : CLI_FAILED;
 }
@@ -207,67 +208,69 @@ static int gather_files(struct incident *s, const struct wish *w)
 
 /* Estimate a node's clock offset, assuming that it read remote_us halfway through the round trip.
  * Keeps the most accurate estimate. */
-static void note_clock(struct incident_node *n, int64_t asked_us, int64_t answered_us,
-                       int64_t there)
+static void update_clock_offset(struct incident_node *n, int64_t sent_us, int64_t received_us,
+                                int64_t remote_us)
 {
-	const int64_t error = (answered_us - asked_us) / 2 + 1;
+	const int64_t error = (received_us - sent_us) / 2 + 1;
 
 	if (n->error_us >= 0 && n->error_us <= error)
 		return;
-	n->offset_us = there - (asked_us + (answered_us - asked_us) / 2);
+	n->offset_us = remote_us - (sent_us + (received_us - sent_us) / 2);
 	n->error_us = error;
 }
 
 /* Fetch the local node's events. The response also carries its clock reading. */
-static bool ask_here(struct cli *c, struct incident *s, const struct wish *w)
+static bool fetch_local_events(struct cli *c, struct incident *s,
+                               const struct timeline_options *opts)
 {
 	char since[32];
 	const char *args[] = {since};
 	const struct control_request request = {c->config.values.data_dir, "flight", args, 1,
-	                                        ASK_MS};
-	struct control_answer a;
-	int64_t asked_us;
+	                                        REQUEST_TIMEOUT_MS};
+	struct control_result a;
+	int64_t sent_us;
 	int node = -1;
 
-	(void)snprintf(since, sizeof since, "%" PRId64, read_from_ms(w));
-	asked_us = boot_us();
+	(void)snprintf(since, sizeof since, "%" PRId64, read_from_ms(opts));
+	sent_us = boot_us();
 	if (control_call(&request, &a) != ST_OK)
 		return false;
 	if (a.exit_code == 0)
-		node = incident_add(s, &a.out, c->config.values.node_name, INCIDENT_LIVE);
+		node = incident_add_events(s, &a.out, c->config.values.node_name, INCIDENT_LIVE);
 	if (node >= 0)
-		note_clock(&s->nodes[node], asked_us, boot_us(), s->nodes[node].boot_us);
+		update_clock_offset(&s->nodes[node], sent_us, boot_us(), s->nodes[node].boot_us);
 	buf_close(&a.out);
 	buf_close(&a.err);
 	return node >= 0;
 }
 
-static bool ask_clock(struct tool *t, struct incident_node *n)
+static bool sample_clock(struct dist_client *t, struct incident_node *n)
 {
 	const struct remote_call call = {.node = n->name,
 	                                 .module = "erlmcp_flight_recorder",
 	                                 .function = "clock",
-	                                 .timeout_ms = ASK_MS};
-	const int64_t asked_us = boot_us();
+	                                 .timeout_ms = REQUEST_TIMEOUT_MS};
+	const int64_t sent_us = boot_us();
 	struct buf b;
 	bool ok;
 
 	buf_init(&b, 64);
-	ok = remote_text(t, &call, &b) == ST_OK && buf_text(&b) != NULL;
+	ok = remote_call_text(t, &call, &b) == ST_OK && buf_text(&b) != NULL;
 	if (ok)
-		note_clock(n, asked_us, boot_us(), strtoll(buf_text(&b), NULL, 10));
+		update_clock_offset(n, sent_us, boot_us(), strtoll(buf_text(&b), NULL, 10));
 	buf_close(&b);
 	return ok;
 }
 
-static void ask_there(struct tool *t, struct incident *s, const char *name, const struct wish *w)
+static void fetch_remote_events(struct dist_client *t, struct incident *s, const char *name,
+                                const struct timeline_options *opts)
 {
 	struct remote_call call = {.node = name,
 	                           .module = "erlmcp_flight_recorder",
 	                           .function = "read",
 	                           .n_args = 1,
-	                           .timeout_ms = ASK_MS};
-	const int node = incident_node(s, name);
+	                           .timeout_ms = REQUEST_TIMEOUT_MS};
+	const int node = incident_find_or_add_node(s, name);
 	const struct term *since;
 	struct arena arena;
 	enum status st;
@@ -277,13 +280,13 @@ static void ask_there(struct tool *t, struct incident *s, const char *name, cons
 		return;
 	arena_init(&arena, 4096);
 	buf_init(&b, RECORDER_MAX);
-	since = term_int(&arena, read_from_ms(w));
+	since = term_int(&arena, read_from_ms(opts));
 	call.args = &since;
-	st = remote_text(t, &call, &b);
+	st = remote_call_text(t, &call, &b);
 	arena_close(&arena);
 	if (st == ST_OK) {
-		(void)incident_add(s, &b, name, INCIDENT_LIVE);
-		for (int i = 0; i < CLOCK_ASKS && ask_clock(t, &s->nodes[node]); i++)
+		(void)incident_add_events(s, &b, name, INCIDENT_LIVE);
+		for (int i = 0; i < CLOCK_SAMPLES && sample_clock(t, &s->nodes[node]); i++)
 			;
 	}
 	buf_close(&b);
@@ -291,10 +294,11 @@ static void ask_there(struct tool *t, struct incident *s, const char *name, cons
 
 /* Fetch the events of the other members, as listed by the local node or, if it is down, by the
  * configuration. */
-static void ask_others(struct cli *c, struct incident *s, const struct wish *w, bool here)
+static void fetch_peer_events(struct cli *c, struct incident *s,
+                              const struct timeline_options *opts, bool local_up)
 {
 	const struct node_config *v = &c->config.values;
-	struct tool *t = remote_open(c);
+	struct dist_client *t = remote_open(c);
 	json_t *status = NULL;
 	struct buf json;
 	const json_t *m;
@@ -302,52 +306,54 @@ static void ask_others(struct cli *c, struct incident *s, const struct wish *w, 
 
 	if (t == NULL)
 		return;
-	if (here && explain_ask(c, NULL, &json) == CLI_OK) {
+	if (local_up && explain_fetch(c, NULL, &json) == CLI_OK) {
 		status = json_loadb((const char *)json.base, json.len, 0, NULL);
 		buf_close(&json);
 	}
 	json_array_foreach (json_object_get(status, "members"), i, m) {
-		if (strcmp(page_text(m, "name"), v->node_name) != 0)
-			ask_there(t, s, page_text(m, "name"), w);
+		if (strcmp(json_get_str(m, "name"), v->node_name) != 0)
+			fetch_remote_events(t, s, json_get_str(m, "name"), opts);
 	}
 	for (i = 0; status == NULL && i < v->n_expected; i++) {
 		if (strcmp(v->expected[i], v->node_name) != 0)
-			ask_there(t, s, v->expected[i], w);
+			fetch_remote_events(t, s, v->expected[i], opts);
 	}
 	json_decref(status);
-	tool_close(t);
+	dist_client_close(t);
 }
 
 /* Read the local recorder files when the control socket does not respond. If they are missing, the
  * node may be running without its data directory, so query it over the network. */
-static void read_here(struct cli *c, struct incident *s, const struct wish *w)
+static void read_local_recorder(struct cli *c, struct incident *s,
+                                const struct timeline_options *opts)
 {
 	const struct node_config *v = &c->config.values;
-	struct tool *t;
+	struct dist_client *t;
 	enum status st;
 	struct buf b;
 
 	buf_init(&b, RECORDER_MAX);
-	st = recorder_read(v->data_dir, read_from_ms(w), &b);
+	st = recorder_read(v->data_dir, read_from_ms(opts), &b);
 	if (st == ST_OK)
-		(void)incident_add(s, &b, v->node_name, INCIDENT_FILE);
+		(void)incident_add_events(s, &b, v->node_name, INCIDENT_FILE);
 	buf_close(&b);
 	t = st == ST_NOT_FOUND ? remote_open(c) : NULL;
 	if (t == NULL)
 		return;
-	ask_there(t, s, v->node_name, w);
-	tool_close(t);
+	fetch_remote_events(t, s, v->node_name, opts);
+	dist_client_close(t);
 }
 
-static int gather_live(struct cli *c, struct incident *s, const struct wish *w)
+static int load_from_cluster(struct cli *c, struct incident *s, const struct timeline_options *opts)
 {
-	bool here;
+	bool local_up;
 
-	(void)incident_node(s, c->config.values.node_name); /* node 0 is the reference clock */
-	here = ask_here(c, s, w);
-	if (!here && cli_disk_answers(c))
-		read_here(c, s, w);
-	ask_others(c, s, w, here);
+	(void)incident_find_or_add_node(
+	    s, c->config.values.node_name); /* node 0 is the reference clock */
+	local_up = fetch_local_events(c, s, opts);
+	if (!local_up && cli_disk_is_responsive(c))
+		read_local_recorder(c, s, opts);
+	fetch_peer_events(c, s, opts, local_up);
 	for (size_t i = 0; i < s->n_nodes; i++) {
 		if (s->n_events > 0 || s->nodes[i].source == INCIDENT_LIVE)
 			return CLI_OK;
@@ -370,24 +376,24 @@ static int write_file(const char *path, const struct buf *b)
 	return CLI_FAILED;
 }
 
-static int show(struct incident *s, const struct wish *w)
+static int write_timeline(struct incident *s, const struct timeline_options *opts)
 {
 	struct buf b;
 	int code = CLI_OK;
 
-	buf_init(&b, PAGE_MAX);
-	if (w->html != NULL)
-		incident_html(s, &b);
-	else if (w->json)
-		incident_json(s, false, &b);
+	buf_init(&b, OUTPUT_MAX);
+	if (opts->html != NULL)
+		incident_format_html(s, &b);
+	else if (opts->json)
+		incident_format_json(s, false, &b);
 	else
-		incident_print(s, w->all || w->node != NULL, show_colour(stdout), &b);
+		incident_format_text(s, opts->all || opts->node != NULL, cli_use_color(stdout), &b);
 	if (buf_status(&b) != ST_OK) {
 		(void)fprintf(stderr, "erlmcp-admin: the timeline is too long: choose a later "
 		                      "--since\n");
 		code = CLI_FAILED;
-	} else if (w->html != NULL) {
-		code = write_file(w->html, &b);
+	} else if (opts->html != NULL) {
+		code = write_file(opts->html, &b);
 	} else {
 		(void)fwrite(b.base, 1, b.len, stdout);
 	}
@@ -395,18 +401,18 @@ static int show(struct incident *s, const struct wish *w)
 	return code;
 }
 
-static int choose_node(struct cli *c, struct incident *s, const struct wish *w)
+static int set_node_filter(struct cli *c, struct incident *s, const struct timeline_options *opts)
 {
 	char name[NODE_NAME_MAX];
 
-	if (w->node == NULL)
+	if (opts->node == NULL)
 		return CLI_OK;
-	remote_name(c, w->node, name, sizeof name);
+	remote_node_name(c, opts->node, name, sizeof name);
 	for (size_t i = 0; i < s->n_nodes; i++) {
 		if (strcmp(s->nodes[i].name, name) == 0)
-			s->only = (int)i;
+			s->node_filter = (int)i;
 	}
-	if (s->only >= 0)
+	if (s->node_filter >= 0)
 		return CLI_OK;
 	(void)fprintf(stderr, "%s: %s is not in this timeline; these are:", c->program, name);
 	for (size_t i = 0; i < s->n_nodes; i++)
@@ -417,25 +423,25 @@ static int choose_node(struct cli *c, struct incident *s, const struct wish *w)
 
 int timeline_show(struct cli *c, int argc, char **argv)
 {
-	struct wish w = {0};
+	struct timeline_options opts = {0};
 	struct incident s;
 	int code;
 
-	if (!take_words(&w, argc, argv))
+	if (!parse_args(&opts, argc, argv))
 		return CLI_USAGE;
 	incident_init(&s);
-	code = cli_load(c, CLI_ASK);
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
-		code = w.n_files > 0 ? gather_files(&s, &w) : gather_live(c, &s, &w);
+		code = opts.n_files > 0 ? load_files(&s, &opts) : load_from_cluster(c, &s, &opts);
 	if (code == CLI_OK)
-		code = choose_node(c, &s, &w);
-	s.since_ms = w.since_ms;
-	if (code == CLI_OK && incident_order(&s) != ST_OK) {
+		code = set_node_filter(c, &s, &opts);
+	s.since_ms = opts.since_ms;
+	if (code == CLI_OK && incident_sort(&s) != ST_OK) {
 		(void)fprintf(stderr, "%s: out of memory\n", c->program);
 		code = CLI_FAILED;
 	}
 	if (code == CLI_OK)
-		code = show(&s, &w);
+		code = write_timeline(&s, &opts);
 	incident_close(&s);
 	config_close(&c->config);
 	return code;

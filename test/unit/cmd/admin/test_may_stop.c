@@ -12,109 +12,111 @@
 
 /* Assert the decision and reason for stopping a, given its status report with members b and c and
  * the given edges, all as JSON. If a key is duplicated, the last value wins. */
-static void check_edges(const char *b, const char *c, const char *cut,
-                        enum may_stop_verdict verdict, const char *why)
+static void assert_decision_with_edges(const char *b, const char *c, const char *edges,
+                                       enum may_stop_result expected, const char *reason)
 {
 	struct buf json;
-	struct buf said;
+	struct buf output;
 	json_t *status;
 
 	buf_init(&json, 65536);
-	buf_init(&said, 65536);
+	buf_init(&output, 65536);
 	buf_printf(&json,
 	           "{\"serving\":true,\"needed\":2,\"change\":null,\"members\":[" MEMBER(
 	               "a", ",\"self\":true") ",%s,%s],\"edges\":[%s]}",
-	           b, c, cut);
+	           b, c, edges);
 	status = json_loads(buf_text(&json), 0, NULL);
 	assert_non_null(status);
-	assert_int_equal(may_stop_judge(status, "a", &said), verdict);
-	assert_string_equal(buf_text(&said), why);
+	assert_int_equal(may_stop_evaluate(status, "a", &output), expected);
+	assert_string_equal(buf_text(&output), reason);
 	json_decref(status);
 	buf_close(&json);
-	buf_close(&said);
+	buf_close(&output);
 }
 
-static void check(const char *b, const char *c, enum may_stop_verdict verdict, const char *why)
+static void assert_decision(const char *b, const char *c, enum may_stop_result expected,
+                            const char *reason)
 {
-	check_edges(b, c, "", verdict, why);
+	assert_decision_with_edges(b, c, "", expected, reason);
 }
 
-TEST(who_alone_connects_the_others_may_not)
+TEST(only_node_connecting_the_others_may_not_stop)
 {
-	check_edges(
+	assert_decision_with_edges(
 	    MEMBER("b", ""), MEMBER("c", ""), "{\"from\":\"b\",\"to\":\"c\",\"up\":false}",
 	    MAY_STOP_NO,
 	    "without a 1 of 3 voters would serve, 2 are needed; b and c do not hear each other");
-	check_edges(MEMBER("b", ""), MEMBER("c", ",\"heard\":false"),
-	            "{\"from\":\"c\",\"to\":\"b\",\"up\":true}", MAY_STOP_NO,
-	            "this node cannot tell; c is not heard here, but at b: ask there");
+	assert_decision_with_edges(
+	    MEMBER("b", ""), MEMBER("c", ",\"heard\":false"),
+	    "{\"from\":\"c\",\"to\":\"b\",\"up\":true}", MAY_STOP_NO,
+	    "this node cannot tell; c is not heard here, but at b: ask there");
 }
 
 TEST(one_of_three_may_stop_and_a_second_may_not)
 {
-	check(MEMBER("b", ""), MEMBER("c", ""), MAY_STOP_YES,
-	      "without a 2 of 3 voters would serve, 2 are needed");
-	check(MEMBER("b", ""), MEMBER("c", ",\"heard\":false"), MAY_STOP_NO,
-	      "without a 1 of 3 voters would serve, 2 are needed; c is not heard");
+	assert_decision(MEMBER("b", ""), MEMBER("c", ""), MAY_STOP_YES,
+	                "without a 2 of 3 voters would serve, 2 are needed");
+	assert_decision(MEMBER("b", ""), MEMBER("c", ",\"heard\":false"), MAY_STOP_NO,
+	                "without a 1 of 3 voters would serve, 2 are needed; c is not heard");
 }
 
 /* With two voters, any stop causes an outage, so waiting 30 seconds first would not help. */
-TEST(where_all_others_are_sound_and_too_few_nobody_waits)
+TEST(stop_does_not_wait_if_it_can_never_be_safe)
 {
-	check(MEMBER("b", ""), MEMBER("c", ",\"voter\":false"), MAY_STOP_NEVER,
-	      "without a 1 of 2 voters would serve, 2 are needed");
+	assert_decision(MEMBER("b", ""), MEMBER("c", ",\"voter\":false"), MAY_STOP_NEVER,
+	                "without a 1 of 2 voters would serve, 2 are needed");
 }
 
-TEST(who_is_there_and_does_not_carry_the_service_does_not_count)
+TEST(unhealthy_member_does_not_count_toward_quorum)
 {
-	static const char *const troubles[][2] = {
+	static const char *const cases[][2] = {
 	    {MEMBER("c", ",\"storing\":false"), "stores nothing"},
 	    {MEMBER("c", ",\"state\":\"syncing\""), "is not in step yet"},
 	    {MEMBER("c", ",\"lag\":257"), "is not in step yet"},
 	    {MEMBER("c", ",\"hears_us\":false"), "does not hear this node"},
 	    {MEMBER("c", ",\"said\":{\"stopping\":true}"), "is stopping"}};
 
-	for (size_t i = 0; i < sizeof troubles / sizeof troubles[0]; i++) {
-		char why[128] = "without a 1 of 3 voters would serve, 2 are needed; c ";
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		char reason[128] = "without a 1 of 3 voters would serve, 2 are needed; c ";
 
-		strcat(why, troubles[i][1]);
-		check(MEMBER("b", ""), troubles[i][0], MAY_STOP_NO, why);
+		strcat(reason, cases[i][1]);
+		assert_decision(MEMBER("b", ""), cases[i][0], MAY_STOP_NO, reason);
 	}
 }
 
-TEST(who_may_be_dying_is_waited_for)
+TEST(stop_waits_for_member_with_late_heartbeat)
 {
-	check(MEMBER("b", ""), MEMBER("c", ",\"last_contact_ms\":180"), MAY_STOP_SOON,
-	      "without a 2 of 3 voters would serve, 2 are needed");
+	assert_decision(MEMBER("b", ""), MEMBER("c", ",\"last_contact_ms\":180"), MAY_STOP_RETRY,
+	                "without a 2 of 3 voters would serve, 2 are needed");
 }
 
-TEST(a_standby_may_always_stop_and_nobody_while_all_is_dark)
+TEST(non_serving_node_allows_only_standby_to_stop)
 {
 	json_t *status = json_loads("{\"serving\":false,\"why\":\"1 in sight\",\"members\":["
 	                            "{\"name\":\"a\",\"voter\":true},{\"name\":\"b\"}]}",
 	                            0, NULL);
-	struct buf said;
+	struct buf output;
 
-	buf_init(&said, 4096);
-	assert_int_equal(may_stop_judge(status, "b", &said), MAY_STOP_YES);
-	buf_reset(&said);
-	assert_int_equal(may_stop_judge(status, "a", &said), MAY_STOP_NO);
+	buf_init(&output, 4096);
+	assert_int_equal(may_stop_evaluate(status, "b", &output), MAY_STOP_YES);
+	buf_reset(&output);
+	assert_int_equal(may_stop_evaluate(status, "a", &output), MAY_STOP_NO);
 	assert_string_equal(
-	    buf_text(&said),
+	    buf_text(&output),
 	    "this node does not serve now, and cannot tell; ask another one: 1 in sight");
 	json_decref(status);
-	buf_close(&said);
+	buf_close(&output);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(who_alone_connects_the_others_may_not),
+	    cmocka_unit_test(only_node_connecting_the_others_may_not_stop),
 	    cmocka_unit_test(one_of_three_may_stop_and_a_second_may_not),
-	    cmocka_unit_test(where_all_others_are_sound_and_too_few_nobody_waits),
-	    cmocka_unit_test(who_is_there_and_does_not_carry_the_service_does_not_count),
-	    cmocka_unit_test(who_may_be_dying_is_waited_for),
-	    cmocka_unit_test(a_standby_may_always_stop_and_nobody_while_all_is_dark),
+	    cmocka_unit_test(stop_does_not_wait_if_it_can_never_be_safe),
+	    cmocka_unit_test(unhealthy_member_does_not_count_toward_quorum),
+	    cmocka_unit_test(stop_waits_for_member_with_late_heartbeat),
+	    cmocka_unit_test(non_serving_node_allows_only_standby_to_stop),
 	};
 
 	return RUN_TESTS(tests);

@@ -8,7 +8,7 @@
 
 #define STEADY "{\"node\":\"erlmcp@a\",\"state\":\"leader\"}"
 
-static void line_of(const char *nodes, char ret[512])
+static void format_progress_line(const char *nodes, char ret[512])
 {
 	struct buf json;
 	struct buf line;
@@ -16,38 +16,41 @@ static void line_of(const char *nodes, char ret[512])
 	buf_init(&json, 4096);
 	buf_init(&line, 512);
 	buf_printf(&json, "{\"committed\":2403,\"nodes\":[%s]}", nodes);
-	assert_int_equal(sync_line(&json, &line), ST_OK);
+	assert_int_equal(sync_render_progress(&json, &line), ST_OK);
 	(void)snprintf(ret, 512, "%s", buf_text(&line));
 	buf_close(&json);
 	buf_close(&line);
 }
 
-TEST(who_fetches_a_state_has_a_bar_with_rate_and_time_left)
+TEST(snapshot_transfer_shows_progress_rate_and_time_left)
 {
 	char line[512];
 
-	line_of(STEADY ",{\"node\":\"erlmcp@b\",\"state\":\"fetching\",\"percent\":40.0,"
-	               "\"bytes_all\":10485760,\"bytes_done\":4194304,\"rate\":2097152.0,"
-	               "\"left_s\":3.0}",
-	        line);
+	format_progress_line(STEADY
+	                     ",{\"node\":\"erlmcp@b\",\"state\":\"fetching\",\"percent\":40.0,"
+	                     "\"bytes_all\":10485760,\"bytes_done\":4194304,\"rate\":2097152.0,"
+	                     "\"left_s\":3.0}",
+	                     line);
 	assert_string_equal(line,
 	                    "erlmcp@b [############..................]  40 % 4.0 of 10.0 MiB, "
 	                    "2.0 MiB/s, 3 s left");
 }
 
-TEST(who_is_behind_or_away_is_named_and_the_others_are_not)
+TEST(only_lagging_or_unreachable_members_are_listed)
 {
 	char line[512];
 
-	line_of("{\"node\":\"erlmcp@b\",\"state\":\"catching_up\",\"lag_entries\":700}," STEADY
-	        ",{\"node\":\"erlmcp@c\",\"state\":\"unreachable\"}",
-	        line);
+	format_progress_line(
+	    "{\"node\":\"erlmcp@b\",\"state\":\"catching_up\",\"lag_entries\":700}," STEADY
+	    ",{\"node\":\"erlmcp@c\",\"state\":\"unreachable\"}",
+	    line);
 	assert_string_equal(line, "erlmcp@b 700 entries behind; erlmcp@c unreachable");
-	line_of(STEADY ",{\"node\":\"erlmcp@b\",\"state\":\"catching_up\",\"lag_entries\":700,"
-	               "\"rate\":2097152.0,\"left_s\":4.0}",
-	        line);
+	format_progress_line(
+	    STEADY ",{\"node\":\"erlmcp@b\",\"state\":\"catching_up\",\"lag_entries\":700,"
+	           "\"rate\":2097152.0,\"left_s\":4.0}",
+	    line);
 	assert_string_equal(line, "erlmcp@b 700 entries behind, 2.0 MiB/s, 4 s left");
-	line_of(STEADY, line);
+	format_progress_line(STEADY, line);
 	assert_string_equal(line, "the only member is in step at index 2403");
 }
 
@@ -59,7 +62,7 @@ static void assert_table(const char *report, const char *table)
 	buf_init(&json, 4096);
 	buf_init(&b, 4096);
 	buf_printf(&json, "%s", report);
-	assert_int_equal(sync_text(&json, &b), ST_OK);
+	assert_int_equal(sync_render_table(&json, &b), ST_OK);
 	assert_string_equal(buf_text(&b), table);
 	buf_close(&json);
 	buf_close(&b);
@@ -67,7 +70,7 @@ static void assert_table(const char *report, const char *table)
 
 #define HEAD "Member                   State           Index     Lag Lag MiB   Lag s  Verified\n"
 
-TEST(the_table_shows_how_far_each_member_is)
+TEST(table_shows_replication_progress_per_member)
 {
 	assert_table(
 	    "{\"committed\":9,\"confirmed\":true,\"nodes\":[{\"node\":\"erlmcp@a\",\"state\":"
@@ -80,7 +83,7 @@ TEST(the_table_shows_how_far_each_member_is)
 	         "Compared at index 7: digest 00ff\n");
 }
 
-TEST(a_node_that_is_cut_off_does_not_say_how_far_it_is)
+TEST(partitioned_node_reports_lag_as_unknown)
 {
 	assert_table("{\"committed\":9,\"confirmed\":false,\"unconfirmed_ms\":4200.0,\"nodes\":[{"
 	             "\"node\":\"erlmcp@a\",\"state\":\"unknown\",\"index\":9,\"lag_entries\":null,"
@@ -92,7 +95,7 @@ TEST(a_node_that_is_cut_off_does_not_say_how_far_it_is)
 	             "committed more, so how far anybody is cannot be known here.\n");
 }
 
-TEST(what_is_no_report_is_refused)
+TEST(malformed_report_is_rejected)
 {
 	struct buf json;
 	struct buf line;
@@ -100,8 +103,8 @@ TEST(what_is_no_report_is_refused)
 	buf_init(&json, 64);
 	buf_init(&line, 64);
 	buf_printf(&json, "{\"nodes\":7}");
-	assert_int_equal(sync_line(&json, &line), ST_MALFORMED);
-	assert_int_equal(sync_text(&json, &line), ST_MALFORMED);
+	assert_int_equal(sync_render_progress(&json, &line), ST_MALFORMED);
+	assert_int_equal(sync_render_table(&json, &line), ST_MALFORMED);
 	buf_close(&json);
 	buf_close(&line);
 }
@@ -109,11 +112,11 @@ TEST(what_is_no_report_is_refused)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(who_fetches_a_state_has_a_bar_with_rate_and_time_left),
-	    cmocka_unit_test(who_is_behind_or_away_is_named_and_the_others_are_not),
-	    cmocka_unit_test(the_table_shows_how_far_each_member_is),
-	    cmocka_unit_test(a_node_that_is_cut_off_does_not_say_how_far_it_is),
-	    cmocka_unit_test(what_is_no_report_is_refused),
+	    cmocka_unit_test(snapshot_transfer_shows_progress_rate_and_time_left),
+	    cmocka_unit_test(only_lagging_or_unreachable_members_are_listed),
+	    cmocka_unit_test(table_shows_replication_progress_per_member),
+	    cmocka_unit_test(partitioned_node_reports_lag_as_unknown),
+	    cmocka_unit_test(malformed_report_is_rejected),
 	};
 
 	return RUN_TESTS(tests);

@@ -8,7 +8,7 @@
 
 static const struct {
 	const char *line;
-	bool told;
+	bool shown;
 } lines[] = {
     {AT "[warning] MCP server a: tools, x: clients do not find it", true},
     {AT "[notice] MCP server a: 5 tools", true},
@@ -24,35 +24,34 @@ static const struct {
     {"Assertion failed", true},
 };
 
-TEST(what_all_nodes_say_of_a_server_is_told_once_and_again_when_it_was_down)
+TEST(duplicate_upstream_lines_are_suppressed_until_upstream_fails)
 {
-	struct news n = {.next = 0};
+	struct log_filter n = {.next = 0};
 
 	for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
-		if (news_is(&n, lines[i].line) != lines[i].told)
+		if (log_filter_accept(&n, lines[i].line) != lines[i].shown)
 			fail_msg("line %zu: %s", i, lines[i].line);
 	}
 }
 
-TEST(with_more_lines_than_it_can_remember_some_come_twice)
+TEST(evicted_line_is_shown_again)
 {
-	struct news n = {.next = 0};
+	struct log_filter n = {.next = 0};
 	char line[80];
 
-	for (unsigned i = 0; i <= NEWS_LINES_MAX; i++) {
+	for (unsigned i = 0; i <= LOG_FILTER_LINES_MAX; i++) {
 		(void)snprintf(line, sizeof line, AT "[notice] MCP server %u: up", i);
-		assert_true(news_is(&n, line));
-		assert_false(news_is(&n, line));
+		assert_true(log_filter_accept(&n, line));
+		assert_false(log_filter_accept(&n, line));
 	}
-	assert_true(news_is(&n, AT "[notice] MCP server 0: up"));
+	assert_true(log_filter_accept(&n, AT "[notice] MCP server 0: up"));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(
-	        what_all_nodes_say_of_a_server_is_told_once_and_again_when_it_was_down),
-	    cmocka_unit_test(with_more_lines_than_it_can_remember_some_come_twice),
+	    cmocka_unit_test(duplicate_upstream_lines_are_suppressed_until_upstream_fails),
+	    cmocka_unit_test(evicted_line_is_shown_again),
 	};
 
 	return RUN_TESTS(tests);

@@ -2,51 +2,52 @@
 #include "erlang/dist/backoff.h"
 #include "testing.h"
 
-TEST(the_first_retry_comes_within_50_ms_and_none_waits_longer_than_the_cap)
+TEST(backoff_starts_within_50_ms_and_is_capped)
 {
 	struct prng prng = {42};
-	struct dial d;
+	struct dial_backoff d;
 	int64_t now = 1000;
 
-	dial_init(&d, now);
-	assert_int_equal(d.next_ms, now);
-	dial_failed(&d, now, prng_next(&prng));
-	assert_in_range(d.next_ms - now, DIAL_FIRST_MS / 2, DIAL_FIRST_MS);
+	dial_backoff_init(&d, now);
+	assert_int_equal(d.next_attempt_ms, now);
+	dial_backoff_on_failure(&d, now, prng_next(&prng));
+	assert_in_range(d.next_attempt_ms - now, DIAL_BACKOFF_INITIAL_MS / 2,
+	                DIAL_BACKOFF_INITIAL_MS);
 	for (int i = 0; i < 1000; i++) {
-		now = d.next_ms;
-		dial_failed(&d, now, prng_next(&prng));
-		assert_in_range(d.next_ms - now, 1, DIAL_CAP_MS);
+		now = d.next_attempt_ms;
+		dial_backoff_on_failure(&d, now, prng_next(&prng));
+		assert_in_range(d.next_attempt_ms - now, 1, DIAL_BACKOFF_MAX_MS);
 	}
-	assert_in_range(d.next_ms - now, DIAL_CAP_MS / 2, DIAL_CAP_MS);
+	assert_in_range(d.next_attempt_ms - now, DIAL_BACKOFF_MAX_MS / 2, DIAL_BACKOFF_MAX_MS);
 }
 
-TEST(evidence_of_life_starts_over)
+TEST(peer_activity_resets_backoff)
 {
-	struct dial d;
+	struct dial_backoff d;
 
-	dial_init(&d, 0);
+	dial_backoff_init(&d, 0);
 	for (int i = 0; i < 10; i++)
-		dial_failed(&d, 0, 7);
-	dial_alive(&d, 500);
-	assert_int_equal(d.next_ms, 500);
-	dial_failed(&d, 500, 7);
-	assert_in_range(d.next_ms - 500, 1, DIAL_FIRST_MS);
+		dial_backoff_on_failure(&d, 0, 7);
+	dial_backoff_reset(&d, 500);
+	assert_int_equal(d.next_attempt_ms, 500);
+	dial_backoff_on_failure(&d, 500, 7);
+	assert_in_range(d.next_attempt_ms - 500, 1, DIAL_BACKOFF_INITIAL_MS);
 }
 
-TEST(patience_follows_the_distance_within_bounds)
+TEST(connect_timeout_scales_with_rtt_within_bounds)
 {
-	assert_int_equal(dial_patience(-1), DIAL_CONNECT_MS);
-	assert_int_equal(dial_patience(0), DIAL_CONNECT_MIN_MS);
-	assert_int_equal(dial_patience(20), 210);
-	assert_int_equal(dial_patience(5000), DIAL_CONNECT_MS);
+	assert_int_equal(dial_timeout_ms(-1), DIAL_TIMEOUT_MAX_MS);
+	assert_int_equal(dial_timeout_ms(0), DIAL_TIMEOUT_MIN_MS);
+	assert_int_equal(dial_timeout_ms(20), 210);
+	assert_int_equal(dial_timeout_ms(5000), DIAL_TIMEOUT_MAX_MS);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(the_first_retry_comes_within_50_ms_and_none_waits_longer_than_the_cap),
-	    cmocka_unit_test(evidence_of_life_starts_over),
-	    cmocka_unit_test(patience_follows_the_distance_within_bounds),
+	    cmocka_unit_test(backoff_starts_within_50_ms_and_is_capped),
+	    cmocka_unit_test(peer_activity_resets_backoff),
+	    cmocka_unit_test(connect_timeout_scales_with_rtt_within_bounds),
 	};
 
 	return RUN_TESTS(tests);

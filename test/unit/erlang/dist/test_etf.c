@@ -5,46 +5,46 @@
 #include "testing.h"
 
 static const char *const atoms[] = {"ok", "erlmcp"};
-static const struct etf_refs refs = {atoms, 2};
+static const struct etf_atom_refs refs = {atoms, 2};
 
-static enum status copy(const void *bytes, size_t len, struct buf *out)
+static enum status copy_term(const void *bytes, size_t len, struct buf *out)
 {
 	struct cursor c = cursor_of(bytes, len);
 	enum status st;
 
 	buf_reset(out);
-	st = etf_copy(&c, &refs, out);
+	st = etf_copy_term(&c, &refs, out);
 	if (st == ST_OK)
 		assert_int_equal(c.left, 0);
 	return st;
 }
 
-#define COPIES(in, expected)                                             \
-	do {                                                             \
-		assert_int_equal(copy(in, sizeof(in) - 1, &out), ST_OK); \
-		assert_int_equal(out.len, sizeof(expected) - 1);         \
-		assert_memory_equal(out.base, expected, out.len);        \
+#define ASSERT_COPY(in, expected)                                             \
+	do {                                                                  \
+		assert_int_equal(copy_term(in, sizeof(in) - 1, &out), ST_OK); \
+		assert_int_equal(out.len, sizeof(expected) - 1);              \
+		assert_memory_equal(out.base, expected, out.len);             \
 	} while (0)
 
-TEST(references_become_atoms_and_the_rest_stays)
+TEST(only_atom_cache_references_are_rewritten)
 {
 	struct buf out;
 
 	buf_init(&out, 1 << 16);
-	COPIES("R\0", "\x83w\2ok");
-	COPIES("h\2R\1a\7", "\x83h\2w\6erlmcpa\7");
-	COPIES("l\0\0\0\1R\0j", "\x83l\0\0\0\1w\2okj");
-	COPIES("t\0\0\0\1R\0m\0\0\0\3abc", "\x83t\0\0\0\1w\2okm\0\0\0\3abc");
-	COPIES("XR\0\0\0\0\1\0\0\0\2\0\0\0\3", "\x83Xw\2ok\0\0\0\1\0\0\0\2\0\0\0\3");
-	COPIES("Z\0\1R\0\0\0\0\1\0\0\0\2", "\x83Z\0\1w\2ok\0\0\0\1\0\0\0\2");
-	COPIES("qR\0R\1a\1", "\x83qw\2okw\6erlmcpa\1");
-	COPIES("n\1\0\1", "\x83n\1\0\1");
-	COPIES("M\0\0\0\1\3\xe0", "\x83M\0\0\0\1\3\xe0");
+	ASSERT_COPY("R\0", "\x83w\2ok");
+	ASSERT_COPY("h\2R\1a\7", "\x83h\2w\6erlmcpa\7");
+	ASSERT_COPY("l\0\0\0\1R\0j", "\x83l\0\0\0\1w\2okj");
+	ASSERT_COPY("t\0\0\0\1R\0m\0\0\0\3abc", "\x83t\0\0\0\1w\2okm\0\0\0\3abc");
+	ASSERT_COPY("XR\0\0\0\0\1\0\0\0\2\0\0\0\3", "\x83Xw\2ok\0\0\0\1\0\0\0\2\0\0\0\3");
+	ASSERT_COPY("Z\0\1R\0\0\0\0\1\0\0\0\2", "\x83Z\0\1w\2ok\0\0\0\1\0\0\0\2");
+	ASSERT_COPY("qR\0R\1a\1", "\x83qw\2okw\6erlmcpa\1");
+	ASSERT_COPY("n\1\0\1", "\x83n\1\0\1");
+	ASSERT_COPY("M\0\0\0\1\3\xe0", "\x83M\0\0\0\1\3\xe0");
 	buf_close(&out);
 }
 
 /* A fun's size field includes itself and must grow when atom cache references are expanded. */
-TEST(the_size_of_a_fun_is_put_right)
+TEST(fun_size_is_recomputed)
 {
 	static const char in[] = "p\0\0\0\x30\0"
 	                         "0123456789abcdef"
@@ -56,13 +56,13 @@ TEST(the_size_of_a_fun_is_put_right)
 	struct buf out;
 
 	buf_init(&out, 1 << 16);
-	assert_int_equal(copy(in, sizeof in - 1, &out), ST_OK);
+	assert_int_equal(copy_term(in, sizeof in - 1, &out), ST_OK);
 	/* The size excludes the version and tag bytes. */
 	assert_int_equal(out.base[5], out.len - 2);
 	buf_close(&out);
 }
 
-TEST(lies_about_sizes_are_malformed)
+TEST(incorrect_sizes_are_malformed)
 {
 	static const struct {
 		const char *bytes;
@@ -81,11 +81,11 @@ TEST(lies_about_sizes_are_malformed)
 
 	buf_init(&out, 1 << 16);
 	for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
-		assert_int_equal(copy(wrong[i].bytes, wrong[i].len, &out), ST_MALFORMED);
+		assert_int_equal(copy_term(wrong[i].bytes, wrong[i].len, &out), ST_MALFORMED);
 	buf_close(&out);
 }
 
-TEST(depth_costs_no_stack)
+TEST(deep_nesting_does_not_overflow_stack)
 {
 	static uint8_t deep[200000];
 	struct buf out;
@@ -96,17 +96,17 @@ TEST(depth_costs_no_stack)
 	}
 	deep[sizeof deep - 2] = 'a';
 	buf_init(&out, 1 << 20);
-	assert_int_equal(copy(deep, sizeof deep, &out), ST_OK);
+	assert_int_equal(copy_term(deep, sizeof deep, &out), ST_OK);
 	buf_close(&out);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(references_become_atoms_and_the_rest_stays),
-	    cmocka_unit_test(the_size_of_a_fun_is_put_right),
-	    cmocka_unit_test(lies_about_sizes_are_malformed),
-	    cmocka_unit_test(depth_costs_no_stack),
+	    cmocka_unit_test(only_atom_cache_references_are_rewritten),
+	    cmocka_unit_test(fun_size_is_recomputed),
+	    cmocka_unit_test(incorrect_sizes_are_malformed),
+	    cmocka_unit_test(deep_nesting_does_not_overflow_stack),
 	};
 
 	return RUN_TESTS(tests);

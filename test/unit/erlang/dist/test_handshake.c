@@ -5,8 +5,8 @@
 #include "erlang/dist/handshake.h"
 #include "testing.h"
 
-static const struct handshake_start start_a = {"a@host", "secret", "b@host", 0x0a0a0a0a, 1111};
-static const struct handshake_start start_b = {"b@host", "secret", NULL, 0x0b0b0b0b, 2222};
+static const struct handshake_params start_a = {"a@host", "secret", "b@host", 0x0a0a0a0a, 1111};
+static const struct handshake_params start_b = {"b@host", "secret", NULL, 0x0b0b0b0b, 2222};
 
 struct pair {
 	struct handshake a; /* initiator */
@@ -17,7 +17,7 @@ struct pair {
 
 static void pair_open(struct pair *p, const char *cookie_b)
 {
-	struct handshake_start b = start_b;
+	struct handshake_params b = start_b;
 
 	b.cookie = cookie_b;
 	buf_init(&p->to_a, 4096);
@@ -44,7 +44,7 @@ static enum status deliver(struct handshake *h, struct buf *from, struct buf *ou
 	assert_int_equal(cursor_bytes(&c, len, &packet), ST_OK);
 	memcpy(copy, packet, len);
 	buf_consume(from, 2U + len);
-	return handshake_packet(h, copy, len, out);
+	return handshake_process_packet(h, copy, len, out);
 }
 
 /* Run the handshake until both sides have sent their challenge. */
@@ -62,13 +62,13 @@ static void assert_bytes(const struct buf *b, const void *bytes, size_t len)
 	assert_memory_equal(b->base, bytes, len);
 }
 
-TEST(two_nodes_that_share_a_cookie_know_each_other_afterwards)
+TEST(handshake_succeeds_with_shared_cookie)
 {
 	struct pair p;
 
 	pair_open(&p, "secret");
 	assert_int_equal(deliver(&p.b, &p.to_b, &p.to_a), ST_OK);
-	assert_int_equal(p.b.state, HANDSHAKE_DECIDE);
+	assert_int_equal(p.b.state, HANDSHAKE_WAIT_DECISION);
 	assert_string_equal(p.b.peer, "a@host");
 	assert_int_equal(handshake_decide(&p.b, HANDSHAKE_OK, "b@host", NULL, &p.to_a), ST_OK);
 	assert_int_equal(deliver(&p.a, &p.to_a, &p.to_b), ST_OK);
@@ -87,7 +87,7 @@ TEST(two_nodes_that_share_a_cookie_know_each_other_afterwards)
 }
 
 /* Compare every byte sent by the initiator with the distribution protocol specification. */
-TEST(the_connecting_side_says_this)
+TEST(initiator_sends_expected_bytes)
 {
 	static const uint8_t name[] = {0,    21,   'N',  0,    0,    0,    0x0d, 0x07,
 	                               0xc7, 0x7f, 0xbc, 0x0a, 0x0a, 0x0a, 0x0a, 0,
@@ -105,12 +105,12 @@ TEST(the_connecting_side_says_this)
 	assert_true(DIST_FLAGS_SELF == 0x0d07c77fbcU);
 	assert_bytes(&out, name, sizeof name);
 	buf_reset(&out);
-	assert_int_equal(handshake_packet(&h, ok, sizeof ok, &out), ST_OK);
-	assert_int_equal(handshake_packet(&h, challenge, sizeof challenge, &out), ST_OK);
+	assert_int_equal(handshake_process_packet(&h, ok, sizeof ok, &out), ST_OK);
+	assert_int_equal(handshake_process_packet(&h, challenge, sizeof challenge, &out), ST_OK);
 	assert_int_equal(handshake_digest("secret", 2222, expected + 7), ST_OK);
 	assert_bytes(&out, expected, sizeof expected);
 	assert_int_equal(handshake_digest("secret", 1111, ack + 1), ST_OK);
-	assert_int_equal(handshake_packet(&h, ack, sizeof ack, &out), ST_OK);
+	assert_int_equal(handshake_process_packet(&h, ack, sizeof ack, &out), ST_OK);
 	assert_int_equal(h.state, HANDSHAKE_DONE);
 	buf_close(&out);
 }
@@ -128,7 +128,7 @@ TEST(the_digest_is_md5_of_cookie_and_decimal_challenge)
 }
 
 /* OTP 24 and earlier send the old-style name message first, and a complement message later. */
-TEST(an_old_name_is_completed)
+TEST(old_name_message_is_followed_by_complement)
 {
 	uint8_t name[] = {'n', 0, 5, 0x07, 0xc7, 0x7f, 0xbc, 'o', '@', 'h'};
 	static const uint8_t complement[] = {'c', 0, 0, 0, 0x0d, 9, 9, 9, 9};
@@ -138,15 +138,15 @@ TEST(an_old_name_is_completed)
 
 	buf_init(&out, 4096);
 	handshake_accept(&h, &start_b);
-	assert_int_equal(handshake_packet(&h, name, sizeof name, &out), ST_OK);
+	assert_int_equal(handshake_process_packet(&h, name, sizeof name, &out), ST_OK);
 	assert_string_equal(h.peer, "o@h");
 	assert_int_equal(handshake_decide(&h, HANDSHAKE_OK, "b@host", NULL, &out), ST_OK);
-	assert_int_equal(h.state, HANDSHAKE_COMPLEMENT);
-	assert_int_equal(handshake_packet(&h, complement, sizeof complement, &out), ST_OK);
+	assert_int_equal(h.state, HANDSHAKE_WAIT_COMPLEMENT);
+	assert_int_equal(handshake_process_packet(&h, complement, sizeof complement, &out), ST_OK);
 	assert_int_equal(h.peer_creation, 0x09090909);
 	assert_true((h.peer_flags & DFLAG_V4_NC) != 0);
 	assert_int_equal(handshake_digest("secret", 2222, reply + 5), ST_OK);
-	assert_int_equal(handshake_packet(&h, reply, sizeof reply, &out), ST_OK);
+	assert_int_equal(handshake_process_packet(&h, reply, sizeof reply, &out), ST_OK);
 	assert_int_equal(h.state, HANDSHAKE_VERIFIED);
 	buf_close(&out);
 }
@@ -154,60 +154,60 @@ TEST(an_old_name_is_completed)
 TEST(a_node_before_version_6_is_not_allowed)
 {
 	static const uint8_t name[] = {'n', 0, 5, 0, 0, 0, 4, 'o', '@', 'h'};
-	static const uint8_t answer[] = "\0\x0csnot_allowed";
+	static const uint8_t status_packet[] = "\0\x0csnot_allowed";
 	struct handshake h;
 	struct buf out;
 
 	buf_init(&out, 4096);
 	handshake_accept(&h, &start_b);
-	assert_int_equal(handshake_packet(&h, name, sizeof name, &out), ST_UNSUPPORTED);
-	assert_bytes(&out, answer, sizeof answer - 1);
+	assert_int_equal(handshake_process_packet(&h, name, sizeof name, &out), ST_UNSUPPORTED);
+	assert_bytes(&out, status_packet, sizeof status_packet - 1);
 	buf_close(&out);
 }
 
 /* On a wrong cookie, Erlang closes the connection without a reply. It treats any status sent at
  * this point the same way. */
-TEST(a_wrong_cookie_learns_only_that_it_is_wrong)
+TEST(wrong_cookie_gets_only_an_error_status)
 {
-	static const uint8_t word[] = "\0\x0dswrong_cookie";
+	static const uint8_t status_packet[] = "\0\x0dswrong_cookie";
 	struct pair p;
 
 	pair_open(&p, "other");
 	pair_challenge(&p);
 	assert_int_equal(deliver(&p.b, &p.to_b, &p.to_a), ST_REFUSED);
-	assert_string_equal(p.b.why, "wrong cookie");
-	assert_bytes(&p.to_a, word, sizeof word - 1);
+	assert_string_equal(p.b.error, "wrong cookie");
+	assert_bytes(&p.to_a, status_packet, sizeof status_packet - 1);
 	assert_int_equal(deliver(&p.a, &p.to_a, &p.to_b), ST_REFUSED);
-	assert_int_equal(p.a.refusal, REFUSAL_COOKIE);
+	assert_int_equal(p.a.refusal, REFUSAL_WRONG_COOKIE);
 	pair_close(&p);
 }
 
-TEST(a_caller_whose_name_is_taken_is_told_so)
+TEST(duplicate_name_is_reported_to_initiator)
 {
 	struct pair p;
 
 	pair_open(&p, "secret");
 	pair_challenge(&p);
 	assert_int_equal(deliver(&p.b, &p.to_b, &p.to_a), ST_OK);
-	handshake_refuse_name(&p.b, &p.to_a);
+	handshake_reject_duplicate_name(&p.b, &p.to_a);
 	assert_int_equal(deliver(&p.a, &p.to_a, &p.to_b), ST_REFUSED);
-	assert_int_equal(p.a.refusal, REFUSAL_NAME);
+	assert_int_equal(p.a.refusal, REFUSAL_DUPLICATE_NAME);
 	pair_close(&p);
 }
 
 /* The acceptor must also prove that it knows the cookie. */
-TEST(a_false_acceptor_is_not_believed)
+TEST(acceptor_with_wrong_digest_is_rejected)
 {
 	static const uint8_t ack[17] = {'a'};
 	struct pair p;
 
 	pair_open(&p, "secret");
 	pair_challenge(&p);
-	assert_int_equal(handshake_packet(&p.a, ack, sizeof ack, &p.to_b), ST_REFUSED);
+	assert_int_equal(handshake_process_packet(&p.a, ack, sizeof ack, &p.to_b), ST_REFUSED);
 	pair_close(&p);
 }
 
-TEST(another_node_at_the_address_is_not_connected_to)
+TEST(acceptor_with_unexpected_name_is_rejected)
 {
 	struct pair p;
 
@@ -220,7 +220,7 @@ TEST(another_node_at_the_address_is_not_connected_to)
 }
 
 /* When both nodes connect simultaneously, the acceptor decides which attempt continues. */
-TEST(of_simultaneous_attempts_one_goes_on)
+TEST(simultaneous_connect_keeps_one_attempt)
 {
 	struct pair p;
 
@@ -235,27 +235,27 @@ TEST(of_simultaneous_attempts_one_goes_on)
 	                 ST_OK);
 	assert_int_equal(deliver(&p.a, &p.to_a, &p.to_b), ST_OK);
 	assert_true(p.a.simultaneous);
-	assert_int_equal(p.a.state, HANDSHAKE_CHALLENGE);
+	assert_int_equal(p.a.state, HANDSHAKE_WAIT_CHALLENGE);
 	pair_close(&p);
 }
 
-TEST(a_caller_may_insist_that_the_old_connection_is_dead)
+TEST(initiator_continues_after_alive_status)
 {
 	struct pair p;
 
 	pair_open(&p, "secret");
 	assert_int_equal(deliver(&p.b, &p.to_b, &p.to_a), ST_OK);
-	assert_int_equal(handshake_decide(&p.b, HANDSHAKE_IS_ALIVE, "b@host", NULL, &p.to_a),
-	                 ST_OK);
+	assert_int_equal(
+	    handshake_decide(&p.b, HANDSHAKE_ALREADY_CONNECTED, "b@host", NULL, &p.to_a), ST_OK);
 	assert_int_equal(deliver(&p.a, &p.to_a, &p.to_b), ST_OK);
 	assert_int_equal(deliver(&p.b, &p.to_b, &p.to_a), ST_OK);
 	assert_int_equal(deliver(&p.a, &p.to_a, &p.to_b), ST_OK);
-	assert_int_equal(p.a.state, HANDSHAKE_ACK);
+	assert_int_equal(p.a.state, HANDSHAKE_WAIT_ACK);
 	pair_close(&p);
 }
 
 /* `erl -sname undefined` sends only a host name and requests a dynamic node name. */
-TEST(a_caller_without_a_name_is_given_one)
+TEST(unnamed_initiator_gets_dynamic_name)
 {
 	static const uint8_t name[] = {'N',  0, 0, 0, 0x0f, 0x07, 0xc7, 0x7f,
 	                               0xbc, 0, 0, 0, 7,    0,    1,    'h'};
@@ -265,8 +265,8 @@ TEST(a_caller_without_a_name_is_given_one)
 
 	buf_init(&out, 4096);
 	handshake_accept(&h, &start_b);
-	assert_int_equal(handshake_packet(&h, name, sizeof name, &out), ST_OK);
-	assert_true(h.wants_name);
+	assert_int_equal(handshake_process_packet(&h, name, sizeof name, &out), ST_OK);
+	assert_true(h.name_requested);
 	assert_int_equal(handshake_decide(&h, HANDSHAKE_OK, "b@host", "n123@hx", &out), ST_OK);
 	assert_memory_equal(out.base, named, sizeof named - 1);
 	assert_string_equal(h.peer, "n123@hx");
@@ -284,10 +284,10 @@ TEST(malformed_packets_end_the_handshake_in_every_state)
 
 		buf_init(&out, 4096);
 		handshake_accept(&h, &start_b);
-		assert_int_not_equal(handshake_packet(&h, packets[i], len, &out), ST_OK);
-		assert_non_null(h.why);
+		assert_int_not_equal(handshake_process_packet(&h, packets[i], len, &out), ST_OK);
+		assert_non_null(h.error);
 		handshake_connect(&h, &start_a, &out);
-		assert_int_not_equal(handshake_packet(&h, packets[i], len, &out), ST_OK);
+		assert_int_not_equal(handshake_process_packet(&h, packets[i], len, &out), ST_OK);
 		assert_int_equal(h.state, HANDSHAKE_FAILED);
 		buf_close(&out);
 	}
@@ -308,18 +308,18 @@ TEST(node_names_are_checked)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(two_nodes_that_share_a_cookie_know_each_other_afterwards),
-	    cmocka_unit_test(the_connecting_side_says_this),
+	    cmocka_unit_test(handshake_succeeds_with_shared_cookie),
+	    cmocka_unit_test(initiator_sends_expected_bytes),
 	    cmocka_unit_test(the_digest_is_md5_of_cookie_and_decimal_challenge),
-	    cmocka_unit_test(an_old_name_is_completed),
+	    cmocka_unit_test(old_name_message_is_followed_by_complement),
 	    cmocka_unit_test(a_node_before_version_6_is_not_allowed),
-	    cmocka_unit_test(a_wrong_cookie_learns_only_that_it_is_wrong),
-	    cmocka_unit_test(a_caller_whose_name_is_taken_is_told_so),
-	    cmocka_unit_test(a_false_acceptor_is_not_believed),
-	    cmocka_unit_test(another_node_at_the_address_is_not_connected_to),
-	    cmocka_unit_test(of_simultaneous_attempts_one_goes_on),
-	    cmocka_unit_test(a_caller_may_insist_that_the_old_connection_is_dead),
-	    cmocka_unit_test(a_caller_without_a_name_is_given_one),
+	    cmocka_unit_test(wrong_cookie_gets_only_an_error_status),
+	    cmocka_unit_test(duplicate_name_is_reported_to_initiator),
+	    cmocka_unit_test(acceptor_with_wrong_digest_is_rejected),
+	    cmocka_unit_test(acceptor_with_unexpected_name_is_rejected),
+	    cmocka_unit_test(simultaneous_connect_keeps_one_attempt),
+	    cmocka_unit_test(initiator_continues_after_alive_status),
+	    cmocka_unit_test(unnamed_initiator_gets_dynamic_name),
 	    cmocka_unit_test(malformed_packets_end_the_handshake_in_every_state),
 	    cmocka_unit_test(node_names_are_checked),
 	};

@@ -9,7 +9,7 @@
 #define FEED(in, text) \
 	assert_int_equal(link_in_feed(in, (const uint8_t *)(text), sizeof(text) - 1), ST_OK)
 
-static enum status next(struct link_in *in, const struct link_body **body)
+static enum status next_message(struct link_in *in, const struct link_body **body)
 {
 	enum link_item item = LINK_TICK;
 	enum status st = link_in_next(in, &item, body);
@@ -21,7 +21,7 @@ static enum status next(struct link_in *in, const struct link_body **body)
 
 static void assert_printed(const struct link_body *body, const char *control, const char *payload)
 {
-	struct message m;
+	struct dist_message m;
 	struct arena a;
 	struct buf text;
 
@@ -38,20 +38,20 @@ static void assert_printed(const struct link_body *body, const char *control, co
 	arena_close(&a);
 }
 
-TEST(ticks_and_messages_come_out_however_they_are_cut)
+TEST(ticks_and_messages_decode_with_any_read_size)
 {
 	static const char bytes[] = "\0\0\0\0\0\0\0\5\x83\x44\0a\1\0\0\0\6\x83\x44\0a\1j";
 	const struct link_body *body = NULL;
 	enum link_item item;
 
-	for (size_t cut = 1; cut < sizeof bytes; cut++) {
+	for (size_t step = 1; step < sizeof bytes; step++) {
 		unsigned ticks = 0;
 		unsigned messages = 0;
 		struct link_in in;
 
 		link_in_init(&in, true);
-		for (size_t at = 0; at < sizeof bytes - 1; at += cut) {
-			size_t len = sizeof bytes - 1 - at < cut ? sizeof bytes - 1 - at : cut;
+		for (size_t at = 0; at < sizeof bytes - 1; at += step) {
+			size_t len = sizeof bytes - 1 - at < step ? sizeof bytes - 1 - at : step;
 
 			assert_int_equal(link_in_feed(&in, (const uint8_t *)bytes + at, len),
 			                 ST_OK);
@@ -59,7 +59,7 @@ TEST(ticks_and_messages_come_out_however_they_are_cut)
 				ticks += item == LINK_TICK;
 				messages += item == LINK_MESSAGE;
 			}
-			assert_int_equal(link_in_end(&in), ST_OK);
+			assert_int_equal(link_in_feed_end(&in), ST_OK);
 		}
 		assert_int_equal(ticks, 1);
 		assert_int_equal(messages, 2);
@@ -68,7 +68,7 @@ TEST(ticks_and_messages_come_out_however_they_are_cut)
 }
 
 /* The first message adds two atoms to the cache; the second only references them. */
-TEST(announced_atoms_are_remembered)
+TEST(atom_cache_persists_across_messages)
 {
 	const struct link_body *body = NULL;
 	struct link_in in;
@@ -76,36 +76,36 @@ TEST(announced_atoms_are_remembered)
 	link_in_init(&in, true);
 	FEED(&in, "\0\0\0\x14\x83\x44\2\x98\0\7\2ok\1\3abch\2R\0R\1"
 	          "\0\0\0\x0d\x83\x44\2\x10\0\7\1h\2R\1R\0");
-	assert_int_equal(next(&in, &body), ST_OK);
+	assert_int_equal(next_message(&in, &body), ST_OK);
 	assert_printed(body, "{ok,abc}", "");
-	assert_int_equal(next(&in, &body), ST_OK);
+	assert_int_equal(next_message(&in, &body), ST_OK);
 	assert_printed(body, "{abc,ok}", "");
-	assert_int_equal(next(&in, &body), ST_AGAIN);
-	assert_int_equal(link_in_end(&in), ST_OK);
+	assert_int_equal(next_message(&in, &body), ST_AGAIN);
+	assert_int_equal(link_in_feed_end(&in), ST_OK);
 	link_in_close(&in);
 }
 
-TEST(atoms_of_an_old_connection_are_unknown_to_a_new_one)
+TEST(new_connection_has_empty_atom_cache)
 {
 	const struct link_body *body = NULL;
 	struct link_in in;
 
 	link_in_init(&in, true);
 	FEED(&in, "\0\0\0\x0d\x83\x44\2\x10\0\7\1h\2R\1R\0");
-	assert_int_equal(next(&in, &body), ST_MALFORMED);
+	assert_int_equal(next_message(&in, &body), ST_MALFORMED);
 	link_in_close(&in);
 }
 
 /* If two new atoms shared a cache slot, the second would free the first while the message still
  * uses it. */
-TEST(two_new_atoms_in_one_place_are_malformed)
+TEST(two_new_atoms_in_one_cache_slot_are_malformed)
 {
 	const struct link_body *body = NULL;
 	struct link_in in;
 
 	link_in_init(&in, true);
 	FEED(&in, "\0\0\0\x14\x83\x44\2\x88\0\7\2ok\7\3abch\2R\0R\1");
-	assert_int_equal(next(&in, &body), ST_MALFORMED);
+	assert_int_equal(next_message(&in, &body), ST_MALFORMED);
 	link_in_close(&in);
 }
 
@@ -122,34 +122,34 @@ TEST(fragments_of_two_messages_interleave)
 	link_in_init(&in, true);
 	FEED(&in, FIRST("\1", "\2", "h\1") FIRST("\2", "\3", "h\2") LAST("\2", "\2", "a\1")
 	              LAST("\1", "\1", "a\7") LAST("\2", "\1", "a\2"));
-	assert_int_equal(next(&in, &body), ST_OK);
+	assert_int_equal(next_message(&in, &body), ST_OK);
 	assert_printed(body, "{7}", "");
-	assert_int_equal(next(&in, &body), ST_OK);
+	assert_int_equal(next_message(&in, &body), ST_OK);
 	assert_printed(body, "{1,2}", "");
-	assert_int_equal(next(&in, &body), ST_AGAIN);
-	assert_int_equal(link_in_end(&in), ST_OK);
+	assert_int_equal(next_message(&in, &body), ST_AGAIN);
+	assert_int_equal(link_in_feed_end(&in), ST_OK);
 	assert_int_equal(in.n_partials, 0);
 	assert_int_equal(in.partial_bytes, 0);
 	link_in_close(&in);
 }
 
-TEST(a_fragment_of_an_old_connection_is_never_joined_to_a_new_one)
+TEST(fragments_are_not_reassembled_across_connections)
 {
 	const struct link_body *body = NULL;
 	struct link_in in;
 
 	link_in_init(&in, true);
 	FEED(&in, FIRST("\1", "\2", "h\1"));
-	assert_int_equal(next(&in, &body), ST_AGAIN);
-	assert_int_equal(link_in_end(&in), ST_OK);
+	assert_int_equal(next_message(&in, &body), ST_AGAIN);
+	assert_int_equal(link_in_feed_end(&in), ST_OK);
 	link_in_close(&in);
 	link_in_init(&in, true);
 	FEED(&in, LAST("\1", "\1", "a\7"));
-	assert_int_equal(next(&in, &body), ST_MALFORMED);
+	assert_int_equal(next_message(&in, &body), ST_MALFORMED);
 	link_in_close(&in);
 }
 
-TEST(fragments_out_of_turn_are_malformed)
+TEST(out_of_order_fragments_are_malformed)
 {
 	static const char *const wrong[] = {
 	    FIRST("\1", "\0", "h\1"),
@@ -164,7 +164,7 @@ TEST(fragments_out_of_turn_are_malformed)
 
 		link_in_init(&in, true);
 		assert_int_equal(link_in_feed(&in, (const uint8_t *)wrong[i], lens[i]), ST_OK);
-		assert_int_equal(next(&in, &body), ST_MALFORMED);
+		assert_int_equal(next_message(&in, &body), ST_MALFORMED);
 		link_in_close(&in);
 	}
 }
@@ -181,22 +181,22 @@ TEST(unfinished_messages_are_limited)
 		first[13] = (uint8_t)(i + 1);
 		assert_int_equal(st, ST_AGAIN);
 		assert_int_equal(link_in_feed(&in, first, sizeof first - 1), ST_OK);
-		st = next(&in, &body);
+		st = next_message(&in, &body);
 		if (st == ST_AGAIN)
-			assert_int_equal(link_in_end(&in), ST_OK);
+			assert_int_equal(link_in_feed_end(&in), ST_OK);
 	}
 	assert_int_equal(st, ST_LIMIT);
 	link_in_close(&in);
 }
 
-TEST(an_oversized_frame_is_refused_by_its_length_alone)
+TEST(oversized_frame_is_rejected_by_length_prefix)
 {
 	const struct link_body *body = NULL;
 	struct link_in in;
 
 	link_in_init(&in, true);
 	FEED(&in, "\x7f\xff\xff\xff");
-	assert_int_equal(next(&in, &body), ST_LIMIT);
+	assert_int_equal(next_message(&in, &body), ST_LIMIT);
 	link_in_close(&in);
 }
 
@@ -207,11 +207,11 @@ TEST(garbage_is_malformed)
 
 	link_in_init(&in, true);
 	FEED(&in, "\0\0\0\4http");
-	assert_int_equal(next(&in, &body), ST_MALFORMED);
+	assert_int_equal(next_message(&in, &body), ST_MALFORMED);
 	link_in_close(&in);
 	link_in_init(&in, false);
 	FEED(&in, "\0\0\0\4\x83\x44\0j");
-	assert_int_equal(next(&in, &body), ST_MALFORMED);
+	assert_int_equal(next_message(&in, &body), ST_MALFORMED);
 	link_in_close(&in);
 }
 
@@ -224,14 +224,14 @@ TEST(pass_through_frames_carry_versions)
 	FEED(&in, "\0\0\0\7p\x83"
 	          "a\1\x83"
 	          "a\2");
-	assert_int_equal(next(&in, &body), ST_OK);
+	assert_int_equal(next_message(&in, &body), ST_OK);
 	assert_printed(body, "1", "2");
 	link_in_close(&in);
 }
 
 /* A payload that exceeds the limits decodes as system_limit instead of being dropped, because its
  * sender is waiting for a reply. */
-TEST(a_payload_beyond_the_limits_is_said_to_be)
+TEST(payload_exceeding_limits_decodes_as_system_limit)
 {
 	static const uint8_t begin[] = "\x83\x44\0a\1";   /* control message: 1 */
 	static const uint8_t level[] = {'l', 0, 0, 0, 1}; /* payload: nested lists */
@@ -248,7 +248,7 @@ TEST(a_payload_beyond_the_limits_is_said_to_be)
 		buf_u8(&b, 'j');
 	link_in_init(&in, true);
 	assert_int_equal(link_in_feed(&in, b.base, b.len), ST_OK);
-	assert_int_equal(next(&in, &body), ST_OK);
+	assert_int_equal(next_message(&in, &body), ST_OK);
 	assert_printed(body, "1", "system_limit");
 	link_in_close(&in);
 	buf_close(&b);
@@ -257,16 +257,16 @@ TEST(a_payload_beyond_the_limits_is_said_to_be)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(ticks_and_messages_come_out_however_they_are_cut),
-	    cmocka_unit_test(announced_atoms_are_remembered),
-	    cmocka_unit_test(atoms_of_an_old_connection_are_unknown_to_a_new_one),
-	    cmocka_unit_test(two_new_atoms_in_one_place_are_malformed),
+	    cmocka_unit_test(ticks_and_messages_decode_with_any_read_size),
+	    cmocka_unit_test(atom_cache_persists_across_messages),
+	    cmocka_unit_test(new_connection_has_empty_atom_cache),
+	    cmocka_unit_test(two_new_atoms_in_one_cache_slot_are_malformed),
 	    cmocka_unit_test(fragments_of_two_messages_interleave),
-	    cmocka_unit_test(a_fragment_of_an_old_connection_is_never_joined_to_a_new_one),
-	    cmocka_unit_test(fragments_out_of_turn_are_malformed),
+	    cmocka_unit_test(fragments_are_not_reassembled_across_connections),
+	    cmocka_unit_test(out_of_order_fragments_are_malformed),
 	    cmocka_unit_test(unfinished_messages_are_limited),
-	    cmocka_unit_test(an_oversized_frame_is_refused_by_its_length_alone),
-	    cmocka_unit_test(a_payload_beyond_the_limits_is_said_to_be),
+	    cmocka_unit_test(oversized_frame_is_rejected_by_length_prefix),
+	    cmocka_unit_test(payload_exceeding_limits_decodes_as_system_limit),
 	    cmocka_unit_test(garbage_is_malformed),
 	    cmocka_unit_test(pass_through_frames_carry_versions),
 	};

@@ -3,117 +3,117 @@
 #include "testing.h"
 
 /* A simulated network path with limited bandwidth and an unbounded, lossless queue. */
-struct line {
-	struct link_room room;
+struct path_model {
+	struct link_window window;
 	int64_t now_us;
-	int64_t rtt_us;  /* round-trip time without queuing */
-	int64_t byte_ns; /* transmission time per byte */
-	size_t waiting;  /* bytes in the network */
-	size_t carried;
-	int64_t late_us; /* queuing delay for a byte sent now */
+	int64_t rtt_us;   /* round-trip time without queuing */
+	int64_t byte_ns;  /* transmission time per byte */
+	size_t in_flight; /* bytes in the network */
+	size_t delivered;
+	int64_t delay_us; /* queuing delay for a byte sent now */
 };
 
-static void line_init(struct line *l, int64_t rtt_us, int64_t byte_ns)
+static void model_init(struct path_model *l, int64_t rtt_us, int64_t byte_ns)
 {
-	*l = (struct line){.rtt_us = rtt_us, .byte_ns = byte_ns};
-	link_room_init(&l->room);
+	*l = (struct path_model){.rtt_us = rtt_us, .byte_ns = byte_ns};
+	link_window_init(&l->window);
 }
 
 /* Simulate one millisecond with a sender that always fills its window. */
-static void line_step(struct line *l)
+static void model_step(struct path_model *l)
 {
 	const size_t drained = (size_t)(1000000 / l->byte_ns);
-	struct link_path path = {.min_rtt_us = (uint32_t)l->rtt_us};
+	struct link_tcp_stats path = {.min_rtt_us = (uint32_t)l->rtt_us};
 	size_t left;
 
 	l->now_us += 1000;
-	l->carried += drained < l->waiting ? drained : l->waiting;
-	l->waiting -= drained < l->waiting ? drained : l->waiting;
-	l->late_us = (int64_t)l->waiting * l->byte_ns / 1000 - l->rtt_us;
-	l->late_us = l->late_us > 0 ? l->late_us : 0;
-	path.rtt_us = (uint32_t)(l->rtt_us + l->late_us);
-	path.under_way = l->waiting;
-	if (link_room_left(&l->room) == 0)
-		link_room_learn(&l->room, &path, l->now_us);
-	left = link_room_left(&l->room);
-	link_room_took(&l->room, left);
-	l->waiting += left;
+	l->delivered += drained < l->in_flight ? drained : l->in_flight;
+	l->in_flight -= drained < l->in_flight ? drained : l->in_flight;
+	l->delay_us = (int64_t)l->in_flight * l->byte_ns / 1000 - l->rtt_us;
+	l->delay_us = l->delay_us > 0 ? l->delay_us : 0;
+	path.rtt_us = (uint32_t)(l->rtt_us + l->delay_us);
+	path.unacked_bytes = l->in_flight;
+	if (link_window_available(&l->window) == 0)
+		link_window_update(&l->window, &path, l->now_us);
+	left = link_window_available(&l->window);
+	link_window_consume(&l->window, left);
+	l->in_flight += left;
 }
 
-static void line_run(struct line *l, int64_t ms)
+static void model_run(struct path_model *l, int64_t ms)
 {
 	while (ms-- > 0)
-		line_step(l);
+		model_step(l);
 }
 
-TEST(a_slow_line_is_kept_busy_and_its_buffer_nearly_empty)
+TEST(slow_link_is_saturated_with_low_queuing_delay)
 {
-	struct line l;
+	struct path_model l;
 
-	line_init(&l, 2000, 333); /* 24 Mbit/s */
-	line_run(&l, 1000);
-	l.carried = 0;
+	model_init(&l, 2000, 333); /* 24 Mbit/s */
+	model_run(&l, 1000);
+	l.delivered = 0;
 	for (unsigned i = 0; i < 5000; i++) {
-		line_step(&l);
-		assert_true(l.late_us <= 2 * LINK_LATE_US);
+		model_step(&l);
+		assert_true(l.delay_us <= 2 * LINK_TARGET_DELAY_US);
 	}
-	assert_true(l.carried > 5000 * 3000 * 95 / 100);
+	assert_true(l.delivered > 5000 * 3000 * 95 / 100);
 }
 
-TEST(a_fast_line_gets_all_that_it_carries)
+TEST(fast_link_is_saturated)
 {
-	struct line l;
+	struct path_model l;
 
-	line_init(&l, 200, 1); /* 8 Gbit/s */
-	line_run(&l, 200);
-	l.carried = 0;
-	line_run(&l, 1000);
-	assert_true(l.carried > (size_t)1000 * 1000 * 1000 * 9 / 10);
+	model_init(&l, 200, 1); /* 8 Gbit/s */
+	model_run(&l, 200);
+	l.delivered = 0;
+	model_run(&l, 1000);
+	assert_true(l.delivered > (size_t)1000 * 1000 * 1000 * 9 / 10);
 }
 
-TEST(a_far_line_is_filled_within_some_round_trips)
+TEST(high_latency_link_is_saturated_after_ramp_up)
 {
-	struct line l;
+	struct path_model l;
 
-	line_init(&l, 100000, 80); /* 100 Mbit/s, 100 ms: 1.25 MB in flight */
-	line_run(&l, 2000);
-	l.carried = 0;
-	line_run(&l, 2000);
-	assert_true(l.carried > 2000 * 12500 * 9 / 10);
-	assert_true(l.late_us <= 2 * LINK_LATE_US);
+	model_init(&l, 100000, 80); /* 100 Mbit/s, 100 ms: 1.25 MB in flight */
+	model_run(&l, 2000);
+	l.delivered = 0;
+	model_run(&l, 2000);
+	assert_true(l.delivered > 2000 * 12500 * 9 / 10);
+	assert_true(l.delay_us <= 2 * LINK_TARGET_DELAY_US);
 }
 
-TEST(a_line_that_becomes_slow_is_drained)
+TEST(queue_drains_after_bandwidth_drops)
 {
-	struct line l;
+	struct path_model l;
 
-	line_init(&l, 1000, 8); /* 1 Gbit/s */
-	line_run(&l, 1000);
-	l.byte_ns = 800;    /* 10 Mbit/s */
-	line_run(&l, 8000); /* let the data already in flight drain */
-	assert_true(l.late_us <= 3 * LINK_LATE_US);
+	model_init(&l, 1000, 8); /* 1 Gbit/s */
+	model_run(&l, 1000);
+	l.byte_ns = 800;     /* 10 Mbit/s */
+	model_run(&l, 8000); /* let the data already in flight drain */
+	assert_true(l.delay_us <= 3 * LINK_TARGET_DELAY_US);
 }
 
-TEST(without_round_trips_the_room_stays_small)
+TEST(window_stays_minimal_without_rtt_samples)
 {
-	const struct link_path path = {.under_way = 10};
-	struct link_room r;
+	const struct link_tcp_stats path = {.unacked_bytes = 10};
+	struct link_window r;
 
-	link_room_init(&r);
-	link_room_took(&r, LINK_ROOM_MIN);
-	assert_int_equal(link_room_left(&r), 0);
-	link_room_learn(&r, &path, 1000);
-	assert_int_equal(link_room_left(&r), LINK_ROOM_MIN - 10);
+	link_window_init(&r);
+	link_window_consume(&r, LINK_WINDOW_MIN);
+	assert_int_equal(link_window_available(&r), 0);
+	link_window_update(&r, &path, 1000);
+	assert_int_equal(link_window_available(&r), LINK_WINDOW_MIN - 10);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_slow_line_is_kept_busy_and_its_buffer_nearly_empty),
-	    cmocka_unit_test(a_fast_line_gets_all_that_it_carries),
-	    cmocka_unit_test(a_far_line_is_filled_within_some_round_trips),
-	    cmocka_unit_test(a_line_that_becomes_slow_is_drained),
-	    cmocka_unit_test(without_round_trips_the_room_stays_small),
+	    cmocka_unit_test(slow_link_is_saturated_with_low_queuing_delay),
+	    cmocka_unit_test(fast_link_is_saturated),
+	    cmocka_unit_test(high_latency_link_is_saturated_after_ramp_up),
+	    cmocka_unit_test(queue_drains_after_bandwidth_drops),
+	    cmocka_unit_test(window_stays_minimal_without_rtt_samples),
 	};
 
 	return RUN_TESTS(tests);

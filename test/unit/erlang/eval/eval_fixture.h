@@ -10,8 +10,8 @@
 
 /* Evaluate the Erlang source `text` and write its output, followed by its value or error, to ret.
  * The result is NUL-terminated and truncated to cap bytes. host and limits may be NULL. */
-static inline void eval_show(const char *text, const struct eval_host *host,
-                             const struct eval_limits *limits, char *ret, size_t cap)
+static inline void eval_to_string(const char *text, const struct eval_host *host,
+                                  const struct eval_limits *limits, char *ret, size_t cap)
 {
 	struct eval_result r;
 	struct eval *e = NULL;
@@ -23,18 +23,18 @@ static inline void eval_show(const char *text, const struct eval_host *host,
 	buf_bytes(&b, r.output, r.output_len);
 	eval_print(&r, &b);
 	assert_int_equal(buf_status(&b), ST_OK);
-	if (r.outcome == EVAL_WAIT)
+	if (r.outcome == EVAL_PENDING)
 		buf_printf(&b, "waiting\n");
 	(void)snprintf(ret, cap, "%s", buf_text(&b));
 	buf_close(&b);
 	eval_free(e);
 }
 
-#define SHOWS(text, expected)                                       \
-	do {                                                        \
-		char shown[2048];                                   \
-		eval_show((text), NULL, NULL, shown, sizeof shown); \
-		assert_string_equal(shown, (expected));             \
+#define ASSERT_EVAL(text, expected)                                      \
+	do {                                                             \
+		char shown[2048];                                        \
+		eval_to_string((text), NULL, NULL, shown, sizeof shown); \
+		assert_string_equal(shown, (expected));                  \
 	} while (0)
 
 #endif

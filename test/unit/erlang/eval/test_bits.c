@@ -19,7 +19,7 @@ TEST(bits_are_copied_from_any_offset)
 	assert_int_equal(out[2], 0xde);
 }
 
-TEST(half_floats_survive_both_ways)
+TEST(half_floats_round_trip)
 {
 	for (unsigned half = 0; half < 0x7c00; half += 7) {
 		assert_int_equal(bits_double_to_half(bits_half_to_double((uint16_t)half)), half);
@@ -29,7 +29,7 @@ TEST(half_floats_survive_both_ways)
 	}
 }
 
-TEST(what_is_packed_is_unpacked)
+TEST(bit_syntax_integers_round_trip)
 {
 	for (uint64_t seed = 1; seed <= 200; seed++) {
 		struct prng p = {seed};
@@ -45,7 +45,7 @@ TEST(what_is_packed_is_unpacked)
 		               "<<_:%d, X:%d/%s, R/bits>> = <<0:%d, %lld:%d/%s, 5:3>>, X =:= %lld "
 		               "andalso R =:= <<5:3>>",
 		               before, size, end, before, value, size, end, value);
-		eval_show(text, NULL, NULL, shown, sizeof shown);
+		eval_to_string(text, NULL, NULL, shown, sizeof shown);
 		if (strcmp(shown, "true\n") != 0)
 			fail_msg("seed %llu: %s", (unsigned long long)seed, text);
 	}
@@ -55,8 +55,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(bits_are_copied_from_any_offset),
-	    cmocka_unit_test(half_floats_survive_both_ways),
-	    cmocka_unit_test(what_is_packed_is_unpacked),
+	    cmocka_unit_test(half_floats_round_trip),
+	    cmocka_unit_test(bit_syntax_integers_round_trip),
 	};
 
 	return RUN_TESTS(tests);

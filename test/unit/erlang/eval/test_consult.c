@@ -45,7 +45,7 @@ TEST(a_configuration_file_is_a_list_of_terms)
 	assert_string_equal(text, "[a,b]");
 }
 
-TEST(what_is_no_term_is_refused_with_its_place)
+TEST(invalid_term_is_rejected_with_position)
 {
 	unsigned line = 0;
 	unsigned column = 0;
@@ -69,7 +69,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(a_configuration_file_is_a_list_of_terms),
-	    cmocka_unit_test(what_is_no_term_is_refused_with_its_place),
+	    cmocka_unit_test(invalid_term_is_rejected_with_position),
 	};
 
 	return RUN_TESTS(tests);

@@ -55,7 +55,7 @@ TEST(numbers_have_bases_and_underscores)
 	arena_close(&a);
 }
 
-TEST(what_is_not_closed_or_not_text_is_refused)
+TEST(unterminated_or_invalid_tokens_are_rejected)
 {
 	struct arena a;
 
@@ -75,7 +75,7 @@ int main(void)
 	    cmocka_unit_test(a_dot_ends_an_expression_only_before_space_or_the_end),
 	    cmocka_unit_test(positions_count_lines_and_characters),
 	    cmocka_unit_test(numbers_have_bases_and_underscores),
-	    cmocka_unit_test(what_is_not_closed_or_not_text_is_refused),
+	    cmocka_unit_test(unterminated_or_invalid_tokens_are_rejected),
 	};
 
 	return RUN_TESTS(tests);

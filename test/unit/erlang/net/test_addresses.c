@@ -10,11 +10,11 @@
 
 /* Addresses of the host "both". 192.0.2.1 is reserved for documentation (RFC 5737) and is
  * unreachable. */
-static const char *const both[] = {"::1", "192.0.2.1", "127.0.0.1"};
+static const char *const host_addresses[] = {"::1", "192.0.2.1", "127.0.0.1"};
 
-enum { N = sizeof both / sizeof both[0] };
+enum { N = sizeof host_addresses / sizeof host_addresses[0] };
 
-struct found {
+struct lookup_result {
 	struct addrinfo info[N];
 	union address address[N];
 };
@@ -22,14 +22,14 @@ struct found {
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
                 struct addrinfo **ret)
 {
-	struct found *f = calloc(1, sizeof *f);
+	struct lookup_result *f = calloc(1, sizeof *f);
 
 	(void)service;
 	(void)hints;
 	if (f == NULL || strcmp(name, "both") != 0)
 		abort();
 	for (size_t i = 0; i < N; i++) {
-		if (!address_parse(both[i], 0, &f->address[i]))
+		if (!address_parse(host_addresses[i], 0, &f->address[i]))
 			abort();
 		f->info[i].ai_family = f->address[i].any.sa_family;
 		f->info[i].ai_addr = &f->address[i].any;
@@ -46,102 +46,104 @@ void freeaddrinfo(struct addrinfo *found)
 
 static void two_members_have_a_link_over_ipv6(void **state)
 {
-	struct world *w = *state;
+	struct fixture *w = *state;
 	struct net_link_status link;
 
 	w->host = "::1";
 	w->interface = "::1";
 	node_start(w, 0, 'a', "b", "cookie");
 	node_start(w, 1, 'b', "a", "cookie");
-	AWAIT(w, w->nodes[0].lives == 1 && w->nodes[1].lives == 1);
-	assert_int_equal(net_links(w->nodes[0].net, &link, 1), 1);
+	AWAIT(w, w->nodes[0].liveness_up == 1 && w->nodes[1].liveness_up == 1);
+	assert_int_equal(net_list_links(w->nodes[0].net, &link, 1), 1);
 	assert_string_equal(link.node, "b@::1");
 	assert_string_equal(link.address, "::1");
 	/* Matching endpoints show both nodes that the connection is direct. */
-	assert_true(w->nodes[0].own[0] == w->nodes[1].own[1] && w->nodes[0].own[0] != 0);
-	assert_true(w->nodes[0].own[1] == w->nodes[1].own[0] && w->nodes[0].own[1] != 0);
+	assert_true(w->nodes[0].endpoints[0] == w->nodes[1].endpoints[1] &&
+	            w->nodes[0].endpoints[0] != 0);
+	assert_true(w->nodes[0].endpoints[1] == w->nodes[1].endpoints[0] &&
+	            w->nodes[0].endpoints[1] != 0);
 }
 
-static void a_socket_for_both_kinds_knows_who_is_direct(void **state)
+static void dual_stack_socket_detects_direct_connection(void **state)
 {
-	struct world *w = *state;
+	struct fixture *w = *state;
 
 	w->interface = "";
 	node_start(w, 0, 'a', "b", "cookie");
 	node_start(w, 1, 'b', "a", "cookie");
-	AWAIT(w, w->nodes[0].lives == 1 && w->nodes[1].lives == 1);
-	assert_true(w->nodes[0].own[0] == w->nodes[1].own[1]);
-	assert_true(w->nodes[0].own[1] == w->nodes[1].own[0]);
+	AWAIT(w, w->nodes[0].liveness_up == 1 && w->nodes[1].liveness_up == 1);
+	assert_true(w->nodes[0].endpoints[0] == w->nodes[1].endpoints[1]);
+	assert_true(w->nodes[0].endpoints[1] == w->nodes[1].endpoints[0]);
 }
 
-static void on_names(void *arg, const struct net_name *names, size_t n, const char *why)
+static void on_names(void *arg, const struct net_epmd_entry *names, size_t n, const char *reason)
 {
-	int *told = arg;
+	int *result = arg;
 
-	(void)why;
-	*told = names == NULL ? 0 : (int)n;
+	(void)reason;
+	*result = names == NULL ? 0 : (int)n;
 }
 
 /* EPMD listens on IPv4 and IPv6, but the nodes listen only on 127.0.0.1. */
 static void a_member_is_found_at_the_last_of_its_addresses(void **state)
 {
-	struct world *w = *state;
+	struct fixture *w = *state;
 	struct net_link_status link;
-	int told = -1;
+	int result = -1;
 
 	w->host = "both";
 	node_start(w, 0, 'a', "b", "cookie");
 	node_start(w, 1, 'b', "a", "cookie");
 	AWAIT(w, w->nodes[0].up == 1 && w->nodes[1].up == 1);
-	assert_int_equal(net_links(w->nodes[0].net, &link, 1), 1);
+	assert_int_equal(net_list_links(w->nodes[0].net, &link, 1), 1);
 	assert_string_equal(link.address, "127.0.0.1");
-	net_names(w->nodes[0].net, "both", on_names, &told);
-	AWAIT(w, told > 0);
+	net_epmd_names(w->nodes[0].net, "both", on_names, &result);
+	AWAIT(w, result > 0);
 }
 
 static void on_pong(void *arg, bool pong)
 {
-	int *told = arg;
+	int *result = arg;
 
-	*told = pong;
+	*result = pong;
 }
 
-static void a_ping_waits_for_all_addresses(void **state)
+static void ping_tries_all_addresses(void **state)
 {
-	struct world *w = *state;
-	int told = -1;
+	struct fixture *w = *state;
+	int result = -1;
 
 	w->host = "both";
 	node_start(w, 0, 'a', "", "cookie");
 	node_start(w, 1, 'b', "", "cookie");
-	while (told != 1) { /* EPMD registration is asynchronous */
-		told = -1;
-		net_ping(w->nodes[0].net, "b@both", on_pong, &told);
-		AWAIT(w, told >= 0);
+	while (result != 1) { /* EPMD registration is asynchronous */
+		result = -1;
+		net_ping(w->nodes[0].net, "b@both", on_pong, &result);
+		AWAIT(w, result >= 0);
 	}
 }
 
-static void an_epmd_with_ipv6_only_is_asked(void **state)
+static void ipv6_only_epmd_is_contacted(void **state)
 {
-	struct world *w = *state;
-	int asked = -1;
+	struct fixture *w = *state;
+	int accepted = -1;
 	int epmd;
 
-	assert_int_equal(net_socket_listen("::1", w->base, &epmd), ST_OK);
+	assert_int_equal(net_socket_listen("::1", w->base_port, &epmd), ST_OK);
 	node_start(w, 0, 'a', "", "cookie");
-	AWAIT(w, asked >= 0 || (asked = accept(epmd, NULL, NULL)) >= 0);
-	close(asked);
+	AWAIT(w, accepted >= 0 || (accepted = accept(epmd, NULL, NULL)) >= 0);
+	close(accepted);
 	close(epmd);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    WORLD_TEST(two_members_have_a_link_over_ipv6),
-	    WORLD_TEST(a_socket_for_both_kinds_knows_who_is_direct),
-	    WORLD_TEST(a_member_is_found_at_the_last_of_its_addresses),
-	    WORLD_TEST(a_ping_waits_for_all_addresses),
-	    WORLD_TEST(an_epmd_with_ipv6_only_is_asked),
+	    FIXTURE_TEST(two_members_have_a_link_over_ipv6),
+	    FIXTURE_TEST(dual_stack_socket_detects_direct_connection),
+	    FIXTURE_TEST(a_member_is_found_at_the_last_of_its_addresses),
+	    FIXTURE_TEST(ping_tries_all_addresses),
+	    FIXTURE_TEST(ipv6_only_epmd_is_contacted),
 	};
 
 	return RUN_TESTS(tests);

@@ -7,21 +7,21 @@
 
 static void two_members_have_exactly_one_link(void **state)
 {
-	struct world *w = *state;
+	struct fixture *w = *state;
 	struct net_link_status links[4];
 
 	node_start(w, 0, 'a', "b", "cookie");
 	node_start(w, 1, 'b', "a", "cookie");
 	AWAIT(w, w->nodes[0].up == 1 && w->nodes[1].up == 1);
 	assert_int_equal(w->nodes[0].down + w->nodes[1].down, 0);
-	assert_int_equal(net_links(w->nodes[0].net, links, 4), 1);
+	assert_int_equal(net_list_links(w->nodes[0].net, links, 4), 1);
 	assert_true(links[0].up);
 	assert_string_equal(links[0].node, "b@127.0.0.1");
 }
 
-static void who_waits_for_a_member_says_why_now_and_then(void **state)
+static void unreachable_member_is_reported_with_reason(void **state)
 {
-	struct world *w = *state;
+	struct fixture *w = *state;
 
 	node_start(w, 0, 'a', "b", "cookie");
 	AWAIT(w, w->nodes[0].waiting[0] != '\0');
@@ -34,7 +34,7 @@ static void who_waits_for_a_member_says_why_now_and_then(void **state)
 static void messages_arrive_in_order_and_urgent_ones_first(void **state)
 {
 	static uint8_t big[3 * 1024 * 1024] = "B";
-	struct world *w = *state;
+	struct fixture *w = *state;
 
 	node_start(w, 0, 'a', "b", "cookie");
 	node_start(w, 1, 'b', "a", "cookie");
@@ -47,21 +47,22 @@ static void messages_arrive_in_order_and_urgent_ones_first(void **state)
 		    ST_OK);
 	assert_int_equal(
 	    net_send(w->nodes[0].net, "b@127.0.0.1", NET_URGENT, (const uint8_t *)"!", 1), ST_OK);
-	AWAIT(w, w->nodes[1].n_heard == 12);
-	assert_memory_equal(w->nodes[1].heard, "!0123456789B", 12);
+	AWAIT(w, w->nodes[1].n_received == 12);
+	assert_memory_equal(w->nodes[1].received, "!0123456789B", 12);
 	assert_int_equal(w->nodes[1].bytes, sizeof big + 11);
 	assert_int_equal(net_send(w->nodes[0].net, "c@127.0.0.1", NET_BULK, big, 1), ST_CLOSED);
 }
 
-static void three_members_survive_the_death_of_the_one_that_serves_epmd(void **state)
+static void members_reconnect_after_node_serving_epmd_restarts(void **state)
 {
-	struct world *w = *state;
+	struct fixture *w = *state;
 
 	node_start(w, 0, 'a', "bc", "cookie");
 	node_start(w, 1, 'b', "ac", "cookie");
 	node_start(w, 2, 'c', "ab", "cookie");
 	AWAIT(w, w->nodes[0].up == 2 && w->nodes[1].up == 2 && w->nodes[2].up == 2);
-	AWAIT(w, w->nodes[0].lives == 2 && w->nodes[1].lives == 2 && w->nodes[2].lives == 2);
+	AWAIT(w, w->nodes[0].liveness_up == 2 && w->nodes[1].liveness_up == 2 &&
+	             w->nodes[2].liveness_up == 2);
 	node_stop(w, 0);
 	AWAIT(w, w->nodes[1].down == 1 && w->nodes[2].down == 1);
 	AWAIT(w, w->nodes[1].dead == 1 && w->nodes[2].dead == 1);
@@ -69,15 +70,15 @@ static void three_members_survive_the_death_of_the_one_that_serves_epmd(void **s
 	AWAIT(w, w->nodes[0].up == 4 && w->nodes[1].up == 3 && w->nodes[2].up == 3);
 }
 
-static void a_wrong_cookie_is_refused_by_name(void **state)
+static void wrong_cookie_is_reported_with_node_name(void **state)
 {
-	struct world *w = *state;
+	struct fixture *w = *state;
 
 	node_start(w, 0, 'a', "", "cookie");
 	node_start(w, 1, 'b', "a", "other");
 	AWAIT(w, w->nodes[0].refused[0] != '\0');
 	assert_string_equal(w->nodes[0].refused, "b@127.0.0.1 wrong cookie");
-	AWAIT(w, w->nodes[1].refusal == REFUSAL_COOKIE);
+	AWAIT(w, w->nodes[1].refusal == REFUSAL_WRONG_COOKIE);
 	/* An inbound connection can claim any name, so only the node that dialed a member's address
 	 * reports the rejection. */
 	assert_int_equal(w->nodes[0].refusal, REFUSAL_NONE);
@@ -86,9 +87,9 @@ static void a_wrong_cookie_is_refused_by_name(void **state)
 
 /* EPMD does not register the duplicate name, but the second node can still make outbound
  * connections. */
-static void a_second_node_of_a_members_name_is_refused(void **state)
+static void duplicate_member_name_is_rejected(void **state)
 {
-	struct world *w = *state;
+	struct fixture *w = *state;
 
 	node_start(w, 0, 'a', "b", "cookie");
 	node_start(w, 1, 'b', "a", "cookie");
@@ -97,171 +98,173 @@ static void a_second_node_of_a_members_name_is_refused(void **state)
 	AWAIT(w, strstr(w->nodes[0].refused, "b@127.0.0.1 duplicate node name") != NULL);
 	assert_int_equal(w->nodes[0].down, 0);
 	assert_int_equal(w->nodes[2].up, 0);
-	AWAIT(w, w->nodes[2].refusal == REFUSAL_NAME);
+	AWAIT(w, w->nodes[2].refusal == REFUSAL_DUPLICATE_NAME);
 }
 
-struct stranger {
+struct raw_client {
 	uv_tcp_t tcp;
 	uv_connect_t connect;
-	const char *say;
-	bool hung_up;
+	const char *payload;
+	bool closed;
 	char chunk[256];
 };
 
-static void stranger_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
+static void raw_client_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 {
-	struct stranger *s = handle->data;
+	struct raw_client *s = handle->data;
 
 	(void)suggested;
 	*ret = uv_buf_init(s->chunk, sizeof s->chunk);
 }
 
-static void stranger_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
+static void raw_client_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 {
-	struct stranger *s = stream->data;
+	struct raw_client *s = stream->data;
 
 	(void)chunk;
 	if (n >= 0)
 		return;
-	s->hung_up = true;
+	s->closed = true;
 	uv_close((uv_handle_t *)stream, NULL);
 }
 
-static void stranger_connected(uv_connect_t *req, int status)
+static void raw_client_connected(uv_connect_t *req, int status)
 {
-	struct stranger *s = req->data;
+	struct raw_client *s = req->data;
 	char text[64];
 	uv_buf_t bytes;
 
 	assert_int_equal(status, 0);
-	snprintf(text, sizeof text, "%s", s->say);
+	snprintf(text, sizeof text, "%s", s->payload);
 	bytes = uv_buf_init(text, (unsigned)strlen(text));
 	if (bytes.len > 0)
 		assert_int_equal(uv_try_write((uv_stream_t *)&s->tcp, &bytes, 1), bytes.len);
-	assert_int_equal(uv_read_start((uv_stream_t *)&s->tcp, stranger_alloc, stranger_read), 0);
+	assert_int_equal(uv_read_start((uv_stream_t *)&s->tcp, raw_client_alloc, raw_client_read),
+	                 0);
 }
 
-static void stranger_come(struct world *w, struct stranger *s, uint16_t port, const char *say)
+static void raw_client_connect(struct fixture *w, struct raw_client *s, uint16_t port,
+                               const char *payload)
 {
 	struct sockaddr_in address;
 
 	memset(s, 0, sizeof *s);
-	s->say = say;
+	s->payload = payload;
 	s->tcp.data = s;
 	s->connect.data = s;
 	assert_int_equal(uv_ip4_addr("127.0.0.1", port, &address), 0);
 	assert_int_equal(uv_tcp_init(&w->loop, &s->tcp), 0);
 	assert_int_equal(
-	    uv_tcp_connect(&s->connect, &s->tcp, (struct sockaddr *)&address, stranger_connected),
+	    uv_tcp_connect(&s->connect, &s->tcp, (struct sockaddr *)&address, raw_client_connected),
 	    0);
 }
 
-static void garbage_is_refused_and_silence_is_cut_off(void **state)
+static void malformed_and_idle_handshakes_are_closed(void **state)
 {
-	struct world *w = *state;
-	static struct stranger http;
-	static struct stranger silent;
-	static struct stranger epmd;
+	struct fixture *w = *state;
+	static struct raw_client http;
+	static struct raw_client silent;
+	static struct raw_client epmd;
 
 	node_start(w, 0, 'a', "", "cookie");
-	stranger_come(w, &silent, net_port(w->nodes[0].net), "");
-	stranger_come(w, &http, net_port(w->nodes[0].net), "GET / HTTP/1.1\r\n\r\n");
-	AWAIT(w, http.hung_up);
+	raw_client_connect(w, &silent, net_port(w->nodes[0].net), "");
+	raw_client_connect(w, &http, net_port(w->nodes[0].net), "GET / HTTP/1.1\r\n\r\n");
+	AWAIT(w, http.closed);
 	assert_non_null(strstr(w->nodes[0].refused, "malformed handshake"));
-	AWAIT(w, silent.hung_up);
+	AWAIT(w, silent.closed);
 	assert_non_null(strstr(w->nodes[0].refused, "did not finish its handshake in time"));
 	node_start(w, 1, 'b', "a", "cookie");
-	stranger_come(w, &epmd, w->base, "GET / HTTP/1.1\r\n\r\n");
-	AWAIT(w, epmd.hung_up);
+	raw_client_connect(w, &epmd, w->base_port, "GET / HTTP/1.1\r\n\r\n");
+	AWAIT(w, epmd.closed);
 }
 
-static void strangers_are_limited(void **state)
+static void unauthenticated_connections_are_limited(void **state)
 {
-	static struct stranger strangers[90];
-	struct world *w = *state;
+	static struct raw_client clients[90];
+	struct fixture *w = *state;
 	unsigned n = 0;
 
 	node_start(w, 0, 'a', "", "cookie");
 	for (size_t i = 0; i < 90; i++)
-		stranger_come(w, &strangers[i], net_port(w->nodes[0].net), "");
+		raw_client_connect(w, &clients[i], net_port(w->nodes[0].net), "");
 	AWAIT(w, strstr(w->nodes[0].refused, "too many connections") != NULL);
-	AWAIT(w, net_refusals(w->nodes[0].net) == 90 - 80);
+	AWAIT(w, net_rejection_count(w->nodes[0].net) == 90 - 80);
 	node_stop(w, 0);
 	for (size_t i = 0; i < 90; i++) {
-		AWAIT(w, strangers[i].hung_up);
+		AWAIT(w, clients[i].closed);
 		n++;
 	}
 	assert_int_equal(n, 90);
 }
 
-static void a_busy_port_is_passed_over_and_a_busy_range_explained(void **state)
+static void busy_port_is_skipped_and_exhausted_range_reported(void **state)
 {
-	struct world *w = *state;
+	struct fixture *w = *state;
 	struct net_ops ops = ops_for(&w->nodes[2]);
 	struct net_config config;
 	struct net *net = NULL;
-	const char *why = "";
+	const char *reason = "";
 
 	node_start(w, 0, 'a', "", "cookie");
 	node_start(w, 1, 'b', "", "cookie");
-	assert_int_equal(net_port(w->nodes[0].net), w->base + 1);
-	assert_int_equal(net_port(w->nodes[1].net), w->base + 2);
+	assert_int_equal(net_port(w->nodes[0].net), w->base_port + 1);
+	assert_int_equal(net_port(w->nodes[1].net), w->base_port + 2);
 	config_for(w, 'c', &config);
-	config.listen_max = (uint16_t)(w->base + 2);
-	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &why), ST_EXISTS);
-	assert_non_null(strstr(why, "inet_dist_listen_min"));
+	config.listen_max = (uint16_t)(w->base_port + 2);
+	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &reason), ST_EXISTS);
+	assert_non_null(strstr(reason, "inet_dist_listen_min"));
 	assert_null(net);
 }
 
-static void wrong_settings_are_explained(void **state)
+static void invalid_settings_are_reported(void **state)
 {
-	struct world *w = *state;
+	struct fixture *w = *state;
 	struct net_ops ops = ops_for(&w->nodes[0]);
 	struct net_config config;
 	struct net *net = NULL;
-	const char *why = "";
+	const char *reason = "";
 
 	config_for(w, 'a', &config);
 	snprintf(config.interface, sizeof config.interface, "192.0.2.1");
-	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &why), ST_INVALID);
-	assert_non_null(strstr(why, "not an address of this host"));
+	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &reason), ST_INVALID);
+	assert_non_null(strstr(reason, "not an address of this host"));
 	config_for(w, 'a', &config);
 	config.listen_min = (uint16_t)(config.listen_max + 1);
-	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &why), ST_INVALID);
-	assert_non_null(strstr(why, "exchange them"));
+	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &reason), ST_INVALID);
+	assert_non_null(strstr(reason, "exchange them"));
 	config_for(w, 'a', &config);
 	snprintf(config.name, sizeof config.name, "nohost");
-	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &why), ST_INVALID);
-	assert_non_null(strstr(why, "name@host"));
+	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &reason), ST_INVALID);
+	assert_non_null(strstr(reason, "name@host"));
 }
 
-struct answers {
+struct query_results {
 	int pong; /* 1 for pong, 0 for pang, -1 while pending */
-	bool named;
+	bool names_received;
 	size_t names;
 };
 
 static void on_pong(void *arg, bool pong)
 {
-	struct answers *a = arg;
+	struct query_results *a = arg;
 
 	a->pong = pong;
 }
 
-static void on_names(void *arg, const struct net_name *names, size_t n, const char *why)
+static void on_names(void *arg, const struct net_epmd_entry *names, size_t n, const char *reason)
 {
-	struct answers *a = arg;
+	struct query_results *a = arg;
 
 	assert_non_null(names);
-	assert_null(why);
-	a->named = true;
+	assert_null(reason);
+	a->names_received = true;
 	a->names = n;
 }
 
-static void pings_and_names_are_answered(void **state)
+static void ping_and_names_queries_complete(void **state)
 {
-	struct world *w = *state;
-	struct answers a = {-1, false, 0};
+	struct fixture *w = *state;
+	struct query_results a = {-1, false, 0};
 
 	node_start(w, 0, 'a', "b", "cookie");
 	node_start(w, 1, 'b', "a", "cookie");
@@ -274,9 +277,9 @@ static void pings_and_names_are_answered(void **state)
 	AWAIT(w, a.pong == 0);
 	/* EPMD registration is asynchronous. */
 	while (a.names < 3) {
-		a.named = false;
-		net_names(w->nodes[0].net, "127.0.0.1", on_names, &a);
-		AWAIT(w, a.named);
+		a.names_received = false;
+		net_epmd_names(w->nodes[0].net, "127.0.0.1", on_names, &a);
+		AWAIT(w, a.names_received);
 	}
 	a.pong = -1;
 	net_ping(w->nodes[2].net, "a@127.0.0.1", on_pong, &a);
@@ -285,7 +288,7 @@ static void pings_and_names_are_answered(void **state)
 
 static void a_removed_member_is_disconnected_and_a_new_one_connected(void **state)
 {
-	struct world *w = *state;
+	struct fixture *w = *state;
 
 	node_start(w, 0, 'a', "b", "cookie");
 	node_start(w, 1, 'b', "a", "cookie");
@@ -301,30 +304,33 @@ static void a_removed_member_is_disconnected_and_a_new_one_connected(void **stat
 
 /* Closing a link also closes its liveness connection, which must not be mistaken for the peer's
  * exit. */
-static void a_living_member_never_says_that_it_is_dead(void **state)
+static void reconnecting_member_is_not_reported_dead(void **state)
 {
-	struct world *w = *state;
+	struct fixture *w = *state;
 
 	node_start(w, 0, 'a', "b", "cookie");
 	node_start(w, 1, 'b', "a", "cookie");
-	AWAIT(w, w->nodes[0].lives == 1 && w->nodes[1].lives == 1);
-	assert_true(w->nodes[0].own[0] == w->nodes[1].own[1] && w->nodes[0].own[0] != 0);
-	assert_true(w->nodes[0].own[1] == w->nodes[1].own[0] && w->nodes[0].own[1] != 0);
+	AWAIT(w, w->nodes[0].liveness_up == 1 && w->nodes[1].liveness_up == 1);
+	assert_true(w->nodes[0].endpoints[0] == w->nodes[1].endpoints[1] &&
+	            w->nodes[0].endpoints[0] != 0);
+	assert_true(w->nodes[0].endpoints[1] == w->nodes[1].endpoints[0] &&
+	            w->nodes[0].endpoints[1] != 0);
 	for (unsigned i = 1; i < 4; i++) {
 		net_member_remove(w->nodes[i % 2].net, i % 2 ? "a@127.0.0.1" : "b@127.0.0.1");
 		assert_int_equal(
 		    net_member_add(w->nodes[i % 2].net, i % 2 ? "a@127.0.0.1" : "b@127.0.0.1"),
 		    ST_OK);
-		AWAIT(w, w->nodes[0].lives > i && w->nodes[1].lives > i);
+		AWAIT(w, w->nodes[0].liveness_up > i && w->nodes[1].liveness_up > i);
 	}
 	assert_int_equal(w->nodes[0].dead + w->nodes[1].dead, 0);
 }
 
 /* Fork a process that runs node b, a peer of a, until it is killed. Returns its pid. The pipe
  * *ret_ready reaches EOF once b has its liveness connection. */
-static pid_t run_member(struct world *w, int *ret_ready)
+static pid_t fork_member(struct fixture *w, int *ret_ready)
 {
-	struct world own = {.host = w->host, .interface = w->interface, .base = w->base};
+	struct fixture own = {
+	    .host = w->host, .interface = w->interface, .base_port = w->base_port};
 	int ready[2];
 	pid_t pid;
 
@@ -338,7 +344,7 @@ static pid_t run_member(struct world *w, int *ret_ready)
 	}
 	if (uv_loop_init(&own.loop) == 0)
 		node_start(&own, 1, 'b', "a", "cookie");
-	while (own.nodes[1].lives == 0)
+	while (own.nodes[1].liveness_up == 0)
 		(void)uv_run(&own.loop, UV_RUN_ONCE);
 	close(ready[1]);
 	for (;;)
@@ -347,16 +353,16 @@ static pid_t run_member(struct world *w, int *ret_ready)
 
 /* When a process with unread data is killed, its link is reset, but its liveness connection closes
  * cleanly. */
-static void the_death_of_a_busy_process_is_told(void **state)
+static void exit_of_peer_with_unread_data_is_detected(void **state)
 {
-	struct world *w = *state;
+	struct fixture *w = *state;
 	int ready;
-	const pid_t pid = run_member(w, &ready);
+	const pid_t pid = fork_member(w, &ready);
 	int status = 0;
 	char none;
 
 	node_start(w, 0, 'a', "b", "cookie");
-	AWAIT(w, w->nodes[0].up == 1 && w->nodes[0].lives == 1);
+	AWAIT(w, w->nodes[0].up == 1 && w->nodes[0].liveness_up == 1);
 	/* Wait until the child has drained the liveness connection; unread data would reset that
 	 * one too. */
 	assert_int_equal(read(ready, &none, 1), 0);
@@ -369,27 +375,27 @@ static void the_death_of_a_busy_process_is_told(void **state)
 	assert_int_equal(w->nodes[0].dead, 0);
 	assert_int_equal(kill(pid, SIGKILL), 0);
 	AWAIT(w, w->nodes[0].down == 1 && w->nodes[0].dead == 1);
-	assert_string_equal(w->nodes[0].why_down, "connection reset by peer");
+	assert_string_equal(w->nodes[0].down_reason, "connection reset by peer");
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    WORLD_TEST(two_members_have_exactly_one_link),
-	    WORLD_TEST(who_waits_for_a_member_says_why_now_and_then),
-	    WORLD_TEST(messages_arrive_in_order_and_urgent_ones_first),
-	    WORLD_TEST(three_members_survive_the_death_of_the_one_that_serves_epmd),
-	    WORLD_TEST(a_wrong_cookie_is_refused_by_name),
-	    WORLD_TEST(a_second_node_of_a_members_name_is_refused),
-	    WORLD_TEST(garbage_is_refused_and_silence_is_cut_off),
-	    WORLD_TEST(strangers_are_limited),
-	    WORLD_TEST(a_busy_port_is_passed_over_and_a_busy_range_explained),
-	    WORLD_TEST(wrong_settings_are_explained),
-	    WORLD_TEST(pings_and_names_are_answered),
-	    WORLD_TEST(a_removed_member_is_disconnected_and_a_new_one_connected),
-	    WORLD_TEST(a_living_member_never_says_that_it_is_dead),
-	    WORLD_TEST(the_death_of_a_busy_process_is_told),
+	    FIXTURE_TEST(two_members_have_exactly_one_link),
+	    FIXTURE_TEST(unreachable_member_is_reported_with_reason),
+	    FIXTURE_TEST(messages_arrive_in_order_and_urgent_ones_first),
+	    FIXTURE_TEST(members_reconnect_after_node_serving_epmd_restarts),
+	    FIXTURE_TEST(wrong_cookie_is_reported_with_node_name),
+	    FIXTURE_TEST(duplicate_member_name_is_rejected),
+	    FIXTURE_TEST(malformed_and_idle_handshakes_are_closed),
+	    FIXTURE_TEST(unauthenticated_connections_are_limited),
+	    FIXTURE_TEST(busy_port_is_skipped_and_exhausted_range_reported),
+	    FIXTURE_TEST(invalid_settings_are_reported),
+	    FIXTURE_TEST(ping_and_names_queries_complete),
+	    FIXTURE_TEST(a_removed_member_is_disconnected_and_a_new_one_connected),
+	    FIXTURE_TEST(reconnecting_member_is_not_reported_dead),
+	    FIXTURE_TEST(exit_of_peer_with_unread_data_is_detected),
 	};
 
 	return RUN_TESTS(tests);

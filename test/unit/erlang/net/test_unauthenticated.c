@@ -17,10 +17,10 @@
 #include "testing.h"
 
 enum {
-	PATIENCE_MS = 1000,
-	CROWD = 5000, /* exceeds the connection limit of every port */
+	TIMEOUT_MS = 1000,
+	FLOOD_MAX = 5000, /* exceeds the connection limit of every port */
 	HOST = INADDR_LOOPBACK,
-	STRANGER = INADDR_LOOPBACK + 1,
+	ATTACKER = INADDR_LOOPBACK + 1,
 };
 
 enum port { PORT_CLIENTS, PORT_EPMD, PORT_HTTP, PORTS };
@@ -30,22 +30,22 @@ static const struct {
 	const char *ask;
 	size_t ask_len;
 	size_t answer_len;
-} talk[PORTS] = {
+} probes[PORTS] = {
     [PORT_CLIENTS] = {"", 0, 6},    /* the server sends its greeting first */
     [PORT_EPMD] = {"\0\2za", 4, 2}, /* PORT2_REQ: "a" is not registered */
     [PORT_HTTP] = {"GET / HTTP/1.1\r\nHost: a\r\n\r\n", 27, 12},
 };
 
-struct scene {
+struct fixture {
 	uv_loop_t loop;
 	enum port port;
 	struct sockaddr_in address;
-	struct clients *clients;
-	struct epmd_serve *epmd;
+	struct channel_server *clients;
+	struct epmd_service *epmd;
 	struct http_server *http;
-	bool silent; /* leave HTTP requests pending */
-	int crowd[CROWD];
-	unsigned n_crowd;
+	bool hold_requests; /* leave HTTP requests pending */
+	int flood_fds[FLOOD_MAX];
+	unsigned n_flood;
 	bool closed;
 };
 
@@ -57,8 +57,8 @@ static void on_frame(void *arg, uint64_t client, const struct client_frame *fram
 	fail_msg("nobody has proved the cookie");
 }
 
-static void on_head(void *arg, uint64_t connection, const struct http_head *head,
-                    struct http_terms *ret)
+static void on_headers(void *arg, uint64_t connection, const struct http_head *head,
+                       struct http_request_limits *ret)
 {
 	(void)arg;
 	(void)connection;
@@ -68,12 +68,12 @@ static void on_head(void *arg, uint64_t connection, const struct http_head *head
 
 static void on_http(void *arg, uint64_t connection, const struct http_request *request)
 {
-	const struct http_answer yes = {200, "text/plain", NULL, "yes\n", 4, 0, false};
-	struct scene *s = arg;
+	const struct http_response yes = {200, "text/plain", NULL, "yes\n", 4, 0, false};
+	struct fixture *s = arg;
 
 	(void)request;
-	if (!s->silent)
-		http_server_answer(s->http, connection, &yes);
+	if (!s->hold_requests)
+		http_server_respond(s->http, connection, &yes);
 }
 
 static int64_t now_us(void *arg)
@@ -96,25 +96,25 @@ static void find_port(struct sockaddr_in *address)
 	close(fd);
 }
 
-static enum status serve(struct scene *s)
+static enum status open_server(struct fixture *s)
 {
-	const struct clients_ops clients = {s, on_frame};
-	const struct clients_config config = {"a@b", "cookie", "127.0.0.1",
-	                                      ntohs(s->address.sin_port)};
+	const struct channel_server_ops clients = {s, on_frame};
+	const struct channel_server_config config = {"a@b", "cookie", "127.0.0.1",
+	                                             ntohs(s->address.sin_port)};
 	const struct http_server_ops http = {
-	    .arg = s, .head = on_head, .request = on_http, .now_us = now_us};
+	    .arg = s, .on_headers = on_headers, .on_request = on_http, .now_us = now_us};
 	const struct http_server_config at = {
-	    .interface = "127.0.0.1", .port = ntohs(s->address.sin_port), .connections = 1};
+	    .interface = "127.0.0.1", .port = ntohs(s->address.sin_port), .max_connections = 1};
 
 	if (s->port == PORT_CLIENTS)
-		return clients_open(&s->loop, &config, &clients, &s->clients);
+		return channel_server_open(&s->loop, &config, &clients, &s->clients);
 	if (s->port == PORT_EPMD)
-		return epmd_serve_open(&s->loop, ntohs(s->address.sin_port), false, NULL, NULL,
-		                       &s->epmd);
+		return epmd_service_open(&s->loop, ntohs(s->address.sin_port), false, NULL, NULL,
+		                         &s->epmd);
 	return http_server_open(&s->loop, &at, &http, &s->http);
 }
 
-static void scene_open(struct scene *s, enum port port)
+static void fixture_open(struct fixture *s, enum port port)
 {
 	enum status st;
 
@@ -124,166 +124,166 @@ static void scene_open(struct scene *s, enum port port)
 	/* Retry: EPMD binds all addresses, and the port may be in use on another one. */
 	do {
 		find_port(&s->address);
-		st = serve(s);
+		st = open_server(s);
 	} while (st == ST_EXISTS);
 	assert_int_equal(st, ST_OK);
 }
 
 static void on_closed(void *arg)
 {
-	((struct scene *)arg)->closed = true;
+	((struct fixture *)arg)->closed = true;
 }
 
-static void scene_close(struct scene *s)
+static void fixture_close(struct fixture *s)
 {
-	for (unsigned i = 0; i < s->n_crowd; i++)
-		close(s->crowd[i]);
+	for (unsigned i = 0; i < s->n_flood; i++)
+		close(s->flood_fds[i]);
 	if (s->port == PORT_CLIENTS)
-		clients_close(s->clients, on_closed, s);
+		channel_server_close(s->clients, on_closed, s);
 	else if (s->port == PORT_EPMD)
-		epmd_serve_close(s->epmd, on_closed, s);
+		epmd_service_close(s->epmd, on_closed, s);
 	else
 		http_server_close(s->http, on_closed, s);
 	assert_int_equal(uv_run(&s->loop, UV_RUN_DEFAULT), 0);
 	assert_true(s->closed);
-	clients_free(s->clients);
+	channel_server_free(s->clients);
 	http_server_free(s->http);
 	assert_int_equal(uv_loop_close(&s->loop), 0);
 }
 
 /* Connect from the given source address and return the socket. Fails after one second if the listen
  * backlog is full, since the loop cannot drain it meanwhile. */
-static int connected_from(const struct scene *s, in_addr_t address)
+static int connect_from(const struct fixture *s, in_addr_t address)
 {
 	const struct sockaddr_in from = {.sin_family = AF_INET,
 	                                 .sin_addr = {.s_addr = htonl(address)}};
-	const struct timeval patience = {.tv_sec = 1};
+	const struct timeval timeout = {.tv_sec = 1};
 	const int fd = socket(AF_INET, SOCK_STREAM, 0);
 
 	assert_true(fd >= 0);
-	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience), 0);
+	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout), 0);
 	assert_int_equal(bind(fd, (const struct sockaddr *)&from, sizeof from), 0);
 	assert_int_equal(connect(fd, (const struct sockaddr *)&s->address, sizeof s->address), 0);
 	return fd;
 }
 
-static void turn(struct scene *s, unsigned times)
+static void run_loop(struct fixture *s, unsigned times)
 {
 	while (times-- > 0)
 		uv_run(&s->loop, UV_RUN_NOWAIT);
 }
 
 /* Open n more connections that each send `payload` and then stay idle. */
-static void crowd_in(struct scene *s, in_addr_t from, unsigned n, const char *said)
+static void flood(struct fixture *s, in_addr_t from, unsigned n, const char *payload)
 {
 	for (; n > 0; n--) {
-		const int fd = connected_from(s, from);
+		const int fd = connect_from(s, from);
 
-		s->crowd[s->n_crowd++] = fd;
-		if (said[0] != '\0')
-			(void)send(fd, said, strlen(said), MSG_NOSIGNAL);
-		turn(s, 1);
+		s->flood_fds[s->n_flood++] = fd;
+		if (payload[0] != '\0')
+			(void)send(fd, payload, strlen(payload), MSG_NOSIGNAL);
+		run_loop(s, 1);
 	}
-	turn(s, 64);
+	run_loop(s, 64);
 }
 
 /* Run the loop until fd is readable, then read up to len bytes. Returns the number read, 0 at EOF,
  * or -1 on error or timeout. */
-static ssize_t awaited(struct scene *s, int fd, size_t len)
+static ssize_t await_recv(struct fixture *s, int fd, size_t len)
 {
 	struct pollfd p = {.fd = fd, .events = POLLIN};
-	char answer[512];
+	char response[512];
 
-	for (unsigned i = 0; i < PATIENCE_MS; i++) {
-		turn(s, 1);
+	for (unsigned i = 0; i < TIMEOUT_MS; i++) {
+		run_loop(s, 1);
 		if (poll(&p, 1, 1) == 1)
-			return recv(fd, answer, len, MSG_DONTWAIT);
+			return recv(fd, response, len, MSG_DONTWAIT);
 	}
 	return -1;
 }
 
 /* Return true if a new connection gets a response well before any server-side timeout expires. */
-static bool is_served(struct scene *s, in_addr_t from)
+static bool is_served(struct fixture *s, in_addr_t from)
 {
-	const int fd = connected_from(s, from);
+	const int fd = connect_from(s, from);
 	ssize_t n;
 
-	(void)send(fd, talk[s->port].ask, talk[s->port].ask_len, MSG_NOSIGNAL);
-	n = awaited(s, fd, talk[s->port].answer_len);
+	(void)send(fd, probes[s->port].ask, probes[s->port].ask_len, MSG_NOSIGNAL);
+	n = await_recv(s, fd, probes[s->port].answer_len);
 	close(fd);
-	turn(s, 2);
-	return n == (ssize_t)talk[s->port].answer_len;
+	run_loop(s, 2);
+	return n == (ssize_t)probes[s->port].answer_len;
 }
 
-static void crowd_keeps_nobody_out(enum port port, unsigned crowd)
+static void check_serves_during_flood(enum port port, unsigned n_connections)
 {
-	static struct scene s;
+	static struct fixture s;
 
-	scene_open(&s, port);
-	crowd_in(&s, STRANGER, crowd, "");
+	fixture_open(&s, port);
+	flood(&s, ATTACKER, n_connections, "");
 	for (unsigned i = 0; i < 10; i++)
 		assert_true(is_served(&s, HOST));
-	scene_close(&s);
+	fixture_close(&s);
 }
 
-TEST(silent_strangers_keep_no_client_out)
+TEST(idle_connection_flood_does_not_block_client_port)
 {
-	crowd_keeps_nobody_out(PORT_CLIENTS, CROWD);
+	check_serves_during_flood(PORT_CLIENTS, FLOOD_MAX);
 }
 
-TEST(silent_strangers_keep_nobody_from_epmd)
+TEST(idle_connection_flood_does_not_block_epmd)
 {
-	crowd_keeps_nobody_out(PORT_EPMD, 300);
+	check_serves_during_flood(PORT_EPMD, 300);
 }
 
-TEST(silent_strangers_keep_nobody_from_http)
+TEST(idle_connection_flood_does_not_block_http)
 {
-	crowd_keeps_nobody_out(PORT_HTTP, 300);
+	check_serves_during_flood(PORT_HTTP, 300);
 }
 
 /* With all slots held by in-flight requests, several new clients connect before any of them sends a
  * request. All must be served. */
-TEST(newcomers_do_not_displace_each_other)
+TEST(new_connections_do_not_evict_each_other)
 {
-	static struct scene s;
+	static struct fixture s;
 	int fd[10];
 
-	scene_open(&s, PORT_HTTP);
-	s.silent = true;
-	crowd_in(&s, STRANGER, HTTP_PLACES_LOANED + 1, talk[PORT_HTTP].ask);
-	s.silent = false;
+	fixture_open(&s, PORT_HTTP);
+	s.hold_requests = true;
+	flood(&s, ATTACKER, HTTP_EVICTABLE_SLOTS + 1, probes[PORT_HTTP].ask);
+	s.hold_requests = false;
 	for (unsigned i = 0; i < 10; i++) {
-		fd[i] = connected_from(&s, HOST);
-		turn(&s, 2);
+		fd[i] = connect_from(&s, HOST);
+		run_loop(&s, 2);
 	}
 	for (unsigned i = 0; i < 10; i++)
-		(void)send(fd[i], talk[PORT_HTTP].ask, talk[PORT_HTTP].ask_len, MSG_NOSIGNAL);
+		(void)send(fd[i], probes[PORT_HTTP].ask, probes[PORT_HTTP].ask_len, MSG_NOSIGNAL);
 	for (unsigned i = 0; i < 10; i++) {
-		assert_int_equal(awaited(&s, fd[i], 12), 12);
+		assert_int_equal(await_recv(&s, fd[i], 12), 12);
 		close(fd[i]);
 	}
-	scene_close(&s);
+	fixture_close(&s);
 }
 
 /* A burst of connections must not starve other work on the event loop. */
-TEST(a_turn_takes_few_of_a_crowd)
+TEST(accepts_per_loop_iteration_are_limited)
 {
-	struct http_server_counts counts;
-	static struct scene s;
+	struct http_server_stats counts;
+	static struct fixture s;
 
-	scene_open(&s, PORT_HTTP);
+	fixture_open(&s, PORT_HTTP);
 	for (unsigned i = 0; i < 200; i++)
-		s.crowd[s.n_crowd++] = connected_from(&s, HOST);
-	turn(&s, 1);
-	http_server_counts(s.http, &counts);
-	assert_in_range(counts.connections, 1, PLACES_TURN_MAX);
-	turn(&s, 200 / PLACES_TURN_MAX);
-	http_server_counts(s.http, &counts);
+		s.flood_fds[s.n_flood++] = connect_from(&s, HOST);
+	run_loop(&s, 1);
+	http_server_get_stats(s.http, &counts);
+	assert_in_range(counts.connections, 1, CONN_ACCEPT_BATCH_MAX);
+	run_loop(&s, 200 / CONN_ACCEPT_BATCH_MAX);
+	http_server_get_stats(s.http, &counts);
 	assert_int_equal(counts.connections, 200);
-	scene_close(&s);
+	fixture_close(&s);
 }
 
-static void set_descriptors(rlim_t soft)
+static void set_fd_limit(rlim_t soft)
 {
 	struct rlimit limit;
 
@@ -294,64 +294,64 @@ static void set_descriptors(rlim_t soft)
 
 /* Check that the loop keeps running when connections arrive and the process has no file descriptors
  * left, and that the port recovers afterward. */
-static void port_outlives_want(enum port port)
+static void check_survives_fd_exhaustion(enum port port)
 {
-	static struct scene s;
+	static struct fixture s;
 	struct rlimit before;
 	int waiting[4];
 	bool served = false;
 
-	scene_open(&s, port);
+	fixture_open(&s, port);
 	for (unsigned i = 0; i < 4; i++)
-		waiting[i] = connected_from(&s, HOST);
+		waiting[i] = connect_from(&s, HOST);
 	assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
-	set_descriptors(3);
-	turn(&s, 64);
-	set_descriptors(before.rlim_cur);
+	set_fd_limit(3);
+	run_loop(&s, 64);
+	set_fd_limit(before.rlim_cur);
 	for (unsigned i = 0; i < 8 && !served; i++)
 		served = is_served(&s, HOST);
 	assert_true(served);
 	for (unsigned i = 0; i < 4; i++)
 		close(waiting[i]);
-	scene_close(&s);
+	fixture_close(&s);
 }
 
-TEST(ports_outlive_a_want_of_descriptors)
+TEST(listeners_survive_fd_exhaustion)
 {
 	for (enum port port = 0; port < PORTS; port++)
-		port_outlives_want(port);
+		check_survives_fd_exhaustion(port);
 }
 
 /* Before authentication, a frame longer than any authentication message is rejected as soon as its
  * length is known. */
-TEST(nothing_long_is_kept_before_the_proof)
+TEST(large_frame_is_rejected_before_authentication)
 {
 	static const char head[] = {0, 1, 0, 0, 2};
-	static struct scene s;
+	static struct fixture s;
 	ssize_t n;
 	int fd;
 
-	scene_open(&s, PORT_CLIENTS);
-	fd = connected_from(&s, HOST);
+	fixture_open(&s, PORT_CLIENTS);
+	fd = connect_from(&s, HOST);
 	assert_int_equal(send(fd, head, sizeof head, MSG_NOSIGNAL), sizeof head);
 	/* Expect the greeting, the rejection message and EOF. */
-	while ((n = awaited(&s, fd, 512)) > 0)
+	while ((n = await_recv(&s, fd, 512)) > 0)
 		;
 	assert_int_equal(n, 0);
 	close(fd);
-	scene_close(&s);
+	fixture_close(&s);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(silent_strangers_keep_no_client_out),
-	    cmocka_unit_test(silent_strangers_keep_nobody_from_epmd),
-	    cmocka_unit_test(silent_strangers_keep_nobody_from_http),
-	    cmocka_unit_test(newcomers_do_not_displace_each_other),
-	    cmocka_unit_test(a_turn_takes_few_of_a_crowd),
-	    cmocka_unit_test(nothing_long_is_kept_before_the_proof),
-	    cmocka_unit_test(ports_outlive_a_want_of_descriptors),
+	    cmocka_unit_test(idle_connection_flood_does_not_block_client_port),
+	    cmocka_unit_test(idle_connection_flood_does_not_block_epmd),
+	    cmocka_unit_test(idle_connection_flood_does_not_block_http),
+	    cmocka_unit_test(new_connections_do_not_evict_each_other),
+	    cmocka_unit_test(accepts_per_loop_iteration_are_limited),
+	    cmocka_unit_test(large_frame_is_rejected_before_authentication),
+	    cmocka_unit_test(listeners_survive_fd_exhaustion),
 	};
 
 	return RUN_TESTS(tests);

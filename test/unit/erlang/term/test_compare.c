@@ -3,7 +3,7 @@
 
 /* Fill ret with sample terms of every type, in ascending Erlang term order. Returns their
  * number. */
-static size_t specimens(struct arena *a, const struct term *ret[32])
+static size_t make_sorted_terms(struct arena *a, const struct term *ret[32])
 {
 	const struct term_node_id id = {.node = "n@h", .id = 7, .words = {1, 2, 3}, .n_words = 3};
 	const struct term_fun fun = {.kind = TERM_FUN_EXPORT, .module = "m", .function = "f"};
@@ -36,14 +36,14 @@ static size_t specimens(struct arena *a, const struct term *ret[32])
 	return n;
 }
 
-TEST(the_order_of_kinds_is_erlangs)
+TEST(term_order_matches_erlang)
 {
 	const struct term *terms[32];
 	struct arena a;
 	size_t n;
 
 	arena_init(&a, 1 << 16);
-	n = specimens(&a, terms);
+	n = make_sorted_terms(&a, terms);
 	for (size_t i = 0; i < n; i++) {
 		for (size_t j = 0; j < n; j++) {
 			int order = term_compare(terms[i], terms[j], false);
@@ -99,7 +99,7 @@ TEST(large_integers_and_floats_are_compared_without_rounding)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(the_order_of_kinds_is_erlangs),
+	    cmocka_unit_test(term_order_matches_erlang),
 	    cmocka_unit_test(one_and_one_point_zero_are_equal_but_not_exactly),
 	    cmocka_unit_test(keys_of_maps_are_compared_exactly_and_values_are_not),
 	    cmocka_unit_test(large_integers_and_floats_are_compared_without_rounding),

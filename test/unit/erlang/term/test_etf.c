@@ -35,14 +35,14 @@ static enum status decode_text(const void *bytes, size_t len, char *ret, size_t 
 		assert_string_equal(text, expected);                                               \
 	} while (0)
 
-#define REFUSE(bytes, status)                                                              \
+#define REJECT(bytes, status)                                                              \
 	do {                                                                               \
 		char text[512];                                                            \
 		assert_int_equal(decode_text(bytes, sizeof(bytes) - 1, text, sizeof text), \
 		                 status);                                                  \
 	} while (0)
 
-TEST(every_tag_of_current_releases_is_understood)
+TEST(all_current_otp_tags_are_decoded)
 {
 	CHECK("\x83"
 	      "a\x05",
@@ -122,63 +122,63 @@ TEST(every_tag_of_current_releases_is_understood)
 	      "fun lists:map/2");
 }
 
-TEST(lies_about_sizes_are_refused_before_anything_is_allocated)
+TEST(incorrect_sizes_are_rejected_before_allocation)
 {
-	REFUSE("", ST_MALFORMED);
-	REFUSE("\x83", ST_MALFORMED);
-	REFUSE("\x82"
+	REJECT("", ST_MALFORMED);
+	REJECT("\x83", ST_MALFORMED);
+	REJECT("\x82"
 	       "j",
 	       ST_MALFORMED);
-	REFUSE("\x83\x00", ST_MALFORMED);
-	REFUSE("\x83"
+	REJECT("\x83\x00", ST_MALFORMED);
+	REJECT("\x83"
 	       "l\xff\xff\xff\xff"
 	       "j",
 	       ST_MALFORMED);
-	REFUSE("\x83"
+	REJECT("\x83"
 	       "i\xff\xff\xff\xff"
 	       "j",
 	       ST_MALFORMED);
-	REFUSE("\x83"
+	REJECT("\x83"
 	       "t\x7f\xff\xff\xff"
 	       "j",
 	       ST_MALFORMED);
-	REFUSE("\x83"
+	REJECT("\x83"
 	       "m\xff\xff\xff\xff"
 	       "j",
 	       ST_MALFORMED);
-	REFUSE("\x83"
+	REJECT("\x83"
 	       "o\xff\xff\xff\xff\x00",
 	       ST_MALFORMED);
-	REFUSE("\x83"
+	REJECT("\x83"
 	       "M\x00\x00\x00\x01\x09\xa0",
 	       ST_MALFORMED);
-	REFUSE("\x83"
+	REJECT("\x83"
 	       "w\x02\xff\xff",
 	       ST_MALFORMED);
-	REFUSE("\x83"
+	REJECT("\x83"
 	       "w\x03"
 	       "a\x00"
 	       "b",
 	       ST_MALFORMED);
-	REFUSE("\x83"
+	REJECT("\x83"
 	       "F\x7f\xf0\x00\x00\x00\x00\x00\x00",
 	       ST_MALFORMED);
-	REFUSE("\x83"
+	REJECT("\x83"
 	       "t\x00\x00\x00\x02"
 	       "a\x01"
 	       "a\x01"
 	       "a\x01"
 	       "a\x02",
 	       ST_MALFORMED);
-	REFUSE("\x83"
+	REJECT("\x83"
 	       "Xa\x01\x00\x00\x00\x55\x00\x00\x00\x01\x00\x00\x00\x07",
 	       ST_MALFORMED);
-	REFUSE("\x83"
+	REJECT("\x83"
 	       "P\x00\x00\x00\x01",
 	       ST_UNSUPPORTED);
 }
 
-TEST(deep_nesting_is_refused)
+TEST(deep_nesting_is_rejected)
 {
 	static uint8_t bytes[4096];
 	const struct term *t;
@@ -228,7 +228,7 @@ TEST(a_closure_passes_through_unchanged)
 }
 
 /* Generate a random term, nested at most `depth` levels deep. */
-static const struct term *grow(struct arena *a, struct prng *p, unsigned depth)
+static const struct term *random_term(struct arena *a, struct prng *p, unsigned depth)
 {
 	const struct term_node_id id = {
 	    .node = "n@h", .id = 85, .serial = 2, .creation = 9, .words = {1, 2, 3}, .n_words = 3};
@@ -237,7 +237,7 @@ static const struct term *grow(struct arena *a, struct prng *p, unsigned depth)
 	uint64_t bits = prng_next(p);
 
 	for (size_t i = 0; depth > 0 && i < n; i++)
-		items[i] = grow(a, p, depth - 1);
+		items[i] = random_term(a, p, depth - 1);
 	switch (prng_range(p, depth > 0 ? 0 : 4, 12)) {
 	case 0:
 		return term_list(a, items, n);
@@ -268,11 +268,11 @@ static const struct term *grow(struct arena *a, struct prng *p, unsigned depth)
 	}
 }
 
-TEST(what_is_encoded_is_decoded_to_the_same)
+TEST(random_terms_round_trip)
 {
 	for (uint64_t seed = 1; seed <= 300; seed++) {
 		struct prng p = {seed};
-		const struct term *back = NULL;
+		const struct term *decoded = NULL;
 		const struct term *t;
 		struct arena a;
 		struct buf b;
@@ -280,15 +280,16 @@ TEST(what_is_encoded_is_decoded_to_the_same)
 
 		arena_init(&a, 1 << 22);
 		buf_init(&b, 1 << 22);
-		t = grow(&a, &p, 5);
+		t = random_term(&a, &p, 5);
 		assert_non_null(t);
 		if (term_encode(t, &b) != ST_OK ||
-		    term_decode(&a, b.base, b.len, &used, &back) != ST_OK || used != b.len ||
-		    term_compare(t, back, true) != 0)
+		    term_decode(&a, b.base, b.len, &used, &decoded) != ST_OK || used != b.len ||
+		    term_compare(t, decoded, true) != 0)
 			fail_msg("seed %llu", (unsigned long long)seed);
-		for (size_t cut = 0; cut < b.len; cut += 7) {
-			if (term_decode(&a, b.base, cut, &used, &back) == ST_OK)
-				fail_msg("seed %llu cut to %zu", (unsigned long long)seed, cut);
+		for (size_t prefix_len = 0; prefix_len < b.len; prefix_len += 7) {
+			if (term_decode(&a, b.base, prefix_len, &used, &decoded) == ST_OK)
+				fail_msg("seed %llu cut to %zu", (unsigned long long)seed,
+				         prefix_len);
 		}
 		buf_close(&b);
 		arena_close(&a);
@@ -317,11 +318,11 @@ TEST(a_bare_term_has_no_version_byte)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(every_tag_of_current_releases_is_understood),
-	    cmocka_unit_test(lies_about_sizes_are_refused_before_anything_is_allocated),
-	    cmocka_unit_test(deep_nesting_is_refused),
+	    cmocka_unit_test(all_current_otp_tags_are_decoded),
+	    cmocka_unit_test(incorrect_sizes_are_rejected_before_allocation),
+	    cmocka_unit_test(deep_nesting_is_rejected),
 	    cmocka_unit_test(a_closure_passes_through_unchanged),
-	    cmocka_unit_test(what_is_encoded_is_decoded_to_the_same),
+	    cmocka_unit_test(random_terms_round_trip),
 	    cmocka_unit_test(a_bare_term_has_no_version_byte),
 	};
 

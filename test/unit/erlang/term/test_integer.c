@@ -12,7 +12,7 @@ static const struct term *parse(struct arena *a, const char *text)
 	return t;
 }
 
-static void check(const char *x, enum integer_op op, const char *y, const char *expected)
+static void assert_computes(const char *x, enum integer_op op, const char *y, const char *expected)
 {
 	const struct term *t = NULL;
 	struct arena a;
@@ -29,39 +29,39 @@ static void check(const char *x, enum integer_op op, const char *y, const char *
 	arena_close(&a);
 }
 
-TEST(sums_and_products_grow_beyond_a_machine_word_and_come_back)
+TEST(arithmetic_converts_to_and_from_bignums)
 {
-	check("9223372036854775807", INTEGER_ADD, "1", "9223372036854775808");
-	check("9223372036854775808", INTEGER_SUB, "1", "9223372036854775807");
-	check("-9223372036854775808", INTEGER_SUB, "1", "-9223372036854775809");
-	check("-9223372036854775809", INTEGER_ADD, "1", "-9223372036854775808");
-	check("123456789012345678901234567890", INTEGER_MUL, "-987654321",
-	      "-121932631124828532112482853211126352690");
+	assert_computes("9223372036854775807", INTEGER_ADD, "1", "9223372036854775808");
+	assert_computes("9223372036854775808", INTEGER_SUB, "1", "9223372036854775807");
+	assert_computes("-9223372036854775808", INTEGER_SUB, "1", "-9223372036854775809");
+	assert_computes("-9223372036854775809", INTEGER_ADD, "1", "-9223372036854775808");
+	assert_computes("123456789012345678901234567890", INTEGER_MUL, "-987654321",
+	                "-121932631124828532112482853211126352690");
 }
 
-TEST(division_goes_towards_zero)
+TEST(division_truncates_toward_zero)
 {
-	check("-7", INTEGER_DIV, "2", "-3");
-	check("-7", INTEGER_REM, "2", "-1");
-	check("-9223372036854775808", INTEGER_DIV, "-1", "9223372036854775808");
-	check("-9223372036854775808", INTEGER_REM, "-1", "0");
-	check("-100000000000000000000", INTEGER_REM, "7", "-2");
+	assert_computes("-7", INTEGER_DIV, "2", "-3");
+	assert_computes("-7", INTEGER_REM, "2", "-1");
+	assert_computes("-9223372036854775808", INTEGER_DIV, "-1", "9223372036854775808");
+	assert_computes("-9223372036854775808", INTEGER_REM, "-1", "0");
+	assert_computes("-100000000000000000000", INTEGER_REM, "7", "-2");
 }
 
-TEST(bits_are_those_of_endless_twos_complement)
+TEST(bitwise_operations_use_infinite_twos_complement)
 {
-	check("-1", INTEGER_AND, "18446744073709551615", "18446744073709551615");
-	check("-18446744073709551616", INTEGER_OR, "1", "-18446744073709551615");
-	check("-1", INTEGER_XOR, "18446744073709551615", "-18446744073709551616");
-	check("1", INTEGER_SHIFT_LEFT, "64", "18446744073709551616");
-	check("-1", INTEGER_SHIFT_RIGHT, "100", "-1");
-	check("18446744073709551616", INTEGER_SHIFT_RIGHT, "64", "1");
-	check("18446744073709551616", INTEGER_SHIFT_LEFT, "-64", "1");
-	check("5", INTEGER_SHIFT_RIGHT, "18446744073709551616", "0");
-	check("0", INTEGER_SHIFT_LEFT, "18446744073709551616", "0");
+	assert_computes("-1", INTEGER_AND, "18446744073709551615", "18446744073709551615");
+	assert_computes("-18446744073709551616", INTEGER_OR, "1", "-18446744073709551615");
+	assert_computes("-1", INTEGER_XOR, "18446744073709551615", "-18446744073709551616");
+	assert_computes("1", INTEGER_SHIFT_LEFT, "64", "18446744073709551616");
+	assert_computes("-1", INTEGER_SHIFT_RIGHT, "100", "-1");
+	assert_computes("18446744073709551616", INTEGER_SHIFT_RIGHT, "64", "1");
+	assert_computes("18446744073709551616", INTEGER_SHIFT_LEFT, "-64", "1");
+	assert_computes("5", INTEGER_SHIFT_RIGHT, "18446744073709551616", "0");
+	assert_computes("0", INTEGER_SHIFT_LEFT, "18446744073709551616", "0");
 }
 
-TEST(what_would_be_too_large_is_refused)
+TEST(oversized_results_are_rejected)
 {
 	struct arena a;
 	const struct term *t = NULL;
@@ -81,7 +81,7 @@ TEST(what_would_be_too_large_is_refused)
 	arena_close(&a);
 }
 
-TEST(floats_come_out_as_near_as_they_can)
+TEST(integers_convert_to_and_from_floats)
 {
 	struct arena a;
 	double v;
@@ -96,7 +96,7 @@ TEST(floats_come_out_as_near_as_they_can)
 	arena_close(&a);
 }
 
-TEST(text_in_other_bases)
+TEST(non_decimal_bases_are_parsed_and_printed)
 {
 	struct arena a;
 	const struct term *t = NULL;
@@ -117,12 +117,12 @@ TEST(text_in_other_bases)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(sums_and_products_grow_beyond_a_machine_word_and_come_back),
-	    cmocka_unit_test(division_goes_towards_zero),
-	    cmocka_unit_test(bits_are_those_of_endless_twos_complement),
-	    cmocka_unit_test(what_would_be_too_large_is_refused),
-	    cmocka_unit_test(floats_come_out_as_near_as_they_can),
-	    cmocka_unit_test(text_in_other_bases),
+	    cmocka_unit_test(arithmetic_converts_to_and_from_bignums),
+	    cmocka_unit_test(division_truncates_toward_zero),
+	    cmocka_unit_test(bitwise_operations_use_infinite_twos_complement),
+	    cmocka_unit_test(oversized_results_are_rejected),
+	    cmocka_unit_test(integers_convert_to_and_from_floats),
+	    cmocka_unit_test(non_decimal_bases_are_parsed_and_printed),
 	};
 
 	return RUN_TESTS(tests);

@@ -27,7 +27,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static void check(struct fixture *f, const struct term *t, const char *plain, const char *pretty)
+static void assert_prints(struct fixture *f, const struct term *t, const char *plain,
+                          const char *pretty)
 {
 	assert_non_null(t);
 	buf_reset(&f->out);
@@ -43,18 +44,18 @@ static void atoms_are_quoted_when_they_must_be(void **state)
 	struct fixture *f = *state;
 	struct arena *a = &f->arena;
 
-	check(f, term_atom(a, "abc_1@X"), "abc_1@X", "abc_1@X");
-	check(f, term_atom(a, "Abc"), "'Abc'", "'Abc'");
-	check(f, term_atom(a, ""), "''", "''");
-	check(f, term_atom(a, "a b"), "'a b'", "'a b'");
-	check(f, term_atom(a, "it's\n"), "'it\\'s\\n'", "'it\\'s\\n'");
-	check(f, term_atom(a, "receive"), "'receive'", "'receive'");
-	check(f, term_atom(a, "erlmcp@host.lan"), "'erlmcp@host.lan'", "'erlmcp@host.lan'");
-	check(f, term_atom(a, "\xc3\xa4"), "\xc3\xa4", "\xc3\xa4");
-	check(f, term_atom(a, "\xce\xb1"), "'\\x{3B1}'", "'\\x{3B1}'");
+	assert_prints(f, term_atom(a, "abc_1@X"), "abc_1@X", "abc_1@X");
+	assert_prints(f, term_atom(a, "Abc"), "'Abc'", "'Abc'");
+	assert_prints(f, term_atom(a, ""), "''", "''");
+	assert_prints(f, term_atom(a, "a b"), "'a b'", "'a b'");
+	assert_prints(f, term_atom(a, "it's\n"), "'it\\'s\\n'", "'it\\'s\\n'");
+	assert_prints(f, term_atom(a, "receive"), "'receive'", "'receive'");
+	assert_prints(f, term_atom(a, "erlmcp@host.lan"), "'erlmcp@host.lan'", "'erlmcp@host.lan'");
+	assert_prints(f, term_atom(a, "\xc3\xa4"), "\xc3\xa4", "\xc3\xa4");
+	assert_prints(f, term_atom(a, "\xce\xb1"), "'\\x{3B1}'", "'\\x{3B1}'");
 }
 
-static void floats_are_as_short_as_can_be(void **state)
+static void floats_use_shortest_representation(void **state)
 {
 	static const struct {
 		double v;
@@ -80,22 +81,22 @@ static void floats_are_as_short_as_can_be(void **state)
 	struct fixture *f = *state;
 
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
-		check(f, term_float(&f->arena, cases[i].v), cases[i].text, cases[i].text);
+		assert_prints(f, term_float(&f->arena, cases[i].v), cases[i].text, cases[i].text);
 }
 
-static void text_is_shown_as_text_by_the_pretty_form_only(void **state)
+static void only_pretty_printing_detects_strings(void **state)
 {
 	struct fixture *f = *state;
 	struct arena *a = &f->arena;
 
-	check(f, term_string(a, "a\"b\n"), "[97,34,98,10]", "\"a\\\"b\\n\"");
-	check(f, term_binary(a, "hi", 2), "<<104,105>>", "<<\"hi\">>");
-	check(f, term_binary(a, "\x01", 1), "<<1>>", "<<1>>");
-	check(f, term_bitstring(a, "\x01\xa0", 11), "<<1,5:3>>", "<<1,5:3>>");
-	check(f, term_string(a, "\xce\xb1"), "[945]", "[945]");
+	assert_prints(f, term_string(a, "a\"b\n"), "[97,34,98,10]", "\"a\\\"b\\n\"");
+	assert_prints(f, term_binary(a, "hi", 2), "<<104,105>>", "<<\"hi\">>");
+	assert_prints(f, term_binary(a, "\x01", 1), "<<1>>", "<<1>>");
+	assert_prints(f, term_bitstring(a, "\x01\xa0", 11), "<<1,5:3>>", "<<1,5:3>>");
+	assert_prints(f, term_string(a, "\xce\xb1"), "[945]", "[945]");
 }
 
-static void identities_and_funs_have_their_signs(void **state)
+static void pids_ports_refs_and_funs_use_erlang_notation(void **state)
 {
 	struct fixture *f = *state;
 	struct arena *a = &f->arena;
@@ -104,13 +105,13 @@ static void identities_and_funs_have_their_signs(void **state)
 	const struct term_fun fun = {
 	    .kind = TERM_FUN_EXPORT, .module = "lists", .function = "map", .arity = 2};
 
-	check(f, term_pid(a, &id), "<0.85.2>", "<0.85.2>");
-	check(f, term_port(a, &id), "#Port<0.85>", "#Port<0.85>");
-	check(f, term_ref(a, &id), "#Ref<0.3.2.1>", "#Ref<0.3.2.1>");
-	check(f, term_fun(a, &fun), "fun lists:map/2", "fun lists:map/2");
+	assert_prints(f, term_pid(a, &id), "<0.85.2>", "<0.85.2>");
+	assert_prints(f, term_port(a, &id), "#Port<0.85>", "#Port<0.85>");
+	assert_prints(f, term_ref(a, &id), "#Ref<0.3.2.1>", "#Ref<0.3.2.1>");
+	assert_prints(f, term_fun(a, &fun), "fun lists:map/2", "fun lists:map/2");
 }
 
-static void long_terms_are_broken_as_erlang_breaks_them(void **state)
+static void line_wrapping_matches_erlang(void **state)
 {
 	struct fixture *f = *state;
 	struct arena *a = &f->arena;
@@ -128,7 +129,7 @@ static void long_terms_are_broken_as_erlang_breaks_them(void **state)
 	    "          1026,1027,1028,1029]}");
 }
 
-static void depth_cuts_what_is_nested_or_far(void **state)
+static void depth_limit_elides_nested_and_trailing_elements(void **state)
 {
 	struct fixture *f = *state;
 	struct arena *a = &f->arena;
@@ -141,7 +142,7 @@ static void depth_cuts_what_is_nested_or_far(void **state)
 	assert_string_equal(buf_text(&f->out), "{[1|...],[...]}");
 }
 
-static void a_full_buffer_ends_the_printing(void **state)
+static void printing_stops_when_buffer_is_full(void **state)
 {
 	struct fixture *f = *state;
 	struct arena *a = &f->arena;
@@ -161,12 +162,12 @@ int main(void)
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 	const struct CMUnitTest tests[] = {
 	    CASE(atoms_are_quoted_when_they_must_be),
-	    CASE(floats_are_as_short_as_can_be),
-	    CASE(text_is_shown_as_text_by_the_pretty_form_only),
-	    CASE(identities_and_funs_have_their_signs),
-	    CASE(long_terms_are_broken_as_erlang_breaks_them),
-	    CASE(depth_cuts_what_is_nested_or_far),
-	    CASE(a_full_buffer_ends_the_printing),
+	    CASE(floats_use_shortest_representation),
+	    CASE(only_pretty_printing_detects_strings),
+	    CASE(pids_ports_refs_and_funs_use_erlang_notation),
+	    CASE(line_wrapping_matches_erlang),
+	    CASE(depth_limit_elides_nested_and_trailing_elements),
+	    CASE(printing_stops_when_buffer_is_full),
 	};
 
 	return RUN_TESTS(tests);

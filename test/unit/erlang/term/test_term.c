@@ -21,7 +21,7 @@ static int close_arena(void **state)
 	return 0;
 }
 
-static void a_list_knows_its_length_and_an_improper_one_has_none(void **state)
+static void length_is_defined_only_for_proper_lists(void **state)
 {
 	struct arena *a = *state;
 	const struct term *items[] = {term_int(a, 1), term_int(a, 2)};
@@ -34,7 +34,7 @@ static void a_list_knows_its_length_and_an_improper_one_has_none(void **state)
 	assert_int_equal(term_length(items[0]), -1);
 }
 
-static void later_pairs_of_a_map_win_and_keys_are_in_order(void **state)
+static void map_sorts_keys_and_keeps_last_duplicate(void **state)
 {
 	struct arena *a = *state;
 	const struct term *keys[] = {term_atom(a, "b"), term_int(a, 1), term_float(a, 1.0),
@@ -51,7 +51,7 @@ static void later_pairs_of_a_map_win_and_keys_are_in_order(void **state)
 	assert_null(term_map_get(map, term_int(a, 2)));
 }
 
-static void text_comes_from_atoms_binaries_and_strings(void **state)
+static void atoms_binaries_and_strings_convert_to_text(void **state)
 {
 	struct arena *a = *state;
 	char text[16];
@@ -69,7 +69,7 @@ static void text_comes_from_atoms_binaries_and_strings(void **state)
 	assert_int_equal(term_text(term_atom(a, "abc"), text, 3, &len), ST_LIMIT);
 }
 
-static void null_children_make_null_parents(void **state)
+static void constructors_propagate_null(void **state)
 {
 	struct arena *a = *state;
 	const struct term *items[] = {term_int(a, 1), NULL};
@@ -80,7 +80,7 @@ static void null_children_make_null_parents(void **state)
 	assert_null(term_map(a, items, items, 2));
 }
 
-static void nothing_is_built_deeper_than_the_limit(void **state)
+static void term_depth_is_limited(void **state)
 {
 	struct arena *a = *state;
 	const struct term *t = term_nil(a);
@@ -94,7 +94,7 @@ static void nothing_is_built_deeper_than_the_limit(void **state)
 	assert_true(a->failed);
 }
 
-static void sharing_cannot_make_a_term_too_heavy_to_walk(void **state)
+static void shared_subterms_count_toward_weight_limit(void **state)
 {
 	struct arena *a = *state;
 	const struct term *t = term_atom(a, "x");
@@ -124,7 +124,7 @@ static void a_copy_equals_its_original(void **state)
 	arena_close(&other);
 }
 
-static void an_exhausted_arena_gives_null_everywhere(void **state)
+static void constructors_return_null_when_arena_is_exhausted(void **state)
 {
 	(void)state;
 	for (size_t max = 1; max < 1500; max += 16) {
@@ -145,14 +145,14 @@ int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, open_arena, close_arena)
 	const struct CMUnitTest tests[] = {
-	    CASE(a_list_knows_its_length_and_an_improper_one_has_none),
-	    CASE(later_pairs_of_a_map_win_and_keys_are_in_order),
-	    CASE(text_comes_from_atoms_binaries_and_strings),
-	    CASE(null_children_make_null_parents),
-	    CASE(nothing_is_built_deeper_than_the_limit),
-	    CASE(sharing_cannot_make_a_term_too_heavy_to_walk),
+	    CASE(length_is_defined_only_for_proper_lists),
+	    CASE(map_sorts_keys_and_keeps_last_duplicate),
+	    CASE(atoms_binaries_and_strings_convert_to_text),
+	    CASE(constructors_propagate_null),
+	    CASE(term_depth_is_limited),
+	    CASE(shared_subterms_count_toward_weight_limit),
 	    CASE(a_copy_equals_its_original),
-	    CASE(an_exhausted_arena_gives_null_everywhere),
+	    CASE(constructors_return_null_when_arena_is_exhausted),
 	};
 
 	return RUN_TESTS(tests);

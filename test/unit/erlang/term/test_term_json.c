@@ -7,7 +7,7 @@
 #include "erlang/term/term.h"
 #include "testing.h"
 
-static void assert_term(const char *json, enum term_json_style style, const char *wanted)
+static void assert_term(const char *json, enum term_json_style style, const char *expected)
 {
 	json_t *j = json_loads(json, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
 	struct arena a;
@@ -16,23 +16,23 @@ static void assert_term(const char *json, enum term_json_style style, const char
 	arena_init(&a, 1 << 20);
 	buf_init(&b, 1 << 16);
 	assert_non_null(j);
-	assert_non_null(term_of_json(&a, j, style));
-	term_print_pretty(&b, term_of_json(&a, j, style), 0);
-	assert_string_equal(buf_text(&b), wanted);
+	assert_non_null(term_from_json(&a, j, style));
+	term_print_pretty(&b, term_from_json(&a, j, style), 0);
+	assert_string_equal(buf_text(&b), expected);
 	buf_close(&b);
 	arena_close(&a);
 	json_decref(j);
 }
 
-TEST(keys_of_strangers_are_binaries)
+TEST(untrusted_keys_become_binaries)
 {
-	assert_term("{\"a\":[1,2.5,true,null,\"x\"]}", TERM_JSON_DATA,
+	assert_term("{\"a\":[1,2.5,true,null,\"x\"]}", TERM_JSON_BINARY_KEYS,
 	            "#{<<\"a\">> => [1,2.5,true,null,<<\"x\">>]}");
-	assert_term("{\"a\":null}", TERM_JSON_OURS, "#{a => undefined}");
-	assert_term("\"\"", TERM_JSON_DATA, "<<>>");
+	assert_term("{\"a\":null}", TERM_JSON_ATOM_KEYS, "#{a => undefined}");
+	assert_term("\"\"", TERM_JSON_BINARY_KEYS, "<<>>");
 }
 
-TEST(terms_are_json_as_in_erlang)
+TEST(json_encoding_matches_erlang)
 {
 	const struct term *keys[2];
 	const struct term *values[2];
@@ -45,7 +45,7 @@ TEST(terms_are_json_as_in_erlang)
 	values[0] = term_atom(&a, "object");
 	keys[1] = term_binary(&a, "n", 1);
 	values[1] = term_nil(&a);
-	j = json_of_term(term_map(&a, keys, values, 2));
+	j = term_to_json(term_map(&a, keys, values, 2));
 	text = json_dumps(j, JSON_COMPACT | JSON_SORT_KEYS);
 	assert_string_equal(text, "{\"n\":[],\"type\":\"object\"}");
 	free(text);
@@ -53,7 +53,7 @@ TEST(terms_are_json_as_in_erlang)
 	arena_close(&a);
 }
 
-TEST(what_has_no_json_is_none)
+TEST(unrepresentable_terms_return_null)
 {
 	struct arena arena;
 	struct arena *a = &arena;
@@ -63,12 +63,12 @@ TEST(what_has_no_json_is_none)
 	deep = term_nil(a);
 	for (unsigned i = 0; i < TERM_JSON_DEPTH_MAX; i++)
 		deep = term_cons(a, deep, term_nil(a));
-	assert_null(json_of_term(deep));
-	assert_null(json_of_term(term_tuple2(a, term_int(a, 1), term_int(a, 2))));
-	assert_null(json_of_term(term_binary(a, "\xff", 1)));
-	assert_null(json_of_term(term_bitstring(a, "\xff", 3)));
-	assert_null(json_of_term(term_cons(a, term_int(a, 1), term_int(a, 2))));
-	assert_null(json_of_term(
+	assert_null(term_to_json(deep));
+	assert_null(term_to_json(term_tuple2(a, term_int(a, 1), term_int(a, 2))));
+	assert_null(term_to_json(term_binary(a, "\xff", 1)));
+	assert_null(term_to_json(term_bitstring(a, "\xff", 3)));
+	assert_null(term_to_json(term_cons(a, term_int(a, 1), term_int(a, 2))));
+	assert_null(term_to_json(
 	    term_cons(a, term_tuple2(a, term_int(a, 1), term_int(a, 2)), term_nil(a))));
 	arena_close(a);
 }
@@ -76,9 +76,9 @@ TEST(what_has_no_json_is_none)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(keys_of_strangers_are_binaries),
-	    cmocka_unit_test(terms_are_json_as_in_erlang),
-	    cmocka_unit_test(what_has_no_json_is_none),
+	    cmocka_unit_test(untrusted_keys_become_binaries),
+	    cmocka_unit_test(json_encoding_matches_erlang),
+	    cmocka_unit_test(unrepresentable_terms_return_null),
 	};
 
 	return RUN_TESTS(tests);

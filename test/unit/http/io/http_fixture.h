@@ -15,105 +15,106 @@
 #include "testing.h"
 
 enum {
-	COST_US = 900, /* fake clock time that each request takes */
-	FLOOD = 400,   /* number of pipelined requests in a flood */
-	TURNS_MAX = 100000,
-	GRACE_US = 1000 * PLACES_GRACE_MS, /* eviction grace period of a new connection */
-	KEPT = 8,                          /* connection slots that are protected from eviction */
-	PLACES = KEPT + HTTP_PLACES_LOANED,
+	REQUEST_COST_US = 900, /* fake clock time that each request takes */
+	FLOOD_REQUESTS = 400,  /* number of pipelined requests in a flood */
+	ITERATIONS_MAX = 100000,
+	GRACE_US = 1000 * CONN_EVICTION_GRACE_MS, /* eviction grace period of a new connection */
+	PROTECTED_SLOTS = 8, /* connection slots that are protected from eviction */
+	TOTAL_SLOTS = PROTECTED_SLOTS + HTTP_EVICTABLE_SLOTS,
 };
 
-static const char get[] = "GET /a HTTP/1.1\r\nHost: a\r\n\r\n";
+static const char get_request[] = "GET /a HTTP/1.1\r\nHost: a\r\n\r\n";
 
 /* An HTTP server with a fake clock, which advances by REQUEST_COST_US per request and otherwise
  * only when the test changes it. */
-struct scene {
+struct http_fixture {
 	uv_loop_t loop;
-	uv_timer_t pulse;
+	uv_timer_t tick_timer;
 	struct http_server *server;
 	struct sockaddr_in address;
 	int64_t now_us;
-	unsigned answered;
-	unsigned answered_before; /* value of requests at the last timer tick */
-	unsigned most;            /* most requests handled between two timer ticks */
-	unsigned gone;
+	unsigned requests;
+	unsigned requests_at_tick; /* value of requests at the last timer tick */
+	unsigned max_per_tick;     /* most requests handled between two timer ticks */
+	unsigned disconnects;
 	unsigned drained;
-	uint64_t asked; /* connection ID of the last request left pending */
+	uint64_t pending_conn; /* connection ID of the last request left pending */
 	bool closed;
 };
 
 static inline int64_t now_us(void *arg)
 {
-	return ((struct scene *)arg)->now_us;
+	return ((struct http_fixture *)arg)->now_us;
 }
 
 /* Header callback of the test server. Marks all paths but /a as long-lived, which protects the
  * connection from eviction, and rejects /none with 404. Later, on_request() responds to /a
  * immediately and leaves /wait and /stream for the test to finish. */
-static inline void on_head(void *arg, uint64_t connection, const struct http_head *head,
-                           struct http_terms *ret)
+static inline void on_headers(void *arg, uint64_t connection, const struct http_head *head,
+                              struct http_request_limits *ret)
 {
-	const struct http_answer no = {404, NULL, NULL, NULL, 0, 0, false};
-	struct scene *s = arg;
+	const struct http_response not_found = {404, NULL, NULL, NULL, 0, 0, false};
+	struct http_fixture *s = arg;
 
 	ret->body_max = 9;
-	ret->is_long = !http_text_is(&head->path, "/a");
-	if (http_text_is(&head->path, "/none"))
-		http_server_answer(s->server, connection, &no);
+	ret->long_running = !http_text_equals(&head->path, "/a");
+	if (http_text_equals(&head->path, "/none"))
+		http_server_respond(s->server, connection, &not_found);
 }
 
 static inline void on_request(void *arg, uint64_t connection, const struct http_request *request)
 {
-	const struct http_answer yes = {200, "text/plain", NULL, "yes\n", 4, 0, false};
-	const struct http_answer stream = {200, NULL, NULL, ": hi\n", 5, 0, false};
-	struct scene *s = arg;
+	const struct http_response ok = {200, "text/plain", NULL, "yes\n", 4, 0, false};
+	const struct http_response stream = {200, NULL, NULL, ": hi\n", 5, 0, false};
+	struct http_fixture *s = arg;
 
-	s->now_us += COST_US;
-	s->answered++;
-	if (http_text_is(&request->head.path, "/a")) {
-		http_server_answer(s->server, connection, &yes);
+	s->now_us += REQUEST_COST_US;
+	s->requests++;
+	if (http_text_equals(&request->head.path, "/a")) {
+		http_server_respond(s->server, connection, &ok);
 		return;
 	}
-	s->asked = connection;
-	if (http_text_is(&request->head.path, "/stream"))
-		http_server_begin(s->server, connection, &stream);
+	s->pending_conn = connection;
+	if (http_text_equals(&request->head.path, "/stream"))
+		http_server_begin_stream(s->server, connection, &stream);
 }
 
-static inline void on_gone(void *arg, uint64_t connection)
+static inline void on_disconnect(void *arg, uint64_t connection)
 {
-	struct scene *s = arg;
+	struct http_fixture *s = arg;
 
 	assert_int_not_equal(connection, 0);
-	s->gone++;
+	s->disconnects++;
 	/* Both calls must be harmless after a disconnect. */
-	http_server_end(s->server, connection);
+	http_server_end_stream(s->server, connection);
 	assert_false(http_server_write(s->server, connection, "x", 1));
 }
 
 static inline void on_drained(void *arg, uint64_t connection)
 {
-	struct scene *s = arg;
+	struct http_fixture *s = arg;
 
-	assert_int_equal(connection, s->asked);
+	assert_int_equal(connection, s->pending_conn);
 	s->drained++;
 }
 
-static inline struct http_server_ops ops_of(struct scene *s)
+static inline struct http_server_ops fixture_ops(struct http_fixture *s)
 {
-	return (struct http_server_ops){s, on_head, on_request, on_gone, on_drained, now_us};
+	return (struct http_server_ops){s,          on_headers, on_request, on_disconnect,
+	                                on_drained, now_us};
 }
 
-static inline void on_pulse(uv_timer_t *timer)
+static inline void on_tick(uv_timer_t *timer)
 {
-	struct scene *s = timer->data;
-	const unsigned n = s->answered - s->answered_before;
+	struct http_fixture *s = timer->data;
+	const unsigned n = s->requests - s->requests_at_tick;
 
-	s->most = n > s->most ? n : s->most;
-	s->answered_before = s->answered;
+	s->max_per_tick = n > s->max_per_tick ? n : s->max_per_tick;
+	s->requests_at_tick = s->requests;
 }
 
 /* Set *address to the loopback address and a currently unused port. Its port must be 0 on entry. */
-static inline void find_port(struct sockaddr_in *address)
+static inline void find_free_port(struct sockaddr_in *address)
 {
 	socklen_t len = sizeof *address;
 	const int fd = socket(AF_INET, SOCK_STREAM, 0);
@@ -126,35 +127,36 @@ static inline void find_port(struct sockaddr_in *address)
 	close(fd);
 }
 
-static inline void scene_open_at(struct scene *s, const char *interface)
+static inline void fixture_open_at(struct http_fixture *s, const char *interface)
 {
-	const struct http_server_ops ops = ops_of(s);
-	struct http_server_config config = {.interface = interface, .connections = KEPT};
+	const struct http_server_ops ops = fixture_ops(s);
+	struct http_server_config config = {.interface = interface,
+	                                    .max_connections = PROTECTED_SLOTS};
 
 	memset(s, 0, sizeof *s);
 	assert_int_equal(uv_loop_init(&s->loop), 0);
-	assert_int_equal(uv_timer_init(&s->loop, &s->pulse), 0);
-	s->pulse.data = s;
-	assert_int_equal(uv_timer_start(&s->pulse, on_pulse, 1, 1), 0);
-	find_port(&s->address);
+	assert_int_equal(uv_timer_init(&s->loop, &s->tick_timer), 0);
+	s->tick_timer.data = s;
+	assert_int_equal(uv_timer_start(&s->tick_timer, on_tick, 1, 1), 0);
+	find_free_port(&s->address);
 	config.port = ntohs(s->address.sin_port);
 	assert_int_equal(http_server_open(&s->loop, &config, &ops, &s->server), ST_OK);
 }
 
-static inline void scene_open(struct scene *s)
+static inline void fixture_open(struct http_fixture *s)
 {
-	scene_open_at(s, "127.0.0.1");
+	fixture_open_at(s, "127.0.0.1");
 }
 
 static inline void on_closed(void *arg)
 {
-	((struct scene *)arg)->closed = true;
+	((struct http_fixture *)arg)->closed = true;
 }
 
-static inline void scene_close(struct scene *s)
+static inline void fixture_close(struct http_fixture *s)
 {
 	http_server_close(s->server, on_closed, s);
-	uv_close((uv_handle_t *)&s->pulse, NULL);
+	uv_close((uv_handle_t *)&s->tick_timer, NULL);
 	assert_int_equal(uv_run(&s->loop, UV_RUN_DEFAULT), 0);
 	assert_true(s->closed);
 	http_server_free(s->server);
@@ -163,7 +165,7 @@ static inline void scene_close(struct scene *s)
 
 /* Connect to the test server from a local IPv4 address, given in host byte order. Returns the
  * socket, which the caller closes. */
-static inline int connected_from(const struct scene *s, in_addr_t address)
+static inline int connect_client_from(const struct http_fixture *s, in_addr_t address)
 {
 	const struct sockaddr_in from = {.sin_family = AF_INET,
 	                                 .sin_addr = {.s_addr = htonl(address)}};
@@ -175,19 +177,20 @@ static inline int connected_from(const struct scene *s, in_addr_t address)
 	return fd;
 }
 
-static inline int connected(const struct scene *s)
+static inline int connect_client(const struct http_fixture *s)
 {
-	return connected_from(s, INADDR_LOOPBACK);
+	return connect_client_from(s, INADDR_LOOPBACK);
 }
 
-static inline void send_times(int fd, unsigned times)
+static inline void send_requests(int fd, unsigned count)
 {
-	while (times-- > 0)
-		assert_int_equal(send(fd, get, sizeof get - 1, MSG_NOSIGNAL), sizeof get - 1);
+	while (count-- > 0)
+		assert_int_equal(send(fd, get_request, sizeof get_request - 1, MSG_NOSIGNAL),
+		                 sizeof get_request - 1);
 }
 
 /* Return the number of 200 responses received on fd so far, without consuming them or blocking. */
-static inline int answers(int fd)
+static inline int count_responses(int fd)
 {
 	static char bytes[1 << 18];
 	const ssize_t n = recv(fd, bytes, sizeof bytes, MSG_DONTWAIT | MSG_PEEK);
@@ -198,25 +201,25 @@ static inline int answers(int fd)
 	return count;
 }
 
-static inline void turn_until_asked(struct scene *s, unsigned wanted)
+static inline void run_until_requests(struct http_fixture *s, unsigned wanted)
 {
-	for (unsigned i = 0; i < TURNS_MAX && s->answered < wanted; i++)
+	for (unsigned i = 0; i < ITERATIONS_MAX && s->requests < wanted; i++)
 		uv_run(&s->loop, UV_RUN_ONCE);
-	assert_true(s->answered >= wanted);
+	assert_true(s->requests >= wanted);
 }
 
-static inline void turn_until_answered(struct scene *s, int fd, int wanted)
+static inline void run_until_responses(struct http_fixture *s, int fd, int wanted)
 {
-	for (unsigned i = 0; i < TURNS_MAX && answers(fd) < wanted; i++)
+	for (unsigned i = 0; i < ITERATIONS_MAX && count_responses(fd) < wanted; i++)
 		uv_run(&s->loop, UV_RUN_ONCE);
-	assert_int_equal(answers(fd), wanted);
+	assert_int_equal(count_responses(fd), wanted);
 }
 
-static inline uint64_t places(const struct scene *s)
+static inline uint64_t connection_count(const struct http_fixture *s)
 {
-	struct http_server_counts counts;
+	struct http_server_stats counts;
 
-	http_server_counts(s->server, &counts);
+	http_server_get_stats(s->server, &counts);
 	return counts.connections;
 }
 

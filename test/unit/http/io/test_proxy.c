@@ -5,28 +5,28 @@
 #include "http/io/proxy.h"
 
 enum {
-	SERVERS = 2,
-	MUCH = 128 << 20, /* exceeds the kernel's buffering of about 40 MB */
+	BACKENDS = 2,
+	STREAM_BYTES = 128 << 20, /* exceeds the kernel's buffering of about 40 MB */
 };
 
 /* How a test backend handles a request. */
-enum conduct { ANSWERS, REFUSES, KEEPS, STREAMS };
+enum backend_mode { MODE_RESPOND, MODE_REJECT, MODE_HANG, MODE_STREAM };
 
-struct server {
+struct test_backend {
 	struct http_server *http; /* NULL after backend_kill() */
-	enum conduct conduct;
+	enum backend_mode mode;
 	bool unready;
-	unsigned asked;      /* requests received, excluding health checks */
+	unsigned requests;   /* requests received, excluding health checks */
 	uint64_t connection; /* connection ID of the last request */
 	size_t written;
 	bool closed;
 };
 
-struct world {
+struct proxy_fixture {
 	uv_loop_t loop;
-	struct balancer *balancer;
+	struct http_proxy *balancer;
 	struct sockaddr_in address;
-	struct server servers[SERVERS];
+	struct test_backend backends[BACKENDS];
 	unsigned serving;
 };
 
@@ -36,132 +36,135 @@ static int64_t clock_us(void *arg)
 	return (int64_t)(uv_hrtime() / 1000);
 }
 
-static void server_head(void *arg, uint64_t connection, const struct http_head *head,
-                        struct http_terms *ret)
+static void backend_on_headers(void *arg, uint64_t connection, const struct http_head *head,
+                               struct http_request_limits *ret)
 {
 	(void)arg;
 	(void)connection;
 	(void)head;
-	*ret = (struct http_terms){.body_max = 100, .is_long = true};
+	*ret = (struct http_request_limits){.body_max = 100, .long_running = true};
 }
 
-static void check(const struct server *s, uint64_t connection)
+static void respond_to_health_check(const struct test_backend *s, uint64_t connection)
 {
 	const char *text = s->unready ? "not ready: no_majority\n" : "ready: ok\n";
-	const struct http_answer a = {
+	const struct http_response a = {
 	    s->unready ? 503 : 200, "text/plain", NULL, text, strlen(text), 0, false};
 
-	http_server_answer(s->http, connection, &a);
+	http_server_respond(s->http, connection, &a);
 }
 
 /* Write to the response stream until its buffer is full, and end it after STREAM_BYTES. */
-static void write_much(void *arg, uint64_t connection)
+static void fill_stream(void *arg, uint64_t connection)
 {
 	static const char bytes[16384];
-	struct server *s = arg;
+	struct test_backend *s = arg;
 
-	while (s->written < MUCH) {
+	while (s->written < STREAM_BYTES) {
 		s->written += sizeof bytes;
 		if (!http_server_write(s->http, connection, bytes, sizeof bytes))
 			return;
 	}
-	http_server_end(s->http, connection);
+	http_server_end_stream(s->http, connection);
 }
 
-static void server_request(void *arg, uint64_t connection, const struct http_request *request)
+static void backend_on_request(void *arg, uint64_t connection, const struct http_request *request)
 {
-	const struct http_answer yes = {200, "text/plain", NULL, "yes\n", 4, 0, false};
-	const struct http_answer no = {503, "text/plain", NULL, "no\n", 3, 0, false};
-	const struct http_answer stream = {200, NULL, NULL, ": hi\n", 5, 0, false};
-	struct server *s = arg;
+	const struct http_response ok = {200, "text/plain", NULL, "yes\n", 4, 0, false};
+	const struct http_response unavailable = {503, "text/plain", NULL, "no\n", 3, 0, false};
+	const struct http_response stream = {200, NULL, NULL, ": hi\n", 5, 0, false};
+	struct test_backend *s = arg;
 
-	if (http_text_is(&request->head.path, "/readyz")) {
-		check(s, connection);
+	if (http_text_equals(&request->head.path, "/readyz")) {
+		respond_to_health_check(s, connection);
 		return;
 	}
-	s->asked++;
+	s->requests++;
 	s->connection = connection;
-	if (s->conduct == ANSWERS || s->conduct == REFUSES)
-		http_server_answer(s->http, connection, s->conduct == ANSWERS ? &yes : &no);
-	if (s->conduct == STREAMS) {
-		http_server_begin(s->http, connection, &stream);
-		write_much(s, connection);
+	if (s->mode == MODE_RESPOND || s->mode == MODE_REJECT)
+		http_server_respond(s->http, connection,
+		                    s->mode == MODE_RESPOND ? &ok : &unavailable);
+	if (s->mode == MODE_STREAM) {
+		http_server_begin_stream(s->http, connection, &stream);
+		fill_stream(s, connection);
 	}
 }
 
-static void on_server_closed(void *arg)
+static void backend_on_closed(void *arg)
 {
-	((struct server *)arg)->closed = true;
+	((struct test_backend *)arg)->closed = true;
 }
 
-static void server_die(struct world *w, struct server *s)
+static void backend_kill(struct proxy_fixture *w, struct test_backend *s)
 {
-	http_server_close(s->http, on_server_closed, s);
+	http_server_close(s->http, backend_on_closed, s);
 	while (!s->closed)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	http_server_free(s->http);
 	s->http = NULL;
 }
 
-static void on_changed(void *arg, unsigned server, bool serves)
+static void on_health_change(void *arg, unsigned server, bool serves)
 {
-	struct world *w = arg;
+	struct proxy_fixture *w = arg;
 
 	(void)server;
 	w->serving += serves ? 1U : -1U;
 }
 
-static void world_open(struct world *w)
+static void proxy_fixture_open(struct proxy_fixture *w)
 {
-	const struct balancer_ops ops = {.arg = w, .changed = on_changed};
-	struct balancer_config config = {.interface = "127.0.0.1", .n_servers = SERVERS};
+	const struct http_proxy_ops ops = {.arg = w, .on_health_change = on_health_change};
+	struct http_proxy_config config = {.interface = "127.0.0.1", .n_backends = BACKENDS};
 
 	memset(w, 0, sizeof *w);
 	assert_int_equal(uv_loop_init(&w->loop), 0);
-	for (unsigned i = 0; i < SERVERS; i++) {
-		struct server *s = &w->servers[i];
+	for (unsigned i = 0; i < BACKENDS; i++) {
+		struct test_backend *s = &w->backends[i];
 		const struct http_server_ops serve = {.arg = s,
-		                                      .head = server_head,
-		                                      .request = server_request,
-		                                      .drained = write_much,
+		                                      .on_headers = backend_on_headers,
+		                                      .on_request = backend_on_request,
+		                                      .on_drain = fill_stream,
 		                                      .now_us = clock_us};
-		struct http_server_config http = {.interface = "127.0.0.1", .connections = KEPT};
+		struct http_server_config http = {.interface = "127.0.0.1",
+		                                  .max_connections = PROTECTED_SLOTS};
 
-		find_port(&config.servers[i].four);
-		http.port = address_port(&config.servers[i]);
+		find_free_port(&config.backends[i].v4);
+		http.port = address_port(&config.backends[i]);
 		assert_int_equal(http_server_open(&w->loop, &http, &serve, &s->http), ST_OK);
 	}
-	find_port(&w->address);
+	find_free_port(&w->address);
 	config.port = ntohs(w->address.sin_port);
-	assert_int_equal(balancer_open(&w->loop, &config, &ops, &w->balancer), ST_OK);
-	while (w->serving < SERVERS)
+	assert_int_equal(http_proxy_open(&w->loop, &config, &ops, &w->balancer), ST_OK);
+	while (w->serving < BACKENDS)
 		uv_run(&w->loop, UV_RUN_ONCE);
 }
 
-static void world_close(struct world *w)
+static void proxy_fixture_close(struct proxy_fixture *w)
 {
-	balancer_close(w->balancer);
-	for (unsigned i = 0; i < SERVERS; i++) {
-		if (w->servers[i].http != NULL)
-			server_die(w, &w->servers[i]);
+	http_proxy_close(w->balancer);
+	for (unsigned i = 0; i < BACKENDS; i++) {
+		if (w->backends[i].http != NULL)
+			backend_kill(w, &w->backends[i]);
 	}
 	assert_int_equal(uv_run(&w->loop, UV_RUN_DEFAULT), 0);
-	balancer_free(w->balancer);
+	http_proxy_free(w->balancer);
 	assert_int_equal(uv_loop_close(&w->loop), 0);
 }
 
-static int ask(const struct world *w)
+static int send_request(const struct proxy_fixture *w)
 {
 	const int fd = socket(AF_INET, SOCK_STREAM, 0);
 
 	assert_int_equal(connect(fd, (const struct sockaddr *)&w->address, sizeof w->address), 0);
-	assert_int_equal(send(fd, get, sizeof get - 1, MSG_NOSIGNAL), sizeof get - 1);
+	assert_int_equal(send(fd, get_request, sizeof get_request - 1, MSG_NOSIGNAL),
+	                 sizeof get_request - 1);
 	return fd;
 }
 
 /* Read fd until EOF and close it. Stores the first cap - 1 bytes in text, NUL-terminated, and
  * returns the total number of bytes read. */
-static size_t hear(struct world *w, int fd, char *text, size_t cap)
+static size_t read_until_eof(struct proxy_fixture *w, int fd, char *text, size_t cap)
 {
 	static char bytes[65536];
 	size_t len = 0;
@@ -183,126 +186,126 @@ static size_t hear(struct world *w, int fd, char *text, size_t cap)
 
 /* Run the loop until a backend has received a request, and return that backend. The next request
  * would go to the other one. */
-static struct server *asked(struct world *w)
+static struct test_backend *await_request(struct proxy_fixture *w)
 {
-	while (w->servers[0].asked + w->servers[1].asked == 0)
+	while (w->backends[0].requests + w->backends[1].requests == 0)
 		uv_run(&w->loop, UV_RUN_ONCE);
-	return &w->servers[w->servers[0].asked > 0 ? 0 : 1];
+	return &w->backends[w->backends[0].requests > 0 ? 0 : 1];
 }
 
-static void assert_answered(struct world *w, int fd)
+static void assert_ok_response(struct proxy_fixture *w, int fd)
 {
 	char text[512];
 
-	(void)hear(w, fd, text, sizeof text);
+	(void)read_until_eof(w, fd, text, sizeof text);
 	assert_non_null(strstr(text, "HTTP/1.1 200 OK\r\n"));
 	assert_non_null(strstr(text, "Connection: close\r\n"));
 	assert_non_null(strstr(text, "\r\n\r\nyes\n"));
 }
 
-static void conduct(struct world *w, enum conduct conduct)
+static void set_backend_mode(struct proxy_fixture *w, enum backend_mode mode)
 {
-	for (unsigned i = 0; i < SERVERS; i++)
-		w->servers[i].conduct = conduct;
+	for (unsigned i = 0; i < BACKENDS; i++)
+		w->backends[i].mode = mode;
 }
 
-TEST(a_request_whose_server_dies_is_answered_by_another)
+TEST(request_fails_over_when_its_backend_dies)
 {
-	struct server *s;
-	struct world w;
+	struct test_backend *s;
+	struct proxy_fixture w;
 	int fd;
 
-	world_open(&w);
-	conduct(&w, KEEPS);
-	fd = ask(&w);
-	s = asked(&w);
-	conduct(&w, ANSWERS);
-	server_die(&w, s);
-	assert_answered(&w, fd);
-	assert_int_equal(w.servers[0].asked + w.servers[1].asked, 2);
-	world_close(&w);
+	proxy_fixture_open(&w);
+	set_backend_mode(&w, MODE_HANG);
+	fd = send_request(&w);
+	s = await_request(&w);
+	set_backend_mode(&w, MODE_RESPOND);
+	backend_kill(&w, s);
+	assert_ok_response(&w, fd);
+	assert_int_equal(w.backends[0].requests + w.backends[1].requests, 2);
+	proxy_fixture_close(&w);
 }
 
-TEST(who_fails_its_check_loses_its_requests)
+TEST(request_fails_over_when_its_backend_becomes_unready)
 {
-	struct server *s;
-	struct world w;
+	struct test_backend *s;
+	struct proxy_fixture w;
 	int fd;
 
-	world_open(&w);
-	conduct(&w, KEEPS);
-	fd = ask(&w);
-	s = asked(&w);
-	conduct(&w, ANSWERS);
+	proxy_fixture_open(&w);
+	set_backend_mode(&w, MODE_HANG);
+	fd = send_request(&w);
+	s = await_request(&w);
+	set_backend_mode(&w, MODE_RESPOND);
 	s->unready = true;
-	assert_answered(&w, fd);
-	assert_int_equal(w.serving, SERVERS - 1);
-	world_close(&w);
+	assert_ok_response(&w, fd);
+	assert_int_equal(w.serving, BACKENDS - 1);
+	proxy_fixture_close(&w);
 }
 
-TEST(a_request_that_all_refuse_waits_until_one_does_not)
+TEST(rejected_request_is_retried_until_a_backend_accepts)
 {
-	struct world w;
+	struct proxy_fixture w;
 	int fd;
 
-	world_open(&w);
-	conduct(&w, REFUSES);
-	fd = ask(&w);
-	while (w.servers[0].asked < 2 || w.servers[1].asked < 2)
+	proxy_fixture_open(&w);
+	set_backend_mode(&w, MODE_REJECT);
+	fd = send_request(&w);
+	while (w.backends[0].requests < 2 || w.backends[1].requests < 2)
 		uv_run(&w.loop, UV_RUN_ONCE);
-	conduct(&w, ANSWERS);
-	assert_answered(&w, fd);
-	world_close(&w);
+	set_backend_mode(&w, MODE_RESPOND);
+	assert_ok_response(&w, fd);
+	proxy_fixture_close(&w);
 }
 
-TEST(an_answer_comes_no_faster_than_its_client_takes_it)
+TEST(slow_client_applies_backpressure_to_the_backend)
 {
-	const struct server *s;
-	struct world w;
+	const struct test_backend *s;
+	struct proxy_fixture w;
 	size_t written;
 	char text[16];
 	int fd;
 
-	world_open(&w);
-	conduct(&w, STREAMS);
-	fd = ask(&w);
-	s = asked(&w);
+	proxy_fixture_open(&w);
+	set_backend_mode(&w, MODE_STREAM);
+	fd = send_request(&w);
+	s = await_request(&w);
 	/* Run until backpressure stops the stream and only health checks remain active. */
 	do {
 		written = s->written;
 		for (unsigned i = 0; i < 20; i++)
 			uv_run(&w.loop, UV_RUN_ONCE);
 	} while (s->written > written);
-	assert_true(s->written < MUCH);
-	assert_true(hear(&w, fd, text, sizeof text) > MUCH);
-	world_close(&w);
+	assert_true(s->written < STREAM_BYTES);
+	assert_true(read_until_eof(&w, fd, text, sizeof text) > STREAM_BYTES);
+	proxy_fixture_close(&w);
 }
 
-TEST(who_leaves_is_not_worked_for)
+TEST(request_of_disconnected_client_is_not_retried)
 {
-	struct world w;
+	struct proxy_fixture w;
 	int fd;
 
-	world_open(&w);
-	conduct(&w, KEEPS);
-	fd = ask(&w);
-	(void)asked(&w);
+	proxy_fixture_open(&w);
+	set_backend_mode(&w, MODE_HANG);
+	fd = send_request(&w);
+	(void)await_request(&w);
 	close(fd);
-	conduct(&w, ANSWERS);
-	assert_answered(&w, ask(&w));
-	assert_int_equal(w.servers[0].asked, 1);
-	assert_int_equal(w.servers[1].asked, 1);
-	world_close(&w);
+	set_backend_mode(&w, MODE_RESPOND);
+	assert_ok_response(&w, send_request(&w));
+	assert_int_equal(w.backends[0].requests, 1);
+	assert_int_equal(w.backends[1].requests, 1);
+	proxy_fixture_close(&w);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_request_whose_server_dies_is_answered_by_another),
-	    cmocka_unit_test(who_fails_its_check_loses_its_requests),
-	    cmocka_unit_test(a_request_that_all_refuse_waits_until_one_does_not),
-	    cmocka_unit_test(an_answer_comes_no_faster_than_its_client_takes_it),
-	    cmocka_unit_test(who_leaves_is_not_worked_for),
+	    cmocka_unit_test(request_fails_over_when_its_backend_dies),
+	    cmocka_unit_test(request_fails_over_when_its_backend_becomes_unready),
+	    cmocka_unit_test(rejected_request_is_retried_until_a_backend_accepts),
+	    cmocka_unit_test(slow_client_applies_backpressure_to_the_backend),
+	    cmocka_unit_test(request_of_disconnected_client_is_not_retried),
 	};
 
 	return RUN_TESTS(tests);

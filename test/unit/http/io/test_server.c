@@ -1,115 +1,115 @@
 #include "http_fixture.h"
 
-TEST(however_many_requests_come_at_once_the_loop_gets_its_turns)
+TEST(request_flood_does_not_starve_the_event_loop)
 {
-	const unsigned slice = HTTP_SLICE_US / COST_US + 1;
-	struct scene s;
+	const unsigned slice = HTTP_TIME_SLICE_US / REQUEST_COST_US + 1;
+	struct http_fixture s;
 	int fd;
 
-	scene_open(&s);
-	fd = connected(&s);
-	send_times(fd, FLOOD);
-	turn_until_answered(&s, fd, FLOOD);
-	assert_in_range(s.most, 1, slice);
+	fixture_open(&s);
+	fd = connect_client(&s);
+	send_requests(fd, FLOOD_REQUESTS);
+	run_until_responses(&s, fd, FLOOD_REQUESTS);
+	assert_in_range(s.max_per_tick, 1, slice);
 	close(fd);
-	scene_close(&s);
+	fixture_close(&s);
 }
 
-TEST(who_asks_once_does_not_wait_for_those_who_ask_thousands_of_times)
+TEST(flooding_clients_do_not_starve_a_single_request)
 {
-	struct scene s;
+	struct http_fixture s;
 	int flood[4];
 	int fd;
 
-	scene_open(&s);
+	fixture_open(&s);
 	for (unsigned i = 0; i < 4; i++) {
-		flood[i] = connected(&s);
-		send_times(flood[i], FLOOD);
+		flood[i] = connect_client(&s);
+		send_requests(flood[i], FLOOD_REQUESTS);
 	}
-	turn_until_asked(&s, 8);
-	fd = connected(&s);
-	send_times(fd, 1);
-	turn_until_answered(&s, fd, 1);
-	assert_in_range(s.answered, 8, FLOOD);
+	run_until_requests(&s, 8);
+	fd = connect_client(&s);
+	send_requests(fd, 1);
+	run_until_responses(&s, fd, 1);
+	assert_in_range(s.requests, 8, FLOOD_REQUESTS);
 	for (unsigned i = 0; i < 4; i++)
 		close(flood[i]);
 	close(fd);
-	scene_close(&s);
+	fixture_close(&s);
 }
 
-TEST(what_was_asked_before_the_end_of_the_stream_is_answered)
+TEST(requests_sent_before_half_close_get_responses)
 {
-	struct scene s;
+	struct http_fixture s;
 	int fd;
 
-	scene_open(&s);
-	fd = connected(&s);
-	send_times(fd, 10);
+	fixture_open(&s);
+	fd = connect_client(&s);
+	send_requests(fd, 10);
 	assert_int_equal(shutdown(fd, SHUT_WR), 0);
-	turn_until_answered(&s, fd, 10);
+	run_until_responses(&s, fd, 10);
 	close(fd);
-	scene_close(&s);
+	fixture_close(&s);
 }
 
 /* Fill all connection slots with clients that each send the text `sent` the given number of times.
  * Assert that one more client is served by evicting exactly one of them. */
-static void crowd_in(const char *sent, unsigned times)
+static void assert_new_client_evicts_one(const char *sent, unsigned times)
 {
-	struct http_server_counts counts;
-	int crowd[PLACES];
-	struct scene s;
+	struct http_server_stats counts;
+	int clients[TOTAL_SLOTS];
+	struct http_fixture s;
 	int fd;
 
-	scene_open(&s);
-	for (unsigned i = 0; i < PLACES; i++) {
-		crowd[i] = connected(&s);
+	fixture_open(&s);
+	for (unsigned i = 0; i < TOTAL_SLOTS; i++) {
+		clients[i] = connect_client(&s);
 		uv_run(&s.loop, UV_RUN_ONCE);
 	}
-	for (unsigned i = 0; i < PLACES; i++) {
+	for (unsigned i = 0; i < TOTAL_SLOTS; i++) {
 		for (unsigned k = 0; k < times; k++)
-			assert_int_equal(send(crowd[i], sent, strlen(sent), MSG_NOSIGNAL),
+			assert_int_equal(send(clients[i], sent, strlen(sent), MSG_NOSIGNAL),
 			                 strlen(sent));
 	}
 	/* Let the server read this input before the next client connects. */
-	for (unsigned i = 0; i < PLACES; i++)
+	for (unsigned i = 0; i < TOTAL_SLOTS; i++)
 		uv_run(&s.loop, UV_RUN_NOWAIT);
 	s.now_us += GRACE_US;
-	fd = connected(&s);
-	send_times(fd, 1);
-	turn_until_answered(&s, fd, 1);
-	http_server_counts(s.server, &counts);
-	assert_int_equal(counts.connections, PLACES);
-	assert_int_equal(counts.displaced, 1);
-	assert_int_equal(counts.refused, 0);
-	for (unsigned i = 0; i < PLACES; i++)
-		close(crowd[i]);
+	fd = connect_client(&s);
+	send_requests(fd, 1);
+	run_until_responses(&s, fd, 1);
+	http_server_get_stats(s.server, &counts);
+	assert_int_equal(counts.connections, TOTAL_SLOTS);
+	assert_int_equal(counts.evicted, 1);
+	assert_int_equal(counts.rejected, 0);
+	for (unsigned i = 0; i < TOTAL_SLOTS; i++)
+		close(clients[i]);
 	close(fd);
-	scene_close(&s);
+	fixture_close(&s);
 }
 
-TEST(peers_that_only_stay_connected_make_room)
+TEST(idle_connections_are_evictable)
 {
-	crowd_in(get, 0);
+	assert_new_client_evicts_one(get_request, 0);
 }
 
-TEST(heads_that_never_end_make_room_for_whole_ones)
+TEST(connections_with_incomplete_headers_are_evictable)
 {
-	crowd_in("G", 1);
+	assert_new_client_evicts_one("G", 1);
 }
 
-TEST(bodies_that_never_come_make_room)
+TEST(connections_with_missing_bodies_are_evictable)
 {
-	crowd_in("GET /a HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n", 1);
+	assert_new_client_evicts_one("GET /a HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n", 1);
 }
 
-TEST(the_last_answers_of_refused_peers_make_room)
+TEST(rejected_connections_are_evictable)
 {
-	crowd_in("nonsense\r\n\r\n", 1);
+	assert_new_client_evicts_one("nonsense\r\n\r\n", 1);
 }
 
-TEST(peers_that_are_all_being_served_make_room_for_one_more)
+TEST(busy_connections_are_evictable)
 {
-	crowd_in(get, 16);
+	assert_new_client_evicts_one(get_request, 16);
 }
 
 /* Discard pending input on fd. Returns false if the server has closed the connection. */
@@ -124,81 +124,82 @@ static bool is_open(int fd)
 	return n < 0 && errno == EAGAIN;
 }
 
-TEST(the_oldest_of_the_address_with_most_places_makes_room_and_not_the_oldest_of_all)
+TEST(eviction_picks_oldest_connection_of_busiest_address)
 {
-	int crowd[PLACES];
-	struct scene s;
+	int clients[TOTAL_SLOTS];
+	struct http_fixture s;
 	int fd;
 
-	scene_open(&s);
-	for (unsigned i = 0; i < PLACES; i++) {
-		crowd[i] = connected_from(&s, INADDR_LOOPBACK + (i < 2));
-		while (places(&s) <= i)
+	fixture_open(&s);
+	for (unsigned i = 0; i < TOTAL_SLOTS; i++) {
+		clients[i] = connect_client_from(&s, INADDR_LOOPBACK + (i < 2));
+		while (connection_count(&s) <= i)
 			uv_run(&s.loop, UV_RUN_ONCE);
 		s.now_us++;
 	}
-	for (unsigned i = 0; i < PLACES; i++)
-		send_times(crowd[i], 16);
-	for (unsigned i = 0; i < PLACES; i++)
+	for (unsigned i = 0; i < TOTAL_SLOTS; i++)
+		send_requests(clients[i], 16);
+	for (unsigned i = 0; i < TOTAL_SLOTS; i++)
 		uv_run(&s.loop, UV_RUN_NOWAIT);
 	s.now_us += GRACE_US;
-	fd = connected(&s);
-	send_times(fd, 1);
-	turn_until_answered(&s, fd, 1);
-	for (unsigned i = 0; i < PLACES; i++) {
-		assert_int_equal(is_open(crowd[i]), i != 2);
-		close(crowd[i]);
+	fd = connect_client(&s);
+	send_requests(fd, 1);
+	run_until_responses(&s, fd, 1);
+	for (unsigned i = 0; i < TOTAL_SLOTS; i++) {
+		assert_int_equal(is_open(clients[i]), i != 2);
+		close(clients[i]);
 	}
 	close(fd);
-	scene_close(&s);
+	fixture_close(&s);
 }
 
-TEST(whoever_reads_to_the_end_does_not_wait_for_it)
+TEST(connection_close_sends_eof_without_delay)
 {
 	static const char last[] = "GET /a HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
 	char bytes[1024];
-	struct scene s;
+	struct http_fixture s;
 	ssize_t n = -1;
 	int fd;
 
-	scene_open(&s);
-	fd = connected(&s);
+	fixture_open(&s);
+	fd = connect_client(&s);
 	assert_int_equal(send(fd, last, sizeof last - 1, MSG_NOSIGNAL), sizeof last - 1);
 	/* The fake clock does not advance here, so the EOF cannot be caused by a timeout. */
-	for (unsigned i = 0; i < TURNS_MAX && n != 0; i++) {
+	for (unsigned i = 0; i < ITERATIONS_MAX && n != 0; i++) {
 		uv_run(&s.loop, UV_RUN_ONCE);
 		n = recv(fd, bytes, sizeof bytes, MSG_DONTWAIT);
 	}
 	assert_int_equal(n, 0);
-	assert_int_equal(s.answered, 1);
+	assert_int_equal(s.requests, 1);
 	close(fd);
-	scene_close(&s);
+	fixture_close(&s);
 }
 
-TEST(a_second_server_on_another_loop_answers_on_the_same_port)
+TEST(second_server_on_another_loop_shares_the_port)
 {
-	struct scene s;
-	struct scene other = {0};
-	const struct http_server_ops ops = ops_of(&other);
-	struct http_server_counts counts;
+	struct http_fixture s;
+	struct http_fixture other = {0};
+	const struct http_server_ops ops = fixture_ops(&other);
+	struct http_server_stats counts;
 	int first;
 	int second;
 
-	scene_open(&s);
+	fixture_open(&s);
 	assert_int_equal(uv_loop_init(&other.loop), 0);
-	assert_int_equal(http_server_share(s.server, &other.loop, &ops, &other.server), ST_OK);
-	first = connected(&s);
-	send_times(first, 1);
-	turn_until_answered(&other, first, 1);
-	assert_int_equal(s.answered, 0);
+	assert_int_equal(http_server_open_shared(s.server, &other.loop, &ops, &other.server),
+	                 ST_OK);
+	first = connect_client(&s);
+	send_requests(first, 1);
+	run_until_responses(&other, first, 1);
+	assert_int_equal(s.requests, 0);
 	/* The second server stops accepting, so the next connection goes to the first. */
-	http_server_leave(other.server);
-	second = connected(&s);
-	send_times(second, 1);
-	send_times(first, 1);
-	turn_until_answered(&other, first, 2);
-	turn_until_answered(&s, second, 1);
-	http_server_counts(other.server, &counts);
+	http_server_stop_accepting(other.server);
+	second = connect_client(&s);
+	send_requests(second, 1);
+	send_requests(first, 1);
+	run_until_responses(&other, first, 2);
+	run_until_responses(&s, second, 1);
+	http_server_get_stats(other.server, &counts);
 	assert_int_equal(counts.connections, 1);
 	http_server_close(other.server, on_closed, &other);
 	assert_int_equal(uv_run(&other.loop, UV_RUN_DEFAULT), 0);
@@ -207,24 +208,23 @@ TEST(a_second_server_on_another_loop_answers_on_the_same_port)
 	assert_int_equal(uv_loop_close(&other.loop), 0);
 	close(first);
 	close(second);
-	scene_close(&s);
+	fixture_close(&s);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(however_many_requests_come_at_once_the_loop_gets_its_turns),
-	    cmocka_unit_test(who_asks_once_does_not_wait_for_those_who_ask_thousands_of_times),
-	    cmocka_unit_test(what_was_asked_before_the_end_of_the_stream_is_answered),
-	    cmocka_unit_test(peers_that_only_stay_connected_make_room),
-	    cmocka_unit_test(heads_that_never_end_make_room_for_whole_ones),
-	    cmocka_unit_test(bodies_that_never_come_make_room),
-	    cmocka_unit_test(the_last_answers_of_refused_peers_make_room),
-	    cmocka_unit_test(peers_that_are_all_being_served_make_room_for_one_more),
-	    cmocka_unit_test(
-	        the_oldest_of_the_address_with_most_places_makes_room_and_not_the_oldest_of_all),
-	    cmocka_unit_test(whoever_reads_to_the_end_does_not_wait_for_it),
-	    cmocka_unit_test(a_second_server_on_another_loop_answers_on_the_same_port),
+	    cmocka_unit_test(request_flood_does_not_starve_the_event_loop),
+	    cmocka_unit_test(flooding_clients_do_not_starve_a_single_request),
+	    cmocka_unit_test(requests_sent_before_half_close_get_responses),
+	    cmocka_unit_test(idle_connections_are_evictable),
+	    cmocka_unit_test(connections_with_incomplete_headers_are_evictable),
+	    cmocka_unit_test(connections_with_missing_bodies_are_evictable),
+	    cmocka_unit_test(rejected_connections_are_evictable),
+	    cmocka_unit_test(busy_connections_are_evictable),
+	    cmocka_unit_test(eviction_picks_oldest_connection_of_busiest_address),
+	    cmocka_unit_test(connection_close_sends_eof_without_delay),
+	    cmocka_unit_test(second_server_on_another_loop_shares_the_port),
 	};
 
 	return RUN_TESTS(tests);

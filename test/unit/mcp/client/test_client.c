@@ -10,315 +10,322 @@
 
 #include "testing.h"
 
-enum { PATIENCE_MS = 1000 };
+enum { TIMEOUT_MS = 1000 };
 
-struct scene {
+struct fixture {
 	struct mcp_client *c;
 	int64_t now_ms;
 	struct buf trace; /* events since the last drain_trace() */
 };
 
-static void take(struct buf *b, const struct mcp_client_event *e)
+static void trace_event(struct buf *b, const struct mcp_client_event *e)
 {
 	static const char *const names[] = {
-	    [MCP_SERVER_READY] = "ready",       [MCP_SERVER_LISTS] = "lists",
-	    [MCP_SERVER_ANSWERS] = "answers",   [MCP_SERVER_REFUSES] = "refuses",
-	    [MCP_SERVER_PROGRESS] = "progress", [MCP_SERVER_LOGS] = "logs",
-	    [MCP_SERVER_ASKS] = "asks",         [MCP_SERVER_UPDATES] = "updates",
-	    [MCP_SERVER_NOISE] = "noise",       [MCP_SERVER_FAILED] = "failed",
+	    [CLIENT_EV_READY] = "ready",        [CLIENT_EV_LISTS] = "lists",
+	    [CLIENT_EV_RESULT] = "answers",     [CLIENT_EV_ERROR] = "refuses",
+	    [CLIENT_EV_PROGRESS] = "progress",  [CLIENT_EV_LOG] = "logs",
+	    [CLIENT_EV_INPUT_REQUEST] = "asks", [CLIENT_EV_RESOURCE_UPDATED] = "updates",
+	    [CLIENT_EV_INVALID_LINE] = "noise", [CLIENT_EV_FAILED] = "failed",
 	};
 
-	if (e->type == MCP_SERVER_IS_TOLD) {
+	if (e->type == CLIENT_EV_SEND) {
 		buf_bytes(b, e->text.at, e->text.len);
 		return;
 	}
 	buf_printf(b, "< %s", names[e->type]);
 	if (e->request != 0)
 		buf_printf(b, " %" PRIu64, e->request);
-	if (e->value != NULL && e->type != MCP_SERVER_READY) {
+	if (e->value != NULL && e->type != CLIENT_EV_READY) {
 		buf_u8(b, ' ');
 		rpc_put_value(b, e->value);
 	}
-	buf_printf(b, "%s%s\n", e->why[0] == '\0' ? "" : " ", e->why);
+	buf_printf(b, "%s%s\n", e->reason[0] == '\0' ? "" : " ", e->reason);
 }
 
 /* Return the client's events since the previous call as text, in a static buffer. */
-static const char *done(struct scene *s)
+static const char *drain_trace(struct fixture *s)
 {
 	static char text[8192];
 	struct mcp_client_event e;
 
-	while (mcp_client_next(s->c, &e))
-		take(&s->trace, &e);
+	while (mcp_client_next_event(s->c, &e))
+		trace_event(&s->trace, &e);
 	(void)snprintf(text, sizeof text, "%.*s", (int)s->trace.len, (char *)s->trace.base);
 	buf_reset(&s->trace);
 	return text;
 }
 
-static const char *says(struct scene *s, const char *line)
+static const char *server_sends(struct fixture *s, const char *line)
 {
-	mcp_client_line(s->c, s->now_ms, line, strlen(line));
-	return done(s);
+	mcp_client_feed_line(s->c, s->now_ms, line, strlen(line));
+	return drain_trace(s);
 }
 
-#define HELLO(version, abilities)                                                        \
+#define INIT_RESULT(version, abilities)                                                  \
 	"{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":{\"protocolVersion\":\"" version "\"," \
 	"\"capabilities\":{" abilities "}}}"
 #define RESULT(id, result) "{\"jsonrpc\":\"2.0\",\"id\":" id ",\"result\":{" result "}}"
 #define INITIALIZED        "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/initialized\"}\n"
 
-static void begin(struct scene *s, bool asks)
+static void fixture_open(struct fixture *s, bool relay_input)
 {
 	const struct mcp_client_config config = {
-	    .asks = asks, .roots = asks, .patience_ms = PATIENCE_MS};
+	    .accepts_input_requests = relay_input, .roots = relay_input, .timeout_ms = TIMEOUT_MS};
 
-	*s = (struct scene){.now_ms = 5000};
+	*s = (struct fixture){.now_ms = 5000};
 	buf_init(&s->trace, SIZE_MAX);
 	assert_int_equal(mcp_client_new(&config, s->now_ms, &s->c), ST_OK);
 }
 
 /* Open the fixture and complete the handshake with a server that has no capabilities. The next
  * request ID is 2. */
-static void begin_ready(struct scene *s)
+static void fixture_open_ready(struct fixture *s)
 {
-	begin(s, true);
-	(void)done(s);
-	(void)says(s, HELLO("2025-11-25", ""));
+	fixture_open(s, true);
+	(void)drain_trace(s);
+	(void)server_sends(s, INIT_RESULT("2025-11-25", ""));
 }
 
-static void end(struct scene *s)
+static void fixture_close(struct fixture *s)
 {
 	mcp_client_free(s->c);
 	buf_close(&s->trace);
 }
 
-static uint64_t ask(struct scene *s)
+static uint64_t call_tool(struct fixture *s)
 {
 	return mcp_client_request(s->c, "tools/call", json_pack("{s:s}", "name", "t"),
-	                          s->now_ms + PATIENCE_MS);
+	                          s->now_ms + TIMEOUT_MS);
 }
 
-TEST(the_handshake_comes_first_and_then_all_lists_with_all_pages)
+TEST(handshake_precedes_calls_and_paginated_listing)
 {
-	struct scene s;
+	struct fixture s;
 
-	begin(&s, true);
-	assert_string_equal(done(&s), "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"initialize\","
-	                              "\"params\":{\"protocolVersion\":\"2025-11-25\","
-	                              "\"capabilities\":{\"sampling\":{},\"elicitation\":{},"
-	                              "\"roots\":{\"listChanged\":true}},\"clientInfo\":{\"name\":"
-	                              "\"erlmcp\",\"version\":\"" ERLMCP_VERSION "\"}}}\n");
-	assert_int_equal(ask(&s), 2);
-	assert_string_equal(done(&s), ""); /* queued until the handshake completes */
+	fixture_open(&s, true);
+	assert_string_equal(drain_trace(&s),
+	                    "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"initialize\","
+	                    "\"params\":{\"protocolVersion\":\"2025-11-25\","
+	                    "\"capabilities\":{\"sampling\":{},\"elicitation\":{},"
+	                    "\"roots\":{\"listChanged\":true}},\"clientInfo\":{\"name\":"
+	                    "\"erlmcp\",\"version\":\"" ERLMCP_VERSION "\"}}}\n");
+	assert_int_equal(call_tool(&s), 2);
+	assert_string_equal(drain_trace(&s), ""); /* queued until the handshake completes */
 	assert_string_equal(
-	    says(&s, HELLO("2024-11-05", "\"tools\":{},\"prompts\":{}")),
+	    server_sends(&s, INIT_RESULT("2024-11-05", "\"tools\":{},\"prompts\":{}")),
 	    INITIALIZED "{\"jsonrpc\":\"2.0\",\"id\":2,\"method\":\"tools/call\",\"params\":"
 	                "{\"name\":\"t\",\"_meta\":{\"progressToken\":2}}}\n"
 	                "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"tools/list\",\"params\":{}}\n"
 	                "< ready\n");
 	assert_string_equal(
-	    says(&s, RESULT("3", "\"tools\":[{\"name\":\"a\"}],\"nextCursor\":\"n\"")),
+	    server_sends(&s, RESULT("3", "\"tools\":[{\"name\":\"a\"}],\"nextCursor\":\"n\"")),
 	    "{\"jsonrpc\":\"2.0\",\"id\":4,\"method\":\"tools/list\",\"params\":"
 	    "{\"cursor\":\"n\"}}\n");
 	assert_string_equal(
-	    says(&s, RESULT("4", "\"tools\":[{\"name\":\"b\"}]")),
+	    server_sends(&s, RESULT("4", "\"tools\":[{\"name\":\"b\"}]")),
 	    "{\"jsonrpc\":\"2.0\",\"id\":5,\"method\":\"prompts/list\",\"params\":{}}\n");
 	/* "Method not found" means an empty list, despite the declared capability. */
 	assert_string_equal(
-	    says(&s, "{\"jsonrpc\":\"2.0\",\"id\":5,\"error\":{\"code\":-32601}}"),
+	    server_sends(&s, "{\"jsonrpc\":\"2.0\",\"id\":5,\"error\":{\"code\":-32601}}"),
 	    "< lists {\"tools\":[{\"name\":\"a\"},{\"name\":\"b\"}],\"resources\":[],"
 	    "\"resourceTemplates\":[],\"prompts\":[]}\n");
-	assert_string_equal(says(&s, RESULT("2", "\"content\":[]")),
+	assert_string_equal(server_sends(&s, RESULT("2", "\"content\":[]")),
 	                    "< answers 2 {\"content\":[]}\n");
-	end(&s);
+	fixture_close(&s);
 }
 
-TEST(lists_that_change_are_asked_for_again_but_not_all_the_time)
+TEST(list_refresh_is_rate_limited)
 {
 	static const char changed[] =
 	    "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/tools/list_changed\"}";
-	struct scene s;
+	struct fixture s;
 
-	begin(&s, false);
-	(void)done(&s);
-	(void)says(&s, HELLO("2025-11-25", "\"tools\":{}"));
-	assert_string_equal(says(&s, changed), "");
-	assert_string_equal(says(&s, RESULT("2", "\"tools\":[]")),
+	fixture_open(&s, false);
+	(void)drain_trace(&s);
+	(void)server_sends(&s, INIT_RESULT("2025-11-25", "\"tools\":{}"));
+	assert_string_equal(server_sends(&s, changed), "");
+	assert_string_equal(server_sends(&s, RESULT("2", "\"tools\":[]")),
 	                    "< lists {\"tools\":[],\"resources\":[],\"resourceTemplates\":[],"
 	                    "\"prompts\":[]}\n");
-	assert_string_equal(says(&s, changed), "");
-	mcp_client_tick(s.c, s.now_ms + MCP_CLIENT_LIST_MS - 1);
-	assert_string_equal(done(&s), "");
-	mcp_client_tick(s.c, s.now_ms + MCP_CLIENT_LIST_MS);
+	assert_string_equal(server_sends(&s, changed), "");
+	mcp_client_tick(s.c, s.now_ms + MCP_CLIENT_LIST_INTERVAL_MS - 1);
+	assert_string_equal(drain_trace(&s), "");
+	mcp_client_tick(s.c, s.now_ms + MCP_CLIENT_LIST_INTERVAL_MS);
 	assert_string_equal(
-	    done(&s), "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"tools/list\",\"params\":{}}\n");
+	    drain_trace(&s),
+	    "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"tools/list\",\"params\":{}}\n");
 	/* A list that fails to load is omitted rather than reported as empty. */
-	assert_string_equal(says(&s, "{\"jsonrpc\":\"2.0\",\"id\":3,\"error\":{\"code\":-32603}}"),
-	                    "< lists {\"resources\":[],\"resourceTemplates\":[],\"prompts\":[]}\n");
-	end(&s);
+	assert_string_equal(
+	    server_sends(&s, "{\"jsonrpc\":\"2.0\",\"id\":3,\"error\":{\"code\":-32603}}"),
+	    "< lists {\"resources\":[],\"resourceTemplates\":[],\"prompts\":[]}\n");
+	fixture_close(&s);
 }
 
-TEST(answers_that_nobody_waits_for_are_nothing)
+TEST(unexpected_responses_are_ignored)
 {
-	struct scene s;
+	struct fixture s;
 	uint64_t call;
 
-	begin_ready(&s);
-	call = ask(&s);
+	fixture_open_ready(&s);
+	call = call_tool(&s);
 	assert_int_equal(call, 2);
-	(void)done(&s);
-	assert_string_equal(says(&s, RESULT("3", "")), "");
-	assert_string_equal(says(&s, RESULT("\"2\"", "")), "");
-	assert_string_equal(says(&s, RESULT("2", "\"a\":1")), "< answers 2 {\"a\":1}\n");
-	assert_string_equal(says(&s, RESULT("2", "\"a\":2")), "");
-	call = ask(&s);
-	(void)done(&s);
+	(void)drain_trace(&s);
+	assert_string_equal(server_sends(&s, RESULT("3", "")), "");
+	assert_string_equal(server_sends(&s, RESULT("\"2\"", "")), "");
+	assert_string_equal(server_sends(&s, RESULT("2", "\"a\":1")), "< answers 2 {\"a\":1}\n");
+	assert_string_equal(server_sends(&s, RESULT("2", "\"a\":2")), "");
+	call = call_tool(&s);
+	(void)drain_trace(&s);
 	mcp_client_cancel(s.c, call);
-	assert_string_equal(done(&s), "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/cancelled\","
-	                              "\"params\":{\"requestId\":3}}\n");
-	assert_string_equal(says(&s, RESULT("3", "")), "");
-	(void)ask(&s);
-	(void)done(&s);
-	assert_string_equal(says(&s, "{\"jsonrpc\":\"2.0\",\"id\":4,\"error\":{\"code\":\"x\"}}"),
-	                    "< refuses 4 {\"code\":-32603,\"message\":\"it does not say why\"}\n");
-	end(&s);
+	assert_string_equal(drain_trace(&s),
+	                    "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/cancelled\","
+	                    "\"params\":{\"requestId\":3}}\n");
+	assert_string_equal(server_sends(&s, RESULT("3", "")), "");
+	(void)call_tool(&s);
+	(void)drain_trace(&s);
+	assert_string_equal(
+	    server_sends(&s, "{\"jsonrpc\":\"2.0\",\"id\":4,\"error\":{\"code\":\"x\"}}"),
+	    "< refuses 4 {\"code\":-32603,\"message\":\"it does not say why\"}\n");
+	fixture_close(&s);
 }
 
-TEST(progress_belongs_to_a_call)
+TEST(progress_requires_a_pending_call)
 {
 	static const char progress[] = "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/progress\","
 	                               "\"params\":{\"progressToken\":%s,\"progress\":%s}}";
 	char line[256];
-	struct scene s;
+	struct fixture s;
 
-	begin_ready(&s);
-	(void)ask(&s);
-	(void)done(&s);
+	fixture_open_ready(&s);
+	(void)call_tool(&s);
+	(void)drain_trace(&s);
 	(void)snprintf(line, sizeof line, progress, "2", "0.5");
-	assert_string_equal(says(&s, line),
+	assert_string_equal(server_sends(&s, line),
 	                    "< progress 2 {\"progressToken\":2,\"progress\":0.5}\n");
 	(void)snprintf(line, sizeof line, progress, "7", "1");
-	assert_string_equal(says(&s, line), "");
+	assert_string_equal(server_sends(&s, line), "");
 	(void)snprintf(line, sizeof line, progress, "2", "\"much\"");
-	assert_string_equal(says(&s, line), "");
-	end(&s);
+	assert_string_equal(server_sends(&s, line), "");
+	fixture_close(&s);
 }
 
-TEST(its_questions_are_answered_under_its_own_ids)
+TEST(input_responses_use_the_server_request_id)
 {
-	static const char question[] =
+	static const char input_request[] =
 	    "{\"jsonrpc\":\"2.0\",\"id\":\"a\",\"method\":\"roots/list\"}";
 	json_t *roots = json_pack("{s:[]}", "roots");
-	struct scene s;
+	struct fixture s;
 
-	begin_ready(&s);
-	assert_string_equal(says(&s, "{\"jsonrpc\":\"2.0\",\"id\":7,\"method\":\"ping\"}"),
+	fixture_open_ready(&s);
+	assert_string_equal(server_sends(&s, "{\"jsonrpc\":\"2.0\",\"id\":7,\"method\":\"ping\"}"),
 	                    "{\"jsonrpc\":\"2.0\",\"id\":7,\"result\":{}}\n");
-	assert_string_equal(says(&s, question),
+	assert_string_equal(server_sends(&s, input_request),
 	                    "< asks 2 {\"method\":\"roots/list\",\"params\":{}}\n");
-	mcp_client_answer(s.c, 2, roots);
-	mcp_client_answer(s.c, 2, roots);
-	assert_string_equal(done(&s),
+	mcp_client_provide_input(s.c, 2, roots);
+	mcp_client_provide_input(s.c, 2, roots);
+	assert_string_equal(drain_trace(&s),
 	                    "{\"jsonrpc\":\"2.0\",\"id\":\"a\",\"result\":{\"roots\":[]}}\n");
-	for (int i = 0; i < MCP_CLIENT_QUESTIONS_MAX; i++)
-		(void)says(&s, question);
-	assert_non_null(strstr(says(&s, question), "too many questions"));
-	mcp_client_answer(s.c, 3, NULL);
-	assert_non_null(strstr(done(&s), "\"code\":-32601"));
+	for (int i = 0; i < MCP_CLIENT_INPUT_REQUESTS_MAX; i++)
+		(void)server_sends(&s, input_request);
+	assert_non_null(strstr(server_sends(&s, input_request), "too many questions"));
+	mcp_client_provide_input(s.c, 3, NULL);
+	assert_non_null(strstr(drain_trace(&s), "\"code\":-32601"));
 	json_decref(roots);
-	end(&s);
+	fixture_close(&s);
 	/* A shared upstream has no single client to relay input requests to. */
-	begin(&s, false);
-	(void)done(&s);
-	(void)says(&s, HELLO("2025-11-25", ""));
-	assert_non_null(strstr(says(&s, question), "Method not found"));
-	end(&s);
+	fixture_open(&s, false);
+	(void)drain_trace(&s);
+	(void)server_sends(&s, INIT_RESULT("2025-11-25", ""));
+	assert_non_null(strstr(server_sends(&s, input_request), "Method not found"));
+	fixture_close(&s);
 }
 
-TEST(who_is_late_is_waited_for_no_longer)
+TEST(calls_and_handshake_time_out)
 {
-	struct scene s;
+	struct fixture s;
 
-	begin_ready(&s);
-	(void)ask(&s);
-	(void)done(&s);
-	mcp_client_tick(s.c, s.now_ms + PATIENCE_MS - 1);
-	assert_string_equal(done(&s), "");
-	mcp_client_tick(s.c, s.now_ms + PATIENCE_MS);
-	assert_string_equal(done(&s), "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/cancelled\","
-	                              "\"params\":{\"requestId\":2}}\n"
-	                              "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"ping\","
-	                              "\"params\":{}}\n< refuses 2\n");
-	end(&s);
-	begin(&s, true);
-	(void)done(&s);
-	mcp_client_tick(s.c, s.now_ms + PATIENCE_MS);
-	assert_string_equal(done(&s), "< failed it does not answer\n");
-	assert_string_equal(says(&s, HELLO("2025-11-25", "")), "");
-	end(&s);
+	fixture_open_ready(&s);
+	(void)call_tool(&s);
+	(void)drain_trace(&s);
+	mcp_client_tick(s.c, s.now_ms + TIMEOUT_MS - 1);
+	assert_string_equal(drain_trace(&s), "");
+	mcp_client_tick(s.c, s.now_ms + TIMEOUT_MS);
+	assert_string_equal(drain_trace(&s),
+	                    "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/cancelled\","
+	                    "\"params\":{\"requestId\":2}}\n"
+	                    "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"ping\","
+	                    "\"params\":{}}\n< refuses 2\n");
+	fixture_close(&s);
+	fixture_open(&s, true);
+	(void)drain_trace(&s);
+	mcp_client_tick(s.c, s.now_ms + TIMEOUT_MS);
+	assert_string_equal(drain_trace(&s), "< failed it does not answer\n");
+	assert_string_equal(server_sends(&s, INIT_RESULT("2025-11-25", "")), "");
+	fixture_close(&s);
 }
 
 /* A server that stays silent after a request timeout has failed. Any message from it proves that it
  * is alive. */
-TEST(who_hangs_is_given_up)
+TEST(unresponsive_server_fails_after_ping_timeout)
 {
-	static const int64_t late_ms = PATIENCE_MS + MCP_CLIENT_PING_MS;
-	struct scene s;
+	static const int64_t deadline_ms = TIMEOUT_MS + MCP_CLIENT_PING_TIMEOUT_MS;
+	struct fixture s;
 
-	for (int speaks = 0; speaks < 2; speaks++) {
-		begin_ready(&s);
-		(void)ask(&s);
-		mcp_client_tick(s.c, s.now_ms + PATIENCE_MS);
-		(void)done(&s);
-		if (speaks)
-			(void)says(&s, RESULT("2", ""));
-		mcp_client_tick(s.c, s.now_ms + late_ms - 1);
-		assert_string_equal(done(&s), "");
-		mcp_client_tick(s.c, s.now_ms + late_ms);
-		assert_string_equal(done(&s), speaks ? "" : "< failed it hangs\n");
-		end(&s);
+	for (int responds = 0; responds < 2; responds++) {
+		fixture_open_ready(&s);
+		(void)call_tool(&s);
+		mcp_client_tick(s.c, s.now_ms + TIMEOUT_MS);
+		(void)drain_trace(&s);
+		if (responds)
+			(void)server_sends(&s, RESULT("2", ""));
+		mcp_client_tick(s.c, s.now_ms + deadline_ms - 1);
+		assert_string_equal(drain_trace(&s), "");
+		mcp_client_tick(s.c, s.now_ms + deadline_ms);
+		assert_string_equal(drain_trace(&s), responds ? "" : "< failed it hangs\n");
+		fixture_close(&s);
 	}
 }
 
-TEST(who_works_on_a_call_may_tell_his_lists_later)
+TEST(list_timeout_is_retried_while_a_call_is_pending)
 {
-	struct scene s;
+	struct fixture s;
 
-	begin(&s, true);
-	(void)done(&s);
-	(void)says(&s, HELLO("2025-11-25", "\"tools\":{}"));
+	fixture_open(&s, true);
+	(void)drain_trace(&s);
+	(void)server_sends(&s, INIT_RESULT("2025-11-25", "\"tools\":{}"));
 	s.now_ms += 1;
-	(void)ask(&s);
-	(void)done(&s);
-	mcp_client_tick(s.c, s.now_ms + PATIENCE_MS - 1);
+	(void)call_tool(&s);
+	(void)drain_trace(&s);
+	mcp_client_tick(s.c, s.now_ms + TIMEOUT_MS - 1);
 	assert_string_equal(
-	    done(&s), "{\"jsonrpc\":\"2.0\",\"id\":4,\"method\":\"tools/list\",\"params\":{}}\n");
-	assert_string_equal(says(&s, RESULT("2", "\"tools\":[]")), "");
-	assert_string_equal(says(&s, RESULT("3", "")), "< answers 3 {}\n");
-	mcp_client_tick(s.c, s.now_ms + 3 * PATIENCE_MS);
-	assert_string_equal(done(&s), "< failed it does not answer what it offers\n");
-	end(&s);
+	    drain_trace(&s),
+	    "{\"jsonrpc\":\"2.0\",\"id\":4,\"method\":\"tools/list\",\"params\":{}}\n");
+	assert_string_equal(server_sends(&s, RESULT("2", "\"tools\":[]")), "");
+	assert_string_equal(server_sends(&s, RESULT("3", "")), "< answers 3 {}\n");
+	mcp_client_tick(s.c, s.now_ms + 3 * TIMEOUT_MS);
+	assert_string_equal(drain_trace(&s), "< failed it does not answer what it offers\n");
+	fixture_close(&s);
 }
 
-TEST(what_is_no_server_is_given_up)
+TEST(unsupported_version_or_non_mcp_output_fails)
 {
-	struct scene s;
+	struct fixture s;
 
-	begin(&s, true);
-	(void)done(&s);
-	assert_string_equal(says(&s, "Server listening"), "< noise Server listening\n");
-	assert_string_equal(says(&s, HELLO("2026-07-28", "")),
+	fixture_open(&s, true);
+	(void)drain_trace(&s);
+	assert_string_equal(server_sends(&s, "Server listening"), "< noise Server listening\n");
+	assert_string_equal(server_sends(&s, INIT_RESULT("2026-07-28", "")),
 	                    "< failed it wants to speak a version of MCP that is not known here: "
 	                    "2026-07-28\n");
-	end(&s);
-	begin(&s, true);
-	(void)done(&s);
-	for (int i = 0; i < MCP_CLIENT_NOISE_MAX; i++)
-		assert_string_equal(says(&s, "x"), "< noise x\n");
-	assert_string_equal(says(&s, "x"),
+	fixture_close(&s);
+	fixture_open(&s, true);
+	(void)drain_trace(&s);
+	for (int i = 0; i < MCP_CLIENT_INVALID_LINES_MAX; i++)
+		assert_string_equal(server_sends(&s, "x"), "< noise x\n");
+	assert_string_equal(server_sends(&s, "x"),
 	                    "< failed it does not speak MCP on its standard output\n");
-	assert_string_equal(says(&s, "x"), "");
-	end(&s);
+	assert_string_equal(server_sends(&s, "x"), "");
+	fixture_close(&s);
 }
 
 #define META                                                                                      \
@@ -327,136 +334,139 @@ TEST(what_is_no_server_is_given_up)
 	"clientInfo\":{\"name\":\"erlmcp\",\"version\":\"" ERLMCP_VERSION                         \
 	"\"},\"io.modelcontextprotocol/clientCapabilities\":{\"sampling\":{},\"elicitation\":{}," \
 	"\"roots\":{}},\"io.modelcontextprotocol/logLevel\":\"debug\""
-#define NO_VERSION(id) \
+#define VERSION_ERROR(id) \
 	"{\"jsonrpc\":\"2.0\",\"id\":" id ",\"error\":{\"code\":-32022,\"message\":\"no\"}}"
 
 /* Open the fixture and complete discovery with an MCP 2026-07-28 server that has no capabilities.
  * Call 2 is pending, and the next request ID is 4. */
-static void begin_modern(struct scene *s)
+static void fixture_open_modern(struct fixture *s)
 {
-	begin(s, true);
-	(void)done(s);
-	assert_int_equal(ask(s), 2); /* queued until discovery completes */
-	assert_string_equal(says(s, NO_VERSION("1")),
+	fixture_open(s, true);
+	(void)drain_trace(s);
+	assert_int_equal(call_tool(s), 2); /* queued until discovery completes */
+	assert_string_equal(server_sends(s, VERSION_ERROR("1")),
 	                    "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"server/discover\","
 	                    "\"params\":{\"_meta\":{" META "}}}\n");
-	assert_string_equal(says(s, RESULT("3", "\"supportedVersions\":[\"2026-07-28\"],"
-	                                        "\"capabilities\":{}")),
+	assert_string_equal(server_sends(s, RESULT("3", "\"supportedVersions\":[\"2026-07-28\"],"
+	                                                "\"capabilities\":{}")),
 	                    "{\"jsonrpc\":\"2.0\",\"id\":2,\"method\":\"tools/call\",\"params\":"
 	                    "{\"name\":\"t\",\"_meta\":{\"progressToken\":2," META "}}}\n"
 	                    "< ready\n< lists {\"tools\":[],\"resources\":[],"
 	                    "\"resourceTemplates\":[],\"prompts\":[]}\n");
 }
 
-TEST(modern_servers_ask_by_answering)
+TEST(modern_server_requests_input_through_results)
 {
 	json_t *name = json_pack("{s:s}", "action", "accept");
-	struct scene s;
+	struct fixture s;
 
-	begin_modern(&s);
+	fixture_open_modern(&s);
 	assert_string_equal(
-	    says(&s,
-	         RESULT("2", "\"resultType\":\"input_required\",\"requestState\":\"x\","
-	                     "\"inputRequests\":{\"who\":{\"method\":\"elicitation/create\"}}")),
+	    server_sends(
+	        &s, RESULT("2", "\"resultType\":\"input_required\",\"requestState\":\"x\","
+	                        "\"inputRequests\":{\"who\":{\"method\":\"elicitation/create\"}}")),
 	    "< asks 4 {\"method\":\"elicitation/create\",\"params\":{}}\n");
-	mcp_client_answer(s.c, 4, name);
-	assert_string_equal(done(&s),
+	mcp_client_provide_input(s.c, 4, name);
+	assert_string_equal(drain_trace(&s),
 	                    "{\"jsonrpc\":\"2.0\",\"id\":5,\"method\":\"tools/call\",\"params\":"
 	                    "{\"name\":\"t\",\"_meta\":{\"progressToken\":2," META "},"
 	                    "\"inputResponses\":{\"who\":{\"action\":\"accept\"}},"
 	                    "\"requestState\":\"x\"}}\n");
-	assert_string_equal(says(&s, RESULT("5", "\"resultType\":\"complete\",\"a\":1")),
+	assert_string_equal(server_sends(&s, RESULT("5", "\"resultType\":\"complete\",\"a\":1")),
 	                    "< answers 2 {\"a\":1}\n");
 	/* No client can respond to the input request. */
-	(void)ask(&s);
-	(void)done(&s);
-	(void)says(&s, RESULT("6", "\"resultType\":\"input_required\","
-	                           "\"inputRequests\":{\"a\":{\"method\":\"b\"}}"));
-	mcp_client_answer(s.c, 7, NULL);
-	assert_string_equal(done(&s), "< refuses 6 {\"code\":-32603,\"message\":\"it asks, and "
-	                              "there is no client that could answer\"}\n");
+	(void)call_tool(&s);
+	(void)drain_trace(&s);
+	(void)server_sends(&s, RESULT("6", "\"resultType\":\"input_required\","
+	                                   "\"inputRequests\":{\"a\":{\"method\":\"b\"}}"));
+	mcp_client_provide_input(s.c, 7, NULL);
+	assert_string_equal(drain_trace(&s),
+	                    "< refuses 6 {\"code\":-32603,\"message\":\"it asks, and "
+	                    "there is no client that could answer\"}\n");
 	/* Canceling a call discards its input request. */
-	(void)ask(&s);
-	(void)done(&s);
-	(void)says(&s, RESULT("8", "\"resultType\":\"input_required\","
-	                           "\"inputRequests\":{\"a\":{\"method\":\"b\"}}"));
+	(void)call_tool(&s);
+	(void)drain_trace(&s);
+	(void)server_sends(&s, RESULT("8", "\"resultType\":\"input_required\","
+	                                   "\"inputRequests\":{\"a\":{\"method\":\"b\"}}"));
 	mcp_client_cancel(s.c, 8);
-	mcp_client_answer(s.c, 9, name);
-	assert_string_equal(done(&s), "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/cancelled\","
-	                              "\"params\":{\"requestId\":8}}\n");
+	mcp_client_provide_input(s.c, 9, name);
+	assert_string_equal(drain_trace(&s),
+	                    "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/cancelled\","
+	                    "\"params\":{\"requestId\":8}}\n");
 	json_decref(name);
-	end(&s);
+	fixture_close(&s);
 }
 
-TEST(who_keeps_no_session_may_be_a_modern_server_too)
+TEST(server_without_session_is_probed_for_modern_protocol)
 {
 	static const char probe[] =
 	    INITIALIZED "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"server/discover\","
 	                "\"params\":{\"_meta\":{" META "}}}\n";
-	static const char *const answers[] = {
+	static const char *const responses[] = {
 	    RESULT("3", "\"supportedVersions\":[\"2026-07-28\"],\"capabilities\":{}"),
 	    "{\"jsonrpc\":\"2.0\",\"id\":3,\"error\":{\"code\":-32601}}", NULL};
 
-	for (size_t i = 0; i < sizeof answers / sizeof answers[0]; i++) {
-		struct scene s;
+	for (size_t i = 0; i < sizeof responses / sizeof responses[0]; i++) {
+		struct fixture s;
 
-		begin(&s, true);
-		(void)done(&s);
-		(void)ask(&s); /* queued until the handshake completes */
-		mcp_client_has_no_session(s.c);
-		assert_string_equal(says(&s, HELLO("2025-11-25", "")), probe);
-		mcp_client_tick(s.c, s.now_ms + PATIENCE_MS - 1);
-		assert_string_equal(done(&s), "");
-		if (answers[i] == NULL)
-			mcp_client_lose(s.c, s.now_ms, 3, "why", false);
+		fixture_open(&s, true);
+		(void)drain_trace(&s);
+		(void)call_tool(&s); /* queued until the handshake completes */
+		mcp_client_set_sessionless(s.c);
+		assert_string_equal(server_sends(&s, INIT_RESULT("2025-11-25", "")), probe);
+		mcp_client_tick(s.c, s.now_ms + TIMEOUT_MS - 1);
+		assert_string_equal(drain_trace(&s), "");
+		if (responses[i] == NULL)
+			mcp_client_fail_request(s.c, s.now_ms, 3, "why", false);
 		else
-			mcp_client_line(s.c, s.now_ms, answers[i], strlen(answers[i]));
-		assert_int_equal(strstr(done(&s), "2026-07-28") != NULL, i == 0);
-		assert_string_equal(says(&s, RESULT("2", "\"a\":1")), "< answers 2 {\"a\":1}\n");
-		end(&s);
+			mcp_client_feed_line(s.c, s.now_ms, responses[i], strlen(responses[i]));
+		assert_int_equal(strstr(drain_trace(&s), "2026-07-28") != NULL, i == 0);
+		assert_string_equal(server_sends(&s, RESULT("2", "\"a\":1")),
+		                    "< answers 2 {\"a\":1}\n");
+		fixture_close(&s);
 	}
 }
 
-TEST(modern_servers_tell_changes_on_a_request_without_an_end)
+TEST(modern_server_reports_changes_on_a_subscription)
 {
-	struct scene s;
+	struct fixture s;
 
-	begin_modern(&s);
+	fixture_open_modern(&s);
 	mcp_client_tick(s.c, s.now_ms);
-	assert_non_null(strstr(done(&s), "\"id\":4,\"method\":\"subscriptions/listen\""));
-	mcp_client_watch(s.c, "a:b", true, s.now_ms + PATIENCE_MS);
-	assert_non_null(strstr(done(&s), "\"requestId\":4"));
+	assert_non_null(strstr(drain_trace(&s), "\"id\":4,\"method\":\"subscriptions/listen\""));
+	mcp_client_set_subscription(s.c, "a:b", true, s.now_ms + TIMEOUT_MS);
+	assert_non_null(strstr(drain_trace(&s), "\"requestId\":4"));
 	mcp_client_tick(s.c, s.now_ms);
-	assert_non_null(strstr(done(&s), "\"resourceSubscriptions\":[\"a:b\"]"));
+	assert_non_null(strstr(drain_trace(&s), "\"resourceSubscriptions\":[\"a:b\"]"));
 	/* If the subscription is lost, the client resubscribes after a delay and checks for missed
 	 * changes. */
-	mcp_client_lose(s.c, s.now_ms, 5, "why", false);
+	mcp_client_fail_request(s.c, s.now_ms, 5, "why", false);
 	mcp_client_tick(s.c, s.now_ms);
-	assert_string_equal(done(&s), "");
+	assert_string_equal(drain_trace(&s), "");
 	mcp_client_tick(s.c, s.now_ms + 5000);
-	assert_non_null(strstr(done(&s), "subscriptions/listen"));
+	assert_non_null(strstr(drain_trace(&s), "subscriptions/listen"));
 	/* If the server rejects the subscription, the client does not retry. */
-	(void)says(&s, NO_VERSION("6"));
+	(void)server_sends(&s, VERSION_ERROR("6"));
 	mcp_client_tick(s.c, s.now_ms + 20000);
-	assert_null(strstr(done(&s), "subscriptions/listen"));
-	end(&s);
+	assert_null(strstr(drain_trace(&s), "subscriptions/listen"));
+	fixture_close(&s);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(the_handshake_comes_first_and_then_all_lists_with_all_pages),
-	    cmocka_unit_test(lists_that_change_are_asked_for_again_but_not_all_the_time),
-	    cmocka_unit_test(answers_that_nobody_waits_for_are_nothing),
-	    cmocka_unit_test(progress_belongs_to_a_call),
-	    cmocka_unit_test(its_questions_are_answered_under_its_own_ids),
-	    cmocka_unit_test(who_is_late_is_waited_for_no_longer),
-	    cmocka_unit_test(who_hangs_is_given_up),
-	    cmocka_unit_test(who_works_on_a_call_may_tell_his_lists_later),
-	    cmocka_unit_test(what_is_no_server_is_given_up),
-	    cmocka_unit_test(modern_servers_ask_by_answering),
-	    cmocka_unit_test(who_keeps_no_session_may_be_a_modern_server_too),
-	    cmocka_unit_test(modern_servers_tell_changes_on_a_request_without_an_end),
+	    cmocka_unit_test(handshake_precedes_calls_and_paginated_listing),
+	    cmocka_unit_test(list_refresh_is_rate_limited),
+	    cmocka_unit_test(unexpected_responses_are_ignored),
+	    cmocka_unit_test(progress_requires_a_pending_call),
+	    cmocka_unit_test(input_responses_use_the_server_request_id),
+	    cmocka_unit_test(calls_and_handshake_time_out),
+	    cmocka_unit_test(unresponsive_server_fails_after_ping_timeout),
+	    cmocka_unit_test(list_timeout_is_retried_while_a_call_is_pending),
+	    cmocka_unit_test(unsupported_version_or_non_mcp_output_fails),
+	    cmocka_unit_test(modern_server_requests_input_through_results),
+	    cmocka_unit_test(server_without_session_is_probed_for_modern_protocol),
+	    cmocka_unit_test(modern_server_reports_changes_on_a_subscription),
 	};
 
 	return RUN_TESTS(tests);

@@ -10,28 +10,28 @@
 
 #include "testing.h"
 
-enum { EVENTS = 1 /* makes feed_headers() use text/event-stream */ };
+enum { AS_SSE = 1 /* makes feed_headers() use text/event-stream */ };
 
-struct scene {
+struct fixture {
 	struct mcp_http *h;
 	int64_t now_ms;
-	uint64_t exchange; /* ID of the most recent HTTP request */
+	uint64_t last_request_id; /* ID of the most recent HTTP request */
 	struct buf trace;
 };
 
-static void take(struct scene *s, const struct mcp_http_action *a)
+static void trace_action(struct fixture *s, const struct mcp_http_action *a)
 {
-	static const char *const names[] = {[MCP_HTTP_SAYS] = "says",
-	                                    [MCP_HTTP_LOSES] = "loses",
-	                                    [MCP_HTTP_DROPS] = "drops",
-	                                    [MCP_HTTP_DENIED] = "denied",
-	                                    [MCP_HTTP_ENDS] = "ends"};
+	static const char *const names[] = {[MCP_HTTP_MESSAGE] = "says",
+	                                    [MCP_HTTP_REQUEST_FAILED] = "loses",
+	                                    [MCP_HTTP_ABORT_REQUEST] = "drops",
+	                                    [MCP_HTTP_UNAUTHORIZED] = "denied",
+	                                    [MCP_HTTP_CLOSED] = "ends"};
 	static const char first[] = "User-Agent: erlmcp/" ERLMCP_VERSION "\n";
 
-	if (a->type == MCP_HTTP_ASKS) {
+	if (a->type == MCP_HTTP_START_REQUEST) {
 		assert_memory_equal(a->headers, first, sizeof first - 1);
-		buf_printf(&s->trace, "%" PRIu64 ": %s %s%s\n", a->exchange, a->method, a->url,
-		           a->once ? " once" : "");
+		buf_printf(&s->trace, "%" PRIu64 ": %s %s%s\n", a->http_id, a->method, a->url,
+		           a->no_retry ? " once" : "");
 		for (const char *at = strstr(a->headers, "\nMcp-"); at != NULL;
 		     at = strstr(at + 1, "\nMcp-"))
 			buf_printf(&s->trace, "%.*s\n", (int)strcspn(at + 1, "\n"), at + 1);
@@ -39,395 +39,404 @@ static void take(struct scene *s, const struct mcp_http_action *a)
 			buf_printf(&s->trace, "%s", strstr(a->headers, "Last-Event-ID"));
 		buf_printf(&s->trace, "%.*s%s", (int)a->text.len, (const char *)a->text.at,
 		           a->text.len == 0 ? "" : "\n");
-		s->exchange = a->exchange;
+		s->last_request_id = a->http_id;
 		return;
 	}
 	buf_printf(&s->trace, "< %s", names[a->type]);
-	if (a->type == MCP_HTTP_DROPS)
-		buf_printf(&s->trace, " %" PRIu64, a->exchange);
-	if (a->request != 0)
-		buf_printf(&s->trace, " %" PRIu64, a->request);
-	buf_printf(&s->trace, "%s%s%s", a->undone ? " undone" : "", a->why[0] == '\0' ? "" : " ",
-	           a->why);
+	if (a->type == MCP_HTTP_ABORT_REQUEST)
+		buf_printf(&s->trace, " %" PRIu64, a->http_id);
+	if (a->request_id != 0)
+		buf_printf(&s->trace, " %" PRIu64, a->request_id);
+	buf_printf(&s->trace, "%s%s%s", a->not_executed ? " undone" : "",
+	           a->reason[0] == '\0' ? "" : " ", a->reason);
 	buf_printf(&s->trace, "%s%.*s\n", a->text.len == 0 ? "" : " ", (int)a->text.len,
 	           (const char *)a->text.at);
 }
 
 /* Return the transport's actions since the previous call as text, in a static buffer. */
-static const char *done(struct scene *s)
+static const char *drain_trace(struct fixture *s)
 {
 	static char text[8192];
 	struct mcp_http_action a;
 
-	while (mcp_http_next(s->h, &a))
-		take(s, &a);
+	while (mcp_http_next_action(s->h, &a))
+		trace_action(s, &a);
 	(void)snprintf(text, sizeof text, "%.*s", (int)s->trace.len, (char *)s->trace.base);
 	buf_reset(&s->trace);
 	return text;
 }
 
-static const char *say(struct scene *s, const char *line)
+static const char *client_sends(struct fixture *s, const char *line)
 {
-	mcp_http_say(s->h, s->now_ms, line, strlen(line));
-	return done(s);
+	mcp_http_send(s->h, s->now_ms, line, strlen(line));
+	return drain_trace(s);
 }
 
-static const char *wait_ms(struct scene *s, int64_t ms)
+static const char *advance_ms(struct fixture *s, int64_t ms)
 {
 	s->now_ms += ms;
 	mcp_http_tick(s->h, s->now_ms);
-	return done(s);
+	return drain_trace(s);
 }
 
-static void head(struct scene *s, uint64_t exchange, unsigned code, int events, const char *session)
+static void feed_headers(struct fixture *s, uint64_t request_id, unsigned code, int events,
+                         const char *session)
 {
-	const struct mcp_http_head h = {
-	    .code = code,
-	    .type = events == EVENTS ? "text/event-stream; charset=utf-8" : "application/json",
-	    .session = session,
-	    .location = ""};
+	const struct mcp_http_headers h = {.status_code = code,
+	                                   .content_type = events == AS_SSE
+	                                                       ? "text/event-stream; charset=utf-8"
+	                                                       : "application/json",
+	                                   .session_id = session,
+	                                   .location = ""};
 
-	mcp_http_head(s->h, s->now_ms, exchange, &h);
+	mcp_http_on_headers(s->h, s->now_ms, request_id, &h);
 }
 
-static void body(struct scene *s, uint64_t exchange, const char *text)
+static void feed_body(struct fixture *s, uint64_t request_id, const char *text)
 {
-	mcp_http_body(s->h, s->now_ms, exchange, text, strlen(text));
+	mcp_http_on_body(s->h, s->now_ms, request_id, text, strlen(text));
 }
 
 /* Deliver a complete JSON response to the transport, and return the resulting trace. */
-static const char *answer(struct scene *s, uint64_t exchange, unsigned code, const char *text)
+static const char *respond(struct fixture *s, uint64_t request_id, unsigned code, const char *text)
 {
-	head(s, exchange, code, 0, "");
-	body(s, exchange, text);
-	mcp_http_over(s->h, s->now_ms, exchange, NULL, true);
-	return done(s);
+	feed_headers(s, request_id, code, 0, "");
+	feed_body(s, request_id, text);
+	mcp_http_on_complete(s->h, s->now_ms, request_id, NULL, true);
+	return drain_trace(s);
 }
 
-static const char *breaks(struct scene *s, uint64_t exchange, bool sent)
+static const char *fail_request(struct fixture *s, uint64_t request_id, bool sent)
 {
-	mcp_http_over(s->h, s->now_ms, exchange, "no connection", sent);
-	return done(s);
+	mcp_http_on_complete(s->h, s->now_ms, request_id, "no connection", sent);
+	return drain_trace(s);
 }
 
-#define HELLO       "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"initialize\",\"params\":{}}"
+#define INITIALIZE  "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"initialize\",\"params\":{}}"
 #define INITIALIZED "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/initialized\"}"
 #define CALL(id)    "{\"jsonrpc\":\"2.0\",\"id\":" id ",\"method\":\"tools/call\",\"params\":{}}"
 #define LIST(id)    "{\"jsonrpc\":\"2.0\",\"id\":" id ",\"method\":\"tools/list\",\"params\":{}}"
 #define RESULT(id)  "{\"jsonrpc\":\"2.0\",\"id\":" id ",\"result\":{}}"
-#define WELCOME                                                                         \
+#define INIT_RESULT                                                                     \
 	"{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":{\"protocolVersion\":\"2025-11-25\"," \
 	"\"capabilities\":{}}}"
 #define SESSION "Mcp-Session-Id: s\n"
 
-static void begin(struct scene *s, enum mcp_http_kind kind)
+static void fixture_open(struct fixture *s, enum mcp_http_kind kind)
 {
 	const struct mcp_http_config config = {.url = "http://a/mcp", .kind = kind};
 
-	*s = (struct scene){.now_ms = 100000};
+	*s = (struct fixture){.now_ms = 100000};
 	buf_init(&s->trace, SIZE_MAX);
 	assert_int_equal(mcp_http_new(&config, s->now_ms, &s->h), ST_OK);
 }
 
 /* Complete the MCP handshake, and assert that the transport then opens the standalone GET
  * stream. */
-static void shake_hands(struct scene *s)
+static void run_handshake(struct fixture *s)
 {
-	(void)say(s, HELLO "\n");
-	head(s, 1, 200, 0, "s");
-	body(s, 1, WELCOME);
-	mcp_http_over(s->h, s->now_ms, 1, NULL, true);
-	assert_string_equal(done(s), "< says " WELCOME "\n");
-	(void)say(s, INITIALIZED "\n");
-	assert_string_equal(answer(s, 2, 202, ""), "3: GET http://a/mcp\n" SESSION);
+	(void)client_sends(s, INITIALIZE "\n");
+	feed_headers(s, 1, 200, 0, "s");
+	feed_body(s, 1, INIT_RESULT);
+	mcp_http_on_complete(s->h, s->now_ms, 1, NULL, true);
+	assert_string_equal(drain_trace(s), "< says " INIT_RESULT "\n");
+	(void)client_sends(s, INITIALIZED "\n");
+	assert_string_equal(respond(s, 2, 202, ""), "3: GET http://a/mcp\n" SESSION);
 }
 
 /* Open the fixture with an established session and no standalone GET stream. The next HTTP request
  * ID is 4. */
-static void begin_ready(struct scene *s)
+static void fixture_open_ready(struct fixture *s)
 {
-	begin(s, MCP_HTTP_STREAMABLE);
-	shake_hands(s);
-	assert_string_equal(answer(s, 3, 405, ""), "");
+	fixture_open(s, MCP_HTTP_STREAMABLE);
+	run_handshake(s);
+	assert_string_equal(respond(s, 3, 405, ""), "");
 }
 
-static void end(struct scene *s)
+static void fixture_close(struct fixture *s)
 {
 	mcp_http_free(s->h);
 	buf_close(&s->trace);
 }
 
-TEST(the_handshake_has_an_order_and_the_session_is_named_from_then_on)
+TEST(handshake_is_ordered_and_sets_the_session_header)
 {
-	struct scene s;
+	struct fixture s;
 
-	begin(&s, MCP_HTTP_ANY);
-	assert_string_equal(say(&s, HELLO "\n"), "1: POST http://a/mcp\n" HELLO "\n");
-	head(&s, 1, 200, EVENTS, "s");
-	body(&s, 1, "id: 1\ndata:\n\ndata: " WELCOME "\n\n");
-	assert_string_equal(done(&s), "< says " WELCOME "\n");
-	mcp_http_over(s.h, s.now_ms, 1, NULL, true);
+	fixture_open(&s, MCP_HTTP_AUTO);
+	assert_string_equal(client_sends(&s, INITIALIZE "\n"),
+	                    "1: POST http://a/mcp\n" INITIALIZE "\n");
+	feed_headers(&s, 1, 200, AS_SSE, "s");
+	feed_body(&s, 1, "id: 1\ndata:\n\ndata: " INIT_RESULT "\n\n");
+	assert_string_equal(drain_trace(&s), "< says " INIT_RESULT "\n");
+	mcp_http_on_complete(s.h, s.now_ms, 1, NULL, true);
 	assert_true(mcp_http_has_session(s.h));
 	/* A message queued behind notifications/initialized waits until that is accepted. */
-	assert_string_equal(say(&s, INITIALIZED "\n" LIST("2") "\n"),
+	assert_string_equal(client_sends(&s, INITIALIZED "\n" LIST("2") "\n"),
 	                    "2: POST http://a/mcp\n" SESSION INITIALIZED "\n");
-	assert_string_equal(answer(&s, 2, 202, ""), "3: POST http://a/mcp\n" SESSION LIST(
-	                                                "2") "\n"
-	                                                     "4: GET http://a/mcp\n" SESSION);
-	assert_string_equal(answer(&s, 3, 200, RESULT("2")), "< says " RESULT("2") "\n");
+	assert_string_equal(respond(&s, 2, 202, ""), "3: POST http://a/mcp\n" SESSION LIST(
+	                                                 "2") "\n"
+	                                                      "4: GET http://a/mcp\n" SESSION);
+	assert_string_equal(respond(&s, 3, 200, RESULT("2")), "< says " RESULT("2") "\n");
 	/* A tool call is sent at most once. */
-	assert_string_equal(say(&s, CALL("3") "\n"),
+	assert_string_equal(client_sends(&s, CALL("3") "\n"),
 	                    "5: POST http://a/mcp once\n" SESSION CALL("3") "\n");
-	end(&s);
+	fixture_close(&s);
 }
 
-TEST(the_rest_of_a_broken_answer_is_asked_for)
+TEST(interrupted_response_is_resumed)
 {
-	struct scene s;
+	struct fixture s;
 
-	begin_ready(&s);
-	(void)say(&s, CALL("2") "\n");
-	head(&s, 4, 200, EVENTS, "");
-	body(&s, 4, "id: a\nretry: 200\ndata:\n\n");
-	assert_string_equal(breaks(&s, 4, true), "");
-	assert_string_equal(wait_ms(&s, 100), "");
-	assert_string_equal(wait_ms(&s, 100), "5: GET http://a/mcp\n" SESSION "Last-Event-ID: a\n");
-	head(&s, 5, 200, EVENTS, "");
-	body(&s, 5, "id: b\ndata: " RESULT("2") "\n\n");
-	assert_string_equal(done(&s), "< says " RESULT("2") "\n");
-	mcp_http_over(s.h, s.now_ms, 5, NULL, true);
-	assert_string_equal(wait_ms(&s, 10000), "");
+	fixture_open_ready(&s);
+	(void)client_sends(&s, CALL("2") "\n");
+	feed_headers(&s, 4, 200, AS_SSE, "");
+	feed_body(&s, 4, "id: a\nretry: 200\ndata:\n\n");
+	assert_string_equal(fail_request(&s, 4, true), "");
+	assert_string_equal(advance_ms(&s, 100), "");
+	assert_string_equal(advance_ms(&s, 100),
+	                    "5: GET http://a/mcp\n" SESSION "Last-Event-ID: a\n");
+	feed_headers(&s, 5, 200, AS_SSE, "");
+	feed_body(&s, 5, "id: b\ndata: " RESULT("2") "\n\n");
+	assert_string_equal(drain_trace(&s), "< says " RESULT("2") "\n");
+	mcp_http_on_complete(s.h, s.now_ms, 5, NULL, true);
+	assert_string_equal(advance_ms(&s, 10000), "");
 	/* Even if the server cannot resume the stream, it has started the call. */
-	(void)say(&s, CALL("3") "\n");
-	head(&s, 6, 200, EVENTS, "");
-	body(&s, 6, "id: c\ndata:\n\n");
-	(void)breaks(&s, 6, true);
-	(void)wait_ms(&s, 1000);
-	assert_string_equal(answer(&s, 7, 405, ""), "< loses 3 HTTP 405\n");
-	end(&s);
+	(void)client_sends(&s, CALL("3") "\n");
+	feed_headers(&s, 6, 200, AS_SSE, "");
+	feed_body(&s, 6, "id: c\ndata:\n\n");
+	(void)fail_request(&s, 6, true);
+	(void)advance_ms(&s, 1000);
+	assert_string_equal(respond(&s, 7, 405, ""), "< loses 3 HTTP 405\n");
+	fixture_close(&s);
 }
 
-TEST(a_broken_answer_without_places_is_lost)
+TEST(interrupted_response_without_event_ids_fails)
 {
-	struct scene s;
+	struct fixture s;
 
-	begin_ready(&s);
-	(void)say(&s, CALL("2") "\n");
-	assert_string_equal(breaks(&s, 4, true), "< loses 2 its answer broke off: no connection\n");
-	(void)say(&s, CALL("3") "\n");
-	head(&s, 5, 200, EVENTS, "");
-	mcp_http_over(s.h, s.now_ms, 5, NULL, true);
-	assert_string_equal(done(&s), "< loses 3 its answer broke off: the stream ended\n");
-	(void)say(&s, CALL("4") "\n");
-	assert_string_equal(answer(&s, 6, 200, "<html>"),
+	fixture_open_ready(&s);
+	(void)client_sends(&s, CALL("2") "\n");
+	assert_string_equal(fail_request(&s, 4, true),
+	                    "< loses 2 its answer broke off: no connection\n");
+	(void)client_sends(&s, CALL("3") "\n");
+	feed_headers(&s, 5, 200, AS_SSE, "");
+	mcp_http_on_complete(s.h, s.now_ms, 5, NULL, true);
+	assert_string_equal(drain_trace(&s), "< loses 3 its answer broke off: the stream ended\n");
+	(void)client_sends(&s, CALL("4") "\n");
+	assert_string_equal(respond(&s, 6, 200, "<html>"),
 	                    "< says <html>\n< loses 4 what it answers is no message of MCP\n");
-	end(&s);
+	fixture_close(&s);
 }
 
-TEST(a_server_that_is_away_for_a_moment_keeps_its_session)
+TEST(session_survives_a_brief_outage)
 {
-	struct scene s;
+	struct fixture s;
 
-	begin_ready(&s);
-	(void)say(&s, CALL("2") "\n");
-	assert_string_equal(breaks(&s, 4, false), "");
-	assert_non_null(strstr(wait_ms(&s, 100), "5: POST"));
-	assert_string_equal(breaks(&s, 5, false), "");
-	assert_non_null(strstr(wait_ms(&s, 200), "6: POST"));
-	assert_string_equal(answer(&s, 6, 200, RESULT("2")), "< says " RESULT("2") "\n");
+	fixture_open_ready(&s);
+	(void)client_sends(&s, CALL("2") "\n");
+	assert_string_equal(fail_request(&s, 4, false), "");
+	assert_non_null(strstr(advance_ms(&s, 100), "5: POST"));
+	assert_string_equal(fail_request(&s, 5, false), "");
+	assert_non_null(strstr(advance_ms(&s, 200), "6: POST"));
+	assert_string_equal(respond(&s, 6, 200, RESULT("2")), "< says " RESULT("2") "\n");
 	/* After a longer outage the transport closes, and reports the call as not executed. */
-	(void)say(&s, CALL("3") "\n");
-	(void)breaks(&s, 7, false);
-	assert_non_null(strstr(wait_ms(&s, MCP_HTTP_HOLD_MS), "8: POST"));
-	assert_string_equal(breaks(&s, 8, false), "< ends 3 no connection\n");
-	assert_string_equal(say(&s, CALL("4") "\n"), "");
-	end(&s);
+	(void)client_sends(&s, CALL("3") "\n");
+	(void)fail_request(&s, 7, false);
+	assert_non_null(strstr(advance_ms(&s, MCP_HTTP_RETRY_TIMEOUT_MS), "8: POST"));
+	assert_string_equal(fail_request(&s, 8, false), "< ends 3 no connection\n");
+	assert_string_equal(client_sends(&s, CALL("4") "\n"), "");
+	fixture_close(&s);
 }
 
 TEST(status_503_retries_the_resumption_of_a_mutating_call_but_not_the_call)
 {
-	struct scene s;
+	struct fixture s;
 
-	begin_ready(&s);
-	(void)say(&s, CALL("2") "\n");
-	assert_string_equal(answer(&s, 4, 503, ""), "< loses 2 HTTP 503\n");
-	(void)say(&s, CALL("3") "\n");
-	head(&s, 5, 200, EVENTS, "");
-	body(&s, 5, "id: a\ndata:\n\n");
-	(void)breaks(&s, 5, true);
-	assert_non_null(strstr(wait_ms(&s, 1000), "6: GET"));
-	assert_string_equal(answer(&s, 6, 503, ""), "");
-	assert_non_null(strstr(wait_ms(&s, 1000), "7: GET"));
-	end(&s);
+	fixture_open_ready(&s);
+	(void)client_sends(&s, CALL("2") "\n");
+	assert_string_equal(respond(&s, 4, 503, ""), "< loses 2 HTTP 503\n");
+	(void)client_sends(&s, CALL("3") "\n");
+	feed_headers(&s, 5, 200, AS_SSE, "");
+	feed_body(&s, 5, "id: a\ndata:\n\n");
+	(void)fail_request(&s, 5, true);
+	assert_non_null(strstr(advance_ms(&s, 1000), "6: GET"));
+	assert_string_equal(respond(&s, 6, 503, ""), "");
+	assert_non_null(strstr(advance_ms(&s, 1000), "7: GET"));
+	fixture_close(&s);
 }
 
-TEST(a_lost_session_is_the_end_however_it_is_told)
+TEST(all_forms_of_session_loss_close_the_transport)
 {
 	static const struct {
 		unsigned code;
 		const char *text;
-	} told[] = {
+	} responses[] = {
 	    {404, ""},
 	    {400, "{\"error\":{\"code\":-32000,\"message\":\"No valid session ID provided\"}}"},
 	    {400, "{\"error\":{\"code\":-32000,\"message\":\"Server not initialized\"}}"},
 	};
 
-	for (size_t i = 0; i < sizeof told / sizeof told[0]; i++) {
-		struct scene s;
+	for (size_t i = 0; i < sizeof responses / sizeof responses[0]; i++) {
+		struct fixture s;
 
-		begin_ready(&s);
-		(void)say(&s, CALL("2") "\n");
-		assert_string_equal(answer(&s, 4, told[i].code, told[i].text),
+		fixture_open_ready(&s);
+		(void)client_sends(&s, CALL("2") "\n");
+		assert_string_equal(respond(&s, 4, responses[i].code, responses[i].text),
 		                    "< ends 2 it does not know this session any more\n");
-		end(&s);
+		fixture_close(&s);
 	}
 }
 
-TEST(refusals_say_why)
+TEST(http_errors_are_reported_with_a_reason)
 {
 	static const char error[] = "{\"jsonrpc\":\"2.0\",\"id\":null,\"error\":{\"code\":-32602,"
 	                            "\"message\":\"no such tool\"}}";
-	struct scene s;
+	struct fixture s;
 
-	begin_ready(&s);
-	(void)say(&s, CALL("2") "\n");
-	assert_string_equal(answer(&s, 4, 400, error),
+	fixture_open_ready(&s);
+	(void)client_sends(&s, CALL("2") "\n");
+	assert_string_equal(respond(&s, 4, 400, error),
 	                    "< says {\"jsonrpc\":\"2.0\",\"id\":2,\"error\":{\"code\":-32602,"
 	                    "\"message\":\"no such tool\"}}\n");
-	(void)say(&s, CALL("3") "\n");
-	assert_string_equal(answer(&s, 5, 500, "oh"), "< loses 3 HTTP 500\n");
-	(void)say(&s, CALL("4") "\n");
-	assert_string_equal(answer(&s, 6, 403, ""),
+	(void)client_sends(&s, CALL("3") "\n");
+	assert_string_equal(respond(&s, 5, 500, "oh"), "< loses 3 HTTP 500\n");
+	(void)client_sends(&s, CALL("4") "\n");
+	assert_string_equal(respond(&s, 6, 403, ""),
 	                    "< loses 4 undone HTTP 403: the credentials that its entry has do not "
 	                    "allow this\n");
 	/* The credentials may have expired, so a 401 is retried once. */
-	(void)say(&s, LIST("5") "\n");
-	assert_string_equal(answer(&s, 7, 401, ""),
+	(void)client_sends(&s, LIST("5") "\n");
+	assert_string_equal(respond(&s, 7, 401, ""),
 	                    "< denied\n8: POST http://a/mcp\n" SESSION LIST("5") "\n");
-	assert_string_equal(answer(&s, 8, 401, ""),
+	assert_string_equal(respond(&s, 8, 401, ""),
 	                    "< loses 5 undone HTTP 401: it does not take the credentials that its "
 	                    "entry has\n");
-	end(&s);
+	fixture_close(&s);
 }
 
-TEST(it_may_move_but_never_to_another_host)
+TEST(only_same_origin_redirects_are_followed)
 {
 	static const struct {
 		const char *location;
 		const char *next;
-	} moves[] = {
-	    {"/mcp/", "2: POST http://a/mcp/\n" HELLO "\n"},
-	    {"http://a/b", "2: POST http://a/b\n" HELLO "\n"},
+	} redirects[] = {
+	    {"/mcp/", "2: POST http://a/mcp/\n" INITIALIZE "\n"},
+	    {"http://a/b", "2: POST http://a/b\n" INITIALIZE "\n"},
 	    {"http://b/mcp", "< ends 1 HTTP 307: redirect not followed; configure the final URL\n"},
 	};
 
-	for (size_t i = 0; i < sizeof moves / sizeof moves[0]; i++) {
-		const struct mcp_http_head h = {
-		    .code = 307, .type = "", .session = "", .location = moves[i].location};
-		struct scene s;
+	for (size_t i = 0; i < sizeof redirects / sizeof redirects[0]; i++) {
+		const struct mcp_http_headers h = {.status_code = 307,
+		                                   .content_type = "",
+		                                   .session_id = "",
+		                                   .location = redirects[i].location};
+		struct fixture s;
 
-		begin(&s, MCP_HTTP_ANY);
-		(void)say(&s, HELLO "\n");
-		mcp_http_head(s.h, s.now_ms, 1, &h);
-		mcp_http_over(s.h, s.now_ms, 1, NULL, true);
-		assert_string_equal(done(&s), moves[i].next);
-		end(&s);
+		fixture_open(&s, MCP_HTTP_AUTO);
+		(void)client_sends(&s, INITIALIZE "\n");
+		mcp_http_on_headers(s.h, s.now_ms, 1, &h);
+		mcp_http_on_complete(s.h, s.now_ms, 1, NULL, true);
+		assert_string_equal(drain_trace(&s), redirects[i].next);
+		fixture_close(&s);
 	}
 }
 
-TEST(older_servers_are_found_and_answer_on_their_stream)
+TEST(transport_falls_back_to_legacy_sse)
 {
-	struct scene s;
+	struct fixture s;
 
-	begin(&s, MCP_HTTP_ANY);
-	(void)say(&s, HELLO "\n");
-	assert_string_equal(answer(&s, 1, 405, ""), "2: GET http://a/mcp\n");
-	head(&s, 2, 200, EVENTS, "");
-	body(&s, 2, "event: endpoint\ndata: /messages?id=7\n\n");
-	assert_string_equal(done(&s), "3: POST http://a/messages?id=7\n" HELLO "\n");
-	assert_string_equal(answer(&s, 3, 202, "Accepted"), "");
-	body(&s, 2, "event: message\ndata: " WELCOME "\n\n");
-	assert_string_equal(done(&s), "< says " WELCOME "\n");
-	assert_string_equal(say(&s, INITIALIZED "\n" CALL("2") "\n"),
+	fixture_open(&s, MCP_HTTP_AUTO);
+	(void)client_sends(&s, INITIALIZE "\n");
+	assert_string_equal(respond(&s, 1, 405, ""), "2: GET http://a/mcp\n");
+	feed_headers(&s, 2, 200, AS_SSE, "");
+	feed_body(&s, 2, "event: endpoint\ndata: /messages?id=7\n\n");
+	assert_string_equal(drain_trace(&s), "3: POST http://a/messages?id=7\n" INITIALIZE "\n");
+	assert_string_equal(respond(&s, 3, 202, "Accepted"), "");
+	feed_body(&s, 2, "event: message\ndata: " INIT_RESULT "\n\n");
+	assert_string_equal(drain_trace(&s), "< says " INIT_RESULT "\n");
+	assert_string_equal(client_sends(&s, INITIALIZED "\n" CALL("2") "\n"),
 	                    "4: POST http://a/messages?id=7\n" INITIALIZED "\n");
-	assert_string_equal(answer(&s, 4, 202, ""),
+	assert_string_equal(respond(&s, 4, 202, ""),
 	                    "5: POST http://a/messages?id=7 once\n" CALL("2") "\n");
-	mcp_http_over(s.h, s.now_ms, 2, NULL, true);
-	assert_string_equal(done(&s), "< ends its event stream ended, and with it the session\n");
-	end(&s);
+	mcp_http_on_complete(s.h, s.now_ms, 2, NULL, true);
+	assert_string_equal(drain_trace(&s),
+	                    "< ends its event stream ended, and with it the session\n");
+	fixture_close(&s);
 	/* The server supports neither transport. */
-	begin(&s, MCP_HTTP_ANY);
-	(void)say(&s, HELLO "\n");
-	(void)answer(&s, 1, 404, "Cannot POST /mcp");
-	assert_string_equal(answer(&s, 2, 404, ""),
+	fixture_open(&s, MCP_HTTP_AUTO);
+	(void)client_sends(&s, INITIALIZE "\n");
+	(void)respond(&s, 1, 404, "Cannot POST /mcp");
+	assert_string_equal(respond(&s, 2, 404, ""),
 	                    "< ends HTTP 404: there is no MCP server at this URL\n");
-	end(&s);
+	fixture_close(&s);
 	/* An endpoint on another host is rejected, because it would receive the credentials. */
-	begin(&s, MCP_HTTP_EVENTS);
-	assert_string_equal(done(&s), "1: GET http://a/mcp\n");
-	head(&s, 1, 200, EVENTS, "");
-	body(&s, 1, "data: http://a@b/messages\n\n");
-	assert_string_equal(done(&s),
+	fixture_open(&s, MCP_HTTP_LEGACY_SSE);
+	assert_string_equal(drain_trace(&s), "1: GET http://a/mcp\n");
+	feed_headers(&s, 1, 200, AS_SSE, "");
+	feed_body(&s, 1, "data: http://a@b/messages\n\n");
+	assert_string_equal(drain_trace(&s),
 	                    "< ends it does not say where messages go, or names another server\n");
-	end(&s);
+	fixture_close(&s);
 }
 
-TEST(its_own_stream_goes_on_where_it_broke)
+TEST(standalone_stream_resumes_from_last_event_id)
 {
-	struct scene s;
+	struct fixture s;
 
-	begin(&s, MCP_HTTP_STREAMABLE);
-	shake_hands(&s);
-	head(&s, 3, 200, EVENTS, "");
-	body(&s, 3, "id: x\ndata: " RESULT("\"q\"") "\n\n");
-	assert_string_equal(done(&s), "< says " RESULT("\"q\"") "\n");
-	assert_string_equal(breaks(&s, 3, true), "");
-	assert_string_equal(wait_ms(&s, 1000),
+	fixture_open(&s, MCP_HTTP_STREAMABLE);
+	run_handshake(&s);
+	feed_headers(&s, 3, 200, AS_SSE, "");
+	feed_body(&s, 3, "id: x\ndata: " RESULT("\"q\"") "\n\n");
+	assert_string_equal(drain_trace(&s), "< says " RESULT("\"q\"") "\n");
+	assert_string_equal(fail_request(&s, 3, true), "");
+	assert_string_equal(advance_ms(&s, 1000),
 	                    "4: GET http://a/mcp\n" SESSION "Last-Event-ID: x\n");
 	/* Reconnection backs off while the server is unreachable. */
-	assert_string_equal(breaks(&s, 4, false), "");
-	assert_string_equal(wait_ms(&s, 1000), "");
-	assert_non_null(strstr(wait_ms(&s, 1000), "5: GET"));
-	assert_string_equal(answer(&s, 5, 404, ""),
+	assert_string_equal(fail_request(&s, 4, false), "");
+	assert_string_equal(advance_ms(&s, 1000), "");
+	assert_non_null(strstr(advance_ms(&s, 1000), "5: GET"));
+	assert_string_equal(respond(&s, 5, 404, ""),
 	                    "< ends it does not know this session any more\n");
-	end(&s);
+	fixture_close(&s);
 }
 
-TEST(what_is_cancelled_ends_a_moment_later)
+TEST(canceled_request_is_closed_after_a_delay)
 {
 	static const char cancelled[] =
 	    "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/cancelled\","
 	    "\"params\":{\"requestId\":2}}\n";
 	struct mcp_http_action a;
-	struct scene s;
+	struct fixture s;
 
-	begin_ready(&s);
-	(void)say(&s, CALL("2") "\n");
-	assert_non_null(strstr(say(&s, cancelled), "5: POST"));
-	assert_string_equal(answer(&s, 5, 202, ""), "");
-	assert_string_equal(wait_ms(&s, MCP_HTTP_LINGER_MS), "< drops 4\n");
-	assert_true(mcp_http_leave(s.h, &a));
+	fixture_open_ready(&s);
+	(void)client_sends(&s, CALL("2") "\n");
+	assert_non_null(strstr(client_sends(&s, cancelled), "5: POST"));
+	assert_string_equal(respond(&s, 5, 202, ""), "");
+	assert_string_equal(advance_ms(&s, MCP_HTTP_LINGER_MS), "< drops 4\n");
+	assert_true(mcp_http_delete_session(s.h, &a));
 	assert_string_equal(a.method, "DELETE");
 	assert_non_null(strstr(a.headers, SESSION));
-	end(&s);
+	fixture_close(&s);
 }
 
-TEST(messages_may_come_together_and_none_may_be_endless)
+TEST(batches_are_split_and_response_size_is_limited)
 {
 	static char text[1 << 20];
-	struct scene s;
+	struct fixture s;
 
-	begin_ready(&s);
-	(void)say(&s, LIST("2") "\n");
-	assert_string_equal(answer(&s, 4, 200, "[" RESULT("9") "," RESULT("2") "]"),
+	fixture_open_ready(&s);
+	(void)client_sends(&s, LIST("2") "\n");
+	assert_string_equal(respond(&s, 4, 200, "[" RESULT("9") "," RESULT("2") "]"),
 	                    "< says " RESULT("9") "\n< says " RESULT("2") "\n");
-	(void)say(&s, LIST("3") "\n");
+	(void)client_sends(&s, LIST("3") "\n");
 	memset(text, 'x', sizeof text - 1);
-	head(&s, 5, 200, 0, "");
+	feed_headers(&s, 5, 200, 0, "");
 	for (int i = 0; i < 13; i++)
-		body(&s, 5, text);
-	assert_string_equal(done(&s), "< loses 3 its answer has more than 12 MiB\n< drops 5\n");
-	end(&s);
+		feed_body(&s, 5, text);
+	assert_string_equal(drain_trace(&s),
+	                    "< loses 3 its answer has more than 12 MiB\n< drops 5\n");
+	fixture_close(&s);
 }
 
 #define MODERN(id, method, rest)                                  \
@@ -437,50 +446,51 @@ TEST(messages_may_come_together_and_none_may_be_endless)
 
 #define CALL_T MODERN("3", "tools/call", ",\"name\":\"t\",\"arguments\":{\"a\":\"1\"}")
 
-TEST(modern_requests_say_in_their_head_what_they_do)
+TEST(modern_requests_carry_method_and_parameter_headers)
 {
-	static const char no_version[] =
+	static const char version_error[] =
 	    "{\"jsonrpc\":\"2.0\",\"id\":1,\"error\":{\"code\":-32022,\"message\":\"no\"}}";
 	static const char tools[] =
 	    "{\"jsonrpc\":\"2.0\",\"id\":2,\"result\":{\"tools\":[{\"name\":\"t\",\"inputSchema\":"
 	    "{\"properties\":{\"a\":{\"x-mcp-header\":\"A\"}}}}]}}";
-	struct scene s;
+	struct fixture s;
 
-	begin(&s, MCP_HTTP_ANY);
-	(void)say(&s, HELLO "\n");
+	fixture_open(&s, MCP_HTTP_AUTO);
+	(void)client_sends(&s, INITIALIZE "\n");
 	/* A version error does not trigger the fallback to legacy SSE. */
-	assert_string_equal(answer(&s, 1, 400, no_version),
+	assert_string_equal(respond(&s, 1, 400, version_error),
 	                    "< says {\"jsonrpc\":\"2.0\",\"id\":1,\"error\":{\"code\":-32022,"
 	                    "\"message\":\"no\"}}\n");
 	assert_non_null(
-	    strstr(say(&s, MODERN("2", "tools/list", "") "\n"), "Mcp-Method: tools/list"));
-	(void)answer(&s, 2, 200, tools);
-	assert_string_equal(say(&s, CALL_T "\n"),
+	    strstr(client_sends(&s, MODERN("2", "tools/list", "") "\n"), "Mcp-Method: tools/list"));
+	(void)respond(&s, 2, 200, tools);
+	assert_string_equal(client_sends(&s, CALL_T "\n"),
 	                    "3: POST http://a/mcp once\nMcp-Method: tools/call\nMcp-Name: t\n"
 	                    "Mcp-Param-A: 1\n" CALL_T "\n");
 	/* Closing the HTTP request is enough to cancel the call. */
-	assert_string_equal(say(&s, "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/cancelled\","
-	                            "\"params\":{\"requestId\":3}}\n"),
-	                    "< drops 3\n");
-	end(&s);
+	assert_string_equal(
+	    client_sends(&s, "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/cancelled\","
+	                     "\"params\":{\"requestId\":3}}\n"),
+	    "< drops 3\n");
+	fixture_close(&s);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(the_handshake_has_an_order_and_the_session_is_named_from_then_on),
-	    cmocka_unit_test(the_rest_of_a_broken_answer_is_asked_for),
-	    cmocka_unit_test(a_broken_answer_without_places_is_lost),
-	    cmocka_unit_test(a_server_that_is_away_for_a_moment_keeps_its_session),
+	    cmocka_unit_test(handshake_is_ordered_and_sets_the_session_header),
+	    cmocka_unit_test(interrupted_response_is_resumed),
+	    cmocka_unit_test(interrupted_response_without_event_ids_fails),
+	    cmocka_unit_test(session_survives_a_brief_outage),
 	    cmocka_unit_test(status_503_retries_the_resumption_of_a_mutating_call_but_not_the_call),
-	    cmocka_unit_test(a_lost_session_is_the_end_however_it_is_told),
-	    cmocka_unit_test(refusals_say_why),
-	    cmocka_unit_test(it_may_move_but_never_to_another_host),
-	    cmocka_unit_test(older_servers_are_found_and_answer_on_their_stream),
-	    cmocka_unit_test(its_own_stream_goes_on_where_it_broke),
-	    cmocka_unit_test(what_is_cancelled_ends_a_moment_later),
-	    cmocka_unit_test(messages_may_come_together_and_none_may_be_endless),
-	    cmocka_unit_test(modern_requests_say_in_their_head_what_they_do),
+	    cmocka_unit_test(all_forms_of_session_loss_close_the_transport),
+	    cmocka_unit_test(http_errors_are_reported_with_a_reason),
+	    cmocka_unit_test(only_same_origin_redirects_are_followed),
+	    cmocka_unit_test(transport_falls_back_to_legacy_sse),
+	    cmocka_unit_test(standalone_stream_resumes_from_last_event_id),
+	    cmocka_unit_test(canceled_request_is_closed_after_a_delay),
+	    cmocka_unit_test(batches_are_split_and_response_size_is_limited),
+	    cmocka_unit_test(modern_requests_carry_method_and_parameter_headers),
 	};
 
 	return RUN_TESTS(tests);
