@@ -1,5 +1,5 @@
-/* Benchmark driver for erlmcp's client channel (doc/protocol/client-channel.md). Each client uses
- * its own session. */
+/* Benchmark driver for erlmcp's client channel (doc/internals/protocol/client-channel.md). Each
+ * client uses its own session. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -95,11 +95,11 @@ static void handle_hello(struct connection *c, const struct client_frame *f)
 	struct client_frame reply = {.type = CLIENT_PROVE, .nonce = e->nonce, .proof = proof};
 
 	if (f->version != CLIENT_VERSION)
-		die("the server speaks version %u", f->version);
+		die("unsupported server protocol version %u", f->version);
 	memcpy(e->server_nonce, f->nonce, CLIENT_NONCE_SIZE);
 	if (client_proof_compute(c->load->options.cookie, false, f->nonce, e->nonce, proof) !=
 	    ST_OK)
-		die("no HMAC");
+		die("cannot compute the handshake HMAC");
 	client_frame_encode(&c->out, &reply);
 }
 
@@ -111,7 +111,7 @@ static void handle_welcome(struct connection *c, const struct client_frame *f)
 	if (client_proof_compute(c->load->options.cookie, true, e->nonce, e->server_nonce,
 	                         expected) != ST_OK ||
 	    !client_proof_equal(expected, f->proof))
-		die("the server does not know the cookie");
+		die("server authentication failed: cookie mismatch");
 	connection_ready(c);
 }
 
@@ -121,15 +121,15 @@ static void handle_done(struct connection *c, const struct client_frame *f)
 	struct load_client *s;
 
 	if (f->tag >= c->load->clients_per_conn)
-		die("an answer that nobody asked for");
+		die("received a response with an unknown tag");
 	s = &c->clients[f->tag];
 	if (f->outcome != CLIENT_OK)
 		request_complete(s, client_outcome_text(f->outcome));
 	else if (s->op == OP_READ)
-		request_complete(s,
-		                 f->len == c->load->options.value_bytes ? NULL : "another value");
+		request_complete(s, f->len == c->load->options.value_bytes ? NULL
+		                                                           : "wrong value size");
 	else if (store_result_decode(f->bytes, f->len, &reply) != ST_OK)
-		request_complete(s, "no result");
+		request_complete(s, "malformed result");
 	else if (reply.result == RESULT_EXISTS && s->op == OP_CREATE && s->retries > 0)
 		request_complete(s, NULL); /* an earlier attempt created the session */
 	else
@@ -145,7 +145,7 @@ static size_t erlmcp_on_data(struct connection *c, const uint8_t *bytes, size_t 
 
 	while (client_frame_length(bytes + at, len - at, CLIENT_FRAME_MAX, &n) == ST_OK) {
 		if (client_frame_decode(bytes + at, n, &f) != ST_OK)
-			die("a frame cannot be read");
+			die("received a malformed frame");
 		at += n;
 		if (f.type == CLIENT_HELLO)
 			handle_hello(c, &f);
@@ -154,7 +154,8 @@ static size_t erlmcp_on_data(struct connection *c, const uint8_t *bytes, size_t 
 		else if (f.type == CLIENT_DONE)
 			handle_done(c, &f);
 		else
-			die("refused: %.*s", (int)f.len, (const char *)f.bytes);
+			die("server rejected the connection: %.*s", (int)f.len,
+			    (const char *)f.bytes);
 	}
 	return at;
 }

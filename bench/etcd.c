@@ -70,9 +70,9 @@ static int on_close(nghttp2_session *session, int32_t id, uint32_t code, void *a
 	if (st == NULL)
 		return 0;
 	if (code != 0 || st->status != '0')
-		error = "the server answered with an error";
+		error = "the server returned an error";
 	else if (st->slot->op == OP_READ && st->received < c->load->options.value_bytes)
-		error = "another value";
+		error = "wrong value size";
 	request_complete(st->slot, error);
 	return 0;
 }
@@ -125,7 +125,7 @@ static void new_session(struct connection *c, struct etcd *e)
 	    nghttp2_submit_settings(e->session, NGHTTP2_FLAG_NONE, settings, 2) != 0 ||
 	    nghttp2_session_set_local_window_size(e->session, NGHTTP2_FLAG_NONE, 0, WINDOW_BYTES) !=
 	        0)
-		die("HTTP/2 cannot begin");
+		die("cannot initialize the HTTP/2 session");
 	nghttp2_session_callbacks_del(callbacks);
 }
 
@@ -247,7 +247,7 @@ static size_t etcd_on_data(struct connection *c, const uint8_t *bytes, size_t le
 	n = nghttp2_session_mem_recv(e->session, bytes, len);
 	e->receiving = false;
 	if (n != (ssize_t)len)
-		die("HTTP/2: %s", n < 0 ? nghttp2_strerror((int)n) : "cut short");
+		die("HTTP/2: %s", n < 0 ? nghttp2_strerror((int)n) : "input not fully consumed");
 	flush_session(c);
 	return len;
 }

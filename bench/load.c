@@ -196,7 +196,7 @@ void request_complete(struct load_client *s, const char *error)
 
 	if (s->op == OP_SETUP) {
 		if (error != NULL)
-			die("setting up: %s", error);
+			die("client setup failed: %s", error);
 		s->setup_step++;
 		if (s->setup_step < l->options.protocol->setup_steps)
 			issue_request(s, now_ns());
@@ -273,7 +273,7 @@ static void read_input(struct connection *c)
 	if (n < 0 && errno == EAGAIN)
 		return;
 	if (n <= 0) {
-		handle_disconnect(c, n < 0 ? strerror(errno) : "the server hung up");
+		handle_disconnect(c, n < 0 ? strerror(errno) : "the server closed the connection");
 		return;
 	}
 	if (c->in.len == 0) {
@@ -284,7 +284,7 @@ static void read_input(struct connection *c)
 		buf_consume(&c->in, p->on_data(c, c->in.base, c->in.len));
 	}
 	if (buf_status(&c->in) != ST_OK)
-		die("an answer is too long");
+		die("response exceeds the receive buffer limit");
 }
 
 static void connect_to(struct load *l, struct connection *c)
@@ -295,7 +295,7 @@ static void connect_to(struct load *l, struct connection *c)
 	const int on = 1;
 
 	if (inet_pton(AF_INET, host, &address.sin_addr) != 1)
-		die("%s is no address", host);
+		die("invalid IPv4 address: %s", host);
 	c->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	if (c->fd < 0)
 		die("%s", strerror(errno));
@@ -369,7 +369,7 @@ static void run_loop_once(struct load *l)
 	wait_ms = send_due_retries(l);
 	n = epoll_wait(l->epoll, events, EVENTS_MAX, wait_ms);
 	if (n == 0 && wait_ms == STALL_S * 1000)
-		die("no answer for %d s", STALL_S);
+		die("no response from the server for %d s", STALL_S);
 	for (i = 0; i < n; i++) {
 		struct connection *c = events[i].data.ptr;
 
@@ -414,7 +414,7 @@ int load_run(struct load *l)
 	l->connections = calloc(l->options.connections, sizeof *l->connections);
 	l->retry_queue = calloc(l->options.clients, sizeof(struct load_client *));
 	if (l->epoll < 0 || l->connections == NULL || l->retry_queue == NULL)
-		die("cannot begin: %s", strerror(errno));
+		die("cannot start the benchmark: %s", strerror(errno));
 	for (i = 0; i < l->options.connections; i++)
 		open_connection(l, i);
 	while (!l->ended)

@@ -11,25 +11,25 @@ static const char usage[] =
     "usage: erlmcp-bench [options] PROTOCOL ADDRESS[,ADDRESS...] PORT\n"
     "       erlmcp-bench --echo ADDRESS PORT\n"
     "       erlmcp-bench --probe DIRECTORY ADDRESS PORT\n"
-    "PROTOCOL is erlmcp, redis, etcd, mcp (with sessions) or mcp-modern (without).\n"
-    "  --clients N      requests outstanding at a time, one a client (1)\n"
-    "  --connections N  TCP connections they share; divides the clients (one each)\n"
-    "  --reads N        per cent of requests that read (0)\n"
-    "  --create         each request makes a new session or key\n"
-    "  --retry          ask again what was refused, after 10 ms, until it is answered with OK\n"
-    "  --hear           mcp: open an event stream for each client, say so, and keep them\n"
-    "  --trace FILE     write every answer's times there: struct traced in bench.h\n"
-    "  --value N        bytes of a value (256)\n"
-    "  --seconds S      measured, after --warm-up (5)\n"
-    "  --warm-up S      (2)\n"
-    "  --requests N     so many requests instead of --seconds\n"
-    "  --tool NAME      mcp: the tool that is called; without it they are listed\n"
-    "  --arguments JSON mcp: its arguments ({})\n"
-    "  --progress       mcp: ask how far it is\n"
-    "  --wait N         redis: wait for so many replicas (1)\n"
-    "  --cookie TEXT    erlmcp's\n"
-    "  --prefix TEXT    of keys (bench)\n"
-    "  --pid N          a server process whose CPU time counts; several times\n";
+    "PROTOCOL is erlmcp, redis, etcd, mcp (with sessions) or mcp-modern (sessionless).\n"
+    "  --clients N      concurrent clients, each with one outstanding request (1)\n"
+    "  --connections N  TCP connections; must divide --clients (one per client)\n"
+    "  --reads N        percentage of requests that are reads (0)\n"
+    "  --create         create a new session or key with each request\n"
+    "  --retry          retry failed requests every 10 ms until they succeed\n"
+    "  --hear           mcp: hold one SSE stream per client; report when all are open\n"
+    "  --trace FILE     write per-response timings (struct trace_record in bench.h)\n"
+    "  --value N        value size in bytes (256)\n"
+    "  --seconds S      duration of the measurement, after the warm-up (5)\n"
+    "  --warm-up S      duration of the warm-up (2)\n"
+    "  --requests N     stop after N requests instead of --seconds\n"
+    "  --tool NAME      mcp: tool to call; the default is to send tools/list\n"
+    "  --arguments JSON mcp: tool arguments ({})\n"
+    "  --progress       mcp: request progress notifications\n"
+    "  --wait N         redis: wait for N replicas after each write (1)\n"
+    "  --cookie TEXT    erlmcp: cookie for authentication\n"
+    "  --prefix TEXT    key prefix (bench)\n"
+    "  --pid N          server process whose CPU time is measured; may be repeated\n";
 
 enum {
 	OPT_CLIENTS = 256,
@@ -84,14 +84,14 @@ static unsigned long parse_number(const char *text, unsigned long max)
 	const unsigned long n = strtoul(text, &end, 10);
 
 	if (*text == '\0' || *end != '\0' || n > max)
-		die("%s is not a number up to %lu", text, max);
+		die("invalid number %s: expected 0 to %lu", text, max);
 	return n;
 }
 
 static void add_server_pid(struct options *o, const char *text)
 {
 	if (o->n_servers == SERVERS_MAX)
-		die("too many servers");
+		die("too many --pid options");
 	o->server_pids[o->n_servers++] = (long)parse_number(text, 1UL << 30);
 }
 
@@ -174,13 +174,13 @@ static void validate_options(struct options *o)
 	if (o->connections == 0)
 		o->connections = o->clients;
 	if (o->clients == 0 || o->connections > CONNECTIONS_MAX || o->clients % o->connections != 0)
-		die("so many clients cannot share so many connections");
+		die("--clients must be a positive multiple of --connections (at most 16384)");
 	if (o->clients > o->connections && !o->protocol->multiplexed)
-		die("%s: a connection carries one client", o->protocol->name);
+		die("%s supports only one client per connection", o->protocol->name);
 	if (o->protocol == &erlmcp_protocol && o->cookie == NULL)
 		die("erlmcp needs --cookie");
 	if (o->hold_streams && o->protocol != &mcp_protocol)
-		die("--hear is for mcp");
+		die("--hear requires the mcp protocol");
 	if (strlen(o->prefix) > 32)
 		die("the prefix is too long");
 }

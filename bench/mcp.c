@@ -142,7 +142,7 @@ static void modern_encode_request(struct connection *c, struct load_client *s)
 	const struct options *o = &c->load->options;
 
 	if (s->op != OP_READ)
-		die("mcp-modern: only calls, --reads 100");
+		die("mcp-modern supports only calls; use --reads 100");
 	append_headers(c, "POST");
 	buf_printf(&c->out, "MCP-Protocol-Version: 2026-07-28\r\nMcp-Method: %s\r\n%s%s%s",
 	           request_method(o), o->tool[0] != '\0' ? "Mcp-Name: " : "", o->tool,
@@ -181,7 +181,7 @@ static size_t parse_headers(struct mcp_driver *m, const uint8_t *bytes, size_t l
 
 	if (n >= sizeof headers || (n == 0 && len >= sizeof headers) ||
 	    (n > 0 && memcmp(bytes, "HTTP/1.1 ", 9) != 0))
-		die("the head of an answer cannot be read");
+		die("malformed or oversized HTTP response headers");
 	if (n == 0)
 		return 0;
 	memcpy(headers, bytes, n);
@@ -210,7 +210,7 @@ static bool parse_body(struct mcp_driver *m, const uint8_t *bytes, size_t len, s
 	if (m->state == PARSE_CHUNKS) {
 		st = http_chunked_decode(&m->chunks, bytes, len, &m->body, ret_used);
 		if (st != ST_OK && st != ST_AGAIN)
-			die("the body of an answer cannot be read");
+			die("cannot decode the chunked response body");
 		return st == ST_OK;
 	}
 	*ret_used = len < m->length - m->body.len ? len : m->length - m->body.len;

@@ -73,24 +73,24 @@ static size_t parse_reply(struct connection *c, const uint8_t *bytes, size_t len
 		return 0;
 	line = (size_t)(end - bytes) + 1;
 	if (line < 3 || line > LINE_MAX_BYTES)
-		die("an answer cannot be read");
+		die("malformed Redis reply");
 	number = strtol((const char *)bytes + 1, NULL, 10);
 	switch (bytes[0]) {
 	case '+':
 		return line;
 	case '-':
-		r->error = "the server answered with an error";
+		r->error = "the server returned an error";
 		return line;
 	case ':':
 		if (number < (long)c->load->options.wait_replicas)
-			r->error = "too few replicas have it";
+			r->error = "too few replicas acknowledged the write";
 		return line;
 	case '$':
 		if (number != (long)c->load->options.value_bytes)
-			die("another value");
+			die("GET returned a value of the wrong size");
 		return len < line + (size_t)number + 2 ? 0 : line + (size_t)number + 2;
 	default:
-		die("an answer cannot be read");
+		die("unknown Redis reply type");
 	}
 }
 
@@ -103,7 +103,7 @@ static size_t redis_on_data(struct connection *c, const uint8_t *bytes, size_t l
 	while (at < len && (n = parse_reply(c, bytes + at, len - at)) > 0) {
 		at += n;
 		if (r->pending_replies == 0)
-			die("an answer that nobody asked for");
+			die("received an unsolicited Redis reply");
 		if (--r->pending_replies == 0)
 			request_complete(&c->clients[0], r->error);
 	}

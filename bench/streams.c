@@ -104,7 +104,7 @@ static void print_cpu_usage(struct bench *b, const char *label)
 {
 	const double share = (process_cpu_s() - b->phase_start_cpu_s) / b->seconds;
 
-	(void)printf("%-46s %6.2f %% of a processor\n", label, 100 * share);
+	(void)printf("%-46s %6.2f %% of one CPU\n", label, 100 * share);
 	(void)fflush(stdout);
 }
 
@@ -127,19 +127,19 @@ static void on_timer(uv_timer_t *timer)
 
 	switch (b->phase++) {
 	case 0:
-		(void)printf("%-46s %6.2f KiB\n", "memory of an open stream",
+		(void)printf("%-46s %6.2f KiB\n", "memory per open stream",
 		             (memory_kib() - b->baseline_kib) / b->n);
 		break;
 	case 1:
-		print_cpu_usage(b, "all of them quiet");
+		print_cpu_usage(b, "all streams idle");
 		(void)uv_timer_init(&b->loop, &pings);
 		pings.data = b;
 		(void)uv_timer_start(&pings, on_ping, 0, 1000 / PING_BATCHES_PER_S);
 		break;
 	default:
-		print_cpu_usage(b, "each with a comment every 15 s");
+		print_cpu_usage(b, "one keep-alive per stream every 15 s");
 		if (b->n_closed > 0)
-			(void)printf("%u were lost\n", b->n_closed);
+			(void)printf("%u streams closed unexpectedly\n", b->n_closed);
 		uv_stop(&b->loop);
 		return;
 	}
@@ -155,7 +155,7 @@ static int open_stream(const struct sockaddr_in *address)
 
 	if (fd < 0 || connect(fd, (const struct sockaddr *)address, sizeof *address) != 0 ||
 	    send(fd, request, sizeof request - 1, MSG_NOSIGNAL) != sizeof request - 1) {
-		perror("erlmcp-streams: a client");
+		perror("erlmcp-streams: cannot open a stream");
 		_exit(EXIT_FAILURE);
 	}
 	return fd;
@@ -233,7 +233,7 @@ int main(int argc, char **argv)
 	clients = fork();
 	if (clients == 0)
 		run_clients(b.target, &address);
-	(void)printf("%u event streams, %u s each\n", b.target, b.seconds);
+	(void)printf("%u event streams, %u s per phase\n", b.target, b.seconds);
 	(void)fflush(stdout);
 	(void)uv_run(&b.loop, UV_RUN_DEFAULT);
 	(void)kill(clients, SIGKILL);

@@ -21,7 +21,7 @@ static void add_process_usage(long pid, struct usage *u)
 	(void)snprintf(path, sizeof path, "/proc/%ld/stat", pid);
 	file = fopen(path, "r");
 	if (file == NULL)
-		die("no process %ld", pid);
+		die("server process %ld not found", pid);
 	n = fread(text, 1, sizeof text - 1, file);
 	(void)fclose(file);
 	text[n] = '\0';
@@ -32,7 +32,7 @@ static void add_process_usage(long pid, struct usage *u)
 	                            " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %lu %lu %ld %ld "
 	                            "%*d %*d %*d %*d %*u %*u %ld",
 	                            &user, &system, &children[0], &children[1], &pages) != 5)
-		die("%s cannot be read", path);
+		die("cannot parse %s", path);
 	rss = (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE);
 	u->cpu_s += ((double)(user + system) + (double)(children[0] + children[1])) /
 	            (double)sysconf(_SC_CLK_TCK);

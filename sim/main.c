@@ -1,4 +1,4 @@
-/* The simulator's command line; see doc/testing.md. */
+/* The simulator's command line; see doc/internals/testing.md. */
 #include <getopt.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -46,10 +46,10 @@ static void usage(FILE *out)
 	    out,
 	    "usage: sim [--seed S] [--nodes N] [--length SECONDS] [--trace [--messages]]\n"
 	    "           [--history FILE] [--print-plan] [--here]\n"
-	    "       sim --plan FILE ...       replay a schedule\n"
+	    "       sim --plan FILE ...       replay a fault schedule\n"
 	    "       sim --shrink ...          print the shortest schedule that still fails\n"
 	    "       sim --seeds N [--seed FIRST] [--jobs J] [--table] [--plan FILE]\n"
-	    "                                 worlds of consecutive seeds; or one schedule in all\n"
+	    "                                 run N consecutive seeds, optionally on one schedule\n"
 	    "       sim --legend | --checks\n");
 }
 
@@ -137,13 +137,13 @@ static bool load_or_generate_plan(const struct sim_args *c, uint64_t seed, struc
 	}
 	in = fopen(c->plan, "r");
 	if (in == NULL) {
-		fprintf(stderr, "sim: %s cannot be read\n", c->plan);
+		fprintf(stderr, "sim: cannot open fault schedule %s\n", c->plan);
 		return false;
 	}
 	st = plan_read(in, ret, &line);
 	(void)fclose(in);
 	if (st != ST_OK)
-		fprintf(stderr, "sim: %s:%u: not a line of a schedule\n", c->plan, line);
+		fprintf(stderr, "sim: %s:%u: invalid fault schedule\n", c->plan, line);
 	return st == ST_OK;
 }
 
@@ -166,7 +166,7 @@ static int run_one(struct sim_args *c)
 		return 0;
 	}
 	if (c->history != NULL && (c->options.history = fopen(c->history, "w")) == NULL) {
-		fprintf(stderr, "sim: %s cannot be written\n", c->history);
+		fprintf(stderr, "sim: cannot create history file %s\n", c->history);
 		return 73;
 	}
 	if (c->options.trace)
@@ -176,7 +176,7 @@ static int run_one(struct sim_args *c)
 		(void)fclose(c->options.history);
 	printf("seed %" PRIu64 ", %u nodes: %s; hash %016" PRIx64 ", %.1f virtual s, %" PRIu64
 	       " operations done, %.0f times real time\n",
-	       plan.seed, plan.nodes, result.failed ? result.failure : "all checks hold",
+	       plan.seed, plan.nodes, result.failed ? result.failure : "all checks passed",
 	       result.hash, (double)result.stats.virtual_us / 1e6, result.stats.ops_ok,
 	       sim_speedup(result.stats.virtual_us, result.cpu_us));
 	return result.failed ? 1 : 0;

@@ -28,70 +28,73 @@
 /* All fault kinds, as X(enum suffix, keyword in schedule files, description for the legend and
  * report). a, b and `amount` are the fields of struct plan_fault. */
 #define FAULT_MAP(X)                                                                               \
-	X(CUT, "cut", "both directions between a and b carry nothing, silently")                   \
-	X(CUT_ONE_WAY, "cut-one-way", "a no longer reaches b; b still reaches a")                  \
-	X(CUT_NOISY, "cut-noisy", "a and b: connections break at once and cannot be made")         \
-	X(SPLIT, "split", "silent cut between the nodes of mask a and all others")                 \
-	X(SPLIT_ONE_WAY, "split-one-way", "the nodes of mask a no longer reach the others")        \
-	X(SLOW, "slow", "messages from a to b take longer by `amount` ms")                         \
-	X(LOSS, "loss", "one segment in a hundred times `amount` from a to b is sent again")       \
-	X(RESET, "reset", "the connection between a and b breaks; what was on its way is lost")    \
+	X(CUT, "cut", "traffic between a and b is silently dropped in both directions")            \
+	X(CUT_ONE_WAY, "cut-one-way", "traffic from a to b is dropped; b still reaches a")         \
+	X(CUT_NOISY, "cut-noisy", "connections between a and b are reset; new ones fail")          \
+	X(SPLIT, "split", "the nodes in mask a are silently partitioned from all others")          \
+	X(SPLIT_ONE_WAY, "split-one-way", "traffic from the nodes in mask a to others is dropped") \
+	X(SLOW, "slow", "messages from a to b are delayed by `amount` ms")                         \
+	X(LOSS, "loss", "`amount` percent of the segments from a to b are retransmitted")          \
+	X(RESET, "reset", "the connection between a and b is reset; data in flight is lost")       \
 	X(CORRUPT, "corrupt", "bytes of messages from a to b are flipped")                         \
 	X(DUPLICATE, "duplicate", "messages from a to b arrive twice")                             \
-	X(REORDER, "reorder", "classes of traffic from a to b overtake by up to `amount` ms")      \
-	X(CRASH, "crash", "a dies at its `amount`th effect from now, starts again later")          \
-	X(POWER, "power", "a loses power: no goodbye to its peers, unsynced bytes are torn")       \
-	X(STOP, "stop", "a stops in good order, starts again later")                               \
-	X(PAUSE, "pause", "a takes no turns; its clock goes on (SIGSTOP)")                         \
-	X(SUSPEND, "suspend", "as pause, but the timer that a waits for stands still meanwhile")   \
-	X(STALL, "stall", "a pauses at its `amount`th effect from now, in the middle of a turn")   \
-	X(FREEZE, "freeze", "a and its clock stand still (a hypervisor's pause)")                  \
-	X(BUSY, "busy", "a's turns come late by up to `amount` ms")                                \
+	X(REORDER, "reorder", "traffic classes from a to b are reordered by up to `amount` ms")    \
+	X(CRASH, "crash", "node a crashes after `amount` side effects and restarts later")         \
+	X(POWER, "power", "node a loses power: peers are not notified, unsynced writes are torn")  \
+	X(STOP, "stop", "node a shuts down gracefully and restarts later")                         \
+	X(PAUSE, "pause", "node a is paused while its clock keeps running (SIGSTOP)")              \
+	X(SUSPEND, "suspend", "like pause, but node a's pending timer is paused as well")          \
+	X(STALL, "stall", "node a stalls within a loop iteration, after `amount` side effects")    \
+	X(FREEZE, "freeze", "node a and its clock are both paused, as by a hypervisor")            \
+	X(BUSY, "busy", "node a's event loop wakes up late by up to `amount` ms")                  \
 	X(DRIFT, "drift", "a's clock runs faster by `amount` ppm, within the bound")               \
 	X(DRIFT_WILD, "drift-wild", "a's clock runs faster by `amount` ppm, beyond the bound")     \
 	X(WALL, "wall", "a's wall clock jumps by `amount` ms")                                     \
 	X(LEAP, "leap", "a's boot clock leaps ahead by `amount` ms, beyond the bound")             \
-	X(DISK_SLOW, "disk-slow", "writes of a take `amount` ms longer")                           \
-	X(DISK_FULL, "disk-full", "a has no disk space in reserve, and none for its identity")     \
-	X(DISK_ERROR, "disk-error", "a's next log write fails, at once or (amount 1) in part")     \
-	X(CUT_ERROR, "truncate-error", "a's next truncation fails, and no write after it works")   \
-	X(SNAPSHOT_ERROR, "snapshot-error", "a's next snapshot is not stored, or (1) not read")    \
-	X(LOAD_ERROR, "load-error", "a dies, and cannot read its log when it starts again")        \
-	X(META_ERROR, "meta-error", "a's next term or vote, or (1) identity cannot be stored")     \
-	X(WIPE, "wipe", "a dies, its disk is emptied, it starts again")                            \
-	X(COPY, "copy", "a copy of a's disk is kept")                                              \
-	X(RESTORE, "restore", "a dies and starts again from its oldest copy")                      \
+	X(DISK_SLOW, "disk-slow", "node a's disk writes take `amount` ms longer")                  \
+	X(DISK_FULL, "disk-full", "node a has no space for its disk reserve or identity file")     \
+	X(DISK_ERROR, "disk-error", "a's next log write fails entirely, or partly if amount is 1") \
+	X(CUT_ERROR, "truncate-error", "node a's next log truncation and all later writes fail")   \
+	X(SNAPSHOT_ERROR, "snapshot-error", "a's next snapshot write (amount 1: read) fails")      \
+	X(LOAD_ERROR, "load-error", "node a crashes and cannot read its log on restart")           \
+	X(META_ERROR, "meta-error", "a's next term or vote write (amount 1: identity) fails")      \
+	X(WIPE, "wipe", "node a crashes and restarts with an empty disk")                          \
+	X(COPY, "copy", "node a's disk is backed up")                                              \
+	X(RESTORE, "restore", "node a crashes and restarts from its oldest disk backup")           \
 	X(ROT, "rot",                                                                              \
-	  "bytes change on a's disk: identity, metadata, entry, snapshot, chunk (amount % 5)")     \
-	X(TRANSFER, "transfer", "the leader hands its leadership over")                            \
-	X(MEMBER_JOIN, "member-join", "an operator orders that a joins and votes")                 \
-	X(MEMBER_STANDBY, "member-standby", "an operator orders that a joins as a standby")        \
-	X(MEMBER_REPLACE, "member-replace", "an operator orders that a takes the place of b")      \
-	X(MEMBER_PROMOTE, "member-promote", "an operator orders that standby a votes")             \
-	X(MEMBER_DEMOTE, "member-demote", "an operator orders that voter a becomes a standby")     \
-	X(MEMBER_LEAVE, "member-leave", "an operator orders that a is removed: it stops")          \
-	X(MEMBER_CANCEL, "member-cancel", "an operator ends the change of the members under way")  \
-	X(MEMBER_LEAD, "member-lead", "an operator orders that a leads")                           \
-	X(CHUNKS_SLOW, "chunks-slow", "chunks of a's state are stored and read `amount` ms later") \
-	X(CHUNKS_FULL, "chunks-full", "a has no disk space for chunks")                            \
-	X(CHUNKS_SHORT, "chunks-short", "a has no memory for requests about chunks")               \
+	  "bit rot in node a's identity, metadata, log entry, snapshot or chunk (amount % 5)")     \
+	X(TRANSFER, "transfer", "the leader transfers leadership")                                 \
+	X(MEMBER_JOIN, "member-join", "an operator adds node a as a voter")                        \
+	X(MEMBER_STANDBY, "member-standby", "an operator adds node a as a standby")                \
+	X(MEMBER_REPLACE, "member-replace", "an operator replaces member b with node a")           \
+	X(MEMBER_PROMOTE, "member-promote", "an operator promotes standby a to voter")             \
+	X(MEMBER_DEMOTE, "member-demote", "an operator demotes voter a to standby")                \
+	X(MEMBER_LEAVE, "member-leave", "an operator removes member a, which then stops")          \
+	X(MEMBER_CANCEL, "member-cancel", "an operator cancels the current membership change")     \
+	X(MEMBER_LEAD, "member-lead", "an operator transfers leadership to node a")                \
+	X(CHUNKS_SLOW, "chunks-slow", "node a's snapshot chunk I/O is delayed by `amount` ms")     \
+	X(CHUNKS_FULL, "chunks-full", "node a has no disk space for snapshot chunks")              \
+	X(CHUNKS_SHORT, "chunks-short", "node a cannot allocate snapshot chunk requests")          \
 	X(CHUNKS_ERROR, "chunks-error",                                                            \
-	  "a's next chunk is not stored, made durable or read (amount % 3)")                       \
+	  "node a's next snapshot chunk write, sync or read fails (amount % 3)")                   \
 	X(CHUNKS_POWER, "chunks-power",                                                            \
-	  "a loses power when it next makes chunks durable: what was stored may be gone")          \
-	X(CHUNKS_LOST, "chunks-lost", "a dies, its chunks are gone, it starts again")              \
+	  "node a loses power during its next chunk sync; unsynced chunks may be lost")            \
+	X(CHUNKS_LOST, "chunks-lost", "node a crashes and restarts without its snapshot chunks")   \
 	X(OLDER, "older",                                                                          \
-	  "a dies, starts again `amount` ms later with a release that takes state version 1 only") \
+	  "node a crashes and restarts after `amount` ms on a release limited to state "           \
+	  "version 1")                                                                             \
 	X(STRANGER, "stranger",                                                                    \
-	  "a dies, and a node of another cluster has its name; which may expect another such, b")  \
-	X(CHUNKS_OLD, "chunks-old", "a dies, its chunks are those of its oldest copy")             \
+	  "node a crashes and another cluster's node takes its name; b is an optional "            \
+	  "foreign peer")                                                                          \
+	X(CHUNKS_OLD, "chunks-old", "node a crashes; its chunks revert to its oldest backup")      \
 	X(SNAPSHOTTER_CRASH, "snapshot-crash",                                                     \
-	  "a dies at the `amount`th chunk of its next snapshot")                                   \
-	X(FETCH_CRASH, "fetch-crash", "a dies at the `amount`th chunk that it next fetches")       \
+	  "node a crashes at the `amount`th chunk of its next snapshot")                           \
+	X(FETCH_CRASH, "fetch-crash", "node a crashes at the `amount`th chunk it next fetches")    \
 	X(FLOOD, "flood",                                                                          \
-	  "strangers at `amount` addresses flood the distribution's ports of the nodes of mask a") \
-	X(DISK_HANG, "disk-hang", "a's disk ends nothing that was begun")                          \
-	X(CLIENTS_CUT, "clients-cut", "HTTP between clients and a carries nothing, silently")
+	  "unauthenticated peers at `amount` addresses flood the distribution ports of "           \
+	  "node mask a")                                                                           \
+	X(DISK_HANG, "disk-hang", "node a's disk hangs: no I/O completes")                         \
+	X(CLIENTS_CUT, "clients-cut", "HTTP traffic between clients and a is silently dropped")
 
 enum fault_kind {
 #define FAULT_ENUM(name, word, text) FAULT_##name,

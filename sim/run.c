@@ -16,7 +16,8 @@ enum {
 	PIPE_ATOMIC_BYTES = 4096, /* largest atomic pipe write on Linux */
 };
 
-static_assert(sizeof(struct run_result) <= PIPE_ATOMIC_BYTES, "a result is written in one piece");
+static_assert(sizeof(struct run_result) <= PIPE_ATOMIC_BYTES,
+              "a result must fit in an atomic write");
 
 /* Return the CPU time of this process, which excludes other load on the machine. */
 static int64_t cpu_us(void)
@@ -72,7 +73,7 @@ static void child_start(const struct sim_options *options, bool quiet, struct ch
 
 	memset(&ret->result, 0, sizeof ret->result);
 	ret->result.failed = true;
-	(void)snprintf(ret->result.failure, sizeof ret->result.failure, "crash: no child");
+	(void)snprintf(ret->result.failure, sizeof ret->result.failure, "crash: cannot fork");
 	ret->fd = -1;
 	(void)fflush(NULL);
 	if (pipe(ends) != 0)
@@ -108,9 +109,10 @@ static void child_finish(struct child *c)
 	if (n == (ssize_t)sizeof received)
 		*r = received;
 	else if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM)
-		(void)snprintf(r->failure, sizeof r->failure, "crash: it does not end");
+		(void)snprintf(r->failure, sizeof r->failure, "crash: the run timed out");
 	else
-		(void)snprintf(r->failure, sizeof r->failure, "crash: an assertion or a signal");
+		(void)snprintf(r->failure, sizeof r->failure,
+		               "crash: assertion failure or fatal signal");
 }
 
 void run_in_child(const struct sim_options *options, const struct plan *plan, bool quiet,
@@ -225,7 +227,7 @@ static bool shrink_faults(const struct sim_options *options, struct plan *plan,
 				continue;
 			}
 			any = true;
-			fprintf(err, "# %zu faults are enough\n", plan->n);
+			fprintf(err, "# reduced to %zu faults\n", plan->n);
 		}
 	}
 	return any;
@@ -241,7 +243,7 @@ void run_shrink(const struct sim_options *options, struct plan *plan, FILE *err)
 	quiet.history = NULL;
 	run_in_child(&quiet, plan, true, &goal);
 	if (!goal.failed) {
-		fprintf(err, "# it does not fail\n");
+		fprintf(err, "# the schedule does not fail; nothing to shrink\n");
 		return;
 	}
 	fprintf(err, "# %s\n", goal.failure);

@@ -96,7 +96,7 @@ static void print_calls(const struct sim_stats *t, FILE *out)
 #undef TEXT
 
 	for (size_t i = 0; i < SIM_CALL_COUNTERS; i++)
-		fprintf(out, "| calls of MCP clients: %s | %" PRIu64 " |\n", texts[i], t->calls[i]);
+		fprintf(out, "| MCP calls: %s | %" PRIu64 " |\n", texts[i], t->calls[i]);
 }
 
 static void print_totals(const struct sim_summary *s, uint64_t first, FILE *out)
@@ -111,41 +111,40 @@ static void print_totals(const struct sim_summary *s, uint64_t first, FILE *out)
 	        sim_speedup(t->virtual_us, s->cpu_us));
 	fprintf(out, "| member messages | %" PRIu64 " |\n", t->messages);
 	fprintf(out, "| elections won | %" PRIu64 " |\n", t->elections);
-	fprintf(out, "| followers whose leader was dead for certain | %" PRIu64 " |\n",
+	fprintf(out, "| followers that detected their leader's exit | %" PRIu64 " |\n",
 	        t->orphaned);
 	fprintf(out, "| log entries committed | %" PRIu64 " |\n", t->commits);
 	fprintf(out,
-	        "| client operations: done, refused, unknown | %" PRIu64 ", %" PRIu64 ", %" PRIu64
-	        " |\n",
+	        "| client operations: succeeded, rejected, unknown | %" PRIu64 ", %" PRIu64
+	        ", %" PRIu64 " |\n",
 	        t->ops_ok, t->ops_fail, t->ops_unknown);
-	fprintf(out, "| events that readers followed | %" PRIu64 " |\n", t->events_delivered);
+	fprintf(out, "| events delivered to stream readers | %" PRIu64 " |\n", t->events_delivered);
 	print_calls(t, out);
 	fprintf(out,
-	        "| answers whose confirmations were counted: reads, writes | %" PRIu64 ", %" PRIu64
+	        "| replies checked for quorum confirmation: reads, writes | %" PRIu64 ", %" PRIu64
 	        " |\n",
 	        t->reads_checked, t->writes_checked);
-	fprintf(out, "| client histories judged, undecided | %" PRIu64 ", %" PRIu64 " |\n",
+	fprintf(out, "| client histories checked, undecided | %" PRIu64 ", %" PRIu64 " |\n",
 	        t->histories, t->undecided);
 	fprintf(out,
-	        "| orders about members carried out, steps of changes, standbys that took over, "
-	        "removed nodes that stopped | %" PRIu64 ", %" PRIu64 ", %" PRIu64 ", %" PRIu64
-	        " |\n",
+	        "| membership commands, membership steps, standby promotions, removed nodes that "
+	        "stopped | %" PRIu64 ", %" PRIu64 ", %" PRIu64 ", %" PRIu64 " |\n",
 	        t->membership_commands, t->membership_steps, t->standby_promotions, t->removals);
 	fprintf(out,
 	        "| snapshots taken; chunks stored, reused, read for a fetch | %" PRIu64 "; %" PRIu64
 	        ", %" PRIu64 ", %" PRIu64 " |\n",
 	        t->snapshots, t->chunks_stored, t->chunks_reused, t->chunks_read);
 	fprintf(out,
-	        "| fetches begun, finished, given up, cut off | %" PRIu64 ", %" PRIu64 ", %" PRIu64
-	        ", %" PRIu64 " |\n",
+	        "| snapshot fetches started, completed, abandoned, interrupted | %" PRIu64
+	        ", %" PRIu64 ", %" PRIu64 ", %" PRIu64 " |\n",
 	        t->fetches, t->fetches_done, t->fetches_abandoned, t->fetches_interrupted);
 	fprintf(out,
-	        "| newer states that an earlier release refused: in the log, in a snapshot, on its "
-	        "own disk | %" PRIu64 ", %" PRIu64 ", %" PRIu64 " |\n",
+	        "| state versions rejected by an older release: in the log, in a snapshot, at "
+	        "startup | %" PRIu64 ", %" PRIu64 ", %" PRIu64 " |\n",
 	        t->rejected_entries, t->rejected_snapshots, t->rejected_starts);
-	fprintf(out, "| leaders replaced while they were cut off | %" PRIu64 " |\n", t->takeovers);
+	fprintf(out, "| leaders replaced while partitioned | %" PRIu64 " |\n", t->takeovers);
 	if (t->takeovers > 0)
-		fprintf(out, "| fence margin: shortest, half of them below | %.1f ms, %.0f ms |\n",
+		fprintf(out, "| fence margin: minimum, median | %.1f ms, %.0f ms |\n",
 		        (double)t->margin_min_us / 1000, median_margin_ms(t));
 }
 
@@ -169,7 +168,7 @@ void sim_summary_print(const struct sim_summary *s, uint64_t first_seed, FILE *o
 {
 	print_totals(s, first_seed, out);
 	print_sizes(s, out);
-	fprintf(out, "\n| fault | times | what happens |\n|---|---|---|\n");
+	fprintf(out, "\n| fault | count | description |\n|---|---|---|\n");
 	for (unsigned i = 0; i < FAULT_KINDS; i++)
 		fprintf(out, "| %s | %" PRIu64 " | %s |\n", fault_kind_name(i), s->stats.faults[i],
 		        fault_kind_description(i));

@@ -1,4 +1,5 @@
-/* Aggregates statistics over simulation runs and prints the tables shown in doc/testing.md. */
+/* Aggregates statistics over simulation runs and prints the tables shown in
+ * doc/internals/testing.md. */
 #ifndef SIM_STATS_H
 #define SIM_STATS_H
 

@@ -235,53 +235,53 @@ static const struct {
 	const char *code;
 	const char *text;
 } legend[] = {
-    {"fault", "a fault of the schedule begins or ends"},
-    {"start", "a process starts; boot counter and log on its disk"},
-    {"down", "a process is gone"},
-    {"died", "it died at some step of a turn"},
+    {"fault", "a scheduled fault begins or ends"},
+    {"start", "a process starts; shows its boot counter and on-disk log"},
+    {"down", "a process has exited"},
+    {"died", "the process crashed during an event loop iteration"},
     {"stop", "SIGTERM"},
-    {"stalled", "it was paused at some step of a turn"},
-    {"link+", "its connection to a member is up"},
-    {"link-", "... is down"},
-    {"member", "the cluster module heard or lost a member"},
-    {"state", "its life cycle moved, with the evidence"},
-    {"leader", "the leader as it knows it"},
-    {"wins", "it leads from now on"},
-    {"take-over", "... from a leader that does not know it yet"},
+    {"stalled", "the process stalled during an event loop iteration"},
+    {"link+", "a link to a peer came up"},
+    {"link-", "a link to a peer went down"},
+    {"member", "a member became reachable or unreachable"},
+    {"state", "the node's lifecycle state changed; shows the reason"},
+    {"leader", "the leader known to the node"},
+    {"wins", "the node won an election"},
+    {"take-over", "the node replaced a leader that is still unaware of the election"},
     {"commit", "the newest committed entry, when it is first seen"},
-    {"countdown", "the minority countdown"},
-    {"shutdown", "the countdown is over"},
-    {"alarm", "an alarm was raised or is over"},
-    {"founded", "its identity changed"},
-    {"reset", "its disk is set aside: a new incarnation follows"},
-    {"operator", "what is ordered about the members, and the answer"},
-    {"fetch", "it fetches a snapshot of the state from the leader"},
-    {"version", "its state has another version"},
-    {"members", "a step of a change of the members"},
-    {"fatal", "it has to stop"},
-    {"note", "diagnosis of its modules"},
-    {"ask", "a client asks a node"},
-    {"ok", "... and is answered"},
-    {"no", "... and is refused: certainly nothing happened"},
-    {"unknown", "... and does not know the outcome"},
+    {"countdown", "the shutdown countdown of a node in a minority"},
+    {"shutdown", "the shutdown countdown expired"},
+    {"alarm", "an alarm was raised or cleared"},
+    {"founded", "the node's identity changed"},
+    {"reset", "the node's data is set aside; it restarts as a new incarnation"},
+    {"operator", "an operator's membership command and its result"},
+    {"fetch", "the node fetches a snapshot from the leader"},
+    {"version", "the node's state version changed"},
+    {"members", "one step of a membership change"},
+    {"fatal", "the node stops because of a fatal error"},
+    {"note", "a diagnostic message from the node"},
+    {"ask", "a client sends a request to a node"},
+    {"ok", "a client request succeeded"},
+    {"no", "a client request was rejected and had no effect"},
+    {"unknown", "the outcome of a client request is unknown"},
     {"message", "a member message arrives (with --messages)"},
     {"session", "an MCP client begins or ends its session"},
-    {"call", "it calls a tool: which, and the call's number"},
-    {"call+", "... and is answered"},
-    {"call-", "... and will not be"},
-    {"cancel", "... and does not want an answer any more"},
-    {"tool", "a tool begins its work for a call"},
-    {"effect", "... and changes something"},
-    {"heal", "no fault any more"},
+    {"call", "an MCP client calls a tool; shows the tool and call number"},
+    {"call+", "a tool call received its response"},
+    {"call-", "a tool call ended without a response"},
+    {"cancel", "an MCP client canceled its call"},
+    {"tool", "a tool starts executing a call"},
+    {"effect", "a tool performs a side effect"},
+    {"heal", "all faults have ended"},
     {"FAILED", "a check failed"},
 };
 
 void world_print_legend(FILE *out)
 {
-	fprintf(out, "# seconds, node, what, details. What:\n");
+	fprintf(out, "# Columns: seconds, node, event, details. Events:\n");
 	for (size_t i = 0; i < sizeof legend / sizeof legend[0]; i++)
 		fprintf(out, "#   %-10s %s\n", legend[i].code, legend[i].text);
-	fprintf(out, "# faults, their nodes a and b counted from 1, standbys last:\n");
+	fprintf(out, "# Faults (nodes a and b are numbered from 1, standbys last):\n");
 	for (unsigned i = 0; i < FAULT_KINDS; i++)
 		fprintf(out, "#   %-14s %s\n", fault_kind_name(i), fault_kind_description(i));
 }
@@ -304,7 +304,7 @@ static void end_fault_phase(struct world *w)
 {
 	w->healed = true;
 	w->healed_us = w->now_us;
-	world_trace(w, NULL, "heal", "everything works from now on");
+	world_trace(w, NULL, "heal", "all faults cleared");
 	fault_heal_all(w);
 }
 

@@ -1,4 +1,4 @@
-/* Checks that MCP clients observe only the behavior that doc/mcp.md permits. */
+/* Checks that MCP clients observe only the behavior that doc/reference/mcp.md permits. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -38,22 +38,22 @@ static void check_success(const struct tool_call *t, const char *text)
 
 	if (d->state_generation != 0 && d->state_generation < t->state_generation)
 		world_fail(w, CHECK_CALL_MEMORY,
-		           "call %" PRIu64 " worked with memory %" PRIu64
-		           " after its client had met %" PRIu64,
+		           "call %" PRIu64 " used stale upstream state %" PRIu64
+		           " after its client had seen state %" PRIu64,
 		           t->number, d->state_generation, t->state_generation);
 	if (t->caller->state_generation < d->state_generation)
 		t->caller->state_generation = d->state_generation;
 	if (!tools_returned(w, t->number, text))
 		world_fail(w, CHECK_CALL_STREAM,
-		           "call %" PRIu64 " is answered \"%s\", which no run returned", t->number,
-		           text);
+		           "call %" PRIu64 " received result \"%s\", which no execution returned",
+		           t->number, text);
 	/* A request that the client sends again is a new call, unless the record of the first
 	 * call's completion was lost. */
 	if (!d->tool->read_only && d->effects != d->requested &&
 	    (d->effects == 0 || was_fault_free(t)))
 		world_fail(w, CHECK_CALL_ONCE,
-		           "a client called %u times with number %" PRIu64
-		           ", was told that it is done, and it was %u times",
+		           "a client issued %u requests for mutating call %" PRIu64
+		           " and received success, but the call took effect %u times",
 		           d->requested, t->number, d->effects);
 }
 
@@ -63,10 +63,10 @@ static void check_outcome_unknown(const struct tool_call *t)
 
 	if (called_tool(t)->read_only)
 		world_fail(w, CHECK_CALL_UNKNOWN,
-		           "call %" PRIu64 " only reads, and its outcome is unknown", t->number);
+		           "read-only call %" PRIu64 " reported an unknown outcome", t->number);
 	if (was_fault_free(t))
 		world_fail(w, CHECK_CALL_UNKNOWN,
-		           "the outcome of call %" PRIu64 " is unknown, and no node was lost",
+		           "call %" PRIu64 " reported an unknown outcome although no node failed",
 		           t->number);
 }
 
@@ -119,8 +119,8 @@ static bool had_quorum(const struct tool_call *t)
 	       t->caller->world->mcp_clients->outage_us + SETTLE_US < t->started_us;
 }
 
-/* Return true if doc/mcp.md guarantees that a node failure is invisible to this call. That requires
- * a load balancer with health checks. */
+/* Return true if doc/reference/mcp.md guarantees that a node failure is invisible to this call.
+ * That requires a load balancer with health checks. */
 static bool must_survive_failover(const struct tool_call *t)
 {
 	const struct caller *c = t->caller;
@@ -142,7 +142,8 @@ void check_call_failed(const struct tool_call *t, const char *reason)
 	w->stats.calls[SIM_CALL_FAILED]++;
 	callers_sample_availability(w); /* the quorum may have been lost since the last tick */
 	if (t->failure_reason != NULL && strstr(t->failure_reason, "unknown") != NULL)
-		world_fail(w, CHECK_CALL_SESSION, "session %s lives, and is unknown", c->session);
+		world_fail(w, CHECK_CALL_SESSION, "active session %s was reported as unknown",
+		           c->session);
 	if (was_fault_free(t) || (had_quorum(t) && must_survive_failover(t)))
 		world_fail(w, CHECK_CALL_ANSWERED, "call %" PRIu64 " failed in a %s cluster: %s",
 		           t->number, was_fault_free(t) ? "calm" : "serving", reason);
@@ -162,6 +163,6 @@ void check_call_not_stuck(const struct tool_call *t)
 	    w->mcp_clients->not_serving_us < since_us && w->mcp_clients->outage_us < since_us &&
 	    sim_http_all_reachable_since(w, since_us))
 		world_fail(w, CHECK_CALL_ANSWERED,
-		           "the client of call %" PRIu64 " has heard nothing from %s for %d ms",
+		           "the client of call %" PRIu64 " has received no data from %s for %d ms",
 		           t->number, n->name, CALL_IDLE_MAX_US / 1000);
 }

@@ -33,7 +33,7 @@ void check_print_list(FILE *out)
 {
 	for (unsigned i = 0; i < CHECKS_N; i++)
 		fprintf(out, "%-14s %s\n", checkers[i].word, checkers[i].text);
-	fprintf(out, "%-14s %s\n", "crash", "an assertion, a sanitizer's report, or no end");
+	fprintf(out, "%-14s %s\n", "crash", "an assertion failure, sanitizer report or timeout");
 }
 
 struct checks *checks_new(struct world *w)
@@ -146,7 +146,7 @@ void check_identity(struct node *node, const struct identity *id)
 	struct node_watch *watch = &w->checks->watches[node->index];
 
 	if (id->raft_id == watch->raft_id && id->boot < watch->boot)
-		world_fail(w, CHECK_IDENTITY, "boot counter of %s went back from %llu to %llu",
+		world_fail(w, CHECK_IDENTITY, "boot counter of %s decreased from %llu to %llu",
 		           node->name, (unsigned long long)watch->boot,
 		           (unsigned long long)id->boot);
 	watch->raft_id = id->raft_id;
@@ -173,7 +173,7 @@ static void check_config(struct node *node)
 	 * comparison. */
 	if (last.config != 0 && node->disk.shadow.n > 0 && hash != last.config)
 		world_fail(node->world, CHECK_CONFIGURATION,
-		           "%s uses another configuration than its log ends with", node->name);
+		           "%s is not using the latest configuration in its log", node->name);
 	if (hash == watch->config_hash)
 		return;
 	watch->config_hash = hash;

@@ -1,8 +1,8 @@
 /* Invariant checkers, which run after every simulation step and over the complete history.
  *
  * Unlike any node, the checkers can see all logs, disks, votes and replies. A failure message
- * starts with the checker's name. The formal models in doc/model use the same names for their
- * invariants. */
+ * starts with the checker's name. The formal models in doc/internals/model use the same names for
+ * their invariants. */
 #ifndef SIM_CHECKERS_CHECK_H
 #define SIM_CHECKERS_CHECK_H
 
@@ -13,78 +13,81 @@
 #include <raft.h>
 
 /* All checkers, as X(enum suffix, name, failure condition). Printed by sim --checks and listed in
- * doc/testing.md. */
+ * doc/internals/testing.md. */
 #define CHECK_MAP(X)                                                                               \
-	X(ONE_LEADER, "one-leader", "two nodes lead in one term")                                  \
-	X(LOG_MATCHING, "log-matching", "equal index and term, but different logs up to there")    \
+	X(ONE_LEADER, "one-leader", "two nodes are leader in the same term")                       \
+	X(LOG_MATCHING, "log-matching",                                                            \
+	  "two logs match in index and term but differ up to that entry")                          \
 	X(COMPLETENESS, "completeness",                                                            \
-	  "a new leader lacks an entry whose commit was known in an older term")                   \
+	  "a new leader lacks an entry known to be committed in an earlier term")                  \
 	X(STATE_MACHINE, "state-machine",                                                          \
 	  "different entries are committed at one index, or states differ at one index")           \
 	X(SNAPSHOT, "snapshot",                                                                    \
-	  "a snapshot restores to another state than it was made of; one on a disk lacks a chunk") \
+	  "a restored snapshot differs from the original state, or a stored snapshot "             \
+	  "lacks a chunk")                                                                         \
 	X(CONFIGURATION, "configuration",                                                          \
-	  "a node counts majorities over another configuration than its log ends with")            \
+	  "a node computes quorums from a configuration other than the latest in its log")         \
 	X(DURABILITY, "durability",                                                                \
-	  "a leader calls an entry committed before a majority of its voters has it on disk")      \
+	  "a leader commits an entry before a majority of its voters has it on disk")              \
 	X(VOTE, "vote",                                                                            \
-	  "two votes in one term, one told before it is on disk, or recorded again by a restart; " \
-	  "too few voters for a winner")                                                           \
+	  "a node votes twice in a term, sends a vote before persisting it, reports it "           \
+	  "again after a restart, or wins without a quorum")                                       \
 	X(PROMISE, "promise",                                                                      \
-	  "a vote while a promise of the voter runs, remembered or forgotten, that no hand-over "  \
-	  "gave back, to a leader whose process lives; one that lives is taken for dead")          \
-	X(IDENTITY, "identity", "two cluster ids; a boot counter that goes back")                  \
+	  "a node votes despite an unexpired promise to a live leader (even from before a "        \
+	  "restart) that no leadership transfer released; or a live leader is declared "           \
+	  "dead")                                                                                  \
+	X(IDENTITY, "identity", "nodes have different cluster IDs, or a boot counter decreases")   \
 	X(STRANGER, "stranger",                                                                    \
-	  "a node that is meant for another cluster is admitted under a member's name, or joins")  \
+	  "a node of another cluster joins, or is admitted under a member's name")                 \
 	X(LEASE, "lease",                                                                          \
-	  "a node wins while an older leader's lease runs by that leader's clock, or a verdict "   \
-	  "that rests on it: no fence margin")                                                     \
+	  "a node wins an election while an earlier leader's lease (on that leader's "             \
+	  "clock), or a confirmation based on it, is still valid")                                 \
 	X(SHUTDOWN, "shutdown",                                                                    \
-	  "a countdown outlives healing, ends early, late or in a majority, or before the start "  \
-	  "period of a node that never served; a node stops without one, and was not removed")     \
+	  "a shutdown countdown continues after healing, or expires early, late, in a "            \
+	  "majority or within the startup period of a node that never served; or a member "        \
+	  "stops without a countdown")                                                             \
 	X(EPOCH, "epoch", "the epoch of a session goes back, or does not grow with a new owner")   \
 	X(DUPLICATE, "duplicate",                                                                  \
-	  "a session is created twice and not deleted in between; something that nobody made")     \
+	  "a session is created twice without a delete, or exists without having been created")    \
 	X(STREAM, "stream", "an event is lost, renumbered or out of order")                        \
 	X(EXPIRY, "expiry",                                                                        \
-	  "something ends though it was used within its time to live, by the leaders' stamps; "    \
-	  "stays long after it; is gone though nobody ended it; a use is not written down")        \
+	  "a session expires within its TTL by log time, long outlives its TTL, or "               \
+	  "vanishes without a delete or expiry; or an access is not recorded")                     \
 	X(LINEARIZABLE, "linearizable",                                                            \
-	  "no order explains what the clients of a session were told; an answer is older than "    \
-	  "what any client had been shown when it was asked, or not the newest write's")           \
+	  "a session's history is not linearizable; or a reply is older than state that a "        \
+	  "client saw before the request, or misses the latest write")                             \
 	X(CONFIRMATION, "confirmation",                                                            \
-	  "a reply leaves without the word of a majority that is younger than the request; with "  \
+	  "a reply is sent without a quorum confirmation newer than the request or, with "         \
 	  "reads = lease, without a valid lease")                                                  \
 	X(ONCE, "once", "a write took effect twice")                                               \
-	X(REFUSED, "refused", "a write that was refused took effect")                              \
-	X(RESULT, "result", "a write is answered with what cannot be read")                        \
-	X(WHOLE, "whole", "a large text is read that lacks a part, or has one of another")         \
+	X(REFUSED, "refused", "a rejected write took effect")                                      \
+	X(RESULT, "result", "the result of a write cannot be decoded")                             \
+	X(WHOLE, "whole", "a blob is read with a missing part or with a part of another blob")     \
 	X(AVAILABLE, "available",                                                                  \
-	  "a majority that nothing has disturbed for 8 s serves nobody for 5 s (also under "       \
-	  "partial and one-way cuts), or loses its leader; a leader whose disk "                   \
-	  "has hung for so long leads on")                                                         \
+	  "a majority that has been fault-free for 8 s serves no client for 5 s (even "            \
+	  "under partial or one-way partitions) or loses its leader; or a leader whose "           \
+	  "disk has hung that long does not step down")                                            \
 	X(HEALS, "heals",                                                                          \
-	  "15 s after the last fault some member does not serve, a change of the members, a "      \
-	  "snapshot or a fetch has not ended, a removed node runs, or later an operation fails")   \
+	  "15 s after the last fault, a member is not serving, a membership change, "              \
+	  "snapshot or fetch is unfinished, or a removed node is running; or a later "             \
+	  "operation fails")                                                                       \
 	X(RELEASE, "release",                                                                      \
-	  "a node holds a newer state than its release takes, stores one, goes on after it met "   \
-	  "one, or stops without naming both versions")                                            \
+	  "a node holds, stores or continues past a state version that its release does "          \
+	  "not support, or stops without reporting both versions")                                 \
 	X(START, "start", "a node cannot start from its own disk")                                 \
 	X(CALL_ONCE, "call-once",                                                                  \
-	  "an MCP client's call that changes something is done twice, or not once though that "    \
-	  "was told")                                                                              \
+	  "a mutating MCP call is executed twice, or reports success without being executed")      \
 	X(CALL_ANSWERED, "call-answered",                                                          \
-	  "a call fails or waits for ever, and nothing that doc/mcp.md names is the reason")       \
+	  "a call fails or hangs for a reason that doc/reference/mcp.md does not permit")          \
 	X(CALL_UNKNOWN, "call-unknown",                                                            \
-	  "the outcome of a call is said to be unknown, though it only reads, or no node was "     \
-	  "lost")                                                                                  \
+	  "a call reports an unknown outcome although it is read-only or no node failed")          \
 	X(CALL_STREAM, "call-stream",                                                              \
-	  "a client of MCP hears something twice, out of order, too late, or of another's call")   \
+	  "an MCP client receives a message twice, out of order, late, or for another's call")     \
 	X(CALL_RELEASED, "call-released", "a call is freed while its provider still points to it") \
 	X(CALL_MEMORY, "call-memory",                                                              \
-	  "what a server remembers for a client is at two nodes, or gone without a word")          \
+	  "a client's upstream state exists on two nodes, or is lost without notification")        \
 	X(CALL_SESSION, "call-session",                                                            \
-	  "an MCP session that lives is said to be unknown, or one that was deleted goes on")
+	  "an active MCP session is reported as unknown, or a deleted session remains usable")
 
 /* Identifies an invariant checker. The runner also reports "crash" for an assertion failure, a
  * sanitizer report or a timeout. */

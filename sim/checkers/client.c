@@ -18,8 +18,9 @@ static void check_not_stale(struct world *w, const struct op *op)
 		return;
 	if (index < op->min_index || (write && index == op->min_index))
 		world_fail(w, CHECK_LINEARIZABLE,
-		           "operation %" PRIu64 " (%s) of client %u at %s is at entry %" PRIu64
-		           ", entry %" PRIu64 " had been shown before it was asked",
+		           "operation %" PRIu64
+		           " (%s) of client %u on %s returned stale index %" PRIu64
+		           "; index %" PRIu64 " was observed before it was invoked",
 		           op->id, write ? "write" : "read", op->client, w->nodes[op->node].name,
 		           index, op->min_index);
 	if (index > w->checks->max_observed_index)
@@ -40,14 +41,14 @@ static bool check_writer(struct world *w, const struct op *op, const struct op *
 	uint64_t *revision;
 
 	if (put == NULL || put->kind != OP_PUT || put->session != op->session) {
-		world_fail(w, CHECK_LINEARIZABLE, "operation %" PRIu64 " read a value nobody wrote",
-		           op->id);
+		world_fail(w, CHECK_LINEARIZABLE,
+		           "operation %" PRIu64 " read a value that was never written", op->id);
 		return false;
 	}
 	if (put->outcome == OUTCOME_FAIL ||
 	    (put->outcome == OUTCOME_OK && put->result != RESULT_OK)) {
 		world_fail(w, CHECK_REFUSED,
-		           "operation %" PRIu64 " read what %" PRIu64 " wrote, which was refused",
+		           "operation %" PRIu64 " read the value of rejected write %" PRIu64,
 		           op->id, put->id);
 		return false;
 	}
@@ -66,7 +67,8 @@ static bool check_writer(struct world *w, const struct op *op, const struct op *
 static void report_lost_write(struct world *w, const struct op *op, uint64_t lost)
 {
 	world_fail(w, CHECK_LINEARIZABLE,
-	           "operation %" PRIu64 " at entry %" PRIu64 " does not show operation %" PRIu64,
+	           "read %" PRIu64 " at index %" PRIu64
+	           " does not reflect acknowledged write %" PRIu64,
 	           op->id, op->index, lost);
 }
 

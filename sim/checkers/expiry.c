@@ -116,7 +116,7 @@ void expiry_on_present(struct world *w, uint64_t number, uint64_t index,
 
 	if (seen->active_ms < t->active_ms)
 		object_fail(w, CHECK_EXPIRY, number,
-		            "its last use goes back from %" PRId64 " to %" PRId64
+		            "last-use time decreased from %" PRId64 " to %" PRId64
 		            " at entry %" PRIu64,
 		            t->active_ms, seen->active_ms, index);
 	if (seen->active_ms != t->active_ms)
@@ -127,8 +127,8 @@ void expiry_on_present(struct world *w, uint64_t number, uint64_t index,
 	t->access_op = 0;
 	if (find_op_timestamp(w, use, &stamp_ms) && seen->active_ms < stamp_ms)
 		object_fail(w, CHECK_EXPIRY, number,
-		            "it was used at %" PRId64 " (operation %" PRIu64
-		            "), its state says %" PRId64,
+		            "used at %" PRId64 " (operation %" PRIu64
+		            "), but the stored last-use time is %" PRId64,
 		            stamp_ms, use->id, seen->active_ms);
 }
 
@@ -183,7 +183,7 @@ static void check_min_lifetime(struct world *w, uint64_t number)
 
 	if (!w->untrusted_clocks && lived_us < ttl_us - ttl_us / DRIFT_DIVISOR)
 		object_fail(w, CHECK_EXPIRY, number,
-		            "it was ended %" PRId64 " ms after its last use, to live for %" PRId64
+		            "expired %" PRId64 " ms after its last use, but its TTL is %" PRId64
 		            " ms",
 		            lived_us / 1000, ttl_us / 1000);
 }
@@ -204,11 +204,12 @@ void expiry_on_removed(struct world *w, uint64_t number, uint64_t before, uint64
 	}
 	if (!scan.found && (object->ttl_ms == 0 || scan.complete))
 		object_fail(w, CHECK_EXPIRY, number,
-		            "it is gone at entry %" PRIu64 ", and nobody ended it", index);
+		            "missing at entry %" PRIu64 " without a delete or expire command",
+		            index);
 	if (scan.found && !scan.due)
 		object_fail(w, CHECK_EXPIRY, number,
-		            "it was ended at %" PRId64 " as last used at %" PRId64
-		            ", though used at %" PRId64 " to live for %" PRIu64 " ms",
+		            "expired at %" PRId64 " based on a last use at %" PRId64
+		            ", but was used at %" PRId64 " and has a TTL of %" PRIu64 " ms",
 		            scan.expired_ms, scan.active_ms, active_ms, object->ttl_ms);
 	if (scan.found)
 		check_min_lifetime(w, number);
@@ -249,8 +250,9 @@ static void check_use_recorded(struct node *leader, uint64_t number,
 	    u.generation != w->nodes[u.node].generation || t->n_deletes > 0 ||
 	    (seen->present && seen->active_ms >= u.log_ms))
 		return;
-	object_fail(w, CHECK_EXPIRY, number, "it was read at %" PRId64 " at %s, and %s", u.log_ms,
-	            w->nodes[u.node].name, seen->present ? "nobody noted that" : "ended");
+	object_fail(w, CHECK_EXPIRY, number, "was read at log time %" PRId64 " on %s, but %s",
+	            u.log_ms, w->nodes[u.node].name,
+	            seen->present ? "the use was not recorded" : "ended");
 }
 
 /* Return true if an object should have expired by now in virtual time, counting from its last use
@@ -274,7 +276,7 @@ void expiry_check_periodic(struct node *leader, uint64_t number, const struct si
 	    (due_ms + HOUSEKEEPING_GRACE_MS + EXPIRY_DELAY_MAX_MS < log_ms(leader) ||
 	     is_overdue(leader->world, number, seen->ttl_ms)))
 		object_fail(leader->world, CHECK_EXPIRY, number,
-		            "its time was over at %" PRId64 ", now it is %" PRId64
-		            " at the leader and it is still there",
+		            "TTL elapsed at %" PRId64
+		            ", but the object still exists on the leader at %" PRId64,
 		            due_ms, log_ms(leader));
 }

@@ -108,12 +108,11 @@ void history_check_linearizable(struct world *w)
 	w->stats.undecided += r.verdict == LIN_UNDECIDED;
 	if (r.verdict == LIN_VIOLATED) {
 		op = &h->ops[r.counterexample[0]];
-		world_fail(
-		    w, CHECK_LINEARIZABLE,
-		    "no order explains %zu operations of %s, the first a %s asked at %" PRId64
-		    " us (--history and lincheck show them)",
-		    r.counterexample_len, history_symbol_text(h, r.key),
-		    history_op_type_name(op->type), op->invoke_time);
+		world_fail(w, CHECK_LINEARIZABLE,
+		           "%zu operations on %s are not linearizable; the first is a %s invoked "
+		           "at %" PRId64 " us (inspect with --history and lincheck)",
+		           r.counterexample_len, history_symbol_text(h, r.key),
+		           history_op_type_name(op->type), op->invoke_time);
 	}
 	lin_result_close(&r);
 }
@@ -123,5 +122,5 @@ void check_save_history(struct world *w, FILE *out)
 	enum status st = history_save(&w->checks->history, out);
 
 	if (st != ST_OK)
-		fprintf(stderr, "sim: the history cannot be written: %s\n", status_text(st));
+		fprintf(stderr, "sim: cannot write the history: %s\n", status_text(st));
 }

@@ -108,7 +108,7 @@ static void record_fence_margin(struct world *w, const struct node *winner, cons
 	w->stats.margins[bucket < SIM_MARGIN_BUCKETS ? bucket : SIM_MARGIN_BUCKETS - 1]++;
 	if (margin_us < w->stats.margin_min_us)
 		w->stats.margin_min_us = margin_us;
-	world_trace(w, winner, "take-over", "of %s, %" PRId64 " ms after its side was fenced",
+	world_trace(w, winner, "take-over", "from %s, %" PRId64 " ms after its side was fenced",
 	            old->name, margin_us / 1000);
 }
 
@@ -139,7 +139,8 @@ void lease_check_election(struct node *winner)
 		    core_raft_view(node->core)->term >= term || !relies_on_lease(node, old))
 			continue;
 		world_fail(w, CHECK_LEASE,
-		           "%s wins term %" PRIu64 " while %s serves by a lease of term %" PRIu64,
+		           "%s won term %" PRIu64
+		           " while %s is serving under a lease from term %" PRIu64,
 		           winner->name, term, node->name, core_raft_view(node->core)->term);
 	}
 	if (old != NULL && !w->failed)

@@ -106,8 +106,8 @@ static void check_available(struct world *w)
 			return;
 	}
 	world_fail(w, CHECK_AVAILABLE,
-	           "nodes of mask %x have been undisturbed for %" PRId64
-	           " ms, and no client was served by them for %d ms",
+	           "nodes in mask %x have been fault-free for %" PRId64
+	           " ms but have served no client for %d ms",
 	           k->clique, (w->now_us - k->clique_us) / 1000, SERVE_DEADLINE_US / 1000);
 }
 
@@ -119,7 +119,7 @@ static void fail_not_serving(const struct node *node)
 
 	if (node->state == PROCESS_UP)
 		core_status(node->core, &status, &raft);
-	world_fail(w, CHECK_HEALS, "%" PRId64 " ms after everything healed %s is %s: %s",
+	world_fail(w, CHECK_HEALS, "%" PRId64 " ms after all faults healed, %s is still %s: %s",
 	           (w->now_us - w->healed_us) / 1000, node->name,
 	           node->state == PROCESS_UP ? cluster_state_name(status.state) : "down",
 	           status.reason);
@@ -144,7 +144,8 @@ static void check_all_serve(struct world *w)
 	if (operator_busy(w)) {
 		w->checks->serving_us = w->now_us;
 		if (w->now_us - w->healed_us > SIM_HEAL_US)
-			world_fail(w, CHECK_HEALS, "a change of the members has not ended");
+			world_fail(w, CHECK_HEALS,
+			           "membership change did not complete after all faults healed");
 		return;
 	}
 	if (w->settled_us == 0 && w->now_us - w->checks->serving_us >= SIM_SERVING_US &&
@@ -168,7 +169,7 @@ void liveness_check_election(struct node *winner)
 	    w->now_us - k->clique_us < SIM_SETTLED_US)
 		return;
 	world_fail(w, CHECK_AVAILABLE,
-	           "%s lost its office to %s, though nothing has disturbed the nodes of mask %x "
+	           "%s lost leadership to %s although the nodes in mask %x have been fault-free "
 	           "for %" PRId64 " ms",
 	           previous->name, winner->name, k->clique, (w->now_us - k->clique_us) / 1000);
 }
@@ -197,8 +198,8 @@ static void check_hung_leader(struct world *w)
 		if (w->nodes[i].disk.hung &&
 		    k->leader_processes[k->newest_term] == node_process_id(&w->nodes[i]))
 			world_fail(w, CHECK_AVAILABLE,
-			           "%s leads on though its disk hangs, and the nodes of mask %x "
-			           "are in order",
+			           "%s is still leader although its disk is hung and the nodes in "
+			           "mask %x are healthy",
 			           w->nodes[i].name, k->clique);
 	}
 }
@@ -226,11 +227,14 @@ void check_end_of_run(struct world *w)
 		if (!member_set_contains(&e, i))
 			continue;
 		if (watch->ops_ok == 0)
-			world_fail(w, CHECK_HEALS, "%s has served nobody after healing",
+			world_fail(w, CHECK_HEALS,
+			           "%s has served no client since all faults healed",
 			           w->nodes[i].name);
 		if (w->nodes[i].core != NULL &&
 		    core_raft_view(w->nodes[i].core)->commit + 64 < w->checks->committed)
-			world_fail(w, CHECK_HEALS, "%s is far behind at the end", w->nodes[i].name);
+			world_fail(w, CHECK_HEALS,
+			           "commit index of %s lags far behind at the end of the run",
+			           w->nodes[i].name);
 	}
 	for (unsigned i = 0; i < w->n; i++) {
 		if (w->nodes[i].core != NULL)

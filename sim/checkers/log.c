@@ -18,9 +18,10 @@ void check_on_append(struct node *node, raft_index index, const struct log_prefi
 		if (p->entries[i].term != prefix->term)
 			continue;
 		if (p->entries[i].chain != prefix->chain)
-			world_fail(w, CHECK_LOG_MATCHING,
-			           "%s has another log up to entry %llu of term %llu", node->name,
-			           index, prefix->term);
+			world_fail(
+			    w, CHECK_LOG_MATCHING,
+			    "log of %s differs from another log up to entry %llu of term %llu",
+			    node->name, index, prefix->term);
 		return;
 	}
 	if (p->n < SIM_TERMS_PER_INDEX)
@@ -82,7 +83,7 @@ static void check_durable(struct node *leader, raft_index index, uint64_t chain)
 	}
 	if (holders <= v->n / 2)
 		world_fail(w, CHECK_DURABILITY,
-		           "%s calls entry %llu committed, %u of %zu voters have it on disk",
+		           "%s committed entry %llu, but only %u of %zu voters have it on disk",
 		           leader->name, index, holders, v->n);
 }
 
@@ -94,8 +95,8 @@ static void record_commit(struct node *node, raft_index index, const struct log_
 	if (p->committed.chain != 0) {
 		if (p->committed.chain != prefix->chain)
 			world_fail(w, CHECK_STATE_MACHINE,
-			           "%s committed another entry %llu (of term %llu)", node->name,
-			           index, prefix->term);
+			           "%s committed a conflicting entry at index %llu (term %llu)",
+			           node->name, index, prefix->term);
 		return;
 	}
 	p->committed = *prefix;
@@ -143,8 +144,8 @@ static void check_leader_completeness(struct node *leader, raft_term term)
 	if (!disk_prefix_at(&leader->disk, index, &prefix) ||
 	    prefix.chain != check_get_log_slot(w, index)->committed.chain)
 		world_fail(w, CHECK_COMPLETENESS,
-		           "%s leads in term %llu without committed entry %llu", leader->name, term,
-		           index);
+		           "%s is leader in term %llu but lacks committed entry %llu", leader->name,
+		           term, index);
 }
 
 static void check_leader(struct node *node)
@@ -159,11 +160,13 @@ static void check_leader(struct node *node)
 	watch->led_term = view->term;
 	watch->led_us = w->now_us;
 	if (view->term >= SIM_TERMS_MAX) {
-		world_fail(w, CHECK_ONE_LEADER, "term %" PRIu64 " was reached", view->term);
+		world_fail(w, CHECK_ONE_LEADER, "term %" PRIu64 " exceeds the simulator's limit",
+		           view->term);
 		return;
 	}
 	if (k->leaders[view->term] != 0 && k->leaders[view->term] != view->self_id)
-		world_fail(w, CHECK_ONE_LEADER, "%s leads in term %" PRIu64 " as another one did",
+		world_fail(w, CHECK_ONE_LEADER,
+		           "%s became leader in term %" PRIu64 ", which already had a leader",
 		           node->name, view->term);
 	k->leaders[view->term] = view->self_id;
 	k->leader_processes[view->term] = node_process_id(node);
@@ -196,7 +199,7 @@ static void check_digest(struct node *node)
 	p = check_get_log_slot(node->world, index);
 	if (p->digest != 0 && p->digest != digest)
 		world_fail(node->world, CHECK_STATE_MACHINE,
-		           "%s has another state at entry %" PRIu64, node->name, index);
+		           "store digest of %s diverged at index %" PRIu64, node->name, index);
 	p->digest = digest;
 }
 

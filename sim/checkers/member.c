@@ -52,8 +52,8 @@ void member_check_removed(struct node *node)
 	w->stats.removals++;
 	if (contains_id(&k->config, id) && contains_id(&k->leader_config, id))
 		world_fail(w, CHECK_SHUTDOWN,
-		           "%s stops as removed, and is a member at entry %" PRIu64, node->name,
-		           k->config_commit);
+		           "%s stopped as a removed node but is still a member at index %" PRIu64,
+		           node->name, k->config_commit);
 }
 
 /* Check that a majority of the voters in the winner's configuration persisted a vote for it. A sole
@@ -71,7 +71,7 @@ void member_check_election(struct node *winner)
 	}
 	if (view->n_voters > 1 && votes <= view->n_voters / 2)
 		world_fail(w, CHECK_VOTE,
-		           "%s wins term %" PRIu64 " with the votes of %u of %zu voters",
+		           "%s won term %" PRIu64 " with votes from only %u of %zu voters",
 		           winner->name, view->term, votes, view->n_voters);
 }
 
@@ -85,7 +85,8 @@ void member_check_final(struct world *w)
 	if (view == NULL)
 		return;
 	if (view->plan.id != 0)
-		world_fail(w, CHECK_HEALS, "a change of the members has not ended");
+		world_fail(w, CHECK_HEALS,
+		           "membership change is still pending at the end of the run");
 	for (unsigned i = 0; i < w->n; i++) {
 		const struct node *node = &w->nodes[i];
 		bool member = false;
@@ -95,7 +96,8 @@ void member_check_final(struct world *w)
 		if (!member && node->state == PROCESS_UP && core_raft_view(node->core)->started &&
 		    member_linked(w, i, leader->index) &&
 		    w->now_us - node->start_us > SIM_SERVING_US)
-			world_fail(w, CHECK_HEALS, "%s is no member any more and runs on",
+			world_fail(w, CHECK_HEALS,
+			           "%s was removed from the cluster but is still running",
 			           node->name);
 	}
 }

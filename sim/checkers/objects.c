@@ -40,7 +40,7 @@ void object_record_effect(struct world *w, uint64_t number, uint64_t op, uint64_
 
 	if (op_had_no_effect(writer))
 		object_fail(w, CHECK_REFUSED, number,
-		            "operation %" PRIu64 " was refused and took effect at entry %" PRIu64,
+		            "operation %" PRIu64 " was rejected but took effect at index %" PRIu64,
 		            op, revision);
 	if (*known == 0)
 		*known = revision;
@@ -64,8 +64,8 @@ static void observe_epoch(struct world *w, uint64_t number, uint64_t index, uint
 	if ((older && epoch > t->epoch) ||
 	    (index > t->epoch_index && (epoch < t->epoch || (claimed && epoch == t->epoch))))
 		object_fail(w, CHECK_EPOCH, number,
-		            "it has epoch %" PRIu64 " at entry %" PRIu64 ", and %" PRIu64
-		            " at entry %" PRIu64,
+		            "object has epoch %" PRIu64 " at index %" PRIu64 " but epoch %" PRIu64
+		            " at index %" PRIu64,
 		            epoch, index, t->epoch, t->epoch_index);
 	if (older)
 		return;
@@ -81,7 +81,8 @@ static void check_create_reply(struct world *w, const struct op *op)
 
 	if (t->removed_index != 0 && op->revision >= t->removed_index)
 		object_fail(w, CHECK_ONCE, op->object,
-		            "it was made at entry %" PRIu64 " and gone before at %" PRIu64,
+		            "object was created at index %" PRIu64
+		            " after its removal at index %" PRIu64,
 		            op->revision, t->removed_index);
 	t->created_index = op->revision;
 }
@@ -93,8 +94,8 @@ static void check_set_reply(struct world *w, const struct op *op)
 
 	if (op->args[0] != 0 && t->set_index > op->args[0] && t->set_index < op->revision)
 		object_fail(w, CHECK_LINEARIZABLE, op->object,
-		            "it was set at entry %" PRIu64 " where it had revision %" PRIu64
-		            ", and entry %" PRIu64 " had set it before",
+		            "compare-and-set at index %" PRIu64 " expected revision %" PRIu64
+		            " and succeeded despite a write at index %" PRIu64,
 		            op->revision, op->args[0], t->set_index);
 	if (op->revision > t->set_index)
 		t->set_index = op->revision;
@@ -135,7 +136,7 @@ static void check_absent_reply(struct world *w, const struct op *op)
 	if (t->created_index != 0 && t->created_index <= op->index && t->n_deletes == 0 &&
 	    (object->ttl_ms == 0 || t->seen_index > op->index))
 		object_fail(w, CHECK_EXPIRY, op->object,
-		            "it was made at entry %" PRIu64 " and is not there at entry %" PRIu64,
+		            "object created at index %" PRIu64 " is missing at index %" PRIu64,
 		            t->created_index, op->index);
 }
 

@@ -37,10 +37,10 @@ static void check_mismatch_reported(struct node *node)
 	else if (watch->newer_us == 0)
 		watch->newer_us = w->now_us;
 	else if (w->now_us - watch->newer_us > REPORT_DEADLINE_US)
-		world_fail(
-		    w, CHECK_RELEASE,
-		    "%s takes up to version %u, follows %s with a newer state, and says nothing",
-		    node->name, node->max_state_version, leader->name);
+		world_fail(w, CHECK_RELEASE,
+		           "%s supports state versions up to %u but follows %s, which has a newer "
+		           "one, without reporting it",
+		           node->name, node->max_state_version, leader->name);
 }
 
 void release_check_node(struct node *node)
@@ -49,18 +49,18 @@ void release_check_node(struct node *node)
 	struct node_watch *watch = &node->world->checks->watches[node->index];
 
 	if (store_version(store) != watch->version)
-		world_trace(node->world, node, "version", "%u of the state, it takes up to %u",
+		world_trace(node->world, node, "version", "state version %u, highest supported %u",
 		            store_version(store), node->max_state_version);
 	watch->version = store_version(store);
 	check_mismatch_reported(node);
 	if (store_version(store) > node->max_state_version)
 		world_fail(node->world, CHECK_RELEASE,
-		           "%s holds a state of version %u, its release takes up to %u", node->name,
-		           store_version(store), node->max_state_version);
+		           "%s holds state version %u, but its release only supports up to %u",
+		           node->name, store_version(store), node->max_state_version);
 	else if (store_unsupported_version(store) != 0)
 		world_fail(node->world, CHECK_RELEASE,
-		           "%s met a state of version %u, takes up to %u and goes on", node->name,
-		           store_unsupported_version(store), node->max_state_version);
+		           "%s found state version %u and only supports up to %u, but kept running",
+		           node->name, store_unsupported_version(store), node->max_state_version);
 }
 
 /* Return true if the leader has compacted the entries that the node needs, so that the node can
@@ -79,13 +79,15 @@ void release_check_rejection(struct node *node, const struct core_event *ev)
 	const uint32_t found = store_unsupported_version(core_store(node->core));
 
 	if (ev->type == CORE_EV_FATAL && found != 0)
-		world_fail(w, CHECK_RELEASE, "%s met a newer state and stops as broken: %s",
-		           node->name, ev->text);
+		world_fail(w, CHECK_RELEASE,
+		           "%s reported a newer state version as a fatal error: %s", node->name,
+		           ev->text);
 	if (ev->type != CORE_EV_INCOMPATIBLE)
 		return;
 	if (found <= node->max_state_version ||
 	    !mentions_both_versions(ev->text, found, node->max_state_version))
-		world_fail(w, CHECK_RELEASE, "%s takes up to version %u, met %u and says: %s",
+		world_fail(w, CHECK_RELEASE,
+		           "%s supports state versions up to %u and found %u, but reported: %s",
 		           node->name, node->max_state_version, found, ev->text);
 	if (found_in_snapshot(node))
 		w->stats.rejected_snapshots++;
@@ -100,13 +102,14 @@ bool check_start_failure(struct node *node)
 	if (found == 0)
 		return false;
 	if (found <= node->max_state_version)
-		world_fail(node->world, CHECK_RELEASE,
-		           "%s takes up to version %u and does not start from a state of %u",
-		           node->name, node->max_state_version, found);
+		world_fail(
+		    node->world, CHECK_RELEASE,
+		    "%s supports state versions up to %u but failed to start with version %u",
+		    node->name, node->max_state_version, found);
 	if (node->downgraded && node->disk.image.has_snapshot &&
 	    node->disk.image.snapshot.index > node->downgrade_snapshot)
 		world_fail(node->world, CHECK_RELEASE,
-		           "%s took a state of version %u onto its disk, and takes up to %u",
+		           "%s wrote state version %u to disk but only supports up to %u",
 		           node->name, found, node->max_state_version);
 	node->world->stats.rejected_starts++;
 	return true;

@@ -123,7 +123,7 @@ static void check_read(struct node *node, const struct op *op)
 		w->stats.reads_checked++;
 		if (!core_may_serve(node->core) || !view->term_committed)
 			world_fail(w, CHECK_CONFIRMATION,
-			           "%s answers operation %" PRIu64 " without a valid lease",
+			           "%s replied to operation %" PRIu64 " without a valid lease",
 			           node->name, op->id);
 		return;
 	}
@@ -136,7 +136,8 @@ static void check_read(struct node *node, const struct op *op)
 	w->stats.reads_checked++;
 	if (n <= view->n_voters / 2)
 		world_fail(w, CHECK_CONFIRMATION,
-		           "%s answers operation %" PRIu64 " with the word of %u of %zu voters",
+		           "%s replied to operation %" PRIu64
+		           " with confirmation from only %u of %zu voters",
 		           node->name, op->id, n, view->n_voters);
 }
 
@@ -181,8 +182,8 @@ static void check_write(struct node *node, const struct op *op)
 	w->stats.writes_checked++;
 	if (n <= view->n_voters / 2)
 		world_fail(w, CHECK_CONFIRMATION,
-		           "%s answers operation %" PRIu64
-		           ", and %u of %zu voters have entry %" PRIu64 " on disk",
+		           "%s acknowledged operation %" PRIu64
+		           ", but only %u of %zu voters have entry %" PRIu64 " on disk",
 		           node->name, op->id, n, view->n_voters, op->revision);
 }
 
@@ -195,8 +196,8 @@ static void check_same_revision(struct node *node, const struct op *op)
 		*revision = op->revision;
 	if (*revision != op->revision)
 		world_fail(node->world, CHECK_ONCE,
-		           "%s says operation %" PRIu64 " is entry %" PRIu64
-		           ", it was entry %" PRIu64,
+		           "%s reported operation %" PRIu64 " at index %" PRIu64
+		           ", but it took effect at index %" PRIu64,
 		           node->name, op->id, op->revision, *revision);
 }
 
@@ -211,8 +212,8 @@ void check_reply(struct node *node, const struct op *reply)
 		session_check_write(node, reply);
 	} else if (reply->result == RESULT_UNSUPPORTED) {
 		world_fail(node->world, CHECK_RELEASE,
-		           "%s answers operation %" PRIu64
-		           " as if its members had not agreed on it",
+		           "%s rejected operation %" PRIu64
+		           " as unsupported by the cluster's state version",
 		           node->name, reply->id);
 	}
 }

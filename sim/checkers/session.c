@@ -116,8 +116,8 @@ static void observe_session(struct node *node, unsigned session, const struct se
 	if (s->index != 0 && s->created_ms != view->created_ms &&
 	    !may_be_deleted(w, session, s->index, index))
 		world_fail(w, CHECK_DUPLICATE,
-		           "s%u was created anew between entries %" PRIu64 " and %" PRIu64
-		           " (%s), and nobody deleted it",
+		           "session s%u was recreated between indexes %" PRIu64 " and %" PRIu64
+		           " (%s) without being deleted",
 		           session + 1, s->index, index, node->name);
 	s->index = index;
 	s->created_ms = view->created_ms;
@@ -151,7 +151,8 @@ void session_check_count(struct node *node, size_t others)
 
 	/* In runs with MCP clients, any additional sessions belong to those clients. */
 	if (expected > n || (expected < n && !node->world->plan.mcp))
-		world_fail(node->world, CHECK_DUPLICATE, "%s has a session that nobody asked for",
+		world_fail(node->world, CHECK_DUPLICATE,
+		           "session count on %s does not match the sessions that clients created",
 		           node->name);
 }
 
@@ -165,7 +166,7 @@ void session_check_backup(struct node *node)
 	struct store *store = core_store(node->core);
 	struct archive_header restored_header;
 	struct store *restored;
-	struct parse_error fault = {.reason = "another state"};
+	struct parse_error fault = {.reason = "state mismatch"};
 	struct buf b;
 	enum status st;
 
@@ -180,7 +181,8 @@ void session_check_backup(struct node *node)
 	    store_index(restored) != store_index(store) ||
 	    store_session_count(restored) != store_session_count(store))
 		world_fail(node->world, CHECK_SNAPSHOT,
-		           "%s has state %016" PRIx64 ", its backup restores %016" PRIx64 ": %s",
+		           "%s has store digest %016" PRIx64
+		           ", but its restored backup has %016" PRIx64 ": %s",
 		           node->name, store_digest(store), store_digest(restored), fault.reason);
 	buf_close(&b);
 	store_free(restored);

@@ -48,21 +48,22 @@ static void on_countdown_expired(struct node *node, const struct core_event *ev)
 	                  clock_read(node, process_now(node));
 
 	if (!node->countdown || watch->shutdown_reported)
-		world_fail(w, CHECK_SHUTDOWN, "%s shuts down without a countdown", node->name);
+		world_fail(w, CHECK_SHUTDOWN, "%s shut down without a countdown", node->name);
 	if (left_us > 0)
-		world_fail(w, CHECK_SHUTDOWN, "%s shuts down %" PRId64 " us before it is due%s",
-		           node->name, left_us, watch->served ? "" : ", and it has never served");
+		world_fail(w, CHECK_SHUTDOWN,
+		           "%s shut down %" PRId64 " us before its countdown expired%s", node->name,
+		           left_us, watch->served ? "" : ", and it has never served");
 	if (ev->force != node->config.cluster.force_shutdown)
-		world_fail(w, CHECK_SHUTDOWN, "%s: FORCE_SHUTDOWN is not what is configured",
+		world_fail(w, CHECK_SHUTDOWN,
+		           "%s: shutdown mode does not match the FORCE_SHUTDOWN setting",
 		           node->name);
 	if (in_healthy_majority(node))
-		world_fail(w, CHECK_SHUTDOWN, "%s shuts down in the majority of mask %x",
+		world_fail(w, CHECK_SHUTDOWN, "%s shut down while in a healthy majority (mask %x)",
 		           node->name, w->checks->clique);
 	if (w->healed && w->now_us - w->healed_us > SIM_HEAL_US / 2 &&
 	    member_is_current(w, node->index))
-		world_fail(w, CHECK_SHUTDOWN,
-		           "%s shuts down %" PRId64 " ms after everything healed", node->name,
-		           (w->now_us - w->healed_us) / 1000);
+		world_fail(w, CHECK_SHUTDOWN, "%s shut down %" PRId64 " ms after all faults healed",
+		           node->name, (w->now_us - w->healed_us) / 1000);
 	watch->shutdown_reported = true;
 	watch->stopped = false;
 }
@@ -115,10 +116,11 @@ void shutdown_check_node(struct node *node)
 	if (!node->countdown)
 		return;
 	if (core_state(node->core) == CLUSTER_SERVING || core_state(node->core) == CLUSTER_DEGRADED)
-		world_fail(w, CHECK_SHUTDOWN, "%s serves while its countdown runs", node->name);
+		world_fail(w, CHECK_SHUTDOWN,
+		           "%s is serving while its shutdown countdown is running", node->name);
 	if (!watch->shutdown_reported &&
 	    clock_read(node, w->now_us) > countdown_deadline_us(node, watch->countdown_to_us))
-		world_fail(w, CHECK_SHUTDOWN, "%s has not shut down when its countdown was over",
+		world_fail(w, CHECK_SHUTDOWN, "%s did not shut down when its countdown expired",
 		           node->name);
 }
 
@@ -129,12 +131,11 @@ void shutdown_check_tick(struct world *w)
 		const struct node *node = &w->nodes[i];
 
 		if (node->state == PROCESS_UP && node->countdown && in_healthy_majority(node))
-			world_fail(
-			    w, CHECK_SHUTDOWN,
-			    "the countdown of %s runs in the majority of mask %x, undisturbed "
-			    "for %" PRId64 " ms",
-			    node->name, w->checks->clique,
-			    (w->now_us - w->checks->clique_us) / 1000);
+			world_fail(w, CHECK_SHUTDOWN,
+			           "shutdown countdown of %s is running although its majority "
+			           "(mask %x) has been fault-free for %" PRId64 " ms",
+			           node->name, w->checks->clique,
+			           (w->now_us - w->checks->clique_us) / 1000);
 	}
 }
 

@@ -33,10 +33,10 @@ static bool check_chunk(struct node *node, const struct manifest *m, unsigned ch
 	else if (!f->durable)
 		problem = "not durable";
 	else if (f->len != info->len || chunk_checksum(f->bytes, f->len) != info->checksum)
-		problem = "another one";
+		problem = "corrupt";
 	if (problem != NULL)
 		world_fail(node->world, CHECK_SNAPSHOT,
-		           "chunk %u of the snapshot of entry %" PRIu64 " on %s is %s", chunk,
+		           "chunk %u of the snapshot at index %" PRIu64 " on %s is %s", chunk,
 		           m->index, node->name, problem);
 	return problem == NULL;
 }
@@ -46,7 +46,7 @@ static void check_content(struct node *node, const struct manifest *m)
 {
 	struct snapshot_loader *loader;
 	struct store *store;
-	struct parse_error fault = {ST_OK, 0, "it cannot be"};
+	struct parse_error fault = {ST_OK, 0, "unknown error"};
 	enum status st;
 	unsigned i;
 
@@ -68,7 +68,7 @@ static void check_content(struct node *node, const struct manifest *m)
 		snapshot_load_abort(loader);
 	if (st != ST_OK)
 		world_fail(node->world, CHECK_SNAPSHOT,
-		           "the snapshot of entry %" PRIu64 " on %s cannot be loaded: %s", m->index,
+		           "snapshot at index %" PRIu64 " on %s cannot be loaded: %s", m->index,
 		           node->name, fault.reason);
 	store_free(store);
 }
@@ -79,8 +79,8 @@ static void check_manifest(struct node *node, const struct manifest *m)
 
 	if (m->index > 0 && p->digest != 0 && p->digest != (m->digest | 1))
 		world_fail(node->world, CHECK_SNAPSHOT,
-		           "the snapshot of entry %" PRIu64 " on %s is of another state", m->index,
-		           node->name);
+		           "snapshot at index %" PRIu64 " on %s has the wrong store digest",
+		           m->index, node->name);
 	for (unsigned i = 0; i < SNAPSHOT_CHUNKS; i++) {
 		if (m->chunks[i].len > 0 && !check_chunk(node, m, i))
 			return;
@@ -154,8 +154,8 @@ static void track_fetch(struct node *node)
 
 		s->fetches_done += done;
 		s->fetches_abandoned += !done;
-		world_trace(node->world, node, "fetch", "of entry %" PRIu64 " %s",
-		            watch->fetch_index, done ? "is done" : "is given up");
+		world_trace(node->world, node, "fetch", "of snapshot at index %" PRIu64 " %s",
+		            watch->fetch_index, done ? "completed" : "aborted");
 		watch->fetch_generation = 0;
 	}
 	if (!f->active || watch->fetch_generation != 0)
@@ -164,7 +164,7 @@ static void track_fetch(struct node *node)
 	watch->fetch_generation = f->generation;
 	watch->fetch_index = f->manifest->index;
 	watch->fetch_start_us = node->world->now_us;
-	world_trace(node->world, node, "fetch", "of entry %" PRIu64 " begins, from %s",
+	world_trace(node->world, node, "fetch", "of snapshot at index %" PRIu64 " started from %s",
 	            watch->fetch_index, f->name);
 }
 
@@ -201,7 +201,7 @@ void snapshot_check_final(struct world *w)
 		if (watch->fetch_generation != 0 &&
 		    w->now_us - watch->fetch_start_us > SIM_SERVING_US)
 			world_fail(w, CHECK_HEALS,
-			           "%s has been fetching the state for %" PRId64 " ms",
+			           "%s has been fetching a snapshot for %" PRId64 " ms",
 			           w->nodes[i].name, (w->now_us - watch->fetch_start_us) / 1000);
 	}
 }

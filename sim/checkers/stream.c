@@ -20,8 +20,9 @@ static bool check_event_origin(struct world *w, uint64_t number, uint64_t stream
 	    op->kind == OP_APPEND && op->object == number && op->args[0] == stream)
 		return true;
 	object_fail(w, CHECK_STREAM, number,
-	            "event %" PRIu64 " of stream %" PRIu64 " is of operation %" PRIu64, e->number,
-	            stream, e->op);
+	            "event %" PRIu64 " of stream %" PRIu64
+	            " comes from unexpected operation %" PRIu64,
+	            e->number, stream, e->op);
 	return false;
 }
 
@@ -35,8 +36,8 @@ static void check_order(struct world *w, uint64_t number, const struct stream_tr
 
 	if (own < before || (after != 0 && after < own))
 		object_fail(w, CHECK_STREAM, number,
-		            "events around %" PRIu64 " are of the entries %" PRIu64 ", %" PRIu64
-		            ", %" PRIu64,
+		            "events around number %" PRIu64
+		            " are out of log order: indexes %" PRIu64 ", %" PRIu64 ", %" PRIu64,
 		            event, before, own, after);
 }
 
@@ -51,8 +52,9 @@ static void observe_event(struct world *w, uint64_t number, uint64_t stream,
 	known = &s->events[e->number];
 	if (known->op != 0 && (known->op != e->op || known->revision != e->revision))
 		object_fail(w, CHECK_STREAM, number,
-		            "event %" PRIu64 " of stream %" PRIu64 " was operation %" PRIu64
-		            " of entry %" PRIu64 " and is operation %" PRIu64 " of entry %" PRIu64,
+		            "event %" PRIu64 " of stream %" PRIu64
+		            " changed from operation %" PRIu64 " at index %" PRIu64
+		            " to operation %" PRIu64 " at index %" PRIu64,
 		            e->number, stream, known->op, known->revision, e->op, e->revision);
 	if (known->op != 0)
 		return;
@@ -72,8 +74,8 @@ void check_delivered_event(struct world *w, uint64_t number, uint32_t stream, ui
 	if (check_event_origin(w, number, stream, &e) && s->events[event].op != 0 &&
 	    s->events[event].op != op)
 		object_fail(w, CHECK_STREAM, number,
-		            "a reader is told operation %" PRIu64 " as event %" PRIu64
-		            " of stream %u, which is of operation %" PRIu64,
+		            "reader received operation %" PRIu64 " as event %" PRIu64
+		            " of stream %u, expected operation %" PRIu64,
 		            op, event, stream, s->events[event].op);
 }
 
@@ -94,14 +96,15 @@ static void check_contiguous(struct world *w, uint64_t number, const uint64_t qu
 	for (size_t i = 0; i < seen->n_events; i++) {
 		if (seen->events[i].number != from + i)
 			object_fail(w, CHECK_STREAM, number,
-			            "stream %" PRIu64 " shows event %" PRIu64
-			            " in the place of %" PRIu64,
+			            "stream %" PRIu64 " returned event %" PRIu64
+			            ", expected %" PRIu64,
 			            query[0], seen->events[i].number, from + i);
 		observe_event(w, number, query[0], &seen->events[i]);
 	}
 	if (seen->n_events != (n < SIM_OBJECT_RETAINED ? n : SIM_OBJECT_RETAINED))
 		object_fail(w, CHECK_STREAM, number,
-		            "stream %" PRIu64 " shows %zu of the events %" PRIu64 " to %" PRIu64,
+		            "stream %" PRIu64 " returned %zu events for the range %" PRIu64
+		            " to %" PRIu64,
 		            query[0], seen->n_events, from, seen->next - 1);
 }
 
@@ -116,14 +119,14 @@ static void check_retained(struct world *w, uint64_t number, uint64_t stream, ui
 	for (uint64_t at = seen->next > 0 ? seen->next : 1; at <= s->max_seen; at++) {
 		if (s->events[at].op != 0 && s->events[at].revision <= index)
 			object_fail(w, CHECK_STREAM, number,
-			            "event %" PRIu64 " of stream %" PRIu64 " of entry %" PRIu64
-			            " is lost at entry %" PRIu64,
+			            "event %" PRIu64 " of stream %" PRIu64
+			            ", appended at index %" PRIu64 ", is missing at index %" PRIu64,
 			            at, stream, s->events[at].revision, index);
 	}
 	if (seen->first > retain_from && seen->first > s->trimmed + 1)
 		object_fail(w, CHECK_STREAM, number,
-		            "stream %" PRIu64 " begins with event %" PRIu64
-		            ", and nobody trimmed it",
+		            "stream %" PRIu64 " starts at event %" PRIu64
+		            ", but earlier events were not trimmed",
 		            stream, seen->first);
 }
 

@@ -12,7 +12,7 @@
 #include "sim/checkers/internal.h"
 #include "sim/environment/process.h"
 
-/* Message kinds, flags and offsets of wire format version 1; see doc/protocol and
+/* Message kinds, flags and offsets of wire format version 1; see doc/internals/protocol and
  * consensus/wire.h. */
 enum {
 	KIND_REQUEST_VOTE = 3,
@@ -55,7 +55,7 @@ void check_on_vote(struct node *node, raft_term term, raft_id vote)
 	if (vote == 0 || v == NULL)
 		return;
 	if (v->voter != 0 && v->candidate != vote)
-		world_fail(w, CHECK_VOTE, "%s votes twice in term %llu", node->name, term);
+		world_fail(w, CHECK_VOTE, "%s voted twice in term %llu", node->name, term);
 	*v = (struct vote){voter, term, vote};
 }
 
@@ -65,7 +65,8 @@ void vote_check_reported_once(struct node *node, uint64_t term)
 
 	if (term <= watch->reported_vote_term)
 		world_fail(node->world, CHECK_VOTE,
-		           "%s tells of its vote in term %" PRIu64 " again", node->name, term);
+		           "%s reported its vote in term %" PRIu64 " more than once", node->name,
+		           term);
 	watch->reported_vote_term = term;
 }
 
@@ -129,7 +130,8 @@ void vote_check_leader_dead(struct node *node, uint64_t term)
 {
 	if (!leader_dead(node->world, term))
 		world_fail(node->world, CHECK_PROMISE,
-		           "%s takes the leader of term %" PRIu64 " for dead, and it lives",
+		           "%s declared the leader of term %" PRIu64
+		           " dead, but it is still running",
 		           node->name, term);
 }
 
@@ -148,8 +150,8 @@ static void check_promise(struct node *voter, uint64_t candidate, uint64_t term)
 		return;
 	}
 	world_fail(w, CHECK_PROMISE,
-	           "%s votes in term %" PRIu64 ", and its promise of term %" PRIu64
-	           " runs for %" PRId64 " us more",
+	           "%s voted in term %" PRIu64 " although its promise from term %" PRIu64
+	           " is valid for another %" PRId64 " us",
 	           voter->name, term, p->term, left_us);
 }
 
@@ -166,8 +168,8 @@ static void check_restart_vote_delay(struct node *from, bool is_request)
 	if (!from->promises_lost || view->n_voters == 1)
 		return;
 	if (uptime_us < (int64_t)id->promise_max_ms * 1000)
-		world_fail(w, CHECK_PROMISE, "%s %s a vote %" PRId64 " ms after it started",
-		           from->name, is_request ? "asks for" : "gives", uptime_us / 1000);
+		world_fail(w, CHECK_PROMISE, "%s %s a vote only %" PRId64 " ms after restarting",
+		           from->name, is_request ? "requests" : "gives", uptime_us / 1000);
 }
 
 static void record_transfer(struct node *from, uint64_t term, struct cursor *c)
@@ -197,8 +199,8 @@ static void check_vote_persisted(struct node *from, uint64_t candidate, uint64_t
 
 	if (m->term < term || (m->term == term && m->vote != candidate))
 		world_fail(from->world, CHECK_VOTE,
-		           "%s tells of a vote in term %" PRIu64 " that its disk does not hold",
-		           from->name, term);
+		           "%s sent a vote in term %" PRIu64 " before persisting it", from->name,
+		           term);
 }
 
 void vote_check_on_send(struct node *from, const struct node *to, const uint8_t *bytes, size_t len)

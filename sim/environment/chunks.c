@@ -415,7 +415,7 @@ const char *sim_chunks_corrupt(struct sim_chunks *c, uint64_t selector)
 	for (selector %= 16; selector > 0; selector--)
 		pos = pos->next == &c->files ? c->files.next : pos->next;
 	CONTAINER_OF(pos, struct chunk_file, link)->corrupt = true;
-	return "chunk of the state";
+	return "snapshot chunk";
 }
 
 bool sim_chunks_damaged(const struct sim_chunks *c)

@@ -35,7 +35,7 @@ static uint64_t on_status_query_stalled(void *arg, uint32_t page, int64_t stall_
 	const struct node *node = arg;
 
 	(void)page;
-	buf_printf(ret, "%s stands still for %lld us\n", node->name, (long long)stall_us);
+	buf_printf(ret, "%s has been stalled for %lld us\n", node->name, (long long)stall_us);
 	return 503;
 }
 

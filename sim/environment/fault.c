@@ -114,7 +114,8 @@ static void inject_bit_rot(struct node *node, const struct plan_fault *f)
 	const char *file = disk_corrupt(&node->disk, (enum disk_part)(f->amount % DISK_PARTS),
 	                                (uint64_t)(f->amount / DISK_PARTS));
 
-	world_trace(node->world, node, "fault", "rot in: %s", file == NULL ? "nothing" : file);
+	world_trace(node->world, node, "fault", "bit rot injected into: %s",
+	            file == NULL ? "nothing" : file);
 	if (file == NULL)
 		return;
 	check_on_disk_corrupted(node);
@@ -128,7 +129,7 @@ static void damage_disk(struct world *w, struct node *node, const struct plan_fa
 {
 	if (((f->kind == FAULT_RESTORE || f->kind == FAULT_CHUNKS_OLD) && !node->has_backup[0]) ||
 	    !may_damage(w, node)) {
-		world_trace(w, node, "fault", "not now: more than one disk would be damaged");
+		world_trace(w, node, "fault", "skipped: more than one disk would be damaged");
 		return;
 	}
 	if (f->kind == FAULT_ROT) {
@@ -237,7 +238,7 @@ static void begin_disk_fault(struct node *node, const struct plan_fault *f)
 static void jump_clock(struct node *node, int64_t us)
 {
 	if (node->config.reads_by_lease) {
-		world_trace(node->world, node, "fault", "not under reads = lease");
+		world_trace(node->world, node, "fault", "clock jump skipped because reads = lease");
 		return;
 	}
 	clock_stop_for(node, -us);

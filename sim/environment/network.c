@@ -213,7 +213,7 @@ static void deliver_message(void *arg, const uint8_t *bytes, size_t len)
 	w->stats.messages++;
 	world_hash_event(w, 110, (uint64_t)ctx->from << 8 | ctx->to, XXH3_64bits(bytes, len));
 	if (w->options.messages)
-		world_trace(w, to, "message", "%c of %s, %zu bytes", bytes[0],
+		world_trace(w, to, "message", "%c from %s, %zu bytes", bytes[0],
 		            w->nodes[ctx->from].name, len);
 	process_queue_input(to, INPUT_MESSAGE, ctx->from, ctx->epoch, bytes, len);
 	if (w->net->paths[ctx->from][ctx->to].duplicate > 0 &&

@@ -84,7 +84,7 @@ static void wipe_data_dir(struct node *node)
  * scheduling a restart with an empty data directory. */
 static void handle_corrupt_disk(struct node *node, const char *reason)
 {
-	world_trace(node->world, node, "fatal", "it cannot start: %s", reason);
+	world_trace(node->world, node, "fatal", "cannot start: %s", reason);
 	node->discard_data_dir = true;
 	process_start_in(node, prng_range(&node->world->random, RESTART_MIN_US, RESTART_MAX_US));
 }
@@ -99,7 +99,7 @@ static void fail_start(struct node *node, enum status st, const char *reason)
 		handle_corrupt_disk(node, text);
 		return;
 	}
-	world_trace(node->world, node, "fatal", "it cannot start: %s", text);
+	world_trace(node->world, node, "fatal", "cannot start: %s", text);
 	process_start_in(node, RESTART_MAX_US);
 }
 
@@ -327,9 +327,9 @@ static void begin_stall(struct node *node, int64_t flood_us)
 	node->ahead_us = 0;
 	node->stalled_by_flood = stall_us == flood_us;
 	if (stall_us > FLOOD_ITERATION_US || !node->stalled_by_flood)
-		world_trace(node->world, node, "stalled", "for %lld ms within a turn%s",
+		world_trace(node->world, node, "stalled", "for %lld ms in one loop iteration%s",
 		            (long long)stall_us / 1000,
-		            node->stalled_by_flood ? ", by strangers" : "");
+		            node->stalled_by_flood ? ", due to a connection flood" : "");
 	node->stalled_until_us = node->world->now_us + stall_us;
 	if (!node->stalled_by_flood)
 		check_on_transient_fault(node);
@@ -361,7 +361,7 @@ static void handle_exit(struct node *node)
 	bool reset = node->reset && !node->dead;
 
 	if (node->dead)
-		world_trace(w, node, "died", "in the middle of a turn");
+		world_trace(w, node, "died", "during a loop iteration");
 	process_kill(node, true, node->dead);
 	if (reset)
 		wipe_data_dir(node);
@@ -435,7 +435,7 @@ void process_kill(struct node *node, bool notify_peers, bool torn_writes)
 	if (node->state == PROCESS_DOWN)
 		return;
 	world_hash_event(w, 301, node->index, node->generation);
-	world_trace(w, node, "down", "%s", torn_writes ? "in the middle of its writes" : "");
+	world_trace(w, node, "down", "%s", torn_writes ? "power loss during disk writes" : "");
 	node->dead = true;
 	disk_crash(&node->disk, torn_writes);
 	core_close(node->core, on_closed, node);
@@ -476,7 +476,7 @@ void process_stop(struct node *node)
 	if (node->state != PROCESS_UP || node->paused)
 		return;
 	node->state = PROCESS_STOPPING;
-	world_trace(w, node, "stop", "in good order");
+	world_trace(w, node, "stop", "graceful shutdown");
 	world_schedule(w, w->now_us + TRANSFER_TIMEOUT_US, EVENT_CLOSE, node->index,
 	               node->generation);
 	if (!node->transferring) {

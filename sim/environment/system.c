@@ -76,7 +76,7 @@ static void trace_event(struct node *node, const struct core_event *ev)
 
 	switch (ev->type) {
 	case CORE_EV_STATE:
-		world_trace(w, node, "state", "%s -> %s, %u of %u in sight: %s",
+		world_trace(w, node, "state", "%s -> %s, %u reachable, quorum is %u: %s",
 		            cluster_state_name(ev->from), cluster_state_name(ev->to), ev->reachable,
 		            ev->needed, ev->text);
 		break;
@@ -96,7 +96,7 @@ static void trace_event(struct node *node, const struct core_event *ev)
 		world_trace(w, node, "countdown", "%s: %s", ev->up ? "began" : "aborted", ev->text);
 		break;
 	case CORE_EV_SHUTDOWN:
-		world_trace(w, node, "shutdown", "%s", ev->force ? "for real" : "dry run");
+		world_trace(w, node, "shutdown", "%s", ev->force ? "forced" : "dry run");
 		break;
 	case CORE_EV_ALARM:
 		world_trace(w, node, "alarm", "%s: %s", ev->up ? "raised" : "over", ev->text);
@@ -125,7 +125,7 @@ static void trace_event(struct node *node, const struct core_event *ev)
 		break;
 	case CORE_EV_MEMBERSHIP:
 		w->stats.membership_steps++;
-		w->stats.standby_promotions += strstr(ev->text, "has been away") != NULL;
+		w->stats.standby_promotions += strstr(ev->text, "has been unreachable") != NULL;
 		world_trace(w, node, "members", "%s", ev->text);
 		break;
 	}

@@ -1,4 +1,5 @@
-/* Reading and writing histories as JSON Lines. See doc/protocol/history.md for the format. */
+/* Reading and writing histories as JSON Lines. See doc/internals/protocol/history.md for the
+ * format. */
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -71,7 +72,7 @@ static enum status parse_identifier(struct history *h, const json_t *object, con
 	if (st == ST_OK && *ret == HISTORY_NULL)
 		st = ST_MALFORMED;
 	if (st != ST_OK)
-		return parse_error(fault, st, "process and key must be integers or texts");
+		return parse_error(fault, st, "process and key must be integers or strings");
 	return ST_OK;
 }
 
@@ -107,7 +108,8 @@ static enum status parse_values(struct history *h, const json_t *object, struct 
 		if (e->type != EVENT_INVOKE)
 			return ST_OK;
 		if (json_array_size(value) != 2)
-			return parse_error(fault, ST_MALFORMED, "a cas has [expected, new]");
+			return parse_error(fault, ST_MALFORMED,
+			                   "cas value must be [expected, new]");
 		st = intern_value(h, json_array_get(value, 0), &e->op.expected);
 		if (st == ST_OK)
 			st = intern_value(h, json_array_get(value, 1), &e->op.value);
@@ -115,9 +117,9 @@ static enum status parse_values(struct history *h, const json_t *object, struct 
 		st = intern_value(h, value, &e->op.value);
 	}
 	if (st != ST_OK)
-		return parse_error(fault, st, "a value must be an integer, a text or null");
+		return parse_error(fault, st, "value must be an integer, a string or null");
 	if (e->type == EVENT_OK && e->op.type == HISTORY_READ && value == NULL)
-		return parse_error(fault, ST_MALFORMED, "a read that is ok has a value");
+		return parse_error(fault, ST_MALFORMED, "a successful read must have a value");
 	return ST_OK;
 }
 
@@ -165,16 +167,17 @@ static enum status event_add(struct history *h, const struct event *e, struct pa
 		st = history_invoke(h, &e->op, e->time);
 		if (st == ST_BUSY)
 			return parse_error(fault, ST_MALFORMED,
-			                   "the process still waits for an answer");
+			                   "the process already has a pending operation");
 	} else {
 		if (!matches_pending_op(h, &e->op))
-			return parse_error(fault, ST_MALFORMED, "the process did not ask for this");
+			return parse_error(fault, ST_MALFORMED,
+			                   "response has no matching invocation");
 		st = history_return(h, e->op.process, outcomes[e->type], e->op.value, e->time);
 	}
 	if (st == ST_INVALID)
 		return parse_error(fault, ST_MALFORMED,
 		                   e->time < h->time ? "time goes backwards"
-		                                     : "null is never written");
+		                                     : "cannot write a null value");
 	return st == ST_OK ? ST_OK : parse_error(fault, st, status_text(st));
 }
 

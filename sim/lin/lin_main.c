@@ -1,6 +1,6 @@
 /* lincheck: check a recorded history for linearizability.
  *
- * Reads JSON Lines (doc/protocol/history.md) from a file or standard input. Exit codes: 0
+ * Reads JSON Lines (doc/internals/protocol/history.md) from a file or standard input. Exit codes: 0
  * linearizable, 1 violation, 2 undecided within the step budget, 64 usage error, 65 invalid input,
  * 70 internal error. */
 #include <inttypes.h>
@@ -17,8 +17,8 @@ static int usage(FILE *out, int code)
 {
 	(void)fprintf(out,
 	              "usage: lincheck [--budget STEPS] [FILE]\n"
-	              "Checks that a history of clients (JSON lines) is linearizable.\n"
-	              "exit codes: 0 ok, 1 violated, 2 undecided, 64 usage, 65 not a history\n");
+	              "Checks that a history of client operations (JSON Lines) is linearizable.\n"
+	              "exit codes: 0 ok, 1 violated, 2 undecided, 64 usage, 65 invalid input\n");
 	return code;
 }
 
@@ -31,12 +31,12 @@ static void print_op(const struct history *h, const struct history_op *op)
 	if (op->type == HISTORY_CAS)
 		(void)printf(" %s to", history_symbol_text(h, op->expected));
 	if (op->type == HISTORY_READ)
-		(void)printf(" shows");
+		(void)printf(" returned");
 	if (op->type != HISTORY_DELETE)
 		(void)printf(" %s", history_symbol_text(h, op->value));
-	(void)printf(", asked at %" PRId64 ", ", op->invoke_time);
+	(void)printf(", invoked at %" PRId64 ", ", op->invoke_time);
 	if (op->returned == HISTORY_NEVER)
-		(void)printf("no answer\n");
+		(void)printf("no response\n");
 	else
 		(void)printf("%s at %" PRId64 "\n", outcomes[op->outcome], op->return_time);
 }
@@ -51,7 +51,7 @@ static int print_result(const struct history *h, const struct lin_result *r)
 		(void)printf("%zu keys were not decided within the budget\n", r->n_undecided);
 	if (r->verdict != LIN_VIOLATED)
 		return r->verdict == LIN_OK ? EXIT_OK : EXIT_UNDECIDED;
-	(void)printf("%zu keys have no explanation; the clearest is %s, no order explains:\n",
+	(void)printf("%zu keys are not linearizable; smallest counterexample, for key %s:\n",
 	             r->n_violated, history_symbol_text(h, r->key));
 	for (size_t i = 0; i < r->counterexample_len; i++)
 		print_op(h, &h->ops[r->counterexample[i]]);

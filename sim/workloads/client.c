@@ -120,8 +120,8 @@ static void validate_reply(struct attempt *a, const struct op *op)
 
 	check_reply(a->node, op);
 	if (a->observed.torn)
-		world_fail(a->world, CHECK_WHOLE, "operation %" PRIu64 " read what nobody wrote",
-		           op->id);
+		world_fail(a->world, CHECK_WHOLE,
+		           "operation %" PRIu64 " read a value that was never written", op->id);
 	if (t == NULL)
 		return;
 	check_object_reply(a->node, op, &a->observed);
@@ -149,8 +149,8 @@ static void on_write_done(struct state_write *write, enum status st,
 	struct attempt *a = CONTAINER_OF(write, struct attempt, write);
 
 	if (!a->node->dead && write->error != NULL)
-		world_fail(a->world, CHECK_RESULT, "%s says of a write: %s", a->node->name,
-		           write->error);
+		world_fail(a->world, CHECK_RESULT, "%s reported an unexpected write error: %s",
+		           a->node->name, write->error);
 	a->reply = *op_at(a->world->clients, a->op);
 	a->reply.result = reply->result;
 	a->reply.revision = reply->revision;
@@ -388,7 +388,7 @@ static void finish_op(struct world *w, struct op *op, enum op_outcome outcome, e
 	world_hash_event(w, 410 + outcome, op->id, op->revision ^ op->index ^ op->value << 32);
 	world_trace(w, &w->nodes[op->node], codes[outcome],
 	            "%s %s (operation %" PRIu64 "): %s, revision %" PRIu64 ", index %" PRIu64
-	            ", value %" PRIu64 " of %" PRIu64,
+	            ", value %" PRIu64 " at revision %" PRIu64,
 	            op_name(op->kind), format_target(op, text), op->id, status_name(st),
 	            op->revision, op->index, op->value, op->read_revision);
 	client->op = 0;

@@ -16,7 +16,8 @@ void foreign_node_start(struct node *node, const struct node *other)
 
 	if (node->state != PROCESS_UP || node->is_foreign || node->discard_data_dir ||
 	    node->downgraded || disk_is_corrupt(&node->disk)) {
-		world_trace(node->world, node, "fault", "not now: something else is wrong with it");
+		world_trace(node->world, node, "fault",
+		            "skipped: another fault is active on this node");
 		return;
 	}
 	process_kill(node, true, false);
@@ -56,8 +57,8 @@ void foreign_node_check(const struct node *node)
 
 	if (node->is_foreign && node->disk.image.has_identity &&
 	    node->disk.image.identity.state != IDENTITY_EMPTY)
-		world_fail(w, CHECK_STRANGER, "%s is meant for another cluster, and is in this one",
-		           node->name);
+		world_fail(w, CHECK_STRANGER,
+		           "%s joined this cluster but is configured for another one", node->name);
 	for (unsigned i = 0; i < w->n; i++) {
 		const struct node *other = &w->nodes[i];
 
@@ -67,7 +68,7 @@ void foreign_node_check(const struct node *node)
 			if (view->members[k].id == other->disk.image.identity.raft_id)
 				world_fail(
 				    w, CHECK_STRANGER,
-				    "%s has %s as a member, which is meant for another cluster",
+				    "%s has member %s, which is configured for another cluster",
 				    node->name, other->name);
 		}
 	}

@@ -113,8 +113,8 @@ static void on_initialize_response(struct caller *c, const struct sim_http_part 
 static void on_probe_response(struct caller *c, const struct sim_http_part *p)
 {
 	if (p->type == SIM_HTTP_RESPONSE && p->code == 200)
-		world_fail(c->world, CHECK_CALL_SESSION, "session %s was deleted, and goes on",
-		           c->session);
+		world_fail(c->world, CHECK_CALL_SESSION,
+		           "deleted session %s still accepts requests", c->session);
 	if (--c->probes_left == 0)
 		c->session[0] = '\0';
 	set_session_timer(c, 0);
@@ -123,10 +123,10 @@ static void on_probe_response(struct caller *c, const struct sim_http_part *p)
 static void on_delete_response(struct caller *c, const struct sim_http_part *p)
 {
 	if (p->type == SIM_HTTP_RESPONSE && p->code == 404 && c->conn.attempts == 1)
-		world_fail(c->world, CHECK_CALL_SESSION, "session %s lives, and is unknown",
+		world_fail(c->world, CHECK_CALL_SESSION, "DELETE of live session %s returned 404",
 		           c->session);
-	world_trace(c->world, NULL, "session", "c%u: %s ends: %u", c->index + 1, c->session,
-	            p->code);
+	world_trace(c->world, NULL, "session", "c%u: DELETE %s returned %u", c->index + 1,
+	            c->session, p->code);
 	if (p->type == SIM_HTTP_RESPONSE && p->code == 202)
 		c->probes_left = DELETION_PROBES;
 	else
@@ -139,7 +139,8 @@ static void on_session_response(struct sim_http_conn *conn, const struct sim_htt
 	struct caller *c = CONTAINER_OF(conn, struct caller, conn);
 
 	if (p->type == SIM_HTTP_STREAM_BEGIN || p->type == SIM_HTTP_STREAM_EVENT)
-		world_fail(c->world, CHECK_CALL_STREAM, "what has one answer becomes a stream");
+		world_fail(c->world, CHECK_CALL_STREAM,
+		           "received an SSE stream instead of a single response");
 	else if (c->probes_left > 0)
 		on_probe_response(c, p);
 	else if (c->deleting)

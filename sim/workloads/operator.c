@@ -109,7 +109,7 @@ static bool removes_or_demotes(const struct operator_job *job)
 static void reset_data_dir(struct node *node)
 {
 	process_kill(node, true, false);
-	world_trace(node->world, node, "operator", "moves the directory aside");
+	world_trace(node->world, node, "operator", "moves the data directory aside");
 	process_seed_with_all_nodes(node);
 	node->discard_data_dir = true;
 	process_start_in(node, 0);
@@ -151,7 +151,7 @@ static void on_command_reply(void *arg, enum status st, const char *text)
 	struct operator_job *job = find_job(w->operator_state, ctx->job_id);
 
 	world_hash_event(w, 700, ctx->job_id, st);
-	world_trace(w, ctx->node, "operator", "is told %s: %s", status_name(st), text);
+	world_trace(w, ctx->node, "operator", "command returned %s: %s", status_name(st), text);
 	if (ctx->node->dead)
 		st = ST_UNKNOWN;
 	free(ctx);
@@ -201,7 +201,7 @@ static void submit_job(struct world *w, struct operator_job *job)
 	assert(ctx != NULL);
 	*ctx = (struct submit_context){w, node, job->id};
 	job->in_flight = true;
-	world_trace(w, node, "operator", "orders change %u (kind %u) of %s %s",
+	world_trace(w, node, "operator", "submits command %u (plan kind %u) for %s %s",
 	            (unsigned)job->command.type, (unsigned)job->command.kind, job->command.subject,
 	            job->command.other);
 	core_change_membership(node->core, &job->command, on_command_reply, ctx);

@@ -133,8 +133,8 @@ static void check_waiting(struct world *w, const struct reader *r)
 	if (!r->needs_confirm && streams != NULL &&
 	    streams_get(streams, r->stream, &view) == ST_OK && view.next > r->after + 1)
 		world_fail(w, CHECK_STREAM,
-		           "%s has event %" PRIu64 " of stream %u of thing %" PRIu64
-		           ", and a reader who has %" PRIu64 " waits for it",
+		           "%s has event %" PRIu64 " of stream %u of object %" PRIu64
+		           ", but a reader is still waiting after event %" PRIu64,
 		           r->node->name, view.next - 1, r->stream, r->object, r->after);
 }
 
@@ -173,8 +173,8 @@ static void receive_events(struct world *w, struct reader *r, const struct ipc_r
 	while (ipc_next_event(&c, &number, &event)) {
 		if (number != r->after + 1)
 			world_fail(w, CHECK_STREAM,
-			           "%s tells a reader of stream %u of thing %" PRIu64
-			           " event %" PRIu64 " behind event %" PRIu64,
+			           "%s delivered stream %u of object %" PRIu64
+			           " out of order: event %" PRIu64 " after event %" PRIu64,
 			           r->node->name, r->stream, r->object, number, r->after);
 		r->after = number;
 		if (event.len != sizeof op)

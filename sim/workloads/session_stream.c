@@ -84,7 +84,8 @@ static void on_notification(struct caller_stream *stream, const char *text)
 
 	if (number != stream->received + 1)
 		world_fail(stream->caller->world, CHECK_CALL_STREAM,
-		           "the client of session %s hears event %" PRIu64 " behind event %" PRIu64,
+		           "client of session %s received event %" PRIu64
+		           " out of order, after event %" PRIu64,
 		           stream->caller->session, number, stream->received);
 	stream->received = number;
 	json_decref(message);
@@ -95,7 +96,7 @@ static void on_disconnect(struct caller_stream *stream, const struct sim_http_pa
 	struct world *w = stream->caller->world;
 
 	if (p->type == SIM_HTTP_RESPONSE && p->code == 404 && !stream->caller->deleting)
-		world_fail(w, CHECK_CALL_SESSION, "session %s lives, and its stream is unknown",
+		world_fail(w, CHECK_CALL_SESSION, "GET stream of live session %s returned 404",
 		           stream->caller->session);
 	stream->rejections = stream->streaming ? 0 : stream->rejections + 1;
 	/* The client does not retry if its initial GET is rejected. */
@@ -168,7 +169,7 @@ void caller_stream_check(const struct caller_stream *stream)
 	    stream->received < stream->written &&
 	    w->now_us - stream->written_us > DELIVERY_TIMEOUT_US)
 		world_fail(w, CHECK_CALL_STREAM,
-		           "the client of session %s waits for event %" PRIu64 " at %s",
+		           "client of session %s is still waiting for event %" PRIu64 " from %s",
 		           stream->caller->session, stream->written,
 		           sim_http_serving_node(&stream->conn)->name);
 }

@@ -165,10 +165,10 @@ static void apply_effect(struct world *w, struct tool_run *run)
 	run->effect_applied = true;
 	entry->effects++;
 	world_trace(w, run->node, "effect", "%s %" PRIu64 "%s", entry->tool->name, run->number,
-	            run->call == NULL ? ", and nobody waits for it" : "");
+	            run->call == NULL ? ", after cancellation" : "");
 	if (entry->effects > entry->requested)
 		world_fail(w, CHECK_CALL_ONCE,
-		           "%s changed the same thing %u times for call %" PRIu64,
+		           "%s performed its side effect %u times for call %" PRIu64,
 		           entry->tool->name, entry->effects, run->number);
 }
 
@@ -227,7 +227,8 @@ static void on_input_response(struct call *c, json_t *responses)
 	}
 	if (value != NULL)
 		world_fail(w, CHECK_CALL_STREAM,
-		           "call %" PRIu64 " gets the answer to another question", run->number);
+		           "call %" PRIu64 " received the response to a different elicitation",
+		           run->number);
 	/* There is no response: the cluster could not store the elicitation, or the client
 	 * disconnected. */
 	run_free(run);
@@ -336,12 +337,13 @@ static void start_run(struct provider *p, struct call *c)
 	    1 + (unsigned)((call_random(run->number, 0) + run->variant) % entry->tool->steps_max);
 	entry->runs++;
 	world_hash_event(w, 440, run->number, entry->runs);
-	world_trace(w, node, "tool", "%s %" PRIu64 " begins", entry->tool->name, run->number);
+	world_trace(w, node, "tool", "%s %" PRIu64 " started", entry->tool->name, run->number);
 	w->stats.calls[SIM_CALL_AGAIN] += entry->runs > entry->requested;
 	/* Starting a mutating tool twice violates at-most-once dispatch, even if the first run has
 	 * had no effect yet. */
 	if (!entry->tool->read_only && entry->runs > entry->requested)
-		world_fail(w, CHECK_CALL_ONCE, "%s begins for the %uth time for call %" PRIu64,
+		world_fail(w, CHECK_CALL_ONCE,
+		           "mutating tool %s was started %u times for call %" PRIu64,
 		           entry->tool->name, entry->runs, run->number);
 	schedule_step(w, run);
 }

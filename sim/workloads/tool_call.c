@@ -68,7 +68,8 @@ void tool_call_complete(struct tool_call *t, const json_t *message)
 		text = json_string_value(
 		    json_object_get(json_object_get(message, "error"), "message"));
 	if (t->ended)
-		world_fail(w, CHECK_CALL_STREAM, "call %" PRIu64 " is answered twice", t->number);
+		world_fail(w, CHECK_CALL_STREAM, "call %" PRIu64 " received two responses",
+		           t->number);
 	t->ended = true;
 	t->ended_us = w->now_us;
 	world_hash_event(w, 451, t->number, result == NULL);
@@ -147,8 +148,9 @@ uint64_t tool_call_on_elicitation(struct tool_call *t, const json_t *request)
 
 	if (!is_expected_elicitation(t, params))
 		world_fail(t->caller->world, CHECK_CALL_STREAM,
-		           "the client of call %" PRIu64
-		           " was asked %u times, and now question %" PRIu64 " of call %" PRIu64,
+		           "call %" PRIu64
+		           ": after %u elicitations, received unexpected elicitation %" PRIu64
+		           " of call %" PRIu64,
 		           t->number, t->elicitations,
 		           (uint64_t)json_integer_value(json_object_get(params, "question")),
 		           (uint64_t)json_integer_value(json_object_get(params, "call")));
@@ -185,9 +187,9 @@ static void on_side_response(struct sim_http_conn *conn, const struct sim_http_p
 	            t->caller->index + 1, t->number, p->code, p->bytes);
 	t->side_post_failed = true; /* the client does not retry the POST */
 	if (p->code == 404)
-		tool_call_fail(t, "its session is unknown");
+		tool_call_fail(t, "unknown session (HTTP 404)");
 	else if (!t->cancelled)
-		tool_call_fail(t, "what its client said was refused");
+		tool_call_fail(t, "elicitation response was rejected");
 }
 
 /* --- Receiving ------------------------------------------------------------------------------- */
@@ -199,12 +201,12 @@ static void handle_progress(struct tool_call *t, const json_t *params)
 
 	if (json_integer_value(token) != (json_int_t)t->id || t->ended)
 		world_fail(t->caller->world, CHECK_CALL_STREAM,
-		           "the client of call %" PRIu64 " is told how far another one is",
+		           "call %" PRIu64 " received a progress notification for another call",
 		           t->number);
 	if (progress <= t->progress)
 		world_fail(t->caller->world, CHECK_CALL_STREAM,
-		           "call %" PRIu64 " was at %g, and is at %g", t->number, t->progress,
-		           progress);
+		           "progress of call %" PRIu64 " did not increase: %g, then %g", t->number,
+		           t->progress, progress);
 	t->progress = progress;
 }
 
@@ -216,15 +218,14 @@ static void handle_message(struct tool_call *t, const char *text)
 
 	if (message == NULL)
 		world_fail(t->caller->world, CHECK_CALL_STREAM,
-		           "the client of call %" PRIu64 " is told what is no JSON", t->number);
+		           "client of call %" PRIu64 " received invalid JSON", t->number);
 	else if (method != NULL && id != NULL)
 		send_input_response(t, message);
 	else if (method != NULL)
 		handle_progress(t, json_object_get(message, "params"));
 	else if (json_integer_value(id) != (json_int_t)t->id)
 		world_fail(t->caller->world, CHECK_CALL_STREAM,
-		           "the client of call %" PRIu64 " gets the answer to another one",
-		           t->number);
+		           "call %" PRIu64 " received the response to another request", t->number);
 	else if (t->caller->version == MCP_2026_07_28)
 		modern_call_on_response(t, message);
 	else
@@ -276,14 +277,15 @@ static void handle_disconnect(struct tool_call *t, bool broken)
 	} else if (t->caller->version == MCP_2026_07_28) {
 		modern_call_on_error(t, 0);
 	} else if (!t->streaming && !t->resuming) {
-		tool_call_fail(t, "its connection ended before the answer");
+		tool_call_fail(t, "connection closed before the response");
 	} else if (!mcp_supports_resumption(t->caller->version) || t->last_event_id[0] == '\0') {
-		tool_call_fail(t, broken ? "its stream broke" : "its stream ended");
+		tool_call_fail(t, broken ? "stream was interrupted"
+		                         : "stream ended without a response");
 	} else if (t->streaming) {
 		t->rejections = 0;
 		schedule_resume(t, t->retry_us);
 	} else if (++t->rejections == REJECTIONS_MAX) {
-		tool_call_fail(t, "the rest of its answer was refused");
+		tool_call_fail(t, "stream resumption was rejected");
 	} else {
 		schedule_resume(t, t->retry_us * 3 / 2);
 	}
@@ -294,9 +296,9 @@ static void handle_http_response(struct tool_call *t, const struct sim_http_part
 	if (t->caller->version == MCP_2026_07_28 && p->code != 200) {
 		modern_call_on_error(t, p->code);
 	} else if (p->code == 404) {
-		tool_call_fail(t, "its session is unknown");
+		tool_call_fail(t, "unknown session (HTTP 404)");
 	} else if (t->resuming && p->code == 405) {
-		tool_call_fail(t, "the rest of its answer is gone");
+		tool_call_fail(t, "stream can no longer be resumed (HTTP 405)");
 	} else if (t->resuming) {
 		handle_disconnect(t, true);
 	} else if (p->code == 200) {
@@ -304,7 +306,8 @@ static void handle_http_response(struct tool_call *t, const struct sim_http_part
 		if (t->state == TOOL_CALL_ACTIVE)
 			become_idle(t);
 	} else {
-		tool_call_fail(t, p->code == 202 ? "there is no answer" : "it was refused");
+		tool_call_fail(t, p->code == 202 ? "received HTTP 202 instead of a response"
+		                                 : "request was rejected");
 	}
 }
 
@@ -393,7 +396,7 @@ static void interrupt_call(struct tool_call *t)
 		return;
 	} else if (t->caller->version == MCP_2026_07_28) {
 		t->caller->world->stats.calls[SIM_CALL_CANCELLED]++;
-		world_trace(t->caller->world, NULL, "cancel", "c%u: %" PRIu64 ", by leaving",
+		world_trace(t->caller->world, NULL, "cancel", "c%u: %" PRIu64 ", by disconnecting",
 		            t->caller->index + 1, t->number);
 		become_idle(t);
 	} else if (t->streaming && t->last_event_id[0] != '\0' && prng_next(caller_prng(t)) & 1) {
@@ -424,7 +427,7 @@ void tool_call_tick(struct tool_call *t)
 {
 	if (t->state != TOOL_CALL_IDLE &&
 	    t->caller->world->now_us - t->timeout_base_us > CALLER_TIMEOUT_US)
-		tool_call_fail(t, "its time is over");
+		tool_call_fail(t, "request timed out");
 	else if (t->state == TOOL_CALL_ACTIVE && !t->ended && !t->cancelled)
 		check_call_not_stuck(t);
 }

@@ -122,7 +122,7 @@ static void handle_task_status(struct tool_call *t, const json_t *task)
 	if (status != NULL && (strcmp(status, "completed") == 0 || strcmp(status, "failed") == 0))
 		tool_call_complete(t, task);
 	else if (status != NULL && strcmp(status, "cancelled") == 0)
-		tool_call_fail(t, "its task was cancelled");
+		tool_call_fail(t, "task was canceled");
 	else if (requests != NULL)
 		handle_input_requests(t, requests);
 	else
@@ -154,10 +154,11 @@ void modern_call_on_error(struct tool_call *t, unsigned code)
 	if (t->state == TOOL_CALL_WAITING)
 		return; /* the next request is already scheduled */
 	if (code == 400 || code == 404 || t->streaming)
-		tool_call_fail(t, t->streaming ? "its stream ended" : "its place is gone");
+		tool_call_fail(t, t->streaming ? "stream ended without a response"
+		                               : "requestState or task ID is no longer valid");
 	else if (t->resume_token[0] == '\0')
-		tool_call_fail(t, code == 503 ? "it was refused"
-		                              : "its connection ended before the answer");
+		tool_call_fail(t, code == 503 ? "request was rejected"
+		                              : "connection closed before the response");
 	else /* a request with a requestState or task ID can be retried */
 		schedule_continue(t, POLL_US);
 }

@@ -92,14 +92,15 @@ void tool_state_attach(struct node *node, const struct affinity_key *key, bool s
 	assert(m != NULL);
 	if (!state_lost && was_used(all, key))
 		world_fail(node->world, CHECK_CALL_MEMORY,
-		           "%s begins anew for a client, who is not told that memory is gone",
+		           "%s recreated a client's tool state without reporting the state loss",
 		           node->name);
 	m->key = *key;
 	m->node = node;
 	m->generation = ++all->last_generation;
 	m->attached = true;
 	queue_push(&all->all, &m->link);
-	world_trace(node->world, node, "memory", "%lu begins", (unsigned long)m->generation);
+	world_trace(node->world, node, "memory", "tool state %lu created",
+	            (unsigned long)m->generation);
 }
 
 void tool_state_detach(struct node *node, const struct affinity_key *key)
@@ -116,7 +117,8 @@ uint64_t tool_state_use(struct node *node, const struct affinity_key *key)
 
 	if (m == NULL || !m->attached) {
 		world_fail(node->world, CHECK_CALL_MEMORY,
-		           "%s works for a client whose memory is elsewhere", node->name);
+		           "%s executed a call without holding the client's tool state",
+		           node->name);
 		return 0;
 	}
 	m->used = true;

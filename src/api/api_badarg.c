@@ -46,12 +46,12 @@ static const struct {
 	bool (*fits)(const struct term *t);
 	const char *wanted;
 } argument_types[] = {
-    {"Id", is_session_id, "an id, as create returns it"},
+    {"Id", is_session_id, "a session ID"},
     {"Key", is_text, "a binary, string or atom"},
-    {"Stream", is_number, "a number of 0 or more"},
-    {"Number", is_number, "a number of 0 or more"},
-    {"Count", is_number, "a number of 0 or more"},
-    {"SinceMs", is_number, "a number of 0 or more"},
+    {"Stream", is_number, "a non-negative integer"},
+    {"Number", is_number, "a non-negative integer"},
+    {"Count", is_number, "a non-negative integer"},
+    {"SinceMs", is_number, "a non-negative integer"},
     {"Options", is_map, "a map"},
     {"Node", is_atom, "an atom: 'name@host'"},
 };

@@ -102,7 +102,7 @@ void api_help(struct api_host *host, struct api_call *call)
 	}
 	buf_init(&b, API_MEMORY_MAX);
 	if (!api_help_text(names[0], names[1], &b))
-		buf_printf(&b, "there is nothing of this name; help() lists the modules\n");
+		buf_printf(&b, "no such module or function; help() lists the modules\n");
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, b.base, b.len)));
 	buf_close(&b);
 }

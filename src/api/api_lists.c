@@ -46,8 +46,8 @@ static const struct term *limit_error(struct arena *a, size_t total)
 
 	(void)snprintf(
 	    text, sizeof text,
-	    "there are %zu, a list has at most %d: ask for pages, list(first), list(After)", total,
-	    PAGE_ITEMS_MAX);
+	    "%zu sessions exceed the list limit of %d; paginate with list(first), list(After)",
+	    total, PAGE_ITEMS_MAX);
 	return term_tuple2(a, term_atom(a, "error"),
 	                   term_tuple2(a, term_atom(a, "limit"), term_string(a, text)));
 }

@@ -139,8 +139,8 @@ void api_bootstrap(struct api_host *host, struct api_call *call)
 static void reset_membership_view(struct api_host *host)
 {
 	log_line(host->log, LOG_INFO,
-	         "The live view of the members is cleared, and rebuilt from the committed "
-	         "configuration; sessions are untouched");
+	         "Rebuilding the membership view from the committed configuration; sessions are "
+	         "not affected");
 	core_reset_view(host->core);
 }
 

@@ -115,15 +115,16 @@ void api_abandon_cluster(struct api_host *host, struct api_call *call)
 	               core_identity(host->core)->cluster_id);
 	if (term_text(call->args[0], text, sizeof text, &len) != ST_OK ||
 	    strcmp(text, expected) != 0) {
-		api_error(call, term_tuple2(a, term_atom(a, "refused"),
-		                            term_string(a, "this node is of another cluster")));
+		api_error(call,
+		          term_tuple2(a, term_atom(a, "refused"),
+		                      term_string(a, "this node belongs to a different cluster")));
 		return;
 	}
 	log_line(host->log, LOG_WARNING,
-	         "An operator gives cluster %s up: this node's data is set aside, and it waits to "
-	         "be admitted by another one",
+	         "Abandoning cluster %s at an operator's request: this node will move its data "
+	         "aside and wait to be added to another cluster",
 	         text);
-	(void)snprintf(reason, sizeof reason, "cluster %s was given up", text);
+	(void)snprintf(reason, sizeof reason, "cluster %s was abandoned", text);
 	api_reply(call, term_atom(a, "ok"));
 	host->ops->abandon_cluster(host->arg, reason);
 }

@@ -40,7 +40,7 @@ static bool reject_invalid(struct api_call *call, const char *reason)
 static bool set_member(struct api_call *call, json_t *object, const char *key, json_t *value)
 {
 	return json_object_set_new(object, key, value) == 0 ||
-	       reject_invalid(call, "names, uris and descriptions must be UTF-8");
+	       reject_invalid(call, "names, URIs and descriptions must be UTF-8");
 }
 
 static void broadcast_catalog_change(const struct api_call *call)
@@ -91,8 +91,8 @@ static struct registration *registration_new(struct api_call *call)
 	                     name) < sizeof reg->key)
 		return reg;
 	(void)reject_invalid(
-	    call, "a name or uri is an atom, binary or string of 1 to 230 bytes, none of "
-	          "them 0");
+	    call,
+	    "a name or URI must be an atom, binary or string of 1 to 230 bytes without NUL bytes");
 	return NULL;
 }
 
@@ -116,10 +116,10 @@ static bool parse_function(struct api_call *call, const struct term *t, json_t *
 		reports_progress = term_fun_value(t)->arity == 2;
 	}
 	if (module == NULL)
-		return reject_invalid(call,
-		                      "the function must be {Module, Function}, "
-		                      "fun Module:Function/1 or fun Module:Function/2: other funs "
-		                      "end with their module's next version");
+		return reject_invalid(
+		    call,
+		    "the function must be {Module, Function}, fun Module:Function/1 or fun "
+		    "Module:Function/2: other funs become invalid when their module is reloaded");
 	return json_object_update_new(target,
 	                              json_pack("{s:s, s:s, s:b}", "module", module, "function",
 	                                        function, "hears", reports_progress)) == 0 ||
@@ -139,8 +139,8 @@ static bool parse_entry_options(struct api_call *call, const struct term *t, jso
 	if (!json_is_object(definition) || seconds < 1 || seconds > TIMEOUT_MAX_S) {
 		json_decref(definition);
 		return reject_invalid(
-		    call, "options must be a map that has JSON, such as "
-		          "#{title => <<\"Add\">>}; its timeout: seconds from 1 to 86400");
+		    call, "options must be a map that can be converted to JSON, such as #{title => "
+		          "<<\"Add\">>}, and timeout must be 1 to 86400 seconds");
 	}
 	(void)json_object_set_new(target, "timeout", json_integer(seconds));
 	(void)json_object_del(definition, "timeout");
@@ -160,8 +160,8 @@ static bool build_definition(struct api_call *call, const struct registration *r
 
 	if (has_schema && schema == NULL)
 		return reject_invalid(call,
-		                      "the schema, or the arguments of a prompt, must have JSON: "
-		                      "maps, lists, numbers, atoms and binaries");
+		                      "the schema or prompt arguments must be convertible to JSON: "
+		                      "use only maps, lists, numbers, atoms and binaries");
 	if (has_schema)
 		(void)json_object_set_new(
 		    definition, reg->kind == CATALOG_TOOL ? "inputSchema" : "arguments", schema);
@@ -196,7 +196,9 @@ static bool validate_definition(struct api_call *call, const struct registration
 	        json_object_get(call->host->local_entries, catalog_kind_name(reg->kind)), name) ==
 	    NULL)
 		return true;
-	api_reject(call, "exists", "this node's own file (mcp_file) has that name: take another");
+	api_reject(
+	    call, "exists",
+	    "the name is already defined in this node's mcp_tools_file; choose a different name");
 	return false;
 }
 
@@ -265,14 +267,15 @@ static void on_rolled_back(struct state_write *w, enum status st, const struct s
 	(void)st;
 	(void)reply;
 	(void)snprintf(reason, sizeof reason,
-	               "%.255s has that name: take another, or delete it there",
+	               "the name is already registered by %.255s; choose a different name or "
+	               "delete it on that node",
 	               reg->conflict_node);
 	if (reg->check_status == ST_EXISTS)
 		api_reject(call, "exists", reason);
 	else
 		api_reject(call, "limit",
-		           "64 Erlang nodes offer something already: let some of "
-		           "them delete all they have, or end");
+		           "limit of 64 Erlang nodes with registered entries reached; stop one of "
+		           "them or delete all of its entries");
 }
 
 static void check_conflicts(struct state_query *l, const struct store *store)

@@ -194,8 +194,8 @@ bool api_parse_create_request_id(struct api_call *call, const struct term *optio
 
 	if (find_option(call, options, "sequence") != NULL) {
 		api_reject(call, "invalid",
-		           "a create has no sequence: nothing is there yet that could remember it; "
-		           "give a request_id");
+		           "the sequence option requires an existing session; use request_id when "
+		           "creating one");
 		return false;
 	}
 	if (given == NULL)
@@ -207,10 +207,9 @@ bool api_parse_create_request_id(struct api_call *call, const struct term *optio
 			digits[n++] = text[i];
 	}
 	if (id == NULL || i < len || session_id_parse(digits, n, id) != ST_OK) {
-		api_reject(
-		    call, "invalid",
-		    "request_id of a create must be 128 random bits, made anew for each "
-		    "session: 32 hexadecimal digits or a UUID (uuidgen, openssl rand -hex 16)");
+		api_reject(call, "invalid",
+		           "request_id for create must be 128 random bits, unique to each session: "
+		           "32 hexadecimal digits or a UUID (uuidgen, openssl rand -hex 16)");
 		return false;
 	}
 	head->request_id = id->bytes;
@@ -232,11 +231,11 @@ static bool parse_dedup_options(struct api_call *call, const struct term *option
 	if (find_option(call, options, "sequence") == NULL && request_id.at == NULL)
 		return true;
 	if (head->sequence != 0 && request_id.at != NULL)
-		api_reject(call, "invalid", "give a sequence or a request_id, not both");
+		api_reject(call, "invalid", "specify either sequence or request_id, not both");
 	else if (head->sequence == 0 && request_id.at == NULL)
-		api_reject(call, "invalid", "a sequence counts from 1");
+		api_reject(call, "invalid", "sequence must be at least 1");
 	else if (request_id.at != NULL && (request_id.len == 0 || request_id.len > REQUEST_ID_MAX))
-		api_reject(call, "invalid", "a request_id has 1 to 64 bytes");
+		api_reject(call, "invalid", "request_id must be 1 to 64 bytes long");
 	else
 		return true;
 	return false;

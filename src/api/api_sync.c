@@ -1,5 +1,5 @@
 /* erlmcp_session_ha and erlmcp_cluster_sync: consistency checks, resync and replication progress.
- * The results are documented in doc/reference/sync.md. */
+ * The results are documented in doc/operations/consistency.md. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -182,8 +182,8 @@ static void reply_status_error(struct api_call *call, enum status st)
 	api_error(call,
 	          term_tuple2(a, term_atom(a, reason),
 	                      text_term(a, st == ST_UNSUPPORTED
-	                                       ? "a member of an earlier release is among us: "
-	                                         "states can be compared once all are newer"
+	                                       ? "cannot compare state while a member runs an "
+	                                         "earlier release; upgrade all members first"
 	                                       : status_text(st))));
 }
 

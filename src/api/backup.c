@@ -130,7 +130,7 @@ static void write_done(void *arg)
 		backup_finish(b, ST_IO, "%.300s cannot be %s: %s%s",
 		              b->fd < 0 ? b->temp_path : b->path, b->fd < 0 ? "made" : "written",
 		              strerror(b->error),
-		              b->error == ENOSPC ? "; nothing is left of it" : "");
+		              b->error == ENOSPC ? "; the partial file was removed" : "");
 		return;
 	}
 	if (!b->last_write) {
@@ -195,15 +195,15 @@ static void backup_step(struct backup *b)
 		st = loop_queue_work(b->host->loop, noop_work, resume_encoding, b);
 	if (st == ST_CLOSED)
 		backup_finish(b, st, "%s",
-		              b->host->closed
-		                  ? "the node stops"
-		                  : "the state was replaced by a newer one meanwhile: again");
+		              b->host->closed ? "the node is shutting down"
+		                              : "the state was replaced by a newer snapshot during "
+		                                "the backup; try again");
 	else if (st != ST_OK)
-		backup_finish(b, st, "the state cannot be encoded: %s", status_text(st));
+		backup_finish(b, st, "cannot encode the state: %s", status_text(st));
 }
 
 _Static_assert(sizeof((struct archive_header *)0)->node == NODE_NAME_MAX,
-               "a node has one kind of name");
+               "the archive header must fit a node name");
 
 static enum status begin_snapshot(struct backup *b)
 {
@@ -231,7 +231,7 @@ static void backup_start(struct backup *b)
 	enum status st;
 
 	if (stat(b->path, &info) == 0) {
-		backup_finish(b, ST_EXISTS, "%.300s is there already: no file is replaced",
+		backup_finish(b, ST_EXISTS, "%.300s already exists and will not be overwritten",
 		              b->path);
 		return;
 	}
@@ -239,7 +239,7 @@ static void backup_start(struct backup *b)
 	if (st == ST_OK)
 		backup_step(b);
 	else
-		backup_finish(b, st, "the state cannot be looked at: %s", status_text(st));
+		backup_finish(b, st, "cannot take a snapshot of the state: %s", status_text(st));
 }
 
 static void on_read(void *arg, enum status st, const uint8_t *result, size_t len)
@@ -250,7 +250,8 @@ static void on_read(void *arg, enum status st, const uint8_t *result, size_t len
 	(void)len;
 	b->confirmed = st == ST_OK;
 	if (b->host->closed || core_identity(b->host->core)->state == IDENTITY_EMPTY)
-		backup_finish(b, ST_CLOSED, "this node belongs to no cluster, or stops");
+		backup_finish(b, ST_CLOSED,
+		              "this node is not a cluster member or is shutting down");
 	else
 		backup_start(b);
 }
@@ -261,8 +262,9 @@ void api_backup(struct api_host *host, struct api_call *call)
 	size_t len;
 
 	if (host->backing_up) {
-		api_error(call, term_tuple2(&call->arena, term_atom(&call->arena, "busy"),
-		                            term_string(&call->arena, "a backup is under way")));
+		api_error(call, term_tuple2(
+		                    &call->arena, term_atom(&call->arena, "busy"),
+		                    term_string(&call->arena, "a backup is already in progress")));
 		return;
 	}
 	b = calloc(1, sizeof *b);

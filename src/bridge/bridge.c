@@ -197,9 +197,9 @@ static void handle_batch(struct bridge *b, const json_t *root)
 
 	if (!mcp_supports_batching(mcp_version_parse(version, strlen(version))) ||
 	    json_array_size(root) == 0) {
-		send_rpc_error(
-		    b, NULL, RPC_INVALID_REQUEST,
-		    "a line has one message; only in MCP 2025-03-26 it may have an array");
+		send_rpc_error(b, NULL, RPC_INVALID_REQUEST,
+		               "expected one message per line; batches require MCP 2025-03-26 and "
+		               "must not be empty");
 		return;
 	}
 	json_array_foreach (root, i, message) {
@@ -235,7 +235,7 @@ static void flush_line(struct bridge *b)
 	if (buf_status(&b->line) == ST_OK)
 		handle_line(b, buf_view(&b->line));
 	else
-		send_rpc_error(b, NULL, RPC_INVALID_REQUEST, "a message has at most 64 MiB");
+		send_rpc_error(b, NULL, RPC_INVALID_REQUEST, "message exceeds the 64 MiB limit");
 	buf_close(&b->line); /* release the memory, since most lines are short */
 	buf_init(&b->line, BRIDGE_LINE_MAX);
 }
@@ -329,7 +329,7 @@ void bridge_on_body(struct bridge *b, int64_t now_ms, uint64_t http_id, const vo
 	}
 	buf_bytes(&op->response, bytes, len);
 	if (buf_status(&op->response) != ST_OK)
-		operation_fail(b, op, RPC_INTERNAL_ERROR, "the answer is too long", NULL);
+		operation_fail(b, op, RPC_INTERNAL_ERROR, "response is too large", NULL);
 }
 
 void bridge_on_complete(struct bridge *b, int64_t now_ms, uint64_t http_id, const char *error,

@@ -47,7 +47,7 @@ static bool handle_server_message(struct bridge *b, struct operation *op, struct
 	bool pending = true;
 
 	if (root == NULL || rpc_decode(root, &message, &violation) != ST_OK) {
-		bridge_warn(b, "%s sent what is no message: %s", b->nodes[op->node].url,
+		bridge_warn(b, "%s sent an invalid JSON-RPC message: %s", b->nodes[op->node].url,
 		            root == NULL ? reason : violation);
 	} else if (message.kind != RPC_RESPONSE) {
 		if (!check_duplicate_ack(op, &message) && !op->cancelled)
@@ -73,7 +73,7 @@ void bridge_handle_sse(struct bridge *b, struct operation *op, const void *bytes
 			return;
 	}
 	if (sse_parser_status(&op->events) != ST_OK)
-		operation_fail(b, op, RPC_INTERNAL_ERROR, "the answer is too long", NULL);
+		operation_fail(b, op, RPC_INTERNAL_ERROR, "response is too large", NULL);
 }
 
 static void send_change_notification(struct bridge *b, const struct operation *op,
@@ -129,8 +129,9 @@ void bridge_notify_missed_changes(struct bridge *b, struct operation *op)
 
 static const char *http_error_hint(unsigned code)
 {
-	return code == 401   ? ": ERLMCP_MCP_TOKEN must be the secret that mcp_token names there"
-	       : code == 404 ? ": the path of an erlmcp node is /mcp"
+	return code == 401   ? ": ERLMCP_MCP_TOKEN must match the secret configured with mcp_token "
+	                       "on the node"
+	       : code == 404 ? ": the MCP endpoint of an erlmcp node is /mcp"
 	                     : "";
 }
 
@@ -144,7 +145,7 @@ static void fail_with_http_error(struct bridge *b, struct operation *op)
 	const char *message = json_string_value(json_object_get(error, "message"));
 	char text[1024];
 
-	(void)snprintf(text, sizeof text, "%s answers with HTTP %u%s", b->nodes[op->node].url,
+	(void)snprintf(text, sizeof text, "%s returned HTTP %u%s", b->nodes[op->node].url,
 	               op->http_status, http_error_hint(op->http_status));
 	if (json_is_integer(code) && message != NULL && op->http_status != 401)
 		operation_fail(b, op, (int)json_integer_value(code), message,
@@ -217,6 +218,7 @@ void bridge_handle_response(struct bridge *b, struct operation *op)
 		handle_http_error(b, op);
 	} else if (op->kind == OPERATION_STREAM ||
 	           handle_server_message(b, op, buf_view(&op->response))) {
-		operation_fail(b, op, RPC_INTERNAL_ERROR, "the node's answer is none", NULL);
+		operation_fail(b, op, RPC_INTERNAL_ERROR,
+		               "the node returned an invalid JSON-RPC response", NULL);
 	}
 }

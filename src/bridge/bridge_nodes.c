@@ -144,7 +144,7 @@ void bridge_handle_probe(struct bridge *b, const struct operation *probe)
 	                       has_prefix(&probe->response, "syncing");
 
 	if (!available)
-		bridge_mark_node_down(b, probe->node, "it does not serve now");
+		bridge_mark_node_down(b, probe->node, "node is not ready");
 	else if (n->down)
 		mark_node_up(b, n);
 }
@@ -199,7 +199,7 @@ void bridge_probe_nodes(struct bridge *b)
 		if (probe != NULL && probe->http_id != 0 &&
 		    b->now_ms - idle_since_ms(n, probe) >= probe_timeout_ms(b, i)) {
 			operation_free(b, probe);
-			bridge_fail_over(b, i, "no answer");
+			bridge_fail_over(b, i, "health probe timed out");
 		} else if (probe == NULL && (n->down || find_in_flight(b, i) != NULL) &&
 		           b->now_ms - n->last_probe_ms >= period_ms) {
 			n->last_probe_ms = b->now_ms;

@@ -104,11 +104,11 @@ void operation_fail(struct bridge *b, struct operation *op, int code, const char
  * reads it; a JSON-RPC error would suggest that the call had no effect. */
 static void report_outcome_unknown(struct bridge *b, struct operation *op)
 {
-	json_t *result = json_pack("{s:[{s:s, s:s}], s:b}", "content", "type", "text", "text",
-	                           "Outcome unknown: no answer came from the node that worked on "
-	                           "this. It may have happened, or still happen. Look before you "
-	                           "do it again.",
-	                           "isError", true);
+	json_t *result = json_pack(
+	    "{s:[{s:s, s:s}], s:b}", "content", "type", "text", "text",
+	    "Outcome unknown: the node handling this call did not respond. The call may have been "
+	    "executed or may still be running. Check its effects before retrying.",
+	    "isError", true);
 	struct buf value;
 	struct buf text;
 
@@ -132,8 +132,8 @@ void operation_give_up(struct bridge *b, struct operation *op)
 	else
 		operation_fail(b, op, RPC_REJECTED,
 		               op->maybe_started
-		                   ? "no node of the cluster gives an answer"
-		                   : "no node of the cluster answers; nothing was done",
+		                   ? "no cluster node returned a response"
+		                   : "no cluster node is available; the request was not executed",
 		               NULL);
 }
 
@@ -209,7 +209,7 @@ static void add_session_headers(struct bridge *b, const struct operation *op)
 }
 
 /* Add the Idempotency-Key header that lets the cluster deduplicate a mutating call. See
- * doc/protocol/request-records.md. */
+ * doc/internals/protocol/call-journal.md. */
 static void add_idempotency_key(struct bridge *b, const struct operation *op)
 {
 	if (op->mutating)

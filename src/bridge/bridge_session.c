@@ -69,7 +69,7 @@ void bridge_session_reopen(struct bridge *b, const struct operation *op)
 
 	if (s->state != SESSION_OPEN || op->session_generation != s->generation)
 		return; /* the session has been or is being replaced */
-	bridge_warn(b, "the session is over: another one begins");
+	bridge_warn(b, "session expired; starting a new session");
 	s->state = SESSION_OPENING;
 	init = operation_new(b, OPERATION_REQUEST, s->initialize.base, s->initialize.len);
 	init->is_initialize = init->internal = true;

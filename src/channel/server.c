@@ -188,8 +188,8 @@ static void on_frame(struct client *conn, const struct client_frame *frame)
 	} else if (!is_authenticated(conn) && frame->type == CLIENT_PROVE) {
 		on_proof(conn, frame);
 	} else {
-		reject_client(conn,
-		              is_authenticated(conn) ? "not a request" : "prove the cookie first");
+		reject_client(conn, is_authenticated(conn) ? "expected a read or write request"
+		                                           : "cookie authentication required");
 	}
 }
 
@@ -210,7 +210,7 @@ static size_t process_frames(struct client *conn, const uint8_t *bytes, size_t l
 		if (st == ST_OK)
 			st = client_frame_decode(bytes + consumed, n, &frame);
 		if (st != ST_OK) {
-			reject_client(conn, "a frame cannot be read");
+			reject_client(conn, "malformed frame");
 			break;
 		}
 		on_frame(conn, &frame);

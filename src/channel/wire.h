@@ -1,4 +1,5 @@
-/* Wire format of the client channel, version 1 (doc/protocol/client-channel.md). Performs no I/O.
+/* Wire format of the client channel, version 1 (doc/internals/protocol/client-channel.md). Performs
+ * no I/O.
  *
  * A frame consists of a u32 length of the remaining bytes, a u8 type and a payload. Integers are
  * big-endian. The last field of write, read and done extends to the end of the frame. The server
@@ -42,14 +43,14 @@ enum client_frame_type {
 };
 
 /* Result codes of a DONE frame. The numeric values are part of the protocol. */
-#define CLIENT_OUTCOME_MAP(X)                                                                 \
-	X(OK, 0, "done; a write's result follows, or a read's value")                         \
-	X(NOT_FOUND, 1, "read: no such session or key")                                       \
-	X(FENCED, 2, "this node cannot reach a majority; nothing happened")                   \
-	X(UNKNOWN, 3, "write: it may have happened; send it again under its request id")      \
-	X(UNCONFIRMED, 4, "no majority confirmed in time; nothing is known to have happened") \
-	X(BUSY, 5, "too much is under way; nothing happened")                                 \
-	X(INVALID, 6, "not a request")
+#define CLIENT_OUTCOME_MAP(X)                                                           \
+	X(OK, 0, "success; the write result or read value follows")                     \
+	X(NOT_FOUND, 1, "read: no such session or key")                                 \
+	X(FENCED, 2, "this node cannot reach a majority; request not executed")         \
+	X(UNKNOWN, 3, "write may have been applied; retry with the same request ID")    \
+	X(UNCONFIRMED, 4, "quorum confirmation timed out; request had no known effect") \
+	X(BUSY, 5, "too many requests in flight; request not executed")                 \
+	X(INVALID, 6, "invalid request")
 
 enum client_outcome {
 #define CLIENT_OUTCOME_ENUM(name, value, text) CLIENT_##name = (value),

@@ -147,7 +147,7 @@ int cli_load_config(struct cli *c, enum cli_load_mode mode)
 		return CLI_OK;
 	cli_print_diagnostics(c, DIAGNOSTIC_ERROR);
 	if (st != ST_INVALID)
-		(void)fprintf(stderr, "%s: the configuration cannot be read: %s\n", c->program,
+		(void)fprintf(stderr, "%s: cannot read the configuration: %s\n", c->program,
 		              status_text(st));
 	return CLI_CONFIG;
 }
@@ -181,12 +181,12 @@ static void report_not_running(const struct cli *c, const char *socket)
 
 	(void)snprintf(identity, sizeof identity, "%s/identity", v->data_dir);
 	empty = access(identity, F_OK) != 0;
-	(void)fprintf(stderr,
-	              "%s: node %s is not running%s (no answer at %s): start it with `erlmcp "
-	              "start` or `erlmcp foreground`, or name its directory with "
-	              "ERLMCP_DATA_DIR%s\n",
-	              c->program, v->node_name, empty ? ", or has lost its data directory" : "",
-	              socket, empty ? ". If its process is there, restart it" : "");
+	(void)fprintf(
+	    stderr,
+	    "%s: node %s is not running%s (no response at %s): start it with `erlmcp start` or "
+	    "`erlmcp foreground`, or set ERLMCP_DATA_DIR to its data directory%s\n",
+	    c->program, v->node_name, empty ? ", or has lost its data directory" : "", socket,
+	    empty ? ". If its process is still running, restart it" : "");
 }
 
 /* Print the cause of a failed control request to stderr, with a suggested fix. */
@@ -198,24 +198,23 @@ static void report_request_failure(const struct cli *c, enum status st, int time
 	bool held;
 
 	if (!cli_disk_is_responsive(c)) {
-		(void)fprintf(
-		    stderr,
-		    "%s: the file system of %s does not answer: look at its mount and its "
-		    "server, and into the log of the system (dmesg)\n",
-		    c->program, v->data_dir);
+		(void)fprintf(stderr,
+		              "%s: the file system of %s is not responding: check the mount, the "
+		              "file server and the kernel log (dmesg)\n",
+		              c->program, v->data_dir);
 		return;
 	}
 	held = lockfile_holder(v->data_dir, &pid) == ST_OK;
 	(void)snprintf(path, sizeof path, "%s/" CONTROL_SOCKET, v->data_dir);
 	if (st == ST_TIMEOUT)
 		(void)fprintf(stderr,
-		              "%s: node %s (process %ld) does not answer within %d s: it is "
-		              "stopped or overloaded\n",
+		              "%s: node %s (process %ld) did not respond within %d s: it is "
+		              "suspended or overloaded\n",
 		              c->program, v->node_name, (long)pid, timeout_ms / 1000);
 	else if (st == ST_REFUSED && access(path, R_OK | W_OK) != 0)
 		(void)fprintf(stderr,
-		              "%s: you may not ask node %s: %s belongs to another user; use that "
-		              "user, or root\n",
+		              "%s: permission denied for node %s: %s belongs to another user; run "
+		              "as that user or as root\n",
 		              c->program, v->node_name, path);
 	else if (held && (st == ST_NOT_FOUND || st == ST_REFUSED))
 		(void)fprintf(stderr,
@@ -225,11 +224,11 @@ static void report_request_failure(const struct cli *c, enum status st, int time
 		report_not_running(c, path);
 	else if (st == ST_CLOSED)
 		(void)fprintf(stderr,
-		              "%s: node %s hung up: it is stopping, or too many programs ask it at "
-		              "once\n",
+		              "%s: node %s closed the connection: it is stopping or has too many "
+		              "control connections\n",
 		              c->program, v->node_name);
 	else
-		(void)fprintf(stderr, "%s: node %s cannot be asked at %s: %s\n", c->program,
+		(void)fprintf(stderr, "%s: request to node %s at %s failed: %s\n", c->program,
 		              v->node_name, path, status_text(st));
 }
 
@@ -385,10 +384,12 @@ int cli_main(struct cli *c, const struct cli_command *commands, size_t n_command
 			return run_command(c, &commands[k], argc - i - 1, argv + i + 1);
 	}
 	if (i < argc)
-		(void)fprintf(stderr, "%s: there is no command \"%s\"; `%s help` lists all\n",
+		(void)fprintf(stderr,
+		              "%s: unknown command \"%s\"; run `%s help` for a list of commands\n",
 		              c->program, argv[i], c->program);
 	else
-		(void)fprintf(stderr, "%s: no command given; `%s help` lists all\n", c->program,
-		              c->program);
+		(void)fprintf(stderr,
+		              "%s: no command given; run `%s help` for a list of commands\n",
+		              c->program, c->program);
 	return CLI_USAGE;
 }

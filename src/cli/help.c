@@ -139,13 +139,12 @@ int cli_cmd_man(struct cli *c, int argc, char **argv)
 		print_roff_entry(name, sub.args, sub.help);
 	}
 	(void)printf(".SH OPTIONS\n");
-	print_roff_text(
-	    "Any key of `erlmcp config --help` may be given as --key value, with - for _.");
+	print_roff_text("Any setting listed by `erlmcp config --help` can be given as --key value, "
+	                "with underscores replaced by dashes.");
 	(void)printf(".SH ENVIRONMENT\n");
-	print_roff_text(
-	    "ERLMCP_ROOT (release directory), ERLMCP_VM_ARGS and ERLMCP_SYS_CONFIG (files), "
-	    "NO_COLOR (no colour on terminals either), and those that `erlmcp config --help` "
-	    "names.");
+	print_roff_text("ERLMCP_ROOT (release directory), ERLMCP_VM_ARGS and ERLMCP_SYS_CONFIG "
+	                "(configuration files), NO_COLOR (disables colored output), and the "
+	                "variables listed by `erlmcp config --help`.");
 	(void)printf(".SH \"EXIT STATUS\"\n");
 	for (size_t i = 0; i < p->n_exit_codes; i++) {
 		(void)printf(".TP\n.B %d\n", p->exit_codes[i].code);
@@ -283,6 +282,7 @@ int cli_cmd_completion(struct cli *c, int argc, char **argv)
 		print_zsh_completion(c->help);
 		return CLI_OK;
 	}
-	(void)fprintf(stderr, "%s: completion is for bash or zsh\n", c->program);
+	(void)fprintf(stderr, "%s: unsupported shell for completion; use bash or zsh\n",
+	              c->program);
 	return CLI_USAGE;
 }

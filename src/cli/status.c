@@ -22,9 +22,10 @@ static void render_countdown(const struct formatter *p, double left_ms)
 
 	(void)format_duration_ms(left_ms, left, sizeof left);
 	if (left_ms > 0 && json_get_bool(p->status, "force_shutdown"))
-		buf_printf(p->out, "  it stops in %s, unless the network heals before\n", left);
+		buf_printf(p->out, "  node shuts down in %s unless the partition heals\n", left);
 	else
-		buf_printf(p->out, "  it stays up, and fenced (FORCE_SHUTDOWN=false)\n");
+		buf_printf(p->out,
+		           "  node keeps running but remains fenced (FORCE_SHUTDOWN=false)\n");
 }
 
 static bool has_stalled_member(const json_t *status, bool only_self)
@@ -75,7 +76,7 @@ static void render_consistency(const struct formatter *p)
 	const double total = json_number_value(json_object_get(sync, "bytes_all"));
 
 	if (json_is_integer(json_object_get(check, "verified_index")))
-		buf_printf(p->out, "Checked  equal to a majority at index %lld, digest %s\n",
+		buf_printf(p->out, "Checked  matches a majority at index %lld, digest %s\n",
 		           json_get_int(check, "verified_index"),
 		           json_get_str(check, "verified_digest"));
 	if (json_is_integer(json_object_get(sync, "fetching")) && total > 0)
@@ -101,7 +102,7 @@ static void render_details(const struct formatter *p)
 	char lease[32] = "none";
 
 	buf_printf(
-	    p->out, "\nQuorum   %lld in sight, %lld needed; %lld voter%s, quorum size %lld; %s\n",
+	    p->out, "\nQuorum   %lld reachable, %lld needed; %lld voter%s, quorum size %lld; %s\n",
 	    json_get_int(p->status, "reachable"), json_get_int(p->status, "needed"),
 	    json_get_int(quorum, "configured"), json_get_int(quorum, "configured") == 1 ? "" : "s",
 	    json_get_int(quorum, "size"), json_get_str(p->status, "side"));
@@ -181,10 +182,10 @@ static void render_rejected_members(const struct formatter *p)
 
 		if (reason[0] == '\0')
 			continue;
-		(void)snprintf(line, sizeof line, "REF: %s runs, but refuses, or is refused: %s",
-		               json_get_str(m, "name"),
-		               strcmp(reason, "wrong_cookie") == 0 ? "wrong cookie"
-		                                                   : "duplicate node name");
+		(void)snprintf(
+		    line, sizeof line, "REF: %s is running, but the connection is rejected: %s",
+		    json_get_str(m, "name"),
+		    strcmp(reason, "wrong_cookie") == 0 ? "wrong cookie" : "duplicate node name");
 		format_wrapped(p, line, 3, 0);
 	}
 }
@@ -217,7 +218,7 @@ static void render_link_failures(const struct formatter *p)
 	json_array_foreach (edges, i, e) {
 		if (strcmp(edge_label(p, e), "CUT") != 0)
 			continue;
-		(void)snprintf(line, sizeof line, "seen from %s: %s has been silent for %s",
+		(void)snprintf(line, sizeof line, "seen from %s: %s has been unreachable for %s",
 		               json_get_str(e, "to"), json_get_str(e, "from"),
 		               format_duration_field(e, "age_ms", age, sizeof age));
 		format_wrapped(p, line, 3, 0);
@@ -245,10 +246,11 @@ static void render_connectivity(const struct formatter *p)
 	if (n < 2 || n > MATRIX_MAX)
 		return;
 	if (is_fully_connected(edges, n)) {
-		buf_printf(p->out, "\nAll members hear each other.\n");
+		buf_printf(p->out, "\nAll members can reach each other.\n");
 		return;
 	}
-	buf_printf(p->out, "\nWho hears whom: in line 1 stands whom member 1 hears\n  ");
+	buf_printf(p->out,
+	           "\nConnectivity: row N shows which members are reachable from member N\n  ");
 	for (size_t from = 0; from < n; from++)
 		buf_printf(p->out, "%4zu", from + 1);
 	for (size_t to = 0; to < n; to++) {
@@ -276,7 +278,7 @@ static void render_inconsistencies(const struct formatter *p)
 	size_t i;
 
 	if (json_array_size(list) > 0)
-		buf_printf(p->out, "\nThis does not fit together\n");
+		buf_printf(p->out, "\nInconsistencies\n");
 	json_array_foreach (list, i, item)
 		format_wrapped(p, json_string_value(item), 3, 0);
 }
@@ -304,7 +306,7 @@ static void render_limits(const struct formatter *p)
 		else
 			buf_printf(p->out, "at most %lld", max);
 		if (rejected > 0)
-			buf_printf(p->out, "; refused or closed since the start: %lld", rejected);
+			buf_printf(p->out, "; rejected or closed since startup: %lld", rejected);
 		buf_u8(p->out, '\n');
 	}
 }
@@ -372,7 +374,7 @@ static bool print_status(const struct buf *json, bool color, bool detailed)
 	if (cli_status_render(json, color, detailed, &b) == ST_OK)
 		(void)fwrite(b.base, 1, b.len, stdout);
 	else
-		(void)fprintf(stderr, "the node's answer is not a status: %.200s\n",
+		(void)fprintf(stderr, "invalid status response from the node: %.200s\n",
 		              json->len == 0 ? "" : (const char *)json->base);
 	(void)fflush(stdout);
 	buf_close(&b);

@@ -60,7 +60,7 @@ static const char *state_label(const json_t *m, char ret[32])
 	if (json_get_str(m, "refused")[0] != '\0')
 		return "refused";
 	if (json_is_null(json_object_get(m, "last_contact_ms")))
-		return "never heard";
+		return "never seen";
 	(void)snprintf(ret, 32, "lost %s",
 	               format_duration_field(m, "last_contact_ms", age, sizeof age));
 	return ret;

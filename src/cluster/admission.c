@@ -52,8 +52,9 @@ static void report_rollback(struct cluster *c, struct member *m,
 	}
 	m->untrusted = true;
 	alarm_raise(c, m, ALARM_ROLLED_BACK,
-	            "it says boot %" PRIu64 "; boot %" PRIu64 "%s and entries up to %" PRIu64
-	            " were seen; it will start over with an empty disk",
+	            "the member reports boot counter %" PRIu64 ", but boot counter %" PRIu64
+	            "%s and log entries up to %" PRIu64
+	            " were seen earlier; it will restart with an empty data directory",
 	            m->header.boot_count, evidence->boot_count,
 	            evidence->run_id != 0 ? " of another process" : "", evidence->stored);
 }
@@ -119,8 +120,9 @@ void admission_handle_join(struct cluster *c, struct member *m, const struct wir
 		return;
 	if (c->config.promise_max_us > (int64_t)join->promise_max_ms * 1000) {
 		alarm_raise(c, m, ALARM_PROMISE,
-		            "its cluster allows promises of %u ms, this node is configured for "
-		            "%" PRId64 " ms; use the same election timeouts everywhere",
+		            "cannot join: the cluster limits lease promises to %u ms, but this "
+		            "node is configured for %" PRId64
+		            " ms; use the same election timeouts on all nodes",
 		            join->promise_max_ms, c->config.promise_max_us / 1000);
 		return;
 	}
@@ -224,8 +226,9 @@ static void remove_lost_incarnation(struct cluster *c, struct member *m,
 
 	if (lost->voter && !change_quorum_is_met(&remaining)) {
 		alarm_raise(c, m, ALARM_EXPEL,
-		            "it came back empty, and without its lost incarnation %u members would "
-		            "remain, %u in sight, %u needed; restore its disk or another member",
+		            "the member restarted with an empty disk, and removing its old "
+		            "incarnation would leave %u voters, %u reachable, with a quorum of %u; "
+		            "restore its disk or bring another member back online",
 		            remaining.voters, remaining.available, remaining.quorum);
 		return;
 	}

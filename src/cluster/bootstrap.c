@@ -82,18 +82,17 @@ static void check_state_version(struct cluster *c, struct member *m, uint32_t pe
 	const uint32_t ours = c->raft->state_version;
 
 	if (c->identity.state == IDENTITY_EMPTY && peer_version > c->config.max_state_version)
-		alarm_raise(c, m, ALARM_VERSION,
-		            "the state of %.80s's cluster has version %u, this node takes up to "
-		            "%u and is refused: install a release that takes it, or remove "
-		            "ERLMCP_STATE_VERSION_MAX",
-		            m->name, peer_version, c->config.max_state_version);
+		alarm_raise(
+		    c, m, ALARM_VERSION,
+		    "cannot join: the cluster of %.80s uses state version %u, but this node "
+		    "supports only up to %u; upgrade this node or unset ERLMCP_STATE_VERSION_MAX",
+		    m->name, peer_version, c->config.max_state_version);
 	else if (m->header.identity == IDENTITY_EMPTY && m->max_state_version != 0 &&
 	         m->max_state_version < ours)
 		alarm_raise(
 		    c, m, ALARM_VERSION,
-		    "%.80s takes the state up to version %u, this cluster's has version %u: "
-		    "it is refused until a release that takes it is installed there, or "
-		    "ERLMCP_STATE_VERSION_MAX removed",
+		    "cannot admit %.80s: it supports state versions up to %u, but this cluster "
+		    "uses version %u; upgrade that node or unset ERLMCP_STATE_VERSION_MAX on it",
 		    m->name, m->max_state_version, ours);
 	else
 		alarm_clear(c, m, ALARM_VERSION);
@@ -117,8 +116,8 @@ void bootstrap_handle_hello(struct cluster *c, struct member *m, const struct wi
 		alarm_clear(c, m, ALARM_EXPECTED);
 	else
 		alarm_raise(c, m, ALARM_EXPECTED,
-		            "%.60s is expected by %.60s only; give every node the same "
-		            "ERLMCP_SEED_NODES",
+		            "%.60s is a seed node only on %.60s; set the same ERLMCP_SEED_NODES on "
+		            "every node",
 		            name, ours ? c->config.self : m->name);
 }
 
@@ -281,10 +280,11 @@ void bootstrap_handle_record(struct cluster *c, struct member *m,
 	    !record_is_acceptable(c, record))
 		return;
 	if (promise_max_ms(c) > record->promise_max_ms) {
-		alarm_raise(c, m, ALARM_PROMISE,
-		            "its cluster allows promises of %u ms, this node is configured for %u "
-		            "ms; use the same election timeouts everywhere",
-		            record->promise_max_ms, promise_max_ms(c));
+		alarm_raise(
+		    c, m, ALARM_PROMISE,
+		    "cannot join: the cluster limits lease promises to %u ms, but this node is "
+		    "configured for %u ms; use the same election timeouts on all nodes",
+		    record->promise_max_ms, promise_max_ms(c));
 		return;
 	}
 	id->state = IDENTITY_BOOTSTRAPPED;
@@ -321,32 +321,34 @@ static enum status check_initial_members(const struct cluster *c, const char nam
 {
 	if (!name_in_list(c->config.self, names, n))
 		return format_result(text, ST_INVALID,
-		                     "%.100s must be among the founders: order it on one",
+		                     "%.100s is not one of the initial members: run the command on "
+		                     "one of the listed nodes",
 		                     c->config.self);
 	for (size_t i = 0; i < n; i++) {
 		const struct member *m = view_find(c, names[i]);
 
 		if (m == NULL || !m->expected)
-			return format_result(
-			    text, ST_INVALID,
-			    "%.100s is none of the expected members (ERLMCP_SEED_NODES)", names[i]);
+			return format_result(text, ST_INVALID,
+			                     "%.100s is not an expected member (ERLMCP_SEED_NODES)",
+			                     names[i]);
 		if (name_in_list(names[i], names, i))
-			return format_result(text, ST_INVALID, "%.100s is named twice", names[i]);
+			return format_result(text, ST_INVALID, "%.100s is listed twice", names[i]);
 		if (!is_self(c, m) && m->identified && m->header.identity != IDENTITY_EMPTY)
-			return format_result(text, ST_REFUSED,
-			                     "%.100s belongs to a cluster already: join that one",
-			                     names[i]);
+			return format_result(
+			    text, ST_REFUSED,
+			    "%.100s already belongs to a cluster: join that cluster instead",
+			    names[i]);
 		if (!is_ready(c, m))
-			return format_result(text, ST_NOT_FOUND,
-			                     "%.100s is not in sight, or expects other members",
-			                     names[i]);
+			return format_result(
+			    text, ST_NOT_FOUND,
+			    "%.100s is unreachable or has different ERLMCP_SEED_NODES", names[i]);
 	}
 	if (n < bootstrap_quorum(c))
-		return format_result(text, ST_REFUSED,
-		                     "%zu of %zu expected members cannot found, %zu needed "
-		                     "(ERLMCP_QUORUM_SIZE=%u): else the others could found, too",
-		                     n, c->config.n_expected, bootstrap_quorum(c),
-		                     c->config.quorum_size);
+		return format_result(
+		    text, ST_REFUSED,
+		    "cannot bootstrap with %zu of %zu expected members, quorum is %zu "
+		    "(ERLMCP_QUORUM_SIZE=%u): the remaining nodes could form a second cluster",
+		    n, c->config.n_expected, bootstrap_quorum(c), c->config.quorum_size);
 	return ST_OK;
 }
 
@@ -356,27 +358,29 @@ enum status bootstrap_with_members(struct cluster *c, const char names[][NODE_NA
 	enum status st;
 
 	if (c->identity.state != IDENTITY_EMPTY)
-		return format_result(text, ST_EXISTS, "%.100s belongs to a cluster already",
+		return format_result(text, ST_EXISTS, "%.100s already belongs to a cluster",
 		                     c->config.self);
 	if (c->config.join != JOIN_NONE)
-		return format_result(text, ST_REFUSED, "%.100s was started to join (ERLMCP_JOIN)",
+		return format_result(text, ST_REFUSED,
+		                     "cannot bootstrap: %.100s is configured to join an existing "
+		                     "cluster (ERLMCP_JOIN)",
 		                     c->config.self);
 	if (c->config.lost_disk)
-		return format_result(
-		    text, ST_REFUSED,
-		    "%.100s belonged to a cluster and its log was damaged: it waits for "
-		    "that cluster. See `cluster recover`",
-		    c->config.self);
+		return format_result(text, ST_REFUSED,
+		                     "cannot bootstrap: %.100s is waiting to rejoin its cluster "
+		                     "after log corruption. See `cluster recover`",
+		                     c->config.self);
 	st = check_initial_members(c, names, n, text);
 	if (st != ST_OK)
 		return st;
 	create_record(c, names, n);
 	return format_result(
 	    text, ST_OK,
-	    "founded by %zu of %zu expected members, %zu needed; the others found nothing: "
-	    "admit each with `erlmcp-admin cluster join NODE` when it is there%s",
+	    "bootstrapped with %zu of %zu expected members, quorum is %zu; the remaining nodes "
+	    "will not bootstrap: add each with `erlmcp-admin cluster join NODE` once it is "
+	    "running%s",
 	    n, c->config.n_expected, bootstrap_quorum(c),
-	    n == 2 ? ". WARNING: two voters: both are needed, no failure is survived" : "");
+	    n == 2 ? ". WARNING: a cluster with two voters cannot tolerate any failure" : "");
 }
 
 /* --- Periodic work --------------------------------------------------------------------------- */

@@ -11,7 +11,7 @@
  * be needed to elect one.
  *
  * A record is never modified or proposed twice under one ID, so the two sides of a partition cannot
- * bootstrap separately. See doc/decisions/0002-founding-and-identity.md. */
+ * bootstrap separately. See doc/internals/decisions/0002-bootstrap-and-identity.md. */
 #ifndef CLUSTER_BOOTSTRAP_H
 #define CLUSTER_BOOTSTRAP_H
 

@@ -102,7 +102,7 @@ static bool grant_join_request(struct cluster *c)
 		cluster_validate_command(c, c->raft, c->now_us, &command, &result);
 		if (result.st != ST_OK)
 			continue;
-		(void)snprintf(reason, sizeof reason, "%.100s was started to join", m->name);
+		(void)snprintf(reason, sizeof reason, "%.100s requested to join", m->name);
 		begin_plan(c, &result.plan, reason);
 		return true;
 	}
@@ -119,7 +119,7 @@ static void update_two_voters_alarm(struct cluster *c)
 		return;
 	if (raft->n_voters == 2)
 		alarm_raise(c, cluster_self(c), ALARM_TWO_VOTERS,
-		            "both are needed, so no failure is survived; add a third with "
+		            "the cluster cannot tolerate any failure; add a third voter with "
 		            "`erlmcp-admin cluster join`");
 	else
 		alarm_clear(c, cluster_self(c), ALARM_TWO_VOTERS);
@@ -140,11 +140,11 @@ static void update_recovery_state(struct cluster *c)
 		alarm_clear(c, cluster_self(c), ALARM_REGROWING);
 		return;
 	}
-	alarm_raise(c, cluster_self(c), ALARM_REGROWING,
-	            "it serves with the majority of the voters that it has, fewer than "
-	            "ERLMCP_QUORUM_SIZE=%u, until it has as many; admit others with "
-	            "`erlmcp-admin cluster join`",
-	            c->config.quorum_size);
+	alarm_raise(
+	    c, cluster_self(c), ALARM_REGROWING,
+	    "the cluster has fewer voters than ERLMCP_QUORUM_SIZE=%u and uses a simple majority "
+	    "until it reaches that size; add voters with `erlmcp-admin cluster join`",
+	    c->config.quorum_size);
 }
 
 void change_advance(struct cluster *c)

@@ -59,11 +59,11 @@ static void append_current_quorum(struct validation *v)
 {
 	const struct change_quorum now = change_quorum_after(v->c, v->raft, 0, 0);
 
-	append_message(v, "%u of %u voters are up, %u needed; ", now.available, now.voters,
+	append_message(v, "%u of %u voters are up, quorum is %u; ", now.available, now.voters,
 	               now.quorum);
 	for (size_t i = 0; i < v->c->n_members; i++) {
 		if (stalled_disk_suspected(&v->c->members[i], v->c->now_us))
-			append_message(v, "%.100s stores nothing, and does not count; ",
+			append_message(v, "%.100s cannot write its log and is not counted; ",
 			               v->c->members[i].name);
 	}
 }
@@ -77,13 +77,15 @@ static bool check_quorum_after(struct validation *v, const char *label, uint64_t
 
 	if (v->result->text[0] == '\0')
 		append_current_quorum(v);
-	append_message(v, "%s: %u of %u up, %u needed; ", label, s.available, s.voters, s.quorum);
+	append_message(v, "%s: %u of %u up, quorum is %u; ", label, s.available, s.voters,
+	               s.quorum);
 	if (change_quorum_is_met(&s))
 		return true;
 	v->result->st = ST_REFUSED;
 	if (s.voters < s.quorum)
-		append_message(v, "ERLMCP_QUORUM_SIZE=%u asks for more voters than there would be",
-		               v->c->config.quorum_size);
+		append_message(
+		    v, "ERLMCP_QUORUM_SIZE=%u requires more voters than the cluster would have",
+		    v->c->config.quorum_size);
 	else
 		append_message(v, "refused: the cluster would stop serving");
 	return false;
@@ -97,13 +99,13 @@ static void append_tolerance_warning(struct validation *v, unsigned voters)
 	if (len >= 2 && v->result->text[len - 1] == ' ')
 		v->result->text[len - 2] = '\0';
 	if (voters == 2)
-		append_message(
-		    v,
-		    ". WARNING: two voters: both are needed, no failure is survived; add a third");
+		append_message(v, ". WARNING: a cluster with two voters cannot tolerate any "
+		                  "failure; add a third");
 	else if (voters == 1)
-		append_message(v, ". WARNING: one voter: no failure is survived");
+		append_message(v,
+		               ". WARNING: a cluster with one voter cannot tolerate any failure");
 	else if (voters % 2 == 0)
-		append_message(v, ". Note: %u voters survive no more failures than %u", voters,
+		append_message(v, ". Note: %u voters tolerate no more failures than %u", voters,
 		               voters - 1);
 }
 
@@ -116,7 +118,7 @@ static bool check_reachable(struct validation *v)
 
 	/* The node is reconnecting, so the recorded state may describe its previous process. */
 	if (m != NULL && m->alive && (!m->linked || m->arrived_us < m->linked_us))
-		return reject(v, ST_AGAIN, "%.100s is being connected: try again", name);
+		return reject(v, ST_AGAIN, "%.100s is still connecting: try again", name);
 	if (m == NULL || (!m->linked && !m->foreign))
 		return reject(v, ST_NOT_FOUND,
 		              "%.100s is not connected to leader %.100s: start it with "
@@ -129,7 +131,7 @@ static bool check_reachable(struct validation *v)
 		              name);
 	if (!view_mutually_reachable(v->c, m) || m->untrusted)
 		return reject(v, ST_NOT_FOUND,
-		              "%.100s is connected, but does not answer leader %.100s; try again",
+		              "%.100s is connected but not responding to leader %.100s; try again",
 		              name, v->c->config.self);
 	return true;
 }
@@ -144,47 +146,47 @@ static bool check_admissible(struct validation *v)
 		return false;
 	if (m->header.identity != IDENTITY_EMPTY)
 		return reject(v, ST_REFUSED,
-		              "%.100s was a member before and is removed: move its data directory "
-		              "aside and start it again, then order this again",
+		              "%.100s was a member before and has been removed: move its data "
+		              "directory aside, restart it and run this command again",
 		              m->name);
 	if (m->seed_match == SEEDS_UNKNOWN)
-		return reject(v, ST_AGAIN, "%.100s is being connected: try again", m->name);
+		return reject(v, ST_AGAIN, "%.100s is still connecting: try again", m->name);
 	if (m->seed_match == SEEDS_MISMATCH)
 		return reject(v, ST_REFUSED,
-		              "%.100s expects none of the members that are here: name some in its "
-		              "ERLMCP_SEED_NODES and start it again",
+		              "%.100s has no member of this cluster as a seed node: add members to "
+		              "its ERLMCP_SEED_NODES and restart it",
 		              m->name);
 	if (m->promise_ms > v->c->identity.promise_max_ms)
 		return reject(v, ST_REFUSED,
-		              "%.100s is configured for promises of %u ms, this cluster allows %u "
-		              "ms: use the same election timeouts everywhere",
+		              "%.100s is configured for lease promises of %u ms, but the cluster's "
+		              "limit is %u ms: use the same election timeouts on all nodes",
 		              m->name, m->promise_ms, v->c->identity.promise_max_ms);
 	if (m->max_state_version != 0 && m->max_state_version < v->raft->state_version)
-		return reject(v, ST_REFUSED,
-		              "%.100s takes the state up to version %u, this cluster's has version "
-		              "%u: install a release that takes it there, or remove "
-		              "ERLMCP_STATE_VERSION_MAX",
-		              m->name, m->max_state_version, v->raft->state_version);
+		return reject(
+		    v, ST_REFUSED,
+		    "%.100s supports state versions up to %u, but this cluster uses version %u: "
+		    "upgrade that node or unset ERLMCP_STATE_VERSION_MAX on it",
+		    m->name, m->max_state_version, v->raft->state_version);
 	if (v->raft->n_members + 2 > MEMBERS_MAX)
-		return reject(v, ST_LIMIT, "%zu members are as many as a cluster can have",
+		return reject(v, ST_LIMIT, "the cluster has reached its limit of %zu members",
 		              v->raft->n_members);
 	return true;
 }
 
 static bool check_other_is_member(struct validation *v)
 {
-	return v->other != NULL ||
-	       reject(v, ST_NOT_FOUND,
-	              "%.100s is no member of this cluster: `cluster status` lists them",
-	              v->command->other);
+	return v->other != NULL || reject(v, ST_NOT_FOUND,
+	                                  "%.100s is not a member of this cluster: run `cluster "
+	                                  "status` to list the members",
+	                                  v->command->other);
 }
 
 static bool check_subject_is_member(struct validation *v)
 {
-	return v->subject != NULL ||
-	       reject(v, ST_NOT_FOUND,
-	              "%.100s is no member of this cluster: `cluster status` lists them",
-	              v->command->subject);
+	return v->subject != NULL || reject(v, ST_NOT_FOUND,
+	                                    "%.100s is not a member of this cluster: run `cluster "
+	                                    "status` to list the members",
+	                                    v->command->subject);
 }
 
 /* --- Validators by plan kind: each returns true if the change is allowed --------------------- */
@@ -194,8 +196,8 @@ static bool validate_promote(struct validation *v)
 	if (!check_subject_is_member(v))
 		return false;
 	if (v->subject->voter)
-		return reject(v, ST_EXISTS, "%.100s is a voter already", v->subject->name);
-	if (!check_reachable(v) || !check_quorum_after(v, "with it as a voter", 0, v->subject->id))
+		return reject(v, ST_EXISTS, "%.100s is already a voter", v->subject->name);
+	if (!check_reachable(v) || !check_quorum_after(v, "after the promotion", 0, v->subject->id))
 		return false;
 	append_tolerance_warning(v, (unsigned)v->raft->n_voters + 1);
 	return true;
@@ -208,7 +210,7 @@ static bool validate_join(struct validation *v)
 		return validate_promote(v);
 	}
 	if (!check_admissible(v) ||
-	    !check_quorum_after(v, "with it as a voter", 0, v->node->header.raft_id))
+	    !check_quorum_after(v, "after the join", 0, v->node->header.raft_id))
 		return false;
 	append_tolerance_warning(v, (unsigned)v->raft->n_voters + 1);
 	return true;
@@ -217,11 +219,11 @@ static bool validate_join(struct validation *v)
 static bool validate_standby(struct validation *v)
 {
 	if (v->subject != NULL)
-		return reject(v, ST_EXISTS, "%.100s is a member already, %s", v->subject->name,
-		              v->subject->voter ? "and votes: use demote" : "a standby");
+		return reject(v, ST_EXISTS, "%.100s is already %s", v->subject->name,
+		              v->subject->voter ? "a voter: use `cluster demote`" : "a standby");
 	if (!check_admissible(v))
 		return false;
-	append_message(v, "a standby does not count: nothing else changes");
+	append_message(v, "standbys do not vote, so the quorum is unchanged");
 	return true;
 }
 
@@ -233,17 +235,18 @@ static bool validate_replace(struct validation *v)
 		return false;
 	if (strcmp(v->command->subject, v->command->other) == 0)
 		return reject(v, ST_INVALID,
-		              "a member that lost its disk is replaced by itself "
-		              "when it comes back; name another node");
+		              "cannot replace a member with itself: specify another node. A member "
+		              "that lost its disk rejoins automatically");
 	if (v->subject != NULL && v->subject->voter)
-		return reject(v, ST_INVALID, "%.100s is a voter already: remove %.100s with leave",
+		return reject(v, ST_INVALID,
+		              "%.100s is already a voter: remove %.100s with `cluster leave`",
 		              v->subject->name, v->other->name);
 	if (v->subject != NULL ? !check_reachable(v) : !check_admissible(v))
 		return false;
 	id = v->node->header.raft_id;
 	if (!v->other->voter)
 		return true;
-	if (!check_quorum_after(v, "with both", 0, id) ||
+	if (!check_quorum_after(v, "with both nodes as voters", 0, id) ||
 	    !check_quorum_after(v, "after the removal", v->other->id, id))
 		return false;
 	append_tolerance_warning(v, (unsigned)v->raft->n_voters);
@@ -253,7 +256,7 @@ static bool validate_replace(struct validation *v)
 static bool reject_if_last_voter(struct validation *v)
 {
 	return v->raft->n_voters == 1 &&
-	       !reject(v, ST_REFUSED, "%.100s is the only voter: nobody would be left",
+	       !reject(v, ST_REFUSED, "%.100s is the only voter and cannot be removed or demoted",
 	               v->subject->name);
 }
 
@@ -262,9 +265,9 @@ static bool validate_demote(struct validation *v)
 	if (!check_subject_is_member(v))
 		return false;
 	if (!v->subject->voter)
-		return reject(v, ST_EXISTS, "%.100s is a standby already", v->subject->name);
+		return reject(v, ST_EXISTS, "%.100s is already a standby", v->subject->name);
 	if (reject_if_last_voter(v) ||
-	    !check_quorum_after(v, "without its vote", v->subject->id, 0))
+	    !check_quorum_after(v, "after the demotion", v->subject->id, 0))
 		return false;
 	append_tolerance_warning(v, (unsigned)v->raft->n_voters - 1);
 	return true;
@@ -277,7 +280,7 @@ static bool validate_leave(struct validation *v)
 	if (!check_subject_is_member(v))
 		return false;
 	if (!v->subject->voter) {
-		append_message(v, "a standby does not count: nothing else changes");
+		append_message(v, "standbys do not vote, so the quorum is unchanged");
 		return true;
 	}
 	(void)snprintf(label, sizeof label, "after the removal of %.100s", v->subject->name);
@@ -289,7 +292,7 @@ static bool validate_leave(struct validation *v)
 
 static bool reject_unknown_kind(struct validation *v)
 {
-	return reject(v, ST_INVALID, "there is no such change");
+	return reject(v, ST_INVALID, "unknown type of membership change");
 }
 
 static bool (*const validators[PLAN_KIND_COUNT])(struct validation *v) = {
@@ -306,14 +309,14 @@ static bool check_leadership(struct validation *v, int64_t now_us)
 	const struct raft_view *raft = v->raft;
 
 	if (v->c->identity.state == IDENTITY_EMPTY || !raft->started)
-		return reject(v, ST_NO_LEADER, "this node belongs to no cluster yet");
+		return reject(v, ST_NO_LEADER, "this node does not belong to a cluster yet");
 	if (raft->role != ROLE_LEADER)
-		return reject(v, ST_NOT_LEADER, "this node does not lead");
+		return reject(v, ST_NOT_LEADER, "this node is not the leader");
 	if (lease_end_us(v->c, raft) <= now_us &&
 	    view_reachable_voters(v->c, raft) < view_current_quorum(v->c, raft))
 		return reject(v, ST_FENCED,
-		              "leader %.100s is not confirmed by a majority: %u of %zu voters in "
-		              "sight, %u needed",
+		              "leader %.100s is not confirmed by a majority: %u of %zu voters "
+		              "reachable, quorum is %u",
 		              v->c->config.self, view_reachable_voters(v->c, raft), raft->n_voters,
 		              view_current_quorum(v->c, raft));
 	/* A quorum is reachable, so either this leader or a new one will be confirmed shortly. */
@@ -342,9 +345,10 @@ static bool check_no_active_change(struct validation *v)
 	plan_describe(v->c, v->raft, &v->raft->plan, description);
 	plan_next_step(v->c, v->raft, &step);
 	if (matches_active_plan(v))
-		return reject(v, ST_EXISTS, "under way: %s; %s", description, step.text);
+		return reject(v, ST_EXISTS, "already in progress: %s; %s", description, step.text);
 	return reject(v, ST_BUSY,
-	              "one change at a time: %s (%s); await it, or end it with `cluster cancel`",
+	              "another membership change is in progress: %s (%s); wait for it to finish or "
+	              "run `cluster cancel`",
 	              description, step.text);
 }
 
@@ -368,7 +372,7 @@ static void validate_cancel(struct validation *v)
 	char description[STATUS_REASON_MAX];
 
 	if (v->raft->plan.id == 0) {
-		(void)reject(v, ST_NOT_FOUND, "no change of the members is under way");
+		(void)reject(v, ST_NOT_FOUND, "no membership change is in progress");
 		return;
 	}
 	plan_describe(v->c, v->raft, &v->raft->plan, description);
@@ -377,8 +381,8 @@ static void validate_cancel(struct validation *v)
 	v->result->st = ST_OK;
 	append_message(
 	    v,
-	    "ended where it stood: %s; next would have been: %s. Members stay as they are now: "
-	    "order it again to resume, or `cluster leave` who came to undo",
+	    "canceled: %s; the next step was: %s. Completed steps are not rolled back: repeat the "
+	    "command to resume, or remove the added node with `cluster leave`",
 	    description, step.text);
 }
 
@@ -390,25 +394,26 @@ static void validate_transfer(struct validation *v)
 	if (!check_subject_is_member(v))
 		return;
 	if (target->id == v->raft->self_id) {
-		(void)reject(v, ST_EXISTS, "%.100s leads already", target->name);
+		(void)reject(v, ST_EXISTS, "%.100s is already the leader", target->name);
 		return;
 	}
 	if (!target->voter) {
-		(void)reject(v, ST_REFUSED, "%.100s is a standby: it cannot lead", target->name);
+		(void)reject(v, ST_REFUSED, "%.100s is a standby and cannot become leader",
+		             target->name);
 		return;
 	}
 	if (!check_reachable(v))
 		return;
 	reachable = detectors_count_reachable(v->c, v->raft, v->node);
 	if (reachable < view_current_quorum(v->c, v->raft)) {
-		(void)reject(v, ST_REFUSED, "%.100s reaches %u of %zu voters, %u needed",
+		(void)reject(v, ST_REFUSED, "%.100s can reach only %u of %zu voters, quorum is %u",
 		             target->name, reachable, v->raft->n_voters,
 		             view_current_quorum(v->c, v->raft));
 		return;
 	}
 	v->result->st = ST_OK;
 	v->result->raft_id = target->id;
-	append_message(v, "%.100s takes over", target->name);
+	append_message(v, "transferring leadership to %.100s", target->name);
 }
 
 void cluster_validate_command(const struct cluster *c, const struct raft_view *raft, int64_t now_us,

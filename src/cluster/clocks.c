@@ -82,13 +82,12 @@ static void check_split_clocks(struct cluster *c)
 		struct member *m = &c->members[i];
 
 		if (get_precise_offset(c, m, &ahead_us) && abs_i64(ahead_us) > CLOCK_SKEW_MAX_US)
-			alarm_raise(
-			    c, m, ALARM_CLOCK,
-			    "that of %.100s is %.1f s %s this node's, and too few others are "
-			    "here to tell which is wrong; look at both (NTP). No session ends by "
-			    "it",
-			    m->name, (double)abs_i64(ahead_us) / 1e6,
-			    ahead_us > 0 ? "ahead of" : "behind");
+			alarm_raise(c, m, ALARM_CLOCK,
+			            "the clock of %.100s is %.1f s %s this node's, and too few "
+			            "members are reachable to determine which is wrong; check NTP "
+			            "on both. Session expiry is not affected",
+			            m->name, (double)abs_i64(ahead_us) / 1e6,
+			            ahead_us > 0 ? "ahead of" : "behind");
 	}
 }
 
@@ -106,16 +105,16 @@ static void check_member_clock(struct cluster *c, struct member *m, int64_t medi
 		return; /* leave the alarm unchanged */
 	ahead_us -= median_us;
 	if (abs_i64(ahead_us) > CLOCK_SKEW_MAX_US)
-		alarm_raise(
-		    c, m, ALARM_CLOCK,
-		    "that of %.100s is %.1f s %s the others'; set it right (NTP). No session "
-		    "ends by it",
-		    m->name, (double)abs_i64(ahead_us) / 1e6, ahead_us > 0 ? "ahead of" : "behind");
+		alarm_raise(c, m, ALARM_CLOCK,
+		            "the clock of %.100s is %.1f s %s the cluster median; check NTP. "
+		            "Session expiry is not affected",
+		            m->name, (double)abs_i64(ahead_us) / 1e6,
+		            ahead_us > 0 ? "ahead of" : "behind");
 	else if (jumped_recently(c, m))
-		alarm_raise(
-		    c, m, ALARM_CLOCK,
-		    "that of %.100s jumped by %.1f s; look who sets it. No session ends by it",
-		    m->name, (double)c->wall_jump_us / 1e6);
+		alarm_raise(c, m, ALARM_CLOCK,
+		            "the clock of %.100s jumped by %.1f s; check what is setting the "
+		            "system time. Session expiry is not affected",
+		            m->name, (double)c->wall_jump_us / 1e6);
 	else
 		alarm_clear(c, m, ALARM_CLOCK);
 }

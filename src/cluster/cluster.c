@@ -51,24 +51,24 @@ static bool expected_names_valid(const struct cluster_config *config)
 static const char *validate_config(const struct cluster_config *config, const struct identity *id)
 {
 	if (config->n_expected == 0 || config->n_expected > MEMBERS_MAX)
-		return "1 to 16 members can be expected";
+		return "the number of expected members must be from 1 to 16";
 	if (!expected_names_valid(config))
 		return "expected members must be distinct and contain this node";
 	if (config->quorum_size == 0 || config->quorum_size > QUORUM_SIZE_MAX)
 		return "the quorum size must be from 1 to 1000";
 	if (config->heartbeat_interval_us <= 0 ||
 	    config->detection_us < 2 * config->heartbeat_interval_us)
-		return "detection must take at least two heartbeats";
+		return "the detection timeout must be at least two heartbeat intervals";
 	if (config->shutdown_delay_us < 0 || config->start_period_us < 0 ||
 	    config->lease_guard_us < 0 || config->standby_after_us < 0)
-		return "times must not be negative";
+		return "durations must not be negative";
 	if (config->promise_max_us <= config->lease_guard_us)
-		return "the longest promise must exceed the lease guard";
+		return "the maximum lease promise must exceed the lease guard";
 	if (id->raft_id == 0 || (id->state == IDENTITY_EMPTY) != (id->cluster_id == 0))
-		return "the identity contradicts itself";
+		return "the stored node identity is inconsistent";
 	if (id->state != IDENTITY_EMPTY &&
 	    config->promise_max_us > (int64_t)id->promise_max_ms * 1000)
-		return "election timeouts exceed the bound that this cluster was founded with";
+		return "election timeouts exceed the limit set when this cluster was bootstrapped";
 	return NULL;
 }
 
@@ -155,19 +155,19 @@ static void report_foreign_cluster(struct cluster *c, struct member *m)
 		            "; `erlmcp-admin cluster resolve` shows what differs",
 		            m->name, theirs, ours);
 	else if (view_is_configured(c->raft, m))
-		alarm_raise(
-		    c, m, ALARM_UNRELATED,
-		    "%.60s is in cluster %016" PRIx64 ", this node in %016" PRIx64
-		    ", and they never were one: the member of that name is gone. Remove it, "
-		    "`erlmcp-admin cluster leave %.60s`, and take it out of ERLMCP_SEED_NODES",
-		    m->name, theirs, ours, m->name);
+		alarm_raise(c, m, ALARM_UNRELATED,
+		            "%.60s is in cluster %016" PRIx64
+		            ", which is unrelated to this node's cluster %016" PRIx64
+		            ": the member with that name no longer exists. Run `erlmcp-admin "
+		            "cluster leave %.60s` and remove it from ERLMCP_SEED_NODES",
+		            m->name, theirs, ours, m->name);
 	else if (m->expected)
-		alarm_raise(
-		    c, m, ALARM_UNRELATED,
-		    "%.60s is in cluster %016" PRIx64 ", this node in %016" PRIx64
-		    ", and they never were one: take it out of ERLMCP_SEED_NODES here; or, if "
-		    "this node shall join that cluster, start it with an empty data directory",
-		    m->name, theirs, ours);
+		alarm_raise(c, m, ALARM_UNRELATED,
+		            "%.60s is in cluster %016" PRIx64
+		            ", which is unrelated to this node's cluster %016" PRIx64
+		            ": remove it from this node's ERLMCP_SEED_NODES or, to join that "
+		            "cluster, restart this node with an empty data directory",
+		            m->name, theirs, ours);
 	else
 		clear_foreign_alarms(c, m); /* neither a member nor a seed node */
 }
@@ -289,8 +289,9 @@ static void handle_message(struct cluster *c, struct member *m, const struct clu
 		            "requires version %d; run the same release on all nodes",
 		            m->name, (unsigned)ev->bytes[0], WIRE_VERSION);
 	else if (st != ST_OK)
-		alarm_raise(c, m, ALARM_MALFORMED, "%.60s sent %zu bytes that make no sense",
-		            m->name, ev->len);
+		alarm_raise(c, m, ALARM_MALFORMED,
+		            "%.60s sent a message of %zu bytes that cannot be decoded", m->name,
+		            ev->len);
 }
 
 /* --- Event processing ------------------------------------------------------------------------ */

@@ -15,7 +15,8 @@
  * expired when it resumes.
  *
  * Elections are left to libraft. Replies to clients never rely on the lease; they wait for a
- * confirmation round (cluster_start_round()). See doc/decisions/0001-confirmed-replies.md. */
+ * confirmation round (cluster_start_round()). See
+ * doc/internals/decisions/0001-confirmed-replies.md. */
 #ifndef CLUSTER_CLUSTER_H
 #define CLUSTER_CLUSTER_H
 

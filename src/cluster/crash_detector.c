@@ -92,8 +92,9 @@ void crash_detector_on_heartbeat(struct cluster *c, struct member *m,
 	/* The peer echoed a heartbeat that was sent after it was declared dead. */
 	c->crash_detection_off = true;
 	alarm_raise(c, m, ALARM_LIVES,
-	            "a connection to %.60s was ended in its name, and it lives: something between "
-	            "the nodes does that; until this node restarts, only silence counts",
+	            "the liveness connection to %.60s was closed although that node is still "
+	            "running, probably by a proxy or firewall; failure detection will use only "
+	            "timeouts until this node restarts",
 	            m->name);
 }
 

@@ -10,8 +10,8 @@
  * other open. To verify this, both nodes exchange the endpoints that they observe. A node that
  * detects an exit notifies all other peers.
  *
- * See doc/decisions/0011-evidence-of-death.md for the safety argument and for what does not count
- * as evidence. */
+ * See doc/internals/decisions/0011-crash-detection.md for the safety argument and for what does not
+ * count as evidence. */
 #ifndef CLUSTER_CRASH_DETECTOR_H
 #define CLUSTER_CRASH_DETECTOR_H
 

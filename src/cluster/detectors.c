@@ -28,15 +28,17 @@ static const char *describe_disagreement(const struct cluster *c, const struct m
 		return NULL;
 	if (!m->alive)
 		return is_our_leader && raft->promise_us > 0
-		           ? "is silent on its link, but Raft still hears it as the leader"
+		           ? "is not sending link heartbeats, but Raft still receives its messages "
+		             "as leader"
 		           : NULL;
 	if (!m->reported.started || !view_mutually_reachable(c, m) || term_waits_for_disk(c, m))
 		return NULL;
 	if (raft->role == ROLE_LEADER && m->reported.term <= raft->term &&
 	    m->reported.leader_id != raft->self_id)
-		return "is heard, but Raft on it does not follow this leader";
+		return "is reachable, but does not follow this node as Raft leader";
 	if (m->reported.role == ROLE_LEADER && m->reported.term >= raft->term && !is_our_leader)
-		return "is heard and says that it leads, but Raft does not hear it";
+		return "is reachable and reports being the leader, but its Raft messages are not "
+		       "arriving";
 	return NULL;
 }
 

@@ -126,10 +126,10 @@ static void raise_disks_lost_alarm(struct cluster *c)
 	}
 	/* Put the names last so that truncation does not cut off the recovery instructions. */
 	alarm_raise(c, cluster_self(c), ALARM_DISKS,
-	            "at most %u of %u voters still have their disks, %u are needed; restore %u of "
-	            "the data directories named last or, if what only they held may be lost, stop "
-	            "all members, move every data directory aside and start again to found anew; "
-	            "came back empty: %s",
+	            "at most %u of %u voters still have their data, quorum is %u; restore the data "
+	            "directories of %u of the listed nodes or, if data loss is acceptable, stop "
+	            "all members, move every data directory aside and restart to bootstrap a new "
+	            "cluster; empty nodes: %s",
 	            left, n, needed, needed - left, names);
 }
 

@@ -63,13 +63,12 @@ static void check_seed_match(struct cluster *c, struct member *m, const char *ne
 		return;
 	}
 	m->seed_match = SEEDS_MISMATCH;
-	alarm_raise(
-	    c, m, ALARM_EXPECTED,
-	    "%.40s expects %s, and nobody of the cluster of %s: it is not admitted there. If "
-	    "it shall be, name some of these in its ERLMCP_SEED_NODES; if not, give its name "
-	    "up there: `erlmcp-admin cluster leave`",
-	    newcomer, format_names(expected, newcomer, seeds),
-	    format_names(members, newcomer, member_names));
+	alarm_raise(c, m, ALARM_EXPECTED,
+	            "%.40s is not admitted: its seeds (%s) include no member of the cluster (%s). "
+	            "To admit it, add members to its ERLMCP_SEED_NODES; otherwise remove its name "
+	            "from the cluster with `erlmcp-admin cluster leave`",
+	            newcomer, format_names(expected, newcomer, seeds),
+	            format_names(members, newcomer, member_names));
 }
 
 static bool is_reachable_member(const struct cluster *c, const struct raft_member *entry)

@@ -12,99 +12,108 @@
 #include "cluster/cluster.h"
 
 /* Causes of a node's cluster state: X(enum suffix, identifier, rule, runbook section, remedy). */
-#define CAUSE_MAP(X)                                                                               \
-	X(NOT_FOUNDED, "not_founded", "A cluster is founded when every expected member is here.",  \
-	  "RB-010, Prerequisites",                                                                 \
-	  "Start the missing members. If some will never come: `erlmcp-admin cluster found "       \
-	  "--members ...` with more than half of them.")                                           \
-	X(NOT_ADMITTED, "not_admitted",                                                            \
-	  "A node without data waits until the leader of the cluster admits it.",                  \
-	  "RB-008, Step 4: Network Healing and Rejoin",                                            \
-	  "A lost disk is admitted by itself within seconds. A new node: `erlmcp-admin cluster "   \
-	  "join NODE` at a member.")                                                               \
-	X(STARTING, "starting", "A member reads its log before it takes part.",                    \
-	  "RB-008, Step 4: Network Healing and Rejoin",                                            \
-	  "Wait; if it lasts, look at the log and the disk.")                                      \
-	X(NOT_CONFIRMED, "not_confirmed",                                                          \
-	  "A member serves only when a majority has confirmed its leader since it came here.",     \
-	  "RB-008, Step 4: Network Healing and Rejoin",                                            \
-	  "Start more members, or repair the network between them: a majority is needed.")         \
-	X(CATCHING_UP, "catching_up",                                                              \
-	  "A member serves when it has applied what was committed when it was confirmed.",         \
-	  "RB-010, State Synchronization",                                                         \
-	  "Wait: `erlmcp-admin cluster sync --watch` shows how "                                   \
-	  "far it is.")                                                                            \
-	X(TOO_FEW_STORE, "too_few_store",                                                          \
-	  "A new leader serves when a majority has stored an entry of its term: too few disks "    \
-	  "take any.",                                                                             \
-	  "RB-009, A member stores nothing",                                                       \
-	  "Free space on the disks that are named, or look why they do not answer, or start "      \
-	  "a member that is away; service returns by itself.")                                     \
-	X(ALL_HERE, "all_here",                                                                    \
-	  "A majority confirms the leader, and every member is in sight: this node serves.",       \
-	  "RB-008, Step 3: Majority Partition Operations", "Nothing is to be done.")               \
-	X(SOME_AWAY, "some_away",                                                                  \
-	  "A majority confirms the leader: this node serves, although a member is away.",          \
-	  "RB-008, Step 3: Majority Partition Operations",                                         \
-	  "Serve on. Bring back who is away: start it, or heal the network to it.")                \
-	X(LINK_CUT, "link_cut",                                                                    \
-	  "A majority confirms the leader: this node serves. All members are up, and the network " \
-	  "between some is cut.",                                                                  \
-	  "RB-010, Step 2: Identify Partition Type",                                               \
-	  "Mend the network between those that do not hear each other, and restart nobody. Who "   \
-	  "connects them must stay: `erlmcp-admin may-stop NODE` knows.")                          \
-	X(NOT_STORING, "not_storing",                                                              \
-	  "This node serves, but a member's disk takes nothing: it counts for no write.",          \
-	  "RB-009, A member stores nothing",                                                       \
-	  "Free space on that member's disk, or look why it does not answer; it catches up by "    \
-	  "itself. Until then stop no other member.")                                              \
-	X(NEVER_CONFIRMED, "never_confirmed",                                                      \
-	  "Without a confirmation by a majority since its start a node serves nobody.",            \
-	  "RB-008, Step 4: Network Healing and Rejoin",                                            \
-	  "Start more members, or repair the network. Is ERLMCP_QUORUM_SIZE the number of "        \
-	  "members?")                                                                              \
-	X(MINORITY, "minority",                                                                    \
-	  "The lease is over and too few members are in sight: a minority must not serve.",        \
-	  "RB-008, Step 1: Verify Partition Status",                                               \
-	  "Heal the network to the silent members, or start them. If a majority of them is up "    \
-	  "and "                                                                                   \
-	  "connected, it serves meanwhile.")                                                       \
-	X(NO_LEADER, "no_leader",                                                                  \
-	  "The lease is over, but a majority is in sight: it elects a leader.",                    \
-	  "RB-010, Step 2: Identify Partition Type",                                               \
-	  "Wait two seconds. If it lasts: `erlmcp-admin cluster status` shows one-way and "        \
-	  "partial cuts.")                                                                         \
-	X(DISK_HANGS, "disk_hangs",                                                                \
-	  "This node's disk does not answer: it can neither vote nor follow a new leader.",        \
-	  "RB-009, A disk hangs",                                                                  \
-	  "Look at the mount, at its server or device, and into the system's log (`dmesg`). "      \
-	  "When the disk answers, the node catches up by itself.")                                 \
-	X(TOO_STRICT, "too_strict",                                                                \
-	  "ERLMCP_QUORUM_SIZE asks for more members than the majority, and fewer are in sight.",   \
-	  "RB-008, False Positive: Minority Detection",                                            \
-	  "Set ERLMCP_QUORUM_SIZE to the number of members on every node.")                        \
-	X(LEADER_LOST, "leader_lost",                                                              \
-	  "The leader that confirmed this node is lost or gave its lease up.",                     \
-	  "RB-010, Scenario 1: Minor Partition",                                                   \
-	  "Wait two seconds: the majority elects another leader.")                                 \
-	X(LEASE_GIVEN_UP, "lease_given_up", "This leader gave its lease up for a hand-over.",      \
-	  "RB-010, Scenario 1: Minor Partition", "Wait: the next leader takes over at once.")      \
-	X(LEADS_NO_MORE, "leads_no_more", "This node was the leader and is no more.",              \
-	  "RB-010, Scenario 1: Minor Partition",                                                   \
-	  "Wait two seconds: the majority elects another leader.")                                 \
-	X(WRONG_COOKIE, "wrong_cookie",                                                            \
-	  "Nodes with different cookies refuse each other: with this one's, too few are left.",    \
-	  "RB-001, A node is refused",                                                             \
-	  "It does not heal by itself. Give this node the cookie of the other members "            \
-	  "(ERLANG_COOKIE or ~/.erlang.cookie), and restart it.")                                  \
-	X(DUPLICATE_NAME, "duplicate_name",                                                        \
-	  "The members are connected to another live node of this one's name, and refuse this "    \
-	  "one.",                                                                                  \
-	  "RB-001, A node is refused",                                                             \
-	  "Give this node a name of its own (ERLMCP_NODE_NAME), or stop the other one.")           \
-	X(STOPPED, "stopped", "This process was told to stop, and serves no more.",                \
-	  "RB-008, Stuck in Shutdown State",                                                       \
-	  "Start it again when the network is whole: it rejoins by itself.")
+#define CAUSE_MAP(X)                                                                           \
+	X(NOT_FOUNDED, "not_founded",                                                          \
+	  "A cluster is bootstrapped once every expected member is reachable.",                \
+	  "RB-010, Prerequisites",                                                             \
+	  "Start the missing members. If some will never start, run `erlmcp-admin cluster "    \
+	  "found --members ...` with more than half of them.")                                 \
+	X(NOT_ADMITTED, "not_admitted",                                                        \
+	  "A node without data waits until the leader of the cluster admits it.",              \
+	  "RB-008, Step 4: Network Healing and Rejoin",                                        \
+	  "A member that lost its disk is readmitted automatically within seconds. For a "     \
+	  "new node, run `erlmcp-admin cluster join NODE` on a member.")                       \
+	X(STARTING, "starting", "A member loads its Raft log before it participates.",         \
+	  "RB-008, Step 4: Network Healing and Rejoin",                                        \
+	  "Wait. If this persists, check the node's log and disk.")                            \
+	X(NOT_CONFIRMED, "not_confirmed",                                                      \
+	  "After joining or restarting, a member serves only once a majority has "             \
+	  "confirmed its leader.",                                                             \
+	  "RB-008, Step 4: Network Healing and Rejoin",                                        \
+	  "Start more members, or repair the network between them: a majority is needed.")     \
+	X(CATCHING_UP, "catching_up",                                                          \
+	  "A member serves once it has applied all entries committed before its leader "       \
+	  "was confirmed.",                                                                    \
+	  "RB-010, State Synchronization",                                                     \
+	  "Wait: `erlmcp-admin cluster sync --watch` shows the progress.")                     \
+	X(TOO_FEW_STORE, "too_few_store",                                                      \
+	  "A new leader serves once a majority has stored an entry of its term, but too "      \
+	  "few disks accept writes.",                                                          \
+	  "RB-009, A member stores nothing",                                                   \
+	  "Free space on the listed members' disks, check for hung I/O, or start a member "    \
+	  "that is down. Service resumes automatically.")                                      \
+	X(ALL_HERE, "all_here",                                                                \
+	  "A majority confirms the leader and every member is reachable, so this node is "     \
+	  "serving.",                                                                          \
+	  "RB-008, Step 3: Majority Partition Operations", "No action is needed.")             \
+	X(SOME_AWAY, "some_away",                                                              \
+	  "A majority confirms the leader, so this node is serving, although a member is "     \
+	  "unreachable.",                                                                      \
+	  "RB-008, Step 3: Majority Partition Operations",                                     \
+	  "Service continues. Start the unreachable member or restore connectivity to it.")    \
+	X(LINK_CUT, "link_cut",                                                                \
+	  "A majority confirms the leader, so this node is serving. All members are up, "      \
+	  "but some cannot reach each other.",                                                 \
+	  "RB-010, Step 2: Identify Partition Type",                                           \
+	  "Repair the network between the affected members; do not restart any. Members "      \
+	  "that reach both sides must stay up: check with `erlmcp-admin may-stop NODE`.")      \
+	X(NOT_STORING, "not_storing",                                                          \
+	  "This node is serving, but a member cannot write to its disk and does not count "    \
+	  "toward the write quorum.",                                                          \
+	  "RB-009, A member stores nothing",                                                   \
+	  "Free space on that member's disk or check for hung I/O; it catches up "             \
+	  "automatically. Do not stop another member until then.")                             \
+	X(NEVER_CONFIRMED, "never_confirmed",                                                  \
+	  "This node rejects requests because no majority has confirmed a leader since it "    \
+	  "started.",                                                                          \
+	  "RB-008, Step 4: Network Healing and Rejoin",                                        \
+	  "Start more members or repair the network. Check that ERLMCP_QUORUM_SIZE equals "    \
+	  "the number of members.")                                                            \
+	X(MINORITY, "minority",                                                                \
+	  "The lease has expired and too few members are reachable: a minority must not "      \
+	  "serve.",                                                                            \
+	  "RB-008, Step 1: Verify Partition Status",                                           \
+	  "Start the unreachable members or restore connectivity to them. If they form a "     \
+	  "connected majority, they continue to serve.")                                       \
+	X(NO_LEADER, "no_leader",                                                              \
+	  "The lease has expired, but a majority is reachable and is electing a leader.",      \
+	  "RB-010, Step 2: Identify Partition Type",                                           \
+	  "Wait two seconds. If this persists, check `erlmcp-admin cluster status` for "       \
+	  "one-way or partial partitions.")                                                    \
+	X(DISK_HANGS, "disk_hangs",                                                            \
+	  "This node's disk is unresponsive, so it can neither vote nor follow a new leader.", \
+	  "RB-009, A disk hangs",                                                              \
+	  "Check the mount, its server or device, and the kernel log (`dmesg`). The node "     \
+	  "catches up automatically once the disk responds.")                                  \
+	X(TOO_STRICT, "too_strict",                                                            \
+	  "ERLMCP_QUORUM_SIZE requires more members than a majority, and too few are "         \
+	  "reachable.",                                                                        \
+	  "RB-008, False Positive: Minority Detection",                                        \
+	  "Set ERLMCP_QUORUM_SIZE to the number of members on every node.")                    \
+	X(LEADER_LOST, "leader_lost",                                                          \
+	  "The last confirmed leader is unreachable or has released its lease.",               \
+	  "RB-010, Scenario 1: Minor Partition",                                               \
+	  "Wait two seconds: the majority elects another leader.")                             \
+	X(LEASE_GIVEN_UP, "lease_given_up",                                                    \
+	  "This leader released its lease for a leadership transfer.",                         \
+	  "RB-010, Scenario 1: Minor Partition", "Wait: the next leader takes over at once.")  \
+	X(LEADS_NO_MORE, "leads_no_more", "This node is no longer the leader.",                \
+	  "RB-010, Scenario 1: Minor Partition",                                               \
+	  "Wait two seconds: the majority elects another leader.")                             \
+	X(WRONG_COOKIE, "wrong_cookie",                                                        \
+	  "Nodes with different cookies reject each other, and too few members share this "    \
+	  "node's cookie.",                                                                    \
+	  "RB-001, A node is refused",                                                         \
+	  "This does not resolve automatically. Give this node the cookie of the other "       \
+	  "members (ERLANG_COOKIE or ~/.erlang.cookie), and restart it.")                      \
+	X(DUPLICATE_NAME, "duplicate_name",                                                    \
+	  "The members reject this node because they are connected to another running "        \
+	  "node with the same name.",                                                          \
+	  "RB-001, A node is refused",                                                         \
+	  "Give this node a unique name (ERLMCP_NODE_NAME), or stop the other one.")           \
+	X(STOPPED, "stopped", "This process is shutting down and no longer serves requests.",  \
+	  "RB-008, Stuck in Shutdown State",                                                   \
+	  "Restart it once the partition has healed; it rejoins automatically.")
 
 enum cause {
 #define CAUSE_ENUM(name, word, rule, section, remedy) CAUSE_##name,

@@ -1,6 +1,7 @@
 /* Identity file format: "ERLMCPID", u32 format version, u32 body length, the body, and a u64 FNV-1a
- * checksum of all preceding bytes. doc/protocol/cluster-messages.md describes the body. The version
- * also covers the rest of the data directory: a node refuses to start with any other version.
+ * checksum of all preceding bytes. doc/internals/protocol/cluster-messages.md describes the body.
+ * The version also covers the rest of the data directory: a node refuses to start with any other
+ * version.
  *
  * The checksum finds rot and cut-short writes; it is no defence against people. */
 #include "cluster/identity.h"
@@ -108,7 +109,7 @@ static enum status read_frame(const uint8_t *bytes, size_t len, struct cursor *b
 		return set_fault(fault, ST_UNSUPPORTED, MAGIC_LEN, "written by a newer release");
 	if (cursor_u32(&c, &size) != ST_OK || c.left < CHECKSUM_LEN ||
 	    c.left - CHECKSUM_LEN != size)
-		return set_fault(fault, ST_CORRUPT, MAGIC_LEN + 4, "cut short or too long");
+		return set_fault(fault, ST_CORRUPT, MAGIC_LEN + 4, "truncated or too long");
 	sum = cursor_of(bytes + HEADER_LEN + size, CHECKSUM_LEN);
 	if (cursor_u64(&sum, &expected) != ST_OK ||
 	    expected != checksum(bytes, HEADER_LEN + (size_t)size))
@@ -174,12 +175,12 @@ enum status identity_decode(const uint8_t *bytes, size_t len, struct identity *r
 		return st;
 	if (read_body(&body, &id) != ST_OK)
 		return set_fault(fault, ST_CORRUPT, len - CHECKSUM_LEN - body.left,
-		                 "impossible value");
+		                 "invalid field value");
 	if (id.raft_id == 0 || (id.state == IDENTITY_EMPTY) != (id.cluster_id == 0) ||
 	    (id.state == IDENTITY_EMPTY && id.log_written))
-		return set_fault(fault, ST_CORRUPT, HEADER_LEN, "identity contradicts itself");
+		return set_fault(fault, ST_CORRUPT, HEADER_LEN, "inconsistent identity fields");
 	if (id.state != IDENTITY_EMPTY && id.promise_max_ms == 0)
-		return set_fault(fault, ST_CORRUPT, HEADER_LEN, "no bound for promises");
+		return set_fault(fault, ST_CORRUPT, HEADER_LEN, "promise_max_ms is zero");
 	*ret = id;
 	return ST_OK;
 }

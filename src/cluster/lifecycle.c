@@ -183,7 +183,7 @@ static void update_countdown(struct cluster *c)
 	(void)emit_countdown(c, CLUSTER_SHUTDOWN, true);
 	if (c->config.force_shutdown)
 		transition_to(c, CLUSTER_STOPPED,
-		              "minority countdown is over and FORCE_SHUTDOWN is set");
+		              "minority countdown expired and FORCE_SHUTDOWN is set");
 }
 
 /* --- State machine driver -------------------------------------------------------------------- */

@@ -65,8 +65,8 @@ void links_update_alarms(struct cluster *c)
 			m->partition_since_us = c->now_us;
 		} else if (c->now_us - m->partition_since_us > detectors_grace_period_us(c)) {
 			alarm_raise(c, m, ALARM_LINK_CUT,
-			            "%.60s and %.60s are up, and do not hear each other. Mend the "
-			            "network between them; restart nobody",
+			            "%.60s and %.60s are up but cannot reach each other. Repair "
+			            "the network between them; do not restart either",
 			            other->name, m->name);
 		}
 	}

@@ -62,10 +62,10 @@ static bool require_quorum(struct plan_context *p, uint64_t removed_id, uint64_t
 	if (change_quorum_is_met(&s) && late == NULL)
 		return true;
 	if (late != NULL) {
-		set_step(p, STEP_WAIT, 0, "waits for a sign of life of %.100s", late->name);
+		set_step(p, STEP_WAIT, 0, "waiting for a heartbeat from %.100s", late->name);
 		return false;
 	}
-	set_step(p, STEP_WAIT, 0, "waits: afterwards %u of %u voters would be up, %u needed",
+	set_step(p, STEP_WAIT, 0, "waiting: the change would leave %u of %u voters up, %u needed",
 	         s.available, s.voters, s.quorum);
 	return false;
 }
@@ -78,13 +78,13 @@ static bool ensure_learner(struct plan_context *p)
 	if (p->subject != NULL && !p->subject->spare)
 		return true;
 	if (m != NULL && m->seed_match == SEEDS_MISMATCH)
-		set_step(p, STEP_WAIT, 0, "waits for %.100s, which expects none of the members",
+		set_step(p, STEP_WAIT, 0, "waiting for %.100s, whose seed nodes include no member",
 		         p->subject_name);
 	else if (change_member_is_reachable(p->c, p->raft, p->raft->plan.subject))
-		set_step(p, STEP_ADMIT, p->raft->plan.subject, "%.100s becomes a learner",
+		set_step(p, STEP_ADMIT, p->raft->plan.subject, "adding %.100s as a learner",
 		         p->subject_name);
 	else
-		set_step(p, STEP_WAIT, 0, "waits for %.100s, which is not in sight",
+		set_step(p, STEP_WAIT, 0, "waiting for %.100s, which is unreachable",
 		         p->subject_name);
 	return false;
 }
@@ -99,7 +99,7 @@ static bool require_caught_up(struct plan_context *p)
 
 	if (applied > 0 && behind <= CAUGHT_UP_LAG_MAX)
 		return true;
-	set_step(p, STEP_WAIT, 0, "waits for %.100s, which is %" PRIu64 " entries behind",
+	set_step(p, STEP_WAIT, 0, "waiting for %.100s, which is %" PRIu64 " entries behind",
 	         p->subject_name, behind);
 	return false;
 }
@@ -112,10 +112,10 @@ static bool ensure_voter(struct plan_context *p)
 	if (p->subject->voter)
 		return true;
 	if (!change_member_is_reachable(p->c, p->raft, p->subject->id))
-		set_step(p, STEP_WAIT, 0, "waits for %.100s, which is not in sight",
+		set_step(p, STEP_WAIT, 0, "waiting for %.100s, which is unreachable",
 		         p->subject_name);
 	else if (require_caught_up(p) && require_quorum(p, 0, p->subject->id))
-		set_step(p, STEP_PROMOTE, p->subject->id, "%.100s is about to vote",
+		set_step(p, STEP_PROMOTE, p->subject->id, "promoting %.100s to voter",
 		         p->subject_name);
 	return false;
 }
@@ -126,20 +126,20 @@ static bool transfer_if_leader(struct plan_context *p, const struct raft_member 
 {
 	if (target->id != p->raft->leader_id)
 		return false;
-	set_step(p, STEP_TRANSFER, target->id, "%.100s hands leadership over", target->name);
+	set_step(p, STEP_TRANSFER, target->id, "%.100s is transferring leadership", target->name);
 	return true;
 }
 
 static void plan_removal(struct plan_context *p, const struct raft_member *target)
 {
 	if (!transfer_if_leader(p, target) && (!target->voter || require_quorum(p, target->id, 0)))
-		set_step(p, STEP_REMOVE, target->id, "%.100s is removed", target->name);
+		set_step(p, STEP_REMOVE, target->id, "removing %.100s", target->name);
 }
 
 static void plan_demotion(struct plan_context *p, const struct raft_member *target)
 {
 	if (!transfer_if_leader(p, target) && require_quorum(p, target->id, 0))
-		set_step(p, STEP_DEMOTE, target->id, "%.100s becomes a standby", target->name);
+		set_step(p, STEP_DEMOTE, target->id, "demoting %.100s to standby", target->name);
 }
 
 /* --- Next step for each kind of plan --------------------------------------------------------- */
@@ -147,7 +147,7 @@ static void plan_demotion(struct plan_context *p, const struct raft_member *targ
 static void next_join(struct plan_context *p)
 {
 	if (ensure_voter(p))
-		set_step(p, STEP_END, 0, "%.100s votes", p->subject_name);
+		set_step(p, STEP_END, 0, "%.100s is a voter", p->subject_name);
 }
 
 static void next_standby(struct plan_context *p)
@@ -159,9 +159,9 @@ static void next_standby(struct plan_context *p)
 static void next_replace(struct plan_context *p)
 {
 	if (p->other == NULL && p->subject == NULL)
-		set_step(p, STEP_END, 0, "%.100s is no member any more", p->subject_name);
+		set_step(p, STEP_END, 0, "%.100s is no longer a member", p->subject_name);
 	else if (p->other == NULL)
-		set_step(p, STEP_END, 0, "%.100s is in place, as a %s", p->subject_name,
+		set_step(p, STEP_END, 0, "%.100s has joined as a %s", p->subject_name,
 		         p->subject->voter ? "voter" : "standby");
 	else if (p->other->voter ? ensure_voter(p) : ensure_learner(p))
 		plan_removal(p, p->other);
@@ -170,15 +170,15 @@ static void next_replace(struct plan_context *p)
 static void next_promote(struct plan_context *p)
 {
 	if (p->subject == NULL)
-		set_step(p, STEP_END, 0, "%.100s is no member any more", p->subject_name);
+		set_step(p, STEP_END, 0, "%.100s is no longer a member", p->subject_name);
 	else if (ensure_voter(p))
-		set_step(p, STEP_END, 0, "%.100s votes", p->subject_name);
+		set_step(p, STEP_END, 0, "%.100s is a voter", p->subject_name);
 }
 
 static void next_demote(struct plan_context *p)
 {
 	if (p->subject == NULL)
-		set_step(p, STEP_END, 0, "%.100s is no member any more", p->subject_name);
+		set_step(p, STEP_END, 0, "%.100s is no longer a member", p->subject_name);
 	else if (!p->subject->voter)
 		set_step(p, STEP_END, 0, "%.100s is a standby", p->subject_name);
 	else
@@ -188,7 +188,7 @@ static void next_demote(struct plan_context *p)
 static void next_leave(struct plan_context *p)
 {
 	if (p->subject == NULL)
-		set_step(p, STEP_END, 0, "it is removed");
+		set_step(p, STEP_END, 0, "the member was removed");
 	else
 		plan_removal(p, p->subject);
 }
@@ -206,12 +206,13 @@ static void next_takeover(struct plan_context *p)
 		if (p->other != NULL && p->other->voter)
 			plan_demotion(p, p->other);
 		else
-			set_step(p, STEP_END, 0, "%.80s votes, %.80s is a standby", p->subject_name,
-			         p->other_name);
+			set_step(p, STEP_END, 0, "%.80s is a voter, %.80s is a standby",
+			         p->subject_name, p->other_name);
 	} else if (!voter_down) {
-		set_step(p, STEP_END, 0, "%.100s is back, nothing has changed", p->other_name);
+		set_step(p, STEP_END, 0, "%.100s is reachable again; no change was made",
+		         p->other_name);
 	} else if (!ready) {
-		set_step(p, STEP_END, 0, "%.100s is gone, too", p->subject_name);
+		set_step(p, STEP_END, 0, "%.100s is also unavailable", p->subject_name);
 	} else {
 		(void)ensure_voter(p);
 	}
@@ -219,7 +220,8 @@ static void next_takeover(struct plan_context *p)
 
 static void next_unknown(struct plan_context *p)
 {
-	set_step(p, STEP_WAIT, 0, "a change of a later version: update this node, or cancel it");
+	set_step(p, STEP_WAIT, 0,
+	         "change started by a newer release: upgrade this node or cancel the change");
 }
 
 static void (*const step_handlers[PLAN_KIND_COUNT])(struct plan_context *p) = {

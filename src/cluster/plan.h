@@ -3,7 +3,7 @@
  * Each step is derived from the Raft configuration, which also stores the plan. A new leader
  * therefore resumes where the old one stopped, and each step runs once. A node is added as a
  * learner and promoted when it has caught up; only then is another removed. A step that would leave
- * too few voters up is delayed (doc/decisions/0007-members.md). */
+ * too few voters up is delayed (doc/internals/decisions/0007-members.md). */
 #ifndef CLUSTER_PLAN_H
 #define CLUSTER_PLAN_H
 

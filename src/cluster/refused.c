@@ -6,9 +6,8 @@
 #include "cluster/internal.h"
 #include "cluster/view.h"
 
-#define COOKIE_REMEDY                                                                              \
-	"It does not heal by itself: give it the others' (ERLANG_COOKIE or ~/.erlang.cookie) and " \
-	"restart it"
+#define COOKIE_REMEDY \
+	"Give it the cluster's cookie (ERLANG_COOKIE or ~/.erlang.cookie) and restart it"
 
 void refused_record(struct cluster *c, struct member *m, enum node_refusal reason)
 {
@@ -102,8 +101,8 @@ static struct cookie_tally tally_cookies(const struct cluster *c)
 static void raise_cookie_alarm(struct cluster *c, struct member *m)
 {
 	alarm_raise(c, m, ALARM_COOKIE,
-	            "%.100s runs, but has another one than the other members: they refuse each "
-	            "other. " COOKIE_REMEDY,
+	            "%.100s is running but cannot connect: its cookie differs from that of the "
+	            "other members. " COOKIE_REMEDY,
 	            m->name);
 }
 
@@ -115,9 +114,9 @@ static void raise_cookie_tie_alarm(struct cluster *c, struct member *m)
 	const bool first = strcmp(self, m->name) < 0;
 
 	alarm_raise(c, m, ALARM_COOKIE,
-	            "%.100s and %.100s run, and refuse each other: they have different ones. It "
-	            "does not heal by itself: give both the same (ERLANG_COOKIE or "
-	            "~/.erlang.cookie) and restart who had another",
+	            "%.100s and %.100s are running but reject each other because their cookies "
+	            "differ. Give both the same cookie (ERLANG_COOKIE or ~/.erlang.cookie) and "
+	            "restart the node you changed",
 	            first ? self : m->name, first ? m->name : self);
 }
 
@@ -159,9 +158,9 @@ static void update_name_alarm(struct cluster *c)
 		alarm_clear(c, self, ALARM_NAME);
 	else
 		alarm_raise(c, self, ALARM_NAME,
-		            "%.100s refuses this node, because it is connected to another one that "
-		            "calls itself %.100s and lives. Give this node a name of its own "
-		            "(ERLMCP_NODE_NAME), or stop the other one",
+		            "%.100s rejects this node because it is connected to another running "
+		            "node named %.100s. Give this node a unique name (ERLMCP_NODE_NAME), "
+		            "or stop the other one",
 		            rejected_by->name, self->name);
 }
 

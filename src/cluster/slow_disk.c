@@ -74,10 +74,9 @@ const struct member *slow_disk_check(struct cluster *c)
 	if (raft->disk_low)
 		return target; /* a full disk has its own alarm */
 	s->alarm_us = c->now_us;
-	alarm_raise(
-	    c, cluster_self(c), ALARM_SLOW_DISK,
-	    "a majority had entries on disk %lld ms before this node had them; leadership is "
-	    "handed over; look at this node's disk and at what else writes to it",
-	    (long long)(s->worst_us / 1000));
+	alarm_raise(c, cluster_self(c), ALARM_SLOW_DISK,
+	            "a majority stored entries %lld ms before this node did; transferring "
+	            "leadership; check this node's disk and other processes that write to it",
+	            (long long)(s->worst_us / 1000));
 	return target;
 }

@@ -40,12 +40,11 @@ bool stalled_disk_suspected(const struct member *m, int64_t now_us)
 
 static void raise_stall_alarm(struct cluster *c, struct member *m, const struct log_progress *p)
 {
-	alarm_raise(
-	    c, m, ALARM_NOT_STORING,
-	    "%.100s has stored nothing behind entry %" PRIu64 ", and may not count for a "
-	    "majority when one more member is lost: its disk is full, hangs or is gone; its "
-	    "own alarm in `erlmcp-admin cluster status` says which, and what to do",
-	    m->name, p->stored);
+	alarm_raise(c, m, ALARM_NOT_STORING,
+	            "%.100s has stored nothing after entry %" PRIu64
+	            ", so one more failure may block writes: its disk is full, hung or missing; "
+	            "see its own alarm in `erlmcp-admin cluster status` for the cause and remedy",
+	            m->name, p->stored);
 }
 
 static void track_disk_stall(struct cluster *c, struct member *m)

@@ -118,7 +118,8 @@ bool standby_plan_takeover(const struct cluster *c, struct raft_plan *ret,
 		ret->other = 0;
 	}
 	(void)snprintf(reason, STATUS_REASON_MAX,
-	               "voter %.80s has been away for %s, standby %.80s is ready", down->name,
-	               state_reason_duration(c->now_us - down->down_since_us, span), standby->name);
+	               "voter %.80s has been unreachable for %s, standby %.80s is ready",
+	               down->name, state_reason_duration(c->now_us - down->down_since_us, span),
+	               standby->name);
 	return true;
 }

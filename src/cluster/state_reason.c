@@ -208,11 +208,11 @@ static bool append_rejection(struct reason_writer *w, const struct member *m)
 
 	switch (refused_reason(m, w->now_us)) {
 	case REFUSAL_WRONG_COOKIE:
-		append(w, blocks_quorum ? "refuses this node: wrong cookie"
-		                        : "runs, but has another cookie");
+		append(w, blocks_quorum ? "rejects this node: wrong cookie"
+		                        : "is up but has a different cookie");
 		return true;
 	case REFUSAL_DUPLICATE_NAME:
-		append(w, "refuses this node: another one has its name");
+		append(w, "rejects this node: duplicate node name");
 		return true;
 	default:
 		return false;
@@ -242,20 +242,21 @@ static void append_member_problems(struct reason_writer *w)
 		append(w, "%s%.60s ", separator, m->name);
 		separator = ", ";
 		if (m->foreign)
-			append(w, "is of another cluster");
+			append(w, "is in another cluster");
 		else if (append_rejection(w, m))
 			continue;
 		else if (m->last_contact_us < 0)
-			append(w, "was never heard");
+			append(w, "was never reached");
 		else if (crash_detector_is_dead(c, m))
 			append(w, "is dead");
 		else if (late && m->alive)
-			append(w, "was last heard %s ago", state_reason_duration(idle_us, span));
+			append(w, "was last seen %s ago", state_reason_duration(idle_us, span));
 		else if (late)
-			append(w, "has been silent for %s%s", state_reason_duration(idle_us, span),
-			       peers_still_reach(c, m, idle_us) ? ", and others hear it" : "");
+			append(w, "has been unreachable for %s%s",
+			       state_reason_duration(idle_us, span),
+			       peers_still_reach(c, m, idle_us) ? ", but peers reach it" : "");
 		else if (!view_mutually_reachable(c, m))
-			append(w, "does not hear this node");
+			append(w, "gets no heartbeats from this node");
 		else
 			append(w, "is not admitted yet");
 	}
@@ -266,7 +267,7 @@ static void append_member_problems(struct reason_writer *w)
 
 static void append_reachability(struct reason_writer *w)
 {
-	append(w, "%u in sight, %u needed", view_reachable_voters(w->c, w->raft),
+	append(w, "%u reachable, %u needed", view_reachable_voters(w->c, w->raft),
 	       view_current_quorum(w->c, w->raft));
 	append_member_problems(w);
 }
@@ -283,7 +284,7 @@ static void format_forming(struct reason_writer *w)
 		       "new node: `erlmcp-admin cluster join %.60s`)",
 		       find_admitting_peer(c)->name, c->config.self);
 	} else {
-		append(w, "waiting for all %zu expected members to found a cluster",
+		append(w, "waiting for all %zu expected members to bootstrap a cluster",
 		       c->config.n_expected);
 		append_member_problems(w);
 	}
@@ -298,10 +299,10 @@ static void append_stalled_disks(struct reason_writer *w)
 
 	for (size_t i = 0; i < c->n_members; i++) {
 		if (has_stalled_disk(c, &c->members[i], w->now_us))
-			append(w, "; %.60s stores nothing", c->members[i].name);
+			append(w, "; %.60s cannot write to disk", c->members[i].name);
 	}
 	if (writable < majority)
-		append(w, ": writes wait, %u can store and %u are needed", writable, majority);
+		append(w, ": writes are blocked, %u writable, %u needed", writable, majority);
 	else if (writable == majority)
 		append(w, ": one more failure stops writes");
 }
@@ -316,11 +317,11 @@ static void format_syncing(struct reason_writer *w)
 		       member_name_by_id(w, c->confirmed_leader), c->confirmed_term,
 		       w->raft->last_applied);
 	else if (w->cause == CAUSE_TOO_FEW_STORE)
-		append(w, "leader %.60s in term %" PRIu64 " cannot begin",
+		append(w, "leader %.60s in term %" PRIu64 " cannot commit",
 		       member_name_by_id(w, c->confirmed_leader), c->confirmed_term);
 	else
 		append(w, "%s cluster %016" PRIx64 "; waiting for a majority to confirm a leader",
-		       c->restarted ? "back in" : "member of", c->identity.cluster_id);
+		       c->restarted ? "rejoining" : "member of", c->identity.cluster_id);
 	if (w->cause == CAUSE_TOO_FEW_STORE)
 		append_stalled_disks(w);
 	else if (refused_quorum_loss_reason(c, w->raft, w->now_us) != REFUSAL_NONE)
@@ -343,23 +344,24 @@ static void format_fenced(struct reason_writer *w)
 	char span[REASON_DURATION_MAX];
 
 	if (w->cause == CAUSE_NEVER_CONFIRMED)
-		append(w, "no majority confirmed a leader since the start %s ago; ",
+		append(w, "no majority confirmed a leader since startup %s ago; ",
 		       state_reason_duration(w->now_us - c->started_us, span));
 	else if (w->cause == CAUSE_MINORITY || w->cause == CAUSE_NO_LEADER ||
 	         w->cause == CAUSE_TOO_FEW_STORE)
-		append(w, "lease of leader %.60s in term %" PRIu64 " ended %s ago; ", leader,
+		append(w, "lease of leader %.60s in term %" PRIu64 " expired %s ago; ", leader,
 		       c->confirmed_term,
 		       state_reason_duration(w->now_us - c->confirmed_end_us, span));
 	else if (w->cause == CAUSE_TOO_STRICT)
-		append(w, "ERLMCP_QUORUM_SIZE=%u asks for more members than are in sight; ",
+		append(w, "ERLMCP_QUORUM_SIZE=%u requires more members than are reachable; ",
 		       c->config.quorum_size);
 	else if (w->cause == CAUSE_LEADER_LOST)
-		append(w, "leader %.60s in term %" PRIu64 " is lost or gave its lease up; ", leader,
-		       c->confirmed_term);
+		append(w, "leader %.60s in term %" PRIu64 " was lost or released its lease; ",
+		       leader, c->confirmed_term);
 	else if (w->cause == CAUSE_LEASE_GIVEN_UP)
-		append(w, "this node gave its lease of term %" PRIu64 " up; ", c->confirmed_term);
+		append(w, "this node released its lease for term %" PRIu64 "; ", c->confirmed_term);
 	else
-		append(w, "this node leads term %" PRIu64 " no more; ", c->confirmed_term);
+		append(w, "this node is no longer the leader of term %" PRIu64 "; ",
+		       c->confirmed_term);
 	append_reachability(w);
 	if (w->cause == CAUSE_TOO_FEW_STORE)
 		append_stalled_disks(w);
@@ -367,7 +369,7 @@ static void format_fenced(struct reason_writer *w)
 
 static void format_stopped(struct reason_writer *w)
 {
-	append(w, "stopped; this process serves no more");
+	append(w, "stopped; no longer serving requests");
 }
 
 static void (*const formatters[CLUSTER_STATE_COUNT])(struct reason_writer *w) = {
@@ -387,6 +389,6 @@ void state_reason_format(const struct cluster *c, const struct raft_view *raft, 
 
 	ret[0] = '\0';
 	if (is_blocked_on_disk(c, raft, state))
-		append(&w, "this node's disk hangs; ");
+		append(&w, "this node's disk is hung; ");
 	formatters[state](&w);
 }

@@ -338,16 +338,17 @@ static void emit_reachability_change(struct cluster *c, const struct member *m)
 	char span[REASON_DURATION_MAX];
 
 	if (m->alive)
-		(void)snprintf(text, sizeof text, "heard on link %" PRIu64, m->epoch);
+		(void)snprintf(text, sizeof text, "heartbeat received on link %" PRIu64, m->epoch);
 	else if (m->foreign)
 		(void)snprintf(text, sizeof text, "it belongs to another cluster");
 	else if (crash_detector_is_dead(c, m))
-		(void)snprintf(text, sizeof text, "its process ended, says the system there");
+		(void)snprintf(text, sizeof text, "its host reports that the process exited");
 	else if (view_missed_while_paused(c, m, c->now_us))
-		(void)snprintf(text, sizeof text, "this node was paused for %s, and heard nobody",
+		(void)snprintf(text, sizeof text,
+		               "this node was paused for %s and received no heartbeats",
 		               state_reason_duration(c->paused_us, span));
 	else
-		(void)snprintf(text, sizeof text, "nothing heard for %s, %s",
+		(void)snprintf(text, sizeof text, "no heartbeat for %s, %s",
 		               state_reason_duration(c->now_us - m->last_contact_us, span),
 		               m->linked ? "though it is connected" : "and it is not connected");
 	action->up = m->alive;

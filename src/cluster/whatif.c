@@ -276,7 +276,7 @@ static void deliver_messages(struct whatif *w)
 
 		if (cursor_u8(&in, &from) != ST_OK || cursor_u8(&in, &to) != ST_OK ||
 		    cursor_u32(&in, &len) != ST_OK || cursor_bytes(&in, len, &ev.bytes) != ST_OK)
-			assert(false && "we wrote these ourselves");
+			assert(false && "malformed simulated message");
 		ev.peer = w->input->members[from].name;
 		ev.len = len;
 		if (can_send(w, from, to))

@@ -92,7 +92,8 @@ static int resolve_member(struct scenario_parser *s, const char *token, size_t l
 	if (len == 0)
 		set_error(s, "a name is missing");
 	else
-		set_name_error(s, ambiguous ? "fits several members" : "is no member", token, len);
+		set_name_error(s, ambiguous ? "matches several members" : "is not a member", token,
+		               len);
 	return NO_MEMBER;
 }
 
@@ -103,7 +104,7 @@ static void parse_crash(struct scenario_parser *s, const char *token, size_t len
 	if (index >= 0)
 		s->faults->dead[index] = true;
 	else if (index == ALL_OTHERS)
-		set_error(s, "name the members that die");
+		set_error(s, "\"-*\" is not supported: name each member that crashes");
 }
 
 /* Parse a one-way block, "a>b". */
@@ -128,11 +129,10 @@ static void apply_partition(struct scenario_parser *s, const int side[MEMBERS_MA
 {
 	for (size_t i = 0; i < s->input->n; i++) {
 		if (side[i] == NO_SIDE && !s->faults->dead[i]) {
-			set_error(
-			    s,
-			    "%.100s is on no side: name it too, or end the last side with \"*\" "
-			    "for all others",
-			    s->input->members[i].name);
+			set_error(s,
+			          "%.100s is not on any side of the partition: add it, or end the "
+			          "last side with \"*\" for all others",
+			          s->input->members[i].name);
 			return;
 		}
 		for (size_t j = 0; j < s->input->n; j++)
@@ -163,7 +163,7 @@ static void parse_partition(struct scenario_parser *s, const char *text, size_t 
 				wildcard_side = current_side;
 			else if (member >= 0 && side[member] != NO_SIDE &&
 			         side[member] != current_side)
-				set_error(s, "%.100s is on two sides",
+				set_error(s, "%.100s is on two sides of the partition",
 				          s->input->members[member].name);
 			else if (member >= 0)
 				side[member] = current_side;
@@ -190,9 +190,10 @@ static void parse_fault_list(struct scenario_parser *s, const char *text, size_t
 		else if (memchr(text + pos, '>', n) != NULL)
 			parse_block(s, text + pos, n);
 		else
-			set_error(
-			    s, "\"%.*s\": say a,b|c for two sides, a>b for one way, -c for a death",
-			    (int)(len < 200 ? len : 200), text);
+			set_error(s,
+			          "invalid scenario \"%.*s\": use a,b|c (partition), a>b (one-way "
+			          "block) or -c (crash)",
+			          (int)(len < 200 ? len : 200), text);
 		pos += n + 1;
 	}
 }
@@ -219,7 +220,8 @@ enum status whatif_parse(const struct whatif_input *input, const char *text,
 		text += n;
 	}
 	if (clauses == 0)
-		set_error(&s, "say a,b|c for two sides, a>b for one way, -c for a death");
+		set_error(
+		    &s, "empty scenario: use a,b|c (partition), a>b (one-way block) or -c (crash)");
 	if (!s.ok)
 		return ST_INVALID;
 	*ret = faults;

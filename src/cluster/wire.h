@@ -2,7 +2,7 @@
  *
  * All input is untrusted: the decoders check the range of every field and count, and reject
  * trailing bytes except in a hello. The format (version 1, big-endian) is specified in
- * doc/protocol/cluster-messages.md. */
+ * doc/internals/protocol/cluster-messages.md. */
 #ifndef CLUSTER_WIRE_H
 #define CLUSTER_WIRE_H
 

@@ -153,7 +153,7 @@ static void resolve_node_name(const struct config_input *in, struct config *c)
 			memcpy(v->node_name, name, strlen(name) + 1);
 		else
 			config_report(c, DIAGNOSTIC_ERROR,
-			              "node_name = \"%s\", from this machine's name, %s; set "
+			              "node_name = \"%s\", derived from the host name, %s; set "
 			              "ERLMCP_NODE_NAME",
 			              name, reason);
 	}
@@ -177,11 +177,10 @@ static void resolve_members(struct config *c)
 	for (size_t i = 0; i < v->n_seeds; i++)
 		includes_self = includes_self || strcmp(v->seeds[i], v->node_name) == 0;
 	if (!includes_self && v->n_seeds == MEMBERS_MAX) {
-		config_report(
-		    c, DIAGNOSTIC_ERROR,
-		    "seed_nodes: %d names without this node's own (%s), but a cluster has at "
-		    "most %d members; remove one",
-		    MEMBERS_MAX, v->node_name, MEMBERS_MAX);
+		config_report(c, DIAGNOSTIC_ERROR,
+		              "seed_nodes lists %d nodes besides this one (%s), but a cluster has "
+		              "at most %d members; remove one",
+		              MEMBERS_MAX, v->node_name, MEMBERS_MAX);
 		return;
 	}
 	if (!includes_self)
@@ -190,10 +189,10 @@ static void resolve_members(struct config *c)
 	if (!v->standalone)
 		return;
 	v->quorum_size = 1;
-	mark_derived(c, &v->quorum_size, "a cluster of its own");
+	mark_derived(c, &v->quorum_size, "single-node cluster");
 	config_report(
 	    c, DIAGNOSTIC_NOTE,
-	    "neither seed_nodes nor quorum_size is set: %s is a cluster of its own, without "
+	    "neither seed_nodes nor quorum_size is set: %s runs as a single-node cluster, without "
 	    "fault tolerance. Set ERLMCP_SEED_NODES on every node to form a larger one",
 	    v->node_name);
 }
@@ -212,10 +211,10 @@ bool config_quorum_warning(const struct node_config *v, char *ret, size_t cap)
 	                "correct ERLMCP_SEED_NODES",
 	                v->quorum_size, v->n_expected, v->n_expected == 1 ? " is" : "s are",
 	                configured_majority > v->n_expected
-	                    ? "this node can never see as many as that needs and will not serve"
+	                    ? "this node can never reach a quorum of that size and will not serve"
 	                : configured_majority > majority
-	                    ? "this node fences itself although it is in a majority"
-	                    : "the members' own majority counts, as it is the stricter one",
+	                    ? "this node may fence itself even when it is in a majority"
+	                    : "a majority of the actual members is still required",
 	                v->n_expected);
 	return true;
 }
@@ -262,13 +261,12 @@ static void resolve_dist_interface(const struct config_input *in, struct config 
 		/* includes the other address family, which some peers may not reach */
 		own[0] = '\0';
 	memcpy(v->dist_interface, own, sizeof own);
-	config_report(
-	    c, DIAGNOSTIC_WARNING,
-	    "dist_interface %s (inet_dist_use_interface) is not an address of this machine; "
-	    "{172,28,0,1}, for one, is the gateway of the bridge and not the node. Using %s "
-	    "instead. Remedy: set it to this node's own address, or remove the line to "
-	    "listen on all addresses",
-	    given, own[0] == '\0' ? "all addresses" : own);
+	config_report(c, DIAGNOSTIC_WARNING,
+	              "dist_interface %s (inet_dist_use_interface) is not an address of this "
+	              "machine; for example, {172,28,0,1} is the bridge network's gateway, not the "
+	              "node. Using %s instead. Remedy: set it to this node's own address, or "
+	              "remove the line to listen on all addresses",
+	              given, own[0] == '\0' ? "all addresses" : own);
 	mark_derived(c, v->dist_interface, "the node's own address");
 }
 
@@ -288,18 +286,18 @@ static void check_constraints(struct config *c)
 	     "heartbeat_ms is more than a fifth of election_ms: a lost packet would look like a "
 	     "dead leader; lower heartbeat_ms or raise election_ms"},
 	    {v->heartbeat_ms * 3 > v->detection_ms,
-	     "detection_ms is less than three heartbeats: a lost packet would look like a lost "
-	     "member; raise detection_ms"},
+	     "detection_ms is less than three heartbeats: a lost packet would make a member appear "
+	     "unreachable; raise detection_ms"},
 	    {v->election_ms > v->election_max_ms,
 	     "election_ms is above election_max_ms: raise election_max_ms, on all members"},
 	    {v->lease_guard_ms * 2 > v->election_ms,
 	     "lease_guard_ms is more than half of election_ms: no lease would be left; lower it"},
 	    {v->state_version_max > state_version_newest,
-	     "state_version_max is above the newest version that this release knows: remove it, "
-	     "or install the release that knows it"},
+	     "state_version_max is above the newest version that this release supports: remove the "
+	     "setting or upgrade erlmcp"},
 	    {v->detection_ms > v->peer_idle_timeout_ms,
 	     "member_silence_ms is below detection_ms: connections would be closed before the "
-	     "member counts as lost; raise member_silence_ms"},
+	     "member is considered unreachable; raise member_silence_ms"},
 	};
 
 	for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {

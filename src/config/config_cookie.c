@@ -79,7 +79,7 @@ static void read_cookie(struct config *c, const char *path, const struct stat *i
 
 	if ((info->st_mode & (S_IRWXG | S_IRWXO)) != 0) {
 		config_report(c, DIAGNOSTIC_ERROR,
-		              "%s may be read by others than its owner: chmod 400 %s", path, path);
+		              "%s must be accessible only by its owner: chmod 400 %s", path, path);
 		return;
 	}
 	buf_init(&file, (size_t)CONFIG_COOKIE_MAX * 2);
@@ -112,8 +112,8 @@ void config_load_cookie(const struct config_input *in, struct config *c)
 
 	if (home == NULL) {
 		config_report(c, in->create_cookie ? DIAGNOSTIC_ERROR : DIAGNOSTIC_NOTE,
-		              "no cookie: neither ERLANG_COOKIE nor a home directory; set "
-		              "ERLANG_COOKIE");
+		              "no cookie is configured and there is no home directory for "
+		              ".erlang.cookie; set ERLANG_COOKIE");
 		return;
 	}
 	config_snprintf(path, sizeof path, "%s/.erlang.cookie", home);
@@ -125,15 +125,15 @@ void config_load_cookie(const struct config_input *in, struct config *c)
 		return;
 	if (create_cookie_file(path, c->values.cookie)) {
 		set_cookie_origin(c, path);
-		config_report(
-		    c, DIAGNOSTIC_NOTE,
-		    "made %s with a random cookie: give every node and tool the same one, or "
-		    "set ERLANG_COOKIE",
-		    path);
+		config_report(c, DIAGNOSTIC_NOTE,
+		              "created %s with a random cookie: give every node and tool the same "
+		              "one, or set ERLANG_COOKIE",
+		              path);
 	} else {
-		config_report(c, DIAGNOSTIC_ERROR,
-		              "no cookie, and %s cannot be made: %s; set ERLANG_COOKIE", path,
-		              strerror(errno));
+		config_report(
+		    c, DIAGNOSTIC_ERROR,
+		    "no cookie is configured and %s cannot be created: %s; set ERLANG_COOKIE", path,
+		    strerror(errno));
 	}
 }
 
@@ -146,9 +146,9 @@ void config_check_cookie(struct config *c)
 	if (*last == '\0' || strchr(" \t\r\n", *last) == NULL)
 		return;
 	config_report(c, DIAGNOSTIC_WARNING,
-	              "cookie (%s): it ends with a %s, which counts: a node that has the cookie "
-	              "without it is refused. Take it away, unless all nodes have it",
+	              "cookie (%s) ends with a %s character, so nodes whose cookie lacks it are "
+	              "rejected. Remove it unless all nodes have it",
 	              origin->location[0] == '\0' ? config_source_name(origin->source)
 	                                          : origin->location,
-	              *last == '\r' || *last == '\n' ? "line end" : "blank");
+	              *last == '\r' || *last == '\n' ? "newline" : "blank");
 }

@@ -95,22 +95,22 @@ static void parse_setting(struct sys_config_parser *s, const char *app, const st
 
 	if (term_type(pair) != TERM_TUPLE || term_tuple_size(pair) != 2 ||
 	    term_type(term_element(pair, 0)) != TERM_ATOM) {
-		config_report(s->c, DIAGNOSTIC_ERROR,
-		              "%s: an entry of {%s,[...]} is no {key,Value} pair: write it as "
-		              "{quorum_size,3}",
-		              s->path, app);
+		config_report(
+		    s->c, DIAGNOSTIC_ERROR,
+		    "%s: an entry of {%s,[...]} is not a {key,Value} pair such as {quorum_size,3}",
+		    s->path, app);
 		return;
 	}
 	name = term_atom_text(term_element(pair, 0));
 	k = kernel ? find_kernel_key(name) : config_find_key(name, strlen(name));
 	if (k < 0) {
 		suggestion = kernel ? config_nearest_kernel(name) : config_nearest_key(name);
-		config_report(
-		    s->c,
-		    kernel && suggestion == NULL ? DIAGNOSTIC_NOTE : config_unknown_severity(name),
-		    "%s: {%s,[{%s,...}]} is not used here%s%s%s", s->path, app, name,
-		    suggestion == NULL ? "" : "; was ", suggestion == NULL ? "" : suggestion,
-		    suggestion == NULL ? "" : " meant?");
+		config_report(s->c,
+		              kernel && suggestion == NULL ? DIAGNOSTIC_NOTE
+		                                           : config_unknown_severity(name),
+		              "%s: {%s,[{%s,...}]} is not used here%s%s%s", s->path, app, name,
+		              suggestion == NULL ? "" : "; did you mean ",
+		              suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
 		return;
 	}
 	buf_init(&text, CONFIG_TEXT_MAX);
@@ -132,8 +132,8 @@ static void parse_application(struct sys_config_parser *s, const struct term *t)
 	if (term_type(t) != TERM_TUPLE || term_tuple_size(t) != 2 ||
 	    term_type(term_element(t, 0)) != TERM_ATOM || term_length(term_element(t, 1)) < 0) {
 		config_report(s->c, DIAGNOSTIC_ERROR,
-		              "%s: an entry is no {application,[{key,Value}]}: write it as "
-		              "[{erlmcp,[{quorum_size,3}]}].",
+		              "%s: each entry must have the form {application,[{key,Value}]}, as "
+		              "in [{erlmcp,[{quorum_size,3}]}].",
 		              s->path);
 		return;
 	}
@@ -253,9 +253,9 @@ static void report_unknown_variable(struct config *c, const char *entry)
 		return;
 	suggestion = config_nearest_env(name);
 	config_report(c, config_unknown_severity(name + strlen("ERLMCP_")),
-	              "environment variable %s is not known%s%s%s", name,
-	              suggestion == NULL ? "; `erlmcp config --help` lists all" : "; was ",
-	              suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : " meant?");
+	              "unknown environment variable %s%s%s%s", name,
+	              suggestion == NULL ? "; see `erlmcp config --help`" : "; did you mean ",
+	              suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
 }
 
 void config_from_environment(const struct config_input *in, struct config *c)
@@ -289,10 +289,10 @@ static void set_option(struct config *c, const char *name, size_t len, const cha
 	config_snprintf(word, sizeof word, "%.*s", (int)len, name);
 	if (k < 0) {
 		suggestion = config_nearest_key(word);
-		config_report(
-		    c, DIAGNOSTIC_ERROR, "option --%s is not known%s%s%s", word,
-		    suggestion == NULL ? "; `erlmcp config --help` lists all" : "; was --",
-		    suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : " meant?");
+		config_report(c, DIAGNOSTIC_ERROR, "unknown option --%s%s%s%s", word,
+		              suggestion == NULL ? "; see `erlmcp config --help`"
+		                                 : "; did you mean --",
+		              suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
 	} else if (config_keys[k].no_option) {
 		config_report(
 		    c, DIAGNOSTIC_ERROR,
@@ -318,8 +318,7 @@ void config_from_options(const struct config_input *in, struct config *c)
 
 		if (strncmp(option, "--", 2) != 0 || option[2] == '\0') {
 			config_report(c, DIAGNOSTIC_ERROR,
-			              "\"%.64s\" is no option: options are written --name VALUE",
-			              option);
+			              "invalid option \"%.64s\": expected --name VALUE", option);
 		} else if (equals != NULL) {
 			set_option(c, option + 2, (size_t)(equals - option) - 2, equals + 1);
 		} else {

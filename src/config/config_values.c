@@ -161,9 +161,8 @@ bool config_is_node_name(const char *s, const char **reason)
 	*reason = "must be shorter than 256 bytes";
 	if (len >= NODE_NAME_MAX)
 		return false;
-	*reason =
-	    "must have only letters, digits, _ and - before the @, and only letters, digits, ., "
-	    "_, - and : behind it";
+	*reason = "must have only letters, digits, _ and - before the @, and only letters, digits, "
+	          "., _, - and : after it";
 	for (const char *c = s; c < at; c++) {
 		if (!is_name_char(*c, "_-"))
 			return false;
@@ -203,7 +202,7 @@ static enum status add_seed(const struct field *f, const char *name)
 	const char *reason;
 
 	if (!config_is_node_name(name, &reason))
-		return invalid_value(f, "holds \"%.64s\", which %s", name, reason);
+		return invalid_value(f, "contains \"%.64s\", which %s", name, reason);
 	if (has_seed(f->values, name))
 		return ST_OK;
 	if (f->values->n_seeds == MEMBERS_MAX)

@@ -34,21 +34,22 @@ struct ignored_param {
 
 static const struct ignored_param ignored_kernel_params[] = {
     {"net_setup", DIAGNOSTIC_WARNING,
-     "Erlang has no kernel parameter net_setup. Meant is close watching of the other nodes: "
-     "that is always on here and is tuned by heartbeat_ms and detection_ms; Erlang's "
-     "net_setuptime (seconds to wait for a connection's handshake) and net_tickintensity need "
-     "not be set. The line has no effect and can be removed"},
-    {"net_setuptime", DIAGNOSTIC_NOTE, "handshakes have a fixed limit here"},
+     "Erlang has no kernel parameter net_setup. Fast failure detection is always enabled in erlmcp "
+     "and is tuned with heartbeat_ms and detection_ms; Erlang's net_setuptime (handshake timeout "
+     "in seconds) and net_tickintensity need not be set. The line has no effect and can be "
+     "removed"},
+    {"net_setuptime", DIAGNOSTIC_NOTE, "erlmcp uses a fixed handshake timeout"},
     {"net_tickintensity", DIAGNOSTIC_NOTE, "ticks are sent every quarter of net_ticktime"},
     {"inet_dist_listen_options", DIAGNOSTIC_NOTE, "socket options are chosen by erlmcp"},
     {"inet_dist_connect_options", DIAGNOSTIC_NOTE, "socket options are chosen by erlmcp"},
     {"dist_auto_connect", DIAGNOSTIC_NOTE, "members are always connected"},
     {"connect_all", DIAGNOSTIC_NOTE, "members are always connected"},
-    {"prevent_overlapping_partitions", DIAGNOSTIC_NOTE, "the majority rule prevents them"},
+    {"prevent_overlapping_partitions", DIAGNOSTIC_NOTE,
+     "the quorum requirement prevents overlapping partitions"},
     {"start_pg", DIAGNOSTIC_NOTE, "there are no process groups"},
     {"sync_nodes_mandatory", DIAGNOSTIC_WARNING, "use seed_nodes instead"},
     {"sync_nodes_optional", DIAGNOSTIC_WARNING, "use seed_nodes instead"},
-    {"sync_nodes_timeout", DIAGNOSTIC_NOTE, "founding waits for all seed_nodes"},
+    {"sync_nodes_timeout", DIAGNOSTIC_NOTE, "bootstrap waits for all seed_nodes"},
     {"logger_level", DIAGNOSTIC_WARNING, "use log_level instead"},
     {"shell_history", DIAGNOSTIC_NOTE, "there is no shell"},
 };
@@ -120,7 +121,8 @@ static void set_key(struct reader *r, int k, size_t pos, const char *text)
 
 	assert(k >= 0);
 	if (r->set[k])
-		report_at(r, DIAGNOSTIC_WARNING, pos, "%s is set a second time: this one counts",
+		report_at(r, DIAGNOSTIC_WARNING, pos,
+		          "%s is set more than once: this value overrides the earlier one",
 		          config_keys[k].name);
 	r->set[k] = true;
 	config_snprintf(where, sizeof where, "%s:%u:%u", r->path, word_at(r, pos)->line,
@@ -133,15 +135,15 @@ static bool require_one_value(struct reader *r, size_t pos, size_t end)
 {
 	if (end == pos + 1) {
 		report_at(r, DIAGNOSTIC_ERROR, pos,
-		          "%s has no value: write it behind the flag, on its line",
+		          "%s has no value: add one after the flag, on the same line",
 		          word_at(r, pos)->text);
 		return false;
 	}
 	if (end > pos + 2) {
 		report_at(
 		    r, DIAGNOSTIC_ERROR, pos + 2,
-		    "\"%.64s\" is one value too many for %s: a line must start with a flag such as "
-		    "-name, or with # if it is a comment; quote values that hold spaces",
+		    "unexpected extra value \"%.64s\" for %s: a line must start with a flag such "
+		    "as -name, or with # if it is a comment; quote values that contain spaces",
 		    word_at(r, pos + 2)->text, word_at(r, pos)->text);
 		return false;
 	}
@@ -209,7 +211,7 @@ static void handle_env(struct reader *r, size_t pos, size_t end)
 			return;
 		}
 	}
-	report_at(r, DIAGNOSTIC_NOTE, pos, "-env %s is not used here", name);
+	report_at(r, DIAGNOSTIC_NOTE, pos, "-env %s is ignored", name);
 }
 
 static void handle_kernel_param(struct reader *r, size_t pos)
@@ -232,9 +234,9 @@ static void handle_kernel_param(struct reader *r, size_t pos)
 		}
 	}
 	suggestion = config_nearest_kernel(name);
-	report_at(r, DIAGNOSTIC_WARNING, pos, "-kernel %s is not known%s%s%s", name,
-	          suggestion == NULL ? " and not used" : "; was ",
-	          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : " meant?");
+	report_at(r, DIAGNOSTIC_WARNING, pos, "-kernel %s is unknown%s%s%s", name,
+	          suggestion == NULL ? " and is ignored" : "; did you mean ",
+	          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
 }
 
 static void handle_erlmcp_param(struct reader *r, size_t pos)
@@ -248,9 +250,10 @@ static void handle_erlmcp_param(struct reader *r, size_t pos)
 		return;
 	}
 	suggestion = config_nearest_key(name);
-	report_at(r, config_unknown_severity(name), pos, "-erlmcp %s is not known%s%s%s", name,
-	          suggestion == NULL ? "; `erlmcp config --help` lists all keys" : "; was ",
-	          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : " meant?");
+	report_at(r, config_unknown_severity(name), pos, "-erlmcp %s is unknown%s%s%s", name,
+	          suggestion == NULL ? "; `erlmcp config --help` lists all keys"
+	                             : "; did you mean ",
+	          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
 }
 
 static void handle_pairs(struct reader *r, size_t pos, size_t end,
@@ -285,7 +288,7 @@ static void handle_erlmcp(struct reader *r, size_t pos, size_t end)
 static void handle_extra(struct reader *r, size_t pos, size_t end)
 {
 	if (end > pos + 1)
-		report_at(r, DIAGNOSTIC_NOTE, pos, "what follows -extra is not used here");
+		report_at(r, DIAGNOSTIC_NOTE, pos, "arguments after -extra are ignored");
 }
 
 static const struct flag flags[] = {
@@ -307,17 +310,14 @@ static void ignore_flag(struct reader *r, size_t pos, size_t end)
 {
 	for (size_t i = pos + 1; i < end; i++) {
 		if (word_at(r, i)->line != word_at(r, i - 1)->line) {
-			report_at(
-			    r, DIAGNOSTIC_ERROR, i,
-			    "\"%.64s\" stands where a flag was expected: start the line with a "
-			    "flag "
-			    "such as -name, or with # if it is a comment",
-			    word_at(r, i)->text);
+			report_at(r, DIAGNOSTIC_ERROR, i,
+			          "expected a flag, found \"%.64s\": start the line with a flag "
+			          "such as -name, or with # if it is a comment",
+			          word_at(r, i)->text);
 			return;
 		}
 	}
-	report_at(r, DIAGNOSTIC_NOTE, pos,
-	          "%s is a setting of Erlang's virtual machine and not used here",
+	report_at(r, DIAGNOSTIC_NOTE, pos, "%s is an Erlang VM flag and is ignored",
 	          word_at(r, pos)->text);
 }
 
@@ -343,9 +343,9 @@ static void dispatch_flag(struct reader *r, size_t pos, size_t end)
 		return;
 	}
 	suggestion = spelling_nearest(name, flag_name, N_FLAGS + N_IGNORED_FLAGS);
-	report_at(r, DIAGNOSTIC_WARNING, pos, "flag %.64s is not known%s%s%s", name,
-	          suggestion == NULL ? " and not used" : "; was ",
-	          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : " meant?");
+	report_at(r, DIAGNOSTIC_WARNING, pos, "flag %.64s is unknown%s%s%s", name,
+	          suggestion == NULL ? " and is ignored" : "; did you mean ",
+	          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
 }
 
 static enum status parse_and_apply(struct reader *r, const struct buf *file)

@@ -113,7 +113,7 @@ static enum status open_in_directory(struct log *l, const char *dir, char *error
 	l->is_file = true;
 	(void)snprintf(l->path, sizeof l->path, "%s/erlmcp.log", dir);
 	if (mkdir(dir, 0750) != 0 && errno != EEXIST) {
-		(void)snprintf(error, error_cap, "the log directory %s cannot be made: %s", dir,
+		(void)snprintf(error, error_cap, "cannot create log directory %s: %s", dir,
 		               strerror(errno));
 		return ST_IO;
 	}
@@ -150,7 +150,7 @@ enum status log_open(const struct log_config *config, struct log **ret, char *er
 		st = open_in_directory(l, config->dir, error, error_cap);
 	if (st == ST_OK && !l->may_block && async_writer_new(write_line, l, &l->writer) != ST_OK) {
 		(void)snprintf(error, error_cap,
-		               "no thread can be started for the log: see ulimit -u");
+		               "cannot start the log writer thread: check ulimit -u");
 		st = ST_NOMEM;
 	}
 	if (st != ST_OK) {

@@ -57,9 +57,8 @@ static enum status scan_quoted(struct lexer *s)
 	while (s->pos < s->end && *s->pos != quote)
 		append_char(s);
 	if (s->pos == s->end)
-		return set_error(
-		    s, ST_MALFORMED, line, column,
-		    "a quote is opened here and never closed: close it on the same line");
+		return set_error(s, ST_MALFORMED, line, column,
+		                 "unterminated quote: close it on the same line");
 	advance(s);
 	return ST_OK;
 }
@@ -122,10 +121,9 @@ static enum status add_word(struct lexer *s, struct arena *a, struct vmargs *v,
 		return set_error(s, ST_NOMEM, slot->line, slot->column, status_text(ST_NOMEM));
 	slot->is_flag = is_flag(slot->text, unquoted);
 	if (v->n == 0 && !slot->is_flag)
-		return set_error(
-		    s, ST_MALFORMED, slot->line, slot->column,
-		    "a value stands where a flag was expected: start the line with a flag "
-		    "such as -name, -setcookie or -kernel, or with # if it is a comment");
+		return set_error(s, ST_MALFORMED, slot->line, slot->column,
+		                 "expected a flag, found a value: start the line with a flag such "
+		                 "as -name, -setcookie or -kernel, or with # if it is a comment");
 	v->n++;
 	return ST_OK;
 }
@@ -139,7 +137,7 @@ static enum status reject_nul_bytes(struct lexer *s)
 	while (s->pos < nul)
 		advance(s);
 	return set_error(s, ST_MALFORMED, s->line, s->column,
-	                 "a NUL byte: this is not a text file; write it with a text editor");
+	                 "unexpected NUL byte: vm.args must be a plain text file");
 }
 
 enum status vmargs_parse(struct arena *a, const char *text, size_t len, struct vmargs *ret,
@@ -158,7 +156,7 @@ enum status vmargs_parse(struct arena *a, const char *text, size_t len, struct v
 	for (skip_blank(&s); s.pos < s.end; skip_blank(&s)) {
 		if (v.n == VMARGS_WORDS_MAX)
 			return set_error(&s, ST_LIMIT, s.line, s.column,
-			                 "more words than a vm.args may have: shorten the file");
+			                 "too many words in vm.args: shorten the file");
 		st = add_word(&s, a, &v, &v.words[v.n]);
 		if (st != ST_OK)
 			return st;

@@ -8,7 +8,7 @@
  * libraft version that does not use syscall() is unaffected.
  *
  * The reaper is a process-wide global, because syscall() has no context argument. For rationale and
- * alternatives, see doc/decisions/0010-contexts.md. */
+ * alternatives, see doc/internals/decisions/0010-contexts.md. */
 #include <assert.h>
 #include <dlfcn.h>
 #include <errno.h>

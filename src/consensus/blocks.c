@@ -120,8 +120,7 @@ static void verify_chunk(struct consensus *c, const struct chunk_name *name, enu
 	    (st == ST_OK && chunk_checksum(bytes, len) == name->checksum))
 		return;
 	chunk_name_format(name, text);
-	consensus_trace(c, 1, "%s on the disk is damaged: a new snapshot of the state is taken",
-	                text);
+	consensus_trace(c, 1, "snapshot chunk %s is corrupt on disk: taking a new snapshot", text);
 	snapshotter_force_full(c);
 }
 
@@ -142,7 +141,7 @@ void blocks_on_read(struct consensus *c, uint64_t tag, enum status st, const uin
 		return;
 	}
 	if (st == ST_IO) {
-		consensus_fatal(c, "cannot read a chunk of the state");
+		consensus_fatal(c, "cannot read a snapshot chunk");
 		return;
 	}
 	if (st != ST_OK)

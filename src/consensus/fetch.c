@@ -47,7 +47,7 @@ void fetch_end(struct consensus *c)
 
 static void abort_fetch(struct consensus *c, const char *reason)
 {
-	consensus_trace(c, 2, "the state of %s at index %llu is not fetched: %s", c->fetch.name,
+	consensus_trace(c, 2, "aborted snapshot fetch from %s at index %llu: %s", c->fetch.name,
 	                (unsigned long long)c->fetch.manifest->index, reason);
 	fetch_end(c);
 }
@@ -327,10 +327,10 @@ static void on_part_corrupt(struct consensus *c, struct fetch_part *part,
 		start_download(c, part);
 		return;
 	}
-	consensus_trace(c, 1, "chunk %u of %s: %s (offset %zu)", part->chunk, c->fetch.name,
-	                fault->reason, fault->offset);
+	consensus_trace(c, 1, "invalid snapshot chunk %u from %s: %s (offset %zu)", part->chunk,
+	                c->fetch.name, fault->reason, fault->offset);
 	report_corrupt_chunk(c, part);
-	abort_fetch(c, "a damaged chunk");
+	abort_fetch(c, "corrupt chunk");
 }
 
 /* Load part of a complete chunk into the new store. A large chunk takes several steps. */
@@ -377,7 +377,7 @@ void fetch_step(struct consensus *c)
 		if (consensus_now_ms(c) - f->progress_ms >= FETCH_IDLE_TIMEOUT_MS)
 			abort_fetch(c, "no progress");
 		else if (fetch_is_obsolete(c))
-			abort_fetch(c, "its entries came from the next leader");
+			abort_fetch(c, "the new leader already sent the entries");
 		else
 			step_parts(c);
 		if (f->active)
@@ -425,7 +425,7 @@ void fetch_on_stored(struct consensus *c, uint64_t tag, enum status st, uint8_t 
 	(void)len;
 	if (st == ST_IO) {
 		free(bytes);
-		consensus_fatal(c, "cannot store a chunk of the state");
+		consensus_fatal(c, "cannot write a snapshot chunk");
 		return;
 	}
 	if (part == NULL || st == ST_OK) {
@@ -444,7 +444,7 @@ void fetch_on_synced(struct consensus *c, uint64_t tag, enum status st)
 	struct fetch *f = &c->fetch;
 
 	if (st != ST_OK) {
-		consensus_fatal(c, "cannot make the chunks of the state durable");
+		consensus_fatal(c, "cannot sync snapshot chunks to disk");
 		return;
 	}
 	if (!f->active || tag >> REQUESTER_BITS != f->generation)
@@ -461,7 +461,7 @@ void fetch_on_read(struct consensus *c, uint64_t tag, enum status st, uint8_t *b
 	if (part == NULL || st != ST_OK || len != f->manifest->chunks[part->chunk].len) {
 		free(bytes);
 		if (part != NULL && st == ST_IO)
-			consensus_fatal(c, "cannot read a chunk of the state");
+			consensus_fatal(c, "cannot read a snapshot chunk");
 		else if (part != NULL)
 			start_download(c, part);
 		return;
@@ -502,7 +502,7 @@ enum status fetch_on_block(struct consensus *c, raft_id from, const struct chunk
 		return ST_NOT_FOUND;
 	}
 	if (block->total == 0) {
-		abort_fetch(c, "it has made a newer one");
+		abort_fetch(c, "the sender has a newer snapshot");
 		return ST_OK;
 	}
 	total = f->manifest->chunks[part->chunk].len;

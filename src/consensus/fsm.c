@@ -30,7 +30,7 @@ void outcome_queue_add(struct consensus *c, const struct proposal_outcome *o, co
 		struct proposal_outcome *items = realloc(pending->items, cap * sizeof *items);
 
 		if (items == NULL) {
-			consensus_fatal(c, "out of memory for outcomes");
+			consensus_fatal(c, "out of memory while queuing a proposal outcome");
 			return;
 		}
 		pending->items = items;
@@ -40,7 +40,7 @@ void outcome_queue_add(struct consensus *c, const struct proposal_outcome *o, co
 	pending->items[pending->n].offset = pending->results.len;
 	buf_bytes(&pending->results, result, o->len);
 	if (buf_status(&pending->results) != ST_OK) {
-		consensus_fatal(c, "out of memory for results");
+		consensus_fatal(c, "out of memory while storing a command result");
 		return;
 	}
 	pending->n++;
@@ -144,7 +144,7 @@ void fsm_fail_unsupported_version(struct consensus *c)
 	char reason[128];
 
 	snprintf(reason, sizeof reason,
-	         "the cluster's state has version %u, this node takes up to %u",
+	         "the cluster's state has version %u, this node supports up to %u",
 	         store_unsupported_version(c->store), store_max_version(c->store));
 	consensus_fatal(c, reason);
 }
@@ -226,7 +226,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 		return 0;
 	if (cursor_u8(&cur, &version) != ST_OK || version != BATCH_VERSION ||
 	    cursor_u8(&cur, &zero) != ST_OK || cursor_u16(&cur, &n) != ST_OK) {
-		consensus_trace(c, 1, "entry %llu is no batch of commands: skipped", index);
+		consensus_trace(c, 1, "skipping log entry %llu: not a command batch", index);
 		return 0;
 	}
 	f = find_inflight(c, index, n);
@@ -235,7 +235,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 		uint32_t len;
 
 		if (cursor_u32(&cur, &len) != ST_OK || cursor_bytes(&cur, len, &bytes) != ST_OK) {
-			consensus_trace(c, 1, "entry %llu is cut short", index);
+			consensus_trace(c, 1, "log entry %llu is truncated", index);
 			break;
 		}
 		apply_command(c, index, bytes, len, f == NULL ? NULL : &f->tags[i]);

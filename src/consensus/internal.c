@@ -28,7 +28,8 @@ static void ensure_term_entry(struct consensus *c)
 		return;
 	libraft_enter(c);
 	if (raft_barrier(&c->raft, &c->barrier, NULL) != 0)
-		consensus_trace(c, 1, "no entry for the new term: %s", raft_errmsg(&c->raft));
+		consensus_trace(c, 1, "cannot append the barrier entry for the new term: %s",
+		                raft_errmsg(&c->raft));
 	libraft_leave(c);
 }
 

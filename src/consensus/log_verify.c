@@ -236,8 +236,8 @@ static enum status check_meta(const struct log_verifier *a, const struct log_fil
 	st = snapshot_meta_check(a->crc, bytes, len);
 	free(bytes);
 	if (st != ST_OK)
-		return set_error(a, st, "%s: damaged, byte 0 to %zu do not match their checksum",
-		                 f->name, len);
+		return set_error(a, st, "%s: damaged, checksum mismatch in bytes 0 to %zu", f->name,
+		                 len);
 	return ST_OK;
 }
 
@@ -269,7 +269,7 @@ static enum status check_snapshot(const struct log_verifier *a, size_t at)
 		 * snapshot. */
 		if (at + 1 < a->n && a->files[at + 1].kind == KIND_SNAPSHOT)
 			return ST_OK;
-		return set_error(a, ST_CORRUPT, "%s: its description, %s.meta, is missing", f->name,
+		return set_error(a, ST_CORRUPT, "%s: metadata file %s.meta is missing", f->name,
 		                 f->name);
 	}
 	file_path(a, f->name, path);
@@ -336,7 +336,8 @@ static enum status repair_files(const struct log_verifier *a)
 			return set_error(a, ST_IO, "cannot remove %s: %s", f->name,
 			                 strerror(errno));
 		if (f->truncate_at != SIZE_MAX && !truncate_file(path, f->truncate_at))
-			return set_error(a, ST_IO, "cannot cut %s: %s", f->name, strerror(errno));
+			return set_error(a, ST_IO, "cannot truncate %s: %s", f->name,
+			                 strerror(errno));
 	}
 	return ST_OK;
 }

@@ -137,7 +137,7 @@ static enum status verify_without_checksums(const struct slot slots[SLOTS], stru
 
 	for (i = 0; i < SLOTS; i++) {
 		if (slots[i].metadata_st == ST_CORRUPT)
-			return report_corruption(i, "", "this is no term and vote", errmsg);
+			return report_corruption(i, "", "invalid term and vote record", errmsg);
 		if (slots[i].metadata_st == ST_OK && slots[i].metadata.version > newest.version)
 			newest = slots[i].metadata;
 	}
@@ -155,18 +155,18 @@ static enum status verify_with_checksums(const struct slot slots[SLOTS], unsigne
 	const uint64_t version = n->record.metadata.version;
 
 	if (n->metadata_st != ST_OK || !metadata_equal(&n->metadata, &n->record.metadata))
-		return report_corruption(newest, "", "not the term and vote that were stored",
+		return report_corruption(newest, "", "term and vote do not match the checksum file",
 		                         errmsg);
 	if (o->record_st != ST_OK || o->record.metadata.version + 1 != version)
 		return report_corruption(1 - newest, ".seal",
-		                         "not what was stored before the other", errmsg);
+		                         "checksum file is missing or out of sequence", errmsg);
 	*undo = o->metadata_st == ST_OK && o->metadata.version == version + 1;
 	if (*undo || o->metadata_st == ST_NOT_FOUND)
 		return ST_OK;
 	if (o->metadata_st != ST_OK || o->metadata.version + 1 != version ||
 	    (!o->record.placeholder && !metadata_equal(&o->metadata, &o->record.metadata)))
-		return report_corruption(1 - newest, "", "not the term and vote that were stored",
-		                         errmsg);
+		return report_corruption(1 - newest, "",
+		                         "term and vote do not match the checksum file", errmsg);
 	return ST_OK;
 }
 
@@ -178,7 +178,7 @@ static enum status roll_back_update(const char *dir, unsigned slot,
 	slot_path(dir, slot, "", path);
 	if (unlink(path) == 0 && fsync_directory(dir) == ST_OK)
 		return ST_OK;
-	(void)snprintf(errmsg, METADATA_ERRMSG_MAX, "cannot take metadata%u back: %s", slot + 1,
+	(void)snprintf(errmsg, METADATA_ERRMSG_MAX, "cannot roll back metadata%u: %s", slot + 1,
 	               strerror(errno));
 	return ST_IO;
 }

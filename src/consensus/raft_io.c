@@ -184,7 +184,7 @@ static int shim_load(struct raft_io *io, raft_term *term, raft_id *vote,
 	loaded.entries = *entries;
 	loaded.n = *n;
 	if (validate_loaded_state(&loaded, &reason) != ST_OK) {
-		snprintf(c->disk->errmsg, sizeof c->disk->errmsg, "impossible log: %s", reason);
+		snprintf(c->disk->errmsg, sizeof c->disk->errmsg, "invalid Raft log: %s", reason);
 		rv = RAFT_CORRUPT;
 		goto err_loaded;
 	}
@@ -332,7 +332,7 @@ static int shim_truncate(struct raft_io *io, raft_index index)
 		return 0;
 	return c->disk->truncate(c->disk, index) == 0
 	           ? 0
-	           : report_disk_failure(c, "cannot cut the log");
+	           : report_disk_failure(c, "cannot truncate the log");
 }
 
 /* A failed snapshot write is not reported to libraft, which would abort. The request is leaked,

@@ -94,7 +94,8 @@ void snapshotter_force_full(struct consensus *c)
 		return;
 	libraft_enter(c);
 	if (raft_barrier(&c->raft, &p->barrier, NULL) != 0)
-		consensus_trace(c, 2, "no entry for a new snapshot: %s", raft_errmsg(&c->raft));
+		consensus_trace(c, 2, "cannot append a barrier to trigger a snapshot: %s",
+		                raft_errmsg(&c->raft));
 	libraft_leave(c);
 }
 
@@ -207,8 +208,7 @@ static size_t encode_next_chunk(struct consensus *c)
 	if (st == ST_NOT_FOUND)
 		p->encoded = true;
 	else if (st == ST_UNKNOWN || st == ST_CLOSED)
-		consensus_fatal(
-		    c, "memory was too short to keep the state while a snapshot was taken");
+		consensus_fatal(c, "out of memory for copy-on-write data while taking a snapshot");
 	else
 		p->retry_ms = consensus_now_ms(c) + SNAPSHOTTER_RETRY_MS;
 	return 0;
@@ -288,7 +288,7 @@ void snapshotter_on_stored(struct consensus *c, uint64_t tag, enum status st, ui
 	}
 	free(bytes);
 	if (st != ST_OK)
-		consensus_fatal(c, "cannot store a chunk of the state");
+		consensus_fatal(c, "cannot write a snapshot chunk");
 }
 
 static void record_stats(struct consensus *c)
@@ -386,7 +386,7 @@ void snapshotter_on_synced(struct consensus *c, enum status st)
 
 	assert(p->state == SNAPSHOTTER_SYNCING);
 	if (st != ST_OK) {
-		consensus_fatal(c, "cannot make the chunks of the state durable");
+		consensus_fatal(c, "cannot sync snapshot chunks to disk");
 		return;
 	}
 	if (write_manifest(c) == ST_OK)

@@ -105,7 +105,7 @@ static void report_failure(struct storage *s, const char *errmsg)
 static void check_segment_retry(struct storage *s, const char *name)
 {
 	if (segment_exists(s->dir, name))
-		report_failure(s, "the directory of the log cannot be synced");
+		report_failure(s, "cannot sync the Raft log directory");
 }
 
 static void report_write_failure(struct storage *s)

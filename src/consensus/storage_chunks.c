@@ -514,10 +514,10 @@ enum status chunk_files_open(struct uv_loop_s *loop, const char *dir, struct chu
 	f->disk.save_checkpoint = files_save_checkpoint;
 	f->disk.load_checkpoint = files_load_checkpoint;
 	f->disk.prune = files_prune;
-	*errmsg = "the directory of the state cannot be made";
+	*errmsg = "cannot create the snapshot chunk directory";
 	st = mkdir(dir, 0700) == 0 || errno == EEXIST ? ST_OK : ST_IO;
 	if (st == ST_OK) {
-		*errmsg = "the directory of the state cannot be read";
+		*errmsg = "cannot read the snapshot chunk directory";
 		st = scan_directory(f);
 	}
 	if (st != ST_OK) {

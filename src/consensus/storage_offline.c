@@ -125,7 +125,7 @@ static enum status load_chunks(const struct offline_storage *o, const struct man
                                struct snapshot_loader *loader)
 {
 	struct chunk_disk *chunks = storage_chunks(o->storage);
-	struct parse_error fault = {ST_OK, 0, "it is missing"};
+	struct parse_error fault = {ST_OK, 0, "file is missing"};
 	char text[CHUNK_NAME_MAX];
 	enum status st = ST_OK;
 	struct buf b;
@@ -163,14 +163,15 @@ static enum status load_snapshot(const struct offline_storage *o, const struct r
 		return set_error(o, ST_NOMEM, "out of memory");
 	st = manifest_decode(buf->base, buf->len, m, &fault);
 	if (st != ST_OK) {
-		st = set_error(o, ST_CORRUPT, "the snapshot's manifest: %s (offset %zu)",
+		st = set_error(o, ST_CORRUPT, "invalid snapshot manifest: %s (offset %zu)",
 		               fault.reason, fault.offset);
 		goto out;
 	}
 	st = snapshot_load_begin(m, store_max_version(s), &loader);
 	if (st == ST_UNSUPPORTED)
 		st = set_error(
-		    o, st, "the state has version %u, this release takes up to %u: use a newer one",
+		    o, st,
+		    "the state has version %u, this release supports up to %u: use a newer release",
 		    m->state_version, store_max_version(s));
 	if (st != ST_OK)
 		goto out;
@@ -181,7 +182,7 @@ static enum status load_snapshot(const struct offline_storage *o, const struct r
 	}
 	st = snapshot_load_finish(loader, s, &fault);
 	if (st != ST_OK)
-		st = set_error(o, ST_CORRUPT, "the snapshot's state: %s", fault.reason);
+		st = set_error(o, ST_CORRUPT, "invalid snapshot state: %s", fault.reason);
 out:
 	free(m);
 	return st;
@@ -277,8 +278,8 @@ static enum status apply_batch(const struct offline_storage *o, uint64_t index,
 	}
 	if (st == ST_OK && store_unsupported_version(s) != 0)
 		return set_error(o, ST_UNSUPPORTED,
-		                 "the state has version %u, this release takes up to %u: use the "
-		                 "release that wrote it, or a newer one",
+		                 "the state has version %u, this release supports up to %u: use "
+		                 "the release that wrote it, or a newer one",
 		                 store_unsupported_version(s), store_max_version(s));
 	return st == ST_OK ? ST_OK : set_error(o, st, "out of memory while applying the log");
 }
@@ -299,7 +300,7 @@ static enum status apply_entries(const struct offline_storage *o, uint64_t start
 			st = apply_batch(o, index, &entries[i].buf, s, log);
 		else if (entries[i].type == RAFT_CHANGE &&
 		         !decode_configuration(log, &entries[i].buf))
-			st = set_error(o, ST_CORRUPT, "entry %llu: an impossible configuration",
+			st = set_error(o, ST_CORRUPT, "log entry %llu: invalid Raft configuration",
 			               (unsigned long long)index);
 		if (index > log->last_index)
 			log->last_index = index;
@@ -359,7 +360,7 @@ static enum status load_log(struct offline_storage *o, struct store *s,
 	if (entries != NULL)
 		free_entries(entries, n);
 	if (st == ST_OK && log->n_members == 0)
-		return set_error(o, ST_NOT_FOUND, "there is no log here, or an empty one");
+		return set_error(o, ST_NOT_FOUND, "the Raft log is missing or empty");
 	return st;
 }
 
@@ -379,7 +380,8 @@ enum status offline_log_read(const char *dir, struct store *s, struct offline_lo
 	if (st == ST_OK)
 		st = log_copy_create(dir, copy, errmsg, OFFLINE_ERRMSG_MAX);
 	else
-		(void)snprintf(errmsg, OFFLINE_ERRMSG_MAX, "%s is in the way", copy);
+		(void)snprintf(errmsg, OFFLINE_ERRMSG_MAX,
+		               "cannot remove stale temporary directory %s", copy);
 	if (st == ST_OK)
 		st = offline_open(&o, copy, READER_RAFT_ID, "reader@localhost");
 	if (st == ST_OK)
@@ -461,7 +463,7 @@ static enum status store_chunks(struct offline_storage *o, struct store_snapshot
 		(void)uv_run(&o->loop, UV_RUN_ONCE);
 	st = o->st != ST_OK ? o->st : st;
 	return st == ST_OK ? ST_OK
-	                   : set_error(o, st, "the state cannot be written: %s", status_text(st));
+	                   : set_error(o, st, "cannot write snapshot chunks: %s", status_text(st));
 }
 
 static void on_manifest_written(struct raft_io_snapshot_put *request, int status)
@@ -500,7 +502,7 @@ static enum status write_manifest(struct offline_storage *o, const struct manife
 	while (rv == 0 && o->put_result == RAFT_BUSY)
 		(void)uv_run(&o->loop, UV_RUN_ONCE);
 	if (rv != 0 || o->put_result != 0)
-		st = set_error(o, ST_IO, "the manifest cannot be written: %s", o->io->errmsg);
+		st = set_error(o, ST_IO, "cannot write snapshot manifest: %s", o->io->errmsg);
 out:
 	raft_configuration_close(&snapshot.configuration);
 	buf_close(&b);

@@ -42,7 +42,7 @@
 
 static enum status reject_message(struct consensus *c, raft_id from, const char *reason)
 {
-	consensus_trace(c, 2, "message from %llu refused: %s", from, reason);
+	consensus_trace(c, 2, "rejected Raft message from member %llu: %s", from, reason);
 	return ST_INVALID;
 }
 
@@ -58,13 +58,13 @@ static bool is_second_leader(const struct consensus *c, raft_id from, raft_term 
 static const char *check_entry(const struct wire_entry *e)
 {
 	if (e->term == 0)
-		return "an entry of term 0";
+		return "log entry has term 0";
 	if (e->type < RAFT_COMMAND || e->type > RAFT_CHANGE)
-		return "an entry of unknown type";
+		return "log entry has an unknown type";
 	if (e->len == 0 || e->len % 8 != 0)
-		return "an entry of odd size";
+		return "log entry size is 0 or not a multiple of 8";
 	if (e->type == RAFT_CHANGE && !wire_config_is_valid(e->bytes, e->len))
-		return "an impossible configuration";
+		return "invalid Raft configuration";
 	return NULL;
 }
 
@@ -138,13 +138,13 @@ static enum status check_append(struct consensus *c, raft_id from, struct wire_r
 	if (m->term == 0)
 		return reject_message(c, from, "term 0");
 	if ((m->prev_log_index == 0) != (m->prev_log_term == 0))
-		return reject_message(c, from, "previous index and term do not go together");
+		return reject_message(c, from, "previous log index and term are inconsistent");
 	if (m->prev_log_term > m->term)
-		return reject_message(c, from, "previous term beyond the present one");
+		return reject_message(c, from, "previous log term exceeds the message's term");
 	if (m->prev_log_index > INDEX_MAX)
-		return reject_message(c, from, "index beyond any log");
+		return reject_message(c, from, "previous log index is out of range");
 	if (is_second_leader(c, from, m->term))
-		return reject_message(c, from, "a second leader in our term");
+		return reject_message(c, from, "the current term already has another leader");
 	reason = check_entries(w);
 	if (reason != NULL)
 		return reject_message(c, from, reason);
@@ -166,7 +166,7 @@ static enum status check_append_result(struct consensus *c, raft_id from,
 	if (m->term == 0)
 		return reject_message(c, from, "term 0");
 	if (configuration_find(&c->raft.configuration, from) == NULL)
-		return reject_message(c, from, "result from outside of the configuration");
+		return reject_message(c, from, "AppendEntries result from a non-member");
 	if (peer != NULL) {
 		peer->features = m->features;
 		peer->capacity = m->capacity;
@@ -180,8 +180,9 @@ static enum status check_append_result(struct consensus *c, raft_id from,
 	/* A rejection that is cleared below is still delivered, as proof that the follower is
 	 * alive. */
 	if (m->rejected <= match) {
-		consensus_trace(c, 1, "member %llu rejects entry %llu after it stored %llu", from,
-		                m->rejected, match);
+		consensus_trace(c, 1,
+		                "member %llu rejected entry %llu after acknowledging up to %llu",
+		                from, m->rejected, match);
 		m->rejected = 0;
 		m->last_log_index = 0;
 	} else if (peer != NULL && peer->snapshot_index != 0 &&
@@ -202,9 +203,9 @@ static enum status check_vote(struct consensus *c, raft_id from, struct wire_raf
 	if (m->term == 0)
 		return reject_message(c, from, "term 0");
 	if (m->candidate_id != from)
-		return reject_message(c, from, "asks for votes in another's name");
+		return reject_message(c, from, "candidate ID does not match the sender");
 	if (m->last_log_term > m->term || (m->last_log_index == 0) != (m->last_log_term == 0))
-		return reject_message(c, from, "impossible log");
+		return reject_message(c, from, "invalid last log index or term");
 	if (c->ops.voting_suppressed(c->ops.arg))
 		return ST_INVALID;
 	/* libraft keeps setting disrupt_leader in later terms. Honor it only in the term after the
@@ -223,12 +224,12 @@ static enum status check_vote_result(struct consensus *c, raft_id from, struct w
 	if (m->term == 0)
 		return reject_message(c, from, "term 0");
 	if (configuration_find(&c->raft.configuration, from) == NULL)
-		return reject_message(c, from, "vote from outside of the configuration");
+		return reject_message(c, from, "vote from a non-member");
 	if (c->raft.state != RAFT_CANDIDATE)
 		return ST_INVALID; /* late result: the election has ended */
 	pre_vote = c->raft.candidate_state.in_pre_vote;
 	if (m->vote_granted && m->term > c->raft.current_term + (pre_vote ? 1 : 0))
-		return reject_message(c, from, "a vote for a term that nobody asked about");
+		return reject_message(c, from, "vote granted for a term that was not requested");
 	return ST_OK;
 }
 
@@ -251,12 +252,12 @@ static enum status check_snapshot(struct consensus *c, raft_id from, struct wire
 
 	if (m->term == 0 || m->last_index == 0 || m->last_term == 0 || m->last_term > m->term ||
 	    m->last_index > INDEX_MAX)
-		return reject_message(c, from, "impossible snapshot");
+		return reject_message(c, from, "invalid snapshot index or term");
 	if (m->conf_index == 0 || m->conf_index > m->last_index ||
 	    !wire_snapshot_config_is_valid(w))
-		return reject_message(c, from, "snapshot without a possible configuration");
+		return reject_message(c, from, "snapshot has an invalid configuration");
 	if (is_second_leader(c, from, m->term))
-		return reject_message(c, from, "a second leader in our term");
+		return reject_message(c, from, "the current term already has another leader");
 	if (m->term >= c->raft.current_term && !snapshot_matches_log(c, m))
 		return reject_message(c, from, "conflict with a committed entry");
 	/* Dropping the snapshot is safe because the leader resends it. A manifest is held back
@@ -277,7 +278,7 @@ static enum status check_timeout_now(struct consensus *c, raft_id from, struct w
 	const struct raft_timeout_now *m = &w->message.timeout_now;
 
 	if (m->term != c->raft.current_term || consensus_leader_id(c) != from)
-		return reject_message(c, from, "told to take over by another than our leader");
+		return reject_message(c, from, "TimeoutNow was not sent by the current leader");
 	/* A node that has forgotten its promises not to vote must not vote, even for itself. */
 	if (c->ops.voting_suppressed(c->ops.arg))
 		return ST_INVALID;
@@ -288,9 +289,10 @@ static enum status check_leader_transfer(struct consensus *c, raft_id from,
                                          struct wire_raft_message *w)
 {
 	if (w->transfer.term != c->raft.current_term || consensus_leader_id(c) != from)
-		return reject_message(c, from, "hand-over by another than our leader");
+		return reject_message(c, from,
+		                      "leadership transfer was not sent by the current leader");
 	if (w->transfer.candidate == 0)
-		return reject_message(c, from, "hand-over to nobody");
+		return reject_message(c, from, "leadership transfer has no target");
 	return ST_OK;
 }
 
@@ -334,9 +336,9 @@ static bool needs_disk_write(const struct consensus *c, const struct wire_raft_m
 enum status validate_message(struct consensus *c, raft_id from, struct wire_raft_message *w)
 {
 	if (from == 0 || from == c->raft.id)
-		return reject_message(c, from, "impossible sender");
+		return reject_message(c, from, "invalid sender ID");
 	if (message_term(w) > TERM_MAX)
-		return reject_message(c, from, "term beyond any cluster's life");
+		return reject_message(c, from, "term is out of range");
 	/* Drop the message as if the network had lost it; Raft retries all of these. */
 	if (c->disk_stalled && needs_disk_write(c, w))
 		return ST_INVALID;
@@ -348,7 +350,7 @@ static const char *check_loaded_entry(const struct raft_entry *entry, raft_term 
 	const struct wire_entry e = {entry->term, entry->type, entry->buf.base, entry->buf.len};
 
 	if (entry->term < last)
-		return "terms fall";
+		return "log entry terms decrease";
 	return check_entry(&e);
 }
 
@@ -358,16 +360,16 @@ enum status validate_loaded_state(const struct loaded_state *l, const char **rea
 	raft_term last = 0;
 	size_t i;
 
-	*reason = "entries or a vote without a term";
+	*reason = "log entries or a vote exist, but the stored term is 0";
 	if (l->term == 0 && (l->vote != 0 || s != NULL || l->n > 0))
 		return ST_CORRUPT;
 	*reason = "the log does not begin with a configuration";
 	if (s == NULL && l->n > 0 && (l->start != 1 || l->entries[0].type != RAFT_CHANGE))
 		return ST_CORRUPT;
-	*reason = "entries are missing behind the snapshot";
+	*reason = "entries are missing after the snapshot";
 	if (s == NULL ? l->start != 1 : l->start > s->index + 1)
 		return ST_CORRUPT;
-	*reason = "impossible snapshot";
+	*reason = "invalid snapshot metadata";
 	if (s != NULL && (s->index == 0 || s->term == 0 || s->term > l->term || s->n_bufs != 1 ||
 	                  s->configuration.n == 0 || s->configuration.n > MEMBERS_MAX))
 		return ST_CORRUPT;
@@ -377,6 +379,6 @@ enum status validate_loaded_state(const struct loaded_state *l, const char **rea
 			return ST_CORRUPT;
 		last = l->entries[i].term;
 	}
-	*reason = "an entry from a later term";
+	*reason = "log entry term exceeds the stored term";
 	return last > l->term ? ST_CORRUPT : ST_OK;
 }

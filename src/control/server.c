@@ -116,7 +116,8 @@ static void send_reply(struct client *client, const struct control_reply_frame *
 	client_record_activity(client);
 	control_reply_encode(&client->out, reply);
 	if (buf_status(&client->out) != ST_OK) {
-		static const char text[] = "the answer is larger than a reply may be\n";
+		static const char text[] =
+		    "the reply exceeds the size limit of the control socket\n";
 		const struct control_reply_frame error_reply = {1, NULL, 0, (const uint8_t *)text,
 		                                                sizeof text - 1};
 
@@ -133,10 +134,10 @@ static void send_reply(struct client *client, const struct control_reply_frame *
 static void reject_request(struct client *client, enum status st)
 {
 	char text[128];
-	const int len = snprintf(text, sizeof text,
-	                         "the node cannot read this request: %s (it speaks version "
-	                         "%d of the control protocol)\n",
-	                         status_text(st), CONTROL_VERSION);
+	const int len = snprintf(
+	    text, sizeof text,
+	    "the node cannot read this request: %s (expected control protocol version %d)\n",
+	    status_text(st), CONTROL_VERSION);
 	const struct control_reply_frame reply = {1, NULL, 0, (const uint8_t *)text, (size_t)len};
 
 	send_reply(client, &reply);
@@ -288,21 +289,20 @@ static enum status listen_in_data_dir(struct control_server *c, const char *data
 	int fd;
 
 	if (control_socket_address(data_dir, &c->path, &c->dir_fd) != ST_OK) {
-		(void)snprintf(errmsg, errmsg_size, "the data directory %s cannot be opened: %s",
-		               data_dir, strerror(errno));
+		(void)snprintf(errmsg, errmsg_size, "cannot open data directory %s: %s", data_dir,
+		               strerror(errno));
 		return ST_IO;
 	}
 	if (socket_is_in_use(&c->path)) {
-		(void)snprintf(
-		    errmsg, errmsg_size,
-		    "another node answers in the data directory %s: give each node its own "
-		    "(ERLMCP_DATA_DIR)",
-		    data_dir);
+		(void)snprintf(errmsg, errmsg_size,
+		               "another node is running in the data directory %s: give each node "
+		               "its own (ERLMCP_DATA_DIR)",
+		               data_dir);
 		return ST_EXISTS;
 	}
 	fd = listen_socket(&c->path);
 	if (fd < 0) {
-		(void)snprintf(errmsg, errmsg_size, "the control socket in %s cannot be made: %s",
+		(void)snprintf(errmsg, errmsg_size, "cannot create the control socket in %s: %s",
 		               data_dir, strerror(errno));
 		return ST_IO;
 	}
@@ -334,7 +334,7 @@ enum status control_server_open(struct uv_loop_s *loop, const char *data_dir,
 	*ret = c;
 	return ST_OK;
 err_socket:
-	(void)snprintf(errmsg, errmsg_size, "the control socket in %s cannot be served: %s",
+	(void)snprintf(errmsg, errmsg_size, "cannot listen on the control socket in %s: %s",
 	               data_dir, status_text(st));
 	(void)unlink(c->path.sun_path);
 	close(fd);

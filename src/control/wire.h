@@ -5,7 +5,7 @@
  *   REQUEST: u16 length and command, u16 count, then per argument: u32 length and text
  *   REPLY:   u8 exit code, u32 length and stdout text, u32 length and stderr text
  *
- * Documented in doc/protocol/control-socket.md. */
+ * Documented in doc/internals/protocol/control-socket.md. */
 #ifndef CONTROL_WIRE_H
 #define CONTROL_WIRE_H
 

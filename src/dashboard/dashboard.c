@@ -79,16 +79,16 @@ static bool check_access(struct frontend *f, uint64_t connection, const struct h
 	} errors[] = {
 	    [AUTH_ANONYMOUS] = {200, NULL},
 	    [AUTH_VALID_TOKEN] = {200, NULL},
-	    [AUTH_BAD_TOKEN] = {401, "This page wants the token of mcp_token as a password.\n"},
+	    [AUTH_BAD_TOKEN] =
+	        {401, "Authentication required: use the mcp_token value as the password.\n"},
 	    [AUTH_REMOTE_DENIED] =
-	        {403,
-	         "This page is for people on its host, until mcp_token names a secret that they "
-	         "show, or mcp_open is true. From elsewhere:\n\n"
-	         "  ssh -L 8080:127.0.0.1:8080 HOST    then http://localhost:8080/\n\n"
-	         "That needs HTTP at localhost: http_interface must not name another address.\n"},
-	    [AUTH_BAD_HOST_OR_ORIGIN] =
-	        {403, "This page is at http://localhost here; mcp_hosts names more "
-	              "than that.\n"},
+	        {403, "Remote access to the dashboard is disabled unless mcp_token is set or "
+	              "mcp_allow_anonymous is true. Alternatively, use an SSH tunnel:\n\n"
+	              "    ssh -L 8080:127.0.0.1:8080 HOST    then open http://localhost:8080/\n\n"
+	              "The tunnel requires HTTP on localhost: http_interface must not be set to "
+	              "another address.\n"},
+	    [AUTH_BAD_HOST_OR_ORIGIN] = {403, "Host or origin not allowed: use http://localhost, "
+	                                      "or add the name to mcp_allowed_hosts.\n"},
 	};
 	const struct gateway *gateway = frontend_service_arg(f, &gateway_service);
 	const enum auth_result auth =
@@ -117,7 +117,7 @@ static void serve_catalog(struct frontend *f, uint64_t connection)
 	if (buf_status(&text) == ST_OK)
 		frontend_respond(f, connection, &response);
 	else
-		send_error(f, connection, 503, "There is too little memory to tell.\n");
+		send_error(f, connection, 503, "Cannot list the MCP catalog: out of memory.\n");
 	buf_close(&text);
 }
 
@@ -138,7 +138,7 @@ void dashboard_serve_file(struct frontend *f, uint64_t connection,
 	file = path->len > prefix_len ? web_file_find(path->at + prefix_len, path->len - prefix_len)
 	                              : web_file_find("live.html", sizeof "live.html" - 1);
 	if (file == NULL) {
-		send_error(f, connection, 404, "There is no such file.\n");
+		send_error(f, connection, 404, "File not found.\n");
 		return;
 	}
 	response.content_type = file->content_type;
@@ -297,7 +297,8 @@ void dashboard_serve_events(struct frontend *f, uint64_t connection,
 		return;
 	v = d->n_viewers < DASHBOARD_VIEWERS_MAX ? calloc(1, sizeof *v) : NULL;
 	if (v == NULL) {
-		send_error(f, connection, 503, "Too many look at this node: choose another one.\n");
+		send_error(f, connection, 503,
+		           "Too many dashboard connections on this node: use another node.\n");
 		return;
 	}
 	d->n_viewers++;

@@ -34,13 +34,14 @@ void dashboard_serve_events(struct frontend *f, uint64_t connection,
                             const struct http_request *request);
 
 #define DASHBOARD_PREFIX "/page/"
-#define DASHBOARD_ROUTES                                                                          \
-	{"/", "the cluster at a glance, for a browser", PROBE_METHODS, {0}, dashboard_serve_file, \
-	 NULL},                                                                                   \
-	    {DASHBOARD_PREFIX "events", NULL, 1U << HTTP_METHOD_GET, {.long_running = true},      \
-	     dashboard_serve_events,    NULL},                                                    \
-	{                                                                                         \
-		DASHBOARD_PREFIX, NULL, PROBE_METHODS, {0}, dashboard_serve_file, NULL            \
+#define DASHBOARD_ROUTES                                                                         \
+	{                                                                                        \
+	    "/", "cluster dashboard for web browsers", PROBE_METHODS, {0}, dashboard_serve_file, \
+	    NULL},                                                                               \
+	    {DASHBOARD_PREFIX "events", NULL, 1U << HTTP_METHOD_GET, {.long_running = true},     \
+	     dashboard_serve_events,    NULL},                                                   \
+	{                                                                                        \
+		DASHBOARD_PREFIX, NULL, PROBE_METHODS, {0}, dashboard_serve_file, NULL           \
 	}
 
 #endif

@@ -8,7 +8,7 @@ enum { PAGE_BYTES_MAX = 4 * 1024 * 1024 }; /* a page for 16 members and 64 devic
 
 /* Body of /readyz while the catalog is loading, when clients would get "unknown tool" errors. */
 static const char catalog_loading_text[] =
-    "not ready: reading_tools: what MCP servers offer is being read\n";
+    "not ready: reading_tools: loading the catalogs of upstream MCP servers\n";
 static const struct bytes_view catalog_loading_body = {(const uint8_t *)catalog_loading_text,
                                                        sizeof catalog_loading_text - 1};
 
@@ -149,12 +149,11 @@ void probe_livez(struct frontend *f, uint64_t connection, const struct http_requ
 	if (stall_us == 0)
 		buf_printf(&text, "alive\n");
 	else
-		buf_printf(
-		    &text,
-		    "%s: the node's loop has stood still for %.1f s; after %.0f s it counts as "
-		    "hung\n",
-		    hung ? "hung" : "alive", (double)stall_us / 1e6,
-		    (double)frontend_liveness_timeout_us(f) / 1e6);
+		buf_printf(&text,
+		           "%s: the node's event loop has been stalled for %.1f s (liveness "
+		           "timeout is %.0f s)\n",
+		           hung ? "hung" : "alive", (double)stall_us / 1e6,
+		           (double)frontend_liveness_timeout_us(f) / 1e6);
 	view = (struct bytes_view){text.base, text.len};
 	send_probe_response(f, connection, PROBE_STATS, hung ? 503 : 200, &view);
 	buf_close(&text);

@@ -40,14 +40,14 @@ void probe_metrics(struct frontend *f, uint64_t connection, const struct http_re
 
 /* Allowed methods and route entries of the probe endpoints, for inclusion in every route table. */
 #define PROBE_METHODS (1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_HEAD)
-#define PROBE_ROUTES                                                                                 \
-	{"/metrics", "figures for Prometheus", PROBE_METHODS, {0}, probe_metrics, NULL},             \
-	    {"/livez", "200: the node is alive", PROBE_METHODS, {0}, probe_livez, NULL},             \
-	    {"/readyz", "200: this node serves; 503: it does not", PROBE_METHODS, {0}, probe_readyz, \
-	     NULL},                                                                                  \
-	{                                                                                            \
-		"/health", "the verdict as JSON, with reason and remedy", PROBE_METHODS, {0},        \
-		    probe_health, NULL                                                               \
+#define PROBE_ROUTES                                                                                \
+	{"/metrics", "Prometheus metrics", PROBE_METHODS, {0}, probe_metrics, NULL},                \
+	    {"/livez", "200: the node is alive", PROBE_METHODS, {0}, probe_livez, NULL},            \
+	    {"/readyz", "200: the node is ready; 503: not ready", PROBE_METHODS, {0}, probe_readyz, \
+	     NULL},                                                                                 \
+	{                                                                                           \
+		"/health", "health status as JSON, with cause and fix", PROBE_METHODS, {0},         \
+		    probe_health, NULL                                                              \
 	}
 
 #endif

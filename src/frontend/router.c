@@ -43,7 +43,7 @@ static void send_not_found(struct frontend *f, uint64_t connection)
 	struct buf text;
 
 	buf_init(&text, 4096);
-	buf_printf(&text, "There is nothing at this path. There is:\n");
+	buf_printf(&text, "Not found. Available paths:\n");
 	for (r = f->config.routes; r->path != NULL; r++) {
 		if (r->help != NULL)
 			buf_printf(&text, "  %-9s %s\n", r->path, r->help);
@@ -66,7 +66,7 @@ static void send_method_not_allowed(struct frontend *f, uint64_t connection, con
 	}
 	allow[0].value = list;
 	buf_init(&text, 128);
-	buf_printf(&text, "This path takes %s.\n", list);
+	buf_printf(&text, "Method not allowed. Allowed methods: %s.\n", list);
 	send_text_error(f, connection, 405, &text, allow);
 }
 

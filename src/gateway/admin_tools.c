@@ -34,7 +34,7 @@ static const struct admin_tool {
     {"erlmcp_status", "State of this cluster, its members and alarms, as this node sees them.",
      PROBE_STATUS},
     {"erlmcp_explain",
-     "Why this node is in its state: the numbers that decide whether it serves, and what to do.",
+     "Explain this node's state: the values that determine its availability, and what to do.",
      PROBE_EXPLAIN},
 };
 
@@ -92,7 +92,7 @@ static void on_report(struct replica_request *a, const struct ipc_reply *reply)
 		if (reply->outcome == IPC_DONE && buf_status(&text) == ST_OK)
 			call_complete(c, buf_view(&text));
 		else
-			call_fail(c, RPC_INTERNAL_ERROR, "this node cannot tell now");
+			call_fail(c, RPC_INTERNAL_ERROR, "node status is temporarily unavailable");
 	}
 	buf_close(&text);
 	start_query(p);

@@ -129,7 +129,8 @@ static bool has_valid_token(const struct gateway *gw, const struct http_head *he
 
 static void send_unauthorized(struct gateway *gw, uint64_t connection)
 {
-	static const char text[] = "This service wants a token: Authorization: Bearer TOKEN\n";
+	static const char text[] =
+	    "Authentication required. Send the header Authorization: Bearer TOKEN\n";
 	static const struct http_field fields[] = {
 	    {"WWW-Authenticate", "Bearer"},
 	    {"Access-Control-Allow-Origin", "*"},
@@ -193,17 +194,15 @@ bool auth_require(struct gateway *gw, uint64_t connection, const struct http_hea
 
 	(void)snprintf(ret_principal, MCP_PRINCIPAL_MAX, "%s", MCP_PRINCIPAL_ANONYMOUS);
 	if (result == AUTH_REMOTE_DENIED) {
-		gateway_send_error(
-		    gw, connection, 403, NULL, RPC_REJECTED,
-		    "only clients that come to localhost may do so, until mcp_token names a "
-		    "secret that they show, or mcp_open is true");
+		gateway_send_error(gw, connection, 403, NULL, RPC_REJECTED,
+		                   "remote access denied: only localhost clients are accepted "
+		                   "unless mcp_token is set or mcp_open is true");
 		return false;
 	}
 	if (result == AUTH_BAD_HOST_OR_ORIGIN) {
 		gateway_send_error(
 		    gw, connection, 403, NULL, RPC_REJECTED,
-		    "the Host or Origin is not one of this service: mcp_hosts names more than "
-		    "localhost");
+		    "Host or Origin header not allowed: add the host name to mcp_hosts");
 		return false;
 	}
 	if (head->method == HTTP_METHOD_OPTIONS) {

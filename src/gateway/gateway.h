@@ -81,7 +81,7 @@ enum { MCP_BODY_MAX = 16 << 20 }; /* maximum request body size in bytes */
 	 gateway_handle_request,                                                               \
 	 gateway_admit},                                                                       \
 	    {LEGACY_SSE_PATH,                                                                  \
-	     "... as clients of 2024-11-05 speak it",                                          \
+	     "Legacy HTTP+SSE transport (MCP 2024-11-05)",                                     \
 	     1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_OPTIONS,                                \
 	     {.long_running = true},                                                           \
 	     gateway_handle_request,                                                           \

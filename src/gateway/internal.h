@@ -461,7 +461,7 @@ bool gateway_catalog_ready(const void *arg);
 
 /* Error message for requests that arrive before a starting node has loaded the upstream
  * catalogs. */
-#define CATALOG_LOADING_MESSAGE "what MCP servers offer is being read: try again"
+#define CATALOG_LOADING_MESSAGE "upstream catalogs are still loading: try again"
 
 /* Catalog replication (catalog_sync.c) */
 

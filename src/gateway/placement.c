@@ -1,4 +1,5 @@
-/* Assigns each instance of a stateful upstream to one node (doc/decisions/0017-gateway.md).
+/* Assigns each instance of a stateful upstream to one node
+ * (doc/internals/decisions/0017-gateway.md).
  *
  * A session key holds the owner's process ID. It is updated by compare-and-set, so two nodes cannot
  * both win a claim. Other nodes forward calls by appending them to the session's MCP_STREAM_FORWARD
@@ -500,7 +501,8 @@ void placement_send(struct gateway *gw, const struct placement_key *key,
 	f->from = gw->process;
 	f->upstream = (struct bytes_view){(const uint8_t *)name, strlen(name)};
 	buf_init(&a->event, SIZE_MAX);
-	_Static_assert(sizeof random >= FORWARD_NONCE_BYTES, "random enough");
+	_Static_assert(sizeof random >= FORWARD_NONCE_BYTES,
+	               "not enough random bytes for the nonce");
 	forwarded_message_encode(&a->event, f, gw->forward_key, (const uint8_t *)random);
 	append_begin(a);
 }

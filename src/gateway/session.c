@@ -68,8 +68,9 @@ bool gateway_require_session_id(struct gateway *gw, uint64_t connection,
 	const struct http_text *id = http_header(head, "mcp-session-id");
 
 	if (id == NULL) {
-		gateway_send_error(gw, connection, 400, NULL, RPC_REJECTED,
-		                   "the header Mcp-Session-Id is missing: initialize gives one");
+		gateway_send_error(
+		    gw, connection, 400, NULL, RPC_REJECTED,
+		    "missing Mcp-Session-Id header: send initialize to create a session");
 		return false;
 	}
 	if (session_id_parse(id->at, id->len, ret) != ST_OK) {

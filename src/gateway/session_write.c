@@ -273,7 +273,7 @@ void gateway_handle_subscribe(struct gateway *gw, uint64_t connection, const str
 
 	if (uri == NULL || strlen(uri) > sizeof name - sizeof MCP_KEY_RESOURCE) {
 		gateway_send_error(gw, connection, 200, message->id, RPC_INVALID_PARAMS,
-		                   "uri must be a text of at most 240 bytes");
+		                   "uri must be a string of at most 240 bytes");
 		return;
 	}
 	key.len = (size_t)snprintf(name, sizeof name, "%s%s", MCP_KEY_RESOURCE, uri);

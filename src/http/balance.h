@@ -4,7 +4,7 @@
  * Requests go round-robin to the servers that pass the /readyz health check. If none does, any
  * server is used, since it can at least report the cause. A request is retried on the next server
  * after a 503, or if its server fails before the first response byte. Servers recognize a retry by
- * its session or by the Idempotency-Key added here (doc/mcp.md).
+ * its session or by the Idempotency-Key added here (doc/reference/mcp.md).
  *
  * Each connection carries one request and closes after the response. The balancer therefore need
  * not parse responses, and a client never sends a request on a connection that is being closed. */

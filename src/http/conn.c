@@ -315,7 +315,7 @@ bool http_conn_is_idle(const struct http_conn *c)
 static bool reject_invalid_response(struct http_conn *c, int64_t now_us,
                                     const struct http_response *response)
 {
-	static const struct http_error invalid_header = {500, "a field of the answer is malformed"};
+	static const struct http_error invalid_header = {500, "a response header is malformed"};
 
 	if (http_response_is_valid(response))
 		return false;
@@ -430,7 +430,7 @@ enum http_wait http_conn_wait_reason(const struct http_conn *c, int64_t *ret_sin
 
 void http_conn_tick(struct http_conn *c, int64_t now_us)
 {
-	static const struct http_error timeout = {408, "the request came too slowly"};
+	static const struct http_error timeout = {408, "timed out reading the request"};
 	int64_t since_us = now_us;
 	const enum http_wait wait = http_conn_wait_reason(c, &since_us);
 
@@ -449,7 +449,8 @@ size_t http_conn_memory_usage(const struct http_conn *c)
 
 bool http_conn_shed(struct http_conn *c, int64_t now_us)
 {
-	static const struct http_error overloaded = {503, "too much is being sent at once"};
+	static const struct http_error overloaded = {
+	    503, "the server's HTTP buffer memory limit was reached"};
 
 	if (c->state == HTTP_CONN_BODY)
 		reject_request(c, now_us, &overloaded);

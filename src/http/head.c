@@ -44,10 +44,9 @@ enum status http_head_length(const uint8_t *bytes, size_t len, size_t scanned, s
 	/* Recheck the last scanned byte, whose validity may depend on the byte after it. */
 	for (i = scanned > 0 ? scanned - 1 : 0; i < scan_end; i++) {
 		if (!is_valid_head_byte(bytes, len, i))
-			return set_error(
-			    error, ST_MALFORMED, 400,
-			    "a control character, a line that does not end in CR LF, or "
-			    "a folded header");
+			return set_error(error, ST_MALFORMED, 400,
+			                 "the headers contain a control character, a bare CR or "
+			                 "LF, or a folded line");
 		if (i >= 3 && memcmp(bytes + i - 3, "\r\n\r\n", 4) == 0) {
 			*ret = i + 1;
 			return ST_OK;
@@ -131,15 +130,16 @@ static enum status map_parser_error(enum http_errno parser_errno, const struct p
 {
 	switch (parser_errno) {
 	case HPE_INVALID_METHOD:
-		return set_error(error, ST_MALFORMED, 501, "an unknown method");
+		return set_error(error, ST_MALFORMED, 501, "unknown request method");
 	case HPE_INVALID_VERSION:
-		return set_error(error, ST_MALFORMED, 505, "only HTTP/1.1 and HTTP/1.0 are spoken");
+		return set_error(error, ST_MALFORMED, 505,
+		                 "only HTTP/1.1 and HTTP/1.0 are supported");
 	case HPE_INVALID_URL:
 		return set_error(error, ST_MALFORMED, 400, "the request target is malformed");
 	default:
 		if (r->too_many_headers)
 			return set_error(error, ST_LIMIT, 431, "too many headers");
-		return set_error(error, ST_MALFORMED, 400, "the head is malformed");
+		return set_error(error, ST_MALFORMED, 400, "malformed request line or headers");
 	}
 }
 
@@ -181,7 +181,8 @@ static enum status run_parser(const uint8_t *bytes, size_t len, struct http_head
 	if (HTTP_PARSER_ERRNO(&p) != HPE_PAUSED)
 		return map_parser_error(HTTP_PARSER_ERRNO(&p), &r, error);
 	if (p.http_major != 1 || p.http_minor > 1)
-		return set_error(error, ST_MALFORMED, 505, "only HTTP/1.1 and HTTP/1.0 are spoken");
+		return set_error(error, ST_MALFORMED, 505,
+		                 "only HTTP/1.1 and HTTP/1.0 are supported");
 	h->method_name = http_method_str((enum http_method)p.method);
 	h->method = method_from_name(h->method_name);
 	*minor = p.http_minor;
@@ -293,11 +294,13 @@ static enum status determine_body_framing(struct http_head *h, unsigned minor,
 
 	if (count_headers(h, "transfer-encoding") > 1 || count_headers(h, "content-length") > 1 ||
 	    (coding != NULL && (length != NULL || minor == 0)))
-		return set_error(error, ST_MALFORMED, 400, "the body's length is told in two ways");
+		return set_error(error, ST_MALFORMED, 400,
+		                 "conflicting Content-Length or Transfer-Encoding headers");
 	if (coding != NULL && !http_text_iequals(coding, "chunked"))
-		return set_error(error, ST_MALFORMED, 501, "the only transfer coding is chunked");
+		return set_error(error, ST_MALFORMED, 501,
+		                 "only Transfer-Encoding: chunked is supported");
 	if (length != NULL && !parse_content_length(length, &h->content_length))
-		return set_error(error, ST_MALFORMED, 400, "Content-Length is no number");
+		return set_error(error, ST_MALFORMED, 400, "Content-Length is not a valid number");
 	h->chunked = coding != NULL;
 	return ST_OK;
 }
@@ -315,7 +318,8 @@ static enum status check_headers(struct http_head *h, unsigned minor, struct htt
 	if (hosts > 1 || (hosts == 0 && minor > 0))
 		return set_error(error, ST_MALFORMED, 400, "there must be one Host header");
 	if (expect != NULL && !http_text_iequals(expect, "100-continue"))
-		return set_error(error, ST_MALFORMED, 417, "the only expectation is 100-continue");
+		return set_error(error, ST_MALFORMED, 417,
+		                 "only Expect: 100-continue is supported");
 	h->is_http10 = minor == 0;
 	h->expect_continue = expect != NULL && minor > 0;
 	h->keep_alive =

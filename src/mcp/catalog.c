@@ -179,14 +179,14 @@ static bool is_valid_audience(const json_t *audience)
 static enum status check_annotations(const json_t *annotations, char *reason)
 {
 	static const struct member_rule members[] = {
-	    {"title", JSON_STRING, "annotations.title must be a text"},
+	    {"title", JSON_STRING, "annotations.title must be a string"},
 	    {"readOnlyHint", JSON_TRUE, "annotations.readOnlyHint must be true or false"},
 	    {"destructiveHint", JSON_TRUE, "annotations.destructiveHint must be true or false"},
 	    {"idempotentHint", JSON_TRUE, "annotations.idempotentHint must be true or false"},
 	    {"openWorldHint", JSON_TRUE, "annotations.openWorldHint must be true or false"},
 	    {"audience", JSON_ARRAY, "annotations.audience must be a list"},
 	    {"priority", JSON_REAL, "annotations.priority must be a number"},
-	    {"lastModified", JSON_STRING, "annotations.lastModified must be a text"},
+	    {"lastModified", JSON_STRING, "annotations.lastModified must be a string"},
 	    {NULL, JSON_NULL, NULL},
 	};
 
@@ -201,10 +201,10 @@ static enum status check_annotations(const json_t *annotations, char *reason)
 static enum status check_definition(const json_t *definition, char *reason)
 {
 	static const struct member_rule members[] = {
-	    {"name", JSON_STRING, "name must be a text"},
-	    {"title", JSON_STRING, "title must be a text"},
-	    {"description", JSON_STRING, "description must be a text"},
-	    {"mimeType", JSON_STRING, "mimeType must be a text"},
+	    {"name", JSON_STRING, "name must be a string"},
+	    {"title", JSON_STRING, "title must be a string"},
+	    {"description", JSON_STRING, "description must be a string"},
+	    {"mimeType", JSON_STRING, "mimeType must be a string"},
 	    {"annotations", JSON_OBJECT, "annotations must be an object"},
 	    {"outputSchema", JSON_OBJECT, "outputSchema must be an object"},
 	    {"execution", JSON_OBJECT, "execution must be an object"},
@@ -218,7 +218,7 @@ static enum status check_definition(const json_t *definition, char *reason)
 	if (st != ST_OK)
 		return st;
 	if (!arguments_have_names(json_object_get(definition, "arguments")))
-		return report_invalid(reason, "each of the arguments needs a text as name", "");
+		return report_invalid(reason, "each argument must have a name of type string", "");
 	return check_annotations(json_object_get(definition, "annotations"), reason);
 }
 
@@ -286,7 +286,7 @@ static enum status insert_entry(struct entry_list *list, struct catalog_entry *e
 	enum status st;
 
 	if (found) {
-		(void)report_invalid(reason, "there is another one with the name ", entry->name);
+		(void)report_invalid(reason, "duplicate name: ", entry->name);
 		return ST_EXISTS;
 	}
 	st = check_definition(entry->definition, reason);
@@ -311,7 +311,8 @@ enum status catalog_add(struct catalog *c, const struct catalog_entry_spec *spec
 	enum status st;
 
 	if (json_string_length(name) == 0 || json_string_length(name) > CATALOG_NAME_MAX)
-		return report_invalid(reason, "it needs a text as ", kinds[spec->kind].name);
+		return report_invalid(reason,
+		                      "missing or invalid string field: ", kinds[spec->kind].name);
 	entry = entry_new(spec);
 	if (entry == NULL)
 		return ST_NOMEM;

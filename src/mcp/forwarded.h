@@ -9,7 +9,7 @@
  * Messages are encrypted with a key shared by the members, to keep call arguments out of logs and
  * backups.
  *
- * Performs no I/O. The encoding is specified in doc/protocol/request-records.md. */
+ * Performs no I/O. The encoding is specified in doc/internals/protocol/call-journal.md. */
 #ifndef MCP_FORWARDED_H
 #define MCP_FORWARDED_H
 

@@ -9,7 +9,7 @@
  * response to each input request, and events after CANCEL or END are ignored. Every node that
  * replays the journal therefore reaches the same state.
  *
- * Performs no I/O. The encoding is specified in doc/protocol/request-records.md. */
+ * Performs no I/O. The encoding is specified in doc/internals/protocol/call-journal.md. */
 #ifndef MCP_JOURNAL_H
 #define MCP_JOURNAL_H
 
@@ -58,7 +58,7 @@ struct journal_event {
 	struct bytes_view id; /* BEGIN: JSON-encoded request ID */
 	/* BEGIN: the request, if retryable. INPUT_REQUEST: a JSON-RPC request. INPUT_RESPONSE, END:
 	 * a JSON-RPC response. NOTIFICATION: a batch of notifications
-	 * (doc/protocol/request-records.md). */
+	 * (doc/internals/protocol/call-journal.md). */
 	struct bytes_view payload;
 };
 #define JOURNAL_ANY_CLAIM UINT32_MAX /* unnumbered CLAIM from release 0.2 or earlier */

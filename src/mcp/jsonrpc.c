@@ -167,12 +167,12 @@ static enum status decode_response(json_t *value, struct rpc_message *ret, const
 	ret->result = json_object_get(value, "result");
 	ret->error = json_object_get(value, "error");
 	if ((ret->result == NULL) == (ret->error == NULL))
-		return report_invalid(ret_reason,
-		                      "a message has a method, or either a result or an error");
+		return report_invalid(
+		    ret_reason, "message must have a method, or exactly one of result and error");
 	if (ret->error != NULL && !json_is_object(ret->error))
 		return report_invalid(ret_reason, "error must be an object");
 	if (ret->id == NULL)
-		return report_invalid(ret_reason, "a response has the id of its request");
+		return report_invalid(ret_reason, "response must have an id");
 	return ST_OK;
 }
 
@@ -184,11 +184,11 @@ enum status rpc_decode(json_t *value, struct rpc_message *ret, const char **ret_
 
 	memset(ret, 0, sizeof *ret);
 	if (!json_is_object(value))
-		return report_invalid(ret_reason, "a message is a JSON object");
+		return report_invalid(ret_reason, "message must be a JSON object");
 	if (is_valid_id(id))
 		ret->id = id;
 	if (!is_within_depth(value, RPC_DEPTH_MAX)) {
-		*ret_reason = "a message has at most 64 levels";
+		*ret_reason = "message must be nested at most 64 levels deep";
 		return ST_LIMIT;
 	}
 	if (version == NULL || strcmp(version, "2.0") != 0)

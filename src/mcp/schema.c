@@ -117,7 +117,7 @@ static enum status compile_keyword(struct schema *s, const char *keyword, json_t
 	if (strcmp(keyword, "$ref") == 0 &&
 	    (!json_is_string(operand) || resolve_ref(s, json_string_value(operand)) == NULL)) {
 		(void)snprintf(reason, SCHEMA_REASON_MAX,
-		               "$ref \"%.200s\" leads nowhere in this schema",
+		               "cannot resolve $ref \"%.200s\" in this schema",
 		               json_is_string(operand) ? json_string_value(operand) : "");
 		return ST_INVALID;
 	}
@@ -145,7 +145,7 @@ static enum status compile_schema(struct schema *s, json_t *schema, unsigned dep
 	if (!json_is_object(schema) || depth == SCHEMA_DEPTH_MAX) {
 		(void)snprintf(reason, SCHEMA_REASON_MAX, "%s",
 		               json_is_object(schema)
-		                   ? "too many schemas within schemas"
+		                   ? "schema is nested too deeply"
 		                   : "a schema must be an object, true or false");
 		return ST_INVALID;
 	}
@@ -384,7 +384,7 @@ bool validator_check(struct validator *v, const struct value_path *path, json_t 
 	if (!validator_charge(v, SCHEMA_WORK_PER_VALUE))
 		return false;
 	if (json_is_false(schema))
-		return validator_fail(v, path, "must not be there");
+		return validator_fail(v, path, "is not allowed");
 	v->depth++;
 	json_object_foreach (schema, keyword, operand) {
 		const struct schema_rule *rule = schema_rule_find(keyword);

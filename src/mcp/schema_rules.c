@@ -54,7 +54,7 @@ static bool validate_type(struct validator *v, const struct value_path *path, js
 		if (json_is_string(type) && is_type(value, json_string_value(type)))
 			return true;
 	}
-	return validator_fail(v, path, "has none of the types that it may have");
+	return validator_fail(v, path, "does not match any of the allowed types");
 }
 
 /* NOLINTBEGIN(misc-no-recursion): messages have a greatest depth */
@@ -123,7 +123,8 @@ static bool validate_enum(struct validator *v, const struct value_path *path, js
 	if (v->quiet > 0)
 		return false;
 	list = json_dumps(operand, JSON_COMPACT | JSON_ENCODE_ANY);
-	(void)validator_fail(v, path, "must be one of %.200s", list == NULL ? "some values" : list);
+	(void)validator_fail(v, path, "must be one of %.200s",
+	                     list == NULL ? "the enum values" : list);
 	free(list);
 	return false;
 }
@@ -133,7 +134,7 @@ static bool validate_const(struct validator *v, const struct value_path *path, j
 {
 	(void)schema;
 	return is_equal(v, operand, value) ||
-	       validator_fail(v, path, "must be the one value that is allowed");
+	       validator_fail(v, path, "must equal the schema's const value");
 }
 
 /* --- Numbers ------------------------------------------------------------------------------ */
@@ -301,9 +302,9 @@ static bool validate_contains(struct validator *v, const struct value_path *path
 	json_array_foreach (value, i, item)
 		n += validator_try(v, path, operand, item);
 	if (n < (json_is_number(min) ? json_number_value(min) : 1))
-		return validator_fail(v, path, "has too few of the items that it must contain");
+		return validator_fail(v, path, "has too few items matching the contains schema");
 	return !json_is_number(max) || n <= json_number_value(max) ||
-	       validator_fail(v, path, "has too many of the items that it must contain");
+	       validator_fail(v, path, "has too many items matching the contains schema");
 }
 
 static bool validate_unique_items(struct validator *v, const struct value_path *path,
@@ -411,7 +412,7 @@ static bool validate_additional_properties(struct validator *v, const struct val
 		if (is_declared_property(v, schema, name))
 			continue;
 		if (json_is_false(operand))
-			return validator_fail(v, path, "has no property %.200s", name);
+			return validator_fail(v, path, "unknown property %.200s", name);
 		if (!validator_check(v, &child_path, operand, property))
 			return false;
 	}
@@ -503,7 +504,7 @@ static bool validate_any_of(struct validator *v, const struct value_path *path, 
 {
 	(void)schema;
 	return count_matches(v, path, operand, value, 1) == 1 ||
-	       validator_fail(v, path, "fits none of the forms that it may have");
+	       validator_fail(v, path, "must match at least one schema in anyOf");
 }
 
 static bool validate_one_of(struct validator *v, const struct value_path *path, json_t *operand,
@@ -513,7 +514,7 @@ static bool validate_one_of(struct validator *v, const struct value_path *path, 
 
 	(void)schema;
 	return matches == 1 ||
-	       validator_fail(v, path, "fits %s of the forms of which it must have one",
+	       validator_fail(v, path, "must match exactly one schema in oneOf, but matches %s",
 	                      matches == 0 ? "none" : "several");
 }
 
@@ -522,7 +523,7 @@ static bool validate_not(struct validator *v, const struct value_path *path, jso
 {
 	(void)schema;
 	return !validator_try(v, path, operand, value) ||
-	       validator_fail(v, path, "has a form that is excluded");
+	       validator_fail(v, path, "must not match the 'not' schema");
 }
 
 static bool validate_if(struct validator *v, const struct value_path *path, json_t *operand,

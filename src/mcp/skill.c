@@ -32,7 +32,7 @@ static json_t *convert_number(const char *text, char *reason)
 	const double real = strtod(text, NULL);
 
 	if (is_integer ? integer == LLONG_MAX || integer == LLONG_MIN : !isfinite(real))
-		return report_error(reason, "too large a number, quote it: ", text);
+		return report_error(reason, "number is out of range, quote it: ", text);
 	return is_integer ? json_integer(integer) : json_real(real);
 }
 
@@ -54,7 +54,7 @@ static json_t *convert_plain_scalar(const char *text, char *reason)
 	}
 	for (size_t i = 0; i < sizeof unsupported / sizeof unsupported[0]; i++) {
 		if (strncasecmp(digits, unsupported[i], strlen(unsupported[i])) == 0)
-			return report_error(reason, "no number of JSON, quote it: ", text);
+			return report_error(reason, "not a valid JSON number, quote it: ", text);
 	}
 	if (strspn(digits, ".0123456789") == 0)
 		return json_string(text);
@@ -91,9 +91,8 @@ static json_t *convert_mapping(struct reader *r, const yaml_node_t *node, unsign
 
 		if (key != NULL && (name == NULL || json_object_get(result, name) != NULL)) {
 			json_decref(value);
-			value =
-			    report_error(r->reason, "a key must be a text, and stand there once: ",
-			                 name == NULL ? "" : name);
+			value = report_error(
+			    r->reason, "duplicate or non-string key: ", name == NULL ? "" : name);
 		}
 		if (value == NULL || json_object_set_new(result, name, value) != 0) {
 			json_decref(result);
@@ -110,15 +109,15 @@ static json_t *convert_node(struct reader *r, int index, unsigned depth)
 	const char *text;
 
 	if (depth == SKILL_DEPTH_MAX || ++r->values > SKILL_VALUES_MAX)
-		return report_error(r->reason, "it has too many values, or too many within others",
-		                    "");
+		return report_error(r->reason,
+		                    "frontmatter has too many values or is nested too deeply", "");
 	if (node->type == YAML_SEQUENCE_NODE)
 		return convert_sequence(r, node, depth + 1);
 	if (node->type == YAML_MAPPING_NODE)
 		return convert_mapping(r, node, depth + 1);
 	text = (const char *)node->data.scalar.value;
 	if (strlen(text) != node->data.scalar.length)
-		return report_error(r->reason, "a text has a zero byte", "");
+		return report_error(r->reason, "string contains a NUL byte", "");
 	return node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE
 	           ? convert_plain_scalar(text, r->reason)
 	           : json_string(text);
@@ -138,7 +137,7 @@ static json_t *parse_yaml(struct bytes_view text, char *reason)
 		/* libyaml counts lines from 0 and does not see the opening "---" line. */
 		(void)snprintf(reason, SKILL_REASON_MAX, "line %zu: %s",
 		               parser.problem_mark.line + 2,
-		               parser.problem == NULL ? "no YAML" : parser.problem);
+		               parser.problem == NULL ? "invalid YAML" : parser.problem);
 	} else {
 		value = yaml_document_get_root_node(&r.document) == NULL ? json_null()
 		                                                         : convert_node(&r, 1, 0);
@@ -187,15 +186,15 @@ static const char *validate_frontmatter(const json_t *frontmatter)
 	const json_t *compatibility = json_object_get(frontmatter, "compatibility");
 
 	if (!json_is_object(frontmatter))
-		return "it must have lines such as \"name: value\"";
+		return "frontmatter must be a YAML mapping, such as \"name: value\"";
 	if (!is_valid_name(json_object_get(frontmatter, "name")))
 		return "name must have 1 to 64 lowercase letters, digits and single hyphens";
 	if (!is_bounded_string(json_object_get(frontmatter, "description"), SKILL_DESCRIPTION_MAX))
-		return "description must be a text of 1 to 1024 characters";
+		return "description must be a string of 1 to 1024 characters";
 	if (compatibility != NULL && !is_bounded_string(compatibility, SKILL_COMPATIBILITY_MAX))
-		return "compatibility must be a text of 1 to 500 characters";
+		return "compatibility must be a string of 1 to 500 characters";
 	if (!is_valid_metadata(json_object_get(frontmatter, "metadata")))
-		return "metadata must have texts: quote its numbers";
+		return "metadata values must be strings; quote any numbers";
 	return NULL;
 }
 
@@ -231,7 +230,8 @@ json_t *skill_parse_frontmatter(struct bytes_view file, char reason[SKILL_REASON
 
 	(void)report_error(reason, "out of memory", "");
 	if (!extract_frontmatter(file, &text))
-		return report_error(reason, "it must begin with YAML between two lines of ---", "");
+		return report_error(
+		    reason, "file must begin with YAML frontmatter between two --- lines", "");
 	frontmatter = parse_yaml(text, reason);
 	error = frontmatter == NULL ? NULL : validate_frontmatter(frontmatter);
 	if (error == NULL)

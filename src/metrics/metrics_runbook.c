@@ -81,19 +81,22 @@ static void print_hints(const struct metrics *m, const struct runbook_metric all
 	const unsigned long long recoveries = all[1].n;
 
 	if (!isnan(all[0].value) && !meets_target(&all[0]))
-		buf_printf(b,
-		           "\nDetection: members were away for that long before they were missed;\n"
-		           "`erlmcp-admin doctor` looks for slow disks and hosts.\n");
+		buf_printf(b, "\n"
+		              "Detection: unreachable members took too long to detect;\n"
+		              "run `erlmcp-admin doctor` to check for slow disks and hosts.\n");
 	if (!isnan(all[1].value) && !meets_target(&all[1]))
 		buf_printf(
 		    b,
-		    "\nAuto-Recovery: in %llu of %llu an operator gave an order before it was "
-		    "over,\nso that it counts as done by hand.\n",
+		    "\n"
+		    "Auto-Recovery: %llu of %llu recoveries count as manual because an operator\n"
+		    "ran a command during the partition.\n",
 		    (unsigned long long)m->manual_recoveries, recoveries);
 	if (!isnan(all[2].value) && !meets_target(&all[2]))
 		buf_printf(
-		    b, "\nManual Recovery: counted from the first order until all were in step;\n"
-		       "`erlmcp-admin timeline` shows what took so long.\n");
+		    b,
+		    "\n"
+		    "Manual Recovery: measured from the first operator command to full recovery;\n"
+		    "run `erlmcp-admin timeline` to find the delay.\n");
 }
 
 void runbook_metrics_print(const struct metrics *m, struct buf *b)
@@ -122,5 +125,6 @@ void runbook_metrics_print(const struct metrics *m, struct buf *b)
 		                             : "NO");
 	}
 	print_hints(m, all, b);
-	buf_printf(b, "\nAs this node saw it since its process started; current is the mean.\n");
+	buf_printf(
+	    b, "\nMeasured by this node since it started. The Current column shows the mean.\n");
 }

@@ -14,16 +14,16 @@
 enum metric_type { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM };
 
 /* Sections of the metrics reference, in order. */
-#define METRIC_GROUP_MAP(X)                                             \
-	X(RUNBOOK, "What the runbooks' alerts and targets are about")   \
-	X(VERDICT, "The verdict of this node")                          \
-	X(PARTITION, "Partitions: how fast they were found and healed") \
-	X(MEMBERS, "Members and links")                                 \
-	X(RAFT, "Raft and the disk")                                    \
-	X(STATE, "Sessions, limits and the replicated state")           \
-	X(EQUAL, "Comparing and synchronising the members")             \
-	X(WORK, "Requests")                                             \
-	X(PROCESS, "The process and its host")
+#define METRIC_GROUP_MAP(X)                                   \
+	X(RUNBOOK, "Runbook alerts and targets")              \
+	X(VERDICT, "Node state and quorum")                   \
+	X(PARTITION, "Partition detection and recovery")      \
+	X(MEMBERS, "Members and links")                       \
+	X(RAFT, "Raft and the disk")                          \
+	X(STATE, "Sessions, limits and the replicated state") \
+	X(EQUAL, "Consistency checks and state transfer")     \
+	X(WORK, "Requests")                                   \
+	X(PROCESS, "Process and host")
 
 enum metric_group {
 #define METRIC_GROUP_ENUM(name, title) METRICS_##name,

@@ -192,7 +192,7 @@ bool node_open_clients(struct node *n)
 		return true;
 	log_line(n->log, LOG_ERROR,
 	         "The client channel cannot listen on %s, port %u: %s. Choose another client_port "
-	         "or client_interface, or port 0 for no such channel",
+	         "or client_interface, or set client_port to 0 to disable the channel",
 	         n->config->client_interface, n->config->client_port, net_socket_listen_error(st));
 	return false;
 }

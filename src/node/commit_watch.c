@@ -14,8 +14,8 @@ static void record_write_stall(struct node *n, bool stalled)
 	recorder_add_int(n->recorder, "up", !stalled);
 	recorder_add_int(n->recorder, "span_us", now_us - n->commit_watch.stalled_since_us);
 	recorder_add_string(n->recorder, "why",
-	                    stalled ? "they wait for a majority to store them"
-	                            : "they wait here no more");
+	                    stalled ? "waiting for a majority to persist log entries"
+	                            : "no longer stalled on this node");
 	recorder_end(n->recorder);
 }
 

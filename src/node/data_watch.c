@@ -62,10 +62,9 @@ static void on_probe_done(void *arg)
 	ev.up = n->data_watch.dir_missing;
 	ev.text = text;
 	(void)snprintf(text, sizeof text,
-	               ev.up ? "%s: %.140s was deleted or moved under %.60s, which keeps nothing "
-	                       "when it stops. Restart it as soon as the others can do without it "
-	                       "(`erlmcp-admin may-stop %.80s` at another member): it joins "
-	                       "again and fetches the state"
+	               ev.up ? "%s: %.140s was deleted or moved; %.60s will lose its data when it "
+	                       "stops. Restart it as soon as that is safe (run `erlmcp-admin "
+	                       "may-stop %.80s` on another member); it will rejoin and resync"
 	                     : "%s",
 	               alarm_title(ALARM_DATA_GONE), n->config->data_dir, n->config->node_name,
 	               n->config->node_name);
@@ -99,13 +98,12 @@ static void set_disk_stall_alarm(struct node *n, bool stalled)
 	                        .text = text};
 
 	n->data_watch.disk_stalled = stalled;
-	(void)snprintf(
-	    text, sizeof text,
-	    stalled ? "%s: nothing that %.100s writes to %.200s comes back; it neither leads "
-	              "nor votes until then. Look at the mount, at its server or device, and "
-	              "into the system's log (`dmesg`)"
-	            : "%s",
-	    alarm_title(ALARM_DISK_HANGS), n->config->node_name, n->config->data_dir);
+	(void)snprintf(text, sizeof text,
+	               stalled ? "%s: writes by %.100s to %.200s are not completing; the node "
+	                         "cannot lead or vote until they do. Check the mount, its server "
+	                         "or device, and the kernel log (`dmesg`)"
+	                       : "%s",
+	               alarm_title(ALARM_DISK_HANGS), n->config->node_name, n->config->data_dir);
 	node_on_core_event(n, &ev);
 }
 

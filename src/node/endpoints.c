@@ -68,7 +68,7 @@ static void print_result(const struct reply_context *ctx, const struct eval_resu
 		buf_printf(b, "in %s: ", names[i - 1]);
 	}
 	if (i > 0 && adjusted.line > ctx->spans[i - 1].n_lines)
-		buf_printf(b, "** it ends too soon\n");
+		buf_printf(b, "** unexpected end of input\n");
 	else
 		eval_print(&adjusted, b);
 }
@@ -109,7 +109,7 @@ static void start_eval(struct node *n, uint64_t id, const struct arg_span spans[
 		return;
 	free(ctx);
 	reply_text(n, id, EVAL_EXIT_FAILED, "",
-	           st == ST_BUSY ? "too many evaluations are under way; try again\n"
+	           st == ST_BUSY ? "too many evaluations in progress; try again\n"
 	                         : "the evaluation cannot be started: out of memory\n");
 }
 
@@ -186,11 +186,11 @@ static void on_operator_command_done(void *arg, bool ok, const struct term *valu
 
 	if (detail != NULL && !succeeded && is_pair(detail)) {
 		if (is_unavailable_error(term_element(detail, 0)))
-			hint = "; nothing was changed: ask a node that serves";
+			hint = "; nothing was changed: retry on a node that is serving";
 		detail = term_element(detail, 1);
 	}
 	if (detail == NULL || term_text(detail, text, CHANGE_TEXT_MAX, &len) != ST_OK)
-		len = (size_t)snprintf(text, sizeof text, "this order cannot be carried out");
+		len = (size_t)snprintf(text, sizeof text, "the command could not be executed");
 	(void)snprintf(text + len, sizeof text - len, "%s\n", hint);
 	reply_text(ctx->node, ctx->id, succeeded ? EVAL_EXIT_OK : EVAL_EXIT_FAILED,
 	           succeeded ? text : "", succeeded ? "" : text);
@@ -243,7 +243,7 @@ static void on_membership_command(struct node *n, uint64_t id, const char *const
 	if (entry != NULL && n_args <= MEMBERS_MAX && !arena.failed)
 		ctx = reply_context_new(n, id);
 	if (ctx == NULL)
-		reply_text(n, id, EVAL_EXIT_FAILED, "", "there is no such order\n");
+		reply_text(n, id, EVAL_EXIT_FAILED, "", "unknown membership command\n");
 	else
 		api_call(&n->api, entry, terms, NULL, on_operator_command_done, ctx);
 	arena_close(&arena);
@@ -359,7 +359,7 @@ static void on_sync_report(void *arg, const struct sync_report *r)
 		control_reply(ctx->node->control, ctx->id, 0, &b, &empty);
 	else
 		reply_text(ctx->node, ctx->id, EVAL_EXIT_FAILED, "",
-		           "the members cannot be asked now: try again\n");
+		           "cannot query the members' sync status now; try again\n");
 	buf_close(&b);
 	free(ctx);
 }
@@ -394,8 +394,8 @@ static void on_metrics(struct node *n, uint64_t id, const char *const *args, siz
 		reply_text(n, id, EVAL_EXIT_FAILED, "", "out of memory\n");
 	} else if (b.len == 0) {
 		(void)snprintf(error, sizeof error,
-		               "no metric has \"%.100s\" in its name, or it is absent now; "
-		               "`erlmcp-admin metrics --reference` lists all\n",
+		               "no currently exported metric has \"%.100s\" in its name; "
+		               "`erlmcp-admin metrics --reference` lists all metrics\n",
 		               pattern == NULL ? "" : pattern);
 		reply_text(n, id, EVAL_EXIT_FAILED, "", error);
 	} else {
@@ -435,8 +435,9 @@ void node_on_control(void *arg, uint64_t id, const char *command, const char *co
 			return;
 		}
 	}
-	reply_text(n, id, EVAL_EXIT_FAILED, "",
-	           "the running node does not know this command: it may be of another version\n");
+	reply_text(
+	    n, id, EVAL_EXIT_FAILED, "",
+	    "the node does not support this command; it may be running a different version\n");
 }
 
 /* Reply to an Erlang RPC and free ctx. value is the return value if klass is NULL, or else the

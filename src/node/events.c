@@ -135,10 +135,10 @@ static void on_member_reachability(struct node *n, const struct core_event *ev)
 static const char *pause_reason(const struct node *n, const struct core_event *ev)
 {
 	if (ev->work_us >= ev->span_us / 2)
-		return "it waited for its disk";
+		return "blocked on disk I/O";
 	return node_cpu_us() - n->cpu_us >= ev->span_us / 2
-	           ? "one piece of work took so long"
-	           : "its process did not run (stopped, suspended, or no CPU time left)";
+	           ? "a long-running operation blocked the event loop"
+	           : "the process was not scheduled (stopped, suspended or starved of CPU)";
 }
 
 /* Report an event loop stall, so that the unreachable members and expired leases logged after it
@@ -149,7 +149,8 @@ static void on_paused(struct node *n, const struct core_event *ev)
 
 	n->paused_ms = ev->span_us / 1000;
 	n->resumed_us = node_now_us(NULL);
-	log_line(n->log, LOG_WARNING, "This node was paused for %lld ms and heard nobody: %s",
+	log_line(n->log, LOG_WARNING,
+	         "This node was paused for %lld ms and processed no heartbeats: %s",
 	         (long long)n->paused_ms, reason);
 	recorder_begin(n->recorder, "paused", n->resumed_us, node_wall_ms(NULL));
 	recorder_add_int(n->recorder, "span_us", ev->span_us);
@@ -171,8 +172,8 @@ static void on_countdown(struct node *n, const struct core_event *ev)
 		log_minority(n, ev);
 
 	if (!ev->up)
-		log_line(n->log, LOG_INFO, "%s: %u of the members are in sight, %u are needed",
-		         n->countdown_expired ? "Minority partition is over"
+		log_line(n->log, LOG_INFO, "%s: %u members reachable, quorum is %u",
+		         n->countdown_expired ? "Minority partition healed"
 		                              : "Minority countdown aborted",
 		         ev->reachable, ev->needed);
 	else if (n->config->force_shutdown)
@@ -195,8 +196,8 @@ static void on_shutdown(struct node *n, const struct core_event *ev)
 	n->countdown_expired = true;
 	if (!ev->force) {
 		log_line(n->log, LOG_WARNING,
-		         "Dry run: this minority node would shut down now; set "
-		         "FORCE_SHUTDOWN=true to let it");
+		         "Dry run: this minority node would shut down now; set FORCE_SHUTDOWN=true "
+		         "to enable the shutdown");
 		return;
 	}
 	log_line(n->log, LOG_WARNING, "Shutting down minority partition...");
@@ -242,7 +243,7 @@ static void on_alarm(struct node *n, const struct core_event *ev)
 	} else {
 		if (pos < n->n_alarms)
 			n->alarms[pos] = n->alarms[--n->n_alarms];
-		log_line(n->log, LOG_INFO, "Alarm over: %s", ev->text);
+		log_line(n->log, LOG_INFO, "Alarm cleared: %s", ev->text);
 	}
 	core_schedule_report(n->core);
 	record_event(n, "alarm", ev);
@@ -251,7 +252,7 @@ static void on_alarm(struct node *n, const struct core_event *ev)
 static void on_fatal(struct node *n, const struct core_event *ev)
 {
 	log_line(n->log, LOG_ERROR,
-	         "FATAL: %s; stopping, so that nothing unsafe is said or written", ev->text);
+	         "FATAL: %s; stopping to avoid sending or writing inconsistent data", ev->text);
 	record_event(n, "fatal", ev);
 	node_stop(n, EXIT_DISK, ev->text);
 }
@@ -262,12 +263,12 @@ void node_log_unsupported_version(struct node *n)
 	const uint32_t max_version = store_max_version(s);
 
 	log_line(n->log, LOG_ERROR,
-	         "REFUSED: the state of this node's cluster has version %u, %s takes up to %u. %s. "
+	         "REFUSED: the cluster state has version %u, but %s supports only up to %u. %s. "
 	         "Nothing was changed",
 	         store_unsupported_version(s), n->config->node_name, max_version,
 	         max_version < state_version_newest
-	             ? "Remove ERLMCP_STATE_VERSION_MAX (state_version_max) and start it again"
-	             : "Install the release of the other members, and start it again");
+	             ? "Remove ERLMCP_STATE_VERSION_MAX (state_version_max) and restart the node"
+	             : "Install the same release as the other members and restart the node");
 }
 
 static void on_unsupported_version(struct node *n, const struct core_event *ev)
@@ -307,14 +308,13 @@ void node_log_start(struct node *n)
 	         ERLMCP_VERSION, n->config->node_name, net_port(n->net), n->config->data_dir);
 	if (n->config->standalone)
 		log_line(n->log, LOG_WARNING,
-		         "A cluster of its own: neither ERLMCP_SEED_NODES nor "
-		         "ERLMCP_QUORUM_SIZE is set, so this node serves alone, without fault "
-		         "tolerance");
+		         "Running as a single-node cluster without fault tolerance: neither "
+		         "ERLMCP_SEED_NODES nor ERLMCP_QUORUM_SIZE is set");
 	else
 		log_expected_members(n);
 	if (id->state != IDENTITY_EMPTY)
 		log_line(n->log, LOG_INFO,
-		         "Member of cluster %016llx, start number %llu of this incarnation",
+		         "Member of cluster %016llx, boot count %llu for this data directory",
 		         (unsigned long long)id->cluster_id, (unsigned long long)id->boot);
 	recorder_begin(n->recorder, "start", node_now_us(NULL), node_wall_ms(NULL));
 	recorder_add_string(n->recorder, "version", ERLMCP_VERSION);
@@ -330,13 +330,11 @@ void node_on_peer_unreachable(void *arg, const char *peer, const char *reason)
 		const char *why;
 		const char *remedy;
 	} remedies[] = {
-	    {NET_REASON_HOST_NOT_FOUND,
-	     ". Is its host up? If so, correct the name in ERLMCP_SEED_NODES, or let DNS or "
-	     "/etc/hosts "
-	     "know it"},
-	    {NET_REASON_DNS_TIMEOUT,
-	     ". Look at the name server and the network to it, or write the members to /etc/hosts"},
-	    {NET_REASON_NOT_REGISTERED, ". Start the node there"},
+	    {NET_REASON_HOST_NOT_FOUND, ". Is its host up? If so, correct the name in "
+	                                "ERLMCP_SEED_NODES, or add it to DNS or /etc/hosts"},
+	    {NET_REASON_DNS_TIMEOUT, ". Check that the DNS server is running and reachable, or add "
+	                             "the members to /etc/hosts"},
+	    {NET_REASON_NOT_REGISTERED, ". Start the node on that host"},
 	    {NET_REASON_EPMD_TIMEOUT,
 	     ". Is its host up? Are ports 4369 and 9100-9105 open between the members?"},
 	};
@@ -354,8 +352,8 @@ void node_on_peer_unreachable(void *arg, const char *peer, const char *reason)
 static void on_leader_dead(struct node *n, const struct core_event *ev)
 {
 	log_line(n->log, LOG_INFO,
-	         "The process of '%s', leader of term %llu, is dead, says the system there: no "
-	         "timeout is awaited",
+	         "Leader '%s' (term %llu) has exited, as reported by its host; failing over "
+	         "without waiting for the timeout",
 	         ev->peer, (unsigned long long)ev->term);
 	record_event(n, "leader_dead", ev);
 }
@@ -363,7 +361,7 @@ static void on_leader_dead(struct node *n, const struct core_event *ev)
 static void on_leader(struct node *n, const struct core_event *ev)
 {
 	if (ev->peer[0] == '\0')
-		log_line(n->log, LOG_INFO, "No leader is known since term %llu",
+		log_line(n->log, LOG_INFO, "No known leader as of term %llu",
 		         (unsigned long long)ev->term);
 	else
 		log_line(n->log, LOG_INFO, "Leader of term %llu: %s", (unsigned long long)ev->term,
@@ -390,7 +388,7 @@ static void on_membership_change(struct node *n, const struct core_event *ev)
 
 static void on_sync(struct node *n, const struct core_event *ev)
 {
-	log_line(n->log, LOG_INFO, "Synchronisation: %s", ev->text);
+	log_line(n->log, LOG_INFO, "Synchronization: %s", ev->text);
 	record_event(n, "sync", ev);
 }
 

@@ -63,27 +63,27 @@ static json_t *encode_rule(const struct explain_context *ctx, enum cause cause)
 	const struct cause_text *t = cause_text(cause);
 
 	if (ctx->corrupted)
-		return json_pack(
-		    "{s:s, s:s, s:s, s:s}", "word", "memory_damaged", "text",
-		    "A node whose state is not that of the others, or whose memory changed by "
-		    "itself, serves nobody.",
-		    "runbook", "RB-010, State Synchronization", "remedy",
-		    "It starts over once a majority of the others agrees; or restart it.");
+		return json_pack("{s:s, s:s, s:s, s:s}", "word", "memory_damaged", "text",
+		                 "A node rejects all requests if its state has diverged or its "
+		                 "memory is corrupted.",
+		                 "runbook", "RB-010, State Synchronization", "remedy",
+		                 "The node resyncs once a majority of its peers agree on the "
+		                 "state; or restart it.");
 	/* A new leader with a full disk cannot start its term, so it stays unconfirmed like the
 	 * other members. */
 	if (ctx->disk == CORE_DISK_FULL &&
 	    (is_serving_cause(cause) || cause == CAUSE_NOT_CONFIRMED))
 		return json_pack(
 		    "{s:s, s:s, s:s, s:s}", "word", "disk_full", "text",
-		    "While a majority of the members has no disk space in reserve, writes are "
-		    "refused.",
+		    "Writes are rejected while a majority of the members are out of reserved disk "
+		    "space.",
 		    "runbook", t->section, "remedy",
-		    "Free space in the data directories; service returns by itself.");
+		    "Free space in the data directories; service resumes automatically.");
 	if (ctx->disk == CORE_DISK_LOW && is_serving_cause(cause))
 		return json_pack("{s:s, s:s, s:s, s:s}", "word", t->name, "text", t->rule,
 		                 "runbook", t->section, "remedy",
-		                 "Free space in this node's data directory: it may be unable to "
-		                 "store what comes.");
+		                 "Free space in this node's data directory, or it may fail to "
+		                 "persist new entries.");
 	return json_pack(
 	    "{s:s, s:s, s:s, s:s}", "word", t->name, "text", t->rule, "runbook", t->section,
 	    "remedy", cause == CAUSE_ALL_HERE && ctx->n_alarms > 0 ? "See the alarm." : t->remedy);

@@ -1,7 +1,7 @@
 /* JSON explanation of a node's cluster state, read by `erlmcp-admin explain` and `whatif`.
  *
- * The format (version 1) is documented in doc/reference/incidents.md. Key names include the unit,
- * and unknown values are null. */
+ * The format (version 1) is documented in doc/troubleshooting/incidents.md. Key names include the
+ * unit, and unknown values are null. */
 #ifndef NODE_EXPLAIN_JSON_H
 #define NODE_EXPLAIN_JSON_H
 

@@ -18,7 +18,7 @@ static void on_abandon_cluster(void *arg, const char *reason)
 
 	n->reset = true;
 	(void)snprintf(n->reset_reason, sizeof n->reset_reason, "%s", reason);
-	node_stop(n, EXIT_STOPPED, "an operator gave its cluster up");
+	node_stop(n, EXIT_STOPPED, "an operator made this node abandon its cluster");
 }
 
 static void on_status(void *arg, struct buf *b)

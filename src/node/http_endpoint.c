@@ -169,13 +169,14 @@ static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, 
 static uint64_t render_stalled_health(const struct node *n, uint32_t page, int64_t stall_us,
                                       struct buf *ret)
 {
-	static const char remedy[] =
-	    "look at the host (`erlmcp-admin doctor`); a supervisor restarts a hung node by /livez";
+	static const char remedy[] = "check the host (`erlmcp-admin doctor`); a supervisor can use "
+	                             "/livez to restart a hung node";
 	char message[128];
 
-	(void)snprintf(message, sizeof message, "this node%s for %" PRId64 " ms: it answers nobody",
-	               host_stats_in_disk_wait() ? " has waited for its disk"
-	                                         : "'s loop has stood still",
+	(void)snprintf(message, sizeof message,
+	               "this node%s for %" PRId64 " ms and is not serving requests",
+	               host_stats_in_disk_wait() ? " has been blocked on disk I/O"
+	                                         : "'s event loop has been stalled",
 	               stall_us / 1000);
 	if (page == PROBE_HEALTH)
 		json_write_line(ret,
@@ -216,7 +217,7 @@ static enum status open_skills(struct node *n, char error[SKILLS_ERROR_MAX])
 	st = skills_open(c->runbooks_dir, n->catalog, &n->runbooks, error);
 	if (st != ST_NOT_FOUND)
 		return st;
-	log_line(n->log, LOG_WARNING, "MCP clients find no runbooks: %s", error);
+	log_line(n->log, LOG_WARNING, "Runbooks are not available to MCP clients: %s", error);
 	return ST_OK;
 }
 
@@ -268,8 +269,7 @@ static bool open_gateway(struct node *n)
 	if (st == ST_OK)
 		n->local_entries = catalog_names(n->catalog, true);
 	if (st != ST_OK)
-		log_line(n->log, LOG_ERROR, "What MCP clients shall find cannot be read: %s",
-		         error);
+		log_line(n->log, LOG_ERROR, "Cannot load the MCP catalog: %s", error);
 	return st == ST_OK;
 }
 
@@ -319,12 +319,12 @@ bool node_open_http(struct node *n)
 	config.services[1] = (struct frontend_service){&gateway_service, n->gateway};
 	st = frontend_open(loop_uv(n->loop), &config, &ops, n->state, &n->frontend);
 	if (st != ST_OK)
-		log_line(
-		    n->log, LOG_WARNING,
-		    "HTTP (metrics, health) cannot listen on %s, port %u: %s. The node goes on "
-		    "without it; choose another http_port or http_interface, or port 0 for none",
-		    n->config->http_interface[0] == '\0' ? "all addresses"
-		                                         : n->config->http_interface,
-		    n->config->http_port, net_socket_listen_error(st));
+		log_line(n->log, LOG_WARNING,
+		         "HTTP (metrics, health) cannot listen on %s, port %u: %s. Continuing "
+		         "without HTTP; choose another http_port or http_interface, or set "
+		         "http_port to 0 to disable it",
+		         n->config->http_interface[0] == '\0' ? "all addresses"
+		                                              : n->config->http_interface,
+		         n->config->http_port, net_socket_listen_error(st));
 	return true;
 }

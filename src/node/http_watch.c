@@ -26,7 +26,7 @@ static void format_busiest_client(const struct node *n, char ret[BUSIEST_MAX])
 
 	ret[0] = '\0';
 	if (http->busiest_connections > 1)
-		(void)snprintf(ret, BUSIEST_MAX, "; %s alone has %" PRIu64 " of them",
+		(void)snprintf(ret, BUSIEST_MAX, "; %s holds %" PRIu64 " connections",
 		               address_network_text(http->busiest_network, address),
 		               http->busiest_connections);
 }
@@ -40,14 +40,13 @@ static void format_limit_remedy(const struct node *n, char ret[REMEDY_MAX])
 	    n->config->http_max_connections + HTTP_EVICTABLE_SLOTS)
 		(void)snprintf(
 		    ret, REMEDY_MAX,
-		    "There are so few because this process may open only %u files "
-		    "(http_connections is %u): let it open %d (LimitNOFILE, ulimit -Hn), "
-		    "and restart it",
+		    "Connections are capped by the open file limit of %u (http_connections is %u): "
+		    "raise it to %d (LimitNOFILE, ulimit -Hn) and restart the node",
 		    max_fds, n->config->http_max_connections, LISTENER_FDS_MAX);
 	else
 		(void)snprintf(ret, REMEDY_MAX,
-		               "Look who connects (`ss -tn`), let clients use other nodes, too, or "
-		               "raise http_connections (%u)",
+		               "Check which clients are connected (`ss -tn`), spread them across "
+		               "nodes, or raise http_connections (%u)",
 		               n->config->http_max_connections);
 }
 
@@ -66,8 +65,8 @@ static void set_conn_limit_alarm(struct node *n, bool active)
 	format_limit_remedy(n, remedy);
 	if (active)
 		(void)snprintf(text, sizeof text,
-		               "%s: %.100s closes connections of clients, because all its %" PRIu64
-		               " places are taken%s. %s",
+		               "%s: %.100s is closing client connections because all %" PRIu64
+		               " slots are in use%s. %s",
 		               alarm_title(ALARM_HTTP_FULL), n->config->node_name,
 		               n->http_stats.http.max_connections, busiest, remedy);
 	else
@@ -82,8 +81,8 @@ static void log_dropped_connections(struct node *n, int64_t now_us)
 
 	format_busiest_client(n, busiest);
 	log_line(n->log, LOG_WARNING,
-	         "HTTP closed %" PRIu64 " connections of clients in the last %" PRId64
-	         " s: all %" PRIu64 " places are taken%s",
+	         "HTTP closed %" PRIu64 " client connections in the last %" PRId64
+	         " s: connection limit of %" PRIu64 " reached%s",
 	         w->dropped - w->logged_drops, (now_us - w->last_log_us) / 1000000,
 	         n->http_stats.http.max_connections, busiest);
 	w->logged_drops = w->dropped;

@@ -42,9 +42,9 @@ static void format_progress(const struct node_load_progress *p, char *text, size
 	const uint64_t done = atomic_load(&p->done);
 
 	if (total == 0)
-		(void)snprintf(text, size, "the log is read");
+		(void)snprintf(text, size, "reading the Raft log");
 	else
-		(void)snprintf(text, size, "%" PRIu64 " of %" PRIu64 " MB of the state are read",
+		(void)snprintf(text, size, "%" PRIu64 " of %" PRIu64 " MB of state loaded",
 		               done / MB, (total + MB - 1) / MB);
 }
 
@@ -67,7 +67,7 @@ static void on_request(void *arg, uint64_t id, const char *command, const char *
 		return;
 	}
 	format_progress(&l->node->progress, progress_text, sizeof progress_text);
-	(void)snprintf(text, sizeof text, "%s is loading: %s; ask again when that is done\n",
+	(void)snprintf(text, sizeof text, "%s is loading: %s; try again when it has finished\n",
 	               l->node->config->node_name, progress_text);
 	control_reply_text(l->control, id, CLIENT_EXIT_LOADING, "", text);
 }

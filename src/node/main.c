@@ -67,7 +67,7 @@ static void ops_maintain_link(void *arg, const char *peer, bool keep)
 	if (!keep)
 		net_member_remove(n->net, peer);
 	else if (net_member_add(n->net, peer) != ST_OK)
-		log_line(n->log, LOG_WARNING, "Node '%s' cannot be kept connected", peer);
+		log_line(n->log, LOG_WARNING, "Cannot maintain a connection to node '%s'", peer);
 }
 
 /* Remove the lost-disk marker once the node belongs to a cluster again. */
@@ -106,7 +106,7 @@ static void ops_reset(void *arg, const char *reason)
 	struct node *n = arg;
 
 	log_line(n->log, LOG_ERROR,
-	         "%s: this node's data is moved aside and it rejoins as a new incarnation", reason);
+	         "%s: this node will move its data aside and rejoin as a new incarnation", reason);
 	n->reset = true;
 	(void)snprintf(n->reset_reason, sizeof n->reset_reason, "%s", reason);
 	node_stop(n, EXIT_STOPPED, reason);
@@ -158,8 +158,8 @@ static bool make_directory(struct node *n, const char *path)
 	if (mkdir(path, 0750) == 0 || errno == EEXIST)
 		return true;
 	log_line(n->log, LOG_ERROR,
-	         "The directory %s cannot be made: %s. Make it, or name another with "
-	         "ERLMCP_DATA_DIR",
+	         "Cannot create directory %s: %s. Create it manually, or set ERLMCP_DATA_DIR to "
+	         "another path",
 	         path, strerror(errno));
 	return false;
 }
@@ -189,8 +189,8 @@ static bool check_log_ownership(struct node *n, const char *raft_dir, const stru
 	if (id->state != IDENTITY_EMPTY || !contains_raft_log(raft_dir))
 		return true;
 	log_line(n->log, LOG_ERROR,
-	         "%s holds a log, but %s/identity, which says whose it is, is missing or blank. "
-	         "Restore it, or move the whole data directory aside to rejoin as a new member",
+	         "%s contains a Raft log, but %s/identity is missing or blank. Restore it, or move "
+	         "the whole data directory aside to rejoin as a new member",
 	         raft_dir, n->config->data_dir);
 	return false;
 }
@@ -250,11 +250,12 @@ static bool finish_interrupted_recovery(struct node *n)
 
 	if (st == ST_OK)
 		log_line(n->log, LOG_NOTICE,
-		         "An interrupted change of the data directory is finished%s%s",
-		         archive_name[0] == '\0' ? "" : "; what was there before is kept in ",
+		         "Completed an interrupted recovery of the data directory%s%s",
+		         archive_name[0] == '\0' ? "" : "; the previous data is kept in ",
 		         archive_name);
 	else if (st != ST_NOT_FOUND)
-		log_line(n->log, LOG_ERROR, "An interrupted change of the data directory: %s",
+		log_line(n->log, LOG_ERROR,
+		         "Cannot complete an interrupted recovery of the data directory: %s",
 		         reason);
 	return st == ST_OK || st == ST_NOT_FOUND;
 }
@@ -287,7 +288,7 @@ static bool open_replica(struct node *n)
 	if (!make_directory(n, raft_dir) || !load_identity(n, raft_dir, &id))
 		return false;
 	if (storage_open(loop_uv(n->loop), raft_dir, &n->storage, &reason) != ST_OK) {
-		log_line(n->log, LOG_ERROR, "The log's directory %s cannot be opened: %s", raft_dir,
+		log_line(n->log, LOG_ERROR, "Cannot open the Raft log directory %s: %s", raft_dir,
 		         reason);
 		return false;
 	}
@@ -298,7 +299,7 @@ static bool open_replica(struct node *n)
 	disks.log = storage_io(n->storage);
 	disks.chunks = storage_chunks(n->storage);
 	if (core_new(&config, &ops, &id, &disks, &fault, &n->core) != ST_OK) {
-		log_line(n->log, LOG_ERROR, "The configuration does not fit: %s", fault.reason);
+		log_line(n->log, LOG_ERROR, "Invalid configuration: %s", fault.reason);
 		return false;
 	}
 	return state_new(n->core, node_random(NULL), &n->state) == ST_OK;
@@ -335,15 +336,15 @@ static bool start_replica(struct node *n)
 	}
 	if (may_rejoin(n, st, had_log)) {
 		log_line(n->log, LOG_ERROR,
-		         "The log in %s is damaged: %s. It is set aside, and this node rejoins as "
-		         "a new incarnation",
+		         "The log in %s is corrupted: %s. This node will move it aside and rejoin "
+		         "as a new incarnation",
 		         raft_dir, reason);
 		n->reset = true;
 		(void)snprintf(n->reset_reason, sizeof n->reset_reason, "%s", reason);
 		return false;
 	}
 	if (st == ST_INVALID) {
-		log_line(n->log, LOG_ERROR, "The data directory %s does not fit: %s",
+		log_line(n->log, LOG_ERROR, "Cannot use the data directory %s: %s",
 		         n->config->data_dir, reason);
 		return false;
 	}
@@ -351,7 +352,7 @@ static bool start_replica(struct node *n)
 	         "The log in %s/raft cannot be loaded: %s (%s). Nothing was changed. %s",
 	         n->config->data_dir, reason, status_text(st),
 	         st == ST_CORRUPT ? "Move the data directory aside to rejoin as a new member"
-	                          : "Start it again when what is named is mended");
+	                          : "Fix the reported problem and restart the node");
 	n->exit_code = EXIT_DISK;
 	return false;
 }
@@ -439,12 +440,12 @@ static bool move_data_aside(struct node *n)
 
 	if (recovery_mark_disk_lost(n->config->data_dir, n->reset_reason) != ST_OK ||
 	    recovery_archive_data(n->config->data_dir, name) != ST_OK) {
-		log_line(n->log, LOG_ERROR, "The data cannot be set aside in %s: %s",
+		log_line(n->log, LOG_ERROR, "Cannot move the old data aside in %s: %s",
 		         n->config->data_dir, strerror(errno));
 		return false;
 	}
-	log_line(n->log, LOG_NOTICE, "What this node had is kept in %s/%s", n->config->data_dir,
-	         name);
+	log_line(n->log, LOG_NOTICE, "This node's previous data is kept in %s/%s",
+	         n->config->data_dir, name);
 	if (recorder_open(n->config->data_dir, &r) != ST_OK)
 		return true; /* not fatal; the event is just not recorded */
 	recorder_begin(r, "set_aside", node_now_us(NULL), node_wall_ms(NULL));
@@ -499,7 +500,7 @@ static int run_once(const struct node_config *config, struct log *log, bool *res
 		node_log_start(n);
 		notify_ready(n->notifier);
 	} else {
-		node_stop(n, n->exit_code, "it could not start");
+		node_stop(n, n->exit_code, "startup failed");
 	}
 	loop_run(n->loop);
 	node_free(n);

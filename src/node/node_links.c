@@ -32,7 +32,8 @@ static void on_peer_dead(void *arg, const char *peer, uint64_t epoch)
 {
 	struct node *n = arg;
 
-	log_line(n->log, LOG_DEBUG, "no process holds the life line to '%s' any more", peer);
+	log_line(n->log, LOG_DEBUG, "liveness connection to '%s' closed: the peer has exited",
+	         peer);
 	core_link_dead(n->core, peer, epoch);
 }
 
@@ -71,7 +72,7 @@ static void on_connection_rejected(void *arg, const char *peer, const char *addr
 {
 	struct node *n = arg;
 
-	log_line(n->log, LOG_WARNING, "Refused a connection of '%s' from %s: %s", peer, address,
+	log_line(n->log, LOG_WARNING, "Refused a connection from '%s' at %s: %s", peer, address,
 	         reason);
 }
 
@@ -132,6 +133,6 @@ bool node_open_net(struct node *n)
 	}
 	free(config);
 	if (st != ST_OK)
-		log_line(n->log, LOG_ERROR, "The network cannot be opened: %s", reason);
+		log_line(n->log, LOG_ERROR, "Cannot start Erlang distribution: %s", reason);
 	return st == ST_OK;
 }

@@ -106,13 +106,15 @@ enum status recovery_inspect(const char *data_dir, struct store *s, struct recov
 
 	st = identity_load(data_dir, &r.identity, &fault);
 	if (st == ST_NOT_FOUND)
-		return set_error(errmsg, st, "%s/identity is missing: no node has lived here",
+		return set_error(errmsg, st,
+		                 "%s/identity is missing: no node has used this data directory",
 		                 data_dir);
 	if (st != ST_OK)
 		return set_error(errmsg, st, "%s/identity: %s (offset %zu)", data_dir, fault.reason,
 		                 fault.offset);
 	if (r.identity.state == IDENTITY_EMPTY)
-		return set_error(errmsg, ST_NOT_FOUND, "%s belongs to no cluster yet", data_dir);
+		return set_error(errmsg, ST_NOT_FOUND, "%s does not belong to a cluster yet",
+		                 data_dir);
 	join_path(data_dir, "raft", dir);
 	st = offline_log_read(dir, s, &r.log, errmsg);
 	if (st != ST_OK)
@@ -139,7 +141,8 @@ static enum status verify_log(const char *dir, const struct store *s,
 	if (st == ST_OK &&
 	    (store_digest(reloaded) != store_digest(s) ||
 	     store_session_count(reloaded) != store_session_count(s) || log.n_members != 1))
-		st = set_error(errmsg, ST_CORRUPT, "%s is not what was written", dir);
+		st = set_error(errmsg, ST_CORRUPT,
+		               "verification of %s failed: it differs from the data written", dir);
 	store_free(reloaded);
 	return st;
 }
@@ -240,8 +243,8 @@ static enum status install_recovery(const char *data_dir, long long stamp,
 	if (st == ST_OK)
 		st = fsync_directory(data_dir);
 	return st == ST_OK ? ST_OK
-	                   : set_error(errmsg, st, "%s cannot be put in its place: %s", path,
-	                               strerror(errno));
+	                   : set_error(errmsg, st, "cannot install the recovered data from %s: %s",
+	                               path, strerror(errno));
 }
 
 /* Detect an interrupted archive operation, in which the log was renamed but the identity was not.
@@ -273,7 +276,7 @@ enum status recovery_finish(const char *data_dir, char ret_archive[ARCHIVE_NAME_
 		if (st == ST_OK)
 			st = fsync_directory(data_dir);
 		if (st != ST_OK)
-			(void)set_error(errmsg, st, "%s/identity cannot be set aside: %s", data_dir,
+			(void)set_error(errmsg, st, "cannot archive %s/identity: %s", data_dir,
 			                strerror(errno));
 	} else {
 		return ST_NOT_FOUND;
@@ -324,7 +327,7 @@ static enum status write_staging(const char *data_dir, struct store *s,
 	join_path(data_dir, STAGING_DIR, staging);
 	join_path(data_dir, STAGING_DIR "/raft", log);
 	if (mkdir(staging, 0750) != 0)
-		return set_error(errmsg, ST_IO, "%s cannot be made: %s", staging, strerror(errno));
+		return set_error(errmsg, ST_IO, "cannot create %s: %s", staging, strerror(errno));
 	st = offline_log_create(log, s, &start, errmsg);
 	if (st == ST_OK)
 		st = verify_log(log, s, errmsg);
@@ -364,7 +367,8 @@ enum status recovery_bootstrap(const char *data_dir, struct store *s,
 	init_identity(plan, &id);
 	join_path(data_dir, STAGING_DIR, staging);
 	if (remove_staging(data_dir) != ST_OK)
-		return set_error(errmsg, ST_IO, "%s is in the way", staging);
+		return set_error(errmsg, ST_IO, "cannot remove the leftover staging directory %s",
+		                 staging);
 	st = write_staging(data_dir, s, plan, &id, errmsg);
 	if (st == ST_OK)
 		st = commit_staging(data_dir, errmsg);

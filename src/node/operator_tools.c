@@ -14,11 +14,11 @@
 #define SINCE_PROPERTY                                                                          \
 	"{\"since\":{\"type\":\"string\",\"pattern\":\"^([0-9]+[smhd]|[0-9]{1,2}:[0-9]{2})$\"," \
 	"\"description\":\"How far back: 5m, 2h, or a time of today such as 03:10.\"}}"
-#define PARTITION_PROPERTY                                                                     \
-	"{\"cut\":{\"type\":\"string\",\"pattern\":\"^(-?[^- ][^ ]*)( -?[^- ][^ ]*)*$\","      \
-	"\"description\":\"a,b|c: two sides, * for all others. a>b: b does not hear a. -c: c " \
-	"dies. "                                                                               \
-	"Several with spaces between.\"}}"
+#define PARTITION_PROPERTY                                                              \
+	"{\"cut\":{\"type\":\"string\",\"pattern\":\"^(-?[^- ][^ ]*)( -?[^- ][^ "       \
+	"]*)*$\",\"description\":\"Space-separated failures. a,b|c partitions a and b " \
+	"from c (* means all other nodes); a>b drops traffic from a to b; -c kills "    \
+	"c.\"}}"
 
 enum { TOOL_ARGS_MAX = 4 };
 
@@ -31,33 +31,34 @@ static const struct operator_tool {
 	bool mutating;
 } tools[] = {
     {"erlmcp_timeline",
-     "What all nodes saw, as one story in the order of cause and effect.",
+     "Show the events recorded by all nodes, merged into one timeline in causal order.",
      SINCE_PROPERTY,
      "erlmcp-admin",
      {"timeline", "--since", "{{since}}"},
      false},
     {"erlmcp_whatif",
-     "Who would survive a cut of the network or a death, and why. Nothing is cut.",
+     "Predict which nodes would keep serving after a network partition or node failure, and why. "
+     "Does not affect the cluster.",
      PARTITION_PROPERTY,
      "erlmcp-admin",
      {"whatif", "{{cut}}"},
      false},
     {"erlmcp_sync",
-     "How far each member is. It has failed while somebody is behind.",
+     "Show the replication progress of each member. Returns an error while any member is lagging.",
      "{}",
      "erlmcp-admin",
      {"cluster", "sync"},
      false},
     {"erlmcp_consistency",
-     "Whether all members have the same state: they compare it now. status => consistent, "
-     "or what differs.",
+     "Check now whether all members have the same state. Returns status => consistent, or the "
+     "differences.",
      "{}",
      "erlmcp",
      {"eval", "erlmcp_session_ha:validate_consistency()."},
      false},
     {"erlmcp_full_sync",
-     "Compare the states of all members, and replace one that differs. It does no harm when all "
-     "are the same.",
+     "Compare the state of all members and resync any that has diverged. Safe to run when all are "
+     "consistent.",
      "{}",
      "erlmcp-admin",
      {"cluster", "sync", "--full"},

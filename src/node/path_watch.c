@@ -49,9 +49,9 @@ void path_watch_on_loss(void *arg, const char *peer, unsigned bytes)
 		return;
 	(void)snprintf(
 	    text, sizeof text,
-	    "%s: packets of %u bytes from %.100s do not reach %.100s, small ones do. The "
-	    "way between them carries less: lower the MTU of both hosts' interfaces "
-	    "(`erlmcp-admin doctor` says to what), or clamp the MSS where the tunnel begins",
+	    "%s: packets of %u bytes from %.100s do not reach %.100s, but small ones do. They "
+	    "exceed the path MTU: lower the interface MTU on both hosts (`erlmcp-admin doctor` "
+	    "reports the value), or clamp the MSS at the tunnel endpoint",
 	    alarm_title(ALARM_LARGE_LOST), bytes, n->config->node_name, peer);
 	set_mtu_alarm(n, peer, text, true);
 }
@@ -65,7 +65,7 @@ void path_watch_poll(struct node *n, int64_t now_us)
 		if (w->peers[i].times == 0 || now_us - w->peers[i].seen_us < QUIET_PERIOD_US)
 			continue;
 		if (w->peers[i].times >= ALARM_THRESHOLD) {
-			(void)snprintf(text, sizeof text, "%s on the way to %s",
+			(void)snprintf(text, sizeof text, "%s on the path to %s",
 			               alarm_title(ALARM_LARGE_LOST), w->peers[i].peer);
 			set_mtu_alarm(n, w->peers[i].peer, text, false);
 		}

@@ -2,7 +2,7 @@
  *
  * Each line is one JSON object. There are two files: when the current one is full, it replaces the
  * older one. Each line carries CLOCK_BOOTTIME (boot_us), which orders the events of one host
- * exactly, and the wall-clock time (wall_ms). See doc/protocol/flight-recorder.md for the
+ * exactly, and the wall-clock time (wall_ms). See doc/internals/protocol/flight-recorder.md for the
  * format. */
 #ifndef NODE_RECORDER_H
 #define NODE_RECORDER_H

@@ -29,12 +29,11 @@ static bool format_quorum_warning(const struct node *n, const struct status_samp
 	if (voters == 0)
 		return config_quorum_warning(n->config, ret, cap);
 	if (s->cluster.recovering && voters < size) {
-		(void)snprintf(
-		    ret, cap,
-		    "recovered with %u of %u voters: the majority of those counts until as "
-		    "many as ERLMCP_QUORUM_SIZE vote. Admit others with `erlmcp-admin "
-		    "cluster join`",
-		    voters, size);
+		(void)snprintf(ret, cap,
+		               "recovered with %u of %u voters: the quorum is a majority of the "
+		               "current voters until their number reaches ERLMCP_QUORUM_SIZE. Add "
+		               "members with `erlmcp-admin cluster join`",
+		               voters, size);
 		return true;
 	}
 	if (size / 2 <= voters / 2)
@@ -44,7 +43,7 @@ static bool format_quorum_warning(const struct node *n, const struct status_samp
 	               "on every node (RB-008, False Positive)",
 	               size, voters, voters == 1 ? "" : "s",
 	               size / 2 + 1 > voters
-	                   ? "this node can never see as many as that needs and will not serve"
+	                   ? "this node can never reach that quorum and will not serve"
 	                   : "this node fences itself although it is in a majority",
 	               voters);
 	return true;

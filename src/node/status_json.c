@@ -224,21 +224,23 @@ static json_t *disagreements_json(const struct cluster_status *c, const struct r
 		const struct member_status *m = &c->members[i];
 
 		if (!m->self && m->linked && !m->reachable)
-			append_message(list, "%s: the connection is up, but nothing is heard",
+			append_message(list, "%s: the connection is up, but no heartbeats arrive",
 			               m->name);
 		if (!m->self && m->reachable && !m->sees_local_node)
-			append_message(list, "%s is heard here, but does not hear this node",
-			               m->name);
+			append_message(
+			    list, "%s sends heartbeats, but receives none from this node", m->name);
 		if (m->reachable && raft->started && !m->member && raft->n_voters > 0)
 			append_message(
-			    list, "%s is in sight, but no member: `erlmcp-admin cluster join %s`",
+			    list,
+			    "%s is reachable but not a member: `erlmcp-admin cluster join %s`",
 			    m->name, m->name);
 		for (size_t j = 0; j < i; j++) {
 			const struct edge_status *forward = &c->edges[i][j];
 			const struct edge_status *reverse = &c->edges[j][i];
 
 			if (forward->known && reverse->known && forward->up != reverse->up)
-				append_message(list, "one-way cut: %s does not hear %s",
+				append_message(list,
+				               "one-way partition: %s receives nothing from %s",
 				               c->members[forward->up ? i : j].name,
 				               c->members[forward->up ? j : i].name);
 		}

@@ -1,4 +1,4 @@
-/* Renders replication progress as JSON for erlmcp-admin. See doc/reference/sync.md. */
+/* Renders replication progress as JSON for erlmcp-admin. See doc/operations/consistency.md. */
 #ifndef NODE_SYNC_JSON_H
 #define NODE_SYNC_JSON_H
 

@@ -28,7 +28,7 @@ void upstream_watch_update(struct node *n)
 		(void)snprintf(text, sizeof text, "%s", alarm_title(ALARM_UPSTREAM));
 	else
 		(void)snprintf(text, sizeof text,
-		               "%s: %.64s: %.150s. `erlmcp-admin upstreams` tells of all",
+		               "%s: %.64s: %.150s. Run `erlmcp-admin upstreams` for details",
 		               alarm_title(ALARM_UPSTREAM), failed->name, failed->last_error);
 	node_on_core_event(n, &ev);
 }

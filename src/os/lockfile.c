@@ -95,20 +95,18 @@ enum status lockfile_acquire(const char *dir, const char *label, int *ret_fd, ch
 	int fd;
 
 	if (make_dirs(dir) != ST_OK) {
-		(void)snprintf(
-		    errmsg, errmsg_cap,
-		    "the data directory %s cannot be made: %s; create it, or name another "
-		    "one (ERLMCP_DATA_DIR)",
-		    dir, strerror(errno));
+		(void)snprintf(errmsg, errmsg_cap,
+		               "cannot create the data directory %s: %s; create it, or set "
+		               "ERLMCP_DATA_DIR to another path",
+		               dir, strerror(errno));
 		return ST_IO;
 	}
 	fd = open_lock(dir, O_RDWR | O_CREAT);
 	if (fd < 0) {
-		(void)snprintf(
-		    errmsg, errmsg_cap,
-		    "the data directory %s cannot be written: %s; give this user access, "
-		    "or name another one (ERLMCP_DATA_DIR)",
-		    dir, strerror(errno));
+		(void)snprintf(errmsg, errmsg_cap,
+		               "the data directory %s cannot be written: %s; give this user "
+		               "access, or set ERLMCP_DATA_DIR to another path",
+		               dir, strerror(errno));
 		return ST_IO;
 	}
 	if (!try_lock(fd)) {

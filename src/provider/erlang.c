@@ -155,10 +155,9 @@ static void finish_outcome_unknown(struct erlang_call *r, const char *error)
 	char text[ERLANG_ERROR_MAX];
 
 	(void)snprintf(text, sizeof text, "%s%s", error,
-	               r->call->entry->read_only
-	                   ? ""
-	                   : ". Outcome unknown: it may have happened, or still happen. Look "
-	                     "before you do it again");
+	               r->call->entry->read_only ? ""
+	                                         : ". Outcome unknown: the call may have executed "
+	                                           "or may still execute. Check before retrying");
 	finish_with_error(r, text);
 }
 
@@ -172,7 +171,7 @@ static void finish_with_result(struct erlang_call *r, const struct term *value)
 	if (!erlang_format_result(value, c->entry->kind, &output, error)) {
 		finish_with_error(r, error);
 	} else if (buf_status(&output) != ST_OK) {
-		finish_with_error(r, "it said more than it may: 12 MiB");
+		finish_with_error(r, "result exceeds the 12 MiB limit");
 	} else {
 		free(r);
 		provider_result_send(c, buf_view(&output), NULL);
@@ -281,7 +280,8 @@ static void on_group_leader(void *arg, const struct term *group_leader, const ch
 	} else if (group_leader == NULL) {
 		finish_with_error(r, error);
 	} else if (!pid_has_creation(group_leader, (uint32_t)r->target.creation)) {
-		finish_with_error(r, "that node was restarted, and has not offered this again");
+		finish_with_error(
+		    r, "the node was restarted and has not registered this function again");
 	} else {
 		st = spawn_function(r, group_leader);
 		if (st != ST_OK)
@@ -302,7 +302,8 @@ static void start_call(struct provider *provider, struct call *c)
 
 	if (r == NULL || !parse_target(c->entry->target, &r->target)) {
 		free(r);
-		call_fail(c, RPC_INTERNAL_ERROR, "this cannot be called now");
+		call_fail(c, RPC_INTERNAL_ERROR,
+		          "cannot call Erlang function: invalid target or out of memory");
 		return;
 	}
 	r->erlang = CONTAINER_OF(provider, struct erlang_provider, provider);

@@ -52,7 +52,7 @@ void erlang_format_reason(const struct term *reason, char out[ERLANG_ERROR_MAX])
 	buf_init(&b, PRINTED_MAX);
 	append_term(&b, reason);
 	(void)snprintf(out, ERLANG_ERROR_MAX, "%s",
-	               buf_text(&b) == NULL ? "its reason is too long" : buf_text(&b));
+	               buf_text(&b) == NULL ? "error reason is too long to display" : buf_text(&b));
 	buf_close(&b);
 	for (char *at = out; (at = strpbrk(at, "\r\n")) != NULL;)
 		*at = ' ';
@@ -103,8 +103,8 @@ bool erlang_format_result(const struct term *value, enum catalog_kind kind, stru
 	if (append_json(value, kind, output))
 		return true;
 	(void)snprintf(error, ERLANG_ERROR_MAX,
-	               "its result has no JSON: use maps, lists, numbers, atoms and binaries with "
-	               "UTF-8");
+	               "cannot convert the result to JSON: use maps, lists, numbers, atoms and "
+	               "UTF-8 binaries");
 	return false;
 }
 

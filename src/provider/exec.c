@@ -26,10 +26,10 @@ struct exec_call {
 static void on_process_exit(void *arg, const struct subprocess_result *end)
 {
 	static const char *const causes[] = {
-	    [SUBPROCESS_EXITED] = "it ended with exit code",
-	    [SUBPROCESS_SIGNALED] = "it was ended by signal",
-	    [SUBPROCESS_TIMED_OUT] = "it took longer than it may: seconds",
-	    [SUBPROCESS_OUTPUT_LIMIT] = "it said more than it may: bytes",
+	    [SUBPROCESS_EXITED] = "failed with exit code",
+	    [SUBPROCESS_SIGNALED] = "terminated by signal",
+	    [SUBPROCESS_TIMED_OUT] = "timed out, limit in seconds is",
+	    [SUBPROCESS_OUTPUT_LIMIT] = "output too large, limit in bytes is",
 	};
 	struct exec_call *r = arg;
 	struct call *c = r->call;
@@ -245,7 +245,7 @@ static void start_command(const struct exec_provider *p, const struct exec_entry
 		return;
 	free(r);
 	(void)snprintf(message, sizeof message, "%s: %s", entry->argv[0],
-	               st == ST_INVALID ? "an argument must not have a NUL" : cause);
+	               st == ST_INVALID ? "arguments must not contain NUL bytes" : cause);
 	provider_result_send(c, (struct bytes_view){NULL, 0}, message);
 }
 

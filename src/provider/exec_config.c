@@ -72,15 +72,15 @@ static enum status parse_command(struct exec_entry *p, const json_t *command, ch
 	if (!json_is_array(command) || json_array_size(command) == 0 ||
 	    json_array_size(command) > EXEC_ARGS_MAX)
 		return validation_error(
-		    error, "it needs a command: an array with a program and its arguments");
+		    error, "command must be an array containing an executable and its arguments");
 	for (size_t i = 0; i < json_array_size(command); i++) {
 		const char *arg = json_string_value(json_array_get(command, i));
 
 		if (arg == NULL)
-			return validation_error(error, "the words of a command must be strings");
+			return validation_error(error, "elements of command must be strings");
 		if (i == 0 && strstr(arg, "{{") != NULL)
 			return validation_error(
-			    error, "the program itself must not depend on an argument");
+			    error, "the executable name must not contain a {{placeholder}}");
 		/* Drop const: posix_spawn() takes char * but never modifies the strings. */
 		memcpy(&p->argv[i], &arg, sizeof arg);
 	}
@@ -198,7 +198,7 @@ static enum status add_entry(struct exec_provider *p, const struct section *sect
 	enum status st;
 
 	if (!json_is_object(entry))
-		return validation_error(error, "it must be an object");
+		return validation_error(error, "entry must be an object");
 	st = reject_misspelled_keys(entry, error);
 	if (st == ST_OK)
 		st = parse_entry(p, entry, section->kind, &program, error);
@@ -279,11 +279,12 @@ static json_t *load_tools_file(const char *path, char error[EXEC_ERROR_MAX])
 		return file;
 	if (json_is_object(file)) {
 		(void)snprintf(error, EXEC_ERROR_MAX,
-		               "%s: \"%.128s\" is none of its sections: tools, resources, "
-		               "resourceTemplates and prompts, an object each, and instructions",
+		               "%s: invalid section \"%.128s\": expected instructions or an object "
+		               "named tools, resources, resourceTemplates or prompts",
 		               path, find_invalid_section(file));
 	} else {
-		(void)snprintf(error, EXEC_ERROR_MAX, "%s: it must be an object", path);
+		(void)snprintf(error, EXEC_ERROR_MAX, "%s: top-level value must be an object",
+		               path);
 	}
 	json_decref(file);
 	return NULL;

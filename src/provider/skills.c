@@ -187,7 +187,8 @@ static enum status register_skill(struct skills *s, struct skill_file *f, struct
 
 	if (dir_len < len + 1 || strncmp(f->path + dir_len - 1 - len, name, len) != 0 ||
 	    (dir_len > len + 1 && f->path[dir_len - 2 - len] != '/'))
-		st = validation_error(error, "its folder must have the name that it says");
+		st = validation_error(
+		    error, "the directory name must match the skill name in the frontmatter");
 	for (size_t i = 0; st == ST_OK && i < s->n; i++) {
 		if (strncmp(s->files[i].path, f->path, dir_len) != 0)
 			continue;
@@ -197,7 +198,7 @@ static enum status register_skill(struct skills *s, struct skill_file *f, struct
 			st = ST_NOMEM;
 	}
 	if (st == ST_OK && (json_array_size(files) > SKILL_FILES_MAX || bytes > SKILL_BYTES_MAX))
-		st = validation_error(error, "a skill may have 512 files and 16 MiB");
+		st = validation_error(error, "skill exceeds the limit of 512 files or 16 MiB");
 	o.definition = json_pack("{s:O, s:O, s:O}", "uri", json_object_get(f->entry, "uri"),
 	                         "frontmatter", f->frontmatter, "resources", files);
 	if (st == ST_OK)
@@ -225,7 +226,7 @@ static enum status read_content(const char *path, struct buf *ret, char *error)
 	if (ferror(file) != 0)
 		ret->st = ST_IO;
 	(void)fclose(file);
-	return buf_status(ret) == ST_LIMIT ? validation_error(error, "a file may have 8 MiB")
+	return buf_status(ret) == ST_LIMIT ? validation_error(error, "file exceeds the 8 MiB limit")
 	                                   : buf_status(ret);
 }
 
@@ -268,7 +269,7 @@ static enum status add_file(struct skills *s, const char *path, const char *rela
 	st = read_content(path, &f->content, error);
 	s->bytes += f->content.len;
 	if (st == ST_OK && s->bytes > SKILLS_BYTES_MAX)
-		st = validation_error(error, "all files together may have 64 MiB");
+		st = validation_error(error, "total size of skill files exceeds the 64 MiB limit");
 	return st == ST_OK ? build_file_metadata(f, error) : st;
 }
 
@@ -299,10 +300,10 @@ static enum status visit_entry(struct skills *s, FTS *tree, FTSENT *entry, const
 	switch (entry->fts_info) {
 	case FTS_F:
 		if (entry->fts_level == 0)
-			return validation_error(error, "it must be a folder");
+			return validation_error(error, "not a directory");
 		if (!is_under_root(entry->fts_path, root))
-			return validation_error(error,
-			                        "a link that leads out of the folder of skills");
+			return validation_error(
+			    error, "symbolic link points outside the skills directory");
 		return add_file(s, entry->fts_path, entry->fts_path + strlen(root) + 1, error);
 	case FTS_DNR:
 	case FTS_ERR:
@@ -310,9 +311,9 @@ static enum status visit_entry(struct skills *s, FTS *tree, FTSENT *entry, const
 		(void)validation_error(error, strerror(entry->fts_errno));
 		return entry->fts_errno == ENOENT ? ST_NOT_FOUND : ST_INVALID;
 	case FTS_SLNONE:
-		return validation_error(error, "a link that leads nowhere");
+		return validation_error(error, "broken symbolic link");
 	case FTS_DC:
-		return validation_error(error, "a link leads back to a folder around it");
+		return validation_error(error, "symbolic link creates a directory cycle");
 	default:
 		return ST_OK;
 	}
@@ -373,8 +374,8 @@ enum status skills_open(const char *dir, struct catalog *catalog, struct skills 
 			               reason[0] == '\0' ? status_text(st) : reason);
 	}
 	if (st == ST_OK && catalog_count(catalog, CATALOG_SKILL) == before) {
-		(void)snprintf(error, SKILLS_ERROR_MAX, "%s: no folder in it has a %s", dir,
-		               manifest);
+		(void)snprintf(error, SKILLS_ERROR_MAX,
+		               "%s: no skills found: no subdirectory contains a %s", dir, manifest);
 		st = ST_INVALID;
 	}
 	if (st == ST_OK)

@@ -10,7 +10,7 @@ enum {
 };
 
 static_assert(sizeof(struct replica_progress) == PROGRESS_FIELDS * sizeof(uint64_t),
-              "all of it travels");
+              "every field must be encoded");
 
 static void encode_header(struct buf *b, enum consistency_message_type type, uint64_t round)
 {

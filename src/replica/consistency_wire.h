@@ -2,7 +2,8 @@
  *
  * Format version 1 is big-endian and follows the member channel's kind byte: u8 version, u8 type,
  * u64 round (chosen by the requester and echoed in the reply), then a type-specific body. Decoding
- * does not copy lists; they are read in place with a cursor. See doc/protocol/member-channel.md. */
+ * does not copy lists; they are read in place with a cursor. See
+ * doc/internals/protocol/member-channel.md. */
 #ifndef REPLICA_CONSISTENCY_WIRE_H
 #define REPLICA_CONSISTENCY_WIRE_H
 

@@ -162,8 +162,8 @@ static enum status check_node_name(struct core *c, const char **reason)
 			continue;
 		buf_reset(&c->event_text);
 		buf_printf(&c->event_text,
-		           "it belongs to node '%s', this node is '%s': start it under its "
-		           "own name, or use another data directory",
+		           "the data belongs to node '%s', but this node is '%s': use the original "
+		           "node name or another data directory",
 		           c->view.members[i].name, c->config.cluster.self);
 		*reason = buf_text(&c->event_text);
 		return ST_INVALID;
@@ -211,7 +211,7 @@ enum status core_start_consensus(struct core *c, bool bootstrap, const char **re
 	if (bootstrap) {
 		st = consensus_bootstrap(c->consensus, id);
 		if (st != ST_OK && st != ST_EXISTS) {
-			*reason = "the founding configuration cannot be written";
+			*reason = "cannot write the bootstrap configuration";
 			return st;
 		}
 	}
@@ -286,7 +286,7 @@ enum status core_start(struct core *c, const char **reason)
 	    core_start_consensus(c, id->state == IDENTITY_BOOTSTRAPPED && !id->log_written, reason);
 	/* A node that has lost acknowledged entries must not vote under its old identity. */
 	if (st == ST_OK && id->log_written && c->view.last_stored == 0) {
-		*reason = "the log is empty, but this node has stored entries in it";
+		*reason = "the log is empty, but this node previously stored entries in it";
 		st = ST_CORRUPT;
 	}
 	return st;

@@ -71,7 +71,7 @@ bool core_persist_identity(struct core *c)
 	/* A full disk is recoverable; the boot counters are written with the next change. */
 	if (st == ST_NO_SPACE && noncritical)
 		return true;
-	emit_fatal(c, "the node's identity cannot be written: nothing may rely on it");
+	emit_fatal(c, "cannot write the node's identity to disk; it is unsafe to continue");
 	return false;
 }
 
@@ -98,20 +98,20 @@ static void on_change_done(void *arg, enum status st)
 static void report_membership_change(struct core *c, const struct cluster_action *a)
 {
 	static const char *const descriptions[] = {
-	    [CLUSTER_ADMIT] = "joins, and learns the state before it votes",
-	    [CLUSTER_PROMOTE] = "votes as soon as it has caught up",
+	    [CLUSTER_ADMIT] = "is joining as a non-voting learner",
+	    [CLUSTER_PROMOTE] = "will be promoted to voter once it has caught up",
 	    [CLUSTER_DEMOTE] = "becomes a standby",
 	    [CLUSTER_REMOVE] = "is removed",
-	    [CLUSTER_PLAN] = "a change of the members begins",
-	    [CLUSTER_PLAN_END] = "the change of the members ends",
+	    [CLUSTER_PLAN] = "membership change started",
+	    [CLUSTER_PLAN_END] = "membership change finished",
 	};
 	struct core_event ev = {.type = CORE_EV_MEMBERSHIP, .term = c->view.term};
 	const char *text = a->text == NULL ? "" : a->text;
 
 	buf_reset(&c->event_text);
 	if (a->type == CLUSTER_REMOVE && text[0] == '\0') /* automatic removal */
-		buf_printf(&c->event_text, "what %s was before it lost its disk is removed",
-		           a->peer);
+		buf_printf(&c->event_text,
+		           "removing the previous incarnation of %s, which lost its disk", a->peer);
 	else if (a->type == CLUSTER_PLAN || a->type == CLUSTER_PLAN_END)
 		buf_printf(&c->event_text, "%s: %s", descriptions[a->type], text);
 	else

@@ -170,12 +170,12 @@ static void raise_divergence_alarm(struct core *c, const struct consistency_chec
 		if (check->nodes[i].outcome > CONSISTENCY_EQUAL)
 			buf_printf(&c->event_text, " %s %s%s;", check->nodes[i].name,
 			           consistency_outcome_name(check->nodes[i].outcome),
-			           check->nodes[i].resync_requested ? " and starts over" : "");
+			           check->nodes[i].resync_requested ? " and will resync" : "");
 	}
 	if (check->majority)
 		buf_printf(&c->event_text, " %zu voters agree", check->agreeing);
 	else
-		buf_printf(&c->event_text, " no majority agrees, nobody is replaced");
+		buf_printf(&c->event_text, " no majority agrees, so no member will be resynced");
 	core_set_alarm(c, ALARM_DIFFER, true, buf_text(&c->event_text));
 }
 

@@ -1,5 +1,6 @@
 /* Consistency checks and replication progress queries on a running replica, started by operators or
- * by the node itself. See doc/protocol/member-channel.md and doc/reference/sync.md. */
+ * by the node itself. See doc/internals/protocol/member-channel.md and
+ * doc/operations/consistency.md. */
 #ifndef REPLICA_CORE_CONSISTENCY_H
 #define REPLICA_CORE_CONSISTENCY_H
 

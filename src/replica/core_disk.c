@@ -9,11 +9,11 @@ enum { LOCAL_ALARM_DELAY_US = 5000000, MAJORITY_ALARM_DELAY_US = 1000000 };
 
 static const char *const alarm_texts[] = {
     [CORE_DISK_LOW] =
-        "disk full: this node has no space in reserve, and may be unable to store what comes; free "
-        "space in its data directory, it catches up by itself",
+        "disk full: this node has no space in reserve and may be unable to store new log entries; "
+        "free space in its data directory and it will catch up automatically",
     [CORE_DISK_FULL] =
-        "disk full: a majority of the members has no space in reserve, so writes are refused; "
-        "free space in the data directories, service returns by itself",
+        "disk full: a majority of the members has no space in reserve, so writes are refused; free "
+        "space in the data directories and writes will resume automatically",
 };
 
 static void set_disk_alarm(struct core *c, bool active)

@@ -20,7 +20,8 @@ static void append_corrupt_objects(struct core *c, const struct scrub *s)
 
 	for (i = 0; i < s->n_found && i < ALARM_OBJECTS_MAX; i++) {
 		session_id_format(&s->found[i].id, id);
-		buf_printf(&c->event_text, "%s %s (digest %016" PRIx64 ", counted %016" PRIx64 ")",
+		buf_printf(&c->event_text,
+		           "%s %s (digest %016" PRIx64 ", recomputed %016" PRIx64 ")",
 		           i == 0 ? "" : ",", id, s->found[i].digest, s->found[i].recomputed);
 	}
 	if (s->n_found > i)
@@ -39,8 +40,7 @@ void core_handle_corruption(struct core *c, const struct scrub *s)
 	           store_index(c->store));
 	append_corrupt_objects(c, s);
 	buf_printf(&c->event_text,
-	           "; this node is fenced until it starts over with the others' state, "
-	           "or is restarted");
+	           "; this node is fenced until it resyncs from the other members or is restarted");
 	core_set_alarm(c, ALARM_MEMORY, true, buf_text(&c->event_text));
 	c->dirty = true;
 }
@@ -51,16 +51,16 @@ static void start_resync(struct core *c, const struct consistency_message *m,
 	char reason[ALARM_TEXT_MAX];
 
 	if (checkpoint != NULL && checkpoint->digest != m->digest)
-		(void)snprintf(reason, sizeof reason,
-		               "this node's state differs from that of %zu voters who agree, at "
-		               "index %" PRIu64 ": digest %016" PRIx64 ", theirs %016" PRIx64,
-		               m->n, m->index, checkpoint->digest, m->digest);
-	else
 		(void)snprintf(
 		    reason, sizeof reason,
-		    "this node's memory is damaged, and %zu voters agree on the state at "
-		    "index %" PRIu64 ": digest %016" PRIx64,
-		    m->n, m->index, m->digest);
+		    "this node's state differs from that of %zu agreeing voters at index %" PRIu64
+		    ": digest %016" PRIx64 ", expected %016" PRIx64,
+		    m->n, m->index, checkpoint->digest, m->digest);
+	else
+		(void)snprintf(reason, sizeof reason,
+		               "this node's memory is corrupt, and %zu voters agree on the state "
+		               "at index %" PRIu64 ": digest %016" PRIx64,
+		               m->n, m->index, m->digest);
 	c->consistency.resetting = true;
 	c->consistency.stats.corrupt = true;
 	core_set_alarm(c, ALARM_DIFFER, true, reason);

@@ -11,7 +11,7 @@
 
 enum { JOBS_PER_STEP_MAX = BACKGROUND_JOB_COUNT }; /* enough for all jobs from one sweep */
 static_assert((int)HOUSEKEEPING_CLOCK_MAX_MS < (int)LOG_CLOCK_MAX_AHEAD_MS,
-              "the time is written before it waits");
+              "the log clock must be persisted before it reaches its limit");
 
 static struct housekeeping_view make_housekeeping_view(struct core *c, int64_t now_us)
 {
@@ -119,11 +119,11 @@ static void log_outdated_member(struct core *c, uint64_t raft_id, uint32_t max_v
 		return;
 	c->outdated_member_id = raft_id;
 	buf_reset(&c->event_text);
-	buf_printf(&c->event_text,
-	           "%s takes the state up to version %u, this cluster's has version %u: it is "
-	           "refused until the members' release is installed there, or "
-	           "ERLMCP_STATE_VERSION_MAX removed",
-	           name, max_version, store_version(c->store));
+	buf_printf(
+	    &c->event_text,
+	    "%s supports state versions up to %u, but this cluster uses version %u: it is rejected "
+	    "until it runs the cluster's release or ERLMCP_STATE_VERSION_MAX is unset",
+	    name, max_version, store_version(c->store));
 	ev.text = buf_text(&c->event_text);
 	core_emit(c, &ev);
 }

@@ -143,8 +143,7 @@ static void handle_raft_message(struct core *c, const char *peer, const uint8_t 
 	if (st == ST_INVALID || st == ST_CLOSED)
 		ev.level = 4;
 	buf_reset(&c->event_text);
-	buf_printf(&c->event_text, "dropped a consensus message of '%s': %s", peer,
-	           status_text(st));
+	buf_printf(&c->event_text, "dropped a Raft message from '%s': %s", peer, status_text(st));
 	ev.text = buf_text(&c->event_text);
 	core_emit(c, &ev);
 }
@@ -181,8 +180,8 @@ static void log_bad_checksum(struct core *c, const char *peer, size_t len)
 	struct core_event ev = {.type = CORE_EV_TRACE, .level = 1, .peer = peer};
 
 	buf_reset(&c->event_text);
-	buf_printf(&c->event_text,
-	           "dropped a message of '%s': its %zu bytes were changed on the way", peer, len);
+	buf_printf(&c->event_text, "dropped a message from '%s': checksum mismatch (%zu bytes)",
+	           peer, len);
 	ev.text = buf_text(&c->event_text);
 	core_emit(c, &ev);
 }

@@ -55,7 +55,7 @@ static void log_op(struct membership_op *op)
 	struct core_event ev = {.type = CORE_EV_MEMBERSHIP, .term = c->view.term};
 
 	buf_reset(&c->event_text);
-	buf_printf(&c->event_text, "ordered %s%s: %s%s", op->from.local ? "here" : "at ",
+	buf_printf(&c->event_text, "requested %s%s: %s%s", op->from.local ? "here" : "at ",
 	           op->from.local ? "" : op->from.peer, type_names[command->type],
 	           command->type == MEMBERSHIP_CMD_PLAN ? plan_kind_name(command->kind) : "");
 	if (command->type != MEMBERSHIP_CMD_CANCEL)
@@ -79,8 +79,8 @@ static void on_change_done(void *arg, enum status st)
 		return;
 	}
 	finish_op(op, ST_UNKNOWN,
-	          "leadership changed meanwhile: it may have begun; look at `cluster status`, or "
-	          "order it again");
+	          "leadership changed, but the operation may have started; check `cluster status` "
+	          "or repeat the command");
 }
 
 static void on_transfer_done(void *arg, enum status st)
@@ -91,7 +91,8 @@ static void on_transfer_done(void *arg, enum status st)
 	if (st == ST_OK)
 		finish_op(op, ST_OK, op->decision.text);
 	else
-		finish_op(op, ST_TIMEOUT, "it did not take over in time; an election decides");
+		finish_op(op, ST_TIMEOUT,
+		          "leadership transfer timed out; an election will choose the leader");
 }
 
 static enum status execute_op(struct core *c, const struct membership_command *command,
@@ -145,7 +146,7 @@ static void validate_and_execute(struct core *c, struct membership_op *op)
 		if (st == ST_OK)
 			return;
 		(void)snprintf(op->decision.text, sizeof op->decision.text,
-		               "the change cannot begin: %s", status_text(st));
+		               "cannot start the membership change: %s", status_text(st));
 	}
 	/* ST_BUSY from libraft is also transient, so retry it too. */
 	if ((st == ST_AGAIN || (st == ST_BUSY && op->decision.st == ST_OK)) && defer_op(c, op))
@@ -165,7 +166,7 @@ static void forward_to_leader(struct core *c, const struct membership_command *c
 	for (size_t i = 0; i < MEMBERSHIP_OPS_MAX && w == NULL; i++)
 		w = c->forwarded_ops[i].id == 0 ? &c->forwarded_ops[i] : NULL;
 	if (w == NULL) {
-		cb(arg, ST_BUSY, "too many orders are waiting: try again");
+		cb(arg, ST_BUSY, "too many pending membership commands: try again");
 		return;
 	}
 	w->id = c->requests.next_id++;
@@ -278,18 +279,17 @@ void core_poll_membership(struct core *c, bool closing)
 
 		c->deferred_ops[i] = NULL;
 		if (op != NULL && closing)
-			finish_op(op, ST_CLOSED, "this node stops");
+			finish_op(op, ST_CLOSED, "this node is shutting down");
 		else if (op != NULL && op->from.local)
 			dispatch_op(c, op);
 		else if (op != NULL)
 			validate_and_execute(c, op);
 		if (w->id != 0 && closing)
-			complete_waiter(w, ST_CLOSED, "this node stops");
+			complete_waiter(w, ST_CLOSED, "this node is shutting down");
 		else if (w->id != 0 && w->deadline_us <= now_us)
-			complete_waiter(
-			    w, ST_TIMEOUT,
-			    "the leader did not answer in time: look at `cluster status`, or "
-			    "order it again");
+			complete_waiter(w, ST_TIMEOUT,
+			                "timed out waiting for the leader: check `cluster status` "
+			                "or repeat the command");
 	}
 }
 

@@ -17,8 +17,8 @@ void core_status(const struct core *c, struct cluster_status *status, struct raf
 		return;
 	status->state = CLUSTER_FENCED;
 	(void)snprintf(status->reason, sizeof status->reason,
-	               "this node's state is not that of the others, or its memory changed by "
-	               "itself: it starts over once a majority of the others agrees");
+	               "this node's state has diverged or its memory is corrupt: it will resync "
+	               "once a majority of the other members agrees on the state");
 }
 
 void core_explain(const struct core *c, struct cluster_explanation *ret)

@@ -1,5 +1,5 @@
 /* Operator-initiated full resync: compare all members, resync those that diverge, wait for them to
- * rejoin, compare again and report the result. See doc/reference/sync.md. */
+ * rejoin, compare again and report the result. See doc/operations/consistency.md. */
 #ifndef REPLICA_CORE_RESYNC_H
 #define REPLICA_CORE_RESYNC_H
 

@@ -246,8 +246,8 @@ static void finish_fetch(struct core *c)
 	a->fetching = false;
 	a->snapshots_fetched += succeeded;
 	buf_reset(&c->event_text);
-	buf_printf(&c->event_text, "the state at index %" PRIu64 " %s", a->fetch_index,
-	           succeeded ? "is here and checked" : "was not fetched to its end");
+	buf_printf(&c->event_text, "snapshot at index %" PRIu64 " %s", a->fetch_index,
+	           succeeded ? "was received and verified" : "was not received completely");
 	emit_sync_event(c, true);
 }
 
@@ -259,7 +259,7 @@ static void log_fetch_progress(struct core *c, const struct consensus_sync_progr
 
 	buf_reset(&c->event_text);
 	buf_printf(&c->event_text,
-	           "fetching the state at index %" PRIu64 " from %s: %.1f of %.1f MiB (%.0f %%)",
+	           "fetching snapshot at index %" PRIu64 " from %s: %.1f of %.1f MiB (%.0f %%)",
 	           s->index, s->from, (double)s->bytes_done / mib, (double)s->bytes_total / mib,
 	           s->bytes_total == 0 ? 100.0
 	                               : 100.0 * (double)s->bytes_done / (double)s->bytes_total);
@@ -285,8 +285,9 @@ static void log_snapshot_stats(struct core *c, const struct consensus_snapshot_s
 	c->consistency.snapshots = p->count;
 	buf_reset(&c->event_text);
 	buf_printf(&c->event_text,
-	           "the state at index %" PRIu64 " in %.3f s: %u of %u chunks new, %.1f of %.1f "
-	           "MiB; longest step %.1f ms, at most %.1f MiB kept of what changed meanwhile",
+	           "the state at index %" PRIu64
+	           " in %.3f s: %u of %u chunks new, %.1f of %.1f MiB; longest step %.1f ms, at "
+	           "most %.1f MiB kept for concurrent changes",
 	           p->index, (double)p->elapsed_ms / 1000.0, p->chunks_written, p->chunks,
 	           (double)p->bytes_written / mib, (double)p->bytes / mib,
 	           (double)p->step_max_us / 1000.0, (double)p->retained_bytes_max / mib);

@@ -11,7 +11,7 @@
  *   PRESENCE          u32 newest supported state version
  *
  * In PRESENCE, the request ID is the sender's origin ID, and later releases may append fields. See
- * doc/protocol/member-channel.md. */
+ * doc/internals/protocol/member-channel.md. */
 #ifndef REPLICA_FORWARD_H
 #define REPLICA_FORWARD_H
 

@@ -7,8 +7,8 @@
 #include "store/objects.h"
 
 static_assert((size_t)HOUSEKEEPING_SLOTS >= 2 * (size_t)TOUCH_BATCH_MAX,
-              "the hash is at most half full");
-static_assert((size_t)TOUCH_BATCH_MAX < UINT16_MAX, "a slot holds a place");
+              "the hash table must stay at most half full");
+static_assert((size_t)TOUCH_BATCH_MAX < UINT16_MAX, "a touch index must fit in a hash slot");
 
 void housekeeping_init(struct housekeeping *h)
 {

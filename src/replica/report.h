@@ -2,7 +2,7 @@
  * display every member's own status and alarms.
  *
  * Reports are informational only. Format version 1, big-endian; see
- * doc/protocol/member-channel.md. */
+ * doc/internals/protocol/member-channel.md. */
 #ifndef REPLICA_REPORT_H
 #define REPLICA_REPORT_H
 

@@ -89,11 +89,11 @@ static void finish_write(struct state_write *c, enum status st, const uint8_t *r
 	multipart_free(c->parts);
 	c->parts = NULL;
 	if (st == ST_OK && store_result_decode(result, len, &reply) != ST_OK) {
-		c->error = "its result cannot be read";
+		c->error = "cannot decode the command's result";
 		st = ST_UNKNOWN;
 	}
 	if (st == ST_INVALID && c->error == NULL)
-		c->error = "the leader cannot read it: its release may be older";
+		c->error = "the leader cannot decode the command: it may run an older release";
 	c->result = st == ST_OK ? result : NULL;
 	c->result_len = st == ST_OK ? len : 0;
 	c->done(c, st, &reply);
@@ -267,7 +267,7 @@ static bool prepare_upload(struct state *s, struct state_write *c, struct bytes_
 	if (value->len <= INLINE_VALUE_MAX)
 		return true;
 	if (value->len > VALUE_BYTES_MAX) {
-		reject_write(c, ST_INVALID, "a text has at most 16 MiB");
+		reject_write(c, ST_INVALID, "value exceeds the limit of 16 MiB");
 		return false;
 	}
 	hash = XXH3_128bits_withSeed(words, sizeof words, s->owner);

@@ -141,23 +141,24 @@ static enum status verify_header(const uint8_t *bytes, size_t len, size_t *ret_l
 	uint64_t checksum;
 
 	if (cursor_bytes(&c, MAGIC_LEN, &field) != ST_OK || memcmp(field, magic, MAGIC_LEN) != 0)
-		return set_fault(fault, ST_MALFORMED, 0,
-		                 "this is no backup: it does not begin as one");
+		return set_fault(fault, ST_MALFORMED, 0, "not a backup file: bad magic number");
 	if (cursor_u32(&c, &version) != ST_OK || cursor_u32(&c, &size) != ST_OK)
-		return set_fault(fault, ST_MALFORMED, len, "the file is cut short within its head");
+		return set_fault(fault, ST_MALFORMED, len,
+		                 "the file is truncated within its header");
 	if (version > FORMAT_VERSION)
-		return set_fault(
-		    fault, ST_UNSUPPORTED, MAGIC_LEN,
-		    "written by a newer release, in a format that this one does not know");
+		return set_fault(fault, ST_UNSUPPORTED, MAGIC_LEN,
+		                 "unsupported backup format, written by a newer release");
 	if (version == 0 || size > ARCHIVE_HEADER_MAX)
-		return set_fault(fault, ST_MALFORMED, MAGIC_LEN, "an impossible version or length");
+		return set_fault(fault, ST_MALFORMED, MAGIC_LEN,
+		                 "invalid header version or length");
 	if (version < FORMAT_VERSION)
 		return set_fault(fault, ST_UNSUPPORTED, MAGIC_LEN,
 		                 "written by an older release with an incompatible state format");
 	if (cursor_bytes(&c, size, &field) != ST_OK || cursor_u64(&c, &checksum) != ST_OK)
-		return set_fault(fault, ST_MALFORMED, len, "the file is cut short within its head");
+		return set_fault(fault, ST_MALFORMED, len,
+		                 "the file is truncated within its header");
 	if (checksum != chunk_checksum(bytes, FRAME_LEN + size))
-		return set_fault(fault, ST_MALFORMED, 0, "the head does not match its checksum");
+		return set_fault(fault, ST_MALFORMED, 0, "header checksum mismatch");
 	*ret_len = FRAME_LEN + size + CHECKSUM_LEN;
 	return ST_OK;
 }
@@ -181,7 +182,7 @@ static enum status parse_header(const uint8_t *bytes, size_t len, struct archive
 	    cursor_u32(&c, &header.promise_max_ms) != ST_OK ||
 	    cursor_text16(&c, header.node, sizeof header.node) != ST_OK || c.left != 0 ||
 	    header.promise_max_ms == 0)
-		return set_fault(fault, ST_MALFORMED, FRAME_LEN, "an impossible value in the head");
+		return set_fault(fault, ST_MALFORMED, FRAME_LEN, "invalid value in the header");
 	header.created_ms = (int64_t)created;
 	*ret = header;
 	*ret_len = size;
@@ -198,21 +199,20 @@ static enum status parse_record(const uint8_t *bytes, size_t len, size_t offset,
 	if (cursor_u32(&c, &r.kind) != ST_OK || cursor_u32(&c, &r.chunk) != ST_OK ||
 	    cursor_u64(&c, &r.len) != ST_OK || cursor_u64(&c, &r.checksum) != ST_OK)
 		return set_fault(fault, ST_MALFORMED, len,
-		                 "the file is cut short: its end is missing");
+		                 "the file is truncated: its end is missing");
 	if (r.kind != RECORD_CHUNK && r.kind != RECORD_MANIFEST)
 		return set_fault(fault, ST_MALFORMED, offset,
-		                 "neither a chunk nor the manifest begins here");
+		                 "invalid record type: expected a chunk or the manifest");
 	if (r.chunk >= SNAPSHOT_CHUNKS)
-		return set_fault(fault, ST_MALFORMED, offset + 4,
-		                 "there is no chunk with this number");
+		return set_fault(fault, ST_MALFORMED, offset + 4, "chunk number out of range");
 	if (r.len > c.left)
 		return set_fault(
 		    fault, ST_MALFORMED, len,
-		    "the file is cut short, or the length of its last part is damaged");
+		    "the file is truncated, or the length of its last record is damaged");
 	r.bytes = c.at;
 	if (chunk_checksum(r.bytes, (size_t)r.len) != r.checksum)
 		return set_fault(fault, ST_MALFORMED, offset,
-		                 "what begins here does not match its checksum: it is damaged");
+		                 "record checksum mismatch: the file is damaged");
 	*ret = r;
 	return ST_OK;
 }
@@ -236,8 +236,9 @@ static enum status find_manifest(const uint8_t *bytes, size_t len, size_t offset
 	if (st != ST_OK)
 		return st;
 	offset += ARCHIVE_RECORD_HEADER_LEN + (size_t)r.len;
-	return offset == len ? ST_OK
-	                     : set_fault(fault, ST_MALFORMED, offset, "something follows the end");
+	return offset == len
+	           ? ST_OK
+	           : set_fault(fault, ST_MALFORMED, offset, "unexpected data after the manifest");
 }
 
 /* Pass all chunks to the loader. find_manifest() has already validated the records. */
@@ -270,7 +271,7 @@ static enum status restore_snapshot(const uint8_t *bytes, size_t len, size_t off
 
 	if (st == ST_UNSUPPORTED)
 		return set_fault(fault, st, offset,
-		                 "a newer release wrote this state: restore it with that one");
+		                 "backup written by a newer release: restore it with that release");
 	if (st != ST_OK)
 		return set_fault(fault, st, offset, "out of memory");
 	st = load_chunks(bytes, len, offset, loader, fault);
@@ -297,7 +298,8 @@ enum status archive_restore(const uint8_t *bytes, size_t len, struct store *s,
 		return set_fault(fault, ST_NOMEM, 0, "out of memory");
 	st = find_manifest(bytes, len, offset, m, fault);
 	if (st == ST_OK && (m->index != header.index || m->digest != header.digest))
-		st = set_fault(fault, ST_MALFORMED, 0, "head and manifest are of different states");
+		st = set_fault(fault, ST_MALFORMED, 0,
+		               "header and manifest describe different snapshots");
 	if (st == ST_OK)
 		st = restore_snapshot(bytes, len, offset, m, s, fault);
 	free(m);

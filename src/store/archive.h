@@ -5,7 +5,7 @@
  *
  * Each record has a type, a length and a checksum, so a truncated or corrupt file is rejected with
  * the offset of the error. A file in another format is reported as such. See
- * doc/protocol/backup.md. */
+ * doc/internals/protocol/backup.md. */
 #ifndef STORE_ARCHIVE_H
 #define STORE_ARCHIVE_H
 

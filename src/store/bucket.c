@@ -9,7 +9,7 @@
 
 enum { INITIAL_CAPACITY = 4 /* capacity of a sub-bucket's first allocation */ };
 
-static_assert(STORE_BUCKETS == 1 << 10 && SUB_BUCKETS == 1 << 3, "the bits that name a shelf");
+static_assert(STORE_BUCKETS == 1 << 10 && SUB_BUCKETS == 1 << 3, "counts must match the ID bits");
 
 static uint64_t prefix_of(const struct session_id *id)
 {

@@ -1,5 +1,5 @@
 /* Snapshot chunk encoding. It is canonical: the same content produces the same bytes on every node.
- * See doc/protocol/session-state.md for the layout. */
+ * See doc/internals/protocol/session-state.md for the layout. */
 #include "store/chunk.h"
 
 #include <assert.h>

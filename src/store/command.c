@@ -257,9 +257,9 @@ enum status command_decode(const uint8_t *bytes, size_t len, struct command *ret
 
 	memset(&cmd, 0, sizeof cmd);
 	if (len > COMMAND_MAX)
-		return command_fault(fault, ST_MALFORMED, COMMAND_MAX, "longer than any command");
+		return command_fault(fault, ST_MALFORMED, COMMAND_MAX, "command is too long");
 	if (cursor_u8(&c, &version) != ST_OK || cursor_u8(&c, &type) != ST_OK)
-		return command_fault(fault, ST_MALFORMED, 0, "no version and type");
+		return command_fault(fault, ST_MALFORMED, 0, "missing command version or type");
 	if (version != COMMAND_VERSION)
 		return command_fault(fault, ST_UNSUPPORTED, 0, "unknown command version");
 	if (type >= COMMAND_TYPES || !layouts[type].known)
@@ -270,12 +270,13 @@ enum status command_decode(const uint8_t *bytes, size_t len, struct command *ret
 	if (st == ST_OK)
 		st = decode_id(&c, &cmd);
 	if (st != ST_OK)
-		return command_fault(fault, st, len - c.left, "bad command head");
+		return command_fault(fault, st, len - c.left, "bad command header");
 	st = decode_body(&c, &cmd);
 	if (st != ST_OK)
 		return command_fault(fault, st, len - c.left, "bad command body");
 	if (c.left != 0)
-		return command_fault(fault, ST_MALFORMED, len - c.left, "bytes after the command");
+		return command_fault(fault, ST_MALFORMED, len - c.left,
+		                     "trailing bytes after the command");
 	*ret = cmd;
 	return ST_OK;
 }

@@ -1,5 +1,5 @@
-/* Encoding and decoding of store commands; see doc/protocol/session-commands.md. Decoding is
- * zero-copy. The encoders append to a buffer and report errors through buf_status(). */
+/* Encoding and decoding of store commands; see doc/internals/protocol/session-commands.md. Decoding
+ * is zero-copy. The encoders append to a buffer and report errors through buf_status(). */
 #ifndef STORE_COMMAND_H
 #define STORE_COMMAND_H
 

@@ -94,7 +94,7 @@ static enum status decode_and_verify_chunk(struct snapshot_loader *l, unsigned c
 	st = chunk_decode(l->store, chunk, &c, &l->reader);
 	if (st != ST_OK)
 		return load_fault(fault, st, len - c.left,
-		                  st == ST_NOMEM ? "out of memory" : "impossible content");
+		                  st == ST_NOMEM ? "out of memory" : "invalid chunk content");
 	if (chunk_digest(l->store, chunk) != info->digest)
 		return load_fault(fault, ST_MALFORMED, 0, "wrong digest");
 	return ST_OK;
@@ -113,7 +113,7 @@ static enum status load_step(struct snapshot_loader *l, unsigned chunk, const ui
 	if (st != ST_OK)
 		return st;
 	st = chunk_reader_step(&l->reader, SNAPSHOT_STEP_BYTES);
-	return st == ST_MALFORMED ? load_fault(fault, st, 0, "wrong sum of a large text") : st;
+	return st == ST_MALFORMED ? load_fault(fault, st, 0, "blob checksum mismatch") : st;
 }
 
 enum status snapshot_load_step(struct snapshot_loader *l, unsigned chunk, const uint8_t *bytes,
@@ -123,11 +123,11 @@ enum status snapshot_load_step(struct snapshot_loader *l, unsigned chunk, const 
 	enum status st;
 
 	if (chunk >= SNAPSHOT_CHUNKS || l->loaded[chunk])
-		return load_fault(fault, ST_MALFORMED, 0, "no such chunk is missing");
+		return load_fault(fault, ST_MALFORMED, 0, "unexpected or duplicate chunk");
 	info = &l->manifest.chunks[chunk];
 	if (len != info->len)
 		return load_fault(fault, ST_MALFORMED, len < info->len ? len : info->len,
-		                  "not as long as the manifest says");
+		                  "chunk length differs from manifest");
 	st = load_step(l, chunk, bytes, len, fault);
 	if (st == ST_BUSY)
 		return st;
@@ -158,9 +158,9 @@ static enum status verify_loaded_store(const struct snapshot_loader *l, struct p
 	if (l->missing > 0)
 		return load_fault(fault, ST_MALFORMED, 0, "chunks are missing");
 	if (l->store->version != l->manifest.state_version)
-		return load_fault(fault, ST_MALFORMED, 0, "another state version");
+		return load_fault(fault, ST_MALFORMED, 0, "state version mismatch");
 	if (store_digest(l->store) != l->manifest.digest)
-		return load_fault(fault, ST_MALFORMED, 0, "wrong digest of the whole");
+		return load_fault(fault, ST_MALFORMED, 0, "store digest mismatch");
 	return ST_OK;
 }
 

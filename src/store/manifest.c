@@ -1,4 +1,5 @@
-/* Encoding and decoding of snapshot manifests. See doc/protocol/session-state.md for the format. */
+/* Encoding and decoding of snapshot manifests. See doc/internals/protocol/session-state.md for the
+ * format. */
 #include <string.h>
 
 #include <xxhash.h>
@@ -132,16 +133,16 @@ enum status manifest_decode(const uint8_t *bytes, size_t len, struct manifest *r
 	if (cursor_u32(&c, &m.state_version) != ST_OK || cursor_u64(&c, &m.index) != ST_OK ||
 	    cursor_u64(&c, &m.digest) != ST_OK || cursor_u32(&c, &chunks) != ST_OK || chunks == 0 ||
 	    chunks > SNAPSHOT_CHUNKS)
-		return manifest_fault(fault, ST_MALFORMED, 6, "impossible head");
+		return manifest_fault(fault, ST_MALFORMED, 6, "invalid manifest header");
 	memset(m.chunks, 0, sizeof m.chunks);
 	for (i = 0; i < chunks; i++) {
 		if (decode_chunk_info(&c, &m, &next) != ST_OK)
 			return manifest_fault(fault, ST_MALFORMED, len - 8 - c.left,
-			                      "impossible chunk");
+			                      "invalid chunk descriptor");
 	}
 	if (c.left != 0 || m.chunks[0].len == 0)
 		return manifest_fault(fault, ST_MALFORMED, len - 8 - c.left,
-		                      "bytes after the chunks");
+		                      "trailing data or missing chunk 0");
 	*ret = m;
 	return ST_OK;
 }

@@ -20,7 +20,8 @@ struct window_item {
 	uint64_t epoch;
 	uint64_t detail;
 };
-static_assert(sizeof(struct window_item) == ITEM_WORDS * sizeof(uint64_t), "an item is its words");
+static_assert(sizeof(struct window_item) == ITEM_WORDS * sizeof(uint64_t),
+              "struct window_item must have no padding");
 
 struct sequence_window {
 	struct window_item *items; /* in arrival order; owned */

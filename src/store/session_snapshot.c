@@ -1,5 +1,5 @@
-/* Encoding and decoding of sessions in snapshot chunks. See doc/protocol/session-state.md for the
- * format. */
+/* Encoding and decoding of sessions in snapshot chunks. See doc/internals/protocol/session-state.md
+ * for the format. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

@@ -12,7 +12,7 @@
  * - The manifest, which describes the chunks. It is small, and the only part libraft carries.
  *
  * A chunk that is unchanged since an earlier snapshot need not be written or sent again. See
- * doc/protocol/session-state.md for the formats. */
+ * doc/internals/protocol/session-state.md for the formats. */
 #ifndef STORE_SNAPSHOT_H
 #define STORE_SNAPSHOT_H
 

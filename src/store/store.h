@@ -2,7 +2,8 @@
  * same order produce the same state, results and digest on every node. It performs no I/O and reads
  * no clock; the leader puts timestamps in the commands.
  *
- * The versioned formats are specified in doc/protocol/session-commands.md and session-state.md. */
+ * The versioned formats are specified in doc/internals/protocol/session-commands.md and
+ * session-state.md. */
 #ifndef STORE_STORE_H
 #define STORE_STORE_H
 
@@ -98,10 +99,10 @@ unsigned command_type_of(const uint8_t *bytes);
 	X(VALUE_LIMIT, 6, LIMIT, "value too long")                                       \
 	X(SESSION_LIMIT, 7, LIMIT, "too much data in this session")                      \
 	X(STORE_LIMIT, 8, LIMIT, "too much data in all sessions")                        \
-	X(STALE, 9, UNKNOWN, "a retry of a command whose result is no longer known")     \
+	X(STALE, 9, UNKNOWN, "the result of the retried command is no longer available") \
 	X(MALFORMED, 10, MALFORMED, "malformed command")                                 \
-	X(UNSUPPORTED, 11, UNSUPPORTED, "command version or type unknown to this state") \
-	X(CONFLICT, 12, REFUSED, "the key has another revision")                         \
+	X(UNSUPPORTED, 11, UNSUPPORTED, "unsupported command version or type")           \
+	X(CONFLICT, 12, REFUSED, "key revision does not match")                          \
 	X(NO_KEY, 13, NOT_FOUND, "no such key")                                          \
 	X(STALE_EPOCH, 14, REFUSED, "the session has a newer owner")                     \
 	X(PRINCIPAL, 15, REFUSED, "the session belongs to another principal")            \
@@ -110,17 +111,17 @@ unsigned command_type_of(const uint8_t *bytes);
 	X(CAPABILITIES_LIMIT, 18, LIMIT, "capabilities too long")                        \
 	X(PRINCIPAL_LIMIT, 19, LIMIT, "principal too long")                              \
 	X(BATCH_LIMIT, 20, LIMIT, "too many sessions in one command")                    \
-	X(LIMITS_LIMIT, 21, LIMIT, "a limit cannot be set so high")                      \
+	X(LIMITS_LIMIT, 21, LIMIT, "requested limit is out of range")                    \
 	X(NO_STREAM, 22, NOT_FOUND, "no such stream")                                    \
 	X(STREAMS_LIMIT, 23, LIMIT, "too many streams in this session")                  \
 	X(EVENTS_LIMIT, 24, LIMIT, "too many events in this stream")                     \
 	X(EVENT_LIMIT, 25, LIMIT, "event too long")                                      \
 	X(OBJECTS_LIMIT, 26, LIMIT, "too many uploads in progress")                      \
 	X(REQUEST_ID, 27, INVALID, "request_id of a create must be 128 random bits")     \
-	X(REUSED, 28, EXISTS, "another command had this sequence or request_id")         \
-	X(TOO_OLD, 29, UNKNOWN, "sequence too old to know whether it was carried out")   \
-	X(NO_UPLOAD, 30, NOT_FOUND, "no such upload: too old, used, or dropped")         \
-	X(UPLOAD_PART, 31, INVALID, "no part of this upload has this number and length") \
+	X(REUSED, 28, EXISTS, "sequence or request_id used by a different command")      \
+	X(TOO_OLD, 29, UNKNOWN, "sequence too old to tell if the command was executed")  \
+	X(NO_UPLOAD, 30, NOT_FOUND, "no such upload: expired, consumed or deleted")      \
+	X(UPLOAD_PART, 31, INVALID, "invalid upload part number or length")              \
 	X(UPLOAD_PARTS, 32, INVALID, "parts of the upload are missing or changed")       \
 	X(PRINCIPAL_SESSIONS_LIMIT, 33, LIMIT, "too many sessions of this principal: delete some")
 

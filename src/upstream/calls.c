@@ -52,11 +52,11 @@ void upstream_call_abort(struct upstream_call *uc, const char *reason)
 	struct call *c = uc->call;
 	char text[UPSTREAM_REASON_MAX + 256];
 
-	(void)snprintf(text, sizeof text, "%.64s: %s%s", uc->instance->upstream->name, reason,
-	               c->entry->read_only || uc->not_executed
-	                   ? ""
-	                   : ". Outcome unknown: it may have happened. Look before "
-	                     "you do it again");
+	(void)snprintf(
+	    text, sizeof text, "%.64s: %s%s", uc->instance->upstream->name, reason,
+	    c->entry->read_only || uc->not_executed
+	        ? ""
+	        : ". Outcome unknown: the call may have taken effect. Check before retrying");
 	upstream_call_free(uc);
 	provider_result_send(c, (struct bytes_view){NULL, 0}, text);
 }
@@ -71,8 +71,8 @@ static void append_restart_notice(struct instance *inst, const struct call *c, j
 	inst->state_lost = false;
 	(void)json_array_append_new(
 	    content, json_pack("{s:s, s:o}", "type", "text", "text",
-	                       json_sprintf("Note: the server \"%s\" began anew since your last "
-	                                    "call. What it had in memory is gone.",
+	                       json_sprintf("Note: the server \"%s\" was restarted since your last "
+	                                    "call. Its in-memory state was lost.",
 	                                    inst->upstream->name)));
 }
 
@@ -128,7 +128,7 @@ void upstream_call_handle_error(struct upstream_call *uc, const json_t *error)
 	char reason[64];
 
 	if (error == NULL) {
-		(void)snprintf(reason, sizeof reason, "no answer within %" PRId64 " s",
+		(void)snprintf(reason, sizeof reason, "no response within %" PRId64 " s",
 		               uc->instance->upstream->timeout_ms / 1000);
 		upstream_call_mark_abandoned(uc);
 		upstream_call_abort(uc, reason);

@@ -46,7 +46,8 @@ static bool add_entry(struct upstream *up, enum catalog_kind kind, json_t *entry
 	                               .provider_validates = true,
 	                               .hidden = unlisted,
 	                               .provider = &up->provider};
-	char reason[SCHEMA_REASON_MAX] = "it needs tasks as 2025-11-25 had them";
+	char reason[SCHEMA_REASON_MAX] =
+	    "it requires MCP 2025-11-25 tasks, which are not supported";
 	enum status st = ST_INVALID;
 
 	o.definition = build_definition(up, kind, entry);
@@ -56,7 +57,8 @@ static bool add_entry(struct upstream *up, enum catalog_kind kind, json_t *entry
 	if (!requires_tasks(entry))
 		st = catalog_add(up->set->catalog, &o, reason);
 	if (st != ST_OK && !unlisted)
-		upstream_log(up, UPSTREAM_LOG_WARNING, "%s, %.128s: clients do not find it: %s",
+		upstream_log(up, UPSTREAM_LOG_WARNING,
+		             "%s entry %.128s omitted from the catalog: %s",
 		             catalog_kind_name(kind), json_string_value(o.target),
 		             st == ST_INVALID || st == ST_EXISTS ? reason : status_text(st));
 	json_decref(o.target);
@@ -75,8 +77,8 @@ static void warn_long_tool_name(const struct upstream *up, const json_t *entry)
 	if (len > SAFE_NAME_MAX)
 		upstream_log(
 		    up, UPSTREAM_LOG_NOTICE,
-		    "%s%.64s has %zu characters, and some clients refuse more than 64 with "
-		    "what they put before it: give the server a shorter \"prefix\"",
+		    "tool name %s%.64s has %zu characters; some clients add their own prefix and "
+		    "reject names over 64. Set a shorter \"prefix\" for this upstream",
 		    up->prefix, name, len);
 }
 
@@ -161,11 +163,10 @@ static void warn_version_mismatch(const struct upstream *up, const json_t *lists
 	const char *current = json_string_value(json_object_get(lists, "version"));
 
 	if (previous != NULL && current != NULL && strcmp(previous, current) != 0)
-		upstream_log(
-		    up, UPSTREAM_LOG_NOTICE,
-		    "its versions differ, %.64s and %.64s: clients may find other tools at "
-		    "each node. Name the version in the command",
-		    current, previous);
+		upstream_log(up, UPSTREAM_LOG_NOTICE,
+		             "upstream version mismatch (%.64s and %.64s): nodes may list "
+		             "different tools. Pin the version in the command",
+		             current, previous);
 }
 
 bool upstream_update_catalog(struct upstream *up, json_t *lists, bool per_client)

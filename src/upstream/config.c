@@ -25,8 +25,8 @@ enum status upstream_config_error(char *reason, const char *message, const char 
 	return ST_INVALID;
 }
 
-static const char err_unset[] = "this variable is not set where the node runs: ";
-static const char err_syntax[] = "only ${NAME} and ${NAME:-instead} are known, not ";
+static const char err_unset[] = "environment variable is not set on this node: ";
+static const char err_syntax[] = "expected ${NAME} or ${NAME:-default}, got ";
 
 /* --- Variable expansion: ${NAME}, ${env:NAME}, ${NAME:-default} ------------------------------ */
 
@@ -100,16 +100,16 @@ static enum status read_command(struct upstream *up, const json_t *entry, bool e
 	const size_t n = json_array_size(args);
 
 	if (arg == NULL || arg[0] == '\0')
-		return upstream_config_error(
-		    reason, "it needs a command, the program to be started, or a url", "");
+		return upstream_config_error(reason, "entry must have a \"command\" or a \"url\"",
+		                             "");
 	if ((args != NULL && !json_is_array(args)) || n >= UPSTREAM_ARGS_MAX)
-		return upstream_config_error(reason, "args must be an array of at most 255 texts",
+		return upstream_config_error(reason, "args must be an array of at most 255 strings",
 		                             "");
 	for (size_t i = 0; i <= n; i++) {
 		if (i > 0)
 			arg = json_string_value(json_array_get(args, i - 1));
 		if (arg == NULL)
-			return upstream_config_error(reason, "args must be texts", "");
+			return upstream_config_error(reason, "args must contain only strings", "");
 		up->argv[i] = upstream_config_expand(arg, expand, reason);
 		if (up->argv[i] == NULL)
 			return reason[0] == '\0' ? ST_NOMEM : ST_INVALID;
@@ -161,7 +161,7 @@ static enum status read_env(struct upstream *up, json_t *env, bool expand, char 
 
 		if (!json_is_string(value))
 			return upstream_config_error(reason,
-			                             "a variable in env must be a text: ", name);
+			                             "value in \"env\" must be a string: ", name);
 		text = upstream_config_expand(json_string_value(value), expand, reason);
 		if (text == NULL)
 			return reason[0] == '\0' ? ST_NOMEM : ST_INVALID;
@@ -214,7 +214,7 @@ static enum status read_prefix(struct upstream *up, const json_t *entry, char *r
 	const json_t *prefix = json_object_get(entry, "prefix");
 
 	if (prefix != NULL && !json_is_string(prefix))
-		return upstream_config_error(reason, "prefix must be a text", "");
+		return upstream_config_error(reason, "prefix must be a string", "");
 	if (prefix != NULL)
 		up->prefix = strdup(json_string_value(prefix));
 	else if (asprintf(&up->prefix, "%s_", up->name) < 0)
@@ -327,9 +327,9 @@ static enum status add_upstream(struct upstream_set *set, const char *name, json
 	if (up->name == NULL)
 		return ST_NOMEM;
 	if (!json_is_object(entry))
-		return upstream_config_error(reason, "it must be an object", "");
+		return upstream_config_error(reason, "entry must be a JSON object", "");
 	if (strlen(name) > UPSTREAM_NAME_MAX)
-		return upstream_config_error(reason, "its name may have 128 bytes", "");
+		return upstream_config_error(reason, "upstream name must be at most 128 bytes", "");
 	if (json_is_true(json_object_get(entry, "disabled")) ||
 	    json_is_false(json_object_get(entry, "enabled")) ||
 	    json_is_false(json_object_get(entry, "isActive")) ||
@@ -345,7 +345,7 @@ static enum status add_upstream(struct upstream_set *set, const char *name, json
 	if (st != ST_INVALID || (strncmp(reason, err_unset, sizeof err_unset - 1) != 0 &&
 	                         strncmp(reason, err_syntax, sizeof err_syntax - 1) != 0))
 		return st;
-	upstream_log(up, UPSTREAM_LOG_WARNING, "left out: %s", reason);
+	upstream_log(up, UPSTREAM_LOG_WARNING, "skipping this upstream: %s", reason);
 	reason[0] = '\0';
 	upstream_free(up);
 	return ST_OK;
@@ -372,7 +372,7 @@ enum status upstream_config_parse(struct upstream_set *set, char reason[UPSTREAM
 
 	if (!json_is_object(entries)) {
 		(void)snprintf(reason, UPSTREAM_REASON_MAX,
-		               "%s: it must have an object \"mcpServers\", or \"servers\"",
+		               "%s: missing top-level object \"mcpServers\" or \"servers\"",
 		               set->path);
 		return ST_INVALID;
 	}

@@ -41,7 +41,7 @@ static enum status read_string(const json_t *object, const char *name, bool expa
 	if (value == NULL)
 		return ST_OK;
 	if (!json_is_string(value))
-		return upstream_config_error(reason, "it must be a text: ", name);
+		return upstream_config_error(reason, "value must be a string: ", name);
 	*ret = upstream_config_expand(json_string_value(value), expand, reason);
 	return *ret != NULL ? ST_OK : reason[0] == '\0' ? ST_NOMEM : ST_INVALID;
 }
@@ -57,8 +57,7 @@ static enum status append_header(struct buf *b, json_t *headers, const char *nam
 
 	if (st == ST_OK && (name[0] == '\0' || name[strspn(name, token_chars)] != '\0' ||
 	                    !mcp_header_value_is_safe(value)))
-		st = upstream_config_error(reason, "it has a place in no request, the header ",
-		                           name);
+		st = upstream_config_error(reason, "invalid name or value for HTTP header ", name);
 	if (st == ST_OK)
 		buf_printf(b, "%s: %s\n", name, value);
 	free(value);
@@ -107,8 +106,8 @@ static enum status read_oauth(const struct upstream *up, const json_t *oauth, bo
 		return ST_OK;
 	if (json_object_get(oauth, "tokenUrl") == NULL) {
 		upstream_log(up, UPSTREAM_LOG_WARNING,
-		             "oauth is passed over: nobody can log in here, and for a token of its "
-		             "own it needs tokenUrl, clientId and clientSecret");
+		             "ignoring \"oauth\": browser login is not supported, and the client "
+		             "credentials grant requires tokenUrl, clientId and clientSecret");
 		return ST_OK;
 	}
 	for (size_t i = 0; i < sizeof fields / sizeof fields[0] && st == ST_OK; i++)
@@ -116,7 +115,7 @@ static enum status read_oauth(const struct upstream *up, const json_t *oauth, bo
 	if (st == ST_OK && (config->client_id == NULL || config->client_secret == NULL ||
 	                    url_origin_length(config->token_url) == 0))
 		return upstream_config_error(
-		    reason, "oauth needs tokenUrl, a URL, with clientId and clientSecret", "");
+		    reason, "\"oauth\" requires a valid tokenUrl, clientId and clientSecret", "");
 	return st;
 }
 
@@ -132,7 +131,7 @@ enum status upstream_read_http_config(struct upstream *up, const json_t *entry, 
 		return reason[0] == '\0' ? ST_NOMEM : ST_INVALID;
 	if (url_origin_length(up->url) == 0)
 		return upstream_config_error(
-		    reason, "url must begin with http:// or https://, and a host", "");
+		    reason, "url must begin with http:// or https:// and include a host", "");
 	up->kind = read_transport_kind(entry);
 	config = credentials_config(up->credentials);
 	st = read_headers(json_object_get(entry, "headers"), expand, &config->headers, reason);
@@ -141,7 +140,7 @@ enum status upstream_read_http_config(struct upstream *up, const json_t *entry, 
 	if (st == ST_OK)
 		st = read_oauth(up, json_object_get(entry, "oauth"), expand, reason);
 	if (st == ST_OK && config->token_file != NULL && config->token_url != NULL)
-		return upstream_config_error(reason, "it can have tokenFile or oauth, not both",
-		                             "");
+		return upstream_config_error(
+		    reason, "\"tokenFile\" and \"oauth\" are mutually exclusive", "");
 	return st;
 }

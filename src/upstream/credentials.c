@@ -52,7 +52,7 @@ static void set_token(struct credentials *c, int64_t now_ms, const char *text, s
 		return;
 	buf_reset(&c->token);
 	(void)snprintf(c->error, sizeof c->error,
-	               "what should be its token has a place in no header");
+	               "bearer token is empty or not valid in an HTTP header");
 }
 
 /* Reload the token file if it changed: Kubernetes and secret agents rotate tokens before they
@@ -137,8 +137,7 @@ static void on_body(struct http_pool_user *u, uint64_t request_id, const void *b
 
 static void set_oauth_error(struct credentials *c, const char *reason)
 {
-	(void)snprintf(c->error, sizeof c->error, "its authorization server gives no token: %s",
-	               reason);
+	(void)snprintf(c->error, sizeof c->error, "OAuth token request failed: %s", reason);
 }
 
 /* Compute the expiry and renewal times. With a lifetime of 0 seconds, the token is used until the

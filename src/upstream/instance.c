@@ -195,7 +195,8 @@ static void log_output(struct upstream *up, const char *prefix, const char *line
 	if (++up->log_lines < UPSTREAM_LOG_LINES_MAX)
 		upstream_log(up, UPSTREAM_LOG_INFO, "%s%.*s", prefix, (int)len, line);
 	else if (up->log_lines == UPSTREAM_LOG_LINES_MAX)
-		upstream_log(up, UPSTREAM_LOG_INFO, "it says more than is written here");
+		upstream_log(up, UPSTREAM_LOG_INFO,
+		             "log rate limit reached; suppressing further upstream output");
 }
 
 /* An MCP server logs to stderr, sometimes heavily, so stderr counts against the output budget. */
@@ -248,7 +249,8 @@ static const char *start_blocked_reason(const struct instance *inst, int64_t now
 {
 	if (inst->upstream->cluster_wide &&
 	    now_ms - inst->upstream->set->last_tick_ms >= SUBPROCESS_WATCHDOG_STALL_MS)
-		return "this node stood still: another one may have it now";
+		return "cannot start upstream: this node stalled, and another node may have taken "
+		       "it over";
 	if (now_ms < inst->backoff.retry_at_ms)
 		return inst->backoff.reason;
 	return now_ms < inst->upstream->backoff.retry_at_ms ? inst->upstream->backoff.reason : NULL;
@@ -373,7 +375,8 @@ static void set_instructions(struct upstream *up, json_t *text)
 	json_decref(up->instructions);
 	up->instructions = NULL;
 	if (json_string_length(text) > UPSTREAM_INSTRUCTIONS_MAX)
-		upstream_log(up, UPSTREAM_LOG_NOTICE, "its instructions are too long: passed over");
+		upstream_log(up, UPSTREAM_LOG_NOTICE,
+		             "ignoring the upstream's instructions: too long");
 	else if (json_string_length(text) > 0)
 		up->instructions = json_incref(text);
 }
@@ -395,7 +398,7 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 		inst->upstream->sessionless = !transport_has_state(inst->transport);
 	set_instructions(inst->upstream, json_object_get(init_result, "instructions"));
 	inst->upstream->backoff.failures = 0;
-	upstream_log(inst->upstream, UPSTREAM_LOG_INFO, "up after %" PRId64 " ms",
+	upstream_log(inst->upstream, UPSTREAM_LOG_INFO, "ready after %" PRId64 " ms",
 	             upstream_set_now_ms(inst->upstream->set) - inst->started_ms);
 }
 
@@ -472,7 +475,8 @@ static void handle_event(struct instance *inst, const struct mcp_client_event *e
 			                          json_true());
 		break;
 	case CLIENT_EV_INVALID_LINE:
-		log_output(inst->upstream, "no message of MCP: ", e->reason, strlen(e->reason));
+		log_output(inst->upstream, "ignoring non-MCP output: ", e->reason,
+		           strlen(e->reason));
 		break;
 	case CLIENT_EV_FAILED:
 		handle_failure(inst, e->reason);

@@ -74,10 +74,10 @@ static void retire_upstream(struct upstream *up, struct upstream *successor)
 	                                "resourceTemplates", "prompts");
 
 	if (successor == NULL) {
-		upstream_log(up, UPSTREAM_LOG_NOTICE, "it is not in the file any more");
+		upstream_log(up, UPSTREAM_LOG_NOTICE, "removed from the configuration file");
 	} else {
 		upstream_log(up, UPSTREAM_LOG_NOTICE,
-		             "its state changed in the file: it begins anew");
+		             "\"state\" changed in the configuration file; restarting");
 		successor->lists = json_deep_copy(up->lists);
 	}
 	up->removed = true;
@@ -91,7 +91,7 @@ static void retire_upstream(struct upstream *up, struct upstream *successor)
 /* Apply the newly parsed settings in `up` to the existing upstream `old`, and free `up`. */
 static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 {
-	upstream_log(old, UPSTREAM_LOG_NOTICE, "it changed in the file");
+	upstream_log(old, UPSTREAM_LOG_NOTICE, "configuration changed; restarting");
 	swap_settings(old, up);
 	if (up->lists != NULL)
 		SWAP(old->lists, up->lists);
@@ -183,7 +183,9 @@ static void reload_config(struct upstream_set *set)
 		}
 	}
 	if (st != ST_OK) {
-		(void)snprintf(text, sizeof text, "file %s. All servers stay as they are", reason);
+		(void)snprintf(text, sizeof text,
+		               "configuration reload failed: %s. Keeping the current upstreams",
+		               reason);
 		set->ops.log(set->ops.arg, UPSTREAM_LOG_WARNING, text);
 	}
 	while ((front = queue_front(&parsed.upstreams)) != NULL)

@@ -45,9 +45,10 @@ static void on_process_exit(void *arg, const struct subprocess_result *end)
 
 	(void)snprintf(
 	    reason, sizeof reason,
-	    end->reason == SUBPROCESS_EXITED     ? "exited %d after %" PRId64 " ms%s%s"
-	    : end->reason == SUBPROCESS_SIGNALED ? "ended by signal %d after %" PRId64 " ms%s%s"
-	                                         : "said a line of more than %d MiB",
+	    end->reason == SUBPROCESS_EXITED     ? "exited with status %d after %" PRId64 " ms%s%s"
+	    : end->reason == SUBPROCESS_SIGNALED ? "terminated by signal %d after %" PRId64
+	                                           " ms%s%s"
+	                                         : "output line exceeds the limit of %d MiB",
 	    end->reason == SUBPROCESS_OUTPUT_LIMIT ? MCP_CLIENT_LINE_MAX >> 20 : end->code,
 	    uptime_ms, p->last_stderr[0] == '\0' ? "" : ": ", p->last_stderr);
 	free(p);

@@ -196,8 +196,9 @@ static struct instance *get_running_instance(struct upstream *up, const struct a
 	if (inst != NULL && instance_is_running(inst))
 		return inst;
 	if (inst == NULL || !ensure_process_slot(up)) {
-		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX,
-		               "all that may run at a time are at work");
+		(void)snprintf(
+		    ret_reason, UPSTREAM_REASON_MAX,
+		    "upstream instance limit reached and all instances are busy; retry later");
 		return NULL;
 	}
 	return instance_start(inst, ret_reason) ? inst : NULL;
@@ -237,8 +238,9 @@ static void attach_cluster_wide(struct upstream *up)
 	up->placed_here = true;
 	/* No other node has taken over the calls that were in flight when the instance stopped. */
 	if (front != NULL)
-		instance_recover_calls(CONTAINER_OF(front, struct instance, link), true,
-		                       "it was stopped, as this node was cut off");
+		instance_recover_calls(
+		    CONTAINER_OF(front, struct instance, link), true,
+		    "upstream was stopped because this node lost contact with the cluster");
 }
 
 /* Stop the cluster-wide instance immediately, because two instances must never write the same files

@@ -70,7 +70,7 @@ static void print_votes(const struct formatter *p, const json_t *report)
 	size_t i;
 
 	buf_printf(p->out, "   %-*s  %-6s  %-8s  %11s  %9s\n", NAME_MAX_WIDTH, "Voter", "Counts",
-	           "In sight", "Silent", "Promise");
+	           "Two-way", "Silent", "Promise");
 	json_array_foreach (field(report, "votes"), i, v) {
 		char idle[32] = "-";
 		char promise[32];
@@ -81,7 +81,7 @@ static void print_votes(const struct formatter *p, const json_t *report)
 		if (!json_get_bool(v, "self"))
 			(void)format_duration_field(v, "silent_ms", idle, sizeof idle);
 		if (!json_get_bool(v, "self") && !json_is_number(field(v, "silent_ms")))
-			(void)snprintf(idle, sizeof idle, "never heard");
+			(void)snprintf(idle, sizeof idle, "no contact");
 		if (json_get_str(v, "refused")[0] != '\0')
 			(void)snprintf(idle, sizeof idle, "refused");
 		buf_printf(p->out, "   %-*.*s  %-6s  %-8s  %11s  %9s\n", NAME_MAX_WIDTH,
@@ -97,12 +97,12 @@ static void format_lease(const json_t *report, char *ret, size_t cap)
 	char span[32];
 
 	if (!json_is_number(left))
-		(void)snprintf(ret, cap, "no lease was ever confirmed here");
+		(void)snprintf(ret, cap, "this node has never had a confirmed lease");
 	else if (ms > 0)
-		(void)snprintf(ret, cap, "the lease runs for %s more",
+		(void)snprintf(ret, cap, "the lease expires in %s",
 		               format_duration_ms(ms, span, sizeof span));
 	else
-		(void)snprintf(ret, cap, "the lease ended %s ago",
+		(void)snprintf(ret, cap, "the lease expired %s ago",
 		               format_duration_ms(-ms, span, sizeof span));
 }
 
@@ -123,8 +123,8 @@ static void print_leadership(const struct formatter *p)
 	(void)snprintf(line, sizeof line, "%s in term %lld%s", json_get_str(s, "role"),
 	               json_get_int(s, "term"),
 	               json_get_bool(s, "muted")
-	                   ? "; it was restarted, and neither asks for votes nor "
-	                     "gives any until its old promises are over"
+	                   ? "; it was restarted and will not request or grant votes until its "
+	                     "earlier promises to the leader expire"
 	                   : "");
 	print_field(p, "Role", line);
 }
@@ -143,10 +143,10 @@ static void print_quorum(const struct formatter *p)
 	               json_get_int(p->status, "majority"));
 	print_field(p, "Quorum", line);
 	print_votes(p, p->status);
-	format_wrapped(
-	    p,
-	    "Silent: since it was last heard. Promise: how long it will vote for no other leader.",
-	    3, 0);
+	format_wrapped(p,
+	               "Silent: time since the voter's last heartbeat. Promise: how long it will "
+	               "not vote for another leader.",
+	               3, 0);
 }
 
 static void print_countdown(const struct formatter *p)
@@ -158,7 +158,7 @@ static void print_countdown(const struct formatter *p)
 	if (!json_is_number(field(p->status, "countdown_left_ms")))
 		return;
 	if (json_number_value(field(p->status, "countdown_left_ms")) <= 0)
-		(void)snprintf(line, sizeof line, "over: this node %s",
+		(void)snprintf(line, sizeof line, "expired: this node %s",
 		               force ? "stops now (FORCE_SHUTDOWN=true)"
 		                     : "stays fenced (FORCE_SHUTDOWN=false: a dry run)");
 	else
@@ -166,7 +166,7 @@ static void print_countdown(const struct formatter *p)
 		    line, sizeof line, "%s left; then this node %s",
 		    format_duration_field(p->status, "countdown_left_ms", span, sizeof span),
 		    force ? "stops (FORCE_SHUTDOWN=true)"
-		          : "says so, and stays fenced (FORCE_SHUTDOWN=false)");
+		          : "logs the expiry and stays fenced (FORCE_SHUTDOWN=false)");
 	print_field(p, "Countdown", line);
 }
 
@@ -200,9 +200,9 @@ static void print_disk(const struct formatter *p)
 		                                sizeof sizes[1]));
 	(void)snprintf(line, sizeof line, "%s: %s%s; stored %lld, committed %lld",
 	               json_get_str(d, "path"), space,
-	               json_get_bool(d, "full")    ? " (a majority has no space in reserve: writes "
-	                                             "are refused)"
-	               : json_get_bool(d, "short") ? " (no space in reserve)"
+	               json_get_bool(d, "full")
+	                   ? " (a majority of voters is low on disk space: writes are rejected)"
+	               : json_get_bool(d, "short") ? " (low on disk space)"
 	                                           : "",
 	               json_get_int(d, "stored"), json_get_int(d, "commit"));
 	print_field(p, "Disk", line);
@@ -235,7 +235,7 @@ static void print_last_transition(const struct formatter *p)
 	struct tm tm;
 
 	if (!json_is_object(d)) {
-		buf_printf(p->out, "\nNo decision since this process started.\n");
+		buf_printf(p->out, "\nNo state change since this process started.\n");
 		return;
 	}
 	if (gmtime_r(&at, &tm) != NULL)
@@ -319,9 +319,9 @@ static int fetch_remote(struct cli *c, const char *node, struct buf *ret)
 		return CLI_OK;
 	(void)fprintf(stderr,
 	              st == ST_UNSUPPORTED
-	                  ? "%s: %s cannot explain itself: it is of an earlier release\n"
-	                  : "%s: %s does not answer: it is down, cut off from here, or has another "
-	                    "cookie; its own erlmcp-admin can tell more\n",
+	                  ? "%s: %s runs an older release that does not support `explain`\n"
+	                  : "%s: %s is not responding: it is down, is unreachable or uses a "
+	                    "different cookie; run erlmcp-admin on its host for details\n",
 	              c->program, node);
 	return CLI_DOWN;
 }
@@ -355,8 +355,8 @@ static int print_explanation(const struct buf *json, bool as_json)
 	else
 		code = CLI_FAILED;
 	if (code != CLI_OK)
-		(void)fprintf(stderr, "the node's answer is no explanation: it may be of another "
-		                      "version\n");
+		(void)fprintf(stderr, "cannot parse the node's response to `explain`: it may run a "
+		                      "different version\n");
 	buf_close(&b);
 	return code;
 }
@@ -387,10 +387,9 @@ static void print_last_events(const struct cli *c)
 	buf_reset(&b);
 	if (s.n_events > 0 && incident_sort(&s) == ST_OK) {
 		s.since_ms = incident_wall_ms(&s, s.events[s.n_events - 1].at_us) - LAST_EVENTS_MS;
-		(void)printf(stopped_cleanly(&s)
-		                 ? "What it recorded last, before it stopped:\n"
-		                 : "What it recorded last, before it ended without a "
-		                   "word (killed, or power lost):\n");
+		(void)printf(stopped_cleanly(&s) ? "Last events recorded before the node stopped:\n"
+		                                 : "Last events recorded before the node exited "
+		                                   "uncleanly (killed or power loss):\n");
 		incident_format_text(&s, true, cli_use_color(stdout), &b);
 		(void)fwrite(b.base, 1, b.len, stdout);
 	}

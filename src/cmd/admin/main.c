@@ -98,34 +98,37 @@ static int cluster_status(struct cli *c, int argc, char **argv)
 
 static const struct subcommand subcommands[] = {
     {"cluster", "status", "[--json] [--watch]",
-     "Verdict, members, quorum, reachability, disagreements.", 0, 0, cluster_status},
+     "Show cluster health, members, quorum, reachability and disagreements between nodes.", 0, 0,
+     cluster_status},
     {"cluster", "join", "NODE [--standby]",
-     "NODE becomes a member: it learns everything first, then votes. --standby: it never\n"
-     "      votes, unless a voter stays away for longer than standby_after.",
+     "Add NODE to the cluster. It becomes a voter once it has caught up. With --standby, it is "
+     "promoted only if a voter is unreachable for longer than standby_after.",
      1, 1, members_command},
-    {"cluster", "leave", "[NODE]", "NODE (default: this one) is removed, and stops.", 0, 1,
-     members_command},
-    {"cluster", "replace", "OLD NEW", "NEW joins, then OLD is removed: one change.", 2, 2,
-     members_command},
-    {"cluster", "promote", "NODE", "A standby becomes a voter.", 1, 1, members_command},
-    {"cluster", "demote", "NODE", "A voter becomes a standby.", 1, 1, members_command},
-    {"cluster", "transfer-leader", "NODE", "NODE leads.", 1, 1, members_command},
-    {"cluster", "cancel", "", "The change of the members under way ends where it stands.", 0, 0,
+    {"cluster", "leave", "[NODE]",
+     "Remove NODE (default: the local node) from the cluster and stop it.", 0, 1, members_command},
+    {"cluster", "replace", "OLD NEW", "Add NEW, then remove OLD, as a single membership change.", 2,
+     2, members_command},
+    {"cluster", "promote", "NODE", "Promote a standby to voter.", 1, 1, members_command},
+    {"cluster", "demote", "NODE", "Demote a voter to standby.", 1, 1, members_command},
+    {"cluster", "transfer-leader", "NODE", "Transfer leadership to NODE.", 1, 1, members_command},
+    {"cluster", "cancel", "",
+     "Cancel the membership change in progress. Completed steps are not undone.", 0, 0,
      members_command},
     {"cluster", "recover", "[--yes]",
-     "For a majority that is lost for good: on the data directory of a stopped node, show what\n"
-     "      is here, who is lost and what would be kept. --yes: make this node a new cluster.",
+     "Recover from permanent quorum loss. Run on a stopped node to show its data, the lost members "
+     "and what would be kept. With --yes, create a new cluster from this node.",
      0, 0, recover_command},
     {"cluster", "resolve", "NODE --keep THIS|THAT [--yes]",
-     "NODE is of another cluster, once the same: show what differs between both. --yes: the\n"
-     "      members of the one that is not kept set their data aside.",
+     "Resolve a split brain: show how this cluster (THIS) and NODE's cluster (THAT) differ. With "
+     "--yes, the members of the cluster that is not kept move their data aside.",
      2, 2, resolve_command},
     {"cluster", "found", "--members NODE,NODE...",
-     "Found now with these of the expected members: more than half, this one among them.", 1, 16,
-     members_command},
+     "Bootstrap the cluster now with the listed nodes. They must be a majority of the expected "
+     "members and include the local node.",
+     1, 16, members_command},
     {"cluster", "sync", "[--full] [--watch] [--json]",
-     "How far each member is, and the progress of transfers. --full: compare all states first,\n"
-     "      and replace one that differs. --watch: until all are in step.",
+     "Show each member's replication and snapshot transfer progress. --full first compares all "
+     "replicas and resyncs a divergent one. --watch runs until all are in sync.",
      0, 0, sync_command},
 };
 
@@ -142,7 +145,8 @@ static int print_usage(const char *parent, const char *name)
 	if (known)
 		(void)fprintf(stderr, "usage:\n");
 	else if (name != NULL)
-		(void)fprintf(stderr, "erlmcp-admin: there is no command \"%s %s\"; there are:\n",
+		(void)fprintf(stderr,
+		              "erlmcp-admin: unknown command \"%s %s\"; available commands:\n",
 		              parent, name);
 	else
 		(void)fprintf(stderr, "erlmcp-admin: \"%s\" needs a command:\n", parent);
@@ -208,53 +212,53 @@ static const char *const timeline_flags[] = {TIMELINE_FLAGS, NULL};
 static const char *const restore_flags[] = {"--dry-run", NULL};
 
 static const struct cli_command commands[] = {
-    {"cluster", "COMMAND", "About the cluster, as this host's node sees it.", 0, 17, flags, true,
-     cluster_command},
-    {"status", "[--json] [--watch]", "The same as `cluster status`.", 0, 0, status_flags, true,
+    {"cluster", "COMMAND", "Inspect or change the cluster through the local node.", 0, 17, flags,
+     true, cluster_command},
+    {"status", "[--json] [--watch]", "Alias for `cluster status`.", 0, 0, status_flags, true,
      cluster_status},
     {"may-stop", "[NODE] [--wait SECONDS]",
-     "May NODE (default: this one) be stopped now, and the cluster serves on? yes or no, with the\n"
-     "                               reason. --wait: until it may, so long at most.",
+     "Check whether the cluster would keep serving if NODE (default: the local node) stopped now. "
+     "Prints yes or no, with the reason. --wait waits up to SECONDS for a yes.",
      0, 3, may_stop_flags, true, may_stop_command},
     {"doctor", "[--json]",
-     "Examine configuration, disk, names, ports, peers, clocks and quorum; a remedy for each\n"
-     "                               fault. Exit code 0: all well, 1: warnings, 2: failures.",
+     "Check configuration, disk, names, ports, peers, clocks and quorum, and suggest a fix for "
+     "each problem. Exits with 0 if healthy, 1 on warnings and 2 on failures.",
      0, 0, json_flags, true, doctor_show},
     {"explain", "[NODE] [--json]",
-     "Why this host's node, or NODE, is in its state: the rule, the votes, the remedy.", 0, 1,
-     json_flags, true, explain_command},
+     "Explain why NODE (default: the local node) is in its current state, with the rule that "
+     "applies, the votes and the remedy.",
+     0, 1, json_flags, true, explain_command},
     {"timeline", "[--since TIME] [--node NODE] [--all|--json|--html FILE] [RECORDER...]",
-     "What went wrong, a sentence each time; --all: what all nodes saw, as one story in the\n"
-     "                               order of cause and effect. TIME: 5m, 2h, 03:10 (default: "
-     "1h).\n"
-     "                               RECORDER: a flight recorder's file, or its\n"
-     "                               directory: only these are read.",
+     "Summarize each recent incident. --all lists the events of all nodes in causal order. TIME is "
+     "a duration or a time of day: 5m, 2h, 03:10 (default: 1h). If RECORDER files or directories "
+     "are given, only those flight recorders are read.",
      0, 40, timeline_flags, true, timeline_show},
     {"upstreams", "[--json]",
-     "How the MCP servers behind every node are: state, clients, times, what failed. Exit code\n"
-     "                               1: one does not work.",
+     "Show the upstream MCP servers of every node: state, clients, timings and errors. Exits with "
+     "1 if any upstream is failing.",
      0, 0, json_flags, true, upstreams_show},
-    {"whatif", "CUT [--json]",
-     "Who would survive a cut, and why. CUT: \"a,b|c\" two sides (* for all others), \"a>b\"\n"
-     "                               one way, \"-c\" a death; several with spaces between.",
+    {"whatif", "SCENARIO [--json]",
+     "Predict which nodes would keep serving after a failure, and why. SCENARIO is a "
+     "space-separated list of \"a,b|c\" (partition; * for all other nodes), \"a>b\" (one-way "
+     "block) and \"-c\" (crash).",
      1, 16, json_flags, true, whatif_show},
     {"backup", "[verify] FILE",
-     "The whole state at one index into a new file, written by the running node. verify: read\n"
-     "                               FILE and say what is in it, or what is wrong and where.",
+     "Have the running node write a consistent backup to a new FILE. With verify, check FILE and "
+     "show a summary, or where it is corrupt.",
      1, 2, NULL, true, backup_command},
     {"restore", "FILE [--dry-run]",
-     "Make a new cluster, with this stopped and empty node as its only member, out of a\n"
-     "                               backup. --dry-run: only say what would be done.",
+     "Create a new single-node cluster from a backup. The local node must be stopped and its data "
+     "directory empty. --dry-run only shows what would be done.",
      1, 1, restore_flags, true, restore_command},
     {"metrics", "[runbook | PATTERN]",
-     "The running node's metrics: those of RB-010 with their targets, or all whose name holds\n"
-     "                               PATTERN. --reference: what each of them means.",
+     "Show the running node's metrics: those of runbook RB-010 with their targets, or all whose "
+     "name contains PATTERN. --reference describes each metric.",
      0, 1, metrics_flags, true, metrics_command},
-    {"version", "", "The version of this program.", 0, 0, NULL, false, cli_cmd_version},
-    {"completion", "bash|zsh", "The script that completes this program's words.", 1, 1, NULL, false,
+    {"version", "", "Print the version.", 0, 0, NULL, false, cli_cmd_version},
+    {"completion", "bash|zsh", "Print the shell completion script.", 1, 1, NULL, false,
      cli_cmd_completion},
-    {"man", "", "This program's manual page, as roff.", 0, 0, NULL, false, cli_cmd_man},
-    {"help", "", "This text.", 0, 0, NULL, false, cli_cmd_help},
+    {"man", "", "Print the manual page in roff format.", 0, 0, NULL, false, cli_cmd_man},
+    {"help", "", "Print this help.", 0, 0, NULL, false, cli_cmd_help},
 };
 
 static bool get_subcommand(size_t i, struct cli_subcommand *ret)
@@ -267,23 +271,22 @@ static bool get_subcommand(size_t i, struct cli_subcommand *ret)
 }
 
 static const struct cli_exit_text exit_codes[] = {
-    {0, "done; `cluster status`: the node serves; doctor: all is well"},
-    {1,
-     "refused, or it failed; `may-stop`: no; `cluster sync`: somebody is behind; doctor: warnings; "
-     "`cluster status`: another member's HTTP thread is stalled"},
-    {2, "nobody can be asked; `cluster status`: the node does not serve; doctor: failures"},
-    {CLI_USAGE, "wrong usage"},
-    {CLI_CONFIG, "the configuration is wrong"},
+    {0, "success; `cluster status`: the node is serving; doctor: all checks passed"},
+    {1, "rejected or failed; `may-stop`: no; `cluster sync`: a member is behind; doctor: warnings; "
+        "`cluster status`: another member's HTTP thread is stalled"},
+    {2, "the node is unreachable; `cluster status`: the node is not serving; doctor: failures"},
+    {CLI_USAGE, "usage error"},
+    {CLI_CONFIG, "invalid configuration"},
 };
 
 static const struct cli_help pages = {
     .program = "erlmcp-admin",
-    .summary = "looks at an erlmcp cluster, and changes it",
+    .summary = "inspect and manage an erlmcp cluster",
     .description =
-        "It asks this host's node over its control socket, and others over the distribution. "
-        "Changes of the members are one at a time, and refused, with the arithmetic, when "
-        "they would stop the cluster. They go on by themselves, whoever leads; --no-wait "
-        "returns when one has begun.",
+        "erlmcp-admin contacts the local node over its control socket and other nodes over Erlang "
+        "distribution. Membership changes run one at a time. A change that would lose the quorum "
+        "is rejected, with the vote counts. Changes continue in the background, even if the leader "
+        "changes; --no-wait returns as soon as one has started.",
     .commands = commands,
     .n_commands = sizeof commands / sizeof commands[0],
     .get_subcommand = get_subcommand,

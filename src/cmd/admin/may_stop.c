@@ -54,14 +54,14 @@ static bool has_disk_alarm(const json_t *m)
 static const char *unhealthy_reason(const json_t *m)
 {
 	if (!json_get_bool(m, "heard") && !json_get_bool(m, "self"))
-		return "is not heard";
+		return "is unreachable";
 	if (!json_get_bool(m, "hears_us"))
-		return "does not hear this node";
+		return "is not receiving this node's heartbeats";
 	if (json_get_bool(json_object_get(m, "said"), "stopping"))
 		return "is stopping";
 	if (json_is_false(json_object_get(m, "storing")) || has_disk_alarm(m))
-		return "stores nothing";
-	return is_caught_up(m) ? NULL : "is not in step yet";
+		return "cannot write to its disk";
+	return is_caught_up(m) ? NULL : "has not caught up yet";
 }
 
 static bool is_late(const json_t *m)
@@ -153,7 +153,7 @@ static long long count_connected(const json_t *status, const struct remaining_vo
 
 			connected += i != j && !partitioned;
 			if (partitioned && i < j)
-				buf_printf(problems, "; %s and %s do not hear each other",
+				buf_printf(problems, "; %s and %s cannot reach each other",
 				           json_get_str(remaining->healthy[i], "name"),
 				           json_get_str(remaining->healthy[j], "name"));
 		}
@@ -200,7 +200,8 @@ enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, s
 	long long quorum;
 
 	if (m == NULL || !json_get_bool(m, "voter")) {
-		buf_printf(reason, "%s has no vote: the cluster does not need it", node);
+		buf_printf(reason, "%s is not a voter: stopping it does not affect the quorum",
+		           node);
 		return MAY_STOP_YES;
 	}
 	buf_init(&problems, REASON_MAX);
@@ -209,13 +210,16 @@ enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, s
 	quorum = required_voters(status, remaining.voters);
 	if (!json_get_bool(status, "serving")) {
 		buf_printf(reason,
-		           "this node does not serve now, and cannot tell; ask another one: %s",
+		           "this node is not serving and cannot check the quorum; run may-stop on "
+		           "another node: %s",
 		           json_get_str(status, "why"));
 	} else if (json_get_str(status, "change")[0] != '\0') {
-		buf_printf(reason, "the members are being changed: %s",
+		buf_printf(reason, "a membership change is in progress: %s",
 		           json_get_str(status, "change"));
 	} else if (connected < quorum && remaining.observer != NULL) {
-		buf_printf(reason, "this node cannot tell%s here, but at %s: ask there",
+		buf_printf(reason,
+		           "this node cannot check the quorum%s from here, but reachable from %s: "
+		           "run may-stop there",
 		           buf_text(&problems), remaining.observer);
 	} else {
 		result = evaluate_remaining(&remaining, connected, quorum);
@@ -251,7 +255,8 @@ static int check_once(struct cli *c, const char *node, enum may_stop_result *ret
 	if (json_is_object(status))
 		*ret = may_stop_evaluate(status, node, reason);
 	else
-		(void)fprintf(stderr, "%s: the node's answer is not a status\n", c->program);
+		(void)fprintf(stderr, "%s: the node returned an invalid status response\n",
+		              c->program);
 	buf_close(&response.out);
 	buf_close(&response.err);
 	json_decref(status);
@@ -320,8 +325,9 @@ int may_stop_command(struct cli *c, int argc, char **argv)
 		}
 		wait_s = i + 1 < argc ? strtol(argv[++i], &end, 10) : -1;
 		if (wait_s < 0 || wait_s > WAIT_MAX_S || end == NULL || *end != '\0') {
-			(void)fprintf(stderr, "%s: --wait needs seconds, at most %d\n", c->program,
-			              WAIT_MAX_S);
+			(void)fprintf(stderr,
+			              "%s: --wait requires a number of seconds, at most %d\n",
+			              c->program, WAIT_MAX_S);
 			return CLI_USAGE;
 		}
 	}

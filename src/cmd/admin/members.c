@@ -56,7 +56,7 @@ static int wait_for_change(struct cli *c)
 
 	for (int polls = 0; polls < CHANGE_TIMEOUT_S * 1000 / POLL_MS; polls++) {
 		if (fetch_current_change(c, current, sizeof current) == NULL) {
-			(void)printf("this host's node does not answer any more: it stopped\n");
+			(void)printf("the local node has stopped and is no longer responding\n");
 			return CLI_OK;
 		}
 		if (current[0] != '\0' && strcmp(current, last) != 0) {
@@ -70,11 +70,10 @@ static int wait_for_change(struct cli *c)
 		}
 		sleep_ms(POLL_MS);
 	}
-	(void)fprintf(
-	    stderr,
-	    "erlmcp-admin: not done after %d s, it goes on: see `cluster status`, or end it "
-	    "with `cluster cancel`\n",
-	    CHANGE_TIMEOUT_S);
+	(void)fprintf(stderr,
+	              "erlmcp-admin: the membership change is still in progress after %d s: follow "
+	              "it with `cluster status`, or stop it with `cluster cancel`\n",
+	              CHANGE_TIMEOUT_S);
 	return CLI_FAILED;
 }
 

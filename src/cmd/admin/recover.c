@@ -48,8 +48,8 @@ static int lock_data_dir(const struct cli *c, const char *data_dir)
 
 	if (lockfile_holder(data_dir, &holder) == ST_OK) {
 		(void)fprintf(stderr,
-		              "%s: a node runs on %s (process %ld): stop it first, with `erlmcp "
-		              "stop`\n",
+		              "%s: a node is running in %s (process %ld): stop it first, with "
+		              "`erlmcp stop`\n",
 		              c->program, data_dir, (long)holder);
 		return -1;
 	}
@@ -80,8 +80,8 @@ static enum status probe_members(const struct cli *c, const struct recovery_info
 	               at == NULL ? "@localhost" : at);
 	st = dist_client_open(&config, &client, error, sizeof error);
 	if (st != ST_OK) {
-		(void)fprintf(stderr, "%s: the other members cannot be looked for: %s\n",
-		              c->program, error);
+		(void)fprintf(stderr, "%s: cannot probe the other members: %s\n", c->program,
+		              error);
 		return st;
 	}
 	for (size_t i = 0; i < r->log.n_members; i++) {
@@ -102,15 +102,15 @@ static void show_members(const struct recovery_info *r, const struct probe_resul
 	(void)printf("members:\n");
 	for (size_t i = 0; i < r->log.n_members; i++) {
 		const struct offline_member *m = &r->log.members[i];
-		const char *state = "DOES NOT ANSWER: lost";
+		const char *state = "NOT RESPONDING: presumed lost";
 
 		if (m->id == r->identity.raft_id)
-			state = "this one";
+			state = "this node";
 		else if (s->up[i])
-			state = "answers: a survivor, which has to join anew";
+			state = "responding: must rejoin after recovery";
 		(void)printf("  %-40s %-8s %s\n", m->name, m->voter ? "voter" : "standby", state);
 	}
-	(void)printf("%u of %u voters are here, %u are a majority\n\n", s->alive, s->voters,
+	(void)printf("%u of %u voters are available, quorum is %u\n\n", s->alive, s->voters,
 	             s->voters / 2 + 1);
 }
 
@@ -126,31 +126,28 @@ static void show_log(const struct recovery_info *r, const struct store *s)
 
 static void show_consequences(const struct recovery_info *r)
 {
-	(void)printf(
-	    "kept:     everything that is stored here, up to index %" PRIu64 ", committed or not\n"
-	    "lost:     what only the lost members stored, behind that index. How much that "
-	    "is,\n"
-	    "          nobody can tell any more. If another survivor has a higher index, "
-	    "recover\n"
-	    "          there instead (`cluster recover` on it shows its index)\n"
-	    "after it: this node is a new cluster of its own. The old members, should they "
-	    "come\n"
-	    "          back, are refused (split-brain alarm) until they start over: see\n"
-	    "          `cluster resolve`\n\n",
-	    r->log.last_index);
+	(void)printf("kept:     all entries on this node, up to index %" PRIu64
+	             ", committed or not\n"
+	             "lost:     any later entries that only the lost members stored. Their number\n"
+	             "          is unknown. If another survivor has a higher index, recover\n"
+	             "          there instead (`cluster recover` on it shows its index)\n"
+	             "result:   this node becomes a new single-node cluster. Old members that\n"
+	             "          return are rejected (split-brain alarm) until they are reset: see\n"
+	             "          `cluster resolve`\n\n",
+	             r->log.last_index);
 }
 
 /* Return why recovery is unnecessary or impossible on this node, or NULL if it can proceed. */
 static const char *rejection_reason(const struct recovery_info *r, const struct probe_result *s)
 {
 	if (s->voters == 1 && s->alive == 1)
-		return "not needed: this node is the only voter. Start it";
+		return "recovery is not needed: this node is the only voter. Start it";
 	if (s->alive > s->voters / 2)
-		return "not needed: a majority of the voters is here. Start this node and it "
-		       "serves with them; a lost member is replaced with `cluster replace`";
+		return "recovery is not needed: a majority of the voters is available. Start this "
+		       "node, then replace any lost member with `cluster replace`";
 	if (r->name[0] == '\0')
-		return "this node is no member of the cluster that its log is of: recover on one "
-		       "that is";
+		return "this node is not a member according to its Raft log: run `cluster recover` "
+		       "on a member";
 	return NULL;
 }
 
@@ -167,9 +164,8 @@ static int finish_interrupted(const struct cli *c, bool confirmed)
 
 	if (!confirmed && recovery_is_pending(data_dir)) {
 		(void)printf(
-		    "A new cluster was decided on here, and the command was interrupted: it "
-		    "is finished\nby doing it again, or when the node starts. Nothing was "
-		    "changed.\n");
+		    "An earlier recovery or restore was interrupted. To complete it, repeat that\n"
+		    "command or start the node. Nothing was changed.\n");
 		return CLI_OK;
 	}
 	st = recovery_finish(data_dir, old_log_dir, error);
@@ -179,8 +175,9 @@ static int finish_interrupted(const struct cli *c, bool confirmed)
 		return report_failure(c, error);
 	if (identity_load(data_dir, &id, &fault) != ST_OK)
 		return -1; /* the interrupted operation only moved the data aside */
-	(void)printf("finished what was interrupted: this node is cluster %016" PRIx64
-	             " now. Start it, and\nadmit others with `cluster join NODE`.\n",
+	(void)printf("completed the interrupted operation: this node now forms cluster %016" PRIx64
+	             ".\n"
+	             "Start it, then add other nodes with `cluster join NODE`.\n",
 	             id.cluster_id);
 	if (old_log_dir[0] != '\0')
 		(void)printf("The old log is kept in %s/%s.\n", data_dir, old_log_dir);
@@ -208,10 +205,9 @@ static int bootstrap_recovered(const struct cli *c, const struct recovery_info *
 	    "recovered: cluster %016" PRIx64 " begins at index %" PRIu64 " of cluster %016" PRIx64
 	    ".\n"
 	    "The old log is kept in %s/%s.\n"
-	    "Start this node: it serves alone, whatever ERLMCP_QUORUM_SIZE says, and admit "
-	    "others\nwith `cluster join NODE` (a survivor of the old cluster: `cluster "
-	    "resolve` on it first).\nWhen as many vote as ERLMCP_QUORUM_SIZE says, it "
-	    "counts again.\n",
+	    "Start this node; it will serve alone. Then add nodes with `cluster join NODE`\n"
+	    "(on a survivor of the old cluster, run `cluster resolve` first).\n"
+	    "ERLMCP_QUORUM_SIZE is ignored until the cluster has that many voters again.\n",
 	    id.cluster_id, plan.parent_index, plan.parent_id, data_dir, old_log_dir);
 	return CLI_OK;
 }
@@ -236,8 +232,9 @@ static int run_recovery(const struct cli *c, struct store *s, bool confirmed)
 	show_consequences(&r);
 	if (confirmed)
 		return bootstrap_recovered(c, &r, s);
-	(void)printf("Nothing was changed. When the members that do not answer are stopped for "
-	             "good, do it\nwith --yes.\n");
+	(void)printf(
+	    "Nothing was changed. Make sure that the unresponsive members are permanently\n"
+	    "stopped, then run this command again with --yes.\n");
 	return CLI_OK;
 }
 
@@ -283,7 +280,7 @@ static bool map_file(const struct cli *c, const char *path, struct backup_file *
 		map = mmap(NULL, (size_t)info.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
 	if (map == MAP_FAILED)
 		(void)fprintf(stderr, "%s: %s: %s\n", c->program, path,
-		              fd >= 0 && info.st_size == 0 ? "the file is empty: no backup"
+		              fd >= 0 && info.st_size == 0 ? "not a backup: the file is empty"
 		                                           : strerror(errno));
 	if (fd >= 0)
 		(void)close(fd);
@@ -309,7 +306,7 @@ static bool read_backup(const struct cli *c, const char *path, struct store *s,
 	(void)munmap(file.map, file.len);
 	if (st == ST_OK)
 		return true;
-	(void)fprintf(stderr, "%s: %s: byte %zu: %s. Nothing of it was used; %s\n", c->program,
+	(void)fprintf(stderr, "%s: %s: byte %zu: %s. The backup was not loaded; %s\n", c->program,
 	              path, fault.offset, fault.reason,
 	              st == ST_UNSUPPORTED ? "use the release that wrote it"
 	                                   : "use another backup");
@@ -324,7 +321,7 @@ static void show_backup(const struct archive_header *header, const struct store 
 
 	if (gmtime_r(&created, &tm) != NULL)
 		(void)strftime(when, sizeof when, "%Y-%m-%d %H:%M:%S UTC", &tm);
-	(void)printf("made      %s by %s\ncluster   %016" PRIx64 "\n", when, header->node,
+	(void)printf("created   %s by %s\ncluster   %016" PRIx64 "\n", when, header->node,
 	             header->cluster_id);
 	(void)printf("state     index %" PRIu64 ", %zu sessions, digest %016" PRIx64
 	             ", state version %u\n",
@@ -341,7 +338,7 @@ static int verify_backup(const struct cli *c, const char *path)
 		return report_failure(c, "out of memory");
 	if (read_backup(c, path, s, &header)) {
 		show_backup(&header, s);
-		(void)printf("whole: every part and the digest of the state match\n");
+		(void)printf("backup is intact: all parts and the state digest were verified\n");
 		code = CLI_OK;
 	}
 	store_free(s);
@@ -365,7 +362,8 @@ int backup_command(struct cli *c, int argc, char **argv)
 	if (argv[0][0] == '/')
 		cwd[0] = '\0';
 	else if (getcwd(cwd, sizeof cwd - 1) == NULL)
-		return report_failure(c, "the present directory has no name: give the whole path");
+		return report_failure(
+		    c, "cannot determine the current directory: use an absolute path");
 	else
 		memcpy(cwd + strlen(cwd), "/", 2);
 	if (snprintf(path, sizeof path, "%s%s", cwd, argv[0]) >= PATH_MAX)
@@ -398,10 +396,10 @@ static int bootstrap_restored(const struct cli *c, const struct archive_header *
 	if (recovery_bootstrap(v->data_dir, s, &plan, &id, old_log_dir, error) != ST_OK)
 		return report_failure(c, error);
 	(void)printf(
-	    "restored: %s is cluster %016" PRIx64 " now.\n"
-	    "Start it: it serves alone, whatever ERLMCP_QUORUM_SIZE says, and admit others, "
-	    "with empty\ndata directories, by `erlmcp-admin cluster join NODE`. When as "
-	    "many vote as\nERLMCP_QUORUM_SIZE says, it counts again.\n",
+	    "restored: %s now forms cluster %016" PRIx64 ".\n"
+	    "Start this node; it will serve alone. Then add nodes with empty data directories\n"
+	    "using `erlmcp-admin cluster join NODE`.\n"
+	    "ERLMCP_QUORUM_SIZE is ignored until the cluster has that many voters again.\n",
 	    v->node_name, id.cluster_id);
 	return CLI_OK;
 }
@@ -420,9 +418,8 @@ static bool check_data_dir_empty(const struct cli *c)
 		if (stat(path, &info) != 0)
 			continue;
 		(void)fprintf(stderr,
-		              "%s: %s is in use: a backup is restored into an empty data directory "
-		              "only. Move the directory aside, or name another with "
-		              "ERLMCP_DATA_DIR\n",
+		              "%s: %s already exists: restore requires an empty data directory. "
+		              "Move the directory aside, or set ERLMCP_DATA_DIR to another one\n",
 		              c->program, path);
 		return false;
 	}
@@ -453,7 +450,7 @@ static int restore_backup(const struct cli *c, const char *path, bool dry_run)
 		goto out;
 	code = CLI_OK;
 	if (dry_run)
-		(void)printf("It can be restored into %s, for %s. Nothing was changed.\n",
+		(void)printf("The backup can be restored into %s, for %s. Nothing was changed.\n",
 		             c->config.values.data_dir, c->config.values.node_name);
 	else
 		code = bootstrap_restored(c, &header, s);

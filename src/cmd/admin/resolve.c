@@ -62,7 +62,7 @@ static const struct term *recovery_rpc(struct resolve *r, const char *node, cons
 	const struct term *reply = NULL;
 
 	if (dist_client_rpc(r->client, &call, arena, &reply) != ST_OK) {
-		(void)fprintf(stderr, "%s: %s does not answer\n", r->cli->program, node);
+		(void)fprintf(stderr, "%s: %s is not responding\n", r->cli->program, node);
 		return NULL;
 	}
 	if (term_is_atom(reply, "ok"))
@@ -70,8 +70,10 @@ static const struct term *recovery_rpc(struct resolve *r, const char *node, cons
 	if (term_type(reply) == TERM_TUPLE && term_tuple_size(reply) == 2 &&
 	    term_is_atom(term_element(reply, 0), "ok"))
 		return term_element(reply, 1);
-	(void)fprintf(stderr, "%s: %s cannot do this: it is of an earlier release, or refuses\n",
-	              r->cli->program, node);
+	(void)fprintf(
+	    stderr,
+	    "%s: %s rejected the request, or runs an older release that does not support it\n",
+	    r->cli->program, node);
 	return NULL;
 }
 
@@ -212,8 +214,8 @@ static void show_comparison(const struct resolve *r)
 	for (size_t i = 0; i < 2; i++) {
 		const struct compared_cluster *s = &r->clusters[i];
 
-		(void)printf("%s  cluster %s, asked through %s:\n      index %" PRId64 ", %" PRId64
-		             " sessions, digest %s\n",
+		(void)printf("%s  cluster %s, queried through %s:\n"
+		             "      index %" PRId64 ", %" PRId64 " sessions, digest %s\n",
 		             s->label, s->cluster, s->node, s->index, s->sessions, s->digest);
 		for (size_t k = 0; k < s->n_members; k++)
 			(void)printf("        %s\n", s->members[k]);
@@ -253,7 +255,7 @@ static int discard_cluster(struct resolve *r, const struct compared_cluster *dis
 		ok = recovery_rpc(r, discarded->members[i], "give_up", term_list(&arena, &id, 1),
 		                  &arena) != NULL;
 		if (ok)
-			(void)printf("%s sets its data aside; then, on the other side:\n"
+			(void)printf("%s is moving its data aside; next, run on the kept cluster:\n"
 			             "      erlmcp-admin cluster join %s\n",
 			             discarded->members[i], discarded->members[i]);
 		else
@@ -262,8 +264,8 @@ static int discard_cluster(struct resolve *r, const struct compared_cluster *dis
 	}
 	if (code != CLI_OK)
 		(void)fprintf(stderr,
-		              "%s: who did not answer still belongs to cluster %s: do this again "
-		              "when it is there, naming it\n",
+		              "%s: members that did not respond still belong to cluster %s: repeat "
+		              "this command for each of them once it is reachable\n",
 		              r->cli->program, discarded->cluster);
 	return code;
 }
@@ -275,19 +277,20 @@ static bool is_resolvable(const struct resolve *r)
 	const struct compared_cluster *b = &r->clusters[1];
 
 	if (strcmp(a->cluster, b->cluster) == 0) {
-		(void)fprintf(stderr,
-		              "%s: %s and %s are of one cluster: there is nothing to resolve\n",
-		              r->cli->program, a->node, b->node);
+		(void)fprintf(
+		    stderr,
+		    "%s: %s and %s belong to the same cluster: there is nothing to resolve\n",
+		    r->cli->program, a->node, b->node);
 		return false;
 	}
 	if (identity_same_lineage(strtoull(a->cluster, NULL, 16), strtoull(b->cluster, NULL, 16)))
 		return true;
-	(void)fprintf(stderr,
-	              "%s: cluster %s of %s and cluster %s of %s never were one: none was "
-	              "recovered or restored from the other. Both stay as they are. If one names a "
-	              "node of the other, take that name out there, with `erlmcp-admin cluster "
-	              "leave NAME` and in ERLMCP_SEED_NODES\n",
-	              r->cli->program, a->cluster, a->node, b->cluster, b->node);
+	(void)fprintf(
+	    stderr,
+	    "%s: cluster %s of %s and cluster %s of %s are unrelated: neither was recovered or "
+	    "restored from the other. Nothing was changed. If one lists a node of the other, "
+	    "remove it with `erlmcp-admin cluster leave NAME` and from ERLMCP_SEED_NODES\n",
+	    r->cli->program, a->cluster, a->node, b->cluster, b->node);
 	return false;
 }
 
@@ -303,9 +306,10 @@ static int resolve_split_brain(struct resolve *r, const char *keep, bool confirm
 	if (confirmed)
 		return discard_cluster(r, discarded, &r->clusters[kept]);
 	(void)printf(
-	    "\nNothing was changed. With --yes the members of %s (cluster %s)\n"
-	    "set their data aside and wait to be admitted to the other one; what only they\n"
-	    "have is served no more. Make a backup of it before, if it matters.\n",
+	    "\n"
+	    "Nothing was changed. With --yes the members of %s (cluster %s)\n"
+	    "move their data aside and wait to join the other cluster. Data that only they\n"
+	    "hold will no longer be served; back it up first if you need it.\n",
 	    discarded->label, discarded->cluster);
 	return CLI_OK;
 }

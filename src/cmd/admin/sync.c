@@ -119,10 +119,10 @@ enum status sync_render_progress(const struct buf *json, struct buf *b)
 			append_member_progress(node, b);
 	}
 	if (b->len == 0 && i == 1)
-		buf_printf(b, "the only member is in step at index %.0f",
+		buf_printf(b, "the only member is in sync at index %.0f",
 		           number_field(report, "committed"));
 	else if (b->len == 0)
-		buf_printf(b, "all %zu members are in step at index %.0f", i,
+		buf_printf(b, "all %zu members are in sync at index %.0f", i,
 		           number_field(report, "committed"));
 	json_decref(report);
 	return buf_status(b);
@@ -178,7 +178,7 @@ static void append_stale_warning(const json_t *report, struct buf *b)
 	if (json_is_false(json_object_get(report, "confirmed")))
 		buf_printf(b,
 		           "No majority has confirmed this node for %s: the others may have\n"
-		           "committed more, so how far anybody is cannot be known here.\n",
+		           "committed more entries, so replication lag is unknown.\n",
 		           format_duration_field(report, "unconfirmed_ms", span, sizeof span));
 }
 

@@ -57,7 +57,7 @@ static void print_node_row(struct formatter *p, const char *node, const json_t *
 	buf_printf(b, " %lld client%s%s", clients, clients == 1 ? "" : "s", "");
 	print_latency(b, u);
 	if (restarts > 0)
-		buf_printf(b, ", ended %lld time%s", restarts, restarts == 1 ? "" : "s");
+		buf_printf(b, ", exited %lld time%s", restarts, restarts == 1 ? "" : "s");
 	buf_printf(b, "\n");
 	if (has_failed(u)) {
 		buf_printf(b, "      ");
@@ -88,11 +88,10 @@ static void print_heading(struct formatter *p, const char *name, json_t *by_node
 	           first == NULL ? "" : " ", first == NULL ? "" : first, json_get_int(u, "tools"),
 	           json_get_int(u, "resources"), json_get_int(u, "prompts"));
 	if (versions_differ)
-		format_wrapped(
-		    p,
-		    "  Its version is not the same at all nodes: clients may find other tools "
-		    "at each. Name the version in the command.\n",
-		    2, 0);
+		format_wrapped(p,
+		               "  Versions differ between nodes, so clients may see different "
+		               "tools on each. Pin the version in the command.\n",
+		               2, 0);
 }
 
 bool upstreams_format_report(json_t *by_node, bool color, struct buf *b)
@@ -111,7 +110,7 @@ bool upstreams_format_report(json_t *by_node, bool color, struct buf *b)
 		json_array_foreach (list, i, u)
 			(void)json_object_set_new(names, json_get_str(u, "name"), json_true());
 		if (json_is_null(list))
-			buf_printf(b, "%s does not answer.\n", node);
+			buf_printf(b, "%s is not responding.\n", node);
 		any_responded = any_responded || !json_is_null(list);
 	}
 	json_object_foreach (names, name, u) {
@@ -125,7 +124,7 @@ bool upstreams_format_report(json_t *by_node, bool color, struct buf *b)
 		}
 	}
 	if (any_responded && json_object_size(names) == 0)
-		buf_printf(b, "There are none: the setting mcp_config names them.\n");
+		buf_printf(b, "No upstreams are configured (see the mcp_servers_file setting).\n");
 	json_decref(names);
 	return healthy && any_responded;
 }

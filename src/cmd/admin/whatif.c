@@ -203,8 +203,7 @@ static void print_node_reason(const struct formatter *p, const struct prediction
 	format_wrapped(p, heading, 0, 0);
 	format_wrapped(p, n->explanation.reason, 2, 0);
 	if (n->explanation.countdown_left_us >= 0 && a->input.config.force_shutdown)
-		buf_printf(p->out,
-		           "  It stops by itself %" PRId64 " s after that (FORCE_SHUTDOWN).\n",
+		buf_printf(p->out, "  It shuts down %" PRId64 " s later (FORCE_SHUTDOWN).\n",
 		           a->input.config.shutdown_delay_us / 1000000);
 }
 
@@ -224,11 +223,10 @@ static unsigned count_serving(const struct prediction *a)
 static const char *outage_reason(const struct prediction *a)
 {
 	if (a->result.blocked_on_disks)
-		return "a new leader has to store an entry at a majority first, and too few disks "
-		       "take any";
+		return "a new leader must commit an entry, but too few disks are writable";
 	for (size_t i = 0; i < a->input.n; i++) {
 		if (a->input.disk_stalled[i])
-			return "no side has a majority of members whose disks answer";
+			return "no side has a majority of members with working disks";
 	}
 	return "no side has a majority";
 }
@@ -250,28 +248,28 @@ static void print_outcome(const struct formatter *p, const struct prediction *a)
 	char when[32];
 
 	if (a->result.leader < 0) {
-		format_colored(p, "31;1", "Nobody would serve");
+		format_colored(p, "31;1", "No node would serve");
 		buf_printf(p->out, ": %s.\n", outage_reason(a));
 		return;
 	}
 	l = &a->result.nodes[a->result.leader];
-	format_colored(p, a->result.can_write ? "32;1" : "33;1", "The cluster would serve on");
+	format_colored(p, a->result.can_write ? "32;1" : "33;1", "The cluster would keep serving");
 	buf_printf(p->out, ", on %u of %zu nodes.\n", count_serving(a), a->result.n);
 	if (!a->result.can_write) {
-		format_colored(p, "31;1", "Only reads would be answered");
-		buf_printf(p->out, ": writes wait for disks, %u can store.\n",
+		format_colored(p, "31;1", "Only reads would succeed");
+		buf_printf(p->out, ": writes would block, writable disks: %u.\n",
 		           a->result.n_writable);
 	}
 	buf_printf(p->out, "Leader: %s", member_name(a, (size_t)a->result.leader));
 	if (l->elected_us >= 0)
-		buf_printf(p->out, ", who takes over about %s after the cut\n",
+		buf_printf(p->out, ", elected about %s after the failure\n",
 		           format_duration_ms((double)l->elected_us / 1000, when, sizeof when));
 	else
 		buf_printf(p->out, ", as before\n");
 	if (failure_tolerance(a, l) == 0)
-		buf_printf(p->out, "One more voter lost there would stop it.\n");
+		buf_printf(p->out, "Losing one more voter would cause an outage.\n");
 	else
-		buf_printf(p->out, "%u more voter%s could be lost there.\n",
+		buf_printf(p->out, "The cluster could lose %u more voter%s.\n",
 		           failure_tolerance(a, l), failure_tolerance(a, l) == 1 ? "" : "s");
 }
 
@@ -290,7 +288,7 @@ static void print_advice(const struct formatter *p, const struct prediction *a)
 	for (size_t i = 0; i < a->result.n; i++) {
 		if (a->result.leave_reply[i][0] == '\0')
 			continue;
-		(void)snprintf(heading, sizeof heading, "\n`cluster leave %s` would be answered:\n",
+		(void)snprintf(heading, sizeof heading, "\n`cluster leave %s` would report:\n",
 		               member_name(a, i));
 		buf_printf(p->out, "%s", heading);
 		format_wrapped(p, a->result.leave_reply[i], 2, 0);
@@ -302,29 +300,32 @@ static void print_current_faults(const struct formatter *p, const struct predict
 {
 	for (size_t i = 0; i < a->input.n; i++) {
 		if (a->input.current_faults.dead[i])
-			buf_printf(p->out, "%s is away now: down or cut off.\n", member_name(a, i));
+			buf_printf(p->out, "%s is already unreachable (down or partitioned).\n",
+			           member_name(a, i));
 		else if (a->input.disk_stalled[i])
-			buf_printf(p->out, "The disk of %s hangs now: it votes for nobody.\n",
+			buf_printf(p->out, "The disk of %s is stalled, so it cannot vote.\n",
 			           member_name(a, i));
 		else if (a->input.unwritable[i])
-			buf_printf(p->out, "%s stores nothing now.\n", member_name(a, i));
+			buf_printf(p->out, "%s currently cannot write to its log.\n",
+			           member_name(a, i));
 		for (size_t j = 0; j < a->input.n; j++) {
 			if (a->input.current_faults.blocked[i][j] &&
 			    !a->input.current_faults.dead[i] && !a->input.current_faults.dead[j])
-				buf_printf(p->out, "%s does not hear %s now.\n", member_name(a, j),
-				           member_name(a, i));
+				buf_printf(p->out, "%s receives no heartbeats from %s.\n",
+				           member_name(a, j), member_name(a, i));
 		}
 	}
 }
 
 static void print_input_source(const struct formatter *p, const struct prediction *a)
 {
-	format_wrapped(p,
-	               a->live ? "Played in virtual time with the node's own settings and the "
-	                         "members as they are now."
-	                       : "The node does not run: played with the settings of its files and "
-	                         "the expected members.",
-	               0, 0);
+	format_wrapped(
+	    p,
+	    a->live
+	        ? "Simulated with the running node's settings and the current state of the members."
+	        : "The node is not running: simulated with its configuration files and the "
+	          "expected members.",
+	    0, 0);
 }
 
 static void format_report(const struct formatter *p, const struct prediction *a)
@@ -332,13 +333,14 @@ static void format_report(const struct formatter *p, const struct prediction *a)
 	char when[32];
 
 	if (a->minority)
-		buf_printf(p->out, "This node has too few in sight to know. If those that it does "
-		                   "not hear are up:\n");
+		buf_printf(
+		    p->out,
+		    "This node has no quorum. Assuming that the unreachable members are up:\n");
 	print_outcome(p, a);
-	buf_printf(p->out, "\n%s after the cut:\n",
+	buf_printf(p->out, "\n%s after the failure:\n",
 	           format_duration_ms((double)a->result.elapsed_us / 1000, when, sizeof when));
 	buf_printf(p->out, "   %-*s  %-8s  %-9s %-13s %10s\n", NAME_MAX_WIDTH, "Member", "Role",
-	           "State", "In sight", "Fenced at");
+	           "State", "Reachable", "Fenced at");
 	for (size_t i = 0; i < a->result.n; i++)
 		print_node_row(p, a, i);
 	for (size_t i = 0; i < a->result.n; i++)
@@ -436,7 +438,7 @@ static int run_prediction(struct cli *c, struct prediction *a, const char *spec,
 		return CLI_USAGE;
 	}
 	if (whatif_run(&a->input, &a->fault, &a->result, error) != ST_OK) {
-		(void)fprintf(stderr, "%s: these settings cannot work: %s\n", c->program, error);
+		(void)fprintf(stderr, "%s: invalid settings: %s\n", c->program, error);
 		return CLI_CONFIG;
 	}
 	return json ? print_json(a) : print_text(a);

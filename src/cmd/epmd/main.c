@@ -204,7 +204,7 @@ static int run_server(const struct options *o)
 	if (st == ST_OK)
 		return 0;
 	fprintf(stderr, "epmd: port %u: %s\n", o->port,
-	        st == ST_EXISTS ? "in use; another epmd serves it" : net_socket_listen_error(st));
+	        st == ST_EXISTS ? "in use by another epmd" : net_socket_listen_error(st));
 	return 1;
 }
 

@@ -150,7 +150,7 @@ static int parse_flag(struct erl_options *e, int argc, char **argv)
 			continue;
 		if (flags[i].handler(e, argv + 1, n - 1))
 			return n;
-		(void)snprintf(text, sizeof text, "wrong number of values behind %s", argv[0]);
+		(void)snprintf(text, sizeof text, "wrong number of arguments for %s", argv[0]);
 		(void)usage(text);
 		return 0;
 	}
@@ -305,8 +305,8 @@ int main(int argc, char **argv)
 		return ERL_OK;
 	}
 	if (e.n_jobs == 0)
-		return usage("nothing to evaluate: give -eval EXPRESSIONS");
+		return usage("nothing to evaluate: use -eval EXPRESSIONS");
 	if (!e.noshell)
-		return usage("there is no shell here: give -noshell");
+		return usage("the interactive shell is not supported: use -noshell");
 	return run_erl(&e);
 }

@@ -76,7 +76,7 @@ int local_cluster_start(struct cli *c, const struct local_cluster_config *config
 	(void)snprintf(ret->dir, sizeof ret->dir, "%.40s/erlmcp-%s-XXXXXX",
 	               tmpdir == NULL || tmpdir[0] == '\0' ? "/tmp" : tmpdir, config->name);
 	if (mkdtemp(ret->dir) == NULL) {
-		(void)fprintf(stderr, "erlmcp: there is no place for the node's state: %s: %s\n",
+		(void)fprintf(stderr, "erlmcp: cannot create temporary data directory %s: %s\n",
 		              ret->dir, strerror(errno));
 		return CLI_FAILED;
 	}
@@ -86,7 +86,7 @@ int local_cluster_start(struct cli *c, const struct local_cluster_config *config
 	if (code == CLI_OK)
 		return CLI_OK;
 	if (code == CLI_FAILED)
-		(void)fprintf(stderr, "erlmcp: no node can be started: %s\n", strerror(errno));
+		(void)fprintf(stderr, "erlmcp: cannot start local node: %s\n", strerror(errno));
 	ret->supervisor_pid = 0;
 	remove_tree(ret->dir);
 	return code;

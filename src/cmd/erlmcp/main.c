@@ -161,63 +161,67 @@ static const char *const functions_flags[] = {"--markdown", NULL};
 static const char *const config_flags[] = {"--json", "--help", "--markdown", NULL};
 
 static const struct cli_command commands[] = {
-    {"foreground", "", "Run the node here; the log goes to standard output.", 0, 0, NULL, true,
-     run_foreground},
-    {"start", "", "Run the node detached; returns when it is up.", 0, 0, NULL, true, run_start},
-    {"stop", "", "Stop the node and wait for its end.", 0, 0, NULL, true, run_stop},
-    {"restart", "", "Stop the node if it runs, then start it.", 0, 0, NULL, true, run_restart},
+    {"foreground", "", "Run the node in the foreground, logging to standard output.", 0, 0, NULL,
+     true, run_foreground},
+    {"start", "", "Start the node in the background and wait until it is up.", 0, 0, NULL, true,
+     run_start},
+    {"stop", "", "Stop the node and wait for it to exit.", 0, 0, NULL, true, run_stop},
+    {"restart", "", "Stop the node if it is running, then start it.", 0, 0, NULL, true,
+     run_restart},
     {"stdio", "[--connect URL[,URL...] | --state STATE]",
-     "Serve one MCP client on standard input and output: by the nodes at these URLs, or by one of "
-     "its own.",
+     "Serve one MCP client on standard input and output, using the nodes at the given URLs or a "
+     "temporary local node.",
      0, 1, stdio_flags, true, run_stdio},
     {"serve", "[--nodes N] [--state STATE] [--config FILE] [-- COMMAND [ARGUMENT...]]",
-     "Put MCP servers behind one URL on this machine: the one that this command starts, or all "
-     "that a desktop client's file names. With several nodes it tells how to kill one. STATE "
-     "selects who shares a server: session (default), user, shared or cluster.",
+     "Expose MCP servers at one local URL: the server started by COMMAND, or all servers in a "
+     "desktop client's configuration FILE. With several nodes, also print commands for testing "
+     "failover. STATE selects which clients share a server: session (default), user, shared or "
+     "cluster.",
      0, 3, serve_flags, true, run_serve},
-    {"ping", "", "pong and exit code 0 when the node answers.", 0, 0, NULL, true, cmd_ping},
-    {"pid", "", "The node's process id.", 0, 0, NULL, true, cmd_pid},
-    {"status", "[--json]", "Whether the node serves, and its cluster in brief.", 0, 0, json_flag,
-     true, cmd_status},
+    {"ping", "", "Print pong and exit with code 0 if the node responds.", 0, 0, NULL, true,
+     cmd_ping},
+    {"pid", "", "Print the node's process ID.", 0, 0, NULL, true, cmd_pid},
+    {"status", "[--json]", "Show whether the node is serving, and a cluster summary.", 0, 0,
+     json_flag, true, cmd_status},
     {"eval", "EXPRESSION", "Evaluate Erlang expressions in the node.", 1, 1, NULL, false, cmd_eval},
     {"rpc", "MODULE FUNCTION [ARGS]", "Call a function; ARGS is an Erlang list.", 2, 3, NULL, false,
      cmd_rpc},
-    {"config", "[--json]", "Effective values and their origin; --help: all keys.", 0, 0,
-     config_flags, true, cmd_config},
+    {"config", "[--json]", "Show effective settings and their sources; --help describes all keys.",
+     0, 0, config_flags, true, cmd_config},
     {"functions", "[MODULE [FUNCTION]] [--markdown]",
-     "What can be called with eval and rpc, with examples.", 0, 2, functions_flags, false,
+     "List the functions available to eval and rpc, with examples.", 0, 2, functions_flags, false,
      cmd_functions},
-    {"version", "", "The version of this program.", 0, 0, NULL, false, cli_cmd_version},
-    {"completion", "bash|zsh", "The script that completes this program's words.", 1, 1, NULL, false,
+    {"version", "", "Print the version.", 0, 0, NULL, false, cli_cmd_version},
+    {"completion", "bash|zsh", "Print a shell completion script.", 1, 1, NULL, false,
      cli_cmd_completion},
-    {"man", "", "This program's manual page, as roff.", 0, 0, NULL, false, cli_cmd_man},
-    {"help", "[exit-codes]", "This text, or what the exit codes mean.", 0, 1, NULL, false,
+    {"man", "", "Print the manual page in roff format.", 0, 0, NULL, false, cli_cmd_man},
+    {"help", "[exit-codes]", "Show this help, or list the exit codes.", 0, 1, NULL, false,
      cmd_help},
 };
 
 enum { N_COMMANDS = sizeof commands / sizeof commands[0] };
 
 static const struct cli_exit_text exit_codes[] = {
-    {CLI_OK, "success; a node that was asked to stop ends with this, too"},
-    {CLI_FAILED, "eval, rpc: an exception or a syntax error; ping: no answer;\n"
-                 "     status: the node runs, but does not serve; start: it did not come up"},
-    {CLI_DOWN, "the node is not running or does not answer"},
-    {CLI_USAGE, "wrong usage of the command"},
-    {EXIT_START, "foreground: the node could not start; its log says why"},
+    {CLI_OK, "success, including a requested shutdown of the node"},
+    {CLI_FAILED, "eval, rpc: exception or syntax error; ping: no response;\n"
+                 "     status: the node is running but not serving; start: startup failed"},
+    {CLI_DOWN, "the node is not running or not responding"},
+    {CLI_USAGE, "invalid command-line usage"},
+    {EXIT_START, "foreground: the node could not start; see its log for the cause"},
     {EXIT_DISK, "foreground: a write or sync failed, or data on disk is corrupt"},
     {EXIT_MINORITY, "foreground: stopped itself in a minority partition\n"
-                    "     (FORCE_SHUTDOWN=true, RB-008); start it again when the network healed"},
-    {EXIT_REMOVED, "foreground: removed from the cluster, or refused by it"},
-    {CLI_CONFIG, "the configuration is wrong; each error names input, place and remedy"},
+                    "     (FORCE_SHUTDOWN=true, RB-008); restart it after the partition heals"},
+    {EXIT_REMOVED, "foreground: the node was removed from or rejected by the cluster"},
+    {CLI_CONFIG, "invalid configuration; each error gives the value, its source and a fix"},
 };
 
 static const struct cli_help pages = {
     .program = "erlmcp",
-    .summary = "runs a node of an erlmcp cluster, and asks it",
+    .summary = "run and query a node of an erlmcp cluster",
     .description =
-        "KEY is any key of `erlmcp config --help`, with - for _. Environment: ERLMCP_ROOT "
-        "(release directory), ERLMCP_VM_ARGS, ERLMCP_SYS_CONFIG (files), and those that "
-        "`erlmcp config --help` names.",
+        "KEY is any setting listed by `erlmcp config --help`, with - in place of _. Environment: "
+        "ERLMCP_ROOT (release directory), ERLMCP_VM_ARGS and ERLMCP_SYS_CONFIG (file paths), and "
+        "the variables listed by `erlmcp config --help`.",
     .commands = commands,
     .n_commands = N_COMMANDS,
     .exit_codes = exit_codes,

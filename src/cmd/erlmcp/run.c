@@ -52,16 +52,16 @@ static bool raise_fd_limit(const struct node_config *v, struct log *log)
 
 	if (n < LISTENER_FDS_MIN)
 		log_line(log, LOG_ERROR,
-		         "This process may open only %u files, and a node needs %d: raise the hard "
-		         "limit (ulimit -Hn, LimitNOFILE)",
+		         "The open file limit is %u, but a node needs %d: raise the hard limit "
+		         "(ulimit -Hn, LimitNOFILE)",
 		         n, LISTENER_FDS_MIN);
 	else if (n < LISTENER_FDS_WARN)
-		log_line(
-		    log, LOG_WARNING,
-		    "This process may open only %u files, so it has %u places for HTTP clients "
-		    "instead of %u: raise the hard limit (ulimit -Hn, LimitNOFILE)",
-		    n, listener_http_conn_limit(v->http_max_connections + HTTP_EVICTABLE_SLOTS),
-		    v->http_max_connections + HTTP_EVICTABLE_SLOTS);
+		log_line(log, LOG_WARNING,
+		         "The open file limit is %u, which allows only %u HTTP connections instead "
+		         "of %u: raise the hard limit (ulimit -Hn, LimitNOFILE)",
+		         n,
+		         listener_http_conn_limit(v->http_max_connections + HTTP_EVICTABLE_SLOTS),
+		         v->http_max_connections + HTTP_EVICTABLE_SLOTS);
 	return n >= LISTENER_FDS_MIN;
 }
 
@@ -218,7 +218,7 @@ static int wait_for_startup(const struct cli *c, pid_t child)
 			waited = 0;
 		sleep_ms(POLL_MS);
 	}
-	(void)fprintf(stderr, "erlmcp: node %s (process %ld) does not answer after %d s:\n", node,
+	(void)fprintf(stderr, "erlmcp: node %s (process %ld) did not respond within %d s:\n", node,
 	              (long)child, START_TIMEOUT_MS / 1000);
 	return CLI_FAILED;
 }
@@ -234,7 +234,7 @@ static int start_daemon(struct cli *c)
 	log_path(c, "erlmcp.log", log, sizeof log);
 	log_path(c, "crash.log", crash, sizeof crash);
 	if (mkdir(c->config.values.log_dir, 0750) != 0 && errno != EEXIST) {
-		(void)fprintf(stderr, "erlmcp: the log directory %s cannot be made: %s\n",
+		(void)fprintf(stderr, "erlmcp: cannot create log directory %s: %s\n",
 		              c->config.values.log_dir, strerror(errno));
 		return CLI_FAILED;
 	}
@@ -242,7 +242,7 @@ static int start_daemon(struct cli *c)
 	(void)fflush(NULL);
 	child = fork();
 	if (child < 0) {
-		(void)fprintf(stderr, "erlmcp: no new process: %s\n", strerror(errno));
+		(void)fprintf(stderr, "erlmcp: fork failed: %s\n", strerror(errno));
 		return CLI_FAILED;
 	}
 	if (child == 0)
@@ -285,7 +285,7 @@ static int stop_and_wait(struct cli *c)
 	int code = cli_relay(c, "stop", NULL, 0, CONTROL_TIMEOUT_MS);
 
 	if (code == CLI_OK && lockfile_wait(dir, STOP_TIMEOUT_MS) != ST_OK) {
-		(void)fprintf(stderr, "erlmcp: node %s has not ended after %d s\n",
+		(void)fprintf(stderr, "erlmcp: node %s did not exit within %d s\n",
 		              c->config.values.node_name, STOP_TIMEOUT_MS / 1000);
 		code = CLI_FAILED;
 	}

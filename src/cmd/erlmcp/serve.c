@@ -66,16 +66,15 @@ static json_t *build_servers_json(int argc, char **argv)
 
 static void print_banner(const char *url)
 {
-	(void)printf("MCP clients find your servers at %s\n\n"
-	             "  Claude Code    claude mcp add --transport http erlmcp %s\n"
-	             "  Cursor         {\"mcpServers\": {\"erlmcp\": {\"url\": \"%s\"}}}\n"
-	             "  VS Code        {\"servers\": {\"erlmcp\": {\"type\": \"http\", \"url\": "
-	             "\"%s\"}}}\n"
-	             "  others         {\"mcpServers\": {\"erlmcp\": {\"command\": \"erlmcp\", "
-	             "\"args\": [\"stdio\", \"--connect\", \"%s\"]}}}\n\n"
-	             "Their tools appear as they come up, and %.*s/ shows how they are. Ctrl-C "
-	             "ends all of it.\n",
-	             url, url, url, url, url, (int)(strrchr(url, '/') - url), url);
+	(void)printf(
+	    "Serving MCP at %s\n\n"
+	    "  Claude Code    claude mcp add --transport http erlmcp %s\n"
+	    "  Cursor         {\"mcpServers\": {\"erlmcp\": {\"url\": \"%s\"}}}\n"
+	    "  VS Code        {\"servers\": {\"erlmcp\": {\"type\": \"http\", \"url\": \"%s\"}}}\n"
+	    "  others         {\"mcpServers\": {\"erlmcp\": {\"command\": \"erlmcp\", \"args\": "
+	    "[\"stdio\", \"--connect\", \"%s\"]}}}\n\n"
+	    "Tools appear as each server starts. See %.*s/ for status. Press Ctrl-C to stop.\n",
+	    url, url, url, url, url, (int)(strrchr(url, '/') - url), url);
 	(void)fflush(stdout);
 }
 
@@ -106,7 +105,7 @@ static int serve_single_node(struct local_cluster *cluster, unsigned port)
 	(void)sigprocmask(SIG_BLOCK, &signals, NULL);
 	while (signum <= 0 || signum == SIGCHLD) {
 		if (local_cluster_poll_exit(cluster, &code)) {
-			(void)fprintf(stderr, "erlmcp: the node ended (exit code %d)\n", code);
+			(void)fprintf(stderr, "erlmcp: the node exited (exit code %d)\n", code);
 			return code;
 		}
 		if (!banner_printed && is_listening(port)) {

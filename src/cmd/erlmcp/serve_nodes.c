@@ -44,13 +44,13 @@ static void print_kill_commands(struct serve_state *state)
 {
 	const unsigned n = state->cluster->n_nodes;
 
-	(void)printf("\n%u nodes serve them. Kill one: %s.\n\n", n,
-	             n > 2 ? "calls go on at the others" : "calls wait until it is back");
+	(void)printf("\n%u nodes are serving. Kill one to test failover: %s.\n\n", n,
+	             n > 2 ? "calls continue on the others" : "calls wait until it is back");
 	for (unsigned i = 0; i < n; i++) {
 		state->printed_pids[i] = local_cluster_node_pid(state->cluster, i);
 		(void)printf("  kill -9 %-8ld # node %u\n", (long)state->printed_pids[i], i + 1);
 	}
-	(void)printf("\nIt starts again by itself, and has all that it had.\n");
+	(void)printf("\nThe node restarts automatically and keeps its data.\n");
 	(void)fflush(stdout);
 }
 
@@ -101,7 +101,7 @@ static void on_iteration(void *arg)
 
 	if (state->stopping || !local_cluster_poll_exit(state->cluster, &state->exit_code))
 		return;
-	(void)fprintf(stderr, "erlmcp: the nodes ended (exit code %d)\n", state->exit_code);
+	(void)fprintf(stderr, "erlmcp: the nodes exited (exit code %d)\n", state->exit_code);
 	begin_shutdown(state);
 }
 
@@ -130,7 +130,9 @@ int serve_nodes(struct local_cluster *cluster, unsigned port, void (*on_ready)(c
 	if (loop_new(&ops, &state.loop) != ST_OK ||
 	    http_proxy_open(loop_uv(state.loop), &config, &balancer, &state.balancer) != ST_OK ||
 	    loop_start(state.loop) != ST_OK) {
-		(void)fprintf(stderr, "erlmcp: there are not enough memory or files\n");
+		(void)fprintf(
+		    stderr,
+		    "erlmcp: cannot start the load balancer: out of memory or file descriptors\n");
 		local_cluster_stop(cluster);
 		return CLI_FAILED;
 	}

@@ -168,7 +168,7 @@ static void on_iteration(void *arg)
 		bridge_tick(d->bridge, d->last_tick_ms);
 	}
 	if (local_cluster_poll_exit(&d->cluster, &d->exit_code)) {
-		(void)fprintf(stderr, "erlmcp: the client's node ended (exit code %d)\n",
+		(void)fprintf(stderr, "erlmcp: the local node exited (exit code %d)\n",
 		              d->exit_code);
 		d->drain_start_ms = now_ms();
 	}
@@ -215,7 +215,9 @@ static int run_event_loop(struct bridge_driver *d)
 	    http_client_open(loop_uv(d->loop), &http_config, &http, &d->http) != ST_OK ||
 	    stdio_open(loop_uv(d->loop), &stdio, &d->stdio) != ST_OK ||
 	    loop_start(d->loop) != ST_OK) {
-		(void)fprintf(stderr, "erlmcp: there are not enough memory or files\n");
+		(void)fprintf(
+		    stderr,
+		    "erlmcp: cannot start the stdio bridge: out of memory or file descriptors\n");
 		local_cluster_stop(&d->cluster);
 		return CLI_FAILED;
 	}
@@ -236,7 +238,8 @@ static size_t split_urls(char *urls, const char *ret[BRIDGE_NODES_MAX])
 	     url = strtok_r(NULL, ", ", &rest)) {
 		if (!bridge_url_is_valid(url)) {
 			(void)fprintf(stderr,
-			              "erlmcp: \"%s\" is no URL such as http://10.0.0.1:8080/mcp\n",
+			              "erlmcp: invalid URL \"%s\": expected a URL such as "
+			              "http://10.0.0.1:8080/mcp\n",
 			              url);
 			return 0;
 		}
@@ -246,8 +249,8 @@ static size_t split_urls(char *urls, const char *ret[BRIDGE_NODES_MAX])
 	}
 	if (n > 0 && n <= BRIDGE_NODES_MAX)
 		return n;
-	(void)fprintf(stderr, "erlmcp: --connect takes 1 to %d URLs, and has %zu\n",
-	              BRIDGE_NODES_MAX, n);
+	(void)fprintf(stderr, "erlmcp: --connect takes 1 to %d URLs, got %zu\n", BRIDGE_NODES_MAX,
+	              n);
 	return 0;
 }
 
@@ -265,7 +268,7 @@ static int create_bridge(struct bridge_driver *d, char *urls, const char *token)
 	st = bridge_new(&config, now_ms(), &d->bridge);
 	if (st == ST_OK)
 		return CLI_OK;
-	(void)fprintf(stderr, "erlmcp: %s: ERLMCP_MCP_TOKEN has printable ASCII only\n",
+	(void)fprintf(stderr, "erlmcp: %s: ERLMCP_MCP_TOKEN must contain only printable ASCII\n",
 	              status_text(st));
 	return CLI_USAGE;
 }

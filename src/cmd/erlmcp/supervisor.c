@@ -157,7 +157,7 @@ static void reap_node(struct supervisor *sup, unsigned index)
 		sup->exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_START;
 	}
 	if (!sup->stopping) {
-		(void)fprintf(stderr, "erlmcp: node %u ended (%s); it starts again\n", index + 1,
+		(void)fprintf(stderr, "erlmcp: node %u exited (%s); restarting\n", index + 1,
 		              WIFSIGNALED(status) ? strsignal(WTERMSIG(status)) : "Stopped");
 		node->restart_at_ms = now_ms() + RESTART_DELAY_MS;
 	}

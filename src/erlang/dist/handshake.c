@@ -200,21 +200,20 @@ static enum status read_name(struct handshake *h, struct cursor *c, uint8_t tag,
 		st = read_v5_name(h, c);
 	if (st != ST_OK) {
 		h->peer[0] = '\0';
-		return fail_handshake(h, ST_MALFORMED,
-		                      "not an Erlang node: no name where one belongs");
+		return fail_handshake(h, ST_MALFORMED, "not an Erlang node: name message expected");
 	}
 	h->name_requested = (h->peer_flags & DFLAG_NAME_ME) != 0 && strchr(h->peer, '@') == NULL;
 	if (!h->name_requested && !dist_name_valid(h->peer)) {
 		h->peer[0] = '\0';
 		return fail_handshake(h, ST_MALFORMED,
-		                      "its node name is not of the form name@host");
+		                      "peer's node name is not of the form name@host");
 	}
 	/* A version 5 name message carries only the low 32 flag bits. */
 	if (!has_mandatory_flags(h->peer_flags, h->v5_name ? (uint64_t)DFLAG_HANDSHAKE_23
 	                                                   : DIST_FLAGS_MANDATORY_25)) {
 		write_status(out, "not_allowed");
 		return fail_handshake(h, ST_UNSUPPORTED,
-		                      "it speaks a distribution protocol older than OTP 25's");
+		                      "peer uses a distribution protocol older than OTP 25's");
 	}
 	handshake_transition(h, HANDSHAKE_WAIT_DECISION);
 	return ST_OK;
@@ -262,7 +261,7 @@ enum status handshake_decide(struct handshake *h, enum handshake_decision decisi
 	case HANDSHAKE_NOK:
 		write_status(out, "nok");
 		return fail_handshake(h, ST_EXISTS,
-		                      "simultaneous connect: the other attempt goes on");
+		                      "simultaneous connect: using the other connection");
 	case HANDSHAKE_NOT_ALLOWED:
 		break;
 	}
@@ -280,7 +279,7 @@ static bool remaining_equals(const struct cursor *c, const char *text)
 static enum status read_alive(struct handshake *h, struct cursor *c, uint8_t tag, struct buf *out)
 {
 	if (tag != 's' || !remaining_equals(c, "true"))
-		return fail_handshake(h, ST_EXISTS, "a connection to it is already up");
+		return fail_handshake(h, ST_EXISTS, "already connected to this peer");
 	begin_challenge(h, out);
 	return ST_OK;
 }
@@ -295,7 +294,7 @@ static enum status read_complement(struct handshake *h, struct cursor *c, uint8_
 	h->peer_flags |= (uint64_t)high << 32;
 	if (!has_mandatory_flags(h->peer_flags, DIST_FLAGS_MANDATORY_25))
 		return fail_handshake(h, ST_UNSUPPORTED,
-		                      "it speaks a distribution protocol older than OTP 25's");
+		                      "peer uses a distribution protocol older than OTP 25's");
 	handshake_transition(h, HANDSHAKE_WAIT_REPLY);
 	return ST_OK;
 }
@@ -372,9 +371,9 @@ static enum status read_status(struct handshake *h, struct cursor *c, uint8_t ta
 		return fail_handshake(h, ST_MALFORMED, "malformed handshake: status expected");
 	if (remaining_equals(c, "nok"))
 		return fail_handshake(h, ST_EXISTS,
-		                      "simultaneous connect: the other attempt goes on");
+		                      "simultaneous connect: using the other connection");
 	if (remaining_equals(c, "not_allowed"))
-		return fail_handshake(h, ST_REFUSED, "it does not allow this node to connect");
+		return fail_handshake(h, ST_REFUSED, "peer does not allow this node to connect");
 	if (remaining_equals(c, "alive"))
 		write_status(out, "true");
 	else if (remaining_equals(c, "ok_simultaneous"))
@@ -395,17 +394,18 @@ static enum status read_challenge(struct handshake *h, struct cursor *c, uint8_t
 
 	if (tag == 'n')
 		return fail_handshake(h, ST_UNSUPPORTED,
-		                      "it speaks a distribution protocol older than OTP 25's");
+		                      "peer uses a distribution protocol older than OTP 25's");
 	if (tag != 'N' || cursor_u64(c, &h->peer_flags) != ST_OK ||
 	    cursor_u32(c, &h->peer_challenge) != ST_OK ||
 	    cursor_u32(c, &h->peer_creation) != ST_OK ||
 	    cursor_text16(c, name, sizeof name) != ST_OK)
 		return fail_handshake(h, ST_MALFORMED, "malformed handshake: challenge expected");
 	if (strcmp(name, h->peer) != 0)
-		return fail_handshake(h, ST_REFUSED, "another node answers at its address");
+		return fail_handshake(h, ST_REFUSED,
+		                      "another node is listening at the peer's address");
 	if (!has_mandatory_flags(h->peer_flags, DIST_FLAGS_MANDATORY_25))
 		return fail_handshake(h, ST_UNSUPPORTED,
-		                      "it speaks a distribution protocol older than OTP 25's");
+		                      "peer uses a distribution protocol older than OTP 25's");
 	begin = packet_begin(out, 'r');
 	buf_u32(out, h->challenge);
 	st = write_digest(h, out);
@@ -419,10 +419,10 @@ static enum status read_challenge(struct handshake *h, struct cursor *c, uint8_t
 static enum status read_rejection(struct handshake *h, const struct cursor *c)
 {
 	static const char *const texts[REFUSAL_COUNT] = {
-	    [REFUSAL_NONE] = "it refuses this node",
-	    [REFUSAL_WRONG_COOKIE] = "it refuses this node: wrong cookie",
+	    [REFUSAL_NONE] = "peer rejected this node",
+	    [REFUSAL_WRONG_COOKIE] = "peer rejected this node: wrong cookie",
 	    [REFUSAL_DUPLICATE_NAME] =
-	        "it refuses this node: duplicate node name, a live one has it",
+	        "peer rejected this node: duplicate node name, already in use",
 	};
 
 	h->refusal = refusal_from_string(c->at, c->left);
@@ -476,5 +476,5 @@ enum status handshake_process_packet(struct handshake *h, const uint8_t *bytes, 
 	case HANDSHAKE_STATE_COUNT:
 		break;
 	}
-	return fail_handshake(h, ST_MALFORMED, "malformed handshake: it speaks out of turn");
+	return fail_handshake(h, ST_MALFORMED, "malformed handshake: unexpected packet");
 }

@@ -64,13 +64,13 @@ static void on_query_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 	if (n > 0) {
 		buf_bytes(&q->in, chunk->base, (size_t)n);
 		if (buf_status(&q->in) != ST_OK)
-			finish_query(q, "EPMD's answer is too long");
+			finish_query(q, "EPMD response is too long");
 		else if (response_is_complete(q))
 			finish_query(q, NULL);
 	} else if (n == UV_EOF) {
 		finish_query(q, q->in.len > 0 ? NULL : "EPMD closed the connection");
 	} else if (n < 0) {
-		finish_query(q, "the connection to EPMD broke");
+		finish_query(q, "connection to EPMD was lost");
 	}
 }
 
@@ -83,10 +83,10 @@ static void on_query_connect(uv_connect_t *req, int status)
 		return;
 	q->connected = status == 0;
 	if (!q->connected)
-		finish_query(q, "EPMD does not answer there");
+		finish_query(q, "cannot connect to EPMD");
 	else if (uv_try_write((uv_stream_t *)&q->tcp, &bytes, 1) != (int)q->out.len ||
 	         uv_read_start((uv_stream_t *)&q->tcp, on_query_alloc, on_query_read) != 0)
-		finish_query(q, "the connection to EPMD broke");
+		finish_query(q, "connection to EPMD was lost");
 }
 
 enum status epmd_query_start(struct uv_loop_s *loop, const union address *address,

@@ -106,8 +106,8 @@ static void count_unanswered_attempt(struct epmd_register *r)
 {
 	if (++r->unanswered == EPMD_WARN_AFTER_ATTEMPTS)
 		r->cb(r->arg, true,
-		      "what listens on EPMD's port of this host does not answer: no other node "
-		      "finds this one; stop that program");
+		      "the process on the local EPMD port is not responding, so peers cannot "
+		      "discover this node; stop that process");
 }
 
 static void on_timer(uv_timer_t *timer)
@@ -146,10 +146,9 @@ static void start_embedded_epmd(struct epmd_register *r)
 	uv_timer_stop(&r->timer);
 	set_state(r, REGISTER_SERVING);
 	if (epmd_service_register(r->embedded, &r->node) != ST_OK)
-		r->cb(r->arg, true, "our own EPMD does not take our name");
+		r->cb(r->arg, true, "cannot register the node name with the embedded EPMD");
 	else
-		r->cb(r->arg, false,
-		      "no EPMD answers on this host: serving its protocol ourselves");
+		r->cb(r->arg, false, "no EPMD is running on this host; started the embedded EPMD");
 }
 
 static void handle_alive_response(struct epmd_register *r)
@@ -171,8 +170,8 @@ static void handle_alive_response(struct epmd_register *r)
 	case ST_REFUSED:
 		if (!r->conflict_reported)
 			r->cb(r->arg, true,
-			      "EPMD knows another live node of this name on this host: stop that "
-			      "one or choose another name");
+			      "cannot register with EPMD: node name is in use on this host; stop "
+			      "the other node or choose another name");
 		r->conflict_reported = true;
 		break;
 	default:

@@ -209,7 +209,7 @@ static const struct term *justify(struct machine *m, const struct term *const ar
 	if (!get_small_int(args[1], &n) || n < 0)
 		return function_clause(m);
 	if (n > EVAL_FIELD_MAX)
-		return machine_raise_limit(m, "a pad is too long");
+		return machine_raise_limit(m, "padding is too long");
 	if (!get_string_arg(m, args[0], &c))
 		return NULL;
 	before = n - (int64_t)c.n;

@@ -49,7 +49,7 @@ static const struct term *next_arg(struct machine *m, struct formatter *c)
 static bool repeat_char(struct machine *m, struct chars *out, uint32_t code, int64_t n)
 {
 	if (n > EVAL_FIELD_MAX) {
-		(void)machine_raise_limit(m, "a field is too wide");
+		(void)machine_raise_limit(m, "format field is too wide");
 		return false;
 	}
 	for (; n > 0; n--) {

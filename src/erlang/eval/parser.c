@@ -367,7 +367,7 @@ static enum status parse_source(struct arena *a, const char *text, size_t len, b
 	lexer_init(&p.lexer, a, text, len);
 	(void)parse_all(&p, dotted, &items);
 	if (items.n == 0 && !dotted)
-		(void)parser_fail(&p, "there is no expression");
+		(void)parser_fail(&p, "expected an expression");
 	x = parser_new_node(&p, AST_BLOCK);
 	if (p.st != ST_OK) {
 		*ret_error = p.error;

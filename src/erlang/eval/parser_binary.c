@@ -55,7 +55,7 @@ static bool parse_unit(struct parser *p, struct segment_spec *spec)
 		return false;
 	if (p->token.kind != TOKEN_INTEGER || term_type(p->token.value) != TERM_INT ||
 	    term_int_value(p->token.value) < 1 || term_int_value(p->token.value) > 256) {
-		(void)parser_fail(p, "a unit is 1..256");
+		(void)parser_fail(p, "segment unit must be between 1 and 256");
 		return false;
 	}
 	spec->unit = (int)term_int_value(p->token.value);
@@ -74,7 +74,7 @@ static bool parse_specifier(struct parser *p, struct segment_spec *spec)
 		if (strcmp(specifiers[i].text, p->token.text) != 0)
 			continue;
 		if (!merge_spec(spec, &specifiers[i].spec)) {
-			(void)parser_fail(p, "conflicting types of a binary's field");
+			(void)parser_fail(p, "conflicting type specifiers in binary segment");
 			return false;
 		}
 		return parser_advance(p);

@@ -138,10 +138,11 @@ static void conn_on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 static const char *read_error_text(const struct net_conn *c, ssize_t n)
 {
 	if (c->state == CONN_UP)
-		return n == UV_EOF ? "closed by the other side" : uv_strerror((int)n);
+		return n == UV_EOF ? "connection closed by peer" : uv_strerror((int)n);
 	if (c->handshake.state == HANDSHAKE_WAIT_ACK)
-		return "it hung up on us: the cookies differ, or it knows a live node of our name";
-	return n == UV_EOF ? "closed by the other side during the handshake" : uv_strerror((int)n);
+		return "connection closed by peer: the cookies differ, or this node's name is in "
+		       "use";
+	return n == UV_EOF ? "connection closed by peer during the handshake" : uv_strerror((int)n);
 }
 
 static void conn_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
@@ -195,7 +196,7 @@ static void conn_on_connect(uv_connect_t *req, int status)
 		return;
 	}
 	if (conn_start_reading(c) != ST_OK) {
-		conn_close(c, "the connection broke at once");
+		conn_close(c, "connection lost during socket setup");
 		return;
 	}
 	conn_set_state(c, CONN_HANDSHAKE);
@@ -232,7 +233,7 @@ enum status conn_on_accept(void *arg, int fd, const union address *from)
 	assert(rc == 0); /* cannot fail for a newly accepted socket */
 	conn_limiter_add(n->limiter, &c->slot, address_network(from), net_now(n));
 	if (conn_start_reading(c) != ST_OK) {
-		conn_close(c, "the connection broke at once");
+		conn_close(c, "connection lost during socket setup");
 		return ST_OK;
 	}
 	net_socket_random(&start.challenge, sizeof start.challenge);
@@ -245,7 +246,7 @@ enum status conn_on_accept(void *arg, int fd, const union address *from)
 void conn_on_evict(void *arg, struct conn_slot *slot)
 {
 	(void)arg;
-	conn_close(CONTAINER_OF(slot, struct net_conn, slot), "its place went to another one");
+	conn_close(CONTAINER_OF(slot, struct net_conn, slot), "evicted: connection limit reached");
 }
 
 void conn_on_reject(void *arg, const union address *from)
@@ -253,19 +254,18 @@ void conn_on_reject(void *arg, const union address *from)
 	char address[ADDRESS_TEXT_MAX];
 
 	address_text(from, address);
-	net_report_rejection(arg, "", address, "too many connections that do not say who they are");
+	net_report_rejection(arg, "", address, "too many unauthenticated connections");
 }
 
 static void conn_on_timeout(struct net_conn *c)
 {
 	if (c->state == CONN_CONNECTING) {
-		conn_close(c, "no connection in time");
+		conn_close(c, "connection timed out");
 		return;
 	}
 	if (!c->outgoing)
-		net_report_rejection(c->net, c->handshake.peer, c->address,
-		                     "it did not finish its handshake in time");
-	conn_close(c, "no handshake in time");
+		net_report_rejection(c->net, c->handshake.peer, c->address, "handshake timed out");
+	conn_close(c, "handshake timed out");
 }
 
 int64_t conn_tick(struct net_conn *c, int64_t now_ms)

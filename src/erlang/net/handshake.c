@@ -59,7 +59,7 @@ void conn_handshake_start(struct net_conn *c)
 		                 4 * dial_timeout_ms(c->peer->connect_ms);
 	net_wake_at(n, c->deadline_ms);
 	if (!write_packets(c, &out))
-		conn_close(c, "the connection broke during the handshake");
+		conn_close(c, "connection lost during the handshake");
 }
 
 /* Choose the node name to present to a connecting peer. EPMD only knows the part before the @, so a
@@ -110,7 +110,7 @@ static enum handshake_decision admit_peer(struct net_conn *c, const char *self)
 	if (strcmp(c->handshake.peer, self) == 0 ||
 	    strcmp(c->handshake.peer, n->config.name) == 0) {
 		net_report_rejection(n, c->handshake.peer, c->address,
-		                     "duplicate node name: it calls itself as this node");
+		                     "duplicate node name: the peer uses this node's name");
 		return HANDSHAKE_NOT_ALLOWED;
 	}
 	if (peer_find_or_create(n, c->handshake.peer, &p) != ST_OK) {
@@ -225,7 +225,7 @@ static void replace_link(struct net_conn *c)
 	if (c->state != CONN_CLOSED && c->peer->link == NULL)
 		establish_link(c);
 	else
-		conn_close(c, "overtaken by another connection");
+		conn_close(c, "superseded by another connection");
 }
 
 /* Return true if the link `old` takes precedence over c. After a simultaneous connect, both sides
@@ -249,7 +249,7 @@ static void complete_handshake(struct net_conn *c)
 	if (c->peer->link == NULL)
 		establish_link(c);
 	else if (existing_link_wins(c, c->peer->link))
-		conn_close(c, "simultaneous connect: the other connection stays");
+		conn_close(c, "simultaneous connect: keeping the other connection");
 	else
 		replace_link(c);
 }
@@ -263,7 +263,7 @@ static void send_challenge_ack(struct net_conn *c)
 	buf_init(&out, HANDSHAKE_WRITE_MAX);
 	st = handshake_confirm(&c->handshake, &out);
 	if (!write_packets(c, &out) || st != ST_OK)
-		conn_close(c, "the connection broke during the handshake");
+		conn_close(c, "connection lost during the handshake");
 	else
 		complete_handshake(c);
 }
@@ -336,7 +336,7 @@ static bool process_packet(struct net_conn *c)
 	if (len <= HANDSHAKE_PACKET_MAX)
 		buf_consume(&c->packets, 2U + len);
 	if (!write_packets(c, &out) && st == ST_OK) {
-		conn_close(c, "the connection broke during the handshake");
+		conn_close(c, "connection lost during the handshake");
 		return false;
 	}
 	if (st != ST_OK) {

@@ -113,7 +113,7 @@ static void link_write_async(struct net_conn *c)
 	c->writing = true;
 	if (uv_write(&c->write, (uv_stream_t *)&c->tcp, bufs, i, link_on_write) != 0) {
 		c->writing = false;
-		conn_close(c, "cannot write");
+		conn_close(c, "socket write failed");
 	}
 }
 
@@ -282,18 +282,18 @@ static void dispatch_message(struct net_conn *c, const struct link_body *body)
 	arena_close(&arena);
 	if (st == ST_OK)
 		return;
-	net_trace(n, "a message of %s was dropped: %s", c->peer->name, status_text(st));
+	net_trace(n, "dropped a message from %s: %s", c->peer->name, status_text(st));
 	if (st == ST_MALFORMED) {
 		net_report_rejection(n, c->peer->name, c->address,
-		                     "a message that is not Erlang's");
+		                     "malformed Erlang distribution message");
 		conn_close(c, "malformed message");
 	}
 }
 
 static void handle_protocol_error(struct net_conn *c, enum status st)
 {
-	const char *reason = st == ST_LIMIT ? "a frame or message beyond all limits"
-	                                    : "bytes that are no distribution frames";
+	const char *reason = st == ST_LIMIT ? "frame or message exceeds the size limit"
+	                                    : "malformed Erlang distribution frame";
 
 	if (st == ST_NOMEM)
 		reason = "out of memory";

@@ -50,7 +50,7 @@ void liveness_conn_close_all(struct net_peer *p)
 		struct net_conn *c = CONTAINER_OF(pos, struct net_conn, queue);
 
 		if (c->peer == p && (c->is_liveness || c->state == CONN_LIVENESS))
-			conn_close(c, "the life line of an older link");
+			conn_close(c, "liveness connection belongs to a previous link");
 	}
 }
 
@@ -64,7 +64,7 @@ void liveness_conn_open(struct net_conn *link)
 	c->is_liveness = true;
 	c->epoch = link->epoch;
 	if (conn_connect(c, p, &link->remote) != ST_OK)
-		conn_close(c, "no connection");
+		conn_close(c, "cannot open liveness connection");
 }
 
 void liveness_conn_on_connect(struct net_conn *c)
@@ -75,7 +75,7 @@ void liveness_conn_on_connect(struct net_conn *c)
 
 	if (link == NULL || link->epoch != c->epoch || !compute_link_digest(link, packet + 3) ||
 	    uv_try_write((uv_stream_t *)&c->tcp, &bytes, 1) != (int)sizeof packet)
-		conn_close(c, "no life line");
+		conn_close(c, "liveness connection setup failed");
 	else
 		liveness_conn_establish(c, link);
 }
@@ -124,7 +124,7 @@ bool liveness_conn_accept(struct net_conn *c, const uint8_t *packet, size_t len)
 		return false;
 	link = find_link_by_digest(c->net, packet + 1);
 	if (link == NULL || has_liveness_conn(link)) {
-		conn_close(c, "the life line of no link");
+		conn_close(c, "unknown or duplicate liveness connection");
 		return true;
 	}
 	c->peer = link->peer;
@@ -139,7 +139,7 @@ void liveness_conn_on_read(struct net_conn *c)
 	const bool dead =
 	    uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 && net_socket_received_fin(fd);
 
-	conn_close(c, "the life line ended");
+	conn_close(c, "liveness connection closed");
 	if (dead && n->ops.on_member_dead != NULL)
 		n->ops.on_member_dead(n->ops.arg, c->peer->name, c->epoch);
 }

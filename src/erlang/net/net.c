@@ -42,7 +42,7 @@ void net_report_rejection(struct net *n, const char *node, const char *address, 
 	    !log_throttle_allow(&n->log_throttle, net_now(n), node, address, reason, &suppressed))
 		return;
 	if (suppressed > 0) {
-		snprintf(text, sizeof text, "%s (%llu more were refused that are not told)", reason,
+		snprintf(text, sizeof text, "%s (%llu more rejections were not logged)", reason,
 		         (unsigned long long)suppressed);
 		reason = text;
 	}
@@ -132,7 +132,7 @@ static enum status validate_config(const struct net_config *config, const char *
 		return ST_LIMIT;
 	}
 	if (config->ticktime_s == 0 || config->peer_idle_timeout_ms == 0) {
-		*reason = "net_ticktime and the silence of members must be greater than 0";
+		*reason = "net_ticktime and peer_idle_timeout_ms must be greater than 0";
 		return ST_INVALID;
 	}
 	return ST_OK;
@@ -144,7 +144,7 @@ static enum status listen_in_range(const struct net_config *config, int *ret_fd,
 {
 	enum status st = ST_INVALID;
 
-	*reason = "inet_dist_listen_min is greater than inet_dist_listen_max: exchange them";
+	*reason = "inet_dist_listen_min is greater than inet_dist_listen_max: swap the values";
 	for (unsigned port = config->listen_min; port <= config->listen_max; port++) {
 		st = net_socket_listen(config->interface, (uint16_t)port, ret_fd);
 		if (st == ST_OK)
@@ -153,13 +153,11 @@ static enum status listen_in_range(const struct net_config *config, int *ret_fd,
 			break;
 	}
 	if (st == ST_EXISTS)
-		*reason =
-		    "every port from inet_dist_listen_min to inet_dist_listen_max is in use: stop "
-		    "what listens there or widen the range";
+		*reason = "every port from inet_dist_listen_min to inet_dist_listen_max is in use: "
+		          "free one of these ports or widen the range";
 	else if (st == ST_INVALID && config->listen_min <= config->listen_max)
-		*reason =
-		    "inet_dist_use_interface is not an address of this host: use one of its own, "
-		    "or leave the setting out to listen on all";
+		*reason = "inet_dist_use_interface is not an address of this host: use a local "
+		          "address, or omit it to listen on all interfaces";
 	else if (st == ST_REFUSED)
 		*reason =
 		    "cannot listen between inet_dist_listen_min and inet_dist_listen_max: ports "
@@ -248,7 +246,7 @@ static enum status net_start_listening(struct net *n, const char **reason)
 		st = net_start_listener(n, fd);
 	if (st == ST_OK)
 		return ST_OK;
-	*reason = "the distribution's port cannot be served: out of memory or descriptors";
+	*reason = "cannot listen on the distribution port: out of memory or file descriptors";
 	conn_limiter_free(n->limiter);
 	close(fd);
 	return st;
@@ -261,10 +259,10 @@ static void net_start_loopback(struct net *n, const char *loopback)
 
 	st = net_socket_listen(loopback, n->port, &fd);
 	if (st == ST_EXISTS) {
-		net_trace(n, "port %u of %s is taken: tools on this host must use %s", n->port,
+		net_trace(n, "port %u on %s is in use: local clients must connect to %s", n->port,
 		          loopback, n->config.interface);
 	} else if (st == ST_OK && net_start_listener(n, fd) != ST_OK) {
-		net_trace(n, "%s cannot be served: out of memory or descriptors", loopback);
+		net_trace(n, "cannot listen on %s: out of memory or file descriptors", loopback);
 		close(fd);
 	}
 }
@@ -387,7 +385,7 @@ void net_close(struct net *n, void (*closed_cb)(void *arg), void *arg)
 	QUEUE_EACH (pos, after, &n->peers)
 		peer_attempt_cancel(CONTAINER_OF(pos, struct net_peer, queue));
 	QUEUE_EACH (pos, after, &n->conns)
-		conn_close(CONTAINER_OF(pos, struct net_conn, queue), "this node stops");
+		conn_close(CONTAINER_OF(pos, struct net_conn, queue), "this node is shutting down");
 	if (n->registration != NULL)
 		epmd_register_close(n->registration, net_component_closed, n);
 	for (size_t i = 0; i < n->n_listeners; i++)
@@ -469,7 +467,7 @@ void net_member_remove(struct net *n, const char *node)
 		return;
 	peer_attempt_cancel(p);
 	if (p->link != NULL)
-		conn_close(p->link, "no member any more");
+		conn_close(p->link, "no longer a member");
 	liveness_conn_close_all(p);
 	p->member = false;
 	net_wake_at(n, net_now(n));

@@ -58,11 +58,11 @@ struct net_call {
 
 /* Reasons passed to net_ops.on_connect_status that callers may compare against. Other strings are
  * possible. */
-#define NET_REASON_HOST_NOT_FOUND "its host name has no address"
-#define NET_REASON_DNS_TIMEOUT    "no name server answers for its host name"
-#define NET_REASON_HOST_RESOLVED  "its host name has an address now"
-#define NET_REASON_NOT_REGISTERED "EPMD of its host does not know it"
-#define NET_REASON_EPMD_TIMEOUT   "no answer in time"
+#define NET_REASON_HOST_NOT_FOUND "host name does not resolve"
+#define NET_REASON_DNS_TIMEOUT    "DNS lookup timed out"
+#define NET_REASON_HOST_RESOLVED  "host name now resolves"
+#define NET_REASON_NOT_REGISTERED "node is not registered with EPMD"
+#define NET_REASON_EPMD_TIMEOUT   "EPMD query timed out"
 
 /* Event callbacks of the Erlang distribution transport. They run on its event loop and receive arg
  * as their first argument. */

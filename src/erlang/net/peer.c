@@ -107,7 +107,7 @@ void peer_attempt_cancel(struct net_peer *p)
 	if (query != NULL)
 		epmd_query_cancel(query);
 	if (conn != NULL)
-		conn_close(conn, "given up for another connection");
+		conn_close(conn, "superseded by another connection");
 }
 
 /* Throttle reports of consecutive connection failures. Report the 16th (after a few seconds), 64th,
@@ -188,7 +188,7 @@ static void attempt_connect(struct net_peer *p, uint16_t port)
 	p->conn = c;
 	p->stage = ATTEMPT_CONN;
 	if (conn_connect(c, p, &address) != ST_OK)
-		conn_close(c, "no connection");
+		conn_close(c, "connection failed");
 }
 
 static void on_epmd_reply(void *arg, const uint8_t *bytes, size_t len, const char *reason)

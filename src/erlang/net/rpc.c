@@ -221,7 +221,7 @@ static void names_query_send(struct net_names_query *q)
 	const int64_t now_ms = net_now(q->net);
 
 	address_set_port(&address, q->net->config.epmd_port);
-	q->reason = "no answer in time";
+	q->reason = "timed out";
 	q->deadline_ms =
 	    now_ms + (q->final_deadline_ms - now_ms) / (q->addresses.n - q->address_index);
 	net_wake_at(q->net, q->deadline_ms);
@@ -250,7 +250,7 @@ int64_t net_requests_tick(struct net *n, int64_t now_ms)
 	struct queue *after;
 
 	while ((q = find_expired_request(n, now_ms)) != NULL)
-		net_request_finish(n, q, NULL, "no answer in time");
+		net_request_finish(n, q, NULL, "timed out");
 	QUEUE_EACH (pos, after, &n->requests) {
 		q = CONTAINER_OF(pos, struct net_request, queue);
 		next = q->deadline_ms < next ? q->deadline_ms : next;
@@ -390,7 +390,7 @@ void net_epmd_names(struct net *n, const char *host, net_names_cb cb, void *arg)
 	q->net = n;
 	q->cb = cb;
 	q->arg = arg;
-	q->reason = "the host name has no address in time";
+	q->reason = "host name resolution timed out";
 	q->final_deadline_ms = net_now(n) + NET_NAMES_TIMEOUT_MS;
 	q->deadline_ms = q->final_deadline_ms;
 	queue_push(&n->names, &q->queue);

@@ -9,7 +9,7 @@
 #include "erlang/term/repr.h"
 
 _Static_assert(sizeof(mp_limb_t) == sizeof(uint64_t) && GMP_NAIL_BITS == 0,
-               "limbs are exchanged with GMP as they lie in memory");
+               "GMP limbs must have the same layout as uint64_t");
 
 enum { BYTES_MAX = INTEGER_BITS_MAX / 8 };
 

@@ -89,8 +89,8 @@ void gateway_call_replay(struct gateway_call *gc, struct subscriber *s)
 static void fail_outcome_unknown(struct gateway_call *x)
 {
 	gateway_call_finish_tool_error(
-	    x, "Outcome unknown: the node that worked on this was lost. It may have "
-	       "happened, or still happen. Look before you do it again.");
+	    x, "Outcome unknown: the node executing this call failed. The call may have taken "
+	       "effect, or may still do so. Check before retrying.");
 }
 
 static void fail_attempts_exhausted(struct gateway_call *x)
@@ -127,8 +127,9 @@ static void take_over_call(struct gateway_call *x)
 	}
 	entry = catalog_resolve(x->gateway, x->request, &code, &reason);
 	if (entry == NULL || (!entry->read_only && !x->undispatched))
-		gateway_call_fail(x, RPC_INTERNAL_ERROR,
-		                  "its node was lost, and here nothing can go on with it");
+		gateway_call_fail(
+		    x, RPC_INTERNAL_ERROR,
+		    "the node executing this call failed, and this node cannot retry it");
 	else
 		gateway_call_route(x, entry);
 }
@@ -410,7 +411,7 @@ static void on_journal_reply(struct replica_request *a, const struct ipc_reply *
 		x->finished = true;
 		gateway_call_cancel_provider(x);
 		gateway_call_abort_subscribers(x, &abort_session_not_found);
-		fail_status_queries(x, 200, RPC_INVALID_PARAMS, "it is gone");
+		fail_status_queries(x, 200, RPC_INVALID_PARAMS, "task no longer exists");
 	}
 	if (reply->outcome != IPC_REJECTED)
 		gateway_call_follow_journal(x);

@@ -249,7 +249,7 @@ static void send_oversized_response(struct gateway_call *x)
 	if (!x->is_task)
 		gateway_call_send_response(x, 0, buf_view(&x->response));
 	gateway_call_finish_tool_error(
-	    x, "This was done, but its result was too long to be kept for you.");
+	    x, "The call completed, but its result was too long to be kept for later delivery.");
 }
 
 static void on_append_rejected(struct gateway_call *x, const struct journal_write *w,
@@ -257,7 +257,7 @@ static void on_append_rejected(struct gateway_call *x, const struct journal_writ
 {
 	char reason[160];
 
-	(void)snprintf(reason, sizeof reason, "the cluster cannot keep this request: %s",
+	(void)snprintf(reason, sizeof reason, "cannot store this request in the cluster: %s",
 	               store_result_text(result));
 	if (w->type == JOURNAL_BEGIN) {
 		on_not_begun(x, reason);

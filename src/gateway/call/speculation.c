@@ -1,5 +1,6 @@
 /* Speculative execution: a read-only call starts while a quorum is still confirming its session, so
- * the latency is the longer of the two rather than their sum (doc/decisions/0017-gateway.md).
+ * the latency is the longer of the two rather than their sum
+ * (doc/internals/decisions/0017-gateway.md).
  *
  * Until then, the call has no subscriber and no journal. Its notifications, input requests and
  * response are buffered. */

@@ -175,7 +175,7 @@ bool tasks_handle_request(struct response *r, const struct rpc_message *message)
 		    r, json_pack("{s:{s:{}}}", "extensions", MCP_META("tasks")));
 	} else if (id == NULL ||
 	           !resume_token_parse(id, r->principal, r->gateway->digest_key, &token)) {
-		response_send_error(r, 200, r->id, RPC_INVALID_PARAMS, "there is no such task");
+		response_send_error(r, 200, r->id, RPC_INVALID_PARAMS, "task not found");
 	} else {
 		r->input_responses =
 		    json_incref(json_object_get(message->params, "inputResponses"));

@@ -226,12 +226,12 @@ void gateway_handle_get(struct gateway *gw, uint64_t connection, const struct ht
 
 	if (accept == NULL || memmem(accept->at, accept->len, "text/event-stream", 17) == NULL)
 		gateway_send_error(gw, connection, 406, NULL, RPC_REJECTED,
-		                   "Not Acceptable: Accept must have text/event-stream");
+		                   "Not Acceptable: Accept must include text/event-stream");
 	else if (!gateway_require_session_id(gw, connection, head, &request.session))
 		return;
 	else if (last != NULL && !sse_event_id_parse(last->at, last->len, &request.last))
 		gateway_send_error(gw, connection, 400, NULL, RPC_REJECTED,
-		                   "Last-Event-ID is none of ours");
+		                   "Last-Event-ID was not issued by this server");
 	else
 		gateway_open_stream(gw, connection, principal, &request);
 }

@@ -216,12 +216,12 @@ static const char *check_routing_headers(const struct http_head *head,
 	const char *expected;
 
 	if (version != NULL && !header_equals(http_header(head, "mcp-protocol-version"), version))
-		return "MCP-Protocol-Version must be what _meta says";
+		return "MCP-Protocol-Version header must match the version in _meta";
 	if (!header_equals(http_header(head, "mcp-method"), message->method))
-		return "Mcp-Method must be the method of the body";
+		return "Mcp-Method header must match the method in the body";
 	if (mcp_requires_name_header(message, &expected) && !header_equals(name, expected) &&
 	    !header_equals_base64(name, expected))
-		return "Mcp-Name must be the name or uri of the body";
+		return "Mcp-Name header must match the name or uri in the body";
 	return NULL;
 }
 
@@ -295,7 +295,7 @@ static const char *check_param_headers(const struct http_head *head,
 		(void)snprintf(field, sizeof field, "mcp-param-%s", label);
 		header = http_header(head, field);
 		if (header == NULL || !header_equals_json(header, value))
-			return "an Mcp-Param header must be the argument of the body";
+			return "Mcp-Param header is missing or does not match its argument";
 	}
 	return NULL;
 }
@@ -388,7 +388,7 @@ static void on_resume_lookup(struct replica_request *a, const struct ipc_reply *
 		response_send_error(r, 503, r->id, RPC_REJECTED, status_text(reply->st));
 	else if (s.next == 0)
 		response_send_error(r, 400, r->id, RPC_INVALID_PARAMS,
-		                    "what was asked for is gone: its time is over");
+		                    "the task or requestState has expired");
 	else if (r->task != TASKS_NONE)
 		gateway_call_query_status(r, &pending->session, (uint32_t)pending->token.stream,
 		                          s.next - 1);
@@ -429,7 +429,7 @@ void modern_cancel_resume(struct response *r)
 void modern_send_capability_error(struct response *r, json_t *required)
 {
 	response_send_error_data(r, 400, RPC_MISSING_CAPABILITY,
-	                         "the client did not declare what this needs of it",
+	                         "the client did not declare a required capability",
 	                         json_pack("{s:o}", "requiredCapabilities", required));
 }
 
@@ -546,7 +546,7 @@ static void handle_listen(struct response *r, const struct rpc_message *message)
 
 	if (!json_is_object(filter)) {
 		response_send_error(r, 200, r->id, RPC_INVALID_PARAMS,
-		                    "notifications must say what is wanted");
+		                    "params.notifications must be an object");
 		return;
 	}
 	if (!subscriptions_within_limits(r->gateway,
@@ -617,7 +617,7 @@ void modern_post(struct gateway *gw, uint64_t connection, const struct http_requ
 	entry = catalog_resolve(gw, root, &code, &reason);
 	header_error = entry == NULL ? NULL : check_param_headers(&req->head, &message, entry);
 	if (!derive_session_id(r, &req->head))
-		header_error = "Idempotency-Key must be text in UTF-8";
+		header_error = "Idempotency-Key must be valid UTF-8";
 	if (header_error != NULL)
 		response_send_error(r, 400, r->id, RPC_HEADER_MISMATCH, header_error);
 	else if (entry != NULL)

@@ -147,8 +147,8 @@ const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json
 		return NULL;
 	name = json_string_value(json_object_get(params, methods[i].name));
 	*ret_code = name == NULL ? RPC_INVALID_PARAMS : methods[i].code;
-	*ret_reason = name == NULL ? "params must name what is wanted: name, or uri of a resource"
-	                           : methods[i].unknown;
+	*ret_reason =
+	    name == NULL ? "params must include name, or uri for a resource" : methods[i].unknown;
 	if (name == NULL)
 		return NULL;
 	if (strlen(name) != json_string_length(json_object_get(params, methods[i].name)))
@@ -209,7 +209,7 @@ bool gateway_validate_arguments(struct response *r, const json_t *root,
 	bool valid;
 
 	if (missing != NULL) {
-		(void)snprintf(reason, sizeof reason, "the prompt needs the argument %.256s",
+		(void)snprintf(reason, sizeof reason, "missing required prompt argument %.256s",
 		               missing);
 		response_send_error(r, 200, json_object_get(root, "id"), RPC_INVALID_PARAMS,
 		                    reason);
@@ -274,9 +274,9 @@ void gateway_handle_completion(struct response *r, const struct rpc_message *m)
 
 	if (entry == NULL || prefix == NULL || name == NULL) {
 		json_decref(values);
-		response_send_error(
-		    r, 200, m->id, RPC_INVALID_PARAMS,
-		    "ref must name a prompt or a template, argument its name and value");
+		response_send_error(r, 200, m->id, RPC_INVALID_PARAMS,
+		                    "ref must name a prompt or template, and argument must have a "
+		                    "name and a value");
 		return;
 	}
 	json_array_foreach (json_object_get(entry->completions, name), i, value) {
@@ -408,7 +408,7 @@ static void dispatch_request(struct pending_post *p, uint64_t connection,
 		gateway_handle_completion(r, message);
 	else if (strcmp(method, "initialize") == 0)
 		response_send_error(r, 400, message->id, RPC_INVALID_REQUEST,
-		                    "this session is initialized already");
+		                    "this session is already initialized");
 	else
 		response_send_error(r, 200, message->id, RPC_METHOD_NOT_FOUND, "Method not found");
 }
@@ -442,9 +442,8 @@ static void dispatch_batch(struct pending_post *p, uint64_t connection, const st
 	size_t i;
 
 	if (!mcp_supports_batching(s->version))
-		gateway_send_error(
-		    p->gateway, connection, 400, NULL, RPC_INVALID_REQUEST,
-		    "several messages in one array are a part of MCP 2025-03-26 alone");
+		gateway_send_error(p->gateway, connection, 400, NULL, RPC_INVALID_REQUEST,
+		                   "JSON-RPC batches are supported in MCP 2025-03-26 alone");
 	else if (!response_batch_new(p->gateway, connection, json_array_size(p->root), connections))
 		gateway_send_unavailable(p->gateway, connection, NULL, ST_NOMEM);
 	else
@@ -510,9 +509,9 @@ static bool validate_media_types(struct gateway *m, uint64_t connection,
 {
 	if (!header_has_media_type(head, "accept", "application/json") ||
 	    !header_has_media_type(head, "accept", "text/event-stream"))
-		gateway_send_error(m, connection, 406, NULL, RPC_REJECTED,
-		                   "Not Acceptable: Accept must have application/json and "
-		                   "text/event-stream");
+		gateway_send_error(
+		    m, connection, 406, NULL, RPC_REJECTED,
+		    "Not Acceptable: Accept must include application/json and text/event-stream");
 	else if (!header_has_media_type(head, "content-type", "application/json"))
 		gateway_send_error(m, connection, 415, NULL, RPC_REJECTED,
 		                   "Unsupported Media Type: Content-Type must be application/json");
@@ -603,7 +602,7 @@ static enum status read_message(json_t *root, struct rpc_message *ret, const cha
 	if (!json_is_array(root))
 		return rpc_decode(root, ret, ret_error);
 	memset(ret, 0, sizeof *ret);
-	*ret_error = "an array has 1 to 50 messages";
+	*ret_error = "a JSON-RPC batch must contain 1 to 50 messages";
 	return n > 0 && n <= RPC_BATCH_MAX ? ST_OK : ST_INVALID;
 }
 

@@ -106,7 +106,7 @@ static void try_next_backend(struct client *c)
 
 static void send_unavailable(struct client *c)
 {
-	static const char text[] = "Service Unavailable: no server answers\n";
+	static const char text[] = "Service Unavailable: no backend is responding\n";
 	static const struct http_response unavailable = {.code = 503,
 	                                                 .content_type =
 	                                                     "text/plain; charset=utf-8",

@@ -267,11 +267,11 @@ static void handle_handshake_response(struct mcp_client *c, int64_t now_ms, json
 	if (result == NULL && client_modern_try_discover(c, now_ms, error))
 		return;
 	if (result == NULL)
-		client_fail(
-		    c, "it refuses to begin: ", message == NULL ? "it does not say why" : message);
+		client_fail(c, "server rejected the MCP handshake: ",
+		            message == NULL ? "no error message provided" : message);
 	else if (c->modern ? !client_modern_is_supported(result)
 	                   : v == MCP_VERSION_NONE || v > MCP_2025_11_25)
-		client_fail(c, "it wants to speak a version of MCP that is not known here: ",
+		client_fail(c, "server requires an unsupported MCP version: ",
 		            version == NULL ? "none" : version);
 	else if (!client_modern_probe(c, now_ms, result))
 		client_finish_handshake(c, now_ms, result);
@@ -286,7 +286,7 @@ static json_t *normalize_error(const json_t *error)
 	return json_pack("{s:I, s:s}", "code",
 	                 json_is_integer(code) ? json_integer_value(code)
 	                                       : (json_int_t)RPC_INTERNAL_ERROR,
-	                 "message", message == NULL ? "it does not say why" : message);
+	                 "message", message == NULL ? "no error message provided" : message);
 }
 
 /* Complete a request with its result or error. Both are NULL if no usable response arrived. */
@@ -387,7 +387,7 @@ static void handle_request(struct mcp_client *c, const struct rpc_message *m)
 	while (q < c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX && q->handle != 0)
 		q++;
 	if (q == c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX) {
-		send_error(c, m->id, RPC_REJECTED, "too many questions wait for their answers");
+		send_error(c, m->id, RPC_REJECTED, "too many pending input requests");
 		return;
 	}
 	*q = (struct client_input_request){.handle = ++c->last_id, .id = json_incref(m->id)};
@@ -421,7 +421,7 @@ void mcp_client_provide_input(struct mcp_client *c, uint64_t input_request, json
 	}
 	if (result == NULL) {
 		send_error(c, q->id, RPC_METHOD_NOT_FOUND,
-		           "there is no client that could answer this");
+		           "no client is available to handle this request");
 	} else {
 		buf_init(&text, SIZE_MAX);
 		rpc_put_value(&text, result);
@@ -471,7 +471,7 @@ static void handle_invalid_line(struct mcp_client *c, const char *line, size_t l
 	const int n = (int)(len < 100 ? len : 100);
 
 	if (++c->invalid_lines > MCP_CLIENT_INVALID_LINES_MAX)
-		client_fail(c, "it does not speak MCP on its standard output", "");
+		client_fail(c, "server output is not valid JSON-RPC", "");
 	else if (len > 0)
 		(void)snprintf(client_emit_event(c, CLIENT_EV_INVALID_LINE, NULL)->reason,
 		               MCP_CLIENT_REASON_MAX, "%.*s", n, line);
@@ -566,15 +566,15 @@ static void handle_internal_timeout(struct mcp_client *c, int64_t now_ms, struct
 	} else if (r->kind == REQUEST_PING) {
 		client_free_request(c, r);
 		if (c->ping_pending)
-			client_fail(c, "it hangs", "");
+			client_fail(c, "server is unresponsive: ping timed out", "");
 	} else if (r->kind == REQUEST_LIST && has_pending_call(c)) {
 		client_free_request(c, r);
 		json_decref(c->list_results);
 		c->list_results = NULL;
 		c->lists_stale = true;
 	} else {
-		client_fail(c, "it does not answer",
-		            r->kind == REQUEST_HANDSHAKE ? "" : " what it offers");
+		client_fail(c, "timed out waiting for a response",
+		            r->kind == REQUEST_HANDSHAKE ? "" : " to a list request");
 	}
 }
 

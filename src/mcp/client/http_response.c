@@ -117,7 +117,7 @@ static void handle_endpoint_event(struct mcp_http *h, struct bytes_view text)
 		memcpy(url, text.at, text.len);
 	if (!url_resolve_same_origin(h->url, url, h->endpoint))
 		mcp_http_fail(h, NULL,
-		              "it does not say where messages go, or names another server");
+		              "SSE endpoint event is invalid or points to a different origin");
 }
 
 static void handle_sse_data(struct mcp_http *h, struct http_message *m, const void *bytes,
@@ -185,7 +185,7 @@ static void handle_interruption(struct mcp_http *h, struct http_message *m, cons
 {
 	char reason[MCP_HTTP_REASON_MAX];
 
-	(void)snprintf(reason, sizeof reason, "%s%s", sent ? "its answer broke off: " : "",
+	(void)snprintf(reason, sizeof reason, "%s%s", sent ? "response interrupted: " : "",
 	               failure);
 	if (http_message_is_resumable(m) && !retries_exhausted(h, m, MCP_HTTP_RESUME_TIMEOUT_MS)) {
 		schedule_retry(h, m, sse_retry_ms(m));
@@ -202,8 +202,8 @@ static void handle_interruption(struct mcp_http *h, struct http_message *m, cons
 
 static void format_http_error(unsigned code, char ret[MCP_HTTP_REASON_MAX])
 {
-	const char *hint = code == 401   ? ": it does not take the credentials that its entry has"
-	                   : code == 403 ? ": the credentials that its entry has do not allow this"
+	const char *hint = code == 401   ? ": the upstream rejected the configured credentials"
+	                   : code == 403 ? ": the configured credentials do not permit this request"
 	                   : code == 404 ? ": there is no MCP server at this URL"
 	                   : code / 100 == 3 ? ": redirect not followed; configure the final URL"
 	                                     : "";
@@ -298,7 +298,7 @@ static void handle_error_response(struct mcp_http *h, struct http_message *m)
 	format_http_error(m->status_code, reason);
 	if (is_session_expired(h, m->status_code, message)) {
 		mcp_http_fail(h, is_session_rejection(m, root, message) ? m : NULL,
-		              "it does not know this session any more");
+		              "the upstream session has expired");
 	} else if (should_try_legacy_sse(h, m,
 	                                 json_integer_value(json_object_get(error, "code")))) {
 		(void)snprintf(h->initialize_error, sizeof h->initialize_error, "HTTP %u: %.400s",
@@ -332,7 +332,7 @@ static void handle_success_response(struct mcp_http *h, struct http_message *m)
 	if (h->kind != MCP_HTTP_LEGACY_SSE && m->request_id != 0) {
 		handle_payload(h, m, buf_view(&m->response_body));
 		if (!m->done) {
-			http_message_fail(h, m, "what it answers is no message of MCP", false);
+			http_message_fail(h, m, "invalid JSON-RPC response", false);
 			return;
 		}
 	}
@@ -350,15 +350,16 @@ static void handle_server_stream_end(struct mcp_http *h, struct http_message *m,
 
 	format_http_error(m->status_code, reason);
 	if (h->kind == MCP_HTTP_LEGACY_SSE) {
-		mcp_http_fail(
-		    h, NULL,
-		    h->initialize_error[0] != '\0' && !h->had_server_stream ? h->initialize_error
-		    : failure != NULL                                       ? failure
-		    : m->status_code == 200 ? "its event stream ended, and with it the session"
-		                            : reason);
+		mcp_http_fail(h, NULL,
+		              h->initialize_error[0] != '\0' && !h->had_server_stream
+		                  ? h->initialize_error
+		              : failure != NULL ? failure
+		              : m->status_code == 200
+		                  ? "the upstream closed its SSE stream, ending the session"
+		                  : reason);
 	} else if (rejected && h->had_server_stream &&
 	           is_session_expired(h, m->status_code, NULL)) {
-		mcp_http_fail(h, NULL, "it does not know this session any more");
+		mcp_http_fail(h, NULL, "the upstream session has expired");
 	} else if (rejected) {
 		http_message_free(h, m);
 	} else {
@@ -425,9 +426,9 @@ void mcp_http_on_body(struct mcp_http *h, int64_t now_ms, uint64_t http_id, cons
 	if (buf_status(&m->response_body) == ST_OK && sse_parser_status(&m->sse) == ST_OK)
 		return;
 	if (m->is_server_stream)
-		mcp_http_fail(h, NULL, "it said a message of more than 12 MiB");
+		mcp_http_fail(h, NULL, "upstream message exceeds 12 MiB");
 	else
-		http_message_fail(h, m, "its answer has more than 12 MiB", false);
+		http_message_fail(h, m, "upstream response exceeds 12 MiB", false);
 }
 
 void mcp_http_on_complete(struct mcp_http *h, int64_t now_ms, uint64_t http_id, const char *failure,

@@ -153,7 +153,7 @@ bool client_modern_handle_input_required(struct mcp_client *c, struct request *r
 	r->input_responses = json_object();
 	r->state = json_incref(json_object_get(result, "requestState"));
 	if (++r->input_rounds > INPUT_ROUNDS_MAX) {
-		fail_request(c, r, "it asks without end");
+		fail_request(c, r, "the upstream requested input too many times in one call");
 		return true;
 	}
 	json_object_foreach (json_object_get(result, "inputRequests"), name, input) {
@@ -169,7 +169,9 @@ bool client_modern_handle_input_required(struct mcp_client *c, struct request *r
 			    "the upstream requested the client's roots, but \"forwardRoots\" is "
 			    "off");
 		else
-			fail_request(c, r, "it asks for what no client of it can answer");
+			fail_request(c, r,
+			             "the upstream sent an input request that cannot be forwarded "
+			             "to a client");
 		return true;
 	}
 	if (r->pending_inputs == 0)
@@ -185,7 +187,8 @@ void client_modern_provide_input(struct mcp_client *c, struct client_input_reque
 
 	*q = (struct client_input_request){0};
 	if (result == NULL || name == NULL) {
-		fail_request(c, r, "it asks, and there is no client that could answer");
+		fail_request(c, r,
+		             "the upstream requested input, but no client is available to respond");
 	} else {
 		(void)json_object_set(r->input_responses, name, result);
 		if (--r->pending_inputs == 0)

@@ -39,7 +39,7 @@ void doctor_check_config(struct doctor *d)
 	if (c->values.standalone)
 		doctor_report(d, DOCTOR_WARNING,
 		              "set ERLMCP_SEED_NODES to the names of all members, on each of them",
-		              "a cluster of its own, without fault tolerance");
+		              "single-node cluster without fault tolerance");
 	if (config_quorum_warning(&c->values, warning, sizeof warning))
 		doctor_report(
 		    d, DOCTOR_WARNING,
@@ -72,9 +72,9 @@ static void check_node_cookie(struct doctor *d)
 	if (peer != NULL)
 		doctor_report(
 		    d, DOCTOR_FAILURE,
-		    "the node that is alone with its cookie needs the others', and a restart "
-		    "(RB-001, A node is refused)",
-		    "the running node and %s have different ones, and refuse each other", peer);
+		    "give the mismatched node the cluster's cookie and restart it (RB-001, A node "
+		    "is refused)",
+		    "the running node and %s have different cookies and reject each other", peer);
 }
 
 void doctor_check_cookie(struct doctor *d)
@@ -87,13 +87,12 @@ void doctor_check_cookie(struct doctor *d)
 		doctor_report(d, DOCTOR_FAILURE,
 		              "set ERLANG_COOKIE, the same on all members, or write it to "
 		              "~/.erlang.cookie (mode 0400)",
-		              "there is none");
+		              "no cookie is set");
 	else if (len < COOKIE_MIN_SAFE_LEN)
-		doctor_report(
-		    d, DOCTOR_WARNING,
-		    "who has it has everything: take at least 20 random letters, the same "
-		    "on all members",
-		    "it has only %zu characters", len);
+		doctor_report(d, DOCTOR_WARNING,
+		              "the cookie grants full access: use at least 20 random letters, the "
+		              "same on all members",
+		              "the cookie has only %zu characters", len);
 	else
 		doctor_report(d, DOCTOR_OK, NULL, "%zu characters", len);
 }
@@ -106,26 +105,27 @@ static void check_directory(struct doctor *d, const char *kind, const char *path
 	struct stat st;
 
 	if (stat(path, &st) != 0 && errno == ENOENT) {
-		doctor_report(d, DOCTOR_OK, NULL,
-		              d->node_up
-		                  ? "the %s directory %s is not there, and not needed by this node"
-		                  : "the %s directory %s will be made at the first start",
-		              kind, path);
+		doctor_report(
+		    d, DOCTOR_OK, NULL,
+		    d->node_up ? "the %s directory %s does not exist and is not needed by this node"
+		               : "the %s directory %s will be created on first start",
+		    kind, path);
 	} else if (access(path, R_OK | W_OK | X_OK) != 0 && errno == EROFS && !is_data) {
 		doctor_report(d, DOCTOR_OK, NULL,
 		              "%s is read-only: a node in the foreground logs to standard output",
 		              path);
 	} else if (access(path, R_OK | W_OK | X_OK) != 0) {
-		doctor_report(d, DOCTOR_FAILURE,
-		              "run this as the node's user, or give the directory to it (chown)",
-		              "the %s directory %s: %s", kind, path, strerror(errno));
+		doctor_report(
+		    d, DOCTOR_FAILURE,
+		    "run this command as the node's user, or chown the directory to that user",
+		    "the %s directory %s: %s", kind, path, strerror(errno));
 	} else if (is_data && (st.st_mode & 0007) != 0) {
 		doctor_report(d, DOCTOR_WARNING,
-		              "chmod o-rwx it: the sessions of all clients are in it",
-		              "the %s directory %s is open to every user (mode %04o)", kind, path,
-		              (unsigned)st.st_mode & 07777);
+		              "run `chmod o-rwx` on the directory: it contains all client sessions",
+		              "the %s directory %s is accessible to all users (mode %04o)", kind,
+		              path, (unsigned)st.st_mode & 07777);
 	} else {
-		doctor_report(d, DOCTOR_OK, NULL, "the %s directory %s can be written", kind, path);
+		doctor_report(d, DOCTOR_OK, NULL, "the %s directory %s is writable", kind, path);
 	}
 }
 
@@ -201,24 +201,24 @@ static void check_space(struct doctor *d, const char *dir)
 	else if (mib < SPACE_WARNING_MIB)
 		level = DOCTOR_WARNING;
 	doctor_report(d, level,
-	              level == DOCTOR_OK
-	                  ? NULL
-	                  : "make room: without it writes are refused (they begin again "
-	                    "by themselves)",
+	              level == DOCTOR_OK ? NULL
+	                                 : "free disk space: writes are rejected while the disk is "
+	                                   "full, and resume automatically",
 	              "%lld MiB of %lld MiB are free in %s", mib,
 	              (long long)(disk.f_blocks * disk.f_frsize / MIB), dir);
 	if (disk.f_files > 0 && disk.f_favail < 1000)
-		doctor_report(d, DOCTOR_WARNING, "remove small files, or make the file system anew",
-		              "only %llu files can be made in %s",
-		              (unsigned long long)disk.f_favail, dir);
+		doctor_report(d, DOCTOR_WARNING,
+		              "delete small files, or recreate the file system with more inodes",
+		              "only %llu inodes are free in %s", (unsigned long long)disk.f_favail,
+		              dir);
 }
 
 static void check_sync(struct doctor *d, const char *dir)
 {
 	const double limit_ms = d->cli->config.values.election_ms;
 	const double worst = slowest_sync_ms(dir);
-	const char *remedy = "the log needs a disk of its own, or a faster one; longer election "
-	                     "timeouts help against false alarms";
+	const char *remedy = "move the Raft log to a dedicated or faster disk; a longer election "
+	                     "timeout reduces false alarms";
 
 	if (worst < 0)
 		doctor_report(d, DOCTOR_FAILURE, "repair the disk, or free space",
@@ -250,12 +250,12 @@ void doctor_check_disk(struct doctor *d)
 	if (access(dir, W_OK) == 0)
 		check_sync(d, dir);
 	if (d->node_up && json_get_bool(json_object_get(d->status, "disk"), "short"))
-		doctor_report(
-		    d, DOCTOR_FAILURE, "make room where the data directory is",
-		    "this node has no space in reserve, and may be unable to store what comes");
+		doctor_report(d, DOCTOR_FAILURE, "free space on the data directory's file system",
+		              "this node has no reserved disk space left; further writes may fail");
 	if (d->node_up && json_get_bool(json_object_get(d->status, "disk"), "full"))
-		doctor_report(d, DOCTOR_FAILURE, "make room on the members whose disks are full",
-		              "this leader refuses writes: a majority has no space in reserve");
+		doctor_report(d, DOCTOR_FAILURE, "free space on the members whose disks are full",
+		              "the leader is rejecting writes: a majority of members has no "
+		              "reserved disk space left");
 }
 
 /* --- Node ------------------------------------------------------------------------------------ */
@@ -287,15 +287,16 @@ static void report_unresponsive(struct doctor *d, long pid)
 	const char *node = d->cli->config.values.node_name;
 
 	if (state == 'T')
-		doctor_report(d, DOCTOR_FAILURE, "`kill -CONT` lets it go on, and it catches up",
+		doctor_report(d, DOCTOR_FAILURE,
+		              "resume the process with `kill -CONT`; it catches up automatically",
 		              "%s (process %ld) was stopped by a signal", node, pid);
 	else if (state == 'D')
 		doctor_report(d, DOCTOR_FAILURE, DOCTOR_DISK_STALL_REMEDY,
-		              "%s (process %ld) waits for its disk", node, pid);
+		              "%s (process %ld) is blocked on disk I/O", node, pid);
 	else
 		doctor_report(d, DOCTOR_FAILURE,
-		              "look at its log; `erlmcp restart` when it stays so",
-		              "%s (process %ld) does not answer", node, pid);
+		              "check the node's log; run `erlmcp restart` if the problem persists",
+		              "%s (process %ld) is not responding", node, pid);
 }
 
 void doctor_check_node(struct doctor *d)
@@ -320,12 +321,11 @@ void doctor_check_node(struct doctor *d)
 	} else if (lockfile_holder(v->data_dir, &pid) == ST_OK) {
 		report_unresponsive(d, (long)pid);
 	} else {
-		doctor_report(
-		    d, DOCTOR_WARNING,
-		    "`erlmcp start`, or `docker start` its container; `erlmcp-admin timeline` "
-		    "tells why it stopped. If its process is there: its data directory was "
-		    "deleted or moved; restart it",
-		    "no node uses the data directory %s", v->data_dir);
+		doctor_report(d, DOCTOR_WARNING,
+		              "start the node with `erlmcp start` or `docker start`; `erlmcp-admin "
+		              "timeline` shows why it stopped. If it is still running, its data "
+		              "directory was deleted or moved: restart it",
+		              "no node uses the data directory %s", v->data_dir);
 	}
 }
 
@@ -336,11 +336,12 @@ void doctor_check_alarms(struct doctor *d)
 	size_t i;
 
 	json_array_foreach (alarms, i, alarm)
-		doctor_report(d, DOCTOR_FAILURE, "RB-001 has a line for it", "%s",
+		doctor_report(d, DOCTOR_FAILURE, "look up this alarm in runbook RB-001", "%s",
 		              json_get_str(alarm, "text"));
 	if (json_array_size(alarms) == 0)
 		doctor_report(d, DOCTOR_OK, NULL, "%s",
-		              d->node_up ? "none stands at this node" : "this node does not run");
+		              d->node_up ? "no active alarms on this node"
+		                         : "this node is not running");
 }
 
 void doctor_check_limits(struct doctor *d)
@@ -352,13 +353,13 @@ void doctor_check_limits(struct doctor *d)
 	if (max_conns > 0 && max_conns < configured)
 		doctor_report(
 		    d, DOCTOR_WARNING,
-		    "let it open 65536 (LimitNOFILE, ulimit -Hn), and restart it",
-		    "the node may open only %lld files: it has %lld places for HTTP clients "
-		    "instead of %lld",
+		    "raise the open file limit to 65536 (LimitNOFILE, ulimit -Hn) and restart the "
+		    "node",
+		    "the open file limit of %lld allows only %lld HTTP connections instead of %lld",
 		    json_get_int(http, "files"), max_conns, configured);
 	else if (d->node_up)
-		doctor_report(d, DOCTOR_OK, NULL, "the node may open %lld files",
+		doctor_report(d, DOCTOR_OK, NULL, "the open file limit is %lld",
 		              json_get_int(http, "files"));
 	else
-		doctor_report(d, DOCTOR_OK, NULL, "this node does not run");
+		doctor_report(d, DOCTOR_OK, NULL, "this node is not running");
 }

@@ -44,10 +44,10 @@ struct doctor_timeout_finding {
 	const char *text;
 	const char *remedy;
 };
-#define DOCTOR_DISK_STALL "the file system of the data directory does not answer"
-#define DOCTOR_DISK_STALL_REMEDY                                                              \
-	"look at its mount and its server, and into the log of the system (dmesg); the node " \
-	"catches up by itself when the disk answers"
+#define DOCTOR_DISK_STALL "the data directory's file system is not responding"
+#define DOCTOR_DISK_STALL_REMEDY                                                         \
+	"check the mount, the file server and the kernel log (dmesg); the node catches " \
+	"up once the disk recovers"
 
 /* Report the configuration's errors and warnings as findings in d. */
 void doctor_check_config(struct doctor *d);

@@ -74,22 +74,22 @@ static void report_dns_failure(struct doctor *d, const char *node, int gai_code)
 	char duration[32];
 
 	if (idle >= 0)
-		doctor_report(d, DOCTOR_FAILURE,
-		              "its host is down or unplugged: start it, or heal the network to it",
-		              "%s has no address now; it was heard %s ago, so the name is right",
-		              host_of(node), format_duration_ms(idle, duration, sizeof duration));
-	else if (gai_code == EAI_AGAIN)
 		doctor_report(
 		    d, DOCTOR_FAILURE,
-		    "the name server is down, or the network to it is cut; whether the name "
-		    "is right shows when it answers",
-		    "%s: no name server answers", host_of(node));
-	else
+		    "the host is down or disconnected: start it, or restore connectivity to it",
+		    "%s no longer resolves; it was reachable %s ago, so the name is correct",
+		    host_of(node), format_duration_ms(idle, duration, sizeof duration));
+	else if (gai_code == EAI_AGAIN)
 		doctor_report(d, DOCTOR_FAILURE,
-		              "is its host up? the name of a stopped container is not known. If it "
-		              "is: correct the name in ERLMCP_SEED_NODES, or let DNS or /etc/hosts "
-		              "know it",
-		              "%s: %s", host_of(node), gai_strerror(gai_code));
+		              "check that the DNS server is up and reachable; the name cannot be "
+		              "verified until then",
+		              "%s: DNS lookup timed out", host_of(node));
+	else
+		doctor_report(
+		    d, DOCTOR_FAILURE,
+		    "check that the host is up (a stopped container's name does not resolve). If "
+		    "it is, correct the name in ERLMCP_SEED_NODES, or add it to DNS or /etc/hosts",
+		    "%s: %s", host_of(node), gai_strerror(gai_code));
 }
 
 /* Append the addresses as a comma-separated list, such as "10.0.0.1, fd00::1". */
@@ -122,19 +122,19 @@ void doctor_check_dns(struct doctor *d)
 	}
 	if (address_parse(host_of(node), 0, &numeric)) {
 		freeaddrinfo(found);
-		doctor_report(d, DOCTOR_OK, NULL, "%s is an address: no name server is asked",
+		doctor_report(d, DOCTOR_OK, NULL, "%s is an IP address: no DNS lookup needed",
 		              host_of(node));
 		return;
 	}
 	buf_init(&addresses, (size_t)ADDRESS_LIST_MAX * (ADDRESS_TEXT_MAX + 2));
 	list_addresses(found, &addresses);
 	freeaddrinfo(found);
-	doctor_report(
-	    d, elapsed_ms >= SLOW_DNS_MS ? DOCTOR_WARNING : DOCTOR_OK,
-	    elapsed_ms >= SLOW_DNS_MS ? "reconnecting waits for this: repair the name server, or "
-	                                "write the members to /etc/hosts"
-	                              : NULL,
-	    "%s is %s, found in %.1f ms", host_of(node), buf_text(&addresses), elapsed_ms);
+	doctor_report(d, elapsed_ms >= SLOW_DNS_MS ? DOCTOR_WARNING : DOCTOR_OK,
+	              elapsed_ms >= SLOW_DNS_MS ? "slow lookups delay reconnection: fix the DNS "
+	                                          "server, or add the members to /etc/hosts"
+	                                        : NULL,
+	              "%s resolved to %s in %.1f ms", host_of(node), buf_text(&addresses),
+	              elapsed_ms);
 	buf_close(&addresses);
 }
 
@@ -166,14 +166,16 @@ void doctor_check_ports(struct doctor *d)
 	if (is_port_free(v->dist_interface, (uint16_t)port))
 		doctor_report(d, DOCTOR_OK, NULL, "port %u is free for the other nodes", port);
 	else
+		doctor_report(d, DOCTOR_FAILURE,
+		              "stop the processes using these ports (`ss -ltnp`), or set "
+		              "ERLMCP_DIST_LISTEN_MIN and _MAX",
+		              "no port in the range %u-%u is available", v->dist_listen_min,
+		              v->dist_listen_max);
+	if (v->client_port != 0 && !is_port_free(v->client_interface, (uint16_t)v->client_port))
 		doctor_report(
 		    d, DOCTOR_FAILURE,
-		    "stop who has them (`ss -ltnp`), or set ERLMCP_DIST_LISTEN_MIN and _MAX",
-		    "none of the ports %u-%u can be had", v->dist_listen_min, v->dist_listen_max);
-	if (v->client_port != 0 && !is_port_free(v->client_interface, (uint16_t)v->client_port))
-		doctor_report(d, DOCTOR_FAILURE,
-		              "stop who has it (`ss -ltnp`), or set ERLMCP_CLIENT_PORT",
-		              "port %u of the client channel is taken", v->client_port);
+		    "stop the process using the port (`ss -ltnp`), or set ERLMCP_CLIENT_PORT",
+		    "client port %u is in use", v->client_port);
 }
 
 /* --- EPMD ---------------------------------------------------------------------------- */
@@ -211,36 +213,35 @@ void doctor_check_epmd(struct doctor *d)
 
 	if (v->epmd_port == 0) {
 		doctor_report(d, DOCTOR_OK, NULL,
-		              "there is none: no other node shall find this one");
+		              "EPMD is disabled: other nodes cannot discover this node");
 		return;
 	}
 	port = lookup_port(d, v->node_name);
 	if (port < 0)
 		port = lookup_port_on_host(d, "127.0.0.1", v->node_name);
 	if (port < 0)
-		doctor_report(
-		    d, d->node_up ? DOCTOR_FAILURE : DOCTOR_WARNING,
-		    d->node_up
-		        ? "the node starts one by itself within seconds; if not: is port 4369 "
-		          "filtered?"
-		        : "the node starts one by itself",
-		    "nobody answers on port %u of this host", v->epmd_port);
+		doctor_report(d, d->node_up ? DOCTOR_FAILURE : DOCTOR_WARNING,
+		              d->node_up ? "the node should start EPMD within seconds; otherwise "
+		                           "check whether port 4369 is blocked"
+		                         : "the node starts EPMD automatically",
+		              "EPMD is not responding on local port %u", v->epmd_port);
 	else if (port == 0)
-		doctor_report(d, d->node_up ? DOCTOR_FAILURE : DOCTOR_OK,
-		              d->node_up
-		                  ? "the node registers again within seconds; if not: another EPMD "
-		                    "answers here than the node's (ERL_EPMD_PORT)"
-		                  : NULL,
-		              "it answers on port %u; this node is not registered", v->epmd_port);
+		doctor_report(
+		    d, d->node_up ? DOCTOR_FAILURE : DOCTOR_OK,
+		    d->node_up ? "the node should register again within seconds; otherwise it uses "
+		                 "a different EPMD (check ERL_EPMD_PORT)"
+		               : NULL,
+		    "EPMD responds on port %u; this node is not registered", v->epmd_port);
 	else
 		doctor_report(
 		    d, d->node_up ? DOCTOR_OK : DOCTOR_WARNING,
-		    d->node_up ? NULL
-		               : "it hangs, or its data directory was deleted or moved, or another "
-		                 "node has its name: who has the port (`ss -ltnp`)?",
+		    d->node_up
+		        ? NULL
+		        : "the node has stalled, its data directory was deleted or moved, or "
+		          "another node has the same name: find the port's owner with `ss -ltnp`",
 		    d->node_up ? "this node is registered, with port %d"
-		               : "a node of this name is registered, with port %d, and does not "
-		                 "answer in the data directory",
+		               : "a node with this name is registered on port %d, but the control "
+		                 "socket in the data directory is not responding",
 		    port);
 }
 
@@ -336,8 +337,8 @@ static void check_clock(struct doctor *d, const char *node, double ahead_ms)
 	if (level != DOCTOR_OK)
 		doctor_report(
 		    d, level,
-		    "let both hosts keep the time (chrony, systemd-timesyncd). Nothing that is "
-		    "promised depends on it, but logs, times to live and certificates do",
+		    "synchronize the clocks of both hosts (chrony, systemd-timesyncd). Consistency "
+		    "does not depend on them, but logs, TTLs and certificates do",
 		    "the wall clock of %s is %.1f s %s", node, skew_ms / 1000,
 		    ahead_ms < 0 ? "behind" : "ahead");
 }
@@ -365,25 +366,21 @@ static void report_mtu_problem(struct doctor *d, const char *node, int port)
 		freeaddrinfo(found);
 	}
 	if (p.path_mtu == 0 || p.path_mtu >= p.local_mtu) {
-		doctor_report(
-		    d, DOCTOR_FAILURE,
-		    "run `erlmcp-admin doctor` there, too: it tells which size passes; "
-		    "`sysctl net.ipv4.tcp_mtu_probing=2` on all hosts helps at once",
-		    "%s answers short questions and no long one: something drops the large "
-		    "packets that it sends",
-		    node);
+		doctor_report(d, DOCTOR_FAILURE,
+		              "run `erlmcp-admin doctor` on that host to measure the path MTU; as "
+		              "a workaround, run `sysctl net.ipv4.tcp_mtu_probing=2` on all hosts",
+		              "%s responds to pings, but large packets from it are dropped", node);
 		return;
 	}
 	(void)snprintf(
 	    remedy, sizeof remedy,
-	    "`ip link set dev %s mtu %u` on both hosts, or clamp the MSS where the tunnel "
-	    "begins; `sysctl net.ipv4.tcp_mtu_probing=2` on all hosts helps at once",
+	    "run `ip link set dev %s mtu %u` on both hosts, or clamp the MSS at the tunnel "
+	    "endpoint; as a workaround, run `sysctl net.ipv4.tcp_mtu_probing=2` on all hosts",
 	    p.device[0] == '\0' ? "DEVICE" : p.device, p.path_mtu);
-	doctor_report(
-	    d, DOCTOR_FAILURE, remedy,
-	    "%s answers short questions and no long one: packets of %u bytes reach it, those "
-	    "of %u do not",
-	    node, p.path_mtu, p.local_mtu);
+	doctor_report(d, DOCTOR_FAILURE, remedy,
+	              "%s responds to pings, but large packets are dropped: packets of %u bytes "
+	              "reach it, those of %u do not",
+	              node, p.path_mtu, p.local_mtu);
 }
 
 /* Check one peer's connectivity, handshake, version and clock. Returns true if it responds. */
@@ -397,10 +394,10 @@ static bool probe_peer(struct doctor *d, const char *node)
 
 	if (port <= 0) {
 		doctor_report(d, DOCTOR_FAILURE,
-		              port < 0 ? "is the host up? is port 4369 open to it (RB-010, Network "
-		                         "Configuration)?"
-		                       : "start the node there",
-		              port < 0 ? "%s: no EPMD answers on its host"
+		              port < 0 ? "check that the host is up and port 4369 is open (RB-010, "
+		                         "Network Configuration)"
+		                       : "start the node on that host",
+		              port < 0 ? "%s: EPMD on its host is not responding"
 		                       : "%s is not registered with the EPMD of its host",
 		              node);
 		return false;
@@ -411,7 +408,7 @@ static bool probe_peer(struct doctor *d, const char *node)
 		    d, DOCTOR_FAILURE,
 		    "open ports 9100-9105 between the members (RB-010, Network Configuration)",
 		    "%s: port %d %s", node, port,
-		    st == ST_TIMEOUT ? "does not answer: something drops its packets"
+		    st == ST_TIMEOUT ? "timed out: packets are being dropped"
 		                     : "refuses connections");
 		return false;
 	}
@@ -423,11 +420,11 @@ static bool probe_peer(struct doctor *d, const char *node)
 	if (status == NULL) {
 		doctor_report(d, DOCTOR_FAILURE,
 		              "compare the cookies (ERLANG_COOKIE, ~/.erlang.cookie) of both hosts",
-		              "%s: port %d is open, but the handshake fails or nobody answers",
-		              node, port);
+		              "%s: port %d is open, but the handshake failed or timed out", node,
+		              port);
 		return false;
 	}
-	doctor_report(d, DOCTOR_OK, NULL, "%s answers on port %d: %s, version %s, clock %+.0f ms",
+	doctor_report(d, DOCTOR_OK, NULL, "%s responds on port %d: %s, version %s, clock %+.0f ms",
 	              node, port, json_get_str(status, "state"), json_get_str(status, "software"),
 	              (double)(long long)(ahead_ms < 0 ? ahead_ms - 0.5 : ahead_ms + 0.5));
 	check_version(d, node, json_get_str(status, "software"));
@@ -444,11 +441,12 @@ void doctor_check_peer(struct doctor *d)
 	size_t i;
 
 	if (peer[0] == '\0') {
-		doctor_report(d, DOCTOR_OK, NULL, "there are none");
+		doctor_report(d, DOCTOR_OK, NULL, "this node has no peers");
 		return;
 	}
 	if (d->client == NULL) {
-		doctor_report(d, DOCTOR_FAILURE, "see above", "%s cannot be asked from here", peer);
+		doctor_report(d, DOCTOR_FAILURE, "see above", "cannot query %s from this host",
+		              peer);
 		return;
 	}
 	d->reachable_voters = probe_peer(d, peer);
@@ -475,27 +473,28 @@ void doctor_check_quorum(struct doctor *d)
 		doctor_report(
 		    d, DOCTOR_FAILURE,
 		    "restart the node with this shell's cookie (RB-001, A node is refused)",
-		    "%u voters answer this shell, but the running node has another cookie and "
-		    "%lld in sight",
+		    "%u voters are reachable from this shell, but the running node has a different "
+		    "cookie and reaches %lld",
 		    d->reachable_voters, json_get_int(d->status, "reachable"));
 		return;
 	}
 	if (d->node_up && json_get_int(d->status, "reachable") != d->reachable_voters)
 		doctor_report(d, DOCTOR_WARNING,
-		              "`erlmcp-admin explain` and `cluster status` show which way is cut",
-		              "the node has %lld voters in sight, this program reaches %u",
+		              "`erlmcp-admin explain` and `cluster status` show which link is down",
+		              "the node reaches %lld voters, but this command reaches %u",
 		              json_get_int(d->status, "reachable"), d->reachable_voters);
 	if (d->reachable_voters < needed)
-		doctor_report(
-		    d, DOCTOR_FAILURE, "start more members, or heal the network to them",
-		    "%u of %zu voters answer, %u are needed: nobody can serve with these alone",
-		    d->reachable_voters, voters, needed);
+		doctor_report(d, DOCTOR_FAILURE,
+		              "start more members, or restore connectivity to them",
+		              "%u of %zu voters reachable, quorum is %u: too few to serve requests",
+		              d->reachable_voters, voters, needed);
 	else if (d->reachable_voters == needed && voters > 1)
-		doctor_report(
-		    d, DOCTOR_WARNING, "bring back who is away before anything else fails",
-		    "%u of %zu voters answer, %u are needed: one more failure may stop the cluster",
-		    d->reachable_voters, voters, needed);
+		doctor_report(d, DOCTOR_WARNING,
+		              "restore the unreachable members before another one fails",
+		              "%u of %zu voters reachable, quorum is %u: one more failure may stop "
+		              "the cluster",
+		              d->reachable_voters, voters, needed);
 	else
-		doctor_report(d, DOCTOR_OK, NULL, "%u of %zu voters answer, %u are needed",
+		doctor_report(d, DOCTOR_OK, NULL, "%u of %zu voters reachable, quorum is %u",
 		              d->reachable_voters, voters, needed);
 }

@@ -202,7 +202,7 @@ static void describe_leader(const struct incident *s, const struct incident_even
 	if (peer[0] == '\0')
 		buf_printf(b, "has no leader in term %" PRId64, incident_event_int(e, "term"));
 	else if (strcmp(peer, s->nodes[e->node].name) == 0)
-		buf_printf(b, "LEADS term %" PRId64, incident_event_int(e, "term"));
+		buf_printf(b, "is elected LEADER in term %" PRId64, incident_event_int(e, "term"));
 	else
 		buf_printf(b, "follows %s in term %" PRId64, peer, incident_event_int(e, "term"));
 }
@@ -219,16 +219,16 @@ static void describe_state(const struct incident *s, const struct incident_event
 	buf_printf(b, " [%s; %" PRId64 " of %" PRId64 " votes", incident_event_str(e, "cause"),
 	           incident_event_int(e, "counted"), incident_event_int(e, "voters"));
 	if (json_object_get(e->record, "lease_us") != NULL)
-		buf_printf(b,
-		           lease_us > 0 ? ", lease left %.0f ms" : ", lease ended %.0f ms before",
-		           (double)(lease_us < 0 ? -lease_us : lease_us) / 1000);
+		buf_printf(
+		    b, lease_us > 0 ? ", lease left %.0f ms" : ", lease expired %.0f ms earlier",
+		    (double)(lease_us < 0 ? -lease_us : lease_us) / 1000);
 	buf_u8(b, ']');
 }
 
 static void describe_member(const struct incident *s, const struct incident_event *e, struct buf *b)
 {
 	(void)s;
-	buf_printf(b, "%s %s: %s", incident_event_int(e, "up") ? "hears" : "has LOST",
+	buf_printf(b, "%s %s: %s", incident_event_int(e, "up") ? "hears" : "CANNOT REACH",
 	           incident_event_str(e, "peer"), incident_event_str(e, "why"));
 }
 
@@ -262,9 +262,10 @@ static void describe_alarm_or_countdown(const struct incident *s, const struct i
 
 	(void)s;
 	if (alarm)
-		buf_printf(b, "%s: %s", up ? "ALARM" : "alarm over", incident_event_str(e, "why"));
+		buf_printf(b, "%s: %s", up ? "ALARM" : "alarm cleared",
+		           incident_event_str(e, "why"));
 	else
-		buf_printf(b, "countdown of a minority %s: %s", up ? "begins" : "ends",
+		buf_printf(b, "minority shutdown countdown %s: %s", up ? "begins" : "ends",
 		           incident_event_str(e, "why"));
 }
 
@@ -285,8 +286,7 @@ static void describe_leader_dead(const struct incident *s, const struct incident
                                  struct buf *b)
 {
 	(void)s;
-	buf_printf(b, "knows that the process of %s, its leader, is dead",
-	           incident_event_str(e, "peer"));
+	buf_printf(b, "detects that leader %s has exited", incident_event_str(e, "peer"));
 }
 
 static void describe_paused(const struct incident *s, const struct incident_event *e, struct buf *b)

@@ -54,7 +54,7 @@ static const char *event_color(const struct incident_event *e)
 
 static void print_nodes(const struct incident *s, struct buf *b)
 {
-	static const char *const sources[] = {"did not answer", "asked", "from its file"};
+	static const char *const sources[] = {"no response", "asked", "from file"};
 
 	for (size_t i = 0; i < s->n_nodes; i++) {
 		const struct incident_node *n = &s->nodes[i];
@@ -64,9 +64,9 @@ static void print_nodes(const struct incident *s, struct buf *b)
 		buf_printf(b, "  [%zu] %-*.*s %-15s", i + 1, NAME_WIDTH, NAME_WIDTH, n->name,
 		           sources[n->source]);
 		if (n->n_events == 0)
-			buf_printf(b, "nothing known\n");
+			buf_printf(b, "no events\n");
 		else if (i == s->reference)
-			buf_printf(b, "the clock\n");
+			buf_printf(b, "reference clock\n");
 		else
 			buf_printf(b, "%s ms\n", error);
 	}
@@ -85,9 +85,9 @@ static void print_event(const struct incident *s, const struct incident_event *e
 	format_uncertainty(e->error_us, error);
 	buf_init(&desc, sizeof text);
 	incident_describe_event(s, e, &desc);
-	(void)snprintf(
-	    text, sizeof text, "%s%s", buf_text(&desc) == NULL ? "(too long)" : buf_text(&desc),
-	    e->precedes_cause ? " (!: the clocks say that this came before its cause)" : "");
+	(void)snprintf(text, sizeof text, "%s%s",
+	               buf_text(&desc) == NULL ? "(too long)" : buf_text(&desc),
+	               e->precedes_cause ? " (!: timestamp precedes the event's cause)" : "");
 	buf_close(&desc);
 	buf_printf(p->out, "%s.%03d %-6s", at[0] == '\0' ? at : at + DATE_LEN,
 	           (int)(wall_ms % 1000), error);
@@ -124,7 +124,7 @@ static void print_leader_changes(const struct incident *s, struct buf *b)
 			           (double)(t.margin_us < 0 ? -t.margin_us : t.margin_us) / 1000,
 			           error, t.margin_us < 0 ? "AFTER it" : "before");
 		else
-			buf_printf(b, "handed over or had stopped\n");
+			buf_printf(b, "transferred leadership or had stopped\n");
 	}
 }
 
@@ -173,16 +173,16 @@ static void describe_alarm(const struct incident *s, const struct incident_alarm
 	if (a->count > 1)
 		buf_printf(b, "; %u times", a->count);
 	if (a->to_us == INCIDENT_STILL_ACTIVE) {
-		buf_printf(b, "; not over yet)");
+		buf_printf(b, "; still active)");
 		return;
 	}
 	format_timestamp(incident_wall_ms(s, a->to_us), end);
 	if (a->cleared)
-		buf_printf(b, "; over at %s, after %s)", end + DATE_LEN,
+		buf_printf(b, "; cleared at %s, after %s)", end + DATE_LEN,
 		           format_duration_ms((double)(a->to_us - a->from_us) / 1000, duration,
 		                              sizeof duration));
 	else
-		buf_printf(b, "; not over at %s, where the record of that process ends)",
+		buf_printf(b, "; still active at %s, when the process's recording ends)",
 		           end + DATE_LEN);
 }
 
@@ -193,7 +193,7 @@ static void print_alarms(const struct incident *s, const struct formatter *p)
 
 	incident_collect_alarms(s, &all);
 	if (all.n > 0)
-		buf_printf(p->out, all.truncated ? "\nEarlier alarms are left out: --all\n" : "\n");
+		buf_printf(p->out, all.truncated ? "\nEarlier alarms omitted; use --all\n" : "\n");
 	for (size_t i = 0; i < all.n; i++) {
 		struct buf desc;
 
@@ -214,9 +214,10 @@ static void print_summary(const struct incident *s, const struct formatter *p, b
 
 	while (incident_next_disruption(s, &iter, &t))
 		n += incident_wall_ms(s, t.to_us) >= s->since_ms;
-	buf_printf(p->out, n == 0 ? "\nNo node was missed: all that ran served.\n" : "\n");
+	buf_printf(p->out, n == 0 ? "\nNo disruptions: all running nodes were serving.\n" : "\n");
 	if (n > DISRUPTIONS_MAX && !all)
-		buf_printf(p->out, "%zu earlier ones are left out: --all\n", n - DISRUPTIONS_MAX);
+		buf_printf(p->out, "%zu earlier disruptions omitted; use --all\n",
+		           n - DISRUPTIONS_MAX);
 	for (iter = (struct incident_iter){0}; incident_next_disruption(s, &iter, &t);) {
 		struct buf desc;
 
@@ -239,13 +240,13 @@ void incident_format_text(const struct incident *s, bool all, bool color, struct
 	if (s->since_ms > 0)
 		buf_printf(b, "Since %s UTC", from);
 	else
-		buf_printf(b, "All that is recorded, in UTC");
+		buf_printf(b, "Full recording, in UTC");
 	buf_printf(b, ", on the clock of [%zu]; +- in milliseconds\n", s->reference + 1);
 	print_nodes(s, b);
 	print_summary(s, &p, all);
 	if (!all) {
 		print_alarms(s, &p);
-		buf_printf(b, "\nEvery event: --all\n");
+		buf_printf(b, "\nUse --all to list every event.\n");
 		return;
 	}
 	print_events(s, &p);

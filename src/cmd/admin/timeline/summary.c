@@ -334,10 +334,9 @@ static bool describe_node(const struct incident *s, size_t at, const struct node
 
 	if (p->stopped)
 		buf_printf(b, "%s stopped (%s)%s", name, p->stop_reason,
-		           p->started ? " and came back" : "");
+		           p->started ? " and restarted" : "");
 	else if (p->dead || (p->started && unreachable))
-		buf_printf(b, "the process of %s ended%s", name,
-		           p->started ? " and was started again" : "");
+		buf_printf(b, "%s exited%s", name, p->started ? " and was restarted" : "");
 	else if (p->empty)
 		buf_printf(b, "%s started", name);
 	else if (p->paused_us > 0)
@@ -345,16 +344,16 @@ static bool describe_node(const struct incident *s, size_t at, const struct node
 		    b, "%s was paused for %s", name,
 		    format_duration_ms((double)p->paused_us / 1000, duration, sizeof duration));
 	else if (unreachable)
-		buf_printf(b, "%s was %s", name, p->has_events ? "cut off" : "not heard");
+		buf_printf(b, "%s was %s", name, p->has_events ? "partitioned" : "unreachable");
 	else if (p->wrong_cookie)
-		buf_printf(b, "%s was refused", name);
+		buf_printf(b, "%s was rejected", name);
 	else
 		return false;
 	if (p->empty)
 		buf_printf(b, " with an empty disk%s",
 		           p->caught_up ? ", and fetched the state" : "");
 	if (p->wrong_cookie)
-		buf_printf(b, ", with another cookie than the others");
+		buf_printf(b, ", with a mismatched cookie");
 	return true;
 }
 
@@ -383,7 +382,7 @@ static bool describe_link_failures(const struct incident *s, const struct analys
 
 		if (reporter == 0 && by != 0) {
 			reporter = 1U << lowest_bit(by);
-			buf_printf(b, "%s did not hear %s", s->nodes[lowest_bit(by)].name,
+			buf_printf(b, "%s could not reach %s", s->nodes[lowest_bit(by)].name,
 			           s->nodes[i].name);
 		} else if ((by & reporter) != 0) {
 			buf_printf(b, " or %s", s->nodes[i].name);
@@ -398,7 +397,7 @@ static void describe_cause(const struct incident *s, const struct analysis *a, s
 	bool any = all_isolated(s, a);
 
 	if (any) {
-		buf_printf(b, "no node heard another one");
+		buf_printf(b, "all nodes were isolated from each other");
 		return;
 	}
 
@@ -416,12 +415,13 @@ static void describe_cause(const struct incident *s, const struct analysis *a, s
 	any = any || describe_link_failures(s, a, b);
 	for (size_t i = 0; i < s->n_nodes; i++) {
 		if (a->nodes[i].disk_stalled)
-			buf_printf(b, "%sthe disk of %s hung", any ? ", " : "", s->nodes[i].name);
+			buf_printf(b, "%sthe disk of %s stalled", any ? ", " : "",
+			           s->nodes[i].name);
 		any |= a->nodes[i].disk_stalled;
 	}
 	if (!any)
-		buf_printf(b,
-		           a->writes_stalled ? "too few members stored" : "a node did not serve");
+		buf_printf(b, a->writes_stalled ? "too few members could persist writes"
+		                                : "a node was not serving");
 }
 
 static void describe_impact(const struct incident *s, const struct incident_disruption *t,
@@ -433,21 +433,21 @@ static void describe_impact(const struct incident *s, const struct incident_disr
 	for (size_t i = 0; i < s->n_nodes; i++)
 		n_unknown += s->nodes[i].n_events == 0;
 	if (a->leader < s->n_nodes)
-		buf_printf(b, "; %s led %s later", s->nodes[a->leader].name,
+		buf_printf(b, "; %s became leader %s later", s->nodes[a->leader].name,
 		           format_duration_ms((double)(a->elected_us - a->from_us) / 1000, duration,
 		                              sizeof duration));
 	if (t->outage_us > 0)
 		buf_printf(
 		    b,
-		    n_unknown * 2 > s->n_nodes ? "; not served here for %s%s, the others did not "
-		                                 "answer and may have served"
-		                               : "; nobody served for %s%s",
+		    n_unknown * 2 > s->n_nodes ? "; unavailable here for %s%s, the other nodes did "
+		                                 "not respond and may have been serving"
+		                               : "; cluster unavailable for %s%s",
 		    t->in_outage ? "at least " : "",
 		    format_duration_ms((double)t->outage_us / 1000, duration, sizeof duration));
 	if (t->writes_stalled)
-		buf_printf(b, "; writes still wait");
+		buf_printf(b, "; writes are still stalled");
 	else if (t->write_stall_us > 0)
-		buf_printf(b, "; writes waited for %s",
+		buf_printf(b, "; writes stalled for %s",
 		           format_duration_ms((double)t->write_stall_us / 1000, duration,
 		                              sizeof duration));
 }
@@ -479,7 +479,7 @@ void incident_describe_disruption(const struct incident *s, struct incident_disr
 	if (t->startup) {
 		buf_printf(b, "started");
 		if (t->resolved)
-			buf_printf(b, "; all served %s later",
+			buf_printf(b, "; all nodes were serving %s later",
 			           format_duration_ms((double)(t->to_us - t->from_us) / 1000,
 			                              duration, sizeof duration));
 		return;
@@ -493,12 +493,12 @@ void incident_describe_disruption(const struct incident *s, struct incident_disr
 	describe_cause(s, &a, b);
 	describe_impact(s, t, &a, b);
 	if (!t->resolved) {
-		buf_printf(b, "; not over yet");
+		buf_printf(b, "; ongoing");
 		return;
 	}
 	buf_printf(
-	    b, "; all served again after %s",
+	    b, "; fully recovered after %s",
 	    format_duration_ms((double)(t->to_us - a.from_us) / 1000, duration, sizeof duration));
 	if (no_data_lost(s, &a))
-		buf_printf(b, "; nothing lost");
+		buf_printf(b, "; no data lost");
 }

@@ -130,12 +130,12 @@ static bool parse_args(struct timeline_options *opts, int argc, char **argv)
 			opts->all = true;
 		} else if (strncmp(argv[i], "--", 2) == 0) {
 			if (i + 1 == argc || !parse_option(opts, argv[i], argv[i + 1])) {
-				(void)fprintf(stderr, "erlmcp-admin: %s %s: it needs %s\n", argv[i],
+				(void)fprintf(stderr, "erlmcp-admin: %s %s: expected %s\n", argv[i],
 				              i + 1 == argc ? "(nothing)" : argv[i + 1],
 				              strcmp(argv[i], "--since") == 0
 				                  ? "a time: 5m, 2h, 1d, 03:10 or "
 				                    "2026-11-22T03:10:00 (UTC)"
-				                  : "a word behind it");
+				                  : "a value");
 				return false;
 			}
 			i++;
@@ -188,7 +188,7 @@ static bool load_path(struct incident *s, const struct timeline_options *opts, c
 		(void)incident_add_events(s, &b, path, INCIDENT_FILE);
 	else
 		(void)fprintf(stderr, "erlmcp-admin: %s cannot be read: %s\n", path,
-		              errno == 0 ? "it holds no flight recorder" : strerror(errno));
+		              errno == 0 ? "no flight recorder found" : strerror(errno));
 	buf_close(&b);
 	return ok;
 }
@@ -358,8 +358,9 @@ static int load_from_cluster(struct cli *c, struct incident *s, const struct tim
 		if (s->n_events > 0 || s->nodes[i].source == INCIDENT_LIVE)
 			return CLI_OK;
 	}
-	(void)fprintf(stderr, "%s: no node answers, and %s holds no flight recorder of that time\n",
-	              c->program, c->config.values.data_dir);
+	(void)fprintf(
+	    stderr, "%s: no node responded, and %s has no flight recorder events for that period\n",
+	    c->program, c->config.values.data_dir);
 	return CLI_DOWN;
 }
 
@@ -414,7 +415,7 @@ static int set_node_filter(struct cli *c, struct incident *s, const struct timel
 	}
 	if (s->node_filter >= 0)
 		return CLI_OK;
-	(void)fprintf(stderr, "%s: %s is not in this timeline; these are:", c->program, name);
+	(void)fprintf(stderr, "%s: %s is not in this timeline; available nodes:", c->program, name);
 	for (size_t i = 0; i < s->n_nodes; i++)
 		(void)fprintf(stderr, " %s", s->nodes[i].name);
 	(void)fprintf(stderr, "\n");
