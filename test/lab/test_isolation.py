@@ -1,4 +1,4 @@
-"""Which clients share an upstream instance: "Client isolation" in doc/guides/upstream-servers.md."""
+"""Which clients share an upstream instance: doc/concepts/isolation.md."""
 
 import concurrent.futures
 import contextlib

@@ -1,4 +1,4 @@
-"""Retries never run a mutating call twice, and keep-alive clients leave a fenced node: doc/reference/mcp.md."""
+"""Retries never run a mutating call twice, and keep-alive clients leave a fenced node: doc/guides/timeouts-and-retries.md."""
 
 import collections
 import json
