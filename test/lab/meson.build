@@ -35,6 +35,7 @@ lab_tests = [
   ['isolation', 'gateway', parallel],
   ['mcp', 'gateway', serial],
   ['operators', 'gateway', parallel],
+  ['quick_start', 'gateway', serial],
   ['retries', 'gateway', serial],
   ['stdio', 'gateway', serial],
 
