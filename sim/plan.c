@@ -402,7 +402,7 @@ static int64_t seconds_to_us(double seconds)
 	return (int64_t)(seconds * (double)SECOND + 0.5);
 }
 
-/* Schedules are our own; a number out of range is a world that cannot be, and told as such.
+/* Plans are trusted input, and out-of-range numbers are rejected by later validation.
  * NOLINTBEGIN(cert-err34-c) */
 static bool parse_fault(const char *line, struct plan *p)
 {

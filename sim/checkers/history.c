@@ -1,7 +1,8 @@
-/* The history of all clients, judged at the end by the linearizability checker of sim/lin, which
- * knows nothing of logs. In it a session is a register: created with 0, written by puts, null
- * when absent. This includes compare-and-set sessions without a TTL. Counts span all
- * sessions and are left out. */
+/* Records the history of all clients for the linearizability checker in sim/lin.
+ *
+ * Each session is modeled as a register that is null when absent, starts at 0 and is written by
+ * puts. This includes compare-and-set sessions without a TTL. Count operations span all sessions
+ * and are excluded. */
 #include <assert.h>
 #include <inttypes.h>
 

@@ -1,8 +1,8 @@
-/* Checkers of what clients made beside the registers: that it is there when that was told and
- * until it ends, and that epochs grow.
+/* Checks short-lived sessions: each exists from its acknowledged creation until it ends, and its
+ * epoch only increases.
  *
- * All answers that leave a node are looked at, and each new state once, on the node that reaches
- * it first: that all nodes have the same state is another checker's. */
+ * Every response is checked. Each new state is checked once, on the first node to reach it; another
+ * checker verifies that the replicas agree. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <string.h>

@@ -1,8 +1,5 @@
-/* Checkers of the streams of sessions.
- *
- * An event has one number for ever and numbers follow the log; what was appended stays until it
- * is trimmed or pushed out by newer ones.
- * All answers are looked at, and every new state. */
+/* Checks event streams in every response and every new state. Event numbers never change and follow
+ * log order, and an appended event remains until it is trimmed or evicted. */
 #include <inttypes.h>
 
 #include "sim/checkers/objects.h"

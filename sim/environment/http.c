@@ -383,7 +383,7 @@ void sim_http_deliver(struct world *w, uint64_t connection, bool to_node)
 			set_idle(conn);
 		conn->on_part(conn, p);
 	}
-	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): it was taken out, so make_free() left it */
+	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): it was unlinked earlier and not freed */
 	free(p);
 }
 

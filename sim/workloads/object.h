@@ -1,8 +1,7 @@
-/* Short-lived sessions: some carry event streams, others hold one compare-and-set register.
+/* Workload of short-lived sessions, each with event streams or one compare-and-set register.
  *
- * Each has an id that is used for one life only. A few of each kind are in use at a time, so that
- * clients meet in them; what one client was told of a thing (its revision, its newest event)
- * the others know, too, as if they were one application. */
+ * IDs are never reused. Only a few sessions are active at a time, so that clients contend for them.
+ * Clients share the revisions and event numbers they learn, as parts of one application would. */
 #ifndef SIM_WORKLOADS_OBJECT_H
 #define SIM_WORKLOADS_OBJECT_H
 

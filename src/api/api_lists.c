@@ -1,9 +1,9 @@
-/* Lists that may be long, a page at a time: sessions in the order of their ids.
+/* Paginated session listings, in ID order.
  *
- * list() is all of them as long as they fit one page, and an error that names the other way when
- * they do not. list(After), list(After, Count): {ok, Page, Next}, where Next is the After of the
- * next page, or done. Each page is a read of its own: what comes or goes between two of them
- * may be seen or not, and what stays is seen once. */
+ * list() returns all sessions if they fit in one page, and an error otherwise. list(After) and
+ * list(After, Count) return {ok, Page, Next}, where Next is the cursor of the next page, or done.
+ * Each page is a separate read: a session that exists throughout is listed exactly once, and one
+ * created or deleted in between may be missed. */
 #include <stdio.h>
 
 #include "api/api_state.h"

@@ -1,10 +1,9 @@
-/* What the session handlers share: arguments in, commands and queries
- * through the core, answers and refusals out.
+/* Helpers for the session handlers: parsing arguments, submitting commands and queries, and
+ * building replies.
  *
- * Options are a map, every key optional. Names and keys are text (atom, binary or string) and
- * come back as binaries; values are any terms, kept in external term format.
- *
- * Whatever returns a bool here has ended the call when it returns false. */
+ * Options are a map whose keys are all optional. Names and keys may be atoms, binaries or strings,
+ * and are returned as binaries. Values are arbitrary terms, stored in the external term format. A
+ * helper that returns false has already completed the call with an error. */
 #ifndef API_STATE_H
 #define API_STATE_H
 

@@ -3,7 +3,7 @@
  * The version also covers the rest of the data directory: a node refuses to start with any other
  * version.
  *
- * The checksum finds rot and cut-short writes; it is no defence against people. */
+ * The checksum detects corruption and truncation, but not tampering. */
 #include "cluster/identity.h"
 
 #include <assert.h>

@@ -59,8 +59,8 @@ bool identity_same_lineage(uint64_t cluster_id, uint64_t other_id);
  * errors. */
 void identity_encode(const struct identity *id, struct buf *b);
 
-/* Read the file form. ST_CORRUPT (checksum, cut short, impossible values) or ST_UNSUPPORTED
- * (another format version). */
+/* Decode the contents of an identity file. Returns ST_CORRUPT for a checksum mismatch, truncation
+ * or invalid values, and ST_UNSUPPORTED for another format version. */
 CHECKED enum status identity_decode(const uint8_t *bytes, size_t len, struct identity *ret,
                                     struct parse_error *fault);
 

@@ -173,8 +173,8 @@ void wire_put_membership_request(struct buf *b, const struct wire_membership_req
 void wire_put_endpoints(struct buf *b, const struct wire_endpoints *endpoints);
 void wire_put_process_exit(struct buf *b, const struct wire_process_exit *exited);
 
-/* Each returns ST_OK or ST_MALFORMED; the head also ST_UNSUPPORTED (another format). Bodies
- * must use up the cursor. */
+/* Message decoders. Each returns ST_OK or ST_MALFORMED, and the header decoder returns
+ * ST_UNSUPPORTED for another format version. Trailing bytes after a body are an error. */
 CHECKED enum status wire_get_header(struct cursor *c, struct wire_header *ret);
 CHECKED enum status wire_get_heartbeat(struct cursor *c, struct wire_heartbeat *ret);
 CHECKED enum status wire_get_hello(struct cursor *c, struct wire_hello *ret);

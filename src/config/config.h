@@ -42,7 +42,7 @@ struct node_config {
 	int64_t shutdown_delay_ms;
 	bool force_shutdown;
 	int64_t standby_after_ms; /* 0 disables automatic standby promotion */
-	uint32_t join;            /* enum join_wish */
+	uint32_t join;            /* enum join_mode */
 	int64_t start_period_ms;
 	char data_dir[CONFIG_PATH_MAX];
 	char log_dir[CONFIG_PATH_MAX];

@@ -40,8 +40,9 @@ struct chunk_disk_ops {
 	/* Called when sync() completes. On success, all previously stored chunks and their names
 	 * are durable. */
 	void (*on_synced)(void *arg, uint64_t tag, enum status st);
-	/* read() ended; the bytes (from malloc(), or NULL) are the listener's. ST_NOT_FOUND: not
-	 * there (any more), or shorter than asked for; ST_NOMEM; ST_NO_FILES; ST_IO. */
+	/* Called when read() completes. The listener takes ownership of the bytes, which come from
+	 * malloc() or are NULL. The status is ST_NOT_FOUND if the chunk is missing or shorter than
+	 * requested; other errors are ST_NOMEM, ST_NO_FILES and ST_IO. */
 	void (*on_read)(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len);
 };
 

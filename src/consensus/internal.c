@@ -14,7 +14,7 @@ void libraft_enter(struct consensus *c)
 
 /* A new leader must commit an entry in its own term before it knows the commit index and can serve
  * reads. libraft appends one only if the log has uncommitted entries. */
-/* NOLINTNEXTLINE(misc-no-recursion): c->after lets inside_after() in only once */
+/* NOLINTNEXTLINE(misc-no-recursion): a flag prevents reentry */
 static void ensure_term_entry(struct consensus *c)
 {
 	const struct raft *r = &c->raft;
@@ -67,7 +67,7 @@ static void notify_if_changed(struct consensus *c)
 
 /* Process libraft's state changes and invoke the application's callbacks. Repeat if a callback
  * reenters libraft. */
-/* NOLINTNEXTLINE(misc-no-recursion): c->after lets it in only once */
+/* NOLINTNEXTLINE(misc-no-recursion): a flag prevents reentry */
 static void process_state_changes(struct consensus *c)
 {
 	if (c->processing) {
@@ -88,7 +88,7 @@ static void process_state_changes(struct consensus *c)
 	c->processing = false;
 }
 
-/* NOLINTNEXTLINE(misc-no-recursion): c->after lets inside_after() in only once */
+/* NOLINTNEXTLINE(misc-no-recursion): a flag prevents reentry */
 void libraft_leave(struct consensus *c)
 {
 	assert(c->depth > 0);

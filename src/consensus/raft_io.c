@@ -162,8 +162,8 @@ static int bump_term_if_sole_voter(struct consensus *c, const struct loaded_stat
 	return 0;
 }
 
-/* libraft asserts that what it loads makes sense; a damaged directory must not abort us.
- * The parameters are libraft's. NOLINTNEXTLINE(readability-function-size) */
+/* libraft asserts that loaded data is valid, but a corrupt directory must not abort the node.
+ * libraft dictates the signature. NOLINTNEXTLINE(readability-function-size) */
 static int shim_load(struct raft_io *io, raft_term *term, raft_id *vote,
                      struct raft_snapshot **snapshot, raft_index *start,
                      struct raft_entry *entries[], size_t *n)

@@ -130,7 +130,7 @@ enum {
 struct route {
 	const char *path;
 	const char *help; /* description shown in 404 responses; NULL hides the route */
-	unsigned methods; /* bitmask of 1 << enum http_verb; other methods get 405 */
+	unsigned methods; /* bitmask of 1 << enum http_request_method; other methods get 405 */
 	struct http_request_limits limits;
 	/* Handle a complete request. Respond, immediately or later, with frontend_respond() or
 	 * frontend_begin_stream(). */

@@ -456,7 +456,7 @@ void placement_tick(struct gateway *gw);
 /* Free all placement state at shutdown, without completing pending lookups. */
 void placement_close_all(struct gateway *gw);
 
-/* Return true once the upstream catalog is available on this node. arg is the struct mcp. */
+/* Return true once the upstream catalog is available on this node. arg is the gateway. */
 bool gateway_catalog_ready(const void *arg);
 
 /* Error message for requests that arrive before a starting node has loaded the upstream

@@ -47,7 +47,7 @@ struct forwarded_message {
 	uint32_t stream;
 	uint32_t claims;
 	uint8_t version;           /* enum mcp_version */
-	uint8_t capabilities;      /* bitmask of enum mcp_ability */
+	uint8_t capabilities;      /* bitmask of enum client_capability */
 	uint8_t log_level;         /* as returned by mcp_log_level_parse() */
 	uint64_t principal;        /* gateway_principal_digest() of the caller */
 	uint64_t revision;         /* FORWARD_MOVED: placement revision; the highest wins */

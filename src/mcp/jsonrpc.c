@@ -9,7 +9,7 @@
 
 static const double exact_integer_max = 9007199254740992; /* 2^53: doubles are exact up to here */
 
-/* NOLINTBEGIN(misc-no-recursion): levels is the guard */
+/* NOLINTBEGIN(misc-no-recursion): the depth is limited */
 static bool is_within_depth(json_t *value, unsigned levels)
 {
 	const char *key;

@@ -61,7 +61,7 @@ static enum status add_pattern(struct schema *s, const char *text, char *reason)
 	return ST_OK;
 }
 
-/* NOLINTBEGIN(misc-no-recursion): depth is the guard */
+/* NOLINTBEGIN(misc-no-recursion): the depth is limited */
 static enum status compile_schema(struct schema *s, json_t *schema, unsigned depth, char *reason);
 
 static enum status compile_list(struct schema *s, json_t *list, unsigned depth, char *reason)

@@ -57,7 +57,7 @@ static bool validate_type(struct validator *v, const struct value_path *path, js
 	return validator_fail(v, path, "does not match any of the allowed types");
 }
 
-/* NOLINTBEGIN(misc-no-recursion): messages have a greatest depth */
+/* NOLINTBEGIN(misc-no-recursion): messages have a depth limit */
 /* Compare numbers by value, so that 1 equals 1.0. */
 static bool is_same_number(const json_t *a, const json_t *b)
 {

@@ -19,8 +19,8 @@
 
 enum metric_endpoint { ENDPOINT_CLIENT, ENDPOINT_API, METRIC_ENDPOINTS };
 
-/* Operations in groups: a histogram each. OTHER is what no table names: 0. STREAM writes event
- * logs, REPLAY reads them. */
+/* Operation classes, each with its own latency histogram. OTHER (0) is the default. STREAM covers
+ * writes to event streams, and REPLAY covers reads from them. */
 #define METRIC_OPERATION_MAP(X) \
 	X(OTHER, "other")       \
 	X(CREATE, "create")     \

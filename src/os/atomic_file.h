@@ -31,7 +31,8 @@ CHECKED enum status fsync_directory(const char *dir);
 /* Write all len bytes to fd, retrying after short writes and EINTR. Does not sync the file. */
 CHECKED enum status file_write_all(int fd, const void *bytes, size_t len);
 
-/* What errno means for a file: ST_NO_SPACE, ST_NOT_FOUND, ST_NOMEM, ST_NO_FILES, ST_IO. */
+/* Map the errno of a file operation to ST_NO_SPACE, ST_NOT_FOUND, ST_NOMEM, ST_NO_FILES or
+ * ST_IO. */
 enum status file_errno_to_status(int error);
 
 #endif

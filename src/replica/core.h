@@ -194,11 +194,12 @@ CHECKED enum status core_read(struct core *c, bool confirm, core_done_cb cb, voi
  * notifications. */
 struct watch_table *core_watches(struct core *c);
 
-/* A session was used by a read: if it has a time to live, that begins anew. Written
- * down with others, not now. */
+/* Record that a session was read, which renews its TTL. The renewal is replicated later, in a
+ * batch. */
 void core_touch(struct core *c, const struct session_id *id);
 
-/* This process among all that ever ran: the origin of its commands, the owner of its sessions. */
+/* Return the unique ID of this process run. It identifies the origin of the node's commands and the
+ * owner of its sessions. */
 uint64_t core_origin(const struct core *c);
 
 /* Return the ID that identifies this run of the node's process in cluster heartbeats. */

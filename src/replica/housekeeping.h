@@ -1,18 +1,15 @@
-/* What the node does to the state without being asked: uses of sessions are written down in
- * batches, and the leader proposes what the passage of time requires.
+/* Background maintenance of the store.
  *
- *   every node   gathers the sessions that were read, and proposes one touch a second
- *   every node   tells the leader once a second which state version it supports
- *   the leader   proposes the state version of a new cluster, before anything else
- *                proposes what is to expire
- *                writes the log's time down when nothing else does
- *                proposes the newest state version that every member knows
- *                proposes the state's limits as its own settings say
+ * Once per second, every node proposes one touch command for the sessions it has read, and reports
+ * its supported state version to the leader. The leader proposes:
+ * - the state version of a new cluster, before any other command;
+ * - the expiry of sessions and uploads;
+ * - a log clock update when no other command carries one;
+ * - an upgrade to the newest state version that all members support;
+ * - the store limits from its own settings.
  *
- * All of these are proposals: the command decides when it is applied, so a leader that is none any
- * more, or one that proposes twice, does no harm.
- *
- * Pure bookkeeping: time and the state come as arguments, proposing is the caller's. */
+ * Each command is validated again when it is applied, so duplicates and proposals from a deposed
+ * leader are harmless. Performs no I/O: the caller supplies the time and submits the proposals. */
 #ifndef REPLICA_HOUSEKEEPING_H
 #define REPLICA_HOUSEKEEPING_H
 
@@ -108,7 +105,8 @@ struct housekeeping_view {
 /* Initialize h with no pending jobs. */
 void housekeeping_init(struct housekeeping *h);
 
-/* A session was used without a command. False: too many, propose a touch first. */
+/* Add a session to the next touch command. Returns false if the batch is full and must be proposed
+ * first. */
 bool housekeeping_touch(struct housekeeping *h, const struct session_id *id, int64_t now_us);
 
 /* Record a presence announcement from member raft_id. Ignored unless this node is the leader. */

@@ -52,7 +52,7 @@ void requests_close(struct requests *r)
 	assert(r->n == 0);
 }
 
-/* What it is, what it says, until when, whom to tell: NOLINTNEXTLINE(readability-function-size) */
+/* NOLINTNEXTLINE(readability-function-size): every parameter is a field of the request */
 struct request *requests_add(struct requests *r, bool is_read, const uint8_t *bytes, size_t len,
                              int64_t deadline_us, core_done_cb cb, void *arg)
 {

@@ -57,9 +57,9 @@ void archive_put_manifest(struct buf *b, const struct manifest *m);
 CHECKED enum status archive_write(struct store *s, const struct archive_header *source,
                                   struct buf *b);
 
-/* Read a whole backup into s, which is new; everything is checked, down to the digest of the
- * whole state. ST_MALFORMED, ST_UNSUPPORTED (another format), ST_NOMEM: fault->at is the
- * offset in the file, fault->what the rule. s is as before then. */
+/* Load a complete backup into the empty store s, and verify it up to the digest of the whole state.
+ * On ST_MALFORMED, ST_UNSUPPORTED (another format version) or ST_NOMEM, s is unchanged and the last
+ * argument receives the file offset and a description of the error. */
 CHECKED enum status archive_restore(const uint8_t *bytes, size_t len, struct store *s,
                                     struct archive_header *ret, struct parse_error *fault);
 

@@ -18,7 +18,7 @@ struct blob_header {
 
 static struct blob_header *header_of(const uint8_t *blob)
 {
-	/* Readers have const bytes; only the count of holders changes once all parts are there.
+	/* Readers hold const pointers; only the reference count of a complete blob changes.
 	 * NOLINTNEXTLINE(performance-no-int-to-ptr) */
 	return (struct blob_header *)(uintptr_t)(blob - offsetof(struct blob_header, bytes));
 }

@@ -1,10 +1,8 @@
-/* What a client would see of each thing in a state, as one number.
+/* Hashes of each session's client-visible content, for comparing two clusters that have diverged.
  *
- * For comparing two clusters that went apart: their logs differ from there on, so log positions
- * (the revisions, epochs and times of changes), owners and the numbers made of them differ by
- * themselves and do not count. What counts is everything that somebody wrote: texts, keys and
- * values, to whom it belongs, how long it lives and events with their numbers.
- * For comparing members of one cluster there are digests (store.h). */
+ * Values derived from the log (revisions, epochs, timestamps and owners) differ between such
+ * clusters and are excluded. The hash covers attributes, keys, values, the principal, the TTL and
+ * numbered events. To compare replicas within one cluster, use the digests in store.h. */
 #ifndef STORE_CONTENT_H
 #define STORE_CONTENT_H
 
@@ -16,8 +14,8 @@
 /* Callback that receives the ID of a session and the hash of its client-visible content. */
 typedef void (*content_hash_cb)(void *arg, const struct session_id *id, uint64_t hash);
 
-/* Visit at most max sessions after `after` (NULL: from the first), in order of their ids.
- * Returns how many; less than max: there are no more. */
+/* Visit up to max sessions in ID order, starting after the ID `after`, or at the first session if
+ * it is NULL. Returns the number visited, which is less than max on the last page. */
 size_t content_hash_page(const struct store *s, const struct session_id *after, size_t max,
                          content_hash_cb cb, void *arg);
 

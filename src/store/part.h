@@ -1,16 +1,13 @@
-/* What the store asks of the things that it keeps beside the sessions' own fields and keys.
+/* Interfaces implemented by the data types in the store.
  *
- * Two shapes. A PART belongs to one session and is allocated with its first use (its event
- * streams, its sequence numbers): the session holds one pointer to all its parts, NULL as long as
- * there are none. An OBJECT stands in the buckets under a 16-byte id of its own (a session or
- * an upload), and its struct begins with struct object.
+ * A part (event streams or sequence numbers) belongs to one session and is allocated on first use.
+ * An object (a session or an upload) is stored in a bucket under its own 16-byte ID, and its struct
+ * starts with struct object.
  *
- * Both offer the same few things. digest is kept up to date by each change and read in constant
- * time; recount computes the same number anew from the content, so that memory which changed by
- * itself is found. It need not contain the id of what it belongs to: the store mixes that in.
- * encode is canonical: equal content gives equal bytes on every node, whatever the history.
- * Whoever changes one calls store_begin_change() before and store_end_change() after (internal.h).
- */
+ * Both maintain a digest incrementally, and can recompute it from their content to detect memory
+ * corruption. The store mixes the ID into the digest. Their encoding is canonical: equal content
+ * produces equal bytes on every node. Enclose every modification in store_begin_change() and
+ * store_end_change(). */
 #ifndef STORE_PART_H
 #define STORE_PART_H
 

@@ -141,9 +141,9 @@ struct store_reply {
 	uint64_t epoch;
 	/* The session ID. For a retried create, this is the ID from the original command. */
 	struct session_id id;
-	/* CONFLICT: the key's revision, 0: there is no such key; of a touch, expire: how many
-	 * sessions; of an upgrade: the state version; of an append: the event's number;
-	 * of an upload, UPLOAD_PARTS: how many parts are missing. Else 0. */
+	/* Depends on the command: the key's revision after a conflict (0 if the key is absent), the
+	 * number of sessions touched or expired, the state version after an upgrade, the number of
+	 * an appended event, or the number of parts an upload still lacks. Otherwise 0. */
 	uint64_t detail;
 };
 

@@ -1,11 +1,11 @@
-/* A text that is too long for one command, on its way: it comes in parts, each a command of its
- * own, and nobody sees anything of it until another command takes it as its text.
+/* Multipart upload of a value that is too large for one command.
  *
- *   parts, in any order, again or not ──all there──► taken by the command that names it: gone
- *     └──────────none for UPLOAD_IDLE_MS, or dropped──────────────────────────────────► gone
+ * Each part is a separate command; parts may arrive in any order and more than once. The value is
+ * invisible until another command consumes the completed upload. An upload is also removed when it
+ * is aborted or has been idle for UPLOAD_IDLE_MS.
  *
- * An object with a random id of its own; who knows the id may go on with it. Its whole
- * length counts from the first part on. See part.h. */
+ * Knowing an upload's random ID is sufficient to write to it. Its full length counts against the
+ * store limit from the first part. */
 #ifndef STORE_UPLOAD_H
 #define STORE_UPLOAD_H
 

@@ -1,9 +1,7 @@
-/* The change feed: who asked for a session hears when a command
- * changed it, made it or ended it. Not replicated: each node tells those who asked there.
+/* Local notifications when a session is created, changed or deleted. Watches are not replicated.
  *
- * Commands only note what changed; watch_table_dispatch() makes the calls once the turn's commands
- * are applied, one for each object however often it changed. A command that finds nobody watching
- * costs one comparison. */
+ * Commands only mark the watches. watch_table_dispatch() runs the callbacks after a batch of
+ * commands has been applied, once per session however often it changed. */
 #ifndef STORE_WATCH_H
 #define STORE_WATCH_H
 

@@ -1,6 +1,6 @@
 /* Client isolation: which clients may use an upstream, and which client receives a request or log
  * message from an instance that serves several. See "Client isolation" in
- * doc/guides/upstream-servers.md. */
+ * doc/concepts/isolation.md. */
 #include <stdio.h>
 
 #include "upstream/internal.h"

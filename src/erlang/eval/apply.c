@@ -5,7 +5,7 @@
 
 #include "erlang/eval/machine.h"
 
-/* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers are meant */
+/* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers */
 
 bool is_fun_of_arity(const struct term *t, unsigned arity)
 {

@@ -5,7 +5,7 @@
 #include "erlang/eval/limits.h"
 #include "erlang/eval/text.h"
 
-/* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers are meant */
+/* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers */
 
 BUILTIN(apply_2)
 {

@@ -4,7 +4,7 @@
 
 #include "erlang/eval/builtins.h"
 
-/* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers are meant */
+/* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers */
 
 /* Ordering for a list sort. Erlang term order is used if fun is NULL. */
 struct sort_order {

@@ -5,7 +5,7 @@
 #include "erlang/eval/machine.h"
 
 /* NOLINTBEGIN(misc-no-recursion,bugprone-sizeof-expression): recursion is bounded by
- * machine_enter(); arrays of pointers are meant */
+ * machine_enter(); arrays of pointers */
 
 bool machine_bind(struct machine *m, const char *name, const struct term *value,
                   const struct binding **env)

@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
-/* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers are meant */
+/* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers */
 
 const struct term *machine_raise(struct machine *m, const char *klass, const struct term *reason)
 {

@@ -9,7 +9,7 @@
 #include "erlang/eval/parser_core.h"
 
 /* NOLINTBEGIN(misc-no-recursion,bugprone-sizeof-expression): recursion is bounded by p->nesting;
- * arrays of pointers are meant */
+ * arrays of pointers */
 
 /* Erlang operator precedence. A higher level binds more tightly. */
 enum precedence {

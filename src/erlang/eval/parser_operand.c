@@ -2,7 +2,7 @@
  * their suffixes. */
 #include "erlang/eval/parser_core.h"
 
-/* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers are meant */
+/* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers */
 
 static const struct ast *parse_literal(struct parser *p)
 {

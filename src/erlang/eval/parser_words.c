@@ -5,7 +5,7 @@
 #include "erlang/eval/parser_core.h"
 #include "erlang/term/term.h"
 
-/* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers are meant */
+/* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers */
 
 /* A growable array of clauses, allocated from the parser's arena. */
 struct clause_vec {

@@ -17,7 +17,7 @@
 #include "erlang/term/term.h"
 
 /* NOLINTBEGIN(misc-no-recursion,bugprone-sizeof-expression): recursion is bounded by ETF_DEPTH_MAX;
- * arrays of pointers are meant */
+ * arrays of pointers */
 
 struct decoder {
 	struct cursor in;

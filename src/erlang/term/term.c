@@ -9,7 +9,7 @@
 #include "erlang/term/repr.h"
 
 /* NOLINTBEGIN(misc-no-recursion,bugprone-sizeof-expression): recursion is bounded by
- * TERM_DEPTH_MAX; arrays of pointers are meant */
+ * TERM_DEPTH_MAX; arrays of pointers */
 
 #define SMALL_INT(v)                                                      \
 	{                                                                 \

@@ -20,7 +20,7 @@ static const struct term *key_to_term(const struct converter *conv, const char *
 	                                          : term_binary(conv->arena, key, strlen(key));
 }
 
-/* NOLINTBEGIN(misc-no-recursion): depth is the guard */
+/* NOLINTBEGIN(misc-no-recursion): the depth is limited */
 static const struct term *value_to_term(struct converter *conv, const json_t *j);
 
 static const struct term *object_to_map(struct converter *conv, const json_t *j)
@@ -29,7 +29,7 @@ static const struct term *object_to_map(struct converter *conv, const json_t *j)
 	const struct term **keys = arena_alloc(conv->arena, (n + 1) * sizeof(const struct term *));
 	const struct term **values =
 	    arena_alloc(conv->arena, (n + 1) * sizeof(const struct term *));
-	/* jansson's iterator wants it so, and changes nothing.
+	/* Jansson's iterator takes a non-const pointer but does not modify the object.
 	 * NOLINTNEXTLINE(performance-no-int-to-ptr) */
 	json_t *object = (json_t *)(uintptr_t)j;
 	const char *key;
@@ -120,7 +120,7 @@ static json_t *binary_to_json(const struct term *t)
 	return b.tail_bits == 8 ? json_stringn((const char *)b.base, b.len) : NULL;
 }
 
-/* NOLINTBEGIN(misc-no-recursion): depth is the guard */
+/* NOLINTBEGIN(misc-no-recursion): the depth is limited */
 static json_t *subterm_to_json(const struct term *t, unsigned depth);
 
 static json_t *list_to_array(const struct term *t, unsigned depth)

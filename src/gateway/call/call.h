@@ -150,7 +150,7 @@ void gateway_call_append(struct gateway_call *gc, const struct journal_event *e)
  * CALL_LOCAL. */
 void gateway_call_start_journal(struct gateway_call *gc);
 /* Create the call's dispatch marker, then dispatch the call unless the marker already existed.
- * Markers are stored outside the session, so they still deduplicate a call whose record was
+ * Markers are stored outside the session, so they still deduplicate a call whose journal was
  * evicted. */
 void gateway_call_mark_dispatch(struct gateway_call *gc);
 /* Append the call's final response to its journal. */

@@ -116,7 +116,7 @@ void gateway_call_route(struct gateway_call *gc, const struct catalog_entry *ent
 	find_owner(gc);
 }
 
-/* A sessionless call has a session to itself, so its record is never evicted. */
+/* A sessionless call has a session to itself, so its journal is never evicted. */
 static bool needs_marker(const struct gateway_call *gc)
 {
 	return !gc->journal.retryable && gc->session.version != MCP_2026_07_28 &&

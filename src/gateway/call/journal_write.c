@@ -83,7 +83,7 @@ static const char *begin_error_text(enum status st)
 	                        : status_text(st);
 }
 
-/* The record could not be written through this node. If a read-only call needs it for an
+/* The journal could not be written through this node. If a read-only call needs it for an
  * elicitation, respond with 503 so that the call is retried elsewhere. Continuing without the input
  * would make the tool's reaction to that the final result. */
 static void on_begin_failed(struct gateway_call *x, enum status st)

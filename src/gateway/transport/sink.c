@@ -6,14 +6,15 @@
 
 #include "gateway/internal.h"
 
-#define SINK_ID_FLAG (1ULL << 63) /* marks a connection ID as a sink; socket IDs count up from 1 \
-	                           */
+#define SINK_ID_FLAG                                                                \
+	(1ULL << 63) /* marks a connection ID as a sink; socket IDs count up from 1 \
+	              */
 
 static struct response_sink *sink_from_connection(uint64_t connection)
 {
 	if ((connection & SINK_ID_FLAG) == 0)
 		return NULL;
-	/* NOLINTNEXTLINE(performance-no-int-to-ptr): outlet_open() made the number */
+	/* NOLINTNEXTLINE(performance-no-int-to-ptr): the ID encodes the address of the sink */
 	return (struct response_sink *)(uintptr_t)(connection & ~SINK_ID_FLAG);
 }
 

@@ -128,7 +128,8 @@ TEST(lost_session_is_reinitialized_with_its_settings)
 	reset_connection(&f, old, true);
 	assert_non_null(strstr(drain_trace(&f), "\"id\":6,\"result\""));
 	respond(&f, f.last_request, 200, HELLO);
-	/* The ping, notifications/initialized, the level, the stream; the client hears nothing. */
+	/* Expect the ping, notifications/initialized, the log level and the stream, but no client
+	 * output. */
 	assert_string_equal(drain_trace(&f), "POST b\nPOST b\nPOST b\nGET b\n");
 	teardown(&f);
 }

@@ -1,6 +1,5 @@
-/* What a store should hold, in plain lists: the simplest thing that could be right. Sessions and
- * their keys are in model.c, what is remembered of clients' commands in model_retry.c, uploads
- * in model_upload.c, streams in model_objects.c. */
+/* Reference model of the store, built from plain lists. model.c covers sessions and keys,
+ * model_retry.c deduplication, model_upload.c uploads, and model_objects.c streams. */
 #ifndef UNIT_STORE_MODEL_H
 #define UNIT_STORE_MODEL_H
 
