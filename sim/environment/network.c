@@ -1,4 +1,4 @@
-#include "sim/environment/network_internal.h"
+#include "sim/environment/network.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -6,9 +6,118 @@
 #include <xxhash.h>
 
 #include "sim/checkers/check.h"
+#include "sim/environment/framing.h"
 #include "sim/environment/member.h"
 #include "sim/environment/process.h"
 #include "sim/workloads/connection_flood.h"
+
+enum {
+	N_CLASSES = TRAFFIC_BULK + 1,
+	RTO_MAX_US = 1000000, /* maximum retransmission delay after an outage */
+};
+
+/* Types of simulated packet. PACKET_UP completes the handshake. PACKET_FIN is an orderly close,
+ * which only a process exit or a proxy produces. */
+enum packet_type { PACKET_DATA, PACKET_UP, PACKET_FIN, PACKET_RESET };
+
+/* A packet in flight between two simulated nodes. It arrives no earlier than due_us. */
+struct packet {
+	struct queue link;
+	enum packet_type type;
+	int64_t due_us;
+	size_t len;
+	uint8_t bytes[];
+};
+
+/* One direction of a simulated connection, with a FIFO packet queue per traffic class. */
+struct net_stream {
+	struct queue packets[N_CLASSES];
+	int64_t last_due_us[N_CLASSES];
+	size_t n;     /* number of queued packets */
+	size_t bytes; /* queued bytes of TRAFFIC_NORMAL messages */
+};
+
+/* The state of a simulated connection as seen by one of its two nodes. */
+struct conn_end {
+	bool up;
+	uint64_t epoch;
+	int64_t last_recv_us;
+	bool exited; /* the node's process has exited */
+};
+
+/* A simulated TCP connection between two nodes. In each array, element 0 belongs to the node with
+ * the lower index. */
+struct conn {
+	uint64_t id;
+	bool framed;               /* packets are pieces of a byte stream, not whole messages */
+	struct framing framing[2]; /* used only if framed is true */
+	struct conn_end ends[2];
+	struct net_stream streams[2]; /* indexed by sender */
+};
+
+/* Connection and dialing state for a pair of simulated nodes. They share at most one established
+ * connection, although one node may still consider an older one open. */
+struct node_pair {
+	struct conn *conn; /* latest connection, or NULL */
+	bool dialing;      /* a handshake is in progress */
+	bool dial_failed;  /* a partition occurred during the handshake */
+	int64_t dial_us;   /* earliest time of the next connection attempt */
+	int rejecting;     /* active faults that break connections immediately */
+	bool proxied;      /* the nodes connect through a proxy and see its address */
+};
+
+/* Latency and active faults of the one-way network path between two simulated nodes. */
+struct net_path {
+	int partitions;
+	int64_t delay_us;
+	int64_t slow_us;
+	int loss; /* percentage of packets that need retransmission */
+	int corrupt;
+	int duplicate;
+	int64_t reorder_us; /* maximum delay of one traffic class relative to the others */
+	int64_t healed_us;  /* retransmission time after healing; nothing arrives earlier */
+};
+
+/* The simulated network that connects the nodes of one run. */
+struct network {
+	struct prng random;
+	struct node_pair pairs[SIM_NODES_MAX][SIM_NODES_MAX]; /* [lower][higher] */
+	struct net_path paths[SIM_NODES_MAX][SIM_NODES_MAX];  /* [from][to] */
+	uint64_t n_conns;
+	unsigned backlog_scale; /* multiplier for queued bytes, to model links that fill quickly */
+};
+
+/* Return the connection state for two distinct nodes, given in either order. */
+static inline struct node_pair *pair_of(struct network *net, unsigned a, unsigned b)
+{
+	assert(a != b);
+	return a < b ? &net->pairs[a][b] : &net->pairs[b][a];
+}
+
+/* Return the index (0 or 1) of node a's end of its connection to node b. */
+static inline unsigned end_index(unsigned a, unsigned b)
+{
+	return a < b ? 0 : 1;
+}
+
+/* Discard all packets in flight on the stream. */
+static void net_stream_clear(struct net_stream *s);
+/* Encode a sender, receiver and traffic class as the stream argument of EVENT_PACKET. */
+static uint64_t net_stream_id(unsigned from, unsigned to, unsigned class);
+/* Mark node's end of the connection as closed and notify its process. If fin is true, the process
+ * also sees an orderly close of the liveness connection. */
+static void conn_end_down(struct world *w, struct conn *c, unsigned node, unsigned peer, bool fin);
+/* Send a FIN (if fin is true) or a reset from node a to node b. Data that a sent earlier may still
+ * arrive. */
+static void conn_send_close(struct world *w, struct conn *c, unsigned a, unsigned b, bool fin);
+/* Decide at random whether a connection broken by a fault ends with a FIN rather than a reset. That
+ * can only happen if nodes a and b connect through a proxy. */
+static bool conn_breaks_with_fin(struct network *net, unsigned a, unsigned b);
+/* Break the connection between nodes a and b: discard packets in flight and notify both ends
+ * immediately. */
+static void conn_break(struct world *w, unsigned a, unsigned b);
+/* Return true if no partition prevents nodes a and b from connecting. */
+static bool network_can_connect(const struct world *w, unsigned a, unsigned b);
 
 enum {
 	RTO_MIN_US = 30000,  /* minimum retransmission timeout */
@@ -39,7 +148,7 @@ struct network *network_new(struct world *w)
 	return net;
 }
 
-void net_stream_clear(struct net_stream *s)
+static void net_stream_clear(struct net_stream *s)
 {
 	for (unsigned class = 0; class < N_CLASSES; class ++) {
 		struct queue *front;
@@ -77,7 +186,7 @@ void network_free(struct network *net)
 
 /* --- Streams ------------------------------------------------------------------------- */
 
-uint64_t net_stream_id(unsigned from, unsigned to, unsigned class)
+static uint64_t net_stream_id(unsigned from, unsigned to, unsigned class)
 {
 	return (uint64_t)from << 16 | (uint64_t)to << 8 | class;
 }
@@ -147,7 +256,7 @@ static void post_link_event(struct world *w, unsigned to, unsigned from, enum in
 }
 
 /* The liveness connection closes along with the link; the two events arrive in random order. */
-void conn_end_down(struct world *w, struct conn *c, unsigned node, unsigned peer, bool fin)
+static void conn_end_down(struct world *w, struct conn *c, unsigned node, unsigned peer, bool fin)
 {
 	struct conn_end *e = &c->ends[end_index(node, peer)];
 	const bool first = fin && prng_next(&w->net->random) & 1;
@@ -184,14 +293,14 @@ static void conn_end_up(struct world *w, struct conn *c, unsigned node, unsigned
 	post_link_event(w, node, peer, INPUT_LIVENESS, e->epoch, &ends);
 }
 
-void conn_send_close(struct world *w, struct conn *c, unsigned a, unsigned b, bool fin)
+static void conn_send_close(struct world *w, struct conn *c, unsigned a, unsigned b, bool fin)
 {
 	if (c->ends[end_index(b, a)].up)
 		stream_push(w, c, a, b, TRAFFIC_URGENT,
 		            packet_new(fin ? PACKET_FIN : PACKET_RESET, NULL, 0, w->now_us));
 }
 
-bool conn_breaks_with_fin(struct network *net, unsigned a, unsigned b)
+static bool conn_breaks_with_fin(struct network *net, unsigned a, unsigned b)
 {
 	return pair_of(net, a, b)->proxied && prng_next(&net->random) & 1;
 }
@@ -364,7 +473,7 @@ size_t network_backlog(const struct node *from, const char *to_name)
 
 /* --- Connections --------------------------------------------------------------------- */
 
-void conn_break(struct world *w, unsigned a, unsigned b)
+static void conn_break(struct world *w, unsigned a, unsigned b)
 {
 	struct node_pair *pair = pair_of(w->net, a, b);
 
@@ -426,7 +535,7 @@ static bool is_running(const struct world *w, unsigned node)
 	return w->nodes[node].state == PROCESS_UP && !w->nodes[node].paused;
 }
 
-bool network_can_connect(const struct world *w, unsigned a, unsigned b)
+static bool network_can_connect(const struct world *w, unsigned a, unsigned b)
 {
 	return w->net->paths[a][b].partitions == 0 && w->net->paths[b][a].partitions == 0 &&
 	       w->net->pairs[a < b ? a : b][a < b ? b : a].rejecting == 0;
@@ -547,4 +656,122 @@ void network_tick(struct world *w)
 		}
 	}
 	world_schedule(w, w->now_us + SIM_NET_TICK_US, EVENT_NET_TICK, 0, 0);
+}
+
+/* Injection and healing of faults in the simulated network. */
+
+/* Retransmit the packets held up by a partition, after a random delay that models TCP backoff. */
+static void schedule_retransmit(struct world *w, unsigned from, unsigned to)
+{
+	struct network *net = w->net;
+	struct conn *c = pair_of(net, from, to)->conn;
+
+	net->paths[from][to].healed_us = w->now_us + prng_range(&net->random, 0, RTO_MAX_US);
+	if (c == NULL)
+		return;
+	for (unsigned class = 0; class < N_CLASSES; class ++) {
+		struct queue *pos;
+		struct queue *after;
+
+		QUEUE_EACH (pos, after, &c->streams[end_index(from, to)].packets[class])
+			world_schedule(w, net->paths[from][to].healed_us, EVENT_PACKET, c->id,
+			               net_stream_id(from, to, class));
+	}
+}
+
+void network_partition(struct world *w, unsigned from, unsigned to, int delta)
+{
+	struct net_path *path = &w->net->paths[from][to];
+
+	path->partitions += delta;
+	assert(path->partitions >= 0);
+	if (delta > 0)
+		pair_of(w->net, from, to)->dial_failed = true;
+	else if (path->partitions == 0)
+		schedule_retransmit(w, from, to);
+}
+
+void network_reject(struct world *w, unsigned a, unsigned b, int delta)
+{
+	struct node_pair *pair = pair_of(w->net, a, b);
+
+	pair->rejecting += delta;
+	assert(pair->rejecting >= 0);
+	if (delta > 0) {
+		pair->dial_failed = true;
+		conn_break(w, a, b);
+	}
+}
+
+void network_slow(struct world *w, unsigned from, unsigned to, int64_t delta_us)
+{
+	w->net->paths[from][to].slow_us += delta_us;
+}
+
+void network_loss(struct world *w, unsigned from, unsigned to, int percent)
+{
+	w->net->paths[from][to].loss += percent;
+}
+
+void network_corrupt(struct world *w, unsigned from, unsigned to, int delta)
+{
+	w->net->paths[from][to].corrupt += delta;
+}
+
+void network_reorder(struct world *w, unsigned from, unsigned to, int64_t delta_us)
+{
+	w->net->paths[from][to].reorder_us += delta_us;
+}
+
+void network_duplicate(struct world *w, unsigned from, unsigned to, int delta)
+{
+	w->net->paths[from][to].duplicate += delta;
+}
+
+/* Both nodes detect the reset, possibly at different times. Packets in flight are lost. */
+void network_reset(struct world *w, unsigned a, unsigned b)
+{
+	struct node_pair *pair = pair_of(w->net, a, b);
+
+	if (pair->conn == NULL)
+		return;
+	if (prng_next(&w->net->random) & 1) {
+		conn_break(w, a, b);
+		return;
+	}
+	net_stream_clear(&pair->conn->streams[end_index(a, b)]);
+	conn_end_down(w, pair->conn, a, b, conn_breaks_with_fin(w->net, a, b));
+	conn_send_close(w, pair->conn, a, b, conn_breaks_with_fin(w->net, a, b));
+}
+
+void network_heal(struct world *w)
+{
+	for (unsigned i = 0; i < w->n; i++) {
+		for (unsigned j = 0; j < w->n; j++) {
+			struct net_path *path = &w->net->paths[i][j];
+			bool was_partitioned = path->partitions > 0;
+
+			if (i == j)
+				continue;
+			path->partitions = 0;
+			path->slow_us = 0;
+			path->loss = 0;
+			path->corrupt = 0;
+			path->duplicate = 0;
+			path->reorder_us = 0;
+			pair_of(w->net, i, j)->rejecting = 0;
+			if (was_partitioned)
+				schedule_retransmit(w, i, j);
+		}
+	}
+}
+
+bool network_link_healthy(const struct world *w, unsigned a, unsigned b)
+{
+	const struct net_path *forward = &w->net->paths[a][b];
+	const struct net_path *reverse = &w->net->paths[b][a];
+
+	return network_can_connect(w, a, b) && member_linked(w, a, b) && forward->slow_us == 0 &&
+	       reverse->slow_us == 0 && forward->loss == 0 && reverse->loss == 0 &&
+	       forward->corrupt == 0 && reverse->corrupt == 0;
 }

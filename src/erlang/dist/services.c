@@ -6,7 +6,113 @@
 #include <string.h>
 
 #include "base/arena.h"
-#include "erlang/dist/service_internal.h"
+#include "base/buf.h"
+#include "erlang/dist/limits.h"
+#include "erlang/term/term.h"
+
+/* Calling convention of an incoming Erlang RPC, which determines how its result is delivered. */
+enum service_call_kind {
+	RPC_GEN_CALL, /* send {Tag, Result} to an alias or a pid */
+	RPC_LEGACY,   /* send {rex, Result} */
+	RPC_ERPC,     /* exit with a reason such as {Res, return, Value} */
+	RPC_SPAWN,    /* exit with an ordinary reason */
+	RPC_CAST,     /* no reply */
+};
+
+enum { SPAWN_OPT_LINK = 1, SPAWN_OPT_MONITOR = 2 };
+
+/* An incoming Erlang RPC that is still running, with the data needed to build its reply. */
+struct service_call {
+	struct service_call *next;
+	uint64_t id;
+	enum service_call_kind kind;
+	unsigned options; /* SPAWN_OPT_* flags of a spawn request */
+	struct buf terms; /* encoded {From, Tag, Result, {M, F, Args, []}} */
+};
+
+/* An incoming Erlang RPC, parsed from a distribution message. The terms are borrowed. */
+struct service_request {
+	enum service_call_kind kind;
+	unsigned options;
+	const struct term *from;       /* pid of the caller */
+	const struct term *tag;        /* gen_call tag, spawn request ID, or nil */
+	const struct term *result_tag; /* term that erpc expects in the exit reason, or nil */
+	const struct term *module;
+	const struct term *function;
+	const struct term *args;
+	const struct term *group_leader; /* NULL if absent */
+};
+
+/* Build the tuple {w, x, y, z} in the arena. Returns NULL if allocation fails. */
+static const struct term *service_tuple4(struct arena *a, const struct term *w,
+                                         const struct term *x, const struct term *y,
+                                         const struct term *z);
+/* Return the element at zero-based index i if t is a tuple of size n, otherwise NULL. t may be
+ * NULL. */
+static const struct term *service_tuple_get(const struct term *t, size_t n, size_t i);
+/* Return true if t is a tuple of size n whose first element is the atom tag. t may be NULL. */
+static bool service_is_tagged(const struct term *t, size_t n, const char *tag);
+
+/* Return true if t is not NULL and has the given type. */
+static bool service_is_type(const struct term *t, enum term_type type);
+
+/* Build the pid that this node uses as the sender of its messages to the peer. */
+static const struct term *service_self_pid(const struct services *s, struct arena *a);
+/* Check that the control term of every outgoing message in r was allocated. Returns ST_OK or
+ * ST_NOMEM. */
+static enum status service_result_check(const struct service_result *r);
+
+/* Append an outgoing message to ret->out, which holds at most two. payload may be NULL. */
+static void service_reply(struct service_result *ret, const struct term *control,
+                          const struct term *payload);
+
+/* Append a SEND message to ret->out that delivers payload to the given pid. */
+static void service_reply_send(struct arena *a, struct service_result *ret, const struct term *to,
+                               const struct term *payload);
+
+/* Append the gen_call reply {tag, value} to ret->out. It is addressed to the alias if tag is [alias
+ * | Ref], and otherwise to the given pid. */
+static void service_reply_gen(const struct services *s, struct arena *a, struct service_result *ret,
+                              const struct term *to, const struct term *tag,
+                              const struct term *value);
+/* Append a monitor DOWN signal to ret->out. down holds the monitored process, the monitoring pid
+ * and the monitor reference, in that order. */
+static void service_reply_down(const struct services *s, struct arena *a,
+                               struct service_result *ret, const struct term *down[3],
+                               const struct term *reason);
+
+/* Append an EXIT signal to ret->out, which notifies a linked process that from has exited. */
+static void service_reply_exit(const struct services *s, struct arena *a,
+                               struct service_result *ret, const struct term *from,
+                               const struct term *to, const struct term *reason);
+
+/* Append the SPAWN_REPLY for req to ret->out. result is the new pid or an error atom, and flags
+ * holds the SPAWN_OPT_* options that took effect. */
+static void service_reply_spawn(struct arena *a, struct service_result *ret,
+                                const struct service_request *req, unsigned flags,
+                                const struct term *result);
+
+/* Handle a message about a process that this node spawned on the peer. op and size are the opcode
+ * and arity of the control tuple. Returns true with the event in *ret, or false if the message
+ * concerns no such process. */
+static bool service_spawn_receive(const struct services *s, const struct dist_message *in, int op,
+                                  size_t size, struct service_result *ret);
+
+/* Register an incoming RPC as pending call id and set a SERVICE_CALL event in *ret. A malformed
+ * request is ignored, and one that exceeds SERVICE_CALLS_MAX is rejected with system_limit; both
+ * return ST_OK without an event. */
+static enum status service_call_begin(struct services *s, struct arena *a,
+                                      const struct service_request *req, uint64_t id,
+                                      struct service_result *ret);
+/* Find a pending call by ID. Returns the address of the list pointer that refers to it, or of the
+ * terminating NULL pointer if there is no such call. */
+static struct service_call **service_call_find(struct services *s, uint64_t id);
+
+/* Unlink and free the pending call *at, as located by service_call_find(). */
+static void service_call_remove(struct services *s, struct service_call **at);
+
+/* Free a pending call without unlinking it from its list. */
+static void service_call_free(struct service_call *c);
 
 void services_init(struct services *s, const struct dist_identity *self, bool payload_exit)
 {
@@ -334,4 +440,495 @@ struct dist_message services_build_rpc(const struct services *s, struct arena *a
 	                               term_atom(a, function), args, term_atom(a, "user")};
 
 	return build_gen_call(s, a, id, "rex", term_tuple(a, items, 5));
+}
+
+/* Construction of replies to requests from Erlang nodes. See services.h. */
+
+static const struct term *service_tuple4(struct arena *a, const struct term *w,
+                                         const struct term *x, const struct term *y,
+                                         const struct term *z)
+{
+	const struct term *items[] = {w, x, y, z};
+
+	return term_tuple(a, items, 4);
+}
+
+static const struct term *service_tuple_get(const struct term *t, size_t n, size_t i)
+{
+	if (t == NULL || term_type(t) != TERM_TUPLE || term_tuple_size(t) != n)
+		return NULL;
+	return term_element(t, i);
+}
+
+static bool service_is_tagged(const struct term *t, size_t n, const char *tag)
+{
+	const struct term *x = service_tuple_get(t, n, 0);
+
+	return x != NULL && term_is_atom(x, tag);
+}
+
+static bool service_is_type(const struct term *t, enum term_type type)
+{
+	return t != NULL && term_type(t) == type;
+}
+
+static void service_reply(struct service_result *ret, const struct term *control,
+                          const struct term *payload)
+{
+	assert(ret->n_out < 2);
+	ret->out[ret->n_out].control = control;
+	ret->out[ret->n_out].payload = payload;
+	ret->n_out++;
+}
+
+static const struct term *service_self_pid(const struct services *s, struct arena *a)
+{
+	return dist_make_pid(a, &s->self, DIST_PID_SELF);
+}
+
+/* {SEND, Unused, ToPid}: "Unused is kept for backward compatibility". */
+static void service_reply_send(struct arena *a, struct service_result *ret, const struct term *to,
+                               const struct term *payload)
+{
+	service_reply(ret, term_tuple3(a, term_int(a, CONTROL_SEND), term_atom(a, ""), to),
+	              payload);
+}
+
+/* {ALIAS_SEND, FromPid, Alias} */
+static void service_reply_alias(const struct services *s, struct arena *a,
+                                struct service_result *ret, const struct term *alias,
+                                const struct term *payload)
+{
+	service_reply(
+	    ret, term_tuple3(a, term_int(a, CONTROL_ALIAS_SEND), service_self_pid(s, a), alias),
+	    payload);
+}
+
+static void service_reply_gen(const struct services *s, struct arena *a, struct service_result *ret,
+                              const struct term *to, const struct term *tag,
+                              const struct term *value)
+{
+	const struct term *reply = term_tuple2(a, tag, value);
+
+	if (service_is_type(tag, TERM_CONS) && term_is_atom(term_head(tag), "alias") &&
+	    service_is_type(term_tail(tag), TERM_REF))
+		service_reply_alias(s, a, ret, term_tail(tag), reply);
+	else
+		service_reply_send(a, ret, to, reply);
+}
+
+/* {MONITOR_P_EXIT, FromProc, ToPid, Ref, Reason}, or the variant with Reason as the payload. */
+static void service_reply_down(const struct services *s, struct arena *a,
+                               struct service_result *ret, const struct term *down[3],
+                               const struct term *reason)
+{
+	const struct term *items[5] = {NULL, down[0], down[1], down[2], reason};
+
+	if (s->payload_exit) {
+		items[0] = term_int(a, CONTROL_PAYLOAD_MONITOR_P_EXIT);
+		service_reply(ret, term_tuple(a, items, 4), reason);
+	} else {
+		items[0] = term_int(a, CONTROL_MONITOR_P_EXIT);
+		service_reply(ret, term_tuple(a, items, 5), NULL);
+	}
+}
+
+/* {EXIT, FromPid, ToPid, Reason}, or the variant with Reason as the payload. */
+static void service_reply_exit(const struct services *s, struct arena *a,
+                               struct service_result *ret, const struct term *from,
+                               const struct term *to, const struct term *reason)
+{
+	if (s->payload_exit)
+		service_reply(ret, term_tuple3(a, term_int(a, CONTROL_PAYLOAD_EXIT), from, to),
+		              reason);
+	else
+		service_reply(ret, service_tuple4(a, term_int(a, CONTROL_EXIT), from, to, reason),
+		              NULL);
+}
+
+/* {SPAWN_REPLY, ReqId, To, Flags, Result} */
+static void service_reply_spawn(struct arena *a, struct service_result *ret,
+                                const struct service_request *req, unsigned flags,
+                                const struct term *result)
+{
+	const struct term *items[5] = {term_int(a, CONTROL_SPAWN_REPLY), req->tag, req->from,
+	                               term_int(a, flags), result};
+
+	service_reply(ret, term_tuple(a, items, 5), NULL);
+}
+
+/* Term constructors return NULL when the arena is exhausted, so one final check is enough. */
+static enum status service_result_check(const struct service_result *r)
+{
+	for (size_t i = 0; i < r->n_out; i++) {
+		if (r->out[i].control == NULL)
+			return ST_NOMEM;
+	}
+	return ST_OK;
+}
+
+/* Tracking and completion of the pending RPCs from one peer. See services.h. */
+
+static void service_call_free(struct service_call *c)
+{
+	buf_close(&c->terms);
+	free(c);
+}
+
+static const struct term *call_pid(const struct services *s, struct arena *a, uint64_t id)
+{
+	return dist_make_pid(a, &s->self, DIST_PID_CALL_BASE + id);
+}
+
+static struct service_call **service_call_find(struct services *s, uint64_t id)
+{
+	struct service_call **at = &s->calls;
+
+	while (*at != NULL && (*at)->id != id)
+		at = &(*at)->next;
+	return at;
+}
+
+static void service_call_remove(struct services *s, struct service_call **at)
+{
+	struct service_call *c = *at;
+
+	*at = c->next;
+	s->n_calls--;
+	service_call_free(c);
+}
+
+/* Reject a call with system_limit because the pending call table is full. */
+static void reject_call(const struct services *s, struct arena *a,
+                        const struct service_request *req, struct service_result *ret)
+{
+	const struct term *reason = term_atom(a, "system_limit");
+	const struct term *badrpc = term_tuple2(a, term_atom(a, "badrpc"), reason);
+
+	switch (req->kind) {
+	case RPC_GEN_CALL:
+		service_reply_gen(s, a, ret, req->from, req->tag, badrpc);
+		break;
+	case RPC_LEGACY:
+		service_reply_send(a, ret, req->from, term_tuple2(a, term_atom(a, "rex"), badrpc));
+		break;
+	case RPC_ERPC:
+	case RPC_SPAWN:
+		service_reply_spawn(a, ret, req, 0, reason);
+		break;
+	case RPC_CAST:
+		break;
+	}
+}
+
+static enum status add_pending_call(struct services *s, struct arena *a,
+                                    const struct service_request *req, uint64_t id)
+{
+	const struct term *nil = term_nil(a);
+	const struct term *mfa = service_tuple4(a, req->module, req->function, req->args, nil);
+	const struct term *saved = service_tuple4(a, req->from, req->tag, req->result_tag, mfa);
+	struct service_call *c = calloc(1, sizeof *c);
+	enum status st;
+
+	if (c == NULL)
+		return ST_NOMEM;
+	c->id = id;
+	c->kind = req->kind;
+	c->options = req->options;
+	buf_init(&c->terms, SERVICE_ARENA_MAX);
+	st = saved == NULL ? ST_NOMEM : term_encode(saved, &c->terms);
+	if (st != ST_OK) {
+		service_call_free(c);
+		return st;
+	}
+	c->next = s->calls;
+	s->calls = c;
+	s->n_calls++;
+	return ST_OK;
+}
+
+static enum status service_call_begin(struct services *s, struct arena *a,
+                                      const struct service_request *req, uint64_t id,
+                                      struct service_result *ret)
+{
+	enum status st;
+
+	if (!service_is_type(req->from, TERM_PID) || !service_is_type(req->module, TERM_ATOM) ||
+	    !service_is_type(req->function, TERM_ATOM) || term_length(req->args) < 0)
+		return ST_OK;
+	if (s->n_calls == SERVICE_CALLS_MAX) {
+		reject_call(s, a, req, ret);
+		return ST_OK;
+	}
+	st = add_pending_call(s, a, req, id);
+	if (st != ST_OK)
+		return st;
+	if (req->kind == RPC_ERPC || req->kind == RPC_SPAWN)
+		service_reply_spawn(a, ret, req, req->options, call_pid(s, a, id));
+	ret->event = SERVICE_CALL;
+	ret->id = id;
+	ret->module = term_atom_text(req->module);
+	ret->function = term_atom_text(req->function);
+	ret->args = req->args;
+	ret->group_leader = service_is_type(req->group_leader, TERM_PID) ? req->group_leader : NULL;
+	return ST_OK;
+}
+
+/* Build {Reason, [{M, F, Args, []}]}, the exit reason of a process with an uncaught error. */
+static const struct term *reason_with_stacktrace(struct arena *a, const struct term *reason,
+                                                 const struct term *mfa)
+{
+	return term_tuple2(a, reason, term_cons(a, mfa, term_nil(a)));
+}
+
+/* Build the result of rpc:call/4. Returned and thrown values are passed unchanged; errors and exits
+ * become {badrpc, {'EXIT', Reason}}. */
+static const struct term *rex_result(struct arena *a, const struct service_outcome *o,
+                                     const struct term *mfa)
+{
+	const struct term *reason = o->value;
+
+	if (o->klass == NULL || strcmp(o->klass, "throw") == 0)
+		return o->value;
+	if (strcmp(o->klass, "error") == 0)
+		reason = reason_with_stacktrace(a, reason, mfa);
+	return term_tuple2(a, term_atom(a, "badrpc"), term_tuple2(a, term_atom(a, "EXIT"), reason));
+}
+
+/* Build the exit reason that carries an erpc result: {Res, return, Value}, {Res, error, Reason,
+ * Stack} or {Res, exit | throw, Reason}. */
+static const struct term *erpc_exit_reason(struct arena *a, const struct service_outcome *o,
+                                           const struct term *res, const struct term *mfa)
+{
+	if (o->klass == NULL)
+		return term_tuple3(a, res, term_atom(a, "return"), o->value);
+	if (strcmp(o->klass, "error") == 0)
+		return service_tuple4(a, res, term_atom(a, "error"), o->value,
+		                      term_cons(a, mfa, term_nil(a)));
+	return term_tuple3(a, res, term_atom(a, o->klass), o->value);
+}
+
+/* Build the exit reason of a process that was spawned directly rather than through erpc. */
+static const struct term *exit_reason(struct arena *a, const struct service_outcome *o,
+                                      const struct term *mfa)
+{
+	if (o->klass == NULL)
+		return term_atom(a, "normal");
+	if (strcmp(o->klass, "exit") == 0)
+		return o->value;
+	if (strcmp(o->klass, "error") == 0)
+		return reason_with_stacktrace(a, o->value, mfa);
+	return reason_with_stacktrace(a, term_tuple2(a, term_atom(a, "nocatch"), o->value), mfa);
+}
+
+static void add_exit_signals(const struct services *s, struct arena *a,
+                             const struct service_call *c, const struct term *saved,
+                             const struct service_outcome *o, struct service_result *r)
+{
+	const struct term *mfa = term_element(saved, 3);
+	const struct term *pid = call_pid(s, a, c->id);
+	const struct term *down[3] = {pid, term_element(saved, 0), term_element(saved, 1)};
+	const struct term *reason = c->kind == RPC_ERPC
+	                                ? erpc_exit_reason(a, o, term_element(saved, 2), mfa)
+	                                : exit_reason(a, o, mfa);
+
+	if (c->options & SPAWN_OPT_MONITOR)
+		service_reply_down(s, a, r, down, reason);
+	if (c->options & SPAWN_OPT_LINK)
+		service_reply_exit(s, a, r, pid, down[1], reason);
+}
+
+static void add_call_replies(const struct services *s, struct arena *a,
+                             const struct service_call *c, const struct term *saved,
+                             const struct service_outcome *o, struct service_result *r)
+{
+	const struct term *from = term_element(saved, 0);
+	const struct term *mfa = term_element(saved, 3);
+
+	switch (c->kind) {
+	case RPC_GEN_CALL:
+		service_reply_gen(s, a, r, from, term_element(saved, 1), rex_result(a, o, mfa));
+		break;
+	case RPC_LEGACY:
+		service_reply_send(a, r, from,
+		                   term_tuple2(a, term_atom(a, "rex"), rex_result(a, o, mfa)));
+		break;
+	case RPC_ERPC:
+	case RPC_SPAWN:
+		add_exit_signals(s, a, c, saved, o, r);
+		break;
+	case RPC_CAST:
+		break;
+	}
+}
+
+enum status services_complete_call(struct services *s, struct arena *a, uint64_t call_id,
+                                   const struct service_outcome *outcome,
+                                   struct service_result *ret)
+{
+	struct service_call **at = service_call_find(s, call_id);
+	struct service_result r;
+	const struct term *saved;
+	size_t used;
+	enum status st;
+
+	if (*at == NULL)
+		return ST_NOT_FOUND;
+	memset(&r, 0, sizeof r);
+	st = term_decode(a, (*at)->terms.base, (*at)->terms.len, &used, &saved);
+	if (st != ST_OK)
+		return st;
+	add_call_replies(s, a, *at, saved, outcome, &r);
+	if (a->failed || service_result_check(&r) != ST_OK)
+		return ST_NOMEM;
+	service_call_remove(s, at);
+	*ret = r;
+	return ST_OK;
+}
+
+/* Processes that this node spawns on a peer. Each runs one function, as in erpc:call/4, and is
+ * linked to this node so that it exits when the connection closes.
+ *
+ * 1. This node sends a SPAWN_REQUEST for erpc:execute_call(Ref, Module, Function, Args).
+ * 2. The peer sends a SPAWN_REPLY with the pid, then any messages from the process.
+ * 3. The peer sends MONITOR_P_EXIT with {Ref, return, Value}, {Ref, error, Reason, Stack}, {Ref,
+ *    exit | throw, Reason}, or the reason the process was terminated.
+ *
+ * To cancel the call, this node sends EXIT2 with reason kill. */
+
+/* Build the local pid that receives messages and signals from remote process id. */
+static const struct term *parent_pid(const struct services *s, struct arena *a, uint64_t id)
+{
+	return dist_make_pid(a, &s->self, DIST_PID_SPAWN_BASE + id);
+}
+
+static const struct term *append_arg(struct arena *a, const struct term *args,
+                                     const struct term *last)
+{
+	const int64_t n = term_length(args);
+	const struct term **items = arena_alloc(a, ((size_t)n + 1) * sizeof(const struct term *));
+
+	assert(n >= 0);
+	if (items == NULL)
+		return NULL;
+	for (int64_t i = 0; i < n; i++, args = term_tail(args))
+		items[i] = term_head(args);
+	items[n] = last;
+	return term_list(a, items, (size_t)n + 1);
+}
+
+struct dist_message services_build_spawn(const struct services *s, struct arena *a, uint64_t id,
+                                         const struct service_function *f)
+{
+	const struct term *ref = dist_make_ref(a, &s->self, id);
+	const struct term *parent = parent_pid(s, a, id);
+	const struct term *options[] = {term_atom(a, "link"), term_atom(a, "monitor")};
+	const struct term *mfa =
+	    term_tuple3(a, term_atom(a, "erpc"), term_atom(a, "execute_call"), term_int(a, 4));
+	const struct term *args[] = {ref, term_atom(a, f->module), term_atom(a, f->function),
+	                             f->pass_reply_pid ? append_arg(a, f->args, parent) : f->args};
+	const struct term *control[] = {term_int(a, CONTROL_SPAWN_REQUEST),
+	                                ref,
+	                                parent,
+	                                f->group_leader,
+	                                mfa,
+	                                term_list(a, options, 2)};
+	struct dist_message m = {term_tuple(a, control, 6), term_list(a, args, 4)};
+
+	if (m.payload == NULL)
+		m.control = NULL;
+	return m;
+}
+
+struct dist_message services_build_kill(const struct services *s, struct arena *a, uint64_t id,
+                                        const struct term *pid)
+{
+	const struct term *kill = term_atom(a, "kill");
+	const struct term *parent = parent_pid(s, a, id);
+
+	if (s->payload_exit)
+		return (struct dist_message){
+		    term_tuple3(a, term_int(a, CONTROL_PAYLOAD_EXIT2), parent, pid), kill};
+	return (struct dist_message){
+	    service_tuple4(a, term_int(a, CONTROL_EXIT2), parent, pid, kill), NULL};
+}
+
+/* Convert the exit reason of erpc:execute_call/4 into a return value or an exception. */
+static struct service_outcome parse_erpc_outcome(const struct term *ref, const struct term *reason)
+{
+	static const char *const classes[] = {"error", "exit", "throw"};
+	const struct term *kind;
+
+	if (service_is_type(reason, TERM_TUPLE) && term_tuple_size(reason) >= 3 &&
+	    term_compare(term_element(reason, 0), ref, true) == 0) {
+		kind = term_element(reason, 1);
+		if (term_is_atom(kind, "return"))
+			return (struct service_outcome){NULL, term_element(reason, 2)};
+		for (size_t i = 0; i < sizeof classes / sizeof classes[0]; i++) {
+			if (term_is_atom(kind, classes[i]))
+				return (struct service_outcome){classes[i],
+				                                term_element(reason, 2)};
+		}
+	}
+	return (struct service_outcome){"exit", reason};
+}
+
+/* Handle {SPAWN_REPLY, ReqId, To, Flags, Result}, where Result is a pid or an error atom. */
+static bool on_spawn_reply(const struct services *s, const struct term *control,
+                           struct service_result *ret)
+{
+	ret->result = term_element(control, 4);
+	ret->event = SERVICE_SPAWNED;
+	if (term_type(ret->result) != TERM_PID) {
+		ret->event = SERVICE_EXITED;
+		ret->outcome = (struct service_outcome){"exit", ret->result};
+	}
+	return dist_ref_number(term_element(control, 1), &s->self, &ret->id);
+}
+
+/* Handle {MONITOR_P_EXIT, FromProc, ToPid, Ref, Reason}, or the variant with Reason as the
+ * payload. */
+static bool on_down(const struct services *s, const struct term *control, const struct term *reason,
+                    struct service_result *ret)
+{
+	const struct term *ref = term_element(control, 3);
+
+	if (reason == NULL || !dist_ref_number(ref, &s->self, &ret->id))
+		return false;
+	ret->event = SERVICE_EXITED;
+	ret->outcome = parse_erpc_outcome(ref, reason);
+	return true;
+}
+
+/* Handle {SEND, Unused, ToPid} or {SEND_SENDER, FromPid, ToPid} from a spawned process. */
+static bool on_process_message(const struct services *s, const struct dist_message *in,
+                               struct service_result *ret)
+{
+	if (in->payload == NULL ||
+	    !dist_pid_number(term_element(in->control, 2), &s->self, &ret->id) ||
+	    ret->id < DIST_PID_SPAWN_BASE)
+		return false;
+	ret->id -= DIST_PID_SPAWN_BASE;
+	ret->event = SERVICE_MESSAGE;
+	ret->result = in->payload;
+	return true;
+}
+
+static bool service_spawn_receive(const struct services *s, const struct dist_message *in, int op,
+                                  size_t size, struct service_result *ret)
+{
+	struct service_result r = {.event = SERVICE_NONE};
+	bool handled = false;
+
+	if (op == CONTROL_SPAWN_REPLY && size == 5)
+		handled = on_spawn_reply(s, in->control, &r);
+	else if (op == CONTROL_MONITOR_P_EXIT && size == 5)
+		handled = on_down(s, in->control, term_element(in->control, 4), &r);
+	else if (op == CONTROL_PAYLOAD_MONITOR_P_EXIT && size == 4)
+		handled = on_down(s, in->control, in->payload, &r);
+	else if ((op == CONTROL_SEND || op == CONTROL_SEND_SENDER) && size == 3)
+		handled = on_process_message(s, in, &r);
+	if (handled)
+		*ret = r;
+	return handled;
 }

@@ -1,4 +1,4 @@
-/* Processes that this node spawns on remote Erlang nodes; see erlang/dist/service_spawn.c for the
+/* Processes that this node spawns on remote Erlang nodes; see erlang/dist/services.c for the
  * protocol. Each is tracked as a pending request (rpc.c) while it waits for a connection and until
  * it exits or times out. */
 #include <assert.h>

@@ -15,7 +15,7 @@ static void put_text(struct buf *b, const void *at, size_t len)
 	buf_bytes(b, at, len);
 }
 
-/* Append a key-value pair in the encoding used by replica/ipc_session.c. */
+/* Append a key-value pair in the encoding used by replica/ipc.c. */
 static void put_key(struct buf *b, const char *name, const void *value, size_t len)
 {
 	buf_u8(b, 1);
