@@ -377,7 +377,7 @@ static void io_close(struct raft_io *io, raft_io_close_cb cb)
 	struct disk *d = of(io);
 	struct queue *front;
 
-	/* In good order: what was asked for is written. After a crash nothing is left here but
+	/* A clean close completes submitted operations. After a crash nothing is left here but
 	 * what disk_power_off() has marked as lost. */
 	while ((front = queue_front(&d->pending)) != NULL)
 		finish(d, CONTAINER_OF(front, struct operation, link), false);

@@ -178,6 +178,8 @@ static int advance(struct log_writer *w)
 	int rv = 0;
 
 	while (rv == 0 && w->write == NULL && (front = queue_front(&w->waiting)) != NULL) {
+		if (w->closing)
+			return RAFT_CANCELED;
 		if (log_writer_is_broken(w))
 			rv = RAFT_IOERR;
 		else if (step_of(front)->type == STEP_APPEND)
@@ -288,10 +290,22 @@ static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_
 	return rv;
 }
 
+/* The backend completes the write in flight but must not receive further requests: an append
+ * would make it close the current segment twice. advance() cancels them instead. */
+static void close_backend(struct raft_io *io, raft_io_close_cb cb)
+{
+	struct log_writer *w = of(io);
+
+	w->closing = true;
+	w->backend.close(io, cb);
+}
+
 void log_writer_init(struct log_writer *w)
 {
 	queue_init(&w->waiting);
 	w->backend = w->io;
+	w->closing = false;
+	w->io.close = close_backend;
 	w->io.load = load;
 	w->io.append = append;
 	w->io.truncate = cut_log;

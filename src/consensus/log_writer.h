@@ -31,6 +31,7 @@ struct log_writer {
 	struct log_write *write; /* what the backend is writing; owned; NULL: nothing */
 	raft_index next;         /* of the next append, when all that waits is done */
 	bool hold;               /* appends wait for log_writer_submit() */
+	bool closing;            /* io.close() was called: queued requests are canceled */
 	atomic_bool failed; /* a file operation failed, in any thread: nothing more is written */
 	/* A write begins, or is durable; may be NULL. */
 	void (*write_cb)(void *arg, bool durable);

@@ -35,8 +35,9 @@ struct writer {
 	size_t kept;      /* entries that are on the disk and were not cut off since */
 	size_t cut_to;    /* entries that the last real cut left; SIZE_MAX: none since */
 	unsigned pending; /* appends */
-	unsigned n;       /* appends so far */
-	size_t len;       /* of each entry */
+	unsigned canceled;
+	unsigned n; /* appends so far */
+	size_t len; /* of each entry */
 	struct append {
 		struct raft_io_append request;
 		struct writer *w;
@@ -119,8 +120,12 @@ static void appended(struct raft_io_append *request, int status)
 	struct append *a = CONTAINER_OF(request, struct append, request);
 	struct writer *w = a->w;
 
-	assert_int_equal(status, 0);
 	w->pending--;
+	if (status == RAFT_CANCELED) {
+		w->canceled++;
+		return;
+	}
+	assert_int_equal(status, 0);
 	/* What was cut off since it was asked for counts no more. */
 	if (a->entry.term == w->term)
 		w->cut_to = SIZE_MAX;
@@ -163,6 +168,7 @@ static void finish(struct writer *w)
 	while (w->pending > 0 && turns++ < TURNS_MAX)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_int_equal(w->pending, 0);
+	assert_int_equal(w->canceled, 0);
 }
 
 /* --- Tearing ------------------------------------------------------------------------- */
@@ -340,12 +346,46 @@ TEST(however_much_waits_a_write_has_a_bound)
 	writer_free(&w);
 }
 
+/* The write in flight must complete, and nothing queued behind it may reach the disk. */
+static void close_during_write(bool queue_truncation)
+{
+	struct loaded_log log;
+	struct writer w;
+
+	writer_init(&w);
+	append_one(&w);
+	finish(&w); /* A segment is now open, so the next write starts immediately. */
+	append_one(&w);
+	if (queue_truncation)
+		cut(&w, 2);
+	append_one(&w);
+	writer_stop(&w);
+	assert_int_equal(w.pending, 0);
+	assert_int_equal(w.canceled, 1);
+	log_load(w.dir, 0, &log);
+	assert_int_equal(log.rv, 0);
+	assert_int_equal(log.n, 3); /* the initial configuration and two appends */
+	writer_free(&w);
+}
+
+TEST(close_cancels_queued_append)
+{
+	close_during_write(false);
+}
+
+TEST(close_cancels_queued_truncation)
+{
+	close_during_write(true);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(a_loss_of_power_while_appends_wait_leaves_a_healthy_log),
 	    cmocka_unit_test(a_loss_of_power_after_a_new_leader_cut_the_log_leaves_a_healthy_log),
 	    cmocka_unit_test(however_much_waits_a_write_has_a_bound),
+	    cmocka_unit_test(close_cancels_queued_append),
+	    cmocka_unit_test(close_cancels_queued_truncation),
 	};
 
 	return RUN_TESTS(tests);
