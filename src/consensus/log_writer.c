@@ -180,6 +180,8 @@ static int submit_pending(struct log_writer *w)
 	int rv = 0;
 
 	while (rv == 0 && w->write == NULL && (front = queue_front(&w->pending)) != NULL) {
+		if (w->closing)
+			return RAFT_CANCELED;
 		if (log_writer_has_failed(w))
 			rv = RAFT_IOERR;
 		else if (op_from_link(front)->type == LOG_OP_APPEND)
@@ -292,10 +294,22 @@ static int writer_load(struct raft_io *io, raft_term *term, raft_id *vote,
 	return rv;
 }
 
+/* The backend completes the write in flight but must not receive further requests: an append
+ * would make it close the current segment twice. submit_pending() cancels them instead. */
+static void close_backend(struct raft_io *io, raft_io_close_cb cb)
+{
+	struct log_writer *w = writer_from_io(io);
+
+	w->closing = true;
+	w->backend.close(io, cb);
+}
+
 void log_writer_init(struct log_writer *w)
 {
 	queue_init(&w->pending);
 	w->backend = w->io;
+	w->closing = false;
+	w->io.close = close_backend;
 	w->io.load = writer_load;
 	w->io.append = writer_append;
 	w->io.truncate = writer_truncate;

@@ -31,6 +31,7 @@ struct log_writer {
 	struct log_write *write; /* write in flight, or NULL; owned */
 	raft_index next_index;   /* index of the next entry once the queue has drained */
 	bool defer_writes;       /* defer writes until log_writer_submit() */
+	bool closing;            /* io.close() was called; queued requests are canceled */
 	atomic_bool failed;      /* set by any thread on an I/O error; stops all writes */
 	/* Optional callback, invoked when a write starts (durable is false) and when it becomes
 	 * durable. */

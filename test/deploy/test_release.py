@@ -58,9 +58,9 @@ def test_image():
 
 
 def test_version():
-    """the current version is first in CHANGELOG.md and listed in doc/operations/upgrading.md"""
+    """the current version is the first release in CHANGELOG.md and listed in doc/operations/upgrading.md"""
     version = re.search(r"^  version: '(.*)',$", read("meson.build"), re.MULTILINE).group(1)
-    assert re.findall(r"^## (\S+)", read("CHANGELOG.md"), re.MULTILINE)[0] == version
+    assert re.findall(r"^## (?!Unreleased$)(\S+)", read("CHANGELOG.md"), re.MULTILINE)[0] == version
     assert f"\n| {version} | " in read("doc", "operations", "upgrading.md")
 
 

@@ -36,6 +36,7 @@ struct writer {
 	size_t durable;      /* entries on disk that have not been truncated */
 	size_t truncated_to; /* log length after a pending truncation, or SIZE_MAX */
 	unsigned pending;    /* appends in progress */
+	unsigned canceled;   /* appends canceled by close */
 	unsigned n;          /* appends so far */
 	size_t len;          /* size of each entry in bytes */
 	struct append {
@@ -120,8 +121,12 @@ static void on_appended(struct raft_io_append *request, int status)
 	struct append *a = CONTAINER_OF(request, struct append, request);
 	struct writer *w = a->w;
 
-	assert_int_equal(status, 0);
 	w->pending--;
+	if (status == RAFT_CANCELED) {
+		w->canceled++;
+		return;
+	}
+	assert_int_equal(status, 0);
 	/* An entry that was truncated after it was submitted does not count as durable. */
 	if (a->entry.term == w->term)
 		w->truncated_to = SIZE_MAX;
@@ -165,6 +170,7 @@ static void wait_for_appends(struct writer *w)
 	while (w->pending > 0 && iterations++ < ITERATIONS_MAX)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_int_equal(w->pending, 0);
+	assert_int_equal(w->canceled, 0);
 }
 
 /* --- Torn writes ----------------------------------------------------------------------------- */
@@ -347,12 +353,46 @@ TEST(write_size_is_bounded_regardless_of_backlog)
 	writer_free(&w);
 }
 
+/* The write in flight must complete, and nothing queued behind it may reach the disk. */
+static void close_during_write(bool queue_truncation)
+{
+	struct loaded_log log;
+	struct writer w;
+
+	writer_init(&w);
+	append_one(&w);
+	wait_for_appends(&w); /* A segment is now open, so the next write starts immediately. */
+	append_one(&w);
+	if (queue_truncation)
+		truncate_log(&w, 2);
+	append_one(&w);
+	writer_stop(&w);
+	assert_int_equal(w.pending, 0);
+	assert_int_equal(w.canceled, 1);
+	log_load(w.dir, 0, &log);
+	assert_int_equal(log.rv, 0);
+	assert_int_equal(log.n, 3); /* the initial configuration and two appends */
+	writer_free(&w);
+}
+
+TEST(close_cancels_queued_append)
+{
+	close_during_write(false);
+}
+
+TEST(close_cancels_queued_truncation)
+{
+	close_during_write(true);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(log_survives_power_loss_with_queued_appends),
 	    cmocka_unit_test(log_survives_power_loss_after_truncation),
 	    cmocka_unit_test(write_size_is_bounded_regardless_of_backlog),
+	    cmocka_unit_test(close_cancels_queued_append),
+	    cmocka_unit_test(close_cancels_queued_truncation),
 	};
 
 	return RUN_TESTS(tests);
