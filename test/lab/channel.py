@@ -65,7 +65,7 @@ class Channel:
         self.send(PROOF, ours + self.proof(b"erlmcp client 1", theirs, ours))
         kind, body = self.frame()
         if not hmac.compare_digest(body, self.proof(b"erlmcp server 1", ours, theirs)):
-            raise Refused("the server does not know the cookie")
+            raise Refused("server authentication failed: cookie mismatch")
 
     def proof(self, who, theirs, ours):
         text = who.ljust(16, b"\0") + theirs + ours

@@ -84,7 +84,7 @@ def test_ipv6_only():
         assert '"serverInfo"' in output, output
         check_erlang_interop(lab, 6)
         done = lab.nodes[0].run("erlmcp-admin", "doctor")
-        assert done.returncode < 2 and re.search(r"host2\.lab is fd77::2, found", done.stdout), done.stdout
+        assert done.returncode < 2 and re.search(r"host2\.lab resolved to fd77::2 in", done.stdout), done.stdout
         assert not [line for node in lab.nodes for line in node.log.grep("ALARM")]
         leader = lab.leader()
         lab.isolate(leader)

@@ -75,7 +75,7 @@ class PopulatedCluster(Cluster):
 
     @staticmethod
     def has_rejoined(node, since):
-        return node.log.grep("rejoins as a new incarnation", since)
+        return node.log.grep("rejoin as a new incarnation", since)
 
     def wait_replaced(self, node, since):
         wait_until(lambda: self.has_rejoined(node, since), PATIENCE_S, f"{node} rejoins")
@@ -152,7 +152,7 @@ def test_full_sync_waits_for_resync():
         assert output.count("action => replaced") <= 1, output
         premise(done.returncode == 0 and output.startswith("{ok"), output + done.stderr)
         premise(output.count("action => verified") == 2 and "action => replaced" in output, output)
-        assert victim.log.grep("rejoins as a new incarnation", since), "it was not replaced"
+        assert victim.log.grep("rejoin as a new incarnation", since), "it was not replaced"
         premise(victim.state() == "serving", f"{victim} does not serve")
         assert c.has_value(victim, 3)
         assert len(set(re.findall(r'digest => <<"(\w+)">>', output))) == 1, output
@@ -191,13 +191,13 @@ def test_no_majority_no_reset():
             c.damage(victim, 2)
         output = c.validate(c.leader())
         assert not all_consistent(output), output
-        assert not any(node.log.grep("rejoins as a new incarnation") for node in c.nodes), output
+        assert not any(node.log.grep("rejoin as a new incarnation") for node in c.nodes), output
         premise("majority => false" in output and output.count("outcome => damaged") == 2, output)
         for victim in victims:
             c.wait_fenced(victim)
         c.pass_time(4)  # long enough for another consistency check
         for victim in victims:
-            assert not victim.log.grep("rejoins as a new incarnation")
+            assert not victim.log.grep("rejoin as a new incarnation")
         # The disks are intact, so a restart restores the state.
         for victim in victims:
             victim.restart()
@@ -242,7 +242,7 @@ def test_sync_status():
         killed.start()
         wait_until(lambda: survivor.state() == "serving", PATIENCE_S, "the killed node has rejoined")
         done = survivor.run("erlmcp-admin", "cluster", "sync", "--watch", timeout=2 * PATIENCE_S)
-        premise("all 3 members are in step" in done.stdout, done.stdout + done.stderr)
+        premise("all 3 members are in sync" in done.stdout, done.stdout + done.stderr)
 
 
 if __name__ == "__main__":

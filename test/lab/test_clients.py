@@ -132,7 +132,7 @@ def test_invalid_clients_are_rejected():
         data = b""
         while part := raw.recv(4096):
             data += part
-        assert b"cannot be read" in data
+        assert b"malformed frame" in data
         with lab.open(1) as c:
             outcome, reason = require_available(c.write(b"\x01\x02nonsense"))
             assert outcome == channel.INVALID and reason
@@ -142,7 +142,7 @@ def test_invalid_clients_are_rejected():
                 c.answer()
                 assert False, "a truncated frame was accepted"
             except Refused as reason:
-                assert "cannot be read" in str(reason)
+                assert "malformed frame" in str(reason)
         with lab.open(1) as c:  # the node still serves
             write(c, create(session_id()))
 
@@ -236,7 +236,7 @@ def test_long_lists():
             assert output.strip() == "10000", output
             created = sorted(created + create_many(c, 50))
         output = node.insist("erlmcp_session_manager:list_sessions().")
-        assert output.startswith("{error,{limit,") and "there are 10050" in output, output
+        assert output.startswith("{error,{limit,") and "10050 sessions exceed the list limit" in output, output
         assert pages_of(node, "erlmcp_session:list", 4000) == (created, 3)
         assert pages_of(node, "erlmcp_session_manager:list_sessions", 10000) == (created, 2)
         assert eval_list(node, "element(1, erlmcp_session:list(first)).") == "ok"
@@ -244,7 +244,7 @@ def test_long_lists():
         for bad in ("first, 0", "first, 10001", "last, 5", "first, x"):
             assert "bad argument" in node.run("erlmcp", "eval", f"erlmcp_session:list({bad}).").stderr
         output = node.run("erlmcp", "eval", f'erlmcp_session:put({"{"}a{"}"}, 1, 2).').stderr
-        assert "in function  erlmcp_session:put/3\n        *** argument 1: not an id" in output, output
+        assert "in function  erlmcp_session:put/3\n        *** argument 1: not a session ID" in output, output
 
 
 @steady

@@ -35,7 +35,7 @@ def test_log_lost():
         behind.start()
         without_log.start()
         assert without_log.wait_exit(60) == 74
-        assert without_log.log.grep("the log is empty, but this node has stored entries")
+        assert without_log.log.grep("the log is empty, but this node previously stored entries")
         leader.start()
         c.wait_serving(leader, behind)
         assert c.read(behind) == 7
@@ -56,7 +56,7 @@ def test_identity_lost():
             node.wipe()
         c.start()
         assert old.wait_exit(60) == 70
-        assert old.log.grep("raft holds a log, but .*identity, .*, is missing")
+        assert old.log.grep("raft contains a Raft log, but .*identity is missing")
         old.wipe()
         old.start()
         c.wait_all_see_all()
@@ -124,7 +124,7 @@ def transfers_leadership(c, leader):
         c.put(rest[0], 1)
         return rest[0].status().get("leader") not in (None, leader.name)
     wait_until(moved, 60, f"a node other than {leader} is leader")
-    return bool(leader.log.grep("slow disk: a majority had entries on disk"))
+    return bool(leader.log.grep("slow disk: a majority stored entries"))
 
 
 def test_slow_leader():
@@ -140,7 +140,7 @@ def test_slow_leader():
                 leader = c.leader(timeout=60)
                 slow = SlowDisk(leader, 3)
             rest = c.others(leader)
-            assert leader.log.grep("slow disk: a majority had entries on disk")
+            assert leader.log.grep("slow disk: a majority stored entries")
             wait_until(lambda: any("slow disk" in alarm["text"]
                                    for alarm in leader.status().get("alarms", [])), 60, "the alarm")
             now = c.leader(among=rest, timeout=60)
@@ -234,7 +234,7 @@ def check_disk_stall(c, victim):
     ready = victim.shell("curl", "-s", f"http://{c.fabric.address(victim.host)}:8080/readyz").stdout
     assert ready.startswith("not ready: disk_hangs"), ready
     refused = victim.run("erlmcp-admin", "doctor", timeout=20)
-    assert refused.returncode == 2 and "does not answer" in " ".join(refused.stdout.split()), refused.stdout
+    assert refused.returncode == 2 and "is not responding" in " ".join(refused.stdout.split()), refused.stdout
     # Force an election, which requires the victim to persist a new term.
     now = c.leader(among=rest)
     now.restart()
@@ -243,7 +243,7 @@ def check_disk_stall(c, victim):
     assert "disk_hangs" in alarms_of(victim, victim), "the alarm is no longer reported"
     wait_until(lambda: "RB-009, A disk hangs" in victim.run("erlmcp-admin", "explain").stdout, 60,
                "explain names the disk")
-    wait_until(lambda: "disks answer" in rest[0].run("erlmcp-admin", "whatif", f"{rest[1].name}|*").stdout, 60,
+    wait_until(lambda: "with working disks" in rest[0].run("erlmcp-admin", "whatif", f"{rest[1].name}|*").stdout, 60,
                "whatif accounts for the stalled disk")
     timeline = " ".join(victim.run("erlmcp-admin", "timeline", "--all").stdout.split())
     assert "disk hangs" in timeline, timeline
@@ -306,10 +306,10 @@ def test_frozen_with_nothing_to_store():
         wait_until(lambda: "disk_hangs" in alarms_of(leader, frozen), 60, "the alarm")
         asked = leader.run("erlmcp-admin", "may-stop")
         assert asked.returncode == 1, asked
-        wait_until(lambda: "stores nothing" in leader.status().get("why", ""), 60, "the status reports the frozen member")
+        wait_until(lambda: "cannot write to disk" in leader.status().get("why", ""), 60, "the status reports the frozen member")
         asked = leader.run("erlmcp-admin", "cluster", "leave", other.name, "--no-wait")
         assert asked.returncode == 1, asked
-        premise(f"{frozen} stores nothing" in " ".join((asked.stdout + asked.stderr).split()), asked)
+        premise(f"{frozen} cannot write its log" in " ".join((asked.stdout + asked.stderr).split()), asked)
         c.wait_put(leader, 1)
         assert "disk_hangs" in alarms_of(frozen, frozen)
 

@@ -276,7 +276,7 @@ def test_full_follower():
         wait_until(lambda: accepts_write(c, 7), 60, "the others accept a write")
         wait_until(lambda: len(c.complaining("member_not_storing")) == 3, 60, "every node raises the alarm")
         for node in c.nodes:
-            assert f"{full} stores nothing: one more failure stops writes" in node.status()["why"]
+            assert f"{full} cannot write to disk: one more failure stops writes" in node.status()["why"]
         # The node applies the entries that fit in memory. After that it falls behind and cannot serve reads.
         wait_until(lambda: c.pour() >= 0 and "not ready: left_behind: " in get(full, "/readyz")[1],
                    300, "the full node is not ready")
@@ -300,12 +300,12 @@ def test_leader_failure_with_full_follower():
         wait_until(lambda: len(c.complaining("member_not_storing")) == 3, 60, "every node raises the alarm")
         leader = c.leader()
         prediction = leader.run("erlmcp-admin", "whatif", f"-{leader}").stdout
-        assert "Nobody would serve: a new leader has to store an entry" in prediction, prediction
+        assert "No node would serve: a new leader must commit an entry" in prediction, prediction
         leader.kill9()
         other = c.others(full, leader)[0]
         wait_until(lambda: "not ready: too_few_store: " in get(other, "/readyz")[1], 60,
                    "the new leader reports why it is not ready")
-        assert f"{full} stores nothing: writes wait, 1 can store and 2 are needed" in other.status()["why"]
+        assert f"{full} cannot write to disk: writes are blocked, 1 writable, 2 needed" in other.status()["why"]
         assert "Free space" in other.run("erlmcp-admin", "explain").stdout
         c.make_room(full)
         c.wait_serving(full, other, timeout=60)

@@ -205,12 +205,13 @@ def test_upstream_failures_are_isolated():
         assert client.call("good_remember", word="a") == "a"
         for _ in range(4):
             text = client.call("crashes_remember", word="a")
-            assert re.search(r"crashes: exited 3 after [0-9]+ ms: out of luck", text), text
+            assert re.search(r"crashes: exited with status 3 after [0-9]+ ms: out of luck", text), text
         assert "Outcome unknown" in client.call("silent_remember", word="a")
-        assert client.call("silent_slow") == "silent: no answer within 1 s"
+        assert client.call("silent_slow") == "silent: no response within 1 s"
         assert client.call("good_remember", word="b") == "a b"
-        for name, reason in (("missing", "there-is-no-such-program: this node has no such program"), ("leaves", "exited 7 after [0-9]+ ms: why"),
-                          ("garbage", "it does not speak MCP")):
+        for name, reason in (("missing", "there-is-no-such-program: this node has no such program"),
+                             ("leaves", "exited with status 7 after [0-9]+ ms: why"),
+                          ("garbage", "server output is not valid JSON-RPC")):
             wait_until(lambda name=name, reason=reason: lab.log.grep(f"MCP server {name}: .*{reason}"), 10, f"{name}: {reason}")
         assert client.call("good_remember", word="c") == "a b c"
         client.close()
@@ -227,7 +228,7 @@ def test_upstream_restart_is_reported_to_client():
         for pid in processes(SERVER, lab):
             os.kill(pid, signal.SIGKILL)
         result = client.hear(lambda message: message.get("id") == client.number)["result"]
-        assert [part["text"][:26] for part in result["content"]] == ["done", "Note: the server \"good\" be"], result
+        assert [part["text"][:37] for part in result["content"]] == ["done", "Note: the server \"good\" was restarted"], result
         assert client.call("remember", word="b") == "b"
         client.close()
 
@@ -321,12 +322,12 @@ def kill_nodes_under_load(state, load_option):
         raise tap.Skip("the official clients are not installed: tools/node-deps.sh")
     with Serve("--nodes", "3", "--state", state) as serve, subprocess.Popen(
             [NODE, "load.mjs", serve.url, "6", load_option], cwd=CLIENTS, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as load:
-        actual = iter(serve.stdout.readline, "It starts again by itself, and has all that it had.\n")
+        actual = iter(serve.stdout.readline, "The node restarts automatically and keeps its data.\n")
         pids = [int(line.split()[2]) for line in actual if "kill -9" in line]
         wait_until(serve.lines, 30, "clients call")
         for number, pid in enumerate(pids, 1):
             os.kill(pid, signal.SIGKILL)
-            serve.hear(f"node {number} ended (Killed); it starts again")
+            serve.hear(f"node {number} exited (Killed); restarting")
             serve.hear(f"node {number} is back: kill -9 ")
         load.stdin.close()
         counts, lines = json.loads(load.stdout.read()), serve.lines()

@@ -72,7 +72,7 @@ def test_modern_servers():
         check_modern_servers(lab.serve(*servers), "modern", servers)
         del servers["program"]  # a process per session turns 2026-07-28 off
         rewrite(lab, **servers)
-        wait_until(lambda: lab.log.grep("program: it is not in the file any more"), 30, "the file is reloaded")
+        wait_until(lambda: lab.log.grep("program: removed from the configuration file"), 30, "the file is reloaded")
         check_modern_servers(lab, "pinned", servers)
 
 
@@ -122,7 +122,7 @@ def test_each_client_has_a_session():
             two.close()
             wait_until(lambda: web.times("DELETE") == 1, 10, "the upstream session is deleted")
         with Web(port=port) as web:
-            assert re.match("d\nNote: the server \"web\" began anew", one.call("remember", word="d"))
+            assert re.match("d\nNote: the server \"web\" was restarted", one.call("remember", word="d"))
             assert one.call("remember", word="e") == "d e"
             one.close()
 
@@ -154,7 +154,7 @@ def test_credentials():
         wait_until(lambda: client.call("filed_remember", word="b") == "a b", 10, "the file is read again")
         wait_until(lambda: issued.times("token") > 2, 20, "a token is renewed before it expires")
         assert client.call("issued_remember", word="b") == "a b"
-        wait_until(lambda: lab.log.grep("MCP server wrong: .*no token: HTTP 401: invalid_client"), 10, "the token error is logged")
+        wait_until(lambda: lab.log.grep("MCP server wrong: .*OAuth token request failed: HTTP 401: invalid_client"), 10, "the token error is logged")
         wait_until(lambda: lab.log.grep("MCP server none: HTTP 401: .*credentials"), 10, "the rejection is logged")
         assert not re.search("hush|token-[0-9]", lab.log.text())
         client.close()
@@ -162,8 +162,8 @@ def test_credentials():
 
 def test_upstream_failures_are_isolated():
     """HTTP errors, timeouts, invalid responses and connection failures are reported and affect no other upstream"""
-    kinds = {"refused": "HTTP 500. Outcome unknown", "silent": "no answer within 2 s. Outcome unknown",
-             "garbage": "what it answers is no message of MCP", "broken": "its answer broke off", "endless": "no answer within 2 s"}
+    kinds = {"refused": "HTTP 500. Outcome unknown", "silent": "no response within 2 s. Outcome unknown",
+             "garbage": "invalid JSON-RPC response", "broken": "response interrupted", "endless": "no response within 2 s"}
     with contextlib.ExitStack() as stack, Gateway() as lab:
         webs = {name: stack.enter_context(Web(bad=name)) for name in kinds}
         good = stack.enter_context(Web())
@@ -188,17 +188,17 @@ def test_servers_file_is_reloaded():
         before = set(processes(SERVER, lab))
         with open(lab.file, "w", encoding="utf-8") as file:
             file.write('{"mcpServers": {"stays": {"headers": "hush" "hush"}}}')
-        wait_until(lambda: lab.log.grep("file .*, line 1: .*All servers stay as they are"), 10, "the syntax error is logged")
+        wait_until(lambda: lab.log.grep("reload failed: .*, line 1: .*Keeping the current upstreams"), 10, "the syntax error is logged")
         assert client.call("goes_remember", word="b") == "a b"
         rewrite(lab, new={"url": web.url}, stays=stays, changes={**changes, "timeout": 100})
         client.notified("tools/list_changed")
         wait_until(lambda: lab.log.grep("MCP server new: 2 tools"), 10, "the new upstream is up")
         assert client.call("remember", word="c") == "a c"
         assert client.call("new_remember", word="a") == "a"
-        assert "began anew" in client.call("x_remember", word="c")
+        assert "was restarted" in client.call("x_remember", word="c")
         assert client.call("goes_remember", word="c") == "Unknown tool"
         wait_until(lambda: len(before & set(processes(SERVER, lab))) == 1, 10, "the obsolete processes have exited")
-        assert "hush" not in lab.log.text() and len(lab.log.grep("All servers stay as they are")) == 1
+        assert "hush" not in lab.log.text() and len(lab.log.grep("Keeping the current upstreams")) == 1
         client.close()
 
 

@@ -171,11 +171,11 @@ def test_owner_with_frozen_disk():
 
         def refuses():  # true once the node's in-memory backlog is full
             lab.pour()
-            return "this node's disk takes nothing" in str(lab.get(frozen))
+            return "disk not accepting writes on this node" in str(lab.get(frozen))
         wait_until(refuses, 60, f"{frozen} refuses")
         assert client.request(there, "tools/list").status == 503
         texts = client.texts(other, "remember", word="b")
-        assert texts[0] == "b" and texts[1].startswith('Note: the server "good" began anew'), texts
+        assert texts[0] == "b" and texts[1].startswith('Note: the server "good" was restarted'), texts
         lab.stick(frozen, False)
         wait_until(lambda: client.is_ready(there), 60, "it has caught up")
         assert client.texts(there, "remember", word="c") == ["b c"]
@@ -190,7 +190,7 @@ def test_reload_changes_state_setting():
             assert goes.texts(0, "remember", word="a")[0].endswith("a")
             with open(lab.file, "w", encoding="utf-8") as file:
                 json.dump({"mcpServers": {"good": python("good", prefix="", state=state)}}, file)
-            wait_until(lambda number=number: all(len(node.log.grep("its state changed")) == number for node in lab.nodes),
+            wait_until(lambda number=number: all(len(node.log.grep('"state" changed')) == number for node in lab.nodes),
                        30, f"all nodes apply state {state}")
             assert stays.texts(0, "remember", word="b")[0] == "b"
             connection = http.client.HTTPConnection(goes.hosts[0], PORT, timeout=30)
@@ -209,7 +209,7 @@ def test_owner_failure():
         assert client.texts(1, "remember", word="b") == ["a b"]
         lab.nodes[0].kill9()
         texts = client.texts(1, "remember", word="c")
-        assert texts[0] == "c" and texts[1].startswith('Note: the server "good" began anew'), texts
+        assert texts[0] == "c" and texts[1].startswith('Note: the server "good" was restarted'), texts
         assert client.texts(2, "remember", word="d") == ["c d"]
         lab.nodes[0].start()
         lab.wait_serving()
@@ -303,9 +303,9 @@ def test_upstream_status_is_reported():
             lab.nodes[0].run("erlmcp-admin", "upstreams")), 20, "all nodes report the failures")
         assert result.returncode == 1
         assert result.stdout.count(" up ") == 3 and "good 1: 5 tools" in result.stdout, result.stdout
-        assert "exited 7 after" in result.stdout and "why" in result.stdout, result.stdout
+        assert "exited with status 7 after" in result.stdout and "why" in result.stdout, result.stdout
         assert result.stdout.count("no-such-program: this node has no such program in its PATH") == 3, result.stdout
-        wait_until(lambda: "ALARM MCP server fails: " in lab.nodes[1].run("erlmcp-admin", "cluster", "status").stdout, 30,
+        wait_until(lambda: "ALARM upstream down: " in lab.nodes[1].run("erlmcp-admin", "cluster", "status").stdout, 30,
                    "the alarm is raised")
         metrics = lab.nodes[1].run("erlmcp-admin", "metrics", "upstream").stdout
         assert 'erlmcp_upstream_up{server="good"} 1' in metrics and 'erlmcp_upstream_up{server="bad"} 0' in metrics, metrics
@@ -314,9 +314,10 @@ def test_upstream_status_is_reported():
 def test_version_mismatch_is_reported():
     """the log and `erlmcp-admin upstreams` report upstream versions that differ between nodes"""
     with Apart(3, updates=python("updates")).serve("updates") as lab:
-        wait_until(lambda: any(node.log.grep("MCP server updates: its versions differ, [0-9]+ and [0-9]+") for node in lab.nodes), 20,
+        wait_until(lambda: any(node.log.grep(r"MCP server updates: upstream version mismatch \([0-9]+ and [0-9]+\)")
+                               for node in lab.nodes), 20,
                    "the mismatch is logged")
-        wait_until(lambda: "not the same at all nodes" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout, 20, "the command reports the mismatch")
+        wait_until(lambda: "Versions differ between nodes" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout, 20, "the command reports the mismatch")
 
 
 if __name__ == "__main__":

@@ -96,7 +96,7 @@ def test_whatif_predicts_partitions():
         other, third = lab.others(leader)
         wanted = {leader.name: "away", other.name: "fenced", third.name: "dead"}
         lab.wait_until(lambda: states(admin_json(other, "whatif", f"-{third.name}")) == wanted, 60, f"{leader} is unreachable")
-        lab.wait_until(lambda: "too few in sight to know" in admin(leader, "whatif", f"-{leader.name}"), 60,
+        lab.wait_until(lambda: "This node has no quorum. Assuming" in admin(leader, "whatif", f"-{leader.name}"), 60,
                        f"{leader} reports that its prediction is uncertain")
         lab.heal()
         lab.wait_all_see_all(timeout=60)
@@ -115,7 +115,7 @@ def test_whatif_predicts_partitions():
         lab.wait_all_see_all(timeout=60)
 
         assert not admin_json(third, "whatif", f"-{follower.name},-{leader.name}")["survives"]
-        assert "two voters" in admin(third, "whatif", f"-{follower.name}")
+        assert "two voters" in " ".join(admin(third, "whatif", f"-{follower.name}").split())
         done = third.run("erlmcp-admin", "whatif", "nobody|*")
         assert done.returncode == 64 and third.name in done.stderr, done.stderr
 
@@ -210,8 +210,8 @@ def test_timeline_of_a_partition():
         assert re.search(r"which was fenced [0-9.]+ ms \(\+-[0-9.]+\) before",
                          admin(others[0], "timeline", "--all"))
         summary = " ".join(admin(others[0], "timeline").split())
-        assert re.search(rf"{leader.name} was cut off; \S+ led [0-9.]+ m?s later;.* nothing lost", summary), summary
-        assert "LEADS" not in summary and f"[1] {lab.nodes[0].name}" in summary, summary
+        assert re.search(rf"{leader.name} was partitioned; \S+ became leader [0-9.]+ m?s later;.* no data lost", summary), summary
+        assert "LEADER" not in summary and f"[1] {lab.nodes[0].name}" in summary, summary
 
         # Events survive a restart, and the files of stopped nodes give the same timeline.
         others[1].restart()
@@ -232,7 +232,7 @@ def test_timeline_of_a_partition():
         assert {e["node"] for e in one["events"]} == {others[0].name}, one
         assert {one["name"]: one["source"] for one in admin_json(leader, "timeline")["nodes"]}[leader.name] == "file"
         last = admin(leader, "explain", code=2)
-        assert "SIGTERM" in last and "before it stopped" in last, last
+        assert "SIGTERM" in last and "before the node stopped" in last, last
 
         # Check the data of the HTML page. test_page.py covers rendering.
         page = os.path.join(lab.directory, "story.html")
@@ -253,7 +253,7 @@ def test_timeline_arguments():
         done = node.run("erlmcp-admin", "timeline", "--since", "yesterday")
         assert done.returncode == 64 and "yesterday" in done.stderr and "5m" in done.stderr, done.stderr
         done = node.run("erlmcp-admin", "timeline")
-        assert done.returncode == 2 and "no node answers" in done.stderr, done.stderr
+        assert done.returncode == 2 and "no node responded" in done.stderr, done.stderr
         lab.start()
         lab.wait_serving()
         done = node.run("erlmcp-admin", "timeline", "--node", "nobody")
@@ -309,9 +309,9 @@ def test_doctor():
         doctor(first, 2, {"ERLANG_COOKIE": "short"}, cookie="warning")
         # Loss of full-size packets must not be diagnosed as a wrong cookie.
         lab.fabric.drop_large(second.host, first.host)
-        wait_until(lambda: "the large packets that it sends" in examine(first)[2], 60, "doctor reports loss on the return path")
+        wait_until(lambda: "large packets from it are dropped" in examine(first)[2], 60, "doctor reports loss on the return path")
         lab.fabric.drop_large(first.host, second.host)
-        wait_until(lambda: f"{second.name} answers short questions and no long one: packets of 1400 bytes reach it, "
+        wait_until(lambda: f"{second.name} responds to pings, but large packets are dropped: packets of 1400 bytes reach it, "
                            "those of 1500 do not" in examine(first)[2], 60, "the doctor names the size")
         assert "`ip link set dev eth0 mtu 1400`" in examine(first)[2]
         lab.fabric.accept()
@@ -367,7 +367,7 @@ def test_functions_of_the_cluster():
         assert "erlmcp_cluster_sync:trigger_full_sync(Node)" in text and text.endswith("ok"), text
         assert "Runbook: RB-010" in other.eval("help(erlmcp_cluster_sync, get_sync_status).")
         assert "erlmcp_session_manager" in other.eval("help().")
-        assert "nothing of this name" in other.eval("help(nobody).")
+        assert "no such module or function" in other.eval("help(nobody).")
         lab.isolate(third)
         lab.wait_until(lambda: other.eval("erlmcp_split_brain_detector:is_split().") == "true", 60,
                        f"{other} sees the split")
