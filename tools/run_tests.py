@@ -29,7 +29,7 @@ TSAN_OPTIONS = f"halt_on_error=1 ignore_noninstrumented_modules=1 suppressions={
 
 SANITIZED_AREAS = ["gateway", "interop"]
 OPTIMIZED_AREAS = ["cluster", "storage", "operations", "load", "deploy", "containers"]
-SUITE_AREAS = [*SANITIZED_AREAS, *OPTIMIZED_AREAS, "analysis"]
+SUITE_AREAS = [*SANITIZED_AREAS, *OPTIMIZED_AREAS, "simulator", "analysis"]
 AREAS = [*SUITE_AREAS, "clang", "threads", "fuzz"]  # the last three repeat tests on another build
 
 
@@ -60,6 +60,8 @@ def system_parts(areas):
         yield Part("clang-sim", "clang", ["--suite=sim"], background=True)
     if selected := [area for area in OPTIMIZED_AREAS if area in areas]:
         yield Part("optimized", "clang", include(selected), jobs=3)
+    if "simulator" in areas:
+        yield Part("simulator", "asan", include(["simulator"]), background=True)
     if "analysis" in areas:
         yield Part("analysis", "clang", include(["analysis"]), background=True)
     if "threads" in areas:

@@ -7,10 +7,15 @@ endforeach
 test('kept tools-diverge', sim_exe, args: ['--plan', files('kept/tools-diverge.plan'), '--seed', '13', '--seeds', '4'],
   suite: 'sim', timeout: 240)
 test('same seed, same run', find_program('same.sh'), args: sim_exe, suite: 'sim', timeout: 120)
-# Half of them with sanitizers, half without.
-foreach first : get_option('b_sanitize') == 'none' ? [101, 151] : [1, 51]
-  test('seeds from @0@'.format(first), sim_exe, args: ['--seeds', '50', '--seed', first.to_string()], suite: 'sim',
-    timeout: 600)
+# Seeds 1 to 100 run with sanitizers, and 101 to 200 without. To keep `make test` short, it runs
+# only the first 16. Each range is: first seed, count, suite.
+seed_ranges = [[1, 8, 'sim'], [9, 8, 'sim'], [17, 42, 'area-simulator'], [59, 42, 'area-simulator']]
+if get_option('b_sanitize') == 'none'
+  seed_ranges = [[101, 50, 'sim'], [151, 50, 'sim']]
+endif
+foreach seeds : seed_ranges
+  test('seeds from @0@'.format(seeds[0]), sim_exe, suite: seeds[2], timeout: 600,
+    args: ['--seed', seeds[0].to_string(), '--seeds', seeds[1].to_string()])
 endforeach
 test('disk', executable('test_disk', 'test_disk.c', dependencies: [disk_dep, cmocka_dep], include_directories: test_inc),
   suite: ['sim', 'unit'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
