@@ -246,7 +246,7 @@ void conn_close(struct net_conn *c, const char *reason);
  * slot. */
 void conn_set_state(struct net_conn *c, enum conn_state next);
 
-/* Process the timeouts and keep-alives of c, which may close it. Returns the next deadline in
+/* Process the timeouts and keepalives of c, which may close it. Returns the next deadline in
  * milliseconds, or INT64_MAX if there is none. */
 int64_t conn_tick(struct net_conn *c, int64_t now_ms);
 

@@ -1,4 +1,4 @@
-/* Established links: message I/O, keep-alives and idle timeouts. See internal.h.
+/* Established links: message I/O, keepalives and idle timeouts. See internal.h.
  *
  * Output queued during a loop iteration is batched into one writev where possible, by link_flush(),
  * which runs before and after the loop polls. Data that the kernel does not accept stays in our
