@@ -149,7 +149,7 @@ def test_ipv6(boxes):
     pods.wait_ready()
     boxes.wait_in_sync()
     assert not logged_problems(boxes), logged_problems(boxes)
-    boxes.expect("docker exec erlmcp-0 erlmcp-admin doctor", "fd78::3, found", "0 warnings, 0 failures")
+    boxes.expect("docker exec erlmcp-0 erlmcp-admin doctor", "resolved to fd78::3 in", "0 warnings, 0 failures")
 
 
 if __name__ == "__main__":

@@ -67,7 +67,7 @@ def test_detection(boxes):
     boxes.expect("docker exec erlmcp erl -noshell -name detector@127.0.0.1 -setcookie "
                  "\"$ERLANG_COOKIE\" -eval \"io:format('~p', "
                  "[net_adm:ping('erlmcp@127.0.0.1')]), halt().\"", "pong")
-    boxes.expect("docker exec erlmcp erlmcp-admin cluster status", "serving", "3 in sight")
+    boxes.expect("docker exec erlmcp erlmcp-admin cluster status", "serving", "3 reachable")
     boxes.expect('docker logs erlmcp | grep "Node.*connected"', "erlmcp-node2", "erlmcp-node3")
     boxes.expect("docker network inspect erlmcp-network", "erlmcp-network")
     boxes.expect("docker exec erlmcp wget -qO- http://127.0.0.1:8080/readyz")
@@ -160,7 +160,7 @@ def test_minority_shutdown(boxes):
     boxes.expect("sleep 3; docker ps | grep erlmcp | wc -l", "2\n")
     assert boxes.down("erlmcp-node2") == 0 and not boxes.box("erlmcp-node2")["RestartCount"]
     boxes.expect("docker ps -a | grep erlmcp", "Exited (0)")
-    boxes.expect("docker exec erlmcp erlmcp-admin cluster status", "degraded", "2 in sight")
+    boxes.expect("docker exec erlmcp erlmcp-admin cluster status", "degraded", "2 reachable")
     boxes.expect("docker network connect erlmcp-network erlmcp-node2")
     boxes.expect("docker start erlmcp-node2")
     boxes.wait_in_sync()

@@ -85,7 +85,7 @@ def serve_sandboxed(directory, *units):
          "--", "node", HELLO], text=True, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
         env={**os.environ, "TMPDIR": directory})
     try:
-        return next(line for line in serve.stderr if re.search("MCP server .*(tool|exited|ended)", line))
+        return next(line for line in serve.stderr if re.search("MCP server .*(tool|exited|terminated)", line))
     finally:
         serve.terminate()
         serve.wait(TIMEOUT_S)

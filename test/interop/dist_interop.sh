@@ -87,7 +87,7 @@ alpha="'alpha@127.0.0.1'"
 
 node beta "alpha@127.0.0.1"
 beta_pid=$pid
-wait_for "serving its protocol" "$work/beta.log"
+wait_for "started the embedded EPMD" "$work/beta.log"
 node alpha "beta@127.0.0.1"
 alpha_pid=$pid
 wait_for "^up beta" "$work/alpha.log"
@@ -189,13 +189,13 @@ port=$(sed -n 's/^listening //p' "$work/alpha.log")
 (exec 3<>"/dev/tcp/127.0.0.1/$base" && printf 'GET / HTTP/1.1\r\n\r\n' >&3 && timeout 8 cat <&3) \
 	>/dev/null 2>&1
 (exec 3<>"/dev/tcp/127.0.0.1/$port" && timeout 8 cat <&3) >/dev/null 2>&1
-wait_for "did not finish its handshake" "$work/alpha.log"
+wait_for "handshake timed out" "$work/alpha.log"
 ok "invalid and idle connections are closed" "pong" "$(erlang "net_adm:ping($alpha)")"
 
 # beta serves EPMD: when it dies alpha takes over; when it returns they link again.
 force_kill "$beta_pid"
 wait_for "^down beta" "$work/alpha.log"
-wait_for "serving its protocol" "$work/alpha.log"
+wait_for "started the embedded EPMD" "$work/alpha.log"
 ok "EPMD is taken over by the survivor" "pong" "$(erlang "net_adm:ping($alpha)")"
 node beta "alpha@127.0.0.1"
 beta_pid=$pid
