@@ -39,7 +39,7 @@
 	X(TOO_FEW_STORE, "too_few_store",                                                      \
 	  "A new leader serves once a majority has stored an entry of its term, but too "      \
 	  "few disks accept writes.",                                                          \
-	  "RB-009, A member stores nothing",                                                   \
+	  "RB-009, A member cannot write its log",                                             \
 	  "Free space on the listed members' disks, check for hung I/O, or start a member "    \
 	  "that is down. Service resumes automatically.")                                      \
 	X(ALL_HERE, "all_here",                                                                \
@@ -60,7 +60,7 @@
 	X(NOT_STORING, "not_storing",                                                          \
 	  "This node is serving, but a member cannot write to its disk and does not count "    \
 	  "toward the write quorum.",                                                          \
-	  "RB-009, A member stores nothing",                                                   \
+	  "RB-009, A member cannot write its log",                                             \
 	  "Free space on that member's disk or check for hung I/O; it catches up "             \
 	  "automatically. Do not stop another member until then.")                             \
 	X(NEVER_CONFIRMED, "never_confirmed",                                                  \
@@ -103,13 +103,13 @@
 	X(WRONG_COOKIE, "wrong_cookie",                                                        \
 	  "Nodes with different cookies reject each other, and too few members share this "    \
 	  "node's cookie.",                                                                    \
-	  "RB-001, A node is refused",                                                         \
+	  "RB-001, Rejected nodes",                                                            \
 	  "This does not resolve automatically. Give this node the cookie of the other "       \
 	  "members (ERLANG_COOKIE or ~/.erlang.cookie), and restart it.")                      \
 	X(DUPLICATE_NAME, "duplicate_name",                                                    \
 	  "The members reject this node because they are connected to another running "        \
 	  "node with the same name.",                                                          \
-	  "RB-001, A node is refused",                                                         \
+	  "RB-001, Rejected nodes",                                                            \
 	  "Give this node a unique name (ERLMCP_NODE_NAME), or stop the other one.")           \
 	X(STOPPED, "stopped", "This process is shutting down and no longer serves requests.",  \
 	  "RB-008, Stuck in Shutdown State",                                                   \

@@ -121,23 +121,23 @@ function drawHealth() {
 
 /* Runbook section for each alarm, keyed by the alarm's metric label. */
 const ALARM_SECTIONS = {
-	disk_full: "RB-009, A member stores nothing",
+	disk_full: "RB-009, A member cannot write its log",
 	disk_hangs: "RB-009, A disk hangs",
 	large_packets_lost: "RB-010, Step 1: Check Network Connectivity",
-	member_not_storing: "RB-009, A member stores nothing",
-	slow_disk: "RB-009, Move leadership, before maintenance",
-	lost_incarnation: "RB-009, A member is dead for good",
-	rolled_back_disk: "RB-009, A member fell behind, or its copy is in doubt",
-	members_differ: "RB-009, A member fell behind, or its copy is in doubt",
-	memory_changed: "RB-009, A member fell behind, or its copy is in doubt",
-	majority_of_disks_lost: "RB-007, A majority does not come back",
-	not_whole_again: "RB-007, A majority does not come back",
+	member_not_storing: "RB-009, A member cannot write its log",
+	slow_disk: "RB-009, Transferring leadership",
+	lost_incarnation: "RB-009, Replacing a failed member",
+	rolled_back_disk: "RB-009, Resyncing a member",
+	members_differ: "RB-009, Resyncing a member",
+	memory_changed: "RB-009, Resyncing a member",
+	majority_of_disks_lost: "RB-007, Recovering from quorum loss",
+	not_whole_again: "RB-007, Recovering from quorum loss",
 	detectors_disagree: "RB-010, Step 1: Check Network Connectivity",
-	two_voters: "RB-002, Scale",
-	http_full: "RB-001, Connections are closed",
-	wrong_cookie: "RB-001, A node is refused",
-	duplicate_name: "RB-001, A node is refused",
-	state_version: "RB-002, Upgrade, one node after the other",
+	two_voters: "RB-002, Scaling",
+	http_full: "RB-001, Connection limit",
+	wrong_cookie: "RB-001, Rejected nodes",
+	duplicate_name: "RB-001, Rejected nodes",
+	state_version: "RB-002, Rolling upgrade",
 };
 const ANY_ALARM = "RB-001, The first five minutes";
 

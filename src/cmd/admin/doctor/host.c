@@ -72,8 +72,8 @@ static void check_node_cookie(struct doctor *d)
 	if (peer != NULL)
 		doctor_report(
 		    d, DOCTOR_FAILURE,
-		    "give the mismatched node the cluster's cookie and restart it (RB-001, A node "
-		    "is refused)",
+		    "give the mismatched node the cluster's cookie and restart it "
+		    "(RB-001, Rejected nodes)",
 		    "the running node and %s have different cookies and reject each other", peer);
 }
 

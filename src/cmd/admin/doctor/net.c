@@ -472,7 +472,7 @@ void doctor_check_quorum(struct doctor *d)
 	    json_get_int(d->status, "reachable") < d->reachable_voters) {
 		doctor_report(
 		    d, DOCTOR_FAILURE,
-		    "restart the node with this shell's cookie (RB-001, A node is refused)",
+		    "restart the node with this shell's cookie (RB-001, Rejected nodes)",
 		    "%u voters are reachable from this shell, but the running node has a different "
 		    "cookie and reaches %lld",
 		    d->reachable_voters, json_get_int(d->status, "reachable"));
