@@ -128,7 +128,7 @@ static void write_done(void *arg)
 	buf_reset(&b->bytes);
 	if (b->st != ST_OK) {
 		backup_finish(b, ST_IO, "%.300s cannot be %s: %s%s",
-		              b->fd < 0 ? b->temp_path : b->path, b->fd < 0 ? "made" : "written",
+		              b->fd < 0 ? b->temp_path : b->path, b->fd < 0 ? "created" : "written",
 		              strerror(b->error),
 		              b->error == ENOSPC ? "; the partial file was removed" : "");
 		return;

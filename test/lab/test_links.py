@@ -112,7 +112,7 @@ def test_snapshot_over_slow_link():
             c.fill(leader, 14)
         slow.wipe()
         c.check_catch_up(slow, leader, (3 * 14 + 8) * 4 * VALUE)
-        wait_until(lambda: slow.log.grep("the state at index .* is here and checked"), PATIENCE_S,
+        wait_until(lambda: slow.log.grep("snapshot at index .* was received and verified"), PATIENCE_S,
                    "the follower logs the completed transfer")
 
 

@@ -17,7 +17,7 @@ from stalls import premise, steady
 from test_cluster import Sessions
 
 # Errors after which a valid command can be retried.
-TRANSIENT_ERROR = re.compile(r"ask a node that serves|leadership|try again|order it again")
+TRANSIENT_ERROR = re.compile(r"retry on a node that is serving|leadership|try again|repeat the command")
 
 
 class Members(Sessions, Lab):
@@ -145,10 +145,10 @@ def test_three_become_five():
         c.start_newcomers(*c.newcomers)
         c.wait_peer_count(c.nodes[0], 2)  # the newcomers are not members yet
         output = c.expect_success(2, "join", c.nodes[3].name)
-        premise("3 of 3 voters are up, 2 needed" in output and "4 of 4 up, 3 needed" in output, output)
-        assert "4 voters survive no more failures than 3" in output, output
+        premise("3 of 3 voters are up, quorum is 2" in output and "4 of 4 up, quorum is 3" in output, output)
+        assert "4 voters tolerate no more failures than 3" in output, output
         output = c.expect_success(3, "join", c.nodes[4].name)
-        premise("5 of 5 up, 3 needed" in output, output)
+        premise("5 of 5 up, quorum is 3" in output, output)
         assert "WARNING" not in output, output
         c.wait_roles([1, 2, 3, 4, 5])
         c.wait_healthy(*c.nodes)
@@ -172,12 +172,12 @@ def test_leave():
     with Members() as c:
         departed = c.follower()
         output = c.expect_success(c.leader(), "leave", departed.name)
-        premise(f"after the removal of {departed.name}: 2 of 2 up, 2 needed" in output, output)
-        assert "WARNING: two voters" in output, output
+        premise(f"after the removal of {departed.name}: 2 of 2 up, quorum is 2" in output, output)
+        assert "WARNING: a cluster with two voters" in output, output
         assert departed.wait_exit() == 77
-        assert departed.log.grep("removed from the cluster, as leader")
+        assert departed.log.grep("removed from the cluster, as reported by leader")
         rest = c.others(departed)
-        wait_until(lambda: any(n.log.grep(f"Members: ordered .*: leave {departed.name} .*WARNING")
+        wait_until(lambda: any(n.log.grep(f"Members: requested .*: leave {departed.name} .*WARNING")
                                for n in rest), PATIENCE_S, "the command is logged")
         c.wait_healthy(*rest)
         for node in rest:
@@ -188,7 +188,7 @@ def test_leave():
         departed.start()
         assert departed.wait_exit() == 77
         assert c.roles(rest[0])[0] == sorted(n.host for n in rest)
-        c.expect_rejection(rest[0], "ERLMCP_QUORUM_SIZE=3 asks for more voters", "leave", rest[0].name)
+        c.expect_rejection(rest[0], "ERLMCP_QUORUM_SIZE=3 requires more voters", "leave", rest[0].name)
         # With an empty data directory, it can join again.
         departed.wipe()
         departed.start()
@@ -229,7 +229,7 @@ def test_replace_dead():
         if code == 0:
             wait_until(lambda: rest[1].status().get("change"), PATIENCE_S,
                        "the change is in progress")
-            c.expect_rejection(rest[1], "one change at a time", "demote", rest[0].name)
+            c.expect_rejection(rest[1], "another membership change is in progress", "demote", rest[0].name)
             leader = c.leader(among=rest)
             c.expect_success(leader, "transfer-leader", c.others(dead, new, leader)[0].name)
             new.cont()
@@ -251,7 +251,7 @@ def test_standby_takes_over():
         standby = c.newcomers[0]
         c.start_newcomers(standby)
         output = c.expect_success(2, "join", standby.name, "--standby")
-        assert "does not count" in output, output
+        assert "standbys do not vote" in output, output
         c.wait_roles([1, 2, 3], [4])
         c.wait_healthy(*c.nodes)
         c.wait_put(standby, 7)  # a standby serves clients
@@ -262,7 +262,7 @@ def test_standby_takes_over():
         failed.kill9()
         c.wait_roles(sorted(n.host for n in rest), [failed.host], among=rest)
         assert time.monotonic() - killed >= 2, "the standby was promoted before ERLMCP_STANDBY_AFTER"
-        wait_until(lambda: any(n.log.grep("has been away for .*, standby .* is ready")
+        wait_until(lambda: any(n.log.grep("has been unreachable for .*, standby .* is ready")
                                for n in rest), PATIENCE_S, "the reason is logged")
         # The promotion lets the cluster tolerate another failure.
         second = c.others(failed, c.leader(among=rest))[0]
@@ -306,16 +306,16 @@ def test_minority_rejects_commands():
                      ("transfer-leader", rest[0].name), ("cancel",)):
             end = time.monotonic() + PATIENCE_S
             code, output = c.cluster_command(victim, *args)
-            while "1 in sight, 2 needed" not in output and time.monotonic() < end:
+            while "1 reachable, 2 needed" not in output and time.monotonic() < end:
                 assert code == 1, f"{args}: {output}"
                 code, output = c.cluster_command(victim, *args)
-            assert code == 1 and "1 in sight, 2 needed" in output, f"{args}: {output}"
+            assert code == 1 and "1 reachable, 2 needed" in output, f"{args}: {output}"
         # The majority cannot remove one of its own members.
         c.wait_serving(*rest)
-        output = c.expect_rejection(rest[0], f"after the removal of {rest[1].name}: 1 of 2 up, 2 needed",
+        output = c.expect_rejection(rest[0], f"after the removal of {rest[1].name}: 1 of 2 up, quorum is 2",
                                     "leave", rest[1].name)
         assert "the cluster would stop serving" in output, output
-        assert "2 of 3 voters are up, 2 needed" in output, output
+        assert "2 of 3 voters are up, quorum is 2" in output, output
         # It can remove the isolated member.
         c.expect_success(rest[0], "leave", victim.name)
         c.heal()
@@ -328,21 +328,21 @@ def test_invalid_commands():
     with Members(newcomers=1) as c:
         new = c.newcomers[0]
         c.expect_rejection(1, "is not connected to leader", "join", new.name)
-        c.expect_rejection(1, "is no member of this cluster", "leave", "erlmcp@10.0.0.99")
-        c.expect_rejection(1, "is no member of this cluster", "promote", new.name)
-        c.expect_rejection(1, "is no member of this cluster", "replace", "erlmcp@10.0.0.99", new.name)
+        c.expect_rejection(1, "is not a member of this cluster", "leave", "erlmcp@10.0.0.99")
+        c.expect_rejection(1, "is not a member of this cluster", "promote", new.name)
+        c.expect_rejection(1, "is not a member of this cluster", "replace", "erlmcp@10.0.0.99", new.name)
         c.expect_rejection(1, '"nobody" must be a node name such as', "leave", "nobody")
-        c.expect_rejection(1, "no change of the members is under way", "cancel")
+        c.expect_rejection(1, "no membership change is in progress", "cancel")
         code, output = c.cluster_command(2, "replace", c.nodes[0].name)
         assert code == 64 and "cluster replace OLD NEW" in output, output
         output = c.expect_success(1, "join", c.nodes[1].name, "--no-wait")
-        assert "is a voter already" in output, output
-        wait_until(lambda: "leads already" in c.expect_success(1, "transfer-leader", c.leader().name),
+        assert "is already a voter" in output, output
+        wait_until(lambda: "is already the leader" in c.expect_success(1, "transfer-leader", c.leader().name),
                    PATIENCE_S, "a transfer to the current leader is a no-op")
         c.start_newcomers(new)
-        c.expect_rejection(1, "is no member of this cluster", "transfer-leader", new.name)
+        c.expect_rejection(1, "is not a member of this cluster", "transfer-leader", new.name)
         c.expect_success(1, "join", new.name, "--standby")
-        c.expect_rejection(1, "is a standby: it cannot lead", "transfer-leader", new.name)
+        c.expect_rejection(1, "is a standby and cannot become leader", "transfer-leader", new.name)
         # A node of another cluster.
         new.stop()
         c.expect_success(1, "leave", new.name)
@@ -386,7 +386,7 @@ def test_reused_address():
         departed.start()
         rest = c.others(*others)
         for node in (departed, *rest):
-            c.wait_alarm(node, f"{departed.name} expects ")
+            c.wait_alarm(node, f"{departed.name} is not admitted: its seeds ")
         assert departed.state() == "forming"
         for node in c.newcomers:
             node.start()
@@ -416,10 +416,10 @@ def test_cancel():
             new.cont()
             return False
         wait_until(join_started, PATIENCE_S, "the join starts before the leader detects the pause")
-        wait_until(lambda: "waits for" in (c.nodes[1].status().get("change") or ""), PATIENCE_S,
+        wait_until(lambda: "waiting for" in (c.nodes[1].status().get("change") or ""), PATIENCE_S,
                    "the change waits")
         output = c.expect_success(2, "cancel")
-        assert "ended where it stood" in output, output
+        assert "canceled: " in output, output
         for node in c.initial_members:
             c.wait_no_change(node)
 
@@ -447,13 +447,13 @@ def test_manual_bootstrap():
             node.start()
         names = [node.name for node in c.nodes]
         c.wait_sees(c.nodes[0], c.nodes[1])
-        c.expect_rejection(1, "is not in sight", "found", "--members", ",".join(names))
-        c.expect_rejection(1, "cannot found, 2 needed", "found", "--members", names[0])
-        c.expect_rejection(1, "must be among the founders", "found", "--members", names[1])
-        c.expect_rejection(1, "is none of the expected members", "found", "--members",
+        c.expect_rejection(1, "is unreachable or has different", "found", "--members", ",".join(names))
+        c.expect_rejection(1, "cannot bootstrap with 1 of 3 expected members, quorum is 2", "found", "--members", names[0])
+        c.expect_rejection(1, "is not one of the initial members", "found", "--members", names[1])
+        c.expect_rejection(1, "is not an expected member", "found", "--members",
                            names[0] + ",erlmcp@nowhere")
         output = c.expect_success(1, "found", "--members", ",".join(names[:2]))
-        assert "2 of 3 expected members" in output and "WARNING: two voters" in output, output
+        assert "2 of 3 expected members" in output and "WARNING: a cluster with two voters" in output, output
         c.wait_healthy(*c.nodes[:2])
         c.expect_rejection(1, "", "cancel")
         c.nodes[2].start()
@@ -522,7 +522,7 @@ def test_manual_recovery():
         # Peers count as reachable until the failure detection timeout expires.
         c.wait_peer_count(one, 0)
         assert not one.serving(), "a reset must not create a quorum"
-        assert "never heard" not in one.run("erlmcp-admin", "cluster", "status").stdout
+        assert "never seen" not in one.run("erlmcp-admin", "cluster", "status").stdout
         for node in rest:
             node.start()
         c.wait_healthy(*c.nodes)

@@ -35,7 +35,7 @@ def test_admin_tools_match_commands():
             report = call_tool(tool)
             assert word in report, report
         report = call_tool("erlmcp_whatif", cut=f"-{names[0]} -{names[1]}")
-        assert report.startswith("Nobody would serve"), report
+        assert report.startswith("No node would serve"), report
         for cut in ("--html=/tmp/x", "a,b|c --json"):
             assert "/cut" in client.text(client.call("erlmcp_whatif", cut=cut))
         client.close()

@@ -126,7 +126,7 @@ def test_servers():
         browser = Browser(lab.nodes[0])
         browser.size(**DESKTOP)
         browser.open(URL)
-        browser.await_text("exited 7", "#servers")
+        browser.await_text("exited with status 7", "#servers")
         assert re.search(r"good 1\s+up", browser.text("#servers")), browser.text("#servers")
         check(browser, "light", "dark")
         save_screenshot(browser, "servers")
@@ -195,7 +195,7 @@ def test_timeline():
         browser.open(f"file://{path}")
         short = {one: one.name.split("@")[1] for one in lab.nodes}
         output = browser.text("#summary")
-        for expected in (f"{short[node]} led", f"the process of {short[other]} ended", f"{short[other]} did not respond"):
+        for expected in (f"{short[node]} became leader", f"{short[other]} exited", f"{short[other]} did not respond"):
             assert expected in output, (expected, output)
         states = browser.run("return [...new Set([...document.querySelectorAll('rect')].map((r) => r.className.baseVal))]")
         assert {"serving", "degraded", "fenced", "gone", "leads", "cut"} <= set(states), states

@@ -74,7 +74,7 @@ def check_recovering(node, voters=1):
     status = wait_until(poll, 60, f"{node} serves")
     assert status["quorum"]["regrowing"] and status["quorum"]["size"] == 3, status["quorum"]
     assert f"recovered with {voters} of 3 voters" in status["quorum"]["warning"], status["quorum"]
-    assert any(a["text"].startswith("recovered, and not whole again") for a in status["alarms"]), \
+    assert any(a["text"].startswith("recovered with too few voters") for a in status["alarms"]), \
         status["alarms"]
     wait_until(lambda: node.shell("sh", CHECK).returncode == 0, 60, f"{node} passes the check")
 
@@ -117,19 +117,20 @@ def test_backup_and_restore():
         file = os.path.join(c.directory, "backup")
         output = confirmed_backup(c.nodes[2], file)
         assert re.search(r"301 sessions at index \d+", output) and "WARNING" not in output, output
-        assert "no file is replaced" in expect_rejection(c.nodes[2], "is there already", "backup", file)
+        assert "will not be overwritten" in expect_rejection(c.nodes[2], "already exists", "backup", file)
         assert sessions(c.nodes[0]) == 301
         assert "301 sessions" in admin_ok(c.nodes[0], "backup", "verify", file)
-        expect_rejection(c.nodes[0], "a node runs on", "restore", file)
+        expect_rejection(c.nodes[0], "a node is running in", "restore", file)
         for node in c.nodes:
             node.stop(timeout=60)
-        expect_rejection(c.nodes[0], "is in use: a backup is restored into an empty data directory",
+        expect_rejection(c.nodes[0], "already exists: restore requires an empty data directory",
                          "restore", file)
         first, *others = c.nodes
         first.wipe()
         assert "Nothing was changed" in admin_ok(first, "restore", file, "--dry-run")
         assert not os.path.exists(os.path.join(first.data, "identity"))
-        assert "it serves alone, whatever ERLMCP_QUORUM_SIZE says" in admin_ok(first, "restore", file)
+        output = admin_ok(first, "restore", file)
+        assert "it will serve alone" in output and "ERLMCP_QUORUM_SIZE is ignored" in output, output
         first.start()
         c.wait_serving(first)
         check_recovering(first)
@@ -218,16 +219,16 @@ def test_bad_backups():
         assert re.search(r"other: byte \d+: \w", output), output
         with open(file, "rb") as whole, open(other, "wb") as cut:
             cut.write(whole.read(size - 100))
-        output = expect_rejection(node, "cut short", "restore", other)
+        output = expect_rejection(node, "truncated", "restore", other)
         assert f"byte {size - 100}" in output and "use another backup" in output, output
         damage(file, 8, other)
         expect_rejection(node, "newer release", "restore", other)
         with open(other, "w", encoding="ascii") as text:
             text.write("root:x:0:0")
-        expect_rejection(node, "this is no backup", "backup", "verify", other)
+        expect_rejection(node, "not a backup file", "backup", "verify", other)
         open(other, "wb").close()
         expect_rejection(node, "the file is empty", "backup", "verify", other)
-        expect_rejection(node, "cannot be made", "backup", "/nowhere/backup")
+        expect_rejection(node, "cannot be created", "backup", "/nowhere/backup")
 
 
 def test_recover():
@@ -238,16 +239,16 @@ def test_recover():
                    "the state is upgraded")
         c.wait_put(1, 7)
         fill(first, 100)
-        expect_rejection(first, "a node runs on", "cluster", "recover")
+        expect_rejection(first, "a node is running in", "cluster", "recover")
         first.stop(timeout=60)
-        output = expect_rejection(first, "not needed: a majority of the voters is here", "cluster", "recover",
+        output = expect_rejection(first, "not needed: a majority of the voters is available", "cluster", "recover",
                                   "--yes")
         assert "2 of 3" in output or "3 of 3" in output, output
         second.kill9()
         third.kill9()
         output = admin_ok(first, "cluster", "recover")
-        assert "Nothing was changed" in output and output.count("DOES NOT ANSWER: lost") == 2, output
-        assert "1 of 3 voters are here, 2 are a majority" in output and "101 sessions" in output, output
+        assert "Nothing was changed" in output and output.count("NOT RESPONDING: presumed lost") == 2, output
+        assert "1 of 3 voters are available, quorum is 2" in output and "101 sessions" in output, output
         output = admin_ok(first, "cluster", "recover", "--yes")
         aside = re.search(r"kept in (\S+raft\.aside-\d+)", output)
         assert aside and os.path.isdir(aside.group(1)), output
@@ -291,7 +292,7 @@ def run_resolve(first, *args):
 
     def poll():
         last[:] = admin(first, *args)
-        return last[0] == 0 or "does not answer" not in last[1]
+        return last[0] == 0 or not re.search("is not responding|did not respond within", last[1])
     wait_until(poll, 60, f"{args} is answered")
     assert last[0] == 0, f"{args}: {last}"
     return last[1]
@@ -315,7 +316,7 @@ def resolve(c, first, second, third):
     expect_rejection(first, "there is nothing to resolve", "cluster", "resolve", first.name, "--keep", "THIS")
     assert admin(first, "cluster", "resolve", second.name)[0] == 64
     output = run_resolve(first, *args, "--yes")
-    assert output.count("sets its data aside") == 2, output
+    assert output.count("is moving its data aside") == 2, output
     for node in (second, third):
         wait_until(lambda n=node: n.state() == "forming", 60, f"{node} waits to be admitted")
         assert files_of(node, prefix="raft.aside-")
@@ -334,7 +335,7 @@ def test_resolve_unrelated_clusters():
         c.wait_serving(first, second)
         fill(second, 5)
         for args in ((), ("--yes",)):
-            output = expect_rejection(first, "never were one", "cluster", "resolve", second.name, "--keep",
+            output = expect_rejection(first, "are unrelated", "cluster", "resolve", second.name, "--keep",
                                       "THIS", *args)
             assert first.name in output and second.name in output and "cluster leave" in output, output
         assert second.serving() and sessions(second) == 5
@@ -425,7 +426,7 @@ def test_damaged_log():
         del victim.settings["ERLMCP_DAMAGED_LOG"]
         victim.start()
         c.all_show(3)
-        assert victim.log.grep(r"damaged: .*open-\d+: damaged at byte \d+.*set aside")
+        assert victim.log.grep(r"corrupted: .*open-\d+: damaged at byte \d+.*move it aside")
         assert files_of(victim, prefix="raft.aside-") and files_of(victim, prefix="identity.aside-")
         with open(os.path.join(victim.data, "flight.log"), encoding="utf-8") as flight:
             assert '"set_aside"' in flight.read()
@@ -450,7 +451,7 @@ def test_damaged_state():
         c.wait_put(c.others(victim)[0], 4)
         victim.start()
         c.all_show(4)
-        assert victim.log.grep(r"damaged: chunk-\d+-\S+: .*offset")
+        assert victim.log.grep(r"corrupted: chunk-\d+-\S+: .*offset")
 
 
 def test_all_damaged():
@@ -471,7 +472,7 @@ def test_all_damaged():
             assert state == "forming", f"{node}: {state}"
             code, output = admin(node, "cluster", "found", "--members",
                                  ",".join(n.name for n in c.nodes))
-            assert code == 1 and "its log was damaged" in output, output
+            assert code == 1 and "after log corruption" in output, output
 
 
 if __name__ == "__main__":

@@ -52,32 +52,33 @@ def test_wrong_cookie():
         restart_with(victim, ERLANG_COOKIE="rotated")
         # Every node reports the same alarm text.
         texts = {wait_alarm(node, "wrong_cookie") for node in lab.nodes}
-        assert len(texts) == 1 and texts.pop().startswith(f"wrong cookie: {victim.name} runs, but"), texts
+        assert len(texts) == 1 and texts.pop().startswith(f"wrong cookie: {victim.name} is running but"), texts
         for node in others:
             status = node.told()
             assert member(status, victim)["refused"] == "wrong_cookie", status
-            assert f"{victim.name} runs, but has another cookie" in status["why"], status["why"]
+            assert f"{victim.name} is up but has a different cookie" in status["why"], status["why"]
         shown = text(others[0], "cluster", "status")
         assert "CUT" not in shown and "REF" in shown and shown.count("ALARM wrong cookie") == 1, shown
         # The rejected node must blame the cookie rather than the network.
         health = wait_until(lambda: (lambda report: report["reason"] == "wrong_cookie" and report)(
             json.loads(http_get(victim, "/health"))), PATIENCE_S, "/health reports the wrong cookie")
-        assert not health["ready"] and "does not heal by itself" in health["remedy"], health
+        assert not health["ready"] and "will not recover automatically" in health["remedy"], health
         explained = one_line(text(victim, "explain", code=0))
-        assert "Remedy It does not heal by itself. Give this node the cookie" in explained, explained
+        assert "Remedy This does not resolve automatically. Give this node the cookie" in explained, explained
         # An operator's shell may have the correct cookie, so the peers accept it while rejecting the node.
         _, levels, report = examine(victim, ERLANG_COOKIE="lab-cookie")
         assert "failure" in levels["cookie"] and levels["quorum"] == {"failure"}, report
-        assert "the running node has another cookie" in report, report
+        assert "the running node has a different cookie" in report, report
         # With the wrong cookie, the timeline cannot query the peers, so their state is unknown.
         report = one_line(text(victim, "timeline"))
-        assert "the others did not answer and may have served" in report and "nobody served" not in report, report
+        assert "the other nodes did not respond and may have been serving" in report, report
+        assert "cluster unavailable" not in report, report
         restart_with(victim, ERLANG_COOKIE="lab-cookie")
         lab.wait_all_see_all()
         for node in lab.nodes:
             wait_until(lambda n=node: n.told()["alarms"] == [], PATIENCE_S, f"{node} has no alarm left")
         report = one_line(text(others[0], "timeline"))
-        assert f"{victim.name} stopped (SIGTERM) and came back, with another cookie than the others" in report, report
+        assert f"{victim.name} stopped (SIGTERM) and restarted, with a mismatched cookie" in report, report
 
 
 def test_cookie_rotation():
@@ -109,7 +110,7 @@ def test_duplicate_name():
         lab.wait_states((first, second, third), ("serving",))
         duplicate.settings["ERLMCP_NODE_NAME"] = third.name
         duplicate.start()
-        assert "calls itself" in wait_alarm(duplicate, "duplicate_name")
+        assert "another running node named" in wait_alarm(duplicate, "duplicate_name")
         assert json.loads(http_get(duplicate, "/health"))["reason"] == "duplicate_name"
         lab.wait_states((first, second, third), ("serving",))
 
@@ -123,7 +124,7 @@ def test_connection_limit_alarm():
         lab.wait_all_see_all()
         assert "limits" in examine(victim)[1]
         assert examine(victim)[1]["limits"] == {"warning"}
-        assert victim.log.grep("may open only 134 files, so it has 16 places for HTTP clients instead of 10256")
+        assert victim.log.grep("open file limit is 134, which allows only 16 HTTP connections instead of 10256")
         flood_script = ("import socket, sys\n"
                         "held = [socket.create_connection((sys.argv[1], 8080)) for _ in range(40)]\n"
                         "print('all', flush=True)\n"
@@ -133,16 +134,16 @@ def test_connection_limit_alarm():
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
             assert process.stdout.readline() == "all\n"
             report = wait_alarm(victim, "http_full")
-            assert "all its 16 places are taken" in report and "may open only 134 files" in report, report
+            assert "all 16 slots are in use" in report and "open file limit of 134" in report, report
             assert lab.fabric.address(other.host) in report, report
             health = json.loads(http_get(victim, "/health"))
             assert health["ready"] and health["reason"] == "http_full", health
             for node in lab.nodes:
-                wait_until(lambda n=node: "ALARM HTTP is full" in text(n, "cluster", "status"), PATIENCE_S,
+                wait_until(lambda n=node: "ALARM HTTP connection limit reached" in text(n, "cluster", "status"), PATIENCE_S,
                            f"{node} shows the alarm of {victim}")
-            assert "HTTP is full" in one_line(text(victim, "explain", code=0))
+            assert "HTTP connection limit reached" in one_line(text(victim, "explain", code=0))
             assert "failure" in examine(victim)[1]["alarms"]
-            assert "ALARM HTTP is full" in text(other, "timeline")
+            assert "ALARM HTTP connection limit reached" in one_line(text(other, "timeline"))
             process.stdin.close()
 
 

@@ -83,7 +83,7 @@ def test_wall_clocks():
                            f"{node}: the session with a 1 ms TTL expires")
             assert int(c.ask(leader, "erlmcp_session:count()")) == count, f"{seconds} s"
         for node in c.nodes:
-            pattern = rf"ALARM.*wall clock: that of {leader.name} is [0-9.]+ s ahead of the others"
+            pattern = rf"ALARM.*wall clock: the clock of {leader.name} is [0-9.]+ s ahead of the cluster median"
             wait_until(lambda n=node, w=pattern: n.log.grep(w), 60, f"{node} reports which clock is wrong")
         # Give the next leader a permanently wrong clock.
         for node in c.others(leader):
@@ -186,7 +186,7 @@ def test_bad_input():
         refused = {limit["name"]: limit["refused"] for limit in json.loads(done.stdout)["limits"]}
         assert refused["value_bytes"] == 1 and refused["event_bytes"] == 1, refused
         done = c.node(3).run("erlmcp-admin", "cluster", "status")
-        assert re.search("Limits\n +value_bytes +at most 16777216; refused .*: 1\n", done.stdout), \
+        assert re.search("Limits\n +value_bytes +at most 16777216; rejected .*: 1\n", done.stdout), \
             done.stdout
 
 

@@ -51,7 +51,7 @@ def test_alarms_are_visible_cluster_wide():
         leader = c.leader()
         stopped = c.others(victim, leader)[0]
         stopped.stop()
-        wait_until(lambda: c.put(leader, 1) != "ok" and re.search("writes still wait|nobody served for at least", unwrapped_text(leader, "timeline")),
+        wait_until(lambda: c.put(leader, 1) != "ok" and re.search("writes are still stalled|cluster unavailable for at least", unwrapped_text(leader, "timeline")),
                    60, "the timeline reports blocked writes or an intervening election")
         c.make_room(victim)
         stopped.start()
@@ -59,7 +59,7 @@ def test_alarms_are_visible_cluster_wide():
         for node in c.nodes:
             wait_until(lambda n=node: member(n.status(), victim)["said"]["n_alarms"] == 0, 60,
                        f"{node} reports that the alarm cleared")
-        wait_until(lambda: re.search(r"ALARM member stores nothing[^(]*\(at [^)]*; over at", unwrapped_text(leader, "timeline")), 60,
+        wait_until(lambda: re.search(r"ALARM member cannot write its log[^(]*\(at [^)]*; cleared at", unwrapped_text(leader, "timeline")), 60,
                    "the timeline shows that the alarm cleared")
 
 
@@ -124,11 +124,11 @@ def test_unresolvable_host_name():
                 file.write("".join(f"{lab.fabric.address(node.host)} {name}\n" for name in ("localhost", *names)))
         write_hosts("two.example")
         node.start(under=("sh", "-c", f'mount --bind {hosts} /etc/hosts && exec "$@"', "sh"))
-        wait_until(lambda: node.log.grep(r"Waiting for 'erlmcp@one.example': its host name has no address. "
+        wait_until(lambda: node.log.grep(r"Waiting for 'erlmcp@one.example': host name does not resolve. "
                                          ".*ERLMCP_SEED_NODES"), 60, "the unresolvable name is logged")
-        assert not node.log.grep("two.example.*address")
+        assert not node.log.grep("two.example.*(address|resolve)")
         write_hosts("one.example", "two.example")
-        wait_until(lambda: node.log.grep("'erlmcp@one.example': its host name has an address now"), 60, "the name resolves")
+        wait_until(lambda: node.log.grep("'erlmcp@one.example': host name now resolves"), 60, "the name resolves")
 
 
 def test_pause_is_not_a_partition():
@@ -143,11 +143,11 @@ def test_pause_is_not_a_partition():
         victim.cont()
         lab.wait_all_see_all()
         output = victim.log.text()[mark:]
-        assert re.search(r"This node was paused for \d+ ms and heard nobody: its process did not run", output), output
+        assert re.search(r"This node was paused for \d+ ms and processed no heartbeats: the process was not scheduled", output), output
         paused = output.index("This node was paused")
         for lost in re.finditer(r"Node '.*' lost: (.*)", output):
             assert lost.start() > paused and "this node was paused" in lost.group(1), output
-        assert "has been silent" not in output, output
+        assert "has been unreachable" not in output, output
         for node in lab.others(victim):
             wait_until(lambda n=node: member(n.status(), victim)["said"]["paused_ms"] > 100, 60,
                        f"{node} knows that {victim} was paused")
@@ -180,7 +180,7 @@ def test_may_stop():
         third.kill9()
         lab.wait_states([first, second], ("degraded",))
         rejection = " ".join(text(first, "may-stop", second.name, code=1).split())
-        assert rejection == f"no: without {second.name} 1 of 3 voters would serve, 2 are needed; {third.name} is not heard", rejection
+        assert rejection == f"no: without {second.name} 1 of 3 voters would serve, 2 are needed; {third.name} is unreachable", rejection
         assert text(first, "may-stop", second.name, "--wait", "1", code=1)
         third.start()
         assert text(first, "may-stop", second.name, "--wait", "60", code=0).startswith("yes")
@@ -196,13 +196,13 @@ def test_partial_partition():
         lab.wait_all_see_all()
         first, bridge, third = lab.nodes
         lab.cut_oneway(first, third)
-        diagnosis = f"{first.name} and {third.name} are up, and do not hear each other"
+        diagnosis = f"{first.name} and {third.name} are up but cannot reach each other"
         for node in lab.nodes:
             wait_until(lambda one=node: diagnosis in " ".join(one.run("erlmcp-admin", "cluster", "status").stdout.split()), 60, f"{node} reports the partition")
-            wait_until(lambda one=node: "restart nobody" in " ".join(one.run("erlmcp-admin", "explain").stdout.split()), 60, f"{node} explains")
+            wait_until(lambda one=node: "do not restart" in " ".join(one.run("erlmcp-admin", "explain").stdout.split()), 60, f"{node} explains")
         rejection = " ".join(text(bridge, "may-stop", code=1).split())
-        assert rejection == f"no: without {bridge.name} 1 of 3 voters would serve, 2 are needed; {first.name} and {third.name} do not hear each other", rejection
-        assert f"{third.name} is not heard here, but at {bridge.name}: ask there" in " ".join(text(first, "may-stop", code=1).split())
+        assert rejection == f"no: without {bridge.name} 1 of 3 voters would serve, 2 are needed; {first.name} and {third.name} cannot reach each other", rejection
+        assert f"{third.name} is unreachable from here, but reachable from {bridge.name}: run may-stop there" in " ".join(text(first, "may-stop", code=1).split())
         lab.heal()
         for node in lab.nodes:
             wait_until(lambda one=node: diagnosis not in " ".join(one.run("erlmcp-admin", "cluster", "status").stdout.split()), 60, f"{node} reports recovery")
@@ -222,10 +222,10 @@ def test_doctor_without_dns():
                             timeout=20)
         report = " ".join(done.stdout.split())
         assert done.returncode == 2 and "has been fenced for" in report, report
-        assert "correct the name" not in report and report.count("no name server answers") == 2, report
+        assert "correct the name" not in report and report.count("DNS lookup timed out") == 2, report
         other.pause()
         report = " ".join(text(other, "doctor", code=2).split())
-        assert f"{other.name} (process {other.pid()}) was stopped by a signal -> `kill -CONT`" in report, report
+        assert f"{other.name} (process {other.pid()}) was stopped by a signal -> resume the process with `kill -CONT`" in report, report
 
 
 if __name__ == "__main__":

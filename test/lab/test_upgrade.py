@@ -123,18 +123,18 @@ def test_old_release_rejected():
         old.release = RELEASES[CURRENT]
         old.start()
         assert old.wait_exit(90) == 77
-        assert old.log.grep(rf"REFUSED: the state of this node's cluster has version {NEXT}, "
-                            rf"{old.name} takes up to {CURRENT}. Install the release of the other members")
+        assert old.log.grep(rf"REFUSED: the cluster state has version {NEXT}, "
+                            rf"but {old.name} supports only up to {CURRENT}. Install the same release as the other members")
         assert not files_of(old, prefix="raft.aside"), "its data was set aside"
         # The old release is also rejected with an empty data directory.
         old.wipe()
         mark = old.log.mark()
         old.start()
-        words = (rf"ALARM.*{old.name} takes the state up to version {CURRENT}, this cluster's has "
-                 rf"version {NEXT}: it is refused")
+        words = (rf"ALARM.*{old.name}(: it)? supports state versions up to {CURRENT}, but this cluster uses "
+                 rf"version {NEXT}(: it is rejected|; upgrade that node)")
         for node in c.others(old):
             wait_until(lambda n=node: n.log.grep(words), 60, f"{node} logs the rejected member")
-        wait_until(lambda: old.log.grep(f"this node takes up to {CURRENT} and is refused", since=mark),
+        wait_until(lambda: old.log.grep(f"cannot join: .* this node supports only up to {CURRENT};", since=mark),
                    60, f"{old} logs why it is waiting")
         assert wait_until(old.state, 60, f"{old} answers") == "forming"
         old.stop(timeout=60)
@@ -159,9 +159,9 @@ def test_newcomer_rejected():
                    " ".join(c.nodes[0].eval("erlmcp_cluster_sync:get_sync_status().").split()), 60,
                    "the state is upgraded")
         c.start_newcomers(new)
-        output = c.expect_rejection(1, f"{new.name} takes the state up to version {CURRENT}, this cluster's has "
+        output = c.expect_rejection(1, f"{new.name} supports state versions up to {CURRENT}, but this cluster uses "
                                     f"version {NEXT}", "join", new.name)
-        assert f"install a release that takes it there, or remove {HOLD}" in output
+        assert f"upgrade that node or unset {HOLD}" in output
         new.stop()
         del new.settings[HOLD]
         c.start_newcomers(new)
