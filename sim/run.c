@@ -6,12 +6,13 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/time.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 enum {
-	RUN_TIMEOUT_S = 300,      /* a run that exceeds this time fails */
+	RUN_TIMEOUT_S = 300,      /* a run that exceeds this CPU time fails */
 	RUN_WINDOW = 64,          /* maximum runs started but not yet reported */
 	PIPE_ATOMIC_BYTES = 4096, /* largest atomic pipe write on Linux */
 };
@@ -54,7 +55,7 @@ static void child_main(const struct sim_options *options, const struct plan *pla
 
 		(void)dup2(fd, STDERR_FILENO);
 	}
-	(void)alarm(RUN_TIMEOUT_S);
+	(void)setitimer(ITIMER_PROF, &(struct itimerval){.it_value.tv_sec = RUN_TIMEOUT_S}, NULL);
 	run_in_process(options, plan, &result);
 	_exit(write(out, &result, sizeof result) == (ssize_t)sizeof result ? 0 : 1);
 }
@@ -108,7 +109,7 @@ static void child_finish(struct child *c)
 		return;
 	if (n == (ssize_t)sizeof received)
 		*r = received;
-	else if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM)
+	else if (WIFSIGNALED(status) && WTERMSIG(status) == SIGPROF)
 		(void)snprintf(r->failure, sizeof r->failure, "crash: the run timed out");
 	else
 		(void)snprintf(r->failure, sizeof r->failure,
