@@ -26,11 +26,11 @@ static const struct {
 static unsigned enable_percent(enum fault_kind kind)
 {
 	switch (kind) {
-	case FAULT_OLDER:       /* scheduled by add_upgrade() */
-	case FAULT_STRANGER:    /* scheduled by add_foreign_nodes() */
-	case FAULT_FLOOD:       /* scheduled by add_flood() */
-	case FAULT_DISK_HANG:   /* scheduled by add_disk_hang() */
-	case FAULT_CLIENTS_CUT: /* scheduled by add_mcp() */
+	case FAULT_DOWNGRADE:         /* scheduled by add_upgrade() */
+	case FAULT_FOREIGN_NODE:      /* scheduled by add_foreign_nodes() */
+	case FAULT_FLOOD:             /* scheduled by add_flood() */
+	case FAULT_DISK_HANG:         /* scheduled by add_disk_hang() */
+	case FAULT_CLIENTS_PARTITION: /* scheduled by add_mcp() */
 		return 0;
 	case FAULT_DRIFT_WILD:
 	case FAULT_FREEZE:
@@ -40,7 +40,7 @@ static unsigned enable_percent(enum fault_kind kind)
 	case FAULT_RESTORE:
 	case FAULT_DISK_ERROR:
 	case FAULT_META_ERROR:
-	case FAULT_CUT_ERROR:
+	case FAULT_TRUNCATE_ERROR:
 	case FAULT_SNAPSHOT_ERROR:
 	case FAULT_LOAD_ERROR:
 	case FAULT_CORRUPT:
@@ -120,7 +120,7 @@ static int64_t random_duration_us(struct prng *p, enum fault_kind kind)
 	case FAULT_COPY:
 	case FAULT_TRANSFER:
 	case FAULT_LEAP:
-	case FAULT_CUT_ERROR:
+	case FAULT_TRUNCATE_ERROR:
 	case FAULT_SNAPSHOT_ERROR:
 	case FAULT_MEMBER_JOIN:
 	case FAULT_MEMBER_STANDBY:
@@ -152,10 +152,10 @@ static int64_t random_duration_us(struct prng *p, enum fault_kind kind)
 
 static bool has_peer(enum fault_kind kind)
 {
-	return kind == FAULT_CUT || kind == FAULT_CUT_ONE_WAY || kind == FAULT_CUT_NOISY ||
-	       kind == FAULT_SLOW || kind == FAULT_LOSS || kind == FAULT_RESET ||
-	       kind == FAULT_CORRUPT || kind == FAULT_DUPLICATE || kind == FAULT_REORDER ||
-	       kind == FAULT_MEMBER_REPLACE;
+	return kind == FAULT_PARTITION || kind == FAULT_PARTITION_ONE_WAY ||
+	       kind == FAULT_PARTITION_NOISY || kind == FAULT_SLOW || kind == FAULT_LOSS ||
+	       kind == FAULT_RESET || kind == FAULT_CORRUPT || kind == FAULT_DUPLICATE ||
+	       kind == FAULT_REORDER || kind == FAULT_MEMBER_REPLACE;
 }
 
 static bool has_mask(enum fault_kind kind)
@@ -238,9 +238,13 @@ static unsigned pick_old_release_node(uint64_t seed, unsigned n)
  * clients. */
 static void add_mcp(uint64_t seed, struct plan *plan)
 {
-	static const enum fault_kind kinds[] = {FAULT_CRASH,      FAULT_CRASH, FAULT_CRASH,
-	                                        FAULT_POWER,      FAULT_STOP,  FAULT_PAUSE,
-	                                        FAULT_CLIENTS_CUT};
+	static const enum fault_kind kinds[] = {FAULT_CRASH,
+	                                        FAULT_CRASH,
+	                                        FAULT_CRASH,
+	                                        FAULT_POWER,
+	                                        FAULT_STOP,
+	                                        FAULT_PAUSE,
+	                                        FAULT_CLIENTS_PARTITION};
 	struct prng p = world_derive_prng(seed, 35);
 	int64_t n;
 
@@ -259,7 +263,7 @@ static void add_upgrade(uint64_t seed, struct plan *plan)
 {
 	struct prng p = world_derive_prng(seed, 8);
 	struct plan_fault stop = {.kind = FAULT_STOP};
-	struct plan_fault older = {.kind = FAULT_OLDER};
+	struct plan_fault older = {.kind = FAULT_DOWNGRADE};
 
 	if (prng_next(&p) % 8 != 0 || plan->nodes < 3 || plan->length_us < 8 * SECOND)
 		return;
@@ -281,7 +285,7 @@ static void add_upgrade(uint64_t seed, struct plan *plan)
 static void add_foreign_nodes(uint64_t seed, struct plan *plan)
 {
 	struct prng p = world_derive_prng(seed, 13);
-	struct plan_fault f = {.kind = FAULT_STRANGER};
+	struct plan_fault f = {.kind = FAULT_FOREIGN_NODE};
 
 	if (prng_next(&p) % 8 != 0 || plan->nodes < 3 || plan->length_us < 8 * SECOND)
 		return;

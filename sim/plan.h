@@ -28,9 +28,9 @@
 /* All fault kinds, as X(enum suffix, keyword in schedule files, description for the legend and
  * report). a, b and `amount` are the fields of struct plan_fault. */
 #define FAULT_MAP(X)                                                                               \
-	X(CUT, "cut", "traffic between a and b is silently dropped in both directions")            \
-	X(CUT_ONE_WAY, "cut-one-way", "traffic from a to b is dropped; b still reaches a")         \
-	X(CUT_NOISY, "cut-noisy", "connections between a and b are reset; new ones fail")          \
+	X(PARTITION, "cut", "traffic between a and b is silently dropped in both directions")      \
+	X(PARTITION_ONE_WAY, "cut-one-way", "traffic from a to b is dropped; b still reaches a")   \
+	X(PARTITION_NOISY, "cut-noisy", "connections between a and b are reset; new ones fail")    \
 	X(SPLIT, "split", "the nodes in mask a are silently partitioned from all others")          \
 	X(SPLIT_ONE_WAY, "split-one-way", "traffic from the nodes in mask a to others is dropped") \
 	X(SLOW, "slow", "messages from a to b are delayed by `amount` ms")                         \
@@ -54,7 +54,8 @@
 	X(DISK_SLOW, "disk-slow", "node a's disk writes take `amount` ms longer")                  \
 	X(DISK_FULL, "disk-full", "node a has no space for its disk reserve or identity file")     \
 	X(DISK_ERROR, "disk-error", "a's next log write fails entirely, or partly if amount is 1") \
-	X(CUT_ERROR, "truncate-error", "node a's next log truncation and all later writes fail")   \
+	X(TRUNCATE_ERROR, "truncate-error",                                                        \
+	  "node a's next log truncation and all later writes fail")                                \
 	X(SNAPSHOT_ERROR, "snapshot-error", "a's next snapshot write (amount 1: read) fails")      \
 	X(LOAD_ERROR, "load-error", "node a crashes and cannot read its log on restart")           \
 	X(META_ERROR, "meta-error", "a's next term or vote write (amount 1: identity) fails")      \
@@ -80,10 +81,10 @@
 	X(CHUNKS_POWER, "chunks-power",                                                            \
 	  "node a loses power during its next chunk sync; unsynced chunks may be lost")            \
 	X(CHUNKS_LOST, "chunks-lost", "node a crashes and restarts without its snapshot chunks")   \
-	X(OLDER, "older",                                                                          \
+	X(DOWNGRADE, "older",                                                                      \
 	  "node a crashes and restarts after `amount` ms on a release limited to state "           \
 	  "version 1")                                                                             \
-	X(STRANGER, "stranger",                                                                    \
+	X(FOREIGN_NODE, "stranger",                                                                \
 	  "node a crashes and another cluster's node takes its name; b is an optional "            \
 	  "foreign peer")                                                                          \
 	X(CHUNKS_OLD, "chunks-old", "node a crashes; its chunks revert to its oldest backup")      \
@@ -94,7 +95,8 @@
 	  "unauthenticated peers at `amount` addresses flood the distribution ports of "           \
 	  "node mask a")                                                                           \
 	X(DISK_HANG, "disk-hang", "node a's disk hangs: no I/O completes")                         \
-	X(CLIENTS_CUT, "clients-cut", "HTTP traffic between clients and a is silently dropped")
+	X(CLIENTS_PARTITION, "clients-cut",                                                        \
+	  "HTTP traffic between clients and a is silently dropped")
 
 enum fault_kind {
 #define FAULT_ENUM(name, word, text) FAULT_##name,

@@ -192,9 +192,9 @@ struct sim_options {
 	X(DIVERGED, "changed an elicitation after failover")  \
 	X(UPSTREAM_FAILED, "upstream failed after executing") \
 	X(CANCELLED, "cancelled")                             \
-	X(AGAIN, "tool executions restarted")                 \
+	X(RESTARTED, "tool executions restarted")             \
 	X(RESUMED, "streams resumed")                         \
-	X(ASKED, "elicitations")                              \
+	X(ELICITATION, "elicitations")                        \
 	X(TASK, "tasks")
 enum sim_call_counter {
 #define SIM_CALL_ENUM(name, text) SIM_CALL_##name,

@@ -37,7 +37,7 @@
 	  "restart) that no leadership transfer released; or a live leader is declared "           \
 	  "dead")                                                                                  \
 	X(IDENTITY, "identity", "nodes have different cluster IDs, or a boot counter decreases")   \
-	X(STRANGER, "stranger",                                                                    \
+	X(FOREIGN_NODE, "stranger",                                                                \
 	  "a node of another cluster joins, or is admitted under a member's name")                 \
 	X(LEASE, "lease",                                                                          \
 	  "a node wins an election while an earlier leader's lease (on that leader's "             \
@@ -62,7 +62,7 @@
 	X(ONCE, "once", "a write took effect twice")                                               \
 	X(REFUSED, "refused", "a rejected write took effect")                                      \
 	X(RESULT, "result", "the result of a write cannot be decoded")                             \
-	X(WHOLE, "whole", "a blob is read with a missing part or with a part of another blob")     \
+	X(BLOB, "whole", "a blob is read with a missing part or with a part of another blob")      \
 	X(AVAILABLE, "available",                                                                  \
 	  "a majority that has been fault-free for 8 s serves no client for 5 s (even "            \
 	  "under partial or one-way partitions) or loses its leader; or a leader whose "           \

@@ -43,14 +43,14 @@ static bool apply_network_fault(struct world *w, const struct plan_fault *f, int
 	unsigned b = f->b - 1;
 
 	switch (f->kind) {
-	case FAULT_CUT:
+	case FAULT_PARTITION:
 		network_partition(w, a, b, delta);
 		network_partition(w, b, a, delta);
 		return true;
-	case FAULT_CUT_ONE_WAY:
+	case FAULT_PARTITION_ONE_WAY:
 		network_partition(w, a, b, delta);
 		return true;
-	case FAULT_CUT_NOISY:
+	case FAULT_PARTITION_NOISY:
 		network_reject(w, a, b, delta);
 		return true;
 	case FAULT_SPLIT:
@@ -78,7 +78,7 @@ static bool apply_network_fault(struct world *w, const struct plan_fault *f, int
 	case FAULT_REORDER:
 		network_reorder(w, a, b, delta * f->amount * MS);
 		return true;
-	case FAULT_CLIENTS_CUT:
+	case FAULT_CLIENTS_PARTITION:
 		sim_http_partition(w, a, delta);
 		return true;
 	case FAULT_FLOOD: /* a flood ends by itself */
@@ -213,7 +213,7 @@ static void begin_disk_fault(struct node *node, const struct plan_fault *f)
 	case FAULT_META_ERROR:
 		node->disk.failures |= f->amount == 0 ? DISK_FAIL_META : DISK_FAIL_IDENTITY;
 		break;
-	case FAULT_CUT_ERROR:
+	case FAULT_TRUNCATE_ERROR:
 		node->disk.failures |= DISK_FAIL_TRUNCATE;
 		break;
 	case FAULT_SNAPSHOT_ERROR:
@@ -282,10 +282,10 @@ static void change_release(struct node *node, bool older, int64_t downtime_us)
 static void begin_process_fault(struct node *node, const struct plan_fault *f)
 {
 	switch (f->kind) {
-	case FAULT_OLDER:
+	case FAULT_DOWNGRADE:
 		change_release(node, true, f->amount * MS);
 		break;
-	case FAULT_STRANGER:
+	case FAULT_FOREIGN_NODE:
 		foreign_node_start(node, f->b == 0 ? NULL : &node->world->nodes[f->b - 1]);
 		break;
 	case FAULT_CRASH:
@@ -363,10 +363,10 @@ static void resume_disk(struct node *node)
 static void end_process_fault(struct node *node, const struct plan_fault *f)
 {
 	switch (f->kind) {
-	case FAULT_OLDER:
+	case FAULT_DOWNGRADE:
 		change_release(node, false, 0);
 		break;
-	case FAULT_STRANGER:
+	case FAULT_FOREIGN_NODE:
 		foreign_node_stop(node);
 		break;
 	case FAULT_STOP:

@@ -120,7 +120,7 @@ static void validate_reply(struct attempt *a, const struct op *op)
 
 	check_reply(a->node, op);
 	if (a->observed.torn)
-		world_fail(a->world, CHECK_WHOLE,
+		world_fail(a->world, CHECK_BLOB,
 		           "operation %" PRIu64 " read a value that was never written", op->id);
 	if (t == NULL)
 		return;
@@ -419,7 +419,7 @@ static void retry_or_give_up(struct world *w, struct op *op, enum status st)
 
 static bool is_definite_failure(enum status st)
 {
-	return st == ST_FENCED || st == ST_BEHIND || st == ST_NO_LEADER || st == ST_BUSY ||
+	return st == ST_FENCED || st == ST_DISK_STALLED || st == ST_NO_LEADER || st == ST_BUSY ||
 	       st == ST_NO_SPACE || st == ST_CLOSED || st == ST_INVALID;
 }
 
@@ -443,7 +443,7 @@ static bool is_indeterminate(const struct op *op, enum store_result result)
 {
 	return result == RESULT_STALE || result == RESULT_TOO_OLD || result == RESULT_REUSED ||
 	       (op->attempts > 1 && (result == RESULT_NOT_FOUND || result == RESULT_NO_UPLOAD ||
-	                             result == RESULT_UPLOAD_PARTS));
+	                             result == RESULT_UPLOAD_INCOMPLETE));
 }
 
 void clients_on_reply(struct world *w, uint64_t reply)

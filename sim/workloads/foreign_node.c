@@ -57,7 +57,7 @@ void foreign_node_check(const struct node *node)
 
 	if (node->is_foreign && node->disk.image.has_identity &&
 	    node->disk.image.identity.state != IDENTITY_EMPTY)
-		world_fail(w, CHECK_STRANGER,
+		world_fail(w, CHECK_FOREIGN_NODE,
 		           "%s joined this cluster but is configured for another one", node->name);
 	for (unsigned i = 0; i < w->n; i++) {
 		const struct node *other = &w->nodes[i];
@@ -67,7 +67,7 @@ void foreign_node_check(const struct node *node)
 		for (size_t k = 0; k < view->n_members; k++) {
 			if (view->members[k].id == other->disk.image.identity.raft_id)
 				world_fail(
-				    w, CHECK_STRANGER,
+				    w, CHECK_FOREIGN_NODE,
 				    "%s has member %s, which is configured for another cluster",
 				    node->name, other->name);
 		}

@@ -338,7 +338,7 @@ static void start_run(struct provider *p, struct call *c)
 	entry->runs++;
 	world_hash_event(w, 440, run->number, entry->runs);
 	world_trace(w, node, "tool", "%s %" PRIu64 " started", entry->tool->name, run->number);
-	w->stats.calls[SIM_CALL_AGAIN] += entry->runs > entry->requested;
+	w->stats.calls[SIM_CALL_RESTARTED] += entry->runs > entry->requested;
 	/* Starting a mutating tool twice violates at-most-once dispatch, even if the first run has
 	 * had no effect yet. */
 	if (!entry->tool->read_only && entry->runs > entry->requested)

@@ -155,7 +155,7 @@ uint64_t tool_call_on_elicitation(struct tool_call *t, const json_t *request)
 		           (uint64_t)json_integer_value(json_object_get(params, "question")),
 		           (uint64_t)json_integer_value(json_object_get(params, "call")));
 	t->elicitations = (unsigned)json_integer_value(json_object_get(params, "question"));
-	t->caller->world->stats.calls[SIM_CALL_ASKED]++;
+	t->caller->world->stats.calls[SIM_CALL_ELICITATION]++;
 	t->variant = (unsigned)json_integer_value(json_object_get(params, "variant"));
 	return tools_expected_input(t->number, t->elicitations, t->variant);
 }

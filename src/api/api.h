@@ -36,7 +36,7 @@ typedef void (*api_done_cb)(void *arg, bool ok, const struct term *value);
 /* Callbacks that build the reply to an API call, from the result of a successful write or by
  * querying the store. They return NULL if out of memory. */
 typedef const struct term *(*api_write_reply_fn)(struct api_call *call,
-                                                 const struct store_reply *answer);
+                                                 const struct store_reply *reply);
 typedef const struct term *(*api_query_fn)(struct api_call *call, const struct store *store);
 
 /* A registered function, identified as in Erlang by module:function/arity. */

@@ -43,8 +43,8 @@ static bool is_atom(const struct term *t)
 /* Argument names that imply the same type in every function. Other arguments are not checked. */
 static const struct {
 	const char *name;
-	bool (*fits)(const struct term *t);
-	const char *wanted;
+	bool (*matches)(const struct term *t);
+	const char *expected;
 } argument_types[] = {
     {"Id", is_session_id, "a session ID"},
     {"Key", is_text, "a binary, string or atom"},
@@ -61,7 +61,7 @@ static const char *check_argument(const char *name, size_t len, const struct ter
 	for (size_t i = 0; i < sizeof argument_types / sizeof argument_types[0]; i++) {
 		if (strlen(argument_types[i].name) == len &&
 		    strncmp(argument_types[i].name, name, len) == 0)
-			return argument_types[i].fits(t) ? NULL : argument_types[i].wanted;
+			return argument_types[i].matches(t) ? NULL : argument_types[i].expected;
 	}
 	return NULL;
 }

@@ -199,7 +199,7 @@ static const struct term *is_split(struct api_call *call, const json_t *status)
 
 static const struct {
 	const char *function;
-	status_query_fn answer;
+	status_query_fn build_reply;
 } status_queries[] = {
     {"get_status", get_status},         {"get_voters", get_voters}, {"get_standbys", get_standbys},
     {"is_member", is_member},           {"get_leader", get_leader}, {"is_leader", is_leader},
@@ -223,7 +223,7 @@ void api_cluster_query(struct api_host *host, struct api_call *call)
 	status = buf_status(&b) != ST_OK ? NULL : json_loadb((const char *)b.base, b.len, 0, NULL);
 	buf_close(&b);
 	if (status != NULL)
-		value = status_queries[i].answer(call, status);
+		value = status_queries[i].build_reply(call, status);
 	json_decref(status);
 	if (value == NULL)
 		api_raise(call, NULL);

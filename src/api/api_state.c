@@ -35,8 +35,9 @@ void api_reject_status(struct api_call *call, enum status st)
 
 /* Store results that are reported as {error, Name}. */
 static const char *const result_names[RESULT_COUNT] = {
-    [RESULT_NOT_FOUND] = "not_found", [RESULT_EXISTS] = "exists",       [RESULT_NO_KEY] = "no_key",
-    [RESULT_PRINCIPAL] = "foreign",   [RESULT_NO_STREAM] = "no_stream", [RESULT_REUSED] = "reused",
+    [RESULT_NOT_FOUND] = "not_found", [RESULT_EXISTS] = "exists",
+    [RESULT_NO_KEY] = "no_key",       [RESULT_WRONG_PRINCIPAL] = "foreign",
+    [RESULT_NO_STREAM] = "no_stream", [RESULT_REUSED] = "reused",
     [RESULT_TOO_OLD] = "too_old",
 };
 

@@ -31,7 +31,7 @@
 	X(NO_SPACE, "no space left on the disk")                       \
 	X(IO, "input/output error")                                    \
 	X(UNSUPPORTED, "not supported")                                \
-	X(BEHIND, "disk not accepting writes on this node")            \
+	X(DISK_STALLED, "disk not accepting writes on this node")      \
 	X(NO_FILES, "too many open files")
 
 enum status {

@@ -225,14 +225,14 @@ static void remove_lost_incarnation(struct cluster *c, struct member *m,
 	const struct change_quorum remaining = change_quorum_after(c, c->raft, lost->id, 0);
 
 	if (lost->voter && !change_quorum_is_met(&remaining)) {
-		alarm_raise(c, m, ALARM_EXPEL,
+		alarm_raise(c, m, ALARM_LOST_INCARNATION,
 		            "the member restarted with an empty disk, and removing its old "
 		            "incarnation would leave %u voters, %u reachable, with a quorum of %u; "
 		            "restore its disk or bring another member back online",
 		            remaining.voters, remaining.available, remaining.quorum);
 		return;
 	}
-	alarm_clear(c, m, ALARM_EXPEL);
+	alarm_clear(c, m, ALARM_LOST_INCARNATION);
 	emit_config_change(c, m, CLUSTER_REMOVE, lost->id);
 }
 
@@ -289,7 +289,7 @@ static void reconcile_member(struct cluster *c, struct member *m)
 	const struct raft_member *lost = by_id == NULL ? NULL : find_lost_incarnation(raft, by_id);
 
 	if (lost == NULL)
-		alarm_clear(c, m, ALARM_EXPEL);
+		alarm_clear(c, m, ALARM_LOST_INCARNATION);
 	/* A matching name does not prove that the node is meant for this cluster; see
 	 * expected.h. */
 	if (m->header.identity == IDENTITY_EMPTY && m->seed_match != SEEDS_MATCH)
@@ -324,12 +324,12 @@ static void replace_own_incarnation(struct cluster *c, struct member *self)
 		replace_incarnation(c, self, new, lost);
 }
 
-/* Clear ALARM_EXPEL on a non-leader. Only the leader removes members, and only it can determine
- * whether a removal is possible. */
+/* Clear ALARM_LOST_INCARNATION on a non-leader. Only the leader removes members, and only it can
+ * determine whether a removal is possible. */
 static void clear_removal_alarms(struct cluster *c)
 {
 	for (size_t i = 0; i < c->n_members; i++)
-		alarm_clear(c, &c->members[i], ALARM_EXPEL);
+		alarm_clear(c, &c->members[i], ALARM_LOST_INCARNATION);
 }
 
 void admission_advance(struct cluster *c)

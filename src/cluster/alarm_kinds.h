@@ -3,62 +3,62 @@
 #define CLUSTER_ALARM_KINDS_H
 
 /* Alarm table: X(enum suffix, metric label, title that starts the alarm message). */
-#define ALARM_MAP(X)                                                        \
-	/* A peer is in another cluster that shares our history. */         \
-	X(FOREIGN, "foreign_cluster", "split brain: foreign cluster id")    \
-	/* A node of an unrelated cluster has a name used in ours. */       \
-	X(UNRELATED, "unrelated_cluster", "name used by another cluster")   \
-	/* A peer has a different list of bootstrap members. */             \
-	X(EXPECTED, "expected_members", "different expected members")       \
-	/* A peer sent a message that cannot be decoded. */                 \
-	X(MALFORMED, "malformed_message", "malformed message")              \
-	/* The maximum lease promise exceeds the cluster's limit. */        \
-	X(PROMISE, "promise_bound", "promise bound does not fit")           \
-	/* A node does not support the cluster's state version. */          \
-	X(VERSION, "state_version", "state version too new")                \
-	/* Removing a lost incarnation would lose the quorum. */            \
-	X(EXPEL, "lost_incarnation", "lost incarnation cannot be removed")  \
-	/* A peer's disk is older than it previously reported. */           \
-	X(ROLLED_BACK, "rolled_back_disk", "rolled-back disk")              \
-	/* Link heartbeats and Raft disagree about a peer. */               \
-	X(DETECTORS, "detectors_disagree", "detectors disagree")            \
-	/* Two running members cannot reach each other. */                  \
-	X(LINK_CUT, "link_cut", "network partition between two members")    \
-	/* A peer that was declared dead is still running. */               \
-	X(LIVES, "taken_for_dead", "taken for dead")                        \
-	/* A member cannot persist entries; see stalled_disk.h. */          \
-	X(NOT_STORING, "member_not_storing", "member cannot write its log") \
-	/* A member's wall clock is skewed; see clocks.h. */                \
-	X(CLOCK, "wall_clock", "wall clock")                                \
-	/* Full-size packets to a peer are lost; small ones arrive. */      \
-	X(LARGE_LOST, "large_packets_lost", "large packets lost")           \
-	/* The Erlang cookies of two nodes differ; see refused.h. */        \
-	X(COOKIE, "wrong_cookie", "wrong cookie")                           \
-	/* Another node linked to the peers has this node's name. */        \
-	X(NAME, "duplicate_name", "duplicate node name")                    \
-	/* Too many voters have lost their disks to form a quorum. */       \
-	X(DISKS, "majority_of_disks_lost", "majority of disks lost")        \
-	/* A recovered cluster still has too few voters. */                 \
-	X(REGROWING, "not_whole_again", "recovered with too few voters")    \
-	/* This node was leader with a slower disk than its peers. */       \
-	X(SLOW_DISK, "slow_disk", "slow disk")                              \
-	/* The cluster has two voters and tolerates no failure. */          \
-	X(TWO_VOTERS, "two_voters", "two voters")                           \
-	/* This node, or a majority, has no reserve disk space. */          \
-	X(DISK_FULL, "disk_full", "disk full")                              \
-	/* The data directory was deleted or moved while in use. */         \
-	X(DATA_GONE, "data_directory_gone", "data directory missing")       \
-	/* An upstream MCP server cannot be started on this node. */        \
-	X(UPSTREAM, "mcp_server_fails", "upstream down")                    \
-	/* Writes to the data directory do not complete. */                 \
-	X(DISK_HANGS, "disk_hangs", "disk hangs")                           \
-	/* The HTTP server is at its connection limit. */                   \
-	X(HTTP_FULL, "http_full", "HTTP connection limit reached")          \
-	/* The HTTP thread has stopped processing events. */                \
-	X(HTTP_STALLED, "http_stalled", "HTTP thread stalled")              \
-	/* The members' replicated states have diverged. */                 \
-	X(DIFFER, "members_differ", "members differ")                       \
-	/* This node's in-memory state is corrupted. */                     \
+#define ALARM_MAP(X)                                                                  \
+	/* A peer is in another cluster that shares our history. */                   \
+	X(FOREIGN, "foreign_cluster", "split brain: foreign cluster id")              \
+	/* A node of an unrelated cluster has a name used in ours. */                 \
+	X(UNRELATED, "unrelated_cluster", "name used by another cluster")             \
+	/* A peer has a different list of bootstrap members. */                       \
+	X(EXPECTED, "expected_members", "different expected members")                 \
+	/* A peer sent a message that cannot be decoded. */                           \
+	X(MALFORMED, "malformed_message", "malformed message")                        \
+	/* The maximum lease promise exceeds the cluster's limit. */                  \
+	X(PROMISE, "promise_bound", "promise bound does not fit")                     \
+	/* A node does not support the cluster's state version. */                    \
+	X(VERSION, "state_version", "state version too new")                          \
+	/* Removing a lost incarnation would lose the quorum. */                      \
+	X(LOST_INCARNATION, "lost_incarnation", "lost incarnation cannot be removed") \
+	/* A peer's disk is older than it previously reported. */                     \
+	X(ROLLED_BACK, "rolled_back_disk", "rolled-back disk")                        \
+	/* Link heartbeats and Raft disagree about a peer. */                         \
+	X(DETECTORS, "detectors_disagree", "detectors disagree")                      \
+	/* Two running members cannot reach each other. */                            \
+	X(PARTITION, "link_cut", "network partition between two members")             \
+	/* A peer that was declared dead is still running. */                         \
+	X(WRONGLY_DECLARED_DEAD, "taken_for_dead", "taken for dead")                  \
+	/* A member cannot persist entries; see stalled_disk.h. */                    \
+	X(NOT_STORING, "member_not_storing", "member cannot write its log")           \
+	/* A member's wall clock is skewed; see clocks.h. */                          \
+	X(CLOCK, "wall_clock", "wall clock")                                          \
+	/* Full-size packets to a peer are lost; small ones arrive. */                \
+	X(MTU, "large_packets_lost", "large packets lost")                            \
+	/* The Erlang cookies of two nodes differ; see refused.h. */                  \
+	X(COOKIE, "wrong_cookie", "wrong cookie")                                     \
+	/* Another node linked to the peers has this node's name. */                  \
+	X(NAME, "duplicate_name", "duplicate node name")                              \
+	/* Too many voters have lost their disks to form a quorum. */                 \
+	X(DISKS, "majority_of_disks_lost", "majority of disks lost")                  \
+	/* A recovered cluster still has too few voters. */                           \
+	X(RECOVERING, "not_whole_again", "recovered with too few voters")             \
+	/* This node was leader with a slower disk than its peers. */                 \
+	X(SLOW_DISK, "slow_disk", "slow disk")                                        \
+	/* The cluster has two voters and tolerates no failure. */                    \
+	X(TWO_VOTERS, "two_voters", "two voters")                                     \
+	/* This node, or a majority, has no reserve disk space. */                    \
+	X(DISK_FULL, "disk_full", "disk full")                                        \
+	/* The data directory was deleted or moved while in use. */                   \
+	X(DATA_DIR_MISSING, "data_directory_gone", "data directory missing")          \
+	/* An upstream MCP server cannot be started on this node. */                  \
+	X(UPSTREAM, "mcp_server_fails", "upstream down")                              \
+	/* Writes to the data directory do not complete. */                           \
+	X(DISK_HANGS, "disk_hangs", "disk hangs")                                     \
+	/* The HTTP server is at its connection limit. */                             \
+	X(HTTP_FULL, "http_full", "HTTP connection limit reached")                    \
+	/* The HTTP thread has stopped processing events. */                          \
+	X(HTTP_STALLED, "http_stalled", "HTTP thread stalled")                        \
+	/* The members' replicated states have diverged. */                           \
+	X(DIVERGENCE, "members_differ", "members differ")                             \
+	/* This node's in-memory state is corrupted. */                               \
 	X(MEMORY, "memory_changed", "memory changed by itself")
 
 enum alarm {

@@ -125,7 +125,7 @@ static void update_two_voters_alarm(struct cluster *c)
 		alarm_clear(c, cluster_self(c), ALARM_TWO_VOTERS);
 }
 
-/* Raise ALARM_REGROWING while a recovered cluster has fewer voters than ERLMCP_QUORUM_SIZE and
+/* Raise ALARM_RECOVERING while a recovered cluster has fewer voters than ERLMCP_QUORUM_SIZE and
  * serves with a simple majority of them. Once it reaches that size, the setting is enforced
  * again. */
 static void update_recovery_state(struct cluster *c)
@@ -137,11 +137,11 @@ static void update_recovery_state(struct cluster *c)
 	if (raft->n_voters >= c->config.quorum_size) {
 		c->identity.recovering = false;
 		(void)outbox_add(&c->out, CLUSTER_PERSIST);
-		alarm_clear(c, cluster_self(c), ALARM_REGROWING);
+		alarm_clear(c, cluster_self(c), ALARM_RECOVERING);
 		return;
 	}
 	alarm_raise(
-	    c, cluster_self(c), ALARM_REGROWING,
+	    c, cluster_self(c), ALARM_RECOVERING,
 	    "the cluster has fewer voters than ERLMCP_QUORUM_SIZE=%u and uses a simple majority "
 	    "until it reaches that size; add voters with `erlmcp-admin cluster join`",
 	    c->config.quorum_size);

@@ -13,7 +13,7 @@
 
 /* Causes of a node's cluster state: X(enum suffix, identifier, rule, runbook section, remedy). */
 #define CAUSE_MAP(X)                                                                           \
-	X(NOT_FOUNDED, "not_founded",                                                          \
+	X(NOT_BOOTSTRAPPED, "not_founded",                                                     \
 	  "A cluster is bootstrapped once every expected member is reachable.",                \
 	  "RB-010, Prerequisites",                                                             \
 	  "Start the missing members. If some will never start, run `erlmcp-admin cluster "    \
@@ -36,28 +36,28 @@
 	  "was confirmed.",                                                                    \
 	  "RB-010, State Synchronization",                                                     \
 	  "Wait: `erlmcp-admin cluster sync --watch` shows the progress.")                     \
-	X(TOO_FEW_STORE, "too_few_store",                                                      \
+	X(NO_WRITE_QUORUM, "too_few_store",                                                    \
 	  "A new leader serves once a majority has stored an entry of its term, but too "      \
 	  "few disks accept writes.",                                                          \
 	  "RB-009, A member cannot write its log",                                             \
 	  "Free space on the listed members' disks, check for hung I/O, or start a member "    \
 	  "that is down. Service resumes automatically.")                                      \
-	X(ALL_HERE, "all_here",                                                                \
+	X(ALL_REACHABLE, "all_here",                                                           \
 	  "A majority confirms the leader and every member is reachable, so this node is "     \
 	  "serving.",                                                                          \
 	  "RB-008, Step 3: Majority Partition Operations", "No action is needed.")             \
-	X(SOME_AWAY, "some_away",                                                              \
+	X(MEMBER_UNREACHABLE, "some_away",                                                     \
 	  "A majority confirms the leader, so this node is serving, although a member is "     \
 	  "unreachable.",                                                                      \
 	  "RB-008, Step 3: Majority Partition Operations",                                     \
 	  "Service continues. Start the unreachable member or restore connectivity to it.")    \
-	X(LINK_CUT, "link_cut",                                                                \
+	X(PARTIAL_PARTITION, "link_cut",                                                       \
 	  "A majority confirms the leader, so this node is serving. All members are up, "      \
 	  "but some cannot reach each other.",                                                 \
 	  "RB-010, Step 2: Identify Partition Type",                                           \
 	  "Repair the network between the affected members; do not restart any. Members "      \
 	  "that reach both sides must stay up: check with `erlmcp-admin may-stop NODE`.")      \
-	X(NOT_STORING, "not_storing",                                                          \
+	X(DISK_STALLED, "not_storing",                                                         \
 	  "This node is serving, but a member cannot write to its disk and does not count "    \
 	  "toward the write quorum.",                                                          \
 	  "RB-009, A member cannot write its log",                                             \
@@ -80,7 +80,7 @@
 	  "RB-010, Step 2: Identify Partition Type",                                           \
 	  "Wait two seconds. If this persists, check `erlmcp-admin cluster status` for "       \
 	  "one-way or partial partitions.")                                                    \
-	X(DISK_HANGS, "disk_hangs",                                                            \
+	X(DISK_HUNG, "disk_hangs",                                                             \
 	  "This node's disk is unresponsive, so it can neither vote nor follow a new leader.", \
 	  "RB-009, A disk hangs",                                                              \
 	  "Check the mount, its server or device, and the kernel log (`dmesg`). The node "     \
@@ -94,10 +94,10 @@
 	  "The last confirmed leader is unreachable or has released its lease.",               \
 	  "RB-010, Scenario 1: Minor Partition",                                               \
 	  "Wait two seconds: the majority elects another leader.")                             \
-	X(LEASE_GIVEN_UP, "lease_given_up",                                                    \
+	X(LEASE_RELEASED, "lease_given_up",                                                    \
 	  "This leader released its lease for a leadership transfer.",                         \
 	  "RB-010, Scenario 1: Minor Partition", "Wait: the next leader takes over at once.")  \
-	X(LEADS_NO_MORE, "leads_no_more", "This node is no longer the leader.",                \
+	X(STEPPED_DOWN, "leads_no_more", "This node is no longer the leader.",                 \
 	  "RB-010, Scenario 1: Minor Partition",                                               \
 	  "Wait two seconds: the majority elects another leader.")                             \
 	X(WRONG_COOKIE, "wrong_cookie",                                                        \

@@ -60,11 +60,11 @@ void links_update_alarms(struct cluster *c)
 
 		if (other == NULL) {
 			m->partition_since_us = -1;
-			alarm_clear(c, m, ALARM_LINK_CUT);
+			alarm_clear(c, m, ALARM_PARTITION);
 		} else if (m->partition_since_us < 0) {
 			m->partition_since_us = c->now_us;
 		} else if (c->now_us - m->partition_since_us > detectors_grace_period_us(c)) {
-			alarm_raise(c, m, ALARM_LINK_CUT,
+			alarm_raise(c, m, ALARM_PARTITION,
 			            "%.60s and %.60s are up but cannot reach each other. Repair "
 			            "the network between them; do not restart either",
 			            other->name, m->name);
@@ -81,7 +81,7 @@ bool links_partially_partitioned(const struct cluster *c, const struct raft_view
 
 		if (view_is_configured(raft, m) && !is_up(c, raft, m))
 			return false;
-		partitioned = partitioned || (m->alarms & 1U << ALARM_LINK_CUT) != 0;
+		partitioned = partitioned || (m->alarms & 1U << ALARM_PARTITION) != 0;
 	}
 	return partitioned;
 }

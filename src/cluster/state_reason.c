@@ -72,7 +72,7 @@ static enum cause forming_cause(const struct cluster *c)
 {
 	if (c->identity.state != IDENTITY_EMPTY)
 		return CAUSE_STARTING;
-	return find_admitting_peer(c) != NULL ? CAUSE_NOT_ADMITTED : CAUSE_NOT_FOUNDED;
+	return find_admitting_peer(c) != NULL ? CAUSE_NOT_ADMITTED : CAUSE_NOT_BOOTSTRAPPED;
 }
 
 static enum cause fenced_cause(const struct cluster *c, const struct raft_view *raft,
@@ -88,7 +88,7 @@ static enum cause fenced_cause(const struct cluster *c, const struct raft_view *
 		return CAUSE_TOO_STRICT;
 	if (c->confirmed_leader != raft->self_id)
 		return CAUSE_LEADER_LOST;
-	return c->confirmed_term == c->released_term ? CAUSE_LEASE_GIVEN_UP : CAUSE_LEADS_NO_MORE;
+	return c->confirmed_term == c->released_term ? CAUSE_LEASE_RELEASED : CAUSE_STEPPED_DOWN;
 }
 
 /* Return true if m's disk is stalled. An unreachable member is no longer reported as stalled. */
@@ -120,7 +120,7 @@ static enum cause syncing_cause(const struct cluster *c, const struct raft_view 
 {
 	if (c->confirmed_end_us <= now_us)
 		return CAUSE_NOT_CONFIRMED;
-	return lacks_write_quorum(c, raft, now_us) ? CAUSE_TOO_FEW_STORE : CAUSE_CATCHING_UP;
+	return lacks_write_quorum(c, raft, now_us) ? CAUSE_NO_WRITE_QUORUM : CAUSE_CATCHING_UP;
 }
 
 static enum cause state_cause(const struct cluster *c, const struct raft_view *raft, int64_t now_us,
@@ -134,14 +134,14 @@ static enum cause state_cause(const struct cluster *c, const struct raft_view *r
 	case CLUSTER_SERVING:
 	case CLUSTER_DEGRADED:
 		if (!all_writable(c, now_us))
-			return CAUSE_NOT_STORING;
+			return CAUSE_DISK_STALLED;
 		if (links_partially_partitioned(c, raft))
-			return CAUSE_LINK_CUT;
-		return state == CLUSTER_SERVING ? CAUSE_ALL_HERE : CAUSE_SOME_AWAY;
+			return CAUSE_PARTIAL_PARTITION;
+		return state == CLUSTER_SERVING ? CAUSE_ALL_REACHABLE : CAUSE_MEMBER_UNREACHABLE;
 	case CLUSTER_FENCED:
 		if (fenced_cause(c, raft, now_us) == CAUSE_NO_LEADER &&
 		    lacks_write_quorum(c, raft, now_us))
-			return CAUSE_TOO_FEW_STORE;
+			return CAUSE_NO_WRITE_QUORUM;
 		return fenced_cause(c, raft, now_us);
 	default:
 		return CAUSE_STOPPED;
@@ -166,7 +166,7 @@ enum cause state_reason_cause(const struct cluster *c, const struct raft_view *r
 	                                      : refused_quorum_loss_reason(c, raft, now_us);
 
 	if (is_blocked_on_disk(c, raft, state))
-		return CAUSE_DISK_HANGS;
+		return CAUSE_DISK_HUNG;
 	if (refusal == REFUSAL_WRONG_COOKIE)
 		return CAUSE_WRONG_COOKIE;
 	return refusal == REFUSAL_DUPLICATE_NAME ? CAUSE_DUPLICATE_NAME
@@ -316,13 +316,13 @@ static void format_syncing(struct reason_writer *w)
 		       "leader %.60s in term %" PRIu64 " is confirmed; catching up from %" PRIu64,
 		       member_name_by_id(w, c->confirmed_leader), c->confirmed_term,
 		       w->raft->last_applied);
-	else if (w->cause == CAUSE_TOO_FEW_STORE)
+	else if (w->cause == CAUSE_NO_WRITE_QUORUM)
 		append(w, "leader %.60s in term %" PRIu64 " cannot commit",
 		       member_name_by_id(w, c->confirmed_leader), c->confirmed_term);
 	else
 		append(w, "%s cluster %016" PRIx64 "; waiting for a majority to confirm a leader",
 		       c->restarted ? "rejoining" : "member of", c->identity.cluster_id);
-	if (w->cause == CAUSE_TOO_FEW_STORE)
+	if (w->cause == CAUSE_NO_WRITE_QUORUM)
 		append_stalled_disks(w);
 	else if (refused_quorum_loss_reason(c, w->raft, w->now_us) != REFUSAL_NONE)
 		append_member_problems(w);
@@ -333,7 +333,7 @@ static void format_serving(struct reason_writer *w)
 	append(w, "leader %.60s in term %" PRIu64 " is confirmed; ",
 	       member_name_by_id(w, w->c->confirmed_leader), w->c->confirmed_term);
 	append_reachability(w);
-	if (w->cause == CAUSE_NOT_STORING)
+	if (w->cause == CAUSE_DISK_STALLED)
 		append_stalled_disks(w);
 }
 
@@ -347,7 +347,7 @@ static void format_fenced(struct reason_writer *w)
 		append(w, "no majority confirmed a leader since startup %s ago; ",
 		       state_reason_duration(w->now_us - c->started_us, span));
 	else if (w->cause == CAUSE_MINORITY || w->cause == CAUSE_NO_LEADER ||
-	         w->cause == CAUSE_TOO_FEW_STORE)
+	         w->cause == CAUSE_NO_WRITE_QUORUM)
 		append(w, "lease of leader %.60s in term %" PRIu64 " expired %s ago; ", leader,
 		       c->confirmed_term,
 		       state_reason_duration(w->now_us - c->confirmed_end_us, span));
@@ -357,13 +357,13 @@ static void format_fenced(struct reason_writer *w)
 	else if (w->cause == CAUSE_LEADER_LOST)
 		append(w, "leader %.60s in term %" PRIu64 " was lost or released its lease; ",
 		       leader, c->confirmed_term);
-	else if (w->cause == CAUSE_LEASE_GIVEN_UP)
+	else if (w->cause == CAUSE_LEASE_RELEASED)
 		append(w, "this node released its lease for term %" PRIu64 "; ", c->confirmed_term);
 	else
 		append(w, "this node is no longer the leader of term %" PRIu64 "; ",
 		       c->confirmed_term);
 	append_reachability(w);
-	if (w->cause == CAUSE_TOO_FEW_STORE)
+	if (w->cause == CAUSE_NO_WRITE_QUORUM)
 		append_stalled_disks(w);
 }
 

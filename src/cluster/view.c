@@ -393,7 +393,7 @@ void view_reset(struct cluster *c)
 		m->down_since_us = -1;
 		m->join_request = JOIN_NONE;
 		alarm_clear(c, m, ALARM_DETECTORS);
-		alarm_clear(c, m, ALARM_LINK_CUT);
+		alarm_clear(c, m, ALARM_PARTITION);
 		alarm_clear(c, m, ALARM_MALFORMED);
 		if (m->alive)
 			continue;

@@ -14,7 +14,7 @@
 #include <raft/uv.h>
 
 #include "base/queue.h"
-#include "consensus/storage_mark.h"
+#include "consensus/storage_checkpoint.h"
 #include "os/atomic_file.h"
 #include "store/snapshot.h"
 

@@ -174,10 +174,10 @@ enum status control_call(const struct control_request *request, struct control_r
 	if (st == ST_LIMIT)
 		st = ST_INVALID;
 	if (st != ST_OK)
-		goto err_ask;
+		goto err_frame;
 	st = control_socket_address(request->data_dir, &sa, &dir);
 	if (st != ST_OK)
-		goto err_ask;
+		goto err_frame;
 	st = connect_with_retry(&sa, deadline_ms, &fd);
 	if (st != ST_OK)
 		goto err_dir;
@@ -186,7 +186,7 @@ enum status control_call(const struct control_request *request, struct control_r
 err_dir:
 	if (dir >= 0)
 		close(dir);
-err_ask:
+err_frame:
 	buf_close(&frame);
 	return st;
 }

@@ -342,7 +342,7 @@ struct append {
 	bool marker;       /* create the dispatch marker with the ID place.session instead */
 	unsigned attempts; /* attempts made so far */
 	/* Called with the result of each attempt. Must call append_free() or append_retry(). */
-	void (*done)(struct append *a, enum status st, const struct store_reply *answer);
+	void (*done)(struct append *a, enum status st, const struct store_reply *reply);
 };
 
 /* Assign the append a random request ID and submit it. a->done receives the result. */

@@ -57,7 +57,7 @@ static void on_written(struct state_write *c, enum status st, const struct store
 		frontend_detach(&w->client);
 		if (st != ST_OK)
 			gateway_send_unavailable(w->gateway, w->client.connection, w->id, st);
-		else if (a->result == RESULT_NOT_FOUND || a->result == RESULT_PRINCIPAL)
+		else if (a->result == RESULT_NOT_FOUND || a->result == RESULT_WRONG_PRINCIPAL)
 			gateway_send_error(w->gateway, w->client.connection, 404, w->id,
 			                   RPC_SESSION_NOT_FOUND, "Session not found");
 		else if (a->result != RESULT_OK && a->result != RESULT_NO_KEY)

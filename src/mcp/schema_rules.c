@@ -168,12 +168,12 @@ static bool validate_bound(struct validator *v, const struct value_path *path, j
 	                      json_number_value(operand));
 }
 
-#define DEFINE_BOUND_RULE(name, keyword)                                                 \
-	static bool name(struct validator *c, const struct value_path *at, json_t *says, \
-	                 json_t *schema, json_t *value)                                  \
-	{                                                                                \
-		(void)schema;                                                            \
-		return validate_bound(c, at, says, value, keyword);                      \
+#define DEFINE_BOUND_RULE(name, keyword)                                                    \
+	static bool name(struct validator *c, const struct value_path *at, json_t *operand, \
+	                 json_t *schema, json_t *value)                                     \
+	{                                                                                   \
+		(void)schema;                                                               \
+		return validate_bound(c, at, operand, value, keyword);                      \
 	}
 DEFINE_BOUND_RULE(validate_minimum, "minimum")
 DEFINE_BOUND_RULE(validate_maximum, "maximum")
@@ -222,14 +222,14 @@ static bool validate_size(struct validator *v, const struct value_path *path, co
 	                      limit, what + 1);
 }
 
-#define DEFINE_SIZE_RULE(name, kind, size, what)                                         \
-	static bool name(struct validator *c, const struct value_path *at, json_t *says, \
-	                 json_t *schema, json_t *value)                                  \
-	{                                                                                \
-		(void)schema;                                                            \
-		return !json_is_##kind(value) ||                                         \
-		       (validator_charge(c, json_string_length(value)) &&                \
-		        validate_size(c, at, says, size(value), what));                  \
+#define DEFINE_SIZE_RULE(name, kind, size, what)                                            \
+	static bool name(struct validator *c, const struct value_path *at, json_t *operand, \
+	                 json_t *schema, json_t *value)                                     \
+	{                                                                                   \
+		(void)schema;                                                               \
+		return !json_is_##kind(value) ||                                            \
+		       (validator_charge(c, json_string_length(value)) &&                   \
+		        validate_size(c, at, operand, size(value), what));                  \
 	}
 DEFINE_SIZE_RULE(validate_min_length, string, utf8_length, "+characters")
 DEFINE_SIZE_RULE(validate_max_length, string, utf8_length, "-characters")

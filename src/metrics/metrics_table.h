@@ -14,15 +14,15 @@
 enum metric_type { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM };
 
 /* Sections of the metrics reference, in order. */
-#define METRIC_GROUP_MAP(X)                                   \
-	X(RUNBOOK, "Runbook alerts and targets")              \
-	X(VERDICT, "Node state and quorum")                   \
-	X(PARTITION, "Partition detection and recovery")      \
-	X(MEMBERS, "Members and links")                       \
-	X(RAFT, "Raft and the disk")                          \
-	X(STATE, "Sessions, limits and the replicated state") \
-	X(EQUAL, "Consistency checks and state transfer")     \
-	X(WORK, "Requests")                                   \
+#define METRIC_GROUP_MAP(X)                                     \
+	X(RUNBOOK, "Runbook alerts and targets")                \
+	X(NODE, "Node state and quorum")                        \
+	X(PARTITION, "Partition detection and recovery")        \
+	X(MEMBERS, "Members and links")                         \
+	X(RAFT, "Raft and the disk")                            \
+	X(STATE, "Sessions, limits and the replicated state")   \
+	X(CONSISTENCY, "Consistency checks and state transfer") \
+	X(REQUESTS, "Requests")                                 \
 	X(PROCESS, "Process and host")
 
 enum metric_group {

@@ -2,8 +2,8 @@
 #include "metrics/upstream_stats.h"
 
 #include "metrics/exposition.h"
-#include "metrics/metrics_put.h"
 #include "metrics/metrics_view.h"
+#include "metrics/metrics_write.h"
 
 const char *upstream_state_name(enum upstream_state state)
 {

@@ -6,12 +6,12 @@
 
 #include "metrics/histogram.h"
 
-#define UPSTREAM_STATE_MAP(X)                                               \
-	X(STARTING, "starting")   /* its catalog has not arrived yet */     \
-	X(UP, "up")               /* has a process or connection */         \
-	X(RESTING, "resting")     /* idle; the next call starts it */       \
-	X(ELSEWHERE, "elsewhere") /* another node runs the only instance */ \
-	X(FAILED, "failed")       /* will be retried; see last_error */
+#define UPSTREAM_STATE_MAP(X)                                             \
+	X(STARTING, "starting") /* its catalog has not arrived yet */     \
+	X(UP, "up")             /* has a process or connection */         \
+	X(IDLE, "resting")      /* idle; the next call starts it */       \
+	X(REMOTE, "elsewhere")  /* another node runs the only instance */ \
+	X(FAILED, "failed")     /* will be retried; see last_error */
 
 enum upstream_state {
 #define UPSTREAM_STATE_ENUM(name, word) UPSTREAM_##name,

@@ -105,7 +105,7 @@ enum status net_resolve_start(struct uv_loop_s *loop, const char *host, net_reso
 	r->pending = true;
 	memcpy(r->host, host, len);
 	if (pthread_mutex_init(&r->lock, NULL) != 0)
-		goto err_question;
+		goto err_free;
 	if (uv_async_init(loop, &r->done, on_resolved) != 0)
 		goto err_lock;
 	r->done.data = r;
@@ -118,7 +118,7 @@ enum status net_resolve_start(struct uv_loop_s *loop, const char *host, net_reso
 	return ST_OK;
 err_lock:
 	pthread_mutex_destroy(&r->lock);
-err_question:
+err_free:
 	free(r);
 	return ST_IO;
 }

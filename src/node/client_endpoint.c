@@ -36,7 +36,7 @@ static enum client_outcome status_to_outcome(enum status st, bool is_read)
 	case ST_OK:
 		return CLIENT_OK;
 	case ST_FENCED:
-	case ST_BEHIND:
+	case ST_DISK_STALLED:
 	case ST_CLOSED:
 		return CLIENT_FENCED;
 	case ST_BUSY:

@@ -50,7 +50,7 @@ static void on_probe_done(void *arg)
 {
 	struct node *n = arg;
 	char text[ALARM_TEXT_MAX];
-	struct core_event ev = {.type = CORE_EV_ALARM, .alarm = ALARM_DATA_GONE, .peer = ""};
+	struct core_event ev = {.type = CORE_EV_ALARM, .alarm = ALARM_DATA_DIR_MISSING, .peer = ""};
 
 	n->data_watch.probing = false;
 	n->data_watch.test_writes += n->data_watch.probe_writes;
@@ -66,8 +66,8 @@ static void on_probe_done(void *arg)
 	                       "stops. Restart it as soon as that is safe (run `erlmcp-admin "
 	                       "may-stop %.80s` on another member); it will rejoin and resync"
 	                     : "%s",
-	               alarm_title(ALARM_DATA_GONE), n->config->data_dir, n->config->node_name,
-	               n->config->node_name);
+	               alarm_title(ALARM_DATA_DIR_MISSING), n->config->data_dir,
+	               n->config->node_name, n->config->node_name);
 	node_on_core_event(n, &ev);
 }
 

@@ -327,7 +327,7 @@ void node_log_start(struct node *n)
 void node_on_peer_unreachable(void *arg, const char *peer, const char *reason)
 {
 	static const struct {
-		const char *why;
+		const char *reason;
 		const char *remedy;
 	} remedies[] = {
 	    {NET_REASON_HOST_NOT_FOUND, ". Is its host up? If so, correct the name in "
@@ -341,7 +341,7 @@ void node_on_peer_unreachable(void *arg, const char *peer, const char *reason)
 	const struct node *n = arg;
 	size_t i = 0;
 
-	while (i < sizeof remedies / sizeof remedies[0] && strcmp(reason, remedies[i].why) != 0)
+	while (i < sizeof remedies / sizeof remedies[0] && strcmp(reason, remedies[i].reason) != 0)
 		i++;
 	log_line(n->log, LOG_INFO, "Waiting for '%s': %s%s", peer, reason,
 	         i < sizeof remedies / sizeof remedies[0] ? remedies[i].remedy : "");

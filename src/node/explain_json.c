@@ -54,8 +54,8 @@ static json_t *encode_inputs(const struct cluster_explanation *e)
 
 static bool is_serving_cause(enum cause cause)
 {
-	return cause == CAUSE_ALL_HERE || cause == CAUSE_SOME_AWAY || cause == CAUSE_LINK_CUT ||
-	       cause == CAUSE_NOT_STORING;
+	return cause == CAUSE_ALL_REACHABLE || cause == CAUSE_MEMBER_UNREACHABLE ||
+	       cause == CAUSE_PARTIAL_PARTITION || cause == CAUSE_DISK_STALLED;
 }
 
 static json_t *encode_rule(const struct explain_context *ctx, enum cause cause)
@@ -84,9 +84,10 @@ static json_t *encode_rule(const struct explain_context *ctx, enum cause cause)
 		                 "runbook", t->section, "remedy",
 		                 "Free space in this node's data directory, or it may fail to "
 		                 "persist new entries.");
-	return json_pack(
-	    "{s:s, s:s, s:s, s:s}", "word", t->name, "text", t->rule, "runbook", t->section,
-	    "remedy", cause == CAUSE_ALL_HERE && ctx->n_alarms > 0 ? "See the alarm." : t->remedy);
+	return json_pack("{s:s, s:s, s:s, s:s}", "word", t->name, "text", t->rule, "runbook",
+	                 t->section, "remedy",
+	                 cause == CAUSE_ALL_REACHABLE && ctx->n_alarms > 0 ? "See the alarm."
+	                                                                   : t->remedy);
 }
 
 static json_t *encode_alarms(const struct explain_context *ctx)

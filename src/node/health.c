@@ -129,7 +129,7 @@ static bool is_ok(const struct health_inputs *v)
 
 /* Health rules in priority order. The first match determines the result. */
 static const struct {
-	bool (*fits)(const struct health_inputs *v);
+	bool (*matches)(const struct health_inputs *v);
 	bool ready;
 	const char *reason;
 	const char *message; /* if NULL, the reason text of the cluster status is used */
@@ -200,7 +200,7 @@ struct health health_evaluate(const struct health_inputs *v)
 	struct health h = {false, "no_leader", "", ""};
 
 	for (size_t i = 0; i < sizeof health_rules / sizeof health_rules[0]; i++) {
-		if (!health_rules[i].fits(v))
+		if (!health_rules[i].matches(v))
 			continue;
 		h.ready = health_rules[i].ready;
 		h.reason = health_rules[i].reason;

@@ -26,11 +26,8 @@ static size_t find_or_add_peer(struct path_watch *w, const char *peer)
 
 static void set_mtu_alarm(struct node *n, const char *peer, const char *text, bool active)
 {
-	const struct core_event ev = {.type = CORE_EV_ALARM,
-	                              .alarm = ALARM_LARGE_LOST,
-	                              .peer = peer,
-	                              .up = active,
-	                              .text = text};
+	const struct core_event ev = {
+	    .type = CORE_EV_ALARM, .alarm = ALARM_MTU, .peer = peer, .up = active, .text = text};
 
 	node_on_core_event(n, &ev);
 }
@@ -45,14 +42,14 @@ void path_watch_on_loss(void *arg, const char *peer, unsigned bytes)
 	if (i == MEMBERS_MAX)
 		return;
 	w->peers[i].seen_us = node_now_us(NULL);
-	if (++w->peers[i].times != ALARM_THRESHOLD)
+	if (++w->peers[i].losses != ALARM_THRESHOLD)
 		return;
 	(void)snprintf(
 	    text, sizeof text,
 	    "%s: packets of %u bytes from %.100s do not reach %.100s, but small ones do. They "
 	    "exceed the path MTU: lower the interface MTU on both hosts (`erlmcp-admin doctor` "
 	    "reports the value), or clamp the MSS at the tunnel endpoint",
-	    alarm_title(ALARM_LARGE_LOST), bytes, n->config->node_name, peer);
+	    alarm_title(ALARM_MTU), bytes, n->config->node_name, peer);
 	set_mtu_alarm(n, peer, text, true);
 }
 
@@ -62,13 +59,13 @@ void path_watch_poll(struct node *n, int64_t now_us)
 	char text[ALARM_TEXT_MAX];
 
 	for (size_t i = 0; i < w->n; i++) {
-		if (w->peers[i].times == 0 || now_us - w->peers[i].seen_us < QUIET_PERIOD_US)
+		if (w->peers[i].losses == 0 || now_us - w->peers[i].seen_us < QUIET_PERIOD_US)
 			continue;
-		if (w->peers[i].times >= ALARM_THRESHOLD) {
+		if (w->peers[i].losses >= ALARM_THRESHOLD) {
 			(void)snprintf(text, sizeof text, "%s on the path to %s",
-			               alarm_title(ALARM_LARGE_LOST), w->peers[i].peer);
+			               alarm_title(ALARM_MTU), w->peers[i].peer);
 			set_mtu_alarm(n, w->peers[i].peer, text, false);
 		}
-		w->peers[i].times = 0;
+		w->peers[i].losses = 0;
 	}
 }

@@ -18,12 +18,12 @@ struct path_watch {
 	struct {
 		char peer[NODE_NAME_MAX];
 		int64_t seen_us; /* time of the latest loss */
-		unsigned times;  /* losses since the last quiet period */
+		unsigned losses; /* losses since the last quiet period */
 	} peers[MEMBERS_MAX];
 };
 
 /* Record that a connection to peer lost packets of the given size while small ones got through. The
- * second occurrence raises ALARM_LARGE_LOST. Callback for struct net_ops; arg is the node. */
+ * second occurrence raises ALARM_MTU. Callback for struct net_ops; arg is the node. */
 void path_watch_on_loss(void *arg, const char *peer, unsigned bytes);
 /* Clear the MTU alarm of each peer that has lost no large packets for a minute. Call once per
  * second with the monotonic time. */

@@ -164,8 +164,8 @@ static void raise_divergence_alarm(struct core *c, const struct consistency_chec
 {
 	buf_reset(&c->event_text);
 	buf_printf(&c->event_text,
-	           "%s: at index %" PRIu64 ", %u buckets:", alarm_title(ALARM_DIFFER), check->index,
-	           check->differing);
+	           "%s: at index %" PRIu64 ", %u buckets:", alarm_title(ALARM_DIVERGENCE),
+	           check->index, check->differing);
 	for (size_t i = 0; i < check->n; i++) {
 		if (check->nodes[i].outcome > CONSISTENCY_EQUAL)
 			buf_printf(&c->event_text, " %s %s%s;", check->nodes[i].name,
@@ -176,7 +176,7 @@ static void raise_divergence_alarm(struct core *c, const struct consistency_chec
 		buf_printf(&c->event_text, " %zu voters agree", check->agreeing);
 	else
 		buf_printf(&c->event_text, " no majority agrees, so no member will be resynced");
-	core_set_alarm(c, ALARM_DIFFER, true, buf_text(&c->event_text));
+	core_set_alarm(c, ALARM_DIVERGENCE, true, buf_text(&c->event_text));
 }
 
 static void record_check_result(struct core *c, struct consistency_check *check)
@@ -196,7 +196,7 @@ static void record_check_result(struct core *c, struct consistency_check *check)
 	if (!check->equal && (n_divergent != state->n_divergent || check->majority))
 		raise_divergence_alarm(c, check);
 	if (n_divergent == 0 && state->n_divergent > 0)
-		core_set_alarm(c, ALARM_DIFFER, false, alarm_title(ALARM_DIFFER));
+		core_set_alarm(c, ALARM_DIVERGENCE, false, alarm_title(ALARM_DIVERGENCE));
 	state->n_divergent = n_divergent;
 }
 

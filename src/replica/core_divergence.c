@@ -63,7 +63,7 @@ static void start_resync(struct core *c, const struct consistency_message *m,
 		               m->n, m->index, m->digest);
 	c->consistency.resetting = true;
 	c->consistency.stats.corrupt = true;
-	core_set_alarm(c, ALARM_DIFFER, true, reason);
+	core_set_alarm(c, ALARM_DIVERGENCE, true, reason);
 	c->ops.reset(c->ops.arg, reason);
 }
 

@@ -209,7 +209,7 @@ void core_change_membership(struct core *c, const struct membership_command *com
 
 	core_refresh_view(c);
 	/* membership commands do not need an up-to-date store */
-	if (core_rejects_requests(c, &reason) && reason != ST_BEHIND) {
+	if (core_rejects_requests(c, &reason) && reason != ST_DISK_STALLED) {
 		status = malloc(sizeof *status);
 		if (status != NULL)
 			core_status(c, status, &raft);

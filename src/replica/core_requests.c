@@ -132,7 +132,7 @@ bool core_rejects_requests(const struct core *c, enum status *ret_reason)
 		 * are then confirmed as usual. If it takes too long, assume that there is a leader
 		 * which this node cannot reach. */
 		/* a stalled disk cannot persist a new term */
-		*ret_reason = c->disk_stalled ? ST_BEHIND : ST_FENCED;
+		*ret_reason = c->disk_stalled ? ST_DISK_STALLED : ST_FENCED;
 		return cluster_in_minority(c->cluster, &c->view) ||
 		       c->ops.now_us(c->ops.arg) -
 		               cluster_election_possible_us(c->cluster, &c->view) >
@@ -147,7 +147,7 @@ bool core_rejects_requests(const struct core *c, enum status *ret_reason)
 	default:
 		if (!cluster_log_is_stalled(c->cluster))
 			return false;
-		*ret_reason = ST_BEHIND;
+		*ret_reason = ST_DISK_STALLED;
 		return true;
 	}
 }

@@ -37,8 +37,8 @@ struct state_write {
 	struct command_header head;
 	/* Called exactly once, on completion. With ST_OK, the last argument holds the command's
 	 * result. With ST_INVALID, `error` describes what is wrong with the command. ST_FENCED,
-	 * ST_BEHIND, ST_NO_LEADER, ST_BUSY, ST_NO_SPACE and ST_CLOSED mean that the write was not
-	 * applied; ST_UNKNOWN means that it may have been. */
+	 * ST_DISK_STALLED, ST_NO_LEADER, ST_BUSY, ST_NO_SPACE and ST_CLOSED mean that the write was
+	 * not applied; ST_UNKNOWN means that it may have been. */
 	void (*done)(struct state_write *c, enum status st, const struct store_reply *reply);
 	const char *error;     /* error description; valid only during done() */
 	const uint8_t *result; /* result in encoded form; see store_result_decode() */

@@ -47,8 +47,8 @@ uint64_t blob_hash(const uint8_t *blob);
 /* Compute the hash of one part of a blob from its current content. */
 uint64_t blob_part_hash(const uint8_t *blob, size_t part);
 
-/* Set a blob's hash before its content is loaded from a snapshot (reading.h). Supply the content
- * with blob_load_part(), then check it with blob_is_verified(). */
+/* Set a blob's hash before its content is loaded from a snapshot (chunk_reader.h). Supply the
+ * content with blob_load_part(), then check it with blob_is_verified(). */
 void blob_expect_hash(uint8_t *blob, uint64_t hash);
 
 /* Copy one part into a blob and count it toward the hash given to blob_expect_hash(). */

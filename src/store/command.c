@@ -151,11 +151,11 @@ static enum status decode_expire(struct cursor *c, struct command *cmd)
 
 /* Layout of the body of each command type, in wire order. */
 static const struct {
-	bool known;      /* the type is defined */
-	bool has_id;     /* the body starts with an object ID */
-	uint8_t numbers; /* number of integer arguments */
-	uint8_t texts;   /* number of string arguments */
-	uint8_t large;   /* 1-based index of the string that may be uploaded; 0 if none */
+	bool known;         /* the type is defined */
+	bool has_id;        /* the body starts with an object ID */
+	uint8_t numbers;    /* number of integer arguments */
+	uint8_t strings;    /* number of string arguments */
+	uint8_t blob_field; /* 1-based index of the string that may be uploaded; 0 if none */
 	/* decodes the rest; optional */
 	enum status (*body)(struct cursor *c, struct command *cmd);
 } layouts[COMMAND_TYPES] = {
@@ -184,12 +184,12 @@ bool command_has_id(enum command_type type)
 void command_field_counts(enum command_type type, unsigned *ret_numbers, unsigned *ret_strings)
 {
 	*ret_numbers = layouts[type].numbers;
-	*ret_strings = layouts[type].texts;
+	*ret_strings = layouts[type].strings;
 }
 
 struct bytes_view *command_blob_field(struct command *cmd)
 {
-	const unsigned field = layouts[cmd->type].large;
+	const unsigned field = layouts[cmd->type].blob_field;
 
 	return field == 0 ? NULL : &cmd->fields.strings[field - 1];
 }
@@ -216,7 +216,7 @@ static enum status decode_body(struct cursor *c, struct command *cmd)
 		if (cursor_u64(c, &f->numbers[i]) != ST_OK)
 			return ST_MALFORMED;
 	}
-	for (i = 0; i < layouts[cmd->type].texts; i++) {
+	for (i = 0; i < layouts[cmd->type].strings; i++) {
 		if (decode_string(c, &f->strings[i].at, &f->strings[i].len) != ST_OK)
 			return ST_MALFORMED;
 	}

@@ -87,7 +87,7 @@ struct session *command_session(const struct store *s, const struct command *cmd
 		return NULL;
 	}
 	if (!command_permitted(&session->object, cmd)) {
-		reply->result = RESULT_PRINCIPAL;
+		reply->result = RESULT_WRONG_PRINCIPAL;
 		return NULL;
 	}
 	if ((h->guards & GUARD_EPOCH) != 0 && h->epoch != session->epoch) {
@@ -370,7 +370,7 @@ static enum status execute_limits(struct store *s, const struct command *cmd,
 	    .principal_sessions = limit_or_current(numbers[4], s->limits.principal_sessions)};
 
 	if (!store_limits_valid(&limits)) {
-		reply->result = RESULT_LIMITS_LIMIT;
+		reply->result = RESULT_LIMIT_OUT_OF_RANGE;
 		return ST_OK;
 	}
 	store_begin_meta_change(s);

@@ -30,8 +30,8 @@ size_t command_value_max(const struct store *s, const struct command *cmd);
 
 /* Attach the uploaded value that cmd refers to, and remove the upload from the store even if it is
  * incomplete. cmd holds a reference to the value until upload_release(). The result is RESULT_OK on
- * success or if cmd uses no upload, RESULT_NO_UPLOAD if it does not exist, and RESULT_UPLOAD_PARTS
- * for missing parts or a checksum mismatch. */
+ * success or if cmd uses no upload, RESULT_NO_UPLOAD if it does not exist, and
+ * RESULT_UPLOAD_INCOMPLETE for missing parts or a checksum mismatch. */
 struct store_reply upload_consume(struct store *s, struct command *cmd);
 
 /* Release the blob reference that upload_consume() attached to cmd, if any. */

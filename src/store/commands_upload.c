@@ -133,7 +133,7 @@ struct store_reply upload_consume(struct store *s, struct command *cmd)
 	upload_view(u, &v);
 	reply.detail = v.missing_parts;
 	if (v.missing_parts > 0 || upload_hash_sum(u) != cmd->head.upload_checksum) {
-		reply.result = RESULT_UPLOAD_PARTS;
+		reply.result = RESULT_UPLOAD_INCOMPLETE;
 	} else {
 		*value = upload_data(u);
 		blob_ref(value->at);

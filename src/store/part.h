@@ -17,8 +17,8 @@
 
 #include "base/cursor.h"
 #include "base/status.h"
+#include "store/chunk_reader.h"
 #include "store/draft.h"
-#include "store/reading.h"
 #include "store/store.h"
 
 /* Kinds of optional session data. The values are stored in snapshots; never renumber them. */

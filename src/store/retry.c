@@ -178,7 +178,7 @@ bool retry_lookup(const struct store *s, const struct command *cmd, struct store
 		return false;
 	if (!command_has_id(cmd->type) ||
 	    (is_create(cmd) && cmd->head.request_id_len != CREATE_REQUEST_ID_BYTES)) {
-		reply->result = RESULT_REQUEST_ID;
+		reply->result = RESULT_BAD_REQUEST_ID;
 		return true;
 	}
 	o = is_create(cmd) ? NULL : store_find_object(s, &cmd->id);
@@ -196,9 +196,9 @@ bool retry_lookup(const struct store *s, const struct command *cmd, struct store
  * the result is not cached and the identifier remains available to a legitimate caller. */
 static bool is_permanent_rejection(enum store_result result)
 {
-	return result == RESULT_NOT_FOUND || result == RESULT_PRINCIPAL ||
+	return result == RESULT_NOT_FOUND || result == RESULT_WRONG_PRINCIPAL ||
 	       result == RESULT_STALE_EPOCH || result == RESULT_NO_UPLOAD ||
-	       result == RESULT_UPLOAD_PARTS;
+	       result == RESULT_UPLOAD_INCOMPLETE;
 }
 
 enum status retry_record(struct store *s, const struct command *cmd,

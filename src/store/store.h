@@ -105,24 +105,24 @@ unsigned command_type_of(const uint8_t *bytes);
 	X(CONFLICT, 12, REFUSED, "key revision does not match")                          \
 	X(NO_KEY, 13, NOT_FOUND, "no such key")                                          \
 	X(STALE_EPOCH, 14, REFUSED, "the session has a newer owner")                     \
-	X(PRINCIPAL, 15, REFUSED, "the session belongs to another principal")            \
+	X(WRONG_PRINCIPAL, 15, REFUSED, "the session belongs to another principal")      \
 	X(TTL_LIMIT, 16, LIMIT, "time to live too long")                                 \
 	X(PROTOCOL_LIMIT, 17, LIMIT, "protocol version too long")                        \
 	X(CAPABILITIES_LIMIT, 18, LIMIT, "capabilities too long")                        \
 	X(PRINCIPAL_LIMIT, 19, LIMIT, "principal too long")                              \
 	X(BATCH_LIMIT, 20, LIMIT, "too many sessions in one command")                    \
-	X(LIMITS_LIMIT, 21, LIMIT, "requested limit is out of range")                    \
+	X(LIMIT_OUT_OF_RANGE, 21, LIMIT, "requested limit is out of range")              \
 	X(NO_STREAM, 22, NOT_FOUND, "no such stream")                                    \
 	X(STREAMS_LIMIT, 23, LIMIT, "too many streams in this session")                  \
 	X(EVENTS_LIMIT, 24, LIMIT, "too many events in this stream")                     \
 	X(EVENT_LIMIT, 25, LIMIT, "event too long")                                      \
 	X(OBJECTS_LIMIT, 26, LIMIT, "too many uploads in progress")                      \
-	X(REQUEST_ID, 27, INVALID, "request_id of a create must be 128 random bits")     \
+	X(BAD_REQUEST_ID, 27, INVALID, "request_id of a create must be 128 random bits") \
 	X(REUSED, 28, EXISTS, "sequence or request_id used by a different command")      \
 	X(TOO_OLD, 29, UNKNOWN, "sequence too old to tell if the command was executed")  \
 	X(NO_UPLOAD, 30, NOT_FOUND, "no such upload: expired, consumed or deleted")      \
 	X(UPLOAD_PART, 31, INVALID, "invalid upload part number or length")              \
-	X(UPLOAD_PARTS, 32, INVALID, "parts of the upload are missing or changed")       \
+	X(UPLOAD_INCOMPLETE, 32, INVALID, "parts of the upload are missing or changed")  \
 	X(PRINCIPAL_SESSIONS_LIMIT, 33, LIMIT, "too many sessions of this principal: delete some")
 
 enum store_result {

@@ -12,10 +12,10 @@ static enum upstream_state derive_state(const struct upstream *up,
 	if (stats->processes > 0 && (any_ready || up->backoff.failures == 0))
 		return up->lists == NULL ? UPSTREAM_STARTING : UPSTREAM_UP;
 	if (up->cluster_wide && !up->placed_here)
-		return UPSTREAM_ELSEWHERE;
+		return UPSTREAM_REMOTE;
 	if (up->backoff.failures > 0)
 		return UPSTREAM_FAILED;
-	return up->lists == NULL ? UPSTREAM_STARTING : UPSTREAM_RESTING;
+	return up->lists == NULL ? UPSTREAM_STARTING : UPSTREAM_IDLE;
 }
 
 static bool count_instances(const struct upstream *up, struct upstream_stats *stats)

@@ -1,10 +1,11 @@
 # One target per decoder of untrusted input: fuzz_NAME.c defines LLVMFuzzerTestOneInput().
 # libFuzzer drives it in the fuzz build. In other builds, replay.c runs its corpus as a test.
 fuzz_names = {
-  'audit': replica_dep,
   'bridge': bridge_dep,
   'client': channel_dep,
   'cluster': cluster_dep,
+  'cluster_events': cluster_dep,
+  'consistency': replica_dep,
   'control': control_dep,
   'epmd': dist_dep,
   'eval': eval_dep,
@@ -17,7 +18,6 @@ fuzz_names = {
   'services': dist_dep,
   'raft_wire': consensus_dep,
   'report': replica_dep,
-  'room': cluster_dep,
   'session': store_dep,
   'state': store_dep,
   'storage': consensus_dep,

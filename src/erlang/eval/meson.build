@@ -5,7 +5,7 @@ eval_src = files('apply.c', 'bits.c', 'bits_match.c', 'builtins.c', 'builtins_bi
   'builtins_maps.c', 'builtins_math.c', 'builtins_ordsets.c', 'builtins_proplists.c',
   'builtins_string.c', 'builtins_string_old.c', 'consult.c', 'control.c', 'decimal.c',
   'error_text.c', 'eval.c', 'expressions.c', 'format.c', 'lexer.c', 'machine.c', 'match.c',
-  'operators.c', 'parser.c', 'parser_binary.c', 'parser_operand.c', 'parser_words.c', 'text.c')
+  'operators.c', 'parser.c', 'parser_binary.c', 'parser_operand.c', 'parser_keywords.c', 'text.c')
 eval_deps = [base_dep, term_dep, m_dep]
 eval_lib = static_library('erlmcp_eval', eval_src, dependencies: eval_deps, kwargs: module_args)
 eval_dep = declare_dependency(link_with: eval_lib, dependencies: eval_deps,

@@ -73,8 +73,8 @@ struct net_ops {
 	/* A liveness connection (liveness.c) was established for the link with this epoch. The last
 	 * two arguments are its local and remote endpoints as this host sees them, encoded by
 	 * address_endpoint_id(). May be NULL. */
-	void (*on_liveness_up)(void *arg, const char *node, uint64_t epoch, uint64_t own,
-	                       uint64_t other);
+	void (*on_liveness_up)(void *arg, const char *node, uint64_t epoch, uint64_t local_id,
+	                       uint64_t peer_id);
 	/* The member's process has exited: its kernel closed the liveness connection with a FIN.
 	 * This can follow on_member_down. May be NULL. */
 	void (*on_member_dead)(void *arg, const char *node, uint64_t epoch);

@@ -287,8 +287,8 @@ static bool should_retry_append(const struct journal_write *w, enum status st)
 {
 	if (st == ST_CLOSED || st == ST_INVALID)
 		return false;
-	return w->type != JOURNAL_BEGIN ||
-	       (st != ST_FENCED && st != ST_BEHIND && w->append.attempts < BEGIN_ATTEMPTS_MAX);
+	return w->type != JOURNAL_BEGIN || (st != ST_FENCED && st != ST_DISK_STALLED &&
+	                                    w->append.attempts < BEGIN_ATTEMPTS_MAX);
 }
 
 static void on_appended(struct append *a, enum status st, const struct store_reply *reply)

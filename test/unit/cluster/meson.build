@@ -1,4 +1,4 @@
-sim_lib = static_library('erlmcp_cluster_sim', 'node_fixture.c', 'sim_cluster.c', 'sim_raft.c', 'sim_words.c',
+sim_lib = static_library('erlmcp_cluster_sim', 'node_fixture.c', 'sim_cluster.c', 'sim_raft.c', 'sim_helpers.c',
   dependencies: [cluster_dep, cmocka_dep], include_directories: [src_inc, test_inc])
 
 foreach name : ['admission', 'change', 'clocks', 'refused', 'crash_detector', 'disks', 'disturbances', 'epochs', 'expected', 'bootstrap', 'nonmembers', 'identity', 'change_validate', 'lease', 'lifecycle',

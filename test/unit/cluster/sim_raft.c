@@ -279,11 +279,11 @@ static void on_request_vote(struct sim_raft *r, int64_t now_us, const struct sim
 	bool has_leader = r->role == ROLE_LEADER || (r->role == ROLE_FOLLOWER && r->leader_id != 0);
 
 	if (has_leader && !m->disrupt)
-		goto answer;
+		goto reply;
 	if (!m->pre_vote && m->term > r->term)
 		set_term(r, m->term, now_us);
 	if (m->term < r->term || !is_voter(r, r->id) || log_is_older(m, r))
-		goto answer;
+		goto reply;
 	if (m->pre_vote) {
 		reply.granted = true;
 	} else if (r->voted_for == 0 || r->voted_for == m->from) {
@@ -291,7 +291,7 @@ static void on_request_vote(struct sim_raft *r, int64_t now_us, const struct sim
 		r->timer_us = now_us;
 		reply.granted = true;
 	}
-answer:
+reply:
 	send_message(r, &reply, SIM_VOTE_RESULT, m->from, m->pre_vote ? m->term : r->term);
 }
 

@@ -243,7 +243,7 @@ TEST(a_member_whose_disk_hangs_neither_votes_nor_follows_a_new_leader)
 	q.fenced[2] = true;
 	predict(&q, "-host-b", &a);
 	assert_states(&a, "f-f");
-	assert_int_equal(a.nodes[2].explanation.cause, CAUSE_DISK_HANGS);
+	assert_int_equal(a.nodes[2].explanation.cause, CAUSE_DISK_HUNG);
 	predict(&q, "-host-c", &a);
 	assert_states(&a, "Ld-");
 }

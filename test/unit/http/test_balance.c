@@ -6,7 +6,7 @@
 #include "http/balance.h"
 
 static const struct {
-	const char *answer;
+	const char *response;
 	bool ready;
 } checks[] = {
     {"HTTP/1.1 200 OK\r\nA: b\r\n\r\nready: ok: all is well\n", true},
@@ -20,7 +20,7 @@ static const struct {
 TEST(backend_waiting_for_leader_counts_as_ready)
 {
 	for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++)
-		assert_int_equal(balance_is_ready(checks[i].answer, strlen(checks[i].answer)),
+		assert_int_equal(balance_is_ready(checks[i].response, strlen(checks[i].response)),
 		                 checks[i].ready);
 	assert_false(balance_is_ready(NULL, 0));
 }

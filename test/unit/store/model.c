@@ -88,7 +88,7 @@ bool model_check_guards(const struct model_session *x, const struct command_head
 	else if ((h->guards & GUARD_PRINCIPAL) != 0 &&
 	         (strlen(text) != h->principal_len ||
 	          memcmp(text, h->principal, h->principal_len) != 0))
-		ret->result = RESULT_PRINCIPAL;
+		ret->result = RESULT_WRONG_PRINCIPAL;
 	else if ((h->guards & GUARD_EPOCH) != 0 && h->epoch != x->epoch) {
 		ret->result = RESULT_STALE_EPOCH;
 		ret->epoch = x->epoch;

@@ -1,5 +1,5 @@
 /* Reference model of the store, built from plain lists. model.c covers sessions and keys,
- * model_retry.c deduplication, model_upload.c uploads, and model_objects.c streams. */
+ * model_retry.c deduplication, model_upload.c uploads, and model_streams.c streams. */
 #ifndef UNIT_STORE_MODEL_H
 #define UNIT_STORE_MODEL_H
 

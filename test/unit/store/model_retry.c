@@ -149,7 +149,7 @@ static bool reply_without_executing(const struct model *m, const struct command 
 		return false;
 	if (!command_has_id(cmd->type) ||
 	    (is_create(cmd) && request->key.request_id_len != CREATE_REQUEST_ID_BYTES)) {
-		*ret = (struct store_reply){.result = RESULT_REQUEST_ID};
+		*ret = (struct store_reply){.result = RESULT_BAD_REQUEST_ID};
 		return true;
 	}
 	if (!is_create(cmd) && !is_permitted(target, &cmd->head))
@@ -207,10 +207,10 @@ static void record_result(struct model *m, const struct command *cmd, struct mod
 {
 	request->reply = *reply;
 	request->time_ms = m->now_ms;
-	request->cached = reply->result != RESULT_NOT_FOUND && reply->result != RESULT_PRINCIPAL &&
-	                  reply->result != RESULT_STALE_EPOCH &&
-	                  reply->result != RESULT_NO_UPLOAD &&
-	                  reply->result != RESULT_UPLOAD_PARTS && !is_upload(cmd);
+	request->cached =
+	    reply->result != RESULT_NOT_FOUND && reply->result != RESULT_WRONG_PRINCIPAL &&
+	    reply->result != RESULT_STALE_EPOCH && reply->result != RESULT_NO_UPLOAD &&
+	    reply->result != RESULT_UPLOAD_INCOMPLETE && !is_upload(cmd);
 	if (request->key.sequence != 0)
 		request->create_index = find_target(m->sessions, &cmd->id).create_index;
 }

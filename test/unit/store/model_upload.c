@@ -141,7 +141,7 @@ bool model_maybe_use_upload(struct model *m, struct command_header *h, struct mo
 	if (!u->exists)
 		ret->result = RESULT_NO_UPLOAD;
 	else if (!is_complete(u))
-		*ret = (struct store_reply){.result = RESULT_UPLOAD_PARTS,
+		*ret = (struct store_reply){.result = RESULT_UPLOAD_INCOMPLETE,
 		                            .detail = count_missing_parts(u)};
 	*value = u->data;
 	u->exists = false;

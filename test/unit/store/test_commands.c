@@ -214,10 +214,10 @@ TEST(write_by_wrong_principal_is_rejected)
 	h.guards = GUARD_PRINCIPAL;
 	h.principal = (const uint8_t *)"alicf";
 	h.principal_len = 5;
-	assert_int_equal(put_with_header(s, &h, 1, &key).result, RESULT_PRINCIPAL);
+	assert_int_equal(put_with_header(s, &h, 1, &key).result, RESULT_WRONG_PRINCIPAL);
 	h.origin.seq = ++steps_seq;
 	h.principal_len = 0;
-	assert_int_equal(put_with_header(s, &h, 1, &key).result, RESULT_PRINCIPAL);
+	assert_int_equal(put_with_header(s, &h, 1, &key).result, RESULT_WRONG_PRINCIPAL);
 	h.origin.seq = ++steps_seq;
 	h.principal = (const uint8_t *)"alice";
 	h.principal_len = 5;
@@ -261,7 +261,7 @@ TEST(each_command_limit_has_distinct_result)
 	for (i = 0; i < sizeof invalid / sizeof invalid[0]; i++) {
 		h = header_at(5);
 		command_limits(&b, &h, &invalid[i]);
-		assert_int_equal(apply(s, &b).result, RESULT_LIMITS_LIMIT);
+		assert_int_equal(apply(s, &b).result, RESULT_LIMIT_OUT_OF_RANGE);
 	}
 	h = header_at(5);
 	limits.bytes = SESSION_OVERHEAD + store_bytes(s);

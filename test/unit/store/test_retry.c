@@ -78,11 +78,14 @@ TEST(create_requires_full_length_request_id_and_same_principal)
 	struct command_header h = with_request_id("0");
 	struct store_reply first;
 
-	assert_int_equal(create_with_header(s, &h, 1, &default_attrs).result, RESULT_REQUEST_ID);
+	assert_int_equal(create_with_header(s, &h, 1, &default_attrs).result,
+	                 RESULT_BAD_REQUEST_ID);
 	h = with_request_id("fifteen bytes.."); /* one byte too short */
-	assert_int_equal(create_with_header(s, &h, 1, &default_attrs).result, RESULT_REQUEST_ID);
+	assert_int_equal(create_with_header(s, &h, 1, &default_attrs).result,
+	                 RESULT_BAD_REQUEST_ID);
 	h = with_sequence(1);
-	assert_int_equal(create_with_header(s, &h, 1, &default_attrs).result, RESULT_REQUEST_ID);
+	assert_int_equal(create_with_header(s, &h, 1, &default_attrs).result,
+	                 RESULT_BAD_REQUEST_ID);
 	assert_int_equal(store_session_count(s), 0);
 	h = with_request_id("sixteen bytes...");
 	first = create_with_header(s, &h, 1, &default_attrs);
@@ -203,7 +206,7 @@ TEST(conflict_is_cached_but_principal_mismatch_is_not)
 	h.guards = GUARD_PRINCIPAL;
 	h.principal = (const uint8_t *)"mallo";
 	h.principal_len = 5;
-	assert_int_equal(put_with_header(s, &h, 1, &key).result, RESULT_PRINCIPAL);
+	assert_int_equal(put_with_header(s, &h, 1, &key).result, RESULT_WRONG_PRINCIPAL);
 	h = with_request_id("0");
 	assert_int_equal(put_with_header(s, &h, 1, &key).result, RESULT_OK);
 	/* The wrong principal does not receive the cached result either. */
@@ -211,7 +214,7 @@ TEST(conflict_is_cached_but_principal_mismatch_is_not)
 	h.guards = GUARD_PRINCIPAL;
 	h.principal = (const uint8_t *)"mallo";
 	h.principal_len = 5;
-	assert_int_equal(put_with_header(s, &h, 1, &key).result, RESULT_PRINCIPAL);
+	assert_int_equal(put_with_header(s, &h, 1, &key).result, RESULT_WRONG_PRINCIPAL);
 	/* A command that was reported as failed must not succeed when it is retried. */
 	key.conditional = true;
 	key.expected = 1000;

@@ -182,14 +182,14 @@ TEST(incomplete_upload_is_reported_and_discarded)
 	assert_int_equal(upload_part(s, 1000, UPLOAD, blob, LEN, 1).result, RESULT_OK);
 	h.origin.seq = ++steps_seq;
 	reply = put_blob(s, &h, 1, "k");
-	assert_int_equal(reply.result, RESULT_UPLOAD_PARTS);
+	assert_int_equal(reply.result, RESULT_UPLOAD_INCOMPLETE);
 	assert_int_equal(reply.detail, 3);
 	assert_int_equal(count_uploads(s), 0);
 	/* The uploaded bytes do not match the command's checksum. */
 	upload(s, UPLOAD, blob, LEN);
 	h.origin.seq = ++steps_seq;
 	h.upload_checksum++;
-	assert_int_equal(put_blob(s, &h, 1, "k").result, RESULT_UPLOAD_PARTS);
+	assert_int_equal(put_blob(s, &h, 1, "k").result, RESULT_UPLOAD_INCOMPLETE);
 	/* The failed attempts did not consume the sequence number. */
 	upload(s, UPLOAD, blob, LEN);
 	h.origin.seq = ++steps_seq;

@@ -27,9 +27,9 @@ enum port { PORT_CLIENTS, PORT_EPMD, PORT_HTTP, PORTS };
 
 /* For each port, a request to send and the number of response bytes to wait for. */
 static const struct {
-	const char *ask;
-	size_t ask_len;
-	size_t answer_len;
+	const char *request;
+	size_t request_len;
+	size_t response_len;
 } probes[PORTS] = {
     [PORT_CLIENTS] = {"", 0, 6},    /* the server sends its greeting first */
     [PORT_EPMD] = {"\0\2za", 4, 2}, /* PORT2_REQ: "a" is not registered */
@@ -208,11 +208,11 @@ static bool is_served(struct fixture *s, in_addr_t from)
 	const int fd = connect_from(s, from);
 	ssize_t n;
 
-	(void)send(fd, probes[s->port].ask, probes[s->port].ask_len, MSG_NOSIGNAL);
-	n = await_recv(s, fd, probes[s->port].answer_len);
+	(void)send(fd, probes[s->port].request, probes[s->port].request_len, MSG_NOSIGNAL);
+	n = await_recv(s, fd, probes[s->port].response_len);
 	close(fd);
 	run_loop(s, 2);
-	return n == (ssize_t)probes[s->port].answer_len;
+	return n == (ssize_t)probes[s->port].response_len;
 }
 
 static void check_serves_during_flood(enum port port, unsigned n_connections)
@@ -250,14 +250,15 @@ TEST(new_connections_do_not_evict_each_other)
 
 	fixture_open(&s, PORT_HTTP);
 	s.hold_requests = true;
-	flood(&s, ATTACKER, HTTP_EVICTABLE_SLOTS + 1, probes[PORT_HTTP].ask);
+	flood(&s, ATTACKER, HTTP_EVICTABLE_SLOTS + 1, probes[PORT_HTTP].request);
 	s.hold_requests = false;
 	for (unsigned i = 0; i < 10; i++) {
 		fd[i] = connect_from(&s, HOST);
 		run_loop(&s, 2);
 	}
 	for (unsigned i = 0; i < 10; i++)
-		(void)send(fd[i], probes[PORT_HTTP].ask, probes[PORT_HTTP].ask_len, MSG_NOSIGNAL);
+		(void)send(fd[i], probes[PORT_HTTP].request, probes[PORT_HTTP].request_len,
+		           MSG_NOSIGNAL);
 	for (unsigned i = 0; i < 10; i++) {
 		assert_int_equal(await_recv(&s, fd[i], 12), 12);
 		close(fd[i]);

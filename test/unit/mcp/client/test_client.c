@@ -61,9 +61,9 @@ static const char *server_sends(struct fixture *s, const char *line)
 	return drain_trace(s);
 }
 
-#define INIT_RESULT(version, abilities)                                                  \
+#define INIT_RESULT(version, capabilities)                                               \
 	"{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":{\"protocolVersion\":\"" version "\"," \
-	"\"capabilities\":{" abilities "}}}"
+	"\"capabilities\":{" capabilities "}}}"
 #define RESULT(id, result) "{\"jsonrpc\":\"2.0\",\"id\":" id ",\"result\":{" result "}}"
 #define INITIALIZED        "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/initialized\"}\n"
 

@@ -1,7 +1,7 @@
 /* Benchmark of how long blob operations block the event loop. Prints the longest single step of
  * each operation, in milliseconds. Every session is filled to capacity.
  *
- * Usage: measure_large [SESSIONS] */
+ * Usage: measure_blob [SESSIONS] */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -52,7 +52,7 @@ static void check(bool ok, const char *what)
 {
 	if (ok)
 		return;
-	fprintf(stderr, "measure_large: %s\n", what);
+	fprintf(stderr, "measure_blob: %s\n", what);
 	exit(1);
 }
 

@@ -1,7 +1,7 @@
 /* Callbacks in metrics_table for metrics with custom labels. Each writes all samples of one metric
  * from `v` to `x`. */
-#ifndef METRICS_METRICS_PUT_H
-#define METRICS_METRICS_PUT_H
+#ifndef METRICS_METRICS_WRITE_H
+#define METRICS_METRICS_WRITE_H
 
 struct exposition;
 struct metrics_view;

@@ -1,4 +1,4 @@
-#include "metrics/metrics_put.h"
+#include "metrics/metrics_write.h"
 
 #include <math.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* Context for decoding a snapshot chunk. Blobs are allocated during decoding, but their contents
  * are copied afterward in bounded steps. Until copying completes, the chunk's buffer must remain
  * valid and the blobs must not be read. */
-#ifndef STORE_READING_H
-#define STORE_READING_H
+#ifndef STORE_CHUNK_READER_H
+#define STORE_CHUNK_READER_H
 
 #include "base/cursor.h"
 

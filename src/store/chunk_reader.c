@@ -1,4 +1,4 @@
-#include "store/reading.h"
+#include "store/chunk_reader.h"
 
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-#include "consensus/storage_mark.h"
+#include "consensus/storage_checkpoint.h"
 
 #include <fcntl.h>
 #include <stdio.h>

@@ -250,7 +250,7 @@ TEST(content_hash_covers_data_but_not_log_position)
 	store_free(b);
 }
 
-TEST(the_limits_of_streams_have_names)
+TEST(each_stream_limit_has_distinct_result)
 {
 	static uint8_t bytes[INLINE_VALUE_MAX + 1];
 	const struct bytes_view longer = {bytes, sizeof bytes};
@@ -424,7 +424,7 @@ int main(void)
 	    cmocka_unit_test(reopened_stream_never_reuses_event_numbers),
 	    cmocka_unit_test(reopened_stream_continues_numbering),
 	    cmocka_unit_test(content_hash_covers_data_but_not_log_position),
-	    cmocka_unit_test(the_limits_of_streams_have_names),
+	    cmocka_unit_test(each_stream_limit_has_distinct_result),
 	    cmocka_unit_test(snapshots_preserve_state_under_random_commands),
 	};
 

@@ -1,6 +1,6 @@
 /* File I/O for the commit checkpoint, which records a log index known to be committed. */
-#ifndef CONSENSUS_STORAGE_MARK_H
-#define CONSENSUS_STORAGE_MARK_H
+#ifndef CONSENSUS_STORAGE_CHECKPOINT_H
+#define CONSENSUS_STORAGE_CHECKPOINT_H
 
 #include "consensus/chunk_disk.h"
 
