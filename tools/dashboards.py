@@ -36,7 +36,7 @@ OVERVIEW = ("erlmcp-overview", "erlmcp: overview", [
         ("Serving nodes", "short", "stat", [(f"sum(erlmcp_serving{{{CLUSTER}}})", "serving")]),
         ("Fenced nodes", "short", "stat", [(f"sum(erlmcp_fenced{{{CLUSTER}}})", "fenced")]),
         ("Failure tolerance", "short", "stat",
-         [(f"min(erlmcp_spare_members{{{CLUSTER}}} and erlmcp_serving{{{CLUSTER}}} == 1)", "failures")]),
+         [(f"min(erlmcp_failure_tolerance{{{CLUSTER}}} and erlmcp_serving{{{CLUSTER}}} == 1)", "failures")]),
         ("Cluster IDs", "short", "stat",
          [(f"count(count by (cluster_id) (erlmcp_cluster_info{{{CLUSTER}}}))", "cluster ids")]),
     ]),
@@ -94,7 +94,7 @@ PARTITIONS = ("erlmcp-partitions", "erlmcp: partitions and recovery", [
 
 STORE = ("erlmcp-store", "erlmcp: consensus, disk and state", [
     ("Consensus", [
-        ("Leader", "short", "steps", [(f"erlmcp_raft_leading{{{NODE}}}", "{{instance}}")]),
+        ("Leader", "short", "steps", [(f"erlmcp_raft_is_leader{{{NODE}}}", "{{instance}}")]),
         ("Term", "short", "line", [(f"erlmcp_raft_term{{{NODE}}}", "{{instance}}")]),
         ("Committed entries", "ops", "line", [(f"rate(erlmcp_raft_commit_index{{{NODE}}}[$__rate_interval])",
                                                "{{instance}}")]),
@@ -110,8 +110,8 @@ STORE = ("erlmcp-store", "erlmcp: consensus, disk and state", [
         ("State on disk", "bytes", "line", [(f"erlmcp_state_disk_bytes{{{NODE}}}", "{{instance}}")]),
     ]),
     ("Consistency and synchronization", [
-        ("Consistency checks", "short", "line", [(f"erlmcp_audit_rounds_total{{{NODE}}}", "{{instance}}"),
-                                          (f"erlmcp_audit_mismatches_total{{{NODE}}}",
+        ("Consistency checks", "short", "line", [(f"erlmcp_consistency_check_rounds_total{{{NODE}}}", "{{instance}}"),
+                                          (f"erlmcp_consistency_check_mismatches_total{{{NODE}}}",
                                            "mismatches, {{instance}}")]),
         ("Objects scrubbed", "ops", "line", [(rate("erlmcp_scrub_objects_total"), "{{instance}}")]),
         ("Snapshot transfers", "short", "line", [(f"erlmcp_sync_transfers_total{{{NODE}}}",

@@ -72,14 +72,14 @@ static void on_countdown_expired(struct node *node, const struct core_event *ev)
  * does not corrupt memory), or a live node being declared dead. */
 static void on_alarm_raised(struct node *node, const char *text)
 {
-	static const char *const forbidden[] = {"memory changed by itself", "members differ",
+	static const char *const forbidden[] = {"memory corruption", "state divergence",
 	                                        "this node's state differs", "this node's memory"};
 
 	for (size_t i = 0; i < sizeof forbidden / sizeof forbidden[0]; i++) {
 		if (strncmp(text, forbidden[i], strlen(forbidden[i])) == 0)
 			world_fail(node->world, CHECK_STATE_MACHINE, "%s: %s", node->name, text);
 	}
-	if (strncmp(text, "taken for dead", 14) == 0)
+	if (strncmp(text, "wrongly declared dead", strlen("wrongly declared dead")) == 0)
 		world_fail(node->world, CHECK_PROMISE, "%s: %s", node->name, text);
 }
 

@@ -13,7 +13,7 @@ struct uv_loop_s {
 	struct node *node;
 	struct loop_thread *thread; /* simulated thread that runs the loop */
 	struct http_server *http;   /* HTTP server on this loop */
-	struct queue timer_queues;  /* list of struct later */
+	struct queue timer_queues;  /* list of struct timer_queue */
 	int64_t due_us; /* simulation time of the next iteration, or INT64_MAX if none */
 };
 

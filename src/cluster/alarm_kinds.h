@@ -13,7 +13,7 @@
 	/* A peer sent a message that cannot be decoded. */                           \
 	X(MALFORMED, "malformed_message", "malformed message")                        \
 	/* The maximum lease promise exceeds the cluster's limit. */                  \
-	X(PROMISE, "promise_bound", "promise bound does not fit")                     \
+	X(PROMISE, "promise_bound", "lease promise exceeds the limit")                \
 	/* A node does not support the cluster's state version. */                    \
 	X(VERSION, "state_version", "state version too new")                          \
 	/* Removing a lost incarnation would lose the quorum. */                      \
@@ -25,7 +25,7 @@
 	/* Two running members cannot reach each other. */                            \
 	X(PARTITION, "link_cut", "network partition between two members")             \
 	/* A peer that was declared dead is still running. */                         \
-	X(WRONGLY_DECLARED_DEAD, "taken_for_dead", "taken for dead")                  \
+	X(WRONGLY_DECLARED_DEAD, "wrongly_declared_dead", "wrongly declared dead")    \
 	/* A member cannot persist entries; see stalled_disk.h. */                    \
 	X(NOT_STORING, "member_not_storing", "member cannot write its log")           \
 	/* A member's wall clock is skewed; see clocks.h. */                          \
@@ -39,7 +39,7 @@
 	/* Too many voters have lost their disks to form a quorum. */                 \
 	X(DISKS, "majority_of_disks_lost", "majority of disks lost")                  \
 	/* A recovered cluster still has too few voters. */                           \
-	X(RECOVERING, "not_whole_again", "recovered with too few voters")             \
+	X(RECOVERING, "degraded_after_recovery", "recovered with too few voters")     \
 	/* This node was leader with a slower disk than its peers. */                 \
 	X(SLOW_DISK, "slow_disk", "slow disk")                                        \
 	/* The cluster has two voters and tolerates no failure. */                    \
@@ -49,20 +49,20 @@
 	/* The data directory was deleted or moved while in use. */                   \
 	X(DATA_DIR_MISSING, "data_directory_gone", "data directory missing")          \
 	/* An upstream MCP server cannot be started on this node. */                  \
-	X(UPSTREAM, "mcp_server_fails", "upstream down")                              \
+	X(UPSTREAM, "upstream_down", "upstream down")                                 \
 	/* Writes to the data directory do not complete. */                           \
 	X(DISK_HANGS, "disk_hangs", "disk hangs")                                     \
 	/* The HTTP server is at its connection limit. */                             \
-	X(HTTP_FULL, "http_full", "HTTP connection limit reached")                    \
+	X(HTTP_FULL, "http_connection_limit", "HTTP connection limit reached")        \
 	/* The HTTP thread has stopped processing events. */                          \
 	X(HTTP_STALLED, "http_stalled", "HTTP thread stalled")                        \
 	/* The members' replicated states have diverged. */                           \
-	X(DIVERGENCE, "members_differ", "members differ")                             \
+	X(DIVERGENCE, "state_divergence", "state divergence")                         \
 	/* This node's in-memory state is corrupted. */                               \
-	X(MEMORY, "memory_changed", "memory changed by itself")
+	X(MEMORY, "memory_corruption", "memory corruption")
 
 enum alarm {
-#define ALARM_ENUM(name, word, subject) ALARM_##name,
+#define ALARM_ENUM(name, label, title) ALARM_##name,
 	ALARM_MAP(ALARM_ENUM)
 #undef ALARM_ENUM
 	    ALARM_COUNT

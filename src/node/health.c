@@ -177,7 +177,7 @@ static const struct {
      "free space in the data directories; service resumes automatically"},
     {has_non_persisting_member, true, "member_not_storing", NULL,
      "check whether the affected member's disk is full or stalled; do not stop any other member"},
-    {is_http_at_limit, true, "http_full",
+    {is_http_at_limit, true, "http_connection_limit",
      "serving, but closing client connections: connection limit reached",
      "`erlmcp-admin cluster status` shows the busiest client and what sets the connection limit "
      "(RB-001)"},

@@ -45,7 +45,7 @@ enum status loop_new(const struct loop_ops *ops, struct loop **ret)
 	if (l->hrtimer_fd < 0)
 		goto err_loop;
 	if (uv_loop_init(&l->uv) != 0)
-		goto err_deferred;
+		goto err_hrtimer;
 	/* These calls fail only on invalid arguments. */
 	(void)uv_prepare_init(&l->uv, &l->prepare);
 	(void)uv_timer_init(&l->uv, &l->deadline_timer);
@@ -60,7 +60,7 @@ enum status loop_new(const struct loop_ops *ops, struct loop **ret)
 	l->hrtimer.data = l;
 	*ret = l;
 	return ST_OK;
-err_deferred:
+err_hrtimer:
 	(void)close(l->hrtimer_fd);
 err_loop:
 	free(l);

@@ -302,7 +302,7 @@ const char *consistency_outcome_name(enum consistency_outcome outcome)
 const char *consistency_fault_name(enum consistency_fault fault)
 {
 	static const char *const names[] = {
-	    [OBJECT_FAULT_CORRUPT] = "memory_changed",
+	    [OBJECT_FAULT_CORRUPT] = "memory_corruption",
 	    [OBJECT_FAULT_MISMATCH] = "differs",
 	    [OBJECT_FAULT_MISSING] = "missing",
 	    [OBJECT_FAULT_EXTRA] = "extra",

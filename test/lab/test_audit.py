@@ -63,7 +63,7 @@ class PopulatedCluster(Cluster):
         """Wait for a successful consistency check of all members except the excluded ones."""
         def is_consistent():
             output = self.validate(node)
-            assert "damaged" not in output and "memory_changed" not in output, output
+            assert "damaged" not in output and "memory_corruption" not in output, output
             missing = [f"{{'{name}',unreachable}}" for name in excluded]
             return "status => consistent" in output and (
                 f"not_compared => [{','.join(missing)}]" in output) and output
@@ -126,12 +126,12 @@ def test_flipped_bit_is_reported():
         c.damage(victim, 3)
         output = c.validate(other)
         assert not all_consistent(output) or c.has_rejoined(victim, since), output
-        premise(output.startswith("{error") and "what => memory_changed" in output, output)
+        premise(output.startswith("{error") and "what => memory_corruption" in output, output)
         assert c.ids[3] in output and f"node => '{victim.name}'" in output, output
         c.wait_replaced(victim, since)
-        assert victim.log.grep("ALARM: memory changed by itself.*" + c.ids[3], since)
+        assert victim.log.grep("ALARM: memory corruption.*" + c.ids[3], since)
         with open(victim.data + "/flight.log", encoding="utf-8") as file:
-            kept = [json.loads(line) for line in file if "memory changed by itself" in line]
+            kept = [json.loads(line) for line in file if "memory corruption" in line]
         assert kept and c.ids[3] in kept[0]["why"]
         c.wait_consistent(victim)
         for number in range(SESSIONS):

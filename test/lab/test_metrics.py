@@ -75,7 +75,7 @@ def check_healthy(lab, node):
     assert metrics.value("erlang_expected_members") == len(lab.nodes)
     for other in lab.nodes:
         assert metrics.value("erlang_up", node=other.name) == 1, other
-    assert metrics.value("erlmcp_spare_members") == 1
+    assert metrics.value("erlmcp_failure_tolerance") == 1
     assert metrics.value("erlmcp_raft_leader_known") == 1
     assert get(node, "/readyz")[0] == 200
     return metrics
@@ -125,7 +125,7 @@ def check_majority(nodes, lost, before):
         assert increase(before[node], metrics, "erlmcp_raft_leader_changes_total") == 1
         n = increase(before[node], metrics, "erlmcp_takeover_seconds_count")
         takeovers += n
-        assert n == metrics.value("erlmcp_raft_leading")
+        assert n == metrics.value("erlmcp_raft_is_leader")
         assert n == increase(before[node], metrics, "erlmcp_fence_margin_seconds_count")
         margin = increase(before[node], metrics, "erlmcp_fence_margin_seconds_sum")
         assert n == 0 or margin >= 0.01, margin
@@ -221,7 +221,7 @@ def test_http_endpoint():
         metrics = Figures(node)
         assert metrics.value("erlmcp_http_requests_total", code="405") == 1
         assert metrics.value("erlmcp_http_requests_total", code="404") == 1
-        assert metrics.value("erlmcp_http_displaced_connections_total") > 0
+        assert metrics.value("erlmcp_http_evicted_connections_total") > 0
         assert metrics.value("erlmcp_loading") == 0
         # Retry, because a single scrape can be slow on a busy machine.
         lab.wait_until(lambda: Figures(node).value("erlmcp_scrape_render_seconds") < 0.1, 60,

@@ -133,11 +133,11 @@ def test_connection_limit_alarm():
                                                  lab.fabric.address(victim.host)),
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
             assert process.stdout.readline() == "all\n"
-            report = wait_alarm(victim, "http_full")
+            report = wait_alarm(victim, "http_connection_limit")
             assert "all 16 slots are in use" in report and "open file limit of 134" in report, report
             assert lab.fabric.address(other.host) in report, report
             health = json.loads(http_get(victim, "/health"))
-            assert health["ready"] and health["reason"] == "http_full", health
+            assert health["ready"] and health["reason"] == "http_connection_limit", health
             for node in lab.nodes:
                 wait_until(lambda n=node: "ALARM HTTP connection limit reached" in text(n, "cluster", "status"), PATIENCE_S,
                            f"{node} shows the alarm of {victim}")

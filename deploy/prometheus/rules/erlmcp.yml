@@ -36,7 +36,7 @@ groups:
           escalation: network engineer, 15 minutes
 
       - alert: ErlmcpConnectionsClosed
-        expr: erlmcp_alarm_active{alarm="http_full"} == 1
+        expr: erlmcp_alarm_active{alarm="http_connection_limit"} == 1
         for: 30s
         labels:
           severity: critical
@@ -47,7 +47,7 @@ groups:
           escalation: network engineer, 15 minutes
 
       - alert: ErlmcpNoLeader
-        expr: sum by (job) (erlmcp_raft_leading) == 0
+        expr: sum by (job) (erlmcp_raft_is_leader) == 0
         for: 10s
         labels:
           severity: critical
@@ -58,7 +58,7 @@ groups:
           escalation: engineering lead, 2 minutes
 
       - alert: ErlmcpQuorumAtRisk
-        expr: erlmcp_spare_members == 0 and erlmcp_configured_voters > 1
+        expr: erlmcp_failure_tolerance == 0 and erlmcp_configured_voters > 1
         for: 1m
         labels:
           severity: warning
@@ -90,7 +90,7 @@ groups:
           escalation: network engineer, 15 minutes
 
       - alert: ErlmcpDetectorsDisagree
-        expr: erlmcp_member_heard == 1 and erlmcp_member_hears_this_node == 0
+        expr: erlmcp_member_up == 1 and erlmcp_member_hears_this_node == 0
         for: 30s
         labels:
           severity: warning
@@ -101,7 +101,7 @@ groups:
           escalation: network engineer
 
       - alert: ErlmcpStatesDiffer
-        expr: erlmcp_audit_last_equal == 0 or increase(erlmcp_audit_mismatches_total[10m]) > 0
+        expr: erlmcp_consistency_check_last_equal == 0 or increase(erlmcp_consistency_check_mismatches_total[10m]) > 0
         labels:
           severity: critical
         annotations:

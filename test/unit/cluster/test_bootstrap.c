@@ -316,25 +316,26 @@ TEST(node_exceeding_promise_bound_is_not_admitted)
 	sim_node(s, 'c')->config.promise_max_us += 1000;
 	sim_start(s, "abc");
 	sim_run_ms(s, 1000);
-	assert_trace(s, "[    2] b: a connected\n"
-	                "[    2] c: a connected\n"
-	                "[    2] a: b connected\n"
-	                "[    2] c: b connected\n"
-	                "[    2] a: c connected\n"
-	                "[    2] b: c connected\n"
-	                "[    3] a: bootstraps\n"
-	                "[    3] a: forming -> syncing\n"
-	                "[    4] b: bootstraps\n"
-	                "[    4] b: forming -> syncing\n"
-	                "[    4] c: alarm raised: promise bound does not fit: its cluster allows "
-	                "promises of 300 ms, this node is configured for 301 ms; use the same "
-	                "election timeouts everywhere\n"
-	                "[    5] c: alarm raised: promise bound does not fit: its cluster allows "
-	                "promises of 300 ms, this node is configured for 301 ms; use the same "
-	                "election timeouts everywhere\n"
-	                "[  238] b: leads term 2\n"
-	                "[  256] b: syncing -> degraded\n"
-	                "[  280] a: syncing -> degraded\n");
+	assert_trace(s,
+	             "[    2] b: a connected\n"
+	             "[    2] c: a connected\n"
+	             "[    2] a: b connected\n"
+	             "[    2] c: b connected\n"
+	             "[    2] a: c connected\n"
+	             "[    2] b: c connected\n"
+	             "[    3] a: bootstraps\n"
+	             "[    3] a: forming -> syncing\n"
+	             "[    4] b: bootstraps\n"
+	             "[    4] b: forming -> syncing\n"
+	             "[    4] c: alarm raised: lease promise exceeds the limit: its cluster allows "
+	             "promises of 300 ms, this node is configured for 301 ms; use the same "
+	             "election timeouts everywhere\n"
+	             "[    5] c: alarm raised: lease promise exceeds the limit: its cluster allows "
+	             "promises of 300 ms, this node is configured for 301 ms; use the same "
+	             "election timeouts everywhere\n"
+	             "[  238] b: leads term 2\n"
+	             "[  256] b: syncing -> degraded\n"
+	             "[  280] a: syncing -> degraded\n");
 	assert_int_equal(sim_state(s, 'c'), CLUSTER_FORMING);
 	sim_free(s);
 }

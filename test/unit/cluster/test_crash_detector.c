@@ -84,7 +84,7 @@ static bool has_wrongly_dead_alarm(const struct node_fixture *r)
 	const struct cluster_action *a;
 
 	for (size_t i = 0; (a = fixture_action(r, CLUSTER_ALARM, i)) != NULL; i++) {
-		if (strncmp(a->text, "taken for dead", 14) == 0)
+		if (strncmp(a->text, "wrongly declared dead", strlen("wrongly declared dead")) == 0)
 			return true;
 	}
 	return false;

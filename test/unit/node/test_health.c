@@ -38,7 +38,7 @@ TEST(serving_node_stays_ready_despite_warnings)
 	cluster.state = CLUSTER_DEGRADED;
 	assert_health(&v, true, "member_lost");
 	v.http_at_limit = true;
-	assert_health(&v, true, "http_full");
+	assert_health(&v, true, "http_connection_limit");
 	cluster.n_unwritable = 1;
 	assert_health(&v, true, "member_not_storing");
 	v.disk_full = true;
