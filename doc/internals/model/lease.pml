@@ -1,22 +1,18 @@
-/* Lease, promises, election with pre-vote, death and restart, leadership transfer: three voters.
+/* Leases, promises, pre-vote, crashes and leadership transfer among three voters.
  *
- * A node is its variables; a step is one atomic choice of one node, so that every message is
- * late for as long as the steps before it take. Time passes in ticks of all countdowns at once
- * (no skew; the code's allowance for drift is not modelled), and nobody is ever forced to act:
- * slow nodes, lost messages and partitions are steps that are not taken.
+ * Each step is an atomic action of one node. No step is forced, which models slow nodes, message
+ * loss and partitions. A tick decrements all timers together; clock drift is not modeled.
  *
- * Messages that are not messages here, and why nothing is lost by it:
- *  - a heartbeat arrives the moment it is sent: one that comes later only refuses votes longer;
- *  - a promise is in flight from the moment it is given, and its countdown runs meanwhile. The
- *    code counts from the beat's send time, which is earlier: its lease is only shorter;
- *  - a vote is counted when it is given, but its candidate leads at any later time;
- *  - a process that dies starts again at once, and need not do anything then; that its system
- *    told of its death may be heard at any time later;
- *  - a vote request of a candidacy that was given up is not delivered: its votes count nowhere.
+ * Abstractions:
+ * - Heartbeats arrive instantly. A delay would only make the follower reject votes for longer.
+ * - Promises count down while in flight. The implementation counts from the heartbeat's send
+ *   time, so its lease is shorter.
+ * - Votes count when cast, but the candidate may become leader at any later time.
+ * - A crashed process restarts immediately and may stay idle. Peers may detect the crash later.
+ * - Vote requests of abandoned candidacies are dropped, since those votes would not count.
  *
- * The invariants are assertions, by the names that the code's checkers use. -DNAME drops one
- * rule; tools/model.sh lists them all. -DHARM_ONLY waits for the harm that a broken promise
- * does. -DTERMS, -DRESTARTS and -DTRANSFERS bound the run. */
+ * Assertions are named after the simulator's checkers. -DNAME disables a rule (tools/model.sh).
+ * -DHARM_ONLY continues past a broken promise. -DTERMS, -DRESTARTS and -DTRANSFERS set bounds. */
 #ifndef TERMS
 #define TERMS 3
 #endif
@@ -27,43 +23,43 @@
 #define TRANSFERS 1
 #endif
 #ifndef PROMISE
-#define PROMISE 2 /* ticks: the election timeout, and the longest promise ever */
+#define PROMISE 2 /* election timeout and maximum promise, in ticks */
 #endif
 
 #define N      3
 #define NOBODY 3
 
 #define FOLLOWER   0
-#define ASKING     1 /* candidate that asks for pre-votes */
+#define ASKING     1 /* pre-vote candidate */
 #define CANDIDATE  2
 #define LEADER     3
 
 byte term[N];   /* on disk */
-byte voted[N];  /* on disk: for whom in this term */
+byte voted[N];  /* on disk: vote in this term */
 byte role[N];
-byte leader[N]; /* whom a follower follows */
-byte timer[N];  /* countdown of a follower: it refuses all votes until then */
-byte mute[N];   /* countdown after a restart: promises that it may have forgotten */
-bit ready[N];   /* has the pre-vote of another one */
-bit flag[N];    /* its vote requests say "the leader told me to"; repeated, as libraft does */
+byte leader[N]; /* a follower's current leader */
+byte timer[N];  /* ticks for which a follower rejects vote requests */
+byte mute[N];   /* ticks to abstain after a restart, covering earlier promises */
+bit ready[N];   /* has received a pre-vote */
+bit flag[N];    /* disrupt flag; persists across retries, as in libraft */
 byte votes[N];  /* votes for a candidate besides its own */
 
 byte flying[N * N]; /* [to * N + from] promise in flight, counting down */
 byte flying_term[N * N];
-byte held[N * N];   /* [leader * N + follower] promise that the lease counts on */
-bit released[N];    /* this leader gave its lease up for the rest of its term */
+byte held[N * N];   /* [leader * N + follower] promise backing the lease */
+bit released[N];    /* lease released for the rest of the term */
 
-byte hand_term;    /* the transfer: in which term, from whom, to whom */
+byte hand_term;    /* term, source and target of the transfer */
 byte hand_from = NOBODY;
 byte hand_to = NOBODY;
-bit hand_now;      /* TimeoutNow is on its way */
-byte grant_term[N]; /* the hand-over that was announced to this node */
+bit hand_now;      /* TimeoutNow is in flight */
+byte grant_term[N]; /* transfer announced to this node */
 byte grant_to[N];
 
 byte restarts;
 bit gone[TERMS + 1];   /* the process that led this term is dead */
-byte owed[N];          /* what was promised and not given back by a hand-over; no node reads it */
-byte led[TERMS + 1];   /* who was elected in each term, plus one */
+byte owed[N];          /* outstanding promise; used only by assertions */
+byte led[TERMS + 1];   /* leader of each term, plus one */
 byte newest;           /* the highest term that had a leader */
 
 #define PAIR(to, from) ((to) * N + (from))
@@ -109,7 +105,7 @@ byte newest;           /* the highest term that had a leader */
 #define HEARS_TERMS(i) (role[i] != FOLLOWER || leader[i] == NOBODY)
 #endif
 
-/* The leader that i follows, as far as i knows. */
+/* Whether i considers its leader dead. */
 #if defined(DEATH_BY_RESET)
 #define DEAD(i) 1
 #elif defined(DEATH_OF_A_NAME)
@@ -163,7 +159,7 @@ inline heartbeat(i, to)
 	}
 }
 
-/* The follower answers a beat with what its timer says; not after an announced hand-over. */
+/* The follower promises its remaining timeout, unless a transfer was announced. */
 inline promise(i, from)
 {
 	d_step {
@@ -224,8 +220,7 @@ inline win(i)
 	d_step {
 		role[i] == CANDIDATE && votes[i] > 0 ->
 		assert(/* one-leader */ led[term[i]] == 0);
-		/* The old lease ends before anybody else is elected. (Votes that came too late, in
-		 * a term that is over by now, make a leader that is none.) */
+		/* Older leases must have expired, unless this term is already obsolete. */
 		assert(/* lease */ newest > term[i] ||
 		       (!LEASE((i + 1) % N) && !LEASE((i + 2) % N)));
 		led[term[i]] = i + 1;
@@ -239,7 +234,7 @@ inline win(i)
 	}
 }
 
-/* Results from a later term: a leader or candidate steps back, and votes at once. */
+/* On seeing a later term, a leader or candidate steps down and may vote immediately. */
 inline hear_term(i, from)
 {
 	d_step {
@@ -288,7 +283,7 @@ inline hear_death(i)
 	}
 }
 
-/* The lease first, then the announcements, then TimeoutNow. */
+/* Release the lease, announce the transfer, then send TimeoutNow. */
 inline hand_over(i, to)
 {
 	d_step {
@@ -305,7 +300,7 @@ inline hand_over(i, to)
 	}
 }
 
-/* Only from its own leader of this term. */
+/* Accept a transfer announcement only from the current leader and term. */
 inline hear_hand_over(i)
 {
 	d_step {
@@ -338,7 +333,7 @@ proctype node(byte me)
 	:: promise(me, OTHER(2))
 	:: take_promise(me, OTHER(1))
 	:: take_promise(me, OTHER(2))
-	/* The own timer has run out, or there is no leader to wait for. */
+	/* The election timer expired, or there is no leader. */
 	:: d_step { role[me] == FOLLOWER && (leader[me] == NOBODY || timer[me] == 0) ->
 		follow(me, NOBODY);
 		role[me] = ASKING }
@@ -349,7 +344,7 @@ proctype node(byte me)
 	:: vote(me, OTHER(1))
 	:: vote(me, OTHER(2))
 	:: win(me)
-	:: d_step { role[me] == CANDIDATE -> /* not elected: asks again */
+	:: d_step { role[me] == CANDIDATE -> /* election failed: retry */
 		follow(me, NOBODY);
 		role[me] = ASKING }
 	:: hear_term(me, OTHER(1))
@@ -411,8 +406,7 @@ proctype clock()
 	od
 }
 
-/* Begins with a leader of term 1 that nobody has promised anything yet: the nodes are alike,
- * so it may as well be the first. */
+/* Start in term 1 without promises. By symmetry, node 0 is the leader. */
 init
 {
 	byte k;

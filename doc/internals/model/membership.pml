@@ -1,18 +1,15 @@
-/* Election, a log, an empty disk readmitted as a new incarnation, and changes of one member at
- * a time: three voters 0, 1, 2; and 3, which is what 2 comes back as when its disk is lost.
+/* Elections, log replication and single-member changes among voters 0, 1 and 2. Node 3 is the
+ * new incarnation of node 2 after disk loss. See lease.pml for timing.
  *
- * A node is its term, its vote and its log; there is no time here (lease.pml has it). A log is a
- * few entries, each with its term and the configuration from there on: all entries are
- * changes, as other ones need no rules of their own. Steps are atomic and may be late for ever;
- * a vote is counted when it is given, its candidate leads at any later time. A leader's log
- * comes over one entry at a time, from any point in time on: of two messages the older one
- * has less, and changes nothing.
+ * Every entry is a configuration change, since other entries need no additional rules. Steps are
+ * atomic and may be delayed indefinitely. Votes count when cast, but the candidate may become
+ * leader later. Entries replicate one at a time; stale messages would have no effect.
  *
- * Left out: learners (they neither vote nor count; the new incarnation catches up before it is
- * voted in or after), and that a leader has an entry of its own term committed before it
- * changes the members. That rule matters from four voters up; without it more can happen here.
+ * Learners are omitted because they do not affect quorums. A leader need not commit an entry in
+ * its own term before a change: that matters with four or more voters, and omitting it only
+ * allows more behaviors.
  *
- * -DNAME drops one rule; tools/model.sh lists them all. -DTERMS, -DENTRIES bound the run. */
+ * -DNAME disables a rule (tools/model.sh). -DTERMS and -DENTRIES set bounds. */
 #ifndef TERMS
 #define TERMS 4
 #endif
@@ -35,19 +32,19 @@
 byte term[N];  /* on disk */
 byte voted[N]; /* on disk */
 byte role[N];
-byte votes[N];  /* set of those who voted for a candidate, itself included */
+byte votes[N];  /* set of votes received, including the candidate's own */
 byte stored[N]; /* entries in the log, on disk */
 byte entry_term[N * ENTRIES];
 byte entry_conf[N * ENTRIES]; /* set of voters */
 byte commit[N]; /* entries that a node knows to be committed */
-byte alive;     /* set of nodes that there are */
+byte alive;     /* set of existing nodes */
 
-byte led[TERMS + 1]; /* who was elected in each term, plus one */
-byte safe;           /* entries that were ever committed, and what they were */
+byte led[TERMS + 1]; /* leader of each term, plus one */
+byte safe;           /* number of entries ever committed; their contents follow */
 byte safe_term[ENTRIES];
 byte safe_conf[ENTRIES];
-byte safe_since[ENTRIES]; /* the term in which they were */
-byte k;              /* of loops within a step; 0 between steps */
+byte safe_since[ENTRIES]; /* term in which each was committed */
+byte k;              /* loop index; 0 between steps */
 byte acks;
 
 #define AT(i, at)    ((i) * ENTRIES + (at))
@@ -62,7 +59,7 @@ byte acks;
 #define CONF(i) NEWEST(i)
 #endif
 
-/* One at a time: the one before is committed, and it differs by one member. */
+/* A change requires the previous one to be committed. */
 #ifdef CHANGES_OVERLAP
 #define MAY_CHANGE(i) 1
 #else
@@ -107,10 +104,10 @@ inline win(i)
 		led[term[i]] = i + 1;
 		role[i] = LEADER;
 		votes[i] = 0;
-		/* What was committed is in the log of every later leader. */
+		/* Every later leader has all committed entries. */
 		k = 0;
 		do
-		:: k < safe && safe_since[k] > term[i] -> k++ /* elected then, in the lead only now */
+		:: k < safe && safe_since[k] > term[i] -> k++ /* committed in a later term */
 		:: k < safe && safe_since[k] <= term[i] ->
 			assert(/* completeness */ stored[i] > k &&
 			       entry_term[AT(i, k)] == safe_term[k] &&
@@ -122,7 +119,7 @@ inline win(i)
 	}
 }
 
-/* The follower's log agrees up to some entry; the next one comes over, the rest goes. */
+/* Copy the first entry after the common prefix and truncate the rest. */
 inline append(i, to)
 {
 	d_step {
@@ -173,7 +170,7 @@ inline count_ack(i, by)
 	fi
 }
 
-/* Only an entry of its own term is counted, over the configuration that it brings. */
+/* Commit only entries of the current term, using the entry's own configuration. */
 inline advance(i)
 {
 	d_step {
@@ -230,7 +227,7 @@ inline remove(i, whom)
 	}
 }
 
-/* The new incarnation, beside the lost one or after it was removed: either may come first. */
+/* Add the new incarnation, before or after the old one is removed. */
 inline readmit(i)
 {
 	d_step {
@@ -258,14 +255,14 @@ inline forget(i)
 	k = 0
 }
 
-/* Node 2 loses its disk. It comes back under another identity, which nobody counts yet. */
+/* Node 2 loses its disk and returns with a new identity that is not yet a member. */
 inline lose_disk()
 {
 	d_step {
 		HAS(alive, 2) && !HAS(alive, 3) ->
 		forget(2);
 #ifdef EMPTY_DISK_KEEPS_ITS_NAME
-		alive = alive | BIT(3); /* once is enough */
+		alive = alive | BIT(3); /* prevent a second disk loss */
 #else
 		alive = BIT(0) | BIT(1) | BIT(3)
 #endif
@@ -295,7 +292,7 @@ proctype node(byte me)
 	od
 }
 
-/* Begins after the founding: one committed entry, the same on all disks. */
+/* Start after bootstrap, with the same committed entry on every disk. */
 init
 {
 	atomic {
