@@ -36,7 +36,7 @@ FAILED_CASE = re.compile(r"^not ok \d+ - (\w+)", re.MULTILINE)
 
 
 class Mutant:
-    """A patch and the headerer fields."""
+    """A patch and the header fields."""
 
     def __init__(self, path):
         self.path = path
