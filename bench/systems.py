@@ -216,8 +216,8 @@ class McpCluster(Erlmcp):
     tools = {"call": ("erlmcp_status", "{}"), "streamed": ("progress", "{}"), "recorded": ("change", "{}")}
 
     def __init__(self, build=None, **settings):
-        super().__init__(build=build, ERLMCP_MCP_OPEN="true", ERLMCP_MCP_OPERATOR="true",
-                         ERLMCP_MCP_FILE=os.path.join(MCP_SERVERS, "tools.json"), **settings)
+        super().__init__(build=build, ERLMCP_MCP_ALLOW_ANONYMOUS="true", ERLMCP_MCP_ADMIN_TOOLS="true",
+                         ERLMCP_MCP_TOOLS_FILE=os.path.join(MCP_SERVERS, "tools.json"), **settings)
         self.entry_nodes = self.lab.nodes
 
     def target(self, _workload=None):
@@ -306,7 +306,7 @@ class Gateway(McpCluster):
         path = os.path.join(self.config_directory.name, "servers.json")
         with open(path, "w", encoding="utf-8") as file:
             json.dump({"mcpServers": {"bench": {"command": command, "args": args, "prefix": ""}}}, file)
-        super().__init__(build=build, ERLMCP_MCP_CONFIG=path)
+        super().__init__(build=build, ERLMCP_MCP_SERVERS_FILE=path)
         wait_until(lambda: all(node.log.grep("MCP server bench: [0-9]+ tools") for node in self.lab.nodes), 30, "every node lists the tools")
 
     def close(self):

@@ -45,15 +45,34 @@ void config_snprintf(char *ret, size_t cap, const char *fmt, ...)
 	va_end(args);
 }
 
+static bool name_matches(const char *known, const char *name, size_t len)
+{
+	size_t i = 0;
+
+	if (known == NULL)
+		return false;
+	while (i < len && (known[i] == name[i] || (known[i] == '_' && name[i] == '-')))
+		i++;
+	return i == len && known[i] == '\0';
+}
+
 int config_find_key(const char *name, size_t len)
 {
 	for (size_t i = 0; i < config_n_keys; i++) {
-		const char *known = config_keys[i].name;
-		size_t j = 0;
+		if (name_matches(config_keys[i].name, name, len) ||
+		    name_matches(config_keys[i].old_name, name, len))
+			return (int)i;
+	}
+	return -1;
+}
 
-		while (j < len && (known[j] == name[j] || (known[j] == '_' && name[j] == '-')))
-			j++;
-		if (j == len && known[j] == '\0')
+int config_find_env(const char *name)
+{
+	for (size_t i = 0; i < config_n_keys; i++) {
+		const struct config_key *key = &config_keys[i];
+
+		if ((key->env != NULL && strcmp(key->env, name) == 0) ||
+		    (key->old_env != NULL && strcmp(key->old_env, name) == 0))
 			return (int)i;
 	}
 	return -1;
@@ -296,8 +315,8 @@ static void check_constraints(struct config *c)
 	     "state_version_max is above the newest version that this release supports: remove the "
 	     "setting or upgrade erlmcp"},
 	    {v->detection_ms > v->peer_idle_timeout_ms,
-	     "member_silence_ms is below detection_ms: connections would be closed before the "
-	     "member is considered unreachable; raise member_silence_ms"},
+	     "peer_idle_timeout_ms is below detection_ms: connections would be closed before the "
+	     "member is considered unreachable; raise peer_idle_timeout_ms"},
 	};
 
 	for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {

@@ -13,8 +13,12 @@ void config_report(struct config *c, enum config_severity severity, const char *
 void config_snprintf(char *ret, size_t cap, const char *fmt, ...) PRINTF(3, 4);
 
 /* Return the index in config_keys of the named setting, or -1 if it is unknown. Dashes in name
- * match underscores. */
+ * match underscores, and deprecated aliases are accepted. */
 int config_find_key(const char *name, size_t len);
+
+/* Return the index in config_keys of the setting that an environment variable or its deprecated
+ * alias sets, or -1 if there is none. */
+int config_find_env(const char *name);
 
 /* Parse text into the key's field in values. On failure, write the violated rule and the fix to
  * reason. */

@@ -6,14 +6,15 @@
 #include "base/spelling.h"
 #include "config/config_internal.h"
 
+/* Candidates 0 to config_n_keys - 1 are the current names; their aliases follow. */
 static const char *key_name(size_t i)
 {
-	return config_keys[i].name;
+	return i < config_n_keys ? config_keys[i].name : config_keys[i - config_n_keys].old_name;
 }
 
 static const char *key_env(size_t i)
 {
-	return config_keys[i].env;
+	return i < config_n_keys ? config_keys[i].env : config_keys[i - config_n_keys].old_env;
 }
 
 static const char *key_kernel(size_t i)
@@ -24,24 +25,26 @@ static const char *key_kernel(size_t i)
 const char *config_nearest_key(const char *word)
 {
 	char name[SPELLING_WORD_MAX + 1];
+	const char *found;
 
 	config_snprintf(name, sizeof name, "%s", word);
 	for (char *c = name; *c != '\0'; c++) {
 		if (*c == '-')
 			*c = '_';
 	}
-	return spelling_nearest(name, key_name, config_n_keys);
+	found = spelling_nearest(name, key_name, 2 * config_n_keys);
+	return found == NULL ? NULL : config_keys[config_find_key(found, strlen(found))].name;
 }
 
 const char *config_nearest_env(const char *word)
 {
 	static const char prefix[] = "ERLMCP_";
-	const char *found = spelling_nearest(word, key_env, config_n_keys);
+	const char *found = spelling_nearest(word, key_env, 2 * config_n_keys);
 
 	/* Some variables have no ERLMCP_ prefix, and users may add it by mistake. */
 	if (found == NULL && strncmp(word, prefix, sizeof prefix - 1) == 0)
 		found = spelling_nearest(word + sizeof prefix - 1, key_env, config_n_keys);
-	return found;
+	return found == NULL ? NULL : config_keys[config_find_env(found)].env;
 }
 
 const char *config_nearest_kernel(const char *word)
@@ -51,7 +54,8 @@ const char *config_nearest_kernel(const char *word)
 
 enum config_severity config_unknown_severity(const char *word)
 {
-	static const char *const access_keys[] = {"mcp_token", "mcp_hosts", "http_interface",
+	static const char *const access_keys[] = {"mcp_token",      "mcp_allowed_hosts",
+	                                          "mcp_hosts",      "http_interface",
 	                                          "dist_interface", "client_interface"};
 
 	for (size_t i = 0; i < sizeof access_keys / sizeof access_keys[0]; i++) {

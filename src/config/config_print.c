@@ -7,7 +7,7 @@
 #include "base/json_text.h"
 #include "config/config_internal.h"
 
-enum { NAME_WIDTH = 19, WRAP_COLUMNS = 80, FINGERPRINT_ROUNDS = 50000 };
+enum { NAME_WIDTH = 26, SOURCE_COLUMN = 52, WRAP_COLUMNS = 80, FINGERPRINT_ROUNDS = 50000 };
 
 static const char *const source_names[] = {
     [SOURCE_DEFAULT] = "default",         [SOURCE_DERIVED] = "derived",
@@ -64,8 +64,8 @@ void config_print(const struct config *c, struct buf *b)
 		buf_printf(b, "%-*s = ", NAME_WIDTH, config_keys[i].name);
 		append_value(&config_keys[i], c, b);
 		width = b->len - start;
-		buf_printf(b, "%*s(%s)\n", width < 44 ? (int)(45 - width) : 1, "",
-		           o->location[0] == '\0' ? source_names[o->source] : o->location);
+		buf_printf(b, "%*s(%s)\n", width < SOURCE_COLUMN ? (int)(SOURCE_COLUMN - width) : 1,
+		           "", o->location[0] == '\0' ? source_names[o->source] : o->location);
 	}
 }
 
@@ -237,6 +237,9 @@ void config_help(struct buf *b)
 		    key->default_value == NULL ? "" : key->default_value);
 		append_source_names(key, "", b);
 		buf_u8(b, '\n');
+		if (key->old_name != NULL)
+			buf_printf(b, "    Deprecated aliases: %s, %s\n", key->old_name,
+			           key->old_env);
 		append_wrapped(key->help, 4, b);
 	}
 }
@@ -252,11 +255,12 @@ void config_help_json(struct buf *b)
 		buf_init(&text, CONFIG_TEXT_MAX);
 		append_type(key, &text);
 		buf_printf(b, "%s\n  ", i == 0 ? "" : ",");
-		json_write(b, json_pack("{s:s, s:s?, s:s?, s:s?, s:s?, s:s?, s:b, s:s}", "name",
-		                        key->name, "type", buf_text(&text), "default",
+		json_write(b, json_pack("{s:s, s:s?, s:s?, s:s?, s:s?, s:s?, s:b, s:s, s:s?, s:s?}",
+		                        "name", key->name, "type", buf_text(&text), "default",
 		                        key->default_value, "environment", key->env, "kernel",
 		                        key->kernel, "flag", key->flag, "option", !key->no_option,
-		                        "help", key->help));
+		                        "help", key->help, "alias", key->old_name,
+		                        "environment_alias", key->old_env));
 		buf_close(&text);
 	}
 	buf_printf(b, "\n]\n");
@@ -289,6 +293,9 @@ void config_help_markdown(struct buf *b)
 			buf_printf(b, "\n- Default: `%s`", key->default_value);
 		buf_printf(b, "\n- Set by: ");
 		append_source_names(key, "`", b);
+		if (key->old_name != NULL)
+			buf_printf(b, "\n- Deprecated aliases: `%s`, `%s`", key->old_name,
+			           key->old_env);
 		buf_u8(b, '\n');
 	}
 }

@@ -245,11 +245,7 @@ static void report_unknown_variable(struct config *c, const char *entry)
 		return;
 	memcpy(name, entry, (size_t)(equals - entry));
 	name[equals - entry] = '\0';
-	for (size_t i = 0; i < config_n_keys; i++) {
-		if (config_keys[i].env != NULL && strcmp(config_keys[i].env, name) == 0)
-			return;
-	}
-	if (is_reserved_variable(name))
+	if (config_find_env(name) >= 0 || is_reserved_variable(name))
 		return;
 	suggestion = config_nearest_env(name);
 	config_report(c, config_unknown_severity(name + strlen("ERLMCP_")),
@@ -258,20 +254,27 @@ static void report_unknown_variable(struct config *c, const char *entry)
 	              suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
 }
 
-void config_from_environment(const struct config_input *in, struct config *c)
+static void apply_variable(const struct config_input *in, struct config *c, size_t k,
+                           const char *name)
 {
+	const char *value = name == NULL ? NULL : config_getenv(in, name);
 	char location[CONFIG_LOCATION_MAX];
 
-	for (size_t i = 0; i < config_n_keys; i++) {
-		const char *value =
-		    config_keys[i].env == NULL ? NULL : config_getenv(in, config_keys[i].env);
+	/* Treat empty as unset, because Docker Compose passes unset variables as empty strings. */
+	if (value == NULL || value[0] == '\0')
+		return;
+	if (c->origins[k].source == SOURCE_ENVIRONMENT)
+		config_report(c, DIAGNOSTIC_WARNING, "%s overrides its deprecated alias %s", name,
+		              config_keys[k].old_env);
+	config_snprintf(location, sizeof location, "environment %s", name);
+	config_set(c, k, SOURCE_ENVIRONMENT, location, value);
+}
 
-		/* Treat empty as unset, because Docker Compose passes unset variables as empty
-		 * strings. */
-		if (value == NULL || value[0] == '\0')
-			continue;
-		config_snprintf(location, sizeof location, "environment %s", config_keys[i].env);
-		config_set(c, i, SOURCE_ENVIRONMENT, location, value);
+void config_from_environment(const struct config_input *in, struct config *c)
+{
+	for (size_t i = 0; i < config_n_keys; i++) {
+		apply_variable(in, c, i, config_keys[i].old_env);
+		apply_variable(in, c, i, config_keys[i].env);
 	}
 	for (size_t i = 0; in->environment != NULL && in->environment[i] != NULL; i++)
 		report_unknown_variable(c, in->environment[i]);

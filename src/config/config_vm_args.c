@@ -198,6 +198,7 @@ static void handle_cookie(struct reader *r, size_t pos, size_t end)
 static void handle_env(struct reader *r, size_t pos, size_t end)
 {
 	const char *name;
+	int k;
 
 	if (end != pos + 3) {
 		report_at(r, DIAGNOSTIC_ERROR, pos,
@@ -205,13 +206,11 @@ static void handle_env(struct reader *r, size_t pos, size_t end)
 		return;
 	}
 	name = word_at(r, pos + 1)->text;
-	for (size_t i = 0; i < config_n_keys; i++) {
-		if (config_keys[i].env != NULL && strcmp(config_keys[i].env, name) == 0) {
-			set_key(r, (int)i, pos + 2, word_at(r, pos + 2)->text);
-			return;
-		}
-	}
-	report_at(r, DIAGNOSTIC_NOTE, pos, "-env %s is ignored", name);
+	k = config_find_env(name);
+	if (k >= 0)
+		set_key(r, k, pos + 2, word_at(r, pos + 2)->text);
+	else
+		report_at(r, DIAGNOSTIC_NOTE, pos, "-env %s is ignored", name);
 }
 
 static void handle_kernel_param(struct reader *r, size_t pos)

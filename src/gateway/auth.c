@@ -196,13 +196,13 @@ bool auth_require(struct gateway *gw, uint64_t connection, const struct http_hea
 	if (result == AUTH_REMOTE_DENIED) {
 		gateway_send_error(gw, connection, 403, NULL, RPC_REJECTED,
 		                   "remote access denied: only localhost clients are accepted "
-		                   "unless mcp_token is set or mcp_open is true");
+		                   "unless mcp_token is set or mcp_allow_anonymous is true");
 		return false;
 	}
 	if (result == AUTH_BAD_HOST_OR_ORIGIN) {
 		gateway_send_error(
 		    gw, connection, 403, NULL, RPC_REJECTED,
-		    "Host or Origin header not allowed: add the host name to mcp_hosts");
+		    "Host or Origin header not allowed: add the host name to mcp_allowed_hosts");
 		return false;
 	}
 	if (head->method == HTTP_METHOD_OPTIONS) {

@@ -38,15 +38,15 @@ static void format_limit_remedy(const struct node *n, char ret[REMEDY_MAX])
 
 	if (n->http_stats.http.max_connections <
 	    n->config->http_max_connections + HTTP_EVICTABLE_SLOTS)
-		(void)snprintf(
-		    ret, REMEDY_MAX,
-		    "Connections are capped by the open file limit of %u (http_connections is %u): "
-		    "raise it to %d (LimitNOFILE, ulimit -Hn) and restart the node",
-		    max_fds, n->config->http_max_connections, LISTENER_FDS_MAX);
+		(void)snprintf(ret, REMEDY_MAX,
+		               "Connections are capped by the open file limit of %u "
+		               "(http_max_connections is %u): "
+		               "raise it to %d (LimitNOFILE, ulimit -Hn) and restart the node",
+		               max_fds, n->config->http_max_connections, LISTENER_FDS_MAX);
 	else
 		(void)snprintf(ret, REMEDY_MAX,
 		               "Check which clients are connected (`ss -tn`), spread them across "
-		               "nodes, or raise http_connections (%u)",
+		               "nodes, or raise http_max_connections (%u)",
 		               n->config->http_max_connections);
 }
 

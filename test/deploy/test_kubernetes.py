@@ -130,7 +130,7 @@ def test_clients():
     service = find_object("Service", "erlmcp")["spec"]
     assert service["selector"] == {"app": "erlmcp"} and not service.get("publishNotReadyAddresses")
     assert [(one["port"], one["targetPort"]) for one in service["ports"]] == [(8080, "http")]
-    assert settings()[0]["values"]["mcp_open"]["value"] is True
+    assert settings()[0]["values"]["mcp_allow_anonymous"]["value"] is True
 
 
 def test_emergency():

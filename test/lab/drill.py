@@ -366,7 +366,7 @@ def parse_options():
 def main():
     options = parse_options()
     with Lab(3, mode=options.mode, build=options.build, seed=options.seed,
-             keep=options.keep, ERLMCP_MCP_OPEN="true") as lab:
+             keep=options.keep, ERLMCP_MCP_ALLOW_ANONYMOUS="true") as lab:
         if not lab.fabric.can_cut:
             print("drill: partitions require network namespaces, which are unavailable",
                   file=sys.stderr)

@@ -18,7 +18,7 @@ class EchoCluster(Lab):
 
     def __init__(self, n_nodes=3, **settings):
         super().__init__(n_nodes, mode="loopback", **settings)
-        path = self.settings["ERLMCP_MCP_CONFIG"] = os.path.join(self.directory, "servers.json")
+        path = self.settings["ERLMCP_MCP_SERVERS_FILE"] = os.path.join(self.directory, "servers.json")
         with open(path, "w", encoding="utf-8") as file:
             json.dump({"mcpServers": {"echo": {"command": SERVER[0], "args": SERVER[1:], "prefix": ""}}}, file)
 

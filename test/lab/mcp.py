@@ -124,7 +124,7 @@ class Tools(Lab):
     """Three nodes; url is the balancer's, which listens on this host's own loopback."""
 
     def __init__(self, mode="loopback", tools=None, **settings):
-        super().__init__(3, mode=mode, ERLMCP_MCP_OPEN="true", **settings)
+        super().__init__(3, mode=mode, ERLMCP_MCP_ALLOW_ANONYMOUS="true", **settings)
         self.file = tools or os.path.join(self.directory, "mcp.json")
         if not tools:
             with open(self.file, "w", encoding="utf-8") as file:
@@ -133,7 +133,7 @@ class Tools(Lab):
             with open(os.path.join(self.directory, name), "w", encoding="utf-8") as file:
                 file.write(program)
         for node in self.nodes:
-            node.settings["ERLMCP_MCP_FILE"] = self.file
+            node.settings["ERLMCP_MCP_TOOLS_FILE"] = self.file
         try:
             self.serve()
         except BaseException:

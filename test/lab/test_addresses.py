@@ -26,8 +26,8 @@ class Hosts(Lab):
         if reason:
             raise tap.Skip(f"network namespaces are not allowed here: {reason}")
         self.kinds = kinds
-        super().__init__(ERLMCP_DIST_INTERFACE="", ERLMCP_HTTP_INTERFACE="", ERLMCP_MCP_OPEN="true",
-                         ERLMCP_MCP_HOSTS="[fd77::2]")
+        super().__init__(ERLMCP_DIST_INTERFACE="", ERLMCP_HTTP_INTERFACE="", ERLMCP_MCP_ALLOW_ANONYMOUS="true",
+                         ERLMCP_MCP_ALLOWED_HOSTS="[fd77::2]")
 
     def make_fabric(self, n_nodes, mode, seed):
         return fabric.Bridge(n_nodes, self.kinds)

@@ -25,8 +25,8 @@ class Cluster(Gateway):
                                      "annotations": {"readOnlyHint": True}, "execution": {"taskSupport": "optional"},
                                      "command": ["python3", SERVER, name], "env": {"LAB": self.directory}}
                  for name in ("block", "ask_pid")}
-        self.settings["ERLMCP_MCP_FILE"] = os.path.join(self.directory, "programs.json")
-        with open(self.settings["ERLMCP_MCP_FILE"], "w", encoding="utf-8") as file:
+        self.settings["ERLMCP_MCP_TOOLS_FILE"] = os.path.join(self.directory, "programs.json")
+        with open(self.settings["ERLMCP_MCP_TOOLS_FILE"], "w", encoding="utf-8") as file:
             json.dump({"tools": tools}, file)
 
     def count(self, event):
@@ -154,7 +154,7 @@ def test_forwarded_call_gets_three_attempts():
 def test_task_gets_three_attempts():
     """a task loses its node three times: it runs three times, then its status is failed"""
     with Cluster() as lab:
-        del lab.settings["ERLMCP_MCP_CONFIG"]  # a per-session upstream would exclude sessionless clients
+        del lab.settings["ERLMCP_MCP_SERVERS_FILE"]  # a per-session upstream would exclude sessionless clients
         lab.serve().wait_ready()
 
         def request(method, key, name):

@@ -130,7 +130,7 @@ def test_fenced_node_closes_streams():
 
 def test_probes_report_stalled_loop():
     """an event loop stall fails /readyz immediately and /livez after the stall timeout"""
-    with Events(ERLMCP_HUNG_AFTER="3") as c:
+    with Events(ERLMCP_LIVENESS_STALL_TIMEOUT="3") as c:
         node = c.nodes[0]
         assert c.get(node, "/readyz")[0] == 200
         with subprocess.Popen([c.program("../../test/lab/freeze"), str(node.pid())],

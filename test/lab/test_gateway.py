@@ -32,7 +32,7 @@ class Gateway(Lab):
     def __init__(self, n_nodes=1, /, **servers):
         super().__init__(n_nodes, mode=self.mode)
         self.file = os.path.join(self.directory, "servers.json")
-        self.settings["ERLMCP_MCP_CONFIG"] = self.file
+        self.settings["ERLMCP_MCP_SERVERS_FILE"] = self.file
         for server in servers.values():
             server["env"] = {**server.get("env", {}), "LAB": self.directory}
         with open(self.file, "w", encoding="utf-8") as file:

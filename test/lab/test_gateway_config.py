@@ -111,7 +111,7 @@ def test_misspelled_security_settings_prevent_startup():
         node.settings = {"ERLMCP_MCP_TOKN": "secret"}
         assert_startup_fails(node, "ERLMCP_MCP_TOKEN")
         tool = {"command": ["true"], "inputSchema": {"type": "object"}, "evn": {"KEY": "secret"}}
-        node.settings = {"ERLMCP_MCP_FILE": write_json(os.path.join(lab.directory, "tools.json"), {"tools": {"a": tool}})}
+        node.settings = {"ERLMCP_MCP_TOOLS_FILE": write_json(os.path.join(lab.directory, "tools.json"), {"tools": {"a": tool}})}
         assert_startup_fails(node, 'did you mean "env"?')
 
 
@@ -157,7 +157,7 @@ def test_roots_are_opt_out_locally():
     with tempfile.TemporaryDirectory() as directory:
         path = write_json(os.path.join(directory, "mcp.json"),
                           {"mcpServers": roots_servers("default") | roots_servers("off", forwardRoots=False)})
-        with closing(Conversation(ERLMCP, "--mcp-config", path, "stdio")) as client:
+        with closing(Conversation(ERLMCP, "--mcp-servers-file", path, "stdio")) as client:
             wait_until(lambda: len(list_tools(client)) == 8, 30, "all upstreams are up")
             assert_roots(client, "default", True)
             assert_roots(client, "off", False)
@@ -203,7 +203,7 @@ def test_cors_in_a_browser():
             "inputSchema": {"type": "object", "properties": {"region": {"type": "string", "x-mcp-header": "Region"}}}}
     url = f"http://127.0.0.1:{PORT}/mcp"
     with Lab(1, ERLMCP_MCP_TOKEN="secret", ERLMCP_HTTP_INTERFACE="127.0.0.1") as lab:
-        lab.settings["ERLMCP_MCP_FILE"] = write_json(os.path.join(lab.directory, "tools.json"), {"tools": {"echo": tool}})
+        lab.settings["ERLMCP_MCP_TOOLS_FILE"] = write_json(os.path.join(lab.directory, "tools.json"), {"tools": {"echo": tool}})
         lab.start()
         lab.wait_serving()
         with closing(Browser(lab.nodes[0])) as browser:

@@ -128,7 +128,7 @@ def test_read_overlaps_confirmation_round():
         with open(lab.file, "w", encoding="utf-8") as file:
             json.dump({"mcpServers": {"notes": python("notes", args=[SERVER, "notes", calls.path], prefix="")}}, file)
         lab.settings.update(dict.fromkeys(("ERLMCP_ELECTION_MS", "ERLMCP_ELECTION_MAX_MS", "ERLMCP_DETECTION_MS"), "2000"),
-                            ERLMCP_MEMBER_SILENCE_MS="6000")
+                            ERLMCP_PEER_IDLE_TIMEOUT_MS="6000")
         lab.serve("notes")
         for version in ("2025-11-25", "2025-06-18"):
             client = Wanderer(lab, version)
@@ -159,8 +159,8 @@ def test_read_overlaps_confirmation_round():
 def test_owner_with_frozen_disk():
     """a reachable owner with a frozen disk rejects requests, and its instance fails over"""
     disks = FrozenDisks(mode="loopback")
-    disks.settings["ERLMCP_MCP_CONFIG"] = os.path.join(disks.directory, "servers.json")
-    with open(disks.settings["ERLMCP_MCP_CONFIG"], "w", encoding="utf-8") as file:
+    disks.settings["ERLMCP_MCP_SERVERS_FILE"] = os.path.join(disks.directory, "servers.json")
+    with open(disks.settings["ERLMCP_MCP_SERVERS_FILE"], "w", encoding="utf-8") as file:
         json.dump({"mcpServers": {"good": python("good", prefix="")}}, file)
     with disks as lab:
         wait_until(lambda: all(node.log.grep("MCP server good: [0-9]+ tools") for node in lab.nodes), 30, "the tools are listed")

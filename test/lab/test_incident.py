@@ -12,7 +12,7 @@ from lab import Lab, boottime, wait_until
 WIDTH = 80
 # Keep machine stalls from looking like partitions, and the shutdown countdown from expiring.
 PATIENT = {"ERLMCP_DETECTION_MS": "1000", "ERLMCP_ELECTION_MS": "1000",
-           "ERLMCP_MEMBER_SILENCE_MS": "2000", "SHUTDOWN_DELAY": "300"}
+           "ERLMCP_PEER_IDLE_TIMEOUT_MS": "2000", "SHUTDOWN_DELAY": "300"}
 ERROR_MAX_US = 10000  # clock error bound, below the safety margin of a lease
 
 

@@ -194,7 +194,7 @@ def test_state_option_of_stdio():
         with tempfile.NamedTemporaryFile("w") as file:
             json.dump({"mcpServers": {"good": entry}}, file)
             file.flush()
-            return subprocess.run([ERLMCP, "stdio", "--state", state, "--mcp-config", file.name], text=True,
+            return subprocess.run([ERLMCP, "stdio", "--state", state, "--mcp-servers-file", file.name], text=True,
                                   input=json.dumps(request) + "\n", capture_output=True, timeout=60, check=False)
 
     assert json.loads(run("user", python("good")).stdout)["result"]["supportedVersions"] == [SESSIONLESS]

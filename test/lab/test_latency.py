@@ -12,7 +12,7 @@ import tap
 HEARTBEAT_MS = 500
 TIMERS = {"ERLMCP_HEARTBEAT_MS": str(HEARTBEAT_MS),
           **{f"ERLMCP_{name}_MS": str(5 * HEARTBEAT_MS)
-             for name in ("ELECTION", "ELECTION_MAX", "DETECTION", "MEMBER_SILENCE")}}
+             for name in ("ELECTION", "ELECTION_MAX", "DETECTION", "PEER_IDLE_TIMEOUT")}}
 CALLS = 7  # more than the gateway's 100 ms timer could release in one heartbeat interval
 
 

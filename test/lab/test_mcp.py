@@ -151,7 +151,7 @@ def test_concurrent_status_calls_are_fresh():
             result = json.loads(report[report.index("{"):])["result"]  # plain JSON or an SSE event
             return json.loads(result["content"][0]["text"])["store"]["sessions"], minimum
 
-    with Tools(ERLMCP_MCP_OPERATOR="true") as lab, ThreadPoolExecutor(32) as agents:
+    with Tools(ERLMCP_MCP_ADMIN_TOOLS="true") as lab, ThreadPoolExecutor(32) as agents:
         address = lab.fabric.address(lab.nodes[0].host)
         for reported, minimum in agents.map(count_sessions, range(400)):
             assert reported >= minimum, f"{reported} sessions of {minimum}"

@@ -14,7 +14,7 @@ from test_files import needs_strace
 
 # Long enough that a stall on a busy machine is not mistaken for a partition.
 RELAXED_TIMEOUTS = {"ERLMCP_DETECTION_MS": "1000", "ERLMCP_ELECTION_MS": "1000",
-           "ERLMCP_MEMBER_SILENCE_MS": "2000"}
+           "ERLMCP_PEER_IDLE_TIMEOUT_MS": "2000"}
 
 HOSTILE_CLIENT = """
 import socket, sys
@@ -207,7 +207,7 @@ def test_manual_recovery_metrics():
 
 def test_http_endpoint():
     """the HTTP port serves OpenMetrics and withstands hostile clients"""
-    with Lab(1, ERLMCP_HTTP_CONNECTIONS="1") as lab:
+    with Lab(1, ERLMCP_HTTP_MAX_CONNECTIONS="1") as lab:
         lab.start()
         lab.wait_serving(timeout=60)
         node = lab.nodes[0]

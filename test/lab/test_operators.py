@@ -18,7 +18,7 @@ def admin_tools(lab):
 
 def test_admin_tools_match_commands():
     """each admin tool returns its command's output, and invalid arguments are rejected"""
-    with Tools(ERLMCP_MCP_OPERATOR="true", ERLMCP_MCP_OPERATOR_CHANGES="true") as lab:
+    with Tools(ERLMCP_MCP_ADMIN_TOOLS="true", ERLMCP_MCP_ADMIN_TOOLS_WRITE="true") as lab:
         client = Client("v2", lab.url)
         names = [node.name for node in lab.nodes]
 
@@ -44,7 +44,7 @@ def test_admin_tools_match_commands():
 
 def test_read_only_admin_tools():
     """read-only admin access lists no mutating tools"""
-    with Tools(ERLMCP_MCP_OPERATOR="true") as lab:
+    with Tools(ERLMCP_MCP_ADMIN_TOOLS="true") as lab:
         assert admin_tools(lab) == READ_ONLY_TOOLS
 
 

@@ -65,7 +65,7 @@ def isolate_and_check(lab, node, browser):
 
 def test_live():
     """the dashboard shows a partition within a second, shows recovery, and stays accessible"""
-    with Lab(ERLMCP_HTTP_INTERFACE="127.0.0.1", ERLMCP_MCP_OPERATOR="true") as lab:
+    with Lab(ERLMCP_HTTP_INTERFACE="127.0.0.1", ERLMCP_MCP_ADMIN_TOOLS="true") as lab:
         lab.start()
         lab.wait_all_see_all()
         node = lab.follower()

@@ -128,7 +128,7 @@ def test_standalone_mode():
             json.dump({"tools": TOOLS}, out)
         with open(os.path.join(directory, "work.py"), "w", encoding="utf-8") as out:
             out.write(WORK)
-        client = Client("v1", ERLMCP, "stdio", "--mcp-file", file,
+        client = Client("v1", ERLMCP, "stdio", "--mcp-tools-file", file,
                         under=["env", f"TMPDIR={directory}"])
         call = client.call("slow", steps=1)
         assert client.text(call) == "done"

@@ -48,7 +48,7 @@ class PreviousReleaseCluster(State):
         if found.returncode == 77:
             raise tap.Skip(f"{found.stderr.strip()}: only the simulated next release is tested")
         assert found.returncode == 0, found.stderr
-        super().__init__(ERLMCP_MCP_OPEN="true")
+        super().__init__(ERLMCP_MCP_OPEN="true")  # older releases know only this alias
         for node in self.nodes:
             node.release = found.stdout.strip()
 

@@ -21,8 +21,8 @@ x-environment: &environment
   ERLANG_COOKIE: ${ERLANG_COOKIE:?must be set to the cluster secret}
   ERLMCP_SEED_NODES: erlmcp@mcp1,erlmcp@mcp2,erlmcp@mcp3
   # Connections through a published port appear remote, even when they come from this host.
-  ERLMCP_MCP_OPEN: "true"
-  ERLMCP_MCP_CONFIG: /etc/erlmcp/mcp.json
+  ERLMCP_MCP_ALLOW_ANONYMOUS: "true"
+  ERLMCP_MCP_SERVERS_FILE: /etc/erlmcp/mcp.json
 
 services:
   mcp1:

@@ -20,4 +20,4 @@ configMapGenerator:
       - ERLMCP_DIST_LISTEN_MAX=9100
       - ERLMCP_DATA_DIR=/opt/erlmcp/data/node # private subdirectory: Kubernetes makes the volume root group-writable
       - ERLMCP_LOG_FORMAT=json
-      - ERLMCP_MCP_OPEN=true # the erlmcp-clients network policy restricts access
+      - ERLMCP_MCP_ALLOW_ANONYMOUS=true # the erlmcp-clients network policy restricts access

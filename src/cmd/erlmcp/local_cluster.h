@@ -24,7 +24,7 @@ struct local_cluster_config {
 	const char *log_level; /* default, overridden by --log-level */
 	unsigned n_nodes;      /* cluster size */
 	unsigned http_port;    /* preferred HTTP port of a single-node cluster, or 0 for any */
-	/* Contents of the mcp_config file (borrowed), or NULL to use the user's setting. */
+	/* Contents of the mcp_servers_file file (borrowed), or NULL to use the user's setting. */
 	json_t *servers;
 	/* Default "state" setting of upstreams (borrowed), or NULL for "session". */
 	const char *default_state;

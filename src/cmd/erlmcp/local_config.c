@@ -135,7 +135,7 @@ static bool add_options(struct cli *c, const struct local_cluster_config *config
 	    {"--http-interface", option_values.host},
 	    {"--http-port", option_values.http},
 	    {"--client-port", "0"},
-	    {"--mcp-config", option_values.servers},
+	    {"--mcp-servers-file", option_values.servers},
 	};
 	const size_t n_args =
 	    sizeof options / sizeof options[0][0] - (config->servers == NULL ? 2 : 0);

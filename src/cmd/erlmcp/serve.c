@@ -181,7 +181,7 @@ static int run_local_cluster(struct cli *c, struct local_cluster_config *config)
 int run_serve(struct cli *c, int argc, char **argv)
 {
 	struct local_cluster_config config = {.name = "serve", .log_level = "notice", .n_nodes = 1};
-	char mcp_config[] = "--mcp-config";
+	char servers_option[] = "--mcp-servers-file";
 	char *file = NULL;
 	int n_option_args = 0;
 	int code;
@@ -192,7 +192,7 @@ int run_serve(struct cli *c, int argc, char **argv)
 	    (file == NULL) != (n_option_args + 1 < argc) || c->n_options + 2 > CLI_OPTIONS_MAX)
 		return usage();
 	if (file != NULL) {
-		c->options[c->n_options++] = mcp_config;
+		c->options[c->n_options++] = servers_option;
 		c->options[c->n_options++] = file;
 	} else {
 		config.servers =

@@ -84,7 +84,7 @@ expect "an unknown command is a usage error" 64 err 'there is no command "nonsen
 run "$bin/erlmcp" help exit-codes
 expect "help lists the exit code for a minority shutdown" 0 out " 76  foreground: stopped itself"
 run "$bin/erlmcp" config
-expect "config needs no node and hides the cookie" 0 out "cookie              = (set, fingerprint "
+expect "config needs no node and hides the cookie" 0 out "cookie                     = (set, fingerprint "
 grep -qF secret "$home/out"
 ok "the output does not contain the cookie" "$((1 - $?))"
 run "$bin/erlmcp" foreground --quorum-size 0

@@ -156,7 +156,7 @@ TEST(sources_override_in_precedence_order)
 	assert_int_equal(s.c.values.detection_ms, 120);
 	assert_int_equal(s.c.values.election_ms, 230);
 	assert_int_equal(s.c.values.log_level, 0);
-	assert_string_equal(origin_of(&s, "member_silence_ms"), "");
+	assert_string_equal(origin_of(&s, "peer_idle_timeout_ms"), "");
 	assert_non_null(
 	    strstr(origin_of(&s, "heartbeat_ms"), "sys.config {erlmcp,[{heartbeat_ms,..."));
 	assert_non_null(strstr(origin_of(&s, "detection_ms"), "vm.args:1:22"));
@@ -544,8 +544,8 @@ TEST(durations_and_sizes_have_units)
 	assert_int_equal(s.c.values.log_file_bytes, 2 * 1024 * 1024);
 	buf_init(&b, 1 << 20);
 	config_print(&s.c, &b);
-	assert_non_null(strstr(buf_text(&b), "shutdown_delay      = 250ms"));
-	assert_non_null(strstr(buf_text(&b), "log_file_size       = 2M"));
+	assert_non_null(strstr(buf_text(&b), "shutdown_delay             = 250ms"));
+	assert_non_null(strstr(buf_text(&b), "log_file_size              = 2M"));
 	buf_close(&b);
 	teardown(&s);
 }
@@ -583,6 +583,60 @@ TEST(diagnostics_over_limit_are_counted)
 	teardown(&s);
 }
 
+TEST(old_names_are_accepted_in_every_source)
+{
+	struct config_fixture cases[] = {
+	    {.sys_config = "[{erlmcp,[{http_connections,77}]}]."},
+	    {.vm_args = "-erlmcp http_connections 77"},
+	    {.vm_args = "-env ERLMCP_HTTP_CONNECTIONS 77"},
+	    {.environment = {mutable_copy("ERLMCP_HTTP_CONNECTIONS=77")}},
+	    {.options = {mutable_copy("--http-connections=77")}},
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		assert_int_equal(load(&cases[i]), ST_OK);
+		assert_int_equal(cases[i].c.values.http_max_connections, 77);
+		assert_null(strstr(cases[i].text, "unknown"));
+		teardown(&cases[i]);
+	}
+}
+
+TEST(aliases_have_the_precedence_of_their_source)
+{
+	struct config_fixture cases[] = {
+	    {.vm_args = "-erlmcp http_max_connections 88",
+	     .environment = {mutable_copy("ERLMCP_HTTP_CONNECTIONS=77")}},
+	    {.environment = {mutable_copy("ERLMCP_HTTP_CONNECTIONS=88")},
+	     .options = {mutable_copy("--http-max-connections=77")}},
+	    {.environment = {mutable_copy("ERLMCP_HTTP_MAX_CONNECTIONS=77"),
+	                     mutable_copy("ERLMCP_HTTP_CONNECTIONS=88")}},
+	    {.environment = {mutable_copy("ERLMCP_HTTP_MAX_CONNECTIONS="),
+	                     mutable_copy("ERLMCP_HTTP_CONNECTIONS=77")}},
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		assert_int_equal(load(&cases[i]), ST_OK);
+		assert_int_equal(cases[i].c.values.http_max_connections, 77);
+		assert_null(strstr(cases[i].text, "unknown"));
+		teardown(&cases[i]);
+	}
+	assert_diagnostic(&cases[2], "overrides its deprecated alias");
+}
+
+TEST(misspelled_alias_suggests_current_name)
+{
+	struct config_fixture s = {.vm_args = "-erlmcp hung_aftr 5",
+	                           .environment = {mutable_copy("ERLMCP_MCP_HOST=a"),
+	                                           mutable_copy("ERLMCP_MCP_ALLOWED_HOST=a")}};
+
+	assert_int_not_equal(load(&s), ST_OK);
+	assert_diagnostic(&s, "did you mean liveness_stall_timeout?");
+	assert_diagnostic(&s, "error: unknown environment variable ERLMCP_MCP_HOST; did you mean "
+	                      "ERLMCP_MCP_ALLOWED_HOSTS?");
+	assert_diagnostic(&s, "error: unknown environment variable ERLMCP_MCP_ALLOWED_HOST;");
+	teardown(&s);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -609,6 +663,9 @@ int main(void)
 	    cmocka_unit_test(every_setting_has_help_and_environment_variable),
 	    cmocka_unit_test(reference_documentation_matches_settings_table),
 	    cmocka_unit_test(diagnostics_over_limit_are_counted),
+	    cmocka_unit_test(old_names_are_accepted_in_every_source),
+	    cmocka_unit_test(aliases_have_the_precedence_of_their_source),
+	    cmocka_unit_test(misspelled_alias_suggests_current_name),
 	};
 
 	return RUN_TESTS(tests);

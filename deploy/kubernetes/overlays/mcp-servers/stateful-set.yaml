@@ -8,7 +8,7 @@ spec:
       containers:
         - name: erlmcp
           env:
-            - name: ERLMCP_MCP_CONFIG
+            - name: ERLMCP_MCP_SERVERS_FILE
               value: /etc/erlmcp/mcp.json
           # The optional secret supplies values for ${NAME} references in mcp.json.
           envFrom:
