@@ -146,7 +146,7 @@ void check_call_failed(const struct tool_call *t, const char *reason)
 		           c->session);
 	if (was_fault_free(t) || (had_quorum(t) && must_survive_failover(t)))
 		world_fail(w, CHECK_CALL_ANSWERED, "call %" PRIu64 " failed in a %s cluster: %s",
-		           t->number, was_fault_free(t) ? "calm" : "serving", reason);
+		           t->number, was_fault_free(t) ? "fault-free" : "serving", reason);
 }
 
 void check_call_not_stuck(const struct tool_call *t)

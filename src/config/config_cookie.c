@@ -150,5 +150,5 @@ void config_check_cookie(struct config *c)
 	              "rejected. Remove it unless all nodes have it",
 	              origin->location[0] == '\0' ? config_source_name(origin->source)
 	                                          : origin->location,
-	              *last == '\r' || *last == '\n' ? "newline" : "blank");
+	              *last == '\r' || *last == '\n' ? "newline" : "whitespace");
 }

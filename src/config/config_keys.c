@@ -193,14 +193,14 @@ const struct config_key config_keys[] = {
 	{ .name = "session_bytes_max", .type = CONFIG_SIZE, .offset = FIELD(session_bytes_max),
 	  .min = SESSION_BYTES_MIN, .max = SESSION_BYTES_MAX, .default_value = "32M",
 	  .env = "ERLMCP_SESSION_BYTES_MAX",
-	  .help = "What one session may have in the replicated state, keys and events "
-	          "together. The default has room for twenty pictures of 1 MiB in Base64. The "
-	          "leader's value is that of the whole cluster: the same on all members." },
+	  .help = "Maximum size of one session in the replicated state, including keys and "
+	          "events. The default fits twenty Base64-encoded images of 1 MiB. The "
+	          "leader's value applies to the whole cluster, so use the same value on all members." },
 	{ .name = "value_bytes_max", .type = CONFIG_SIZE, .offset = FIELD(value_bytes_max),
 	  .min = INLINE_VALUE_MAX, .max = VALUE_BYTES_MAX, .default_value = "16M",
 	  .env = "ERLMCP_VALUE_BYTES_MAX",
-	  .help = "Longest single value or event in the "
-	          "replicated state. The leader's value is that of the whole cluster: the same on "
+	  .help = "Maximum size of one value or event in the "
+	          "replicated state. The leader's value applies to the whole cluster, so use the same value on "
 	          "all members." },
 	{ .name = "principal_sessions_max", .type = CONFIG_INT, .offset = FIELD(principal_sessions_max),
 	  .min = 1, .max = SESSIONS_MAX, .default_value = "700000",

@@ -281,7 +281,7 @@ static int writer_snapshot_put(struct raft_io *io, unsigned trailing,
 	return enqueue_op(w, &op);
 }
 
-/* The parameters are libraft's. NOLINTNEXTLINE(readability-function-size) */
+/* libraft dictates the signature. NOLINTNEXTLINE(readability-function-size) */
 static int writer_load(struct raft_io *io, raft_term *term, raft_id *vote,
                        struct raft_snapshot **snapshot, raft_index *start,
                        struct raft_entry *entries[], size_t *n)

@@ -72,9 +72,9 @@ static void finish_reader(struct reader *r, const struct ipc_reply *reply)
 	if (r->headers_sent)
 		frontend_end_stream(f, connection);
 	else if (reply->outcome == IPC_REJECTED)
-		send_text(f, connection, 503, "ask another node\n");
+		send_text(f, connection, 503, "retry on another node\n");
 	else
-		send_text(f, connection, 404, "there is no such session or stream\n");
+		send_text(f, connection, 404, "session or stream not found\n");
 	free(r);
 }
 
@@ -188,7 +188,7 @@ static void on_request(struct frontend *f, uint64_t connection, const struct htt
 	struct stream_cursor cursor = {.after = 0};
 
 	if (!parse_stream_path(&q->head.path, &cursor))
-		send_text(f, connection, 404, "ask for /events/SESSION/STREAM\n");
+		send_text(f, connection, 404, "expected /events/SESSION/STREAM\n");
 	else if (q->head.method == HTTP_METHOD_POST)
 		handle_post(f, connection, q, &cursor);
 	else

@@ -23,14 +23,14 @@ int main(void)
 			valid = schema_validate(s, json_object_get(pair, "value"), reason);
 		if (s == NULL || valid != json_is_true(json_object_get(pair, "valid"))) {
 			mismatches++;
-			(void)printf("# we: %s %s\n# %s", valid ? "valid" : "not valid:", reason,
-			             line);
+			(void)printf("# erlmcp: %s %s\n# %s",
+			             valid ? "valid" : "not valid:", reason, line);
 		}
 		schema_free(s);
 		json_decref(pair);
 	}
 	free(line);
-	(void)printf("%sok 1 - %u schemas and values: ajv says the same\n1..1\n",
+	(void)printf("%sok 1 - %u schemas and values: results match ajv\n1..1\n",
 	             pairs > 0 && mismatches == 0 ? "" : "not ", pairs);
 	return pairs > 0 && mismatches == 0 ? 0 : 1;
 }

@@ -24,7 +24,7 @@ static inline void assert_doc_up_to_date(const char *env_var, void (*generate)(s
 	int c;
 
 	if (f == NULL)
-		fail_msg("%s names no file", env_var);
+		fail_msg("%s does not name a readable file", env_var);
 	buf_init(&expected, REFERENCE_BYTES_MAX);
 	buf_init(&actual, REFERENCE_BYTES_MAX);
 	generate(&expected);
@@ -34,7 +34,7 @@ static inline void assert_doc_up_to_date(const char *env_var, void (*generate)(s
 	assert_non_null(buf_text(&expected));
 	assert_non_null(buf_text(&actual));
 	if (strcmp(buf_text(&expected), buf_text(&actual)) != 0)
-		fail_msg("it is another one; run: %s > %s", command, path);
+		fail_msg("the reference file is out of date; run: %s > %s", command, path);
 	buf_close(&expected);
 	buf_close(&actual);
 }

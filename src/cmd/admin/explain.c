@@ -117,7 +117,7 @@ static void print_leadership(const struct formatter *p)
 	format_lease(s, left, sizeof left);
 	(void)snprintf(line, sizeof line, "%s; last confirmed: %s in term %lld; %s",
 	               leader[0] == '\0' ? "none known" : leader,
-	               confirmed[0] == '\0' ? "nobody" : confirmed,
+	               confirmed[0] == '\0' ? "no member" : confirmed,
 	               json_get_int(s, "confirmed_term"), left);
 	print_field(p, "Leader", line);
 	(void)snprintf(line, sizeof line, "%s in term %lld%s", json_get_str(s, "role"),

@@ -352,7 +352,7 @@ int64_t link_tick(struct net_conn *c, int64_t now_ms)
 		return now_ms + 1;
 	}
 	if (now_ms >= idle_deadline) {
-		conn_close(c, c->peer->member ? "silent" : "net_tick_timeout");
+		conn_close(c, c->peer->member ? "idle timeout" : "net_tick_timeout");
 		return INT64_MAX;
 	}
 	if (c->window_blocked) {

@@ -349,7 +349,7 @@ static enum status encode_call(struct net_request *q, const char *module, const 
 	return st;
 }
 
-/* NOLINTNEXTLINE(readability-function-size): a call has that many parts. */
+/* NOLINTNEXTLINE(readability-function-size): one parameter per RPC field */
 void net_rpc(struct net *n, const char *node, const char *module, const char *function,
              const struct term *args, unsigned timeout_ms, net_rpc_cb cb, void *arg)
 {

@@ -190,6 +190,6 @@ struct wire_heartbeat fixture_sent_heartbeat(const struct node_fixture *f, char 
 		    head.type == WIRE_HEARTBEAT && wire_get_heartbeat(&c, &heartbeat) == ST_OK)
 			return heartbeat;
 	}
-	fail_msg("no beat was sent to %c", peer);
+	fail_msg("no heartbeat was sent to %c", peer);
 	return heartbeat;
 }

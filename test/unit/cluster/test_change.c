@@ -263,7 +263,7 @@ static void run_random_scenario(uint64_t seed)
 	sim_run_ms(s, 5000);
 	if (!leader_serves(s)) {
 		(void)fputs(sim_trace(s), stderr);
-		fail_msg("seed %" PRIu64 ": nobody leads and serves in the end", seed);
+		fail_msg("seed %" PRIu64 ": no serving leader at the end", seed);
 	}
 	sim_free(s);
 }

@@ -487,7 +487,7 @@ TEST(cookie_with_trailing_whitespace_warns_and_is_redacted)
 	teardown(&line_end);
 	assert_int_equal(load(&quoted), ST_OK);
 	assert_diagnostic(&quoted, "warning: cookie (");
-	assert_diagnostic(&quoted, "vm.args:1:12): it ends with a blank");
+	assert_diagnostic(&quoted, "vm.args:1:12) ends with a whitespace character");
 	assert_null(strstr(quoted.text, "secret"));
 	teardown(&quoted);
 	assert_int_equal(load(&valid), ST_OK);

@@ -227,7 +227,7 @@ static void measure_failover(unsigned n, int64_t median_ms, int64_t max_ms)
 			print_message("# %u nodes, seed %u: %d ms\n", n, 1000 + i, (int)took[i]);
 	}
 	qsort(took, SEEDS, sizeof took[0], compare_int64);
-	print_message("# take-over with %u voters: min %d median %d p99 %d max %d ms\n", n,
+	print_message("# failover with %u voters: min %d median %d p99 %d max %d ms\n", n,
 	              (int)took[0], (int)took[SEEDS / 2], (int)took[SEEDS * 99 / 100],
 	              (int)took[SEEDS - 1]);
 	assert_true(took[SEEDS / 2] < median_ms);

@@ -46,7 +46,7 @@ static void on_read(void *arg, uint64_t tag, enum status st, uint8_t *bytes, siz
 	(void)st;
 	(void)bytes;
 	(void)len;
-	fail_msg("nobody asked for it");
+	fail_msg("unexpected callback");
 }
 
 static uint8_t *make_chunk(void)

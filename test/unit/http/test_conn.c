@@ -43,7 +43,7 @@ TEST(responses_are_independent_of_read_size)
 			send_bytes(&s, cases[i].sent, len, step);
 			drain_output(&s);
 			if (strcmp(buf_text(&s.trace), cases[i].trace) != 0)
-				fail_msg("story %zu in pieces of %zu: %s", i, step,
+				fail_msg("case %zu in pieces of %zu: %s", i, step,
 				         buf_text(&s.trace));
 			conn_fixture_close(&s);
 		}

@@ -121,7 +121,7 @@ static void put_blob(unsigned n, const char *name, const uint8_t *blob, struct s
 static void fill_sessions(unsigned sessions, const uint8_t *blob)
 {
 	struct step_timing timing[] = {{.label = "apply a part"},
-	                               {.label = "take the text as a value"}};
+	                               {.label = "store the blob as a value"}};
 	const struct session_attrs attrs = {.ttl_ms = 0};
 	struct step_timing creates = {0};
 
@@ -140,7 +140,7 @@ static void fill_sessions(unsigned sessions, const uint8_t *blob)
 
 static void modify_sessions(unsigned sessions)
 {
-	struct step_timing timing = {.label = "change a full session while an image is taken"};
+	struct step_timing timing = {.label = "change a full session while a snapshot is taken"};
 
 	for (unsigned i = 0; i < sessions; i++) {
 		const struct command_header h = next_header();
@@ -156,15 +156,15 @@ static void modify_sessions(unsigned sessions)
 /* Measure encoding a snapshot and loading it again, chunk by chunk. */
 static void measure_snapshot(unsigned sessions)
 {
-	struct step_timing encodes = {.label = "take an image, a step"};
-	struct step_timing loads = {.label = "load an image, a step"};
+	struct step_timing encodes = {.label = "take a snapshot, a step"};
+	struct step_timing loads = {.label = "load a snapshot, a step"};
 	struct snapshot_loader *loader = NULL;
 	struct buf *chunks = calloc(SNAPSHOT_CHUNKS, sizeof *chunks);
 	enum status st = ST_OK;
 	struct parse_error fault;
 	struct store_snapshot *snap;
 
-	check(chunks != NULL && snapshot_begin(store, &snap) == ST_OK, "no image");
+	check(chunks != NULL && snapshot_begin(store, &snap) == ST_OK, "cannot begin a snapshot");
 	modify_sessions(sessions);
 	while (st != ST_NOT_FOUND) {
 		unsigned chunk = 0;
@@ -197,13 +197,13 @@ static void measure_snapshot(unsigned sessions)
 	}
 	print_timing(&loads);
 	snapshot_end(snap);
-	check(snapshot_load_finish(loader, store, &fault) == ST_OK, "another state");
+	check(snapshot_load_finish(loader, store, &fault) == ST_OK, "loaded state differs");
 	free(chunks);
 }
 
 static void measure_scrub(void)
 {
-	struct step_timing timing = {.label = "recount a bucket"};
+	struct step_timing timing = {.label = "scrub a bucket"};
 
 	for (unsigned i = 0; i < STORE_BUCKETS; i++) {
 		const double since = now_ms();

@@ -159,8 +159,8 @@ static void measure_snapshot(struct store *s, struct buf *chunks, struct manifes
 	unsigned chunk;
 
 	start = cpu_seconds();
-	check_ok(snapshot_begin(s, &snap), "image");
-	printf("image: begun in %.2f ms, ", (cpu_seconds() - start) * 1e3);
+	check_ok(snapshot_begin(s, &snap), "snapshot");
+	printf("snapshot: begun in %.2f ms, ", (cpu_seconds() - start) * 1e3);
 	for (;;) {
 		double step = cpu_seconds();
 		struct buf b;
@@ -212,9 +212,9 @@ static void measure_puts_during_snapshot(struct store *s, size_t n, const struct
 	double seconds;
 	double worst;
 
-	check_ok(snapshot_begin(s, &snap), "image");
+	check_ok(snapshot_begin(s, &snap), "snapshot");
 	seconds = measure_puts(s, n, all, &worst);
-	printf("put while an image is taken, and looking at the clock: %.0f ns, worst %.2f ms, "
+	printf("put while a snapshot is taken, including clock reads: %.0f ns, worst %.2f ms, "
 	       "kept %.1f MB\n",
 	       seconds / SAMPLES * 1e9, worst * 1e3, (double)snapshot_cow_bytes(snap) / 1e6);
 	snapshot_end(snap);
@@ -245,7 +245,7 @@ static void measure_scrub(const struct store *s)
 
 	for (i = 0; i < STORE_BUCKETS; i++)
 		wrong += store_bucket_recompute_digest(s, i) != store_bucket_digest(s, i);
-	printf("recount: %.0f ms, %u buckets wrong\n", (cpu_seconds() - start) * 1e3, wrong);
+	printf("scrub: %.0f ms, %u buckets wrong\n", (cpu_seconds() - start) * 1e3, wrong);
 }
 
 int main(int argc, char **argv)

@@ -228,7 +228,7 @@ static void describe_state(const struct incident *s, const struct incident_event
 static void describe_member(const struct incident *s, const struct incident_event *e, struct buf *b)
 {
 	(void)s;
-	buf_printf(b, "%s %s: %s", incident_event_int(e, "up") ? "hears" : "CANNOT REACH",
+	buf_printf(b, "%s %s: %s", incident_event_int(e, "up") ? "can reach" : "CANNOT REACH",
 	           incident_event_str(e, "peer"), incident_event_str(e, "why"));
 }
 

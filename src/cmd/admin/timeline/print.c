@@ -54,7 +54,7 @@ static const char *event_color(const struct incident_event *e)
 
 static void print_nodes(const struct incident *s, struct buf *b)
 {
-	static const char *const sources[] = {"no response", "asked", "from file"};
+	static const char *const sources[] = {"no response", "queried", "from file"};
 
 	for (size_t i = 0; i < s->n_nodes; i++) {
 		const struct incident_node *n = &s->nodes[i];
@@ -115,7 +115,7 @@ static void print_leader_changes(const struct incident *s, struct buf *b)
 		if (incident_wall_ms(s, e->at_us) < s->since_ms)
 			continue;
 		format_uncertainty(t.error_us, error);
-		buf_printf(b, any ? "" : "\nTake-overs\n");
+		buf_printf(b, any ? "" : "\nLeader changes\n");
 		any = true;
 		buf_printf(b, "  term %" PRId64 ": [%zu] after [%zu], which ", t.term, e->node + 1,
 		           t.old_leader + 1);

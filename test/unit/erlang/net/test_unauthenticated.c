@@ -54,7 +54,7 @@ static void on_frame(void *arg, uint64_t client, const struct client_frame *fram
 	(void)arg;
 	(void)client;
 	(void)frame;
-	fail_msg("nobody has proved the cookie");
+	fail_msg("callback invoked for an unauthenticated peer");
 }
 
 static void on_headers(void *arg, uint64_t connection, const struct http_head *head,
