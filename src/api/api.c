@@ -75,7 +75,7 @@ static const struct api_entry entries[] = {
      api_abandon_cluster},
     {"erlmcp_cluster_coordinator", "reset_cluster_state", 0, "",
      "Clears this node's membership view and rebuilds it from the committed configuration. Returns "
-     "Returns ok.",
+     "ok.",
      api_reset_cluster_state},
     {"mnesia", "clear_table", 1, "Table",
      "Like reset_cluster_state/0. Table must be cluster_membership. Returns {atomic, ok}.",

@@ -298,7 +298,7 @@ enum status storage_open(struct uv_loop_s *loop, const char *dir, struct storage
 	enum status st;
 	int rv;
 
-	*errmsg = "the directory's name is too long";
+	*errmsg = "the directory path is too long";
 	if (strlen(dir) > DIR_NAME_MAX)
 		return ST_IO;
 	*errmsg = "out of memory";

@@ -496,7 +496,7 @@ enum status chunk_files_open(struct uv_loop_s *loop, const char *dir, struct chu
 	struct chunk_files *f;
 	enum status st;
 
-	*errmsg = "the directory's name is too long";
+	*errmsg = "the directory path is too long";
 	if (strlen(dir) >= DIR_BYTES)
 		return ST_IO;
 	*errmsg = "out of memory";

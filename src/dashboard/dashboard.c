@@ -60,7 +60,8 @@ static const struct http_field security_headers[] = {
 static void send_error(struct frontend *f, uint64_t connection, unsigned code, const char *text)
 {
 	static const struct http_field basic[] = {
-	    {"WWW-Authenticate", "Basic realm=\"erlmcp: any name, and the token as the password\""},
+	    {"WWW-Authenticate",
+	     "Basic realm=\"erlmcp (enter any username, and the token as the password)\""},
 	    {NULL, NULL}};
 	struct http_response response = {.code = code,
 	                                 .content_type = "text/plain; charset=utf-8",

@@ -317,7 +317,7 @@ const struct metric metrics_table[] = {
 	      sync_transfers),
 
 	LABELED(HISTOGRAM, REQUESTS, "erlmcp_operation_seconds", "seconds", "endpoint operation",
-		 "From a request's arrival to its answer, at this node. Endpoints: client, api. stream writes event logs, replay reads them.",
+		 "Request latency on this node, by endpoint (client or api) and operation. stream writes events, and replay reads them.",
 		 metrics_write_operation_seconds),
 	LABELED(COUNTER, REQUESTS, "erlmcp_operations_total", "", "endpoint outcome",
 		 "Completed requests, by endpoint and outcome. For api, the outcome is derived from {error, Reason}; 'failed' covers other reasons and exceptions.",

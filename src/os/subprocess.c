@@ -448,7 +448,7 @@ static void describe_spawn_error(const struct subprocess_config *config, int err
 		               "cannot enter the working directory: %s", strerror(errno));
 	else if (error == ENOENT && strchr(config->argv[0], '/') == NULL)
 		(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX,
-		               "this node has no such program in its PATH");
+		               "no such program in this node's PATH");
 	else if (error == ENOENT)
 		(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX,
 		               "the program or its interpreter does not exist");

@@ -209,7 +209,7 @@ def test_upstream_failures_are_isolated():
         assert "Outcome unknown" in client.call("silent_remember", word="a")
         assert client.call("silent_slow") == "silent: no response within 1 s"
         assert client.call("good_remember", word="b") == "a b"
-        for name, reason in (("missing", "there-is-no-such-program: this node has no such program"),
+        for name, reason in (("missing", "there-is-no-such-program: no such program"),
                              ("leaves", "exited with status 7 after [0-9]+ ms: why"),
                           ("garbage", "server output is not valid JSON-RPC")):
             wait_until(lambda name=name, reason=reason: lab.log.grep(f"MCP server {name}: .*{reason}"), 10, f"{name}: {reason}")

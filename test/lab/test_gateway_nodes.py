@@ -304,7 +304,7 @@ def test_upstream_status_is_reported():
         assert result.returncode == 1
         assert result.stdout.count(" up ") == 3 and "good 1: 5 tools" in result.stdout, result.stdout
         assert "exited with status 7 after" in result.stdout and "why" in result.stdout, result.stdout
-        assert result.stdout.count("no-such-program: this node has no such program in its PATH") == 3, result.stdout
+        assert result.stdout.count("no-such-program: no such program in this node's PATH") == 3, result.stdout
         wait_until(lambda: "ALARM upstream down: " in lab.nodes[1].run("erlmcp-admin", "cluster", "status").stdout, 30,
                    "the alarm is raised")
         metrics = lab.nodes[1].run("erlmcp-admin", "metrics", "upstream").stdout

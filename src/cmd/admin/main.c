@@ -120,7 +120,7 @@ static const struct subcommand subcommands[] = {
      0, 0, recover_command},
     {"cluster", "resolve", "NODE --keep THIS|THAT [--yes]",
      "Resolve a split brain: show how this cluster (THIS) and NODE's cluster (THAT) differ. With "
-     "--yes, the members of the cluster that is not kept move their data aside.",
+     "--yes, members of the discarded cluster move their data aside.",
      2, 2, resolve_command},
     {"cluster", "found", "--members NODE,NODE...",
      "Bootstrap the cluster now with the listed nodes. They must be a majority of the expected "

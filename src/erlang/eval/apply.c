@@ -88,7 +88,8 @@ static const struct term *call_host(struct machine *m, const char *module, const
 	if (number >= m->limits->calls)
 		return machine_raise_limit(m, "too many calls of the node's functions");
 	if (number == m->calls->n && !start_host_call(m, number, module, function, args, n))
-		return machine_raise_limit(m, "function call arguments or results are too large");
+		return machine_raise_limit(m,
+		                           "arguments or results are too large for the evaluator");
 	m->next_call++;
 	return host_call_result(m, &m->calls->items[number], module, function, n);
 }

@@ -348,7 +348,7 @@ static void dispatch_if_first(struct gateway_call *x, enum store_result result)
 		    x, "Outcome unknown: this call was already received, and its "
 		       "result is no longer stored. It was not run again.");
 	} else {
-		(void)snprintf(reason, sizeof reason, "the cluster cannot keep this request: %s",
+		(void)snprintf(reason, sizeof reason, "cannot store the request: %s",
 		               store_result_text(result));
 		gateway_call_fail(x, RPC_REJECTED, reason);
 	}
