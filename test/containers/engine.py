@@ -40,7 +40,7 @@ START_MAX_S = 90
 FILES_MAX = min(20000, resource.getrlimit(resource.RLIMIT_NOFILE)[1])
 PROCESSES_MAX = 1000
 
-# Documentation address (RFC 5737) for the DNS server of the private namespace; see names.py.
+# Documentation address (RFC 5737) for the DNS server of the private namespace; see nxdomain.py.
 DNS_ADDRESS = "192.0.2.53"
 INSIDE = """\
 set -e
@@ -53,7 +53,7 @@ mount --bind /run/hosts /etc/hosts
 mount --bind /run/resolv.conf "$(readlink -f /etc/resolv.conf)"
 ip link set lo up
 ip address add {names}/32 dev lo
-python3 "$2/names.py" {names} &
+python3 "$2/nxdomain.py" {names} &
 exec tini -- podman system service --time 0 "unix://$1"
 """
 CONTAINERS_CONF = """\
@@ -220,13 +220,13 @@ class Engine:
     def __exit__(self, *_):
         self.close()
 
-    def own(self):
+    def is_private(self):
         """Return whether this is the private Podman."""
         return self.url is not None
 
     def is_podman(self):
         """Return whether the engine is Podman, whose output omits some Docker fields."""
-        return self.own() or "conmon" in self.docker("version").stdout.lower()
+        return self.is_private() or "conmon" in self.docker("version").stdout.lower()
 
     # Startup
 
@@ -305,7 +305,7 @@ class Engine:
 
     def on_host(self, line):
         """Wrap a command so that it runs in the network namespace that has the published ports."""
-        return f"nsenter --net --target {self.process.pid} {line}" if self.own() else line
+        return f"nsenter --net --target {self.process.pid} {line}" if self.is_private() else line
 
     def inspect(self, *names):
         done = self.docker("inspect", *names)
@@ -364,7 +364,7 @@ def main(words):
         signal.signal(number, interrupted)
     try:
         with Engine() as engine:
-            print("engine: private podman" if engine.own() else "engine: host",
+            print("engine: private podman" if engine.is_private() else "engine: host",
                   file=sys.stderr)
             words = words or [os.environ.get("SHELL", "/bin/sh")]
             sys.exit(subprocess.run(words, env=engine.environment, check=False).returncode)

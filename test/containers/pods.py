@@ -137,7 +137,7 @@ class Pods:
 
     # Pods
 
-    def place(self, pod, labels, space):
+    def allocate_address(self, pod, labels, space):
         """Allocate a new address and apply the policies to it before the pod starts. Return the docker arguments."""
         if not self.policies:
             return []
@@ -161,7 +161,7 @@ class Pods:
 
     def start(self, pod):
         service = self.set["serviceName"]
-        address = self.place(pod, self.set["template"]["metadata"]["labels"], self.space)
+        address = self.allocate_address(pod, self.set["template"]["metadata"]["labels"], self.space)
         words = ["run", "-d", "--name", pod, "--hostname", pod, "--network", self.state["network"], *address,
                  "--network-alias", f"{pod}.{service}.{self.space}.svc.cluster.local"]
         for name, value in self.environment(pod).items():

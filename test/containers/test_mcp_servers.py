@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 
-import boxes as fixture
+import deployment as fixture
 from engine import TOP
 from fabric import die_with_parent
 from lab import wait_until
@@ -113,7 +113,7 @@ def test_calls(boxes):
     prefix = re.match("user 10001 at mcp[123], call ", output[0])
     assert prefix and output == [f"{prefix.group(0)}{number}" for number in (1, 2, 3)], output
     for name in NAMES:
-        assert boxes.box(name)["HostConfig"]["ReadonlyRootfs"]
+        assert boxes.inspect(name)["HostConfig"]["ReadonlyRootfs"]
 
 
 def test_owner_failure(boxes):
@@ -143,4 +143,4 @@ def test_in_kubernetes(boxes):
 
 
 if __name__ == "__main__":
-    fixture.tell("mcp-servers", NAMES, NETWORK, globals())
+    fixture.run_tests("mcp-servers", NAMES, NETWORK, globals())

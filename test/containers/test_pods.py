@@ -6,13 +6,12 @@ Scheduling and Services need a real cluster and are not covered.
 import atexit
 import json
 import os
-import re
 import shutil
 import subprocess
 import sys
 import tempfile
 
-import boxes as fixture
+import deployment as fixture
 import pods as kubernetes
 from engine import TOP
 import tap
@@ -59,7 +58,7 @@ def test_start(boxes):
     os.environ.update(boxes.engine.environment)
     atexit.register(clean_up)
     docker("network", "create", "--subnet", f"{SUBNET}.0/24", NETWORK)
-    pods = Pods(DIRECTORY, "prod", IMAGE, host=boxes.engine.process.pid if boxes.engine.own() else None)
+    pods = Pods(DIRECTORY, "prod", IMAGE, host=boxes.engine.process.pid if boxes.engine.is_private() else None)
     for name in pods.names():
         pods.start(name)
     pods.wait_ready()
@@ -82,7 +81,7 @@ def blocked_ports(labels):
     if not pods.policies:
         raise tap.Skip("network policies require the private Podman")
     target = pods.state["pods"]["erlmcp-0"]["address"]
-    address = pods.place("client", labels, "elsewhere")
+    address = pods.allocate_address("client", labels, "elsewhere")
     for port in PORTS:
         output = docker("run", "--rm", "--network", NETWORK, *address, "--entrypoint", "/bin/sh", IMAGE, "-c",
                       f"timeout 2 wget -q -O /dev/null http://{target}:{port}/livez && echo yes", check=False).stdout
@@ -110,7 +109,7 @@ def test_rb010(_boxes):
             output += done.stdout + done.stderr
             if "networkpolicy" in command.lower():
                 assert blocked_ports({}) == (set() if "kubectl apply" in command else PORTS), command
-        assert not block.misfit(done.returncode, output), (block.name, block.misfit(done.returncode, output), output)
+        assert not block.mismatch(done.returncode, output), (block.name, block.mismatch(done.returncode, output), output)
 
 
 def test_loss(boxes):
@@ -153,4 +152,4 @@ def test_ipv6(boxes):
 
 
 if __name__ == "__main__":
-    fixture.tell("rb-008", NAMES, NETWORK, globals())
+    fixture.run_tests("rb-008", NAMES, NETWORK, globals())

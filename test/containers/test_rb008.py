@@ -7,7 +7,7 @@ import os
 import re
 import tarfile
 
-import boxes as fixture
+import deployment as fixture
 from lab import wait_until
 
 NAMES = ["erlmcp", "erlmcp-node2", "erlmcp-node3"]
@@ -118,9 +118,9 @@ def test_partition(boxes):
 
 def test_crash(boxes):
     """a killed node restarts automatically"""
-    started_at = boxes.starts("erlmcp-node3")
+    started_at = boxes.started_at("erlmcp-node3")
     boxes.run("docker exec erlmcp-node3 sh -c 'kill -9 $(pidof erlmcp)'")
-    wait_until(lambda: boxes.down("erlmcp-node3") is None and boxes.starts("erlmcp-node3") != started_at,
+    wait_until(lambda: boxes.down("erlmcp-node3") is None and boxes.started_at("erlmcp-node3") != started_at,
                120, "the container restarts")
     boxes.wait_in_sync()
     boxes.expect("docker ps | grep erlmcp | wc -l", "3\n")
@@ -155,10 +155,10 @@ def test_minority_shutdown(boxes):
     forced = {"FORCE_SHUTDOWN": "true", "SHUTDOWN_DELAY": "2"}
     boxes.expect("docker compose up -d erlmcp-node2", **forced)
     boxes.wait_in_sync()
-    which = boxes.box("erlmcp-node2")["Id"]
+    which = boxes.inspect("erlmcp-node2")["Id"]
     shut_down_minority(boxes)
     boxes.expect("sleep 3; docker ps | grep erlmcp | wc -l", "2\n")
-    assert boxes.down("erlmcp-node2") == 0 and not boxes.box("erlmcp-node2")["RestartCount"]
+    assert boxes.down("erlmcp-node2") == 0 and not boxes.inspect("erlmcp-node2")["RestartCount"]
     boxes.expect("docker ps -a | grep erlmcp", "Exited (0)")
     boxes.expect("docker exec erlmcp erlmcp-admin cluster status", "degraded", "2 reachable")
     boxes.expect("docker network connect erlmcp-network erlmcp-node2")
@@ -169,7 +169,7 @@ def test_minority_shutdown(boxes):
     shut_down_minority(boxes)
     boxes.expect("docker compose up -d erlmcp-node2", **forced)
     boxes.wait_in_sync()
-    assert boxes.box("erlmcp-node2")["Id"] == which, "the same container, started again"
+    assert boxes.inspect("erlmcp-node2")["Id"] == which, "the same container, started again"
     boxes.expect("docker exec erlmcp epmd -names", "name erlmcp")
     boxes.expect('docker logs erlmcp | grep "Node.*connected"', "erlmcp-node2")
     boxes.expect("docker exec erlmcp erlmcp-admin cluster status", "serving")
@@ -194,13 +194,13 @@ def test_no_loop(boxes):
                            "-e ERLMCP_QUORUM_SIZE=many erlmcp:test")
     assert "ERLMCP_QUORUM_SIZE" in text, text
     assert code == 0 and boxes.down("wrong") == 0, code
-    assert not boxes.box("wrong")["RestartCount"]
+    assert not boxes.inspect("wrong")["RestartCount"]
     boxes.expect("docker rm -f wrong")
 
 
 def test_health(boxes):
     """the RB-008 health check fails during a partition and recovers afterward"""
-    check = boxes.box("erlmcp")["Config"]["Healthcheck"]
+    check = boxes.inspect("erlmcp")["Config"]["Healthcheck"]
     second = 10 ** 9
     assert check["Test"] == ["CMD", "/opt/erlmcp/scripts/check-partition.sh"], check
     assert (check["Interval"], check["Timeout"], check["Retries"], check["StartPeriod"]) == (
@@ -230,4 +230,4 @@ def test_final_consistency(boxes):
 
 
 if __name__ == "__main__":
-    fixture.tell("rb-008", NAMES, "erlmcp-network", globals())
+    fixture.run_tests("rb-008", NAMES, "erlmcp-network", globals())

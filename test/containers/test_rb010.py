@@ -5,7 +5,7 @@ Where the runbook sleeps, the tests poll for the condition instead.
 
 import json
 
-import boxes as fixture
+import deployment as fixture
 from lab import wait_until
 
 NAMES = ["erlmcp_node1", "erlmcp_node2", "erlmcp_node3"]
@@ -160,4 +160,4 @@ def test_script(boxes):
 
 
 if __name__ == "__main__":
-    fixture.tell("rb-010", NAMES, "erlmcp-net", globals())
+    fixture.run_tests("rb-010", NAMES, "erlmcp-net", globals())

@@ -99,7 +99,7 @@ def render(directory):
     return objects
 
 
-def faults(value, model, where="", depth=0):
+def schema_errors(value, model, where="", depth=0):
     """Validate a value against the named type and return a list of error messages."""
     if depth > DEPTH_MAX:
         return [f"{where}: nested too deeply"]
@@ -115,7 +115,7 @@ def faults(value, model, where="", depth=0):
             return [f"{where}: {value!r} is not of type {inner.group(1)}"]
         parts = enumerate(value) if inner.group(1) == "list" else value.items()
         return [one for key, part in parts
-                for one in faults(part, inner.group(2), f"{where}[{key}]", depth + 1)]
+                for one in schema_errors(part, inner.group(2), f"{where}[{key}]", depth + 1)]
     return faults_of_object(value, getattr(models, model), where, depth)
 
 
@@ -126,7 +126,7 @@ def faults_of_object(value, model, where, depth):
     found = [f"{where}.{key}: {model.__name__} has no such field" for key in value
              if key not in names]
     for key in set(value) & set(names):
-        found += faults(value[key], model.openapi_types[names[key]], f"{where}.{key}", depth + 1)
+        found += schema_errors(value[key], model.openapi_types[names[key]], f"{where}.{key}", depth + 1)
     settings = {names[key]: value[key] for key in value if key in names}
     try:
         model(**settings)  # raises if a required field is missing

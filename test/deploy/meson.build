@@ -14,7 +14,7 @@ test('package', python, args: files('test_package.py'), suite: 'area-deploy', pr
   env: deploy_env, depends: [erlmcp_exe, admin_exe, erl_exe, epmd_exe], is_parallel: false, timeout: 200)
 test('systemd', python, args: files('test_systemd.py'), suite: 'area-deploy', protocol: 'tap',
   env: deploy_env, depends: [erlmcp_exe], is_parallel: false, timeout: 100)
-test('process one', python, args: files('test_process_one.py'), suite: 'area-deploy', protocol: 'tap',
+test('systemd as PID 1', python, args: files('test_systemd_pid1.py'), suite: 'area-deploy', protocol: 'tap',
   env: deploy_env, depends: [erlmcp_exe, admin_exe, erl_exe, epmd_exe], is_parallel: false, timeout: 300)
 test('prometheus', python, args: files('test_prometheus.py'), suite: 'area-deploy', protocol: 'tap',
   env: deploy_env, depends: [erlmcp_exe, wire_exe], is_parallel: false, timeout: 200)

@@ -51,7 +51,7 @@ def test_schemas():
     assert len(OVERLAYS) >= 3, OVERLAYS
     for overlay in OVERLAYS:
         for one in manifests.render(overlay):
-            found = manifests.faults(one, manifests.MODELS[one["kind"]], one["kind"])
+            found = manifests.schema_errors(one, manifests.MODELS[one["kind"]], one["kind"])
             assert not found, (overlay, found)
 
 
@@ -60,10 +60,10 @@ def test_schemas_reject_invalid():
     budget = find_object("PodDisruptionBudget", "erlmcp")
     for change in ({"maxUnavailabel": 1}, {"selector": "app"}, {"selector": {"matchLabels": 1}}):
         invalid = {**budget, "spec": {**budget["spec"], **change}}
-        assert manifests.faults(invalid, "V1PodDisruptionBudget"), change
+        assert manifests.schema_errors(invalid, "V1PodDisruptionBudget"), change
     stateful = find_object("StatefulSet", "erlmcp")
     del stateful["spec"]["serviceName"]
-    assert manifests.faults(stateful, "V1StatefulSet")
+    assert manifests.schema_errors(stateful, "V1StatefulSet")
 
 
 def version_of(kubectl):
@@ -138,7 +138,7 @@ def test_emergency():
     block = next(one for one in literate.blocks_of(RB010) if "kubectl apply" in one.script)
     text = block.script.split("<<EOF\n", 1)[1].split("\nEOF", 1)[0]
     policy = yaml.safe_load(text)
-    assert not manifests.faults(policy, "V1NetworkPolicy")
+    assert not manifests.schema_errors(policy, "V1NetworkPolicy")
     spec = policy["spec"]
     assert spec["ingress"] == [{}] and spec["egress"] == [{}]
     assert spec["podSelector"]["matchLabels"] == {"app": "erlmcp"}

@@ -43,7 +43,7 @@ def in_copy(package, script):
     return done.returncode, done.stdout
 
 
-def why_not():
+def overlay_skip_reason():
     if os.geteuid() != 0:
         return "needs root for a mount namespace"
     with tempfile.TemporaryDirectory(prefix="erlmcp-package-") as directory:
@@ -90,7 +90,7 @@ test ! -e /etc/erlmcp/erlmcp.env && test ! -e /var/log/erlmcp && test -d /var/li
 
 def test_package():
     """the package installs and runs as its own user; removal keeps settings and data, and purge keeps data"""
-    reason = why_not()
+    reason = overlay_skip_reason()
     if reason:
         raise tap.Skip(reason)
     with tempfile.TemporaryDirectory(prefix="erlmcp-deb-") as directory:

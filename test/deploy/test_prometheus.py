@@ -37,9 +37,9 @@ class MonitoredCluster:
 
     def __enter__(self):
         try:
-            self.lab.doors()
+            self.lab.write_node_scripts()
             self.lab.start()
-            self.lab.wait_all_see_all(timeout=60)
+            self.lab.wait_fully_connected(timeout=60)
             self.start_prometheus()
         except BaseException:
             self.close()
@@ -112,7 +112,7 @@ def expressions():
 def generate_traffic(lab):
     """Run reads and writes on every node to populate the metrics."""
     for node in lab.nodes:
-        node.insist("{ok, Id} = erlmcp_session:create(watched), "
+        node.eval_with_retries("{ok, Id} = erlmcp_session:create(watched), "
                   "ok = erlmcp_session:put(Id, key, value), erlmcp_session:get(Id, key).")
 
 

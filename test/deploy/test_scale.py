@@ -62,9 +62,9 @@ def test_down():
     if fabric.why_no_namespaces():
         raise tap.Skip("network namespaces are not allowed here")
     with Lab(3) as lab:
-        lab.doors()
+        lab.write_node_scripts()
         lab.start()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
         directory = os.path.join(lab.directory, "pods")
         os.mkdir(directory)
         kubectl(lab, directory)
@@ -72,7 +72,7 @@ def test_down():
             code, text, calls = scale(directory, "2")
             if code == 0:
                 break
-            lab.wait_all_see_all(timeout=60)  # leadership can change under load; retry
+            lab.wait_fully_connected(timeout=60)  # leadership can change under load; retry
             os.remove(os.path.join(directory, "calls"))
         assert code == 0 and "2 members" in text, text
         verbs = [call.split()[0] for call in calls if "cluster status" not in call]

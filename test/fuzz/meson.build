@@ -28,16 +28,16 @@ fuzz_names = {
 }
 
 fuzzers = []
-foreach name, room : fuzz_names
+foreach name, module_dep : fuzz_names
   source = 'fuzz_' + name + '.c'
   if get_option('fuzz')
-    fuzzers += executable('fuzz_' + name, source, dependencies: [base_dep, room],
+    fuzzers += executable('fuzz_' + name, source, dependencies: [base_dep, module_dep],
       include_directories: [src_inc, test_inc], c_args: '-fsanitize=fuzzer', link_args: '-fsanitize=fuzzer')
     test('fuzz ' + name, find_program('../../tools/fuzz.sh'), args: ['2', name], suite: 'fuzz',
       env: {'FUZZ_BUILD': meson.project_build_root()})
   else
     test('corpus of ' + name, executable('replay_' + name, source, 'replay.c',
-      dependencies: [base_dep, room], include_directories: [src_inc, test_inc]),
+      dependencies: [base_dep, module_dep], include_directories: [src_inc, test_inc]),
       args: meson.current_source_dir() / 'corpus' / name, suite: ['unit', 'corpus'])
   endif
 endforeach

@@ -40,11 +40,11 @@ def summarize(output, result="OK", **options):
 
 
 def run_steady(outcomes, seen):
-    """The number of attempts and the summary of a @steady test, given what the probe sees."""
+    """The number of attempts and the summary of a @retry_on_stall test, given what the probe sees."""
     case = mock.Mock(side_effect=outcomes, __name__="case")
     probe = mock.MagicMock(seen=seen)
     with mock.patch("stalls.Stalls", return_value=probe), mock.patch("stalls.await_calm"):
-        output = run_case(stalls.steady(case))
+        output = run_case(stalls.retry_on_stall(case))
     return case.call_count, summarize(output)[1]
 
 

@@ -92,22 +92,22 @@ class Browser:
     def await_text(self, words, selector="body", timeout=30):
         wait_until(lambda: words in self.text(selector), timeout, f"the page shows {words!r} in {selector}")
 
-    def develop(self, command, **parameters):
+    def devtools(self, command, **parameters):
         """Send a Chrome DevTools Protocol command."""
         return self.ask("POST", self.session + "/goog/cdp/execute", cmd=command, params=parameters)
 
     def size(self, width, height=900, **more):
-        self.develop("Emulation.setDeviceMetricsOverride",
-                     **{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False, **more})
+        self.devtools("Emulation.setDeviceMetricsOverride",
+                      **{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False, **more})
 
     def scheme(self, name):
         """Select the light or dark color scheme."""
-        self.develop("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": name}])
+        self.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": name}])
 
-    def picture(self, path, whole=True):
+    def screenshot(self, path, whole=True):
         """Save a screenshot of the whole page or the viewport. The extension sets the format."""
-        shot = self.develop("Page.captureScreenshot", format=os.path.splitext(path)[1][1:], captureBeyondViewport=whole,
-                            **({"quality": 85} if path.endswith(".webp") else {}))
+        shot = self.devtools("Page.captureScreenshot", format=os.path.splitext(path)[1][1:], captureBeyondViewport=whole,
+                             **({"quality": 85} if path.endswith(".webp") else {}))
         with open(path, "wb") as file:
             file.write(base64.b64decode(shot["data"]))
 
@@ -115,7 +115,7 @@ class Browser:
         """Return the console messages logged since the previous call."""
         return [entry["message"] for entry in self.ask("POST", self.session + "/se/log", type="browser")]
 
-    def faults(self):
+    def accessibility_violations(self):
         """Return the accessibility violations that axe-core finds."""
         if not os.path.exists(AXE):
             raise tap.Skip("no axe-core: tools/node-deps.sh test/browser installs it")

@@ -92,12 +92,12 @@ class Channel:
 
     # Pipelining: each request returns a tag that identifies its reply.
 
-    def ask_write(self, command_bytes):
+    def send_write(self, command_bytes):
         self.tag += 1
         self.send(WRITE, struct.pack(">Q", self.tag) + command_bytes)
         return self.tag
 
-    def ask_read(self, session, key):
+    def send_read(self, session, key):
         self.tag += 1
         self.send(READ, struct.pack(">Q", self.tag) + session + key)
         return self.tag
@@ -111,14 +111,14 @@ class Channel:
 
     def write(self, command_bytes):
         """(outcome, result)"""
-        tag = self.ask_write(command_bytes)
+        tag = self.send_write(command_bytes)
         reply_tag, outcome, result = self.answer()
         assert reply_tag == tag
         return outcome, result
 
     def read(self, session, key):
         """(outcome, value)"""
-        tag = self.ask_read(session, key)
+        tag = self.send_read(session, key)
         reply_tag, outcome, value = self.answer()
         assert reply_tag == tag
         return outcome, value

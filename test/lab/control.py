@@ -16,7 +16,7 @@ REPLY = 2
 SOCKET = "control.sock"
 
 
-class Gone(Exception):
+class NoReply(Exception):
     """The node did not reply. `sent` is true if it may have received the request."""
 
     def __init__(self, error, sent):
@@ -38,7 +38,7 @@ def decode(body):
     """Exit code, output and error output of a reply's body."""
     version, kind, code, n = struct.unpack_from(">BBBI", body)
     if (version, kind) != (VERSION, REPLY):
-        raise Gone(f"not a reply: version {version}, type {kind}", True)
+        raise NoReply(f"not a reply: version {version}, type {kind}", True)
     out = body[7:7 + n]
     (m,) = struct.unpack_from(">I", body, 7 + n)
     return code, out.decode(errors="replace"), body[11 + n:11 + n + m].decode(errors="replace")
@@ -52,16 +52,16 @@ class Control:
         self.reader = self.writer = None
 
     async def call(self, verb, *arguments, timeout=20):
-        """(exit code, output, error output); raises Gone."""
+        """(exit code, output, error output); raises NoReply."""
         try:
             return await asyncio.wait_for(self.exchange(verb, *arguments), timeout)
         except asyncio.TimeoutError:
             self.close()
-            raise Gone("request timed out", True) from None
+            raise NoReply("request timed out", True) from None
         except (OSError, asyncio.IncompleteReadError) as error:
             sent = self.writer is not None
             self.close()
-            raise Gone(str(error), sent) from None
+            raise NoReply(str(error), sent) from None
 
     async def exchange(self, verb, *arguments):
         if self.writer is None:
@@ -72,7 +72,7 @@ class Control:
         return decode(await self.reader.readexactly(length))
 
     async def eval(self, expression, timeout=20):
-        """The printed value; raises Gone, or ValueError with the node's error message."""
+        """The printed value; raises NoReply, or ValueError with the node's error message."""
         code, out, err = await self.call("eval", expression, timeout=timeout)
         if code != 0:
             raise ValueError(err.strip() or out.strip())
@@ -82,7 +82,7 @@ class Control:
         """The cluster status as data; {} when there is none."""
         try:
             return json.loads((await self.call("cluster-status", timeout=5))[1])
-        except (Gone, json.JSONDecodeError):
+        except (NoReply, json.JSONDecodeError):
             return {}
 
     def close(self):

@@ -367,7 +367,7 @@ def main():
     options = parse_options()
     with Lab(3, mode=options.mode, build=options.build, seed=options.seed,
              keep=options.keep, ERLMCP_MCP_ALLOW_ANONYMOUS="true") as lab:
-        if not lab.fabric.can_cut:
+        if not lab.fabric.can_partition:
             print("drill: partitions require network namespaces, which are unavailable",
                   file=sys.stderr)
             return 1

@@ -6,7 +6,7 @@ import os
 import socket
 import sys
 
-from lab import PATIENCE_S, Lab, wait_until
+from lab import WAIT_TIMEOUT_S, Lab, wait_until
 from mcp import HERE, PORT
 
 SERVER = [sys.executable, os.path.join(HERE, "echo_server.py")]
@@ -23,16 +23,16 @@ class EchoCluster(Lab):
             json.dump({"mcpServers": {"echo": {"command": SERVER[0], "args": SERVER[1:], "prefix": ""}}}, file)
 
     def wait_for_tools(self):
-        self.wait_all_see_all()
+        self.wait_fully_connected()
         wait_until(lambda: all(node.log.grep("MCP server echo: 2 tools") for node in self.nodes),
-                   PATIENCE_S, "every node lists the tools")
+                   WAIT_TIMEOUT_S, "every node lists the tools")
 
 
 class Connection:
     """A keep-alive HTTP connection. http.client would cost as much CPU time as the call itself."""
 
     def __init__(self, address):
-        self.socket = socket.create_connection((address, PORT), PATIENCE_S)
+        self.socket = socket.create_connection((address, PORT), WAIT_TIMEOUT_S)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.reader = self.socket.makefile("rb")
         self.head = (f"POST /mcp HTTP/1.1\r\nHost: {address}:{PORT}\r\nContent-Type: application/json\r\n"

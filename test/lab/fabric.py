@@ -97,7 +97,7 @@ class Fabric:
     Hosts have numbers from 1; 0 is the observer.
     """
 
-    can_cut = True
+    can_partition = True
     can_shape = False
 
     def __init__(self, n_hosts, kinds=(4,)):
@@ -202,7 +202,7 @@ class Fabric:
             add rule inet lab in ip saddr {self.address(a)} meta length > 1400 drop
             """)
 
-    def drop_kind(self, kind):
+    def drop_ip_version(self, kind):
         """Drop all incoming packets of one IP version (4 or 6) on every host."""
         for host in self.hosts():
             self.on(host, "nft", "-f", "-", stdin=f"""
@@ -212,7 +212,7 @@ class Fabric:
                 """)
 
     def accept(self):
-        """End all refuse(), drop_large() and drop_kind()."""
+        """End all refuse(), drop_large() and drop_ip_version()."""
         for host in self.hosts():
             self.on(host, "nft", "delete", "table", "inet", "lab", check=False)
 
@@ -343,7 +343,7 @@ class Wire(Fabric):
 class Loopback(Fabric):
     """No namespaces: addresses 127.0.NET.N on this host, one name each, and no faults."""
 
-    can_cut = False
+    can_partition = False
 
     def __init__(self, n_hosts, reason):
         self.n_hosts = n_hosts

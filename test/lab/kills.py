@@ -80,7 +80,7 @@ def run_with_upstreams(balancer, kills, clients):
             return json.loads(load.stdout.read())
 
 
-def conform(build, balancer, requirements):
+def run_conformance(build, balancer, requirements):
     """Run the conformance suite while killing nodes and return its exit code."""
     kills = 0
     failures = []
@@ -137,7 +137,7 @@ def main():
     parser.add_argument("--balancer", default="haproxy")
     options = parser.parse_args()
     if options.requirements:
-        sys.exit(conform(options.build, options.balancer, options.requirements))
+        sys.exit(run_conformance(options.build, options.balancer, options.requirements))
     if options.again:
         times = sorted(measure_takeover(options.build, options.again))
         print(f"{len(times)} kills: takeover after {times[len(times) // 2]:.0f} ms (p50), {times[-1]:.0f} ms at worst")

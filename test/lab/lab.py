@@ -28,12 +28,12 @@ import tap
 
 COOKIE = "lab-cookie"
 POLL_S = 0.01
-PATIENCE_S = 90  # default timeout, generous enough for a heavily loaded machine
+WAIT_TIMEOUT_S = 90  # default timeout, generous enough for a heavily loaded machine
 LONG_S = 20  # longer waits are logged
 NOT_SERVED = re.compile(r"\{error,\s*\{(fenced|no_leader|refused|unknown),")
 
 
-class NoAnswer(RuntimeError):
+class NoResponse(RuntimeError):
     """A command failed because the node is starting, stopping or busy."""
 
 
@@ -57,7 +57,7 @@ def wait_until(condition, timeout, what="the condition"):
                 if time.monotonic() > since + LONG_S:
                     print(f"# after {time.monotonic() - since:.0f} s: {what}", flush=True)
                 return value
-        except (NoAnswer, subprocess.TimeoutExpired) as reason:
+        except (NoResponse, subprocess.TimeoutExpired) as reason:
             last = f" ({reason})"
         if time.monotonic() > end:
             raise AssertionError(f"timed out after {timeout} s waiting until: {what}{last}")
@@ -157,7 +157,7 @@ class Node:
         if self.running():
             self.process.send_signal(number)
 
-    def wait_exit(self, timeout=PATIENCE_S):
+    def wait_exit(self, timeout=WAIT_TIMEOUT_S):
         """The exit code; fails when the process is still there after the timeout."""
         if self.process is None:
             return None
@@ -166,7 +166,7 @@ class Node:
         except subprocess.TimeoutExpired:
             raise AssertionError(f"{self} did not exit within {timeout} s") from None
 
-    def stop(self, timeout=PATIENCE_S):
+    def stop(self, timeout=WAIT_TIMEOUT_S):
         """Ask the node to stop, as a service manager does; return its exit code."""
         self.cont()
         self.signal(signal.SIGTERM)
@@ -197,26 +197,26 @@ class Node:
 
     # Commands and status
 
-    def run(self, program, *arguments, timeout=PATIENCE_S):
+    def run(self, program, *arguments, timeout=WAIT_TIMEOUT_S):
         """Run an erlmcp program on this node's host and return the CompletedProcess."""
         return subprocess.run(
             self.lab.fabric.command(self.host, self.lab.program(program), *arguments),
             capture_output=True, text=True, timeout=timeout, env=self.environment(), check=False)
 
-    def shell(self, *words, timeout=PATIENCE_S, **settings):
+    def shell(self, *words, timeout=WAIT_TIMEOUT_S, **settings):
         """Run any command on this node's host, with the erlmcp programs in PATH."""
         return subprocess.run(self.lab.fabric.command(self.host, *words), capture_output=True,
                               text=True, timeout=timeout, check=False,
                               env={**self.environment(), **settings})
 
-    def eval(self, expression, timeout=PATIENCE_S):
-        """Return the output of `erlmcp eval`. Raises NoAnswer on failure."""
+    def eval(self, expression, timeout=WAIT_TIMEOUT_S):
+        """Return the output of `erlmcp eval`. Raises NoResponse on failure."""
         done = self.run("erlmcp", "eval", expression, timeout=timeout)
         if done.returncode != 0:
-            raise NoAnswer(f"{self}: eval {expression}: {(done.stderr or done.stdout).strip()}")
+            raise NoResponse(f"{self}: eval {expression}: {(done.stderr or done.stdout).strip()}")
         return done.stdout.strip()
 
-    def insist(self, expression, timeout=PATIENCE_S):
+    def eval_with_retries(self, expression, timeout=WAIT_TIMEOUT_S):
         """Evaluate an idempotent expression, retrying while the node has no confirmed leader."""
         output = [""]
 
@@ -229,7 +229,7 @@ class Node:
             raise AssertionError(f"{reason}; last output: {output[0]}") from None
         return output[0]
 
-    def told(self, timeout=PATIENCE_S):
+    def wait_status(self, timeout=WAIT_TIMEOUT_S):
         """Return the node's status, retrying until it responds."""
         return wait_until(self.status, timeout, f"{self} reports its status")
 
@@ -344,7 +344,7 @@ class Lab:
                 line = re.sub(r"^\d{4}-\d\d-\d\dT([0-9:.]+)Z (\[info\] )?", r"\1 ", line)
                 tap.note(f"{node.host}: {line}")
 
-    def doors(self):
+    def write_node_scripts(self):
         """Write a script per node that runs a command in its environment. Return the paths."""
         paths = []
         for node in self.nodes:
@@ -379,15 +379,15 @@ class Lab:
 
     wait_until = staticmethod(wait_until)
 
-    def wait_serving(self, *nodes, timeout=PATIENCE_S):
+    def wait_serving(self, *nodes, timeout=WAIT_TIMEOUT_S):
         """Wait until these nodes (default: all) are serving or degraded in the same poll."""
         self.wait_states(nodes, ("serving", "degraded"), timeout)
 
-    def wait_all_see_all(self, timeout=PATIENCE_S):
+    def wait_fully_connected(self, timeout=WAIT_TIMEOUT_S):
         """Wait until every node is serving and can reach every member."""
         self.wait_states((), ("serving",), timeout)
 
-    def wait_states(self, nodes, wanted, timeout=PATIENCE_S):
+    def wait_states(self, nodes, wanted, timeout=WAIT_TIMEOUT_S):
         """Wait until each of these nodes (default: all) is in one of these states."""
         nodes = [self.node(node) for node in nodes] or self.nodes
         states = {}
@@ -403,7 +403,7 @@ class Lab:
         except AssertionError as reason:
             raise AssertionError(f"{reason}; last states: {states}") from None
 
-    def leader(self, timeout=PATIENCE_S, among=None):
+    def leader(self, timeout=WAIT_TIMEOUT_S, among=None):
         """The leader on which these nodes (default: those that run) agree."""
         nodes = among or [node for node in self.nodes if node.running() and not node.paused]
 
@@ -428,7 +428,7 @@ class Lab:
         """Partition two sides in both directions."""
         self.fabric.cut(self.between(side_a, side_b))
 
-    def cut_oneway(self, sender, receiver):
+    def partition_oneway(self, sender, receiver):
         """Drop packets from sender to receiver only."""
         self.fabric.cut([(self.node(sender).host, self.node(receiver).host)])
 
@@ -460,7 +460,7 @@ class Lab:
         hosts = self.fabric.hosts()
         self.fabric.shape([(a, b) for a in hosts for b in hosts if a != b], **faults)
 
-    def narrow(self, side_a, side_b, kbit, queue):
+    def limit_bandwidth(self, side_a, side_b, kbit, queue):
         """Limit the links between two sides to `kbit` kbit/s and `queue` bytes (wire mode)."""
         self.fabric.rate(self.between(side_a, side_b), kbit, queue)
 

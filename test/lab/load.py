@@ -16,7 +16,7 @@ import time
 import uuid
 from dataclasses import dataclass
 
-from control import Control, Gone
+from control import Control, NoReply
 from history import History
 
 RETRY_TIMEOUT_S = 90
@@ -30,7 +30,7 @@ def boottime():
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-class Promises:
+class ConsistencyChecker:
     """Tracks the highest value acknowledged or read for each key, and records violations."""
 
     def __init__(self):
@@ -61,7 +61,7 @@ class Promises:
         for key, value in data.items():
             self.seen(key, value, now)
 
-    def session_made(self, request, name):
+    def session_created(self, request, name):
         if name in self.sessions.values():
             self.broken.append(("duplicate", f"{request} got {name}, which was already assigned"))
         self.sessions[request] = name
@@ -102,7 +102,7 @@ class Load:
         self.pace_s = pace_s
         self.n_writers = writers
         self.n_readers = readers
-        self.promises = Promises()
+        self.promises = ConsistencyChecker()
         self.history = History()
         self.keys = []
         self.events = []
@@ -157,7 +157,7 @@ class Load:
         while True:
             try:
                 reply = await control.eval(expression)
-            except (Gone, ValueError) as error:
+            except (NoReply, ValueError) as error:
                 reply = f"{{error,{error}"
             if not reply.startswith("{error"):
                 return reply
@@ -181,7 +181,7 @@ class Load:
                 outcome = "refused" if REFUSED.match(reply) else "unknown"
             else:
                 outcome = "ok"
-        except Gone as error:
+        except NoReply as error:
             outcome, reply = ("unknown" if error.sent else "refused"), str(error)
         except ValueError as error:
             outcome, reply = "unknown", str(error)
@@ -228,7 +228,7 @@ class Load:
             reply = await self.retry_until_ok(
                 control, node, "make",
                 f'erlmcp_session:create(x, #{{request_id => <<"{request}">>}}).')
-            self.promises.session_made(request, NAME.search(reply).group(1))
+            self.promises.session_created(request, NAME.search(reply).group(1))
             await asyncio.sleep(20 * self.pace_s)
         control.close()
 

@@ -146,7 +146,7 @@ class Tools(Lab):
         self.wait_serving()
         self.balancer = Balancer("127.0.0.1:0", [f"{self.fabric.address(node.host)}:{PORT}"
                                                  for node in self.nodes],
-                                 self.fabric.namespace(0) if self.fabric.can_cut else None).start()
+                                 self.fabric.namespace(0) if self.fabric.can_partition else None).start()
         wait_until(lambda: all(server.up for server in self.balancer.servers), 30, "all are ready")
         self.url = f"http://127.0.0.1:{self.balancer.port}/mcp"
 
@@ -164,12 +164,12 @@ class Tools(Lab):
         return wait_until(find, 30, "a program runs")
 
 
-def conform(lab, requirements):
+def run_conformance(lab, requirements):
     """Run the official conformance suite, rotating its requests over the nodes."""
     if not os.path.exists(NODE):
         raise tap.Skip("the official conformance suite is not installed: tools/node-deps.sh")
     servers = [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes]
-    with subprocess.Popen([sys.executable, os.path.join(CLIENTS, "rotator.py"), "127.0.0.1:0", *servers],
+    with subprocess.Popen([sys.executable, os.path.join(CLIENTS, "round_robin_proxy.py"), "127.0.0.1:0", *servers],
                           stdout=subprocess.PIPE, text=True) as rotator:
         port = rotator.stdout.readline().strip()
         done = subprocess.run(

@@ -4,7 +4,7 @@ import json
 import os
 import subprocess
 
-from conversation import Conversation
+from stdio_client import StdioClient
 from mcp import CLIENTS, NODE
 
 PACKAGES = os.path.join(CLIENTS, "node_modules")
@@ -54,12 +54,12 @@ def answers(directory, entries):
     """Call the servers directly and return a list of {"params": ..., "result": ...}."""
     results = []
     for name, entry in entries.items():
-        direct = Conversation(entry["command"], *entry["args"], stderr=subprocess.DEVNULL,
-                              env={**os.environ, **entry.get("env", {})})
+        direct = StdioClient(entry["command"], *entry["args"], stderr=subprocess.DEVNULL,
+                             env={**os.environ, **entry.get("env", {})})
         for server, tool, arguments in calls(directory):
             if server == name:
                 params = {"name": tool, "arguments": arguments}
-                results.append({"params": params, "result": direct.ask("tools/call", **params)["result"]})
+                results.append({"params": params, "result": direct.request("tools/call", **params)["result"]})
         direct.process.kill()
         direct.process.wait()
     return results

@@ -33,7 +33,7 @@ def get(node, path, accept="text/plain"):
     return int(code), body
 
 
-class Figures:
+class Metrics:
     """One scrape."""
 
     def __init__(self, node):

@@ -81,7 +81,7 @@ def main():
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
     options = parser.parse_args()
     with Lab(3, mode="wire", build=options.build, seed=options.seed) as lab:
-        if not lab.fabric.can_cut:
+        if not lab.fabric.can_partition:
             print("soak: this machine allows no network namespaces", file=sys.stderr)
             return 1
         print(f"soak: {options.minutes:g} minutes, {options.loss * 100:g} % loss, "

@@ -1,6 +1,6 @@
 """Retry a test whose timing premise failed while the machine was stalled.
 
-    @steady
+    @retry_on_stall
     def test_no_node_is_fenced():
         ...
         premise(not fenced, fenced)
@@ -125,7 +125,7 @@ def await_calm():
             return
 
 
-def steady(test):
+def retry_on_stall(test):
     """Retry the test if a premise fails and the probe saw a stall during that attempt."""
     @functools.wraps(test)
     def with_retries():

@@ -9,7 +9,7 @@ import shutil
 import subprocess
 
 import fabric
-from lab import COOKIE, PATIENCE_S, Lab, wait_until
+from lab import COOKIE, WAIT_TIMEOUT_S, Lab, wait_until
 
 import tap
 
@@ -34,7 +34,7 @@ class Hosts(Lab):
 
     def __enter__(self):
         self.start()
-        self.wait_all_see_all()
+        self.wait_fully_connected()
         return self
 
     def link_families(self):
@@ -64,7 +64,7 @@ def check_erlang_interop(lab, kind):
     """Check that Erlang nodes and erlmcp nodes can connect in both directions."""
     first, second = lab.nodes[:2]
     code = (f"io:format(\"~p ~p~n\", [net_adm:ping('{second}'), rpc:call('{second}', erlang, node, [])]), halt().")
-    output = first.shell(*erl(first, f"caller{kind}", kind, code), timeout=PATIENCE_S)
+    output = first.shell(*erl(first, f"caller{kind}", kind, code), timeout=WAIT_TIMEOUT_S)
     assert output.stdout == f"pong '{second}'\n", output
     with subprocess.Popen(lab.fabric.command(first.host, *erl(first, f"called{kind}", kind, "io:put_chars(\"up\\n\").")),
                           stdout=subprocess.PIPE, text=True, preexec_fn=fabric.die_with_parent) as process:
@@ -88,10 +88,10 @@ def test_ipv6_only():
         assert not [line for node in lab.nodes for line in node.log.grep("ALARM")]
         leader = lab.leader()
         lab.isolate(leader)
-        wait_until(lambda: leader.state() == "fenced", PATIENCE_S, "the minority is fenced")
+        wait_until(lambda: leader.state() == "fenced", WAIT_TIMEOUT_S, "the minority is fenced")
         lab.wait_serving(*lab.others(leader))
         lab.heal()
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
 
 
 def test_dual_stack():
@@ -101,9 +101,9 @@ def test_dual_stack():
         check_erlang_interop(lab, 6)
         for _ in range(2):
             kind, = lab.link_families()
-            lab.fabric.drop_kind(kind)
-            wait_until(lambda kind=kind: lab.link_families() == {10 - kind}, PATIENCE_S, f"no link is over IPv{kind}")
-            lab.wait_all_see_all()
+            lab.fabric.drop_ip_version(kind)
+            wait_until(lambda kind=kind: lab.link_families() == {10 - kind}, WAIT_TIMEOUT_S, f"no link is over IPv{kind}")
+            lab.wait_fully_connected()
             lab.fabric.accept()
 
 

@@ -8,7 +8,7 @@ import tap
 from balancers import balanced
 from kills import run
 from mcp import Tools
-from test_mcp import WRITE, answer
+from test_mcp import WRITE, curl_status_and_body
 
 KILLS = 4
 CLIENTS = 8  # half of them with sessions, half without
@@ -33,7 +33,7 @@ def test_nginx():
 def call_without_session(url, tool, **arguments):
     request = json.loads(WRITE)
     request["params"].update(name=tool, arguments=arguments)
-    return answer("-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", f"Mcp-Name: {tool}",
+    return curl_status_and_body("-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", f"Mcp-Name: {tool}",
                   "-d", json.dumps(request), url)
 
 
@@ -42,7 +42,7 @@ def test_leader_dies_while_a_restarted_voter_abstains():
     with Tools() as lab, balanced(lab, "nginx") as url:
         leader = lab.leader()
         lab.others(leader)[0].restart()
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
         leader.kill9()
         status, body = call_without_session(url, "write", line="once", steps=0)
         assert status == "200" and lab.written() == ["once"], (status, body)
@@ -54,7 +54,7 @@ def test_call_outlasts_a_rolling_restart():
         call = pool.submit(call_without_session, url, "slow", steps=12)
         for _ in lab.nodes:
             lab.worker().restart()
-            lab.wait_all_see_all()
+            lab.wait_fully_connected()
         status, body = call.result()
         assert status == "200" and "done" in body, (status, body)
 

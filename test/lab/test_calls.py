@@ -8,7 +8,7 @@ import time
 from lab import Log, wait_until
 from mcp import HERE, PORT
 from test_gateway import Gateway, processes
-from test_gateway_nodes import HEADERS, Wanderer
+from test_gateway_nodes import HEADERS, RoamingClient
 
 import tap
 
@@ -41,7 +41,7 @@ class Cluster(Gateway):
         return connection.getresponse()
 
     def wait_ready(self):
-        self.wait_all_see_all()
+        self.wait_fully_connected()
         wait_until(lambda: all(self.send(node, "GET", None, {}, "/readyz").status == 200
                                for node in range(len(self.nodes))), 30, "all nodes are ready")
 
@@ -85,7 +85,7 @@ def assert_error(message, code, text):
 def test_changed_elicitation_cancels_the_provider():
     """a restarted call sends a different elicitation: it fails, its provider is canceled, and the node stays up"""
     with Cluster().serve("upstream") as lab:
-        client = Wanderer(lab)
+        client = RoamingClient(lab)
         calls = [Call(lab, client, tool) for tool in ("ask_pid", "program_ask_pid")]
         for call in calls:
             assert call.next_message()["method"] == "elicitation/create"
@@ -104,7 +104,7 @@ def test_changed_elicitation_cancels_the_provider():
 def test_shutdown_with_pending_elicitations():
     """a node with running calls and pending elicitations stops cleanly, and without leaks in a sanitizer build"""
     with Cluster().serve("upstream") as lab:
-        client = Wanderer(lab)
+        client = RoamingClient(lab)
         calls = []
         for _ in range(6):  # calls are canceled in random order
             calls += [Call(lab, client, "block"), Call(lab, client, "ask")]
@@ -118,7 +118,7 @@ def test_invalid_meta_is_rejected_and_not_leaked():
         # AddressSanitizer otherwise keeps freed memory resident.
         node = lab.nodes[0]
         node.settings["ASAN_OPTIONS"] = node.environment().get("ASAN_OPTIONS", "") + ":quarantine_size_mb=1"
-        client = Wanderer(lab.serve("upstream"))
+        client = RoamingClient(lab.serve("upstream"))
 
         def call(meta):
             return client.listen(0, client.request(0, "tools/call", name="echo", arguments={}, _meta=meta))
@@ -136,7 +136,7 @@ def test_forwarded_call_gets_three_attempts():
     """a forwarded call loses three nodes in turn: it runs three times, then fails permanently at every node"""
     with Cluster(3).serve("upstream") as lab:
         lab.wait_ready()
-        client = Wanderer(lab)
+        client = RoamingClient(lab)
         assert client.texts(0, "echo") == ["done"]  # places the upstream on node 0
         call = Call(lab, client, "block", node=1)
         for owner in range(3):
@@ -177,7 +177,7 @@ def test_task_gets_three_attempts():
 def test_last_attempt_waits_for_the_user():
     """three restarts end a running call, while a call that waits for its user keeps its last attempt and completes"""
     with Cluster().serve("upstream") as lab:
-        client = Wanderer(lab)
+        client = RoamingClient(lab)
         waiting, running = Call(lab, client, "ask"), Call(lab, client, "program_block")
         elicitation = waiting.next_message()
         for attempt in (1, 2, 3):

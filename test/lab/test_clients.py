@@ -12,8 +12,8 @@ import time
 
 import channel
 from channel import Channel, Refused, create, put
-from lab import COOKIE, PATIENCE_S, Lab, wait_until
-from stalls import premise, steady
+from lab import COOKIE, WAIT_TIMEOUT_S, Lab, wait_until
+from stalls import premise, retry_on_stall
 
 import tap
 
@@ -64,10 +64,10 @@ def insist(connection, command):
         outcome, result = connection.write(command)
         assert outcome in (channel.OK, channel.FENCED, channel.UNKNOWN, channel.UNCONFIRMED), outcome
         return outcome == channel.OK and result
-    return wait_until(done, PATIENCE_S, "the write succeeds")
+    return wait_until(done, WAIT_TIMEOUT_S, "the write succeeds")
 
 
-@steady
+@retry_on_stall
 def test_write_read():
     """an acknowledged write is readable at every node, and missing keys return NOT_FOUND"""
     with Clients() as lab:
@@ -83,7 +83,7 @@ def test_write_read():
                 assert require_available(c.read(session_id(), b"key")) == (channel.NOT_FOUND, b"")
 
 
-@steady
+@retry_on_stall
 def test_pipelined():
     """each of 1,000 pipelined requests receives exactly one response with its tag"""
     with Clients() as lab:
@@ -92,14 +92,14 @@ def test_pipelined():
             session = session_id()
             with lab.open(node) as c:
                 write(c, create(session))
-                requests = {c.ask_write(put(session, b"k%d" % i, b"v%d" % i)): i
+                requests = {c.send_write(put(session, b"k%d" % i, b"v%d" % i)): i
                          for i in range(1000)}
                 responses = [c.answer() for _ in requests]
                 assert {tag for tag, _, _ in responses} == set(requests)
                 for _, outcome, result in responses:
                     require_available((outcome, result))
                     assert outcome == channel.OK and result[0] == RESULT_OK, (outcome, result)
-                reads = {c.ask_read(session, b"k%d" % i): i for i in range(1000)}
+                reads = {c.send_read(session, b"k%d" % i): i for i in range(1000)}
                 while reads:
                     tag, outcome, value = c.answer()
                     require_available((outcome, value))
@@ -117,7 +117,7 @@ def test_request_id():
             assert insist(c, again) == first and first[0] == RESULT_OK
 
 
-@steady
+@retry_on_stall
 def test_invalid_clients_are_rejected():
     """a wrong cookie or a protocol violation causes an error and a disconnect"""
     with Clients() as lab:
@@ -127,7 +127,7 @@ def test_invalid_clients_are_rejected():
         except Refused as reason:
             assert "cookie" in str(reason)
         raw = socket.create_connection((lab.fabric.address(1), PORT),
-                                       PATIENCE_S)
+                                       WAIT_TIMEOUT_S)
         raw.sendall(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n")
         data = b""
         while part := raw.recv(4096):
@@ -147,7 +147,7 @@ def test_invalid_clients_are_rejected():
             write(c, create(session_id()))
 
 
-@steady
+@retry_on_stall
 def test_slow_reader():
     """a slow reader is subject to backpressure and eventually receives all responses"""
     with Clients() as lab:
@@ -158,7 +158,7 @@ def test_slow_reader():
             before = lab.nodes[0].rss_kib()
             c.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
             for _ in range(2000):
-                c.ask_read(session, b"big")
+                c.send_read(session, b"big")
             with lab.open(1) as other:
                 assert require_available(other.read(session, b"big"))[0] == channel.OK
             assert lab.nodes[0].rss_kib() - before < 64 * 1024
@@ -180,7 +180,7 @@ def test_leader_lost():
                     leader.kill9()
                 insist(c, put(session, b"k%d" % i, b"v", sequence=i + 1))
             for i in range(300):
-                answer = wait_until(lambda n=i: definite_response(c.read(session, b"k%d" % n)), PATIENCE_S,
+                answer = wait_until(lambda n=i: definite_response(c.read(session, b"k%d" % n)), WAIT_TIMEOUT_S,
                                     "a read is answered")
                 assert answer == (channel.OK, b"v"), f"k{i}: {answer}"
 
@@ -195,7 +195,7 @@ def create_many(connection, n):
     created = [session_id() for _ in range(n)]
     in_flight = 0
     for session in created:
-        connection.ask_write(create(session))
+        connection.send_write(create(session))
         in_flight += 1
         while in_flight == 200:
             assert_write_ok(connection.answer())
@@ -217,7 +217,7 @@ def pages_of(node, function, count):
     """Return the IDs from all pages, and the number of pages."""
     ids, after, pages = [], "first", 0
     while after != "done":
-        output = node.insist(f"{function}({after}, {count}).")
+        output = node.eval_with_retries(f"{function}({after}, {count}).")
         page, following = output.rsplit("]", 1)
         ids += re.findall(r'<<"(\w{32})">>', page)
         after = following.strip(",}. \n")
@@ -225,7 +225,7 @@ def pages_of(node, function, count):
     return ids, pages
 
 
-@steady
+@retry_on_stall
 def test_long_lists():
     """up to 10,000 sessions can be listed at once, and longer lists require pagination"""
     with Clients() as lab:
@@ -235,7 +235,7 @@ def test_long_lists():
             output = eval_list(node, "length(erlmcp_session:list()).")
             assert output.strip() == "10000", output
             created = sorted(created + create_many(c, 50))
-        output = node.insist("erlmcp_session_manager:list_sessions().")
+        output = node.eval_with_retries("erlmcp_session_manager:list_sessions().")
         assert output.startswith("{error,{limit,") and "10050 sessions exceed the list limit" in output, output
         assert pages_of(node, "erlmcp_session:list", 4000) == (created, 3)
         assert pages_of(node, "erlmcp_session_manager:list_sessions", 10000) == (created, 2)
@@ -247,7 +247,7 @@ def test_long_lists():
         assert "in function  erlmcp_session:put/3\n        *** argument 1: not a session ID" in output, output
 
 
-@steady
+@retry_on_stall
 def test_minority():
     """without a quorum, requests are rejected or their outcome is unknown"""
     with Clients() as lab:
@@ -259,28 +259,28 @@ def test_minority():
                 node.kill9()
             outcome, _ = c.write(put(session, b"k", b"v"))
             assert outcome in (channel.FENCED, channel.UNKNOWN)
-            wait_until(lambda: last.state() == "fenced", PATIENCE_S, "it is fenced")
+            wait_until(lambda: last.state() == "fenced", WAIT_TIMEOUT_S, "it is fenced")
             assert c.write(put(session, b"k", b"v"))[0] == channel.FENCED
             assert c.read(session, b"k")[0] == channel.FENCED
 
 
-@steady
+@retry_on_stall
 def test_idle_connections_time_out():
     """idle unauthenticated connections time out and do not block other clients"""
     with Clients() as lab:
         address = (lab.fabric.address(1), PORT)
-        idle = [socket.create_connection(address, PATIENCE_S) for _ in range(200)]
+        idle = [socket.create_connection(address, WAIT_TIMEOUT_S) for _ in range(200)]
         with lab.open(1) as c:
             write(c, create(session_id()))
         for one in idle:
-            one.settimeout(PATIENCE_S)
+            one.settimeout(WAIT_TIMEOUT_S)
             hello = one.recv(4096)
             assert struct.unpack(">I", hello[:4])[0] == len(hello) - 4
             assert one.recv(1) == b""
             one.close()
 
 
-@steady
+@retry_on_stall
 def test_large_value():
     """a 16 MiB blob is uploaded without blocking other clients, read at every node and backed up"""
     with Clients() as lab:
@@ -292,7 +292,7 @@ def test_large_value():
             assert write(c, create(session))[0] == RESULT_OK
             for at in range(0, len(pieces), 16):
                 for piece in pieces[at:at + 16]:
-                    c.ask_write(piece)
+                    c.send_write(piece)
                 begun = time.monotonic()
                 assert write(other, put(session, b"small", b"value"))[0] == RESULT_OK
                 slowest = max(slowest, time.monotonic() - begun)

@@ -12,8 +12,8 @@ import uuid
 import fabric
 import tap
 from flight import Flight, earliest
-from lab import PATIENCE_S, Lab, NoAnswer, boottime, wait_until
-from stalls import premise, steady
+from lab import WAIT_TIMEOUT_S, Lab, NoResponse, boottime, wait_until
+from stalls import premise, retry_on_stall
 
 NAME = re.compile(r'<<"[^"]+">>')
 FENCED = "{error,{fenced,"
@@ -26,7 +26,7 @@ class Sessions:
     writes = 0
 
     def make_session(self):
-        self.session = NAME.search(self.nodes[0].insist(
+        self.session = NAME.search(self.nodes[0].eval_with_retries(
             f'erlmcp_session:create(lab, #{{request_id => <<"{uuid.uuid4().hex}">>}}).')).group(0)
 
     def put(self, node, value, key="k"):
@@ -42,13 +42,13 @@ class Sessions:
 
         All attempts share a request ID, so the write is applied once."""
         self.writes += 1
-        output = self.node(node).insist(f"erlmcp_session:put({self.session}, {key}, {value}, "
+        output = self.node(node).eval_with_retries(f"erlmcp_session:put({self.session}, {key}, {value}, "
                                    f'#{{request_id => <<"lab-{self.writes}">>}}).')
         assert output == "ok", f"{node}: {output}"
 
     def read(self, node, key="k"):
         """Retry a read until it succeeds, and return the value."""
-        return self.value(self.node(node).insist(self.get_expression()), key)
+        return self.value(self.node(node).eval_with_retries(self.get_expression()), key)
 
     def get_expression(self):
         return f"erlmcp_session:get({self.session})."
@@ -59,14 +59,14 @@ class Sessions:
         return int(found.group(1)) if found else text
 
     def wait_fenced(self, node):
-        wait_until(lambda: node.state() == "fenced", PATIENCE_S, f"{node} is fenced")
+        wait_until(lambda: node.state() == "fenced", WAIT_TIMEOUT_S, f"{node} is fenced")
 
     def wait_refused(self, *nodes):
         """Wait until these nodes reject reads and writes as fenced. No request may succeed."""
         for node in nodes:
             self.wait_fenced(node)
             for ask in (lambda n=node: self.put(n, 666), lambda n=node: str(self.get(n))):
-                wait_until(lambda a=ask: self.is_fenced(a()), PATIENCE_S, f"{node} rejects requests")
+                wait_until(lambda a=ask: self.is_fenced(a()), WAIT_TIMEOUT_S, f"{node} rejects requests")
 
     @staticmethod
     def is_fenced(answer):
@@ -85,7 +85,7 @@ class Cluster(Sessions, Lab):
     def __enter__(self):
         try:
             self.start()
-            self.wait_all_see_all()
+            self.wait_fully_connected()
             self.make_session()
         except BaseException:
             self.show_logs()
@@ -93,9 +93,9 @@ class Cluster(Sessions, Lab):
             raise
         return self
 
-    def all_show(self, value):
+    def assert_value_on_all_nodes(self, value):
         """Wait for full connectivity, then check that every node returns this value."""
-        self.wait_all_see_all()
+        self.wait_fully_connected()
         for node in self.nodes:
             actual = self.read(node)
             assert actual == value, f"{node} returned {actual}, expected {value}"
@@ -105,12 +105,12 @@ def test_bootstrap():
     """three empty nodes bootstrap one fully connected cluster with one leader"""
     with Cluster() as c:
         for node in c.nodes:
-            wait_until(lambda n=node: n.eval("length(nodes()).") == "2", PATIENCE_S,
+            wait_until(lambda n=node: n.eval("length(nodes()).") == "2", WAIT_TIMEOUT_S,
                        f"{node} sees two others")
             assert node.eval("node().") in (node.name, f"'{node.name}'")
         assert c.leader() in c.nodes
         c.wait_put(1, 1)
-        c.all_show(1)
+        c.assert_value_on_all_nodes(1)
 
 
 def partition_and_heal(c, victim):
@@ -119,21 +119,21 @@ def partition_and_heal(c, victim):
     c.wait_put(victim, 1)
     c.isolate(victim)
     c.wait_refused(victim)
-    wait_until(lambda: victim.eval("nodes().") == "[]", PATIENCE_S, f"{victim} has no peers")
+    wait_until(lambda: victim.eval("nodes().") == "[]", WAIT_TIMEOUT_S, f"{victim} has no peers")
     c.wait_put(rest[0], 2)
     assert c.read(rest[1]) == 2
     for pattern in ("⚠️  MINORITY PARTITION DETECTED$",
                   r"Reachable nodes: 1 \(need 2 for majority\)$"):
-        wait_until(lambda w=pattern: victim.log.grep(w), PATIENCE_S, f"{victim} logs {pattern}")
+        wait_until(lambda w=pattern: victim.log.grep(w), WAIT_TIMEOUT_S, f"{victim} logs {pattern}")
     for node in rest:
         for pattern in ("✅ MAJORITY PARTITION: Continue operations$",
                       r"This node is part of the majority partition \(2 >= 2\)$"):
-            wait_until(lambda n=node, w=pattern: n.log.grep(w), PATIENCE_S, f"{node} logs {pattern}")
+            wait_until(lambda n=node, w=pattern: n.log.grep(w), WAIT_TIMEOUT_S, f"{node} logs {pattern}")
         assert not node.log.grep("Node.*disconnected")
     mark = victim.log.mark()
     c.heal()
-    c.all_show(2)
-    wait_until(lambda: victim.log.grep("Node '.*' connected", since=mark), PATIENCE_S,
+    c.assert_value_on_all_nodes(2)
+    wait_until(lambda: victim.log.grep("Node '.*' connected", since=mark), WAIT_TIMEOUT_S,
                f"{victim} logs the reconnection")
 
 
@@ -157,7 +157,7 @@ def test_all_nodes_isolated():
         c.isolate(2)
         c.wait_refused(*c.nodes)
         c.heal()
-        c.all_show(1)
+        c.assert_value_on_all_nodes(1)
 
 
 def test_one_way_partitions():
@@ -168,16 +168,16 @@ def test_one_way_partitions():
             rest = c.others(leader)
             c.wait_put(leader, 1)
             for node in rest:
-                c.cut_oneway(*((node, leader) if drop_inbound else (leader, node)))
+                c.partition_oneway(*((node, leader) if drop_inbound else (leader, node)))
             c.wait_put(rest[0], 2)
             assert c.read(rest[1]) == 2
             actual = c.get(leader)
             assert actual == 2 or str(actual).startswith("{error,"), f"stale: {actual}"
             c.heal()
-            c.all_show(2)
+            c.assert_value_on_all_nodes(2)
 
 
-@steady
+@retry_on_stall
 def test_bridge_node():
     """when two nodes lose each other but both reach the third, the cluster serves"""
     with Cluster() as c:
@@ -188,7 +188,7 @@ def test_bridge_node():
         c.wait_put(third, 1)
         assert c.read(third) == 1
         # A node that reaches a quorum but not the leader is fenced, unless the middle node becomes leader.
-        wait_until(lambda: c.put(a, 1).startswith(("ok", FENCED)), PATIENCE_S,
+        wait_until(lambda: c.put(a, 1).startswith(("ok", FENCED)), WAIT_TIMEOUT_S,
                    f"{a} serves or refuses")
         since = time.monotonic()
         actual = c.get(a)
@@ -197,7 +197,7 @@ def test_bridge_node():
         premise(actual == 1 or actual.startswith(FENCED), actual)
         premise(took < 4, f"the read took {took:.1f} s, which suggests a timeout")
         c.heal()
-        c.all_show(1)
+        c.assert_value_on_all_nodes(1)
 
 
 def test_flapping():
@@ -208,7 +208,7 @@ def test_flapping():
         for value in range(1, 4):
             c.flap(victim, 1, period_s=0.8)
             c.wait_put(rest[0], value)
-        c.all_show(3)
+        c.assert_value_on_all_nodes(3)
 
 
 def declared_dead_at(nodes, since):
@@ -226,9 +226,9 @@ def test_kill_leader():
         rest = c.others(leader)
         assert c.read(rest[0]) == 7
         c.wait_put(rest[1], 8)
-        wait_until(lambda: declared_dead_at(rest, killed), PATIENCE_S, "the leader is declared dead")
+        wait_until(lambda: declared_dead_at(rest, killed), WAIT_TIMEOUT_S, "the leader is declared dead")
         leader.start()
-        c.all_show(8)
+        c.assert_value_on_all_nodes(8)
 
 
 def test_kill_all():
@@ -238,7 +238,7 @@ def test_kill_all():
         for node in c.nodes:
             node.kill9()
         c.start()
-        c.all_show(7)
+        c.assert_value_on_all_nodes(7)
 
 
 def test_wiped():
@@ -249,7 +249,7 @@ def test_wiped():
         victim.kill9()
         victim.wipe()
         victim.start()
-        c.all_show(7)
+        c.assert_value_on_all_nodes(7)
 
 
 def test_paused_leader():
@@ -265,16 +265,16 @@ def test_paused_leader():
         def ask():
             try:
                 answers.append(c.get(leader))
-            except NoAnswer as error:  # the pause exceeded the command's timeout
+            except NoResponse as error:  # the pause exceeded the command's timeout
                 answers.append(str(error))
         asking = threading.Thread(target=ask)
         asking.start()
         c.wait_put(rest[0], 2)
         leader.cont()
-        asking.join(PATIENCE_S)
+        asking.join(WAIT_TIMEOUT_S)
         assert answers and answers[0] != 1, f"the old leader returned {answers}"
         assert not declared_dead_at(rest, paused), "a stopped process is not dead"
-        c.all_show(2)
+        c.assert_value_on_all_nodes(2)
 
 
 def test_force_shutdown():
@@ -288,7 +288,7 @@ def test_force_shutdown():
         assert all(node.running() for node in c.others(victim))
         c.heal()
         victim.start()
-        c.wait_all_see_all()
+        c.wait_fully_connected()
 
 
 def test_countdown_aborted():
@@ -296,11 +296,11 @@ def test_countdown_aborted():
     with Cluster(FORCE_SHUTDOWN="true", SHUTDOWN_DELAY="30") as c:
         victim = c.leader()
         c.isolate(victim)
-        wait_until(lambda: victim.log.grep(r"stops in 30 s .*SHUTDOWN_DELAY=30\)"), PATIENCE_S, "the countdown began")
+        wait_until(lambda: victim.log.grep(r"stops in 30 s .*SHUTDOWN_DELAY=30\)"), WAIT_TIMEOUT_S, "the countdown began")
         c.heal()
-        wait_until(lambda: victim.log.grep("countdown aborted"), PATIENCE_S,
+        wait_until(lambda: victim.log.grep("countdown aborted"), WAIT_TIMEOUT_S,
                    "the countdown is aborted")
-        c.wait_all_see_all()
+        c.wait_fully_connected()
         assert victim.running()
 
 
@@ -312,14 +312,14 @@ def test_first_node_waits_after_outage():
             node.kill9()
         first = c.nodes[0]
         first.start()
-        wait_until(lambda: first.state() in ("syncing", "fenced"), PATIENCE_S, f"{first} is up")
+        wait_until(lambda: first.state() in ("syncing", "fenced"), WAIT_TIMEOUT_S, f"{first} is up")
         c.pass_time(6)  # twice the delay
         assert first.running() and not first.serving()
         wait_until(lambda: first.log.grep(r"stops in \d\d s .*SHUTDOWN_DELAY=3, after the rest of ERLMCP_START_PERIOD"),
-                   PATIENCE_S, "the log counts the start period")
+                   WAIT_TIMEOUT_S, "the log counts the start period")
         for node in c.others(first):
             node.start()
-        c.all_show(5)
+        c.assert_value_on_all_nodes(5)
 
 
 def test_interface_returns():
@@ -330,7 +330,7 @@ def test_interface_returns():
         c.wait_fenced(victim)
         c.wait_put(c.others(victim)[0], 3)
         c.fabric.interface(victim.host, up=True)
-        c.all_show(3)
+        c.assert_value_on_all_nodes(3)
 
 
 def test_partition_with_resets():
@@ -344,7 +344,7 @@ def test_partition_with_resets():
         c.wait_put(c.others(victim)[0], 4)
         assert not declared_dead_at(c.nodes, cut), "a TCP reset was treated as proof of a crash"
         c.accept()
-        c.all_show(4)
+        c.assert_value_on_all_nodes(4)
 
 
 def test_wrong_cookie():
@@ -356,16 +356,16 @@ def test_wrong_cookie():
         misconfigured.start()
         rest = c.others(misconfigured)
         wait_until(lambda: rest[0].log.grep("[Rr]efused") or rest[1].log.grep("[Rr]efused"),
-                   PATIENCE_S, "the refusal is logged")
+                   WAIT_TIMEOUT_S, "the refusal is logged")
         assert not misconfigured.serving()
         c.wait_put(rest[0], 5)
         misconfigured.stop()
         del misconfigured.settings["ERLANG_COOKIE"]
         misconfigured.start()
-        c.all_show(5)
+        c.assert_value_on_all_nodes(5)
 
 
-@steady
+@retry_on_stall
 def test_bad_network():
     """5% packet loss, 20 ms jitter and duplicates cause no spurious fencing"""
     with Cluster(mode="wire", seed=3) as c:
@@ -376,7 +376,7 @@ def test_bad_network():
         fenced = {node.name: node.log.grep("MINORITY", since=mark) for node, mark in marks.items()}
         premise(not any(fenced.values()), fenced)
         c.shape()
-        c.all_show(39)
+        c.assert_value_on_all_nodes(39)
 
 
 def test_one_host():
@@ -390,23 +390,23 @@ def test_one_host():
         c.wait_refused(leader)
         for node in rest:
             node.cont()
-        c.all_show(1)
+        c.assert_value_on_all_nodes(1)
 
 
-@steady
+@retry_on_stall
 def test_runbook_commands():
     """the runbooks' checks succeed on a serving node"""
     with Cluster() as c:
         node = c.nodes[0]
         wait_until(lambda: node.eval("[net_adm:ping(N) || N <- nodes()].") == "[pong,pong]",
-                   PATIENCE_S, "both others answer")
+                   WAIT_TIMEOUT_S, "both others answer")
         health = node.eval("[{ok, _} = application:ensure_all_started(erlmcp),"
                            " {ok, Members} = erlmcp_cluster_membership:get_members(),"
                            " true = length(Members) >= 2, health_check_passed].")
         assert health.endswith("true,health_check_passed]"), health
         assert re.search(r"^name erlmcp at port 910\d$", node.run("epmd", "-names").stdout, re.M)
         script = fabric.__file__.replace("test/lab/fabric.py", "scripts/check-partition.sh")
-        wait_until(lambda: node.shell("sh", script).stdout.startswith("healthy:"), PATIENCE_S,
+        wait_until(lambda: node.shell("sh", script).stdout.startswith("healthy:"), WAIT_TIMEOUT_S,
                    "the script says healthy")
         healthy = node.shell("sh", script)
         premise((healthy.returncode, healthy.stdout.split(":")[0]) == (0, "healthy"), healthy)
@@ -424,7 +424,7 @@ def test_memory_is_released():
             assert len(node.eval("lists:duplicate(200000, abcdefgh).")) > 200000
         # Sanitizer builds keep freed memory in quarantine.
         if before < 20480:
-            wait_until(lambda: node.rss_kib() < before + 10240, PATIENCE_S, "the memory is released")
+            wait_until(lambda: node.rss_kib() < before + 10240, WAIT_TIMEOUT_S, "the memory is released")
 
 
 if __name__ == "__main__":

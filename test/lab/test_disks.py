@@ -11,7 +11,7 @@ import threading
 import time
 
 from lab import Log, wait_until
-from stalls import premise, steady
+from stalls import premise, retry_on_stall
 from test_cluster import Cluster
 from test_files import SmallDisks
 
@@ -41,7 +41,7 @@ def test_log_lost():
         assert c.read(behind) == 7
         without_log.wipe()
         without_log.start()
-        c.all_show(7)
+        c.assert_value_on_all_nodes(7)
 
 
 def test_identity_lost():
@@ -59,7 +59,7 @@ def test_identity_lost():
         assert old.log.grep("raft contains a Raft log, but .*identity is missing")
         old.wipe()
         old.start()
-        c.wait_all_see_all()
+        c.wait_fully_connected()
 
 
 THROTTLES = "/sys/fs/cgroup/blkio"
@@ -153,7 +153,7 @@ def test_slow_leader():
         finally:
             slow.end()
         c.wait_put(now, 9)
-        c.all_show(9)
+        c.assert_value_on_all_nodes(9)
 
 
 STUCK_MAX_S = 90
@@ -173,9 +173,9 @@ class FrozenDisks(SmallDisks):
         node.log = Log(os.path.join(node.data, "node.log"))
         return kind
 
-    def stick(self, node, stuck=True):
+    def freeze_disk(self, node, stuck=True):
         if stuck:  # blocked processes cannot be killed, so thaw eventually even if the test fails
-            self.rescue = threading.Timer(STUCK_MAX_S, self.stick, (node, False))
+            self.rescue = threading.Timer(STUCK_MAX_S, self.freeze_disk, (node, False))
             self.rescue.start()
         else:
             self.rescue.cancel()
@@ -184,7 +184,7 @@ class FrozenDisks(SmallDisks):
 
     def close(self):
         for node in self.nodes:
-            self.stick(node, False)
+            self.freeze_disk(node, False)
             node.kill9()
             for where in (node.data, node.data + self.FROZEN):  # a device is released shortly after its file system
                 subprocess.run(["umount", "--lazy", where], capture_output=True, timeout=60, check=False)
@@ -223,7 +223,7 @@ def check_disk_stall(c, victim):
     """Stall the victim's disk and check the alarms, continued service and recovery."""
     rest = c.others(victim)
     c.wait_put(rest[0], 1)
-    c.stick(victim)
+    c.freeze_disk(victim)
     c.wait_put(rest[0], 2)
     for node in c.nodes:
         wait_until(lambda asked=node: "disk_hangs" in alarms_of(asked, victim), 60,
@@ -247,8 +247,8 @@ def check_disk_stall(c, victim):
                "whatif accounts for the stalled disk")
     timeline = " ".join(victim.run("erlmcp-admin", "timeline", "--all").stdout.split())
     assert "disk hangs" in timeline, timeline
-    c.stick(victim, False)
-    c.all_show(4)
+    c.freeze_disk(victim, False)
+    c.assert_value_on_all_nodes(4)
     wait_until(lambda: "disk_hangs" not in alarms_of(rest[0], victim), 60, "the alarm is cleared")
     wait_until(lambda: victim.log.grep("ALARM: disk hangs"), 60, "the buffered log lines are written")
     assert not victim.log.grep("This node was paused for [0-9]{4,} ms"), "the event loop blocked on the disk"
@@ -277,7 +277,7 @@ def test_alone_with_a_frozen_member():
     with FrozenDisks() as c:
         frozen = c.leader()
         survivor, killed = c.others(frozen)
-        c.stick(frozen)
+        c.freeze_disk(frozen)
         c.wait_put(survivor, 1)
         wait_until(lambda: "disk_hangs" in alarms_of(survivor, frozen) and not frozen.serving(), 60, f"{frozen} is fenced")
         killed.kill9()
@@ -291,18 +291,18 @@ def test_rejoin_with_a_frozen_leader():
         leader = c.leader()
         killed = c.others(leader)[0]
         killed.kill9()
-        c.stick(leader)
+        c.freeze_disk(leader)
         killed.start()
         wait_until(lambda: "disk_hangs" in alarms_of(killed, leader), 60, f"{killed} receives the alarm of {leader}")
 
 
-@steady
+@retry_on_stall
 def test_frozen_with_nothing_to_store():
     """a frozen but up-to-date member adds no failure tolerance, and a write does not clear its alarm"""
     with FrozenDisks() as c:
         leader = c.leader()
         frozen, other = c.others(leader)
-        c.stick(frozen)
+        c.freeze_disk(frozen)
         wait_until(lambda: "disk_hangs" in alarms_of(leader, frozen), 60, "the alarm")
         asked = leader.run("erlmcp-admin", "may-stop")
         assert asked.returncode == 1, asked

@@ -7,7 +7,7 @@ import os
 import re
 
 import tap
-from stalls import premise, steady
+from stalls import premise, retry_on_stall
 from test_state import State
 
 TOP = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
@@ -69,18 +69,18 @@ def test_errors_match_documentation():
         print(f"# {checked} errors seen through the API")
 
 
-@steady
+@retry_on_stall
 def test_expired_session():
     """an expired session is not found, even by its owner"""
     with State(1) as c:
-        session = c.made(1, "erlmcp_session:create(x, #{ttl_ms => 1000, principal => alice})")
-        output = c.ask(1, f"erlmcp_session:put({session}, k, y, #{{principal => eve}})")
+        session = c.create_id(1, "erlmcp_session:create(x, #{ttl_ms => 1000, principal => alice})")
+        output = c.evaluate(1, f"erlmcp_session:put({session}, k, y, #{{principal => eve}})")
         assert output in ("{error,foreign}", "{error,not_found}"), output
         premise(output == "{error,foreign}", output)  # it has not expired yet
         c.pass_time(6)  # polling would renew the session's TTL
-        assert c.ask(1, f"erlmcp_session:get({session})") == \
+        assert c.evaluate(1, f"erlmcp_session:get({session})") == \
             "{error,not_found}"
-        assert c.ask(1, f"erlmcp_session:put({session}, k, y, #{{principal => alice}})") == \
+        assert c.evaluate(1, f"erlmcp_session:put({session}, k, y, #{{principal => alice}})") == \
             "{error,not_found}"
 
 

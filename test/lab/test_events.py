@@ -14,7 +14,7 @@ import threading
 import time
 
 from lab import Lab, wait_until
-from stalls import premise, steady
+from stalls import premise, retry_on_stall
 
 import tap
 
@@ -43,7 +43,7 @@ class Events(Lab):
 
 
 def session_of(node):
-    return re.search(r"[0-9a-f]{32}", node.insist("erlmcp_session:create(x).")).group(0)
+    return re.search(r"[0-9a-f]{32}", node.eval_with_retries("erlmcp_session:create(x).")).group(0)
 
 
 class Reader(threading.Thread):
@@ -80,7 +80,7 @@ class Reader(threading.Thread):
                 self.seen.append((number, line[6:-1].decode(), time.monotonic()))
 
 
-@steady
+@retry_on_stall
 def test_stream_resumes_at_another_node():
     """a reader whose node is killed resumes at another node without lost or duplicate events"""
     with Events() as c:
@@ -179,7 +179,7 @@ def connect_burst(address, path):
     return opened
 
 
-@steady
+@retry_on_stall
 def test_connection_burst_does_not_delay_heartbeats():
     """5,000 clients that fail over at once are all served, and no peer becomes unreachable"""
     with Events() as c:

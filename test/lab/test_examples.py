@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import tempfile
 
-from lab import PATIENCE_S
+from lab import WAIT_TIMEOUT_S
 from mcp import CLIENTS, NODE, PORT, Tools
 
 import tap
@@ -20,7 +20,7 @@ def run_with_failover(*client, **settings):
         with subprocess.Popen([*client, urls, "slow", '{"steps": 8}'], stdout=subprocess.PIPE,
                               stderr=subprocess.PIPE, text=True, **settings) as process:
             lab.worker().kill9()
-            output, errors = process.communicate(timeout=PATIENCE_S)
+            output, errors = process.communicate(timeout=WAIT_TIMEOUT_S)
     tap.note(errors)
     assert process.returncode == 0, errors
     tools, result = (line for line in output.splitlines() if not line.startswith("progress: "))

@@ -217,10 +217,10 @@ class SmallDisks(Cluster):
                 except OSError:
                     pass
 
-    def make_room(self, node):
+    def free_space(self, node):
         os.remove(os.path.join(node.data, "filler"))
 
-    def pour(self):
+    def write_large_values(self):
         """Write 60 values of 60 kB and return how many were acknowledged."""
         try:
             return self.leader(timeout=60).eval(
@@ -229,17 +229,17 @@ class SmallDisks(Cluster):
         except RuntimeError:
             return 0  # the leader changed
 
-    def pour_past_reserve(self):
+    def exhaust_preallocation(self):
         """Write more than the three segments that a node preallocates."""
         written = 0
 
         def enough():
             nonlocal written
-            written += self.pour()
+            written += self.write_large_values()
             return written > 450
         wait_until(enough, 300, "27 MB are written")
 
-    def complaining(self, alarm="disk_full"):
+    def nodes_with_alarm(self, alarm="disk_full"):
         """Return the nodes whose metrics report this alarm as active."""
         sample = f'erlmcp_alarm_active{{alarm="{alarm}"}} 1'
         return [node for node in self.nodes
@@ -247,7 +247,7 @@ class SmallDisks(Cluster):
 
     def refused(self):
         """Return whether writes are rejected for lack of disk space."""
-        self.pour()
+        self.write_large_values()
         return "no space left on the disk" in self.put(self.leader(), 1, key="probe")
 
 
@@ -272,13 +272,13 @@ def test_full_follower():
     with SmallDisks() as c:
         full = c.follower()
         c.fill(full)
-        c.pour_past_reserve()
+        c.exhaust_preallocation()
         wait_until(lambda: accepts_write(c, 7), 60, "the others accept a write")
-        wait_until(lambda: len(c.complaining("member_not_storing")) == 3, 60, "every node raises the alarm")
+        wait_until(lambda: len(c.nodes_with_alarm("member_not_storing")) == 3, 60, "every node raises the alarm")
         for node in c.nodes:
             assert f"{full} cannot write to disk: one more failure stops writes" in node.status()["why"]
         # The node applies the entries that fit in memory. After that it falls behind and cannot serve reads.
-        wait_until(lambda: c.pour() >= 0 and "not ready: left_behind: " in get(full, "/readyz")[1],
+        wait_until(lambda: c.write_large_values() >= 0 and "not ready: left_behind: " in get(full, "/readyz")[1],
                    300, "the full node is not ready")
         left = c.others(full)
         for node in left:
@@ -286,9 +286,9 @@ def test_full_follower():
         away = next(node for node in left if node != c.leader())
         prediction = c.leader().run("erlmcp-admin", "whatif", f"-{away}", "--json").stdout
         assert not json.loads(prediction)["writes"], prediction
-        c.make_room(full)
+        c.free_space(full)
         assert_converged(c, 7)
-        wait_until(lambda: not c.complaining("member_not_storing"), 60, "the alarms are cleared")
+        wait_until(lambda: not c.nodes_with_alarm("member_not_storing"), 60, "the alarms are cleared")
 
 
 def test_leader_failure_with_full_follower():
@@ -296,8 +296,8 @@ def test_leader_failure_with_full_follower():
     with SmallDisks() as c:
         full = c.follower()
         c.fill(full)
-        c.pour_past_reserve()
-        wait_until(lambda: len(c.complaining("member_not_storing")) == 3, 60, "every node raises the alarm")
+        c.exhaust_preallocation()
+        wait_until(lambda: len(c.nodes_with_alarm("member_not_storing")) == 3, 60, "every node raises the alarm")
         leader = c.leader()
         prediction = leader.run("erlmcp-admin", "whatif", f"-{leader}").stdout
         assert "No node would serve: a new leader must commit an entry" in prediction, prediction
@@ -307,7 +307,7 @@ def test_leader_failure_with_full_follower():
                    "the new leader reports why it is not ready")
         assert f"{full} cannot write to disk: writes are blocked, 1 writable, 2 needed" in other.status()["why"]
         assert "Free space" in other.run("erlmcp-admin", "explain").stdout
-        c.make_room(full)
+        c.free_space(full)
         c.wait_serving(full, other, timeout=60)
 
 
@@ -315,21 +315,21 @@ def test_full_majority():
     """a full leader disk loses no data, and a majority of full disks rejects writes until space is freed"""
     with SmallDisks() as c:
         c.fill(c.leader())
-        c.pour_past_reserve()
+        c.exhaust_preallocation()
         wait_until(lambda: accepts_write(c, 7), 60, "writes succeed with one full disk")
         for node in c.nodes:
             c.fill(node)
         wait_until(c.refused, 300, "writes are rejected")
-        wait_until(lambda: len(c.complaining()) >= 2, 60,
+        wait_until(lambda: len(c.nodes_with_alarm()) >= 2, 60,
                    "at least two nodes raise disk_full")
         actual = c.read(c.leader(timeout=60))
         assert actual == 7, f"the read returned {actual}, expected 7"
         for node in c.nodes:
             assert node.running(), f"{node} exited"
-            c.make_room(node)
+            c.free_space(node)
         wait_until(lambda: accepts_write(c, 8), 60, "writes succeed again")
         assert_converged(c, 8)
-        wait_until(lambda: not c.complaining(), 60, "the alarms are cleared")
+        wait_until(lambda: not c.nodes_with_alarm(), 60, "the alarms are cleared")
 
 
 def exits_on_write(c, node):

@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 
 from lab import Lab, build_directory, wait_until
-from conversation import ABLE, Conversation
+from stdio_client import StdioClient
 from mcp import CLIENTS, HERE, NODE, PORT, Client
 
 import real_servers
@@ -48,8 +48,8 @@ class Gateway(Lab):
             wait_until(lambda name=name: self.log.grep(f"MCP server {name}: [0-9]+ tools"), 30, f"{name} is up")
         return self
 
-    def talk(self):
-        return Conversation(ERLMCP, "stdio", "--connect", self.url)
+    def stdio_client(self):
+        return StdioClient(ERLMCP, "stdio", "--connect", self.url)
 
 
 def processes(word, lab):
@@ -69,18 +69,18 @@ def processes(word, lab):
 def test_upstream_is_proxied_transparently():
     """elicitation, roots and notifications are relayed, and clients do not share upstream state"""
     with Gateway(good=python("good", prefix="", forwardRoots=True)).serve("good") as lab:
-        one, two = lab.talk(), lab.talk()
+        one, two = lab.stdio_client(), lab.stdio_client()
         assert one.call("remember", word="a") == "a"
         assert two.call("remember", word="b") == "b"
         assert one.call("remember", word="c") == "a c"
         assert one.call("greet") == "Hello, Ada"
         assert "file:///here" in one.call("folders")
-        one.ask("resources/subscribe", uri="words://good")
+        one.request("resources/subscribe", uri="words://good")
         assert one.call("slow") == "done"
         one.notified("resources/updated")
         assert one.call("grow") == "done"
         one.notified("tools/list_changed")
-        assert "grown" in [tool["name"] for tool in two.ask("tools/list")["result"]["tools"]]
+        assert "grown" in [tool["name"] for tool in two.request("tools/list")["result"]["tools"]]
         one.close()
         assert two.call("remember", word="d") == "b d"
         two.close()
@@ -89,10 +89,10 @@ def test_upstream_is_proxied_transparently():
 def test_elicitation_outlives_concurrent_call():
     """a pending elicitation survives the completion of another call from the same client"""
     with Gateway(crosses=python("crosses", prefix="")).serve("crosses") as lab:
-        client = lab.talk()
-        client.say(id="greet", method="tools/call", params={"name": "greet"})
+        client = lab.stdio_client()
+        client.send(id="greet", method="tools/call", params={"name": "greet"})
         assert client.call("slow") == "done"
-        assert client.hear(lambda message: message.get("id") == "greet")["result"]["content"][0]["text"] == "Hello, Ada"
+        assert client.wait_message(lambda message: message.get("id") == "greet")["result"]["content"][0]["text"] == "Hello, Ada"
         client.close()
 
 
@@ -101,8 +101,8 @@ def test_shared_state_and_tool_filter():
     shared = python("good", state="shared", tools=["remember", "gr*", "!grow"], prefix="a.")
     with Gateway(all=shared, long=python("good", tools=["greet"], prefix="x" * 40)).serve("all", "long") as lab:
         assert lab.log.grep("x{40}greet has 45 characters"), "no warning about the long tool name"
-        one, two = lab.talk(), lab.talk()
-        assert [tool["name"] for tool in one.ask("tools/list")["result"]["tools"]] == [
+        one, two = lab.stdio_client(), lab.stdio_client()
+        assert [tool["name"] for tool in one.request("tools/list")["result"]["tools"]] == [
             "a.greet", "a.remember", "x" * 40 + "greet"]
         assert one.call("a.remember", word="a") == "a"
         assert two.call("a.remember", word="b") == "a b"
@@ -139,7 +139,7 @@ def normalize_list(answer):
 
 def everything(conversation):
     """Collect the responses of server-everything to deterministic requests."""
-    answers = {what: normalize_list(conversation.ask(what))
+    answers = {what: normalize_list(conversation.request(what))
                for what in ("tools/list", "prompts/list", "resources/list", "resources/templates/list")}
     tools = {"echo": {"message": "hi"}, "get-annotated-message": {"messageType": "error", "includeImage": True},
              "get-resource-links": {"count": 2}, "get-structured-content": {"location": "Chicago"},
@@ -154,14 +154,14 @@ def everything(conversation):
               ("completion/complete", {"ref": {"type": "ref/prompt", "name": "completable-prompt"},
                                        "argument": {"name": "department", "value": "S"}})]
     for method, params in requests:
-        answer = conversation.ask(method, **params)
+        answer = conversation.request(method, **params)
         answers[f"{method} {json.dumps(params)}"] = answer.get("result", answer.get("error"))
     return answers
 
 
 def compare(lab):
     """Check that server-everything responds identically through the gateway and directly."""
-    direct, through = Conversation(NODE, EVERYTHING, stderr=subprocess.DEVNULL), lab.talk()
+    direct, through = StdioClient(NODE, EVERYTHING, stderr=subprocess.DEVNULL), lab.stdio_client()
     expected, actual = everything(direct), everything(through)
     direct.process.kill()
     direct.process.wait()
@@ -189,9 +189,9 @@ def test_well_known_servers():
         entries = real_servers.servers(directory)
         expected, actual = real_servers.answers(directory, entries), []
         with Gateway(**entries).serve(*entries) as lab:
-            through = lab.talk()
+            through = lab.stdio_client()
             for call in expected:
-                actual.append({**call, "result": through.ask("tools/call", **call["params"])["result"]})
+                actual.append({**call, "result": through.request("tools/call", **call["params"])["result"]})
             through.close()
     assert actual == expected, [(one, other) for one, other in zip(actual, expected) if one != other]
 
@@ -201,7 +201,7 @@ def test_upstream_failures_are_isolated():
     bad = {"crashes": python("crashes"), "silent": python("silent", timeout=1), "garbage": python("garbage"), "floods": python("floods"),
            "missing": {"command": "there-is-no-such-program"}, "leaves": {"command": "sh", "args": ["-c", "echo why >&2; exit 7"]}}
     with Gateway(good=python("good"), **bad).serve("good", "crashes", "silent") as lab:
-        client = lab.talk()
+        client = lab.stdio_client()
         assert client.call("good_remember", word="a") == "a"
         for _ in range(4):
             text = client.call("crashes_remember", word="a")
@@ -220,14 +220,14 @@ def test_upstream_failures_are_isolated():
 def test_upstream_restart_is_reported_to_client():
     """a read-only call is retried after its process is killed, and the state loss is reported once"""
     with Gateway(good=python("good", prefix="")).serve("good") as lab:
-        client = lab.talk()
+        client = lab.stdio_client()
         assert client.call("remember", word="a") == "a"
         client.number += 1
-        client.say(id=client.number, method="tools/call", params={"name": "slow", "_meta": {"progressToken": 1}})
+        client.send(id=client.number, method="tools/call", params={"name": "slow", "_meta": {"progressToken": 1}})
         client.notified("progress")
         for pid in processes(SERVER, lab):
             os.kill(pid, signal.SIGKILL)
-        result = client.hear(lambda message: message.get("id") == client.number)["result"]
+        result = client.wait_message(lambda message: message.get("id") == client.number)["result"]
         assert [part["text"][:37] for part in result["content"]] == ["done", "Note: the server \"good\" was restarted"], result
         assert client.call("remember", word="b") == "b"
         client.close()
@@ -236,12 +236,12 @@ def test_upstream_restart_is_reported_to_client():
 def test_a_session_outlives_its_node():
     """a read-only call fails over within the same session when its owner is killed"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
-        client = lab.talk()
-        client.say(id="slow", method="tools/call", params={"name": "slow", "_meta": {"progressToken": 1}})
+        client = lab.stdio_client()
+        client.send(id="slow", method="tools/call", params={"name": "slow", "_meta": {"progressToken": 1}})
         with open(f"/proc/{client.notified('progress')['params']['message']}/stat", encoding="utf-8") as stat:
             parent = int(stat.read().split()[3])
         next(node for node in lab.nodes if node.pid() == parent).kill9()
-        result = client.hear(lambda message: message.get("id") == "slow")["result"]
+        result = client.wait_message(lambda message: message.get("id") == "slow")["result"]
         assert result["content"][0]["text"] == "done", result
         client.close()
 
@@ -251,9 +251,9 @@ def test_upstreams_exit_with_their_node():
     for end, code in (("stop", 0), ("kill9", -signal.SIGKILL)):
         with Gateway(silent=python("silent"), forks=python("forks")).serve("silent", "forks") as lab:
             assert len(processes("trap", lab)) == 1 and len(processes(SERVER, lab)) == 2
-            client = lab.talk()
-            client.say(id=9, method="tools/call", params={"name": "silent_slow"})
-            client.say(id=10, method="tools/call", params={"name": "forks_slow", "_meta": {"progressToken": 1}})
+            client = lab.stdio_client()
+            client.send(id=9, method="tools/call", params={"name": "silent_slow"})
+            client.send(id=10, method="tools/call", params={"name": "forks_slow", "_meta": {"progressToken": 1}})
             client.notified("progress")
             assert getattr(lab.nodes[0], end)() == code
             wait_until(lambda lab=lab: not processes("", lab), 10, f"all processes have exited after {end}")
@@ -270,9 +270,9 @@ class Serve(subprocess.Popen):
         super().__init__([ERLMCP, "serve", *words, "--", "python3", SERVER, "writes", self.written], text=True,
                          env={**os.environ, "TMPDIR": self.directory.name}, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         self.url = self.stdout.readline().split()[-1]
-        self.hear("6 tools")
+        self.wait_message("6 tools")
 
-    def hear(self, words):
+    def wait_message(self, words):
         """Return the next stderr line that contains `words`, skipping others such as stall warnings."""
         return next(line for line in self.stderr if words in line)
 
@@ -300,7 +300,7 @@ def test_serve_command():
     """`erlmcp serve -- COMMAND` with one or three nodes prints its URL, serves unprefixed tools and cleans up"""
     for words in ((), ("--nodes", "3")):
         with Serve(*words) as serve:
-            client = Conversation(ERLMCP, "stdio", "--connect", serve.url)
+            client = StdioClient(ERLMCP, "stdio", "--connect", serve.url)
             assert client.call("remember", word="a") == "a"
             client.close()
             serve.send_signal(signal.SIGINT)
@@ -327,8 +327,8 @@ def kill_nodes_under_load(state, load_option):
         wait_until(serve.lines, 30, "clients call")
         for number, pid in enumerate(pids, 1):
             os.kill(pid, signal.SIGKILL)
-            serve.hear(f"node {number} exited (Killed); restarting")
-            serve.hear(f"node {number} is back: kill -9 ")
+            serve.wait_message(f"node {number} exited (Killed); restarting")
+            serve.wait_message(f"node {number} is back: kill -9 ")
         load.stdin.close()
         counts, lines = json.loads(load.stdout.read()), serve.lines()
         assert len(pids) == 3 and not counts["errors"], counts

@@ -8,7 +8,7 @@ import tempfile
 from contextlib import closing
 
 from browser import Browser
-from conversation import Conversation
+from stdio_client import StdioClient
 from lab import Lab, wait_until
 from mcp import HERE, PORT
 from test_gateway import ERLMCP, Gateway, python
@@ -28,7 +28,7 @@ def write_json(path, content):
 
 
 def list_tools(client):
-    return {tool["name"]: tool for tool in client.ask("tools/list")["result"]["tools"]}
+    return {tool["name"]: tool for tool in client.request("tools/list")["result"]["tools"]}
 
 
 def wait_logged(lab, text):
@@ -56,7 +56,7 @@ def test_tool_filters():
     }
     servers = {name: python("good", **settings) for name, (settings, _) in cases.items()}
     with Gateway(off=python("good", enabled=False), inactive=python("good", isActive=False),
-                 **servers).serve(*servers) as lab, closing(lab.talk()) as client:
+                 **servers).serve(*servers) as lab, closing(lab.stdio_client()) as client:
         tools = list_tools(client)
         assert set(tools) == {f"{name}_{tool}" for name, (_, allowed) in cases.items() for tool in allowed}, list(tools)
         for name in ("off", "inactive", *cases):
@@ -100,7 +100,7 @@ def test_harmless_client_settings_are_accepted():
                "b": python("good", timeout=0, sandboxEnabled=False, autoAllow=[], status="running", isActive=True)}
     with Gateway() as lab:
         write_json(lab.file, {"mcpServers": servers, "permissions": {"deny": ["Read(./.mcp_*)", "WebFetch"]}})
-        with closing(lab.serve(*servers).talk()) as client:
+        with closing(lab.serve(*servers).stdio_client()) as client:
             assert [client.call(f"{name}_remember", word="ran") for name in servers] == ["ran", "ran"]
 
 
@@ -117,7 +117,7 @@ def test_misspelled_security_settings_prevent_startup():
 
 def test_reload_validates_filters():
     """a reload with a typo keeps the previous filter, and a valid one applies to open sessions"""
-    with Gateway(a=python("good", tools=["remember"])).serve("a") as lab, closing(lab.talk()) as client:
+    with Gateway(a=python("good", tools=["remember"])).serve("a") as lab, closing(lab.stdio_client()) as client:
         write_json(lab.file, {"mcpServers": {"a": python("good", tool=["remember"])}})
         wait_logged(lab, 'did you mean "tools"?')
         assert client.call("a_grow") == "Unknown tool"
@@ -144,7 +144,7 @@ def assert_roots(client, name, forwarded):
 def test_roots_are_opt_in():
     """a regular node forwards roots only with forwardRoots, which a reload can revoke"""
     servers = roots_servers("default") | roots_servers("on", forwardRoots=True)
-    with Gateway(**servers).serve(*servers) as lab, closing(lab.talk()) as client:
+    with Gateway(**servers).serve(*servers) as lab, closing(lab.stdio_client()) as client:
         assert_roots(client, "default", False)
         assert_roots(client, "on", True)
         write_json(lab.file, {"mcpServers": roots_servers("on")})
@@ -157,7 +157,7 @@ def test_roots_are_opt_out_locally():
     with tempfile.TemporaryDirectory() as directory:
         path = write_json(os.path.join(directory, "mcp.json"),
                           {"mcpServers": roots_servers("default") | roots_servers("off", forwardRoots=False)})
-        with closing(Conversation(ERLMCP, "--mcp-servers-file", path, "stdio")) as client:
+        with closing(StdioClient(ERLMCP, "--mcp-servers-file", path, "stdio")) as client:
             wait_until(lambda: len(list_tools(client)) == 8, 30, "all upstreams are up")
             assert_roots(client, "default", True)
             assert_roots(client, "off", False)
@@ -170,7 +170,7 @@ def test_roots_do_not_widen_server_filesystem():
     with tempfile.TemporaryDirectory() as allowed:
         entry = real_servers.program("@modelcontextprotocol/server-filesystem", allowed)
         servers = {"default": entry, "control": {**entry, "prefix": "control_", "forwardRoots": True}}
-        with Gateway(**servers).serve(*servers) as lab, closing(lab.talk()) as client:
+        with Gateway(**servers).serve(*servers) as lab, closing(lab.stdio_client()) as client:
             client.root = "file:///"
             inside = write_json(os.path.join(allowed, "note"), "public")
             outside = write_json(os.path.join(lab.directory, "note"), "private")

@@ -8,10 +8,10 @@ import shutil
 
 from lab import wait_until
 from mcp import CLIENTS, NODE, Client
-from test_gateway import EVERYTHING, SERVER, Gateway, compare, everything, processes, python
+from test_gateway import EVERYTHING, SERVER, Gateway, compare, processes, python
 
 import tap
-from web import Proxy, Web, free_port, make_certificate, running
+from http_upstream import Proxy, HttpUpstream, free_port, make_certificate, running
 
 MODERN = os.path.join(CLIENTS, "modern.mjs")
 NGINX = """daemon off; pid nginx.pid; error_log stderr; events {{}}
@@ -77,7 +77,7 @@ def test_modern_servers():
 
 
 def check_modern_servers(lab, version, servers):
-    with contextlib.closing(lab.talk()) as old, contextlib.closing(Client(version, lab.url)) as new:
+    with contextlib.closing(lab.stdio_client()) as old, contextlib.closing(Client(version, lab.url)) as new:
         for name in servers:
             assert old.call(f"{name}_greet") == "Hello, Ada"
             assert old.call(f"{name}_echo", message="hi") == "hi"
@@ -101,7 +101,7 @@ def test_tls_through_a_proxy():
         rewrite(lab, good={"url": f"https://mcp.example:{port}/mcp"}, other={"url": f"https://other.example:{port}/mcp"})
         lab.settings.update(HTTPS_PROXY=proxy.url, SSL_CERT_FILE=os.path.join(lab.directory, "cert.pem"))
         with running([shutil.which("nginx") or "/usr/sbin/nginx", "-p", lab.directory, "-c", "nginx.conf"], port):
-            client = lab.serve("good").talk()
+            client = lab.serve("good").stdio_client()
             assert client.call("good_echo", message="hi") == "Echo: hi"
             wait_until(lambda: lab.log.grep("MCP server other: .*certificate"), 10, "a host name mismatch is rejected")
             client.close()
@@ -114,14 +114,14 @@ def test_each_client_has_a_session():
     """clients do not share upstream sessions, and an upstream restart is handled and reported"""
     port = free_port()
     with Gateway(web={"url": f"http://127.0.0.1:{port}/mcp", "prefix": ""}) as lab:
-        with Web(port=port) as web:
-            one, two = lab.serve("web").talk(), lab.talk()
+        with HttpUpstream(port=port) as web:
+            one, two = lab.serve("web").stdio_client(), lab.stdio_client()
             assert one.call("remember", word="a") == "a"
             assert two.call("remember", word="b") == "b"
             assert one.call("remember", word="c") == "a c"
             two.close()
             wait_until(lambda: web.times("DELETE") == 1, 10, "the upstream session is deleted")
-        with Web(port=port) as web:
+        with HttpUpstream(port=port) as web:
             assert re.match("d\nNote: the server \"web\" was restarted", one.call("remember", word="d"))
             assert one.call("remember", word="e") == "d e"
             one.close()
@@ -129,7 +129,7 @@ def test_each_client_has_a_session():
 
 def test_credentials():
     """static headers, rotated token files and expiring OAuth tokens are sent upstream and never logged"""
-    with Web(secret="hush") as fixed, Web(secret="hush") as filed, Web(secret="hush", lasts=2) as issued, Gateway() as lab:
+    with HttpUpstream(secret="hush") as fixed, HttpUpstream(secret="hush") as filed, HttpUpstream(secret="hush", token_lifetime_s=2) as issued, Gateway() as lab:
         fixed.tokens.add("token-1")
         filed.tokens.add("token-2")
         path = os.path.join(lab.directory, "token")
@@ -141,7 +141,7 @@ def test_credentials():
                 filed={"url": filed.url, "tokenFile": path}, issued={"url": issued.url, "oauth": oauth},
                 wrong={"url": issued.url, "oauth": {**oauth, "clientSecret": "hushhush"}},
                 none={"url": fixed.url, "headers": {"Authorization": "Bearer hushhush"}})
-        client = lab.serve("fixed", "filed", "issued").talk()
+        client = lab.serve("fixed", "filed", "issued").stdio_client()
         assert client.call("fixed_remember", word="a") == "a"
         assert client.call("filed_remember", word="a") == "a"
         assert client.call("issued_remember", word="a") == "a"
@@ -165,11 +165,11 @@ def test_upstream_failures_are_isolated():
     kinds = {"refused": "HTTP 500. Outcome unknown", "silent": "no response within 2 s. Outcome unknown",
              "garbage": "invalid JSON-RPC response", "broken": "response interrupted", "endless": "no response within 2 s"}
     with contextlib.ExitStack() as stack, Gateway() as lab:
-        webs = {name: stack.enter_context(Web(bad=name)) for name in kinds}
-        good = stack.enter_context(Web())
+        webs = {name: stack.enter_context(HttpUpstream(bad=name)) for name in kinds}
+        good = stack.enter_context(HttpUpstream())
         rewrite(lab, good={"url": good.url}, gone={"url": f"http://127.0.0.1:{free_port()}/mcp"},
                 **{name: {"url": web.url, **({"timeout": 2} if "2 s" in kinds[name] else {})} for name, web in webs.items()})
-        client = lab.serve("good", *kinds).talk()
+        client = lab.serve("good", *kinds).stdio_client()
         for name, reason in kinds.items():
             text = client.call(f"{name}_remember", word="a")
             assert text.startswith(f"{name}: {reason}"), text
@@ -181,8 +181,8 @@ def test_upstream_failures_are_isolated():
 def test_servers_file_is_reloaded():
     """a reload adds, removes and restarts upstreams, keeps unchanged ones, and ignores an invalid file"""
     stays, goes, changes = python("good", prefix=""), python("good"), python("good", prefix="x_")
-    with Gateway(stays=stays, goes=goes, changes=changes).serve("stays", "goes", "changes") as lab, Web() as web:
-        client = lab.talk()
+    with Gateway(stays=stays, goes=goes, changes=changes).serve("stays", "goes", "changes") as lab, HttpUpstream() as web:
+        client = lab.stdio_client()
         for name in ("remember", "goes_remember", "x_remember"):
             assert client.call(name, word="a") == "a"
         before = set(processes(SERVER, lab))

@@ -6,10 +6,10 @@ import os
 import select
 import signal
 
-from conversation import ABLE
+from stdio_client import CAPABILITIES
 from lab import Log, wait_until
-from mcp import CLIENTS, NODE, PORT, conform
-from stalls import premise, steady
+from mcp import CLIENTS, NODE, PORT, run_conformance
+from stalls import premise, retry_on_stall
 from test_disks import FrozenDisks
 from test_gateway import SERVER, Gateway, processes, python
 
@@ -18,7 +18,7 @@ import tap
 HEADERS = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
 
 
-class Wanderer:
+class RoamingClient:
     """A client that can send each request to any node, like a load balancer without session affinity."""
 
     def __init__(self, lab, version="2025-11-25"):
@@ -27,7 +27,7 @@ class Wanderer:
         self.number = 0
         self.received = []
         response = self.send(0, {"id": 0, "method": "initialize", "params": {
-            "protocolVersion": version, "capabilities": ABLE, "clientInfo": {"name": "wanderer", "version": "1"}}})
+            "protocolVersion": version, "capabilities": CAPABILITIES, "clientInfo": {"name": "wanderer", "version": "1"}}})
         self.headers["Mcp-Session-Id"] = response.getheader("Mcp-Session-Id")
         response.read()
 
@@ -95,7 +95,7 @@ def parent(pid):
 def test_all_nodes_route_to_one_instance():
     """calls at any node reach the same instance, and progress and elicitation are relayed between nodes"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
-        one, two = Wanderer(lab), Wanderer(lab, "2025-06-18")
+        one, two = RoamingClient(lab), RoamingClient(lab, "2025-06-18")
         assert one.texts(0, "remember", word="a") == ["a"]
         assert two.texts(1, "remember", word="x") == ["x"]
         for node, words in ((1, "a b"), (2, "a b c"), (0, "a b c d"), (1, "a b c d e")):
@@ -113,14 +113,14 @@ def test_all_nodes_route_to_one_instance():
 def test_elicitation_avoids_disconnected_call():
     """after a client disconnects from one call, an elicitation is delivered on its next call"""
     with Gateway(3, crosses=python("crosses", prefix="")).serve("crosses") as lab:
-        client = Wanderer(lab)
+        client = RoamingClient(lab)
         dropped = client.request(0, "tools/call", name="slow", arguments={}, _meta={"progressToken": 1})
         assert any(b"progress" in line for line in dropped)  # the call is journaled and survives the disconnect
         dropped.close()
         assert client.texts(0, "greet") == ["Hello, Ada"]
 
 
-@steady
+@retry_on_stall
 def test_read_overlaps_confirmation_round():
     """a read-only call starts before quorum confirmation but its output is withheld, while a mutating call waits"""
     with Gateway(3) as lab:
@@ -131,7 +131,7 @@ def test_read_overlaps_confirmation_round():
                             ERLMCP_PEER_IDLE_TIMEOUT_MS="6000")
         lab.serve("notes")
         for version in ("2025-11-25", "2025-06-18"):
-            client = Wanderer(lab, version)
+            client = RoamingClient(lab, version)
             assert client.texts(0, "remember", word="a") == ["a"]
             client.request(1, "logging/setLevel", level="warning").read()
             mark = calls.mark()
@@ -164,19 +164,19 @@ def test_owner_with_frozen_disk():
         json.dump({"mcpServers": {"good": python("good", prefix="")}}, file)
     with disks as lab:
         wait_until(lambda: all(node.log.grep("MCP server good: [0-9]+ tools") for node in lab.nodes), 30, "the tools are listed")
-        client, frozen = Wanderer(lab), lab.follower()
+        client, frozen = RoamingClient(lab), lab.follower()
         there, other = lab.nodes.index(frozen), lab.nodes.index(lab.others(frozen)[0])
         assert client.texts(there, "remember", word="a") == ["a"]
-        lab.stick(frozen)
+        lab.freeze_disk(frozen)
 
         def refuses():  # true once the node's in-memory backlog is full
-            lab.pour()
+            lab.write_large_values()
             return "disk not accepting writes on this node" in str(lab.get(frozen))
         wait_until(refuses, 60, f"{frozen} refuses")
         assert client.request(there, "tools/list").status == 503
         texts = client.texts(other, "remember", word="b")
         assert texts[0] == "b" and texts[1].startswith('Note: the server "good" was restarted'), texts
-        lab.stick(frozen, False)
+        lab.freeze_disk(frozen, False)
         wait_until(lambda: client.is_ready(there), 60, "it has caught up")
         assert client.texts(there, "remember", word="c") == ["b c"]
 
@@ -184,9 +184,9 @@ def test_owner_with_frozen_disk():
 def test_reload_changes_state_setting():
     """sessions continue and close cleanly across reloads between the `state` values"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
-        stays = Wanderer(lab)
+        stays = RoamingClient(lab)
         for number, state in enumerate(("shared", "cluster", "session", "cluster", "shared", "session"), 1):
-            goes = Wanderer(lab)
+            goes = RoamingClient(lab)
             assert goes.texts(0, "remember", word="a")[0].endswith("a")
             with open(lab.file, "w", encoding="utf-8") as file:
                 json.dump({"mcpServers": {"good": python("good", prefix="", state=state)}}, file)
@@ -204,7 +204,7 @@ def test_reload_changes_state_setting():
 def test_owner_failure():
     """after its owner is killed, an instance restarts on one other node and the restart is reported once"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
-        client = Wanderer(lab)
+        client = RoamingClient(lab)
         assert client.texts(0, "remember", word="a") == ["a"]
         assert client.texts(1, "remember", word="b") == ["a b"]
         lab.nodes[0].kill9()
@@ -219,7 +219,7 @@ def test_owner_failure():
 def test_subscriptions_outlive_the_node():
     """a resource subscription survives failover and is delivered on a stream at a third node"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
-        client = Wanderer(lab)
+        client = RoamingClient(lab)
         client.listen(1, client.request(1, "resources/subscribe", uri="words://good"))
         assert client.texts(0, "slow") == ["done"]
         owner = next(node for node in lab.nodes for pid in processes("mcp_server.py", lab)
@@ -234,7 +234,7 @@ def test_subscriptions_outlive_the_node():
 def test_cluster_singleton():
     """state "cluster" runs one process for all clients and nodes, which fails over when its owner is killed"""
     with Gateway(3, good=python("good", prefix="", state="cluster")).serve() as lab:
-        one, two = Wanderer(lab), Wanderer(lab)
+        one, two = RoamingClient(lab), RoamingClient(lab)
         for node in range(3):
             wait_until(lambda node=node: "remember" in one.tools(node), 20, f"node {node} lists the tools")
         assert one.texts(0, "remember", word="a") == ["a"]
@@ -259,7 +259,7 @@ def test_cluster_singleton():
 def test_singleton_never_runs_twice():
     """a stalled owner's process is stopped before its replacement starts, and is not restarted when the owner resumes"""
     with Gateway(3, good=python("good", prefix="", state="cluster")).serve() as lab:
-        client = Wanderer(lab)
+        client = RoamingClient(lab)
         for node in range(3):
             wait_until(lambda node=node: "remember" in client.tools(node), 20, f"node {node} lists the tools")
         first, = processes("mcp_server.py", lab)
@@ -286,10 +286,10 @@ def test_gateway_preserves_conformance():
     if not os.path.exists(NODE):
         raise tap.Skip("the official SDK is not installed: tools/node-deps.sh")
     with Gateway(3, conforming=server).serve("conforming") as lab:
-        conform(lab, "2025-11-25")
+        run_conformance(lab, "2025-11-25")
 
 
-class Apart(Gateway):
+class BridgedGateway(Gateway):
     """A gateway cluster with one host per node, so that admin commands work as in production."""
 
     mode = "bridge"
@@ -298,7 +298,7 @@ class Apart(Gateway):
 def test_upstream_status_is_reported():
     """`erlmcp-admin upstreams` and the metrics report upstream health on each node"""
     bad, missing = {"command": "sh", "args": ["-c", "echo why >&2; exit 7"]}, {"command": "no-such-program"}
-    with Apart(3, good=python("good"), bad=bad, missing=missing).serve("good") as lab:
+    with BridgedGateway(3, good=python("good"), bad=bad, missing=missing).serve("good") as lab:
         result = wait_until(lambda: (lambda run: run if run.stdout.count("failed") == 6 else None)(
             lab.nodes[0].run("erlmcp-admin", "upstreams")), 20, "all nodes report the failures")
         assert result.returncode == 1
@@ -313,7 +313,7 @@ def test_upstream_status_is_reported():
 
 def test_version_mismatch_is_reported():
     """the log and `erlmcp-admin upstreams` report upstream versions that differ between nodes"""
-    with Apart(3, updates=python("updates")).serve("updates") as lab:
+    with BridgedGateway(3, updates=python("updates")).serve("updates") as lab:
         wait_until(lambda: any(node.log.grep(r"MCP server updates: upstream version mismatch \([0-9]+ and [0-9]+\)")
                                for node in lab.nodes), 20,
                    "the mismatch is logged")

@@ -11,8 +11,8 @@ from lab import Lab, boottime, wait_until
 
 WIDTH = 80
 # Keep machine stalls from looking like partitions, and the shutdown countdown from expiring.
-PATIENT = {"ERLMCP_DETECTION_MS": "1000", "ERLMCP_ELECTION_MS": "1000",
-           "ERLMCP_PEER_IDLE_TIMEOUT_MS": "2000", "SHUTDOWN_DELAY": "300"}
+LONG_TIMEOUTS = {"ERLMCP_DETECTION_MS": "1000", "ERLMCP_ELECTION_MS": "1000",
+                 "ERLMCP_PEER_IDLE_TIMEOUT_MS": "2000", "SHUTDOWN_DELAY": "300"}
 ERROR_MAX_US = 10000  # clock error bound, below the safety margin of a lease
 
 
@@ -47,9 +47,9 @@ def states(report):
 
 def test_explain_a_fence():
     """a fenced node explains itself with its votes, lease, rule, runbook and remedy"""
-    with Lab(3, **PATIENT) as lab:
+    with Lab(3, **LONG_TIMEOUTS) as lab:
         lab.start()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
         leader, report = wait_healthy_leader(lab)
         assert report["counted"] == 3 and len(report["clock"]["others"]) == 2, report
         for clock in report["clock"]["others"]:
@@ -79,9 +79,9 @@ def test_explain_a_fence():
 
 def test_whatif_predicts_partitions():
     """whatif correctly predicts the leader and the node states after a partition"""
-    with Lab(3, **PATIENT) as lab:
+    with Lab(3, **LONG_TIMEOUTS) as lab:
         lab.start()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
         leader, _ = wait_healthy_leader(lab)
         report = admin_json(leader, "whatif", f"{leader.name}|*")
         assert report["survives"] and report["live"], report
@@ -99,7 +99,7 @@ def test_whatif_predicts_partitions():
         lab.wait_until(lambda: "This node has no quorum. Assuming" in admin(leader, "whatif", f"-{leader.name}"), 60,
                        f"{leader} reports that its prediction is uncertain")
         lab.heal()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
 
         # Dropping traffic from the leader to one follower moves leadership to the third node.
         leader, _ = wait_healthy_leader(lab)
@@ -107,12 +107,12 @@ def test_whatif_predicts_partitions():
         report = admin_json(third, "whatif", f"{leader.name}>{follower.name}")
         assert report["leader"] == third.name, report
         assert "fenced" not in states(report).values(), report
-        lab.cut_oneway(leader, follower)
+        lab.partition_oneway(leader, follower)
         lab.wait_until(lambda: third.status().get("leader") == third.name, 60,
                        f"{third} is leader, as predicted")
         lab.wait_serving(timeout=60)
         lab.heal()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
 
         assert not admin_json(third, "whatif", f"-{follower.name},-{leader.name}")["survives"]
         assert "two voters" in " ".join(admin(third, "whatif", f"-{follower.name}").split())
@@ -174,9 +174,9 @@ def wait_complete_timeline(node, *arguments):
 
 def test_timeline_of_a_partition():
     """the timeline of a partition shows that the old leader was fenced before the new one was elected"""
-    with Lab(3, **PATIENT) as lab:
+    with Lab(3, **LONG_TIMEOUTS) as lab:
         lab.start()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
         leader, _ = wait_healthy_leader(lab)
         cut_us = boottime() * 1e6
         lab.isolate(leader)
@@ -188,7 +188,7 @@ def test_timeline_of_a_partition():
         assert {e["node"] for e in alone["events"]} == {leader.name}, alone
         assert sorted(node["source"] for node in alone["nodes"]) == ["live", "silent", "silent"]
         lab.heal()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
         report = wait_complete_timeline(others[0], "--since", "10m")
         check_causes(report)
         # The hosts share a clock, so the estimated times must match it. The exception is an effect recorded before
@@ -215,7 +215,7 @@ def test_timeline_of_a_partition():
 
         # Events survive a restart, and the files of stopped nodes give the same timeline.
         others[1].restart()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
         again = wait_complete_timeline(others[1])
         check_causes(again)
         assert takeover(again, transition["term"])["before"] == leader.name
@@ -234,7 +234,7 @@ def test_timeline_of_a_partition():
         last = admin(leader, "explain", code=2)
         assert "SIGTERM" in last and "before the node stopped" in last, last
 
-        # Check the data of the HTML page. test_page.py covers rendering.
+        # Check the data of the HTML page. test_dashboard.py covers rendering.
         page = os.path.join(lab.directory, "story.html")
         admin(leader, "timeline", "--html", page, *[node.data for node in lab.nodes])
         with open(page, encoding="utf-8") as file:
@@ -294,11 +294,11 @@ def doctor(asked, code, settings=None, **wanted):
 
 def test_doctor():
     """doctor passes a healthy cluster and reports each fault with a remedy, even if the node is down"""
-    with Lab(3, ERLANG_COOKIE="ABCDEFGHIJKLMNOPQRST", **PATIENT) as lab:
+    with Lab(3, ERLANG_COOKIE="ABCDEFGHIJKLMNOPQRST", **LONG_TIMEOUTS) as lab:
         first, second, third = lab.nodes
         doctor(first, 2, node="warning", ports="ok", peers="failure", quorum="failure")
         lab.start()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
         levels, _ = doctor(first, 0)
         assert all(level == {"ok"} for level in levels.values()), levels
         assert len(levels) == 12, levels
@@ -315,7 +315,7 @@ def test_doctor():
                            "those of 1500 do not" in examine(first)[2], 60, "the doctor names the size")
         assert "`ip link set dev eth0 mtu 1400`" in examine(first)[2]
         lab.fabric.accept()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
         # A dead member: a failure there, a warning about the quorum.
         second.kill9()
         lab.wait_until(lambda: first.state() == "degraded", 60, f"{first} reports {second} as unreachable")
@@ -335,9 +335,9 @@ def test_doctor():
 
 def test_functions_of_the_cluster():
     """the cluster's Erlang functions report a partition, and help() documents them"""
-    with Lab(3, **PATIENT) as lab:
+    with Lab(3, **LONG_TIMEOUTS) as lab:
         lab.start()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
         leader, _ = wait_healthy_leader(lab)
         other, third = lab.others(leader)
         names = sorted(node.name for node in lab.nodes)

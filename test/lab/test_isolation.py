@@ -16,7 +16,7 @@ from lab import wait_until
 from mcp import CLIENTS, HERE, NODE, Client
 from test_gateway import ERLMCP, Gateway, python
 from test_gateway_http import rewrite
-from web import free_port, running
+from http_upstream import free_port, running
 
 import tap
 

@@ -5,7 +5,7 @@ import itertools
 import time
 
 from echo_cluster import EchoCluster, Session
-from lab import PATIENCE_S, wait_until
+from lab import WAIT_TIMEOUT_S, wait_until
 
 import tap
 
@@ -31,12 +31,12 @@ def check_all_pairs(voters):
         standby = lab.follower()
         demotion = lab.leader().run("erlmcp-admin", "cluster", "demote", standby.name)
         assert demotion.returncode == 0, demotion
-        assert sum(member["voter"] for member in lab.leader().told()["members"]) == voters
+        assert sum(member["voter"] for member in lab.leader().wait_status()["members"]) == voters
         for owner in lab.nodes:
             with contextlib.closing(Session(owner, [owner])) as session:
                 for entry, tool in itertools.product(lab.nodes, ("read", "write")):
                     session.route([entry])
-                    wait_until(lambda session=session, tool=tool: calls_outpace_heartbeats(session, tool), PATIENCE_S,
+                    wait_until(lambda session=session, tool=tool: calls_outpace_heartbeats(session, tool), WAIT_TIMEOUT_S,
                                f"{CALLS} {tool} calls via {entry} to {owner} fit in one heartbeat interval")
 
 

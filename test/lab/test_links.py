@@ -9,8 +9,8 @@ import os
 import time
 
 import tap
-from lab import PATIENCE_S, wait_until
-from stalls import premise, steady
+from lab import WAIT_TIMEOUT_S, wait_until
+from stalls import premise, retry_on_stall
 from test_cluster import Cluster
 
 KBIT = 24000
@@ -62,20 +62,20 @@ class SlowLinkCluster(Cluster):
         and that the traffic is close to `expected` bytes."""
         rest = self.others(slow)
         for other in rest:
-            self.narrow(slow, other, KBIT, QUEUE)
-        term = leader.told()["raft"]["term"]
+            self.limit_bandwidth(slow, other, KBIT, QUEUE)
+        term = leader.wait_status()["raft"]["term"]
         marks = {node: node.log.mark() for node in self.nodes}
         before = self.bytes_received(slow)
         slow.start()
-        wait_until(lambda: slow.state() in ("syncing", "serving"), PATIENCE_S,
+        wait_until(lambda: slow.state() in ("syncing", "serving"), WAIT_TIMEOUT_S,
                    f"{slow} is syncing or serving")
         for _ in range(4):
             self.fill(leader, 2)
-        lag = wait_until(lambda: self.lag(leader, slow) or self.caught_up(slow, leader), PATIENCE_S,
+        lag = wait_until(lambda: self.lag(leader, slow) or self.caught_up(slow, leader), WAIT_TIMEOUT_S,
                          f"{leader} reports the lag of {slow}")
         premise(lag is not True, f"{slow} caught up before its lag was queried")
         premise(lag["left_s"] is None or 0 < lag["left_s"] < 60, lag)
-        wait_until(lambda: self.caught_up(slow, leader), 2 * PATIENCE_S, f"{slow} catches up")
+        wait_until(lambda: self.caught_up(slow, leader), 2 * WAIT_TIMEOUT_S, f"{slow} catches up")
         self.wait_serving()
         end = time.monotonic() + 2
         while time.monotonic() < end:
@@ -83,14 +83,14 @@ class SlowLinkCluster(Cluster):
         for node in self.nodes:
             output = node.log.grep(FAILURE_PATTERN, since=marks[node])
             premise(not output, output)
-        raft = leader.told()["raft"]
+        raft = leader.wait_status()["raft"]
         premise((raft["role"], raft["term"]) == ("leader", term), raft)
         transferred = self.bytes_received(slow) - before
         assert expected / 3 < transferred, f"{transferred} bytes for {expected}"
         premise(transferred < 2 * expected, f"{transferred} bytes for {expected}")
 
 
-@steady
+@retry_on_stall
 def test_log_catch_up_over_slow_link():
     """log catch-up over a slow link causes no fencing or duplicate transfer"""
     with SlowLinkCluster() as c:
@@ -101,7 +101,7 @@ def test_log_catch_up_over_slow_link():
         c.check_catch_up(slow, leader, (12 + 8) * 4 * VALUE)
 
 
-@steady
+@retry_on_stall
 def test_snapshot_over_slow_link():
     """a snapshot transfer over a slow link causes no fencing"""
     with SlowLinkCluster(ERLMCP_SNAPSHOT_THRESHOLD="100", ERLMCP_SNAPSHOT_TRAILING="10") as c:
@@ -112,7 +112,7 @@ def test_snapshot_over_slow_link():
             c.fill(leader, 14)
         slow.wipe()
         c.check_catch_up(slow, leader, (3 * 14 + 8) * 4 * VALUE)
-        wait_until(lambda: slow.log.grep("snapshot at index .* was received and verified"), PATIENCE_S,
+        wait_until(lambda: slow.log.grep("snapshot at index .* was received and verified"), WAIT_TIMEOUT_S,
                    "the follower logs the completed transfer")
 
 

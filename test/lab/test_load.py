@@ -8,7 +8,7 @@ import tap
 from control import decode, encode
 from flight import Flight
 from history import History
-from load import Load, Promises
+from load import Load, ConsistencyChecker
 
 
 def kinds(promises):
@@ -17,7 +17,7 @@ def kinds(promises):
 
 def test_fresh_reads_pass():
     """a read may return the last value acknowledged before it started, or a newer one"""
-    p = Promises()
+    p = ConsistencyChecker()
     p.seen("w1", 5, 1.0)
     p.check_read({"w1": 5}, 2.0, 2.1, "a")
     p.check_read({"w1": 6}, 2.2, 2.3, "b")
@@ -28,7 +28,7 @@ def test_fresh_reads_pass():
 
 def test_stale_read():
     """a read that misses a previously acknowledged write is stale"""
-    p = Promises()
+    p = ConsistencyChecker()
     p.seen("w1", 5, 1.0)
     p.check_read({"w1": 4}, 1.1, 1.2, "a")
     p.check_read({}, 1.1, 1.2, "a")
@@ -37,7 +37,7 @@ def test_stale_read():
 
 def test_reads_are_monotonic():
     """reads must be monotonic, even for unacknowledged writes"""
-    p = Promises()
+    p = ConsistencyChecker()
     p.seen("w1", 5, 1.0)
     p.check_read({"w1": 6}, 1.1, 1.2, "a")
     p.check_read({"w1": 5}, 1.3, 1.4, "b")
@@ -46,18 +46,18 @@ def test_reads_are_monotonic():
 
 def test_lost():
     """an acknowledged write or session that is missing at the end is reported as lost"""
-    p = Promises()
+    p = ConsistencyChecker()
     p.seen("w1", 5, 1.0)
-    p.session_made("m1", "aa")
+    p.session_created("m1", "aa")
     p.check_end({"w1": 4}, [], 0, "a")
     assert kinds(p) == ["lost", "lost"]
 
 
 def test_duplicate():
     """a session returned to no client, or to two, is reported as a duplicate"""
-    p = Promises()
-    p.session_made("m1", "aa")
-    p.session_made("m2", "aa")
+    p = ConsistencyChecker()
+    p.session_created("m1", "aa")
+    p.session_created("m2", "aa")
     p.check_end({}, ["aa", "bb"], 0, "a")
     assert kinds(p) == ["duplicate", "duplicate"]
 

@@ -9,7 +9,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from lab import wait_until
-from mcp import CLIENTS, FIXTURES, NODE, PORT, Client, Tools, conform
+from mcp import CLIENTS, FIXTURES, NODE, PORT, Client, Tools, run_conformance
 
 import tap
 
@@ -121,7 +121,7 @@ def test_batch():
                   "params": {"name": "write", "arguments": {"line": "together"}}}]
         session = initialize("2025-03-26")
         _, text = post(calls, *session)
-        responses = {answer["id"]: answer for answer in json.loads(text)}
+        responses = {response["id"]: response for response in json.loads(text)}
         assert responses[1]["result"] == {} and responses[2]["error"]["code"] == -32600, responses
         assert responses[3]["result"]["content"][0]["text"] == "done" and len(responses) == 3, responses
         header_block, _ = post([calls[1]], *session)
@@ -159,7 +159,7 @@ def test_concurrent_status_calls_are_fresh():
 
 def conformance(requirements):
     with Tools(tools=FIXTURES) as lab:
-        conform(lab, requirements)
+        run_conformance(lab, requirements)
 
 
 def test_sessions_conform():
@@ -172,7 +172,7 @@ def test_requests_without_sessions_conform():
     conformance("2026-07-28")
 
 
-def answer(*args):
+def curl_status_and_body(*args):
     """Run curl and return the status code and body."""
     done = subprocess.run([*CURL, "-w", "\n%{http_code}", *args], check=True, stdout=subprocess.PIPE, text=True)
     body, _, code = done.stdout.rpartition("\n")
@@ -190,7 +190,7 @@ def test_session_deletion_is_cluster_wide():
             session = next(line for line in header_block.splitlines() if line.startswith("Mcp-Session-Id: "))
 
             def code(url, *args, named=session):
-                return answer("-H", named, *args, url)[0]
+                return curl_status_and_body("-H", named, *args, url)[0]
             assert [code(url, "-d", ping) for url in urls] == ["200"] * 3
             assert code(urls[1], "-X", "DELETE") == "200"
             assert [code(url, "-d", ping) for url in urls] == ["404"] * 3
@@ -203,13 +203,13 @@ def test_sessionless_request_is_deduplicated():
         args = ["-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", "Mcp-Name: write",
                 "-d", WRITE]
         with ThreadPoolExecutor() as pool:
-            output = list(pool.map(lambda url: answer("-H", "Idempotency-Key: one", *args, url), urls))
-        output.append(answer("-H", "Idempotency-Key: one", *args, urls[0]))
+            output = list(pool.map(lambda url: curl_status_and_body("-H", "Idempotency-Key: one", *args, url), urls))
+        output.append(curl_status_and_body("-H", "Idempotency-Key: one", *args, urls[0]))
         assert all(code == "200" and "done" in body for code, body in output), output
         assert lab.written() == ["kept"], lab.written()
-        assert answer("-H", "Idempotency-Key: two", *args, urls[0])[0] == "200"
+        assert curl_status_and_body("-H", "Idempotency-Key: two", *args, urls[0])[0] == "200"
         assert lab.written() == ["kept", "kept"], "a request with a different key must run"
-        assert answer("-H", b"Idempotency-Key: \xff", *args, urls[0])[0] == "400"
+        assert curl_status_and_body("-H", b"Idempotency-Key: \xff", *args, urls[0])[0] == "400"
 
 
 def test_session_limit_per_principal():
@@ -217,18 +217,18 @@ def test_session_limit_per_principal():
     with Tools(ERLMCP_PRINCIPAL_SESSIONS_MAX="3") as lab:
         node = lab.nodes[0]
         wait_until(lambda: {"principal_sessions": 3}.items() <=
-                   {limit["name"]: limit["limit"] for limit in node.told()["limits"]}.items(), 30, "the limit applies")
-        output = [answer("-d", INITIALIZE, lab.url) for _ in range(5)]
+                   {limit["name"]: limit["limit"] for limit in node.wait_status()["limits"]}.items(), 30, "the limit applies")
+        output = [curl_status_and_body("-d", INITIALIZE, lab.url) for _ in range(5)]
         assert [code for code, _ in output] == ["200"] * 3 + ["429"] * 2, output
         assert "too many sessions of this principal" in output[-1][1], output
-        code, body = answer("-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call",
-                            "-H", "Mcp-Name: write", "-d", WRITE, lab.url)
+        code, body = curl_status_and_body("-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call",
+                                          "-H", "Mcp-Name: write", "-d", WRITE, lab.url)
         assert code == "200" and "done" in body and lab.written() == ["kept"], (code, body)
         # A session created from Erlang has no principal, so MCP clients cannot access it.
-        made = node.insist('begin {ok, S} = erlmcp_session:create(x, #{protocol_version => <<"2025-11-25">>}), S end.')
+        made = node.eval_with_retries('begin {ok, S} = erlmcp_session:create(x, #{protocol_version => <<"2025-11-25">>}), S end.')
         session = f"Mcp-Session-Id: {made.strip('<>').strip(chr(34))}"
-        assert answer("-H", session, "-X", "DELETE", lab.url)[0] == "404"
-        assert node.insist("erlmcp_session:count().") == "5"
+        assert curl_status_and_body("-H", session, "-X", "DELETE", lab.url)[0] == "404"
+        assert node.eval_with_retries("erlmcp_session:count().") == "5"
 
 
 if __name__ == "__main__":

@@ -12,8 +12,8 @@ import time
 
 import fabric
 import tap
-from lab import PATIENCE_S, Lab, NoAnswer, wait_until
-from stalls import premise, steady
+from lab import WAIT_TIMEOUT_S, Lab, NoResponse, wait_until
+from stalls import premise, retry_on_stall
 from test_cluster import Sessions
 
 # Errors after which a valid command can be retried.
@@ -56,12 +56,12 @@ class Members(Sessions, Lab):
 
     def cluster_command(self, node, *args):
         """Run `erlmcp-admin cluster` on the node. Return the exit code and output."""
-        done = self.node(node).run("erlmcp-admin", "cluster", *args, timeout=2 * PATIENCE_S)
+        done = self.node(node).run("erlmcp-admin", "cluster", *args, timeout=2 * WAIT_TIMEOUT_S)
         return done.returncode, done.stdout + done.stderr
 
     def retry_command(self, node, *args):
         """Like cluster_command(), but retry transient errors."""
-        end = time.monotonic() + PATIENCE_S
+        end = time.monotonic() + WAIT_TIMEOUT_S
         while True:
             code, output = self.cluster_command(node, *args)
             if code != 1 or not TRANSIENT_ERROR.search(output) or time.monotonic() > end:
@@ -70,7 +70,7 @@ class Members(Sessions, Lab):
 
     def expect_success(self, node, *args):
         """Return the command's output once it succeeds. Retry, since a member may be briefly unreachable."""
-        end = time.monotonic() + PATIENCE_S
+        end = time.monotonic() + WAIT_TIMEOUT_S
         while True:
             code, output = self.retry_command(node, *args)
             if code == 0:
@@ -80,7 +80,7 @@ class Members(Sessions, Lab):
 
     def expect_rejection(self, node, reason, *args):
         """Repeat the command until it is rejected for this reason, and return its output. It must never succeed."""
-        end = time.monotonic() + PATIENCE_S
+        end = time.monotonic() + WAIT_TIMEOUT_S
         while True:
             code, output = self.retry_command(node, *args)
             assert code == 1, f"{args}: {code}: {output}"
@@ -103,12 +103,12 @@ class Members(Sessions, Lab):
                    member.status().get("members", []))
 
     def wait_sees(self, member, node):
-        wait_until(lambda: self.sees(member, node), PATIENCE_S, f"{member} sees {node}")
+        wait_until(lambda: self.sees(member, node), WAIT_TIMEOUT_S, f"{member} sees {node}")
 
     @staticmethod
     def wait_peer_count(node, others):
         """Wait until the node reports this number of reachable peers."""
-        wait_until(lambda: node.eval("length(nodes()).") == str(others), PATIENCE_S,
+        wait_until(lambda: node.eval("length(nodes()).") == str(others), WAIT_TIMEOUT_S,
                    f"{node} has {others} reachable peers")
 
     @staticmethod
@@ -116,28 +116,28 @@ class Members(Sessions, Lab):
         def matches():
             alarms = node.status().get("alarms")
             return alarms is not None and raised == any(text in a["text"] for a in alarms)
-        wait_until(matches, PATIENCE_S, f"{node}: alarm {text}: {raised}")
+        wait_until(matches, WAIT_TIMEOUT_S, f"{node}: alarm {text}: {raised}")
 
     @staticmethod
     def wait_no_change(node):
         """Wait until no membership change is in progress."""
-        wait_until(lambda: node.status().get("change", "?") is None, PATIENCE_S,
+        wait_until(lambda: node.status().get("change", "?") is None, WAIT_TIMEOUT_S,
                    f"{node}: no change")
 
     def roles(self, node):
         """Return the host numbers of the voters and standbys known to the node."""
-        members = self.node(node).told().get("members", [])
+        members = self.node(node).wait_status().get("members", [])
         number = {n.name: n.host for n in self.nodes}
         return (sorted(number[m["name"]] for m in members if m["voter"]),
                 sorted(number[m["name"]] for m in members if m["member"] and not m["voter"]))
 
     def wait_roles(self, voters, standbys=(), among=None):
         for node in among or [n for n in self.nodes if n.running()]:
-            wait_until(lambda n=node: self.roles(n) == (list(voters), list(standbys)), PATIENCE_S,
+            wait_until(lambda n=node: self.roles(n) == (list(voters), list(standbys)), WAIT_TIMEOUT_S,
                        f"{node} has voters {voters}, standbys {standbys}")
 
 
-@steady
+@retry_on_stall
 def test_three_become_five():
     """two nodes join through different members, giving five voters and a quorum of three"""
     with Members(newcomers=2) as c:
@@ -154,7 +154,7 @@ def test_three_become_five():
         c.wait_healthy(*c.nodes)
         for node in c.nodes:
             assert c.has_value(node, 1)
-        status = c.nodes[4].told()
+        status = c.nodes[4].wait_status()
         assert (status["quorum"]["configured"], status["needed"]) == (5, 3)
         c.wait_peer_count(c.nodes[4], 4)
         for node in c.nodes[:2]:
@@ -166,7 +166,7 @@ def test_three_become_five():
         assert c.has_value(4, 2)
 
 
-@steady
+@retry_on_stall
 def test_leave():
     """a removed member exits and stays removed, and the two remaining voters raise an alarm"""
     with Members() as c:
@@ -178,7 +178,7 @@ def test_leave():
         assert departed.log.grep("removed from the cluster, as reported by leader")
         rest = c.others(departed)
         wait_until(lambda: any(n.log.grep(f"Members: requested .*: leave {departed.name} .*WARNING")
-                               for n in rest), PATIENCE_S, "the command is logged")
+                               for n in rest), WAIT_TIMEOUT_S, "the command is logged")
         c.wait_healthy(*rest)
         for node in rest:
             c.wait_alarm(node, "two voters")
@@ -192,7 +192,7 @@ def test_leave():
         # With an empty data directory, it can join again.
         departed.wipe()
         departed.start()
-        wait_until(lambda: "belongs to a cluster" in (departed.status().get("why") or ""), PATIENCE_S,
+        wait_until(lambda: "belongs to a cluster" in (departed.status().get("why") or ""), WAIT_TIMEOUT_S,
                    "the node waits to be admitted")
         c.expect_success(rest[1], "join", departed.name)
         c.wait_healthy(*c.nodes)
@@ -227,7 +227,7 @@ def test_replace_dead():
         new.pause()
         code, output = c.retry_command(rest[0], "replace", dead.name, new.name, "--no-wait")
         if code == 0:
-            wait_until(lambda: rest[1].status().get("change"), PATIENCE_S,
+            wait_until(lambda: rest[1].status().get("change"), WAIT_TIMEOUT_S,
                        "the change is in progress")
             c.expect_rejection(rest[1], "another membership change is in progress", "demote", rest[0].name)
             leader = c.leader(among=rest)
@@ -263,7 +263,7 @@ def test_standby_takes_over():
         c.wait_roles(sorted(n.host for n in rest), [failed.host], among=rest)
         assert time.monotonic() - killed >= 2, "the standby was promoted before ERLMCP_STANDBY_AFTER"
         wait_until(lambda: any(n.log.grep("has been unreachable for .*, standby .* is ready")
-                               for n in rest), PATIENCE_S, "the reason is logged")
+                               for n in rest), WAIT_TIMEOUT_S, "the reason is logged")
         # The promotion lets the cluster tolerate another failure.
         second = c.others(failed, c.leader(among=rest))[0]
         second.kill9()
@@ -304,7 +304,7 @@ def test_minority_rejects_commands():
         c.wait_fenced(victim)
         for args in (("leave", rest[0].name), ("demote", rest[0].name), ("leave",),
                      ("transfer-leader", rest[0].name), ("cancel",)):
-            end = time.monotonic() + PATIENCE_S
+            end = time.monotonic() + WAIT_TIMEOUT_S
             code, output = c.cluster_command(victim, *args)
             while "1 reachable, 2 needed" not in output and time.monotonic() < end:
                 assert code == 1, f"{args}: {output}"
@@ -338,7 +338,7 @@ def test_invalid_commands():
         output = c.expect_success(1, "join", c.nodes[1].name, "--no-wait")
         assert "is already a voter" in output, output
         wait_until(lambda: "is already the leader" in c.expect_success(1, "transfer-leader", c.leader().name),
-                   PATIENCE_S, "a transfer to the current leader is a no-op")
+                   WAIT_TIMEOUT_S, "a transfer to the current leader is a no-op")
         c.start_newcomers(new)
         c.expect_rejection(1, "is not a member of this cluster", "transfer-leader", new.name)
         c.expect_success(1, "join", new.name, "--standby")
@@ -349,12 +349,12 @@ def test_invalid_commands():
         new.wipe()
         new.settings.update({"ERLMCP_SEED_NODES": "", "ERLMCP_QUORUM_SIZE": ""})
         new.start()
-        wait_until(new.serving, PATIENCE_S, "the node forms its own cluster")
+        wait_until(new.serving, WAIT_TIMEOUT_S, "the node forms its own cluster")
         new.stop()
         new.settings.update({"ERLMCP_SEED_NODES": c.nodes[0].name, "ERLMCP_QUORUM_SIZE": "3"})
         new.start()
         wait_until(lambda: new.log.grep("name used by another cluster: .* empty data directory"),
-                   PATIENCE_S, "the alarm")
+                   WAIT_TIMEOUT_S, "the alarm")
         leader = c.leader(among=c.initial_members)
         code, output = c.retry_command(leader, "join", new.name)
         assert code == 1 and ("another cluster" in output or "not connected" in output), output
@@ -392,7 +392,7 @@ def test_reused_address():
             node.start()
         c.wait_serving(*others)
         assert c.read(departed) != 21
-        ids = [{n.told()["cluster_id"] for n in nodes} for nodes in (others, rest)]
+        ids = [{n.wait_status()["cluster_id"] for n in nodes} for nodes in (others, rest)]
         assert len(ids[0]) == len(ids[1]) == 1 and ids[0] != ids[1], ids
         for node in rest:
             c.wait_alarm(node, "name used by another cluster")
@@ -415,8 +415,8 @@ def test_cancel():
                 return True
             new.cont()
             return False
-        wait_until(join_started, PATIENCE_S, "the join starts before the leader detects the pause")
-        wait_until(lambda: "waiting for" in (c.nodes[1].status().get("change") or ""), PATIENCE_S,
+        wait_until(join_started, WAIT_TIMEOUT_S, "the join starts before the leader detects the pause")
+        wait_until(lambda: "waiting for" in (c.nodes[1].status().get("change") or ""), WAIT_TIMEOUT_S,
                    "the change waits")
         output = c.expect_success(2, "cancel")
         assert "canceled: " in output, output
@@ -428,7 +428,7 @@ def test_cancel():
                 c.cluster_command(3, "leave", new.name)
                 return False
             return True
-        wait_until(removed, PATIENCE_S, "no node lists the newcomer as a member")
+        wait_until(removed, WAIT_TIMEOUT_S, "no node lists the newcomer as a member")
         new.cont()
         new.kill9()
         new.wipe()
@@ -458,13 +458,13 @@ def test_manual_bootstrap():
         c.expect_rejection(1, "", "cancel")
         c.nodes[2].start()
         c.wait_sees(c.nodes[0], c.nodes[2])
-        assert c.nodes[2].told()["state"] == "forming"
+        assert c.nodes[2].wait_status()["state"] == "forming"
         c.expect_success(2, "join", names[2])
         c.wait_healthy(*c.nodes)
         assert c.roles(3) == ([1, 2, 3], [])
 
 
-@steady
+@retry_on_stall
 def test_resets_are_harmless():
     """the cluster state resets of RB-010 cause no fencing or session loss"""
     with Members() as c:
@@ -543,7 +543,7 @@ def test_changes_under_load():
                 value += 1
                 try:
                     output = c.put(keeper, value)
-                except (NoAnswer, subprocess.TimeoutExpired) as reason:
+                except (NoResponse, subprocess.TimeoutExpired) as reason:
                     output = str(reason)
                 if output == "ok":
                     acknowledged.append(value)
@@ -561,7 +561,7 @@ def test_changes_under_load():
             c.expect_success(5, "promote", c.nodes[3].name)
         finally:
             stop.set()
-            writer.join(PATIENCE_S)
+            writer.join(WAIT_TIMEOUT_S)
         assert c.nodes[1].wait_exit() == 77 and c.nodes[2].wait_exit() == 77
         left = [c.nodes[0], c.nodes[3], c.nodes[4]]
         c.wait_healthy(*left)
@@ -588,7 +588,7 @@ def test_wiped_in_five():
         c.wait_roles([1, 2, 3, 4, 5])
         for node in c.nodes:
             assert c.has_value(node, 10)
-        ids = {json.dumps(m["raft_id"]) for m in c.nodes[0].told()["members"]}
+        ids = {json.dumps(m["raft_id"]) for m in c.nodes[0].wait_status()["members"]}
         assert len(ids) == 5
 
 

@@ -9,7 +9,7 @@ import sys
 
 import tap
 from lab import Lab
-from scrape import OPENMETRICS, Figures, get
+from scrape import OPENMETRICS, Metrics, get
 from test_files import needs_strace
 
 # Long enough that a stall on a busy machine is not mistaken for a partition.
@@ -67,7 +67,7 @@ assert answer.startswith("HTTP/1.1 404 ") and "/readyz" in answer, answer
 
 def check_healthy(lab, node):
     """Check that the node reports every member as reachable."""
-    metrics = Figures(node)
+    metrics = Metrics(node)
     assert metrics.value("erlmcp_serving") == 1, metrics.text
     assert metrics.value("erlmcp_fenced") == 0
     assert metrics.value("erlmcp_partition_active") == 0
@@ -88,7 +88,7 @@ def increase(before, after, name, **labels):
 
 def check_minority(lab, node, before):
     """Check that the node reports being isolated, fenced, live and not ready, and the detection time."""
-    metrics = Figures(node)
+    metrics = Metrics(node)
     assert metrics.value("erlmcp_serving") == 0
     assert metrics.value("erlmcp_in_minority") == 1
     assert metrics.value("erlmcp_node_state", state="fenced") == 1
@@ -117,7 +117,7 @@ def check_majority(nodes, lost, before):
     """Check that the nodes serve without `lost`, and that the new leader reports the failover time."""
     takeovers = 0
     for node in nodes:
-        metrics = Figures(node)
+        metrics = Metrics(node)
         assert metrics.value("erlmcp_serving") == 1
         assert metrics.value("erlang_up", node=lost.name) == 0
         assert metrics.value("erlang_cluster_members") == 2
@@ -159,24 +159,24 @@ def test_partition_metrics():
     """metrics report partition detection, fencing, failover and recovery"""
     with Lab(3, **RELAXED_TIMEOUTS) as lab:
         lab.start()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
         leader = lab.leader()
         others = lab.others(leader)
         before = {node: check_healthy(lab, node) for node in lab.nodes}
         lab.isolate(leader)
-        lab.wait_until(lambda: Figures(leader).value("erlmcp_fenced") == 1, 60,
+        lab.wait_until(lambda: Metrics(leader).value("erlmcp_fenced") == 1, 60,
                        f"{leader} reports that it is fenced")
-        lab.wait_until(lambda: Figures(leader).value("erlang_cluster_members") == 1, 60,
+        lab.wait_until(lambda: Metrics(leader).value("erlang_cluster_members") == 1, 60,
                        f"{leader} cannot reach either peer")
         metrics = check_minority(lab, leader, before[leader])
         assert promtool(metrics.text) == "", promtool(metrics.text)
         lab.wait_serving(*others, timeout=60)
         check_majority(others, leader, before)
         lab.heal()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
         for node in lab.nodes:
             lab.wait_until(lambda node=node:
-                           increase(before[node], Figures(node), "erlmcp_in_sync_seconds_count") == 1,
+                           increase(before[node], Metrics(node), "erlmcp_in_sync_seconds_count") == 1,
                            60, f"{node} reports all members in sync")
             check_healed(lab, node, before[node])
 
@@ -185,21 +185,21 @@ def test_manual_recovery_metrics():
     """operator intervention during a partition counts as a manual recovery"""
     with Lab(3, **RELAXED_TIMEOUTS) as lab:
         lab.start()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
         first, second, third = lab.nodes
         lab.isolate(third)
-        lab.wait_until(lambda: Figures(first).value("erlmcp_partition_active") == 1, 60,
+        lab.wait_until(lambda: Metrics(first).value("erlmcp_partition_active") == 1, 60,
                        f"{first} has lost {third}")
         first.eval("erlmcp_cluster_coordinator:reset_cluster_state().")
         lab.heal()
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
 
         def recoveries(node, kind):
-            return Figures(node).value("erlmcp_partition_recoveries_total", kind=kind)
+            return Metrics(node).value("erlmcp_partition_recoveries_total", kind=kind)
         lab.wait_until(lambda: recoveries(first, "manual") == 1, 60, f"{first} counts a manual recovery")
         lab.wait_until(lambda: recoveries(second, "automatic") > 0, 60, f"{second} counts an automatic recovery")
         assert recoveries(second, "manual") == 0
-        metrics = Figures(first)
+        metrics = Metrics(first)
         assert metrics.value("erlmcp_manual_recovery_seconds_count") == 1
         assert metrics.value("erlmcp_runbook_target", metric="manual_recovery_seconds") == 300
         assert metrics.value("erlmcp_runbook_value", metric="manual_recovery_seconds") < 300
@@ -215,18 +215,18 @@ def test_http_endpoint():
         assert code == 200 and text.endswith("\n# EOF\n"), text[-200:]
         assert "# TYPE erlmcp_partitions counter\n" in text
         assert "# UNIT process_cpu_seconds seconds\n" in text
-        assert Figures(node).value("node_network_receive_errors_total", device="lo") == 0
+        assert Metrics(node).value("node_network_receive_errors_total", device="lo") == 0
         done = node.shell(sys.executable, "-c", HOSTILE_CLIENT, lab.fabric.address(node.host))
         assert done.returncode == 0, done.stderr
-        metrics = Figures(node)
+        metrics = Metrics(node)
         assert metrics.value("erlmcp_http_requests_total", code="405") == 1
         assert metrics.value("erlmcp_http_requests_total", code="404") == 1
         assert metrics.value("erlmcp_http_evicted_connections_total") > 0
         assert metrics.value("erlmcp_loading") == 0
         # Retry, because a single scrape can be slow on a busy machine.
-        lab.wait_until(lambda: Figures(node).value("erlmcp_scrape_render_seconds") < 0.1, 60,
+        lab.wait_until(lambda: Metrics(node).value("erlmcp_scrape_render_seconds") < 0.1, 60,
                        "metrics render within 100 ms")
-        lab.wait_until(lambda: Figures(node).value("erlmcp_data_disk_free_bytes"), 60,
+        lab.wait_until(lambda: Metrics(node).value("erlmcp_data_disk_free_bytes"), 60,
                        "free disk space is reported")
 
 
@@ -267,7 +267,7 @@ def test_health_during_shutdown():
     """a stopping node reports live but not ready until it exits"""
     with Lab(3, **RELAXED_TIMEOUTS) as lab:
         lab.start()
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
         node = lab.leader()
         done = node.shell(sys.executable, "-c", POLL_SHUTDOWN, lab.fabric.address(node.host),
                           *[str(one.pid()) for one in [node, *lab.others(node)]])
@@ -340,8 +340,8 @@ def test_health_during_loading():
         assert [line for line in loading if line.startswith("/health 503 True False loading")], report
         assert "/livez 200 alive" in report and "/metrics 200 erlmcp_loading 1" in report, report
         assert report[-1].startswith("/readyz 200 ready"), report
-        assert Figures(node).value("erlmcp_loading") == 0
-        assert Figures(node).value("erlmcp_load_seconds") > 1
+        assert Metrics(node).value("erlmcp_loading") == 0
+        assert Metrics(node).value("erlmcp_load_seconds") > 1
 
 
 if __name__ == "__main__":

@@ -13,7 +13,7 @@ import fabric
 import lab as lab_module
 import probe
 import tap
-from lab import PATIENCE_S, Lab, wait_until
+from lab import WAIT_TIMEOUT_S, Lab, wait_until
 
 PROBE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "probe.py")
 QUIET_S = 0.3  # longer than any link delay in these tests
@@ -42,7 +42,7 @@ class Probe:
         self.lines += [line.decode() for line in whole]
         return bool(chunk)
 
-    def line(self, timeout=PATIENCE_S):
+    def line(self, timeout=WAIT_TIMEOUT_S):
         """Return the next line, or None on timeout or end of file."""
         while not self.lines:
             if not self.read(timeout):
@@ -51,14 +51,14 @@ class Probe:
 
     def wait(self):
         self.process.stdin.close()
-        self.process.wait(PATIENCE_S)
+        self.process.wait(WAIT_TIMEOUT_S)
 
 
 def make_lab(mode, **options):
     if mode == "wire" and not os.path.exists("/dev/net/tun"):
         raise tap.Skip("this machine has no TAP devices")
     lab = Lab(3, mode=mode, **options)
-    if not lab.fabric.can_cut:
+    if not lab.fabric.can_partition:
         lab.close()
         raise tap.Skip("network namespaces are not allowed here")
     return lab
@@ -71,7 +71,7 @@ def pings(lab, a, b):
 
 def wait_pings(lab, *pairs):
     for a, b in pairs:
-        wait_until(lambda a=a, b=b: pings(lab, a, b), PATIENCE_S, f"{b} answers {a}")
+        wait_until(lambda a=a, b=b: pings(lab, a, b), WAIT_TIMEOUT_S, f"{b} answers {a}")
 
 
 def packets(lab, count, every_ms):
@@ -84,7 +84,7 @@ def packets(lab, count, every_ms):
         pass
     Probe(lab, 0, "end", lab.fabric.address(2)).wait()
     wait_until(lambda: sink.read(QUIET_S) and any(line.startswith(f"{probe.END} ")
-                                                  for line in sink.lines), PATIENCE_S,
+                                                  for line in sink.lines), WAIT_TIMEOUT_S,
                "the last packet arrives")
     while sink.read(QUIET_S):
         pass
@@ -146,10 +146,10 @@ def test_wire_silent_partition():
 
 def one_way(mode):
     with make_lab(mode) as lab:
-        lab.cut_oneway(2, 1)
+        lab.partition_oneway(2, 1)
         assert len(packets(lab, 20, 1)) == 20, "the other direction is unaffected"
         lab.heal()
-        lab.cut_oneway(1, 2)
+        lab.partition_oneway(1, 2)
         assert packets(lab, 20, 1) == [], "the blocked direction delivers nothing"
 
 
@@ -167,7 +167,7 @@ def test_bridge_counts_what_it_drops():
     """the bridge counts the frames dropped by a partition"""
     with make_lab("bridge") as lab:
         assert lab.fabric.dropped() == 0
-        lab.cut_oneway(1, 2)
+        lab.partition_oneway(1, 2)
         packets(lab, 20, 1)
         assert lab.fabric.dropped() == 20
 
@@ -200,7 +200,7 @@ def test_interface():
             assert not pings(lab, 2, 1), "the old address is gone"
             wait_until(lambda: "1 received" in lab.fabric.on(2, "ping", "-c", "1", "-W", "2",
                                                              "10.77.0.101", check=False),
-                       PATIENCE_S, "the new address answers")
+                       WAIT_TIMEOUT_S, "the new address answers")
 
 
 def test_wire_delay_and_jitter():
@@ -252,7 +252,7 @@ def test_cleans_up():
             text=True, cwd=os.path.dirname(PROBE))
         assert child.stdout.readline() == "ready\n"
         child.send_signal(number)
-        child.wait(PATIENCE_S)
+        child.wait(WAIT_TIMEOUT_S)
         if number == signal.SIGKILL:
             fabric.sweep()  # as the next run does
         left = [name for name in fabric.namespaces() if name.startswith(f"lab-{child.pid}-")]

@@ -59,7 +59,7 @@ def confirmed_backup(node, file):
         if "no majority confirmed" not in output[0]:
             return True
         os.remove(file)  # a busy machine can briefly leave the cluster without a leader
-        node.insist("erlmcp_session:count().")
+        node.eval_with_retries("erlmcp_session:count().")
         output[0] = admin_ok(node, "backup", file)
         return False
     wait_until(confirmed, 90, f"a majority confirms the backup of {node}")
@@ -91,13 +91,13 @@ def rejoin_empty(c, first, *others):
         node.wipe()
         node.start()
         join_node(first, node)
-    c.wait_all_see_all(timeout=60)
+    c.wait_fully_connected(timeout=60)
     for node in c.nodes:
         wait_until(lambda n=node: is_fully_recovered(n), 60, f"{node} reports full recovery")
 
 
 def sessions(node):
-    return int(node.insist("erlmcp_session:count()."))
+    return int(node.eval_with_retries("erlmcp_session:count()."))
 
 
 def fill(node, n):
@@ -137,7 +137,7 @@ def test_backup_and_restore():
         assert sessions(first) == 301 and c.read(first) == 7
         rejoin_empty(c, first, *others)
         c.wait_put(2, 8)
-        c.all_show(8)
+        c.assert_value_on_all_nodes(8)
 
 
 def test_backup_while_writing():
@@ -177,10 +177,10 @@ def test_log_compaction_on_small_disks():
     with Disks64() as c:
         written = 0
         while written < 1200:
-            written += c.pour()
+            written += c.write_large_values()
         print(f"# {written} values of 60 kB, {written * 60 // 1000} MB")
         c.wait_put(1, 5)
-        c.all_show(5)
+        c.assert_value_on_all_nodes(5)
         for node in c.nodes:
             wait_until(lambda n=node: n.status().get("alarms") == [], 60, f"{node} has no alarm")
         # A backup to a full disk fails without leaving files or interrupting service.
@@ -190,9 +190,9 @@ def test_log_compaction_on_small_disks():
         code, output = admin(victim, "backup", file)
         assert code == 1 and "No space left" in output, output
         assert not files_of(victim, prefix="backup"), "the failed backup left a file"
-        c.make_room(victim)
+        c.free_space(victim)
         c.wait_put(2, 6)
-        c.all_show(6)
+        c.assert_value_on_all_nodes(6)
 
 
 def damage(path, at, to):
@@ -267,21 +267,21 @@ def test_recover():
         assert c.read(first) == 8
         assert c.read(second) == 7
         resolve(c, first, second, third)
-        c.all_show(8)
+        c.assert_value_on_all_nodes(8)
         assert sessions(third) == 102
 
 
 def write_differently(c, first, second):
     """Write different stream events to the two clusters."""
-    both = [id for id in re.findall(r'<<"(\w{32})">>', first.insist("erlmcp_session:list()."))
+    both = [id for id in re.findall(r'<<"(\w{32})">>', first.eval_with_retries("erlmcp_session:list()."))
             if id not in c.session][:3]
     for node, word in ((first, "this"), (second, "that")):
         for call in (f'erlmcp_session:append(<<"{both[0]}">>, 1, {word})',
                      f'erlmcp_session:append(<<"{both[1]}">>, 2, {word})'):
-            assert node.insist(with_request_id(call) + ".").startswith("{ok,"), call
+            assert node.eval_with_retries(with_request_id(call) + ".").startswith("{ok,"), call
     # Identical events at different log indexes must not count as a difference.
     for node in (first, second):
-        output = node.insist(with_request_id(f'erlmcp_session:append(<<"{both[2]}">>, 1, same)') + ".")
+        output = node.eval_with_retries(with_request_id(f'erlmcp_session:append(<<"{both[2]}">>, 1, same)') + ".")
         assert output == "{ok,1}", output
     return both
 
@@ -369,7 +369,7 @@ def test_quorum_size_after_recovery():
         second.start()
         c.wait_serving(first, second)
         rejoin_empty(c, first, third)
-        c.all_show(8)
+        c.assert_value_on_all_nodes(8)
         # After full recovery, a single node must not serve, even after a restart.
         third.kill9()
         second.kill9()
@@ -381,7 +381,7 @@ def test_quorum_size_after_recovery():
         assert not status["serving"] and not status["quorum"]["regrowing"], status
         second.start()
         third.start()
-        c.all_show(8)
+        c.assert_value_on_all_nodes(8)
 
 
 def files_of(node, *parts, prefix):
@@ -425,7 +425,7 @@ def test_damaged_log():
         assert os.path.exists(path), "the corrupt segment must not be moved"
         del victim.settings["ERLMCP_DAMAGED_LOG"]
         victim.start()
-        c.all_show(3)
+        c.assert_value_on_all_nodes(3)
         assert victim.log.grep(r"corrupted: .*open-\d+: damaged at byte \d+.*move it aside")
         assert files_of(victim, prefix="raft.aside-") and files_of(victim, prefix="identity.aside-")
         with open(os.path.join(victim.data, "flight.log"), encoding="utf-8") as flight:
@@ -434,7 +434,7 @@ def test_damaged_log():
         wait_until(lambda: not files_of(victim, prefix="lost-disk"), 60,
                    "the node is admitted and removes its lost-disk marker")
         victim.restart()
-        c.all_show(3)
+        c.assert_value_on_all_nodes(3)
 
 
 def test_damaged_state():
@@ -450,7 +450,7 @@ def test_damaged_state():
                 damage(path, 20, path)
         c.wait_put(c.others(victim)[0], 4)
         victim.start()
-        c.all_show(4)
+        c.assert_value_on_all_nodes(4)
         assert victim.log.grep(r"corrupted: chunk-\d+-\S+: .*offset")
 
 

@@ -6,14 +6,14 @@ import pathlib
 import socket
 
 from balancer import Balancer
-from conversation import Conversation
+from stdio_client import StdioClient
 from lab import wait_until
 from mcp import PORT, Client, Tools
 from test_gateway import ERLMCP, Gateway
 from test_limits import Cluster
 from test_mcp import WRITE
 from test_mcp_failures import curl_mcp, open_session
-from web import Handler, Web
+from http_upstream import Handler, HttpUpstream
 
 import tap
 
@@ -39,20 +39,20 @@ class FaultyHandler(Handler):
                 if connection.fileno() >= 0:
                     connection.shutdown(socket.SHUT_RDWR)
         elif fault == "unusable event ID":
-            self.tell(200, "id: é\nretry: 50\ndata:\n\n".encode(), **{"Content-Type": "text/event-stream"})
+            self.respond(200, "id: é\nretry: 50\ndata:\n\n".encode(), **{"Content-Type": "text/event-stream"})
         elif fault == "503 and session loss":
             self.server.sessions.clear()
-            self.tell(503)
+            self.respond(503)
         elif fault.endswith("with ID"):
-            self.tell(int(fault[:3]), {"jsonrpc": "2.0", "id": message["id"],
-                                       "error": {"code": -32603, "message": "Server not initialized"}})
+            self.respond(int(fault[:3]), {"jsonrpc": "2.0", "id": message["id"],
+                                          "error": {"code": -32603, "message": "Server not initialized"}})
         else:
             status, _, text = fault.partition(" ")
-            self.tell(int(status), {"error": {"code": -32000, "message": text}} if text else None, Location="/mcp")
+            self.respond(int(status), {"error": {"code": -32000, "message": text}} if text else None, Location="/mcp")
 
 
 def faulty_server():
-    web = Web()
+    web = HttpUpstream()
     web.RequestHandlerClass = FaultyHandler
     web.deliveries = collections.Counter()
     return web
@@ -71,7 +71,7 @@ def test_upstream_failures():
     wrong = []
     with faulty_server() as web, Gateway(web={"url": web.url, "prefix": ""}).serve("web") as lab:
         for tool, fault, deliveries, expected in cases:
-            client = lab.talk()
+            client = lab.stdio_client()
             text = client.call(tool, fault=fault)
             client.close()
             if web.deliveries[tool, fault] != deliveries or expected not in text or "seek callback" in text:
@@ -83,10 +83,10 @@ def test_bridge_after_session_loss():
     """the bridge does not resend a mutating call in a new session, which cannot deduplicate it"""
     for fault in "503 and session loss", "404":
         with faulty_server() as web:
-            client = Conversation(ERLMCP, "stdio", "--connect", web.url)
+            client = StdioClient(ERLMCP, "stdio", "--connect", web.url)
             text = client.call("remember", fault=fault)
             assert UNKNOWN in text and web.deliveries.total() == 1, (text, web.deliveries)
-            client.ask("tools/list")
+            client.request("tools/list")
             assert client.call("read", fault=fault) == "resent"
             client.close()
 
@@ -148,7 +148,7 @@ class Service(Balancer):
 def test_keep_alive_clients_leave_a_fenced_node():
     """a fenced node closes its connections, so official clients behind a per-connection balancer move"""
     with Tools(mode="bridge") as lab:
-        if not lab.fabric.can_cut:
+        if not lab.fabric.can_partition:
             raise tap.Skip("network namespaces are not available")
         victim, service = lab.nodes[0], Service(lab).start()
         session = open_session(victim)

@@ -56,14 +56,14 @@ class FakeDockerLab(Lab):
 
     def __enter__(self):
         try:
-            self.doors()
+            self.write_node_scripts()
             os.mkdir(os.path.join(self.directory, "bin"))
             path = os.path.join(self.directory, "bin", "docker")
             with open(path, "w", encoding="utf-8") as file:
                 file.write(DOCKER.replace("@LAB@", self.directory).replace("@TOP@", TOP))
             os.chmod(path, 0o755)
             self.start()
-            self.wait_all_see_all(timeout=60)
+            self.wait_fully_connected(timeout=60)
         except BaseException:
             self.show_logs()
             self.close()
@@ -122,7 +122,7 @@ def test_rb008_partition():
         lab.expect("docker network connect erlmcp-network erlmcp-node2")
         wait_until(lambda: lab.nodes[1].log.grep("Node.*connected", since=mark), 60,
                    "node 2 reports its connections")
-        lab.wait_all_see_all(timeout=60)
+        lab.wait_fully_connected(timeout=60)
         lab.expect("docker exec erlmcp-node2 /opt/erlmcp/scripts/check-partition.sh", "healthy")
 
 

@@ -7,7 +7,7 @@ import time
 import uuid
 
 import tap
-from lab import COOKIE, NOT_SERVED, PATIENCE_S, Lab, wait_until
+from lab import COOKIE, NOT_SERVED, WAIT_TIMEOUT_S, Lab, wait_until
 from scrape import get
 from test_cluster import NAME, Cluster
 
@@ -31,19 +31,19 @@ def with_request_id(call):
 class State(Cluster):
     """A cluster with helpers for store calls."""
 
-    def ask(self, node, call):
+    def evaluate(self, node, call):
         """Retry the call until the node serves it. Return the result on one line."""
-        return " ".join(self.node(node).insist(with_request_id(call) + ".").split())
+        return " ".join(self.node(node).eval_with_retries(with_request_id(call) + ".").split())
 
-    def made(self, node, call):
+    def create_id(self, node, call):
         """Run the call and return the ID that it created."""
-        return NAME.search(self.ask(node, call)).group(0)
+        return NAME.search(self.evaluate(node, call)).group(0)
 
-    def everywhere(self, call, what):
+    def wait_on_all_nodes(self, call, what):
         """Wait until the call's result contains `what` on every running node."""
         for node in self.nodes:
             if node.running():
-                wait_until(lambda n=node: what in self.ask(n, call), 60, f"{node}: {call}: {what}")
+                wait_until(lambda n=node: what in self.evaluate(n, call), 60, f"{node}: {call}: {what}")
 
 
 class Clocks(State):
@@ -70,18 +70,18 @@ def test_wall_clocks():
     """wall clock steps and a new leader with a wrong clock do not affect session expiry"""
     with Clocks() as c:
         half_hour = "#{ttl_ms => 1800000}"
-        made = int(c.ask(1, f"length([erlmcp_session:create(I, {half_hour}) || I <- lists:seq(1, 200)])"))
-        count = int(c.ask(1, "erlmcp_session:count()"))
+        made = int(c.evaluate(1, f"length([erlmcp_session:create(I, {half_hour}) || I <- lists:seq(1, 200)])"))
+        count = int(c.evaluate(1, "erlmcp_session:count()"))
         assert count >= made == 200
         leader = c.leader()
         for seconds in (3600, -7200, 0):
             c.set_clock(leader, seconds)
-            mark = c.made(leader, "erlmcp_session:create(mark, #{ttl_ms => 1})")
+            mark = c.create_id(leader, "erlmcp_session:create(mark, #{ttl_ms => 1})")
             # Once this session expires, the leader has run an expiry pass since the clock step.
             for node in c.nodes:
-                wait_until(lambda n=node, m=mark: m not in c.ask(n, "erlmcp_session:list()"), 60,
+                wait_until(lambda n=node, m=mark: m not in c.evaluate(n, "erlmcp_session:list()"), 60,
                            f"{node}: the session with a 1 ms TTL expires")
-            assert int(c.ask(leader, "erlmcp_session:count()")) == count, f"{seconds} s"
+            assert int(c.evaluate(leader, "erlmcp_session:count()")) == count, f"{seconds} s"
         for node in c.nodes:
             pattern = rf"ALARM.*wall clock: the clock of {leader.name} is [0-9.]+ s ahead of the cluster median"
             wait_until(lambda n=node, w=pattern: n.log.grep(w), 60, f"{node} reports which clock is wrong")
@@ -89,11 +89,11 @@ def test_wall_clocks():
         for node in c.others(leader):
             c.set_clock(node, 86400)
         leader.kill9()
-        wait_until(lambda: c.leader() in c.others(leader), PATIENCE_S, "a new leader is elected")
-        brief = c.made(c.leader(), "erlmcp_session:create(brief, #{ttl_ms => 1})")
-        wait_until(lambda: brief not in c.ask(c.leader(), "erlmcp_session:list()"), 60,
+        wait_until(lambda: c.leader() in c.others(leader), WAIT_TIMEOUT_S, "a new leader is elected")
+        brief = c.create_id(c.leader(), "erlmcp_session:create(brief, #{ttl_ms => 1})")
+        wait_until(lambda: brief not in c.evaluate(c.leader(), "erlmcp_session:list()"), 60,
                    "the session expires")
-        assert int(c.ask(c.leader(), "erlmcp_session:count()")) == count
+        assert int(c.evaluate(c.leader(), "erlmcp_session:count()")) == count
 
 
 def test_ready_means_ready():
@@ -101,38 +101,38 @@ def test_ready_means_ready():
     with Lab(3) as lab:
         lab.start()
         for node in lab.nodes:
-            wait_until(lambda n=node: get(n, "/readyz")[0] == 200, PATIENCE_S, f"{node} is ready")
-            output = node.insist("erlmcp_session:create(x, #{ttl_ms => 60000}).")
+            wait_until(lambda n=node: get(n, "/readyz")[0] == 200, WAIT_TIMEOUT_S, f"{node} is ready")
+            output = node.eval_with_retries("erlmcp_session:create(x, #{ttl_ms => 60000}).")
             assert output.startswith("{ok,"), f"{node}: {output}"
 
 
 def test_expiry():
     """an idle session expires on every node, and reads keep a session alive"""
     with State() as c:
-        used = c.made(1, "erlmcp_session:create(x, #{ttl_ms => 5000})")
-        idle = c.made(2, "erlmcp_session:create(x, #{ttl_ms => 3000})")
-        forever = c.made(3, "erlmcp_session:create(x)")
+        used = c.create_id(1, "erlmcp_session:create(x, #{ttl_ms => 5000})")
+        idle = c.create_id(2, "erlmcp_session:create(x, #{ttl_ms => 3000})")
+        forever = c.create_id(3, "erlmcp_session:create(x)")
         end = time.monotonic() + 8
         while time.monotonic() < end:
-            assert c.ask(3, f"erlmcp_session:get({used})").startswith("{ok,"), "the session expired despite reads"
-        c.everywhere(f"erlmcp_session:get({idle})", "{error,not_found}")
-        assert c.ask(1, f"erlmcp_session:put({idle}, k, 1)") == "{error,not_found}"
+            assert c.evaluate(3, f"erlmcp_session:get({used})").startswith("{ok,"), "the session expired despite reads"
+        c.wait_on_all_nodes(f"erlmcp_session:get({idle})", "{error,not_found}")
+        assert c.evaluate(1, f"erlmcp_session:put({idle}, k, 1)") == "{error,not_found}"
         # Use list(), because get() would keep the session alive.
         for node in c.nodes:
-            wait_until(lambda n=node: used not in c.ask(n, "erlmcp_session:list()"), 60,
+            wait_until(lambda n=node: used not in c.evaluate(n, "erlmcp_session:list()"), 60,
                        f"{node}: the session expires after the reads stop")
-        assert c.ask(2, f"erlmcp_session:get({forever})").startswith("{ok,")
+        assert c.evaluate(2, f"erlmcp_session:get({forever})").startswith("{ok,")
 
 
 def test_reading_is_cheap():
     """100 reads of a session with a TTL append only a few log entries"""
     with State() as c:
-        session = c.made(1, "erlmcp_session:create(x, #{ttl_ms => 60000})")
+        session = c.create_id(1, "erlmcp_session:create(x, #{ttl_ms => 60000})")
         leader = c.leader()
         before = wait_until(lambda: leader.status().get("raft"), 60, f"{leader} reports its Raft status")
         start = time.monotonic()
         for _ in range(50):
-            assert c.ask(2, f"[erlmcp_session:get({session}), erlmcp_session:get({session})]")
+            assert c.evaluate(2, f"[erlmcp_session:get({session}), erlmcp_session:get({session})]")
         spent = time.monotonic() - start
         after = wait_until(lambda: leader.status().get("raft"), 60, f"{leader} reports its Raft status")
         wrote = after["commit"] - before["commit"]
@@ -144,23 +144,23 @@ def test_reading_is_cheap():
 def test_stream_replay():
     """a stream can be replayed and trimmed on any node, including after a restart"""
     with State() as c:
-        session = c.made(1, "erlmcp_session:create(x, #{principal => alice, ttl_ms => 60000})")
+        session = c.create_id(1, "erlmcp_session:create(x, #{principal => alice, ttl_ms => 60000})")
         for n in range(1, 6):
-            output = c.ask(n % 3 + 1, f"erlmcp_session:append({session}, 7, {{event,{n}}})")
+            output = c.evaluate(n % 3 + 1, f"erlmcp_session:append({session}, 7, {{event,{n}}})")
             assert output == f"{{ok,{n}}}", output
         c.node(1).kill9()
         c.node(1).start()
         c.wait_serving(c.node(1))
-        c.everywhere(f"erlmcp_session:replay({session}, 7, 3)", "{ok,[{4,{event,4}},{5,{event,5}}]}")
-        assert c.ask(1, f"erlmcp_session:trim({session}, 7, 4)") == "ok"
-        c.everywhere(f"erlmcp_session:replay({session}, 7, 3)", "{error,{gone,5}}")
+        c.wait_on_all_nodes(f"erlmcp_session:replay({session}, 7, 3)", "{ok,[{4,{event,4}},{5,{event,5}}]}")
+        assert c.evaluate(1, f"erlmcp_session:trim({session}, 7, 4)") == "ok"
+        c.wait_on_all_nodes(f"erlmcp_session:replay({session}, 7, 3)", "{error,{gone,5}}")
 
 
 def test_bad_input():
     """each kind of invalid input returns a specific error on any node"""
     with State() as c:
-        s = c.made(1, "erlmcp_session:create(x, #{principal => alice})")
-        output = c.ask(2, f"erlmcp_session:put({s}, k, 1, #{{expected => 0}})")
+        s = c.create_id(1, "erlmcp_session:create(x, #{principal => alice})")
+        output = c.evaluate(2, f"erlmcp_session:put({s}, k, 1, #{{expected => 0}})")
         revision = re.match(r"{ok,(\d+)}$", output).group(1)
         missing_id = '<<"' + "0" * 32 + '">>'
         big = "lists:duplicate(2, binary:copy(<<0>>, 9000000))"
@@ -178,9 +178,9 @@ def test_bad_input():
                 (f"erlmcp_session:replay({s}, 1, 0)", "{error,no_stream}"),
                 (f"erlmcp_session:create(x, #{{ttl_ms => {10**15}}})", "{error,{limit,"),
                 ("erlmcp_session:create(x, #{sequence => 1})", "{error,{invalid,")):
-            output = c.ask(3, call)
+            output = c.evaluate(3, call)
             assert output.startswith(expected), f"{call}: {output}"
-        assert c.ask(1, f"erlmcp_session:get({s}, k)") == f"{{ok,1,{revision}}}"
+        assert c.evaluate(1, f"erlmcp_session:get({s}, k)") == f"{{ok,1,{revision}}}"
         # Values too large to propose are counted on the node that rejected them.
         done = c.node(3).run("erlmcp-admin", "cluster", "status", "--json")
         refused = {limit["name"]: limit["refused"] for limit in json.loads(done.stdout)["limits"]}

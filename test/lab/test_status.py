@@ -8,7 +8,7 @@ import tap
 from lab import Lab, wait_until
 from test_cluster import Cluster
 from test_files import SmallDisks
-from test_incident import PATIENT, WIDTH
+from test_incident import LONG_TIMEOUTS, WIDTH
 
 
 def text(node, *args, code=None):
@@ -36,8 +36,8 @@ def test_alarms_are_visible_cluster_wide():
     with SmallDisks() as c:
         victim = c.follower()
         c.fill(victim)
-        c.pour_past_reserve()
-        wait_until(lambda: victim in c.complaining(), 60, f"{victim} has an alarm")
+        c.exhaust_preallocation()
+        wait_until(lambda: victim in c.nodes_with_alarm(), 60, f"{victim} has an alarm")
         for node in c.nodes:
             def report(n=node):
                 output = member(n.status(), victim)["said"]
@@ -53,9 +53,9 @@ def test_alarms_are_visible_cluster_wide():
         stopped.stop()
         wait_until(lambda: c.put(leader, 1) != "ok" and re.search("writes are still stalled|cluster unavailable for at least", unwrapped_text(leader, "timeline")),
                    60, "the timeline reports blocked writes or an intervening election")
-        c.make_room(victim)
+        c.free_space(victim)
         stopped.start()
-        c.wait_all_see_all()
+        c.wait_fully_connected()
         for node in c.nodes:
             wait_until(lambda n=node: member(n.status(), victim)["said"]["n_alarms"] == 0, 60,
                        f"{node} reports that the alarm cleared")
@@ -84,8 +84,8 @@ def test_deleted_data_directory():
             wait_until(lambda n=node: f"may-stop {victim.name}`" in unwrapped_text(n, "timeline"), 60,
                        f"the timeline on {node} shows the alarm with a runnable command")
         victim.restart()
-        c.all_show(7)
-        c.wait_all_see_all()
+        c.assert_value_on_all_nodes(7)
+        c.wait_fully_connected()
         wait_until(lambda: "with an empty disk, and fetched the state" in unwrapped_text(other, "timeline"), 60, "the data loss is reported")
 
 
@@ -97,7 +97,7 @@ def test_mtu_black_hole():
         c.isolate(other)
         c.wait_fenced(other)
         c.heal()
-        c.wait_all_see_all()
+        c.wait_fully_connected()
         for one, another in ((sender, leader), (leader, sender)):
             c.fabric.drop_large(one.host, another.host)
 
@@ -109,7 +109,7 @@ def test_mtu_black_hole():
                    60, f"{other} receives the alarm")
         assert not other.log.grep("ALARM: large packets"), "a partition must not be reported as an MTU problem"
         c.fabric.accept()
-        c.wait_all_see_all()
+        c.wait_fully_connected()
 
 
 def test_unresolvable_host_name():
@@ -135,13 +135,13 @@ def test_pause_is_not_a_partition():
     """a paused node reports the pause instead of blaming its peers for missed heartbeats"""
     with Lab(3) as lab:
         lab.start()
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
         victim = lab.follower()
         mark = victim.log.mark()
         victim.pause()
         lab.wait_states(lab.others(victim), ("degraded",))
         victim.cont()
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
         output = victim.log.text()[mark:]
         assert re.search(r"This node was paused for \d+ ms and processed no heartbeats: the process was not scheduled", output), output
         paused = output.index("This node was paused")
@@ -155,9 +155,9 @@ def test_pause_is_not_a_partition():
 
 def test_only_majority_logs_majority():
     """only nodes on the majority side log that they are in the majority"""
-    with Lab(3, **PATIENT) as lab:
+    with Lab(3, **LONG_TIMEOUTS) as lab:
         lab.start()
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
         victim = lab.leader()
         marks = {node: node.log.mark() for node in lab.nodes}
         lab.isolate(victim)
@@ -172,7 +172,7 @@ def test_may_stop():
     """may-stop allows one of three nodes to stop, and no other until it returns"""
     with Lab(3) as lab:
         lab.start()
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
         first, second, third = lab.nodes
         wait_until(lambda: first.run("erlmcp-admin", "may-stop").returncode == 0, 60, f"{first} may stop")
         assert text(first, "may-stop", third.name.split("@")[1], code=0) == \
@@ -193,9 +193,9 @@ def test_partial_partition():
     """all nodes report a partial partition and advise against restarts, and the connecting node may not stop"""
     with Lab(3) as lab:
         lab.start()
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
         first, bridge, third = lab.nodes
-        lab.cut_oneway(first, third)
+        lab.partition_oneway(first, third)
         diagnosis = f"{first.name} and {third.name} are up but cannot reach each other"
         for node in lab.nodes:
             wait_until(lambda one=node: diagnosis in " ".join(one.run("erlmcp-admin", "cluster", "status").stdout.split()), 60, f"{node} reports the partition")
@@ -213,7 +213,7 @@ def test_doctor_without_dns():
     """doctor finishes promptly on an isolated node without DNS, and does not blame the host names"""
     with Lab(3) as lab:
         lab.start()
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
         victim, other, _ = lab.nodes
         lab.isolate(victim)
         wait_until(lambda: victim.status().get("reachable") == 1, 60, f"{victim} is alone")

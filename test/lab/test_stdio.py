@@ -49,7 +49,7 @@ def test_client_survives_node_failures():
         for node in lab.nodes:
             node.cont()
         lab.wait_serving()
-        if lab.fabric.can_cut:
+        if lab.fabric.can_partition:
             assert call_with_fault(lab, client, lab.isolate, "slow", steps=STEPS) == "done"
             lab.heal()
             lab.wait_serving()

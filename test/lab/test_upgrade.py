@@ -21,7 +21,7 @@ RELEASES = {CURRENT: "erlmcp", NEXT: "../../test/lab/erlmcp-next"}
 
 def version(c, node):
     return int(re.search(r"state_version => (\d+)",
-                         c.ask(node, "erlmcp_cluster_sync:get_sync_status()")).group(1))
+                         c.evaluate(node, "erlmcp_cluster_sync:get_sync_status()")).group(1))
 
 
 def install(c, node, release):
@@ -29,12 +29,12 @@ def install(c, node, release):
     node.stop(timeout=60)
     node.release = RELEASES[release]
     node.start()
-    c.wait_all_see_all(timeout=60)
+    c.wait_fully_connected(timeout=60)
 
 
 def wait_consistent(c):
     """Wait until all members have the same state digest."""
-    wait_until(lambda: "consistent" in c.ask(1, "erlmcp_session_ha:validate_consistency()"), 60,
+    wait_until(lambda: "consistent" in c.evaluate(1, "erlmcp_session_ha:validate_consistency()"), 60,
                "all members are consistent")
 
 
@@ -70,7 +70,7 @@ def test_upgrade_from_previous_release():
         for n, node in enumerate(c.nodes):
             install(c, node, CURRENT)
             c.wait_put(node, n + 2)
-            c.all_show(n + 2)
+            c.assert_value_on_all_nodes(n + 2)
             for member in c.nodes:
                 c.mcp(member, "ping", "-H", session)
         for node in c.nodes:
@@ -89,7 +89,7 @@ def test_rolling_upgrade():
             if n < 2:
                 c.pass_time(5)  # long enough for the leader to learn each member's supported version
                 assert {version(c, member) for member in c.nodes} == {CURRENT}
-            c.all_show(n + 2)
+            c.assert_value_on_all_nodes(n + 2)
         for node in c.nodes:
             wait_until(lambda n=node: version(c, n) == NEXT, 60, f"{node} has the new version")
         wait_consistent(c)
@@ -104,9 +104,9 @@ def test_rollback():
         c.wait_put(first, 2)
         for node in (first, second):
             install(c, node, CURRENT)
-            c.all_show(2)
+            c.assert_value_on_all_nodes(2)
         c.wait_put(second, 3)
-        c.all_show(3)
+        c.assert_value_on_all_nodes(3)
         wait_consistent(c)
 
 
@@ -140,7 +140,7 @@ def test_old_release_rejected():
         old.stop(timeout=60)
         old.release = RELEASES[NEXT]
         old.start()
-        c.all_show(5)
+        c.assert_value_on_all_nodes(5)
         wait_consistent(c)
 
 

@@ -38,21 +38,21 @@ def find_block(row, blocks):
     """Return the block that contains a specified command, or None."""
     if "instead" in row:
         return next((block for block in blocks if block.name == row["instead"]), None)
-    wanted = literate.words(row["command"])
+    wanted = literate.normalize(row["command"])
     return next((block for block in blocks if block.name.startswith(row["at"].split("/")[0])
                  and any(wanted == one or one.endswith(" " + wanted)
-                         for one in map(literate.words, literate.commands_of(block.script)))), None)
+                         for one in map(literate.normalize, literate.commands_of(block.script)))), None)
 
 
 def short(command):
-    text = literate.words(command) or command
+    text = literate.normalize(command) or command
     text = text if len(text) <= COMMAND_SHOWN else text[:COMMAND_SHOWN] + "…"
     return text.replace("|", "\\|")
 
 
 def command_result(row, block):
-    if block.why_not:
-        return f"not run: {block.why_not}"
+    if block.skip_reason:
+        return f"not run: {block.skip_reason}"
     if block.in_pods:
         return IN_PODS
     if "why" in row:
@@ -62,8 +62,8 @@ def command_result(row, block):
 
 def outcome(block):
     """Describe a block's expectations and result."""
-    if block.why_not:
-        return f"not run: {block.why_not}"
+    if block.skip_reason:
+        return f"not run: {block.skip_reason}"
     if block.in_pods:
         return f"{IN_PODS}: exit code {block.exit_code}"
     text = f"passed: given {block.given}, exit code {block.exit_code}"
@@ -77,7 +77,7 @@ def table(books):
     for row in load():
         block = find_block(row, blocks)
         if block is None:
-            raise literate.Wrong(f"{row['at']}: no runbook has this command: {row['command']}")
+            raise literate.RunbookError(f"{row['at']}: no runbook has this command: {row['command']}")
         text += f"| {row['at']} | `{short(row['command'])}` | {block.name} | {command_result(row, block)} |\n"
     text += "\n## All blocks\n\n| block | runbook | outcome |\n|---|---|---|\n"
     for name, found in books.items():
@@ -91,7 +91,7 @@ def failed_blocks(path, books):
     with open(path, encoding="utf-8") as file:
         passed = json.load(file)["passed"]
     return [block.name for found in books.values() for block in found
-            if not block.why_not and not block.in_pods and block.name not in passed]
+            if not block.skip_reason and not block.in_pods and block.name not in passed]
 
 
 def check(books):

@@ -30,7 +30,7 @@ COMMENT = re.compile(r"^<!-- (run|pods|covered) ([A-Z0-9-]+\.[a-z0-9-]+)(?::)?(.
 SETTINGS = {"given", "exit", "within", "stop-after"}
 
 
-class Wrong(Exception):
+class RunbookError(Exception):
     """A runbook syntax error. The message gives the location and the violated rule."""
 
 
@@ -40,7 +40,7 @@ class Block:
     def __init__(self, where, name):
         self.where = where
         self.name = name
-        self.why_not = ""
+        self.skip_reason = ""
         self.in_pods = False
         self.settings = {}
         self.script = ""
@@ -62,7 +62,7 @@ class Block:
     def stop_after(self):
         return float(self.settings.get("stop-after", "0"))
 
-    def misfit(self, code, output):
+    def mismatch(self, code, output):
         """Describe how the result differs from the expected one, or return None if it matches."""
         if code != self.exit_code:
             return f"exit code {code}, not {self.exit_code}"
@@ -81,15 +81,15 @@ def matches(wanted, line):
 def parse_directive(block, kind, rest):
     """Apply the arguments of a directive to its block."""
     if kind == "covered":
-        block.why_not = rest.strip()
-        if not block.why_not:
-            raise Wrong(f"{block.where}: missing reason why {block.name} is not run")
+        block.skip_reason = rest.strip()
+        if not block.skip_reason:
+            raise RunbookError(f"{block.where}: missing reason why {block.name} is not run")
         return
     block.in_pods = kind == "pods"
     for word in rest.split():
         key, _, value = word.partition("=")
         if key not in SETTINGS or not value:
-            raise Wrong(f"{block.where}: {word!r} is not one of {sorted(SETTINGS)}")
+            raise RunbookError(f"{block.where}: {word!r} is not one of {sorted(SETTINGS)}")
         block.settings[key] = value
 
 
@@ -98,7 +98,7 @@ def read_code_block(lines, at, where):
     for end in range(at + 1, min(len(lines), at + SHELL_MAX)):
         if lines[end].rstrip() == "```":
             return lines[at + 1:end], end + 1
-    raise Wrong(f"{where}: unterminated code block")
+    raise RunbookError(f"{where}: unterminated code block")
 
 
 def blocks_of(path):
@@ -115,7 +115,7 @@ def blocks_of(path):
             at += 1
         elif lines[at].startswith("```bash"):
             if pending is None:
-                raise Wrong(f"{where}: shell block without a run, pods or covered directive")
+                raise RunbookError(f"{where}: shell block without a run, pods or covered directive")
             body, at = read_code_block(lines, at, where)
             pending.script = "\n".join(body)
             found.append(pending)
@@ -128,7 +128,7 @@ def blocks_of(path):
         else:
             at += 1
     if pending is not None:
-        raise Wrong(f"{pending.where}: no commands follow")
+        raise RunbookError(f"{pending.where}: no commands follow")
     return found
 
 
@@ -139,7 +139,7 @@ def runbooks():
     return {name: blocks_of(os.path.join(RUNBOOKS, name)) for name in names}
 
 
-def words(text):
+def normalize(text):
     """Normalize a script to one line without comments, continuations or extra whitespace."""
     text = re.sub(r"\\\n", " ", text)
     kept = [line for line in text.splitlines() if not line.strip().startswith("#")]
@@ -170,7 +170,7 @@ def commands_of(script):
             found.append(pending.rstrip("\n"))
             pending = ""
     if pending:
-        raise Wrong(f"unterminated command: {pending}")
+        raise RunbookError(f"unterminated command: {pending}")
     return found
 
 

@@ -17,7 +17,7 @@ import states
 sys.path.insert(0, os.path.join(literate.TOP, "test", "containers"))
 sys.path.insert(0, os.path.join(literate.TOP, "test", "lab"))
 
-from boxes import Boxes  # noqa: E402 (needs sys.path)
+from deployment import ComposeDeployment  # noqa: E402 (needs sys.path)
 from engine import NoEngine  # noqa: E402
 
 import tap  # noqa: E402
@@ -32,7 +32,7 @@ class Deployment:
     """The containers of a compose file, and a shell with docker for an operator."""
 
     def __init__(self, which, containers, network):
-        self.boxes = Boxes(which, containers, network)
+        self.boxes = ComposeDeployment(which, containers, network)
         self.containers = containers
         self.network = network
         self.scratch = None
@@ -84,12 +84,12 @@ def run_block(deployment, state, block):
 
     def attempt():
         if seen and not block.within:
-            tap.retried(block.name, str(block.misfit(*seen)))
+            tap.retried(block.name, str(block.mismatch(*seen)))
         if not seen or block.given != "as-left":
             reach(deployment, state, block)
         code, output = run_once(deployment, block)
         seen[:] = [code, output]
-        return block.misfit(code, output) or True
+        return block.mismatch(code, output) or True
     try:
         timeout = 0 if block.given == "as-left" and not block.within else RETRY_MAX_S
         states.await_true(attempt, timeout, block.name)
@@ -104,8 +104,8 @@ def run_runbooks(deployment, names):
     failures = []
     for name in names:
         for block in literate.runbooks()[name]:
-            if block.why_not or block.in_pods:
-                print(f"# {block.name} not run here: {block.why_not or 'requires pods'}", flush=True)
+            if block.skip_reason or block.in_pods:
+                print(f"# {block.name} not run here: {block.skip_reason or 'requires pods'}", flush=True)
                 continue
             try:
                 since = time.monotonic()

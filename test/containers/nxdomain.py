@@ -1,6 +1,6 @@
 """Upstream DNS server for the private Podman. Responds to every query with NXDOMAIN.
 
-    names.py ADDRESS
+    nxdomain.py ADDRESS
 
 Podman forwards unknown names. The real resolver is unreachable, so they would otherwise time out.
 """

@@ -1,6 +1,6 @@
 """Container test fixture: a deployment of one of the Compose files.
 
-    with Boxes("rb-008", ["erlmcp", "erlmcp-node2", "erlmcp-node3"], "erlmcp-network") as boxes:
+    with ComposeDeployment("rb-008", ["erlmcp", "erlmcp-node2", "erlmcp-node3"], "erlmcp-network") as boxes:
         boxes.expect("docker exec erlmcp epmd -names", "name erlmcp at port")
 
 The tests in a file share one deployment, and each must leave it healthy.
@@ -40,7 +40,7 @@ def make_image(engine):
     return archive
 
 
-class Boxes:
+class ComposeDeployment:
     """Containers of a compose file, by their literal names."""
 
     def __init__(self, which, names, network):
@@ -57,7 +57,7 @@ class Boxes:
     def __enter__(self):
         self.engine.__enter__()
         try:
-            if not self.engine.own():
+            if not self.engine.is_private():
                 self.check_names_unused()
             self.archive = make_image(self.engine)
             self.check_can_run()
@@ -67,7 +67,7 @@ class Boxes:
         return self
 
     def __exit__(self, *_):
-        if not self.engine.own():
+        if not self.engine.is_private():
             self.run("docker compose down -v")
             self.run(f"docker rmi erlmcp:{VERSION}")
         self.engine.close()
@@ -75,7 +75,7 @@ class Boxes:
     def check_can_run(self):
         """Raise NoEngine if the private Podman started but cannot run containers."""
         done = self.engine.run(f"docker run --rm erlmcp:{VERSION} version")
-        if done.returncode != 0 and self.engine.own():
+        if done.returncode != 0 and self.engine.is_private():
             raise NoEngine(f"podman cannot run a container here: {done.stderr.strip()}")
 
     def check_names_unused(self):
@@ -155,30 +155,30 @@ class Boxes:
     def state(self, name):
         return self.status(name).get("state")
 
-    def box(self, name):
+    def inspect(self, name):
         """Return the `docker inspect` data of a container."""
         return self.engine.inspect(name)[0]
 
     def address(self, name):
-        networks = self.box(name)["NetworkSettings"].get("Networks") or {}
+        networks = self.inspect(name)["NetworkSettings"].get("Networks") or {}
         return networks.get(self.network, {}).get("IPAddress", "")
 
-    def starts(self, name):
+    def started_at(self, name):
         """Return the container's start time, which changes with each restart."""
-        return self.box(name)["State"]["StartedAt"]
+        return self.inspect(name)["State"]["StartedAt"]
 
     def down(self, name):
         """The exit code of a container that is down, or None."""
-        state = self.box(name)["State"]
+        state = self.inspect(name)["State"]
         return None if state["Running"] or state.get("Restarting") else state["ExitCode"]
 
     def health(self, name):
-        return self.box(name)["State"]["Health"]["Status"]
+        return self.inspect(name)["State"]["Health"]["Status"]
 
     def await_health(self, name, wanted, timeout=180):
         """Wait for a health status. On the private Podman, trigger the checks immediately."""
         def has_health():
-            if self.engine.own():
+            if self.engine.is_private():
                 self.engine.check_health(name)
             return self.health(name) == wanted
         wait_until(has_health, timeout, f"{name} is {wanted}")
@@ -228,9 +228,9 @@ class Boxes:
                 print(f"# {name}: {line}")
 
 
-def tell(which, names, network, tests):
+def run_tests(which, names, network, tests):
     """Run a file's tests on one shared deployment, or skip them if no engine is available."""
-    boxes = Boxes(which, names, network)
+    boxes = ComposeDeployment(which, names, network)
     try:
         boxes.__enter__()
     except NoEngine as why:

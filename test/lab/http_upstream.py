@@ -15,7 +15,7 @@ TOOLS = [{"name": name, "inputSchema": {"type": "object"}, "annotations": {"read
          for name in ("remember", "read")]
 
 
-class Web(http.server.ThreadingHTTPServer):
+class HttpUpstream(http.server.ThreadingHTTPServer):
     """POST /mcp by Streamable HTTP, POST /token for tokens that last `lasts` seconds.
 
     `bad` selects how calls fail: "refused", "silent", "garbage", "endless", "broken".
@@ -24,13 +24,13 @@ class Web(http.server.ThreadingHTTPServer):
     daemon_threads = True
     request_queue_size = 50
 
-    def __init__(self, bad=None, secret=None, lasts=3600, port=0):
+    def __init__(self, bad=None, secret=None, token_lifetime_s=3600, port=0):
         super().__init__(("127.0.0.1", port), Handler)
-        self.bad, self.secret, self.lasts = bad, secret, lasts
+        self.bad, self.secret, self.token_lifetime_s = bad, secret, token_lifetime_s
         self.tokens = set()
         self.connections = []
         self.sessions = {}
-        self.heard = []  # (MCP method, headers) of each request
+        self.received = []  # (MCP method, headers) of each request
         self.url = f"http://127.0.0.1:{self.server_port}/mcp"
         threading.Thread(target=self.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
 
@@ -50,7 +50,7 @@ class Web(http.server.ThreadingHTTPServer):
         """Ignore errors, since clients may disconnect at any time."""
 
     def times(self, method):
-        return sum(1 for heard, _ in self.heard if heard == method)
+        return sum(1 for received, _ in self.received if received == method)
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -59,7 +59,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def log_message(self, format, *args):  # pylint: disable=redefined-builtin
         pass
 
-    def tell(self, code, value=None, **headers):
+    def respond(self, code, value=None, **headers):
         body = b"" if value is None else value if isinstance(value, bytes) else json.dumps(value).encode()
         self.send_response(code)
         for name, text in {"Content-Type": "application/json", "Content-Length": str(len(body)), **headers}.items():
@@ -68,12 +68,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def do_GET(self):
-        self.tell(405)
+        self.respond(405)
 
     def do_DELETE(self):
-        self.server.heard.append(("DELETE", dict(self.headers)))
+        self.server.received.append(("DELETE", dict(self.headers)))
         self.server.sessions.pop(self.headers["Mcp-Session-Id"], None)
-        self.tell(200)
+        self.respond(200)
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
@@ -81,43 +81,43 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.issue_token(dict(urllib.parse.parse_qsl(body.decode())))
             return
         message = json.loads(body)
-        self.server.heard.append((message.get("method"), dict(self.headers)))
+        self.server.received.append((message.get("method"), dict(self.headers)))
         if self.server.secret and self.headers["Authorization"] not in {f"Bearer {token}" for token in self.server.tokens}:
-            self.tell(401)
+            self.respond(401)
         elif message["method"] == "initialize":
             session = uuid.uuid4().hex
             self.server.sessions[session] = []
             self.answer(message, {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}},
                                   "serverInfo": {"name": "web", "version": "1"}}, Mcp_Session_Id=session)
         elif self.headers["Mcp-Session-Id"] not in self.server.sessions:
-            self.tell(404)
+            self.respond(404)
         elif "id" not in message:
-            self.tell(202)
+            self.respond(202)
         elif message["method"] == "tools/list":
             self.answer(message, {"tools": TOOLS})
         else:
             self.call(message)
 
     def answer(self, message, result, **headers):
-        self.tell(200, {"jsonrpc": "2.0", "id": message["id"], "result": result}, **headers)
+        self.respond(200, {"jsonrpc": "2.0", "id": message["id"], "result": result}, **headers)
 
     def issue_token(self, form):
         if form["grant_type"] != "client_credentials" or form["client_secret"] != self.server.secret:
-            self.tell(401, {"error": "invalid_client", "error_description": f"not {form['client_secret']}"})
+            self.respond(401, {"error": "invalid_client", "error_description": f"not {form['client_secret']}"})
             return
         token = uuid.uuid4().hex
         self.server.tokens.add(token)
-        self.server.heard.append(("token", dict(self.headers)))
-        self.tell(200, {"access_token": token, "token_type": "Bearer", "expires_in": self.server.lasts})
+        self.server.received.append(("token", dict(self.headers)))
+        self.respond(200, {"access_token": token, "token_type": "Bearer", "expires_in": self.server.token_lifetime_s})
 
     def call(self, message):
         bad = self.server.bad
         if bad == "refused":
-            self.tell(500)
+            self.respond(500)
         elif bad == "silent":
             time.sleep(600)
         elif bad == "garbage":
-            self.tell(200, b"<html>All is well.</html>")
+            self.respond(200, b"<html>All is well.</html>")
         elif bad == "broken":
             self.close_connection = True
         elif bad == "endless":

@@ -9,8 +9,8 @@ import re
 import uuid
 
 import tap
-from lab import PATIENCE_S, wait_until
-from stalls import premise, steady
+from lab import WAIT_TIMEOUT_S, wait_until
+from stalls import premise, retry_on_stall
 from test_cluster import NAME, Cluster
 
 VALUE = "a-value-that-is-nowhere-else-"
@@ -47,10 +47,10 @@ class PopulatedCluster(Cluster):
         super().__enter__()
         self.ids = []
         for number in range(SESSIONS):
-            output = self.nodes[0].insist(
+            output = self.nodes[0].eval_with_retries(
                 f'erlmcp_session:create({number}, #{{request_id => <<"{uuid.uuid4().hex}">>}}).')
             self.ids.append(NAME.search(output).group(0)[3:-3])
-            output = self.nodes[0].insist(f'erlmcp_session:put(<<"{self.ids[-1]}">>, k, '
+            output = self.nodes[0].eval_with_retries(f'erlmcp_session:put(<<"{self.ids[-1]}">>, k, '
                                         f'<<"{VALUE}{number}">>).')
             assert output == "ok", output
         self.wait_consistent(1)
@@ -67,7 +67,7 @@ class PopulatedCluster(Cluster):
             missing = [f"{{'{name}',unreachable}}" for name in excluded]
             return "status => consistent" in output and (
                 f"not_compared => [{','.join(missing)}]" in output) and output
-        return wait_until(is_consistent, PATIENCE_S, f"{node}: all members except {list(excluded)} are consistent")
+        return wait_until(is_consistent, WAIT_TIMEOUT_S, f"{node}: all members except {list(excluded)} are consistent")
 
     def damage(self, node, number):
         """Flip a bit of that session's value in that node's memory."""
@@ -78,11 +78,11 @@ class PopulatedCluster(Cluster):
         return node.log.grep("rejoin as a new incarnation", since)
 
     def wait_replaced(self, node, since):
-        wait_until(lambda: self.has_rejoined(node, since), PATIENCE_S, f"{node} rejoins")
-        self.wait_all_see_all()
+        wait_until(lambda: self.has_rejoined(node, since), WAIT_TIMEOUT_S, f"{node} rejoins")
+        self.wait_fully_connected()
 
     def has_value(self, node, number):
-        return f"{VALUE}{number}" in self.node(node).insist(
+        return f"{VALUE}{number}" in self.node(node).eval_with_retries(
             f'erlmcp_session:get(<<"{self.ids[number]}">>).')
 
 
@@ -96,7 +96,7 @@ def assert_no_divergence(output):
     assert not re.search(r"=> (inconsistent|differs|damaged|starts_over|replaced)", output), output
 
 
-@steady
+@retry_on_stall
 def test_consistent():
     """eval, rpc and a full sync report consistent replicas, and an unreachable member is listed"""
     with PopulatedCluster(3) as c:
@@ -112,11 +112,11 @@ def test_consistent():
         killed = c.follower()
         survivor = c.others(killed)[0]
         killed.kill9()
-        wait_until(lambda: survivor.state() == "degraded", PATIENCE_S, "the killed node is unreachable")
+        wait_until(lambda: survivor.state() == "degraded", WAIT_TIMEOUT_S, "the killed node is unreachable")
         c.wait_consistent(survivor, excluded=[killed.name])
 
 
-@steady
+@retry_on_stall
 def test_flipped_bit_is_reported():
     """a consistency check reports the corrupted node and session, and a resync restores the data"""
     with PopulatedCluster(3, ERLMCP_SCRUB_INTERVAL="0") as c:
@@ -138,7 +138,7 @@ def test_flipped_bit_is_reported():
             assert c.has_value(victim, number)
 
 
-@steady
+@retry_on_stall
 def test_full_sync_waits_for_resync():
     """a full sync waits for the member that it resyncs, and verifies the new state"""
     with PopulatedCluster(3, ERLMCP_SCRUB_INTERVAL="0") as c:
@@ -146,7 +146,7 @@ def test_full_sync_waits_for_resync():
         since = victim.log.mark()
         c.damage(victim, 3)
         done = c.others(victim)[0].run("erlmcp-admin", "cluster", "sync", "--full",
-                                      timeout=2 * PATIENCE_S)
+                                      timeout=2 * WAIT_TIMEOUT_S)
         output = done.stdout
         assert output.count("action => verified") < 3 or c.has_rejoined(victim, since), output
         assert output.count("action => replaced") <= 1, output
@@ -158,13 +158,13 @@ def test_full_sync_waits_for_resync():
         assert len(set(re.findall(r'digest => <<"(\w+)">>', output))) == 1, output
         assert len(set(re.findall(r"index => (\d+)", output))) == 1, output
         # A node that finds its own state corrupted reports that before it resyncs.
-        c.wait_all_see_all()
+        c.wait_fully_connected()
         leader = c.leader()
         victim = next(node for node in c.others(victim) if node != leader)
         since = victim.log.mark()
         c.damage(victim, 2)
         done = victim.run("erlmcp-admin", "cluster", "sync", "--full",
-                          timeout=2 * PATIENCE_S)
+                          timeout=2 * WAIT_TIMEOUT_S)
         assert done.stdout.count("action => verified") < 3 or c.has_rejoined(victim, since), done.stdout
         premise("{error,{starts_over" in done.stdout, done.stdout + done.stderr)
         assert done.returncode != 0, done.returncode
@@ -182,7 +182,7 @@ def test_scrub_detects_leader_corruption():
         assert c.has_value(leader, 1)
 
 
-@steady
+@retry_on_stall
 def test_no_majority_no_reset():
     """if two of three replicas are corrupted, both are fenced and no node discards its state"""
     with PopulatedCluster(3, ERLMCP_SCRUB_INTERVAL="0") as c:
@@ -205,7 +205,7 @@ def test_no_majority_no_reset():
         c.wait_consistent(1)
 
 
-@steady
+@retry_on_stall
 def test_sync_status():
     """`cluster sync` reports replication progress as a table, as JSON and with --watch"""
     with PopulatedCluster(3) as c:
@@ -218,9 +218,9 @@ def test_sync_status():
         premise([n["state"] for n in report["nodes"]].count("in_sync") == 2, report)
         assert len({n["verified_digest"] for n in report["nodes"]}) == 1, report
         # All interfaces must report the same digest for the same index.
-        before = c.nodes[0].told()["store"]
+        before = c.nodes[0].wait_status()["store"]
         output = c.wait_consistent(1)
-        status = c.nodes[0].told()
+        status = c.nodes[0].wait_status()
         checkpoint = re.search(r"index => (\d+)", output).group(1), re.search(r'(\w{16})">>', output).group(1)
         # A new leader writes an entry of its own.
         premise(checkpoint[0] == str(before["index"]), f"{checkpoint} {before}")
@@ -228,20 +228,20 @@ def test_sync_status():
         assert (status["audit"]["index"], status["audit"]["digest"]) == (int(checkpoint[0]), checkpoint[1])
 
         def verified():
-            audit = c.nodes[0].told()["audit"]
+            audit = c.nodes[0].wait_status()["audit"]
             return audit["verified_index"] == int(checkpoint[0]) and audit
-        audit = wait_until(verified, PATIENCE_S, f"index {checkpoint[0]} is reported as verified")
+        audit = wait_until(verified, WAIT_TIMEOUT_S, f"index {checkpoint[0]} is reported as verified")
         assert audit["verified_digest"] == checkpoint[1]
         killed = c.follower()
         survivor = c.others(killed)[0]
         killed.kill9()
-        wait_until(lambda: survivor.state() == "degraded", PATIENCE_S, "the killed node is unreachable")
+        wait_until(lambda: survivor.state() == "degraded", WAIT_TIMEOUT_S, "the killed node is unreachable")
         wait_until(lambda: re.search(killed.name + r" +unreachable",
                                      survivor.run("erlmcp-admin", "cluster", "sync").stdout),
-                   PATIENCE_S, f"{survivor} reports {killed} as unreachable")
+                   WAIT_TIMEOUT_S, f"{survivor} reports {killed} as unreachable")
         killed.start()
-        wait_until(lambda: survivor.state() == "serving", PATIENCE_S, "the killed node has rejoined")
-        done = survivor.run("erlmcp-admin", "cluster", "sync", "--watch", timeout=2 * PATIENCE_S)
+        wait_until(lambda: survivor.state() == "serving", WAIT_TIMEOUT_S, "the killed node has rejoined")
+        done = survivor.run("erlmcp-admin", "cluster", "sync", "--watch", timeout=2 * WAIT_TIMEOUT_S)
         premise("all 3 members are in sync" in done.stdout, done.stdout + done.stderr)
 
 

@@ -3,34 +3,34 @@
 import json
 import subprocess
 
-ABLE = {"sampling": {}, "elicitation": {}, "roots": {"listChanged": True}}
+CAPABILITIES = {"sampling": {}, "elicitation": {}, "roots": {"listChanged": True}}
 
 
-class Conversation:
+class StdioClient:
     """Starts a stdio server and initializes a session with it."""
 
     def __init__(self, *command, **settings):
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, **settings)
         self.number = 0
         self.root = "file:///here"  # returned for roots/list
-        self.heard = []
-        self.ask("initialize", protocolVersion="2025-11-25", capabilities=ABLE,
-                 clientInfo={"name": "test", "version": "1"})
-        self.say(method="notifications/initialized")
+        self.received = []
+        self.request("initialize", protocolVersion="2025-11-25", capabilities=CAPABILITIES,
+                     clientInfo={"name": "test", "version": "1"})
+        self.send(method="notifications/initialized")
 
-    def say(self, **message):
+    def send(self, **message):
         self.process.stdin.write(json.dumps({"jsonrpc": "2.0", **message}) + "\n")
         self.process.stdin.flush()
 
-    def ask(self, method, **params):
+    def request(self, method, **params):
         """Send a request and return its response, handling input requests in the meantime."""
         self.number += 1
-        self.say(id=self.number, method=method, params=params)
-        return self.hear(lambda message: message.get("id") == self.number and "method" not in message)
+        self.send(id=self.number, method=method, params=params)
+        return self.wait_message(lambda message: message.get("id") == self.number and "method" not in message)
 
-    def hear(self, predicate):
+    def wait_message(self, predicate):
         """Return the first matching message, including those already received."""
-        for message in self.heard:
+        for message in self.received:
             if predicate(message):
                 return message
         while True:
@@ -39,20 +39,20 @@ class Conversation:
                 assert line, "the server closed its standard output"
                 continue  # some servers print a banner
             message = json.loads(line)
-            self.heard.append(message)
+            self.received.append(message)
             if message.get("method") == "roots/list":
-                self.say(id=message["id"], result={"roots": [{"uri": self.root, "name": "here"}]})
+                self.send(id=message["id"], result={"roots": [{"uri": self.root, "name": "here"}]})
             elif "id" in message and "method" in message:
-                self.say(id=message["id"], result={"action": "accept", "content": {"name": "Ada"}})
+                self.send(id=message["id"], result={"action": "accept", "content": {"name": "Ada"}})
             if predicate(message):
                 return message
 
     def notified(self, what):
-        return self.hear(lambda message: message.get("method") == f"notifications/{what}")
+        return self.wait_message(lambda message: message.get("method") == f"notifications/{what}")
 
     def call(self, name, **arguments):
         """The texts of a tool's result, or its error."""
-        response = self.ask("tools/call", name=name, arguments=arguments)
+        response = self.request("tools/call", name=name, arguments=arguments)
         if "error" in response:
             return response["error"]["message"]
         return "\n".join(part["text"] for part in response["result"]["content"])

@@ -9,9 +9,9 @@ import subprocess
 import sys
 
 import tap
-from lab import PATIENCE_S, Lab, boottime, wait_until
+from lab import WAIT_TIMEOUT_S, Lab, boottime, wait_until
 from test_cluster import Cluster
-from test_incident import PATIENT, examine
+from test_incident import LONG_TIMEOUTS, examine
 from test_status import member, text
 
 FILES = 134  # a descriptor limit that leaves 16 HTTP connection slots
@@ -22,7 +22,7 @@ def wait_alarm(node, word):
     """Wait until the named alarm is active on the node, and return its text."""
     def active_alarm():
         return next((one["text"] for one in node.status().get("alarms", []) if one["word"] == word), None)
-    return wait_until(active_alarm, PATIENCE_S, f"{node} has the alarm {word}")
+    return wait_until(active_alarm, WAIT_TIMEOUT_S, f"{node} has the alarm {word}")
 
 
 def http_get(node, path):
@@ -44,9 +44,9 @@ def restart_with(node, **settings):
 
 def test_wrong_cookie():
     """all nodes report a cookie mismatch, and a restart with the correct cookie clears it"""
-    with Lab(3, **PATIENT) as lab:
+    with Lab(3, **LONG_TIMEOUTS) as lab:
         lab.start()
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
         victim = lab.follower()
         others = lab.others(victim)
         restart_with(victim, ERLANG_COOKIE="rotated")
@@ -54,14 +54,14 @@ def test_wrong_cookie():
         texts = {wait_alarm(node, "wrong_cookie") for node in lab.nodes}
         assert len(texts) == 1 and texts.pop().startswith(f"wrong cookie: {victim.name} is running but"), texts
         for node in others:
-            status = node.told()
+            status = node.wait_status()
             assert member(status, victim)["refused"] == "wrong_cookie", status
             assert f"{victim.name} is up but has a different cookie" in status["why"], status["why"]
         shown = text(others[0], "cluster", "status")
         assert "CUT" not in shown and "REF" in shown and shown.count("ALARM wrong cookie") == 1, shown
         # The rejected node must blame the cookie rather than the network.
         health = wait_until(lambda: (lambda report: report["reason"] == "wrong_cookie" and report)(
-            json.loads(http_get(victim, "/health"))), PATIENCE_S, "/health reports the wrong cookie")
+            json.loads(http_get(victim, "/health"))), WAIT_TIMEOUT_S, "/health reports the wrong cookie")
         assert not health["ready"] and "will not recover automatically" in health["remedy"], health
         explained = one_line(text(victim, "explain", code=0))
         assert "Remedy This does not resolve automatically. Give this node the cookie" in explained, explained
@@ -74,9 +74,9 @@ def test_wrong_cookie():
         assert "the other nodes did not respond and may have been serving" in report, report
         assert "cluster unavailable" not in report, report
         restart_with(victim, ERLANG_COOKIE="lab-cookie")
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
         for node in lab.nodes:
-            wait_until(lambda n=node: n.told()["alarms"] == [], PATIENCE_S, f"{node} has no alarm left")
+            wait_until(lambda n=node: n.wait_status()["alarms"] == [], WAIT_TIMEOUT_S, f"{node} has no alarm left")
         report = one_line(text(others[0], "timeline"))
         assert f"{victim.name} stopped (SIGTERM) and restarted, with a mismatched cookie" in report, report
 
@@ -93,15 +93,15 @@ def test_cookie_rotation():
         since = boottime()
         c.wait_put(second, 9)
         print(f"# the new majority writes after {boottime() - since:.1f} s")
-        wait_until(lambda: third.name in wait_alarm(first, "wrong_cookie"), PATIENCE_S, f"the alarm names {third}")
+        wait_until(lambda: third.name in wait_alarm(first, "wrong_cookie"), WAIT_TIMEOUT_S, f"the alarm names {third}")
         restart_with(third, ERLANG_COOKIE="rotated")
-        c.all_show(9)
-        c.wait_all_see_all()
+        c.assert_value_on_all_nodes(9)
+        c.wait_fully_connected()
 
 
 def test_duplicate_name():
     """a node with a live member's name reports the duplicate rather than unreachable peers"""
-    with Lab(4, **PATIENT) as lab:
+    with Lab(4, **LONG_TIMEOUTS) as lab:
         first, second, third, duplicate = lab.nodes
         names = ",".join(node.name for node in (first, second, third))
         lab.settings.update(ERLMCP_SEED_NODES=names, ERLMCP_QUORUM_SIZE="3")
@@ -117,11 +117,11 @@ def test_duplicate_name():
 
 def test_connection_limit_alarm():
     """every node shows the connection limit alarm, which names the cause and the top client address"""
-    with Lab(3, **PATIENT) as lab:
+    with Lab(3, **LONG_TIMEOUTS) as lab:
         victim, other, _ = lab.nodes
         for node in lab.nodes:
             node.start(under=("prlimit", f"--nofile={FILES}:{FILES}") if node is victim else ())
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
         assert "limits" in examine(victim)[1]
         assert examine(victim)[1]["limits"] == {"warning"}
         assert victim.log.grep("open file limit is 134, which allows only 16 HTTP connections instead of 10256")
@@ -139,7 +139,7 @@ def test_connection_limit_alarm():
             health = json.loads(http_get(victim, "/health"))
             assert health["ready"] and health["reason"] == "http_connection_limit", health
             for node in lab.nodes:
-                wait_until(lambda n=node: "ALARM HTTP connection limit reached" in text(n, "cluster", "status"), PATIENCE_S,
+                wait_until(lambda n=node: "ALARM HTTP connection limit reached" in text(n, "cluster", "status"), WAIT_TIMEOUT_S,
                            f"{node} shows the alarm of {victim}")
             assert "HTTP connection limit reached" in one_line(text(victim, "explain", code=0))
             assert "failure" in examine(victim)[1]["alarms"]

@@ -18,7 +18,7 @@ import subprocess
 import sys
 
 import tap
-from lab import PATIENCE_S, wait_until
+from lab import WAIT_TIMEOUT_S, wait_until
 from test_cluster import Cluster
 from test_files import needs_strace
 from test_recover import admin_ok, fill, sessions
@@ -156,23 +156,23 @@ def test_discard_killed():
                                                         "erlmcp_recovery:summary())).")).group(1)
         outcomes = set()
         for call, occurrence in (("rename", 1), ("rename", 2), ("rename", 3), ("fsync", 1), ("fsync", 3)):
-            c.wait_all_see_all()
+            c.wait_fully_connected()
             tracer = subprocess.Popen(
                 ["strace", "-f", "-qqq", "-o", "/dev/null", "-p", str(victim.pid()), "-e",
                  f"trace={call}", "-e", f"inject={call}:signal=KILL:when={occurrence}"],
                 stderr=subprocess.DEVNULL)
-            wait_until(lambda: traced(victim), PATIENCE_S, "strace attaches")
+            wait_until(lambda: traced(victim), WAIT_TIMEOUT_S, "strace attaches")
 
             def discard_data():
                 victim.run("erlmcp", "eval", f'erlmcp_recovery:give_up(<<"{cluster}">>).')
                 return not victim.running()
-            wait_until(discard_data, PATIENCE_S, f"{call} {occurrence}: it is killed")
+            wait_until(discard_data, WAIT_TIMEOUT_S, f"{call} {occurrence}: it is killed")
             tracer.wait()
             lost = os.path.exists(os.path.join(victim.data, "lost-disk"))
             outcomes.add((lost, cluster_of(victim.data) is not None, has_log(victim.data)))
             victim.start()
             c.wait_serving(victim)
-        c.wait_all_see_all()
+        c.wait_fully_connected()
         c.wait_put(victim, 9)
         assert c.read(c.leader()) == 9
         assert (True, True, False) in outcomes, "never killed between log and identity"

@@ -10,8 +10,8 @@ import sys
 
 import fabric
 import tap
-from lab import PATIENCE_S, wait_until
-from stalls import premise, steady
+from lab import WAIT_TIMEOUT_S, wait_until
+from stalls import premise, retry_on_stall
 from test_cluster import Cluster
 
 DIST, EPMD, HTTP, CLIENTS = 9100, 4369, 8080, 9260
@@ -35,7 +35,7 @@ class Flooded(Cluster):
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True,
                               preexec_fn=fabric.die_with_parent) as process:
             yield
-            took = process.communicate(timeout=PATIENCE_S)[0].strip()
+            took = process.communicate(timeout=WAIT_TIMEOUT_S)[0].strip()
         assert process.returncode == 0, "flood.py failed"
         print(f"# {FLOOD} connections in {took} s")
 
@@ -43,7 +43,7 @@ class Flooded(Cluster):
 def check_leader_is_stable(hold):
     with Flooded() as c:
         leader = c.leader()
-        term = leader.told()["raft"]["term"]
+        term = leader.wait_status()["raft"]["term"]
         mark = leader.log.mark()
         with c.flood([leader], [DIST], hold):
             for value in range(1, 20):
@@ -51,19 +51,19 @@ def check_leader_is_stable(hold):
         assert c.read(1) == 19
         refused = leader.log.grep("Refused a connection", since=mark)
         assert len(refused) < MAX_LOG_LINES, f"{len(refused)} lines: {refused[-1]}"
-        c.all_show(19)
-        now = leader.told()["raft"]["term"]
+        c.assert_value_on_all_nodes(19)
+        now = leader.wait_status()["raft"]["term"]
         premise(now == term and c.leader() is leader,
                 f"{leader} led in term {term}; now {c.leader()} does in term {now}")
 
 
-@steady
+@retry_on_stall
 def test_idle_connection_flood():
     """thousands of idle connections to the distribution port do not disrupt the leader"""
     check_leader_is_stable(CONCURRENT)
 
 
-@steady
+@retry_on_stall
 def test_resets():
     """a flood of immediately reset connections does not disrupt the leader"""
     check_leader_is_stable(0)
@@ -76,15 +76,15 @@ def test_few_descriptors():
         for node in c.nodes:
             node.kill9()
             node.start(under=("prlimit", f"--nofile={FILE_LIMIT}:{FILE_LIMIT}"))
-        c.wait_all_see_all()
+        c.wait_fully_connected()
         with c.flood(c.nodes, [DIST, EPMD, HTTP, CLIENTS]):
             for value in range(1, 60):
                 c.wait_put(1 + value % 3, value)
         for node in c.nodes:
             assert node.running(), f"{node} ended with {node.process.returncode}"
-            done = wait_until(lambda n=node: probe(c, n), PATIENCE_S, f"{node} answers a probe")
+            done = wait_until(lambda n=node: probe(c, n), WAIT_TIMEOUT_S, f"{node} answers a probe")
             assert done.startswith("alive"), done
-        c.all_show(59)
+        c.assert_value_on_all_nodes(59)
 
 
 def probe(c, node):

@@ -1,6 +1,6 @@
 """Round-robin HTTP proxy that sends consecutive requests to different nodes.
 
-    rotator.py HOST:PORT SERVER:PORT...
+    round_robin_proxy.py HOST:PORT SERVER:PORT...
 
 Prints its listening port.
 """

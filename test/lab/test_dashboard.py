@@ -10,7 +10,7 @@ import tap
 from browser import PHONE, Browser
 from lab import Lab, wait_until
 from test_gateway import python
-from test_gateway_nodes import Apart
+from test_gateway_nodes import BridgedGateway
 
 PORT = 8080
 URL = f"http://localhost:{PORT}/"
@@ -29,14 +29,14 @@ def save_screenshot(browser, name, whole=True):
     directory = os.environ.get("PICTURES")
     if directory:
         os.makedirs(directory, exist_ok=True)
-        browser.picture(os.path.join(directory, name + os.environ.get("PICTURES_AS", ".webp")), whole)
+        browser.screenshot(os.path.join(directory, name + os.environ.get("PICTURES_AS", ".webp")), whole)
 
 
 def check(browser, *schemes):
     """Check the page for accessibility violations in each color scheme, and for browser errors."""
     for scheme in schemes:
         browser.scheme(scheme)
-        found = browser.faults()
+        found = browser.accessibility_violations()
         assert not found, found
     assert browser.errors() == []
 
@@ -67,7 +67,7 @@ def test_live():
     """the dashboard shows a partition within a second, shows recovery, and stays accessible"""
     with Lab(ERLMCP_HTTP_INTERFACE="127.0.0.1", ERLMCP_MCP_ADMIN_TOOLS="true") as lab:
         lab.start()
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
         node = lab.follower()
         browser = Browser(node)
         browser.size(**DESKTOP)
@@ -90,7 +90,7 @@ def test_live():
             headline(browser, "All 3 members are serving")
         assert min(shown) <= 1000, shown
 
-        node.insist(WORK)
+        node.eval_with_retries(WORK)
         lab.others(node)[0].kill9()
         headline(browser, "Serving without")
         wait_until(lambda: re.search(r"unreachable for [2-9]\S* s", browser.text("#members")), 30, "the outage lasts two seconds")
@@ -103,7 +103,7 @@ def test_live():
         # The page must indicate that its data is stale.
         node.kill9()
         browser.await_text("Cannot connect to the node", "#silence")
-        found = browser.faults()
+        found = browser.accessibility_violations()
         assert not found, found
         browser.errors()  # discard the expected connection errors
         node.start()
@@ -112,7 +112,7 @@ def test_live():
         browser.close()
 
 
-class Loopback(Apart):
+class Loopback(BridgedGateway):
     """A cluster that serves HTTP on each host's loopback interface."""
 
     def serve(self, *up):
@@ -175,16 +175,16 @@ def test_timeline():
     """the timeline page summarizes and charts an incident, and referenced runbook sections exist"""
     with Lab(ERLMCP_HTTP_INTERFACE="127.0.0.1") as lab:
         lab.start()
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
         leader = lab.leader()
         lab.isolate(leader)
         lab.wait_states([leader], ["fenced"])
         node = lab.leader(among=lab.others(leader))
         other = lab.others(leader, node)[0]
         for _ in range(3):
-            node.insist(WORK)
+            node.eval_with_retries(WORK)
         lab.heal()
-        lab.wait_all_see_all()
+        lab.wait_fully_connected()
         other.kill9()
         lab.wait_states([node], ["degraded"])
         path = os.path.join(lab.directory, "story.html")

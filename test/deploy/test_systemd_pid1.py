@@ -13,7 +13,7 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 
 import tap  # noqa: E402 (needs sys.path)
-from test_package import package, why_not  # noqa: E402
+from test_package import package, overlay_skip_reason  # noqa: E402
 
 TIMEOUT_S = 400
 
@@ -178,7 +178,7 @@ def read(path):
 
 
 def skip_reason():
-    reason = why_not()
+    reason = overlay_skip_reason()
     if not reason and not os.path.exists("/lib/systemd/systemd"):
         reason = "no systemd here"
     if not reason:
