@@ -72,17 +72,17 @@ TEST(degraded_cluster_has_expected_output)
 	    " 2!erlmcp@n2 leader    serving         119    2  1.2 MB    -1 s       41\n"
 	    " 3 erlmcp@n3 voter     lost 4.2 s        -    -       -       -        -\n"
 	    "\n"
-	    "Who hears whom: in line 1 stands whom member 1 hears\n"
+	    "Connectivity: row N shows which members are reachable from member N\n"
 	    "     1   2   3\n"
 	    " 1   .  ok CUT\n"
 	    " 2  ok   .   ?\n"
 	    " 3   ?   ?   .\n"
-	    "   seen from erlmcp@n1: erlmcp@n3 has been silent for 4.2 s\n");
+	    "   seen from erlmcp@n1: erlmcp@n3 has been unreachable for 4.2 s\n");
 	buf_close(&b);
 }
 
 static const char partitioned[] =
-    "{\"node\":\"erlmcp@n1\",\"state\":\"fenced\",\"why\":\"1 in sight\",\"state_age_ms\":4200.1,"
+    "{\"node\":\"erlmcp@n1\",\"state\":\"fenced\",\"why\":\"1 reachable\",\"state_age_ms\":4200.1,"
     "\"countdown_left_ms\":0,\"raft\":{\"term\":5,\"lease_left_ms\":0.0},\"members\":["
     "{\"name\":\"erlmcp@n1\",\"role\":\"candidate\",\"self\":true,\"heard\":true,"
     "\"state\":\"fenced\",\"last_contact_ms\":null,\"rtt_us\":null,\"lag\":0},"
@@ -100,13 +100,13 @@ TEST(partitioned_node_omits_stale_peer_state)
 	assert_string_equal(
 	    buf_text(&b),
 	    "erlmcp@n1: fenced for 4.2 s\n"
-	    "  1 in sight\n"
-	    "  it stays up, and fenced (FORCE_SHUTDOWN=false)\n"
+	    "  1 reachable\n"
+	    "  node keeps running but remains fenced (FORCE_SHUTDOWN=false)\n"
 	    "\n"
 	    "   Member    Role      State        Stored  Lag    Disk   Clock Sessions\n"
 	    " 1*erlmcp@n1 candidate fenced            -    -       -       -        -\n"
 	    " 2 erlmcp@n2 voter     lost 4.2 s        -    -       -       -        -\n"
-	    " 3 erlmcp@n3 voter     never heard       -    -       -       -        -\n");
+	    " 3 erlmcp@n3 voter     never seen       -    -       -       -        -\n");
 	buf_close(&b);
 }
 
@@ -142,9 +142,9 @@ TEST(rejected_member_is_not_shown_as_unreachable)
 	assert_int_equal(render(status, false, true, &b), ST_OK);
 	assert_non_null(strstr(buf_text(&b), " 2 erlmcp@n2 voter     refused "));
 	assert_non_null(strstr(buf_text(&b), " 1   . REF\n"));
-	assert_non_null(
-	    strstr(buf_text(&b), "erlmcp@n2 runs, but refuses, or is refused: wrong cookie"));
-	assert_null(strstr(buf_text(&b), "silent"));
+	assert_non_null(strstr(
+	    buf_text(&b), "erlmcp@n2 is running, but the connection is rejected: wrong cookie"));
+	assert_null(strstr(buf_text(&b), "has been unreachable"));
 	buf_close(&b);
 }
 
@@ -154,7 +154,7 @@ TEST(summary_omits_connectivity_matrix)
 
 	assert_int_equal(render(degraded, false, false, &b), ST_OK);
 	assert_non_null(strstr(buf_text(&b), "erlmcp@n1: degraded for 4.2 s\n"));
-	assert_null(strstr(buf_text(&b), "Who hears whom"));
+	assert_null(strstr(buf_text(&b), "Connectivity"));
 	assert_null(strstr(buf_text(&b), "\x1b"));
 	buf_close(&b);
 }
@@ -218,7 +218,7 @@ TEST(limits_are_shown_when_nearly_reached_or_exceeded)
 	static const char shown[] =
 	    "\nLimits\n"
 	    "   tasks               81 of 100 in use\n"
-	    "   value_bytes         at most 65536; refused or closed since the start: 2\n";
+	    "   value_bytes         at most 65536; rejected or closed since startup: 2\n";
 	struct buf b;
 
 	assert_int_equal(render(status, false, true, &b), ST_OK);
@@ -241,7 +241,7 @@ TEST(dead_member_is_not_shown_as_partitioned)
 	assert_int_equal(render(status, false, true, &b), ST_OK);
 	assert_non_null(strstr(buf_text(&b), " 1   . OFF\n"));
 	assert_non_null(strstr(buf_text(&b), "OFF: b is dead"));
-	assert_null(strstr(buf_text(&b), "silent"));
+	assert_null(strstr(buf_text(&b), "has been unreachable"));
 	buf_close(&b);
 }
 

@@ -70,9 +70,8 @@ TEST(wiped_member_of_two_is_not_removed_and_status_gives_reason)
 	                "[  498] a: degraded -> fenced\n"
 	                "[  498] a: countdown begins, 1 of 2\n");
 	sim_status(s, 'a', &status);
-	assert_string_equal(status.reason,
-	                    "lease of leader erlmcp@b in term 2 ended 2.8 s ago; 1 in "
-	                    "sight, 2 needed; erlmcp@b is not admitted yet");
+	assert_string_equal(status.reason, "lease of leader erlmcp@b in term 2 expired 2.8 s ago; "
+	                                   "1 reachable, 2 needed; erlmcp@b is not admitted yet");
 	assert_int_equal(status.side, SIDE_MINORITY);
 	sim_free(s);
 }
@@ -99,11 +98,13 @@ TEST(disk_rollback_is_detected_by_boot_counter_and_resets_node)
 	assert_trace(s, "[  935] c: forming -> syncing\n"
 	                "[  936] c: a connected\n"
 	                "[  936] c: b connected\n"
-	                "[  936] a: alarm raised: rolled-back disk: it says boot 2; boot 3 and "
-	                "entries up to 0 were seen; it will start over with an empty disk\n"
+	                "[  936] a: alarm raised: rolled-back disk: the member reports boot "
+	                "counter 2, but boot counter 3 and log entries up to 0 were seen earlier; "
+	                "it will restart with an empty data directory\n"
 	                "[  936] a: c connected\n"
-	                "[  936] b: alarm raised: rolled-back disk: it says boot 2; boot 3 and "
-	                "entries up to 2 were seen; it will start over with an empty disk\n"
+	                "[  936] b: alarm raised: rolled-back disk: the member reports boot "
+	                "counter 2, but boot counter 3 and log entries up to 2 were seen earlier; "
+	                "it will restart with an empty data directory\n"
 	                "[  936] b: c connected\n"
 	                "[  937] c: syncing -> stopped\n"
 	                "[  937] c: resets\n"
@@ -131,20 +132,21 @@ TEST(disk_rollback_by_one_boot_is_detected_by_run_id)
 	sim_trace_clear(s);
 	sim_start(s, "c");
 	sim_run_ms(s, 500);
-	assert_trace(
-	    s, "[  858] c: forming -> syncing\n"
-	       "[  859] c: a connected\n"
-	       "[  859] c: b connected\n"
-	       "[  859] a: alarm raised: rolled-back disk: it says boot 2; boot 2 of another "
-	       "process and entries up to 0 were seen; it will start over with an empty disk\n"
-	       "[  859] a: c connected\n"
-	       "[  859] b: alarm raised: rolled-back disk: it says boot 2; boot 2 of another "
-	       "process and entries up to 2 were seen; it will start over with an empty disk\n"
-	       "[  859] b: c connected\n"
-	       "[  860] c: syncing -> stopped\n"
-	       "[  860] c: resets\n"
-	       "[ 1108] a: c lost\n"
-	       "[ 1108] b: c lost\n");
+	assert_trace(s, "[  858] c: forming -> syncing\n"
+	                "[  859] c: a connected\n"
+	                "[  859] c: b connected\n"
+	                "[  859] a: alarm raised: rolled-back disk: the member reports boot "
+	                "counter 2, but boot counter 2 of another process and log entries up to 0 "
+	                "were seen earlier; it will restart with an empty data directory\n"
+	                "[  859] a: c connected\n"
+	                "[  859] b: alarm raised: rolled-back disk: the member reports boot "
+	                "counter 2, but boot counter 2 of another process and log entries up to 2 "
+	                "were seen earlier; it will restart with an empty data directory\n"
+	                "[  859] b: c connected\n"
+	                "[  860] c: syncing -> stopped\n"
+	                "[  860] c: resets\n"
+	                "[ 1108] a: c lost\n"
+	                "[ 1108] b: c lost\n");
 	assert_int_equal(sim_state(s, 'c'), CLUSTER_STOPPED);
 	sim_free(s);
 }
@@ -170,8 +172,9 @@ TEST(leader_detects_loss_of_committed_entries)
 	                "[ 1282] c: a connected\n"
 	                "[ 1282] c: b connected\n"
 	                "[ 1282] a: c connected\n"
-	                "[ 1282] b: alarm raised: rolled-back disk: it says boot 2; boot 1 and "
-	                "entries up to 12 were seen; it will start over with an empty disk\n"
+	                "[ 1282] b: alarm raised: rolled-back disk: the member reports boot "
+	                "counter 2, but boot counter 1 and log entries up to 12 were seen earlier; "
+	                "it will restart with an empty data directory\n"
 	                "[ 1282] b: c connected\n"
 	                "[ 1283] c: syncing -> stopped\n"
 	                "[ 1283] c: resets\n"

@@ -17,8 +17,8 @@ TEST(bootstrap_waits_for_all_expected_members)
 	sim_status(s, 'a', &status);
 	assert_int_equal(status.state, CLUSTER_FORMING);
 	assert_int_equal(status.side, SIDE_UNKNOWN);
-	assert_string_equal(status.reason, "waiting for all 3 expected members to found a cluster; "
-	                                   "erlmcp@c was never heard");
+	assert_string_equal(status.reason, "waiting for all 3 expected members to bootstrap a "
+	                                   "cluster; erlmcp@c was never reached");
 	sim_start(s, "c");
 	sim_await(s, "abc", CLUSTER_SERVING, 700);
 	sim_free(s);
@@ -233,19 +233,19 @@ TEST(mismatched_seed_lists_raise_alarm_and_block_bootstrap)
 	sim_set_seed_nodes(s, 'c', "abc");
 	sim_start(s, "abc");
 	sim_run_ms(s, 2000);
-	assert_trace(s, "[    2] b: alarm raised: different expected members: erlmcp@c is expected "
-	                "by erlmcp@a only; give every node the same ERLMCP_SEED_NODES\n"
+	assert_trace(s, "[    2] b: alarm raised: different expected members: erlmcp@c is a seed "
+	                "node only on erlmcp@a; set the same ERLMCP_SEED_NODES on every node\n"
 	                "[    2] b: a connected\n"
 	                "[    2] c: a connected\n"
-	                "[    2] a: alarm raised: different expected members: erlmcp@c is expected "
-	                "by erlmcp@a only; give every node the same ERLMCP_SEED_NODES\n"
+	                "[    2] a: alarm raised: different expected members: erlmcp@c is a seed "
+	                "node only on erlmcp@a; set the same ERLMCP_SEED_NODES on every node\n"
 	                "[    2] a: b connected\n"
 	                "[    2] a: c connected\n"
-	                "[   54] c: alarm raised: different expected members: erlmcp@c is expected "
-	                "by erlmcp@c only; give every node the same ERLMCP_SEED_NODES\n"
+	                "[   54] c: alarm raised: different expected members: erlmcp@c is a seed "
+	                "node only on erlmcp@c; set the same ERLMCP_SEED_NODES on every node\n"
 	                "[   54] c: b connected\n"
-	                "[   54] b: alarm raised: different expected members: erlmcp@c is expected "
-	                "by erlmcp@c only; give every node the same ERLMCP_SEED_NODES\n"
+	                "[   54] b: alarm raised: different expected members: erlmcp@c is a seed "
+	                "node only on erlmcp@c; set the same ERLMCP_SEED_NODES on every node\n"
 	                "[   54] b: c connected\n");
 	for (char node = 'a'; node <= 'c'; node++)
 		assert_int_equal(sim_state(s, node), CLUSTER_FORMING);
@@ -327,12 +327,12 @@ TEST(node_exceeding_promise_bound_is_not_admitted)
 	             "[    3] a: forming -> syncing\n"
 	             "[    4] b: bootstraps\n"
 	             "[    4] b: forming -> syncing\n"
-	             "[    4] c: alarm raised: lease promise exceeds the limit: its cluster allows "
-	             "promises of 300 ms, this node is configured for 301 ms; use the same "
-	             "election timeouts everywhere\n"
-	             "[    5] c: alarm raised: lease promise exceeds the limit: its cluster allows "
-	             "promises of 300 ms, this node is configured for 301 ms; use the same "
-	             "election timeouts everywhere\n"
+	             "[    4] c: alarm raised: lease promise exceeds the limit: cannot join: the "
+	             "cluster limits lease promises to 300 ms, but this node is configured for "
+	             "301 ms; use the same election timeouts on all nodes\n"
+	             "[    5] c: alarm raised: lease promise exceeds the limit: cannot join: the "
+	             "cluster limits lease promises to 300 ms, but this node is configured for "
+	             "301 ms; use the same election timeouts on all nodes\n"
 	             "[  238] b: leads term 2\n"
 	             "[  256] b: syncing -> degraded\n"
 	             "[  280] a: syncing -> degraded\n");
@@ -388,7 +388,8 @@ TEST(invalid_configuration_is_rejected_with_reason)
 	a->disk.promise_max_ms = 299;
 	assert_int_equal(cluster_new(&config, &a->disk, 1, &fault, &c), ST_INVALID);
 	assert_string_equal(
-	    fault.reason, "election timeouts exceed the bound that this cluster was founded with");
+	    fault.reason,
+	    "election timeouts exceed the limit set when this cluster was bootstrapped");
 	sim_free(s);
 }
 

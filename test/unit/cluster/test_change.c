@@ -59,8 +59,8 @@ TEST(join_command_makes_new_node_a_voter)
 	sim_trace_clear(s);
 	assert_int_equal(sim_request_change(s, PLAN_JOIN, 'd', 0, &reply_text), ST_OK);
 	assert_string_equal(reply_text,
-	                    "3 of 3 voters are up, 2 needed; with it as a voter: 4 of 4 up, 3 "
-	                    "needed. Note: 4 voters survive no more failures than 3");
+	                    "3 of 3 voters are up, quorum is 2; after the promotion: 4 of 4 up, "
+	                    "quorum is 3. Note: 4 voters tolerate no more failures than 3");
 	assert_int_equal(sim_request_change(s, PLAN_LEAVE, 'c', 0, &reply_text), ST_BUSY);
 	await_change(s);
 	sim_await(s, "abcd", CLUSTER_SERVING, 2000);
@@ -112,7 +112,7 @@ TEST(removed_leader_stops_and_stops_again_after_restart)
 	const char leader = sim_leader(s);
 
 	assert_int_equal(sim_request_change(s, PLAN_LEAVE, leader, 0, &reply_text), ST_OK);
-	assert_non_null(strstr(reply_text, "WARNING: two voters"));
+	assert_non_null(strstr(reply_text, "WARNING: a cluster with two voters"));
 	sim_run_ms(s, 2500);
 	assert_trace(s, "[  283] b: yields to a\n"
 	                "[  284] a: serving -> fenced\n"
@@ -123,14 +123,14 @@ TEST(removed_leader_stops_and_stops_again_after_restart)
 	                "[  305] a: syncing -> serving\n"
 	                "[  305] a: expels b\n"
 	                "[  306] b: fenced -> syncing\n"
-	                "[  307] a: alarm raised: two voters: both are needed, so no failure is "
-	                "survived; add a third with `erlmcp-admin cluster join`\n"
+	                "[  307] a: alarm raised: two voters: the cluster cannot tolerate any "
+	                "failure; add a third voter with `erlmcp-admin cluster join`\n"
 	                "[  308] b: syncing -> stopped\n"
 	                "[  329] c: fenced -> syncing\n"
 	                "[  331] c: syncing -> serving\n"
-	                "[  331] c: alarm raised: two voters: both are needed, so no failure is "
-	                "survived; add a third with `erlmcp-admin cluster join`\n"
-	                "[  405] a: plan ends: it is removed\n"
+	                "[  331] c: alarm raised: two voters: the cluster cannot tolerate any "
+	                "failure; add a third voter with `erlmcp-admin cluster join`\n"
+	                "[  405] a: plan ends: the member was removed\n"
 	                "[  553] c: b lost\n"
 	                "[  555] a: b lost\n");
 	assert_int_equal(sim_state(s, leader), CLUSTER_STOPPED);
@@ -185,7 +185,7 @@ TEST(blocked_change_can_be_canceled)
 	sim_run_ms(s, 3000);
 	assert_true(change_in_progress(s));
 	assert_int_equal(sim_cancel_change(s, &reply_text), ST_OK);
-	assert_non_null(strstr(reply_text, "waits for erlmcp@d, which is not in sight"));
+	assert_non_null(strstr(reply_text, "waiting for erlmcp@d, which is unreachable"));
 	sim_run_ms(s, 100);
 	assert_false(change_in_progress(s));
 	assert_int_equal(voter_count(s, 'a'), 3);
@@ -200,7 +200,8 @@ TEST(two_voters_alarm_clears_when_third_joins)
 	sim_start(s, "ab");
 	sim_await(s, "ab", CLUSTER_SERVING, 2000);
 	sim_run_ms(s, 100);
-	assert_non_null(strstr(sim_trace(s), "a: alarm raised: two voters: both are needed"));
+	assert_non_null(strstr(
+	    sim_trace(s), "a: alarm raised: two voters: the cluster cannot tolerate any failure"));
 	sim_start(s, "c");
 	sim_run_ms(s, 1500);
 	sim_trace_clear(s);

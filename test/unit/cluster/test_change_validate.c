@@ -46,14 +46,14 @@ TEST(removal_that_loses_quorum_is_rejected_with_counts)
 	setup_leader(3, 1, 3); /* c is dead */
 	assert_int_equal(validate_plan(PLAN_LEAVE, "erlmcp@b"), ST_REFUSED);
 	assert_string_equal(result.text,
-	                    "2 of 3 voters are up, 2 needed; after the removal of erlmcp@b: 1 of 2 "
-	                    "up, 2 needed; refused: the cluster would stop serving");
+	                    "2 of 3 voters are up, quorum is 2; after the removal of erlmcp@b: 1 "
+	                    "of 2 up, quorum is 2; refused: the cluster would stop serving");
 	assert_int_equal(validate_plan(PLAN_DEMOTE, "erlmcp@b"), ST_REFUSED);
 	assert_int_equal(validate_plan(PLAN_LEAVE, "erlmcp@c"), ST_OK);
-	assert_string_equal(result.text,
-	                    "2 of 3 voters are up, 2 needed; after the removal of erlmcp@c: 2 of 2 "
-	                    "up, 2 needed. WARNING: two voters: both are needed, no failure is "
-	                    "survived; add a third");
+	assert_string_equal(
+	    result.text,
+	    "2 of 3 voters are up, quorum is 2; after the removal of erlmcp@c: 2 of 2 up, quorum "
+	    "is 2. WARNING: a cluster with two voters cannot tolerate any failure; add a third");
 	assert_true(result.plan.subject == 3 && result.plan.other == 0);
 	fixture_close(&r);
 }
@@ -62,8 +62,8 @@ TEST(quorum_size_restricts_removal)
 {
 	setup_leader(5, 4, 9);
 	assert_int_equal(validate_plan(PLAN_LEAVE, "erlmcp@b"), ST_REFUSED);
-	assert_non_null(strstr(result.text, "4 of 4 up, 5 needed; ERLMCP_QUORUM_SIZE=9 asks for "
-	                                    "more voters than there would be"));
+	assert_non_null(strstr(result.text, "4 of 4 up, quorum is 5; ERLMCP_QUORUM_SIZE=9 requires "
+	                                    "more voters than the cluster would have"));
 	fixture_close(&r);
 }
 
@@ -71,7 +71,8 @@ TEST(sole_voter_cannot_be_removed)
 {
 	setup_leader(1, 0, 1);
 	assert_int_equal(validate_plan(PLAN_LEAVE, "erlmcp@a"), ST_REFUSED);
-	assert_string_equal(result.text, "erlmcp@a is the only voter: nobody would be left");
+	assert_string_equal(result.text,
+	                    "erlmcp@a is the only voter and cannot be removed or demoted");
 	fixture_close(&r);
 }
 
@@ -85,7 +86,7 @@ TEST(redundant_command_returns_exists)
 	                 ST_EXISTS);
 	r.view.plan = (struct raft_plan){PLAN_LEAVE, 99, 3, 0};
 	assert_int_equal(validate_plan(PLAN_LEAVE, "erlmcp@c"), ST_EXISTS);
-	assert_string_equal(result.text, "under way: erlmcp@c leaves; erlmcp@c is removed");
+	assert_string_equal(result.text, "already in progress: erlmcp@c leaves; removing erlmcp@c");
 	fixture_close(&r);
 }
 
@@ -97,9 +98,9 @@ TEST(concurrent_change_is_rejected)
 	r.view.config_committed = true;
 	r.view.plan = (struct raft_plan){PLAN_LEAVE, 99, 3, 0};
 	assert_int_equal(validate_plan(PLAN_LEAVE, "erlmcp@b"), ST_BUSY);
-	assert_string_equal(
-	    result.text, "one change at a time: erlmcp@c leaves (erlmcp@c is removed); await it, "
-	                 "or end it with `cluster cancel`");
+	assert_string_equal(result.text,
+	                    "another membership change is in progress: erlmcp@c leaves (removing "
+	                    "erlmcp@c); wait for it to finish or run `cluster cancel`");
 	assert_int_equal(validate_command(MEMBERSHIP_CMD_CANCEL, PLAN_NONE, "", ""), ST_OK);
 	assert_true(result.plan.id == 99);
 	r.view.plan.id = 0;
@@ -139,8 +140,9 @@ TEST(only_confirmed_leader_accepts_commands)
 	fixture_close(&r);
 	setup_leader(3, 0, 3);
 	assert_int_equal(validate_plan(PLAN_LEAVE, "erlmcp@b"), ST_FENCED);
-	assert_string_equal(result.text, "leader erlmcp@a is not confirmed by a majority: 1 of 3 "
-	                                 "voters in sight, 2 needed");
+	assert_string_equal(
+	    result.text,
+	    "leader erlmcp@a is not confirmed by a majority: 1 of 3 voters reachable, quorum is 2");
 	fixture_close(&r);
 }
 
@@ -151,7 +153,7 @@ TEST(leadership_transfer_to_standby_is_rejected)
 	r.view.n_voters = 2;
 	assert_int_equal(validate_command(MEMBERSHIP_CMD_TRANSFER, PLAN_NONE, "erlmcp@c", ""),
 	                 ST_REFUSED);
-	assert_string_equal(result.text, "erlmcp@c is a standby: it cannot lead");
+	assert_string_equal(result.text, "erlmcp@c is a standby and cannot become leader");
 	assert_int_equal(validate_command(MEMBERSHIP_CMD_TRANSFER, PLAN_NONE, "erlmcp@b", ""),
 	                 ST_OK);
 	assert_true(result.raft_id == 2);

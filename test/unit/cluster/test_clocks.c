@@ -67,7 +67,9 @@ TEST(skew_between_two_nodes_blames_neither)
 	sim_run_ms(s, 5000);
 	step_clock(s, 'a', -HOUR_S);
 	assert_int_equal(
-	    count_occurrences(sim_trace(s), "too few others are here to tell which is wrong"), 2);
+	    count_occurrences(sim_trace(s),
+	                      "too few members are reachable to determine which is wrong"),
+	    2);
 	sim_free(s);
 }
 

@@ -40,9 +40,9 @@ TEST(node_of_other_cluster_is_not_admitted_under_reused_name)
 	assert_int_equal(sim_state(s, 'c'), CLUSTER_FORMING);
 	assert_false(trace_contains(s, "admits c"));
 	for (const char *node = "abc"; *node != '\0'; node++) {
-		char alarm[] =
-		    "?: alarm raised: different expected members: erlmcp@c expects "
-		    "erlmcp@d, erlmcp@e, and nobody of the cluster of erlmcp@a, erlmcp@b";
+		char alarm[] = "?: alarm raised: different expected members: erlmcp@c is not "
+		               "admitted: its seeds (erlmcp@d, erlmcp@e) include no member of the "
+		               "cluster (erlmcp@a, erlmcp@b";
 
 		alarm[0] = *node;
 		assert_true(trace_contains(s, alarm));
@@ -102,9 +102,8 @@ TEST(node_expecting_no_member_cannot_join)
 	sim_inject(s, 'd', sim_leader(s), (const uint8_t *)"?", 1);
 	sim_run_ms(s, 2000);
 	assert_int_equal(sim_request_change(s, PLAN_JOIN, 'd', 0, &reply_text), ST_REFUSED);
-	assert_non_null(strstr(reply_text,
-	                       "erlmcp@d expects none of the members that are here: name some in "
-	                       "its ERLMCP_SEED_NODES"));
+	assert_non_null(strstr(reply_text, "erlmcp@d has no member of this cluster as a seed node: "
+	                                   "add members to its ERLMCP_SEED_NODES"));
 	assert_int_equal(sim_request_change(s, PLAN_REPLACE, 'd', 'c', &reply_text), ST_REFUSED);
 	assert_false(trace_contains(s, "admits"));
 	assert_int_equal(sim_state(s, 'c'), CLUSTER_FORMING);

@@ -33,11 +33,11 @@ TEST(forming_to_syncing_to_serving_on_bootstrap)
 	                "waiting for a majority to confirm a leader\n"
 	                "[  238] b: leads term 2\n"
 	                "[  255] b: syncing -> serving: leader erlmcp@b in term 2 is confirmed; 3 "
-	                "in sight, 2 needed\n"
+	                "reachable, 2 needed\n"
 	                "[  280] a: syncing -> serving: leader erlmcp@b in term 2 is confirmed; 3 "
-	                "in sight, 2 needed\n"
+	                "reachable, 2 needed\n"
 	                "[  280] c: syncing -> serving: leader erlmcp@b in term 2 is confirmed; 3 "
-	                "in sight, 2 needed\n");
+	                "reachable, 2 needed\n");
 	sim_free(s);
 }
 
@@ -52,18 +52,18 @@ TEST(single_node_bootstraps_and_serves)
 	                "[    2] a: forming -> syncing: leader erlmcp@a in term 2 is confirmed; "
 	                "catching up from 2\n"
 	                "[    2] a: syncing -> serving: leader erlmcp@a in term 2 is confirmed; 1 "
-	                "in sight, 1 needed\n");
+	                "reachable, 1 needed\n");
 	assert_true(sim_start_round(s, 'a'));
 	assert_true(sim_node(s, 'a')->confirmed == 1);
 	sim_kill(s, 'a');
 	sim_start(s, "a");
 	sim_await(s, "a", CLUSTER_SERVING, 100); /* a sole voter has no promises to wait out */
 	assert_trace(s, "[    2] a: killed\n"
-	                "[    3] a: forming -> syncing: back in cluster 71c18690ee42c90b; waiting "
-	                "for a majority to confirm a leader\n"
+	                "[    3] a: forming -> syncing: rejoining cluster 71c18690ee42c90b; "
+	                "waiting for a majority to confirm a leader\n"
 	                "[    4] a: leads term 3\n"
 	                "[    4] a: syncing -> serving: leader erlmcp@a in term 3 is confirmed; 1 "
-	                "in sight, 1 needed\n");
+	                "reachable, 1 needed\n");
 	sim_free(s);
 }
 
@@ -77,24 +77,24 @@ TEST(serving_to_degraded_and_back_when_a_follower_dies_and_returns)
 	assert_trace(s, "[  280] c: killed\n"
 	                "[  504] b: c lost\n"
 	                "[  504] b: serving -> degraded: leader erlmcp@b in term 2 is confirmed; 2 "
-	                "in sight, 2 needed; erlmcp@c has been silent for 250 ms\n"
+	                "reachable, 2 needed; erlmcp@c has been unreachable for 250 ms\n"
 	                "[  528] a: c lost\n"
 	                "[  528] a: serving -> degraded: leader erlmcp@b in term 2 is confirmed; 2 "
-	                "in sight, 2 needed; erlmcp@c has been silent for 250 ms\n");
+	                "reachable, 2 needed; erlmcp@c has been unreachable for 250 ms\n");
 	sim_start(s, (char[]){follower, '\0'});
 	sim_run_ms(s, 1000);
-	assert_trace(s, "[  781] c: forming -> syncing: back in cluster bf8c59bb003553c1; waiting "
-	                "for a majority to confirm a leader\n"
+	assert_trace(s, "[  781] c: forming -> syncing: rejoining cluster bf8c59bb003553c1; "
+	                "waiting for a majority to confirm a leader\n"
 	                "[  782] c: a connected\n"
 	                "[  782] c: b connected\n"
 	                "[  782] a: c connected\n"
 	                "[  782] b: c connected\n"
 	                "[  783] a: degraded -> serving: leader erlmcp@b in term 2 is confirmed; 3 "
-	                "in sight, 2 needed\n"
+	                "reachable, 2 needed\n"
 	                "[  783] b: degraded -> serving: leader erlmcp@b in term 2 is confirmed; 3 "
-	                "in sight, 2 needed\n"
+	                "reachable, 2 needed\n"
 	                "[  808] c: syncing -> serving: leader erlmcp@b in term 2 is confirmed; 3 "
-	                "in sight, 2 needed\n");
+	                "reachable, 2 needed\n");
 	sim_free(s);
 }
 
@@ -105,22 +105,20 @@ TEST(serving_to_fenced_and_back_when_partition_heals)
 	assert_int_equal(sim_leader(s), 'b');
 	sim_partition(s, "a|bc");
 	sim_run_ms(s, 500);
-	assert_trace(
-	    s,
-	    "[  498] a: serving -> fenced: lease of leader erlmcp@b in term 2 ended 0 ms ago; 3 "
-	    "in sight, 2 needed; erlmcp@b was last heard 220 ms ago, erlmcp@c was last heard 220 "
-	    "ms ago\n"
-	    "[  504] b: a lost\n"
-	    "[  504] b: serving -> degraded: leader erlmcp@b in term 2 is confirmed; 2 in "
-	    "sight, 2 needed; erlmcp@a has been silent for 250 ms\n"
-	    "[  527] c: a lost\n"
-	    "[  527] c: serving -> degraded: leader erlmcp@b in term 2 is confirmed; 2 in "
-	    "sight, 2 needed; erlmcp@a has been silent for 250 ms\n"
-	    "[  528] a: b lost\n"
-	    "[  528] a: c lost\n"
-	    "[  528] a: countdown begins, 1 of 2\n"
-	    "[  685] c: majority, 2 of 2\n"
-	    "[  710] b: majority, 2 of 2\n");
+	assert_trace(s, "[  498] a: serving -> fenced: lease of leader erlmcp@b in term 2 expired "
+	                "0 ms ago; 3 reachable, 2 needed; erlmcp@b was last seen 220 ms ago, "
+	                "erlmcp@c was last seen 220 ms ago\n"
+	                "[  504] b: a lost\n"
+	                "[  504] b: serving -> degraded: leader erlmcp@b in term 2 is confirmed; 2 "
+	                "reachable, 2 needed; erlmcp@a has been unreachable for 250 ms\n"
+	                "[  527] c: a lost\n"
+	                "[  527] c: serving -> degraded: leader erlmcp@b in term 2 is confirmed; 2 "
+	                "reachable, 2 needed; erlmcp@a has been unreachable for 250 ms\n"
+	                "[  528] a: b lost\n"
+	                "[  528] a: c lost\n"
+	                "[  528] a: countdown begins, 1 of 2\n"
+	                "[  685] c: majority, 2 of 2\n"
+	                "[  710] b: majority, 2 of 2\n");
 	sim_heal(s);
 	sim_run_ms(s, 500);
 	assert_trace(s, "[  781] b: a connected\n"
@@ -128,16 +126,16 @@ TEST(serving_to_fenced_and_back_when_partition_heals)
 	                "[  781] a: b connected\n"
 	                "[  781] a: c connected\n"
 	                "[  782] b: degraded -> serving: leader erlmcp@b in term 2 is confirmed; 3 "
-	                "in sight, 2 needed\n"
+	                "reachable, 2 needed\n"
 	                "[  782] c: degraded -> serving: leader erlmcp@b in term 2 is confirmed; 3 "
-	                "in sight, 2 needed\n"
+	                "reachable, 2 needed\n"
 	                "[  782] a: countdown aborted, 2 of 2\n"
 	                "[  782] a: fenced -> syncing: leader erlmcp@b in term 2 is confirmed; "
 	                "catching up from 2\n"
 	                "[  782] a: syncing -> degraded: leader erlmcp@b in term 2 is confirmed; 2 "
-	                "in sight, 2 needed; erlmcp@c does not hear this node\n"
+	                "reachable, 2 needed; erlmcp@c gets no heartbeats from this node\n"
 	                "[  782] a: degraded -> serving: leader erlmcp@b in term 2 is confirmed; 3 "
-	                "in sight, 2 needed\n");
+	                "reachable, 2 needed\n");
 	sim_free(s);
 }
 
@@ -150,15 +148,12 @@ TEST(degraded_to_fenced_when_a_second_member_dies)
 	sim_trace_clear(s);
 	sim_kill(s, 'c');
 	sim_run_ms(s, 500);
-	assert_trace(
-	    s,
-	    "[  780] c: killed\n"
-	    "[  885] b: degraded -> fenced: lease of leader erlmcp@b in term 2 ended 0 ms ago; 2 "
-	    "in sight, 2 needed; erlmcp@a has been silent for 631 ms, erlmcp@c was last heard 131 "
-	    "ms "
-	    "ago\n"
-	    "[ 1004] b: c lost\n"
-	    "[ 1004] b: countdown begins, 1 of 2\n");
+	assert_trace(s, "[  780] c: killed\n"
+	                "[  885] b: degraded -> fenced: lease of leader erlmcp@b in term 2 expired "
+	                "0 ms ago; 2 reachable, 2 needed; erlmcp@a has been unreachable for 631 "
+	                "ms, erlmcp@c was last seen 131 ms ago\n"
+	                "[ 1004] b: c lost\n"
+	                "[ 1004] b: countdown begins, 1 of 2\n");
 	sim_free(s);
 }
 
@@ -174,11 +169,12 @@ TEST(syncing_to_fenced_when_no_peer_responds_after_restart)
 	sim_start(s, "a");
 	sim_run_ms(s, 2000);
 	assert_trace(
-	    s, "[  281] a: forming -> syncing: back in cluster bf8c59bb003553c1; waiting for a "
-	       "majority to confirm a leader\n"
-	       "[ 1081] a: syncing -> fenced: no majority confirmed a leader since the start 801 "
-	       "ms ago; 1 in sight, 2 needed; erlmcp@b was never heard, erlmcp@c was never heard\n"
-	       "[ 1081] a: countdown begins, 1 of 2\n");
+	    s,
+	    "[  281] a: forming -> syncing: rejoining cluster bf8c59bb003553c1; waiting for a "
+	    "majority to confirm a leader\n"
+	    "[ 1081] a: syncing -> fenced: no majority confirmed a leader since startup 801 ms "
+	    "ago; 1 reachable, 2 needed; erlmcp@b was never reached, erlmcp@c was never reached\n"
+	    "[ 1081] a: countdown begins, 1 of 2\n");
 	sim_free(s);
 }
 
@@ -193,22 +189,22 @@ TEST(fenced_to_stopped_when_countdown_expires)
 	sim_run_ms(s, 2000);
 	assert_trace(
 	    s,
-	    "[  498] a: serving -> fenced: lease of leader erlmcp@b in term 2 ended 0 ms ago; 3 in "
-	    "sight, 2 needed; erlmcp@b was last heard 220 ms ago, erlmcp@c was last heard 220 ms "
+	    "[  498] a: serving -> fenced: lease of leader erlmcp@b in term 2 expired 0 ms ago; 3 "
+	    "reachable, 2 needed; erlmcp@b was last seen 220 ms ago, erlmcp@c was last seen 220 ms "
 	    "ago\n"
 	    "[  504] b: a lost\n"
-	    "[  504] b: serving -> degraded: leader erlmcp@b in term 2 is confirmed; 2 in sight, 2 "
-	    "needed; erlmcp@a has been silent for 250 ms\n"
+	    "[  504] b: serving -> degraded: leader erlmcp@b in term 2 is confirmed; 2 reachable, "
+	    "2 needed; erlmcp@a has been unreachable for 250 ms\n"
 	    "[  527] c: a lost\n"
-	    "[  527] c: serving -> degraded: leader erlmcp@b in term 2 is confirmed; 2 in sight, 2 "
-	    "needed; erlmcp@a has been silent for 250 ms\n"
+	    "[  527] c: serving -> degraded: leader erlmcp@b in term 2 is confirmed; 2 reachable, "
+	    "2 needed; erlmcp@a has been unreachable for 250 ms\n"
 	    "[  528] a: b lost\n"
 	    "[  528] a: c lost\n"
 	    "[  528] a: countdown begins, 1 of 2\n"
 	    "[  685] c: majority, 2 of 2\n"
 	    "[  710] b: majority, 2 of 2\n"
 	    "[10528] a: shutdown\n"
-	    "[10528] a: fenced -> stopped: minority countdown is over and FORCE_SHUTDOWN is set\n");
+	    "[10528] a: fenced -> stopped: minority countdown expired and FORCE_SHUTDOWN is set\n");
 	assert_int_equal(sim_state(s, 'a'), CLUSTER_STOPPED);
 	sim_free(s);
 }

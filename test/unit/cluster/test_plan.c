@@ -91,7 +91,8 @@ TEST(leave_removes_member_unless_quorum_would_be_lost)
 	expect_step(STEP_REMOVE, 3);
 	set_plan(PLAN_LEAVE, 2, 0);
 	expect_step(STEP_WAIT, 0);
-	assert_string_equal(step.text, "waits: afterwards 1 of 2 voters would be up, 2 needed");
+	assert_string_equal(step.text,
+	                    "waiting: the change would leave 1 of 2 voters up, 2 needed");
 	fixture_close(&r);
 }
 
@@ -113,7 +114,7 @@ TEST(joining_node_catches_up_before_promotion)
 	setup_leader(2);
 	set_plan(PLAN_JOIN, 4, 0);
 	expect_step(STEP_WAIT, 0);
-	assert_string_equal(step.text, "waits for (gone), which is not in sight");
+	assert_string_equal(step.text, "waiting for (gone), which is unreachable");
 	/* Drop c from the configuration to reuse it as the joining node. */
 	r.view.n_members = 2;
 	r.view.n_voters = 2;
@@ -125,7 +126,7 @@ TEST(joining_node_catches_up_before_promotion)
 	r.view.members[2].spare = false;
 	r.view.commit = 100000;
 	expect_step(STEP_WAIT, 0);
-	assert_string_equal(step.text, "waits for erlmcp@c, which is 99990 entries behind");
+	assert_string_equal(step.text, "waiting for erlmcp@c, which is 99990 entries behind");
 	r.view.commit = 20;
 	expect_step(STEP_PROMOTE, 3);
 	set_plan(PLAN_STANDBY, 3, 0);
@@ -150,7 +151,7 @@ TEST(replacement_ends_after_old_member_is_removed)
 	r.view.members[1] = r.view.members[2];
 	r.view.n_members = r.view.n_voters = 2;
 	expect_step(STEP_END, 0);
-	assert_string_equal(step.text, "erlmcp@c is in place, as a voter");
+	assert_string_equal(step.text, "erlmcp@c has joined as a voter");
 	fixture_close(&r);
 }
 
@@ -170,7 +171,7 @@ TEST(standby_takeover_is_abandoned_when_voter_returns)
 	expect_step(STEP_END, 0);
 	set_plan(PLAN_TAKEOVER, 4, 2); /* b is reachable and d is not */
 	expect_step(STEP_END, 0);
-	assert_string_equal(step.text, "erlmcp@b is back, nothing has changed");
+	assert_string_equal(step.text, "erlmcp@b is reachable again; no change was made");
 	fixture_close(&r);
 }
 

@@ -70,7 +70,9 @@ TEST(peer_with_wrong_cookie_is_identified)
 	simulate_rejections(&r, "c", REFUSAL_WRONG_COOKIE, SECOND_US / 2);
 	assert_string_equal(alarm_text, ""); /* may be transient during the peer's startup */
 	simulate_rejections(&r, "c", REFUSAL_WRONG_COOKIE, SECOND_US);
-	assert_non_null(strstr(alarm_text, "wrong cookie: erlmcp@c runs, but has another one"));
+	assert_non_null(
+	    strstr(alarm_text,
+	           "wrong cookie: erlmcp@c is running but cannot connect: its cookie differs"));
 	cluster_status(r.c, &r.view, r.now_us, &s);
 	assert_int_equal(s.members[2].refusal, REFUSAL_WRONG_COOKIE);
 	r.now_us += 4 * SECOND_US; /* no further attempt reaches the peer */
@@ -87,11 +89,13 @@ TEST(node_rejected_by_all_reports_wrong_cookie_not_partition)
 
 	setup_follower(&r, 3, "bc");
 	simulate_rejections(&r, "bc", REFUSAL_WRONG_COOKIE, 2 * SECOND_US);
-	assert_non_null(strstr(alarm_text, "wrong cookie: erlmcp@a runs, but has another one"));
+	assert_non_null(
+	    strstr(alarm_text,
+	           "wrong cookie: erlmcp@a is running but cannot connect: its cookie differs"));
 	assert_int_equal(cause_of(&r), CAUSE_WRONG_COOKIE);
 	cluster_status(r.c, &r.view, r.now_us, &s);
 	assert_int_equal(s.refusal, REFUSAL_WRONG_COOKIE);
-	assert_non_null(strstr(s.reason, "erlmcp@b refuses this node: wrong cookie"));
+	assert_non_null(strstr(s.reason, "erlmcp@b rejects this node: wrong cookie"));
 	fixture_link_event(&r, CLUSTER_LINK_UP, 'b', 2);
 	fixture_link_event(&r, CLUSTER_LINK_UP, 'c', 2);
 	capture_alarm(&r);

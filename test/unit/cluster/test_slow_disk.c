@@ -8,7 +8,7 @@ enum { LONG_MS = 5000 };
 
 static bool slow_disk_alarm_raised(struct sim *s)
 {
-	return strstr(sim_trace(s), "slow disk: a majority had entries on disk") != NULL;
+	return strstr(sim_trace(s), "slow disk: a majority stored entries") != NULL;
 }
 
 /* Simulate one disk write that takes slow_ms, followed by pause_ms with no pending writes. */

@@ -36,12 +36,12 @@ TEST(all_nodes_report_stalled_disk_and_failure_tolerance)
 	sim_node(s, stalled)->raft.unstored = 1;
 	sim_run_ms(s, DISK_STALL_US / 1000 + 1000);
 	assert_storage_status(s, 3, stalled, false,
-	                      "stores nothing: one more failure stops writes");
-	assert_non_null(strstr(sim_trace(s), "member stores nothing: "));
+	                      "cannot write to disk: one more failure stops writes");
+	assert_non_null(strstr(sim_trace(s), "member cannot write its log: "));
 	sim_node(s, stalled)->raft.unstored = 0;
 	sim_run_ms(s, 1000);
 	assert_storage_status(s, 3, stalled, true, "is confirmed");
-	assert_non_null(strstr(sim_trace(s), "alarm cleared: member stores nothing"));
+	assert_non_null(strstr(sim_trace(s), "alarm cleared: member cannot write its log"));
 	sim_free(s);
 }
 
@@ -59,8 +59,8 @@ TEST(status_reports_blocked_writes_after_second_failure)
 	sim_run_ms(s, 2000);
 	sim_status(s, leader, &status);
 	assert_int_equal(status.n_writable, 1);
-	assert_non_null(
-	    strstr(status.reason, "stores nothing: writes wait, 1 can store and 2 are needed"));
+	assert_non_null(strstr(status.reason,
+	                       "cannot write to disk: writes are blocked, 1 writable, 2 needed"));
 	sim_free(s);
 }
 
@@ -102,8 +102,8 @@ TEST(new_leader_reports_missing_write_quorum)
 	sim_status(s, (char)('a' + 'b' + 'c' - leader - stalled), &status);
 	assert_int_equal(status.state, CLUSTER_SYNCING);
 	assert_non_null(strstr(status.reason, "cannot begin; "));
-	assert_non_null(
-	    strstr(status.reason, "stores nothing: writes wait, 1 can store and 2 are needed"));
+	assert_non_null(strstr(status.reason,
+	                       "cannot write to disk: writes are blocked, 1 writable, 2 needed"));
 	sim_node(s, stalled)->raft.disk_full = false;
 	sim_run_ms(s, 2000);
 	sim_status(s, stalled, &status);
@@ -118,8 +118,8 @@ TEST(five_members_keep_quorum_with_stalled_disk)
 
 	sim_node(s, stalled)->raft.unstored = 1;
 	sim_run_ms(s, DISK_STALL_US / 1000 + 1000);
-	assert_storage_status(s, 5, stalled, false, "stores nothing");
-	assert_storage_status(s, 5, stalled, false, "5 in sight, 3 needed");
+	assert_storage_status(s, 5, stalled, false, "cannot write to disk");
+	assert_storage_status(s, 5, stalled, false, "5 reachable, 3 needed");
 	sim_free(s);
 }
 
@@ -133,7 +133,7 @@ TEST(unreachable_member_is_not_reported_as_stalled)
 	s->trace_reasons = true;
 	sim_kill(s, stalled);
 	sim_run_ms(s, 2000);
-	assert_non_null(strstr(sim_trace(s), "has been silent"));
+	assert_non_null(strstr(sim_trace(s), "has been unreachable"));
 	assert_null(strstr(sim_trace(s), "one more failure stops writes"));
 	sim_free(s);
 }

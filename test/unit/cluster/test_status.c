@@ -23,7 +23,7 @@ TEST(healthy_cluster_shows_all_links_up)
 	assert_in_range(status.lease_left_us, 1, 300000);
 	assert_true(status.countdown_left_us == -1);
 	assert_string_equal(status.reason,
-	                    "leader erlmcp@b in term 2 is confirmed; 3 in sight, 2 needed");
+	                    "leader erlmcp@b in term 2 is confirmed; 3 reachable, 2 needed");
 	for (size_t i = 0; i < 3; i++) {
 		assert_true(status.members[i].linked && status.members[i].reachable);
 		assert_true(status.members[i].sees_local_node && status.members[i].voter);
@@ -106,9 +106,8 @@ TEST(lasting_detector_disagreement_raises_alarm)
 	}
 	assert_non_null(alarm);
 	assert_true(alarm->up);
-	assert_string_equal(alarm->text,
-	                    "detectors disagree: erlmcp@b is heard, but Raft on it does "
-	                    "not follow this leader");
+	assert_string_equal(alarm->text, "detectors disagree: erlmcp@b is reachable, but does not "
+	                                 "follow this node as Raft leader");
 	/* Three times the longest promise, counted from the first heartbeat. */
 	assert_int_equal(r.now_us - FIXTURE_START_US, 25000 + 900000 + 25000);
 	{

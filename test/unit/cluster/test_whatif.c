@@ -76,18 +76,19 @@ static void assert_parse_error(const char *text, const char *expected)
 
 TEST(invalid_scenario_is_rejected_with_reason)
 {
-	assert_parse_error("host-a,host-b|host-x", "\"host-x\" is no member" ALL);
-	assert_parse_error("host-|host-c", "\"host-\" fits several members" ALL);
+	assert_parse_error("host-a,host-b|host-x", "\"host-x\" is not a member" ALL);
+	assert_parse_error("host-|host-c", "\"host-\" matches several members" ALL);
 	assert_parse_error("host-a|host-b",
-	                   "erlmcp@host-c.example is on no side: name it too, or end "
-	                   "the last side with \"*\" for all others");
-	assert_parse_error("host-a|host-a,*", "erlmcp@host-a.example is on two sides");
-	assert_parse_error("host-a",
-	                   "\"host-a\": say a,b|c for two sides, a>b for one way, -c for a "
-	                   "death");
-	assert_parse_error("", "say a,b|c for two sides, a>b for one way, -c for a death");
+	                   "erlmcp@host-c.example is not on any side of the partition: add it, or "
+	                   "end the last side with \"*\" for all others");
+	assert_parse_error("host-a|host-a,*",
+	                   "erlmcp@host-a.example is on two sides of the partition");
+	assert_parse_error("host-a", "invalid scenario \"host-a\": use a,b|c (partition), a>b "
+	                             "(one-way block) or -c (crash)");
+	assert_parse_error(
+	    "", "empty scenario: use a,b|c (partition), a>b (one-way block) or -c (crash)");
 	assert_parse_error("host-a||host-b", "a name is missing");
-	assert_parse_error("-*", "name the members that die");
+	assert_parse_error("-*", "\"-*\" is not supported: name each member that crashes");
 }
 
 TEST(scenario_accepts_short_names_and_multiple_faults)

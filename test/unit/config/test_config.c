@@ -208,11 +208,11 @@ TEST(invalid_sys_config_structure_is_explained)
 	assert_diagnostic(&s, "must hold one list that ends with a dot");
 	teardown(&s);
 	assert_int_equal(load(&pair), ST_INVALID);
-	assert_diagnostic(&pair, "is no {key,Value} pair");
+	assert_diagnostic(&pair, "is not a {key,Value} pair");
 	teardown(&pair);
 	assert_int_equal(load(&key), ST_OK);
 	assert_diagnostic(&key, "warning: ");
-	assert_diagnostic(&key, "was quorum_size meant?");
+	assert_diagnostic(&key, "was quorum_size?");
 	teardown(&key);
 }
 
@@ -262,9 +262,8 @@ TEST(quorum_size_mismatch_warns)
 	struct config_fixture few = {.environment = {mutable_copy("ERLMCP_QUORUM_SIZE=3")}};
 
 	assert_int_equal(load(&s), ST_OK);
-	assert_diagnostic(
-	    &s, "warning: ERLMCP_QUORUM_SIZE is 6, but 3 members are expected: this node can "
-	        "never see as many as that needs and will not serve");
+	assert_diagnostic(&s, "warning: ERLMCP_QUORUM_SIZE is 6, but 3 members are expected: this "
+	                      "node can never reach a quorum of that size and will not serve");
 	teardown(&s);
 	assert_int_equal(load(&few), ST_OK);
 	assert_false(few.c.values.standalone);
@@ -294,7 +293,7 @@ TEST(invalid_value_error_has_value_origin_rule_and_fix)
 	assert_diagnostic(
 	    &s, "force_shutdown = \"maybe\" (environment FORCE_SHUTDOWN): must be true or "
 	        "false");
-	assert_diagnostic(&s, "holds \"host2\", which must be a node name such as");
+	assert_diagnostic(&s, "contains \"host2\", which must be a node name such as");
 	assert_diagnostic(&s, "must be one of debug, info, notice, warning, error");
 	teardown(&s);
 }
@@ -305,14 +304,14 @@ TEST(vm_args_error_has_line_and_column)
 		const char *text;
 		const char *words;
 	} cases[] = {
-	    {"hello world\n", "vm.args:1:1: a value stands where a flag was expected"},
+	    {"hello world\n", "vm.args:1:1: expected a flag, found a value"},
 	    {"-name a@b.c\nhello world\n",
-	     "vm.args:2:1: \"hello\" is one value too many for -name"},
-	    {"+P 100\nhello\n", "vm.args:2:1: \"hello\" stands where a flag was expected"},
+	     "vm.args:2:1: unexpected extra value \"hello\" for -name"},
+	    {"+P 100\nhello\n", "vm.args:2:1: expected a flag, found \"hello\""},
 	    {"-name\n", "vm.args:1:1: -name has no value"},
 	    {"-kernel net_ticktime\n", "vm.args:1:9: -kernel net_ticktime has no value"},
 	    {"-kernel\n", "vm.args:1:1: -kernel needs a parameter and a value"},
-	    {"-setcookie \"abc\n", "vm.args:1:12: a quote is opened here and never closed"},
+	    {"-setcookie \"abc\n", "vm.args:1:12: unterminated quote"},
 	    {"-name no@body@here\n", "vm.args:1:7): must be a node name"},
 	    {"-sname a@b.c\n", "vm.args:1:8: -sname a@b.c: a short name's host part has no dot"},
 	    {"-env X\n", "vm.args:1:1: -env needs a name and a value"},
@@ -339,14 +338,15 @@ TEST(unknown_setting_suggests_closest_match)
 	};
 
 	assert_int_equal(load(&s), ST_OK);
-	assert_diagnostic(&s, "vm.args:1:1: flag -nmae is not known; was -name meant?");
-	assert_diagnostic(&s,
-	                  "vm.args:2:9: -kernel net_tiktime is not known; was net_ticktime meant?");
-	assert_diagnostic(&s, "-erlmcp quorumsize is not known; was quorum_size meant?");
-	assert_diagnostic(&s, "flag -xyzzy is not known and not used");
-	assert_diagnostic(&s,
-	                  "variable ERLMCP_SEED_NODE is not known; was ERLMCP_SEED_NODES meant?");
-	assert_diagnostic(&s, "ERLMCP_FORCE_SHUTDOWN is not known; was FORCE_SHUTDOWN meant?");
+	assert_diagnostic(&s, "vm.args:1:1: flag -nmae is unknown; did you mean -name?");
+	assert_diagnostic(
+	    &s, "vm.args:2:9: -kernel net_tiktime is unknown; did you mean net_ticktime?");
+	assert_diagnostic(&s, "-erlmcp quorumsize is unknown; did you mean quorum_size?");
+	assert_diagnostic(&s, "flag -xyzzy is unknown and is ignored");
+	assert_diagnostic(
+	    &s, "unknown environment variable ERLMCP_SEED_NODE; did you mean ERLMCP_SEED_NODES?");
+	assert_diagnostic(
+	    &s, "unknown environment variable ERLMCP_FORCE_SHUTDOWN; did you mean FORCE_SHUTDOWN?");
 	assert_null(strstr(s.text, "SERVICE_HOST"));
 	assert_null(strstr(s.text, "ERLMCP_ROOT"));
 	teardown(&s);
@@ -371,9 +371,8 @@ TEST(runbook_vm_args_is_accepted_with_warnings)
 
 	assert_int_equal(load(&s), ST_OK);
 	assert_string_equal(s.c.values.dist_interface, "10.0.0.1");
-	assert_diagnostic(
-	    &s, "vm.args:11:9: -kernel net_setup intensely: Erlang has no kernel parameter "
-	        "net_setup. Meant is close watching of the other nodes");
+	assert_diagnostic(&s, "vm.args:11:9: -kernel net_setup intensely: Erlang has no kernel "
+	                      "parameter net_setup. Fast failure detection is always enabled");
 	assert_diagnostic(&s,
 	                  "warning: dist_interface 172.28.0.1 (inet_dist_use_interface) is not an "
 	                  "address of this machine");
@@ -482,7 +481,7 @@ TEST(cookie_with_trailing_whitespace_warns_and_is_redacted)
 
 	assert_int_equal(load(&line_end), ST_OK);
 	assert_diagnostic(&line_end,
-	                  "warning: cookie (environment ERLANG_COOKIE): it ends with a line end");
+	                  "warning: cookie (environment ERLANG_COOKIE) ends with a newline");
 	assert_null(strstr(line_end.text, "secret"));
 	teardown(&line_end);
 	assert_int_equal(load(&quoted), ST_OK);

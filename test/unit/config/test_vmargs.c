@@ -52,8 +52,8 @@ TEST(a_number_and_a_quoted_dash_are_values)
 
 TEST(syntax_error_has_line_and_column)
 {
-	assert_string_equal(split("# fine\n  hello world"), "2:3 a value stands where a f");
-	assert_string_equal(split("-a b\n-name \"x"), "2:7 a quote is opened here a");
+	assert_string_equal(split("# fine\n  hello world"), "2:3 expected a flag, found a");
+	assert_string_equal(split("-a b\n-name \"x"), "2:7 unterminated quote: clos");
 }
 
 TEST(too_many_words_are_rejected)
@@ -63,7 +63,7 @@ TEST(too_many_words_are_rejected)
 	for (size_t i = 0; i <= VMARGS_WORDS_MAX; i++)
 		memcpy(text + i * 3, "-a ", 3);
 	assert_memory_equal(split(text), "1:", 2);
-	assert_non_null(strstr(split(text), "more words"));
+	assert_non_null(strstr(split(text), "too many words"));
 }
 
 TEST(nul_byte_is_rejected)

@@ -168,7 +168,7 @@ TEST(missing_or_corrupt_log_is_reported)
 	assert_int_equal(offline_log_read(r.new_dir, r.store, &log, r.reason), ST_NOT_FOUND);
 	assert_int_equal(mkdir(r.new_dir, 0700), 0);
 	assert_int_equal(offline_log_read(r.new_dir, r.store, &log, r.reason), ST_NOT_FOUND);
-	assert_string_equal(r.reason, "there is no log here, or an empty one");
+	assert_string_equal(r.reason, "the Raft log is missing or empty");
 	run_node(&r.g, 0);
 	(void)snprintf(path, sizeof path, "%s/metadata1", r.g.nodes[0].dir);
 	f = fopen(path, "r+");

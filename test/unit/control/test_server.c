@@ -234,7 +234,7 @@ TEST(socket_of_running_node_is_not_replaced)
 	open_control(&f);
 	assert_int_equal(control_server_open(&f.loop, f.dir, &ops, &second, reason, sizeof reason),
 	                 ST_EXISTS);
-	assert_non_null(strstr(reason, "another node answers"));
+	assert_non_null(strstr(reason, "another node is running"));
 	assert_echo(&f, "still here");
 	tear_down(&f);
 }

@@ -78,19 +78,19 @@ TEST(invalid_line_is_rejected_with_a_reason)
 	    {"{\"type\":\"ok\",\"f\":1}", "f must be read, write, cas, create or delete"},
 	    {"{\"type\":\"ok\",\"f\":\"read\",\"time\":0.5}", "time must be an integer"},
 	    {"{\"type\":\"ok\",\"f\":\"read\",\"time\":1,\"key\":\"x\"}",
-	     "process and key must be integers or texts"},
+	     "process and key must be integers or strings"},
 	    {"{\"type\":\"invoke\",\"f\":\"cas\",\"time\":1,\"key\":1,\"process\":1,"
 	     "\"value\":[1]}",
-	     "a cas has [expected, new]"},
+	     "cas value must be [expected, new]"},
 	    {"{\"type\":\"invoke\",\"f\":\"write\",\"time\":1,\"key\":1,\"process\":1,"
 	     "\"value\":{}}",
-	     "a value must be an integer, a text or null"},
+	     "value must be an integer, a string or null"},
 	    {"{\"type\":\"invoke\",\"f\":\"write\",\"time\":1,\"key\":1,\"process\":1}",
-	     "null is never written"},
+	     "cannot write a null value"},
 	    {"{\"type\":\"ok\",\"f\":\"write\",\"time\":1,\"key\":1,\"process\":1}",
-	     "the process did not ask for this"},
+	     "response has no matching invocation"},
 	    {"{\"type\":\"ok\",\"f\":\"read\",\"time\":1,\"key\":1,\"process\":1}",
-	     "a read that is ok has a value"},
+	     "a successful read must have a value"},
 	};
 	struct history h;
 

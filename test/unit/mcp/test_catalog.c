@@ -131,12 +131,12 @@ TEST(invalid_entry_is_rejected_with_a_reason)
 
 	assert_int_equal(catalog_new(&c), ST_OK);
 	assert_int_equal(add_entry(c, CATALOG_TOOL, "{\"name\":\"\"}", reason), ST_INVALID);
-	assert_string_equal(reason, "it needs a text as name");
+	assert_string_equal(reason, "missing or invalid string field: name");
 	assert_int_equal(add_entry(c, CATALOG_TOOL, "{\"name\":\"a\"}", reason), ST_INVALID);
 	assert_string_equal(reason, "inputSchema must have the type object");
 	assert_int_equal(add_entry(c, CATALOG_PROMPT, "{\"name\":\"a\"}", reason), ST_OK);
 	assert_int_equal(add_entry(c, CATALOG_PROMPT, "{\"name\":\"a\"}", reason), ST_EXISTS);
-	assert_string_equal(reason, "there is another one with the name a");
+	assert_string_equal(reason, "duplicate name: a");
 	catalog_free(c);
 }
 
@@ -144,13 +144,13 @@ TEST(fields_that_clients_would_reject_are_rejected)
 {
 	static const char *const cases[][2] = {
 	    {"\"annotations\":5", "annotations must be an object"},
-	    {"\"title\":[65]", "title must be a text"},
+	    {"\"title\":[65]", "title must be a string"},
 	    {"\"annotations\":{\"readOnlyHint\":\"true\"}",
 	     "annotations.readOnlyHint must be true or false"},
 	    {"\"annotations\":{\"audience\":[\"users\"]}",
 	     "annotations.audience must list user, assistant or both"},
 	    {"\"arguments\":\"topic\"", "arguments must be a list"},
-	    {"\"arguments\":[{}]", "each of the arguments needs a text as name"},
+	    {"\"arguments\":[{}]", "each argument must have a name of type string"},
 	};
 	char reason[SCHEMA_REASON_MAX];
 	struct catalog *c;

@@ -80,7 +80,7 @@ TEST(only_oversized_integers_are_rounded)
 
 TEST(invalid_message_is_rejected_with_a_reason)
 {
-	assert_string_equal(validation_error("[]"), "a message is a JSON object");
+	assert_string_equal(validation_error("[]"), "message must be a JSON object");
 	assert_string_equal(validation_error("{\"id\":1,\"method\":\"ping\"}"),
 	                    "jsonrpc must be \"2.0\"");
 	assert_non_null(
@@ -95,8 +95,8 @@ TEST(invalid_message_is_rejected_with_a_reason)
 	assert_non_null(strstr(
 	    validation_error("{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"ping\",\"params\":[]}"),
 	    "params must be"));
-	assert_non_null(
-	    strstr(validation_error("{\"jsonrpc\":\"2.0\",\"id\":1}"), "either a result"));
+	assert_non_null(strstr(validation_error("{\"jsonrpc\":\"2.0\",\"id\":1}"),
+	                       "exactly one of result and error"));
 	assert_non_null(
 	    strstr(validation_error("{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":1,\"error\":{}}"),
 	           "either"));

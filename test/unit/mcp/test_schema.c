@@ -43,14 +43,14 @@ TEST(error_gives_path_and_rule)
 	                  "/lines/0/width: must be an integer");
 	assert_validation(lines, "{}", "lines is missing");
 	assert_validation("{\"additionalProperties\":false,\"properties\":{\"a\":true}}",
-	                  "{\"a\":1,\"b\":1}", "has no property b");
+	                  "{\"a\":1,\"b\":1}", "unknown property b");
 	assert_validation("{\"enum\":[1,\"a\"]}", "2", "must be one of [1,\"a\"]");
 	assert_validation("{\"maxLength\":2}", "\"\xc3\xa4\xc3\xb6\xc3\xbc\"",
 	                  "must have at most 2 characters");
 	assert_validation("{\"pattern\":\"^a+$\"}", "\"b\"", "must match ^a+$");
 	assert_validation("{\"uniqueItems\":true}", "[1,2,1.0]", "items 0 and 2 are the same");
 	assert_validation("{\"oneOf\":[{\"type\":\"number\"},{\"minimum\":3}]}", "4",
-	                  "fits several of the forms of which it must have one");
+	                  "must match exactly one schema in oneOf, but matches several");
 }
 
 static const char over_budget[] = "schema validation exceeded its work limit";
@@ -87,8 +87,8 @@ TEST(invalid_schema_is_rejected_with_a_reason)
 	} bad[] = {
 	    {"1", "a schema must be an object, true or false"},
 	    {"{\"properties\":{\"a\":3}}", "a schema must be an object, true or false"},
-	    {"{\"$ref\":\"#/$defs/none\"}", "$ref \"#/$defs/none\" leads nowhere in this schema"},
-	    {"{\"$ref\":\"other.json\"}", "$ref \"other.json\" leads nowhere in this schema"},
+	    {"{\"$ref\":\"#/$defs/none\"}", "cannot resolve $ref \"#/$defs/none\" in this schema"},
+	    {"{\"$ref\":\"other.json\"}", "cannot resolve $ref \"other.json\" in this schema"},
 	    {"{\"items\":{\"pattern\":\"(\"}}", "pattern \"(\": missing closing parenthesis"},
 	};
 

@@ -285,14 +285,16 @@ TEST(runbook_table_shows_which_targets_were_met)
 	    "Metric                    Target    Current      Worst       Count  Met\n"
 	    "Partition Detection Time  < 30 sec  40.000 sec   <= 60 s         1  NO\n"
 	    "Auto-Recovery Success     > 95%     98.0%        -             100  yes\n"
-	    "Manual Recovery Time      < 5 min   none yet     -               0  -\n\n"
-	    "Detection: members were away for that long before they were missed;\n"
-	    "`erlmcp-admin doctor` looks for slow disks and hosts.\n\n"
-	    "As this node saw it since its process started; current is the mean.\n");
+	    "Manual Recovery Time      < 5 min   none yet     -               0  -\n"
+	    "\n"
+	    "Detection: unreachable members took too long to detect;\n"
+	    "run `erlmcp-admin doctor` to check for slow disks and hosts.\n"
+	    "\n"
+	    "Measured by this node since it started. The Current column shows the mean.\n");
 	m.manual_recoveries = 98;
 	buf_reset(&b);
 	runbook_metrics_print(&m, &b);
-	assert_non_null(strstr(buf_text(&b), "in 98 of 196 an operator gave an order"));
+	assert_non_null(strstr(buf_text(&b), "98 of 196 recoveries count as manual"));
 	buf_close(&b);
 }
 

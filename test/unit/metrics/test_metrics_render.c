@@ -67,9 +67,11 @@ TEST(unreachable_member_is_down_and_not_counted)
 {
 	setup_cluster(3);
 	assert_rendered("erlang_up", FORMAT_PROMETHEUS,
-	                "# HELP erlang_up 1: this node hears that member, or is it; 0: it does "
-	                "not. For every expected member.\n# TYPE erlang_up gauge\n"
-	                "erlang_up{node=\"erlmcp@n0\"} 1\nerlang_up{node=\"erlmcp@n1\"} 1\n"
+	                "# HELP erlang_up 1 if the member is this node or is reachable from it, "
+	                "otherwise 0. Reported for every expected member.\n"
+	                "# TYPE erlang_up gauge\n"
+	                "erlang_up{node=\"erlmcp@n0\"} 1\n"
+	                "erlang_up{node=\"erlmcp@n1\"} 1\n"
 	                "erlang_up{node=\"erlmcp@n2\"} 0\n");
 	assert_true(view.erlang_cluster_members == 2 && view.erlang_expected_members == 3);
 	assert_true(view.failure_tolerance == 0);
@@ -89,8 +91,9 @@ TEST(unknown_values_are_omitted)
 	setup_cluster(3);
 	assert_rendered("shutdown_countdown_seconds", FORMAT_PROMETHEUS, "");
 	assert_rendered("link_rtt", FORMAT_PROMETHEUS,
-	                "# HELP erlmcp_link_rtt_seconds Smoothed round trip of heartbeats. Absent: "
-	                "not measured yet.\n# TYPE erlmcp_link_rtt_seconds gauge\n"
+	                "# HELP erlmcp_link_rtt_seconds Smoothed heartbeat round-trip time to the "
+	                "member. Absent until measured.\n"
+	                "# TYPE erlmcp_link_rtt_seconds gauge\n"
 	                "erlmcp_link_rtt_seconds{node=\"erlmcp@n1\"} 0.00025\n");
 }
 
@@ -109,24 +112,27 @@ TEST(openmetrics_omits_total_from_family_names_and_adds_eof)
 	setup_cluster(1);
 	view.process_cpu_seconds = 1.5;
 	assert_rendered("process_cpu", FORMAT_OPENMETRICS,
-	                "# HELP process_cpu_seconds User and system time.\n"
-	                "# TYPE process_cpu_seconds counter\n# UNIT process_cpu_seconds seconds\n"
-	                "process_cpu_seconds_total 1.5\n# EOF\n");
+	                "# HELP process_cpu_seconds Total user and system CPU time in seconds.\n"
+	                "# TYPE process_cpu_seconds counter\n"
+	                "# UNIT process_cpu_seconds seconds\n"
+	                "process_cpu_seconds_total 1.5\n"
+	                "# EOF\n");
 	assert_rendered(
 	    "process_cpu", FORMAT_PROMETHEUS,
-	    "# HELP process_cpu_seconds_total User and system time.\n"
-	    "# TYPE process_cpu_seconds_total counter\nprocess_cpu_seconds_total 1.5\n");
+	    "# HELP process_cpu_seconds_total Total user and system CPU time in seconds.\n"
+	    "# TYPE process_cpu_seconds_total counter\n"
+	    "process_cpu_seconds_total 1.5\n");
 }
 
 TEST(label_values_are_escaped)
 {
 	setup_cluster(1);
 	view.node = "a\"b\\c\nd";
-	assert_rendered(
-	    "cluster_info", FORMAT_PROMETHEUS,
-	    "# HELP erlmcp_cluster_info Always 1: this node's name and its cluster. Two "
-	    "ids in one network are a split brain.\n# TYPE erlmcp_cluster_info gauge\n"
-	    "erlmcp_cluster_info{node=\"a\\\"b\\\\c\\nd\",cluster_id=\"\"} 1\n");
+	assert_rendered("cluster_info", FORMAT_PROMETHEUS,
+	                "# HELP erlmcp_cluster_info Always 1. The labels give the node name and "
+	                "cluster ID. Different IDs within one deployment indicate a split brain.\n"
+	                "# TYPE erlmcp_cluster_info gauge\n"
+	                "erlmcp_cluster_info{node=\"a\\\"b\\\\c\\nd\",cluster_id=\"\"} 1\n");
 }
 
 TEST(histogram_buckets_are_cumulative)

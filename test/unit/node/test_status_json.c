@@ -119,7 +119,7 @@ TEST(one_way_partition_is_listed_as_a_disagreement)
 	assert_int_equal(json_array_size(json_object_get(j, "disagreements")), 1);
 	assert_string_equal(
 	    json_string_value(json_array_get(json_object_get(j, "disagreements"), 0)),
-	    "one-way cut: erlmcp@a does not hear erlmcp@c");
+	    "one-way partition: erlmcp@a receives nothing from erlmcp@c");
 	json_decref(j);
 }
 

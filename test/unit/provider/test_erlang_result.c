@@ -78,9 +78,8 @@ TEST(error_is_formatted_on_one_line)
 {
 	assert_failed("{error, \"no\\nsuch city\"}.", "no such city");
 	assert_failed("{error, {not_found, bern}}.", "{not_found,bern}");
-	assert_failed("#{a => {1, 2}}.",
-	              "its result has no JSON: use maps, lists, numbers, atoms and "
-	              "binaries with UTF-8");
+	assert_failed("#{a => {1, 2}}.", "cannot convert the result to JSON: use maps, lists, "
+	                                 "numbers, atoms and UTF-8 binaries");
 }
 
 TEST(message_becomes_text_or_json)

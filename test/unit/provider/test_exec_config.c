@@ -61,7 +61,7 @@ TEST(argument_containing_nul_is_rejected)
 	char result[256];
 
 	call_command_tool("[\"echo\", \"{{a}}\"]", "{\"a\": \"safe\\u0000.txt\"}", result);
-	assert_non_null(strstr(result, "echo: an argument must not have a NUL"));
+	assert_non_null(strstr(result, "echo: arguments must not contain NUL bytes"));
 	assert_non_null(strstr(result, "\"isError\":true"));
 }
 
@@ -77,8 +77,8 @@ TEST(executable_cannot_depend_on_an_argument)
 	    exec_provider_add(p, json_pack("{s:{s:{s:[s]}}}", "tools", "any", "command", "{{a}}"),
 	                      "test", c, reason),
 	    ST_INVALID);
-	assert_string_equal(reason,
-	                    "test: tools, any: the program itself must not depend on an argument");
+	assert_string_equal(
+	    reason, "test: tools, any: the executable name must not contain a {{placeholder}}");
 	catalog_free(c);
 	exec_provider_free(p);
 }

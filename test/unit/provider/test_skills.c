@@ -139,20 +139,22 @@ TEST(invalid_directory_is_rejected_with_path_and_reason)
 {
 	char path[PATH_BYTES];
 
-	assert_rejected(ST_INVALID, skills_dir, "no folder in it has a SKILL.md");
+	assert_rejected(ST_INVALID, skills_dir, "no subdirectory contains a SKILL.md");
 	write_file("forms/SKILL.md", "---\nname: form\ndescription: b\n---\n");
-	assert_rejected(ST_INVALID, "forms/SKILL.md", "its folder must have the name that it says");
+	assert_rejected(ST_INVALID, "forms/SKILL.md",
+	                "the directory name must match the skill name in the frontmatter");
 	write_file("forms/SKILL.md", "---\nname: orms\ndescription: b\n---\n");
-	assert_rejected(ST_INVALID, "forms/SKILL.md", "its folder must have the name that it says");
+	assert_rejected(ST_INVALID, "forms/SKILL.md",
+	                "the directory name must match the skill name in the frontmatter");
 	write_file("forms/SKILL.md", "Fills in forms.");
 	assert_rejected(ST_INVALID, "forms/SKILL.md", "must begin with YAML");
 	write_file("forms/SKILL.md", "---\nname: forms\ndescription: b\n---\n");
 	(void)snprintf(path, sizeof path, "%s/forms/loop", skills_dir);
 	assert_int_equal(symlink("..", path), 0);
-	assert_rejected(ST_INVALID, "forms/loop", "leads back");
+	assert_rejected(ST_INVALID, "forms/loop", "creates a directory cycle");
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(symlink("/etc/passwd", path), 0);
-	assert_rejected(ST_INVALID, "forms/loop", "leads out of the folder");
+	assert_rejected(ST_INVALID, "forms/loop", "points outside the skills directory");
 	assert_int_equal(unlink(path), 0);
 	(void)snprintf(path, sizeof path, "%s/forms/large", skills_dir);
 	write_file("forms/large", "");

@@ -75,7 +75,7 @@ static void on_event(void *arg, const struct core_event *ev)
 
 	if (ev->type == CORE_EV_MEMBER && ev->up)
 		s->member_up_events++;
-	else if (ev->type == CORE_EV_TRACE && strstr(ev->text, "were changed on the way") != NULL)
+	else if (ev->type == CORE_EV_TRACE && strstr(ev->text, "checksum mismatch") != NULL)
 		s->dropped++;
 	else
 		s->other_events++;

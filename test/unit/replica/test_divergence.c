@@ -74,7 +74,7 @@ TEST(divergent_member_is_fenced_and_reset_once)
 	assert_true(!core_rejects_requests(o.core, &reason) || reason != ST_FENCED);
 	deliver_check_result(&o, index, 1, other_voters, 2);
 	assert_int_equal(o.resets, 1);
-	assert_non_null(strstr(o.reset_reason, "differs from that of 2 voters who agree"));
+	assert_non_null(strstr(o.reset_reason, "differs from that of 2 agreeing voters"));
 	assert_string_equal(o.reset_reason, o.alarm);
 	assert_true(core_rejects_requests(o.core, &reason));
 	assert_int_equal(reason, ST_FENCED);
@@ -130,7 +130,7 @@ TEST(corruption_fences_immediately_and_resets_after_check)
 	assert_int_equal(o.resets, 0);
 	deliver_check_result(&o, index, 0, other_voters, 2);
 	assert_int_equal(o.resets, 1);
-	assert_non_null(strstr(o.reset_reason, "memory is damaged"));
+	assert_non_null(strstr(o.reset_reason, "memory is corrupt"));
 	core_fixture_close(&o);
 }
 

@@ -104,7 +104,7 @@ TEST(truncated_backup_is_rejected)
 		fault = assert_restore_fails(b.base, len, ST_MALFORMED);
 	fault = assert_restore_fails(b.base, b.len - 1, ST_MALFORMED);
 	assert_int_equal(fault.offset, b.len - 1);
-	assert_non_null(strstr(fault.reason, "cut short"));
+	assert_non_null(strstr(fault.reason, "truncated"));
 	store_free(s);
 	buf_close(&b);
 }
@@ -141,7 +141,7 @@ TEST(invalid_file_and_newer_format_have_distinct_errors)
 	write_backup(s, &b);
 	buf_u8(&b, 0);
 	fault = assert_restore_fails(b.base, b.len, ST_MALFORMED);
-	assert_string_equal(fault.reason, "something follows the end");
+	assert_string_equal(fault.reason, "unexpected data after the manifest");
 	b.base[11] = 1;
 	fault = assert_restore_fails(b.base, b.len, ST_UNSUPPORTED);
 	assert_non_null(strstr(fault.reason, "older release"));
@@ -150,7 +150,7 @@ TEST(invalid_file_and_newer_format_have_distinct_errors)
 	assert_int_equal(fault.offset, 8);
 	fault = assert_restore_fails((const uint8_t *)"root:x:0:0", 10, ST_MALFORMED);
 	assert_int_equal(fault.offset, 0);
-	assert_string_equal(fault.reason, "this is no backup: it does not begin as one");
+	assert_string_equal(fault.reason, "not a backup file: bad magic number");
 	store_free(s);
 	buf_close(&b);
 }

@@ -482,7 +482,7 @@ TEST(blob_with_wrong_checksum_is_not_loaded)
 	m->chunks[chunk].checksum = chunk_checksum(b.base, b.len);
 	assert_int_equal(snapshot_load_begin(m, STATE_VERSION_FIRST, &l), ST_OK);
 	assert_int_equal(snapshot_load_chunk(l, chunk, b.base, b.len, &fault), ST_MALFORMED);
-	assert_string_equal(fault.reason, "wrong sum of a large text");
+	assert_string_equal(fault.reason, "blob checksum mismatch");
 	snapshot_load_abort(l);
 	snapshot_end(snap);
 	buf_close(&b);

@@ -90,7 +90,8 @@ TEST(invalid_token_is_never_sent)
 		write_token(&s, texts[i]);
 		s.now_ms += CREDENTIALS_POLL_MS;
 		(void)build_headers(&s, ST_REFUSED);
-		assert_string_equal(s.error, "what should be its token has a place in no header");
+		assert_string_equal(s.error,
+		                    "bearer token is empty or not valid in an HTTP header");
 	}
 	assert_int_equal(unlink(s.path), 0);
 	s.now_ms += CREDENTIALS_POLL_MS;

@@ -90,10 +90,9 @@ TEST(desktop_client_config_is_accepted_unmodified)
 	assert_string_equal(credentials_config(web->credentials)->headers, "X-Key: secret\n");
 	assert_ptr_equal(web->link.next, &r.upstreams->upstreams);
 	assert_string_equal(
-	    r.log,
-	    "1 my files: ignoring unknown key \"autoApprove\"\n"
-	    "2 web: oauth is passed over: nobody can log in here, and for a token of its own it "
-	    "needs tokenUrl, clientId and clientSecret\n");
+	    r.log, "1 my files: ignoring unknown key \"autoApprove\"\n"
+	           "2 web: ignoring \"oauth\": browser login is not supported, and the client "
+	           "credentials grant requires tokenUrl, clientId and clientSecret\n");
 	upstream_set_free(r.upstreams);
 }
 
@@ -127,8 +126,9 @@ TEST(upstream_with_unset_variable_is_skipped)
 	assert_ptr_equal(first_upstream(&r)->link.next, &r.upstreams->upstreams);
 	assert_string_equal(
 	    r.log,
-	    "2 a: left out: this variable is not set where the node runs: NOT_SET\n"
-	    "2 b: left out: only ${NAME} and ${NAME:-instead} are known, not ${input:key}\n");
+	    "2 a: skipping this upstream: environment variable is not set on this node: NOT_SET\n"
+	    "2 b: skipping this upstream: expected ${NAME} or ${NAME:-default}, got "
+	    "${input:key}\n");
 	upstream_set_free(r.upstreams);
 }
 
@@ -139,22 +139,21 @@ TEST(invalid_config_reports_specific_error)
 		const char *why;
 	} wrong[] = {
 	    {"{", ", line 1: "},
-	    {"{\"server\": {}}", ": it must have an object \"mcpServers\", or \"servers\""},
+	    {"{\"server\": {}}", ": missing top-level object \"mcpServers\" or \"servers\""},
 	    {"{\"a\": 1, // one\n/* two\nthree */ \"b\"}", ", line 3: ':' expected"},
 	    {"{\"a\": 1 /* two", ", line 1: '}' expected"},
-	    {"{\"mcpServers\": {\"a\": 1}}", ": a: it must be an object"},
-	    {"{\"mcpServers\": {\"a\": {}}}",
-	     ": a: it needs a command, the program to be started, or a url"},
+	    {"{\"mcpServers\": {\"a\": 1}}", ": a: entry must be a JSON object"},
+	    {"{\"mcpServers\": {\"a\": {}}}", ": a: entry must have a \"command\" or a \"url\""},
 	    {"{\"mcpServers\": {\"a\": {\"url\": \"a/mcp\"}}}",
-	     ": a: url must begin with http:// or https://, and a host"},
+	     ": a: url must begin with http:// or https:// and include a host"},
 	    {"{\"mcpServers\": {\"a\": {\"url\": \"http://a\", \"headers\": {\"K\": \"a\\nb\"}}}}",
-	     ": a: it has a place in no request, the header K"},
+	     ": a: invalid name or value for HTTP header K"},
 	    {"{\"mcpServers\": {\"a\": {\"url\": \"http://a\", \"oauth\": {\"tokenUrl\": \"b\"}}}}",
-	     ": a: oauth needs tokenUrl, a URL, with clientId and clientSecret"},
+	     ": a: \"oauth\" requires a valid tokenUrl, clientId and clientSecret"},
 	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"args\": [1]}}}",
-	     ": a: args must be texts"},
+	     ": a: args must contain only strings"},
 	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"env\": {\"K\": 1}}}}",
-	     ": a: a variable in env must be a text: K"},
+	     ": a: value in \"env\" must be a string: K"},
 	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"state\": \"always\"}}}",
 	     ": a: state must be \"session\", \"user\", \"shared\" or \"cluster\""},
 	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"tools\": \"read_*\"}}}",
@@ -292,7 +291,7 @@ static long call_tool(struct fixture *w, uint8_t client, uint8_t sub_id, bool *r
 	entry->provider->start(entry->provider, &w->call);
 	while (w->result[0] == '\0')
 		assert_int_not_equal(uv_run(&w->loop, UV_RUN_ONCE), 0);
-	*ret_restarted = strstr(w->result, "began anew") != NULL;
+	*ret_restarted = strstr(w->result, "was restarted") != NULL;
 	return strtol(strstr(w->result, "\"text\":\"") + 8, NULL, 10);
 }
 

@@ -45,11 +45,11 @@ TEST(only_node_connecting_the_others_may_not_stop)
 	assert_decision_with_edges(
 	    MEMBER("b", ""), MEMBER("c", ""), "{\"from\":\"b\",\"to\":\"c\",\"up\":false}",
 	    MAY_STOP_NO,
-	    "without a 1 of 3 voters would serve, 2 are needed; b and c do not hear each other");
-	assert_decision_with_edges(
-	    MEMBER("b", ""), MEMBER("c", ",\"heard\":false"),
-	    "{\"from\":\"c\",\"to\":\"b\",\"up\":true}", MAY_STOP_NO,
-	    "this node cannot tell; c is not heard here, but at b: ask there");
+	    "without a 1 of 3 voters would serve, 2 are needed; b and c cannot reach each other");
+	assert_decision_with_edges(MEMBER("b", ""), MEMBER("c", ",\"heard\":false"),
+	                           "{\"from\":\"c\",\"to\":\"b\",\"up\":true}", MAY_STOP_NO,
+	                           "this node cannot check the quorum; c is unreachable from here, "
+	                           "but reachable from b: run may-stop there");
 }
 
 TEST(one_of_three_may_stop_and_a_second_may_not)
@@ -57,7 +57,7 @@ TEST(one_of_three_may_stop_and_a_second_may_not)
 	assert_decision(MEMBER("b", ""), MEMBER("c", ""), MAY_STOP_YES,
 	                "without a 2 of 3 voters would serve, 2 are needed");
 	assert_decision(MEMBER("b", ""), MEMBER("c", ",\"heard\":false"), MAY_STOP_NO,
-	                "without a 1 of 3 voters would serve, 2 are needed; c is not heard");
+	                "without a 1 of 3 voters would serve, 2 are needed; c is unreachable");
 }
 
 /* With two voters, any stop causes an outage, so waiting 30 seconds first would not help. */
@@ -70,10 +70,10 @@ TEST(stop_does_not_wait_if_it_can_never_be_safe)
 TEST(unhealthy_member_does_not_count_toward_quorum)
 {
 	static const char *const cases[][2] = {
-	    {MEMBER("c", ",\"storing\":false"), "stores nothing"},
-	    {MEMBER("c", ",\"state\":\"syncing\""), "is not in step yet"},
-	    {MEMBER("c", ",\"lag\":257"), "is not in step yet"},
-	    {MEMBER("c", ",\"hears_us\":false"), "does not hear this node"},
+	    {MEMBER("c", ",\"storing\":false"), "cannot write to its disk"},
+	    {MEMBER("c", ",\"state\":\"syncing\""), "has not caught up yet"},
+	    {MEMBER("c", ",\"lag\":257"), "has not caught up yet"},
+	    {MEMBER("c", ",\"hears_us\":false"), "is not receiving this node's heartbeats"},
 	    {MEMBER("c", ",\"said\":{\"stopping\":true}"), "is stopping"}};
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -92,18 +92,18 @@ TEST(stop_waits_for_member_with_late_heartbeat)
 
 TEST(non_serving_node_allows_only_standby_to_stop)
 {
-	json_t *status = json_loads("{\"serving\":false,\"why\":\"1 in sight\",\"members\":["
-	                            "{\"name\":\"a\",\"voter\":true},{\"name\":\"b\"}]}",
-	                            0, NULL);
+	json_t *status = json_loads(
+	    "{\"serving\":false,\"why\":\"1 "
+	    "reachable\",\"members\":[{\"name\":\"a\",\"voter\":true},{\"name\":\"b\"}]}",
+	    0, NULL);
 	struct buf output;
 
 	buf_init(&output, 4096);
 	assert_int_equal(may_stop_evaluate(status, "b", &output), MAY_STOP_YES);
 	buf_reset(&output);
 	assert_int_equal(may_stop_evaluate(status, "a", &output), MAY_STOP_NO);
-	assert_string_equal(
-	    buf_text(&output),
-	    "this node does not serve now, and cannot tell; ask another one: 1 in sight");
+	assert_string_equal(buf_text(&output), "this node is not serving and cannot check the "
+	                                       "quorum; run may-stop on another node: 1 reachable");
 	json_decref(status);
 	buf_close(&output);
 }

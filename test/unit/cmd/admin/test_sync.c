@@ -51,7 +51,7 @@ TEST(only_lagging_or_unreachable_members_are_listed)
 	    line);
 	assert_string_equal(line, "erlmcp@b 700 entries behind, 2.0 MiB/s, 4 s left");
 	format_progress_line(STEADY, line);
-	assert_string_equal(line, "the only member is in step at index 2403");
+	assert_string_equal(line, "the only member is in sync at index 2403");
 }
 
 static void assert_table(const char *report, const char *table)
@@ -85,14 +85,14 @@ TEST(table_shows_replication_progress_per_member)
 
 TEST(partitioned_node_reports_lag_as_unknown)
 {
-	assert_table("{\"committed\":9,\"confirmed\":false,\"unconfirmed_ms\":4200.0,\"nodes\":[{"
-	             "\"node\":\"erlmcp@a\",\"state\":\"unknown\",\"index\":9,\"lag_entries\":null,"
-	             "\"lag_bytes\":null,\"lag_s\":null}]}",
-	             HEAD
-	             "erlmcp@a                 unknown             9       -       -       -   "
-	             "  never\n"
-	             "No majority has confirmed this node for 4.2 s: the others may have\n"
-	             "committed more, so how far anybody is cannot be known here.\n");
+	assert_table(
+	    "{\"committed\":9,\"confirmed\":false,\"unconfirmed_ms\":4200.0,\"nodes\":[{"
+	    "\"node\":\"erlmcp@a\",\"state\":\"unknown\",\"index\":9,\"lag_entries\":null,"
+	    "\"lag_bytes\":null,\"lag_s\":null}]}",
+	    HEAD
+	    "erlmcp@a                 unknown             9       -       -       -     never\n"
+	    "No majority has confirmed this node for 4.2 s: the others may have\n"
+	    "committed more entries, so replication lag is unknown.\n");
 }
 
 TEST(malformed_report_is_rejected)

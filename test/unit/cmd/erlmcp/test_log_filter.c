@@ -10,13 +10,13 @@ static const struct {
 	const char *line;
 	bool shown;
 } lines[] = {
-    {AT "[warning] MCP server a: tools, x: clients do not find it", true},
+    {AT "[warning] MCP server a: tools entry x omitted from the catalog", true},
     {AT "[notice] MCP server a: 5 tools", true},
     {AT "[notice] MCP server b: 5 tools", true},
-    {AT "[warning] MCP server a: tools, x: clients do not find it", false},
+    {AT "[warning] MCP server a: tools entry x omitted from the catalog", false},
     {AT "[notice] MCP server a: 5 tools", false},
-    {AT "[warning] Node 'x@127.0.0.2' lost: silent for 297 ms, link open", false},
-    {AT "[warning] MCP server a: exited 1 after 40 ms: no", true},
+    {AT "[warning] Node 'x@127.0.0.2' lost: no heartbeat for 297 ms, link open", false},
+    {AT "[warning] MCP server a: exited with status 1 after 40 ms: no", true},
     {AT "[notice] MCP server b: 5 tools", false},
     {AT "[notice] MCP server a: 5 tools", true},
     {AT "[error] The disk is full", true},

@@ -25,7 +25,7 @@ TEST(huge_values_are_rejected_before_allocation)
 {
 	LIMIT("lists:seq(1, 100000000)", "a list is too long");
 	LIMIT("lists:duplicate(100000000, x)", "a list is too long");
-	LIMIT("string:pad(\"x\", 100000000)", "a pad is too long");
+	LIMIT("string:pad(\"x\", 100000000)", "padding is too long");
 	LIMIT("string:copies(\"abc\", 100000000)", "a list is too long");
 	LIMIT("binary:copy(<<\"abc\">>, 100000000)", "a binary is too large");
 	LIMIT("<<1:100000000000>>", "a binary is too large");

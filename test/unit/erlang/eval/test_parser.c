@@ -16,8 +16,8 @@ TEST(unsupported_syntax_is_reported)
 	ASSERT_EVAL("receive X -> X end",
 	            "** 1:1: receive is not supported: there is no mailbox here\n");
 	ASSERT_EVAL("#rec{a = 1}", "** 1:2: records are not supported\n");
-	ASSERT_EVAL("", "** 1:1: there is no expression\n");
-	ASSERT_EVAL("% nothing", "** 1:10: there is no expression\n");
+	ASSERT_EVAL("", "** 1:1: expected an expression\n");
+	ASSERT_EVAL("% nothing", "** 1:10: expected an expression\n");
 	ASSERT_EVAL("<<1/foo>>", "** 1:5: undefined bit type\n");
 }
 

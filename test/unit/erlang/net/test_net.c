@@ -25,7 +25,7 @@ static void unreachable_member_is_reported_with_reason(void **state)
 
 	node_start(w, 0, 'a', "b", "cookie");
 	AWAIT(w, w->nodes[0].waiting[0] != '\0');
-	assert_string_equal(w->nodes[0].waiting, "b@127.0.0.1 EPMD of its host does not know it");
+	assert_string_equal(w->nodes[0].waiting, "b@127.0.0.1 node is not registered with EPMD");
 	node_start(w, 1, 'b', "a", "cookie");
 	AWAIT(w, w->nodes[0].up == 1 && w->nodes[1].up == 1);
 	assert_string_equal(w->nodes[1].waiting, "");
@@ -172,7 +172,7 @@ static void malformed_and_idle_handshakes_are_closed(void **state)
 	AWAIT(w, http.closed);
 	assert_non_null(strstr(w->nodes[0].refused, "malformed handshake"));
 	AWAIT(w, silent.closed);
-	assert_non_null(strstr(w->nodes[0].refused, "did not finish its handshake in time"));
+	assert_non_null(strstr(w->nodes[0].refused, "handshake timed out"));
 	node_start(w, 1, 'b', "a", "cookie");
 	raw_client_connect(w, &epmd, w->base_port, "GET / HTTP/1.1\r\n\r\n");
 	AWAIT(w, epmd.closed);
@@ -187,7 +187,7 @@ static void unauthenticated_connections_are_limited(void **state)
 	node_start(w, 0, 'a', "", "cookie");
 	for (size_t i = 0; i < 90; i++)
 		raw_client_connect(w, &clients[i], net_port(w->nodes[0].net), "");
-	AWAIT(w, strstr(w->nodes[0].refused, "too many connections") != NULL);
+	AWAIT(w, strstr(w->nodes[0].refused, "too many unauthenticated connections") != NULL);
 	AWAIT(w, net_rejection_count(w->nodes[0].net) == 90 - 80);
 	node_stop(w, 0);
 	for (size_t i = 0; i < 90; i++) {
@@ -231,7 +231,7 @@ static void invalid_settings_are_reported(void **state)
 	config_for(w, 'a', &config);
 	config.listen_min = (uint16_t)(config.listen_max + 1);
 	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &reason), ST_INVALID);
-	assert_non_null(strstr(reason, "exchange them"));
+	assert_non_null(strstr(reason, "swap the values"));
 	config_for(w, 'a', &config);
 	snprintf(config.name, sizeof config.name, "nohost");
 	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &reason), ST_INVALID);

@@ -185,7 +185,7 @@ TEST(unexpected_responses_are_ignored)
 	(void)drain_trace(&s);
 	assert_string_equal(
 	    server_sends(&s, "{\"jsonrpc\":\"2.0\",\"id\":4,\"error\":{\"code\":\"x\"}}"),
-	    "< refuses 4 {\"code\":-32603,\"message\":\"it does not say why\"}\n");
+	    "< refuses 4 {\"code\":-32603,\"message\":\"no error message provided\"}\n");
 	fixture_close(&s);
 }
 
@@ -227,7 +227,7 @@ TEST(input_responses_use_the_server_request_id)
 	                    "{\"jsonrpc\":\"2.0\",\"id\":\"a\",\"result\":{\"roots\":[]}}\n");
 	for (int i = 0; i < MCP_CLIENT_INPUT_REQUESTS_MAX; i++)
 		(void)server_sends(&s, input_request);
-	assert_non_null(strstr(server_sends(&s, input_request), "too many questions"));
+	assert_non_null(strstr(server_sends(&s, input_request), "too many pending input requests"));
 	mcp_client_provide_input(s.c, 3, NULL);
 	assert_non_null(strstr(drain_trace(&s), "\"code\":-32601"));
 	json_decref(roots);
@@ -259,7 +259,7 @@ TEST(calls_and_handshake_time_out)
 	fixture_open(&s, true);
 	(void)drain_trace(&s);
 	mcp_client_tick(s.c, s.now_ms + TIMEOUT_MS);
-	assert_string_equal(drain_trace(&s), "< failed it does not answer\n");
+	assert_string_equal(drain_trace(&s), "< failed timed out waiting for a response\n");
 	assert_string_equal(server_sends(&s, INIT_RESULT("2025-11-25", "")), "");
 	fixture_close(&s);
 }
@@ -281,7 +281,9 @@ TEST(unresponsive_server_fails_after_ping_timeout)
 		mcp_client_tick(s.c, s.now_ms + deadline_ms - 1);
 		assert_string_equal(drain_trace(&s), "");
 		mcp_client_tick(s.c, s.now_ms + deadline_ms);
-		assert_string_equal(drain_trace(&s), responds ? "" : "< failed it hangs\n");
+		assert_string_equal(drain_trace(&s),
+		                    responds ? ""
+		                             : "< failed server is unresponsive: ping timed out\n");
 		fixture_close(&s);
 	}
 }
@@ -303,7 +305,8 @@ TEST(list_timeout_is_retried_while_a_call_is_pending)
 	assert_string_equal(server_sends(&s, RESULT("2", "\"tools\":[]")), "");
 	assert_string_equal(server_sends(&s, RESULT("3", "")), "< answers 3 {}\n");
 	mcp_client_tick(s.c, s.now_ms + 3 * TIMEOUT_MS);
-	assert_string_equal(drain_trace(&s), "< failed it does not answer what it offers\n");
+	assert_string_equal(drain_trace(&s),
+	                    "< failed timed out waiting for a response to a list request\n");
 	fixture_close(&s);
 }
 
@@ -315,15 +318,14 @@ TEST(unsupported_version_or_non_mcp_output_fails)
 	(void)drain_trace(&s);
 	assert_string_equal(server_sends(&s, "Server listening"), "< noise Server listening\n");
 	assert_string_equal(server_sends(&s, INIT_RESULT("2026-07-28", "")),
-	                    "< failed it wants to speak a version of MCP that is not known here: "
-	                    "2026-07-28\n");
+	                    "< failed server requires an unsupported MCP version: 2026-07-28\n");
 	fixture_close(&s);
 	fixture_open(&s, true);
 	(void)drain_trace(&s);
 	for (int i = 0; i < MCP_CLIENT_INVALID_LINES_MAX; i++)
 		assert_string_equal(server_sends(&s, "x"), "< noise x\n");
 	assert_string_equal(server_sends(&s, "x"),
-	                    "< failed it does not speak MCP on its standard output\n");
+	                    "< failed server output is not valid JSON-RPC\n");
 	assert_string_equal(server_sends(&s, "x"), "");
 	fixture_close(&s);
 }
@@ -381,8 +383,8 @@ TEST(modern_server_requests_input_through_results)
 	                                   "\"inputRequests\":{\"a\":{\"method\":\"b\"}}"));
 	mcp_client_provide_input(s.c, 7, NULL);
 	assert_string_equal(drain_trace(&s),
-	                    "< refuses 6 {\"code\":-32603,\"message\":\"it asks, and "
-	                    "there is no client that could answer\"}\n");
+	                    "< refuses 6 {\"code\":-32603,\"message\":\"the upstream requested "
+	                    "input, but no client is available to respond\"}\n");
 	/* Canceling a call discards its input request. */
 	(void)call_tool(&s);
 	(void)drain_trace(&s);

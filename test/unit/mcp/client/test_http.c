@@ -218,14 +218,14 @@ TEST(interrupted_response_without_event_ids_fails)
 	fixture_open_ready(&s);
 	(void)client_sends(&s, CALL("2") "\n");
 	assert_string_equal(fail_request(&s, 4, true),
-	                    "< loses 2 its answer broke off: no connection\n");
+	                    "< loses 2 response interrupted: no connection\n");
 	(void)client_sends(&s, CALL("3") "\n");
 	feed_headers(&s, 5, 200, AS_SSE, "");
 	mcp_http_on_complete(s.h, s.now_ms, 5, NULL, true);
-	assert_string_equal(drain_trace(&s), "< loses 3 its answer broke off: the stream ended\n");
+	assert_string_equal(drain_trace(&s), "< loses 3 response interrupted: the stream ended\n");
 	(void)client_sends(&s, CALL("4") "\n");
 	assert_string_equal(respond(&s, 6, 200, "<html>"),
-	                    "< says <html>\n< loses 4 what it answers is no message of MCP\n");
+	                    "< says <html>\n< loses 4 invalid JSON-RPC response\n");
 	fixture_close(&s);
 }
 
@@ -283,7 +283,7 @@ TEST(all_forms_of_session_loss_close_the_transport)
 		fixture_open_ready(&s);
 		(void)client_sends(&s, CALL("2") "\n");
 		assert_string_equal(respond(&s, 4, responses[i].code, responses[i].text),
-		                    "< ends 2 it does not know this session any more\n");
+		                    "< ends 2 the upstream session has expired\n");
 		fixture_close(&s);
 	}
 }
@@ -302,16 +302,16 @@ TEST(http_errors_are_reported_with_a_reason)
 	(void)client_sends(&s, CALL("3") "\n");
 	assert_string_equal(respond(&s, 5, 500, "oh"), "< loses 3 HTTP 500\n");
 	(void)client_sends(&s, CALL("4") "\n");
-	assert_string_equal(respond(&s, 6, 403, ""),
-	                    "< loses 4 undone HTTP 403: the credentials that its entry has do not "
-	                    "allow this\n");
+	assert_string_equal(
+	    respond(&s, 6, 403, ""),
+	    "< loses 4 undone HTTP 403: the configured credentials do not permit this request\n");
 	/* The credentials may have expired, so a 401 is retried once. */
 	(void)client_sends(&s, LIST("5") "\n");
 	assert_string_equal(respond(&s, 7, 401, ""),
 	                    "< denied\n8: POST http://a/mcp\n" SESSION LIST("5") "\n");
-	assert_string_equal(respond(&s, 8, 401, ""),
-	                    "< loses 5 undone HTTP 401: it does not take the credentials that its "
-	                    "entry has\n");
+	assert_string_equal(
+	    respond(&s, 8, 401, ""),
+	    "< loses 5 undone HTTP 401: the upstream rejected the configured credentials\n");
 	fixture_close(&s);
 }
 
@@ -361,7 +361,7 @@ TEST(transport_falls_back_to_legacy_sse)
 	                    "5: POST http://a/messages?id=7 once\n" CALL("2") "\n");
 	mcp_http_on_complete(s.h, s.now_ms, 2, NULL, true);
 	assert_string_equal(drain_trace(&s),
-	                    "< ends its event stream ended, and with it the session\n");
+	                    "< ends the upstream closed its SSE stream, ending the session\n");
 	fixture_close(&s);
 	/* The server supports neither transport. */
 	fixture_open(&s, MCP_HTTP_AUTO);
@@ -375,8 +375,9 @@ TEST(transport_falls_back_to_legacy_sse)
 	assert_string_equal(drain_trace(&s), "1: GET http://a/mcp\n");
 	feed_headers(&s, 1, 200, AS_SSE, "");
 	feed_body(&s, 1, "data: http://a@b/messages\n\n");
-	assert_string_equal(drain_trace(&s),
-	                    "< ends it does not say where messages go, or names another server\n");
+	assert_string_equal(
+	    drain_trace(&s),
+	    "< ends SSE endpoint event is invalid or points to a different origin\n");
 	fixture_close(&s);
 }
 
@@ -396,8 +397,7 @@ TEST(standalone_stream_resumes_from_last_event_id)
 	assert_string_equal(fail_request(&s, 4, false), "");
 	assert_string_equal(advance_ms(&s, 1000), "");
 	assert_non_null(strstr(advance_ms(&s, 1000), "5: GET"));
-	assert_string_equal(respond(&s, 5, 404, ""),
-	                    "< ends it does not know this session any more\n");
+	assert_string_equal(respond(&s, 5, 404, ""), "< ends the upstream session has expired\n");
 	fixture_close(&s);
 }
 
@@ -435,7 +435,7 @@ TEST(batches_are_split_and_response_size_is_limited)
 	for (int i = 0; i < 13; i++)
 		feed_body(&s, 5, text);
 	assert_string_equal(drain_trace(&s),
-	                    "< loses 3 its answer has more than 12 MiB\n< drops 5\n");
+	                    "< loses 3 upstream response exceeds 12 MiB\n< drops 5\n");
 	fixture_close(&s);
 }
 

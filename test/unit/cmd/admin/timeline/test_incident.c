@@ -223,9 +223,10 @@ static const char summary_c[] = STARTS SERVES(4) MISSES(10, "a")
 TEST(each_disruption_is_summarized_in_one_sentence)
 {
 	static const char *const sentences[] = {
-	    "started; all served 3.0 s later",
-	    "c was cut off; b led 1.2 s later; all served again after 12.2 s; nothing lost",
-	    "b stopped (SIGTERM); all served again after 3.0 s; nothing lost"};
+	    "started; all nodes were serving 3.0 s later",
+	    "c was partitioned; b became leader 1.2 s later; fully recovered after 12.2 s; no data "
+	    "lost",
+	    "b stopped (SIGTERM); fully recovered after 3.0 s; no data lost"};
 	struct incident_iter at = {0};
 	struct incident_disruption t;
 	struct incident s;
@@ -280,9 +281,9 @@ TEST(single_recording_does_not_imply_cluster_outage)
 	assert_true(incident_find_or_add_node(&s, "a") >= 0);
 	assert_true(incident_find_or_add_node(&s, "b") >= 0);
 	assert_disruption_summary(
-	    &s, "c stopped (SIGTERM) and came back, with another cookie than the others; "
-	        "not served here for at least 3.0 s, the others did not answer and may have "
-	        "served; not over yet");
+	    &s,
+	    "c stopped (SIGTERM) and restarted, with a mismatched cookie; unavailable here for at "
+	    "least 3.0 s, the other nodes did not respond and may have been serving; ongoing");
 	incident_close(&s);
 }
 
@@ -310,9 +311,9 @@ TEST(disk_loss_is_reported_without_guessing_earlier_events)
 	              STARTS SERVES(2) MISSES(10, "c") SERVES(11) MISSES(20, "c") SERVES(24));
 	add_recording(&s, "c", EVENT(22, "start", "\"empty\":1") SERVES(25));
 	assert_int_equal(incident_sort(&s), ST_OK);
-	assert_summary(&s, "\"c was not heard; all served again after 1.2 s\"");
-	assert_summary(&s, "started again with an empty disk, and fetched the state; all served "
-	                   "again after 5.2 s\"");
+	assert_summary(&s, "\"c was unreachable; fully recovered after 1.2 s\"");
+	assert_summary(&s, "started again with an empty disk, and fetched the state; fully "
+	                   "recovered after 5.2 s\"");
 	incident_close(&s);
 }
 
@@ -324,10 +325,9 @@ TEST(blocked_writes_are_a_disruption_while_all_nodes_serve)
 
 	incident_init(&s);
 	add_recording(&s, "a", STARTS SERVES(2) WRITES(10, 0) WRITES(15, 1) WRITES(30, 0));
-	assert_disruption_summary(
-	    &s, "too few members stored; writes waited for 6.0 s; all served again "
-	        "after 6.0 s; nothing lost");
-	assert_summary(&s, "writes still wait; not over yet");
+	assert_disruption_summary(&s, "too few members could persist writes; writes stalled for "
+	                              "6.0 s; fully recovered after 6.0 s; no data lost");
+	assert_summary(&s, "writes are still stalled; ongoing");
 	incident_close(&s);
 }
 
@@ -347,9 +347,10 @@ TEST(alarm_is_summarized_once_with_nodes_and_clear_time)
 	s.nodes[0].source = s.nodes[1].source = INCIDENT_LIVE;
 	s.since_ms = 12000;
 	assert_int_equal(incident_sort(&s), ST_OK);
-	assert_summary(&s, "ALARM full: x (at a, b; 2 times; over at 00:00:22, after 12.0 s)");
-	assert_summary(&s, "ALARM slow: y (at a; not over yet)");
-	assert_summary(&s, "ALARM gone: z (at b; not over at 00:00:24, where the record");
+	assert_summary(&s, "ALARM full: x (at a, b; 2 times; cleared at 00:00:22, after 12.0 s)");
+	assert_summary(&s, "ALARM slow: y (at a; still active)");
+	assert_summary(
+	    &s, "ALARM gone: z (at b; still active at 00:00:24, when the process's recording");
 	incident_close(&s);
 }
 
@@ -432,7 +433,7 @@ TEST(ongoing_fence_lasts_until_query_and_lists_unreachable_peers)
 	assert_true(incident_find_or_add_node(&s, "b") >= 0 &&
 	            incident_find_or_add_node(&s, "c") >= 0);
 	assert_int_equal(incident_sort(&s), ST_OK);
-	assert_summary(&s, "a did not hear b or c; not served here for at least 7.0 s");
+	assert_summary(&s, "a could not reach b or c; unavailable here for at least 7.0 s");
 	incident_close(&s);
 }
 
@@ -446,9 +447,9 @@ TEST(hung_disk_is_named_in_each_overlapping_disruption)
 	add_recording(&s, "a",
 	              FENCED(20) ALARM(22, 0, "disk hangs") SERVES(23) FENCED(30) SERVES(34));
 	assert_int_equal(incident_sort(&s), ST_OK);
-	assert_summary(&s, "the disk of a hung; nobody served for 2.0 s");
-	assert_summary(&s, "the disk of a hung; nobody served for 3.0 s");
-	assert_summary(&s, "a node did not serve; nobody served for 4.0 s");
+	assert_summary(&s, "the disk of a stalled; cluster unavailable for 2.0 s");
+	assert_summary(&s, "the disk of a stalled; cluster unavailable for 3.0 s");
+	assert_summary(&s, "a node was not serving; cluster unavailable for 4.0 s");
 	incident_close(&s);
 }
 
