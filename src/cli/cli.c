@@ -275,13 +275,6 @@ bool cli_has_flag(int argc, char **argv, const char *flag)
 	return false;
 }
 
-static int usage(const struct cli *c, const struct cli_command *cmd)
-{
-	(void)fprintf(stderr, "usage: %s %s %s\n  %s\n", c->program, cmd->name, cmd->args,
-	              cmd->help);
-	return CLI_USAGE;
-}
-
 /* Collect the option at argv[i], given as --key value or --key=value. Returns the number of
  * arguments consumed, or 0 if argv[i] is not an option. */
 static int parse_option(struct cli *c, int argc, char **argv, int i)
@@ -355,8 +348,10 @@ static int run_command(struct cli *c, const struct cli_command *cmd, int argc, c
 		return CLI_OK;
 	}
 	kept = extract_options(c, cmd, argc, argv, &n);
-	if (n < cmd->min_args || n > cmd->max_args)
-		return usage(c, cmd);
+	if (n < cmd->min_args || n > cmd->max_args) {
+		cli_print_usage_error(c, cmd);
+		return CLI_USAGE;
+	}
 	return cmd->run(c, kept, argv);
 }
 

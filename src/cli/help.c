@@ -13,31 +13,37 @@ static size_t next_word(const char **s)
 	return strcspn(*s, " \n");
 }
 
-/* Print s, word-wrapped to WIDTH columns, with each line indented by indent spaces. */
-static void print_wrapped(const char *s, size_t indent)
+/* Print s to out, word-wrapped to WIDTH columns, with each line indented by indent spaces. */
+static void print_wrapped(FILE *out, const char *s, size_t indent)
 {
 	size_t column = 0;
 	size_t len;
 
 	while ((len = next_word(&s)) > 0) {
 		if (column > 0 && column + 1 + len > WIDTH) {
-			(void)printf("\n");
+			(void)fprintf(out, "\n");
 			column = 0;
 		}
 		if (column == 0)
-			(void)printf("%*s%.*s", (int)indent, "", (int)len, s);
+			(void)fprintf(out, "%*s%.*s", (int)indent, "", (int)len, s);
 		else
-			(void)printf(" %.*s", (int)len, s);
+			(void)fprintf(out, " %.*s", (int)len, s);
 		column += len + (column == 0 ? indent : 1);
 		s += len;
 	}
-	(void)printf("\n");
+	(void)fprintf(out, "\n");
+}
+
+void cli_print_usage_error(const struct cli *c, const struct cli_command *cmd)
+{
+	(void)fprintf(stderr, "usage: %s %s %s\n", c->program, cmd->name, cmd->args);
+	print_wrapped(stderr, cmd->help, 2);
 }
 
 void cli_print_command_help(const char *name, const char *args, const char *help)
 {
 	(void)printf("  %s%s%s\n", name, args[0] == '\0' ? "" : " ", args);
-	print_wrapped(help, INDENT);
+	print_wrapped(stdout, help, INDENT);
 }
 
 static void subcommand_full_name(const struct cli_subcommand *sub, char ret[COMMAND_NAME_SIZE])
@@ -63,11 +69,11 @@ int cli_cmd_help(struct cli *c, int argc, char **argv)
 		cli_print_command_help(name, sub.args, sub.help);
 	}
 	(void)printf("\n");
-	print_wrapped(p->description, 0);
+	print_wrapped(stdout, p->description, 0);
 	(void)printf("\nexit codes:\n");
 	for (size_t i = 0; i < p->n_exit_codes; i++) {
 		(void)printf("  %d\n", p->exit_codes[i].code);
-		print_wrapped(p->exit_codes[i].text, INDENT);
+		print_wrapped(stdout, p->exit_codes[i].text, INDENT);
 	}
 	return CLI_OK;
 }

@@ -51,4 +51,7 @@ int cli_cmd_completion(struct cli *c, int argc, char **argv);
  * with whitespace collapsed. */
 void cli_print_command_help(const char *name, const char *args, const char *help);
 
+/* Print the synopsis and word-wrapped description of cmd to stderr. */
+void cli_print_usage_error(const struct cli *c, const struct cli_command *cmd);
+
 #endif
