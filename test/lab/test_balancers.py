@@ -33,8 +33,8 @@ def test_nginx():
 def call_without_session(url, tool, **arguments):
     request = json.loads(WRITE)
     request["params"].update(name=tool, arguments=arguments)
-    return curl_status_and_body("-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", f"Mcp-Name: {tool}",
-                  "-d", json.dumps(request), url)
+    return curl_status_and_body("-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call",
+                                "-H", f"Mcp-Name: {tool}", "-d", json.dumps(request), url)
 
 
 def test_leader_dies_while_a_restarted_voter_abstains():
