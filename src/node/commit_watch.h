@@ -5,6 +5,8 @@
 
 #include <stdint.h>
 
+/* State for detecting that the Raft commit index has stopped advancing while entries are
+ * pending. */
 struct commit_watch {
 	uint64_t commit;          /* commit index at the last check */
 	unsigned stalled_checks;  /* consecutive checks with pending entries and no progress */

@@ -5,8 +5,9 @@
 #include "base/status.h"
 #include "cluster/identity.h"
 
-/* Read and decode dir/identity into *ret. Returns ST_NOT_FOUND if the file does not exist, or
- * ST_CORRUPT, ST_UNSUPPORTED or ST_IO with details in *fault. */
+/* Read the node's persistent identity, including its cluster ID and Raft ID, from dir/identity into
+ * *ret. Returns ST_NOT_FOUND if the file does not exist, or ST_CORRUPT, ST_UNSUPPORTED or ST_IO
+ * with details in *fault. */
 CHECKED enum status identity_load(const char *dir, struct identity *ret, struct parse_error *fault);
 
 /* Atomically replace dir/identity with id and sync it to disk. See atomic_file_replace() for the

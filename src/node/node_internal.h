@@ -127,8 +127,8 @@ uint64_t node_random(void *arg);
 /* Return the CPU time used by the calling thread, in microseconds. */
 int64_t node_cpu_us(void);
 
-/* Log an error, including the fix, when the cluster's state version is newer than this node
- * supports. */
+/* Log an error, including the fix, when the format version of the cluster's replicated state is
+ * newer than this node supports. */
 void node_log_unsupported_version(struct node *n);
 
 /* Log that the node is starting. */
@@ -156,7 +156,8 @@ void node_stop(struct node *n, int exit_code, const char *reason);
 /* Initialize n->api, the context on which the functions in src/api operate. */
 void node_init_api(struct node *n);
 
-/* Open the client channel if it is configured. On failure, logs the error and returns false. */
+/* Start listening on the client channel, which gives applications direct access to the replicated
+ * store, if it is configured. On failure, logs the error and returns false. */
 bool node_open_clients(struct node *n);
 
 /* Handle a command received on the control socket. id identifies the request for the reply; arg is

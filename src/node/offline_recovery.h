@@ -21,15 +21,17 @@
 
 struct store;
 
+/* Buffer size for the name of an archived Raft log directory (raft.aside-STAMP). */
 enum { ARCHIVE_NAME_MAX = 48 };
 
-/* Complete a committed recovery, or an archive operation, that a crash interrupted. ret_archive
- * receives the name of the archived log directory, or "" if there was no log. Returns ST_NOT_FOUND
- * if nothing is pending, or ST_IO with a message in errmsg. */
+/* Complete an offline recovery that a crash interrupted: finish archiving the old Raft log and
+ * identity, and install their replacements if those were completely written. ret_archive receives
+ * the name of the archived log directory, or "" if there was no log. Returns ST_NOT_FOUND if
+ * nothing is pending, or ST_IO with a message in errmsg. */
 CHECKED enum status recovery_finish(const char *data_dir, char ret_archive[ARCHIVE_NAME_MAX],
                                     char errmsg[OFFLINE_ERRMSG_MAX]);
-/* Return true if data_dir holds a recovery that is committed but that recovery_finish() has yet to
- * install. */
+/* Return true if data_dir holds a replacement Raft log and identity that offline recovery has
+ * completely written, but that recovery_finish() has yet to move into place. */
 bool recovery_is_pending(const char *data_dir);
 
 /* Archive the Raft log and the identity file by renaming them to NAME.aside-STAMP. ret_name
@@ -38,7 +40,7 @@ CHECKED enum status recovery_archive_data(const char *data_dir, char ret_name[AR
 
 /* Durably write the lost-disk marker file, containing reason. The marker records that this node
  * once had data, which is now archived, so it must not bootstrap a cluster. It stays until the node
- * is a member again. */
+ * is a member again. Returns ST_OK, or a file error such as ST_NO_SPACE or ST_IO. */
 CHECKED enum status recovery_mark_disk_lost(const char *data_dir, const char *reason);
 
 /* Return true if data_dir contains the lost-disk marker, which forbids bootstrapping a cluster. */

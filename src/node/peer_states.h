@@ -8,6 +8,7 @@
 
 #include "cluster/cluster.h"
 
+/* Minimum interval between checks for changes in the peers' cluster states. */
 enum { PEER_STATES_POLL_US = 100000 };
 
 /* The cluster state last written to the flight recorder for each peer. */

@@ -17,8 +17,9 @@ enum { RECORDER_FILE_MAX = 1 << 20 }; /* bytes; the two files hold about 10,000 
 
 struct recorder;
 
-/* Open the flight recorder, appending to dir/flight.log. Returns ST_IO if the file is not writable,
- * ST_LIMIT if the path is too long, or ST_NOMEM. */
+/* Open the flight recorder, the node's on-disk log of cluster events, appending to dir/flight.log.
+ * Release *ret with recorder_close(). Returns ST_IO if the file is not writable, ST_LIMIT if the
+ * path is too long, or ST_NOMEM. */
 CHECKED enum status recorder_open(const char *dir, struct recorder **ret);
 
 /* Wait for queued events to be written, then close and free the recorder. r may be NULL. */

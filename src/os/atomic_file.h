@@ -21,14 +21,17 @@ CHECKED enum status atomic_file_replace(const char *path, mode_t mode, const voi
                                         size_t len);
 
 /* Write bytes to the file temp, sync it and rename it to path, which must be in the same directory.
- * The rename is durable only after fsync_directory(). On failure, temp is removed. */
+ * The rename is durable only after fsync_directory(). On failure, removes temp and returns a file
+ * error such as ST_NO_SPACE or ST_IO, with the cause in errno. */
 CHECKED enum status atomic_file_write_rename(const char *temp, const char *path, mode_t mode,
                                              const void *bytes, size_t len);
 /* Sync a directory to make its entries durable. Returns ST_IO on failure, after which it is unknown
  * which entries are durable. */
 CHECKED enum status fsync_directory(const char *dir);
 
-/* Write all len bytes to fd, retrying after short writes and EINTR. Does not sync the file. */
+/* Write all len bytes to fd, retrying after short writes and EINTR. Does not sync the file. Returns
+ * ST_OK, or a file error such as ST_NO_SPACE or ST_IO, in which case some bytes may have been
+ * written. */
 CHECKED enum status file_write_all(int fd, const void *bytes, size_t len);
 
 /* Map the errno of a file operation to ST_NO_SPACE, ST_NOT_FOUND, ST_NOMEM, ST_NO_FILES or

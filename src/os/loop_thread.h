@@ -28,7 +28,8 @@ struct loop_thread_ops {
 	struct mailbox_message *(*on_thread_messages)(void *arg, struct mailbox_message *oldest);
 	void (*on_tick)(void *arg);
 	void (*close)(void *arg); /* close all handles; this is the last callback */
-	/* Like on_thread_messages, but runs on the parent loop for messages from the thread. */
+	/* Process a linked list of the thread's messages on the parent loop. Returns the remainder
+	 * to defer, or NULL if all were processed. */
 	struct mailbox_message *(*on_parent_messages)(void *arg, struct mailbox_message *oldest);
 };
 

@@ -13,6 +13,7 @@
 struct stdio_stream;
 struct uv_loop_s;
 
+/* Maximum number of bytes in one read from stdin. */
 enum { STDIO_READ_MAX = 64 << 10 };
 
 /* Callbacks for events on stdin and stdout. Each runs on the loop thread and receives arg. */

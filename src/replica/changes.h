@@ -10,6 +10,8 @@ struct state;
 
 /* ID of the reserved session whose event stream carries cluster-wide change notifications. */
 extern const struct session_id changes_session;
+
+/* ID of the event stream in changes_session that carries the change notifications. */
 enum { CHANGES_STREAM = 1 };
 
 /* Publish a change notification to all nodes. Copies text. Call from the thread that owns s.

@@ -96,7 +96,7 @@ struct consistency_check *consistency_check_new(uint64_t number);
 void consistency_check_free(struct consistency_check *check);
 
 /* Add a member to the check and return its entry. A report is expected from it only if reachable is
- * true. */
+ * true. The check owns the entry, copies name and holds at most MEMBERS_MAX members. */
 struct consistency_node *consistency_check_add_node(struct consistency_check *check,
                                                     const char *name, bool reachable);
 /* Return the check's entry for the named member, or NULL if it has none. */

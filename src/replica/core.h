@@ -142,8 +142,9 @@ void core_link_up(struct core *c, const char *peer, uint64_t epoch);
 
 /* Notify the replica that the link to peer identified by epoch was closed. */
 void core_link_down(struct core *c, const char *peer, uint64_t epoch);
-/* Notify the replica that a liveness connection, which detects the peer's exit, is open next to the
- * link identified by epoch. Ignored with reads = lease. */
+/* Notify the replica that a liveness connection (an idle connection that the kernel closes if the
+ * peer exits) is open next to the link identified by epoch. Ignored if lease-based reads are
+ * configured, since they must depend only on clocks. */
 void core_link_liveness_up(struct core *c, const char *peer, uint64_t epoch,
                            const struct link_endpoints *ends);
 
@@ -154,7 +155,8 @@ void core_link_dead(struct core *c, const char *peer, uint64_t epoch);
  * the given reason. */
 void core_link_rejected(struct core *c, const char *peer, enum node_refusal reason);
 
-/* Process a member channel message received from peer on the link identified by epoch. */
+/* Process a Raft, cluster or other inter-member message from peer. epoch identifies the connection
+ * on which it arrived, as passed to core_link_up(). */
 void core_receive(struct core *c, const char *peer, uint64_t epoch, const uint8_t *bytes,
                   size_t len);
 
@@ -186,8 +188,9 @@ typedef void (*core_done_cb)(void *arg, enum status st, const uint8_t *result, s
 CHECKED enum status core_write(struct core *c, const uint8_t *bytes, size_t len, core_done_cb cb,
                                void *arg);
 /* Start a linearizable read; query the store in cb if it reports success. confirm forces a quorum
- * confirmation round even with reads = lease. On ST_OK, cb is called exactly once, never before
- * this returns. Returns ST_BUSY, without calling cb, if too many requests are pending. */
+ * confirmation round even if lease-based reads are configured. On ST_OK, cb is called exactly once,
+ * never before this returns. Returns ST_BUSY, without calling cb, if too many requests are
+ * pending. */
 CHECKED enum status core_read(struct core *c, bool confirm, core_done_cb cb, void *arg);
 
 /* Return the registry of watches on store objects (see store/watch.h). core_run() delivers their
@@ -198,20 +201,20 @@ struct watch_table *core_watches(struct core *c);
  * batch. */
 void core_touch(struct core *c, const struct session_id *id);
 
-/* Return the unique ID of this process run. It identifies the origin of the node's commands and the
- * owner of its sessions. */
+/* Return the random, nonzero ID that this process puts in its store commands, for deduplication and
+ * as the owner of sessions. It changes on every restart and is distinct from core_process_id(). */
 uint64_t core_origin(const struct core *c);
 
 /* Return the ID that identifies this run of the node's process in cluster heartbeats. */
 uint64_t core_process_id(const struct core *c);
 
-/* Return what this node knows about the liveness of a member's process. process is that member's
- * core_process_id(). */
+/* Return whether this node considers a member's process alive, suspect or dead. process is that
+ * member's core_process_id(); an unknown ID yields RUN_DEAD. */
 enum run_liveness core_process_liveness(const struct core *c, uint64_t process);
 
-/* Return true if data just read from the store may be sent to the client. With reads = lease, this
- * checks that the leader's lease still holds: call it between reading and replying, and repeat the
- * read if it fails. Always true for quorum-confirmed reads. */
+/* Return true if data just read from the store may be sent to the client. If lease-based reads are
+ * configured, this checks that the leader's lease still holds: call it between reading and
+ * replying, and repeat the read if it fails. Always true for quorum-confirmed reads. */
 bool core_reads_valid(struct core *c);
 
 /* Return the local copy of the replicated store, owned by c. It may be stale; use core_read() for
@@ -244,7 +247,8 @@ const struct core_report *core_member_report(const struct core *c, const char *n
 /* Send this node's updated status report to its peers in the next event loop iteration. */
 void core_schedule_report(struct core *c);
 
-/* Return the estimated offset between the named member's clock and this node's. */
+/* Return the named member's estimated CLOCK_BOOTTIME minus this node's. The result has error_us ==
+ * -1 if the member or its offset is unknown. */
 struct clock_offset core_clock_offset(const struct core *c, const char *name);
 
 /* Disk space condition, as reported by the disk space alarm. */
@@ -274,8 +278,8 @@ enum cluster_state core_state(const struct core *c);
 /* Return true if this node may serve requests: it is the leader and holds a lease, or it is a
  * follower with an unexpired confirmation from the leader. */
 bool core_may_serve(const struct core *c);
-/* Return true once the members have agreed on a state version. It is false only in a new cluster,
- * where writes wait until then. */
+/* Return true once the members have agreed on a format version for the replicated state. It is
+ * false only in a new cluster, where writes wait until then. */
 bool core_has_state_version(const struct core *c);
 /* Return true if client requests are currently rejected, with the status in *ret_reason. A brief
  * period without a leader does not cause rejection. */
@@ -294,17 +298,19 @@ typedef void (*core_membership_cb)(void *arg, enum status st, const char *text);
 void core_change_membership(struct core *c, const struct membership_command *command,
                             core_membership_cb cb, void *arg);
 
-/* Bootstrap a new cluster from the n expected members in names. text receives a message for the
- * operator. See cluster_bootstrap(). */
+/* Form a new cluster from the n members in names, at an operator's request. They must include this
+ * node, be reachable, have no data and form a quorum of the expected members; otherwise an error is
+ * returned. text receives a message for the operator. */
 CHECKED enum status core_bootstrap(struct core *c, const char names[][NODE_NAME_MAX], size_t n,
                                    char text[CHANGE_TEXT_MAX]);
 
-/* Discard this node's in-memory view of the members so that it is rebuilt. See
- * cluster_reset_view(). */
+/* Discard stale information about peers and request fresh state from all of them. Does not change
+ * the Raft membership or the leader's lease, so it is safe at any time. */
 void core_reset_view(struct core *c);
 
-/* Transfer Raft leadership before a planned shutdown, then call done_cb. If this node is not the
- * leader, done_cb is called immediately. */
+/* Try to transfer Raft leadership before a planned shutdown, then call done_cb regardless of the
+ * outcome. It is called before this returns if this node is not the leader, is the only voter or
+ * cannot start the transfer. */
 void core_transfer_leadership(struct core *c, void (*done_cb)(void *arg), void *arg);
 
 /* Return the number of read and write requests that have not completed. */

@@ -84,7 +84,8 @@ struct sync_report {
 	struct sync_node nodes[MEMBERS_MAX];
 };
 
-/* Callback that receives all members' replication progress. r is valid only during the callback. */
+/* Callback that receives all members' replication progress. r is valid only during the callback,
+ * and is NULL if the query could not be started. */
 typedef void (*core_sync_cb)(void *arg, const struct sync_report *r);
 
 /* One member's replication status, summarized for operators. */
@@ -107,7 +108,9 @@ void sync_summarize(const struct sync_report *r, const struct sync_node *node,
                     struct sync_summary *ret);
 
 /* Query all reachable members for their replication progress and pass the report to cb. The report
- * has no progress for members that do not reply within a short timeout. */
+ * has no progress for members that do not reply within a short timeout. If the replica is closing,
+ * too many callers are waiting or the query cannot be started, cb is called with NULL before this
+ * returns. */
 void core_query_progress(struct core *c, core_sync_cb cb, void *arg);
 
 /* --- Internal to the replica core ------------------------------------------------------------ */

@@ -111,7 +111,8 @@ struct core {
  * called from within ops.send. */
 void core_flush_link_failures(struct core *c);
 
-/* Report to the cluster module the non-member recorded by core_receive_nonmember(), if any. */
+/* Deliver the deferred CLUSTER_UNKNOWN_PEER event, if any, which notifies the cluster state machine
+ * that a node outside the cluster sent a cluster message (see core_receive_nonmember()). */
 void core_flush_nonmember(struct core *c);
 
 /* Return the checksum of a peer message: the low 32 bits of XXH3-64 over its channel byte and
@@ -123,7 +124,10 @@ void core_run_actions(struct core *c, const struct cluster_actions *actions);
 
 /* Emit a CORE_EV_VOTE event if this node has cast a new vote since the last call. */
 void core_emit_vote(struct core *c);
-/* writes the identity to disk; returns false on failure, which is fatal */
+/* Save this node's identity (cluster ID, Raft ID and related state) to disk. The write is
+ * synchronous and durable, unless only the peers' boot counters changed: that update is written in
+ * the background if ops.persist_async is set, and tolerates a full disk. Returns true if the node
+ * may continue; otherwise emits CORE_EV_FATAL and returns false. */
 bool core_persist_identity(struct core *c);
 
 /* Refresh c->view from the current Raft state. The view is zeroed if Raft has not started. */
@@ -143,7 +147,9 @@ void core_emit(struct core *c, const struct core_event *ev);
 void core_send(struct core *c, const char *peer, enum member_channel channel,
                enum traffic_class traffic, const uint8_t *bytes, size_t len);
 
-/* Start Raft, forming a new cluster if bootstrap is true. *reason describes a failure. */
+/* Load the Raft log and start Raft, which must not be running. If bootstrap is true, first write
+ * the initial configuration of a new cluster. Returns ST_OK, or an error with a description in
+ * *reason. */
 CHECKED enum status core_start_consensus(struct core *c, bool bootstrap, const char **reason);
 
 /* Propose the queued local writes, or forward them to the leader. Called once per loop
@@ -157,7 +163,8 @@ void core_send_reads(struct core *c, int64_t now_us);
  * loop iteration. */
 void core_poll_requests(struct core *c, int64_t now_us);
 
-/* Return the log clock in milliseconds: the timestamp this node would give a command as leader. */
+/* Return the log clock, the replicated monotonic time on which TTLs run, in milliseconds. The
+ * leader stamps new commands with this value. */
 int64_t core_log_ms(struct core *c);
 
 /* Return the node name for a Raft ID, or NULL if it is not in the Raft configuration. The name
@@ -202,11 +209,12 @@ void core_poll_membership(struct core *c, bool closing);
 /* Return when core_poll_membership() must next run, or INT64_MAX if nothing is pending. */
 int64_t core_membership_deadline_us(const struct core *c);
 
-/* Send the presence announcement and propose the background jobs that are due. */
+/* Run the store maintenance that is due: send the leader the newest state format version that this
+ * node supports, and propose background commands such as TTL renewals and session expiry. */
 void core_housekeeping_step(struct core *c, int64_t now_us);
 
-/* Record a member's presence announcement, and log if it does not support the cluster's state
- * version. */
+/* Handle a FORWARD_PRESENCE message, in which a member announces the newest state format version it
+ * supports. Logs if that is older than the cluster's version. Malformed messages are ignored. */
 void core_handle_presence(struct core *c, uint64_t raft_id, const struct forward_message *f);
 
 /* Decode and dispatch a peer's forwarded request, or its reply to one of ours. Malformed messages
@@ -227,8 +235,8 @@ void core_propose(struct core *c, const struct requester *from, const uint8_t *b
 void core_on_proposal_done(void *arg, uint64_t tag, enum status st, uint64_t index,
                            const uint8_t *result, size_t len);
 
-/* Send the replies that were waiting for a quorum to confirm this round, or an earlier one, in the
- * given term. */
+/* Handle a quorum's confirmation of this node's leadership (Raft thesis, 6.4): send the replies
+ * that were waiting for this heartbeat round, or an earlier one, in the given term. */
 void core_on_round_confirmed(struct core *c, uint64_t term, uint64_t round);
 
 /* Fail the replies queued in a term that this node no longer leads: reads with ST_NOT_LEADER,

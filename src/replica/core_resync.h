@@ -18,7 +18,8 @@ enum {
 	    45000000 /* a million sessions transfer in 15 s; `erlmcp eval` times out after 60 s */
 };
 
-/* Outcome of a full resync for one member. */
+/* Outcome for one member of a full resync, which compares all replicas and replaces the state of
+ * those that diverge. RESYNC_VERIFIED means that its state already matched. */
 enum resync_outcome {
 	RESYNC_UNREACHABLE,
 	RESYNC_NOT_COMPARED,
@@ -28,7 +29,8 @@ enum resync_outcome {
 	RESYNC_VERIFIED
 };
 
-/* One member's entry in a resync report. */
+/* One member's outcome in a full resync, which compares all replicas and replaces the state of
+ * those that diverge. */
 struct resync_node {
 	char name[NODE_NAME_MAX];
 	enum resync_outcome outcome;
@@ -61,6 +63,8 @@ const char *resync_outcome_name(enum resync_outcome outcome);
 
 /* --- Internal to the replica core ------------------------------------------------------------ */
 
+/* Stage of an operator-initiated resync: not running, comparing the members' digests, or waiting
+ * for divergent members to rejoin with a fresh copy of the state. */
 enum resync_stage { RESYNC_IDLE, RESYNC_COMPARING, RESYNC_REJOINING };
 
 /* A caller waiting for the full resync to finish. */

@@ -21,6 +21,8 @@
 #include "base/buf.h"
 #include "base/status.h"
 
+/* Types of the messages that members send to the Raft leader, and of its replies. The values are
+ * part of the wire format; never renumber them. */
 enum forward_type {
 	FORWARD_WRITE = 1,
 	FORWARD_READ,

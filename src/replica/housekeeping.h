@@ -43,12 +43,14 @@ enum {
 	    8192, /* size of the hash table of pending touches; twice TOUCH_BATCH_MAX */
 };
 
-/* A presence announcement, which each member periodically sends to the leader. */
+/* A member's periodic announcement to the leader, from which the leader determines when the format
+ * of the replicated state can be upgraded. */
 struct presence {
 	uint32_t version; /* newest state version the sender supports */
 };
 
-/* The kinds of maintenance command that housekeeping proposes. */
+/* Store maintenance commands that a node proposes on its own: renew session TTLs, delete expired
+ * objects, upgrade the state format, set the store limits and advance the replicated TTL clock. */
 enum background_job {
 	BACKGROUND_JOB_TOUCH,
 	BACKGROUND_JOB_EXPIRE,
@@ -58,7 +60,8 @@ enum background_job {
 	BACKGROUND_JOB_COUNT
 };
 
-/* The leader's record of a member's latest presence announcement. */
+/* The leader's record of the newest state format version that one member has announced support
+ * for. */
 struct housekeeping_process {
 	uint64_t raft_id;
 	struct presence presence;
@@ -102,19 +105,20 @@ struct housekeeping_view {
 	struct store_limits limits; /* configured limits; a zero field means unchanged */
 };
 
-/* Initialize h with no pending jobs. */
+/* Initialize the scheduler of store maintenance commands, with no pending jobs. */
 void housekeeping_init(struct housekeeping *h);
 
-/* Add a session to the next touch command. Returns false if the batch is full and must be proposed
- * first. */
+/* Add a session to the next batch of TTL renewals (COMMAND_TOUCH). Returns false if the batch is
+ * full and must be proposed first. */
 bool housekeeping_touch(struct housekeeping *h, const struct session_id *id, int64_t now_us);
 
-/* Record a presence announcement from member raft_id. Ignored unless this node is the leader. */
+/* Record the newest state format version that member raft_id supports, as announced in p. Ignored
+ * unless this node is the leader. */
 void housekeeping_on_presence(struct housekeeping *h, const struct raft_view *raft,
                               uint64_t raft_id, const struct presence *p, int64_t now_us);
 
-/* Return true if this node must announce its presence to the leader now, and schedule the next
- * announcement. Always false on the leader. */
+/* Return true if this node must announce its supported state format version to the leader now, and
+ * schedule the next announcement. Always false on the leader. */
 bool housekeeping_poll_announce(struct housekeeping *h, const struct housekeeping_view *v);
 
 /* Store the next background job to propose in *ret. Returns false if none is due. */

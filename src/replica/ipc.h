@@ -18,6 +18,8 @@
 #include "base/status.h"
 #include "replica/state.h"
 
+/* Operations that another thread can request from the replica's thread. Names in backquotes are
+ * fields of struct ipc_request. */
 enum ipc_request_type {
 	IPC_WRITE, /* execute the store command in `bytes` */
 	/* wait for events of `stream` after `after`; returns about `max` bytes at most, but at
@@ -120,7 +122,9 @@ struct ipc_stream {
 /* Decode the next stream summary of a session. Returns false if there are no more. */
 bool ipc_next_stream(struct ipc_session *s, struct ipc_stream *ret);
 
-/* Allocate a request with a copy of bytes. The receiver frees it. Returns NULL if out of memory. */
+/* Allocate a request to the replica's thread, with a copy of bytes. ticket is a caller-chosen ID
+ * that the reply echoes. ipc_handle_request() takes ownership of the request. Returns NULL if out
+ * of memory. */
 struct ipc_request *ipc_request_new(enum ipc_request_type type, uint64_t ticket,
                                     const uint8_t *bytes, size_t len);
 
@@ -155,8 +159,8 @@ void ipc_handle_request(struct ipc_server *server, struct ipc_request *r);
 /* Minimum interval between the owner liveness checks of ipc_server_poll(). */
 enum { IPC_OWNER_POLL_US = 20000 };
 
-/* Complete the pending IPC_FOLLOW requests whose owner process has been lost. Call periodically
- * with the monotonic time. */
+/* Reply with IPC_OWNER_LOST to each long poll for stream events (IPC_FOLLOW) whose producing node
+ * process is no longer presumed to be running. Call periodically with the monotonic time. */
 void ipc_server_poll(struct ipc_server *server, int64_t now_us);
 
 #endif

@@ -20,6 +20,7 @@ enum {
 	REPORT_BYTES_MAX = 16384    /* upper bound on the size of an encoded report */
 };
 
+/* Value of a numeric field of struct member_report that the sender could not determine. */
 #define REPORT_UNKNOWN UINT64_MAX
 
 /* An active alarm in a member's status report. */

@@ -29,6 +29,8 @@ enum {
 	REQUEST_RETRY_US = 150000,
 };
 
+/* Progress of a local request to the replicated store: waiting to be sent, awaiting the leader's
+ * reply, or finished with its callback still to run. */
 enum request_state { REQUEST_QUEUED, REQUEST_SENT, REQUEST_DONE };
 
 /* A read or write of the replicated store that this node has accepted and whose callback has not
@@ -39,7 +41,7 @@ struct request {
 	uint64_t id;         /* sequence number, local to this node */
 	enum request_state state;
 	bool is_read;        /* true for a read, false for a write */
-	bool force_confirm;  /* read needs a confirmation round even with reads = lease */
+	bool force_confirm;  /* read needs a confirmation round even with lease reads */
 	bool ever_sent;      /* write may have reached a leader */
 	bool resent;         /* write was resent; an earlier attempt may still commit */
 	int64_t deadline_us; /* time at which the request times out */
@@ -62,7 +64,7 @@ struct read_batch {
 	uint64_t leader_id;
 	uint64_t term;
 	uint64_t index;     /* read index that must be applied first; valid once confirmed */
-	bool force_confirm; /* a read needs a confirmation round even with reads = lease */
+	bool force_confirm; /* a read needs a confirmation round even with lease reads */
 	bool confirmed;     /* the leader has confirmed the read index */
 	int64_t sent_us;
 };
@@ -122,8 +124,7 @@ void requests_finish_reads(struct requests *r, uint64_t applied_index);
 
 /* Requeue requests whose leader has changed or has not replied within REQUEST_RETRY_US, and fail
  * those past their deadline: with ST_UNKNOWN for a write that was sent, otherwise ST_NO_LEADER.
- * Scans all pending requests, so call it only after a leader change or at
- * requests_deadline_us(). */
+ * Scans all pending requests, so call it only after a leader change or periodically. */
 void requests_retry_or_expire(struct requests *r, const struct raft_view *raft, int64_t now_us);
 
 /* Fail all pending requests with st, because the node is fenced or shutting down. Writes that were

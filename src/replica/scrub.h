@@ -20,8 +20,9 @@ struct scrub {
 	struct object_digests found[CONSISTENCY_CORRUPT_MAX]; /* first corrupt objects found */
 };
 
-/* Start a scrub sweep over all buckets. If one is in progress, keep its findings and extend it to a
- * full cycle from the current bucket. */
+/* Start a sweep that recomputes the digests of all store buckets to detect memory corruption;
+ * scrub_step() does the work. If one is in progress, keep its findings and extend it to a full
+ * cycle from the current bucket. */
 void scrub_begin(struct scrub *s);
 
 /* Advance the scrub sweep in progress by at least one bucket, stopping after about `budget`

@@ -65,7 +65,7 @@ struct state_query {
 	 * discarded. */
 	void (*done)(struct state_query *query, enum status st);
 
-	bool force_confirm; /* require a confirmation round even with reads = lease */
+	bool force_confirm; /* require a confirmation round even with lease reads */
 
 	struct state *state; /* private */
 };
@@ -142,10 +142,11 @@ void state_read(struct state *s, struct state_query *query);
 /* Watch an object, which need not exist yet. The callback of w runs after each loop iteration in
  * which the object was created, changed or deleted, and also when the whole store is replaced or
  * the node starts rejecting requests. What it reads from state_store() is committed and may be sent
- * to clients. */
+ * to clients. The caller keeps w valid until state_unwatch(). */
 void state_watch(struct state *s, struct watch *w);
-/* Like state_watch(), but also run the callback in the current loop iteration, even if the object
- * has not changed. */
+/* Register w for changes to the store object w->id, and also schedule its callback once for the
+ * current loop iteration, even if nothing has changed. The caller keeps w valid until
+ * state_unwatch(). Replica thread only. */
 void state_watch_now(struct state *s, struct watch *w);
 
 /* Remove a watch that was registered with state_watch(). */
@@ -159,9 +160,10 @@ void state_touch(struct state *s, const struct session_id *id);
 /* Return the ID that identifies this process in cluster heartbeats; see core_process_id(). */
 uint64_t state_process_id(const struct state *s);
 
-/* Return whether the node process with the given ID is presumed to be running. By default it must
- * be reachable; with allow_unreachable, it is presumed to be running until it is known to have
- * stopped. */
+/* Return whether the node process with the given ID (see core_process_id()) is presumed to be
+ * running. By default it must be reachable. With allow_unreachable, a process that is unreachable
+ * or cannot write its log also counts, for up to PROCESS_TIMEOUT_US. Returns false for an unknown
+ * ID. */
 bool state_process_is_alive(const struct state *s, uint64_t process, bool allow_unreachable);
 /* Return true, with the reason in *ret_reason, if this node is currently rejecting client requests.
  * Watchers should then expect no further updates here, although other nodes may still be

@@ -39,7 +39,8 @@ size_t blob_part_len(size_t len, size_t part);
 /* Return the number of parts needed to upload a value of len bytes. */
 size_t blob_part_count(size_t len);
 
-/* Copy one part into a blob and add it to the blob's hash. Each part may be written only once. */
+/* Copy one part into a blob and add it to the blob's hash. Each part may be written only once. part
+ * is zero-based, and bytes must have the length given by blob_part_len(). */
 void blob_write_part(uint8_t *blob, size_t part, const uint8_t *bytes);
 /* Return the blob's cached hash: the sum of the hashes of the parts written so far. */
 uint64_t blob_hash(const uint8_t *blob);
@@ -51,7 +52,8 @@ uint64_t blob_part_hash(const uint8_t *blob, size_t part);
  * content with blob_load_part(), then check it with blob_is_verified(). */
 void blob_expect_hash(uint8_t *blob, uint64_t hash);
 
-/* Copy one part into a blob and count it toward the hash given to blob_expect_hash(). */
+/* Copy one zero-based part of a large value from a snapshot into blob, and accumulate its hash for
+ * blob_is_verified(). Call blob_expect_hash() first. */
 void blob_load_part(uint8_t *blob, size_t part, const uint8_t *bytes);
 
 /* Return whether the hashes of the loaded parts add up to the hash given to blob_expect_hash(). */

@@ -9,6 +9,7 @@
 #include "store/limits.h"
 #include "store/store.h"
 
+/* Version of the encoding of store commands. */
 enum { COMMAND_VERSION = 1 };
 
 /* Command header flags that indicate which optional fields follow. They share a byte with the
@@ -102,7 +103,7 @@ void command_expire(struct buf *b, const struct command_header *h, const struct 
  * consistency check. */
 void command_checkpoint(struct buf *b, const struct command_header *h);
 
-/* Append to b a command that raises the store's state version to version. */
+/* Append to b a command that raises the format version of the replicated state to version. */
 void command_upgrade(struct buf *b, const struct command_header *h, uint32_t version);
 
 /* Append to b a command that sets the store's capacity limits. A field of 0 leaves that limit
@@ -150,8 +151,8 @@ struct bytes_view *command_blob_field(struct command *cmd);
  * its upload. */
 uint64_t command_value_checksum(const uint8_t *value, size_t len);
 
-/* Return the target state version of an encoded upgrade command, or 0 if bytes is not a valid
- * upgrade command. */
+/* Return the target state format version of an encoded upgrade command, or 0 if bytes is not a
+ * valid upgrade command. */
 uint64_t command_upgrade_version(const uint8_t *bytes, size_t len);
 
 /* Decode one command into *ret, whose pointers will refer to bytes. Returns ST_OK, ST_UNSUPPORTED

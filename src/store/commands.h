@@ -11,16 +11,18 @@
 CHECKED enum status command_execute(struct store *s, const struct command *cmd,
                                     struct store_reply *reply);
 
-/* Handler for one command type, with the same contract as command_execute(). */
+/* Handler that applies one type of command to the store. Returns ST_OK with the outcome in *reply,
+ * even if the command is rejected, or ST_NOMEM, which is fatal. */
 typedef enum status (*command_cb)(struct store *s, const struct command *cmd,
                                   struct store_reply *reply);
 
-/* Return whether cmd may access object o. A command with a principal guard may access only that
- * principal's sessions. */
+/* Return whether cmd may access object o. A command with GUARD_PRINCIPAL may access only the
+ * sessions of the authenticated identity named in its header. */
 bool command_permitted(struct object *o, const struct command *cmd);
 
-/* Return the session that cmd targets. If it does not exist, or the principal or epoch guard fails,
- * return NULL with the reason in *reply. */
+/* Return the session that cmd targets, which the store owns. Returns NULL, with the reason in
+ * *reply, if it does not exist or does not have the principal or ownership epoch that the command's
+ * header requires. */
 struct session *command_session(const struct store *s, const struct command *cmd,
                                 struct store_reply *reply);
 
@@ -46,7 +48,9 @@ CHECKED enum status execute_upload(struct store *s, const struct command *cmd,
 CHECKED enum status execute_upload_delete(struct store *s, const struct command *cmd,
                                           struct store_reply *reply);
 
-/* Event stream commands, implemented in commands_parts.c. */
+/* Execute COMMAND_APPEND: add an event to a session's stored event stream, creating the stream if
+ * necessary. On success, reply->detail is the event's number. Returns ST_OK with the outcome in
+ * *reply, even if the command is rejected, or ST_NOMEM. */
 CHECKED enum status execute_append(struct store *s, const struct command *cmd,
                                    struct store_reply *reply);
 

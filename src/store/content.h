@@ -14,8 +14,9 @@
 /* Callback that receives the ID of a session and the hash of its client-visible content. */
 typedef void (*content_hash_cb)(void *arg, const struct session_id *id, uint64_t hash);
 
-/* Visit up to max sessions in ID order, starting after the ID `after`, or at the first session if
- * it is NULL. Returns the number visited, which is less than max on the last page. */
+/* Call cb with a hash of the client-visible content of each of up to max sessions in ID order,
+ * starting after the ID `after`, or at the first session if it is NULL. Returns the number visited,
+ * which is less than max on the last page. */
 size_t content_hash_page(const struct store *s, const struct session_id *after, size_t max,
                          content_hash_cb cb, void *arg);
 

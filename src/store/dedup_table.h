@@ -14,6 +14,7 @@
 #include "store/limits.h"
 #include "store/result.h"
 
+/* Maximum sizes in bytes of a key and of a cached result in a deduplication table. */
 enum { DEDUP_KEY_MAX = 24, DEDUP_RESULT_MAX = RESULT_BYTES_MAX + 16 };
 
 /* The cached result of one command, returned again if the command is retried. */

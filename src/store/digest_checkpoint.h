@@ -18,10 +18,12 @@ struct digest_checkpoint {
 	uint64_t buckets[STORE_BUCKETS]; /* digest of each bucket */
 };
 
-/* Return the digest checkpoint recorded at a log index, or NULL if this replica did not record one
- * or it is no longer among the last DIGEST_CHECKPOINTS_MAX. */
+/* Return the store digests recorded at a log index for comparing replicas. The store owns the
+ * result. Returns NULL if this replica recorded none at that index, or they are no longer among the
+ * last DIGEST_CHECKPOINTS_MAX. */
 const struct digest_checkpoint *store_find_checkpoint(const struct store *s, uint64_t index);
-/* Return the store's most recent digest checkpoint, or NULL if there is none. */
+/* Return the store digests most recently recorded for comparing replicas, or NULL if there are
+ * none. The store owns the result. */
 const struct digest_checkpoint *store_last_checkpoint(const struct store *s);
 
 /* The maintained and recomputed digests of one object, as reported by store_bucket_visit(). */
@@ -32,6 +34,9 @@ struct object_digests {
 	uint64_t recomputed; /* computed from the content; differs if memory is corrupt */
 	size_t bytes;        /* accounted size, used to estimate the cost of hashing */
 };
+
+/* Callback of store_bucket_visit() that receives the cached and recomputed digests of one store
+ * object. object is valid only during the call. */
 typedef void (*store_object_cb)(void *arg, const struct object_digests *object);
 /* Recompute the digest of each object in a bucket and pass it to cb, in ID order. */
 void store_bucket_visit(const struct store *s, unsigned bucket, store_object_cb cb, void *arg);

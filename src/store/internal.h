@@ -72,7 +72,8 @@ struct store {
 	unsigned n_snapshots;                 /* number of snapshots in progress */
 };
 
-/* Return the contribution of an origin's deduplication record to the store digest. */
+/* Return the contribution to the store digest of o, the deduplication record of one node process
+ * that submits commands. */
 uint64_t origin_hash(const struct origin_floor *o);
 
 /* Return the digest of the store's metadata: all replicated state outside the buckets, except the

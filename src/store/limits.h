@@ -36,8 +36,8 @@ enum {
 	SEQUENCE_OVERHEAD = 64,       /* bytes charged per tracked sequence number */
 	REQUEST_ID_TTL_MS = 600000,   /* how long a request ID is deduplicated (10 minutes) */
 	CREATE_REQUEST_ID_BYTES = 16, /* request ID of a create command: 128 random bits */
-	ORIGINS_MAX = 1024,           /* node incarnations tracked for deduplication */
-	STREAMS_MAX = 256,    /* open streams per session; each in-flight request uses one */
+	ORIGINS_MAX = 1024,           /* node processes tracked for deduplication */
+	STREAMS_MAX = 256,    /* event streams per session; each in-flight request uses one */
 	STREAM_OVERHEAD = 64, /* bytes charged per stream */
 	/* events retained per stream; covers a disconnection of several minutes */
 	EVENTS_MAX = 1024,

@@ -8,7 +8,8 @@
 #include "store/store.h"
 #include "store/stream.h"
 
-/* Return the streams of a session, or NULL if it has none or does not exist. */
+/* Return a session's stored event streams (replay logs), or NULL if it has none or does not exist.
+ * The result is borrowed and valid until the next store_apply(). */
 const struct streams *store_streams(const struct store *s, const struct session_id *id);
 
 /* Return true if an object with this ID exists and will expire when left idle. */

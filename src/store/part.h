@@ -80,7 +80,7 @@ struct object_ops {
 	void (*free)(struct object *o); /* accepts NULL */
 };
 
-extern const struct object_ops session_ops; /* session.c */
-extern const struct object_ops upload_ops;  /* upload.c */
+extern const struct object_ops session_ops; /* object operations for sessions */
+extern const struct object_ops upload_ops;  /* object operations for multipart uploads */
 
 #endif

@@ -13,6 +13,7 @@
 
 struct object;
 
+/* Number of buckets in the hash table of per-principal session counts. */
 enum { PRINCIPAL_BUCKETS = 256 };
 
 /* The number of sessions that belong to one principal. */

@@ -47,6 +47,7 @@ static inline struct session *session_of(struct object *o)
 	return (struct session *)o;
 }
 
+/* Return the read-only session that contains o, whose kind must be OBJECT_SESSION. */
 static inline const struct session *session_of_const(const struct object *o)
 {
 	return (const struct session *)o;
@@ -60,16 +61,19 @@ CHECKED enum status session_new(const struct session_id *id, const struct sessio
 /* Get the session's attributes. The pointers in *ret are valid for the lifetime of the session. */
 void session_get_attrs(const struct session *session, struct session_attrs *ret);
 
-/* Return the bytes charged to the session's quota, including its optional parts. */
+/* Return the bytes charged to the session's quota, including its event streams and deduplication
+ * window. */
 size_t session_bytes(const struct session *session);
 
-/* Return the session's optional part of the given kind (part.h), or NULL if it is not allocated. */
+/* Return the session's event streams (PART_STREAMS) or deduplication window (PART_SEQUENCE), or
+ * NULL if not allocated. The session owns the result. */
 void *session_part(const struct session *session, enum part_kind kind);
-/* Allocate the session's part of the given kind unless it already exists. Returns ST_OK, ST_NOMEM,
- * or ST_INVALID for a missing PART_SEQUENCE, which is created with sequence_new(). */
+/* Allocate the session's optional data of the given kind, such as its event streams, unless it
+ * already exists. Returns ST_OK, ST_NOMEM, or ST_INVALID for a missing PART_SEQUENCE, which is
+ * created with sequence_new(). */
 CHECKED enum status session_ensure_part(struct session *session, enum part_kind kind);
-/* Free the session's empty parts, so that they use no memory and the session encodes as if they had
- * never existed. */
+/* Free the session's optional parts (event streams, deduplication window) that are empty, so that
+ * they use no memory and the session encodes as if they had never existed. */
 void session_free_empty_parts(struct session *session);
 
 /* Allocate a key-value entry for the session with this ID. Copies the key and a small value; takes

@@ -59,12 +59,12 @@ void manifest_encode(const struct manifest *m, struct buf *b);
 CHECKED enum status manifest_decode(const uint8_t *bytes, size_t len, struct manifest *ret,
                                     struct parse_error *fault);
 
-/* Return the state version of an encoded manifest, even a version that this release does not
- * support. Returns 0 if the header or checksum is invalid. */
+/* Return the state format version recorded in an encoded snapshot manifest, even a version that
+ * this release does not support. Returns 0 if the header or checksum is invalid. */
 uint32_t manifest_state_version(const uint8_t *bytes, size_t len);
 
-/* Validate an encoded manifest and return its log index in *ret_index. Fails like
- * manifest_decode(). */
+/* Validate an encoded snapshot manifest and store its log index in *ret_index. Returns ST_MALFORMED
+ * if it is invalid, or ST_UNSUPPORTED for an unknown format version, with details in *fault. */
 CHECKED enum status manifest_check(const uint8_t *bytes, size_t len, struct parse_error *fault,
                                    uint64_t *ret_index);
 
@@ -89,9 +89,10 @@ CHECKED enum status snapshot_begin(struct store *s, struct store_snapshot **ret)
 CHECKED enum status snapshot_next_chunk(struct store_snapshot *snap, struct buf *b,
                                         unsigned *ret_chunk);
 
-/* Incremental form of snapshot_next_chunk() that writes at most SNAPSHOT_STEP_BYTES per call. On
- * ST_BUSY, call it again with the same b. The appended bytes are not valid until it returns
- * ST_OK. */
+/* Append the snapshot's next nonempty chunk to b, copying at most SNAPSHOT_STEP_BYTES per call. On
+ * ST_BUSY, call it again with the same b. The bytes and the chunk number in *ret_chunk are valid
+ * only after ST_OK. Returns ST_NOT_FOUND when no chunks remain, ST_NOMEM or ST_LIMIT if b cannot
+ * hold the chunk, and ST_CLOSED or ST_UNKNOWN if the snapshot has failed permanently. */
 CHECKED enum status snapshot_step(struct store_snapshot *snap, struct buf *b, unsigned *ret_chunk);
 
 /* Make the snapshot incremental relative to an earlier manifest, which is copied.
@@ -125,8 +126,9 @@ CHECKED enum status snapshot_load_chunk(struct snapshot_loader *l, unsigned chun
                                         const uint8_t *bytes, size_t len,
                                         struct parse_error *fault);
 
-/* Incremental form of snapshot_load_chunk() that does a bounded amount of work. On ST_BUSY, call it
- * again with the same buffer. Only one chunk may be in progress at a time. */
+/* Verify and load one snapshot chunk, doing a bounded amount of work per call. On ST_BUSY, call it
+ * again with the same buffer; only one chunk may be in progress at a time. Returns ST_OK once it is
+ * loaded, or ST_MALFORMED, ST_UNSUPPORTED or ST_NOMEM with details in *fault. */
 CHECKED enum status snapshot_load_step(struct snapshot_loader *l, unsigned chunk,
                                        const uint8_t *bytes, size_t len, struct parse_error *fault);
 

@@ -15,15 +15,17 @@
 
 struct store;
 
-/* Identifies a command by the node that submitted it. The node's retries carry the same pair, so
- * the command takes effect only once. */
+/* Identifies a command by the node process that submitted it. That process's retries carry the same
+ * pair, so the command takes effect only once. */
 struct command_origin {
-	uint64_t id;  /* Raft ID (incarnation) of the submitting node */
-	uint64_t seq; /* incremented for each new command from that node */
+	uint64_t id;  /* random ID of the submitting process; see core_origin() */
+	uint64_t seq; /* incremented for each new command from that process */
 };
 
 /* A session ID is 128 random bits. Its text form is 32 lowercase hexadecimal digits and a NUL. */
 enum { SESSION_ID_BYTES = 16, SESSION_ID_STR_SIZE = 33 };
+
+/* The random 128-bit ID of an object in the store: a session or a multipart upload. */
 struct session_id {
 	uint8_t bytes[SESSION_ID_BYTES];
 };
@@ -71,6 +73,9 @@ struct command_header {
 	const uint8_t *principal; /* expected principal, with GUARD_PRINCIPAL */
 	size_t principal_len;
 };
+
+/* Flags for command_header.guards. They make a command conditional on the session's ownership epoch
+ * or principal matching the one in the header. */
 enum { GUARD_EPOCH = 1, GUARD_PRINCIPAL = 2 };
 /* Overwrite the origin in an encoded command, such as one that a client encoded. The command must
  * be well-formed. */
@@ -79,8 +84,9 @@ void command_stamp_origin(uint8_t *bytes, const struct command_origin *origin);
  * when it appends the command to its log. */
 void command_stamp_time(uint8_t *bytes, int64_t now_ms, int64_t wall_ms);
 
-/* Return ST_OK if the buffer holds exactly one well-formed command; otherwise describe the error in
- * *fault. Used before proposing a command, and again on commands forwarded by peers. */
+/* Return ST_OK if the buffer holds exactly one well-formed command; otherwise ST_MALFORMED or
+ * ST_UNSUPPORTED, with details in *fault. Used before proposing a command, and again on commands
+ * forwarded by peers. */
 CHECKED enum status command_check(const uint8_t *bytes, size_t len, struct parse_error *fault);
 
 /* Return the enum command_type of an encoded command, which must be well-formed. */
@@ -125,6 +131,8 @@ unsigned command_type_of(const uint8_t *bytes);
 	X(UPLOAD_INCOMPLETE, 32, INVALID, "parts of the upload are missing or changed")  \
 	X(PRINCIPAL_SESSIONS_LIMIT, 33, LIMIT, "too many sessions of this principal: delete some")
 
+/* Outcome codes of store commands: RESULT_OK, or the reason for rejection. Generated from
+ * STORE_RESULT_MAP. */
 enum store_result {
 #define STORE_RESULT_ENUM(name, value, st, text) RESULT_##name = (value),
 	STORE_RESULT_MAP(STORE_RESULT_ENUM)
@@ -157,7 +165,8 @@ enum status store_result_status(enum store_result result);
 
 /* Apply one committed command at the given log index and append its encoded outcome to result (see
  * store_result_decode()). The outcome is the same on every node. The exception is ST_NOMEM, which
- * the caller must treat as fatal to the process. */
+ * the caller must treat as fatal to the process. A rejected command also returns ST_OK, with the
+ * reason in the outcome. */
 CHECKED enum status store_apply(struct store *s, uint64_t index, const uint8_t *bytes, size_t len,
                                 struct buf *result);
 
@@ -189,6 +198,9 @@ struct session_view {
  * ST_NOT_FOUND. */
 CHECKED enum status store_get_session(const struct store *s, const struct session_id *id,
                                       struct session_view *ret);
+
+/* Callback of store_foreach_key() that receives one key-value pair of a session. Both point into
+ * the store and are not NUL-terminated. */
 typedef void (*store_key_cb)(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                              size_t value_len);
 /* Call cb for each key-value pair of a session, in bytewise key order. Returns ST_NOT_FOUND if the
@@ -198,6 +210,9 @@ CHECKED enum status store_foreach_key(const struct store *s, const struct sessio
 
 /* Return the number of sessions in the store. */
 size_t store_session_count(const struct store *s);
+
+/* Callback of store_list_sessions() that receives one session. The view is valid only during the
+ * call. */
 typedef void (*store_session_cb)(void *arg, const struct session_view *session);
 /* Call cb for up to max sessions in ID order, starting after the given ID, or at the beginning if
  * after is NULL. Returns the number visited; fewer than max means that no sessions remain. */
@@ -209,11 +224,12 @@ size_t store_list_sessions(const struct store *s, const struct session_id *after
 uint64_t store_digest(const struct store *s);
 /* Return the log index of the last applied command. */
 uint64_t store_index(const struct store *s);
-/* Return the log clock (the replicated monotonic time used for TTLs) at the last applied
- * command. */
+/* Return the log clock (the replicated monotonic time used for TTLs) at the last applied command,
+ * in milliseconds. */
 int64_t store_time_ms(const struct store *s);
 
-/* Convert a log clock time to approximate Unix time in milliseconds, for display only. */
+/* Convert a time on the log clock (the replicated monotonic time used for TTLs) to approximate Unix
+ * time in milliseconds, for display only. */
 int64_t store_wall_ms(const struct store *s, int64_t time_ms);
 
 /* Get the value of a session's key. The value is valid until the next store_apply(). Returns
@@ -229,7 +245,7 @@ struct value_view {
 };
 
 /* Get the value and revision of a session's key. Returns ST_NOT_FOUND if the session or the key
- * does not exist. */
+ * does not exist. The value is borrowed and valid until the next store_apply(). */
 CHECKED enum status store_get_value_view(const struct store *s, const struct session_id *id,
                                          const uint8_t *key, size_t key_len,
                                          struct value_view *ret);
@@ -240,26 +256,28 @@ size_t store_bytes(const struct store *s);
  * has STATE_VERSION_NONE and accepts only an upgrade command. Later upgrades raise the version once
  * every member supports the new one. A release supports all versions up to state_version_newest. */
 enum { STATE_VERSION_NONE = 0, STATE_VERSION_FIRST = 1 };
+
+/* The newest format version of the replicated state that this release supports. */
 extern const uint32_t state_version_newest;
 
-/* Return the store's current state version, or STATE_VERSION_NONE before the first upgrade
- * command. */
+/* Return the format version of the replicated state that the members have agreed on, or
+ * STATE_VERSION_NONE before the first upgrade command. */
 uint32_t store_version(const struct store *s);
 
-/* Set the highest state version that this node accepts. The default is state_version_newest; an
- * operator can pin a lower one. */
+/* Set the highest format version of the replicated state that this node accepts. The default is
+ * state_version_newest; an operator can pin a lower one. */
 void store_set_max_version(struct store *s, uint32_t max_version);
 
-/* Return the highest state version that this node accepts. */
+/* Return the highest format version of the replicated state that this node accepts. */
 uint32_t store_max_version(const struct store *s);
 
-/* Record a state version seen in a command or snapshot. If it exceeds store_max_version(),
+/* Record a state format version seen in a command or snapshot. If it exceeds store_max_version(),
  * store_unsupported_version() reports it. */
 void store_observe_version(struct store *s, uint32_t version);
 
-/* Return the highest state version seen that this node does not accept, or 0 if there is none. A
- * nonzero value means that the cluster upgraded without this node: anything applied since is
- * invalid, and the node must stop. */
+/* Return the highest state format version seen that this node does not accept, or 0 if there is
+ * none. A nonzero value means that the cluster upgraded without this node: anything applied since
+ * is invalid, and the node must stop. */
 uint32_t store_unsupported_version(const struct store *s);
 
 /* Replicated quotas of the store. In a command that sets them, 0 leaves a limit unchanged. */

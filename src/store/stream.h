@@ -21,7 +21,8 @@
 
 struct streams;
 
-/* Summary of one event stream. */
+/* The range and size of the events retained in one stream, a stored log that a client can replay
+ * after reconnecting. */
 struct stream_view {
 	uint32_t id;    /* stream ID, shared by client and server */
 	uint64_t first; /* number of the oldest retained event; equals next if empty */
@@ -37,8 +38,8 @@ struct event_view {
 	size_t len;
 };
 
-/* Allocate an empty set of event streams. Free it with streams_ops.free(). Returns ST_OK or
- * ST_NOMEM. */
+/* Allocate an empty set of event streams, the stored replay logs of one session. Free it with
+ * streams_ops.free(). Returns ST_OK or ST_NOMEM. */
 CHECKED enum status streams_new(struct streams **ret);
 
 /* The limit that caused streams_append() to fail: event size, events per stream or streams per
@@ -76,12 +77,15 @@ CHECKED enum status streams_trim(struct streams *s, uint32_t stream, uint64_t la
  * ST_NOT_FOUND if the stream does not exist. */
 CHECKED enum status streams_remove(struct streams *s, uint32_t stream);
 
-/* Get the summary of the stream with the given ID. Returns ST_OK or ST_NOT_FOUND. */
+/* Fill *ret with the event number range and size of one stored event stream (replay log). Returns
+ * ST_OK or ST_NOT_FOUND. */
 CHECKED enum status streams_get(const struct streams *s, uint32_t stream, struct stream_view *ret);
 
-/* Return the number of open event streams. */
+/* Return the number of event streams stored in s. A stream is a session's replay log of events, not
+ * a live connection. */
 size_t streams_count(const struct streams *s);
-/* Get the summary of the i-th stream in ID order. i must be less than streams_count(). */
+/* Fill *ret with the ID, event number range and size of a session's i-th stored event stream, in ID
+ * order. i must be less than streams_count(). */
 void streams_at(const struct streams *s, size_t i, struct stream_view *ret);
 
 /* Called by streams_replay() for each event. Return false to stop the replay. */

@@ -36,7 +36,8 @@ struct upload *upload_from_object(struct object *o);
 void upload_view(const struct upload *u, struct upload_view *ret);
 
 /* Copy one zero-based part into the upload and refresh its idle timeout. The data of a duplicate
- * part is ignored. now_ms is log clock time, and revision is the command's log index. */
+ * part is ignored. now_ms is log clock time, and revision is the command's log index. bytes must
+ * have the length given by blob_part_len(). */
 void upload_write_part(struct upload *u, size_t part, const uint8_t *bytes, int64_t now_ms,
                        uint64_t revision);
 

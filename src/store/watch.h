@@ -12,7 +12,7 @@
 #include "base/status.h"
 #include "store/store.h"
 
-/* sized for about 10,000 streams per node, with one watch each */
+/* Hash buckets in a watch table; sized for about 10,000 streams per node, with one watch each. */
 enum { WATCH_BUCKETS = 8192 };
 
 /* Subscription to changes of one store object. Embed it in the subscriber, zero it, and set id and
