@@ -20,12 +20,13 @@
 #include "cluster/limits.h"
 #include "config/limits.h"
 
-/* How the leader serves reads: after a quorum confirms its leadership, or directly while it holds a
- * lease. */
+/* How the Raft leader serves linearizable reads: after a quorum confirms its leadership, or
+ * directly while it holds a lease (a period in which no other leader can be elected). */
 enum config_read_mode { READS_CONFIRMED, READS_LEASE };
 
 /* What a node does if its data on disk is corrupt: rejoin the cluster without it, or exit. */
 enum config_damage_policy { DAMAGED_REJOIN, DAMAGED_STOP };
+/* Format of the node's log: one line of plain text or one JSON object per event. */
 enum config_log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
 
 /* The effective settings of a node. The suffix of a duration field gives its unit. */
@@ -147,6 +148,7 @@ struct config_key {
 extern const struct config_key config_keys[];
 extern const size_t config_n_keys;
 
+/* Severity of a configuration diagnostic. Only an error makes config_load() fail. */
 enum config_severity { DIAGNOSTIC_NOTE, DIAGNOSTIC_WARNING, DIAGNOSTIC_ERROR };
 
 /* An error, warning or note produced while loading the configuration. */
@@ -226,19 +228,20 @@ void config_help_json(struct buf *b);
 /* Append the Markdown settings reference (doc/reference/configuration.md) to b. */
 void config_help_markdown(struct buf *b);
 
-/* If quorum_size differs from the number of expected members, write a warning for the startup log
- * or status output to ret and return true (runbook RB-008, "False Positive"). Standalone and
- * joining nodes are exempt. */
+/* Check whether quorum_size (the configured cluster size) differs from the number of expected
+ * members (the seed nodes and this node). If so, write a warning to ret, a buffer of cap bytes, and
+ * return true (runbook RB-008, "False Positive"). Returns false for standalone and joining
+ * nodes. */
 bool config_quorum_warning(const struct node_config *values, char *ret, size_t cap);
 
-/* Return the display name of a source, such as "command line", as a static string. */
+/* Return the display name of a configuration source, such as "command line", as a static string. */
 const char *config_source_name(enum config_source source);
 
 /* Return "note", "warning" or "error" as a static string. */
 const char *config_severity_name(enum config_severity severity);
 
-/* Return true if s is a valid node name (name@host). Otherwise set *reason to a description of the
- * violated rule. */
+/* Return true if s is a valid node name (name@host). Otherwise set *reason to a static description
+ * of the violated rule. */
 bool config_is_node_name(const char *s, const char **reason);
 
 #endif

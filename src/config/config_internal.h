@@ -9,7 +9,8 @@
 void config_report(struct config *c, enum config_severity severity, const char *fmt, ...)
     PRINTF(3, 4);
 
-/* Like snprintf(), for locations and messages that may be silently truncated. */
+/* Format printf-style text into ret, a buffer of cap bytes, and silently truncate it if it does not
+ * fit. Used for configuration diagnostics and their source locations. */
 void config_snprintf(char *ret, size_t cap, const char *fmt, ...) PRINTF(3, 4);
 
 /* Return the index in config_keys of the named setting, or -1 if it is unknown. Dashes in name
@@ -20,8 +21,8 @@ int config_find_key(const char *name, size_t len);
  * alias sets, or -1 if there is none. */
 int config_find_env(const char *name);
 
-/* Parse text into the key's field in values. On failure, write the violated rule and the fix to
- * reason. */
+/* Parse text as the value of the setting key, and store it in that setting's field of values. If
+ * the text is invalid, returns an error and writes the violated rule and the fix to reason. */
 CHECKED enum status config_parse(const struct config_key *key, const char *text,
                                  struct node_config *values, char *reason, size_t reason_cap);
 
@@ -52,7 +53,8 @@ void config_from_options(const struct config_input *in, struct config *c);
 /* Read ~/.erlang.cookie into c, creating the file if it is missing and in->create_cookie is set.
  * Failures are reported as diagnostics. */
 void config_load_cookie(const struct config_input *in, struct config *c);
-/* Add a warning if the cookie ends with whitespace, which is easy to overlook. */
+/* Add a warning diagnostic to c if the Erlang cookie (the cluster's shared secret) ends with
+ * whitespace, which is easy to overlook. */
 void config_check_cookie(struct config *c);
 
 /* Return the value of a variable in in->environment, or NULL if it is not set. */

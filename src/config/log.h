@@ -22,6 +22,7 @@
 #include "base/buf.h"
 #include "base/status.h"
 
+/* Severity of a log message, in increasing order. LOG_LEVELS is the number of levels. */
 enum log_level { LOG_DEBUG, LOG_INFO, LOG_NOTICE, LOG_WARNING, LOG_ERROR, LOG_LEVELS };
 
 struct log;
@@ -51,7 +52,8 @@ bool log_enabled(const struct log *l, enum log_level level);
  * full, the message is dropped instead of blocking. */
 void log_line(struct log *l, enum log_level level, const char *fmt, ...) PRINTF(3, 4);
 
-/* Log a printf-style message like log_line(), with the arguments in a va_list. */
+/* Log a printf-style message with its arguments in a va_list, if its level is enabled. Long
+ * messages are truncated. If the output is full, the message is dropped instead of blocking. */
 void log_vline(struct log *l, enum log_level level, const char *fmt, va_list args) PRINTF(3, 0);
 
 /* Append one log line to b, as text or JSON, including the trailing newline. Performs no I/O. */

@@ -11,7 +11,8 @@ enum {
 	AIO_REAPER_QUEUE_MAX = 8, /* queued contexts; each takes 20 to 50 ms to destroy */
 };
 
-/* A kernel AIO context tracked by the reaper. */
+/* A Linux asynchronous I/O (AIO) context and its outstanding requests. It is tracked so that, if
+ * idle, it can be destroyed on a background thread. */
 struct tracked_aio_context {
 	unsigned long id; /* aio_context_t; an address, unique while the context exists */
 	long in_flight;   /* requests submitted whose completions are not yet collected */
@@ -33,12 +34,14 @@ struct aio_reaper {
 	void (*destroy)(unsigned long id); /* destroys a context; blocks until done */
 };
 
-/* Add a user of the reaper, starting its thread for the first one. If the thread cannot be created,
- * contexts are destroyed synchronously. Event loop thread only. */
+/* Add a reference to the reaper, which destroys Linux AIO contexts in the background. The first
+ * reference starts its thread. If the thread cannot be created, contexts are destroyed
+ * synchronously. Event loop thread only. */
 void aio_reaper_start(struct aio_reaper *reaper);
 
-/* Undo one aio_reaper_start(). The last call waits until all queued contexts are destroyed and the
- * thread has exited. Event loop thread only. */
+/* Drop one reference to the background thread that destroys Linux AIO contexts, undoing
+ * aio_reaper_start(). The last call waits until all queued contexts are destroyed and the thread
+ * has exited. Event loop thread only. */
 void aio_reaper_stop(struct aio_reaper *reaper);
 
 /* Start tracking an AIO context created by io_setup(). Does nothing if the table is full. */

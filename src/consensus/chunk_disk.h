@@ -46,7 +46,8 @@ struct chunk_disk_ops {
 	void (*on_read)(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len);
 };
 
-/* Storage backend for snapshot chunks and the commit checkpoint. Not thread-safe. */
+/* Storage backend for snapshot chunks and the commit checkpoint (a record of a Raft log index known
+ * to be committed). Not thread-safe. */
 struct chunk_disk {
 	/* Set the completion callbacks. If ops is NULL, callbacks stop and the backend frees the
 	 * buffers of pending operations. */
@@ -79,10 +80,11 @@ struct chunk_disk {
 /* Buffer size for a formatted chunk name. */
 enum { CHUNK_NAME_MAX = 48 };
 
-/* Format a chunk's file name, for example "chunk-0007-0000000000001234-89abcdef01234567". */
+/* Format a snapshot chunk's file name from its number, the log index of its last change and its
+ * checksum, for example "chunk-0007-0000000000001234-89abcdef01234567". */
 void chunk_name_format(const struct chunk_name *name, char ret[CHUNK_NAME_MAX]);
-/* Parse a chunk's file name. Returns ST_MALFORMED unless text is exactly what chunk_name_format()
- * produces. */
+/* Parse a snapshot chunk's file name. Returns ST_MALFORMED unless text is exactly what
+ * chunk_name_format() produces. */
 CHECKED enum status chunk_name_parse(const char *text, struct chunk_name *ret);
 
 #endif

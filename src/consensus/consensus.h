@@ -6,7 +6,7 @@
  * asserts on messages that are well-formed but inconsistent.
  *
  * Leader leases rely on each follower's promise not to vote for another candidate for a time
- * (architecture, section 2). This module derives the promise from libraft's election timer, drops
+ * (Raft thesis, 6.4.1). This module derives the promise from libraft's election timer, drops
  * incoming and outgoing vote requests while voting is suppressed, and clears the disrupt_leader
  * flag unless the receiver's leader announced a transfer to that candidate in this term. */
 #ifndef CONSENSUS_CONSENSUS_H
@@ -101,7 +101,8 @@ CHECKED enum status consensus_new(const struct consensus_config *config,
 
 /* Write the initial configuration as the first log entry, with all members of identity as voters.
  * Call before consensus_start(). Returns ST_EXISTS if the log is already bootstrapped, which is not
- * an error. */
+ * an error. Returns ST_INVALID if the member list is empty or invalid; storage errors are passed
+ * through. */
 CHECKED enum status consensus_bootstrap(struct consensus *c, const struct identity *identity);
 
 /* Load the log and start the Raft node. On failure, *error is a message valid until
@@ -157,8 +158,9 @@ void consensus_flush_if_due(struct consensus *c);
  * the next entry carries the index at no cost. Does nothing unless this node is the leader. */
 void consensus_announce_commit(struct consensus *c);
 
-/* Make consensus_announce_commit() send the current commit index without delay, because another
- * member is probably waiting for it. May be called from ops.on_proposal_done. */
+/* Make the next consensus_announce_commit() send the leader's commit index to the followers without
+ * waiting to piggyback it on a log entry, because another member is probably waiting for it. May be
+ * called from ops.on_proposal_done. */
 void consensus_expedite_commit(struct consensus *c);
 
 /* Ensure that the leader has appended an entry in its current term, which must commit before it can
@@ -194,18 +196,21 @@ CHECKED enum status consensus_demote(struct consensus *c, uint64_t raft_id,
 CHECKED enum status consensus_remove(struct consensus *c, uint64_t raft_id,
                                      consensus_change_cb done_cb, void *arg);
 
-/* Record a multistep membership plan in the Raft configuration, as a placeholder member that
- * neither votes nor receives the log. Delete it by passing plan->id to consensus_remove(). If this
- * returns ST_OK, done_cb receives the outcome. Errors include ST_NOT_LEADER, ST_BUSY (change in
- * progress) and ST_EXISTS (a plan is already recorded). */
+/* Record a membership plan (the sequence of configuration changes that adds, removes or replaces a
+ * member) in the Raft configuration, as a placeholder member that neither votes nor receives the
+ * log. Delete it by passing plan->id to consensus_remove(). If this returns ST_OK, done_cb receives
+ * the outcome. Errors include ST_NOT_LEADER, ST_BUSY (change in progress) and ST_EXISTS (a plan is
+ * already recorded). */
 CHECKED enum status consensus_record_plan(struct consensus *c, const struct raft_plan *plan,
                                           consensus_change_cb done_cb, void *arg);
 
-/* Transfer leadership to raft_id, or to the most up-to-date voter if it is 0. Leader only. The
- * caller must first call cluster_release_lease(). Members are notified before TimeoutNow is sent.
+/* Start transferring Raft leadership to raft_id, or to the most up-to-date voter if it is 0. The
+ * caller must first give up the leader lease with cluster_release_lease(). Members are notified
+ * before TimeoutNow is sent. Errors include ST_NOT_LEADER, ST_BUSY (change or transfer in
+ * progress), ST_NOT_FOUND and ST_INVALID (the target is this node or not a voter).
  *
- * done_cb receives ST_OK once leadership has moved, or ST_TIMEOUT. After a timeout, the leader
- * steps down, because it cannot regain its lease in the same term. */
+ * If this returns ST_OK, done_cb receives ST_OK once leadership has moved, or ST_TIMEOUT. After a
+ * timeout, the leader steps down, because it cannot regain its lease in the same term. */
 CHECKED enum status consensus_transfer_leadership(struct consensus *c, uint64_t raft_id,
                                                   consensus_change_cb done_cb, void *arg);
 
@@ -214,19 +219,20 @@ CHECKED enum status consensus_transfer_leadership(struct consensus *c, uint64_t 
 void consensus_on_link_reset(struct consensus *c, uint64_t raft_id);
 
 /* Report that the process of this node's leader in the given term has definitely exited. It no
- * longer holds a lease, so this follower may vote again, and the next voter in rank starts an
- * election immediately. */
+ * longer holds a lease, so this follower may vote again, and the voter that is first in the
+ * staggered election order starts an election immediately. */
 void consensus_on_leader_dead(struct consensus *c, uint64_t leader_id, uint64_t term);
 
 /* Set the election timeout, clamped to the configured range [election_ms, election_max_ms / 2].
  * Never shortens the time for which this follower has already promised not to vote. */
 void consensus_set_election_timeout(struct consensus *c, unsigned election_ms);
 
-/* Return true if so many voters, counting this leader, are out of reserved disk space that the rest
- * cannot form a quorum. Proposals then fail with ST_NO_SPACE. */
+/* Return true if so many voters, counting this leader, are out of disk space reserved for the Raft
+ * log that the rest cannot form a quorum. Proposals then fail with ST_NO_SPACE. */
 bool consensus_disk_full(const struct consensus *c);
 
-/* Return true if this node is out of reserved disk space and may be unable to store new entries. */
+/* Return true if this node is out of disk space reserved for the Raft log and may be unable to
+ * store new entries. */
 bool consensus_disk_low(const struct consensus *c);
 
 /* Report that the disk has stalled or recovered. Terms and votes are persisted with blocking
@@ -260,7 +266,8 @@ struct consensus_sync_progress {
 	int64_t elapsed_ms;      /* time since the fetch started */
 };
 
-/* Store the progress of the current snapshot fetch, if any, in *ret. */
+/* Store in *ret this node's progress in downloading a snapshot from another member. ret->fetching
+ * is false if no download is in progress. */
 void consensus_get_sync_progress(const struct consensus *c, struct consensus_sync_progress *ret);
 
 /* Statistics for the latest snapshot that this node took. */

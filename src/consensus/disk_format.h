@@ -29,7 +29,7 @@ struct crc {
 	uint32_t table[256];
 };
 
-/* Initialize the CRC-32 lookup table. */
+/* Fill the lookup table that crc_compute() needs for libraft's CRC-32 variant. */
 void crc_init(struct crc *ret);
 
 /* Return the CRC-32 of bytes as libraft computes it. c must be initialized with crc_init(). */

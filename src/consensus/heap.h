@@ -6,7 +6,8 @@
 #ifndef CONSENSUS_HEAP_H
 #define CONSENSUS_HEAP_H
 
-/* never accessed, so it uses only address space */
+/* Size of libraft's emergency memory reserve. It is never accessed, so it uses only address
+ * space. */
 enum { HEAP_RESERVE_BYTES = 16 * 1024 * 1024 };
 
 /* Install a libraft allocator that falls back on an emergency reserve when memory runs out. Call

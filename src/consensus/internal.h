@@ -23,7 +23,7 @@
 
 /* Flow control state for the log entries that the leader sends to one member. See send_window.c. */
 struct send_window {
-	struct queue pending;     /* struct run: sends waiting for link capacity, in log order */
+	struct queue pending;     /* sends waiting for link capacity, in log order */
 	char name[NODE_NAME_MAX]; /* node name of the member */
 	raft_term term;           /* leader term in which the entries are sent */
 	raft_index first;         /* first index queued or in flight */
@@ -255,24 +255,30 @@ raft_id consensus_leader_id(const struct consensus *c);
 /* Initialize c->io, the raft_io that connects libraft to the storage backend and the network. */
 void io_shim_init(struct consensus *c);
 
-/* Pass a deferred InstallSnapshot message to libraft, once its chunks have been fetched. */
+/* Pass an encoded InstallSnapshot message to libraft after holding it back while the snapshot's
+ * chunks were downloaded. The message is validated again and silently dropped if it is now invalid.
+ * Borrows bytes. */
 void deliver_install_snapshot(struct consensus *c, raft_id from, const char *from_name,
                               const uint8_t *bytes, size_t len);
 
-/* Implement raft_io.send: encode a libraft message and send it through ops.send. */
+/* Implement raft_io.send: encode a libraft message and send it through ops.send. Always returns 0,
+ * even if the message is dropped. cb runs before this returns, unless log entries have to wait for
+ * link capacity. */
 int io_shim_send(struct raft_io *io, struct raft_io_send *request,
                  const struct raft_message *message, raft_io_send_cb cb);
 
-/* Send the encoded message in c->out to a member. */
+/* Send the encoded message in c->out to a Raft member through ops.send, without a delivery
+ * guarantee. If encoding failed, the message is dropped and the error is traced. */
 void send_to_member(struct consensus *c, raft_id id, const char *name, enum traffic_class traffic);
 
 /* Initialize an empty send window, which tracks the log entries being sent to one member. */
 void send_window_init(struct send_window *window);
-/* Treat all entries in flight as lost, and complete the queued libraft send requests with
- * status. */
+/* Reset the leader's flow control state for one member: treat all log entries in flight to it as
+ * lost, and complete the queued send requests with status, a libraft return code. */
 void send_window_reset(struct send_window *window, int status);
 
-/* Reset the send windows of all members, completing queued requests with RAFT_CANCELED. */
+/* Discard the log entries queued for sending to all members, and complete their libraft send
+ * requests with RAFT_CANCELED. */
 void send_window_cancel_all(struct consensus *c);
 /* Queue an AppendEntries message for a member, skipping entries already in flight. Returns true if
  * it was queued; cb then runs when all entries are sent, possibly before this returns. Returns
@@ -301,17 +307,20 @@ void fsm_init(struct consensus *c);
 /* Raise a fatal error because the replicated state has a newer version than this node supports. */
 void fsm_fail_unsupported_version(struct consensus *c);
 
-/* Free the proposal buffers. No entries may be in flight. */
+/* Free the buffers that hold proposed Raft commands and their outcomes. No log entry proposed by
+ * this node may still be in flight. */
 void fsm_close(struct consensus *c);
 
-/* Queue the outcome st for every proposal that was submitted to Raft and is not yet applied. */
+/* Fail every proposal that was submitted to Raft and is not yet applied, with status st. The
+ * outcomes are only queued; outcome_queue_deliver() reports them. */
 void inflight_fail_all(struct consensus *c, enum status st);
 
 /* Fail pending proposals if leadership was lost, and free completed entries. Call after libraft
  * returns. */
 void inflight_poll(struct consensus *c);
 
-/* Call ops.on_proposal_done for each queued outcome. Must not be called from within libraft. */
+/* Call ops.on_proposal_done for each completed Raft proposal whose outcome is queued. Must not be
+ * called from within libraft. */
 void outcome_queue_deliver(struct consensus *c);
 
 /* Queue a proposal's outcome for delivery, copying o->len bytes of result. Allocation failure is
@@ -326,8 +335,8 @@ void commit_checkpoint_restore(struct consensus *c);
  * it was last saved. */
 void commit_checkpoint_save_if_due(struct consensus *c);
 
-/* Replace libraft's random election timeout with one staggered by voter rank, to avoid split votes.
- * Call after libraft returns. */
+/* Replace libraft's random election timeout with one that is staggered, so that voters time out one
+ * after another, to avoid split votes. Call after libraft returns. */
 void election_timer_update(struct consensus *c);
 
 /* Return a candidate whose election has timed out to the pre-vote phase, so that it does not keep

@@ -43,14 +43,16 @@ struct log_writer {
  * have filled in. */
 void log_writer_init(struct log_writer *w);
 
-/* Submit queued operations to the disk backend, unless a write is in flight. Errors are reported
- * through the operations' callbacks. */
+/* Submit queued Raft log operations to the disk backend, unless a write is in flight. Errors are
+ * reported through the operations' callbacks. */
 void log_writer_submit(struct log_writer *w);
 
-/* Return true, and set w->io.errmsg, if an earlier file operation failed. */
+/* Return true, and set w->io.errmsg, if an earlier operation on the Raft log's files failed. The
+ * writer then performs no further writes. */
 bool log_writer_has_failed(struct log_writer *w);
 
-/* Free all remaining operations without invoking their callbacks. Close the disk backend first. */
+/* Free all remaining Raft log operations without invoking their callbacks. Close the disk backend
+ * first. */
 void log_writer_close(struct log_writer *w);
 
 #endif

@@ -31,12 +31,14 @@ struct metadata_checksum {
 	bool placeholder;         /* protects nothing; written only so that both files exist */
 };
 
-/* Serialize a checksum record into its on-disk format, including the magic number and CRC. */
+/* Serialize a copy of the Raft term and vote in the format of a metadataN.seal file, including the
+ * magic number and CRC. */
 void metadata_checksum_encode(const struct crc *c, const struct metadata_checksum *record,
                               uint8_t ret[METADATA_CHECKSUM_BYTES]);
 
-/* Parse the contents of a metadataN.seal file. Returns ST_NOT_FOUND if it is empty or short, as
- * after an interrupted first write, or ST_CORRUPT if it is invalid. */
+/* Parse the contents of a metadataN.seal file, a CRC-protected copy of the Raft term and vote.
+ * Returns ST_NOT_FOUND if it is empty or short, as after an interrupted first write, or ST_CORRUPT
+ * if it is invalid. */
 CHECKED enum status metadata_checksum_decode(const struct crc *c, const uint8_t *bytes, size_t len,
                                              struct metadata_checksum *ret);
 
@@ -50,8 +52,8 @@ CHECKED enum status metadata_checksum_verify(const struct crc *c, const char *di
                                              struct metadata *ret, bool *has_checksums,
                                              char errmsg[METADATA_ERRMSG_MAX]);
 
-/* Write and sync the checksum file for metadata that libraft has just stored. Set first if no
- * checksum files exist yet, to create both. On failure, errmsg receives the cause. */
+/* Write and sync the checksum file for the Raft term and vote that libraft has just stored. Set
+ * first if no checksum files exist yet, to create both. On failure, errmsg receives the cause. */
 CHECKED enum status metadata_checksum_store(const struct crc *c, const char *dir,
                                             const struct metadata *metadata, bool first,
                                             char errmsg[METADATA_ERRMSG_MAX]);

@@ -9,8 +9,9 @@
  * open Raft log segments, which speeds up later synchronous writes. Returns 0 or an errno value. */
 int segment_allocate(int fd, off_t offset, off_t len) __asm__("posix_fallocate");
 
-/* segment_allocate() exported as posix_fallocate64(), for libraft builds with large file
- * support. */
+/* Replacement for posix_fallocate64() in the whole process, for libraft builds with large file
+ * support. Preallocates the range and zero-fills it if fd is an open Raft log segment. Returns 0 or
+ * an errno value. */
 int segment_allocate_large(int fd, off_t offset, off_t len) __asm__("posix_fallocate64");
 
 /* Return true if fd refers to an open (not yet finalized) Raft log segment, that is, a file named

@@ -24,6 +24,8 @@
 struct consensus;
 struct wire_raft_message;
 
+/* Phase of taking a local Raft snapshot, which consists of data chunks and a manifest that lists
+ * them. */
 enum snapshotter_state {
 	SNAPSHOTTER_IDLE,
 	SNAPSHOTTER_STARTED,    /* state captured; waiting for snapshotter_put() */
@@ -70,6 +72,7 @@ struct snapshotter {
 	struct raft_barrier barrier; /* no-op entry whose commit triggers a snapshot */
 };
 
+/* Download status of one snapshot chunk. Unused; downloads are tracked with enum part_state. */
 enum chunk_fetch_status { CHUNK_MISSING, CHUNK_FETCHING, CHUNK_DONE };
 
 /* Progress of one chunk of a snapshot fetch. The chunk is requested block by block or read from the
@@ -120,13 +123,14 @@ struct fetch {
 	struct fetch_part *loading; /* chunk being loaded into the new state, or NULL */
 };
 
-/* The component that issued a chunk storage request. Stored in the low byte of the request's tag to
+/* The component that issued a snapshot chunk storage request: the one that takes local snapshots,
+ * downloads the leader's, or serves blocks to peers. Stored in the low byte of the request's tag to
  * route the completion. */
 enum chunk_requester { REQUESTER_SNAPSHOTTER = 1, REQUESTER_FETCH = 2, REQUESTER_BLOCKS = 3 };
 #define REQUESTER_BITS 8
 
-/* Register the chunk storage callbacks, which route each completion to the component that issued
- * the request. */
+/* Register the snapshot chunk storage callbacks, which route each completion to the component that
+ * issued the request. */
 void chunks_register_callbacks(struct consensus *c);
 
 /* Unregister the chunk storage callbacks and stop taking, fetching and serving snapshots. */
@@ -155,23 +159,23 @@ int snapshotter_put(struct consensus *c, unsigned trailing, struct raft_io_snaps
 
 /* Encode and write a bounded amount of the snapshot in progress, if any. */
 void snapshotter_step(struct consensus *c);
-/* Return the time at which snapshotter_step() should next run, or INT64_MAX if no timer is
- * needed. */
+/* Return the time, on the consensus_now_ms() clock, at which snapshotter_step() should continue
+ * writing the local snapshot, or INT64_MAX if no timer is needed. */
 int64_t snapshotter_deadline_ms(const struct consensus *c);
 
-/* Handle completion of a chunk write; tag is the chunk index. Takes ownership of bytes. ST_NO_SPACE
- * and ST_NOMEM are retried, and other errors are fatal. */
+/* Handle completion of the disk write of a local snapshot's chunk; tag is the chunk index. Takes
+ * ownership of bytes. ST_NO_SPACE and ST_NOMEM are retried, and other errors are fatal. */
 void snapshotter_on_stored(struct consensus *c, uint64_t tag, enum status st, uint8_t *bytes,
                            size_t len);
 
-/* Handle completion of the chunk sync by writing the snapshot's manifest. A failed sync is
- * fatal. */
+/* Handle completion of the disk sync of a local snapshot's chunks, and start writing the manifest
+ * that lists them. A failed sync is fatal. */
 void snapshotter_on_synced(struct consensus *c, enum status st);
 /* Record m as the manifest of the newest local snapshot, taking ownership of it. The previous
  * manifest is retained for peers that are still fetching it. */
 void snapshotter_set_latest(struct consensus *c, struct manifest *m);
-/* Delete stored chunks that are referenced by neither the two newest snapshots nor the current
- * fetch. */
+/* Delete stored chunks that are referenced by neither the two newest snapshots nor the snapshot
+ * being downloaded from the leader. */
 void snapshotter_prune_chunks(struct consensus *c);
 /* Restore the store at startup from an encoded manifest and its chunks on disk. Blocks until done.
  * Returns ST_CORRUPT if a chunk is missing or invalid. */
@@ -185,7 +189,9 @@ struct chunk_name manifest_chunk_name(const struct manifest *m, unsigned chunk);
 /* Fetching snapshots from the leader (fetch.c). */
 /* Start fetching the missing chunks of an InstallSnapshot message. bytes is the encoded message,
  * which is copied, and w its decoded form. Returns ST_NOT_FOUND if no fetch is needed and the
- * message should go straight to libraft. */
+ * message should go straight to libraft. Returns ST_OK if the message is held back until its chunks
+ * are stored. Other errors mean that the manifest is invalid or unsupported, or that memory ran
+ * out. */
 enum status fetch_begin(struct consensus *c, raft_id from, const char *from_name,
                         const uint8_t *bytes, size_t len, const struct wire_raft_message *w);
 
@@ -193,7 +199,8 @@ enum status fetch_begin(struct consensus *c, raft_id from, const char *from_name
  * message to libraft. Aborts a fetch that is stalled or obsolete. */
 void fetch_step(struct consensus *c);
 
-/* Return the time at which fetch_step() should next run, or INT64_MAX if no timer is needed. */
+/* Return the time, on the consensus_now_ms() clock, at which fetch_step() should continue the
+ * snapshot download: 0 for immediately, or INT64_MAX if no timer is needed. */
 int64_t fetch_deadline_ms(const struct consensus *c);
 
 /* Handle completion of the disk write of a fetched snapshot chunk. Takes ownership of bytes. */
@@ -206,18 +213,19 @@ void fetch_on_synced(struct consensus *c, uint64_t tag, enum status st);
  * ownership of bytes. */
 void fetch_on_read(struct consensus *c, uint64_t tag, enum status st, uint8_t *bytes, size_t len);
 
-/* Handle a block of a snapshot chunk received from the leader. Returns ST_NOT_FOUND if it is
- * unexpected or a duplicate, or ST_INVALID if the chunk size contradicts the manifest. */
+/* Handle a block (byte range) of a snapshot chunk received from the leader. Returns ST_NOT_FOUND if
+ * it is unexpected or a duplicate, or ST_INVALID if the chunk size contradicts the manifest. */
 enum status fetch_on_block(struct consensus *c, raft_id from, const struct chunk_block *block);
 /* Replace the store's contents with the fetched snapshot, on behalf of libraft's FSM restore
  * callback. bytes is the encoded manifest; returns ST_CORRUPT if it is not the one that was
  * fetched. */
 enum status fetch_restore(struct consensus *c, const uint8_t *bytes, size_t len);
 
-/* End the current snapshot fetch, if any, and free its resources. */
+/* End the snapshot download from the leader, if any, whether or not it is complete, and free its
+ * memory. Its outstanding disk completions are ignored. */
 void fetch_end(struct consensus *c);
 
-/* Serve a peer's request for a block of a snapshot chunk. The block is read and sent
+/* Serve a peer's request for a block (byte range) of a snapshot chunk. The block is read and sent
  * asynchronously. Returns ST_BUSY if too many reads are in flight; the peer will retry. */
 enum status blocks_on_request(struct consensus *c, raft_id from, const char *from_name,
                               const struct chunk_request *request);

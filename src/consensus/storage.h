@@ -26,7 +26,8 @@ void storage_on_failure(struct storage *s, void (*failed_cb)(void *arg, const ch
  * microseconds and runs on the event loop thread. */
 void storage_on_written(struct storage *s, void (*written_cb)(void *arg, int64_t us), void *arg);
 
-/* Return the number of completed log writes. *ret_busy is set to whether a write is in flight. */
+/* Return the number of Raft log writes completed since storage_open(). *ret_busy is set to whether
+ * a write is in flight. */
 uint64_t storage_write_count(const struct storage *s, bool *ret_busy);
 
 /* Return the raft_io disk backend to pass to consensus_new(). It is owned by s. */
@@ -41,7 +42,7 @@ struct chunk_disk *storage_chunks(struct storage *s);
  * appends. */
 void storage_defer_writes(struct storage *s, bool defer);
 
-/* Start writing the queued log appends, unless a write is already in flight. */
+/* Start writing the queued Raft log appends to disk, unless a write is already in flight. */
 void storage_submit(struct storage *s);
 
 /* Close and free the storage. Call only after consensus_close() has completed. s may be NULL. */

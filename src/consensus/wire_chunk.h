@@ -14,6 +14,7 @@
 #include "base/status.h"
 #include "consensus/chunk_disk.h"
 
+/* Values of the kind byte in the messages that transfer snapshot chunks between members. */
 enum { WIRE_CHUNK_REQUEST = 8, WIRE_CHUNK_BLOCK = 9, WIRE_CHUNK_CORRUPT = 10 };
 
 /* Request to another member for a byte range of a snapshot chunk. */

@@ -46,9 +46,9 @@ struct control_server_ops {
 	void (*on_disconnect)(void *arg, uint64_t id);
 };
 
-/* Start a server on data_dir/control.sock, replacing any stale socket file. Copies ops. On failure,
- * writes a message to errmsg and returns ST_EXISTS (another node is listening on the socket), ST_IO
- * or ST_NOMEM. */
+/* Start the node's administrative server on the Unix socket data_dir/control.sock, replacing any
+ * stale socket file. Copies ops. On failure, writes a message to errmsg and returns ST_EXISTS
+ * (another node is listening on the socket), ST_IO or ST_NOMEM. */
 CHECKED enum status control_server_open(struct uv_loop_s *loop, const char *data_dir,
                                         const struct control_server_ops *ops,
                                         struct control_server **ret, char *errmsg,
@@ -76,13 +76,14 @@ void control_server_close(struct control_server *c, void (*closed_cb)(void *arg)
 /* Free a server after control_server_close() has completed. Accepts NULL. */
 void control_server_free(struct control_server *c);
 
-/* Reply to request id with an exit code and text for the client's stdout and stderr. The buffers
- * are copied and may be NULL. Does nothing if the client has disconnected. */
+/* Reply to the control socket request id with an exit code and text for the client's stdout and
+ * stderr. The buffers are copied and may be NULL. Does nothing if the client has disconnected. */
 void control_reply(struct control_server *c, uint64_t id, int exit_code, const struct buf *out,
                    const struct buf *err);
 
-/* Like control_reply(), but takes the stdout and stderr text as C strings. NULL is treated as
- * empty. */
+/* Reply to the control socket request id with an exit code and NUL-terminated text for the client's
+ * stdout and stderr. The strings are copied; NULL is treated as empty. Does nothing if the client
+ * has disconnected. */
 void control_reply_text(struct control_server *c, uint64_t id, int exit_code, const char *out,
                         const char *err);
 

@@ -17,7 +17,9 @@
 #include "base/status.h"
 #include "control/server.h"
 
+/* Protocol version of the control socket, and the size in bytes of a frame's length prefix. */
 enum { CONTROL_VERSION = 1, CONTROL_LENGTH_SIZE = 4 };
+/* Type byte of a control socket frame: a client's command or the node's reply. */
 enum control_frame_type { CONTROL_REQUEST = 1, CONTROL_REPLY = 2 };
 
 /* A decoded control socket request: a command and its string arguments. */
@@ -37,24 +39,27 @@ struct control_reply_frame {
 	size_t err_len;
 };
 
-/* Store in *ret the length of the first frame in bytes, including its length prefix. Returns
- * ST_AGAIN if the frame is incomplete, or ST_LIMIT if it is longer than max. */
+/* Store in *ret the length of the control socket frame at the start of the input, including its
+ * length prefix. Returns ST_AGAIN if the frame is incomplete, or ST_LIMIT if it is longer than
+ * max. */
 CHECKED enum status control_frame_length(const uint8_t *bytes, size_t len, size_t max, size_t *ret);
 
-/* Append a request frame to b. n_args must not exceed CONTROL_ARGS_MAX. */
+/* Append a control socket request frame with a command and its arguments to b. n_args must not
+ * exceed CONTROL_ARGS_MAX. Errors are reported by buf_status(). */
 void control_request_encode(struct buf *b, const char *command, const char *const *args,
                             size_t n_args);
 
-/* Append a reply frame to b. Errors are reported by buf_status(). */
+/* Append a control socket reply frame to b. Errors are reported by buf_status(). */
 void control_reply_encode(struct buf *b, const struct control_reply_frame *reply);
 
-/* Decode one complete request frame. On success, release *ret with control_request_frame_close().
- * Fails with ST_MALFORMED, ST_LIMIT, ST_NOMEM, or ST_UNSUPPORTED for another protocol version. */
+/* Decode one complete control socket request frame. On success, release *ret with
+ * control_request_frame_close(). Fails with ST_MALFORMED, ST_LIMIT, ST_NOMEM, or ST_UNSUPPORTED for
+ * another protocol version. */
 CHECKED enum status control_request_decode(const uint8_t *frame, size_t len,
                                            struct control_request_frame *ret);
 
-/* Decode one complete reply frame. *ret points into frame. Fails with ST_MALFORMED, or
- * ST_UNSUPPORTED for another protocol version. */
+/* Decode one complete control socket reply frame. *ret points into frame. Fails with ST_MALFORMED,
+ * or ST_UNSUPPORTED for another protocol version. */
 CHECKED enum status control_reply_decode(const uint8_t *frame, size_t len,
                                          struct control_reply_frame *ret);
 

@@ -14,7 +14,8 @@ enum {
 
 struct dashboard;
 
-/* Allocate the dashboard state. Returns NULL if out of memory. */
+/* Allocate the state of the web dashboard, to be released with dashboard_free(). Returns NULL if
+ * out of memory. */
 struct dashboard *dashboard_new(void);
 /* Free the dashboard after the HTTP thread has exited. Accepts NULL. */
 void dashboard_free(struct dashboard *d);
@@ -24,7 +25,7 @@ void dashboard_free(struct dashboard *d);
 extern const struct frontend_service_ops dashboard_service;
 
 /* HTTP handler for / and /page/. Checks access, then serves an embedded dashboard file or the MCP
- * catalog as JSON. */
+ * catalog (the tools, prompts and resources that clients can list) as JSON. */
 void dashboard_serve_file(struct frontend *f, uint64_t connection,
                           const struct http_request *request);
 

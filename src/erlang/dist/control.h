@@ -51,17 +51,20 @@ enum {
  * peer. */
 #define DIST_PID_SPAWN_BASE ((uint64_t)1 << 40)
 
-/* This node's Erlang identity as seen by one peer. The name may be the node's loopback alias. */
+/* This node's Erlang identity as seen by one peer: the node name by which that peer knows it (which
+ * may be a loopback alias), and the creation number, which distinguishes restarts of a node. */
 struct dist_identity {
 	const char *node;
 	uint32_t creation;
 };
 
-/* Build the local Erlang pid with the given number, allocated in arena a. */
+/* Build the local Erlang pid with the given number, allocated in arena a. Returns NULL if the arena
+ * is exhausted. */
 const struct term *dist_make_pid(struct arena *a, const struct dist_identity *self,
                                  uint64_t number);
 
-/* Build the local Erlang reference with the given number, allocated in arena a. */
+/* Build the local Erlang reference with the given number, allocated in arena a. Returns NULL if the
+ * arena is exhausted. */
 const struct term *dist_make_ref(struct arena *a, const struct dist_identity *self,
                                  uint64_t number);
 /* If t is a pid of the node self, store its number in *ret and return true. Inverse of
@@ -76,6 +79,7 @@ bool dist_ref_number(const struct term *t, const struct dist_identity *self, uin
  * cluster members. It is the same for all messages on a link, and is followed by the payload as an
  * Erlang binary; see dist_encode_binary_header(). */
 void dist_encode_member_header(struct buf *b, const struct dist_identity *self);
+/* Size in bytes of a binary's header in the external term format: the tag and a 32-bit length. */
 enum { DIST_BINARY_HEADER_SIZE = 5 };
 
 /* Write the external term format header (BINARY_EXT tag and length) for a binary of len bytes. */

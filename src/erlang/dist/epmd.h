@@ -17,6 +17,8 @@
 #include "base/status.h"
 #include "erlang/dist/limits.h"
 
+/* Tag byte of a request or response of the Erlang port mapper (EPMD). ALIVE2 registers a node,
+ * PORT2 looks up its port, and NAMES lists all nodes. */
 enum epmd_message_type {
 	EPMD_DUMP = 100,
 	EPMD_KILL = 107,

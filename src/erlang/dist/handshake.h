@@ -72,6 +72,8 @@
 	 DFLAG_DIST_HDR_ATOM_CACHE | DFLAG_SMALL_ATOM_TAGS | DFLAG_EXIT_PAYLOAD |        \
 	 DFLAG_FRAGMENTS | DFLAG_SPAWN | DFLAG_ALIAS)
 
+/* Progress of an Erlang distribution handshake. The initiator is the node that opened the
+ * connection; the acceptor is the node that received it. */
 enum handshake_state {
 	HANDSHAKE_WAIT_NAME,        /* acceptor: waiting for the peer's name */
 	HANDSHAKE_WAIT_DECISION,    /* acceptor: waiting for handshake_decide() */
@@ -145,7 +147,8 @@ CHECKED enum status handshake_decide(struct handshake *h, enum handshake_decisio
                                      const char *self, const char *assigned_name, struct buf *out);
 
 /* Complete an incoming handshake by appending the challenge acknowledgment, which the peer is
- * waiting for, to out. Requires state HANDSHAKE_VERIFIED. */
+ * waiting for, to out. Requires state HANDSHAKE_VERIFIED. Fails if the MD5 digest cannot be
+ * computed. */
 CHECKED enum status handshake_confirm(struct handshake *h, struct buf *out);
 
 /* Fail an incoming handshake because a running node already has the peer's name, and append the

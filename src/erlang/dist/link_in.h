@@ -68,12 +68,12 @@ void link_in_init(struct link_in *in, bool headers);
 /* Free the buffered input, the atom cache and all partially reassembled messages. */
 void link_in_close(struct link_in *in);
 
-/* Supply received bytes for link_in_next() to parse. They must remain valid until
- * link_in_feed_end(), which must be called before feeding more. Fails if they cannot be appended to
- * a buffered incomplete frame. */
+/* Supply bytes received on an Erlang distribution connection for link_in_next() to parse. They must
+ * remain valid until link_in_feed_end(), which must be called before feeding more. Fails if they
+ * cannot be appended to a buffered incomplete frame. */
 CHECKED enum status link_in_feed(struct link_in *in, const uint8_t *bytes, size_t len);
-/* Parse the next tick or message from the bytes passed to link_in_feed(). For a message, *ret_body
- * is valid until the next link_in_*() call.
+/* Parse the next keep-alive tick or Erlang distribution message from the bytes passed to
+ * link_in_feed(). For a message, *ret_body is valid until the next link_in_*() call.
  *
  * Returns ST_AGAIN if more input is needed. On any other error, such as a protocol violation or an
  * exceeded limit, the caller must close the connection. */
@@ -85,7 +85,8 @@ CHECKED enum status link_in_feed_end(struct link_in *in);
 
 /* Decode a received message into terms allocated from the arena. A payload that exceeds the term
  * depth or size limit is replaced by the atom system_limit, so that the failure can be reported to
- * a caller waiting for a result. */
+ * a caller waiting for a result. Returns a decoding error, such as ST_MALFORMED, if a term is
+ * invalid; *ret is then unchanged. */
 CHECKED enum status link_decode(const struct link_body *body, struct arena *a,
                                 struct dist_message *ret);
 

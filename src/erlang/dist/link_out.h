@@ -35,6 +35,8 @@ struct link_parts {
 	struct link_chunk tail;    /* continuation of the payload; may be empty */
 };
 
+/* Maximum size in bytes of a fragment's header: frame length, version and tag, sequence ID,
+ * fragment ID and atom reference count. */
 enum { LINK_FRAGMENT_HEADER_SIZE = 4 + 2 + 8 + 8 + 1 };
 
 /* Buffer for the header of the fragment being sent. Each priority class has one. */
@@ -47,7 +49,8 @@ struct link_fragment {
  * how the message is updated or freed once the entry has been written. */
 enum link_entry_kind { LINK_ENTRY_FRAME, LINK_ENTRY_FRAG_HEADER, LINK_ENTRY_FRAG_DATA };
 
-/* Associates one chunk of a write batch with the message it belongs to. */
+/* Associates one buffer of a vectored socket write with the queued distribution message that it
+ * belongs to. */
 struct link_entry {
 	enum link_entry_kind kind;
 	struct link_out_message *message;

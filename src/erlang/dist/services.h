@@ -7,8 +7,8 @@
  *
  * Incoming calls are returned as events and completed asynchronously. Pending calls are tracked per
  * peer and freed with the connection, so a crashed caller leaks nothing. This module also
- * recognizes replies to outgoing gen_calls and messages from processes spawned on the peer
- * (service_spawn.c). Unknown messages are ignored, as in Erlang/OTP. */
+ * recognizes replies to outgoing gen_calls and messages from processes spawned on the peer.
+ * Unknown messages are ignored, as in Erlang/OTP. */
 #ifndef ERLANG_DIST_SERVICES_H
 #define ERLANG_DIST_SERVICES_H
 
@@ -107,7 +107,8 @@ struct dist_message services_build_spawn(const struct services *s, struct arena 
                                          const struct service_function *f);
 
 /* Build an exit signal that kills the remote process pid. id must be the value that was passed to
- * services_build_spawn(). */
+ * services_build_spawn(). The message is allocated from a; its control term is NULL if allocation
+ * fails. */
 struct dist_message services_build_kill(const struct services *s, struct arena *a, uint64_t id,
                                         const struct term *pid);
 

@@ -13,7 +13,7 @@ struct epmd_service;
 
 /* Start an Erlang port mapper (EPMD) that listens on port on all addresses. If allow_kill is set,
  * quit_cb is called when a KILL request is accepted. Returns ST_EXISTS if the port is already in
- * use. */
+ * use. Release *ret with epmd_service_close(). */
 CHECKED enum status epmd_service_open(struct uv_loop_s *loop, uint16_t port, bool allow_kill,
                                       void (*quit_cb)(void *arg), void *arg,
                                       struct epmd_service **ret);

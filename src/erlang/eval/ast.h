@@ -32,6 +32,8 @@ enum ast_kind {
 	AST_BIN_COMP,
 };
 
+/* Erlang operator of a unary or binary syntax tree node. OP_EQUAL is ==, OP_EXACT is =:=, OP_APPEND
+ * and OP_SUBTRACT are the list operators ++ and --, and OP_SEND is the ! operator. */
 enum ast_op {
 	OP_PLUS,
 	OP_MINUS,
@@ -62,6 +64,7 @@ enum ast_op {
 	OP_SEND,
 };
 
+/* Type specifier of a segment in Erlang's bit syntax, <<Value:Size/Type>>. */
 enum segment_type {
 	SEGMENT_INTEGER,
 	SEGMENT_FLOAT,

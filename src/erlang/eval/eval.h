@@ -19,6 +19,8 @@
 #include "base/status.h"
 #include "erlang/term/term.h"
 
+/* How a run of the Erlang evaluator ended. A host call is a function call that the evaluator
+ * delegates to the embedding code. */
 enum eval_outcome {
 	EVAL_VALUE,        /* evaluation produced a value */
 	EVAL_EXCEPTION,    /* an exception was raised or a limit was exceeded */
@@ -85,12 +87,13 @@ struct eval_result {
 };
 
 /* Evaluate the program from the beginning and store the result in *ret. After EVAL_PENDING, call
- * eval_complete_call() and run again; completed host calls are not repeated. */
+ * eval_complete_call() and run again; completed calls to the embedding code (eval_host.call) are
+ * not repeated. */
 void eval_run(struct eval *e, struct eval_result *ret);
 
-/* Supply the result of the pending host call with sequence number `call`. value is copied; it is
- * the return value if ok is true, and otherwise the reason of an error exception. Returns ST_LIMIT
- * if there is no memory for the copy. */
+/* Supply the result of a function for which eval_host.call returned HOST_PENDING; `call` is its
+ * sequence number. value is copied; it is the return value if ok is true, and otherwise the reason
+ * of an error exception. Returns ST_LIMIT if there is no memory for the copy. */
 CHECKED enum status eval_complete_call(struct eval *e, uint32_t call, bool ok,
                                        const struct term *value);
 

@@ -5,6 +5,7 @@
 
 #include "erlang/term/term.h"
 
+/* Lexical category of a token in Erlang source text. */
 enum token_kind {
 	TOKEN_END, /* end of input */
 	TOKEN_DOT, /* a period followed by whitespace, a comment or the end of input */

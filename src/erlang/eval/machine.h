@@ -32,7 +32,8 @@ struct host_call {
 	const struct term *value;
 };
 
-/* All host calls of an evaluation, indexed by sequence number. */
+/* All calls that an Erlang evaluation has delegated to the embedding code (eval_host.call), indexed
+ * by sequence number. */
 struct host_calls {
 	struct arena arena; /* holds arguments and results until eval_free() */
 	struct host_call *items;
@@ -70,6 +71,8 @@ struct closure {
 	const struct binding *env;
 };
 
+/* C implementation of an Erlang function. args has as many terms as the function's arity. Returns
+ * the result, or NULL if it raises an exception or evaluation must stop. */
 typedef const struct term *builtin_fn(struct machine *m, const struct term *const args[]);
 
 /* Table entry for an Erlang function that is implemented in C. */
@@ -176,12 +179,14 @@ enum match match_pattern(struct machine *m, const struct ast *pattern, const str
 const struct term *bits_construct(struct machine *m, const struct ast *x,
                                   const struct binding **env);
 
-/* Match value against a bit syntax pattern and add new bindings to *env. See match_pattern() for
- * barrier. */
+/* Match value against an Erlang bit syntax pattern and add new bindings to *env. The bindings from
+ * barrier (which may be NULL) to the end of the list are treated as unbound, so that the pattern
+ * can shadow them. MATCH_ERROR means that m->signal is set. */
 enum match bits_match(struct machine *m, const struct ast *pattern, const struct term *value,
                       const struct binding **env, const struct binding *barrier);
 /* Run one iteration of a bitstring generator (<=): match pattern at bit offset *at of value, and
- * advance *at. A mismatch also advances it if the pattern has a fixed size that fits. */
+ * advance *at. A mismatch also advances it if the pattern has a fixed size that fits. New bindings
+ * are added to *env; those from barrier onward are treated as unbound. */
 enum match bits_match_at(struct machine *m, const struct ast *pattern, const struct term *value,
                          size_t *at, const struct binding **env, const struct binding *barrier);
 
@@ -201,13 +206,15 @@ const struct term *operator_append(struct machine *m, const struct term *x, cons
 const struct term *apply_fun(struct machine *m, const struct term *fun,
                              const struct term *const args[], size_t n);
 
-/* Call module:function, a builtin or a host function, with n arguments. Returns its value, or NULL
- * if it fails or is pending. */
+/* Call the Erlang function module:function with n arguments, either as a builtin or through the
+ * embedding code (eval_host.call). Returns its value, or NULL if it fails or its result is still
+ * pending. */
 const struct term *apply_function(struct machine *m, const char *module, const char *function,
                                   const struct term *const args[], size_t n);
 
-/* Evaluate the call expression x. tail is true if x is in tail position. Returns NULL on
- * failure. */
+/* Evaluate the Erlang call expression x and return its value, or NULL on failure. If tail is true
+ * (x is in tail position) and the callee is a fun, the call is instead stored in m->tail_fun and
+ * m->tail_args for the caller to run, and the return value is only a placeholder. */
 const struct term *apply_call(struct machine *m, const struct ast *x, const struct binding **env,
                               bool tail);
 

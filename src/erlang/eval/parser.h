@@ -16,8 +16,9 @@ struct syntax_error {
 CHECKED enum status parse_program(struct arena *a, const char *text, size_t len,
                                   const struct ast **ret, struct syntax_error *ret_error);
 
-/* Like parse_program(), but every expression sequence must end with a dot and becomes a separate
- * child of the returned AST_BLOCK. Empty input is allowed. */
+/* Parse Erlang expression sequences that each end with a dot, as in sys.config, into an AST_BLOCK
+ * with one child per sequence, allocated from a. Empty input is allowed. Returns ST_INVALID for a
+ * syntax error or excessive nesting, or ST_LIMIT if the input is too large; both set *ret_error. */
 CHECKED enum status parse_dot_terminated(struct arena *a, const char *text, size_t len,
                                          const struct ast **ret, struct syntax_error *ret_error);
 

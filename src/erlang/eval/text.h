@@ -11,6 +11,7 @@ struct chars {
 	size_t cap;
 };
 
+/* How the bytes of an Erlang binary are decoded into characters. */
 enum text_encoding { TEXT_LATIN1, TEXT_UTF8 };
 
 /* Flatten the Erlang chardata t into code points, decoding binaries with the given encoding.

@@ -27,6 +27,8 @@ struct epmd_query;
 struct epmd_register;
 struct net_resolve;
 
+/* Lifecycle state of a TCP connection to another Erlang node. CONN_UP is an authenticated link that
+ * carries messages. */
 enum conn_state {
 	CONN_CONNECTING,    /* outgoing TCP connect in progress */
 	CONN_HANDSHAKE,     /* exchanging names and cookie challenges */
@@ -74,7 +76,8 @@ struct net_conn {
 	uint64_t bytes_out;
 };
 
-/* Current stage of an outgoing connection attempt. */
+/* Stage of an outgoing connection attempt to an Erlang node: none, DNS lookup, port lookup in EPMD,
+ * or TCP connect and handshake. */
 enum attempt_stage { ATTEMPT_NONE, ATTEMPT_RESOLVE, ATTEMPT_EPMD, ATTEMPT_CONN };
 
 /* A remote Erlang node, with its established link or the connection attempt in progress. */
@@ -179,7 +182,7 @@ int64_t net_now(const struct net *n);
 /* Complete net_close() if the last handle has closed: free the peers and invoke the close
  * callback. */
 void net_maybe_finish_close(struct net *n);
-/* Arm the transport's timer to fire no later than deadline_ms, on the net_now() clock. Does nothing
+/* Arm the transport's timer to fire no later than at_ms, on the net_now() clock. Does nothing
  * during shutdown. */
 void net_wake_at(struct net *n, int64_t at_ms);
 
@@ -257,15 +260,17 @@ void conn_handshake_read(struct net_conn *c, const uint8_t *bytes, size_t len);
 /* Start the distribution handshake on a newly connected outgoing socket, and arm its timeout. */
 void conn_handshake_start(struct net_conn *c);
 /* Resolve a connection that claims the name of an already connected member. It is rejected as a
- * duplicate if the old link has received data since, and accepted if that link closes or stays idle
- * until the deadline. Returns the deadline while undecided, otherwise INT64_MAX. */
+ * duplicate if the old link has received data since the conflict arose, and accepted if that link
+ * closes or stays idle until the deadline. Returns the deadline while undecided, otherwise
+ * INT64_MAX. */
 int64_t conn_name_conflict_tick(struct net_conn *c, int64_t now_ms);
 
-/* Initialize framing, flow control and services on c from the flags negotiated in the handshake.
- * Fails only if memory runs out. */
+/* Initialize framing, flow control and the Erlang node services (ping, RPC and monitors) on c from
+ * the flags negotiated in the handshake. Fails only if memory runs out. */
 CHECKED enum status link_init(struct net_conn *c);
 
-/* Release the link buffers and services of c. Does not close the socket. */
+/* Free the send and receive buffers of the distribution connection c, and discard its pending
+ * incoming RPCs. Does not close the socket. */
 void link_close(struct net_conn *c);
 
 /* Decode bytes received on an established link and dispatch each complete message. Closes c on a
@@ -288,26 +293,31 @@ int64_t link_tick(struct net_conn *c, int64_t now_ms);
  * large, the queue is full or memory runs out. */
 CHECKED enum status link_send_message(struct net_conn *c, const struct dist_message *m);
 
-/* Open the liveness connection for a newly established link, which detects when the peer's process
- * exits. Does nothing unless this node initiated the link and the peer is a member. */
+/* Open the liveness connection for a newly established link: a second, idle TCP connection that the
+ * peer's kernel closes when its process exits. Does nothing unless this node initiated the link and
+ * the peer is a member. */
 void liveness_conn_open(struct net_conn *link);
-/* Close all liveness connections to p, including those that are still connecting. */
+/* Close all liveness connections (idle TCP connections that detect process exit) to p, including
+ * those that are still connecting. */
 void liveness_conn_close_all(struct net_peer *p);
 
-/* Send the authentication packet on a newly connected liveness connection. Closes c if the write
- * fails or its link is no longer current. */
+/* Send the authentication packet on a newly connected liveness connection (an idle TCP connection
+ * that detects the peer's exit). Closes c if the write fails or its link is no longer current. */
 void liveness_conn_on_connect(struct net_conn *c);
-/* Check whether the first packet of an incoming connection identifies it as a liveness connection.
- * If so, attach it to its link, or close it if it is invalid, and return true. */
+/* Check whether the first packet of an incoming connection identifies it as a liveness connection
+ * (an idle TCP connection that detects the peer's exit). If so, attach it to its link, or close it
+ * if it is invalid, and return true. */
 bool liveness_conn_accept(struct net_conn *c, const uint8_t *packet, size_t len);
-/* Close a liveness connection after any read event. If the peer sent a FIN, its process has exited,
- * which is reported to net_ops.on_member_dead. */
+/* Close a liveness connection (an idle TCP connection that detects the peer's exit) after any read
+ * event. If the peer sent a FIN, its process has exited, which is reported to
+ * net_ops.on_member_dead. */
 void liveness_conn_on_read(struct net_conn *c);
-/* Close the socket of a liveness connection with a TCP reset, because the peer interprets a FIN as
- * process exit. During net_close(), send a FIN instead. */
+/* Close the socket of a liveness connection (an idle TCP connection that detects the peer's exit)
+ * with a TCP reset, because the peer interprets a FIN as process exit. During net_close(), send a
+ * FIN instead. */
 void liveness_conn_close_socket(struct net_conn *c, uv_close_cb closed_cb);
 
-/* Send the requests that were waiting for the link to p to be established. */
+/* Send the ping, RPC and spawn requests that were waiting for the link to p to be established. */
 void net_requests_send_pending(struct net_peer *p);
 /* Fail the requests to p that were sent on conn, after that link is lost. If conn is NULL, fail the
  * unsent requests instead, after a failed connection attempt. */
@@ -323,18 +333,21 @@ int64_t net_requests_tick(struct net *n, int64_t now_ms);
 
 /* Fail all pending requests and EPMD queries at shutdown. */
 void net_requests_close(struct net *n);
-/* Allocate an outgoing request with the callback argument arg, or return NULL if out of memory. The
- * caller must free it with net_request_free() unless net_request_start() succeeds. */
+/* Allocate an outgoing ping, RPC or spawn request with the callback argument arg, or return NULL if
+ * out of memory. The caller must free it with net_request_free() unless net_request_start()
+ * succeeds. */
 struct net_request *net_request_new(struct net *n, void *arg);
 
 /* Free a request that is not queued, without invoking its callback. q may be NULL. */
 void net_request_free(struct net_request *q);
-/* Send q to node, or queue it until the link is established. The caller must have set its callback
- * and call. Takes ownership of q on success. */
+/* Send the ping, RPC or spawn request q to an Erlang node, or queue it until the link is
+ * established. The caller must have set its callback and q->call. Takes ownership of q only on
+ * success. Errors include ST_CLOSED (shutting down), ST_LIMIT (too many requests or peers) and
+ * ST_INVALID (malformed node name). */
 CHECKED enum status net_request_start(struct net *n, const char *node, int64_t timeout_ms,
                                       struct net_request *q);
-/* Return the pending request with the given ID, or NULL if there is none or it has not been sent
- * yet. */
+/* Return the pending ping, RPC or spawn request with the given ID, or NULL if there is none or it
+ * has not been sent yet. */
 struct net_request *net_request_find(struct net *n, uint64_t id);
 /* Invoke the request's callback with result, or with NULL and the failure reason, and free the
  * request. Kills its remote process if that is still running. */
@@ -342,7 +355,7 @@ void net_request_finish(struct net *n, struct net_request *q, const struct term 
                         const char *reason);
 
 /* Build the message that spawns the remote process of request q, allocating from a. call is the
- * decoded q->call. */
+ * decoded q->call. The message's control term is NULL if allocation fails. */
 struct dist_message net_process_spawn_message(const struct net_request *q, const struct net_conn *c,
                                               struct arena *a, const struct term *call);
 /* Kill the remote process spawned by q. Does nothing if its pid is not known yet or the link is

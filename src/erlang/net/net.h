@@ -21,6 +21,7 @@ struct net;
 struct term;
 struct arena;
 
+/* Maximum number of configured members, and buffer sizes for an Erlang node name and cookie. */
 enum { NET_MEMBERS_MAX = 16, NET_NAME_MAX = 256, NET_COOKIE_MAX = 256 };
 
 /* Send priority of a message to a cluster member, from highest to lowest. */
@@ -137,8 +138,9 @@ size_t net_queued_bytes(struct net *n, const char *node, enum net_priority prior
  * polls. */
 void net_flush(struct net *n);
 
-/* Add node to the members that are kept connected. Returns ST_INVALID if the name is malformed or
- * is this node's own, ST_LIMIT if there are too many peers, or ST_NOMEM. */
+/* Add node to the peers that the transport keeps connected. This does not change Raft membership.
+ * Returns ST_INVALID if the name is malformed or is this node's own, ST_LIMIT if there are too many
+ * peers, or ST_NOMEM. */
 CHECKED enum status net_member_add(struct net *n, const char *node);
 
 /* Close the connections to a member and stop reconnecting. Does nothing if node is not a member. */
@@ -152,11 +154,11 @@ typedef void (*net_ping_cb)(void *arg, bool pong);
 void net_ping(struct net *n, const char *node, net_ping_cb cb, void *arg);
 
 /* Completion callback of net_rpc(). result is valid only during the callback. On failure, it is
- * NULL and the last argument describes the error. */
+ * NULL and reason describes the error. */
 typedef void (*net_rpc_cb)(void *arg, const struct term *result, const char *reason);
 
-/* Call module:function(args) on a node through its rex server, like rpc:call/5, connecting first if
- * necessary. cb is invoked once, possibly before this returns. */
+/* Call module:function(args) on a node through its RPC server (rex), like rpc:call/5, connecting
+ * first if necessary. cb is invoked once, possibly before this returns. */
 void net_rpc(struct net *n, const char *node, const char *module, const char *function,
              const struct term *args, unsigned timeout_ms, net_rpc_cb cb, void *arg);
 
@@ -175,7 +177,7 @@ struct net_spawn_spec {
 struct net_process_ops {
 	void *arg;
 	void (*on_message)(void *arg, const struct term *message);
-	/* Called once when the process ends, but not after net_kill(). If the last argument is not
+	/* Called once when the process ends, but not after net_kill(). If reason is not
 	 * NULL, it explains why the outcome is unknown. Otherwise, klass is NULL and value is the
 	 * return value, or klass is "error", "exit" or "throw" and value is the exception
 	 * reason. */
@@ -196,11 +198,14 @@ struct net_epmd_entry {
 	char name[NET_NAME_MAX];
 	uint16_t port;
 };
+/* Completion callback of net_epmd_names(). names holds the n nodes registered with EPMD and is
+ * valid only during the callback. On failure, names is NULL and reason describes the error. */
 typedef void (*net_names_cb)(void *arg, const struct net_epmd_entry *names, size_t n,
                              const char *reason);
 
-/* List the nodes registered with EPMD on host, like net_adm:names/1. cb is invoked once, with
- * entries that are valid only during the callback, or with NULL and an error message. */
+/* List the nodes registered with EPMD on host, like net_adm:names/1. cb is invoked once, possibly
+ * before this returns, with entries that are valid only during the callback, or with NULL and an
+ * error message. */
 void net_epmd_names(struct net *n, const char *host, net_names_cb cb, void *arg);
 
 /* Complete an incoming call (struct net_call) by sending its return value. Returns ST_NOT_FOUND if

@@ -11,6 +11,7 @@
  * multiplication still takes only microseconds. */
 enum { INTEGER_BITS_MAX = 65536 };
 
+/* Arithmetic or bitwise operation that integer_compute() applies to two Erlang integers. */
 enum integer_op {
 	INTEGER_ADD,
 	INTEGER_SUB,

@@ -4,6 +4,8 @@
 
 #include "erlang/term/term.h"
 
+/* Kind of a subterm in the Erlang pretty-printer's layout tree, which determines how it may be
+ * split across lines. */
 enum layout_shape {
 	SHAPE_TEXT,  /* never split across lines */
 	SHAPE_BYTES, /* <<1,2,3>>; may wrap after a comma */
@@ -26,17 +28,20 @@ struct layout_node {
 	size_t len;       /* length of text in bytes */
 };
 
-/* State for building the layout tree of a term. */
+/* State for building the pretty-printer's layout tree, which records the single-line width of each
+ * subterm of an Erlang term. */
 struct measurer {
 	const struct term_print_options *options;
 	struct arena scratch; /* owns the layout nodes */
 	struct buf text;      /* text of the current leaf */
 };
 
-/* Initialize a measurer for building layout trees. The options are borrowed and must outlive it. */
+/* Initialize the state with which the pretty-printer measures the printed width of Erlang terms.
+ * The options are borrowed and must outlive m. Release it with measure_close(). */
 void measure_init(struct measurer *m, const struct term_print_options *o);
 
-/* Release the measurer's memory, including all layout trees that it built. */
+/* Free the pretty-printer's scratch memory in m, which invalidates all layout trees that
+ * measure_term() built with it. */
 void measure_close(struct measurer *m);
 
 /* Build the pretty-printer's layout tree for t, with its root in *ret. The tree is valid until

@@ -47,7 +47,7 @@ struct term {
 };
 
 /* Allocate a term whose value the caller fills in. Returns NULL and marks the arena as failed if it
- * is exhausted, or if depth or weight exceeds its limit. */
+ * is exhausted, or if depth (nesting) or weight (traversal cost) exceeds its limit. */
 struct term *term_alloc(struct arena *a, enum term_type type, size_t depth, uint64_t weight);
 
 /* Create a bignum term, or return NULL on allocation failure. The limbs are borrowed and must

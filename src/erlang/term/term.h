@@ -26,6 +26,8 @@
  * subterms make small in memory. */
 enum { ATOM_BYTES_MAX = 1020, TERM_DEPTH_MAX = 512, TERM_WEIGHT_MAX = 1 << 22 };
 
+/* Type of an Erlang term. TERM_INT is an integer that fits in an int64_t, and TERM_BIG any other.
+ * TERM_NIL is the empty list, and TERM_CONS a nonempty one. */
 enum term_type {
 	TERM_INT,
 	TERM_BIG,
@@ -61,6 +63,8 @@ struct term_node_id {
 	unsigned n_words;
 };
 
+/* Representation of an Erlang fun (function value), which determines the valid fields of struct
+ * term_fun. */
 enum term_fun_kind {
 	TERM_FUN_EXPORT, /* fun module:function/arity */
 	TERM_FUN_LOCAL,  /* closure created by the local evaluator */
@@ -80,6 +84,7 @@ struct term_fun {
 	size_t raw_len;       /* OPAQUE: length of raw in bytes */
 };
 
+/* Return the type of the Erlang term t, which must not be NULL. */
 enum term_type term_type(const struct term *t);
 
 /* Return the cost of traversing t, from 1 to TERM_WEIGHT_MAX. Each subterm counts as 1, as does
@@ -95,7 +100,8 @@ const struct term *term_float(struct arena *a, double v);
 /* Create an atom from a UTF-8 string of at most ATOM_BYTES_MAX bytes. Returns NULL on failure. */
 const struct term *term_atom(struct arena *a, const char *text);
 
-/* Like term_atom(), but with an explicit length in bytes. */
+/* Create an atom from a copy of len bytes of UTF-8, which need not be NUL-terminated. len must not
+ * exceed ATOM_BYTES_MAX. Returns NULL if the arena is exhausted. */
 const struct term *term_atom_n(struct arena *a, const char *text, size_t len);
 
 /* Return the atom true or false. Never fails. */
@@ -209,9 +215,8 @@ bool term_is_integer(const struct term *t);
 /* Return the size in bits of a binary or bitstring. */
 size_t term_bit_size(const struct term *t);
 
-/* Copy an atom, binary or string (list of code points) to ret as NUL-terminated UTF-8. Operators
- * may pass names and values in any of these forms. Returns ST_INVALID for any other term, or
- * ST_LIMIT if the text does not fit in cap bytes. */
+/* Copy an atom, binary or string (list of code points) to ret as NUL-terminated UTF-8. Returns
+ * ST_INVALID for any other term, or ST_LIMIT if the text does not fit in cap bytes. */
 CHECKED enum status term_text(const struct term *t, char *ret, size_t cap, size_t *ret_len);
 
 /* Compare x and y in Erlang term order, returning a negative, zero or positive value. If exact is
@@ -257,10 +262,14 @@ CHECKED enum status term_encode(const struct term *t, struct buf *b);
 CHECKED enum status term_decode(struct arena *a, const uint8_t *bytes, size_t len, size_t *ret_used,
                                 const struct term **ret);
 
-/* Like term_encode(), but omit the version byte, for terms embedded in other formats. */
+/* Append t to b in the Erlang external term format without the leading version byte, for embedding
+ * in other formats. Returns ST_UNSUPPORTED if t contains a TERM_FUN_LOCAL fun, otherwise the
+ * buffer's status. */
 CHECKED enum status term_encode_bare(const struct term *t, struct buf *b);
 
-/* Like term_decode(), but for input without the version byte. */
+/* Decode one term in the Erlang external term format, without a leading version byte, and copy it
+ * into the arena. *ret_used receives the number of bytes consumed. Errors include ST_MALFORMED for
+ * invalid input, and ST_LIMIT or ST_NOMEM if the term is too large. */
 CHECKED enum status term_decode_bare(struct arena *a, const uint8_t *bytes, size_t len,
                                      size_t *ret_used, const struct term **ret);
 

@@ -10,6 +10,7 @@ struct term;
 
 enum { TERM_JSON_DEPTH_MAX = 128 }; /* twice the nesting limit of a client message */
 
+/* How term_from_json() represents JSON object keys and null as Erlang terms. */
 enum term_json_style {
 	TERM_JSON_ATOM_KEYS, /* keys become atoms, null becomes undefined; for trusted keys only */
 	/* keys become binaries and null stays null, like json:decode/1 in OTP 27; required for
