@@ -1,7 +1,7 @@
 /* The HTTP thread. Clients are served on a separate thread because handling thousands of them on
  * the replica's event loop would delay it enough for the node to lose its lease.
  *
- * Route handlers (routes.c) run on this thread. They modify the replicated state through
+ * Route handlers (node/routes.c) run on this thread. They modify the replicated state through
  * frontend_state(), read event streams with frontend_read_events(), and fetch the node's status
  * pages with frontend_query_status(). Requests and replies cross between the threads as copied
  * messages (replica/ipc.h). Apart from messages, the threads share the replica loop's next
@@ -65,6 +65,7 @@ struct frontend_service {
 	void *arg;
 };
 
+/* Maximum number of services that the HTTP thread can host. */
 enum { FRONTEND_SERVICES_MAX = 2 };
 
 /* Configuration of the HTTP thread, copied by frontend_open(). */
@@ -87,8 +88,8 @@ struct frontend_config {
 CHECKED enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *config,
                                   const struct frontend_ops *ops, struct state *state,
                                   struct frontend **ret);
-/* A counter that advances every LOOP_THREAD_TICK_MS while the HTTP thread is responsive. Any
- * thread. */
+/* Return a counter that advances every LOOP_THREAD_TICK_MS while the HTTP thread is responsive. May
+ * be called from any thread. */
 uint64_t frontend_ticks(const struct frontend *f);
 /* Record that the replica's event loop has completed an iteration, and that the next is due by the
  * monotonic time due_us. The HTTP thread uses this to detect stalls. Call it on the replica's loop.
@@ -115,6 +116,8 @@ struct frontend_stats {
 	 * the response. */
 	uint64_t latency_buckets[HISTOGRAM_BUCKETS + 1];
 };
+/* Types of the one-way notifications from the HTTP thread to the replica's event loop, passed as
+ * the page argument of frontend_notify_node(). */
 enum {
 	FRONTEND_PAGE_STATS = 0,   /* notification that carries a struct frontend_stats */
 	FRONTEND_PAGE_LOG = 0x100, /* notification that carries a line from frontend_log() */
@@ -165,8 +168,9 @@ void frontend_respond(struct frontend *f, uint64_t connection, struct http_respo
  * frontend_write() and frontend_end_stream(). */
 void frontend_begin_stream(struct frontend *f, uint64_t connection, struct http_response *response);
 
-/* Append bytes to a streaming response. Returns false if too much output is buffered; the caller
- * should then wait for on_drain or on_disconnect. */
+/* Copy bytes to the output of a streaming response. Returns false if the connection has closed, or
+ * if the bytes were queued but too much output is now buffered. The caller should then wait for
+ * on_drain or on_disconnect. */
 bool frontend_write(struct frontend *f, uint64_t connection, const void *bytes, size_t len);
 
 /* Finish a streaming response that was started with frontend_begin_stream(). */
@@ -176,8 +180,8 @@ void frontend_end_stream(struct frontend *f, uint64_t connection);
  * replica/state.h, which it forwards to the replica's loop. */
 struct state *frontend_state(struct frontend *f);
 
-/* A read position in one of a session's event streams, with read options. Reading starts at the
- * event following number `after`. */
+/* A read position in one of a session's event streams (replicated, append-only logs of numbered
+ * events), with read options. Reading starts at the event following number `after`. */
 struct stream_cursor {
 	struct session_id session;
 	uint32_t stream;
@@ -204,8 +208,9 @@ struct replica_request {
 	struct stream_cursor cursor;
 	uint64_t id; /* request ID, or 0 if no reply is pending */
 };
-/* Request the stream events after cursor from the replica (IPC_FOLLOW). req->on_reply is called as
- * soon as events are available, or when the stream ends or the read fails. Copies the cursor. */
+/* Asynchronously read the events after cursor from a session's stored event stream (IPC_FOLLOW).
+ * req->on_reply is called as soon as events are available, or when the stream ends or the read
+ * fails. Copies the cursor. */
 void frontend_read_events(struct frontend *f, struct replica_request *req,
                           const struct stream_cursor *cursor);
 /* Look up a session with a linearizable read (IPC_SESSION) and pass the result to req->on_reply.
@@ -219,12 +224,14 @@ void frontend_defer_session_reads(struct frontend *f, bool defer);
 /* Request a status page (enum probe_page) from the replica's event loop. req->on_reply receives the
  * page, or ST_TIMEOUT if that loop is stalled. */
 void frontend_query_status(struct frontend *f, struct replica_request *req, uint32_t page);
-/* Like frontend_query_status(), for pages that include flight recorder lines (PROBE_DASHBOARD and
- * PROBE_DASHBOARD_UPDATE). from_line is the number of the first line to include. */
+/* Request a dashboard page (PROBE_DASHBOARD or PROBE_DASHBOARD_UPDATE) from the replica's event
+ * loop. The page includes the flight recorder, the node's record of cluster events, from line
+ * number from_line onward. req->on_reply receives the page, or ST_TIMEOUT if that loop is
+ * stalled. */
 void frontend_query_status_from(struct frontend *f, struct replica_request *req, uint32_t page,
                                 uint64_t from_line);
-/* Send a line from the HTTP thread to the node's log. level is the severity as an ASCII digit. The
- * message is truncated to fit FRONTEND_LOG_MAX bytes. */
+/* Send a line from the HTTP thread to the node's log. level is '0' plus an enum upstream_log_level
+ * value. text is copied, and truncated to fit FRONTEND_LOG_MAX bytes. */
 void frontend_log(struct frontend *f, char level, const char *text);
 /* Send a one-way notification to the replica's event loop. page is a FRONTEND_PAGE_* constant that
  * identifies the payload, which is copied. */

@@ -10,6 +10,7 @@ struct dashboard;
 struct ipc_server;
 struct loop_thread;
 
+/* Table sizes and flow control limits of the HTTP thread. */
 enum {
 	FRONTEND_BUCKETS =
 	    4096, /* size of the client and request hash tables; a stream uses both */
@@ -56,8 +57,8 @@ void replica_client_write(void *arg, struct state_write *call, const uint8_t *by
  * MESSAGE_SLICE_US. Returns the unprocessed rest of the list, or NULL. Runs on the HTTP thread; arg
  * is the frontend. */
 struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbox_message *oldest);
-/* Send the replica a request for page, with the current HTTP statistics as its payload. A
- * request_id of 0 means that no reply is expected. */
+/* Send the current HTTP statistics to the replica's event loop, as the payload of a request for a
+ * status page (enum probe_page). A request_id of 0 means that no reply is expected. */
 void replica_client_send_stats(struct frontend *f, uint64_t request_id, uint32_t page);
 /* Fail all pending status queries with ST_TIMEOUT if the replica's loop is stalled. Called on every
  * tick. */

@@ -65,13 +65,15 @@ json_t *gateway_catalog_names(const struct gateway *gw);
 /* The route.admit callback for the MCP paths. Checks the peer address, Host, Origin and token
  * before the body is read. Returns false if it has already sent a response. */
 bool gateway_admit(struct frontend *f, uint64_t connection, const struct http_head *head);
-/* The route.request callback for the MCP paths. Dispatches a request that gateway_admit() accepted
+/* The route.handler callback for the MCP paths. Dispatches a request that gateway_admit() accepted
  * to the handler for its HTTP method. */
 void gateway_handle_request(struct frontend *f, uint64_t connection,
                             const struct http_request *req);
 
 enum { MCP_BODY_MAX = 16 << 20 }; /* maximum request body size in bytes */
+/* Path of the HTTP+SSE transport of MCP 2024-11-05. */
 #define LEGACY_SSE_PATH "/sse"
+/* The struct route entries of the MCP endpoints, for inclusion in a route table. */
 #define MCP_ROUTES                                                                             \
 	{"/mcp",                                                                               \
 	 "Model Context Protocol",                                                             \

@@ -4,6 +4,7 @@
  *   session.c               session decoding
  *   session_write.c         requests that modify a session
  *   placement.c             assignment of stateful instances to nodes
+ *   placement_watch.c       routing of resource subscriptions to those nodes
  *   catalog_sync.c          replication of upstream catalogs
  *   subscriptions.c         list and resource change notifications
  *   admin_tools.c           tools that report this node's status
@@ -20,6 +21,7 @@
  *   call/input.c            input requests and their responses
  *   call/notify.c           progress and log notifications
  *   call/forward.c          forwarding calls to other nodes
+ *   call/speculation.c      read-only calls started before the session lookup ends
  *   call/tasks.c            calls that outlive their connection */
 #ifndef GATEWAY_INTERNAL_H
 #define GATEWAY_INTERNAL_H
@@ -41,6 +43,7 @@
 #include "os/timer_queue.h"
 #include "provider/provider.h"
 
+/* Timeouts and size limits of the gateway. */
 enum {
 	/* A read-only call that runs longer than this is journaled and its response switches to
 	 * SSE. */
@@ -108,23 +111,30 @@ struct gateway {
  * gateway and its upstreams. Returns a new reference. */
 json_t *build_initialize_result(const struct gateway *gw, enum mcp_version v);
 
-/* One holder's share of the node's memory budget for parsed requests. Zeroed: holds nothing. */
+/* The memory charged for one pending JSON-RPC message against the node's limit for parsed requests.
+ * A zeroed struct holds no charge. */
 struct retained {
 	struct gateway *mcp;
 	size_t bytes;
 };
+/* Error message for a request that is rejected because retained_fits() returned false. */
 #define MCP_OVERLOADED \
 	"this attempt was not executed: pending requests have reached the node's memory limit"
 
-/* Charge a parsed message to the budget, replacing the previous charge of r. */
+/* Add the estimated size of a parsed message to the gateway's memory usage for pending requests,
+ * and record it in r, replacing any previous charge. Takes no reference to message and does not
+ * enforce the limit; see retained_fits(). */
 void retained_charge(struct retained *r, struct gateway *gw, json_t *message);
+/* Subtract the bytes recorded in r from the gateway's memory usage for pending requests, and zero
+ * r. Does not free the message. Does nothing if r holds no charge. */
 void retained_release(struct retained *r);
-/* Whether the budget has room for r, which is already charged. Part of the budget is reserved for
- * small messages. */
+/* Return whether the memory of all pending requests, including the one already charged to r, is
+ * within the node's limit. Small messages may use an additional reserve. */
 bool retained_fits(const struct retained *r);
 
 /* --- Authentication (auth.c) ----------------------------------------------------------------- */
 
+/* Buffer size for the name of a principal (an authenticated caller), including the NUL. */
 enum { MCP_PRINCIPAL_MAX = 64 };
 
 /* The principal shared by all unauthenticated clients. It differs from the empty principal, whose
@@ -153,7 +163,8 @@ CHECKED enum status admin_tools_open(struct gateway *gw, struct admin_tools **re
 
 /* Prefix of the keys that the gateway stores in a session. */
 #define MCP_KEY_PREFIX "mcp/"
-#define MCP_KEY_LEVEL  "mcp/level"
+/* Session key for the log level that the client set with logging/setLevel. */
+#define MCP_KEY_LEVEL "mcp/level"
 /* Session key for the capabilities of a legacy SSE client, whose session is created before it sends
  * `initialize`. */
 #define MCP_KEY_CLIENT "mcp/client"
@@ -171,6 +182,7 @@ enum {
  * upstream's name follows it. */
 #define MCP_KEY_PLACEMENT "mcp/place/"
 
+/* Bit flags for the server-to-client requests that an MCP client declares support for. */
 enum client_capability {
 	CLIENT_CAP_SAMPLING = 1,
 	CLIENT_CAP_ELICITATION = 2,
@@ -249,7 +261,8 @@ void response_start_sse(struct response *r);
 void response_send_event(struct response *r, const struct sse_event_id *position, int retry_ms,
                          struct bytes_view data);
 /* Send the JSON-RPC response in text: as an SSE event if r is streaming, otherwise as the HTTP
- * body. position is the SSE event ID, or NULL. May free r. */
+ * body. position is the SSE event ID, or NULL. Frees r, unless it is a stream that still waits for
+ * other calls or has keep_open set. */
 void response_send_final(struct response *r, const struct sse_event_id *position,
                          struct bytes_view text);
 /* End the response and free r, unless it still waits for calls or has keep_open set. Sends 202 if
@@ -290,7 +303,8 @@ struct response_sink {
 	struct queue link; /* in gateway.sinks */
 };
 
-/* Callbacks that receive the output written to a response sink. */
+/* Callbacks of a response sink, which receives a response that has no HTTP connection of its own,
+ * such as an element of a JSON-RPC batch. */
 struct response_sink_ops {
 	void (*begin)(struct response_sink *o); /* the response switched to SSE; may be NULL */
 	/* Deliver a single-line JSON-RPC message. An empty message is a keep-alive. */
@@ -302,14 +316,16 @@ struct response_sink_ops {
 uint64_t response_sink_open(struct gateway *gw, struct response_sink *sink,
                             const struct response_sink_ops *ops);
 
-/* End every open response sink at shutdown. */
+/* End all pending responses that have no HTTP connection of their own (struct response_sink).
+ * Called at shutdown. */
 void response_sink_close_all(struct gateway *gw);
 
 /* Send a complete HTTP response. If connection identifies a response sink, deliver only the body
  * and end the sink. */
 void gateway_send_response(struct gateway *gw, uint64_t connection, struct http_response *response);
 
-/* Start an SSE response on an HTTP connection or response sink. */
+/* Start an SSE response with the status and headers in head. connection is the ID of an HTTP
+ * connection, or a virtual ID from response_sink_open(). */
 void gateway_sse_begin(struct gateway *gw, uint64_t connection, struct http_response *head);
 
 /* Write one SSE event. An HTTP connection receives the encoded event. A response sink receives only
@@ -317,7 +333,8 @@ void gateway_sse_begin(struct gateway *gw, uint64_t connection, struct http_resp
 void gateway_sse_write(struct gateway *gw, uint64_t connection, struct bytes_view event,
                        struct bytes_view data);
 
-/* End an SSE response on an HTTP connection or response sink. */
+/* End an SSE response. connection is the ID of an HTTP connection, or a virtual ID from
+ * response_sink_open(). */
 void gateway_sse_end(struct gateway *gw, uint64_t connection);
 
 /* Prepare to respond to a JSON-RPC batch of n messages. Stores one virtual connection ID per
@@ -339,23 +356,26 @@ struct append {
 	struct stream_cursor target; /* session and stream to append to */
 	uint64_t keep;               /* number of newest events to retain; 0 retains all */
 	struct buf event;            /* owned */
-	bool marker;       /* create the dispatch marker with the ID place.session instead */
+	bool marker;       /* create target.session instead; see gateway_call_mark_dispatch() */
 	unsigned attempts; /* attempts made so far */
 	/* Called with the result of each attempt. Must call append_free() or append_retry(). */
 	void (*done)(struct append *a, enum status st, const struct store_reply *reply);
 };
 
-/* Assign the append a random request ID and submit it. a->done receives the result. */
+/* Start writing a->event to a session's replicated event stream, under a new random request ID that
+ * deduplicates retries. a->done receives the result and must free or retry a. */
 void append_begin(struct append *a);
 
-/* Resubmit an append on the next tick. It keeps its request ID, so the event is written at most
- * once. */
+/* Resubmit a failed write to a replicated event stream on the next gateway tick. It keeps its
+ * request ID, so the event is written at most once. */
 void append_retry(struct append *a);
 
-/* Free an append and its event. No attempt may be in flight. */
+/* Free a stream append request, its event and the struct that embeds it. No attempt may be in
+ * flight. */
 void append_free(struct append *a);
 
-/* Resubmit the appends queued by append_retry(). */
+/* Resubmit the writes to replicated event streams that append_retry() has queued. Called on every
+ * gateway tick. */
 void append_tick(struct gateway *gw);
 /* Free the appends that await a retry, without invoking their callbacks. Called at shutdown. */
 void append_close_all(struct gateway *gw);
@@ -374,7 +394,8 @@ uint64_t legacy_sse_open_sink(struct gateway *gw, const struct session_id *sessi
 /* Send the "endpoint" event, which gives a legacy SSE client the URL to POST its messages to. */
 void legacy_sse_send_endpoint(struct response *r);
 
-/* The header, and the member in which a request within a session carries its value. */
+/* Name of the Idempotency-Key HTTP header. For requests in a session, the header's value is copied
+ * to a JSON member of this name, so that it becomes part of the request digest. */
 #define MCP_IDEMPOTENCY_KEY "idempotency-key"
 
 /* --- Journal lookup and eviction (call/journal_index.c) -------------------------------------- */
@@ -382,7 +403,8 @@ void legacy_sse_send_endpoint(struct response *r);
 /* Find the journal of the unfinished call whose serialized JSON-RPC ID is id, and store its stream
  * ID in *ret. Returns false if the session has no such call. */
 bool journal_find_by_request_id(struct ipc_session session, struct bytes_view id, uint32_t *ret);
-/* Return whether the given stream of the session holds the journal of an unfinished call. */
+/* Return whether the session's stored event stream with this ID is the journal (replicated event
+ * log) of a call that has not finished. */
 bool journal_stream_is_active(struct ipc_session session, uint32_t stream);
 /* Select the journal stream for a mutating call from its request digest, and store its ID in *ret.
  * Returns true if the stream already holds this call's journal, meaning that the request is a
@@ -390,8 +412,8 @@ bool journal_stream_is_active(struct ipc_session session, uint32_t stream);
  * (has_key). */
 bool journal_select_stream(struct ipc_session session, uint64_t digest, bool has_key,
                            uint32_t *ret);
-/* Delete the oldest completed journals of a session that has SESSION_JOURNALS_MAX streams or uses
- * more than half of its byte quota. */
+/* Delete the oldest journals (replicated event logs) of completed calls if the session has
+ * SESSION_JOURNALS_MAX stored streams or uses more than half of its byte quota. */
 void journal_evict_completed(struct gateway *gw, const struct session_id *id,
                              struct ipc_session session);
 
@@ -420,20 +442,23 @@ void placement_find(struct gateway *gw, const struct placement_key *key, uint64_
 /* Return whether a lookup started with placement_find() has yet to complete. */
 bool placement_lookup_pending(const struct placement_lookup *lookup);
 
-/* Cancel a placement lookup without invoking its callback. Does nothing if it is not pending. */
+/* Cancel a lookup of the node that owns an upstream instance, without invoking its callback. Does
+ * nothing if the lookup is not pending. */
 void placement_lookup_cancel(struct placement_lookup *lookup);
 /* Return whether the provider instance is currently attached to this node. Uses local state
  * only. */
 bool placement_is_local(struct gateway *gw, const struct placement_key *key);
-/* Return the process that a freshly read session records as the owner of its instance of provider.
- * Returns 0 if none is recorded or the provider does not have per-session instances. */
+/* Return the ID of the erlmcp process that runs this session's instance of provider, as recorded in
+ * the session. Returns 0 if none is recorded or the provider does not have per-session
+ * instances. */
 uint64_t placement_stored_owner(struct ipc_session session, const struct provider *provider);
-/* Return the placement epoch that a session records for provider, or 0 if it has none. The epoch is
- * the revision of the placement key, which changes whenever the instance moves. */
+/* Return the epoch of this session's instance of provider, or 0 if it has none. The epoch is the
+ * revision of the session key that names the owning node, so it changes whenever the instance
+ * moves. */
 uint64_t placement_stored_epoch(struct ipc_session session, const struct provider *provider);
-/* Return the placement epoch at which this node became the owner of a per-session instance. Returns
- * 0 if the instance is not local, its session belongs to another principal, or this node is
- * unavailable. */
+/* Return the epoch (the revision of the ownership record) at which this node became the owner of a
+ * per-session upstream instance. Returns 0 if the instance is not local, its session belongs to
+ * another principal, or this node is unavailable. */
 uint64_t placement_local_epoch(struct gateway *gw, const struct placement_key *key,
                                const char *principal);
 /* Send f to the owner of a provider instance through a replicated stream, retrying until it is
@@ -453,10 +478,12 @@ struct session_id upstream_session_id(const struct gateway *gw, const char *name
  * has stalled. Called on every gateway tick. */
 void placement_tick(struct gateway *gw);
 
-/* Free all placement state at shutdown, without completing pending lookups. */
+/* Free this node's in-memory records of which nodes own upstream instances, without completing
+ * pending lookups. Called at shutdown. */
 void placement_close_all(struct gateway *gw);
 
-/* Return true once the upstream catalog is available on this node. arg is the gateway. */
+/* Return true once the tool, prompt and resource lists of every upstream are either known or have
+ * been looked up in the cluster, or if there are no upstreams. arg is the struct gateway. */
 bool gateway_catalog_ready(const void *arg);
 
 /* Error message for requests that arrive before a starting node has loaded the upstream
@@ -466,8 +493,8 @@ bool gateway_catalog_ready(const void *arg);
 /* Catalog replication (catalog_sync.c) */
 
 /* Keep this node's copy of the named upstream's replicated catalog up to date. If the upstream has
- * a single cluster-wide instance that is not on this node (is_local), also ensure that some node
- * runs it. Called periodically. */
+ * a single cluster-wide instance, also ensure that some node runs it; is_local is true if this node
+ * does. Called periodically. */
 void catalog_sync_poll(struct gateway *gw, struct provider *p, const char *name, bool is_local);
 
 /* Replicate the tool, prompt and resource lists of the named upstream to all nodes, asynchronously.
@@ -488,13 +515,15 @@ struct subscriber {
 	struct sse_event_id last; /* ID of the last event sent to the client */
 };
 
-/* Start a call to a catalog entry and send its result to r. root is the JSON-RPC request; the call
- * adds its own reference. stream is the journal stream to use, or 0 for any. stored_owner is the
- * result of placement_stored_owner(). */
+/* Start a call to a catalog entry, such as a tool, and send its result or error to r. root is the
+ * JSON-RPC request; the call adds its own reference. stream is the ID of the session stream for the
+ * call's journal (replicated event log), or 0 for any. stored_owner is the erlmcp process that the
+ * session records as running the upstream instance, or 0. */
 void gateway_call_start(struct response *r, const struct mcp_session *s, json_t *root,
                         const struct catalog_entry *entry, uint32_t stream, uint64_t stored_owner);
-/* Accept a call forwarded by another node: append a claim to its journal, and execute the call if
- * the claim wins. Takes ownership of root, the JSON-RPC request. */
+/* Accept a call forwarded by another node: append an ownership claim to the call's replicated
+ * journal, and execute the call unless another node claimed it first. Takes ownership of root, the
+ * JSON-RPC request. */
 void gateway_call_accept_forwarded(struct gateway *gw, const struct forwarded_message *f,
                                    json_t *root);
 /* Attach r to the journaled call that the SSE event ID `at` refers to, and deliver the events that
@@ -538,7 +567,7 @@ bool gateway_validate_arguments(struct response *r, const json_t *root,
 /* Handle a completion/complete request and send the result to r. */
 void gateway_handle_completion(struct response *r, const struct rpc_message *message);
 /* Return the catalog entry that the JSON-RPC request in root refers to. On failure, return NULL
- * with a JSON-RPC error in *ret_code and *ret_message. NULL with *ret_code set to 0 means that
+ * with a JSON-RPC error in *ret_code and *ret_reason. NULL with *ret_code set to 0 means that
  * providers do not handle this request. */
 const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json_t *root,
                                             int *ret_code, const char **ret_reason);
@@ -547,7 +576,8 @@ const struct catalog_entry *catalog_resolve_resource(const struct gateway *gw, c
 
 /* Sessionless requests of MCP 2026-07-28 (transport/modern.c) */
 
-/* Return the client attributes that a sessionless request declares in its _meta. */
+/* Return the client capabilities and log level that a sessionless (MCP 2026-07-28) request declares
+ * in its _meta. The session ID in the result is zero. */
 struct mcp_session modern_parse_client(const struct rpc_message *message);
 /* Return whether a request is sessionless: it has a protocol version in its _meta, or its
  * MCP-Protocol-Version header is 2026-07-28. */
@@ -583,8 +613,9 @@ static inline struct session_id modern_token_session(const struct resume_token *
 /* Send result to a sessionless client, adding the fields that MCP 2026-07-28 requires in every
  * result. Takes ownership of result and frees r. */
 void modern_send_result(struct response *r, json_t *result);
-/* Read the session that a resume token refers to, then attach r to the journaled call or report the
- * task's status. */
+/* Continue a sessionless call from a verified requestState or task ID. Reads the token's session
+ * asynchronously, then attaches r to the call or sends it the task's status. Copies client and
+ * token. Errors are sent to r. */
 void modern_resume(struct response *r, const struct mcp_session *client,
                    const struct resume_token *token);
 /* Reject a sessionless request with HTTP 400 because the client did not declare the capabilities
@@ -612,11 +643,12 @@ void subscriptions_broadcast(struct gateway *gw, const char *list, const char *u
  * {"toolsListChanged": true}, to which r adds a reference. NULL selects all list changes and the
  * session's resource subscriptions. */
 void subscriptions_listen(struct response *r, json_t *filter);
-/* Notify the subscribed clients of this node only. change is {"list": NAME} or {"uri":
- * RESOURCE_URI}. */
+/* Send a list-changed or resource-updated notification to the subscribed clients of this node only.
+ * change is {"list": NAME} or {"uri": RESOURCE_URI}. */
 void subscriptions_notify_local(struct gateway *gw, const json_t *change);
 
-/* Start following the cluster-wide change stream, unless a read is already pending. */
+/* Start reading the replicated stream on which all nodes announce list and resource changes, unless
+ * a read is already pending. Called periodically. */
 void subscriptions_tick(struct gateway *gw);
 
 /* Erlang providers (erlang_registry.c) */
@@ -714,13 +746,14 @@ struct speculation {
  * request is not eligible, the result's call is NULL. */
 struct speculation speculation_begin(struct gateway *gw, const struct session_id *session,
                                      const char *principal, json_t *root);
-/* Validate a speculative call against the session that has now been read. Returns true if the call
- * will respond on r, or false if no call was started or it was discarded because the instance has
- * moved. */
+/* Validate a read-only call that was started before its session lookup finished, against the
+ * session that has now been read. Returns true if the call takes over r, which may already be freed
+ * on return. Returns false, leaving r to the caller, if no call was started, the upstream instance
+ * has moved or memory ran out. */
 bool speculation_confirm(struct speculation *s, struct response *r,
                          const struct mcp_session *session, const struct ipc_session *read);
-/* Cancel a speculative call and discard its output. Does nothing if no call was started or it has
- * been confirmed. */
+/* Cancel a read-only call that was started before its session lookup finished, and discard its
+ * output. Does nothing if no call was started or speculation_confirm() accepted it. */
 void speculation_discard(struct speculation *s);
 
 #endif

@@ -10,6 +10,7 @@
 #include "base/buf.h"
 #include "base/status.h"
 
+/* The part of a chunked HTTP body that the decoder expects next. */
 enum http_chunk_state {
 	CHUNK_LENGTH, /* reading the chunk size line */
 	CHUNK_DATA,   /* reading chunk data */

@@ -28,15 +28,16 @@
 #include "http/head.h"
 #include "http/response.h"
 
+/* Phase of an HTTP/1.1 server connection. */
 enum http_conn_state {
-	HTTP_CONN_HEAD,
-	HTTP_CONN_HEAD_DONE,
-	HTTP_CONN_BODY,
-	HTTP_CONN_HANDLING,
-	HTTP_CONN_STREAM,
-	HTTP_CONN_CLOSING,
-	HTTP_CONN_DRAIN,
-	HTTP_CONN_CLOSED,
+	HTTP_CONN_HEAD,      /* reading the request line and headers */
+	HTTP_CONN_HEAD_DONE, /* the caller must accept the body or respond */
+	HTTP_CONN_BODY,      /* reading the request body */
+	HTTP_CONN_HANDLING,  /* the request is complete; the caller must respond */
+	HTTP_CONN_STREAM,    /* sending a streamed response */
+	HTTP_CONN_CLOSING,   /* sending the remaining output before closing */
+	HTTP_CONN_DRAIN,     /* discarding input (lingering close) */
+	HTTP_CONN_CLOSED,    /* the caller must close the socket */
 	HTTP_CONN_STATE_COUNT
 };
 
@@ -114,8 +115,8 @@ bool http_conn_aborts_on_eof(const struct http_conn *c);
 /* Return true if http_conn_advance() can make progress without further input. */
 bool http_conn_can_advance(const struct http_conn *c);
 
-/* Whether the connection is being kept alive between requests, with nothing left to read or send.
- * False for a new connection, whose first request is presumably on its way. */
+/* Return whether the connection is being kept alive between requests, with nothing left to read or
+ * send. False for a new connection, whose first request is presumably on its way. */
 bool http_conn_is_idle(const struct http_conn *c);
 
 /* Start reading the request body, sending "100 Continue" if the client is waiting for it. Responds

@@ -29,6 +29,7 @@ struct http_header {
 	struct http_text value; /* with surrounding whitespace trimmed */
 };
 
+/* Method of an HTTP request. HTTP_METHOD_OTHER stands for any method not listed here. */
 enum http_request_method {
 	HTTP_METHOD_GET,
 	HTTP_METHOD_HEAD,
@@ -76,9 +77,12 @@ CHECKED enum status http_head_parse(const uint8_t *bytes, size_t len, struct htt
 /* Return the value of the first header with this case-insensitive name, or NULL if there is
  * none. */
 const struct http_text *http_header(const struct http_head *h, const char *name);
-bool http_text_equals(const struct http_text *t, const char *str);  /* case-sensitive */
-bool http_text_iequals(const struct http_text *t, const char *str); /* ignores case */
-bool http_text_is_token(const struct http_text *t); /* true if t is a valid header name */
+/* Return true if t equals the NUL-terminated string str, including case. */
+bool http_text_equals(const struct http_text *t, const char *str);
+/* Return true if t equals the NUL-terminated string str, ignoring case. */
+bool http_text_iequals(const struct http_text *t, const char *str);
+/* Return true if t is a nonempty HTTP token (RFC 9110, 5.6.2), as a header name must be. */
+bool http_text_is_token(const struct http_text *t);
 /* Return true if a comma-separated header value contains str as an element, ignoring case. */
 bool http_list_contains(const struct http_text *list, const char *str);
 

@@ -8,6 +8,7 @@
 
 #include "base/buf.h"
 
+/* One header of an HTTP response. Both strings are borrowed and NUL-terminated. */
 struct http_field {
 	const char *name;
 	const char *value;

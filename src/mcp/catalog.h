@@ -16,6 +16,8 @@
 
 struct provider; /* provider/provider.h */
 
+/* The kinds of entries that MCP clients can list. CATALOG_TEMPLATE is a resource template, and
+ * CATALOG_KINDS is the number of kinds. */
 enum catalog_kind {
 	CATALOG_TOOL,
 	CATALOG_RESOURCE,
@@ -25,6 +27,7 @@ enum catalog_kind {
 	CATALOG_KINDS
 };
 
+/* Limits on the size of the catalog and on the cost of lookups. */
 enum {
 	CATALOG_ENTRIES_MAX = 4096, /* per kind */
 	CATALOG_PAGE_SIZE = 100,    /* entries per page of a list result */
@@ -108,7 +111,9 @@ const struct catalog_entry *catalog_find(const struct catalog *c, enum catalog_k
  * of one message share a budget that starts at CATALOG_MATCH_BUDGET. */
 const struct catalog_entry *catalog_match_within(const struct catalog *c, const char *uri,
                                                  size_t *budget);
-/* catalog_match_within() with a full budget, for a message that has a single URI. */
+/* Return the first resource template that matches uri, as a borrowed pointer. Returns NULL if none
+ * matches within CATALOG_MATCH_BUDGET compared bytes. For a message with several URIs, use
+ * catalog_match_within() so that they share that limit. */
 const struct catalog_entry *catalog_match(const struct catalog *c, const char *uri);
 
 /* Append one page of the JSON result of a list method, such as tools/list, to ret. cursor is the

@@ -20,6 +20,7 @@
 #include "base/cursor.h"
 #include "base/status.h"
 
+/* Type of a message between nodes about a stateful upstream instance. */
 enum forward_type {
 	FORWARD_REQUEST = 1,     /* execute the JSON-RPC request in payload */
 	FORWARD_SUBSCRIBE = 2,   /* subscribe to the resource whose URI is in payload */
@@ -27,6 +28,7 @@ enum forward_type {
 	FORWARD_MOVED = 4,       /* the sender now owns the instance; other nodes stop theirs */
 };
 
+/* Sizes of the AES-256-GCM key and nonce, session ID and upstream name of a forwarded message. */
 enum {
 	FORWARD_KEY_BYTES = 32,
 	FORWARD_NONCE_BYTES = 12,

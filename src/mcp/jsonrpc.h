@@ -16,6 +16,7 @@
 #include "base/cursor.h"
 #include "base/status.h"
 
+/* Limits on JSON-RPC messages. */
 enum {
 	RPC_DEPTH_MAX = 64,   /* nesting limit; real schemas and arguments need about 12 */
 	RPC_BATCH_MAX = 50,   /* messages per batch */
@@ -26,8 +27,10 @@ enum {
 	RPC_TREE_BYTES_MAX = 128 << 20,
 };
 
+/* Error message for JSON that rpc_too_complex() rejects. */
 #define RPC_TOO_COMPLEX "too many JSON values: parsing would exceed the limit of 128 MiB"
 
+/* Values of "code" in a JSON-RPC error: the standard codes, then the server-defined ones. */
 enum rpc_code {
 	RPC_PARSE_ERROR = -32700,
 	RPC_INVALID_REQUEST = -32600,
@@ -43,6 +46,7 @@ enum rpc_code {
 	RPC_UNSUPPORTED_VERSION = -32022, /* unsupported MCP protocol version */
 };
 
+/* Type of a JSON-RPC message. RPC_RESPONSE covers both results and errors. */
 enum rpc_kind { RPC_REQUEST, RPC_NOTIFICATION, RPC_RESPONSE };
 
 /* A validated JSON-RPC message. All pointers are borrowed from the JSON value passed to
@@ -62,11 +66,13 @@ bool rpc_too_complex(const void *text, size_t len);
 /* Parse a JSON object or array. An integer beyond 64 bits becomes the nearest real number. Returns
  * a new reference, or NULL if text is invalid or rpc_too_complex(). */
 json_t *rpc_load(const void *text, size_t len);
-/* Like rpc_load(), but also rejects duplicate keys, and writes an error message to reason on
- * failure. */
+/* Parse an untrusted JSON object or array. Returns a new reference, or NULL with a message in
+ * reason if text is invalid, has duplicate keys, or would need more than RPC_TREE_BYTES_MAX of
+ * memory. */
 json_t *rpc_parse(const void *text, size_t len, char reason[RPC_REASON_MAX]);
-/* rpc_parse() without the memory limit, for messages that a node generated and for the stdio
- * bridge, which leaves the limit to the node. */
+/* Parse a JSON object or array without a memory limit. Use it only for messages that a node
+ * generated, and in the stdio bridge, which leaves the limit to the node. Returns a new reference,
+ * or NULL with a message in reason if text is invalid or has duplicate keys. */
 json_t *rpc_parse_trusted(const void *text, size_t len, char reason[RPC_REASON_MAX]);
 /* Parse only the top level of a rejected message, to learn its ID. Nested objects and arrays come
  * back empty, so the result must never be dispatched. Returns a new reference, or NULL if the top

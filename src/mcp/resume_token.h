@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Sizes in bytes of a resume token's HMAC key, session ID and text form. */
 enum {
 	RESUME_TOKEN_KEY_BYTES = 32,
 	RESUME_TOKEN_SESSION_BYTES = 16,

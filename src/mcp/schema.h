@@ -15,6 +15,7 @@
 
 struct schema;
 
+/* Limits of the JSON Schema validator. */
 enum {
 	SCHEMA_REASON_MAX = 512, /* size of an error message buffer, including the NUL */
 	/* keyword evaluations per value; $ref and anyOf multiply them */

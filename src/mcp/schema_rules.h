@@ -55,17 +55,18 @@ const struct schema_rule *schema_rule_find(const char *keyword);
 
 enum { SCHEMA_WORK_PER_VALUE = 8 }; /* cost of visiting one JSON value */
 
-/* Charge work that depends on the size of the value, in bytes scanned, to the validation's budget.
- * Returns false once any limit has been reached. */
+/* Subtract work, measured in bytes scanned, from the budget that bounds the CPU time of one JSON
+ * Schema validation. Returns false once any validation limit has been reached. */
 bool validator_charge(struct validator *v, size_t work);
-/* Count one of SCHEMA_STEPS_MAX steps. Returns false once any limit has been reached. */
+/* Count one evaluation step of a JSON Schema validation against SCHEMA_STEPS_MAX. Returns false
+ * once any validation limit has been reached. */
 bool validator_step(struct validator *v);
 /* Validate value, located at path, against a subschema. Returns false on a mismatch, which is
  * described in v->reason, or if a work limit is reached. */
 bool validator_check(struct validator *v, const struct value_path *path, json_t *schema,
                      json_t *value);
-/* Test value against a subschema without recording an error message. Used by keywords such as anyOf
- * and not, for which a mismatch need not be an error. */
+/* Return whether value matches a subschema, without recording an error message. Used by keywords
+ * such as anyOf and not, for which a mismatch need not be an error. */
 bool validator_try(struct validator *v, const struct value_path *path, json_t *schema,
                    json_t *value);
 /* Write a printf-style error message, prefixed with path, to v->reason, unless errors are

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+/* Buffer size for the URL of an MCP server, including the NUL. */
 enum { SERVER_URL_MAX = 4096 };
 
 /* Return the length of the origin (scheme, host and port) at the start of url. Returns 0 if the URL

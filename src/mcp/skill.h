@@ -8,6 +8,7 @@
 
 #include "base/cursor.h"
 
+/* Limits on the YAML frontmatter of a SKILL.md file. */
 enum {
 	SKILL_NAME_MAX = 64,           /* characters (Agent Skills specification) */
 	SKILL_DESCRIPTION_MAX = 1024,  /* characters (Agent Skills specification) */

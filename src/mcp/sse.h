@@ -18,6 +18,7 @@
 #include "base/buf.h"
 #include "base/cursor.h"
 
+/* Buffer size for a formatted SSE event ID, including the NUL. */
 enum { SSE_EVENT_ID_MAX = 96 };
 
 /* Decoded SSE event ID: the position from which a client resumes with Last-Event-ID. */

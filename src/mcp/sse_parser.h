@@ -7,6 +7,7 @@
 
 #include "base/buf.h"
 
+/* Limits on the id, retry and data fields of a received server-sent event. */
 enum {
 	SSE_PARSER_ID_MAX = 256, /* size of an event ID buffer; longer IDs are ignored */
 	SSE_RETRY_MAX_MS = 86400000,

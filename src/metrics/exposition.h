@@ -8,6 +8,7 @@
 #include "metrics/metrics.h"
 #include "metrics/metrics_table.h"
 
+/* Output format of /metrics: the Prometheus text format or OpenMetrics 1.0.0. */
 enum exposition_format { FORMAT_PROMETHEUS, FORMAT_OPENMETRICS };
 
 /* Writer that appends metric samples to a buffer. */
@@ -18,7 +19,7 @@ struct exposition {
 	bool header_written;         /* its HELP and TYPE lines have been written */
 };
 
-/* One label of a sample. */
+/* One name="value" label of a Prometheus sample. Both strings are borrowed. */
 struct exposition_label {
 	const char *name;
 	const char *value; /* arbitrary text; escaped on output */

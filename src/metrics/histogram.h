@@ -4,6 +4,7 @@
 
 #include <stdint.h>
 
+/* Number of buckets in a histogram, not counting the +Inf bucket. */
 enum { HISTOGRAM_BUCKETS = 16 };
 
 /* Selects the bucket bounds of a histogram. */

@@ -17,6 +17,8 @@
 #include "cluster/cluster.h"
 #include "metrics/histogram.h"
 
+/* The interface on which a request arrived, exported as the "endpoint" label: the session store's
+ * client channel (node/client_endpoint.c) or the Erlang RPC API (api/api.c). */
 enum metric_endpoint { ENDPOINT_CLIENT, ENDPOINT_API, METRIC_ENDPOINTS };
 
 /* Operation classes, each with its own latency histogram. OTHER (0) is the default. STREAM covers
@@ -31,6 +33,8 @@ enum metric_endpoint { ENDPOINT_CLIENT, ENDPOINT_API, METRIC_ENDPOINTS };
 	X(STREAM, "stream")     \
 	X(REPLAY, "replay")
 
+/* Class of a request, such as OPERATION_GET, exported as the "operation" label of the latency
+ * histograms. Generated from METRIC_OPERATION_MAP. */
 enum metric_operation {
 #define METRIC_OPERATION_ENUM(name, word) OPERATION_##name,
 	METRIC_OPERATION_MAP(METRIC_OPERATION_ENUM)
@@ -38,6 +42,9 @@ enum metric_operation {
 	    METRIC_OPERATIONS
 };
 
+/* Request outcomes and their label values. FENCED means that the node had no quorum or leader,
+ * UNKNOWN that a write may or may not have been applied, and UNCONFIRMED that the cluster did not
+ * confirm the request in time. */
 #define METRIC_OUTCOME_MAP(X)         \
 	X(OK, "ok")                   \
 	X(NOT_FOUND, "not_found")     \
@@ -48,6 +55,8 @@ enum metric_operation {
 	X(INVALID, "invalid")         \
 	X(FAILED, "failed")
 
+/* Result of a completed request, such as OUTCOME_OK, exported as the "outcome" label of
+ * erlmcp_operations_total. Generated from METRIC_OUTCOME_MAP. */
 enum metric_outcome {
 #define METRIC_OUTCOME_ENUM(name, word) OUTCOME_##name,
 	METRIC_OUTCOME_MAP(METRIC_OUTCOME_ENUM)
@@ -55,6 +64,8 @@ enum metric_outcome {
 	    METRIC_OUTCOMES
 };
 
+/* Events of the countdown after which a node in a minority partition shuts itself down. The
+ * countdown is aborted if the partition heals. */
 enum metric_countdown {
 	COUNTDOWN_STARTED,
 	COUNTDOWN_ABORTED,
@@ -162,7 +173,8 @@ const char *metrics_previous_leader(const struct metrics *m, const char *self);
 /* Record that an alarm was raised. */
 void metrics_record_alarm(struct metrics *m, enum alarm alarm);
 
-/* Record that a minority shutdown countdown started, was aborted or expired. */
+/* Count the start, abort or expiry of the countdown after which a node in a minority partition
+ * shuts itself down. */
 void metrics_record_countdown(struct metrics *m, enum metric_countdown event);
 
 /* Record an operator command that affects membership or the cluster view. If a partition is active,

@@ -5,9 +5,11 @@
 #include "base/buf.h"
 #include "metrics/metrics.h"
 
+/* Number of partition detection and recovery metrics that have a target in runbook RB-010. */
 enum { RUNBOOK_METRICS = 3 };
 
-/* The target and measured value of one metric in runbook RB-010. */
+/* The target and measured value of one partition detection or recovery metric from runbook
+ * RB-010. */
 struct runbook_metric {
 	const char *title; /* name used in RB-010 */
 	const char *label; /* value of the Prometheus "metric" label */

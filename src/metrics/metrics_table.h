@@ -11,6 +11,7 @@
 
 #include "base/buf.h"
 
+/* Prometheus type of a metric, as written on its TYPE line. */
 enum metric_type { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM };
 
 /* Sections of the metrics reference, in order. */
@@ -25,6 +26,7 @@ enum metric_type { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM };
 	X(REQUESTS, "Requests")                                 \
 	X(PROCESS, "Process and host")
 
+/* The section of doc/reference/metrics.md that lists a metric. Generated from METRIC_GROUP_MAP. */
 enum metric_group {
 #define METRIC_GROUP_ENUM(name, title) METRICS_##name,
 	METRIC_GROUP_MAP(METRIC_GROUP_ENUM)
@@ -57,7 +59,9 @@ struct metric {
 	void (*write_samples)(struct exposition *x, const struct metrics_view *v);
 };
 
+/* Definitions of all metrics served at /metrics. */
 extern const struct metric metrics_table[];
+/* Number of entries in metrics_table. */
 extern const size_t metrics_table_len;
 
 /* Return the Prometheus name of a metric type, as a static string. */

@@ -11,6 +11,7 @@
 #include "metrics/metrics.h"
 #include "metrics/upstream_stats.h"
 
+/* Array sizes for the network devices and resource limits reported in one scrape. */
 enum {
 	METRICS_DEVICES_MAX = 64,     /* enough network devices for a host with many containers */
 	METRICS_DEVICE_NAME_MAX = 32, /* IFNAMSIZ is 16 */

@@ -6,6 +6,7 @@
 
 #include "metrics/histogram.h"
 
+/* The states of an upstream MCP server and their names in status output. */
 #define UPSTREAM_STATE_MAP(X)                                             \
 	X(STARTING, "starting") /* its catalog has not arrived yet */     \
 	X(UP, "up")             /* has a process or connection */         \
@@ -13,6 +14,8 @@
 	X(REMOTE, "elsewhere")  /* another node runs the only instance */ \
 	X(FAILED, "failed")     /* will be retried; see last_error */
 
+/* State of an upstream MCP server as seen by this node: starting, up, idle, running on another
+ * node, or failed. Generated from UPSTREAM_STATE_MAP. */
 enum upstream_state {
 #define UPSTREAM_STATE_ENUM(name, word) UPSTREAM_##name,
 	UPSTREAM_STATE_MAP(UPSTREAM_STATE_ENUM)

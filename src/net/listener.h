@@ -20,6 +20,7 @@ struct uv_loop_s;
 struct uv_tcp_s;
 struct listener;
 
+/* Accept parameters and the division of file descriptors among listening ports. */
 enum {
 	/* listen() backlog, capped by somaxconn. It is large because all clients of a failed node
 	 * reconnect at once. */

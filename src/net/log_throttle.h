@@ -11,6 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* How many rejected connections are logged per window, in total and per address. */
 enum {
 	LOG_THROTTLE_WINDOW_MS = 10 * 1000, /* length of the sliding window */
 	LOG_THROTTLE_MAX = 16,

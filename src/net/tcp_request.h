@@ -32,7 +32,7 @@ struct tcp_request_ops {
 CHECKED enum status tcp_request_start(struct uv_loop_s *loop, const union address *to,
                                       const struct buf *bytes, const struct tcp_request_ops *ops,
                                       struct tcp_request **ret);
-/* Pause or resume reading the response. */
+/* Pause or resume reading the response to a TCP request, to apply backpressure to the server. */
 void tcp_request_set_paused(struct tcp_request *req, bool pause);
 /* Close the connection and free the request. Must be called exactly once, even after on_close. No
  * callbacks run afterward. req may be NULL. */

@@ -12,6 +12,7 @@
 struct exec_provider;
 struct uv_loop_s;
 
+/* Buffer size for an error message about the tools file, including the NUL. */
 enum { EXEC_ERROR_MAX = 1024 };
 
 /* Create an empty provider for running external commands. Returns ST_OK or ST_NOMEM. */

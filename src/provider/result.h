@@ -8,6 +8,7 @@
 #include "base/cursor.h"
 #include "mcp/catalog.h"
 
+/* Buffer size for the message extracted by provider_parse_error(), including the NUL. */
 enum { PROVIDER_ERROR_MAX = 256 };
 
 /* For each kind of catalog entry, the name of the array that identifies a JSON object as a complete

@@ -11,6 +11,7 @@
 
 struct skills;
 
+/* Limits on the contents of the skills directory, and the size of an error message buffer. */
 enum {
 	SKILL_FILES_MAX = 512,       /* files per skill, as the specification requires */
 	SKILL_BYTES_MAX = 16 << 20,  /* bytes per skill, as the specification requires */

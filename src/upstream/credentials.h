@@ -14,6 +14,7 @@
 struct credentials;
 struct http_pool;
 
+/* Limits and intervals for obtaining the bearer token of an HTTP upstream. */
 enum {
 	CREDENTIALS_TOKEN_MAX = 64 << 10,    /* size limit of a token or token response, in bytes */
 	CREDENTIALS_POLL_MS = 1000,          /* interval between checks of the token file */

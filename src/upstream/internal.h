@@ -26,6 +26,7 @@ struct http_pool;
 struct mcp_client;
 struct transport;
 
+/* Limits and intervals that apply to each upstream MCP server. */
 enum {
 	UPSTREAM_NAME_MAX = 128,        /* bytes */
 	UPSTREAM_ARGS_MAX = 256,        /* entries in argv, and in the environment */
@@ -200,7 +201,8 @@ void upstream_free(struct upstream *up);
  * in reason (UPSTREAM_REASON_MAX bytes), for a wrong type, a likely typo or an unsupported
  * restriction. */
 CHECKED enum status upstream_check_keys(const struct upstream *up, char *reason);
-/* Return the static name of a top-level key that holds a tool or server filter, or NULL. */
+/* Search the top level of a parsed configuration file for a tool or server filter. Returns the name
+ * of its key as a static string, or NULL if there is none. */
 const char *upstream_config_find_global_filter(json_t *file);
 /* Match name against an array of glob patterns. A pattern that starts with "!" excludes names, and
  * an array of only such patterns matches all other names. An empty or NULL array matches nothing.
@@ -285,9 +287,11 @@ void instance_process_events(struct instance *inst);
 
 /* isolation.c */
 
+/* Error message for a sessionless client that calls an upstream with per-session state. */
 #define UPSTREAM_SESSION_REQUIRED \
 	"the upstream requires a session: reconnect with protocol version 2025-11-25 or earlier"
 
+/* Special values of the client IDs that tell apart the callers of one upstream instance. */
 enum {
 	CLIENT_UNKNOWN = 0, /* matches no call */
 	CLIENT_OWNER = 1,   /* the only client of an instance that belongs to a session */
@@ -295,15 +299,19 @@ enum {
 
 /* Return whether the upstream can serve only clients that have a session. */
 bool upstream_requires_session(const struct upstream *up);
-/* Return whether a `state: session` instance has both upstream state and sessionless clients.
- * Nothing may be sent to such an instance. */
+/* Return whether using this instance could leak state between clients: the upstream is configured
+ * for per-session state and the running instance may hold some, but it serves all sessionless
+ * clients of a principal. Nothing may be sent to such an instance. */
 bool instance_would_share_session(const struct instance *inst);
-/* Return a number that is equal only for calls known to come from the same client. */
+/* Return an ID for the client that made call c, used to route the upstream's requests and log
+ * messages. Two calls on inst get the same ID only if they are known to come from the same client,
+ * so each sessionless call gets a new one. */
 uint64_t instance_identify_client(struct instance *inst, const struct call *c);
 /* Record that a call ends without a response, so the upstream may still be running it. */
 void upstream_call_mark_abandoned(const struct upstream_call *uc);
-/* Return the client that an upstream request or log message is meant for, or CLIENT_UNKNOWN.
- * origin is the request that caused the message, or 0 if the transport cannot tell. */
+/* Return the ID (from instance_identify_client()) of the client that should receive a request or
+ * log message from the upstream, or CLIENT_UNKNOWN if that cannot be determined. origin is the
+ * request that caused the message, or 0 if the transport cannot tell. */
 uint64_t instance_find_recipient(struct instance *inst, uint64_t origin);
 
 /* calls.c */
@@ -323,7 +331,8 @@ void upstream_call_abort(struct upstream_call *uc, const char *reason);
 /* Complete the call with the result stored in uc->result, and free uc. */
 void upstream_call_finish(struct upstream_call *uc);
 /* Complete the call with the upstream's result (borrowed), and free uc. If a roots/list request is
- * pending on the call, both are deferred until the client responds or the wait times out. */
+ * pending on the call, completing and freeing it are deferred until the client responds or the wait
+ * times out. */
 void upstream_call_handle_result(struct upstream_call *uc, json_t *result);
 /* Fail the call with the upstream's JSON-RPC error object, and free uc. A NULL error means that the
  * request timed out. */

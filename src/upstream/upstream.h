@@ -19,6 +19,7 @@
 struct upstream_set;
 struct uv_loop_s;
 
+/* Buffer size for an error message about an upstream, including the NUL. */
 enum { UPSTREAM_REASON_MAX = 1024 };
 
 /* Severity of a log message about an upstream. */
@@ -48,7 +49,8 @@ struct upstream_set_options {
 	const char *default_state;
 };
 
-/* Return whether text is a valid value of an upstream's "state". */
+/* Return whether text is a valid value for an upstream's "state" setting, which selects the clients
+ * that share an instance: "session", "user", "shared" or "cluster". */
 bool upstream_is_valid_scope(const char *text);
 
 /* Create the upstream set from the configuration file at path. Ignored entries and keys are

@@ -13,6 +13,8 @@
 
 #include "gateway/internal.h"
 
+/* Replication state of a call: known only to this node (LOCAL), waiting for its journal, a
+ * replicated event log, to be committed (JOURNALING), or resumable on any node (JOURNALED). */
 enum gateway_call_state { CALL_LOCAL, CALL_JOURNALING, CALL_JOURNALED };
 
 /* One in-flight MCP request that this node executes, forwards or relays to a client. Its journal,
@@ -135,12 +137,17 @@ struct abort_error {
 	int rpc_code; /* enum rpc_code */
 	const char *message;
 };
+/* The error for clients whose call was canceled: RPC_REJECTED with HTTP status 200. */
 extern const struct abort_error abort_canceled;
+/* The error for clients whose session no longer exists: RPC_SESSION_NOT_FOUND with HTTP status
+ * 404. */
 extern const struct abort_error abort_session_not_found;
 
-/* Detach all subscribers without a result. SSE responses are closed; the others receive error. */
+/* Detach all local clients that are waiting for the call, without a result. SSE responses are
+ * closed; the other clients receive the JSON-RPC error in *error. */
 void gateway_call_abort_subscribers(struct gateway_call *gc, const struct abort_error *error);
-/* Respond to all subscribers that the call continues as a task, and detach them. */
+/* Respond to all local clients that are waiting for the call with an MCP task to poll, and detach
+ * them. The call keeps running. */
 void gateway_call_send_task(struct gateway_call *gc);
 
 /* Append a timestamped copy of e to the call's journal, asynchronously. Aborts the process if out
@@ -149,13 +156,16 @@ void gateway_call_append(struct gateway_call *gc, const struct journal_event *e)
 /* Start replicating the call by creating its journal. Does nothing unless the call is in state
  * CALL_LOCAL. */
 void gateway_call_start_journal(struct gateway_call *gc);
-/* Create the call's dispatch marker, then dispatch the call unless the marker already existed.
- * Markers are stored outside the session, so they still deduplicate a call whose journal was
- * evicted. */
+/* Asynchronously create the call's dispatch marker, an empty replicated session whose ID is derived
+ * from the request, and then route the call to its provider. If the marker already exists, the call
+ * is a duplicate and ends with "Outcome unknown" instead. This detects a retry even after the
+ * original call's journal was evicted. */
 void gateway_call_mark_dispatch(struct gateway_call *gc);
-/* Append the call's final response to its journal. */
+/* Append the final JSON-RPC response, gc->response, to the call's journal (its replicated event
+ * log), asynchronously. */
 void gateway_call_journal_response(struct gateway_call *gc);
-/* Record in the call's journal that it has become a task. */
+/* Record in the call's journal (its replicated event log) that it has become an MCP task, which the
+ * client polls. The write is asynchronous. */
 void gateway_call_journal_task(struct gateway_call *gc);
 /* Append the call's outstanding input requests to its journal, skipping those that an attempt
  * before failover already wrote. Fails the call if they differ from that attempt's. */
@@ -177,15 +187,15 @@ bool gateway_call_is_routing(const struct gateway_call *gc);
  * notifications/progress. */
 void gateway_call_progress(struct call *c, double done, double total, const char *message);
 
-/* Provider callback (struct call_ops) that relays a log message to the client as
- * notifications/message. */
+/* Relay a provider's log message to the client as notifications/message, unless level is unknown or
+ * below the client's log level. Takes ownership of data. Implements call_ops.log. */
 void gateway_call_log(struct call *c, const char *level, json_t *data);
 /* Send a batch of buffered notifications to the call's subscribers. If another node produced the
  * batch, event is the number of the journal event that carried it. */
 void gateway_call_send_notifications(struct gateway_call *gc, struct bytes_view notifications,
                                      uint64_t event);
-/* Emit the notifications that were withheld while the call was speculative, dropping log messages
- * below the session's log level. */
+/* Emit the notifications that were withheld because the call started before its session was
+ * validated, dropping log messages below the session's log level. */
 void gateway_call_emit_withheld(struct gateway_call *gc);
 /* Append the call's buffered notifications to its journal, for a client connected to another
  * node. */
@@ -210,7 +220,8 @@ void gateway_call_retry_read(struct gateway_call *gc);
 /* Replay the call's cached journal entries to a subscriber that attached after they were read. */
 void gateway_call_replay(struct gateway_call *gc, struct subscriber *s);
 
-/* Free the call's cached journal entries. */
+/* Free this node's in-memory copies of the call's journal events. The replicated journal is not
+ * affected. */
 void gateway_call_clear_cache(struct gateway_call *gc);
 /* Return this node's call for the given session and journal stream, creating it if necessary.
  * principal is the caller's gateway_principal_digest(). Never returns NULL and does not take a

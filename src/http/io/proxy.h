@@ -18,6 +18,7 @@
 struct http_proxy;
 struct uv_loop_s;
 
+/* Health check timing and limits of the reverse proxy. */
 enum {
 	HTTP_PROXY_CHECK_INTERVAL_MS = 200,
 	HTTP_PROXY_CHECK_TIMEOUT_TICKS = 5,  /* health check timeout, in check intervals */

@@ -29,6 +29,7 @@
 struct uv_loop_s;
 struct http_server;
 
+/* Connection, memory and scheduling limits of the HTTP server. */
 enum {
 	HTTP_EVICTABLE_SLOTS = 256, /* for probes, scrapers and new connections */
 	HTTP_CONNECTIONS_MAX = 60000,

@@ -21,6 +21,7 @@
 
 struct mcp_client;
 
+/* Limits and timeouts that the MCP client applies to its server. */
 enum {
 	MCP_CLIENT_LINE_MAX = 12 << 20,      /* a message must fit in a 16 MiB journal event */
 	MCP_CLIENT_INVALID_LINES_MAX = 1000, /* consecutive lines that are not JSON-RPC */
@@ -85,8 +86,9 @@ bool mcp_client_next_event(struct mcp_client *c, struct mcp_client_event *ret);
 /* Process one line of JSON-RPC received from the server, without its line terminator. Retrieve the
  * resulting events with mcp_client_next_event(). */
 void mcp_client_feed_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len);
-/* Like mcp_client_feed_line(), for a line that arrived in the HTTP response to the request with
- * this JSON-RPC ID (0 if unknown). Events caused by the line have that request as their origin. */
+/* Process one line of JSON-RPC, without its terminator, that arrived in the HTTP response to the
+ * request with JSON-RPC ID id (0 if unknown). The resulting events, returned by
+ * mcp_client_next_event(), have that request as their origin. */
 void mcp_client_feed_response_line(struct mcp_client *c, int64_t now_ms, const char *line,
                                    size_t len, uint64_t id);
 /* Report that the transport cannot deliver a response to the request with this JSON-RPC ID. Set

@@ -18,6 +18,7 @@
 
 struct mcp_http;
 
+/* Error buffer size and timeouts of the MCP client's HTTP transport. */
 enum {
 	MCP_HTTP_REASON_MAX = 512,
 	MCP_HTTP_RETRY_TIMEOUT_MS =
@@ -45,6 +46,8 @@ struct mcp_http_config {
 	void *arg;
 };
 
+/* What the caller of mcp_http_next_action() must do or take note of. Comments refer to the fields
+ * of struct mcp_http_action. */
 enum mcp_http_action_type {
 	/* Deliver the server message in `text` to the MCP client, with origin_id. */
 	MCP_HTTP_MESSAGE,
@@ -81,7 +84,8 @@ struct mcp_http_action {
  * ST_INVALID if the URL is not a valid http or https URL, or ST_NOMEM. */
 CHECKED enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
                                  struct mcp_http **ret);
-void mcp_http_free(struct mcp_http *h); /* Free the transport. Accepts NULL. */
+/* Free an MCP client's HTTP transport without sending anything to the server. Accepts NULL. */
+void mcp_http_free(struct mcp_http *h);
 
 /* Queue JSON-RPC messages for the server. `lines` holds one complete message per line and is
  * copied. */
