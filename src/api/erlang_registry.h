@@ -17,20 +17,24 @@ enum {
 	ERLANG_REGISTRY_ENTRY_MAX = 60000, /* bytes per entry; must fit in one command */
 };
 
-/* Return the ID of the session that stores an Erlang node's registered entries. It is derived from
- * the node's name and creation number, so a restarted node gets a new session. */
+/* Return the ID of the session that stores the MCP tools, resources and prompts registered by an
+ * Erlang node. It is derived from the node's name and creation number, so a restarted node gets a
+ * new session. */
 struct session_id erlang_registry_session_id(const char *node, uint32_t creation);
-/* Return the info field for an Erlang node's registry session: a JSON object with its name and
- * creation number. The caller frees the string. Returns NULL if out of memory. */
+
+/* Return the metadata for the session that stores an Erlang node's MCP registrations: a JSON object
+ * with the node's name and creation number. The caller frees the string. Returns NULL if out of
+ * memory. */
 char *erlang_registry_session_info(const char *node, uint32_t creation);
 
 /* Append all registered Erlang nodes and their entries to ret as JSON:
  * {"lives": {SESSION: {"node": "calc@host", "creation": 1}}, "tools": {NAME: {...}}, ...} */
 void erlang_registry_to_json(const struct store *s, struct buf *ret);
 
-/* Check whether an Erlang node may keep the entry it registered under key. Returns ST_OK, ST_EXISTS
- * if another node registered the same key (its name is stored in ret_owner), or ST_LIMIT if more
- * than ERLANG_REGISTRY_NODES_MAX nodes have entries. */
+/* Check whether an Erlang node may keep the MCP tool, resource or prompt that it registered under
+ * key, such as "tools/add". Returns ST_OK, ST_EXISTS if another node registered the same key (its
+ * name is stored in ret_owner), or ST_LIMIT if more than ERLANG_REGISTRY_NODES_MAX nodes have
+ * entries. */
 CHECKED enum status erlang_registry_check_entry(const struct store *s, const char *node,
                                                 const char *key, char ret_owner[NODE_NAME_MAX]);
 

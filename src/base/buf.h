@@ -65,7 +65,7 @@ static inline uint8_t *buf_extend(struct buf *b, size_t len)
 /* Append len bytes. Errors are reported by buf_status(). */
 void buf_bytes(struct buf *b, const void *bytes, size_t len);
 
-/* Append one byte. */
+/* Append one byte. Errors are reported by buf_status(). */
 static inline void buf_u8(struct buf *b, uint8_t v)
 {
 	uint8_t *at = buf_extend(b, 1);
@@ -74,7 +74,7 @@ static inline void buf_u8(struct buf *b, uint8_t v)
 		at[0] = v;
 }
 
-/* Append a 16-bit big-endian integer. */
+/* Append a 16-bit big-endian integer. Errors are reported by buf_status(). */
 static inline void buf_u16(struct buf *b, uint16_t v)
 {
 	const uint16_t wire = htobe16(v);
@@ -84,7 +84,7 @@ static inline void buf_u16(struct buf *b, uint16_t v)
 		memcpy(at, &wire, sizeof wire);
 }
 
-/* Append a 32-bit big-endian integer. */
+/* Append a 32-bit big-endian integer. Errors are reported by buf_status(). */
 static inline void buf_u32(struct buf *b, uint32_t v)
 {
 	const uint32_t wire = htobe32(v);
@@ -104,7 +104,7 @@ static inline void buf_u32_at(struct buf *b, size_t offset, uint32_t v)
 		memcpy(b->base + offset, &wire, sizeof wire);
 }
 
-/* Append a 64-bit big-endian integer. */
+/* Append a 64-bit big-endian integer. Errors are reported by buf_status(). */
 static inline void buf_u64(struct buf *b, uint64_t v)
 {
 	const uint64_t wire = htobe64(v);
@@ -118,10 +118,12 @@ static inline void buf_u64(struct buf *b, uint64_t v)
  * exceeds 65535 bytes. */
 void buf_text16(struct buf *b, const char *text);
 
-/* Append printf-formatted text, excluding the terminating NUL. */
+/* Append printf-formatted text, excluding the terminating NUL. Errors are reported by
+ * buf_status(). */
 void buf_printf(struct buf *b, const char *fmt, ...) PRINTF(2, 3);
 
-/* Like buf_printf(), but takes a va_list. */
+/* Append text formatted as by vprintf(), excluding the terminating NUL. Errors are reported by
+ * buf_status(). */
 void buf_vprintf(struct buf *b, const char *fmt, va_list args) PRINTF(2, 0);
 
 /* Return the contents as a NUL-terminated string, or NULL if a write has failed. The NUL is not

@@ -11,6 +11,7 @@ struct queue {
 	struct queue *next;
 };
 
+/* Return the struct of the given type that contains *ptr as its field member. */
 #define CONTAINER_OF(ptr, type, member) ((type *)(void *)((char *)(ptr)-offsetof(type, member)))
 
 /* Iterate over q from front to back. It is safe to remove the current element. */

@@ -4,6 +4,8 @@
 
 #include <stddef.h>
 
+/* Why a handshake between two nodes was rejected. These misconfigurations persist until an operator
+ * fixes them. */
 enum node_refusal {
 	REFUSAL_NONE,
 	REFUSAL_WRONG_COOKIE,   /* the nodes have different Erlang cookies */

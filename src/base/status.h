@@ -34,6 +34,8 @@
 	X(DISK_STALLED, "disk not accepting writes on this node")      \
 	X(NO_FILES, "too many open files")
 
+/* Result of an operation that can fail: ST_OK (0) or an error. STATUS_MAP lists the codes and their
+ * messages. */
 enum status {
 #define STATUS_ENUM(name, text) ST_##name,
 	STATUS_MAP(STATUS_ENUM)

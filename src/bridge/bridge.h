@@ -48,7 +48,8 @@ struct bridge_config {
 };
 
 /* Create a stdio-to-HTTP bridge from a copy of config. Returns ST_NOMEM, or ST_INVALID if the
- * number of URLs is out of range or a URL or the token is not valid in an HTTP request. */
+ * number of URLs is out of range or a URL or the token is not valid in an HTTP request. Free *ret
+ * with bridge_free(). */
 CHECKED enum status bridge_new(const struct bridge_config *config, int64_t now_ms,
                                struct bridge **ret);
 
@@ -97,6 +98,8 @@ int64_t bridge_tick_ms(const struct bridge *b);
 
 /* --- Output actions -------------------------------------------------------------------------- */
 
+/* The kinds of I/O that the stdio-to-HTTP bridge asks its caller to perform. The comments refer to
+ * fields of struct bridge_action. */
 enum bridge_action_type {
 	BRIDGE_OUTPUT,     /* write the JSON-RPC lines in text to the client */
 	BRIDGE_WARN,       /* log text as a warning */

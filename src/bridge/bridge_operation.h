@@ -20,6 +20,7 @@
 #include "mcp/jsonrpc.h"
 #include "mcp/sse_parser.h"
 
+/* The kinds of HTTP request that the stdio-to-HTTP bridge sends to the cluster. */
 enum operation_kind {
 	OPERATION_REQUEST,     /* JSON-RPC request that expects a response */
 	OPERATION_ONE_WAY,     /* notification or response sent by the client */
@@ -79,6 +80,8 @@ struct bridge_node {
 	int64_t last_recv_ms; /* when response data last arrived */
 };
 
+/* State of the stdio bridge's MCP session: absent, waiting for the response to initialize, or
+ * established. */
 enum session_state { SESSION_NONE, SESSION_OPENING, SESSION_OPEN };
 
 /* The MCP session that the bridge holds for its client, and the requests needed to recreate it. */
@@ -126,8 +129,9 @@ struct bridge {
 
 /* --- bridge_operation.c ----------------------------------------------------------------------- */
 
-/* Create and queue an operation that is due immediately. text is the message body and is copied;
- * len may be 0. Aborts the process if out of memory, since the bridge cannot continue. */
+/* Create and queue a request to the cluster, ready to be sent and owned by b. text is the message
+ * body and is copied; len may be 0. Aborts the process if out of memory, since the bridge cannot
+ * continue. */
 struct operation *operation_new(struct bridge *b, enum operation_kind kind, const void *text,
                                 size_t len);
 /* Free an operation and abort its in-flight HTTP request, if any. */
@@ -207,12 +211,14 @@ void bridge_probe_nodes(struct bridge *b);
 
 /* --- bridge_tools.c --------------------------------------------------------------------------- */
 
-/* Determine whether a request is mutating and build its HTTP headers from the cached tool
- * definitions. A sessionless call to an unknown tool is held while the tool list is fetched. */
+/* Determine whether a request may have side effects, and build its HTTP headers from the cached
+ * tool definitions. Under MCP 2026-07-28, a call to a tool that is not cached is held while the
+ * tool list is fetched. */
 void bridge_prepare_request(struct bridge *b, struct operation *op,
                             const struct rpc_message *message);
-/* Cache the tool definitions in a tools/list result. If op is an internal request, also fetch the
- * next page. */
+
+/* Cache the tool definitions in a tools/list result. If the bridge itself, not the client, issued
+ * op, also fetch the next page. */
 void bridge_cache_tools(struct bridge *b, const struct operation *op, const json_t *result);
 /* Release the calls that are waiting for the tool list, unless another page is being fetched.
  * Called when an internal tools/list request ends, whether or not it succeeded. */

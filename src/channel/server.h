@@ -46,9 +46,10 @@ struct channel_server_config {
 	uint16_t port;
 };
 
-/* Start a client channel server on loop. config and ops are copied. Returns ST_EXISTS if the port
- * is in use, ST_INVALID if the address is not local or the node name or cookie is too long, ST_IO
- * or ST_NOMEM. */
+/* Start the TCP server that gives clients direct access to the session store, on loop. config and
+ * ops are copied. Returns ST_EXISTS if the port is in use, ST_INVALID if the address is not local
+ * or the node name or cookie is too long, ST_IO or ST_NOMEM. Release *ret with
+ * channel_server_close(), then channel_server_free(). */
 CHECKED enum status channel_server_open(struct uv_loop_s *loop,
                                         const struct channel_server_config *config,
                                         const struct channel_server_ops *ops,

@@ -32,6 +32,8 @@ enum {
 	CLIENT_PROVE_MAX = 1 + CLIENT_NONCE_SIZE + CLIENT_PROOF_SIZE,
 };
 
+/* Frame types of the client channel, the TCP protocol for direct access to the session store. Types
+ * 1 to 4 form the authentication handshake; DONE is the response to a WRITE or READ. */
 enum client_frame_type {
 	CLIENT_HELLO = 1,
 	CLIENT_PROVE = 2,
@@ -52,6 +54,8 @@ enum client_frame_type {
 	X(BUSY, 5, "too many requests in flight; request not executed")                 \
 	X(INVALID, 6, "invalid request")
 
+/* Result of a session store read or write, as sent to a TCP client in a CLIENT_DONE frame.
+ * CLIENT_OUTCOME_MAP lists the values, which are part of the protocol. */
 enum client_outcome {
 #define CLIENT_OUTCOME_ENUM(name, value, text) CLIENT_##name = (value),
 	CLIENT_OUTCOME_MAP(CLIENT_OUTCOME_ENUM)
@@ -71,8 +75,8 @@ struct client_frame {
 	size_t len;                /* payload length */
 };
 
-/* Store the size of the first frame in bytes, including its length prefix, in *ret. Returns
- * ST_AGAIN if the frame is incomplete, or ST_LIMIT if its declared length exceeds max. Pass
+/* Set *ret to the size, including the length prefix, of the first frame in the received data.
+ * Returns ST_AGAIN if the frame is incomplete, or ST_LIMIT if its declared length exceeds max. Pass
  * CLIENT_PROVE_MAX before authentication and CLIENT_FRAME_MAX afterward. */
 CHECKED enum status client_frame_length(const uint8_t *bytes, size_t len, size_t max, size_t *ret);
 /* Decode exactly one complete frame. The pointers in *ret refer to the input. Returns ST_MALFORMED
@@ -88,7 +92,9 @@ void client_frame_encode(struct buf *b, const struct client_frame *f);
 CHECKED enum status client_proof_compute(const char *cookie, bool is_server,
                                          const uint8_t *peer_nonce, const uint8_t *own_nonce,
                                          uint8_t ret[CLIENT_PROOF_SIZE]);
-/* Compare two handshake proofs of CLIENT_PROOF_SIZE bytes in constant time. */
+
+/* Return true if two authentication HMACs of CLIENT_PROOF_SIZE bytes are equal. Runs in constant
+ * time. */
 bool client_proof_equal(const uint8_t *a, const uint8_t *b);
 
 /* Return a static description of an enum client_outcome value, or "unknown outcome" if it is out of

@@ -19,7 +19,8 @@ struct fork_task {
 };
 
 /* Fork a child process that runs work(arg, fd) and writes its output to fd. Returns false, with the
- * task marked as finished, if the pipe or process cannot be created. */
+ * task marked as finished, if the pipe or process cannot be created. Collect the output with
+ * fork_task_wait(), and release the task with fork_task_close(). */
 bool fork_task_start(struct fork_task *task, void (*work)(void *arg, int fd), void *arg);
 
 /* Wait up to timeout_ms for any of the n tasks to produce output or finish, and append the

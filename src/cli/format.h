@@ -18,7 +18,8 @@ struct formatter {
 	bool color;
 };
 
-/* Return the string field key of the object j, or "" if it is missing or not a string. */
+/* Return the string field key of the object j, or "" if it is missing or not a string. The string
+ * is borrowed from j. */
 const char *json_get_str(const json_t *j, const char *key);
 
 /* Return the integer field key of the object j, or 0 if it is missing or not an integer. */

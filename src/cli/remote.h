@@ -13,8 +13,8 @@ struct cli;
 struct term;
 struct dist_client;
 
-/* Create the hidden Erlang node used by remote_call_text(). On failure, prints the error to stderr
- * and returns NULL. Release it with dist_client_close(). */
+/* Create an Erlang distribution client for calling cluster nodes with remote_call_text(). On
+ * failure, prints the error to stderr and returns NULL. Release it with dist_client_close(). */
 struct dist_client *remote_open(const struct cli *c);
 
 /* An Erlang RPC: module:function(args) on the given node. */

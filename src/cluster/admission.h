@@ -21,18 +21,21 @@ struct wire_outdated;
 void admission_check_rollback(struct cluster *c, struct member *m,
                               const struct wire_heartbeat *heartbeat);
 
-/* Handle an invitation from leader m to join its cluster. If this node has no cluster identity and
- * is the invited incarnation, persist the identity and start Raft. Raises an alarm instead if this
- * node's election timeouts exceed the cluster's limit. */
+/* Handle an invitation from leader m to join its cluster. If this node belongs to no cluster, has
+ * the invited Raft ID and has a seed node in m's cluster, queue the actions that persist its
+ * membership and start Raft. Raises an alarm instead if this node's election timeouts exceed the
+ * cluster's limit. */
 void admission_handle_join(struct cluster *c, struct member *m, const struct wire_join *join);
 
 /* Handle a report from peer m that this node's disk was rolled back. If the evidence matches local
- * state, discard the Raft data and restart as a new incarnation. */
+ * state, queue CLUSTER_RESET, which moves the Raft data aside and restarts the node with a new Raft
+ * ID. */
 void admission_handle_outdated(struct cluster *c, struct member *m,
                                const struct wire_outdated *outdated);
 
 /* Record the peers' boot counters and stored log indexes for rollback detection. On the leader,
- * also admit and invite new incarnations and remove lost ones. Called once per cluster_step(). */
+ * also readmit members that lost their disks under their new Raft IDs, and remove their old IDs.
+ * Called once per cluster_step(). */
 void admission_advance(struct cluster *c);
 
 #endif

@@ -61,6 +61,8 @@
 	/* This node's in-memory state is corrupted. */                               \
 	X(MEMORY, "memory_corruption", "memory corruption")
 
+/* Conditions that a node reports as needing an operator's attention. ALARM_MAP lists and describes
+ * them. */
 enum alarm {
 #define ALARM_ENUM(name, label, title) ALARM_##name,
 	ALARM_MAP(ALARM_ENUM)

@@ -29,15 +29,16 @@ struct wire_hello;
  * mismatched list of expected members or an unsupported state version. */
 void bootstrap_handle_hello(struct cluster *c, struct member *m, const struct wire_hello *hello);
 
-/* Handle a bootstrap record from peer m. If this node is eligible to bootstrap and the record lists
- * its current incarnation, persist the record and bootstrap Raft. Raises an alarm instead if this
- * node's election timeouts exceed the limit in the record. */
+/* Handle the ID and initial member list of a new cluster, sent by peer m. If this node is eligible
+ * to bootstrap and is listed under its current Raft ID, queue the actions that persist the record
+ * and bootstrap Raft. Raises an alarm instead if this node's election timeouts exceed the limit in
+ * the record. */
 void bootstrap_handle_record(struct cluster *c, struct member *m,
                              const struct wire_bootstrap *record);
 
 /* Bootstrap a cluster from the n named members at an operator's request. They must include this
- * node, be reachable and empty, and form a quorum of the expected members; otherwise an error is
- * returned. In either case, text receives the message for the operator. */
+ * node, be reachable, belong to no cluster, and form a quorum of the configured initial members;
+ * otherwise an error is returned. In either case, text receives the message for the operator. */
 CHECKED enum status bootstrap_with_members(struct cluster *c, const char names[][NODE_NAME_MAX],
                                            size_t n, char text[CHANGE_TEXT_MAX]);
 

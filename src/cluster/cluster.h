@@ -42,7 +42,8 @@ enum cluster_state {
 	CLUSTER_STATE_COUNT
 };
 
-/* The side of a network partition that a node is on, as queried in runbook RB-008, step 1. */
+/* Whether a node is on the majority or the minority side of a network partition. Operators query
+ * this in runbook RB-008, step 1. */
 enum cluster_side { SIDE_UNKNOWN, SIDE_MINORITY, SIDE_MAJORITY };
 
 /* Whether a node with an empty data directory asks to join an existing cluster (ERLMCP_JOIN). */
@@ -264,17 +265,17 @@ void cluster_step(struct cluster *c, const struct cluster_event *ev, struct clus
  * with CLUSTER_TICK. */
 int64_t cluster_deadline_us(const struct cluster *c);
 
-/* Start a leadership confirmation round for all pending reads and replies (Raft thesis, 6.4).
- *
- * Stores the round number in *round and the heartbeats to send in *ret. CLUSTER_CONFIRMED is
- * emitted once a quorum, including this node, has acknowledged it as leader in this term; with a
- * single voter, that action is already in *ret. Returns ST_NOT_LEADER if this node is not the
- * leader, or ST_FENCED if its lease has expired. */
+/* Start a confirmation round: a heartbeat exchange that proves this node is still the leader before
+ * it answers pending requests (Raft thesis, 6.4). Stores the round number in *round and the
+ * heartbeats to send in *ret. CLUSTER_CONFIRMED is emitted once a quorum, including this node, has
+ * acknowledged it in this term; with a single voter, that action is already in *ret. Returns
+ * ST_NOT_LEADER if this node is not the leader, or ST_FENCED if its lease has expired. */
 CHECKED enum status cluster_start_round(struct cluster *c, const struct cluster_event *ev,
                                         uint64_t *round, struct cluster_actions *ret);
 
 /* Return true if this node is the leader, holds a valid lease and forms a quorum together with the
- * voter named peer. That voter's acknowledgment is then equivalent to a full confirmation round. */
+ * voter named peer. That voter's acknowledgment then suffices to confirm leadership for a
+ * linearizable read. */
 bool cluster_has_quorum_with(const struct cluster *c, const struct raft_view *raft,
                              const char *peer, int64_t now_us);
 
@@ -299,13 +300,14 @@ int64_t cluster_unconfirmed_us(const struct cluster *c, const struct raft_view *
 bool cluster_in_minority(const struct cluster *c, const struct raft_view *raft);
 
 /* Return true if this node must neither request nor grant Raft votes. After a restart, it abstains
- * for the maximum promise duration, because its previous process may have promised a leader not to
- * vote for another candidate. */
+ * for as long as its previous process could have promised a leader not to vote for another
+ * candidate. */
 bool cluster_must_abstain(const struct cluster *c, int64_t now_us);
 
-/* For a fenced node: the monotonic time, in microseconds, from which an election can be expected to
- * succeed. That is when the node was fenced, or up to one maximum promise later if it or a
- * reachable voter may still be abstaining after a restart (see cluster_must_abstain()). */
+/* Return the monotonic time, in microseconds, from which a fenced node (one that rejects requests
+ * for lack of a confirmed quorum) can expect an election to succeed. That is when it was fenced, or
+ * later if it or a reachable voter may still be withholding votes after a restart (see
+ * cluster_must_abstain()). */
 int64_t cluster_election_possible_us(const struct cluster *c, const struct raft_view *raft);
 
 /* Types of operator command that affect cluster membership or leadership. */
@@ -341,15 +343,16 @@ void cluster_validate_command(const struct cluster *c, const struct raft_view *r
                               struct membership_decision *ret);
 
 /* Bootstrap a cluster from the n named members at an operator's request. They must include this
- * node, be reachable and empty, and form a quorum of the expected members; otherwise an error is
- * returned. text receives the message for the operator, and *ret the actions to execute. */
+ * node, be reachable, belong to no cluster, and form a quorum of the configured initial members;
+ * otherwise an error is returned. text receives the message for the operator, and *ret the actions
+ * to execute. */
 CHECKED enum status cluster_bootstrap(struct cluster *c, const struct cluster_event *ev,
                                       const char names[][NODE_NAME_MAX], size_t n,
                                       char text[CHANGE_TEXT_MAX], struct cluster_actions *ret);
 
 /* Discard stale information about peers and request fresh state from all of them; *ret receives the
- * actions to execute. Safe at any time, because promises, the lease and confirmation rounds are
- * preserved. */
+ * actions to execute. Safe at any time, because the state behind the leader lease and linearizable
+ * reads is preserved. */
 void cluster_reset_view(struct cluster *c, const struct cluster_event *ev,
                         struct cluster_actions *ret);
 
@@ -381,12 +384,13 @@ enum run_liveness {
  * unknown ID yields RUN_DEAD. */
 enum run_liveness cluster_run_liveness(const struct cluster *c, uint64_t run_id, int64_t now_us);
 
-/* Return this node's identity, which the caller writes to disk on CLUSTER_PERSIST. It is owned by
- * c. */
+/* Return this node's identity (its Raft ID, cluster ID and known members), which the caller writes
+ * to disk on CLUSTER_PERSIST. It is owned by c. */
 const struct identity *cluster_identity(const struct cluster *c);
 
-/* Record in this node's identity that its Raft log contains entries. Returns true if the identity
- * changed, in which case the caller must persist it. */
+/* Record in memory that this node's Raft log has held entries, so that an empty log at a later
+ * start is recognized as data loss. Returns true if this is new, in which case the caller must
+ * write cluster_identity() to disk. */
 bool cluster_mark_log_nonempty(struct cluster *c);
 
 /* Fill *ret with this node's view of the cluster at now_us: its state, quorum counts, members and

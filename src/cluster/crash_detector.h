@@ -26,20 +26,21 @@ struct link_endpoints;
 struct member;
 struct wire_heartbeat;
 
-/* Record the endpoints of a new liveness connection to peer m and send them to m, so that it can
- * verify that no proxy is in between. Ignored unless epoch identifies the current link. */
+/* Record the socket addresses of a new liveness connection to peer m, an idle TCP connection whose
+ * closing reveals that m has exited. Sends them to m, so that it can verify that no proxy is in
+ * between. Ignored unless epoch is the number of the current link to m. */
 void crash_detector_on_connect(struct cluster *c, struct member *m, uint64_t epoch,
                                const struct link_endpoints *ends);
 
-/* Handle a message in which peer m reports the endpoints of its liveness connection
- * (WIRE_ENDPOINTS) or the exit of another node (WIRE_PROCESS_EXIT). Returns an error if body cannot
- * be decoded. */
+/* Handle a message in which peer m reports the endpoints of its idle crash detection connection
+ * (WIRE_ENDPOINTS) or the exit of another node (WIRE_PROCESS_EXIT). Returns ST_MALFORMED if body
+ * cannot be decoded. */
 CHECKED enum status crash_detector_on_message(struct cluster *c, struct member *m,
                                               struct cursor *body);
 
-/* Handle the closing of a liveness connection by the kernel of peer m. If the connection was direct
- * and epoch identifies the current link, declare the peer's process dead and notify the other
- * peers. */
+/* Handle peer m's kernel closing the idle TCP connection that is kept for crash detection. If no
+ * proxy was in between and epoch is the number of the current link to m, declare that m's process
+ * has exited and notify the other peers. */
 void crash_detector_on_close(struct cluster *c, struct member *m, uint64_t epoch);
 
 /* Check whether a heartbeat proves that peer m was wrongly declared dead. If so, raise an alarm and

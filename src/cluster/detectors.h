@@ -20,8 +20,9 @@ struct raft_view;
  * longer than the grace period, and clear it once they agree. */
 void detectors_compare(struct cluster *c);
 
-/* Return how long, in microseconds, the failure detectors may disagree before an alarm is raised.
- * Shorter disagreements can be caused by a normal election. */
+/* Return how long, in microseconds, link heartbeats and Raft may disagree about a member's
+ * reachability before an alarm is raised. Shorter disagreements can be caused by a normal
+ * election. */
 int64_t detectors_grace_period_us(const struct cluster *c);
 
 /* Return true if this node is the leader, holds a valid lease, and has no leadership transfer or
@@ -36,8 +37,9 @@ bool detectors_is_caught_up(const struct cluster *c, const struct member *m);
 unsigned detectors_count_reachable(const struct cluster *c, const struct raft_view *raft,
                                    const struct member *m);
 
-/* Return true if the row of member m in the reachability matrix was reported within the failure
- * detection timeout. This node's own row is always fresh. */
+/* Return true if member m's report of which peers it receives heartbeats from (its row in the
+ * reachability matrix) is no older than the failure detection timeout. Always true for this
+ * node. */
 bool detectors_row_is_fresh(const struct cluster *c, const struct member *m);
 
 /* Choose a target for leadership transfer: the reachable voter, other than this node, that can

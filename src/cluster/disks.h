@@ -3,7 +3,7 @@
  * A member that restarts empty is a new incarnation, and the old incarnation's vote is lost with
  * its disk. While a majority of the old voters remain, the leader replaces the lost ones
  * (admission.h). Otherwise the surviving members wait forever for a quorum and the empty ones for
- * admission, so an operator must intervene. See the architecture document, section 3. */
+ * admission, so an operator must intervene. */
 #ifndef CLUSTER_DISKS_H
 #define CLUSTER_DISKS_H
 

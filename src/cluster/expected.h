@@ -14,12 +14,13 @@ struct member;
 struct wire_hello;
 struct wire_roster;
 
-/* On a member: check that the seed list in the hello from empty node m names a member of this
- * cluster. Updates m->seed_match and raises an alarm on a mismatch. */
+/* Check whether m, a node that belongs to no cluster yet, is configured for this one: the seed
+ * nodes (ERLMCP_SEED_NODES) in its hello message must include a member. Updates m->seed_match and
+ * raises an alarm on a mismatch. */
 void expected_check_hello(struct cluster *c, struct member *m, const struct wire_hello *hello);
 
-/* On an empty node: check that the member list received from m contains one of this node's seeds.
- * Updates m->seed_match and raises an alarm on a mismatch. */
+/* Before this node joins a cluster, check that the member list received from m contains one of its
+ * seed nodes (ERLMCP_SEED_NODES). Updates m->seed_match and raises an alarm on a mismatch. */
 void expected_check_roster(struct cluster *c, struct member *m, const struct wire_roster *roster);
 
 /* Store the names of the reachable members, including this node, in *ret. Unreachable members are

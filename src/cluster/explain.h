@@ -115,6 +115,8 @@
 	  "RB-008, Stuck in Shutdown State",                                                   \
 	  "Restart it once the partition has healed; it rejoins automatically.")
 
+/* Why a node is or is not serving, as reported by `erlmcp-admin explain`. CAUSE_MAP lists the
+ * values with their explanations and remedies. */
 enum cause {
 #define CAUSE_ENUM(name, word, rule, section, remedy) CAUSE_##name,
 	CAUSE_MAP(CAUSE_ENUM)

@@ -1,5 +1,5 @@
 /* The node's persistent identity: a small record that is written durably before any action that
- * depends on it. See identity.c for the file format (version 5). */
+ * depends on it. See identity.c for the file format. */
 #ifndef CLUSTER_IDENTITY_H
 #define CLUSTER_IDENTITY_H
 
@@ -11,6 +11,8 @@
 #include "base/status.h"
 #include "cluster/limits.h"
 
+/* Whether this node belongs to a cluster and how it became a member. Persisted in the identity
+ * file. */
 enum identity_state {
 	IDENTITY_EMPTY, /* not part of any cluster yet */
 	/* took part in bootstrap; the log starts with the initial configuration */
@@ -59,8 +61,9 @@ bool identity_same_lineage(uint64_t cluster_id, uint64_t other_id);
  * errors. */
 void identity_encode(const struct identity *id, struct buf *b);
 
-/* Decode the contents of an identity file. Returns ST_CORRUPT for a checksum mismatch, truncation
- * or invalid values, and ST_UNSUPPORTED for another format version. */
+/* Decode an identity file, which holds a node's Raft ID, cluster ID and known members. Returns
+ * ST_CORRUPT for a checksum mismatch, truncation or invalid values, and ST_UNSUPPORTED for another
+ * format version. On failure, *fault gives the offset and reason. */
 CHECKED enum status identity_decode(const uint8_t *bytes, size_t len, struct identity *ret,
                                     struct parse_error *fault);
 

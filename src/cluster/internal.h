@@ -27,11 +27,12 @@ struct slow_disk {
 	int64_t alarm_us;      /* when the alarm condition last held */
 };
 
-/* Whether the bootstrap member list in a peer's hello matches this node's. */
+/* Whether a peer is configured with the same initial cluster members as this node. HELLO_NONE means
+ * that its hello message, which lists them, has not arrived. */
 enum hello_match { HELLO_NONE, HELLO_SAME, HELLO_DIFFERS };
 
-/* Whether an empty node's seed list overlaps a cluster's members. This node is on one side of the
- * comparison and a peer on the other. See expected.h. */
+/* Whether the seed nodes (ERLMCP_SEED_NODES) of a joining node include a member of the cluster it
+ * would join. The joining node may be this node or a peer. See expected.h. */
 enum seed_match {
 	SEEDS_UNKNOWN,
 	SEEDS_MATCH,    /* at least one seed is a member */

@@ -10,7 +10,7 @@
  * lease therefore expires at least lease_guard_us before another leader can be elected.
  *
  * The lease does not authorize replies; confirmation rounds do (rounds.h). It only ensures that a
- * node starts rejecting requests on time (architecture, section 2). */
+ * node starts rejecting requests on time. */
 #ifndef CLUSTER_LEASE_H
 #define CLUSTER_LEASE_H
 
@@ -31,17 +31,18 @@ struct wire_heartbeat;
 void lease_handle_heartbeat(struct cluster *c, struct member *m,
                             const struct wire_heartbeat *heartbeat);
 
-/* Return the monotonic time until which voter has promised not to vote for another candidate: 0 if
- * it made no promise in this term, or LEASE_FOREVER_US for this node. Leader only. */
+/* Return the monotonic time, in microseconds, until which voter has promised not to vote for
+ * another candidate: 0 if it made no promise in this term, or LEASE_FOREVER_US for this node.
+ * Leader only. */
 int64_t lease_promise_end_us(const struct cluster *c, const struct raft_view *raft,
                              const struct raft_member *voter);
 
-/* Return the monotonic time at which this node's leader lease expires, or 0 if it holds no
- * lease. */
+/* Return the monotonic time, in microseconds, at which this node's leader lease expires, or 0 if it
+ * holds no lease. */
 int64_t lease_end_us(const struct cluster *c, const struct raft_view *raft);
 
-/* Return the monotonic time until which this node is covered by a lease: its own if it is the
- * leader, otherwise its leader's. Returns 0 if there is no lease. */
+/* Return the monotonic time, in microseconds, until which this node is covered by a lease: its own
+ * if it is the leader, otherwise its leader's. Returns 0 if there is no lease. */
 int64_t lease_confirmed_until_us(const struct cluster *c, const struct raft_view *raft);
 
 #endif

@@ -1,5 +1,5 @@
 /* The node lifecycle state machine. All changes of cluster state happen here. See cluster.h for the
- * diagram. */
+ * transitions. */
 #ifndef CLUSTER_LIFECYCLE_H
 #define CLUSTER_LIFECYCLE_H
 
@@ -9,8 +9,9 @@
 
 struct member;
 
-/* Apply all state transitions that the current lease, reachability and Raft state allow, then
- * update the minority shutdown countdown. */
+/* Move this node between lifecycle states (enum cluster_state) as far as the current lease,
+ * reachability and Raft state allow. Then update the countdown after which a node in a minority
+ * partition may shut down. */
 void lifecycle_advance(struct cluster *c);
 
 /* Handle a rollback of this node's disk: stop serving and emit CLUSTER_RESET, so that the node
@@ -22,12 +23,12 @@ void lifecycle_reset(struct cluster *c, const struct member *m, uint64_t boot, u
  * into the state change action. */
 void lifecycle_stop(struct cluster *c, const char *reason);
 
-/* Return the monotonic time at which the state must next be evaluated: when the lease or the
- * shutdown countdown expires, and at most IDLE_TICK_US from now. */
+/* Return the monotonic time, in microseconds, at which the state must next be evaluated: when the
+ * lease or the shutdown countdown expires, and at most IDLE_TICK_US from now. */
 int64_t lifecycle_deadline_us(const struct cluster *c);
 
-/* Return the monotonic time at which the shutdown countdown of a node in a minority partition
- * expires, or -1 if it is not running. */
+/* Return the monotonic time, in microseconds, at which the shutdown countdown of a node in a
+ * minority partition expires, or -1 if it is not running. */
 int64_t lifecycle_countdown_end_us(const struct cluster *c);
 
 #endif

@@ -16,8 +16,8 @@ struct wire_roster;
  * if the non-member limit is reached or the table is nearly full. */
 void nonmembers_add(struct cluster *c, const char *name);
 
-/* On an empty node: handle the member list sent by m. If it contains one of this node's seeds, add
- * the listed nodes to the member table. */
+/* Handle the member list that m sent while this node belongs to no cluster. If it contains one of
+ * this node's seed nodes (ERLMCP_SEED_NODES), add the listed nodes to the member table. */
 void nonmembers_handle_roster(struct cluster *c, struct member *m,
                               const struct wire_roster *roster);
 
@@ -25,23 +25,24 @@ void nonmembers_handle_roster(struct cluster *c, struct member *m,
 void nonmembers_handle_removed(struct cluster *c, struct member *m,
                                const struct wire_removed *removed);
 
-/* Drop non-members that have been disconnected for NONMEMBER_TTL_US. Call only at the start of a
- * step: it moves member table entries, to which queued actions point. */
+/* Drop non-members that have been disconnected for NONMEMBER_TTL_US. Call only before any action is
+ * queued for the current event: it moves member table entries, to which queued actions point. */
 void nonmembers_expire(struct cluster *c);
 
 /* Add missing members of the latest Raft configuration to the member table, evicting non-members if
- * it is full. Call only at the start of a step: it moves entries to which queued actions point. */
+ * it is full. Call only before any action is queued for the current event: it moves entries to
+ * which queued actions point. */
 void nonmembers_sync_config(struct cluster *c);
 
 /* Send the list of reachable members to m, a node that has not joined a cluster yet. */
 void nonmembers_send_roster(struct cluster *c, const struct member *m);
 
-/* Send the periodic join messages. A member sends the member list to empty nodes; an empty node
- * configured to join sends membership requests. */
+/* Send the periodic join messages. A member sends the member list to nodes that belong to no
+ * cluster yet; such a node sends membership requests if ERLMCP_JOIN is set. */
 void nonmembers_advance(struct cluster *c);
 
-/* Drop all disconnected non-members immediately. Call only at the start of a step, like
- * nonmembers_expire(). */
+/* Remove all disconnected non-members from the table of known nodes immediately. Call only before
+ * any action is queued for the current event: it moves table entries, to which actions point. */
 void nonmembers_drop_disconnected(struct cluster *c);
 
 /* Notify former member m that it was removed, at most once per RESEND_INTERVAL_US. Leader only; the

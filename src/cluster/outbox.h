@@ -13,6 +13,8 @@
 #include "cluster/cluster.h"
 #include "cluster/limits.h"
 
+/* Fixed-size storage for the actions that one cluster_step() returns to its caller, including the
+ * strings and messages they point to. */
 struct outbox {
 	size_t n;                                        /* number of queued actions */
 	size_t used;                                     /* bytes in use in bytes[] */

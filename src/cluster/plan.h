@@ -11,6 +11,8 @@
 
 #include "cluster/cluster.h"
 
+/* What the leader must do next in a multi-step membership change. The comments refer to fields of
+ * struct plan_step. */
 enum plan_step_type {
 	STEP_WAIT,     /* blocked; text gives the reason */
 	STEP_ADMIT,    /* add raft_id as a learner */
@@ -32,7 +34,8 @@ struct plan_step {
  * this, but only the leader executes the step. */
 void plan_next_step(const struct cluster *c, const struct raft_view *raft, struct plan_step *ret);
 
-/* Write a description of a membership plan to ret, such as "erlmcp@d replaces erlmcp@c". */
+/* Write a description of a multi-step membership change to ret, such as "erlmcp@d replaces
+ * erlmcp@c". */
 void plan_describe(const struct cluster *c, const struct raft_view *raft,
                    const struct raft_plan *plan, char ret[STATUS_REASON_MAX]);
 

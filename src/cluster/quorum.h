@@ -1,7 +1,7 @@
 /* Quorum calculations.
  *
  * A majority is counted over the voters of the latest configuration in the log; learners never
- * count. ERLMCP_QUORUM_SIZE can only raise the requirement (architecture, section 3). */
+ * count. ERLMCP_QUORUM_SIZE can only raise the requirement. */
 #ifndef CLUSTER_QUORUM_H
 #define CLUSTER_QUORUM_H
 
@@ -12,8 +12,8 @@
  * (ERLMCP_QUORUM_SIZE, nonzero), whichever is larger. */
 unsigned quorum_needed(unsigned quorum_size, size_t n_voters);
 
-/* Return the largest value that at least `needed` of the n values have reached, or fallback if n <
- * needed. Sorts values in place, in descending order. */
+/* Return the needed-th largest of the n values, such as the latest time up to which a quorum
+ * supports the lease, or fallback if n < needed. Sorts values in place, in descending order. */
 int64_t quorum_value(int64_t *values, size_t n, unsigned needed, int64_t fallback);
 
 #endif

@@ -8,6 +8,7 @@
 
 #include "cluster/limits.h"
 
+/* A node's current role in the Raft protocol (Raft thesis, 3.3). */
 enum raft_role { ROLE_FOLLOWER, ROLE_CANDIDATE, ROLE_LEADER };
 
 /* One member of the Raft configuration, voting or not. */

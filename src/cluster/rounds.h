@@ -4,8 +4,7 @@
  * Rounds have increasing numbers. The leader's heartbeats carry the latest number, and each
  * follower echoes the latest one received from its leader in the current term. Once a quorum,
  * including the leader, has echoed a number, the leader is known to have led after that round
- * started, and all replies waiting for it can be sent. Correctness does not depend on clocks
- * (architecture, section 2). */
+ * started, and all replies waiting for it can be sent. Correctness does not depend on clocks. */
 #ifndef CLUSTER_ROUNDS_H
 #define CLUSTER_ROUNDS_H
 
@@ -16,26 +15,29 @@ struct member;
 struct raft_view;
 struct wire_heartbeat;
 
-/* Process the confirmation round number in a heartbeat from m. The leader records it as an
- * acknowledgment; a follower saves its leader's number in order to echo it. */
+/* Process the number of the leadership confirmation round (Raft thesis, 6.4) in a heartbeat from m.
+ * The leader records it as an acknowledgment; a follower saves its leader's number in order to echo
+ * it. */
 void rounds_handle_heartbeat(struct cluster *c, struct member *m,
                              const struct wire_heartbeat *heartbeat);
 
-/* Start a new leadership confirmation round. Heartbeats go immediately to the members that
- * confirmed the previous round, or to all members if that round took ROUND_HEDGE_US or longer.
- * Leader only. */
+/* Start a confirmation round, a heartbeat exchange in which a quorum confirms that this node still
+ * leads (Raft thesis, 6.4). Heartbeats go immediately to the members that confirmed the previous
+ * round, or to all members if that round took ROUND_HEDGE_US or longer. Leader only. */
 void rounds_start(struct cluster *c);
 
-/* If no round has been confirmed for ROUND_HEDGE_US, schedule heartbeats to the members that
- * rounds_start() skipped (a hedged request). */
+/* If a quorum has not acknowledged the leader's confirmation heartbeats within ROUND_HEDGE_US,
+ * schedule heartbeats to the slower members that were initially skipped (a hedged request). */
 void rounds_hedge(struct cluster *c);
 
-/* Return the confirmation round number for outgoing heartbeats: the latest started by this leader,
- * or received by this follower, in the current term. Returns 0 if there is none. */
+/* Return the number of the leadership confirmation round (Raft thesis, 6.4) for outgoing
+ * heartbeats: the latest started by this leader, or received by this follower, in the current term.
+ * Returns 0 if there is none. */
 uint64_t rounds_current(const struct cluster *c, const struct raft_view *raft);
 
-/* Emit CLUSTER_CONFIRMED if a quorum has acknowledged a new confirmation round in the current term.
- * Does nothing unless this node is the leader. */
+/* Emit CLUSTER_CONFIRMED if a quorum has acknowledged a new round of leadership confirmation
+ * heartbeats (Raft thesis, 6.4) in the current term. Does nothing unless this node is the
+ * leader. */
 void rounds_confirm(struct cluster *c);
 
 #endif

@@ -17,8 +17,8 @@ struct raft_view;
  * alarms. */
 void stalled_disk_check(struct cluster *c);
 
-/* Return true unless m's disk has been full or has made no progress on pending entries for
- * DISK_STALL_US. */
+/* Return true if member m is believed to be able to write its Raft log. Returns false once its disk
+ * has been full, or has made no progress on pending entries, for DISK_STALL_US. */
 bool member_is_writable(const struct member *m, int64_t now_us);
 
 /* Return true if m's disk has been full or stalled for half of DISK_STALL_US. A membership change

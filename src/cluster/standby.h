@@ -19,8 +19,9 @@ struct raft_plan;
  * it. */
 void standby_track_voters(struct cluster *c);
 
-/* Decide whether a standby should now be promoted because a voter is down. If so, fill in the
- * membership plan *ret and the reason, and return true. Leader only. */
+/* Decide whether a standby (a non-voting member) should now be promoted because a voter is down. If
+ * so, store the membership change in *ret and an explanation in reason, and return true. Does not
+ * start the change. Leader only. */
 bool standby_plan_takeover(const struct cluster *c, struct raft_plan *ret,
                            char reason[STATUS_REASON_MAX]);
 

@@ -110,7 +110,8 @@ bool view_all_reachable(const struct cluster *c, const struct raft_view *raft);
 /* Return an order-independent hash of the set of reachable nodes, including this one. */
 uint64_t view_hash(const struct cluster *c);
 
-/* Write this node's reachability matrix and view hash into an outgoing heartbeat. */
+/* Fill in the connectivity fields of an outgoing heartbeat: which members receive heartbeats from
+ * which, as far as this node knows, and a hash of the set of nodes that it can reach. */
 void view_fill_heartbeat(const struct cluster *c, struct wire_heartbeat *heartbeat);
 
 #endif

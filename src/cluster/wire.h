@@ -1,7 +1,7 @@
 /* Cluster messages exchanged between nodes, and their binary encoding.
  *
  * All input is untrusted: the decoders check the range of every field and count, and reject
- * trailing bytes except in a hello. The format (version 1, big-endian) is specified in
+ * trailing bytes except in a hello. The format (big-endian) is specified in
  * doc/internals/protocol/cluster-messages.md. */
 #ifndef CLUSTER_WIRE_H
 #define CLUSTER_WIRE_H
@@ -23,6 +23,8 @@ enum { WIRE_VERSION = 2 };
 /* Value of wire_row.age_ms for a reachability matrix row that is unknown or has expired. */
 #define WIRE_AGE_UNKNOWN UINT32_MAX
 
+/* Types of the membership and failure detection messages between nodes. The numeric values are part
+ * of the protocol. */
 enum wire_type {
 	WIRE_HEARTBEAT = 1,          /* promise, lease, confirmation round and reachability */
 	WIRE_HELLO = 2,              /* the members that the sender expects at bootstrap */
@@ -159,33 +161,100 @@ struct wire_process_exit {
 /* Return the 64-bit FNV-1a hash of a node name, which identifies the node in heartbeats. */
 uint64_t wire_name_hash(const char *name);
 
-/* Encoders for cluster messages. Each appends to b; a message is a header followed by one body.
- * Check buf_status() afterwards for errors. */
+/* Start a cluster message by appending the format version, message type and sender identity to b.
+ * The caller then appends the body. Errors are reported by buf_status(). */
 void wire_put_header(struct buf *b, const struct wire_header *header);
+
+/* Encode the body of a heartbeat between cluster nodes. Appends to b after wire_put_header();
+ * errors are reported by buf_status(). */
 void wire_put_heartbeat(struct buf *b, const struct wire_heartbeat *heartbeat);
+
+/* Encode the body of a hello message (the sender's bootstrap settings and supported versions).
+ * Appends to b after wire_put_header(); errors are reported by buf_status(). */
 void wire_put_hello(struct buf *b, const struct wire_hello *hello);
+
+/* Encode the body of a bootstrap message (the ID and initial members of a new cluster). Appends to
+ * b after wire_put_header(); errors are reported by buf_status(). */
 void wire_put_bootstrap(struct buf *b, const struct wire_bootstrap *bootstrap);
+
+/* Encode the body of a join message (the leader's invitation to its cluster). Appends to b after
+ * wire_put_header(); errors are reported by buf_status(). */
 void wire_put_join(struct buf *b, const struct wire_join *join);
+
+/* Encode the body of a notice that the receiver's disk was rolled back. Appends to b after
+ * wire_put_header(); errors are reported by buf_status(). */
 void wire_put_outdated(struct buf *b, const struct wire_outdated *outdated);
+
+/* Encode the body of a member list message for a node that has not joined yet. Appends to b after
+ * wire_put_header(); errors are reported by buf_status(). */
 void wire_put_roster(struct buf *b, const struct wire_roster *roster);
+
+/* Encode the body of a notice that the receiver was removed from the cluster. Appends to b after
+ * wire_put_header(); errors are reported by buf_status(). */
 void wire_put_removed(struct buf *b, const struct wire_removed *removed);
+
+/* Encode the body of a request to join the cluster. Appends to b after wire_put_header(); errors
+ * are reported by buf_status(). */
 void wire_put_membership_request(struct buf *b, const struct wire_membership_request *request);
+
+/* Encode the body of a message that reports a connection's socket addresses for proxy detection.
+ * Appends to b after wire_put_header(); errors are reported by buf_status(). */
 void wire_put_endpoints(struct buf *b, const struct wire_endpoints *endpoints);
+
+/* Encode the body of a notice that a member's process has exited. Appends to b after
+ * wire_put_header(); errors are reported by buf_status(). */
 void wire_put_process_exit(struct buf *b, const struct wire_process_exit *exited);
 
-/* Message decoders. Each returns ST_OK or ST_MALFORMED, and the header decoder returns
- * ST_UNSUPPORTED for another format version. Trailing bytes after a body are an error. */
+/* Decode the header of a cluster message and leave c at its body. Returns ST_UNSUPPORTED for
+ * another format version, or ST_MALFORMED if the header is truncated or invalid. */
 CHECKED enum status wire_get_header(struct cursor *c, struct wire_header *ret);
+
+/* Decode the body of a heartbeat between cluster nodes. Call after wire_get_header(). Returns
+ * ST_MALFORMED if the body is truncated, invalid or followed by extra bytes. */
 CHECKED enum status wire_get_heartbeat(struct cursor *c, struct wire_heartbeat *ret);
+
+/* Decode the body of a hello message (the sender's bootstrap settings and supported versions). Call
+ * after wire_get_header(). Returns ST_MALFORMED if the body is truncated or invalid. Trailing bytes
+ * are ignored, so that later releases can add fields. */
 CHECKED enum status wire_get_hello(struct cursor *c, struct wire_hello *ret);
+
+/* Decode the body of a bootstrap message (the ID and initial members of a new cluster). Call after
+ * wire_get_header(). Returns ST_MALFORMED if the body is truncated, invalid or followed by extra
+ * bytes. */
 CHECKED enum status wire_get_bootstrap(struct cursor *c, struct wire_bootstrap *ret);
+
+/* Decode the body of a join message (the leader's invitation to its cluster). Call after
+ * wire_get_header(). Returns ST_MALFORMED if the body is truncated, invalid or followed by extra
+ * bytes. */
 CHECKED enum status wire_get_join(struct cursor *c, struct wire_join *ret);
+
+/* Decode the body of a notice that the receiver's disk was rolled back. Call after
+ * wire_get_header(). Returns ST_MALFORMED if the body is truncated, invalid or followed by extra
+ * bytes. */
 CHECKED enum status wire_get_outdated(struct cursor *c, struct wire_outdated *ret);
+
+/* Decode the body of a member list message for a node that has not joined yet. Call after
+ * wire_get_header(). Returns ST_MALFORMED if the body is truncated, invalid or followed by extra
+ * bytes. */
 CHECKED enum status wire_get_roster(struct cursor *c, struct wire_roster *ret);
+
+/* Decode the body of a notice that the receiver was removed from the cluster. Call after
+ * wire_get_header(). Returns ST_MALFORMED if the body is truncated, invalid or followed by extra
+ * bytes. */
 CHECKED enum status wire_get_removed(struct cursor *c, struct wire_removed *ret);
+
+/* Decode the body of a request to join the cluster. Call after wire_get_header(). Returns
+ * ST_MALFORMED if the body is truncated, invalid or followed by extra bytes. */
 CHECKED enum status wire_get_membership_request(struct cursor *c,
                                                 struct wire_membership_request *ret);
+
+/* Decode the body of a message that reports a connection's socket addresses for proxy detection.
+ * Call after wire_get_header(). Returns ST_MALFORMED if the body is truncated, invalid or followed
+ * by extra bytes. */
 CHECKED enum status wire_get_endpoints(struct cursor *c, struct wire_endpoints *ret);
+
+/* Decode the body of a notice that a member's process has exited. Call after wire_get_header().
+ * Returns ST_MALFORMED if the body is truncated, invalid or followed by extra bytes. */
 CHECKED enum status wire_get_process_exit(struct cursor *c, struct wire_process_exit *ret);
 
 #endif

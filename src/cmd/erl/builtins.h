@@ -25,7 +25,8 @@ struct erl_host {
 };
 
 /* Open the Erlang distribution client if h->distributed is set. The caller must first set name,
- * cookie, distributed and epmd_port. On failure, writes a message to error. */
+ * cookie, distributed and epmd_port. On failure, returns the status of dist_client_open() and
+ * writes a message to error. Release the client with erl_host_close(). */
 CHECKED enum status erl_host_open(struct erl_host *h, char *error, size_t error_cap);
 
 /* Close the Erlang distribution client, if one is open. */

@@ -41,9 +41,10 @@ struct local_cluster {
 	char url[64]; /* MCP endpoint of the first node */
 };
 
-/* Create the temporary directory, load c->config and fork the supervisor, which starts the nodes.
- * *ret must be zeroed. Returns CLI_OK, or another exit code after printing the error to stderr.
- * Must be called before any threads are created. */
+/* Start a temporary cluster on loopback addresses: create its directory, load c->config and fork
+ * the supervisor, which starts the nodes. *ret must be zeroed. Returns CLI_OK, or another exit code
+ * after printing the error to stderr. Must be called before any threads are created. Stop the
+ * cluster with local_cluster_stop(). */
 int local_cluster_start(struct cli *c, const struct local_cluster_config *config,
                         struct local_cluster *ret);
 /* Check, without blocking, whether the cluster has exited. If so, reap the supervisor, store its

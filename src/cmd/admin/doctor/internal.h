@@ -52,13 +52,16 @@ struct doctor_timeout_finding {
 /* Report the configuration's errors and warnings as findings in d. */
 void doctor_check_config(struct doctor *d);
 
-/* Check that the Erlang cookie is set and long enough, and that no peer has a different one. */
+/* Check that the Erlang cookie is set and long enough, and that no peer has a different one. Adds
+ * the results to d->findings. */
 void doctor_check_cookie(struct doctor *d);
 
-/* Check the permissions of the data directory, the log directory and the cookie file. */
+/* Check the permissions of the data directory, the log directory and the cookie file. Adds the
+ * results to d->findings. */
 void doctor_check_permissions(struct doctor *d);
 
-/* Check free space, free inodes and fdatasync() latency on the data directory's file system. */
+/* Check free space, free inodes and fdatasync() latency on the data directory's file system. Adds
+ * the results to d->findings. */
 void doctor_check_disk(struct doctor *d);
 
 /* Report the local node's cluster state or, if it does not respond, the state of its process. */
@@ -68,24 +71,28 @@ void doctor_check_node(struct doctor *d);
  * running. */
 void doctor_check_alarms(struct doctor *d);
 
-/* Check that the node's open file limit allows the configured number of HTTP connections. */
+/* Check that the node's open file limit allows the configured number of HTTP connections. Adds the
+ * results to d->findings. */
 void doctor_check_limits(struct doctor *d);
 
-/* Check that the host name of d->target_node resolves, and warn if the lookup is slow. */
+/* Check that the host name of d->target_node resolves, and warn if the lookup is slow. Adds the
+ * results to d->findings. */
 void doctor_check_dns(struct doctor *d);
 
-/* If the node is not running, check that its distribution and client ports are free. */
+/* If the node is not running, check that its distribution and client ports are free. Adds the
+ * results to d->findings. */
 void doctor_check_ports(struct doctor *d);
 
 /* Check that the local Erlang port mapper (EPMD) responds, and that the node is registered with it
- * if it is running. */
+ * if it is running. Adds the results to d->findings. */
 void doctor_check_epmd(struct doctor *d);
 
 /* Check the connectivity, version and clock offset of the peer d->target_node. Sets
- * d->reachable_voters to 1 if it is a voter and responds. */
+ * d->reachable_voters to 1 if it is a voter and responds. Adds the results to d->findings. */
 void doctor_check_peer(struct doctor *d);
+
 /* Check that enough voters responded to form a quorum. Must run after all peer checks have
- * finished. */
+ * finished. Adds the results to d->findings. */
 void doctor_check_quorum(struct doctor *d);
 
 #endif

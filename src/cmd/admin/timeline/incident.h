@@ -45,7 +45,8 @@ struct incident_node {
 	size_t n_events;
 };
 
-/* One flight recorder event, with its original timestamps and its time on the reference clock. */
+/* One event from a node's flight recorder (its on-disk log of cluster events), with its original
+ * timestamps and its time on the clock that the merged timeline uses for all nodes. */
 struct incident_event {
 	json_t *record; /* owned */
 	size_t node;
@@ -68,8 +69,8 @@ struct incident_leader_change {
 	bool fenced;       /* false if the previous leader stopped or transferred leadership */
 };
 
-/* A timeline merged from the flight recorders of several nodes, and the filters for displaying
- * it. */
+/* A timeline merged from the flight recorders (on-disk logs of cluster events) of several nodes,
+ * and the filters for displaying it. */
 struct incident {
 	struct incident_node nodes[INCIDENT_NODES_MAX];
 	size_t n_nodes;
@@ -98,12 +99,12 @@ int incident_find_or_add_node(struct incident *s, const char *name);
 int incident_add_events(struct incident *s, const struct buf *text, const char *default_name,
                         enum incident_source source);
 
-/* Convert all events to the reference clock and sort them by time and causality. Also renumbers the
- * nodes by name. Returns ST_OK or ST_NOMEM. */
+/* Convert all events to the clock of one reference node and sort them by time and causality. Also
+ * renumbers the nodes by name. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status incident_sort(struct incident *s);
 
-/* Return true if an event passes the timeline's node and time filters. The internal "clock" and
- * "seen" events are always hidden. */
+/* Return true if an event passes the timeline's node and time filters. Bookkeeping records (types
+ * "clock" and "seen") are always hidden. */
 bool incident_event_is_visible(const struct incident *s, const struct incident_event *e);
 
 /* Return a string field of the event's record, or "" if it is missing. The string is borrowed from
@@ -191,8 +192,9 @@ struct incident_alarms {
  * timeline must be sorted and must outlive *ret. */
 void incident_collect_alarms(const struct incident *s, struct incident_alarms *ret);
 
-/* Choose the reference node, and set each event's time on its clock (at_us) and the uncertainty
- * (error_us). Returns ST_OK or ST_NOMEM. */
+/* Make the timestamps of different nodes comparable: choose one node's clock as the reference, and
+ * set each event's time on that clock (at_us) and its uncertainty (error_us). Returns ST_OK or
+ * ST_NOMEM. */
 CHECKED enum status incident_align_clocks(struct incident *s);
 
 /* Append a text summary of the timeline to b. If all is true, list every event after the summary.
