@@ -103,13 +103,13 @@ def floor(result):
     trip = statistics.median(p["round_trip"]["p50_us"] for p in result["probes"])
     disk = statistics.median(p["durable_write"]["p50_us"] for p in result["probes"])
     worst = statistics.median(p["durable_write"]["p99_us"] for p in result["probes"])
-    lines = [f"One round trip between two hosts of the lab: p50 {trip:.0f} µs; one durable write of "
-             f"4 KiB: p50 {disk:.0f} µs, p99 {worst:.0f} µs. Together {trip + disk:.0f} µs (p50)."]
+    lines = [f"The median network round trip takes {trip:.0f} µs, and the median durable 4 KiB write "
+             f"{disk:.0f} µs (p99 {worst:.0f} µs), for a total of {trip + disk:.0f} µs."]
     for system in systems_of(result):
         p50 = median(result, system, "write", 1, lambda run: run["write"]["p50_us"])
         if p50:
-            lines.append(f"p50 of one client's write, {LABELS[system]}: {p50:.0f} µs, "
-                         f"{p50 / (trip + disk):.2f} times that.")
+            lines.append(f"With one client, the median write latency of {LABELS[system]} is {p50:.0f} µs, "
+                         f"{p50 / (trip + disk):.2f} times the sum of a round trip and a durable write.")
     return lines
 
 
