@@ -15,8 +15,8 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 SOURCE = ROOT / "doc" / "internals" / "safety.txt"
 DOCUMENT = ROOT / "doc" / "internals" / "safety.md"
 BEGIN, END = "<!-- safety:begin -->", "<!-- safety:end -->"
-FIELDS = ("promise", "said", "kept-by", "checker", "test", "mutant")
-REQUIRED = ("said", "kept-by", "checker", "test")
+FIELDS = ("promise", "source", "kept-by", "checker", "test", "mutant")
+REQUIRED = ("source", "kept-by", "checker", "test")
 QUOTE = re.compile(r'^(\S+) "(.+)"$')
 RUNNER_CHECKERS = {"crash"}  # reported by the runner, not listed in check.h
 
@@ -67,10 +67,10 @@ def parse(text):
 
 # Each validator returns an error message, or None if the reference is valid.
 
-def validate_quote(said):
-    quote = QUOTE.match(said)
+def validate_quote(source):
+    quote = QUOTE.match(source)
     if quote is None:
-        return None if re.match(r"^RB-\d+ ", said) else "neither a quotation nor a runbook's step"
+        return None if re.match(r"^RB-\d+ ", source) else "neither a quotation nor a runbook's step"
     name = "README.md" if quote[1] == "README" else quote[1]
     text = read(name)
     if text is None:
@@ -117,7 +117,7 @@ def validate_mutant(name):
     return None if (ROOT / "test" / "mutants" / f"{name}.patch").is_file() else "no such patch"
 
 
-VALIDATORS = {"said": validate_quote, "kept-by": validate_function, "checker": validate_checker,
+VALIDATORS = {"source": validate_quote, "kept-by": validate_function, "checker": validate_checker,
            "test": validate_test, "mutant": validate_mutant}
 
 
@@ -129,7 +129,7 @@ def unreferenced(promises):
     for patch in sorted((ROOT / "test" / "mutants").glob("*.patch")):
         if patch.stem not in used["mutant"]:
             yield f"the mutant {patch.stem} is not listed under any guarantee"
-    quoted = [flat(m[2]) for m in map(QUOTE.match, used["said"]) if m and m[1] == "README"]
+    quoted = [flat(m[2]) for m in map(QUOTE.match, used["source"]) if m and m[1] == "README"]
     for bold in re.findall(r"^\* \*\*(.+?)\*\*", read("README.md"), re.MULTILINE):
         if not any(flat(bold) in words for words in quoted):
             yield f'README promises "{bold}", but no table lists it'
@@ -148,9 +148,9 @@ def find_errors(promises):
     yield from unreferenced(promises)
 
 
-def cell_said(said):
-    quote = QUOTE.match(said)
-    return said if quote is None else quote[1].rsplit("/", maxsplit=1)[-1]
+def cell_source(source):
+    quote = QUOTE.match(source)
+    return source if quote is None else quote[1].rsplit("/", maxsplit=1)[-1]
 
 
 def cell_function(kept):
@@ -170,7 +170,7 @@ def cell_test(test):
     return f"{name}: {case.removeprefix('test_').replace('_', ' ')}"
 
 
-CELLS = (("said", cell_said), ("kept-by", cell_function), ("checker", cell_checker),
+CELLS = (("source", cell_source), ("kept-by", cell_function), ("checker", cell_checker),
          ("test", cell_test), ("mutant", str))
 
 
