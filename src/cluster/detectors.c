@@ -42,7 +42,7 @@ static const char *describe_disagreement(const struct cluster *c, const struct m
 	return NULL;
 }
 
-/* One detection timeout (architecture, section 3) is too short. A normal election takes longer,
+/* One detection timeout is too short. A normal election takes longer,
  * because Raft must wait for promises to expire and the link detector need not. Allow several
  * timeouts so that elections do not raise the alarm. */
 int64_t detectors_grace_period_us(const struct cluster *c)

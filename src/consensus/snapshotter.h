@@ -72,9 +72,6 @@ struct snapshotter {
 	struct raft_barrier barrier; /* no-op entry whose commit triggers a snapshot */
 };
 
-/* Download status of one snapshot chunk. Unused; downloads are tracked with enum part_state. */
-enum chunk_fetch_status { CHUNK_MISSING, CHUNK_FETCHING, CHUNK_DONE };
-
 /* Progress of one chunk of a snapshot fetch. The chunk is requested block by block or read from the
  * local disk, then verified and loaded into the new state, then stored. */
 enum part_state {

@@ -114,7 +114,7 @@ json_t *build_initialize_result(const struct gateway *gw, enum mcp_version v);
 /* The memory charged for one pending JSON-RPC message against the node's limit for parsed requests.
  * A zeroed struct holds no charge. */
 struct retained {
-	struct gateway *mcp;
+	struct gateway *gateway;
 	size_t bytes;
 };
 /* Error message for a request that is rejected because retained_fits() returned false. */
@@ -430,7 +430,7 @@ struct placement_key {
 struct placement_lookup {
 	/* Called with the owner's process ID, which may have just been assigned. On failure,
 	 * process is 0 and the status gives the cause. The callback may start another lookup. */
-	void (*on_complete)(struct placement_lookup *p, uint64_t process, enum status message);
+	void (*on_complete)(struct placement_lookup *p, uint64_t process, enum status st);
 	struct queue link; /* private */
 };
 /* Look up the process that owns a provider instance and report it to lookup->on_complete. This node

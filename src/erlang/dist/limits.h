@@ -7,7 +7,6 @@ enum {
 	DIST_NAME_MAX = 256,
 	/* Maximum size of a cookie, including the NUL. A cookie is an atom of up to 255
 	 * characters. */
-	DIST_COOKIE_MAX = 256,
 	/* Maximum size of a handshake packet: a node name plus fewer than 40 bytes. */
 	HANDSHAKE_PACKET_MAX = 512,
 	/* Maximum number of unauthenticated connections, per source address and in total. This is

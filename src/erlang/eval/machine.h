@@ -48,7 +48,6 @@ struct machine {
 	struct host_calls *calls;
 	struct buf *output;
 	uint32_t next_call; /* sequence number of the next host call */
-	uint32_t next_fun;  /* unused */
 	uint64_t steps;
 	unsigned depth;
 

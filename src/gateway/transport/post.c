@@ -41,8 +41,8 @@ void retained_charge(struct retained *r, struct gateway *gw, json_t *message)
 
 void retained_release(struct retained *r)
 {
-	if (r->mcp != NULL)
-		r->mcp->retained_bytes -= r->bytes;
+	if (r->gateway != NULL)
+		r->gateway->retained_bytes -= r->bytes;
 	*r = (struct retained){NULL, 0};
 }
 
@@ -50,7 +50,7 @@ bool retained_fits(const struct retained *r)
 {
 	const size_t reserve = r->bytes <= SMALL_MESSAGE_BYTES ? RETAINED_RESERVE_BYTES : 0;
 
-	return r->mcp == NULL || r->mcp->retained_bytes <= RETAINED_BYTES_MAX + reserve;
+	return r->gateway == NULL || r->gateway->retained_bytes <= RETAINED_BYTES_MAX + reserve;
 }
 
 /* A POST request that is waiting for its session lookup. */
