@@ -435,7 +435,7 @@ static const struct term *pad(struct machine *m, const struct term *t, const str
 	if (!get_chars(m, t, &c))
 		return NULL;
 	if (width > EVAL_FIELD_MAX)
-		return machine_raise_limit(m, "a pad is too long");
+		return machine_raise_limit(m, "padding is too long");
 	width = width > (int64_t)c.n ? width - (int64_t)c.n : 0;
 	for (size_t i = 0; i < 2; i++) {
 		struct chars padding = {0};

@@ -61,7 +61,7 @@ TEST(degraded_cluster_has_expected_output)
 	    "ALARM wall clock: set it\n"
 	    "      for 1.0 s, at erlmcp@n2\n"
 	    "\n"
-	    "Quorum   2 in sight, 2 needed; 3 voters, quorum size 3; majority\n"
+	    "Quorum   2 reachable, 2 needed; 3 voters, quorum size 3; majority\n"
 	    "Leader   erlmcp@n2, term 5; lease left: 180 ms\n"
 	    "Log      stored 121, committed 120, applied 120\n"
 	    "State    42 sessions, index 120, digest 00ff00ff00ff00ff\n"
@@ -106,7 +106,7 @@ TEST(partitioned_node_omits_stale_peer_state)
 	    "   Member    Role      State        Stored  Lag    Disk   Clock Sessions\n"
 	    " 1*erlmcp@n1 candidate fenced            -    -       -       -        -\n"
 	    " 2 erlmcp@n2 voter     lost 4.2 s        -    -       -       -        -\n"
-	    " 3 erlmcp@n3 voter     never seen       -    -       -       -        -\n");
+	    " 3 erlmcp@n3 voter     never seen        -    -       -       -        -\n");
 	buf_close(&b);
 }
 

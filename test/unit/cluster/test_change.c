@@ -59,8 +59,8 @@ TEST(join_command_makes_new_node_a_voter)
 	sim_trace_clear(s);
 	assert_int_equal(sim_request_change(s, PLAN_JOIN, 'd', 0, &reply_text), ST_OK);
 	assert_string_equal(reply_text,
-	                    "3 of 3 voters are up, quorum is 2; after the promotion: 4 of 4 up, "
-	                    "quorum is 3. Note: 4 voters tolerate no more failures than 3");
+	                    "3 of 3 voters are up, quorum is 2; after the join: 4 of 4 up, quorum "
+	                    "is 3. Note: 4 voters tolerate no more failures than 3");
 	assert_int_equal(sim_request_change(s, PLAN_LEAVE, 'c', 0, &reply_text), ST_BUSY);
 	await_change(s);
 	sim_await(s, "abcd", CLUSTER_SERVING, 2000);

@@ -39,15 +39,16 @@ TEST(all_members_identify_skewed_clock)
 	struct sim *s = start_with_wall_clocks(3);
 
 	step_clock(s, 'b', HOUR_S);
-	assert_int_equal(count_occurrences(sim_trace(s), "is 3600.0 s ahead of the others'"), 3);
-	assert_int_equal(count_occurrences(sim_trace(s), "wall clock: that of "), 3);
+	assert_int_equal(count_occurrences(sim_trace(s), "is 3600.0 s ahead of the cluster median"),
+	                 3);
+	assert_int_equal(count_occurrences(sim_trace(s), "wall clock: the clock of "), 3);
 	step_clock(s, 'b', -HOUR_S);
 	/* The peers clear their alarms; b keeps reporting its clock jump for a while. */
 	assert_int_equal(count_occurrences(sim_trace(s), "alarm cleared: wall clock"), 2);
 	sim_run_ms(s, MINUTE_MS);
 	assert_int_equal(count_occurrences(sim_trace(s), "alarm cleared: wall clock"), 3);
 	step_clock(s, 'c', -10);
-	assert_int_equal(count_occurrences(sim_trace(s), "is 10.0 s behind the others'"), 3);
+	assert_int_equal(count_occurrences(sim_trace(s), "is 10.0 s behind the cluster median"), 3);
 	sim_free(s);
 }
 
@@ -57,10 +58,10 @@ TEST(skew_between_two_nodes_blames_neither)
 	struct sim *s = start_with_wall_clocks(3);
 
 	step_clock(s, 'a', -HOUR_S);
-	assert_int_equal(count_occurrences(sim_trace(s), "wall clock: that of "), 3);
+	assert_int_equal(count_occurrences(sim_trace(s), "wall clock: the clock of "), 3);
 	sim_kill(s, 'c');
 	sim_run_ms(s, 5000);
-	assert_int_equal(count_occurrences(sim_trace(s), "wall clock: that of "), 3);
+	assert_int_equal(count_occurrences(sim_trace(s), "wall clock: the clock of "), 3);
 	sim_free(s);
 	s = start_with_wall_clocks(3);
 	sim_kill(s, 'c');

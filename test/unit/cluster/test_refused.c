@@ -111,7 +111,7 @@ TEST(cookie_mismatch_between_two_nodes_names_both)
 
 	setup_follower(&r, 2, "b");
 	simulate_rejections(&r, "b", REFUSAL_WRONG_COOKIE, 2 * SECOND_US);
-	assert_non_null(strstr(alarm_text, "wrong cookie: erlmcp@a and erlmcp@b run"));
+	assert_non_null(strstr(alarm_text, "wrong cookie: erlmcp@a and erlmcp@b are running"));
 	fixture_close(&r);
 }
 
@@ -122,7 +122,7 @@ TEST(duplicate_node_name_is_reported)
 	setup_follower(&r, 3, "bc");
 	simulate_rejections(&r, "bc", REFUSAL_DUPLICATE_NAME, 2 * SECOND_US);
 	assert_non_null(strstr(alarm_text, "duplicate node name: "));
-	assert_non_null(strstr(alarm_text, "calls itself erlmcp@a"));
+	assert_non_null(strstr(alarm_text, "another running node named erlmcp@a"));
 	assert_int_equal(cause_of(&r), CAUSE_DUPLICATE_NAME);
 	fixture_close(&r);
 }

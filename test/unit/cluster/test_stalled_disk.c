@@ -101,7 +101,7 @@ TEST(new_leader_reports_missing_write_quorum)
 	sim_run_ms(s, 5000);
 	sim_status(s, (char)('a' + 'b' + 'c' - leader - stalled), &status);
 	assert_int_equal(status.state, CLUSTER_SYNCING);
-	assert_non_null(strstr(status.reason, "cannot begin; "));
+	assert_non_null(strstr(status.reason, "cannot commit; "));
 	assert_non_null(strstr(status.reason,
 	                       "cannot write to disk: writes are blocked, 1 writable, 2 needed"));
 	sim_node(s, stalled)->raft.disk_full = false;

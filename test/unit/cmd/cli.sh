@@ -78,9 +78,9 @@ expect "eval without a node has its own exit code" 2 err "is not running"
 run "$bin/erlmcp-admin" cluster status
 expect "cluster status exits with 2 if the node is unreachable" 2 err "is not running"
 run "$bin/erlmcp-admin" upstreams
-expect "upstreams reports an unreachable node instead of an empty list" 1 out "does not answer"
+expect "upstreams reports an unreachable node instead of an empty list" 1 out "is not responding"
 run "$bin/erlmcp" nonsense
-expect "an unknown command is a usage error" 64 err 'there is no command "nonsense"'
+expect "an unknown command is a usage error" 64 err 'unknown command "nonsense"'
 run "$bin/erlmcp" help exit-codes
 expect "help lists the exit code for a minority shutdown" 0 out " 76  foreground: stopped itself"
 run "$bin/erlmcp" config
@@ -91,7 +91,7 @@ run "$bin/erlmcp" foreground --quorum-size 0
 expect "a bad option is a configuration error" 78 err "must be a whole number of nodes from 1"
 printf '\nhello world\n' >"$home/vm.args"
 run env ERLMCP_VM_ARGS="$home/vm.args" "$bin/erlmcp" foreground
-expect "a vm.args error includes line and column" 78 err "vm.args:2:1: a value stands"
+expect "a vm.args error includes line and column" 78 err "vm.args:2:1: expected a flag, found a value"
 run env ERLMCP_DATA_DIR=/proc/none/data "$bin/erlmcp" foreground
 expect "a data directory that cannot be made is named" 70 out "/proc/none/data"
 
@@ -116,7 +116,7 @@ expect "rpc needs no arguments" 0 out "'erlmcp@127.0.0.1'"
 run "$bin/erlmcp" rpc erlang length "[[a,,b]]"
 expect "rpc reports the position of a syntax error" 1 err "in ARGS: ** 1:5: "
 run "$bin/erlmcp" rpc erlang length "[[a]"
-expect "rpc reports a truncated argument" 1 err "in ARGS: ** it ends too soon"
+expect "rpc reports a truncated argument" 1 err "in ARGS: ** unexpected end of input"
 run "$bin/erlmcp" rpc erlang length "[[Nobody]]"
 expect "rpc reports the position of an unbound variable" 1 err "in ARGS: ** 1:3: variable"
 run "$bin/erlmcp" rpc "erl ang" length "[[a]]"
@@ -131,7 +131,7 @@ run "$bin/erlmcp-admin" cluster status --json
 expect "JSON status starts with the node state" 0 out \
 	'{"version":1,"node":"erlmcp@127.0.0.1","state":"serving","side":"majority"'
 run "$bin/erlmcp-admin" cluster status
-expect "cluster status explains the quorum" 0 out "Quorum   1 in sight, 1 needed"
+expect "cluster status explains the quorum" 0 out "Quorum   1 reachable, 1 needed"
 run "$bin/erlmcp-admin" cluster sync
 expect "cluster sync lists the leader" 0 out "leader"
 ok "its table fits 80 columns" "$(awk 'length > 80 { bad = 1 } END { print bad + 0 }' "$home/out")"
@@ -139,14 +139,14 @@ run "$bin/erlmcp-admin" cluster join
 expect "cluster join without a node prints its usage" 64 err "cluster join NODE"
 ok "the usage omits other subcommands" "$(grep -c "leave" "$home/err")"
 run "$bin/erlmcp-admin" cluster jion erlmcp@10.0.0.1
-expect "an unknown subcommand is reported" 64 err 'there is no command "cluster jion"'
+expect "an unknown subcommand is reported" 64 err 'unknown command "cluster jion"'
 run "$bin/erlmcp-admin" cluster join nobody
 expect "an invalid node name is reported with an example" 1 err '"nobody" must be a node name such as'
 run "$bin/erlmcp-admin" cluster leave erlmcp@10.0.0.1
 expect "cluster leave rejects a non-member" 1 err \
-	'erlmcp@10.0.0.1 is no member of this cluster: '
+	'erlmcp@10.0.0.1 is not a member of this cluster: '
 run "$bin/erlmcp-admin" timeline --since yesterday
-expect "an invalid time is reported with examples" 64 err "--since yesterday: it needs a time: 5m"
+expect "an invalid time is reported with examples" 64 err "--since yesterday: expected a time: 5m"
 run "$bin/erlmcp-admin" metrics erlmcp_serving
 expect "metrics filters by name" 0 out "erlmcp_serving 1"
 run "$bin/erlmcp" eval "{ok, Id} = erlmcp_session:create(counted), erlmcp_session:append(Id, 1, said),
@@ -158,7 +158,7 @@ expect "replays of event logs are counted" 0 out \
 expect "queries for pending input requests are counted" 0 out \
 	'erlmcp_operation_seconds_count{endpoint="api",operation="pending"} 1'
 run "$bin/erlmcp-admin" metrics nonsense
-expect "metrics fails if no name matches" 1 err 'no metric has "nonsense" in its name'
+expect "metrics fails if no name matches" 1 err 'no currently exported metric has "nonsense" in its name'
 run "$bin/erlmcp-admin" metrics runbook
 expect "metrics runbook has the targets of RB-010" 0 out "Auto-Recovery Success     > 95%"
 "$bin/erlmcp-admin" metrics >"$home/metrics"

@@ -212,7 +212,7 @@ TEST(invalid_sys_config_structure_is_explained)
 	teardown(&pair);
 	assert_int_equal(load(&key), ST_OK);
 	assert_diagnostic(&key, "warning: ");
-	assert_diagnostic(&key, "was quorum_size?");
+	assert_diagnostic(&key, "did you mean quorum_size?");
 	teardown(&key);
 }
 

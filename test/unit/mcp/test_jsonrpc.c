@@ -99,7 +99,7 @@ TEST(invalid_message_is_rejected_with_a_reason)
 	                       "exactly one of result and error"));
 	assert_non_null(
 	    strstr(validation_error("{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":1,\"error\":{}}"),
-	           "either"));
+	           "exactly one of"));
 	assert_string_equal(validation_error("{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":{}}"), "");
 }
 

@@ -22,7 +22,7 @@ TEST(exhausted_reserve_raises_an_alarm_on_any_node)
 	assert_int_equal(o.alarms, 0);
 	report_disk_after(&o, 100, false, true);
 	assert_int_equal(o.alarms, 1);
-	assert_non_null(strstr(o.alarm, "disk full: this node has no reserved disk space left"));
+	assert_non_null(strstr(o.alarm, "disk full: this node has no space in reserve"));
 	assert_int_equal(core_disk_space(o.core), CORE_DISK_LOW);
 	report_disk_after(&o, 100, false, true);
 	assert_int_equal(o.alarms, 1);
@@ -65,7 +65,7 @@ TEST(full_majority_alarm_replaces_local_alarm_within_a_second)
 	/* Once another node is the leader, the alarm reports only the local shortage. */
 	report_disk_after(&o, 6000, false, true);
 	assert_int_equal(o.alarms, 2);
-	assert_non_null(strstr(o.alarm, "disk full: this node has no reserved disk space left"));
+	assert_non_null(strstr(o.alarm, "disk full: this node has no space in reserve"));
 	assert_string_equal(o.cleared_alarm, "disk full");
 	report_disk_after(&o, 10, true, true);
 	report_disk_after(&o, 1000, true, true);

@@ -312,8 +312,9 @@ TEST(disk_loss_is_reported_without_guessing_earlier_events)
 	add_recording(&s, "c", EVENT(22, "start", "\"empty\":1") SERVES(25));
 	assert_int_equal(incident_sort(&s), ST_OK);
 	assert_summary(&s, "\"c was unreachable; fully recovered after 1.2 s\"");
-	assert_summary(&s, "started again with an empty disk, and fetched the state; fully "
-	                   "recovered after 5.2 s\"");
+	assert_summary(
+	    &s,
+	    "restarted with an empty disk, and fetched the state; fully recovered after 5.2 s\"");
 	incident_close(&s);
 }
 
