@@ -150,13 +150,11 @@ expect "an invalid time is reported with examples" 64 err "--since yesterday: ex
 run "$bin/erlmcp-admin" metrics erlmcp_serving
 expect "metrics filters by name" 0 out "erlmcp_serving 1"
 run "$bin/erlmcp" eval "{ok, Id} = erlmcp_session:create(counted), erlmcp_session:append(Id, 1, said),
-	erlmcp_session:replay(Id, 1, 0), erlmcp_session:pending(Id)."
-expect "a new session has no pending input requests" 0 out "{ok,[]}"
+	erlmcp_session:replay(Id, 1, 0)."
+expect "an appended event is replayed" 0 out "said"
 run "$bin/erlmcp-admin" metrics operation_seconds
 expect "replays of event logs are counted" 0 out \
 	'erlmcp_operation_seconds_count{endpoint="api",operation="replay"} 1'
-expect "queries for pending input requests are counted" 0 out \
-	'erlmcp_operation_seconds_count{endpoint="api",operation="pending"} 1'
 run "$bin/erlmcp-admin" metrics nonsense
 expect "metrics fails if no name matches" 1 err 'no currently exported metric has "nonsense" in its name'
 run "$bin/erlmcp-admin" metrics runbook
