@@ -19,20 +19,24 @@ static void put_hex(const uint8_t *bytes, size_t n, char *ret)
 		(void)snprintf(ret + 2 * i, 3, "%02x", bytes[i]);
 }
 
-static void compute_mac(const char *text, size_t len, uint64_t binding, const uint8_t *key,
+/* On failure, returns false and sets ret to "", which is never accepted as a MAC. */
+static bool compute_mac(const char *text, size_t len, uint64_t binding, const uint8_t *key,
                         char ret[MAC_HEX_LEN + 1])
 {
 	uint8_t hash[EVP_MAX_MD_SIZE] = {0};
 	struct buf input;
+	bool ok;
 
 	buf_init(&input, RESUME_TOKEN_TEXT_MAX + sizeof binding);
 	buf_u64(&input, binding);
 	buf_bytes(&input, text, len);
-	if (buf_status(&input) == ST_OK)
-		(void)HMAC(EVP_sha256(), key, RESUME_TOKEN_KEY_BYTES, input.base, input.len, hash,
-		           NULL);
+	ok = buf_status(&input) == ST_OK && HMAC(EVP_sha256(), key, RESUME_TOKEN_KEY_BYTES,
+	                                         input.base, input.len, hash, NULL) != NULL;
 	buf_close(&input);
-	put_hex(hash, MAC_BYTES, ret);
+	ret[0] = '\0';
+	if (ok)
+		put_hex(hash, MAC_BYTES, ret);
+	return ok;
 }
 
 /* The format is SESSION-STREAM-EVENT-INPUT_REQUEST.MAC. */
@@ -46,7 +50,7 @@ void resume_token_format(const struct resume_token *token, uint64_t binding,
 	put_hex(token->session, RESUME_TOKEN_SESSION_BYTES, session);
 	len = snprintf(ret, RESUME_TOKEN_TEXT_MAX, "%s-%" PRIu64 "-%" PRIu64 "-%" PRIu64, session,
 	               token->stream, token->event, token->input_request);
-	compute_mac(ret, (size_t)len, binding, key, mac);
+	(void)compute_mac(ret, (size_t)len, binding, key, mac);
 	(void)snprintf(ret + len, RESUME_TOKEN_TEXT_MAX - (size_t)len, ".%s", mac);
 }
 
@@ -74,8 +78,8 @@ bool resume_token_parse(const char *text, uint64_t binding,
 
 	if (dot == NULL || strlen(text) >= RESUME_TOKEN_TEXT_MAX || strlen(dot + 1) != MAC_HEX_LEN)
 		return false;
-	compute_mac(text, (size_t)(dot - text), binding, key, mac);
-	if (CRYPTO_memcmp(dot + 1, mac, MAC_HEX_LEN) != 0)
+	if (!compute_mac(text, (size_t)(dot - text), binding, key, mac) ||
+	    CRYPTO_memcmp(dot + 1, mac, MAC_HEX_LEN) != 0)
 		return false;
 	/* A valid MAC proves that a node wrote the text, so it needs no further validation. */
 	for (size_t i = 0; i < RESUME_TOKEN_SESSION_BYTES; i++)

@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include <openssl/evp.h>
+
 #include "testing.h"
 
 static const uint8_t key[RESUME_TOKEN_KEY_BYTES] = "ours";
@@ -41,11 +43,27 @@ TEST(foreign_or_tampered_token_is_rejected)
 	assert_false(resume_token_parse("", 42, key, &parsed));
 }
 
+TEST(zero_mac_is_rejected_when_hmac_fails)
+{
+	char text[RESUME_TOKEN_TEXT_MAX];
+	char unsigned_text[RESUME_TOKEN_TEXT_MAX];
+	struct resume_token parsed;
+
+	resume_token_format(&sample_token, 42, key, text);
+	memset(text + strlen(text) - 32, '0', 32);
+	assert_true(EVP_set_default_properties(NULL, "provider=missing"));
+	assert_false(resume_token_parse(text, 42, key, &parsed));
+	resume_token_format(&sample_token, 42, key, unsigned_text);
+	assert_true(EVP_set_default_properties(NULL, ""));
+	assert_false(resume_token_parse(unsigned_text, 42, key, &parsed));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(token_round_trips),
 	    cmocka_unit_test(foreign_or_tampered_token_is_rejected),
+	    cmocka_unit_test(zero_mac_is_rejected_when_hmac_fails),
 	};
 
 	return RUN_TESTS(tests);
