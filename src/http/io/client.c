@@ -6,6 +6,7 @@
 #include <curl/curl.h>
 #include <uv.h>
 
+#include "base/address.h"
 #include "base/buf.h"
 #include "base/queue.h"
 
@@ -321,10 +322,12 @@ static bool is_loopback_url(const char *url)
 	CURLU *parts = curl_url();
 	char *host = NULL;
 	bool loopback = false;
+	union address address;
 
 	if (parts != NULL && curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
 	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK)
-		loopback = strcmp(host, "localhost") == 0 || strncmp(host, "127.", 4) == 0 ||
+		loopback = strcmp(host, "localhost") == 0 ||
+		           (address_parse(host, 0, &address) && address_is_loopback(&address)) ||
 		           strcmp(host, "[::1]") == 0;
 	curl_free(host);
 	curl_url_cleanup(parts);

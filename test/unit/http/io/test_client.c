@@ -6,6 +6,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -308,6 +309,25 @@ TEST(large_response_waits_while_paused)
 	stop_server(&server);
 }
 
+TEST(host_name_starting_with_127_uses_the_proxy)
+{
+	static const char *const responses[] = {OK_RESPONSE, NULL};
+	struct scripted_server proxy;
+	struct fixture s;
+
+	start_server(&proxy, responses);
+	assert_int_equal(setenv("http_proxy", proxy.url, 1), 0);
+	assert_int_equal(setenv("no_proxy", "other.invalid", 1), 0);
+	fixture_open(&s, false);
+	send_get(&s, 1, "http://127.example.invalid/", false);
+	run_until_completed(&s, 1);
+	fixture_close(&s);
+	stop_server(&proxy);
+	assert_int_equal(unsetenv("http_proxy"), 0);
+	assert_int_equal(unsetenv("no_proxy"), 0);
+	assert_int_equal(proxy.requests, 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -317,6 +337,7 @@ int main(void)
 	    cmocka_unit_test(graceful_close_sends_pending_request_without_callbacks),
 	    cmocka_unit_test(failure_reports_whether_the_request_was_sent),
 	    cmocka_unit_test(large_response_waits_while_paused),
+	    cmocka_unit_test(host_name_starting_with_127_uses_the_proxy),
 	};
 
 	return RUN_TESTS(tests);
