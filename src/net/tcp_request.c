@@ -45,10 +45,12 @@ static void on_connected(uv_connect_t *connect, int status)
 {
 	struct tcp_request *req = connect->data;
 	uv_stream_t *stream = (uv_stream_t *)&req->tcp;
-	const uv_buf_t bytes = uv_buf_init((char *)req->bytes->base, (unsigned)req->bytes->len);
+	uv_buf_t bytes;
 
+	/* After tcp_request_close(), the caller may have freed req->bytes. */
 	if (status == UV_ECANCELED)
 		return;
+	bytes = uv_buf_init((char *)req->bytes->base, (unsigned)req->bytes->len);
 	if (status != 0 || uv_write(&req->write, stream, &bytes, 1, on_written) != 0 ||
 	    uv_read_start(stream, on_alloc, on_read) != 0)
 		req->ops.on_close(req->ops.arg);
