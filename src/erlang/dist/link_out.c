@@ -137,7 +137,7 @@ enum status link_out_enqueue(struct link_out *out, enum link_class klass,
 	                          : (size_t)LINK_FRAME_MAX - FRAME_OVERHEAD_MAX))
 		return ST_LIMIT;
 	/* An empty queue accepts one message even if it exceeds the queue limit. */
-	if (out->queued[klass] > 0 && len > queue_limits[klass] - out->queued[klass])
+	if (out->queued[klass] > 0 && out->queued[klass] + len > queue_limits[klass])
 		return ST_BUSY;
 	m = malloc(sizeof *m + FRAME_OVERHEAD_MAX + len);
 	if (m == NULL)

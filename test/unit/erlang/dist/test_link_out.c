@@ -269,6 +269,16 @@ TEST(only_urgent_messages_bypass_send_window)
 	link_pair_close(&l);
 }
 
+TEST(queue_above_its_limit_rejects_messages)
+{
+	struct link_out out;
+
+	link_out_init(&out, true, true);
+	assert_int_equal(send_filled(&out, LINK_URGENT, 'u', LINK_URGENT_MAX + 1), ST_OK);
+	assert_int_equal(send_filled(&out, LINK_URGENT, 'u', 10), ST_BUSY);
+	link_out_close(&out);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -281,6 +291,7 @@ int main(void)
 	    cmocka_unit_test(full_queue_does_not_block_other_classes),
 	    cmocka_unit_test(oversized_message_is_rejected),
 	    cmocka_unit_test(only_urgent_messages_bypass_send_window),
+	    cmocka_unit_test(queue_above_its_limit_rejects_messages),
 	};
 
 	return RUN_TESTS(tests);
