@@ -1,6 +1,7 @@
 #include "base/address.h"
 
 #include <arpa/inet.h>
+#include <endian.h>
 #include <netdb.h>
 #include <string.h>
 
@@ -133,14 +134,16 @@ uint64_t address_network(const union address *a)
 	if (a->any.sa_family != AF_INET6)
 		return a->v4.sin_addr.s_addr;
 	memcpy(&network, a->v6.sin6_addr.s6_addr, sizeof network);
-	return network;
+	/* In host byte order, only the reserved range ::/32 overlaps the IPv4 keys. */
+	return be64toh(network);
 }
 
 const char *address_network_text(uint64_t network, char ret[ADDRESS_NETWORK_TEXT_MAX])
 {
 	union address a = {.v6 = {.sin6_family = AF_INET6}};
+	const uint64_t prefix = htobe64(network);
 
-	memcpy(a.v6.sin6_addr.s6_addr, &network, sizeof network);
+	memcpy(a.v6.sin6_addr.s6_addr, &prefix, sizeof prefix);
 	if (network > 0 && network <= UINT32_MAX)
 		a = (union address){
 		    .v4 = {.sin_family = AF_INET, .sin_addr.s_addr = (uint32_t)network}};

@@ -118,6 +118,7 @@ TEST(network_key_is_formatted)
 	assert_network("10.0.0.1", "10.0.0.1");
 	assert_network("::ffff:10.0.0.1", "10.0.0.1");
 	assert_network("2001:db8:0:1::1", "2001:db8:0:1::/64");
+	assert_network("2001:db8::1", "2001:db8::/64");
 	assert_network("::1", "::/64");
 }
 
