@@ -16,7 +16,6 @@ enum {
 	GRACE_POLLS = 5,            /* the change may not have reached the local node yet */
 	REASON_MAX = 65536,         /* a rejection, including its quorum calculation */
 	ARGS_MAX = 18,              /* a command and the maximum number of nodes */
-	NAME_LIST_MAX = 4096        /* names separated by commas */
 };
 
 static void sleep_ms(long ms)
@@ -143,7 +142,6 @@ static int submit_command(struct cli *c, const char *const *args, size_t n)
 int members_command(struct cli *c, int argc, char **argv)
 {
 	const char *args[ARGS_MAX];
-	char list[NAME_LIST_MAX];
 	size_t n = 0;
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 
@@ -151,9 +149,8 @@ int members_command(struct cli *c, int argc, char **argv)
 	for (int i = 1; i < argc && n < ARGS_MAX; i++) {
 		if (strncmp(argv[i], "--", 2) == 0)
 			continue;
-		(void)snprintf(list, sizeof list, "%s", argv[i]);
 		if (strcmp(args[0], "found") == 0)
-			n = split_names(list, args, n);
+			n = split_names(argv[i], args, n);
 		else
 			args[n++] = argv[i];
 	}
