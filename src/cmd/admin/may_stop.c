@@ -199,6 +199,13 @@ enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, s
 	long long connected;
 	long long quorum;
 
+	/* The local node may not have joined yet. Any other unknown name may be a mistyped voter.
+	 */
+	if (m == NULL && strcmp(node, json_get_str(status, "node")) != 0) {
+		buf_printf(reason, "%s is not a known member: check the name with `cluster status`",
+		           node);
+		return MAY_STOP_NO;
+	}
 	if (m == NULL || !json_get_bool(m, "voter")) {
 		buf_printf(reason, "%s is not a voter: stopping it does not affect the quorum",
 		           node);

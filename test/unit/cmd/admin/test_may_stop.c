@@ -108,6 +108,18 @@ TEST(non_serving_node_allows_only_standby_to_stop)
 	buf_close(&output);
 }
 
+TEST(unknown_node_may_stop_only_if_local)
+{
+	json_t *status = json_loads("{\"node\":\"a\",\"members\":[]}", 0, NULL);
+	struct buf output;
+
+	buf_init(&output, 4096);
+	assert_int_equal(may_stop_evaluate(status, "a", &output), MAY_STOP_YES);
+	assert_int_equal(may_stop_evaluate(status, "b", &output), MAY_STOP_NO);
+	json_decref(status);
+	buf_close(&output);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -117,6 +129,7 @@ int main(void)
 	    cmocka_unit_test(unhealthy_member_does_not_count_toward_quorum),
 	    cmocka_unit_test(stop_waits_for_member_with_late_heartbeat),
 	    cmocka_unit_test(non_serving_node_allows_only_standby_to_stop),
+	    cmocka_unit_test(unknown_node_may_stop_only_if_local),
 	};
 
 	return RUN_TESTS(tests);
