@@ -167,9 +167,10 @@ enum status vmargs_parse(struct arena *a, const char *text, size_t len, struct v
 
 size_t vmargs_next_flag(const struct vmargs *v, size_t i)
 {
-	const bool extra = strcmp(v->words[i].text, "-extra") == 0;
+	bool extra;
 
 	assert(i < v->n);
+	extra = strcmp(v->words[i].text, "-extra") == 0;
 	for (i++; i < v->n; i++) {
 		if (!extra && v->words[i].is_flag)
 			break;
