@@ -387,7 +387,8 @@ static bool print_status(const struct buf *json, bool color, bool detailed)
 	if (cli_status_render(json, color, detailed, &b) == ST_OK)
 		(void)fwrite(b.base, 1, b.len, stdout);
 	else
-		(void)fprintf(stderr, "invalid status response from the node: %.200s\n",
+		(void)fprintf(stderr, "invalid status response from the node: %.*s\n",
+		              (int)(json->len < 200 ? json->len : 200),
 		              json->len == 0 ? "" : (const char *)json->base);
 	(void)fflush(stdout);
 	buf_close(&b);
