@@ -66,11 +66,12 @@ static bool derive_session_id(struct response *r, const struct http_head *head)
 
 /* --- Responses ------------------------------------------------------------------------------- */
 
-/* Mark a list or other rarely changing result as cacheable. Returns result. */
-static json_t *mark_cacheable(json_t *result)
+/* Mark a list or other rarely changing result as cacheable. scope is "public", or "private" if the
+ * result may depend on the user. Returns result. */
+static json_t *mark_cacheable(json_t *result, const char *scope)
 {
 	(void)json_object_set_new(result, "ttlMs", json_integer(CACHE_TTL_MS));
-	(void)json_object_set_new(result, "cacheScope", json_string("public"));
+	(void)json_object_set_new(result, "cacheScope", json_string(scope));
 	return result;
 }
 
@@ -124,7 +125,8 @@ void modern_send_response(struct response *r, struct bytes_view text)
 	result = json_object_get(message, "result");
 	error = json_object_get(message, "error");
 	if (result != NULL)
-		modern_send_result(r, json_incref(r->cacheable ? mark_cacheable(result) : result));
+		modern_send_result(
+		    r, json_incref(r->cacheable ? mark_cacheable(result, "private") : result));
 	else
 		response_send_error(r, 200, r->id,
 		                    (int)json_integer_value(json_object_get(error, "code")),
@@ -311,7 +313,8 @@ static void handle_list(struct response *r, const struct rpc_message *message,
 	buf_init(&text, SIZE_MAX);
 	if (catalog_list(r->gateway->config.catalog, kind, cursor, &text) == ST_OK)
 		modern_send_result(
-		    r, mark_cacheable(json_loadb((const char *)text.base, text.len, 0, NULL)));
+		    r, mark_cacheable(json_loadb((const char *)text.base, text.len, 0, NULL),
+		                      "public"));
 	else
 		response_send_error(r, 200, message->id, RPC_INVALID_PARAMS, "Invalid cursor");
 	buf_close(&text);
@@ -575,7 +578,8 @@ static void dispatch_builtin_method(struct response *r, const struct rpc_message
 		handle_list(r, message, kind);
 	else if (strcmp(message->method, "server/discover") == 0)
 		modern_send_result(
-		    r, mark_cacheable(build_initialize_result(r->gateway, MCP_2026_07_28)));
+		    r,
+		    mark_cacheable(build_initialize_result(r->gateway, MCP_2026_07_28), "public"));
 	else if (strcmp(message->method, "completion/complete") == 0)
 		gateway_handle_completion(r, message);
 	else if (strcmp(message->method, "subscriptions/listen") == 0)
