@@ -58,10 +58,24 @@ static int fork_supervisor(struct cli *c, struct local_cluster *cluster)
 	return cluster->supervisor_pid < 0 ? CLI_FAILED : CLI_OK;
 }
 
+/* Return TMPDIR, or /tmp if it is unset or too long for local_cluster.dir. */
+static const char *temp_directory(void)
+{
+	enum { TMPDIR_LEN_MAX = 40 };
+	const char *dir = getenv("TMPDIR");
+
+	if (dir == NULL || dir[0] == '\0')
+		return "/tmp";
+	if (strlen(dir) <= TMPDIR_LEN_MAX)
+		return dir;
+	(void)fprintf(stderr, "erlmcp: TMPDIR is longer than %d bytes; using /tmp\n",
+	              TMPDIR_LEN_MAX);
+	return "/tmp";
+}
+
 int local_cluster_start(struct cli *c, const struct local_cluster_config *config,
                         struct local_cluster *ret)
 {
-	const char *tmpdir = getenv("TMPDIR");
 	int code;
 
 	if (config->default_state != NULL && !upstream_is_valid_scope(config->default_state)) {
@@ -73,8 +87,8 @@ int local_cluster_start(struct cli *c, const struct local_cluster_config *config
 	}
 	ret->default_state = config->default_state;
 	ret->n_nodes = config->n_nodes;
-	(void)snprintf(ret->dir, sizeof ret->dir, "%.40s/erlmcp-%s-XXXXXX",
-	               tmpdir == NULL || tmpdir[0] == '\0' ? "/tmp" : tmpdir, config->name);
+	(void)snprintf(ret->dir, sizeof ret->dir, "%.40s/erlmcp-%s-XXXXXX", temp_directory(),
+	               config->name);
 	if (mkdtemp(ret->dir) == NULL) {
 		(void)fprintf(stderr, "erlmcp: cannot create temporary data directory %s: %s\n",
 		              ret->dir, strerror(errno));
