@@ -50,7 +50,7 @@ static enum status parse_env(struct exec_entry *p, json_t *env, char *error)
 	if (env != NULL &&
 	    (!json_is_object(env) ||
 	     json_object_size(env) > EXEC_ARGS_MAX - sizeof inherited / sizeof inherited[0]))
-		return validation_error(error, "env must be an object with at most 50 variables");
+		return validation_error(error, "env must be an object with at most 57 variables");
 	for (size_t i = 0; i < sizeof inherited / sizeof inherited[0]; i++) {
 		if (getenv(inherited[i]) != NULL && json_object_get(env, inherited[i]) == NULL)
 			p->env[n++] = format_env_var(inherited[i], getenv(inherited[i]));

@@ -150,7 +150,7 @@ static enum status read_env(struct upstream *up, json_t *env, bool expand, char 
 	if (env != NULL &&
 	    (!json_is_object(env) || json_object_size(env) > UPSTREAM_ARGS_MAX - N_INHERITED))
 		return upstream_config_error(
-		    reason, "env must be an object with at most 200 variables", "");
+		    reason, "env must be an object with at most 235 variables", "");
 	for (size_t i = 0; i < N_INHERITED; i++) {
 		if (getenv(inherited[i]) != NULL && json_object_get(env, inherited[i]) == NULL &&
 		    asprintf(&up->env[n++], "%s=%s", inherited[i], getenv(inherited[i])) < 0)
