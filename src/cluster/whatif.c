@@ -526,8 +526,10 @@ enum status whatif_run(const struct whatif_input *input, const struct whatif_fau
 	enum status st = ST_OK;
 
 	assert(input->n > 0 && input->n <= MEMBERS_MAX);
-	if (w == NULL)
+	if (w == NULL) {
+		(void)snprintf(error, WHATIF_TEXT_MAX, "%s", fault.reason);
 		return ST_NOMEM;
+	}
 	memset(ret, 0, sizeof *ret);
 	ret->n = input->n;
 	ret->leader = -1;

@@ -184,6 +184,8 @@ static enum status load_snapshot(const struct offline_storage *o, const struct r
 	if (st != ST_OK)
 		st = set_error(o, ST_CORRUPT, "invalid snapshot state: %s", fault.reason);
 out:
+	if (st == ST_NOMEM || st == ST_NO_FILES)
+		st = set_error(o, st, "cannot load the snapshot: %s", status_text(st));
 	free(m);
 	return st;
 }
