@@ -5,8 +5,6 @@
 enum {
 	/* Maximum size of a node name, including the NUL. OTP allows 255 characters. */
 	DIST_NAME_MAX = 256,
-	/* Maximum size of a cookie, including the NUL. A cookie is an atom of up to 255
-	 * characters. */
 	/* Maximum size of a handshake packet: a node name plus fewer than 40 bytes. */
 	HANDSHAKE_PACKET_MAX = 512,
 	/* Maximum number of unauthenticated connections, per source address and in total. This is

@@ -224,8 +224,9 @@ TEST(each_disruption_is_summarized_in_one_sentence)
 {
 	static const char *const sentences[] = {
 	    "started; all nodes were serving 3.0 s later",
-	    "c was partitioned; b became leader 1.2 s later; fully recovered after 12.2 s; no data "
-	    "lost",
+	    ("c was partitioned; b became leader 1.2 s later; fully recovered after 12.2 s; no "
+	     "data "
+	     "lost"),
 	    "b stopped (SIGTERM); fully recovered after 3.0 s; no data lost"};
 	struct incident_iter at = {0};
 	struct incident_disruption t;
