@@ -10,12 +10,8 @@ import os
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import tempfile
-import tempfile
-import time
-import urllib.request
 
 import fabric
 from lab import COOKIE, Lab, wait_until

@@ -262,7 +262,7 @@ class Engine:
         end = time.monotonic() + START_MAX_S
         while not self.docker("version").returncode == 0:
             if self.process.poll() is not None or time.monotonic() > end:
-                raise NoEngine(f"podman failed to start: {self.log_end()}")
+                raise NoEngine(f"podman failed to start: {self.log_tail()}")
             time.sleep(0.1)
         self.clock = HealthCheckTimer(self)
         self.clock.start()

@@ -51,7 +51,7 @@ def isolate_and_check(lab, node, browser):
     browser.run("""
         window.first = null;
         new MutationObserver((_, self) => {
-            if (!document.querySelector('h1').innerText.includes('cut off')) return;
+            if (!document.querySelector('h1').innerText.includes('lost quorum')) return;
             window.first = view.status.state_age_ms;
             self.disconnect();
         }).observe(document.getElementById('verdict'), {subtree: true, childList: true, characterData: true});""")
