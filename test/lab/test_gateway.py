@@ -301,7 +301,7 @@ def test_serve_command():
     for words in ((), ("--nodes", "3")):
         with Serve(*words) as serve:
             client = StdioClient(ERLMCP, "stdio", "--connect", serve.url)
-            assert client.call("remember", word="a") == "a"
+            assert (result := client.call("remember", word="a")) == "a", result
             client.close()
             serve.send_signal(signal.SIGINT)
             assert serve.wait(timeout=30) == 0
