@@ -10,7 +10,6 @@ import os
 import pathlib
 import re
 import tempfile
-from unittest import mock
 
 # With GCC, UBSan writes only its summary line to log_path. The details go to standard error.
 OPTIONS = {"ASAN_OPTIONS": "detect_leaks=1", "UBSAN_OPTIONS": "print_summary=1:print_stacktrace=1"}
@@ -38,10 +37,12 @@ def checked():
     with tempfile.TemporaryDirectory(prefix="erlmcp-sanitizers-") as directory:
         options = {name: f"{os.environ.get(name, '')}:{value}:log_path={directory}/report"
                    for name, value in OPTIONS.items()}
+        previous = {name: os.environ.get(name, "") for name in options}
+        os.environ.update(options)
         try:
-            with mock.patch.dict(os.environ, options):
-                yield
+            yield
         finally:
+            os.environ.update(previous)  # variables that the test itself set remain
             logs = [path.read_text(errors="replace") for path in sorted(pathlib.Path(directory).iterdir())]
             if reports := [log for log in logs if REPORT.search(log)]:
                 raise SanitizerError("\n".join(reports))
