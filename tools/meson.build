@@ -5,7 +5,7 @@ endforeach
 test('pages', find_program('python3'), args: files('pages.py'), suite: 'structure')
 test('safety', find_program('python3'), args: [files('safety.py'), '--check'], suite: 'structure',
   env: {'PYTHONDONTWRITEBYTECODE': '1'})
-test('planted bugs apply', find_program('python3'), args: [files('mutants.py'), 'check'], suite: 'structure')
+test('mutants apply', find_program('python3'), args: [files('mutants.py'), 'check'], suite: 'structure')
 test('one mutant', python, args: [files('mutants.py'), 'run', '--build', meson.current_build_dir() / 'mutants', '82-'],
   suite: 'area-analysis', timeout: 600)
 if cc.get_id() == 'clang'
