@@ -76,7 +76,7 @@ TEST(join_command_makes_new_node_a_voter)
 	                "[ 1788] c: degraded -> serving\n"
 	                "[ 1813] d: syncing -> serving\n"
 	                "[ 1883] b: promotes d\n"
-	                "[ 1983] b: plan ends: erlmcp@d votes\n");
+	                "[ 1983] b: plan ends: erlmcp@d is a voter\n");
 	sim_free(s);
 }
 
