@@ -242,8 +242,8 @@ void lifecycle_reset(struct cluster *c, const struct member *m, uint64_t boot, u
 	struct cluster_action *action;
 
 	(void)snprintf(reason, sizeof reason,
-	               "rolled-back disk: %.100s saw boot %" PRIu64 " and entries up to %" PRIu64
-	               " of this node, its disk says boot %" PRIu64 " and %" PRIu64,
+	               "rolled-back disk: %.100s saw boot count %" PRIu64 " and log index %" PRIu64
+	               ", but the local disk has boot count %" PRIu64 " and log index %" PRIu64,
 	               m->name, boot, stored, c->identity.boot, c->initial_stored);
 	transition_to(c, CLUSTER_STOPPED, reason);
 	action = outbox_add(&c->out, CLUSTER_RESET);

@@ -280,8 +280,8 @@ static void format_forming(struct reason_writer *w)
 		append(w, "cluster %016" PRIx64 ": consensus is starting", c->identity.cluster_id);
 	} else if (w->cause == CAUSE_NOT_ADMITTED) {
 		append(w,
-		       "%.60s belongs to a cluster; waiting to be admitted by its leader (a "
-		       "new node: `erlmcp-admin cluster join %.60s`)",
+		       "%.60s belongs to a cluster; waiting for admission (if this node is new, "
+		       "run `erlmcp-admin cluster join %.60s`)",
 		       find_admitting_peer(c)->name, c->config.self);
 	} else {
 		append(w, "waiting for all %zu expected members to bootstrap a cluster",
