@@ -53,12 +53,13 @@ class Server:
             await asyncio.sleep(CHECK_S)
 
 
-async def copy(reader, writer):
+async def copy(reader, writer, on_forwarded):
     """Forward data until EOF or an error, then close the other side."""
     try:
         while data := await reader.read(CHUNK):
             writer.write(data)
             await writer.drain()
+            on_forwarded(data)
     except OSError:
         writer.transport.abort()
     finally:
@@ -79,14 +80,24 @@ class Balancer:
         self.turn = 0
         self.loop = asyncio.new_event_loop()
         self.tasks = set()
+        self.call_resumable = False  # a client was sent an event ID in response to tools/call
 
     def next_servers(self):
-        """Those that are up, the next one first."""
+        """Return the healthy servers in round-robin order."""
         self.turn += 1
         order = self.servers[self.turn % len(self.servers):] + self.servers[:self.turn % len(self.servers)]
         return [server for server in order if server.up]
 
     async def serve(self, reader, writer):
+        called = False
+
+        def on_request(data):
+            nonlocal called
+            called = called or b'"tools/call"' in data
+
+        def on_response(data):
+            self.call_resumable = self.call_resumable or (called and b"\nid: " in data)
+
         for server in self.next_servers():
             try:
                 backend_reader, backend_writer = await server.connect()
@@ -94,7 +105,7 @@ class Balancer:
                 continue
             ends = {writer, backend_writer}
             server.writers |= ends
-            await asyncio.gather(copy(reader, backend_writer), copy(backend_reader, writer))
+            await asyncio.gather(copy(reader, backend_writer, on_request), copy(backend_reader, writer, on_response))
             server.writers -= ends
             return
         writer.transport.abort()

@@ -51,6 +51,8 @@ def test_inspector_survives_owner_crash():
     with Tools() as lab, subprocess.Popen(
             [NODE, INSPECTOR, "--cli", lab.url, "--transport", "http", "--method", "tools/call", "--tool-name", "slow",
              "--tool-arg", f"steps={STEPS}"], text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as inspector:
+        # This load balancer does not retry, so the client needs an event ID to resume from.
+        wait_until(lambda: lab.balancer.call_resumable, 30, "the response stream has started")
         lab.worker().kill9()
         output = inspector.communicate(timeout=60)[0]
     assert inspector.returncode == 0 and json.loads(output)["content"][0]["text"] == "done", output
