@@ -37,7 +37,8 @@ static void drain_events(struct fuzz_state *fs)
 		assert(!fs->failed || e.type == CLIENT_EV_SEND);
 		if (e.type == CLIENT_EV_SEND)
 			assert_json_lines(e.text);
-		else if (e.type == CLIENT_EV_RESULT || e.type == CLIENT_EV_ERROR)
+		else if (e.type == CLIENT_EV_RESULT || e.type == CLIENT_EV_ERROR ||
+		         e.type == CLIENT_EV_REQUEST_LOST)
 			complete_request(fs, e.request);
 		else if (e.type == CLIENT_EV_INPUT_REQUEST && e.request % 2 == 0)
 			mcp_client_provide_input(fs->c, e.request, e.value);
