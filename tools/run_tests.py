@@ -65,7 +65,7 @@ def system_parts(areas):
     if "analysis" in areas:
         yield Part("analysis", "clang", include(["analysis"]), background=True)
     if "threads" in areas:
-        yield Part("threads", "tsan", ["thread", "lab events", "lab erlang"])
+        yield Part("threads", "tsan", ["loop_thread", "lab events", "lab erlang"])
     if "fuzz" in areas:
         yield Part("fuzz", "fuzz", ["--suite=fuzz"])
 
