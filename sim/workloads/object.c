@@ -282,10 +282,10 @@ struct sim_objects *sim_objects_new(struct world *w)
 	return t;
 }
 
-void sim_objects_free(struct sim_objects *t)
+void sim_objects_free(struct sim_objects *objects)
 {
-	if (t == NULL)
+	if (objects == NULL)
 		return;
-	free(t->list);
-	free(t);
+	free(objects->list);
+	free(objects);
 }

@@ -202,7 +202,7 @@ static bool is_same_key(const char *name, const char *key)
 	for (; *key != '\0'; name++, key++) {
 		if (isupper((unsigned char)*key))
 			name += strspn(name, "_-");
-		if (tolower((unsigned char)*name) != tolower((unsigned char)*key))
+		if (strncasecmp(name, key, 1) != 0)
 			return false;
 	}
 	return *name == '\0';
