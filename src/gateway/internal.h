@@ -5,6 +5,7 @@
  *   session_write.c         requests that modify a session
  *   placement.c             assignment of stateful instances to nodes
  *   placement_watch.c       routing of resource subscriptions to those nodes
+ *   resolve.c               catalog lookups, list and completion methods
  *   catalog_sync.c          replication of upstream catalogs
  *   subscriptions.c         list and resource change notifications
  *   admin_tools.c           tools that report this node's status
@@ -61,6 +62,8 @@ enum {
 	/* How long a completed journal is retained. Clients resume within seconds, or after a
 	 * laptop wakes from sleep. */
 	JOURNAL_RETENTION_US = 300000000,
+	/* How long a sessionless client may cache a result. Changes are also announced. */
+	CACHE_TTL_MS = 5000,
 	/* Maximum bytes of progress and log notifications buffered for one call. */
 	NOTIFICATION_BUFFER_MAX = 1 << 20,
 	INTERNAL_SESSION_TTL_MS =
@@ -564,6 +567,16 @@ struct affinity_key gateway_affinity_key(const struct provider *p, const struct 
  * the client, free r and return false. */
 bool gateway_validate_arguments(struct response *r, const json_t *root,
                                 const struct catalog_entry *entry);
+
+/* Catalog lookups (resolve.c) */
+
+/* Send the serialized result of request id to r, adapted to its protocol version, and release r. */
+void gateway_send_result(struct response *r, const json_t *id, const struct buf *result);
+/* Handle a list method, such as tools/list, of any protocol version and send the result to r. */
+void gateway_handle_list(struct response *r, const struct rpc_message *message,
+                         enum catalog_kind kind);
+/* Return whether the array of URIs of one subscriptions/listen request is small enough to route. */
+bool gateway_subscriptions_within_limits(const struct gateway *gw, const json_t *uris);
 /* Handle a completion/complete request and send the result to r. */
 void gateway_handle_completion(struct response *r, const struct rpc_message *message);
 /* Return the catalog entry that the JSON-RPC request in root refers to. On failure, return NULL

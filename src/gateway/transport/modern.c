@@ -15,9 +15,6 @@
 #include "mcp/headers.h"
 #include "upstream/upstream.h"
 
-/* cache lifetime of results; changes are also announced by notifications */
-enum { CACHE_TTL_MS = 5000 };
-
 static json_t *get_meta(const struct rpc_message *m, const char *key)
 {
 	return json_object_get(json_object_get(m->params, "_meta"), key);
@@ -304,22 +301,6 @@ static const char *check_param_headers(const struct http_head *head,
 
 /* --- Method dispatch ------------------------------------------------------------------------- */
 
-static void handle_list(struct response *r, const struct rpc_message *message,
-                        enum catalog_kind kind)
-{
-	const char *cursor = json_string_value(json_object_get(message->params, "cursor"));
-	struct buf text;
-
-	buf_init(&text, SIZE_MAX);
-	if (catalog_list(r->gateway->config.catalog, kind, cursor, &text) == ST_OK)
-		modern_send_result(
-		    r, mark_cacheable(json_loadb((const char *)text.base, text.len, 0, NULL),
-		                      "public"));
-	else
-		response_send_error(r, 200, message->id, RPC_INVALID_PARAMS, "Invalid cursor");
-	buf_close(&text);
-}
-
 struct mcp_session modern_parse_client(const struct rpc_message *message)
 {
 	const char *level = json_string_value(get_meta(message, MCP_META("logLevel")));
@@ -520,26 +501,6 @@ static void confirm_quorum(struct response *r, json_t *root, const struct catalo
 	                      0);
 }
 
-/* Every subscription costs a template lookup and a request to its upstream. */
-static bool subscriptions_within_limits(const struct gateway *m, const json_t *uris)
-{
-	enum { SUBSCRIPTIONS_MAX = 1024 };
-	size_t budget = CATALOG_MATCH_BUDGET;
-	const json_t *uri;
-	size_t i;
-
-	if (json_array_size(uris) > SUBSCRIPTIONS_MAX)
-		return false;
-	json_array_foreach (uris, i, uri) {
-		if (json_string_length(uri) > CATALOG_URI_MAX)
-			return false;
-		if (json_is_string(uri))
-			(void)catalog_match_within(m->config.catalog, json_string_value(uri),
-			                           &budget);
-	}
-	return budget > 0;
-}
-
 static void handle_listen(struct response *r, const struct rpc_message *message)
 {
 	json_t *filter = json_object_get(message->params, "notifications");
@@ -552,8 +513,8 @@ static void handle_listen(struct response *r, const struct rpc_message *message)
 		                    "params.notifications must be an object");
 		return;
 	}
-	if (!subscriptions_within_limits(r->gateway,
-	                                 json_object_get(filter, "resourceSubscriptions"))) {
+	if (!gateway_subscriptions_within_limits(
+	        r->gateway, json_object_get(filter, "resourceSubscriptions"))) {
 		response_send_error(
 		    r, 200, r->id, RPC_INVALID_PARAMS,
 		    "resourceSubscriptions is too large: send fewer or shorter URIs");
@@ -575,7 +536,7 @@ static void dispatch_builtin_method(struct response *r, const struct rpc_message
 	enum catalog_kind kind;
 
 	if (catalog_kind_from_method(message->method, &kind))
-		handle_list(r, message, kind);
+		gateway_handle_list(r, message, kind);
 	else if (strcmp(message->method, "server/discover") == 0)
 		modern_send_result(
 		    r,
