@@ -57,6 +57,14 @@ struct frontend_service_ops {
 	bool (*is_ready)(const void *arg);
 	/* Stop the service. No request or reply is delivered afterward. Optional. */
 	void (*close)(void *arg);
+	/* Handle a message that the process `from` passed to frontend_peer_send(). message is valid
+	 * only during the call. Optional. */
+	void (*on_peer_message)(void *arg, uint64_t from, struct bytes_view message);
+	/* Messages to or from the process may have been lost, and a resend can now succeed. After
+	 * every loss between two live processes, this is eventually called at both of them. It is
+	 * also called when a process becomes reachable for the first time, when the send queue has
+	 * room again after ST_LIMIT, and sometimes without any loss. Optional. */
+	void (*on_peer_reset)(void *arg, uint64_t process);
 };
 
 /* A hosted service. arg is borrowed, and only the HTTP thread may use it until that thread ends. */
@@ -243,6 +251,24 @@ uint64_t frontend_render_fallback_page(const struct frontend *f, uint32_t page, 
 /* Cancel a request to the replica, so that its on_reply is not called. Does nothing if the request
  * is not pending. */
 void frontend_cancel_request(struct frontend *f, struct replica_request *req);
+
+/* Send header followed by payload, as one message, to the HTTP thread of another node. process is
+ * that node's core_process_id(). Copies both parts. Never calls a service callback before it
+ * returns.
+ *
+ * Messages are delivered to on_peer_message at most once and in the order in which they were sent.
+ * They are relayed through the leader if the two nodes cannot reach each other. A message may be
+ * lost, which on_peer_reset reports; it is discarded if the process is unreachable or unknown.
+ *
+ * Returns ST_OK, ST_INVALID if the message is empty or exceeds 17 MiB, or ST_LIMIT if the send
+ * queue is full or memory is exhausted. */
+CHECKED enum status frontend_peer_send(struct frontend *f, uint64_t process,
+                                       struct bytes_view header, struct bytes_view payload);
+/* Store in ret the IDs of up to max other node processes that currently serve clients and that
+ * frontend_peer_send() can reach. Returns their number, which is below MEMBERS_MAX. */
+size_t frontend_peer_list(const struct frontend *f, uint64_t *ret, size_t max);
+/* Return the core_process_id() of this node, or 0 while it is loading. */
+uint64_t frontend_process_id(const struct frontend *f);
 
 /* Return whether the connection's client is on the local host. */
 bool frontend_is_local(const struct frontend *f, uint64_t connection);
