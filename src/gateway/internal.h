@@ -35,6 +35,7 @@
 #include "frontend/frontend.h"
 #include "gateway/gateway.h"
 #include "mcp/catalog.h"
+#include "mcp/context.h"
 #include "mcp/forwarded.h"
 #include "mcp/journal.h"
 #include "mcp/jsonrpc.h"
@@ -553,8 +554,9 @@ void gateway_call_tick(struct gateway *gw);
 /* Stop and release all calls on this node at shutdown. */
 void gateway_call_close_all(struct gateway *gw);
 /* Return a keyed digest of a JSON value (HMAC-SHA256, truncated to 64 bits). It is the same on all
- * nodes, so it can identify a retried request. */
-uint64_t gateway_json_digest(const struct gateway *gw, const json_t *root);
+ * nodes, so it can identify a retried request. It ignores the parts of a request's context that
+ * differ between attempts (mcp/context.h). */
+uint64_t gateway_json_digest(const struct gateway *gw, json_t *root);
 /* Return a keyed digest of a principal's name. It is the same on all nodes. */
 uint64_t gateway_principal_digest(const struct gateway *gw, const char *principal);
 /* Return the key that selects the provider instance for a client: its session, or its principal

@@ -9,6 +9,7 @@
 #include <stdbool.h>
 
 #include "base/cursor.h"
+#include "mcp/context.h"
 
 struct call;
 struct affinity_key;
@@ -74,8 +75,9 @@ struct call {
 	struct affinity_key affinity_key;
 	uint64_t session; /* first 64 bits of the random session ID, or 0 if sessionless */
 	json_t *params;   /* JSON-RPC params object, or NULL; borrowed */
-	const struct call_ops *ops; /* private: use the functions below */
-	void *provider_data;        /* per-call state owned by the provider */
+	struct call_context context; /* caller, request ID and trace context; borrowed */
+	const struct call_ops *ops;  /* private: use the functions below */
+	void *provider_data;         /* per-call state owned by the provider */
 };
 
 /* Finish the call with an MCP result, a JSON object serialized on a single line. result is

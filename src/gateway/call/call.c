@@ -433,6 +433,7 @@ void gateway_call_dispatch(struct gateway_call *gc, const struct catalog_entry *
 	    .method = json_string_value(json_object_get(gc->request, "method")),
 	    .affinity_key = gateway_affinity_key(entry->provider, &gc->session, gc->principal),
 	    .params = params,
+	    .context = call_context_get(gc->request),
 	    .ops = &call_ops};
 	if (gc->session.version != MCP_2026_07_28)
 		memcpy(&gc->call.session, gc->session.id.bytes, sizeof gc->call.session);
@@ -451,14 +452,17 @@ void gateway_call_cancel_provider(struct gateway_call *gc)
 
 /* --- Starting and canceling ------------------------------------------------------------------ */
 
-uint64_t gateway_json_digest(const struct gateway *gw, const json_t *root)
+uint64_t gateway_json_digest(const struct gateway *gw, json_t *root)
 {
 	uint8_t hash[EVP_MAX_MD_SIZE] = {0};
+	json_t *identity =
+	    json_object_get(root, GATEWAY_CONTEXT_KEY) == NULL ? NULL : call_context_identity(root);
 	uint64_t digest;
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
-	rpc_put_value(&text, root);
+	rpc_put_value(&text, identity != NULL ? identity : root);
+	json_decref(identity);
 	if (buf_status(&text) == ST_OK)
 		(void)HMAC(EVP_sha256(), gw->digest_key, sizeof gw->digest_key, text.base, text.len,
 		           hash, NULL);

@@ -453,6 +453,23 @@ static void start_session_lookup(struct gateway *m, uint64_t connection,
 	p->speculation = speculation_begin(m, session, principal, root);
 }
 
+/* Give each request its context, and remove any that the client supplied. */
+static bool attach_context(json_t *root, const char *principal)
+{
+	const struct call_context context = {.principal = principal};
+	const size_t count = json_is_array(root) ? json_array_size(root) : 1;
+	bool ok = true;
+
+	for (size_t i = 0; ok && i < count; i++) {
+		json_t *message = json_is_array(root) ? json_array_get(root, i) : root;
+
+		(void)json_object_del(message, GATEWAY_CONTEXT_KEY);
+		if (json_object_get(message, "method") != NULL)
+			ok = call_context_attach(message, &context);
+	}
+	return ok;
+}
+
 /* Decode a single JSON-RPC message, or check the size of a batch. */
 static enum status read_message(json_t *root, struct rpc_message *ret, const char **ret_error)
 {
@@ -531,6 +548,8 @@ void gateway_handle_post(struct gateway *gw, uint64_t connection, const struct h
 		gateway_send_error(gw, connection,
 		                   st == ST_LIMIT && message.id != NULL && !legacy ? 200 : 400,
 		                   message.id, RPC_INVALID_REQUEST, error);
+	else if (!attach_context(root, principal))
+		gateway_send_unavailable(gw, connection, message.id, ST_NOMEM);
 	else if (!legacy && json_is_object(root) && is_modern_request(&req->head, &message))
 		modern_post(gw, connection, req, root, principal);
 	else if (!legacy && !validate_version_header(gw, connection, &req->head))

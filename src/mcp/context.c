@@ -1,0 +1,50 @@
+#include "mcp/context.h"
+
+static bool set_string(json_t *object, const char *key, const char *value)
+{
+	return value == NULL || json_object_set_new_nocheck(object, key, json_string(value)) == 0;
+}
+
+bool call_context_attach(json_t *request, const struct call_context *context)
+{
+	json_t *member = json_object();
+	bool ok = set_string(member, "principal", context->principal) &&
+	          set_string(member, "endpoint", context->endpoint) &&
+	          set_string(member, "request_id", context->request_id) &&
+	          set_string(member, "traceparent", context->traceparent) &&
+	          set_string(member, "tracestate", context->tracestate) &&
+	          (context->headers == NULL ||
+	           json_object_set_nocheck(member, "headers", context->headers) == 0);
+
+	/* Deleting first puts the member last, wherever the client had placed one. */
+	(void)json_object_del(request, GATEWAY_CONTEXT_KEY);
+	ok = ok && json_object_set_nocheck(request, GATEWAY_CONTEXT_KEY, member) == 0;
+	json_decref(member);
+	return ok;
+}
+
+struct call_context call_context_get(const json_t *request)
+{
+	const json_t *member = json_object_get(request, GATEWAY_CONTEXT_KEY);
+
+	return (struct call_context){
+	    .principal = json_string_value(json_object_get(member, "principal")),
+	    .endpoint = json_string_value(json_object_get(member, "endpoint")),
+	    .request_id = json_string_value(json_object_get(member, "request_id")),
+	    .traceparent = json_string_value(json_object_get(member, "traceparent")),
+	    .tracestate = json_string_value(json_object_get(member, "tracestate")),
+	    .headers = json_object_get(member, "headers"),
+	};
+}
+
+json_t *call_context_identity(json_t *request)
+{
+	const struct call_context full = call_context_get(request);
+	const struct call_context stable = {.principal = full.principal, .endpoint = full.endpoint};
+	json_t *copy = json_copy(request);
+
+	if (copy != NULL && call_context_attach(copy, &stable))
+		return copy;
+	json_decref(copy);
+	return NULL;
+}

@@ -1,0 +1,44 @@
+/* The context of a call: what the entry node knows about the caller, in a form that survives
+ * forwarding and failover.
+ *
+ * It is stored in a reserved top-level member of the JSON-RPC request, so it goes wherever the
+ * serialized request goes. The entry node replaces any such member that a client sends. Upstreams
+ * never see it, because their requests are rebuilt from the method and params. */
+#ifndef MCP_CONTEXT_H
+#define MCP_CONTEXT_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+#include "base/status.h"
+
+/* Name of the member of a request that holds its context, a JSON object. */
+#define GATEWAY_CONTEXT_KEY "erlmcp/context"
+
+/* A decoded context. All pointers are borrowed, and NULL if absent. Strings are UTF-8. */
+struct call_context {
+	/* These identify the call, and are part of its digest. */
+	const char *principal; /* the authenticated caller */
+	const char *endpoint;  /* NAME of /mcp/NAME, or NULL for /mcp */
+	/* These may differ when a client or proxy retries, and are not part of the digest. */
+	const char *request_id;  /* assigned by the entry node */
+	const char *traceparent; /* W3C Trace Context, 3.2 */
+	const char *tracestate;  /* W3C Trace Context, 3.3 */
+	json_t *headers;         /* {LOWERCASE_NAME: VALUE}: client headers for the upstream */
+};
+
+/* Store a copy of context in the JSON-RPC request, replacing any that it has. Returns false,
+ * leaving the request without a context, if memory runs out or a string is not UTF-8. */
+CHECKED bool call_context_attach(json_t *request, const struct call_context *context);
+
+/* Return the context of a request. The result points into request, and all its fields are NULL if
+ * request is NULL or has no context. */
+struct call_context call_context_get(const json_t *request);
+
+/* Return a shallow copy of a request whose context holds only the fields that identify the call,
+ * so that all attempts serialize to the same bytes. Returns a new reference, or NULL if out of
+ * memory. */
+json_t *call_context_identity(json_t *request);
+
+#endif
