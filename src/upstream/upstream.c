@@ -309,6 +309,17 @@ static void upstream_cancel_call(struct provider *provider, struct call *c)
 	instance_cancel_call(c);
 }
 
+enum upstream_capacity upstream_get_capacity(const struct provider *p)
+{
+	const struct upstream *up = (const struct upstream *)p;
+
+	if (p->start != upstream_start_call)
+		return UPSTREAM_HAS_ROOM;
+	if (up->removed || up->backoff.failures > 0)
+		return UPSTREAM_START_FAILING;
+	return up->n_instances < UPSTREAM_PROCESSES_MAX ? UPSTREAM_HAS_ROOM : UPSTREAM_WOULD_EVICT;
+}
+
 /* --- Periodic work --------------------------------------------------------------------------- */
 
 /* Start an instance to fetch the upstream's lists if necessary, and keep it as a spare for the

@@ -89,6 +89,19 @@ bool upstream_set_requires_sessions(const struct upstream_set *set,
  * nothing if no upstream provides uri. */
 void upstream_set_subscribe(struct upstream_set *set, const struct affinity_key *key,
                             const char *uri, bool subscribe);
+
+/* This node's ability to run a new instance of an upstream, from best to worst. */
+enum upstream_capacity {
+	UPSTREAM_HAS_ROOM,      /* an instance can start without displacing another */
+	UPSTREAM_WOULD_EVICT,   /* a limit is reached, but an idle instance could be stopped */
+	UPSTREAM_NO_ROOM,       /* a limit is reached, and a call would probably be rejected */
+	UPSTREAM_START_FAILING, /* the most recent attempt to start it on this node failed */
+};
+
+/* Report whether this node can take a new instance of provider p, for the placement policy. A
+ * provider that is not an upstream always has room. The result is advisory: nothing is reserved. It
+ * does no I/O, and takes time linear in the number of processes only when a limit is reached. */
+enum upstream_capacity upstream_get_capacity(const struct provider *p);
 /* Fill ret with the statistics of up to UPSTREAMS_MAX configured upstreams. Returns the number of
  * entries written. */
 size_t upstream_set_get_stats(struct upstream_set *set, struct upstream_stats ret[UPSTREAMS_MAX]);
