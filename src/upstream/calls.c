@@ -181,10 +181,14 @@ bool upstream_call_send(struct upstream_call *uc)
 {
 	const struct call *c = uc->call;
 	const struct upstream *up = uc->instance->upstream;
-	const int64_t deadline_ms = upstream_set_now_ms(up->set) + up->timeout_ms;
+	const struct mcp_client_call request = {
+	    .method = c->method,
+	    .params = build_upstream_params(c),
+	    .deadline_ms = upstream_set_now_ms(up->set) + up->timeout_ms,
+	    .read_only = c->entry->read_only,
+	};
 
-	uc->request_id = mcp_client_request(uc->instance->client, c->method,
-	                                    build_upstream_params(c), deadline_ms);
+	uc->request_id = mcp_client_call(uc->instance->client, &request);
 	return uc->request_id != 0;
 }
 

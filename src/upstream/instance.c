@@ -162,7 +162,7 @@ static void reset_output_budget(struct instance *inst)
 	update_throttle(inst);
 }
 
-static void on_message(void *arg, const char *line, size_t len, uint64_t origin)
+static void on_message(void *arg, const struct mcp_incoming *message)
 {
 	struct instance *inst = arg;
 
@@ -172,12 +172,11 @@ static void on_message(void *arg, const char *line, size_t len, uint64_t origin)
 		inst->upstream->sessionless = false;
 		mcp_client_fail(inst->client, UPSTREAM_SESSION_REQUIRED);
 	}
-	inst->message_cost = len + LINE_COST;
+	inst->message_cost = message->text.len + LINE_COST;
 	inst->output_bytes += inst->message_cost;
 	if (!inst->ready && !transport_has_state(inst->transport))
 		mcp_client_set_sessionless(inst->client);
-	mcp_client_feed_response_line(inst->client, upstream_set_now_ms(inst->upstream->set), line,
-	                              len, origin);
+	mcp_client_feed_message(inst->client, upstream_set_now_ms(inst->upstream->set), message);
 	instance_process_events(inst);
 	inst->message_cost = 0;
 	update_throttle(inst);
@@ -238,13 +237,6 @@ static void on_close(void *arg, const char *reason, uint64_t unexecuted_id)
 	instance_process_events(inst);
 }
 
-static bool is_read_only_request(void *arg, uint64_t request)
-{
-	const struct upstream_call *uc = instance_find_call(arg, request);
-
-	return uc != NULL && uc->call->entry->read_only;
-}
-
 static const char *start_blocked_reason(const struct instance *inst, int64_t now_ms)
 {
 	if (inst->upstream->cluster_wide &&
@@ -264,8 +256,7 @@ bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
 	                                  .on_message = on_message,
 	                                  .on_stderr = on_stderr,
 	                                  .on_request_failed = on_request_failed,
-	                                  .on_close = on_close,
-	                                  .is_read_only = is_read_only_request};
+	                                  .on_close = on_close};
 	const struct mcp_client_config client = {.accepts_input_requests = !up->shared,
 	                                         .roots = up->forward_roots,
 	                                         .timeout_ms = up->timeout_ms};
@@ -444,7 +435,7 @@ static void handle_event(struct instance *inst, const struct mcp_client_event *e
 {
 	switch (e->type) {
 	case CLIENT_EV_SEND:
-		transport_send(inst->transport, e->text.at, e->text.len);
+		transport_send(inst->transport, e->message);
 		break;
 	case CLIENT_EV_READY:
 		on_ready(inst, e->value);

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "base/status.h"
+#include "mcp/client/message.h"
 
 struct upstream;
 struct transport;
@@ -16,9 +17,8 @@ struct transport;
  * transport_close(). */
 struct transport_ops {
 	void *arg;
-	/* Called for each message, without its line terminator. origin is the ID of the request
-	 * whose HTTP response carried it, or 0 if unknown. */
-	void (*on_message)(void *arg, const char *line, size_t len, uint64_t origin);
+	/* Called for each message from the upstream. */
+	void (*on_message)(void *arg, const struct mcp_incoming *message);
 	/* Called for each line that the process writes to stderr. */
 	void (*on_stderr)(void *arg, const char *line, size_t len);
 	/* Called when a response to this request can no longer arrive, even if one was already
@@ -30,15 +30,12 @@ struct transport_ops {
 	 * transport_close(). not_executed is the ID of a request that the server is known not to
 	 * have started, or 0. */
 	void (*on_close)(void *arg, const char *reason, uint64_t not_executed);
-	/* Returns true if the call with this JSON-RPC ID is known to be read-only. Unlike the other
-	 * callbacks, it must not close the transport. */
-	bool (*is_read_only)(void *arg, uint64_t request);
 };
 
 /* Methods of an upstream transport implementation (stdio or HTTP), called through the transport_*()
  * wrappers. */
 struct transport_type {
-	void (*send)(struct transport *t, const void *lines, size_t len);
+	void (*send)(struct transport *t, const struct mcp_outgoing *message);
 	void (*pause)(struct transport *t, bool pause);
 	void (*tick)(struct transport *t);
 	bool (*has_state)(const struct transport *t);
@@ -50,10 +47,10 @@ struct transport {
 	const struct transport_type *type;
 };
 
-/* Send len bytes of newline-delimited JSON-RPC messages to the upstream. */
-static inline void transport_send(struct transport *t, const void *lines, size_t len)
+/* Send one JSON-RPC message to the upstream. */
+static inline void transport_send(struct transport *t, const struct mcp_outgoing *message)
 {
-	t->type->send(t, lines, len);
+	t->type->send(t, message);
 }
 
 /* Pause or resume reading from the upstream, to apply backpressure. */

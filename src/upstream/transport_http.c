@@ -114,8 +114,7 @@ static void run_action(struct http_transport *ht, const struct mcp_http_action *
 {
 	switch (a->type) {
 	case MCP_HTTP_MESSAGE:
-		ht->ops.on_message(ht->ops.arg, (const char *)a->text.at, a->text.len,
-		                   a->origin_id);
+		ht->ops.on_message(ht->ops.arg, &a->message);
 		break;
 	case MCP_HTTP_REQUEST_FAILED:
 		ht->ops.on_request_failed(ht->ops.arg, a->request_id, a->reason, a->not_executed);
@@ -167,11 +166,11 @@ static void on_process(struct http_pool_user *u)
 
 /* --- Transport methods ----------------------------------------------------------------------- */
 
-static void http_transport_send(struct transport *t, const void *lines, size_t len)
+static void http_transport_send(struct transport *t, const struct mcp_outgoing *message)
 {
 	struct http_transport *ht = (struct http_transport *)t;
 
-	mcp_http_send(ht->http, now_ms(ht), lines, len);
+	mcp_http_send(ht->http, now_ms(ht), message);
 	process_actions(ht);
 }
 
@@ -232,8 +231,6 @@ enum status transport_open_http(struct upstream *up, const struct transport_ops 
 		const struct mcp_http_config config = {
 		    .url = up->url,
 		    .kind = up->kind,
-		    .is_read_only = ops->is_read_only,
-		    .arg = ops->arg,
 		    .http_id_base = http_pool_attach(up->set->pool, &ht->user, &user)};
 
 		*ht = (struct http_transport){.transport = {&type},

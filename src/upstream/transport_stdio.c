@@ -22,8 +22,9 @@ struct stdio_transport {
 static void on_stdout(void *arg, const char *line, size_t len)
 {
 	const struct stdio_transport *p = arg;
+	const struct mcp_incoming message = {.text = {(const uint8_t *)line, len}};
 
-	p->ops.on_message(p->ops.arg, line, len, 0);
+	p->ops.on_message(p->ops.arg, &message);
 }
 
 static void on_stderr(void *arg, const char *line, size_t len)
@@ -55,9 +56,9 @@ static void on_process_exit(void *arg, const struct subprocess_result *end)
 	ops.on_close(ops.arg, reason, 0);
 }
 
-static void stdio_transport_send(struct transport *t, const void *lines, size_t len)
+static void stdio_transport_send(struct transport *t, const struct mcp_outgoing *message)
 {
-	subprocess_write(((struct stdio_transport *)t)->child, lines, len);
+	subprocess_write(((struct stdio_transport *)t)->child, message->text.at, message->text.len);
 }
 
 static void stdio_transport_pause(struct transport *t, bool pause)

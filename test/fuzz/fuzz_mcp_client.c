@@ -36,7 +36,7 @@ static void drain_events(struct fuzz_state *fs)
 	while (mcp_client_next_event(fs->c, &e)) {
 		assert(!fs->failed || e.type == CLIENT_EV_SEND);
 		if (e.type == CLIENT_EV_SEND)
-			assert_json_lines(e.text);
+			assert_json_lines(e.message->text);
 		else if (e.type == CLIENT_EV_RESULT || e.type == CLIENT_EV_ERROR ||
 		         e.type == CLIENT_EV_REQUEST_LOST)
 			complete_request(fs, e.request);

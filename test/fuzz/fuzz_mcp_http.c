@@ -67,13 +67,21 @@ static void send_message(struct fuzz_state *fs, const char *method, unsigned id,
 {
 	char line[256];
 	char name[32] = "";
+	struct mcp_outgoing message = {.request_id = id};
+	char reason[RPC_REASON_MAX];
+	const char *violation;
+	json_t *root;
 
 	if (id != 0)
 		(void)snprintf(name, sizeof name, "\"id\":%u,", id);
 	(void)snprintf(line, sizeof line,
 	               "{\"jsonrpc\":\"2.0\",%s\"method\":\"%s\",\"params\":%s}\n", name, method,
 	               params);
-	mcp_http_send(fs->h, fs->now_ms, line, strlen(line));
+	message.text = (struct bytes_view){(const uint8_t *)line, strlen(line)};
+	root = rpc_parse(line, message.text.len, reason);
+	assert(rpc_decode(root, &message.rpc, &violation) == ST_OK);
+	mcp_http_send(fs->h, fs->now_ms, &message);
+	json_decref(root);
 }
 
 /* Deliver response headers described by text, such as "200eLOCATION": the status code, 'e' for an

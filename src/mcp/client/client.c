@@ -31,6 +31,8 @@ struct request {
 	int64_t deadline_ms;
 	char *method;   /* owned */
 	json_t *params; /* owned; NULL after sending, unless it may be resent */
+	char *headers;  /* additional HTTP headers, or NULL; owned */
+	bool read_only;
 
 	/* An MCP 2026-07-28 server can respond with input requests. The request is then resent with
 	 * the input responses. */
@@ -54,6 +56,15 @@ struct queued_event {
 	struct mcp_client_event event; /* event.value is owned */
 };
 
+/* A message waiting to be sent. It owns everything that `message` points to. */
+struct queued_message {
+	struct queue link;
+	struct mcp_outgoing message;
+	char method[RPC_METHOD_MAX + 1];
+	struct buf text;
+	char *headers;
+};
+
 /* Protocol state of a client of one MCP server, independent of the transport. */
 struct mcp_client {
 	enum client_state state;
@@ -74,8 +85,8 @@ struct mcp_client {
 	struct queue events;    /* events not yet returned to the caller */
 	struct queued_event *current_event;  /* event last returned to the caller; owned */
 	struct mcp_client_event dummy_event; /* dummy event used when allocation fails */
-	struct buf out;                      /* output queued for the server */
-	struct buf sending;                  /* output last returned to the caller for sending */
+	struct queue outgoing;               /* messages not yet returned to the caller */
+	struct queued_message *sending;      /* message last returned to the caller; owned */
 
 	size_t list_index; /* index of the list being fetched */
 	unsigned pages;
@@ -105,8 +116,8 @@ static void client_notify(struct mcp_client *c, const char *method, json_t *para
 /* Return the pending request with this handle, or NULL. */
 static struct request *client_find_request(struct mcp_client *c, uint64_t handle);
 
-/* Serialize request `r` with `params` into the output buffer. `params` is borrowed. */
-static void client_write_request(struct mcp_client *c, struct request *r, const json_t *params);
+/* Serialize request `r` with `params` and queue it for sending. `params` is borrowed. */
+static void client_write_request(struct mcp_client *c, struct request *r, json_t *params);
 
 /* Dequeue and free `r` and its pending input requests, without notifying the server. */
 static void client_free_request(struct mcp_client *c, struct request *r);
@@ -196,18 +207,62 @@ void mcp_client_fail(struct mcp_client *c, const char *reason)
 	client_fail(c, "", reason);
 }
 
+static void queued_message_free(struct queued_message *m)
+{
+	if (m == NULL)
+		return;
+	json_decref(m->message.rpc.id);
+	json_decref(m->message.rpc.params);
+	buf_close(&m->text);
+	free(m->headers);
+	free(m);
+}
+
+/* Queue the message in `text`, whose memory this takes over. `message` supplies the other fields
+ * and is copied. If allocation fails, the message is dropped and the request times out. */
+static void client_send(struct mcp_client *c, const struct mcp_outgoing *message, struct buf *text)
+{
+	struct queued_message *m = calloc(1, sizeof *m);
+
+	buf_u8(text, '\n');
+	if (m == NULL || buf_status(text) != ST_OK) {
+		buf_close(text);
+		free(m);
+		return;
+	}
+	m->message = *message;
+	m->text = *text;
+	m->message.text = buf_view(&m->text);
+	json_incref(message->rpc.id);
+	json_incref(message->rpc.params);
+	if (message->rpc.method != NULL) {
+		(void)snprintf(m->method, sizeof m->method, "%s", message->rpc.method);
+		m->message.rpc.method = m->method;
+	}
+	if (message->headers != NULL)
+		m->message.headers = m->headers = strdup(message->headers);
+	queue_push(&c->outgoing, &m->link);
+}
+
+/* Queue the response in `text`, whose memory this takes over. */
+static void client_send_response(struct mcp_client *c, struct buf *text)
+{
+	client_send(c, &(struct mcp_outgoing){.rpc.kind = RPC_RESPONSE}, text);
+}
+
 bool mcp_client_next_event(struct mcp_client *c, struct mcp_client_event *ret)
 {
 	struct queue *front = queue_front(&c->events);
 
 	event_free(c->current_event);
 	c->current_event = NULL;
-	buf_close(&c->sending);
-	if (c->out.len > 0) {
-		c->sending = c->out;
-		buf_init(&c->out, SIZE_MAX);
+	queued_message_free(c->sending);
+	c->sending = NULL;
+	if (!queue_empty(&c->outgoing)) {
+		c->sending = CONTAINER_OF(queue_front(&c->outgoing), struct queued_message, link);
+		queue_remove(&c->sending->link);
 		*ret = (struct mcp_client_event){.type = CLIENT_EV_SEND,
-		                                 .text = buf_view(&c->sending)};
+		                                 .message = &c->sending->message};
 		return true;
 	}
 	if (front == NULL)
@@ -220,13 +275,25 @@ bool mcp_client_next_event(struct mcp_client *c, struct mcp_client_event *ret)
 
 /* --- Outgoing requests ----------------------------------------------------------------------- */
 
-static void client_write_request(struct mcp_client *c, struct request *r, const json_t *params)
+static void client_write_request(struct mcp_client *c, struct request *r, json_t *params)
 {
-	buf_printf(&c->out,
+	const struct mcp_outgoing message = {.rpc = {.kind = RPC_REQUEST,
+	                                             .method = r->method,
+	                                             .id = json_integer((json_int_t)r->id),
+	                                             .params = params},
+	                                     .request_id = r->id,
+	                                     .read_only = r->read_only,
+	                                     .headers = r->headers};
+	struct buf text;
+
+	buf_init(&text, SIZE_MAX);
+	buf_printf(&text,
 	           "{\"jsonrpc\":\"2.0\",\"id\":%" PRIu64 ",\"method\":\"%s\",\"params\":", r->id,
 	           r->method);
-	rpc_put_value(&c->out, params);
-	buf_printf(&c->out, "}\n");
+	rpc_put_value(&text, params);
+	buf_u8(&text, '}');
+	client_send(c, &message, &text);
+	json_decref(message.rpc.id);
 }
 
 /* The request's pending input requests are discarded with it. */
@@ -242,6 +309,7 @@ static void client_free_request(struct mcp_client *c, struct request *r)
 	}
 	queue_remove(&r->link);
 	free(r->method);
+	free(r->headers);
 	json_decref(r->params);
 	json_decref(r->input_responses);
 	json_decref(r->state);
@@ -259,21 +327,24 @@ static void send_first_attempt(struct mcp_client *c, struct request *r)
 	r->params = NULL;
 }
 
-static uint64_t client_start_request(struct mcp_client *c, enum request_kind kind,
-                                     const char *method, json_t *params, int64_t deadline_ms)
+static uint64_t start_request(struct mcp_client *c, enum request_kind kind,
+                              const struct mcp_client_call *call)
 {
 	struct request *r = calloc(1, sizeof *r);
 
 	if (r == NULL) {
-		json_decref(params);
+		json_decref(call->params);
 		return 0;
 	}
-	*r = (struct request){.handle = ++c->last_id, .kind = kind, .deadline_ms = deadline_ms};
-	r->id = r->handle;
-	r->method = strdup(method);
-	r->params = params;
+	r->id = r->handle = ++c->last_id;
+	r->kind = kind;
+	r->deadline_ms = call->deadline_ms;
+	r->method = strdup(call->method);
+	r->params = call->params;
+	r->headers = call->headers == NULL ? NULL : strdup(call->headers);
+	r->read_only = call->read_only;
 	queue_push(&c->requests, &r->link);
-	if (r->method == NULL) {
+	if (r->method == NULL || (call->headers != NULL && r->headers == NULL)) {
 		client_free_request(c, r);
 		return 0;
 	}
@@ -283,10 +354,25 @@ static uint64_t client_start_request(struct mcp_client *c, enum request_kind kin
 	return r->handle;
 }
 
+static uint64_t client_start_request(struct mcp_client *c, enum request_kind kind,
+                                     const char *method, json_t *params, int64_t deadline_ms)
+{
+	const struct mcp_client_call call = {
+	    .method = method, .params = params, .deadline_ms = deadline_ms};
+
+	return start_request(c, kind, &call);
+}
+
 static void client_notify(struct mcp_client *c, const char *method, json_t *params)
 {
-	rpc_put_request(&c->out, NULL, method, params);
-	buf_u8(&c->out, '\n');
+	const struct mcp_outgoing message = {
+	    .rpc = {.kind = RPC_NOTIFICATION, .method = method, .params = params}};
+	struct buf text;
+
+	buf_init(&text, SIZE_MAX);
+	rpc_put_request(&text, NULL, method, json_incref(params));
+	client_send(c, &message, &text);
+	json_decref(params);
 }
 
 static struct request *client_find_request(struct mcp_client *c, uint64_t handle)
@@ -318,9 +404,9 @@ static struct request *find_request_by_id(struct mcp_client *c, uint64_t id)
 	return NULL;
 }
 
-uint64_t mcp_client_request(struct mcp_client *c, const char *method, json_t *params,
-                            int64_t deadline_ms)
+uint64_t mcp_client_call(struct mcp_client *c, const struct mcp_client_call *call)
 {
+	json_t *params = call->params;
 	json_t *meta = json_object_get(params, "_meta");
 
 	if (meta == NULL) {
@@ -329,7 +415,16 @@ uint64_t mcp_client_request(struct mcp_client *c, const char *method, json_t *pa
 	}
 	/* Use the handle that the request is about to be assigned as its progress token. */
 	(void)json_object_set_new(meta, "progressToken", json_integer((json_int_t)c->last_id + 1));
-	return client_start_request(c, REQUEST_CALL, method, params, deadline_ms);
+	return start_request(c, REQUEST_CALL, call);
+}
+
+uint64_t mcp_client_request(struct mcp_client *c, const char *method, json_t *params,
+                            int64_t deadline_ms)
+{
+	const struct mcp_client_call call = {
+	    .method = method, .params = params, .deadline_ms = deadline_ms};
+
+	return mcp_client_call(c, &call);
 }
 
 static void cancel_request(struct mcp_client *c, struct request *r)
@@ -503,8 +598,20 @@ void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, 
 
 static void send_error(struct mcp_client *c, const json_t *id, int code, const char *message)
 {
-	rpc_put_error(&c->out, id, code, message, NULL);
-	buf_u8(&c->out, '\n');
+	struct buf text;
+
+	buf_init(&text, SIZE_MAX);
+	rpc_put_error(&text, id, code, message, NULL);
+	client_send_response(c, &text);
+}
+
+static void send_result(struct mcp_client *c, const json_t *id, struct bytes_view result)
+{
+	struct buf text;
+
+	buf_init(&text, SIZE_MAX);
+	rpc_put_result(&text, id, result);
+	client_send_response(c, &text);
 }
 
 static bool is_forwarded_to_client(const struct mcp_client *c, const char *method)
@@ -523,8 +630,7 @@ static void handle_request(struct mcp_client *c, const struct rpc_message *m)
 	struct client_input_request *q = c->input_requests;
 
 	if (strcmp(m->method, "ping") == 0) {
-		rpc_put_result(&c->out, m->id, empty);
-		buf_u8(&c->out, '\n');
+		send_result(c, m->id, empty);
 		return;
 	}
 	if (!is_forwarded_to_client(c, m->method)) {
@@ -572,8 +678,7 @@ void mcp_client_provide_input(struct mcp_client *c, uint64_t input_request, json
 	} else {
 		buf_init(&text, SIZE_MAX);
 		rpc_put_value(&text, result);
-		rpc_put_result(&c->out, q->id, buf_view(&text));
-		buf_u8(&c->out, '\n');
+		send_result(c, q->id, buf_view(&text));
 		buf_close(&text);
 	}
 	json_decref(q->id);
@@ -646,7 +751,9 @@ static void reject_message(struct mcp_client *c, int64_t now_ms, const char *lin
 		handle_invalid_line(c, line, len);
 }
 
-void mcp_client_feed_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len)
+/* `parsed` is the borrowed result of rpc_parse() for the line, or NULL to parse it here. */
+static void handle_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len,
+                        json_t *parsed)
 {
 	struct rpc_message m;
 	char parse_error[RPC_REASON_MAX];
@@ -656,7 +763,7 @@ void mcp_client_feed_line(struct mcp_client *c, int64_t now_ms, const char *line
 	if (c->state == CLIENT_FAILED)
 		return;
 	c->ping_pending = false;
-	root = rpc_parse(line, len, parse_error);
+	root = parsed != NULL ? json_incref(parsed) : rpc_parse(line, len, parse_error);
 	if (root == NULL || rpc_decode(root, &m, &decode_error) != ST_OK) {
 		reject_message(c, now_ms, line, len, root == NULL ? parse_error : decode_error);
 	} else {
@@ -671,14 +778,20 @@ void mcp_client_feed_line(struct mcp_client *c, int64_t now_ms, const char *line
 	json_decref(root);
 }
 
-void mcp_client_feed_response_line(struct mcp_client *c, int64_t now_ms, const char *line,
-                                   size_t len, uint64_t id)
+void mcp_client_feed_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len)
 {
+	handle_line(c, now_ms, line, len, NULL);
+}
+
+void mcp_client_feed_message(struct mcp_client *c, int64_t now_ms,
+                             const struct mcp_incoming *message)
+{
+	const uint64_t id = message->origin_id;
 	const struct request *r = id == 0 ? NULL : find_request_by_id(c, id);
 
 	/* Handles are not reused, so the ID of a finished request matches no other call. */
 	c->origin = r == NULL ? id : r->handle;
-	mcp_client_feed_line(c, now_ms, line, len);
+	handle_line(c, now_ms, (const char *)message->text.at, message->text.len, message->value);
 	c->origin = 0;
 }
 
@@ -763,7 +876,7 @@ enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_m
 	c->config = *config;
 	queue_init(&c->requests);
 	queue_init(&c->events);
-	buf_init(&c->out, SIZE_MAX);
+	queue_init(&c->outgoing);
 	c->subscriptions = json_object();
 	capabilities = config->accepts_input_requests
 	                   ? json_pack("{s:{}, s:{}, s:{s:b}}", "sampling", "elicitation", "roots",
@@ -803,8 +916,11 @@ void mcp_client_free(struct mcp_client *c)
 	json_decref(c->initialize_result);
 	json_decref(c->subscriptions);
 	json_decref(c->list_results);
-	buf_close(&c->out);
-	buf_close(&c->sending);
+	while ((front = queue_front(&c->outgoing)) != NULL) {
+		queue_remove(front);
+		queued_message_free(CONTAINER_OF(front, struct queued_message, link));
+	}
+	queued_message_free(c->sending);
 	free(c);
 }
 

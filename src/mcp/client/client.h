@@ -18,6 +18,7 @@
 
 #include "base/cursor.h"
 #include "base/status.h"
+#include "mcp/client/message.h"
 
 struct mcp_client;
 
@@ -35,7 +36,7 @@ enum {
 /* Events returned by mcp_client_next_event(). Comments refer to the fields of struct
  * mcp_client_event. */
 enum mcp_client_event_type {
-	CLIENT_EV_SEND,  /* send the lines in text to the server */
+	CLIENT_EV_SEND,  /* send message to the server */
 	CLIENT_EV_READY, /* the handshake finished; value is its result */
 	/* lists were fetched; value is {"tools": [...], ...}, without any list that the server did
 	 * not return */
@@ -52,14 +53,14 @@ enum mcp_client_event_type {
 	CLIENT_EV_FAILED,           /* the client failed permanently; see reason */
 };
 
-/* Event produced by the MCP client. value and text are borrowed and remain valid until the next
+/* Event produced by the MCP client. value and message are borrowed and remain valid until the next
  * call to mcp_client_next_event(). */
 struct mcp_client_event {
 	enum mcp_client_event_type type;
 	uint64_t request;
 	uint64_t origin; /* request that caused a log or input request; 0 if unknown */
 	json_t *value;
-	struct bytes_view text;
+	const struct mcp_outgoing *message; /* its request_id is the JSON-RPC ID */
 	char reason[MCP_CLIENT_REASON_MAX];
 	bool not_executed; /* the server is known not to have started the request */
 };
@@ -86,11 +87,11 @@ bool mcp_client_next_event(struct mcp_client *c, struct mcp_client_event *ret);
 /* Process one line of JSON-RPC received from the server, without its line terminator. Retrieve the
  * resulting events with mcp_client_next_event(). */
 void mcp_client_feed_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len);
-/* Process one line of JSON-RPC, without its terminator, that arrived in the HTTP response to the
- * request with JSON-RPC ID id (0 if unknown). The resulting events, returned by
- * mcp_client_next_event(), have that request as their origin. */
-void mcp_client_feed_response_line(struct mcp_client *c, int64_t now_ms, const char *line,
-                                   size_t len, uint64_t id);
+/* Process a message from the transport, parsing it unless the transport already has. The resulting
+ * events, returned by mcp_client_next_event(), have the request message->origin_id as their
+ * origin. */
+void mcp_client_feed_message(struct mcp_client *c, int64_t now_ms,
+                             const struct mcp_incoming *message);
 /* Report that the transport cannot deliver a response to the request with this JSON-RPC ID. Set
  * not_executed if the server is known not to have started it. Does nothing if the request has
  * already completed. */
@@ -102,11 +103,23 @@ void mcp_client_fail(struct mcp_client *c, const char *reason);
 /* Expire overdue requests and start any pending list refresh. Call about ten times per second. */
 void mcp_client_tick(struct mcp_client *c, int64_t now_ms);
 
+/* A request for mcp_client_call(). */
+struct mcp_client_call {
+	const char *method;
+	json_t *params; /* an object */
+	int64_t deadline_ms;
+	bool read_only;      /* see struct mcp_outgoing */
+	const char *headers; /* see struct mcp_outgoing; copied */
+};
+
 /* Queue a request to the server and return its handle, or 0 if out of memory. Steals the reference
- * to params, which must be an object.
+ * to call->params.
  *
  * Exactly one CLIENT_EV_RESULT, CLIENT_EV_ERROR or CLIENT_EV_REQUEST_LOST event follows by
  * deadline_ms, unless the request is canceled or the client fails. */
+uint64_t mcp_client_call(struct mcp_client *c, const struct mcp_client_call *call);
+/* Call mcp_client_call() for a request that has no additional headers and is not known to be
+ * read-only. */
 uint64_t mcp_client_request(struct mcp_client *c, const char *method, json_t *params,
                             int64_t deadline_ms);
 

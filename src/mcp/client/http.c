@@ -26,13 +26,14 @@ struct http_message {
 	struct queue link;
 	bool is_server_stream; /* this is the standalone GET stream */
 	struct buf text;
-	uint64_t request_id; /* JSON-RPC ID, or 0 if the message is not a request */
+	uint64_t request_id; /* see struct mcp_outgoing */
+	json_t *id;          /* JSON-RPC ID, or NULL if the message is not a request; owned */
 	bool is_initialize;  /* initialize request; blocks later messages */
 	bool ends_handshake; /* notifications/initialized; blocks later messages */
 	bool is_mutating;    /* a mutating tool call */
 	bool is_tools_list;
-	bool modern;            /* MCP 2026-07-28: sessionless, and ends with its HTTP request */
-	struct buf mcp_headers; /* headers derived from the message, if `modern` */
+	bool modern;        /* MCP 2026-07-28: sessionless, and ends with its HTTP request */
+	struct buf headers; /* headers specific to this message */
 
 	/* State of the current attempt. */
 	uint64_t http_id; /* ID of the HTTP request in flight, or 0 */
@@ -53,7 +54,7 @@ struct http_message {
 	int64_t due_ms; /* earliest time of the next attempt */
 };
 
-/* An action waiting to be returned by mcp_http_next_action(). It owns the action's text. */
+/* An action waiting to be returned by mcp_http_next_action(). It owns the action's message. */
 struct queued_action {
 	struct queue link;
 	struct mcp_http_action action;
@@ -68,8 +69,6 @@ struct mcp_http {
 	char session_id[SSE_PARSER_ID_MAX]; /* Mcp-Session-Id, or empty */
 	char version[SSE_PARSER_ID_MAX];    /* protocol version; empty until negotiated */
 	uint64_t last_http_id;              /* most recently assigned HTTP request ID */
-	bool (*is_read_only)(void *arg, uint64_t request); /* see mcp_http_config */
-	void *arg;
 	struct prng random;
 	int64_t now_ms;
 	struct queue messages;
@@ -119,8 +118,9 @@ static void mcp_http_queue_action(struct mcp_http *h, const struct mcp_http_acti
 		return;
 	n->action = *a;
 	buf_init(&n->text, SIZE_MAX);
-	buf_bytes(&n->text, a->text.at, a->text.len);
-	n->action.text = buf_view(&n->text);
+	buf_bytes(&n->text, a->message.text.at, a->message.text.len);
+	n->action.message.text = buf_view(&n->text);
+	json_incref(a->message.value);
 	queue_push(&h->actions, &n->link);
 }
 
@@ -129,6 +129,7 @@ static void queued_action_free(struct queued_action *n)
 	if (n == NULL)
 		return;
 	buf_close(&n->text);
+	json_decref(n->action.message.value);
 	free(n);
 }
 
@@ -157,7 +158,7 @@ static struct http_message *http_message_new(struct mcp_http *h, const void *tex
 	}
 	m->due_ms = h->now_ms;
 	buf_init(&m->text, SIZE_MAX);
-	buf_init(&m->mcp_headers, SIZE_MAX);
+	buf_init(&m->headers, SIZE_MAX);
 	buf_init(&m->response_body, MCP_CLIENT_LINE_MAX);
 	sse_parser_init(&m->sse, MCP_CLIENT_LINE_MAX);
 	buf_bytes(&m->text, text, len);
@@ -171,8 +172,9 @@ static void http_message_free(struct mcp_http *h, struct http_message *m)
 		mcp_http_queue_action(h, &(struct mcp_http_action){.type = MCP_HTTP_ABORT_REQUEST,
 		                                                   .http_id = m->http_id});
 	queue_remove(&m->link);
+	json_decref(m->id);
 	buf_close(&m->text);
-	buf_close(&m->mcp_headers);
+	buf_close(&m->headers);
 	buf_close(&m->response_body);
 	sse_parser_close(&m->sse);
 	free(m);
@@ -204,7 +206,7 @@ static void http_message_fail(struct mcp_http *h, struct http_message *m, const 
 /* Cancel an in-flight request. In MCP 2026-07-28, closing the stream is the cancellation: close it
  * and return true. In earlier versions, keep it open briefly so that notifications/cancelled
  * arrives first, and return false; the caller must send that notification. */
-static bool cancel_request(struct mcp_http *h, uint64_t request_id)
+static bool cancel_request(struct mcp_http *h, const json_t *id)
 {
 	bool closed = false;
 	struct queue *pos;
@@ -213,7 +215,7 @@ static bool cancel_request(struct mcp_http *h, uint64_t request_id)
 	QUEUE_EACH (pos, next, &h->messages) {
 		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
 
-		if (m->request_id != request_id || request_id == 0 || m->done)
+		if (m->done || json_equal(m->id, id) != 1)
 			continue;
 		closed = m->modern;
 		m->done = true;
@@ -224,60 +226,42 @@ static bool cancel_request(struct mcp_http *h, uint64_t request_id)
 	return closed;
 }
 
-/* Set the flags, ID and headers of `m` from its parsed JSON-RPC message. Returns false if it need
- * not be sent, because it is a cancellation that was carried out by closing the stream. */
-static bool classify_message(struct mcp_http *h, struct http_message *m,
-                             const struct rpc_message *rpc)
+/* Set the flags, ID and headers of a request or notification. */
+static void classify_message(struct mcp_http *h, struct http_message *m,
+                             const struct mcp_outgoing *message)
 {
+	const struct rpc_message *rpc = &message->rpc;
 	const json_t *meta = json_object_get(rpc->params, "_meta");
-	const json_t *cancelled = json_object_get(rpc->params, "requestId");
 
-	if (rpc->kind == RPC_RESPONSE)
-		return true;
+	m->request_id = message->request_id;
+	m->id = json_incref(rpc->id);
 	m->is_initialize = strcmp(rpc->method, "initialize") == 0;
 	m->ends_handshake = strcmp(rpc->method, "notifications/initialized") == 0;
 	m->is_tools_list = strcmp(rpc->method, "tools/list") == 0;
+	m->is_mutating = strcmp(rpc->method, "tools/call") == 0 && !message->read_only;
 	m->modern = json_object_get(meta, MCP_META("protocolVersion")) != NULL;
 	if (m->modern)
-		mcp_header_append_metadata(&m->mcp_headers, rpc, h->header_tools);
-	if (rpc->kind == RPC_REQUEST)
-		m->request_id = (uint64_t)json_integer_value(rpc->id);
-	m->is_mutating = strcmp(rpc->method, "tools/call") == 0 &&
-	                 (h->is_read_only == NULL || !h->is_read_only(h->arg, m->request_id));
-	return strcmp(rpc->method, "notifications/cancelled") != 0 ||
-	       !cancel_request(h, (uint64_t)json_integer_value(cancelled));
+		mcp_header_append_metadata(&m->headers, rpc, h->header_tools);
+	if (message->headers != NULL)
+		buf_printf(&m->headers, "%s", message->headers);
 }
 
-static void queue_line(struct mcp_http *h, const uint8_t *line, size_t len)
+void mcp_http_send(struct mcp_http *h, int64_t now_ms, const struct mcp_outgoing *message)
 {
-	struct http_message *m = http_message_new(h, line, len);
-	struct rpc_message rpc;
-	char reason[RPC_REASON_MAX];
-	const char *rule;
-	json_t *root;
-
-	if (m == NULL)
-		return;
-	root = rpc_parse_trusted(line, len, reason);
-	if (root != NULL && rpc_decode(root, &rpc, &rule) == ST_OK && !classify_message(h, m, &rpc))
-		http_message_free(h, m);
-	json_decref(root);
-}
-
-void mcp_http_send(struct mcp_http *h, int64_t now_ms, const void *lines, size_t len)
-{
-	const uint8_t *at = lines;
+	const struct rpc_message *rpc = &message->rpc;
+	struct bytes_view text = message->text;
+	struct http_message *m;
 
 	h->now_ms = now_ms;
-	while (len > 0 && !h->closed) {
-		const uint8_t *end = memchr(at, '\n', len);
-		const size_t n = end == NULL ? len : (size_t)(end - at);
-
-		if (n > 0)
-			queue_line(h, at, n);
-		at += end == NULL ? n : n + 1;
-		len -= end == NULL ? n : n + 1;
-	}
+	if (h->closed ||
+	    (rpc->kind == RPC_NOTIFICATION && strcmp(rpc->method, "notifications/cancelled") == 0 &&
+	     cancel_request(h, json_object_get(rpc->params, "requestId"))))
+		return;
+	if (text.len > 0 && text.at[text.len - 1] == '\n')
+		text.len--;
+	m = http_message_new(h, text.at, text.len);
+	if (m != NULL && rpc->kind != RPC_RESPONSE)
+		classify_message(h, m, message);
 }
 
 /* --- HTTP requests --------------------------------------------------------------------------- */
@@ -294,10 +278,10 @@ static void build_headers(struct mcp_http *h, const struct http_message *m, bool
 	buf_printf(&h->headers, "User-Agent: erlmcp/" ERLMCP_VERSION "\nAccept: %s\n%s",
 	           is_post ? "application/json, text/event-stream" : "text/event-stream",
 	           is_post ? "Content-Type: application/json\n" : "");
-	if (m != NULL && m->modern) {
-		buf_bytes(&h->headers, m->mcp_headers.base, m->mcp_headers.len);
+	if (m != NULL)
+		buf_bytes(&h->headers, m->headers.base, m->headers.len);
+	if (m != NULL && m->modern)
 		return;
-	}
 	if (h->session_id[0] != '\0')
 		mcp_header_append(&h->headers, "Mcp-Session-Id", h->session_id);
 	if (h->version[0] != '\0')
@@ -426,8 +410,6 @@ enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
 	}
 	memcpy(h->url, config->url, strlen(config->url));
 	h->kind = config->kind;
-	h->is_read_only = config->is_read_only;
-	h->arg = config->arg;
 	h->last_http_id = config->http_id_base;
 	h->random.state = config->http_id_base;
 	h->now_ms = now_ms;
@@ -473,11 +455,13 @@ enum {
 /* --- Server messages ------------------------------------------------------------------------- */
 
 static void deliver_message(struct mcp_http *h, const struct http_message *m,
-                            struct bytes_view text)
+                            struct bytes_view text, json_t *value)
 {
-	mcp_http_queue_action(h, &(struct mcp_http_action){.type = MCP_HTTP_MESSAGE,
-	                                                   .origin_id = m->request_id,
-	                                                   .text = text});
+	const struct mcp_http_action a = {
+	    .type = MCP_HTTP_MESSAGE,
+	    .message = {.text = text, .value = value, .origin_id = m->request_id}};
+
+	mcp_http_queue_action(h, &a);
 }
 
 /* Save the negotiated protocol version, which every later request must send as a header. */
@@ -515,8 +499,7 @@ static void match_response(struct mcp_http *h, struct http_message *m, json_t *v
 	const char *rule;
 
 	if (rpc_decode(value, &rpc, &rule) != ST_OK || rpc.kind != RPC_RESPONSE ||
-	    m->request_id == 0 || !json_is_integer(rpc.id) ||
-	    (uint64_t)json_integer_value(rpc.id) != m->request_id)
+	    json_equal(rpc.id, m->id) != 1)
 		return;
 	m->done = true;
 	m->done_ms = h->now_ms;
@@ -543,18 +526,18 @@ static void handle_payload(struct mcp_http *h, struct http_message *m, struct by
 		root = rpc_parse_envelope(text.at, text.len);
 		match_response(h, m, root);
 		json_decref(root);
-		deliver_message(h, m, text);
+		deliver_message(h, m, text, NULL);
 		return;
 	}
 	if (!json_is_array(root)) {
 		match_response(h, m, root);
-		deliver_message(h, m, text);
+		deliver_message(h, m, text, root);
 	}
 	json_array_foreach (root, i, value) {
 		match_response(h, m, value);
 		buf_init(&element, SIZE_MAX);
 		rpc_put_value(&element, value);
-		deliver_message(h, m, buf_view(&element));
+		deliver_message(h, m, buf_view(&element), value);
 		buf_close(&element);
 	}
 	json_decref(root);
@@ -682,8 +665,7 @@ static bool is_session_rejection(const struct http_message *m, const json_t *bod
 {
 	static const char prefix[] = "Bad Request: ";
 
-	if (m->is_mutating &&
-	    (uint64_t)json_integer_value(json_object_get(body, "id")) == m->request_id)
+	if (m->is_mutating && json_equal(json_object_get(body, "id"), m->id) == 1)
 		return false;
 	if (m->status_code == 404)
 		return true;
@@ -703,7 +685,7 @@ static bool is_outcome_unknown(const struct http_message *m, const json_t *body)
 	const bool is_server_response =
 	    m->status_code == 500 &&
 	    json_is_string(json_object_get(json_object_get(body, "error"), "message")) &&
-	    (uint64_t)json_integer_value(json_object_get(body, "id")) == m->request_id;
+	    json_equal(json_object_get(body, "id"), m->id) == 1;
 
 	if (!m->is_mutating || is_server_response)
 		return false;
@@ -728,16 +710,14 @@ static bool should_try_legacy_sse(const struct mcp_http *h, const struct http_me
 /* Deliver the JSON-RPC error in an HTTP error body as the response to `m`, and free `m`. */
 static void deliver_rpc_error(struct mcp_http *h, struct http_message *m, const json_t *error)
 {
-	json_t *id = json_integer((json_int_t)m->request_id);
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
-	rpc_put_error(&text, id, (int)json_integer_value(json_object_get(error, "code")),
+	rpc_put_error(&text, m->id, (int)json_integer_value(json_object_get(error, "code")),
 	              json_string_value(json_object_get(error, "message")),
 	              json_incref(json_object_get(error, "data")));
-	deliver_message(h, m, buf_view(&text));
+	deliver_message(h, m, buf_view(&text), NULL);
 	buf_close(&text);
-	json_decref(id);
 	http_message_free(h, m);
 }
 

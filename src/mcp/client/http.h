@@ -15,6 +15,7 @@
 
 #include "base/cursor.h"
 #include "base/status.h"
+#include "mcp/client/message.h"
 
 struct mcp_http;
 
@@ -39,17 +40,12 @@ struct mcp_http_config {
 	const char *url;
 	enum mcp_http_kind kind;
 	uint64_t http_id_base; /* HTTP request IDs start at this value plus 1 */
-	/* Returns true if the tools/call with this JSON-RPC ID is read-only, and so may be resent
-	 * after it reached the server. Called from mcp_http_send(). If NULL, all tool calls are
-	 * treated as mutating. */
-	bool (*is_read_only)(void *arg, uint64_t request);
-	void *arg;
 };
 
 /* What the caller of mcp_http_next_action() must do or take note of. Comments refer to the fields
  * of struct mcp_http_action. */
 enum mcp_http_action_type {
-	/* Deliver the server message in `text` to the MCP client, with origin_id. */
+	/* Deliver `message` to the MCP client. */
 	MCP_HTTP_MESSAGE,
 	/* Fail request_id if it is still pending; see `reason` and not_executed. */
 	MCP_HTTP_REQUEST_FAILED,
@@ -66,10 +62,9 @@ enum mcp_http_action_type {
  * call to mcp_http_next_action(). */
 struct mcp_http_action {
 	enum mcp_http_action_type type;
-	/* JSON-RPC ID of the request whose HTTP response carried `text`, or 0 */
-	uint64_t origin_id;
-	struct bytes_view text; /* server message or HTTP request body */
-	uint64_t request_id;    /* JSON-RPC ID assigned by the client, or 0 */
+	struct mcp_incoming message;
+	struct bytes_view text; /* HTTP request body */
+	uint64_t request_id;    /* from struct mcp_outgoing, or 0 */
 	bool not_executed;      /* the server did not start executing the request */
 	char reason[MCP_HTTP_REASON_MAX];
 	/* Identifies the HTTP request in calls to mcp_http_on_*(). */
@@ -87,9 +82,8 @@ CHECKED enum status mcp_http_new(const struct mcp_http_config *config, int64_t n
 /* Free an MCP client's HTTP transport without sending anything to the server. Accepts NULL. */
 void mcp_http_free(struct mcp_http *h);
 
-/* Queue JSON-RPC messages for the server. `lines` holds one complete message per line and is
- * copied. */
-void mcp_http_send(struct mcp_http *h, int64_t now_ms, const void *lines, size_t len);
+/* Queue a copy of one JSON-RPC message for the server. */
+void mcp_http_send(struct mcp_http *h, int64_t now_ms, const struct mcp_outgoing *message);
 
 /* The status code and relevant headers of an HTTP response. Missing headers are empty strings. */
 struct mcp_http_headers {

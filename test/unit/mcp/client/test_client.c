@@ -29,7 +29,7 @@ static void trace_event(struct buf *b, const struct mcp_client_event *e)
 	};
 
 	if (e->type == CLIENT_EV_SEND) {
-		buf_bytes(b, e->text.at, e->text.len);
+		buf_bytes(b, e->message->text.at, e->message->text.len);
 		return;
 	}
 	buf_printf(b, "< %s", names[e->type]);

@@ -17,6 +17,8 @@ struct fixture {
 	int64_t now_ms;
 	uint64_t last_request_id; /* ID of the most recent HTTP request */
 	struct buf trace;
+	bool read_only;      /* applies to the messages sent next */
+	const char *headers; /* applies to the messages sent next */
 };
 
 static void trace_action(struct fixture *s, const struct mcp_http_action *a)
@@ -49,8 +51,8 @@ static void trace_action(struct fixture *s, const struct mcp_http_action *a)
 		buf_printf(&s->trace, " %" PRIu64, a->request_id);
 	buf_printf(&s->trace, "%s%s%s", a->not_executed ? " undone" : "",
 	           a->reason[0] == '\0' ? "" : " ", a->reason);
-	buf_printf(&s->trace, "%s%.*s\n", a->text.len == 0 ? "" : " ", (int)a->text.len,
-	           (const char *)a->text.at);
+	buf_printf(&s->trace, "%s%.*s\n", a->message.text.len == 0 ? "" : " ",
+	           (int)a->message.text.len, (const char *)a->message.text.at);
 }
 
 /* Return the transport's actions since the previous call as text, in a static buffer. */
@@ -66,9 +68,25 @@ static const char *drain_trace(struct fixture *s)
 	return text;
 }
 
-static const char *client_sends(struct fixture *s, const char *line)
+static void send_line(struct fixture *s, const char *line, size_t len)
 {
-	mcp_http_send(s->h, s->now_ms, line, strlen(line));
+	struct mcp_outgoing message = {
+	    .text = {(const uint8_t *)line, len}, .read_only = s->read_only, .headers = s->headers};
+	char reason[RPC_REASON_MAX];
+	json_t *root = rpc_parse(line, len, reason);
+	const char *violation;
+
+	assert_int_equal(rpc_decode(root, &message.rpc, &violation), ST_OK);
+	message.request_id = (uint64_t)json_integer_value(message.rpc.id);
+	mcp_http_send(s->h, s->now_ms, &message);
+	json_decref(root);
+}
+
+/* Send each newline-terminated message in `lines`, and return the resulting trace. */
+static const char *client_sends(struct fixture *s, const char *lines)
+{
+	for (const char *end; (end = strchr(lines, '\n')) != NULL; lines = end + 1)
+		send_line(s, lines, (size_t)(end + 1 - lines));
 	return drain_trace(s);
 }
 
@@ -263,6 +281,25 @@ TEST(status_503_retries_the_resumption_of_a_mutating_call_but_not_the_call)
 	assert_non_null(strstr(advance_ms(&s, 1000), "6: GET"));
 	assert_string_equal(respond(&s, 6, 503, ""), "");
 	assert_non_null(strstr(advance_ms(&s, 1000), "7: GET"));
+	fixture_close(&s);
+}
+
+TEST(headers_and_read_only_flag_apply_to_every_attempt_of_one_call)
+{
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	s.read_only = true;
+	s.headers = "Mcp-Tenant: 1\n";
+	assert_string_equal(client_sends(&s, CALL("2") "\n"),
+	                    "4: POST http://a/mcp\nMcp-Tenant: 1\n" SESSION CALL("2") "\n");
+	s.read_only = false;
+	s.headers = NULL;
+	assert_string_equal(client_sends(&s, CALL("3") "\n"),
+	                    "5: POST http://a/mcp once\n" SESSION CALL("3") "\n");
+	assert_string_equal(respond(&s, 4, 503, ""), "");
+	assert_string_equal(advance_ms(&s, 100),
+	                    "6: POST http://a/mcp\nMcp-Tenant: 1\n" SESSION CALL("2") "\n");
 	fixture_close(&s);
 }
 
@@ -483,6 +520,7 @@ int main(void)
 	    cmocka_unit_test(interrupted_response_without_event_ids_fails),
 	    cmocka_unit_test(session_survives_a_brief_outage),
 	    cmocka_unit_test(status_503_retries_the_resumption_of_a_mutating_call_but_not_the_call),
+	    cmocka_unit_test(headers_and_read_only_flag_apply_to_every_attempt_of_one_call),
 	    cmocka_unit_test(all_forms_of_session_loss_close_the_transport),
 	    cmocka_unit_test(http_errors_are_reported_with_a_reason),
 	    cmocka_unit_test(only_same_origin_redirects_are_followed),
