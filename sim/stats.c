@@ -9,6 +9,7 @@ static void add_stats(struct sim_stats *s, const struct sim_stats *r)
 	s->virtual_us += r->virtual_us;
 	s->events += r->events;
 	s->messages += r->messages;
+	s->frames_relayed += r->frames_relayed;
 	s->ops_ok += r->ops_ok;
 	s->events_delivered += r->events_delivered;
 	for (size_t i = 0; i < SIM_CALL_COUNTERS; i++)
@@ -110,6 +111,8 @@ static void print_totals(const struct sim_summary *s, uint64_t first, FILE *out)
 	fprintf(out, "| times real time, on one core | %.0f |\n",
 	        sim_speedup(t->virtual_us, s->cpu_us));
 	fprintf(out, "| member messages | %" PRIu64 " |\n", t->messages);
+	fprintf(out, "| gateway message frames relayed by the leader | %" PRIu64 " |\n",
+	        t->frames_relayed);
 	fprintf(out, "| elections won | %" PRIu64 " |\n", t->elections);
 	fprintf(out, "| followers that detected their leader's exit | %" PRIu64 " |\n",
 	        t->orphaned);

@@ -208,6 +208,7 @@ struct sim_stats {
 	int64_t virtual_us;
 	uint64_t events;
 	uint64_t messages;
+	uint64_t frames_relayed; /* peer channel data frames passed on by the leader */
 	uint64_t ops_ok;
 	uint64_t ops_fail;
 	uint64_t ops_unknown;

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "replica/peer_channel.h"
 #include "sim/checkers/check.h"
 #include "sim/environment/framing.h"
 #include "sim/environment/member.h"
@@ -427,6 +428,17 @@ static void push_segments(struct world *w, struct conn *c, unsigned from, unsign
 	}
 }
 
+/* Return true if a member message holds part of another process's gateway message. */
+static bool is_relayed_data(const struct node *sender, const uint8_t *bytes, size_t len)
+{
+	struct peer_frame frame;
+
+	/* The frame lies between the channel byte and the checksum. */
+	return bytes[0] == 'P' &&
+	       peer_frame_decode((struct bytes_view){bytes + 1, len - 5}, &frame) == ST_OK &&
+	       frame.message_len > 0 && frame.from != core_process_id(sender->core);
+}
+
 void network_send(struct node *from, const char *to_name, enum traffic_class traffic,
                   const uint8_t *bytes, size_t len, int64_t at_us)
 {
@@ -445,6 +457,7 @@ void network_send(struct node *from, const char *to_name, enum traffic_class tra
 	    c->streams[end_index(from->index, to->index)].n >= SIM_QUEUE_MAX)
 		return;
 	check_on_send(from, to, bytes, len);
+	w->stats.frames_relayed += is_relayed_data(from, bytes, len);
 	if (!c->framed) {
 		stream_push(w, c, from->index, to->index, traffic,
 		            packet_new(PACKET_DATA, bytes, len, at_us));

@@ -168,6 +168,7 @@ static void on_tick(void *arg)
 		replica_client_send_stats(f, 0, FRONTEND_PAGE_STATS);
 	replica_client_expire_queries(f);
 	replica_client_retry_reads(f);
+	frontend_peers_resume(f);
 	for (size_t i = 0; i < f->n_services; i++)
 		f->config.services[i].ops->tick(f->config.services[i].arg);
 }
@@ -221,7 +222,8 @@ static void on_ipc_reply(void *arg, struct ipc_reply *reply)
 		free(reply);
 		return;
 	}
-	atomic_fetch_add_explicit(&f->queued_reply_bytes, reply->len, memory_order_relaxed);
+	atomic_fetch_add_explicit(&f->queued_reply_bytes, sizeof *reply + reply->len,
+	                          memory_order_relaxed);
 	loop_thread_send(f->thread, &reply->message);
 }
 
@@ -249,7 +251,8 @@ enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *
 	const struct ipc_ops ipc = {.arg = f,
 	                            .reply = on_ipc_reply,
 	                            .query = on_page_request,
-	                            .has_capacity = has_reply_capacity};
+	                            .has_capacity = has_reply_capacity,
+	                            .on_peer_dequeued = frontend_peers_on_dequeued};
 	const struct loop_thread_ops thread = {.arg = f,
 	                                       .open = on_thread_open,
 	                                       .on_thread_messages =

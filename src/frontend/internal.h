@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 
 #include "frontend/frontend.h"
+#include "replica/peer_channel.h"
 
 struct dashboard;
 struct ipc_server;
@@ -21,6 +22,15 @@ enum {
 	MESSAGE_SLICE_US = 2000,
 };
 
+/* The HTTP thread's state of the channel to other nodes. */
+struct frontend_peers {
+	_Atomic(size_t) queued_bytes; /* messages not yet sent; reduced on the replica's loop */
+	struct peer_route_list list;  /* the latest IPC_PEER_ROUTES */
+	/* Per route, whether a message was rejected with ST_LIMIT and the reset is still due. The
+	 * entry at list.n stands for all processes without a route. */
+	bool rejected[MEMBERS_MAX + 1];
+};
+
 /* State of the HTTP thread and of its message channel to the replica's event loop. */
 struct frontend {
 	struct frontend_ops ops;
@@ -32,6 +42,7 @@ struct frontend {
 	_Atomic(int64_t) due_us; /* next deadline of the replica's loop; 0 while loading */
 	_Atomic(bool) rejecting; /* see frontend_set_rejecting() */
 	_Atomic(uint64_t) ticks; /* see frontend_ticks() */
+	struct frontend_peers peers;
 	/* this and the following fields are for the HTTP thread only */
 	struct http_server *http;
 	struct state *state;                     /* forwards writes to the replica */
@@ -47,6 +58,16 @@ struct frontend {
 	struct frontend_stats reported_stats; /* the values last sent to the node */
 	size_t n_services;                    /* entries of config.services that are open */
 };
+
+/* peers.c */
+
+/* Implements ipc_ops.on_peer_dequeued. Runs on the replica's loop; arg is the frontend. */
+void frontend_peers_on_dequeued(void *arg, size_t len);
+/* Handle a notification from the peer channel (IPC_PEER_MESSAGE and the following outcomes). */
+void frontend_peers_dispatch(struct frontend *f, const struct ipc_reply *reply);
+/* If the send queue has room, report a reset at both ends for each process to which a message was
+ * rejected. Called on every tick. */
+void frontend_peers_resume(struct frontend *f);
 
 /* replica_client.c */
 

@@ -218,7 +218,9 @@ struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbo
 		struct replica_request *req = find_request(f, reply->ticket);
 
 		oldest = oldest->next;
-		if (req != NULL && reply->outcome == IPC_RETRY) {
+		if (reply->outcome >= IPC_PEER_MESSAGE) {
+			frontend_peers_dispatch(f, reply);
+		} else if (req != NULL && reply->outcome == IPC_RETRY) {
 			/* already confirmed; skip the round on retry */
 			req->cursor.confirm = false;
 			queue_push(&f->retry_queue, &req->wait_link);
@@ -226,7 +228,8 @@ struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbo
 			unregister_request(req);
 			req->on_reply(req, reply);
 		}
-		atomic_fetch_sub_explicit(&f->queued_reply_bytes, reply->len, memory_order_relaxed);
+		atomic_fetch_sub_explicit(&f->queued_reply_bytes, sizeof *reply + reply->len,
+		                          memory_order_relaxed);
 		free(reply);
 		if (frontend_now_us(f) >= until_us)
 			break;

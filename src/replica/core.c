@@ -51,14 +51,13 @@ struct cluster_event core_cluster_event(struct core *c, enum cluster_event_type 
 	return ev;
 }
 
-/* Start a peer message in c->out by writing its channel byte. The caller appends the payload. */
-static void begin_message(struct core *c, enum member_channel channel)
+void core_begin_message(struct core *c, enum member_channel channel)
 {
 	buf_reset(&c->out);
 	buf_u8(&c->out, (uint8_t)channel);
 }
 
-static void send_message(struct core *c, const char *peer, enum traffic_class traffic)
+void core_send_message(struct core *c, const char *peer, enum traffic_class traffic)
 {
 	if (buf_status(&c->out) == ST_OK)
 		buf_u32(&c->out, core_checksum(c->out.base, c->out.len));
@@ -72,17 +71,17 @@ static void send_message(struct core *c, const char *peer, enum traffic_class tr
 void core_send(struct core *c, const char *peer, enum member_channel channel,
                enum traffic_class traffic, const uint8_t *bytes, size_t len)
 {
-	begin_message(c, channel);
+	core_begin_message(c, channel);
 	buf_bytes(&c->out, bytes, len);
-	send_message(c, peer, traffic);
+	core_send_message(c, peer, traffic);
 }
 
 void core_forward(struct core *c, const char *peer, const struct forward_message *f,
                   enum traffic_class traffic)
 {
-	begin_message(c, CHANNEL_FORWARD);
+	core_begin_message(c, CHANNEL_FORWARD);
 	forward_encode(f, &c->out);
-	send_message(c, peer, traffic);
+	core_send_message(c, peer, traffic);
 }
 
 static int64_t get_now_us(void *arg)
@@ -247,9 +246,12 @@ enum status core_new(const struct core_config *config, const struct core_ops *op
 	if (config->cluster.max_state_version != 0)
 		store_set_max_version(c->store, config->cluster.max_state_version);
 	c->config.cluster.max_state_version = store_max_version(c->store);
-	st = cluster_new(&c->config.cluster, identity, ops->now_us(ops->arg), fault, &c->cluster);
+	st = core_peers_open(c);
 	if (st != ST_OK)
 		goto err_watches;
+	st = cluster_new(&c->config.cluster, identity, ops->now_us(ops->arg), fault, &c->cluster);
+	if (st != ST_OK)
+		goto err_peers;
 	c->origin = ops->random(ops->arg) | 1;
 	failure_detector_init(&c->failure_detector, (int64_t)config->election_ms * 1000,
 	                      (int64_t)config->election_max_ms * 500,
@@ -264,6 +266,8 @@ enum status core_new(const struct core_config *config, const struct core_ops *op
 	buf_init(&c->event_text, EVENT_TEXT_MAX);
 	*ret = c;
 	return ST_OK;
+err_peers:
+	core_peers_free(c);
 err_watches:
 	watch_table_free(c->watches);
 err_store:
@@ -310,6 +314,7 @@ void core_free(struct core *c)
 	if (c == NULL)
 		return;
 	core_consistency_free(c);
+	core_peers_free(c);
 	leader_pending_close(&c->pending);
 	requests_close(&c->requests);
 	if (c->consensus != NULL)
@@ -393,6 +398,7 @@ static void run_iteration(struct core *c)
 		requests_finish_reads(&c->requests, c->view.last_applied);
 	}
 	core_reports_step(c, now_us);
+	core_peers_step(c, now_us);
 	requests_run_callbacks(&c->requests);
 }
 

@@ -22,6 +22,7 @@
 #include "replica/report.h"
 
 struct core;
+struct peer_channel;
 
 /* Events that the replica reports through core_ops.on_event. The fields of struct core_event that
  * each one sets are in parentheses. */
@@ -209,8 +210,12 @@ uint64_t core_origin(const struct core *c);
 uint64_t core_process_id(const struct core *c);
 
 /* Return whether this node considers a member's process alive, suspect or dead. process is that
- * member's core_process_id(); an unknown ID yields RUN_DEAD. */
+ * member's core_process_id(); an unknown ID yields RUN_DEAD. A process that only the leader can
+ * reach is alive, because messages to it are relayed. */
 enum run_liveness core_process_liveness(const struct core *c, uint64_t process);
+
+/* Return the channel to the HTTP threads of other nodes (replica/peer_channel.h), owned by c. */
+struct peer_channel *core_peer_channel(struct core *c);
 
 /* Return true if data just read from the store may be sent to the client. If lease-based reads are
  * configured, this checks that the leader's lease still holds: call it between reading and

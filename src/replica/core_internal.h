@@ -22,6 +22,8 @@ enum member_channel {
 	CHANNEL_FORWARD = 'F',
 	CHANNEL_CONSISTENCY = 'A',
 	CHANNEL_REPORT = 'S',
+	CHANNEL_PEER = 'P',
+	CHANNEL_DIRECTORY = 'D',
 };
 
 /* A link failure detected during a send. It is reported in the next loop iteration to avoid
@@ -41,6 +43,7 @@ struct membership_waiter {
 
 enum { MEMBERSHIP_OPS_MAX = 8 }; /* limit on forwarded, and on deferred, membership commands */
 
+struct core_peers;
 struct membership_op;
 
 /* The latest status report of each member. */
@@ -103,6 +106,7 @@ struct core {
 	struct core_consistency consistency; /* consistency check state */
 	struct core_resync resync;           /* full resync state */
 	struct core_reports reports;         /* status reports of the members */
+	struct core_peers *peers;            /* channel to the other HTTP threads */
 	struct buf out;                      /* scratch buffer for an outgoing peer message */
 	struct buf event_text;               /* scratch buffer for the text of an event */
 };
@@ -141,6 +145,12 @@ struct cluster_event core_cluster_event(struct core *c, enum cluster_event_type 
 
 /* Deliver an event to the event callback in core_ops. */
 void core_emit(struct core *c, const struct core_event *ev);
+
+/* Start a peer message in c->out by writing its channel byte. The caller appends the payload. */
+void core_begin_message(struct core *c, enum member_channel channel);
+
+/* Append the checksum to the message in c->out and send it. Delivery is not guaranteed. */
+void core_send_message(struct core *c, const char *peer, enum traffic_class traffic);
 
 /* Send a payload to a peer, adding the channel byte and the checksum. Delivery is not
  * guaranteed. */
@@ -193,6 +203,24 @@ int64_t core_reports_deadline_us(const struct core *c);
 
 /* Decode and store a peer's status report. Invalid reports are ignored. */
 void core_handle_report(struct core *c, const char *peer, const uint8_t *bytes, size_t len);
+
+/* Allocate c->peers. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status core_peers_open(struct core *c);
+
+/* Free c->peers and the messages queued in it. */
+void core_peers_free(struct core *c);
+
+/* Update the routes to other nodes' processes and run the peer channel's timers. On the leader,
+ * also send the directory. Called once per loop iteration. */
+void core_peers_step(struct core *c, int64_t now_us);
+
+/* Deliver or relay a peer channel frame from the node with the given Raft ID. It is dropped if it
+ * is malformed or that node is not a member. */
+void core_handle_peer_frame(struct core *c, uint64_t raft_id, struct bytes_view bytes);
+
+/* Store a directory from the node with the given Raft ID. It is used only while that node is the
+ * leader. Malformed directories are ignored. */
+void core_handle_directory(struct core *c, uint64_t raft_id, struct bytes_view bytes);
 
 /* Validate and execute a membership command that a peer forwarded, and reply when it completes.
  * Malformed commands are dropped. */

@@ -232,6 +232,15 @@ void core_receive(struct core *c, const char *peer, uint64_t epoch, const uint8_
 		/* Reports are also accepted from nodes that have not joined a cluster yet. */
 		core_handle_report(c, peer, bytes + 1, len - 1);
 		break;
+	case CHANNEL_PEER:
+		core_handle_peer_frame(c, cluster_peer_id(c->cluster, peer),
+		                       (struct bytes_view){bytes + 1, len - 1});
+		break;
+	case CHANNEL_DIRECTORY:
+		id = cluster_peer_id(c->cluster, peer);
+		if (is_member(c, id))
+			core_handle_directory(c, id, (struct bytes_view){bytes + 1, len - 1});
+		break;
 	default:
 		break; /* ignore channels added by later releases */
 	}

@@ -51,11 +51,6 @@ uint64_t core_process_id(const struct core *c)
 	return cluster_run_id(c->cluster);
 }
 
-enum run_liveness core_process_liveness(const struct core *c, uint64_t process)
-{
-	return cluster_run_liveness(c->cluster, process, c->ops.now_us(c->ops.arg));
-}
-
 size_t core_reachable_members(const struct core *c, char ret[][NODE_NAME_MAX], size_t cap)
 {
 	struct cluster_status status;

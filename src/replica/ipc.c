@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/buf.h"
+#include "replica/peer_channel.h"
 #include "store/objects.h"
 #include "store/stream.h"
 
@@ -374,6 +375,9 @@ void ipc_handle_request(struct ipc_server *server, struct ipc_request *r)
 	case IPC_SESSION:
 		ipc_handle_session(server, r);
 		return;
+	case IPC_PEER_SEND:
+		peer_channel_send(state_peer_channel(server->state), r);
+		return;
 	}
 	free(r);
 }
@@ -406,6 +410,12 @@ enum status ipc_server_new(struct state *state, const struct ipc_ops *ops, struc
 	queue_init(&server->with_owner);
 	for (size_t i = 0; i < FOLLOW_BUCKETS; i++)
 		queue_init(&server->follows[i]);
+	if (ops->on_peer_dequeued != NULL)
+		peer_channel_listen(state_peer_channel(state),
+		                    &(struct peer_listener){.arg = ops->arg,
+		                                            .deliver = ops->reply,
+		                                            .has_capacity = ops->has_capacity,
+		                                            .on_dequeued = ops->on_peer_dequeued});
 	*ret = server;
 	return ST_OK;
 }
@@ -414,6 +424,8 @@ void ipc_server_free(struct ipc_server *server)
 {
 	if (server == NULL)
 		return;
+	if (server->ops.on_peer_dequeued != NULL)
+		peer_channel_listen(state_peer_channel(server->state), NULL);
 	for (size_t i = 0; i < FOLLOW_BUCKETS; i++) {
 		while (!queue_empty(&server->follows[i])) {
 			struct ipc_follow *f = CONTAINER_OF(queue_front(&server->follows[i]),

@@ -30,6 +30,8 @@ enum ipc_request_type {
 	/* read a session (linearizable) and refresh its TTL; `bytes` is the prefix of the keys to
 	 * return, `max` the bytes to return of each stream's first event (0 omits streams) */
 	IPC_SESSION,
+	/* send `bytes` to the node process whose ID is `ticket`; has no reply (peer_channel.h) */
+	IPC_PEER_SEND,
 };
 
 /* A request from another thread to the replica. Create it with ipc_request_new(). */
@@ -67,6 +69,11 @@ enum ipc_outcome {
 	IPC_TRIMMED,    /* requested events were discarded; `first` is the oldest one retained */
 	IPC_RETRY,      /* backpressure: retry after a delay, without `confirm` */
 	IPC_REJECTED,   /* this node cannot serve the request; `st` is the reason */
+	/* The remaining values are notifications from the peer channel, which have ticket 0. */
+	IPC_PEER_MESSAGE,  /* bytes is a message from the process `first` */
+	IPC_PEER_RESET,    /* messages to or from the process `first` may have been lost */
+	IPC_PEER_ROUTES,   /* bytes is a struct peer_route_list */
+	IPC_PEER_WRITABLE, /* the send queue has room again */
 };
 
 /* The replica's reply to the ipc_request with the same ticket. The receiver frees it with
@@ -142,6 +149,10 @@ struct ipc_ops {
 	 * value becomes reply->first. May be NULL if IPC_QUERY is never sent. */
 	uint64_t (*query)(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
 	                  struct buf *ret);
+	/* An IPC_PEER_SEND of len > 0 bytes has left the send queue. If this is set, the server
+	 * also delivers the peer channel's notifications; at most one server per node may set it,
+	 * and it must be freed before the core. */
+	void (*on_peer_dequeued)(void *arg, size_t len);
 };
 
 /* Create the server that executes other threads' requests against state, which must outlive it. ops

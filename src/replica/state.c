@@ -422,6 +422,11 @@ uint64_t state_process_id(const struct state *s)
 	return core_process_id(s->core);
 }
 
+struct peer_channel *state_peer_channel(struct state *s)
+{
+	return core_peer_channel(s->core);
+}
+
 bool state_process_is_alive(const struct state *s, uint64_t process, bool allow_unreachable)
 {
 	return core_process_liveness(s->core, process) <=

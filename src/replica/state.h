@@ -25,6 +25,7 @@
 #include "store/watch.h"
 
 struct core;
+struct peer_channel;
 struct state;
 
 /* An asynchronous write to the replicated store. Zero it, set id, done and any header options, and
@@ -159,11 +160,13 @@ const struct store *state_store(const struct state *s);
 void state_touch(struct state *s, const struct session_id *id);
 /* Return the ID that identifies this process in cluster heartbeats; see core_process_id(). */
 uint64_t state_process_id(const struct state *s);
+/* Return the node's channel to other nodes; see core_peer_channel(). Replica thread only. */
+struct peer_channel *state_peer_channel(struct state *s);
 
 /* Return whether the node process with the given ID (see core_process_id()) is presumed to be
- * running. By default it must be reachable. With allow_unreachable, a process that is unreachable
- * or cannot write its log also counts, for up to PROCESS_TIMEOUT_US. Returns false for an unknown
- * ID. */
+ * running. By default it must be reachable, directly or through the leader. With allow_unreachable,
+ * a process that is unreachable or cannot write its log also counts, for up to PROCESS_TIMEOUT_US.
+ * Returns false for an unknown ID. */
 bool state_process_is_alive(const struct state *s, uint64_t process, bool allow_unreachable);
 /* Return true, with the reason in *ret_reason, if this node is currently rejecting client requests.
  * Watchers should then expect no further updates here, although other nodes may still be
