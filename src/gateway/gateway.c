@@ -8,6 +8,7 @@
 #include <openssl/hmac.h>
 
 #include "gateway/internal.h"
+#include "gateway/placement_policy.h"
 #include "provider/exec_config.h"
 #include "upstream/upstream.h"
 
@@ -56,6 +57,7 @@ void gateway_free(struct gateway *gw)
 		return;
 	free(gw->admin_tools);
 	erlang_registry_free(gw);
+	placement_policy_free(gw->policy);
 	free(gw);
 }
 
@@ -101,6 +103,9 @@ static void on_upstream_resource_updated(void *arg, const char *uri)
 
 static void on_upstream_sync(void *arg, struct provider *p, const char *name, bool is_local)
 {
+	const struct gateway *gw = arg;
+
+	placement_policy_add_upstream(gw->policy, p);
 	catalog_sync_poll(arg, p, name, is_local);
 }
 
@@ -155,6 +160,8 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	                                     .now_us = gateway_now_us};
 
 	gw->frontend = f;
+	if (placement_policy_new(f, &gw->policy) != ST_OK)
+		return ST_NOMEM;
 	frontend_defer_session_reads(f, !gateway_catalog_ready(gw));
 	if (gw->config.commands != NULL)
 		exec_provider_set_loop(gw->config.commands, loop);
@@ -209,10 +216,28 @@ static void gateway_tick(void *arg)
 		upstream_set_tick(gw->config.upstreams);
 		report_upstream_stats(gw);
 	}
+	placement_policy_tick(gw->policy);
+	placement_policy_set_accepting(gw->policy, gateway_catalog_ready(gw));
 	/* Hold requests while the replicated catalog is loading, so that a tool that other nodes
 	 * know is not reported as unknown. */
 	frontend_defer_session_reads(gw->frontend,
 	                             !gateway_catalog_ready(gw) && !gw->catalog_unavailable);
+}
+
+/* The first byte of a message from another node selects its handler. */
+static void gateway_on_peer_message(void *arg, uint64_t from, struct bytes_view message)
+{
+	struct gateway *gw = arg;
+
+	if (message.at[0] == PLACEMENT_ADVERTISEMENT)
+		placement_policy_receive(gw->policy, from, message);
+}
+
+static void gateway_on_peer_reset(void *arg, uint64_t process)
+{
+	struct gateway *gw = arg;
+
+	placement_policy_on_reset(gw->policy, process);
 }
 
 static void gateway_close(void *arg)
@@ -272,4 +297,6 @@ void gateway_handle_request(struct frontend *f, uint64_t connection, const struc
 const struct frontend_service_ops gateway_service = {.open = gateway_open,
                                                      .tick = gateway_tick,
                                                      .is_ready = gateway_catalog_ready,
+                                                     .on_peer_message = gateway_on_peer_message,
+                                                     .on_peer_reset = gateway_on_peer_reset,
                                                      .close = gateway_close};

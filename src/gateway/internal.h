@@ -102,6 +102,7 @@ struct gateway {
 	struct queue expiry_queue;       /* completed journals to delete, oldest first */
 	struct queue flush_queue;        /* forwarded calls with buffered notifications */
 	struct queue placements[GATEWAY_BUCKETS]; /* hashed by session ID */
+	struct placement_policy *policy;          /* owned */
 	int64_t stats_reported_us;                /* when upstream statistics were last reported */
 	bool closing;               /* gateway_close() was called: start no more writes */
 	bool catalog_unavailable;   /* the replica rejected the last catalog read */

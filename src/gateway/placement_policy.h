@@ -1,0 +1,61 @@
+/* Chooses the node for a new instance of a stateful upstream. Every node advertises to the others,
+ * over the peer channel, whether it is draining and whether it can start each of its upstreams.
+ *
+ * The choice is advisory and may rest on outdated advertisements. placement.c makes it binding. All
+ * functions run on the HTTP thread. See doc/internals/protocol/peer-channel.md. */
+#ifndef GATEWAY_PLACEMENT_POLICY_H
+#define GATEWAY_PLACEMENT_POLICY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/cursor.h"
+#include "base/status.h"
+
+struct frontend;
+struct placement_policy;
+struct provider;
+
+/* First byte of an advertisement on the peer channel. */
+enum { PLACEMENT_ADVERTISEMENT = 'P' };
+
+/* Create the policy of the node whose HTTP thread is f. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status placement_policy_new(struct frontend *f, struct placement_policy **ret);
+
+/* Free the policy, which may be NULL. */
+void placement_policy_free(struct placement_policy *policy);
+
+/* Include a local upstream in the advertisement of the next placement_policy_tick(). Call this on
+ * every tick for each upstream. Providers without affinity are ignored. */
+void placement_policy_add_upstream(struct placement_policy *policy,
+                                   const struct provider *provider);
+
+/* Advertise the upstreams added since the last tick to every peer that has outdated information. */
+void placement_policy_tick(struct placement_policy *policy);
+
+/* Set whether this node accepts new instances, and advertise a change immediately. A node does not
+ * accept them initially, until its catalog is loaded, nor while it drains. */
+void placement_policy_set_accepting(struct placement_policy *policy, bool accepting);
+
+/* Store the advertisement of the process `from`, which starts with PLACEMENT_ADVERTISEMENT. Copies
+ * message. Malformed entries count as upstreams that the process does not have. */
+void placement_policy_receive(struct placement_policy *policy, uint64_t from,
+                              struct bytes_view message);
+
+/* Send the advertisement to a process again, after a reset of the peer channel. */
+void placement_policy_on_reset(struct placement_policy *policy, uint64_t process);
+
+/* Return the process that should own a new instance of provider, which must have affinity. In order
+ * of preference, that is a node with room, a node that must stop an idle instance, a draining node,
+ * a full node, and a node where the upstream fails to start. This node wins ties; ties between
+ * other nodes are broken at random. The process `avoid`, if not 0, is never chosen unless it is
+ * this one and there is no other. */
+uint64_t placement_policy_choose(const struct placement_policy *policy,
+                                 const struct provider *provider, uint64_t avoid);
+
+/* Return the best other process to take over an instance of provider, or 0 if all others are
+ * draining, full or unable to start it. */
+uint64_t placement_policy_choose_other(const struct placement_policy *policy,
+                                       const struct provider *provider);
+
+#endif
