@@ -28,10 +28,12 @@ static void on_timer(uv_timer_t *timer)
 
 static void remind_begin(struct provider *p, struct call *c)
 {
-	const json_t *seconds = json_object_get(json_object_get(c->params, "arguments"), "seconds");
+	json_t *seconds = payload_member(json_object_get(c->params, "arguments"), "seconds");
+	const uint64_t delay_ms = 1000 * (uint64_t)json_integer_value(seconds);
 	struct reminder *r = calloc(1, sizeof *r);
 
 	(void)p;
+	json_decref(seconds);
 	if (r == NULL) {
 		provider_result_send(c, (struct bytes_view){NULL, 0}, "out of memory");
 		return;
@@ -39,7 +41,7 @@ static void remind_begin(struct provider *p, struct call *c)
 	r->call = c;
 	r->timer.data = c->provider_data = r;
 	(void)uv_timer_init(c->entry->provider_data, &r->timer); /* the gateway's loop */
-	(void)uv_timer_start(&r->timer, on_timer, 1000 * (uint64_t)json_integer_value(seconds), 0);
+	(void)uv_timer_start(&r->timer, on_timer, delay_ms, 0);
 }
 
 static void remind_cancel(struct provider *p, struct call *c)

@@ -317,7 +317,7 @@ void tools_on_timer(struct world *w, uint64_t id)
 static void start_run(struct provider *p, struct call *c)
 {
 	struct node *node = CONTAINER_OF(p, struct tool_provider, provider)->node;
-	const json_t *arguments = json_object_get(c->params, "arguments");
+	json_t *number = payload_member(json_object_get(c->params, "arguments"), "call");
 	struct world *w = node->world;
 	struct tool_run *run = calloc(1, sizeof *run);
 	struct ledger_entry *entry;
@@ -326,7 +326,8 @@ static void start_run(struct provider *p, struct call *c)
 	run->id = ++w->tools->last_run_id;
 	run->node = node;
 	run->call = c;
-	run->number = (uint64_t)json_integer_value(json_object_get(arguments, "call"));
+	run->number = (uint64_t)json_integer_value(number);
+	json_decref(number);
 	c->provider_data = run;
 	queue_push(&w->tools->runs, &run->link);
 	entry = ledger_at(w, run->number);

@@ -2,21 +2,41 @@
 
 #include "base/utf8.h"
 
-static void sanitize_utf8(struct buf *b, const char *text)
+/* Length of the longest prefix of an invalid sequence that could have started a valid one, or 1
+ * (Unicode 15, section 3.9, "maximal subpart"). */
+static size_t invalid_sequence_length(const uint8_t *at, size_t len)
 {
-	const uint8_t *at = (const uint8_t *)text;
-	const uint8_t *end = at + strlen(text);
+	uint8_t completed[4] = {at[0], 0x80, 0x80, 0x80};
+	uint32_t code;
+	size_t n = 1;
 
-	while (at < end) {
-		uint32_t code;
-		const size_t n = utf8_read(at, (size_t)(end - at), &code);
-
-		if (n == 0)
-			buf_bytes(b, UTF8_REPLACEMENT, strlen(UTF8_REPLACEMENT));
-		else
-			buf_bytes(b, at, n);
-		at += n == 0 ? 1 : n;
+	for (; n < len && n < 3 && at[0] >= 0xe0; n++) {
+		completed[n] = at[n];
+		if (utf8_read(completed, sizeof completed, &code) == 0)
+			break;
 	}
+	return n;
+}
+
+void utf8_append_sanitized(struct buf *b, struct bytes_view text)
+{
+	size_t copied = 0;
+	size_t at = 0;
+
+	while (at < text.len) {
+		uint32_t code;
+		const size_t n = utf8_read(text.at + at, text.len - at, &code);
+
+		at += n;
+		if (n != 0)
+			continue;
+		buf_bytes(b, text.at + copied, at - copied);
+		buf_bytes(b, UTF8_REPLACEMENT, strlen(UTF8_REPLACEMENT));
+		at += invalid_sequence_length(text.at + at, text.len - at);
+		copied = at;
+	}
+	if (copied < text.len)
+		buf_bytes(b, text.at + copied, text.len - copied);
 }
 
 json_t *json_text(const char *text)
@@ -27,7 +47,7 @@ json_t *json_text(const char *text)
 	if (j != NULL)
 		return j;
 	buf_init(&b, SIZE_MAX);
-	sanitize_utf8(&b, text);
+	utf8_append_sanitized(&b, (struct bytes_view){(const uint8_t *)text, strlen(text)});
 	if (buf_text(&b) != NULL)
 		j = json_stringn((const char *)b.base, b.len);
 	buf_close(&b);

@@ -1,13 +1,16 @@
 /* Shared helpers for creating jansson strings and serializing JSON.
  *
- * Text from peers or the host may be invalid UTF-8, which jansson rejects. Each invalid byte is
- * replaced with U+FFFD, as printable_json() does for log lines. */
+ * Text from peers or the host may be invalid UTF-8, which jansson rejects. Each invalid sequence is
+ * replaced with U+FFFD. */
 #ifndef BASE_JSON_TEXT_H
 #define BASE_JSON_TEXT_H
 
 #include <jansson.h>
 
 #include "base/buf.h"
+
+/* Append text to b, replacing invalid UTF-8 with U+FFFD as browsers, Node.js and Python do. */
+void utf8_append_sanitized(struct buf *b, struct bytes_view text);
 
 /* Create a JSON string, replacing invalid UTF-8 bytes with U+FFFD. Returns a new reference, or NULL
  * if out of memory. */

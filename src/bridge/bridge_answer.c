@@ -12,10 +12,15 @@
 static void complete_request(struct bridge *b, struct operation *op,
                              const struct rpc_message *message, struct bytes_view text)
 {
+	json_t *result = op->is_initialize || op->is_tools_list
+	                     ? payload_expand(message->result, PAYLOAD_DEPTH_MAX)
+	                     : NULL;
+
 	if (op->is_initialize)
-		bridge_session_on_initialize(b, op, message->result);
+		bridge_session_on_initialize(b, op, result);
 	if (op->is_tools_list)
-		bridge_cache_tools(b, op, message->result);
+		bridge_cache_tools(b, op, result);
+	json_decref(result);
 	if (!op->internal && !op->cancelled)
 		bridge_send_to_client(b, text);
 	operation_free(b, op);

@@ -153,8 +153,7 @@ static void handle_forward(struct placement *p, const struct forwarded_message *
 		/* Addressed to a previous owner; ignore it. */
 	} else if (f->type == FORWARD_REQUEST) {
 		gateway_call_accept_forwarded(
-		    p->gateway, f,
-		    json_loadb((const char *)f->payload.at, f->payload.len, JSON_ALLOW_NUL, NULL));
+		    p->gateway, f, rpc_parse_trusted(f->payload.at, f->payload.len, NULL));
 	} else if (upstreams != NULL) {
 		(void)snprintf(uri, sizeof uri, "%.*s", (int)f->payload.len,
 		               (const char *)f->payload.at);

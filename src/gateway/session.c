@@ -29,7 +29,7 @@ unsigned client_capabilities_parse(const json_t *declared)
 
 static unsigned decode_capabilities(const struct bytes_view *text)
 {
-	json_t *declared = json_loadb((const char *)text->at, text->len, 0, NULL);
+	json_t *declared = rpc_load(text->at, text->len);
 	const unsigned mask = client_capabilities_parse(declared);
 
 	json_decref(declared);

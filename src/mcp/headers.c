@@ -39,33 +39,64 @@ void mcp_header_append(struct buf *b, const char *name, const char *value)
 	buf_printf(b, "?=\n");
 }
 
+json_t *mcp_header_arguments(const json_t *arguments)
+{
+	static const struct payload_shape scalars[] = {{.mode = PAYLOAD_EXACT}};
+	static const struct payload_shape shape = {.mode = PAYLOAD_EXACT, .members = scalars};
+	json_t *members;
+	const char *name;
+	json_t *value;
+
+	if (!payload_is_opaque(arguments))
+		return json_deep_copy(arguments);
+	members = payload_parse(payload_bytes(arguments), &shape, RPC_ENVELOPE_BYTES_MAX, NULL);
+	json_object_foreach (members, name, value) {
+		if (payload_is_opaque(value) && payload_type(value) == JSON_STRING)
+			(void)json_object_set_new(members, name, payload_decode(value, NULL));
+	}
+	return members;
+}
+
+static void append_param_header(struct buf *b, const char *field, const json_t *value)
+{
+	struct buf text;
+
+	if (value == NULL || json_is_null(value))
+		return;
+	buf_init(&text, SIZE_MAX);
+	if (payload_type(value) == JSON_STRING)
+		buf_bytes(&text, json_string_value(value), json_string_length(value));
+	else
+		rpc_put_value(&text, value);
+	if (buf_text(&text) != NULL)
+		mcp_header_append(b, field, buf_text(&text));
+	buf_close(&text);
+}
+
 /* Append an Mcp-Param header for each argument marked x-mcp-header in the tool's schema. */
 static void append_param_headers(struct buf *b, const json_t *tool, const json_t *arguments)
 {
 	json_t *properties = json_object_get(json_object_get(tool, "inputSchema"), "properties");
+	json_t *members = NULL;
 	const char *name;
 	json_t *property;
 
 	json_object_foreach (properties, name, property) {
 		const char *label = json_string_value(json_object_get(property, "x-mcp-header"));
-		const json_t *value = json_object_get(arguments, name);
 		char field[128];
-		struct buf text;
 
-		if (label == NULL || value == NULL || json_is_null(value) ||
+		if (label == NULL ||
 		    strspn(label, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 		                  "!#$%&'*+-.^_`|~") != strlen(label))
 			continue;
 		(void)snprintf(field, sizeof field, "Mcp-Param-%s", label);
-		buf_init(&text, SIZE_MAX);
-		if (json_is_string(value))
-			buf_bytes(&text, json_string_value(value), json_string_length(value));
-		else
-			rpc_put_value(&text, value);
-		if (buf_text(&text) != NULL)
-			mcp_header_append(b, field, buf_text(&text));
-		buf_close(&text);
+		if (members == NULL)
+			members = mcp_header_arguments(arguments);
+		if (members == NULL)
+			return;
+		append_param_header(b, field, json_object_get(members, name));
 	}
+	json_decref(members);
 }
 
 bool mcp_requires_name_header(const struct rpc_message *message, const char **ret)

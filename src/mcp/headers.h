@@ -24,5 +24,9 @@ bool mcp_requires_name_header(const struct rpc_message *message, const char **re
  * from tools/list. */
 void mcp_header_append_metadata(struct buf *b, const struct rpc_message *message,
                                 const json_t *tools);
+/* Decode the top level of a call's arguments for use in Mcp-Param headers. Strings are decoded;
+ * containers and unusual numbers stay opaque. Returns a new reference, or NULL if arguments is
+ * NULL, has too many members, or has a duplicate key, which would make a header ambiguous. */
+json_t *mcp_header_arguments(const json_t *arguments);
 
 #endif

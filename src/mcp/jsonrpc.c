@@ -5,154 +5,187 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json_scan.h"
 #include "base/json_text.h"
+#include "mcp/outline.h"
+#include "mcp/protocol.h"
 
-static const double exact_integer_max = 9007199254740992; /* 2^53: doubles are exact up to here */
+enum { RPC_BATCH_ELEMENT_BYTES_MIN = 4096 };
 
-/* NOLINTBEGIN(misc-no-recursion): the depth is limited */
-static bool is_within_depth(json_t *value, unsigned levels)
+/* --- Parsing --------------------------------------------------------------------------------- */
+
+/* These tables list every field that the gateway reads. All others stay opaque. */
+static const struct payload_shape opaque_members[] = {{.mode = PAYLOAD_OPAQUE}};
+
+static const struct payload_shape meta_members[] = {
+    {.key = "progressToken", .mode = PAYLOAD_EXACT},
+    {.key = "traceparent", .mode = PAYLOAD_EXACT},
+    {.key = "tracestate", .mode = PAYLOAD_EXACT},
+    {.key = MCP_META("subscriptionId"), .mode = PAYLOAD_EXACT},
+    {.key = MCP_META("protocolVersion")},
+    {.key = MCP_META("clientCapabilities")},
+    {.key = MCP_META("clientInfo")},
+    {.key = MCP_META("logLevel")},
+    {.mode = PAYLOAD_OPAQUE},
+};
+
+static const struct payload_shape params_members[] = {
+    {.key = "name"},
+    {.key = "uri"},
+    {.key = "_meta", .mode = PAYLOAD_EXACT, .members = meta_members},
+    {.key = "ref"},
+    {.key = "argument", .mode = PAYLOAD_EXACT, .levels = 1},
+    {.key = "cursor"},
+    {.key = "level"},
+    {.key = "taskId"},
+    {.key = "requestState"},
+    {.key = "inputResponses", .mode = PAYLOAD_OPAQUE, .members = opaque_members},
+    {.key = "notifications"},
+    {.key = "protocolVersion"},
+    {.key = "capabilities"},
+    {.key = "clientInfo"},
+    {.key = "requestId", .mode = PAYLOAD_EXACT},
+    {.key = "progressToken", .mode = PAYLOAD_EXACT},
+    {.mode = PAYLOAD_OPAQUE},
+};
+
+static const struct payload_shape message_members[] = {
+    {.key = "jsonrpc"},
+    {.key = "method"},
+    {.key = "id", .mode = PAYLOAD_EXACT},
+    {.key = "params", .mode = PAYLOAD_OPAQUE}, /* see decode_params() */
+    {.key = "result", .mode = PAYLOAD_OPAQUE},
+    {.key = "error", .mode = PAYLOAD_EXACT, .levels = 1},
+    /* Members that a node adds for its own use, such as the call context. */
+    {.mode = PAYLOAD_EXACT, .levels = PAYLOAD_DEPTH_MAX},
+};
+
+/* The params of a server's input request are relayed as a whole. */
+static bool has_opaque_params(const json_t *message)
 {
-	const char *key;
-	json_t *child;
-	size_t i;
+	const char *method = json_string_value(json_object_get(message, "method"));
 
-	if (!json_is_object(value) && !json_is_array(value))
+	return method == NULL || strcmp(method, "sampling/createMessage") == 0 ||
+	       strcmp(method, "elicitation/create") == 0 || strcmp(method, "roots/list") == 0;
+}
+
+/* This is a second pass because the method may follow the params. */
+static bool decode_params(json_t *message, size_t max_bytes, char reason[RPC_REASON_MAX])
+{
+	static const struct payload_shape shape = {.members = params_members};
+	const json_t *params = json_object_get(message, "params");
+
+	if (!payload_is_object(params) || has_opaque_params(message))
 		return true;
-	if (levels == 0)
-		return false;
-	json_array_foreach (value, i, child) {
-		if (!is_within_depth(child, levels - 1))
-			return false;
-	}
-	json_object_foreach (value, key, child) {
-		if (!is_within_depth(child, levels - 1))
-			return false;
-	}
-	return true;
+	return json_object_set_new(
+	           message, "params",
+	           payload_parse(payload_bytes(params), &shape, max_bytes, reason)) == 0;
 }
 
-/* NOLINTEND(misc-no-recursion) */
-
-/* Undo JSON_DECODE_INT_AS_REAL for one value if the conversion is exact. Returns a new
- * reference. */
-static json_t *to_integer_if_exact(json_t *value)
+static json_t *parse_message(struct bytes_view text, size_t max_bytes, char reason[RPC_REASON_MAX])
 {
-	const double v = json_real_value(value);
+	static const struct payload_shape shape = {.mode = PAYLOAD_EXACT,
+	                                           .members = message_members};
+	json_t *message = payload_parse(text, &shape, max_bytes, reason);
 
-	if (!json_is_real(value) || !(fabs(v) <= exact_integer_max) || v != floor(v))
-		return json_incref(value);
-	return json_integer((json_int_t)v);
+	if (message == NULL || decode_params(message, max_bytes, reason))
+		return message;
+	json_decref(message);
+	return NULL;
 }
 
-/* NOLINTBEGIN(misc-no-recursion): jansson read it, so it is at most 2048 levels deep */
-static void restore_integers(json_t *value)
+/* Every element gets an equal share of max_bytes. Elements of a batch that is too long to be
+ * accepted stay opaque. */
+static json_t *parse_batch(struct bytes_view text, size_t max_bytes, char reason[RPC_REASON_MAX])
 {
-	const char *key;
-	json_t *child;
-	size_t i;
+	static const struct payload_shape shape = {.mode = PAYLOAD_EXACT, .levels = 1};
+	json_t *batch = payload_parse(text, &shape, max_bytes, reason);
+	const size_t count = json_array_size(batch);
 
-	json_array_foreach (value, i, child) {
-		restore_integers(child);
-		(void)json_array_set_new(value, i, to_integer_if_exact(child));
-	}
-	json_object_foreach (value, key, child) {
-		restore_integers(child);
-		(void)json_object_set_new(value, key, to_integer_if_exact(child));
-	}
-}
+	for (size_t i = 0; i < count && count <= max_bytes / RPC_BATCH_ELEMENT_BYTES_MIN; i++) {
+		const json_t *element = json_array_get(batch, i);
 
-/* NOLINTEND(misc-no-recursion) */
-
-/* Offset after the string that starts at text[at], or at + 1 if no string starts there. */
-static size_t token_end(const char *text, size_t len, size_t at)
-{
-	if (text[at++] != '"')
-		return at;
-	while (at < len && text[at] != '"')
-		at += text[at] == '\\' ? 2 : 1;
-	return at < len ? at + 1 : len;
-}
-
-bool rpc_too_complex(const void *text, size_t len)
-{
-	/* Heap bytes that Jansson 2.14 needs on 64-bit glibc, by the character that introduces the
-	 * value. A comma pays for a number and its slot in the container. */
-	enum { COST_MAX = 224 };
-	static const uint8_t costs[256] = {
-	    ['{'] = COST_MAX, ['['] = 160, ['"'] = 48, [','] = 48, [':'] = 32};
-	const uint8_t *bytes = text;
-	size_t total = 0;
-
-	if (len <= RPC_TREE_BYTES_MAX / COST_MAX)
-		return false;
-	for (size_t at = 0; at < len && total <= RPC_TREE_BYTES_MAX; at = token_end(text, len, at))
-		total += costs[bytes[at]];
-	return total > RPC_TREE_BYTES_MAX;
-}
-
-json_t *rpc_parse_envelope(const void *text, size_t len)
-{
-	enum { ENVELOPE_MAX = 4096 };
-	const char *bytes = text;
-	char envelope[ENVELOPE_MAX];
-	size_t used = 0;
-	size_t end;
-	long depth = 0;
-
-	for (size_t at = 0; at < len; at = end) {
-		end = token_end(bytes, len, at);
-		depth -= bytes[at] == '}' || bytes[at] == ']';
-		if (depth <= 1) {
-			if (end - at > sizeof envelope - used)
-				return NULL;
-			memcpy(envelope + used, bytes + at, end - at);
-			used += end - at;
+		if (payload_is_object(element) &&
+		    json_array_set_new(
+		        batch, i,
+		        parse_message(payload_bytes(element), max_bytes / count, reason)) != 0) {
+			json_decref(batch);
+			return NULL;
 		}
-		depth += bytes[at] == '{' || bytes[at] == '[';
 	}
-	return used == 0 ? NULL : json_loadb(envelope, used, JSON_REJECT_DUPLICATES, NULL);
+	return batch;
 }
 
-static json_t *load_json(const void *text, size_t len, size_t flags, json_error_t *ret_error)
+static json_t *parse_within(struct bytes_view text, size_t max_bytes, char reason[RPC_REASON_MAX])
 {
-	json_t *value = json_loadb(text, len, flags | JSON_ALLOW_NUL, ret_error);
+	struct json_scanner s = json_scanner_of(text);
+	const uint8_t first = json_scan_peek(&s);
 
-	if (value != NULL || json_error_code(ret_error) != json_error_numeric_overflow)
-		return value;
-	value = json_loadb(text, len, flags | JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, ret_error);
-	restore_integers(value);
-	return value;
-}
-
-json_t *rpc_load(const void *text, size_t len)
-{
-	json_error_t error;
-
-	return rpc_too_complex(text, len) ? NULL : load_json(text, len, 0, &error);
+	if (first == '{')
+		return parse_message(text, max_bytes, reason);
+	if (first == '[')
+		return parse_batch(text, max_bytes, reason);
+	(void)snprintf(reason, RPC_REASON_MAX, "invalid JSON-RPC: expected an object or an array");
+	return NULL;
 }
 
 json_t *rpc_parse(const void *text, size_t len, char reason[RPC_REASON_MAX])
 {
-	if (!rpc_too_complex(text, len))
-		return rpc_parse_trusted(text, len, reason);
-	(void)snprintf(reason, RPC_REASON_MAX, "%s", RPC_TOO_COMPLEX);
-	return NULL;
+	return parse_within((struct bytes_view){text, len}, RPC_ENVELOPE_BYTES_MAX, reason);
 }
 
 json_t *rpc_parse_trusted(const void *text, size_t len, char reason[RPC_REASON_MAX])
 {
-	json_error_t error;
-	json_t *value = load_json(text, len, JSON_REJECT_DUPLICATES, &error);
+	char ignored[RPC_REASON_MAX];
 
-	if (value == NULL)
-		(void)snprintf(reason, RPC_REASON_MAX, "%s (line %d, column %d)", error.text,
-		               error.line, error.column);
+	return parse_within((struct bytes_view){text, len}, SIZE_MAX,
+	                    reason == NULL ? ignored : reason);
+}
+
+json_t *rpc_parse_from_server(const void *text, size_t len, char reason[RPC_REASON_MAX])
+{
+	json_t *value = rpc_parse(text, len, reason);
+	struct buf repaired;
+
+	if (value != NULL || strstr(reason, json_scan_invalid_utf8) == NULL)
+		return value;
+	buf_init(&repaired, RPC_REPAIRED_BYTES_MAX);
+	utf8_append_sanitized(&repaired, (struct bytes_view){text, len});
+	if (buf_status(&repaired) == ST_OK)
+		value = rpc_parse(repaired.base, repaired.len, reason);
+	buf_close(&repaired);
 	return value;
 }
 
+json_t *rpc_parse_envelope(const void *text, size_t len)
+{
+	struct rpc_outline outline = {0};
+	json_t *id;
+
+	rpc_outline_feed(&outline, (struct bytes_view){text, len});
+	id = rpc_outline_finish(&outline);
+	return json_pack("{s:s, s:o*, s:s}", "jsonrpc", "2.0", "id", id,
+	                 outline.has_method ? "method" : "result", "");
+}
+
+json_t *rpc_load(const void *text, size_t len)
+{
+	static const struct payload_shape shape = {.mode = PAYLOAD_EXACT,
+	                                           .levels = PAYLOAD_DEPTH_MAX};
+
+	return payload_parse((struct bytes_view){text, len}, &shape, PAYLOAD_TREE_BYTES_MAX, NULL);
+}
+
+/* --- Validation ------------------------------------------------------------------------------ */
+
 static bool is_valid_id(const json_t *id)
 {
-	return json_is_integer(id) || (json_is_string(id) && json_string_length(id) <= RPC_ID_MAX);
+	double number;
+
+	if (json_string_length(id) > RPC_ID_MAX)
+		return false;
+	return payload_number(id, &number) ? number == floor(number)
+	                                   : payload_type(id) == JSON_STRING;
 }
 
 static enum status report_invalid(const char **ret_reason, const char *reason)
@@ -166,10 +199,15 @@ static enum status decode_response(json_t *value, struct rpc_message *ret, const
 	ret->kind = RPC_RESPONSE;
 	ret->result = json_object_get(value, "result");
 	ret->error = json_object_get(value, "error");
+	/* Some serializers write null for an absent field. */
+	if (json_is_null(ret->error) && ret->result != NULL)
+		ret->error = NULL;
+	if (json_is_null(ret->result) && ret->error != NULL)
+		ret->result = NULL;
 	if ((ret->result == NULL) == (ret->error == NULL))
 		return report_invalid(
 		    ret_reason, "message must have a method, or exactly one of result and error");
-	if (ret->error != NULL && !json_is_object(ret->error))
+	if (ret->error != NULL && !payload_is_object(ret->error))
 		return report_invalid(ret_reason, "error must be an object");
 	if (ret->id == NULL)
 		return report_invalid(ret_reason, "response must have an id");
@@ -187,10 +225,6 @@ enum status rpc_decode(json_t *value, struct rpc_message *ret, const char **ret_
 		return report_invalid(ret_reason, "message must be a JSON object");
 	if (is_valid_id(id))
 		ret->id = id;
-	if (!is_within_depth(value, RPC_DEPTH_MAX)) {
-		*ret_reason = "message must be nested at most 64 levels deep";
-		return ST_LIMIT;
-	}
 	if (version == NULL || strcmp(version, "2.0") != 0)
 		return report_invalid(ret_reason, "jsonrpc must be \"2.0\"");
 	if (id != NULL && ret->id == NULL)
@@ -204,25 +238,16 @@ enum status rpc_decode(json_t *value, struct rpc_message *ret, const char **ret_
 	    strlen(ret->method) != json_string_length(method))
 		return report_invalid(ret_reason, "method must be a string of at most 128 bytes");
 	ret->params = json_object_get(value, "params");
-	if (ret->params != NULL && !json_is_object(ret->params))
+	if (ret->params != NULL && !payload_is_object(ret->params))
 		return report_invalid(ret_reason, "params must be an object");
 	return ST_OK;
 }
 
-static int append_to_buf(const char *bytes, size_t len, void *arg)
-{
-	struct buf *b = arg;
-
-	buf_bytes(b, bytes, len);
-	return b->st == ST_OK ? 0 : -1;
-}
+/* --- Serialization --------------------------------------------------------------------------- */
 
 void rpc_put_value(struct buf *b, const json_t *value)
 {
-	/* Keep the default precision so that numbers round-trip unchanged. */
-	if (json_dump_callback(value, append_to_buf, b, JSON_COMPACT | JSON_ENCODE_ANY) != 0 &&
-	    b->st == ST_OK)
-		b->st = ST_NOMEM;
+	payload_write(b, value);
 }
 
 static void put_response_prefix(struct buf *b, const json_t *id)
@@ -234,10 +259,15 @@ static void put_response_prefix(struct buf *b, const json_t *id)
 		rpc_put_value(b, id);
 }
 
-void rpc_put_result(struct buf *b, const json_t *id, struct bytes_view result)
+void rpc_begin_result(struct buf *b, const json_t *id)
 {
 	put_response_prefix(b, id);
 	buf_printf(b, ",\"result\":");
+}
+
+void rpc_put_result(struct buf *b, const json_t *id, struct bytes_view result)
+{
+	rpc_begin_result(b, id);
 	buf_bytes(b, result.at, result.len);
 	buf_u8(b, '}');
 }
@@ -261,20 +291,26 @@ bool rpc_extract_result(struct bytes_view response, struct bytes_view *ret)
 	return true;
 }
 
-void rpc_put_error(struct buf *b, const json_t *id, int code, const char *message, json_t *data)
+void rpc_put_error_object(struct buf *b, const json_t *id, const json_t *error)
 {
-	json_t *error = json_pack("{s:i, s:o}", "code", code, "message", json_text(message));
-
-	if (data != NULL && json_object_set_new(error, "data", data) != 0)
-		b->st = ST_NOMEM;
 	put_response_prefix(b, id);
 	buf_printf(b, ",\"error\":");
-	if (error == NULL)
-		b->st = ST_NOMEM;
-	else
-		rpc_put_value(b, error);
-	json_decref(error);
+	rpc_put_value(b, error);
 	buf_u8(b, '}');
+}
+
+json_t *rpc_error_new(int code, const char *message, json_t *data)
+{
+	return json_pack("{s:i, s:o, s:o*}", "code", code, "message", json_text(message), "data",
+	                 data);
+}
+
+void rpc_put_error(struct buf *b, const json_t *id, int code, const char *message, json_t *data)
+{
+	json_t *error = rpc_error_new(code, message, data);
+
+	rpc_put_error_object(b, id, error);
+	json_decref(error);
 }
 
 void rpc_put_request(struct buf *b, const char *id, const char *method, json_t *params)

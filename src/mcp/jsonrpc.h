@@ -1,9 +1,10 @@
 /* JSON-RPC 2.0 (jsonrpc.org/specification) with the restrictions of MCP: an ID is a string or an
  * integer, never null, and params is an object.
  *
- * IDs are kept as Jansson values so that they are echoed exactly, including integers above 2^53.
- * Duplicate keys and invalid UTF-8 are rejected, because two parsers could interpret them as
- * different requests. */
+ * A message is a Jansson tree in which only the envelope is decoded: the top level, the keys of
+ * params and of params._meta, and the fields that the gateway reads, such as name and uri.
+ * Everything else, including arguments and result, is opaque (mcp/payload.h). Duplicate keys in the
+ * envelope are rejected, because two parsers could interpret them as different requests. */
 #ifndef MCP_JSONRPC_H
 #define MCP_JSONRPC_H
 
@@ -15,20 +16,22 @@
 #include "base/buf.h"
 #include "base/cursor.h"
 #include "base/status.h"
+#include "mcp/payload.h"
 
 /* Limits on JSON-RPC messages. */
 enum {
-	RPC_DEPTH_MAX = 64,   /* nesting limit; real schemas and arguments need about 12 */
-	RPC_BATCH_MAX = 50,   /* messages per batch */
-	RPC_ID_MAX = 256,     /* bytes in a string ID */
-	RPC_METHOD_MAX = 128, /* bytes in a method name */
-	RPC_REASON_MAX = 256, /* size of an error message buffer, including the NUL */
-	/* Memory for the parsed form of one message, not counting the contents of strings. */
-	RPC_TREE_BYTES_MAX = 128 << 20,
+	RPC_BATCH_MAX = 50,                  /* messages per batch */
+	RPC_ID_MAX = 256,                    /* bytes in a string ID */
+	RPC_METHOD_MAX = 128,                /* bytes in a method name */
+	RPC_REASON_MAX = PAYLOAD_REASON_MAX, /* size of an error message buffer */
+	/* Memory for the decoded top level of a message, and again for its params. The contents of
+	 * strings and opaque values do not count. */
+	RPC_ENVELOPE_BYTES_MAX = 4 << 20,
+	RPC_REPAIRED_BYTES_MAX = 12 << 20, /* size of a message after replacing invalid UTF-8 */
 };
 
-/* Error message for JSON that rpc_too_complex() rejects. */
-#define RPC_TOO_COMPLEX "too many JSON values: parsing would exceed the limit of 128 MiB"
+/* The reason that rpc_parse() gives for a message that exceeds RPC_ENVELOPE_BYTES_MAX. */
+#define RPC_TOO_COMPLEX PAYLOAD_TOO_COMPLEX
 
 /* Values of "code" in a JSON-RPC error: the standard codes, then the server-defined ones. */
 enum rpc_code {
@@ -55,43 +58,50 @@ struct rpc_message {
 	enum rpc_kind kind;
 	const char *method; /* requests and notifications only */
 	json_t *id;         /* NULL for a notification, or if the ID is invalid */
-	json_t *params;     /* an object, or NULL */
-	json_t *result;     /* set in a successful response */
-	json_t *error;      /* set in an error response */
+	json_t *params;     /* an object, or NULL; opaque in a server's input request */
+	json_t *result;     /* set in a successful response; opaque */
+	json_t *error;      /* set in an error response; decoded one level deep */
 };
 
-/* Estimate whether parsing text would need more than RPC_TREE_BYTES_MAX. Makes one pass and
- * allocates nothing; text need not be valid JSON. */
-bool rpc_too_complex(const void *text, size_t len);
-/* Parse a JSON object or array. An integer beyond 64 bits becomes the nearest real number. Returns
- * a new reference, or NULL if text is invalid or rpc_too_complex(). */
-json_t *rpc_load(const void *text, size_t len);
-/* Parse an untrusted JSON object or array. Returns a new reference, or NULL with a message in
- * reason if text is invalid, has duplicate keys, or would need more than RPC_TREE_BYTES_MAX of
- * memory. */
+/* Parse an untrusted message or batch in linear time. Returns a new reference, or NULL with a
+ * message in reason if text is not a JSON object or array, or if an envelope has duplicate keys or
+ * exceeds RPC_ENVELOPE_BYTES_MAX. */
 json_t *rpc_parse(const void *text, size_t len, char reason[RPC_REASON_MAX]);
-/* Parse a JSON object or array without a memory limit. Use it only for messages that a node
- * generated, and in the stdio bridge, which leaves the limit to the node. Returns a new reference,
- * or NULL with a message in reason if text is invalid or has duplicate keys. */
+/* Like rpc_parse(), but replace invalid UTF-8 with U+FFFD, as the official clients do when they
+ * read from a server. */
+json_t *rpc_parse_from_server(const void *text, size_t len, char reason[RPC_REASON_MAX]);
+/* Like rpc_parse(), but without a memory limit, and reason may be NULL. Use it only for messages
+ * that a node generated, and in the stdio bridge, which leaves the limit to the node. */
 json_t *rpc_parse_trusted(const void *text, size_t len, char reason[RPC_REASON_MAX]);
-/* Parse only the top level of a rejected message, to learn its ID. Nested objects and arrays come
- * back empty, so the result must never be dispatched. Returns a new reference, or NULL if the top
- * level is invalid or longer than 4 KiB. */
+/* Return a new stand-in for a rejected message, with only its kind and, if readable, its ID (see
+ * mcp/outline.h). It must never be dispatched. Returns NULL if out of memory. */
 json_t *rpc_parse_envelope(const void *text, size_t len);
+/* Parse any JSON value as PAYLOAD_EXACT, as deep as possible. Returns a new reference, or NULL if
+ * text is invalid or needs more than PAYLOAD_TREE_BYTES_MAX. */
+json_t *rpc_load(const void *text, size_t len);
 
-/* Validate value as a JSON-RPC message and fill in *ret with pointers into it. Returns ST_INVALID,
- * or ST_LIMIT if it is nested deeper than RPC_DEPTH_MAX. On failure, *ret_reason is a static error
- * message, and ret->id is still set if the ID is valid. */
+/* Validate value as a JSON-RPC message and fill in *ret with pointers into it. An ID may be a
+ * string or an integer of any size and spelling, such as 1e3, so it may be opaque. On ST_INVALID,
+ * *ret_reason is a static error message, and ret->id is still set if the ID is valid. */
 CHECKED enum status rpc_decode(json_t *value, struct rpc_message *ret, const char **ret_reason);
 
-/* Append value to b as compact, single-line JSON. Errors are recorded in the status of b. */
+/* Append value to b as single-line JSON, with opaque values as they were received. Errors are
+ * recorded in the status of b. */
 void rpc_put_value(struct buf *b, const json_t *value);
 /* Append a JSON-RPC success response to b. result must be single-line JSON. A NULL id is written as
  * null. */
 void rpc_put_result(struct buf *b, const json_t *id, struct bytes_view result);
+/* Append the start of a success response to b. The caller appends the result and a closing brace.
+ */
+void rpc_begin_result(struct buf *b, const json_t *id);
 /* Point *ret at the "result" value of a response serialized by this module, without parsing it.
  * Returns false for an error response. */
 bool rpc_extract_result(struct bytes_view response, struct bytes_view *ret);
+/* Return a new JSON-RPC error object, or NULL if out of memory. Steals the reference to data, which
+ * may be NULL. */
+json_t *rpc_error_new(int code, const char *message, json_t *data);
+/* Append a JSON-RPC error response with a borrowed error object to b. */
+void rpc_put_error_object(struct buf *b, const json_t *id, const json_t *error);
 /* Append a JSON-RPC error response to b. A NULL id is written as null. Steals the reference to
  * data, which may be NULL. */
 void rpc_put_error(struct buf *b, const json_t *id, int code, const char *message, json_t *data);

@@ -108,28 +108,12 @@ json_t *mcp_add_result_meta(json_t *result)
 	return result;
 }
 
-static bool contains(struct bytes_view text, const char *needle)
+void mcp_splice_result_meta(struct buf *b, struct bytes_view result, json_t *extra)
 {
-	return memmem(text.at, text.len, needle, strlen(needle)) != NULL;
-}
+	json_t *patch = mcp_add_result_meta(extra == NULL ? json_object() : extra);
 
-bool mcp_splice_result_meta(struct buf *b, struct bytes_view result)
-{
-	json_t *info;
-
-	/* Splicing requires a non-empty object that has neither of the added keys. A substring
-	 * search finds them unless they contain escapes such as \u0061. */
-	if (result.len < 3 || memcmp(result.at, "{\"", 2) != 0 ||
-	    result.at[result.len - 1] != '}' || contains(result, "\"_meta\"") ||
-	    contains(result, "\"resultType\"") || contains(result, "\\u00"))
-		return false;
-	info = server_info();
-	buf_bytes(b, result.at, result.len - 1);
-	buf_printf(b, ",\"resultType\":\"complete\",\"_meta\":{\"" MCP_META("serverInfo") "\":");
-	rpc_put_value(b, info);
-	buf_printf(b, "}}");
-	json_decref(info);
-	return true;
+	payload_patch(b, result, patch);
+	json_decref(patch);
 }
 
 json_t *mcp_version_error_data(const char *requested)

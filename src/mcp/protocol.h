@@ -44,10 +44,9 @@ json_t *mcp_handshake_result(enum mcp_version v, const char *instructions, bool 
 /* Add the result fields of MCP 2026-07-28 in place: resultType, which defaults to "complete", and
  * serverInfo in _meta. Returns result. */
 json_t *mcp_add_result_meta(json_t *result);
-/* Append a serialized result to b, adding resultType and serverInfo without parsing it. Returns
- * false and appends nothing if that is unsafe, for example if the fields may already exist; the
- * caller must then parse it and use mcp_add_result_meta(). */
-bool mcp_splice_result_meta(struct buf *b, struct bytes_view result);
+/* Append a serialized final result to b, setting resultType, serverInfo in _meta and the members of
+ * extra. All other members are copied as written. Takes ownership of extra, which may be NULL. */
+void mcp_splice_result_meta(struct buf *b, struct bytes_view result, json_t *extra);
 /* Return the data of an unsupported-version error (-32022) that offers only the sessionless
  * version. The caller owns the result. */
 json_t *mcp_version_error_data(const char *requested);

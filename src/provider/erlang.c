@@ -243,10 +243,13 @@ static const struct term *build_argument(struct arena *a, const struct call *c)
 {
 	const bool is_resource =
 	    c->entry->kind == CATALOG_RESOURCE || c->entry->kind == CATALOG_TEMPLATE;
-	const json_t *value = json_object_get(c->params, is_resource ? "uri" : "arguments");
+	json_t *value =
+	    payload_decode(json_object_get(c->params, is_resource ? "uri" : "arguments"), NULL);
+	const struct term *argument =
+	    value == NULL ? NULL : term_from_json(a, value, TERM_JSON_BINARY_KEYS);
 
-	return value == NULL ? term_map(a, NULL, NULL, 0)
-	                     : term_from_json(a, value, TERM_JSON_BINARY_KEYS);
+	json_decref(value);
+	return argument;
 }
 
 static enum status spawn_function(struct erlang_call *r, const struct term *group_leader)

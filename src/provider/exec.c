@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_scan.h"
 #include "mcp/jsonrpc.h"
 #include "os/subprocess.h"
 #include "provider/exec_internal.h"
@@ -97,12 +98,12 @@ static void handle_control_message(struct exec_call *r, json_t *msg)
 {
 	const char *level = json_string_value(json_object_get(msg, "level"));
 	const char *changed = json_string_value(json_object_get(msg, "changed"));
-	json_t *progress = json_object_get(msg, "progress");
-	json_t *total = json_object_get(msg, "total");
+	double total = -1;
+	double progress;
 
-	if (json_is_number(progress))
-		call_progress(r->call, json_number_value(progress),
-		              json_is_number(total) ? json_number_value(total) : -1,
+	(void)payload_number(json_object_get(msg, "total"), &total);
+	if (payload_number(json_object_get(msg, "progress"), &progress))
+		call_progress(r->call, progress, total,
 		              json_string_value(json_object_get(msg, "message")));
 	else if (changed != NULL)
 		call_notify_changed(r->call, changed,
@@ -135,22 +136,32 @@ static void on_stderr_line(void *arg, const char *line, size_t len)
 		json_decref(msg);
 }
 
-/* Append text, replacing each {{name}} with that argument. Returns false if any of them is
- * missing. */
-static bool expand_template(struct buf *b, const char *text, json_t *arguments)
+/* Append a string as its contents, and any other value as JSON. */
+static void append_argument(struct buf *b, const json_t *value)
+{
+	if (payload_type(value) != JSON_STRING)
+		rpc_put_value(b, value);
+	else if (payload_is_opaque(value))
+		(void)json_string_unescape(b, payload_bytes(value));
+	else
+		buf_bytes(b, json_string_value(value), json_string_length(value));
+}
+
+/* Append text, replacing each {{name}} with that member of the arguments. Returns false if any of
+ * them is missing. */
+static bool expand_template(struct buf *b, const char *text, const json_t *members)
 {
 	const char *open;
 	const char *close;
 	bool complete = true;
 
 	while ((open = strstr(text, "{{")) != NULL && (close = strstr(open, "}}")) != NULL) {
-		json_t *value = json_object_getn(arguments, open + 2, (size_t)(close - open) - 2);
+		const json_t *value =
+		    json_object_getn(members, open + 2, (size_t)(close - open) - 2);
 
 		buf_bytes(b, text, (size_t)(open - text));
-		if (json_is_string(value))
-			buf_bytes(b, json_string_value(value), json_string_length(value));
-		else if (value != NULL)
-			rpc_put_value(b, value);
+		if (value != NULL)
+			append_argument(b, value);
 		complete &= value != NULL;
 		text = close + 2;
 	}
@@ -164,19 +175,21 @@ static bool expand_template(struct buf *b, const char *text, json_t *arguments)
 static enum status build_argv(struct buf *b, const struct exec_entry *entry, json_t *arguments,
                               char *ret[EXEC_ARGS_MAX + 1])
 {
+	json_t *members = payload_expand(arguments, 1);
 	size_t offsets[EXEC_ARGS_MAX + 1];
 	enum status st;
 	size_t n = 0;
 
 	for (size_t i = 0; entry->argv[i] != NULL; i++) {
 		offsets[n] = b->len;
-		if (expand_template(b, entry->argv[i], arguments)) {
+		if (expand_template(b, entry->argv[i], members)) {
 			buf_u8(b, 0);
 			n++;
 		} else {
 			b->len = offsets[n];
 		}
 	}
+	json_decref(members);
 	offsets[n] = b->len;
 	st = buf_status(b);
 	for (size_t i = 0; st == ST_OK && i < n; i++) {
@@ -254,13 +267,16 @@ void exec_start_call(struct provider *provider, struct call *c)
 	struct exec_provider *p = (struct exec_provider *)provider;
 	const struct exec_entry *entry = c->entry->provider_data;
 	struct buf text;
+	json_t *members;
 
 	if (entry->text == NULL) {
 		start_command(p, entry, c);
 		return;
 	}
 	buf_init(&text, OUTPUT_MAX);
-	(void)expand_template(&text, entry->text, json_object_get(c->params, "arguments"));
+	members = payload_expand(json_object_get(c->params, "arguments"), 1);
+	(void)expand_template(&text, entry->text, members);
+	json_decref(members);
 	provider_result_send(c, (struct bytes_view){text.base, text.len}, NULL);
 	buf_close(&text);
 }

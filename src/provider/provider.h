@@ -10,6 +10,7 @@
 
 #include "base/cursor.h"
 #include "mcp/context.h"
+#include "mcp/jsonrpc.h"
 
 struct call;
 struct affinity_key;
@@ -53,9 +54,10 @@ typedef void (*call_input_cb)(struct call *c, json_t *responses);
  * Providers invoke them through wrappers such as call_complete(). */
 struct call_ops {
 	void (*complete)(struct call *c, struct bytes_view result);
-	void (*fail)(struct call *c, int code, const char *message);
-	void (*progress)(struct call *c, double done, double total, const char *message);
-	void (*log)(struct call *c, const char *level, json_t *data);
+	/* These three take ownership of their JSON argument, which is NULL if out of memory. */
+	void (*fail)(struct call *c, json_t *error);
+	void (*progress)(struct call *c, json_t *params);
+	void (*log)(struct call *c, json_t *params);
 	void (*request_input)(struct call *c, json_t *requests, call_input_cb on_response);
 	void (*notify_changed)(struct call *c, const char *list, const char *uri);
 	void (*promote_to_task)(struct call *c);
@@ -74,7 +76,7 @@ struct call {
 	const char *method; /* JSON-RPC method */
 	struct affinity_key affinity_key;
 	uint64_t session; /* first 64 bits of the random session ID, or 0 if sessionless */
-	json_t *params;   /* JSON-RPC params object, or NULL; borrowed */
+	json_t *params;   /* from rpc_parse(), so arguments is opaque; may be NULL; borrowed */
 	struct call_context context; /* caller, request ID and trace context; borrowed */
 	const struct call_ops *ops;  /* private: use the functions below */
 	void *provider_data;         /* per-call state owned by the provider */
@@ -91,21 +93,36 @@ static inline void call_complete(struct call *c, struct bytes_view result)
  * tool execution as a result with isError instead (MCP, tools, "Error Handling"). */
 static inline void call_fail(struct call *c, int code, const char *message)
 {
-	c->ops->fail(c, code, message);
+	c->ops->fail(c, rpc_error_new(code, message, NULL));
+}
+
+/* Finish the call with a complete JSON-RPC error object, which may be opaque. Takes ownership of
+ * error. */
+static inline void call_relay_error(struct call *c, json_t *error)
+{
+	c->ops->fail(c, error);
 }
 
 /* Send a progress notification to the client. total is negative if unknown, and message may be
  * NULL. The notification is dropped unless done has increased. */
-static inline void call_progress(struct call *c, double done, double total, const char *message)
+void call_progress(struct call *c, double done, double total, const char *message);
+
+/* Send a progress notification with the given params, whose progressToken is replaced with the
+ * client's. Takes ownership of params, an ordinary object whose values may be opaque. */
+static inline void call_relay_progress(struct call *c, json_t *params)
 {
-	c->ops->progress(c, done, total, message);
+	c->ops->progress(c, params);
 }
 
-/* Send a log notification to the client. level is a syslog severity name, from "debug" to
- * "emergency". Takes ownership of data. */
-static inline void call_log(struct call *c, const char *level, json_t *data)
+/* Send a log notification to the client, with the name of the call's entry as the logger. level is
+ * a syslog severity name, from "debug" to "emergency". Takes ownership of data. */
+void call_log(struct call *c, const char *level, json_t *data);
+
+/* Send a log notification with the given params. Takes ownership of params, an ordinary object
+ * whose "level" is decoded. */
+static inline void call_relay_log(struct call *c, json_t *params)
 {
-	c->ops->log(c, level, data);
+	c->ops->log(c, params);
 }
 
 /* Send input requests to the client. Takes ownership of requests, which has the form {NAME:

@@ -63,7 +63,7 @@ static json_t *build_text_result(const struct catalog_entry *entry, const char *
 static json_t *build_structured_result(const struct catalog_entry *entry, json_t *value,
                                        struct bytes_view output)
 {
-	if (entry->kind != CATALOG_TOOL || !json_is_object(value) ||
+	if (entry->kind != CATALOG_TOOL || !payload_is_object(value) ||
 	    json_object_get(entry->definition, "outputSchema") == NULL)
 		return NULL;
 	return json_pack("{s:[{s:s, s:o}], s:O}", "content", "type", "text", "text",
@@ -73,15 +73,17 @@ static json_t *build_structured_result(const struct catalog_entry *entry, json_t
 void provider_result_encode(struct buf *b, const struct catalog_entry *entry, const char *uri,
                             struct bytes_view output, const char *failure)
 {
-	json_t *value = rpc_load(output.at, output.len);
+	json_t *value = payload_new(output);
+	struct bytes_view items;
 	json_t *result = NULL;
 
 	while (output.len > 0 && output.at[output.len - 1] == '\n')
 		output.len--;
-	if (json_is_array(json_object_get(value, provider_result_keys[entry->kind]))) {
-		result = json_incref(value);
-		if (failure != NULL && entry->kind == CATALOG_TOOL)
-			(void)json_object_set_new(result, "isError", json_true());
+	if (payload_find(payload_bytes(value), provider_result_keys[entry->kind], &items) &&
+	    items.at[0] == '[') {
+		result = failure != NULL && entry->kind == CATALOG_TOOL
+		             ? payload_patched(value, json_pack("{s:b}", "isError", true))
+		             : json_incref(value);
 	} else if (failure == NULL) {
 		result = build_structured_result(entry, value, output);
 	}
@@ -99,53 +101,32 @@ void provider_result_encode(struct buf *b, const struct catalog_entry *entry, co
 	json_decref(value);
 }
 
-bool provider_parse_error(struct bytes_view output, int *ret_code,
-                          char ret_message[PROVIDER_ERROR_MAX])
+/* If output is {"error": {"code": ..., "message": ...}}, return a new reference to the error. */
+static json_t *parse_error(struct bytes_view output)
 {
-	json_t *value = rpc_load(output.at, output.len);
-	const json_t *error = json_object_get(value, "error");
-	const json_t *code = json_object_get(error, "code");
-	const char *message = json_string_value(json_object_get(error, "message"));
-	const bool is_error = json_is_integer(code) && message != NULL;
+	json_t *value = payload_new(output);
+	json_t *error = payload_member(value, "error");
+	json_t *code = payload_member(error, "code");
+	json_t *message = payload_member(error, "message");
 
-	if (is_error) {
-		*ret_code = (int)json_integer_value(code);
-		(void)snprintf(ret_message, PROVIDER_ERROR_MAX, "%s", message);
+	if (!json_is_integer(code) || payload_type(message) != JSON_STRING) {
+		json_decref(error);
+		error = NULL;
 	}
+	json_decref(message);
+	json_decref(code);
 	json_decref(value);
-	return is_error;
-}
-
-/* Return true if output must be parsed as JSON but is too complex to parse. Output whose structure
- * does not matter can still be returned as text. */
-static bool is_oversized_result(const struct catalog_entry *entry, struct bytes_view output)
-{
-	json_t *envelope;
-	bool is_result;
-
-	if (!rpc_too_complex(output.at, output.len))
-		return false;
-	envelope = rpc_parse_envelope(output.at, output.len);
-	is_result = json_is_array(json_object_get(envelope, provider_result_keys[entry->kind])) ||
-	            json_is_object(json_object_get(envelope, "error"));
-	json_decref(envelope);
-	return is_result || json_object_get(entry->definition, "outputSchema") != NULL;
+	return error;
 }
 
 void provider_result_send(struct call *c, struct bytes_view output, const char *failure)
 {
 	const char *uri = json_string_value(json_object_get(c->params, "uri"));
-	char message[PROVIDER_ERROR_MAX];
+	json_t *error = parse_error(output);
 	struct buf result;
-	int code;
 
-	if (is_oversized_result(c->entry, output)) {
-		call_fail(c, RPC_INTERNAL_ERROR,
-		          "the call ran, but its result has " RPC_TOO_COMPLEX);
-		return;
-	}
-	if (provider_parse_error(output, &code, message)) {
-		call_fail(c, code, message);
+	if (error != NULL) {
+		call_relay_error(c, error);
 		return;
 	}
 	if (failure != NULL && c->entry->kind != CATALOG_TOOL) {
@@ -164,9 +145,7 @@ void provider_result_send(struct call *c, struct bytes_view output, const char *
 
 json_t *provider_parse_control_line(const char *line, size_t len)
 {
-	json_t *output = len > 0 && line[0] == '{' && !rpc_too_complex(line, len)
-	                     ? json_loadb(line, len, 0, NULL)
-	                     : NULL;
+	json_t *output = len > 0 && line[0] == '{' ? rpc_load(line, len) : NULL;
 
 	if (json_object_get(output, "progress") != NULL || json_object_get(output, "log") != NULL ||
 	    json_object_get(output, "ask") != NULL || json_object_get(output, "changed") != NULL ||

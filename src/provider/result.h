@@ -8,9 +8,6 @@
 #include "base/cursor.h"
 #include "mcp/catalog.h"
 
-/* Buffer size for the message extracted by provider_parse_error(), including the NUL. */
-enum { PROVIDER_ERROR_MAX = 256 };
-
 /* For each kind of catalog entry, the name of the array that identifies a JSON object as a complete
  * MCP result: "content", "contents" or "messages". */
 extern const char *const provider_result_keys[CATALOG_KINDS];
@@ -21,11 +18,6 @@ extern const char *const provider_result_keys[CATALOG_KINDS];
  * resources. */
 void provider_result_encode(struct buf *b, const struct catalog_entry *entry, const char *uri,
                             struct bytes_view output, const char *failure);
-
-/* Return true if output is a JSON-RPC error, {"error": {"code": ..., "message": ...}}, and extract
- * its code and message. */
-bool provider_parse_error(struct bytes_view output, int *ret_code,
-                          char ret_message[PROVIDER_ERROR_MAX]);
 
 struct call;
 

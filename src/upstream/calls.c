@@ -6,7 +6,7 @@
 
 #include "mcp/client/client.h"
 #include "mcp/jsonrpc.h"
-#include "mcp/protocol.h"
+#include "mcp/params.h"
 #include "provider/result.h"
 #include "upstream/internal.h"
 #include "upstream/transport.h"
@@ -61,34 +61,56 @@ void upstream_call_abort(struct upstream_call *uc, const char *reason)
 	provider_result_send(c, (struct bytes_view){NULL, 0}, text);
 }
 
-/* If a stateful upstream was restarted, append a one-time notice to the tool result. */
-static void append_restart_notice(struct instance *inst, const struct call *c, json_t *result)
+/* Return a new reference to the result. If a stateful upstream was restarted, it has a one-time
+ * notice appended to its content. */
+static json_t *with_restart_notice(struct instance *inst, const struct call *c, json_t *result)
 {
-	json_t *content = json_object_get(result, "content");
+	json_t *content = inst->state_lost && c->entry->kind == CATALOG_TOOL
+	                      ? payload_member(result, "content")
+	                      : NULL;
+	json_t *items = payload_expand(content, 1);
 
-	if (!inst->state_lost || c->entry->kind != CATALOG_TOOL || !json_is_array(content))
-		return;
+	json_decref(content);
+	if (!json_is_array(items)) {
+		json_decref(items);
+		return json_incref(result);
+	}
 	inst->state_lost = false;
 	(void)json_array_append_new(
-	    content, json_pack("{s:s, s:o}", "type", "text", "text",
-	                       json_sprintf("Note: the server \"%s\" was restarted since your last "
-	                                    "call. Its in-memory state was lost.",
-	                                    inst->upstream->name)));
+	    items, json_pack("{s:s, s:o}", "type", "text", "text",
+	                     json_sprintf("Note: the server \"%s\" was restarted since your last "
+	                                  "call. Its in-memory state was lost.",
+	                                  inst->upstream->name)));
+	return payload_patched(result, json_pack("{s:o}", "content", items));
+}
+
+/* Remember the resources that a result links to, so that the client can read them. */
+static void record_resource_links(struct instance *inst, const json_t *result)
+{
+	const struct bytes_view text = payload_bytes(result);
+	json_t *content;
+	json_t *items;
+
+	if (memmem(text.at, text.len, "\"uri\"", strlen("\"uri\"")) == NULL)
+		return;
+	content = payload_member(result, "content");
+	items = payload_expand(content, 2);
+	upstream_add_unlisted_resources(inst->upstream, items);
+	json_decref(items);
+	json_decref(content);
 }
 
 void upstream_call_finish(struct upstream_call *uc)
 {
 	struct call *c = uc->call;
-	struct buf text;
+	json_t *result = json_incref(uc->result);
 
-	buf_init(&text, SIZE_MAX);
-	rpc_put_value(&text, uc->result);
 	upstream_call_free(uc);
-	if (buf_status(&text) == ST_OK)
-		call_complete(c, buf_view(&text));
+	if (result != NULL)
+		call_complete(c, payload_bytes(result));
 	else
-		call_fail(c, RPC_INTERNAL_ERROR, status_text(buf_status(&text)));
-	buf_close(&text);
+		call_fail(c, RPC_INTERNAL_ERROR, status_text(ST_NOMEM));
+	json_decref(result);
 }
 
 /* Servers often send roots/list at startup, and we relay it on the stream of an active call. A fast
@@ -101,9 +123,8 @@ void upstream_call_handle_result(struct upstream_call *uc, json_t *result)
 	inst->has_state = transport_has_state(inst->transport);
 	inst->backoff.failures = 0;
 	if (!inst->upstream->shared)
-		upstream_add_unlisted_resources(inst->upstream, json_object_get(result, "content"));
-	append_restart_notice(inst, uc->call, result);
-	uc->result = json_incref(result);
+		record_resource_links(inst, result);
+	uc->result = with_restart_notice(inst, uc->call, result);
 	uc->held_since_ms = upstream_set_now_ms(inst->upstream->set);
 	if (uc->input_id == 0 || !uc->input_is_roots)
 		upstream_call_finish(uc);
@@ -122,7 +143,7 @@ void instance_flush_held_results(struct instance *inst, int64_t now_ms)
 	}
 }
 
-void upstream_call_handle_error(struct upstream_call *uc, const json_t *error)
+void upstream_call_handle_error(struct upstream_call *uc, json_t *error)
 {
 	struct call *c = uc->call;
 	char reason[64];
@@ -135,46 +156,18 @@ void upstream_call_handle_error(struct upstream_call *uc, const json_t *error)
 		return;
 	}
 	upstream_call_free(uc);
-	call_fail(c, (int)json_integer_value(json_object_get(error, "code")),
-	          json_string_value(json_object_get(error, "message")));
+	call_relay_error(c, json_incref(error));
 }
 
 /* --- Call dispatch --------------------------------------------------------------------------- */
 
-/* Copy the call's _meta without the keys reserved by MCP, which apply only to the hop between the
- * client and the gateway. */
-static json_t *build_upstream_meta(const struct call *c)
-{
-	static const char reserved_prefix[] = MCP_META("");
-	json_t *original = json_object_get(c->params, "_meta");
-	json_t *meta = json_is_object(original) ? json_copy(original) : json_object();
-	const char *key;
-	json_t *value;
-	void *next;
-
-	json_object_foreach_safe(meta, next, key, value)
-	{
-		if (strncmp(key, reserved_prefix, sizeof reserved_prefix - 1) == 0)
-			(void)json_object_del(meta, key);
-	}
-	return meta;
-}
-
-/* Build the params of the upstream request. Names lose their catalog prefix, and fields specific to
- * the client's protocol version are dropped. */
+/* Build the params of the upstream request. The target is the one that the gateway resolved,
+ * without its catalog prefix. */
 static json_t *build_upstream_params(const struct call *c)
 {
-	static const char *const forwarded_keys[] = {"arguments", "uri", "argument", "context"};
 	const bool named = c->entry->kind == CATALOG_TOOL || c->entry->kind == CATALOG_PROMPT;
-	json_t *ref = json_copy(json_object_get(c->params, "ref"));
-	json_t *params = json_pack("{s:o, s:o*}", "_meta", build_upstream_meta(c), "ref", ref);
 
-	for (size_t i = 0; i < sizeof forwarded_keys / sizeof forwarded_keys[0]; i++)
-		(void)json_object_set(params, forwarded_keys[i],
-		                      json_object_get(c->params, forwarded_keys[i]));
-	if (named)
-		(void)json_object_set(ref == NULL ? params : ref, "name", c->entry->target);
-	return params;
+	return mcp_upstream_params(c->method, c->params, named ? c->entry->target : NULL);
 }
 
 bool upstream_call_send(struct upstream_call *uc)
@@ -236,7 +229,7 @@ static void send_input_response(struct instance *inst, uint64_t input_id, bool r
 	json_t *empty_roots = roots ? json_pack("{s:[]}", "roots") : NULL;
 
 	mcp_client_provide_input(inst->client, input_id,
-	                         json_is_object(response) ? response : empty_roots);
+	                         payload_is_object(response) ? response : empty_roots);
 	json_decref(empty_roots);
 }
 

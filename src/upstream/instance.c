@@ -319,29 +319,17 @@ void instance_tick(struct instance *inst, int64_t now_ms)
 
 /* --- Events from the upstream ---------------------------------------------------------------- */
 
-static void forward_progress(struct call *c, json_t *params)
-{
-	const json_t *total = json_object_get(params, "total");
-
-	call_progress(c, json_number_value(json_object_get(params, "progress")),
-	              json_is_number(total) ? json_number_value(total) : -1,
-	              json_string_value(json_object_get(params, "message")));
-}
-
 /* Deliver a log message through the recipient's newest call, or drop it if there is none. */
 static void forward_log_message(struct instance *inst, const struct mcp_client_event *e)
 {
-	const char *level = json_string_value(json_object_get(e->value, "level"));
 	const uint64_t client = instance_find_recipient(inst, e->origin);
-	json_t *data = json_object_get(e->value, "data");
 
-	for (struct queue *pos = inst->calls.prev; pos != &inst->calls && data != NULL;
-	     pos = pos->prev) {
+	for (struct queue *pos = inst->calls.prev; pos != &inst->calls; pos = pos->prev) {
 		const struct upstream_call *uc = CONTAINER_OF(pos, struct upstream_call, link);
 
 		if (uc->client != client)
 			continue;
-		call_log(uc->call, level == NULL ? "info" : level, json_incref(data));
+		call_relay_log(uc->call, json_incref(e->value));
 		return;
 	}
 }
@@ -399,7 +387,7 @@ static void handle_call_event(struct upstream_call *uc, const struct mcp_client_
 	if (uc == NULL)
 		return;
 	if (e->type == CLIENT_EV_PROGRESS)
-		forward_progress(uc->call, e->value);
+		call_relay_progress(uc->call, json_incref(e->value));
 	else if (e->type == CLIENT_EV_RESULT)
 		upstream_call_handle_result(uc, e->value);
 	else

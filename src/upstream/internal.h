@@ -336,7 +336,7 @@ void upstream_call_finish(struct upstream_call *uc);
 void upstream_call_handle_result(struct upstream_call *uc, json_t *result);
 /* Fail the call with the upstream's JSON-RPC error object, and free uc. A NULL error means that the
  * request timed out. */
-void upstream_call_handle_error(struct upstream_call *uc, const json_t *error);
+void upstream_call_handle_error(struct upstream_call *uc, json_t *error);
 
 /* Return the in-flight call with this upstream JSON-RPC request ID, or NULL. */
 struct upstream_call *instance_find_call(struct instance *inst, uint64_t request_id);

@@ -286,7 +286,7 @@ static void on_input_request(struct call *c, json_t *requests, call_input_cb on_
 	json_object_foreach (requests, name, request) {
 		const char *method = json_string_value(json_object_get(request, "method"));
 
-		if (supplied != NULL && json_is_object(json_object_get(supplied, name)))
+		if (supplied != NULL && payload_is_object(json_object_get(supplied, name)))
 			(void)json_object_set(gc->input_responses, name,
 			                      json_object_get(supplied, name));
 		else if (method != NULL && client_supports(gc, method))
@@ -372,13 +372,16 @@ void gateway_call_finish_tool_error(struct gateway_call *gc, const char *text)
 	finish_call(gc);
 }
 
-static void on_fail(struct call *c, int code, const char *message)
+static void on_fail(struct call *c, json_t *error)
 {
 	struct gateway_call *gc = gateway_call_of(c);
 
 	gateway_call_ref(gc);
 	gc->executing = false;
-	gateway_call_fail(gc, code, message);
+	buf_reset(&gc->response);
+	rpc_put_error_object(&gc->response, gc->id, error);
+	json_decref(error);
+	finish_call(gc);
 	gateway_call_unref(gc);
 }
 

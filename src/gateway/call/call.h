@@ -185,11 +185,11 @@ bool gateway_call_is_routing(const struct gateway_call *gc);
 
 /* Provider callback (struct call_ops) that relays progress to the client as
  * notifications/progress. */
-void gateway_call_progress(struct call *c, double done, double total, const char *message);
+void gateway_call_progress(struct call *c, json_t *params);
 
 /* Relay a provider's log message to the client as notifications/message, unless level is unknown or
- * below the client's log level. Takes ownership of data. Implements call_ops.log. */
-void gateway_call_log(struct call *c, const char *level, json_t *data);
+ * below the client's log level. Takes ownership of params. Implements call_ops.log. */
+void gateway_call_log(struct call *c, json_t *params);
 /* Send a batch of buffered notifications to the call's subscribers. If another node produced the
  * batch, event is the number of the journal event that carried it. */
 void gateway_call_send_notifications(struct gateway_call *gc, struct bytes_view notifications,

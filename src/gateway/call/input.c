@@ -21,6 +21,14 @@ const struct journal_entry *gateway_call_find_event(const struct gateway_call *g
 	return NULL;
 }
 
+/* Decode the keys of the JSON object in a journal entry. Returns a new reference. */
+static json_t *load_members(const struct journal_entry *entry)
+{
+	return payload_parse((struct bytes_view){entry->text, entry->len},
+	                     &(struct payload_shape){.mode = PAYLOAD_EXACT, .levels = 1}, SIZE_MAX,
+	                     NULL);
+}
+
 /* A sessionless client receives all input requests together, as one journal event. */
 static bool batches_input_requests(const struct gateway_call *gc)
 {
@@ -55,7 +63,7 @@ static json_t *find_input_response(const struct gateway_call *gc, uint32_t numbe
 
 		if (entry->type != JOURNAL_INPUT_RESPONSE || entry->input_number != number)
 			continue;
-		all = json_loadb((const char *)entry->text, entry->len, JSON_ALLOW_NUL, NULL);
+		all = load_members(entry);
 		response = json_incref(json_object_get(all, name));
 		json_decref(all);
 		if (response != NULL)
@@ -170,9 +178,7 @@ json_t *gateway_call_pending_inputs(const struct gateway_call *gc)
 	const char *name;
 	json_t *request;
 
-	requests = entry == NULL
-	               ? NULL
-	               : json_loadb((const char *)entry->text, entry->len, JSON_ALLOW_NUL, NULL);
+	requests = entry == NULL ? NULL : load_members(entry);
 	json_object_foreach (requests, name, request) {
 		json_t *response = find_input_response(gc, gc->journal.input_requests, name);
 
@@ -189,7 +195,5 @@ json_t *gateway_call_get_response(const struct gateway_call *gc)
 	const struct journal_entry *entry =
 	    gateway_call_find_event(gc, JOURNAL_END, gc->journal.input_requests);
 
-	return entry == NULL
-	           ? NULL
-	           : json_loadb((const char *)entry->text, entry->len, JSON_ALLOW_NUL, NULL);
+	return entry == NULL ? NULL : load_members(entry);
 }

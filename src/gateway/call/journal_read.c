@@ -143,8 +143,7 @@ static void apply_begin_event(struct gateway_call *x, const struct journal_event
 	if (x->request != NULL)
 		return;
 	if (e->retryable)
-		x->request =
-		    json_loadb((const char *)e->payload.at, e->payload.len, JSON_ALLOW_NUL, NULL);
+		x->request = rpc_parse_trusted(e->payload.at, e->payload.len, NULL);
 	retained_charge(&x->retained, x->gateway, x->request);
 	if (x->session.version == MCP_2026_07_28 &&
 	    rpc_decode(x->request, &message, &reason) == ST_OK) {
@@ -153,9 +152,8 @@ static void apply_begin_event(struct gateway_call *x, const struct journal_event
 		x->session = modern_parse_client(&message);
 		x->session.id = session_id;
 	}
-	x->id = x->request != NULL
-	            ? json_object_get(x->request, "id")
-	            : json_loadb((const char *)e->id.at, e->id.len, JSON_DECODE_ANY, NULL);
+	x->id =
+	    x->request != NULL ? json_object_get(x->request, "id") : rpc_load(e->id.at, e->id.len);
 }
 
 static void apply_event(struct gateway_call *x, const struct journal_event *e, uint64_t event)

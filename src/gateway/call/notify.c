@@ -2,10 +2,8 @@
  *
  * Notifications are replicated only if the client is connected to another node. They are then
  * written to the journal in batches, and the entry node reads them from there. */
-#include <math.h>
 #include <string.h>
 
-#include "base/json_text.h"
 #include "gateway/call/call.h"
 
 enum {
@@ -30,7 +28,7 @@ static void send_notification(struct subscriber *s, struct bytes_view text, doub
  * it has no token. */
 static void send_progress_with_token(struct subscriber *s, struct bytes_view text, double progress)
 {
-	json_t *message = json_loadb((const char *)text.at, text.len, JSON_ALLOW_NUL, NULL);
+	json_t *message = rpc_parse_trusted(text.at, text.len, NULL);
 	struct buf rewritten;
 
 	buf_init(&rewritten, SIZE_MAX);
@@ -150,11 +148,6 @@ void gateway_call_send_notifications(struct gateway_call *gc, struct bytes_view 
 	}
 }
 
-static json_t *number_to_json(double v)
-{
-	return floor(v) == v && fabs(v) < 1e15 ? json_integer((json_int_t)v) : json_real(v);
-}
-
 /* Return the client's current progress token, or NULL if it did not request progress. Each
  * sessionless request that delivers input responses has its own token. */
 static json_t *progress_token(const struct gateway_call *x)
@@ -168,21 +161,20 @@ static json_t *progress_token(const struct gateway_call *x)
 	return json_object_get(json_object_get(x->call.params, "_meta"), "progressToken");
 }
 
-void gateway_call_progress(struct call *c, double done, double total, const char *message)
+void gateway_call_progress(struct call *c, json_t *params)
 {
 	struct gateway_call *x = gateway_call_of(c);
 	json_t *token = progress_token(x);
-	json_t *params;
 	struct buf text;
+	double done;
 
-	if (token == NULL || !(done > x->progress))
+	if (token == NULL || !payload_number(json_object_get(params, "progress"), &done) ||
+	    done < 0 || done <= x->progress) {
+		json_decref(params);
 		return;
+	}
 	x->progress = done;
-	params = json_pack("{s:O, s:o}", "progressToken", token, "progress", number_to_json(done));
-	if (total >= 0)
-		(void)json_object_set_new(params, "total", number_to_json(total));
-	if (message != NULL)
-		(void)json_object_set_new(params, "message", json_text(message));
+	(void)json_object_set(params, "progressToken", token);
 	gateway_call_ref(x);
 	buf_init(&text, SIZE_MAX);
 	rpc_put_request(&text, NULL, "notifications/progress", params);
@@ -192,22 +184,22 @@ void gateway_call_progress(struct call *c, double done, double total, const char
 	gateway_call_unref(x);
 }
 
-void gateway_call_log(struct call *c, const char *level, json_t *data)
+void gateway_call_log(struct call *c, json_t *params)
 {
 	struct gateway_call *x = gateway_call_of(c);
+	const char *name = json_string_value(json_object_get(params, "level"));
+	const unsigned level = mcp_log_level_parse(name == NULL ? "" : name);
 	struct buf text;
 
-	if (mcp_log_level_parse(level) > 7 || mcp_log_level_parse(level) < x->session.log_level) {
-		json_decref(data);
+	if (level > 7 || level < x->session.log_level) {
+		json_decref(params);
 		return;
 	}
 	gateway_call_ref(x);
 	buf_init(&text, SIZE_MAX);
-	rpc_put_request(
-	    &text, NULL, "notifications/message",
-	    json_pack("{s:s, s:s, s:o}", "level", level, "logger", c->entry->name, "data", data));
+	rpc_put_request(&text, NULL, "notifications/message", params);
 	if (buf_status(&text) == ST_OK)
-		emit_notification(x, encode_log_level(mcp_log_level_parse(level)), buf_view(&text));
+		emit_notification(x, encode_log_level(level), buf_view(&text));
 	buf_close(&text);
 	gateway_call_unref(x);
 }

@@ -6,17 +6,13 @@
  * response are buffered. */
 #include "gateway/call/call.h"
 
-static bool can_speculate(const struct catalog_entry *entry, const json_t *root)
+static bool can_speculate(const struct catalog_entry *entry)
 {
-	json_t *arguments = json_object_get(json_object_get(root, "params"), "arguments");
-	char reason[SCHEMA_REASON_MAX];
-
 	if (entry == NULL || entry->kind != CATALOG_TOOL || !entry->read_only ||
 	    entry->provider->affinity == NULL || entry->provider->affinity->cluster_wide ||
 	    entry->provider->affinity->per_user)
 		return false;
-	return entry->input_schema == NULL ||
-	       (arguments != NULL && schema_validate(entry->input_schema, arguments, reason));
+	return entry->input_schema == NULL;
 }
 
 struct speculation speculation_begin(struct gateway *gw, const struct session_id *session,
@@ -32,7 +28,7 @@ struct speculation speculation_begin(struct gateway *gw, const struct session_id
 	if (rpc_decode(root, &message, &reason) != ST_OK || message.kind != RPC_REQUEST)
 		return s;
 	entry = catalog_resolve(gw, root, &code, &reason);
-	if (!can_speculate(entry, root))
+	if (!can_speculate(entry))
 		return s;
 	key.provider = entry->provider;
 	key.affinity = gateway_affinity_key(key.provider, &key.session, 0);

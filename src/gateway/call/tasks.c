@@ -99,7 +99,7 @@ static void handle_task_update(struct response *r, const struct gateway_call *x)
 	json_object_foreach (pending, name, request) {
 		json_t *response = json_object_get(r->input_responses, name);
 
-		if (json_is_object(response))
+		if (payload_is_object(response))
 			(void)json_object_set(responses, name, response);
 	}
 	json_decref(pending);

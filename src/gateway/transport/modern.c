@@ -87,48 +87,29 @@ void modern_send_result(struct response *r, json_t *result)
 	buf_close(&envelope);
 }
 
-/* Fast path for tool results, which can be large: add the required fields and send the result
- * without parsing it. Returns false, having sent nothing, if the response must be parsed. */
-static bool try_send_unparsed(struct response *r, struct bytes_view response)
-{
-	struct bytes_view result;
-	struct buf text;
-	struct buf envelope;
-	bool ok;
-
-	if (r->cacheable || !rpc_extract_result(response, &result))
-		return false;
-	buf_init(&text, SIZE_MAX);
-	buf_init(&envelope, SIZE_MAX);
-	ok = mcp_splice_result_meta(&text, result);
-	rpc_put_result(&envelope, r->id, buf_view(&text));
-	ok = ok && buf_status(&text) == ST_OK && buf_status(&envelope) == ST_OK;
-	if (ok)
-		response_send_final(r, NULL, buf_view(&envelope));
-	buf_close(&text);
-	buf_close(&envelope);
-	return ok;
-}
-
 void modern_send_response(struct response *r, struct bytes_view text)
 {
-	json_t *message;
-	json_t *result;
-	const json_t *error;
+	struct bytes_view part;
+	struct buf out;
 
-	if (try_send_unparsed(r, text))
-		return;
-	message = json_loadb((const char *)text.at, text.len, JSON_ALLOW_NUL, NULL);
-	result = json_object_get(message, "result");
-	error = json_object_get(message, "error");
-	if (result != NULL)
-		modern_send_result(
-		    r, json_incref(r->cacheable ? mark_cacheable(result, "private") : result));
+	buf_init(&out, SIZE_MAX);
+	if (rpc_extract_result(text, &part)) {
+		rpc_begin_result(&out, r->id);
+		mcp_splice_result_meta(
+		    &out, part, r->cacheable ? mark_cacheable(json_object(), "private") : NULL);
+		buf_u8(&out, '}');
+	} else {
+		json_t *patch = json_pack("{s:O}", "id", r->id);
+
+		payload_patch(&out, text, patch);
+		json_decref(patch);
+	}
+	if (buf_status(&out) == ST_OK)
+		response_send_final(r, NULL, buf_view(&out));
 	else
-		response_send_error(r, 200, r->id,
-		                    (int)json_integer_value(json_object_get(error, "code")),
-		                    json_string_value(json_object_get(error, "message")));
-	json_decref(message);
+		response_send_error(r, 200, r->id, RPC_INTERNAL_ERROR,
+		                    status_text(buf_status(&out)));
+	buf_close(&out);
 }
 
 void modern_send_input_required(struct response *r, const struct session_id *session,
@@ -137,7 +118,7 @@ void modern_send_input_required(struct response *r, const struct session_id *ses
 {
 	struct resume_token token = {
 	    .stream = stream, .event = event, .input_request = input_number};
-	json_t *parsed = json_loadb((const char *)requests.at, requests.len, JSON_ALLOW_NUL, NULL);
+	json_t *parsed = payload_new(requests);
 	char state[RESUME_TOKEN_TEXT_MAX];
 
 	memcpy(token.session, session->bytes, sizeof token.session);
@@ -148,13 +129,14 @@ void modern_send_input_required(struct response *r, const struct session_id *ses
 
 bool modern_has_all_inputs(struct bytes_view requests, const json_t *responses)
 {
-	json_t *parsed = json_loadb((const char *)requests.at, requests.len, JSON_ALLOW_NUL, NULL);
+	json_t *parsed = payload_parse(
+	    requests, &(struct payload_shape){.mode = PAYLOAD_EXACT, .levels = 1}, SIZE_MAX, NULL);
 	bool covers = responses != NULL;
 	const char *name;
 	json_t *request;
 
 	json_object_foreach (parsed, name, request)
-		covers = covers && json_is_object(json_object_get(responses, name));
+		covers = covers && payload_is_object(json_object_get(responses, name));
 	json_decref(parsed);
 	return covers;
 }
@@ -255,11 +237,12 @@ static bool validate_request(struct gateway *m, uint64_t connection, const struc
 static bool header_equals_json(const struct http_text *header, const json_t *value)
 {
 	char text[64] = "";
+	double number;
 
-	if (json_is_string(value))
+	if (payload_type(value) == JSON_STRING)
 		return header_equals(header, json_string_value(value)) ||
 		       header_equals_base64(header, json_string_value(value));
-	if (!json_is_number(value))
+	if (!payload_number(value, &number))
 		return header_equals(header, json_is_true(value)    ? "true"
 		                             : json_is_false(value) ? "false"
 		                                                    : "null");
@@ -268,7 +251,7 @@ static bool header_equals_json(const struct http_text *header, const json_t *val
 	memcpy(text, header->at, header->len);
 	return json_is_integer(value) && strpbrk(text, ".eE") == NULL
 	           ? strtoll(text, NULL, 10) == json_integer_value(value)
-	           : strtod(text, NULL) == json_number_value(value);
+	           : strtod(text, NULL) == number;
 }
 
 /* Check that each argument marked x-mcp-header in the tool's schema matches its Mcp-Param header.
@@ -279,24 +262,36 @@ static const char *check_param_headers(const struct http_head *head,
 {
 	json_t *properties =
 	    json_object_get(json_object_get(entry->definition, "inputSchema"), "properties");
-	const json_t *arguments = json_object_get(message->params, "arguments");
+	const json_t *opaque = json_object_get(message->params, "arguments");
+	json_t *arguments = NULL;
+	const char *error = NULL;
 	const char *name;
 	json_t *property;
 
 	json_object_foreach (properties, name, property) {
 		const char *label = json_string_value(json_object_get(property, "x-mcp-header"));
-		const json_t *value = json_object_get(arguments, name);
 		const struct http_text *header;
+		const json_t *value;
 		char field[128];
 
-		if (label == NULL || value == NULL || json_is_object(value) || json_is_array(value))
+		if (label == NULL || opaque == NULL)
+			continue;
+		if (arguments == NULL)
+			arguments = mcp_header_arguments(opaque);
+		if (arguments == NULL)
+			return "Mcp-Param headers cannot be checked: arguments has a duplicate key "
+			       "or "
+			       "too many members";
+		value = json_object_get(arguments, name);
+		if (value == NULL || payload_is_object(value) || payload_type(value) == JSON_ARRAY)
 			continue;
 		(void)snprintf(field, sizeof field, "mcp-param-%s", label);
 		header = http_header(head, field);
 		if (header == NULL || !header_equals_json(header, value))
-			return "Mcp-Param header is missing or does not match its argument";
+			error = "Mcp-Param header is missing or does not match its argument";
 	}
-	return NULL;
+	json_decref(arguments);
+	return error;
 }
 
 /* --- Method dispatch ------------------------------------------------------------------------- */

@@ -106,32 +106,43 @@ static const char *find_missing_argument(const struct catalog_entry *entry, cons
 	return NULL;
 }
 
+/* Decode the arguments of a request and check them against the entry's definition. */
+static bool arguments_are_valid(const struct catalog_entry *entry, const json_t *opaque,
+                                char reason[SCHEMA_REASON_MAX])
+{
+	char decode_error[PAYLOAD_REASON_MAX];
+	json_t *arguments = payload_decode(opaque, decode_error);
+	const char *missing = find_missing_argument(entry, arguments);
+	bool valid = false;
+
+	if (arguments == NULL)
+		(void)snprintf(reason, SCHEMA_REASON_MAX, "%.200s", decode_error);
+	else if (missing != NULL)
+		(void)snprintf(reason, SCHEMA_REASON_MAX, "missing required prompt argument %.200s",
+		               missing);
+	else
+		valid = entry->input_schema == NULL ||
+		        schema_validate(entry->input_schema, arguments, reason);
+	json_decref(arguments);
+	return valid;
+}
+
 /* Invalid tool arguments are reported in a tool result, so that the model can correct them. */
 bool gateway_validate_arguments(struct response *r, const json_t *root,
                                 const struct catalog_entry *entry)
 {
-	json_t *arguments = json_object_get(json_object_get(root, "params"), "arguments");
-	const char *missing =
-	    entry->provider_validates ? NULL : find_missing_argument(entry, arguments);
+	const json_t *arguments = json_object_get(json_object_get(root, "params"), "arguments");
 	char reason[SCHEMA_REASON_MAX];
 	struct buf result;
-	json_t *empty;
 	json_t *tool_error;
-	bool valid;
 
-	if (missing != NULL) {
-		(void)snprintf(reason, sizeof reason, "missing required prompt argument %.256s",
-		               missing);
+	if (entry->provider_validates || arguments_are_valid(entry, arguments, reason))
+		return true;
+	if (entry->kind != CATALOG_TOOL) {
 		response_send_error(r, 200, json_object_get(root, "id"), RPC_INVALID_PARAMS,
 		                    reason);
 		return false;
 	}
-	empty = json_object();
-	valid = entry->input_schema == NULL ||
-	        schema_validate(entry->input_schema, arguments == NULL ? empty : arguments, reason);
-	json_decref(empty);
-	if (valid)
-		return true;
 	tool_error = json_pack("{s:[{s:s, s:o}], s:b}", "content", "type", "text", "text",
 	                       json_sprintf("Invalid arguments: %s", reason), "isError", true);
 	buf_init(&result, SIZE_MAX);
@@ -532,7 +543,7 @@ void gateway_handle_post(struct gateway *gw, uint64_t connection, const struct h
 		return;
 	root = rpc_parse(req->body, req->body_len, reason);
 	if (root == NULL) {
-		if (rpc_too_complex(req->body, req->body_len))
+		if (strcmp(reason, RPC_TOO_COMPLEX) == 0)
 			reject_too_complex(gw, connection, req, legacy);
 		else
 			gateway_send_error(gw, connection, 400, NULL, RPC_PARSE_ERROR, reason);
@@ -544,10 +555,7 @@ void gateway_handle_post(struct gateway *gw, uint64_t connection, const struct h
 		return;
 	}
 	if (st != ST_OK)
-		/* The official SDK clients treat a 400 as the end of their session. */
-		gateway_send_error(gw, connection,
-		                   st == ST_LIMIT && message.id != NULL && !legacy ? 200 : 400,
-		                   message.id, RPC_INVALID_REQUEST, error);
+		gateway_send_error(gw, connection, 400, message.id, RPC_INVALID_REQUEST, error);
 	else if (!attach_context(root, principal))
 		gateway_send_unavailable(gw, connection, message.id, ST_NOMEM);
 	else if (!legacy && json_is_object(root) && is_modern_request(&req->head, &message))

@@ -2,14 +2,17 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/buf.h"
+#include "base/json_scan.h"
 #include "base/queue.h"
 #include "mcp/catalog.h"
 #include "mcp/jsonrpc.h"
+#include "mcp/outline.h"
 #include "mcp/protocol.h"
 
 enum client_state { CLIENT_INITIALIZING, CLIENT_READY, CLIENT_FAILED };
@@ -29,6 +32,11 @@ struct request {
 	uint64_t id;     /* JSON-RPC ID; changes when the request is resent */
 	enum request_kind kind;
 	int64_t deadline_ms;
+	int64_t deadline_max_ms; /* how far progress can extend deadline_ms; 0 before the first */
+	/* Set if output that looked like a malformed response has arrived: the request fails at
+	 * this time with `rejection` (owned), unless a valid response follows. */
+	int64_t reject_at_ms;
+	char *rejection;
 	char *method;   /* owned */
 	json_t *params; /* owned; NULL after sending, unless it may be resent */
 	char *headers;  /* additional HTTP headers, or NULL; owned */
@@ -309,6 +317,7 @@ static void client_free_request(struct mcp_client *c, struct request *r)
 	}
 	queue_remove(&r->link);
 	free(r->method);
+	free(r->rejection);
 	free(r->headers);
 	json_decref(r->params);
 	json_decref(r->input_responses);
@@ -519,30 +528,48 @@ static void handle_handshake_response(struct mcp_client *c, int64_t now_ms, json
 		client_finish_handshake(c, now_ms, result);
 }
 
-/* Build a well-formed JSON-RPC error object, using defaults for missing or invalid fields. */
-static json_t *normalize_error(const json_t *error)
+/* Return a new reference to the server's error, with defaults for a missing code or message. */
+static json_t *normalize_error(json_t *error)
 {
-	const json_t *code = json_object_get(error, "code");
-	const char *message = json_string_value(json_object_get(error, "message"));
+	json_t *copy = json_is_object(error) ? json_copy(error) : NULL;
+	double code;
 
-	return json_pack("{s:I, s:s}", "code",
-	                 json_is_integer(code) ? json_integer_value(code)
-	                                       : (json_int_t)RPC_INTERNAL_ERROR,
-	                 "message", message == NULL ? "no error message provided" : message);
+	if (copy == NULL)
+		return json_incref(error);
+	if (!payload_number(json_object_get(copy, "code"), &code))
+		(void)json_object_set_new(copy, "code", json_integer(RPC_INTERNAL_ERROR));
+	if (payload_type(json_object_get(copy, "message")) != JSON_STRING)
+		(void)json_object_set_new(copy, "message",
+		                          json_string("no error message provided"));
+	return copy;
 }
 
-/* Complete a request with its result or error. Both are NULL if no usable response arrived. */
+/* Complete a call of the client's user. Its result stays opaque. */
+static void complete_call(struct mcp_client *c, struct request *r, json_t *result, json_t *error)
+{
+	const uint64_t handle = r->handle;
+
+	if (c->modern && client_modern_handle_input_required(c, r, result))
+		return;
+	client_free_request(c, r);
+	if (result == NULL)
+		client_emit_event(c, CLIENT_EV_ERROR, normalize_error(error))->request = handle;
+	else if (c->modern) /* resultType is set per downstream client */
+		client_emit_event(c, CLIENT_EV_RESULT,
+		                  payload_patched(result, json_pack("{s:n}", "resultType")))
+		    ->request = handle;
+	else
+		client_emit_event(c, CLIENT_EV_RESULT, json_incref(result))->request = handle;
+}
+
+/* Complete one of the client's own requests with its decoded result or error. Both are NULL if no
+ * usable response arrived. */
 static void complete_request(struct mcp_client *c, int64_t now_ms, struct request *r,
                              json_t *result, const json_t *error)
 {
-	const uint64_t number = r->handle;
 	const enum request_kind kind = r->kind;
 
-	if (c->modern && kind == REQUEST_CALL && client_modern_handle_input_required(c, r, result))
-		return;
 	client_free_request(c, r);
-	if (c->modern)
-		(void)json_object_del(result, "resultType"); /* set per downstream client */
 	if (kind == REQUEST_HANDSHAKE)
 		handle_handshake_response(c, now_ms, result, error);
 	else if (kind == REQUEST_LIST)
@@ -553,22 +580,52 @@ static void complete_request(struct mcp_client *c, int64_t now_ms, struct reques
 		client_modern_handle_listen_end(c, now_ms, error);
 	else if (kind == REQUEST_PING)
 		c->ping_pending = false;
-	else if (result != NULL)
-		client_emit_event(c, CLIENT_EV_RESULT, json_incref(result))->request = number;
-	else
-		client_emit_event(c, CLIENT_EV_ERROR, normalize_error(error))->request = number;
+}
+
+/* Return the number in an ID or progress token that this client issued, or 0. Some servers echo 7
+ * as 7.0 or "7", which the official clients accept. */
+static uint64_t read_own_id(const json_t *id)
+{
+	const char *text = json_string_value(id);
+	double number = 0;
+
+	if (!payload_number(id, &number) && text != NULL &&
+	    strspn(text, "0123456789") == json_string_length(id))
+		number = strtod(text, NULL);
+	return number >= 1 && number < 1e15 && number == floor(number) ? (uint64_t)number : 0;
+}
+
+static void reject_response(struct mcp_client *c, int64_t now_ms, uint64_t id, const char *reason)
+{
+	char message[MCP_CLIENT_REASON_MAX];
+
+	(void)snprintf(message, sizeof message, "upstream response rejected: %.256s", reason);
+	mcp_client_fail_request(c, now_ms, id, message, false);
 }
 
 /* Complete the matching request. Unsolicited and duplicate responses are ignored. */
 static void handle_response(struct mcp_client *c, int64_t now_ms, const struct rpc_message *m)
 {
-	struct request *r = json_is_integer(m->id)
-	                        ? find_request_by_id(c, (uint64_t)json_integer_value(m->id))
-	                        : NULL;
-	json_t *result = json_is_object(m->result) ? m->result : NULL;
+	struct request *r = find_request_by_id(c, read_own_id(m->id));
+	json_t *result;
 
-	if (r != NULL)
+	if (r == NULL)
+		return;
+	if (m->result != NULL && !payload_is_object(m->result)) {
+		reject_response(c, now_ms, r->id, "result must be an object");
+		return;
+	}
+	if (r->kind == REQUEST_CALL) {
+		complete_call(c, r, m->result, m->error);
+		return;
+	}
+	result = payload_expand(m->result, PAYLOAD_DEPTH_MAX);
+	if (m->result != NULL && !json_is_object(result))
+		reject_response(c, now_ms, r->id,
+		                result == NULL ? RPC_TOO_COMPLEX : "result has a duplicate key");
+	else
 		complete_request(c, now_ms, r, result, m->error);
+	json_decref(result);
 }
 
 void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, const char *reason,
@@ -687,27 +744,40 @@ void mcp_client_provide_input(struct mcp_client *c, uint64_t input_request, json
 
 /* --- Notifications, input and timeouts ------------------------------------------------------- */
 
-static void handle_progress(struct mcp_client *c, const struct rpc_message *m)
+/* Progress restarts the timeout of a call, up to a maximum (MCP 2025-11-25, "Timeouts"). */
+static void extend_deadline(const struct mcp_client *c, struct request *r, int64_t now_ms)
 {
-	const json_t *token = json_object_get(m->params, "progressToken");
-	const struct request *r = json_is_integer(token)
-	                              ? client_find_request(c, (uint64_t)json_integer_value(token))
-	                              : NULL;
+	const int64_t wanted_ms = now_ms + c->config.timeout_ms;
 
-	if (r != NULL && r->kind == REQUEST_CALL &&
-	    json_is_number(json_object_get(m->params, "progress")))
-		client_emit_event(c, CLIENT_EV_PROGRESS, json_incref(m->params))->request =
-		    r->handle;
+	if (r->deadline_ms >= wanted_ms)
+		return;
+	if (r->deadline_max_ms == 0)
+		r->deadline_max_ms =
+		    r->deadline_ms + (MCP_CLIENT_TIMEOUT_FACTOR_MAX - 1) * c->config.timeout_ms;
+	r->deadline_ms = wanted_ms < r->deadline_max_ms ? wanted_ms : r->deadline_max_ms;
 }
 
-static void handle_notification(struct mcp_client *c, const struct rpc_message *m)
+static void handle_progress(struct mcp_client *c, int64_t now_ms, const struct rpc_message *m)
+{
+	struct request *r =
+	    client_find_request(c, read_own_id(json_object_get(m->params, "progressToken")));
+	double progress;
+
+	if (r == NULL || r->kind != REQUEST_CALL ||
+	    !payload_number(json_object_get(m->params, "progress"), &progress))
+		return;
+	extend_deadline(c, r, now_ms);
+	client_emit_event(c, CLIENT_EV_PROGRESS, json_incref(m->params))->request = r->handle;
+}
+
+static void handle_notification(struct mcp_client *c, int64_t now_ms, const struct rpc_message *m)
 {
 	static const char changed[] = "/list_changed";
 	const size_t len = strlen(m->method);
 	const char *uri = json_string_value(json_object_get(m->params, "uri"));
 
 	if (strcmp(m->method, "notifications/progress") == 0)
-		handle_progress(c, m);
+		handle_progress(c, now_ms, m);
 	else if (strcmp(m->method, "notifications/message") == 0 && m->params != NULL)
 		(void)client_emit_event(c, CLIENT_EV_LOG, json_incref(m->params));
 	else if (strcmp(m->method, "notifications/resources/updated") == 0 && uri != NULL)
@@ -717,38 +787,84 @@ static void handle_notification(struct mcp_client *c, const struct rpc_message *
 		c->lists_stale = true;
 }
 
-/* Many servers print a banner to stdout, so fail only after many consecutive invalid lines. */
+/* Many servers print a banner or debug output to stdout. Only a flood of it before the handshake
+ * shows that the program is not an MCP server. */
 static void handle_invalid_line(struct mcp_client *c, const char *line, size_t len)
 {
 	const int n = (int)(len < 100 ? len : 100);
 
-	if (++c->invalid_lines > MCP_CLIENT_INVALID_LINES_MAX)
+	if (c->state == CLIENT_INITIALIZING && ++c->invalid_lines > MCP_CLIENT_INVALID_LINES_MAX)
 		client_fail(c, "server output is not valid JSON-RPC", "");
 	else if (len > 0)
 		(void)snprintf(client_emit_event(c, CLIENT_EV_INVALID_LINE, NULL)->reason,
 		               MCP_CLIENT_REASON_MAX, "%.*s", n, line);
 }
 
-/* Fail the request that an unreadable message belongs to, so that neither side waits for a timeout.
- */
-static void reject_message(struct mcp_client *c, int64_t now_ms, const char *line, size_t len,
-                           const char *reason)
+/* Return the only request that awaits a response, or NULL if there are none or several. */
+static struct request *find_only_request(struct mcp_client *c)
 {
-	json_t *envelope = rpc_parse_envelope(line, len);
-	char message[MCP_CLIENT_REASON_MAX];
-	struct rpc_message m;
-	const char *decode_error;
-	const bool valid = rpc_decode(envelope, &m, &decode_error) == ST_OK;
+	struct request *found = NULL;
+	struct queue *pos;
+	struct queue *next;
 
-	(void)snprintf(message, sizeof message, "upstream response rejected: %.200s", reason);
-	if (valid && m.kind == RPC_REQUEST)
-		send_error(c, m.id, RPC_INVALID_REQUEST, reason);
-	else if (valid && m.kind == RPC_RESPONSE && json_is_integer(m.id))
-		mcp_client_fail_request(c, now_ms, (uint64_t)json_integer_value(m.id), message,
-		                        false);
-	json_decref(envelope);
+	QUEUE_EACH (pos, next, &c->requests) {
+		struct request *r = CONTAINER_OF(pos, struct request, link);
+
+		if (r->kind == REQUEST_LISTEN)
+			continue;
+		if (found != NULL)
+			return NULL;
+		found = r;
+	}
+	return found;
+}
+
+/* Output that only resembles a response to r may be a debug copy of the real one. */
+static void reject_response_later(struct request *r, int64_t now_ms, const char *reason)
+{
+	if (r == NULL || r->rejection != NULL)
+		return;
+	r->rejection = strdup(reason);
+	r->reject_at_ms = now_ms + MCP_CLIENT_REJECTION_DELAY_MS;
+}
+
+void mcp_client_reject_message(struct mcp_client *c, int64_t now_ms, struct rpc_outline *outline,
+                               const char *reason)
+{
+	json_t *id = rpc_outline_finish(outline);
+	const bool is_message = outline->has_version && !outline->has_prefix;
+
+	if (outline->has_method) {
+		if (is_message && id != NULL && !json_is_null(id))
+			send_error(c, id, RPC_INVALID_REQUEST, reason);
+	} else if (is_message && id == NULL && outline->has_outcome) {
+		reject_response_later(find_only_request(c), now_ms, reason);
+	} else if (is_message) {
+		reject_response(c, now_ms, read_own_id(id), reason);
+	} else if (outline->has_outcome) {
+		reject_response_later(find_request_by_id(c, read_own_id(id)), now_ms, reason);
+	}
+	json_decref(id);
+}
+
+/* `root` is the parsed line, or NULL if it is not JSON. */
+static void reject_line(struct mcp_client *c, int64_t now_ms, struct bytes_view line,
+                        const json_t *root, const char *reason)
+{
+	const json_t *code = json_object_get(json_object_get(root, "error"), "code");
+	struct rpc_outline outline = {0};
+
+	rpc_outline_feed(&outline, line);
+	/* Other errors without an ID may answer a notification, so they say nothing about a call.
+	 */
+	if (json_integer_value(code) == RPC_PARSE_ERROR &&
+	    json_is_null(json_object_get(root, "id")))
+		reject_response_later(find_only_request(c), now_ms,
+		                      "the upstream reported a parse error without a request ID");
+	else if (root == NULL || json_object_get(root, "id") != NULL)
+		mcp_client_reject_message(c, now_ms, &outline, reason);
 	if (c->state != CLIENT_FAILED)
-		handle_invalid_line(c, line, len);
+		handle_invalid_line(c, (const char *)line.at, line.len);
 }
 
 /* `parsed` is the borrowed result of rpc_parse() for the line, or NULL to parse it here. */
@@ -762,18 +878,19 @@ static void handle_line(struct mcp_client *c, int64_t now_ms, const char *line, 
 
 	if (c->state == CLIENT_FAILED)
 		return;
-	c->ping_pending = false;
-	root = parsed != NULL ? json_incref(parsed) : rpc_parse(line, len, parse_error);
+	root = parsed != NULL ? json_incref(parsed) : rpc_parse_from_server(line, len, parse_error);
 	if (root == NULL || rpc_decode(root, &m, &decode_error) != ST_OK) {
-		reject_message(c, now_ms, line, len, root == NULL ? parse_error : decode_error);
+		reject_line(c, now_ms, (struct bytes_view){(const uint8_t *)line, len}, root,
+		            root == NULL ? parse_error : decode_error);
 	} else {
 		c->invalid_lines = 0;
+		c->ping_pending = false;
 		if (m.kind == RPC_RESPONSE)
 			handle_response(c, now_ms, &m);
 		else if (m.kind == RPC_REQUEST)
 			handle_request(c, &m);
 		else
-			handle_notification(c, &m);
+			handle_notification(c, now_ms, &m);
 	}
 	json_decref(root);
 }
@@ -846,6 +963,10 @@ void mcp_client_tick(struct mcp_client *c, int64_t now_ms)
 	QUEUE_EACH (pos, next, &c->requests) {
 		struct request *r = CONTAINER_OF(pos, struct request, link);
 
+		if (r->rejection != NULL && now_ms >= r->reject_at_ms) {
+			reject_response(c, now_ms, r->id, r->rejection);
+			continue;
+		}
 		if (now_ms < r->deadline_ms || c->state == CLIENT_FAILED)
 			continue;
 		if (r->kind != REQUEST_CALL) {
@@ -1134,25 +1255,22 @@ static bool add_input_request(struct mcp_client *c, struct request *r, const cha
 	return true;
 }
 
-static bool client_modern_handle_input_required(struct mcp_client *c, struct request *r,
-                                                const json_t *result)
+/* `inputs` is the decoded inputRequests of an input_required result. */
+static void request_inputs(struct mcp_client *c, struct request *r, const json_t *result,
+                           json_t *inputs)
 {
-	json_t *type = json_object_get(result, "resultType");
 	const char *name;
 	json_t *input;
 
-	if (r->params == NULL || !json_is_string(type) ||
-	    strcmp(json_string_value(type), "input_required") != 0)
-		return false;
 	json_decref(r->input_responses);
 	json_decref(r->state);
 	r->input_responses = json_object();
-	r->state = json_incref(json_object_get(result, "requestState"));
+	r->state = payload_member(result, "requestState");
 	if (++r->input_rounds > INPUT_ROUNDS_MAX) {
 		fail_request(c, r, "the upstream requested input too many times in one call");
-		return true;
+		return;
 	}
-	json_object_foreach (json_object_get(result, "inputRequests"), name, input) {
+	json_object_foreach (inputs, name, input) {
 		const char *method = json_string_value(json_object_get(input, "method"));
 		const bool denied =
 		    !c->config.roots && method != NULL && strcmp(method, "roots/list") == 0;
@@ -1168,10 +1286,31 @@ static bool client_modern_handle_input_required(struct mcp_client *c, struct req
 			fail_request(c, r,
 			             "the upstream sent an input request that cannot be forwarded "
 			             "to a client");
-		return true;
+		return;
 	}
 	if (r->pending_inputs == 0)
 		resend_with_inputs(c, r);
+}
+
+static bool client_modern_handle_input_required(struct mcp_client *c, struct request *r,
+                                                const json_t *result)
+{
+	struct bytes_view type;
+	json_t *opaque;
+	json_t *inputs;
+
+	if (r->params == NULL || !payload_find(payload_bytes(result), "resultType", &type) ||
+	    type.at[0] != '"' || !json_string_equals(type, "input_required"))
+		return false;
+	opaque = payload_member(result, "inputRequests");
+	inputs = payload_expand(opaque, 2); /* the params of each request stay opaque */
+	if (payload_type(opaque) != JSON_NULL && !json_is_object(inputs))
+		fail_request(c, r,
+		             "the upstream's inputRequests is not an object with unique keys");
+	else
+		request_inputs(c, r, result, inputs);
+	json_decref(inputs);
+	json_decref(opaque);
 	return true;
 }
 

@@ -5,7 +5,7 @@
  * and the time, and produces events, including the lines to send.
  *
  *   initializing --response to initialize or server/discover--> ready
- *        \--error or timeout--> failed (also from ready, e.g. on persistent invalid output)
+ *        \--error or timeout--> failed (also from ready, e.g. when a ping times out)
  *
  * Requests made during the handshake are queued until the client is ready. */
 #ifndef MCP_CLIENT_CLIENT_H
@@ -21,11 +21,14 @@
 #include "mcp/client/message.h"
 
 struct mcp_client;
+struct rpc_outline;
 
 /* Limits and timeouts that the MCP client applies to its server. */
 enum {
 	MCP_CLIENT_LINE_MAX = 12 << 20,      /* a message must fit in a 16 MiB journal event */
-	MCP_CLIENT_INVALID_LINES_MAX = 1000, /* consecutive lines that are not JSON-RPC */
+	MCP_CLIENT_INVALID_LINES_MAX = 1000, /* lines that are not JSON-RPC, before the handshake */
+	MCP_CLIENT_TIMEOUT_FACTOR_MAX = 10,  /* progress extends a call to this many timeouts */
+	MCP_CLIENT_REJECTION_DELAY_MS = 500, /* see mcp_client_reject_message() */
 	MCP_CLIENT_INPUT_REQUESTS_MAX = 16,  /* pending at one time */
 	MCP_CLIENT_PAGES_MAX = 200,          /* pages fetched per list */
 	MCP_CLIENT_PING_TIMEOUT_MS = 10000,  /* for the ping sent after a call times out */
@@ -41,7 +44,7 @@ enum mcp_client_event_type {
 	/* lists were fetched; value is {"tools": [...], ...}, without any list that the server did
 	 * not return */
 	CLIENT_EV_LISTS,
-	CLIENT_EV_RESULT, /* request succeeded; value is its result */
+	CLIENT_EV_RESULT, /* request succeeded; value is its result, an opaque object */
 	/* request failed; value is the JSON-RPC error, or NULL on timeout */
 	CLIENT_EV_ERROR,
 	CLIENT_EV_REQUEST_LOST,     /* request will get no response; see reason and not_executed */
@@ -92,6 +95,12 @@ void mcp_client_feed_line(struct mcp_client *c, int64_t now_ms, const char *line
  * origin. */
 void mcp_client_feed_message(struct mcp_client *c, int64_t now_ms,
                              const struct mcp_incoming *message);
+/* Report a message that cannot be processed, so that neither side waits for a timeout. The whole
+ * message has been fed to outline. A request from the server gets an error response, and a response
+ * fails its request. If the text might be debug output or has no readable ID, that happens only if
+ * no valid response arrives within MCP_CLIENT_REJECTION_DELAY_MS. */
+void mcp_client_reject_message(struct mcp_client *c, int64_t now_ms, struct rpc_outline *outline,
+                               const char *reason);
 /* Report that the transport cannot deliver a response to the request with this JSON-RPC ID. Set
  * not_executed if the server is known not to have started it. Does nothing if the request has
  * already completed. */
@@ -116,7 +125,9 @@ struct mcp_client_call {
  * to call->params.
  *
  * Exactly one CLIENT_EV_RESULT, CLIENT_EV_ERROR or CLIENT_EV_REQUEST_LOST event follows by
- * deadline_ms, unless the request is canceled or the client fails. */
+ * deadline_ms, unless the request is canceled or the client fails. Each progress notification moves
+ * the deadline to the configured timeout from then, up to MCP_CLIENT_TIMEOUT_FACTOR_MAX timeouts.
+ */
 uint64_t mcp_client_call(struct mcp_client *c, const struct mcp_client_call *call);
 /* Call mcp_client_call() for a request that has no additional headers and is not known to be
  * read-only. */

@@ -503,10 +503,15 @@ static void match_response(struct mcp_http *h, struct http_message *m, json_t *v
 		return;
 	m->done = true;
 	m->done_ms = h->now_ms;
-	if (m->is_initialize)
-		save_protocol_version(h, rpc.result);
-	if (m->is_tools_list && m->modern)
-		save_header_tools(h, json_object_get(rpc.result, "tools"));
+	if (m->is_initialize || (m->is_tools_list && m->modern)) {
+		json_t *result = payload_expand(rpc.result, PAYLOAD_DEPTH_MAX);
+
+		if (m->is_initialize)
+			save_protocol_version(h, result);
+		else
+			save_header_tools(h, json_object_get(result, "tools"));
+		json_decref(result);
+	}
 }
 
 /* Deliver the JSON-RPC message in `text`, or each element if it is a batch (MCP 2025-03-26,
@@ -514,7 +519,7 @@ static void match_response(struct mcp_http *h, struct http_message *m, json_t *v
 static void handle_payload(struct mcp_http *h, struct http_message *m, struct bytes_view text)
 {
 	char reason[RPC_REASON_MAX];
-	json_t *root = rpc_parse(text.at, text.len, reason);
+	json_t *root = rpc_parse_from_server(text.at, text.len, reason);
 	struct buf element;
 	json_t *value;
 	size_t i;
@@ -713,9 +718,7 @@ static void deliver_rpc_error(struct mcp_http *h, struct http_message *m, const 
 	struct buf text;
 
 	buf_init(&text, SIZE_MAX);
-	rpc_put_error(&text, m->id, (int)json_integer_value(json_object_get(error, "code")),
-	              json_string_value(json_object_get(error, "message")),
-	              json_incref(json_object_get(error, "data")));
+	rpc_put_error_object(&text, m->id, error);
 	deliver_message(h, m, buf_view(&text), NULL);
 	buf_close(&text);
 	http_message_free(h, m);
@@ -724,7 +727,7 @@ static void deliver_rpc_error(struct mcp_http *h, struct http_message *m, const 
 static void handle_error_response(struct mcp_http *h, struct http_message *m)
 {
 	char reason[MCP_HTTP_REASON_MAX];
-	json_t *root = rpc_parse(m->response_body.base, m->response_body.len, reason);
+	json_t *root = rpc_parse_from_server(m->response_body.base, m->response_body.len, reason);
 	const json_t *error = json_object_get(root, "error");
 	const char *message = json_string_value(json_object_get(error, "message"));
 

@@ -29,53 +29,75 @@ static const char *validation_error(const char *text)
 TEST(ambiguous_json_is_rejected)
 {
 	static const char *const bad[] = {
-	    "",           "{\"id\":1,\"id\":2}", "{\"a\":\"\xff\"}", "{\"a\":\"\\ud800\"}",
-	    "{\"a\":01}", "{\"a\":1e400}",       "{\"a\":1} x",      "1",
+	    "",
+	    "1",
+	    "{\"id\":1,\"id\":2}",
+	    "{\"id\":1,\"i\\u0064\":2}",
+	    "{\"a\":\"\xff\"}",
+	    "{\"a\":01}",
+	    "{\"a\":1} x",
+	    "{\"method\":\"m\",\"params\":{\"name\":\"a\",\"na\\u006de\":\"b\"}}",
+	    "{\"params\":{\"name\\u0000\":\"a\"},\"method\":\"m\"}",
+	    "[{\"method\":\"m\",\"params\":{\"ref\":{\"uri\":1,\"uri\":2}}}]",
 	};
 
 	for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
 		assert_null(parse(bad[i]));
 }
 
-/* Parse a request nested `levels` deep, counting the top-level object. The caller releases
- * *ret_value. */
-static enum status parse_nested_request(size_t levels, struct rpc_message *ret, json_t **ret_value)
+static void assert_written_back(const char *text, const char *wanted)
 {
-	char text[400] = "{\"jsonrpc\":\"2.0\",\"id\":7,\"method\":\"m\",\"params\":{\"a\":";
-	const char *reason;
-	size_t len = strlen(text);
-
-	memset(text + len, '[', levels - 2);
-	memset(text + len + levels - 2, ']', levels - 2);
-	memcpy(text + len + 2 * (levels - 2), "}}", 3);
-	*ret_value = parse(text);
-	assert_non_null(*ret_value);
-	return rpc_decode(*ret_value, ret, &reason);
-}
-
-TEST(id_is_available_when_the_depth_limit_is_exceeded)
-{
-	struct rpc_message m;
-	json_t *value;
-
-	assert_int_equal(parse_nested_request(RPC_DEPTH_MAX, &m, &value), ST_OK);
-	json_decref(value);
-	assert_int_equal(parse_nested_request(RPC_DEPTH_MAX + 1, &m, &value), ST_LIMIT);
-	assert_int_equal(json_integer_value(m.id), 7);
-	json_decref(value);
-}
-
-TEST(only_oversized_integers_are_rounded)
-{
-	json_t *value = parse("{\"id\":9007199254740991,\"a\":[18446744073709551616,-3,0.5]}");
+	char reason[RPC_REASON_MAX];
+	json_t *value = rpc_parse_from_server(text, strlen(text), reason);
 	struct buf b;
 
-	buf_init(&b, 200);
+	buf_init(&b, SIZE_MAX);
 	rpc_put_value(&b, value);
-	assert_string_equal(buf_text(&b),
-	                    "{\"id\":9007199254740991,\"a\":[1.8446744073709552e19,-3,0.5]}");
+	assert_string_equal(buf_text(&b), wanted == NULL ? text : wanted);
 	buf_close(&b);
 	json_decref(value);
+}
+
+#define ODD "{\"n\": [18446744073709551616,1e400,-0,1.50],\"n\":\"\\ud83d\\u0000\\/\"}"
+
+TEST(payloads_are_written_back_unchanged)
+{
+	assert_written_back("{\"result\":" ODD "}", NULL);
+	assert_written_back("{\"error\":{\"code\":1,\"message\":\"\\udc00\",\"data\":" ODD "}}",
+	                    NULL);
+	assert_written_back("[{\"method\":\"m\",\"params\":{\"arguments\":" ODD ",\"x\":" ODD
+	                    ",\"_meta\":{\"y\":" ODD "},\"inputResponses\":{\"z\":" ODD "}}}]",
+	                    NULL);
+	assert_written_back("{\"params\":" ODD ",\"method\":\"elicitation/create\"}", NULL);
+	assert_written_back("{\"result\":{\r\n \"a\":\n\"\\n\"}}", "{\"result\":{ \"a\":\"\\n\"}}");
+}
+
+TEST(invalid_utf8_from_a_server_is_replaced)
+{
+	/* A truncated character is one error; an encoded surrogate is three. */
+	assert_written_back("{\"result\":\"\xf0\x9f\x98 \xed\xa0\x80\"}",
+	                    "{\"result\":\"\uFFFD \uFFFD\uFFFD\uFFFD\"}");
+}
+
+TEST(only_the_envelope_counts_against_the_memory_limit)
+{
+	char reason[RPC_REASON_MAX];
+	json_t *value;
+	struct buf b;
+
+	for (int nested = 0; nested < 2; nested++) {
+		buf_init(&b, SIZE_MAX);
+		buf_printf(&b, "{\"method\":\"m\",\"params\":{%s", nested ? "\"arguments\":{" : "");
+		for (int i = 0; i < 50000; i++)
+			buf_printf(&b, "\"%d\":{},", i);
+		buf_printf(&b, "\"z\":0%s}}", nested ? "}" : "");
+		value = rpc_parse(b.base, b.len, reason);
+		assert_int_equal(value != NULL, nested);
+		if (!nested)
+			assert_string_equal(reason, RPC_TOO_COMPLEX);
+		json_decref(value);
+		buf_close(&b);
+	}
 }
 
 TEST(invalid_message_is_rejected_with_a_reason)
@@ -129,6 +151,11 @@ TEST(ids_are_echoed_unchanged)
 {
 	assert_id_echoed("0");
 	assert_id_echoed("-1");
+	assert_id_echoed("-0");
+	assert_id_echoed("1.0");
+	assert_id_echoed("1E3");
+	assert_id_echoed("18446744073709551617");
+	assert_id_echoed("\"\\ud83d\"");
 	assert_id_echoed("9007199254740993");
 	assert_id_echoed("9223372036854775807");
 	assert_id_echoed("\"\"");
@@ -201,8 +228,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(ambiguous_json_is_rejected),
-	    cmocka_unit_test(id_is_available_when_the_depth_limit_is_exceeded),
-	    cmocka_unit_test(only_oversized_integers_are_rounded),
+	    cmocka_unit_test(payloads_are_written_back_unchanged),
+	    cmocka_unit_test(invalid_utf8_from_a_server_is_replaced),
+	    cmocka_unit_test(only_the_envelope_counts_against_the_memory_limit),
 	    cmocka_unit_test(invalid_message_is_rejected_with_a_reason),
 	    cmocka_unit_test(ids_are_echoed_unchanged),
 	    cmocka_unit_test(errors_and_calls_are_written_in_one_line),

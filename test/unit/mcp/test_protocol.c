@@ -1,69 +1,46 @@
-/* Tests that adding the result fields of MCP 2026-07-28 to serialized JSON is equivalent to adding
- * them to a parsed value. */
+/* Tests for splicing the result fields of MCP 2026-07-28 into serialized JSON. */
 #include "mcp/protocol.h"
 
 #include <string.h>
 
 #include "testing.h"
 
-/* Return true if mcp_splice_result_meta() added the fields to result without parsing it. If so,
- * also assert that the output equals that of mcp_add_result_meta(). */
-static bool fast_path_applies(const char *result)
+#define SERVER_INFO                                                                 \
+	"\"" MCP_META("serverInfo") "\":{\"name\":\"erlmcp\",\"title\":\"erlmcp\"," \
+	                            "\"version\":\"" ERLMCP_VERSION "\"}"
+#define ADDED "\"resultType\":\"complete\",\"_meta\":{"
+
+static void assert_spliced(const char *result, const char *wanted)
 {
-	json_t *parsed = json_loads(result, 0, NULL);
-	json_t *got;
 	struct buf b;
-	bool done;
 
-	assert_non_null(parsed);
 	buf_init(&b, 1000);
-	done = mcp_splice_result_meta(&b,
-	                              (struct bytes_view){(const uint8_t *)result, strlen(result)});
-	if (done) {
-		got = json_loadb((const char *)b.base, b.len, JSON_REJECT_DUPLICATES, NULL);
-		assert_non_null(got);
-		assert_true(json_equal(got, mcp_add_result_meta(parsed)));
-		json_decref(got);
-	} else {
-		assert_int_equal(b.len, 0);
-	}
+	mcp_splice_result_meta(&b, (struct bytes_view){(const uint8_t *)result, strlen(result)},
+	                       NULL);
+	assert_string_equal(buf_text(&b), wanted);
 	buf_close(&b);
-	json_decref(parsed);
-	return done;
 }
 
-TEST(fast_path_matches_the_parsing_path)
+TEST(other_members_are_copied_as_written)
 {
-	assert_true(fast_path_applies("{\"content\":[]}"));
-	assert_true(
-	    fast_path_applies("{\"content\":[{\"text\":\"}\\\"_meta\\\":{\"}],\"isError\":true}"));
-	assert_true(fast_path_applies("{\"a\":\"\\\\\\\"resultType\\\":\\n\"}"));
+	assert_spliced("{ }", "{" ADDED SERVER_INFO "}}");
+	assert_spliced("{\"a\" : 1.50,\"a\":[{\"_meta\":\"\\ud83d\"}]}",
+	               "{\"a\" : 1.50,\"a\":[{\"_meta\":\"\\ud83d\"}]," ADDED SERVER_INFO "}}");
 }
 
-TEST(fast_path_is_skipped_when_keys_may_collide)
+TEST(existing_fields_are_merged_in_any_spelling)
 {
-	static const char *const texts[] = {
-	    "{}",
-	    "{ }",
-	    "{ \"content\": [] }",
-	    "{\"_meta\":{\"a\":1}}",
-	    "{\"_meta\" : {}}",
-	    "{\"\\u005fmeta\":{}}",
-	    "{\"_met\\u0061\":{}}",
-	    "{\"resultType\":\"input_required\"}",
-	    "{\"result\\u0054ype\":\"input_required\"}",
-	    "{\"content\":[{\"_meta\":{}}]}",
-	};
-
-	for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
-		assert_false(fast_path_applies(texts[i]));
+	assert_spliced("{\"\\u005fmeta\":{\"n\":1e999}}",
+	               "{" ADDED "\"n\":1e999," SERVER_INFO "}}");
+	assert_spliced("{\"result\\u0054ype\":\"task\",\"_meta\":null}",
+	               "{" ADDED SERVER_INFO "}}");
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(fast_path_matches_the_parsing_path),
-	    cmocka_unit_test(fast_path_is_skipped_when_keys_may_collide),
+	    cmocka_unit_test(other_members_are_copied_as_written),
+	    cmocka_unit_test(existing_fields_are_merged_in_any_spelling),
 	};
 
 	return RUN_TESTS(tests);

@@ -171,7 +171,7 @@ TEST(unexpected_responses_are_ignored)
 	assert_int_equal(call, 2);
 	(void)drain_trace(&s);
 	assert_string_equal(server_sends(&s, RESULT("3", "")), "");
-	assert_string_equal(server_sends(&s, RESULT("\"2\"", "")), "");
+	assert_string_equal(server_sends(&s, RESULT("\"2x\"", "")), "");
 	assert_string_equal(server_sends(&s, RESULT("2", "\"a\":1")), "< answers 2 {\"a\":1}\n");
 	assert_string_equal(server_sends(&s, RESULT("2", "\"a\":2")), "");
 	call = call_tool(&s);

@@ -1,0 +1,105 @@
+#include "mcp/params.h"
+
+#include <stdbool.h>
+#include <string.h>
+
+#include "base/utf8.h"
+#include "mcp/protocol.h"
+
+enum { FOLDED_MAX = 64 }; /* longer than every reserved key */
+
+/* Map a code point to the lowercase ASCII letter that some case folding equates it with. */
+static uint32_t fold_character(uint32_t code)
+{
+	switch (code) {
+	case 0x130: /* I with dot above */
+	case 0x131: /* dotless i */
+		return 'i';
+	case 0x17f: /* long s */
+		return 's';
+	case 0x212a: /* Kelvin sign */
+		return 'k';
+	default:
+		return code >= 'A' && code <= 'Z' ? code | 0x20 : code;
+	}
+}
+
+/* Write the start of key in a form that is equal for all keys that a parser may confuse. */
+static void fold_key(const char *key, char ret[FOLDED_MAX])
+{
+	const uint8_t *at = (const uint8_t *)key;
+	const uint8_t *const end = at + strlen(key);
+	size_t len = 0;
+	uint32_t code;
+	size_t width;
+
+	while (len < FOLDED_MAX - 1 && (width = utf8_read(at, (size_t)(end - at), &code)) != 0) {
+		at += width;
+		code = fold_character(code);
+		if (code != '_' && code != '-')
+			ret[len++] = (char)(code < 0x80 ? code : '?');
+	}
+	ret[len] = '\0';
+}
+
+/* Return a new object with the members whose folded key is not in the NULL-terminated list. */
+static json_t *copy_unreserved(json_t *object, const char *const *reserved)
+{
+	json_t *copy = json_object();
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (object, key, value) {
+		const char *const *match = reserved;
+		char folded[FOLDED_MAX];
+
+		fold_key(key, folded);
+		while (*match != NULL && strcmp(*match, folded) != 0)
+			match++;
+		if (*match == NULL && json_object_set_nocheck(copy, key, value) != 0) {
+			json_decref(copy);
+			return NULL;
+		}
+	}
+	return copy;
+}
+
+/* The type must agree with what was resolved, because it tells the upstream which member to use. */
+static json_t *build_completion_ref(const json_t *ref, json_t *name)
+{
+	if (name != NULL)
+		return json_pack("{s:s, s:O}", "type", "ref/prompt", "name", name);
+	return json_pack("{s:s, s:O*}", "type", "ref/resource", "uri", json_object_get(ref, "uri"));
+}
+
+json_t *mcp_upstream_params(const char *method, json_t *params, json_t *name)
+{
+	static const char *const reserved[] = {"name", "uri",          "ref",
+	                                       "meta", "arguments",    "inputresponses",
+	                                       "task", "requeststate", NULL};
+	static const char *const reserved_meta[] = {
+	    "progresstoken",         MCP_META("protocolversion"),
+	    MCP_META("clientinfo"),  MCP_META("clientcapabilities"),
+	    MCP_META("loglevel"),    MCP_META("subscriptionid"),
+	    MCP_META("relatedtask"), NULL};
+	json_t *known =
+	    json_pack("{s:O*, s:o}", "arguments", json_object_get(params, "arguments"), "_meta",
+	              copy_unreserved(json_object_get(params, "_meta"), reserved_meta));
+	json_t *other = copy_unreserved(params, reserved);
+	json_t *ret;
+
+	if (strcmp(method, "completion/complete") == 0)
+		ret = json_pack("{s:o}", "ref",
+		                build_completion_ref(json_object_get(params, "ref"), name));
+	else if (name != NULL)
+		ret = json_pack("{s:O}", "name", name);
+	else
+		ret = json_pack("{s:O}", "uri", json_object_get(params, "uri"));
+	if (json_object_update(ret, known) != 0 || json_object_update(ret, other) != 0) {
+		json_decref(ret);
+		ret = NULL;
+	}
+	json_decref(known);
+	json_decref(other);
+	return ret;
+}
