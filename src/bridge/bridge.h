@@ -1,9 +1,9 @@
 /* Bridge between a stdio MCP client and a cluster reached over HTTP. It routes each message to a
  * node, retries when a node fails, and reports "Outcome unknown" when a retry is not safe.
  *
- *   client line --> operation --> HTTP request to a node --> line for the client
- *                       ^                   |
- *                       +------ retry ------+
+ *   bridge.c           the stdio client: its messages, session settings and tool list
+ *   failover.c         node selection and health probes
+ *   mcp/client/http.c  sessions, SSE resumption and retries, shared with HTTP upstreams
  *
  * The bridge is a sans-I/O state machine: the caller passes in events and the time, and executes
  * the actions returned by bridge_next_action(). See doc/guides/stdio-clients.md and the "stdio" and
@@ -17,6 +17,7 @@
 
 #include "base/cursor.h"
 #include "base/status.h"
+#include "mcp/client/http.h"
 
 struct bridge;
 
@@ -24,24 +25,18 @@ enum {
 	BRIDGE_NODES_MAX = 16,                /* maximum cluster size */
 	BRIDGE_LINE_MAX = 64 << 20,           /* bytes per message; /mcp accepts only 16 MiB */
 	BRIDGE_PENDING_BYTES_MAX = 128 << 20, /* input is paused above this total */
-	BRIDGE_OPERATIONS_MAX = 1024,     /* input is paused above this; each uses a connection */
+	BRIDGE_MESSAGES_MAX = 1024,       /* input is paused above this; each uses a connection */
 	BRIDGE_PROBE_TIMEOUT_MS = 2000,   /* time allowed for a /readyz response */
 	BRIDGE_PROBE_BYTES_PER_MS = 1024, /* in-flight data extends the timeout at this rate */
 	BRIDGE_PROBE_INTERVAL_MS = 500,   /* while requests are pending */
 	BRIDGE_IDLE_PROBE_INTERVAL_MS = 10000, /* while no requests are pending */
-	BRIDGE_RETRY_TIMEOUT_MS = 30000, /* with no node available; official clients wait 60 s */
-	BRIDGE_DRAIN_TIMEOUT_MS = 10000, /* wait for pending responses after end of input */
-	BRIDGE_CLOSE_TIMEOUT_MS = 1000,  /* for the session DELETE; sessions also expire */
-	/* A call that may have started is resent only while the cluster is certain to deduplicate
-	 * it. Journals are deleted five minutes after the call ends, or when a session has 192 of
-	 * them. */
-	BRIDGE_RESEND_WINDOW_CALLS = 128,
-	BRIDGE_RESEND_WINDOW_MS = 240000, /* counted from when the client made the call */
+	BRIDGE_DRAIN_TIMEOUT_MS = 10000,       /* wait for pending responses after end of input */
+	BRIDGE_CLOSE_TIMEOUT_MS = 1000,        /* for the session DELETE; sessions also expire */
 };
 
 /* Cluster endpoints and credentials for bridge_new(). */
 struct bridge_config {
-	const char *const *urls; /* URL of each node's MCP endpoint */
+	const char *const *urls; /* each node's MCP endpoint: /mcp or /mcp/NAME */
 	size_t n_urls;           /* 1 to BRIDGE_NODES_MAX */
 	const char *token;       /* bearer token, or "" for none */
 	uint64_t seed;           /* random; makes idempotency keys unique to this process */
@@ -53,7 +48,7 @@ struct bridge_config {
 CHECKED enum status bridge_new(const struct bridge_config *config, int64_t now_ms,
                                struct bridge **ret);
 
-/* Free the bridge and all pending operations. b may be NULL. */
+/* Free the bridge and all pending requests. b may be NULL. */
 void bridge_free(struct bridge *b);
 /* Return true if url is an http or https URL that has a host and contains only characters allowed
  * in an HTTP request. */
@@ -68,17 +63,10 @@ void bridge_on_input(struct bridge *b, int64_t now_ms, const void *bytes, size_t
  * BRIDGE_DRAIN_TIMEOUT_MS for pending responses before it shuts down. */
 void bridge_on_input_eof(struct bridge *b, int64_t now_ms, bool drain);
 
-/* The HTTP response status and the headers that the bridge needs. */
-struct bridge_response_headers {
-	unsigned status;
-	bool is_sse;            /* Content-Type is text/event-stream */
-	const char *session_id; /* Mcp-Session-Id, or "" if absent */
-};
-
 /* Report the response status and headers for the HTTP request http_id. Ignored if that request was
  * aborted. */
 void bridge_on_headers(struct bridge *b, int64_t now_ms, uint64_t http_id,
-                       const struct bridge_response_headers *h);
+                       const struct mcp_http_headers *headers);
 
 /* Process a chunk of the response body for the HTTP request http_id. Ignored if that request was
  * aborted. */
@@ -123,7 +111,7 @@ struct bridge_action {
  * valid until the next call to any bridge function. */
 bool bridge_next_action(struct bridge *b, struct bridge_action *ret);
 
-/* Return true if too many bytes or operations are pending. The caller must stop reading from the
+/* Return true if too many bytes or messages are pending. The caller must stop reading from the
  * client until this returns false. */
 bool bridge_is_full(const struct bridge *b);
 

@@ -19,6 +19,9 @@ void mcp_header_append(struct buf *b, const char *name, const char *value);
 /* Return true if the message's method requires an Mcp-Name header. If so, *ret is the name, URI or
  * task ID borrowed from its params, or NULL if that is missing. */
 bool mcp_requires_name_header(const struct rpc_message *message, const char **ret);
+/* Update tools, the map for mcp_header_append_metadata(), from a tools/list result, which may be
+ * opaque or NULL. Only tools with x-mcp-header arguments are kept. */
+void mcp_header_index_tools(json_t *tools, const json_t *result);
 /* Append the headers that MCP 2026-07-28 requires for a request: MCP-Protocol-Version, Mcp-Method
  * and, where applicable, Mcp-Name and Mcp-Param headers. tools maps tool names to their definitions
  * from tools/list. */

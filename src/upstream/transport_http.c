@@ -132,6 +132,9 @@ static void run_action(struct http_transport *ht, const struct mcp_http_action *
 	case MCP_HTTP_CLOSED:
 		fail_transport(ht, a->reason, a->request_id);
 		break;
+	case MCP_HTTP_SESSION_EXPIRED:
+	case MCP_HTTP_RECONNECTED:
+		break; /* reported only for clusters */
 	}
 }
 

@@ -37,8 +37,11 @@ static void apply_event(struct bridge *b, int64_t *now_ms, uint64_t last, struct
 	static const unsigned codes[] = {200, 202, 400, 404, 405, 502, 503};
 	const uint8_t opcode = event.at[0];
 	const uint8_t param = event.len > 1 ? event.at[1] : 0;
-	const struct bridge_response_headers head = {
-	    .status = codes[param % 7], .is_sse = param >= 128, .session_id = "s"};
+	const struct mcp_http_headers head = {.status_code = codes[param % 7],
+	                                      .content_type =
+	                                          param >= 128 ? "text/event-stream" : "",
+	                                      .session_id = "s",
+	                                      .location = ""};
 
 	switch (opcode) {
 	case 'h':

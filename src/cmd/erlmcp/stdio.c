@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/random.h>
 #include <time.h>
 #include <unistd.h>
@@ -55,13 +54,11 @@ static int64_t now_ms(void)
 
 static void on_headers(void *arg, uint64_t request_id, const struct http_client_head *h)
 {
-	static const char sse_type[] = "text/event-stream";
 	const struct bridge_driver *d = arg;
-	const struct bridge_response_headers headers = {
-	    .status = h->code,
-	    .is_sse = strncasecmp(h->type, sse_type, sizeof sse_type - 1) == 0,
-	    .session_id = h->session,
-	};
+	const struct mcp_http_headers headers = {.status_code = h->code,
+	                                         .content_type = h->type,
+	                                         .session_id = h->session,
+	                                         .location = h->location};
 
 	bridge_on_headers(d->bridge, now_ms(), request_id, &headers);
 }

@@ -1,4 +1,3 @@
-/* MCP HTTP client transport: message queuing, ordering and request construction. */
 #include "mcp/client/http.h"
 
 #include <inttypes.h>
@@ -18,7 +17,21 @@
 #include "mcp/server_url.h"
 #include "mcp/sse_parser.h"
 
-enum { MCP_HTTP_REDIRECTS_MAX = 5 /* limit on consecutive redirects */ };
+enum {
+	REDIRECTS_MAX = 5,           /* limit on consecutive redirects */
+	SSE_RETRY_DEFAULT_MS = 1000, /* reconnect delay if the stream has no SSE retry field */
+	SSE_RETRY_MIN_MS = 50,       /* lower bound on the server's SSE retry value */
+	BACKOFF_INITIAL_MS = 100,    /* first delay before resending a request; doubles each time */
+	BACKOFF_MAX_MS = 60000,      /* upper bound on the exponential backoff */
+	STREAM_STABLE_MS = 10000,    /* a stream that lasts this long resets the backoff */
+	BATCH_MAX = 1024,            /* messages per JSON-RPC batch; each is copied and queued */
+
+	/* A cluster has other nodes to try, so it is retried sooner. */
+	CLUSTER_BACKOFF_INITIAL_MS = 50,
+	CLUSTER_BACKOFF_MAX_MS = 2000,
+	CLUSTER_STREAM_STABLE_MS = 2000,
+	CLUSTER_RECONNECTED_MS = 1000, /* a stream still open after this long was accepted */
+};
 
 /* An outgoing JSON-RPC message and its delivery state. Also represents the standalone GET stream
  * that carries server-initiated messages. */
@@ -32,12 +45,16 @@ struct http_message {
 	bool ends_handshake; /* notifications/initialized; blocks later messages */
 	bool is_mutating;    /* a mutating tool call */
 	bool is_tools_list;
+	bool is_listen; /* subscriptions/listen, which never completes */
+	uint64_t seq;   /* position among all requests */
+	int64_t created_ms;
 	bool modern;        /* MCP 2026-07-28: sessionless, and ends with its HTTP request */
 	struct buf headers; /* headers specific to this message */
 
 	/* State of the current attempt. */
 	uint64_t http_id; /* ID of the HTTP request in flight, or 0 */
 	int64_t sent_ms;
+	uint64_t session;     /* current_session() if it was sent in a session, otherwise 0 */
 	unsigned status_code; /* 0 until the response headers arrive */
 	bool is_sse;
 	bool redirected; /* the request must be repeated at the new URL */
@@ -45,13 +62,18 @@ struct http_message {
 	struct buf response_body; /* used if the response is not an SSE stream */
 	bool done;                /* the response arrived or the request was canceled */
 	int64_t done_ms;          /* when `done` was set */
+	bool repeat_cancellation; /* `text` now holds the cancellation; see cancel_request() */
 
 	/* Retry state. */
 	bool auth_retried; /* already retried after a 401 */
 	unsigned failed_attempts;
 	unsigned redirects; /* consecutive redirects */
 	int64_t first_failure_ms;
-	int64_t due_ms; /* earliest time of the next attempt */
+	int64_t due_ms;     /* earliest time of the next attempt */
+	int64_t served_ms;  /* when a cluster node last served this message */
+	bool maybe_started; /* an attempt failed after a cluster node may have dispatched it */
+	bool journal_lost;  /* the cluster no longer has the call's journal */
+	bool missed_events; /* a cluster stream was interrupted */
 };
 
 /* An action waiting to be returned by mcp_http_next_action(). It owns the action's message. */
@@ -64,6 +86,12 @@ struct queued_action {
 /* State of the HTTP transport to one MCP server. */
 struct mcp_http {
 	enum mcp_http_kind kind;
+	bool cluster;         /* see struct mcp_http_config */
+	size_t message_max;   /* bytes per message from the server */
+	uint64_t key_prefix;  /* of idempotency keys */
+	uint64_t last_seq;    /* number of requests so far */
+	uint64_t sessions;    /* number of sessions so far */
+	bool session_expired; /* and no initialize request has been answered since */
 	char url[SERVER_URL_MAX];
 	char endpoint[SERVER_URL_MAX];      /* POST URL for legacy SSE; empty until announced */
 	char session_id[SSE_PARSER_ID_MAX]; /* Mcp-Session-Id, or empty */
@@ -83,29 +111,56 @@ struct mcp_http {
 	bool closed;
 };
 
-/* Queue a message with a copy of `text`. The transport owns the result. If allocation fails, fails
- * the transport and returns NULL. */
-static struct http_message *http_message_new(struct mcp_http *h, const void *text, size_t len);
-/* Return true if an SSE event ID has arrived for `m`, which proves that the server received it. */
-static inline bool http_message_has_event_id(const struct http_message *m)
+/* --- Message state --------------------------------------------------------------------------- */
+
+/* Return a number that identifies the current session, or 0 if there is none. */
+static uint64_t current_session(const struct mcp_http *h)
+{
+	return h->session_id[0] == '\0' ? 0 : h->sessions;
+}
+
+static bool http_message_has_event_id(const struct http_message *m)
 {
 	return m->sse.last_id[0] != '\0';
 }
+
+/* Whether an earlier attempt may have been executed. An event ID proves that it was received. */
+static bool may_have_started(const struct http_message *m)
+{
+	return m->maybe_started || http_message_has_event_id(m);
+}
+
 /* Whether the next attempt is a GET with Last-Event-ID. Otherwise it would repeat the POST. */
-static bool http_message_is_resumable(const struct http_message *m);
-/* Dequeue and free `m`, aborting its HTTP request if one is in flight. */
-static void http_message_free(struct mcp_http *h, struct http_message *m);
-/* Queue the GET request that opens the SSE stream for server-initiated messages. */
-static void mcp_http_open_server_stream(struct mcp_http *h);
-/* Queue a copy of the action, including its text, for mcp_http_next_action() to return. */
-static void mcp_http_queue_action(struct mcp_http *h, const struct mcp_http_action *a);
-/* Fail the transport permanently and queue MCP_HTTP_CLOSED. `m` is the message that the server did
- * not accept, or NULL. Does nothing if the transport is already closed. */
-static void mcp_http_fail(struct mcp_http *h, const struct http_message *m, const char *reason);
-/* Report that `m` will get no response, and free it. `rejected` means that the server did not
- * execute this attempt. A failed initialize request fails the whole transport. */
-static void http_message_fail(struct mcp_http *h, struct http_message *m, const char *reason,
-                              bool rejected);
+static bool http_message_is_resumable(const struct http_message *m)
+{
+	return http_message_has_event_id(m) && !m->modern && !m->is_initialize &&
+	       mcp_header_value_is_safe(m->sse.last_id);
+}
+
+/* Whether someone is waiting for `m` to finish. */
+static bool http_message_is_awaited(const struct http_message *m)
+{
+	return !m->is_server_stream && !m->is_listen && (!m->done || m->repeat_cancellation);
+}
+
+/* Whether a cluster will recognize another attempt of `m` as the same call. See
+ * doc/internals/protocol/call-journal.md. */
+static bool cluster_deduplicates(const struct mcp_http *h, const struct http_message *m)
+{
+	const bool maybe_expired = h->last_seq - m->seq >= MCP_HTTP_RESEND_WINDOW_CALLS ||
+	                           h->now_ms - m->created_ms >= MCP_HTTP_RESEND_WINDOW_MS;
+
+	if (m->journal_lost || (maybe_expired && !http_message_is_resumable(m)))
+		return false;
+	return m->modern || (m->session != 0 && m->session == current_session(h));
+}
+
+/* Whether another attempt could execute a mutating call twice. Checked before every attempt. */
+static bool retry_is_unsafe(const struct mcp_http *h, const struct http_message *m)
+{
+	return m->is_mutating && may_have_started(m) &&
+	       !(h->cluster ? cluster_deduplicates(h, m) : http_message_is_resumable(m));
+}
 
 /* --- Action queue ---------------------------------------------------------------------------- */
 
@@ -133,11 +188,13 @@ static void queued_action_free(struct queued_action *n)
 	free(n);
 }
 
+/* Fail the transport permanently and queue MCP_HTTP_CLOSED. `m` is the message that the server did
+ * not accept, or NULL. Does nothing if the transport is already closed. */
 static void mcp_http_fail(struct mcp_http *h, const struct http_message *m, const char *reason)
 {
-	struct mcp_http_action a = {
-	    .type = MCP_HTTP_CLOSED,
-	    .request_id = m == NULL || http_message_has_event_id(m) ? 0 : m->request_id};
+	struct mcp_http_action a = {.type = MCP_HTTP_CLOSED,
+	                            .request_id =
+	                                m == NULL || may_have_started(m) ? 0 : m->request_id};
 
 	if (h->closed)
 		return;
@@ -148,6 +205,8 @@ static void mcp_http_fail(struct mcp_http *h, const struct http_message *m, cons
 
 /* --- Outgoing messages ----------------------------------------------------------------------- */
 
+/* Queue a message with a copy of `text`. The transport owns the result. If allocation fails, fails
+ * the transport and returns NULL. */
 static struct http_message *http_message_new(struct mcp_http *h, const void *text, size_t len)
 {
 	struct http_message *m = calloc(1, sizeof *m);
@@ -156,16 +215,19 @@ static struct http_message *http_message_new(struct mcp_http *h, const void *tex
 		mcp_http_fail(h, NULL, status_text(ST_NOMEM));
 		return NULL;
 	}
-	m->due_ms = h->now_ms;
+	m->created_ms = m->due_ms = m->served_ms = h->now_ms;
 	buf_init(&m->text, SIZE_MAX);
 	buf_init(&m->headers, SIZE_MAX);
-	buf_init(&m->response_body, MCP_CLIENT_LINE_MAX);
-	sse_parser_init(&m->sse, MCP_CLIENT_LINE_MAX);
+	buf_init(&m->response_body, h->message_max);
+	sse_parser_init(&m->sse, h->message_max);
 	buf_bytes(&m->text, text, len);
 	queue_push(&h->messages, &m->link);
+	if (buf_status(&m->text) != ST_OK)
+		mcp_http_fail(h, NULL, status_text(ST_NOMEM));
 	return m;
 }
 
+/* Dequeue and free `m`, aborting its HTTP request if one is in flight. */
 static void http_message_free(struct mcp_http *h, struct http_message *m)
 {
 	if (m->http_id != 0)
@@ -180,50 +242,90 @@ static void http_message_free(struct mcp_http *h, struct http_message *m)
 	free(m);
 }
 
+/* Queue the GET request for server-initiated messages, replacing that of an earlier session. */
 static void mcp_http_open_server_stream(struct mcp_http *h)
 {
-	struct http_message *m = http_message_new(h, NULL, 0);
+	struct http_message *m;
+	struct queue *pos;
+	struct queue *next;
 
+	QUEUE_EACH (pos, next, &h->messages) {
+		m = CONTAINER_OF(pos, struct http_message, link);
+		if (m->is_server_stream)
+			http_message_free(h, m);
+	}
+	m = http_message_new(h, NULL, 0);
 	if (m != NULL)
 		m->is_server_stream = true;
 }
 
+/* Report that `m` will get no response, and free it. `rejected` means that the server did not
+ * execute this attempt. An upstream's transport fails with its initialize request. */
 static void http_message_fail(struct mcp_http *h, struct http_message *m, const char *reason,
                               bool rejected)
 {
 	struct mcp_http_action a = {.type = MCP_HTTP_REQUEST_FAILED,
 	                            .request_id = m->request_id,
-	                            .not_executed = rejected && !http_message_has_event_id(m)};
+	                            .status_code = m->status_code / 100 == 2 ? 0 : m->status_code,
+	                            .not_executed = rejected && !may_have_started(m)};
 
 	(void)snprintf(a.reason, sizeof a.reason, "%s", reason);
-	if (m->is_initialize)
+	if (m->is_initialize && !h->cluster)
 		mcp_http_fail(h, m, reason);
-	else if (m->request_id != 0)
+	else if (m->request_id != 0 || h->cluster)
 		mcp_http_queue_action(h, &a);
 	http_message_free(h, m);
 }
 
-/* Cancel an in-flight request. In MCP 2026-07-28, closing the stream is the cancellation: close it
- * and return true. In earlier versions, keep it open briefly so that notifications/cancelled
- * arrives first, and return false; the caller must send that notification. */
-static bool cancel_request(struct mcp_http *h, const json_t *id)
+/* Stop retrying `m`, report it as failed and free it. */
+static void http_message_give_up(struct mcp_http *h, struct http_message *m)
 {
-	bool closed = false;
+	const bool started = may_have_started(m) || m->http_id != 0;
+
+	m->status_code = 0;
+	http_message_fail(h, m,
+	                  !started ? "no cluster node is available; the request was not executed"
+	                  : m->is_mutating ? "the node handling this call did not respond"
+	                                   : "no cluster node returned a response",
+	                  !started);
+}
+
+static struct http_message *find_pending_request(const struct mcp_http *h, const json_t *id)
+{
 	struct queue *pos;
 	struct queue *next;
 
 	QUEUE_EACH (pos, next, &h->messages) {
 		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
 
-		if (m->done || json_equal(m->id, id) != 1)
-			continue;
-		closed = m->modern;
-		m->done = true;
-		m->done_ms = h->now_ms;
-		if (closed)
-			http_message_free(h, m);
+		if (!m->done && json_equal(m->id, id) == 1)
+			return m;
 	}
-	return closed;
+	return NULL;
+}
+
+/* Cancel the request with this JSON-RPC ID. Returns true if `notification`, the client's
+ * notifications/cancelled, must be sent to the server. In MCP 2026-07-28, closing the stream is the
+ * cancellation. In earlier versions, the stream stays open briefly so that the notification arrives
+ * first. */
+static bool cancel_request(struct mcp_http *h, const json_t *id, struct bytes_view notification)
+{
+	struct http_message *m = find_pending_request(h, id);
+
+	if (m == NULL)
+		return true; /* with legacy SSE, a request outlives its POST */
+	if (m->modern || (m->http_id == 0 && !may_have_started(m))) {
+		http_message_free(h, m);
+		return false;
+	}
+	m->done = true;
+	m->done_ms = h->now_ms;
+	/* A node may be holding the request, for example during an election, so the notification
+	 * can overtake it. It is sent again when the response headers arrive. */
+	m->repeat_cancellation = h->cluster && m->http_id != 0 && m->status_code == 0;
+	buf_reset(&m->text);
+	buf_bytes(&m->text, notification.at, notification.len);
+	return true;
 }
 
 /* Set the flags, ID and headers of a request or notification. */
@@ -235,15 +337,28 @@ static void classify_message(struct mcp_http *h, struct http_message *m,
 
 	m->request_id = message->request_id;
 	m->id = json_incref(rpc->id);
-	m->is_initialize = strcmp(rpc->method, "initialize") == 0;
-	m->ends_handshake = strcmp(rpc->method, "notifications/initialized") == 0;
-	m->is_tools_list = strcmp(rpc->method, "tools/list") == 0;
-	m->is_mutating = strcmp(rpc->method, "tools/call") == 0 && !message->read_only;
+	m->seq = m->id == NULL ? 0 : ++h->last_seq;
 	m->modern = json_object_get(meta, MCP_META("protocolVersion")) != NULL;
+	m->is_initialize = m->id != NULL && !m->modern && strcmp(rpc->method, "initialize") == 0;
+	/* A cluster accepts requests as soon as it has responded to initialize. */
+	m->ends_handshake = !h->cluster && strcmp(rpc->method, "notifications/initialized") == 0;
+	m->is_tools_list = strcmp(rpc->method, "tools/list") == 0;
+	m->is_listen = m->modern && strcmp(rpc->method, "subscriptions/listen") == 0;
+	m->is_mutating = strcmp(rpc->method, "tools/call") == 0 && !message->read_only;
 	if (m->modern)
 		mcp_header_append_metadata(&m->headers, rpc, h->header_tools);
 	if (message->headers != NULL)
 		buf_printf(&m->headers, "%s", message->headers);
+	if (m->is_mutating && h->cluster)
+		buf_printf(&m->headers, "Idempotency-Key: \"%016" PRIx64 "-%" PRIu64 "\"\n",
+		           h->key_prefix, m->seq);
+	if (buf_status(&m->headers) != ST_OK)
+		mcp_http_fail(h, NULL, status_text(ST_NOMEM));
+	if (m->is_initialize) {
+		/* Move it to the front, so that waiting messages are sent in the new session. */
+		queue_remove(&m->link);
+		queue_push(h->messages.next, &m->link);
+	}
 }
 
 void mcp_http_send(struct mcp_http *h, int64_t now_ms, const struct mcp_outgoing *message)
@@ -253,24 +368,18 @@ void mcp_http_send(struct mcp_http *h, int64_t now_ms, const struct mcp_outgoing
 	struct http_message *m;
 
 	h->now_ms = now_ms;
-	if (h->closed ||
-	    (rpc->kind == RPC_NOTIFICATION && strcmp(rpc->method, "notifications/cancelled") == 0 &&
-	     cancel_request(h, json_object_get(rpc->params, "requestId"))))
-		return;
 	if (text.len > 0 && text.at[text.len - 1] == '\n')
 		text.len--;
+	if (h->closed ||
+	    (rpc->kind == RPC_NOTIFICATION && strcmp(rpc->method, "notifications/cancelled") == 0 &&
+	     !cancel_request(h, json_object_get(rpc->params, "requestId"), text)))
+		return;
 	m = http_message_new(h, text.at, text.len);
 	if (m != NULL && rpc->kind != RPC_RESPONSE)
 		classify_message(h, m, message);
 }
 
 /* --- HTTP requests --------------------------------------------------------------------------- */
-
-static bool http_message_is_resumable(const struct http_message *m)
-{
-	return http_message_has_event_id(m) && !m->modern &&
-	       mcp_header_value_is_safe(m->sse.last_id);
-}
 
 static void build_headers(struct mcp_http *h, const struct http_message *m, bool is_post)
 {
@@ -280,7 +389,7 @@ static void build_headers(struct mcp_http *h, const struct http_message *m, bool
 	           is_post ? "Content-Type: application/json\n" : "");
 	if (m != NULL)
 		buf_bytes(&h->headers, m->headers.base, m->headers.len);
-	if (m != NULL && m->modern)
+	if (m != NULL && (m->modern || m->is_initialize))
 		return;
 	if (h->session_id[0] != '\0')
 		mcp_header_append(&h->headers, "Mcp-Session-Id", h->session_id);
@@ -292,8 +401,12 @@ static void build_headers(struct mcp_http *h, const struct http_message *m, bool
 
 static void start_request(struct mcp_http *h, struct http_message *m, struct mcp_http_action *ret)
 {
-	const bool is_post = !m->is_server_stream && !http_message_is_resumable(m);
+	bool is_post;
 
+	if (m->session != 0 && m->session != current_session(h))
+		m->sse.last_id[0] = '\0'; /* the event ID belongs to an earlier session */
+	m->session = m->modern || m->is_initialize ? 0 : current_session(h);
+	is_post = !m->is_server_stream && !http_message_is_resumable(m);
 	m->http_id = ++h->last_http_id;
 	m->sent_ms = h->now_ms;
 	m->status_code = 0;
@@ -326,9 +439,9 @@ static struct http_message *next_due_message(const struct mcp_http *h)
 		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
 
 		if (!h->paused && m->http_id == 0 && !m->done && m->due_ms <= h->now_ms &&
-		    (m->is_server_stream || !wait))
+		    (!wait || (m->is_server_stream && h->kind == MCP_HTTP_LEGACY_SSE)))
 			return m;
-		wait = wait || m->is_initialize || m->ends_handshake;
+		wait = wait || (m->is_initialize && !m->done) || m->ends_handshake;
 	}
 	return NULL;
 }
@@ -341,7 +454,9 @@ bool mcp_http_next_action(struct mcp_http *h, struct mcp_http_action *ret)
 	queued_action_free(h->current_action);
 	h->current_action = NULL;
 	m = h->closed || !queue_empty(&h->actions) ? NULL : next_due_message(h);
-	if (m != NULL) {
+	if (m != NULL && retry_is_unsafe(h, m)) {
+		http_message_give_up(h, m);
+	} else if (m != NULL) {
 		start_request(h, m, ret);
 		if (ret->headers != NULL)
 			return true;
@@ -361,7 +476,50 @@ void mcp_http_set_paused(struct mcp_http *h, bool paused)
 	h->paused = paused;
 }
 
+void mcp_http_skip_backoff(struct mcp_http *h)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &h->messages)
+		CONTAINER_OF(pos, struct http_message, link)->due_ms = 0;
+}
+
+struct mcp_http_backlog mcp_http_get_backlog(const struct mcp_http *h)
+{
+	struct mcp_http_backlog backlog = {0};
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &h->messages) {
+		const struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
+
+		backlog.bytes += m->text.len;
+		backlog.messages++;
+		backlog.awaited = backlog.awaited || http_message_is_awaited(m);
+		backlog.needs_tick = backlog.needs_tick || m->http_id == 0 || m->missed_events;
+	}
+	return backlog;
+}
+
 /* --- Lifecycle ------------------------------------------------------------------------------- */
+
+static void cluster_tick(struct mcp_http *h, struct http_message *m)
+{
+	/* Without a session there is no GET stream, so its replacement never times out. */
+	const bool replaces_session = m->is_initialize && h->session_expired;
+
+	if (m->http_id == 0) {
+		if (http_message_is_awaited(m) && !replaces_session &&
+		    h->now_ms - m->served_ms >= MCP_HTTP_CLUSTER_TIMEOUT_MS)
+			http_message_give_up(h, m);
+	} else if (m->missed_events && m->is_sse &&
+	           h->now_ms - m->sent_ms >= CLUSTER_RECONNECTED_MS) {
+		m->missed_events = false;
+		mcp_http_queue_action(h, &(struct mcp_http_action){.type = MCP_HTTP_RECONNECTED,
+		                                                   .request_id = m->request_id});
+	}
+}
 
 void mcp_http_tick(struct mcp_http *h, int64_t now_ms)
 {
@@ -372,7 +530,26 @@ void mcp_http_tick(struct mcp_http *h, int64_t now_ms)
 	QUEUE_EACH (pos, next, &h->messages) {
 		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
 
-		if (m->done && now_ms - m->done_ms >= MCP_HTTP_LINGER_MS)
+		if (!m->done && h->cluster)
+			cluster_tick(h, m);
+		else if (m->done && !m->repeat_cancellation &&
+		         now_ms - m->done_ms >= MCP_HTTP_LINGER_MS)
+			http_message_free(h, m);
+	}
+}
+
+void mcp_http_shut_down(struct mcp_http *h)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	h->closed = true;
+	QUEUE_EACH (pos, next, &h->messages) {
+		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
+
+		if (http_message_is_awaited(m) && !m->done)
+			http_message_give_up(h, m);
+		else
 			http_message_free(h, m);
 	}
 }
@@ -411,7 +588,10 @@ enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
 	memcpy(h->url, config->url, strlen(config->url));
 	h->kind = config->kind;
 	h->last_http_id = config->http_id_base;
-	h->random.state = config->http_id_base;
+	h->cluster = config->cluster;
+	h->message_max = config->cluster ? SSE_DATA_MAX : MCP_CLIENT_LINE_MAX;
+	h->random.state = config->http_id_base ^ config->seed;
+	h->key_prefix = prng_next(&h->random);
 	h->now_ms = now_ms;
 	h->header_tools = json_object();
 	queue_init(&h->messages);
@@ -441,105 +621,79 @@ void mcp_http_free(struct mcp_http *h)
 	free(h);
 }
 
-/* MCP HTTP client transport: response handling and retries. */
-
-enum {
-	SSE_RETRY_DEFAULT_MS = 1000, /* reconnect delay if the stream has no SSE retry field */
-	SSE_RETRY_MIN_MS = 50,       /* lower bound on the server's SSE retry value */
-	BACKOFF_INITIAL_MS = 100,    /* first delay before resending a request; doubles each time */
-	BACKOFF_MAX_MS = 60000,      /* upper bound on the exponential backoff */
-	STREAM_STABLE_MS = 10000,    /* a stream that lasts this long resets the backoff */
-	BATCH_MAX = 1024,            /* messages per JSON-RPC batch; each is copied and queued */
-};
-
 /* --- Server messages ------------------------------------------------------------------------- */
-
-static void deliver_message(struct mcp_http *h, const struct http_message *m,
-                            struct bytes_view text, json_t *value)
-{
-	const struct mcp_http_action a = {
-	    .type = MCP_HTTP_MESSAGE,
-	    .message = {.text = text, .value = value, .origin_id = m->request_id}};
-
-	mcp_http_queue_action(h, &a);
-}
 
 /* Save the negotiated protocol version, which every later request must send as a header. */
 static void save_protocol_version(struct mcp_http *h, const json_t *result)
 {
-	const char *version = json_string_value(json_object_get(result, "protocolVersion"));
+	json_t *member = payload_member(result, "protocolVersion");
+	const char *version = json_string_value(member);
 
 	if (version != NULL && mcp_header_value_is_safe(version))
 		(void)snprintf(h->version, sizeof h->version, "%s", version);
+	json_decref(member);
 }
 
-/* Remember the tools with x-mcp-header arguments, which calls must also send as HTTP headers. */
-static void save_header_tools(struct mcp_http *h, const json_t *tools)
-{
-	const char *name;
-	json_t *tool;
-	json_t *property;
-	size_t i;
-
-	json_array_foreach (tools, i, tool) {
-		json_t *input = json_object_get(tool, "inputSchema");
-
-		json_object_foreach (json_object_get(input, "properties"), name, property) {
-			if (json_object_get(property, "x-mcp-header") != NULL)
-				(void)json_object_set(
-				    h->header_tools,
-				    json_string_value(json_object_get(tool, "name")), tool);
-		}
-	}
-}
-
-static void match_response(struct mcp_http *h, struct http_message *m, json_t *value)
+/* If `value` is the response to `m`, mark `m` as done and return true. */
+static bool match_response(struct mcp_http *h, struct http_message *m, json_t *value)
 {
 	struct rpc_message rpc;
 	const char *rule;
 
-	if (rpc_decode(value, &rpc, &rule) != ST_OK || rpc.kind != RPC_RESPONSE ||
+	if (m->done || rpc_decode(value, &rpc, &rule) != ST_OK || rpc.kind != RPC_RESPONSE ||
 	    json_equal(rpc.id, m->id) != 1)
-		return;
+		return false;
 	m->done = true;
 	m->done_ms = h->now_ms;
-	if (m->is_initialize || (m->is_tools_list && m->modern)) {
-		json_t *result = payload_expand(rpc.result, PAYLOAD_DEPTH_MAX);
+	if (m->is_initialize)
+		save_protocol_version(h, rpc.result);
+	if (m->is_initialize && h->cluster && rpc.result != NULL && current_session(h) != 0)
+		mcp_http_open_server_stream(h);
+	if (m->is_tools_list && (m->modern || h->cluster))
+		mcp_header_index_tools(h->header_tools, rpc.result);
+	return true;
+}
 
-		if (m->is_initialize)
-			save_protocol_version(h, result);
-		else
-			save_header_tools(h, json_object_get(result, "tools"));
-		json_decref(result);
-	}
+/* Deliver a message from the response to `m`. `value` is its parsed form, or NULL if it is invalid.
+ * The caller reports an invalid message, but its envelope may still show that `m` is done. */
+static void deliver_message(struct mcp_http *h, struct http_message *m, struct bytes_view text,
+                            json_t *value)
+{
+	json_t *envelope =
+	    value != NULL ? json_incref(value) : rpc_parse_envelope(text.at, text.len);
+	const struct mcp_http_action a = {
+	    .type = MCP_HTTP_MESSAGE,
+	    .message = {.text = text, .value = value, .origin_id = m->request_id},
+	    .is_response = match_response(h, m, envelope)};
+
+	mcp_http_queue_action(h, &a);
+	json_decref(envelope);
+}
+
+static json_t *parse_body(const struct mcp_http *h, struct bytes_view text)
+{
+	char reason[RPC_REASON_MAX];
+
+	return h->cluster ? rpc_parse_trusted(text.at, text.len, reason)
+	                  : rpc_parse_from_server(text.at, text.len, reason);
 }
 
 /* Deliver the JSON-RPC message in `text`, or each element if it is a batch (MCP 2025-03-26,
  * "Batching"). */
 static void handle_payload(struct mcp_http *h, struct http_message *m, struct bytes_view text)
 {
-	char reason[RPC_REASON_MAX];
-	json_t *root = rpc_parse_from_server(text.at, text.len, reason);
+	json_t *root = parse_body(h, text);
 	struct buf element;
 	json_t *value;
 	size_t i;
 
-	/* The MCP client reports the invalid message. Parse its envelope only to finish the HTTP
-	 * request. */
-	if (root == NULL || json_array_size(root) > BATCH_MAX) {
+	if (json_array_size(root) > BATCH_MAX) {
 		json_decref(root);
-		root = rpc_parse_envelope(text.at, text.len);
-		match_response(h, m, root);
-		json_decref(root);
-		deliver_message(h, m, text, NULL);
-		return;
+		root = NULL;
 	}
-	if (!json_is_array(root)) {
-		match_response(h, m, root);
+	if (!json_is_array(root))
 		deliver_message(h, m, text, root);
-	}
 	json_array_foreach (root, i, value) {
-		match_response(h, m, value);
 		buf_init(&element, SIZE_MAX);
 		rpc_put_value(&element, value);
 		deliver_message(h, m, buf_view(&element), value);
@@ -568,6 +722,10 @@ static void handle_sse_data(struct mcp_http *h, struct http_message *m, const vo
 	struct bytes_view data;
 
 	while (!h->closed && sse_parser_next(&m->sse, &from, &data)) {
+		if (h->cluster) {
+			m->failed_attempts = 0;
+			m->served_ms = h->now_ms;
+		}
 		if (h->kind == MCP_HTTP_LEGACY_SSE && h->endpoint[0] == '\0')
 			handle_endpoint_event(h, data);
 		else
@@ -639,6 +797,70 @@ static void handle_interruption(struct mcp_http *h, struct http_message *m, cons
 	}
 }
 
+/* --- Cluster failover ------------------------------------------------------------------------ */
+
+/* Schedule the next attempt, or fail `m` if that is unsafe. The first retry is immediate, since
+ * other nodes are available. Later ones use exponential backoff with full jitter. */
+static void cluster_retry(struct mcp_http *h, struct http_message *m)
+{
+	m->missed_events = m->missed_events || (m->is_sse && (m->is_server_stream || m->is_listen));
+	if (m->status_code == 200 && h->now_ms - m->sent_ms >= CLUSTER_STREAM_STABLE_MS) {
+		m->failed_attempts = 0;
+		m->served_ms = h->now_ms;
+	}
+	m->due_ms = h->now_ms;
+	if (m->failed_attempts > 5)
+		m->due_ms += prng_range(&h->random, 0, CLUSTER_BACKOFF_MAX_MS);
+	else if (m->failed_attempts > 0)
+		m->due_ms += prng_range(&h->random, 0,
+		                        (int64_t)CLUSTER_BACKOFF_INITIAL_MS << m->failed_attempts);
+	m->failed_attempts++;
+	if (retry_is_unsafe(h, m))
+		http_message_give_up(h, m);
+}
+
+/* Handle a 404 for the session of `m`. Only requests are repeated in the next session. */
+static void cluster_handle_unknown_session(struct mcp_http *h, struct http_message *m)
+{
+	if (m->session == current_session(h)) {
+		h->session_id[0] = '\0';
+		h->session_expired = true;
+		mcp_http_queue_action(h,
+		                      &(struct mcp_http_action){.type = MCP_HTTP_SESSION_EXPIRED});
+	}
+	/* A proxy may have delivered an earlier attempt before the session ended. */
+	m->maybe_started = true;
+	if (m->id != NULL)
+		cluster_retry(h, m);
+	else
+		http_message_free(h, m);
+}
+
+/* Handle a complete response whose status another attempt could change. Returns false, leaving `m`
+ * untouched, for any other response. */
+static bool cluster_handle_status(struct mcp_http *h, struct http_message *m)
+{
+	const unsigned code = m->status_code;
+
+	if (code == 404 && m->session != 0) {
+		cluster_handle_unknown_session(h, m);
+		return true;
+	}
+	if (code == 502 || code == 503 || code == 504) {
+		/* A proxy, or a node that is fenced in mid-call, returns these after dispatch. */
+		m->maybe_started = true;
+	} else if (code / 100 != 2 && code != 429 && m->id != NULL &&
+	           http_message_has_event_id(m)) {
+		/* The remaining events no longer exist, so the stream cannot be resumed. */
+		m->sse.last_id[0] = '\0';
+		m->maybe_started = m->journal_lost = true;
+	} else if (code != 429 && (code < 500 || !m->is_server_stream)) {
+		return false;
+	}
+	cluster_retry(h, m);
+	return true;
+}
+
 /* --- Error responses ------------------------------------------------------------------------- */
 
 static void format_http_error(unsigned code, char ret[MCP_HTTP_REASON_MAX])
@@ -652,11 +874,11 @@ static void format_http_error(unsigned code, char ret[MCP_HTTP_REASON_MAX])
 	(void)snprintf(ret, MCP_HTTP_REASON_MAX, "HTTP %u%s", code, hint);
 }
 
-/* Whether an error response indicates that the session has expired. Many servers return 400 instead
- * of the specified 404. */
+/* Whether an error response indicates that an upstream's session has expired. Many servers return
+ * 400 instead of the specified 404. */
 static bool is_session_expired(const struct mcp_http *h, unsigned code, const char *message)
 {
-	return h->session_id[0] != '\0' &&
+	return !h->cluster && h->session_id[0] != '\0' &&
 	       (code == 404 || (code == 400 && message != NULL &&
 	                        (strcasestr(message, "session") != NULL ||
 	                         strcasestr(message, "initialized") != NULL)));
@@ -694,7 +916,7 @@ static bool is_outcome_unknown(const struct http_message *m, const json_t *body)
 
 	if (!m->is_mutating || is_server_response)
 		return false;
-	return http_message_has_event_id(m) ||
+	return may_have_started(m) ||
 	       (m->status_code / 100 != 4 && !redirects_request(m->status_code));
 }
 
@@ -719,19 +941,39 @@ static void deliver_rpc_error(struct mcp_http *h, struct http_message *m, const 
 
 	buf_init(&text, SIZE_MAX);
 	rpc_put_error_object(&text, m->id, error);
-	deliver_message(h, m, buf_view(&text), NULL);
+	handle_payload(h, m, buf_view(&text));
 	buf_close(&text);
 	http_message_free(h, m);
 }
 
+/* Fail `m`, or complete it with the JSON-RPC error in `body`, after a final HTTP error. */
+static void report_http_error(struct mcp_http *h, struct http_message *m, const json_t *body)
+{
+	const json_t *error = json_object_get(body, "error");
+	const char *message = json_string_value(json_object_get(error, "message"));
+	const bool unknown = is_outcome_unknown(m, body);
+	char reason[MCP_HTTP_REASON_MAX];
+
+	if (!unknown && message != NULL && m->id != NULL && m->status_code != 401) {
+		deliver_rpc_error(h, m, error);
+		return;
+	}
+	if (message != NULL && m->status_code != 401)
+		(void)snprintf(reason, sizeof reason, "HTTP %u: %.400s", m->status_code, message);
+	else if (h->cluster) /* the bridge adds its own hints */
+		(void)snprintf(reason, sizeof reason, "HTTP %u", m->status_code);
+	else
+		format_http_error(m->status_code, reason);
+	http_message_fail(h, m, reason,
+	                  !unknown && (m->status_code < 500 || m->status_code == 503));
+}
+
 static void handle_error_response(struct mcp_http *h, struct http_message *m)
 {
-	char reason[MCP_HTTP_REASON_MAX];
-	json_t *root = rpc_parse_from_server(m->response_body.base, m->response_body.len, reason);
+	json_t *root = parse_body(h, buf_view(&m->response_body));
 	const json_t *error = json_object_get(root, "error");
 	const char *message = json_string_value(json_object_get(error, "message"));
 
-	format_http_error(m->status_code, reason);
 	if (is_session_expired(h, m->status_code, message)) {
 		mcp_http_fail(h, is_session_rejection(m, root, message) ? m : NULL,
 		              "the upstream session has expired");
@@ -745,15 +987,8 @@ static void handle_error_response(struct mcp_http *h, struct http_message *m)
 	} else if ((m->status_code == 429 || m->status_code == 503) && !retry_repeats_mutation(m) &&
 	           !retries_exhausted(h, m, MCP_HTTP_RETRY_TIMEOUT_MS)) {
 		schedule_retry(h, m, BACKOFF_INITIAL_MS);
-	} else if (is_outcome_unknown(m, root)) {
-		if (message != NULL)
-			(void)snprintf(reason, sizeof reason, "HTTP %u: %.400s", m->status_code,
-			               message);
-		http_message_fail(h, m, reason, false);
-	} else if (message != NULL && m->request_id != 0 && m->status_code != 401) {
-		deliver_rpc_error(h, m, error);
 	} else {
-		http_message_fail(h, m, reason, m->status_code < 500 || m->status_code == 503);
+		report_http_error(h, m, root);
 	}
 	json_decref(root);
 }
@@ -816,7 +1051,7 @@ static struct http_message *find_by_http_id(const struct mcp_http *h, uint64_t h
 	QUEUE_EACH (pos, next, &h->messages) {
 		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
 
-		if (m->http_id == http_id)
+		if (m->http_id == http_id && http_id != 0)
 			return m;
 	}
 	return NULL;
@@ -834,17 +1069,24 @@ void mcp_http_on_headers(struct mcp_http *h, int64_t now_ms, uint64_t http_id,
 	m->status_code = headers->status_code;
 	m->is_sse = m->status_code == 200 &&
 	            strncasecmp(headers->content_type, events, sizeof events - 1) == 0;
-	m->redirected = m->status_code / 100 == 3 && m->redirects < MCP_HTTP_REDIRECTS_MAX &&
+	m->redirected = !h->cluster && m->status_code / 100 == 3 && m->redirects < REDIRECTS_MAX &&
 	                (redirects_request(m->status_code) || !retry_repeats_mutation(m)) &&
 	                url_resolve_same_origin(h->url, headers->location, h->url);
 	h->had_server_stream = h->had_server_stream || (m->is_server_stream && m->is_sse);
-	if (m->status_code == 200) {
+	if (m->status_code == 200 && !h->cluster) {
 		m->failed_attempts = m->is_server_stream ? m->failed_attempts : 0;
 		m->redirects = 0;
 		m->auth_retried = false;
 	}
-	if (m->is_initialize && mcp_header_value_is_safe(headers->session_id))
+	if (m->is_initialize && mcp_header_value_is_safe(headers->session_id)) {
 		(void)snprintf(h->session_id, sizeof h->session_id, "%s", headers->session_id);
+		h->sessions++;
+		h->session_expired = h->session_expired && m->status_code != 200;
+	}
+	if (m->repeat_cancellation) {
+		(void)http_message_new(h, m->text.base, m->text.len);
+		http_message_free(h, m);
+	}
 }
 
 void mcp_http_on_body(struct mcp_http *h, int64_t now_ms, uint64_t http_id, const void *bytes,
@@ -861,23 +1103,46 @@ void mcp_http_on_body(struct mcp_http *h, int64_t now_ms, uint64_t http_id, cons
 		buf_bytes(&m->response_body, bytes, len);
 	if (buf_status(&m->response_body) == ST_OK && sse_parser_status(&m->sse) == ST_OK)
 		return;
-	if (m->is_server_stream)
+	if (h->cluster)
+		http_message_fail(h, m, "the node's response exceeds 64 MiB", false);
+	else if (m->is_server_stream)
 		mcp_http_fail(h, NULL, "upstream message exceeds 12 MiB");
 	else
 		http_message_fail(h, m, "upstream response exceeds 12 MiB", false);
 }
 
-void mcp_http_on_complete(struct mcp_http *h, int64_t now_ms, uint64_t http_id, const char *failure,
+static void cluster_on_complete(struct mcp_http *h, struct http_message *m, bool interrupted,
+                                bool sent)
+{
+	if (interrupted) {
+		m->maybe_started = m->maybe_started || sent;
+		cluster_retry(h, m);
+	} else if (m->status_code / 100 == 2) {
+		handle_success_response(h, m);
+	} else if (m->is_server_stream && m->status_code == 405) {
+		http_message_free(h, m); /* the server offers no GET stream */
+	} else if (!cluster_handle_status(h, m)) {
+		handle_error_response(h, m);
+	}
+}
+
+bool mcp_http_on_complete(struct mcp_http *h, int64_t now_ms, uint64_t http_id, const char *failure,
                           bool sent)
 {
 	struct http_message *m = find_by_http_id(h, http_id);
+	bool interrupted;
+	bool unavailable;
 
 	h->now_ms = now_ms;
 	if (m == NULL || h->closed)
-		return;
+		return false;
 	m->http_id = 0;
+	interrupted = failure != NULL || m->is_sse;
+	unavailable = !m->done && (interrupted || m->status_code == 429 || m->status_code == 503);
 	if (m->done) {
 		http_message_free(h, m);
+	} else if (h->cluster) {
+		cluster_on_complete(h, m, interrupted, sent);
 	} else if (m->redirected) {
 		m->redirects++;
 	} else if (failure == NULL && m->status_code == 401 && !m->auth_retried) {
@@ -885,11 +1150,12 @@ void mcp_http_on_complete(struct mcp_http *h, int64_t now_ms, uint64_t http_id, 
 		mcp_http_queue_action(h, &(struct mcp_http_action){.type = MCP_HTTP_UNAUTHORIZED});
 	} else if (m->is_server_stream) {
 		handle_server_stream_end(h, m, failure);
-	} else if (failure != NULL || m->is_sse) {
+	} else if (interrupted) {
 		handle_interruption(h, m, failure != NULL ? failure : "the stream ended", sent);
 	} else if (m->status_code / 100 == 2) {
 		handle_success_response(h, m);
 	} else {
 		handle_error_response(h, m);
 	}
+	return unavailable;
 }

@@ -1,9 +1,12 @@
 /* Client side of the MCP HTTP transports: Streamable HTTP (2025-03-26 and later, "Transports") and
- * legacy HTTP+SSE (2024-11-05). It turns the JSON-RPC messages produced by client.h into HTTP
- * requests, and extracts the server's messages from the responses.
+ * legacy HTTP+SSE (2024-11-05). It turns JSON-RPC messages into HTTP requests, and extracts the
+ * server's messages from the responses. Upstream connections and the stdio bridge both use it.
  *
  *   POST   sends one message; the response is JSON or an SSE stream
  *   GET    opens the stream of server-initiated messages, or resumes a broken stream
+ *
+ * A mutating call is sent again only if the server is known not to have started it, or if the
+ * server is an erlmcp cluster that is certain to deduplicate it.
  *
  * This state machine performs no I/O. The caller supplies events and monotonic time, executes the
  * actions returned by mcp_http_next_action(), and adds credentials to each request. */
@@ -28,6 +31,17 @@ enum {
 	MCP_HTTP_LINGER_MS = 1000,          /* how long a stream may stay open after its response */
 };
 
+/* Limits that apply if mcp_http_config.cluster is set. */
+enum {
+	/* how long to retry while no node responds; official clients wait 60 s */
+	MCP_HTTP_CLUSTER_TIMEOUT_MS = 30000,
+	/* A call that may have started is resent only while the cluster is certain to deduplicate
+	 * it. Journals are deleted five minutes after the call ends, or when a session has 192 of
+	 * them. */
+	MCP_HTTP_RESEND_WINDOW_CALLS = 128,
+	MCP_HTTP_RESEND_WINDOW_MS = 240000, /* counted from mcp_http_send() */
+};
+
 /* The MCP HTTP transport to use with a server. */
 enum mcp_http_kind {
 	MCP_HTTP_AUTO, /* try Streamable HTTP, then fall back to HTTP+SSE */
@@ -40,6 +54,12 @@ struct mcp_http_config {
 	const char *url;
 	enum mcp_http_kind kind;
 	uint64_t http_id_base; /* HTTP request IDs start at this value plus 1 */
+	/* The server is an erlmcp cluster, whose nodes share sessions and deduplicate calls. The
+	 * caller may send each HTTP request to any node. Failed attempts are repeated at once, and
+	 * neither an outage nor an expired session closes the transport. Redirects are not
+	 * followed. */
+	bool cluster;
+	uint64_t seed; /* for a cluster, a random number that makes idempotency keys unique */
 };
 
 /* What the caller of mcp_http_next_action() must do or take note of. Comments refer to the fields
@@ -47,12 +67,19 @@ struct mcp_http_config {
 enum mcp_http_action_type {
 	/* Deliver `message` to the MCP client. */
 	MCP_HTTP_MESSAGE,
-	/* Fail request_id if it is still pending; see `reason` and not_executed. */
+	/* Fail request_id if it is still pending; see `reason`, not_executed and status_code. For
+	 * a cluster, request_id 0 reports the loss of a notification, response or GET stream. */
 	MCP_HTTP_REQUEST_FAILED,
 	MCP_HTTP_START_REQUEST, /* Start the HTTP request http_id. */
 	MCP_HTTP_ABORT_REQUEST, /* Abort the HTTP request http_id and report no more events for it.
 	                         */
 	MCP_HTTP_UNAUTHORIZED,  /* The server returned 401. The request will be retried once. */
+	/* Cluster only: the session has expired. Send initialize before taking the next action.
+	 * Pending requests then continue in the new session where that is safe. */
+	MCP_HTTP_SESSION_EXPIRED,
+	/* Cluster only: the subscriptions/listen request request_id, or the GET stream if it is 0,
+	 * has reconnected. Notifications may have been lost in the meantime. */
+	MCP_HTTP_RECONNECTED,
 	/* The transport failed permanently; see `reason`. A nonzero request_id identifies a request
 	 * that is known not to have been executed. */
 	MCP_HTTP_CLOSED,
@@ -63,6 +90,8 @@ enum mcp_http_action_type {
 struct mcp_http_action {
 	enum mcp_http_action_type type;
 	struct mcp_incoming message;
+	bool is_response;       /* `message` completes the request message.origin_id */
+	unsigned status_code;   /* HTTP status that caused a failure, or 0 */
 	struct bytes_view text; /* HTTP request body */
 	uint64_t request_id;    /* from struct mcp_outgoing, or 0 */
 	bool not_executed;      /* the server did not start executing the request */
@@ -103,10 +132,12 @@ void mcp_http_on_body(struct mcp_http *h, int64_t now_ms, uint64_t http_id, cons
                       size_t len);
 /* Report that the HTTP request http_id has finished. `failure` describes the error, or is NULL if
  * the whole response arrived. `sent` is true if any part of the request may have reached the
- * server. */
-void mcp_http_on_complete(struct mcp_http *h, int64_t now_ms, uint64_t http_id, const char *failure,
+ * server. Returns true if the server was unavailable: it dropped the request, or responded with 429
+ * or 503. */
+bool mcp_http_on_complete(struct mcp_http *h, int64_t now_ms, uint64_t http_id, const char *failure,
                           bool sent);
-/* Advance the transport's clock and close lingering streams. Call about ten times per second. */
+/* Advance the transport's clock, close lingering streams and expire retries. Call about ten times
+ * per second. */
 void mcp_http_tick(struct mcp_http *h, int64_t now_ms);
 
 /* Store the next action for the caller to execute in *ret. Returns false if none is due. */
@@ -115,10 +146,28 @@ bool mcp_http_next_action(struct mcp_http *h, struct mcp_http_action *ret);
 /* Pause or resume starting new HTTP requests. Requests in flight are not affected. */
 void mcp_http_set_paused(struct mcp_http *h, bool paused);
 
+/* Make all messages that are waiting to be retried due now, because a server has recovered. */
+void mcp_http_skip_backoff(struct mcp_http *h);
+
+/* The unfinished work of an HTTP transport. */
+struct mcp_http_backlog {
+	size_t bytes;      /* total size of the messages */
+	unsigned messages; /* including streams; each needs its own connection */
+	bool awaited;      /* some message is expected to finish, unlike a notification stream */
+	bool needs_tick;   /* some message is waiting for a timer */
+};
+
+/* Summarize the messages that have not finished. Takes time linear in their number. */
+struct mcp_http_backlog mcp_http_get_backlog(const struct mcp_http *h);
+
+/* Abort all HTTP requests, report each unfinished message as failed, and ignore all further input.
+ * The resulting actions remain available from mcp_http_next_action(). */
+void mcp_http_shut_down(struct mcp_http *h);
+
 /* Return true if the server has assigned a session ID or a legacy SSE message endpoint. */
 bool mcp_http_has_session(const struct mcp_http *h);
-/* Build the DELETE request that terminates the MCP session. This must be the transport's last
- * request. Returns false if there is no session ID or allocation fails. */
+/* Build the DELETE request that terminates the MCP session. Only another DELETE may follow
+ * it. Returns false if there is no session ID or allocation fails. */
 bool mcp_http_delete_session(struct mcp_http *h, struct mcp_http_action *ret);
 
 #endif

@@ -32,6 +32,7 @@ struct fixture {
 	int64_t now_ms;
 	struct buf trace;      /* actions since the last drain_trace(), excluding probes */
 	struct buf headers;    /* headers of the last request */
+	struct buf body;       /* body of the last request */
 	uint64_t last_request; /* ID of the latest HTTP request, excluding probes */
 	uint64_t probes[3];    /* ID of the latest readiness probe to each node */
 	bool ended;
@@ -47,11 +48,13 @@ static inline void record_action(struct fixture *f, const struct bridge_action *
 		f->ended = true;
 	if (a->type != BRIDGE_HTTP_SEND)
 		return;
-	if (strstr(a->url, "/readyz") != NULL) {
+	if (strcmp(a->url + 8, "/readyz") == 0) {
 		f->probes[a->url[7] - 'a'] = a->http_id;
 		return;
 	}
 	f->last_request = a->http_id;
+	buf_reset(&f->body);
+	buf_bytes(&f->body, a->text.at, a->text.len);
 	buf_reset(&f->headers);
 	buf_printf(&f->headers, "%s", a->headers);
 	buf_printf(&f->trace, "%s %c%s\n", a->method, a->url[7], a->no_retry ? " once" : "");
@@ -104,8 +107,10 @@ static inline void advance_ms(struct fixture *f, int64_t ms)
 static inline void respond_headers(struct fixture *f, uint64_t request_id, unsigned code,
                                    bool streams)
 {
-	const struct bridge_response_headers h = {
-	    .status = code, .is_sse = streams, .session_id = "s1"};
+	const struct mcp_http_headers h = {.status_code = code,
+	                                   .content_type = streams ? "text/event-stream" : "",
+	                                   .session_id = "s1",
+	                                   .location = ""};
 
 	bridge_on_headers(f->b, f->now_ms, request_id, &h);
 }
@@ -134,12 +139,13 @@ static inline void reset_connection(struct fixture *f, uint64_t request_id, bool
 /* Create a bridge that uses node a and has no session. Release it with teardown(). */
 static inline void setup(struct fixture *f)
 {
-	static const char *const urls[] = {"http://a/mcp", "http://b/mcp", "http://c/mcp"};
+	static const char *const urls[] = {"http://a/mcp", "http://b/mcp", "http://c/mcp/name"};
 	struct bridge_config config = {.urls = urls, .n_urls = 3, .token = "secret"};
 
 	memset(f, 0, sizeof *f);
 	buf_init(&f->trace, SIZE_MAX);
 	buf_init(&f->headers, SIZE_MAX);
+	buf_init(&f->body, SIZE_MAX);
 	f->now_ms = 1000;
 	/* The bridge picks its first node at random, so find a seed that picks node a. */
 	for (config.seed = 1;; config.seed++) {
@@ -159,6 +165,7 @@ static inline void teardown(struct fixture *f)
 	bridge_free(f->b);
 	buf_close(&f->trace);
 	buf_close(&f->headers);
+	buf_close(&f->body);
 }
 
 /* Complete a tools/list request, so that the bridge knows the mutating tool "write" and the

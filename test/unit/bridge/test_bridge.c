@@ -79,7 +79,7 @@ TEST(mutating_call_is_not_resent_after_too_many_later_calls)
 	client_send(&f, CALL("7", "t"));
 	(void)drain_trace(&f);
 	call = f.last_request;
-	for (int i = 0; i < BRIDGE_RESEND_WINDOW_CALLS; i++) {
+	for (int i = 0; i < MCP_HTTP_RESEND_WINDOW_CALLS; i++) {
 		client_send(&f, CALL("8", "t"));
 		(void)drain_trace(&f);
 		respond(&f, f.last_request, 200, DONE("8"));
@@ -99,7 +99,7 @@ TEST(mutating_call_is_not_resent_after_its_journal_may_have_expired)
 	(void)open_session(&f);
 	client_send(&f, CALL("7", "t"));
 	(void)drain_trace(&f);
-	f.now_ms += BRIDGE_RESEND_WINDOW_MS;
+	f.now_ms += MCP_HTTP_RESEND_WINDOW_MS;
 	reset_connection(&f, f.last_request, true);
 	assert_non_null(strstr(drain_trace(&f), "Outcome unknown"));
 	teardown(&f);
@@ -128,9 +128,9 @@ TEST(lost_session_is_reinitialized_with_its_settings)
 	reset_connection(&f, old, true);
 	assert_non_null(strstr(drain_trace(&f), "\"id\":6,\"result\""));
 	respond(&f, f.last_request, 200, HELLO);
-	/* Expect the ping, notifications/initialized, the log level and the stream, but no client
+	/* Expect the ping, the stream, notifications/initialized and the log level, but no client
 	 * output. */
-	assert_string_equal(drain_trace(&f), "POST b\nPOST b\nPOST b\nGET b\n");
+	assert_string_equal(drain_trace(&f), "POST b\nGET b\nPOST b\nPOST b\n");
 	teardown(&f);
 }
 
@@ -189,13 +189,13 @@ TEST(sessionless_call_has_idempotency_key)
 	assert_string_equal(drain_trace(&f), "POST b once\n");
 	assert_true(has_header(&f, key_header));
 	/* No node recovers, so the outcome of the call is unknown. */
-	while (f.now_ms < 1000 + 2 * BRIDGE_RETRY_TIMEOUT_MS) {
+	while (f.now_ms < 1000 + 2 * MCP_HTTP_CLUSTER_TIMEOUT_MS) {
 		if (strstr(drain_trace(&f), "\"text\":\"Outcome unknown") != NULL)
 			break;
 		reset_connection(&f, f.last_request, false);
 		advance_ms(&f, 1000);
 	}
-	assert_true(f.now_ms < 1000 + 2 * BRIDGE_RETRY_TIMEOUT_MS);
+	assert_true(f.now_ms < 1000 + 2 * MCP_HTTP_CLUSTER_TIMEOUT_MS);
 	teardown(&f);
 }
 
@@ -262,6 +262,62 @@ TEST(subscription_resumes_on_another_node)
 	teardown(&f);
 }
 
+/* --- Transparency ---------------------------------------------------------------------------- */
+
+/* Return a message that consists of head, an object that no JSON library round-trips, and tail. */
+static const char *awkward_message(struct buf *b, const char *head, const char *tail)
+{
+	enum { DEPTH = 3000 };
+
+	buf_reset(b);
+	buf_printf(b,
+	           "%s{\"n\": [18446744073709551617,1e400,1.50,-0], \"s\":\"\\ud800\\u0000\\/\",",
+	           head);
+	buf_printf(b, "\"k\":1,\"k\":");
+	for (int i = 0; i < 2 * DEPTH; i++)
+		buf_u8(b, i < DEPTH ? '[' : ']');
+	buf_printf(b, "}%s", tail);
+	return buf_text(b);
+}
+
+TEST(messages_are_forwarded_byte_for_byte)
+{
+#define HEAD "{\"id\":18446744073709551617, \"jsonrpc\":\"2.0\","
+	struct fixture f;
+	struct buf text;
+
+	buf_init(&text, SIZE_MAX);
+	(void)open_session(&f);
+	for (int streams = 0; streams <= 1; streams++) {
+		client_send(
+		    &f,
+		    awkward_message(
+		        &text,
+		        HEAD "\"method\":\"tools/call\",\"params\":{\"name\":\"t\",\"arguments\":",
+		        "}}"));
+		client_send(&f, "\n");
+		assert_string_equal(drain_trace(&f), "POST a once\n");
+		assert_string_equal(buf_text(&f.body), buf_text(&text));
+		respond_headers(&f, f.last_request, 200, streams);
+		respond_body(&f, f.last_request, streams ? "data: " : "");
+		respond_body(&f, f.last_request, awkward_message(&text, HEAD "\"result\":", "}"));
+		respond_body(&f, f.last_request, streams ? "\n\n" : "");
+		bridge_on_complete(f.b, f.now_ms, f.last_request, NULL, true);
+		assert_string_equal(drain_trace(&f),
+		                    awkward_message(&text, "> " HEAD "\"result\":", "}\n"));
+	}
+	/* An error in an HTTP error response gets the request's ID, and keeps its data. */
+#define ERROR "\"error\":{\"code\":1,\"message\":\"\\udc00\",\"data\":"
+	client_send(&f, CALL("7", "t"));
+	(void)drain_trace(&f);
+	respond(&f, f.last_request, 400, awkward_message(&text, "{" ERROR, "}}"));
+	assert_string_equal(
+	    drain_trace(&f),
+	    awkward_message(&text, "> {\"jsonrpc\":\"2.0\",\"id\":7," ERROR, "}}\n"));
+	buf_close(&text);
+	teardown(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -277,6 +333,7 @@ int main(void)
 	    cmocka_unit_test(read_only_call_is_retried),
 	    cmocka_unit_test(tool_list_is_fetched_before_first_call),
 	    cmocka_unit_test(subscription_resumes_on_another_node),
+	    cmocka_unit_test(messages_are_forwarded_byte_for_byte),
 	};
 
 	return RUN_TESTS(tests);

@@ -53,7 +53,7 @@ TEST(request_times_out_when_all_nodes_fail)
 			break;
 	}
 	assert_non_null(strstr(drain_trace(&f), "> {\"jsonrpc\":\"2.0\",\"id\":1,\"error\":"));
-	assert_in_range(f.now_ms, BRIDGE_RETRY_TIMEOUT_MS, BRIDGE_RETRY_TIMEOUT_MS + 5000);
+	assert_in_range(f.now_ms, MCP_HTTP_CLUSTER_TIMEOUT_MS, MCP_HTTP_CLUSTER_TIMEOUT_MS + 5000);
 	teardown(&f);
 }
 
@@ -73,6 +73,63 @@ TEST(rejection_is_reported_with_request_id)
 	(void)drain_trace(&f);
 	respond(&f, f.last_request, 401, "");
 	assert_non_null(strstr(drain_trace(&f), "ERLMCP_MCP_TOKEN"));
+	teardown(&f);
+}
+
+TEST(rejected_retry_of_a_mutating_call_is_outcome_unknown)
+{
+	static const char denied[] = "{\"error\":{\"code\":-32000,\"message\":\"denied\"}}";
+	struct fixture f;
+
+	(void)open_session(&f);
+	client_send(&f, CALL("7", "t"));
+	(void)drain_trace(&f);
+	respond(&f, f.last_request, 403, denied);
+	assert_non_null(strstr(drain_trace(&f), "\"id\":7,\"error\""));
+	/* The same response proves nothing about an earlier attempt. */
+	client_send(&f, CALL("8", "t"));
+	(void)drain_trace(&f);
+	reset_connection(&f, f.last_request, true);
+	assert_string_equal(drain_trace(&f), "POST b once\n");
+	respond(&f, f.last_request, 403, denied);
+	assert_non_null(
+	    strstr(drain_trace(&f), "Outcome unknown: http://b/mcp returned HTTP 403: denied"));
+	teardown(&f);
+}
+
+TEST(mutating_call_is_not_resent_after_its_stream_cannot_be_resumed)
+{
+	struct fixture f;
+
+	(void)open_session(&f);
+	client_send(&f, CALL("7", "t"));
+	(void)drain_trace(&f);
+	respond_headers(&f, f.last_request, 200, true);
+	respond_body(&f, f.last_request, "id: 9-0\ndata: \n\n");
+	reset_connection(&f, f.last_request, true);
+	assert_string_equal(drain_trace(&f), "GET b\n");
+	respond(&f, f.last_request, 400, "");
+	assert_non_null(strstr(drain_trace(&f), "Outcome unknown"));
+	advance_ms(&f, 1000);
+	assert_string_equal(drain_trace(&f), "");
+	teardown(&f);
+}
+
+TEST(rejected_session_replacement_is_repeated_for_the_next_request)
+{
+	struct fixture f;
+	const uint64_t stream = open_session(&f);
+
+	reset_connection(&f, stream, true);
+	assert_string_equal(drain_trace(&f), "GET b\n");
+	respond(&f, f.last_request, 404, "");
+	assert_string_equal(drain_trace(&f), "POST b\n");
+	respond(&f, f.last_request, 500, "");
+	assert_string_equal(drain_trace(&f), "");
+	client_send(&f, CALL("7", "t"));
+	assert_string_equal(drain_trace(&f), "POST b\n");
+	respond(&f, f.last_request, 200, HELLO);
+	assert_string_equal(drain_trace(&f), "POST b once\nGET b\nPOST b\n");
 	teardown(&f);
 }
 
@@ -157,6 +214,36 @@ TEST(end_of_input_deletes_session)
 	teardown(&f);
 }
 
+TEST(session_delete_is_tried_once_on_each_node)
+{
+	struct fixture f;
+
+	(void)open_session(&f);
+	bridge_on_input_eof(f.b, f.now_ms, true);
+	assert_string_equal(drain_trace(&f), "DELETE a\n");
+	reset_connection(&f, f.last_request, false);
+	assert_string_equal(drain_trace(&f), "DELETE b\n");
+	reset_connection(&f, f.last_request, false);
+	assert_string_equal(drain_trace(&f), "DELETE c\n");
+	reset_connection(&f, f.last_request, false);
+	assert_string_equal(drain_trace(&f), "");
+	assert_true(f.ended);
+	teardown(&f);
+}
+
+TEST(call_waiting_for_the_tool_list_fails_at_shutdown)
+{
+	struct fixture f;
+
+	setup(&f);
+	client_send(&f, MODERN("1", "tools/call", ",\"name\":\"t\""));
+	assert_string_equal(drain_trace(&f), "POST a\n");
+	bridge_on_input_eof(f.b, f.now_ms, false);
+	assert_non_null(strstr(drain_trace(&f), "the request was not executed"));
+	assert_true(f.ended);
+	teardown(&f);
+}
+
 TEST(bridge_exits_when_session_delete_times_out)
 {
 	struct fixture f;
@@ -196,10 +283,15 @@ int main(void)
 	    cmocka_unit_test(fencing_triggers_failover_but_election_does_not),
 	    cmocka_unit_test(request_times_out_when_all_nodes_fail),
 	    cmocka_unit_test(rejection_is_reported_with_request_id),
+	    cmocka_unit_test(rejected_retry_of_a_mutating_call_is_outcome_unknown),
+	    cmocka_unit_test(mutating_call_is_not_resent_after_its_stream_cannot_be_resumed),
+	    cmocka_unit_test(rejected_session_replacement_is_repeated_for_the_next_request),
 	    cmocka_unit_test(invalid_json_rpc_is_rejected),
 	    cmocka_unit_test(batch_is_split_into_separate_requests),
 	    cmocka_unit_test(canceled_call_gets_no_response),
 	    cmocka_unit_test(end_of_input_deletes_session),
+	    cmocka_unit_test(session_delete_is_tried_once_on_each_node),
+	    cmocka_unit_test(call_waiting_for_the_tool_list_fails_at_shutdown),
 	    cmocka_unit_test(bridge_exits_when_session_delete_times_out),
 	    cmocka_unit_test(invalid_urls_and_tokens_are_rejected),
 	};
