@@ -21,7 +21,7 @@ struct probe {
 	uint64_t http_id; /* 0 if none is in flight */
 	int64_t sent_ms;
 	unsigned status_code;
-	char body[16]; /* the start of the response, NUL-terminated */
+	char body[32]; /* the start of the response, NUL-terminated */
 };
 
 /* The URLs and health of one cluster node, as seen by the bridge. */
@@ -253,12 +253,14 @@ static void finish_probe(struct failover *f, struct node *n, int64_t now_ms, con
 	/* Without a leader no node is ready, but all of them queue requests until one is elected,
 	 * so failing over would not help. A server without /readyz also counts as available. */
 	const bool available = n->probe.status_code < 500 ||
-	                       has_prefix(n->probe.body, "no_leader") ||
-	                       has_prefix(n->probe.body, "syncing");
+	                       has_prefix(n->probe.body, "not ready: no_leader") ||
+	                       has_prefix(n->probe.body, "not ready: syncing");
 
 	n->probe.http_id = 0;
 	if (failure != NULL) {
 		abandon_node(f, n, now_ms, failure);
+	} else if (has_prefix(n->probe.body, "not ready: draining")) {
+		mark_down(f, n, "node is draining"); /* it finishes the requests that it has */
 	} else if (!available) {
 		mark_down(f, n, "node is not ready");
 	} else if (n->down) {

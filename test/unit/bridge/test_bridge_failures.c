@@ -27,14 +27,29 @@ TEST(fencing_triggers_failover_but_election_does_not)
 	(void)open_session(&f);
 	client_send(&f, CALL("7", "t"));
 	advance_ms(&f, BRIDGE_PROBE_INTERVAL_MS);
-	respond(&f, f.probes[0], 503, "no_leader: ...");
+	respond(&f, f.probes[0], 503, "not ready: no_leader: ...");
 	(void)drain_trace(&f);
 	client_send(&f, CALL("8", "t"));
 	assert_string_equal(drain_trace(&f), "POST a once\n");
 	advance_ms(&f, BRIDGE_PROBE_INTERVAL_MS);
-	respond(&f, f.probes[0], 503, "fenced: ...");
+	respond(&f, f.probes[0], 503, "not ready: no_majority: ...");
 	(void)drain_trace(&f);
 	client_send(&f, CALL("9", "t"));
+	assert_string_equal(drain_trace(&f), "POST b once\n");
+	teardown(&f);
+}
+
+TEST(draining_node_keeps_its_requests_but_gets_no_new_ones)
+{
+	struct fixture f;
+
+	(void)open_session(&f);
+	client_send(&f, CALL("7", "t"));
+	advance_ms(&f, BRIDGE_PROBE_INTERVAL_MS);
+	(void)drain_trace(&f);
+	respond(&f, f.probes[0], 404, "not ready: draining: ...");
+	assert_null(strstr(drain_trace(&f), "POST"));
+	client_send(&f, CALL("8", "t"));
 	assert_string_equal(drain_trace(&f), "POST b once\n");
 	teardown(&f);
 }
