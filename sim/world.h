@@ -168,8 +168,9 @@ struct node {
 	bool is_foreign;        /* replaced by another cluster's node (workloads/foreign_node.h) */
 	struct disk saved_disk; /* the original disk, while is_foreign is set */
 	struct cluster_config saved_config;
-	bool countdown;    /* the minority shutdown countdown is running */
-	bool transferring; /* a leadership transfer is in progress */
+	bool countdown;     /* the minority shutdown countdown is running */
+	bool http_refusing; /* the HTTP listener is closed */
+	bool transferring;  /* a leadership transfer is in progress */
 };
 
 /* Options of a simulation run: seed, tracing and overrides for the generated plan. */

@@ -7,6 +7,7 @@
 
 #include "sim/environment/loop.h"
 #include "sim/environment/process.h"
+#include "sim/environment/system.h"
 
 enum {
 	LATENCY_MIN_US = 100,
@@ -197,6 +198,7 @@ static void dispatch_request(struct sim_http_conn *conn)
 	drop_parts(conn); /* left over from the previous attempt */
 	conn->id = ++w->http->last_id;
 	conn->attempts++;
+	conn->in_progress = false;
 	conn->node = choose_node(conn);
 	if (conn->node != NULL) {
 		conn->generation = conn->node->generation;
@@ -278,6 +280,29 @@ const struct http_request *sim_http_get_request(const struct world *w, uint64_t 
 	return conn == NULL ? NULL : &conn->request;
 }
 
+void sim_http_on_accepted(struct node *node, uint64_t connection)
+{
+	struct sim_http_conn *conn = find_conn(node->world, connection);
+
+	conn->in_progress = true;
+	conn->arrived_us = system_core_ops(node).now_us(node);
+}
+
+void sim_http_each_request(struct node *node,
+                           void (*visit)(void *arg, uint64_t connection, int64_t arrived_us),
+                           void *arg)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &node->world->http->list) {
+		const struct sim_http_conn *conn = CONTAINER_OF(pos, struct sim_http_conn, link);
+
+		if (conn->in_progress && is_connected_to(conn, node))
+			visit(arg, conn->id, conn->arrived_us);
+	}
+}
+
 /* Return the connection to respond on, or NULL if the client has disconnected or the process has
  * crashed. */
 static struct sim_http_conn *find_writable_conn(struct node *node, uint64_t connection)
@@ -295,6 +320,7 @@ void sim_http_respond(struct node *node, uint64_t connection, const struct http_
 
 	if (conn == NULL)
 		return;
+	conn->in_progress = false;
 	p = part_new(SIM_HTTP_RESPONSE, response->body, response->len);
 	p->code = response->code;
 	for (const struct http_field *f = response->headers; f != NULL && f->name != NULL; f++) {
@@ -329,8 +355,10 @@ void sim_http_stream_end(struct node *node, uint64_t connection)
 {
 	struct sim_http_conn *conn = find_writable_conn(node, connection);
 
-	if (conn != NULL)
-		queue_part(conn, part_new(SIM_HTTP_STREAM_END, NULL, 0));
+	if (conn == NULL)
+		return;
+	conn->in_progress = false;
+	queue_part(conn, part_new(SIM_HTTP_STREAM_END, NULL, 0));
 }
 
 /* --- Event handling -------------------------------------------------------------------------- */

@@ -72,6 +72,8 @@ struct sim_http_conn {
 	struct node *node;           /* node handling the request, or NULL */
 	uint64_t generation;         /* which of that node's successive processes handles it */
 	bool response_started;       /* the client has received part of the response */
+	bool in_progress;            /* the node has read the request and is still responding */
+	int64_t arrived_us;          /* when it read the request, on its own clock */
 	unsigned attempts;           /* number of times the request was sent */
 	unsigned tried;              /* bitmask of the nodes it was sent to */
 	int64_t last_us;             /* arrival time of the last queued part */
@@ -96,6 +98,13 @@ const struct node *sim_http_serving_node(const struct sim_http_conn *conn);
 /* Return the request on a connection, for use by a node's HTTP thread, or NULL if the connection
  * has closed. */
 const struct http_request *sim_http_get_request(const struct world *w, uint64_t connection);
+
+/* Record that node has read the request on a connection. */
+void sim_http_on_accepted(struct node *node, uint64_t connection);
+/* Call visit for each request that node has read and not yet responded to completely. */
+void sim_http_each_request(struct node *node,
+                           void (*visit)(void *arg, uint64_t connection, int64_t arrived_us),
+                           void *arg);
 
 /* Send a complete response from node to the client. Ignored if the connection has closed or the
  * process has crashed. */

@@ -200,6 +200,7 @@ struct http_server {
 	struct node *node;
 	struct http_server_ops ops;
 	struct queue inbox;      /* pending struct conn_event items */
+	bool closed;             /* requests are no longer read */
 	uint64_t last_responded; /* ID of the connection last responded to */
 };
 
@@ -217,6 +218,7 @@ enum status http_server_open(struct uv_loop_s *loop, const struct http_server_co
 	(void)config;
 	assert(s != NULL);
 	s->node = loop->node;
+	s->node->http_refusing = false;
 	s->ops = *ops;
 	queue_init(&s->inbox);
 	loop->http = *ret = s;
@@ -238,6 +240,7 @@ static void handle_request(struct http_server *s, uint64_t connection, const str
 {
 	struct http_request_limits limits = {0};
 
+	sim_http_on_accepted(s->node, connection);
 	s->ops.on_headers(s->ops.arg, connection, &q->head, &limits);
 	if (s->last_responded != connection)
 		s->ops.on_request(s->ops.arg, connection, q);
@@ -255,7 +258,7 @@ static void process_conn_events(struct http_server *s)
 		queue_remove(front);
 		if (event->closed)
 			s->ops.on_disconnect(s->ops.arg, event->connection);
-		else if (q != NULL)
+		else if (q != NULL && !s->closed)
 			handle_request(s, event->connection, q);
 		free(CONTAINER_OF(front, struct conn_event, link));
 	}
@@ -295,6 +298,31 @@ bool http_server_is_local(const struct http_server *s, uint64_t connection)
 void http_server_close_idle(struct http_server *s)
 {
 	(void)s; /* a simulated connection carries one request and is never idle */
+}
+
+void http_server_each_long_running(struct http_server *s,
+                                   void (*visit)(void *arg, uint64_t connection,
+                                                 int64_t arrived_us),
+                                   void *arg)
+{
+	sim_http_each_request(s->node, visit, arg);
+}
+
+bool http_server_expects_request(const struct http_server *s, int64_t since_us)
+{
+	(void)since_us;
+	return !queue_empty(&s->inbox);
+}
+
+void http_server_stop_accepting(struct http_server *s)
+{
+	s->node->http_refusing = true;
+}
+
+void http_server_disconnect_all(struct http_server *s)
+{
+	http_server_stop_accepting(s);
+	s->closed = true; /* the clients notice when the process exits */
 }
 
 void http_server_get_stats(const struct http_server *s, struct http_server_stats *ret)

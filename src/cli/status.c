@@ -53,6 +53,22 @@ static bool has_stalled_member(const json_t *status, bool only_self)
 	return false;
 }
 
+static void render_drain(const struct formatter *p, const json_t *drain)
+{
+	char left[32];
+
+	buf_printf(p->out, "  ");
+	format_colored(p, "33;1", json_get_bool(drain, "drained") ? "drained" : "draining");
+	buf_printf(p->out, ": %lld call(s), %lld request(s) and %lld upstream instance(s) remain\n",
+	           json_get_int(drain, "calls"), json_get_int(drain, "requests"),
+	           json_get_int(drain, "instances"));
+	if (json_get_bool(drain, "stopping"))
+		buf_printf(p->out, "  node stops within %s\n",
+		           format_duration_field(drain, "left_ms", left, sizeof left));
+	else
+		buf_printf(p->out, "  `erlmcp-admin drain --cancel` returns it to service\n");
+}
+
 static void render_state(const struct formatter *p)
 {
 	const json_t *left = json_object_get(p->status, "countdown_left_ms");
@@ -68,6 +84,8 @@ static void render_state(const struct formatter *p)
 	format_wrapped(p, json_get_str(p->status, "why"), 2, 0);
 	if (json_is_number(left))
 		render_countdown(p, json_number_value(left));
+	if (json_is_object(json_object_get(p->status, "drain")))
+		render_drain(p, json_object_get(p->status, "drain"));
 }
 
 static void render_warnings(const struct formatter *p)
@@ -458,8 +476,11 @@ static const char *state_label(const json_t *m, char ret[32])
 		return "stalled";
 	if (is_reachable(m) && json_is_false(json_object_get(m, "storing")))
 		return "not storing";
+	if (is_reachable(m) && strcmp(state, "degraded") != 0 && strcmp(state, "serving") != 0)
+		return state;
 	if (is_reachable(m))
-		return strcmp(state, "degraded") == 0 ? "serving" : state;
+		return json_get_bool(json_object_get(m, "said"), "draining") ? "draining"
+		                                                             : "serving";
 	if (json_get_str(m, "refused")[0] != '\0')
 		return "refused";
 	if (json_is_null(json_object_get(m, "last_contact_ms")))

@@ -80,6 +80,7 @@ struct node_config {
 	int64_t scrub_interval_ms;         /* 0 disables scrubbing */
 	uint32_t state_version_max;        /* highest state version this node accepts */
 	int64_t liveness_stall_timeout_ms; /* /livez fails if the event loop stalls this long */
+	int64_t drain_timeout_ms;          /* longest wait for running calls at shutdown */
 	int64_t session_bytes_max;         /* size limit per session; the leader's value applies */
 	int64_t value_bytes_max; /* size limit per stored value; the leader's value applies */
 	uint32_t principal_sessions_max;      /* limit per principal; the leader's value applies */

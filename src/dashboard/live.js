@@ -88,9 +88,10 @@ const HEADLINES = {
 	no_leader: () => "Not serving: there is no leader",
 	state_damaged: () => "Resyncing after memory corruption",
 	removed: () => "This node was removed from the cluster",
+	draining: () => "This node is draining",
 	stopping: () => "This node is stopping",
 };
-const TRANSIENT_REASONS = ["loading", "starting", "forming", "founding", "syncing", "stopping"];
+const TRANSIENT_REASONS = ["loading", "starting", "forming", "founding", "syncing", "draining", "stopping"];
 
 /* "node1 can reach no peers; a quorum requires 1. It has been fenced since 12:03:22 UTC, 21 s." */
 function describeQuorum(status) {

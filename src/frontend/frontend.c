@@ -12,7 +12,7 @@
 
 /* --- Clients -------------------------------------------------------------------------------- */
 
-static struct frontend_client *find_client(struct frontend *f, uint64_t connection)
+struct frontend_client *frontend_find_client(struct frontend *f, uint64_t connection)
 {
 	struct queue *pos;
 	struct queue *after;
@@ -41,7 +41,7 @@ void frontend_detach(struct frontend_client *c)
 
 static void on_disconnect(void *arg, uint64_t connection)
 {
-	struct frontend_client *c = find_client(arg, connection);
+	struct frontend_client *c = frontend_find_client(arg, connection);
 
 	if (c == NULL)
 		return;
@@ -51,7 +51,7 @@ static void on_disconnect(void *arg, uint64_t connection)
 
 static void on_drain(void *arg, uint64_t connection)
 {
-	struct frontend_client *c = find_client(arg, connection);
+	struct frontend_client *c = frontend_find_client(arg, connection);
 
 	if (c != NULL && c->on_drain != NULL)
 		c->on_drain(c);
@@ -65,7 +65,8 @@ static bool is_rejecting(const struct frontend *f)
 static void prepare_response(struct frontend *f, struct http_response *response)
 {
 	response->wall_s = f->ops.wall_ms(f->ops.arg) / 1000;
-	response->close = response->close || response->code == 503 || is_rejecting(f);
+	response->close =
+	    response->close || response->code == 503 || is_rejecting(f) || frontend_is_draining(f);
 	metrics_record_http_status(f->stats.status_codes, response->code);
 }
 
@@ -171,6 +172,14 @@ static void on_tick(void *arg)
 	frontend_peers_resume(f);
 	for (size_t i = 0; i < f->n_services; i++)
 		f->config.services[i].ops->tick(f->config.services[i].arg);
+	drain_apply_request(f);
+	drain_tick(f);
+}
+
+static struct mailbox_message *on_replica_messages(void *arg, struct mailbox_message *oldest)
+{
+	drain_apply_request(arg);
+	return replica_client_dispatch_replies(arg, oldest);
 }
 
 static void on_http_closed(void *arg)
@@ -255,8 +264,7 @@ enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *
 	                            .on_peer_dequeued = frontend_peers_on_dequeued};
 	const struct loop_thread_ops thread = {.arg = f,
 	                                       .open = on_thread_open,
-	                                       .on_thread_messages =
-	                                           replica_client_dispatch_replies,
+	                                       .on_thread_messages = on_replica_messages,
 	                                       .on_tick = on_tick,
 	                                       .close = on_thread_close,
 	                                       .on_parent_messages = on_ipc_requests};

@@ -15,6 +15,7 @@
 
 #include "base/queue.h"
 #include "base/status.h"
+#include "frontend/drain.h"
 #include "http/io/server.h"
 #include "metrics/metrics.h"
 #include "replica/ipc.h"
@@ -55,6 +56,10 @@ struct frontend_service_ops {
 	void (*tick)(void *arg);
 	/* Return false to fail /readyz. Optional. */
 	bool (*is_ready)(const void *arg);
+	/* The phase or deadline in frontend_drain_status() has changed. Optional. */
+	void (*on_drain_change)(void *arg);
+	/* Add the service's calls and instances to *status. Called while draining. Optional. */
+	void (*count_work)(void *arg, struct drain_status *status);
 	/* Stop the service. No request or reply is delivered afterward. Optional. */
 	void (*close)(void *arg);
 	/* Handle a message that the process `from` passed to frontend_peer_send(). message is valid
@@ -131,7 +136,8 @@ enum {
 	FRONTEND_PAGE_LOG = 0x100, /* notification that carries a line from frontend_log() */
 	/* notification with a struct upstream_stats per upstream */
 	FRONTEND_PAGE_UPSTREAMS = 0x101,
-	FRONTEND_LOG_MAX = 1280, /* maximum size of a log line, in bytes */
+	FRONTEND_PAGE_DRAIN = 0x110, /* notification with a struct drain_status */
+	FRONTEND_LOG_MAX = 1280,     /* maximum size of a log line, in bytes */
 };
 
 /* --- Interface for route handlers (HTTP thread only) ----------------------------------------- */
@@ -158,6 +164,7 @@ struct frontend_client {
 	void (*on_drain)(struct frontend_client *c);      /* writable again; may be NULL */
 	struct frontend *frontend;
 	uint64_t connection;
+	bool listening; /* set by the route: an endless stream, which does not delay a shutdown */
 	struct queue link; /* private */
 };
 
@@ -169,7 +176,7 @@ void frontend_attach(struct frontend *f, struct frontend_client *c, uint64_t con
 void frontend_detach(struct frontend_client *c);
 
 /* Send a complete HTTP response with a Date header, and count its status code. The connection is
- * closed afterward if the status is 503 or the node is rejecting requests. */
+ * closed afterward if the status is 503 or the node is rejecting requests or draining. */
 void frontend_respond(struct frontend *f, uint64_t connection, struct http_response *response);
 
 /* Send the headers of a streaming HTTP response, and count its status code. Continue with

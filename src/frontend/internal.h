@@ -31,6 +31,17 @@ struct frontend_peers {
 	bool rejected[MEMBERS_MAX + 1];
 };
 
+/* Draining state. The replica's loop writes the atomic fields; the rest is the HTTP thread's. */
+struct frontend_drain {
+	_Atomic(bool) requested; /* frontend_drain() was called */
+	_Atomic(enum drain_phase) requested_phase;
+	_Atomic(int64_t) requested_deadline_us;
+	struct drain_status status;
+	struct drain_status reported; /* the status last sent to the node */
+	int64_t since_us;             /* start of the current drain */
+	int64_t busy_us;              /* when work was last seen, or since_us */
+};
+
 /* State of the HTTP thread and of its message channel to the replica's event loop. */
 struct frontend {
 	struct frontend_ops ops;
@@ -43,6 +54,7 @@ struct frontend {
 	_Atomic(bool) rejecting; /* see frontend_set_rejecting() */
 	_Atomic(uint64_t) ticks; /* see frontend_ticks() */
 	struct frontend_peers peers;
+	struct frontend_drain drain;
 	/* this and the following fields are for the HTTP thread only */
 	struct http_server *http;
 	struct state *state;                     /* forwards writes to the replica */
@@ -68,6 +80,17 @@ void frontend_peers_dispatch(struct frontend *f, const struct ipc_reply *reply);
 /* If the send queue has room, report a reset at both ends for each process to which a message was
  * rejected. Called on every tick. */
 void frontend_peers_resume(struct frontend *f);
+
+/* Return the client attached to a connection, or NULL. */
+struct frontend_client *frontend_find_client(struct frontend *f, uint64_t connection);
+
+/* drain.c */
+
+/* If frontend_drain() was called, enter the phase that it requested and call drain_tick(). */
+void drain_apply_request(struct frontend *f);
+/* While draining, count the remaining work, report it to the node if it has changed, and enter
+ * DRAIN_CLOSED when that is due. Called on every tick. */
+void drain_tick(struct frontend *f);
 
 /* replica_client.c */
 

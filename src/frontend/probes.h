@@ -27,7 +27,8 @@ enum probe_page {
 /* Handle /livez. Responds with 200, or with 503 if the replica's event loop has been stalled for
  * liveness_stall_timeout. */
 void probe_livez(struct frontend *f, uint64_t connection, const struct http_request *q);
-/* Handle /readyz. Responds with 200 if the node is ready to serve clients, otherwise with 503. */
+/* Handle /readyz. Responds with 200 if the node is ready to serve clients, with 404 if
+ * it is draining, and otherwise with 503. */
 void probe_readyz(struct frontend *f, uint64_t connection, const struct http_request *q);
 
 /* Handle /health. Responds with the node's health as JSON, including the cause of any problem and a
@@ -40,14 +41,15 @@ void probe_metrics(struct frontend *f, uint64_t connection, const struct http_re
 
 /* Allowed methods and route entries of the probe endpoints, for inclusion in every route table. */
 #define PROBE_METHODS (1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_HEAD)
-#define PROBE_ROUTES                                                                                \
-	{"/metrics", "Prometheus metrics", PROBE_METHODS, {0}, probe_metrics, NULL},                \
-	    {"/livez", "200: the node is alive", PROBE_METHODS, {0}, probe_livez, NULL},            \
-	    {"/readyz", "200: the node is ready; 503: not ready", PROBE_METHODS, {0}, probe_readyz, \
-	     NULL},                                                                                 \
-	{                                                                                           \
-		"/health", "health status as JSON, with cause and fix", PROBE_METHODS, {0},         \
-		    probe_health, NULL                                                              \
+#define PROBE_ROUTES                                                                        \
+	{"/metrics", "Prometheus metrics", PROBE_METHODS, {0}, probe_metrics, NULL},        \
+	    {"/livez", "200: the node is alive", PROBE_METHODS, {0}, probe_livez, NULL},    \
+	    {"/readyz",     "200: ready; 404: draining; 503: not ready",                    \
+	     PROBE_METHODS, {0},                                                            \
+	     probe_readyz,  NULL},                                                          \
+	{                                                                                   \
+		"/health", "health status as JSON, with cause and fix", PROBE_METHODS, {0}, \
+		    probe_health, NULL                                                      \
 	}
 
 #endif

@@ -202,6 +202,12 @@ static void send_keepalives(struct gateway *gw)
 	buf_close(&comment);
 }
 
+static void update_accepting(struct gateway *gw)
+{
+	placement_policy_set_accepting(gw->policy, gateway_catalog_ready(gw) &&
+	                                               !frontend_is_draining(gw->frontend));
+}
+
 static void gateway_tick(void *arg)
 {
 	struct gateway *gw = arg;
@@ -217,7 +223,7 @@ static void gateway_tick(void *arg)
 		report_upstream_stats(gw);
 	}
 	placement_policy_tick(gw->policy);
-	placement_policy_set_accepting(gw->policy, gateway_catalog_ready(gw));
+	update_accepting(gw);
 	/* Hold requests while the replicated catalog is loading, so that a tool that other nodes
 	 * know is not reported as unknown. */
 	frontend_defer_session_reads(gw->frontend,
@@ -238,6 +244,21 @@ static void gateway_on_peer_reset(void *arg, uint64_t process)
 	struct gateway *gw = arg;
 
 	placement_policy_on_reset(gw->policy, process);
+}
+
+static void gateway_on_drain_change(void *arg)
+{
+	update_accepting(arg);
+}
+
+static void gateway_count_work(void *arg, struct drain_status *status)
+{
+	const struct gateway *gw = arg;
+
+	status->calls += gateway_calls_in_flight(gw);
+	/* A legacy SSE request is acknowledged before it becomes a call. */
+	if (status->calls == 0 && !queue_empty(&gw->sinks))
+		status->calls = 1;
 }
 
 static void gateway_close(void *arg)
@@ -299,4 +320,6 @@ const struct frontend_service_ops gateway_service = {.open = gateway_open,
                                                      .is_ready = gateway_catalog_ready,
                                                      .on_peer_message = gateway_on_peer_message,
                                                      .on_peer_reset = gateway_on_peer_reset,
+                                                     .on_drain_change = gateway_on_drain_change,
+                                                     .count_work = gateway_count_work,
                                                      .close = gateway_close};

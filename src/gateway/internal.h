@@ -552,6 +552,9 @@ void journal_delete(struct gateway *gw, const struct session_id *session, uint32
  * expired journals. */
 void gateway_call_tick(struct gateway *gw);
 
+/* Return the number of calls that this node executes or relays. */
+size_t gateway_calls_in_flight(const struct gateway *gw);
+
 /* Stop and release all calls on this node at shutdown. */
 void gateway_call_close_all(struct gateway *gw);
 /* Return a keyed digest of a JSON value (HMAC-SHA256, truncated to 64 bits). It is the same on all

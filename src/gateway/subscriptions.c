@@ -185,6 +185,7 @@ void subscriptions_tick(struct gateway *gw)
 
 void subscriptions_listen(struct response *r, json_t *filter)
 {
+	r->client.listening = true;
 	r->filter = json_incref(filter);
 	queue_push(&r->gateway->listeners, &r->listener_link);
 	if (filter != NULL)

@@ -17,6 +17,11 @@ bool balance_is_ready(const void *response, size_t len)
 	       contains(response, len, "\r\n\r\nnot ready: syncing");
 }
 
+bool balance_is_draining(const void *response, size_t len)
+{
+	return contains(response, len, "\r\n\r\nnot ready: draining");
+}
+
 static bool any_healthy(const struct balance *b)
 {
 	for (unsigned i = 0; i < b->n_servers; i++) {

@@ -33,6 +33,10 @@ struct balance {
  * ready, and all queue requests until there is a leader. */
 bool balance_is_ready(const void *response, size_t len);
 
+/* Return true if a raw /readyz response shows that the server is draining: it should receive no new
+ * requests, but will finish those that it has. */
+bool balance_is_draining(const void *response, size_t len);
+
 /* Select the next server round-robin, skipping those in the bitmask *tried. Returns its index and
  * adds it to *tried. If all eligible servers have been tried, clears *tried and returns
  * b->n_servers; the caller may start over after a delay. */

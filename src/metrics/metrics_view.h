@@ -77,6 +77,8 @@ struct metrics_view {
 	double fenced;
 	double in_minority;
 	double stopping;
+	double draining;
+	double draining_calls;
 	double loading;
 	double loading_read_bytes;
 	double loading_size_bytes;

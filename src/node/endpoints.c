@@ -300,6 +300,35 @@ static void on_stop_command(struct node *n, uint64_t id, const char *const *args
 	node_stop(n, EXIT_STOPPED, "`erlmcp stop`");
 }
 
+static void request_drain(struct node *n, uint64_t id, bool draining)
+{
+	enum status reason;
+
+	if (draining && core_rejects_requests(n->core, &reason))
+		reply_text(
+		    n, id, EVAL_EXIT_FAILED, "",
+		    "cannot drain: this node is not serving, so it can be stopped right away\n");
+	else if (!node_drain(n, draining))
+		reply_text(n, id, EVAL_EXIT_FAILED, "",
+		           "cannot start or cancel draining: this node is stopping\n");
+	else
+		reply_text(n, id, 0, draining ? "draining\n" : "not draining\n", "");
+}
+
+static void on_drain_command(struct node *n, uint64_t id, const char *const *args, size_t n_args)
+{
+	(void)args;
+	(void)n_args;
+	request_drain(n, id, true);
+}
+
+static void on_drain_cancel(struct node *n, uint64_t id, const char *const *args, size_t n_args)
+{
+	(void)args;
+	(void)n_args;
+	request_drain(n, id, false);
+}
+
 static void reply_json(struct node *n, uint64_t id, void (*fill)(struct node *n, struct buf *b))
 {
 	struct buf b;
@@ -414,6 +443,8 @@ static const struct control_command {
     {"pid", on_pid},
     {"version", on_version},
     {"stop", on_stop_command},
+    {"drain", on_drain_command},
+    {"drain-cancel", on_drain_cancel},
     {"cluster-status", on_cluster_status},
     {"cluster-sync", on_cluster_sync},
     {"explain", on_explain},

@@ -2,6 +2,11 @@
 
 #include "base/json_text.h"
 
+static bool is_draining(const struct health_inputs *v)
+{
+	return v->draining;
+}
+
 static bool is_stopping(const struct health_inputs *v)
 {
 	return v->stopping;
@@ -135,8 +140,12 @@ static const struct {
 	const char *message; /* if NULL, the reason text of the cluster status is used */
 	const char *remedy;
 } health_rules[] = {
-    {is_stopping, false, "stopping", "this node is shutting down and finishing in-flight requests",
-     "none needed; the node is shutting down gracefully"},
+    {is_draining, false, "draining",
+     "this node is finishing its calls; send new requests to another node",
+     "none needed; unless the node is stopping, `erlmcp-admin drain --cancel` returns it to "
+     "service"},
+    {is_stopping, false, "stopping", "this node is shutting down without draining",
+     "none needed; use another node"},
     {is_loading, false, "loading", NULL,
      "wait; loading takes longer with a large state or a slow disk"},
     {is_starting, false, "starting", "this node is starting", "wait"},

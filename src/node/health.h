@@ -16,6 +16,7 @@ struct health_inputs {
 	bool loading;          /* loading state from disk */
 	bool starting;         /* startup has not finished */
 	bool stopping;         /* shutdown was requested */
+	bool draining;         /* draining, and not fenced */
 	bool may_serve;        /* result of core_may_serve() */
 	bool version_agreed;   /* result of core_has_state_version() */
 	bool corrupted;        /* memory corruption was detected */

@@ -38,6 +38,7 @@ static const char *find_leader_name(const struct raft_view *raft)
 static struct health_inputs collect_health_inputs(struct node *n)
 {
 	struct consistency_stats totals;
+	enum status reason;
 
 	core_status(n->core, &n->sample.cluster, &n->sample.raft);
 	core_consistency_stats(n->core, &totals);
@@ -45,6 +46,7 @@ static struct health_inputs collect_health_inputs(struct node *n)
 	    .node = n->config->node_name,
 	    .starting = !n->running && !n->stopping,
 	    .stopping = n->stopping,
+	    .draining = n->drain.phase != DRAIN_OFF && !core_rejects_requests(n->core, &reason),
 	    .may_serve = core_may_serve(n->core),
 	    .version_agreed = core_has_state_version(n->core),
 	    .corrupted = totals.corrupt,
@@ -60,7 +62,8 @@ static struct health_inputs collect_health_inputs(struct node *n)
 }
 
 /* Append the health report (JSON) or readiness line (text) to ret. Returns HTTP status 200 if the
- * node is ready, or 503. */
+ * node is ready, or 503. The readiness of a draining node is 404, which tells HAProxy to send no
+ * new requests but to leave the running ones alone (`http-check disable-on-404`). */
 static uint64_t render_health(const struct health_inputs *v, uint32_t page, struct buf *ret)
 {
 	const struct health h = health_evaluate(v);
@@ -69,6 +72,8 @@ static uint64_t render_health(const struct health_inputs *v, uint32_t page, stru
 		health_json(v, &h, ret);
 	else
 		buf_printf(ret, "%sready: %s: %s\n", h.ready ? "" : "not ", h.reason, h.message);
+	if (v->draining && page == PROBE_READYZ)
+		return 404;
 	return h.ready ? 200 : 503;
 }
 
@@ -134,6 +139,14 @@ static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, 
 	}
 	if (page == FRONTEND_PAGE_UPSTREAMS) {
 		update_upstream_stats(n, bytes, len);
+		return 200;
+	}
+	if (page == FRONTEND_PAGE_DRAIN) {
+		struct drain_status status;
+
+		assert(len == sizeof status);
+		memcpy(&status, bytes, len);
+		node_on_drain_status(n, &status);
 		return 200;
 	}
 	if (page == PROBE_DASHBOARD || page == PROBE_DASHBOARD_UPDATE)

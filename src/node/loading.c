@@ -221,6 +221,8 @@ void loading_metrics(const struct node *n, enum exposition_format format, struct
 	v->loading = 1;
 	v->serving = 0;
 	v->stopping = 0;
+	v->draining = 0;
+	v->draining_calls = 0;
 	if (total > 0) {
 		v->loading_size_bytes = (double)total;
 		v->loading_read_bytes = (double)atomic_load(&p->done);

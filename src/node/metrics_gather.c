@@ -22,6 +22,8 @@ static void gather_node(struct node *n, struct metrics_view *v)
 		(void)snprintf(v->cluster_id, sizeof v->cluster_id, "%016" PRIx64, id);
 	v->serving = n->running && !n->stopping && core_may_serve(n->core) ? 1 : 0;
 	v->stopping = n->stopping ? 1 : 0;
+	v->draining = n->drain.phase != DRAIN_OFF ? 1 : 0;
+	v->draining_calls = n->drain.phase != DRAIN_OFF ? (double)n->drain.status.calls : 0;
 	v->loading = 0;
 	v->load_seconds = (double)n->load_us / 1e6;
 	for (size_t i = 0; i < n->n_alarms; i++)

@@ -50,6 +50,18 @@ struct active_alarm {
 	int64_t since_ms; /* when it was raised (Unix time) */
 };
 
+/* Progress of draining, whether for a shutdown or on an operator's request. */
+struct node_drain {
+	enum drain_phase phase; /* requested from the HTTP thread */
+	/* The HTTP thread's latest report. Its phase is DRAIN_OFF until the first one arrives. */
+	struct drain_status status;
+	int64_t since_us;
+	int64_t deadline_us;
+	bool transferring;         /* a leadership transfer is in progress */
+	int64_t transfer_until_us; /* end of the wait for the latest transfer; 0 before the first */
+	bool logged_wait;
+};
+
 /* A running node: the sans-I/O replica core together with its network, storage, log and client
  * endpoints. */
 struct node {
@@ -108,7 +120,8 @@ struct node {
 	bool running;           /* startup has completed */
 	bool closed;            /* closing of all components has begun */
 	bool stopping;          /* shutdown has been requested */
-	unsigned drain_polls;   /* polls for running evaluations during shutdown */
+	bool stop_now;          /* the shutdown does not wait for anything */
+	struct node_drain drain;
 
 	bool lost_disk;                    /* has a lost-disk marker and awaits admission */
 	bool reset;                        /* restart as a new, empty incarnation when stopped */
@@ -149,9 +162,15 @@ void node_build_report(void *arg, struct member_report *ret);
 bool node_open_net(struct node *n);
 
 /* Begin a graceful shutdown that ends with exit_code, and log the reason. With EXIT_STOPPED, the
- * node first waits briefly for running evaluations and transfers leadership. A second call skips
- * the wait. */
+ * node first drains for up to drain_timeout. A second call skips the wait. */
 void node_stop(struct node *n, int exit_code, const char *reason);
+
+/* Start draining without stopping, with a new deadline, or return to normal operation if draining
+ * is false. Returns false, and does nothing, if the node is starting or stopping. */
+bool node_drain(struct node *n, bool draining);
+
+/* Record the HTTP thread's report of the work that remains while draining. Copies status. */
+void node_on_drain_status(struct node *n, const struct drain_status *status);
 
 /* Initialize n->api, the context on which the functions in src/api operate. */
 void node_init_api(struct node *n);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/json_text.h"
+#include "frontend/drain.h"
 #include "metrics/metrics_view.h"
 #include "node/upstreams_json.h"
 #include "replica/core.h"
@@ -127,12 +128,12 @@ static json_t *member_report_json(const struct status_extra *x, const struct cor
 	r = &report->report;
 	age_ms = (x->now_us - report->received_us) / 1000;
 	return json_pack(
-	    "{s:I, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "age_ms",
-	    (json_int_t)age_ms, "stopping", r->stopping != 0, "software", json_text(r->software),
-	    "uptime_ms", uint_json(r->uptime_ms), "state_ms", uint_json(r->state_ms), "sessions",
-	    uint_json(r->sessions), "clients", uint_json(r->clients), "disk_free_bytes",
-	    uint_or_null(r->disk_free), "disk_size_bytes", uint_or_null(r->disk_size), "paused_ms",
-	    uint_json(r->paused_ms), "paused_ago_ms",
+	    "{s:I, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "age_ms",
+	    (json_int_t)age_ms, "stopping", r->stopping != 0, "draining", r->draining != 0,
+	    "software", json_text(r->software), "uptime_ms", uint_json(r->uptime_ms), "state_ms",
+	    uint_json(r->state_ms), "sessions", uint_json(r->sessions), "clients",
+	    uint_json(r->clients), "disk_free_bytes", uint_or_null(r->disk_free), "disk_size_bytes",
+	    uint_or_null(r->disk_size), "paused_ms", uint_json(r->paused_ms), "paused_ago_ms",
 	    r->paused_ms == 0 ? json_null() : uint_json(r->paused_ago_ms + (uint64_t)age_ms),
 	    "n_alarms", uint_json(r->n_alarms), "alarms",
 	    member_alarms_json(r, x->wall_ms - age_ms));
@@ -308,6 +309,20 @@ static json_t *sync_progress_json(const struct replica_progress *s)
 	                 uint_json(s->snapshots_fetched));
 }
 
+static json_t *drain_json(const struct status_extra *x)
+{
+	const struct drain_status *d = x->drain;
+	const int64_t left_us = x->drain_deadline_us - x->now_us;
+
+	if (d == NULL)
+		return json_null();
+	return json_pack("{s:b, s:b, s:I, s:o, s:o, s:o}", "stopping", x->stopping, "drained",
+	                 d->phase != DRAIN_OFF && d->requests + d->calls + d->instances == 0,
+	                 "left_ms", (json_int_t)(left_us > 0 ? left_us / 1000 : 0), "requests",
+	                 uint_json(d->requests), "calls", uint_json(d->calls), "instances",
+	                 uint_json(d->instances));
+}
+
 void status_json(const struct status_extra *x, const struct cluster_status *c,
                  const struct raft_view *raft, struct buf *b)
 {
@@ -331,6 +346,7 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 		root = NULL;
 	}
 	json_decref(rest);
+	(void)json_object_set_new(root, "drain", drain_json(x));
 	(void)json_object_set_new(root, "upstreams", upstreams_json(x->upstreams, x->n_upstreams));
 	json_write_line(b, root);
 }

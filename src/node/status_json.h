@@ -15,6 +15,7 @@ struct node;
 
 struct replica_progress;
 struct consistency_stats;
+struct drain_status;
 struct metrics_limit;
 
 struct core_report;
@@ -41,6 +42,9 @@ struct status_extra {
 	const char *warning; /* quorum size warning, or NULL */
 	const struct consistency_stats *consistency; /* consistency check totals, or NULL */
 	const struct replica_progress *sync;         /* this node's sync progress, or NULL */
+	const struct drain_status *drain;            /* remaining work, or NULL unless draining */
+	int64_t drain_deadline_us;
+	bool stopping; /* the node exits when it has drained */
 	const struct status_alarm *alarms;
 	size_t n_alarms;
 	const struct metrics_limit *limits; /* client-facing resource limits */

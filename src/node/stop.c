@@ -1,6 +1,10 @@
-/* Graceful shutdown: finish pending requests, transfer leadership, then close all components in
- * reverse order of opening. A second stop request or a timeout closes them immediately. */
+/* Draining and shutdown (doc/operations/draining.md).
+ *
+ * A draining node transfers leadership, fails /readyz and lets the HTTP thread finish its work
+ * (frontend/drain.h). A stopping node drains, and then closes all components in reverse order of
+ * opening. It skips the wait if it is fenced or faulty, or after a second stop request. */
 #include <assert.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -8,10 +12,12 @@
 #include "node/node_internal.h"
 
 enum {
-	CLOSE_TIMEOUT_S = 2,        /* a healthy backend closes in milliseconds */
-	TRANSFER_TIMEOUT_MS = 1000, /* longer than a transfer between healthy members takes */
-	DRAIN_POLL_MS = 10,         /* interval between checks for running evaluations */
-	DRAIN_POLLS_MAX = 50, /* lets `erlmcp eval "init:stop()."` reply, but bounds the wait */
+	CLOSE_TIMEOUT_S = 2,           /* a healthy backend closes in milliseconds */
+	TRANSFER_TIMEOUT_US = 1000000, /* longer than a transfer between healthy members takes */
+	EVAL_WAIT_US = 500000, /* lets `erlmcp eval "init:stop()."` reply, but bounds the wait */
+	STOP_POLL_MS = 10,     /* interval between checks while stopping */
+	DRAIN_POLL_MS = 200,   /* the same while draining without stopping */
+	EXIT_MARGIN_US = 15000000, /* time to exit after draining, requested from systemd */
 };
 
 static void on_closed_noop(void *arg)
@@ -63,55 +69,180 @@ static void close_all(struct node *n)
 		net_close(n->net, on_closed_noop, n);
 }
 
-static void on_close_timer(void *arg)
+static void on_drain_timer(void *arg);
+
+/* Callers may be inside the consensus module, so the next step always runs from the event loop. */
+static void schedule_step(struct node *n, uint64_t delay_ms)
 {
-	close_all(arg);
+	loop_set_timer(n->loop, delay_ms, on_drain_timer, n);
 }
 
-static void schedule_close(struct node *n, uint64_t delay_ms)
-{
-	loop_set_timer(n->loop, delay_ms, on_close_timer, n);
-}
-
-/* This may be called from inside the consensus module, so defer closing to a later loop
- * iteration. */
 static void on_transfer_done(void *arg)
 {
-	schedule_close(arg, 0);
+	struct node *n = arg;
+
+	n->drain.transferring = false;
+	schedule_step(n, 0);
+}
+
+/* A draining node keeps voting and can win an election, so this is checked repeatedly. A stopping
+ * leader tries once even if it knows no suitable successor, since the alternative is an election.
+ */
+static void shed_leadership(struct node *n, int64_t now_us)
+{
+	struct node_drain *d = &n->drain;
+
+	if (d->transferring || now_us < d->transfer_until_us)
+		return;
+	if (!(n->stopping && d->transfer_until_us == 0) && core_find_successor(n->core) == 0)
+		return;
+	d->transferring = true;
+	d->transfer_until_us = now_us + TRANSFER_TIMEOUT_US;
+	core_transfer_leadership(n->core, on_transfer_done, n);
+}
+
+static bool has_work(const struct drain_status *s)
+{
+	return s->requests > 0 || s->calls > 0;
+}
+
+/* Return why a stopping node cannot wait for its calls any longer, or NULL if it can. */
+static const char *find_abort_reason(const struct node *n, int64_t now_us)
+{
+	enum status reason;
+
+	if (core_rejects_requests(n->core, &reason))
+		return "this node is not serving";
+	if (n->http_watch.stalled)
+		return "the HTTP thread is stalled";
+	return now_us >= n->drain.deadline_us ? "drain_timeout has expired" : NULL;
+}
+
+/* Advance a graceful shutdown. Returns true when the components can be closed. */
+static bool advance_stop(struct node *n, int64_t now_us)
+{
+	struct node_drain *d = &n->drain;
+	const char *reason;
+
+	if ((n->jobs.n_total > 0 && now_us - d->since_us < EVAL_WAIT_US) ||
+	    (d->transferring && now_us < d->transfer_until_us))
+		return false;
+	if (n->frontend == NULL || n->reset)
+		return true;
+	if (d->status.phase == DRAIN_CLOSED) {
+		if (d->logged_wait)
+			log_line(n->log, LOG_INFO, "Drained in %.1f s",
+			         (double)(now_us - d->since_us) / 1e6);
+		return true;
+	}
+	reason = find_abort_reason(n, now_us);
+	if (reason != NULL && has_work(&d->status))
+		log_line(n->log, LOG_WARNING,
+		         "Not waiting for %" PRIu64 " call(s) and %" PRIu64 " request(s): %s",
+		         d->status.calls, d->status.requests, reason);
+	if (reason != NULL)
+		return true;
+	d->phase = DRAIN_STOPPING;
+	frontend_drain(n->frontend, d->phase, d->deadline_us);
+	if (!d->logged_wait && has_work(&d->status)) {
+		d->logged_wait = true;
+		log_line(n->log, LOG_INFO,
+		         "Draining: waiting up to %.0f s for %" PRIu64 " call(s) and %" PRIu64
+		         " request(s); a second signal stops the node immediately",
+		         (double)(d->deadline_us - now_us) / 1e6, d->status.calls,
+		         d->status.requests);
+	}
+	return false;
 }
 
 static void on_drain_timer(void *arg)
 {
 	struct node *n = arg;
+	const int64_t now_us = node_now_us(NULL);
 
-	if (n->jobs.n_total > 0 && n->drain_polls++ < DRAIN_POLLS_MAX) {
-		loop_set_timer(n->loop, DRAIN_POLL_MS, on_drain_timer, n);
+	if (n->stop_now) {
+		close_all(n);
 		return;
 	}
-	schedule_close(n, TRANSFER_TIMEOUT_MS);
-	core_transfer_leadership(n->core, on_transfer_done, n);
+	if (n->drain.phase == DRAIN_OFF)
+		return;
+	schedule_step(n, n->stopping ? STOP_POLL_MS : DRAIN_POLL_MS);
+	shed_leadership(n, now_us);
+	if (n->stopping && advance_stop(n, now_us))
+		close_all(n);
 }
 
-void node_stop(struct node *n, int exit_code, const char *reason)
+/* Enter DRAIN_ACTIVE with a new deadline, or DRAIN_OFF, and announce it to the other members. */
+static void set_draining(struct node *n, bool draining)
 {
-	if (n->stopping) {
-		schedule_close(n, 0);
-		return;
-	}
-	n->stopping = true;
-	if (n->core != NULL)
-		core_schedule_report(n->core);
+	struct node_drain *d = &n->drain;
+
+	d->phase = draining ? DRAIN_ACTIVE : DRAIN_OFF;
+	d->since_us = node_now_us(NULL);
+	d->deadline_us = d->since_us + n->config->drain_timeout_ms * 1000;
+	d->status = (struct drain_status){.phase = n->frontend == NULL ? d->phase : DRAIN_OFF};
+	if (!d->transferring)
+		d->transfer_until_us = 0;
+	frontend_drain(n->frontend, d->phase, d->deadline_us);
+	core_schedule_report(n->core);
+	schedule_step(n, 0);
+}
+
+bool node_drain(struct node *n, bool draining)
+{
+	if (n->stopping || !n->running)
+		return false;
+	if (draining)
+		log_line(n->log, LOG_NOTICE,
+		         "Draining on request; undo it with `erlmcp-admin drain --cancel`");
+	else if (n->drain.phase != DRAIN_OFF)
+		log_line(n->log, LOG_NOTICE, "Draining was canceled: accepting new work again");
+	set_draining(n, draining);
+	return true;
+}
+
+void node_on_drain_status(struct node *n, const struct drain_status *status)
+{
+	if (status->deadline_us != n->drain.deadline_us)
+		return; /* it describes an earlier drain */
+	n->drain.status = *status;
+	if (status->phase == DRAIN_CLOSED)
+		schedule_step(n, 0);
+}
+
+static void announce_stop(struct node *n, int exit_code, const char *reason)
+{
 	n->exit_code = exit_code;
 	log_line(n->log, LOG_INFO, "Stopping: %s", reason);
-	notify_stopping(n->notifier);
 	recorder_begin(n->recorder, "stop", node_now_us(NULL), node_wall_ms(NULL));
 	recorder_add_string(n->recorder, "why", reason);
 	recorder_add_int(n->recorder, "exit_code", exit_code);
 	recorder_end(n->recorder);
-	if (!n->running)
+}
+
+void node_stop(struct node *n, int exit_code, const char *reason)
+{
+	const bool repeated = n->stopping;
+
+	if (n->closed)
+		return;
+	/* A failure during the drain determines the exit code. */
+	if (!repeated || (exit_code != EXIT_STOPPED && n->exit_code == EXIT_STOPPED))
+		announce_stop(n, exit_code, reason);
+	else if (!n->stop_now)
+		log_line(n->log, LOG_INFO, "Stopping immediately: %s", reason);
+	if (!repeated)
+		notify_stopping(n->notifier,
+		                (uint64_t)n->config->drain_timeout_ms * 1000 + EXIT_MARGIN_US);
+	n->stopping = true;
+	/* After a failure there is no successor to wait for, or this node is faulty. */
+	n->stop_now = repeated || exit_code != EXIT_STOPPED;
+	if (!n->running) {
 		close_all(n); /* never started, so nothing is in progress */
-	else if (exit_code != EXIT_STOPPED)
-		schedule_close(n, 0); /* skip the transfer: no successor, or this node is faulty */
-	else
-		loop_set_timer(n->loop, 0, on_drain_timer, n);
+	} else if (n->stop_now) {
+		core_schedule_report(n->core);
+		schedule_step(n, 0);
+	} else {
+		set_draining(n, true);
+	}
 }

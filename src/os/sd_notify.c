@@ -138,9 +138,13 @@ void notify_starting(struct sd_notifier *n, const char *text, uint64_t extend_us
 	send_notification(n, lines);
 }
 
-void notify_stopping(struct sd_notifier *n)
+void notify_stopping(struct sd_notifier *n, uint64_t extend_us)
 {
-	send_notification(n, "STOPPING=1\nSTATUS=stopping");
+	char lines[DATAGRAM_MAX];
+
+	(void)snprintf(lines, sizeof lines, "STOPPING=1\nSTATUS=stopping\nEXTEND_TIMEOUT_USEC=%llu",
+	               (unsigned long long)extend_us);
+	send_notification(n, lines);
 }
 
 static void on_closed(uv_handle_t *handle)

@@ -39,8 +39,9 @@ void notify_starting(struct sd_notifier *n, const char *text, uint64_t extend_us
  * unless it recovers in time. A node starts out healthy. n may be NULL. */
 void notify_set_healthy(struct sd_notifier *n, bool healthy);
 
-/* Tell the service manager that a graceful shutdown has begun (STOPPING=1). n may be NULL. */
-void notify_stopping(struct sd_notifier *n);
+/* Tell the service manager that a graceful shutdown has begun (STOPPING=1), and extend the stop
+ * timeout to extend_us from now. n may be NULL. */
+void notify_stopping(struct sd_notifier *n, uint64_t extend_us);
 
 /* Stop the watchdog messages and close the notifier. The event loop frees it later. n may be
  * NULL. */

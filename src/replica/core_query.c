@@ -67,6 +67,29 @@ size_t core_reachable_members(const struct core *c, char ret[][NODE_NAME_MAX], s
 	return n;
 }
 
+uint64_t core_find_successor(struct core *c)
+{
+	const struct member_status *best = NULL;
+	struct cluster_status status;
+
+	core_refresh_view(c);
+	if (c->view.role != ROLE_LEADER)
+		return 0;
+	cluster_status(c->cluster, &c->view, c->ops.now_us(c->ops.arg), &status);
+	for (size_t i = 0; i < status.n_members; i++) {
+		const struct member_status *m = &status.members[i];
+		const struct core_report *said = core_member_report(c, m->name);
+
+		if (m->self || !m->voter || !m->reachable || m->dead || !m->sees_local_node ||
+		    !m->writable || (m->state != CLUSTER_SERVING && m->state != CLUSTER_DEGRADED) ||
+		    (said != NULL && said->report.draining != 0))
+			continue;
+		if (best == NULL || m->stored > best->stored)
+			best = m;
+	}
+	return best == NULL ? 0 : best->raft_id;
+}
+
 struct transfer_waiter {
 	void (*done_cb)(void *arg);
 	void *arg;
@@ -83,9 +106,9 @@ static void on_transfer_done(void *arg, enum status st)
 
 void core_transfer_leadership(struct core *c, void (*done_cb)(void *arg), void *arg)
 {
+	const uint64_t successor = core_find_successor(c);
 	struct transfer_waiter *waiter;
 
-	core_refresh_view(c);
 	if (c->view.role != ROLE_LEADER || c->view.n_voters < 2)
 		goto out;
 	waiter = malloc(sizeof *waiter);
@@ -94,7 +117,8 @@ void core_transfer_leadership(struct core *c, void (*done_cb)(void *arg), void *
 	waiter->done_cb = done_cb;
 	waiter->arg = arg;
 	cluster_release_lease(c->cluster);
-	if (consensus_transfer_leadership(c->consensus, 0, on_transfer_done, waiter) == ST_OK)
+	if (consensus_transfer_leadership(c->consensus, successor, on_transfer_done, waiter) ==
+	    ST_OK)
 		return;
 	free(waiter);
 out:

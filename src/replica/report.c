@@ -2,14 +2,15 @@
 
 #include "base/cursor.h"
 
-enum { REPORT_VERSION = 1, REPORT_INT_FIELDS = 10 };
+enum { REPORT_VERSION = 1, REPORT_INT_FIELDS = 11 };
 
 /* Fill ret with pointers to the integer fields in wire order, for both encoding and decoding. */
 static void list_int_fields(struct member_report *r, uint64_t *ret[REPORT_INT_FIELDS])
 {
-	uint64_t *const all[REPORT_INT_FIELDS] = {
-	    &r->uptime_ms, &r->state_ms,  &r->sessions,      &r->clients,  &r->disk_free,
-	    &r->disk_size, &r->paused_ms, &r->paused_ago_ms, &r->stopping, &r->n_alarms};
+	uint64_t *const all[REPORT_INT_FIELDS] = {&r->uptime_ms, &r->state_ms,      &r->sessions,
+	                                          &r->clients,   &r->disk_free,     &r->disk_size,
+	                                          &r->paused_ms, &r->paused_ago_ms, &r->stopping,
+	                                          &r->draining,  &r->n_alarms};
 
 	memcpy(ret, all, sizeof all);
 }

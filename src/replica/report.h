@@ -1,7 +1,7 @@
 /* The status report that each member broadcasts in addition to its heartbeats, so that any node can
  * display every member's own status and alarms.
  *
- * Reports are informational only. Format version 1, big-endian; see
+ * Safety never depends on a report. Format version 1, big-endian; see
  * doc/internals/protocol/member-channel.md. */
 #ifndef REPLICA_REPORT_H
 #define REPLICA_REPORT_H
@@ -31,7 +31,7 @@ struct report_alarm {
 	uint64_t age_ms; /* time since the alarm was raised */
 };
 
-/* The status that a member periodically broadcasts to its peers, for display only. */
+/* The status that a member periodically broadcasts to its peers. */
 struct member_report {
 	char software[REPORT_SOFTWARE_MAX];
 	uint64_t uptime_ms;
@@ -42,6 +42,7 @@ struct member_report {
 	uint64_t disk_size;     /* size of that file system in bytes, or REPORT_UNKNOWN */
 	uint64_t paused_ms;     /* duration of the last process stall; 0 if there was none */
 	uint64_t stopping;      /* 1 if shutdown was requested */
+	uint64_t draining;      /* 1 if the member is draining; it should not become the leader */
 	uint64_t paused_ago_ms; /* time since the last stall ended */
 	uint64_t n_alarms;      /* number of active alarms; may exceed REPORT_ALARMS_MAX */
 	struct report_alarm alarms[REPORT_ALARMS_MAX];

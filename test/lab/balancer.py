@@ -19,6 +19,7 @@ CHECK_TIMEOUT_S = 0.5  # a slower health check fails
 CHUNK = 1 << 16
 # During an election no node is ready, but all queue their requests, so keep them in rotation.
 SERVES = re.compile(rb"^(ready|not ready: (no_leader|syncing))", re.MULTILINE)
+DRAINING = b"not ready: draining"  # gets no new connections, but keeps those that it has
 
 
 class Server:
@@ -33,21 +34,23 @@ class Server:
     async def connect(self):
         return await asyncio.open_connection(self.host, self.port)
 
-    async def is_ready(self):
+    async def check(self):
+        """Return the response to /readyz."""
         reader, writer = await self.connect()
         try:
             writer.write(f"GET /readyz HTTP/1.1\r\nHost: {self.host}\r\nConnection: close\r\n\r\n".encode())
-            return SERVES.search(await reader.read()) is not None
+            return await reader.read()
         finally:
             writer.close()
 
     async def watch(self):
         while True:
             try:
-                self.up = await asyncio.wait_for(self.is_ready(), CHECK_TIMEOUT_S)
+                response = await asyncio.wait_for(self.check(), CHECK_TIMEOUT_S)
             except (OSError, asyncio.TimeoutError):
-                self.up = False
-            if not self.up:
+                response = b""
+            self.up = SERVES.search(response) is not None
+            if not self.up and DRAINING not in response:
                 for writer in list(self.writers):
                     writer.transport.abort()
             await asyncio.sleep(CHECK_S)

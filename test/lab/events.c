@@ -138,6 +138,7 @@ static void handle_get(struct frontend *f, uint64_t connection, const struct htt
 	r->cursor.confirm = true;
 	r->client.on_disconnect = on_disconnect;
 	r->client.on_drain = request_events;
+	r->client.listening = true;
 	r->request.on_reply = on_events;
 	frontend_attach(f, &r->client, connection);
 	request_events(&r->client);

@@ -166,11 +166,24 @@ class Node:
         except subprocess.TimeoutExpired:
             raise AssertionError(f"{self} did not exit within {timeout} s") from None
 
-    def stop(self, timeout=WAIT_TIMEOUT_S):
-        """Ask the node to stop, as a service manager does; return its exit code."""
+    def stop(self, timeout=WAIT_TIMEOUT_S, drain=True):
+        """Ask the node to stop, as a service manager does; return its exit code.
+
+        With drain=False, the node does not wait for its running calls.
+        """
+        mark = self.log.mark()
         self.cont()
         self.signal(signal.SIGTERM)
+        if not drain:
+            self.cut_drain_short(mark, timeout)
         return self.wait_exit(timeout)
+
+    def cut_drain_short(self, mark, timeout=WAIT_TIMEOUT_S):
+        """Send a second signal if the stopping node logs, after mark, that it waits for calls."""
+        wait_until(lambda: not self.running() or self.log.grep("Draining: waiting", mark), timeout,
+                   f"{self} exits or waits for calls")
+        if not self.log.grep("Drained in|Not waiting for", mark):
+            self.signal(signal.SIGTERM)
 
     def kill9(self):
         self.signal(signal.SIGKILL)
@@ -313,10 +326,13 @@ class Lab:
     def stop_gracefully(self):
         """Stop the running nodes with SIGTERM: LeakSanitizer only checks a process that exits."""
         nodes = [node for node in self.nodes if node.running()]
+        marks = {node: node.log.mark() for node in nodes}
         for node in nodes:
             node.signal(signal.SIGCONT)
             node.signal(signal.SIGTERM)
         try:
+            for node, mark in marks.items():
+                node.cut_drain_short(mark)
             codes = {node: node.wait_exit() for node in nodes}
             # A node that was just started may not have installed its signal handler yet.
             assert set(codes.values()) <= {0, -signal.SIGTERM}, f"exit codes after SIGTERM: {codes}"

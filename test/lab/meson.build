@@ -27,6 +27,7 @@ lab_tests = [
   ['mcp_failures', 'core', serial],
 
   ['calls', 'gateway', parallel],
+  ['drain', 'gateway', serial],
   ['erlang', 'gateway', serial],
   ['examples', 'gateway', parallel],
   ['gateway_config', 'gateway', parallel],

@@ -98,7 +98,7 @@ def test_changed_elicitation_cancels_the_provider():
         for response in responses:
             assert_error(response, -32603, "requested different input")
         assert client.texts(0, "echo")[0] == "done"
-        assert lab.nodes[0].stop() == 0
+        assert lab.nodes[0].stop(drain=False) == 0
 
 
 def test_shutdown_with_pending_elicitations():
@@ -109,7 +109,7 @@ def test_shutdown_with_pending_elicitations():
         for _ in range(6):  # calls are canceled in random order
             calls += [Call(lab, client, "block"), Call(lab, client, "ask")]
             assert calls[-1].next_message()["method"] == "elicitation/create"
-        assert lab.nodes[0].stop() == 0
+        assert lab.nodes[0].stop(drain=False) == 0
 
 
 def test_invalid_meta_is_rejected_and_not_leaked():

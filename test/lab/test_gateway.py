@@ -255,7 +255,7 @@ def test_upstreams_exit_with_their_node():
             client.send(id=9, method="tools/call", params={"name": "silent_slow"})
             client.send(id=10, method="tools/call", params={"name": "forks_slow", "_meta": {"progressToken": 1}})
             client.notified("progress")
-            assert getattr(lab.nodes[0], end)() == code
+            assert (lab.nodes[0].stop(drain=False) if end == "stop" else lab.nodes[0].kill9()) == code
             wait_until(lambda lab=lab: not processes("", lab), 10, f"all processes have exited after {end}")
             client.process.kill()
             client.process.wait()

@@ -61,7 +61,7 @@ def test_client_survives_node_failures():
             lab.wait_serving()
         texts = [client.text(call) for call in calls]
         assert texts[::2] == ["done"] * 3, texts
-        assert all(text == "done" or text.startswith("Outcome unknown") for text in texts), texts
+        assert texts[1::2] == ["done"] * 3, texts
         written = lab.written()
         assert len(written) == len(set(written)), written
         client.close()

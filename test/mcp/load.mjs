@@ -2,6 +2,7 @@
 // Every second client uses SDK v2 and is sessionless. Prints call counts and errors as one JSON line.
 // FILE lists calls and their expected results: [{"params": ..., "result": ...}, ...].
 // --negotiate lets SDK v2 fall back to a session. --no-elicitation leaves out the tool that prompts.
+// --write-steps N makes only mutating calls of N steps, alternately to `write` and `program_write`.
 import { readFileSync } from "node:fs";
 import { isDeepStrictEqual, parseArgs } from "node:util";
 import { ElicitRequestSchema } from "@modelcontextprotocol/sdk/types.js";
@@ -10,7 +11,9 @@ import { Client } from "@modelcontextprotocol/sdk/client/index.js";
 import { StreamableHTTPClientTransport } from "@modelcontextprotocol/sdk/client/streamableHttp.js";
 
 const { values: flags, positionals: [url, clients, file] } = parseArgs({
-  allowPositionals: true, options: { negotiate: { type: "boolean" }, "no-elicitation": { type: "boolean" } } });
+  allowPositionals: true,
+  options: { negotiate: { type: "boolean" }, "no-elicitation": { type: "boolean" }, "write-steps": { type: "string" } } });
+const writeSteps = Number(flags["write-steps"] ?? 0);
 const mode = flags.negotiate ? "auto" : { pin: "2026-07-28" };
 const known = file ? JSON.parse(readFileSync(file)) : null;
 const counts = { known: 0, anew: 0, slow: 0, write: 0, greet: 0, unknown: 0, longest: 0, errors: [], failed: [] };
@@ -26,7 +29,7 @@ async function connect(number) {
   client.setRequestHandler(modern ? "elicitation/create" : ElicitRequestSchema,
     () => ({ action: "accept", content: { name: "load" } }));
   await client.connect(modern ? new Transport2(new URL(url)) : new StreamableHTTPClientTransport(new URL(url)));
-  const options = { timeout: 20000 };
+  const options = { timeout: writeSteps ? 60000 : 20000 };
   return { client, callTool: (call) => (modern ? client.callTool(call, options) : client.callTool(call, undefined, options)) };
 }
 
@@ -41,9 +44,10 @@ function compare({ params, result }, actual) {
 }
 
 async function work(number) {
+  await new Promise((resolve) => setTimeout(resolve, writeSteps * 250 * number / clients)); // stagger the calls
   let { client, callTool } = await connect(number);
   for (let i = 0; !stopping; i++) {
-    const name = ["write", "slow", flags["no-elicitation"] ? "slow" : "greet", "slow"][(i + (number >> 1)) % 4];
+    const name = writeSteps ? "write" : ["write", "slow", flags["no-elicitation"] ? "slow" : "greet", "slow"][(i + (number >> 1)) % 4];
     const line = `${number}-${i}`;
     const since = Date.now();
     try {
@@ -57,7 +61,9 @@ async function work(number) {
         counts.longest = Math.max(counts.longest, Date.now() - since);
         continue;
       }
-      const result = await callTool({ name, arguments: { steps: 1 + (i + number) % 4, line: name === "write" ? line : undefined } });
+      const result = await callTool({
+        name: writeSteps && (i + (number >> 1)) % 2 ? "program_write" : name,
+        arguments: { steps: writeSteps || 1 + (i + number) % 4, line: name === "write" ? line : undefined } });
       counts[name]++;
       if (result.isError && result.content[0].text.startsWith("Outcome unknown")) counts.unknown++;
       else if (result.content[0].text !== (name === "greet" ? "Hello, load" : "done")) counts.errors.push(`${name} of ${number}: ${result.content[0].text}`);

@@ -1,5 +1,6 @@
 # Long runs for `make test-release`. doc/internals/testing.md names the short instance of each that CI runs.
 kills = files('../lab/kills.py')
+rolling = files('../lab/rolling.py')
 long_runs = {
   'soak on a lossy network': [files('../lab/soak.py'), '--minutes', '10'],
   'drill with 100 partitions and 100 kills': [files('../lab/drill.py'), '--cuts', '100', '--kills', '100',
@@ -7,6 +8,9 @@ long_runs = {
   '100 kills behind HAProxy': [kills, '--kills', '100', '--balancer', 'haproxy'],
   '100 kills behind nginx': [kills, '--kills', '100', '--balancer', 'nginx'],
   '100 kills with upstream servers': [kills, '--kills', '100', '--servers'],
+  '10 rolling restarts behind HAProxy': [rolling],
+  '10 rolling restarts with sessionless clients': [rolling, '--state', 'cluster'],
+  '3 rolling restarts behind nginx': [rolling, '--restarts', '3', '--balancer', 'nginx'],
   'kills at system calls': [files('../lab/test_files.py'), '--thorough'],
   'all mutants': [files('../../tools/mutants.py'), 'run', '--jobs', '2',
     '--build', meson.current_build_dir() / 'mutants'],

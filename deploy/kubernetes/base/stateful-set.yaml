@@ -27,7 +27,8 @@ spec:
     spec:
       serviceAccountName: erlmcp
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 75
+      # The preStop hook (up to 33 s), drain_timeout (30 s), and time to exit.
+      terminationGracePeriodSeconds: 80
       securityContext:
         runAsNonRoot: true
         # The image's user.
@@ -91,7 +92,7 @@ spec:
             - name: http
               containerPort: 8080
           # Wait until the cluster can tolerate losing this member and clients are routed elsewhere. The node
-          # then transfers leadership on shutdown.
+          # then drains on SIGTERM: it transfers leadership and finishes its calls.
           lifecycle:
             preStop:
               exec:

@@ -9,6 +9,7 @@
 #include "cli/help.h"
 #include "cli/status.h"
 #include "cmd/admin/doctor/doctor.h"
+#include "cmd/admin/drain.h"
 #include "cmd/admin/explain.h"
 #include "cmd/admin/may_stop.h"
 #include "cmd/admin/members.h"
@@ -206,6 +207,7 @@ static const char *const flags[] = {"--json", "--watch", MEMBERS_FLAGS, SYNC_FLA
                                     "--yes",  "--keep",  "--help",      NULL};
 static const char *const status_flags[] = {"--json", "--watch", NULL};
 static const char *const may_stop_flags[] = {MAY_STOP_FLAGS, NULL};
+static const char *const drain_flags[] = {DRAIN_FLAGS, NULL};
 static const char *const metrics_flags[] = {METRICS_FLAGS, NULL};
 static const char *const json_flags[] = {"--json", NULL};
 static const char *const timeline_flags[] = {TIMELINE_FLAGS, NULL};
@@ -220,6 +222,11 @@ static const struct cli_command commands[] = {
      "Check whether the cluster would keep serving if NODE (default: the local node) stopped now. "
      "Prints yes or no, with the reason. --wait waits up to SECONDS for a yes.",
      0, 3, may_stop_flags, true, may_stop_command},
+    {"drain", "[--no-wait | --cancel]",
+     "Take the local node out of service without stopping it: fail /readyz, transfer leadership, "
+     "move its upstream instances and wait up to drain_timeout for its calls. It keeps voting. "
+     "--cancel returns it to service.",
+     0, 0, drain_flags, true, drain_command},
     {"doctor", "[--json]",
      "Check configuration, disk, names, ports, peers, clocks and quorum, and suggest a fix for "
      "each problem. Exits with 0 if healthy, 1 on warnings and 2 on failures.",

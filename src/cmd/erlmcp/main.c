@@ -165,7 +165,11 @@ static const struct cli_command commands[] = {
      true, run_foreground},
     {"start", "", "Start the node in the background and wait until it is up.", 0, 0, NULL, true,
      run_start},
-    {"stop", "", "Stop the node and wait for it to exit.", 0, 0, NULL, true, run_stop},
+    {"stop", "",
+     "Stop the node once its calls have finished, and wait for it to exit. Run it again to stop "
+     "the "
+     "node immediately.",
+     0, 0, NULL, true, run_stop},
     {"restart", "", "Stop the node if it is running, then start it.", 0, 0, NULL, true,
      run_restart},
     {"stdio", "[--connect URL[,URL...] | --state STATE]",

@@ -22,7 +22,7 @@
 enum {
 	START_TIMEOUT_MS = 30000,  /* startup fails if the node does not respond in this time */
 	SERVING_TIMEOUT_MS = 5000, /* maximum wait for a single-node cluster to start serving */
-	STOP_TIMEOUT_MS = 30000,   /* allows for leadership transfer and flushing */
+	STOP_TIMEOUT_MS = 30000,   /* for closing and flushing, after drain_timeout */
 	CONTROL_TIMEOUT_MS = 5000,
 	POLL_MS = 20,
 	LOG_TAIL_MAX = 4096, /* bytes of the log to print when startup fails */
@@ -282,11 +282,12 @@ int run_start(struct cli *c, int argc, char **argv)
 static int stop_and_wait(struct cli *c)
 {
 	const char *dir = c->config.values.data_dir;
+	const int timeout_ms = (int)c->config.values.drain_timeout_ms + STOP_TIMEOUT_MS;
 	int code = cli_relay(c, "stop", NULL, 0, CONTROL_TIMEOUT_MS);
 
-	if (code == CLI_OK && lockfile_wait(dir, STOP_TIMEOUT_MS) != ST_OK) {
+	if (code == CLI_OK && lockfile_wait(dir, timeout_ms) != ST_OK) {
 		(void)fprintf(stderr, "erlmcp: node %s did not exit within %d s\n",
-		              c->config.values.node_name, STOP_TIMEOUT_MS / 1000);
+		              c->config.values.node_name, timeout_ms / 1000);
 		code = CLI_FAILED;
 	}
 	return code;

@@ -21,6 +21,7 @@
 #include "node/node.h"
 
 enum {
+	DRAIN_WAIT_MS = 1000,    /* before the second signal, which ends draining */
 	STOP_TIMEOUT_MS = 5000,  /* short, because no node remains to take over leadership */
 	RESTART_DELAY_MS = 1000, /* gives the other nodes time to detect the failure */
 	LINE_MAX = 4096,         /* longer log lines are split */
@@ -224,9 +225,13 @@ static bool any_node_running(const struct supervisor *sup)
 
 static void stop_all_nodes(struct supervisor *sup)
 {
+	const int64_t drained_ms = now_ms() + DRAIN_WAIT_MS;
 	const int64_t deadline_ms = now_ms() + STOP_TIMEOUT_MS;
 
 	sup->stopping = true;
+	signal_all(sup, SIGTERM);
+	while (any_node_running(sup) && poll_events(sup, -1, drained_ms))
+		;
 	signal_all(sup, SIGTERM);
 	while (any_node_running(sup) && poll_events(sup, -1, deadline_ms))
 		;

@@ -525,3 +525,25 @@ bool gateway_call_cancel(struct gateway *gw, const struct session_id *session, c
 	}
 	return false;
 }
+
+static size_t count_in_flight(const struct queue *calls)
+{
+	size_t n = 0;
+
+	for (struct queue *pos = calls->next; pos != calls; pos = pos->next) {
+		const struct gateway_call *gc = CONTAINER_OF(pos, struct gateway_call, link);
+
+		if (!gc->finished && !gc->journal.ended)
+			n++;
+	}
+	return n;
+}
+
+size_t gateway_calls_in_flight(const struct gateway *gw)
+{
+	size_t n = count_in_flight(&gw->local_calls);
+
+	for (size_t i = 0; i < GATEWAY_BUCKETS; i++)
+		n += count_in_flight(&gw->journaled_calls[i]);
+	return n;
+}

@@ -34,6 +34,7 @@ struct health_check {
 	struct http_proxy *proxy;
 	struct tcp_request *request; /* NULL if no check is in progress */
 	struct buf response;
+	bool draining;  /* result of the last check */
 	unsigned ticks; /* timer ticks since the check started */
 };
 
@@ -236,16 +237,18 @@ static void health_check_finish(void *arg)
 	struct http_proxy *proxy = check->proxy;
 	const unsigned backend = (unsigned)(check - proxy->checks);
 	const bool healthy = balance_is_ready(check->response.base, check->response.len);
+	const bool was_healthy = proxy->balance.healthy[backend];
+	const bool was_serving = was_healthy || check->draining;
 
+	check->draining = balance_is_draining(check->response.base, check->response.len);
 	tcp_request_close(check->request);
 	check->request = NULL;
 	buf_close(&check->response);
-	if (healthy == proxy->balance.healthy[backend])
-		return;
 	proxy->balance.healthy[backend] = healthy;
-	if (!healthy)
+	if (was_serving && !healthy && !check->draining)
 		for_each_client(proxy, fail_over_client, backend);
-	proxy->ops.on_health_change(proxy->ops.arg, backend, healthy);
+	if (healthy != was_healthy)
+		proxy->ops.on_health_change(proxy->ops.arg, backend, healthy);
 }
 
 static void on_health_check_data(void *arg, const uint8_t *bytes, size_t len)

@@ -24,6 +24,7 @@ struct client {
 	struct queue timeout_link; /* in one of server->timeouts, or unlinked */
 	enum http_wait wait;       /* what the server has been waiting for since since_us */
 	int64_t since_us;
+	int64_t arrived_us; /* when the headers of the latest request were complete */
 	struct conn_slot slot;
 	struct http_conn conn;
 	size_t buffered;    /* this connection's share of server->buffered */
@@ -169,6 +170,7 @@ static void dispatch_headers(struct client *c)
 	struct http_request_limits limits = {0};
 
 	c->dispatched = true;
+	c->arrived_us = server_now_us(s);
 	s->ops.on_headers(s->ops.arg, c->slot.id, &c->conn.request->head, &limits);
 	if (c->conn.state != HTTP_CONN_HEAD_DONE)
 		return;
@@ -566,6 +568,52 @@ void http_server_close_idle(struct http_server *s)
 	}
 }
 
+void http_server_each_long_running(struct http_server *s,
+                                   void (*visit)(void *arg, uint64_t connection,
+                                                 int64_t arrived_us),
+                                   void *arg)
+{
+	struct conn_slot *slot;
+	size_t at = 0;
+
+	while ((slot = conn_limiter_next(s->limiter, &at)) != NULL) {
+		const struct client *c = CONTAINER_OF(slot, struct client, slot);
+		size_t unsent;
+
+		if (c->conn.long_running && (c->dispatched || c->conn.request != NULL ||
+		                             http_conn_pending_output(&c->conn, &unsent) != NULL))
+			visit(arg, slot->id, c->arrived_us);
+	}
+}
+
+bool http_server_expects_request(const struct http_server *s, int64_t since_us)
+{
+	static const enum http_wait waits[] = {HTTP_WAIT_REQUEST, HTTP_WAIT_HEAD};
+
+	for (size_t i = 0; i < sizeof waits / sizeof waits[0]; i++) {
+		const struct queue *waiting = &s->timeouts[waits[i]];
+
+		if (!queue_empty(waiting) &&
+		    CONTAINER_OF(waiting->prev, struct client, timeout_link)->since_us >= since_us)
+			return true;
+	}
+	return false;
+}
+
+void http_server_disconnect_all(struct http_server *s)
+{
+	struct conn_slot *slot;
+	size_t at = 0;
+
+	http_server_stop_accepting(s);
+	while ((slot = conn_limiter_next(s->limiter, &at)) != NULL) {
+		struct client *c = CONTAINER_OF(slot, struct client, slot);
+
+		(void)http_socket_send(&c->socket, &c->conn, server_now_us(s));
+		client_close(c);
+	}
+}
+
 void http_server_get_stats(const struct http_server *s, struct http_server_stats *ret)
 {
 	*ret = (struct http_server_stats){.connections = conn_limiter_count(s->limiter),
@@ -578,20 +626,11 @@ void http_server_get_stats(const struct http_server *s, struct http_server_stats
 
 void http_server_close(struct http_server *s, void (*closed_cb)(void *arg), void *arg)
 {
-	struct conn_slot *slot;
-	size_t at = 0;
-
 	assert(!s->closing);
 	s->closing = true;
 	s->closed_cb = closed_cb;
 	s->closed_arg = arg;
-	while ((slot = conn_limiter_next(s->limiter, &at)) != NULL) {
-		struct client *c = CONTAINER_OF(slot, struct client, slot);
-
-		(void)http_socket_send(&c->socket, &c->conn, server_now_us(s));
-		client_close(c);
-	}
-	http_server_stop_accepting(s);
+	http_server_disconnect_all(s);
 	uv_close((uv_handle_t *)&s->tick_timer, on_handle_closed);
 	uv_close((uv_handle_t *)&s->pause_timer, on_handle_closed);
 	uv_close((uv_handle_t *)&s->idle, on_handle_closed);

@@ -91,6 +91,19 @@ void http_server_stop_accepting(struct http_server *s);
  * server's loop, but not from one of its callbacks. */
 void http_server_close_idle(struct http_server *s);
 
+/* Call visit for each long-running request, from the arrival of its headers at monotonic time
+ * arrived_us until the socket has taken its whole response. visit must not modify the server. */
+void http_server_each_long_running(struct http_server *s,
+                                   void (*visit)(void *arg, uint64_t connection,
+                                                 int64_t arrived_us),
+                                   void *arg);
+/* Return whether a connection is waiting for request headers and was opened or last used at or
+ * after the monotonic time since_us. */
+bool http_server_expects_request(const struct http_server *s, int64_t since_us);
+/* Stop accepting, send what can be sent without blocking and close all connections, calling
+ * on_disconnect as usual. Call it on the server's loop, but not from one of its callbacks. */
+void http_server_disconnect_all(struct http_server *s);
+
 /* Send a complete response to the pending request on a connection. The response is borrowed only
  * for this call. Does nothing if the connection has closed. */
 void http_server_respond(struct http_server *s, uint64_t connection,

@@ -85,6 +85,8 @@ TEST(unready_node_reports_the_reason)
 	assert_health(&v, false, "loading");
 	v.stopping = true;
 	assert_health(&v, false, "stopping");
+	v.draining = true;
+	assert_health(&v, false, "draining");
 }
 
 TEST(health_is_one_line_of_json)

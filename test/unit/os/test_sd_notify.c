@@ -65,11 +65,11 @@ TEST(notifications_arrive_in_order)
 	notify_starting(n, "loading: soon", 60000000);
 	notify_ready(n);
 	notify_status(n, "serving: all is well");
-	notify_stopping(n);
+	notify_stopping(n, 45000000);
 	expect_notification(&m, "EXTEND_TIMEOUT_USEC=60000000\nSTATUS=loading: soon");
 	expect_notification(&m, "READY=1");
 	expect_notification(&m, "STATUS=serving: all is well");
-	expect_notification(&m, "STOPPING=1\nSTATUS=stopping");
+	expect_notification(&m, "STOPPING=1\nSTATUS=stopping\nEXTEND_TIMEOUT_USEC=45000000");
 	notify_close(n);
 	manager_close(&m);
 }
@@ -128,7 +128,7 @@ TEST(notifications_are_no_ops_without_a_manager)
 	assert_null(notify_open(&loop, path, 1000));
 	notify_ready(NULL);
 	notify_status(NULL, "x");
-	notify_stopping(NULL);
+	notify_stopping(NULL, 0);
 	notify_close(NULL);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }

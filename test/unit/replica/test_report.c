@@ -18,6 +18,7 @@ static struct member_report report_with_excess_alarms(void)
 	                          .paused_ms = 7,
 	                          .paused_ago_ms = 8,
 	                          .stopping = 1,
+	                          .draining = 1,
 	                          .n_alarms = REPORT_ALARMS_MAX + 3};
 
 	for (size_t i = 0; i < REPORT_ALARMS_MAX; i++) {

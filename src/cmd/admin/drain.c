@@ -1,0 +1,86 @@
+#include "cmd/admin/drain.h"
+
+#include <jansson.h>
+#include <stdio.h>
+#include <time.h>
+
+#include "cli/cli.h"
+#include "cli/format.h"
+
+enum {
+	REQUEST_TIMEOUT_MS = 5000,
+	POLL_NS = 100000000,
+	KEEP_WAITING = -1,
+};
+
+/* Return the exit code for the node's status document, or KEEP_WAITING. */
+static int evaluate_status(const json_t *status)
+{
+	const json_t *drain = json_object_get(status, "drain");
+	const char *node = json_get_str(status, "node");
+
+	if (!json_is_object(drain)) {
+		(void)fprintf(stderr, "erlmcp-admin: draining of %s was canceled\n", node);
+		return CLI_FAILED;
+	}
+	if (json_get_bool(drain, "drained")) {
+		(void)printf("%s is drained. Stop it, or undo this with `erlmcp-admin drain "
+		             "--cancel`.\n",
+		             node);
+		return CLI_OK;
+	}
+	if (json_get_int(drain, "left_ms") > 0)
+		return KEEP_WAITING;
+	(void)fprintf(stderr,
+	              "erlmcp-admin: %s still has %lld call(s), %lld request(s) and %lld upstream "
+	              "instance(s) after drain_timeout. It keeps draining: run this command again "
+	              "to wait longer, or undo it with --cancel\n",
+	              node, json_get_int(drain, "calls"), json_get_int(drain, "requests"),
+	              json_get_int(drain, "instances"));
+	return CLI_FAILED;
+}
+
+static int poll_status(struct cli *c)
+{
+	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
+	                                        0, REQUEST_TIMEOUT_MS};
+	struct control_result response;
+	json_t *status;
+	int code = CLI_FAILED;
+
+	if (cli_request(c, &request, &response) != CLI_OK)
+		return CLI_DOWN;
+	status = json_loadb((const char *)response.out.base, response.out.len, 0, NULL);
+	if (status != NULL)
+		code = evaluate_status(status);
+	else
+		(void)fprintf(stderr, "erlmcp-admin: invalid status response from the node\n");
+	json_decref(status);
+	buf_close(&response.out);
+	buf_close(&response.err);
+	return code;
+}
+
+/* The node's deadline bounds the loop. */
+static int wait_until_drained(struct cli *c)
+{
+	const struct timespec pause = {0, POLL_NS};
+	int code;
+
+	while ((code = poll_status(c)) == KEEP_WAITING)
+		(void)nanosleep(&pause, NULL);
+	return code;
+}
+
+int drain_command(struct cli *c, int argc, char **argv)
+{
+	const bool cancel = cli_has_flag(argc, argv, "--cancel");
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
+
+	if (code == CLI_OK)
+		code = cli_relay(c, cancel ? "drain-cancel" : "drain", NULL, 0, REQUEST_TIMEOUT_MS);
+	if (code == CLI_OK && !cancel && !cli_has_flag(argc, argv, "--no-wait"))
+		code = wait_until_drained(c);
+	config_close(&c->config);
+	return code;
+}

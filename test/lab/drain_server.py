@@ -1,0 +1,54 @@
+"""A mutating tool for the draining tests, as an MCP server or, with an argument, as one program call.
+
+`write` appends its `line` to $LAB/written.txt, takes `steps` quarters of a second, and then waits
+until the file $LAB/GATE exists if it has a `gate`. It returns "done".
+"""
+
+import json
+import os
+import sys
+import threading
+import time
+
+TOOL = {"name": "write", "description": "Writes a line, then takes its time.", "inputSchema": {"type": "object"}}
+output_lock = threading.Lock()
+
+
+def write(arguments):
+    with open(os.path.join(os.environ["LAB"], "written.txt"), "a", encoding="utf-8") as file:
+        file.write(f"{arguments['line']} {os.getppid()}\n")
+    time.sleep(arguments.get("steps", 0) / 4)
+    while "gate" in arguments and not os.path.exists(os.path.join(os.environ["LAB"], arguments["gate"])):
+        time.sleep(0.02)
+    return "done"
+
+
+def reply(request, **result):
+    with output_lock:
+        print(json.dumps({"jsonrpc": "2.0", "id": request["id"], "result": result}), flush=True)
+
+
+def call(request):
+    reply(request, content=[{"type": "text", "text": write(request["params"]["arguments"])}])
+
+
+def serve():
+    for message in map(json.loads, sys.stdin):
+        method = message.get("method")
+        if method == "initialize":
+            reply(message, protocolVersion=message["params"]["protocolVersion"], capabilities={"tools": {}},
+                  serverInfo={"name": "drain", "version": "1"})
+        elif method == "tools/list":
+            reply(message, tools=[TOOL])
+        elif method == "tools/call":
+            threading.Thread(target=call, args=(message,), daemon=True).start()
+        elif method and "id" in message:
+            with output_lock:
+                print(json.dumps({"jsonrpc": "2.0", "id": message["id"],
+                                  "error": {"code": -32601, "message": "Method not found"}}), flush=True)
+
+
+if len(sys.argv) > 1:
+    print(write(json.loads(sys.stdin.readline())))
+else:
+    serve()

@@ -1,0 +1,101 @@
+"""Restart all nodes in turn with SIGTERM while official MCP clients make slow mutating calls.
+
+    rolling.py [--restarts N] [--seconds N] [--clients N] [--state STATE] [--balancer nginx] [--build DIR]
+
+Clients connect through HAProxy or nginx (deploy/balancers) and alternate between a command tool and
+a tool of an upstream server. Half of them use SDK v1 and half SDK v2, which is sessionless unless
+STATE is `session`. The run fails if a call returns an error, has an unknown outcome or runs twice,
+or if a node reaches drain_timeout.
+"""
+
+import argparse
+import collections
+import json
+import os
+import subprocess
+import sys
+
+from balancers import balanced
+from lab import WAIT_TIMEOUT_S, Log, build_directory, wait_until
+from mcp import CLIENTS, HERE, NODE
+from test_gateway import Gateway
+
+import tap
+
+SERVER = os.path.join(HERE, "drain_server.py")
+
+
+class Cluster(Gateway):
+    """Offers the tool of drain_server.py as the upstream's `write` and as the command `program_write`."""
+
+    def __init__(self, n_nodes=3, state="session", **settings):
+        super().__init__(n_nodes, upstream={"command": "python3", "args": [SERVER], "prefix": "", "state": state})
+        tool = {"description": "Writes a line.", "inputSchema": {"type": "object"},
+                "command": ["python3", SERVER, "call"], "env": {"LAB": self.directory}}
+        self.settings.update(settings, ERLMCP_MCP_TOOLS_FILE=os.path.join(self.directory, "programs.json"))
+        with open(self.settings["ERLMCP_MCP_TOOLS_FILE"], "w", encoding="utf-8") as file:
+            json.dump({"tools": {"program_write": tool}}, file)
+
+    def readyz(self, node):
+        """Return the node's status code for /readyz, or 0 if it does not respond."""
+        done = node.shell("curl", "-s", "-o", os.devnull, "-w", "%{http_code}",
+                          f"http://{self.fabric.address(node.host)}:8080/readyz")
+        return int(done.stdout)
+
+    def wait_ready(self):
+        self.wait_fully_connected()
+        wait_until(lambda: all(self.readyz(node) == 200 for node in self.nodes), WAIT_TIMEOUT_S, "all nodes are ready")
+
+    def up(self):
+        self.start()
+        self.wait_ready()
+        return self
+
+    def written(self):
+        """Return each line that the tool has written, with the PID of the node that ran it."""
+        lines = Log(os.path.join(self.directory, "written.txt")).text().splitlines()
+        return [(line, int(pid)) for line, pid in map(str.split, lines)]
+
+
+def run(restarts, seconds, clients, state="session", balancer="haproxy"):
+    """Return the number of calls and a list of everything that went wrong."""
+    if not os.path.exists(NODE):
+        raise tap.Skip("the official clients are not installed: tools/node-deps.sh")
+    with Cluster(state=state).up() as lab, balanced(lab, balancer) as url, subprocess.Popen(
+            [NODE, "load.mjs", url, str(clients), "--write-steps", str(round(seconds * 4)),
+             *(["--negotiate"] if state == "session" else [])],
+            cwd=CLIENTS, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as load:
+        wait_until(lambda: len(lab.written()) >= clients, WAIT_TIMEOUT_S, "the clients are calling")
+        for _ in range(restarts):
+            for node in lab.nodes:
+                assert node.stop() == 0
+                node.start()
+                lab.wait_ready()
+        load.stdin.close()
+        counts = json.loads(load.stdout.read())
+        executions = collections.Counter(line for line, _ in lab.written())
+        problems = counts["errors"] + counts["failed"] + ["outcome unknown"] * counts["unknown"]
+        problems += [f"{line} ran {n} times" for line, n in executions.items() if n > 1]
+        problems += [line for node in lab.nodes for line in node.log.grep("Not waiting for")]
+        if problems:
+            lab.show_logs()
+    return counts["write"], problems
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--restarts", type=int, default=10)
+    parser.add_argument("--seconds", type=float, default=8)
+    parser.add_argument("--clients", type=int, default=12)
+    parser.add_argument("--state", default="session")
+    parser.add_argument("--balancer", default="haproxy")
+    parser.add_argument("--build")
+    options = parser.parse_args()
+    os.environ["LAB_BUILD"] = build_directory(options.build)
+    calls, problems = run(options.restarts, options.seconds, options.clients, options.state, options.balancer)
+    print(*problems, f"{options.restarts} rolling restarts, {calls} calls, {len(problems)} problems", sep="\n")
+    sys.exit(bool(problems))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,95 @@
+"""Draining: a node that is stopped or taken out of service finishes its calls first."""
+
+import http.client
+import signal
+from concurrent.futures import ThreadPoolExecutor
+
+from lab import WAIT_TIMEOUT_S, wait_until
+from mcp import PORT
+from rolling import Cluster
+from test_gateway_nodes import RoamingClient
+
+import tap
+
+LONG = {"ERLMCP_DRAIN_TIMEOUT": "1h"}  # a node that waits for its deadline fails the test
+
+
+def open_gate(lab, name):
+    with open(f"{lab.directory}/{name}", "w", encoding="utf-8"):
+        pass
+
+
+def runner(lab, line):
+    """Wait until a line has been written, and return the node that ran the call."""
+    pid = wait_until(lambda: dict(lab.written()).get(line), WAIT_TIMEOUT_S, f"{line} is written")
+    return next(node for node in lab.nodes if node.pid() == pid)
+
+
+def start_gated(lab, pool, client, entry, tool, line):
+    """Start a call that runs until the gate named after its line opens. Returns its future and its node."""
+    call = pool.submit(client.texts, lab.nodes.index(entry), tool, line=line, gate=line)
+    return call, runner(lab, line)
+
+
+def wait_for_log(node, pattern):
+    wait_until(lambda: node.log.grep(pattern), WAIT_TIMEOUT_S, f"{node} logs {pattern}")
+
+
+def get(lab, node, path):
+    connection = http.client.HTTPConnection(lab.fabric.address(node.host), PORT, timeout=WAIT_TIMEOUT_S)
+    connection.request("GET", path)
+    response = connection.getresponse()
+    return response, response.read().decode()
+
+
+def test_sigterm_finishes_calls():
+    """a stopping leader hands over, keeps serving, finishes its calls and then ends listening streams"""
+    with ThreadPoolExecutor() as pool, Cluster(**LONG).up() as lab:
+        node = lab.leader()
+        number = lab.nodes.index(node)
+        client = RoamingClient(lab)
+        stream = client.stream(number)
+        call, _ = start_gated(lab, pool, client, node, "program_write", "running")
+        node.signal(signal.SIGTERM)
+        wait_for_log(node, "Draining: waiting up to 3[0-9]{3} s for 1 call")
+
+        response, text = get(lab, node, "/readyz")
+        assert response.status == 404 and text.startswith("not ready: draining: "), text
+        assert "\nerlmcp_draining 1\n" in get(lab, node, "/metrics")[1]
+        assert "node stops within" in node.run("erlmcp", "status").stdout
+        wait_until(lambda: node.status().get("leader") not in (None, node.name), WAIT_TIMEOUT_S, "leadership moves")
+        assert node.run("erlmcp-admin", "drain", "--cancel").returncode == 1
+
+        response = client.request(number, "tools/call", name="program_write", arguments={"line": "late"})
+        assert response.getheader("Connection") == "close"
+        assert client.listen(number, response)["result"]["content"][0]["text"].strip() == "done"
+
+        open_gate(lab, "running")
+        assert call.result()[0].strip() == "done"
+        assert node.wait_exit() == 0
+        stream.read()  # raises an exception if the stream was cut
+
+
+def test_limits_of_waiting():
+    """a second signal, the deadline and fencing each end the wait for a call that never finishes"""
+    with ThreadPoolExecutor() as pool, Cluster(5, **LONG) as lab:
+        signaled, expired, fenced, *rest = lab.nodes
+        expired.settings["ERLMCP_DRAIN_TIMEOUT"] = "300ms"
+        client = RoamingClient(lab.up())
+        for node in (signaled, expired, fenced):
+            start_gated(lab, pool, client, node, "program_write", f"stuck{node.host}")
+
+        assert signaled.stop(drain=False) == 0
+        assert signaled.log.grep("Stopping immediately: SIGTERM")
+        assert expired.run("erlmcp", "stop").returncode == 0 and expired.wait_exit() == 0
+        assert expired.log.grep("Not waiting for 1 call.*drain_timeout has expired")
+
+        fenced.signal(signal.SIGTERM)
+        wait_for_log(fenced, "Draining: waiting")
+        rest[0].kill9()
+        assert fenced.wait_exit() == 0
+        assert fenced.log.grep("Not waiting for 1 call.*not serving")
+
+
+if __name__ == "__main__":
+    tap.main(globals())
