@@ -12,7 +12,7 @@
 
 /* --- Clients -------------------------------------------------------------------------------- */
 
-struct frontend_client *frontend_find_client(struct frontend *f, uint64_t connection)
+static struct frontend_client *find_attached(struct frontend *f, uint64_t connection, bool observer)
 {
 	struct queue *pos;
 	struct queue *after;
@@ -20,10 +20,20 @@ struct frontend_client *frontend_find_client(struct frontend *f, uint64_t connec
 	QUEUE_EACH (pos, after, &f->clients[connection % FRONTEND_BUCKETS]) {
 		struct frontend_client *c = CONTAINER_OF(pos, struct frontend_client, link);
 
-		if (c->connection == connection)
+		if (c->connection == connection && (c->on_complete != NULL) == observer)
 			return c;
 	}
 	return NULL;
+}
+
+struct frontend_client *frontend_find_client(struct frontend *f, uint64_t connection)
+{
+	return find_attached(f, connection, false);
+}
+
+struct frontend_client *frontend_find_observer(struct frontend *f, uint64_t connection)
+{
+	return find_attached(f, connection, true);
 }
 
 void frontend_attach(struct frontend *f, struct frontend_client *c, uint64_t connection)
@@ -39,14 +49,25 @@ void frontend_detach(struct frontend_client *c)
 	queue_remove(&c->link);
 }
 
-static void on_disconnect(void *arg, uint64_t connection)
+void frontend_complete(struct frontend *f, uint64_t connection, unsigned http_status)
 {
-	struct frontend_client *c = frontend_find_client(arg, connection);
+	struct frontend_client *c = frontend_find_observer(f, connection);
 
 	if (c == NULL)
 		return;
 	frontend_detach(c);
-	c->on_disconnect(c);
+	c->on_complete(c, http_status);
+}
+
+static void on_disconnect(void *arg, uint64_t connection)
+{
+	struct frontend_client *c;
+
+	while ((c = frontend_find_client(arg, connection)) != NULL ||
+	       (c = frontend_find_observer(arg, connection)) != NULL) {
+		frontend_detach(c);
+		c->on_disconnect(c);
+	}
 }
 
 static void on_drain(void *arg, uint64_t connection)
@@ -74,6 +95,7 @@ void frontend_respond(struct frontend *f, uint64_t connection, struct http_respo
 {
 	prepare_response(f, response);
 	http_server_respond(f->http, connection, response);
+	frontend_complete(f, connection, response->code);
 }
 
 void frontend_begin_stream(struct frontend *f, uint64_t connection, struct http_response *response)
@@ -90,6 +112,7 @@ bool frontend_write(struct frontend *f, uint64_t connection, const void *bytes, 
 void frontend_end_stream(struct frontend *f, uint64_t connection)
 {
 	http_server_end_stream(f->http, connection);
+	frontend_complete(f, connection, 200);
 }
 
 /* --- Routes --------------------------------------------------------------------------------- */
@@ -144,6 +167,7 @@ static enum status on_thread_open(void *arg, struct uv_loop_s *loop)
 	                                    .on_headers = on_headers,
 	                                    .on_request = on_request,
 	                                    .on_disconnect = on_disconnect,
+	                                    .on_abort = on_disconnect,
 	                                    .on_drain = on_drain,
 	                                    .now_us = f->ops.now_us};
 	enum status st = open_services(f, loop);

@@ -136,14 +136,15 @@ enum {
 	FRONTEND_PAGE_LOG = 0x100, /* notification that carries a line from frontend_log() */
 	/* notification with a struct upstream_stats per upstream */
 	FRONTEND_PAGE_UPSTREAMS = 0x101,
-	FRONTEND_PAGE_DRAIN = 0x110, /* notification with a struct drain_status */
-	FRONTEND_LOG_MAX = 1280,     /* maximum size of a log line, in bytes */
+	FRONTEND_PAGE_REQUEST_LOG = 0x120, /* notification with a NUL-terminated debug log line */
+	FRONTEND_PAGE_DRAIN = 0x110,       /* notification with a struct drain_status */
+	FRONTEND_LOG_MAX = 1280,           /* maximum size of a log line, in bytes */
 };
 
 /* --- Interface for route handlers (HTTP thread only) ----------------------------------------- */
 
 /* An HTTP route. A path that ends in a slash, other than "/" itself, matches as a prefix; any other
- * path must match exactly. */
+ * path must match exactly, apart from one trailing slash. */
 struct route {
 	const char *path;
 	const char *help; /* description shown in 404 responses; NULL hides the route */
@@ -162,6 +163,9 @@ struct route {
 struct frontend_client {
 	void (*on_disconnect)(struct frontend_client *c); /* called after detaching c */
 	void (*on_drain)(struct frontend_client *c);      /* writable again; may be NULL */
+	/* If set, c is an observer, which stays attached while the response is sent. Called after
+	 * detaching c once the response is complete, with its HTTP status. */
+	void (*on_complete)(struct frontend_client *c, unsigned http_status);
 	struct frontend *frontend;
 	uint64_t connection;
 	bool listening; /* set by the route: an endless stream, which does not delay a shutdown */
@@ -169,11 +173,17 @@ struct frontend_client {
 };
 
 /* Register c for the disconnect and drain events of a connection. c->on_disconnect must be set, and
- * c must stay valid until it is detached. */
+ * c must stay valid until it is detached. A connection may have one observer and one other client.
+ */
 void frontend_attach(struct frontend *f, struct frontend_client *c, uint64_t connection);
 /* Stop delivering connection events to c. Call this before sending the final response or ending the
  * stream. */
 void frontend_detach(struct frontend_client *c);
+/* Return the client of a connection that has an on_complete callback, or NULL. */
+struct frontend_client *frontend_find_observer(struct frontend *f, uint64_t connection);
+/* Report the end of a response to the connection's on_complete callback, if it has one.
+ * frontend_respond() and frontend_end_stream() do this themselves. */
+void frontend_complete(struct frontend *f, uint64_t connection, unsigned http_status);
 
 /* Send a complete HTTP response with a Date header, and count its status code. The connection is
  * closed afterward if the status is 503 or the node is rejecting requests or draining. */

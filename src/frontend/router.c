@@ -10,8 +10,11 @@ static bool route_matches(const struct route *r, const struct http_text *path)
 {
 	const size_t len = strlen(r->path);
 
-	if (len == 1 || r->path[len - 1] != '/')
+	if (len == 1)
 		return http_text_equals(path, r->path);
+	if (r->path[len - 1] != '/')
+		return (path->len == len || (path->len == len + 1 && path->at[len] == '/')) &&
+		       memcmp(path->at, r->path, len) == 0;
 	return path->len > len && memcmp(path->at, r->path, len) == 0;
 }
 

@@ -1,4 +1,4 @@
-/* Gateway lifecycle, HTTP route handlers and periodic work. */
+/* Gateway lifecycle and periodic work. */
 #include "gateway/gateway.h"
 
 #include <stdlib.h>
@@ -281,38 +281,6 @@ static void gateway_close(void *arg)
 json_t *gateway_catalog_names(const struct gateway *gw)
 {
 	return catalog_names(gw->config.catalog, false);
-}
-
-bool gateway_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
-{
-	struct gateway *gw = frontend_service_arg(f, &gateway_service);
-	char principal[MCP_PRINCIPAL_MAX];
-
-	if (gw == NULL) {
-		struct http_response not_found = {.code = 404};
-
-		frontend_respond(f, connection, &not_found);
-		return false;
-	}
-	return auth_require(gw, connection, head, principal);
-}
-
-void gateway_handle_request(struct frontend *f, uint64_t connection, const struct http_request *req)
-{
-	struct gateway *gw = frontend_service_arg(f, &gateway_service);
-	char principal[MCP_PRINCIPAL_MAX];
-
-	/* No state is kept between the headers and the body, so derive the principal again. */
-	if (!auth_require(gw, connection, &req->head, principal))
-		return;
-	if (req->head.method == HTTP_METHOD_POST)
-		gateway_handle_post(gw, connection, req, principal);
-	else if (req->head.method == HTTP_METHOD_DELETE)
-		gateway_handle_delete(gw, connection, &req->head, principal);
-	else if (http_text_equals(&req->head.path, LEGACY_SSE_PATH))
-		legacy_sse_get(gw, connection, &req->head, principal);
-	else
-		gateway_handle_get(gw, connection, &req->head, principal);
 }
 
 const struct frontend_service_ops gateway_service = {.open = gateway_open,

@@ -27,6 +27,7 @@ struct gateway_config {
 	struct upstream_set *upstreams; /* upstream MCP servers, or NULL */
 	bool admin_tools;               /* expose this node's status as MCP tools */
 	bool allow_anonymous;           /* accept remote clients even if no token is configured */
+	bool log_requests;              /* send a line to the node's log when a request ends */
 	const char *token;              /* bearer token that clients must send; "" for none */
 	const char *allowed_hosts;      /* comma-separated host names besides localhost */
 	const char *secret;             /* secret shared by all nodes (the Erlang cookie) */
@@ -62,11 +63,11 @@ enum auth_result auth_check(const struct gateway *gw, uint64_t connection,
  * ...}. Returns a new reference, or NULL if out of memory. */
 json_t *gateway_catalog_names(const struct gateway *gw);
 
-/* The route.admit callback for the MCP paths. Checks the peer address, Host, Origin and token
- * before the body is read. Returns false if it has already sent a response. */
+/* The route.admit callback for the MCP paths. Creates the request (transport/request.h) and
+ * authenticates it before the body is read. Returns false if it has already sent a response. */
 bool gateway_admit(struct frontend *f, uint64_t connection, const struct http_head *head);
-/* The route.handler callback for the MCP paths. Dispatches a request that gateway_admit() accepted
- * to the handler for its HTTP method. */
+/* The route.handler callback for the MCP paths. Continues a request that gateway_admit() accepted,
+ * now that its body has arrived. */
 void gateway_handle_request(struct frontend *f, uint64_t connection,
                             const struct http_request *req);
 

@@ -10,12 +10,11 @@
  *   subscriptions.c         list and resource change notifications
  *   admin_tools.c           tools that report this node's status
  *   erlang_registry.c       catalog entries provided by Erlang nodes
- *   transport/post.c        POST: session lookup and message dispatch
+ *   transport/request.h     the request pipeline, which lists its own files
  *   transport/get.c         GET: session streams and resumption
  *   transport/response.c    JSON and SSE responses
  *   transport/sink.c        responses without their own connection
  *   transport/legacy_sse.c  HTTP+SSE transport (MCP 2024-11-05)
- *   transport/modern.c      sessionless requests (MCP 2026-07-28)
  *   call/call.c             lifecycle of a call on this node
  *   call/append.c           idempotent appends to event streams
  *   call/journal_*.c        writing, reading, finding and evicting journals
@@ -109,6 +108,8 @@ struct gateway {
 	struct queue catalog_syncs; /* struct catalog_sync, one per upstream */
 	uint64_t process;           /* cluster-wide ID of this process, from the replica */
 	size_t retained_bytes;      /* sum of all struct retained */
+	uint64_t request_id_prefix; /* random, so that request IDs are unique in the cluster */
+	uint64_t requests;          /* number of requests received */
 	int64_t last_tick_us;
 };
 
@@ -226,22 +227,18 @@ struct response {
 	bool streaming;           /* the SSE headers have been sent */
 	bool keep_open;           /* stay open even when no calls are pending */
 	bool legacy_sse;          /* uses the HTTP+SSE transport of MCP 2024-11-05 */
-	int64_t received_us;      /* arrival time of the request; 0 for endless streams */
 	int64_t last_write_us;    /* time of the last write to the stream */
 	struct queue idle_link;   /* in gateway.sse_responses, or unlinked */
 	struct queue subscribers; /* struct subscriber, one per pending call */
 	uint64_t principal; /* gateway_principal_digest() of the caller; task IDs are bound to it */
 
 	/* For sessionless requests, which any node can complete: */
-	json_t *id;       /* JSON-RPC ID; owned; NULL if the client has a session */
-	bool cacheable;   /* the client may cache the result */
-	uint64_t binding; /* digest of the request and its caller */
-	/* Internal session derived from the Idempotency-Key header, used to detect retries. All
-	 * zero without that header, in which case a retry is a new request. */
-	struct session_id idempotency_session;
-	json_t *progress_token;              /* owned; NULL if progress was not requested */
-	json_t *input_responses;             /* sent with the request; owned; may be NULL */
-	uint32_t input_number;               /* the journaled input request that they respond to */
+	json_t *id;              /* JSON-RPC ID; owned; NULL if the client has a session */
+	bool cacheable;          /* the client may cache the result */
+	uint64_t binding;        /* digest of the request and its caller */
+	json_t *progress_token;  /* owned; NULL if progress was not requested */
+	json_t *input_responses; /* sent with the request; owned; may be NULL */
+	uint32_t input_number;   /* the journaled input request that they respond to */
 	struct replica_request *resume_read; /* pending read for resumption, or NULL */
 
 	/* For streams that belong to no call, such as a session's GET stream: */
@@ -390,6 +387,8 @@ void append_close_all(struct gateway *gw);
 /* Handle GET /sse: open the event stream of an MCP 2024-11-05 client. */
 void legacy_sse_get(struct gateway *gw, uint64_t connection, const struct http_head *head,
                     const char *principal);
+/* Return whether a request's path is LEGACY_SSE_PATH or below it. */
+bool legacy_sse_matches_path(const struct http_head *head);
 /* Parse the session ID from the path of a POST to the legacy SSE message endpoint. Returns false if
  * the path contains none. */
 bool legacy_sse_parse_session(const struct http_head *head, struct session_id *ret);
@@ -602,9 +601,6 @@ struct mcp_session modern_parse_client(const struct rpc_message *message);
  * MCP-Protocol-Version header is 2026-07-28. */
 bool is_modern_request(const struct http_head *head, const struct rpc_message *message);
 
-/* Handle a sessionless (MCP 2026-07-28) POST request. root is its parsed body. */
-void modern_post(struct gateway *gw, uint64_t connection, const struct http_request *req,
-                 json_t *root, const char *principal);
 /* Complete a sessionless request and free r. text is the JSON-RPC response to the request that
  * started the call; it is sent with r's request ID instead. */
 void modern_send_response(struct response *r, struct bytes_view text);
@@ -649,9 +645,9 @@ bool tasks_supported(const struct catalog_entry *entry, const struct rpc_message
 /* Respond that a task has been created, and free r. token locates the task's journal, which must
  * already exist. wall_ms is the creation time in Unix milliseconds. */
 void tasks_send_created(struct response *r, const struct resume_token *token, int64_t wall_ms);
-/* Handle tasks/get, tasks/update or tasks/cancel. Returns false, without responding, for any other
- * method. */
-bool tasks_handle_request(struct response *r, const struct rpc_message *message);
+/* Handle tasks/get, tasks/update or tasks/cancel, as given by task, and send the result to r. */
+void tasks_handle_request(struct response *r, const struct rpc_message *message,
+                          enum tasks_request task);
 
 /* Change notifications (subscriptions.c) */
 
@@ -688,11 +684,11 @@ void erlang_registry_close(struct gateway *gw);
 /* Free the closed Erlang registry. The event loop must have stopped. */
 void erlang_registry_free(struct gateway *gw);
 
-/* --- Request handlers (transport/get.c, transport/post.c, session_write.c) ------------------- */
+/* --- Request handlers (transport/get.c, session_write.c) ------------------------------------- */
 
 /* Handle GET /mcp: open the session's SSE stream, or resume a stream from Last-Event-ID. */
 void gateway_handle_get(struct gateway *gw, uint64_t connection, const struct http_head *head,
-                        const char *principal);
+                        const struct session_id *session, const char *principal);
 /* A client's request to open or resume an SSE stream. The session has not been validated yet. */
 struct stream_request {
 	struct session_id session;
@@ -708,11 +704,6 @@ void gateway_open_stream(struct gateway *gw, uint64_t connection, const char *pr
  * is open. Does nothing if it was refreshed recently. */
 void gateway_refresh_session(struct gateway *gw, struct response *r);
 
-/* Handle an authenticated POST to the MCP endpoint: parse the JSON-RPC message or batch and
- * dispatch it. */
-void gateway_handle_post(struct gateway *gw, uint64_t connection, const struct http_request *req,
-                         const char *principal);
-
 /* Create the session call->id for the gateway's own data; clients cannot access it. protocol is the
  * MCP version to record, or NULL. call->done receives the result. */
 void gateway_create_internal_session(struct gateway *gw, struct state_write *call,
@@ -724,8 +715,8 @@ void gateway_handle_initialize(struct gateway *gw, uint64_t connection,
 
 /* Handle DELETE /mcp: delete the session given by Mcp-Session-Id. Responds with 404 if it does not
  * exist or belongs to another principal. */
-void gateway_handle_delete(struct gateway *gw, uint64_t connection, const struct http_head *head,
-                           const char *principal);
+void gateway_handle_delete(struct gateway *gw, uint64_t connection,
+                           const struct session_id *session, const char *principal);
 
 /* Handle logging/setLevel: store the level in the session and respond once it is committed. */
 void gateway_handle_set_level(struct gateway *gw, uint64_t connection, const struct mcp_session *s,
@@ -745,11 +736,6 @@ void gateway_handle_subscribe(struct gateway *gw, uint64_t connection, const str
 void gateway_append_client_event(struct gateway *gw, uint64_t connection,
                                  const struct session_id *session, uint32_t stream,
                                  const struct journal_event *e, const json_t *id);
-
-/* Parse the Mcp-Session-Id header into *ret. Returns false after sending 400 if the header is
- * missing, or 404 if it is malformed. */
-bool gateway_require_session_id(struct gateway *gw, uint64_t connection,
-                                const struct http_head *head, struct session_id *ret);
 
 /* --- Speculative execution (call/speculation.c) ---------------------------------------------- */
 

@@ -61,22 +61,3 @@ bool mcp_session_decode(const struct session_id *id, struct ipc_session stored,
 	*ret = s;
 	return true;
 }
-
-bool gateway_require_session_id(struct gateway *gw, uint64_t connection,
-                                const struct http_head *head, struct session_id *ret)
-{
-	const struct http_text *id = http_header(head, "mcp-session-id");
-
-	if (id == NULL) {
-		gateway_send_error(
-		    gw, connection, 400, NULL, RPC_REJECTED,
-		    "missing Mcp-Session-Id header: send initialize to create a session");
-		return false;
-	}
-	if (session_id_parse(id->at, id->len, ret) != ST_OK) {
-		gateway_send_error(gw, connection, 404, NULL, RPC_SESSION_NOT_FOUND,
-		                   "Session not found");
-		return false;
-	}
-	return true;
-}

@@ -195,15 +195,11 @@ void gateway_handle_initialize(struct gateway *gw, uint64_t connection,
 	create_session(w, message, mcp_negotiate_version(requested), principal);
 }
 
-void gateway_handle_delete(struct gateway *gw, uint64_t connection, const struct http_head *head,
-                           const char *principal)
+void gateway_handle_delete(struct gateway *gw, uint64_t connection,
+                           const struct session_id *session, const char *principal)
 {
-	struct session_id session;
-	struct session_write *w;
+	struct session_write *w = session_write_new(gw, connection, session, NULL);
 
-	if (!gateway_require_session_id(gw, connection, head, &session))
-		return;
-	w = session_write_new(gw, connection, &session, NULL);
 	if (w == NULL)
 		return;
 	w->is_delete = true;

@@ -350,3 +350,76 @@ enum status http_head_parse(const uint8_t *bytes, size_t len, struct http_head *
 		*ret = h;
 	return st;
 }
+
+/* Remove the text up to the next separator outside quotes from *rest, and return it trimmed. */
+static struct http_text take_element(struct http_text *rest, char separator)
+{
+	struct http_text element = {rest->at, 0};
+	bool quoted = false;
+
+	while (element.len < rest->len && (quoted || rest->at[element.len] != separator))
+		quoted ^= rest->at[element.len++] == '"';
+	rest->at += element.len + (element.len < rest->len);
+	rest->len -= element.len + (element.len < rest->len);
+	while (element.len > 0 && (element.at[0] == ' ' || element.at[0] == '\t'))
+		element = (struct http_text){element.at + 1, element.len - 1};
+	while (element.len > 0 &&
+	       (element.at[element.len - 1] == ' ' || element.at[element.len - 1] == '\t'))
+		element.len--;
+	return element;
+}
+
+/* Return how specifically a media range matches type, from 3 for exactly down to 0 for not at all.
+ */
+static unsigned range_precedence(const struct http_text *range, const char *type)
+{
+	const size_t major = strcspn(type, "/") + 1;
+
+	if (http_text_iequals(range, type))
+		return 3;
+	if (range->len == major + 1 && range->at[major] == '*' &&
+	    strncasecmp(range->at, type, major) == 0)
+		return 2;
+	return http_text_equals(range, "*/*") ? 1 : 0;
+}
+
+static bool has_zero_weight(struct http_text parameters)
+{
+	while (parameters.len > 0) {
+		const struct http_text p = take_element(&parameters, ';');
+
+		if (p.len >= 3 && p.len <= 7 && strncasecmp(p.at, "q=0.000", p.len) == 0)
+			return true;
+	}
+	return false;
+}
+
+bool http_accepts(const struct http_head *h, const char *type)
+{
+	bool accepted = http_header(h, "accept") == NULL;
+	unsigned best = 0;
+
+	for (size_t i = 0; i < h->n_headers; i++) {
+		struct http_text list = h->headers[i].value;
+
+		while (list.len > 0 && http_text_iequals(&h->headers[i].name, "accept")) {
+			struct http_text parameters = take_element(&list, ',');
+			const struct http_text range = take_element(&parameters, ';');
+			const unsigned precedence = range_precedence(&range, type);
+
+			if (precedence > best)
+				accepted = !has_zero_weight(parameters);
+			best = precedence > best ? precedence : best;
+		}
+	}
+	return accepted;
+}
+
+bool http_content_type_is(const struct http_head *h, const char *type)
+{
+	const struct http_text *header = http_header(h, "content-type");
+	struct http_text rest = header == NULL ? (struct http_text){"", 0} : *header;
+	const struct http_text media_type = take_element(&rest, ';');
+
+	return http_text_iequals(&media_type, type);
+}

@@ -85,5 +85,11 @@ bool http_text_iequals(const struct http_text *t, const char *str);
 bool http_text_is_token(const struct http_text *t);
 /* Return true if a comma-separated header value contains str as an element, ignoring case. */
 bool http_list_contains(const struct http_text *list, const char *str);
+/* Return true if the Accept headers allow a response of the given media type, such as
+ * "application/json". The most specific matching range decides, and a request without the header
+ * accepts anything (RFC 9110, 12.5.1). */
+bool http_accepts(const struct http_head *h, const char *type);
+/* Return true if the Content-Type header is the given media type, ignoring case and parameters. */
+bool http_content_type_is(const struct http_head *h, const char *type);
 
 #endif

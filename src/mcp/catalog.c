@@ -395,25 +395,6 @@ const struct catalog_entry *catalog_match(const struct catalog *c, const char *u
 	return catalog_match_within(c, uri, &budget);
 }
 
-bool catalog_kind_from_method(const char *method, enum catalog_kind *ret)
-{
-	static const char *const methods[CATALOG_KINDS] = {
-	    [CATALOG_TOOL] = "tools/list",
-	    [CATALOG_RESOURCE] = "resources/list",
-	    [CATALOG_TEMPLATE] = "resources/templates/list",
-	    [CATALOG_PROMPT] = "prompts/list",
-	    [CATALOG_SKILL] = "skills/list",
-	};
-
-	for (unsigned i = 0; i < CATALOG_KINDS; i++) {
-		if (strcmp(methods[i], method) == 0) {
-			*ret = (enum catalog_kind)i;
-			return true;
-		}
-	}
-	return false;
-}
-
 size_t catalog_count(const struct catalog *c, enum catalog_kind kind)
 {
 	return c->entries[kind].n;

@@ -134,8 +134,5 @@ const char *catalog_name_key(enum catalog_kind kind);
 /* Return the names of the entries, grouped by kind: {"tools": {NAME: true, ...}, ...}. The caller
  * owns the result. Returns NULL if out of memory. */
 json_t *catalog_names(const struct catalog *c, bool include_hidden);
-/* Map an MCP list method, such as "tools/list", to the kind of entry it returns. Returns false for
- * any other method. */
-bool catalog_kind_from_method(const char *method, enum catalog_kind *ret);
 
 #endif

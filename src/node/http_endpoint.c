@@ -137,6 +137,10 @@ static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, 
 		                     (const char *)bytes + 1);
 		return 200;
 	}
+	if (page == FRONTEND_PAGE_REQUEST_LOG) {
+		log_line(n->log, LOG_DEBUG, "%s", (const char *)bytes);
+		return 200;
+	}
 	if (page == FRONTEND_PAGE_UPSTREAMS) {
 		update_upstream_stats(n, bytes, len);
 		return 200;
@@ -271,6 +275,7 @@ static bool open_gateway(struct node *n)
 		        .upstreams = n->upstream_set,
 		        .admin_tools = n->config->mcp_admin_tools,
 		        .allow_anonymous = n->config->mcp_allow_anonymous,
+		        .log_requests = log_enabled(n->log, LOG_DEBUG),
 		        .token = n->config->mcp_token,
 		        .allowed_hosts = n->config->mcp_allowed_hosts,
 		        .secret = n->config->cookie,

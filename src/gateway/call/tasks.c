@@ -151,25 +151,14 @@ void tasks_send_status(struct response *r, const struct gateway_call *gc)
 	}
 }
 
-bool tasks_handle_request(struct response *r, const struct rpc_message *message)
+void tasks_handle_request(struct response *r, const struct rpc_message *message,
+                          enum tasks_request task)
 {
-	static const struct {
-		const char *method;
-		enum tasks_request task;
-	} methods[] = {{"tasks/get", TASKS_GET},
-	               {"tasks/update", TASKS_UPDATE},
-	               {"tasks/cancel", TASKS_CANCEL}};
 	const char *id = json_string_value(json_object_get(message->params, "taskId"));
 	const struct mcp_session client = {.version = MCP_2026_07_28, .log_level = 8};
 	struct resume_token token;
-	size_t i = 0;
 
-	while (i < sizeof methods / sizeof methods[0] &&
-	       strcmp(methods[i].method, message->method) != 0)
-		i++;
-	if (i == sizeof methods / sizeof methods[0])
-		return false;
-	r->task = methods[i].task;
+	r->task = task;
 	if (!client_supports_tasks(message)) {
 		modern_send_capability_error(
 		    r, json_pack("{s:{s:{}}}", "extensions", MCP_META("tasks")));
@@ -181,5 +170,4 @@ bool tasks_handle_request(struct response *r, const struct rpc_message *message)
 		    json_incref(json_object_get(message->params, "inputResponses"));
 		modern_resume(r, &client, &token);
 	}
-	return true;
 }

@@ -218,18 +218,12 @@ void gateway_open_stream(struct gateway *gw, uint64_t connection, const char *pr
 }
 
 void gateway_handle_get(struct gateway *gw, uint64_t connection, const struct http_head *head,
-                        const char *principal)
+                        const struct session_id *session, const char *principal)
 {
 	const struct http_text *last = http_header(head, "last-event-id");
-	const struct http_text *accept = http_header(head, "accept");
-	struct stream_request request = {.last.progress = -1};
+	struct stream_request request = {.session = *session, .last.progress = -1};
 
-	if (accept == NULL || memmem(accept->at, accept->len, "text/event-stream", 17) == NULL)
-		gateway_send_error(gw, connection, 406, NULL, RPC_REJECTED,
-		                   "Not Acceptable: Accept must include text/event-stream");
-	else if (!gateway_require_session_id(gw, connection, head, &request.session))
-		return;
-	else if (last != NULL && !sse_event_id_parse(last->at, last->len, &request.last))
+	if (last != NULL && !sse_event_id_parse(last->at, last->len, &request.last))
 		gateway_send_error(gw, connection, 400, NULL, RPC_REJECTED,
 		                   "Last-Event-ID was not issued by this server");
 	else

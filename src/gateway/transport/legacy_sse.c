@@ -190,6 +190,14 @@ void legacy_sse_get(struct gateway *gw, uint64_t connection, const struct http_h
 		create_session(gw, connection, principal);
 }
 
+bool legacy_sse_matches_path(const struct http_head *head)
+{
+	const size_t len = sizeof endpoint_prefix - 1;
+
+	return http_text_equals(&head->path, LEGACY_SSE_PATH) ||
+	       (head->path.len >= len && memcmp(head->path.at, endpoint_prefix, len) == 0);
+}
+
 bool legacy_sse_parse_session(const struct http_head *head, struct session_id *ret)
 {
 	const size_t skip = sizeof endpoint_prefix - 1;

@@ -4,16 +4,20 @@
  * A call that needs client input is kept in the replicated store. The `requestState` token
  * identifies it, so the client can send its input responses to any node. The token is
  * authenticated: it is rejected if it was modified or is sent with a different request. */
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include <openssl/evp.h>
 
-#include "gateway/internal.h"
+#include "gateway/transport/request.h"
 #include "mcp/headers.h"
 #include "upstream/upstream.h"
+
+static const char missing_capability_message[] = "the client did not declare a required capability";
 
 static json_t *get_meta(const struct rpc_message *m, const char *key)
 {
@@ -36,9 +40,10 @@ static uint64_t request_binding(struct gateway *m, const json_t *root, const cha
 {
 	const json_t *params = json_object_get(root, "params");
 	json_t *identity = json_pack(
-	    "{s:O*, s:O*, s:O*, s:O*, s:s}", "method", json_object_get(root, "method"), "name",
-	    json_object_get(params, "name"), "uri", json_object_get(params, "uri"), "arguments",
-	    json_object_get(params, "arguments"), "principal", principal);
+	    "{s:O*, s:O*, s:O*, s:O*, s:s, s:s*}", "method", json_object_get(root, "method"),
+	    "name", json_object_get(params, "name"), "uri", json_object_get(params, "uri"),
+	    "arguments", json_object_get(params, "arguments"), "principal", principal, "endpoint",
+	    call_context_get(root).endpoint);
 	const uint64_t digest = gateway_json_digest(m, identity);
 
 	json_decref(identity);
@@ -48,23 +53,23 @@ static uint64_t request_binding(struct gateway *m, const json_t *root, const cha
 /* Derive the ID of the request's internal session from its Idempotency-Key header, if present
  * (draft-ietf-httpapi-idempotency-key-header). A proxy's retry after a node failure then finds the
  * same journal. Returns false if the key is not UTF-8. */
-static bool derive_session_id(struct response *r, const struct http_head *head)
+static bool derive_session_id(struct mcp_request *rq, const struct http_head *head)
 {
 	const struct http_text *key = http_header(head, "idempotency-key");
 	json_t *text = key == NULL ? NULL : json_stringn(key->at, key->len);
-	const uint64_t session_id[2] = {r->binding,
-	                                text == NULL ? 0 : gateway_json_digest(r->gateway, text)};
+	const uint64_t session_id[2] = {rq->binding,
+	                                text == NULL ? 0 : gateway_json_digest(rq->gateway, text)};
 
 	if (text != NULL)
-		memcpy(r->idempotency_session.bytes, session_id, sizeof session_id);
+		memcpy(rq->session.id.bytes, session_id, sizeof session_id);
 	json_decref(text);
 	return key == NULL || text != NULL;
 }
 
 /* --- Responses ------------------------------------------------------------------------------- */
 
-/* Mark a list or other rarely changing result as cacheable. scope is "public", or "private" if the
- * result may depend on the user. Returns result. */
+/* Mark a rarely changing result as cacheable. scope is "public", or "private" if the result may
+ * depend on the user. Returns result. */
 static json_t *mark_cacheable(json_t *result, const char *scope)
 {
 	(void)json_object_set_new(result, "ttlMs", json_integer(CACHE_TTL_MS));
@@ -87,6 +92,20 @@ void modern_send_result(struct response *r, json_t *result)
 	buf_close(&envelope);
 }
 
+/* Return the caching fields that a provider's result lacks. Unless the provider says otherwise, the
+ * result may depend on the user. */
+static json_t *default_cache_fields(struct bytes_view result)
+{
+	json_t *fields = mark_cacheable(json_object(), "private");
+	struct bytes_view value;
+
+	if (payload_find(result, "ttlMs", &value))
+		(void)json_object_del(fields, "ttlMs");
+	if (payload_find(result, "cacheScope", &value))
+		(void)json_object_del(fields, "cacheScope");
+	return fields;
+}
+
 void modern_send_response(struct response *r, struct bytes_view text)
 {
 	struct bytes_view part;
@@ -95,8 +114,8 @@ void modern_send_response(struct response *r, struct bytes_view text)
 	buf_init(&out, SIZE_MAX);
 	if (rpc_extract_result(text, &part)) {
 		rpc_begin_result(&out, r->id);
-		mcp_splice_result_meta(
-		    &out, part, r->cacheable ? mark_cacheable(json_object(), "private") : NULL);
+		mcp_splice_result_meta(&out, part,
+		                       r->cacheable ? default_cache_fields(part) : NULL);
 		buf_u8(&out, '}');
 	} else {
 		json_t *patch = json_pack("{s:O}", "id", r->id);
@@ -256,8 +275,7 @@ static bool header_equals_json(const struct http_text *header, const json_t *val
 
 /* Check that each argument marked x-mcp-header in the tool's schema matches its Mcp-Param header.
  * Returns an error message, or NULL if all match. */
-static const char *check_param_headers(const struct http_head *head,
-                                       const struct rpc_message *message,
+static const char *check_param_headers(const json_t *headers, const struct rpc_message *message,
                                        const struct catalog_entry *entry)
 {
 	json_t *properties =
@@ -270,7 +288,7 @@ static const char *check_param_headers(const struct http_head *head,
 
 	json_object_foreach (properties, name, property) {
 		const char *label = json_string_value(json_object_get(property, "x-mcp-header"));
-		const struct http_text *header;
+		const json_t *header;
 		const json_t *value;
 		char field[128];
 
@@ -286,15 +304,20 @@ static const char *check_param_headers(const struct http_head *head,
 		if (value == NULL || payload_is_object(value) || payload_type(value) == JSON_ARRAY)
 			continue;
 		(void)snprintf(field, sizeof field, "mcp-param-%s", label);
-		header = http_header(head, field);
-		if (header == NULL || !header_equals_json(header, value))
+		for (char *c = field; *c != '\0'; c++)
+			*c = (char)tolower((unsigned char)*c);
+		header = json_object_get(headers, field);
+		if (header == NULL ||
+		    !header_equals_json(
+		        &(struct http_text){json_string_value(header), json_string_length(header)},
+		        value))
 			error = "Mcp-Param header is missing or does not match its argument";
 	}
 	json_decref(arguments);
 	return error;
 }
 
-/* --- Method dispatch ------------------------------------------------------------------------- */
+/* --- Clients and resumption ------------------------------------------------------------------ */
 
 struct mcp_session modern_parse_client(const struct rpc_message *message)
 {
@@ -331,25 +354,14 @@ static json_t *missing_capabilities(const struct catalog_entry *entry,
 	return NULL;
 }
 
-/* A sessionless request that is waiting for a linearizable session read, in order to start a call,
- * resume one with input responses or query a task. */
+/* A sessionless request that is waiting for a linearizable session read, in order to resume a call
+ * with input responses or query a task. */
 struct pending_session_read {
 	struct replica_request lookup;
-	struct retained retained;
 	struct response *response;
 	struct mcp_session session;
 	struct resume_token token;
-	json_t *root;                      /* request of a new call, otherwise NULL; owned */
-	const struct catalog_entry *entry; /* target of a new call; holds a reference */
 };
-
-static void pending_read_free(struct pending_session_read *pending)
-{
-	retained_release(&pending->retained);
-	json_decref(pending->root);
-	catalog_entry_unref(pending->entry);
-	free(pending);
-}
 
 static void on_resume_lookup(struct replica_request *a, const struct ipc_reply *reply)
 {
@@ -402,101 +414,24 @@ void modern_cancel_resume(struct response *r)
 	if (r->resume_read == NULL)
 		return;
 	frontend_cancel_request(r->gateway->frontend, r->resume_read);
-	pending_read_free(CONTAINER_OF(r->resume_read, struct pending_session_read, lookup));
+	free(CONTAINER_OF(r->resume_read, struct pending_session_read, lookup));
 }
 
 void modern_send_capability_error(struct response *r, json_t *required)
 {
-	response_send_error_data(r, 400, RPC_MISSING_CAPABILITY,
-	                         "the client did not declare a required capability",
+	response_send_error_data(r, 400, RPC_MISSING_CAPABILITY, missing_capability_message,
 	                         json_pack("{s:o}", "requiredCapabilities", required));
 }
 
-/* Validate a call, then start it or resume it from its requestState. stored_owner is the node that
- * runs this client's upstream instance, or 0 if unknown. */
-static void start_or_resume_call(struct response *r, json_t *root,
-                                 const struct rpc_message *message,
-                                 const struct catalog_entry *entry, uint64_t stored_owner)
-{
-	const char *state = json_string_value(json_object_get(message->params, "requestState"));
-	json_t *responses = json_object_get(message->params, "inputResponses");
-	json_t *required = missing_capabilities(entry, message);
-	struct mcp_session client = modern_parse_client(message);
-	struct resume_token token;
+/* --- Methods --------------------------------------------------------------------------------- */
 
-	r->cacheable = entry->kind == CATALOG_RESOURCE || entry->kind == CATALOG_TEMPLATE ||
-	               entry->kind == CATALOG_SKILL;
-	r->input_responses = json_is_object(responses) ? json_incref(responses) : NULL;
-	if (required != NULL) {
-		modern_send_capability_error(r, required);
-	} else if (!gateway_validate_arguments(r, root, entry)) {
-		/* the error has already been sent */
-	} else if (state == NULL) {
-		r->task = tasks_supported(entry, message) ? TASKS_CREATE : TASKS_NONE;
-		if (!entry->read_only)
-			client.id = r->idempotency_session;
-		gateway_call_start(r, &client, root, entry,
-		                   (uint32_t)r->binding | MCP_STREAM_JOURNAL_BIT, stored_owner);
-	} else if (resume_token_parse(state, r->binding, r->gateway->digest_key, &token)) {
-		r->input_number = (uint32_t)token.input_request;
-		modern_resume(r, &client, &token);
-	} else {
-		response_send_error(r, 400, r->id, RPC_INVALID_PARAMS,
-		                    "requestState was changed, or belongs to another request");
-	}
+void modern_discover(struct response *r)
+{
+	modern_send_result(
+	    r, mark_cacheable(build_initialize_result(r->gateway, MCP_2026_07_28), "public"));
 }
 
-static void on_quorum_confirmed(struct replica_request *a, const struct ipc_reply *reply)
-{
-	struct pending_session_read *pending = CONTAINER_OF(a, struct pending_session_read, lookup);
-	struct response *r = pending->response;
-	struct ipc_session session;
-	struct rpc_message message;
-	uint64_t stored_owner = 0;
-	const char *reason;
-
-	r->resume_read = NULL;
-	if (reply->outcome == IPC_REJECTED ||
-	    rpc_decode(pending->root, &message, &reason) != ST_OK) {
-		response_send_error(r, 503, r->id, RPC_REJECTED, status_text(reply->st));
-	} else {
-		if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &session) == ST_OK)
-			stored_owner = placement_stored_owner(session, pending->entry->provider);
-		r->gateway->process = reply->first;
-		start_or_resume_call(r, pending->root, &message, pending->entry, stored_owner);
-	}
-	pending_read_free(pending);
-}
-
-/* Issue a linearizable read before starting a call, so that a node without a quorum executes
- * nothing. For a stateful provider, read the session that holds the placement of the client's
- * instance; otherwise read a nonexistent session. */
-static void confirm_quorum(struct response *r, json_t *root, const struct catalog_entry *entry)
-{
-	const struct mcp_session client = {.version = MCP_2026_07_28};
-	const struct affinity_key owner =
-	    gateway_affinity_key(entry->provider, &client, r->principal);
-	struct pending_session_read *pending = calloc(1, sizeof *pending);
-	struct session_id session_id = {{0}};
-
-	if (pending == NULL) {
-		response_send_error(r, 503, r->id, RPC_REJECTED, status_text(ST_NOMEM));
-		return;
-	}
-	pending->response = r;
-	pending->root = json_incref(root);
-	retained_charge(&pending->retained, r->gateway, root);
-	pending->entry = catalog_entry_ref(entry);
-	pending->lookup.on_reply = on_quorum_confirmed;
-	pending->lookup.deferrable = true;
-	r->resume_read = &pending->lookup;
-	if (entry->provider->affinity != NULL)
-		memcpy(session_id.bytes, owner.id, sizeof session_id.bytes);
-	frontend_read_session(r->gateway->frontend, &pending->lookup, &session_id, MCP_KEY_PREFIX,
-	                      0);
-}
-
-static void handle_listen(struct response *r, const struct rpc_message *message)
+void modern_listen(struct response *r, const struct rpc_message *message)
 {
 	json_t *filter = json_object_get(message->params, "notifications");
 	const struct mcp_session client = modern_parse_client(message);
@@ -516,7 +451,6 @@ static void handle_listen(struct response *r, const struct rpc_message *message)
 		return;
 	}
 	r->keep_open = true;
-	r->received_us = 0;
 	response_start_sse(r);
 	json_array_foreach (json_object_get(filter, "resourceSubscriptions"), i, uri) {
 		if (json_is_string(uri))
@@ -526,68 +460,137 @@ static void handle_listen(struct response *r, const struct rpc_message *message)
 	subscriptions_listen(r, filter);
 }
 
-static void dispatch_builtin_method(struct response *r, const struct rpc_message *message)
-{
-	enum catalog_kind kind;
+/* --- Pipeline operations --------------------------------------------------------------------- */
 
-	if (catalog_kind_from_method(message->method, &kind))
-		gateway_handle_list(r, message, kind);
-	else if (strcmp(message->method, "server/discover") == 0)
-		modern_send_result(
-		    r,
-		    mark_cacheable(build_initialize_result(r->gateway, MCP_2026_07_28), "public"));
-	else if (strcmp(message->method, "completion/complete") == 0)
-		gateway_handle_completion(r, message);
-	else if (strcmp(message->method, "subscriptions/listen") == 0)
-		handle_listen(r, message);
-	else
-		response_send_error(r, 404, message->id, RPC_METHOD_NOT_FOUND, "Method not found");
+/* Keep the Mcp-Param-* headers under their lowercase names. Which of them are required is known
+ * only once the tool has been resolved, and the HTTP headers are gone by then. */
+static json_t *copy_param_headers(const struct http_head *head)
+{
+	static const char prefix[] = "mcp-param-";
+	json_t *headers = NULL;
+
+	for (size_t i = 0; i < head->n_headers; i++) {
+		const struct http_header *h = &head->headers[i];
+		char name[128] = "";
+
+		if (h->name.len < sizeof prefix || h->name.len >= sizeof name ||
+		    strncasecmp(h->name.at, prefix, sizeof prefix - 1) != 0)
+			continue;
+		for (size_t k = 0; k < h->name.len; k++)
+			name[k] = (char)tolower((unsigned char)h->name.at[k]);
+		headers = headers == NULL ? json_object() : headers;
+		if (json_object_get(headers, name) == NULL)
+			(void)json_object_set_new(headers, name,
+			                          json_stringn_nocheck(h->value.at, h->value.len));
+	}
+	return headers;
 }
 
-void modern_post(struct gateway *gw, uint64_t connection, const struct http_request *req,
-                 json_t *root, const char *principal)
+static bool check_envelope(struct mcp_request *rq, const struct http_head *head)
 {
-	struct rpc_message message;
-	const struct catalog_entry *entry;
-	struct response *r;
+	if (rq->message.kind != RPC_REQUEST)
+		return true;
+	if (!validate_request(rq->gateway, request_connection(rq), head, &rq->message))
+		return false;
+	rq->session = modern_parse_client(&rq->message);
+	rq->binding = request_binding(rq->gateway, rq->root, rq->principal);
+	rq->param_headers = copy_param_headers(head);
+	return derive_session_id(rq, head) ||
+	       request_reject(rq, 400, RPC_HEADER_MISMATCH, "Idempotency-Key must be valid UTF-8");
+}
+
+/* A proxy may have applied its policy to the Mcp-Param headers, so they must be truthful. */
+static bool authorize(struct mcp_request *rq)
+{
 	const char *header_error;
-	const char *reason;
-	int code;
+	json_t *required;
 
-	if (rpc_decode(root, &message, &reason) != ST_OK || message.kind != RPC_REQUEST) {
-		gateway_send_status(gw, connection, 202);
-		return;
-	}
-	if (!validate_request(gw, connection, &req->head, &message))
-		return;
-	r = response_new(gw, connection, MCP_2026_07_28);
-	if (r == NULL)
-		return;
-	r->received_us = frontend_now_us(gw->frontend);
-	r->id = json_incref(message.id);
-	if (!gateway_catalog_ready(gw)) {
-		/* Return 503 rather than "unknown tool", so that a load balancer retries on another
-		 * node. */
-		response_send_error(r, 503, r->id, RPC_REJECTED, CATALOG_LOADING_MESSAGE);
-		return;
-	}
-	r->progress_token = json_incref(get_meta(&message, "progressToken"));
-	r->binding = request_binding(gw, root, principal);
-	r->principal = gateway_principal_digest(gw, principal);
-	entry = catalog_resolve(gw, root, &code, &reason);
-	header_error = entry == NULL ? NULL : check_param_headers(&req->head, &message, entry);
-	if (!derive_session_id(r, &req->head))
-		header_error = "Idempotency-Key must be valid UTF-8";
+	if (rq->entry == NULL)
+		return true;
+	header_error = check_param_headers(rq->param_headers, &rq->message, rq->entry);
 	if (header_error != NULL)
-		response_send_error(r, 400, r->id, RPC_HEADER_MISMATCH, header_error);
-	else if (entry != NULL)
-		confirm_quorum(r, root, entry);
-	else if (code == RPC_RESOURCE_NOT_FOUND)
-		response_send_error_data(
-		    r, 200, RPC_INVALID_PARAMS, reason,
-		    json_pack("{s:O}", "uri", json_object_get(message.params, "uri")));
-	else if (code != 0)
-		response_send_error(r, 200, r->id, code, reason);
-	else if (!tasks_handle_request(r, &message))
-		dispatch_builtin_method(r, &message);
+		return request_reject(rq, 400, RPC_HEADER_MISMATCH, header_error);
+	required = missing_capabilities(rq->entry, &rq->message);
+	if (required == NULL)
+		return true;
+	send_bad_request(rq->gateway, request_connection(rq), rq->message.id,
+	                 RPC_MISSING_CAPABILITY, missing_capability_message,
+	                 json_pack("{s:o}", "requiredCapabilities", required));
+	return false;
 }
+
+/* Every call needs a read, so that a node without a quorum executes nothing. For a stateful
+ * provider, read the session that holds the placement of the client's instance; otherwise read a
+ * nonexistent session. */
+static bool start_read(struct mcp_request *rq)
+{
+	struct session_id id = {{0}};
+
+	if (rq->entry == NULL)
+		return false;
+	if (rq->entry->provider->affinity != NULL) {
+		const struct affinity_key owner =
+		    gateway_affinity_key(rq->entry->provider, &rq->session,
+		                         gateway_principal_digest(rq->gateway, rq->principal));
+
+		memcpy(id.bytes, owner.id, sizeof id.bytes);
+	}
+	frontend_read_session(rq->gateway->frontend, &rq->lookup, &id, MCP_KEY_PREFIX, 0);
+	return true;
+}
+
+static void init_response(const struct mcp_request *rq, struct response *r)
+{
+	r->id = json_incref(rq->message.id);
+	r->progress_token = json_incref(get_meta(&rq->message, "progressToken"));
+	r->binding = rq->binding;
+}
+
+static void send_unresolved(const struct mcp_request *rq, struct response *r)
+{
+	if (rq->unresolved_code == RPC_RESOURCE_NOT_FOUND)
+		response_send_error_data(
+		    r, 200, RPC_INVALID_PARAMS, rq->unresolved_reason,
+		    json_pack("{s:O}", "uri", json_object_get(rq->message.params, "uri")));
+	else
+		response_send_error(r, 200, r->id, rq->unresolved_code, rq->unresolved_reason);
+}
+
+/* A request with a requestState resumes the call that issued it. */
+static bool prepare_call(struct mcp_request *rq, struct response *r, uint32_t *ret_stream)
+{
+	const char *state = json_string_value(json_object_get(rq->message.params, "requestState"));
+	json_t *responses = json_object_get(rq->message.params, "inputResponses");
+	const struct catalog_entry *entry = rq->entry;
+	struct resume_token token;
+
+	r->cacheable = entry->kind == CATALOG_RESOURCE || entry->kind == CATALOG_TEMPLATE ||
+	               entry->kind == CATALOG_SKILL;
+	r->input_responses = json_is_object(responses) ? json_incref(responses) : NULL;
+	if (state == NULL) {
+		r->task = tasks_supported(entry, &rq->message) ? TASKS_CREATE : TASKS_NONE;
+		if (entry->read_only) /* a retry may simply run again */
+			rq->session.id = (struct session_id){{0}};
+		*ret_stream = (uint32_t)r->binding | MCP_STREAM_JOURNAL_BIT;
+		return true;
+	}
+	if (resume_token_parse(state, r->binding, r->gateway->digest_key, &token)) {
+		r->input_number = (uint32_t)token.input_request;
+		modern_resume(r, &rq->session, &token);
+	} else {
+		response_send_error(r, 400, r->id, RPC_INVALID_PARAMS,
+		                    "requestState was changed, or belongs to another request");
+	}
+	return false;
+}
+
+const struct protocol_ops sessionless_ops = {
+    .versions = METHOD_SESSIONLESS,
+    .unknown_method_status = 404,
+    .check_envelope = check_envelope,
+    .authorize = authorize,
+    .start_read = start_read,
+    .init_response = init_response,
+    .send_unresolved = send_unresolved,
+    .prepare_call = prepare_call,
+};

@@ -1,11 +1,9 @@
-/* POST requests to the MCP endpoint. The session is looked up with a linearizable read, and then
- * each JSON-RPC message is dispatched by type and method. */
-#include <inttypes.h>
+/* The body of a POST request: its media types, parsing, context, memory and arguments. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/internal.h"
+#include "gateway/transport/request.h"
 
 enum {
 	RETAINED_BYTES_MAX = 256 << 20,
@@ -51,38 +49,6 @@ bool retained_fits(const struct retained *r)
 	const size_t reserve = r->bytes <= SMALL_MESSAGE_BYTES ? RETAINED_RESERVE_BYTES : 0;
 
 	return r->gateway == NULL || r->gateway->retained_bytes <= RETAINED_BYTES_MAX + reserve;
-}
-
-/* A POST request that is waiting for its session lookup. */
-struct pending_post {
-	struct frontend_client client;
-	struct replica_request lookup;
-	struct gateway *gateway;
-	struct session_id session;
-	char principal[MCP_PRINCIPAL_MAX];
-	bool legacy_sse;          /* MCP 2024-11-05: responses go to the session's SSE stream */
-	bool has_idempotency_key; /* the key uniquely identifies the request */
-	json_t *root;             /* a JSON-RPC message or batch; owned */
-	json_t *message;          /* the message in root that is being dispatched */
-	struct retained retained;
-	int64_t received_us;
-	struct speculation speculation;
-};
-
-static void post_free(struct pending_post *p)
-{
-	speculation_discard(&p->speculation);
-	retained_release(&p->retained);
-	json_decref(p->root);
-	free(p);
-}
-
-static void on_disconnect(struct frontend_client *c)
-{
-	struct pending_post *p = CONTAINER_OF(c, struct pending_post, client);
-
-	frontend_cancel_request(c->frontend, &p->lookup);
-	post_free(p);
 }
 
 /* --- Requests handled by providers ----------------------------------------------------------- */
@@ -153,331 +119,65 @@ bool gateway_validate_arguments(struct response *r, const json_t *root,
 	return false;
 }
 
-/* --- Requests handled by the gateway --------------------------------------------------------- */
+/* --- Parsing --------------------------------------------------------------------------------- */
 
-static void send_empty_result(struct response *r, const json_t *id)
+static bool check_media_types(struct mcp_request *rq)
 {
-	struct buf result;
-
-	buf_init(&result, 16);
-	buf_printf(&result, "{}");
-	gateway_send_result(r, id, &result);
-	buf_close(&result);
-}
-
-/* --- Message dispatch ------------------------------------------------------------------------ */
-
-/* Handle notifications/cancelled. The call may be running on any node. */
-static void handle_cancellation(struct pending_post *p, uint64_t connection,
-                                const struct mcp_session *s, const struct ipc_session *session,
-                                const struct rpc_message *message)
-{
-	const json_t *id = json_object_get(message->params, "requestId");
-	uint32_t stream;
-	struct buf text;
-
-	buf_init(&text, SIZE_MAX);
-	if (id != NULL)
-		rpc_put_value(&text, id);
-	if (id == NULL || gateway_call_cancel(p->gateway, &s->id, id) ||
-	    !journal_find_by_request_id(*session, buf_view(&text), &stream))
-		/* unknown or finished calls are not errors */
-		gateway_send_status(p->gateway, connection, 202);
-	else
-		gateway_append_client_event(p->gateway, connection, &s->id, stream,
-		                            &(struct journal_event){.type = JOURNAL_CANCEL}, NULL);
-	buf_close(&text);
-}
-
-/* Journal the client's response to an input request, which any node may have sent. Its ID has the
- * form "STREAM-NUMBER". */
-static void handle_input_response(struct pending_post *p, uint64_t connection,
-                                  const struct mcp_session *s, const struct ipc_session *session,
-                                  const struct rpc_message *message)
-{
-	const char *id = json_string_value(message->id);
-	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE};
-	struct sse_event_id position;
-	struct buf text;
-
-	if (id == NULL || !sse_event_id_parse(id, strlen(id), &position) ||
-	    position.number > UINT32_MAX || !journal_stream_is_active(*session, position.stream)) {
-		gateway_send_status(p->gateway, connection,
-		                    202); /* ignore late responses and unknown IDs */
-		return;
-	}
-	buf_init(&text, SIZE_MAX);
-	rpc_put_value(&text, p->message);
-	e.number = (uint32_t)position.number;
-	e.payload = (struct bytes_view){text.base, text.len};
-	gateway_append_client_event(p->gateway, connection, &s->id, position.stream, &e, NULL);
-	buf_close(&text);
-}
-
-static void handle_call(struct response *r, struct pending_post *p, const struct mcp_session *s,
-                        const struct ipc_session *session, const struct catalog_entry *entry)
-{
-	struct sse_event_id position = {.progress = -1};
-
-	if (!gateway_validate_arguments(r, p->message, entry))
-		return;
-	r->principal = gateway_principal_digest(p->gateway, p->principal);
-	journal_evict_completed(p->gateway, &s->id, *session);
-	if (speculation_confirm(&p->speculation, r, s, session))
-		return;
-	if (!entry->read_only &&
-	    journal_select_stream(*session, gateway_json_digest(p->gateway, p->message),
-	                          p->has_idempotency_key, &position.stream))
-		gateway_call_resume(r, s, &position);
-	else
-		gateway_call_start(r, s, p->message, entry, position.stream,
-		                   placement_stored_owner(*session, entry->provider));
-}
-
-static void dispatch_request(struct pending_post *p, uint64_t connection,
-                             const struct mcp_session *s, const struct ipc_session *session,
-                             const struct rpc_message *message)
-{
-	const char *method = message->method;
-	const struct catalog_entry *entry;
-	enum catalog_kind kind;
-	struct response *r;
-	const char *reason;
-	int code;
-
-	if (strcmp(method, "logging/setLevel") == 0) {
-		gateway_handle_set_level(p->gateway, connection, s, message);
-		return;
-	}
-	if (strcmp(method, "resources/subscribe") == 0 ||
-	    strcmp(method, "resources/unsubscribe") == 0) {
-		gateway_handle_subscribe(p->gateway, connection, s, p->principal, message,
-		                         method[10] == 's');
-		return;
-	}
-	if (strcmp(method, "initialize") == 0 && p->legacy_sse) {
-		gateway_handle_legacy_initialize(p->gateway, connection, s, message);
-		return;
-	}
-	r = response_new(p->gateway, connection, s->version);
-	if (r == NULL)
-		return;
-	r->received_us = p->received_us;
-	if (catalog_kind_from_method(method, &kind)) {
-		gateway_handle_list(r, message, kind);
-		return;
-	}
-	entry = catalog_resolve(p->gateway, p->message, &code, &reason);
-	if (entry != NULL)
-		handle_call(r, p, s, session, entry);
-	else if (code != 0)
-		response_send_error(r, 200, message->id, code, reason);
-	else if (strcmp(method, "ping") == 0)
-		send_empty_result(r, message->id);
-	else if (strcmp(method, "completion/complete") == 0)
-		gateway_handle_completion(r, message);
-	else if (strcmp(method, "initialize") == 0)
-		response_send_error(r, 400, message->id, RPC_INVALID_REQUEST,
-		                    "this session is already initialized");
-	else
-		response_send_error(r, 200, message->id, RPC_METHOD_NOT_FOUND, "Method not found");
-}
-
-static void dispatch_message(struct pending_post *p, uint64_t connection,
-                             const struct mcp_session *s, const struct ipc_session *session,
-                             json_t *json)
-{
-	struct rpc_message message;
-	const char *error;
-
-	p->message = json;
-	if (rpc_decode(json, &message, &error) != ST_OK)
-		gateway_send_error(p->gateway, connection, 400, message.id, RPC_INVALID_REQUEST,
-		                   error);
-	else if (message.kind == RPC_REQUEST)
-		dispatch_request(p, connection, s, session, &message);
-	else if (message.kind == RPC_RESPONSE)
-		handle_input_response(p, connection, s, session, &message);
-	else if (strcmp(message.method, "notifications/cancelled") == 0)
-		handle_cancellation(p, connection, s, session, &message);
-	else
-		gateway_send_status(p->gateway, connection, 202);
-}
-
-static void dispatch_batch(struct pending_post *p, uint64_t connection, const struct mcp_session *s,
-                           const struct ipc_session *session)
-{
-	uint64_t connections[RPC_BATCH_MAX];
-	json_t *json;
-	size_t i;
-
-	if (!mcp_supports_batching(s->version))
-		gateway_send_error(p->gateway, connection, 400, NULL, RPC_INVALID_REQUEST,
-		                   "JSON-RPC batches are supported in MCP 2025-03-26 alone");
-	else if (!response_batch_new(p->gateway, connection, json_array_size(p->root), connections))
-		gateway_send_unavailable(p->gateway, connection, NULL, ST_NOMEM);
-	else
-		json_array_foreach (p->root, i, json)
-			dispatch_message(p, connections[i], s, session, json);
-}
-
-static void dispatch_legacy_message(struct pending_post *p, uint64_t connection,
-                                    const struct mcp_session *s, const struct ipc_session *session)
-{
-	const uint64_t sink = legacy_sse_open_sink(p->gateway, &p->session);
-
-	if (sink == 0) {
-		gateway_send_unavailable(p->gateway, connection, NULL, ST_NOMEM);
-		return;
-	}
-	gateway_send_status(p->gateway, connection, 202);
-	dispatch_message(p, sink, s, session, p->root);
-}
-
-static void on_session_lookup(struct replica_request *a, const struct ipc_reply *reply)
-{
-	struct pending_post *p = CONTAINER_OF(a, struct pending_post, lookup);
-	const uint64_t connection = p->client.connection;
-	const json_t *id = json_object_get(p->root, "id"); /* already validated; NULL for a batch */
-	struct ipc_session session;
-	struct mcp_session s;
-
-	frontend_detach(&p->client);
-	if (reply->outcome == IPC_REJECTED) {
-		gateway_send_unavailable(p->gateway, connection, id, reply->st);
-	} else if (reply->outcome != IPC_DONE || ipc_decode_session(reply, &session) != ST_OK ||
-	           !mcp_session_decode(&p->session, session, p->principal, &s)) {
-		gateway_send_error(p->gateway, connection, 404, id, RPC_SESSION_NOT_FOUND,
-		                   "Session not found");
-	} else if (!gateway_catalog_ready(p->gateway)) {
-		gateway_send_error(p->gateway, connection, 503, id, RPC_REJECTED,
-		                   CATALOG_LOADING_MESSAGE);
-	} else {
-		p->gateway->process = reply->first;
-		if (p->legacy_sse)
-			dispatch_legacy_message(p, connection, &s, &session);
-		else if (json_is_array(p->root))
-			dispatch_batch(p, connection, &s, &session);
-		else
-			dispatch_message(p, connection, &s, &session, p->root);
-	}
-	post_free(p);
-}
-
-/* --- HTTP ------------------------------------------------------------------------------------ */
-
-static bool header_has_media_type(const struct http_head *head, const char *name, const char *type)
-{
-	const struct http_text *value = http_header(head, name);
-
-	return value != NULL && (memmem(value->at, value->len, type, strlen(type)) != NULL ||
-	                         memmem(value->at, value->len, "*/*", 3) != NULL);
-}
-
-static bool validate_media_types(struct gateway *m, uint64_t connection,
-                                 const struct http_head *head)
-{
-	if (!header_has_media_type(head, "accept", "application/json") ||
-	    !header_has_media_type(head, "accept", "text/event-stream"))
-		gateway_send_error(
-		    m, connection, 406, NULL, RPC_REJECTED,
+	if (!http_accepts(rq->head, "application/json") ||
+	    !http_accepts(rq->head, "text/event-stream"))
+		return request_reject(
+		    rq, 406, RPC_REJECTED,
 		    "Not Acceptable: Accept must include application/json and text/event-stream");
-	else if (!header_has_media_type(head, "content-type", "application/json"))
-		gateway_send_error(m, connection, 415, NULL, RPC_REJECTED,
-		                   "Unsupported Media Type: Content-Type must be application/json");
-	else
-		return true;
-	return false;
+	if (!http_content_type_is(rq->head, "application/json"))
+		return request_reject(
+		    rq, 415, RPC_REJECTED,
+		    "Unsupported Media Type: Content-Type must be application/json");
+	return true;
 }
 
-/* Send 400 and return false if MCP-Protocol-Version names an unsupported version. The header is
- * optional, because the session stores the negotiated version. */
-static bool validate_version_header(struct gateway *m, uint64_t connection,
-                                    const struct http_head *head)
+/* Copy the tracestate header to ret. It is dropped if it is too long or not printable ASCII. */
+static const char *copy_tracestate(const struct http_head *head, char ret[TRACESTATE_MAX + 1])
 {
-	const struct http_text *version = http_header(head, "mcp-protocol-version");
+	const struct http_text *state = http_header(head, "tracestate");
 
-	if (version == NULL || mcp_version_parse(version->at, version->len) != MCP_VERSION_NONE)
-		return true;
-	gateway_send_error(
-	    m, connection, 400, NULL, RPC_REJECTED,
-	    "Bad Request: MCP-Protocol-Version must be one of 2026-07-28, 2025-11-25, "
-	    "2025-06-18, 2025-03-26, 2024-11-05");
-	return false;
-}
-
-static const char idempotency_header[] = MCP_IDEMPOTENCY_KEY;
-
-/* Copy the Idempotency-Key header into the message, so that it is part of the message's digest. A
- * client that retries with the same key gets the original response
- * (draft-ietf-httpapi-idempotency-key-header). Each message of a batch gets the key; their IDs keep
- * the digests distinct. Returns false if the key is not UTF-8. */
-static bool attach_idempotency_key(const struct http_head *head, json_t *root)
-{
-	const struct http_text *header = http_header(head, idempotency_header);
-	json_t *key = header == NULL ? NULL : json_stringn(header->at, header->len);
-	const size_t count = json_is_array(root) ? json_array_size(root) : 1;
-	bool ok = header == NULL || key != NULL;
-
-	for (size_t i = 0; ok && i < count; i++) {
-		json_t *message = json_is_array(root) ? json_array_get(root, i) : root;
-
-		(void)json_object_del(message, idempotency_header);
-		if (key != NULL && json_is_object(message))
-			ok = json_object_set(message, idempotency_header, key) == 0;
+	if (state == NULL || state->len > TRACESTATE_MAX)
+		return NULL;
+	for (size_t i = 0; i < state->len; i++) {
+		if ((unsigned char)state->at[i] > '~')
+			return NULL;
 	}
-	json_decref(key);
-	return ok;
+	memcpy(ret, state->at, state->len);
+	ret[state->len] = '\0';
+	return ret;
 }
 
-/* Start the session lookup for a POST request. Processing continues in on_session_lookup(). */
-static void start_session_lookup(struct gateway *m, uint64_t connection,
-                                 const struct http_head *head, json_t *root, const char *principal,
-                                 const struct session_id *session)
+/* Give each request its context, and remove any that the client supplied. The trace context comes
+ * from the HTTP headers or, failing that, from _meta, where MCP 2026-07-28 defines it. */
+static bool attach_context(struct mcp_request *rq)
 {
-	struct pending_post *p;
-
-	if (!attach_idempotency_key(head, root)) {
-		gateway_send_error(m, connection, 400, json_object_get(root, "id"), RPC_REJECTED,
-		                   "Bad Request: Idempotency-Key must be UTF-8");
-		return;
-	}
-	p = calloc(1, sizeof *p);
-	if (p == NULL) {
-		gateway_send_unavailable(m, connection, json_object_get(root, "id"), ST_NOMEM);
-		return;
-	}
-	p->gateway = m;
-	p->root = json_incref(root);
-	retained_charge(&p->retained, m, root);
-	p->session = *session;
-	p->received_us = frontend_now_us(m->frontend);
-	p->legacy_sse = legacy_sse_parse_session(head, &p->session);
-	p->has_idempotency_key = http_header(head, idempotency_header) != NULL;
-	(void)snprintf(p->principal, sizeof p->principal, "%s", principal);
-	p->client.on_disconnect = on_disconnect;
-	p->lookup.on_reply = on_session_lookup;
-	p->lookup.deferrable = true;
-	frontend_attach(m->frontend, &p->client, connection);
-	frontend_read_session(m->frontend, &p->lookup, session, MCP_KEY_PREFIX,
-	                      JOURNAL_HEADER_BYTES);
-	p->speculation = speculation_begin(m, session, principal, root);
-}
-
-/* Give each request its context, and remove any that the client supplied. */
-static bool attach_context(json_t *root, const char *principal)
-{
-	const struct call_context context = {.principal = principal};
-	const size_t count = json_is_array(root) ? json_array_size(root) : 1;
+	const json_t *parent =
+	    json_object_get(json_object_get(rq->message.params, "_meta"), "traceparent");
+	const size_t count = json_is_array(rq->root) ? json_array_size(rq->root) : 1;
+	struct call_context context = {.principal = rq->principal, .request_id = rq->id};
+	char tracestate[TRACESTATE_MAX + 1];
 	bool ok = true;
 
+	if (rq->traceparent[0] != '\0')
+		context.tracestate = copy_tracestate(rq->head, tracestate);
+	else if (json_is_string(parent))
+		(void)traceparent_parse(json_string_value(parent), json_string_length(parent),
+		                        rq->traceparent);
+	context.traceparent = rq->traceparent[0] == '\0' ? NULL : rq->traceparent;
 	for (size_t i = 0; ok && i < count; i++) {
-		json_t *message = json_is_array(root) ? json_array_get(root, i) : root;
+		json_t *message = json_is_array(rq->root) ? json_array_get(rq->root, i) : rq->root;
 
 		(void)json_object_del(message, GATEWAY_CONTEXT_KEY);
 		if (json_object_get(message, "method") != NULL)
 			ok = call_context_attach(message, &context);
 	}
+	if (!ok)
+		gateway_send_unavailable(rq->gateway, request_connection(rq), rq->message.id,
+		                         ST_NOMEM);
 	return ok;
 }
 
@@ -509,64 +209,39 @@ static void reject_too_complex(struct gateway *m, uint64_t connection, const str
 	json_decref(envelope);
 }
 
-/* Small notifications and responses are always admitted, because they let pending calls end.
- * Returns false after sending the error. */
-static bool check_memory(struct gateway *m, uint64_t connection, json_t *root,
-                         const struct rpc_message *message, bool sse)
+bool post_parse(struct mcp_request *rq)
 {
-	const bool request = json_is_object(root) && message->kind == RPC_REQUEST;
-	struct retained trial = {NULL, 0};
-	bool admitted;
-
-	retained_charge(&trial, m, root);
-	admitted = retained_fits(&trial) ||
-	           (json_is_object(root) && !request && trial.bytes <= SMALL_MESSAGE_BYTES);
-	retained_release(&trial);
-	if (!admitted)
-		gateway_send_error(m, connection, request && !sse ? 200 : 429,
-		                   request ? message->id : NULL, RPC_REJECTED, MCP_OVERLOADED);
-	return admitted;
-}
-
-void gateway_handle_post(struct gateway *gw, uint64_t connection, const struct http_request *req,
-                         const char *principal)
-{
-	struct rpc_message message;
-	struct session_id session;
+	const struct http_request *http = rq->http;
 	char reason[RPC_REASON_MAX];
 	const char *error;
 	enum status st;
-	json_t *root;
-	const bool legacy = legacy_sse_parse_session(&req->head, &session);
 
-	if (!legacy && !validate_media_types(gw, connection, &req->head))
-		return;
-	root = rpc_parse(req->body, req->body_len, reason);
-	if (root == NULL) {
-		if (strcmp(reason, RPC_TOO_COMPLEX) == 0)
-			reject_too_complex(gw, connection, req, legacy);
-		else
-			gateway_send_error(gw, connection, 400, NULL, RPC_PARSE_ERROR, reason);
-		return;
+	if (!rq->legacy_sse && !check_media_types(rq))
+		return false;
+	rq->root = rpc_parse(http->body, http->body_len, reason);
+	if (rq->root == NULL && strcmp(reason, RPC_TOO_COMPLEX) == 0) {
+		reject_too_complex(rq->gateway, request_connection(rq), http, rq->legacy_sse);
+		return false;
 	}
-	st = read_message(root, &message, &error);
-	if (st == ST_OK && !check_memory(gw, connection, root, &message, legacy)) {
-		json_decref(root);
-		return;
-	}
-	if (st != ST_OK)
-		gateway_send_error(gw, connection, 400, message.id, RPC_INVALID_REQUEST, error);
-	else if (!attach_context(root, principal))
-		gateway_send_unavailable(gw, connection, message.id, ST_NOMEM);
-	else if (!legacy && json_is_object(root) && is_modern_request(&req->head, &message))
-		modern_post(gw, connection, req, root, principal);
-	else if (!legacy && !validate_version_header(gw, connection, &req->head))
-		; /* the error has already been sent */
-	else if (!legacy && message.kind == RPC_REQUEST && json_is_object(root) &&
-	         strcmp(message.method, "initialize") == 0 &&
-	         http_header(&req->head, "mcp-session-id") == NULL)
-		gateway_handle_initialize(gw, connection, &message, principal);
-	else if (legacy || gateway_require_session_id(gw, connection, &req->head, &session))
-		start_session_lookup(gw, connection, &req->head, root, principal, &session);
-	json_decref(root);
+	if (rq->root == NULL)
+		return request_reject(rq, 400, RPC_PARSE_ERROR, reason);
+	st = read_message(rq->root, &rq->message, &error);
+	return st == ST_OK ? attach_context(rq)
+	                   : request_reject(rq, 400, RPC_INVALID_REQUEST, error);
+}
+
+/* Small notifications and responses are always admitted, because they let pending calls end. */
+bool post_reserve_memory(struct mcp_request *rq)
+{
+	const bool single = json_is_object(rq->root);
+	const bool request = single && rq->message.kind == RPC_REQUEST;
+
+	retained_charge(&rq->retained, rq->gateway, rq->root);
+	if (retained_fits(&rq->retained) ||
+	    (single && !request && rq->retained.bytes <= SMALL_MESSAGE_BYTES))
+		return true;
+	gateway_send_error(rq->gateway, request_connection(rq),
+	                   request && !rq->legacy_sse ? 200 : 429, request ? rq->message.id : NULL,
+	                   RPC_REJECTED, MCP_OVERLOADED);
+	return false;
 }

@@ -43,9 +43,6 @@ void gateway_send_unavailable(struct gateway *gw, uint64_t connection, const jso
 
 static void response_free(struct response *r)
 {
-	if (r->received_us > 0)
-		frontend_record_latency(r->gateway->frontend,
-		                        frontend_now_us(r->gateway->frontend) - r->received_us);
 	queue_remove(&r->idle_link);
 	queue_remove(&r->session_link);
 	queue_remove(&r->listener_link);

@@ -27,8 +27,10 @@ uint64_t response_sink_open(struct gateway *gw, struct response_sink *sink,
 	return (uint64_t)(uintptr_t)sink | SINK_ID_FLAG;
 }
 
-static void close_sink(struct response_sink *sink)
+static void close_sink(struct response_sink *sink, unsigned http_status)
 {
+	frontend_complete(sink->gateway->frontend, (uint64_t)(uintptr_t)sink | SINK_ID_FLAG,
+	                  http_status);
 	queue_remove(&sink->link);
 	sink->ops->end(sink);
 }
@@ -38,7 +40,7 @@ void response_sink_close_all(struct gateway *gw)
 	struct queue *front;
 
 	while ((front = queue_front(&gw->sinks)) != NULL)
-		close_sink(CONTAINER_OF(front, struct response_sink, link));
+		close_sink(CONTAINER_OF(front, struct response_sink, link), 0);
 }
 
 void gateway_send_response(struct gateway *gw, uint64_t connection, struct http_response *response)
@@ -51,7 +53,7 @@ void gateway_send_response(struct gateway *gw, uint64_t connection, struct http_
 	}
 	if (response->len > 0)
 		sink->ops->send(sink, (struct bytes_view){response->body, response->len});
-	close_sink(sink);
+	close_sink(sink, response->code);
 }
 
 void gateway_sse_begin(struct gateway *gw, uint64_t connection, struct http_response *head)
@@ -82,7 +84,7 @@ void gateway_sse_end(struct gateway *gw, uint64_t connection)
 	if (sink == NULL)
 		frontend_end_stream(gw->frontend, connection);
 	else
-		close_sink(sink);
+		close_sink(sink, 200);
 }
 
 /* --- JSON-RPC batches ------------------------------------------------------------------------ */

@@ -28,6 +28,7 @@ struct client {
 	struct conn_slot slot;
 	struct http_conn conn;
 	size_t buffered;    /* this connection's share of server->buffered */
+	bool accepted;      /* the application has accepted the headers and expects the request */
 	bool dispatched;    /* the application owns the request or its stream */
 	bool write_blocked; /* the application is waiting for on_drain */
 	bool closing;
@@ -81,6 +82,19 @@ static void on_client_closed(uv_handle_t *handle)
 	handle_closed(s);
 }
 
+/* Tell the application if the request that it expects can no longer arrive. */
+static void report_abort(struct client *c)
+{
+	const struct http_server *s = c->server;
+
+	if (!c->accepted || (!c->closing && (c->conn.state == HTTP_CONN_BODY ||
+	                                     c->conn.state == HTTP_CONN_HANDLING)))
+		return;
+	c->accepted = false;
+	if (s->ops.on_abort != NULL && !s->closing)
+		s->ops.on_abort(s->ops.arg, c->slot.id);
+}
+
 static void client_close(struct client *c)
 {
 	struct http_server *s = c->server;
@@ -97,6 +111,7 @@ static void client_close(struct client *c)
 	http_socket_close(&c->socket, on_client_closed);
 	if (conn_limiter_count(s->limiter) == 0)
 		uv_timer_stop(&s->tick_timer);
+	report_abort(c);
 	if (c->dispatched && s->ops.on_disconnect != NULL && !s->closing)
 		s->ops.on_disconnect(s->ops.arg, connection);
 }
@@ -175,6 +190,7 @@ static void dispatch_headers(struct client *c)
 	if (c->conn.state != HTTP_CONN_HEAD_DONE)
 		return;
 	c->dispatched = false;
+	c->accepted = true;
 	http_conn_accept_body(&c->conn, server_now_us(s), &limits);
 }
 
@@ -195,6 +211,7 @@ static void dispatch_request(struct client *c)
 		http_conn_respond(&c->conn, server_now_us(s), &unavailable);
 		return;
 	}
+	c->accepted = false;
 	c->dispatched = true;
 	s->ops.on_request(s->ops.arg, c->slot.id, c->conn.request);
 }
@@ -246,6 +263,7 @@ static void serve_client(struct client *c)
 		return;
 	}
 	enforce_memory_limit(c);
+	report_abort(c);
 	if (c->conn.state == HTTP_CONN_CLOSED) {
 		client_close(c);
 		return;

@@ -67,6 +67,9 @@ struct http_server_ops {
 	 * be NULL. */
 	void (*on_drain)(void *arg, uint64_t connection);
 	int64_t (*now_us)(void *arg); /* returns monotonic time in microseconds */
+	/* Called instead of on_request if a request that on_headers accepted is not delivered,
+	 * because the client disconnected or the server rejected the body. May be NULL. */
+	void (*on_abort)(void *arg, uint64_t connection);
 };
 
 /* Create an HTTP server on loop and start listening. config and ops are copied. Returns ST_EXISTS

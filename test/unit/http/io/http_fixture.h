@@ -101,7 +101,7 @@ static inline void on_drained(void *arg, uint64_t connection)
 static inline struct http_server_ops fixture_ops(struct http_fixture *s)
 {
 	return (struct http_server_ops){s,          on_headers, on_request, on_disconnect,
-	                                on_drained, now_us};
+	                                on_drained, now_us,     NULL};
 }
 
 static inline void on_tick(uv_timer_t *timer)

@@ -1,0 +1,293 @@
+/* The method table for all transports and protocol versions, and the handlers of the methods that
+ * the gateway serves itself. */
+#include <string.h>
+
+#include "gateway/transport/request.h"
+
+/* Create the response for a JSON-RPC request. If out of memory, send 503 and return NULL. */
+static struct response *open_response(const struct mcp_request *rq)
+{
+	struct response *r = response_new(rq->gateway, request_connection(rq), rq->session.version);
+
+	if (r == NULL)
+		return NULL;
+	r->principal = gateway_principal_digest(rq->gateway, rq->principal);
+	if (rq->protocol->init_response != NULL)
+		rq->protocol->init_response(rq, r);
+	return r;
+}
+
+/* --- Requests -------------------------------------------------------------------------------- */
+
+static void handle_unknown(struct mcp_request *rq)
+{
+	(void)request_reject(rq, rq->protocol->unknown_method_status, RPC_METHOD_NOT_FOUND,
+	                     "Method not found");
+}
+
+static void handle_initialize(struct mcp_request *rq)
+{
+	if (rq->legacy_sse)
+		gateway_handle_legacy_initialize(rq->gateway, request_connection(rq), &rq->session,
+		                                 &rq->message);
+	else if (!rq->has_session_id)
+		gateway_handle_initialize(rq->gateway, request_connection(rq), &rq->message,
+		                          rq->principal);
+	else
+		(void)request_reject(rq, 400, RPC_INVALID_REQUEST,
+		                     "this session is already initialized");
+}
+
+static void handle_discover(struct mcp_request *rq)
+{
+	struct response *r = open_response(rq);
+
+	if (r != NULL)
+		modern_discover(r);
+}
+
+static void handle_ping(struct mcp_request *rq)
+{
+	struct response *r = open_response(rq);
+	struct buf result;
+
+	if (r == NULL)
+		return;
+	buf_init(&result, 16);
+	buf_printf(&result, "{}");
+	gateway_send_result(r, rq->message.id, &result);
+	buf_close(&result);
+}
+
+static void handle_list(struct mcp_request *rq)
+{
+	struct response *r = open_response(rq);
+
+	if (r != NULL)
+		gateway_handle_list(r, &rq->message, (enum catalog_kind)rq->method->variant);
+}
+
+static void handle_completion(struct mcp_request *rq)
+{
+	struct response *r = open_response(rq);
+
+	if (r != NULL)
+		gateway_handle_completion(r, &rq->message);
+}
+
+static void handle_set_level(struct mcp_request *rq)
+{
+	gateway_handle_set_level(rq->gateway, request_connection(rq), &rq->session, &rq->message);
+}
+
+static void handle_subscribe(struct mcp_request *rq)
+{
+	gateway_handle_subscribe(rq->gateway, request_connection(rq), &rq->session, rq->principal,
+	                         &rq->message, rq->method->variant != 0);
+}
+
+static void handle_listen(struct mcp_request *rq)
+{
+	struct response *r = open_response(rq);
+
+	if (r != NULL)
+		modern_listen(r, &rq->message);
+}
+
+static void handle_task(struct mcp_request *rq)
+{
+	struct response *r = open_response(rq);
+
+	if (r != NULL)
+		tasks_handle_request(r, &rq->message, (enum tasks_request)rq->method->variant);
+}
+
+/* --- Notifications and responses ------------------------------------------------------------- */
+
+static void acknowledge(struct mcp_request *rq)
+{
+	gateway_send_status(rq->gateway, request_connection(rq), 202);
+}
+
+/* The call may be running on any node. Unknown and finished calls are not errors. */
+static void handle_cancellation(struct mcp_request *rq)
+{
+	const json_t *id = json_object_get(rq->message.params, "requestId");
+	uint32_t stream;
+	struct buf text;
+
+	buf_init(&text, SIZE_MAX);
+	if (id != NULL)
+		rpc_put_value(&text, id);
+	if (id == NULL || gateway_call_cancel(rq->gateway, &rq->session.id, id) ||
+	    !journal_find_by_request_id(*rq->stored, buf_view(&text), &stream))
+		acknowledge(rq);
+	else
+		gateway_append_client_event(rq->gateway, request_connection(rq), &rq->session.id,
+		                            stream, &(struct journal_event){.type = JOURNAL_CANCEL},
+		                            NULL);
+	buf_close(&text);
+}
+
+/* Journal the client's response to an input request, which any node may have sent. Its ID has the
+ * form "STREAM-NUMBER". Late responses and unknown IDs are ignored. */
+static void handle_input_response(struct mcp_request *rq)
+{
+	const char *id = json_string_value(rq->message.id);
+	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE};
+	struct sse_event_id position;
+	struct buf text;
+
+	if (id == NULL || !sse_event_id_parse(id, strlen(id), &position) ||
+	    position.number > UINT32_MAX ||
+	    !journal_stream_is_active(*rq->stored, position.stream)) {
+		acknowledge(rq);
+		return;
+	}
+	buf_init(&text, SIZE_MAX);
+	rpc_put_value(&text, rq->root);
+	e.number = (uint32_t)position.number;
+	e.payload = buf_view(&text);
+	gateway_append_client_event(rq->gateway, request_connection(rq), &rq->session.id,
+	                            position.stream, &e, NULL);
+	buf_close(&text);
+}
+
+/* --- HTTP requests that are not a single JSON-RPC message ------------------------------------ */
+
+static void handle_batch(struct mcp_request *rq)
+{
+	uint64_t sinks[RPC_BATCH_MAX];
+	json_t *message;
+	size_t i;
+
+	if (!mcp_supports_batching(rq->session.version))
+		(void)request_reject(rq, 400, RPC_INVALID_REQUEST,
+		                     "JSON-RPC batches are supported in MCP 2025-03-26 alone");
+	else if (!response_batch_new(rq->gateway, request_connection(rq), json_array_size(rq->root),
+	                             sinks))
+		gateway_send_unavailable(rq->gateway, request_connection(rq), NULL, ST_NOMEM);
+	else
+		json_array_foreach (rq->root, i, message)
+			request_start_subrequest(rq, sinks[i], message);
+}
+
+/* Accept the POST, and send the response on the session's SSE stream. */
+static void handle_legacy_post(struct mcp_request *rq)
+{
+	const uint64_t sink = legacy_sse_open_sink(rq->gateway, &rq->session.id);
+
+	if (sink == 0) {
+		gateway_send_unavailable(rq->gateway, request_connection(rq), NULL, ST_NOMEM);
+		return;
+	}
+	acknowledge(rq);
+	request_start_subrequest(rq, sink, rq->root);
+}
+
+static void handle_legacy_get(struct mcp_request *rq)
+{
+	legacy_sse_get(rq->gateway, request_connection(rq), rq->head, rq->principal);
+}
+
+static void handle_get(struct mcp_request *rq)
+{
+	gateway_handle_get(rq->gateway, request_connection(rq), rq->head, &rq->session.id,
+	                   rq->principal);
+}
+
+static void handle_delete(struct mcp_request *rq)
+{
+	gateway_handle_delete(rq->gateway, request_connection(rq), &rq->session.id, rq->principal);
+}
+
+/* --- The table ------------------------------------------------------------------------------- */
+
+enum { CALL = METHOD_RESOLVES | METHOD_TIMED };
+
+/* The first match wins. A name in parentheses matches every method, and appears in the log in place
+ * of what the client sent. */
+/* clang-format off */
+static const struct mcp_method methods[] = {
+	{"tools/call",               RPC_REQUEST,      METHOD_ALL_VERSIONS,  CALL,                 handle_unknown,        0},
+	{"prompts/get",              RPC_REQUEST,      METHOD_ALL_VERSIONS,  CALL,                 handle_unknown,        0},
+	{"resources/read",           RPC_REQUEST,      METHOD_ALL_VERSIONS,  CALL,                 handle_unknown,        0},
+	{"skills/get",               RPC_REQUEST,      METHOD_ALL_VERSIONS,  CALL,                 handle_unknown,        0},
+	{"completion/complete",      RPC_REQUEST,      METHOD_ALL_VERSIONS,  CALL,                 handle_completion,     0},
+	{"tools/list",               RPC_REQUEST,      METHOD_ALL_VERSIONS,  METHOD_TIMED,         handle_list,           CATALOG_TOOL},
+	{"prompts/list",             RPC_REQUEST,      METHOD_ALL_VERSIONS,  METHOD_TIMED,         handle_list,           CATALOG_PROMPT},
+	{"resources/list",           RPC_REQUEST,      METHOD_ALL_VERSIONS,  METHOD_TIMED,         handle_list,           CATALOG_RESOURCE},
+	{"resources/templates/list", RPC_REQUEST,      METHOD_ALL_VERSIONS,  METHOD_TIMED,         handle_list,           CATALOG_TEMPLATE},
+	{"skills/list",              RPC_REQUEST,      METHOD_ALL_VERSIONS,  METHOD_TIMED,         handle_list,           CATALOG_SKILL},
+	{"initialize",               RPC_REQUEST,      METHOD_SESSION_BASED, METHOD_OPENS_SESSION, handle_initialize,     0},
+	{"ping",                     RPC_REQUEST,      METHOD_SESSION_BASED, CALL,                 handle_ping,           0},
+	{"logging/setLevel",         RPC_REQUEST,      METHOD_SESSION_BASED, 0,                    handle_set_level,      0},
+	{"resources/subscribe",      RPC_REQUEST,      METHOD_SESSION_BASED, 0,                    handle_subscribe,      true},
+	{"resources/unsubscribe",    RPC_REQUEST,      METHOD_SESSION_BASED, 0,                    handle_subscribe,      false},
+	{"server/discover",          RPC_REQUEST,      METHOD_SESSIONLESS,   METHOD_TIMED,         handle_discover,       0},
+	{"subscriptions/listen",     RPC_REQUEST,      METHOD_SESSIONLESS,   0,                    handle_listen,         0},
+	{"tasks/get",                RPC_REQUEST,      METHOD_SESSIONLESS,   METHOD_TIMED,         handle_task,           TASKS_GET},
+	{"tasks/update",             RPC_REQUEST,      METHOD_SESSIONLESS,   METHOD_TIMED,         handle_task,           TASKS_UPDATE},
+	{"tasks/cancel",             RPC_REQUEST,      METHOD_SESSIONLESS,   METHOD_TIMED,         handle_task,           TASKS_CANCEL},
+	{"(unknown)",                RPC_REQUEST,      METHOD_ALL_VERSIONS,  CALL,                 handle_unknown,        0},
+	{"notifications/cancelled",  RPC_NOTIFICATION, METHOD_SESSION_BASED, 0,                    handle_cancellation,   0},
+	{"(notification)",           RPC_NOTIFICATION, METHOD_ALL_VERSIONS,  0,                    acknowledge,           0},
+	{"(response)",               RPC_RESPONSE,     METHOD_SESSION_BASED, 0,                    handle_input_response, 0},
+	{"(response)",               RPC_RESPONSE,     METHOD_SESSIONLESS,   0,                    acknowledge,           0},
+};
+/* clang-format on */
+
+static bool method_matches(const struct mcp_method *m, const struct mcp_request *rq)
+{
+	return m->kind == rq->message.kind && (m->versions & rq->protocol->versions) != 0 &&
+	       (m->name[0] == '(' || strcmp(m->name, rq->message.method) == 0);
+}
+
+const struct mcp_method *method_find(const struct mcp_request *rq)
+{
+	static const struct mcp_method batch = {.name = "(batch)", .handle = handle_batch};
+	static const struct mcp_method get = {.name = "(GET)", .handle = handle_get};
+	static const struct mcp_method delete = {.name = "(DELETE)", .handle = handle_delete};
+	static const struct mcp_method legacy_post = {.name = "(SSE-POST)",
+	                                              .handle = handle_legacy_post};
+	static const struct mcp_method legacy_get = {
+	    .name = "(SSE-GET)", .flags = METHOD_OPENS_SESSION, .handle = handle_legacy_get};
+	const struct mcp_method *m = methods;
+
+	if (rq->legacy_sse && !rq->is_subrequest)
+		return rq->http_method == HTTP_METHOD_POST ? &legacy_post : &legacy_get;
+	if (rq->http_method != HTTP_METHOD_POST)
+		return rq->http_method == HTTP_METHOD_GET ? &get : &delete;
+	if (json_is_array(rq->root))
+		return &batch;
+	while (!method_matches(m, rq))
+		m++;
+	return m;
+}
+
+static void dispatch_call(struct mcp_request *rq, struct response *r)
+{
+	uint32_t stream;
+
+	if (gateway_validate_arguments(r, rq->root, rq->entry) &&
+	    rq->protocol->prepare_call(rq, r, &stream))
+		gateway_call_start(r, &rq->session, rq->root, rq->entry, stream,
+		                   rq->stored == NULL
+		                       ? 0
+		                       : placement_stored_owner(*rq->stored, rq->entry->provider));
+}
+
+void method_dispatch(struct mcp_request *rq)
+{
+	struct response *r;
+
+	if (rq->entry == NULL && rq->unresolved_code == 0) {
+		rq->method->handle(rq);
+		return;
+	}
+	r = open_response(rq);
+	if (r != NULL && rq->entry != NULL)
+		dispatch_call(rq, r);
+	else if (r != NULL)
+		rq->protocol->send_unresolved(rq, r);
+}

@@ -1,0 +1,317 @@
+/* The phases of a request and its finalizer. See request.h. */
+#include "gateway/transport/request.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Each phase returns true to go on to the next one. It returns false if it has sent a response, or
+ * if the request must wait for an event that calls run_phases() again. */
+
+bool request_reject(struct mcp_request *rq, unsigned http_status, int rpc_code, const char *reason)
+{
+	gateway_send_error(rq->gateway, request_connection(rq), http_status, rq->message.id,
+	                   rpc_code, reason);
+	return false;
+}
+
+static bool authenticate(struct mcp_request *rq)
+{
+	return auth_require(rq->gateway, request_connection(rq), rq->head, rq->principal);
+}
+
+static bool read_body(struct mcp_request *rq)
+{
+	if (rq->http == NULL)
+		return false;
+	rq->received_us = frontend_now_us(rq->gateway->frontend);
+	return true;
+}
+
+static bool parse_subrequest(struct mcp_request *rq)
+{
+	const char *error;
+
+	if (rpc_decode(rq->root, &rq->message, &error) != ST_OK)
+		return request_reject(rq, 400, RPC_INVALID_REQUEST, error);
+	rq->method = method_find(rq);
+	return true;
+}
+
+static bool parse_envelope(struct mcp_request *rq)
+{
+	if (rq->is_subrequest)
+		return parse_subrequest(rq);
+	rq->legacy_sse = legacy_sse_matches_path(rq->head);
+	if (rq->http_method == HTTP_METHOD_POST && !post_parse(rq))
+		return false;
+	if (!rq->legacy_sse && json_is_object(rq->root) &&
+	    is_modern_request(rq->head, &rq->message))
+		rq->protocol = &sessionless_ops;
+	rq->method = method_find(rq);
+	return rq->protocol->check_envelope(rq, rq->head);
+}
+
+static bool resolve(struct mcp_request *rq)
+{
+	rq->entry = NULL;
+	rq->unresolved_code = 0;
+	if ((rq->method->flags & METHOD_RESOLVES) != 0)
+		rq->entry = catalog_resolve(rq->gateway, rq->root, &rq->unresolved_code,
+		                            &rq->unresolved_reason);
+	return true;
+}
+
+static bool authorize(struct mcp_request *rq)
+{
+	return rq->protocol->authorize(rq);
+}
+
+/* A subrequest was admitted as part of its parent. */
+static bool limit(struct mcp_request *rq)
+{
+	return rq->root == NULL || rq->is_subrequest || rq->read || post_reserve_memory(rq);
+}
+
+static bool route(struct mcp_request *rq)
+{
+	if (!rq->read && rq->protocol->start_read(rq)) {
+		if (rq->entry != NULL && rq->has_session_id && rq->speculation.call == NULL)
+			rq->speculation = speculation_begin(rq->gateway, &rq->session.id,
+			                                    rq->principal, rq->root);
+		return false;
+	}
+	/* Return 503 rather than "unknown tool", so that a load balancer tries another node. */
+	if ((rq->read || rq->protocol == &sessionless_ops) && !gateway_catalog_ready(rq->gateway))
+		return request_reject(rq, 503, RPC_REJECTED, CATALOG_LOADING_MESSAGE);
+	return true;
+}
+
+static bool dispatch(struct mcp_request *rq)
+{
+	if (rq->entry != NULL && rq->gateway->config.log_requests)
+		rq->target = strdup(rq->entry->name);
+	retained_release(&rq->retained); /* a call charges the request itself */
+	method_dispatch(rq);
+	return true;
+}
+
+static void release_message(struct mcp_request *rq)
+{
+	speculation_discard(&rq->speculation);
+	retained_release(&rq->retained);
+	json_decref(rq->root);
+	json_decref(rq->param_headers);
+	rq->root = rq->param_headers = NULL;
+	rq->message = (struct rpc_message){.id = NULL};
+}
+
+/* The handler or the call now has what it needs, and a stream can stay open for days. */
+static bool await_response(struct mcp_request *rq)
+{
+	release_message(rq);
+	return false;
+}
+
+static void log_request(const struct mcp_request *rq, int64_t duration_us)
+{
+	char line[FRONTEND_LOG_MAX];
+
+	(void)snprintf(line, sizeof line,
+	               "MCP request id=%s traceparent=%s principal=%s method=%s status=%u "
+	               "duration_us=%" PRId64 " target=%.512s",
+	               rq->id, rq->traceparent[0] == '\0' ? "-" : rq->traceparent,
+	               rq->principal[0] == '\0' ? "-" : rq->principal,
+	               rq->method == NULL ? "-" : rq->method->name, rq->http_status, duration_us,
+	               rq->target == NULL ? "-" : rq->target);
+	frontend_notify_node(rq->gateway->frontend, FRONTEND_PAGE_REQUEST_LOG, line,
+	                     strlen(line) + 1);
+}
+
+/* Every request ends here, exactly once. */
+static void finalize(struct mcp_request *rq)
+{
+	struct frontend *f = rq->gateway->frontend;
+	const int64_t duration_us = rq->received_us == 0 ? 0 : frontend_now_us(f) - rq->received_us;
+
+	if (rq->method != NULL && (rq->method->flags & METHOD_TIMED) != 0)
+		frontend_record_latency(f, duration_us);
+	if (rq->gateway->config.log_requests)
+		log_request(rq, duration_us);
+	frontend_cancel_request(f, &rq->lookup);
+	queue_remove(&rq->park_link);
+	release_message(rq);
+	free(rq->target);
+	free(rq);
+}
+
+/* Run phases until the request waits or ends. Returns false if it has ended and rq is freed. */
+static bool run_phases(struct mcp_request *rq)
+{
+	static bool (*const phases[PHASE_LOG])(struct mcp_request * rq) = {
+	    [PHASE_AUTHENTICATE] = authenticate,
+	    [PHASE_READ_BODY] = read_body,
+	    [PHASE_PARSE] = parse_envelope,
+	    [PHASE_RESOLVE] = resolve,
+	    [PHASE_AUTHORIZE] = authorize,
+	    [PHASE_LIMIT] = limit,
+	    [PHASE_ROUTE] = route,
+	    [PHASE_DISPATCH] = dispatch,
+	    [PHASE_RESPOND] = await_response,
+	};
+
+	rq->running = true;
+	while (phases[rq->phase](rq) && rq->phase != PHASE_LOG)
+		rq->phase++;
+	rq->running = false;
+	if (rq->phase == PHASE_LOG) {
+		finalize(rq);
+		return false;
+	}
+	rq->head = NULL;
+	rq->http = NULL;
+	rq->entry = NULL;
+	rq->stored = NULL;
+	rq->read = false;
+	return true;
+}
+
+/* --- Events ---------------------------------------------------------------------------------- */
+
+static void on_complete(struct frontend_client *c, unsigned http_status)
+{
+	struct mcp_request *rq = CONTAINER_OF(c, struct mcp_request, client);
+
+	rq->http_status = http_status;
+	rq->phase = PHASE_LOG;
+	if (!rq->running)
+		finalize(rq);
+}
+
+static void on_disconnect(struct frontend_client *c)
+{
+	on_complete(c, 0);
+}
+
+static void on_read(struct replica_request *lookup, const struct ipc_reply *reply)
+{
+	struct mcp_request *rq = CONTAINER_OF(lookup, struct mcp_request, lookup);
+	struct ipc_session stored;
+
+	if (reply->outcome == IPC_REJECTED) {
+		gateway_send_unavailable(rq->gateway, request_connection(rq), rq->message.id,
+		                         reply->st);
+		return;
+	}
+	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &stored) == ST_OK)
+		rq->stored = &stored;
+	if (rq->stored != NULL || !rq->has_session_id)
+		rq->gateway->process = reply->first;
+	rq->read = true;
+	rq->phase = PHASE_RESOLVE;
+	(void)run_phases(rq);
+}
+
+bool request_park(struct mcp_request *rq, struct queue *queue)
+{
+	queue_push(queue, &rq->park_link);
+	return false;
+}
+
+void request_resume_parked(struct queue *queue)
+{
+	struct queue resuming;
+	struct queue *front;
+
+	queue_init(&resuming);
+	while ((front = queue_front(queue)) != NULL) {
+		queue_remove(front);
+		queue_push(&resuming, front);
+	}
+	while ((front = queue_front(&resuming)) != NULL) {
+		struct mcp_request *rq = CONTAINER_OF(front, struct mcp_request, park_link);
+
+		queue_remove(front);
+		rq->phase = PHASE_RESOLVE;
+		(void)run_phases(rq);
+	}
+}
+
+/* Create a request that responds on connection. If out of memory, send 503 and return NULL. */
+static struct mcp_request *request_new(struct gateway *gw, uint64_t connection)
+{
+	struct mcp_request *rq = calloc(1, sizeof *rq);
+
+	if (rq == NULL) {
+		gateway_send_unavailable(gw, connection, NULL, ST_NOMEM);
+		return NULL;
+	}
+	rq->gateway = gw;
+	rq->protocol = &session_based_ops;
+	queue_init(&rq->park_link);
+	rq->lookup.on_reply = on_read;
+	rq->lookup.deferrable = true;
+	rq->client.on_disconnect = on_disconnect;
+	rq->client.on_complete = on_complete;
+	frontend_attach(gw->frontend, &rq->client, connection);
+	return rq;
+}
+
+bool gateway_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
+{
+	struct gateway *gw = frontend_service_arg(f, &gateway_service);
+	const struct http_text *traceparent = http_header(head, "traceparent");
+	struct mcp_request *rq;
+
+	if (gw == NULL) {
+		frontend_respond(f, connection, &(struct http_response){.code = 404});
+		return false;
+	}
+	rq = request_new(gw, connection);
+	if (rq == NULL)
+		return false;
+	if (gw->requests == 0)
+		gw->request_id_prefix = frontend_random(f);
+	(void)snprintf(rq->id, sizeof rq->id, "%016" PRIx64 "-%" PRIu64, gw->request_id_prefix,
+	               ++gw->requests);
+	if (traceparent != NULL)
+		(void)traceparent_parse(traceparent->at, traceparent->len, rq->traceparent);
+	rq->http_method = head->method;
+	rq->head = head;
+	return run_phases(rq);
+}
+
+void gateway_handle_request(struct frontend *f, uint64_t connection, const struct http_request *req)
+{
+	struct frontend_client *c = frontend_find_observer(f, connection);
+	struct mcp_request *rq = CONTAINER_OF(c, struct mcp_request, client);
+
+	assert(c->on_complete == on_complete && rq->phase == PHASE_READ_BODY);
+	rq->head = &req->head;
+	rq->http = req;
+	(void)run_phases(rq);
+}
+
+void request_start_subrequest(const struct mcp_request *parent, uint64_t sink, json_t *message)
+{
+	struct mcp_request *rq = request_new(parent->gateway, sink);
+
+	if (rq == NULL)
+		return;
+	rq->phase = PHASE_PARSE;
+	rq->is_subrequest = true;
+	rq->received_us = parent->received_us;
+	rq->http_method = parent->http_method;
+	memcpy(rq->principal, parent->principal, sizeof rq->principal);
+	memcpy(rq->id, parent->id, sizeof rq->id);
+	memcpy(rq->traceparent, parent->traceparent, sizeof rq->traceparent);
+	rq->root = json_incref(message);
+	rq->legacy_sse = parent->legacy_sse;
+	rq->has_session_id = true;
+	rq->session = parent->session;
+	rq->read = true;
+	rq->stored = parent->stored;
+	(void)run_phases(rq);
+}

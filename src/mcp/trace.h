@@ -1,0 +1,18 @@
+/* W3C Trace Context (www.w3.org/TR/trace-context). */
+#ifndef MCP_TRACE_H
+#define MCP_TRACE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+enum {
+	TRACEPARENT_SIZE = 56, /* of a version 00 traceparent, including the NUL */
+	TRACESTATE_MAX = 512,  /* bytes of tracestate that must be propagated (3.3.1.5) */
+};
+
+/* Validate the traceparent value in the len bytes at text (3.2), and store it in ret as a
+ * NUL-terminated string. A later version is converted to version 00 (3.2.4). Returns false, leaving
+ * ret unchanged, if the value is invalid; the receiver then ignores it and any tracestate. */
+bool traceparent_parse(const char *text, size_t len, char ret[TRACEPARENT_SIZE]);
+
+#endif
