@@ -1,0 +1,74 @@
+/* Measures the memory and CPU activity of this process's children and their descendants.
+ *
+ * A dedicated thread reads /proc (proc(5)), so that the event loop never waits for it. A descendant
+ * belongs to the child that it descends from, or whose process group it is in. It stays attributed
+ * to that child after it changes its session or loses its parent. */
+#ifndef OS_PROCESS_MONITOR_H
+#define OS_PROCESS_MONITOR_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "base/status.h"
+#include "os/host_limits.h"
+
+struct process_monitor;
+struct uv_loop_s;
+
+/* One process at the time of a report. */
+struct process_sample {
+	pid_t pid;
+	pid_t root;      /* the child of this process that it belongs to; may equal pid */
+	uint64_t memory; /* bytes of anonymous and shared memory, swap and page tables */
+	bool busy;       /* it is runnable, or has used CPU time since the previous report */
+};
+
+/* The result of one pass over /proc. */
+struct process_report {
+	struct process_sample *samples; /* sorted by root */
+	size_t n;
+	uint64_t sequence;    /* see process_monitor_next_sequence() */
+	uint64_t free_memory; /* host_memory_free() after the pass */
+};
+
+/* The totals of a child and its descendants. */
+struct process_tree {
+	const struct process_sample *samples; /* points into the report */
+	size_t n;                             /* 0 if no such process exists */
+	uint64_t memory;
+	bool busy;
+};
+
+/* How often a monitor reports. */
+enum process_monitor_rate {
+	PROCESS_MONITOR_OFF,
+	PROCESS_MONITOR_NORMAL, /* every second, and within 50 ms when free memory drops */
+	PROCESS_MONITOR_FAST,   /* every 25 ms, unless that would take a fifth of a CPU */
+};
+
+/* Receives a report on the loop's thread. The report is valid only during the call. */
+typedef void process_monitor_cb(void *arg, const struct process_report *report);
+
+/* Start a monitor with the rate PROCESS_MONITOR_OFF. limits is copied. Returns ST_OK, or ST_NOMEM
+ * if allocation or thread creation fails. */
+CHECKED enum status process_monitor_open(struct uv_loop_s *loop, const struct host_limits *limits,
+                                         process_monitor_cb *cb, void *arg,
+                                         struct process_monitor **ret);
+/* Stop the thread. No more reports are delivered, and m is freed by the loop. Accepts NULL. */
+void process_monitor_close(struct process_monitor *m);
+
+/* Change how often reports are delivered. */
+void process_monitor_set_rate(struct process_monitor *m, enum process_monitor_rate rate);
+/* Return the sequence number of the first report whose pass begins after this call. Earlier reports
+ * may not reflect what has happened until now. */
+uint64_t process_monitor_next_sequence(struct process_monitor *m);
+
+/* Return the totals for the child with this PID, in logarithmic time plus the size of its tree. */
+struct process_tree process_report_find(const struct process_report *report, pid_t root);
+/* Send SIGKILL to every process of a tree. Call it only from the callback that delivered the
+ * report, because PIDs are eventually reused. */
+void process_tree_kill(const struct process_tree *tree);
+
+#endif
