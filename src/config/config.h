@@ -93,7 +93,14 @@ struct node_config {
 	bool mcp_allow_anonymous;                /* accept remote clients without a token */
 	char mcp_token[CONFIG_COOKIE_MAX];       /* required bearer token, or "" */
 	char mcp_allowed_hosts[CONFIG_PATH_MAX]; /* Host and Origin names besides localhost */
-	int64_t mcp_session_idle_timeout_ms;     /* 0 means that sessions never expire */
+
+	uint32_t upstream_processes_max;           /* processes of stdio upstreams on this node */
+	uint32_t upstream_principal_processes_max; /* 0 means no separate limit */
+	uint32_t upstream_starts_max;              /* 0 means one per CPU */
+	int64_t upstream_memory_max;               /* bytes; 0 derives it from the memory limit */
+	int64_t upstream_idle_timeout_ms;          /* 0 means never */
+
+	int64_t mcp_session_idle_timeout_ms; /* 0 means that sessions never expire */
 
 	/* The node belongs to `erlmcp serve` or `erlmcp stdio`: it listens on loopback only and
 	 * serves the user who started it. Deliberately not a configuration key. */

@@ -67,6 +67,30 @@ void metrics_write_upstream_processes(struct exposition *x, const struct metrics
 /* Write Prometheus samples to x: the restart count of each upstream. */
 void metrics_write_upstream_restarts(struct exposition *x, const struct metrics_view *v);
 
+/* Write Prometheus samples to x: upstream_stats.memory of each stdio upstream. */
+void metrics_write_upstream_memory(struct exposition *x, const struct metrics_view *v);
+
+/* Write Prometheus samples to x: upstream_stats.queued of each stdio upstream. */
+void metrics_write_upstream_queued(struct exposition *x, const struct metrics_view *v);
+
+/* Write Prometheus samples to x: upstream_stats.processes_max of each stdio upstream. */
+void metrics_write_upstream_processes_max(struct exposition *x, const struct metrics_view *v);
+
+/* Write Prometheus samples to x: upstream_stats.evictions of each stdio upstream. */
+void metrics_write_upstream_evictions(struct exposition *x, const struct metrics_view *v);
+
+/* Write Prometheus samples to x: upstream_stats.memory_kills of each stdio upstream. */
+void metrics_write_upstream_memory_kills(struct exposition *x, const struct metrics_view *v);
+
+/* Write Prometheus samples to x: upstream_stats.rejections of each stdio upstream. */
+void metrics_write_upstream_rejections(struct exposition *x, const struct metrics_view *v);
+
+/* Write a Prometheus sample to x: upstream_stats.node_processes_max, if there is an upstream. */
+void metrics_write_upstream_node_processes_max(struct exposition *x, const struct metrics_view *v);
+
+/* Write a Prometheus sample to x: upstream_stats.node_memory_max, if there is an upstream. */
+void metrics_write_upstream_node_memory_max(struct exposition *x, const struct metrics_view *v);
+
 /* Write Prometheus samples to x: the call latency histogram of each upstream. */
 void metrics_write_upstream_seconds(struct exposition *x, const struct metrics_view *v);
 

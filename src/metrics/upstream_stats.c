@@ -1,6 +1,8 @@
 /* Prometheus metrics for upstream MCP servers. */
 #include "metrics/upstream_stats.h"
 
+#include <math.h>
+
 #include "metrics/exposition.h"
 #include "metrics/metrics_view.h"
 #include "metrics/metrics_write.h"
@@ -61,6 +63,78 @@ void metrics_write_upstream_processes(struct exposition *x, const struct metrics
 void metrics_write_upstream_restarts(struct exposition *x, const struct metrics_view *v)
 {
 	write_per_upstream(x, v, restart_count);
+}
+
+static double get_memory(const struct upstream_stats *u)
+{
+	return u->stdio ? (double)u->memory : NAN;
+}
+
+void metrics_write_upstream_memory(struct exposition *x, const struct metrics_view *v)
+{
+	write_per_upstream(x, v, get_memory);
+}
+
+static double get_queued(const struct upstream_stats *u)
+{
+	return u->stdio ? (double)u->queued : NAN;
+}
+
+void metrics_write_upstream_queued(struct exposition *x, const struct metrics_view *v)
+{
+	write_per_upstream(x, v, get_queued);
+}
+
+static double get_processes_max(const struct upstream_stats *u)
+{
+	return u->stdio ? (double)u->processes_max : NAN;
+}
+
+void metrics_write_upstream_processes_max(struct exposition *x, const struct metrics_view *v)
+{
+	write_per_upstream(x, v, get_processes_max);
+}
+
+static double get_evictions(const struct upstream_stats *u)
+{
+	return u->stdio ? (double)u->evictions : NAN;
+}
+
+void metrics_write_upstream_evictions(struct exposition *x, const struct metrics_view *v)
+{
+	write_per_upstream(x, v, get_evictions);
+}
+
+static double get_memory_kills(const struct upstream_stats *u)
+{
+	return u->stdio ? (double)u->memory_kills : NAN;
+}
+
+void metrics_write_upstream_memory_kills(struct exposition *x, const struct metrics_view *v)
+{
+	write_per_upstream(x, v, get_memory_kills);
+}
+
+static double get_rejections(const struct upstream_stats *u)
+{
+	return u->stdio ? (double)u->rejections : NAN;
+}
+
+void metrics_write_upstream_rejections(struct exposition *x, const struct metrics_view *v)
+{
+	write_per_upstream(x, v, get_rejections);
+}
+
+void metrics_write_upstream_node_processes_max(struct exposition *x, const struct metrics_view *v)
+{
+	if (v->n_upstreams > 0)
+		exposition_write_value(x, NULL, NULL, (double)v->upstreams[0].node_processes_max);
+}
+
+void metrics_write_upstream_node_memory_max(struct exposition *x, const struct metrics_view *v)
+{
+	if (v->n_upstreams > 0)
+		exposition_write_value(x, NULL, NULL, (double)v->upstreams[0].node_memory_max);
 }
 
 void metrics_write_upstream_seconds(struct exposition *x, const struct metrics_view *v)

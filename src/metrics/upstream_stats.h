@@ -2,6 +2,7 @@
 #ifndef METRICS_UPSTREAM_STATS_H
 #define METRICS_UPSTREAM_STATS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "metrics/histogram.h"
@@ -33,10 +34,19 @@ struct upstream_stats {
 	uint32_t tools;
 	uint32_t resources; /* includes resource templates */
 	uint32_t prompts;
-	uint32_t processes; /* processes (stdio) or connections (HTTP) */
-	uint32_t clients;   /* clients with a dedicated instance */
-	uint32_t calls;     /* calls in flight */
-	uint64_t restarts;  /* restarts after unexpected termination */
+	uint32_t processes;          /* processes (stdio) or connections (HTTP) */
+	uint32_t clients;            /* clients with a dedicated instance */
+	uint32_t calls;              /* calls in flight */
+	uint64_t restarts;           /* restarts after unexpected termination */
+	bool stdio;                  /* it runs as processes, to which the following fields apply */
+	uint32_t processes_max;      /* limit for this upstream on this node */
+	uint32_t queued;             /* instances waiting to start */
+	uint64_t memory;             /* bytes used by its process trees */
+	uint64_t evictions;          /* idle processes stopped to make room */
+	uint64_t memory_kills;       /* processes killed for lack of memory */
+	uint64_t rejections;         /* starts given up because of a limit */
+	uint32_t node_processes_max; /* limit for all upstreams on this node */
+	uint64_t node_memory_max;    /* budget in bytes for all upstreams on this node */
 	struct histogram latency;
 	char last_error[256];  /* empty if the upstream has never failed */
 	char last_stderr[256]; /* most recent output on standard error */

@@ -242,8 +242,15 @@ static enum status open_skills(struct node *n, char error[SKILLS_ERROR_MAX])
 static enum status open_upstreams(struct node *n, char error[UPSTREAM_REASON_MAX])
 {
 	const struct upstream_set_ops ops = {.arg = n, .log = log_upstream_message};
-	const struct upstream_set_options options = {.local = n->config->local,
-	                                             .default_state = n->config->default_state};
+	const struct node_config *c = n->config;
+	const struct upstream_set_options options = {
+	    .local = c->local,
+	    .default_state = c->default_state,
+	    .idle_timeout_ms = c->upstream_idle_timeout_ms,
+	    .limits = {.processes = c->upstream_processes_max,
+	               .principal_processes = c->upstream_principal_processes_max,
+	               .starts = c->upstream_starts_max,
+	               .memory = (uint64_t)c->upstream_memory_max}};
 
 	return n->config->mcp_servers_file[0] == '\0'
 	           ? ST_OK

@@ -14,10 +14,24 @@ static json_t *text_or_null(const char *text)
 	return text[0] == '\0' ? json_null() : json_text(text);
 }
 
+/* Resource usage and limits of a stdio upstream. */
+static json_t *pool_json(const struct upstream_stats *u)
+{
+	if (!u->stdio)
+		return json_null();
+	return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "processes_max",
+	                 (json_int_t)u->processes_max, "queued", (json_int_t)u->queued,
+	                 "memory_bytes", (json_int_t)u->memory, "evictions",
+	                 (json_int_t)u->evictions, "memory_kills", (json_int_t)u->memory_kills,
+	                 "rejections", (json_int_t)u->rejections, "node_processes_max",
+	                 (json_int_t)u->node_processes_max, "node_memory_max_bytes",
+	                 (json_int_t)u->node_memory_max);
+}
+
 static json_t *upstream_json(const struct upstream_stats *u)
 {
 	return json_pack(
-	    "{s:o, s:o, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:o, s:o}",
+	    "{s:o, s:o, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o}",
 	    "name", json_text(u->name), "version", text_or_null(u->version), "state",
 	    upstream_state_name(u->state), "state_ms", (json_int_t)u->state_age_ms, "tools",
 	    (json_int_t)u->tools, "resources", (json_int_t)u->resources, "prompts",
@@ -26,7 +40,7 @@ static json_t *upstream_json(const struct upstream_stats *u)
 	    (json_int_t)u->latency.n, "restarts", (json_int_t)u->restarts, "p50_ms",
 	    ms_or_null(histogram_quantile_s(&u->latency, 0.5)), "p99_ms",
 	    ms_or_null(histogram_quantile_s(&u->latency, 0.99)), "why", text_or_null(u->last_error),
-	    "said", text_or_null(u->last_stderr));
+	    "said", text_or_null(u->last_stderr), "pool", pool_json(u));
 }
 
 json_t *upstreams_json(const struct upstream_stats *stats, size_t n)

@@ -1,6 +1,7 @@
 #include "os/subprocess.h"
 
 #include <assert.h>
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -21,6 +22,16 @@
 
 enum { STDIO_FDS = 3, READ_BYTES = 64 * 1024 };
 
+/* Pacing of lossy stderr. A rest after each read batches small writes, yet lets a burst through at
+ * up to READ_BYTES per millisecond. Only a sustained flood is slowed down. */
+enum {
+	STDERR_WINDOW_MS = 10000,
+	STDERR_LINES_MAX = 200,        /* per window; then only the last line of each read */
+	STDERR_BURST_BYTES = 64 << 20, /* per window */
+	STDERR_REST_MS = 1,
+	STDERR_FLOOD_REST_MS = 20,
+};
+
 struct subprocess {
 	struct subprocess_ops ops;
 	struct subprocess_config config;
@@ -28,12 +39,17 @@ struct subprocess {
 	uv_pipe_t pipes[STDIO_FDS]; /* our ends of the child's stdin, stdout and stderr */
 	uv_poll_t exit_poll;        /* polls pidfd */
 	int pidfd;
-	uv_timer_t timer;      /* run timeout, stop grace period or linger time */
-	unsigned open_handles; /* the struct is freed when this reaches 0 */
-	unsigned open_outputs; /* output pipes that have not reached EOF */
-	bool reaped;           /* the process has exited and been reaped */
-	bool detached;         /* no more callbacks: exit reported, or canceled */
-	bool sigterm_pending;  /* stopping gracefully; SIGTERM not yet sent */
+	uv_timer_t timer;          /* run timeout, stop grace period or linger time */
+	uv_timer_t stderr_timer;   /* resumes reading lossy stderr */
+	unsigned open_handles;     /* the struct is freed when this reaches 0 */
+	unsigned open_outputs;     /* output pipes that have not reached EOF */
+	bool reaped;               /* the process has exited and been reaped */
+	bool detached;             /* no more callbacks: exit reported, or canceled */
+	bool sigterm_pending;      /* stopping gracefully; SIGTERM not yet sent */
+	bool input_lost;           /* a write to stdin failed; the timer will kill the child */
+	uint64_t stderr_window_ms; /* loop time at which the next two counters were reset */
+	size_t stderr_bytes;
+	size_t stderr_lines;
 	struct subprocess_result result;
 	struct buf output;
 	struct buf stderr_line;
@@ -42,6 +58,7 @@ struct subprocess {
 
 struct stdin_write {
 	uv_write_t write;
+	bool required;
 	char bytes[];
 };
 
@@ -72,6 +89,7 @@ static void close_all(struct subprocess *c)
 		close_handle(&c->pipes[i]);
 	close_handle(&c->exit_poll);
 	close_handle(&c->timer);
+	close_handle(&c->stderr_timer);
 }
 
 /* Kill the child's process group. This is safe until the child is reaped, as its PID cannot be
@@ -140,7 +158,7 @@ static void on_timer(uv_timer_t *timer)
 		(void)kill(-c->pid, SIGTERM);
 		(void)uv_timer_start(timer, on_timer, SUBPROCESS_GRACE_MS, 0);
 	} else {
-		kill_with_reason(c, SUBPROCESS_TIMED_OUT);
+		kill_with_reason(c, c->input_lost ? SUBPROCESS_INPUT_LOST : SUBPROCESS_TIMED_OUT);
 	}
 }
 
@@ -153,15 +171,43 @@ static void emit_stderr_line(struct subprocess *c)
 	if (c->ops.on_stderr != NULL && !c->detached && line != NULL)
 		c->ops.on_stderr(c->ops.arg, line, c->stderr_line.len);
 	buf_reset(&c->stderr_line);
+	c->stderr_lines++;
+}
+
+/* Return the offset of the last complete line that is not blank, or 0 if it is the first. */
+static size_t last_line_offset(const char *bytes, size_t len)
+{
+	const char *end = memrchr(bytes, '\n', len);
+
+	while (end != NULL && end > bytes && isspace((unsigned char)*end))
+		end--;
+	end = end == NULL ? NULL : memrchr(bytes, '\n', (size_t)(end - bytes));
+	return end == NULL ? 0 : (size_t)(end + 1 - bytes);
 }
 
 static void consume_stderr(struct subprocess *c, const char *bytes, size_t len)
 {
-	for (size_t i = 0; i < len; i++) {
-		if (bytes[i] != '\n')
-			buf_u8(&c->stderr_line, (uint8_t)bytes[i]);
-		if (bytes[i] == '\n' || c->stderr_line.len == SUBPROCESS_LINE_MAX)
+	const char *const stop = bytes + len;
+	const char *const last =
+	    c->config.lossy_stderr ? bytes + last_line_offset(bytes, len) : bytes;
+
+	while (bytes < stop) {
+		const size_t room = SUBPROCESS_LINE_MAX - c->stderr_line.len;
+		const size_t n = (size_t)(stop - bytes) < room ? (size_t)(stop - bytes) : room;
+		const char *end = memchr(bytes, '\n', n);
+		const bool flooding = c->config.lossy_stderr && c->stderr_lines >= STDERR_LINES_MAX;
+
+		if (flooding && bytes < last) {
+			buf_reset(&c->stderr_line);
+			bytes = last;
+			continue;
+		}
+		buf_bytes(&c->stderr_line, bytes, end == NULL ? n : (size_t)(end - bytes));
+		bytes = end == NULL ? bytes + n : end + 1;
+		if (end != NULL || c->stderr_line.len == SUBPROCESS_LINE_MAX)
 			emit_stderr_line(c);
+		if (flooding && end != NULL) /* only blank lines can be complete after this one */
+			bytes = (const char *)memrchr(end, '\n', (size_t)(stop - end)) + 1;
 	}
 }
 
@@ -202,11 +248,37 @@ static void on_alloc(uv_handle_t *handle, size_t size, uv_buf_t *ret)
 	*ret = uv_buf_init(c->chunk, sizeof c->chunk);
 }
 
+static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *bytes);
+
+static void resume_stderr(uv_timer_t *timer)
+{
+	struct subprocess *c = timer->data;
+
+	(void)uv_read_start((uv_stream_t *)&c->pipes[STDERR_FILENO], on_alloc, on_read);
+}
+
+static void pace_stderr(struct subprocess *c, size_t len)
+{
+	const uint64_t now_ms = uv_now(c->timer.loop);
+
+	if (now_ms - c->stderr_window_ms >= STDERR_WINDOW_MS) {
+		c->stderr_window_ms = now_ms;
+		c->stderr_bytes = c->stderr_lines = 0;
+	}
+	c->stderr_bytes += len;
+	(void)uv_read_stop((uv_stream_t *)&c->pipes[STDERR_FILENO]);
+	(void)uv_timer_start(
+	    &c->stderr_timer, resume_stderr,
+	    c->stderr_bytes < STDERR_BURST_BYTES ? STDERR_REST_MS : STDERR_FLOOD_REST_MS, 0);
+}
+
 static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *bytes)
 {
 	struct subprocess *c = stream->data;
 	const bool is_stderr = stream == (uv_stream_t *)&c->pipes[STDERR_FILENO];
 
+	if (n > 0 && is_stderr && c->config.lossy_stderr)
+		pace_stderr(c, (size_t)n);
 	if (n > 0 && is_stderr)
 		consume_stderr(c, bytes->base, (size_t)n);
 	else if (n > 0)
@@ -222,47 +294,75 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *bytes)
 		report_exit(c);
 }
 
+/* A child that closed its stdin is usually exiting, and its exit status explains more. */
+static void handle_write_error(struct subprocess *c)
+{
+	if (c->detached || c->reaped || c->input_lost)
+		return;
+	c->input_lost = true;
+	(void)uv_timer_start(&c->timer, on_timer, SUBPROCESS_GRACE_MS, 0);
+}
+
 static void on_written(uv_write_t *write, int status)
 {
+	struct stdin_write *s = CONTAINER_OF(write, struct stdin_write, write);
 	struct subprocess *c = write->data;
 
-	(void)status; /* a child is not required to read its input */
+	if (status != 0 && s->required)
+		handle_write_error(c);
 	if (!c->config.interactive)
 		close_handle(&c->pipes[STDIN_FILENO]);
-	free(CONTAINER_OF(write, struct stdin_write, write));
+	free(s);
+}
+
+size_t subprocess_input_queued(const struct subprocess *c)
+{
+	return uv_stream_get_write_queue_size((const uv_stream_t *)&c->pipes[STDIN_FILENO]);
+}
+
+/* required is false for the initial input, which a child does not have to read. */
+static void queue_input(struct subprocess *c, const void *input, size_t len, bool required)
+{
+	struct stdin_write *s = subprocess_input_queued(c) + len > SUBPROCESS_INPUT_MAX
+	                            ? NULL
+	                            : malloc(sizeof *s + len);
+	uv_buf_t bytes;
+
+	if (s == NULL) {
+		kill_with_reason(c, SUBPROCESS_INPUT_LOST);
+		return;
+	}
+	memcpy(s->bytes, input, len);
+	s->write.data = c;
+	s->required = required;
+	bytes = uv_buf_init(s->bytes, (unsigned)len);
+	if (uv_write(&s->write, (uv_stream_t *)&c->pipes[STDIN_FILENO], &bytes, 1, on_written) !=
+	    0) {
+		free(s);
+		handle_write_error(c);
+	}
 }
 
 void subprocess_write(struct subprocess *c, const void *input, size_t len)
 {
-	uv_stream_t *in = (uv_stream_t *)&c->pipes[STDIN_FILENO];
-	struct stdin_write *s;
-	uv_buf_t bytes;
+	queue_input(c, input, len, true);
+}
 
-	if (uv_is_closing((uv_handle_t *)in) ||
-	    uv_stream_get_write_queue_size(in) + len > SUBPROCESS_INPUT_MAX)
-		return;
-	s = malloc(sizeof *s + len);
-	if (s == NULL)
-		return;
-	memcpy(s->bytes, input, len);
-	s->write.data = c;
-	bytes = uv_buf_init(s->bytes, (unsigned)len);
-	if (uv_write(&s->write, in, &bytes, 1, on_written) != 0)
-		free(s);
+pid_t subprocess_pid(const struct subprocess *c)
+{
+	return c->pid;
 }
 
 void subprocess_pause_output(struct subprocess *c, bool pause)
 {
-	for (int i = STDOUT_FILENO; i < STDIO_FDS; i++) {
-		uv_stream_t *stream = (uv_stream_t *)&c->pipes[i];
+	uv_stream_t *stream = (uv_stream_t *)&c->pipes[STDOUT_FILENO];
 
-		if (uv_is_closing((uv_handle_t *)stream))
-			continue;
-		if (pause)
-			(void)uv_read_stop(stream);
-		else
-			(void)uv_read_start(stream, on_alloc, on_read);
-	}
+	if (uv_is_closing((uv_handle_t *)stream))
+		return;
+	if (pause)
+		(void)uv_read_stop(stream);
+	else
+		(void)uv_read_start(stream, on_alloc, on_read);
 }
 
 void subprocess_kill(struct subprocess *c)
@@ -361,10 +461,11 @@ static int spawn(const struct subprocess_config *config, const int child_fds[STD
 	return error;
 }
 
-/* Make the OOM killer prefer the child to this process, on which other clients and nodes depend. */
+/* Make the OOM killer prefer the child to this process, on which other clients and nodes depend.
+ * Only the maximum is sure to be higher: Kubernetes gives burstable pods up to 999. */
 static void raise_oom_score(pid_t pid)
 {
-	static const char score[] = "500";
+	static const char score[] = "1000";
 	char path[64];
 	int fd;
 
@@ -429,9 +530,11 @@ static void init_handles(struct subprocess *c, struct uv_loop_s *loop,
 	}
 	(void)uv_poll_init(loop, &c->exit_poll, c->pidfd);
 	(void)uv_timer_init(loop, &c->timer);
+	(void)uv_timer_init(loop, &c->stderr_timer);
+	c->stderr_timer.data = c;
 	c->exit_poll.data = c;
 	c->timer.data = c;
-	c->open_handles = STDIO_FDS + 2;
+	c->open_handles = STDIO_FDS + 3;
 	c->open_outputs = 2;
 	(void)uv_poll_start(&c->exit_poll, UV_READABLE, on_process_exit);
 	(void)uv_read_start((uv_stream_t *)&c->pipes[STDOUT_FILENO], on_alloc, on_read);
@@ -507,7 +610,7 @@ enum status subprocess_start(struct uv_loop_s *loop, const struct subprocess_con
 		return st;
 	}
 	init_handles(c, loop, parent_fds);
-	subprocess_write(c, input.at, input.len);
+	queue_input(c, input.at, input.len, false);
 	*ret = c;
 	return ST_OK;
 }

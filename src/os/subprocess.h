@@ -14,6 +14,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #include "base/cursor.h"
 #include "base/status.h"
@@ -33,25 +34,27 @@ enum {
 
 /* Command line, environment and resource limits of a child process. */
 struct subprocess_config {
-	char *const *argv;                    /* NULL-terminated; argv[0] is looked up in PATH */
-	char *const *env;                     /* the complete environment, NULL-terminated */
-	const char *dir;                      /* working directory, or NULL to inherit it */
-	uint64_t memory_max;                  /* bytes per process (RLIMIT_DATA); 0 for no limit */
-	int64_t timeout_ms;                   /* maximum run time; 0 for no limit */
-	size_t output_max;                    /* stdout limit in bytes; per line in line_mode */
-	bool interactive;                     /* keep stdin open for subprocess_write() */
-	bool line_mode;                       /* deliver stdout line by line as it arrives */
+	char *const *argv;   /* NULL-terminated; argv[0] is looked up in PATH */
+	char *const *env;    /* the complete environment, NULL-terminated */
+	const char *dir;     /* working directory, or NULL to inherit it */
+	uint64_t memory_max; /* bytes per process (RLIMIT_DATA); 0 for no limit */
+	int64_t timeout_ms;  /* maximum run time; 0 for no limit */
+	size_t output_max;   /* stdout limit in bytes; per line in line_mode */
+	bool interactive;    /* keep stdin open for subprocess_write() */
+	bool line_mode;      /* deliver stdout line by line as it arrives */
+	bool lossy_stderr;   /* under a flood, skip stderr lines, except the last */
 	struct subprocess_watchdog *watchdog; /* kills the child if we die; may be NULL */
 	bool kill_on_stall;                   /* the watchdog also kills it if we stall */
 };
 
 /* Why a child process terminated. TIMED_OUT and OUTPUT_LIMIT mean that it was killed for exceeding
- * a configured limit. */
+ * a configured limit, and INPUT_LOST that subprocess_write() could not deliver its input. */
 enum subprocess_exit_reason {
 	SUBPROCESS_EXITED,
 	SUBPROCESS_SIGNALED,
 	SUBPROCESS_TIMED_OUT,
-	SUBPROCESS_OUTPUT_LIMIT
+	SUBPROCESS_OUTPUT_LIMIT,
+	SUBPROCESS_INPUT_LOST
 };
 
 /* Exit status and captured stdout of a child process, valid only during the on_exit() callback. */
@@ -84,11 +87,17 @@ struct subprocess_ops {
 CHECKED enum status subprocess_start(struct uv_loop_s *loop, const struct subprocess_config *config,
                                      const struct subprocess_ops *ops, struct bytes_view input,
                                      struct subprocess **ret, char errmsg[SUBPROCESS_ERRMSG_MAX]);
-/* Queue a copy of input for the stdin of an interactive child. The data is silently dropped if
- * stdin is closed, the queue would exceed SUBPROCESS_INPUT_MAX, or memory runs out. */
+/* Queue a copy of input for the stdin of an interactive child. If the queue would exceed
+ * SUBPROCESS_INPUT_MAX or memory runs out, the child is killed and on_exit() reports
+ * SUBPROCESS_INPUT_LOST. So is a child that has closed its stdin, unless it exits within
+ * SUBPROCESS_GRACE_MS. */
 void subprocess_write(struct subprocess *c, const void *input, size_t len);
-/* Pause or resume reading the child's stdout and stderr. While reading is paused, the child blocks
- * once its pipes are full. */
+/* Return the number of bytes that are queued for the child's stdin. */
+size_t subprocess_input_queued(const struct subprocess *c);
+/* Return the child's process ID, which is also its process group ID. */
+pid_t subprocess_pid(const struct subprocess *c);
+/* Pause or resume reading the child's stdout. While reading is paused, the child blocks once the
+ * pipe is full. */
 void subprocess_pause_output(struct subprocess *c, bool pause);
 /* Send SIGKILL to the child's process group, unless it has already exited. No more callbacks are
  * invoked, and c is freed asynchronously. */

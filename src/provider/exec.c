@@ -1,4 +1,5 @@
 /* Executes calls by running a configured command and converting its output to an MCP result. */
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,6 +32,7 @@ static void on_process_exit(void *arg, const struct subprocess_result *end)
 	    [SUBPROCESS_SIGNALED] = "terminated by signal",
 	    [SUBPROCESS_TIMED_OUT] = "timed out, limit in seconds is",
 	    [SUBPROCESS_OUTPUT_LIMIT] = "output too large, limit in bytes is",
+	    [SUBPROCESS_INPUT_LOST] = "stopped reading its input, so it was killed by signal",
 	};
 	struct exec_call *r = arg;
 	struct call *c = r->call;
@@ -41,6 +43,8 @@ static void on_process_exit(void *arg, const struct subprocess_result *end)
 		value = r->entry->timeout_ms / 1000;
 	else if (end->reason == SUBPROCESS_OUTPUT_LIMIT)
 		value = OUTPUT_MAX;
+	else if (end->reason == SUBPROCESS_INPUT_LOST)
+		value = SIGKILL;
 	(void)snprintf(message, sizeof message, "%s: %s %lld%s%s", r->entry->argv[0],
 	               causes[end->reason], value, r->last_stderr[0] == '\0' ? "" : ": ",
 	               r->last_stderr);

@@ -42,6 +42,7 @@ static void upstream_call_free(struct upstream_call *uc)
 	histogram_add(&uc->instance->upstream->latency, now_us(uc->instance) - uc->started_us);
 	queue_remove(&uc->link);
 	release_input_request(uc);
+	instance_call_finished(uc->instance);
 	json_decref(uc->input_request);
 	json_decref(uc->result);
 	free(uc);
@@ -174,13 +175,16 @@ bool upstream_call_send(struct upstream_call *uc)
 {
 	const struct call *c = uc->call;
 	const struct upstream *up = uc->instance->upstream;
-	const struct mcp_client_call request = {
+	struct mcp_client_call request = {
 	    .method = c->method,
-	    .params = build_upstream_params(c),
 	    .deadline_ms = upstream_set_now_ms(up->set) + up->timeout_ms,
 	    .read_only = c->entry->read_only,
 	};
 
+	uc->not_executed = instance_is_queued(uc->instance);
+	if (uc->not_executed)
+		return true; /* instance_launch() sends it, and its timeout starts then */
+	request.params = build_upstream_params(c);
 	uc->request_id = mcp_client_call(uc->instance->client, &request);
 	return uc->request_id != 0;
 }

@@ -12,11 +12,12 @@
 #include "upstream/internal.h"
 
 enum {
-	TIMEOUT_MS_THRESHOLD = 10000,    /* a "timeout" of at least this is in milliseconds */
-	TIMEOUT_DEFAULT_S = 300,         /* default call timeout */
-	TIMEOUT_MAX_S = 24 * 3600,       /* largest configurable call timeout */
-	VARIABLE_NAME_MAX = 128,         /* buffer size for a variable name */
-	EXPANDED_BYTES_MAX = 128 * 1024, /* kernel limit on the size of one argument */
+	TIMEOUT_MS_THRESHOLD = 10000,        /* a "timeout" of at least this is in milliseconds */
+	TIMEOUT_DEFAULT_S = 300,             /* default call timeout */
+	TIMEOUT_MAX_S = 24 * 3600,           /* largest configurable call timeout */
+	IDLE_TIMEOUT_MAX_S = 30 * 24 * 3600, /* the longest life of an idle session */
+	VARIABLE_NAME_MAX = 128,             /* buffer size for a variable name */
+	EXPANDED_BYTES_MAX = 128 * 1024,     /* kernel limit on the size of one argument */
 };
 
 enum status upstream_config_error(char *reason, const char *message, const char *detail)
@@ -208,6 +209,28 @@ static enum status read_memory_limit(struct upstream *up, const json_t *entry, c
 	return ST_OK;
 }
 
+static enum status read_process_limits(struct upstream *up, const json_t *entry, char *reason)
+{
+	const json_t *processes = json_object_get(entry, "maxProcesses");
+	const json_t *idle = json_object_get(entry, "idleTimeout");
+
+	if (processes != NULL && (json_integer_value(processes) < 1 ||
+	                          json_integer_value(processes) > UPSTREAM_INSTANCES_MAX))
+		return upstream_config_error(
+		    reason, "\"maxProcesses\" must be an integer from 1 to 4096", "");
+	if (idle != NULL && (!json_is_number(idle) || json_number_value(idle) < 0 ||
+	                     json_number_value(idle) > IDLE_TIMEOUT_MAX_S))
+		return upstream_config_error(reason,
+		                             "\"idleTimeout\" must be a number of seconds up to 30 "
+		                             "days, without quotes or a unit, or 0 for never",
+		                             "");
+	up->processes_max =
+	    processes == NULL ? UPSTREAM_PROCESSES_MAX : (uint32_t)json_integer_value(processes);
+	up->idle_timeout_ms = idle == NULL ? up->set->options.idle_timeout_ms
+	                                   : (int64_t)(json_number_value(idle) * 1000);
+	return ST_OK;
+}
+
 /* Tool names may contain only letters, digits, "_", "-" and ".", so other characters become "_". */
 static enum status read_prefix(struct upstream *up, const json_t *entry, char *reason)
 {
@@ -305,6 +328,8 @@ static enum status read_upstream(struct upstream *up, json_t *entry, char *reaso
 		st = read_memory_limit(up, entry, reason);
 	if (st == ST_OK)
 		st = read_timeout(up, entry, reason);
+	if (st == ST_OK)
+		st = read_process_limits(up, entry, reason);
 	return st;
 }
 

@@ -48,6 +48,8 @@ static const struct entry_key {
     {"prefix", KEY_CUSTOM},
     {"timeout", KEY_CUSTOM},
     {"memory", KEY_CUSTOM},
+    {"maxProcesses", KEY_CUSTOM},
+    {"idleTimeout", KEY_CUSTOM},
     {"state", KEY_CUSTOM},
     {"readOnly", KEY_PATTERNS},
     {"tools", KEY_ALLOW_LIST},

@@ -56,6 +56,7 @@ void instance_stop(struct instance *inst)
 {
 	if (inst->transport != NULL)
 		transport_close(inst->transport);
+	process_pool_release(inst);
 	mcp_client_free(inst->client);
 	json_array_clear(inst->input_requests);
 	inst->transport = NULL;
@@ -75,10 +76,9 @@ static bool retry_call(struct upstream_call *uc, bool input_pending)
 	char reason[UPSTREAM_REASON_MAX];
 
 	if (uc->retried || input_pending || (!uc->call->entry->read_only && !uc->not_executed) ||
-	    (inst->transport == NULL && !instance_start(inst, reason)))
+	    !instance_start(inst, reason))
 		return false;
 	uc->retried = true;
-	uc->not_executed = false;
 	return upstream_call_send(uc);
 }
 
@@ -124,6 +124,36 @@ static void handle_failure(struct instance *inst, const char *reason)
 	}
 	instance_stop(inst);
 	instance_recover_calls(inst, was_ready, reason);
+}
+
+void instance_fail(struct instance *inst, const char *reason)
+{
+	const bool was_processing = inst->processing;
+
+	inst->processing = true;
+	handle_failure(inst, reason);
+	inst->processing = was_processing;
+	instance_process_events(inst);
+}
+
+void instance_reject(struct instance *inst, const char *reason)
+{
+	inst->processing = true; /* the last call may end the client's session */
+	instance_stop(inst);
+	instance_recover_calls(inst, false, reason);
+	inst->processing = false;
+	instance_process_events(inst);
+}
+
+void instance_call_finished(struct instance *inst)
+{
+	inst->last_used_ms = upstream_set_now_ms(inst->upstream->set);
+	if (inst->ready && inst->calls_finished++ == 0)
+		inst->first_used_ms = inst->last_used_ms;
+	process_pool_notify(inst);
+	if (instance_is_queued(inst) && queue_empty(&inst->calls) &&
+	    json_object_size(inst->subscriptions) == 0)
+		process_pool_release(inst);
 }
 
 /* Stop reading while unsolicited output exceeds the budget, so that a flooding upstream cannot
@@ -198,15 +228,12 @@ static void log_output(struct upstream *up, const char *prefix, const char *line
 		             "log rate limit reached; suppressing further upstream output");
 }
 
-/* An MCP server logs to stderr, sometimes heavily, so stderr counts against the output budget. */
 static void on_stderr(void *arg, const char *line, size_t len)
 {
 	struct instance *inst = arg;
 	struct upstream *up = inst->upstream;
 	const size_t n = len < LOGGED_LINE_MAX ? len : LOGGED_LINE_MAX;
 
-	inst->output_bytes += len + LINE_COST;
-	update_throttle(inst);
 	if (strspn(line, " \t\r") < len)
 		(void)snprintf(up->last_stderr, sizeof up->last_stderr, "%.*s", (int)n, line);
 	log_output(up, "", line, n);
@@ -226,15 +253,11 @@ static void on_close(void *arg, const char *reason, uint64_t unexecuted_id)
 	struct instance *inst = arg;
 	struct upstream_call *uc =
 	    unexecuted_id == 0 ? NULL : instance_find_call(inst, unexecuted_id);
-	const bool was_processing = inst->processing;
 
 	inst->transport = NULL;
 	if (uc != NULL)
 		uc->not_executed = true;
-	inst->processing = true;
-	handle_failure(inst, reason);
-	inst->processing = was_processing;
-	instance_process_events(inst);
+	instance_fail(inst, reason);
 }
 
 static const char *start_blocked_reason(const struct instance *inst, int64_t now_ms)
@@ -248,7 +271,7 @@ static const char *start_blocked_reason(const struct instance *inst, int64_t now
 	return now_ms < inst->upstream->backoff.retry_at_ms ? inst->upstream->backoff.reason : NULL;
 }
 
-bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
+static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
 {
 	struct upstream *up = inst->upstream;
 	const int64_t now_ms = upstream_set_now_ms(up->set);
@@ -260,31 +283,69 @@ bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
 	const struct mcp_client_config client = {.accepts_input_requests = !up->shared,
 	                                         .roots = up->forward_roots,
 	                                         .timeout_ms = up->timeout_ms};
-	const char *blocked = start_blocked_reason(inst, now_ms);
 	enum status st;
 
-	if (blocked != NULL) {
-		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", blocked);
-		return false;
-	}
 	(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
 	st = mcp_client_new(&client, now_ms, &inst->client);
 	if (st == ST_OK)
 		st = up->url != NULL ? transport_open_http(up, &ops, &inst->transport, ret_reason)
 		                     : transport_open_stdio(up, &ops, &inst->transport, ret_reason);
 	if (st == ST_OK) {
+		if (up->url == NULL)
+			process_pool_spawned(inst, transport_stdio_pid(inst->transport));
 		inst->started_ms = now_ms;
 		inst->output_bytes = 0;
 		inst->output_budget = UPSTREAM_OUTPUT_BUDGET_MAX;
 		inst->throttled = false;
 		return true;
 	}
-	mcp_client_free(inst->client);
-	inst->client = NULL;
+	instance_stop(inst);
 	(void)snprintf(up->last_error, sizeof up->last_error, "%s", ret_reason);
 	upstream_backoff_record_failure(&up->backoff, now_ms, ret_reason);
 	upstream_log(up, UPSTREAM_LOG_WARNING, "%s", ret_reason);
 	return false;
+}
+
+bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
+{
+	const char *blocked = start_blocked_reason(inst, upstream_set_now_ms(inst->upstream->set));
+	enum status st;
+
+	if (instance_is_running(inst) || instance_is_queued(inst))
+		return true;
+	if (blocked != NULL) {
+		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", blocked);
+		return false;
+	}
+	st = inst->upstream->url != NULL ? ST_OK : process_pool_request(inst);
+	if (st == ST_OK)
+		return open_transport(inst, ret_reason);
+	(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(st));
+	return st == ST_AGAIN;
+}
+
+void instance_launch(struct instance *inst)
+{
+	const char *blocked = start_blocked_reason(inst, upstream_set_now_ms(inst->upstream->set));
+	char reason[UPSTREAM_REASON_MAX];
+	struct queue *pos;
+	struct queue *next;
+	bool sent = true;
+
+	if (inst->upstream->url != NULL) /* a reload changed the transport in the meantime */
+		process_pool_release(inst);
+	if (blocked != NULL)
+		(void)snprintf(reason, sizeof reason, "%s", blocked);
+	if (blocked != NULL || !open_transport(inst, reason)) {
+		instance_reject(inst, reason);
+		return;
+	}
+	QUEUE_EACH (pos, next, &inst->calls)
+		sent = sent && upstream_call_send(CONTAINER_OF(pos, struct upstream_call, link));
+	if (sent)
+		instance_process_events(inst);
+	else
+		instance_reject(inst, status_text(ST_NOMEM));
 }
 
 /* Each resource update reaches all nodes through the Raft log, so updates are coalesced and
@@ -300,6 +361,15 @@ static void flush_resource_updates(struct instance *inst)
 	json_object_clear(inst->updated_uris);
 }
 
+static bool idle_timeout_expired(const struct instance *inst, int64_t now_ms)
+{
+	const struct upstream *up = inst->upstream;
+
+	return !up->shared && up->idle_timeout_ms > 0 && inst->ready &&
+	       (inst->assigned || up->lists_fetched) &&
+	       now_ms - inst->last_used_ms >= up->idle_timeout_ms;
+}
+
 void instance_tick(struct instance *inst, int64_t now_ms)
 {
 	if (inst->client == NULL)
@@ -312,8 +382,7 @@ void instance_tick(struct instance *inst, int64_t now_ms)
 	if (inst->transport != NULL)
 		transport_tick(inst->transport);
 	if (inst->transport != NULL && queue_empty(&inst->calls) &&
-	    (inst->outdated ||
-	     (!inst->upstream->shared && now_ms - inst->last_used_ms >= UPSTREAM_IDLE_MS)))
+	    (inst->outdated || inst->detached || idle_timeout_expired(inst, now_ms)))
 		instance_stop(inst);
 }
 
@@ -373,6 +442,8 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 	(void)snprintf(inst->upstream->version, sizeof inst->upstream->version, "%s",
 	               version == NULL ? "" : version);
 	inst->ready = true;
+	inst->last_used_ms = upstream_set_now_ms(inst->upstream->set);
+	process_pool_notify(inst);
 	if (instance_is_running(inst))
 		inst->upstream->sessionless = !transport_has_state(inst->transport);
 	set_instructions(inst->upstream, json_object_get(init_result, "instructions"));

@@ -8,6 +8,7 @@
  *   catalog.c            catalog entries of an upstream
  *   stats.c              statistics
  *   instance.c           one process or HTTP session
+ *   process_pool.h       process limits, memory budget and start queue
  *   transport.h          stdio and HTTP transports
  *   calls.c              calls in flight and input requests
  *   isolation.c          which clients may use an instance and receive its messages
@@ -17,6 +18,7 @@
 
 #include "base/queue.h"
 #include "mcp/client/http.h"
+#include "upstream/process_pool.h"
 #include "upstream/upstream.h"
 
 struct subprocess_watchdog;
@@ -24,17 +26,17 @@ struct credentials;
 struct file_watch;
 struct http_pool;
 struct mcp_client;
+struct pool_process;
 struct transport;
 
 /* Limits and intervals that apply to each upstream MCP server. */
 enum {
-	UPSTREAM_NAME_MAX = 128,        /* bytes */
-	UPSTREAM_ARGS_MAX = 256,        /* entries in argv, and in the environment */
-	UPSTREAM_PROCESSES_MAX = 256,   /* concurrent processes per upstream */
-	UPSTREAM_INSTANCES_MAX = 4096,  /* running or stopped instances per upstream */
-	UPSTREAM_IDLE_MS = 1800000,     /* an unshared instance is stopped when idle this long */
-	UPSTREAM_LOG_LINES_MAX = 20,    /* output lines logged per window */
-	UPSTREAM_LOG_WINDOW_MS = 10000, /* window of the log rate limit */
+	UPSTREAM_NAME_MAX = 128,              /* bytes */
+	UPSTREAM_ARGS_MAX = 256,              /* entries in argv, and in the environment */
+	UPSTREAM_PROCESSES_MAX = 256,         /* default of "maxProcesses" */
+	UPSTREAM_INSTANCES_MAX = 4096,        /* running or stopped instances per upstream */
+	UPSTREAM_LOG_LINES_MAX = 20,          /* output lines logged per window */
+	UPSTREAM_LOG_WINDOW_MS = 10000,       /* window of the log rate limit */
 	UPSTREAM_OUTPUT_BUDGET_MAX = 1 << 20, /* largest output budget, in bytes per tick */
 	UPSTREAM_OUTPUT_BUDGET_MIN = 1 << 15, /* smallest output budget, in bytes per tick */
 	UPSTREAM_BACKOFF_MAX_MS = 60000,      /* longest delay between start attempts */
@@ -49,7 +51,8 @@ struct upstream_set {
 	struct upstream_set_ops ops;
 	struct uv_loop_s *loop;
 	struct subprocess_watchdog *guard;
-	struct http_pool *pool; /* for HTTP upstreams; NULL until first needed */
+	struct http_pool *pool;         /* for HTTP upstreams; NULL until first needed */
+	struct process_pool *processes; /* for stdio upstreams; owned */
 	struct catalog *catalog;
 	char *path;             /* configuration file; owned */
 	json_t *file;           /* parsed configuration; owned */
@@ -85,13 +88,15 @@ struct upstream {
 	bool forward_roots;              /* the upstream may request its client's roots */
 	int64_t timeout_ms;              /* limit for each call and for startup */
 	uint64_t memory_max;             /* per-process limit in bytes, or 0 for no limit */
-	bool per_user;                   /* one instance per principal */
-	bool sessionless;                /* its last handshake over HTTP created no session */
-	bool shared;                     /* all clients of a node share one instance */
-	bool cluster_wide;               /* one instance in the whole cluster; implies shared */
-	bool placed_here;                /* this node owns the cluster-wide instance */
-	bool lists_synced;               /* the lookup of lists known to other nodes has finished */
-	bool lists_fetched;              /* this node fetched the lists from the upstream itself */
+	uint32_t processes_max;          /* running processes on this node */
+	int64_t idle_timeout_ms; /* an unshared instance stops when idle this long; 0 for never */
+	bool per_user;           /* one instance per principal */
+	bool sessionless;        /* its last handshake over HTTP created no session */
+	bool shared;             /* all clients of a node share one instance */
+	bool cluster_wide;       /* one instance in the whole cluster; implies shared */
+	bool placed_here;        /* this node owns the cluster-wide instance */
+	bool lists_synced;       /* the lookup of lists known to other nodes has finished */
+	bool lists_fetched;      /* this node fetched the lists from the upstream itself */
 
 	json_t *lists; /* unfiltered tool, resource and prompt lists; owned; NULL until known */
 	int64_t refreshed_ms;               /* when the lists were last requested */
@@ -101,6 +106,7 @@ struct upstream {
 	struct upstream_backoff backoff;    /* for failures during startup */
 	struct queue instances;             /* least recently used first */
 	unsigned n_instances;
+	struct pool_account account;
 
 	/* from serverInfo; for the next fields, see metrics/upstream_stats.h */
 	char version[64];
@@ -120,8 +126,10 @@ struct instance {
 	struct queue link;
 	struct upstream *upstream;
 	struct affinity_key owner;
-	bool assigned;               /* owner is set; false for a spare or shared instance */
-	struct transport *transport; /* NULL while stopped */
+	bool assigned;   /* owner is set; false for a spare or shared instance */
+	char *principal; /* of the client it is assigned to; owned; NULL until its first call */
+	struct pool_process *process; /* stdio only: set while queued or running */
+	struct transport *transport;  /* NULL while stopped or queued */
 	struct mcp_client *client;
 	bool ready;
 	bool processing; /* reentrancy guard for instance_process_events() */
@@ -138,7 +146,10 @@ struct instance {
 	json_t *updated_uris;   /* updated URIs to publish on the next tick; owned */
 	json_t *subscriptions;  /* set of subscribed resource URIs; owned */
 	int64_t started_ms;
-	int64_t last_used_ms;
+	int64_t first_used_ms;           /* when its first call finished; kept across restarts */
+	int64_t last_used_ms;            /* when a call last started or finished */
+	uint64_t calls_finished;         /* kept across restarts */
+	bool detached;                   /* its placement is gone; stop when idle */
 	struct upstream_backoff backoff; /* for failures after a successful handshake */
 
 	uint64_t sessionless_calls; /* generates client IDs for calls without a session */
@@ -263,9 +274,21 @@ static inline bool instance_is_running(const struct instance *inst)
 	return inst->transport != NULL;
 }
 
-/* Start the instance's process or HTTP transport and queue the MCP handshake. Returns false, with a
- * message in ret_reason, if the start fails or is not allowed yet, as during backoff. */
+/* Start a stopped instance: open its transport and queue the MCP handshake, or put it in the start
+ * queue, where it has no client yet. Returns false, with a message in ret_reason, if the start
+ * fails or is not allowed yet, as during backoff. Does nothing if the instance is running or
+ * queued. */
 bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX]);
+/* Start an instance that has left the start queue, and send its calls. If that fails, so do the
+ * calls. */
+void instance_launch(struct instance *inst);
+/* Stop an instance that is queued, starting or idle, and fail its calls, which have not run, with
+ * reason. The upstream is not considered to have failed. */
+void instance_reject(struct instance *inst, const char *reason);
+/* Stop a running instance as if it had exited for this reason, and retry or fail its calls. */
+void instance_fail(struct instance *inst, const char *reason);
+/* Record that a call has been removed from the instance, for the idle timeout and eviction. */
+void instance_call_finished(struct instance *inst);
 /* Stop the instance's process or HTTP session, if any. The instance can be started again. Calls in
  * flight stay queued for instance_recover_calls(). */
 void instance_stop(struct instance *inst);

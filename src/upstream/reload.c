@@ -33,6 +33,8 @@ static void swap_settings(struct upstream *a, struct upstream *b)
 	SWAP(a->forward_roots, b->forward_roots);
 	SWAP(a->timeout_ms, b->timeout_ms);
 	SWAP(a->memory_max, b->memory_max);
+	SWAP(a->processes_max, b->processes_max);
+	SWAP(a->idle_timeout_ms, b->idle_timeout_ms);
 }
 
 /* Stop idle instances now, and busy ones once their calls finish. Clients get a restart notice with

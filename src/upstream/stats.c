@@ -53,6 +53,7 @@ static void collect_stats(struct upstream *up, struct upstream_stats *stats)
 	stats->prompts = (uint32_t)up->entry_counts[CATALOG_PROMPT];
 	stats->restarts = up->restarts;
 	stats->latency = up->latency;
+	process_pool_get_stats(up, stats);
 	stats->state = derive_state(up, stats, count_instances(up, stats));
 	if (stats->state != up->state || up->state_since_ms == 0)
 		up->state_since_ms = now_ms;

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #include "base/status.h"
 #include "mcp/client/message.h"
@@ -19,7 +20,7 @@ struct transport_ops {
 	void *arg;
 	/* Called for each message from the upstream. */
 	void (*on_message)(void *arg, const struct mcp_incoming *message);
-	/* Called for each line that the process writes to stderr. */
+	/* Called for lines that the process writes to stderr; during a flood, only for some. */
 	void (*on_stderr)(void *arg, const char *line, size_t len);
 	/* Called when a response to this request can no longer arrive, even if one was already
 	 * delivered. not_executed is true if the server is known not to have started the
@@ -83,6 +84,9 @@ static inline void transport_close(struct transport *t)
  * message. */
 CHECKED enum status transport_open_stdio(struct upstream *up, const struct transport_ops *ops,
                                          struct transport **ret, char *reason);
+
+/* Return the process ID of a transport from transport_open_stdio(). */
+pid_t transport_stdio_pid(const struct transport *t);
 
 /* Open a transport to the upstream's URL, using the shared connection pool. ops is copied, and no
  * callback runs before this returns. On failure, reason (UPSTREAM_REASON_MAX bytes) receives a

@@ -44,21 +44,36 @@ static void on_process_exit(void *arg, const struct subprocess_result *end)
 	const int64_t uptime_ms = upstream_set_now_ms(p->upstream->set) - p->started_ms;
 	char reason[UPSTREAM_REASON_MAX];
 
-	(void)snprintf(
-	    reason, sizeof reason,
-	    end->reason == SUBPROCESS_EXITED     ? "exited with status %d after %" PRId64 " ms%s%s"
-	    : end->reason == SUBPROCESS_SIGNALED ? "terminated by signal %d after %" PRId64
-	                                           " ms%s%s"
-	                                         : "output line exceeds the limit of %d MiB",
-	    end->reason == SUBPROCESS_OUTPUT_LIMIT ? MCP_CLIENT_LINE_MAX >> 20 : end->code,
-	    uptime_ms, p->last_stderr[0] == '\0' ? "" : ": ", p->last_stderr);
+	if (end->reason == SUBPROCESS_OUTPUT_LIMIT)
+		(void)snprintf(reason, sizeof reason, "output line exceeds the limit of %d MiB",
+		               MCP_CLIENT_LINE_MAX >> 20);
+	else if (end->reason == SUBPROCESS_INPUT_LOST)
+		(void)snprintf(reason, sizeof reason,
+		               "killed because it stopped reading its input");
+	else
+		(void)snprintf(reason, sizeof reason, "%s %d after %" PRId64 " ms%s%s",
+		               end->reason == SUBPROCESS_EXITED ? "exited with status"
+		                                                : "terminated by signal",
+		               end->code, uptime_ms, p->last_stderr[0] == '\0' ? "" : ": ",
+		               p->last_stderr);
 	free(p);
 	ops.on_close(ops.arg, reason, 0);
 }
 
+/* Requests may fill only half of the input queue. A client that outpaces a shared process then
+ * fails its own calls, and responses and notifications still fit. */
 static void stdio_transport_send(struct transport *t, const struct mcp_outgoing *message)
 {
-	subprocess_write(((struct stdio_transport *)t)->child, message->text.at, message->text.len);
+	const struct stdio_transport *p = (struct stdio_transport *)t;
+
+	if (message->request_id != 0 &&
+	    subprocess_input_queued(p->child) + message->text.len > SUBPROCESS_INPUT_MAX / 2)
+		p->ops.on_request_failed(
+		    p->ops.arg, message->request_id,
+		    "the process has too much unread input. The call did not run; retry later",
+		    true);
+	else
+		subprocess_write(p->child, message->text.at, message->text.len);
 }
 
 static void stdio_transport_pause(struct transport *t, bool pause)
@@ -85,6 +100,11 @@ static void stdio_transport_close(struct transport *t)
 	free(p);
 }
 
+pid_t transport_stdio_pid(const struct transport *t)
+{
+	return subprocess_pid(((const struct stdio_transport *)t)->child);
+}
+
 enum status transport_open_stdio(struct upstream *up, const struct transport_ops *ops,
                                  struct transport **ret, char *reason)
 {
@@ -98,6 +118,7 @@ enum status transport_open_stdio(struct upstream *up, const struct transport_ops
 	                                         .output_max = MCP_CLIENT_LINE_MAX,
 	                                         .interactive = true,
 	                                         .line_mode = true,
+	                                         .lossy_stderr = true,
 	                                         .watchdog = up->set->guard,
 	                                         .kill_on_stall = up->cluster_wide};
 	struct stdio_transport *p = calloc(1, sizeof *p);

@@ -66,6 +66,7 @@ static void instance_free(struct instance *inst)
 	json_decref(inst->input_requests);
 	json_decref(inst->subscriptions);
 	json_decref(inst->updated_uris);
+	free(inst->principal);
 	free(inst);
 }
 
@@ -104,53 +105,28 @@ static struct instance *find_instance(struct upstream *up, const struct affinity
 	return spare;
 }
 
-/* At the instance limit, evict the least recently used idle instance. Returns false if all are
- * busy. */
+/* At the instance limit, forget the least recently used stopped instance, or else the least
+ * recently used idle one. Returns false if all are busy. */
 static bool ensure_instance_slot(struct upstream *up)
 {
+	struct instance *victim = NULL;
 	struct queue *pos;
 	struct queue *next;
 
 	if (up->n_instances < UPSTREAM_INSTANCES_MAX)
-		return true;
-	QUEUE_EACH (pos, next, &up->instances) {
-		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
-
-		if (queue_empty(&inst->calls) && !inst->processing) {
-			instance_free(inst);
-			return true;
-		}
-	}
-	return false;
-}
-
-/* At the process limit, stop the least recently used idle process. Its instance is kept so that the
- * client gets a restart notice. Returns false if all are busy. */
-static bool ensure_process_slot(struct upstream *up)
-{
-	struct instance *idle = NULL;
-	unsigned n = 0;
-	struct queue *pos;
-	struct queue *next;
-
-	if (up->url != NULL)
 		return true;
 	/* False positive: the analyzer misses that instances are unlinked before they are freed. */
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
 	QUEUE_EACH (pos, next, &up->instances) {
 		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-		if (!instance_is_running(inst))
-			continue;
-		n++;
-		if (idle == NULL && queue_empty(&inst->calls) && !inst->processing)
-			idle = inst;
+		if (queue_empty(&inst->calls) && !inst->processing &&
+		    (victim == NULL || (instance_is_running(victim) && !instance_is_running(inst))))
+			victim = inst;
 	}
-	if (n < UPSTREAM_PROCESSES_MAX)
-		return true;
-	if (idle != NULL)
-		instance_stop(idle);
-	return idle != NULL;
+	if (victim != NULL)
+		instance_free(victim);
+	return victim != NULL;
 }
 
 /* Assign a spare instance to a client, and prompt the upstream to request the roots again now that
@@ -175,13 +151,26 @@ static struct instance *get_or_create_instance(struct upstream *up, const struct
 		return NULL;
 	queue_remove(&inst->link);
 	queue_push(&up->instances, &inst->link);
+	inst->detached = false;
 	if (!inst->assigned && !up->shared)
 		assign_instance(inst, key);
 	return inst;
 }
 
-/* Return the instance for key, starting it if necessary, or NULL with a message in ret_reason. */
+/* Charge a client's instance to its principal, which is known from its first call. */
+static void set_principal(struct instance *inst, const char *principal)
+{
+	if (!inst->assigned || inst->principal != NULL || principal == NULL)
+		return;
+	inst->principal = strdup(principal);
+	if (!process_pool_transfer(inst) && queue_empty(&inst->calls) && !inst->processing)
+		instance_stop(inst);
+}
+
+/* Return the instance for key, running or queued, or NULL with a message in ret_reason. principal
+ * is NULL if unknown. */
 static struct instance *get_running_instance(struct upstream *up, const struct affinity_key *key,
+                                             const char *principal,
                                              char ret_reason[UPSTREAM_REASON_MAX])
 {
 	struct instance *inst = get_or_create_instance(up, key);
@@ -193,14 +182,15 @@ static struct instance *get_running_instance(struct upstream *up, const struct a
 		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", UPSTREAM_SESSION_REQUIRED);
 		return NULL;
 	}
-	if (inst != NULL && instance_is_running(inst))
-		return inst;
-	if (inst == NULL || !ensure_process_slot(up)) {
+	if (inst == NULL) {
 		(void)snprintf(
 		    ret_reason, UPSTREAM_REASON_MAX,
-		    "upstream instance limit reached and all instances are busy; retry later");
+		    "all %d instances of the upstream on this node are busy. The call did "
+		    "not run; retry later",
+		    UPSTREAM_INSTANCES_MAX);
 		return NULL;
 	}
+	set_principal(inst, principal);
 	return instance_start(inst, ret_reason) ? inst : NULL;
 }
 
@@ -285,7 +275,7 @@ static void upstream_detach(struct provider *provider, const struct affinity_key
 	if (queue_empty(&inst->calls) && !inst->processing)
 		instance_free(inst);
 	else
-		inst->last_used_ms = INT64_MIN / 2;
+		inst->detached = true;
 }
 
 static void upstream_start_call(struct provider *provider, struct call *c)
@@ -293,7 +283,8 @@ static void upstream_start_call(struct provider *provider, struct call *c)
 	struct upstream *up = (struct upstream *)provider;
 	char reason[UPSTREAM_REASON_MAX];
 	char text[UPSTREAM_REASON_MAX];
-	struct instance *inst = get_running_instance(up, &c->affinity_key, reason);
+	struct instance *inst =
+	    get_running_instance(up, &c->affinity_key, c->context.principal, reason);
 
 	if (inst != NULL) {
 		instance_start_call(inst, c);
@@ -315,21 +306,27 @@ enum upstream_capacity upstream_get_capacity(const struct provider *p)
 
 	if (p->start != upstream_start_call)
 		return UPSTREAM_HAS_ROOM;
-	if (up->removed || up->backoff.failures > 0)
+	/* Only the owner of a cluster-wide upstream may retry it, so elsewhere a failure expires.
+	 */
+	if (up->removed ||
+	    (up->backoff.failures > 0 && (!up->cluster_wide || up->placed_here ||
+	                                  upstream_set_now_ms(up->set) < up->backoff.retry_at_ms)))
 		return UPSTREAM_START_FAILING;
-	return up->n_instances < UPSTREAM_PROCESSES_MAX ? UPSTREAM_HAS_ROOM : UPSTREAM_WOULD_EVICT;
+	return up->url != NULL ? UPSTREAM_HAS_ROOM : process_pool_capacity(up);
 }
 
 /* --- Periodic work --------------------------------------------------------------------------- */
 
 /* Start an instance to fetch the upstream's lists if necessary, and keep it as a spare for the
  * first client. A cluster-wide upstream is always kept running on its owner. The lists of an HTTP
- * upstream are refreshed periodically, because it can be redeployed without notice. */
+ * upstream are refreshed periodically, because it can be redeployed without notice. An upstream
+ * that failed to start is retried, because no client is placed here until a start succeeds. */
 static void poll_upstream(struct upstream *up, int64_t now_ms)
 {
 	static const struct affinity_key no_client;
 	const bool lists_stale =
 	    up->url != NULL && now_ms - up->refreshed_ms >= UPSTREAM_REFRESH_MS;
+	const bool failing = up->backoff.failures > 0;
 	char reason[UPSTREAM_REASON_MAX];
 	struct queue *pos;
 	struct queue *next;
@@ -339,12 +336,13 @@ static void poll_upstream(struct upstream *up, int64_t now_ms)
 		return;
 	up->set->ops.poll_cluster(up->set->ops.arg, &up->provider, up->name, up->placed_here);
 	if ((up->cluster_wide && !up->placed_here) ||
-	    (up->lists_fetched && !up->cluster_wide && !lists_stale) ||
+	    (up->lists_fetched && !up->cluster_wide && !lists_stale && !failing) ||
 	    now_ms < up->backoff.retry_at_ms)
 		return;
 	QUEUE_EACH (pos, next, &up->instances) {
 		inst = CONTAINER_OF(pos, struct instance, link);
-		if (inst->transport == NULL)
+		if ((!instance_is_running(inst) && !instance_is_queued(inst)) ||
+		    (failing && inst->ready && inst->assigned))
 			continue;
 		if (inst->ready && lists_stale) {
 			up->refreshed_ms = now_ms;
@@ -396,6 +394,7 @@ void upstream_set_tick(struct upstream_set *set)
 		QUEUE_EACH (item, next_item, &up->instances)
 			instance_tick(CONTAINER_OF(item, struct instance, link), now_ms);
 	}
+	process_pool_tick(set->processes);
 	upstream_set_reload_tick(set, now_ms);
 }
 
@@ -410,7 +409,7 @@ void upstream_set_subscribe(struct upstream_set *set, const struct affinity_key 
 		entry = catalog_match(set->catalog, uri);
 	if (entry == NULL || entry->provider->start != upstream_start_call)
 		return;
-	inst = get_running_instance((struct upstream *)entry->provider, key, reason);
+	inst = get_running_instance((struct upstream *)entry->provider, key, NULL, reason);
 	/* Never unsubscribe a shared instance, since other clients may still be subscribed. */
 	if (inst != NULL && (subscribe || (!inst->upstream->shared && !key->is_principal)))
 		instance_set_subscription(inst, uri, subscribe);
@@ -430,7 +429,8 @@ enum status upstream_set_open(const char *path, const struct upstream_set_option
 	set->options = *options;
 	set->ops = *ops;
 	queue_init(&set->upstreams);
-	st = upstream_config_load(set, path, reason);
+	set->processes = process_pool_new(set, &options->limits);
+	st = set->processes == NULL ? ST_NOMEM : upstream_config_load(set, path, reason);
 	if (st == ST_OK)
 		st = upstream_config_parse(set, reason);
 	if (st == ST_OK) {
@@ -456,6 +456,7 @@ void upstream_set_start(struct upstream_set *set, struct uv_loop_s *loop,
 	set->ops = *ops;
 	set->last_tick_ms = upstream_set_now_ms(set);
 	set->catalog = catalog;
+	process_pool_start(set->processes);
 	QUEUE_EACH (pos, next, &set->upstreams)
 		upstream_init_provider(CONTAINER_OF(pos, struct upstream, link));
 }
@@ -475,6 +476,7 @@ void upstream_set_close(struct upstream_set *set)
 			instance_free(CONTAINER_OF(item, struct instance, link));
 		credentials_cancel_request(up->credentials);
 	}
+	process_pool_close(set->processes);
 	http_pool_close(set->pool);
 	set->pool = NULL;
 }
@@ -487,6 +489,7 @@ void upstream_set_free(struct upstream_set *set)
 		return;
 	while ((item = queue_front(&set->upstreams)) != NULL)
 		upstream_free(CONTAINER_OF(item, struct upstream, link));
+	process_pool_free(set->processes);
 	subprocess_watchdog_close(set->guard);
 	json_decref(set->file);
 	free(set->path);

@@ -42,11 +42,21 @@ struct upstream_set_ops {
 	int64_t (*now_us)(void *arg); /* a monotonic clock */
 };
 
+/* Node-wide limits on the processes of stdio upstreams. */
+struct upstream_limits {
+	uint32_t processes;           /* running at once; 0 for no limit */
+	uint32_t principal_processes; /* running at once for one principal; 0 for no limit */
+	uint32_t starts;              /* competing for the CPU at startup; 0 for one per CPU */
+	uint64_t memory; /* bytes for all process trees; 0 for 60% of host_memory_limit() */
+};
+
 /* Properties of the node that affect how the configuration file is interpreted. */
 struct upstream_set_options {
 	bool local; /* loopback-only `erlmcp serve` or `erlmcp stdio`, which has a single user */
 	/* for entries without "state"; borrowed; NULL means "session" */
 	const char *default_state;
+	int64_t idle_timeout_ms; /* for entries without "idleTimeout"; 0 means never */
+	struct upstream_limits limits;
 };
 
 /* Return whether text is a valid value for an upstream's "state" setting, which selects the clients
@@ -100,7 +110,7 @@ enum upstream_capacity {
 
 /* Report whether this node can take a new instance of provider p, for the placement policy. A
  * provider that is not an upstream always has room. The result is advisory: nothing is reserved. It
- * does no I/O, and takes time linear in the number of processes only when a limit is reached. */
+ * does no I/O, and takes time linear in the number of running and queued processes. */
 enum upstream_capacity upstream_get_capacity(const struct provider *p);
 /* Fill ret with the statistics of up to UPSTREAMS_MAX configured upstreams. Returns the number of
  * entries written. */

@@ -44,6 +44,7 @@ lab_tests = [
   ['events', 'load', serial],
   ['latency', 'load', serial],
   ['limits', 'load', parallel],
+  ['process_limits', 'load', parallel],
   ['connection_floods', 'load', serial],
 
   ['addresses', 'cluster', parallel],

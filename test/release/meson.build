@@ -12,6 +12,7 @@ long_runs = {
   '10 rolling restarts with sessionless clients': [rolling, '--state', 'cluster'],
   '3 rolling restarts behind nginx': [rolling, '--restarts', '3', '--balancer', 'nginx'],
   'kills at system calls': [files('../lab/test_files.py'), '--thorough'],
+  '200 large sessions in 1 GiB': [files('../lab/test_process_limits.py'), '--thorough'],
   'all mutants': [files('../../tools/mutants.py'), 'run', '--jobs', '2',
     '--build', meson.current_build_dir() / 'mutants'],
 }

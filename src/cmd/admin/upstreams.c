@@ -41,6 +41,52 @@ static void print_latency(struct buf *b, const json_t *u)
 		           json_number_value(p99));
 }
 
+/* Print a stdio upstream's processes and memory, and the effects of the limits, if any. */
+static void print_pool(struct buf *b, const json_t *u)
+{
+	static const struct {
+		const char *key;
+		const char *label;
+	} counters[] = {{"queued", "queued"},
+	                {"evictions", "evicted"},
+	                {"memory_kills", "killed for memory"},
+	                {"rejections", "rejected"}};
+	const json_t *pool = json_object_get(u, "pool");
+
+	if (!json_is_object(pool))
+		return;
+	buf_printf(b, "      processes: %lld of %lld, %lld MiB", json_get_int(u, "processes"),
+	           json_get_int(pool, "processes_max"), json_get_int(pool, "memory_bytes") >> 20);
+	for (size_t i = 0; i < sizeof counters / sizeof counters[0]; i++) {
+		if (json_get_int(pool, counters[i].key) > 0)
+			buf_printf(b, ", %lld %s", json_get_int(pool, counters[i].key),
+			           counters[i].label);
+	}
+	buf_printf(b, "\n");
+}
+
+/* Print what all stdio upstreams of a node use, and the node's limits. */
+static void print_node_totals(struct buf *b, const char *node, const json_t *list)
+{
+	const json_t *limits = NULL;
+	long long processes = 0;
+	long long memory = 0;
+	const json_t *u;
+	size_t i;
+
+	json_array_foreach (list, i, u) {
+		if (!json_is_object(json_object_get(u, "pool")))
+			continue;
+		limits = json_object_get(u, "pool");
+		processes += json_get_int(u, "processes");
+		memory += json_get_int(limits, "memory_bytes");
+	}
+	if (limits != NULL)
+		buf_printf(b, "Total on %s: %lld of %lld processes, %lld of %lld MiB\n", node,
+		           processes, json_get_int(limits, "node_processes_max"), memory >> 20,
+		           json_get_int(limits, "node_memory_max_bytes") >> 20);
+}
+
 /* Print the status line of one upstream on one node, followed by the reason if it has failed. */
 static void print_node_row(struct formatter *p, const char *node, const json_t *u)
 {
@@ -63,10 +109,12 @@ static void print_node_row(struct formatter *p, const char *node, const json_t *
 		buf_printf(b, "      ");
 		format_wrapped(p, json_get_str(u, "why"), 6, 6);
 	}
+	print_pool(b, u);
 }
 
 static void print_heading(struct formatter *p, const char *name, json_t *by_node)
 {
+	static const char *const kinds[] = {"tools", "resources", "prompts"};
 	const char *first = NULL;
 	bool versions_differ = false;
 	const json_t *u = NULL;
@@ -84,9 +132,14 @@ static void print_heading(struct formatter *p, const char *name, json_t *by_node
 		versions_differ = versions_differ || (first != NULL && strcmp(first, version) != 0);
 		first = version;
 	}
-	buf_printf(p->out, "%s%s%s: %lld tools, %lld resources, %lld prompts\n", name,
-	           first == NULL ? "" : " ", first == NULL ? "" : first, json_get_int(u, "tools"),
-	           json_get_int(u, "resources"), json_get_int(u, "prompts"));
+	buf_printf(p->out, "%s%s%s:", name, first == NULL ? "" : " ", first == NULL ? "" : first);
+	for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+		const long long n = json_get_int(u, kinds[i]);
+
+		buf_printf(p->out, "%s %lld %.*s", i == 0 ? "" : ",", n,
+		           (int)strlen(kinds[i]) - (n == 1), kinds[i]);
+	}
+	buf_printf(p->out, "\n");
 	if (versions_differ)
 		format_wrapped(p,
 		               "  Versions differ between nodes, so clients may see different "
@@ -123,6 +176,8 @@ bool upstreams_format_report(json_t *by_node, bool color, struct buf *b)
 			healthy = healthy && !has_failed(entry);
 		}
 	}
+	json_object_foreach (by_node, node, list)
+		print_node_totals(b, node, list);
 	if (any_responded && json_object_size(names) == 0)
 		buf_printf(b, "No upstreams are configured (see the mcp_servers_file setting).\n");
 	json_decref(names);

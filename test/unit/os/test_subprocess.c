@@ -104,6 +104,21 @@ static void run_script(struct run *r, const char *script, const struct subproces
 	assert_true(r->ended);
 }
 
+TEST(undeliverable_input_ends_the_child)
+{
+	const struct subprocess_config config = {.interactive = true};
+	char *input = calloc(1, SUBPROCESS_INPUT_MAX + 1);
+	struct run r;
+
+	run_script(&r, "exec <&-; echo '?' >&2; sleep 600", &config, "");
+	assert_int_equal(r.reason, SUBPROCESS_INPUT_LOST);
+	assert_int_equal(start_script(&r, "sleep 600", &config, ""), ST_OK);
+	subprocess_write(r.child, input, SUBPROCESS_INPUT_MAX + 1);
+	finish_loop(&r);
+	assert_int_equal(r.reason, SUBPROCESS_INPUT_LOST);
+	free(input);
+}
+
 TEST(stdio_and_exit_code_are_passed_through)
 {
 	struct run r;
@@ -399,6 +414,7 @@ TEST(a_child_shares_our_session_at_lower_priority_without_a_terminal)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(undeliverable_input_ends_the_child),
 	    cmocka_unit_test(stdio_and_exit_code_are_passed_through),
 	    cmocka_unit_test(empty_line_is_delivered),
 	    cmocka_unit_test(environment_and_descriptors_are_not_inherited),

@@ -12,6 +12,8 @@
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
+enum { IDLE_TIMEOUT_MS = 1800000 };
+
 struct loaded_config {
 	struct upstream_set *upstreams;
 	char error[UPSTREAM_REASON_MAX];
@@ -37,8 +39,9 @@ static enum status load_config(struct loaded_config *r, const char *text)
 	assert_true(fd >= 0);
 	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
 	(void)close(fd);
-	st = upstream_set_open(path, &(struct upstream_set_options){0}, &ops, &r->upstreams,
-	                       r->error);
+	st = upstream_set_open(path,
+	                       &(struct upstream_set_options){.idle_timeout_ms = IDLE_TIMEOUT_MS},
+	                       &ops, &r->upstreams, r->error);
 	(void)unlink(path);
 	/* Strip the file name from the start of the error message. */
 	if (strstr(r->error, path) != NULL)
@@ -328,7 +331,7 @@ TEST(each_client_keeps_its_process_until_idle_timeout)
 	 * requests. */
 	assert_int_equal(call_tool(&w, 1, 0, &restarted), one);
 	assert_int_equal(call_tool(&w, 2, 0, &restarted), two);
-	w.now_ms += UPSTREAM_IDLE_MS - 1;
+	w.now_ms += IDLE_TIMEOUT_MS - 1;
 	upstream_set_tick(w.config.upstreams);
 	assert_int_equal(call_tool(&w, 2, 0, &restarted), two);
 	w.now_ms++;
@@ -345,16 +348,6 @@ TEST(each_client_keeps_its_process_until_idle_timeout)
 	assert_int_not_equal(call_tool(&w, 1, 0, &restarted), one);
 	assert_false(restarted);
 	teardown(&w);
-}
-
-static int n_processes(const struct fixture *w)
-{
-	const struct upstream *s = first_upstream(&w->config);
-	int n = 0;
-
-	for (struct queue *q = s->instances.next; q != &s->instances; q = q->next)
-		n += instance_is_running(CONTAINER_OF(q, struct instance, link));
-	return n;
 }
 
 /* The clock is frozen, so a call that had to wait for upstream_set_tick() would never return. */
@@ -404,27 +397,6 @@ TEST(unsolicited_responses_are_throttled_until_the_next_tick)
 	teardown(&w);
 }
 
-TEST(process_limit_evicts_least_recently_used)
-{
-	struct fixture w;
-	bool restarted;
-	long one;
-
-	setup(&w);
-	one = call_tool(&w, 1, 0, &restarted);
-	for (int i = 1; i < UPSTREAM_PROCESSES_MAX; i++)
-		(void)call_tool(&w, 2, (uint8_t)i, &restarted);
-	assert_int_equal(call_tool(&w, 1, 0, &restarted), one);
-	assert_int_equal(n_processes(&w), UPSTREAM_PROCESSES_MAX);
-	(void)call_tool(&w, 3, 0, &restarted); /* evicts the least recently used process */
-	assert_int_equal(n_processes(&w), UPSTREAM_PROCESSES_MAX);
-	assert_int_equal(call_tool(&w, 1, 0, &restarted), one);
-	assert_false(restarted);
-	(void)call_tool(&w, 2, 1, &restarted);
-	assert_true(restarted); /* the evicted client gets a restart notice */
-	teardown(&w);
-}
-
 TEST(patterns_include_and_exclude_names)
 {
 	assert_false(matches("[]", "any"));
@@ -459,7 +431,6 @@ int main(void)
 	    cmocka_unit_test(each_client_keeps_its_process_until_idle_timeout),
 	    cmocka_unit_test(requested_responses_are_not_throttled),
 	    cmocka_unit_test(unsolicited_responses_are_throttled_until_the_next_tick),
-	    cmocka_unit_test(process_limit_evicts_least_recently_used),
 	    cmocka_unit_test(patterns_include_and_exclude_names),
 	    cmocka_unit_test(repeated_failures_back_off_exponentially),
 	};

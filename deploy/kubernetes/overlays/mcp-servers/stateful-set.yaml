@@ -7,6 +7,12 @@ spec:
     spec:
       containers:
         - name: erlmcp
+          # Upstream processes may use 60% of the limit, so request all of it.
+          resources:
+            requests:
+              memory: 2Gi
+            limits:
+              memory: 2Gi
           env:
             - name: ERLMCP_MCP_SERVERS_FILE
               value: /etc/erlmcp/mcp.json

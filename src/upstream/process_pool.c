@@ -1,0 +1,920 @@
+#include "upstream/process_pool.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uv.h>
+
+#include "os/process_monitor.h"
+#include "upstream/internal.h"
+
+enum {
+	BUDGET_PERCENT = 60,          /* default share of the host's memory limit */
+	FREE_RESERVE_MAX = 128 << 20, /* bytes that are kept free for the node itself */
+	ESTIMATE_DEFAULT = 32 << 20,  /* bytes per process until one has been measured */
+	SHORTAGE_PATIENCE_MS = 1000,  /* see may_kill() */
+	PROTECTED_KILL_HANDICAP = 4,  /* see find_largest() */
+	FULL_AFTER_REJECTION_MS = 1000,
+	EVICTION_LOG_INTERVAL_MS = 10000,
+};
+
+/* The limit that prevents a start. */
+enum limit { LIMIT_NONE, LIMIT_UPSTREAM, LIMIT_PRINCIPAL, LIMIT_NODE, LIMIT_MEMORY };
+
+/* A principal that has queued or running processes. Spare and shared instances belong to the
+ * principal with the empty name, which has no limit. */
+struct principal {
+	struct queue link;
+	unsigned references;
+	/* Scratch space of find_victim(), for the processes that count toward the limit. */
+	unsigned processes;
+	unsigned recent_seen;
+	uint64_t weight;
+	char name[];
+};
+
+/* A first-in, first-out queue of equivalent requests. Lanes are served in turn, so that a flood
+ * delays other upstreams, other principals and established sessions by only one start. */
+struct lane {
+	struct queue link;
+	struct queue waiting; /* struct pool_process */
+	const struct upstream *upstream;
+	const struct principal *principal;
+	bool established;
+	int64_t unblocked_ms; /* when it was last seen not to be blocked by a limit */
+};
+
+/* A process that is queued, running or exiting. */
+struct pool_process {
+	struct queue link;
+	struct instance *instance; /* NULL once exiting */
+	struct principal *principal;
+	bool queued;
+	bool busy;             /* it was using the CPU at the last report, or is too new to know */
+	bool settled;          /* it was measured after its first call, or is a ready spare */
+	pid_t pid;             /* 0 until spawned */
+	int64_t since_ms;      /* when it was queued or admitted */
+	uint64_t memory;       /* bytes of its process tree at the last report */
+	uint64_t visible_from; /* sequence number of the first report that can include it */
+	uint64_t settles_from; /* first report after its first call finished, or 0 */
+};
+
+struct process_pool {
+	struct upstream_set *set;
+	struct upstream_limits limits;
+	struct host_limits host;
+	struct process_monitor *monitor;
+	uv_timer_t wakeup;
+	struct queue running; /* oldest first */
+	struct queue exiting;
+	struct queue lanes; /* next to be served first; may be empty until then */
+	struct queue principals;
+	/* The memory budget, lowered if the node or other programs leave less than that. */
+	uint64_t memory_limit;
+	int64_t within_limit_ms; /* when a report last showed no shortage */
+	int64_t log_eviction_ms; /* when the next eviction may be logged */
+};
+
+/* What the running processes use, as far as it matters to one request. */
+struct usage {
+	unsigned node;
+	unsigned upstream;
+	unsigned principal;
+	unsigned starting;
+	bool upstream_starting;
+	uint64_t memory; /* includes what new processes are expected to allocate */
+};
+
+static void on_report(void *arg, const struct process_report *report);
+
+static struct pool_process *process_at(struct queue *link)
+{
+	return CONTAINER_OF(link, struct pool_process, link);
+}
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+/* --- Accounting ------------------------------------------------------------------------------ */
+
+static struct principal *principal_ref(struct process_pool *pool, const struct instance *inst)
+{
+	const char *name = inst->principal == NULL ? "" : inst->principal;
+	struct principal *p;
+
+	for (struct queue *pos = pool->principals.next; pos != &pool->principals; pos = pos->next) {
+		p = CONTAINER_OF(pos, struct principal, link);
+		if (strcmp(p->name, name) == 0) {
+			p->references++;
+			return p;
+		}
+	}
+	p = calloc(1, sizeof *p + strlen(name) + 1);
+	if (p == NULL)
+		return NULL;
+	p->references = 1;
+	memcpy(p->name, name, strlen(name) + 1);
+	queue_push(&pool->principals, &p->link);
+	return p;
+}
+
+static void principal_unref(struct principal *p)
+{
+	if (p == NULL || --p->references > 0)
+		return;
+	queue_remove(&p->link);
+	free(p);
+}
+
+/* The cap keeps one runaway process from making later starts evict everything else. */
+static uint64_t expected_memory(const struct upstream *up)
+{
+	return smaller(up->account.estimate == 0 ? ESTIMATE_DEFAULT : up->account.estimate,
+	               up->set->processes->limits.memory / 4);
+}
+
+static uint64_t charged_memory(const struct pool_process *p)
+{
+	const uint64_t expected = expected_memory(p->instance->upstream);
+
+	return p->settled || p->memory > expected ? p->memory : expected;
+}
+
+/* A start that waits for the network, sleeps or spins must not hold up the queue. */
+static bool occupies_start_slot(const struct pool_process *p, int64_t now_ms)
+{
+	return !p->instance->ready && p->busy && now_ms - p->since_ms < POOL_SLOW_START_MS;
+}
+
+static struct usage measure_usage(const struct process_pool *pool, const struct lane *request)
+{
+	const int64_t now_ms = upstream_set_now_ms(pool->set);
+	struct usage u = {0};
+
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		const struct pool_process *p = process_at(pos);
+		const bool same_upstream = p->instance->upstream == request->upstream;
+		const bool starting = occupies_start_slot(p, now_ms);
+
+		u.node++;
+		u.upstream += same_upstream;
+		u.principal += p->principal == request->principal && p->principal->name[0] != '\0';
+		u.starting += starting;
+		u.upstream_starting = u.upstream_starting || (starting && same_upstream);
+		u.memory += charged_memory(p);
+	}
+	return u;
+}
+
+/* An upstream may always have one start in progress, up to twice the usual total. */
+static bool has_start_slot(const struct process_pool *pool, const struct usage *u)
+{
+	return u->starting < pool->limits.starts * (u->upstream_starting ? 1 : 2);
+}
+
+static enum limit find_limit(const struct process_pool *pool, const struct upstream *up,
+                             const struct usage *u)
+{
+	if (u->upstream >= up->processes_max)
+		return LIMIT_UPSTREAM;
+	if (u->principal >= pool->limits.principal_processes)
+		return LIMIT_PRINCIPAL;
+	if (u->node >= pool->limits.processes)
+		return LIMIT_NODE;
+	/* The last eighth is left for running processes to grow into. */
+	if (u->node > 0 && u->memory + expected_memory(up) > pool->memory_limit / 8 * 7)
+		return LIMIT_MEMORY;
+	return LIMIT_NONE;
+}
+
+/* Return whether a start has to wait for stopped processes to release their memory. */
+static bool awaits_exits(const struct process_pool *pool, const struct upstream *up,
+                         const struct usage *u)
+{
+	uint64_t memory = u->memory + expected_memory(up);
+
+	for (struct queue *pos = pool->exiting.next; pos != &pool->exiting; pos = pos->next)
+		memory += process_at(pos)->memory;
+	return !queue_empty(&pool->exiting) && memory > pool->memory_limit;
+}
+
+static void describe_limit(const struct upstream *up, enum limit limit, char *ret, size_t cap)
+{
+	const struct process_pool *pool = up->set->processes;
+
+	if (limit == LIMIT_UPSTREAM)
+		(void)snprintf(ret, cap,
+		               "the upstream's process limit is reached (maxProcesses: %u)",
+		               up->processes_max);
+	else if (limit == LIMIT_PRINCIPAL)
+		(void)snprintf(ret, cap,
+		               "the caller's process limit is reached "
+		               "(upstream_principal_processes_max: %u)",
+		               pool->limits.principal_processes);
+	else if (limit == LIMIT_NODE)
+		(void)snprintf(ret, cap,
+		               "the node's process limit is reached (upstream_processes_max: %u)",
+		               pool->limits.processes);
+	else if (limit == LIMIT_MEMORY && pool->memory_limit < pool->limits.memory)
+		(void)snprintf(ret, cap,
+		               "the node is low on memory (%" PRIu64 " MiB left for upstreams)",
+		               pool->memory_limit >> 20);
+	else if (limit == LIMIT_MEMORY)
+		(void)snprintf(
+		    ret, cap,
+		    "the node's memory budget is exhausted (upstream_memory_max: %" PRIu64 " MiB)",
+		    pool->limits.memory >> 20);
+	else
+		(void)snprintf(ret, cap, "too many processes are waiting to start");
+}
+
+/* --- Eviction -------------------------------------------------------------------------------- */
+
+/* Why a process may be evicted. Within one principal, earlier classes go first. */
+enum victim_class {
+	VICTIM_SPARE,       /* serves no client */
+	VICTIM_NEW,         /* its session is not established */
+	VICTIM_ESTABLISHED, /* its session is established, but no longer spared */
+	VICTIM_STUCK,       /* slow to start; its calls have not run */
+	VICTIM_FAIR_SHARE,  /* would be spared, but its principal has more than the requester */
+	VICTIM_NONE,
+};
+
+static bool is_established(const struct instance *inst)
+{
+	return inst->upstream->shared ||
+	       (inst->calls_finished > 0 &&
+	        inst->last_used_ms - inst->first_used_ms >= POOL_ESTABLISHED_MS);
+}
+
+static bool counts_toward(const struct pool_process *p, const struct lane *request,
+                          enum limit limit)
+{
+	if (limit == LIMIT_UPSTREAM)
+		return p->instance->upstream == request->upstream;
+	return limit != LIMIT_PRINCIPAL || p->principal == request->principal;
+}
+
+static void weigh_principals(const struct process_pool *pool, const struct lane *request,
+                             enum limit limit)
+{
+	for (struct queue *pos = pool->principals.next; pos != &pool->principals; pos = pos->next) {
+		struct principal *principal = CONTAINER_OF(pos, struct principal, link);
+
+		principal->processes = principal->recent_seen = 0;
+		principal->weight = 0;
+	}
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		const struct pool_process *p = process_at(pos);
+
+		if (!counts_toward(p, request, limit))
+			continue;
+		p->principal->processes++;
+		p->principal->weight += limit == LIMIT_MEMORY ? charged_memory(p) : 1;
+	}
+}
+
+/* Classify a client's idle instance. Sessions that predate a flood cannot be told apart from its
+ * first members, so the older half of each principal's processes (senior) is spared along with the
+ * established ones, and newcomers compete for the rest. */
+static enum victim_class classify_idle(const struct pool_process *p, const struct lane *request,
+                                       bool recent, bool senior)
+{
+	const struct principal *requester = request->principal;
+	const bool established = is_established(p->instance);
+	const bool other = requester != NULL && requester != p->principal;
+	const uint64_t average = p->principal->weight / p->principal->processes;
+
+	if (recent && other && p->principal->weight <= requester->weight)
+		return VICTIM_NONE;
+	if (!recent || (!senior && (!established || request->established)))
+		return established ? VICTIM_ESTABLISHED : VICTIM_NEW;
+	return other && requester->name[0] != '\0' &&
+	               p->principal->weight > requester->weight + average
+	           ? VICTIM_FAIR_SHARE
+	           : VICTIM_NONE;
+}
+
+/* Call for the processes in start order, after weigh_principals(). */
+static enum victim_class classify(const struct pool_process *p, const struct lane *request,
+                                  int64_t now_ms)
+{
+	const struct instance *inst = p->instance;
+	const bool recent = now_ms - inst->last_used_ms < POOL_RECENT_MS;
+	const bool senior = recent && p->principal->recent_seen++ < p->principal->processes / 2;
+
+	if (inst->upstream->shared || inst->processing)
+		return VICTIM_NONE;
+	if (!inst->ready)
+		return inst->assigned && now_ms - p->since_ms >= POOL_SLOW_START_MS &&
+		               request->upstream != NULL && request->upstream != inst->upstream
+		           ? VICTIM_STUCK
+		           : VICTIM_NONE;
+	if (!queue_empty(&inst->calls))
+		return VICTIM_NONE;
+	if (!inst->assigned) /* it would be restarted at once if its lists were still needed */
+		return inst->upstream->lists_fetched ? VICTIM_SPARE : VICTIM_NONE;
+	if (now_ms - inst->last_used_ms < POOL_IDLE_MIN_MS)
+		return VICTIM_NONE;
+	return classify_idle(p, request, recent, senior);
+}
+
+static bool is_better_victim(const struct pool_process *a, enum victim_class a_class,
+                             const struct pool_process *b, enum victim_class b_class)
+{
+	if (a_class != VICTIM_SPARE && b_class != VICTIM_SPARE &&
+	    a->principal->weight != b->principal->weight)
+		return a->principal->weight > b->principal->weight;
+	if (a_class != b_class)
+		return a_class < b_class;
+	return a->instance->last_used_ms < b->instance->last_used_ms;
+}
+
+/* Choose the process to evict so that request gets below the limit, or return NULL. The request's
+ * upstream and principal may be NULL. */
+static struct pool_process *find_victim(const struct process_pool *pool, const struct lane *request,
+                                        enum limit limit)
+{
+	const int64_t now_ms = upstream_set_now_ms(pool->set);
+	enum victim_class best_class = VICTIM_NONE;
+	struct pool_process *best = NULL;
+
+	weigh_principals(pool, request, limit);
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		struct pool_process *p = process_at(pos);
+		const enum victim_class class =
+		    counts_toward(p, request, limit) ? classify(p, request, now_ms) : VICTIM_NONE;
+
+		if (class != VICTIM_NONE &&
+		    (best == NULL || is_better_victim(p, class, best, best_class))) {
+			best = p;
+			best_class = class;
+		}
+	}
+	return best;
+}
+
+static void evict(struct process_pool *pool, struct pool_process *p, const char *limit_text)
+{
+	const int64_t now_ms = upstream_set_now_ms(pool->set);
+	struct instance *inst = p->instance;
+	char reason[UPSTREAM_REASON_MAX];
+
+	inst->upstream->account.evictions++;
+	if (now_ms >= pool->log_eviction_ms) {
+		pool->log_eviction_ms = now_ms + EVICTION_LOG_INTERVAL_MS;
+		upstream_log(inst->upstream, UPSTREAM_LOG_NOTICE,
+		             "evicting idle processes because %s", limit_text);
+	}
+	(void)snprintf(reason, sizeof reason,
+	               "the process was slow to start and was stopped because %s. The call did not "
+	               "run; retry later",
+	               limit_text);
+	instance_reject(inst, reason);
+}
+
+/* --- Start queue ----------------------------------------------------------------------------- */
+
+static void admit(struct process_pool *pool, struct pool_process *p)
+{
+	queue_remove(&p->link);
+	queue_push(&pool->running, &p->link);
+	p->queued = false;
+	p->busy = true;
+	p->since_ms = upstream_set_now_ms(pool->set);
+}
+
+/* Reject the requests that have waited too long. Waiting for a start slot, or behind requests that
+ * are being served, is progress; a limit that nothing gets past is not. */
+static void expire_requests(struct process_pool *pool, struct lane *lane, enum limit limit)
+{
+	const int64_t now_ms = upstream_set_now_ms(pool->set);
+	const int64_t timeout_ms = lane->upstream->timeout_ms;
+	int64_t wait_ms = timeout_ms > POOL_WAIT_MS ? timeout_ms : POOL_WAIT_MS;
+	char reason[UPSTREAM_REASON_MAX];
+	char limit_text[128];
+	struct queue *front;
+
+	if (limit == LIMIT_NONE)
+		lane->unblocked_ms = now_ms;
+	else if (now_ms - lane->unblocked_ms >= POOL_STALL_MS)
+		wait_ms = POOL_STALL_MS;
+	while ((front = queue_front(&lane->waiting)) != NULL &&
+	       now_ms - process_at(front)->since_ms >= wait_ms) {
+		struct instance *inst = process_at(front)->instance;
+
+		describe_limit(inst->upstream, limit, limit_text, sizeof limit_text);
+		(void)snprintf(reason, sizeof reason,
+		               "cannot start a process: %s%s. The call did not run; retry later",
+		               limit_text,
+		               limit == LIMIT_NONE ? "" : " and all processes are in use");
+		if (!queue_empty(&inst->calls)) {
+			inst->upstream->account.rejections++;
+			inst->upstream->account.full_until_ms = now_ms + FULL_AFTER_REJECTION_MS;
+		}
+		instance_reject(inst, reason);
+	}
+}
+
+enum lane_outcome { LANE_STARTED, LANE_BLOCKED, LANE_AWAITS_EXITS };
+
+/* Try to start the first request of a lane that is not empty, evicting if necessary. */
+static enum lane_outcome serve_lane(struct process_pool *pool, struct lane *lane)
+{
+	struct usage u = measure_usage(pool, lane);
+	enum limit limit = find_limit(pool, lane->upstream, &u);
+	struct pool_process *p;
+	char limit_text[128];
+
+	if (!has_start_slot(pool, &u)) {
+		expire_requests(pool, lane, LIMIT_NONE);
+		return LANE_BLOCKED;
+	}
+	while (limit != LIMIT_NONE && (p = find_victim(pool, lane, limit)) != NULL) {
+		describe_limit(lane->upstream, limit, limit_text, sizeof limit_text);
+		evict(pool, p, limit_text);
+		if (queue_empty(&lane->waiting))
+			return LANE_BLOCKED; /* the victim's client canceled these requests */
+		u = measure_usage(pool, lane);
+		limit = find_limit(pool, lane->upstream, &u);
+	}
+	if (limit != LIMIT_NONE || awaits_exits(pool, lane->upstream, &u)) {
+		expire_requests(pool, lane, limit == LIMIT_NONE ? LIMIT_MEMORY : limit);
+		return limit == LIMIT_NONE ? LANE_AWAITS_EXITS : LANE_BLOCKED;
+	}
+	p = process_at(lane->waiting.next);
+	admit(pool, p);
+	lane->unblocked_ms = p->since_ms;
+	instance_launch(p->instance);
+	return LANE_STARTED;
+}
+
+/* Give each lane one turn. Returns true if a process was started. */
+static bool serve_lanes(struct process_pool *pool)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &pool->lanes) {
+		struct lane *lane = CONTAINER_OF(pos, struct lane, link);
+		enum lane_outcome outcome;
+
+		if (queue_empty(&lane->waiting)) {
+			queue_remove(pos);
+			free(lane);
+			continue;
+		}
+		outcome = serve_lane(pool, lane);
+		if (outcome == LANE_AWAITS_EXITS)
+			return false; /* later lanes must not take the memory that it freed */
+		if (outcome == LANE_STARTED) {
+			queue_remove(pos);
+			queue_push(&pool->lanes, pos);
+			return true;
+		}
+	}
+	return false;
+}
+
+static void update_monitor_rate(const struct process_pool *pool)
+{
+	enum process_monitor_rate rate = PROCESS_MONITOR_FAST;
+
+	if (queue_empty(&pool->lanes))
+		rate = queue_empty(&pool->running) && queue_empty(&pool->exiting)
+		           ? PROCESS_MONITOR_OFF
+		           : PROCESS_MONITOR_NORMAL;
+	if (pool->monitor != NULL)
+		process_monitor_set_rate(pool->monitor, rate);
+}
+
+static void on_wakeup(uv_timer_t *timer)
+{
+	process_pool_tick(timer->data);
+}
+
+/* A delay of 0 could run the timer again before the loop polls for I/O. */
+static void wake(struct process_pool *pool)
+{
+	if (!queue_empty(&pool->lanes) && !uv_is_active((uv_handle_t *)&pool->wakeup))
+		(void)uv_timer_start(&pool->wakeup, on_wakeup, 1, 0);
+}
+
+/* Spawning takes about a millisecond, so the loop serves connections between two starts. */
+void process_pool_tick(struct process_pool *pool)
+{
+	if (serve_lanes(pool))
+		wake(pool);
+	update_monitor_rate(pool);
+}
+
+static struct lane *get_or_create_lane(struct process_pool *pool, const struct lane *request)
+{
+	struct lane *lane;
+
+	for (struct queue *pos = pool->lanes.next; pos != &pool->lanes; pos = pos->next) {
+		lane = CONTAINER_OF(pos, struct lane, link);
+		if (lane->upstream == request->upstream && !queue_empty(&lane->waiting) &&
+		    lane->principal == request->principal &&
+		    lane->established == request->established)
+			return lane;
+	}
+	lane = malloc(sizeof *lane);
+	if (lane == NULL)
+		return NULL;
+	*lane = *request;
+	queue_init(&lane->waiting);
+	queue_push(&pool->lanes, &lane->link);
+	return lane;
+}
+
+static bool can_start_now(const struct process_pool *pool, const struct lane *request)
+{
+	struct usage u;
+
+	if (!queue_empty(&pool->lanes))
+		return false;
+	u = measure_usage(pool, request);
+	return has_start_slot(pool, &u) && find_limit(pool, request->upstream, &u) == LIMIT_NONE &&
+	       !awaits_exits(pool, request->upstream, &u);
+}
+
+enum status process_pool_request(struct instance *inst)
+{
+	struct process_pool *pool = inst->upstream->set->processes;
+	struct principal *principal = principal_ref(pool, inst);
+	struct pool_process *p = principal == NULL ? NULL : calloc(1, sizeof *p);
+	const struct lane request = {.upstream = inst->upstream,
+	                             .principal = principal,
+	                             .established = is_established(inst),
+	                             .unblocked_ms = upstream_set_now_ms(pool->set)};
+	struct lane *lane;
+
+	if (p == NULL ||
+	    (pool->monitor == NULL && process_monitor_open(pool->set->loop, &pool->host, on_report,
+	                                                   pool, &pool->monitor) != ST_OK)) {
+		free(p);
+		principal_unref(principal);
+		return ST_NOMEM;
+	}
+	*p = (struct pool_process){
+	    .instance = inst, .principal = principal, .since_ms = request.unblocked_ms};
+	queue_init(&p->link);
+	inst->process = p;
+	if (can_start_now(pool, &request)) {
+		admit(pool, p);
+		return ST_OK;
+	}
+	lane = get_or_create_lane(pool, &request);
+	if (lane == NULL) {
+		process_pool_release(inst);
+		return ST_NOMEM;
+	}
+	p->queued = true;
+	queue_push(&lane->waiting, &p->link);
+	wake(pool);
+	return ST_AGAIN;
+}
+
+void process_pool_spawned(struct instance *inst, pid_t pid)
+{
+	struct process_pool *pool = inst->upstream->set->processes;
+
+	inst->process->pid = pid;
+	inst->process->visible_from = process_monitor_next_sequence(pool->monitor);
+	update_monitor_rate(pool);
+}
+
+void process_pool_release(struct instance *inst)
+{
+	struct process_pool *pool = inst->upstream->set->processes;
+	struct pool_process *p = inst->process;
+
+	if (p == NULL)
+		return;
+	inst->process = NULL;
+	principal_unref(p->principal);
+	p->principal = NULL;
+	p->instance = NULL;
+	queue_remove(&p->link);
+	if (p->pid != 0)
+		queue_push(&pool->exiting, &p->link);
+	else
+		free(p);
+	wake(pool);
+}
+
+bool process_pool_transfer(struct instance *inst)
+{
+	struct process_pool *pool = inst->upstream->set->processes;
+	struct pool_process *p = inst->process;
+	struct principal *principal;
+
+	if (p == NULL || p->queued)
+		return p == NULL;
+	principal = principal_ref(pool, inst);
+	if (principal == NULL ||
+	    measure_usage(pool, &(struct lane){.principal = principal}).principal >=
+	        pool->limits.principal_processes) {
+		principal_unref(principal);
+		return false;
+	}
+	principal_unref(p->principal);
+	p->principal = principal;
+	p->settled = false;
+	return true;
+}
+
+void process_pool_notify(const struct instance *inst)
+{
+	struct process_pool *pool = inst->upstream->set->processes;
+	struct pool_process *p = inst->process;
+
+	if (p == NULL || !inst->ready)
+		return;
+	if (p->settles_from == 0 && inst->has_state)
+		p->settles_from = process_monitor_next_sequence(pool->monitor);
+	wake(pool);
+}
+
+bool instance_is_queued(const struct instance *inst)
+{
+	return inst->process != NULL && inst->process->queued;
+}
+
+/* --- Memory enforcement ---------------------------------------------------------------------- */
+
+/* Return the memory of the running processes of up, or of all upstreams if up is NULL. */
+static uint64_t running_memory(const struct process_pool *pool, const struct upstream *up)
+{
+	uint64_t memory = 0;
+
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		if (up == NULL || process_at(pos)->instance->upstream == up)
+			memory += process_at(pos)->memory;
+	}
+	return memory;
+}
+
+/* Forget the processes that have exited, and return the memory of those that have not. /proc stops
+ * showing a process's memory before the kernel has freed it, so the figure never decreases. */
+static uint64_t update_exiting(struct process_pool *pool, const struct process_report *report)
+{
+	uint64_t memory = 0;
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &pool->exiting) {
+		struct pool_process *p = process_at(pos);
+		const struct process_tree tree = process_report_find(report, p->pid);
+		bool exists = report->sequence < p->visible_from;
+
+		for (size_t i = 0; i < tree.n; i++)
+			exists = exists || tree.samples[i].pid == p->pid;
+		if (exists) {
+			p->memory = tree.memory > p->memory ? tree.memory : p->memory;
+			memory += p->memory;
+		} else {
+			queue_remove(pos);
+			free(p);
+		}
+	}
+	return memory;
+}
+
+static void update_running(struct process_pool *pool, const struct process_report *report)
+{
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		struct pool_process *p = process_at(pos);
+		const struct process_tree tree = process_report_find(report, p->pid);
+		const struct instance *inst = p->instance;
+
+		if (report->sequence < p->visible_from)
+			continue;
+		p->memory = tree.memory;
+		p->busy = tree.busy;
+		p->settled = (p->settles_from != 0 && report->sequence >= p->settles_from) ||
+		             (inst->ready && !inst->assigned);
+	}
+}
+
+/* Expect a new process to be as large as the average one that has served a call. Ready processes
+ * that have not can only raise the estimate, as many servers allocate on their first call. */
+static void update_estimate(const struct process_pool *pool, struct upstream *up)
+{
+	uint64_t sum[2] = {0};
+	unsigned n[2] = {0};
+
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		const struct pool_process *p = process_at(pos);
+		const bool served = p->settled && p->settles_from != 0;
+
+		if (p->instance->upstream != up || !p->instance->ready || p->memory == 0 ||
+		    (!served && p->busy && p->memory < expected_memory(up)))
+			continue;
+		sum[served] += p->memory;
+		n[served]++;
+	}
+	if (n[true] > 0)
+		up->account.estimate = sum[true] / n[true];
+	if (n[false] > 0 && sum[false] / n[false] > up->account.estimate)
+		up->account.estimate = sum[false] / n[false];
+}
+
+/* Return the process to kill when eviction is not enough. A newcomer is preferred to an established
+ * session unless the latter is several times larger. */
+static struct pool_process *find_largest(const struct process_pool *pool)
+{
+	struct pool_process *largest = NULL;
+	uint64_t largest_score = 0;
+
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		struct pool_process *p = process_at(pos);
+		const bool protected =
+		    is_established(p->instance) || queue_empty(&p->instance->calls);
+		const uint64_t score = p->memory / (protected ? PROTECTED_KILL_HANDICAP : 1);
+
+		if (largest == NULL || score >= largest_score) {
+			largest = p;
+			largest_score = score;
+		}
+	}
+	return largest;
+}
+
+static uint64_t free_reserve(const struct process_pool *pool)
+{
+	return smaller(pool->host.memory / 8, FREE_RESERVE_MAX);
+}
+
+/* Within the budget, the shortage may be someone else's brief peak, which does not justify killing
+ * a small process. */
+static bool may_kill(const struct process_pool *pool, const struct pool_process *p, uint64_t used)
+{
+	return used > pool->limits.memory || p->memory >= free_reserve(pool) ||
+	       upstream_set_now_ms(pool->set) - pool->within_limit_ms >= SHORTAGE_PATIENCE_MS;
+}
+
+static void kill_process(struct pool_process *p, const struct process_report *report,
+                         const char *limit_text)
+{
+	const struct process_tree tree = process_report_find(report, p->pid);
+	char reason[UPSTREAM_REASON_MAX];
+
+	process_tree_kill(&tree);
+	p->instance->upstream->account.memory_kills++;
+	(void)snprintf(reason, sizeof reason, "killed while using %" PRIu64 " MiB, because %s",
+	               p->memory >> 20, limit_text);
+	instance_fail(p->instance, reason);
+}
+
+/* Stop processes until the rest fit. Each iteration removes one that has been measured. */
+static void enforce_memory_limit(struct process_pool *pool, const struct process_report *report)
+{
+	static const struct lane anyone;
+	char limit_text[128];
+	uint64_t used;
+
+	while ((used = running_memory(pool, NULL)) > pool->memory_limit) {
+		struct pool_process *largest = find_largest(pool);
+		struct pool_process *idle = largest->memory > pool->memory_limit
+		                                ? NULL
+		                                : find_victim(pool, &anyone, LIMIT_MEMORY);
+
+		describe_limit(largest->instance->upstream, LIMIT_MEMORY, limit_text,
+		               sizeof limit_text);
+		if (idle != NULL)
+			evict(pool, idle, limit_text);
+		else if (largest->memory > 0 && may_kill(pool, largest, used))
+			kill_process(largest, report, limit_text);
+		else
+			return;
+	}
+	pool->within_limit_ms = upstream_set_now_ms(pool->set);
+}
+
+static void on_report(void *arg, const struct process_report *report)
+{
+	struct process_pool *pool = arg;
+	const struct queue *upstreams = &pool->set->upstreams;
+	uint64_t obtainable = report->free_memory + update_exiting(pool, report);
+
+	update_running(pool, report);
+	for (struct queue *pos = upstreams->next; pos != upstreams; pos = pos->next)
+		update_estimate(pool, CONTAINER_OF(pos, struct upstream, link));
+	obtainable += running_memory(pool, NULL);
+	obtainable -= smaller(obtainable, free_reserve(pool));
+	pool->memory_limit = smaller(pool->limits.memory, obtainable);
+	enforce_memory_limit(pool, report);
+	process_pool_tick(pool);
+}
+
+/* --- Status ---------------------------------------------------------------------------------- */
+
+/* Return the number of queued requests for up, and add all queued requests to *u. */
+static unsigned add_queued(const struct process_pool *pool, const struct upstream *up,
+                           struct usage *u)
+{
+	unsigned n = 0;
+
+	for (struct queue *pos = pool->lanes.next; pos != &pool->lanes; pos = pos->next) {
+		const struct lane *lane = CONTAINER_OF(pos, struct lane, link);
+
+		for (struct queue *at = lane->waiting.next; at != &lane->waiting; at = at->next) {
+			n += lane->upstream == up;
+			u->node++;
+			u->memory += expected_memory(lane->upstream);
+		}
+	}
+	u->upstream += n;
+	return n;
+}
+
+enum upstream_capacity process_pool_capacity(const struct upstream *up)
+{
+	const struct process_pool *pool = up->set->processes;
+	const struct lane request = {.upstream = up};
+	struct usage u = measure_usage(pool, &request);
+	const unsigned queued = add_queued(pool, up, &u);
+	const enum limit limit = find_limit(pool, up, &u);
+
+	if (upstream_set_now_ms(pool->set) < up->account.full_until_ms)
+		return UPSTREAM_NO_ROOM;
+	if (limit == LIMIT_NONE)
+		return UPSTREAM_HAS_ROOM;
+	return queued == 0 && find_victim(pool, &request, limit) != NULL ? UPSTREAM_WOULD_EVICT
+	                                                                 : UPSTREAM_NO_ROOM;
+}
+
+void process_pool_get_stats(const struct upstream *up, struct upstream_stats *stats)
+{
+	const struct process_pool *pool = up->set->processes;
+
+	stats->stdio = up->url == NULL;
+	stats->queued = add_queued(pool, up, &(struct usage){0});
+	stats->memory = running_memory(pool, up);
+	stats->processes_max = up->shared ? 1 : up->processes_max;
+	stats->evictions = up->account.evictions;
+	stats->memory_kills = up->account.memory_kills;
+	stats->rejections = up->account.rejections;
+	stats->node_processes_max = pool->limits.processes;
+	stats->node_memory_max = pool->limits.memory;
+}
+
+/* --- Lifecycle ------------------------------------------------------------------------------- */
+
+struct process_pool *process_pool_new(struct upstream_set *set,
+                                      const struct upstream_limits *limits)
+{
+	struct process_pool *pool = calloc(1, sizeof *pool);
+
+	if (pool == NULL)
+		return NULL;
+	pool->set = set;
+	pool->limits = *limits;
+	host_limits_read("", &pool->host);
+	if (limits->memory == 0)
+		pool->limits.memory = pool->host.memory / 100 * BUDGET_PERCENT;
+	if (limits->starts == 0)
+		pool->limits.starts = pool->host.cpus;
+	if (limits->processes == 0)
+		pool->limits.processes = UINT32_MAX;
+	if (limits->principal_processes == 0)
+		pool->limits.principal_processes = UINT32_MAX;
+	pool->memory_limit = pool->limits.memory;
+	queue_init(&pool->running);
+	queue_init(&pool->exiting);
+	queue_init(&pool->lanes);
+	queue_init(&pool->principals);
+	return pool;
+}
+
+void process_pool_start(struct process_pool *pool)
+{
+	(void)uv_timer_init(pool->set->loop, &pool->wakeup);
+	pool->wakeup.data = pool;
+}
+
+void process_pool_close(struct process_pool *pool)
+{
+	process_monitor_close(pool->monitor);
+	pool->monitor = NULL;
+	uv_close((uv_handle_t *)&pool->wakeup, NULL);
+}
+
+void process_pool_free(struct process_pool *pool)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	if (pool == NULL)
+		return;
+	QUEUE_EACH (pos, next, &pool->exiting)
+		free(process_at(pos));
+	QUEUE_EACH (pos, next, &pool->lanes)
+		free(CONTAINER_OF(pos, struct lane, link));
+	free(pool);
+}
