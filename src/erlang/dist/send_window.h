@@ -29,7 +29,9 @@ struct link_tcp_stats {
 struct link_window {
 	size_t size;            /* maximum bytes in flight */
 	size_t in_flight;       /* upper bound on the bytes currently in flight */
-	bool was_full;          /* the window was full since the last resize */
+	size_t acknowledged;    /* bytes acknowledged since the last resize */
+	bool congested;         /* queuing was observed, so the window no longer doubles */
+	bool was_full;          /* at least half was in flight since the last resize */
 	int64_t next_resize_us; /* earliest time of the next resize */
 };
 

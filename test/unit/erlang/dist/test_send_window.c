@@ -38,6 +38,9 @@ static void model_step(struct path_model *l)
 	left = link_window_available(&l->window);
 	link_window_consume(&l->window, left);
 	l->in_flight += left;
+	/* Like link_flush(), check the window again because more data is waiting. */
+	path.unacked_bytes = l->in_flight;
+	link_window_update(&l->window, &path, l->now_us);
 }
 
 static void model_run(struct path_model *l, int64_t ms)
@@ -94,6 +97,33 @@ TEST(queue_drains_after_bandwidth_drops)
 	assert_true(l.delay_us <= 3 * LINK_TARGET_DELAY_US);
 }
 
+TEST(light_traffic_does_not_grow_the_window)
+{
+	const struct link_tcp_stats path = {.rtt_us = 200, .min_rtt_us = 200, .unacked_bytes = 500};
+	struct link_window w;
+
+	link_window_init(&w);
+	for (int64_t now_us = 1000; now_us < 100000; now_us += 1000) {
+		link_window_consume(&w, link_window_available(&w));
+		link_window_update(&w, &path, now_us);
+	}
+	assert_int_equal(w.size, LINK_WINDOW_MIN);
+}
+
+TEST(window_does_not_grow_before_a_burst_is_acknowledged)
+{
+	struct link_tcp_stats path = {.rtt_us = 200, .min_rtt_us = 200};
+	struct link_window w;
+
+	link_window_init(&w);
+	for (int64_t now_us = 1000; now_us < 20000; now_us += 1000) {
+		path.unacked_bytes = w.size;
+		link_window_consume(&w, link_window_available(&w));
+		link_window_update(&w, &path, now_us);
+	}
+	assert_int_equal(w.size, LINK_WINDOW_MIN);
+}
+
 TEST(window_stays_minimal_without_rtt_samples)
 {
 	const struct link_tcp_stats path = {.unacked_bytes = 10};
@@ -113,6 +143,8 @@ int main(void)
 	    cmocka_unit_test(fast_link_is_saturated),
 	    cmocka_unit_test(high_latency_link_is_saturated_after_ramp_up),
 	    cmocka_unit_test(queue_drains_after_bandwidth_drops),
+	    cmocka_unit_test(light_traffic_does_not_grow_the_window),
+	    cmocka_unit_test(window_does_not_grow_before_a_burst_is_acknowledged),
 	    cmocka_unit_test(window_stays_minimal_without_rtt_samples),
 	};
 
