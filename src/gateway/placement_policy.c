@@ -249,9 +249,10 @@ uint64_t placement_policy_choose(const struct placement_policy *policy,
                                  const struct provider *provider, uint64_t avoid)
 {
 	const uint64_t self = frontend_process_id(policy->frontend);
-	const enum rank local = avoid == self
-	                            ? RANK_FAILING
-	                            : rank_of(upstream_get_capacity(provider), policy->accepting);
+	/* policy->accepting lags behind the loading of the catalog, which has happened by now. */
+	const bool accepting = !frontend_is_draining(policy->frontend);
+	const enum rank local =
+	    avoid == self ? RANK_FAILING : rank_of(upstream_get_capacity(provider), accepting);
 	const uint64_t other = best_peer(policy, provider, avoid, local);
 
 	return other != 0 ? other : self;
