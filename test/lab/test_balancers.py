@@ -4,6 +4,7 @@ import json
 import os
 from concurrent.futures import ThreadPoolExecutor
 
+import rolling
 import tap
 from balancers import balanced
 from kills import run
@@ -28,6 +29,12 @@ def test_haproxy():
 def test_nginx():
     """node failures behind nginx cause no client errors and no duplicate execution"""
     check_failover("nginx")
+
+
+def test_rolling_restart_behind_haproxy():
+    """a rolling restart behind HAProxy causes no error, unknown outcome or duplicate execution"""
+    calls, problems = rolling.run(restarts=1, seconds=1, clients=4)
+    assert calls >= 4 and not problems, problems
 
 
 def call_without_session(url, tool, **arguments):
