@@ -34,8 +34,10 @@ void frontend_drain(struct frontend *f, enum drain_phase phase, int64_t deadline
 	/* The HTTP thread ignores a reply to no request. Without one, it notices on its next tick.
 	 */
 	wakeup = calloc(1, sizeof *wakeup + 1);
-	if (wakeup != NULL)
-		loop_thread_send(f->thread, &wakeup->message);
+	if (wakeup == NULL)
+		return;
+	atomic_fetch_add(&f->queued_reply_bytes, sizeof *wakeup);
+	loop_thread_send(f->thread, &wakeup->message);
 }
 
 const struct drain_status *frontend_drain_status(const struct frontend *f)
