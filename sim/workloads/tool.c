@@ -216,16 +216,19 @@ static void on_input_response(struct call *c, json_t *responses)
 {
 	struct tool_run *run = c->provider_data;
 	struct world *w = run->node->world;
-	const json_t *content = json_object_get(json_object_get(responses, "question"), "content");
-	const json_t *value = json_object_get(content, "value");
+	json_t *response = payload_decode(json_object_get(responses, "question"), NULL);
+	const json_t *value = json_object_get(json_object_get(response, "content"), "value");
+	const bool answered = value != NULL;
+	const json_int_t input = json_integer_value(value);
 
+	json_decref(response);
 	run->awaiting_input = false;
-	if (json_integer_value(value) ==
+	if (input ==
 	    (json_int_t)tools_expected_input(run->number, run->elicitations, run->variant)) {
 		schedule_step(w, run);
 		return;
 	}
-	if (value != NULL)
+	if (answered)
 		world_fail(w, CHECK_CALL_STREAM,
 		           "call %" PRIu64 " received the response to a different elicitation",
 		           run->number);
