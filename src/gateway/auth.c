@@ -3,6 +3,7 @@
  * A web page can send requests to the machine that its browser runs on, and can read the responses
  * by pointing its own domain at 127.0.0.1 (DNS rebinding). The Host and Origin headers are
  * therefore validated (MCP 2025-11-25, Transports, "Security Warning"). */
+#include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -58,6 +59,54 @@ static bool is_allowed_host(const struct gateway *gw, const struct http_text *ho
 		return false;
 	memcpy(name_str, name.at, name.len);
 	return http_list_contains(&hosts, name_str);
+}
+
+/* Return whether host is an address, or a name that nobody can register in the public DNS and
+ * therefore rebind: a single label, as in Compose, or a name under a private top-level domain, as
+ * in Kubernetes. Public top-level domains contain a hyphen only in the "xn--" form (RFC 5890). */
+static bool is_private_host(const struct http_text *host)
+{
+	static const char *const patterns[] = {"*.internal", "*.localhost", "*.svc",
+	                                       "*.cluster.local"};
+	const struct http_text name = host_name(host);
+	char text[256] = "";
+	const char *last;
+
+	if (name.len == 0 || name.len >= sizeof text)
+		return false;
+	memcpy(text, name.at, name.len - (name.at[name.len - 1] == '.'));
+	last = strrchr(text, '.');
+	if (last == NULL)
+		return name.at[name.len - 1] != '.';
+	if (text[0] == '[' || text[strspn(text, "0123456789.")] == '\0')
+		return true;
+	for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++) {
+		if (fnmatch(patterns[i], text, FNM_CASEFOLD) == 0)
+			return true;
+	}
+	return strchr(last, '-') != NULL && strncasecmp(last, ".xn--", 5) != 0;
+}
+
+/* A browser sends no Origin with a same-origin GET, so only Host reveals DNS rebinding. A token
+ * makes that check unnecessary for remote clients, since a rebound page does not know it. */
+static bool check_host(const struct gateway *gw, const struct http_text *host, bool local)
+{
+	if (host == NULL || is_allowed_host(gw, host))
+		return true;
+	if (local || gw->config.allowed_hosts[0] != '\0')
+		return false;
+	return gw->config.token[0] != '\0' || is_private_host(host);
+}
+
+/* Return whether another site caused a request that has no Origin, for example with an image tag
+ * (Fetch Metadata Request Headers, 2.3). Links to pages that are meant for browsers are exempt. */
+static bool is_cross_site(const struct http_head *head, bool is_page)
+{
+	const struct http_text *site = http_header(head, "sec-fetch-site");
+	const struct http_text *mode = http_header(head, "sec-fetch-mode");
+
+	return site != NULL && http_text_iequals(site, "cross-site") &&
+	       !(is_page && mode != NULL && http_text_iequals(mode, "navigate"));
 }
 
 /* Return whether origin, of the form scheme://host[:port], names an allowed host. */
@@ -168,21 +217,20 @@ static void send_preflight_response(struct gateway *gw, uint64_t connection,
 }
 
 enum auth_result auth_check(const struct gateway *gw, uint64_t connection,
-                            const struct http_head *head, bool allow_basic)
+                            const struct http_head *head, bool is_page)
 {
 	const struct http_text *origin = http_header(head, "origin");
 	const struct http_text *host = http_header(head, "host");
 	const bool local = frontend_is_local(gw->frontend, connection);
-	const bool has_allowlist = gw->config.allowed_hosts[0] != '\0';
 
 	if (!local && !gw->config.allow_anonymous && gw->config.token[0] == '\0')
 		return AUTH_REMOTE_DENIED;
-	if ((origin != NULL && !is_allowed_origin(gw, origin)) ||
-	    ((local || has_allowlist) && host != NULL && !is_allowed_host(gw, host)))
+	if ((origin != NULL ? !is_allowed_origin(gw, origin) : is_cross_site(head, is_page)) ||
+	    !check_host(gw, host, local))
 		return AUTH_BAD_HOST_OR_ORIGIN;
 	if (gw->config.token[0] == '\0')
 		return AUTH_ANONYMOUS;
-	return has_valid_token(gw, head) || (allow_basic && has_valid_password(gw, head))
+	return has_valid_token(gw, head) || (is_page && has_valid_password(gw, head))
 	           ? AUTH_VALID_TOKEN
 	           : AUTH_BAD_TOKEN;
 }

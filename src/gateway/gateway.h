@@ -54,10 +54,10 @@ enum auth_result {
 	AUTH_BAD_HOST_OR_ORIGIN, /* denied: Host or Origin is not an allowed host */
 };
 /* Check a request's peer address, Host, Origin and bearer token, without sending a response. If
- * allow_basic is true, the token is also accepted as an HTTP Basic password, which browsers prompt
- * for and resend. */
+ * is_page is true, other sites may link to the resource, and the token is also accepted as an HTTP
+ * Basic password, which browsers prompt for and resend. */
 enum auth_result auth_check(const struct gateway *gw, uint64_t connection,
-                            const struct http_head *head, bool allow_basic);
+                            const struct http_head *head, bool is_page);
 
 /* Return the names of the catalog entries that clients can list, as {"tools": {NAME: true, ...},
  * ...}. Returns a new reference, or NULL if out of memory. */
