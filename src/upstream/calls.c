@@ -8,6 +8,7 @@
 #include "mcp/jsonrpc.h"
 #include "mcp/params.h"
 #include "provider/result.h"
+#include "upstream/forward_headers.h"
 #include "upstream/internal.h"
 #include "upstream/transport.h"
 
@@ -180,12 +181,20 @@ bool upstream_call_send(struct upstream_call *uc)
 	    .deadline_ms = upstream_set_now_ms(up->set) + up->timeout_ms,
 	    .read_only = c->entry->read_only,
 	};
+	struct buf headers;
 
 	uc->not_executed = instance_is_queued(uc->instance);
 	if (uc->not_executed)
 		return true; /* instance_launch() sends it, and its timeout starts then */
-	request.params = build_upstream_params(c);
-	uc->request_id = mcp_client_call(uc->instance->client, &request);
+	buf_init(&headers, SIZE_MAX);
+	forward_headers_write(&headers, up->entry, c->context.headers);
+	uc->request_id = 0;
+	if (buf_status(&headers) == ST_OK) {
+		request.headers = headers.len == 0 ? NULL : buf_text(&headers);
+		request.params = build_upstream_params(c);
+		uc->request_id = mcp_client_call(uc->instance->client, &request);
+	}
+	buf_close(&headers);
 	return uc->request_id != 0;
 }
 

@@ -9,6 +9,7 @@
 #include "os/subprocess_watchdog.h"
 #include "provider/jsonc.h"
 #include "upstream/credentials.h"
+#include "upstream/forward_headers.h"
 #include "upstream/internal.h"
 
 enum {
@@ -324,6 +325,8 @@ static enum status read_upstream(struct upstream *up, json_t *entry, char *reaso
 		st = read_state(up, entry, reason);
 	if (st == ST_OK)
 		st = read_forward_roots(up, entry, reason);
+	if (st == ST_OK)
+		st = forward_headers_check(entry, reason);
 	if (st == ST_OK)
 		st = read_memory_limit(up, entry, reason);
 	if (st == ST_OK)

@@ -44,6 +44,7 @@ static const struct entry_key {
     {"isActive", KEY_BOOLEAN},
     {"active", KEY_BOOLEAN},
     {"expand", KEY_BOOLEAN},
+    {"forwardHeaders", KEY_CUSTOM},
     {"forwardRoots", KEY_BOOLEAN},
     {"prefix", KEY_CUSTOM},
     {"timeout", KEY_CUSTOM},

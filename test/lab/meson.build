@@ -36,6 +36,7 @@ lab_tests = [
   ['isolation', 'gateway', parallel],
   ['mcp', 'gateway', serial],
   ['admin_tools', 'gateway', parallel],
+  ['pipeline', 'gateway', parallel],
   ['quick_start', 'gateway', serial],
   ['retries', 'gateway', serial],
   ['stdio', 'gateway', serial],

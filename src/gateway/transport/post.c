@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "gateway/transport/request.h"
+#include "upstream/forward_headers.h"
 
 enum {
 	RETAINED_BYTES_MAX = 256 << 20,
@@ -153,12 +154,13 @@ static const char *copy_tracestate(const struct http_head *head, char ret[TRACES
 
 /* Give each request its context, and remove any that the client supplied. The trace context comes
  * from the HTTP headers or, failing that, from _meta, where MCP 2026-07-28 defines it. */
-static bool attach_context(struct mcp_request *rq)
+static bool attach_context(struct mcp_request *rq, json_t *headers)
 {
 	const json_t *parent =
 	    json_object_get(json_object_get(rq->message.params, "_meta"), "traceparent");
 	const size_t count = json_is_array(rq->root) ? json_array_size(rq->root) : 1;
-	struct call_context context = {.principal = rq->principal, .request_id = rq->id};
+	struct call_context context = {
+	    .principal = rq->principal, .request_id = rq->id, .headers = headers};
 	char tracestate[TRACESTATE_MAX + 1];
 	bool ok = true;
 
@@ -178,6 +180,22 @@ static bool attach_context(struct mcp_request *rq)
 	if (!ok)
 		gateway_send_unavailable(rq->gateway, request_connection(rq), rq->message.id,
 		                         ST_NOMEM);
+	return ok;
+}
+
+static bool attach_context_with_headers(struct mcp_request *rq)
+{
+	const struct upstream_set *upstreams = rq->gateway->config.upstreams;
+	char reason[UPSTREAM_REASON_MAX] = "out of memory";
+	json_t *headers = NULL;
+	const enum status st = upstreams == NULL
+	                           ? ST_OK
+	                           : forward_headers_collect(upstreams, rq->head, &headers, reason);
+	const bool ok =
+	    st == ST_OK ? attach_context(rq, headers)
+	                : request_reject(rq, st == ST_INVALID ? 400 : 503, RPC_REJECTED, reason);
+
+	json_decref(headers);
 	return ok;
 }
 
@@ -226,7 +244,7 @@ bool post_parse(struct mcp_request *rq)
 	if (rq->root == NULL)
 		return request_reject(rq, 400, RPC_PARSE_ERROR, reason);
 	st = read_message(rq->root, &rq->message, &error);
-	return st == ST_OK ? attach_context(rq)
+	return st == ST_OK ? attach_context_with_headers(rq)
 	                   : request_reject(rq, 400, RPC_INVALID_REQUEST, error);
 }
 

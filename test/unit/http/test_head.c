@@ -152,6 +152,52 @@ TEST(header_names_and_list_tokens_match_case_insensitively)
 	assert_null(http_header(&h, "y"));
 }
 
+static struct http_head head_with(const char *name, const char *value)
+{
+	struct http_head h = {.n_headers = 1};
+
+	h.headers[0] = (struct http_header){{name, strlen(name)}, {value, strlen(value)}};
+	return h;
+}
+
+static void accept_uses_the_most_specific_range(void **state)
+{
+	static const struct {
+		const char *accept;
+		bool want;
+	} ranges[] = {{"application/json", true},
+	              {"text/*, Application/*;q=0.5", true},
+	              {"*/*", true},
+	              {"*/*;q=0, application/json", true},
+	              {"application/json ; q=0.0, */*", false},
+	              {"application/json;q=0.001", true},
+	              {"application/json-seq", false},
+	              {"app/*", false},
+	              {"", false},
+	              {",;,", false},
+	              {"text/plain;x=\"a,application/json,b\"", false}};
+	struct http_head h = head_with("X", "");
+
+	(void)state;
+	assert_true(http_accepts(&h, "application/json"));
+	for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
+		h = head_with("Accept", ranges[i].accept);
+		assert_int_equal(http_accepts(&h, "application/json"), ranges[i].want);
+	}
+}
+
+static void content_type_ignores_only_case_and_parameters(void **state)
+{
+	struct http_head h = head_with("Content-Type", "Application/JSON ; charset=utf-8");
+
+	(void)state;
+	assert_true(http_content_type_is(&h, "application/json"));
+	h = head_with("Content-Type", "text/plain; x=application/json");
+	assert_false(http_content_type_is(&h, "application/json"));
+	h = head_with("X", "");
+	assert_false(http_content_type_is(&h, "application/json"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -159,6 +205,8 @@ int main(void)
 	    cmocka_unit_test(long_target_gets_414_and_long_header_gets_431),
 	    cmocka_unit_test(too_many_headers_are_rejected),
 	    cmocka_unit_test(header_names_and_list_tokens_match_case_insensitively),
+	    cmocka_unit_test(accept_uses_the_most_specific_range),
+	    cmocka_unit_test(content_type_ignores_only_case_and_parameters),
 	};
 
 	return RUN_TESTS(tests);

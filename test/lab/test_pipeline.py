@@ -1,0 +1,133 @@
+"""The request pipeline: accepted paths and media types, browser checks, the request log and
+forwarded headers. See "MCP call path" in doc/internals/architecture.md."""
+
+import http.client
+import json
+import re
+import socket
+
+from lab import Lab, wait_until
+from mcp import PORT
+from test_gateway import Gateway
+from test_gateway_http import rewrite
+
+import tap
+from http_upstream import HttpUpstream
+
+TRACEPARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+INITIALIZE = {"protocolVersion": "2025-03-26", "capabilities": {}}
+
+
+def message(method, **params):
+    return {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
+
+
+def connect(node):
+    return http.client.HTTPConnection(node.lab.fabric.address(node.host), PORT, timeout=60)
+
+
+def start(node, body, headers=None, path="/mcp"):
+    """Send a POST without an Accept header, and return its connection."""
+    connection = connect(node)
+    connection.request("POST", path, json.dumps(body), {"Content-Type": "application/json", **(headers or {})})
+    return connection
+
+
+def post(node, body, headers=None, path="/mcp"):
+    return start(node, body, headers, path).getresponse()
+
+
+def open_session(node):
+    return {"Mcp-Session-Id": post(node, message("initialize", **INITIALIZE)).getheader("Mcp-Session-Id")}
+
+
+def get_status(node, path, *headers):
+    """Send a GET from the node's host to its public address."""
+    return int(node.shell("curl", "-s", "-m", "20", "-o", "/dev/null", "-w", "%{http_code}", *(f"-H{h}" for h in headers),
+                          f"http://{node.lab.fabric.address(node.host)}:{PORT}{path}").stdout)
+
+
+def test_every_request_is_finalized_once():
+    """lenient paths and media types are served, and each request is logged once however it ends"""
+    with Gateway() as lab:
+        lab.settings["ERLMCP_LOG_LEVEL"] = "debug"
+        node = lab.serve().nodes[0]
+        session = open_session(node)
+        for headers, path, status in [({}, "/mcp/", 200), ({"Accept": "application/*, text/*"}, "/mcp", 200),
+                                      ({"Accept": "text/*"}, "/mcp", 406),
+                                      ({"Content-Type": "text/plain; x=application/json"}, "/mcp", 415),
+                                      ({"Sec-Fetch-Site": "cross-site"}, "/mcp", 403),
+                                      ({"Sec-Fetch-Site": "cross-site", "Origin": "http://localhost"}, "/mcp", 200)]:
+            assert post(node, message("ping"), {**session, **headers}, path).status == status, headers
+        batch = [message("tools/list"), {**message("x\ny"), "id": 2}, 7]
+        assert len(json.load(post(node, batch, {**session, "traceparent": TRACEPARENT}))) == 3
+        head = b"POST /mcp HTTP/1.1\r\nHost: localhost\r\n"
+        for rest in b"Content-Length: 9\r\n\r\n{", b"Content-Length: 99999999\r\n\r\n", b"Transfer-Encoding: chunked\r\n\r\nx\r\n":
+            with socket.create_connection((lab.fabric.address(node.host), PORT)) as raw:
+                raw.sendall(head + rest)
+        expected = sorted(["initialize 200", *["ping 200"] * 3, "- 406", "- 415", "- 403", "(batch) 200",
+                           "tools/list 200", "(unknown) 200", "- 400", *["- 0"] * 3])
+
+        def logged():
+            return sorted(map(" ".join, re.findall(r"MCP request .* method=(\S+) status=(\d+)", node.log.text())))
+        wait_until(lambda: len(logged()) >= len(expected), 30, "all requests are logged")
+        assert logged() == expected, logged()
+        assert len(node.log.grep(f"traceparent={TRACEPARENT} principal=anonymous")) == 4
+
+
+def test_browser_checks_without_a_token():
+    """a public Host name and cross-site requests are rejected, but links to the status page work"""
+    with Lab(1, ERLMCP_MCP_ALLOW_ANONYMOUS="true") as lab:
+        if not lab.fabric.can_partition:
+            raise tap.Skip("needs a non-loopback address")
+        lab.start()
+        lab.wait_serving()
+        node = lab.nodes[0]
+        for host in "10.1.2.3:8080", "[fd00::1]:80", "erlmcp1", "erlmcp.erlmcp-prod:8080", "a.b.svc.cluster.local.":
+            assert get_status(node, "/", f"Host: {host}") == 200, host
+        for host in "rebound.example", "rebound.example.:8080", "10.1.2.3.example", "a.xn--p1ai", "a.svc.example", "ai.":
+            assert get_status(node, "/", f"Host: {host}") == 403, host
+        link = "Sec-Fetch-Site: cross-site", "Sec-Fetch-Mode: navigate"
+        assert get_status(node, "/", *link) == 200
+        assert get_status(node, "/sse", *link) == get_status(node, "/", link[0]) == 403
+
+
+def test_forwarded_headers():
+    """only allowlisted headers reach an upstream, also from another node and after its owner dies"""
+    with HttpUpstream() as web, HttpUpstream() as other, \
+            Gateway(3, web={"url": web.url, "forwardHeaders": ["X-Tenant", "traceparent"]}, other={"url": other.url}) as lab:
+        def received(upstream):
+            return {name.lower(): value for name, value in
+                    [headers for method, headers in upstream.received if method == "tools/call"][-1].items()}
+
+        def call(node, tool, tenant):
+            forged = {"erlmcp/context": {"headers": {"x-tenant": "forged"}}}
+            return start(node, {**message("tools/call", name=tool), **forged},
+                         {**session, "Cookie": "a=b", "Authorization": "Bearer x", "X-Other": "1",
+                          "traceparent": TRACEPARENT, **({"x-tenant": tenant} if tenant else {})})
+
+        owner, entry, _ = lab.serve("web", "other").nodes
+        session = open_session(owner)
+        for node, tool, tenant in (owner, "web_read", "a"), (entry, "web_read", "b"), (entry, "web_remember", "c"), (owner, "web_read", None):
+            assert b'"result"' in call(node, tool, tenant).getresponse().read()
+            assert received(web).get("x-tenant") == tenant and received(web)["traceparent"] == TRACEPARENT
+            assert not {"cookie", "authorization", "x-other"} & set(received(web))
+        assert b'"result"' in call(entry, "other_read", "d").getresponse().read()
+        assert not {"x-tenant", "traceparent"} & set(received(other))
+        assert b"printable ASCII: x-tenant" in call(entry, "web_read", "\xe9").getresponse().read()
+
+        web.bad, calls = "silent", web.times("tools/call")
+        pending = call(entry, "web_read", "e")
+        wait_until(lambda: web.times("tools/call") > calls, 30, "the call reaches the upstream")
+        owner.kill9()
+        wait_until(lambda: web.times("tools/call") > calls + 1, 30, "another node runs the call")
+        assert received(web)["x-tenant"] == "e"
+        pending.close()
+
+        for name in "Authorization", "cookie", "Transfer-Encoding", "Mcp-Session-Id":
+            rewrite(lab, web={"url": web.url, "forwardHeaders": [name]})
+            wait_until(lambda name=name: entry.log.grep(f"cannot include {name}"), 30, f"{name} is refused")
+
+
+if __name__ == "__main__":
+    tap.main(globals())
