@@ -63,6 +63,8 @@ void endpoint_open(struct node *node)
 	if (st == ST_OK)
 		st = gateway_new(&(struct gateway_config){.catalog = e->catalog,
 		                                          .admin_tools = true,
+		                                          .partition_grace_ms = 4000,
+		                                          .replay_bytes_max = 1024,
 		                                          .token = "",
 		                                          .allowed_hosts = "",
 		                                          .secret = "of all nodes"},

@@ -501,7 +501,8 @@ uint64_t cluster_run_id(const struct cluster *c)
 	return c->run;
 }
 
-enum run_liveness cluster_run_liveness(const struct cluster *c, uint64_t run_id, int64_t now_us)
+enum run_liveness cluster_run_liveness(const struct cluster *c, uint64_t run_id, int64_t now_us,
+                                       int64_t grace_us)
 {
 	if (run_id == c->run)
 		return RUN_ALIVE;
@@ -514,8 +515,7 @@ enum run_liveness cluster_run_liveness(const struct cluster *c, uint64_t run_id,
 			return RUN_DEAD;
 		if (m->alive)
 			return stalled_disk_blocks_apply(m, now_us) ? RUN_SUSPECT : RUN_ALIVE;
-		return crash_detector_is_dead(c, m) ||
-		               now_us - m->last_contact_us >= PROCESS_TIMEOUT_US
+		return crash_detector_is_dead(c, m) || now_us - m->last_contact_us >= grace_us
 		           ? RUN_DEAD
 		           : RUN_SUSPECT;
 	}

@@ -377,12 +377,14 @@ uint64_t cluster_run_id(const struct cluster *c);
 enum run_liveness {
 	RUN_ALIVE,   /* running and reachable */
 	RUN_SUSPECT, /* unreachable, or lagging because it cannot write its log */
-	RUN_DEAD,    /* exited, replaced, unknown, or suspect for PROCESS_TIMEOUT_US */
+	RUN_DEAD,    /* exited, replaced, unknown, or suspect for too long */
 };
 
 /* Return the liveness of the member process with the given run ID (see cluster_run_id()). An
- * unknown ID yields RUN_DEAD. */
-enum run_liveness cluster_run_liveness(const struct cluster *c, uint64_t run_id, int64_t now_us);
+ * unknown ID yields RUN_DEAD. So does a process that has been unreachable for grace_us, or unable
+ * to write its log for PROCESS_TIMEOUT_US. */
+enum run_liveness cluster_run_liveness(const struct cluster *c, uint64_t run_id, int64_t now_us,
+                                       int64_t grace_us);
 
 /* Return this node's identity (its Raft ID, cluster ID and known members), which the caller writes
  * to disk on CLUSTER_PERSIST. It is owned by c. */

@@ -18,7 +18,8 @@ size_t cluster_peers(const struct cluster *c, const struct raft_view *raft, int6
 		ret[n++] = (struct cluster_peer){
 		    .raft_id = m->header.raft_id,
 		    .process = m->header.run_id,
-		    .liveness = cluster_run_liveness(c, m->header.run_id, now_us),
+		    .liveness =
+		        cluster_run_liveness(c, m->header.run_id, now_us, PROCESS_TIMEOUT_US),
 		    .connected = m->linked && view_mutually_reachable(c, m),
 		    .serving = m->reported_run == m->header.run_id &&
 		               (m->reported.state == CLUSTER_SERVING ||

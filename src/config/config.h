@@ -100,6 +100,8 @@ struct node_config {
 	int64_t upstream_memory_max;               /* bytes; 0 derives it from the memory limit */
 	int64_t upstream_idle_timeout_ms;          /* 0 means never */
 
+	int64_t mcp_partition_grace_ms;      /* wait for the unreachable owner of a mutating call */
+	int64_t mcp_replay_bytes_max;        /* largest replicated result of a mutating call */
 	int64_t mcp_session_idle_timeout_ms; /* 0 means that sessions never expire */
 
 	/* The node belongs to `erlmcp serve` or `erlmcp stdio`: it listens on loopback only and

@@ -212,8 +212,10 @@ struct stream_cursor {
 	uint32_t stream;
 	uint64_t after;
 	bool confirm; /* use a linearizable read before reporting no session or no events */
-	/* Wait longer before reporting the owner as lost; see state_process_is_alive(). */
-	bool extended_grace;
+	/* How long an unreachable owner is not reported as lost; see state_process_is_alive(). */
+	int64_t owner_grace_us;
+	/* Report IPC_CLOSED instead of waiting if the stream does not exist. */
+	bool require_stream;
 	/* Wait for the session if it does not exist yet. */
 	bool await_session;
 	/* The process expected to write the events, whose loss is reported; 0 for any process. */
@@ -286,6 +288,9 @@ CHECKED enum status frontend_peer_send(struct frontend *f, uint64_t process,
 size_t frontend_peer_list(const struct frontend *f, uint64_t *ret, size_t max);
 /* Return the core_process_id() of this node, or 0 while it is loading. */
 uint64_t frontend_process_id(const struct frontend *f);
+
+/* Return the log index that the replica had applied when it sent its latest reply. */
+uint64_t frontend_applied_index(const struct frontend *f);
 
 /* Return whether the connection's client is on the local host. */
 bool frontend_is_local(const struct frontend *f, uint64_t connection);

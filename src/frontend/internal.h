@@ -65,6 +65,7 @@ struct frontend {
 	struct queue status_queries;            /* pending status queries, oldest first */
 	struct queue clients[FRONTEND_BUCKETS]; /* hashed by connection ID */
 	uint64_t last_request_id;
+	uint64_t applied_index;   /* see frontend_applied_index() */
 	struct histogram latency; /* of MCP requests */
 	struct frontend_stats stats;
 	struct frontend_stats reported_stats; /* the values last sent to the node */

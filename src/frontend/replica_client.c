@@ -41,7 +41,8 @@ static void send_stream_read(struct frontend *f, const struct replica_request *r
 	r->max = STREAM_READ_BYTES;
 	r->confirm = req->cursor.confirm;
 	r->owner = req->cursor.owner;
-	r->owner_grace = req->cursor.extended_grace;
+	r->owner_grace_us = req->cursor.owner_grace_us;
+	r->require_stream = req->cursor.require_stream;
 	r->wait_for_session = req->cursor.await_session;
 	send_to_replica(f, r);
 }
@@ -218,6 +219,8 @@ struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbo
 		struct replica_request *req = find_request(f, reply->ticket);
 
 		oldest = oldest->next;
+		if (reply->index > f->applied_index)
+			f->applied_index = reply->index;
 		if (reply->outcome >= IPC_PEER_MESSAGE) {
 			frontend_peers_dispatch(f, reply);
 		} else if (req != NULL && reply->outcome == IPC_RETRY) {
@@ -235,6 +238,11 @@ struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbo
 			break;
 	}
 	return oldest;
+}
+
+uint64_t frontend_applied_index(const struct frontend *f)
+{
+	return f->applied_index;
 }
 
 static void fail_request(struct replica_request *req, enum status st)

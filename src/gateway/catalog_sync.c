@@ -89,7 +89,7 @@ static void follow_catalog(struct catalog_sync *cs)
 	cs->cursor.session = cs->session;
 	cs->cursor.stream = MCP_STREAM_CATALOG;
 	cs->cursor.await_session = true;
-	cs->cursor.extended_grace = true; /* tolerate a stalled owner; see call/journal_read.c */
+	cs->cursor.owner_grace_us = INSTANCE_GRACE_US;
 	cs->follow.on_reply = on_catalog_events;
 	frontend_read_events(cs->gateway->frontend, &cs->follow, &cs->cursor);
 }

@@ -17,7 +17,6 @@ enum { STATS_INTERVAL_US = 1000000 };
 enum status gateway_new(const struct gateway_config *config, struct gateway **ret)
 {
 	static const char digest_label[] = "erlmcp: which request is the same";
-	static const char forward_label[] = "erlmcp: what nodes tell each other about calls";
 	struct gateway *gw = calloc(1, sizeof *gw);
 
 	if (gw == NULL)
@@ -27,19 +26,18 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 		gw->instructions = exec_provider_instructions(config->commands);
 	(void)HMAC(EVP_sha256(), config->secret, (int)strlen(config->secret),
 	           (const uint8_t *)digest_label, sizeof digest_label - 1, gw->digest_key, NULL);
-	(void)HMAC(EVP_sha256(), config->secret, (int)strlen(config->secret),
-	           (const uint8_t *)forward_label, sizeof forward_label - 1, gw->forward_key, NULL);
 	queue_init(&gw->sse_responses);
-	queue_init(&gw->local_calls);
+	queue_init(&gw->calls);
 	queue_init(&gw->listeners);
-	queue_init(&gw->read_retry_queue);
+	queue_init(&gw->call_retry_queue);
 	queue_init(&gw->append_retry_queue);
 	queue_init(&gw->sinks);
 	queue_init(&gw->expiry_queue);
-	queue_init(&gw->flush_queue);
+	queue_init(&gw->backlog.messages);
+	queue_init(&gw->result_cache.results);
 	queue_init(&gw->catalog_syncs);
 	for (size_t i = 0; i < GATEWAY_BUCKETS; i++) {
-		queue_init(&gw->journaled_calls[i]);
+		queue_init(&gw->calls_by_stream[i]);
 		queue_init(&gw->session_streams[i]);
 		queue_init(&gw->placements[i]);
 	}
@@ -234,9 +232,12 @@ static void gateway_tick(void *arg)
 static void gateway_on_peer_message(void *arg, uint64_t from, struct bytes_view message)
 {
 	struct gateway *gw = arg;
+	struct forwarded_message f;
 
 	if (message.at[0] == PLACEMENT_ADVERTISEMENT)
 		placement_policy_receive(gw->policy, from, message);
+	else if (forwarded_message_decode(message, &f) == ST_OK)
+		forward_on_message(gw, from, &f);
 }
 
 static void gateway_on_peer_reset(void *arg, uint64_t process)
@@ -244,6 +245,7 @@ static void gateway_on_peer_reset(void *arg, uint64_t process)
 	struct gateway *gw = arg;
 
 	placement_policy_on_reset(gw->policy, process);
+	forward_on_peer_reset(gw, process);
 }
 
 static void gateway_on_drain_change(void *arg)

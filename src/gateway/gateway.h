@@ -33,7 +33,9 @@ struct gateway_config {
 	const char *secret;             /* secret shared by all nodes (the Erlang cookie) */
 	const char *node;               /* this node's name; NULL disables Erlang providers */
 	uint16_t epmd_port;             /* EPMD port used to look up Erlang nodes */
-	uint64_t session_ttl_ms;        /* session idle timeout; 0 disables expiry */
+	int64_t partition_grace_ms; /* how long a mutating call waits for an unreachable owner */
+	size_t replay_bytes_max;    /* largest response of a mutating call that is journaled */
+	uint64_t session_ttl_ms;    /* session idle timeout; 0 disables expiry */
 };
 
 /* Create a gateway from a shallow copy of config. It starts serving when a frontend hosts it

@@ -20,7 +20,11 @@
  *   call/journal_*.c        writing, reading, finding and evicting journals
  *   call/input.c            input requests and their responses
  *   call/notify.c           progress and log notifications
- *   call/forward.c          forwarding calls to other nodes
+ *   call/route.c            choice of the node that executes a call
+ *   call/forward.c          the entry node's side of a forwarded call
+ *   call/relay.c            the owner's side of a forwarded call
+ *   call/backlog.c           messages that wait for room on the peer link
+ *   call/result_cache.c     results that are not replicated
  *   call/speculation.c      read-only calls started before the session lookup ends
  *   call/tasks.c            calls that outlive their connection */
 #ifndef GATEWAY_INTERNAL_H
@@ -66,6 +70,10 @@ enum {
 	CACHE_TTL_MS = 5000,
 	/* Maximum bytes of progress and log notifications buffered for one call. */
 	NOTIFICATION_BUFFER_MAX = 1 << 20,
+	/* How long an owner may be unreachable before a mutating call, or any call to a
+	 * cluster-wide upstream, moves its instance. Exceeds SUBPROCESS_WATCHDOG_STALL_MS, after
+	 * which a stalled node's cluster-wide instance is killed. */
+	INSTANCE_GRACE_US = 2000000,
 	INTERNAL_SESSION_TTL_MS =
 	    3600000, /* Idle timeout of internal sessions. It limits how long a sessionless client
 	                can take to respond to an input request. */
@@ -77,6 +85,18 @@ enum {
 struct admin_tools;
 struct erlang_registry;
 
+/* Forwarded messages that the peer link had no room for (call/backlog.c). */
+struct backlog {
+	struct queue messages; /* oldest first */
+	size_t bytes;
+};
+
+/* Responses that this node produced and did not replicate (call/result_cache.c). */
+struct result_cache {
+	struct queue results; /* oldest first */
+	size_t bytes;
+};
+
 /* State of a node's MCP endpoint. Once opened, it is used only on the HTTP thread. */
 struct gateway {
 	struct gateway_config config;
@@ -84,22 +104,23 @@ struct gateway {
 	struct erlang_registry *erlang_registry; /* owned; NULL if disabled */
 	const char *instructions; /* configured text for the initialize result, or NULL */
 	uint8_t digest_key[RESUME_TOKEN_KEY_BYTES]; /* HMAC key; same on all nodes */
-	uint8_t forward_key[FORWARD_KEY_BYTES];     /* protects forwarded messages */
 	struct frontend *frontend;
 	struct timer_queue *upgrade_timers;            /* calls waiting for SSE_UPGRADE_MS */
 	struct timer_queue *journal_timers;            /* calls waiting for JOURNAL_DELAY_MS */
 	struct queue sse_responses;                    /* open SSE responses, longest idle first */
-	struct queue journaled_calls[GATEWAY_BUCKETS]; /* hashed by journal stream ID */
+	struct queue calls_by_stream[GATEWAY_BUCKETS]; /* hashed by journal stream ID */
 	struct queue session_streams[GATEWAY_BUCKETS]; /* GET responses, hashed by session ID */
-	struct queue local_calls;                      /* calls that have no journal */
+	struct queue calls;                            /* all struct gateway_call */
 	struct queue listeners;         /* responses that receive change notifications */
 	struct replica_request changes; /* follows the cluster-wide change stream */
 	struct stream_cursor changes_cursor;
-	struct queue read_retry_queue;   /* calls whose journal read failed */
+	struct queue call_retry_queue;   /* calls that continue on the next tick */
 	struct queue append_retry_queue; /* struct append: writes to retry on the next tick */
 	struct queue sinks;              /* open struct response_sink */
 	struct queue expiry_queue;       /* completed journals to delete, oldest first */
-	struct queue flush_queue;        /* forwarded calls with buffered notifications */
+	struct backlog backlog;
+	struct result_cache result_cache;
+	uint64_t last_relay_id;
 	struct queue placements[GATEWAY_BUCKETS]; /* hashed by session ID */
 	struct placement_policy *policy;          /* owned */
 	int64_t stats_reported_us;                /* when upstream statistics were last reported */
@@ -180,7 +201,7 @@ CHECKED enum status admin_tools_open(struct gateway *gw, struct admin_tools **re
  * to no call. */
 enum {
 	MCP_STREAM_SESSION = 1,
-	MCP_STREAM_FORWARD = 2,         /* messages between nodes (mcp/forwarded.h) */
+	MCP_STREAM_PLACEMENT = 2,       /* notices to the owners of instances (placement.c) */
 	MCP_STREAM_CATALOG = 3,         /* an upstream's catalog (catalog_sync.c) */
 	MCP_STREAM_JOURNAL_BIT = 0x100, /* set in the ID of every journal stream */
 };
@@ -353,18 +374,18 @@ CHECKED bool response_batch_new(struct gateway *gw, uint64_t connection, size_t 
 struct append {
 	struct state_write call; /* private */
 	struct queue retry_link; /* private: in gateway.append_retry_queue */
-	uint64_t request_id[2];  /* private: deduplicates retries */
+	uint64_t request_id[2];  /* deduplicates retries; leave it zero for a random one */
 	struct gateway *gateway;
 	struct stream_cursor target; /* session and stream to append to */
 	uint64_t keep;               /* number of newest events to retain; 0 retains all */
 	struct buf event;            /* owned */
-	bool marker;       /* create target.session instead; see gateway_call_mark_dispatch() */
-	unsigned attempts; /* attempts made so far */
+	bool marker;                 /* create target.session instead; see call/journal_write.c */
+	unsigned attempts;           /* attempts made so far */
 	/* Called with the result of each attempt. Must call append_free() or append_retry(). */
 	void (*done)(struct append *a, enum status st, const struct store_reply *reply);
 };
 
-/* Start writing a->event to a session's replicated event stream, under a new random request ID that
+/* Start writing a->event to a session's replicated event stream, under a request ID that
  * deduplicates retries. a->done receives the result and must free or retry a. */
 void append_begin(struct append *a);
 
@@ -429,12 +450,18 @@ struct placement_key {
 	struct mcp_session session;
 	struct affinity_key affinity;
 };
+/* The recorded owner of a provider instance. Both fields are 0 if there is none. */
+struct placement_owner {
+	uint64_t process;
+	uint64_t epoch; /* revision of the record; it changes whenever the instance moves */
+};
 /* A pending lookup of the node that owns a provider instance. Embed it in the caller's struct, zero
  * it and set on_complete before calling placement_find(). */
 struct placement_lookup {
 	/* Called with the owner's process ID, which may have just been assigned. On failure,
 	 * process is 0 and the status gives the cause. The callback may start another lookup. */
 	void (*on_complete)(struct placement_lookup *p, uint64_t process, enum status st);
+	uint64_t epoch;    /* the owner's placement epoch; set before on_complete is called */
 	struct queue link; /* private */
 };
 /* Look up the process that owns a provider instance and report it to lookup->on_complete. This node
@@ -449,26 +476,31 @@ bool placement_lookup_pending(const struct placement_lookup *lookup);
 /* Cancel a lookup of the node that owns an upstream instance, without invoking its callback. Does
  * nothing if the lookup is not pending. */
 void placement_lookup_cancel(struct placement_lookup *lookup);
-/* Return whether the provider instance is currently attached to this node. Uses local state
- * only. */
-bool placement_is_local(struct gateway *gw, const struct placement_key *key);
-/* Return the ID of the erlmcp process that runs this session's instance of provider, as recorded in
- * the session. Returns 0 if none is recorded or the provider does not have per-session
- * instances. */
-uint64_t placement_stored_owner(struct ipc_session session, const struct provider *provider);
-/* Return the epoch of this session's instance of provider, or 0 if it has none. The epoch is the
- * revision of the session key that names the owning node, so it changes whenever the instance
- * moves. */
-uint64_t placement_stored_epoch(struct ipc_session session, const struct provider *provider);
+
+struct placement;
+
+/* Admit a call to the instance for key if it is attached to this node under epoch and this node is
+ * serving. Uses local state only. Returns NULL otherwise. Pass the result to placement_leave() when
+ * the call no longer needs the instance. */
+struct placement *placement_admit(struct gateway *gw, const struct placement_key *key,
+                                  uint64_t epoch);
+/* Return whether the instance to which a call was admitted is still attached under epoch. */
+bool placement_is_attached(const struct placement *p, uint64_t epoch);
+/* End an admission from placement_admit(). Accepts NULL. */
+void placement_leave(struct placement *p);
+/* Return the owner of this session's instance of provider, as recorded in the session. It is zero
+ * if the provider does not have per-session instances. */
+struct placement_owner placement_stored_owner(struct ipc_session session,
+                                              const struct provider *provider);
 /* Return the epoch (the revision of the ownership record) at which this node became the owner of a
  * per-session upstream instance. Returns 0 if the instance is not local, its session belongs to
  * another principal, or this node is unavailable. */
 uint64_t placement_local_epoch(struct gateway *gw, const struct placement_key *key,
                                const char *principal);
-/* Send f to the owner of a provider instance through a replicated stream, retrying until it is
- * stored. Fills in the sender and upstream name in f, which is not retained. */
-void placement_send(struct gateway *gw, const struct placement_key *key,
-                    struct forwarded_message *f);
+/* Ask the process that owns a provider instance to subscribe to or unsubscribe from a resource. The
+ * notice goes through a replicated stream and is retried until it is stored. */
+void placement_send_subscription(struct gateway *gw, const struct placement_key *key,
+                                 uint64_t process, const char *uri, bool subscribe);
 /* Subscribe to or unsubscribe from a resource on the upstream instance that serves this client, on
  * whichever node it runs. principal is from gateway_principal_digest(). Failures are not
  * reported. */
@@ -521,15 +553,19 @@ struct subscriber {
 
 /* Start a call to a catalog entry, such as a tool, and send its result or error to r. root is the
  * JSON-RPC request; the call adds its own reference. stream is the ID of the session stream for the
- * call's journal (replicated event log), or 0 for any. stored_owner is the erlmcp process that the
- * session records as running the upstream instance, or 0. */
+ * journal (replicated event log) of a mutating call or task, or 0 for any. owner is the result of
+ * placement_stored_owner(), or zero. */
 void gateway_call_start(struct response *r, const struct mcp_session *s, json_t *root,
-                        const struct catalog_entry *entry, uint32_t stream, uint64_t stored_owner);
-/* Accept a call forwarded by another node: append an ownership claim to the call's replicated
- * journal, and execute the call unless another node claimed it first. Takes ownership of root, the
- * JSON-RPC request. */
-void gateway_call_accept_forwarded(struct gateway *gw, const struct forwarded_message *f,
-                                   json_t *root);
+                        const struct catalog_entry *entry, uint32_t stream,
+                        struct placement_owner owner);
+/* Handle a message about a forwarded call from the node process `from`. */
+void forward_on_message(struct gateway *gw, uint64_t from, const struct forwarded_message *f);
+/* Recover from the possible loss of forwarded messages to or from a node process. */
+void forward_on_peer_reset(struct gateway *gw, uint64_t process);
+/* Return the number of calls that this node executes or relays to a client, plus the forwarded
+ * messages that it has yet to pass to the peer link. An executed call counts until its outcome is
+ * committed. */
+size_t gateway_calls_in_flight(const struct gateway *gw);
 /* Attach r to the journaled call that the SSE event ID `at` refers to, and deliver the events that
  * follow that ID. */
 void gateway_call_resume(struct response *r, const struct mcp_session *s,
@@ -542,17 +578,14 @@ void gateway_call_query_status(struct response *r, const struct mcp_session *s, 
  * cancels a call that has no journal, or a streaming sessionless call that is not a task. */
 void gateway_call_on_disconnect(struct subscriber *s);
 /* Cancel the session's call with the given JSON-RPC ID, if it is on this node and has no journal.
- * Returns false if there is no such call. */
+ * Otherwise, ask the other nodes to do so and return false. */
 bool gateway_call_cancel(struct gateway *gw, const struct session_id *session, const json_t *id);
 /* Delete a call's journal stream, or the whole session if stream is 0. The deletion is asynchronous
  * and failures are ignored. */
 void journal_delete(struct gateway *gw, const struct session_id *session, uint32_t stream);
-/* Do the periodic work for calls: flush notifications, retry failed journal reads and delete
- * expired journals. */
+/* Do the periodic work for calls: retry failed journal reads and forwarding, and delete
+ * expired journals and cached results. */
 void gateway_call_tick(struct gateway *gw);
-
-/* Return the number of calls that this node executes or relays. */
-size_t gateway_calls_in_flight(const struct gateway *gw);
 
 /* Stop and release all calls on this node at shutdown. */
 void gateway_call_close_all(struct gateway *gw);

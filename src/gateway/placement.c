@@ -2,9 +2,9 @@
  * (doc/internals/decisions/0017-gateway.md).
  *
  * A session key holds the owner's process ID. It is updated by compare-and-set, so two nodes cannot
- * both win a claim. Other nodes forward calls by appending them to the session's MCP_STREAM_FORWARD
- * stream, which the owner follows. If the owner fails, the next node that needs the instance claims
- * it. */
+ * both win a claim. If the owner fails, the next node that needs the instance claims it. The owner
+ * follows the session's MCP_STREAM_PLACEMENT stream, from which it learns of subscription changes
+ * and that the instance has moved. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +15,18 @@
 #include "store/limits.h"
 #include "upstream/upstream.h"
 
-enum { FORWARDS_RETAINED = 64 }; /* messages per session; the owner reads them immediately */
+enum {
+	NOTICES_RETAINED = 64,    /* per session; the owner reads them immediately */
+	PLACEMENT_NAME_MAX = 128, /* bytes in an upstream name */
+	/* A placement key holds the owner's process ID, followed by 1 if it replaces an earlier
+	 * instance and 0 otherwise. */
+	PLACEMENT_VALUE_BYTES = sizeof(uint64_t) + 1,
+};
+
+/* An event of MCP_STREAM_PLACEMENT is a u8 type, a u64 number, the upstream's name with a u8
+ * length, and a resource URI. The number is the new epoch for NOTICE_MOVED, and otherwise the
+ * process that the notice is meant for. */
+enum notice_type { NOTICE_MOVED = 'm', NOTICE_SUBSCRIBE = 's', NOTICE_UNSUBSCRIBE = 'u' };
 
 struct placement {
 	struct queue link;
@@ -32,9 +43,9 @@ struct placement {
 	struct queue lookups;              /* struct placement_lookup */
 	struct replica_request read;
 	struct state_write write;
-	uint64_t previous_owner;       /* owner that this node's claim replaces, or 0 */
-	struct replica_request follow; /* if local: waits for forwarded messages */
-	struct stream_cursor cursor;   /* position in MCP_STREAM_FORWARD */
+	unsigned admitted;             /* calls between placement_admit() and placement_leave() */
+	struct replica_request follow; /* if local: waits for notices */
+	struct stream_cursor cursor;   /* position in MCP_STREAM_PLACEMENT */
 };
 
 static const struct provider_affinity *affinity_of(const struct placement *p)
@@ -43,7 +54,9 @@ static const struct provider_affinity *affinity_of(const struct placement *p)
 }
 
 static void read_placement(struct placement *p);
-static void follow_forwards(struct placement *p);
+static void follow_notices(struct placement *p);
+static void send_notice(struct gateway *gw, const struct placement_key *key, enum notice_type type,
+                        uint64_t number, const char *uri);
 
 /* --- Placement table ------------------------------------------------------------------------- */
 
@@ -123,7 +136,8 @@ static struct placement *get_or_create_entry(struct gateway *gw, const struct pl
 
 static void free_if_unused(struct placement *p)
 {
-	if (p->is_local || p->busy || p->claim_unverified || !queue_empty(&p->lookups))
+	if (p->is_local || p->busy || p->claim_unverified || p->admitted > 0 ||
+	    !queue_empty(&p->lookups))
 		return;
 	frontend_cancel_request(p->gateway->frontend, &p->follow);
 	queue_remove(&p->link);
@@ -141,51 +155,39 @@ static void detach_instance(struct placement *p)
 	affinity_of(p)->detach(p->key.provider, &p->key.affinity);
 }
 
-static void handle_forward(struct placement *p, const struct forwarded_message *f)
+static void handle_notice(struct placement *p, struct bytes_view event)
 {
 	struct upstream_set *upstreams = p->gateway->config.upstreams;
-	char uri[SESSION_KEY_MAX];
-
-	if (f->type == FORWARD_MOVED) {
-		if (f->revision > p->epoch)
-			detach_instance(p);
-	} else if (f->to != p->gateway->process) {
-		/* Addressed to a previous owner; ignore it. */
-	} else if (f->type == FORWARD_REQUEST) {
-		gateway_call_accept_forwarded(
-		    p->gateway, f, rpc_parse_trusted(f->payload.at, f->payload.len, NULL));
-	} else if (upstreams != NULL) {
-		(void)snprintf(uri, sizeof uri, "%.*s", (int)f->payload.len,
-		               (const char *)f->payload.at);
-		upstream_set_subscribe(upstreams, &p->key.affinity, uri,
-		                       f->type == FORWARD_SUBSCRIBE);
-	}
-}
-
-static void process_forward_events(struct placement *p, const struct ipc_reply *reply)
-{
 	const char *name = affinity_of(p)->name;
-	struct cursor c = cursor_of(reply->bytes, reply->len);
-	struct bytes_view event;
-	struct forwarded_message f;
-	struct buf plain;
+	struct cursor c = cursor_of(event.at, event.len);
+	char uri[SESSION_KEY_MAX];
+	const uint8_t *upstream;
+	uint64_t number;
+	uint8_t type;
+	uint8_t len;
 
-	buf_init(&plain, SIZE_MAX);
-	while (p->is_local && ipc_next_event(&c, &p->cursor.after, &event)) {
-		if (forwarded_message_decode(event, p->gateway->forward_key, &plain, &f) == ST_OK &&
-		    f.upstream.len == strlen(name) &&
-		    memcmp(f.upstream.at, name, f.upstream.len) == 0)
-			handle_forward(p, &f);
+	if (cursor_u8(&c, &type) != ST_OK || cursor_u64(&c, &number) != ST_OK ||
+	    cursor_u8(&c, &len) != ST_OK || cursor_bytes(&c, len, &upstream) != ST_OK ||
+	    len != strlen(name) || memcmp(upstream, name, len) != 0)
+		return;
+	if (type == NOTICE_MOVED) {
+		if (number > p->epoch)
+			detach_instance(p);
+	} else if (number == p->gateway->process && upstreams != NULL) {
+		(void)snprintf(uri, sizeof uri, "%.*s", (int)c.left, (const char *)c.at);
+		upstream_set_subscribe(upstreams, &p->key.affinity, uri, type == NOTICE_SUBSCRIBE);
 	}
-	buf_close(&plain);
 }
 
-static void on_forward_events(struct replica_request *a, const struct ipc_reply *reply)
+static void on_notices(struct replica_request *a, const struct ipc_reply *reply)
 {
 	struct placement *p = CONTAINER_OF(a, struct placement, follow);
+	struct cursor c = cursor_of(reply->bytes, reply->len);
+	struct bytes_view event;
 
 	if (reply->outcome == IPC_EVENTS) {
-		process_forward_events(p, reply);
+		while (p->is_local && ipc_next_event(&c, &p->cursor.after, &event))
+			handle_notice(p, event);
 	} else if (reply->outcome == IPC_TRIMMED) {
 		p->cursor.after = reply->first - 1;
 	} else if (reply->outcome == IPC_REJECTED) {
@@ -198,15 +200,15 @@ static void on_forward_events(struct replica_request *a, const struct ipc_reply 
 		detach_instance(p); /* the session no longer exists */
 	}
 	if (p->is_local && reply->outcome != IPC_REJECTED) /* otherwise retry on the next tick */
-		follow_forwards(p);
+		follow_notices(p);
 	free_if_unused(p);
 }
 
-static void follow_forwards(struct placement *p)
+static void follow_notices(struct placement *p)
 {
 	p->cursor.session = p->session_id;
-	p->cursor.stream = MCP_STREAM_FORWARD;
-	p->follow.on_reply = on_forward_events;
+	p->cursor.stream = MCP_STREAM_PLACEMENT;
+	p->follow.on_reply = on_notices;
 	frontend_read_events(p->gateway->frontend, &p->follow, &p->cursor);
 }
 
@@ -232,13 +234,13 @@ static void restore_subscriptions(struct placement *p, struct ipc_session sessio
 }
 
 /* Attach the instance to this node. session must have been read after this process became the
- * owner. */
-static void attach_instance(struct placement *p, struct ipc_session session, uint64_t epoch)
+ * owner. record is its placement key. */
+static void attach_instance(struct placement *p, struct ipc_session session,
+                            const struct ipc_key *record)
 {
-	const bool state_lost = p->previous_owner != 0 || p->epoch != 0;
-	struct forwarded_message moved = {.type = FORWARD_MOVED, .revision = epoch};
+	const bool state_lost = record->value.at[sizeof(uint64_t)] != 0 || p->epoch != 0;
 
-	p->epoch = epoch;
+	p->epoch = record->revision;
 	(void)snprintf(p->principal, sizeof p->principal, "%.*s", (int)session.principal.len,
 	               (const char *)session.principal.at);
 	p->cursor.after = 0;
@@ -246,14 +248,14 @@ static void attach_instance(struct placement *p, struct ipc_session session, uin
 	affinity_of(p)->attach(p->key.provider, &p->key.affinity, state_lost);
 	restore_subscriptions(p, session);
 	if (state_lost)
-		placement_send(p->gateway, &p->key, &moved);
-	follow_forwards(p);
+		send_notice(p->gateway, &p->key, NOTICE_MOVED, p->epoch, "");
+	follow_notices(p);
 }
 
 /* Owner lookup */
 
-/* Complete all pending lookups with the owner's process ID, or with 0 and an error status. */
-static void complete_lookups(struct placement *p, uint64_t process, enum status st)
+/* Complete all pending lookups with the owner, or with a zero owner and an error status. */
+static void complete_lookups(struct placement *p, struct placement_owner owner, enum status st)
 {
 	struct queue completed;
 	struct queue *front;
@@ -270,7 +272,8 @@ static void complete_lookups(struct placement *p, uint64_t process, enum status 
 		    CONTAINER_OF(front, struct placement_lookup, link);
 
 		queue_remove(front);
-		lookup->on_complete(lookup, process, st);
+		lookup->epoch = owner.epoch;
+		lookup->on_complete(lookup, owner.process, st);
 	}
 	p->busy = false;
 	if (!queue_empty(&p->lookups) && !p->backoff)
@@ -282,7 +285,7 @@ static void complete_lookups(struct placement *p, uint64_t process, enum status 
 static void fail_lookups(struct placement *p, enum status st)
 {
 	p->backoff = true;
-	complete_lookups(p, 0, st);
+	complete_lookups(p, (struct placement_owner){0, 0}, st);
 }
 
 static void on_claim_written(struct state_write *call, enum status st,
@@ -301,8 +304,8 @@ static void on_claim_written(struct state_write *call, enum status st,
 
 static size_t format_key_name(const struct provider *provider, char ret[SESSION_KEY_MAX])
 {
-	return (size_t)snprintf(ret, SESSION_KEY_MAX, "%s%.*s", MCP_KEY_PLACEMENT, FORWARD_NAME_MAX,
-	                        provider->affinity->name);
+	return (size_t)snprintf(ret, SESSION_KEY_MAX, "%s%.*s", MCP_KEY_PLACEMENT,
+	                        PLACEMENT_NAME_MAX, provider->affinity->name);
 }
 
 static void claim_instance(struct placement *p, uint64_t revision)
@@ -313,14 +316,17 @@ static void claim_instance(struct placement *p, uint64_t revision)
 	                                .conditional = true,
 	                                .expected = revision};
 	const uint64_t process = p->gateway->process;
+	uint8_t value[PLACEMENT_VALUE_BYTES];
 
+	memcpy(value, &process, sizeof process);
+	value[sizeof process] = revision != 0;
 	/* Other nodes will forward calls here even if all local lookups are canceled. */
 	p->busy = p->claim_unverified = true;
 	memset(&p->write, 0, sizeof p->write);
 	p->write.id = p->session_id;
 	p->write.done = on_claim_written;
 	state_put(frontend_state(p->gateway->frontend), &p->write, &key,
-	          (struct bytes_view){(const uint8_t *)&process, sizeof process});
+	          (struct bytes_view){value, sizeof value});
 }
 
 static void on_session_created(struct state_write *call, enum status st,
@@ -354,7 +360,7 @@ static bool find_key(struct ipc_session session, const struct provider *provider
 
 	while (ipc_next_key(&session, ret)) {
 		if (ret->name.len != len || memcmp(ret->name.at, name, len) != 0 ||
-		    ret->value.len != sizeof *ret_process)
+		    ret->value.len != PLACEMENT_VALUE_BYTES)
 			continue;
 		memcpy(ret_process, ret->value.at, sizeof *ret_process);
 		return true;
@@ -362,25 +368,16 @@ static bool find_key(struct ipc_session session, const struct provider *provider
 	return false;
 }
 
-uint64_t placement_stored_owner(struct ipc_session session, const struct provider *provider)
+struct placement_owner placement_stored_owner(struct ipc_session session,
+                                              const struct provider *provider)
 {
 	struct ipc_key key;
 	uint64_t process = 0;
 
 	if (provider->affinity == NULL || provider->affinity->cluster_wide ||
 	    provider->affinity->per_user || !find_key(session, provider, &key, &process))
-		return 0;
-	return process;
-}
-
-uint64_t placement_stored_epoch(struct ipc_session session, const struct provider *provider)
-{
-	struct ipc_key key;
-	uint64_t process;
-
-	return provider->affinity != NULL && find_key(session, provider, &key, &process)
-	           ? key.revision
-	           : 0;
+		return (struct placement_owner){0, 0};
+	return (struct placement_owner){process, key.revision};
 }
 
 static void reconcile_owner(struct placement *p, const struct ipc_reply *reply)
@@ -398,15 +395,16 @@ static void reconcile_owner(struct placement *p, const struct ipc_reply *reply)
 	if (!find_key(session, p->key.provider, &key, &process))
 		key.revision = 0;
 	if ((process == 0 || process == p->failed_owner) && !queue_empty(&p->lookups)) {
-		p->previous_owner = process;
 		claim_instance(p, key.revision);
 		return;
 	}
 	if (process != p->gateway->process || key.revision != p->epoch)
 		detach_instance(p); /* also if it moved away and back */
 	if (process == p->gateway->process && !p->is_local)
-		attach_instance(p, session, key.revision);
-	complete_lookups(p, process, ST_OK);
+		attach_instance(p, session, &key);
+	else if (p->is_local && p->follow.id == 0)
+		follow_notices(p); /* this node was fenced and serves again */
+	complete_lookups(p, (struct placement_owner){process, key.revision}, ST_OK);
 }
 
 static void on_session_read(struct replica_request *a, const struct ipc_reply *reply)
@@ -431,12 +429,29 @@ static void read_placement(struct placement *p)
 	frontend_read_session(p->gateway->frontend, &p->read, &p->session_id, MCP_KEY_PREFIX, 0);
 }
 
-bool placement_is_local(struct gateway *gw, const struct placement_key *key)
+/* A fenced node cannot follow the notices, so it would not learn that the instance has moved. */
+bool placement_is_attached(const struct placement *p, uint64_t epoch)
+{
+	return p->is_local && p->epoch == epoch && p->follow.id != 0;
+}
+
+struct placement *placement_admit(struct gateway *gw, const struct placement_key *key,
+                                  uint64_t epoch)
 {
 	const struct session_id session_id = placement_session_id(gw, key);
-	const struct placement *p = find_entry(gw, key, &session_id);
+	struct placement *p = find_entry(gw, key, &session_id);
 
-	return p != NULL && p->is_local;
+	if (p == NULL || !placement_is_attached(p, epoch))
+		return NULL;
+	p->admitted++;
+	return p;
+}
+
+/* The next tick frees the entry if it is unused. */
+void placement_leave(struct placement *p)
+{
+	if (p != NULL)
+		p->admitted--;
 }
 
 uint64_t placement_local_epoch(struct gateway *gw, const struct placement_key *key,
@@ -472,10 +487,10 @@ void placement_lookup_cancel(struct placement_lookup *lookup)
 		queue_remove(&lookup->link);
 }
 
-/* Messages to the owner */
+/* Notices */
 
 /* Retry until the message is stored. If its session no longer exists, the message is obsolete. */
-static void on_forward_written(struct append *a, enum status st, const struct store_reply *reply)
+static void on_notice_written(struct append *a, enum status st, const struct store_reply *reply)
 {
 	(void)reply;
 	if (st != ST_OK && st != ST_CLOSED && st != ST_INVALID)
@@ -484,26 +499,30 @@ static void on_forward_written(struct append *a, enum status st, const struct st
 		append_free(a);
 }
 
-void placement_send(struct gateway *gw, const struct placement_key *key,
-                    struct forwarded_message *f)
+static void send_notice(struct gateway *gw, const struct placement_key *key, enum notice_type type,
+                        uint64_t number, const char *uri)
 {
 	const char *name = key->provider->affinity->name;
-	const uint64_t random[2] = {frontend_random(gw->frontend), frontend_random(gw->frontend)};
 	struct append *a = calloc(1, sizeof *a);
 
 	assert(a != NULL); /* out of memory is fatal; see gateway_call_append() */
 	a->gateway = gw;
 	a->target.session = placement_session_id(gw, key);
-	a->target.stream = MCP_STREAM_FORWARD;
-	a->keep = FORWARDS_RETAINED;
-	a->done = on_forward_written;
-	f->from = gw->process;
-	f->upstream = (struct bytes_view){(const uint8_t *)name, strlen(name)};
+	a->target.stream = MCP_STREAM_PLACEMENT;
+	a->keep = NOTICES_RETAINED;
+	a->done = on_notice_written;
 	buf_init(&a->event, SIZE_MAX);
-	_Static_assert(sizeof random >= FORWARD_NONCE_BYTES,
-	               "not enough random bytes for the nonce");
-	forwarded_message_encode(&a->event, f, gw->forward_key, (const uint8_t *)random);
+	buf_u8(&a->event, (uint8_t)type);
+	buf_u64(&a->event, number);
+	buf_u8(&a->event, (uint8_t)strlen(name));
+	buf_printf(&a->event, "%s%s", name, uri);
 	append_begin(a);
+}
+
+void placement_send_subscription(struct gateway *gw, const struct placement_key *key,
+                                 uint64_t process, const char *uri, bool subscribe)
+{
+	send_notice(gw, key, subscribe ? NOTICE_SUBSCRIBE : NOTICE_UNSUBSCRIBE, process, uri);
 }
 
 /* Periodic work and shutdown */
@@ -523,7 +542,7 @@ static void tick_placement(struct placement *p)
 {
 	p->backoff = false;
 	if (p->is_local && p->follow.id == 0)
-		follow_forwards(p);
+		follow_notices(p);
 	if (!p->busy && (p->claim_unverified || !queue_empty(&p->lookups)))
 		read_placement(p);
 	else

@@ -18,16 +18,14 @@ struct subscription_change {
 static void on_owner_found(struct placement_lookup *p, uint64_t process, enum status st)
 {
 	struct subscription_change *change = CONTAINER_OF(p, struct subscription_change, lookup);
-	struct forwarded_message f = {
-	    .type = change->subscribe ? FORWARD_SUBSCRIBE : FORWARD_UNSUBSCRIBE, .to = process};
 
 	(void)st; /* on failure, the next call restores the subscription from the session */
-	f.payload = (struct bytes_view){(const uint8_t *)change->uri, strlen(change->uri)};
 	if (process == change->gateway->process && process != 0)
 		upstream_set_subscribe(change->gateway->config.upstreams, &change->key.affinity,
 		                       change->uri, change->subscribe);
 	else if (process != 0)
-		placement_send(change->gateway, &change->key, &f);
+		placement_send_subscription(change->gateway, &change->key, process, change->uri,
+		                            change->subscribe);
 	free(change);
 }
 

@@ -1,13 +1,9 @@
-/* Messages between nodes about a stateful upstream instance, which runs on one node at a time
- * (gateway/placement.c). They are sent as events in a stream of the session that the instance
- * serves.
+/* Messages between the entry node of a call, which holds the client's connection, and its owner,
+ * which executes it. They travel over the peer link and may be lost, so they decide nothing: the
+ * call's journal (mcp/journal.h) determines who executes a call and what its outcome is.
  *
- * Requests are forwarded to the owner of the instance. The entry node creates the call's journal
- * and the owner claims it (mcp/journal.h), so the Raft log decides which node executes the call
- * even if one of them fails.
- *
- * Messages are encrypted with a key shared by the members, to keep call arguments out of logs and
- * backups.
+ * A relay is an entry node's subscription to one call of an owner. REQUEST and ATTACH open it;
+ * RESPONSE, GONE, CANCELED and DETACH close it.
  *
  * Performs no I/O. The encoding is specified in doc/internals/protocol/call-journal.md. */
 #ifndef MCP_FORWARDED_H
@@ -20,51 +16,67 @@
 #include "base/cursor.h"
 #include "base/status.h"
 
-/* Type of a message between nodes about a stateful upstream instance. */
+/* Type of a forwarded message, sent as its first byte. */
 enum forward_type {
-	FORWARD_REQUEST = 1,     /* execute the JSON-RPC request in payload */
-	FORWARD_SUBSCRIBE = 2,   /* subscribe to the resource whose URI is in payload */
-	FORWARD_UNSUBSCRIBE = 3, /* unsubscribe from the resource in payload */
-	FORWARD_MOVED = 4,       /* the sender now owns the instance; other nodes stop theirs */
+	/* From the entry node: */
+	FORWARD_REQUEST = 'r', /* execute the JSON-RPC request in the payload */
+	FORWARD_ATTACH = 'a',  /* relay a call that the receiver is executing or has completed */
+	FORWARD_DETACH = 'd',  /* the entry node has no more clients for the call */
+	FORWARD_CANCEL = 'c',  /* the client canceled the call whose JSON-RPC ID is the payload */
+	/* From the owner: */
+	FORWARD_STARTED = 's',  /* the call has a journal */
+	FORWARD_NOTIFY = 'n',   /* the payload is a batch of progress and log notifications */
+	FORWARD_RESPONSE = 'e', /* the payload is the final JSON-RPC response */
+	FORWARD_GONE = 'g', /* the sender will not respond; consult the journal or route again */
+	FORWARD_CANCELED = 'x', /* the client canceled the call through another node */
 };
 
-/* Sizes of the AES-256-GCM key and nonce, session ID and upstream name of a forwarded message. */
-enum {
-	FORWARD_KEY_BYTES = 32,
-	FORWARD_NONCE_BYTES = 12,
-	FORWARD_ID_BYTES = 16,
-	FORWARD_NAME_MAX = 128, /* bytes in an upstream name */
+/* Bits of forwarded_message.flags. */
+enum forward_flag {
+	FORWARD_RETRYABLE = 1,   /* REQUEST: the entry node may run the call again */
+	FORWARD_MAY_BE_TASK = 2, /* REQUEST: the client supports tasks */
+	FORWARD_IS_TASK = 4,     /* REQUEST: the call starts as a task */
+	/* REQUEST: the sender owns the call's journal but is not executing it. The receiver claims
+	 * the journal instead of creating it. */
+	FORWARD_HANDOFF = 8,
+	/* ATTACH: the journal shows that the receiver completed the call; send the cached result.
+	 */
+	FORWARD_FETCH = 16,
+	FORWARD_ALL_FLAGS = 31,
 };
 
-/* Message between nodes that forwards a request or subscription to the owner of an upstream
- * instance, or announces a new owner. */
+enum { FORWARD_ID_BYTES = 16 }; /* size of a session ID and of an attempt ID */
+
+/* A message between an entry node and an owner. Fields that its type does not use are zero. */
 struct forwarded_message {
 	enum forward_type type;
-	uint64_t from;              /* ID of the sending node process */
-	uint64_t to;                /* ID of the receiving node process; 0 to broadcast */
-	struct bytes_view upstream; /* name of the upstream */
-	/* For FORWARD_REQUEST: the location and claim count of the call's journal, followed by the
-	 * client's properties. */
+	uint8_t flags;  /* bitmask of enum forward_flag */
+	uint64_t relay; /* chosen by the entry node and echoed by the owner */
+	/* The location of the call's journal, which need not exist. It identifies the call. */
 	uint8_t session[FORWARD_ID_BYTES];
 	uint32_t stream;
-	uint32_t claims;
-	uint8_t version;           /* enum mcp_version */
-	uint8_t capabilities;      /* bitmask of enum client_capability */
-	uint8_t log_level;         /* as returned by mcp_log_level_parse() */
-	uint64_t principal;        /* gateway_principal_digest() of the caller */
-	uint64_t revision;         /* FORWARD_MOVED: placement revision; the highest wins */
-	struct bytes_view payload; /* JSON-RPC message or resource URI */
+	uint64_t event; /* RESPONSE: journal event that committed the outcome, or 0 if none did */
+
+	/* REQUEST only: */
+	uint64_t epoch;  /* placement epoch under which the receiver owns the instance */
+	uint32_t claims; /* with FORWARD_HANDOFF: number of claims accepted so far */
+	/* Store request ID for the BEGIN event. All attempts to start the call share it. */
+	uint8_t begin_id[FORWARD_ID_BYTES];
+	uint64_t begin_after; /* log index that precedes all of those attempts */
+	uint64_t principal;   /* gateway_principal_digest() of the caller */
+	uint8_t version;      /* enum mcp_version */
+	uint8_t capabilities; /* bitmask of enum client_capability */
+	uint8_t log_level;    /* as returned by mcp_log_level_parse() */
+
+	struct bytes_view payload;
 };
 
-/* Serialize f, encrypt it with AES-256-GCM and append it to b. A nonce must never be reused with
- * the same key. Errors are recorded in the status of b. */
-void forwarded_message_encode(struct buf *b, const struct forwarded_message *f,
-                              const uint8_t key[FORWARD_KEY_BYTES],
-                              const uint8_t nonce[FORWARD_NONCE_BYTES]);
-/* Decrypt bytes into plaintext and parse the message into *ret, which points into that buffer.
- * Returns ST_MALFORMED if authentication or parsing fails, or ST_NOMEM. */
+/* Append the encoding of f to b, except for f->payload, which follows it on the wire. Errors are
+ * recorded in the status of b. */
+void forwarded_header_encode(struct buf *b, const struct forwarded_message *f);
+/* Decode a message into *ret, whose payload points into bytes. Returns ST_MALFORMED if it is
+ * truncated or has an unknown type, flag or protocol version. */
 CHECKED enum status forwarded_message_decode(struct bytes_view bytes,
-                                             const uint8_t key[FORWARD_KEY_BYTES],
-                                             struct buf *plaintext, struct forwarded_message *ret);
+                                             struct forwarded_message *ret);
 
 #endif

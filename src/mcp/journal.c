@@ -1,7 +1,5 @@
 #include "mcp/journal.h"
 
-enum { CLAIM_FAILOVER = 1 }; /* optional last byte of a CLAIM */
-
 void journal_event_encode(struct buf *b, const struct journal_event *e)
 {
 	buf_u8(b, (uint8_t)e->type);
@@ -10,22 +8,24 @@ void journal_event_encode(struct buf *b, const struct journal_event *e)
 	case JOURNAL_BEGIN:
 		buf_u8(b, (uint8_t)(e->retryable | e->task << 1));
 		buf_u64(b, e->owner);
+		buf_u64(b, e->execution);
 		buf_u64(b, e->digest);
 		buf_u16(b, (uint16_t)e->id.len);
 		buf_bytes(b, e->id.at, e->id.len);
 		break;
 	case JOURNAL_CLAIM:
 		buf_u64(b, e->owner);
+		buf_u64(b, e->execution);
 		buf_u64(b, e->prev_owner);
-		if (e->number != JOURNAL_ANY_CLAIM)
-			buf_u32(b, e->number);
-		if (e->failover)
-			buf_u8(b, CLAIM_FAILOVER);
+		buf_u32(b, e->number);
+		buf_u8(b, e->failover);
+		break;
+	case JOURNAL_COMPLETED:
+		buf_u64(b, e->owner);
 		break;
 	case JOURNAL_INPUT_RESPONSE:
 		buf_u32(b, e->number);
 		break;
-	case JOURNAL_NOTIFICATION:
 	case JOURNAL_INPUT_REQUEST:
 	case JOURNAL_TASK:
 	case JOURNAL_CANCEL:
@@ -45,8 +45,8 @@ static enum status decode_begin(struct cursor *c, struct journal_event *e)
 		return ST_MALFORMED;
 	e->retryable = (flags & 1) != 0;
 	e->task = (flags & 2) != 0;
-	if (cursor_u64(c, &e->owner) != ST_OK || cursor_u64(c, &e->digest) != ST_OK ||
-	    cursor_u16(c, &len) != ST_OK)
+	if (cursor_u64(c, &e->owner) != ST_OK || cursor_u64(c, &e->execution) != ST_OK ||
+	    cursor_u64(c, &e->digest) != ST_OK || cursor_u16(c, &len) != ST_OK)
 		return ST_MALFORMED;
 	e->id.len = len;
 	return cursor_bytes(c, len, &e->id.at);
@@ -54,19 +54,14 @@ static enum status decode_begin(struct cursor *c, struct journal_event *e)
 
 static enum status decode_claim(struct cursor *c, struct journal_event *e)
 {
-	uint8_t reason;
+	uint8_t failover;
 
-	if (cursor_u64(c, &e->owner) != ST_OK || cursor_u64(c, &e->prev_owner) != ST_OK)
+	if (cursor_u64(c, &e->owner) != ST_OK || cursor_u64(c, &e->execution) != ST_OK ||
+	    cursor_u64(c, &e->prev_owner) != ST_OK || cursor_u32(c, &e->number) != ST_OK ||
+	    cursor_u8(c, &failover) != ST_OK || failover > 1)
 		return ST_MALFORMED;
-	e->number = JOURNAL_ANY_CLAIM;
-	if (c->left == 0)
-		return ST_OK;
-	if (cursor_u32(c, &e->number) != ST_OK || e->number == JOURNAL_ANY_CLAIM)
-		return ST_MALFORMED;
-	if (cursor_u8(c, &reason) != ST_OK)
-		return ST_OK;
-	e->failover = true;
-	return reason == CLAIM_FAILOVER ? ST_OK : ST_MALFORMED;
+	e->failover = failover != 0;
+	return ST_OK;
 }
 
 enum status journal_event_decode(struct bytes_view bytes, struct journal_event *ret)
@@ -88,10 +83,12 @@ enum status journal_event_decode(struct bytes_view bytes, struct journal_event *
 	case JOURNAL_CLAIM:
 		st = decode_claim(&c, &e);
 		break;
+	case JOURNAL_COMPLETED:
+		st = cursor_u64(&c, &e.owner);
+		break;
 	case JOURNAL_INPUT_RESPONSE:
 		st = cursor_u32(&c, &e.number);
 		break;
-	case JOURNAL_NOTIFICATION:
 	case JOURNAL_INPUT_REQUEST:
 	case JOURNAL_TASK:
 	case JOURNAL_CANCEL:
@@ -108,9 +105,23 @@ enum status journal_event_decode(struct bytes_view bytes, struct journal_event *
 	return ST_OK;
 }
 
+/* A late outcome returns the call to its former owner, which invalidates pending claims. */
+static void apply_completed(struct journal *journal, const struct journal_event *e)
+{
+	if (e->owner != journal->owner) {
+		journal->owner = e->owner;
+		journal->execution = 0;
+		journal->claims++;
+	}
+	journal->completed = true;
+	journal->ended = !journal->retryable;
+}
+
 bool journal_apply(struct journal *journal, const struct journal_event *e)
 {
 	if (journal->started == (e->type == JOURNAL_BEGIN) || journal->ended)
+		return false;
+	if (journal->completed && e->type != JOURNAL_CLAIM && e->type != JOURNAL_CANCEL)
 		return false;
 	switch (e->type) {
 	case JOURNAL_BEGIN:
@@ -119,16 +130,19 @@ bool journal_apply(struct journal *journal, const struct journal_event *e)
 		journal->task = e->task;
 		journal->started_ms = e->wall_ms;
 		journal->owner = e->owner;
+		journal->execution = e->execution;
 		break;
 	case JOURNAL_CLAIM:
-		if (e->prev_owner != journal->owner ||
-		    (e->number != journal->claims && e->number != JOURNAL_ANY_CLAIM))
+		if (e->prev_owner != journal->owner || e->number != journal->claims)
 			return false;
 		journal->owner = e->owner;
+		journal->execution = e->execution;
+		journal->completed = false;
 		journal->claims++;
 		journal->failovers += e->failover;
 		break;
-	case JOURNAL_NOTIFICATION:
+	case JOURNAL_COMPLETED:
+		apply_completed(journal, e);
 		break;
 	case JOURNAL_INPUT_REQUEST:
 		journal->input_requests++;
@@ -142,6 +156,7 @@ bool journal_apply(struct journal *journal, const struct journal_event *e)
 		break;
 	case JOURNAL_CANCEL:
 	case JOURNAL_END:
+		journal->completed = false;
 		journal->ended = true;
 		break;
 	case JOURNAL_DELIVERED:

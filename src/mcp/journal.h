@@ -1,12 +1,16 @@
 /* The journal of a call: a replicated event stream in its session, from which any node can resume
  * the call. Events follow this grammar:
  *
- *   begin (claim | notification | input_request | input_response | task | cancel)* end delivered?
+ *   begin (claim | input_request | input_response | task | completed)* (end | cancel)? delivered?
  *
- * BEGIN names the owner and, if the call is retryable, contains the request. If the owner fails or
- * the call is forwarded (mcp/forwarded.h), other nodes append a CLAIM. A claim names the owner it
- * replaces, so log order decides between competing claims. The first END wins, as does the first
- * response to each input request, and events after CANCEL or END are ignored. Every node that
+ * The owner of a call writes BEGIN, which contains the request if the call is retryable. Another
+ * node takes the call over, or accepts a handoff (mcp/forwarded.h), by appending a CLAIM. A claim
+ * names the owner it replaces, so log order decides between competing claims.
+ *
+ * The outcome is either END, which contains the response, or COMPLETED, which names the node that
+ * has it in memory. The first outcome wins, even if a former owner wrote it, as does the first
+ * response to each input request. Events after CANCEL or an outcome are ignored, except that a
+ * retryable call can be claimed again after COMPLETED if the response is lost. Every node that
  * replays the journal therefore reaches the same state.
  *
  * Performs no I/O. The encoding is specified in doc/internals/protocol/call-journal.md. */
@@ -25,18 +29,18 @@
 enum journal_event_type {
 	JOURNAL_BEGIN = 'b',
 	JOURNAL_CLAIM = 'c',
-	JOURNAL_NOTIFICATION = 's', /* progress and log messages for a client on another node */
 	JOURNAL_INPUT_REQUEST = 'q',
 	JOURNAL_INPUT_RESPONSE = 'a',
 	JOURNAL_TASK = 'l', /* the call became a task; the client no longer waits for it */
 	JOURNAL_CANCEL = 'x',
 	JOURNAL_END = 'e',
+	JOURNAL_COMPLETED = 'd', /* the response is not in the journal; fetch it from the owner */
 	JOURNAL_DELIVERED = 't', /* the client has the response; a repeat is a new call */
 };
 
 /* Maximum length of the prefix of a BEGIN event that identifies its request: the fixed fields plus
  * an ID of RPC_ID_MAX bytes, each escaped as \\u00XX. */
-enum { JOURNAL_HEADER_BYTES = 1 + 8 + 1 + 8 + 8 + 2 + 6 * 256 + 2 };
+enum { JOURNAL_HEADER_BYTES = 1 + 8 + 1 + 8 + 8 + 8 + 2 + 6 * 256 + 2 };
 
 /* A call is started at most this many times, so that one that crashes or hangs its node cannot do
  * so without end. */
@@ -48,8 +52,9 @@ struct journal_event {
 	int64_t wall_ms;     /* Unix time of the event; informational only */
 	bool task;           /* BEGIN: the call is a task that the client polls */
 	bool retryable;      /* BEGIN: the call may safely be executed again */
-	bool failover;       /* CLAIM: the previous owner failed; false for a forwarded call */
-	uint64_t owner;      /* BEGIN, CLAIM: node process that now executes the call */
+	bool failover;       /* CLAIM: the previous owner failed; false for a handoff */
+	uint64_t owner;      /* BEGIN, CLAIM, COMPLETED: node process that executes the call */
+	uint64_t execution;  /* BEGIN, CLAIM: random ID by which the writer recognizes its event */
 	uint64_t prev_owner; /* CLAIM: the owner being replaced */
 	uint64_t digest;     /* BEGIN: hash of the ID and params, to detect duplicates */
 	/* INPUT_RESPONSE: input request number, starting at 1. CLAIM: count of claims accepted so
@@ -57,11 +62,9 @@ struct journal_event {
 	uint32_t number;
 	struct bytes_view id; /* BEGIN: JSON-encoded request ID */
 	/* BEGIN: the request, if retryable. INPUT_REQUEST: a JSON-RPC request. INPUT_RESPONSE, END:
-	 * a JSON-RPC response. NOTIFICATION: a batch of notifications
-	 * (doc/internals/protocol/call-journal.md). */
+	 * a JSON-RPC response. */
 	struct bytes_view payload;
 };
-#define JOURNAL_ANY_CLAIM UINT32_MAX /* unnumbered CLAIM from release 0.2 or earlier */
 
 /* Append the binary encoding of a journal event to b. Errors are recorded in the status of b. */
 void journal_event_encode(struct buf *b, const struct journal_event *e);
@@ -78,10 +81,12 @@ struct journal {
 	int64_t started_ms;      /* Unix time of the BEGIN event */
 	int64_t updated_ms;      /* Unix time of the last accepted event */
 	uint64_t owner;          /* node process that executes the call */
-	uint32_t claims;         /* number of accepted claims */
+	uint64_t execution;      /* from the event that named the owner */
+	uint32_t claims;         /* number of changes of owner or execution */
 	uint32_t failovers;      /* claims that replaced a failed owner, i.e. failed attempts */
 	uint32_t input_requests; /* number issued so far */
-	bool ended;              /* an END or CANCEL event was applied */
+	bool completed;          /* the owner holds the response; see JOURNAL_COMPLETED */
+	bool ended;              /* the state is final: no further event is accepted */
 };
 
 /* Apply the next event to a call's journal state. Returns false, leaving the state unchanged, if

@@ -288,6 +288,8 @@ static bool open_gateway(struct node *n)
 		        .secret = n->config->cookie,
 		        .node = n->config->node_name,
 		        .epmd_port = (uint16_t)n->config->epmd_port,
+		        .partition_grace_ms = n->config->mcp_partition_grace_ms,
+		        .replay_bytes_max = (size_t)n->config->mcp_replay_bytes_max,
 		        .session_ttl_ms = (uint64_t)n->config->mcp_session_idle_timeout_ms,
 		    },
 		    &n->gateway);

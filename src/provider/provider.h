@@ -61,6 +61,7 @@ struct call_ops {
 	void (*request_input)(struct call *c, json_t *requests, call_input_cb on_response);
 	void (*notify_changed)(struct call *c, const char *list, const char *uri);
 	void (*promote_to_task)(struct call *c);
+	bool (*reroute)(struct call *c); /* may be NULL */
 };
 
 /* Identifies the client that a call belongs to. State that an upstream keeps for one key is never
@@ -135,6 +136,13 @@ static inline void call_relay_log(struct call *c, json_t *params)
 static inline void call_request_input(struct call *c, json_t *requests, call_input_cb on_response)
 {
 	c->ops->request_input(c, requests, on_response);
+}
+
+/* Give back a call that has provably not run, so that it is executed on another node. Returns true
+ * if the provider must no longer access c, and false if it must finish the call itself. */
+static inline bool call_reroute(struct call *c)
+{
+	return c->ops->reroute != NULL && c->ops->reroute(c);
 }
 
 /* Mark the call as long-running. A client that supports MCP tasks receives a task to poll instead

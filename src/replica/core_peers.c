@@ -122,10 +122,10 @@ struct peer_channel *core_peer_channel(struct core *c)
 	return c->peers->channel;
 }
 
-enum run_liveness core_process_liveness(const struct core *c, uint64_t process)
+enum run_liveness core_process_liveness(const struct core *c, uint64_t process, int64_t grace_us)
 {
 	const enum run_liveness direct =
-	    cluster_run_liveness(c->cluster, process, c->ops.now_us(c->ops.arg));
+	    cluster_run_liveness(c->cluster, process, c->ops.now_us(c->ops.arg), grace_us);
 	const enum run_liveness relayed = peer_routes_relayed_liveness(&c->peers->routes, process);
 
 	return direct < relayed ? direct : relayed;

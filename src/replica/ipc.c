@@ -53,7 +53,8 @@ struct ipc_follow {
 	uint64_t after;
 	size_t max;
 	uint64_t owner; /* process that produces the events, or 0 for any */
-	bool owner_grace;
+	int64_t owner_grace_us;
+	bool require_stream;
 	bool wait_for_session; /* keep waiting if the session does not exist yet */
 	bool confirming;       /* a confirmed read is in flight */
 	bool canceled;         /* canceled during that read; freed when it completes */
@@ -101,6 +102,8 @@ static void ipc_send_reply(struct ipc_server *server, uint64_t ticket, struct ip
 		assert(r != NULL);
 		r->st = ST_NOMEM;
 	}
+	r->index = store_index(state_store(server->state));
+	r->request_id_floor = store_request_id_floor(state_store(server->state));
 	server->ops.reply(server->ops.arg, r);
 }
 
@@ -202,7 +205,7 @@ static void collect_events(struct ipc_follow *f, const struct store *store)
 	 * does not exist. */
 	if (f->first > 0)
 		f->outcome = IPC_TRIMMED;
-	else if (f->after > 0)
+	else if (f->after > 0 || f->require_stream)
 		f->outcome = IPC_CLOSED;
 }
 
@@ -223,7 +226,8 @@ static void follow_finish(struct ipc_follow *f, enum status st)
 
 static bool owner_may_be_alive(const struct ipc_follow *f)
 {
-	return f->owner == 0 || state_process_is_alive(f->server->state, f->owner, f->owner_grace);
+	return f->owner == 0 ||
+	       state_process_is_alive(f->server->state, f->owner, f->owner_grace_us);
 }
 
 /* If there is an outcome to report, send the reply, free f and return true. Otherwise return
@@ -299,7 +303,8 @@ static void handle_follow(struct ipc_server *server, const struct ipc_request *r
 	f->after = r->after;
 	f->max = r->max;
 	f->owner = r->owner;
-	f->owner_grace = r->owner_grace;
+	f->owner_grace_us = r->owner_grace_us;
+	f->require_stream = r->require_stream;
 	f->wait_for_session = r->wait_for_session;
 	queue_init(&f->owner_link);
 	f->watch.id = r->id;

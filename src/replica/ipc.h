@@ -48,10 +48,11 @@ struct ipc_request {
 	 * new events. */
 	bool confirm;
 	/* IPC_FOLLOW: the process (see core_process_id()) expected to produce the events, or 0 for
-	 * any. If it is lost, the reply is IPC_OWNER_LOST. owner_grace allows an unreachable owner
-	 * more time; see state_process_is_alive(). */
+	 * any. If it is lost, the reply is IPC_OWNER_LOST. owner_grace_us allows an unreachable
+	 * owner more time; see state_process_is_alive(). */
 	uint64_t owner;
-	bool owner_grace;
+	int64_t owner_grace_us;
+	bool require_stream;   /* IPC_FOLLOW: reply with IPC_CLOSED if the stream does not exist */
 	bool wait_for_session; /* IPC_FOLLOW: keep waiting if the session does not exist yet */
 	size_t len;
 	uint8_t bytes[];
@@ -84,6 +85,8 @@ struct ipc_reply {
 	enum ipc_outcome outcome;
 	enum status st;
 	uint64_t first;
+	uint64_t index;            /* store_index() when the reply was sent */
+	uint64_t request_id_floor; /* store_request_id_floor() at that time */
 	size_t len;
 	uint8_t bytes[]; /* len bytes followed by a NUL */
 };

@@ -427,8 +427,8 @@ struct peer_channel *state_peer_channel(struct state *s)
 	return core_peer_channel(s->core);
 }
 
-bool state_process_is_alive(const struct state *s, uint64_t process, bool allow_unreachable)
+bool state_process_is_alive(const struct state *s, uint64_t process, int64_t grace_us)
 {
-	return core_process_liveness(s->core, process) <=
-	       (allow_unreachable ? RUN_SUSPECT : RUN_ALIVE);
+	return core_process_liveness(s->core, process, grace_us) <=
+	       (grace_us > 0 ? RUN_SUSPECT : RUN_ALIVE);
 }

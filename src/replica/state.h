@@ -164,10 +164,10 @@ uint64_t state_process_id(const struct state *s);
 struct peer_channel *state_peer_channel(struct state *s);
 
 /* Return whether the node process with the given ID (see core_process_id()) is presumed to be
- * running. By default it must be reachable, directly or through the leader. With allow_unreachable,
- * a process that is unreachable or cannot write its log also counts, for up to PROCESS_TIMEOUT_US.
- * Returns false for an unknown ID. */
-bool state_process_is_alive(const struct state *s, uint64_t process, bool allow_unreachable);
+ * running. If grace_us is 0, it must be reachable, directly or through the leader. Otherwise, a
+ * process that is not known to have exited counts until it has been unreachable for grace_us, or
+ * unable to write its log for PROCESS_TIMEOUT_US. Returns false for an unknown ID. */
+bool state_process_is_alive(const struct state *s, uint64_t process, int64_t grace_us);
 /* Return true, with the reason in *ret_reason, if this node is currently rejecting client requests.
  * Watchers should then expect no further updates here, although other nodes may still be
  * serving. */

@@ -190,6 +190,7 @@ static enum status meta_decode(struct store *s, struct cursor *c)
 	s->limits = limits;
 	s->time_ms = (int64_t)times[0];
 	s->wall_ms = (int64_t)times[1];
+	s->request_id_floor = s->index; /* a snapshot does not record what was evicted */
 	st = origins_decode(c, s);
 	if (st == ST_OK)
 		st = dedup_decode(c, &s->by_origin, ORIGIN_KEY_BYTES, 0);

@@ -46,6 +46,7 @@ struct store {
 	uint64_t origins_digest;                  /* sum of the origins' hashes */
 	size_t n_origins;                         /* number of origins in use */
 	uint64_t digest;                          /* sum of the buckets' digests */
+	uint64_t request_id_floor;                /* not replicated; see store_request_id_floor() */
 	uint64_t index;                           /* log index of the last applied command */
 	uint64_t prev_index; /* index before the last command; not replicated */
 	/* position of the last command in its log entry; entries are applied atomically */

@@ -99,6 +99,23 @@ static bool lookup_by_request_id(const struct store *s, const struct command *cm
 	return true;
 }
 
+static void evict_oldest_request_id(struct store *s)
+{
+	const struct dedup_item *item = dedup_at(&s->by_request_id, 0);
+	struct store_reply reply;
+
+	if (store_result_decode(item->result + RESULT_OFFSET, item->result_len - RESULT_OFFSET,
+	                        &reply) == ST_OK &&
+	    reply.revision > s->request_id_floor)
+		s->request_id_floor = reply.revision;
+	dedup_evict_oldest(&s->by_request_id);
+}
+
+uint64_t store_request_id_floor(const struct store *s)
+{
+	return s->request_id_floor;
+}
+
 static enum status record_by_request_id(struct store *s, const struct command *cmd,
                                         const struct store_reply *reply)
 {
@@ -112,8 +129,9 @@ static enum status record_by_request_id(struct store *s, const struct command *c
 		value[i] = (uint8_t)(words[i / 8] >> (56 - 8 * (i % 8)));
 	store_begin_meta_change(s);
 	while (s->by_request_id.n > 0 &&
-	       is_expired(dedup_at(&s->by_request_id, 0), cmd->head.now_ms))
-		dedup_evict_oldest(&s->by_request_id);
+	       (dedup_next_victim(&s->by_request_id) != NULL ||
+	        is_expired(dedup_at(&s->by_request_id, 0), cmd->head.now_ms)))
+		evict_oldest_request_id(s);
 	return dedup_add(&s->by_request_id, key, sizeof key, value,
 	                 RESULT_OFFSET + result_encode(reply, value + RESULT_OFFSET));
 }

@@ -224,6 +224,9 @@ size_t store_list_sessions(const struct store *s, const struct session_id *after
 uint64_t store_digest(const struct store *s);
 /* Return the log index of the last applied command. */
 uint64_t store_index(const struct store *s);
+/* Return a log index such that the request IDs of all successful appends after it are still
+ * deduplicated. Replicas may return different, equally valid bounds. */
+uint64_t store_request_id_floor(const struct store *s);
 /* Return the log clock (the replicated monotonic time used for TTLs) at the last applied command,
  * in milliseconds. */
 int64_t store_time_ms(const struct store *s);

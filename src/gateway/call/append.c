@@ -36,8 +36,10 @@ static void submit_append(struct append *a)
 
 void append_begin(struct append *a)
 {
-	a->request_id[0] = frontend_random(a->gateway->frontend);
-	a->request_id[1] = frontend_random(a->gateway->frontend);
+	if (a->request_id[0] == 0 && a->request_id[1] == 0) {
+		a->request_id[0] = frontend_random(a->gateway->frontend);
+		a->request_id[1] = frontend_random(a->gateway->frontend);
+	}
 	queue_init(&a->retry_link);
 	submit_append(a);
 }

@@ -8,71 +8,34 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
+enum { REROUTES_MAX = 1 }; /* per call and node */
+
 const struct abort_error abort_canceled = {200, RPC_REJECTED, "the request was cancelled"};
 const struct abort_error abort_session_not_found = {404, RPC_SESSION_NOT_FOUND,
                                                     "Session not found"};
 
-/* --- Lifecycle ------------------------------------------------------------------------------- */
+/* --- State machine --------------------------------------------------------------------------- */
 
-/* Switch all subscribers to SSE so that they receive keep-alive comments. */
-static void upgrade_to_sse(struct gateway_call *gc)
+#define TO(state) (1U << CALL_##state)
+/* The journal can overrule this node at any time, and the gateway can fail any unfinished call. */
+#define ALWAYS (TO(COMPLETING) | TO(FOLLOWING) | TO(DONE))
+
+static const unsigned transitions[CALL_STATES] = {
+    [CALL_NEW] = ALWAYS | TO(ROUTING) | TO(RUNNING),
+    [CALL_ROUTING] = ALWAYS | TO(ROUTING) | TO(FORWARDED) | TO(BEGINNING) | TO(RUNNING),
+    [CALL_FORWARDED] = ALWAYS | TO(ROUTING) | TO(CLAIMING),
+    [CALL_BEGINNING] = ALWAYS | TO(ROUTING) | TO(RUNNING),
+    [CALL_CLAIMING] = ALWAYS | TO(ROUTING) | TO(CLAIMING),
+    [CALL_RUNNING] = ALWAYS | TO(ROUTING),
+    [CALL_COMPLETING] = ALWAYS,
+    [CALL_FOLLOWING] = ALWAYS | TO(CLAIMING),
+    [CALL_DONE] = TO(DONE),
+};
+
+bool gateway_call_is_executor(const struct gateway_call *gc)
 {
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &gc->subscribers)
-		response_start_sse(CONTAINER_OF(pos, struct subscriber, call_link)->response);
-}
-
-void gateway_call_arm_keepalive(struct gateway_call *gc)
-{
-	if (!mcp_supports_resumption(gc->session.version) && !queue_empty(&gc->subscribers))
-		timer_queue_add(gc->gateway->upgrade_timers, &gc->timer);
-}
-
-void gateway_call_defer_journal(struct gateway_call *gc)
-{
-	if (mcp_supports_resumption(gc->session.version))
-		timer_queue_add(gc->gateway->journal_timers, &gc->timer);
-	gateway_call_arm_keepalive(gc);
-}
-
-static void on_timer(struct timer_queue_entry *timer)
-{
-	struct gateway_call *gc = CONTAINER_OF(timer, struct gateway_call, timer);
-
-	gateway_call_ref(gc);
-	if (mcp_supports_resumption(gc->session.version))
-		gateway_call_start_journal(gc);
-	else if (!gc->lingering)
-		upgrade_to_sse(gc);
-	else
-		gateway_call_arm_keepalive(gc);
-	gc->lingering = false;
-	gateway_call_unref(gc);
-}
-
-struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_session *s)
-{
-	struct gateway_call *gc = calloc(1, sizeof *gc);
-
-	if (gc == NULL)
-		return NULL;
-	gc->gateway = gw;
-	gc->session = *s;
-	gc->progress = -1;
-	gc->timer.on_expire = on_timer;
-	queue_init(&gc->timer.link);
-	queue_init(&gc->subscribers);
-	queue_init(&gc->status_waiters);
-	queue_init(&gc->link);
-	queue_init(&gc->retry_link);
-	queue_init(&gc->entries);
-	queue_init(&gc->flush_link);
-	queue_init(&gc->lookup.link);
-	buf_init(&gc->response, SIZE_MAX);
-	buf_init(&gc->notifications, NOTIFICATION_BUFFER_MAX);
-	return gc;
+	return (1U << gc->state &
+	        (TO(ROUTING) | TO(BEGINNING) | TO(CLAIMING) | TO(RUNNING) | TO(COMPLETING))) != 0;
 }
 
 static void clear_input_state(struct gateway_call *gc)
@@ -83,52 +46,237 @@ static void clear_input_state(struct gateway_call *gc)
 	gc->input_requests = gc->input_responses = NULL;
 }
 
-static void gateway_call_free(struct gateway_call *gc)
+/* Change the state without canceling the provider. */
+static void set_state(struct gateway_call *gc, enum call_state next)
 {
-	clear_input_state(gc);
-	frontend_cancel_request(gc->gateway->frontend, &gc->follow);
-	timer_queue_cancel(&gc->timer);
-	queue_remove(&gc->link);
-	queue_remove(&gc->retry_link);
-	queue_remove(&gc->flush_link);
+	assert((transitions[gc->state] & 1U << next) != 0);
+	gc->state = next;
 	placement_lookup_cancel(&gc->lookup);
-	gateway_call_clear_cache(gc);
-	buf_close(&gc->response);
-	buf_close(&gc->notifications);
+	clear_input_state(gc);
+	if (next != CALL_BEGINNING && next != CALL_RUNNING) {
+		placement_leave(gc->admission);
+		gc->admission = NULL;
+	}
+	if (next == CALL_RUNNING || next == CALL_FOLLOWING)
+		gc->undispatched = false;
+	if (next != CALL_FOLLOWING)
+		forward_detach(gc);
+	if (!gateway_call_is_executor(gc))
+		relay_signal(gc, FORWARD_GONE);
+}
+
+void gateway_call_enter(struct gateway_call *gc, enum call_state next)
+{
+	const bool running = gc->state == CALL_RUNNING;
+
+	set_state(gc, next);
+	if (running)
+		gc->call.entry->provider->cancel(gc->call.entry->provider, &gc->call);
+}
+
+/* --- Timers ---------------------------------------------------------------------------------- */
+
+void gateway_call_arm_keepalive(struct gateway_call *gc)
+{
+	if (!mcp_supports_resumption(gc->session.version) && !queue_empty(&gc->subscribers) &&
+	    queue_empty(&gc->keepalive.link))
+		timer_queue_add(gc->gateway->upgrade_timers, &gc->keepalive);
+}
+
+/* Switch all subscribers to SSE so that they receive keep-alive comments. */
+static void on_keepalive_timer(struct timer_queue_entry *timer)
+{
+	struct gateway_call *gc = CONTAINER_OF(timer, struct gateway_call, keepalive);
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &gc->subscribers)
+		response_start_sse(CONTAINER_OF(pos, struct subscriber, call_link)->response);
+}
+
+void gateway_call_defer_journal(struct gateway_call *gc)
+{
+	if (gc->replication == CALL_LOCAL && mcp_supports_resumption(gc->session.version))
+		timer_queue_add(gc->gateway->journal_timers, &gc->timer);
+}
+
+/* A fast call needs no journal, and its entry node need not monitor the owner. */
+static void on_slow_call(struct timer_queue_entry *timer)
+{
+	struct gateway_call *gc = CONTAINER_OF(timer, struct gateway_call, timer);
+
+	gateway_call_ref(gc);
+	if (gc->state == CALL_FORWARDED)
+		gateway_call_follow_journal(gc);
+	else if (gc->state == CALL_RUNNING && mcp_supports_resumption(gc->session.version))
+		gateway_call_start_journal(gc);
+	gateway_call_unref(gc);
+}
+
+void gateway_call_retry_later(struct gateway_call *gc)
+{
+	queue_remove(&gc->retry_link);
+	queue_push(&gc->gateway->call_retry_queue, &gc->retry_link);
+}
+
+/* --- Lifecycle ------------------------------------------------------------------------------- */
+
+struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_session *s)
+{
+	struct gateway_call *gc = calloc(1, sizeof *gc);
+
+	if (gc == NULL)
+		return NULL;
+	gc->gateway = gw;
+	gc->session = *s;
+	gc->received_us = frontend_now_us(gw->frontend);
+	gc->progress = -1;
+	gc->timer.on_expire = on_slow_call;
+	gc->keepalive.on_expire = on_keepalive_timer;
+	queue_push(&gw->calls, &gc->link);
+	queue_init(&gc->timer.link);
+	queue_init(&gc->keepalive.link);
+	queue_init(&gc->subscribers);
+	queue_init(&gc->relays);
+	queue_init(&gc->status_waiters);
+	queue_init(&gc->stream_link);
+	queue_init(&gc->retry_link);
+	queue_init(&gc->entries);
+	queue_init(&gc->lookup.link);
+	buf_init(&gc->response, SIZE_MAX);
+	buf_init(&gc->notifications, NOTIFICATION_BUFFER_MAX);
+	return gc;
+}
+
+static void release_request(struct gateway_call *gc)
+{
 	if (gc->request == NULL)
 		json_decref(gc->id);
 	json_decref(gc->request);
 	retained_release(&gc->retained);
+}
+
+void gateway_call_set_request(struct gateway_call *gc, json_t *request)
+{
+	release_request(gc);
+	gc->request = json_incref(request);
+	gc->id = json_object_get(request, "id");
+	retained_charge(&gc->retained, gc->gateway, request);
+}
+
+void gateway_call_set_stream(struct gateway_call *gc, uint32_t stream)
+{
+	static const struct session_id no_session = {{0}};
+	const struct frontend *f = gc->gateway->frontend;
+
+	if (memcmp(&gc->session.id, &no_session, sizeof no_session) == 0) {
+		const uint64_t random[2] = {frontend_random(f), frontend_random(f)};
+
+		memcpy(gc->session.id.bytes, random, sizeof random);
+	}
+	if (stream == 0)
+		stream = (uint32_t)frontend_random(f) | MCP_STREAM_JOURNAL_BIT;
+	gc->cursor = (struct stream_cursor){.session = gc->session.id, .stream = stream};
+	queue_remove(&gc->stream_link);
+	queue_push(&gc->gateway->calls_by_stream[stream % GATEWAY_BUCKETS], &gc->stream_link);
+}
+
+struct gateway_call *gateway_call_next_at(struct gateway *gw, const struct session_id *session,
+                                          uint32_t stream, const struct gateway_call *previous)
+{
+	struct queue *bucket = &gw->calls_by_stream[stream % GATEWAY_BUCKETS];
+	struct queue *pos = previous == NULL ? bucket->next : previous->stream_link.next;
+
+	for (; pos != bucket; pos = pos->next) {
+		struct gateway_call *gc = CONTAINER_OF(pos, struct gateway_call, stream_link);
+
+		if (gc->cursor.stream == stream &&
+		    memcmp(&gc->session.id, session, sizeof *session) == 0)
+			return gc;
+	}
+	return NULL;
+}
+
+static void gateway_call_free(struct gateway_call *gc)
+{
+	set_state(gc, CALL_DONE);
+	frontend_cancel_request(gc->gateway->frontend, &gc->follow);
+	timer_queue_cancel(&gc->timer);
+	timer_queue_cancel(&gc->keepalive);
+	queue_remove(&gc->link);
+	queue_remove(&gc->stream_link);
+	queue_remove(&gc->retry_link);
+	gateway_call_clear_cache(gc);
+	buf_close(&gc->response);
+	buf_close(&gc->notifications);
+	release_request(gc);
 	catalog_entry_unref(gc->call.entry);
 	free(gc);
 }
 
-/* Return whether this node wrote a BEGIN event and has yet to learn whether it was the first, which
- * decides whether it executes the call. */
-static bool begin_is_pending(const struct gateway_call *gc)
+bool gateway_call_has_listeners(const struct gateway_call *gc)
 {
-	return gc->begin_event != 0 && !gc->journal.started && !gc->finished;
+	return !queue_empty(&gc->subscribers) || !queue_empty(&gc->relays);
 }
 
-/* Return whether this node has an unresolved claim. If the claim wins, this node must continue the
- * call, because other nodes will see a live owner and wait. */
-static bool claim_is_pending(const struct gateway_call *gc)
+/* A follower outlives a task status query until its timer expires, because a failed owner is only
+ * detected shortly after the last event has been read. */
+static bool has_work(const struct gateway_call *gc)
 {
-	return gc->claiming && !gc->journal.ended && !gc->finished;
+	if (gc->pending_writes > 0 || !queue_empty(&gc->subscribers) ||
+	    !queue_empty(&gc->status_waiters))
+		return true;
+	if (gc->state == CALL_FOLLOWING)
+		return !queue_empty(&gc->timer.link);
+	return gc->state != CALL_DONE;
 }
 
-/* A journaled call keeps running without subscribers, because its client may resume it. A call
+/* A journaled call keeps running without listeners, because its client may resume it. A call
  * without a journal cannot be resumed, so it is canceled. */
 void gateway_call_unref(struct gateway_call *gc)
 {
 	assert(gc->refs > 0);
-	if (gc->refs == 1 && gc->executing && queue_empty(&gc->subscribers) &&
-	    gc->state == CALL_LOCAL)
-		gateway_call_cancel_provider(gc);
-	if (--gc->refs == 0 && !gc->executing && gc->pending_writes == 0 && !gc->lingering &&
-	    !begin_is_pending(gc) && !claim_is_pending(gc) && !gateway_call_is_routing(gc) &&
-	    queue_empty(&gc->subscribers) && queue_empty(&gc->status_waiters))
+	if (gc->refs == 1 && gc->replication == CALL_LOCAL && !gateway_call_has_listeners(gc))
+		gateway_call_enter(gc, CALL_DONE);
+	if (--gc->refs == 0 && !has_work(gc))
 		gateway_call_free(gc);
+}
+
+/* Return the call at pos in gateway.calls with a new reference, or NULL at the end of the list. */
+static struct gateway_call *ref_at(struct gateway *gw, struct queue *pos)
+{
+	struct gateway_call *gc;
+
+	if (pos == &gw->calls)
+		return NULL;
+	gc = CONTAINER_OF(pos, struct gateway_call, link);
+	gateway_call_ref(gc);
+	return gc;
+}
+
+/* Ending one call can end another, so the next one is referenced before this one is released. */
+void gateway_call_for_each(struct gateway *gw, void (*fn)(struct gateway_call *gc, void *arg),
+                           void *arg)
+{
+	struct gateway_call *next;
+
+	for (struct gateway_call *gc = ref_at(gw, gw->calls.next); gc != NULL; gc = next) {
+		fn(gc, arg);
+		next = ref_at(gw, gc->link.next);
+		gateway_call_unref(gc);
+	}
+}
+
+size_t gateway_calls_in_flight(const struct gateway *gw)
+{
+	size_t n = 0;
+
+	for (struct queue *pos = gw->calls.next; pos != &gw->calls; pos = pos->next)
+		n++;
+	for (struct queue *pos = gw->backlog.messages.next; pos != &gw->backlog.messages;
+	     pos = pos->next)
+		n++;
+	return n;
 }
 
 /* --- Subscribers ----------------------------------------------------------------------------- */
@@ -166,16 +314,19 @@ void gateway_call_on_disconnect(struct subscriber *s)
 	(void)gateway_call_unsubscribe(s);
 	/* In MCP 2026-07-28, closing the stream cancels the call. A client that was waiting for a
 	 * plain JSON response may still retry with the same input responses. */
-	if (gc->session.version == MCP_2026_07_28 && gc->state == CALL_JOURNALED && streaming &&
-	    queue_empty(&gc->subscribers) && !gc->is_task && !gc->journal.ended)
+	if (gc->session.version == MCP_2026_07_28 && gc->replication == CALL_JOURNALED &&
+	    streaming && queue_empty(&gc->subscribers) && !gc->is_task && !gc->journal.ended)
 		gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_CANCEL});
 	gateway_call_unref(gc);
 }
 
-void gateway_call_send_response(struct gateway_call *gc, uint64_t event, struct bytes_view text)
+void gateway_call_respond(struct gateway_call *gc, uint64_t event, struct bytes_view text)
 {
 	struct queue *front;
 
+	if (event != 0 && !gc->retryable && !gc->journal_deleted && !queue_empty(&gc->subscribers))
+		gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_DELIVERED});
+	relay_send(gc, FORWARD_RESPONSE, event, text);
 	while ((front = queue_front(&gc->subscribers)) != NULL) {
 		struct subscriber *s = CONTAINER_OF(front, struct subscriber, call_link);
 		const struct sse_event_id id = {gc->cursor.stream, event, -1};
@@ -189,6 +340,7 @@ void gateway_call_send_response(struct gateway_call *gc, uint64_t event, struct 
 			    event != 0 && mcp_supports_resumption(gc->session.version) ? &id : NULL,
 			    text);
 	}
+	gateway_call_enter(gc, CALL_DONE);
 }
 
 void gateway_call_send_task(struct gateway_call *gc)
@@ -258,11 +410,9 @@ void gateway_call_deliver_input(struct gateway_call *gc)
  * request, or NULL. */
 static const json_t *supplied_input_responses(const struct gateway_call *gc)
 {
-	struct queue *front = gc->state == CALL_LOCAL ? queue_front(&gc->subscribers) : NULL;
-
-	return front == NULL
-	           ? NULL
-	           : CONTAINER_OF(front, struct subscriber, call_link)->response->input_responses;
+	if (gc->replication != CALL_LOCAL || gc->session.version != MCP_2026_07_28)
+		return NULL;
+	return json_object_get(gc->call.params, "inputResponses");
 }
 
 static void on_input_request(struct call *c, json_t *requests, call_input_cb on_input)
@@ -297,7 +447,7 @@ static void on_input_request(struct call *c, json_t *requests, call_input_cb on_
 	json_decref(requests);
 	if (json_object_size(gc->input_requests) == 0)
 		gateway_call_deliver_input(gc);
-	else if (gc->state == CALL_JOURNALED)
+	else if (gc->replication == CALL_JOURNALED)
 		gateway_call_journal_input_requests(gc);
 	else
 		gateway_call_start_journal(gc);
@@ -312,7 +462,7 @@ static void on_promote_to_task(struct call *c)
 		return;
 	gateway_call_ref(gc);
 	gc->is_task = true;
-	if (gc->state == CALL_JOURNALED)
+	if (gc->replication == CALL_JOURNALED)
 		gateway_call_journal_task(gc);
 	else
 		gateway_call_start_journal(gc);
@@ -326,38 +476,61 @@ static void on_changed(struct call *c, const char *list, const char *uri)
 
 /* --- Completion ------------------------------------------------------------------------------ */
 
-static void finish_call(struct gateway_call *gc)
+/* Deliver gc->response, through the journal if there is one. If the journal is still being created
+ * or the session validated, that step delivers it. */
+static void complete_call(struct gateway_call *gc)
 {
-	/* A provider that did not end the call itself still points to it. */
-	gateway_call_cancel_provider(gc);
-	gc->has_response = true;
-	clear_input_state(gc);
-	if (gc->state == CALL_JOURNALED)
+	if (gc->replication == CALL_JOURNALED)
 		gateway_call_journal_response(gc);
-	else if (gc->state == CALL_LOCAL)
-		gateway_call_send_response(
-		    gc, 0, (struct bytes_view){gc->response.base, gc->response.len});
+	else if (gc->replication == CALL_LOCAL && !gc->speculative)
+		gateway_call_respond(gc, 0, buf_view(&gc->response));
+}
+
+/* Complete the call with a response that the gateway has generated. */
+static void complete_with_error(struct gateway_call *gc)
+{
+	gc->provider_response = false;
+	gateway_call_enter(gc, CALL_COMPLETING);
+	complete_call(gc);
+}
+
+/* Complete the call with the response of its provider, which no longer refers to it. */
+static void complete_with_response(struct gateway_call *gc)
+{
+	gateway_call_ref(gc);
+	gc->provider_response = true;
+	set_state(gc, CALL_COMPLETING);
+	complete_call(gc);
+	gateway_call_unref(gc);
 }
 
 static void on_result(struct call *c, struct bytes_view result)
 {
 	struct gateway_call *gc = gateway_call_of(c);
 
-	gateway_call_ref(gc);
-	gc->executing = false;
+	buf_reset(&gc->response);
 	rpc_put_result(&gc->response, gc->id, result);
-	finish_call(gc);
-	gateway_call_unref(gc);
+	complete_with_response(gc);
+}
+
+static void on_fail(struct call *c, json_t *error)
+{
+	struct gateway_call *gc = gateway_call_of(c);
+
+	buf_reset(&gc->response);
+	rpc_put_error_object(&gc->response, gc->id, error);
+	json_decref(error);
+	complete_with_response(gc);
 }
 
 void gateway_call_fail(struct gateway_call *gc, int code, const char *message)
 {
 	buf_reset(&gc->response);
 	rpc_put_error(&gc->response, gc->id, code, message, NULL);
-	finish_call(gc);
+	complete_with_error(gc);
 }
 
-void gateway_call_finish_tool_error(struct gateway_call *gc, const char *text)
+static void set_tool_error(struct gateway_call *gc, const char *text)
 {
 	json_t *result = json_pack("{s:[{s:s, s:s}], s:b}", "content", "type", "text", "text", text,
 	                           "isError", true);
@@ -369,25 +542,47 @@ void gateway_call_finish_tool_error(struct gateway_call *gc, const char *text)
 	rpc_put_result(&gc->response, gc->id, buf_view(&b));
 	buf_close(&b);
 	json_decref(result);
-	finish_call(gc);
 }
 
-static void on_fail(struct call *c, json_t *error)
+void gateway_call_finish_tool_error(struct gateway_call *gc, const char *text)
+{
+	set_tool_error(gc, text);
+	complete_with_error(gc);
+}
+
+void gateway_call_respond_tool_error(struct gateway_call *gc, const char *text)
+{
+	set_tool_error(gc, text);
+	gateway_call_respond(gc, 0, buf_view(&gc->response));
+}
+
+/* The lookup with this process as the failed owner moves the instance. */
+static bool on_reroute(struct call *c)
 {
 	struct gateway_call *gc = gateway_call_of(c);
 
+	if (gc->speculative || gc->gateway->closing || c->entry->provider->affinity == NULL ||
+	    gc->reroutes >= REROUTES_MAX)
+		return false;
 	gateway_call_ref(gc);
-	gc->executing = false;
-	buf_reset(&gc->response);
-	rpc_put_error_object(&gc->response, gc->id, error);
-	json_decref(error);
-	finish_call(gc);
+	gc->reroutes++;
+	set_state(gc, CALL_ROUTING);
+	gc->undispatched = true;
+	gc->owner = (struct placement_owner){0, 0};
+	gc->failed_owner = gc->gateway->process;
+	gateway_call_route(gc);
 	gateway_call_unref(gc);
+	return true;
 }
 
-static const struct call_ops call_ops = {on_result,         on_fail,          gateway_call_progress,
-                                         gateway_call_log,  on_input_request, on_changed,
-                                         on_promote_to_task};
+static const struct call_ops call_ops = {.complete = on_result,
+                                         .fail = on_fail,
+                                         .progress = gateway_call_progress,
+                                         .log = gateway_call_log,
+                                         .request_input = on_input_request,
+                                         .notify_changed = on_changed,
+                                         .promote_to_task = on_promote_to_task,
+                                         .reroute = on_reroute};
 
 /* The reference keeps the entry valid if it is removed from the catalog during the call. */
 void gateway_call_set_entry(struct gateway_call *gc, const struct catalog_entry *entry)
@@ -421,14 +616,12 @@ struct affinity_key gateway_affinity_key(const struct provider *p, const struct 
 	return key;
 }
 
-void gateway_call_dispatch(struct gateway_call *gc, const struct catalog_entry *entry)
+void gateway_call_dispatch(struct gateway_call *gc)
 {
+	const struct catalog_entry *entry = gc->call.entry;
 	json_t *params = json_object_get(gc->request, "params");
 
-	gateway_call_set_entry(gc, entry);
-	gc->undispatched = false;
-	gc->dispatched_us = frontend_now_us(gc->gateway->frontend);
-	gc->executing = true;
+	gateway_call_enter(gc, CALL_RUNNING);
 	gc->progress = -1;
 	gc->inputs_completed = 0;
 	gc->call = (struct call){
@@ -441,16 +634,6 @@ void gateway_call_dispatch(struct gateway_call *gc, const struct catalog_entry *
 	if (gc->session.version != MCP_2026_07_28)
 		memcpy(&gc->call.session, gc->session.id.bytes, sizeof gc->call.session);
 	entry->provider->start(entry->provider, &gc->call);
-}
-
-void gateway_call_cancel_provider(struct gateway_call *gc)
-{
-	gateway_call_cancel_routing(gc);
-	if (!gc->executing)
-		return;
-	gc->executing = false;
-	clear_input_state(gc);
-	gc->call.entry->provider->cancel(gc->call.entry->provider, &gc->call);
 }
 
 /* --- Starting and canceling ------------------------------------------------------------------ */
@@ -475,75 +658,79 @@ uint64_t gateway_json_digest(const struct gateway *gw, json_t *root)
 }
 
 void gateway_call_start(struct response *r, const struct mcp_session *s, json_t *root,
-                        const struct catalog_entry *entry, uint32_t stream, uint64_t stored_owner)
+                        const struct catalog_entry *entry, uint32_t stream,
+                        struct placement_owner owner)
 {
 	struct gateway_call *gc = gateway_call_new(r->gateway, s);
 
+	if (gc != NULL)
+		gateway_call_ref(gc);
 	if (gc == NULL || gateway_call_subscribe(gc, r) == NULL) {
-		free(gc);
 		response_send_error(r, 503, json_object_get(root, "id"), RPC_REJECTED,
 		                    status_text(ST_NOMEM));
-		return;
-	}
-	gateway_call_ref(gc);
-	gc->principal = r->principal;
-	gc->request = json_incref(root);
-	retained_charge(&gc->retained, gc->gateway, root);
-	gc->id = json_object_get(root, "id");
-	gc->cursor.stream = stream;
-	queue_push(&r->gateway->local_calls, &gc->link);
-	gc->may_be_task = r->task == TASKS_CREATE;
-	gc->is_task = gc->may_be_task && !entry->task_deferred;
-	gc->stored_owner = stored_owner;
-	if (!entry->read_only || gc->is_task) {
-		gateway_call_set_entry(gc, entry);
-		gateway_call_start_journal(gc);
 	} else {
-		gateway_call_defer_journal(gc);
-		gateway_call_route(gc, entry);
+		gateway_call_set_request(gc, root);
+		gateway_call_set_entry(gc, entry);
+		gc->principal = r->principal;
+		gc->retryable = entry->read_only;
+		gc->may_be_task = r->task == TASKS_CREATE;
+		gc->is_task = gc->may_be_task && !entry->task_deferred;
+		gc->undispatched = true;
+		gc->owner = owner;
+		if (gateway_call_needs_journal(gc))
+			gateway_call_set_stream(gc, stream);
+		gateway_call_arm_keepalive(gc);
+		gateway_call_route(gc);
+	}
+	if (gc != NULL)
+		gateway_call_unref(gc);
+}
+
+/* If the journal is being created, the cancellation is appended once it exists. */
+void gateway_call_cancel_by_client(struct gateway_call *gc)
+{
+	gateway_call_ref(gc);
+	if (gc->replication == CALL_JOURNALED) {
+		gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_CANCEL});
+	} else {
+		if (gc->state == CALL_FORWARDED)
+			forward_cancel(gc->gateway, gc->forward.target, &gc->session.id,
+			               gc->cursor.stream, gc->id);
+		relay_signal(gc, FORWARD_CANCELED);
+		gateway_call_enter(gc, CALL_DONE);
+		gateway_call_abort_subscribers(gc, &abort_canceled);
 	}
 	gateway_call_unref(gc);
 }
 
-bool gateway_call_cancel(struct gateway *gw, const struct session_id *session, const json_t *id)
+bool gateway_call_cancel_local(struct gateway *gw, const struct session_id *session,
+                               const json_t *id)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &gw->local_calls) {
+	QUEUE_EACH (pos, after, &gw->calls) {
 		struct gateway_call *gc = CONTAINER_OF(pos, struct gateway_call, link);
 
-		if (memcmp(&gc->session.id, session, sizeof *session) != 0 ||
+		if (gc->replication == CALL_JOURNALED || gc->state == CALL_DONE ||
+		    gc->speculative || memcmp(&gc->session.id, session, sizeof *session) != 0 ||
 		    json_equal(gc->id, id) != 1)
 			continue;
-		gateway_call_ref(gc);
-		gc->finished = true;
-		gateway_call_cancel_provider(gc);
-		gateway_call_abort_subscribers(gc, &abort_canceled);
-		gateway_call_unref(gc);
+		gateway_call_cancel_by_client(gc);
 		return true;
 	}
 	return false;
 }
 
-static size_t count_in_flight(const struct queue *calls)
+bool gateway_call_cancel(struct gateway *gw, const struct session_id *session, const json_t *id)
 {
-	size_t n = 0;
+	uint64_t peers[MEMBERS_MAX];
+	size_t n;
 
-	for (struct queue *pos = calls->next; pos != calls; pos = pos->next) {
-		const struct gateway_call *gc = CONTAINER_OF(pos, struct gateway_call, link);
-
-		if (!gc->finished && !gc->journal.ended)
-			n++;
-	}
-	return n;
-}
-
-size_t gateway_calls_in_flight(const struct gateway *gw)
-{
-	size_t n = count_in_flight(&gw->local_calls);
-
-	for (size_t i = 0; i < GATEWAY_BUCKETS; i++)
-		n += count_in_flight(&gw->journaled_calls[i]);
-	return n;
+	if (gateway_call_cancel_local(gw, session, id))
+		return true;
+	n = frontend_peer_list(gw->frontend, peers, MEMBERS_MAX);
+	for (size_t i = 0; i < n; i++)
+		forward_cancel(gw, peers[i], session, 0, id);
+	return false;
 }

@@ -1,72 +1,131 @@
 /* The state of one MCP call on this node. Private to src/gateway/call.
  *
- *   LOCAL      -> JOURNALING  the call is slow or has a message for the client
- *   LOCAL      -> finished    the call completes
- *   JOURNALING -> JOURNALED   the journal is committed
- *   JOURNALING -> LOCAL       the journal cannot be written
- *   JOURNALED  -> finished    the final event is read from the journal
+ * A call has two independent states. enum call_state is what this node does with it; call.c has
+ * the table of transitions. The usual paths are:
  *
- * A mutating call starts in JOURNALING and is dispatched only in JOURNALED. A call that started on
- * another node is JOURNALED from the beginning. */
+ *   owner, read-only:   ROUTING -> RUNNING -> COMPLETING -> DONE
+ *   owner, mutating:    ROUTING -> BEGINNING -> RUNNING -> COMPLETING -> DONE
+ *   entry node:         ROUTING -> FORWARDED -> FOLLOWING (once there is a journal) -> DONE
+ *   resumed elsewhere:  FOLLOWING -> DONE
+ *   failover:           FOLLOWING -> CLAIMING -> ROUTING -> ...
+ *
+ * enum call_replication is whether it has a journal. The owner creates the journal: before dispatch
+ * if the call is mutating or a task, and otherwise once it is slow or has a message for its
+ * client. */
 #ifndef GATEWAY_CALL_CALL_H
 #define GATEWAY_CALL_CALL_H
 
 #include "gateway/internal.h"
 
-/* Replication state of a call: known only to this node (LOCAL), waiting for its journal, a
- * replicated event log, to be committed (JOURNALING), or resumable on any node (JOURNALED). */
-enum gateway_call_state { CALL_LOCAL, CALL_JOURNALING, CALL_JOURNALED };
+/* What this node is doing with a call. */
+enum call_state {
+	CALL_NEW,        /* just allocated */
+	CALL_ROUTING,    /* looking up the owner of the provider instance */
+	CALL_FORWARDED,  /* sent to the owner, which the journal does not name yet */
+	CALL_BEGINNING,  /* waiting to learn whether its BEGIN event won and it may dispatch */
+	CALL_CLAIMING,   /* waiting to learn whether its CLAIM event won */
+	CALL_RUNNING,    /* the provider holds a pointer to the call */
+	CALL_COMPLETING, /* has a response, which is not confirmed yet */
+	CALL_FOLLOWING,  /* another execution is responsible; reading its journal */
+	CALL_DONE,       /* nothing is left to do */
+	CALL_STATES
+};
+
+/* Replication state of a call: known only to its entry node and owner (LOCAL), waiting for its
+ * journal, a replicated event log, to be committed (JOURNALING), or resumable on any node
+ * (JOURNALED). */
+enum call_replication { CALL_LOCAL, CALL_JOURNALING, CALL_JOURNALED };
+
+/* A reason not to dispatch a call although its BEGIN event has won. */
+enum dispatch_veto {
+	VETO_NONE,
+	VETO_DUPLICATE, /* an earlier attempt may have executed it */
+	VETO_WITHDRAWN, /* BEGIN took so long that the client no longer expects it to run */
+};
+
+/* The creation of a call's journal. */
+struct call_begin {
+	/* Store request ID for BEGIN, shared by all attempts so that at most one is appended. Zero
+	 * if the call has never been forwarded. */
+	uint64_t id[2];
+	uint64_t after;      /* with id: log index that precedes all attempts */
+	bool stalled;        /* this node cannot write, and BEGIN may or may not be committed */
+	bool marker_pending; /* the dispatch marker is being created */
+	enum dispatch_veto veto;
+};
+
+/* The entry node's side of a relay (mcp/forwarded.h). */
+struct call_forward {
+	uint64_t target;      /* process that was last asked for the call */
+	uint64_t relay;       /* ID of the open relay from target, or 0 if there is none */
+	uint32_t claims;      /* journal.claims when target was asked */
+	bool fetch;           /* target was asked for a result that the journal refers to */
+	unsigned declined;    /* consecutive requests that were answered with FORWARD_GONE */
+	int64_t declined_us;  /* when the first of them was */
+	unsigned lost_owners; /* owners that failed before the call had a journal */
+};
 
 /* One in-flight MCP request that this node executes, forwards or relays to a client. Its journal,
  * if it has one, is the replicated event log used for resumption and failover. */
 struct gateway_call {
 	struct gateway *gateway;
-	enum gateway_call_state state;
+	struct queue link;        /* in gateway.calls */
+	struct queue stream_link; /* in gateway.calls_by_stream, or unlinked */
+	struct queue retry_link;  /* in gateway.call_retry_queue, or unlinked */
+	unsigned refs;            /* see gateway_call_ref() */
+	enum call_state state;    /* change it with gateway_call_enter() */
+	enum call_replication replication;
+
+	/* The request */
 	struct mcp_session session;
-	uint64_t principal;          /* gateway_principal_digest() of the caller */
-	struct call call;            /* the provider's view of the call */
-	struct queue subscribers;    /* local clients waiting for the result */
-	struct queue status_waiters; /* local clients waiting for the task status */
-	bool may_be_task;            /* the client supports tasks */
-	bool is_task;                /* runs as a task, even with no client waiting */
-	bool lingering;              /* kept briefly after a status query to detect owner failure */
-	struct queue link;           /* in gateway.local_calls or gateway.journaled_calls */
-	struct timer_queue_entry timer; /* starts journaling or switches to SSE */
-	json_t *request;                /* JSON-RPC request; owned; NULL if not available here */
-	json_t *id;                     /* borrowed from request, or owned if request is NULL */
-	struct retained retained;       /* the memory of `request` */
-	unsigned refs;                  /* see gateway_call_ref() */
-	bool executing;                 /* the provider is executing the call */
-	bool speculative;               /* dispatched before its session was validated */
-	bool has_response;              /* response is complete */
-	struct buf response;            /* serialized JSON-RPC response */
-	struct buf notifications;       /* buffered until they can be sent */
-	double progress;                /* last progress value reported; negative if none */
+	uint64_t principal;       /* gateway_principal_digest() of the caller */
+	json_t *request;          /* JSON-RPC request; owned; NULL if not available here */
+	json_t *id;               /* borrowed from request, or owned if request is NULL */
+	struct retained retained; /* the memory of `request` */
+	int64_t received_us;
+	bool retryable;   /* has no side effects, so it may be executed again */
+	bool may_be_task; /* the client supports tasks */
+	bool is_task;     /* runs as a task, even with no client waiting */
+	bool speculative; /* dispatched before its session was validated */
 
-	uint64_t begin_event;           /* number of the BEGIN event that this node wrote, or 0 */
-	struct replica_request follow;  /* waits for journal events */
-	struct stream_cursor cursor;    /* read position in the journal */
-	struct queue retry_link;        /* in gateway.read_retry_queue, or unlinked */
-	struct journal journal;         /* state derived from the events read so far */
-	struct queue entries;           /* cached struct journal_entry, oldest first */
+	/* Who is waiting */
+	struct queue subscribers;           /* local clients waiting for the result */
+	struct queue relays;                /* entry nodes waiting for it (relay.c) */
+	struct queue status_waiters;        /* local clients waiting for the task status */
+	struct timer_queue_entry timer;     /* expires after JOURNAL_DELAY_MS */
+	struct timer_queue_entry keepalive; /* switches subscribers to SSE */
+
+	/* Routing */
 	struct placement_lookup lookup; /* finds the owner of the provider instance */
-	uint64_t stored_owner;          /* result of placement_stored_owner() */
-	uint64_t forward_to;            /* process that will execute the call; 0 for this one */
+	struct placement_owner owner;   /* result of a linearizable read; zero if not known */
+	struct placement *admission;    /* from placement_admit(), while BEGINNING or RUNNING */
 	uint64_t failed_owner;          /* previous owner that is known to have failed, or 0 */
-	bool undispatched;              /* never dispatched, and this node has the full request */
-	uint32_t claim_number;          /* number of this node's latest claim */
-	bool remote;                    /* the client is on another node; journal notifications */
-	struct queue flush_link;        /* in gateway.flush_queue, or unlinked */
-	int64_t dispatched_us, flushed_us; /* times of dispatch and last notification flush */
-	unsigned pending_writes;           /* journal appends in flight */
-	bool claiming;                     /* a claim by this node is pending */
-	bool marking;                      /* dispatch waits for gateway_call_mark_dispatch() */
-	bool finished;                     /* no further processing is needed */
+	unsigned reroutes;              /* see call_ops.reroute */
+	struct call_forward forward;
 
+	/* Execution */
+	struct call call;          /* the provider's view of the call */
+	uint64_t execution;        /* identifies this object's latest BEGIN or CLAIM event */
+	uint32_t claim_number;     /* journal.claims that the latest CLAIM event expects */
+	bool undispatched;         /* no provider on any node has started the call */
+	struct buf response;       /* serialized JSON-RPC response, while COMPLETING */
+	bool provider_response;    /* the provider, not the gateway, produced the response */
+	struct buf notifications;  /* buffered until they can be sent */
+	double progress;           /* last progress value reported; negative if none */
 	call_input_cb on_input;    /* set while the provider waits for input */
 	json_t *input_requests;    /* outstanding, by name; owned */
 	json_t *input_responses;   /* received so far, by name; owned */
 	uint32_t inputs_completed; /* journaled input requests already completed */
+
+	/* The journal */
+	struct call_begin begin;
+	struct replica_request follow; /* waits for journal events or the loss of an owner */
+	struct stream_cursor cursor;   /* location of the journal, and read position in it */
+	struct journal journal;        /* state derived from the events read so far */
+	struct queue entries;          /* cached struct journal_entry, oldest first */
+	uint64_t outcome_event;        /* number of the latest END or COMPLETED event read */
+	bool journal_deleted;          /* it was evicted while a relay was still open */
+	unsigned pending_writes;       /* journal appends in flight */
 };
 
 /* An event of a call's journal, cached for replay to clients that attach later. */
@@ -92,13 +151,45 @@ static inline void gateway_call_ref(struct gateway_call *gc)
 	gc->refs++;
 }
 
-/* Release a reference. Releasing the last one frees the call unless it is still executing, is being
- * routed, or has subscribers or pending journal operations. */
+/* Release a reference. Releasing the last one cancels a call that has neither a journal nor anyone
+ * waiting, and frees a call that this node has no more work for. */
 void gateway_call_unref(struct gateway_call *gc);
 
-/* Allocate a call in state CALL_LOCAL, with a copy of s and no references. Returns NULL if out of
- * memory. */
+/* Allocate a call in states CALL_NEW and CALL_LOCAL, with a copy of s and no references. Returns
+ * NULL if out of memory. */
 struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_session *s);
+/* Change the call's state and release what only the old state needed. In particular, leaving
+ * CALL_RUNNING cancels the provider. Aborts the process if the transition is not allowed. */
+void gateway_call_enter(struct gateway_call *gc, enum call_state next);
+/* Return whether this node executes the call, or is about to. */
+bool gateway_call_is_executor(const struct gateway_call *gc);
+/* Return whether a local client or an entry node is waiting for the call's result. */
+bool gateway_call_has_listeners(const struct gateway_call *gc);
+/* Return whether the call must have a journal before it is dispatched. */
+static inline bool gateway_call_needs_journal(const struct gateway_call *gc)
+{
+	return !gc->retryable || gc->is_task;
+}
+/* Set the call's JSON-RPC request, adding a reference to it and charging its memory. */
+void gateway_call_set_request(struct gateway_call *gc, json_t *request);
+/* Set the stream of the call's journal, in session gc->session.id. If stream is 0, a random one is
+ * chosen. A sessionless call without a session ID gets a random one. */
+void gateway_call_set_stream(struct gateway_call *gc, uint32_t stream);
+/* Return the next call on this node whose journal is at the given location, or NULL. Pass NULL as
+ * previous to get the first. */
+struct gateway_call *gateway_call_next_at(struct gateway *gw, const struct session_id *session,
+                                          uint32_t stream, const struct gateway_call *previous);
+/* Invoke fn for every call on this node, holding a reference to it. */
+void gateway_call_for_each(struct gateway *gw, void (*fn)(struct gateway_call *gc, void *arg),
+                           void *arg);
+/* Call gateway_call_continue() on the next tick. */
+void gateway_call_retry_later(struct gateway_call *gc);
+/* Cancel a call on behalf of its client, recording that in the journal if there is one. */
+void gateway_call_cancel_by_client(struct gateway_call *gc);
+/* Cancel the session's unjournaled call with this JSON-RPC ID. Returns false if this node has
+ * none. */
+bool gateway_call_cancel_local(struct gateway *gw, const struct session_id *session,
+                               const json_t *id);
 
 /* Register r to receive the call's notifications and result. Returns the new subscriber, or NULL if
  * out of memory. */
@@ -108,18 +199,15 @@ struct response *gateway_call_unsubscribe(struct subscriber *s);
 /* If the client cannot resume streams, switch its response to SSE after SSE_UPGRADE_MS, so that
  * keep-alive comments stop proxies from closing the connection. */
 void gateway_call_arm_keepalive(struct gateway_call *gc);
-/* Start the timer of a read-only call, which is journaled only if it runs longer than
- * JOURNAL_DELAY_MS. If the client cannot resume streams, arm the keep-alive timer instead. */
+/* Start the timer of a running read-only call, which is journaled only if it runs longer than
+ * JOURNAL_DELAY_MS and its client can resume streams. */
 void gateway_call_defer_journal(struct gateway_call *gc);
 
 /* Set the call's catalog entry, taking a reference to it and releasing the previous one. */
 void gateway_call_set_entry(struct gateway_call *gc, const struct catalog_entry *entry);
-/* Start executing the call on this node, with the provider of the given catalog entry. */
-void gateway_call_dispatch(struct gateway_call *gc, const struct catalog_entry *entry);
+/* Start executing the call on this node, with the provider of its catalog entry. */
+void gateway_call_dispatch(struct gateway_call *gc);
 
-/* Stop routing the call and, if its provider is executing it, cancel the execution. Sends no
- * response. */
-void gateway_call_cancel_provider(struct gateway_call *gc);
 /* End the call with a JSON-RPC error. A provider that is still running it is canceled. */
 void gateway_call_fail(struct gateway_call *gc, int code, const char *message);
 /* End the call with a tool result that has isError set and contains text. After a JSON-RPC error,
@@ -128,9 +216,18 @@ void gateway_call_finish_tool_error(struct gateway_call *gc, const char *text);
 /* Pass the collected input responses to the waiting provider, with JSON null for each input request
  * that has no response. */
 void gateway_call_deliver_input(struct gateway_call *gc);
-/* Send the JSON-RPC response in text to all subscribers and detach them. event is the response's
- * journal event number, used in the SSE event ID, or 0 if it was not journaled. */
-void gateway_call_send_response(struct gateway_call *gc, uint64_t event, struct bytes_view text);
+/* Send the JSON-RPC response in text to all subscribers and entry nodes, and enter CALL_DONE. event
+ * is the journal event that committed the outcome, used in the SSE event ID, or 0 if there is
+ * none. */
+void gateway_call_respond(struct gateway_call *gc, uint64_t event, struct bytes_view text);
+/* Like gateway_call_respond(), with an unjournaled tool result that has isError set. */
+void gateway_call_respond_tool_error(struct gateway_call *gc, const char *text);
+
+/* Tool error for a repeated mutating call whose journal no longer exists. */
+#define CALL_DUPLICATE_MESSAGE                                                                     \
+	"Outcome unknown: this call was already received, and its result is no longer stored. It " \
+	"was not run again."
+
 /* The error sent to waiting clients when a call is aborted without a result. */
 struct abort_error {
 	unsigned http_status;
@@ -156,13 +253,10 @@ void gateway_call_append(struct gateway_call *gc, const struct journal_event *e)
 /* Start replicating the call by creating its journal. Does nothing unless the call is in state
  * CALL_LOCAL. */
 void gateway_call_start_journal(struct gateway_call *gc);
-/* Asynchronously create the call's dispatch marker, an empty replicated session whose ID is derived
- * from the request, and then route the call to its provider. If the marker already exists, the call
- * is a duplicate and ends with "Outcome unknown" instead. This detects a retry even after the
- * original call's journal was evicted. */
-void gateway_call_mark_dispatch(struct gateway_call *gc);
-/* Append the final JSON-RPC response, gc->response, to the call's journal (its replicated event
- * log), asynchronously. */
+/* Record that the call's journal exists, and give resumable clients their first event ID. */
+void gateway_call_mark_journaled(struct gateway_call *gc);
+/* Append the outcome of the call to its journal, asynchronously. gc->response is included only if
+ * it is worth replicating; otherwise it goes to this node's result cache. */
 void gateway_call_journal_response(struct gateway_call *gc);
 /* Record in the call's journal (its replicated event log) that it has become an MCP task, which the
  * client polls. The write is asynchronous. */
@@ -171,17 +265,78 @@ void gateway_call_journal_task(struct gateway_call *gc);
  * before failover already wrote. Fails the call if they differ from that attempt's. */
 void gateway_call_journal_input_requests(struct gateway_call *gc);
 
-/* Route the call to the provider of entry. A stateless provider runs on this node; a stateful one
- * runs on the node that owns the client's instance. */
-void gateway_call_route(struct gateway_call *gc, const struct catalog_entry *entry);
-/* Route or forward the call, once its journal shows that this node was the first to start it. */
-void gateway_call_on_journal_started(struct gateway_call *gc);
-/* Cancel the call's pending placement lookup and forwarding, because another process has claimed
- * the call or it no longer needs to run. */
-void gateway_call_cancel_routing(struct gateway_call *gc);
-/* Return whether an unfinished call is being forwarded to another node, or has a journal and is
- * waiting for a placement lookup. */
-bool gateway_call_is_routing(const struct gateway_call *gc);
+/* Routing (route.c) */
+
+/* Execute or forward the call. A stateless provider runs on this node; a stateful one runs on the
+ * node that owns the client's instance. The call must have a request and a catalog entry. */
+void gateway_call_route(struct gateway_call *gc);
+/* Dispatch a call in state CALL_BEGINNING if its BEGIN event has won and nothing else is pending.
+ * Continue routing a call that was waiting for its journal. */
+void gateway_call_on_begin_progress(struct gateway_call *gc);
+/* Resolve the call's request again and set its catalog entry. Returns false after ending the call
+ * with an error if this node cannot execute it. */
+bool gateway_call_resolve(struct gateway_call *gc);
+/* Fail a retryable call that has used up its JOURNAL_ATTEMPTS_MAX attempts. */
+void gateway_call_fail_exhausted(struct gateway_call *gc);
+
+/* The entry node's side of a forwarded call (forward.c) */
+
+/* Send the call to gc->owner and enter CALL_FORWARDED. */
+void forward_request(struct gateway_call *gc);
+/* Open a relay from the owner that the journal names, unless that has been tried since the journal
+ * last changed its owner or outcome. Returns whether a relay is open. */
+bool forward_attach(struct gateway_call *gc);
+/* Close the call's relay, if it has one. */
+void forward_detach(struct gateway_call *gc);
+/* Route a call in state CALL_FORWARDED again, because its target declined it or, if lost is true,
+ * failed. */
+void forward_retry(struct gateway_call *gc, bool lost);
+/* Ask a node process to cancel the session's call with this JSON-RPC ID. stream is the location of
+ * its journal, or 0 if unknown. */
+void forward_cancel(struct gateway *gw, uint64_t process, const struct session_id *session,
+                    uint32_t stream, const json_t *id);
+
+/* The owner's side of a forwarded call (relay.c) */
+
+/* Handle FORWARD_REQUEST, FORWARD_ATTACH, FORWARD_DETACH or FORWARD_CANCEL. */
+void relay_on_message(struct gateway *gw, uint64_t from, const struct forwarded_message *f);
+/* Send a message to all entry nodes that wait for the call. FORWARD_RESPONSE, FORWARD_GONE and
+ * FORWARD_CANCELED also close their relays. event is used by FORWARD_RESPONSE only. */
+void relay_send(struct gateway_call *gc, enum forward_type type, uint64_t event,
+                struct bytes_view payload);
+/* Like relay_send(), for a message without a payload. */
+static inline void relay_signal(struct gateway_call *gc, enum forward_type type)
+{
+	relay_send(gc, type, 0, (struct bytes_view){NULL, 0});
+}
+/* Close the relays to entry nodes that have not been serving for a while. Called on every tick. */
+void relay_tick(struct gateway *gw);
+
+/* Messages to other nodes (backlog.c) */
+
+/* Send f to a node process, in order with earlier messages to it. The message is copied if the peer
+ * link has no room. Returns false if it was dropped because too much is waiting; that never happens
+ * to a message without a payload. */
+bool backlog_send(struct gateway *gw, uint64_t process, const struct forwarded_message *f);
+/* Pass waiting messages to the peer link, as far as it has room. */
+void backlog_flush(struct gateway *gw);
+/* Discard all waiting messages. */
+void backlog_clear(struct gateway *gw);
+
+/* Results that are not replicated (result_cache.c) */
+
+/* Keep a copy of the response of the call whose journal is at the given location. Older responses
+ * are evicted to make room. Does nothing if out of memory. */
+void result_cache_put(struct gateway *gw, const struct session_id *session, uint32_t stream,
+                      struct bytes_view response);
+/* Point *ret at a cached response, valid until the cache changes. Returns false if there is
+ * none. */
+bool result_cache_get(struct gateway *gw, const struct session_id *session, uint32_t stream,
+                      struct bytes_view *ret);
+/* Evict the responses that were stored before the monotonic time before_us. */
+void result_cache_expire(struct gateway *gw, int64_t before_us);
+
+/* Notifications (notify.c) */
 
 /* Provider callback (struct call_ops) that relays progress to the client as
  * notifications/progress. */
@@ -190,19 +345,13 @@ void gateway_call_progress(struct call *c, json_t *params);
 /* Relay a provider's log message to the client as notifications/message, unless level is unknown or
  * below the client's log level. Takes ownership of params. Implements call_ops.log. */
 void gateway_call_log(struct call *c, json_t *params);
-/* Send a batch of buffered notifications to the call's subscribers. If another node produced the
- * batch, event is the number of the journal event that carried it. */
-void gateway_call_send_notifications(struct gateway_call *gc, struct bytes_view notifications,
-                                     uint64_t event);
+/* Send a batch of notifications to the call's subscribers and entry nodes. */
+void gateway_call_send_notifications(struct gateway_call *gc, struct bytes_view batch);
 /* Emit the notifications that were withheld because the call started before its session was
  * validated, dropping log messages below the session's log level. */
 void gateway_call_emit_withheld(struct gateway_call *gc);
-/* Append the call's buffered notifications to its journal, for a client connected to another
- * node. */
-void gateway_call_journal_notifications(struct gateway_call *gc);
-/* Journal the buffered notifications of each forwarded call whose flush interval has elapsed.
- * Called on every gateway tick. */
-void gateway_flush_notifications(struct gateway *gw);
+
+/* Reading the journal (journal_read.c, input.c) */
 
 /* Return the first cached journal entry with the given type and input request number, or NULL if
  * there is none. The call owns the entry. */
@@ -213,17 +362,25 @@ const struct journal_entry *gateway_call_find_event(const struct gateway_call *g
  * arrived. Does nothing if the provider is not waiting for input. */
 void gateway_call_collect_input(struct gateway_call *gc);
 
-/* Read the call's journal from its current cursor, processing new events as they arrive. */
+/* Wait for the next events of the call's journal, and for the loss of the process that the call
+ * depends on. Call it again whenever that process may have changed. */
 void gateway_call_follow_journal(struct gateway_call *gc);
-/* Schedule a failed read of the call's journal to be retried on the next tick. */
-void gateway_call_retry_read(struct gateway_call *gc);
+/* Act on the state of the journal as read so far, then continue to follow it. */
+void gateway_call_continue(struct gateway_call *gc);
+/* Append a CLAIM that replaces the owner prev_owner if the journal has had `claims` claims, and
+ * enter CALL_CLAIMING. A failover counts toward JOURNAL_ATTEMPTS_MAX. */
+void gateway_call_claim(struct gateway_call *gc, uint64_t prev_owner, uint32_t claims,
+                        bool failover);
+/* Make the next read of the journal linearizable, and end the call if the journal no longer exists.
+ * Use it when the journal is known to have been created, but this node has not seen it. */
+void gateway_call_expect_journal(struct gateway_call *gc);
 /* Replay the call's cached journal entries to a subscriber that attached after they were read. */
 void gateway_call_replay(struct gateway_call *gc, struct subscriber *s);
 
 /* Free this node's in-memory copies of the call's journal events. The replicated journal is not
  * affected. */
 void gateway_call_clear_cache(struct gateway_call *gc);
-/* Return this node's call for the given session and journal stream, creating it if necessary.
+/* Return this node's call for a journal that is known to exist, creating the call if necessary.
  * principal is the caller's gateway_principal_digest(). Never returns NULL and does not take a
  * reference. */
 struct gateway_call *gateway_call_open(struct gateway *gw, const struct mcp_session *s,

@@ -1,170 +1,265 @@
-/* Routes calls to stateful providers. Such a call runs on the node that owns the instance, which
- * may differ from the entry node that holds the client's connection.
+/* The entry node's side of a forwarded call (doc/internals/decisions/0019-call-forwarding.md).
  *
- *   entry node: BEGIN, forward; if the owner fails or stalls: CLAIM, execute
- *   owner:      CLAIM, execute, END
- *
- * Only the first CLAIM wins, so the call is executed once. */
+ * The entry node sends the request to the owner and passes on what the owner relays. Any of these
+ * messages can be lost. After a loss it attaches to the call again, and if the owner does not have
+ * the call, it consults the journal or sends the request again. */
 #include <string.h>
 
 #include "gateway/call/call.h"
 
-bool gateway_call_is_routing(const struct gateway_call *gc)
-{
-	return !gc->finished && !gc->journal.ended &&
-	       (gc->forward_to != 0 || gc->marking ||
-	        (placement_lookup_pending(&gc->lookup) && gc->state != CALL_LOCAL));
-}
+/* A request is routed again without delay this many times after it has been declined. */
+enum { IMMEDIATE_RETRIES_MAX = 2 };
 
-void gateway_call_cancel_routing(struct gateway_call *gc)
+static struct forwarded_message message_for(const struct gateway_call *gc, enum forward_type type)
 {
-	gc->forward_to = 0;
-	gc->undispatched = false;
-	gc->marking = false;
-	placement_lookup_cancel(&gc->lookup);
-}
-
-static struct placement_key placement_key_of(const struct gateway_call *gc)
-{
-	return (struct placement_key){.provider = gc->call.entry->provider,
-	                              .session = gc->session,
-	                              .affinity = gateway_affinity_key(
-	                                  gc->call.entry->provider, &gc->session, gc->principal)};
-}
-
-/* Entry node */
-
-static void forward_call(struct gateway_call *gc)
-{
-	const struct placement_key key = placement_key_of(gc);
-	struct forwarded_message f = {.type = FORWARD_REQUEST,
-	                              .to = gc->forward_to,
-	                              .stream = gc->cursor.stream,
-	                              .claims = gc->journal.claims,
-	                              .version = (uint8_t)gc->session.version,
-	                              .capabilities = (uint8_t)gc->session.capabilities,
-	                              .log_level = (uint8_t)gc->session.log_level,
-	                              .principal = gc->principal};
-	struct buf text;
+	struct forwarded_message f = {
+	    .type = type, .relay = gc->forward.relay, .stream = gc->cursor.stream};
 
 	memcpy(f.session, gc->session.id.bytes, sizeof f.session);
+	return f;
+}
+
+static void open_relay(struct gateway_call *gc, uint64_t process)
+{
+	forward_detach(gc);
+	gc->forward.target = process;
+	gc->forward.relay = ++gc->gateway->last_relay_id;
+	gc->forward.claims = gc->journal.claims;
+	gc->forward.fetch = gc->journal.completed;
+}
+
+void forward_detach(struct gateway_call *gc)
+{
+	const struct forwarded_message f = message_for(gc, FORWARD_DETACH);
+
+	if (gc->forward.relay != 0)
+		(void)backlog_send(gc->gateway, gc->forward.target, &f);
+	gc->forward.relay = 0;
+}
+
+static void send_attach(struct gateway_call *gc)
+{
+	struct forwarded_message f = message_for(gc, FORWARD_ATTACH);
+
+	f.flags = gc->forward.fetch ? FORWARD_FETCH : 0;
+	(void)backlog_send(gc->gateway, gc->forward.target, &f);
+}
+
+bool forward_attach(struct gateway_call *gc)
+{
+	const struct call_forward *last = &gc->forward;
+
+	if (last->target == gc->journal.owner &&
+	    (last->relay != 0 ||
+	     (last->claims == gc->journal.claims && last->fetch == gc->journal.completed)))
+		return last->relay != 0;
+	open_relay(gc, gc->journal.owner);
+	send_attach(gc);
+	return true;
+}
+
+void forward_cancel(struct gateway *gw, uint64_t process, const struct session_id *session,
+                    uint32_t stream, const json_t *id)
+{
+	struct forwarded_message f = {.type = FORWARD_CANCEL, .stream = stream};
+	struct buf text;
+
+	memcpy(f.session, session->bytes, sizeof f.session);
+	buf_init(&text, 6 * RPC_ID_MAX + 2); /* no call has a longer ID */
+	rpc_put_value(&text, id);
+	f.payload = buf_view(&text);
+	if (buf_status(&text) == ST_OK)
+		(void)backlog_send(gw, process, &f);
+	buf_close(&text);
+}
+
+/* --- Sending the request --------------------------------------------------------------------- */
+
+/* Attempts of a read-only call are independent, so each has its own journal. Attempts of any other
+ * call share one, and the store accepts only the first BEGIN. */
+static void prepare_attempt(struct gateway_call *gc)
+{
+	const struct frontend *f = gc->gateway->frontend;
+
+	if (!gateway_call_needs_journal(gc)) {
+		gateway_call_set_stream(gc, 0);
+	} else if (gc->begin.after == 0) {
+		gc->begin.id[0] = frontend_random(f) | 1;
+		gc->begin.id[1] = frontend_random(f);
+		/* The call's confirmed read has seen at least the store's first command. */
+		gc->begin.after = frontend_applied_index(f);
+	}
+}
+
+static bool send_request(struct gateway_call *gc)
+{
+	struct forwarded_message f = message_for(gc, FORWARD_REQUEST);
+	struct buf text;
+	bool sent;
+
+	f.flags = (uint8_t)((gc->retryable ? FORWARD_RETRYABLE : 0) |
+	                    (gc->may_be_task ? FORWARD_MAY_BE_TASK : 0) |
+	                    (gc->is_task ? FORWARD_IS_TASK : 0) |
+	                    (gc->replication == CALL_JOURNALED ? FORWARD_HANDOFF : 0));
+	f.epoch = gc->owner.epoch;
+	f.claims = gc->journal.claims;
+	memcpy(f.begin_id, gc->begin.id, sizeof f.begin_id);
+	f.begin_after = gc->begin.after;
+	f.principal = gc->principal;
+	f.version = (uint8_t)gc->session.version;
+	f.capabilities = (uint8_t)gc->session.capabilities;
+	f.log_level = (uint8_t)gc->session.log_level;
 	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, gc->request);
 	f.payload = buf_view(&text);
-	placement_send(gc->gateway, &key, &f);
+	sent = buf_status(&text) == ST_OK && backlog_send(gc->gateway, gc->forward.target, &f);
 	buf_close(&text);
-	/* Restart the journal read with the new owner, so that it reports that process's
-	 * failure. */
-	if (gc->follow.id != 0) {
-		frontend_cancel_request(gc->gateway->frontend, &gc->follow);
+	return sent;
+}
+
+void forward_request(struct gateway_call *gc)
+{
+	gateway_call_enter(gc, CALL_FORWARDED);
+	if (gc->replication == CALL_LOCAL)
+		prepare_attempt(gc);
+	open_relay(gc, gc->owner.process);
+	if (!send_request(gc)) {
+		gc->forward.relay = 0;
+		gateway_call_retry_later(gc);
+	}
+	if (gc->replication == CALL_LOCAL && gc->forward.declined == 0)
+		timer_queue_add(gc->gateway->journal_timers, &gc->timer);
+	else
 		gateway_call_follow_journal(gc);
+}
+
+/* An owner that keeps declining calls, as it does when fenced, is treated as failed. */
+static bool has_declined_too_long(const struct gateway_call *gc)
+{
+	return gc->forward.declined > IMMEDIATE_RETRIES_MAX &&
+	       frontend_now_us(gc->gateway->frontend) - gc->forward.declined_us > INSTANCE_GRACE_US;
+}
+
+void forward_retry(struct gateway_call *gc, bool lost)
+{
+	if (lost || has_declined_too_long(gc)) {
+		gc->failed_owner = gc->forward.target;
+		gc->forward.declined = 0;
+		gc->forward.lost_owners++;
 	}
-}
-
-static void find_owner(struct gateway_call *gc);
-
-static void on_owner_found(struct placement_lookup *p, uint64_t process, enum status st)
-{
-	struct gateway_call *gc = CONTAINER_OF(p, struct gateway_call, lookup);
-	const struct abort_error unavailable = {503, RPC_REJECTED, status_text(st)};
-
-	gateway_call_ref(gc);
-	if (process == 0 && gc->state == CALL_LOCAL) {
-		gc->finished = true;
-		gateway_call_abort_subscribers(gc, &unavailable);
-	} else if (process == 0) {
-		find_owner(gc);
-	} else if (process == gc->gateway->process) {
-		gateway_call_dispatch(gc, gc->call.entry);
-	} else {
-		gc->forward_to = process;
-		if (gc->state == CALL_LOCAL)
-			gateway_call_start_journal(gc);
-		else if (gc->journal.started)
-			forward_call(gc);
-	}
-	gateway_call_unref(gc);
-}
-
-static void find_owner(struct gateway_call *gc)
-{
-	const struct placement_key key = placement_key_of(gc);
-
-	gc->lookup.on_complete = on_owner_found;
-	placement_find(gc->gateway, &key, gc->failed_owner, &gc->lookup);
-}
-
-/* Return whether both the session and the local state show this node as the owner. The session
- * alone is insufficient: this node may have detached the instance, or may not yet know that its
- * claim succeeded. */
-static bool is_confirmed_local(const struct gateway_call *gc)
-{
-	const struct placement_key key = placement_key_of(gc);
-
-	return gc->stored_owner != 0 && gc->stored_owner == gc->gateway->process &&
-	       placement_is_local(gc->gateway, &key);
-}
-
-void gateway_call_route(struct gateway_call *gc, const struct catalog_entry *entry)
-{
-	gateway_call_set_entry(gc, entry);
-	if (entry->provider->affinity == NULL || is_confirmed_local(gc)) {
-		gateway_call_dispatch(gc, entry);
+	gc->owner = (struct placement_owner){0, 0};
+	if (gc->replication == CALL_JOURNALED) {
+		/* Take the handoff back. If the target has claimed the call, this claim loses. */
+		gateway_call_claim(gc, gc->gateway->process, gc->journal.claims, false);
+		gateway_call_follow_journal(gc);
 		return;
 	}
-	gc->undispatched = true;
-	find_owner(gc);
-}
-
-/* A sessionless call has a session to itself, so its journal is never evicted. */
-static bool needs_marker(const struct gateway_call *gc)
-{
-	return !gc->journal.retryable && gc->session.version != MCP_2026_07_28 &&
-	       json_object_get(gc->request, MCP_IDEMPOTENCY_KEY) != NULL;
-}
-
-void gateway_call_on_journal_started(struct gateway_call *gc)
-{
-	if (gc->forward_to != 0)
-		forward_call(gc);
-	else if (needs_marker(gc))
-		gateway_call_mark_dispatch(gc);
-	else if (!placement_lookup_pending(&gc->lookup))
-		gateway_call_route(gc, gc->call.entry);
-}
-
-/* Owner node */
-
-void gateway_call_accept_forwarded(struct gateway *gw, const struct forwarded_message *f,
-                                   json_t *root)
-{
-	struct mcp_session s = {.version = (enum mcp_version)f->version,
-	                        .capabilities = f->capabilities,
-	                        .log_level = f->log_level};
-	struct gateway_call *gc;
-
-	memcpy(s.id.bytes, f->session, sizeof s.id.bytes);
-	gc = gateway_call_open(gw, &s, f->stream, f->principal);
-	gateway_call_ref(gc);
-	/* Another node may have claimed the call and forwarded it again. That node is now waiting,
-	 * so accept the newer request too. */
-	if (root != NULL && !gc->executing && (!gc->remote || f->claims > gc->claim_number)) {
-		if (gc->request == NULL)
-			json_decref(gc->id);
-		json_decref(gc->request);
-		gc->request = json_incref(root);
-		retained_charge(&gc->retained, gw, root);
-		gc->id = json_object_get(root, "id");
-		gc->undispatched = true;
-		gc->remote = true;
-		gc->claim_number = f->claims;
-		gc->claiming = true;
-		gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_CLAIM,
-		                                                .owner = gw->process,
-		                                                .prev_owner = f->from,
-		                                                .number = f->claims});
-		gateway_call_follow_journal(gc);
+	forward_detach(gc);
+	frontend_cancel_request(gc->gateway->frontend, &gc->follow);
+	if (!gateway_call_needs_journal(gc)) {
+		if (gc->forward.lost_owners >= JOURNAL_ATTEMPTS_MAX) {
+			gateway_call_fail_exhausted(gc);
+			return;
+		}
+		gateway_call_set_stream(gc, 0);
 	}
+	gateway_call_route(gc);
+}
+
+/* --- Messages from the owner ----------------------------------------------------------------- */
+
+/* After a handoff, the journal must show the target's claim before this node stands down. */
+static void on_started(struct gateway_call *gc)
+{
+	if (gc->replication != CALL_LOCAL)
+		return;
+	gateway_call_mark_journaled(gc);
+	gateway_call_enter(gc, CALL_FOLLOWING);
+	gateway_call_follow_journal(gc);
+}
+
+static void on_gone(struct gateway_call *gc)
+{
+	gc->forward.relay = 0;
+	if (gc->state == CALL_FOLLOWING) {
+		if (!gc->journal.started && !gc->journal_deleted)
+			gateway_call_expect_journal(gc);
+		gateway_call_continue(gc);
+		return;
+	}
+	if (gc->forward.declined++ == 0)
+		gc->forward.declined_us = frontend_now_us(gc->gateway->frontend);
+	if (gc->forward.declined <= IMMEDIATE_RETRIES_MAX && gc->replication == CALL_LOCAL) {
+		forward_retry(gc, false);
+	} else {
+		gateway_call_follow_journal(gc);
+		gateway_call_retry_later(gc);
+	}
+}
+
+static void on_owner_message(struct gateway_call *gc, const struct forwarded_message *f)
+{
+	switch (f->type) {
+	case FORWARD_STARTED:
+		on_started(gc);
+		break;
+	case FORWARD_NOTIFY:
+		if (mcp_supports_resumption(gc->session.version))
+			on_started(gc); /* FORWARD_STARTED may have been lost */
+		gateway_call_send_notifications(gc, f->payload);
+		break;
+	case FORWARD_RESPONSE:
+		gc->forward.relay = 0;
+		gateway_call_respond(
+		    gc, gc->forward.fetch && f->event == 0 ? gc->outcome_event : f->event,
+		    f->payload);
+		break;
+	case FORWARD_CANCELED:
+		gc->forward.relay = 0;
+		gateway_call_enter(gc, CALL_DONE);
+		gateway_call_abort_subscribers(gc, &abort_canceled);
+		break;
+	default:
+		on_gone(gc);
+	}
+}
+
+void forward_on_message(struct gateway *gw, uint64_t from, const struct forwarded_message *f)
+{
+	struct gateway_call *gc = NULL;
+	struct session_id session;
+
+	if (f->type == FORWARD_REQUEST || f->type == FORWARD_ATTACH || f->type == FORWARD_DETACH ||
+	    f->type == FORWARD_CANCEL) {
+		relay_on_message(gw, from, f);
+		return;
+	}
+	memcpy(session.bytes, f->session, sizeof session.bytes);
+	do
+		gc = gateway_call_next_at(gw, &session, f->stream, gc);
+	while (gc != NULL &&
+	       (f->relay == 0 || gc->forward.relay != f->relay || gc->forward.target != from));
+	if (gc == NULL)
+		return;
+	gateway_call_ref(gc);
+	on_owner_message(gc, f);
 	gateway_call_unref(gc);
-	json_decref(root);
+}
+
+static void reattach(struct gateway_call *gc, void *arg)
+{
+	if (gc->forward.target != *(const uint64_t *)arg)
+		return;
+	if (gc->forward.relay != 0) {
+		send_attach(gc);
+	} else if (gc->state == CALL_FOLLOWING) {
+		gc->forward.target = 0;
+		gateway_call_continue(gc);
+	}
+}
+
+void forward_on_peer_reset(struct gateway *gw, uint64_t process)
+{
+	backlog_flush(gw);
+	gateway_call_for_each(gw, reattach, &process);
 }

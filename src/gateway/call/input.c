@@ -154,7 +154,6 @@ void gateway_call_journal_input_requests(struct gateway_call *gc)
 	json_t *request;
 	bool same = true;
 
-	gateway_call_journal_notifications(gc);
 	if (batches_input_requests(gc)) {
 		same = journal_input_request(gc, number + 1, gc->input_requests);
 	} else {

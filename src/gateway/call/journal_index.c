@@ -4,9 +4,15 @@
 #include "gateway/internal.h"
 #include "mcp/journal.h"
 
+/* Return whether the call has an outcome that no client is known to have received. */
+static bool is_undelivered(const struct ipc_stream *s)
+{
+	return s->last == JOURNAL_END || s->last == JOURNAL_COMPLETED;
+}
+
 static bool has_ended(const struct ipc_stream *s)
 {
-	return s->last == JOURNAL_END || s->last == JOURNAL_CANCEL || s->last == JOURNAL_DELIVERED;
+	return is_undelivered(s) || s->last == JOURNAL_CANCEL || s->last == JOURNAL_DELIVERED;
 }
 
 /* Advance to the next journal of an unfinished call. Returns false if there are no more. */
@@ -90,7 +96,7 @@ static bool find_oldest_evictable(struct ipc_session session, int64_t after_ms, 
 	while (ipc_next_stream(&session, &s)) {
 		if (!has_ended(&s) || journal_event_decode(s.first, &begin) != ST_OK ||
 		    begin.wall_ms <= after_ms || begin.wall_ms >= *ret_ms ||
-		    (s.last == JOURNAL_END && begin.wall_ms > until_ms))
+		    (is_undelivered(&s) && begin.wall_ms > until_ms))
 			continue;
 		*ret_ms = begin.wall_ms;
 		*ret = s;

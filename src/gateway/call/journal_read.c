@@ -85,66 +85,22 @@ void gateway_call_replay(struct gateway_call *gc, struct subscriber *s)
 	}
 }
 
-/* Finish a mutating call whose owner failed. The call may or may not have been executed. */
-static void fail_outcome_unknown(struct gateway_call *x)
+/* --- Applying events ------------------------------------------------------------------------- */
+
+/* Learn the request from the BEGIN event, as far as it is journaled. */
+static void load_request(struct gateway_call *x, const struct journal_event *e)
 {
-	gateway_call_finish_tool_error(
-	    x, "Outcome unknown: the node executing this call failed. The call may have taken "
-	       "effect, or may still do so. Check before retrying.");
-}
-
-static void fail_attempts_exhausted(struct gateway_call *x)
-{
-	char message[192];
-
-	(void)snprintf(message, sizeof message,
-	               "Call failed after %d attempts: each node that ran it stopped or became "
-	               "unreachable. It will not be retried, because it may be the cause.",
-	               JOURNAL_ATTEMPTS_MAX);
-	gateway_call_fail(x, RPC_INTERNAL_ERROR, message);
-}
-
-/* Take over a call that this node now owns but is not executing. Dispatch it if that is safe, and
- * fail it otherwise. */
-static void take_over_call(struct gateway_call *x)
-{
-	const struct catalog_entry *entry = NULL;
-	const char *reason = "";
-	int code = 0;
-
-	if (!x->journal.retryable && !x->undispatched) {
-		fail_outcome_unknown(x);
-		return;
-	}
-	/* Checked before the request is resolved, which may be what stopped the other nodes. */
-	if (x->journal.failovers >= JOURNAL_ATTEMPTS_MAX) {
-		fail_attempts_exhausted(x);
-		return;
-	}
-	if (!retained_fits(&x->retained)) {
-		gateway_call_fail(x, RPC_REJECTED, MCP_OVERLOADED);
-		return;
-	}
-	entry = catalog_resolve(x->gateway, x->request, &code, &reason);
-	if (entry == NULL || (!entry->read_only && !x->undispatched))
-		gateway_call_fail(
-		    x, RPC_INTERNAL_ERROR,
-		    "the node executing this call failed, and this node cannot retry it");
-	else
-		gateway_call_route(x, entry);
-}
-
-static void apply_begin_event(struct gateway_call *x, const struct journal_event *e)
-{
+	json_t *request =
+	    e->retryable ? rpc_parse_trusted(e->payload.at, e->payload.len, NULL) : NULL;
 	struct rpc_message message;
 	const char *reason;
 
-	x->is_task = e->task;
-	if (x->request != NULL)
+	if (request == NULL) {
+		x->id = rpc_load(e->id.at, e->id.len);
 		return;
-	if (e->retryable)
-		x->request = rpc_parse_trusted(e->payload.at, e->payload.len, NULL);
-	retained_charge(&x->retained, x->gateway, x->request);
+	}
+	gateway_call_set_request(x, request);
+	json_decref(request);
 	if (x->session.version == MCP_2026_07_28 &&
 	    rpc_decode(x->request, &message, &reason) == ST_OK) {
 		const struct session_id session_id = x->session.id;
@@ -152,8 +108,29 @@ static void apply_begin_event(struct gateway_call *x, const struct journal_event
 		x->session = modern_parse_client(&message);
 		x->session.id = session_id;
 	}
-	x->id =
-	    x->request != NULL ? json_object_get(x->request, "id") : rpc_load(e->id.at, e->id.len);
+}
+
+/* Return whether the journal names this object as the one that executes the call. */
+static bool owns_journal(const struct gateway_call *x)
+{
+	return x->journal.started && x->execution != 0 && x->journal.execution == x->execution;
+}
+
+static void apply_begin_event(struct gateway_call *x, const struct journal_event *e,
+                              uint64_t request_id_floor)
+{
+	x->is_task = x->is_task || e->task;
+	x->retryable = e->retryable;
+	x->cursor.require_stream = false;
+	if (x->request == NULL)
+		load_request(x, e);
+	gateway_call_mark_journaled(x);
+	/* A load balancer may have sent the request to two nodes. The first BEGIN wins. */
+	if (!owns_journal(x) && x->state != CALL_CLAIMING)
+		gateway_call_enter(x, CALL_FOLLOWING);
+	/* If the store has forgotten request IDs, an earlier attempt may have come and gone. */
+	if (!x->retryable && x->begin.after != 0 && request_id_floor > x->begin.after)
+		x->begin.veto = VETO_DUPLICATE;
 }
 
 static void apply_event(struct gateway_call *x, const struct journal_event *e, uint64_t event)
@@ -161,26 +138,12 @@ static void apply_event(struct gateway_call *x, const struct journal_event *e, u
 	struct queue *pos;
 	struct queue *after;
 
-	if (e->type != JOURNAL_NOTIFICATION)
-		cache_event(x, e, event);
 	switch (e->type) {
-	case JOURNAL_BEGIN:
-		apply_begin_event(x, e);
-		/* A load balancer may have sent the request to two nodes. The node that wrote the
-		 * first begin event executes it. */
-		if (event != x->begin_event && x->begin_event != 0)
-			gateway_call_cancel_routing(x);
-		else if (event == x->begin_event && !x->executing && !x->has_response)
-			gateway_call_on_journal_started(x);
-		break;
 	case JOURNAL_CLAIM:
-		/* Ignore claims made before the call was forwarded to this node. */
-		if (e->owner != x->gateway->process &&
-		    (!x->remote || x->executing || x->journal.claims > x->claim_number))
-			gateway_call_cancel_provider(x);
-		break;
-	case JOURNAL_NOTIFICATION:
-		gateway_call_send_notifications(x, e->payload, event);
+		/* Ignore claims that precede this node's pending one. */
+		if (!owns_journal(x) &&
+		    (x->state != CALL_CLAIMING || x->journal.claims > x->claim_number))
+			gateway_call_enter(x, CALL_FOLLOWING);
 		break;
 	case JOURNAL_INPUT_REQUEST:
 		QUEUE_EACH (pos, after, &x->subscribers)
@@ -196,71 +159,180 @@ static void apply_event(struct gateway_call *x, const struct journal_event *e, u
 		gateway_call_send_task(x);
 		break;
 	case JOURNAL_CANCEL:
-		gateway_call_cancel_provider(x);
+		relay_signal(x, FORWARD_CANCELED);
+		gateway_call_enter(x, CALL_DONE);
 		gateway_call_abort_subscribers(x, &abort_canceled);
 		break;
 	case JOURNAL_END:
-		gateway_call_cancel_provider(x);
-		if (!x->journal.retryable && !queue_empty(&x->subscribers))
-			gateway_call_append(x, &(struct journal_event){.type = JOURNAL_DELIVERED});
-		gateway_call_send_response(x, event, e->payload);
+	case JOURNAL_COMPLETED:
+		x->outcome_event = event;
 		break;
+	case JOURNAL_BEGIN:
 	case JOURNAL_DELIVERED:
 		break;
 	}
 }
 
+static void apply_events(struct gateway_call *x, const struct ipc_reply *reply)
+{
+	struct cursor c = cursor_of(reply->bytes, reply->len);
+	struct bytes_view bytes;
+	struct journal_event e;
+
+	while (x->state != CALL_DONE && ipc_next_event(&c, &x->cursor.after, &bytes)) {
+		if (journal_event_decode(bytes, &e) != ST_OK || !journal_apply(&x->journal, &e))
+			continue;
+		if (e.type == JOURNAL_BEGIN) {
+			apply_begin_event(x, &e, reply->request_id_floor);
+		} else {
+			cache_event(x, &e, x->cursor.after);
+			apply_event(x, &e, x->cursor.after);
+		}
+	}
+}
+
+/* --- Ownership ------------------------------------------------------------------------------- */
+
+void gateway_call_claim(struct gateway_call *gc, uint64_t prev_owner, uint32_t claims,
+                        bool failover)
+{
+	const struct journal_event e = {.type = JOURNAL_CLAIM,
+	                                .failover = failover,
+	                                .owner = gc->gateway->process,
+	                                .execution = frontend_random(gc->gateway->frontend) | 1,
+	                                .prev_owner = prev_owner,
+	                                .number = claims};
+
+	gateway_call_enter(gc, CALL_CLAIMING);
+	gc->owner = (struct placement_owner){0, 0};
+	gc->execution = e.execution;
+	gc->claim_number = claims;
+	gateway_call_append(gc, &e);
+}
+
+/* This node's claim has won. Dispatch the call if that is safe, and fail it otherwise. */
+static void take_over_call(struct gateway_call *x)
+{
+	if (!x->retryable && !x->undispatched)
+		gateway_call_finish_tool_error(
+		    x,
+		    "Outcome unknown: the node executing this call failed. The call may have taken "
+		    "effect, or may still do so. Check before retrying.");
+	/* Checked before the request is resolved, which may be what stopped the other nodes. */
+	else if (x->journal.failovers >= JOURNAL_ATTEMPTS_MAX)
+		gateway_call_fail_exhausted(x);
+	else if (gateway_call_resolve(x))
+		gateway_call_route(x);
+}
+
+/* The journal names this process, but not this object. Move the subscribers to the object that
+ * executes the call. If there is none, the call has been orphaned. */
+static void join_local_executor(struct gateway_call *x)
+{
+	struct gateway_call *other = NULL;
+	struct queue *front;
+
+	do
+		other = gateway_call_next_at(x->gateway, &x->session.id, x->cursor.stream, other);
+	while (other != NULL && !gateway_call_is_executor(other) &&
+	       (other->state != CALL_FORWARDED || other->replication != CALL_JOURNALED));
+	if (other == NULL) {
+		gateway_call_claim(x, x->journal.owner, x->journal.claims, false);
+		return;
+	}
+	while ((front = queue_front(&x->subscribers)) != NULL) {
+		struct subscriber *s = CONTAINER_OF(front, struct subscriber, call_link);
+
+		queue_remove(front);
+		queue_push(&other->subscribers, front);
+		s->call = other;
+		gateway_call_replay(other, s);
+	}
+	gateway_call_arm_keepalive(other);
+}
+
+/* --- Outcomes -------------------------------------------------------------------------------- */
+
+/* Deliver the response that is not in the journal, but in the memory of the journal's owner. */
+static void deliver_completed(struct gateway_call *x)
+{
+	const bool local = x->journal.owner == x->gateway->process;
+	struct bytes_view cached;
+
+	if (local && x->state == CALL_COMPLETING && x->provider_response) {
+		gateway_call_respond(x, x->outcome_event, buf_view(&x->response));
+		return;
+	}
+	gateway_call_enter(x, CALL_FOLLOWING);
+	if (queue_empty(&x->subscribers) || (!local && forward_attach(x)))
+		return;
+	if (local && result_cache_get(x->gateway, &x->session.id, x->cursor.stream, &cached))
+		gateway_call_respond(x, x->outcome_event, cached);
+	else if (x->retryable)
+		gateway_call_claim(x, x->journal.owner, x->journal.claims, true);
+	else
+		gateway_call_respond_tool_error(
+		    x, "The call completed, but its result is unavailable: it was too large to "
+		       "replicate, and the node that ran the call no longer has it. Do not repeat "
+		       "the call unless it is safe to run twice.");
+}
+
+/* A relay delivers the owner's notifications before its response, so it is preferred to the
+ * journal. */
+static void deliver_end(struct gateway_call *x)
+{
+	const struct journal_entry *end =
+	    gateway_call_find_event(x, JOURNAL_END, x->journal.input_requests);
+
+	if (x->state == CALL_FOLLOWING && x->forward.relay != 0 &&
+	    x->forward.target == x->journal.owner)
+		return;
+	gateway_call_respond(x, end->event, (struct bytes_view){end->text, end->len});
+}
+
+/* Do what the journal, as read so far, requires of this node. */
+static void reconcile(struct gateway_call *x)
+{
+	if (!x->journal.started || x->state == CALL_DONE)
+		return;
+	if (x->state == CALL_CLAIMING && x->journal.claims <= x->claim_number && !x->journal.ended)
+		return;
+	if (x->journal.completed) {
+		deliver_completed(x);
+	} else if (x->journal.ended) {
+		deliver_end(x);
+	} else if (owns_journal(x) && x->state == CALL_CLAIMING) {
+		take_over_call(x);
+	} else if (owns_journal(x) && x->state != CALL_FOLLOWING) {
+		gateway_call_on_begin_progress(x);
+	} else {
+		gateway_call_enter(x, CALL_FOLLOWING);
+		if (x->journal.owner == x->gateway->process)
+			join_local_executor(x);
+		else if (!queue_empty(&x->subscribers))
+			(void)forward_attach(x);
+	}
+}
+
 /* --- Journal lookup -------------------------------------------------------------------------- */
 
-static struct gateway_call *find_journaled_call(struct gateway *m, const struct session_id *session,
-                                                uint32_t stream)
-{
-	struct queue *bucket = &m->journaled_calls[stream % GATEWAY_BUCKETS];
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, bucket) {
-		struct gateway_call *x = CONTAINER_OF(pos, struct gateway_call, link);
-
-		if (x->cursor.stream == stream && !x->journal.ended && !x->finished &&
-		    memcmp(&x->session.id, session, sizeof *session) == 0)
-			return x;
-	}
-	return NULL;
-}
-
-/* Return true if this node is routing, executing or has finished the call, through x or another
- * call object for the same journal. */
-static bool is_handled_locally(const struct gateway_call *x)
-{
-	struct queue *bucket = &x->gateway->journaled_calls[x->cursor.stream % GATEWAY_BUCKETS];
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, bucket) {
-		const struct gateway_call *other = CONTAINER_OF(pos, struct gateway_call, link);
-
-		if (other->cursor.stream == x->cursor.stream &&
-		    (other->executing || other->has_response || gateway_call_is_routing(other)) &&
-		    memcmp(&other->session.id, &x->session.id, sizeof x->session.id) == 0)
-			return true;
-	}
-	return false;
-}
-
+/* A call that is writing BEGIN must not read the journal yet, so it is not shared. */
 struct gateway_call *gateway_call_open(struct gateway *gw, const struct mcp_session *s,
                                        uint32_t stream, uint64_t principal)
 {
-	struct gateway_call *x = find_journaled_call(gw, &s->id, stream);
+	struct gateway_call *x = NULL;
 
-	if (x != NULL)
-		return x;
+	while ((x = gateway_call_next_at(gw, &s->id, stream, x)) != NULL) {
+		if (x->replication == CALL_JOURNALED && x->state != CALL_DONE &&
+		    !x->journal.ended && !x->journal_deleted)
+			return x;
+	}
 	x = gateway_call_new(gw, s);
 	assert(x != NULL); /* out of memory is fatal; see gateway_call_append() */
-	x->state = CALL_JOURNALED;
+	x->replication = CALL_JOURNALED;
 	x->principal = principal;
-	x->cursor = (struct stream_cursor){.session = s->id, .stream = stream};
-	queue_push(&gw->journaled_calls[stream % GATEWAY_BUCKETS], &x->link);
+	gateway_call_set_stream(x, stream);
+	gateway_call_enter(x, CALL_FOLLOWING);
 	return x;
 }
 
@@ -274,7 +346,7 @@ static void complete_status_queries(struct gateway_call *x)
 	QUEUE_EACH (pos, after, &x->status_waiters) {
 		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
 
-		if (x->cursor.after >= s->last.number || x->journal.ended)
+		if (x->journal.started && (x->cursor.after >= s->last.number || x->journal.ended))
 			tasks_send_status(gateway_call_unsubscribe(s), x);
 	}
 }
@@ -292,8 +364,6 @@ static void fail_status_queries(struct gateway_call *x, unsigned code, int error
 	}
 }
 
-/* The call object outlives the query briefly, because a failed owner is only detected shortly after
- * the last event has been read. */
 void gateway_call_query_status(struct response *r, const struct mcp_session *s, uint32_t stream,
                                uint64_t event)
 {
@@ -306,53 +376,13 @@ void gateway_call_query_status(struct response *r, const struct mcp_session *s, 
 	queue_remove(&query->call_link);
 	queue_push(&x->status_waiters, &query->call_link);
 	query->last.number = event;
-	x->lingering = true;
-	timer_queue_add(r->gateway->journal_timers, &x->timer);
-	if (x->journal.started)
-		complete_status_queries(x);
+	timer_queue_add(r->gateway->journal_timers, &x->timer); /* keeps the call alive briefly */
+	complete_status_queries(x);
 	gateway_call_follow_journal(x);
 	gateway_call_unref(x);
 }
 
 /* --- Following the journal ------------------------------------------------------------------- */
-
-static void claim_call(struct gateway_call *x)
-{
-	/* Taking back a forwarded call that its target never claimed does not use an attempt. */
-	const struct journal_event e = {.type = JOURNAL_CLAIM,
-	                                .failover = x->journal.owner != x->gateway->process,
-	                                .owner = x->gateway->process,
-	                                .prev_owner = x->journal.owner,
-	                                .number = x->journal.claims};
-
-	x->failed_owner = x->forward_to != 0 ? x->forward_to : x->journal.owner;
-	x->forward_to = 0;
-	x->stored_owner = 0;
-	x->claim_number = x->journal.claims;
-	x->claiming = true;
-	gateway_call_append(x, &e);
-}
-
-static void apply_events(struct gateway_call *x, const struct ipc_reply *reply)
-{
-	struct cursor c = cursor_of(reply->bytes, reply->len);
-	struct bytes_view bytes;
-	struct journal_event e;
-
-	while (ipc_next_event(&c, &x->cursor.after, &bytes)) {
-		if (journal_event_decode(bytes, &e) != ST_OK)
-			continue;
-		if (e.type == JOURNAL_CLAIM && e.owner == x->gateway->process &&
-		    e.number >= x->claim_number)
-			x->claiming = false; /* even if another claim won */
-		if (journal_apply(&x->journal, &e))
-			apply_event(x, &e, x->cursor.after);
-	}
-	if (x->journal.started && !x->journal.ended && x->journal.owner == x->gateway->process &&
-	    !is_handled_locally(x))
-		take_over_call(x);
-	complete_status_queries(x);
-}
 
 /* Abort the call's subscribers because this node is unavailable. Resumable streams get a randomized
  * retry delay, so that their clients reconnect to another node. */
@@ -376,11 +406,42 @@ static void abort_unavailable(struct gateway_call *x, enum status st)
 	gateway_call_abort_subscribers(x, &unavailable);
 }
 
-/* The call may already be queued, if its client reconnected and was rejected again. */
-void gateway_call_retry_read(struct gateway_call *gc)
+static void on_owner_lost(struct gateway_call *x, uint64_t process)
 {
-	queue_remove(&gc->retry_link);
-	queue_push(&gc->gateway->read_retry_queue, &gc->retry_link);
+	if (x->state == CALL_FORWARDED) {
+		forward_retry(x, true);
+		return;
+	}
+	forward_detach(x);
+	if (x->journal_deleted)
+		return;
+	if (!x->journal.started) {
+		gateway_call_expect_journal(x);
+	} else if (process == x->journal.owner && x->journal.completed) {
+		x->failed_owner = process;
+		x->forward = (struct call_forward){
+		    .target = process, .claims = x->journal.claims, .fetch = true};
+	} else if (process == x->journal.owner && !x->journal.ended) {
+		x->failed_owner = process;
+		gateway_call_claim(x, process, x->journal.claims, true);
+	}
+}
+
+/* The journal was evicted, which happens only after the call has an outcome. */
+static void on_journal_deleted(struct gateway_call *x)
+{
+	static const struct abort_error evicted = {
+	    503, RPC_REJECTED,
+	    "the result of this call is no longer stored: send the request again"};
+
+	x->journal_deleted = true;
+	if (x->state == CALL_FOLLOWING && x->forward.relay != 0)
+		return; /* the response may be on its way */
+	if (x->id != NULL && !x->retryable)
+		gateway_call_respond_tool_error(x, CALL_DUPLICATE_MESSAGE);
+	gateway_call_enter(x, CALL_DONE);
+	gateway_call_abort_subscribers(x, &evicted);
+	fail_status_queries(x, 200, RPC_INVALID_PARAMS, "task no longer exists");
 }
 
 static void on_journal_reply(struct replica_request *a, const struct ipc_reply *reply)
@@ -388,13 +449,13 @@ static void on_journal_reply(struct replica_request *a, const struct ipc_reply *
 	struct gateway_call *x = CONTAINER_OF(a, struct gateway_call, follow);
 
 	gateway_call_ref(x);
-	x->cursor.confirm = false;
+	x->cursor.confirm = x->cursor.confirm && reply->outcome == IPC_REJECTED;
 	switch (reply->outcome) {
 	case IPC_EVENTS:
 		apply_events(x, reply);
 		break;
 	case IPC_OWNER_LOST:
-		claim_call(x);
+		on_owner_lost(x, a->cursor.owner);
 		break;
 	case IPC_TRIMMED:
 		x->cursor.after = reply->first - 1;
@@ -403,16 +464,18 @@ static void on_journal_reply(struct replica_request *a, const struct ipc_reply *
 		abort_unavailable(x, reply->st);
 		fail_status_queries(x, 503, RPC_REJECTED, status_text(reply->st));
 		if (reply->st != ST_CLOSED)
-			gateway_call_retry_read(x);
+			gateway_call_retry_later(x);
 		break;
-	default: /* the session or journal was deleted */
-		x->finished = true;
-		gateway_call_cancel_provider(x);
+	case IPC_CLOSED:
+		on_journal_deleted(x);
+		break;
+	default:
+		gateway_call_enter(x, CALL_DONE);
 		gateway_call_abort_subscribers(x, &abort_session_not_found);
 		fail_status_queries(x, 200, RPC_INVALID_PARAMS, "task no longer exists");
 	}
 	if (reply->outcome != IPC_REJECTED)
-		gateway_call_follow_journal(x);
+		gateway_call_continue(x);
 	gateway_call_unref(x);
 }
 
@@ -436,19 +499,76 @@ static bool defers_last_attempt(const struct gateway_call *x)
 	           NULL;
 }
 
+/* Return the process whose loss requires this node to act, or 0 if there is none. */
+static uint64_t monitored_process(const struct gateway_call *x)
+{
+	if (x->state == CALL_FORWARDED)
+		return x->forward.target;
+	if (x->state != CALL_FOLLOWING || defers_last_attempt(x))
+		return 0;
+	if (x->forward.relay != 0)
+		return x->forward.target;
+	if (x->journal.ended || x->journal.completed || x->journal.owner == x->gateway->process)
+		return 0;
+	return x->journal.owner;
+}
+
+/* Return how long the monitored process may be unreachable. A mutating call cannot be repeated, so
+ * it waits longest, unless its instance is stopped on fencing anyway. */
+static int64_t monitor_grace_us(const struct gateway_call *x)
+{
+	if (x->state == CALL_FOLLOWING &&
+	    (!x->journal.started || (x->journal.ended && !x->journal.completed)))
+		return 0;
+	if (is_cluster_scoped(x))
+		return INSTANCE_GRACE_US;
+	if (x->retryable)
+		return 0;
+	return x->state == CALL_FORWARDED ? INSTANCE_GRACE_US
+	                                  : x->gateway->config.partition_grace_ms * 1000;
+}
+
+void gateway_call_expect_journal(struct gateway_call *gc)
+{
+	frontend_cancel_request(gc->gateway->frontend, &gc->follow);
+	gc->cursor.confirm = gc->cursor.require_stream = true;
+}
+
 void gateway_call_follow_journal(struct gateway_call *gc)
 {
-	const bool owned_locally =
-	    !gc->journal.started || gc->journal.owner == gc->gateway->process || gc->claiming;
+	struct stream_cursor cursor = gc->cursor;
 
-	if (gc->journal.ended || gc->finished || gc->follow.id != 0)
+	if (gc->state == CALL_DONE ||
+	    (gc->replication != CALL_JOURNALED && gc->state != CALL_FORWARDED) ||
+	    (gc->journal.ended && gc->forward.relay == 0))
 		return;
+	cursor.owner = monitored_process(gc);
+	cursor.owner_grace_us = monitor_grace_us(gc);
+	/* The owner of a sessionless call creates its session. */
+	cursor.await_session =
+	    gc->session.version == MCP_2026_07_28 && cursor.owner != 0 && !gc->journal.started;
+	if (gc->journal_deleted) { /* only monitor the owner: no stream has ID 0 */
+		cursor.stream = 0;
+		cursor.after = 0;
+	}
+	if (gc->follow.id != 0 && gc->follow.cursor.owner == cursor.owner &&
+	    gc->follow.cursor.owner_grace_us == cursor.owner_grace_us)
+		return;
+	frontend_cancel_request(gc->gateway->frontend, &gc->follow);
 	gc->follow.on_reply = on_journal_reply;
-	gc->cursor.owner = owned_locally ? gc->forward_to : gc->journal.owner;
-	gc->cursor.extended_grace = !gc->journal.retryable || is_cluster_scoped(gc);
-	if (!owned_locally && defers_last_attempt(gc))
-		gc->cursor.owner = 0;
-	frontend_read_events(gc->gateway->frontend, &gc->follow, &gc->cursor);
+	frontend_read_events(gc->gateway->frontend, &gc->follow, &cursor);
+}
+
+void gateway_call_continue(struct gateway_call *gc)
+{
+	if (gc->journal_deleted && gc->journal.ended && !gc->journal.completed)
+		reconcile(gc);
+	if (gc->journal_deleted && gc->state != CALL_DONE)
+		on_journal_deleted(gc);
+	else
+		reconcile(gc);
+	complete_status_queries(gc);
+	gateway_call_follow_journal(gc);
 }
 
 void gateway_call_resume(struct response *r, const struct mcp_session *s,
@@ -467,6 +587,6 @@ void gateway_call_resume(struct response *r, const struct mcp_session *s,
 	}
 	gateway_call_replay(x, subscriber);
 	gateway_call_arm_keepalive(x);
-	gateway_call_follow_journal(x);
+	gateway_call_continue(x);
 	gateway_call_unref(x);
 }

@@ -9,7 +9,9 @@
 
 enum {
 	BEGIN_ATTEMPTS_MAX = 50, /* 100 ms apart, enough to outlast an election */
-	SMALL_EVENT_MAX = 1024,  /* bytes; every error that the gateway generates is smaller */
+	/* A call is not dispatched if its BEGIN event was in doubt for this long. */
+	BEGIN_STALL_MAX_US = 60000000,
+	SMALL_EVENT_MAX = 1024, /* bytes; every error that the gateway generates is smaller */
 };
 
 /* An in-flight append of one event to a call's journal. */
@@ -17,53 +19,200 @@ struct journal_write {
 	struct append append;
 	struct gateway_call *call;
 	enum journal_event_type type;
+	bool uncertain; /* a failed attempt may have been committed */
 };
 
 static void on_appended(struct append *a, enum status st, const struct store_reply *reply);
 
-void gateway_call_append(struct gateway_call *gc, const struct journal_event *e)
+static struct journal_write *journal_write_new(struct gateway_call *gc)
 {
 	struct journal_write *w = calloc(1, sizeof *w);
-	struct journal_event stamped = *e;
 
-	stamped.wall_ms = frontend_wall_ms(gc->gateway->frontend);
 	/* Failure of a small allocation is fatal, as it is when applying Raft commands. */
 	assert(w != NULL);
 	w->call = gc;
-	w->type = e->type;
 	w->append.gateway = gc->gateway;
-	w->append.target = gc->cursor;
-	w->append.target.session = gc->session.id;
-	w->append.done = on_appended;
 	buf_init(&w->append.event, SIZE_MAX);
-	journal_event_encode(&w->append.event, &stamped);
 	gc->pending_writes++;
+	return w;
+}
+
+void gateway_call_append(struct gateway_call *gc, const struct journal_event *e)
+{
+	struct journal_write *w = journal_write_new(gc);
+	struct journal_event stamped = *e;
+
+	stamped.wall_ms = frontend_wall_ms(gc->gateway->frontend);
+	w->type = e->type;
+	w->append.target = gc->cursor;
+	w->append.done = on_appended;
+	if (e->type == JOURNAL_BEGIN)
+		memcpy(w->append.request_id, gc->begin.id, sizeof gc->begin.id);
+	journal_event_encode(&w->append.event, &stamped);
 	append_begin(&w->append);
 }
 
+/* --- Dispatch markers ------------------------------------------------------------------------ */
+
+static void on_marked(struct append *a, enum status st, const struct store_reply *reply)
+{
+	struct gateway_call *x = CONTAINER_OF(a, struct journal_write, append)->call;
+	const bool wanted = x->state == CALL_BEGINNING;
+
+	if (wanted && st != ST_OK && st != ST_CLOSED && st != ST_INVALID) {
+		append_retry(a);
+		return;
+	}
+	gateway_call_ref(x);
+	x->pending_writes--;
+	x->begin.marker_pending = false;
+	if (st == ST_OK && reply->result == RESULT_EXISTS)
+		x->begin.veto = VETO_DUPLICATE;
+	else if ((st != ST_OK || reply->result != RESULT_OK) && x->begin.veto == VETO_NONE)
+		x->begin.veto = VETO_WITHDRAWN;
+	if (wanted && st != ST_CLOSED)
+		gateway_call_on_begin_progress(x);
+	append_free(a);
+	gateway_call_unref(x);
+}
+
+/* Create the call's dispatch marker, an empty session whose ID is derived from the request. If it
+ * already exists, the call is a retry whose journal has been evicted. The marker is submitted
+ * together with BEGIN, so that both are normally part of one log entry. */
+static void create_marker(struct gateway_call *gc, uint64_t digest)
+{
+	struct journal_write *w = journal_write_new(gc);
+	char session[SESSION_ID_STR_SIZE];
+	uint64_t id[2] = {digest};
+	json_t *scope;
+
+	session_id_format(&gc->session.id, session);
+	scope = json_pack("{s:s}", "marker", session);
+	assert(scope != NULL); /* see journal_write_new() */
+	id[1] = gateway_json_digest(gc->gateway, scope);
+	json_decref(scope);
+	w->append.marker = true;
+	memcpy(w->append.target.session.bytes, id, sizeof id);
+	w->append.done = on_marked;
+	gc->begin.marker_pending = true;
+	append_begin(&w->append);
+}
+
+static bool has_idempotency_key(const struct gateway_call *gc)
+{
+	return json_object_get(gc->request, MCP_IDEMPOTENCY_KEY) != NULL;
+}
+
+/* --- Creating the journal -------------------------------------------------------------------- */
+
 static void append_begin_event(struct gateway_call *x)
 {
-	struct journal_event e = {.type = JOURNAL_BEGIN, .owner = x->gateway->process};
+	struct journal_event e = {.type = JOURNAL_BEGIN,
+	                          .owner = x->gateway->process,
+	                          .execution = frontend_random(x->gateway->frontend) | 1,
+	                          .retryable = x->retryable,
+	                          .task = x->is_task};
 	struct buf request;
 	struct buf id;
 
-	x->cursor.session = x->session.id;
-	if (x->cursor.stream == 0)
-		x->cursor.stream =
-		    (uint32_t)frontend_random(x->gateway->frontend) | MCP_STREAM_JOURNAL_BIT;
 	buf_init(&request, SIZE_MAX);
 	buf_init(&id, SIZE_MAX);
 	rpc_put_value(&id, x->id);
-	e.retryable = x->call.entry->read_only;
-	e.task = x->is_task;
-	e.digest = gateway_json_digest(x->gateway, x->request);
-	e.id = buf_view(&id);
-	if (e.retryable)
+	if (x->retryable)
 		rpc_put_value(&request, x->request);
+	else
+		e.digest = gateway_json_digest(x->gateway, x->request);
+	e.id = buf_view(&id);
 	e.payload = buf_view(&request);
+	x->execution = e.execution;
 	gateway_call_append(x, &e);
+	/* A sessionless call has a session to itself, so its journal is never evicted. */
+	if (x->state == CALL_BEGINNING && !x->retryable && x->session.version != MCP_2026_07_28 &&
+	    has_idempotency_key(x))
+		create_marker(x, e.digest);
 	buf_close(&request);
 	buf_close(&id);
+}
+
+/* Continue without a journal after its creation failed. Fail the call or input request if it
+ * depends on the journal. */
+static void on_not_begun(struct gateway_call *x, const char *reason)
+{
+	x->replication = CALL_LOCAL;
+	if (x->on_input != NULL)
+		gateway_call_deliver_input(x);
+	else if (x->state == CALL_COMPLETING)
+		gateway_call_respond(x, 0, buf_view(&x->response));
+	else if (x->state == CALL_BEGINNING)
+		gateway_call_fail(x, RPC_REJECTED, reason);
+	else
+		gateway_call_on_begin_progress(x);
+}
+
+/* Send the call's clients and entry nodes elsewhere, because this node cannot write. */
+static void release_listeners(struct gateway_call *x, unsigned http_status, const char *message)
+{
+	const struct abort_error error = {http_status, RPC_REJECTED, message};
+	struct queue *front;
+
+	relay_signal(x, FORWARD_GONE);
+	/* A stream without a journal cannot be resumed, so it gets the error too. */
+	while ((front = queue_front(&x->subscribers)) != NULL) {
+		struct response *r =
+		    gateway_call_unsubscribe(CONTAINER_OF(front, struct subscriber, call_link));
+
+		response_send_error(r, error.http_status, r->id != NULL ? r->id : x->id,
+		                    error.rpc_code, error.message);
+	}
+}
+
+/* The journal could not be written through this node. If the call needs it, respond with 503 so
+ * that it is retried elsewhere. That includes a read-only call that waits for input: continuing
+ * without the input would make the tool's reaction to that the final result. */
+static void on_begin_failed(struct gateway_call *x, enum status st)
+{
+	char message[160];
+
+	if (st == ST_INVALID || (x->state != CALL_BEGINNING && x->on_input == NULL)) {
+		on_not_begun(x, status_text(st));
+		return;
+	}
+	if (x->state != CALL_BEGINNING)
+		(void)snprintf(
+		    message, sizeof message,
+		    "no quorum confirmed this call's request for input: try another node");
+	else if (x->begin.after != 0) /* another attempt may be running */
+		(void)snprintf(message, sizeof message, "%s", status_text(st));
+	else
+		(void)snprintf(message, sizeof message,
+		               "%s; this attempt was not executed: try another node",
+		               status_text(st));
+	x->replication = CALL_LOCAL;
+	release_listeners(x, 503, message);
+	gateway_call_enter(x, CALL_DONE);
+}
+
+/* This node cannot write, but BEGIN may have been committed, in which case other nodes wait for
+ * this one. The append is therefore retried until its outcome is known. If the call's retries are
+ * recognized, it can still run then; otherwise its client is promised that it will not. */
+static void on_begin_stalled(struct gateway_call *x)
+{
+	if (frontend_now_us(x->gateway->frontend) - x->received_us > BEGIN_STALL_MAX_US &&
+	    x->begin.veto == VETO_NONE)
+		x->begin.veto = VETO_WITHDRAWN;
+	if (x->begin.stalled)
+		return;
+	x->begin.stalled = true;
+	x->owner = (struct placement_owner){0, 0};
+	if (x->begin.after != 0 || has_idempotency_key(x)) {
+		release_listeners(
+		    x, 503,
+		    "no quorum confirmed this call, which may still run: send the same "
+		    "request to another node");
+	} else {
+		x->begin.veto = VETO_WITHDRAWN;
+		release_listeners(x, 200, "this attempt was not executed: no quorum confirmed it");
+	}
 }
 
 /* Pending creation of an internal session for a sessionless request. The session holds the journal,
@@ -72,38 +221,6 @@ struct pending_request_session {
 	struct state_write op;
 	struct gateway_call *gateway_call;
 };
-
-static void on_not_begun(struct gateway_call *x, const char *reason);
-
-/* Describe a failure to create the journal. ST_UNKNOWN means the write may have committed. The call
- * was never dispatched, however, so report "not executed" rather than "outcome unknown". */
-static const char *begin_error_text(enum status st)
-{
-	return st == ST_UNKNOWN ? "this attempt was not executed: no quorum confirmed it"
-	                        : status_text(st);
-}
-
-/* The journal could not be written through this node. If a read-only call needs it for an
- * elicitation, respond with 503 so that the call is retried elsewhere. Continuing without the input
- * would make the tool's reaction to that the final result. */
-static void on_begin_failed(struct gateway_call *x, enum status st)
-{
-	static const struct abort_error unavailable = {
-	    503, RPC_REJECTED,
-	    "no quorum confirmed this call's request for input: try another node"};
-	struct queue *front = queue_front(&x->subscribers);
-
-	if (st == ST_INVALID || x->on_input == NULL || !x->call.entry->read_only) {
-		on_not_begun(x, begin_error_text(st));
-		return;
-	}
-	x->state = CALL_LOCAL;
-	/* An unrecorded call has at most one subscriber. An open stream gets the error instead. */
-	if (front != NULL &&
-	    !CONTAINER_OF(front, struct subscriber, call_link)->response->streaming)
-		gateway_call_abort_subscribers(x, &unavailable);
-	gateway_call_fail(x, unavailable.rpc_code, unavailable.message);
-}
 
 static void on_request_session_created(struct state_write *call, enum status st,
                                        const struct store_reply *reply)
@@ -121,22 +238,17 @@ static void on_request_session_created(struct state_write *call, enum status st,
 	else if (st == ST_OK)
 		on_not_begun(x, store_result_text(reply->result));
 	else
-		on_begin_failed(x, st);
+		on_begin_failed(x, st == ST_UNKNOWN ? ST_NO_LEADER : st); /* BEGIN was not sent */
 	free(pending);
 	gateway_call_unref(x);
 }
 
 static void create_request_session(struct gateway_call *x)
 {
-	static const struct session_id zero_id = {{0}};
-	const struct frontend *f = x->gateway->frontend;
 	const char *protocol = mcp_version_name(x->session.version);
-	const uint64_t random[2] = {frontend_random(f), frontend_random(f)};
 	struct pending_request_session *pending = calloc(1, sizeof *pending);
 
 	assert(pending != NULL); /* out of memory is fatal; see gateway_call_append() */
-	if (memcmp(&x->session.id, &zero_id, sizeof zero_id) == 0)
-		memcpy(x->session.id.bytes, random, sizeof random);
 	pending->gateway_call = x;
 	pending->op.id = x->session.id;
 	pending->op.done = on_request_session_created;
@@ -146,78 +258,69 @@ static void create_request_session(struct gateway_call *x)
 
 void gateway_call_start_journal(struct gateway_call *gc)
 {
-	if (gc->state != CALL_LOCAL)
+	if (gc->replication != CALL_LOCAL)
 		return;
-	gc->state = CALL_JOURNALING;
+	gc->replication = CALL_JOURNALING;
 	timer_queue_cancel(&gc->timer);
+	if (gc->cursor.stream == 0)
+		gateway_call_set_stream(gc, 0);
 	if (gc->session.version == MCP_2026_07_28)
 		create_request_session(gc);
 	else
 		append_begin_event(gc);
 }
 
-/* Open SSE streams and send an initial event ID, from which the client can resume on any node.
- * Clients that do not resume just wait for the response, because older clients cannot parse an
+/* Clients that do not resume just wait for the response, because older clients cannot parse an
  * event without data. */
-static void open_streams(struct gateway_call *x)
+void gateway_call_mark_journaled(struct gateway_call *gc)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	if (x->is_task)
-		gateway_call_send_task(x);
-	QUEUE_EACH (pos, after, &x->subscribers) {
+	if (gc->replication == CALL_JOURNALED)
+		return;
+	gc->replication = CALL_JOURNALED;
+	if (gc->is_task)
+		gateway_call_send_task(gc);
+	QUEUE_EACH (pos, after, &gc->subscribers) {
 		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
 
-		s->last.stream = x->cursor.stream;
-		if (!mcp_supports_resumption(x->session.version))
+		s->last.stream = gc->cursor.stream;
+		if (!mcp_supports_resumption(gc->session.version))
 			continue;
 		response_start_sse(s->response);
 		response_send_event(s->response, &s->last, SSE_RETRY_MS,
 		                    (struct bytes_view){NULL, 0});
 	}
-	gateway_call_send_notifications(x, buf_view(&x->notifications), 0);
-	buf_close(&x->notifications);
-	buf_init(&x->notifications, NOTIFICATION_BUFFER_MAX);
+	relay_signal(gc, FORWARD_STARTED);
+	gateway_call_send_notifications(gc, buf_view(&gc->notifications));
+	buf_close(&gc->notifications);
+	buf_init(&gc->notifications, NOTIFICATION_BUFFER_MAX);
 }
 
-static void on_begin_committed(struct gateway_call *x, uint64_t number)
+/* The journal exists. If appended is false, the store recognized another attempt's BEGIN. */
+static void on_begin_committed(struct gateway_call *x, bool appended)
 {
-	struct gateway *m = x->gateway;
-
-	x->state = CALL_JOURNALED;
-	x->begin_event = number;
-	x->cursor.after = 0; /* another node may have written earlier events */
-	/* session may not be applied yet */
-	x->cursor.confirm = x->session.version == MCP_2026_07_28;
-	queue_remove(&x->link);
-	queue_push(&m->journaled_calls[x->cursor.stream % GATEWAY_BUCKETS], &x->link);
-	if (x->finished) {
+	x->begin.stalled = false;
+	gateway_call_mark_journaled(x);
+	if (x->state == CALL_DONE) {
 		gateway_call_append(x, &(struct journal_event){.type = JOURNAL_CANCEL});
 		return;
 	}
-	open_streams(x);
-	gateway_call_arm_keepalive(x);
+	if (!appended) {
+		gateway_call_enter(x, CALL_FOLLOWING);
+		gateway_call_expect_journal(x);
+	}
+	/* The session of a sessionless call may not be applied on this node yet. */
+	x->cursor.confirm = x->cursor.confirm || x->session.version == MCP_2026_07_28;
 	gateway_call_follow_journal(x);
-	if (x->has_response)
+	if (x->state == CALL_COMPLETING)
 		gateway_call_journal_response(x);
 	else if (x->on_input != NULL)
 		gateway_call_journal_input_requests(x);
 }
 
-/* Continue without a journal after its creation failed. Fail the call or input request if it
- * depends on the journal. */
-static void on_not_begun(struct gateway_call *x, const char *reason)
-{
-	x->state = CALL_LOCAL;
-	if (x->on_input != NULL) {
-		gateway_call_deliver_input(x);
-	} else if (x->has_response) {
-		gateway_call_send_response(x, 0, buf_view(&x->response));
-	} else if (!x->executing) {
-		gateway_call_fail(x, RPC_REJECTED, reason);
-	}
-}
+/* --- Outcomes -------------------------------------------------------------------------------- */
 
 /* A finished call's journal, queued for deletion after the retention period. It may be deleted
  * earlier if its session has too many journals. */
@@ -242,14 +345,51 @@ static void schedule_journal_delete(struct gateway_call *x)
 	queue_push(&x->gateway->expiry_queue, &e->link);
 }
 
-/* Handle a response that is too large for the journal. Connected clients receive it in full;
- * clients that resume later are only told that the call completed. */
-static void send_oversized_response(struct gateway_call *x)
+/* The cache is filled first, so that the response is there when a node reads the event. */
+static void append_completed_event(struct gateway_call *x)
 {
-	if (!x->is_task)
-		gateway_call_send_response(x, 0, buf_view(&x->response));
-	gateway_call_finish_tool_error(
-	    x, "The call completed, but its result was too long to be kept for later delivery.");
+	result_cache_put(x->gateway, &x->session.id, x->cursor.stream, buf_view(&x->response));
+	gateway_call_append(
+	    x, &(struct journal_event){.type = JOURNAL_COMPLETED, .owner = x->gateway->process});
+}
+
+/* The result of a task or of a call with input requests may be collected much later, and the
+ * gateway's own errors must be final. */
+static bool should_replicate_response(const struct gateway_call *x)
+{
+	if (!x->provider_response || x->is_task || x->journal.input_requests > 0)
+		return true;
+	return !x->retryable && x->response.len <= x->gateway->config.replay_bytes_max;
+}
+
+void gateway_call_journal_response(struct gateway_call *gc)
+{
+	const struct journal_event e = {.type = JOURNAL_END, .payload = buf_view(&gc->response)};
+
+	if (should_replicate_response(gc))
+		gateway_call_append(gc, &e);
+	else
+		append_completed_event(gc);
+}
+
+void gateway_call_journal_task(struct gateway_call *gc)
+{
+	gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_TASK});
+}
+
+/* --- Results of appends ---------------------------------------------------------------------- */
+
+static void on_outcome_rejected(struct gateway_call *x, const struct journal_write *w)
+{
+	if (x->state != CALL_COMPLETING)
+		return;
+	if (w->append.event.len <= SMALL_EVENT_MAX) /* only connected clients get the response */
+		gateway_call_respond(x, 0, buf_view(&x->response));
+	else if (!x->is_task)
+		append_completed_event(x);
+	else
+		gateway_call_finish_tool_error(x, "The call completed, but its result was too long "
+		                                  "to be kept for later delivery.");
 }
 
 static void on_append_rejected(struct gateway_call *x, const struct journal_write *w,
@@ -259,142 +399,78 @@ static void on_append_rejected(struct gateway_call *x, const struct journal_writ
 
 	(void)snprintf(reason, sizeof reason, "cannot store this request in the cluster: %s",
 	               store_result_text(result));
-	if (w->type == JOURNAL_BEGIN) {
+	if (w->type == JOURNAL_BEGIN && result == RESULT_REUSED) {
+		on_begin_committed(x, false);
+	} else if (w->type == JOURNAL_BEGIN) {
 		on_not_begun(x, reason);
 	} else if (result == RESULT_NOT_FOUND) {
-		gateway_call_cancel_provider(x);
+		gateway_call_enter(x, CALL_DONE);
 		gateway_call_abort_subscribers(x, &abort_session_not_found);
-		x->finished = true;
-	} else if (w->type == JOURNAL_END && w->append.event.len > SMALL_EVENT_MAX) {
-		send_oversized_response(x);
-	} else if (w->type == JOURNAL_END) {
-		/* Even a small event was rejected, so only connected clients get the response. */
-		x->finished = true;
-		gateway_call_send_response(x, 0, buf_view(&x->response));
+	} else if (w->type == JOURNAL_END || w->type == JOURNAL_COMPLETED) {
+		on_outcome_rejected(x, w);
 	} else if (w->type == JOURNAL_INPUT_REQUEST && x->on_input != NULL) {
 		gateway_call_deliver_input(x);
-	} else if (w->type == JOURNAL_CLAIM) {
+	} else if (w->type == JOURNAL_CLAIM && x->state == CALL_CLAIMING) {
 		/* The store is full. Retry on the next tick. */
-		x->claiming = false;
+		gateway_call_enter(x, CALL_FOLLOWING);
 		frontend_cancel_request(x->gateway->frontend, &x->follow);
-		gateway_call_retry_read(x);
+		gateway_call_retry_later(x);
 	}
 }
 
-/* Return true if a failed append should be retried. Retries of the begin event are limited because
- * a client is waiting; other events are retried indefinitely. */
-static bool should_retry_append(const struct journal_write *w, enum status st)
+/* Return true if a failed append should be retried. A client is waiting for the begin event, so it
+ * is given up if that is safe; other events are retried indefinitely. */
+static bool handle_failed_attempt(const struct journal_write *w, enum status st)
 {
 	if (st == ST_CLOSED || st == ST_INVALID)
 		return false;
-	return w->type != JOURNAL_BEGIN || (st != ST_FENCED && st != ST_DISK_STALLED &&
-	                                    w->append.attempts < BEGIN_ATTEMPTS_MAX);
+	if (w->type != JOURNAL_BEGIN ||
+	    (st != ST_FENCED && st != ST_DISK_STALLED && w->append.attempts < BEGIN_ATTEMPTS_MAX))
+		return true;
+	if (!w->uncertain)
+		return false;
+	if (w->call->state == CALL_BEGINNING)
+		on_begin_stalled(w->call);
+	else if (w->call->state != CALL_DONE)
+		schedule_journal_delete(w->call); /* no client has learned of this journal */
+	return w->call->state == CALL_BEGINNING || w->call->state == CALL_DONE;
+}
+
+static void on_append_finished(struct gateway_call *x, const struct journal_write *w,
+                               enum status st, const struct store_reply *reply)
+{
+	if (st != ST_OK && w->type == JOURNAL_BEGIN)
+		on_begin_failed(x, w->uncertain && st == ST_CLOSED ? ST_UNKNOWN : st);
+	else if (st == ST_INVALID) /* exceeds the maximum value size */
+		on_append_rejected(x, w, RESULT_EVENT_LIMIT);
+	else if (st != ST_OK)
+		return;
+	else if (reply->result != RESULT_OK)
+		on_append_rejected(x, w, reply->result);
+	else if (w->type == JOURNAL_BEGIN)
+		on_begin_committed(x, true);
+	else if ((w->type == JOURNAL_END || w->type == JOURNAL_COMPLETED) && !x->is_task)
+		schedule_journal_delete(
+		    x); /* tasks instead expire once they are no longer polled */
 }
 
 static void on_appended(struct append *a, enum status st, const struct store_reply *reply)
 {
-	const struct journal_write *w = CONTAINER_OF(a, struct journal_write, append);
+	struct journal_write *w = CONTAINER_OF(a, struct journal_write, append);
 	struct gateway_call *x = w->call;
 
-	if (st != ST_OK && should_retry_append(w, st)) {
-		append_retry(a);
-		return;
-	}
 	gateway_call_ref(x);
-	x->pending_writes--;
-	if (st != ST_OK && w->type == JOURNAL_BEGIN) {
-		on_begin_failed(x, st);
-		/* The begin event may have committed anyway. End the journal, since no node will
-		 * execute the call. */
-		if (x->has_response && (a->attempts > 1 || st == ST_UNKNOWN))
-			gateway_call_journal_response(x);
-	} else if (st == ST_INVALID) /* exceeds the maximum value size */
-		on_append_rejected(x, w, RESULT_EVENT_LIMIT);
-	else if (st == ST_OK && reply->result != RESULT_OK)
-		on_append_rejected(x, w, reply->result);
-	else if (st == ST_OK && w->type == JOURNAL_BEGIN)
-		on_begin_committed(x, reply->detail);
-	else if (st == ST_OK && w->type == JOURNAL_END && !x->is_task)
-		schedule_journal_delete(
-		    x); /* tasks instead expire once they are no longer polled */
-	append_free(a);
-	gateway_call_unref(x);
-}
-
-void gateway_call_journal_response(struct gateway_call *gc)
-{
-	const struct journal_event e = {.type = JOURNAL_END, .payload = buf_view(&gc->response)};
-
-	gateway_call_journal_notifications(gc);
-	if (!gc->journal.ended)
-		gateway_call_append(gc, &e);
-}
-
-void gateway_call_journal_task(struct gateway_call *gc)
-{
-	gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_TASK});
-}
-
-/* --- Dispatch markers ----------------------------------------------------------------------- */
-
-static void dispatch_if_first(struct gateway_call *x, enum store_result result)
-{
-	char reason[160];
-
-	if (result == RESULT_OK) {
-		gateway_call_route(x, x->call.entry);
-	} else if (result == RESULT_EXISTS) {
-		gateway_call_finish_tool_error(
-		    x, "Outcome unknown: this call was already received, and its "
-		       "result is no longer stored. It was not run again.");
+	if (st == ST_OK && reply->result == RESULT_STALE)
+		st = ST_UNKNOWN;
+	w->uncertain = w->uncertain || st == ST_UNKNOWN;
+	if (st != ST_OK && handle_failed_attempt(w, st)) {
+		append_retry(a);
 	} else {
-		(void)snprintf(reason, sizeof reason, "cannot store the request: %s",
-		               store_result_text(result));
-		gateway_call_fail(x, RPC_REJECTED, reason);
+		x->pending_writes--;
+		on_append_finished(x, w, st, reply);
+		append_free(a);
 	}
-}
-
-static void on_marked(struct append *a, enum status st, const struct store_reply *reply)
-{
-	struct gateway_call *x = CONTAINER_OF(a, struct journal_write, append)->call;
-	const bool wanted = x->marking;
-
-	if (wanted && st != ST_OK && st != ST_CLOSED && st != ST_INVALID) {
-		append_retry(a);
-		return;
-	}
-	gateway_call_ref(x);
-	x->pending_writes--;
-	x->marking = false;
-	if (wanted && st == ST_OK)
-		dispatch_if_first(x, reply->result);
-	else if (wanted && st == ST_INVALID)
-		gateway_call_fail(x, RPC_REJECTED, status_text(st));
-	append_free(a);
 	gateway_call_unref(x);
-}
-
-void gateway_call_mark_dispatch(struct gateway_call *gc)
-{
-	struct journal_write *w = calloc(1, sizeof *w);
-	char session[SESSION_ID_STR_SIZE];
-	uint64_t id[2] = {gateway_json_digest(gc->gateway, gc->request)};
-	json_t *scope;
-
-	session_id_format(&gc->session.id, session);
-	scope = json_pack("{s:s}", "marker", session);
-	assert(w != NULL && scope != NULL); /* see gateway_call_append() */
-	id[1] = gateway_json_digest(gc->gateway, scope);
-	json_decref(scope);
-	w->call = gc;
-	w->append.gateway = gc->gateway;
-	w->append.marker = true;
-	memcpy(w->append.target.session.bytes, id, sizeof id);
-	w->append.done = on_marked;
-	buf_init(&w->append.event, 0);
-	gc->marking = true;
-	gc->pending_writes++;
-	append_begin(&w->append);
 }
 
 /* --- Periodic work and cleanup --------------------------------------------------------------- */
@@ -422,20 +498,39 @@ void journal_delete(struct gateway *gw, const struct session_id *session, uint32
 		state_close_stream(frontend_state(gw->frontend), call, stream);
 }
 
+static void continue_waiting_calls(struct gateway *gw)
+{
+	struct queue waiting;
+	struct queue *front;
+
+	/* Use a temporary queue, because a call may have to wait again. */
+	queue_init(&waiting);
+	while ((front = queue_front(&gw->call_retry_queue)) != NULL) {
+		queue_remove(front);
+		queue_push(&waiting, front);
+	}
+	while ((front = queue_front(&waiting)) != NULL) {
+		struct gateway_call *x = CONTAINER_OF(front, struct gateway_call, retry_link);
+
+		queue_remove(front);
+		gateway_call_ref(x);
+		if (x->state == CALL_FORWARDED && x->forward.relay == 0)
+			forward_retry(x, false);
+		else
+			gateway_call_continue(x);
+		gateway_call_unref(x);
+	}
+}
+
 void gateway_call_tick(struct gateway *gw)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
 	struct queue *front;
 
-	gateway_flush_notifications(gw);
-	while ((front = queue_front(&gw->read_retry_queue)) != NULL) {
-		struct gateway_call *x = CONTAINER_OF(front, struct gateway_call, retry_link);
-
-		queue_remove(front);
-		gateway_call_ref(x);
-		gateway_call_follow_journal(x);
-		gateway_call_unref(x);
-	}
+	backlog_flush(gw);
+	relay_tick(gw);
+	continue_waiting_calls(gw);
+	result_cache_expire(gw, now_us - JOURNAL_RETENTION_US);
 	while ((front = queue_front(&gw->expiry_queue)) != NULL) {
 		struct finished_journal *e = CONTAINER_OF(front, struct finished_journal, link);
 
@@ -447,16 +542,12 @@ void gateway_call_tick(struct gateway *gw)
 	}
 }
 
-static void close_call(struct gateway_call *x)
+static void close_call(struct gateway_call *x, void *arg)
 {
-	gateway_call_ref(x);
-	gateway_call_cancel_provider(x);
+	(void)arg;
+	gateway_call_enter(x, CALL_DONE);
 	gateway_call_abort_subscribers(x, &abort_session_not_found);
-	x->finished = true;
-	x->lingering = false;
 	x->pending_writes = 0;
-	queue_remove(&x->link);
-	gateway_call_unref(x);
 }
 
 /* Pending writes are abandoned, because no replies arrive after this point. */
@@ -464,12 +555,9 @@ void gateway_call_close_all(struct gateway *gw)
 {
 	struct queue *front;
 
-	while ((front = queue_front(&gw->local_calls)) != NULL)
-		close_call(CONTAINER_OF(front, struct gateway_call, link));
-	for (size_t i = 0; i < GATEWAY_BUCKETS; i++) {
-		while ((front = queue_front(&gw->journaled_calls[i])) != NULL)
-			close_call(CONTAINER_OF(front, struct gateway_call, link));
-	}
+	gateway_call_for_each(gw, close_call, NULL);
+	backlog_clear(gw);
+	result_cache_expire(gw, INT64_MAX);
 	while ((front = queue_front(&gw->expiry_queue)) != NULL) {
 		queue_remove(front);
 		free(CONTAINER_OF(front, struct finished_journal, link));

@@ -1,17 +1,10 @@
 /* Progress and log notifications emitted by a running call.
  *
- * Notifications are replicated only if the client is connected to another node. They are then
- * written to the journal in batches, and the entry node reads them from there. */
+ * Notifications are never replicated. They go to the clients connected to this node and to the
+ * entry nodes that have a relay open. */
 #include <string.h>
 
 #include "gateway/call/call.h"
-
-enum {
-	FLUSH_INTERVAL_MIN_US = 100000, /* minimum interval between journaled batches */
-	FLUSH_INTERVAL_MAX_US = 5000000,
-	/* the interval is the call's age divided by this, so that long calls write few events */
-	FLUSH_AGE_DIVISOR = 20,
-};
 
 static void send_notification(struct subscriber *s, struct bytes_view text, double progress)
 {
@@ -42,11 +35,9 @@ static void send_progress_with_token(struct subscriber *s, struct bytes_view tex
 	json_decref(message);
 }
 
-/* Send a notification to all subscribers, except those that have already seen this event or at
- * least this much progress. event is the journal event that contains it, or 0 if it is not
- * journaled. */
-static void notify_subscribers(struct gateway_call *x, uint64_t event, double progress,
-                               struct bytes_view text)
+/* Send a notification to all subscribers, except those that have already seen at least this much
+ * progress. */
+static void notify_subscribers(struct gateway_call *x, double progress, struct bytes_view text)
 {
 	struct queue *pos;
 	struct queue *after;
@@ -54,25 +45,23 @@ static void notify_subscribers(struct gateway_call *x, uint64_t event, double pr
 	QUEUE_EACH (pos, after, &x->subscribers) {
 		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
 
-		if ((progress >= 0 && progress <= s->last.progress) ||
-		    (event != 0 && event <= s->last.number))
+		if (progress >= 0 && progress <= s->last.progress)
 			continue;
-		if (event != 0 && progress >= 0 && s->response->id != NULL)
+		if (progress >= 0 && s->response->id != NULL)
 			send_progress_with_token(s, text, progress);
 		else
 			send_notification(s, text, progress);
 	}
 }
 
-/* Buffer a notification for later delivery, or drop it if the buffer is full. */
-static void buffer_notification(struct buf *notifications, double progress, struct bytes_view text)
+/* Add a notification to a batch, or drop it if the batch is full. */
+static void add_to_batch(struct buf *batch, double progress, struct bytes_view text)
 {
-	if (text.len + sizeof progress + sizeof(uint32_t) >
-	    NOTIFICATION_BUFFER_MAX - notifications->len)
+	if (text.len + sizeof progress + sizeof(uint32_t) > batch->max - batch->len)
 		return;
-	buf_bytes(notifications, &progress, sizeof progress);
-	buf_u32(notifications, (uint32_t)text.len);
-	buf_bytes(notifications, text.at, text.len);
+	buf_bytes(batch, &progress, sizeof progress);
+	buf_u32(batch, (uint32_t)text.len);
+	buf_bytes(batch, text.at, text.len);
 }
 
 static bool next_notification(struct cursor *c, double *ret_progress, struct bytes_view *ret_text)
@@ -95,23 +84,27 @@ static double encode_log_level(unsigned level)
 	return -1.0 - level;
 }
 
+/* A client that can resume streams needs an event ID with each notification, and therefore a
+ * journal. */
 static void emit_notification(struct gateway_call *x, double progress, struct bytes_view text)
 {
+	struct buf batch;
+
 	if (x->speculative) {
-		buffer_notification(&x->notifications, progress, text);
+		add_to_batch(&x->notifications, progress, text);
+	} else if (!gateway_call_has_listeners(x)) {
 		return;
+	} else if (x->replication != CALL_JOURNALED &&
+	           mcp_supports_resumption(x->session.version)) {
+		add_to_batch(&x->notifications, progress, text);
+		gateway_call_start_journal(x);
+	} else {
+		buf_init(&batch, SIZE_MAX);
+		add_to_batch(&batch, progress, text);
+		if (buf_status(&batch) == ST_OK)
+			gateway_call_send_notifications(x, buf_view(&batch));
+		buf_close(&batch);
 	}
-	if (queue_empty(&x->subscribers) && !x->remote)
-		return;
-	if (!x->remote &&
-	    (x->state == CALL_JOURNALED || !mcp_supports_resumption(x->session.version))) {
-		notify_subscribers(x, 0, progress, text);
-		return;
-	}
-	buffer_notification(&x->notifications, progress, text);
-	if (x->remote && queue_empty(&x->flush_link))
-		queue_push(&x->gateway->flush_queue, &x->flush_link);
-	gateway_call_start_journal(x);
 }
 
 void gateway_call_emit_withheld(struct gateway_call *gc)
@@ -129,35 +122,24 @@ void gateway_call_emit_withheld(struct gateway_call *gc)
 	buf_close(&withheld);
 }
 
-void gateway_call_send_notifications(struct gateway_call *gc, struct bytes_view notifications,
-                                     uint64_t event)
+void gateway_call_send_notifications(struct gateway_call *gc, struct bytes_view batch)
 {
-	struct cursor c = cursor_of(notifications.at, notifications.len);
+	struct cursor c = cursor_of(batch.at, batch.len);
 	struct bytes_view text;
-	struct queue *pos;
-	struct queue *after;
 	double progress;
 
 	while (next_notification(&c, &progress, &text))
-		notify_subscribers(gc, event, progress, text);
-	QUEUE_EACH (pos, after, &gc->subscribers) {
-		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
-
-		if (s->last.number < event)
-			s->last.number = event;
-	}
+		notify_subscribers(gc, progress, text);
+	if (batch.len > 0)
+		relay_send(gc, FORWARD_NOTIFY, 0, batch);
 }
 
-/* Return the client's current progress token, or NULL if it did not request progress. Each
- * sessionless request that delivers input responses has its own token. */
+/* Return the request's progress token, or NULL if it did not request progress. Any later request of
+ * a sessionless call may do so, and send_progress_with_token() substitutes its token. */
 static json_t *progress_token(const struct gateway_call *x)
 {
-	struct queue *front = queue_front(&x->subscribers);
-
-	if (x->session.version == MCP_2026_07_28 && !x->remote)
-		return front == NULL ? NULL
-		                     : CONTAINER_OF(front, struct subscriber, call_link)
-		                           ->response->progress_token;
+	if (x->session.version == MCP_2026_07_28)
+		return json_null();
 	return json_object_get(json_object_get(x->call.params, "_meta"), "progressToken");
 }
 
@@ -202,39 +184,4 @@ void gateway_call_log(struct call *c, json_t *params)
 		emit_notification(x, encode_log_level(level), buf_view(&text));
 	buf_close(&text);
 	gateway_call_unref(x);
-}
-
-/* --- Forwarding to the entry node ------------------------------------------------------------ */
-
-void gateway_call_journal_notifications(struct gateway_call *gc)
-{
-	queue_remove(&gc->flush_link);
-	if (!gc->remote || gc->notifications.len == 0)
-		return;
-	gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_NOTIFICATION,
-	                                                .payload = buf_view(&gc->notifications)});
-	buf_reset(&gc->notifications);
-	gc->flushed_us = frontend_now_us(gc->gateway->frontend);
-}
-
-void gateway_flush_notifications(struct gateway *gw)
-{
-	const int64_t now_us = frontend_now_us(gw->frontend);
-	struct queue *pos;
-	struct queue *after;
-
-	QUEUE_EACH (pos, after, &gw->flush_queue) {
-		struct gateway_call *x = CONTAINER_OF(pos, struct gateway_call, flush_link);
-		int64_t interval_us = (now_us - x->dispatched_us) / FLUSH_AGE_DIVISOR;
-
-		interval_us =
-		    interval_us < FLUSH_INTERVAL_MIN_US ? FLUSH_INTERVAL_MIN_US : interval_us;
-		interval_us =
-		    interval_us > FLUSH_INTERVAL_MAX_US ? FLUSH_INTERVAL_MAX_US : interval_us;
-		if (now_us - x->flushed_us < interval_us)
-			continue;
-		gateway_call_ref(x);
-		gateway_call_journal_notifications(x);
-		gateway_call_unref(x);
-	}
 }

@@ -40,9 +40,11 @@ struct speculation speculation_begin(struct gateway *gw, const struct session_id
 		return s;
 	gateway_call_ref(s.call); /* released when confirmed or discarded */
 	s.call->speculative = true;
-	s.call->request = json_incref(root);
-	s.call->id = json_object_get(root, "id");
-	gateway_call_dispatch(s.call, entry);
+	s.call->retryable = true;
+	gateway_call_set_request(s.call, root);
+	gateway_call_set_entry(s.call, entry);
+	s.call->admission = placement_admit(gw, &key, s.epoch);
+	gateway_call_dispatch(s.call);
 	return s;
 }
 
@@ -68,22 +70,21 @@ bool speculation_confirm(struct speculation *s, struct response *r,
 {
 	struct gateway_call *x = s->call;
 
-	if (x == NULL || placement_stored_epoch(*read, x->call.entry->provider) != s->epoch ||
+	if (x == NULL || placement_stored_owner(*read, x->call.entry->provider).epoch != s->epoch ||
 	    gateway_call_subscribe(x, r) == NULL) {
 		speculation_discard(s);
 		return false;
 	}
 	x->speculative = false;
-	retained_charge(&x->retained, x->gateway, x->request);
 	x->session = *session;
 	x->principal = r->principal;
-	queue_push(&x->gateway->local_calls, &x->link);
+	gateway_call_arm_keepalive(x);
 	gateway_call_defer_journal(x);
 	gateway_call_emit_withheld(x);
 	if (x->on_input != NULL)
 		send_withheld_input_requests(x);
-	else if (x->has_response && x->state == CALL_LOCAL)
-		gateway_call_send_response(x, 0, buf_view(&x->response));
+	else if (x->state == CALL_COMPLETING && x->replication == CALL_LOCAL)
+		gateway_call_respond(x, 0, buf_view(&x->response));
 	speculation_discard(s); /* the subscriber now keeps the call alive */
 	return true;
 }

@@ -273,7 +273,7 @@ static void dispatch_call(struct mcp_request *rq, struct response *r)
 	    rq->protocol->prepare_call(rq, r, &stream))
 		gateway_call_start(r, &rq->session, rq->root, rq->entry, stream,
 		                   rq->stored == NULL
-		                       ? 0
+		                       ? (struct placement_owner){0, 0}
 		                       : placement_stored_owner(*rq->stored, rq->entry->provider));
 }
 

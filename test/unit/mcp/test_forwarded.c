@@ -1,96 +1,89 @@
-/* Tests for the messages that nodes exchange about stateful upstreams, which only cluster members
- * can decrypt. */
+/* Tests for the encoding of the messages between a call's entry node and its owner. */
 #include "mcp/forwarded.h"
 
 #include <string.h>
 
 #include "testing.h"
 
-static const uint8_t key[FORWARD_KEY_BYTES] = "the key of all members";
-static const uint8_t nonce[FORWARD_NONCE_BYTES] = "only once";
+static const struct forwarded_message request = {.type = FORWARD_REQUEST,
+                                                 .flags = FORWARD_RETRYABLE | FORWARD_HANDOFF,
+                                                 .relay = 1,
+                                                 .session = "fifteen letters",
+                                                 .stream = 0x1f3a,
+                                                 .epoch = 2,
+                                                 .claims = 3,
+                                                 .begin_id = "another fifteen",
+                                                 .begin_after = 8,
+                                                 .principal = 7,
+                                                 .version = 4,
+                                                 .capabilities = 5,
+                                                 .log_level = 6};
 
-static struct bytes_view view_of(const char *s)
+TEST(request_round_trips)
 {
-	return (struct bytes_view){(const uint8_t *)s, strlen(s)};
-}
-
-static struct forwarded_message sample_request(void)
-{
-	return (struct forwarded_message){.type = FORWARD_REQUEST,
-	                                  .from = 1,
-	                                  .to = 2,
-	                                  .upstream = view_of("notes"),
-	                                  .session = "fifteen letters",
-	                                  .stream = 0x1f3a,
-	                                  .claims = 3,
-	                                  .version = 4,
-	                                  .capabilities = 5,
-	                                  .log_level = 6,
-	                                  .principal = 7,
-	                                  .revision = 8,
-	                                  .payload = view_of("{\"password\":\"secret\"}")};
-}
-
-TEST(message_round_trips_and_is_encrypted)
-{
-	const struct forwarded_message f = sample_request();
-	struct forwarded_message decoded;
-	struct buf plain;
+	struct forwarded_message f;
 	struct buf b;
 
 	buf_init(&b, 1000);
-	buf_init(&plain, 1000);
-	forwarded_message_encode(&b, &f, key, nonce);
-	assert_null(memmem(b.base, b.len, "secret", 6));
-	assert_null(memmem(b.base, b.len, "notes", 5));
-	assert_int_equal(forwarded_message_decode(buf_view(&b), key, &plain, &decoded), ST_OK);
-	assert_int_equal(decoded.type, f.type);
-	assert_true(decoded.from == 1 && decoded.to == 2 && decoded.principal == 7 &&
-	            decoded.revision == 8);
-	assert_memory_equal(decoded.session, f.session, sizeof f.session);
-	assert_int_equal(decoded.stream, f.stream);
-	assert_int_equal(decoded.claims, f.claims);
-	assert_int_equal(decoded.version << 16 | decoded.capabilities << 8 | decoded.log_level,
-	                 0x040506);
-	assert_int_equal(decoded.upstream.len, 5);
-	assert_int_equal(decoded.payload.len, f.payload.len);
-	assert_memory_equal(decoded.payload.at, f.payload.at, f.payload.len);
-	buf_close(&plain);
+	forwarded_header_encode(&b, &request);
+	buf_printf(&b, "{}");
+	assert_int_equal(forwarded_message_decode(buf_view(&b), &f), ST_OK);
+	assert_true(f.type == FORWARD_REQUEST && f.flags == request.flags && f.relay == 1);
+	assert_memory_equal(f.session, request.session, sizeof f.session);
+	assert_memory_equal(f.begin_id, request.begin_id, sizeof f.begin_id);
+	assert_true(f.stream == 0x1f3a && f.epoch == 2 && f.claims == 3 && f.begin_after == 8);
+	assert_true(f.principal == 7 && f.version == 4 && f.capabilities == 5 && f.log_level == 6);
+	assert_int_equal(f.payload.len, 2);
+	assert_memory_equal(f.payload.at, "{}", 2);
 	buf_close(&b);
 }
 
-TEST(tampered_or_truncated_message_is_rejected)
+TEST(response_carries_its_event)
 {
-	static const uint8_t other[FORWARD_KEY_BYTES] = "the key of others";
-	const struct forwarded_message f = sample_request();
-	struct forwarded_message decoded;
-	struct buf plain;
+	struct forwarded_message f = {.type = FORWARD_RESPONSE, .relay = 5, .event = 9};
 	struct buf b;
 
 	buf_init(&b, 1000);
-	buf_init(&plain, 1000);
-	forwarded_message_encode(&b, &f, key, nonce);
-	for (size_t i = 0; i < b.len; i++) {
-		struct bytes_view truncated = {b.base, i};
+	forwarded_header_encode(&b, &f);
+	memset(&f, 0, sizeof f);
+	assert_int_equal(forwarded_message_decode(buf_view(&b), &f), ST_OK);
+	assert_true(f.type == FORWARD_RESPONSE && f.relay == 5 && f.event == 9);
+	assert_int_equal(f.payload.len, 0);
+	buf_close(&b);
+}
 
-		assert_int_equal(forwarded_message_decode(truncated, key, &plain, &decoded),
+static void assert_rejected_with_byte(struct buf *b, size_t offset, uint8_t value)
+{
+	const uint8_t original = b->base[offset];
+	struct forwarded_message f;
+
+	b->base[offset] = value;
+	assert_int_equal(forwarded_message_decode(buf_view(b), &f), ST_MALFORMED);
+	b->base[offset] = original;
+}
+
+TEST(malformed_message_is_rejected)
+{
+	struct forwarded_message f;
+	struct buf b;
+
+	buf_init(&b, 1000);
+	forwarded_header_encode(&b, &request);
+	for (size_t len = 0; len < b.len; len++)
+		assert_int_equal(forwarded_message_decode((struct bytes_view){b.base, len}, &f),
 		                 ST_MALFORMED);
-		b.base[i] ^= 1;
-		assert_int_equal(forwarded_message_decode(buf_view(&b), key, &plain, &decoded),
-		                 ST_MALFORMED);
-		b.base[i] ^= 1;
-	}
-	assert_int_equal(forwarded_message_decode(buf_view(&b), other, &plain, &decoded),
-	                 ST_MALFORMED);
-	buf_close(&plain);
+	assert_rejected_with_byte(&b, 0, 'z');        /* type */
+	assert_rejected_with_byte(&b, 1, 0x80);       /* flags */
+	assert_rejected_with_byte(&b, b.len - 3, 99); /* protocol version */
 	buf_close(&b);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(message_round_trips_and_is_encrypted),
-	    cmocka_unit_test(tampered_or_truncated_message_is_rejected),
+	    cmocka_unit_test(request_round_trips),
+	    cmocka_unit_test(response_carries_its_event),
+	    cmocka_unit_test(malformed_message_is_rejected),
 	};
 
 	return RUN_TESTS(tests);

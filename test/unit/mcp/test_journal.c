@@ -27,12 +27,13 @@ TEST(event_round_trips)
 	     .task = true,
 	     .retryable = true,
 	     .owner = 7,
+	     .execution = 11,
 	     .digest = 9,
 	     .id = view_of("\"a\""),
 	     .payload = view_of("{}")},
-	    {.type = JOURNAL_CLAIM, .owner = 8, .prev_owner = 7, .number = 3},
+	    {.type = JOURNAL_CLAIM, .owner = 8, .execution = 12, .prev_owner = 7, .number = 3},
 	    {.type = JOURNAL_CLAIM, .owner = 9, .prev_owner = 8, .number = 4, .failover = true},
-	    {.type = JOURNAL_NOTIFICATION, .payload = view_of("half")},
+	    {.type = JOURNAL_COMPLETED, .owner = 9},
 	    {.type = JOURNAL_INPUT_REQUEST, .payload = view_of("{\"q\":1}")},
 	    {.type = JOURNAL_INPUT_RESPONSE, .number = 1, .payload = view_of("{\"a\":1}")},
 	    {.type = JOURNAL_TASK},
@@ -53,6 +54,7 @@ TEST(event_round_trips)
 		assert_int_equal(e.task, events[i].task);
 		assert_int_equal(e.retryable, events[i].retryable);
 		assert_true(e.owner == events[i].owner && e.prev_owner == events[i].prev_owner);
+		assert_true(e.execution == events[i].execution && e.digest == events[i].digest);
 		assert_int_equal(e.number, events[i].number);
 		assert_bytes_equal(e.id, events[i].id);
 		assert_bytes_equal(e.payload, events[i].payload);
@@ -112,15 +114,40 @@ TEST(only_winning_failover_claims_count_as_attempts)
 	assert_int_equal(r.failovers, 1);
 }
 
-TEST(unnumbered_claim_from_older_release_is_accepted)
+TEST(completed_mutating_call_cannot_be_claimed)
 {
-	static const uint8_t old[] = "c\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\1";
-	struct journal r = {.started = true, .owner = 1, .claims = 7};
-	struct journal_event e;
+	struct journal r = {.started = true, .owner = 1};
 
-	assert_int_equal(journal_event_decode((struct bytes_view){old, sizeof old - 1}, &e), ST_OK);
-	assert_true(journal_apply(&r, &e));
-	assert_true(r.owner == 2);
+	assert_true(apply_event(&r, (struct journal_event){.type = JOURNAL_COMPLETED, .owner = 1}));
+	assert_true(r.completed && r.ended);
+	assert_false(apply_event(
+	    &r, (struct journal_event){.type = JOURNAL_CLAIM, .owner = 2, .prev_owner = 1}));
+	assert_false(apply_event(&r, (struct journal_event){.type = JOURNAL_END}));
+}
+
+TEST(completed_retryable_call_can_run_again)
+{
+	struct journal r = {.started = true, .retryable = true, .owner = 1};
+
+	assert_true(apply_event(&r, (struct journal_event){.type = JOURNAL_COMPLETED, .owner = 1}));
+	assert_false(
+	    apply_event(&r, (struct journal_event){.type = JOURNAL_COMPLETED, .owner = 3}));
+	assert_false(apply_event(&r, (struct journal_event){.type = JOURNAL_END}));
+	assert_true(apply_event(
+	    &r, (struct journal_event){.type = JOURNAL_CLAIM, .owner = 2, .prev_owner = 1}));
+	assert_true(!r.completed && !r.ended && r.owner == 2);
+}
+
+TEST(late_outcome_of_a_former_owner_wins)
+{
+	struct journal r = {.started = true, .retryable = true, .owner = 2, .claims = 1};
+
+	assert_true(apply_event(&r, (struct journal_event){.type = JOURNAL_COMPLETED, .owner = 1}));
+	assert_true(r.completed && r.owner == 1);
+	/* This claim was written before its node saw the outcome. */
+	assert_false(
+	    apply_event(&r, (struct journal_event){
+	                        .type = JOURNAL_CLAIM, .owner = 3, .prev_owner = 1, .number = 1}));
 }
 
 TEST(events_after_the_end_are_ignored)
@@ -188,7 +215,9 @@ int main(void)
 	    cmocka_unit_test(first_claim_against_an_owner_wins),
 	    cmocka_unit_test(reclaim_by_the_owner_invalidates_a_late_claim),
 	    cmocka_unit_test(only_winning_failover_claims_count_as_attempts),
-	    cmocka_unit_test(unnumbered_claim_from_older_release_is_accepted),
+	    cmocka_unit_test(completed_mutating_call_cannot_be_claimed),
+	    cmocka_unit_test(completed_retryable_call_can_run_again),
+	    cmocka_unit_test(late_outcome_of_a_former_owner_wins),
 	    cmocka_unit_test(events_after_the_end_are_ignored),
 	    cmocka_unit_test(event_id_round_trips),
 	    cmocka_unit_test(event_is_written_in_sse_format),

@@ -1,0 +1,95 @@
+/* Holds forwarded messages while the send queue of the peer link is full, so that a burst of large
+ * results delays them instead of losing them. */
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/call/call.h"
+
+enum {
+	WAITING_BYTES_MAX = 96 << 20,
+	/* Notifications are best effort, so they leave the rest to requests and responses. */
+	NOTIFICATION_BYTES_MAX = 16 << 20,
+};
+
+struct outgoing {
+	struct queue link;
+	uint64_t process;
+	size_t len;
+	uint8_t bytes[];
+};
+
+static bool enqueue(struct backlog *backlog, uint64_t process, struct bytes_view header,
+                    const struct forwarded_message *f)
+{
+	const size_t len = header.len + f->payload.len;
+	const size_t limit = f->type == FORWARD_NOTIFY ? NOTIFICATION_BYTES_MAX : WAITING_BYTES_MAX;
+	struct outgoing *m;
+
+	if (f->payload.len > 0 && backlog->bytes + len > limit)
+		return false;
+	m = malloc(sizeof *m + len);
+	assert(m != NULL || f->payload.len > 0); /* see gateway_call_append() */
+	if (m == NULL)
+		return false;
+	m->process = process;
+	m->len = len;
+	memcpy(m->bytes, header.at, header.len);
+	if (f->payload.len > 0)
+		memcpy(m->bytes + header.len, f->payload.at, f->payload.len);
+	queue_push(&backlog->messages, &m->link);
+	backlog->bytes += len;
+	return true;
+}
+
+static void dequeue(struct backlog *backlog, struct outgoing *m)
+{
+	backlog->bytes -= m->len;
+	queue_remove(&m->link);
+	free(m);
+}
+
+void backlog_flush(struct gateway *gw)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &gw->backlog.messages) {
+		struct outgoing *m = CONTAINER_OF(pos, struct outgoing, link);
+
+		if (frontend_peer_send(gw->frontend, m->process,
+		                       (struct bytes_view){m->bytes, m->len},
+		                       (struct bytes_view){NULL, 0}) == ST_LIMIT)
+			return;
+		dequeue(&gw->backlog, m);
+	}
+}
+
+bool backlog_send(struct gateway *gw, uint64_t process, const struct forwarded_message *f)
+{
+	enum status st = ST_LIMIT;
+	struct buf header;
+	bool accepted;
+
+	if (gw->closing)
+		return true; /* the other nodes notice that this process has exited */
+	buf_init(&header, SIZE_MAX);
+	forwarded_header_encode(&header, f);
+	assert(buf_status(&header) == ST_OK); /* see gateway_call_append() */
+	backlog_flush(gw);
+	if (queue_empty(&gw->backlog.messages))
+		st = frontend_peer_send(gw->frontend, process, buf_view(&header), f->payload);
+	accepted =
+	    st == ST_OK || (st == ST_LIMIT && enqueue(&gw->backlog, process, buf_view(&header), f));
+	buf_close(&header);
+	return accepted;
+}
+
+void backlog_clear(struct gateway *gw)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &gw->backlog.messages)
+		dequeue(&gw->backlog, CONTAINER_OF(pos, struct outgoing, link));
+}

@@ -1,0 +1,276 @@
+/* The owner's side of a forwarded call. The owner runs it like a call of its own clients, and
+ * relays the notifications and the response to the entry nodes that have asked for them. */
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/call/call.h"
+
+/* An entry node that waits for a call. */
+struct relay {
+	struct queue link;
+	uint64_t process;
+	uint64_t id;
+	int64_t seen_us; /* when the entry node was last known to be serving */
+};
+
+static struct session_id session_of(const struct forwarded_message *f)
+{
+	struct session_id session;
+
+	memcpy(session.bytes, f->session, sizeof session.bytes);
+	return session;
+}
+
+/* Send a message of the given type on the relay that `request` belongs to. A response that cannot
+ * be sent becomes FORWARD_GONE, so that the entry node does not wait for it. */
+static void reply(struct gateway *gw, uint64_t process, const struct forwarded_message *request,
+                  enum forward_type type, struct bytes_view payload)
+{
+	struct forwarded_message f = *request;
+
+	f.type = type;
+	f.flags = 0;
+	f.payload = payload;
+	if (backlog_send(gw, process, &f) || type != FORWARD_RESPONSE)
+		return;
+	f.type = FORWARD_GONE;
+	f.payload = (struct bytes_view){NULL, 0};
+	(void)backlog_send(gw, process, &f);
+}
+
+static void decline(struct gateway *gw, uint64_t process, const struct forwarded_message *request)
+{
+	reply(gw, process, request, FORWARD_GONE, (struct bytes_view){NULL, 0});
+}
+
+static void send_on_relay(struct gateway_call *gc, struct relay *r, enum forward_type type,
+                          uint64_t event, struct bytes_view payload)
+{
+	struct forwarded_message f = {.relay = r->id, .stream = gc->cursor.stream, .event = event};
+
+	memcpy(f.session, gc->session.id.bytes, sizeof f.session);
+	reply(gc->gateway, r->process, &f, type, payload);
+	if (type != FORWARD_STARTED && type != FORWARD_NOTIFY) {
+		queue_remove(&r->link);
+		free(r);
+	}
+}
+
+void relay_send(struct gateway_call *gc, enum forward_type type, uint64_t event,
+                struct bytes_view payload)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &gc->relays)
+		send_on_relay(gc, CONTAINER_OF(pos, struct relay, link), type, event, payload);
+}
+
+static struct relay *find_relay(struct gateway_call *gc, uint64_t process, uint64_t id)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &gc->relays) {
+		struct relay *r = CONTAINER_OF(pos, struct relay, link);
+
+		if (r->process == process && r->id == id)
+			return r;
+	}
+	return NULL;
+}
+
+static void add_relay(struct gateway_call *gc, uint64_t process, const struct forwarded_message *f)
+{
+	struct relay *r = find_relay(gc, process, f->relay);
+
+	if (r == NULL) {
+		r = calloc(1, sizeof *r);
+		assert(r != NULL); /* out of memory is fatal; see gateway_call_append() */
+		r->process = process;
+		r->id = f->relay;
+		queue_push(&gc->relays, &r->link);
+	}
+	r->seen_us = frontend_now_us(gc->gateway->frontend);
+	if (gc->replication == CALL_JOURNALED)
+		send_on_relay(gc, r, FORWARD_STARTED, 0, (struct bytes_view){NULL, 0});
+}
+
+/* Return the object that executes the call on this node, or NULL if there is none. */
+static struct gateway_call *find_executor(struct gateway *gw, const struct forwarded_message *f)
+{
+	const struct session_id session = session_of(f);
+	struct gateway_call *gc = NULL;
+
+	do
+		gc = gateway_call_next_at(gw, &session, f->stream, gc);
+	while (gc != NULL && !gateway_call_is_executor(gc));
+	return gc;
+}
+
+/* --- Requests -------------------------------------------------------------------------------- */
+
+static void adopt_request(struct gateway_call *gc, const struct forwarded_message *f, json_t *root)
+{
+	gateway_call_set_request(gc, root);
+	gc->principal = f->principal;
+	gc->retryable = (f->flags & FORWARD_RETRYABLE) != 0;
+	gc->may_be_task = (f->flags & FORWARD_MAY_BE_TASK) != 0;
+	gc->is_task = (f->flags & FORWARD_IS_TASK) != 0;
+	gc->undispatched = true;
+}
+
+/* A handoff may arrive twice. The second claim is then outdated and loses. */
+static void accept_handoff(struct gateway_call *gc, uint64_t from,
+                           const struct forwarded_message *f, json_t *root)
+{
+	if (gc->state != CALL_FOLLOWING || f->claims < gc->journal.claims) {
+		decline(gc->gateway, from, f);
+		return;
+	}
+	adopt_request(gc, f, root);
+	gateway_call_claim(gc, from, f->claims, false);
+	if (gc->state == CALL_CLAIMING)
+		add_relay(gc, from, f);
+	else
+		decline(gc->gateway, from, f);
+	/* This node may not have applied the journal, or the session of a sessionless call, yet. */
+	if (!gc->journal.started)
+		gateway_call_expect_journal(gc);
+	gateway_call_follow_journal(gc);
+}
+
+static void accept_new_call(struct gateway_call *gc, uint64_t from,
+                            const struct forwarded_message *f, json_t *root)
+{
+	adopt_request(gc, f, root);
+	gateway_call_set_stream(gc, f->stream);
+	memcpy(gc->begin.id, f->begin_id, sizeof gc->begin.id);
+	gc->begin.after = f->begin_after;
+	gc->owner = (struct placement_owner){gc->gateway->process, f->epoch};
+	add_relay(gc, from, f);
+	if (gateway_call_resolve(gc))
+		gateway_call_route(gc);
+}
+
+static void on_request(struct gateway *gw, uint64_t from, const struct forwarded_message *f)
+{
+	const struct mcp_session s = {.id = session_of(f),
+	                              .version = (enum mcp_version)f->version,
+	                              .capabilities = f->capabilities,
+	                              .log_level = f->log_level};
+	const bool handoff = (f->flags & FORWARD_HANDOFF) != 0;
+	json_t *root = rpc_parse_trusted(f->payload.at, f->payload.len, NULL);
+	struct gateway_call *gc = NULL;
+	struct rpc_message message;
+	const char *reason;
+
+	gw->process = frontend_process_id(gw->frontend);
+	if (rpc_decode(root, &message, &reason) == ST_OK && message.kind == RPC_REQUEST &&
+	    f->stream != 0 && gateway_catalog_ready(gw))
+		gc = handoff ? gateway_call_open(gw, &s, f->stream, f->principal)
+		             : gateway_call_new(gw, &s);
+	if (gc == NULL) {
+		decline(gw, from, f);
+	} else {
+		gateway_call_ref(gc);
+		if (handoff)
+			accept_handoff(gc, from, f, root);
+		else
+			accept_new_call(gc, from, f, root);
+		gateway_call_unref(gc);
+	}
+	json_decref(root);
+}
+
+static void on_attach_without_call(struct gateway *gw, uint64_t from,
+                                   const struct forwarded_message *f)
+{
+	const struct session_id session = session_of(f);
+	struct bytes_view cached;
+
+	/* A cached response may have lost to another outcome, so the journal must refer to it. */
+	if ((f->flags & FORWARD_FETCH) != 0 && result_cache_get(gw, &session, f->stream, &cached))
+		reply(gw, from, f, FORWARD_RESPONSE, cached);
+	else
+		decline(gw, from, f);
+}
+
+static void on_detach(struct gateway_call *gc, uint64_t from, const struct forwarded_message *f)
+{
+	struct relay *r = find_relay(gc, from, f->relay);
+
+	if (r == NULL)
+		return;
+	gateway_call_ref(gc);
+	queue_remove(&r->link);
+	free(r);
+	gateway_call_unref(gc);
+}
+
+static void on_cancel(struct gateway *gw, const struct forwarded_message *f)
+{
+	const struct session_id session = session_of(f);
+	json_t *id = rpc_load(f->payload.at, f->payload.len);
+
+	if (id != NULL)
+		(void)gateway_call_cancel_local(gw, &session, id);
+	json_decref(id);
+}
+
+void relay_on_message(struct gateway *gw, uint64_t from, const struct forwarded_message *f)
+{
+	struct gateway_call *gc = find_executor(gw, f);
+
+	if (f->type == FORWARD_CANCEL && gc != NULL)
+		gateway_call_cancel_by_client(gc);
+	else if (f->type == FORWARD_CANCEL)
+		on_cancel(gw, f);
+	else if (f->type == FORWARD_DETACH && gc != NULL)
+		on_detach(gc, from, f);
+	else if (f->type == FORWARD_DETACH)
+		return;
+	else if (gc != NULL && gc->begin.stalled)
+		decline(gw, from, f);
+	else if (gc != NULL)
+		add_relay(gc, from, f);
+	else if (f->type == FORWARD_REQUEST)
+		on_request(gw, from, f);
+	else
+		on_attach_without_call(gw, from, f);
+}
+
+/* --- Entry nodes that have gone away --------------------------------------------------------- */
+
+struct serving_peers {
+	uint64_t processes[MEMBERS_MAX];
+	size_t n;
+	int64_t now_us;
+};
+
+static void close_stale_relays(struct gateway_call *gc, void *arg)
+{
+	const struct serving_peers *peers = arg;
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &gc->relays) {
+		struct relay *r = CONTAINER_OF(pos, struct relay, link);
+
+		for (size_t i = 0; i < peers->n; i++) {
+			if (peers->processes[i] == r->process)
+				r->seen_us = peers->now_us;
+		}
+		if (peers->now_us - r->seen_us > INSTANCE_GRACE_US)
+			send_on_relay(gc, r, FORWARD_GONE, 0, (struct bytes_view){NULL, 0});
+	}
+}
+
+void relay_tick(struct gateway *gw)
+{
+	struct serving_peers peers = {.now_us = frontend_now_us(gw->frontend)};
+
+	peers.n = frontend_peer_list(gw->frontend, peers.processes, MEMBERS_MAX);
+	gateway_call_for_each(gw, close_stale_relays, &peers);
+}

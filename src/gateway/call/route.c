@@ -1,0 +1,138 @@
+/* Decides where a call runs. A call to a stateful provider runs on the node that owns the client's
+ * instance, which may differ from the entry node that holds the client's connection.
+ *
+ * The owner writes the call's BEGIN event itself. If the journal has no BEGIN, the call has
+ * therefore not been dispatched, and the entry node can send it elsewhere. */
+#include <stdio.h>
+
+#include "gateway/call/call.h"
+
+static struct placement_key placement_key_of(const struct gateway_call *gc)
+{
+	return (struct placement_key){.provider = gc->call.entry->provider,
+	                              .session = gc->session,
+	                              .affinity = gateway_affinity_key(
+	                                  gc->call.entry->provider, &gc->session, gc->principal)};
+}
+
+static void execute_here(struct gateway_call *gc)
+{
+	if (gc->replication == CALL_LOCAL && gateway_call_needs_journal(gc)) {
+		gateway_call_enter(gc, CALL_BEGINNING);
+		gateway_call_start_journal(gc);
+		return;
+	}
+	gateway_call_defer_journal(gc);
+	gateway_call_dispatch(gc);
+}
+
+/* Act on gc->owner. Returns false if it names this node, but the instance is not ready for calls:
+ * this node may have detached it, or may not know yet that it is the owner. */
+static bool send_to_owner(struct gateway_call *gc)
+{
+	const struct placement_key key = placement_key_of(gc);
+
+	if (gc->owner.process == gc->gateway->process) {
+		gc->admission = placement_admit(gc->gateway, &key, gc->owner.epoch);
+		if (gc->admission == NULL)
+			return false;
+		execute_here(gc);
+	} else if (gc->replication == CALL_LOCAL && queue_empty(&gc->subscribers)) {
+		gateway_call_enter(gc, CALL_DONE); /* the entry node routes it again */
+	} else if (gc->replication == CALL_LOCAL || gc->journal.started) {
+		forward_request(gc);
+	} /* otherwise gateway_call_on_begin_progress() continues */
+	return true;
+}
+
+static void find_owner(struct gateway_call *gc);
+
+static void on_owner_found(struct placement_lookup *p, uint64_t process, enum status st)
+{
+	struct gateway_call *gc = CONTAINER_OF(p, struct gateway_call, lookup);
+	const struct abort_error unavailable = {503, RPC_REJECTED, status_text(st)};
+
+	gateway_call_ref(gc);
+	gc->owner = (struct placement_owner){process, p->epoch};
+	if (process != 0)
+		gc->failed_owner = 0;
+	if (process == 0 && gc->replication == CALL_LOCAL) {
+		gateway_call_enter(gc, CALL_DONE);
+		gateway_call_abort_subscribers(gc, &unavailable);
+	} else if (process == 0 || !send_to_owner(gc)) {
+		find_owner(gc);
+	}
+	gateway_call_unref(gc);
+}
+
+static void find_owner(struct gateway_call *gc)
+{
+	const struct placement_key key = placement_key_of(gc);
+
+	gc->lookup.on_complete = on_owner_found;
+	placement_find(gc->gateway, &key, gc->failed_owner, &gc->lookup);
+}
+
+void gateway_call_route(struct gateway_call *gc)
+{
+	gateway_call_enter(gc, CALL_ROUTING);
+	if (gc->call.entry->provider->affinity == NULL)
+		execute_here(gc);
+	else if (gc->owner.process == 0 || !send_to_owner(gc))
+		find_owner(gc);
+}
+
+void gateway_call_on_begin_progress(struct gateway_call *gc)
+{
+	if (gc->state == CALL_ROUTING && !placement_lookup_pending(&gc->lookup))
+		gateway_call_route(gc);
+	else if (gc->state != CALL_BEGINNING || !gc->journal.started || gc->begin.marker_pending)
+		return;
+	else if (gc->begin.veto == VETO_DUPLICATE)
+		gateway_call_finish_tool_error(gc, CALL_DUPLICATE_MESSAGE);
+	else if (gc->begin.veto == VETO_WITHDRAWN)
+		gateway_call_fail(
+		    gc, RPC_REJECTED,
+		    "this call was not executed: the cluster could not store it in time");
+	else if (gc->admission != NULL && placement_is_attached(gc->admission, gc->owner.epoch))
+		gateway_call_dispatch(gc);
+	else
+		gateway_call_route(gc);
+}
+
+bool gateway_call_resolve(struct gateway_call *gc)
+{
+	const struct catalog_entry *entry = NULL;
+	const char *reason = "";
+	int code = 0;
+
+	if (!retained_fits(&gc->retained)) {
+		gateway_call_fail(gc, RPC_REJECTED, MCP_OVERLOADED);
+		return false;
+	}
+	if (gc->request != NULL)
+		entry = catalog_resolve(gc->gateway, gc->request, &code, &reason);
+	if (entry != NULL && (entry->read_only || !gc->retryable)) {
+		gateway_call_set_entry(gc, entry);
+		return true;
+	}
+	if (entry == NULL && code != 0 && gc->journal.failovers == 0)
+		gateway_call_fail(gc, code, reason);
+	else
+		gateway_call_fail(
+		    gc, RPC_INTERNAL_ERROR,
+		    "the node that should execute this call has no matching definition of "
+		    "it: check that all nodes have the same configuration");
+	return false;
+}
+
+void gateway_call_fail_exhausted(struct gateway_call *gc)
+{
+	char message[192];
+
+	(void)snprintf(message, sizeof message,
+	               "Call failed after %d attempts: each node that ran it stopped or became "
+	               "unreachable. It will not be retried, because it may be the cause.",
+	               JOURNAL_ATTEMPTS_MAX);
+	gateway_call_fail(gc, RPC_INTERNAL_ERROR, message);
+}
