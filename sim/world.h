@@ -188,6 +188,7 @@ struct sim_options {
 #define SIM_CALL_MAP(X)                                       \
 	X(ANSWERED, "answered")                               \
 	X(UNKNOWN, "outcome unknown")                         \
+	X(UNAVAILABLE, "completed, result unavailable")       \
 	X(FAILED, "failed")                                   \
 	X(EXHAUSTED, "reached the failover limit")            \
 	X(DIVERGED, "changed an elicitation after failover")  \

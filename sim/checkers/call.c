@@ -7,6 +7,7 @@
 
 enum {
 	SETTLE_US = 3000000,        /* a fault may still affect calls for this long after it ends */
+	HEARD_US = 500000,          /* healthy nodes have heard from each other within this time */
 	CALL_IDLE_MAX_US = 4000000, /* longer than any tool execution, including a restart */
 };
 
@@ -57,6 +58,42 @@ static void check_success(const struct tool_call *t, const char *text)
 		           d->requested, t->number, d->effects);
 }
 
+bool check_all_nodes_healthy(const struct world *w)
+{
+	return w->checks->clique == (1U << w->n) - 1 && w->checks->clique_us < w->now_us - HEARD_US;
+}
+
+/* Return true if the call's owner can only have been unreachable, and for less than the grace
+ * period. Its result must then still be awaited. */
+static bool is_within_grace(const struct tool_call *t)
+{
+	const struct world *w = t->caller->world;
+
+	for (unsigned i = 0; i < w->n; i++) {
+		if (w->nodes[i].state != PROCESS_UP || w->nodes[i].start_us >= t->started_us)
+			return false;
+	}
+	/* A hung disk has a shorter timeout, and a refused connection counts as an exit. */
+	for (size_t i = 0; i < w->plan.n; i++) {
+		if (w->plan.faults[i].kind != FAULT_SPLIT && w->plan.faults[i].kind != FAULT_FREEZE)
+			return false;
+	}
+	return t->started_healthy &&
+	       w->now_us - t->started_us < (int64_t)TOOL_PARTITION_GRACE_MS * 1000 - HEARD_US;
+}
+
+static void check_result_unavailable(const struct tool_call *t)
+{
+	struct world *w = t->caller->world;
+	const struct ledger_entry *d = tools_ledger_entry(w, t->number);
+
+	if (d->tool->read_only || d->effects == 0 || !tools_result_is_large(t->number) ||
+	    was_fault_free(t) || is_within_grace(t))
+		world_fail(w, CHECK_CALL_ANSWERED,
+		           "call %" PRIu64 " reported an unavailable result without cause",
+		           t->number);
+}
+
 static void check_outcome_unknown(const struct tool_call *t)
 {
 	struct world *w = t->caller->world;
@@ -67,6 +104,10 @@ static void check_outcome_unknown(const struct tool_call *t)
 	if (was_fault_free(t))
 		world_fail(w, CHECK_CALL_UNKNOWN,
 		           "call %" PRIu64 " reported an unknown outcome although no node failed",
+		           t->number);
+	if (is_within_grace(t))
+		world_fail(w, CHECK_CALL_UNKNOWN,
+		           "call %" PRIu64 " reported an unknown outcome within the grace period",
 		           t->number);
 }
 
@@ -96,6 +137,9 @@ void check_call_ended(const struct tool_call *t, const char *text, bool is_error
 	if (strncmp(text, "Outcome unknown", 15) == 0) {
 		stats->calls[SIM_CALL_UNKNOWN]++;
 		check_outcome_unknown(t);
+	} else if (strstr(text, "its result is unavailable") != NULL) {
+		stats->calls[SIM_CALL_UNAVAILABLE]++;
+		check_result_unavailable(t);
 	} else if (strstr(text, "failed after 3 attempts") != NULL) {
 		stats->calls[SIM_CALL_EXHAUSTED]++;
 		check_attempts_exhausted(t);

@@ -61,14 +61,15 @@ void endpoint_open(struct node *node)
 	if (st == ST_OK)
 		tools_register(node, e->catalog);
 	if (st == ST_OK)
-		st = gateway_new(&(struct gateway_config){.catalog = e->catalog,
-		                                          .admin_tools = true,
-		                                          .partition_grace_ms = 4000,
-		                                          .replay_bytes_max = 1024,
-		                                          .token = "",
-		                                          .allowed_hosts = "",
-		                                          .secret = "of all nodes"},
-		                 &e->mcp);
+		st = gateway_new(
+		    &(struct gateway_config){.catalog = e->catalog,
+		                             .admin_tools = true,
+		                             .partition_grace_ms = TOOL_PARTITION_GRACE_MS,
+		                             .replay_bytes_max = TOOL_REPLAY_BYTES_MAX,
+		                             .token = "",
+		                             .allowed_hosts = "",
+		                             .secret = "of all nodes"},
+		    &e->mcp);
 	config.routes = routes;
 	config.services[0] = (struct frontend_service){&gateway_service, e->mcp};
 	if (st == ST_OK)

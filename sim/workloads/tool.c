@@ -131,6 +131,11 @@ uint64_t tools_expected_input(uint64_t call, unsigned elicitation, unsigned vari
 	return call_random(call, elicitation) % 1000000 + variant;
 }
 
+bool tools_result_is_large(uint64_t call)
+{
+	return call % 3 == 0;
+}
+
 static void result_text(const struct world *w, uint64_t call, unsigned variant,
                         char ret[TOOL_TEXT_MAX])
 {
@@ -192,6 +197,7 @@ static void finish_run(struct world *w, struct tool_run *run)
 {
 	struct call *call = run->call;
 	struct ledger_entry *entry = ledger_at(w, run->number);
+	const int padding = tools_result_is_large(run->number) ? TOOL_REPLAY_BYTES_MAX : 0;
 	char text[TOOL_TEXT_MAX];
 	struct buf result;
 
@@ -207,7 +213,8 @@ static void finish_run(struct world *w, struct tool_run *run)
 		entry->state_generation = run->state_generation;
 	run_free(run);
 	buf_init(&result, 4096);
-	buf_printf(&result, "{\"content\":[{\"type\":\"text\",\"text\":\"%s\"}]}", text);
+	buf_printf(&result, "{\"content\":[{\"type\":\"text\",\"text\":\"%s\"}]%*s}", text, padding,
+	           "");
 	call_complete(call, buf_view(&result));
 	buf_close(&result);
 }

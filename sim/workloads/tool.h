@@ -82,4 +82,10 @@ void tools_register(struct node *node, struct catalog *catalog);
  * ended. */
 void tools_on_timer(struct world *w, uint64_t id);
 
+/* Gateway settings of the simulated nodes. */
+enum { TOOL_PARTITION_GRACE_MS = 4000, TOOL_REPLAY_BYTES_MAX = 1024 };
+
+/* Return whether the call's result exceeds TOOL_REPLAY_BYTES_MAX, so that it is not replicated. */
+bool tools_result_is_large(uint64_t call);
+
 #endif

@@ -365,6 +365,7 @@ static void start_call(struct tool_call *t)
 	choose_call(t);
 	t->state = TOOL_CALL_ACTIVE;
 	t->started_us = t->timeout_base_us = w->now_us;
+	t->started_healthy = check_all_nodes_healthy(w);
 	t->state_generation = c->state_generation;
 	t->resuming = t->streaming = t->ended = t->is_task = false;
 	t->cancelled = t->side_post_failed = t->input_ready = false;
