@@ -52,6 +52,7 @@ struct subprocess {
 	size_t stderr_lines;
 	struct subprocess_result result;
 	struct buf output;
+	size_t overflow_bytes; /* length so far of a line that exceeds output_max, or 0 */
 	struct buf stderr_line;
 	char chunk[READ_BYTES];
 };
@@ -222,22 +223,53 @@ static void emit_stdout_line(struct subprocess *c)
 	buf_init(&c->output, c->config.output_max);
 }
 
+/* Pass on the next part of a line that is too long to buffer. */
+static void emit_overflow(struct subprocess *c, struct bytes_view part, bool last)
+{
+	c->overflow_bytes += part.len;
+	if (c->overflow_bytes / SUBPROCESS_OVERFLOW_FACTOR > c->config.output_max)
+		kill_with_reason(c, SUBPROCESS_OUTPUT_LIMIT);
+	else if (!c->detached)
+		c->ops.on_stdout_overflow(c->ops.arg, part, last);
+	if (last)
+		c->overflow_bytes = 0;
+}
+
+/* Returns false if the child was killed for exceeding the limit. */
+static bool consume_stdout_part(struct subprocess *c, struct bytes_view part, bool ends_line)
+{
+	if (c->overflow_bytes == 0 && part.len <= c->config.output_max - c->output.len) {
+		buf_bytes(&c->output, part.at, part.len);
+		if (ends_line)
+			emit_stdout_line(c);
+		return true;
+	}
+	if (c->ops.on_stdout_overflow == NULL) {
+		kill_with_reason(c, SUBPROCESS_OUTPUT_LIMIT);
+		return false;
+	}
+	if (c->output.len > 0) {
+		emit_overflow(c, buf_view(&c->output), false);
+		buf_close(&c->output);
+		buf_init(&c->output, c->config.output_max);
+	}
+	emit_overflow(c, part, ends_line);
+	return true;
+}
+
 static void consume_stdout(struct subprocess *c, const char *bytes, size_t len)
 {
-	const char *end;
+	while (len > 0) {
+		const char *end = c->config.line_mode ? memchr(bytes, '\n', len) : NULL;
+		const size_t n = end == NULL ? len : (size_t)(end - bytes);
 
-	while (c->config.line_mode && (end = memchr(bytes, '\n', len)) != NULL &&
-	       (size_t)(end - bytes) <= c->config.output_max - c->output.len) {
-		buf_bytes(&c->output, bytes, (size_t)(end - bytes));
-		emit_stdout_line(c);
-		len -= (size_t)(end + 1 - bytes);
-		bytes = end + 1;
+		if (!consume_stdout_part(c, (struct bytes_view){(const uint8_t *)bytes, n},
+		                         end != NULL) ||
+		    end == NULL)
+			return;
+		bytes += n + 1;
+		len -= n + 1;
 	}
-	if (len > c->config.output_max - c->output.len) {
-		kill_with_reason(c, SUBPROCESS_OUTPUT_LIMIT);
-		return;
-	}
-	buf_bytes(&c->output, bytes, len);
 }
 
 static void on_alloc(uv_handle_t *handle, size_t size, uv_buf_t *ret)

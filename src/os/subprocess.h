@@ -29,6 +29,7 @@ enum {
 	SUBPROCESS_LINGER_MS = 1000,     /* wait for EOF after exit, if the pipes stay open */
 	SUBPROCESS_INPUT_MAX = 64 << 20, /* bytes queued for stdin */
 	SUBPROCESS_GRACE_MS = 500,       /* from closing stdin to SIGTERM, then to SIGKILL */
+	SUBPROCESS_OVERFLOW_FACTOR = 16, /* see on_stdout_overflow */
 	SUBPROCESS_NICE = 10,            /* added to our nice value, as by nice(1) */
 };
 
@@ -74,6 +75,10 @@ struct subprocess_ops {
 	/* Called for each line of stdout in line_mode, NUL-terminated and without the newline. It
 	 * may call subprocess_kill() or subprocess_stop(). */
 	void (*on_stdout)(void *arg, const char *line, size_t len);
+	/* Called instead of on_stdout with consecutive parts of a line that exceeds output_max.
+	 * last marks the end of the line. The child is then killed only if a line is more than
+	 * SUBPROCESS_OVERFLOW_FACTOR times too long. Optional, and only for line_mode. */
+	void (*on_stdout_overflow)(void *arg, struct bytes_view part, bool last);
 	/* Called once, after the child has exited and its output has been read. Not called after
 	 * subprocess_kill() or subprocess_stop(). */
 	void (*on_exit)(void *arg, const struct subprocess_result *result);

@@ -148,11 +148,18 @@ void instance_flush_held_results(struct instance *inst, int64_t now_ms)
 void upstream_call_handle_error(struct upstream_call *uc, json_t *error)
 {
 	struct call *c = uc->call;
-	char reason[64];
+	const int64_t timeout_s = uc->instance->upstream->timeout_ms / 1000;
+	char reason[128];
 
 	if (error == NULL) {
-		(void)snprintf(reason, sizeof reason, "no response within %" PRId64 " s",
-		               uc->instance->upstream->timeout_ms / 1000);
+		if (uc->made_progress)
+			(void)snprintf(reason, sizeof reason,
+			               "no response within %" PRId64
+			               " s of the last progress, or %" PRId64 " s in total",
+			               timeout_s, MCP_CLIENT_TIMEOUT_FACTOR_MAX * timeout_s);
+		else
+			(void)snprintf(reason, sizeof reason, "no response within %" PRId64 " s",
+			               timeout_s);
 		upstream_call_mark_abandoned(uc);
 		upstream_call_abort(uc, reason);
 		return;
@@ -180,6 +187,7 @@ bool upstream_call_send(struct upstream_call *uc)
 	    .method = c->method,
 	    .deadline_ms = upstream_set_now_ms(up->set) + up->timeout_ms,
 	    .read_only = c->entry->read_only,
+	    .session_based = c->session != 0,
 	};
 	struct buf headers;
 

@@ -202,7 +202,8 @@ static void on_message(void *arg, const struct mcp_incoming *message)
 		inst->upstream->sessionless = false;
 		mcp_client_fail(inst->client, UPSTREAM_SESSION_REQUIRED);
 	}
-	inst->message_cost = message->text.len + LINE_COST;
+	inst->message_cost =
+	    (message->oversized != NULL ? MCP_CLIENT_LINE_MAX : message->text.len) + LINE_COST;
 	inst->output_bytes += inst->message_cost;
 	if (!inst->ready && !transport_has_state(inst->transport))
 		mcp_client_set_sessionless(inst->client);
@@ -457,6 +458,7 @@ static void handle_call_event(struct upstream_call *uc, const struct mcp_client_
 {
 	if (uc == NULL)
 		return;
+	uc->made_progress = uc->made_progress || e->type == CLIENT_EV_PROGRESS;
 	if (e->type == CLIENT_EV_PROGRESS)
 		call_relay_progress(uc->call, json_incref(e->value));
 	else if (e->type == CLIENT_EV_RESULT)

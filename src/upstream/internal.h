@@ -169,6 +169,7 @@ struct upstream_call {
 	json_t *input_request; /* that request's queue entry; owned */
 	bool input_is_roots;   /* that request is roots/list */
 	unsigned input_count;  /* input requests relayed so far */
+	bool made_progress;    /* the upstream reported progress, which extends the timeout */
 	bool retried;          /* the call has already been resent once */
 	bool not_executed;     /* the upstream is known not to have started the call */
 	json_t *result;        /* held until the roots/list response arrives; owned */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "mcp/client/client.h"
+#include "mcp/outline.h"
 #include "os/subprocess.h"
 #include "upstream/internal.h"
 
@@ -16,7 +17,8 @@ struct stdio_transport {
 	const struct upstream *upstream;
 	struct subprocess *child;
 	int64_t started_ms;
-	char last_stderr[256]; /* last non-blank line, for the exit message */
+	struct rpc_outline oversized; /* of the line that is being discarded */
+	char last_stderr[256];        /* last non-blank line, for the exit message */
 };
 
 static void on_stdout(void *arg, const char *line, size_t len)
@@ -25,6 +27,21 @@ static void on_stdout(void *arg, const char *line, size_t len)
 	const struct mcp_incoming message = {.text = {(const uint8_t *)line, len}};
 
 	p->ops.on_message(p->ops.arg, &message);
+}
+
+/* Discard an oversized line, but find out which call it answers. The process and its other calls
+ * are not affected. */
+static void on_stdout_overflow(void *arg, struct bytes_view part, bool last)
+{
+	struct stdio_transport *p = arg;
+	struct rpc_outline outline;
+
+	rpc_outline_feed(&p->oversized, part);
+	if (!last)
+		return;
+	outline = p->oversized;
+	p->oversized = (struct rpc_outline){0};
+	p->ops.on_message(p->ops.arg, &(struct mcp_incoming){.oversized = &outline});
 }
 
 static void on_stderr(void *arg, const char *line, size_t len)
@@ -122,8 +139,11 @@ enum status transport_open_stdio(struct upstream *up, const struct transport_ops
 	                                         .watchdog = up->set->guard,
 	                                         .kill_on_stall = up->cluster_wide};
 	struct stdio_transport *p = calloc(1, sizeof *p);
-	const struct subprocess_ops child = {
-	    .arg = p, .on_stderr = on_stderr, .on_stdout = on_stdout, .on_exit = on_process_exit};
+	const struct subprocess_ops child = {.arg = p,
+	                                     .on_stderr = on_stderr,
+	                                     .on_stdout = on_stdout,
+	                                     .on_stdout_overflow = on_stdout_overflow,
+	                                     .on_exit = on_process_exit};
 	char cause[SUBPROCESS_ERRMSG_MAX] = "out of memory";
 	enum status st = ST_NOMEM;
 

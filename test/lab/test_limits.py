@@ -162,9 +162,9 @@ def test_pending_requests_are_bounded():
         scripts = {"wait": f"until [ -e {gate} ]; do sleep 0.1; done", "quick": "echo ran"}
         c.serve({name: {"inputSchema": {"type": "object"}, "command": ["sh", "-c", "cat >/dev/null; " + script]}
                  for name, script in scripts.items()})
-        rows = [{}] * 480000
+        rows = "x" * 15000000
         pending = [c.post("tools/call", {"name": "wait", "arguments": {"rows": rows, "n": n}},
-                          headers={"Mcp-Session-Id": c.session}) for n in range(2)]
+                          headers={"Mcp-Session-Id": c.session}) for n in range(17)]
         assert "memory limit" in str(c.call("quick", rows=rows))
         assert "ran" in str(c.call("quick"))
         gate.touch()
@@ -187,19 +187,23 @@ def test_authentication_precedes_the_body():
 
 
 def test_request_parsing_is_bounded():
-    """a request with millions of values is rejected unparsed, and large ordinary requests succeed"""
+    """millions of values cost no memory in a payload, and are rejected where they would have to be decoded"""
     with Cluster() as c:
-        c.serve()
+        c.serve({"program": {"inputSchema": {"type": "object"}, "command": ["true"]}})
         before = c.peak_mib()
-        reply = c.rpc("ping", values=[{}] * 2000000)
+        assert "result" in c.rpc("ping", values=[{}] * 2000000)
+        reply = c.rpc("ping", capabilities=[{}] * 2000000)
         assert reply["id"] == 7 and TOO_COMPLEX in str(reply), reply
-        assert c.peak_mib() - before < 128
+        assert c.peak_mib() - before < 64
+        assert TOO_COMPLEX in str(c.call("program", values=[{}] * 2000000))
+        assert "64 levels" in str(c.call("program", values=json.loads("[" * 64 + "]" * 64)))
+        assert c.peak_mib() - before < 192
         assert "result" in c.rpc("ping", text='"' + "{}," * 4000000)
         assert "result" in c.rpc("ping", rows=[{"id": 1, "name": "a", "price": 1.5}] * 100000)
 
 
 def test_response_parsing_is_bounded():
-    """an oversized result fails its call with the reason, for every kind of upstream"""
+    """a result with many values is forwarded without decoding it, for every kind of upstream"""
     tool = {"description": "t", "inputSchema": {"type": "object"},
             "command": [sys.executable, "-c", "import json; print(json.dumps(dict(content=[{}] * 600000)))"]}
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), HttpUpstream) as server, Cluster() as c:
@@ -207,11 +211,11 @@ def test_response_parsing_is_bounded():
         url = f"http://127.0.0.1:{server.server_port}"
         try:
             c.serve({"program": tool}, stdio=stdio_upstream(), json={"url": url + "/json"}, events={"url": url + "/events"})
-            assert TOO_COMPLEX in str(c.call("program"))
+            before = c.peak_mib()
+            assert len(c.call("program")["result"]["content"]) == 600000
             for name in "stdio_get", "json_get", "events_get":
-                assert TOO_COMPLEX in str(c.call(name, row={}, rows=600000)), name
-                assert "64 levels" in str(c.call(name, row=json.loads("[" * 61 + "]" * 61), rows=1)), name
-                assert len(c.call(name, row="{" * 100, rows=10000)["result"]["structuredContent"]["rows"]) == 10000
+                assert len(c.call(name, row={}, rows=600000)["result"]["structuredContent"]["rows"]) == 600000, name
+            assert c.peak_mib() - before < 96
         finally:
             server.shutdown()
 
@@ -228,7 +232,7 @@ def test_sse_has_the_same_limits():
         assert b"limit of 4096 bytes" in c.post("initialize", params).read()
         c.post("initialize", {**params, "capabilities": {}}, path)
         assert "serverInfo" in next_event(stream)
-        assert c.post("ping", {"values": [{}] * 600000}, path).status == 413
+        assert c.post("ping", {"capabilities": [{}] * 600000}, path).status == 413
 
 
 @contextlib.contextmanager

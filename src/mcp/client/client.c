@@ -37,10 +37,12 @@ struct request {
 	 * this time with `rejection` (owned), unless a valid response follows. */
 	int64_t reject_at_ms;
 	char *rejection;
-	char *method;   /* owned */
-	json_t *params; /* owned; NULL after sending, unless it may be resent */
-	char *headers;  /* additional HTTP headers, or NULL; owned */
+	bool is_candidate; /* that output had no ID, so it may belong to another request */
+	char *method;      /* owned */
+	json_t *params;    /* owned; NULL after sending, unless it may be resent */
+	char *headers;     /* additional HTTP headers, or NULL; owned */
 	bool read_only;
+	bool session_based; /* see struct mcp_client_call */
 
 	/* An MCP 2026-07-28 server can respond with input requests. The request is then resent with
 	 * the input responses. */
@@ -86,11 +88,12 @@ struct mcp_client {
 	uint64_t origin;
 	struct queue requests;
 	struct client_input_request input_requests[MCP_CLIENT_INPUT_REQUESTS_MAX];
-	unsigned invalid_lines; /* consecutive lines that were not valid JSON-RPC */
-	bool ping_pending;      /* a ping was sent and nothing has been received since */
-	json_t *capabilities;   /* the server's capabilities; owned */
-	json_t *subscriptions;  /* object keyed by subscribed resource URI; owned */
-	struct queue events;    /* events not yet returned to the caller */
+	unsigned invalid_lines;        /* consecutive lines that were not valid JSON-RPC */
+	size_t unattributed_responses; /* malformed responses without a readable ID */
+	bool ping_pending;             /* a ping was sent and nothing has been received since */
+	json_t *capabilities;          /* the server's capabilities; owned */
+	json_t *subscriptions;         /* object keyed by subscribed resource URI; owned */
+	struct queue events;           /* events not yet returned to the caller */
 	struct queued_event *current_event;  /* event last returned to the caller; owned */
 	struct mcp_client_event dummy_event; /* dummy event used when allocation fails */
 	struct queue outgoing;               /* messages not yet returned to the caller */
@@ -352,6 +355,7 @@ static uint64_t start_request(struct mcp_client *c, enum request_kind kind,
 	r->params = call->params;
 	r->headers = call->headers == NULL ? NULL : strdup(call->headers);
 	r->read_only = call->read_only;
+	r->session_based = call->session_based;
 	queue_push(&c->requests, &r->link);
 	if (r->method == NULL || (call->headers != NULL && r->headers == NULL)) {
 		client_free_request(c, r);
@@ -544,22 +548,35 @@ static json_t *normalize_error(json_t *error)
 	return copy;
 }
 
+/* Return a new copy of a 2026-07-28 result without resultType, which is set per downstream client.
+ */
+static json_t *adapt_modern_result(const struct request *r, const json_t *result)
+{
+	json_t *patch = json_pack("{s:n}", "resultType");
+	struct bytes_view structured;
+
+	if (r->session_based &&
+	    payload_find(payload_bytes(result), "structuredContent", &structured) &&
+	    structured.at[0] != '{')
+		(void)json_object_set_new(patch, "structuredContent", json_null());
+	return payload_patched(result, patch);
+}
+
 /* Complete a call of the client's user. Its result stays opaque. */
 static void complete_call(struct mcp_client *c, struct request *r, json_t *result, json_t *error)
 {
-	const uint64_t handle = r->handle;
+	struct mcp_client_event *event;
 
 	if (c->modern && client_modern_handle_input_required(c, r, result))
 		return;
-	client_free_request(c, r);
 	if (result == NULL)
-		client_emit_event(c, CLIENT_EV_ERROR, normalize_error(error))->request = handle;
-	else if (c->modern) /* resultType is set per downstream client */
-		client_emit_event(c, CLIENT_EV_RESULT,
-		                  payload_patched(result, json_pack("{s:n}", "resultType")))
-		    ->request = handle;
+		event = client_emit_event(c, CLIENT_EV_ERROR, normalize_error(error));
 	else
-		client_emit_event(c, CLIENT_EV_RESULT, json_incref(result))->request = handle;
+		event = client_emit_event(c, CLIENT_EV_RESULT,
+		                          c->modern ? adapt_modern_result(r, result)
+		                                    : json_incref(result));
+	event->request = r->handle;
+	client_free_request(c, r);
 }
 
 /* Complete one of the client's own requests with its decoded result or error. Both are NULL if no
@@ -800,25 +817,6 @@ static void handle_invalid_line(struct mcp_client *c, const char *line, size_t l
 		               MCP_CLIENT_REASON_MAX, "%.*s", n, line);
 }
 
-/* Return the only request that awaits a response, or NULL if there are none or several. */
-static struct request *find_only_request(struct mcp_client *c)
-{
-	struct request *found = NULL;
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &c->requests) {
-		struct request *r = CONTAINER_OF(pos, struct request, link);
-
-		if (r->kind == REQUEST_LISTEN)
-			continue;
-		if (found != NULL)
-			return NULL;
-		found = r;
-	}
-	return found;
-}
-
 /* Output that only resembles a response to r may be a debug copy of the real one. */
 static void reject_response_later(struct request *r, int64_t now_ms, const char *reason)
 {
@@ -828,8 +826,47 @@ static void reject_response_later(struct request *r, int64_t now_ms, const char 
 	r->reject_at_ms = now_ms + MCP_CLIENT_REJECTION_DELAY_MS;
 }
 
-void mcp_client_reject_message(struct mcp_client *c, int64_t now_ms, struct rpc_outline *outline,
-                               const char *reason)
+/* A response without a readable ID answers one of the pending requests. It is the one that remains
+ * when the others have been answered. */
+static void reject_unattributed_response(struct mcp_client *c, int64_t now_ms, const char *reason)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	c->unattributed_responses++;
+	QUEUE_EACH (pos, next, &c->requests) {
+		struct request *r = CONTAINER_OF(pos, struct request, link);
+
+		if (r->kind == REQUEST_LISTEN || r->rejection != NULL)
+			continue;
+		reject_response_later(r, now_ms, reason);
+		r->is_candidate = true;
+	}
+}
+
+/* Fail the requests whose malformed response was not followed by a valid one. */
+static void expire_rejections(struct mcp_client *c, int64_t now_ms)
+{
+	size_t candidates = 0;
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &c->requests)
+		candidates += CONTAINER_OF(pos, struct request, link)->is_candidate;
+	if (c->unattributed_responses > candidates)
+		c->unattributed_responses = candidates;
+	QUEUE_EACH (pos, next, &c->requests) {
+		const struct request *r = CONTAINER_OF(pos, struct request, link);
+
+		if (r->rejection != NULL && now_ms >= r->reject_at_ms &&
+		    (!r->is_candidate || candidates == c->unattributed_responses))
+			reject_response(c, now_ms, r->id, r->rejection);
+	}
+}
+
+/* Fail the request that an unusable message belongs to. */
+static void reject_message(struct mcp_client *c, int64_t now_ms, struct rpc_outline *outline,
+                           const char *reason)
 {
 	json_t *id = rpc_outline_finish(outline);
 	const bool is_message = outline->has_version && !outline->has_prefix;
@@ -838,7 +875,7 @@ void mcp_client_reject_message(struct mcp_client *c, int64_t now_ms, struct rpc_
 		if (is_message && id != NULL && !json_is_null(id))
 			send_error(c, id, RPC_INVALID_REQUEST, reason);
 	} else if (is_message && id == NULL && outline->has_outcome) {
-		reject_response_later(find_only_request(c), now_ms, reason);
+		reject_unattributed_response(c, now_ms, reason);
 	} else if (is_message) {
 		reject_response(c, now_ms, read_own_id(id), reason);
 	} else if (outline->has_outcome) {
@@ -859,39 +896,55 @@ static void reject_line(struct mcp_client *c, int64_t now_ms, struct bytes_view 
 	 */
 	if (json_integer_value(code) == RPC_PARSE_ERROR &&
 	    json_is_null(json_object_get(root, "id")))
-		reject_response_later(find_only_request(c), now_ms,
-		                      "the upstream reported a parse error without a request ID");
-	else if (root == NULL || json_object_get(root, "id") != NULL)
-		mcp_client_reject_message(c, now_ms, &outline, reason);
+		reject_unattributed_response(
+		    c, now_ms, "the upstream reported a parse error without a request ID");
+	else if (!json_is_object(root) || json_object_get(root, "id") != NULL)
+		reject_message(c, now_ms, &outline, reason);
 	if (c->state != CLIENT_FAILED)
 		handle_invalid_line(c, (const char *)line.at, line.len);
+}
+
+/* Returns false, with a static reason, if value is not a JSON-RPC message. */
+static bool handle_message(struct mcp_client *c, int64_t now_ms, json_t *value,
+                           const char **ret_error)
+{
+	struct rpc_message m;
+
+	if (rpc_decode(value, &m, ret_error) != ST_OK)
+		return false;
+	c->invalid_lines = 0;
+	c->ping_pending = false;
+	if (m.kind == RPC_RESPONSE)
+		handle_response(c, now_ms, &m);
+	else if (m.kind == RPC_REQUEST)
+		handle_request(c, &m);
+	else
+		handle_notification(c, now_ms, &m);
+	return true;
 }
 
 /* `parsed` is the borrowed result of rpc_parse() for the line, or NULL to parse it here. */
 static void handle_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len,
                         json_t *parsed)
 {
-	struct rpc_message m;
 	char parse_error[RPC_REASON_MAX];
-	const char *decode_error;
+	const char *error = parse_error;
 	json_t *root;
+	bool valid;
 
 	if (c->state == CLIENT_FAILED)
 		return;
 	root = parsed != NULL ? json_incref(parsed) : rpc_parse_from_server(line, len, parse_error);
-	if (root == NULL || rpc_decode(root, &m, &decode_error) != ST_OK) {
-		reject_line(c, now_ms, (struct bytes_view){(const uint8_t *)line, len}, root,
-		            root == NULL ? parse_error : decode_error);
-	} else {
-		c->invalid_lines = 0;
-		c->ping_pending = false;
-		if (m.kind == RPC_RESPONSE)
-			handle_response(c, now_ms, &m);
-		else if (m.kind == RPC_REQUEST)
-			handle_request(c, &m);
-		else
-			handle_notification(c, now_ms, &m);
+	valid = root != NULL;
+	if (json_array_size(root) > 0 && json_array_size(root) <= RPC_BATCH_MAX) {
+		for (size_t i = 0; i < json_array_size(root) && c->state != CLIENT_FAILED; i++)
+			valid = handle_message(c, now_ms, json_array_get(root, i), &error) && valid;
+	} else if (valid) {
+		valid = handle_message(c, now_ms, root, &error);
 	}
+	if (!valid)
+		reject_line(c, now_ms, (struct bytes_view){(const uint8_t *)line, len}, root,
+		            error);
 	json_decref(root);
 }
 
@@ -908,7 +961,12 @@ void mcp_client_feed_message(struct mcp_client *c, int64_t now_ms,
 
 	/* Handles are not reused, so the ID of a finished request matches no other call. */
 	c->origin = r == NULL ? id : r->handle;
-	handle_line(c, now_ms, (const char *)message->text.at, message->text.len, message->value);
+	if (message->oversized != NULL)
+		reject_message(c, now_ms, message->oversized,
+		               "message exceeds the limit of 12 MiB");
+	else
+		handle_line(c, now_ms, (const char *)message->text.at, message->text.len,
+		            message->value);
 	c->origin = 0;
 }
 
@@ -960,13 +1018,10 @@ void mcp_client_tick(struct mcp_client *c, int64_t now_ms)
 	struct queue *pos;
 	struct queue *next;
 
+	expire_rejections(c, now_ms);
 	QUEUE_EACH (pos, next, &c->requests) {
 		struct request *r = CONTAINER_OF(pos, struct request, link);
 
-		if (r->rejection != NULL && now_ms >= r->reject_at_ms) {
-			reject_response(c, now_ms, r->id, r->rejection);
-			continue;
-		}
 		if (now_ms < r->deadline_ms || c->state == CLIENT_FAILED)
 			continue;
 		if (r->kind != REQUEST_CALL) {

@@ -21,14 +21,13 @@
 #include "mcp/client/message.h"
 
 struct mcp_client;
-struct rpc_outline;
 
 /* Limits and timeouts that the MCP client applies to its server. */
 enum {
 	MCP_CLIENT_LINE_MAX = 12 << 20,      /* a message must fit in a 16 MiB journal event */
 	MCP_CLIENT_INVALID_LINES_MAX = 1000, /* lines that are not JSON-RPC, before the handshake */
 	MCP_CLIENT_TIMEOUT_FACTOR_MAX = 10,  /* progress extends a call to this many timeouts */
-	MCP_CLIENT_REJECTION_DELAY_MS = 500, /* see mcp_client_reject_message() */
+	MCP_CLIENT_REJECTION_DELAY_MS = 500, /* see mcp_client_feed_line() */
 	MCP_CLIENT_INPUT_REQUESTS_MAX = 16,  /* pending at one time */
 	MCP_CLIENT_PAGES_MAX = 200,          /* pages fetched per list */
 	MCP_CLIENT_PING_TIMEOUT_MS = 10000,  /* for the ping sent after a call times out */
@@ -88,19 +87,18 @@ void mcp_client_free(struct mcp_client *c);
 bool mcp_client_next_event(struct mcp_client *c, struct mcp_client_event *ret);
 
 /* Process one line of JSON-RPC received from the server, without its line terminator. Retrieve the
- * resulting events with mcp_client_next_event(). */
+ * resulting events with mcp_client_next_event().
+ *
+ * If the line cannot be processed, neither side waits for a timeout: a request from the server gets
+ * an error response, and a response fails its request. If the line might be debug output or has no
+ * readable ID, the request fails only if no valid response follows within
+ * MCP_CLIENT_REJECTION_DELAY_MS. */
 void mcp_client_feed_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len);
 /* Process a message from the transport, parsing it unless the transport already has. The resulting
  * events, returned by mcp_client_next_event(), have the request message->origin_id as their
  * origin. */
 void mcp_client_feed_message(struct mcp_client *c, int64_t now_ms,
                              const struct mcp_incoming *message);
-/* Report a message that cannot be processed, so that neither side waits for a timeout. The whole
- * message has been fed to outline. A request from the server gets an error response, and a response
- * fails its request. If the text might be debug output or has no readable ID, that happens only if
- * no valid response arrives within MCP_CLIENT_REJECTION_DELAY_MS. */
-void mcp_client_reject_message(struct mcp_client *c, int64_t now_ms, struct rpc_outline *outline,
-                               const char *reason);
 /* Report that the transport cannot deliver a response to the request with this JSON-RPC ID. Set
  * not_executed if the server is known not to have started it. Does nothing if the request has
  * already completed. */
@@ -117,7 +115,10 @@ struct mcp_client_call {
 	const char *method;
 	json_t *params; /* an object */
 	int64_t deadline_ms;
-	bool read_only;      /* see struct mcp_outgoing */
+	bool read_only; /* see struct mcp_outgoing */
+	/* The result is for a client older than 2026-07-28, which requires structuredContent to be
+	 * an object. Any other value from a 2026-07-28 server is removed. */
+	bool session_based;
 	const char *headers; /* see struct mcp_outgoing; copied */
 };
 

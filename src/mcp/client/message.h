@@ -8,6 +8,7 @@
 
 #include "base/cursor.h"
 #include "mcp/jsonrpc.h"
+#include "mcp/outline.h"
 
 /* A message for the server. All pointers are borrowed; the transport copies what it keeps. */
 struct mcp_outgoing {
@@ -27,6 +28,8 @@ struct mcp_incoming {
 	struct bytes_view text; /* without a line terminator */
 	json_t *value;          /* result of rpc_parse(text); NULL if not parsed or invalid */
 	uint64_t origin_id;     /* request_id of the request whose HTTP response carried it, or 0 */
+	/* Set instead of text if the message exceeded MCP_CLIENT_LINE_MAX and was discarded. */
+	struct rpc_outline *oversized;
 };
 
 #endif

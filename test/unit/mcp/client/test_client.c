@@ -26,6 +26,7 @@ static void trace_event(struct buf *b, const struct mcp_client_event *e)
 	    [CLIENT_EV_PROGRESS] = "progress",  [CLIENT_EV_LOG] = "logs",
 	    [CLIENT_EV_INPUT_REQUEST] = "asks", [CLIENT_EV_RESOURCE_UPDATED] = "updates",
 	    [CLIENT_EV_INVALID_LINE] = "noise", [CLIENT_EV_FAILED] = "failed",
+	    [CLIENT_EV_REQUEST_LOST] = "lost",
 	};
 
 	if (e->type == CLIENT_EV_SEND) {
@@ -206,6 +207,61 @@ TEST(progress_requires_a_pending_call)
 	assert_string_equal(server_sends(&s, line), "");
 	(void)snprintf(line, sizeof line, progress, "2", "\"much\"");
 	assert_string_equal(server_sends(&s, line), "");
+	fixture_close(&s);
+}
+
+static const char *advance(struct fixture *s, int64_t ms)
+{
+	s->now_ms += ms;
+	mcp_client_tick(s->c, s->now_ms);
+	return drain_trace(s);
+}
+
+TEST(progress_extends_the_deadline_up_to_a_maximum)
+{
+	static const char progress[] = "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/progress\","
+	                               "\"params\":{\"progressToken\":2,\"progress\":1}}";
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	(void)call_tool(&s);
+	(void)drain_trace(&s);
+	for (int i = 1; i < 2 * MCP_CLIENT_TIMEOUT_FACTOR_MAX; i++) {
+		assert_string_equal(advance(&s, TIMEOUT_MS / 2), "");
+		(void)server_sends(&s, progress);
+	}
+	assert_non_null(strstr(advance(&s, TIMEOUT_MS / 2), "< refuses 2\n"));
+	fixture_close(&s);
+}
+
+TEST(debug_copy_of_a_response_does_not_fail_its_call)
+{
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	(void)call_tool(&s);
+	(void)call_tool(&s);
+	(void)server_sends(&s, "sending " RESULT("2", ""));
+	(void)server_sends(&s, "no newline" RESULT("3", ""));
+	assert_string_equal(server_sends(&s, RESULT("2", "")), "< answers 2 {}\n");
+	assert_non_null(strstr(advance(&s, MCP_CLIENT_REJECTION_DELAY_MS), "< lost 3 upstream"));
+	fixture_close(&s);
+}
+
+TEST(response_without_a_readable_id_fails_the_call_that_remains)
+{
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	(void)call_tool(&s);
+	(void)call_tool(&s);
+	(void)server_sends(&s, "{\"jsonrpc\":\"2.0\",\"result\":{\"a\":\"truncat");
+	assert_string_equal(advance(&s, MCP_CLIENT_REJECTION_DELAY_MS), "");
+	(void)call_tool(&s);
+	(void)server_sends(&s, RESULT("2", ""));
+	assert_non_null(
+	    strstr(advance(&s, 1), "< lost 3 upstream response rejected: invalid JSON"));
+	assert_string_equal(server_sends(&s, RESULT("4", "")), "< answers 4 {}\n");
 	fixture_close(&s);
 }
 
@@ -461,6 +517,9 @@ int main(void)
 	    cmocka_unit_test(list_refresh_is_rate_limited),
 	    cmocka_unit_test(unexpected_responses_are_ignored),
 	    cmocka_unit_test(progress_requires_a_pending_call),
+	    cmocka_unit_test(progress_extends_the_deadline_up_to_a_maximum),
+	    cmocka_unit_test(debug_copy_of_a_response_does_not_fail_its_call),
+	    cmocka_unit_test(response_without_a_readable_id_fails_the_call_that_remains),
 	    cmocka_unit_test(input_responses_use_the_server_request_id),
 	    cmocka_unit_test(calls_and_handshake_time_out),
 	    cmocka_unit_test(unresponsive_server_fails_after_ping_timeout),
