@@ -5,5 +5,5 @@ tools/deps.sh tools/packages-browser.txt || {
 	echo "deps: the browser tests will be skipped" >&2
 	exit 0
 }
-tools/node-deps.sh test/agents # LangChain and Playwright MCP, for the client isolation test
+tools/node-deps.sh test/agents # LangChain and the browser MCP servers
 exec tools/node-deps.sh test/browser

@@ -11,6 +11,7 @@ fuzz_names = {
   'eval': eval_dep,
   'handshake': dist_dep,
   'http': http_dep,
+  'json': mcp_dep,
   'link': dist_dep,
   'mcp': mcp_dep,
   'mcp_client': upstream_dep,

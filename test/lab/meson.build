@@ -28,6 +28,7 @@ lab_tests = [
 
   ['calls', 'gateway', parallel],
   ['drain', 'gateway', serial],
+  ['differential', 'gateway', parallel],
   ['erlang', 'gateway', serial],
   ['examples', 'gateway', parallel],
   ['gateway_config', 'gateway', parallel],
@@ -63,6 +64,7 @@ lab_tests = [
   ['recover', 'storage', parallel],
   ['recovery_crashes', 'storage', parallel],
 
+  ['differential_browser', 'operations', serial],
   ['incident', 'operations', parallel],
   ['isolation_browser', 'operations', serial], # this area installs Chromium
   ['metrics', 'operations', serial],

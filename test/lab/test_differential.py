@@ -1,0 +1,274 @@
+"""The same conversations, directly and through three nodes. See doc/reference/transparency.md.
+
+DIFFERENTIAL_SEED selects other generated conversations, and DIFFERENTIAL_CALLS makes them longer.
+"""
+
+import contextlib
+import http.server
+import json
+import os
+import random
+import sys
+import tempfile
+import threading
+
+from conversation import CAPABILITIES, META, SESSIONLESS, Direct, RoundRobin, assert_same, loads
+from lab import wait_until
+from mcp import HERE, NODE
+from payload_server import Handler, generate, payload, payloads
+from test_gateway import EVERYTHING, Gateway, everything, normalize_list
+
+import real_servers
+import tap
+
+SEED = int(os.environ.get("DIFFERENTIAL_SEED", "1"))
+CALLS = int(os.environ.get("DIFFERENTIAL_CALLS", "12"))
+SERVER = [sys.executable, "-B", os.path.join(HERE, "payload_server.py")]
+IDS = ["%d", '"%d"', "%d.0", "%de0", "-%d", "%d0000000000000000000000", '"\\ud83d%d"', '"\\u0000\\"%d"']
+SPACES = ("", "", " ", "\t", "\n", "\r\n")
+
+
+@contextlib.contextmanager
+def cluster(n_nodes, **upstreams):
+    """Serve the upstreams. A "url" is a path at the HTTP upstream. Yields the nodes' URLs."""
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        for entry in upstreams.values():
+            if "url" in entry:
+                entry["url"] = f"http://127.0.0.1:{server.server_port}{entry['url']}"
+        try:
+            with Gateway(n_nodes, **upstreams).serve() as lab:
+                wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tools")
+                                       for node in lab.nodes for name in upstreams), 90, "all upstreams are listed")
+                yield lab.url.split(",")
+        finally:
+            server.shutdown()
+
+
+def stdio(*args, **settings):
+    return {"command": SERVER[0], "args": [*SERVER[1:], *args], **settings}
+
+
+def exact(line):
+    """Parse a message without losing number spellings, duplicate keys or the order of members."""
+    return json.loads(line, parse_int=lambda text: ("number", text), parse_float=lambda text: ("number", text),
+                      object_pairs_hook=list)
+
+
+def observe(line):
+    """Return what must be equal in a message, after removing the documented differences."""
+    message = dict(exact(line))
+    message.pop("id", None)  # checked separately; the IDs of input requests are the gateway's
+    if "result" in message:
+        result = [pair for pair in message["result"] if pair != ("resultType", "complete")]
+        message["result"] = sorted(((key, [p for p in value if p[0] != META + "serverInfo"] if key == "_meta" else value)
+                                    for key, value in result), key=lambda pair: pair[0])
+    return sorted(message.items()), payloads(line)
+
+
+def generate_call(rng, client, prefix, number, may_ask):
+    """Return the text of a request, and of its ID."""
+    request_id = rng.choice(IDS) % number
+    options = {"seed": rng.getrandbits(32), "repeat": rng.choice([0] * 8 + [3000, 150000])}
+    if may_ask and rng.randrange(4) == 0:
+        options["input"] = rng.choice(["elicitation/create", "sampling/createMessage"])
+    meta = ""
+    if client.version == SESSIONLESS:
+        meta = json.dumps({META + "protocolVersion": SESSIONLESS, META + "clientCapabilities": CAPABILITIES,
+                           META + "logLevel": "debug"})[1:-1] + ","
+    a, b, c, d = (payload(rng, SPACES) for _ in range(4))
+    params = (f'"_meta":{{{meta}"progressToken":"p{number}","x":{a}}},"name":"{prefix}{rng.choice(["read", "write"])}",'
+              f'"arguments":{{{json.dumps(options)[1:-1]},"v":{b},"v":{c}}},"extension":{d}')
+    return f'{{"jsonrpc":"2.0","id":{request_id},"params":{{{params}}},"method":"tools/call"}}', request_id
+
+
+def run_call(client, text, input_response):
+    """Return the messages of a call. An input_required result is shown as the request that it carries."""
+    client.provide_input = lambda _: input_response
+    lines = client.transcript(text)
+    result = loads(lines[-1]).get("result", {})
+    if result.get("resultType") != "input_required":
+        return [observe(line) for line in lines], lines[-1]
+    (name, request), = dict(dict(exact(lines[-1]))["result"])["inputRequests"]
+    asked = sorted([("jsonrpc", "2.0"), *request]), payloads(lines[-1])
+    retry = '"params":{"requestState":"%s","inputResponses":{"%s":%s},' % (result["requestState"], name, input_response)
+    rest, response = run_call(client, text.replace('"params":{', retry, 1), input_response)
+    return [asked, *rest], response
+
+
+def converse(client, seed, prefix="", may_ask=True):
+    """Run a generated conversation. Return the observations by step."""
+    rng = random.Random(seed)
+    steps = {}
+    for number in range(1, CALLS + 1):
+        text, request_id = generate_call(rng, client, prefix, rng.randrange(1000, 10**9), may_ask)
+        input_response = '{"action":"accept","x":%s,"x":%s}' % (payload(rng, SPACES), payload(rng))
+        steps[f"seed {seed}, call {number}"], response = run_call(client, text, input_response)
+        if isinstance(client, RoundRobin):
+            assert dict(exact(response))["id"] == exact(request_id), (request_id, response[:200])
+    return steps
+
+
+def tools(client, prefix):
+    """Return the definitions of one upstream's tools, without its prefix."""
+    meta = {META + "protocolVersion": SESSIONLESS, META + "clientCapabilities": {}} if client.version == SESSIONLESS else {}
+    line = client.transcript(json.dumps({"jsonrpc": "2.0", "id": 0, "method": "tools/list", "params": {"_meta": meta}}))[-1]
+    listed = map(dict, dict(dict(exact(line))["result"])["tools"])
+    return {tool.pop("name")[len(prefix):]: tool for tool in listed if tool["name"].startswith(prefix)}
+
+
+def without(messages, method_prefix):
+    return [message for message in messages if not dict(message[0]).get("method", "").startswith(method_prefix)]
+
+
+def compare(urls, version, name):
+    may_ask = name != "shared"
+    seed = f"{SEED} {version} {name}"
+    with Direct(SERVER) as direct, RoundRobin(urls, version) as through:
+        assert_same(tools(direct, ""), tools(through, name + "_"))
+        expected = converse(direct, seed, may_ask=may_ask)
+        actual = converse(through, seed, name + "_", may_ask)
+    for step, messages in expected.items():
+        if name == "shared":  # its log messages could concern another client
+            expected[step] = without(messages, "notifications/message")
+        elif version == SESSIONLESS and without(messages, "notifications/")[:-1]:  # the client has changed nodes
+            expected[step], actual[step] = without(messages, "notifications/"), without(actual[step], "notifications/")
+    assert_same(expected, actual)
+
+
+def compare_batch(urls):
+    rng = random.Random(SEED)
+    with Direct(SERVER) as direct, RoundRobin(urls, "2025-03-26") as through:
+        calls = [generate_call(rng, through, "stdio_", number, False)[0] for number in range(1000, 1006)]
+        expected = sorted(value for text in calls for value in payloads(direct.transcript(text)[-1]))
+        lines = through.transcript("[%s]" % ",".join(calls))
+        responses = [line for line in lines if line.startswith("[") or "method" not in loads(line)]
+        assert_same({"batch": expected}, {"batch": payloads("".join(responses))})
+
+
+def test_generated_conversations_with_sessions():
+    """generated calls, errors, notifications and input requests are identical through three nodes"""
+    with cluster(3, stdio=stdio(), http={"url": "/mcp"}, modern=stdio("sessionless")) as urls:
+        for version, name in [("2025-11-25", "stdio"), ("2025-11-25", "http"), ("2025-11-25", "modern"),
+                              ("2025-06-18", "http"), ("2025-03-26", "stdio"), ("2024-11-05", "modern")]:
+            compare(urls, version, name)
+        compare_batch(urls)
+        with RoundRobin(urls) as client:
+            response = raw(client, "modern_read", '{"jsonrpc":"2.0","id":ID,"result":{"content":[],"structuredContent":[]}}')
+            assert json.loads(response)["result"] == {"content": []}, response
+
+
+def test_generated_conversations_without_sessions():
+    """the same holds for 2026-07-28 clients, whose results are adapted"""
+    with cluster(3, shared=stdio(state="shared"), modern={"url": "/sessionless"}) as urls:
+        compare(urls, SESSIONLESS, "shared")
+        compare(urls, SESSIONLESS, "modern")
+        compare(urls, "2025-11-25", "modern")
+
+
+def raw(client, tool, *lines, **arguments):
+    """Make the upstream answer with the given lines. Return the response as text."""
+    return json.dumps(client.request("tools/call", name=tool, arguments={"raw": lines, **arguments}))
+
+
+def check_unusable_responses(client, tool):
+    for line, reason in [('{"jsonrpc":"2.0","id":ID,"result":{"a":NaN}}', "expected a JSON value"),
+                         ('{"result":{"a":"\t"},"jsonrpc":"2.0","id":ID}', "control character"),
+                         ('{"jsonrpc":"2.0","id":ID,"result":{"a":[', "unexpected end"),
+                         ('{"jsonrpc":"2.0","id":ID,"result":[]}', "result must be an object"),
+                         ('{"jsonrpc":"2.0","id":ID,"error":"no"}', "error must be an object"),
+                         ('{"jsonrpc":"2.0","id":ID}', "exactly one of result and error"),
+                         ('{"jsonrpc":"2.0","id":ID,"result":{},"result":{}}', "duplicate"),
+                         ('{"jsonrpc":"1.0","id":ID,"result":{}}', "jsonrpc must be")]:
+        response = raw(client, tool, line)
+        assert reason in response, (tool, line, response)
+    response = raw(client, tool, '{"result":{"a":"PAD"},"jsonrpc":"2.0","id":ID}', pad=13 << 20)
+    assert "12 MiB" in response, response
+
+
+def check_envelope(client):
+    """Keys that a case-insensitive parser would take for the tool's name do not reach the upstream."""
+    def received(members):
+        line = client.transcript('{"jsonrpc":"2.0","id":1,"method":"tools/call","METHOD":"x","params":'
+                                 '{"name":"stdio_read","arguments":{"echo":1},%s}}' % members)[-1]
+        return loads(loads(line)["result"]["content"][0]["text"]) if "result" in loads(line) else line
+
+    request = received('"Name":"write","N_AME":"write","argument\u017f":{},"ta\u017f\u212a":{},"other":1,'
+                       '"_META":{},"_meta":{"ProgressToken":1,"a":2}')
+    assert sorted(request) == ["id", "jsonrpc", "method", "params"] and request["params"]["name"] == "read", request
+    assert sorted(request["params"]) == ["_meta", "arguments", "name", "other"], request
+    assert sorted(request["params"]["_meta"]) == ["a", "progressToken"], request
+    assert "duplicate" in received('"na\\u006de":"write"')
+    assert "NUL" in received('"name\\u0000":"write"')
+
+
+def check_validation_matches_python(client):
+    """Damage generated values at random. The gateway must accept exactly those that Python does."""
+    rng = random.Random(SEED)
+    for _ in range(CALLS * 15):
+        value = generate(rng, SPACES, 3)
+        at = rng.randrange(len(value))
+        value = value[:at] + rng.choice(["", *'"\\,:[]{}0-+.eu\x01 ']) + value[at + rng.randrange(2):]
+        text = '{"jsonrpc":"2.0","id":1,"method":"ping","params":{"v":[%s]}}' % value
+        try:
+            valid = loads(text)["params"].keys() == {"v"}
+        except ValueError:
+            valid = False
+        assert ("result" in loads(next(client.exchange(text)))) == valid, text
+
+
+def test_unusable_messages():
+    """a response that cannot be forwarded fails only its call, and noise and ambiguous keys are dropped"""
+    with cluster(1, stdio=stdio(), http={"url": "/mcp"}) as urls, RoundRobin(urls) as client:
+        good = '{"jsonrpc":"2.0","id":ID,"result":{"content":[],"ok":1}}'
+        assert '"ok"' in raw(client, "stdio_write", good)
+        check_unusable_responses(client, "stdio_write")
+        check_unusable_responses(client, "http_write")
+        assert "invalid JSON" in raw(client, "stdio_write", '{"jsonrpc":"2.0","result":{"a":"""},"id":ID}')
+        assert "parse error" in raw(client, "stdio_write", '{"jsonrpc":"2.0","id":null,"error":{"code":-32700}}')
+        response = raw(client, "stdio_write", *["noise"] * 1100, '{"id":ID}', good)
+        assert '"ok"' in response and "restarted" not in response, response
+        assert '"ok"' in raw(client, "stdio_write", good.replace("ID", '"ID"'))
+        assert '"ok"' in raw(client, "stdio_write", f"[{good}]")
+        check_envelope(client)
+        check_validation_matches_python(client)
+
+
+def filesystem(client, directory):
+    """Collect the responses of server-filesystem, which leave the directory as it was."""
+    path = os.path.join(directory, "\u00e4 \U0001f600.txt")
+    calls = [("write_file", {"path": path, "content": "one\n\u2028two \0 \U0001f600 \ud83d\r\n" * 20000}),
+             ("read_text_file", {"path": path}), ("read_text_file", {"path": path, "head": 2}),
+             ("write_file", {"path": path, "content": "one\ntwo\n"}),
+             ("edit_file", {"path": path, "edits": [{"oldText": "two", "newText": '"2"\\'}]}),
+             ("read_media_file", {"path": path}), ("read_multiple_files", {"paths": [path, path + "x"]}),
+             ("directory_tree", {"path": directory}), ("search_files", {"path": directory, "pattern": "*.txt"}),
+             ("read_text_file", {"path": "/etc/hostname"}), ("read_text_file", {"path": 2**70}),
+             ("list_allowed_directories", {})]
+    steps = {"tools/list": normalize_list(client.request("tools/list"))}
+    for number, (name, arguments) in enumerate(calls):
+        response = client.request("tools/call", name=name, arguments=arguments)
+        steps[f"{number} {name}"] = response.get("result", response.get("error"))
+    os.unlink(path)
+    return steps
+
+
+def test_reference_servers():
+    """server-everything and server-filesystem respond identically through three nodes"""
+    if not real_servers.installed():
+        raise tap.Skip("the servers are not installed: tools/node-deps.sh")
+    with tempfile.TemporaryDirectory() as directory:
+        files = real_servers.program("@modelcontextprotocol/server-filesystem", directory)
+        entry = {"command": NODE, "args": [EVERYTHING], "prefix": "", "forwardRoots": True}
+        with cluster(3, files=files) as urls, RoundRobin(urls, capabilities={}) as through, \
+                Direct([NODE, *files["args"]], capabilities={}) as direct:
+            assert_same(filesystem(direct, directory), filesystem(through, directory))
+        with cluster(3, everything=entry) as urls, RoundRobin(urls) as through, Direct([NODE, EVERYTHING]) as direct:
+            expected = everything(direct)
+            # Links in a result can be read only at the node that runs the upstream.
+            del expected['resources/read {"uri": "demo://resource/session/a.gz"}']
+            assert_same(expected, everything(through))
+
+
+if __name__ == "__main__":
+    tap.main(globals())
