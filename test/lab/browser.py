@@ -1,7 +1,6 @@
 """Drive a headless Chromium on a lab host through WebDriver."""
 
 import base64
-import ctypes
 import http.client
 import json
 import os
@@ -11,21 +10,13 @@ import subprocess
 
 import fabric
 import tap
+from fabric import enter_namespace
 from lab import wait_until
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 AXE = os.path.join(TOP, "test", "browser", "node_modules", "axe-core", "axe.min.js")
 PORT = 9515
-CLONE_NEWNET = 0x40000000
 PHONE = {"width": 390, "height": 844, "deviceScaleFactor": 2, "mobile": True}
-
-_libc = ctypes.CDLL(None, use_errno=True)
-
-
-def enter(path):
-    """Switch network namespace. Sockets remain in the namespace where they were opened."""
-    with open(path, "rb") as network:
-        assert _libc.setns(network.fileno(), CLONE_NEWNET) == 0, os.strerror(ctypes.get_errno())
 
 
 class Browser:
@@ -53,11 +44,11 @@ class Browser:
     def connect(self):
         """A socket on the node's host."""
         with open("/proc/self/ns/net", "rb") as home:
-            enter(self.network)
+            enter_namespace(self.network)
             try:
                 return socket.create_connection(("127.0.0.1", PORT), timeout=60)
             finally:
-                assert _libc.setns(home.fileno(), CLONE_NEWNET) == 0
+                enter_namespace(f"/proc/self/fd/{home.fileno()}")
 
     def is_ready(self):
         try:

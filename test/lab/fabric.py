@@ -58,6 +58,13 @@ def namespaces():
     return [word for word in args if re.fullmatch(r"lab-\d+-\d+", word)]
 
 
+def enter_namespace(path):
+    """Switch this thread's network namespace. Sockets remain in the namespace where they were opened."""
+    with open(path, "rb") as network:
+        if _libc.setns(network.fileno(), 0) != 0:
+            raise OSError(ctypes.get_errno(), f"cannot enter {path}")
+
+
 def delete_namespace(name):
     """Kill the processes in a lab namespace and remove it."""
     for pid in run("ip", "netns", "pids", name, check=False).split():

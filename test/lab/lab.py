@@ -13,6 +13,7 @@ See fabric.py for the network topologies. Wait for conditions with a timeout ins
 A wait that times out fails with the description of its condition.
 """
 
+import contextlib
 import json
 import os
 import re
@@ -433,6 +434,18 @@ class Lab:
         return self.others(self.leader())[0]
 
     # Network faults. Packets are dropped silently unless stated otherwise.
+
+    @contextlib.contextmanager
+    def on_bridge(self):
+        """Move this thread, and the processes it starts, to the namespace from which all nodes are reachable."""
+        if not self.fabric.can_partition:
+            raise tap.Skip("network namespaces are not available")
+        with open("/proc/thread-self/ns/net", "rb") as home:
+            fabric.enter_namespace(os.path.join("/run/netns", self.fabric.namespace(0)))
+            try:
+                yield self
+            finally:
+                fabric.enter_namespace(f"/proc/self/fd/{home.fileno()}")
 
     def between(self, side_a, side_b):
         """All directions between two sides, each a node or a list of nodes."""

@@ -31,6 +31,7 @@ lab_tests = [
   ['differential', 'gateway', parallel],
   ['erlang', 'gateway', serial],
   ['examples', 'gateway', parallel],
+  ['forwarding', 'gateway', serial],
   ['gateway_config', 'gateway', parallel],
   ['gateway_http', 'gateway', parallel],
   ['gateway_nodes', 'gateway', serial],

@@ -1,15 +1,17 @@
 """Restart all nodes in turn with SIGTERM while official MCP clients make slow mutating calls.
 
     rolling.py [--restarts N] [--seconds N] [--clients N] [--state STATE] [--balancer nginx] [--build DIR]
+               [--isolate SECONDS]
 
 Clients connect through HAProxy or nginx (deploy/balancers) and alternate between a command tool and
 a tool of an upstream server. Half of them use SDK v1 and half SDK v2, which is sessionless unless
 STATE is `session`. The run fails if a call returns an error, has an unknown outcome or runs twice,
-or if a node reaches drain_timeout.
+or if a node reaches drain_timeout. With --isolate, each node is partitioned instead of restarted.
 """
 
 import argparse
 import collections
+import contextlib
 import json
 import os
 import subprocess
@@ -28,7 +30,8 @@ SERVER = os.path.join(HERE, "drain_server.py")
 class Cluster(Gateway):
     """Offers the tool of drain_server.py as the upstream's `write` and as the command `program_write`."""
 
-    def __init__(self, n_nodes=3, state="session", **settings):
+    def __init__(self, n_nodes=3, state="session", mode="loopback", **settings):
+        self.mode = mode
         super().__init__(n_nodes, upstream={"command": "python3", "args": [SERVER], "prefix": "", "state": state})
         tool = {"description": "Writes a line.", "inputSchema": {"type": "object"},
                 "command": ["python3", SERVER, "call"], "env": {"LAB": self.directory}}
@@ -57,20 +60,28 @@ class Cluster(Gateway):
         return [(line, int(pid)) for line, pid in map(str.split, lines)]
 
 
-def run(restarts, seconds, clients, state="session", balancer="haproxy"):
+def run(restarts, seconds, clients, state="session", balancer="haproxy", isolate=0):
     """Return the number of calls and a list of everything that went wrong."""
     if not os.path.exists(NODE):
         raise tap.Skip("the official clients are not installed: tools/node-deps.sh")
-    with Cluster(state=state).up() as lab, balanced(lab, balancer) as url, subprocess.Popen(
+    network = {"mode": "bridge", "ERLMCP_MCP_ALLOW_ANONYMOUS": "true"} if isolate else {}
+    with Cluster(state=state, **network).up() as lab, lab.on_bridge() if isolate else contextlib.nullcontext(), \
+            balanced(lab, balancer) as url, subprocess.Popen(
             [NODE, "load.mjs", url, str(clients), "--write-steps", str(round(seconds * 4)),
              *(["--negotiate"] if state == "session" else [])],
             cwd=CLIENTS, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as load:
         wait_until(lambda: len(lab.written()) >= clients, WAIT_TIMEOUT_S, "the clients are calling")
         for _ in range(restarts):
             for node in lab.nodes:
-                assert node.stop() == 0
-                node.start()
+                if isolate:
+                    lab.isolate(node)
+                    lab.pass_time(isolate)
+                    lab.heal()
+                else:
+                    assert node.stop() == 0
+                    node.start()
                 lab.wait_ready()
+                lab.pass_time(isolate)  # the load balancer notices that the node is back
         load.stdin.close()
         counts = json.loads(load.stdout.read())
         executions = collections.Counter(line for line, _ in lab.written())
@@ -89,11 +100,13 @@ def main():
     parser.add_argument("--clients", type=int, default=12)
     parser.add_argument("--state", default="session")
     parser.add_argument("--balancer", default="haproxy")
+    parser.add_argument("--isolate", type=float, default=0)
     parser.add_argument("--build")
     options = parser.parse_args()
     os.environ["LAB_BUILD"] = build_directory(options.build)
-    calls, problems = run(options.restarts, options.seconds, options.clients, options.state, options.balancer)
-    print(*problems, f"{options.restarts} rolling restarts, {calls} calls, {len(problems)} problems", sep="\n")
+    calls, problems = run(options.restarts, options.seconds, options.clients, options.state, options.balancer,
+                          options.isolate)
+    print(*problems, f"{options.restarts} rounds, {calls} calls, {len(problems)} problems", sep="\n")
     sys.exit(bool(problems))
 
 

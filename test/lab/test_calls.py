@@ -53,9 +53,9 @@ class Cluster(Gateway):
 class Call:
     """A tool call whose event stream can be resumed at any node."""
 
-    def __init__(self, lab, client, tool, node=0):
+    def __init__(self, lab, client, tool, node=0, **arguments):
         self.lab, self.client = lab, client
-        self.stream = client.request(node, "tools/call", name=tool, arguments={})
+        self.stream = client.request(node, "tools/call", name=tool, arguments=arguments)
         self.last_event = None
         self.next_data()
 

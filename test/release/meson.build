@@ -10,6 +10,7 @@ long_runs = {
   '100 kills with upstream servers': [kills, '--kills', '100', '--servers'],
   '10 rolling restarts behind HAProxy': [rolling],
   '10 rolling restarts with sessionless clients': [rolling, '--state', 'cluster'],
+  'each node isolated for 5 s, 3 times': [rolling, '--restarts', '3', '--isolate', '5'],
   '3 rolling restarts behind nginx': [rolling, '--restarts', '3', '--balancer', 'nginx'],
   'kills at system calls': [files('../lab/test_files.py'), '--thorough'],
   '200 large sessions in 1 GiB': [files('../lab/test_process_limits.py'), '--thorough'],
