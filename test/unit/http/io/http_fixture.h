@@ -10,6 +10,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "base/address.h"
 #include "http/io/server.h"
 #include "net/listener.h"
 #include "testing.h"
@@ -113,18 +114,29 @@ static inline void on_tick(uv_timer_t *timer)
 	s->requests_at_tick = s->requests;
 }
 
-/* Set *address to the loopback address and a currently unused port. Its port must be 0 on entry. */
+/* Set *address to the loopback address and a port that is unused on every local address. A probe on
+ * 127.0.0.1 alone could return a port that a socket on 127.0.0.2 or ::1 has, and listening on all
+ * addresses would then fail. */
 static inline void find_free_port(struct sockaddr_in *address)
 {
-	socklen_t len = sizeof *address;
-	const int fd = socket(AF_INET, SOCK_STREAM, 0);
+	union address any = {.v6 = {.sin6_family = AF_INET6}};
+	int fd = socket(AF_INET6, SOCK_STREAM, 0);
+	socklen_t len = sizeof any;
+	const int off = 0;
 
+	if (fd >= 0) {
+		assert_int_equal(setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off), 0);
+	} else { /* the host has no IPv6 */
+		any.any.sa_family = AF_INET;
+		fd = socket(AF_INET, SOCK_STREAM, 0);
+	}
 	assert_true(fd >= 0);
+	assert_int_equal(bind(fd, &any.any, address_len(&any)), 0);
+	assert_int_equal(getsockname(fd, &any.any, &len), 0);
+	close(fd);
 	address->sin_family = AF_INET;
 	address->sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-	assert_int_equal(bind(fd, (const struct sockaddr *)address, sizeof *address), 0);
-	assert_int_equal(getsockname(fd, (struct sockaddr *)address, &len), 0);
-	close(fd);
+	address->sin_port = htons(address_port(&any));
 }
 
 static inline void fixture_open_at(struct http_fixture *s, const char *interface)
