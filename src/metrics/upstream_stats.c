@@ -127,13 +127,13 @@ void metrics_write_upstream_rejections(struct exposition *x, const struct metric
 
 void metrics_write_upstream_node_processes_max(struct exposition *x, const struct metrics_view *v)
 {
-	if (v->n_upstreams > 0)
+	if (v->n_upstreams > 0 && v->upstreams[0].node_memory_max > 0)
 		exposition_write_value(x, NULL, NULL, (double)v->upstreams[0].node_processes_max);
 }
 
 void metrics_write_upstream_node_memory_max(struct exposition *x, const struct metrics_view *v)
 {
-	if (v->n_upstreams > 0)
+	if (v->n_upstreams > 0 && v->upstreams[0].node_memory_max > 0)
 		exposition_write_value(x, NULL, NULL, (double)v->upstreams[0].node_memory_max);
 }
 

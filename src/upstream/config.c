@@ -6,19 +6,21 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "os/subprocess_watchdog.h"
+#include "base/json_text.h"
 #include "provider/jsonc.h"
 #include "upstream/credentials.h"
 #include "upstream/forward_headers.h"
 #include "upstream/internal.h"
+#include "upstream/secrets.h"
+#include "upstream/variables.h"
 
 enum {
 	TIMEOUT_MS_THRESHOLD = 10000,        /* a "timeout" of at least this is in milliseconds */
 	TIMEOUT_DEFAULT_S = 300,             /* default call timeout */
 	TIMEOUT_MAX_S = 24 * 3600,           /* largest configurable call timeout */
 	IDLE_TIMEOUT_MAX_S = 30 * 24 * 3600, /* the longest life of an idle session */
-	VARIABLE_NAME_MAX = 128,             /* buffer size for a variable name */
-	EXPANDED_BYTES_MAX = 128 * 1024,     /* kernel limit on the size of one argument */
+	DEFAULT_PREFIX_MAX = 24,             /* bytes; leaves 40 of a 64-character tool name */
+	PREFIX_STEM_MAX = 16, /* bytes of the name in a prefix that ends with a hash */
 };
 
 enum status upstream_config_error(char *reason, const char *message, const char *detail)
@@ -27,153 +29,160 @@ enum status upstream_config_error(char *reason, const char *message, const char 
 	return ST_INVALID;
 }
 
-static const char err_unset[] = "environment variable is not set on this node: ";
-static const char err_syntax[] = "expected ${NAME} or ${NAME:-default}, got ";
-
-/* --- Variable expansion: ${NAME}, ${env:NAME}, ${NAME:-default} ------------------------------ */
-
-static size_t variable_name_length(const char *text)
-{
-	size_t n = 0;
-
-	while (isalnum((unsigned char)text[n]) || text[n] == '_')
-		n++;
-	return n < VARIABLE_NAME_MAX ? n : 0;
-}
-
-/* Append the value of the variable reference from `at` ("${") to `close` ("}"). Returns false with
- * a reason if the syntax is unsupported, or if the variable is unset and has no default. */
-static bool expand_variable(struct buf *b, const char *at, const char *close, char *reason)
-{
-	/* syntax used by editors */
-	const char *begin = at + (strncmp(at, "${env:", 6) == 0 ? 6 : 2);
-	const size_t len = variable_name_length(begin);
-	const char *rest = begin + len;
-	char name[VARIABLE_NAME_MAX] = "";
-	const char *value;
-
-	if (len == 0 || (rest != close && strncmp(rest, ":-", 2) != 0)) {
-		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s%.*s", err_syntax,
-		               (int)(close - at) + 1, at);
-		return false;
-	}
-	memcpy(name, begin, len);
-	value = getenv(name);
-	if (value != NULL && (value[0] != '\0' || rest == close)) {
-		buf_bytes(b, value, strlen(value));
-	} else if (rest != close) {
-		buf_bytes(b, rest + 2, (size_t)(close - rest - 2));
-	} else {
-		(void)!upstream_config_error(reason, err_unset, name);
-		return false;
-	}
-	return true;
-}
-
-char *upstream_config_expand(const char *text, bool expand, char *reason)
-{
-	char *ret = NULL;
-	const char *open;
-	const char *close;
-	struct buf b;
-
-	buf_init(&b, EXPANDED_BYTES_MAX);
-	while (expand && (open = strstr(text, "${")) != NULL &&
-	       (close = strchr(open, '}')) != NULL) {
-		buf_bytes(&b, text, (size_t)(open - text));
-		if (!expand_variable(&b, open, close, reason))
-			goto out;
-		text = close + 1;
-	}
-	buf_bytes(&b, text, strlen(text));
-	if (buf_text(&b) != NULL)
-		ret = strdup((const char *)b.base);
-out:
-	buf_close(&b);
-	return ret;
-}
-
 /* --- Upstream entries ------------------------------------------------------------------------ */
 
-static enum status read_command(struct upstream *up, const json_t *entry, bool expand, char *reason)
+/* Cursor accepts a whole command line in "command". A first word with a slash is not split off,
+ * because it may be a path that contains spaces. */
+static void split_command_line(json_t *entry)
+{
+	const char *line = json_string_value(json_object_get(entry, "command"));
+	const size_t len = line == NULL ? 0 : strcspn(line, " /$");
+	json_t *args;
+
+	if (len == 0 || line[len] != ' ' || strpbrk(line, "\"'\\") != NULL ||
+	    json_array_size(json_object_get(entry, "args")) > 0 ||
+	    json_is_false(json_object_get(entry, "expand")))
+		return;
+	args = json_array();
+	for (const char *at = line + len; *(at += strspn(at, " ")) != '\0'; at += strcspn(at, " "))
+		(void)json_array_append_new(args, json_stringn(at, strcspn(at, " ")));
+	(void)json_object_set_new(entry, "args", args);
+	(void)json_object_set_new(entry, "command", json_stringn(line, len));
+}
+
+/* Rewrite the other forms in which clients write the same settings. */
+static void normalize_entry(json_t *entry)
+{
+	static const char *const type_keys[] = {"transportType", "transport"};
+	json_t *command = json_incref(json_object_get(entry, "command"));
+
+	/* Zed: {"command": {"path": ..., "args": ..., "env": ...}} */
+	if (json_is_string(json_object_get(command, "path"))) {
+		(void)json_object_set(entry, "command", json_object_get(command, "path"));
+		(void)json_object_del(command, "path");
+		(void)json_object_update_missing(entry, command);
+	}
+	json_decref(command);
+	for (size_t i = 0; i < sizeof type_keys / sizeof type_keys[0]; i++) {
+		json_t *type = json_object_get(entry, type_keys[i]);
+
+		if (!json_is_string(type))
+			continue;
+		if (json_object_get(entry, "type") == NULL)
+			(void)json_object_set(entry, "type", type);
+		(void)json_object_del(entry, type_keys[i]);
+	}
+	split_command_line(entry);
+}
+
+static enum status read_command(struct upstream *up, const json_t *entry, char *reason)
 {
 	const json_t *args = json_object_get(entry, "args");
-	const char *arg = json_string_value(json_object_get(entry, "command"));
-	const size_t n = json_array_size(args);
+	const json_t *command = json_object_get(entry, "command");
+	enum status st;
 
-	if (arg == NULL || arg[0] == '\0')
+	if (json_string_length(command) == 0)
 		return upstream_config_error(reason, "entry must have a \"command\" or a \"url\"",
 		                             "");
-	if ((args != NULL && !json_is_array(args)) || n >= UPSTREAM_ARGS_MAX)
+	if ((args != NULL && !json_is_array(args)) || json_array_size(args) >= UPSTREAM_ARGS_MAX)
 		return upstream_config_error(reason, "args must be an array of at most 255 strings",
 		                             "");
-	for (size_t i = 0; i <= n; i++) {
-		if (i > 0)
-			arg = json_string_value(json_array_get(args, i - 1));
-		if (arg == NULL)
-			return upstream_config_error(reason, "args must contain only strings", "");
-		up->argv[i] = upstream_config_expand(arg, expand, reason);
-		if (up->argv[i] == NULL)
-			return reason[0] == '\0' ? ST_NOMEM : ST_INVALID;
+	st = variables_expand(up, command, "command", &up->argv[0], reason);
+	for (size_t i = 0; st == ST_OK && i < json_array_size(args); i++)
+		st =
+		    variables_expand(up, json_array_get(args, i), "args", &up->argv[i + 1], reason);
+	return st;
+}
+
+/* Add the entry's "env" to the object `all`. As in VS Code, null removes a variable. */
+static enum status read_env_object(struct upstream *up, json_t *env, json_t *all, char *reason)
+{
+	const char *name;
+	json_t *value;
+
+	if (env != NULL && !json_is_object(env))
+		return upstream_config_error(reason, "env must be an object", "");
+	json_object_foreach (env, name, value) {
+		char *text = NULL;
+		enum status st;
+
+		if (json_is_null(value)) {
+			(void)json_object_del(all, name);
+			continue;
+		}
+		st = variables_expand(up, value, name, &text, reason);
+		if (st == ST_OK && (!secrets_add(up, name, text, false) ||
+		                    json_object_set_new(all, name, json_string_nocheck(text)) != 0))
+			st = ST_NOMEM;
+		free(text);
+		if (st != ST_OK)
+			return st;
 	}
 	return ST_OK;
 }
 
-/* Build the process environment from the entry's "env" and an allowlist of the node's non-secret
- * variables, such as those that locate programs, proxies and certificates. */
-static enum status read_env(struct upstream *up, json_t *env, bool expand, char *reason)
+static enum status store_env(struct upstream *up, json_t *all, char *reason)
 {
-	static const char *const inherited[] = {"PATH",
-	                                        "HOME",
-	                                        "USER",
-	                                        "LOGNAME",
-	                                        "SHELL",
-	                                        "TERM",
-	                                        "LANG",
-	                                        "LC_ALL",
-	                                        "TZ",
-	                                        "TMPDIR",
-	                                        "HTTP_PROXY",
-	                                        "http_proxy",
-	                                        "NO_PROXY",
-	                                        "HTTPS_PROXY",
-	                                        "https_proxy",
-	                                        "no_proxy",
-	                                        "ALL_PROXY",
-	                                        "all_proxy",
-	                                        "SSL_CERT_FILE",
-	                                        "NODE_EXTRA_CA_CERTS",
-	                                        "XDG_CACHE_HOME"};
-	enum { N_INHERITED = sizeof inherited / sizeof inherited[0] };
 	const char *name;
 	json_t *value;
 	size_t n = 0;
 
-	if (env != NULL &&
-	    (!json_is_object(env) || json_object_size(env) > UPSTREAM_ARGS_MAX - N_INHERITED))
+	if (json_object_size(all) > UPSTREAM_ARGS_MAX)
 		return upstream_config_error(
-		    reason, "env must be an object with at most 235 variables", "");
-	for (size_t i = 0; i < N_INHERITED; i++) {
-		if (getenv(inherited[i]) != NULL && json_object_get(env, inherited[i]) == NULL &&
-		    asprintf(&up->env[n++], "%s=%s", inherited[i], getenv(inherited[i])) < 0)
-			return ST_NOMEM;
-	}
-	json_object_foreach (env, name, value) {
+		    reason, "more than 256 environment variables, including inherited ones", "");
+	json_object_foreach (all, name, value) {
 		char *text;
 
-		if (!json_is_string(value))
-			return upstream_config_error(reason,
-			                             "value in \"env\" must be a string: ", name);
-		text = upstream_config_expand(json_string_value(value), expand, reason);
-		if (text == NULL)
-			return reason[0] == '\0' ? ST_NOMEM : ST_INVALID;
-		if (asprintf(&up->env[n], "%s=%s", name, text) < 0)
-			up->env[n] = NULL;
-		free(text);
-		if (up->env[n++] == NULL)
+		if (asprintf(&text, "%s=%s", name, json_string_value(value)) < 0)
 			return ST_NOMEM;
+		up->env[n++] = text;
 	}
 	return ST_OK;
+}
+
+/* Build the process environment from the inherited variables, "envFile" and "env", in increasing
+ * order of precedence. */
+static enum status read_env(struct upstream *up, const json_t *entry, char *reason)
+{
+	const json_t *file = json_object_get(entry, "envFile");
+	json_t *all = json_object();
+	enum status st = all == NULL ? ST_NOMEM : ST_OK;
+	char *path = NULL;
+
+	for (const char *const *name = upstream_inherited_variables; *name != NULL; name++) {
+		if (getenv(*name) != NULL &&
+		    (!secrets_add(up, *name, getenv(*name), false) ||
+		     json_object_set_new(all, *name, json_string_nocheck(getenv(*name))) != 0))
+			st = ST_NOMEM;
+	}
+	if (st == ST_OK && json_string_length(file) > 0)
+		st = variables_expand(up, file, "envFile", &path, reason);
+	if (st == ST_OK && path != NULL)
+		st = variables_read_env_file(up, path, all, reason);
+	if (st == ST_OK)
+		st = read_env_object(up, json_object_get(entry, "env"), all, reason);
+	if (st == ST_OK)
+		st = store_env(up, all, reason);
+	free(path);
+	json_decref(all);
+	return st;
+}
+
+/* The servers of an editor's project run in its directory, and a relative "cwd" starts there. */
+static enum status read_cwd(struct upstream *up, const json_t *entry, char *reason)
+{
+	const json_t *cwd = json_object_get(entry, "cwd");
+	enum status st = cwd == NULL ? ST_OK : variables_expand(up, cwd, "cwd", &up->cwd, reason);
+	char *relative = up->cwd;
+
+	if (st != ST_OK || !up->set->is_project || (relative != NULL && relative[0] == '/'))
+		return st;
+	if (asprintf(&up->cwd, "%s/%s", up->set->workspace, relative == NULL ? "" : relative) < 0) {
+		up->cwd = NULL;
+		st = ST_NOMEM;
+	}
+	free(relative);
+	return st;
 }
 
 /* Some clients specify "timeout" in seconds and others in milliseconds. The magnitude decides,
@@ -232,7 +241,69 @@ static enum status read_process_limits(struct upstream *up, const json_t *entry,
 	return ST_OK;
 }
 
-/* Tool names may contain only letters, digits, "_", "-" and ".", so other characters become "_". */
+void upstream_sanitize_prefix(char *text)
+{
+	for (; *text != '\0'; text++) {
+		if (!isalnum((unsigned char)*text) && *text != '-' && *text != '.')
+			*text = '_';
+	}
+}
+
+/* Return whether the sanitized name is short, and identifies the upstream among the file's entries.
+ * A name that sanitizing does not change always keeps its prefix. */
+static bool name_is_usable_as_prefix(const struct upstream *up)
+{
+	char mine[DEFAULT_PREFIX_MAX];
+	char theirs[DEFAULT_PREFIX_MAX + 1];
+	const char *name;
+	json_t *entry;
+
+	for (size_t i = 0; up->name[i] != '\0'; i++) {
+		if (i == DEFAULT_PREFIX_MAX - 1 || !isascii((unsigned char)up->name[i]))
+			return false;
+	}
+	(void)snprintf(mine, sizeof mine, "%s", up->name);
+	upstream_sanitize_prefix(mine);
+	if (strcmp(mine, up->name) == 0)
+		return true;
+	json_object_foreach (upstream_config_entries(up->set->file), name, entry) {
+		(void)snprintf(theirs, sizeof theirs, "%s", name);
+		upstream_sanitize_prefix(theirs);
+		if (strcmp(mine, theirs) == 0 && strcmp(name, up->name) != 0)
+			return false;
+	}
+	return true;
+}
+
+/* Return the words of the name's last path segment followed by a hash (FNV-1a) of the whole name,
+ * as in "chrome-devtools-1a2b3c_". It depends on nothing else, so it is the same on every node and
+ * after every reload. The caller frees it. */
+static char *hashed_prefix(const char *name)
+{
+	const char *slash = strrchr(name, '/');
+	char stem[PREFIX_STEM_MAX + 2];
+	uint32_t hash = 2166136261U;
+	size_t n = 0;
+	char *ret;
+
+	for (const char *at = name; *at != '\0'; at++)
+		hash = (hash ^ (uint8_t)*at) * 16777619U;
+	for (const char *at = slash == NULL ? name : slash + 1; *at != '\0' && n < PREFIX_STEM_MAX;
+	     at++) {
+		if (isalnum((unsigned char)*at))
+			stem[n++] = *at;
+		else if (n > 0 && stem[n - 1] != '-')
+			stem[n++] = '-';
+	}
+	n -= n > 0 && stem[n - 1] == '-';
+	stem[n] = '\0';
+	/* Some models require a tool name to start with a letter. */
+	return asprintf(&ret, "%s-%06x_", n == 0 ? "server" : stem,
+	                (unsigned)((hash >> 24 ^ hash) & 0xffffff)) < 0
+	           ? NULL
+	           : ret;
+}
+
 static enum status read_prefix(struct upstream *up, const json_t *entry, char *reason)
 {
 	const json_t *prefix = json_object_get(entry, "prefix");
@@ -241,13 +312,14 @@ static enum status read_prefix(struct upstream *up, const json_t *entry, char *r
 		return upstream_config_error(reason, "prefix must be a string", "");
 	if (prefix != NULL)
 		up->prefix = strdup(json_string_value(prefix));
+	else if (!name_is_usable_as_prefix(up))
+		up->prefix = hashed_prefix(up->name);
 	else if (asprintf(&up->prefix, "%s_", up->name) < 0)
 		up->prefix = NULL;
-	for (char *at = up->prefix; at != NULL && *at != '\0'; at++) {
-		if (!isalnum((unsigned char)*at) && *at != '-' && *at != '.')
-			*at = '_';
-	}
-	return up->prefix == NULL ? ST_NOMEM : ST_OK;
+	if (up->prefix == NULL)
+		return ST_NOMEM;
+	upstream_sanitize_prefix(up->prefix);
+	return ST_OK;
 }
 
 bool upstream_is_valid_scope(const char *text)
@@ -297,27 +369,22 @@ static enum status read_forward_roots(struct upstream *up, const json_t *entry, 
 	return ST_OK;
 }
 
-static enum status read_stdio_config(struct upstream *up, const json_t *entry, bool expand,
-                                     char *reason)
+static enum status read_stdio_config(struct upstream *up, const json_t *entry, char *reason)
 {
-	const char *dir = json_string_value(json_object_get(entry, "cwd"));
-	enum status st = read_command(up, entry, expand, reason);
+	enum status st = read_command(up, entry, reason);
 
 	if (st == ST_OK)
-		st = read_env(up, json_object_get(entry, "env"), expand, reason);
-	if (st == ST_OK && dir != NULL) {
-		up->cwd = upstream_config_expand(dir, expand, reason);
-		st = up->cwd != NULL ? ST_OK : reason[0] == '\0' ? ST_NOMEM : ST_INVALID;
-	}
+		st = read_env(up, entry, reason);
+	if (st == ST_OK)
+		st = read_cwd(up, entry, reason);
 	return st;
 }
 
 static enum status read_upstream(struct upstream *up, json_t *entry, char *reason)
 {
-	const bool expand = !json_is_false(json_object_get(entry, "expand"));
 	enum status st = upstream_config_url(entry) != NULL
-	                     ? upstream_read_http_config(up, entry, expand, reason)
-	                     : read_stdio_config(up, entry, expand, reason);
+	                     ? upstream_read_http_config(up, entry, reason)
+	                     : read_stdio_config(up, entry, reason);
 
 	if (st == ST_OK)
 		st = read_prefix(up, entry, reason);
@@ -338,6 +405,36 @@ static enum status read_upstream(struct upstream *up, json_t *entry, char *reaso
 
 /* --- Configuration file ---------------------------------------------------------------------- */
 
+static bool is_disabled(const json_t *entry)
+{
+	return json_is_true(json_object_get(entry, "disabled")) ||
+	       json_is_false(json_object_get(entry, "enabled")) ||
+	       json_is_false(json_object_get(entry, "isActive")) ||
+	       json_is_false(json_object_get(entry, "active"));
+}
+
+/* Returns ST_INVALID for an error in the entry, ST_NOT_FOUND if it refers to something that this
+ * node lacks, and ST_REFUSED if a top-level filter excludes it. */
+static enum status read_entry(struct upstream *up, char *reason)
+{
+	const char *excluder = upstream_config_find_excluder(up->set->file, up->name);
+	enum status st;
+
+	if (excluder != NULL) {
+		(void)snprintf(reason, UPSTREAM_REASON_MAX, "excluded by top-level key \"%s\"",
+		               excluder);
+		return ST_REFUSED;
+	}
+	if (!json_is_object(up->entry))
+		return upstream_config_error(reason, "entry must be a JSON object", "");
+	if (strlen(up->name) > UPSTREAM_NAME_MAX)
+		return upstream_config_error(reason, "upstream name must be at most 128 bytes", "");
+	normalize_entry(up->entry);
+	st = upstream_check_keys(up, reason);
+	return st == ST_OK ? read_upstream(up, up->entry, reason) : st;
+}
+
+/* On failure, the set is unchanged. */
 static enum status add_upstream(struct upstream_set *set, const char *name, json_t *entry,
                                 char *reason)
 {
@@ -348,57 +445,61 @@ static enum status add_upstream(struct upstream_set *set, const char *name, json
 		return ST_NOMEM;
 	up->set = set;
 	up->name = strdup(name);
-	up->entry = json_incref(entry);
+	up->entry = json_deep_copy(entry);
 	up->latency.scale = SCALE_REQUEST;
 	queue_init(&up->instances);
 	queue_push(&set->upstreams, &up->link);
-	if (up->name == NULL)
-		return ST_NOMEM;
-	if (!json_is_object(entry))
-		return upstream_config_error(reason, "entry must be a JSON object", "");
-	if (strlen(name) > UPSTREAM_NAME_MAX)
-		return upstream_config_error(reason, "upstream name must be at most 128 bytes", "");
-	if (json_is_true(json_object_get(entry, "disabled")) ||
-	    json_is_false(json_object_get(entry, "enabled")) ||
-	    json_is_false(json_object_get(entry, "isActive")) ||
-	    json_is_false(json_object_get(entry, "active"))) {
+	st = up->name == NULL || up->entry == NULL ? ST_NOMEM : read_entry(up, reason);
+	if (st != ST_OK)
 		upstream_free(up);
-		return ST_OK;
-	}
-	st = upstream_check_keys(up, reason);
-	if (st == ST_OK)
-		st = read_upstream(up, entry, reason);
-	/* Editors define their own variables. If one cannot be expanded, skip only this
-	 * upstream. */
-	if (st != ST_INVALID || (strncmp(reason, err_unset, sizeof err_unset - 1) != 0 &&
-	                         strncmp(reason, err_syntax, sizeof err_syntax - 1) != 0))
-		return st;
-	upstream_log(up, UPSTREAM_LOG_WARNING, "skipping this upstream: %s", reason);
-	reason[0] = '\0';
-	upstream_free(up);
-	return ST_OK;
+	return st;
 }
 
 enum status upstream_config_load(struct upstream_set *set, const char *path,
                                  char reason[UPSTREAM_REASON_MAX])
 {
 	set->path = strdup(path);
-	if (set->path == NULL)
+	set->skipped = json_object();
+	if (set->path == NULL || set->skipped == NULL)
 		return ST_NOMEM;
 	set->file = jsonc_load_file(path, reason, UPSTREAM_REASON_MAX);
-	return set->file == NULL ? ST_INVALID : ST_OK;
+	if (set->file == NULL)
+		return ST_INVALID;
+	set->workspace = variables_find_workspace(path, &set->is_project);
+	if (set->workspace != NULL)
+		return ST_OK;
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s: cannot resolve its directory: %s", path,
+	               strerror(errno));
+	return ST_INVALID;
+}
+
+json_t *upstream_config_entries(const json_t *file)
+{
+	json_t *const candidates[] = {
+	    json_object_get(file, "servers"),                         /* VS Code */
+	    json_object_get(file, "mcpServers"),                      /* most clients */
+	    json_object_get(file, "context_servers"),                 /* Zed */
+	    json_object_get(json_object_get(file, "mcp"), "servers"), /* VS Code's settings.json */
+	    json_object_get(file, "mcp.servers"),
+	};
+	json_t *found = NULL;
+
+	for (size_t i = 0; i < sizeof candidates / sizeof candidates[0]; i++) {
+		if (json_is_object(candidates[i]) && json_object_size(found) == 0)
+			found = candidates[i];
+	}
+	return found;
 }
 
 enum status upstream_config_parse(struct upstream_set *set, char reason[UPSTREAM_REASON_MAX])
 {
-	const char *root = json_object_get(set->file, "servers") != NULL ? "servers" : "mcpServers";
-	json_t *entries = json_object_get(set->file, root);
+	json_t *entries = upstream_config_entries(set->file);
 	const char *filter = upstream_config_find_global_filter(set->file);
-	char cause[UPSTREAM_REASON_MAX] = "";
+	char cause[UPSTREAM_REASON_MAX];
 	const char *name;
 	json_t *entry;
 
-	if (!json_is_object(entries)) {
+	if (entries == NULL) {
 		(void)snprintf(reason, UPSTREAM_REASON_MAX,
 		               "%s: missing top-level object \"mcpServers\" or \"servers\"",
 		               set->path);
@@ -413,15 +514,62 @@ enum status upstream_config_parse(struct upstream_set *set, char reason[UPSTREAM
 		return ST_INVALID;
 	}
 	json_object_foreach (entries, name, entry) {
-		const enum status st = add_upstream(set, name, entry, cause);
+		const enum status st =
+		    is_disabled(entry) ? ST_OK : add_upstream(set, name, entry, cause);
 
-		if (st == ST_OK)
-			continue;
-		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s: %.64s: %.512s", set->path, name,
-		               cause[0] == '\0' ? status_text(st) : cause);
-		return st;
+		if (st == ST_NOMEM ||
+		    (st != ST_OK &&
+		     json_object_set_new(set->skipped, name,
+		                         json_pack("[i, o]", (int)st, json_text(cause))) != 0)) {
+			(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
+			return ST_NOMEM;
+		}
 	}
 	return ST_OK;
+}
+
+enum status upstream_config_require_usable(const struct upstream_set *set,
+                                           char reason[UPSTREAM_REASON_MAX])
+{
+	const char *name;
+	json_t *skip;
+
+	json_object_foreach (set->skipped, name, skip) {
+		if (!queue_empty(&set->upstreams) || skipped_status(skip) == ST_NOT_FOUND)
+			continue;
+		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s: %.64s: %.512s", set->path, name,
+		               skipped_reason(skip));
+		return ST_INVALID;
+	}
+	return ST_OK;
+}
+
+void upstream_config_log_skipped(const struct upstream_set *set)
+{
+	char text[UPSTREAM_REASON_MAX + 128];
+	const char *name;
+	json_t *skip;
+
+	json_object_foreach (set->skipped, name, skip) {
+		(void)snprintf(text, sizeof text, "%.64s: skipping this upstream: %s", name,
+		               skipped_reason(skip));
+		set->ops.log(set->ops.arg,
+		             skipped_status(skip) == ST_REFUSED ? UPSTREAM_LOG_NOTICE
+		                                                : UPSTREAM_LOG_WARNING,
+		             text);
+	}
+}
+
+void upstream_config_unload(struct upstream_set *set)
+{
+	struct queue *front;
+
+	while ((front = queue_front(&set->upstreams)) != NULL)
+		upstream_free(CONTAINER_OF(front, struct upstream, link));
+	json_decref(set->file);
+	json_decref(set->skipped);
+	free(set->workspace);
+	free(set->path);
 }
 
 void upstream_free(struct upstream *up)
@@ -433,6 +581,7 @@ void upstream_free(struct upstream *up)
 	}
 	free(up->name);
 	json_decref(up->entry);
+	json_decref(up->secrets);
 	free(up->cwd);
 	free(up->url);
 	credentials_unref(up->credentials);

@@ -6,14 +6,16 @@
 #include "mcp/server_url.h"
 #include "upstream/credentials.h"
 #include "upstream/internal.h"
+#include "upstream/secrets.h"
+#include "upstream/variables.h"
 
-const char *upstream_config_url(const json_t *entry)
+const json_t *upstream_config_url(const json_t *entry)
 {
 	static const char *const names[] = {"url", "serverUrl", "httpUrl"};
-	const char *url = NULL;
+	const json_t *url = NULL;
 
 	for (size_t i = 0; i < sizeof names / sizeof names[0] && url == NULL; i++)
-		url = json_string_value(json_object_get(entry, names[i]));
+		url = json_object_get(entry, names[i]);
 	return json_object_get(entry, "command") == NULL ? url : NULL;
 }
 
@@ -33,38 +35,37 @@ static enum mcp_http_kind read_transport_kind(const json_t *entry)
 
 /* Read an optional string and expand its variables. The caller frees *ret, which is left unchanged
  * if the key is missing. */
-static enum status read_string(const json_t *object, const char *name, bool expand, char **ret,
-                               char *reason)
+static enum status read_string(struct upstream *up, const json_t *object, const char *name,
+                               char **ret, char *reason)
 {
 	const json_t *value = json_object_get(object, name);
 
 	if (value == NULL)
 		return ST_OK;
-	if (!json_is_string(value))
-		return upstream_config_error(reason, "value must be a string: ", name);
-	*ret = upstream_config_expand(json_string_value(value), expand, reason);
-	return *ret != NULL ? ST_OK : reason[0] == '\0' ? ST_NOMEM : ST_INVALID;
+	return variables_expand(up, value, name, ret, reason);
 }
 
 /* Validate and append one header. Errors omit the value, because it may be a secret. */
-static enum status append_header(struct buf *b, json_t *headers, const char *name, bool expand,
-                                 char *reason)
+static enum status append_header(struct upstream *up, struct buf *b, json_t *headers,
+                                 const char *name, char *reason)
 {
 	static const char token_chars[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	                                  "0123456789!#$%&'*+-.^_`|~"; /* RFC 9110, 5.6.2 */
 	char *value = NULL;
-	enum status st = read_string(headers, name, expand, &value, reason);
+	enum status st = read_string(up, headers, name, &value, reason);
 
 	if (st == ST_OK && (name[0] == '\0' || name[strspn(name, token_chars)] != '\0' ||
 	                    !mcp_header_value_is_safe(value)))
 		st = upstream_config_error(reason, "invalid name or value for HTTP header ", name);
+	if (st == ST_OK && !secrets_add(up, name, value, false))
+		st = ST_NOMEM;
 	if (st == ST_OK)
 		buf_printf(b, "%s: %s\n", name, value);
 	free(value);
 	return st;
 }
 
-static enum status read_headers(json_t *headers, bool expand, char **ret, char *reason)
+static enum status read_headers(struct upstream *up, json_t *headers, char **ret, char *reason)
 {
 	enum status st = ST_OK;
 	const char *name;
@@ -77,8 +78,8 @@ static enum status read_headers(json_t *headers, bool expand, char **ret, char *
 		return upstream_config_error(reason, "headers must be an object", "");
 	buf_init(&b, SIZE_MAX);
 	json_object_foreach (headers, name, value) {
-		if (st == ST_OK)
-			st = append_header(&b, headers, name, expand, reason);
+		if (st == ST_OK && !json_is_null(value))
+			st = append_header(up, &b, headers, name, reason);
 	}
 	if (st == ST_OK)
 		*ret = buf_text(&b) == NULL ? NULL : strdup(buf_text(&b));
@@ -88,8 +89,7 @@ static enum status read_headers(json_t *headers, bool expand, char **ret, char *
 
 /* Read the OAuth client credentials. Desktop clients also use "oauth" for browser login, so an
  * object without tokenUrl is ignored with a warning. */
-static enum status read_oauth(const struct upstream *up, const json_t *oauth, bool expand,
-                              char *reason)
+static enum status read_oauth(struct upstream *up, const json_t *oauth, char *reason)
 {
 	struct credentials_config *config = credentials_config(up->credentials);
 	const struct {
@@ -111,7 +111,10 @@ static enum status read_oauth(const struct upstream *up, const json_t *oauth, bo
 		return ST_OK;
 	}
 	for (size_t i = 0; i < sizeof fields / sizeof fields[0] && st == ST_OK; i++)
-		st = read_string(oauth, fields[i].name, expand, fields[i].ret, reason);
+		st = read_string(up, oauth, fields[i].name, fields[i].ret, reason);
+	if (st == ST_OK && config->client_secret != NULL &&
+	    !secrets_add(up, "clientSecret", config->client_secret, false))
+		return ST_NOMEM;
 	if (st == ST_OK && (config->client_id == NULL || config->client_secret == NULL ||
 	                    url_origin_length(config->token_url) == 0))
 		return upstream_config_error(
@@ -119,26 +122,27 @@ static enum status read_oauth(const struct upstream *up, const json_t *oauth, bo
 	return st;
 }
 
-enum status upstream_read_http_config(struct upstream *up, const json_t *entry, bool expand,
-                                      char *reason)
+enum status upstream_read_http_config(struct upstream *up, const json_t *entry, char *reason)
 {
 	struct credentials_config *config;
 	enum status st;
 
 	up->credentials = credentials_new();
-	up->url = upstream_config_expand(upstream_config_url(entry), expand, reason);
-	if (up->credentials == NULL || up->url == NULL)
-		return reason[0] == '\0' ? ST_NOMEM : ST_INVALID;
+	st = up->credentials == NULL
+	         ? ST_NOMEM
+	         : variables_expand(up, upstream_config_url(entry), "url", &up->url, reason);
+	if (st != ST_OK)
+		return st;
 	if (url_origin_length(up->url) == 0)
 		return upstream_config_error(
 		    reason, "url must begin with http:// or https:// and include a host", "");
 	up->kind = read_transport_kind(entry);
 	config = credentials_config(up->credentials);
-	st = read_headers(json_object_get(entry, "headers"), expand, &config->headers, reason);
+	st = read_headers(up, json_object_get(entry, "headers"), &config->headers, reason);
 	if (st == ST_OK)
-		st = read_string(entry, "tokenFile", expand, &config->token_file, reason);
+		st = read_string(up, entry, "tokenFile", &config->token_file, reason);
 	if (st == ST_OK)
-		st = read_oauth(up, json_object_get(entry, "oauth"), expand, reason);
+		st = read_oauth(up, json_object_get(entry, "oauth"), reason);
 	if (st == ST_OK && config->token_file != NULL && config->token_url != NULL)
 		return upstream_config_error(
 		    reason, "\"tokenFile\" and \"oauth\" are mutually exclusive", "");

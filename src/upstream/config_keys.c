@@ -31,6 +31,7 @@ static const struct entry_key {
     {"command", KEY_STRING},
     {"args", KEY_CUSTOM},
     {"env", KEY_CUSTOM},
+    {"envFile", KEY_STRING},
     {"cwd", KEY_STRING},
     {"type", KEY_STRING},
     {"url", KEY_STRING},
@@ -114,8 +115,9 @@ static enum status check_value(const struct entry_key *key, const json_t *value,
 /* Comments, and client settings that only resemble a typo or a restriction. */
 static bool is_harmless_key(const char *name, const json_t *value)
 {
-	static const char *const harmless[] = {"alwaysAllow", "autoAllow", "auth",
-	                                       "comment",     "comments",  "serverName"};
+	static const char *const harmless[] = {"alwaysAllow", "autoAllow",  "auth",
+	                                       "comment",     "comments",   "serverName",
+	                                       "initTimeout", "callTimeout"};
 	const char *text = json_string_value(value);
 
 	if (strcmp(name, "sandboxEnabled") == 0 || strcmp(name, "sandbox") == 0)
@@ -228,26 +230,32 @@ static bool may_deny_mcp_tools(const json_t *rules)
 	return false;
 }
 
+/* Top-level settings of MCP clients that filter servers or tools. */
+static const struct client_filter {
+	const char *key;
+	const char *member; /* NULL if the key itself holds the list */
+	bool denies;
+	bool names_servers;
+} client_filters[] = {
+    {"allowMCPServers", NULL, false, true},   {"excludeMCPServers", NULL, true, true},
+    {"disabledMcpServers", NULL, true, true}, {"mcp", "allowed", false, true},
+    {"mcp", "excluded", true, true},          {"disabledMcpjsonServers", NULL, true, true},
+    {"disabledServers", NULL, true, true},    {"deniedMcpServers", NULL, true, true},
+    {"allowedMcpServers", NULL, false, true}, {"tools", "exclude", true, false},
+    {"disallowedTools", NULL, true, false},
+};
+
+/* Return the filter's list if it is in the top-level member with this name and value, or NULL. */
+static const json_t *filter_list(const struct client_filter *filter, const char *name,
+                                 const json_t *value)
+{
+	if (!is_same_key(name, filter->key))
+		return NULL;
+	return filter->member == NULL ? value : json_object_get(value, filter->member);
+}
+
 static bool is_global_filter(const char *name, const json_t *value)
 {
-	static const struct {
-		const char *key;
-		const char *member; /* NULL if the key itself holds the list */
-		bool denies;
-	} client_filters[] = {
-	    {"allowMCPServers", NULL, false},
-	    {"excludeMCPServers", NULL, true},
-	    {"disabledMcpServers", NULL, true},
-	    {"mcp", "allowed", false},
-	    {"mcp", "excluded", true},
-	    {"tools", "exclude", true},
-	    {"disabledMcpjsonServers", NULL, true},
-	    {"disabledServers", NULL, true},
-	    {"deniedMcpServers", NULL, true},
-	    {"allowedMcpServers", NULL, false},
-	    {"disallowedTools", NULL, true},
-	};
-
 	for (size_t i = 0; i < COUNT(entry_keys); i++) {
 		if (is_same_key(name, entry_keys[i].name) &&
 		    ((entry_keys[i].type == KEY_ALLOW_LIST && json_is_array(value)) ||
@@ -255,15 +263,50 @@ static bool is_global_filter(const char *name, const json_t *value)
 			return true;
 	}
 	for (size_t i = 0; i < COUNT(client_filters); i++) {
-		const char *member = client_filters[i].member;
-		const json_t *list = member == NULL ? value : json_object_get(value, member);
+		const struct client_filter *filter = &client_filters[i];
+		const json_t *list = filter_list(filter, name, value);
 
-		if (is_same_key(name, client_filters[i].key) &&
-		    (client_filters[i].denies ? json_array_size(list) > 0 : json_is_array(list)))
+		if (filter->names_servers
+		        ? list != NULL && !json_is_null(list) && !is_pattern_list(list, false)
+		        : json_array_size(list) > 0)
 			return true;
 	}
 	return strcmp(name, "permissions") == 0 &&
 	       may_deny_mcp_tools(json_object_get(value, "deny"));
+}
+
+/* Clients differ in how they compare names, so a deny list is read in the widest sense and an allow
+ * list in the narrowest. */
+static bool list_excludes(const json_t *list, bool denies, const char *server)
+{
+	const json_t *item;
+	size_t i;
+
+	json_array_foreach (list, i, item) {
+		const char *name = json_string_value(item);
+
+		if (strcmp(name, server) == 0 ||
+		    (denies && fnmatch(name, server, FNM_CASEFOLD) == 0))
+			return denies;
+	}
+	return json_is_array(list) && !denies;
+}
+
+const char *upstream_config_find_excluder(json_t *file, const char *server)
+{
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (file, name, value) {
+		for (size_t i = 0; i < COUNT(client_filters); i++) {
+			const struct client_filter *filter = &client_filters[i];
+
+			if (filter->names_servers &&
+			    list_excludes(filter_list(filter, name, value), filter->denies, server))
+				return name;
+		}
+	}
+	return NULL;
 }
 
 const char *upstream_config_find_global_filter(json_t *file)
@@ -310,17 +353,29 @@ static const char *deny_pattern(const struct entry_key *key, const json_t *item)
 	return key->type == KEY_ALLOW_LIST && pattern[0] == '!' ? pattern + 1 : NULL;
 }
 
-/* Operators copy names from their client, which shows them with the prefix. */
-static bool pattern_denies(const struct upstream *up, const char *pattern, const char *name)
+static bool matches_with_prefix(const char *pattern, const char *prefix, const char *name)
 {
 	char *prefixed;
-	bool denies;
+	bool matches;
 
-	if (fnmatch(pattern, name, 0) == 0 || asprintf(&prefixed, "%s%s", up->prefix, name) < 0)
+	if (asprintf(&prefixed, "%s%s", prefix, name) < 0)
 		return true;
-	denies = fnmatch(pattern, prefixed, 0) == 0;
+	matches = fnmatch(pattern, prefixed, 0) == 0;
 	free(prefixed);
-	return denies;
+	return matches;
+}
+
+/* Operators copy names from their client, which shows them with the prefix. The upstream's full
+ * name counts as one too, so that a shortened default prefix cannot disable a pattern. */
+static bool pattern_denies(const struct upstream *up, const char *pattern, const char *name)
+{
+	char full_prefix[UPSTREAM_NAME_MAX + 2];
+
+	(void)snprintf(full_prefix, sizeof full_prefix, "%s_", up->name);
+	upstream_sanitize_prefix(full_prefix);
+	return fnmatch(pattern, name, 0) == 0 || matches_with_prefix(pattern, up->prefix, name) ||
+	       (json_object_get(up->entry, "prefix") == NULL &&
+	        matches_with_prefix(pattern, full_prefix, name));
 }
 
 bool upstream_allows_tool(const struct upstream *up, const char *name)

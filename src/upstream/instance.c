@@ -6,6 +6,7 @@
 #include "mcp/client/client.h"
 #include "os/subprocess_watchdog.h"
 #include "upstream/internal.h"
+#include "upstream/secrets.h"
 #include "upstream/transport.h"
 
 enum {
@@ -108,13 +109,16 @@ void instance_recover_calls(struct instance *inst, bool was_ready, const char *r
 }
 
 /* Handle an instance that exited or became unusable: stop it, then retry or fail its calls. */
-static void handle_failure(struct instance *inst, const char *reason)
+static void handle_failure(struct instance *inst, const char *cause)
 {
 	struct upstream *up = inst->upstream;
 	const bool was_ready = inst->ready;
+	char reason[UPSTREAM_REASON_MAX];
 
+	(void)snprintf(reason, sizeof reason, "%s", cause);
+	secrets_redact(up, reason, sizeof reason);
 	upstream_log(up, UPSTREAM_LOG_WARNING, "%s", reason);
-	(void)snprintf(up->last_error, sizeof up->last_error, "%s", reason);
+	(void)snprintf(up->last_error, sizeof up->last_error, "%.255s", reason);
 	up->restarts++;
 	upstream_backoff_record_failure(was_ready ? &inst->backoff : &up->backoff,
 	                                upstream_set_now_ms(up->set), reason);
@@ -235,8 +239,10 @@ static void on_stderr(void *arg, const char *line, size_t len)
 	struct upstream *up = inst->upstream;
 	const size_t n = len < LOGGED_LINE_MAX ? len : LOGGED_LINE_MAX;
 
-	if (strspn(line, " \t\r") < len)
+	if (strspn(line, " \t\r") < len) {
 		(void)snprintf(up->last_stderr, sizeof up->last_stderr, "%.*s", (int)n, line);
+		secrets_redact(up, up->last_stderr, sizeof up->last_stderr);
+	}
 	log_output(up, "", line, n);
 }
 
@@ -301,6 +307,7 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 		return true;
 	}
 	instance_stop(inst);
+	secrets_redact(up, ret_reason, UPSTREAM_REASON_MAX);
 	(void)snprintf(up->last_error, sizeof up->last_error, "%s", ret_reason);
 	upstream_backoff_record_failure(&up->backoff, now_ms, ret_reason);
 	upstream_log(up, UPSTREAM_LOG_WARNING, "%s", ret_reason);
@@ -396,10 +403,13 @@ static void forward_log_message(struct instance *inst, const struct mcp_client_e
 
 	for (struct queue *pos = inst->calls.prev; pos != &inst->calls; pos = pos->prev) {
 		const struct upstream_call *uc = CONTAINER_OF(pos, struct upstream_call, link);
+		json_t *params;
 
 		if (uc->client != client)
 			continue;
-		call_relay_log(uc->call, json_incref(e->value));
+		params = secrets_redact_json(inst->upstream, e->value);
+		if (params != NULL)
+			call_relay_log(uc->call, params);
 		return;
 	}
 }
@@ -456,15 +466,25 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 /* Deliver progress, a result or an error to a call. uc is NULL if the call has already finished. */
 static void handle_call_event(struct upstream_call *uc, const struct mcp_client_event *e)
 {
+	json_t *value;
+
 	if (uc == NULL)
 		return;
 	uc->made_progress = uc->made_progress || e->type == CLIENT_EV_PROGRESS;
-	if (e->type == CLIENT_EV_PROGRESS)
+	if (e->type == CLIENT_EV_PROGRESS) {
 		call_relay_progress(uc->call, json_incref(e->value));
+		return;
+	}
+	value = e->type == CLIENT_EV_RESULT
+	            ? secrets_redact_result(uc->instance->upstream, e->value)
+	            : secrets_redact_json(uc->instance->upstream, e->value);
+	if (value == NULL && e->value != NULL)
+		upstream_call_abort(uc, status_text(ST_NOMEM));
 	else if (e->type == CLIENT_EV_RESULT)
-		upstream_call_handle_result(uc, e->value);
+		upstream_call_handle_result(uc, value);
 	else
-		upstream_call_handle_error(uc, e->value);
+		upstream_call_handle_error(uc, value);
+	json_decref(value);
 }
 
 static void handle_lists(struct instance *inst, json_t *lists)
@@ -483,13 +503,17 @@ static void handle_lists(struct instance *inst, json_t *lists)
  * transport. */
 static void handle_lost_request(struct upstream_call *uc, const struct mcp_client_event *e)
 {
+	char reason[UPSTREAM_REASON_MAX];
+
 	if (uc == NULL)
 		return;
+	(void)snprintf(reason, sizeof reason, "%s", e->reason);
+	secrets_redact(uc->instance->upstream, reason, sizeof reason);
 	uc->not_executed = e->not_executed;
 	if (!e->not_executed)
 		upstream_call_mark_abandoned(uc);
 	if (e->not_executed || !retry_call(uc, uc->input_id != 0))
-		upstream_call_abort(uc, e->reason);
+		upstream_call_abort(uc, reason);
 }
 
 static void handle_event(struct instance *inst, const struct mcp_client_event *e)

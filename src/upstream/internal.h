@@ -3,6 +3,8 @@
  *   config.c             configuration file parser
  *   config_http.c        settings of HTTP upstreams
  *   config_keys.c        key validation and tool filters
+ *   variables.h          variables and dotenv files
+ *   secrets.h            redaction
  *   reload.c             configuration reload
  *   upstream.c           discovery, and assignment of instances to clients
  *   catalog.c            catalog entries of an upstream
@@ -54,8 +56,13 @@ struct upstream_set {
 	struct http_pool *pool;         /* for HTTP upstreams; NULL until first needed */
 	struct process_pool *processes; /* for stdio upstreams; owned */
 	struct catalog *catalog;
-	char *path;             /* configuration file; owned */
-	json_t *file;           /* parsed configuration; owned */
+	char *path;      /* configuration file; owned */
+	json_t *file;    /* parsed configuration; owned */
+	char *workspace; /* value of ${workspaceFolder}; owned */
+	bool is_project; /* see variables_find_workspace() */
+	json_t
+	    *skipped; /* {NAME: [STATUS, REASON]} for enabled entries without an upstream; owned */
+	int64_t skipped_ms;     /* when skipped was last replaced */
 	struct queue upstreams; /* includes removed upstreams, which may still be referenced */
 	struct file_watch *watch;
 	int64_t polled_ms;    /* last check of the configuration file */
@@ -78,6 +85,7 @@ struct upstream {
 	bool removed;                      /* no longer in the configuration file */
 	char *name;                        /* key in the configuration file; owned */
 	json_t *entry;                     /* JSON entry in the configuration file; owned */
+	json_t *secrets;                   /* set of strings to redact, or NULL; owned */
 	char *prefix;                      /* prepended to tool and prompt names; owned */
 	char *argv[UPSTREAM_ARGS_MAX + 1]; /* owned, as are env and cwd */
 	char *env[UPSTREAM_ARGS_MAX + 1];
@@ -192,15 +200,36 @@ void upstream_log(const struct upstream *up, enum upstream_log_level level, cons
  * with a message in reason. */
 CHECKED enum status upstream_config_load(struct upstream_set *set, const char *path,
                                          char reason[UPSTREAM_REASON_MAX]);
-/* Create an upstream for each enabled entry of the loaded configuration, set->file. Stops at the
- * first error and returns ST_INVALID or ST_NOMEM with a message in reason. */
+/* Return the object that holds the server entries of a configuration file, or NULL. */
+json_t *upstream_config_entries(const json_t *file);
+/* Create an upstream for each enabled entry of the loaded configuration, set->file, and record the
+ * entries that cannot be used in set->skipped. Returns ST_NOMEM, or ST_INVALID for an error outside
+ * the entries, with a message in reason. */
 CHECKED enum status upstream_config_parse(struct upstream_set *set,
                                           char reason[UPSTREAM_REASON_MAX]);
-/* Return a copy of text, which the caller frees. If expand is true, substitute environment
- * variables for ${NAME}, ${env:NAME} and ${NAME:-default}. Returns NULL for an invalid reference,
- * with a message in reason (UPSTREAM_REASON_MAX bytes), or if out of memory, with reason
- * unchanged. */
-char *upstream_config_expand(const char *text, bool expand, char *reason);
+/* Return why the entry with this value in upstream_set.skipped was skipped: ST_INVALID for an error
+ * in it, ST_NOT_FOUND for a variable or file that this node lacks, or ST_REFUSED if a top-level
+ * filter excludes it. */
+static inline enum status skipped_status(const json_t *skip)
+{
+	return (enum status)json_integer_value(json_array_get(skip, 0));
+}
+/* Return the message, borrowed, for a value in upstream_set.skipped. */
+static inline const char *skipped_reason(const json_t *skip)
+{
+	return json_string_value(json_array_get(skip, 1));
+}
+/* Return ST_INVALID, with the first cause in reason, if the parsed file yields no upstream and that
+ * is the file's fault. Otherwise return ST_OK. */
+CHECKED enum status upstream_config_require_usable(const struct upstream_set *set,
+                                                   char reason[UPSTREAM_REASON_MAX]);
+/* Log each entry in set->skipped. */
+void upstream_config_log_skipped(const struct upstream_set *set);
+/* Free what loading and parsing added to set, including its upstreams, which must have no
+ * instances. */
+void upstream_config_unload(struct upstream_set *set);
+/* Replace the characters that a tool name cannot contain with "_". */
+void upstream_sanitize_prefix(char *text);
 /* Write message followed by detail to reason (UPSTREAM_REASON_MAX bytes), and return ST_INVALID. */
 CHECKED enum status upstream_config_error(char *reason, const char *message, const char *detail);
 
@@ -213,8 +242,11 @@ void upstream_free(struct upstream *up);
  * in reason (UPSTREAM_REASON_MAX bytes), for a wrong type, a likely typo or an unsupported
  * restriction. */
 CHECKED enum status upstream_check_keys(const struct upstream *up, char *reason);
-/* Search the top level of a parsed configuration file for a tool or server filter. Returns the name
- * of its key as a static string, or NULL if there is none. */
+/* Return the top-level key whose list of server names excludes this server, borrowed from file, or
+ * NULL. upstream_config_find_global_filter() must have returned NULL. */
+const char *upstream_config_find_excluder(json_t *file, const char *server);
+/* Search the top level of a parsed configuration file for a filter that cannot be enforced. Returns
+ * its key, borrowed from file, or NULL if there is none. */
 const char *upstream_config_find_global_filter(json_t *file);
 /* Match name against an array of glob patterns. A pattern that starts with "!" excludes names, and
  * an array of only such patterns matches all other names. An empty or NULL array matches nothing.
@@ -230,18 +262,18 @@ void upstream_warn_unmatched_filters(const struct upstream *up, const json_t *to
 
 /* Return the URL of an upstream's configuration entry, borrowed from entry. Returns NULL if the
  * entry has no URL or has a "command", which takes precedence. */
-const char *upstream_config_url(const json_t *entry);
+const json_t *upstream_config_url(const json_t *entry);
 
 /* Read an HTTP upstream's URL, transport type and credentials from its configuration entry,
- * substituting environment variables if expand is true. Returns ST_OK, ST_NOMEM, or ST_INVALID with
- * a message in reason (UPSTREAM_REASON_MAX bytes). */
-CHECKED enum status upstream_read_http_config(struct upstream *up, const json_t *entry, bool expand,
+ * substituting variables. Returns ST_OK, ST_NOMEM, or ST_INVALID or ST_NOT_FOUND (see
+ * variables_expand()) with a message in reason (UPSTREAM_REASON_MAX bytes). */
+CHECKED enum status upstream_read_http_config(struct upstream *up, const json_t *entry,
                                               char *reason);
 
 /* reload.c */
 
 /* Check the upstream configuration file at most once per second, and apply any changes. If the file
- * is invalid, log a warning and keep the current configuration. */
+ * or an entry is invalid, log a warning and keep its current configuration. */
 void upstream_set_reload_tick(struct upstream_set *set, int64_t now_ms);
 
 /* upstream.c */

@@ -22,6 +22,9 @@ static void swap_settings(struct upstream *a, struct upstream *b)
 {
 	SWAP(a->entry, b->entry);
 	SWAP(a->prefix, b->prefix);
+	/* Processes that are still running may print the previous secrets. */
+	if (json_object_update(a->secrets, b->secrets) != 0 && b->secrets != NULL)
+		SWAP(a->secrets, b->secrets);
 	for (size_t i = 0; i < UPSTREAM_ARGS_MAX; i++) {
 		SWAP(a->argv[i], b->argv[i]);
 		SWAP(a->env[i], b->env[i]);
@@ -136,6 +139,20 @@ static struct upstream *find_by_name_and_scope(const struct queue *upstreams,
 	return NULL;
 }
 
+/* An upstream whose entry has become invalid keeps running as before, which grants nothing new. */
+static bool keep_despite_error(const struct upstream *up, struct upstream_set *parsed)
+{
+	const json_t *skip = json_object_get(parsed->skipped, up->name);
+
+	if (skip == NULL || skipped_status(skip) != ST_INVALID)
+		return false;
+	upstream_log(up, UPSTREAM_LOG_WARNING,
+	             "configuration reload failed: %s. Keeping the previous entry",
+	             skipped_reason(skip));
+	(void)json_object_del(parsed->skipped, up->name);
+	return true;
+}
+
 static void apply_config(struct upstream_set *set, struct upstream_set *parsed)
 {
 	struct queue *front;
@@ -145,7 +162,8 @@ static void apply_config(struct upstream_set *set, struct upstream_set *parsed)
 	QUEUE_EACH (pos, next, &set->upstreams) {
 		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		if (!up->removed && find_by_name_and_scope(&parsed->upstreams, up) == NULL)
+		if (!up->removed && find_by_name_and_scope(&parsed->upstreams, up) == NULL &&
+		    !keep_despite_error(up, parsed))
 			retire_upstream(up, find_by_name(&parsed->upstreams, up->name));
 	}
 	while ((front = queue_front(&parsed->upstreams)) != NULL) {
@@ -158,7 +176,8 @@ static void apply_config(struct upstream_set *set, struct upstream_set *parsed)
 			upstream_init_provider(up);
 			queue_push(&set->upstreams, front);
 			rebuild_catalog(up);
-		} else if (old->removed || json_equal(old->entry, up->entry) != 1) {
+		} else if (old->removed || json_equal(old->entry, up->entry) != 1 ||
+		           strcmp(old->prefix, up->prefix) != 0) {
 			reconfigure_upstream(old, up);
 		} else {
 			upstream_free(up);
@@ -171,7 +190,6 @@ static void reload_config(struct upstream_set *set)
 	struct upstream_set parsed = {.options = set->options, .ops = set->ops};
 	char text[UPSTREAM_REASON_MAX + 64];
 	char reason[UPSTREAM_REASON_MAX] = "out of memory";
-	struct queue *front;
 	enum status st;
 
 	queue_init(&parsed.upstreams);
@@ -180,8 +198,10 @@ static void reload_config(struct upstream_set *set)
 		st = upstream_config_parse(&parsed, reason);
 		if (st == ST_OK) {
 			apply_config(set, &parsed);
-			json_decref(set->file);
-			set->file = json_incref(parsed.file);
+			SWAP(set->file, parsed.file);
+			SWAP(set->skipped, parsed.skipped);
+			set->skipped_ms = upstream_set_now_ms(set);
+			upstream_config_log_skipped(set);
 		}
 	}
 	if (st != ST_OK) {
@@ -190,10 +210,7 @@ static void reload_config(struct upstream_set *set)
 		               reason);
 		set->ops.log(set->ops.arg, UPSTREAM_LOG_WARNING, text);
 	}
-	while ((front = queue_front(&parsed.upstreams)) != NULL)
-		upstream_free(CONTAINER_OF(front, struct upstream, link));
-	json_decref(parsed.file);
-	free(parsed.path);
+	upstream_config_unload(&parsed);
 }
 
 void upstream_set_reload_tick(struct upstream_set *set, int64_t now_ms)

@@ -61,10 +61,24 @@ static void collect_stats(struct upstream *up, struct upstream_stats *stats)
 	stats->state_age_ms = now_ms - up->state_since_ms;
 }
 
+/* Report an entry that could not be used as a failed upstream, so that it is not overlooked. */
+static void collect_skipped(const struct upstream_set *set, const char *name, const json_t *skip,
+                            struct upstream_stats *stats)
+{
+	*stats = (struct upstream_stats){.state = UPSTREAM_FAILED,
+	                                 .state_age_ms = upstream_set_now_ms(set) - set->skipped_ms,
+	                                 .latency.scale = SCALE_REQUEST};
+	(void)snprintf(stats->name, sizeof stats->name, "%s", name);
+	(void)snprintf(stats->last_error, sizeof stats->last_error, "skipped: %s",
+	               skipped_reason(skip));
+}
+
 size_t upstream_set_get_stats(struct upstream_set *set, struct upstream_stats ret[UPSTREAMS_MAX])
 {
 	struct queue *pos;
 	struct queue *next;
+	const char *name;
+	json_t *skip;
 	size_t n = 0;
 
 	QUEUE_EACH (pos, next, &set->upstreams) {
@@ -72,6 +86,10 @@ size_t upstream_set_get_stats(struct upstream_set *set, struct upstream_stats re
 
 		if (n < UPSTREAMS_MAX && !up->removed)
 			collect_stats(up, &ret[n++]);
+	}
+	json_object_foreach (set->skipped, name, skip) {
+		if (n < UPSTREAMS_MAX && skipped_status(skip) != ST_REFUSED)
+			collect_skipped(set, name, skip, &ret[n++]);
 	}
 	return n;
 }

@@ -16,20 +16,19 @@
 #include "upstream/credentials.h"
 #include "upstream/http_pool.h"
 #include "upstream/internal.h"
+#include "upstream/secrets.h"
 
 void upstream_log(const struct upstream *up, enum upstream_log_level level, const char *fmt, ...)
 {
-	struct buf text;
+	char text[2 * UPSTREAM_REASON_MAX];
+	const size_t len = (size_t)snprintf(text, sizeof text, "%.64s: ", up->name);
 	va_list args;
 
-	buf_init(&text, (size_t)2 * UPSTREAM_REASON_MAX);
-	buf_printf(&text, "%.64s: ", up->name);
 	va_start(args, fmt);
-	buf_vprintf(&text, fmt, args);
+	(void)vsnprintf(text + len, sizeof text - len, fmt, args);
 	va_end(args);
-	if (buf_text(&text) != NULL)
-		up->set->ops.log(up->set->ops.arg, level, (const char *)text.base);
-	buf_close(&text);
+	secrets_redact(up, text + len, sizeof text - len);
+	up->set->ops.log(up->set->ops.arg, level, text);
 }
 
 void upstream_set_append_instructions(const struct upstream_set *set, struct buf *b)
@@ -433,7 +432,10 @@ enum status upstream_set_open(const char *path, const struct upstream_set_option
 	st = set->processes == NULL ? ST_NOMEM : upstream_config_load(set, path, reason);
 	if (st == ST_OK)
 		st = upstream_config_parse(set, reason);
+	if (st == ST_OK)
+		st = upstream_config_require_usable(set, reason);
 	if (st == ST_OK) {
+		upstream_config_log_skipped(set);
 		st = subprocess_watchdog_open(&set->guard);
 		if (st != ST_OK)
 			(void)snprintf(reason, UPSTREAM_REASON_MAX,
@@ -454,7 +456,7 @@ void upstream_set_start(struct upstream_set *set, struct uv_loop_s *loop,
 
 	set->loop = loop;
 	set->ops = *ops;
-	set->last_tick_ms = upstream_set_now_ms(set);
+	set->last_tick_ms = set->skipped_ms = upstream_set_now_ms(set);
 	set->catalog = catalog;
 	process_pool_start(set->processes);
 	QUEUE_EACH (pos, next, &set->upstreams)
@@ -483,15 +485,10 @@ void upstream_set_close(struct upstream_set *set)
 
 void upstream_set_free(struct upstream_set *set)
 {
-	struct queue *item;
-
 	if (set == NULL)
 		return;
-	while ((item = queue_front(&set->upstreams)) != NULL)
-		upstream_free(CONTAINER_OF(item, struct upstream, link));
+	upstream_config_unload(set);
 	process_pool_free(set->processes);
 	subprocess_watchdog_close(set->guard);
-	json_decref(set->file);
-	free(set->path);
 	free(set);
 }

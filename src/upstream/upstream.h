@@ -68,8 +68,8 @@ bool upstream_is_valid_scope(const char *text);
  *
  * No upstream is started yet, but this forks the guard process that kills leftover subprocesses if
  * the node is killed, so call it while memory usage is low. Returns ST_INVALID for a configuration
- * error, with the file, upstream and problem in reason, or ST_NOMEM. On success, free *ret with
- * upstream_set_free(). */
+ * error that leaves no usable entry, with the file, upstream and problem in reason, or ST_NOMEM. On
+ * success, free *ret with upstream_set_free(). */
 CHECKED enum status upstream_set_open(const char *path, const struct upstream_set_options *options,
                                       const struct upstream_set_ops *ops, struct upstream_set **ret,
                                       char reason[UPSTREAM_REASON_MAX]);

@@ -4,6 +4,8 @@ count   returns the number of calls so far
 hold    allocates `mib` MiB and keeps them
 leak    allocates without bound, in a child process that has its own session
 spam    writes `lines` lines to stderr, then exits with an error if `last` is given
+
+With the argument `error`, any tool returns that text as a failure.
 """
 
 import json
@@ -35,6 +37,8 @@ def answer(method, params):
                 "capabilities": {"tools": {}}}
     if method == "tools/list":
         return {"tools": [{"name": name, "inputSchema": {"type": "object"}} for name in ("count", "hold", "leak", "spam")]}
+    if method == "tools/call" and "error" in params["arguments"]:
+        return {"content": [{"type": "text", "text": params["arguments"]["error"]}], "isError": True}
     if method == "tools/call":
         return {"content": [{"type": "text", "text": call(params["name"], params["arguments"])}]}
     return {}

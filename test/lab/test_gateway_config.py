@@ -127,6 +127,33 @@ def test_reload_validates_filters():
         assert client.call("a_remember", word="ran") == "Unknown tool"
 
 
+def test_faulty_entry_affects_no_other():
+    """an invalid entry is skipped and reported, and on reload it keeps its previous settings"""
+    with Gateway(a=python("good", tools=["remember"]), b=python("good", tool=["greet"])).serve("a") as lab, \
+            closing(lab.stdio_client()) as client:
+        assert set(list_tools(client)) == {"a_remember"}
+        wait_until(lambda: 'skipped: unknown key "tool"' in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout,
+                   20, "the skipped entry is reported")
+        write_json(lab.file, {"mcpServers": {"a": python("good", tools="*"), "b": python("good", tools=["greet"])}})
+        wait_until(lambda: set(list_tools(client)) == {"a_remember", "b_greet"}, 20, "the file is reloaded")
+        write_json(lab.file, {"mcpServers": {"a": python("good")}, "mcp": {"allowed": []}})
+        wait_until(lambda: not list_tools(client), 20, "all upstreams are removed")
+
+
+def test_secrets_are_redacted():
+    """a substituted value reaches neither clients, the log nor the status through a diagnostic"""
+    secret = "s3cr3t-value-0123"
+    server = {"command": "python3", "args": [os.path.join(HERE, "hungry_server.py")], "env": {"DSN": "db://${LAB_DSN}"}}
+    with Gateway(a=server) as lab:
+        lab.settings["LAB_DSN"] = secret
+        with closing(lab.serve("a").stdio_client()) as client:
+            assert client.call("a_spam", error=f"no access to {secret}.") == "no access to [redacted]."
+            assert "cannot open [redacted]" in client.call("a_spam", last=f"cannot open {secret}")
+        report = lambda: lab.nodes[0].run("erlmcp-admin", "upstreams", "--json").stdout
+        wait_until(lambda: "cannot open" in report(), 20, "the exit is reported")
+        assert secret not in report() + lab.log.text()
+
+
 def roots_servers(name, **settings):
     """One upstream for each protocol generation."""
     return {name + version: {"command": "python3", "args": [os.path.join(HERE, "roots_server.py"), version], **settings}

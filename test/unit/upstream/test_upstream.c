@@ -122,7 +122,7 @@ TEST(upstream_with_unset_variable_is_skipped)
 
 	assert_int_equal(load_config(&r,
 	                             "{\"mcpServers\": {\"a\": {\"command\": \"${NOT_SET}\"},"
-	                             "\"b\": {\"command\": \"x\", \"args\": [\"${input:key}\"]},"
+	                             "\"b\": {\"command\": \"x\", \"args\": [\"${input:no-key}\"]},"
 	                             "\"c\": {\"command\": \"x\"}}}"),
 	                 ST_OK);
 	assert_string_equal(first_upstream(&r)->name, "c");
@@ -130,8 +130,8 @@ TEST(upstream_with_unset_variable_is_skipped)
 	assert_string_equal(
 	    r.log,
 	    "2 a: skipping this upstream: environment variable is not set on this node: NOT_SET\n"
-	    "2 b: skipping this upstream: expected ${NAME} or ${NAME:-default}, got "
-	    "${input:key}\n");
+	    "2 b: skipping this upstream: ${input:no-key} has no value; set the environment "
+	    "variable INPUT_NO_KEY\n");
 	upstream_set_free(r.upstreams);
 }
 
@@ -153,10 +153,10 @@ TEST(invalid_config_reports_specific_error)
 	     ": a: invalid name or value for HTTP header K"},
 	    {"{\"mcpServers\": {\"a\": {\"url\": \"http://a\", \"oauth\": {\"tokenUrl\": \"b\"}}}}",
 	     ": a: \"oauth\" requires a valid tokenUrl, clientId and clientSecret"},
-	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"args\": [1]}}}",
-	     ": a: args must contain only strings"},
-	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"env\": {\"K\": 1}}}}",
-	     ": a: value in \"env\" must be a string: K"},
+	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"args\": [[]]}}}",
+	     ": a: expected a string, number or boolean in args"},
+	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"env\": {\"K\": {}}}}}",
+	     ": a: expected a string, number or boolean in K"},
 	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"state\": \"always\"}}}",
 	     ": a: state must be \"session\", \"user\", \"shared\" or \"cluster\""},
 	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"tools\": \"read_*\"}}}",

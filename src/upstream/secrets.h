@@ -1,0 +1,34 @@
+/* Redaction of an upstream's configured secrets from its diagnostics: stderr, errors and log
+ * messages. Successful results are data, and are never changed. */
+#ifndef UPSTREAM_SECRETS_H
+#define UPSTREAM_SECRETS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include <jansson.h>
+
+#include "base/status.h"
+
+struct upstream;
+
+/* Remember value, which belongs to the variable or header called name, if it may be a secret.
+ * substituted is true if it was kept out of the configuration file, which suggests that it is one.
+ * Very short values are ignored, since they occur in any text. Returns false if out of memory. */
+CHECKED bool secrets_add(struct upstream *up, const char *name, const char *value,
+                         bool substituted);
+
+/* Replace each secret in the NUL-terminated text with "[redacted]", as well as the beginning of one
+ * at the end of text, which may have been truncated. The result is cut off at cap bytes, including
+ * the NUL. */
+void secrets_redact(const struct upstream *up, char *text, size_t cap);
+
+/* Return a new reference to a JSON object from the upstream, with the secrets in its strings
+ * replaced. An opaque value (mcp/payload.h) stays opaque. Returns NULL if value is NULL or memory
+ * runs out. */
+json_t *secrets_redact_json(const struct upstream *up, json_t *value);
+/* Like secrets_redact_json(), for the opaque result of a call. It is changed only if it has
+ * "isError": true. */
+json_t *secrets_redact_result(const struct upstream *up, json_t *result);
+
+#endif

@@ -1,0 +1,250 @@
+/* Configuration files in the styles of MCP clients, default prefixes and redaction. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "mcp/payload.h"
+#include "upstream/credentials.h"
+#include "upstream/internal.h"
+#include "upstream/secrets.h"
+
+#include "testing.h" /* must follow headers with a struct member named "fail" */
+
+static char project[] = "/tmp/erlmcp-project-XXXXXX";
+static struct upstream_set *set;
+
+static void ignore_log(void *arg, enum upstream_log_level level, const char *text)
+{
+	(void)arg, (void)level, (void)text;
+}
+
+/* Write text to a file, with each backtick replaced by a double quote. */
+static void write_file(const char *path, const char *text)
+{
+	FILE *file = fopen(path, "we");
+
+	assert_non_null(file);
+	for (; *text != '\0'; text++)
+		(void)fputc(*text == '`' ? '"' : *text, file);
+	assert_int_equal(fclose(file), 0);
+}
+
+static void load(const char *path, const char *text)
+{
+	const struct upstream_set_ops ops = {.log = ignore_log};
+	char reason[UPSTREAM_REASON_MAX] = "";
+
+	upstream_set_free(set);
+	set = NULL;
+	write_file(path, text);
+	if (upstream_set_open(path, &(struct upstream_set_options){0}, &ops, &set, reason) != ST_OK)
+		fail_msg("%s", reason);
+	(void)unlink(path);
+}
+
+static struct upstream *find(const char *name)
+{
+	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
+		if (strcmp(CONTAINER_OF(pos, struct upstream, link)->name, name) == 0)
+			return CONTAINER_OF(pos, struct upstream, link);
+	}
+	return NULL;
+}
+
+static const char *env_of(const struct upstream *up, const char *name)
+{
+	for (char *const *at = up->env; *at != NULL; at++) {
+		if (strncmp(*at, name, strlen(name)) == 0 && (*at)[strlen(name)] == '=')
+			return *at + strlen(name) + 1;
+	}
+	return "(unset)";
+}
+
+static void assert_args(const char *name, const char *expected)
+{
+	char text[1024] = "";
+
+	for (char *const *at = find(name)->argv; *at != NULL; at++)
+		(void)snprintf(text + strlen(text), sizeof text - strlen(text), "<%s>", *at);
+	assert_string_equal(text, expected);
+}
+
+TEST(scalars_become_strings)
+{
+	load("mcp.json",
+	     "{`mcpServers`: {`a`: {`command`: `x`, `env`: {`N`: 128000, `HOME`: null},"
+	     " `args`: [0.2, 1.0, 100000.0, -3, true, 0.30000000000000004]},"
+	     "`b`: {`url`: `http://b`, `transportType`: `sse`, `headers`: {`V`: 2, `W`: null}}}}");
+	assert_args("a", "<x><0.2><1><100000><-3><true><0.30000000000000004>");
+	assert_string_equal(env_of(find("a"), "N"), "128000");
+	assert_string_equal(env_of(find("a"), "HOME"), "(unset)");
+	assert_null(find("a")->cwd);
+	assert_string_equal(credentials_config(find("b")->credentials)->headers, "V: 2\n");
+	assert_int_equal(find("b")->kind, MCP_HTTP_LEGACY_SSE);
+}
+
+TEST(editor_variables_are_resolved)
+{
+	char expected[256];
+
+	assert_int_equal(setenv("HOME", "/home/u", 1) | setenv("INPUT_API_KEY", "one", 1) |
+	                     setenv("TEAM_ID", "two", 1),
+	                 0);
+	load(".vscode/mcp.json",
+	     "{`inputs`: [{`id`: `path`, `default`: `/d`}], `servers`: {"
+	     "`a`: {`command`: `${workspaceFolder}${/}x`, `args`: [`${workspaceFolderBasename}`],"
+	     " `cwd`: `sub`, `gallery`: true, `version`: `1`, `dev`: {}},"
+	     "`b`: {`command`: `~/x`, `args`: [`${userHome}`, `${input:api-key}`, "
+	     "`${input:team.id}`,"
+	     " `${input:path}`, `${NONE:-<${NONE:-${TEAM_ID}}>}}`, `$TEAM_ID`, `a $TEAM_ID`, "
+	     "`$NONE`,"
+	     " `${`]},"
+	     "`c`: {`command`: `x`, `args`: [`${command:pick}`]},"
+	     "`d`: {`command`: `x`, `args`: [`${env:NONE}/`]}}}");
+	(void)snprintf(expected, sizeof expected, "<%s/x><%s>", project, strrchr(project, '/') + 1);
+	assert_args("a", expected);
+	(void)snprintf(expected, sizeof expected, "%s/sub", project);
+	assert_string_equal(find("a")->cwd, expected);
+	assert_args("b", "</home/u/x></home/u><one><two></d><<two>}><two><a $TEAM_ID><$NONE><${>");
+	assert_true(find("c") == NULL && find("d") == NULL);
+}
+
+TEST(env_file_is_read)
+{
+	const struct upstream *up;
+
+	write_file(".env", "# A=no\r\nexport A = one # two\r\nB=`x\\n\\`y\\` # z`\nC='p\nq'\n"
+	                   "garbage\nD=a#b\nE=\nF=file");
+	load(".cursor/mcp.json",
+	     "{`mcpServers`: {`a`: {`command`: `x`, `envFile`: `.env`, `env`: {`F`: `entry`}},"
+	     "`b`: {`command`: `x`, `envFile`: `${workspaceFolder}/none`},"
+	     "`c`: {`command`: `x`, `envFile`: `/dev/zero`}}}");
+	(void)unlink(".env");
+	up = find("a");
+	assert_string_equal(env_of(up, "A"), "one");
+	assert_string_equal(env_of(up, "B"), "x\n\"y\" # z");
+	assert_string_equal(env_of(up, "C"), "p\nq");
+	assert_string_equal(env_of(up, "D"), "a#b");
+	assert_string_equal(env_of(up, "E"), "");
+	assert_string_equal(env_of(up, "F"), "entry");
+	assert_true(find("b") == NULL && find("c") == NULL);
+}
+
+TEST(other_layouts_are_understood)
+{
+	load("settings.json",
+	     "{`context_servers`: {`extension`: {`source`: `extension`, `settings`: {}},"
+	     "`old`: {`command`: {`path`: `x`, `args`: [`y`], `env`: null}, `settings`: {}},"
+	     "`line`: {`command`: `npx  -y @a/b `}, `path`: {`command`: `/My App/x`}}}");
+	assert_args("old", "<x><y>");
+	assert_args("line", "<npx><-y><@a/b>");
+	assert_args("path", "</My App/x>");
+	load("settings.json", "{`mcp`: {`servers`: {`a`: {`command`: `x`}}}}");
+	assert_non_null(find("a"));
+}
+
+TEST(faulty_or_excluded_entries_are_not_served)
+{
+	load("settings.json",
+	     "{`mcp`: {`allowed`: [`ok`, `typo`, `type`, `denied`], `excluded`: [`DEN*`]},"
+	     "`mcpServers`: {`ok`: {`command`: `x`, `trust`: true}, `unlisted`: {`command`: `x`},"
+	     "`typo`: {`command`: `x`, `tool`: []}, `type`: {`command`: `x`, `tools`: [{}]},"
+	     "`denied`: {`command`: `x`}}}");
+	assert_non_null(find("ok"));
+	assert_int_equal(json_object_size(set->skipped), 4);
+	assert_ptr_equal(set->upstreams.next, set->upstreams.prev);
+}
+
+TEST(default_prefixes_are_short_and_distinct)
+{
+	static const char long_name[] = "io.github.ChromeDevTools/chrome-devtools-mcp";
+
+	load("mcp.json",
+	     "{`servers`: {`地图`: {`command`: `x`}, `天气`: {`command`: `x`}, `a b`: {`command`: "
+	     "`x`},"
+	     "`a_b`: {`command`: `x`}, `a/b`: {`command`: `x`}, `c d`: {`command`: `x`},"
+	     "`abcdefghijklmnopqrstuvwxy1`: {`command`: `x`},"
+	     "`abcdefghijklmnopqrstuvwxy2`: {`command`: `x`},"
+	     "`io.github.ChromeDevTools/chrome-devtools-mcp`: {`command`: `x`,"
+	     " `disabledTools`: [`io.github.ChromeDevTools_chrome-devtools-mcp_click`]}}}");
+	for (struct queue *a = set->upstreams.next; a != &set->upstreams; a = a->next) {
+		const char *prefix = CONTAINER_OF(a, struct upstream, link)->prefix;
+
+		assert_in_range(strlen(prefix), 2, 24);
+		for (struct queue *b = a->next; b != &set->upstreams; b = b->next)
+			assert_string_not_equal(prefix,
+			                        CONTAINER_OF(b, struct upstream, link)->prefix);
+	}
+	assert_string_equal(find("a_b")->prefix, "a_b_");
+	assert_string_equal(find("c d")->prefix, "c_d_");
+	assert_string_equal(find(long_name)->prefix, "chrome-devtools-047ede_");
+	assert_false(upstream_allows_tool(find(long_name), "click"));
+}
+
+static void assert_redacted(const char *original, const char *expected)
+{
+	char text[128];
+
+	(void)snprintf(text, sizeof text, "%s", original);
+	secrets_redact(find("a"), text, sizeof text);
+	assert_string_equal(text, expected);
+}
+
+static void assert_result(const char *original, const char *expected)
+{
+	json_t *result =
+	    payload_new((struct bytes_view){(const uint8_t *)original, strlen(original)});
+	json_t *redacted = secrets_redact_result(find("a"), result);
+
+	assert_int_equal(payload_bytes(redacted).len, strlen(expected));
+	assert_memory_equal(payload_bytes(redacted).at, expected, strlen(expected));
+	json_decref(redacted);
+	json_decref(result);
+}
+
+TEST(secrets_are_redacted_from_diagnostics)
+{
+	assert_int_equal(setenv("DSN", "pg://u:hunter2@db/x", 1) | setenv("PIN", "12345678", 1) |
+	                     setenv("ODD", "n\"quoted value", 1) | setenv("DIR", "/srv/files", 1),
+	                 0);
+	load("mcp.json", "{`servers`: {`a`: {`command`: `x`, `env`: {`API_KEY`: `literal`},"
+	                 "`args`: [`${DSN}`, `${PIN}`, `${ODD}`, `${DIR}`]}}}");
+	assert_redacted("to pg://u:hunter2@db/x: /srv/files", "to [redacted]: /srv/files");
+	assert_redacted("hunter2 literal n%22quoted%20value.", "[redacted] [redacted] [redacted].");
+	assert_redacted("cut off at 12345", "cut off at [redacted]");
+	assert_result("{\"12345678\":12345678,\"isError\":true,\"t\":\"\\n\\\"quoted value!\"}",
+	              "{\"12345678\":12345678,\"isError\":true,\"t\":\"[redacted]!\"}");
+	assert_result("{\"t\":\"12345678\",\"isError\":false}",
+	              "{\"t\":\"12345678\",\"isError\":false}");
+}
+
+static int enter_project(void **state)
+{
+	(void)state;
+	return mkdtemp(project) == NULL || chdir(project) != 0 || mkdir(".vscode", 0700) != 0 ||
+	       mkdir(".cursor", 0700) != 0;
+}
+
+static int remove_project(void **state)
+{
+	(void)state;
+	upstream_set_free(set);
+	return rmdir(".vscode") | rmdir(".cursor") | chdir("/") | rmdir(project);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(scalars_become_strings),
+	    cmocka_unit_test(editor_variables_are_resolved),
+	    cmocka_unit_test(env_file_is_read),
+	    cmocka_unit_test(other_layouts_are_understood),
+	    cmocka_unit_test(faulty_or_excluded_entries_are_not_served),
+	    cmocka_unit_test(default_prefixes_are_short_and_distinct),
+	    cmocka_unit_test(secrets_are_redacted_from_diagnostics),
+	};
+
+	return cmocka_run_group_tests(tests, enter_project, remove_project);
+}
