@@ -323,9 +323,9 @@ void net_requests_send_pending(struct net_peer *p);
  * unsent requests instead, after a failed connection attempt. */
 void net_requests_fail(struct net_peer *p, const struct net_conn *conn, const char *reason);
 
-/* Complete the ping or RPC with the given ID by passing result to its callback. Unknown IDs are
- * ignored. */
-void net_requests_on_reply(struct net *n, uint64_t id, const struct term *result);
+/* Complete the ping or RPC with the given ID by passing result to its callback. IDs of requests
+ * that were not sent on c are ignored. */
+void net_requests_on_reply(const struct net_conn *c, uint64_t id, const struct term *result);
 
 /* Time out expired requests and EPMD queries. Returns the next deadline in milliseconds, or
  * INT64_MAX if there is none. */
@@ -346,9 +346,9 @@ void net_request_free(struct net_request *q);
  * ST_INVALID (malformed node name). */
 CHECKED enum status net_request_start(struct net *n, const char *node, int64_t timeout_ms,
                                       struct net_request *q);
-/* Return the pending ping, RPC or spawn request with the given ID, or NULL if there is none or it
- * has not been sent yet. */
-struct net_request *net_request_find(struct net *n, uint64_t id);
+/* Return the pending ping, RPC or spawn request with the given ID that was sent on c, or NULL. IDs
+ * are predictable, so another node must not be able to use them. */
+struct net_request *net_request_find(const struct net_conn *c, uint64_t id);
 /* Invoke the request's callback with result, or with NULL and the failure reason, and free the
  * request. Kills its remote process if that is still running. */
 void net_request_finish(struct net *n, struct net_request *q, const struct term *result,
@@ -363,6 +363,6 @@ struct dist_message net_process_spawn_message(const struct net_request *q, const
 void net_process_kill(const struct net_request *q);
 /* Handle an event of a process started with net_spawn(): it was spawned, sent a message or
  * exited. */
-void net_process_on_event(struct net *n, const struct service_result *r);
+void net_process_on_event(const struct net_conn *c, const struct service_result *r);
 
 #endif

@@ -251,11 +251,11 @@ static enum status dispatch_to_services(struct net_conn *c, struct arena *a,
 			return st;
 	}
 	if (result.event == SERVICE_REPLY)
-		net_requests_on_reply(c->net, result.id, result.result);
+		net_requests_on_reply(c, result.id, result.result);
 	else if (result.event == SERVICE_CALL)
 		dispatch_call(c, &result);
 	else if (result.event != SERVICE_NONE)
-		net_process_on_event(c->net, &result);
+		net_process_on_event(c, &result);
 	return ST_OK;
 }
 

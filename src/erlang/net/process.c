@@ -105,9 +105,10 @@ static void on_spawned(struct net *n, struct net_request *q, const struct term *
 		net_request_finish(n, q, NULL, NULL);
 }
 
-void net_process_on_event(struct net *n, const struct service_result *r)
+void net_process_on_event(const struct net_conn *c, const struct service_result *r)
 {
-	struct net_request *q = net_request_find(n, r->id);
+	struct net *n = c->net;
+	struct net_request *q = net_request_find(c, r->id);
 	struct net_process_ops ops;
 
 	if (q == NULL || q->ping_cb != NULL || q->rpc_cb != NULL)

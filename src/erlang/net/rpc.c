@@ -138,26 +138,26 @@ void net_requests_fail(struct net_peer *p, const struct net_conn *conn, const ch
 		net_request_finish(n, q, NULL, reason);
 }
 
-struct net_request *net_request_find(struct net *n, uint64_t id)
+struct net_request *net_request_find(const struct net_conn *c, uint64_t id)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &n->requests) {
+	QUEUE_EACH (pos, after, &c->net->requests) {
 		struct net_request *q = CONTAINER_OF(pos, struct net_request, queue);
 
-		if (q->id == id && q->sent)
+		if (q->id == id && q->conn == c)
 			return q;
 	}
 	return NULL;
 }
 
-void net_requests_on_reply(struct net *n, uint64_t id, const struct term *result)
+void net_requests_on_reply(const struct net_conn *c, uint64_t id, const struct term *result)
 {
-	struct net_request *q = net_request_find(n, id);
+	struct net_request *q = net_request_find(c, id);
 
 	if (q != NULL && (q->ping_cb != NULL || q->rpc_cb != NULL))
-		net_request_finish(n, q, result, NULL);
+		net_request_finish(c->net, q, result, NULL);
 }
 
 /* Complete an EPMD names query (net_adm:names): cancel pending I/O, invoke its callback and free

@@ -3,6 +3,9 @@
 #include <signal.h>
 #include <sys/wait.h>
 
+#include "base/arena.h"
+#include "erlang/net/internal.h"
+#include "erlang/term/term.h"
 #include "net_fixture.h"
 
 static void two_members_have_exactly_one_link(void **state)
@@ -17,6 +20,59 @@ static void two_members_have_exactly_one_link(void **state)
 	assert_int_equal(net_list_links(w->nodes[0].net, links, 4), 1);
 	assert_true(links[0].up);
 	assert_string_equal(links[0].node, "b@127.0.0.1");
+}
+
+static void hold_call(void *arg, const struct net_call *call)
+{
+	(void)arg;
+	(void)call;
+}
+
+static void count_reply(void *arg, const struct term *result, const char *reason)
+{
+	(void)reason;
+	*(unsigned *)arg += result != NULL;
+}
+
+static void count_pong(void *arg, bool pong)
+{
+	*(unsigned *)arg += pong;
+}
+
+static void reply_from_another_node_is_ignored(void **state)
+{
+	struct fixture *w = *state;
+	const struct term *from;
+	struct dist_message forged;
+	struct net *caller;
+	unsigned replies = 0;
+	unsigned pongs = 0;
+	struct arena a;
+
+	node_start(w, 0, 'a', "bc", "cookie");
+	node_start(w, 1, 'b', "a", "cookie");
+	node_start(w, 2, 'c', "a", "cookie");
+	AWAIT(w, w->nodes[0].up == 2 && w->nodes[1].up == 1 && w->nodes[2].up == 1);
+	caller = w->nodes[0].net;
+	w->nodes[1].net->ops.on_call = hold_call;
+	arena_init(&a, 1 << 20);
+	net_rpc(caller, "b@127.0.0.1", "m", "f", term_nil(&a), 60000, count_reply, &replies);
+	/* A ping with the same ID yields the {Pid, Tag} that the reply would be addressed to. */
+	forged = services_build_ping(&peer_find(caller, "b@127.0.0.1")->link->services, &a,
+	                             caller->last_request_id);
+	from = term_element(forged.payload, 1);
+	forged.control =
+	    term_tuple3(&a, term_int(&a, CONTROL_SEND), term_atom(&a, ""), term_element(from, 0));
+	forged.payload = term_tuple2(&a, term_element(from, 1), term_atom(&a, "forged"));
+	assert_int_equal(
+	    link_send_message(peer_find(w->nodes[2].net, "a@127.0.0.1")->link, &forged), ST_OK);
+	net_ping(caller, "c@127.0.0.1", count_pong, &pongs); /* its reply follows the forgery */
+	AWAIT(w, pongs == 1);
+	assert_int_equal(replies, 0);
+	assert_int_equal(
+	    link_send_message(peer_find(w->nodes[1].net, "a@127.0.0.1")->link, &forged), ST_OK);
+	AWAIT(w, replies == 1);
+	arena_close(&a);
 }
 
 static void unreachable_member_is_reported_with_reason(void **state)
@@ -383,6 +439,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    FIXTURE_TEST(two_members_have_exactly_one_link),
+	    FIXTURE_TEST(reply_from_another_node_is_ignored),
 	    FIXTURE_TEST(unreachable_member_is_reported_with_reason),
 	    FIXTURE_TEST(messages_arrive_in_order_and_urgent_ones_first),
 	    FIXTURE_TEST(members_reconnect_after_node_serving_epmd_restarts),
