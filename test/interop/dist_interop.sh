@@ -231,12 +231,17 @@ wait "$alpha_pid" "$beta_pid"
 ok "they close without a leak again" "0" "$?"
 
 # Standalone epmd.
-"$epmd_bin" -port "$base" &
+"$epmd_bin" -port "$base" -address 127.0.0.2 &
 pids+=("$!")
 for _ in $(seq 1200); do
 	"$epmd_bin" -names >/dev/null 2>&1 && break
 	sleep 0.05
 done
+listening=
+for host in 1 2 3; do
+	(: <"/dev/tcp/127.0.0.$host/$base") 2>/dev/null && listening+=$host
+done
+ok "our epmd listens only on -address and loopback" "12" "$listening"
 ok "our epmd serves real nodes" "{ok,[\"probe\"]}" \
 	"$(erlang "{ok, N} = net_adm:names(), {ok, [X || {X, _} <- N]}")"
 for _ in $(seq 1200); do

@@ -3,10 +3,12 @@
  *
  *     epmd -names                 list the local nodes and their ports
  *     epmd [-port N] [-daemon]    run the server
+ *     epmd -address IP,...        the same, only on these addresses and loopback
  *     epmd -kill                  stop a server that has no registered nodes
  *     epmd -stop NAME             unregister a name that no live node holds
  *
- * As in Erlang/OTP, the port comes from -port, then ERL_EPMD_PORT, and defaults to 4369. */
+ * As in Erlang/OTP, the port comes from -port, then ERL_EPMD_PORT, and defaults to 4369. The
+ * addresses come from -address, then ERL_EPMD_ADDRESS. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,13 +26,14 @@ enum { EPMD_PORT = 4369 };
 struct options {
 	uint16_t port;
 	bool daemon;
+	const char *addresses;          /* separated by commas or spaces, or NULL for all */
 	enum epmd_message_type request; /* request to send, or 0 to run the server */
 	const char *name;               /* argument of -stop */
 };
 
 static int usage(void)
 {
-	fprintf(stderr, "usage: epmd [-port N] [-daemon]\n"
+	fprintf(stderr, "usage: epmd [-port N] [-address IP,...] [-daemon]\n"
 	                "       epmd [-port N] -names | -kill | -stop NAME\n");
 	return 1;
 }
@@ -77,8 +80,10 @@ static int option_parse(struct options *o, int argc, char **argv)
 		o->name = argv[1];
 		return 2;
 	}
-	/* -address is ignored, because the server always listens on all addresses. */
-	return strcmp(argv[0], "-address") == 0 ? 2 : 0;
+	if (strcmp(argv[0], "-address") != 0)
+		return 0;
+	o->addresses = argv[1];
+	return 2;
 }
 
 static bool options_parse(struct options *o, int argc, char **argv)
@@ -88,6 +93,7 @@ static bool options_parse(struct options *o, int argc, char **argv)
 
 	memset(o, 0, sizeof *o);
 	o->port = EPMD_PORT;
+	o->addresses = getenv("ERL_EPMD_ADDRESS");
 	if (port != NULL && !port_parse(port, &o->port))
 		return false;
 	while (i < argc) {
@@ -194,13 +200,41 @@ static int run_client(const struct options *o)
 	return code;
 }
 
+/* Split list in place. Returns false, after reporting it, if an address is invalid. */
+static bool parse_addresses(char *list, struct epmd_endpoint *ret)
+{
+	union address parsed;
+	const char *address;
+
+	while ((address = strsep(&list, ", ")) != NULL) {
+		if (address[0] == '\0')
+			continue;
+		if (ret->n_addresses == EPMD_ADDRESSES_MAX ||
+		    !address_parse(address, ret->port, &parsed)) {
+			fprintf(stderr,
+			        "epmd: cannot listen on \"%s\": expected at most %d IP addresses\n",
+			        address, EPMD_ADDRESSES_MAX);
+			return false;
+		}
+		ret->addresses[ret->n_addresses++] = address;
+	}
+	return true;
+}
+
 static int run_server(const struct options *o)
 {
+	struct epmd_endpoint at = {.port = o->port};
+	char list[1024] = "";
 	enum status st;
 
+	if (o->addresses != NULL &&
+	    snprintf(list, sizeof list, "%s", o->addresses) >= (int)sizeof list)
+		return usage();
+	if (!parse_addresses(list, &at))
+		return 1;
 	if (o->daemon && daemon(0, 0) != 0)
 		return 1;
-	st = epmd_daemon_run(o->port);
+	st = epmd_daemon_run(&at);
 	if (st == ST_OK)
 		return 0;
 	fprintf(stderr, "epmd: port %u: %s\n", o->port,

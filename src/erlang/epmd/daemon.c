@@ -35,7 +35,7 @@ static void on_stop_signal(uv_signal_t *handle, int signum)
 	stop_daemon(handle->data);
 }
 
-enum status epmd_daemon_run(uint16_t port)
+enum status epmd_daemon_run(const struct epmd_endpoint *at)
 {
 	static const int signums[N_SIGNALS] = {SIGTERM, SIGINT};
 	struct epmd_daemon d;
@@ -46,8 +46,9 @@ enum status epmd_daemon_run(uint16_t port)
 	memset(&d, 0, sizeof d);
 	if (uv_loop_init(&d.loop) != 0)
 		return ST_NOMEM;
-	st = epmd_service_open(&d.loop, port, true, stop_daemon, &d, &d.service);
+	st = epmd_service_open(&d.loop, at, true, stop_daemon, &d, &d.service);
 	if (st != ST_OK) {
+		(void)uv_run(&d.loop, UV_RUN_DEFAULT); /* closes any listeners that did open */
 		(void)uv_loop_close(&d.loop);
 		return st;
 	}

@@ -2,12 +2,11 @@
 #ifndef ERLANG_EPMD_DAEMON_H
 #define ERLANG_EPMD_DAEMON_H
 
-#include <stdint.h>
-
 #include "base/status.h"
+#include "erlang/epmd/server.h"
 
-/* Run a standalone Erlang port mapper (EPMD) on port. Blocks until SIGTERM, SIGINT or an accepted
+/* Run a standalone Erlang port mapper (EPMD). Blocks until SIGTERM, SIGINT or an accepted
  * KILL request. Returns ST_EXISTS if the port is already in use. */
-CHECKED enum status epmd_daemon_run(uint16_t port);
+CHECKED enum status epmd_daemon_run(const struct epmd_endpoint *at);
 
 #endif

@@ -136,7 +136,8 @@ static void schedule_retry(struct epmd_register *r, uint64_t ms)
 
 static void start_embedded_epmd(struct epmd_register *r)
 {
-	if (epmd_service_open(r->loop, r->port, false, NULL, NULL, &r->embedded) != ST_OK) {
+	if (epmd_service_open(r->loop, &(struct epmd_endpoint){.port = r->port}, false, NULL, NULL,
+	                      &r->embedded) != ST_OK) {
 		/* Another node bound the port first, or is not accepting connections yet. */
 		schedule_retry(r, EPMD_RETRY_MS);
 		return;

@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 #include <uv.h>
 
@@ -13,9 +14,12 @@
 /* Connection ID reserved for the in-process registration. Real connections have higher IDs. */
 enum { IN_PROCESS_CONN_ID = 1 };
 
+enum { LISTENERS_MAX = EPMD_ADDRESSES_MAX + 2 }; /* with both loopback addresses */
+
 struct epmd_service {
 	struct uv_loop_s *loop;
-	struct listener *listener;
+	struct listener *listeners[LISTENERS_MAX];
+	size_t n_listeners;
 	struct conn_limiter *limiter;
 	struct epmd_server table;
 	size_t handles; /* handles not yet closed */
@@ -167,51 +171,71 @@ static void on_evict(void *arg, struct conn_slot *slot)
 	conn_close(CONTAINER_OF(slot, struct epmd_conn, slot));
 }
 
-/* Create the connection limiter and start accepting on fd. Takes ownership of fd on success. */
-static enum status start_listener(struct epmd_service *s, int fd)
+static enum status add_listener(struct epmd_service *s, const char *address, uint16_t port)
 {
-	const unsigned max_conns = listener_conn_limit(EPMD_CONNS_MAX, LISTENER_UNAUTH_DIVISOR);
-	const struct conn_limits limits = {max_conns, max_conns, max_conns, CONN_EVICTION_GRACE_MS};
 	const struct listener_ops ops = {
 	    .arg = s, .on_accept = on_accept, .evict = on_evict, .idle_timeout_ms = EPMD_IDLE_MS};
-	enum status st = conn_limiter_new(&limits, &s->limiter);
+	int fd;
+	enum status st = net_socket_listen(address, port, &fd);
 
+	if (st != ST_OK)
+		return st;
+	st = listener_open(s->loop, fd, s->limiter, &ops, &s->listeners[s->n_listeners]);
 	if (st == ST_OK)
-		st = listener_open(s->loop, fd, s->limiter, &ops, &s->listener);
-	s->handles = 1;
+		s->handles = ++s->n_listeners;
+	else
+		close(fd);
 	return st;
 }
 
-enum status epmd_service_open(struct uv_loop_s *loop, uint16_t port, bool allow_kill,
-                              void (*quit_cb)(void *arg), void *arg, struct epmd_service **ret)
+static bool covers_ipv4_loopback(const char *address)
 {
-	struct epmd_service *s;
-	enum status st;
-	int fd;
+	return strcmp(address, "127.0.0.1") == 0 || strcmp(address, "0.0.0.0") == 0 ||
+	       strcmp(address, "::") == 0;
+}
 
-	net_socket_ignore_sigpipe();
-	st = net_socket_listen("", port, &fd);
-	if (st != ST_OK)
-		return st;
-	s = calloc(1, sizeof *s);
-	if (s == NULL) {
-		st = ST_NOMEM;
-		goto err_socket;
+/* As in Erlang/OTP, loopback is always included, because local nodes register there. */
+static enum status add_listeners(struct epmd_service *s, const struct epmd_endpoint *at)
+{
+	enum status st = ST_OK;
+	bool has_loopback = false;
+
+	if (at->n_addresses == 0)
+		return add_listener(s, "", at->port);
+	for (size_t i = 0; i < at->n_addresses && st == ST_OK; i++) {
+		st = add_listener(s, at->addresses[i], at->port);
+		has_loopback = has_loopback || covers_ipv4_loopback(at->addresses[i]);
 	}
-	epmd_server_init(&s->table, port, allow_kill);
+	if (st == ST_OK && !has_loopback)
+		st = add_listener(s, "127.0.0.1", at->port);
+	if (st == ST_OK)
+		(void)add_listener(s, "::1", at->port); /* already bound, or IPv6 is disabled */
+	return st;
+}
+
+enum status epmd_service_open(struct uv_loop_s *loop, const struct epmd_endpoint *at,
+                              bool allow_kill, void (*quit_cb)(void *arg), void *arg,
+                              struct epmd_service **ret)
+{
+	const unsigned max_conns = listener_conn_limit(EPMD_CONNS_MAX, LISTENER_UNAUTH_DIVISOR);
+	const struct conn_limits limits = {max_conns, max_conns, max_conns, CONN_EVICTION_GRACE_MS};
+	struct epmd_service *s = calloc(1, sizeof *s);
+	enum status st = s == NULL ? ST_NOMEM : conn_limiter_new(&limits, &s->limiter);
+
+	if (st != ST_OK) {
+		free(s);
+		return st;
+	}
+	net_socket_ignore_sigpipe();
+	epmd_server_init(&s->table, at->port, allow_kill);
 	s->loop = loop;
 	s->quit_cb = quit_cb;
 	s->quit_arg = arg;
-	st = start_listener(s, fd);
-	if (st != ST_OK)
-		goto err_serve;
-	*ret = s;
-	return ST_OK;
-err_serve:
-	conn_limiter_free(s->limiter);
-	free(s);
-err_socket:
-	close(fd);
+	st = add_listeners(s, at);
+	if (st == ST_OK)
+		*ret = s;
+	else
+		epmd_service_close(s, NULL, NULL);
 	return st;
 }
 
@@ -226,7 +250,9 @@ void epmd_service_close(struct epmd_service *s, void (*closed_cb)(void *arg), vo
 	s->closed_arg = arg;
 	while ((slot = conn_limiter_next(s->limiter, &at)) != NULL)
 		on_evict(s, slot);
-	listener_close(s->listener, on_listener_closed, s);
+	for (size_t i = 0; i < s->n_listeners; i++)
+		listener_close(s->listeners[i], on_listener_closed, s);
+	maybe_finish_close(s);
 }
 
 enum status epmd_service_register(struct epmd_service *s, const struct epmd_node *node)

@@ -11,11 +11,21 @@
 struct uv_loop_s;
 struct epmd_service;
 
-/* Start an Erlang port mapper (EPMD) that listens on port on all addresses. If allow_kill is set,
- * quit_cb is called when a KILL request is accepted. Returns ST_EXISTS if the port is already in
- * use. Release *ret with epmd_service_close(). */
-CHECKED enum status epmd_service_open(struct uv_loop_s *loop, uint16_t port, bool allow_kill,
-                                      void (*quit_cb)(void *arg), void *arg,
+enum { EPMD_ADDRESSES_MAX = 16 };
+
+/* Where an EPMD listens. */
+struct epmd_endpoint {
+	uint16_t port;
+	/* IP addresses, in addition to the loopback addresses. If there are none, all addresses. */
+	const char *addresses[EPMD_ADDRESSES_MAX];
+	size_t n_addresses;
+};
+
+/* Start an Erlang port mapper (EPMD). If allow_kill is set,
+ * quit_cb is called when a KILL request is accepted. Returns an error of net_socket_listen(), such
+ * as ST_EXISTS if the port is already in use. Release *ret with epmd_service_close(). */
+CHECKED enum status epmd_service_open(struct uv_loop_s *loop, const struct epmd_endpoint *at,
+                                      bool allow_kill, void (*quit_cb)(void *arg), void *arg,
                                       struct epmd_service **ret);
 /* Close the EPMD listener and all its connections, and free s asynchronously. closed_cb, if not
  * NULL, is called once all handles are closed. */

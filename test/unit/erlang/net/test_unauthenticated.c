@@ -109,8 +109,9 @@ static enum status open_server(struct fixture *s)
 	if (s->port == PORT_CLIENTS)
 		return channel_server_open(&s->loop, &config, &clients, &s->clients);
 	if (s->port == PORT_EPMD)
-		return epmd_service_open(&s->loop, ntohs(s->address.sin_port), false, NULL, NULL,
-		                         &s->epmd);
+		return epmd_service_open(
+		    &s->loop, &(struct epmd_endpoint){.port = ntohs(s->address.sin_port)}, false,
+		    NULL, NULL, &s->epmd);
 	return http_server_open(&s->loop, &at, &http, &s->http);
 }
 
