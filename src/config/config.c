@@ -78,6 +78,16 @@ int config_find_env(const char *name)
 	return -1;
 }
 
+void config_warn_if_deprecated(struct config *c, size_t k, const char *name)
+{
+	const struct config_key *key = &config_keys[k];
+	const bool is_env = key->old_env != NULL && strcmp(key->old_env, name) == 0;
+
+	if (is_env || name_matches(key->old_name, name, strlen(name)))
+		config_report(c, DIAGNOSTIC_WARNING, "%s is deprecated; rename it to %s", name,
+		              is_env ? key->env : key->name);
+}
+
 static void report_invalid_value(struct config *c, const struct config_key *key,
                                  const char *location, const char *text, const char *reason)
 {

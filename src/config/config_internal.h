@@ -20,6 +20,8 @@ int config_find_key(const char *name, size_t len);
 /* Return the index in config_keys of the setting that an environment variable or its deprecated
  * alias sets, or -1 if there is none. */
 int config_find_env(const char *name);
+/* Add a warning to c if name, which refers to config_keys[k], is one of its deprecated aliases. */
+void config_warn_if_deprecated(struct config *c, size_t k, const char *name);
 
 /* Parse text as the value of the setting key, and store it in that setting's field of values. If
  * the text is invalid, returns an error and writes the violated rule and the fix to reason. */

@@ -113,6 +113,7 @@ static void parse_setting(struct sys_config_parser *s, const char *app, const st
 		              suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
 		return;
 	}
+	config_warn_if_deprecated(s->c, (size_t)k, name);
 	buf_init(&text, CONFIG_TEXT_MAX);
 	append_value(term_element(pair, 1), &text);
 	config_snprintf(location, sizeof location, "%s {%s,[{%s,...}]}", s->path, app, name);
@@ -266,6 +267,7 @@ static void apply_variable(const struct config_input *in, struct config *c, size
 	if (c->origins[k].source == SOURCE_ENVIRONMENT)
 		config_report(c, DIAGNOSTIC_WARNING, "%s overrides its deprecated alias %s", name,
 		              config_keys[k].old_env);
+	config_warn_if_deprecated(c, k, name);
 	config_snprintf(location, sizeof location, "environment %s", name);
 	config_set(c, k, SOURCE_ENVIRONMENT, location, value);
 }
@@ -306,6 +308,7 @@ static void set_option(struct config *c, const char *name, size_t len, const cha
 		config_report(c, DIAGNOSTIC_ERROR, "option --%s needs a value: --%s VALUE", word,
 		              word);
 	} else {
+		config_warn_if_deprecated(c, (size_t)k, word);
 		config_snprintf(location, sizeof location, "command line --%s", word);
 		config_set(c, (size_t)k, SOURCE_COMMAND_LINE, location, value);
 	}

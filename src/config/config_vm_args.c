@@ -207,10 +207,12 @@ static void handle_env(struct reader *r, size_t pos, size_t end)
 	}
 	name = word_at(r, pos + 1)->text;
 	k = config_find_env(name);
-	if (k >= 0)
-		set_key(r, k, pos + 2, word_at(r, pos + 2)->text);
-	else
+	if (k < 0) {
 		report_at(r, DIAGNOSTIC_NOTE, pos, "-env %s is ignored", name);
+		return;
+	}
+	config_warn_if_deprecated(r->c, (size_t)k, name);
+	set_key(r, k, pos + 2, word_at(r, pos + 2)->text);
 }
 
 static void handle_kernel_param(struct reader *r, size_t pos)
@@ -245,6 +247,7 @@ static void handle_erlmcp_param(struct reader *r, size_t pos)
 	const char *suggestion;
 
 	if (k >= 0) {
+		config_warn_if_deprecated(r->c, (size_t)k, name);
 		set_key(r, k, pos + 1, word_at(r, pos + 1)->text);
 		return;
 	}

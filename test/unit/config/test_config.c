@@ -596,6 +596,7 @@ TEST(old_names_are_accepted_in_every_source)
 		assert_int_equal(load(&cases[i]), ST_OK);
 		assert_int_equal(cases[i].c.values.http_max_connections, 77);
 		assert_null(strstr(cases[i].text, "unknown"));
+		assert_diagnostic(&cases[i], "is deprecated; rename it to ");
 		teardown(&cases[i]);
 	}
 }
