@@ -84,7 +84,7 @@
 	X(DOWNGRADE, "older",                                                                      \
 	  "node a crashes and restarts after `amount` ms on a release limited to state "           \
 	  "version 1")                                                                             \
-	X(FOREIGN_NODE, "stranger",                                                                \
+	X(FOREIGN_NODE, "foreign-node",                                                            \
 	  "node a crashes and another cluster's node takes its name; b is an optional "            \
 	  "foreign peer")                                                                          \
 	X(CHUNKS_OLD, "chunks-old", "node a crashes; its chunks revert to its oldest backup")      \

@@ -37,7 +37,7 @@
 	  "restart) that no leadership transfer released; or a live leader is declared "           \
 	  "dead")                                                                                  \
 	X(IDENTITY, "identity", "nodes have different cluster IDs, or a boot counter decreases")   \
-	X(FOREIGN_NODE, "stranger",                                                                \
+	X(FOREIGN_NODE, "foreign-node",                                                            \
 	  "a node of another cluster joins, or is admitted under a member's name")                 \
 	X(LEASE, "lease",                                                                          \
 	  "a node wins an election while an earlier leader's lease (on that leader's "             \

@@ -53,7 +53,7 @@ static const struct api_entry entries[] = {
     {"erlmcp_cluster_membership", "change", 0, "",
      "Returns a description of the membership change in progress, or none.",
      api_get_membership_change},
-    {"erlmcp_cluster_membership", "found", 1, "[Node]",
+    {"erlmcp_cluster_membership", "bootstrap", 1, "[Node]",
      "Bootstraps the cluster with the given nodes, which must be a majority of the expected "
      "members and include this node. Returns {ok, Text}.",
      api_bootstrap},

@@ -153,9 +153,9 @@ void api_membership_command(struct api_host *host, struct api_call *call);
  * progress as a binary, or with the atom none. */
 void api_get_membership_change(struct api_host *host, struct api_call *call);
 
-/* Handle erlmcp_cluster_membership:found(Nodes): form a new cluster from Nodes, which must include
- * this node and be a majority of the configured initial members. Replies with {ok, Text} or {error,
- * Reason}. */
+/* Handle erlmcp_cluster_membership:bootstrap(Nodes): form a new cluster from Nodes, which must
+ * include this node and be a majority of the configured initial members. Replies with {ok, Text} or
+ * {error, Reason}. */
 void api_bootstrap(struct api_host *host, struct api_call *call);
 
 /* Handle erlmcp_cluster_coordinator:reset_cluster_state/0: discard and rebuild this node's cached

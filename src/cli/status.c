@@ -443,7 +443,8 @@ static bool status_member_is_stalled(const json_t *member)
 	const json_t *alarm;
 	size_t i;
 
-	json_array_foreach (json_object_get(json_object_get(member, "said"), "alarms"), i, alarm) {
+	json_array_foreach (json_object_get(json_object_get(member, "report"), "alarms"), i,
+	                    alarm) {
 		if (strcmp(json_get_str(alarm, "word"), "http_stalled") == 0)
 			return is_reachable(member);
 	}
@@ -479,8 +480,8 @@ static const char *state_label(const json_t *m, char ret[32])
 	if (is_reachable(m) && strcmp(state, "degraded") != 0 && strcmp(state, "serving") != 0)
 		return state;
 	if (is_reachable(m))
-		return json_get_bool(json_object_get(m, "said"), "draining") ? "draining"
-		                                                             : "serving";
+		return json_get_bool(json_object_get(m, "report"), "draining") ? "draining"
+		                                                               : "serving";
 	if (json_get_str(m, "refused")[0] != '\0')
 		return "refused";
 	if (json_is_null(json_object_get(m, "last_contact_ms")))
@@ -535,7 +536,7 @@ static void print_disk_cell(const struct formatter *p, const json_t *report)
 static void print_member_row(const struct formatter *p, const json_t *m, size_t number, int width,
                              bool lag_known)
 {
-	const json_t *report = is_reachable(m) ? json_object_get(m, "said") : NULL;
+	const json_t *report = is_reachable(m) ? json_object_get(m, "report") : NULL;
 	const int mark = json_get_int(report, "n_alarms") > 0 ? '!'
 	                 : json_get_bool(m, "self")           ? '*'
 	                                                      : ' ';
@@ -581,7 +582,7 @@ static void status_print_versions(const struct formatter *p)
 		return;
 	buf_printf(p->out, "Version  %s", local_version);
 	json_array_foreach (json_object_get(p->status, "members"), i, m) {
-		const char *version = json_get_str(json_object_get(m, "said"), "software");
+		const char *version = json_get_str(json_object_get(m, "report"), "software");
 
 		if (is_reachable(m) && version[0] != '\0' && strcmp(version, local_version) != 0)
 			buf_printf(p->out, ", but %s on %s", version, json_get_str(m, "name"));
@@ -649,7 +650,7 @@ static void status_print_alarms(const struct formatter *p)
 	alarms_add(all, json_object_get(p->status, "alarms"), json_get_str(p->status, "node"));
 	json_array_foreach (json_object_get(p->status, "members"), i, m) {
 		if (!json_get_bool(m, "self") && is_reachable(m))
-			alarms_add(all, json_object_get(json_object_get(m, "said"), "alarms"),
+			alarms_add(all, json_object_get(json_object_get(m, "report"), "alarms"),
 			           json_get_str(m, "name"));
 	}
 	json_array_foreach (all, i, m)

@@ -218,7 +218,7 @@ static enum status dispatch_message(struct cluster *c, struct member *m, struct 
 {
 	union {
 		struct wire_hello hello;
-		struct wire_bootstrap found;
+		struct wire_bootstrap bootstrap;
 		struct wire_join join;
 		struct wire_outdated outdated;
 		struct wire_roster roster;
@@ -236,9 +236,9 @@ static enum status dispatch_message(struct cluster *c, struct member *m, struct 
 			bootstrap_handle_hello(c, m, &in.hello);
 		break;
 	case WIRE_BOOTSTRAP:
-		st = wire_get_bootstrap(body, &in.found);
+		st = wire_get_bootstrap(body, &in.bootstrap);
 		if (st == ST_OK)
-			bootstrap_handle_record(c, m, &in.found);
+			bootstrap_handle_record(c, m, &in.bootstrap);
 		break;
 	case WIRE_JOIN:
 		st = wire_get_join(body, &in.join);

@@ -13,11 +13,11 @@
 
 /* Causes of a node's cluster state: X(enum suffix, identifier, rule, runbook section, remedy). */
 #define CAUSE_MAP(X)                                                                           \
-	X(NOT_BOOTSTRAPPED, "not_founded",                                                     \
+	X(NOT_BOOTSTRAPPED, "not_bootstrapped",                                                \
 	  "A cluster is bootstrapped once every expected member is reachable.",                \
 	  "RB-010, Prerequisites",                                                             \
 	  "Start the missing members. If some will never start, run `erlmcp-admin cluster "    \
-	  "found --members ...` with more than half of them.")                                 \
+	  "bootstrap --members ...` with more than half of them.")                             \
 	X(NOT_ADMITTED, "not_admitted",                                                        \
 	  "A node without data waits until the leader of the cluster admits it.",              \
 	  "RB-008, Step 4: Network Healing and Rejoin",                                        \

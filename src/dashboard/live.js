@@ -76,7 +76,7 @@ const HEADLINES = {
 	standing_still: () => "This node is stalled",
 	starting: () => "This node is starting",
 	forming: () => "There is no cluster yet",
-	founding: () => "Bootstrapping a new cluster",
+	bootstrapping: () => "Bootstrapping a new cluster",
 	syncing: () => "This node is catching up",
 	left_behind: () => "Not serving: disk writes are failing",
 	too_few_store: () => "Not serving: too few members can write to disk",
@@ -91,7 +91,7 @@ const HEADLINES = {
 	draining: () => "This node is draining",
 	stopping: () => "This node is stopping",
 };
-const TRANSIENT_REASONS = ["loading", "starting", "forming", "founding", "syncing", "draining", "stopping"];
+const TRANSIENT_REASONS = ["loading", "starting", "forming", "bootstrapping", "syncing", "draining", "stopping"];
 
 /* "node1 can reach no peers; a quorum requires 1. It has been fenced since 12:03:22 UTC, 21 s." */
 function describeQuorum(status) {
@@ -146,7 +146,7 @@ const ANY_ALARM = "RB-001, The first five minutes";
 function activeAlarms(status) {
 	const alarms = new Map();
 	for (const m of status.members) {
-		for (const alarm of m.self ? status.alarms : m.heard && m.said ? m.said.alarms : []) {
+		for (const alarm of m.self ? status.alarms : m.heard && m.report ? m.report.alarms : []) {
 			const known = alarms.get(alarm.text) || { ...alarm, at: [] };
 			const since_ms = Math.min(known.since_ms, alarm.since_ms);
 			alarms.set(alarm.text, { ...known, since_ms, at: [...known.at, name(m.name)] });
@@ -178,14 +178,14 @@ const PAUSE = { least: 1000, showFor: 300e3 }; /* shortest pause to show, and fo
 /* Show a degraded member as serving, because the fault lies with another member. */
 function memberState(m) {
 	const state = m.state === "degraded" ? "serving" : m.state;
-	const paused = m.said && m.said.paused_ms >= PAUSE.least && m.said.paused_ago_ms < PAUSE.showFor;
+	const paused = m.report && m.report.paused_ms >= PAUSE.least && m.report.paused_ago_ms < PAUSE.showFor;
 	if (m.refused)
 		return { content: `rejected: ${m.refused.replaceAll("_", " ")}`, tone: "bad" };
 	if (!m.self && !m.heard)
 		return { content: m.last_contact_ms === null ? "never reached" : `unreachable for ${span(m.last_contact_ms)}`, tone: "bad" };
 	return {
 		content: [STATES[state] || state, m.storing ? "" : element("b", { class: "bad" }, ", cannot write to disk"),
-			paused ? element("small", {}, `, was paused for ${span(m.said.paused_ms)}`) : ""],
+			paused ? element("small", {}, `, was paused for ${span(m.report.paused_ms)}`) : ""],
 		tone: { fenced: "bad", serving: "good" }[state] || "",
 	};
 }
@@ -196,13 +196,13 @@ function difference(ms) {
 
 function memberRow(m) {
 	const here = m.self || m.heard;
-	const said = here && m.said;
-	const version = said && said.software !== view.status.software && said.software;
+	const report = here && m.report;
+	const version = report && report.software !== view.status.software && report.software;
 	const tags = [m.self && "this node", ROLES[m.role], version].filter(Boolean).map((tag) => element("span", { class: "tag" }, tag));
 	return [element("span", { title: m.name }, name(m.name), tags), memberState(m),
 		here && m.lag !== null ? m.lag.toLocaleString("en") : "–",
-		said && said.disk_free_bytes !== null ? bytes(said.disk_free_bytes) : "–",
-		said ? said.clients.toLocaleString("en") : "–",
+		report && report.disk_free_bytes !== null ? bytes(report.disk_free_bytes) : "–",
+		report ? report.clients.toLocaleString("en") : "–",
 		here && !m.self && m.wall_offset_ms !== null ? difference(m.wall_offset_ms) : "–"];
 }
 

@@ -111,6 +111,6 @@ function describeEvent(event, names) {
 function isImportant(event) {
 	return event.event === "leader" ? event.peer === event.node
 		: event.event === "state" ? event.to === "fenced" || event.from === "fenced"
-		: ["alarm", "writes", "start", "stop", "fatal", "shutdown", "change", "founded", "set_aside"].includes(event.event)
+		: ["alarm", "writes", "start", "stop", "fatal", "shutdown", "change", "bootstrapped", "set_aside"].includes(event.event)
 			|| (event.event === "member" && !event.up) || (event.event === "paused" && event.span_us >= 1e6);
 }

@@ -11,7 +11,7 @@
 #define UPSTREAM_STATE_MAP(X)                                             \
 	X(STARTING, "starting") /* its catalog has not arrived yet */     \
 	X(UP, "up")             /* has a process or connection */         \
-	X(IDLE, "resting")      /* idle; the next call starts it */       \
+	X(IDLE, "idle")         /* idle; the next call starts it */       \
 	X(REMOTE, "elsewhere")  /* another node runs the only instance */ \
 	X(FAILED, "failed")     /* will be retried; see last_error */
 

@@ -216,7 +216,7 @@ static bool validate_node_names(struct node *n, uint64_t id, const char *const *
 	return true;
 }
 
-/* Handle `order FUNCTION NODE...` by calling erlmcp_cluster_membership:FUNCTION. found/1
+/* Handle `order FUNCTION NODE...` by calling erlmcp_cluster_membership:FUNCTION. bootstrap/1
  * (bootstrap) receives all nodes as a single list. */
 static void on_membership_command(struct node *n, uint64_t id, const char *const *args,
                                   size_t n_args)
@@ -234,11 +234,11 @@ static void on_membership_command(struct node *n, uint64_t id, const char *const
 	for (i = 1; i < n_args && i <= MEMBERS_MAX; i++)
 		terms[i - 1] = term_atom(&arena, args[i]);
 	list = term_list(&arena, terms, i - 1);
-	if (n_args > 0 && strcmp(args[0], "found") == 0)
-		entry = api_find("erlmcp_cluster_membership", "found", 1);
+	if (n_args > 0 && strcmp(args[0], "bootstrap") == 0)
+		entry = api_find("erlmcp_cluster_membership", "bootstrap", 1);
 	else if (n_args > 0)
 		entry = api_find("erlmcp_cluster_membership", args[0], (unsigned)n_args - 1);
-	if (entry != NULL && entry->arity == 1 && strcmp(entry->function, "found") == 0)
+	if (entry != NULL && entry->arity == 1 && strcmp(entry->function, "bootstrap") == 0)
 		terms[0] = list;
 	if (entry != NULL && n_args <= MEMBERS_MAX && !arena.failed)
 		ctx = reply_context_new(n, id);

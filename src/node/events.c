@@ -377,7 +377,7 @@ static void on_vote(struct node *n, const struct core_event *ev)
 static void on_bootstrapped(struct node *n, const struct core_event *ev)
 {
 	log_line(n->log, LOG_INFO, "%s", ev->text);
-	record_event(n, "founded", ev);
+	record_event(n, "bootstrapped", ev);
 }
 
 static void on_membership_change(struct node *n, const struct core_event *ev)

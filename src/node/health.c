@@ -175,7 +175,7 @@ static const struct {
     {is_unconfirmed, false, "no_leader", NULL,
      "wait for the election; if it takes several seconds, check the links with `erlmcp-admin "
      "cluster status`"},
-    {is_negotiating_version, false, "founding",
+    {is_negotiating_version, false, "bootstrapping",
      "the members of this new cluster are negotiating the state version",
      "wait; this is normally brief, but takes two seconds if a member is unreachable"},
     {cannot_catch_up, false, "left_behind",

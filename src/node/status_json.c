@@ -173,7 +173,7 @@ static json_t *members_json(const struct status_extra *x, const struct cluster_s
 	for (size_t i = 0; i < c->n_members; i++) {
 		json_t *entry = member_json(&c->members[i], raft);
 
-		(void)json_object_set_new(entry, "said", member_report_json(x, x->reports[i]));
+		(void)json_object_set_new(entry, "report", member_report_json(x, x->reports[i]));
 		(void)json_array_append_new(list, entry);
 	}
 	return list;

@@ -40,7 +40,7 @@ static json_t *upstream_json(const struct upstream_stats *u)
 	    (json_int_t)u->latency.n, "restarts", (json_int_t)u->restarts, "p50_ms",
 	    ms_or_null(histogram_quantile_s(&u->latency, 0.5)), "p99_ms",
 	    ms_or_null(histogram_quantile_s(&u->latency, 0.99)), "why", text_or_null(u->last_error),
-	    "said", text_or_null(u->last_stderr), "pool", pool_json(u));
+	    "last_stderr", text_or_null(u->last_stderr), "pool", pool_json(u));
 }
 
 json_t *upstreams_json(const struct upstream_stats *stats, size_t n)

@@ -78,11 +78,11 @@ uint64_t core_find_successor(struct core *c)
 	cluster_status(c->cluster, &c->view, c->ops.now_us(c->ops.arg), &status);
 	for (size_t i = 0; i < status.n_members; i++) {
 		const struct member_status *m = &status.members[i];
-		const struct core_report *said = core_member_report(c, m->name);
+		const struct core_report *member = core_member_report(c, m->name);
 
 		if (m->self || !m->voter || !m->reachable || m->dead || !m->sees_local_node ||
 		    !m->writable || (m->state != CLUSTER_SERVING && m->state != CLUSTER_DEGRADED) ||
-		    (said != NULL && said->report.draining != 0))
+		    (member != NULL && member->report.draining != 0))
 			continue;
 		if (best == NULL || m->stored > best->stored)
 			best = m;

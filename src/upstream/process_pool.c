@@ -13,7 +13,7 @@ enum {
 	BUDGET_PERCENT = 60,          /* default share of the host's memory limit */
 	FREE_RESERVE_MAX = 128 << 20, /* bytes that are kept free for the node itself */
 	ESTIMATE_DEFAULT = 32 << 20,  /* bytes per process until one has been measured */
-	SHORTAGE_PATIENCE_MS = 1000,  /* see may_kill() */
+	SHORTAGE_GRACE_MS = 1000,     /* see may_kill() */
 	PROTECTED_KILL_HANDICAP = 4,  /* see find_largest() */
 	FULL_AFTER_REJECTION_MS = 1000,
 	EVICTION_LOG_INTERVAL_MS = 10000,
@@ -755,7 +755,7 @@ static uint64_t free_reserve(const struct process_pool *pool)
 static bool may_kill(const struct process_pool *pool, const struct pool_process *p, uint64_t used)
 {
 	return used > pool->limits.memory || p->memory >= free_reserve(pool) ||
-	       upstream_set_now_ms(pool->set) - pool->within_limit_ms >= SHORTAGE_PATIENCE_MS;
+	       upstream_set_now_ms(pool->set) - pool->within_limit_ms >= SHORTAGE_GRACE_MS;
 }
 
 static void kill_process(struct pool_process *p, const struct process_report *report,

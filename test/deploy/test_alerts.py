@@ -31,7 +31,7 @@ CASES = {
     "NetworkPartitionDetected": (
         {f'node_network_receive_errors_total{{{A}, device="eth0"}}': "0+30x40"}, "1m", "5m",
         {"instance": "a:8080", "device": "eth0"}),
-    "ErlmcpNobodyServes": ({f"erlmcp_serving{{{A}}}": "1 0x20", f"erlmcp_serving{{{B}}}": "1 1 0x20"},
+    "ErlmcpNoNodeServing": ({f"erlmcp_serving{{{A}}}": "1 0x20", f"erlmcp_serving{{{B}}}": "1 1 0x20"},
                            "15s", "1m", {}),
     "ErlmcpNodeFenced": ({f"erlmcp_fenced{{{A}}}": "0 1x20", f"erlmcp_fenced{{{B}}}": "0x21"},
                          "30s", "1m", {"instance": "a:8080"}),

@@ -32,8 +32,8 @@ FailureAction=exit-force
 [Service]
 Type=oneshot
 ExecStart=/bin/bash -e -o pipefail /story/script
-StandardOutput=append:/story/said
-StandardError=append:/story/said
+StandardOutput=append:/story/output
+StandardError=append:/story/output
 TimeoutStartSec={TIMEOUT_S}
 """
 
@@ -86,7 +86,7 @@ rm -rf usr/lib/systemd/system-generators etc/systemd/system etc/systemd/system-g
 find usr/lib/systemd/system -name '*.wants' -prune -exec rm -rf {} +
 mkdir -p etc/systemd/system
 cp story/story.target story/story.service etc/systemd/system
-chroot . dpkg --no-triggers -i /story/erlmcp.deb >story/said 2>&1
+chroot . dpkg --no-triggers -i /story/erlmcp.deb >story/output 2>&1
 pivot_root . old
 umount -l /old
 exec env -i container=erlmcp PATH=/usr/sbin:/usr/bin:/sbin:/bin \
@@ -202,7 +202,7 @@ def run_lifecycle():
         done = subprocess.run(["unshare", "--mount", "--net", "bash", "-c", OUTSIDE, "outside",
                                copy, scenario, str(TIMEOUT_S), INSIDE], stdin=subprocess.DEVNULL,
                               capture_output=True, text=True, check=False)
-        output = os.path.join(scenario, "said")
+        output = os.path.join(scenario, "output")
         text = read(output) if os.path.exists(output) else ""
     return done.returncode, text + done.stderr
 

@@ -214,8 +214,8 @@ class StuckDevices(FrozenDisks):
 def alarms_of(asked, node):
     """Return the alarms of `node` as reported by the node `asked`."""
     for one in asked.status().get("members", []):
-        if one["name"] == node.name and one["said"]:
-            return {alarm["word"]: alarm["text"] for alarm in one["said"]["alarms"]}
+        if one["name"] == node.name and one["report"]:
+            return {alarm["word"]: alarm["text"] for alarm in one["report"]["alarms"]}
     return {}
 
 

@@ -447,12 +447,12 @@ def test_manual_bootstrap():
             node.start()
         names = [node.name for node in c.nodes]
         c.wait_sees(c.nodes[0], c.nodes[1])
-        c.expect_rejection(1, "is unreachable or has different", "found", "--members", ",".join(names))
-        c.expect_rejection(1, "cannot bootstrap with 1 of 3 expected members, quorum is 2", "found", "--members", names[0])
-        c.expect_rejection(1, "is not one of the initial members", "found", "--members", names[1])
-        c.expect_rejection(1, "is not an expected member", "found", "--members",
+        c.expect_rejection(1, "is unreachable or has different", "bootstrap", "--members", ",".join(names))
+        c.expect_rejection(1, "cannot bootstrap with 1 of 3 expected members, quorum is 2", "bootstrap", "--members", names[0])
+        c.expect_rejection(1, "is not one of the initial members", "bootstrap", "--members", names[1])
+        c.expect_rejection(1, "is not an expected member", "bootstrap", "--members",
                            names[0] + ",erlmcp@nowhere")
-        output = c.expect_success(1, "found", "--members", ",".join(names[:2]))
+        output = c.expect_success(1, "bootstrap", "--members", ",".join(names[:2]))
         assert "2 of 3 expected members" in output and "WARNING: a cluster with two voters" in output, output
         c.wait_healthy(*c.nodes[:2])
         c.expect_rejection(1, "", "cancel")

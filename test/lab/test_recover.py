@@ -470,7 +470,7 @@ def test_all_damaged():
         for node in c.nodes:
             state = wait_until(node.state, 60, f"{node} answers")
             assert state == "forming", f"{node}: {state}"
-            code, output = admin(node, "cluster", "found", "--members",
+            code, output = admin(node, "cluster", "bootstrap", "--members",
                                  ",".join(n.name for n in c.nodes))
             assert code == 1 and "after log corruption" in output, output
 

@@ -28,7 +28,7 @@ def unwrapped_text(node, *args):
 def member(status, node):
     """Return the node's entry in `status`, with defaults if it has not reported yet."""
     found = next(one for one in status["members"] if one["name"] == node.name)
-    return {**found, "said": found["said"] or {"alarms": [], "n_alarms": None, "disk_free_bytes": None, "paused_ms": 0}}
+    return {**found, "report": found["report"] or {"alarms": [], "n_alarms": None, "disk_free_bytes": None, "paused_ms": 0}}
 
 
 def test_alarms_are_visible_cluster_wide():
@@ -40,7 +40,7 @@ def test_alarms_are_visible_cluster_wide():
         wait_until(lambda: victim in c.nodes_with_alarm(), 60, f"{victim} has an alarm")
         for node in c.nodes:
             def report(n=node):
-                output = member(n.status(), victim)["said"]
+                output = member(n.status(), victim)["report"]
                 return output["disk_free_bytes"] is not None and output["disk_free_bytes"] < 1 << 20 and "disk_full" in [one["word"] for one in output["alarms"]]
             wait_until(report, 60, f"{node} knows the alarm of {victim}")
             shown = text(node, "cluster", "status")
@@ -57,7 +57,7 @@ def test_alarms_are_visible_cluster_wide():
         stopped.start()
         c.wait_fully_connected()
         for node in c.nodes:
-            wait_until(lambda n=node: member(n.status(), victim)["said"]["n_alarms"] == 0, 60,
+            wait_until(lambda n=node: member(n.status(), victim)["report"]["n_alarms"] == 0, 60,
                        f"{node} reports that the alarm cleared")
         wait_until(lambda: re.search(r"ALARM member cannot write its log[^(]*\(at [^)]*; cleared at", unwrapped_text(leader, "timeline")), 60,
                    "the timeline shows that the alarm cleared")
@@ -71,7 +71,7 @@ def test_deleted_data_directory():
         shutil.rmtree(victim.data)
         for node in c.others(victim):
             wait_until(lambda n=node: "data_directory_gone" in
-                       [one["word"] for one in member(n.status(), victim)["said"]["alarms"]], 60,
+                       [one["word"] for one in member(n.status(), victim)["report"]["alarms"]], 60,
                        f"{node} knows that {victim} has lost its data directory")
             wait_until(lambda n=node: not member(n.status(), victim)["storing"], 60,
                        f"{victim} no longer counts toward replication")
@@ -105,7 +105,7 @@ def test_mtu_black_hole():
             sender.eval(f"erlmcp_session:put({c.session}, big, <<0:160000>>).")
             return sender.log.grep(f"ALARM: large packets lost: packets of 1500 bytes from {sender} do not reach {leader}")
         wait_until(alarmed, 60, f"{sender} reports the loss of large packets")
-        wait_until(lambda: any(one["word"] == "large_packets_lost" for one in member(other.status(), sender)["said"]["alarms"]),
+        wait_until(lambda: any(one["word"] == "large_packets_lost" for one in member(other.status(), sender)["report"]["alarms"]),
                    60, f"{other} receives the alarm")
         assert not other.log.grep("ALARM: large packets"), "a partition must not be reported as an MTU problem"
         c.fabric.accept()
@@ -149,7 +149,7 @@ def test_pause_is_not_a_partition():
             assert lost.start() > paused and "this node was paused" in lost.group(1), output
         assert "has been unreachable" not in output, output
         for node in lab.others(victim):
-            wait_until(lambda n=node: member(n.status(), victim)["said"]["paused_ms"] > 100, 60,
+            wait_until(lambda n=node: member(n.status(), victim)["report"]["paused_ms"] > 100, 60,
                        f"{node} knows that {victim} was paused")
 
 

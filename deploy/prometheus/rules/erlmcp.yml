@@ -2,7 +2,7 @@
 groups:
   - name: erlmcp
     rules:
-      - alert: ErlmcpNobodyServes
+      - alert: ErlmcpNoNodeServing
         expr: sum by (job) (erlmcp_serving) == 0
         for: 10s
         labels:

@@ -123,7 +123,7 @@ static const struct subcommand subcommands[] = {
      "Resolve a split brain: show how this cluster (THIS) and NODE's cluster (THAT) differ. With "
      "--yes, members of the discarded cluster move their data aside.",
      2, 2, resolve_command},
-    {"cluster", "found", "--members NODE,NODE...",
+    {"cluster", "bootstrap", "--members NODE,NODE...",
      "Bootstrap the cluster now with the listed nodes. They must be a majority of the expected "
      "members and include the local node.",
      1, 16, members_command},

@@ -41,7 +41,7 @@ static bool has_disk_alarm(const json_t *m)
 	const json_t *alarm;
 	size_t i;
 
-	json_array_foreach (json_object_get(json_object_get(m, "said"), "alarms"), i, alarm) {
+	json_array_foreach (json_object_get(json_object_get(m, "report"), "alarms"), i, alarm) {
 		const char *name = json_get_str(alarm, "word");
 
 		if (strcmp(name, "disk_hangs") == 0 || strcmp(name, "data_directory_gone") == 0)
@@ -57,7 +57,7 @@ static const char *unhealthy_reason(const json_t *m)
 		return "is unreachable";
 	if (!json_get_bool(m, "hears_us"))
 		return "is not receiving this node's heartbeats";
-	if (json_get_bool(json_object_get(m, "said"), "stopping"))
+	if (json_get_bool(json_object_get(m, "report"), "stopping"))
 		return "is stopping";
 	if (json_is_false(json_object_get(m, "storing")) || has_disk_alarm(m))
 		return "cannot write to its disk";

@@ -100,7 +100,7 @@ static const char *to_api_name(char *name)
 static bool completes_immediately(const char *function)
 {
 	return strcmp(function, "transfer_leader") == 0 || strcmp(function, "cancel") == 0 ||
-	       strcmp(function, "found") == 0;
+	       strcmp(function, "bootstrap") == 0;
 }
 
 /* Print the reason for a rejection to stderr, wrapped if that is a terminal. */
@@ -149,7 +149,7 @@ int members_command(struct cli *c, int argc, char **argv)
 	for (int i = 1; i < argc && n < ARGS_MAX; i++) {
 		if (strncmp(argv[i], "--", 2) == 0)
 			continue;
-		if (strcmp(args[0], "found") == 0)
+		if (strcmp(args[0], "bootstrap") == 0)
 			n = split_names(argv[i], args, n);
 		else
 			args[n++] = argv[i];

@@ -88,7 +88,7 @@ struct gateway_call {
 	bool is_task;     /* runs as a task, even with no client waiting */
 	bool speculative; /* dispatched before its session was validated */
 
-	/* Who is waiting */
+	/* Listeners */
 	struct queue subscribers;           /* local clients waiting for the result */
 	struct queue relays;                /* entry nodes waiting for it (relay.c) */
 	struct queue status_waiters;        /* local clients waiting for the task status */

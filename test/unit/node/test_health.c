@@ -53,7 +53,7 @@ TEST(unready_node_reports_the_reason)
 	struct health_inputs v = serving_view();
 
 	v.version_agreed = false;
-	assert_health(&v, false, "founding");
+	assert_health(&v, false, "bootstrapping");
 	v.may_serve = false;
 	assert_health(&v, false, "no_leader"); /* lease expired, state not yet updated */
 	cluster.state = CLUSTER_FENCED;

@@ -156,7 +156,7 @@ TEST(members_include_their_self_reported_status)
 
 	set_up();
 	j = render_status(&extra);
-	report = json_object_get(json_array_get(json_object_get(j, "members"), 1), "said");
+	report = json_object_get(json_array_get(json_object_get(j, "members"), 1), "report");
 	assert_string_equal(get_string(report, "software"), "9.9");
 	assert_true(json_is_true(json_object_get(report, "stopping")));
 	assert_int_equal(json_integer_value(json_object_get(report, "age_ms")), 1000);
@@ -166,7 +166,7 @@ TEST(members_include_their_self_reported_status)
 	report = json_array_get(json_object_get(report, "alarms"), 0);
 	assert_string_equal(get_string(report, "word"), "disk_full");
 	assert_int_equal(json_integer_value(json_object_get(report, "since_ms")), 7000);
-	report = json_object_get(json_array_get(json_object_get(j, "members"), 2), "said");
+	report = json_object_get(json_array_get(json_object_get(j, "members"), 2), "report");
 	assert_true(json_is_null(report));
 	json_decref(j);
 }

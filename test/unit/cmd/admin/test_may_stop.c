@@ -7,8 +7,8 @@
 
 #define MEMBER(name, more)                                                                         \
 	"{\"name\":\"" name "\",\"voter\":true,\"heard\":true,\"hears_us\":true,\"storing\":true," \
-	"\"state\":\"serving\",\"lag\":0,\"last_contact_ms\":5,\"said\":{\"stopping\":false}" more \
-	"}"
+	"\"state\":\"serving\",\"lag\":0,\"last_contact_ms\":5,\"report\":{\"stopping\":"          \
+	"false}" more "}"
 
 /* Assert the decision and reason for stopping a, given its status report with members b and c and
  * the given edges, all as JSON. If a key is duplicated, the last value wins. */
@@ -74,7 +74,7 @@ TEST(unhealthy_member_does_not_count_toward_quorum)
 	    {MEMBER("c", ",\"state\":\"syncing\""), "has not caught up yet"},
 	    {MEMBER("c", ",\"lag\":257"), "has not caught up yet"},
 	    {MEMBER("c", ",\"hears_us\":false"), "is not receiving this node's heartbeats"},
-	    {MEMBER("c", ",\"said\":{\"stopping\":true}"), "is stopping"}};
+	    {MEMBER("c", ",\"report\":{\"stopping\":true}"), "is stopping"}};
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		char reason[128] = "without a 1 of 3 voters would serve, 2 are needed; c ";
