@@ -84,8 +84,8 @@ bench: ## ROUNDS=3 against etcd and Redis, then scaling: build/bench (30 minutes
 	@tools/bench.sh sessions
 	@tools/bench.sh streams
 
-bench-mcp: ## gateway latency, and other MCP servers: build/bench/mcp.md (13 minutes, root)
-	@tools/bench.sh mcp
+bench-mcp: ## against other gateways: build/bench/gateways.md (root; OPTIONS=--quick or --help)
+	@tools/bench.sh mcp $(OPTIONS)
 
 sim: build ## simulate SEEDS=200 clusters in virtual time and summarize the injected faults
 	@"$(BUILD)/release/sim/sim" --seeds "$(SEEDS)" --jobs "$(JOBS)" --table

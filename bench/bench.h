@@ -29,9 +29,18 @@ enum op {
 	OP_SETUP, /* one of the setup requests that precede the measurement */
 	OP_READ,
 	OP_WRITE,
-	OP_CREATE, /* create a new session or key */
-	OP_STREAM, /* open an SSE stream and keep it open */
+	OP_CREATE,   /* create a new session or key */
+	OP_STREAM,   /* open an SSE stream and keep it open */
+	OP_TEARDOWN, /* delete the session after the measurement */
 	OP_COUNT,
+};
+
+/* Which host receives a call. The owner is the host that runs the session's upstream. */
+enum route {
+	ROUTE_NONE, /* the connection's host, without looking for the owner */
+	ROUTE_OWNER,
+	ROUTE_FORWARDED,   /* the other hosts in turn */
+	ROUTE_ROUND_ROBIN, /* all hosts in turn */
 };
 
 struct load;
@@ -66,6 +75,7 @@ struct connection {
 	struct load *load;
 	int fd;                      /* -1 after a failure, until the client's retry reconnects */
 	unsigned host;               /* index into options.hosts */
+	int idle_fds[SERVERS_MAX];   /* open sockets to the other hosts, or 0 */
 	bool write_blocked;          /* the socket buffer is full; waiting for EPOLLOUT */
 	struct buf in;               /* partially received response */
 	struct buf out;              /* bytes not yet sent */
@@ -78,6 +88,7 @@ struct protocol {
 	const char *name;
 	unsigned setup_steps; /* requests that each client sends before the measurement */
 	bool multiplexed;     /* several clients may share a connection */
+	bool has_teardown;    /* clients finish their last request and then send OP_TEARDOWN */
 	/* Initialize the protocol state of a new connection. The driver must call
 	 * connection_ready(), now or after its handshake, before the connection is given any
 	 * requests. */
@@ -95,6 +106,8 @@ extern const struct protocol redis_protocol;
 extern const struct protocol etcd_protocol;
 extern const struct protocol mcp_protocol;
 extern const struct protocol mcp_modern_protocol;
+extern const struct protocol mcp_gateway_protocol;
+extern const struct protocol mcp_stdio_protocol;
 
 /* Command-line options of erlmcp-bench. */
 struct options {
@@ -113,6 +126,11 @@ struct options {
 	const char *tool;      /* mcp: tool to call, or "" for tools/list */
 	const char *arguments; /* mcp: tool arguments as JSON */
 	bool progress;         /* mcp: request progress notifications */
+	enum route route;      /* mcp-gateway: which host receives each call */
+	size_t result_bytes;   /* mcp: a shorter response to a call is an error */
+	bool take_turns;       /* only one client at a time has a request outstanding */
+	bool own_cpu;          /* exclude the CPU time of the servers' child processes */
+	unsigned min_requests; /* extend the warm-up and the measurement to this many responses */
 	const char *trace;     /* path of the per-response trace file, or NULL */
 	unsigned value_bytes;
 	double warm_up_s;
@@ -123,11 +141,12 @@ struct options {
 	long server_pids[SERVERS_MAX]; /* processes whose resource usage is measured */
 };
 
-/* CPU time and memory used by the monitored server processes. */
+/* CPU time, memory and disk bandwidth used by the monitored server processes. */
 struct usage {
-	double cpu_s;     /* total CPU time in seconds */
-	uint64_t rss;     /* total resident set size in bytes */
-	uint64_t rss_max; /* resident set size of the largest process */
+	double cpu_s;        /* total CPU time in seconds */
+	uint64_t disk_bytes; /* total bytes written to storage */
+	uint64_t rss;        /* total resident set size in bytes */
+	uint64_t rss_max;    /* resident set size of the largest process */
 };
 
 /* State and results of one benchmark run. */
@@ -139,6 +158,8 @@ struct load {
 	unsigned n_ready;          /* connections that have completed their handshake */
 	unsigned n_set_up;         /* clients that have completed their setup */
 	unsigned n_streams_opened; /* SSE streams opened, including reconnects */
+	unsigned n_torn_down;      /* clients that have completed OP_TEARDOWN */
+	uint64_t n_warm_up;        /* responses during the warm-up */
 	bool started;              /* all clients have started the workload */
 	bool measuring;            /* the warm-up has finished */
 	bool ended;
@@ -171,6 +192,9 @@ uint64_t now_ns(void);
 /* Mark a connection's handshake as complete and start the setup requests of its clients. Called by
  * the protocol driver. */
 void connection_ready(struct connection *c);
+/* Send the connection's next request to another host. No request may be outstanding. The socket to
+ * the previous host stays open for reuse. */
+void connection_switch_host(struct connection *c, unsigned host);
 /* Record the response to a client's request, and issue its next request or schedule a retry. error
  * is NULL on success. An error during setup is fatal. */
 void request_complete(struct load_client *s, const char *error);
@@ -183,11 +207,16 @@ const uint8_t *load_next_value(struct load *l);
 /* Print a formatted error message to stderr and exit with status 1. */
 void die(const char *fmt, ...) __attribute__((noreturn, format(printf, 1, 2)));
 
-/* Read the CPU time and memory usage of o->server_pids from /proc. Exits on failure. */
+/* Read the resource usage of o->server_pids from /proc. Exits on failure. */
 void usage_read(const struct options *o, struct usage *ret);
 
 /* Run the TCP echo server that probe_run() connects to. Does not return. */
 int echo_run(const char *host, uint16_t port);
+
+/* Serve the benchmark's MCP tools on stdin and stdout. Returns 0 at the end of input. */
+int mcp_upstream_run_stdio(void);
+/* Serve the benchmark's MCP tools over Streamable HTTP. Does not return. */
+int mcp_upstream_run_http(const char *host, uint16_t port);
 
 /* Measure the latency of a round trip to the echo server at host:port and of a durable write in
  * directory, each for the given duration, and print the results as JSON. Returns 0; errors exit the

@@ -1,33 +1,29 @@
 """Compare a three-node erlmcp cluster with the official MCP servers.
 
-  latency     round robin over three nodes, idle and loaded (latency.py)
   compare     throughput, latency, CPU time and memory of each server (median of the rounds)
   sessions    memory per session
-  gateway     a stdio server behind erlmcp, behind other gateways, and called directly
   streams     the effect of open event streams on calls and on the drill's fencing margin
 
-Writes the results as JSON and the tables as Markdown.
+Writes the results as JSON and the tables as Markdown. No request involves an upstream; for that,
+see compare_gateways.py.
 """
 
 import argparse
-import itertools
 import json
 import os
 import re
 import statistics
 import subprocess
 import sys
-import time
 
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 
 import fabric
-import latency
 from compare import machine
 from lab import build_directory
 from streams import Streams
-from systems import Everything, Gateway, McpCluster, McpProxy, SdkV1, SdkV2, Supergateway, load, stdio_server
+from systems import Everything, McpCluster, SdkV1, SdkV2, load
 
 SYSTEMS = [McpCluster, SdkV1, SdkV2, Everything]
 TITLES = {"initialize": "`initialize`", "list": "`tools/list`", "call": "`tools/call`, plain",
@@ -37,8 +33,6 @@ SESSIONS = {McpCluster.name: 100000}  # the other servers use too much memory fo
 SESSIONS_FEW = 3000
 FIRST = 2000  # warm-up requests per workload, for the JIT compiler
 PEER = SdkV1.name
-STARTS_S = 9  # time for all upstream processes to start on two CPUs
-GATEWAYS = [Gateway, Supergateway, McpProxy]
 
 
 def load_options(system, workload):
@@ -113,58 +107,6 @@ def sessions(options, program):
     return rows
 
 
-def direct(seconds):
-    """Measure call latency without a gateway, after the same warm-up."""
-    with subprocess.Popen(stdio_server(), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
-        numbers = itertools.count()
-
-        def timed_request(method, params):
-            line = json.dumps({"jsonrpc": "2.0", "id": next(numbers), "method": method, "params": params}).encode() + b"\n"
-            since = time.perf_counter()
-            os.write(server.stdin.fileno(), line)
-            server.stdout.readline()
-            return (time.perf_counter() - since) * 1e6
-
-        def calls(span):
-            end, spent = time.monotonic() + span, []
-            while time.monotonic() < end:
-                spent.append(timed_request("tools/call", {"name": "echo", "arguments": {"message": "hello"}}))
-            return sorted(spent)
-        timed_request("initialize", {"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": {"name": "bench", "version": "1"}})
-        calls(STARTS_S)
-        spent = calls(seconds)
-        server.stdin.close()
-    return {"p50_us": spent[len(spent) // 2], "p99_us": spent[len(spent) * 99 // 100]}
-
-
-def entry_points(system):
-    """Yield (name, connections) per measurement. Reads take a different path on a follower."""
-    if isinstance(system, Gateway):
-        leader = system.lab.leader()
-        for name, node in (("the leader", leader), ("a follower", system.lab.others(leader)[0])):
-            system.entry_nodes = [node]
-            yield f"{system.name}, at {name}", 1
-        system.entry_nodes = system.lab.nodes
-    else:
-        yield system.name, 1
-    yield system.name, 16
-
-
-def gateway(options, program):
-    """Measure gateway overhead: a read-only call over HTTP, compared with a direct call."""
-    runs = []
-    alone = []
-    for number in range(options.rounds):
-        alone.append(direct(options.seconds))
-        for kind in GATEWAYS:
-            with (kind(build=options.build) if kind is Gateway else kind()) as system:
-                for name, clients in entry_points(system):
-                    done = run(system, program, "call", clients, "--seconds", str(options.seconds), "--warm-up", str(STARTS_S))
-                    runs.append({**done, "system": name, "round": number + 1})
-                    log(f"round {number + 1} {name:22} {clients:3} clients {done['per_s']:9.0f}/s")
-    return {"runs": runs, "alone": alone}
-
-
 def streams(options, program):
     """Calls without and with streams in turn, then the drill without and with them."""
     result = {"n": options.streams, "without": [], "with": []}
@@ -230,19 +172,6 @@ def sessions_lines(result):
               for name, row in result.items()), ""]
 
 
-def gateway_lines(result):
-    def percentiles(rounds):
-        return " | ".join(f"{statistics.median(one[point] for one in rounds) / 1000:.2f}" for point in ("p50_us", "p99_us"))
-    lines = ["| best case: read-only calls sent to the owner | connections | calls/s | p50 ms | p99 ms | gateway overhead at p50, per round |",
-             "|---|---|---|---|---|---|", f"| without a gateway | | | {percentiles(result['alone'])} | |"]
-    for clients, name in sorted({(one["clients"], one["system"]) for one in result["runs"]}):
-        runs = [one for one in result["runs"] if (one["system"], one["clients"]) == (name, clients)]
-        parts = [(times(one)["p50_us"] - alone["p50_us"]) / 1000 for one, alone in zip(runs, result["alone"]) if clients == 1]
-        lines.append(f"| {name} | {clients} | {statistics.median(one['per_s'] for one in runs):,.0f} | "
-                     f"{percentiles([times(one) for one in runs])} | {cell(parts, 2)} |")
-    return lines + [""]
-
-
 def streams_lines(result):
     lines = [f"| {result['n']:,} open event streams | without | with |", "|---|---|---|"]
     for name, pick in (("calls per second, 16 connections", lambda one: one["per_s"]),
@@ -256,15 +185,13 @@ def streams_lines(result):
     return lines + [""]
 
 
-PARTS = {"latency": (lambda options, _program: latency.measure(options.build), latency.table_lines),
-         "compare": (compare, compare_lines), "sessions": (sessions, sessions_lines),
-         "gateway": (gateway, gateway_lines), "streams": (streams, streams_lines)}
+PARTS = {"compare": (compare, compare_lines), "sessions": (sessions, sessions_lines), "streams": (streams, streams_lines)}
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
     parser.add_argument("--build")
-    parser.add_argument("--out", default="build/bench", help="directory of mcp.json and mcp.md")
+    parser.add_argument("--out", default="build/bench", help="directory of servers.json and servers.md")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=1.5)
     parser.add_argument("--warm-up", type=float, default=0.7)
@@ -291,7 +218,7 @@ def main():
         lines += table(result[part])
     text = "\n".join(lines)
     print(text)
-    for name, content in (("mcp.json", json.dumps(result, indent=1)), ("mcp.md", text)):
+    for name, content in (("servers.json", json.dumps(result, indent=1)), ("servers.md", text)):
         with open(os.path.join(options.out, name), "w", encoding="utf-8") as file:
             file.write(content)
 

@@ -62,6 +62,8 @@ static void issue_request(struct load_client *s, uint64_t now)
 
 	if (s->setup_step < l->options.protocol->setup_steps)
 		s->op = OP_SETUP;
+	else if (l->ended)
+		s->op = OP_TEARDOWN;
 	else if (l->options.hold_streams)
 		s->op = OP_STREAM;
 	else if (l->options.create)
@@ -87,7 +89,7 @@ static void start_workload(struct load *l)
 	l->started = true;
 	l->start_ns = now + (uint64_t)(l->options.warm_up_s * 1e9);
 	l->end_ns = l->start_ns + (uint64_t)(l->options.seconds * 1e9);
-	for (i = 0; i < l->options.connections; i++) {
+	for (i = 0; i < (l->options.take_turns ? 1 : l->options.connections); i++) {
 		for (k = 0; k < l->clients_per_conn; k++) {
 			l->n_issued++;
 			issue_request(&l->connections[i].clients[k], now);
@@ -137,20 +139,27 @@ static void write_trace_record(struct load *l, const struct load_client *s, uint
 		die("%s: %s", l->options.trace, strerror(errno));
 }
 
+static void close_window(struct load *l, uint64_t now)
+{
+	l->ended = true;
+	l->end_ns = now;
+	l->client_cpu_s += process_cpu_s();
+	usage_read(&l->options, &l->after);
+}
+
 /* Open or close the measurement window. It opens with the first response after the warm-up. */
 static void update_window(struct load *l, uint64_t now)
 {
-	if (!l->measuring && now >= l->start_ns) {
+	if (!l->measuring && l->n_warm_up++ >= l->options.min_requests && now >= l->start_ns) {
 		l->measuring = true;
 		l->start_ns = now;
 		l->end_ns = now + (uint64_t)(l->options.seconds * 1e9);
 		usage_read(&l->options, &l->before);
 		l->client_cpu_s = -process_cpu_s();
 	}
-	if (l->measuring && !l->ended && l->options.requests == 0 && now >= l->end_ns) {
-		l->ended = true;
-		l->end_ns = now;
-	}
+	if (l->measuring && !l->ended && l->options.requests == 0 && now >= l->end_ns &&
+	    l->reads.n + l->writes.n + l->errors >= l->options.min_requests)
+		close_window(l, now);
 }
 
 static void record_response(struct load *l, const struct load_client *s, const char *error)
@@ -166,10 +175,8 @@ static void record_response(struct load *l, const struct load_client *s, const c
 	else
 		histogram_add(s->op == OP_READ ? &l->reads : &l->writes, now - s->sent_ns);
 	if (l->options.requests > 0 &&
-	    l->reads.n + l->writes.n + (l->options.retry ? 0 : l->errors) >= l->options.requests) {
-		l->ended = true;
-		l->end_ns = now;
-	}
+	    l->reads.n + l->writes.n + (l->options.retry ? 0 : l->errors) >= l->options.requests)
+		close_window(l, now);
 }
 
 static void schedule_retry(struct load_client *s, uint64_t ms)
@@ -190,6 +197,21 @@ void load_stream_opened(const struct load_client *s)
 	(void)fflush(stdout);
 }
 
+/* Issue the request that follows the response to s. */
+static void issue_next_request(struct load_client *s)
+{
+	struct load *l = s->connection->load;
+	struct connection *next;
+
+	if (!l->options.take_turns) {
+		issue_request(s, now_ns());
+		return;
+	}
+	next = &l->connections[(s->number + 1) % l->options.connections];
+	issue_request(&next->clients[0], now_ns());
+	flush_output(next);
+}
+
 void request_complete(struct load_client *s, const char *error)
 {
 	struct load *l = s->connection->load;
@@ -204,16 +226,22 @@ void request_complete(struct load_client *s, const char *error)
 			l->n_set_up++;
 		return;
 	}
+	if (s->op == OP_TEARDOWN) {
+		if (++l->n_torn_down < l->options.clients && l->options.take_turns)
+			issue_next_request(s);
+		return;
+	}
 	record_response(l, s, error);
 	if (error != NULL && l->options.retry && !l->ended) {
 		s->retries++;
 		schedule_retry(s, RETRY_MS);
 		return;
 	}
-	if (l->ended || (l->options.requests > 0 && l->n_issued >= l->options.requests))
+	if (l->ended ? !l->options.protocol->has_teardown
+	             : l->options.requests > 0 && l->n_issued >= l->options.requests)
 		return;
 	l->n_issued++;
-	issue_request(s, now_ns());
+	issue_next_request(s);
 }
 
 static void set_write_interest(struct connection *c, bool enable)
@@ -287,10 +315,40 @@ static void read_input(struct connection *c)
 		die("response exceeds the receive buffer limit");
 }
 
+static void watch_socket(struct connection *c)
+{
+	struct epoll_event ev = {.events = EPOLLIN, .data.ptr = c};
+
+	if (epoll_ctl(c->load->epoll, EPOLL_CTL_ADD, c->fd, &ev) != 0)
+		die("epoll: %s", strerror(errno));
+}
+
+/* Start the stdio upstream on a socket pair, as libuv and Node.js do. It exits when c->fd closes.
+ */
+static void spawn_upstream(struct connection *c)
+{
+	int fds[2];
+	pid_t pid;
+
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) != 0)
+		die("socketpair: %s", strerror(errno));
+	pid = fork();
+	if (pid < 0)
+		die("fork: %s", strerror(errno));
+	if (pid == 0) {
+		if (dup2(fds[1], STDIN_FILENO) >= 0 && dup2(fds[1], STDOUT_FILENO) >= 0)
+			(void)execl("/proc/self/exe", "erlmcp-bench", "--mcp-upstream",
+			            (char *)NULL);
+		_exit(1);
+	}
+	(void)close(fds[1]);
+	c->fd = fds[0];
+	watch_socket(c);
+}
+
 static void connect_to(struct load *l, struct connection *c)
 {
 	struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(l->options.port)};
-	struct epoll_event ev = {.events = EPOLLIN, .data.ptr = c};
 	const char *host = l->options.hosts[c->host];
 	const int on = 1;
 
@@ -304,9 +362,22 @@ static void connect_to(struct load *l, struct connection *c)
 		return;
 	}
 	(void)setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-	ev.data.ptr = c;
-	if (epoll_ctl(l->epoll, EPOLL_CTL_ADD, c->fd, &ev) != 0)
-		die("epoll: %s", strerror(errno));
+	watch_socket(c);
+}
+
+void connection_switch_host(struct connection *c, unsigned host)
+{
+	if (host == c->host)
+		return;
+	(void)epoll_ctl(c->load->epoll, EPOLL_CTL_DEL, c->fd, NULL);
+	c->idle_fds[c->host] = c->fd;
+	c->host = host;
+	c->fd = c->idle_fds[host];
+	c->idle_fds[host] = 0;
+	if (c->fd == 0)
+		connect_to(c->load, c);
+	else
+		watch_socket(c);
 }
 
 static void open_connection(struct load *l, unsigned i)
@@ -328,7 +399,10 @@ static void open_connection(struct load *l, unsigned i)
 		if (l->options.create)
 			c->clients[k].setup_step = l->options.protocol->setup_steps;
 	}
-	connect_to(l, c);
+	if (l->options.protocol == &mcp_stdio_protocol)
+		spawn_upstream(c);
+	else
+		connect_to(l, c);
 	l->options.protocol->open(c);
 	flush_output(c);
 }
@@ -417,10 +491,9 @@ int load_run(struct load *l)
 		die("cannot start the benchmark: %s", strerror(errno));
 	for (i = 0; i < l->options.connections; i++)
 		open_connection(l, i);
-	while (!l->ended)
+	while (!l->ended ||
+	       (l->options.protocol->has_teardown && l->n_torn_down < l->options.clients))
 		run_loop_once(l);
-	l->client_cpu_s += process_cpu_s();
-	usage_read(&l->options, &l->after);
 	for (i = 0; i < l->options.connections; i++) {
 		struct connection *c = &l->connections[i];
 

@@ -11,9 +11,13 @@ static const char usage[] =
     "usage: erlmcp-bench [options] PROTOCOL ADDRESS[,ADDRESS...] PORT\n"
     "       erlmcp-bench --echo ADDRESS PORT\n"
     "       erlmcp-bench --probe DIRECTORY ADDRESS PORT\n"
-    "PROTOCOL is erlmcp, redis, etcd, mcp (with sessions) or mcp-modern (sessionless).\n"
+    "       erlmcp-bench --mcp-upstream [ADDRESS PORT]\n"
+    "PROTOCOL is erlmcp, redis, etcd, mcp (with sessions) or mcp-modern (sessionless). For the\n"
+    "tools of --mcp-upstream, it is mcp-gateway, or mcp-stdio, which starts one upstream per\n"
+    "client and ignores the address.\n"
     "  --clients N      concurrent clients, each with one outstanding request (1)\n"
     "  --connections N  TCP connections; must divide --clients (one per client)\n"
+    "  --take-turns     only one of the clients has an outstanding request at a time\n"
     "  --reads N        percentage of requests that are reads (0)\n"
     "  --create         create a new session or key with each request\n"
     "  --retry          retry failed requests every 10 ms until they succeed\n"
@@ -23,13 +27,17 @@ static const char usage[] =
     "  --seconds S      duration of the measurement, after the warm-up (5)\n"
     "  --warm-up S      duration of the warm-up (2)\n"
     "  --requests N     stop after N requests instead of --seconds\n"
+    "  --min-requests N extend the warm-up and the measurement to N responses each\n"
     "  --tool NAME      mcp: tool to call; the default is to send tools/list\n"
     "  --arguments JSON mcp: tool arguments ({})\n"
     "  --progress       mcp: request progress notifications\n"
+    "  --result-bytes N mcp: count a shorter response as an error\n"
+    "  --route ROUTE    mcp-gateway: send calls by owner, forwarded or round-robin\n"
     "  --wait N         redis: wait for N replicas after each write (1)\n"
     "  --cookie TEXT    erlmcp: cookie for authentication\n"
     "  --prefix TEXT    key prefix (bench)\n"
-    "  --pid N          server process whose CPU time is measured; may be repeated\n";
+    "  --pid N          server process whose CPU time is measured; may be repeated\n"
+    "  --own-cpu        exclude the CPU time of the servers' child processes\n";
 
 enum {
 	OPT_CLIENTS = 256,
@@ -50,6 +58,12 @@ enum {
 	OPT_COOKIE,
 	OPT_PREFIX,
 	OPT_PID,
+	OPT_TAKE_TURNS,
+	OPT_MIN_REQUESTS,
+	OPT_RESULT_BYTES,
+	OPT_ROUTE,
+	OPT_OWN_CPU,
+	OPT_MCP_UPSTREAM,
 	OPT_PROBE,
 	OPT_ECHO
 };
@@ -73,6 +87,12 @@ static const struct option long_options[] = {
     {"cookie", required_argument, NULL, OPT_COOKIE},
     {"prefix", required_argument, NULL, OPT_PREFIX},
     {"pid", required_argument, NULL, OPT_PID},
+    {"take-turns", no_argument, NULL, OPT_TAKE_TURNS},
+    {"min-requests", required_argument, NULL, OPT_MIN_REQUESTS},
+    {"result-bytes", required_argument, NULL, OPT_RESULT_BYTES},
+    {"route", required_argument, NULL, OPT_ROUTE},
+    {"own-cpu", no_argument, NULL, OPT_OWN_CPU},
+    {"mcp-upstream", no_argument, NULL, OPT_MCP_UPSTREAM},
     {"probe", required_argument, NULL, OPT_PROBE},
     {"echo", no_argument, NULL, OPT_ECHO},
     {NULL, 0, NULL, 0},
@@ -95,6 +115,17 @@ static void add_server_pid(struct options *o, const char *text)
 	o->server_pids[o->n_servers++] = (long)parse_number(text, 1UL << 30);
 }
 
+static enum route parse_route(const char *text)
+{
+	if (strcmp(text, "owner") == 0)
+		return ROUTE_OWNER;
+	if (strcmp(text, "forwarded") == 0)
+		return ROUTE_FORWARDED;
+	if (strcmp(text, "round-robin") != 0)
+		die("invalid route %s: expected owner, forwarded or round-robin", text);
+	return ROUTE_ROUND_ROBIN;
+}
+
 /* Parse a protocol-specific option. Returns false for any other option. */
 static bool parse_protocol_option(struct options *o, int opt, const char *text)
 {
@@ -110,6 +141,12 @@ static bool parse_protocol_option(struct options *o, int opt, const char *text)
 		return true;
 	case OPT_PROGRESS:
 		o->progress = true;
+		return true;
+	case OPT_RESULT_BYTES:
+		o->result_bytes = parse_number(text, CONN_BUFFER_MAX);
+		return true;
+	case OPT_ROUTE:
+		o->route = parse_route(text);
 		return true;
 	case OPT_WAIT:
 		o->wait_replicas = (unsigned)parse_number(text, 16);
@@ -157,6 +194,15 @@ static void parse_option(struct options *o, int opt, const char *text)
 	case OPT_REQUESTS:
 		o->requests = parse_number(text, 1UL << 40);
 		break;
+	case OPT_MIN_REQUESTS:
+		o->min_requests = (unsigned)parse_number(text, 1 << 30);
+		break;
+	case OPT_TAKE_TURNS:
+		o->take_turns = true;
+		break;
+	case OPT_OWN_CPU:
+		o->own_cpu = true;
+		break;
 	case OPT_PREFIX:
 		o->prefix = text;
 		break;
@@ -181,6 +227,12 @@ static void validate_options(struct options *o)
 		die("erlmcp needs --cookie");
 	if (o->hold_streams && o->protocol != &mcp_protocol)
 		die("--hear requires the mcp protocol");
+	if (o->take_turns && o->clients != o->connections)
+		die("--take-turns requires one connection per client");
+	if (o->route != ROUTE_NONE && (o->protocol != &mcp_gateway_protocol || o->n_hosts < 2))
+		die("--route requires the mcp-gateway protocol and at least two addresses");
+	if (o->requests > 0 && (o->protocol->has_teardown || o->min_requests > 0))
+		die("--requests cannot be combined with mcp-gateway or --min-requests");
 	if (strlen(o->prefix) > 32)
 		die("the prefix is too long");
 }
@@ -188,7 +240,8 @@ static void validate_options(struct options *o)
 static void parse_target(struct options *o, char *const *args)
 {
 	static const struct protocol *const protocols[] = {
-	    &erlmcp_protocol, &redis_protocol, &etcd_protocol, &mcp_protocol, &mcp_modern_protocol};
+	    &erlmcp_protocol,     &redis_protocol,       &etcd_protocol,     &mcp_protocol,
+	    &mcp_modern_protocol, &mcp_gateway_protocol, &mcp_stdio_protocol};
 	char *rest = NULL;
 	size_t i;
 
@@ -252,6 +305,9 @@ static void print_results(const struct load *l)
 		printf(", \"cpu_us\": %.2f, \"cores\": %.3f, \"rss\": %llu, \"rss_max\": %llu",
 		       cpu_s * 1e6 / done, cpu_s / seconds, (unsigned long long)l->after.rss,
 		       (unsigned long long)l->after.rss_max);
+	if (o->n_servers > 0 && done > 0)
+		printf(", \"disk_bytes\": %.1f",
+		       (double)(l->after.disk_bytes - l->before.disk_bytes) / done);
 	printf(", \"client_cpu_us\": %.2f}\n", l->client_cpu_s * 1e6 / (done > 0 ? done : 1));
 }
 
@@ -260,6 +316,7 @@ int main(int argc, char **argv)
 	struct load *l = calloc(1, sizeof *l);
 	const char *probe = NULL;
 	bool echo = false;
+	bool upstream = false;
 	int opt;
 
 	if (l == NULL)
@@ -277,10 +334,16 @@ int main(int argc, char **argv)
 			probe = optarg;
 		else if (opt == OPT_ECHO)
 			echo = true;
+		else if (opt == OPT_MCP_UPSTREAM)
+			upstream = true;
 		else
 			parse_option(&l->options, opt, optarg);
 	}
 	argv += optind;
+	if (upstream && argc == optind)
+		return mcp_upstream_run_stdio();
+	if (upstream && argc - optind == 2)
+		return mcp_upstream_run_http(argv[0], (uint16_t)parse_number(argv[1], 65535));
 	if ((echo || probe != NULL) && argc - optind == 2) {
 		const uint16_t port = (uint16_t)parse_number(argv[1], 65535);
 

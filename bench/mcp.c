@@ -1,6 +1,6 @@
-/* Benchmark driver for MCP over HTTP. Each client creates a session (except in MCP 2026-07-28,
- * which has none) and calls one tool repeatedly. The server may respond with a JSON body or with an
- * SSE stream whose last event is the response. */
+/* Benchmark driver for MCP over HTTP or stdio. Each client creates a session (except in MCP
+ * 2026-07-28, which has none) and calls one tool repeatedly. The server may respond with a JSON
+ * body or with an SSE stream whose last event is the response. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,9 +10,13 @@
 #include "http/chunked.h"
 #include "http/response.h"
 
-enum { SETUP_INITIALIZE, SETUP_INITIALIZED, SETUP_STEPS };
+/* Only mcp-gateway has the last step. The call starts the session's upstream and finds its owner.
+ */
+enum { SETUP_INITIALIZE, SETUP_INITIALIZED, SETUP_LOCATE, SETUP_STEPS };
 enum parse_state { PARSE_HEADERS, PARSE_BODY, PARSE_CHUNKS };
 enum { TEXT_MAX = 4096, SESSION_MAX = 128, BODY_MAX = 16 << 20 };
+/* Only this many bytes are kept from each end of a response, so that large ones cost little. */
+enum { BODY_EDGE = 1024 };
 
 struct mcp_driver {
 	char session[SESSION_MAX + 1];
@@ -22,6 +26,8 @@ struct mcp_driver {
 	size_t length; /* Content-Length, for PARSE_BODY */
 	struct http_chunked chunks;
 	struct buf body;
+	size_t dropped; /* bytes removed from the middle of body */
+	unsigned owner; /* index of the host that runs the upstream, for --route */
 };
 
 static void mcp_open(struct connection *c)
@@ -45,10 +51,17 @@ static void mcp_close(struct connection *c)
 
 /* --- Requests ------------------------------------------------------------------------------ */
 
+static bool uses_stdio(const struct connection *c)
+{
+	return c->load->options.protocol == &mcp_stdio_protocol;
+}
+
 static void append_headers(struct connection *c, const char *method)
 {
 	const struct mcp_driver *m = c->state;
 
+	if (uses_stdio(c))
+		return;
 	buf_printf(&c->out,
 	           "%s /mcp HTTP/1.1\r\nHost: localhost\r\n"
 	           "Accept: application/json, text/event-stream\r\n",
@@ -62,8 +75,12 @@ static void append_body(struct connection *c, const char *text, int len)
 {
 	if (len < 0 || len >= TEXT_MAX)
 		die("the request is too long");
-	buf_printf(&c->out, "Content-Type: application/json\r\nContent-Length: %d\r\n\r\n", len);
-	buf_bytes(&c->out, text, (size_t)len);
+	if (uses_stdio(c))
+		buf_printf(&c->out, "%s\n", text);
+	else
+		buf_printf(&c->out,
+		           "Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len,
+		           text);
 }
 
 static void encode_initialize(struct connection *c)
@@ -88,6 +105,28 @@ static void encode_initialized(struct connection *c)
 
 	append_headers(c, "POST");
 	append_body(c, text, sizeof text - 1);
+}
+
+static void encode_locate(struct connection *c)
+{
+	static const char text[] =
+	    "{\"jsonrpc\":\"2.0\",\"id\":\"locate\",\"method\":\"tools/call\","
+	    "\"params\":{\"name\":\"locate\",\"arguments\":{}}}";
+
+	append_headers(c, "POST");
+	append_body(c, text, sizeof text - 1);
+}
+
+static void route_call(struct connection *c)
+{
+	const struct options *o = &c->load->options;
+	const struct mcp_driver *m = c->state;
+	unsigned host = (c->host + 1) % o->n_hosts;
+
+	if (o->route == ROUTE_FORWARDED && host == m->owner)
+		host = (host + 1) % o->n_hosts;
+	if (o->route != ROUTE_NONE)
+		connection_switch_host(c, o->route == ROUTE_OWNER ? m->owner : host);
 }
 
 static const char *request_method(const struct options *o)
@@ -126,12 +165,15 @@ static void mcp_encode_request(struct connection *c, struct load_client *s)
 	m->state = PARSE_HEADERS;
 	if (s->op == OP_CREATE || (s->op == OP_SETUP && s->setup_step == SETUP_INITIALIZE)) {
 		encode_initialize(c);
-	} else if (s->op == OP_SETUP) {
+	} else if (s->op == OP_SETUP && s->setup_step == SETUP_INITIALIZED) {
 		encode_initialized(c);
-	} else if (s->op == OP_STREAM) {
-		append_headers(c, "GET");
+	} else if (s->op == OP_SETUP) {
+		encode_locate(c);
+	} else if (s->op == OP_STREAM || s->op == OP_TEARDOWN) {
+		append_headers(c, s->op == OP_STREAM ? "GET" : "DELETE");
 		buf_bytes(&c->out, "\r\n", 2);
 	} else {
+		route_call(c);
 		append_headers(c, "POST");
 		encode_call(c, "");
 	}
@@ -198,8 +240,23 @@ static size_t parse_headers(struct mcp_driver *m, const uint8_t *bytes, size_t l
 	               ? PARSE_BODY
 	               : PARSE_CHUNKS;
 	memset(&m->chunks, 0, sizeof m->chunks);
-	buf_reset(&m->body);
 	return n;
+}
+
+static size_t body_length(const struct mcp_driver *m)
+{
+	return m->body.len + m->dropped;
+}
+
+static void drop_middle_of_body(struct mcp_driver *m)
+{
+	const size_t kept = (size_t)2 * BODY_EDGE;
+
+	if (m->body.len <= kept)
+		return;
+	memmove(m->body.base + BODY_EDGE, m->body.base + m->body.len - BODY_EDGE, BODY_EDGE);
+	m->dropped += m->body.len - kept;
+	m->body.len = kept;
 }
 
 /* Append received bytes to the response body. Returns true once the body is complete. */
@@ -213,9 +270,9 @@ static bool parse_body(struct mcp_driver *m, const uint8_t *bytes, size_t len, s
 			die("cannot decode the chunked response body");
 		return st == ST_OK;
 	}
-	*ret_used = len < m->length - m->body.len ? len : m->length - m->body.len;
+	*ret_used = len < m->length - body_length(m) ? len : m->length - body_length(m);
 	buf_bytes(&m->body, bytes, *ret_used);
-	return m->body.len == m->length;
+	return body_length(m) == m->length;
 }
 
 static bool body_contains(const struct buf *body, const char *text)
@@ -234,12 +291,56 @@ static const char *response_error(const struct mcp_driver *m)
 	return body_contains(&m->body, "\"isError\":true") ? "the tool failed" : NULL;
 }
 
+static unsigned find_owner(const struct options *o, const struct mcp_driver *m)
+{
+	char text[64];
+
+	for (unsigned i = 0; i < o->n_hosts; i++) {
+		(void)snprintf(text, sizeof text, "owner=%s;", o->hosts[i]);
+		if (body_contains(&m->body, text))
+			return i;
+	}
+	die("the upstream does not run on any of the given addresses");
+}
+
+static void finish_response(struct connection *c)
+{
+	const struct options *o = &c->load->options;
+	struct mcp_driver *m = c->state;
+	struct load_client *s = &c->clients[0];
+	const char *error = response_error(m);
+
+	if (error == NULL && s->op == OP_READ && body_length(m) < o->result_bytes)
+		error = "the result is too short";
+	if (error == NULL && s->op == OP_SETUP && s->setup_step == SETUP_LOCATE &&
+	    o->route != ROUTE_NONE)
+		m->owner = find_owner(o, m);
+	m->state = PARSE_HEADERS;
+	m->dropped = 0;
+	buf_reset(&m->body);
+	request_complete(s, error);
+}
+
+/* Only one request is outstanding, so a newline can only be the last byte. */
+static size_t stdio_on_data(struct connection *c, const uint8_t *bytes, size_t len)
+{
+	struct mcp_driver *m = c->state;
+
+	m->code = 200;
+	buf_bytes(&m->body, bytes, len);
+	drop_middle_of_body(m);
+	if (bytes[len - 1] == '\n')
+		finish_response(c);
+	return len;
+}
+
 static size_t mcp_on_data(struct connection *c, const uint8_t *bytes, size_t len)
 {
 	struct mcp_driver *m = c->state;
 	struct load_client *s = &c->clients[0];
 	size_t at = 0;
 	size_t used;
+	bool complete;
 
 	if (m->state == PARSE_HEADERS) {
 		at = parse_headers(m, bytes, len);
@@ -252,16 +353,16 @@ static size_t mcp_on_data(struct connection *c, const uint8_t *bytes, size_t len
 	}
 	if (s->op == OP_STREAM)
 		return len; /* discard the events */
-	if (parse_body(m, bytes + at, len - at, &used)) {
-		m->state = PARSE_HEADERS;
-		request_complete(s, response_error(m));
-	}
+	complete = parse_body(m, bytes + at, len - at, &used);
+	drop_middle_of_body(m);
+	if (complete)
+		finish_response(c);
 	return at + used;
 }
 
 const struct protocol mcp_protocol = {
     .name = "mcp",
-    .setup_steps = SETUP_STEPS,
+    .setup_steps = SETUP_LOCATE,
     .open = mcp_open,
     .close = mcp_close,
     .encode_request = mcp_encode_request,
@@ -274,4 +375,24 @@ const struct protocol mcp_modern_protocol = {
     .close = mcp_close,
     .encode_request = modern_encode_request,
     .on_data = mcp_on_data,
+};
+
+const struct protocol mcp_gateway_protocol = {
+    .name = "mcp-gateway",
+    .setup_steps = SETUP_STEPS,
+    .has_teardown = true,
+    .open = mcp_open,
+    .close = mcp_close,
+    .encode_request = mcp_encode_request,
+    .on_data = mcp_on_data,
+};
+
+/* notifications/initialized gets no response on stdio, and this upstream does not need it. */
+const struct protocol mcp_stdio_protocol = {
+    .name = "mcp-stdio",
+    .setup_steps = SETUP_INITIALIZED,
+    .open = mcp_open,
+    .close = mcp_close,
+    .encode_request = mcp_encode_request,
+    .on_data = stdio_on_data,
 };

@@ -159,7 +159,7 @@ class Panel:
     def y(self, value):
         return self.y0 + HEIGHT * (self.high - math.log10(value)) / (self.high - self.low)
 
-    def frame(self, title, unit):
+    def frame(self, title, unit, label=str):
         yield (f'<text x="{self.x0}" y="{self.y0 - 10}" class="title">{title}</text>')
         for power in range(self.low, self.high + 1):
             y = self.y(10 ** power)
@@ -168,7 +168,7 @@ class Panel:
                    f'{10 ** power:,}{unit}</text>' if power >= 0 else
                    f'<text x="{self.x0 - 6}" y="{y + 4:.1f}" class="end">{10 ** power:g}{unit}</text>')
         for n in self.clients:
-            yield (f'<text x="{self.x(n):.1f}" y="{self.y0 + HEIGHT + 16}" class="middle">{n}'
+            yield (f'<text x="{self.x(n):.1f}" y="{self.y0 + HEIGHT + 16}" class="middle">{label(n)}'
                    f'</text>')
 
     def line(self, points, color):
@@ -189,20 +189,26 @@ def series(result, workload, pick):
     return lines
 
 
+def svg_header(width, height):
+    return [f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}" '
+            f'viewBox="0 0 {width} {height}" font-family="sans-serif" font-size="11">',
+            '<style>.title{font-size:13px;font-weight:bold}.end{text-anchor:end}'
+            '.middle{text-anchor:middle}.grid{stroke:#ddd}</style>',
+            f'<rect width="{width}" height="{height}" fill="white"/>']
+
+
+def legend_entry(x, label, color):
+    return f'<rect x="{x}" y="12" width="12" height="12" fill="{color}"/><text x="{x + 18}" y="22">{label}</text>'
+
+
 def plot(result, path):
     """Write the plot as SVG."""
     workloads = [w for w in TITLES if any(run["workload"] == w for run in result["runs"])]
     width = LEFT + len(workloads) * (WIDTH + GAP)
     height = TOP + 2 * (HEIGHT + GAP) + 20
-    out = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}" '
-           f'viewBox="0 0 {width} {height}" font-family="sans-serif" font-size="11">',
-           '<style>.title{font-size:13px;font-weight:bold}.end{text-anchor:end}'
-           '.middle{text-anchor:middle}.grid{stroke:#ddd}</style>',
-           f'<rect width="{width}" height="{height}" fill="white"/>']
+    out = svg_header(width, height)
     for i, system in enumerate(systems_of(result)):
-        out.append(f'<rect x="{LEFT + i * 180}" y="12" width="12" height="12" '
-                   f'fill="{COLORS[system]}"/>'
-                   f'<text x="{LEFT + i * 180 + 18}" y="22">{LABELS[system]}</text>')
+        out.append(legend_entry(LEFT + i * 180, LABELS[system], COLORS[system]))
     for row, (what, unit) in enumerate((("per second", ""), ("p99", " ms"))):
         for column, workload in enumerate(workloads):
             lines = series(result, workload, lambda run, w=workload, r=row:

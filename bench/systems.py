@@ -214,10 +214,9 @@ class McpCluster(Erlmcp):
     def __init__(self, build=None, **settings):
         super().__init__(build=build, ERLMCP_MCP_ALLOW_ANONYMOUS="true", ERLMCP_MCP_ADMIN_TOOLS="true",
                          ERLMCP_MCP_TOOLS_FILE=os.path.join(MCP_SERVERS, "tools.json"), **settings)
-        self.entry_nodes = self.lab.nodes
 
     def target(self, _workload=None):
-        return ",".join(self.lab.fabric.address(node.host) for node in self.entry_nodes), MCP_PORT
+        return ",".join(self.lab.fabric.address(node.host) for node in self.lab.nodes), MCP_PORT
 
 
 def node_program():
@@ -239,9 +238,8 @@ class McpServer(Servers):
     def __init__(self):
         super().__init__(1)
         address = self.fabric.address(1)
-        command, script, _ = stdio_server()
-        known = {"address": address, "port": MCP_PORT, "stdio": " ".join(stdio_server()), "command": command, "script": script}
-        self.spawn(1, "env", f"PORT={MCP_PORT}", command, *(arg.format(**known) for arg in self.argv))
+        self.spawn(1, "env", f"PORT={MCP_PORT}", node_program(),
+                   *(arg.format(address=address, port=MCP_PORT) for arg in self.argv))
         wait_until(lambda: subprocess.run(self.observer("curl", "-so", "/dev/null", f"{address}:{MCP_PORT}/"),
                                           check=False).returncode == 0, 30, f"{self.name} responds")
 
@@ -283,49 +281,6 @@ class Everything(McpServer):
     argv = (os.path.join(MCP_SERVERS, "node_modules", "@modelcontextprotocol", "server-everything", "dist",
                           "index.js"), "streamableHttp")
     tools = {"recorded": McpServer.tools["call"]}
-
-
-def stdio_server():
-    """Return the command line of the stdio server."""
-    return [node_program(), os.path.join(MCP_SERVERS, "server.mjs"), "stdio"]
-
-
-class Gateway(McpCluster):
-    """erlmcp in front of the stdio server, with one process per session on its entry node."""
-
-    settings = "3 members, defaults"
-    tools = {"call": McpServer.tools["call"]}
-
-    def __init__(self, build=None):
-        command, *args = stdio_server()
-        self.config_directory = tempfile.TemporaryDirectory()  # pylint: disable=consider-using-with
-        path = os.path.join(self.config_directory.name, "servers.json")
-        with open(path, "w", encoding="utf-8") as file:
-            json.dump({"mcpServers": {"bench": {"command": command, "args": args, "prefix": ""}}}, file)
-        super().__init__(build=build, ERLMCP_MCP_SERVERS_FILE=path)
-        wait_until(lambda: all(node.log.grep("MCP server bench: [0-9]+ tools") for node in self.lab.nodes), 30, "every node lists the tools")
-
-    def close(self):
-        super().close()
-        self.config_directory.cleanup()
-
-
-class Supergateway(McpServer):
-    """supergateway in front of the stdio server, with one process per session."""
-
-    name = "supergateway"
-    package = "../supergateway"
-    argv = (os.path.join(MCP_SERVERS, "node_modules", "supergateway", "dist", "index.js"), "--stdio", "{stdio}",
-             "--outputTransport", "streamableHttp", "--stateful", "--port", "{port}", "--logLevel", "none")
-
-
-class McpProxy(McpServer):
-    """mcp-proxy in front of the stdio server, with one process per session."""
-
-    name = "mcp-proxy"
-    package = "../mcp-proxy"
-    argv = (os.path.join(MCP_SERVERS, "node_modules", "mcp-proxy", "dist", "bin", "mcp-proxy.mjs"), "--host", "{address}",
-             "--port", "{port}", "--server", "stream", "--", "{command}", "{script}", "stdio")
 
 
 def load(system, program, clients, *options, pids=None, timeout=300):

@@ -1,14 +1,44 @@
-/* Reads the CPU time and memory usage of the server processes from /proc. */
+/* Reads the CPU time, memory usage and disk writes of the server processes. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "bench.h"
 
-static void add_process_usage(long pid, struct usage *u)
+/* The process's CPU clock counts nanoseconds; /proc counts only in ticks of 10 ms. */
+static double read_cpu_s(long pid)
 {
-	unsigned long user = 0;
-	unsigned long system = 0;
+	struct timespec t;
+	clockid_t clock;
+
+	if (clock_getcpuclockid((pid_t)pid, &clock) != 0 || clock_gettime(clock, &t) != 0)
+		die("server process %ld not found", pid);
+	return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
+}
+
+static uint64_t read_disk_bytes(long pid)
+{
+	static const char key[] = "write_bytes: ";
+	uint64_t bytes = 0;
+	char text[64];
+	FILE *file;
+
+	(void)snprintf(text, sizeof text, "/proc/%ld/io", pid);
+	file = fopen(text, "r");
+	if (file == NULL)
+		die("cannot read %s", text);
+	while (fgets(text, sizeof text, file) != NULL) {
+		if (strncmp(text, key, sizeof key - 1) == 0)
+			bytes = strtoull(text + sizeof key - 1, NULL, 10);
+	}
+	(void)fclose(file);
+	return bytes;
+}
+
+static void add_process_usage(long pid, bool own_cpu, struct usage *u)
+{
 	long children[2] = {0, 0}; /* user and system time of reaped child processes */
 	long pages = 0;
 	char path[64];
@@ -29,13 +59,15 @@ static void add_process_usage(long pid, struct usage *u)
 	 * it. */
 	after = strrchr(text, ')');
 	if (after == NULL || sscanf(after + 1,
-	                            " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %lu %lu %ld %ld "
+	                            " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %*u %ld %ld "
 	                            "%*d %*d %*d %*d %*u %*u %ld",
-	                            &user, &system, &children[0], &children[1], &pages) != 5)
+	                            &children[0], &children[1], &pages) != 3)
 		die("cannot parse %s", path);
 	rss = (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE);
-	u->cpu_s += ((double)(user + system) + (double)(children[0] + children[1])) /
-	            (double)sysconf(_SC_CLK_TCK);
+	u->cpu_s += read_cpu_s(pid);
+	if (!own_cpu)
+		u->cpu_s += (double)(children[0] + children[1]) / (double)sysconf(_SC_CLK_TCK);
+	u->disk_bytes += read_disk_bytes(pid);
 	u->rss += rss;
 	if (rss > u->rss_max)
 		u->rss_max = rss;
@@ -47,5 +79,5 @@ void usage_read(const struct options *o, struct usage *ret)
 
 	memset(ret, 0, sizeof *ret);
 	for (i = 0; i < o->n_servers; i++)
-		add_process_usage(o->server_pids[i], ret);
+		add_process_usage(o->server_pids[i], o->own_cpu, ret);
 }

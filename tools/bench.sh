@@ -2,7 +2,8 @@
 # Benchmarks erlmcp and writes the results to build/bench. Needs root for network namespaces.
 #   tools/bench.sh [options]                    compare with etcd and Redis (bench/compare.py)
 #   tools/bench.sh sessions|nodes [options]     measure scaling (bench/scale.py)
-#   tools/bench.sh mcp [options]                compare with official MCP servers (bench/compare_mcp.py)
+#   tools/bench.sh mcp [options]                compare with other gateways (bench/compare_gateways.py)
+#   tools/bench.sh servers [options]            compare with official MCP servers (bench/compare_mcp.py)
 #   tools/bench.sh streams [STREAMS [SECONDS]]  measure the cost of event streams (bench/streams.c)
 set -eu
 cd "$(dirname "$0")/.."
@@ -26,6 +27,11 @@ fi
 ninja -C "$build/release" --quiet bench/erlmcp-bench
 case ${1:-} in
 mcp)
+	tools/node-deps.sh bench/mcp
+	shift
+	exec python3 bench/compare_gateways.py --build "$build/release" --out "$build/bench" "$@"
+	;;
+servers)
 	tools/node-deps.sh bench/mcp
 	shift
 	exec python3 bench/compare_mcp.py --build "$build/release" --out "$build/bench" "$@"

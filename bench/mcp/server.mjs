@@ -1,6 +1,5 @@
 // Minimal two-tool servers built on the official TypeScript SDK: server.mjs v1|v2 ADDRESS PORT.
 // v1 has sessions and responds with JSON on PORT and SSE on PORT + 1. v2 is sessionless and picks the format.
-// `server.mjs stdio` runs v1 over stdio, as an upstream for gateways.
 import { randomUUID } from "node:crypto";
 import { createServer } from "node:http";
 import { z } from "zod";
@@ -43,15 +42,7 @@ async function v2() {
   return toNodeHandler(createMcpHandler(() => addTools(new McpServer({ name: "bench", version: "1" }), progressOf)));
 }
 
-async function stdio() {
-  const { McpServer } = await import("@modelcontextprotocol/sdk/server/mcp.js");
-  const { StdioServerTransport } = await import("@modelcontextprotocol/sdk/server/stdio.js");
-  await addTools(new McpServer({ name: "bench", version: "1" }), () => async () => {}).connect(new StdioServerTransport());
-}
-
-if (version === "stdio") {
-  await stdio();
-} else if (version === "v1") {
+if (version === "v1") {
   createServer(await v1(true)).listen(Number(port), address);
   createServer(await v1(false)).listen(Number(port) + 1, address);
 } else {

@@ -1,4 +1,4 @@
-"""A minimal stdio MCP server for latency tests and benchmarks.
+"""A minimal stdio MCP server for latency tests.
 
 Both tools return a text of `size` bytes. `read` has readOnlyHint. `write` has no annotations, so
 the gateway treats it as mutating.

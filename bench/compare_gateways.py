@@ -1,0 +1,315 @@
+"""Measure the overhead of erlmcp and other MCP gateways in front of the same upstream.
+
+Each cell is a combination of upstream transport, path, tool, result size and number of clients.
+The options that take lists select a subset. Writes gateways.json, gateways.md and gateways.svg.
+See doc/internals/gateway-performance.md for the method.
+"""
+
+import argparse
+import contextlib
+import itertools
+import json
+import os
+import shlex
+import subprocess
+import sys
+import tempfile
+import time
+
+TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path.insert(0, os.path.join(TOP, "test", "lab"))
+
+import fabric
+import gateway_report
+from compare import machine
+from gateway_report import CLIENTS, PATHS, ROUTES, SIZES, TOOLS, Key
+from lab import build_directory, wait_until
+from systems import MCP_PORT, MCP_SERVERS, Erlmcp, Servers, load, node_program
+
+UPSTREAM_PORT = 8000
+NODES = 3
+CELL_TIMEOUT_S = 45  # in addition to the warm-up and the measurement
+MIN_REQUESTS = 15  # per warm-up and measurement; with more clients than this, one for each
+MARKERS = {"read": b"read-only result: the ", "write": b"mutating result: the "}  # see mcp_upstream.c
+FULL = {"rounds": 3, "seconds": 1.5, "warm_up": 0.3, "jit_warm_up": 8}
+QUICK = {"rounds": 1, "seconds": 0.5, "warm_up": 0.1, "jit_warm_up": 4}
+HAPROXY_CONFIG = """defaults
+    mode http
+    timeout connect 5s
+    timeout client 60s
+    timeout server 60s
+listen mcp
+    bind {address}:{port}
+    server upstream {upstream}
+"""
+
+
+def log(text):
+    print(text, file=sys.stderr, flush=True)
+
+
+def http_upstream_command(program, address):
+    return [program, "--mcp-upstream", address, str(UPSTREAM_PORT)]
+
+
+class Proxy(Servers):
+    """A single-process gateway on one host, or the upstream itself for the direct path."""
+
+    options = ("--own-cpu",)
+
+    def __init__(self, name, transport, program):
+        super().__init__(1)
+        self.name = name
+        self.protocol = "mcp-stdio" if (name, transport) == ("direct", "stdio") else "mcp-gateway"
+        self.port = UPSTREAM_PORT if name == "direct" else MCP_PORT
+        self.gateway = None
+        address = self.fabric.address(1)
+        if transport == "http":
+            host = 1 if name == "direct" else 0
+            self.spawn(host, *http_upstream_command(program, self.fabric.address(host)))
+        if name == "haproxy":
+            self.start_haproxy(address)
+        elif name == "supergateway":
+            self.start_node("dist/index.js", "--stdio", shlex.join(["exec", program, "--mcp-upstream"]), "--stateful",
+                            "--outputTransport", "streamableHttp", "--port", str(MCP_PORT), "--logLevel", "none")
+        elif name == "mcp-proxy":
+            self.start_node("dist/bin/mcp-proxy.mjs", "--host", address, "--port", str(MCP_PORT), "--server", "stream",
+                            "--", program, "--mcp-upstream")
+
+    def start_haproxy(self, address):
+        path = os.path.join(self.directory, "haproxy.cfg")
+        with open(path, "w", encoding="ascii") as file:
+            file.write(HAPROXY_CONFIG.format(address=address, port=MCP_PORT,
+                                             upstream=f"{self.fabric.address(0)}:{UPSTREAM_PORT}"))
+        self.gateway = self.spawn(1, "haproxy", "-db", "-f", path)
+
+    def start_node(self, script, *arguments):
+        self.gateway = self.spawn(1, node_program(), os.path.join(MCP_SERVERS, "node_modules", self.name, script), *arguments)
+
+    def version(self):
+        if self.name == "haproxy":
+            return fabric.run("haproxy", "-v").split()[2].split("-")[0]
+        with open(os.path.join(MCP_SERVERS, "node_modules", self.name, "package.json"), encoding="utf-8") as file:
+            return json.load(file)["version"]
+
+    def pids(self):
+        return [self.gateway.pid] if self.gateway else []
+
+    def target(self):
+        return self.fabric.address(1), self.port
+
+    @staticmethod
+    def shape(_clients):
+        return []
+
+
+class Cluster(Erlmcp):
+    """Three erlmcp nodes with default settings. The HTTP upstream runs on the clients' host."""
+
+    protocol = "mcp-gateway"
+    options = ("--own-cpu",)
+
+    def __init__(self, build, transport, program):
+        self.resources = contextlib.ExitStack()
+        address = fabric.NET + str(fabric.OBSERVER)
+        upstream = ({"command": program, "args": ["--mcp-upstream"]} if transport == "stdio"
+                    else {"url": f"http://{address}:{UPSTREAM_PORT}/mcp", "type": "http"})
+        path = os.path.join(self.resources.enter_context(tempfile.TemporaryDirectory()), "servers.json")
+        with open(path, "w", encoding="utf-8") as file:
+            json.dump({"mcpServers": {"bench": {**upstream, "prefix": ""}}}, file)
+        super().__init__(NODES, build, ERLMCP_MCP_ALLOW_ANONYMOUS="true", ERLMCP_MCP_SERVERS_FILE=path, no_proxy="*")
+        if transport == "http":
+            process = self.resources.enter_context(subprocess.Popen(
+                self.observer(*http_upstream_command(program, address)), preexec_fn=fabric.die_with_parent))
+            self.resources.callback(process.kill)
+
+    def target(self):
+        return ",".join(self.lab.fabric.address(node.host) for node in self.lab.nodes), MCP_PORT
+
+    def store_write_us(self, program, seconds):
+        """Median latency of one client that writes 256 bytes at the leader."""
+        host, port = Erlmcp.target(self)
+        output = fabric.run(*self.observer(program, *Erlmcp.options, "--seconds", str(seconds), "--warm-up", "0.2",
+                                           Erlmcp.protocol, host, str(port)))
+        return json.loads(output)["write"]["p50_us"]
+
+    def has_result_on_disk(self, tool):
+        """Whether any file in a data directory contains part of a result of this tool."""
+        for node in self.lab.nodes:
+            for directory, _, names in os.walk(node.data):
+                for path in filter(os.path.isfile, (os.path.join(directory, name) for name in names)):
+                    with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
+                        if MARKERS[tool] in file.read():
+                            return True
+        return False
+
+    def close(self):
+        self.resources.close()
+        super().close()
+
+
+def run_cell(system, program, cell, seconds, warm_up):
+    """Return the figures of one cell. If the load generator fails, they consist of its message."""
+    arguments = ["--reads", "100", "--tool", cell["tool"], "--arguments", json.dumps({"size": cell["size"]}),
+                 "--result-bytes", str(cell["size"]), "--seconds", str(seconds), "--warm-up", str(warm_up),
+                 "--min-requests", str(max(MIN_REQUESTS, cell["clients"]))]
+    sessions = cell["clients"]
+    if isinstance(system, Cluster):
+        arguments += ["--route", "owner" if cell["path"] == "baseline" else cell["path"]]
+        if sessions == 1:  # One session per node, so that the figure covers every owner.
+            sessions = NODES
+            arguments.append("--take-turns")
+    try:
+        done = load(system, program, sessions, *arguments, timeout=seconds + warm_up + CELL_TIMEOUT_S)
+    except subprocess.TimeoutExpired:
+        return {"failure": f"not finished after {CELL_TIMEOUT_S} s"}
+    except RuntimeError as failure:
+        return {"failure": str(failure).rpartition("erlmcp-bench: ")[2]}
+    if done["read"]["n"] == 0:
+        return {"failure": "every call failed: " + ", ".join(done["reasons"])}
+    return {"calls": done["read"]["n"], "p50_us": done["read"]["p50_us"], "p99_us": done["read"]["p99_us"],
+            "client_cores": done["client_cpu_us"] * done["per_s"] / 1e6,
+            **{key: done[key] for key in ("per_s", "cpu_us", "disk_bytes", "errors", "reasons") if key in done}}
+
+
+def warm_up_system(system, program, path, options):
+    cell = {"path": path, "tool": "read", "size": 100, "clients": 1}
+    last = {}
+
+    def responds():
+        last.update(failure=None)
+        last.update(run_cell(system, program, cell, 0, 0))
+        if last["failure"]:
+            time.sleep(0.1)
+        return not last["failure"]
+    try:
+        wait_until(responds, 60, f"{path} serves a call")
+    except AssertionError as timeout:
+        sys.exit(f"bench: {timeout}: {last['failure']}")
+    if path in ("supergateway", "mcp-proxy"):
+        run_cell(system, program, {**cell, "clients": 4}, options.jit_warm_up, 0)
+
+
+def measure_cells(system, cells, options, result):
+    """Remove cells from the list and measure them, until one fails."""
+    program = options.program
+    warm_up_system(system, program, cells[0]["path"], options)
+    is_candidate = cells[0]["path"] in ROUTES
+    if is_candidate:
+        result["store_write_us"].append(system.store_write_us(program, max(1, options.seconds)))
+    while cells:
+        cell = cells.pop(0)
+        transport, path, tool, size, clients = (cell[field] for field in Key._fields)
+        cell.update(run_cell(system, program, cell, options.seconds, options.warm_up))
+        # Small mutating results are always stored, which shows that the search works.
+        if is_candidate and (tool == "read" or (size, clients) == (SIZES[0], 1)):
+            cell["result_on_disk"] = system.has_result_on_disk(tool)
+        result["cells"].append(cell)
+        log(f"{transport:5} {path:12} {tool:5} {size:7} B {clients:2} clients  " + (
+            cell.get("failure") or f"{cell['p50_us'] / 1000:8.2f} ms {cell['per_s']:8.0f}/s {cell['reasons'] or ''}"))
+        if "failure" in cell:
+            return
+
+
+@contextlib.contextmanager
+def start_system(transport, path, options, versions):
+    """Run the system that serves this path, and record its version."""
+    with tempfile.TemporaryDirectory() as build:
+        if path == "baseline":  # The lab finds its programs in BUILD/src/cmd.
+            os.mkdir(os.path.join(build, "src"))
+            os.symlink(os.path.dirname(os.path.abspath(options.baseline)), os.path.join(build, "src", "cmd"))
+            system = Cluster(build, transport, options.program)
+        elif path in ROUTES:
+            system = Cluster(options.build, transport, options.program)
+        else:
+            system = Proxy(path, transport, options.program)
+        with system:
+            if path != "direct":
+                versions[PATHS[path].title.split(",")[0]] = system.version()
+            yield system
+
+
+def measure_round(options, result, reverse):
+    """Start each system in turn. Alternating the order cancels a drift in the machine's speed."""
+    for transport in options.transports:
+        paths = [path for path in options.paths if transport in PATHS[path].transports]
+        groups = [[path] for path in paths if path not in ROUTES] + [[path for path in paths if path in ROUTES]]
+        for group in reversed(groups) if reverse else groups:
+            # Read-only cells come first, while the log is small enough to search.
+            cells = [Key(transport, path, tool, size, clients)._asdict()
+                     for tool, size, clients, path in itertools.product(options.tools, options.sizes, options.clients, group)]
+            while cells:  # A failed cell must not affect later ones, so the system is restarted.
+                with start_system(transport, group[0], options, result["versions"]) as system:
+                    measure_cells(system, cells, options, result)
+
+
+def subset_of(choices):
+    """Return an argparse type for a comma-separated subset, which keeps the order of choices."""
+    def parse(text):
+        words = set(text.split(","))
+        if not words <= set(map(str, choices)):
+            raise argparse.ArgumentTypeError("expected some of " + ",".join(map(str, choices)))
+        return [choice for choice in choices if str(choice) in words]
+    return parse
+
+
+def parse_options():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--build", help="build directory (default: build/release)")
+    parser.add_argument("--out", default="build/bench", help="output directory")
+    parser.add_argument("--quick", action="store_true", help="one round of short measurements")
+    parser.add_argument("--baseline", metavar="ERLMCP",
+                        help="also measure this erlmcp binary at the owner; erlmcp-admin must be next to it")
+    parser.add_argument("--publish", action="store_true", help="also write the tables and the plot into doc/")
+    parser.add_argument("--report", metavar="JSON", help="format the results of an earlier run instead of measuring")
+    for name, default in FULL.items():
+        parser.add_argument("--" + name.replace("_", "-"), type=int if name == "rounds" else float,
+                            help=f"default: {default}, or {QUICK[name]} with --quick")
+    for name, choices in (("transports", ("stdio", "http")), ("paths", PATHS), ("tools", TOOLS), ("sizes", SIZES),
+                          ("clients", CLIENTS)):
+        parser.add_argument("--" + name, type=subset_of(choices), default=list(choices), metavar=",".join(map(str, choices)))
+    options = parser.parse_args()
+    for name, default in (QUICK if options.quick else FULL).items():
+        if getattr(options, name) is None:
+            setattr(options, name, default)
+    options.paths = [path for path in options.paths if path != "baseline" or options.baseline]
+    options.build = build_directory(options.build)
+    options.program = os.path.join(options.build, "bench", "erlmcp-bench")
+    if options.baseline and not all(os.access(os.path.join(os.path.dirname(options.baseline), name), os.X_OK)
+                                    for name in ("erlmcp", "erlmcp-admin")):
+        parser.error(f"--baseline {options.baseline}: its directory must contain erlmcp and erlmcp-admin")
+    return options
+
+
+def measure(options, json_path):
+    reason = fabric.why_no_namespaces()
+    if reason:
+        sys.exit(f"bench: network namespaces are needed: {reason}")
+    result = {"machine": machine(), "load_average": os.getloadavg()[0], "versions": {}, "store_write_us": [], "cells": [],
+              **{name: getattr(options, name) for name in FULL}}
+    try:
+        for number in range(options.rounds):
+            measure_round(options, result, reverse=number % 2 == 1)
+    finally:  # An interrupted run can still be formatted with --report.
+        with open(json_path, "w", encoding="utf-8") as file:
+            json.dump(result, file, indent=1)
+    return result
+
+
+def main():
+    options = parse_options()
+    os.makedirs(options.out, exist_ok=True)
+    if options.report:
+        with open(options.report, encoding="utf-8") as file:
+            result = json.load(file)
+    else:
+        result = measure(options, os.path.join(options.out, "gateways.json"))
+    report = gateway_report.Report(result)
+    report.write(options.out)
+    print(report.markdown("gateways.svg"))
+    if options.publish:
+        report.publish(os.path.join(TOP, "doc"))
+
+
+if __name__ == "__main__":
+    main()
