@@ -52,6 +52,7 @@ struct journal_event {
 	int64_t wall_ms;     /* Unix time of the event; informational only */
 	bool task;           /* BEGIN: the call is a task that the client polls */
 	bool retryable;      /* BEGIN: the call may safely be executed again */
+	bool cluster_wide;   /* BEGIN: it uses an upstream instance that must never run twice */
 	bool failover;       /* CLAIM: the previous owner failed; false for a handoff */
 	uint64_t owner;      /* BEGIN, CLAIM, COMPLETED: node process that executes the call */
 	uint64_t execution;  /* BEGIN, CLAIM: random ID by which the writer recognizes its event */
@@ -78,6 +79,7 @@ struct journal {
 	bool started;
 	bool retryable;
 	bool task;
+	bool cluster_wide;
 	int64_t started_ms;      /* Unix time of the BEGIN event */
 	int64_t updated_ms;      /* Unix time of the last accepted event */
 	uint64_t owner;          /* node process that executes the call */

@@ -21,7 +21,7 @@ const struct abort_error abort_session_not_found = {404, RPC_SESSION_NOT_FOUND,
 #define ALWAYS (TO(COMPLETING) | TO(FOLLOWING) | TO(DONE))
 
 static const unsigned transitions[CALL_STATES] = {
-    [CALL_NEW] = ALWAYS | TO(ROUTING) | TO(RUNNING),
+    [CALL_NEW] = ALWAYS | TO(ROUTING) | TO(BEGINNING) | TO(RUNNING),
     [CALL_ROUTING] = ALWAYS | TO(ROUTING) | TO(FORWARDED) | TO(BEGINNING) | TO(RUNNING),
     [CALL_FORWARDED] = ALWAYS | TO(ROUTING) | TO(CLAIMING),
     [CALL_BEGINNING] = ALWAYS | TO(ROUTING) | TO(RUNNING),
@@ -63,6 +63,11 @@ static void set_state(struct gateway_call *gc, enum call_state next)
 		forward_detach(gc);
 	if (!gateway_call_is_executor(gc))
 		relay_signal(gc, FORWARD_GONE);
+	if (next != CALL_DONE)
+		return;
+	frontend_cancel_request(gc->gateway->frontend, &gc->follow);
+	if (!queue_empty(&gc->status_waiters))
+		gateway_call_retry_later(gc);
 }
 
 void gateway_call_enter(struct gateway_call *gc, enum call_state next)
@@ -200,7 +205,6 @@ struct gateway_call *gateway_call_next_at(struct gateway *gw, const struct sessi
 static void gateway_call_free(struct gateway_call *gc)
 {
 	set_state(gc, CALL_DONE);
-	frontend_cancel_request(gc->gateway->frontend, &gc->follow);
 	timer_queue_cancel(&gc->timer);
 	timer_queue_cancel(&gc->keepalive);
 	queue_remove(&gc->link);

@@ -36,13 +36,6 @@ enum call_state {
  * (JOURNALED). */
 enum call_replication { CALL_LOCAL, CALL_JOURNALING, CALL_JOURNALED };
 
-/* A reason not to dispatch a call although its BEGIN event has won. */
-enum dispatch_veto {
-	VETO_NONE,
-	VETO_DUPLICATE, /* an earlier attempt may have executed it */
-	VETO_WITHDRAWN, /* BEGIN took so long that the client no longer expects it to run */
-};
-
 /* The creation of a call's journal. */
 struct call_begin {
 	/* Store request ID for BEGIN, shared by all attempts so that at most one is appended. Zero
@@ -51,7 +44,10 @@ struct call_begin {
 	uint64_t after;      /* with id: log index that precedes all attempts */
 	bool stalled;        /* this node cannot write, and BEGIN may or may not be committed */
 	bool marker_pending; /* the dispatch marker is being created */
-	enum dispatch_veto veto;
+	/* Reasons not to dispatch the call even if its BEGIN event wins: */
+	bool duplicate;    /* an earlier attempt may have executed it */
+	const char *error; /* static message of the JSON-RPC error to end it with, or NULL */
+	int error_code;
 };
 
 /* The entry node's side of a relay (mcp/forwarded.h). */
@@ -124,7 +120,8 @@ struct gateway_call {
 	struct journal journal;        /* state derived from the events read so far */
 	struct queue entries;          /* cached struct journal_entry, oldest first */
 	uint64_t outcome_event;        /* number of the latest END or COMPLETED event read */
-	bool journal_deleted;          /* it was evicted while a relay was still open */
+	uint64_t appended_outcome;     /* number of the one that this object has written, or 0 */
+	bool journal_deleted;          /* it was evicted before the call was done here */
 	unsigned pending_writes;       /* journal appends in flight */
 };
 
@@ -267,6 +264,8 @@ void gateway_call_journal_input_requests(struct gateway_call *gc);
 
 /* Routing (route.c) */
 
+/* Return whether the call is known to use an upstream with one instance in the whole cluster. */
+bool gateway_call_is_cluster_wide(const struct gateway_call *gc);
 /* Execute or forward the call. A stateless provider runs on this node; a stateful one runs on the
  * node that owns the client's instance. The call must have a request and a catalog entry. */
 void gateway_call_route(struct gateway_call *gc);

@@ -130,7 +130,7 @@ static void apply_begin_event(struct gateway_call *x, const struct journal_event
 		gateway_call_enter(x, CALL_FOLLOWING);
 	/* If the store has forgotten request IDs, an earlier attempt may have come and gone. */
 	if (!x->retryable && x->begin.after != 0 && request_id_floor > x->begin.after)
-		x->begin.veto = VETO_DUPLICATE;
+		x->begin.duplicate = true;
 }
 
 static void apply_event(struct gateway_call *x, const struct journal_event *e, uint64_t event)
@@ -332,6 +332,7 @@ struct gateway_call *gateway_call_open(struct gateway *gw, const struct mcp_sess
 	x->replication = CALL_JOURNALED;
 	x->principal = principal;
 	gateway_call_set_stream(x, stream);
+	x->cursor.require_stream = true;
 	gateway_call_enter(x, CALL_FOLLOWING);
 	return x;
 }
@@ -436,8 +437,13 @@ static void on_journal_deleted(struct gateway_call *x)
 
 	x->journal_deleted = true;
 	if (x->state == CALL_FOLLOWING && x->forward.relay != 0)
-		return; /* the response may be on its way */
-	if (x->id != NULL && !x->retryable)
+		return; /* the response may be in transit */
+	if (x->state == CALL_COMPLETING && x->pending_writes > 0)
+		return;
+	/* This node's outcome has won if no unread event precedes it. */
+	if (x->state == CALL_COMPLETING && x->appended_outcome == x->cursor.after + 1)
+		gateway_call_respond(x, x->appended_outcome, buf_view(&x->response));
+	else if (x->id != NULL && !x->retryable)
 		gateway_call_respond_tool_error(x, CALL_DUPLICATE_MESSAGE);
 	gateway_call_enter(x, CALL_DONE);
 	gateway_call_abort_subscribers(x, &evicted);
@@ -479,16 +485,6 @@ static void on_journal_reply(struct replica_request *a, const struct ipc_reply *
 	gateway_call_unref(x);
 }
 
-/* Return true if the call uses a cluster-scoped upstream. Takeover must wait longer for these: if
- * the owner stalls, its upstream process is only killed after SUBPROCESS_WATCHDOG_STALL_MS. */
-static bool is_cluster_scoped(const struct gateway_call *x)
-{
-	const struct catalog_entry *entry = x->call.entry;
-
-	return entry != NULL && entry->provider->affinity != NULL &&
-	       entry->provider->affinity->cluster_wide;
-}
-
 /* The last attempt is not started while the client has yet to answer an elicitation. Otherwise a
  * rolling restart could use up all attempts of a call that is only waiting for its user. */
 static bool defers_last_attempt(const struct gateway_call *x)
@@ -520,7 +516,7 @@ static int64_t monitor_grace_us(const struct gateway_call *x)
 	if (x->state == CALL_FOLLOWING &&
 	    (!x->journal.started || (x->journal.ended && !x->journal.completed)))
 		return 0;
-	if (is_cluster_scoped(x))
+	if (gateway_call_is_cluster_wide(x))
 		return INSTANCE_GRACE_US;
 	if (x->retryable)
 		return 0;
@@ -568,6 +564,9 @@ void gateway_call_continue(struct gateway_call *gc)
 	else
 		reconcile(gc);
 	complete_status_queries(gc);
+	if (gc->state == CALL_DONE)
+		fail_status_queries(gc, 503, RPC_REJECTED,
+		                    "the task's status has changed: try again");
 	gateway_call_follow_journal(gc);
 }
 

@@ -52,6 +52,13 @@ void gateway_call_append(struct gateway_call *gc, const struct journal_event *e)
 	append_begin(&w->append);
 }
 
+/* Ensure that the call is not dispatched. */
+static void withdraw(struct gateway_call *x)
+{
+	x->begin.error_code = RPC_REJECTED;
+	x->begin.error = "this call was not executed: the cluster could not store it in time";
+}
+
 /* --- Dispatch markers ------------------------------------------------------------------------ */
 
 static void on_marked(struct append *a, enum status st, const struct store_reply *reply)
@@ -67,9 +74,9 @@ static void on_marked(struct append *a, enum status st, const struct store_reply
 	x->pending_writes--;
 	x->begin.marker_pending = false;
 	if (st == ST_OK && reply->result == RESULT_EXISTS)
-		x->begin.veto = VETO_DUPLICATE;
-	else if ((st != ST_OK || reply->result != RESULT_OK) && x->begin.veto == VETO_NONE)
-		x->begin.veto = VETO_WITHDRAWN;
+		x->begin.duplicate = true;
+	else if (st != ST_OK || reply->result != RESULT_OK)
+		withdraw(x);
 	if (wanted && st != ST_CLOSED)
 		gateway_call_on_begin_progress(x);
 	append_free(a);
@@ -111,6 +118,7 @@ static void append_begin_event(struct gateway_call *x)
 	                          .owner = x->gateway->process,
 	                          .execution = frontend_random(x->gateway->frontend) | 1,
 	                          .retryable = x->retryable,
+	                          .cluster_wide = gateway_call_is_cluster_wide(x),
 	                          .task = x->is_task};
 	struct buf request;
 	struct buf id;
@@ -197,9 +205,8 @@ static void on_begin_failed(struct gateway_call *x, enum status st)
  * recognized, it can still run then; otherwise its client is promised that it will not. */
 static void on_begin_stalled(struct gateway_call *x)
 {
-	if (frontend_now_us(x->gateway->frontend) - x->received_us > BEGIN_STALL_MAX_US &&
-	    x->begin.veto == VETO_NONE)
-		x->begin.veto = VETO_WITHDRAWN;
+	if (frontend_now_us(x->gateway->frontend) - x->received_us > BEGIN_STALL_MAX_US)
+		withdraw(x);
 	if (x->begin.stalled)
 		return;
 	x->begin.stalled = true;
@@ -210,7 +217,7 @@ static void on_begin_stalled(struct gateway_call *x)
 		    "no quorum confirmed this call, which may still run: send the same "
 		    "request to another node");
 	} else {
-		x->begin.veto = VETO_WITHDRAWN;
+		withdraw(x);
 		release_listeners(x, 200, "this attempt was not executed: no quorum confirmed it");
 	}
 }
@@ -383,13 +390,24 @@ static void on_outcome_rejected(struct gateway_call *x, const struct journal_wri
 {
 	if (x->state != CALL_COMPLETING)
 		return;
-	if (w->append.event.len <= SMALL_EVENT_MAX) /* only connected clients get the response */
+	if (w->append.event.len <= SMALL_EVENT_MAX) {
+		/* Only connected clients get the response. Others must not keep waiting for it. */
 		gateway_call_respond(x, 0, buf_view(&x->response));
-	else if (!x->is_task)
+		journal_delete(x->gateway, &x->session.id, x->cursor.stream);
+		return;
+	}
+	if (!x->is_task)
 		append_completed_event(x);
 	else
 		gateway_call_finish_tool_error(x, "The call completed, but its result was too long "
 		                                  "to be kept for later delivery.");
+}
+
+static void on_outcome_appended(struct gateway_call *x, uint64_t event)
+{
+	x->appended_outcome = event;
+	if (!x->is_task) /* tasks instead expire once they are no longer polled */
+		schedule_journal_delete(x);
 }
 
 static void on_append_rejected(struct gateway_call *x, const struct journal_write *w,
@@ -449,9 +467,8 @@ static void on_append_finished(struct gateway_call *x, const struct journal_writ
 		on_append_rejected(x, w, reply->result);
 	else if (w->type == JOURNAL_BEGIN)
 		on_begin_committed(x, true);
-	else if ((w->type == JOURNAL_END || w->type == JOURNAL_COMPLETED) && !x->is_task)
-		schedule_journal_delete(
-		    x); /* tasks instead expire once they are no longer polled */
+	else if (w->type == JOURNAL_END || w->type == JOURNAL_COMPLETED)
+		on_outcome_appended(x, reply->detail);
 }
 
 static void on_appended(struct append *a, enum status st, const struct store_reply *reply)
@@ -468,6 +485,8 @@ static void on_appended(struct append *a, enum status st, const struct store_rep
 	} else {
 		x->pending_writes--;
 		on_append_finished(x, w, st, reply);
+		if (x->journal_deleted && st != ST_CLOSED)
+			gateway_call_continue(x);
 		append_free(a);
 	}
 	gateway_call_unref(x);

@@ -15,6 +15,14 @@ static struct placement_key placement_key_of(const struct gateway_call *gc)
 	                                  gc->call.entry->provider, &gc->session, gc->principal)};
 }
 
+bool gateway_call_is_cluster_wide(const struct gateway_call *gc)
+{
+	const struct catalog_entry *entry = gc->call.entry;
+
+	return gc->journal.cluster_wide || (entry != NULL && entry->provider->affinity != NULL &&
+	                                    entry->provider->affinity->cluster_wide);
+}
+
 static void execute_here(struct gateway_call *gc)
 {
 	if (gc->replication == CALL_LOCAL && gateway_call_needs_journal(gc)) {
@@ -88,16 +96,28 @@ void gateway_call_on_begin_progress(struct gateway_call *gc)
 		gateway_call_route(gc);
 	else if (gc->state != CALL_BEGINNING || !gc->journal.started || gc->begin.marker_pending)
 		return;
-	else if (gc->begin.veto == VETO_DUPLICATE)
+	else if (gc->begin.duplicate)
 		gateway_call_finish_tool_error(gc, CALL_DUPLICATE_MESSAGE);
-	else if (gc->begin.veto == VETO_WITHDRAWN)
-		gateway_call_fail(
-		    gc, RPC_REJECTED,
-		    "this call was not executed: the cluster could not store it in time");
+	else if (gc->begin.error != NULL)
+		gateway_call_fail(gc, gc->begin.error_code, gc->begin.error);
 	else if (gc->admission != NULL && placement_is_attached(gc->admission, gc->owner.epoch))
 		gateway_call_dispatch(gc);
 	else
 		gateway_call_route(gc);
+}
+
+/* End the call with an error, whose message must be static. An earlier attempt to forward a
+ * mutating call may still write BEGIN and execute it, unless this attempt does so first. */
+static void reject(struct gateway_call *gc, int code, const char *message)
+{
+	if (gc->replication != CALL_LOCAL || gc->retryable) {
+		gateway_call_fail(gc, code, message);
+		return;
+	}
+	gc->begin.error_code = code;
+	gc->begin.error = message;
+	gateway_call_enter(gc, CALL_BEGINNING);
+	gateway_call_start_journal(gc);
 }
 
 bool gateway_call_resolve(struct gateway_call *gc)
@@ -107,7 +127,7 @@ bool gateway_call_resolve(struct gateway_call *gc)
 	int code = 0;
 
 	if (!retained_fits(&gc->retained)) {
-		gateway_call_fail(gc, RPC_REJECTED, MCP_OVERLOADED);
+		reject(gc, RPC_REJECTED, MCP_OVERLOADED);
 		return false;
 	}
 	if (gc->request != NULL)
@@ -117,12 +137,11 @@ bool gateway_call_resolve(struct gateway_call *gc)
 		return true;
 	}
 	if (entry == NULL && code != 0 && gc->journal.failovers == 0)
-		gateway_call_fail(gc, code, reason);
+		reject(gc, code, reason);
 	else
-		gateway_call_fail(
-		    gc, RPC_INTERNAL_ERROR,
-		    "the node that should execute this call has no matching definition of "
-		    "it: check that all nodes have the same configuration");
+		reject(gc, RPC_INTERNAL_ERROR,
+		       "the node that should execute this call has no matching definition of "
+		       "it: check that all nodes have the same configuration");
 	return false;
 }
 

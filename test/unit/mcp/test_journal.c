@@ -27,6 +27,7 @@ TEST(event_round_trips)
 	     .task = true,
 	     .retryable = true,
 	     .owner = 7,
+	     .cluster_wide = true,
 	     .execution = 11,
 	     .digest = 9,
 	     .id = view_of("\"a\""),
@@ -52,6 +53,7 @@ TEST(event_round_trips)
 		assert_true(e.wall_ms == events[i].wall_ms);
 		assert_int_equal(e.failover, events[i].failover);
 		assert_int_equal(e.task, events[i].task);
+		assert_int_equal(e.cluster_wide, events[i].cluster_wide);
 		assert_int_equal(e.retryable, events[i].retryable);
 		assert_true(e.owner == events[i].owner && e.prev_owner == events[i].prev_owner);
 		assert_true(e.execution == events[i].execution && e.digest == events[i].digest);
