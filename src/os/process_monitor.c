@@ -84,7 +84,7 @@ static bool read_stat(struct entry *e)
 
 	if (at == NULL || strlen(at) < 4)
 		return false;
-	e->sample.busy = at[2] == 'R';
+	e->sample.busy = at[2] == 'R' || at[2] == 'D';
 	at += 3;
 	for (size_t i = STAT_PPID; i <= STAT_STARTTIME; i++)
 		fields[i] = strtoull(at, &at, 10);

@@ -22,7 +22,7 @@ struct process_sample {
 	pid_t pid;
 	pid_t root;      /* the child of this process that it belongs to; may equal pid */
 	uint64_t memory; /* bytes of anonymous and shared memory, swap and page tables */
-	bool busy;       /* it is runnable, or has used CPU time since the previous report */
+	bool busy;       /* runnable, waiting for the disk, or has run since the previous report */
 };
 
 /* The result of one pass over /proc. */

@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <uv.h>
 
 #include "os/process_monitor.h"
+#include "os/timer_queue.h"
 #include "upstream/internal.h"
 
 enum {
@@ -15,6 +15,7 @@ enum {
 	ESTIMATE_DEFAULT = 32 << 20,  /* bytes per process until one has been measured */
 	SHORTAGE_GRACE_MS = 1000,     /* see may_kill() */
 	PROTECTED_KILL_HANDICAP = 4,  /* see find_largest() */
+	WAKEUP_DELAY_MS = 1, /* with 0, the timer could run again before the loop polls for I/O */
 	FULL_AFTER_REJECTION_MS = 1000,
 	EVICTION_LOG_INTERVAL_MS = 10000,
 };
@@ -29,8 +30,8 @@ struct principal {
 	unsigned references;
 	/* Scratch space of find_victim(), for the processes that count toward the limit. */
 	unsigned processes;
-	unsigned recent_seen;
-	uint64_t weight;
+	uint64_t weight;      /* their memory for LIMIT_MEMORY, otherwise their number */
+	uint64_t senior_room; /* weight that may still be spared for its age */
 	char name[];
 };
 
@@ -56,7 +57,7 @@ struct pool_process {
 	pid_t pid;             /* 0 until spawned */
 	int64_t since_ms;      /* when it was queued or admitted */
 	uint64_t memory;       /* bytes of its process tree at the last report */
-	uint64_t visible_from; /* sequence number of the first report that can include it */
+	uint64_t visible_from; /* first report that began after it was queued or spawned */
 	uint64_t settles_from; /* first report after its first call finished, or 0 */
 };
 
@@ -64,8 +65,10 @@ struct process_pool {
 	struct upstream_set *set;
 	struct upstream_limits limits;
 	struct host_limits host;
-	struct process_monitor *monitor;
-	uv_timer_t wakeup;
+	struct process_monitor *monitor; /* NULL until the first request, as is timers */
+	struct timer_queue *timers;
+	struct timer_queue_entry wakeup;
+	uint64_t sequence;    /* of the latest report */
 	struct queue running; /* oldest first */
 	struct queue exiting;
 	struct queue lanes; /* next to be served first; may be empty until then */
@@ -152,6 +155,7 @@ static bool occupies_start_slot(const struct pool_process *p, int64_t now_ms)
 static struct usage measure_usage(const struct process_pool *pool, const struct lane *request)
 {
 	const int64_t now_ms = upstream_set_now_ms(pool->set);
+	const bool has_limit = request->principal != NULL && request->principal->name[0] != '\0';
 	struct usage u = {0};
 
 	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
@@ -161,7 +165,7 @@ static struct usage measure_usage(const struct process_pool *pool, const struct 
 
 		u.node++;
 		u.upstream += same_upstream;
-		u.principal += p->principal == request->principal && p->principal->name[0] != '\0';
+		u.principal += has_limit && p->principal == request->principal;
 		u.starting += starting;
 		u.upstream_starting = u.upstream_starting || (starting && same_upstream);
 		u.memory += charged_memory(p);
@@ -258,13 +262,18 @@ static bool counts_toward(const struct pool_process *p, const struct lane *reque
 	return limit != LIMIT_PRINCIPAL || p->principal == request->principal;
 }
 
+static uint64_t weight_of(const struct pool_process *p, enum limit limit)
+{
+	return limit == LIMIT_MEMORY ? charged_memory(p) : 1;
+}
+
 static void weigh_principals(const struct process_pool *pool, const struct lane *request,
                              enum limit limit)
 {
 	for (struct queue *pos = pool->principals.next; pos != &pool->principals; pos = pos->next) {
 		struct principal *principal = CONTAINER_OF(pos, struct principal, link);
 
-		principal->processes = principal->recent_seen = 0;
+		principal->processes = 0;
 		principal->weight = 0;
 	}
 	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
@@ -273,13 +282,15 @@ static void weigh_principals(const struct process_pool *pool, const struct lane 
 		if (!counts_toward(p, request, limit))
 			continue;
 		p->principal->processes++;
-		p->principal->weight += limit == LIMIT_MEMORY ? charged_memory(p) : 1;
+		p->principal->weight += weight_of(p, limit);
+		p->principal->senior_room =
+		    (limit == LIMIT_MEMORY ? pool->memory_limit : p->principal->weight) / 2;
 	}
 }
 
 /* Classify a client's idle instance. Sessions that predate a flood cannot be told apart from its
- * first members, so the older half of each principal's processes (senior) is spared along with the
- * established ones, and newcomers compete for the rest. */
+ * first members, so each principal's oldest processes (senior) are spared along with the
+ * established ones, up to half of the capacity. Newcomers compete for the rest. */
 static enum victim_class classify_idle(const struct pool_process *p, const struct lane *request,
                                        bool recent, bool senior)
 {
@@ -300,12 +311,14 @@ static enum victim_class classify_idle(const struct pool_process *p, const struc
 
 /* Call for the processes in start order, after weigh_principals(). */
 static enum victim_class classify(const struct pool_process *p, const struct lane *request,
-                                  int64_t now_ms)
+                                  enum limit limit, int64_t now_ms)
 {
 	const struct instance *inst = p->instance;
 	const bool recent = now_ms - inst->last_used_ms < POOL_RECENT_MS;
-	const bool senior = recent && p->principal->recent_seen++ < p->principal->processes / 2;
+	const bool senior = recent && weight_of(p, limit) <= p->principal->senior_room;
 
+	if (senior)
+		p->principal->senior_room -= weight_of(p, limit);
 	if (inst->upstream->shared || inst->processing)
 		return VICTIM_NONE;
 	if (!inst->ready)
@@ -345,8 +358,9 @@ static struct pool_process *find_victim(const struct process_pool *pool, const s
 	weigh_principals(pool, request, limit);
 	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
 		struct pool_process *p = process_at(pos);
-		const enum victim_class class =
-		    counts_toward(p, request, limit) ? classify(p, request, now_ms) : VICTIM_NONE;
+		const enum victim_class class = counts_toward(p, request, limit)
+		                                    ? classify(p, request, limit, now_ms)
+		                                    : VICTIM_NONE;
 
 		if (class != VICTIM_NONE &&
 		    (best == NULL || is_better_victim(p, class, best, best_class))) {
@@ -429,7 +443,10 @@ static enum lane_outcome serve_lane(struct process_pool *pool, struct lane *lane
 	struct pool_process *p;
 	char limit_text[128];
 
-	if (!has_start_slot(pool, &u)) {
+	/* Estimates and old measurements are no reason to evict. */
+	if (!has_start_slot(pool, &u) ||
+	    (limit == LIMIT_MEMORY &&
+	     pool->sequence < process_at(lane->waiting.next)->visible_from)) {
 		expire_requests(pool, lane, LIMIT_NONE);
 		return LANE_BLOCKED;
 	}
@@ -491,16 +508,15 @@ static void update_monitor_rate(const struct process_pool *pool)
 		process_monitor_set_rate(pool->monitor, rate);
 }
 
-static void on_wakeup(uv_timer_t *timer)
+static void on_wakeup(struct timer_queue_entry *entry)
 {
-	process_pool_tick(timer->data);
+	process_pool_tick(CONTAINER_OF(entry, struct process_pool, wakeup));
 }
 
-/* A delay of 0 could run the timer again before the loop polls for I/O. */
 static void wake(struct process_pool *pool)
 {
-	if (!queue_empty(&pool->lanes) && !uv_is_active((uv_handle_t *)&pool->wakeup))
-		(void)uv_timer_start(&pool->wakeup, on_wakeup, 1, 0);
+	if (!queue_empty(&pool->lanes) && queue_empty(&pool->wakeup.link))
+		timer_queue_add(pool->timers, &pool->wakeup);
 }
 
 /* Spawning takes about a millisecond, so the loop serves connections between two starts. */
@@ -542,6 +558,16 @@ static bool can_start_now(const struct process_pool *pool, const struct lane *re
 	       !awaits_exits(pool, request->upstream, &u);
 }
 
+static bool attach_to_loop(struct process_pool *pool)
+{
+	struct uv_loop_s *loop = pool->set->loop;
+
+	return (pool->timers != NULL ||
+	        timer_queue_open(loop, WAKEUP_DELAY_MS, &pool->timers) == ST_OK) &&
+	       (pool->monitor != NULL ||
+	        process_monitor_open(loop, &pool->host, on_report, pool, &pool->monitor) == ST_OK);
+}
+
 enum status process_pool_request(struct instance *inst)
 {
 	struct process_pool *pool = inst->upstream->set->processes;
@@ -553,9 +579,7 @@ enum status process_pool_request(struct instance *inst)
 	                             .unblocked_ms = upstream_set_now_ms(pool->set)};
 	struct lane *lane;
 
-	if (p == NULL ||
-	    (pool->monitor == NULL && process_monitor_open(pool->set->loop, &pool->host, on_report,
-	                                                   pool, &pool->monitor) != ST_OK)) {
+	if (p == NULL || !attach_to_loop(pool)) {
 		free(p);
 		principal_unref(principal);
 		return ST_NOMEM;
@@ -574,6 +598,7 @@ enum status process_pool_request(struct instance *inst)
 		return ST_NOMEM;
 	}
 	p->queued = true;
+	p->visible_from = process_monitor_next_sequence(pool->monitor);
 	queue_push(&lane->waiting, &p->link);
 	wake(pool);
 	return ST_AGAIN;
@@ -802,6 +827,7 @@ static void on_report(void *arg, const struct process_report *report)
 	const struct queue *upstreams = &pool->set->upstreams;
 	uint64_t obtainable = report->free_memory + update_exiting(pool, report);
 
+	pool->sequence = report->sequence;
 	update_running(pool, report);
 	for (struct queue *pos = upstreams->next; pos != upstreams; pos = pos->next)
 		update_estimate(pool, CONTAINER_OF(pos, struct upstream, link));
@@ -885,6 +911,8 @@ struct process_pool *process_pool_new(struct upstream_set *set,
 	if (limits->principal_processes == 0)
 		pool->limits.principal_processes = UINT32_MAX;
 	pool->memory_limit = pool->limits.memory;
+	pool->wakeup.on_expire = on_wakeup;
+	queue_init(&pool->wakeup.link);
 	queue_init(&pool->running);
 	queue_init(&pool->exiting);
 	queue_init(&pool->lanes);
@@ -892,17 +920,12 @@ struct process_pool *process_pool_new(struct upstream_set *set,
 	return pool;
 }
 
-void process_pool_start(struct process_pool *pool)
-{
-	(void)uv_timer_init(pool->set->loop, &pool->wakeup);
-	pool->wakeup.data = pool;
-}
-
 void process_pool_close(struct process_pool *pool)
 {
 	process_monitor_close(pool->monitor);
 	pool->monitor = NULL;
-	uv_close((uv_handle_t *)&pool->wakeup, NULL);
+	timer_queue_close(pool->timers);
+	pool->timers = NULL;
 }
 
 void process_pool_free(struct process_pool *pool)

@@ -42,11 +42,9 @@ struct pool_account {
  * host. Returns NULL if out of memory. */
 struct process_pool *process_pool_new(struct upstream_set *set,
                                       const struct upstream_limits *limits);
-/* Attach the pool to the set's event loop. */
-void process_pool_start(struct process_pool *pool);
-/* Detach a started pool from the loop. All instances must have been stopped. */
+/* Detach the pool from the set's event loop. All instances must have been stopped. */
 void process_pool_close(struct process_pool *pool);
-/* Free a pool that was never started, or whose loop has finished. Accepts NULL. */
+/* Free a pool that was never used, or whose loop has finished. Accepts NULL. */
 void process_pool_free(struct process_pool *pool);
 /* Start or reject queued instances. Call about ten times per second. */
 void process_pool_tick(struct process_pool *pool);

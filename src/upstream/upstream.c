@@ -458,7 +458,6 @@ void upstream_set_start(struct upstream_set *set, struct uv_loop_s *loop,
 	set->ops = *ops;
 	set->last_tick_ms = set->skipped_ms = upstream_set_now_ms(set);
 	set->catalog = catalog;
-	process_pool_start(set->processes);
 	QUEUE_EACH (pos, next, &set->upstreams)
 		upstream_init_provider(CONTAINER_OF(pos, struct upstream, link));
 }

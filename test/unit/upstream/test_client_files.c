@@ -89,7 +89,7 @@ TEST(editor_variables_are_resolved)
 {
 	char expected[256];
 
-	assert_int_equal(setenv("HOME", "/home/u", 1) | setenv("INPUT_API_KEY", "one", 1) |
+	assert_int_equal(setenv("HOME", "/users/u", 1) | setenv("INPUT_API_KEY", "one", 1) |
 	                     setenv("TEAM_ID", "two", 1),
 	                 0);
 	load(".vscode/mcp.json",
@@ -107,7 +107,8 @@ TEST(editor_variables_are_resolved)
 	assert_args("a", expected);
 	(void)snprintf(expected, sizeof expected, "%s/sub", project);
 	assert_string_equal(find("a")->cwd, expected);
-	assert_args("b", "</home/u/x></home/u><one><two></d><<two>}><two><a $TEAM_ID><$NONE><${>");
+	assert_args("b",
+	            "</users/u/x></users/u><one><two></d><<two>}><two><a $TEAM_ID><$NONE><${>");
 	assert_true(find("c") == NULL && find("d") == NULL);
 }
 

@@ -316,15 +316,17 @@ TEST(sleeping_starts_hold_neither_the_queue_nor_the_last_slot)
 
 TEST(process_tree_over_budget_is_killed_alone)
 {
-	long bystander;
+	long bystanders[4];
 
 	setup((struct upstream_limits){.memory = 64 * MIB}, ":", 256);
-	bystander = establish(0);
+	for (int i = 0; i < 4; i++)
+		bystanders[i] = call_pid(i + 2, "a_pid");
 	begin(1, "a_grow");
 	assert_non_null(strstr(await(1), "(upstream_memory_max: 64 MiB)"));
 	assert_non_null(strstr(await(1), "Outcome unknown"));
 	assert_int_equal(stats_of_a().memory_kills, 1);
-	assert_int_equal(call_pid(0, "a_pid"), bystander);
+	for (int i = 0; i < 4; i++)
+		assert_int_equal(call_pid(i + 2, "a_pid"), bystanders[i]);
 	teardown();
 }
 
