@@ -110,7 +110,7 @@ def test_resend_after_eviction():
     """a resent call does not run again after later calls evicted its record, by size or by count"""
     with Cluster() as c:
         payments = pathlib.Path(c.directory, "payments")
-        scripts = {"pay": f"echo paid | tee -a {payments}", "large": "printf %01000000d 0", "small": "echo 000"}
+        scripts = {"pay": f"echo paid | tee -a {payments}", "large": "printf %0250000d 0", "small": "echo 000"}
         c.serve({name: {"inputSchema": {"type": "object"}, "command": ["sh", "-c", script]}
                  for name, script in scripts.items()})
 
@@ -118,7 +118,7 @@ def test_resend_after_eviction():
             headers = {"Mcp-Session-Id": c.session, "Idempotency-Key": key}
             return c.post("tools/call", {"name": name}, headers=headers).read().decode()
 
-        for filler, count in ("large", 20), ("small", 200):
+        for filler, count in ("large", 72), ("small", 200):
             payments.write_bytes(b"")
             assert "paid" in call("pay", filler)
             for i in range(count):
