@@ -23,10 +23,10 @@ void journal_event_encode(struct buf *b, const struct journal_event *e)
 	case JOURNAL_COMPLETED:
 		buf_u64(b, e->owner);
 		break;
+	case JOURNAL_INPUT_REQUEST:
 	case JOURNAL_INPUT_RESPONSE:
 		buf_u32(b, e->number);
 		break;
-	case JOURNAL_INPUT_REQUEST:
 	case JOURNAL_TASK:
 	case JOURNAL_CANCEL:
 	case JOURNAL_END:
@@ -87,10 +87,10 @@ enum status journal_event_decode(struct bytes_view bytes, struct journal_event *
 	case JOURNAL_COMPLETED:
 		st = cursor_u64(&c, &e.owner);
 		break;
+	case JOURNAL_INPUT_REQUEST:
 	case JOURNAL_INPUT_RESPONSE:
 		st = cursor_u32(&c, &e.number);
 		break;
-	case JOURNAL_INPUT_REQUEST:
 	case JOURNAL_TASK:
 	case JOURNAL_CANCEL:
 	case JOURNAL_END:
@@ -147,6 +147,8 @@ bool journal_apply(struct journal *journal, const struct journal_event *e)
 		apply_completed(journal, e);
 		break;
 	case JOURNAL_INPUT_REQUEST:
+		if (e->number != journal->input_requests + 1)
+			return false; /* a delayed write of a former owner */
 		journal->input_requests++;
 		break;
 	case JOURNAL_INPUT_RESPONSE:

@@ -58,8 +58,8 @@ struct journal_event {
 	uint64_t execution;  /* BEGIN, CLAIM: random ID by which the writer recognizes its event */
 	uint64_t prev_owner; /* CLAIM: the owner being replaced */
 	uint64_t digest;     /* BEGIN: hash of the ID and params, to detect duplicates */
-	/* INPUT_RESPONSE: input request number, starting at 1. CLAIM: count of claims accepted so
-	 * far, used to reject stale claims. */
+	/* INPUT_REQUEST, INPUT_RESPONSE: input request number, starting at 1. CLAIM: count of
+	 * claims accepted so far, used to reject stale claims. */
 	uint32_t number;
 	struct bytes_view id; /* BEGIN: JSON-encoded request ID */
 	/* BEGIN: the request, if retryable. INPUT_REQUEST: a JSON-RPC request. INPUT_RESPONSE, END:

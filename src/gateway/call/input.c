@@ -134,7 +134,7 @@ static bool journal_input_request(struct gateway_call *gc, uint32_t number, json
 {
 	const struct journal_entry *existing =
 	    gateway_call_find_event(gc, JOURNAL_INPUT_REQUEST, number);
-	struct journal_event e = {.type = JOURNAL_INPUT_REQUEST};
+	struct journal_event e = {.type = JOURNAL_INPUT_REQUEST, .number = number};
 	struct buf text;
 
 	if (existing != NULL)

@@ -35,7 +35,7 @@ TEST(event_round_trips)
 	    {.type = JOURNAL_CLAIM, .owner = 8, .execution = 12, .prev_owner = 7, .number = 3},
 	    {.type = JOURNAL_CLAIM, .owner = 9, .prev_owner = 8, .number = 4, .failover = true},
 	    {.type = JOURNAL_COMPLETED, .owner = 9},
-	    {.type = JOURNAL_INPUT_REQUEST, .payload = view_of("{\"q\":1}")},
+	    {.type = JOURNAL_INPUT_REQUEST, .number = 2, .payload = view_of("{\"q\":1}")},
 	    {.type = JOURNAL_INPUT_RESPONSE, .number = 1, .payload = view_of("{\"a\":1}")},
 	    {.type = JOURNAL_TASK},
 	    {.type = JOURNAL_CANCEL},
@@ -159,7 +159,10 @@ TEST(events_after_the_end_are_ignored)
 	assert_true(apply_event(&r, (struct journal_event){.type = JOURNAL_BEGIN, .owner = 1}));
 	assert_false(
 	    apply_event(&r, (struct journal_event){.type = JOURNAL_INPUT_RESPONSE, .number = 1}));
-	assert_true(apply_event(&r, (struct journal_event){.type = JOURNAL_INPUT_REQUEST}));
+	assert_true(
+	    apply_event(&r, (struct journal_event){.type = JOURNAL_INPUT_REQUEST, .number = 1}));
+	assert_false(
+	    apply_event(&r, (struct journal_event){.type = JOURNAL_INPUT_REQUEST, .number = 1}));
 	assert_true(
 	    apply_event(&r, (struct journal_event){.type = JOURNAL_INPUT_RESPONSE, .number = 1}));
 	assert_false(
