@@ -13,6 +13,7 @@ struct sim_args {
 	unsigned jobs;    /* number of parallel runs */
 	const char *plan; /* path of a fault schedule to replay, or NULL */
 	const char *history;
+	bool seed_given; /* --seed overrides the seed of a schedule file */
 	bool shrink;
 	bool table;
 	bool print_plan;
@@ -79,6 +80,7 @@ static bool parse_options(int argc, char **argv, struct sim_args *c, int *exit_c
 		switch (option) {
 		case 's':
 			c->options.seed = strtoull(optarg, NULL, 10);
+			c->seed_given = true;
 			break;
 		case 'n':
 			c->seeds = strtoull(optarg, NULL, 10);
@@ -154,6 +156,8 @@ static int run_one(struct sim_args *c)
 
 	if (!load_or_generate_plan(c, c->options.seed, &plan))
 		return 64;
+	if (c->seed_given)
+		plan.seed = c->options.seed;
 	if (c->print_plan || c->shrink)
 		fprintf(stderr, "# schedule of seed %" PRIu64 ": %zu faults\n", plan.seed, plan.n);
 	if (c->print_plan) {
