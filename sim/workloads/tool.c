@@ -390,8 +390,8 @@ static bool is_warm(struct provider *p, const struct affinity_key *c)
 
 void tools_register(struct node *node, struct catalog *catalog)
 {
-	static const struct provider_affinity affinity = {"tools",      false,   attach_state,
-	                                                  detach_state, is_warm, false};
+	static const struct provider_affinity affinity = {
+	    .name = "tools", .attach = attach_state, .detach = detach_state, .is_warm = is_warm};
 	struct tool_provider *providers = node->world->tools->providers[node->index];
 	char error[SCHEMA_REASON_MAX] = "";
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "gateway/internal.h"
+#include "gateway/placement_policy.h"
 #include "upstream/upstream.h"
 
 /* Interval between reads that keep an upstream's session from expiring
@@ -99,6 +100,7 @@ static void on_owner_found(struct placement_lookup *p, uint64_t process, enum st
 	struct catalog_sync *cs = CONTAINER_OF(p, struct catalog_sync, lookup);
 
 	(void)st;
+	frontend_cancel_request(cs->gateway->frontend, &cs->follow);
 	cs->cursor.owner = process;
 	if (process != 0 && process != cs->gateway->process)
 		follow_catalog(cs);
@@ -146,9 +148,42 @@ void catalog_sync_poll(struct gateway *gw, struct provider *p, const char *name,
 		cs->read.on_reply = on_session_read;
 		frontend_read_session(gw->frontend, &cs->read, &cs->session, MCP_KEY_PREFIX, 1);
 	}
-	if (is_cluster_scoped(cs) && !is_local && !placement_lookup_pending(&cs->lookup) &&
-	    cs->follow.id == 0)
+	if (!is_cluster_scoped(cs) || placement_lookup_pending(&cs->lookup))
+		return;
+	if (!is_local && cs->follow.id == 0)
 		find_owner(cs, 0);
+	else if (is_local && upstream_get_capacity(p) == UPSTREAM_START_FAILING &&
+	         placement_policy_should_move(gw->policy, p))
+		find_owner(cs, gw->process); /* no call would move it while it lists no tools */
+}
+
+struct provider *catalog_sync_find_provider(struct gateway *gw, const char *name)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &gw->catalog_syncs) {
+		struct provider *p = CONTAINER_OF(pos, struct catalog_sync, link)->provider;
+
+		if (p->affinity != NULL && strcmp(p->affinity->name, name) == 0 &&
+		    upstream_get_capacity(p) != UPSTREAM_START_FAILING)
+			return p;
+	}
+	return NULL;
+}
+
+void catalog_sync_recheck_owners(struct gateway *gw)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &gw->catalog_syncs) {
+		struct catalog_sync *cs = CONTAINER_OF(pos, struct catalog_sync, link);
+
+		/* catalog_sync_poll() then looks up the owner again. */
+		if (is_cluster_scoped(cs))
+			frontend_cancel_request(gw->frontend, &cs->follow);
+	}
 }
 
 /* Publishing */

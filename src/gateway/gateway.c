@@ -236,6 +236,8 @@ static void gateway_on_peer_message(void *arg, uint64_t from, struct bytes_view 
 
 	if (message.at[0] == PLACEMENT_ADVERTISEMENT)
 		placement_policy_receive(gw->policy, from, message);
+	else if (message.at[0] == PLACEMENT_ASSIGNMENT)
+		placement_on_assignment(gw, message);
 	else if (forwarded_message_decode(message, &f) == ST_OK)
 		forward_on_message(gw, from, &f);
 }
@@ -245,6 +247,7 @@ static void gateway_on_peer_reset(void *arg, uint64_t process)
 	struct gateway *gw = arg;
 
 	placement_policy_on_reset(gw->policy, process);
+	catalog_sync_recheck_owners(gw);
 	forward_on_peer_reset(gw, process);
 }
 

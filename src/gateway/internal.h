@@ -464,11 +464,15 @@ struct placement_lookup {
 	uint64_t epoch;    /* the owner's placement epoch; set before on_complete is called */
 	struct queue link; /* private */
 };
-/* Look up the process that owns a provider instance and report it to lookup->on_complete. This node
- * claims the instance if it has no owner or if its owner is failed_owner, a process known to have
- * failed (0 for none). */
+/* Look up the process that owns a provider instance and report it to lookup->on_complete. If the
+ * instance has no owner, or its owner is failed_owner (0 for none), the placement policy chooses a
+ * new one. Pass this node's own process ID to move a local instance if another node is better. */
 void placement_find(struct gateway *gw, const struct placement_key *key, uint64_t failed_owner,
                     struct placement_lookup *lookup);
+
+/* Handle a PLACEMENT_ASSIGNMENT message, in which another node reports that it has assigned an
+ * instance, by reading the placement. Malformed messages and unknown upstreams are ignored. */
+void placement_on_assignment(struct gateway *gw, struct bytes_view message);
 
 /* Return whether a lookup started with placement_find() has yet to complete. */
 bool placement_lookup_pending(const struct placement_lookup *lookup);
@@ -536,6 +540,14 @@ void catalog_sync_poll(struct gateway *gw, struct provider *p, const char *name,
 /* Replicate the tool, prompt and resource lists of the named upstream to all nodes, asynchronously.
  * lists is borrowed. */
 void catalog_sync_publish(struct gateway *gw, const char *name, json_t *lists);
+
+/* Return the provider of the stateful upstream with this name, or NULL if there is none, it was
+ * removed from the configuration, or it fails to start on this node. */
+struct provider *catalog_sync_find_provider(struct gateway *gw, const char *name);
+
+/* Look up the owners of all cluster-wide instances again on the next tick. Call this when one may
+ * have moved although its owner is alive. */
+void catalog_sync_recheck_owners(struct gateway *gw);
 
 /* Free the catalog replication state of all upstreams at shutdown. */
 void catalog_sync_close_all(struct gateway *gw);

@@ -2,15 +2,16 @@
  * (doc/internals/decisions/0017-gateway.md).
  *
  * A session key holds the owner's process ID. It is updated by compare-and-set, so two nodes cannot
- * both win a claim. If the owner fails, the next node that needs the instance claims it. The owner
- * follows the session's MCP_STREAM_PLACEMENT stream, from which it learns of subscription changes
- * and that the instance has moved. */
+ * both win a claim. If the owner fails, the next node that needs the instance assigns it again, as
+ * placement_policy.h chooses. The owner follows the session's MCP_STREAM_PLACEMENT stream, from
+ * which it learns of subscription changes and that the instance has moved. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "gateway/internal.h"
+#include "gateway/placement_policy.h"
 #include "os/subprocess_watchdog.h"
 #include "store/limits.h"
 #include "upstream/upstream.h"
@@ -32,13 +33,14 @@ struct placement {
 	struct queue link;
 	struct gateway *gateway;
 	struct placement_key key;
-	struct session_id session_id;      /* session that stores the placement key */
-	bool is_local;                     /* the instance is attached to this node */
-	bool busy;                         /* a read or write of the key is in progress */
-	bool backoff;                      /* an operation failed; wait for the next tick */
-	bool claim_unverified;             /* this node may be the owner; the key must be reread */
-	uint64_t failed_owner;             /* a process known to have failed, or 0 */
-	uint64_t epoch;                    /* if local: revision of the placement key */
+	struct session_id session_id; /* session that stores the placement key */
+	bool is_local;                /* the instance is attached to this node */
+	bool busy;                    /* a read or write of the key is in progress */
+	bool backoff;                 /* an operation failed; wait for the next tick */
+	bool claim_unverified;        /* this node may be the owner; the key must be reread */
+	uint64_t failed_owner;        /* an owner to be replaced, or 0 */
+	uint64_t assigned_to; /* other process that this node last wrote, until it is told */
+	uint64_t epoch;       /* if local: revision of the placement key */
 	char principal[MCP_PRINCIPAL_MAX]; /* if local: the session's principal */
 	struct queue lookups;              /* struct placement_lookup */
 	struct replica_request read;
@@ -308,18 +310,21 @@ static size_t format_key_name(const struct provider *provider, char ret[SESSION_
 	                        PLACEMENT_NAME_MAX, provider->affinity->name);
 }
 
-static void claim_instance(struct placement *p, uint64_t revision)
+/* Make `process` the owner if the key still has the given revision. state_lost is whether the
+ * client must be told that an earlier instance is gone. */
+static void claim_instance(struct placement *p, uint64_t revision, uint64_t process,
+                           bool state_lost)
 {
 	char name[SESSION_KEY_MAX];
 	const struct command_key key = {.bytes = (const uint8_t *)name,
 	                                .len = format_key_name(p->key.provider, name),
 	                                .conditional = true,
 	                                .expected = revision};
-	const uint64_t process = p->gateway->process;
 	uint8_t value[PLACEMENT_VALUE_BYTES];
 
 	memcpy(value, &process, sizeof process);
-	value[sizeof process] = revision != 0;
+	value[sizeof process] = state_lost;
+	p->assigned_to = process == p->gateway->process ? 0 : process;
 	/* Other nodes will forward calls here even if all local lookups are canceled. */
 	p->busy = p->claim_unverified = true;
 	memset(&p->write, 0, sizeof p->write);
@@ -380,6 +385,95 @@ struct placement_owner placement_stored_owner(struct ipc_session session,
 	return (struct placement_owner){process, key.revision};
 }
 
+/* Tell the new owner to read the placement, so that it restores subscriptions or starts a
+ * cluster-wide instance without waiting for a call. All nodes monitor the owner of the latter, so
+ * they are all told. After the type byte, the message has the session ID, the affinity key and the
+ * upstream's name. */
+static void announce_assignment(const struct placement *p, uint64_t owner)
+{
+	struct frontend *f = p->gateway->frontend;
+	uint64_t peers[MEMBERS_MAX] = {owner};
+	const size_t n =
+	    affinity_of(p)->cluster_wide ? frontend_peer_list(f, peers, MEMBERS_MAX) : 1;
+	struct buf b;
+
+	buf_init(&b, SIZE_MAX);
+	buf_u8(&b, PLACEMENT_ASSIGNMENT);
+	buf_bytes(&b, p->key.session.id.bytes, sizeof p->key.session.id.bytes);
+	buf_bytes(&b, p->key.affinity.id, sizeof p->key.affinity.id);
+	buf_u8(&b, p->key.affinity.is_principal);
+	buf_text16(&b, affinity_of(p)->name);
+	for (size_t i = 0; i < n && buf_status(&b) == ST_OK; i++) {
+		if (frontend_peer_send(f, peers[i], buf_view(&b), (struct bytes_view){NULL, 0}) !=
+		    ST_OK)
+			continue; /* a reset follows; see catalog_sync_recheck_owners() */
+	}
+	buf_close(&b);
+}
+
+void placement_on_assignment(struct gateway *gw, struct bytes_view message)
+{
+	struct cursor c = cursor_of(message.at + 1, message.len - 1);
+	struct placement_key key = {.provider = NULL};
+	char name[PLACEMENT_NAME_MAX + 1];
+	const uint8_t *session;
+	const uint8_t *affinity;
+	uint8_t is_principal;
+	struct placement *p;
+
+	if (cursor_bytes(&c, sizeof key.session.id.bytes, &session) != ST_OK ||
+	    cursor_bytes(&c, sizeof key.affinity.id, &affinity) != ST_OK ||
+	    cursor_u8(&c, &is_principal) != ST_OK || cursor_text16(&c, name, sizeof name) != ST_OK)
+		return;
+	key.provider = catalog_sync_find_provider(gw, name);
+	if (key.provider == NULL || key.provider->affinity->cluster_wide) {
+		catalog_sync_recheck_owners(gw);
+		return;
+	}
+	memcpy(key.session.id.bytes, session, sizeof key.session.id.bytes);
+	memcpy(key.affinity.id, affinity, sizeof key.affinity.id);
+	key.affinity.is_principal = is_principal != 0;
+	p = get_or_create_entry(gw, &key);
+	p->claim_unverified = true;
+	if (!p->busy && !p->backoff)
+		read_placement(p);
+}
+
+/* Hand this node's own instance to a better node. Returns false if it stays: there is none, it has
+ * started after all, or it is cluster-wide and stopping it would strand calls. */
+static bool move_instance(struct placement *p, uint64_t revision)
+{
+	const struct provider_affinity *affinity = affinity_of(p);
+	struct provider *provider = p->key.provider;
+	const uint64_t target = placement_policy_choose(p->gateway->policy, provider, 0);
+	bool pristine;
+
+	if (target == p->gateway->process || (affinity->cluster_wide && p->admitted > 0) ||
+	    (affinity->is_warm(provider, &p->key.affinity) &&
+	     !frontend_is_draining(p->gateway->frontend)))
+		return false;
+	pristine = p->is_local && p->epoch == revision && affinity->is_pristine != NULL &&
+	           affinity->is_pristine(provider, &p->key.affinity);
+	p->busy = true;
+	detach_instance(p); /* first, so that no call creates state that would be lost silently */
+	claim_instance(p, revision, target, !pristine);
+	return true;
+}
+
+/* Start writing a new owner if the stored one, `process`, is missing or must be replaced. Returns
+ * false if it stays. */
+static bool replace_owner(struct placement *p, uint64_t process, uint64_t revision)
+{
+	if (queue_empty(&p->lookups) || (process != 0 && process != p->failed_owner))
+		return false;
+	if (process == p->gateway->process)
+		return move_instance(p, revision);
+	claim_instance(p, revision,
+	               placement_policy_choose(p->gateway->policy, p->key.provider, process),
+	               revision != 0);
+	return true;
+}
+
 static void reconcile_owner(struct placement *p, const struct ipc_reply *reply)
 {
 	struct ipc_key key = {.revision = 0};
@@ -394,10 +488,11 @@ static void reconcile_owner(struct placement *p, const struct ipc_reply *reply)
 	p->claim_unverified = false;
 	if (!find_key(session, p->key.provider, &key, &process))
 		key.revision = 0;
-	if ((process == 0 || process == p->failed_owner) && !queue_empty(&p->lookups)) {
-		claim_instance(p, key.revision);
+	if (replace_owner(p, process, key.revision))
 		return;
-	}
+	if (process != 0 && process == p->assigned_to)
+		announce_assignment(p, process);
+	p->failed_owner = p->assigned_to = 0;
 	if (process != p->gateway->process || key.revision != p->epoch)
 		detach_instance(p); /* also if it moved away and back */
 	if (process == p->gateway->process && !p->is_local)

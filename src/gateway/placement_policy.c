@@ -251,11 +251,18 @@ uint64_t placement_policy_choose(const struct placement_policy *policy,
 	const uint64_t self = frontend_process_id(policy->frontend);
 	/* policy->accepting lags behind the loading of the catalog, which has happened by now. */
 	const bool accepting = !frontend_is_draining(policy->frontend);
-	const enum rank local =
-	    avoid == self ? RANK_FAILING : rank_of(upstream_get_capacity(provider), accepting);
+	const enum rank local = rank_of(upstream_get_capacity(provider), accepting);
 	const uint64_t other = best_peer(policy, provider, avoid, local);
 
 	return other != 0 ? other : self;
+}
+
+bool placement_policy_should_move(const struct placement_policy *policy,
+                                  const struct provider *provider)
+{
+	const enum rank local = rank_of(upstream_get_capacity(provider), true);
+
+	return local >= RANK_FULL && best_peer(policy, provider, 0, local) != 0;
 }
 
 uint64_t placement_policy_choose_other(const struct placement_policy *policy,

@@ -16,8 +16,8 @@ struct frontend;
 struct placement_policy;
 struct provider;
 
-/* First byte of an advertisement on the peer channel. */
-enum { PLACEMENT_ADVERTISEMENT = 'P' };
+/* First bytes of the placement messages on the peer channel. */
+enum { PLACEMENT_ADVERTISEMENT = 'P', PLACEMENT_ASSIGNMENT = 'A' };
 
 /* Create the policy of the node whose HTTP thread is f. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status placement_policy_new(struct frontend *f, struct placement_policy **ret);
@@ -48,10 +48,14 @@ void placement_policy_on_reset(struct placement_policy *policy, uint64_t process
 /* Return the process that should own a new instance of provider, which must have affinity. In order
  * of preference, that is a node with room, a node that must stop an idle instance, a draining node,
  * a full node, and a node where the upstream fails to start. This node wins ties; ties between
- * other nodes are broken at random. The process `avoid`, if not 0, is never chosen unless it is
- * this one and there is no other. */
+ * other nodes are broken at random. `avoid` is another process that must not be chosen, or 0. */
 uint64_t placement_policy_choose(const struct placement_policy *policy,
                                  const struct provider *provider, uint64_t avoid);
+
+/* Return true if this node has no room for an instance of provider or fails to start it, and
+ * another node is better suited. */
+bool placement_policy_should_move(const struct placement_policy *policy,
+                                  const struct provider *provider);
 
 /* Return the best other process to take over an instance of provider, or 0 if all others are
  * draining, full or unable to start it. */

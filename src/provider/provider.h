@@ -31,6 +31,9 @@ struct provider_affinity {
 	 * safely be discarded. Required for speculative execution. */
 	bool (*is_warm)(struct provider *p, const struct affinity_key *c);
 	bool per_user; /* all clients of a principal share one instance, with or without sessions */
+	/* Return true if the client loses nothing when the instance for this key moves: it has no
+	 * state here, and no earlier loss is still to be reported. NULL means never. */
+	bool (*is_pristine)(struct provider *p, const struct affinity_key *c);
 };
 
 /* A backend that executes MCP calls. Its callbacks run on the HTTP thread and must not block. */
@@ -138,8 +141,9 @@ static inline void call_request_input(struct call *c, json_t *requests, call_inp
 	c->ops->request_input(c, requests, on_response);
 }
 
-/* Give back a call that has provably not run, so that it is executed on another node. Returns true
- * if the provider must no longer access c, and false if it must finish the call itself. */
+/* Give back a call that has provably not run, so that it is executed on another node. That happens
+ * only if this node cannot start the instance and another is more likely to. Returns true if the
+ * provider must no longer access c, and false if it must finish the call itself. */
 static inline bool call_reroute(struct call *c)
 {
 	return c->ops->reroute != NULL && c->ops->reroute(c);

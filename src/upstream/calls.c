@@ -52,6 +52,7 @@ static void upstream_call_free(struct upstream_call *uc)
 void upstream_call_abort(struct upstream_call *uc, const char *reason)
 {
 	struct call *c = uc->call;
+	const bool not_executed = uc->not_executed;
 	char text[UPSTREAM_REASON_MAX + 256];
 
 	(void)snprintf(
@@ -60,7 +61,8 @@ void upstream_call_abort(struct upstream_call *uc, const char *reason)
 	        ? ""
 	        : ". Outcome unknown: the call may have taken effect. Check before retrying");
 	upstream_call_free(uc);
-	provider_result_send(c, (struct bytes_view){NULL, 0}, text);
+	if (!not_executed || !call_reroute(c))
+		provider_result_send(c, (struct bytes_view){NULL, 0}, text);
 }
 
 /* Return a new reference to the result. If a stateful upstream was restarted, it has a one-time

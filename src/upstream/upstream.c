@@ -289,6 +289,8 @@ static void upstream_start_call(struct provider *provider, struct call *c)
 		instance_start_call(inst, c);
 		return;
 	}
+	if (call_reroute(c))
+		return;
 	(void)snprintf(text, sizeof text, "%.64s: %.900s", up->name, reason);
 	provider_result_send(c, (struct bytes_view){NULL, 0}, text);
 }
@@ -367,10 +369,19 @@ static bool is_warm(struct provider *provider, const struct affinity_key *key)
 	return inst != NULL && inst->assigned && instance_is_running(inst) && !inst->state_lost;
 }
 
+static bool is_pristine(struct provider *provider, const struct affinity_key *key)
+{
+	const struct instance *inst = find_instance((struct upstream *)provider, key);
+
+	return inst != NULL && inst->assigned && !inst->has_state && !inst->state_lost &&
+	       queue_empty(&inst->calls);
+}
+
 void upstream_init_provider(struct upstream *up)
 {
-	up->affinity = (struct provider_affinity){
-	    up->name, up->cluster_wide, upstream_attach, upstream_detach, is_warm, up->per_user};
+	up->affinity =
+	    (struct provider_affinity){up->name, up->cluster_wide, upstream_attach, upstream_detach,
+	                               is_warm,  up->per_user,     is_pristine};
 	up->provider = (struct provider){upstream_start_call, upstream_cancel_call,
 	                                 up->shared && !up->cluster_wide ? NULL : &up->affinity};
 }

@@ -39,6 +39,7 @@ lab_tests = [
   ['mcp', 'gateway', serial],
   ['admin_tools', 'gateway', parallel],
   ['pipeline', 'gateway', parallel],
+  ['placement', 'gateway', parallel],
   ['quick_start', 'gateway', serial],
   ['retries', 'gateway', serial],
   ['stdio', 'gateway', serial],

@@ -1,4 +1,5 @@
 #include "gateway/call/call.h"
+#include "gateway/placement_policy.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -566,7 +567,8 @@ static bool on_reroute(struct call *c)
 	struct gateway_call *gc = gateway_call_of(c);
 
 	if (gc->speculative || gc->gateway->closing || c->entry->provider->affinity == NULL ||
-	    gc->reroutes >= REROUTES_MAX)
+	    gc->reroutes >= REROUTES_MAX ||
+	    !placement_policy_should_move(gc->gateway->policy, c->entry->provider))
 		return false;
 	gateway_call_ref(gc);
 	gc->reroutes++;

@@ -1,0 +1,43 @@
+"""A stdio MCP server for test_placement.py. Its node is the one with the name $NODE. It exits at
+startup if the file $LAB/broken-$NODE exists.
+
+  count    mutating; returns "NODE N", where N counts this process's count calls
+  mirror   read-only; returns its `text` argument
+  hold     mutating; creates $LAB/holding and returns once that file is deleted
+"""
+
+import json
+import os
+import sys
+import time
+
+LAB, NODE = os.environ["LAB"], os.environ["NODE"]
+if os.path.exists(f"{LAB}/broken-{NODE}"):
+    sys.exit("DATABASE_URL is not set")
+
+
+def hold():
+    with open(f"{LAB}/holding", "w", encoding="utf-8"):
+        pass
+    for _ in range(6000):
+        if not os.path.exists(f"{LAB}/holding"):
+            return
+        time.sleep(0.01)
+
+
+calls = 0
+for message in map(json.loads, sys.stdin):
+    method, params, result = message.get("method"), message.get("params"), {}
+    if method == "initialize":
+        result = {"protocolVersion": params["protocolVersion"], "capabilities": {"tools": {}},
+                  "serverInfo": {"name": "placement", "version": "1"}}
+    elif method == "tools/list":
+        result = {"tools": [{"name": name, "inputSchema": {"type": "object"},
+                             "annotations": {"readOnlyHint": name == "mirror"}} for name in ("count", "mirror", "hold")]}
+    elif method == "tools/call":
+        calls += params["name"] == "count"
+        if params["name"] == "hold":
+            hold()
+        result = {"content": [{"type": "text", "text": params["arguments"].get("text", f"{NODE} {calls}")}]}
+    if "id" in message:
+        print(json.dumps({"jsonrpc": "2.0", "id": message["id"], "result": result}), flush=True)

@@ -1,0 +1,120 @@
+"""Where upstream instances are placed, and relaying to them. See doc/concepts/isolation.md."""
+
+import os
+import pathlib
+
+from lab import wait_until
+from mcp import HERE
+from test_gateway import Gateway
+from test_gateway_nodes import RoamingClient
+
+import tap
+
+
+class Cluster(Gateway):
+    """Three nodes with placement_server.py as their upstream, which reports the index of its node."""
+
+    def __init__(self, broken=(), **entry):
+        super().__init__(3, upstream={"command": "python3", "args": [os.path.join(HERE, "placement_server.py")],
+                                      "prefix": "", "env": {"NODE": "${NODE_INDEX}"}, **entry})
+        # Only the faults that a test injects may make a node unreachable, even on a loaded machine.
+        self.settings.update(ERLMCP_DETECTION_MS="1000", ERLMCP_ELECTION_MS="1000", ERLMCP_PEER_IDLE_TIMEOUT_MS="1500",
+                             ERLMCP_MCP_ALLOW_ANONYMOUS="true")
+        for index, node in enumerate(self.nodes):
+            node.settings["NODE_INDEX"] = str(index)
+        self.break_upstream(*broken)
+
+    def file_named(self, name):
+        return pathlib.Path(self.directory, name)
+
+    def break_upstream(self, *indexes):
+        for index in indexes:
+            self.file_named(f"broken-{index}").touch()
+
+    def ready(self):
+        self.serve().wait_fully_connected()
+        client = RoamingClient(self)
+        wait_until(lambda: all("count" in client.tools(node) for node in range(3)), 30, "all nodes list the tools")
+        return self
+
+
+class BridgedCluster(Cluster):
+    mode = "bridge"
+
+
+def test_instance_avoids_broken_node():
+    """sessions that start at a node where the upstream cannot start run elsewhere, until it is repaired"""
+    with Cluster(broken=(0, 1)).ready() as lab:
+        for entry in range(3):
+            client = RoamingClient(lab)
+            assert [client.texts((entry + n) % 3, "count") for n in range(3)] == [["2 1"], ["2 2"], ["2 3"]]
+        lab.file_named("broken-0").unlink()
+        wait_until(lambda: RoamingClient(lab).texts(0, "count") == ["0 1"], 60, "the entry node is preferred again")
+
+
+def test_instance_moves_when_it_cannot_start():
+    """a call whose upstream fails to start runs once on another node, and no loss of state is reported"""
+    with Cluster().ready() as lab:
+        first = RoamingClient(lab)
+        assert [RoamingClient(lab).texts(1, "count"), first.texts(0, "count")] == [["1 1"], ["0 1"]]  # uses the spares
+        lab.break_upstream(0, 1)
+        second = RoamingClient(lab)
+        assert [second.texts(node, "count") for node in range(3)] == [["2 1"], ["2 2"], ["2 3"]]
+        assert first.texts(2, "count") == ["0 2"], "a running instance stays"
+        lab.break_upstream(2)
+        text, = RoamingClient(lab).texts(0, "count")
+        assert "DATABASE_URL is not set" in text and "unknown" not in text, text
+
+
+def test_cluster_instance_moves_without_a_call():
+    """a state "cluster" upstream reaches the only node that can start it"""
+    with Cluster(broken=(0, 1, 2), state="cluster") as lab:
+        lab.serve().wait_fully_connected()
+        failed = wait_until(lambda: [index for index, node in enumerate(lab.nodes) if node.log.grep("DATABASE_URL")],
+                            30, "the first owner fails to start it")
+        healthy = (failed[0] + 1) % 3
+        lab.file_named(f"broken-{healthy}").unlink()
+        client = RoamingClient(lab)
+        wait_until(lambda: all("count" in client.tools(node) for node in range(3)), 60, "all nodes list the tools")
+        assert [client.texts(node, "count")[0] for node in range(3)] == [f"{healthy} {n}" for n in (1, 2, 3)]
+
+
+def test_full_node_overflows():
+    """a new instance starts on another node if the entry node's processes are all busy"""
+    with Cluster() as lab:
+        lab.settings["ERLMCP_UPSTREAM_PROCESSES_MAX"] = "1"
+        holder = RoamingClient(lab.ready())
+        held = holder.request(0, "tools/call", name="hold", arguments={})
+        wait_until(lab.file_named("holding").exists, 30, "the only process of node 0 is busy")
+        assert RoamingClient(lab).texts(0, "count") in (["1 1"], ["2 1"])
+        lab.file_named("holding").unlink()
+        assert holder.listen(0, held)["result"]["content"][0]["text"] == "0 0"
+
+
+def test_leader_relays_calls():
+    """calls reach their instance through the leader while the entry node and the owner are partitioned"""
+    with BridgedCluster() as lab, lab.on_bridge():
+        if not lab.fabric.can_partition:
+            raise tap.Skip("network namespaces are not allowed here")
+        owner, entry = lab.others(lab.ready().leader())
+        at, via = lab.nodes.index(owner), lab.nodes.index(entry)
+        client, large = RoamingClient(lab), "x" * 3_000_000
+        assert client.texts(at, "count") == [f"{at} 1"]
+        held = client.request(via, "tools/call", name="hold", arguments={})
+        wait_until(lab.file_named("holding").exists, 30, "the call runs")
+        lab.partition_oneway(owner, entry)
+        lab.file_named("holding").unlink()  # the result is lost on the direct route
+        assert client.listen(via, held)["result"]["content"] == [{"type": "text", "text": f"{at} 1"}]
+        lab.cut(owner, entry)
+        assert client.texts(via, "count") == [f"{at} 2"]
+        assert client.texts(via, "mirror", text=large) == [large]
+        entry.restart()  # it now knows the owner only from the leader
+        wait_until(lambda: client.is_ready(via), 30, "the entry node is ready")
+        assert client.texts(via, "count") == [f"{at} 3"]
+        lab.heal()
+        lab.wait_fully_connected()
+        assert client.texts(via, "count") == [f"{at} 4"]
+
+
+if __name__ == "__main__":
+    tap.main(globals())
