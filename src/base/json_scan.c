@@ -93,11 +93,26 @@ static int32_t read_unicode_escape(const uint8_t *at, const uint8_t *end)
 /* Return the end of a run of valid multibyte characters. */
 static inline const uint8_t *skip_multibyte_text(const uint8_t *at, const uint8_t *end)
 {
-	uint32_t code;
-	size_t width;
+	while (at < end && *at >= 0x80) {
+		uint32_t code;
+		size_t width;
 
-	while (at < end && *at >= 0x80 && (width = utf8_read(at, (size_t)(end - at), &code)) != 0)
+		/* After these lead bytes, any continuation bytes are valid. */
+		if (end - at >= 3 && (at[1] & 0xc0) == 0x80) {
+			if (*at >= 0xe1 && *at <= 0xec && (at[2] & 0xc0) == 0x80) {
+				at += 3;
+				continue;
+			}
+			if (*at >= 0xc2 && *at <= 0xdf) {
+				at += 2;
+				continue;
+			}
+		}
+		width = utf8_read(at, (size_t)(end - at), &code);
+		if (width == 0)
+			break;
 		at += width;
+	}
 	return at;
 }
 

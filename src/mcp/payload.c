@@ -264,6 +264,9 @@ static json_t *decode_number(struct decoder *d, struct bytes_view text, bool exa
 	integer = strtoll(digits, &end, 10);
 	if (errno == 0 && *end == '\0' && !(exact && strcmp(digits, "-0") == 0))
 		return charge(d, json_integer(integer), COST_NUMBER);
+	/* Converting extreme exponents is slow, and their spelling would rarely survive. */
+	if (exact && strpbrk(digits, "eE") != NULL)
+		return keep_opaque(d, text);
 	real = fmax(-DBL_MAX, fmin(strtod(digits, NULL), DBL_MAX));
 	if (exact) {
 		format_real(real, canonical);

@@ -82,8 +82,11 @@ struct call {
 	uint64_t session; /* first 64 bits of the random session ID, or 0 if sessionless */
 	json_t *params;   /* from rpc_parse(), so arguments is opaque; may be NULL; borrowed */
 	struct call_context context; /* caller, request ID and trace context; borrowed */
-	const struct call_ops *ops;  /* private: use the functions below */
-	void *provider_data;         /* per-call state owned by the provider */
+	/* Valid only during a call_input_cb: the JSON-RPC error with which the client answered an
+	 * input request, or NULL. Borrowed. */
+	const json_t *input_error;
+	const struct call_ops *ops; /* private: use the functions below */
+	void *provider_data;        /* per-call state owned by the provider */
 };
 
 /* Finish the call with an MCP result, a JSON object serialized on a single line. result is

@@ -263,8 +263,11 @@ static void on_input_response(struct call *c, json_t *responses)
 	const uint64_t input_id = uc->input_id;
 
 	uc->input_id = 0;
-	send_input_response(inst, input_id, uc->input_is_roots,
-	                    json_object_iter_value(json_object_iter(responses)));
+	if (payload_is_object(c->input_error) && !uc->input_is_roots)
+		mcp_client_reject_input(inst->client, input_id, c->input_error);
+	else
+		send_input_response(inst, input_id, uc->input_is_roots,
+		                    json_object_iter_value(json_object_iter(responses)));
 	if (uc->result != NULL)
 		upstream_call_finish(uc);
 	instance_process_events(inst);

@@ -22,8 +22,8 @@ def loads(text):
 
 def default_input(request):
     if request["method"] == "roots/list":
-        return json.dumps({"roots": [{"uri": "file:///here", "name": "here"}]})
-    return json.dumps({"action": "accept", "content": {"name": "Ada"}})
+        return '"result":' + json.dumps({"roots": [{"uri": "file:///here", "name": "here"}]})
+    return '"result":' + json.dumps({"action": "accept", "content": {"name": "Ada"}})
 
 
 class Conversation:
@@ -33,7 +33,7 @@ class Conversation:
         self.version = version
         self.capabilities = capabilities
         self.ids = itertools.count(1)
-        self.provide_input = default_input  # returns the result for a server's request, as text
+        self.provide_input = default_input  # answers a server's request with a result or error member
         if version != SESSIONLESS:
             self.request("initialize", protocolVersion=version, capabilities=capabilities,
                          clientInfo={"name": "test", "version": "1"})
@@ -51,7 +51,7 @@ class Conversation:
                 if "method" not in message:
                     pending -= 1
                 elif "id" in message:
-                    self.notify('{"jsonrpc":"2.0","id":%s,"result":%s}'
+                    self.notify('{"jsonrpc":"2.0","id":%s,%s}'
                                 % (json.dumps(message["id"]), self.provide_input(message)))
             if pending == 0:
                 return lines
@@ -111,7 +111,8 @@ class RoundRobin(Conversation):
         headers = dict(self.headers)
         if self.version == SESSIONLESS:
             message = loads(text)
-            headers.update({"Mcp-Method": message["method"], "Mcp-Name": message["params"].get("name", "")})
+            name = message["params"].get("name") or message["params"].get("taskId", "")
+            headers.update({"Mcp-Method": message["method"], "Mcp-Name": name})
         url = next(self.urls)
         connection = http.client.HTTPConnection(url.netloc, timeout=TIMEOUT_S)
         connection.request(verb, url.path, text and text.encode(), headers)

@@ -29,7 +29,7 @@ SPACES = ("", "", " ", "\t", "\n", "\r\n")
 
 
 @contextlib.contextmanager
-def cluster(n_nodes, **upstreams):
+def cluster(n_nodes, commands=None, **upstreams):
     """Serve the upstreams. A "url" is a path at the HTTP upstream. Yields the nodes' URLs."""
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -37,7 +37,12 @@ def cluster(n_nodes, **upstreams):
             if "url" in entry:
                 entry["url"] = f"http://127.0.0.1:{server.server_port}{entry['url']}"
         try:
-            with Gateway(n_nodes, **upstreams).serve() as lab:
+            with Gateway(n_nodes, **upstreams) as lab:
+                if commands:
+                    lab.settings["ERLMCP_MCP_TOOLS_FILE"] = os.path.join(lab.directory, "tools.json")
+                    with open(lab.settings["ERLMCP_MCP_TOOLS_FILE"], "w", encoding="utf-8") as file:
+                        json.dump({"tools": commands}, file)
+                lab.serve()
                 wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tools")
                                        for node in lab.nodes for name in upstreams), 90, "all upstreams are listed")
                 yield lab.url.split(",")
@@ -82,9 +87,9 @@ def generate_call(rng, client, prefix, number, may_ask):
     return f'{{"jsonrpc":"2.0","id":{request_id},"params":{{{params}}},"method":"tools/call"}}', request_id
 
 
-def run_call(client, text, input_response):
+def run_call(client, text, input_response, member):
     """Return the messages of a call. An input_required result is shown as the request that it carries."""
-    client.provide_input = lambda _: input_response
+    client.provide_input = lambda _: f'"{member}":{input_response}'
     lines = client.transcript(text)
     result = loads(lines[-1]).get("result", {})
     if result.get("resultType") != "input_required":
@@ -92,18 +97,21 @@ def run_call(client, text, input_response):
     (name, request), = dict(dict(exact(lines[-1]))["result"])["inputRequests"]
     asked = sorted([("jsonrpc", "2.0"), *request]), payloads(lines[-1])
     retry = '"params":{"requestState":"%s","inputResponses":{"%s":%s},' % (result["requestState"], name, input_response)
-    rest, response = run_call(client, text.replace('"params":{', retry, 1), input_response)
+    rest, response = run_call(client, text.replace('"params":{', retry, 1), input_response, member)
     return [asked, *rest], response
 
 
-def converse(client, seed, prefix="", may_ask=True):
+def converse(client, seed, prefix, may_ask, may_reject):
     """Run a generated conversation. Return the observations by step."""
     rng = random.Random(seed)
     steps = {}
     for number in range(1, CALLS + 1):
         text, request_id = generate_call(rng, client, prefix, rng.randrange(1000, 10**9), may_ask)
         input_response = '{"action":"accept","x":%s,"x":%s}' % (payload(rng, SPACES), payload(rng))
-        steps[f"seed {seed}, call {number}"], response = run_call(client, text, input_response)
+        member = "error" if may_reject and number % 2 else "result"
+        if member == "error":
+            input_response = '{"code":-1,"message":"rejected","data":%s}' % payload(rng, SPACES)
+        steps[f"seed {seed}, call {number}"], response = run_call(client, text, input_response, member)
         if isinstance(client, RoundRobin):
             assert dict(exact(response))["id"] == exact(request_id), (request_id, response[:200])
     return steps
@@ -123,11 +131,12 @@ def without(messages, method_prefix):
 
 def compare(urls, version, name):
     may_ask = name != "shared"
+    may_reject = name != "modern"  # 2026-07-28 has no error response to an input request
     seed = f"{SEED} {version} {name}"
     with Direct(SERVER) as direct, RoundRobin(urls, version) as through:
         assert_same(tools(direct, ""), tools(through, name + "_"))
-        expected = converse(direct, seed, may_ask=may_ask)
-        actual = converse(through, seed, name + "_", may_ask)
+        expected = converse(direct, seed, "", may_ask, may_reject)
+        actual = converse(through, seed, name + "_", may_ask, may_reject)
     for step, messages in expected.items():
         if name == "shared":  # its log messages could concern another client
             expected[step] = without(messages, "notifications/message")
@@ -158,12 +167,28 @@ def test_generated_conversations_with_sessions():
             assert json.loads(response)["result"] == {"content": []}, response
 
 
+def check_task(urls):
+    """A command's arguments and result are also unchanged when the result is stored for a task."""
+    value = '["<<",[18446744073709551615, 1.50,1e400,"\\ud83d\\u0000\\/"],">>"]'
+    meta = {META + "protocolVersion": SESSIONLESS, META + "clientCapabilities": {"extensions": {META + "tasks": {}}}}
+    with RoundRobin(urls, SESSIONLESS) as client:
+        def send(method, **params):
+            text = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": {**params, "_meta": meta}})
+            return client.transcript(text.replace('"VALUE"', value))[-1]
+        task = loads(send("tools/call", name="task", arguments={"v": "VALUE"}))["result"]["taskId"]
+        wait_until(lambda: '"completed"' in send("tasks/get", taskId=task), 30, "the task completes")
+        assert payloads(send("tasks/get", taskId=task)) == payloads(value)
+
+
 def test_generated_conversations_without_sessions():
     """the same holds for 2026-07-28 clients, whose results are adapted"""
-    with cluster(3, shared=stdio(state="shared"), modern={"url": "/sessionless"}) as urls:
+    task = {"inputSchema": {"type": "object"}, "execution": {"taskSupport": "required"},
+            "command": ["sed", 's/.*/{"content":[],"structuredContent":&}/']}
+    with cluster(3, {"task": task}, shared=stdio(state="shared"), modern={"url": "/sessionless"}) as urls:
         compare(urls, SESSIONLESS, "shared")
         compare(urls, SESSIONLESS, "modern")
         compare(urls, "2025-11-25", "modern")
+        check_task(urls)
 
 
 def raw(client, tool, *lines, **arguments):

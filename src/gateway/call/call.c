@@ -44,7 +44,8 @@ static void clear_input_state(struct gateway_call *gc)
 	gc->on_input = NULL;
 	json_decref(gc->input_requests);
 	json_decref(gc->input_responses);
-	gc->input_requests = gc->input_responses = NULL;
+	json_decref(gc->input_error);
+	gc->input_requests = gc->input_responses = gc->input_error = NULL;
 }
 
 /* Change the state without canceling the provider. */
@@ -398,6 +399,7 @@ void gateway_call_deliver_input(struct gateway_call *gc)
 {
 	const call_input_cb on_input = gc->on_input;
 	json_t *responses = gc->input_responses;
+	json_t *error = json_incref(gc->input_error);
 	const char *name;
 	json_t *request;
 
@@ -407,7 +409,9 @@ void gateway_call_deliver_input(struct gateway_call *gc)
 	}
 	gc->input_responses = NULL;
 	clear_input_state(gc);
+	gc->call.input_error = error;
 	on_input(&gc->call, responses);
+	json_decref(error);
 	json_decref(responses);
 }
 

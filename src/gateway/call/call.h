@@ -111,6 +111,7 @@ struct gateway_call {
 	call_input_cb on_input;    /* set while the provider waits for input */
 	json_t *input_requests;    /* outstanding, by name; owned */
 	json_t *input_responses;   /* received so far, by name; owned */
+	json_t *input_error;       /* first error among the client's responses, or NULL; owned */
 	uint32_t inputs_completed; /* journaled input requests already completed */
 
 	/* The journal */

@@ -116,6 +116,8 @@ void gateway_call_collect_input(struct gateway_call *gc)
 			return;
 		if (response != NULL)
 			(void)json_object_set_new(gc->input_responses, name, response);
+		if (!batched && gc->input_error == NULL && !payload_is_object(response))
+			gc->input_error = find_input_response(gc, number, "error");
 		/* A delayed write from the previous owner may have taken this input request's
 		 * number. */
 		if (!matches_journaled_request(gc, number,

@@ -733,30 +733,45 @@ bool mcp_client_input_pending(const struct mcp_client *c, uint64_t input_request
 	return false;
 }
 
-void mcp_client_provide_input(struct mcp_client *c, uint64_t input_request, json_t *result)
+/* Send the result or, if that is NULL, the error. */
+static void answer_input_request(struct mcp_client *c, uint64_t handle, json_t *result,
+                                 const json_t *error)
 {
 	struct client_input_request *q = c->input_requests;
 	struct buf text;
 
-	while (q < c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX && q->handle != input_request)
+	while (q < c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX && q->handle != handle)
 		q++;
-	if (input_request == 0 || q == c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX)
+	if (handle == 0 || q == c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX)
 		return;
 	if (q->request != NULL) {
 		client_modern_provide_input(c, q, result);
 		return;
 	}
-	if (result == NULL) {
-		send_error(c, q->id, RPC_METHOD_NOT_FOUND,
-		           "no client is available to handle this request");
-	} else {
-		buf_init(&text, SIZE_MAX);
+	buf_init(&text, SIZE_MAX);
+	if (result != NULL) {
+		rpc_begin_result(&text, q->id);
 		rpc_put_value(&text, result);
-		send_result(c, q->id, buf_view(&text));
-		buf_close(&text);
+		buf_u8(&text, '}');
+	} else if (error != NULL) {
+		rpc_put_error_object(&text, q->id, error);
+	} else {
+		rpc_put_error(&text, q->id, RPC_METHOD_NOT_FOUND,
+		              "no client is available to handle this request", NULL);
 	}
+	client_send_response(c, &text);
 	json_decref(q->id);
 	*q = (struct client_input_request){0};
+}
+
+void mcp_client_provide_input(struct mcp_client *c, uint64_t input_request, json_t *result)
+{
+	answer_input_request(c, input_request, result, NULL);
+}
+
+void mcp_client_reject_input(struct mcp_client *c, uint64_t input_request, const json_t *error)
+{
+	answer_input_request(c, input_request, NULL, error);
 }
 
 /* --- Notifications, input and timeouts ------------------------------------------------------- */

@@ -145,6 +145,9 @@ void mcp_client_set_subscription(struct mcp_client *c, const char *uri, bool sub
 /* Respond to an input request (elicitation, sampling or roots) from CLIENT_EV_INPUT_REQUEST. The
  * caller keeps ownership of result. Pass NULL if no downstream client can provide the input. */
 void mcp_client_provide_input(struct mcp_client *c, uint64_t input_request, json_t *result);
+/* Respond to an input request with the downstream client's JSON-RPC error, which is borrowed. MCP
+ * 2026-07-28 has no such response, so there the request that needs the input fails instead. */
+void mcp_client_reject_input(struct mcp_client *c, uint64_t input_request, const json_t *error);
 /* Return true if the server is still waiting for a response to the given input request
  * (elicitation, sampling or roots). */
 bool mcp_client_input_pending(const struct mcp_client *c, uint64_t input_request);

@@ -255,7 +255,7 @@ TEST(response_without_a_readable_id_fails_the_call_that_remains)
 	fixture_open_ready(&s);
 	(void)call_tool(&s);
 	(void)call_tool(&s);
-	(void)server_sends(&s, "{\"jsonrpc\":\"2.0\",\"result\":{\"a\":\"truncat");
+	(void)server_sends(&s, "{\"jsonrpc\":\"2.0\",\"result\":{\"a\":\"cut");
 	assert_string_equal(advance(&s, MCP_CLIENT_REJECTION_DELAY_MS), "");
 	(void)call_tool(&s);
 	(void)server_sends(&s, RESULT("2", ""));
