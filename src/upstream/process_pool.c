@@ -14,7 +14,7 @@ enum {
 	FREE_RESERVE_MAX = 128 << 20, /* bytes that are kept free for the node itself */
 	ESTIMATE_DEFAULT = 32 << 20,  /* bytes per process until one has been measured */
 	SHORTAGE_GRACE_MS = 1000,     /* see may_kill() */
-	PROTECTED_KILL_HANDICAP = 4,  /* see find_largest() */
+	OUTLIER_FACTOR = 4,           /* see find_largest() */
 	WAKEUP_DELAY_MS = 1, /* with 0, the timer could run again before the loop polls for I/O */
 	FULL_AFTER_REJECTION_MS = 1000,
 	EVICTION_LOG_INTERVAL_MS = 10000,
@@ -330,7 +330,8 @@ static enum victim_class classify(const struct pool_process *p, const struct lan
 		return VICTIM_NONE;
 	if (!inst->assigned) /* it would be restarted at once if its lists were still needed */
 		return inst->upstream->lists_fetched ? VICTIM_SPARE : VICTIM_NONE;
-	if (now_ms - inst->last_used_ms < POOL_IDLE_MIN_MS)
+	/* Without a request, the alternative is to kill a process rather than to wait. */
+	if (request->upstream != NULL && now_ms - inst->last_used_ms < POOL_IDLE_MIN_MS)
 		return VICTIM_NONE;
 	return classify_idle(p, request, recent, senior);
 }
@@ -749,25 +750,27 @@ static void update_estimate(const struct process_pool *pool, struct upstream *up
 		up->account.estimate = sum[false] / n[false];
 }
 
-/* Return the process to kill when eviction is not enough. A newcomer is preferred to an established
- * session unless the latter is several times larger. */
+/* Return the process to kill when eviction is not enough: the largest busy newcomer, unless an idle
+ * or established process is so large that it must be the cause. */
 static struct pool_process *find_largest(const struct process_pool *pool)
 {
+	struct pool_process *newcomer = NULL;
 	struct pool_process *largest = NULL;
-	uint64_t largest_score = 0;
 
 	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
 		struct pool_process *p = process_at(pos);
-		const bool protected =
-		    is_established(p->instance) || queue_empty(&p->instance->calls);
-		const uint64_t score = p->memory / (protected ? PROTECTED_KILL_HANDICAP : 1);
 
-		if (largest == NULL || score >= largest_score) {
+		if (largest == NULL || p->memory >= largest->memory)
 			largest = p;
-			largest_score = score;
-		}
+		if (p->memory > 0 && !is_established(p->instance) &&
+		    !queue_empty(&p->instance->calls) &&
+		    (newcomer == NULL || p->memory >= newcomer->memory))
+			newcomer = p;
 	}
-	return largest;
+	if (newcomer == NULL || (largest->memory > OUTLIER_FACTOR * newcomer->memory &&
+	                         largest->memory > pool->memory_limit / OUTLIER_FACTOR))
+		return largest;
+	return newcomer;
 }
 
 static uint64_t free_reserve(const struct process_pool *pool)
@@ -787,13 +790,18 @@ static void kill_process(struct pool_process *p, const struct process_report *re
                          const char *limit_text)
 {
 	const struct process_tree tree = process_report_find(report, p->pid);
+	struct instance *inst = p->instance;
 	char reason[UPSTREAM_REASON_MAX];
 
 	process_tree_kill(&tree);
-	p->instance->upstream->account.memory_kills++;
-	(void)snprintf(reason, sizeof reason, "killed while using %" PRIu64 " MiB, because %s",
-	               p->memory >> 20, limit_text);
-	instance_fail(p->instance, reason);
+	inst->upstream->account.memory_kills++;
+	(void)snprintf(reason, sizeof reason, "killed while using %" PRIu64 " MiB, because %s%s",
+	               p->memory >> 20, limit_text, inst->ready ? "" : ". The call did not run");
+	/* A failed start would put the upstream in backoff and fail all of its queued calls. */
+	if (!inst->ready && inst->assigned)
+		instance_reject(inst, reason);
+	else
+		instance_fail(inst, reason);
 }
 
 /* Stop processes until the rest fit. Each iteration removes one that has been measured. */
