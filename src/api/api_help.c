@@ -153,7 +153,7 @@ static const struct api_help help_entries[] = {
      "erpc:call(Node, erlmcp_server, add_tool, [add, Text, Schema, F]).", ""},
     {"erlmcp_server", "add_resource", "The contents are read again for each client.",
      "erpc:call(Node, erlmcp_server, add_resource, [Uri, Text, F]).", ""},
-    {"erlmcp_server", "add_resource_template", "Patterns are RFC 6570 level 1 URI templates.",
+    {"erlmcp_server", "add_resource_template", "Patterns are RFC 6570 URI templates.",
      "erpc:call(N, erlmcp_server, add_resource_template, [P, Text, F]).", ""},
     {"erlmcp_server", "add_prompt",
      "Function returns either text or a list of MCP prompt messages.",

@@ -9,7 +9,7 @@
 
 #include "gateway/internal.h"
 #include "gateway/placement_policy.h"
-#include "upstream/upstream.h"
+#include "upstream/catalog.h"
 
 /* Interval between reads that keep an upstream's session from expiring
  * (INTERNAL_SESSION_TTL_MS). */
@@ -25,10 +25,11 @@ struct catalog_sync {
 	struct replica_request follow;  /* waits for catalog updates */
 	struct stream_cursor cursor;    /* position in the catalog stream */
 	struct placement_lookup lookup; /* finds the cluster-wide instance; sets cursor.owner */
+	bool publishing;                /* an update is being written */
+	json_t *next_update;            /* to publish after that one; owned; may be NULL */
 };
 
-static struct catalog_sync *get_or_create_sync(struct gateway *gw, struct provider *p,
-                                               const char *name)
+static struct catalog_sync *get_or_create_sync(struct gateway *gw, struct provider *p)
 {
 	struct catalog_sync *cs;
 	struct queue *pos;
@@ -44,7 +45,7 @@ static struct catalog_sync *get_or_create_sync(struct gateway *gw, struct provid
 		return NULL;
 	cs->gateway = gw;
 	cs->provider = p;
-	cs->session = upstream_session_id(gw, name);
+	cs->session = upstream_session_id(gw, upstream_name(p));
 	queue_push(&gw->catalog_syncs, &cs->link);
 	return cs;
 }
@@ -87,6 +88,8 @@ static void on_catalog_events(struct replica_request *a, const struct ipc_reply 
 
 static void follow_catalog(struct catalog_sync *cs)
 {
+	if (cs->publishing || cs->follow.id != 0)
+		return;
 	cs->cursor.session = cs->session;
 	cs->cursor.stream = MCP_STREAM_CATALOG;
 	cs->cursor.await_session = true;
@@ -132,14 +135,14 @@ static void on_session_read(struct replica_request *a, const struct ipc_reply *r
 	}
 	if (!published)
 		upstream_import_lists(cs->provider, NULL);
-	if (cs->follow.id == 0 && !is_cluster_scoped(cs))
+	if (!is_cluster_scoped(cs))
 		follow_catalog(cs);
 }
 
-void catalog_sync_poll(struct gateway *gw, struct provider *p, const char *name, bool is_local)
+void catalog_sync_poll(struct gateway *gw, struct provider *p, bool is_local)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
-	struct catalog_sync *cs = get_or_create_sync(gw, p, name);
+	struct catalog_sync *cs = get_or_create_sync(gw, p);
 
 	if (cs == NULL)
 		return;
@@ -148,7 +151,9 @@ void catalog_sync_poll(struct gateway *gw, struct provider *p, const char *name,
 		cs->read.on_reply = on_session_read;
 		frontend_read_session(gw->frontend, &cs->read, &cs->session, MCP_KEY_PREFIX, 1);
 	}
-	if (!is_cluster_scoped(cs) || placement_lookup_pending(&cs->lookup))
+	if (!is_cluster_scoped(cs) && cs->read.id == 0 && cs->read_us != 0)
+		follow_catalog(cs);
+	if (!is_cluster_scoped(cs) || cs->publishing || placement_lookup_pending(&cs->lookup))
 		return;
 	if (!is_local && cs->follow.id == 0)
 		find_owner(cs, 0);
@@ -192,6 +197,7 @@ void catalog_sync_recheck_owners(struct gateway *gw)
 struct catalog_update {
 	struct append append; /* must be the first member */
 	struct state_write create_session;
+	struct catalog_sync *sync;
 };
 
 static void on_session_created(struct state_write *call, enum status st,
@@ -206,36 +212,68 @@ static void on_session_created(struct state_write *call, enum status st,
 		append_retry(&update->append);
 }
 
+static void publish_next(struct catalog_sync *cs);
+
 static void on_published(struct append *a, enum status st, const struct store_reply *reply)
 {
 	struct catalog_update *update = CONTAINER_OF(a, struct catalog_update, append);
+	struct catalog_sync *cs = update->sync;
 
-	if (st == ST_OK && reply->result == RESULT_NOT_FOUND) {
+	if (st == ST_CLOSED || a->gateway->closing) {
+		append_free(a);
+	} else if (st == ST_OK && reply->result == RESULT_NOT_FOUND) {
 		memset(&update->create_session, 0, sizeof update->create_session);
 		update->create_session.id = a->target.session;
 		update->create_session.done = on_session_created;
 		gateway_create_internal_session(a->gateway, &update->create_session, NULL);
-	} else if (st != ST_OK && st != ST_CLOSED && st != ST_INVALID) {
+	} else if (st != ST_OK && st != ST_INVALID) {
 		append_retry(a);
 	} else {
+		if (st == ST_OK && reply->result == RESULT_OK)
+			cs->cursor.after = reply->detail;
+		else
+			gateway_log_warning(cs->gateway, cs->provider,
+			                    "cannot replicate the catalog",
+			                    st == ST_OK ? store_result_text(reply->result)
+			                                : "its lists exceed 16 MiB");
 		append_free(a);
+		publish_next(cs);
 	}
 }
 
-void catalog_sync_publish(struct gateway *gw, const char *name, json_t *lists)
+/* Updates are written one at a time, and the stream is not followed meanwhile. Earlier events are
+ * superseded, and applying them would briefly undo this node's newer lists. */
+static void publish_next(struct catalog_sync *cs)
 {
-	struct catalog_update *update = calloc(1, sizeof *update);
+	struct catalog_update *update = cs->next_update == NULL ? NULL : calloc(1, sizeof *update);
 
+	cs->publishing = update != NULL;
 	if (update == NULL)
 		return;
-	update->append.gateway = gw;
-	update->append.target.session = upstream_session_id(gw, name);
+	frontend_cancel_request(cs->gateway->frontend, &cs->follow);
+	update->sync = cs;
+	update->append.gateway = cs->gateway;
+	update->append.target.session = cs->session;
 	update->append.target.stream = MCP_STREAM_CATALOG;
 	update->append.keep = 1;
 	update->append.done = on_published;
 	buf_init(&update->append.event, SIZE_MAX);
-	rpc_put_value(&update->append.event, lists);
+	rpc_put_value(&update->append.event, cs->next_update);
+	json_decref(cs->next_update);
+	cs->next_update = NULL;
 	append_begin(&update->append);
+}
+
+void catalog_sync_publish(struct gateway *gw, struct provider *p, json_t *lists)
+{
+	struct catalog_sync *cs = gw->closing ? NULL : get_or_create_sync(gw, p);
+
+	if (cs == NULL)
+		return;
+	json_decref(cs->next_update);
+	cs->next_update = json_incref(lists);
+	if (!cs->publishing)
+		publish_next(cs);
 }
 
 void catalog_sync_close_all(struct gateway *gw)
@@ -247,6 +285,7 @@ void catalog_sync_close_all(struct gateway *gw)
 
 		placement_lookup_cancel(&cs->lookup);
 		queue_remove(front);
+		json_decref(cs->next_update);
 		free(cs);
 	}
 }

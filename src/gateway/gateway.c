@@ -1,6 +1,7 @@
 /* Gateway lifecycle and periodic work. */
 #include "gateway/gateway.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,8 +10,9 @@
 
 #include "gateway/internal.h"
 #include "gateway/placement_policy.h"
+#include "gateway/transport/request.h"
 #include "provider/exec_config.h"
-#include "upstream/upstream.h"
+#include "upstream/catalog.h"
 
 enum { STATS_INTERVAL_US = 1000000 };
 
@@ -36,6 +38,7 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 	queue_init(&gw->backlog.messages);
 	queue_init(&gw->result_cache.results);
 	queue_init(&gw->catalog_syncs);
+	queue_init(&gw->awaiting_upstreams);
 	for (size_t i = 0; i < GATEWAY_BUCKETS; i++) {
 		queue_init(&gw->calls_by_stream[i]);
 		queue_init(&gw->session_streams[i]);
@@ -59,22 +62,6 @@ void gateway_free(struct gateway *gw)
 	free(gw);
 }
 
-json_t *build_initialize_result(const struct gateway *gw, enum mcp_version v)
-{
-	const bool skills = catalog_count(gw->config.catalog, CATALOG_SKILL) > 0;
-	struct buf text;
-	json_t *result;
-
-	buf_init(&text, SIZE_MAX);
-	if (gw->instructions != NULL)
-		buf_printf(&text, "%s", gw->instructions);
-	if (gw->config.upstreams != NULL)
-		upstream_set_append_instructions(gw->config.upstreams, &text);
-	result = mcp_handshake_result(v, text.len == 0 ? NULL : buf_text(&text), skills);
-	buf_close(&text);
-	return result;
-}
-
 /* --- Upstream callbacks ---------------------------------------------------------------------- */
 
 static void on_upstream_log(void *arg, enum upstream_log_level level, const char *text)
@@ -84,32 +71,56 @@ static void on_upstream_log(void *arg, enum upstream_log_level level, const char
 	frontend_log(gw->frontend, (char)('0' + level), text);
 }
 
-/* Notify only local clients: each node learns of a list change from its own instance. */
-static void on_upstream_list_changed(void *arg, const char *list)
+void gateway_log_warning(const struct gateway *gw, const struct provider *upstream,
+                         const char *problem, const char *cause)
 {
-	json_t *change = json_pack("{s:s}", "list", list);
+	char text[UPSTREAM_REASON_MAX];
+
+	(void)snprintf(text, sizeof text, "%.64s: %s: %s", upstream_name(upstream), problem, cause);
+	frontend_log(gw->frontend, (char)('0' + UPSTREAM_LOG_WARNING), text);
+}
+
+/* Notify only local clients: each node applies a change of the catalog itself. */
+static void on_upstream_list_changed(void *arg, const struct provider *p, const char *list)
+{
+	json_t *change = json_pack("{s:s, s:s}", "list", list, "upstream", upstream_name(p));
 
 	subscriptions_notify_local(arg, change);
 	json_decref(change);
 }
 
-/* Broadcast the update, because a subscriber's stream may be on another node. */
-static void on_upstream_resource_updated(void *arg, const char *uri)
+/* Publish the notification, because the recipient's stream may be on another node. */
+static void on_upstream_notification(void *arg, const struct provider *p,
+                                     const struct affinity_key *owner, json_t *change)
 {
-	subscriptions_broadcast(arg, NULL, uri);
+	subscriptions_publish(arg, p, owner, change);
 }
 
-static void on_upstream_sync(void *arg, struct provider *p, const char *name, bool is_local)
+static void on_upstream_sync(void *arg, struct provider *p, bool is_local)
 {
 	const struct gateway *gw = arg;
 
 	placement_policy_add_upstream(gw->policy, p);
-	catalog_sync_poll(arg, p, name, is_local);
+	catalog_sync_poll(arg, p, is_local);
 }
 
-static void on_upstream_catalog(void *arg, const char *name, json_t *lists)
+static void on_upstream_catalog(void *arg, struct provider *p, json_t *lists)
 {
-	catalog_sync_publish(arg, name, lists);
+	catalog_sync_publish(arg, p, lists);
+}
+
+static bool on_upstream_overrides(void *arg, struct provider *p, const struct affinity_key *owner,
+                                  const json_t *overrides)
+{
+	return overrides_store(arg, p, owner, overrides);
+}
+
+static json_t *get_client_capabilities(void *arg, struct provider *p,
+                                       const struct affinity_key *owner)
+{
+	const struct placement_key key = placement_key_of_instance(p, owner);
+
+	return placement_client_capabilities(arg, &key);
 }
 
 /* Send upstream statistics to the replica, at most once per second. */
@@ -152,9 +163,11 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	const struct upstream_set_ops ops = {.arg = gw,
 	                                     .log = on_upstream_log,
 	                                     .on_list_changed = on_upstream_list_changed,
-	                                     .on_resource_updated = on_upstream_resource_updated,
+	                                     .on_notification = on_upstream_notification,
 	                                     .poll_cluster = on_upstream_sync,
 	                                     .publish_lists = on_upstream_catalog,
+	                                     .store_overrides = on_upstream_overrides,
+	                                     .client_capabilities = get_client_capabilities,
 	                                     .now_us = gateway_now_us};
 
 	gw->frontend = f;
@@ -219,6 +232,7 @@ static void gateway_tick(void *arg)
 	if (gw->config.upstreams != NULL) {
 		upstream_set_tick(gw->config.upstreams);
 		report_upstream_stats(gw);
+		request_resume_parked(&gw->awaiting_upstreams);
 	}
 	placement_policy_tick(gw->policy);
 	update_accepting(gw);
@@ -281,11 +295,6 @@ static void gateway_close(void *arg)
 		upstream_set_close(gw->config.upstreams);
 	timer_queue_close(gw->journal_timers);
 	timer_queue_close(gw->upgrade_timers);
-}
-
-json_t *gateway_catalog_names(const struct gateway *gw)
-{
-	return catalog_names(gw->config.catalog, false);
 }
 
 const struct frontend_service_ops gateway_service = {.open = gateway_open,

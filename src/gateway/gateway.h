@@ -76,6 +76,8 @@ void gateway_handle_request(struct frontend *f, uint64_t connection,
 enum { MCP_BODY_MAX = 16 << 20 }; /* maximum request body size in bytes */
 /* Path of the HTTP+SSE transport of MCP 2024-11-05. */
 #define LEGACY_SSE_PATH "/sse"
+/* Path that is followed by the name of an upstream, to use that upstream alone. */
+#define MCP_UPSTREAM_PATH "/mcp/"
 /* The struct route entries of the MCP endpoints, for inclusion in a route table. */
 #define MCP_ROUTES                                                                             \
 	{"/mcp",                                                                               \
@@ -85,6 +87,13 @@ enum { MCP_BODY_MAX = 16 << 20 }; /* maximum request body size in bytes */
 	 {.body_max = MCP_BODY_MAX, .long_running = true},                                     \
 	 gateway_handle_request,                                                               \
 	 gateway_admit},                                                                       \
+	    {MCP_UPSTREAM_PATH,                                                                \
+	     NULL,                                                                             \
+	     1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_POST | 1U << HTTP_METHOD_DELETE |       \
+	         1U << HTTP_METHOD_OPTIONS,                                                    \
+	     {.body_max = MCP_BODY_MAX, .long_running = true},                                 \
+	     gateway_handle_request,                                                           \
+	     gateway_admit},                                                                   \
 	    {LEGACY_SSE_PATH,                                                                  \
 	     "Legacy HTTP+SSE transport (MCP 2024-11-05)",                                     \
 	     1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_OPTIONS,                                \

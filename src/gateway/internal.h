@@ -5,7 +5,9 @@
  *   session_write.c         requests that modify a session
  *   placement.c             assignment of stateful instances to nodes
  *   placement_watch.c       routing of resource subscriptions to those nodes
- *   resolve.c               catalog lookups, list and completion methods
+ *   resolve.c               catalog lookups, list and completion methods (resolve.h)
+ *   endpoint.c              /mcp and /mcp/NAME
+ *   overrides.c             replication of the lists of a client's own instance
  *   catalog_sync.c          replication of upstream catalogs
  *   subscriptions.c         list and resource change notifications
  *   admin_tools.c           tools that report this node's status
@@ -124,19 +126,20 @@ struct gateway {
 	struct queue placements[GATEWAY_BUCKETS]; /* hashed by session ID */
 	struct placement_policy *policy;          /* owned */
 	int64_t stats_reported_us;                /* when upstream statistics were last reported */
-	bool closing;               /* gateway_close() was called: start no more writes */
-	bool catalog_unavailable;   /* the replica rejected the last catalog read */
-	struct queue catalog_syncs; /* struct catalog_sync, one per upstream */
-	uint64_t process;           /* cluster-wide ID of this process, from the replica */
-	size_t retained_bytes;      /* sum of all struct retained */
-	uint64_t request_id_prefix; /* random, so that request IDs are unique in the cluster */
-	uint64_t requests;          /* number of requests received */
+	bool closing;                    /* gateway_close() was called: start no more writes */
+	bool catalog_unavailable;        /* the replica rejected the last catalog read */
+	struct queue awaiting_upstreams; /* requests parked while an upstream starts */
+	struct queue catalog_syncs;      /* struct catalog_sync, one per upstream */
+	uint64_t process;                /* cluster-wide ID of this process, from the replica */
+	size_t retained_bytes;           /* sum of all struct retained */
+	uint64_t request_id_prefix;      /* random, so that request IDs are unique in the cluster */
+	uint64_t requests;               /* number of requests received */
 	int64_t last_tick_us;
 };
 
-/* Build the result of `initialize` for protocol version v, including the instructions of the
- * gateway and its upstreams. Returns a new reference. */
-json_t *build_initialize_result(const struct gateway *gw, enum mcp_version v);
+/* Log a warning about an upstream. */
+void gateway_log_warning(const struct gateway *gw, const struct provider *upstream,
+                         const char *problem, const char *cause);
 
 /* The memory charged for one pending JSON-RPC message against the node's limit for parsed requests.
  * A zeroed struct holds no charge. */
@@ -195,7 +198,8 @@ CHECKED enum status admin_tools_open(struct gateway *gw, struct admin_tools **re
 /* Session key for the capabilities of a legacy SSE client, whose session is created before it sends
  * `initialize`. */
 #define MCP_KEY_CLIENT "mcp/client"
-/* Prefix of the session keys that record resource subscriptions. The resource URI follows it. */
+/* Prefix of the session keys that record resource subscriptions. The URI that the client used
+ * follows it, and the value is from subscriptions_put_target(). */
 #define MCP_KEY_RESOURCE "mcp/resource/"
 /* IDs of a session's event streams. MCP_STREAM_SESSION carries messages to the client that belong
  * to no call. */
@@ -229,6 +233,9 @@ struct mcp_session {
 unsigned mcp_log_level_parse(const char *name);
 /* Convert a client's "capabilities" object to a bitmask of enum client_capability. */
 unsigned client_capabilities_parse(const json_t *declared);
+/* Return the capabilities that the client of a stored session declared, as a new reference, or NULL
+ * if it declared none. */
+json_t *mcp_session_capabilities(struct ipc_session stored);
 /* Decode a session read from the replica into *ret. Returns false if it belongs to another
  * principal or is not an MCP client session. */
 bool mcp_session_decode(const struct session_id *id, struct ipc_session stored,
@@ -244,6 +251,7 @@ enum tasks_request { TASKS_NONE, TASKS_CREATE, TASKS_GET, TASKS_UPDATE, TASKS_CA
 struct response {
 	struct frontend_client client;
 	struct gateway *gateway;
+	const char *endpoint; /* NAME of /mcp/NAME, or NULL */
 	enum mcp_version version;
 	bool streaming;           /* the SSE headers have been sent */
 	bool keep_open;           /* stay open even when no calls are pending */
@@ -263,12 +271,13 @@ struct response {
 	struct replica_request *resume_read; /* pending read for resumption, or NULL */
 
 	/* For streams that belong to no call, such as a session's GET stream: */
-	struct queue listener_link;    /* in gateway.listeners, or unlinked */
-	json_t *filter;                /* notifications to deliver; owned; NULL means all */
-	json_t *changed_uris;          /* to check against subscriptions; owned; may be NULL */
-	enum tasks_request task;       /* requested task operation */
-	struct queue session_link;     /* in gateway.session_streams, or unlinked */
-	struct replica_request follow; /* waits for events on the session's stream */
+	struct queue listener_link; /* in gateway.listeners, or unlinked */
+	json_t *filter;             /* notifications to deliver; owned; NULL means all */
+	json_t *changed_uris;       /* changes to check against subscriptions; owned; may be NULL */
+	json_t *targets; /* subscriptions_put_target() of each URI in filter; owned; may be NULL */
+	enum tasks_request task;             /* requested task operation */
+	struct queue session_link;           /* in gateway.session_streams, or unlinked */
+	struct replica_request follow;       /* waits for events on the session's stream */
 	struct replica_request session_read; /* keeps the session alive; reads subscriptions */
 	struct stream_cursor cursor;
 	int64_t refreshed_us;
@@ -505,11 +514,27 @@ uint64_t placement_local_epoch(struct gateway *gw, const struct placement_key *k
  * notice goes through a replicated stream and is retried until it is stored. */
 void placement_send_subscription(struct gateway *gw, const struct placement_key *key,
                                  uint64_t process, const char *uri, bool subscribe);
-/* Subscribe to or unsubscribe from a resource on the upstream instance that serves this client, on
- * whichever node it runs. principal is from gateway_principal_digest(). Failures are not
- * reported. */
-void placement_set_subscription(struct gateway *gw, const struct mcp_session *s, uint64_t principal,
+/* Subscribe to or unsubscribe from a resource on an upstream instance, on whichever node it runs.
+ * Failures are not reported. */
+void placement_set_subscription(struct gateway *gw, const struct placement_key *key,
                                 const char *uri, bool subscribe);
+/* Return the key of the instance of p that belongs to a session or principal. Of its session, only
+ * the ID is set: that of the stored session that holds the placement. */
+static inline struct placement_key placement_key_of_instance(struct provider *p,
+                                                             const struct affinity_key *owner)
+{
+	struct placement_key key = {.provider = p, .affinity = *owner};
+
+	memcpy(key.session.id.bytes, owner->id, sizeof key.session.id.bytes);
+	return key;
+}
+/* Return whether the instance is attached to this node, under the placement that session records.
+ */
+bool placement_is_current(struct gateway *gw, const struct placement_key *key,
+                          struct ipc_session session);
+/* Return the capabilities that the client of a local instance declared, borrowed until the instance
+ * is detached. Returns NULL if they are unknown. */
+json_t *placement_client_capabilities(struct gateway *gw, const struct placement_key *key);
 /* Return the ID of the internal session that holds the named upstream's catalog and cluster-wide
  * placement. The ID is the same on all nodes. */
 struct session_id upstream_session_id(const struct gateway *gw, const char *name);
@@ -532,14 +557,14 @@ bool gateway_catalog_ready(const void *arg);
 
 /* Catalog replication (catalog_sync.c) */
 
-/* Keep this node's copy of the named upstream's replicated catalog up to date. If the upstream has
+/* Keep this node's copy of upstream p's replicated catalog up to date. If the upstream has
  * a single cluster-wide instance, also ensure that some node runs it; is_local is true if this node
  * does. Called periodically. */
-void catalog_sync_poll(struct gateway *gw, struct provider *p, const char *name, bool is_local);
+void catalog_sync_poll(struct gateway *gw, struct provider *p, bool is_local);
 
-/* Replicate the tool, prompt and resource lists of the named upstream to all nodes, asynchronously.
+/* Replicate the tool, prompt and resource lists of upstream p to all nodes, asynchronously.
  * lists is borrowed. */
-void catalog_sync_publish(struct gateway *gw, const char *name, json_t *lists);
+void catalog_sync_publish(struct gateway *gw, struct provider *p, json_t *lists);
 
 /* Return the provider of the stateful upstream with this name, or NULL if there is none, it was
  * removed from the configuration, or it fails to start on this node. */
@@ -622,20 +647,12 @@ bool gateway_validate_arguments(struct response *r, const json_t *root,
 
 /* Send the serialized result of request id to r, adapted to its protocol version, and release r. */
 void gateway_send_result(struct response *r, const json_t *id, const struct buf *result);
-/* Handle a list method, such as tools/list, of any protocol version and send the result to r. */
-void gateway_handle_list(struct response *r, const struct rpc_message *message,
-                         enum catalog_kind kind);
-/* Return whether the array of URIs of one subscriptions/listen request is small enough to route. */
-bool gateway_subscriptions_within_limits(const struct gateway *gw, const json_t *uris);
-/* Handle a completion/complete request and send the result to r. */
-void gateway_handle_completion(struct response *r, const struct rpc_message *message);
-/* Return the catalog entry that the JSON-RPC request in root refers to. On failure, return NULL
+/* Return the catalog entry that the JSON-RPC request in root refers to, following the route in its
+ * context if it has one. The entry is borrowed until the next resolution. On failure, return NULL
  * with a JSON-RPC error in *ret_code and *ret_reason. NULL with *ret_code set to 0 means that
  * providers do not handle this request. */
 const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json_t *root,
                                             int *ret_code, const char **ret_reason);
-/* Return the resource or resource template that matches uri, or NULL if there is none. */
-const struct catalog_entry *catalog_resolve_resource(const struct gateway *gw, const char *uri);
 
 /* Sessionless requests of MCP 2026-07-28 (transport/modern.c) */
 
@@ -699,6 +716,16 @@ void tasks_handle_request(struct response *r, const struct rpc_message *message,
 /* Notify subscribed clients on all nodes of a change. If uri is not NULL, that resource was
  * updated. Otherwise list names the list that changed: "tools", "prompts" or "resources". */
 void subscriptions_broadcast(struct gateway *gw, const char *list, const char *uri);
+/* Send a change (see subscriptions.c) to its recipients on all nodes. upstream is its origin, or
+ * NULL. owner is the only recipient, or NULL for all clients. Takes ownership of change. */
+void subscriptions_publish(struct gateway *gw, const struct provider *upstream,
+                           const struct affinity_key *owner, json_t *change);
+/* Append the target of a subscription to b: the name of the upstream, which is NULL for the node's
+ * own providers, a NUL, and the URI that the upstream uses. */
+void subscriptions_put_target(struct buf *b, const char *upstream, const char *uri);
+/* Return whether a subscription's target is on this upstream. If so, point *ret_uri at its URI. */
+bool subscriptions_parse_target(struct bytes_view target, const char *upstream,
+                                struct bytes_view *ret_uri);
 /* Send change notifications on r until its client disconnects. filter is an object such as
  * {"toolsListChanged": true}, to which r adds a reference. NULL selects all list changes and the
  * session's resource subscriptions. */
@@ -733,10 +760,12 @@ void erlang_registry_free(struct gateway *gw);
 
 /* Handle GET /mcp: open the session's SSE stream, or resume a stream from Last-Event-ID. */
 void gateway_handle_get(struct gateway *gw, uint64_t connection, const struct http_head *head,
-                        const struct session_id *session, const char *principal);
+                        const struct session_id *session, const char *principal,
+                        const char *endpoint);
 /* A client's request to open or resume an SSE stream. The session has not been validated yet. */
 struct stream_request {
 	struct session_id session;
+	const char *endpoint;     /* NAME of /mcp/NAME, or NULL */
 	struct sse_event_id last; /* last event that the client received */
 	bool legacy_sse;          /* the client uses MCP 2024-11-05 */
 };
@@ -756,7 +785,8 @@ void gateway_create_internal_session(struct gateway *gw, struct state_write *cal
 /* Handle `initialize`: create a session owned by principal, and respond with its Mcp-Session-Id
  * once it is committed. */
 void gateway_handle_initialize(struct gateway *gw, uint64_t connection,
-                               const struct rpc_message *message, const char *principal);
+                               const struct rpc_message *message, const char *principal,
+                               const char *endpoint);
 
 /* Handle DELETE /mcp: delete the session given by Mcp-Session-Id. Responds with 404 if it does not
  * exist or belongs to another principal. */
@@ -771,11 +801,6 @@ void gateway_handle_set_level(struct gateway *gw, uint64_t connection, const str
 void gateway_handle_legacy_initialize(struct gateway *gw, uint64_t connection,
                                       const struct mcp_session *s,
                                       const struct rpc_message *message);
-/* Handle resources/subscribe, or resources/unsubscribe if subscribe is false. Updates the session
- * and the upstream, and responds once the session change is committed. */
-void gateway_handle_subscribe(struct gateway *gw, uint64_t connection, const struct mcp_session *s,
-                              const char *principal, const struct rpc_message *message,
-                              bool subscribe);
 /* Append e to a call's journal on behalf of a client. Once it is committed, respond with an empty
  * result for JSON-RPC request id, or with 202 if id is NULL. */
 void gateway_append_client_event(struct gateway *gw, uint64_t connection,

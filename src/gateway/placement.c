@@ -14,7 +14,7 @@
 #include "gateway/placement_policy.h"
 #include "os/subprocess_watchdog.h"
 #include "store/limits.h"
-#include "upstream/upstream.h"
+#include "upstream/catalog.h"
 
 enum {
 	NOTICES_RETAINED = 64,    /* per session; the owner reads them immediately */
@@ -42,7 +42,8 @@ struct placement {
 	uint64_t assigned_to; /* other process that this node last wrote, until it is told */
 	uint64_t epoch;       /* if local: revision of the placement key */
 	char principal[MCP_PRINCIPAL_MAX]; /* if local: the session's principal */
-	struct queue lookups;              /* struct placement_lookup */
+	json_t *capabilities; /* if local: those of the session's client; owned; may be NULL */
+	struct queue lookups; /* struct placement_lookup */
 	struct replica_request read;
 	struct state_write write;
 	unsigned admitted;             /* calls between placement_admit() and placement_leave() */
@@ -153,13 +154,14 @@ static void detach_instance(struct placement *p)
 	if (!p->is_local)
 		return;
 	p->is_local = false;
+	json_decref(p->capabilities);
+	p->capabilities = NULL;
 	frontend_cancel_request(p->gateway->frontend, &p->follow);
 	affinity_of(p)->detach(p->key.provider, &p->key.affinity);
 }
 
 static void handle_notice(struct placement *p, struct bytes_view event)
 {
-	struct upstream_set *upstreams = p->gateway->config.upstreams;
 	const char *name = affinity_of(p)->name;
 	struct cursor c = cursor_of(event.at, event.len);
 	char uri[SESSION_KEY_MAX];
@@ -175,9 +177,10 @@ static void handle_notice(struct placement *p, struct bytes_view event)
 	if (type == NOTICE_MOVED) {
 		if (number > p->epoch)
 			detach_instance(p);
-	} else if (number == p->gateway->process && upstreams != NULL) {
+	} else if (number == p->gateway->process && provider_is_upstream(p->key.provider)) {
 		(void)snprintf(uri, sizeof uri, "%.*s", (int)c.left, (const char *)c.at);
-		upstream_set_subscribe(upstreams, &p->key.affinity, uri, type == NOTICE_SUBSCRIBE);
+		upstream_subscribe(p->key.provider, &p->key.affinity, uri,
+		                   type == NOTICE_SUBSCRIBE);
 	}
 }
 
@@ -220,18 +223,15 @@ static void restore_subscriptions(struct placement *p, struct ipc_session sessio
 	const size_t skip = sizeof MCP_KEY_RESOURCE - 1;
 	struct ipc_key key;
 
-	while (p->gateway->config.upstreams != NULL && ipc_next_key(&session, &key)) {
-		const struct catalog_entry *entry;
+	while (provider_is_upstream(p->key.provider) && ipc_next_key(&session, &key)) {
+		struct bytes_view target;
 		char uri[SESSION_KEY_MAX];
 
-		if (key.name.len <= skip || memcmp(key.name.at, MCP_KEY_RESOURCE, skip) != 0)
+		if (key.name.len <= skip || memcmp(key.name.at, MCP_KEY_RESOURCE, skip) != 0 ||
+		    !subscriptions_parse_target(key.value, affinity_of(p)->name, &target))
 			continue;
-		(void)snprintf(uri, sizeof uri, "%.*s", (int)(key.name.len - skip),
-		               (const char *)key.name.at + skip);
-		entry = catalog_resolve_resource(p->gateway, uri);
-		if (entry != NULL && entry->provider == p->key.provider)
-			upstream_set_subscribe(p->gateway->config.upstreams, &p->key.affinity, uri,
-			                       true);
+		(void)snprintf(uri, sizeof uri, "%.*s", (int)target.len, (const char *)target.at);
+		upstream_subscribe(p->key.provider, &p->key.affinity, uri, true);
 	}
 }
 
@@ -247,6 +247,7 @@ static void attach_instance(struct placement *p, struct ipc_session session,
 	               (const char *)session.principal.at);
 	p->cursor.after = 0;
 	p->is_local = true;
+	p->capabilities = mcp_session_capabilities(session);
 	affinity_of(p)->attach(p->key.provider, &p->key.affinity, state_lost);
 	restore_subscriptions(p, session);
 	if (state_lost)
@@ -549,6 +550,24 @@ void placement_leave(struct placement *p)
 		p->admitted--;
 }
 
+bool placement_is_current(struct gateway *gw, const struct placement_key *key,
+                          struct ipc_session session)
+{
+	const struct placement *p = find_entry(gw, key, &key->session.id);
+	struct ipc_key stored;
+	uint64_t process;
+
+	return p != NULL && p->is_local && find_key(session, key->provider, &stored, &process) &&
+	       stored.revision == p->epoch;
+}
+
+json_t *placement_client_capabilities(struct gateway *gw, const struct placement_key *key)
+{
+	const struct placement *p = find_entry(gw, key, &key->session.id);
+
+	return p == NULL ? NULL : p->capabilities;
+}
+
 uint64_t placement_local_epoch(struct gateway *gw, const struct placement_key *key,
                                const char *principal)
 {
@@ -668,6 +687,7 @@ void placement_tick(struct gateway *gw)
  * lookups are freed with their calls. */
 static void close_placement(struct placement *p)
 {
+	json_decref(p->capabilities);
 	queue_remove(&p->lookups);
 	queue_remove(&p->link);
 	free(p);

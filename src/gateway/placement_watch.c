@@ -21,26 +21,21 @@ static void on_owner_found(struct placement_lookup *p, uint64_t process, enum st
 
 	(void)st; /* on failure, the next call restores the subscription from the session */
 	if (process == change->gateway->process && process != 0)
-		upstream_set_subscribe(change->gateway->config.upstreams, &change->key.affinity,
-		                       change->uri, change->subscribe);
+		upstream_subscribe(change->key.provider, &change->key.affinity, change->uri,
+		                   change->subscribe);
 	else if (process != 0)
 		placement_send_subscription(change->gateway, &change->key, process, change->uri,
 		                            change->subscribe);
 	free(change);
 }
 
-void placement_set_subscription(struct gateway *gw, const struct mcp_session *s, uint64_t principal,
+void placement_set_subscription(struct gateway *gw, const struct placement_key *key,
                                 const char *uri, bool subscribe)
 {
-	const struct catalog_entry *entry = catalog_resolve_resource(gw, uri);
-	struct affinity_key affinity;
 	struct subscription_change *change;
 
-	if (gw->config.upstreams == NULL || entry == NULL)
-		return;
-	affinity = gateway_affinity_key(entry->provider, s, principal);
-	if (entry->provider->affinity == NULL) {
-		upstream_set_subscribe(gw->config.upstreams, &affinity, uri, subscribe);
+	if (key->provider->affinity == NULL) {
+		upstream_subscribe(key->provider, &key->affinity, uri, subscribe);
 		return;
 	}
 	change = calloc(1, sizeof *change);
@@ -48,7 +43,7 @@ void placement_set_subscription(struct gateway *gw, const struct mcp_session *s,
 		return;
 	change->lookup.on_complete = on_owner_found;
 	change->gateway = gw;
-	change->key = (struct placement_key){entry->provider, *s, affinity};
+	change->key = *key;
 	change->subscribe = subscribe;
 	(void)snprintf(change->uri, sizeof change->uri, "%s", uri);
 	placement_find(gw, &change->key, 0, &change->lookup);

@@ -1,83 +1,292 @@
 /* Resolves requests to catalog entries, and serves the list and completion methods. */
+#include "gateway/resolve.h"
+
+#include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
-#include "gateway/internal.h"
+#include "mcp/context.h"
+#include "mcp/params.h"
+#include "upstream/catalog.h"
 
-/* Return the prompt or resource template that a completion request refers to, or NULL if there is
- * none. */
-static const struct catalog_entry *find_completion_target(const struct gateway *gw,
-                                                          const json_t *params)
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+
+/* --- Views ----------------------------------------------------------------------------------- */
+
+static void apply_overrides(struct catalog_view *view, const struct ipc_session *stored)
 {
-	const json_t *ref = json_object_get(params, "ref");
-	const char *name = json_string_value(json_object_get(ref, "name"));
-	const char *uri = json_string_value(json_object_get(ref, "uri"));
+	const size_t skip = sizeof MCP_KEY_LISTS - 1;
+	struct ipc_session session;
+	struct ipc_key key;
 
-	if (name != NULL)
-		return catalog_find(gw->config.catalog, CATALOG_PROMPT, name);
-	return uri == NULL ? NULL : catalog_find(gw->config.catalog, CATALOG_TEMPLATE, uri);
+	if (stored == NULL)
+		return;
+	session = *stored;
+	while (ipc_next_key(&session, &key)) {
+		if (key.name.len <= skip || memcmp(key.name.at, MCP_KEY_LISTS, skip) != 0)
+			continue;
+		for (struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
+			if (s->name != NULL && strlen(s->name) == key.name.len - skip &&
+			    memcmp(s->name, key.name.at + skip, key.name.len - skip) == 0)
+				upstream_apply_overrides(s, key.value);
+		}
+	}
 }
 
-const struct catalog_entry *catalog_resolve_resource(const struct gateway *gw, const char *uri)
+/* The caller frees the view's sources. */
+static struct catalog_view open_view(const struct gateway *gw, const struct catalog_client *client)
 {
-	const struct catalog_entry *entry = catalog_find(gw->config.catalog, CATALOG_RESOURCE, uri);
+	struct catalog_view view =
+	    upstream_set_view(gw->config.upstreams, gw->config.catalog, client->endpoint);
 
-	return entry != NULL ? entry : catalog_match(gw->config.catalog, uri);
+	apply_overrides(&view, client->session);
+	apply_overrides(&view, client->user);
+	return view;
+}
+
+/* --- Targets --------------------------------------------------------------------------------- */
+
+/* What a request refers to. */
+struct target {
+	enum catalog_kind kind; /* CATALOG_METHOD if it refers to nothing in the catalog */
+	const json_t *name;
+	bool is_completion;
+};
+
+static struct target target_of(const char *method, const json_t *params)
+{
+	const json_t *ref = json_object_get(params, "ref");
+
+	if (strcmp(method, "tools/call") == 0)
+		return (struct target){CATALOG_TOOL, json_object_get(params, "name"), false};
+	if (strcmp(method, "prompts/get") == 0)
+		return (struct target){CATALOG_PROMPT, json_object_get(params, "name"), false};
+	if (strcmp(method, "resources/read") == 0 || strcmp(method, "resources/subscribe") == 0)
+		return (struct target){CATALOG_RESOURCE, json_object_get(params, "uri"), false};
+	if (strcmp(method, "skills/get") == 0)
+		return (struct target){CATALOG_SKILL, json_object_get(params, "uri"), false};
+	if (strcmp(method, "completion/complete") != 0)
+		return (struct target){CATALOG_METHOD, NULL, false};
+	if (json_is_string(json_object_get(ref, "name")))
+		return (struct target){CATALOG_PROMPT, json_object_get(ref, "name"), true};
+	return (struct target){CATALOG_TEMPLATE, json_object_get(ref, "uri"), true};
+}
+
+static struct resolution failure(int code, const char *reason)
+{
+	return (struct resolution){.code = code, .reason = reason};
+}
+
+static struct resolution not_found(enum catalog_kind kind, const struct catalog_route *route)
+{
+	static const char *const reasons[CATALOG_KINDS] = {[CATALOG_TOOL] = "Unknown tool",
+	                                                   [CATALOG_RESOURCE] =
+	                                                       "Resource not found",
+	                                                   [CATALOG_PROMPT] = "Unknown prompt",
+	                                                   [CATALOG_SKILL] = "Unknown skill"};
+
+	if (kind == CATALOG_TOOL && route->source != NULL)
+		return failure(RPC_INVALID_PARAMS,
+		               "Unknown tool: an upstream has not listed its tools yet. Run "
+		               "`erlmcp-admin upstreams` for its state");
+	return failure(kind == CATALOG_RESOURCE ? RPC_RESOURCE_NOT_FOUND : RPC_INVALID_PARAMS,
+	               reasons[kind]);
+}
+
+/* The upstream decides whether a resource exists. On /mcp/NAME, it also decides on tools and
+ * prompts, unless a filter could be evaded by a spelling that only the upstream accepts. An
+ * unlisted tool counts as mutating. */
+static const struct catalog_entry *entry_of(const struct catalog_view *view,
+                                            const struct catalog_route *route,
+                                            enum catalog_kind kind)
+{
+	struct provider *only = view->n == 1 ? view->sources[0].provider : NULL;
+
+	if (route->entry != NULL)
+		return route->entry;
+	if (kind == CATALOG_RESOURCE || kind == CATALOG_TEMPLATE)
+		return route->source == NULL ? NULL
+		                             : upstream_unlisted_entry(route->source->provider,
+		                                                       kind, route->name, true);
+	if (only == NULL || upstream_has_filter(only, kind) ||
+	    strlen(route->name) > CATALOG_NAME_MAX)
+		return NULL;
+	return upstream_unlisted_entry(only, kind, route->name, kind != CATALOG_TOOL);
+}
+
+/* *ret_name receives the target's name without its prefix. */
+static struct resolution resolve_target(struct catalog_view *view, const struct target *t,
+                                        const char **ret_name)
+{
+	const char *name = json_string_value(t->name);
+	struct catalog_route route = {.source = NULL};
+	struct resolution result = {.entry = NULL};
+
+	if (name == NULL && !t->is_completion)
+		return failure(RPC_INVALID_PARAMS,
+		               "params must include name, or uri for a resource");
+	if (t->kind == CATALOG_RESOURCE && json_string_length(t->name) > CATALOG_URI_MAX)
+		return failure(RPC_INVALID_PARAMS, "uri exceeds the limit of 8192 bytes");
+	if (name != NULL && strlen(name) == json_string_length(t->name) &&
+	    strlen(name) <= CATALOG_URI_MAX) {
+		route = catalog_view_find(view, t->kind, name);
+		result.entry = entry_of(view, &route, t->kind);
+	}
+	if (result.entry == NULL && !t->is_completion)
+		result = not_found(t->kind, &route);
+	else if (result.entry != NULL && t->is_completion && !result.entry->provider_validates)
+		result.entry = NULL; /* see gateway_handle_completion() */
+	result.uses_lists = true;
+	result.provisional = route.provisional;
+	*ret_name = route.name;
+	return result;
+}
+
+static bool starts_with_any(const char *method, const char *const *prefixes, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		if (strncasecmp(method, prefixes[i], strlen(prefixes[i])) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Return whether /mcp/NAME may pass this method on to its upstream. */
+static bool may_pass_through(const struct provider *upstream, const char *method)
+{
+	/* The gateway runs these parts of the protocol itself, in one version or another. */
+	static const char *const own[] = {
+	    "initialize",       "ping",           "server/discover",        "notifications/",
+	    "logging/setLevel", "subscriptions/", "resources/subscribe",    "resources/unsubscribe",
+	    "tasks/",           "roots/list",     "sampling/createMessage", "elicitation/create"};
+	static const char *const filtered[] = {"tool", "prompt", "resource", "skill", "completion"};
+
+	if (!mcp_method_is_plain(method) || starts_with_any(method, own, COUNT(own)))
+		return false;
+	return !starts_with_any(method, filtered, COUNT(filtered)) ||
+	       !(upstream_has_filter(upstream, CATALOG_TOOL) ||
+	         upstream_has_filter(upstream, CATALOG_PROMPT) ||
+	         upstream_has_filter(upstream, CATALOG_RESOURCE));
+}
+
+/* Return the kind of upstream entries that a method lists, or CATALOG_METHOD if none. */
+static enum catalog_kind listed_kind(const char *method)
+{
+	static const char *const methods[] = {[CATALOG_TOOL] = "tools/list",
+	                                      [CATALOG_RESOURCE] = "resources/list",
+	                                      [CATALOG_TEMPLATE] = "resources/templates/list",
+	                                      [CATALOG_PROMPT] = "prompts/list"};
+
+	for (size_t kind = 0; kind < COUNT(methods); kind++) {
+		if (strcmp(methods[kind], method) == 0)
+			return (enum catalog_kind)kind;
+	}
+	return CATALOG_METHOD;
+}
+
+/* Resolve a request that names no catalog entry. */
+static struct resolution resolve_method(const struct gateway *gw, const struct catalog_view *view,
+                                        const char *endpoint, const char *method)
+{
+	struct provider *upstream =
+	    endpoint != NULL && view->n == 1 ? view->sources[0].provider : NULL;
+	struct resolution result = {.entry = NULL};
+	const enum catalog_kind kind = listed_kind(method);
+
+	if (kind != CATALOG_METHOD) {
+		result.uses_lists = true;
+		result.provisional = catalog_view_is_provisional(view, kind);
+	} else if (strcmp(method, "initialize") == 0 || strcmp(method, "server/discover") == 0) {
+		result.provisional = gw->config.upstreams != NULL &&
+		                     upstream_set_awaits_handshake(gw->config.upstreams, endpoint);
+	} else if (strcmp(method, "subscriptions/listen") == 0) {
+		result.provisional = catalog_view_is_provisional(view, CATALOG_RESOURCE);
+	} else if (upstream != NULL && may_pass_through(upstream, method)) {
+		result.entry = upstream_unlisted_entry(upstream, CATALOG_METHOD, method, false);
+	}
+	return result;
+}
+
+static struct resolution resolve(const struct gateway *gw, const struct catalog_client *client,
+                                 const json_t *root, const char **ret_name)
+{
+	const char *method = json_string_value(json_object_get(root, "method"));
+	const json_t *params = json_object_get(root, "params");
+	const json_t *meta = json_object_get(params, "_meta");
+	const struct target target = target_of(method, params);
+	struct resolution result;
+	struct catalog_view view;
+
+	*ret_name = method;
+	/* Some serializers write null for an absent field. */
+	if (meta != NULL && !json_is_object(meta) && !json_is_null(meta))
+		return failure(RPC_INVALID_PARAMS, "Invalid params: _meta must be an object");
+	view = open_view(gw, client);
+	if (target.kind == CATALOG_METHOD ||
+	    (target.kind == CATALOG_SKILL && client->endpoint != NULL))
+		result = resolve_method(gw, &view, client->endpoint, method);
+	else
+		result = resolve_target(&view, &target, ret_name);
+	free(view.sources);
+	return result;
+}
+
+struct resolution catalog_resolve_for(const struct gateway *gw, const struct catalog_client *client,
+                                      json_t *root)
+{
+	struct call_route route = {.upstream = NULL};
+	struct resolution result = resolve(gw, client, root, &route.target);
+
+	if (result.entry != NULL && provider_is_upstream(result.entry->provider)) {
+		route.upstream = upstream_name(result.entry->provider);
+		route.read_only = result.entry->read_only;
+	}
+	if (!call_route_set(root, &route))
+		return failure(RPC_INTERNAL_ERROR, status_text(ST_NOMEM));
+	return result;
+}
+
+/* The entry node may have used a client's overrides, or lists that have not reached this node. Its
+ * decision stands, subject to this node's filters. */
+static const struct catalog_entry *follow_route(const struct gateway *gw, const json_t *root,
+                                                const struct call_route *route)
+{
+	const struct target target = target_of(json_string_value(json_object_get(root, "method")),
+	                                       json_object_get(root, "params"));
+	const enum catalog_kind kind = target.kind == CATALOG_SKILL ? CATALOG_METHOD : target.kind;
+	const struct catalog_view view =
+	    upstream_set_view(gw->config.upstreams, NULL, route->upstream);
+	const struct catalog_entry *entry = NULL;
+
+	if (view.n == 1 && kind != CATALOG_METHOD)
+		entry = catalog_find(view.sources[0].catalog, kind, route->target);
+	if (view.n == 1 && (entry == NULL || entry->read_only != route->read_only))
+		entry = upstream_unlisted_entry(view.sources[0].provider, kind, route->target,
+		                                route->read_only);
+	free(view.sources);
+	return entry;
 }
 
 const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json_t *root,
                                             int *ret_code, const char **ret_reason)
 {
-	static const struct {
-		const char *method;
-		const char *name;
-		const char *unknown;
-		enum catalog_kind kind;
-		int code;
-	} methods[] = {
-	    {"tools/call", "name", "Unknown tool", CATALOG_TOOL, RPC_INVALID_PARAMS},
-	    {"prompts/get", "name", "Unknown prompt", CATALOG_PROMPT, RPC_INVALID_PARAMS},
-	    {"resources/read", "uri", "Resource not found", CATALOG_RESOURCE,
-	     RPC_RESOURCE_NOT_FOUND},
-	    {"skills/get", "uri", "Unknown skill", CATALOG_SKILL, RPC_INVALID_PARAMS},
-	};
-	const char *method = json_string_value(json_object_get(root, "method"));
-	const json_t *params = json_object_get(root, "params");
-	const json_t *meta = json_object_get(params, "_meta");
+	const struct catalog_client client = {.endpoint = call_context_get(root).endpoint};
+	const struct call_route route = call_route_get(root);
+	struct resolution result =
+	    failure(RPC_INVALID_PARAMS, "the upstream is not configured on this node, or its "
+	                                "filters there deny the request");
 	const char *name;
-	size_t i = 0;
 
-	/* Some serializers write null for an absent field. */
-	if (meta != NULL && !json_is_object(meta) && !json_is_null(meta)) {
-		*ret_code = RPC_INVALID_PARAMS;
-		*ret_reason = "Invalid params: _meta must be an object";
-		return NULL;
-	}
-	*ret_code = 0;
-	while (i < sizeof methods / sizeof methods[0] && strcmp(methods[i].method, method) != 0)
-		i++;
-	if (strcmp(method, "completion/complete") == 0) {
-		const struct catalog_entry *entry = find_completion_target(gw, params);
-		return entry != NULL && entry->provider_validates ? entry : NULL;
-	}
-	if (i == sizeof methods / sizeof methods[0])
-		return NULL;
-	name = json_string_value(json_object_get(params, methods[i].name));
-	*ret_code = name == NULL ? RPC_INVALID_PARAMS : methods[i].code;
-	*ret_reason =
-	    name == NULL ? "params must include name, or uri for a resource" : methods[i].unknown;
-	if (name == NULL)
-		return NULL;
-	if (strlen(name) != json_string_length(json_object_get(params, methods[i].name)))
-		return NULL; /* the name contains an embedded NUL */
-	if (methods[i].kind == CATALOG_RESOURCE && strlen(name) > CATALOG_URI_MAX) {
-		*ret_code = RPC_INVALID_PARAMS;
-		*ret_reason = "uri exceeds the limit of 8192 bytes";
-		return NULL;
-	}
-	if (methods[i].kind == CATALOG_RESOURCE)
-		return catalog_resolve_resource(gw, name);
-	return catalog_find(gw->config.catalog, methods[i].kind, name);
+	if (route.upstream == NULL)
+		result = resolve(gw, &client, root, &name);
+	else
+		result.entry = follow_route(gw, root, &route);
+	*ret_code = result.entry == NULL ? result.code : 0;
+	*ret_reason = result.reason;
+	return result.entry;
 }
+
+/* --- Lists and completion -------------------------------------------------------------------- */
 
 void gateway_send_result(struct response *r, const json_t *id, const struct buf *result)
 {
@@ -92,24 +301,87 @@ void gateway_send_result(struct response *r, const json_t *id, const struct buf 
 	buf_close(&text);
 }
 
-void gateway_handle_list(struct response *r, const struct rpc_message *message,
-                         enum catalog_kind kind)
+/* Return whether the upstream of /mcp/NAME is known to lack the capability for a list. */
+static bool lacks_capability(const struct catalog_view *view, enum catalog_kind kind)
+{
+	const json_t *capabilities =
+	    view->n == 1 && view->sources[0].provider != NULL && view->sources[0].overrides == NULL
+	        ? json_object_get(upstream_handshake(view->sources[0].provider), "capabilities")
+	        : NULL;
+
+	return capabilities != NULL &&
+	       json_object_get(
+	           capabilities,
+	           catalog_kind_name(kind == CATALOG_TEMPLATE ? CATALOG_RESOURCE : kind)) == NULL;
+}
+
+void gateway_handle_list(struct response *r, const struct catalog_client *client,
+                         const struct rpc_message *message, enum catalog_kind kind)
 {
 	const char *cursor = json_string_value(json_object_get(message->params, "cursor"));
+	const bool has_session = r->version != MCP_2026_07_28;
+	struct catalog_view view = open_view(r->gateway, client);
 	struct buf result;
+	enum status st;
 
 	buf_init(&result, SIZE_MAX);
-	if (catalog_list(r->gateway->config.catalog, kind, cursor, &result) != ST_OK) {
-		response_send_error(r, 200, message->id, RPC_INVALID_PARAMS, "Invalid cursor");
-	} else {
-		if (r->version == MCP_2026_07_28) {
-			result.len--; /* reopen the object */
-			buf_printf(&result, ",\"ttlMs\":%d,\"cacheScope\":\"public\"}",
-			           CACHE_TTL_MS);
-		}
-		gateway_send_result(r, message->id, &result);
+	st = lacks_capability(&view, kind)
+	         ? ST_NOT_FOUND
+	         : catalog_view_list(&view, kind, cursor, has_session, &result);
+	free(view.sources);
+	if (st == ST_OK && !has_session) {
+		result.len--; /* reopen the object */
+		buf_printf(&result, ",\"ttlMs\":%d,\"cacheScope\":\"%s\"}", CACHE_TTL_MS,
+		           client->user != NULL ? "private" : "public");
 	}
+	if (st == ST_OK)
+		gateway_send_result(r, message->id, &result);
+	else if (st == ST_NOT_FOUND)
+		response_send_error(r, has_session ? 200 : 404, message->id, RPC_METHOD_NOT_FOUND,
+		                    "Method not found");
+	else if (st == ST_INVALID)
+		response_send_error(r, 200, message->id, RPC_INVALID_PARAMS, "Invalid cursor");
+	else
+		response_send_error(r, 503, message->id, RPC_REJECTED, status_text(st));
 	buf_close(&result);
+}
+
+json_t *gateway_catalog_names(const struct gateway *gw)
+{
+	struct catalog_view view = open_view(gw, &(struct catalog_client){.endpoint = NULL});
+	json_t *all = json_object();
+
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		struct catalog_item *items = NULL;
+		json_t *names = json_object();
+		size_t n = 0;
+
+		view.budget = CATALOG_MESSAGE_BUDGET;
+		(void)!catalog_view_items(&view, kind, &items, &n);
+		for (size_t i = 0; i < n; i++) {
+			json_t *name =
+			    items[i].prefix == NULL
+			        ? NULL
+			        : json_sprintf("%s%s", items[i].prefix, items[i].entry->name);
+
+			(void)json_object_set_new(names, json_string_value(name), json_true());
+			json_decref(name);
+		}
+		free(items);
+		(void)json_object_set_new(all, catalog_kind_name(kind), names);
+	}
+	free(view.sources);
+	return all;
+}
+
+static const struct catalog_entry *find_own_completion_target(const struct response *r,
+                                                              const json_t *params)
+{
+	const struct target t = target_of("completion/complete", params);
+
+	if (r->endpoint != NULL || !json_is_string(t.name))
+		return NULL;
+	return catalog_find(r->gateway->config.catalog, t.kind, json_string_value(t.name));
 }
 
 /* Handle completion/complete: return the values of a prompt or template argument that start with
@@ -120,7 +392,7 @@ void gateway_handle_completion(struct response *r, const struct rpc_message *mes
 	const json_t *argument = json_object_get(message->params, "argument");
 	const char *prefix = json_string_value(json_object_get(argument, "value"));
 	const char *name = json_string_value(json_object_get(argument, "name"));
-	const struct catalog_entry *entry = find_completion_target(r->gateway, message->params);
+	const struct catalog_entry *entry = find_own_completion_target(r, message->params);
 	json_t *values = json_array();
 	struct buf result;
 	size_t total = 0;
@@ -150,22 +422,44 @@ void gateway_handle_completion(struct response *r, const struct rpc_message *mes
 	buf_close(&result);
 }
 
+/* --- Subscriptions --------------------------------------------------------------------------- */
+
+void catalog_set_subscription(struct gateway *gw, const struct catalog_client *client,
+                              const struct subscription_request *request, struct buf *ret_target)
+{
+	struct catalog_view view = open_view(gw, client);
+	const struct catalog_route route = catalog_view_find(&view, CATALOG_RESOURCE, request->uri);
+	struct provider *upstream = route.source == NULL ? NULL : route.source->provider;
+
+	free(view.sources);
+	if (upstream == NULL) {
+		subscriptions_put_target(ret_target, NULL, request->uri);
+		return;
+	}
+	subscriptions_put_target(ret_target, upstream_name(upstream), route.name);
+	placement_set_subscription(
+	    gw,
+	    &(struct placement_key){
+	        upstream, *request->session,
+	        gateway_affinity_key(upstream, request->session, request->principal)},
+	    route.name, request->subscribe);
+}
+
 /* Every subscription costs a template lookup and a request to its upstream. */
-bool gateway_subscriptions_within_limits(const struct gateway *gw, const json_t *uris)
+bool catalog_subscriptions_within_limits(const struct gateway *gw, const char *endpoint,
+                                         const json_t *uris)
 {
 	enum { SUBSCRIPTIONS_MAX = 1024 };
-	size_t budget = CATALOG_MATCH_BUDGET;
-	const json_t *uri;
-	size_t i;
+	struct catalog_view view = open_view(gw, &(struct catalog_client){.endpoint = endpoint});
+	bool fits = json_array_size(uris) <= SUBSCRIPTIONS_MAX;
 
-	if (json_array_size(uris) > SUBSCRIPTIONS_MAX)
-		return false;
-	json_array_foreach (uris, i, uri) {
-		if (json_string_length(uri) > CATALOG_URI_MAX)
-			return false;
-		if (json_is_string(uri))
-			(void)catalog_match_within(gw->config.catalog, json_string_value(uri),
-			                           &budget);
+	for (size_t i = 0; fits && i < json_array_size(uris); i++) {
+		const json_t *uri = json_array_get(uris, i);
+
+		if (json_is_string(uri) && json_string_length(uri) <= CATALOG_URI_MAX)
+			(void)catalog_view_find(&view, CATALOG_RESOURCE, json_string_value(uri));
+		fits = json_string_length(uri) <= CATALOG_URI_MAX && view.budget > 0;
 	}
-	return budget > 0;
+	free(view.sources);
+	return fits;
 }

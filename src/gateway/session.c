@@ -61,3 +61,13 @@ bool mcp_session_decode(const struct session_id *id, struct ipc_session stored,
 	*ret = s;
 	return true;
 }
+
+json_t *mcp_session_capabilities(struct ipc_session stored)
+{
+	struct bytes_view text = stored.capabilities;
+	struct ipc_key key;
+
+	while (ipc_next_key(&stored, &key))
+		text = view_equals(&key.name, MCP_KEY_CLIENT) ? key.value : text;
+	return text.len == 0 ? NULL : rpc_load(text.at, text.len);
+}

@@ -4,18 +4,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/internal.h"
+#include "gateway/resolve.h"
 #include "store/limits.h"
 
 struct session_write {
 	struct state_write call;
 	struct frontend_client client;
 	struct gateway *gateway;
-	bool disconnected; /* the client disconnected; send no response */
-	bool is_create;    /* include Mcp-Session-Id in the response */
-	bool is_delete;    /* send 200: the official clients treat 202 as a failure */
-	json_t *id;        /* JSON-RPC request ID; owned; NULL if not a request */
-	struct buf result; /* serialized JSON-RPC result */
+	const char *endpoint; /* on which a session is created */
+	bool disconnected;    /* the client disconnected; send no response */
+	bool is_create;       /* include Mcp-Session-Id in the response */
+	bool is_delete;       /* send 200: the official clients treat 202 as a failure */
+	json_t *id;           /* JSON-RPC request ID; owned; NULL if not a request */
+	struct buf result;    /* serialized JSON-RPC result */
 };
 
 static void on_disconnect(struct frontend_client *c)
@@ -36,7 +37,10 @@ static void send_success(struct session_write *w)
 		return;
 	}
 	if (w->is_create) {
-		session_id_format(&w->call.id, session);
+		const struct session_id visible =
+		    endpoint_map_session_id(w->gateway, w->endpoint, &w->call.id);
+
+		session_id_format(&visible, session);
 		fields[0].value = session;
 		memcpy(&fields[1], gateway_headers, 4 * sizeof fields[0]);
 		a.headers = fields;
@@ -116,7 +120,7 @@ static void create_session(struct session_write *w, const struct rpc_message *me
 {
 	const struct gateway_config *config = &w->gateway->config;
 	const char *protocol = mcp_version_name(version);
-	json_t *result = build_initialize_result(w->gateway, version);
+	json_t *result = endpoint_handshake_result(w->gateway, w->endpoint, version);
 	struct buf capabilities;
 	struct buf info;
 
@@ -171,7 +175,8 @@ static bool check_capabilities(struct gateway *gw, uint64_t connection,
 }
 
 void gateway_handle_initialize(struct gateway *gw, uint64_t connection,
-                               const struct rpc_message *message, const char *principal)
+                               const struct rpc_message *message, const char *principal,
+                               const char *endpoint)
 {
 	const char *requested =
 	    json_string_value(json_object_get(message->params, "protocolVersion"));
@@ -192,6 +197,7 @@ void gateway_handle_initialize(struct gateway *gw, uint64_t connection,
 	if (w == NULL)
 		return;
 	w->is_create = true;
+	w->endpoint = endpoint;
 	create_session(w, message, mcp_negotiate_version(requested), principal);
 }
 
@@ -246,7 +252,7 @@ void gateway_handle_legacy_initialize(struct gateway *gw, uint64_t connection,
 	if (!check_capabilities(gw, connection, message))
 		return;
 	w = session_write_new(gw, connection, &s->id, message->id);
-	result = build_initialize_result(gw, s->version);
+	result = endpoint_handshake_result(gw, NULL, s->version);
 	if (w != NULL) {
 		buf_reset(&w->result);
 		rpc_put_value(&w->result, result);
@@ -258,30 +264,31 @@ void gateway_handle_legacy_initialize(struct gateway *gw, uint64_t connection,
 	json_decref(result);
 }
 
-void gateway_handle_subscribe(struct gateway *gw, uint64_t connection, const struct mcp_session *s,
-                              const char *principal, const struct rpc_message *message,
-                              bool subscribe)
+void gateway_handle_subscribe(struct gateway *gw, uint64_t connection, const json_t *id,
+                              const struct catalog_client *client,
+                              const struct subscription_request *request)
 {
-	const char *uri = json_string_value(json_object_get(message->params, "uri"));
 	char name[SESSION_KEY_MAX];
 	struct command_key key = {.bytes = (const uint8_t *)name};
 	struct session_write *w;
+	struct buf target;
 
-	if (uri == NULL || strlen(uri) > sizeof name - sizeof MCP_KEY_RESOURCE) {
-		gateway_send_error(gw, connection, 200, message->id, RPC_INVALID_PARAMS,
+	if (request->uri == NULL || strlen(request->uri) > sizeof name - sizeof MCP_KEY_RESOURCE) {
+		gateway_send_error(gw, connection, 200, id, RPC_INVALID_PARAMS,
 		                   "uri must be a string of at most 240 bytes");
 		return;
 	}
-	key.len = (size_t)snprintf(name, sizeof name, "%s%s", MCP_KEY_RESOURCE, uri);
-	w = session_write_new(gw, connection, &s->id, message->id);
+	key.len = (size_t)snprintf(name, sizeof name, "%s%s", MCP_KEY_RESOURCE, request->uri);
+	w = session_write_new(gw, connection, &request->session->id, id);
 	if (w == NULL)
 		return;
-	placement_set_subscription(gw, s, gateway_principal_digest(gw, principal), uri, subscribe);
-	if (subscribe)
-		state_put(frontend_state(gw->frontend), &w->call, &key,
-		          (struct bytes_view){(const uint8_t *)"", 0});
+	buf_init(&target, SIZE_MAX);
+	catalog_set_subscription(gw, client, request, &target);
+	if (request->subscribe)
+		state_put(frontend_state(gw->frontend), &w->call, &key, buf_view(&target));
 	else
 		state_unset(frontend_state(gw->frontend), &w->call, &key);
+	buf_close(&target);
 }
 
 void gateway_append_client_event(struct gateway *gw, uint64_t connection,

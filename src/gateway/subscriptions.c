@@ -1,24 +1,71 @@
 /* List and resource change notifications. The node that detects a change publishes it to subscribed
  * clients on all nodes (replica/changes.h). Changes that predate a client's stream are not
- * replayed; the client sees them when it requests the lists. */
+ * replayed; the client sees them when it requests the lists.
+ *
+ * A change is a JSON object with "list", "uri", or "method" and "params". If it comes from an
+ * upstream, "upstream" is its name. If it comes from a client's own instance, "session" or
+ * "principal" identifies the only recipient. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "gateway/internal.h"
 #include "replica/changes.h"
+#include "upstream/catalog.h"
+
+static json_int_t recipient_id(const uint8_t *id)
+{
+	json_int_t prefix;
+
+	memcpy(&prefix, id, sizeof prefix);
+	return prefix;
+}
+
+void subscriptions_publish(struct gateway *gw, const struct provider *upstream,
+                           const struct affinity_key *owner, json_t *change)
+{
+	bool complete = true;
+	struct buf b;
+
+	if (upstream != NULL)
+		complete = json_object_set_new(change, "upstream",
+		                               json_string(upstream_name(upstream))) == 0;
+	if (complete && owner != NULL)
+		complete =
+		    json_object_set_new(change, owner->is_principal ? "principal" : "session",
+		                        json_integer(recipient_id(owner->id))) == 0;
+	buf_init(&b, SIZE_MAX);
+	rpc_put_value(&b, change);
+	json_decref(change);
+	if (complete && buf_status(&b) == ST_OK)
+		changes_publish(frontend_state(gw->frontend), buf_view(&b));
+	buf_close(&b);
+}
 
 void subscriptions_broadcast(struct gateway *gw, const char *list, const char *uri)
 {
-	json_t *text =
-	    uri == NULL ? json_pack("{s:s}", "list", list) : json_pack("{s:s}", "uri", uri);
-	struct buf b;
+	subscriptions_publish(gw, NULL, NULL,
+	                      uri == NULL ? json_pack("{s:s}", "list", list)
+	                                  : json_pack("{s:s}", "uri", uri));
+}
 
-	buf_init(&b, SIZE_MAX);
-	rpc_put_value(&b, text);
-	json_decref(text);
-	if (buf_status(&b) == ST_OK)
-		changes_publish(frontend_state(gw->frontend), buf_view(&b));
-	buf_close(&b);
+void subscriptions_put_target(struct buf *b, const char *upstream, const char *uri)
+{
+	if (upstream != NULL)
+		buf_printf(b, "%s", upstream);
+	buf_u8(b, '\0');
+	buf_printf(b, "%s", uri);
+}
+
+bool subscriptions_parse_target(struct bytes_view target, const char *upstream,
+                                struct bytes_view *ret_uri)
+{
+	const char *name = upstream == NULL ? "" : upstream;
+	const size_t skip = strlen(name) + 1;
+
+	if (target.len < skip || memcmp(target.at, name, skip) != 0)
+		return false;
+	*ret_uri = (struct bytes_view){target.at + skip, target.len - skip};
+	return true;
 }
 
 /* --- Notifying clients ----------------------------------------------------------------------- */
@@ -40,9 +87,19 @@ static void send_notification(struct response *r, const char *method, json_t *pa
 	buf_close(&text);
 }
 
-static void send_resource_updated(struct response *r, const char *uri)
+/* Notify the client if change concerns the target of its subscription to uri. */
+static void notify_subscription(struct response *r, const json_t *change, struct bytes_view uri,
+                                struct bytes_view target)
 {
-	send_notification(r, "notifications/resources/updated", json_pack("{s:s}", "uri", uri));
+	const json_t *changed = json_object_get(change, "uri");
+	struct bytes_view target_uri;
+
+	if (subscriptions_parse_target(
+	        target, json_string_value(json_object_get(change, "upstream")), &target_uri) &&
+	    target_uri.len == json_string_length(changed) &&
+	    memcmp(target_uri.at, json_string_value(changed), target_uri.len) == 0)
+		send_notification(r, "notifications/resources/updated",
+		                  json_pack("{s:s%}", "uri", (const char *)uri.at, uri.len));
 }
 
 /* Notify the client of the changed resources that it subscribes to. Subscriptions are read from the
@@ -50,32 +107,29 @@ static void send_resource_updated(struct response *r, const char *uri)
 static void on_subscriptions(struct replica_request *a, const struct ipc_reply *reply)
 {
 	struct response *r = CONTAINER_OF(a, struct response, session_read);
+	const size_t skip = sizeof MCP_KEY_RESOURCE - 1;
 	struct ipc_session from;
 	struct ipc_key key;
-	const json_t *uri;
+	const json_t *change;
 	size_t i;
 
 	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &from) == ST_OK) {
 		while (ipc_next_key(&from, &key)) {
-			json_array_foreach (r->changed_uris, i, uri) {
-				const size_t skip = sizeof MCP_KEY_RESOURCE - 1;
+			const struct bytes_view uri = {key.name.at + skip, key.name.len - skip};
 
-				if (key.name.len - skip == json_string_length(uri) &&
-				    memcmp(key.name.at + skip, json_string_value(uri),
-				           key.name.len - skip) == 0)
-					send_resource_updated(r, json_string_value(uri));
-			}
+			json_array_foreach (r->changed_uris, i, change)
+				notify_subscription(r, change, uri, key.value);
 		}
 	}
 	json_decref(r->changed_uris);
 	r->changed_uris = NULL;
 }
 
-static void check_session_subscriptions(struct response *r, json_t *uri)
+static void check_session_subscriptions(struct response *r, const json_t *change)
 {
 	if (r->changed_uris == NULL)
 		r->changed_uris = json_array();
-	(void)json_array_append(r->changed_uris, uri);
+	(void)json_array_append_new(r->changed_uris, json_deep_copy(change));
 	if (r->session_read.id != 0)
 		return;
 	r->session_read.on_reply = on_subscriptions;
@@ -83,16 +137,30 @@ static void check_session_subscriptions(struct response *r, json_t *uri)
 	                      MCP_KEY_RESOURCE, 0);
 }
 
-static bool filter_includes_resource(const struct response *r, json_t *uri)
+static void check_listed_subscriptions(struct response *r, const json_t *change)
 {
-	const json_t *subscribed;
-	size_t i;
+	const char *uri;
+	json_t *target;
 
-	json_array_foreach (json_object_get(r->filter, "resourceSubscriptions"), i, subscribed) {
-		if (json_equal(subscribed, uri) == 1)
-			return true;
-	}
-	return false;
+	json_object_foreach (r->targets, uri, target)
+		notify_subscription(r, change,
+		                    (struct bytes_view){(const uint8_t *)uri, strlen(uri)},
+		                    (struct bytes_view){(const uint8_t *)json_string_value(target),
+		                                        json_string_length(target)});
+}
+
+static bool is_recipient(const struct response *r, const json_t *change)
+{
+	const char *upstream = json_string_value(json_object_get(change, "upstream"));
+	const json_t *session = json_object_get(change, "session");
+	const json_t *principal = json_object_get(change, "principal");
+
+	if (r->endpoint != NULL && (upstream == NULL || strcmp(upstream, r->endpoint) != 0))
+		return false;
+	if (session != NULL)
+		return r->filter == NULL &&
+		       json_integer_value(session) == recipient_id(r->cursor.session.bytes);
+	return principal == NULL || (uint64_t)json_integer_value(principal) == r->principal;
 }
 
 static void notify_client(struct response *r, const json_t *change)
@@ -107,12 +175,19 @@ static void notify_client(struct response *r, const json_t *change)
 	    {"resources", "resourcesListChanged", "notifications/resources/list_changed"},
 	};
 	const char *list = json_string_value(json_object_get(change, "list"));
-	json_t *uri = json_object_get(change, "uri");
+	const char *method = json_string_value(json_object_get(change, "method"));
+	const json_t *uri = json_object_get(change, "uri");
 
-	if (uri != NULL && r->filter == NULL)
-		check_session_subscriptions(r, uri);
-	else if (uri != NULL && filter_includes_resource(r, uri))
-		send_resource_updated(r, json_string_value(uri));
+	if (!is_recipient(r, change))
+		return;
+	/* On /mcp, the client could not tell which upstream an unknown notification is from. */
+	if (method != NULL && r->filter == NULL &&
+	    (r->endpoint != NULL || strcmp(method, "notifications/elicitation/complete") == 0))
+		send_notification(r, method, json_incref(json_object_get(change, "params")));
+	if (json_is_string(uri) && r->filter == NULL)
+		check_session_subscriptions(r, change);
+	else if (json_is_string(uri))
+		check_listed_subscriptions(r, change);
 	for (size_t i = 0; list != NULL && i < sizeof lists / sizeof lists[0]; i++) {
 		if (strcmp(lists[i].list, list) == 0 &&
 		    (r->filter == NULL ||
@@ -142,7 +217,7 @@ static void on_change(struct replica_request *a, const struct ipc_reply *reply)
 		return; /* subscriptions_tick() restarts the read */
 	while (reply->outcome == IPC_EVENTS &&
 	       ipc_next_event(&c, &gw->changes_cursor.after, &event)) {
-		json_t *change = json_loadb((const char *)event.at, event.len, 0, NULL);
+		json_t *change = rpc_load(event.at, event.len);
 
 		if (json_object_get(change, "erlang") != NULL)
 			erlang_registry_reload(gw);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "mcp/definition.h"
 #include "mcp/jsonrpc.h"
 
 struct entry_list {
@@ -20,12 +21,13 @@ struct catalog {
 static const struct {
 	const char *list;
 	const char *name;
-} kinds[CATALOG_KINDS] = {
+} kinds[CATALOG_METHOD + 1] = {
     [CATALOG_TOOL] = {"tools", "name"},
     [CATALOG_RESOURCE] = {"resources", "uri"},
     [CATALOG_TEMPLATE] = {"resourceTemplates", "uriTemplate"},
     [CATALOG_PROMPT] = {"prompts", "name"},
     [CATALOG_SKILL] = {"skills", "uri"},
+    [CATALOG_METHOD] = {"methods", "name"},
 };
 
 enum status catalog_new(struct catalog **ret)
@@ -49,7 +51,8 @@ void catalog_entry_unref(const struct catalog_entry *entry)
 	if (entry == NULL || --entry->self->refcount > 0)
 		return;
 	schema_free(entry->input_schema);
-	buf_close(&entry->self->serialized);
+	buf_close(&entry->self->text.json);
+	buf_close(&entry->self->session_text.json);
 	json_decref(entry->definition);
 	json_decref(entry->completions);
 	json_decref(entry->required_capabilities);
@@ -111,10 +114,10 @@ static enum status ensure_capacity(struct entry_list *list)
 	const size_t cap = list->cap == 0 ? 16 : 2 * list->cap;
 	struct catalog_entry **items;
 
-	if (list->n < list->cap)
-		return ST_OK;
 	if (list->n == CATALOG_ENTRIES_MAX)
 		return ST_LIMIT;
+	if (list->n < list->cap)
+		return ST_OK;
 	items = realloc(list->items, cap * sizeof(struct catalog_entry *));
 	if (items == NULL)
 		return ST_NOMEM;
@@ -127,99 +130,6 @@ static enum status report_invalid(char *reason, const char *message, const char 
 {
 	(void)snprintf(reason, SCHEMA_REASON_MAX, "%s%.200s", message, name);
 	return ST_INVALID;
-}
-
-static bool arguments_have_names(const json_t *arguments)
-{
-	const json_t *item;
-	size_t i;
-
-	json_array_foreach (arguments, i, item) {
-		if (!json_is_string(json_object_get(item, "name")))
-			return false;
-	}
-	return true;
-}
-
-struct member_rule {
-	const char *name;
-	json_type type;
-	const char *error;
-};
-
-static enum status check_member_types(const json_t *definition, const struct member_rule *members,
-                                      char *reason)
-{
-	for (; members->name != NULL; members++) {
-		const json_t *member = json_object_get(definition, members->name);
-		const bool valid = member == NULL || json_typeof(member) == members->type ||
-		                   (members->type == JSON_TRUE && json_is_false(member)) ||
-		                   (members->type == JSON_REAL && json_is_number(member));
-
-		if (!valid)
-			return report_invalid(reason, members->error, "");
-	}
-	return ST_OK;
-}
-
-static bool is_valid_audience(const json_t *audience)
-{
-	const json_t *item;
-	size_t i;
-
-	json_array_foreach (audience, i, item) {
-		const char *role = json_string_value(item);
-
-		if (role == NULL || (strcmp(role, "user") != 0 && strcmp(role, "assistant") != 0))
-			return false;
-	}
-	return true;
-}
-
-static enum status check_annotations(const json_t *annotations, char *reason)
-{
-	static const struct member_rule members[] = {
-	    {"title", JSON_STRING, "annotations.title must be a string"},
-	    {"readOnlyHint", JSON_TRUE, "annotations.readOnlyHint must be true or false"},
-	    {"destructiveHint", JSON_TRUE, "annotations.destructiveHint must be true or false"},
-	    {"idempotentHint", JSON_TRUE, "annotations.idempotentHint must be true or false"},
-	    {"openWorldHint", JSON_TRUE, "annotations.openWorldHint must be true or false"},
-	    {"audience", JSON_ARRAY, "annotations.audience must be a list"},
-	    {"priority", JSON_REAL, "annotations.priority must be a number"},
-	    {"lastModified", JSON_STRING, "annotations.lastModified must be a string"},
-	    {NULL, JSON_NULL, NULL},
-	};
-
-	if (!is_valid_audience(json_object_get(annotations, "audience")))
-		return report_invalid(reason,
-		                      "annotations.audience must list user, assistant or both", "");
-	return check_member_types(annotations, members, reason);
-}
-
-/* Validate the member types of a definition. The official MCP clients reject a whole list if one
- * entry is malformed. */
-static enum status check_definition(const json_t *definition, char *reason)
-{
-	static const struct member_rule members[] = {
-	    {"name", JSON_STRING, "name must be a string"},
-	    {"title", JSON_STRING, "title must be a string"},
-	    {"description", JSON_STRING, "description must be a string"},
-	    {"mimeType", JSON_STRING, "mimeType must be a string"},
-	    {"annotations", JSON_OBJECT, "annotations must be an object"},
-	    {"outputSchema", JSON_OBJECT, "outputSchema must be an object"},
-	    {"execution", JSON_OBJECT, "execution must be an object"},
-	    {"_meta", JSON_OBJECT, "_meta must be an object"},
-	    {"icons", JSON_ARRAY, "icons must be a list"},
-	    {"arguments", JSON_ARRAY, "arguments must be a list"},
-	    {NULL, JSON_NULL, NULL},
-	};
-	const enum status st = check_member_types(definition, members, reason);
-
-	if (st != ST_OK)
-		return st;
-	if (!arguments_have_names(json_object_get(definition, "arguments")))
-		return report_invalid(reason, "each argument must have a name of type string", "");
-	return check_annotations(json_object_get(definition, "annotations"), reason);
 }
 
 /* Read a tool's task support and read-only hint, and compile its input schema. */
@@ -266,16 +176,74 @@ static struct catalog_entry *entry_new(const struct catalog_entry_spec *spec)
 	    .required_capabilities = json_incref(spec->required_capabilities),
 	    .task_deferred = spec->task_deferred,
 	    .provider_validates = spec->provider_validates,
-	    .hidden = spec->hidden,
 	    .read_only = true,
 	    .provider = spec->provider,
 	    .provider_data = spec->provider_data,
 	    .target = json_incref(spec->target),
 	    .self = entry,
 	    .refcount = 1};
-	buf_init(&entry->serialized, SIZE_MAX);
-	rpc_put_value(&entry->serialized, entry->definition);
+	buf_init(&entry->text.json, SIZE_MAX);
+	buf_init(&entry->session_text.json, SIZE_MAX);
 	return entry;
+}
+
+const struct catalog_entry *catalog_entry_new_unlisted(enum catalog_kind kind, const char *name,
+                                                       bool read_only, struct provider *provider)
+{
+	json_t *definition = json_pack("{s:s}", kinds[kind].name, name);
+	const struct catalog_entry_spec spec = {.kind = kind,
+	                                        .definition = definition,
+	                                        .provider_validates = true,
+	                                        .provider = provider,
+	                                        .target =
+	                                            json_object_get(definition, kinds[kind].name)};
+	struct catalog_entry *entry = definition == NULL ? NULL : entry_new(&spec);
+
+	json_decref(definition);
+	if (entry != NULL)
+		entry->read_only = read_only;
+	return entry;
+}
+
+/* The offset of the name is found by serializing the members up to it, with an empty name. */
+static enum status serialize(json_t *definition, const char *name_key, struct catalog_text *ret)
+{
+	json_t *head = json_object();
+	enum status st = ST_OK;
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (definition, key, value) {
+		if (strcmp(key, name_key) == 0)
+			break;
+		if (json_object_set_nocheck(head, key, value) != 0)
+			st = ST_NOMEM;
+	}
+	if (json_object_set_new(head, name_key, json_string("")) != 0)
+		st = ST_NOMEM;
+	rpc_put_value(&ret->json, head);
+	json_decref(head);
+	if (st != ST_OK || buf_status(&ret->json) != ST_OK)
+		return ST_NOMEM;
+	ret->name_offset = ret->json.len - strlen("\"}");
+	buf_reset(&ret->json);
+	rpc_put_value(&ret->json, definition);
+	return buf_status(&ret->json);
+}
+
+static enum status serialize_entry(struct catalog_entry *entry)
+{
+	const char *name_key = kinds[entry->kind].name;
+	json_t *adapted = entry->kind == CATALOG_TOOL
+	                      ? definition_for_session_clients(entry->definition)
+	                      : json_incref(entry->definition);
+	enum status st =
+	    adapted == NULL ? ST_NOMEM : serialize(entry->definition, name_key, &entry->text);
+
+	if (st == ST_OK && adapted != entry->definition)
+		st = serialize(adapted, name_key, &entry->session_text);
+	json_decref(adapted);
+	return st;
 }
 
 /* Validate the entry and insert it in name order. Takes ownership of it on success. */
@@ -283,17 +251,18 @@ static enum status insert_entry(struct entry_list *list, struct catalog_entry *e
 {
 	bool found;
 	const size_t at = find_index(list, entry->name, &found);
+	const char *error = definition_check(entry->definition);
 	enum status st;
 
 	if (found) {
 		(void)report_invalid(reason, "duplicate name: ", entry->name);
 		return ST_EXISTS;
 	}
-	st = check_definition(entry->definition, reason);
-	if (st == ST_OK)
-		st = ensure_capacity(list);
+	st = error != NULL ? report_invalid(reason, error, "") : ensure_capacity(list);
 	if (st == ST_OK && entry->kind == CATALOG_TOOL)
 		st = parse_tool(entry, reason);
+	if (st == ST_OK)
+		st = serialize_entry(entry);
 	if (st != ST_OK)
 		return st;
 	memmove(list->items + at + 1, list->items + at,
@@ -310,15 +279,14 @@ enum status catalog_add(struct catalog *c, const struct catalog_entry_spec *spec
 	struct catalog_entry *entry;
 	enum status st;
 
-	if (json_string_length(name) == 0 || json_string_length(name) > CATALOG_NAME_MAX)
+	if (json_string_length(name) == 0 || json_string_length(name) > CATALOG_NAME_MAX ||
+	    strlen(json_string_value(name)) != json_string_length(name))
 		return report_invalid(reason,
 		                      "missing or invalid string field: ", kinds[spec->kind].name);
 	entry = entry_new(spec);
 	if (entry == NULL)
 		return ST_NOMEM;
-	st = buf_status(&entry->serialized);
-	if (st == ST_OK)
-		st = insert_entry(&c->entries[spec->kind], entry, reason);
+	st = insert_entry(&c->entries[spec->kind], entry, reason);
 	if (st != ST_OK)
 		catalog_entry_unref(entry);
 	return st;
@@ -334,65 +302,10 @@ const struct catalog_entry *catalog_find(const struct catalog *c, enum catalog_k
 	return found ? list->items[at] : NULL;
 }
 
-/* Length of the literal text before the next {variable}. An unclosed brace is literal text. */
-static size_t literal_length(const char *pattern)
+const struct catalog_entry *catalog_at(const struct catalog *c, enum catalog_kind kind,
+                                       size_t index)
 {
-	const char *brace = strchr(pattern, '{');
-
-	return brace != NULL && strchr(brace, '}') != NULL ? (size_t)(brace - pattern)
-	                                                   : strlen(pattern);
-}
-
-/* Match [uri, end) against a pattern that is empty or starts with a variable.
- *
- * No backtracking is needed. A literal that contains a slash can match in only one place. For any
- * other literal the leftmost match is best, because the next variable absorbs the difference. */
-static bool match_variables(const char *pattern, const char *uri, const char *end)
-{
-	while (*pattern != '\0') {
-		const char *literal = pattern + strcspn(pattern, "}") + 1;
-		const size_t len = literal_length(literal);
-		const char *from;
-		const char *found;
-
-		if ((size_t)(end - uri) <= len)
-			return false;
-		pattern = literal + len;
-		from = *pattern == '\0' ? end - len : uri + 1;
-		found = memmem(from, (size_t)(end - from), literal, len);
-		if (found == NULL || memchr(uri, '/', (size_t)(found - uri)) != NULL)
-			return false;
-		uri = found + len;
-	}
-	return uri == end;
-}
-
-const struct catalog_entry *catalog_match_within(const struct catalog *c, const char *uri,
-                                                 size_t *budget)
-{
-	const struct entry_list *list = &c->entries[CATALOG_TEMPLATE];
-	const size_t len = strnlen(uri, CATALOG_URI_MAX + 1);
-
-	if (len > CATALOG_URI_MAX)
-		return NULL;
-	for (size_t i = 0; i < list->n && *budget != 0; i++) {
-		const char *pattern = list->items[i]->name;
-		const size_t prefix = literal_length(pattern);
-		const bool candidate = strncmp(pattern, uri, prefix) == 0;
-		const size_t cost = candidate ? strlen(pattern) + len : prefix;
-
-		*budget -= cost < *budget ? cost : *budget;
-		if (candidate && match_variables(pattern + prefix, uri + prefix, uri + len))
-			return list->items[i];
-	}
-	return NULL;
-}
-
-const struct catalog_entry *catalog_match(const struct catalog *c, const char *uri)
-{
-	size_t budget = CATALOG_MATCH_BUDGET;
-
-	return catalog_match_within(c, uri, &budget);
+	return index < c->entries[kind].n ? c->entries[kind].items[index] : NULL;
 }
 
 size_t catalog_count(const struct catalog *c, enum catalog_kind kind)
@@ -410,70 +323,21 @@ const char *catalog_name_key(enum catalog_kind kind)
 	return kinds[kind].name;
 }
 
-json_t *catalog_names(const struct catalog *c, bool include_hidden)
+json_t *catalog_names(const struct catalog *c)
 {
 	json_t *all = json_object();
 
 	for (size_t kind = 0; kind < CATALOG_KINDS; kind++) {
 		json_t *names = json_object();
-		size_t expected = 0;
 
-		for (size_t i = 0; i < c->entries[kind].n; i++) {
-			const struct catalog_entry *entry = c->entries[kind].items[i];
-
-			if (entry->hidden && !include_hidden)
-				continue;
-			expected++;
-			(void)json_object_set_new(names, entry->name, json_true());
-		}
-		if (json_object_size(names) < expected ||
+		for (size_t i = 0; i < c->entries[kind].n; i++)
+			(void)json_object_set_new(names, c->entries[kind].items[i]->name,
+			                          json_true());
+		if (json_object_size(names) < c->entries[kind].n ||
 		    json_object_set_new(all, kinds[kind].list, names) != 0) {
 			json_decref(all);
 			return NULL;
 		}
 	}
 	return all;
-}
-
-/* Cursors are opaque to clients. Each is this prefix plus the last name of the previous page, so it
- * stays valid when entries are added or removed. */
-static const char cursor_prefix[] = "after:";
-
-enum status catalog_list(const struct catalog *c, enum catalog_kind kind, const char *cursor,
-                         struct buf *ret)
-{
-	const struct entry_list *list = &c->entries[kind];
-	const char *comma = "";
-	size_t at = 0;
-	size_t end;
-	bool found;
-
-	if (cursor != NULL) {
-		if (strncmp(cursor, cursor_prefix, sizeof cursor_prefix - 1) != 0)
-			return ST_INVALID;
-		at = find_index(list, cursor + sizeof cursor_prefix - 1, &found);
-		at += found;
-	}
-	end = list->n - at > CATALOG_PAGE_SIZE ? at + CATALOG_PAGE_SIZE : list->n;
-	buf_printf(ret, "{\"%s\":[", kinds[kind].list);
-	for (size_t i = at; i < end; i++) {
-		if (list->items[i]->hidden)
-			continue;
-		buf_printf(ret, "%s", comma);
-		buf_bytes(ret, list->items[i]->serialized.base, list->items[i]->serialized.len);
-		comma = ",";
-	}
-	buf_u8(ret, ']');
-	if (end < list->n) {
-		json_t *next = json_sprintf("%s%s", cursor_prefix, list->items[end - 1]->name);
-
-		buf_printf(ret, ",\"nextCursor\":");
-		if (next == NULL)
-			ret->st = ST_NOMEM;
-		else
-			rpc_put_value(ret, next);
-		json_decref(next);
-	}
-	buf_u8(ret, '}');
-	return buf_status(ret);
 }

@@ -1,7 +1,6 @@
-/* Catalog of the tools, resources, resource templates, prompts and skills that clients can use, and
- * the provider of each.
- *
- * Lists are sorted by name, so that every node returns the same order. Long lists are paginated. */
+/* A catalog holds the tools, resources, resource templates, prompts and skills of one source,
+ * sorted by name, and the provider of each. Every upstream has its own catalog, and the node has
+ * one for its other providers. mcp/catalog_view.h merges them for a client. */
 #ifndef MCP_CATALOG_H
 #define MCP_CATALOG_H
 
@@ -24,26 +23,31 @@ enum catalog_kind {
 	CATALOG_TEMPLATE,
 	CATALOG_PROMPT,
 	CATALOG_SKILL,
-	CATALOG_KINDS
+	CATALOG_KINDS,
+	/* Only for unlisted entries: a method that the gateway passes on without knowing it. */
+	CATALOG_METHOD = CATALOG_KINDS
 };
 
-/* Limits on the size of the catalog and on the cost of lookups. */
+/* Limits on the size of one catalog. */
 enum {
-	CATALOG_ENTRIES_MAX = 4096, /* per kind */
-	CATALOG_PAGE_SIZE = 100,    /* entries per page of a list result */
-	CATALOG_NAME_MAX = 1024,
-	/* Bytes in a requested URI. RFC 9110, 4.1 recommends supporting at least 8,000. */
-	CATALOG_URI_MAX = 8192,
-	/* Bytes of templates and URIs that may be compared on behalf of one message. */
-	CATALOG_MATCH_BUDGET = 4 << 20,
+	CATALOG_ENTRIES_MAX = 16384, /* per kind */
+	CATALOG_NAME_MAX = 1024,     /* bytes in a name, listed URI or URI template */
+};
+
+/* The compact JSON of a definition. */
+struct catalog_text {
+	struct buf json;
+	size_t name_offset; /* where a prefix of the name or URI is inserted */
 };
 
 /* A tool, resource, resource template, prompt or skill in the catalog. Reference counted. */
 struct catalog_entry {
 	enum catalog_kind kind;
-	const char *name;            /* name, URI (resources and skills) or URI template */
-	json_t *definition;          /* JSON object returned in list results; owned */
-	struct buf serialized;       /* cached compact JSON of definition */
+	const char *name;         /* name, URI or URI template, without any prefix */
+	json_t *definition;       /* JSON object returned in list results; owned */
+	struct catalog_text text; /* definition, serialized */
+	/* for MCP 2025-11-25 and earlier; empty if it is the same as text */
+	struct catalog_text session_text;
 	struct schema *input_schema; /* owned; NULL if arguments are not validated here */
 	json_t *completions; /* array of suggested values per argument; owned, may be NULL */
 	json_t *required_capabilities; /* what the client must declare; owned, may be NULL */
@@ -52,7 +56,6 @@ struct catalog_entry {
 	bool task_required;            /* must run as an MCP task */
 	bool task_deferred;            /* becomes a task only when the provider promotes it */
 	bool provider_validates;       /* the provider validates and completes arguments */
-	bool hidden;                   /* accessible by name but omitted from lists */
 	struct provider *provider;     /* borrowed */
 	void *provider_data;           /* opaque to the catalog */
 	json_t *target;                /* provider-specific JSON; owned, may be NULL */
@@ -78,7 +81,6 @@ struct catalog_entry_spec {
 	json_t *required_capabilities;
 	bool task_deferred;
 	bool provider_validates;
-	bool hidden;
 	struct provider *provider;
 	void *provider_data;
 	json_t *target;
@@ -90,6 +92,12 @@ struct catalog_entry_spec {
 CHECKED enum status catalog_add(struct catalog *c, const struct catalog_entry_spec *entry,
                                 char reason[SCHEMA_REASON_MAX]);
 
+/* Create an entry that belongs to no catalog, for a request whose target the provider has not
+ * listed. Its provider validates the arguments. name is copied. Returns NULL if memory runs out or
+ * name is not UTF-8; otherwise release the result with catalog_entry_unref(). */
+const struct catalog_entry *catalog_entry_new_unlisted(enum catalog_kind kind, const char *name,
+                                                       bool read_only, struct provider *provider);
+
 /* Remove all entries of the given kind that belong to provider. */
 void catalog_remove(struct catalog *c, enum catalog_kind kind, const struct provider *provider);
 
@@ -100,29 +108,15 @@ const struct catalog_entry *catalog_entry_ref(const struct catalog_entry *entry)
 /* Release a reference to entry, and free it if that was the last one. Accepts NULL. */
 void catalog_entry_unref(const struct catalog_entry *entry);
 
-/* Look up an entry, hidden or not, by its exact name or URI. Returns a borrowed pointer, or NULL if
+/* Look up an entry by its exact name or URI. Returns a borrowed pointer, or NULL if
  * there is no such entry. */
 const struct catalog_entry *catalog_find(const struct catalog *c, enum catalog_kind kind,
                                          const char *name);
-/* Return the first template that matches uri (RFC 6570 level 1: {name} matches one or more bytes
- * other than a slash), or NULL. A URI longer than CATALOG_URI_MAX never matches.
- *
- * The bytes compared are subtracted from *budget, and the search stops when it reaches 0. All URIs
- * of one message share a budget that starts at CATALOG_MATCH_BUDGET. */
-const struct catalog_entry *catalog_match_within(const struct catalog *c, const char *uri,
-                                                 size_t *budget);
-/* Return the first resource template that matches uri, as a borrowed pointer. Returns NULL if none
- * matches within CATALOG_MATCH_BUDGET compared bytes. For a message with several URIs, use
- * catalog_match_within() so that they share that limit. */
-const struct catalog_entry *catalog_match(const struct catalog *c, const char *uri);
+/* Return the borrowed entry at position index, in name order, or NULL if there are fewer. */
+const struct catalog_entry *catalog_at(const struct catalog *c, enum catalog_kind kind,
+                                       size_t index);
 
-/* Append one page of the JSON result of a list method, such as tools/list, to ret. cursor is the
- * previous page's nextCursor, or NULL for the first page. Returns ST_INVALID for an unrecognized
- * cursor, otherwise the status of ret. */
-CHECKED enum status catalog_list(const struct catalog *c, enum catalog_kind kind,
-                                 const char *cursor, struct buf *ret);
-
-/* Return the number of entries of the given kind, including hidden ones. */
+/* Return the number of entries of the given kind. */
 size_t catalog_count(const struct catalog *c, enum catalog_kind kind);
 /* Return the JSON key that holds entries of this kind in a list result, such as "tools" or
  * "resourceTemplates". The string is static. */
@@ -133,6 +127,6 @@ const char *catalog_kind_name(enum catalog_kind kind);
 const char *catalog_name_key(enum catalog_kind kind);
 /* Return the names of the entries, grouped by kind: {"tools": {NAME: true, ...}, ...}. The caller
  * owns the result. Returns NULL if out of memory. */
-json_t *catalog_names(const struct catalog *c, bool include_hidden);
+json_t *catalog_names(const struct catalog *c);
 
 #endif

@@ -1,5 +1,7 @@
 #include "mcp/context.h"
 
+#include <string.h>
+
 static bool set_string(json_t *object, const char *key, const char *value)
 {
 	return value == NULL || json_object_set_new_nocheck(object, key, json_string(value)) == 0;
@@ -47,4 +49,33 @@ json_t *call_context_identity(json_t *request)
 		return copy;
 	json_decref(copy);
 	return NULL;
+}
+
+bool call_route_set(json_t *request, const struct call_route *route)
+{
+	json_t *member = json_object_get(request, GATEWAY_CONTEXT_KEY);
+	const struct call_route old = call_route_get(request);
+
+	if (member == NULL || route->upstream == NULL) {
+		(void)json_object_del(member, "route");
+		return true;
+	}
+	if (old.upstream != NULL && strcmp(old.upstream, route->upstream) == 0 &&
+	    strcmp(old.target, route->target) == 0 && old.read_only == route->read_only)
+		return true;
+	return json_object_set_new_nocheck(
+	           member, "route",
+	           json_pack("[s, s, b]", route->upstream, route->target, route->read_only)) == 0;
+}
+
+struct call_route call_route_get(const json_t *request)
+{
+	const json_t *route =
+	    json_object_get(json_object_get(request, GATEWAY_CONTEXT_KEY), "route");
+	const char *target = json_string_value(json_array_get(route, 1));
+
+	return (struct call_route){
+	    .upstream = target == NULL ? NULL : json_string_value(json_array_get(route, 0)),
+	    .target = target,
+	    .read_only = json_is_true(json_array_get(route, 2))};
 }

@@ -41,4 +41,19 @@ struct call_context call_context_get(const json_t *request);
  * memory. */
 json_t *call_context_identity(json_t *request);
 
+/* The entry node's decision on which upstream serves a call. It is part of the context, but not of
+ * the digest. Strings are borrowed and UTF-8. */
+struct call_route {
+	const char *upstream; /* NULL if no upstream serves the call */
+	const char *target;   /* the upstream's own name for the tool, prompt, resource or method */
+	bool read_only;
+};
+
+/* Store a copy of route in the request's context, or remove its route if route->upstream is NULL.
+ * Does nothing if the request has no context. Returns false if out of memory. */
+CHECKED bool call_route_set(json_t *request, const struct call_route *route);
+
+/* Return the route in a request's context. The result points into request. */
+struct call_route call_route_get(const json_t *request);
+
 #endif

@@ -72,16 +72,28 @@ static json_t *build_completion_ref(const json_t *ref, json_t *name)
 	return json_pack("{s:s, s:O*}", "type", "ref/resource", "uri", json_object_get(ref, "uri"));
 }
 
+static const char *const reserved_meta[] = {"progresstoken",         MCP_META("protocolversion"),
+                                            MCP_META("clientinfo"),  MCP_META("clientcapabilities"),
+                                            MCP_META("loglevel"),    MCP_META("subscriptionid"),
+                                            MCP_META("relatedtask"), NULL};
+
+json_t *mcp_passthrough_params(json_t *params)
+{
+	json_t *ret = json_is_object(params) ? json_copy(params) : json_object();
+
+	if (json_object_set_new(ret, "_meta",
+	                        copy_unreserved(json_object_get(params, "_meta"), reserved_meta)) ==
+	    0)
+		return ret;
+	json_decref(ret);
+	return NULL;
+}
+
 json_t *mcp_upstream_params(const char *method, json_t *params, json_t *name)
 {
 	static const char *const reserved[] = {"name", "uri",          "ref",
 	                                       "meta", "arguments",    "inputresponses",
 	                                       "task", "requeststate", NULL};
-	static const char *const reserved_meta[] = {
-	    "progresstoken",         MCP_META("protocolversion"),
-	    MCP_META("clientinfo"),  MCP_META("clientcapabilities"),
-	    MCP_META("loglevel"),    MCP_META("subscriptionid"),
-	    MCP_META("relatedtask"), NULL};
 	json_t *known =
 	    json_pack("{s:O*, s:o}", "arguments", json_object_get(params, "arguments"), "_meta",
 	              copy_unreserved(json_object_get(params, "_meta"), reserved_meta));
@@ -102,4 +114,11 @@ json_t *mcp_upstream_params(const char *method, json_t *params, json_t *name)
 	json_decref(known);
 	json_decref(other);
 	return ret;
+}
+
+bool mcp_method_is_plain(const char *method)
+{
+	while (*method > ' ' && *method <= '~' && *method != '"' && *method != '\\')
+		method++;
+	return *method == '\0';
 }

@@ -7,6 +7,8 @@
 #ifndef MCP_PARAMS_H
 #define MCP_PARAMS_H
 
+#include <stdbool.h>
+
 #include <jansson.h>
 
 /* Return new params for the upstream, or NULL if out of memory. params is borrowed from a message
@@ -17,5 +19,12 @@
  * gateway are removed: task, requestState, inputResponses, the progress token and the _meta keys
  * that MCP reserves for one hop. */
 json_t *mcp_upstream_params(const char *method, json_t *params, json_t *name);
+
+/* Return new params for a method that the gateway does not know, or NULL if out of memory. All
+ * members pass through, except for the keys of _meta that mcp_upstream_params() removes. */
+json_t *mcp_passthrough_params(json_t *params);
+
+/* Return whether a method name can be passed on without escaping, in JSON or in an HTTP header. */
+bool mcp_method_is_plain(const char *method);
 
 #endif

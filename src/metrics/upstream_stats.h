@@ -34,11 +34,12 @@ struct upstream_stats {
 	uint32_t tools;
 	uint32_t resources; /* includes resource templates */
 	uint32_t prompts;
-	uint32_t processes;          /* processes (stdio) or connections (HTTP) */
-	uint32_t clients;            /* clients with a dedicated instance */
-	uint32_t calls;              /* calls in flight */
-	uint64_t restarts;           /* restarts after unexpected termination */
-	bool stdio;                  /* it runs as processes, to which the following fields apply */
+	uint32_t conflicts; /* entries that another upstream or the node takes precedence over */
+	uint32_t processes; /* processes (stdio) or connections (HTTP) */
+	uint32_t clients;   /* clients with a dedicated instance */
+	uint32_t calls;     /* calls in flight */
+	uint64_t restarts;  /* restarts after unexpected termination */
+	bool stdio;         /* it runs as processes, to which the following fields apply */
 	uint32_t processes_max;      /* limit for this upstream on this node */
 	uint32_t queued;             /* instances waiting to start */
 	uint64_t memory;             /* bytes used by its process trees */

@@ -294,7 +294,7 @@ static bool open_gateway(struct node *n)
 		    },
 		    &n->gateway);
 	if (st == ST_OK)
-		n->local_entries = catalog_names(n->catalog, true);
+		n->local_entries = catalog_names(n->catalog);
 	if (st != ST_OK)
 		log_line(n->log, LOG_ERROR, "Cannot load the MCP catalog: %s", error);
 	return st == ST_OK;

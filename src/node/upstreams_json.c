@@ -31,7 +31,8 @@ static json_t *pool_json(const struct upstream_stats *u)
 static json_t *upstream_json(const struct upstream_stats *u)
 {
 	return json_pack(
-	    "{s:o, s:o, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o}",
+	    "{s:o, s:o, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, "
+	    "s:I}",
 	    "name", json_text(u->name), "version", text_or_null(u->version), "state",
 	    upstream_state_name(u->state), "state_ms", (json_int_t)u->state_age_ms, "tools",
 	    (json_int_t)u->tools, "resources", (json_int_t)u->resources, "prompts",
@@ -40,7 +41,8 @@ static json_t *upstream_json(const struct upstream_stats *u)
 	    (json_int_t)u->latency.n, "restarts", (json_int_t)u->restarts, "p50_ms",
 	    ms_or_null(histogram_quantile_s(&u->latency, 0.5)), "p99_ms",
 	    ms_or_null(histogram_quantile_s(&u->latency, 0.99)), "why", text_or_null(u->last_error),
-	    "last_stderr", text_or_null(u->last_stderr), "pool", pool_json(u));
+	    "last_stderr", text_or_null(u->last_stderr), "pool", pool_json(u), "conflicts",
+	    (json_int_t)u->conflicts);
 }
 
 json_t *upstreams_json(const struct upstream_stats *stats, size_t n)

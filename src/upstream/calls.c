@@ -12,7 +12,8 @@
 #include "upstream/internal.h"
 #include "upstream/transport.h"
 
-enum { ROOTS_WAIT_MS = 2000 }; /* clients respond to roots/list immediately or not at all */
+/* Longest delay of a result. Clients respond to roots/list immediately or not at all. */
+enum { HOLD_MS = 2000 };
 
 /* --- Call completion ------------------------------------------------------------------------- */
 
@@ -88,22 +89,6 @@ static json_t *with_restart_notice(struct instance *inst, const struct call *c, 
 	return payload_patched(result, json_pack("{s:o}", "content", items));
 }
 
-/* Remember the resources that a result links to, so that the client can read them. */
-static void record_resource_links(struct instance *inst, const json_t *result)
-{
-	const struct bytes_view text = payload_bytes(result);
-	json_t *content;
-	json_t *items;
-
-	if (memmem(text.at, text.len, "\"uri\"", strlen("\"uri\"")) == NULL)
-		return;
-	content = payload_member(result, "content");
-	items = payload_expand(content, 2);
-	upstream_add_unlisted_resources(inst->upstream, items);
-	json_decref(items);
-	json_decref(content);
-}
-
 void upstream_call_finish(struct upstream_call *uc)
 {
 	struct call *c = uc->call;
@@ -118,19 +103,25 @@ void upstream_call_finish(struct upstream_call *uc)
 }
 
 /* Servers often send roots/list at startup, and we relay it on the stream of an active call. A fast
- * call would close that stream before the client could respond, so delay its result until the
- * response arrives or ROOTS_WAIT_MS elapses. */
+ * call would close that stream before the client could respond. And a client that has the result of
+ * a call that changed a list expects to see the change in its next request. */
+static bool must_hold_result(const struct upstream_call *uc)
+{
+	return (uc->input_id != 0 && uc->input_is_roots) ||
+	       instance_lists_are_changing(uc->instance);
+}
+
 void upstream_call_handle_result(struct upstream_call *uc, json_t *result)
 {
 	struct instance *inst = uc->instance;
+	json_t *qualified = instance_qualify_links(inst, uc->call, result);
 
 	inst->has_state = transport_has_state(inst->transport);
 	inst->backoff.failures = 0;
-	if (!inst->upstream->shared)
-		record_resource_links(inst, result);
-	uc->result = with_restart_notice(inst, uc->call, result);
+	uc->result = with_restart_notice(inst, uc->call, qualified);
+	json_decref(qualified);
 	uc->held_since_ms = upstream_set_now_ms(inst->upstream->set);
-	if (uc->input_id == 0 || !uc->input_is_roots)
+	if (uc->result == NULL || !must_hold_result(uc))
 		upstream_call_finish(uc);
 }
 
@@ -142,7 +133,8 @@ void instance_flush_held_results(struct instance *inst, int64_t now_ms)
 	QUEUE_EACH (pos, next, &inst->calls) {
 		struct upstream_call *uc = CONTAINER_OF(pos, struct upstream_call, link);
 
-		if (uc->result != NULL && now_ms - uc->held_since_ms >= ROOTS_WAIT_MS)
+		if (uc->result != NULL &&
+		    (now_ms - uc->held_since_ms >= HOLD_MS || !must_hold_result(uc)))
 			upstream_call_finish(uc);
 	}
 }
@@ -174,11 +166,22 @@ void upstream_call_handle_error(struct upstream_call *uc, json_t *error)
 
 /* Build the params of the upstream request. The target is the one that the gateway resolved,
  * without its catalog prefix. */
-static json_t *build_upstream_params(const struct call *c)
+static json_t *build_upstream_params(const struct upstream *up, const struct call *c)
 {
 	const bool named = c->entry->kind == CATALOG_TOOL || c->entry->kind == CATALOG_PROMPT;
+	json_t *params;
+	json_t *holder;
+	const char *uri;
 
-	return mcp_upstream_params(c->method, c->params, named ? c->entry->target : NULL);
+	if (c->entry->kind == CATALOG_METHOD)
+		return mcp_passthrough_params(c->params);
+	params = mcp_upstream_params(c->method, c->params, named ? c->entry->target : NULL);
+	holder = json_object_get(params, "ref") != NULL ? json_object_get(params, "ref") : params;
+	uri = json_string_value(json_object_get(holder, "uri"));
+	if (upstream_unqualified_uri(up, c, uri) != uri)
+		(void)json_object_set_new(holder, "uri",
+		                          json_string(upstream_unqualified_uri(up, c, uri)));
+	return params;
 }
 
 bool upstream_call_send(struct upstream_call *uc)
@@ -201,7 +204,7 @@ bool upstream_call_send(struct upstream_call *uc)
 	uc->request_id = 0;
 	if (buf_status(&headers) == ST_OK) {
 		request.headers = headers.len == 0 ? NULL : buf_text(&headers);
-		request.params = build_upstream_params(c);
+		request.params = build_upstream_params(up, c);
 		uc->request_id = mcp_client_call(uc->instance->client, &request);
 	}
 	buf_close(&headers);
@@ -268,7 +271,7 @@ static void on_input_response(struct call *c, json_t *responses)
 	else
 		send_input_response(inst, input_id, uc->input_is_roots,
 		                    json_object_iter_value(json_object_iter(responses)));
-	if (uc->result != NULL)
+	if (uc->result != NULL && !must_hold_result(uc))
 		upstream_call_finish(uc);
 	instance_process_events(inst);
 }

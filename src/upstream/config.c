@@ -587,7 +587,6 @@ void upstream_free(struct upstream *up)
 	credentials_unref(up->credentials);
 	free(up->prefix);
 	json_decref(up->lists);
-	json_decref(up->instructions);
-	json_decref(up->unlisted);
+	upstream_catalog_close(up);
 	free(up);
 }

@@ -11,6 +11,7 @@
 #include <strings.h>
 
 #include "base/spelling.h"
+#include "upstream/catalog.h"
 #include "upstream/internal.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
@@ -22,6 +23,8 @@ enum key_type {
 	KEY_PATTERNS,
 	KEY_ALLOW_LIST,
 	KEY_DENY_LIST,
+	KEY_ENTRY_FILTER, /* an allow list for prompts or resources */
+	KEY_SECONDS,
 };
 
 static const struct entry_key {
@@ -54,6 +57,9 @@ static const struct entry_key {
     {"idleTimeout", KEY_CUSTOM},
     {"state", KEY_CUSTOM},
     {"readOnly", KEY_PATTERNS},
+    {"startupWait", KEY_SECONDS},
+    {"prompts", KEY_ENTRY_FILTER},
+    {"resources", KEY_ENTRY_FILTER},
     {"tools", KEY_ALLOW_LIST},
     /* The names that MCP clients use for their tool filters. */
     {"allowedTools", KEY_ALLOW_LIST},
@@ -104,6 +110,12 @@ static enum status check_value(const struct entry_key *key, const json_t *value,
 	else if ((key->type == KEY_PATTERNS || key->type == KEY_ALLOW_LIST) &&
 	         !is_pattern_list(value, true))
 		expected = "an array of tool name patterns, such as [\"read_*\"]";
+	else if (key->type == KEY_ENTRY_FILTER && !is_pattern_list(value, true))
+		expected = "an array of name or URI patterns, such as [\"docs*\"]";
+	else if (key->type == KEY_SECONDS &&
+	         (!json_is_number(value) || json_number_value(value) < 0 ||
+	          json_number_value(value) > 300))
+		expected = "a number of seconds from 0 to 300";
 	else if (key->type == KEY_DENY_LIST && !is_pattern_list(value, false))
 		expected = "an array of tool name patterns without \"!\", such as [\"delete_*\"]";
 	else
@@ -178,8 +190,8 @@ static void remove_null_keys(json_t *entry)
 	for (size_t i = 0; i < COUNT(entry_keys); i++) {
 		const struct entry_key *key = &entry_keys[i];
 
-		if (key->type != KEY_ALLOW_LIST && key->type != KEY_BOOLEAN &&
-		    json_is_null(json_object_get(entry, key->name)))
+		if (key->type != KEY_ALLOW_LIST && key->type != KEY_ENTRY_FILTER &&
+		    key->type != KEY_BOOLEAN && json_is_null(json_object_get(entry, key->name)))
 			(void)json_object_del(entry, key->name);
 	}
 }
@@ -396,6 +408,99 @@ bool upstream_allows_tool(const struct upstream *up, const char *name)
 		}
 	}
 	return true;
+}
+
+static bool allows_prompt(const struct upstream *up, const json_t *patterns, const char *name)
+{
+	const json_t *item;
+	size_t i;
+
+	json_array_foreach (patterns, i, item) {
+		const char *pattern = json_string_value(item);
+
+		if (pattern[0] == '!' && pattern_denies(up, pattern + 1, name))
+			return false;
+	}
+	return patterns_match(patterns, name);
+}
+
+/* Decode percent-encoding and backslashes in place, as an upstream might. Returns false if the text
+ * encodes a control character, which URL parsers drop or stop at. */
+static bool decode_uri(char *text)
+{
+	const char *at = text;
+
+	for (; *at != '\0'; at++, text++) {
+		*text = *at;
+		if (*at == '%' && isxdigit((unsigned char)at[1]) &&
+		    isxdigit((unsigned char)at[2])) {
+			*text = (char)strtol((const char[]){at[1], at[2], '\0'}, NULL, 16);
+			at += 2;
+		}
+		if (iscntrl((unsigned char)*text))
+			return false;
+		if (*text == '\\')
+			*text = '/';
+	}
+	*text = '\0';
+	return true;
+}
+
+static bool has_dot_segment(const char *uri)
+{
+	for (const char *at = strpbrk(uri, "/:"); at != NULL; at = strpbrk(at + 1, "/:")) {
+		const size_t dots = strspn(at + 1, ".");
+
+		if ((dots == 1 || dots == 2) && strchr("/?#; ", at[1 + dots]) != NULL)
+			return true;
+	}
+	return false;
+}
+
+/* A URI has many spellings. It must pass as written and after each round of decoding, and must not
+ * leave an allowed directory through a dot segment (RFC 3986, 5.2.4). */
+static bool allows_uri(const json_t *patterns, const char *uri)
+{
+	enum { DECODINGS = 3 };
+	char *text = strdup(uri);
+	bool allowed = text != NULL && patterns_match(patterns, text);
+
+	for (int i = 0; allowed && i < DECODINGS; i++)
+		allowed = decode_uri(text) && !has_dot_segment(text) &&
+		          (strcmp(text, uri) == 0 || patterns_match(patterns, text));
+	free(text);
+	return allowed;
+}
+
+static const json_t *entry_filter(const struct upstream *up, enum catalog_kind kind)
+{
+	return json_object_get(up->entry, kind == CATALOG_PROMPT ? "prompts" : "resources");
+}
+
+bool upstream_allows(const struct upstream *up, enum catalog_kind kind, const char *name)
+{
+	if (kind == CATALOG_TOOL)
+		return upstream_allows_tool(up, name);
+	if (kind == CATALOG_METHOD || entry_filter(up, kind) == NULL)
+		return true;
+	return kind == CATALOG_PROMPT ? allows_prompt(up, entry_filter(up, kind), name)
+	                              : allows_uri(entry_filter(up, kind), name);
+}
+
+bool upstream_has_filter(const struct provider *p, enum catalog_kind kind)
+{
+	const struct upstream *up = (const struct upstream *)p;
+
+	if (kind != CATALOG_TOOL)
+		return entry_filter(up, kind) != NULL;
+	for (size_t k = 0; k < COUNT(entry_keys); k++) {
+		const json_t *list = json_object_get(up->entry, entry_keys[k].name);
+
+		if ((entry_keys[k].type == KEY_ALLOW_LIST && list != NULL) ||
+		    (entry_keys[k].type == KEY_DENY_LIST && json_array_size(list) > 0))
+			return true;
+	}
+	return false;
 }
 
 static bool pattern_denies_any(const struct upstream *up, const char *pattern, const json_t *tools)

@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "mcp/client/client.h"
+#include "mcp/jsonrpc.h"
+#include "mcp/params.h"
 #include "os/subprocess_watchdog.h"
 #include "upstream/internal.h"
 #include "upstream/secrets.h"
@@ -64,6 +66,7 @@ void instance_stop(struct instance *inst)
 	inst->client = NULL;
 	inst->ready = false;
 	inst->abandoned_until_ms = 0;
+	inst->lists.received = 0;
 	inst->state_lost = inst->state_lost || (inst->has_state && !inst->upstream->shared);
 	inst->has_state = inst->outdated = false;
 }
@@ -278,6 +281,26 @@ static const char *start_blocked_reason(const struct instance *inst, int64_t now
 	return now_ms < inst->upstream->backoff.retry_at_ms ? inst->upstream->backoff.reason : NULL;
 }
 
+static struct mcp_client_config client_config(struct upstream *up, const struct affinity_key *owner)
+{
+	const struct upstream_set_ops *ops = &up->set->ops;
+
+	return (struct mcp_client_config){
+	    .accepts_input_requests = !up->shared,
+	    .roots = up->forward_roots,
+	    .timeout_ms = up->timeout_ms,
+	    .capabilities = owner == NULL || owner->is_principal
+	                        ? NULL
+	                        : ops->client_capabilities(ops->arg, &up->provider, owner)};
+}
+
+json_t *instance_capabilities(struct upstream *up, const struct affinity_key *owner)
+{
+	const struct mcp_client_config config = client_config(up, owner);
+
+	return mcp_client_capabilities(&config);
+}
+
 static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
 {
 	struct upstream *up = inst->upstream;
@@ -287,9 +310,8 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 	                                  .on_stderr = on_stderr,
 	                                  .on_request_failed = on_request_failed,
 	                                  .on_close = on_close};
-	const struct mcp_client_config client = {.accepts_input_requests = !up->shared,
-	                                         .roots = up->forward_roots,
-	                                         .timeout_ms = up->timeout_ms};
+	const struct mcp_client_config client =
+	    client_config(up, inst->assigned ? &inst->owner : NULL);
 	enum status st;
 
 	(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
@@ -365,7 +387,9 @@ static void flush_resource_updates(struct instance *inst)
 	json_t *value;
 
 	json_object_foreach (inst->updated_uris, uri, value)
-		ops->on_resource_updated(ops->arg, uri);
+		ops->on_notification(ops->arg, &inst->upstream->provider,
+		                     inst->assigned ? &inst->owner : NULL,
+		                     json_pack("{s:s}", "uri", uri));
 	json_object_clear(inst->updated_uris);
 }
 
@@ -384,6 +408,8 @@ void instance_tick(struct instance *inst, int64_t now_ms)
 		return;
 	reset_output_budget(inst);
 	flush_resource_updates(inst);
+	inst->notifications = 0;
+	instance_store_overrides(inst, now_ms);
 	instance_flush_held_results(inst, now_ms);
 	mcp_client_tick(inst->client, now_ms);
 	instance_process_events(inst);
@@ -429,15 +455,27 @@ static void queue_input_request(struct instance *inst, const struct mcp_client_e
 	                                      "client", (json_int_t)client, "asked", e->value));
 }
 
-static void set_instructions(struct upstream *up, json_t *text)
+/* Only a session's instance has a single client to notify. Notifications reach its stream through
+ * the Raft log, so their size and rate are limited. */
+static void forward_notification(struct instance *inst, const json_t *message)
 {
-	json_decref(up->instructions);
-	up->instructions = NULL;
-	if (json_string_length(text) > UPSTREAM_INSTRUCTIONS_MAX)
-		upstream_log(up, UPSTREAM_LOG_NOTICE,
-		             "ignoring the upstream's instructions: too long");
-	else if (json_string_length(text) > 0)
-		up->instructions = json_incref(text);
+	enum { PER_TICK_MAX = 4, BYTES_MAX = 16 << 10 };
+	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
+	const char *method = json_string_value(json_object_get(message, "method"));
+	struct buf text;
+
+	/* A cancellation refers to an ID that only the gateway knows. */
+	if (method == NULL || !inst->assigned || inst->owner.is_principal ||
+	    strcmp(method, "notifications/cancelled") == 0 ||
+	    strncmp(method, "notifications/subscriptions/", 28) == 0 ||
+	    !mcp_method_is_plain(method) || inst->notifications++ >= PER_TICK_MAX)
+		return;
+	buf_init(&text, BYTES_MAX);
+	rpc_put_value(&text, message);
+	if (buf_status(&text) == ST_OK)
+		ops->on_notification(ops->arg, &inst->upstream->provider, &inst->owner,
+		                     json_deep_copy(message));
+	buf_close(&text);
 }
 
 /* Handle a completed handshake. init_result is the upstream's result for initialize. */
@@ -457,7 +495,7 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 	process_pool_notify(inst);
 	if (instance_is_running(inst))
 		inst->upstream->sessionless = !transport_has_state(inst->transport);
-	set_instructions(inst->upstream, json_object_get(init_result, "instructions"));
+	upstream_record_handshake(inst, init_result);
 	inst->upstream->backoff.failures = 0;
 	upstream_log(inst->upstream, UPSTREAM_LOG_INFO, "ready after %" PRId64 " ms",
 	             upstream_set_now_ms(inst->upstream->set) - inst->started_ms);
@@ -487,16 +525,11 @@ static void handle_call_event(struct upstream_call *uc, const struct mcp_client_
 	json_decref(value);
 }
 
-static void handle_lists(struct instance *inst, json_t *lists)
+static void handle_lists(struct instance *inst, const struct mcp_client_event *e)
 {
-	struct upstream *up = inst->upstream;
-	const struct upstream_set_ops *ops = &up->set->ops;
-
-	up->lists_fetched = true;
-	(void)json_object_set_new(lists, "version", json_string(up->version));
-	(void)json_object_set_new(lists, "sessionless", json_boolean(up->sessionless));
-	if (upstream_update_catalog(up, lists, inst->assigned))
-		ops->publish_lists(ops->arg, up->name, lists);
+	if (e->reason[0] != '\0' && !inst->assigned)
+		upstream_log(inst->upstream, UPSTREAM_LOG_WARNING, "%s", e->reason);
+	instance_handle_lists(inst, e->value);
 }
 
 /* Handle a request whose response will never arrive. A read-only call is retried on the same
@@ -526,7 +559,10 @@ static void handle_event(struct instance *inst, const struct mcp_client_event *e
 		on_ready(inst, e->value);
 		break;
 	case CLIENT_EV_LISTS:
-		handle_lists(inst, e->value);
+		handle_lists(inst, e);
+		break;
+	case CLIENT_EV_NOTIFICATION:
+		forward_notification(inst, e->value);
 		break;
 	case CLIENT_EV_RESULT:
 	case CLIENT_EV_ERROR:

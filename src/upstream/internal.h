@@ -7,7 +7,9 @@
  *   secrets.h            redaction
  *   reload.c             configuration reload
  *   upstream.c           discovery, and assignment of instances to clients
- *   catalog.c            catalog entries of an upstream
+ *   catalog.c            the catalog of an upstream
+ *   overrides.c          the lists of a client's own instance
+ *   links.c              resource URIs in results
  *   stats.c              statistics
  *   instance.c           one process or HTTP session
  *   process_pool.h       process limits, memory budget and start queue
@@ -24,6 +26,7 @@
 #include "upstream/upstream.h"
 
 struct subprocess_watchdog;
+struct cached_overrides;
 struct credentials;
 struct file_watch;
 struct http_pool;
@@ -44,8 +47,11 @@ enum {
 	UPSTREAM_BACKOFF_MAX_MS = 60000,      /* longest delay between start attempts */
 	UPSTREAM_REFRESH_MS = 300000,         /* interval for refetching an HTTP upstream's lists */
 	UPSTREAM_INSTRUCTIONS_MAX = 16 << 10, /* bytes; sent to every client */
-	UPSTREAM_UNLISTED_MAX = 1024,         /* unlisted resources; the newest are kept */
+	UPSTREAM_STARTUP_WAIT_MS = 10000,     /* default of "startupWait" */
 };
+
+/* Upstreams list the kinds of entries before this one. */
+#define UPSTREAM_LIST_KINDS CATALOG_SKILL
 
 /* All upstream MCP servers of a node, and the resources they share. */
 struct upstream_set {
@@ -55,7 +61,9 @@ struct upstream_set {
 	struct subprocess_watchdog *guard;
 	struct http_pool *pool;         /* for HTTP upstreams; NULL until first needed */
 	struct process_pool *processes; /* for stdio upstreams; owned */
-	struct catalog *catalog;
+	const struct catalog *catalog;  /* the node's own */
+	bool conflicts_stale;           /* a catalog changed since conflicts were last reported */
+	int64_t conflicts_checked_ms;
 	char *path;      /* configuration file; owned */
 	json_t *file;    /* parsed configuration; owned */
 	char *workspace; /* value of ${workspaceFolder}; owned */
@@ -74,6 +82,29 @@ struct upstream_backoff {
 	unsigned failures; /* consecutive failures */
 	int64_t retry_at_ms;
 	char reason[UPSTREAM_REASON_MAX]; /* cause of the last failure */
+};
+
+/* What the gateway derives from an upstream's lists. */
+struct upstream_catalog {
+	struct catalog *entries;                 /* filtered and repaired, without prefix; owned */
+	struct buf uri_prefix;                   /* of its qualified URIs; NUL-terminated */
+	const struct catalog_entry *unlisted;    /* from upstream_unlisted_entry(); owned */
+	struct cached_overrides *override_cache; /* most recently used first; owned */
+	int64_t synced_ms;                       /* when lists_synced was set */
+	int64_t changed_ms;                      /* when report_pending was set */
+	bool report_pending;                     /* a change has not been logged yet */
+	uint32_t conflicts;     /* entries that another source takes precedence over */
+	uint32_t new_conflicts; /* working state of a conflict report */
+	uint32_t logged_conflicts;
+};
+
+/* The lists of one instance. */
+struct instance_lists {
+	unsigned received; /* bit (1 << kind) for each list that this process has sent or failed */
+	json_t *overrides; /* see upstream/catalog.h; owned; NULL if there are none */
+	bool unsaved;      /* the stored overrides may differ from these */
+	bool storing;      /* store_overrides() is in progress */
+	int64_t retry_ms;  /* earliest time to store them */
 };
 
 /* Configuration and runtime state of one MCP server behind the gateway. */
@@ -106,11 +137,12 @@ struct upstream {
 	bool lists_synced;       /* the lookup of lists known to other nodes has finished */
 	bool lists_fetched;      /* this node fetched the lists from the upstream itself */
 
-	json_t *lists; /* unfiltered tool, resource and prompt lists; owned; NULL until known */
+	/* The unfiltered lists by their result key, each absent until it has arrived, with
+	 * "handshake" and "sessionless". Replicated as a whole; owned; NULL until any is known. */
+	json_t *lists;
+	struct upstream_catalog catalog;
 	int64_t refreshed_ms;               /* when the lists were last requested */
 	size_t entry_counts[CATALOG_KINDS]; /* listed catalog entries, by kind */
-	json_t *instructions;               /* string from initialize, or NULL; owned */
-	json_t *unlisted;                   /* resources created for individual clients; owned */
 	struct upstream_backoff backoff;    /* for failures during startup */
 	struct queue instances;             /* least recently used first */
 	unsigned n_instances;
@@ -152,6 +184,8 @@ struct instance {
 	size_t output_bytes;    /* output charged since the last tick */
 	size_t output_budget;   /* bytes per tick before reading is paused */
 	json_t *updated_uris;   /* updated URIs to publish on the next tick; owned */
+	struct instance_lists lists;
+	unsigned notifications; /* other notifications passed on since the last tick */
 	json_t *subscriptions;  /* set of subscribed resource URIs; owned */
 	int64_t started_ms;
 	int64_t first_used_ms;           /* when its first call finished; kept across restarts */
@@ -180,7 +214,7 @@ struct upstream_call {
 	bool made_progress;    /* the upstream reported progress, which extends the timeout */
 	bool retried;          /* the call has already been resent once */
 	bool not_executed;     /* the upstream is known not to have started the call */
-	json_t *result;        /* held until the roots/list response arrives; owned */
+	json_t *result;        /* held; see upstream_call_handle_result(); owned */
 	int64_t held_since_ms; /* when the result arrived */
 	int64_t started_us;
 };
@@ -255,6 +289,8 @@ bool patterns_match(const json_t *patterns, const char *name);
 /* Return whether the tool with this unprefixed name passes all of the upstream's allow lists and
  * deny lists. */
 bool upstream_allows_tool(const struct upstream *up, const char *name);
+/* Return whether the upstream's filters allow the unprefixed name or URI of an entry. */
+bool upstream_allows(const struct upstream *up, enum catalog_kind kind, const char *name);
 /* Log a warning for each deny pattern that matches none of the upstream's tool definitions. */
 void upstream_warn_unmatched_filters(const struct upstream *up, const json_t *tools);
 
@@ -280,19 +316,55 @@ void upstream_set_reload_tick(struct upstream_set *set, int64_t now_ms);
 
 /* Install the upstream's provider callbacks, so that the gateway can dispatch calls to it. */
 void upstream_init_provider(struct upstream *up);
+/* Return the instance that serves key, otherwise an unassigned spare, otherwise NULL. */
+struct instance *upstream_find_instance(struct upstream *up, const struct affinity_key *key);
 
 /* catalog.c */
 
-/* Update the catalog from the upstream's tool, resource and prompt lists. Modifies lists and keeps
- * a reference to it. Returns true if anything changed.
- *
- * Set per_client if the lists came from one client's instance. Its resources may be private, so
- * they are added as unlisted, unless these are the first lists received. */
-bool upstream_update_catalog(struct upstream *up, json_t *lists, bool per_client);
-/* Register resources that the upstream created for one client. resources is a borrowed array from
- * resources/list or from a result's content. The entries can be resolved by URI but are never
- * listed, since other clients' instances do not have them. */
-void upstream_add_unlisted_resources(struct upstream *up, json_t *resources);
+/* Create the upstream's empty catalog. If memory runs out, the upstream is not served. */
+void upstream_catalog_open(struct upstream *up);
+/* Free the upstream's catalog, which need not have been opened. */
+void upstream_catalog_close(struct upstream *up);
+/* Filter and repair a borrowed item of one of the upstream's lists, and add it to catalog. Defects
+ * are counted in *warnings and the first few are logged, unless warnings is NULL. */
+void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catalog_kind kind,
+                        json_t *item, unsigned *warnings);
+/* Merge the members of the borrowed object update into up->lists, update the catalog and publish
+ * any change to the other nodes. A null list keeps its previous contents. */
+void upstream_update_lists(struct upstream *up, json_t *update);
+/* Record the result of an instance's handshake in the upstream's replicated lists. */
+void upstream_record_handshake(struct instance *inst, const json_t *result);
+/* Rebuild the catalog from the known lists after a configuration change, and refetch them. */
+void upstream_rebuild_catalog(struct upstream *up);
+/* Return whether requests should still wait for the upstream's unknown lists ("startupWait"). */
+bool upstream_is_starting(const struct upstream *up);
+/* Log catalog changes and conflicts. Called on every tick. */
+void upstream_set_report_catalogs(struct upstream_set *set, int64_t now_ms);
+
+/* overrides.c */
+
+/* Handle the borrowed value of CLIENT_EV_LISTS. The lists of an instance without a client update
+ * the catalog. Those of any other instance may be private, and become its client's overrides. */
+void instance_handle_lists(struct instance *inst, json_t *lists);
+/* Start storing the instance's overrides, if they have changed and an attempt is due. */
+void instance_store_overrides(struct instance *inst, int64_t now_ms);
+/* Return whether a list change of the instance has yet to become visible to its client. */
+bool instance_lists_are_changing(struct instance *inst);
+/* Return whether the instance defines a tool of the catalog differently. */
+bool instance_redefines_tools(const struct instance *inst);
+/* Refetch the lists of the clients' instances, to compare them with a changed catalog. */
+void upstream_recompute_overrides(struct upstream *up);
+/* Free the upstream's parsed overrides. */
+void upstream_clear_override_cache(struct upstream *up);
+
+/* links.c */
+
+/* Return a new reference to the opaque result of call c, in which every resource URI leads back to
+ * the instance's upstream. Returns NULL if out of memory. */
+json_t *instance_qualify_links(struct instance *inst, const struct call *c, json_t *result);
+/* Return the suffix of uri, which may be NULL, that the upstream knows the resource by. */
+const char *upstream_unqualified_uri(const struct upstream *up, const struct call *c,
+                                     const char *uri);
 
 /* instance.c */
 
@@ -329,6 +401,11 @@ void instance_stop(struct instance *inst);
  * handshake (was_ready), read-only and unexecuted calls are retried once on a restarted instance.
  * Results already received are delivered, and all other calls fail with reason. */
 void instance_recover_calls(struct instance *inst, bool was_ready, const char *reason);
+
+/* Return a new object with the client capabilities that an instance declares if it is started for
+ * owner, which is NULL for a spare. Only a session's instance has a single client to take them
+ * from. */
+json_t *instance_capabilities(struct upstream *up, const struct affinity_key *owner);
 
 /* Subscribe to or unsubscribe from updates of the upstream resource uri. Subscriptions are restored
  * when the instance restarts. */
@@ -386,9 +463,9 @@ CHECKED bool upstream_call_send(struct upstream_call *uc);
 void upstream_call_abort(struct upstream_call *uc, const char *reason);
 /* Complete the call with the result stored in uc->result, and free uc. */
 void upstream_call_finish(struct upstream_call *uc);
-/* Complete the call with the upstream's result (borrowed), and free uc. If a roots/list request is
- * pending on the call, completing and freeing it are deferred until the client responds or the wait
- * times out. */
+/* Complete the call with the upstream's result (borrowed), and free uc. That is deferred, for a
+ * bounded time, while the call carries a roots/list request or the instance's lists are changing.
+ */
 void upstream_call_handle_result(struct upstream_call *uc, json_t *result);
 /* Fail the call with the upstream's JSON-RPC error object, and free uc. A NULL error means that the
  * request timed out. */
@@ -397,8 +474,7 @@ void upstream_call_handle_error(struct upstream_call *uc, json_t *error);
 /* Return the in-flight call with this upstream JSON-RPC request ID, or NULL. */
 struct upstream_call *instance_find_call(struct instance *inst, uint64_t request_id);
 
-/* Complete the calls whose results have been held too long waiting for the client's roots/list
- * response. */
+/* Complete the calls whose results no longer need to be held, or have been held too long. */
 void instance_flush_held_results(struct instance *inst, int64_t now_ms);
 /* Relay to a client, or reject, one queued input request (elicitation, sampling or roots). Returns
  * false if the queue is empty or all requests have to wait. */

@@ -2,6 +2,7 @@
  * message from an instance that serves several. See "Client isolation" in
  * doc/concepts/isolation.md. */
 #include <stdio.h>
+#include <string.h>
 
 #include "upstream/internal.h"
 #include "upstream/transport.h"
@@ -16,9 +17,11 @@ bool upstream_requires_session(const struct upstream *up)
 	return has_session_state(up) && (up->url == NULL || !up->sessionless);
 }
 
-bool upstream_set_requires_sessions(const struct upstream_set *set,
-                                    char ret_reason[UPSTREAM_REASON_MAX])
+enum upstream_sessions upstream_set_requires_sessions(const struct upstream_set *set,
+                                                      const char *endpoint,
+                                                      char ret_reason[UPSTREAM_REASON_MAX])
 {
+	enum upstream_sessions result = UPSTREAM_SESSIONS_OPTIONAL;
 	struct queue *pos;
 	struct queue *next;
 
@@ -26,11 +29,14 @@ bool upstream_set_requires_sessions(const struct upstream_set *set,
 		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 		const bool unreached = up->url != NULL && up->lists == NULL;
 
-		/* Other nodes may know that the upstream is sessionless. Until that lookup ends,
-		 * upstream_set_catalog_ready() is false and requests get a 503 instead. */
 		if (up->removed || !upstream_requires_session(up) ||
-		    (unreached && !up->lists_synced))
+		    (endpoint != NULL && strcmp(endpoint, up->name) != 0))
 			continue;
+		/* Its handshake, or another node, may yet show that the upstream is sessionless. */
+		if (unreached && (!up->lists_synced || upstream_is_starting(up))) {
+			result = UPSTREAM_SESSIONS_UNDECIDED;
+			continue;
+		}
 		(void)snprintf(
 		    ret_reason, UPSTREAM_REASON_MAX,
 		    "Unsupported protocol version: upstream \"%.64s\" %s state per session. "
@@ -40,9 +46,9 @@ bool upstream_set_requires_sessions(const struct upstream_set *set,
 		    "\"shared\" (all clients of a node share one) or \"cluster\" (all "
 		    "clients share one).",
 		    up->name, unreached ? "has not responded yet and may keep" : "keeps");
-		return true;
+		return UPSTREAM_SESSIONS_REQUIRED;
 	}
-	return false;
+	return result;
 }
 
 bool instance_would_share_session(const struct instance *inst)

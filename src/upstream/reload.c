@@ -58,26 +58,10 @@ static void stop_instances(struct upstream *up)
 	}
 }
 
-/* Rebuild the catalog entries under the new configuration, using the cached lists until the
- * upstream sends new ones. */
-static void rebuild_catalog(struct upstream *up)
-{
-	json_t *lists = up->lists;
-
-	up->lists = NULL;
-	if (lists != NULL)
-		(void)upstream_update_catalog(up, lists, false);
-	up->lists_fetched = false; /* triggers a refetch */
-	json_decref(lists);
-}
-
 /* Withdraw an upstream's catalog entries and stop its instances. successor is its replacement of
  * the same name, or NULL; it inherits the lists until it has fetched its own. */
 static void retire_upstream(struct upstream *up, struct upstream *successor)
 {
-	json_t *empty_lists = json_pack("{s:[], s:[], s:[], s:[]}", "tools", "resources",
-	                                "resourceTemplates", "prompts");
-
 	if (successor == NULL) {
 		upstream_log(up, UPSTREAM_LOG_NOTICE, "removed from the configuration file");
 	} else {
@@ -86,10 +70,7 @@ static void retire_upstream(struct upstream *up, struct upstream *successor)
 		successor->lists = json_deep_copy(up->lists);
 	}
 	up->removed = true;
-	json_decref(up->unlisted);
-	up->unlisted = NULL;
-	(void)upstream_update_catalog(up, empty_lists, false);
-	json_decref(empty_lists);
+	upstream_rebuild_catalog(up);
 	stop_instances(up);
 }
 
@@ -103,7 +84,7 @@ static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 	old->removed = false;
 	old->backoff = (struct upstream_backoff){0};
 	stop_instances(old);
-	rebuild_catalog(old);
+	upstream_rebuild_catalog(old);
 	upstream_free(up);
 }
 
@@ -171,11 +152,16 @@ static void apply_config(struct upstream_set *set, struct upstream_set *parsed)
 		struct upstream *old = find_by_name_and_scope(&set->upstreams, up);
 
 		queue_remove(front);
+		if (old != NULL) { /* keep the order of the file, which resolves conflicts */
+			queue_remove(&old->link);
+			queue_push(&set->upstreams, &old->link);
+			set->conflicts_stale = true;
+		}
 		if (old == NULL) {
 			up->set = set;
 			upstream_init_provider(up);
 			queue_push(&set->upstreams, front);
-			rebuild_catalog(up);
+			upstream_rebuild_catalog(up);
 		} else if (old->removed || json_equal(old->entry, up->entry) != 1 ||
 		           strcmp(old->prefix, up->prefix) != 0) {
 			reconfigure_upstream(old, up);

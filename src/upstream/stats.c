@@ -9,13 +9,15 @@
 static enum upstream_state derive_state(const struct upstream *up,
                                         const struct upstream_stats *stats, bool any_ready)
 {
+	const bool listed = json_object_get(up->lists, "tools") != NULL;
+
 	if (stats->processes > 0 && (any_ready || up->backoff.failures == 0))
-		return up->lists == NULL ? UPSTREAM_STARTING : UPSTREAM_UP;
+		return listed ? UPSTREAM_UP : UPSTREAM_STARTING;
 	if (up->cluster_wide && !up->placed_here)
 		return UPSTREAM_REMOTE;
 	if (up->backoff.failures > 0)
 		return UPSTREAM_FAILED;
-	return up->lists == NULL ? UPSTREAM_STARTING : UPSTREAM_IDLE;
+	return listed ? UPSTREAM_IDLE : UPSTREAM_STARTING;
 }
 
 static bool count_instances(const struct upstream *up, struct upstream_stats *stats)
@@ -51,6 +53,7 @@ static void collect_stats(struct upstream *up, struct upstream_stats *stats)
 	stats->resources =
 	    (uint32_t)(up->entry_counts[CATALOG_RESOURCE] + up->entry_counts[CATALOG_TEMPLATE]);
 	stats->prompts = (uint32_t)up->entry_counts[CATALOG_PROMPT];
+	stats->conflicts = up->catalog.conflicts;
 	stats->restarts = up->restarts;
 	stats->latency = up->latency;
 	process_pool_get_stats(up, stats);

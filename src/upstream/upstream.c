@@ -13,6 +13,7 @@
 #include "os/file_watch.h"
 #include "os/subprocess_watchdog.h"
 #include "provider/result.h"
+#include "upstream/catalog.h"
 #include "upstream/credentials.h"
 #include "upstream/http_pool.h"
 #include "upstream/internal.h"
@@ -31,29 +32,6 @@ void upstream_log(const struct upstream *up, enum upstream_log_level level, cons
 	up->set->ops.log(up->set->ops.arg, level, text);
 }
 
-void upstream_set_append_instructions(const struct upstream_set *set, struct buf *b)
-{
-	struct queue *pos;
-	struct queue *next;
-	unsigned n = b->len > 0;
-
-	QUEUE_EACH (pos, next, &set->upstreams)
-		n += !CONTAINER_OF(pos, struct upstream, link)->removed;
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
-		if (up->instructions == NULL || up->removed)
-			continue;
-		buf_printf(b, "%s", b->len > 0 ? "\n\n" : "");
-		if (n > 1 && up->prefix[0] != '\0')
-			buf_printf(b, "About \"%s\", whose tools begin with \"%s\":\n", up->name,
-			           up->prefix);
-		else if (n > 1)
-			buf_printf(b, "About \"%s\":\n", up->name);
-		buf_printf(b, "%s", json_string_value(up->instructions));
-	}
-}
-
 /* --- Instance assignment --------------------------------------------------------------------- */
 
 static void instance_free(struct instance *inst)
@@ -65,6 +43,7 @@ static void instance_free(struct instance *inst)
 	json_decref(inst->input_requests);
 	json_decref(inst->subscriptions);
 	json_decref(inst->updated_uris);
+	json_decref(inst->lists.overrides);
 	free(inst->principal);
 	free(inst);
 }
@@ -86,8 +65,7 @@ static struct instance *instance_new(struct upstream *up)
 	return inst;
 }
 
-/* Return the instance that serves key, otherwise an unassigned spare, otherwise NULL. */
-static struct instance *find_instance(struct upstream *up, const struct affinity_key *key)
+struct instance *upstream_find_instance(struct upstream *up, const struct affinity_key *key)
 {
 	struct instance *spare = NULL;
 	struct queue *pos;
@@ -134,16 +112,43 @@ static void assign_instance(struct instance *inst, const struct affinity_key *ke
 {
 	inst->assigned = true;
 	inst->owner = *key;
+	inst->lists.unsaved = true; /* an earlier instance may have stored overrides */
 	if (inst->client != NULL)
 		mcp_client_roots_changed(inst->client);
+}
+
+/* A running spare has declared the default capabilities, so it suits only a client that has the
+ * same. Otherwise it is stopped, because some servers cannot run twice on one host. It stays in
+ * place until it has listed everything. */
+static bool claim_spare(struct instance *spare, const struct affinity_key *key)
+{
+	struct upstream *up = spare->upstream;
+	json_t *declared;
+	json_t *wanted;
+	bool suits;
+
+	if (!instance_is_running(spare) && !instance_is_queued(spare))
+		return true;
+	if (!up->lists_fetched || spare->processing)
+		return false;
+	declared = instance_capabilities(up, NULL);
+	wanted = instance_capabilities(up, key);
+	suits = json_equal(declared, wanted) == 1;
+	json_decref(declared);
+	json_decref(wanted);
+	if (!suits)
+		instance_stop(spare);
+	return true;
 }
 
 /* Find or create the instance for key, without starting it. Returns NULL if there is no
  * capacity. */
 static struct instance *get_or_create_instance(struct upstream *up, const struct affinity_key *key)
 {
-	struct instance *inst = find_instance(up, key);
+	struct instance *inst = upstream_find_instance(up, key);
 
+	if (inst != NULL && !inst->assigned && !up->shared && !claim_spare(inst, key))
+		inst = NULL;
 	if (inst == NULL && ensure_instance_slot(up))
 		inst = instance_new(up);
 	if (inst == NULL)
@@ -193,33 +198,6 @@ static struct instance *get_running_instance(struct upstream *up, const struct a
 	return instance_start(inst, ret_reason) ? inst : NULL;
 }
 
-void upstream_import_lists(struct provider *p, json_t *lists)
-{
-	struct upstream *up = (struct upstream *)p;
-	json_t *copy = json_is_object(lists) && !up->removed ? json_copy(lists) : NULL;
-
-	up->lists_synced = true;
-	if (copy != NULL && !up->lists_fetched)
-		up->sessionless = json_is_true(json_object_get(copy, "sessionless"));
-	if (copy != NULL)
-		(void)upstream_update_catalog(up, copy, false);
-	json_decref(copy);
-}
-
-bool upstream_set_catalog_ready(const struct upstream_set *set)
-{
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
-		if (!up->lists_synced && up->lists == NULL)
-			return false;
-	}
-	return true;
-}
-
 static void attach_cluster_wide(struct upstream *up)
 {
 	struct queue *front = queue_front(&up->instances);
@@ -265,7 +243,7 @@ static void upstream_attach(struct provider *provider, const struct affinity_key
 static void upstream_detach(struct provider *provider, const struct affinity_key *key)
 {
 	struct upstream *up = (struct upstream *)provider;
-	struct instance *inst = find_instance(up, key);
+	struct instance *inst = upstream_find_instance(up, key);
 
 	if (up->cluster_wide)
 		detach_cluster_wide(up);
@@ -305,7 +283,7 @@ enum upstream_capacity upstream_get_capacity(const struct provider *p)
 {
 	const struct upstream *up = (const struct upstream *)p;
 
-	if (p->start != upstream_start_call)
+	if (!provider_is_upstream(p))
 		return UPSTREAM_HAS_ROOM;
 	/* Only the owner of a cluster-wide upstream may retry it, so elsewhere a failure expires.
 	 */
@@ -335,15 +313,14 @@ static void poll_upstream(struct upstream *up, int64_t now_ms)
 
 	if (up->removed)
 		return;
-	up->set->ops.poll_cluster(up->set->ops.arg, &up->provider, up->name, up->placed_here);
+	up->set->ops.poll_cluster(up->set->ops.arg, &up->provider, up->placed_here);
 	if ((up->cluster_wide && !up->placed_here) ||
 	    (up->lists_fetched && !up->cluster_wide && !lists_stale && !failing) ||
 	    now_ms < up->backoff.retry_at_ms)
 		return;
 	QUEUE_EACH (pos, next, &up->instances) {
 		inst = CONTAINER_OF(pos, struct instance, link);
-		if ((!instance_is_running(inst) && !instance_is_queued(inst)) ||
-		    (failing && inst->ready && inst->assigned))
+		if (inst->assigned || (!instance_is_running(inst) && !instance_is_queued(inst)))
 			continue;
 		if (inst->ready && lists_stale) {
 			up->refreshed_ms = now_ms;
@@ -351,7 +328,7 @@ static void poll_upstream(struct upstream *up, int64_t now_ms)
 		}
 		return;
 	}
-	inst = find_instance(up, &no_client);
+	inst = upstream_find_instance(up, &no_client);
 	if (inst == NULL && ensure_instance_slot(up))
 		inst = instance_new(up);
 	if (inst == NULL)
@@ -361,17 +338,18 @@ static void poll_upstream(struct upstream *up, int64_t now_ms)
 }
 
 /* An instance with a pending restart notice is not warm: the notice is sent only once, so that
- * response must not be lost. */
+ * response must not be lost. Nor is one whose tools may not be read-only as the catalog says. */
 static bool is_warm(struct provider *provider, const struct affinity_key *key)
 {
-	const struct instance *inst = find_instance((struct upstream *)provider, key);
+	const struct instance *inst = upstream_find_instance((struct upstream *)provider, key);
 
-	return inst != NULL && inst->assigned && instance_is_running(inst) && !inst->state_lost;
+	return inst != NULL && inst->assigned && instance_is_running(inst) && !inst->state_lost &&
+	       !instance_redefines_tools(inst);
 }
 
 static bool is_pristine(struct provider *provider, const struct affinity_key *key)
 {
-	const struct instance *inst = find_instance((struct upstream *)provider, key);
+	const struct instance *inst = upstream_find_instance((struct upstream *)provider, key);
 
 	return inst != NULL && inst->assigned && !inst->has_state && !inst->state_lost &&
 	       queue_empty(&inst->calls);
@@ -384,6 +362,12 @@ void upstream_init_provider(struct upstream *up)
 	                               is_warm,  up->per_user,     is_pristine};
 	up->provider = (struct provider){upstream_start_call, upstream_cancel_call,
 	                                 up->shared && !up->cluster_wide ? NULL : &up->affinity};
+	upstream_catalog_open(up);
+}
+
+bool provider_is_upstream(const struct provider *p)
+{
+	return p->start == upstream_start_call;
 }
 
 void upstream_set_tick(struct upstream_set *set)
@@ -406,20 +390,19 @@ void upstream_set_tick(struct upstream_set *set)
 	}
 	process_pool_tick(set->processes);
 	upstream_set_reload_tick(set, now_ms);
+	upstream_set_report_catalogs(set, now_ms);
 }
 
-void upstream_set_subscribe(struct upstream_set *set, const struct affinity_key *key,
-                            const char *uri, bool subscribe)
+void upstream_subscribe(struct provider *p, const struct affinity_key *key, const char *uri,
+                        bool subscribe)
 {
-	const struct catalog_entry *entry = catalog_find(set->catalog, CATALOG_RESOURCE, uri);
+	struct upstream *up = (struct upstream *)p;
 	char reason[UPSTREAM_REASON_MAX];
 	struct instance *inst;
 
-	if (entry == NULL)
-		entry = catalog_match(set->catalog, uri);
-	if (entry == NULL || entry->provider->start != upstream_start_call)
+	if (up->removed || !upstream_allows(up, CATALOG_RESOURCE, uri))
 		return;
-	inst = get_running_instance((struct upstream *)entry->provider, key, NULL, reason);
+	inst = get_running_instance(up, key, NULL, reason);
 	/* Never unsubscribe a shared instance, since other clients may still be subscribed. */
 	if (inst != NULL && (subscribe || (!inst->upstream->shared && !key->is_principal)))
 		instance_set_subscription(inst, uri, subscribe);

@@ -29,16 +29,29 @@ enum upstream_log_level { UPSTREAM_LOG_INFO, UPSTREAM_LOG_NOTICE, UPSTREAM_LOG_W
 struct upstream_set_ops {
 	void *arg;
 	void (*log)(void *arg, enum upstream_log_level level, const char *text);
-	/* list is "tools", "resources" or "prompts" */
-	void (*on_list_changed)(void *arg, const char *list);
-	void (*on_resource_updated)(void *arg, const char *uri); /* a subscribed resource changed */
+	/* A list in the catalog of p changed: "tools", "resources" or "prompts". */
+	void (*on_list_changed)(void *arg, const struct provider *p, const char *list);
+	/* Pass a notification on to the client of an instance, or to all clients if owner is NULL.
+	 * change is {"uri": URI} for a subscribed resource, otherwise {"method": ..., "params":
+	 * ...}. The callback takes ownership of it. */
+	void (*on_notification)(void *arg, const struct provider *p,
+	                        const struct affinity_key *owner, json_t *change);
 	/* Called on every tick for each upstream. Look up the lists that other nodes have published
 	 * and pass them to upstream_import_lists(). For a cluster-wide upstream, also ensure that
 	 * it has an owner; placed_here is true if that is this node. */
-	void (*poll_cluster)(void *arg, struct provider *p, const char *name, bool placed_here);
+	void (*poll_cluster)(void *arg, struct provider *p, bool placed_here);
 	/* Publish to other nodes the lists that this node fetched from the upstream. lists is
 	 * borrowed. */
-	void (*publish_lists)(void *arg, const char *name, json_t *lists);
+	void (*publish_lists)(void *arg, struct provider *p, json_t *lists);
+	/* Make the overrides of a client's instance known to all nodes (upstream/catalog.h).
+	 * overrides is borrowed and may be NULL. If this returns true, it must call
+	 * upstream_overrides_stored() later. */
+	bool (*store_overrides)(void *arg, struct provider *p, const struct affinity_key *owner,
+	                        const json_t *overrides);
+	/* Return the capabilities that the client of a session's instance declared, borrowed, or
+	 * NULL if they are unknown. */
+	json_t *(*client_capabilities)(void *arg, struct provider *p,
+	                               const struct affinity_key *owner);
 	int64_t (*now_us)(void *arg); /* a monotonic clock */
 };
 
@@ -73,32 +86,32 @@ bool upstream_is_valid_scope(const char *text);
 CHECKED enum status upstream_set_open(const char *path, const struct upstream_set_options *options,
                                       const struct upstream_set_ops *ops, struct upstream_set **ret,
                                       char reason[UPSTREAM_REASON_MAX]);
-/* Attach the upstreams to an event loop and to the catalog that receives their entries. ops
- * replaces the callbacks given to upstream_set_open(). From then on, use the set only on the loop's
- * thread. */
+/* Attach the upstreams to an event loop. catalog is the node's own, whose names take precedence.
+ * ops replaces the callbacks given to upstream_set_open(). From then on, use the set only on the
+ * loop's thread. */
 void upstream_set_start(struct upstream_set *set, struct uv_loop_s *loop,
                         const struct upstream_set_ops *ops, struct catalog *catalog);
-/* Append the upstreams' MCP "instructions" to b, for the gateway's initialize result. If there are
- * several sources, each text gets a heading that names its upstream. */
-void upstream_set_append_instructions(const struct upstream_set *set, struct buf *b);
 /* Run periodic upstream work: discovery, timeouts and configuration reload. Call about ten times
  * per second. */
 void upstream_set_tick(struct upstream_set *set);
-/* Update the catalog with the tool, resource and prompt lists that another node fetched from
- * upstream p. lists is borrowed, or NULL if no node has published any. */
-void upstream_import_lists(struct provider *p, json_t *lists);
-/* Return whether every upstream's lists are either known or have been looked up in the cluster (see
- * upstream_import_lists()). */
-bool upstream_set_catalog_ready(const struct upstream_set *set);
-/* Return whether sessionless (2026-07-28) clients must be rejected because an upstream keeps state
- * per session. If so, ret_reason receives the error message for the client. */
-bool upstream_set_requires_sessions(const struct upstream_set *set,
-                                    char ret_reason[UPSTREAM_REASON_MAX]);
-/* Subscribe the client identified by key to updates of the resource uri, or unsubscribe it. Starts
- * its upstream instance if necessary. An instance with several clients stays subscribed. Does
- * nothing if no upstream provides uri. */
-void upstream_set_subscribe(struct upstream_set *set, const struct affinity_key *key,
-                            const char *uri, bool subscribe);
+
+/* Whether an endpoint can serve sessionless (2026-07-28) clients. */
+enum upstream_sessions {
+	UPSTREAM_SESSIONS_OPTIONAL,
+	UPSTREAM_SESSIONS_UNDECIDED, /* it depends on an HTTP upstream that is still starting */
+	UPSTREAM_SESSIONS_REQUIRED,  /* an upstream keeps state per session */
+};
+
+/* Check the upstream named endpoint, or all upstreams if it is NULL. If sessions are required,
+ * ret_reason receives the error message for a sessionless client. */
+enum upstream_sessions upstream_set_requires_sessions(const struct upstream_set *set,
+                                                      const char *endpoint,
+                                                      char ret_reason[UPSTREAM_REASON_MAX]);
+/* Subscribe the client identified by key to updates of upstream p's resource uri, or unsubscribe
+ * it. Starts its instance if necessary. An instance with several clients stays subscribed. Does
+ * nothing if the upstream's filter denies uri. */
+void upstream_subscribe(struct provider *p, const struct affinity_key *key, const char *uri,
+                        bool subscribe);
 
 /* This node's ability to run a new instance of an upstream, from best to worst. */
 enum upstream_capacity {

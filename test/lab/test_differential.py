@@ -290,8 +290,6 @@ def test_reference_servers():
             assert_same(filesystem(direct, directory), filesystem(through, directory))
         with cluster(3, everything=entry) as urls, RoundRobin(urls) as through, Direct([NODE, EVERYTHING]) as direct:
             expected = everything(direct)
-            # Links in a result can be read only at the node that runs the upstream.
-            del expected['resources/read {"uri": "demo://resource/session/a.gz"}']
             assert_same(expected, everything(through))
 
 

@@ -80,7 +80,7 @@ def test_upstream_is_proxied_transparently():
         one.notified("resources/updated")
         assert one.call("grow") == "done"
         one.notified("tools/list_changed")
-        assert "grown" in [tool["name"] for tool in two.request("tools/list")["result"]["tools"]]
+        assert ["grown" in str(client.request("tools/list")) for client in (one, two)] == [True, False]
         one.close()
         assert two.call("remember", word="d") == "b d"
         two.close()

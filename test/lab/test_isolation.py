@@ -265,7 +265,7 @@ def test_unreachable_http_upstream():
         entry, _ = upstream.enter_context(http_upstream())
         with Gateway(web=entry).serve("web") as lab:
             assert HttpClient(lab.url, SESSIONLESS).call("remember", word="a") == "a"
-            catalog_streams = "[erlmcp_session:replay(Id, 3, 0) || Id <- erlmcp_session:list()]."
+            catalog_streams = "[erlmcp_session:replay(Id, 3, N) || Id <- erlmcp_session:list(), N <- lists:seq(0, 5)]."
             wait_until(lambda: "{ok,[{" in lab.nodes[0].eval(catalog_streams), 30, "the catalog is replicated")
             upstream.close()
             lab.nodes[0].stop()

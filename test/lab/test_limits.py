@@ -112,16 +112,14 @@ def stdio_upstream():
 def test_template_matching_is_bounded():
     """neither a client's URI nor an upstream's resource links can hang template matching"""
     with Cluster() as c:
-        c.serve(a=stdio_upstream())
+        c.serve(a=stdio_upstream(), b=stdio_upstream())
         assert "result" in c.rpc("resources/read", uri="log://2026-01-02")
         assert c.rpc("resources/read", uri="log://" + "-" * 8000 + "/")["error"]["message"] == "Resource not found"
         assert "8192 bytes" in c.rpc("resources/read", uri="log://" + "-" * 9000)["error"]["message"]
-        link = "x://" + "a" * 60
-        assert c.call("a_get", links=[link])["result"]["content"][0]["uri"] == link
-        assert "result" in c.rpc("resources/read", uri=link)
-        links = [f"many://{i:0900}" for i in range(100)]
-        assert len(c.call("a_get", links=links)["result"]["content"]) == len(links)
-        wait_until(lambda: c.first.log.grep("template matching limit reached"), 30, "the shared budget runs out")
+        links = [f"many://{'-' * 900}{i}" for i in range(200)]
+        returned = [item["uri"] for item in c.call("a_get", links=links)["result"]["content"]]
+        assert returned == [f"erlmcp://a/{link}" for link in links]
+        assert "result" in c.rpc("resources/read", uri=returned[-1])
 
 
 def test_subscriptions_are_limited():

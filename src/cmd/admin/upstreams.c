@@ -140,6 +140,10 @@ static void print_heading(struct formatter *p, const char *name, json_t *by_node
 		           (int)strlen(kinds[i]) - (n == 1), kinds[i]);
 	}
 	buf_printf(p->out, "\n");
+	if (json_get_int(u, "conflicts") > 0)
+		buf_printf(p->out,
+		           "  Names or URIs in conflict on /mcp: %lld. The log has details.\n",
+		           json_get_int(u, "conflicts"));
 	if (versions_differ)
 		format_wrapped(p,
 		               "  Versions differ between nodes, so clients may see different "

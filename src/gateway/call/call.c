@@ -548,7 +548,11 @@ static void set_tool_error(struct gateway_call *gc, const char *text)
 	buf_init(&b, SIZE_MAX);
 	rpc_put_value(&b, result);
 	buf_reset(&gc->response);
-	rpc_put_result(&gc->response, gc->id, buf_view(&b));
+	/* The client of a method that is only passed on would take any result for success. */
+	if (gc->call.entry != NULL && gc->call.entry->kind == CATALOG_METHOD)
+		rpc_put_error(&gc->response, gc->id, RPC_INTERNAL_ERROR, text, NULL);
+	else
+		rpc_put_result(&gc->response, gc->id, buf_view(&b));
 	buf_close(&b);
 	json_decref(result);
 }

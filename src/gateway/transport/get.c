@@ -115,6 +115,7 @@ static void open_session_stream(struct response *r, const struct stream_request 
 	const struct sse_event_id position = {0, request->last.number, -1};
 
 	r->keep_open = true;
+	r->endpoint = request->endpoint;
 	r->legacy_sse = request->legacy_sse;
 	r->refreshed_us = frontend_now_us(r->gateway->frontend);
 	r->cursor = (struct stream_cursor){.session = request->session,
@@ -218,10 +219,12 @@ void gateway_open_stream(struct gateway *gw, uint64_t connection, const char *pr
 }
 
 void gateway_handle_get(struct gateway *gw, uint64_t connection, const struct http_head *head,
-                        const struct session_id *session, const char *principal)
+                        const struct session_id *session, const char *principal,
+                        const char *endpoint)
 {
 	const struct http_text *last = http_header(head, "last-event-id");
-	struct stream_request request = {.session = *session, .last.progress = -1};
+	struct stream_request request = {
+	    .session = *session, .endpoint = endpoint, .last.progress = -1};
 
 	if (last != NULL && !sse_event_id_parse(last->at, last->len, &request.last))
 		gateway_send_error(gw, connection, 400, NULL, RPC_REJECTED,

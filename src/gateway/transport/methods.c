@@ -11,6 +11,7 @@ static struct response *open_response(const struct mcp_request *rq)
 
 	if (r == NULL)
 		return NULL;
+	r->endpoint = rq->endpoint;
 	r->principal = gateway_principal_digest(rq->gateway, rq->principal);
 	if (rq->protocol->init_response != NULL)
 		rq->protocol->init_response(rq, r);
@@ -32,7 +33,7 @@ static void handle_initialize(struct mcp_request *rq)
 		                                 &rq->message);
 	else if (!rq->has_session_id)
 		gateway_handle_initialize(rq->gateway, request_connection(rq), &rq->message,
-		                          rq->principal);
+		                          rq->principal, rq->endpoint);
 	else
 		(void)request_reject(rq, 400, RPC_INVALID_REQUEST,
 		                     "this session is already initialized");
@@ -61,10 +62,12 @@ static void handle_ping(struct mcp_request *rq)
 
 static void handle_list(struct mcp_request *rq)
 {
+	const struct catalog_client client = request_catalog_client(rq);
 	struct response *r = open_response(rq);
 
 	if (r != NULL)
-		gateway_handle_list(r, &rq->message, (enum catalog_kind)rq->method->variant);
+		gateway_handle_list(r, &client, &rq->message,
+		                    (enum catalog_kind)rq->method->variant);
 }
 
 static void handle_completion(struct mcp_request *rq)
@@ -82,8 +85,15 @@ static void handle_set_level(struct mcp_request *rq)
 
 static void handle_subscribe(struct mcp_request *rq)
 {
-	gateway_handle_subscribe(rq->gateway, request_connection(rq), &rq->session, rq->principal,
-	                         &rq->message, rq->method->variant != 0);
+	const struct catalog_client client = request_catalog_client(rq);
+	const struct subscription_request request = {
+	    .session = &rq->session,
+	    .principal = gateway_principal_digest(rq->gateway, rq->principal),
+	    .uri = json_string_value(json_object_get(rq->message.params, "uri")),
+	    .subscribe = rq->method->variant != 0};
+
+	gateway_handle_subscribe(rq->gateway, request_connection(rq), rq->message.id, &client,
+	                         &request);
 }
 
 static void handle_listen(struct mcp_request *rq)
@@ -193,7 +203,7 @@ static void handle_legacy_get(struct mcp_request *rq)
 static void handle_get(struct mcp_request *rq)
 {
 	gateway_handle_get(rq->gateway, request_connection(rq), rq->head, &rq->session.id,
-	                   rq->principal);
+	                   rq->principal, rq->endpoint);
 }
 
 static void handle_delete(struct mcp_request *rq)
@@ -218,7 +228,7 @@ static const struct mcp_method methods[] = {
 	{"prompts/list",             RPC_REQUEST,      METHOD_ALL_VERSIONS,  METHOD_TIMED,         handle_list,           CATALOG_PROMPT},
 	{"resources/list",           RPC_REQUEST,      METHOD_ALL_VERSIONS,  METHOD_TIMED,         handle_list,           CATALOG_RESOURCE},
 	{"resources/templates/list", RPC_REQUEST,      METHOD_ALL_VERSIONS,  METHOD_TIMED,         handle_list,           CATALOG_TEMPLATE},
-	{"skills/list",              RPC_REQUEST,      METHOD_ALL_VERSIONS,  METHOD_TIMED,         handle_list,           CATALOG_SKILL},
+	{"skills/list",              RPC_REQUEST,      METHOD_ALL_VERSIONS,  CALL,                 handle_list,           CATALOG_SKILL},
 	{"initialize",               RPC_REQUEST,      METHOD_SESSION_BASED, METHOD_OPENS_SESSION, handle_initialize,     0},
 	{"ping",                     RPC_REQUEST,      METHOD_SESSION_BASED, CALL,                 handle_ping,           0},
 	{"logging/setLevel",         RPC_REQUEST,      METHOD_SESSION_BASED, 0,                    handle_set_level,      0},

@@ -225,12 +225,34 @@ static const char *check_routing_headers(const struct http_head *head,
 	return NULL;
 }
 
-static bool validate_request(struct gateway *m, uint64_t connection, const struct http_head *head,
-                             const struct rpc_message *message)
+/* Runs again in PHASE_AUTHORIZE, because the request may have waited for an upstream's handshake.
+ */
+static bool check_sessions_optional(struct mcp_request *rq)
 {
+	const struct upstream_set *upstreams = rq->gateway->config.upstreams;
+	char reason[UPSTREAM_REASON_MAX];
+	const enum upstream_sessions sessions =
+	    upstreams == NULL ? UPSTREAM_SESSIONS_OPTIONAL
+	                      : upstream_set_requires_sessions(upstreams, rq->endpoint, reason);
+
+	rq->provisional = rq->provisional || sessions == UPSTREAM_SESSIONS_UNDECIDED;
+	if (sessions != UPSTREAM_SESSIONS_REQUIRED)
+		return true;
+	/* Clients fall back to `initialize` on this error, but not on a 403 or 503. */
+	send_bad_request(rq->gateway, request_connection(rq), rq->message.id,
+	                 RPC_UNSUPPORTED_VERSION, reason,
+	                 mcp_session_version_error_data(json_string_value(
+	                     get_meta(&rq->message, MCP_META("protocolVersion")))));
+	return false;
+}
+
+static bool validate_request(struct mcp_request *rq, const struct http_head *head)
+{
+	struct gateway *m = rq->gateway;
+	const uint64_t connection = request_connection(rq);
+	const struct rpc_message *message = &rq->message;
 	const char *version = json_string_value(get_meta(message, MCP_META("protocolVersion")));
 	const char *header_error = check_routing_headers(head, message);
-	char reason[UPSTREAM_REASON_MAX];
 
 	if (version == NULL || !json_is_object(get_meta(message, MCP_META("clientCapabilities"))))
 		send_bad_request(m, connection, message->id, RPC_INVALID_PARAMS,
@@ -240,11 +262,8 @@ static bool validate_request(struct gateway *m, uint64_t connection, const struc
 	else if (header_error != NULL)
 		send_bad_request(m, connection, message->id, RPC_HEADER_MISMATCH, header_error,
 		                 NULL);
-	else if (m->config.upstreams != NULL &&
-	         upstream_set_requires_sessions(m->config.upstreams, reason))
-		/* Clients fall back to `initialize` on this error, but not on a 403 or 503. */
-		send_bad_request(m, connection, message->id, RPC_UNSUPPORTED_VERSION, reason,
-		                 mcp_session_version_error_data(version));
+	else if (!check_sessions_optional(rq))
+		return false;
 	else if (mcp_version_parse(version, strlen(version)) != MCP_2026_07_28)
 		send_bad_request(m, connection, message->id, RPC_UNSUPPORTED_VERSION,
 		                 "Unsupported protocol version", mcp_version_error_data(version));
@@ -428,7 +447,21 @@ void modern_send_capability_error(struct response *r, json_t *required)
 void modern_discover(struct response *r)
 {
 	modern_send_result(
-	    r, mark_cacheable(build_initialize_result(r->gateway, MCP_2026_07_28), "public"));
+	    r, mark_cacheable(endpoint_handshake_result(r->gateway, r->endpoint, MCP_2026_07_28),
+	                      "public"));
+}
+
+static void add_subscription(struct response *r, const struct mcp_session *client, const char *uri)
+{
+	struct buf target;
+
+	buf_init(&target, SIZE_MAX);
+	catalog_set_subscription(r->gateway, &(struct catalog_client){.endpoint = r->endpoint},
+	                         &(struct subscription_request){client, r->principal, uri, true},
+	                         &target);
+	(void)json_object_set_new(r->targets, uri,
+	                          json_stringn((const char *)target.base, target.len));
+	buf_close(&target);
 }
 
 void modern_listen(struct response *r, const struct rpc_message *message)
@@ -443,8 +476,8 @@ void modern_listen(struct response *r, const struct rpc_message *message)
 		                    "params.notifications must be an object");
 		return;
 	}
-	if (!gateway_subscriptions_within_limits(
-	        r->gateway, json_object_get(filter, "resourceSubscriptions"))) {
+	if (!catalog_subscriptions_within_limits(
+	        r->gateway, r->endpoint, json_object_get(filter, "resourceSubscriptions"))) {
 		response_send_error(
 		    r, 200, r->id, RPC_INVALID_PARAMS,
 		    "resourceSubscriptions is too large: send fewer or shorter URIs");
@@ -452,10 +485,10 @@ void modern_listen(struct response *r, const struct rpc_message *message)
 	}
 	r->keep_open = true;
 	response_start_sse(r);
+	r->targets = json_object();
 	json_array_foreach (json_object_get(filter, "resourceSubscriptions"), i, uri) {
 		if (json_is_string(uri))
-			placement_set_subscription(r->gateway, &client, r->principal,
-			                           json_string_value(uri), true);
+			add_subscription(r, &client, json_string_value(uri));
 	}
 	subscriptions_listen(r, filter);
 }
@@ -490,7 +523,7 @@ static bool check_envelope(struct mcp_request *rq, const struct http_head *head)
 {
 	if (rq->message.kind != RPC_REQUEST)
 		return true;
-	if (!validate_request(rq->gateway, request_connection(rq), head, &rq->message))
+	if (!validate_request(rq, head))
 		return false;
 	rq->session = modern_parse_client(&rq->message);
 	rq->binding = request_binding(rq->gateway, rq->root, rq->principal);
@@ -505,6 +538,8 @@ static bool authorize(struct mcp_request *rq)
 	const char *header_error;
 	json_t *required;
 
+	if (rq->message.kind == RPC_REQUEST && !check_sessions_optional(rq))
+		return false;
 	if (rq->entry == NULL)
 		return true;
 	header_error = check_param_headers(rq->param_headers, &rq->message, rq->entry);

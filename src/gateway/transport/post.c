@@ -159,8 +159,10 @@ static bool attach_context(struct mcp_request *rq, json_t *headers)
 	const json_t *parent =
 	    json_object_get(json_object_get(rq->message.params, "_meta"), "traceparent");
 	const size_t count = json_is_array(rq->root) ? json_array_size(rq->root) : 1;
-	struct call_context context = {
-	    .principal = rq->principal, .request_id = rq->id, .headers = headers};
+	struct call_context context = {.principal = rq->principal,
+	                               .endpoint = rq->endpoint,
+	                               .request_id = rq->id,
+	                               .headers = headers};
 	char tracestate[TRACESTATE_MAX + 1];
 	bool ok = true;
 

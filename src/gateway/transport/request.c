@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "upstream/catalog.h"
+
 /* Each phase returns true to go on to the next one. It returns false if it has sent a response, or
  * if the request must wait for an event that calls run_phases() again. */
 
@@ -19,7 +21,11 @@ bool request_reject(struct mcp_request *rq, unsigned http_status, int rpc_code, 
 
 static bool authenticate(struct mcp_request *rq)
 {
-	return auth_require(rq->gateway, request_connection(rq), rq->head, rq->principal);
+	return auth_require(rq->gateway, request_connection(rq), rq->head, rq->principal) &&
+	       (endpoint_from_path(rq->gateway, &rq->head->path, &rq->endpoint) ||
+	        request_reject(rq, 404, RPC_REJECTED,
+	                       "no upstream has this name: use /mcp, or /mcp/NAME with a name that "
+	                       "`erlmcp-admin upstreams` lists"));
 }
 
 static bool read_body(struct mcp_request *rq)
@@ -54,13 +60,30 @@ static bool parse_envelope(struct mcp_request *rq)
 	return rq->protocol->check_envelope(rq, rq->head);
 }
 
+static void set_entry(struct mcp_request *rq, const struct catalog_entry *entry)
+{
+	const struct catalog_entry *previous = rq->entry;
+
+	rq->entry = entry == NULL ? NULL : catalog_entry_ref(entry);
+	catalog_entry_unref(previous);
+}
+
 static bool resolve(struct mcp_request *rq)
 {
-	rq->entry = NULL;
-	rq->unresolved_code = 0;
-	if ((rq->method->flags & METHOD_RESOLVES) != 0)
-		rq->entry = catalog_resolve(rq->gateway, rq->root, &rq->unresolved_code,
-		                            &rq->unresolved_reason);
+	const struct catalog_client client = request_catalog_client(rq);
+	const bool served = (rq->method->flags & METHOD_RESOLVES) != 0;
+	struct resolution result = {.entry = NULL};
+
+	if (rq->message.kind == RPC_REQUEST && rq->message.method != NULL &&
+	    (!rq->legacy_sse || rq->is_subrequest))
+		result = catalog_resolve_for(rq->gateway, &client, rq->root);
+	set_entry(rq, served ? result.entry : NULL);
+	rq->unresolved_code = served ? result.code : 0;
+	rq->unresolved_reason = result.reason;
+	rq->uses_lists = result.uses_lists;
+	rq->provisional = result.provisional;
+	if (rq->entry != rq->speculated)
+		speculation_discard(&rq->speculation);
 	return true;
 }
 
@@ -75,24 +98,83 @@ static bool limit(struct mcp_request *rq)
 	return rq->root == NULL || rq->is_subrequest || rq->read || post_reserve_memory(rq);
 }
 
+/* The overrides of a user's instance are not in the client's session. A call of a listed tool or
+ * prompt does not need them if it goes to another upstream, or if it is sessionless and therefore
+ * reads the principal's session anyway. */
+static bool needs_user_overrides(const struct mcp_request *rq)
+{
+	const struct upstream_set *upstreams = rq->gateway->config.upstreams;
+	const struct catalog_entry *entry = rq->entry;
+
+	if (!rq->uses_lists || rq->user_state != USER_UNREAD || upstreams == NULL)
+		return false;
+	if (entry != NULL && (entry->kind == CATALOG_TOOL || entry->kind == CATALOG_PROMPT) &&
+	    (rq->protocol == &sessionless_ops || entry->provider->affinity == NULL ||
+	     !entry->provider->affinity->per_user))
+		return false;
+	return upstream_set_has_user_state(upstreams, rq->endpoint);
+}
+
+static void read_user_overrides(struct mcp_request *rq)
+{
+	const uint64_t principal = gateway_principal_digest(rq->gateway, rq->principal);
+	struct session_id id = {{0}};
+
+	memcpy(id.bytes, &principal, sizeof principal); /* as in gateway_affinity_key() */
+	rq->user_state = USER_READING;
+	frontend_read_session(rq->gateway->frontend, &rq->lookup, &id, MCP_KEY_LISTS, 0);
+}
+
+static void keep_user_overrides(struct mcp_request *rq, const struct ipc_session *stored)
+{
+	buf_init(&rq->user_keys, SIZE_MAX);
+	if (stored != NULL)
+		buf_bytes(&rq->user_keys, stored->keys.at, stored->keys.left);
+	rq->user.keys = cursor_of(rq->user_keys.base, rq->user_keys.len);
+	rq->user_state = USER_READ;
+}
+
 static bool route(struct mcp_request *rq)
 {
-	if (!rq->read && rq->protocol->start_read(rq)) {
-		if (rq->entry != NULL && rq->has_session_id && rq->speculation.call == NULL)
-			rq->speculation = speculation_begin(rq->gateway, &rq->session.id,
-			                                    rq->principal, rq->root);
+	if (needs_user_overrides(rq)) {
+		read_user_overrides(rq);
 		return false;
 	}
+	if (!rq->read && rq->protocol->start_read(rq)) {
+		if (rq->entry != NULL && rq->has_session_id && rq->speculation.call == NULL &&
+		    !rq->provisional) {
+			rq->speculation = speculation_begin(rq->gateway, &rq->session.id,
+			                                    rq->principal, rq->root);
+			rq->speculated = rq->entry;
+		}
+		return false;
+	}
+	if (rq->provisional && !rq->gateway->catalog_unavailable)
+		return request_park(rq, &rq->gateway->awaiting_upstreams);
 	/* Return 503 rather than "unknown tool", so that a load balancer tries another node. */
 	if ((rq->read || rq->protocol == &sessionless_ops) && !gateway_catalog_ready(rq->gateway))
 		return request_reject(rq, 503, RPC_REJECTED, CATALOG_LOADING_MESSAGE);
 	return true;
 }
 
+/* Tools and prompts are logged with their prefix. A requested URI may hold a secret, so only what
+ * the provider lists is logged. */
+static const char *requested_name(const struct mcp_request *rq)
+{
+	const char *name = json_string_value(json_object_get(rq->message.params, "name"));
+
+	if (rq->entry->text.json.len == 0)
+		return "(unlisted)";
+	return name != NULL && strcmp(rq->method->name, "completion/complete") != 0 &&
+	               (rq->entry->kind == CATALOG_TOOL || rq->entry->kind == CATALOG_PROMPT)
+	           ? name
+	           : rq->entry->name;
+}
+
 static bool dispatch(struct mcp_request *rq)
 {
 	if (rq->entry != NULL && rq->gateway->config.log_requests)
-		rq->target = strdup(rq->entry->name);
+		rq->target = strdup(requested_name(rq));
 	retained_release(&rq->retained); /* a call charges the request itself */
 	method_dispatch(rq);
 	return true;
@@ -102,6 +184,8 @@ static void release_message(struct mcp_request *rq)
 {
 	speculation_discard(&rq->speculation);
 	retained_release(&rq->retained);
+	set_entry(rq, NULL);
+	buf_close(&rq->user_keys);
 	json_decref(rq->root);
 	json_decref(rq->param_headers);
 	rq->root = rq->param_headers = NULL;
@@ -172,7 +256,7 @@ static bool run_phases(struct mcp_request *rq)
 	}
 	rq->head = NULL;
 	rq->http = NULL;
-	rq->entry = NULL;
+	set_entry(rq, NULL);
 	rq->stored = NULL;
 	rq->read = false;
 	return true;
@@ -209,7 +293,11 @@ static void on_read(struct replica_request *lookup, const struct ipc_reply *repl
 		rq->stored = &stored;
 	if (rq->stored != NULL || !rq->has_session_id)
 		rq->gateway->process = reply->first;
-	rq->read = true;
+	rq->read = rq->user_state != USER_READING;
+	if (!rq->read) {
+		keep_user_overrides(rq, rq->stored);
+		rq->stored = NULL;
+	}
 	rq->phase = PHASE_RESOLVE;
 	(void)run_phases(rq);
 }
@@ -308,6 +396,7 @@ void request_start_subrequest(const struct mcp_request *parent, uint64_t sink, j
 	memcpy(rq->id, parent->id, sizeof rq->id);
 	memcpy(rq->traceparent, parent->traceparent, sizeof rq->traceparent);
 	rq->root = json_incref(message);
+	rq->endpoint = parent->endpoint;
 	rq->legacy_sse = parent->legacy_sse;
 	rq->has_session_id = true;
 	rq->session = parent->session;

@@ -13,7 +13,7 @@
 #ifndef GATEWAY_TRANSPORT_REQUEST_H
 #define GATEWAY_TRANSPORT_REQUEST_H
 
-#include "gateway/internal.h"
+#include "gateway/resolve.h"
 #include "mcp/trace.h"
 
 /* The phases of a request, in order. */
@@ -101,6 +101,7 @@ struct mcp_request {
 	/* Set by PHASE_AUTHENTICATE. */
 	enum http_request_method http_method;
 	char principal[MCP_PRINCIPAL_MAX];
+	const char *endpoint; /* NAME of /mcp/NAME, or NULL; borrowed from the upstream */
 	char id[REQUEST_ID_SIZE];
 	char traceparent[TRACEPARENT_SIZE]; /* empty if the client sent no valid one */
 
@@ -123,18 +124,26 @@ struct mcp_request {
 	struct mcp_session session;
 	uint64_t binding; /* sessionless: digest of the request and its caller */
 
-	/* Set by PHASE_RESOLVE. entry is borrowed, and is resolved again after every wait. */
+	/* Set by PHASE_RESOLVE. entry holds a reference, and is resolved again after every wait. */
 	const struct catalog_entry *entry; /* NULL if no provider serves the request */
 	int unresolved_code; /* JSON-RPC error if the target is unknown, otherwise 0 */
 	const char *unresolved_reason;
+	bool uses_lists;  /* see struct resolution */
+	bool provisional; /* wait for an upstream that is starting */
 
 	struct retained retained; /* charged by PHASE_LIMIT */
 
 	/* Set by PHASE_ROUTE. The results of the read are valid only until the request waits. */
 	struct replica_request lookup;
 	struct speculation speculation;
-	struct queue park_link; /* in the queue given to request_park(), or unlinked */
-	bool read;              /* a quorum has confirmed the read */
+	const struct catalog_entry *speculated; /* its target; only compared */
+	/* The overrides in the principal's internal session, which are read first if they matter.
+	 */
+	enum { USER_UNREAD, USER_READING, USER_READ } user_state;
+	struct buf user_keys;
+	struct ipc_session user; /* points into user_keys */
+	struct queue park_link;  /* in the queue given to request_park(), or unlinked */
+	bool read;               /* a quorum has confirmed the read */
 	const struct ipc_session
 	    *stored; /* what it returned, or NULL if there is no such session */
 
@@ -145,6 +154,13 @@ struct mcp_request {
 static inline uint64_t request_connection(const struct mcp_request *rq)
 {
 	return rq->client.connection;
+}
+
+/* Return what determines the client's view of the catalog. Valid until the request waits. */
+static inline struct catalog_client request_catalog_client(const struct mcp_request *rq)
+{
+	return (struct catalog_client){rq->endpoint, rq->stored,
+	                               rq->user_state == USER_READ ? &rq->user : NULL};
 }
 
 /* Send a JSON-RPC error in response to rq. Returns false, for the convenience of checks. */

@@ -54,6 +54,7 @@ static void response_free(struct response *r)
 	json_decref(r->input_responses);
 	json_decref(r->filter);
 	json_decref(r->changed_uris);
+	json_decref(r->targets);
 	free(r);
 }
 

@@ -57,6 +57,7 @@ static bool check_envelope(struct mcp_request *rq, const struct http_head *head)
 	    !(rq->legacy_sse ? legacy_sse_parse_session(head, &rq->session.id)
 	                     : session_id_parse(id->at, id->len, &rq->session.id) == ST_OK))
 		return reject_unknown_session(rq);
+	rq->session.id = endpoint_map_session_id(rq->gateway, rq->endpoint, &rq->session.id);
 	if (post && rq->has_session_id && !attach_idempotency_key(head, rq->root))
 		return request_reject(rq, 400, RPC_REJECTED,
 		                      "Bad Request: Idempotency-Key must be UTF-8");

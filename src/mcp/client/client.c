@@ -10,7 +10,7 @@
 #include "base/buf.h"
 #include "base/json_scan.h"
 #include "base/queue.h"
-#include "mcp/catalog.h"
+#include "mcp/client/lists.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/outline.h"
 #include "mcp/protocol.h"
@@ -31,6 +31,7 @@ struct request {
 	uint64_t handle; /* stable identifier returned to the caller */
 	uint64_t id;     /* JSON-RPC ID; changes when the request is resent */
 	enum request_kind kind;
+	struct mcp_list *list; /* REQUEST_LIST: the list that it fetches */
 	int64_t deadline_ms;
 	int64_t deadline_max_ms; /* how far progress can extend deadline_ms; 0 before the first */
 	/* Set if output that looked like a malformed response has arrived: the request fails at
@@ -91,7 +92,6 @@ struct mcp_client {
 	unsigned invalid_lines;        /* consecutive lines that were not valid JSON-RPC */
 	size_t unattributed_responses; /* malformed responses without a readable ID */
 	bool ping_pending;             /* a ping was sent and nothing has been received since */
-	json_t *capabilities;          /* the server's capabilities; owned */
 	json_t *subscriptions;         /* object keyed by subscribed resource URI; owned */
 	struct queue events;           /* events not yet returned to the caller */
 	struct queued_event *current_event;  /* event last returned to the caller; owned */
@@ -99,11 +99,7 @@ struct mcp_client {
 	struct queue outgoing;               /* messages not yet returned to the caller */
 	struct queued_message *sending;      /* message last returned to the caller; owned */
 
-	size_t list_index; /* index of the list being fetched */
-	unsigned pages;
-	bool lists_stale;     /* the lists must be fetched again */
-	int64_t listed_ms;    /* when the last list fetch started */
-	json_t *list_results; /* items fetched so far, keyed by list name; owned */
+	struct mcp_list lists[MCP_LISTS];
 
 	uint64_t listen_handle;  /* the active subscriptions/listen request, or 0 */
 	int64_t listen_due_ms;   /* earliest time to send subscriptions/listen */
@@ -136,13 +132,12 @@ static void client_free_request(struct mcp_client *c, struct request *r);
  * lists. `result` is the initialize or server/discover result. */
 static void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *result);
 
-/* Start fetching the server's tool, resource and prompt lists. Emits CLIENT_EV_LISTS when done. */
-
+/* Request the first page of each list that is due. */
 static void client_fetch_lists(struct mcp_client *c, int64_t now_ms);
-/* Handle one page of a list response, then request the next page or list. `result` is NULL if the
+/* Handle one page of a list, then request the next or emit CLIENT_EV_LISTS. `result` is NULL if the
  * request failed. */
-static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, const json_t *result,
-                                    const json_t *error);
+static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, struct mcp_list *list,
+                                    const json_t *result, const json_t *error);
 
 /* If the error response to initialize indicates an MCP 2026-07-28 server, switch to that version
  * and send server/discover. Returns true if the request was sent. */
@@ -478,7 +473,8 @@ void mcp_client_set_subscription(struct mcp_client *c, const char *uri, bool sub
 
 void mcp_client_refresh_lists(struct mcp_client *c)
 {
-	c->lists_stale = true;
+	for (size_t i = 0; i < MCP_LISTS; i++)
+		c->lists[i].stale = true;
 }
 
 void mcp_client_roots_changed(struct mcp_client *c)
@@ -502,12 +498,13 @@ static void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t
 		(void)json_object_set(result, "serverInfo",
 		                      json_object_get(meta, MCP_META("serverInfo")));
 	c->state = CLIENT_READY;
-	c->capabilities = json_incref(json_object_get(result, "capabilities"));
 	if (!c->modern && c->initialize_result == NULL)
 		client_notify(c, "notifications/initialized", NULL);
 	QUEUE_EACH (pos, next, &c->requests)
 		send_first_attempt(c, CONTAINER_OF(pos, struct request, link));
 	(void)client_emit_event(c, CLIENT_EV_READY, json_incref(result));
+	(void)client_emit_event(c, CLIENT_EV_LISTS,
+	                        mcp_lists_init(c->lists, json_object_get(result, "capabilities")));
 	client_fetch_lists(c, now_ms);
 }
 
@@ -585,12 +582,13 @@ static void complete_request(struct mcp_client *c, int64_t now_ms, struct reques
                              json_t *result, const json_t *error)
 {
 	const enum request_kind kind = r->kind;
+	struct mcp_list *list = r->list;
 
 	client_free_request(c, r);
 	if (kind == REQUEST_HANDSHAKE)
 		handle_handshake_response(c, now_ms, result, error);
 	else if (kind == REQUEST_LIST)
-		client_handle_list_page(c, now_ms, result, error);
+		client_handle_list_page(c, now_ms, list, result, error);
 	else if (kind == REQUEST_PROBE)
 		client_modern_finish_probe(c, now_ms, result);
 	else if (kind == REQUEST_LISTEN)
@@ -804,8 +802,6 @@ static void handle_progress(struct mcp_client *c, int64_t now_ms, const struct r
 
 static void handle_notification(struct mcp_client *c, int64_t now_ms, const struct rpc_message *m)
 {
-	static const char changed[] = "/list_changed";
-	const size_t len = strlen(m->method);
 	const char *uri = json_string_value(json_object_get(m->params, "uri"));
 
 	if (strcmp(m->method, "notifications/progress") == 0)
@@ -814,9 +810,10 @@ static void handle_notification(struct mcp_client *c, int64_t now_ms, const stru
 		(void)client_emit_event(c, CLIENT_EV_LOG, json_incref(m->params));
 	else if (strcmp(m->method, "notifications/resources/updated") == 0 && uri != NULL)
 		(void)client_emit_event(c, CLIENT_EV_RESOURCE_UPDATED, json_string(uri));
-	else if (len >= sizeof changed &&
-	         strcmp(m->method + len - sizeof changed + 1, changed) == 0)
-		c->lists_stale = true;
+	else if (!mcp_lists_on_notification(c->lists, m->method, now_ms))
+		(void)client_emit_event(
+		    c, CLIENT_EV_NOTIFICATION,
+		    json_pack("{s:s, s:O*}", "method", m->method, "params", m->params));
 }
 
 /* Many servers print a banner or debug output to stdout. Only a flood of it before the handshake
@@ -1008,7 +1005,7 @@ static void send_ping(struct mcp_client *c, int64_t now_ms)
 }
 
 /* Handle the timeout of a request that the client made itself. Many servers process requests
- * serially, so a list request is retried if a call is in progress. */
+ * serially, so a late list suggests a hang only if no call is in progress. */
 static void handle_internal_timeout(struct mcp_client *c, int64_t now_ms, struct request *r)
 {
 	if (r->kind == REQUEST_PROBE) {
@@ -1017,14 +1014,12 @@ static void handle_internal_timeout(struct mcp_client *c, int64_t now_ms, struct
 		client_free_request(c, r);
 		if (c->ping_pending)
 			client_fail(c, "server is unresponsive: ping timed out", "");
-	} else if (r->kind == REQUEST_LIST && has_pending_call(c)) {
-		client_free_request(c, r);
-		json_decref(c->list_results);
-		c->list_results = NULL;
-		c->lists_stale = true;
+	} else if (r->kind == REQUEST_LIST) {
+		complete_request(c, now_ms, r, NULL, NULL);
+		if (!has_pending_call(c))
+			send_ping(c, now_ms);
 	} else {
-		client_fail(c, "timed out waiting for a response",
-		            r->kind == REQUEST_HANDSHAKE ? "" : " to a list request");
+		client_fail(c, "timed out waiting for a response", "");
 	}
 }
 
@@ -1047,20 +1042,35 @@ void mcp_client_tick(struct mcp_client *c, int64_t now_ms)
 		cancel_request(c, r);
 		send_ping(c, now_ms);
 	}
-	if (c->lists_stale && c->list_results == NULL && c->state == CLIENT_READY &&
-	    now_ms - c->listed_ms >= MCP_CLIENT_LIST_INTERVAL_MS)
-		client_fetch_lists(c, now_ms);
+	client_fetch_lists(c, now_ms);
 	if (c->modern)
 		client_modern_tick(c, now_ms);
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
+json_t *mcp_client_capabilities(const struct mcp_client_config *config)
+{
+	json_t *capabilities;
+
+	if (!config->accepts_input_requests)
+		return json_object();
+	capabilities = json_is_object(config->capabilities)
+	                   ? json_deep_copy(config->capabilities)
+	                   : json_pack("{s:{}, s:{}, s:{s:b}}", "sampling", "elicitation", "roots",
+	                               "listChanged", true);
+	if (!config->roots)
+		(void)json_object_del(capabilities, "roots");
+	/* Tasks are not relayed. */
+	(void)json_object_del(capabilities, "tasks");
+	(void)json_object_del(json_object_get(capabilities, "extensions"), MCP_META("tasks"));
+	return capabilities;
+}
+
 enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_ms,
                            struct mcp_client **ret)
 {
 	struct mcp_client *c = calloc(1, sizeof *c);
-	json_t *capabilities;
 
 	if (c == NULL)
 		return ST_NOMEM;
@@ -1069,17 +1079,12 @@ enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_m
 	queue_init(&c->events);
 	queue_init(&c->outgoing);
 	c->subscriptions = json_object();
-	capabilities = config->accepts_input_requests
-	                   ? json_pack("{s:{}, s:{}, s:{s:b}}", "sampling", "elicitation", "roots",
-	                               "listChanged", true)
-	                   : json_object();
-	if (!config->roots)
-		(void)json_object_del(capabilities, "roots");
+	json_incref(config->capabilities);
 	if (client_start_request(c, REQUEST_HANDSHAKE, "initialize",
 	                         json_pack("{s:s, s:o, s:{s:s, s:s}}", "protocolVersion",
 	                                   mcp_version_name(MCP_2025_11_25), "capabilities",
-	                                   capabilities, "clientInfo", "name", "erlmcp", "version",
-	                                   ERLMCP_VERSION),
+	                                   mcp_client_capabilities(config), "clientInfo", "name",
+	                                   "erlmcp", "version", ERLMCP_VERSION),
 	                         now_ms + config->timeout_ms) == 0) {
 		mcp_client_free(c);
 		return ST_NOMEM;
@@ -1103,10 +1108,10 @@ void mcp_client_free(struct mcp_client *c)
 	event_free(c->current_event);
 	for (size_t i = 0; i < MCP_CLIENT_INPUT_REQUESTS_MAX; i++)
 		json_decref(c->input_requests[i].id);
-	json_decref(c->capabilities);
+	json_decref(c->config.capabilities);
 	json_decref(c->initialize_result);
 	json_decref(c->subscriptions);
-	json_decref(c->list_results);
+	mcp_lists_close(c->lists);
 	while ((front = queue_front(&c->outgoing)) != NULL) {
 		queue_remove(front);
 		queued_message_free(CONTAINER_OF(front, struct queued_message, link));
@@ -1115,79 +1120,54 @@ void mcp_client_free(struct mcp_client *c)
 	free(c);
 }
 
-/* Paginated fetching of an MCP server's tool, resource and prompt lists. */
+/* --- Lists ----------------------------------------------------------------------------------- */
 
-/* The lists that a server can provide, in the order in which they are fetched. */
-static const struct {
-	const char *capability; /* capability that the server must declare */
-	const char *method;
-	const char *key; /* key of the item array in the result */
-} lists[] = {
-    {"tools", "tools/list", "tools"},
-    {"resources", "resources/list", "resources"},
-    {"resources", "resources/templates/list", "resourceTemplates"},
-    {"prompts", "prompts/list", "prompts"},
-};
-enum { LIST_COUNT = sizeof lists / sizeof lists[0] };
-
-static void request_page(struct mcp_client *c, int64_t now_ms, json_t *cursor)
+static void request_page(struct mcp_client *c, int64_t now_ms, struct mcp_list *list,
+                         json_t *cursor)
 {
-	json_t *params = json_object();
+	const uint64_t handle = client_start_request(c, REQUEST_LIST, list->method,
+	                                             json_pack("{s:O*}", "cursor", cursor),
+	                                             now_ms + c->config.timeout_ms);
 
-	if (json_is_string(cursor))
-		(void)json_object_set_new(params, "cursor", json_incref(cursor));
-	if (client_start_request(c, REQUEST_LIST, lists[c->list_index].method, params,
-	                         now_ms + c->config.timeout_ms) == 0)
+	if (handle == 0)
 		client_fail(c, "", status_text(ST_NOMEM));
-}
-
-/* Request the next list that the server supports, or emit the results if none remains. */
-static void fetch_next_list(struct mcp_client *c, int64_t now_ms)
-{
-	while (c->list_index < LIST_COUNT &&
-	       json_object_get(c->capabilities, lists[c->list_index].capability) == NULL)
-		c->list_index++;
-	c->pages = 0;
-	if (c->list_index < LIST_COUNT) {
-		request_page(c, now_ms, NULL);
-		return;
-	}
-	(void)client_emit_event(c, CLIENT_EV_LISTS, c->list_results);
-	c->list_results = NULL;
+	else
+		client_find_request(c, handle)->list = list;
 }
 
 static void client_fetch_lists(struct mcp_client *c, int64_t now_ms)
 {
-	c->lists_stale = false;
-	c->listed_ms = now_ms;
-	c->list_results = json_object();
-	for (size_t i = 0; i < LIST_COUNT; i++)
-		(void)json_object_set_new(c->list_results, lists[i].key, json_array());
-	c->list_index = 0;
-	fetch_next_list(c, now_ms);
+	for (size_t i = 0; i < MCP_LISTS && c->state == CLIENT_READY; i++) {
+		if (mcp_list_begin(&c->lists[i], now_ms))
+			request_page(c, now_ms, &c->lists[i], NULL);
+	}
+}
+
+bool mcp_client_expedite_lists(struct mcp_client *c, int64_t now_ms)
+{
+	if (!mcp_lists_expedite(c->lists, now_ms))
+		return false;
+	client_fetch_lists(c, now_ms);
+	return true;
 }
 
 /* Some servers declare capabilities that they do not implement, so "Method not found" counts as an
  * empty list. */
-static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, const json_t *result,
-                                    const json_t *error)
+static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, struct mcp_list *list,
+                                    const json_t *result, const json_t *error)
 {
-	json_t *items = json_object_get(c->list_results, lists[c->list_index].key);
-	json_t *next = json_object_get(result, "nextCursor");
-	json_t *page = json_object_get(result, lists[c->list_index].key);
+	const bool failed = result == NULL && json_integer_value(json_object_get(error, "code")) !=
+	                                          RPC_METHOD_NOT_FOUND;
+	json_t *cursor = mcp_list_add_page(list, result);
+	struct mcp_client_event *e;
 
-	if (result == NULL &&
-	    json_integer_value(json_object_get(error, "code")) != RPC_METHOD_NOT_FOUND)
-		(void)json_object_del(c->list_results, lists[c->list_index].key);
-	if (json_is_array(page) && json_array_size(items) <= CATALOG_ENTRIES_MAX)
-		(void)json_array_extend(items, page);
-	if (json_is_string(next) && ++c->pages < MCP_CLIENT_PAGES_MAX &&
-	    json_array_size(items) <= CATALOG_ENTRIES_MAX) {
-		request_page(c, now_ms, next);
+	if (cursor != NULL) {
+		request_page(c, now_ms, list, cursor);
 		return;
 	}
-	c->list_index++;
-	fetch_next_list(c, now_ms);
+	e = client_emit_event(c, CLIENT_EV_LISTS, mcp_list_finish(list, failed, now_ms));
+	if (list->problem != NULL)
+		(void)snprintf(e->reason, sizeof e->reason, "%s %s", list->method, list->problem);
 }
 
 /* Client support for sessionless servers (MCP 2026-07-28). Each request carries the client's
@@ -1254,13 +1234,10 @@ static void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, jso
 static void client_modern_add_meta(const struct mcp_client *c, json_t *params)
 {
 	json_t *meta = json_object_get(params, "_meta");
-	json_t *capabilities =
-	    c->config.accepts_input_requests
-	        ? json_pack("{s:{}, s:{}, s:{}}", "sampling", "elicitation", "roots")
-	        : json_object();
+	json_t *capabilities = mcp_client_capabilities(&c->config);
 
-	if (!c->config.roots)
-		(void)json_object_del(capabilities, "roots");
+	/* This version has no such notification. */
+	(void)json_object_del(json_object_get(capabilities, "roots"), "listChanged");
 	if (meta == NULL) {
 		meta = json_object();
 		(void)json_object_set_new(params, "_meta", meta);
@@ -1430,5 +1407,5 @@ static void client_modern_handle_listen_end(struct mcp_client *c, int64_t now_ms
 	c->listen_unsupported = c->listen_unsupported || error != NULL;
 	c->listen_handle = 0;
 	c->listen_due_ms = now_ms + LISTEN_RETRY_MS;
-	c->lists_stale = true; /* change notifications may have been missed */
+	mcp_client_refresh_lists(c); /* change notifications may have been missed */
 }

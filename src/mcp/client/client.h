@@ -29,9 +29,7 @@ enum {
 	MCP_CLIENT_TIMEOUT_FACTOR_MAX = 10,  /* progress extends a call to this many timeouts */
 	MCP_CLIENT_REJECTION_DELAY_MS = 500, /* see mcp_client_feed_line() */
 	MCP_CLIENT_INPUT_REQUESTS_MAX = 16,  /* pending at one time */
-	MCP_CLIENT_PAGES_MAX = 200,          /* pages fetched per list */
 	MCP_CLIENT_PING_TIMEOUT_MS = 10000,  /* for the ping sent after a call times out */
-	MCP_CLIENT_LIST_INTERVAL_MS = 500,   /* minimum time between list refreshes */
 	MCP_CLIENT_REASON_MAX = 512,
 };
 
@@ -40,8 +38,8 @@ enum {
 enum mcp_client_event_type {
 	CLIENT_EV_SEND,  /* send message to the server */
 	CLIENT_EV_READY, /* the handshake finished; value is its result */
-	/* lists were fetched; value is {"tools": [...], ...}, without any list that the server did
-	 * not return */
+	/* One or more lists arrived; value is {"tools": [...], ...}, with null for a list that
+	 * could not be fetched. reason, if not empty, says why a list is missing or incomplete. */
 	CLIENT_EV_LISTS,
 	CLIENT_EV_RESULT, /* request succeeded; value is its result, an opaque object */
 	/* request failed; value is the JSON-RPC error, or NULL on timeout */
@@ -51,6 +49,7 @@ enum mcp_client_event_type {
 	CLIENT_EV_LOG,              /* value is the params of a log notification */
 	CLIENT_EV_INPUT_REQUEST,    /* request is its handle; value has "method" and "params" */
 	CLIENT_EV_RESOURCE_UPDATED, /* value is the URI of the resource */
+	CLIENT_EV_NOTIFICATION,     /* any other notification; value has "method" and "params" */
 	CLIENT_EV_INVALID_LINE,     /* reason is the start of a line that is not JSON-RPC */
 	CLIENT_EV_FAILED,           /* the client failed permanently; see reason */
 };
@@ -72,7 +71,13 @@ struct mcp_client_config {
 	bool accepts_input_requests; /* accept the server's elicitation and sampling requests */
 	bool roots; /* with accepts_input_requests: also declare roots and forward roots/list */
 	int64_t timeout_ms; /* for the handshake and for each page of a list */
+	/* The capabilities of the one downstream client, to declare instead of the defaults; or
+	 * NULL. The MCP client takes its own reference. */
+	json_t *capabilities;
 };
+
+/* Return a new object with the capabilities that a client with this configuration declares. */
+json_t *mcp_client_capabilities(const struct mcp_client_config *config);
 
 /* Create an MCP client and queue its initialize request, which mcp_client_next_event() returns for
  * sending. config is copied. Returns ST_OK or ST_NOMEM. */
@@ -154,6 +159,9 @@ bool mcp_client_input_pending(const struct mcp_client *c, uint64_t input_request
 /* Schedule a refresh of the server's tool, prompt and resource lists. Needed for servers that
  * cannot send list_changed notifications. */
 void mcp_client_refresh_lists(struct mcp_client *c);
+/* Return whether the server has announced a list change that is still being fetched, and if so,
+ * fetch it without the usual delay. A list stops counting MCP_LIST_CHANGE_WAIT_MS after that. */
+bool mcp_client_expedite_lists(struct mcp_client *c, int64_t now_ms);
 /* Record that the server keeps no session and therefore cannot send requests to the client. The
  * client may then probe for MCP 2026-07-28, which supports input requests without a session. Call
  * before feeding the first line. */

@@ -1,9 +1,12 @@
-/* Tests for the catalog: ordering, pagination, and lookup by name and URI template. */
-#include "mcp/catalog.h"
+/* Tests for the catalog: definitions, and the lists and lookups of a view. */
+#include "mcp/catalog_view.h"
 
-#include <fnmatch.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+
+#include "mcp/definition.h"
+#include "mcp/schema_portable.h"
 
 #include "testing.h"
 
@@ -20,107 +23,193 @@ static enum status add_entry(struct catalog *c, enum catalog_kind kind, const ch
 	return st;
 }
 
-TEST(lists_are_sorted_and_paginated)
+/* Return a catalog with the space-separated names. */
+static struct catalog *catalog_of(enum catalog_kind kind, const char *names)
 {
-	enum { TOOLS = 2 * CATALOG_PAGE_SIZE + 1 };
-	char cursor[64] = "";
 	char reason[SCHEMA_REASON_MAX];
 	struct catalog *c;
-	unsigned seen = 0;
+	char text[128];
+
+	assert_int_equal(catalog_new(&c), ST_OK);
+	for (size_t len; (len = strcspn(names, " ")) > 0; names += len + (names[len] == ' ')) {
+		(void)snprintf(text, sizeof text, "{\"title\":\"\\\"\",\"%s\":\"%.*s\"}",
+		               catalog_name_key(kind), (int)len, names);
+		assert_int_equal(add_entry(c, kind, text, reason), ST_OK);
+	}
+	return c;
+}
+
+/* Return the space-separated names on a page, in a static buffer. cursor is advanced. */
+static const char *list_page(struct catalog_view *view, enum catalog_kind kind, char cursor[64])
+{
+	static char names[256];
+	const char *next;
+	json_t *page;
+	json_t *item;
+	struct buf b;
+	size_t len = 0;
+	size_t i;
+
+	buf_init(&b, SIZE_MAX);
+	assert_int_equal(catalog_view_list(view, kind, cursor[0] == '\0' ? NULL : cursor, true, &b),
+	                 ST_OK);
+	page = json_loads(buf_text(&b), 0, NULL);
+	names[0] = '\0';
+	json_array_foreach (json_object_get(page, catalog_kind_name(kind)), i, item)
+		len += (size_t)snprintf(
+		    names + len, sizeof names - len, "%s%s", i == 0 ? "" : " ",
+		    json_string_value(json_object_get(item, catalog_name_key(kind))));
+	next = json_string_value(json_object_get(page, "nextCursor"));
+	(void)snprintf(cursor, 64, "%s", next == NULL ? "" : next);
+	json_decref(page);
+	buf_close(&b);
+	return names;
+}
+
+static const char *owner_of(struct catalog_view *view, enum catalog_kind kind, const char *name)
+{
+	const struct catalog_route route = catalog_view_find(view, kind, name);
+
+	return route.source == NULL ? "none" : route.source->name;
+}
+
+TEST(lists_are_sorted_and_paginated_by_size)
+{
+	struct catalog *c = catalog_of(CATALOG_PROMPT, "");
+	struct catalog_source source = {.name = "s", .prefix = "s_", .catalog = c};
+	struct catalog_view view = {&source, 1, CATALOG_MESSAGE_BUDGET};
+	char *text = calloc(1, CATALOG_PAGE_BYTES);
+	char reason[SCHEMA_REASON_MAX];
+	char cursor[64] = "";
 	struct buf b;
 
-	assert_int_equal(catalog_new(&c), ST_OK);
-	for (unsigned i = 0; i < TOOLS; i++) {
-		char text[128];
-
-		/* Insert the tools out of order. */
-		(void)snprintf(text, sizeof text,
-		               "{\"name\":\"t%03u\",\"inputSchema\":{\"type\":\"object\"}}",
-		               i * 7 % TOOLS);
-		assert_int_equal(add_entry(c, CATALOG_TOOL, text, reason), ST_OK);
+	for (const char *name = "cab"; *name != '\0'; name++) {
+		(void)snprintf(text, CATALOG_PAGE_BYTES, "{\"name\":\"%c\",\"title\":\"%*s\"}",
+		               *name, CATALOG_PAGE_BYTES / 3, "");
+		assert_int_equal(add_entry(c, CATALOG_PROMPT, text, reason), ST_OK);
 	}
-	buf_init(&b, 1 << 20);
-	for (;;) {
-		json_t *page;
-		json_t *tool;
-		size_t i;
-
-		buf_reset(&b);
-		assert_int_equal(
-		    catalog_list(c, CATALOG_TOOL, cursor[0] == '\0' ? NULL : cursor, &b), ST_OK);
-		page = json_loads(buf_text(&b), 0, NULL);
-		assert_non_null(page);
-		json_array_foreach (json_object_get(page, "tools"), i, tool) {
-			char name[8];
-
-			(void)snprintf(name, sizeof name, "t%03u", seen++);
-			assert_string_equal(json_string_value(json_object_get(tool, "name")), name);
-		}
-		(void)snprintf(cursor, sizeof cursor, "%s",
-		               json_object_get(page, "nextCursor") == NULL
-		                   ? ""
-		                   : json_string_value(json_object_get(page, "nextCursor")));
-		json_decref(page);
-		if (cursor[0] == '\0')
-			break;
-	}
-	assert_int_equal(seen, TOOLS);
-	assert_int_equal(catalog_list(c, CATALOG_TOOL, "7", &b), ST_INVALID);
-	buf_close(&b);
+	assert_string_equal(list_page(&view, CATALOG_PROMPT, cursor), "s_a s_b");
+	assert_string_equal(cursor, "after:s_b");
+	assert_string_equal(list_page(&view, CATALOG_PROMPT, cursor), "s_c");
+	assert_string_equal(cursor, "");
+	buf_init(&b, SIZE_MAX);
+	assert_int_equal(catalog_view_list(&view, CATALOG_PROMPT, "7", true, &b), ST_INVALID);
+	free(text);
 	catalog_free(c);
 }
 
-TEST(a_resource_is_found_by_its_template)
+TEST(names_belong_to_the_longest_prefix_then_the_first_source)
 {
-	char reason[SCHEMA_REASON_MAX];
-	struct catalog *c;
+	struct catalog *db = catalog_of(CATALOG_PROMPT, "prod_write prod_own x");
+	struct catalog *prod = catalog_of(CATALOG_PROMPT, "write");
+	struct catalog *empty = catalog_of(CATALOG_PROMPT, "");
+	json_t *removed = json_pack("{s:{s:n}}", "prompts", "x");
+	struct catalog_source sources[] = {{.name = "db", .prefix = "db_", .catalog = db},
+	                                   {.name = "copy", .prefix = "db_", .catalog = db},
+	                                   {.name = "prod", .prefix = "db_prod_", .catalog = prod}};
+	struct catalog_view view = {sources, 3, CATALOG_MESSAGE_BUDGET};
+	char cursor[64] = "";
 
-	assert_int_equal(catalog_new(&c), ST_OK);
-	assert_int_equal(add_entry(c, CATALOG_TEMPLATE, "{\"uriTemplate\":\"a://{x}/b\"}", reason),
-	                 ST_OK);
-	assert_int_equal(
-	    add_entry(c, CATALOG_TEMPLATE, "{\"uriTemplate\":\"c://{x}.{y}\"}", reason), ST_OK);
-	assert_string_equal(catalog_match(c, "a://1/b")->name, "a://{x}/b");
-	assert_string_equal(catalog_match(c, "c://q.w.e")->name, "c://{x}.{y}");
-	assert_null(catalog_match(c, "a:///b"));
-	assert_null(catalog_match(c, "a://1/2/b"));
-	assert_null(catalog_match(c, "a://1/bb"));
-	assert_null(catalog_match(c, "c://q"));
-	catalog_free(c);
+	assert_string_equal(list_page(&view, CATALOG_PROMPT, cursor),
+	                    "db_prod_own db_prod_write db_x");
+	assert_string_equal(owner_of(&view, CATALOG_PROMPT, "db_prod_write"), "prod");
+	assert_string_equal(owner_of(&view, CATALOG_PROMPT, "db_prod_own"), "db");
+	sources[0].overridden = removed;
+	sources[0].overrides = empty;
+	assert_string_equal(owner_of(&view, CATALOG_PROMPT, "db_x"), "copy");
+	/* An upstream that is down keeps its names, and one that is starting is waited for. */
+	sources[2].catalog = empty;
+	sources[2].unknown_kinds = 1U << CATALOG_PROMPT;
+	assert_null(catalog_view_find(&view, CATALOG_PROMPT, "db_prod_write").entry);
+	assert_false(catalog_view_find(&view, CATALOG_PROMPT, "db_prod_write").provisional);
+	sources[2].starting = true;
+	assert_true(catalog_view_find(&view, CATALOG_PROMPT, "db_prod_write").provisional);
+	assert_false(catalog_view_find(&view, CATALOG_PROMPT, "db_x").provisional);
+	json_decref(removed);
+	catalog_free(db);
+	catalog_free(prod);
+	catalog_free(empty);
 }
 
-/* The nth string over a four-letter alphabet, shortest first. */
-static void nth_string(unsigned n, const char *const alphabet[4], char ret[32])
+TEST(overlapping_templates_are_qualified)
 {
-	ret[0] = '\0';
-	for (; n > 0; n = (n - 1) / 4)
-		ret = stpcpy(ret, alphabet[(n - 1) % 4]);
+	struct catalog *one = catalog_of(CATALOG_TEMPLATE, "a://{x} b://v/{x}");
+	struct catalog *two = catalog_of(CATALOG_TEMPLATE, "a://{y} b://{+path} c://{z}");
+	struct catalog_source sources[] = {
+	    {.name = "one", .uri_prefix = "erlmcp://one/", .catalog = one, .serves_unlisted = true},
+	    {.name = "two",
+	     .uri_prefix = "erlmcp://two/",
+	     .catalog = two,
+	     .serves_unlisted = true}};
+	struct catalog_view view = {sources, 2, CATALOG_MESSAGE_BUDGET};
+	char cursor[64] = "";
+
+	assert_string_equal(
+	    list_page(&view, CATALOG_TEMPLATE, cursor),
+	    "a://{x} b://v/{x} c://{z} erlmcp://two/a://{y} erlmcp://two/b://{+path}");
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "a://1"), "one");
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "erlmcp://two/a://1"), "two");
+	assert_string_equal(owner_of(&view, CATALOG_TEMPLATE, "erlmcp://two/a://{y}"), "two");
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "c://1/2"), "two");
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "a://1/2"), "none");
+	assert_false(catalog_view_needs_qualifier(&view, &sources[1], "c://1"));
+	assert_true(catalog_view_needs_qualifier(&view, &sources[1], "d://1"));
+	sources[0].serves_unlisted = false;
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "d://1"), "two");
+	catalog_free(one);
+	catalog_free(two);
 }
 
-TEST(template_matching_agrees_with_fnmatch)
+TEST(invalid_members_are_removed)
 {
-	enum { STRINGS = 1365 }; /* number of strings of up to five letters */
-	static const char *const templates[] = {"a", "b", "/", "{v}"};
-	static const char *const globs[] = {"a", "b", "/", "?*"};
-	static const char *const uris[] = {"a", "b", "/", "ab"};
-	char reason[SCHEMA_REASON_MAX];
-	char pattern[32];
-	char text[64];
-	struct catalog *c;
+	json_t *definition =
+	    json_pack("{s:s, s:n, s:s, s:n, s:[i, {s:s, s:i}], s:{s:i, s:s}}", "name", "a", "title",
+	              "size", "1", "x", "arguments", 1, "name", "b", "required", 0, "annotations",
+	              "priority", 2, "lastModified", "2025-02-29T00:00:00Z");
+	json_t *expected = json_pack("{s:s, s:n, s:[{s:s}], s:{}}", "name", "a", "x", "arguments",
+	                             "name", "b", "annotations");
 
-	for (unsigned i = 1; i < STRINGS; i++) {
-		nth_string(i, templates, pattern);
-		(void)snprintf(text, sizeof text, "{\"uriTemplate\":\"%s\"}", pattern);
-		assert_int_equal(catalog_new(&c), ST_OK);
-		assert_int_equal(add_entry(c, CATALOG_TEMPLATE, text, reason), ST_OK);
-		nth_string(i, globs, pattern);
-		for (unsigned j = 0; j < STRINGS; j++) {
-			nth_string(j, uris, text);
-			if ((catalog_match(c, text) != NULL) !=
-			    (fnmatch(pattern, text, FNM_PATHNAME) == 0))
-				fail_msg("pattern %s, URI %s", pattern, text);
-		}
-		catalog_free(c);
+	assert_string_equal(definition_repair(definition), "title must be a string");
+	assert_true(json_equal(definition, expected));
+	assert_int_equal(json_object_set_new(json_object_get(definition, "annotations"),
+	                                     "lastModified",
+	                                     json_string("2024-02-29T23:59:59.5+01:00")),
+	                 0);
+	assert_null(definition_check(definition));
+	json_decref(definition);
+	json_decref(expected);
+}
+
+TEST(common_schemas_are_portable)
+{
+	static const char *const schemas[] = {
+	    "{\"$defs\":{\"a/b\":{\"items\":{\"$ref\":\"#/$defs/a~1b\"}}}}",
+	    "{\"items\":{\"anyOf\":[{\"$ref\":\"#\"},{\"$ref\":\"#/items/anyOf/0\"}]}}",
+	    "{\"properties\":{\"id\":{\"type\":[\"string\",\"null\"],\"default\":{\"type\":1}}}}",
+	    "{\"pattern\":\"^(?!\\\\.)(?:[A-Za-z0-9_'+\\\\-\\\\.]*?)@\\\\d{2,}|[\\\\w.-]+\\\\p{L}$"
+	    "\"}",
+	};
+
+	for (size_t i = 0; i < sizeof schemas / sizeof schemas[0]; i++) {
+		json_t *schema = json_loads(schemas[i], 0, NULL);
+
+		assert_true(schema_is_portable(schema));
+		json_decref(schema);
+	}
+}
+
+TEST(patterns_that_javascript_rejects_are_not_portable)
+{
+	static const char *const patterns[] = {"(?i)a",   "a\\-",   "a{", "a{2,1}", "[b-a]",
+	                                       "[\\w-a]", "[a",     "a)", "(a",     "a**",
+	                                       "^*",      "(?=a)+", "\\", "a]",     "\\x1"};
+
+	for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++) {
+		json_t *schema = json_pack("{s:s}", "pattern", patterns[i]);
+
+		if (schema_is_portable(schema))
+			fail_msg("%s", patterns[i]);
+		json_decref(schema);
 	}
 }
 
@@ -181,7 +270,7 @@ TEST(removed_entry_stays_valid_while_referenced)
 	held = catalog_entry_ref(catalog_find(c, CATALOG_PROMPT, "b"));
 	catalog_remove(c, CATALOG_PROMPT, no_provider);
 	assert_null(catalog_find(c, CATALOG_PROMPT, "b"));
-	names = catalog_names(c, true);
+	names = catalog_names(c);
 	assert_int_equal(json_object_size(json_object_get(names, "prompts")), 0);
 	assert_true(json_is_true(json_object_get(json_object_get(names, "resources"), "b")));
 	json_decref(names);
@@ -193,9 +282,12 @@ TEST(removed_entry_stays_valid_while_referenced)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(lists_are_sorted_and_paginated),
-	    cmocka_unit_test(a_resource_is_found_by_its_template),
-	    cmocka_unit_test(template_matching_agrees_with_fnmatch),
+	    cmocka_unit_test(lists_are_sorted_and_paginated_by_size),
+	    cmocka_unit_test(names_belong_to_the_longest_prefix_then_the_first_source),
+	    cmocka_unit_test(overlapping_templates_are_qualified),
+	    cmocka_unit_test(invalid_members_are_removed),
+	    cmocka_unit_test(common_schemas_are_portable),
+	    cmocka_unit_test(patterns_that_javascript_rejects_are_not_portable),
 	    cmocka_unit_test(invalid_entry_is_rejected_with_a_reason),
 	    cmocka_unit_test(fields_that_clients_would_reject_are_rejected),
 	    cmocka_unit_test(removed_entry_stays_valid_while_referenced),

@@ -6,6 +6,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "upstream/catalog.h"
 #include "upstream/internal.h"
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
@@ -57,19 +58,50 @@ static void ignore_log(void *arg, enum upstream_log_level level, const char *tex
 	(void)arg, (void)level, (void)text;
 }
 
-static void ignore_change(void *arg, const char *list)
+static void ignore_change(void *arg, const struct provider *p, const char *list)
 {
-	(void)arg, (void)list;
+	(void)arg, (void)p, (void)list;
 }
 
-static void ignore_poll(void *arg, struct provider *p, const char *name, bool here)
+static void ignore_poll(void *arg, struct provider *p, bool here)
 {
-	(void)arg, (void)p, (void)name, (void)here;
+	(void)arg, (void)p, (void)here;
 }
 
-static void ignore_lists(void *arg, const char *name, json_t *lists)
+static void ignore_lists(void *arg, struct provider *p, json_t *lists)
 {
-	(void)arg, (void)name, (void)lists;
+	(void)arg, (void)p, (void)lists;
+}
+
+static bool ignore_overrides(void *arg, struct provider *p, const struct affinity_key *owner,
+                             const json_t *overrides)
+{
+	(void)arg, (void)p, (void)owner, (void)overrides;
+	return false;
+}
+
+static json_t *default_capabilities(void *arg, struct provider *p, const struct affinity_key *owner)
+{
+	(void)arg, (void)p, (void)owner;
+	return NULL;
+}
+
+static const struct catalog_entry *find_tool(const char *name)
+{
+	struct catalog_view view = upstream_set_view(f.set, f.catalog, NULL);
+	const struct catalog_entry *entry = catalog_view_find(&view, CATALOG_TOOL, name).entry;
+
+	free(view.sources);
+	return entry;
+}
+
+static bool has_tools(const char *upstream)
+{
+	struct catalog_view view = upstream_set_view(f.set, NULL, upstream);
+	const bool listed = view.sources[0].unknown_kinds == 0;
+
+	free(view.sources);
+	return listed;
 }
 
 static void run_once(void)
@@ -106,6 +138,8 @@ static void setup(struct upstream_limits limits, const char *startup, int proces
 	                                     .on_list_changed = ignore_change,
 	                                     .poll_cluster = ignore_poll,
 	                                     .publish_lists = ignore_lists,
+	                                     .store_overrides = ignore_overrides,
+	                                     .client_capabilities = default_capabilities,
 	                                     .now_us = now_us};
 	const struct upstream_set_options options = {.limits = limits};
 	char reason[UPSTREAM_REASON_MAX];
@@ -124,7 +158,7 @@ static void setup(struct upstream_limits limits, const char *startup, int proces
 	assert_int_equal(uv_loop_init(&f.loop), 0);
 	upstream_set_start(f.set, &f.loop, &ops, f.catalog);
 	advance(0);
-	while (catalog_count(f.catalog, CATALOG_TOOL) < 6)
+	while (!has_tools("a") || !has_tools("b"))
 		run_once();
 	assert_int_equal(json_dump_file(file, f.path, 0), 0);
 	json_decref(file);
@@ -163,7 +197,7 @@ static void on_complete(struct call *c, struct bytes_view result)
 static void begin(int number, const char *tool)
 {
 	static const struct call_ops ops = {.complete = on_complete};
-	const struct catalog_entry *entry = catalog_find(f.catalog, CATALOG_TOOL, tool);
+	const struct catalog_entry *entry = find_tool(tool);
 	struct client *client = &f.clients[number];
 
 	client->in_flight = true;

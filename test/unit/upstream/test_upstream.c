@@ -7,8 +7,10 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "upstream/catalog.h"
 #include "upstream/credentials.h"
 #include "upstream/internal.h"
+#include "upstream/transport.h"
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
@@ -200,6 +202,7 @@ struct fixture {
 	struct catalog *catalog;
 	uv_loop_t loop;
 	int64_t now_ms;
+	json_t *capabilities; /* of every client; NULL for the defaults */
 	struct call call;
 	char result[512]; /* empty until the call completes */
 };
@@ -211,25 +214,49 @@ static int64_t fixture_now_us(void *arg)
 	return w->now_ms * 1000;
 }
 
-static void on_changed(void *arg, const char *list)
+static void on_changed(void *arg, const struct provider *p, const char *list)
 {
+	(void)p;
 	(void)arg;
 	(void)list;
 }
 
-static void on_placement(void *arg, struct provider *p, const char *name, bool here)
+static void on_placement(void *arg, struct provider *p, bool here)
 {
 	(void)arg;
 	(void)p;
-	(void)name;
 	(void)here;
 }
 
-static void on_lists(void *arg, const char *name, json_t *lists)
+static void on_lists(void *arg, struct provider *p, json_t *lists)
 {
 	(void)arg;
-	(void)name;
+	(void)p;
 	(void)lists;
+}
+
+static bool discard_overrides(void *arg, struct provider *p, const struct affinity_key *owner,
+                              const json_t *overrides)
+{
+	(void)arg;
+	(void)p;
+	(void)owner;
+	(void)overrides;
+	return false;
+}
+
+static json_t *get_capabilities(void *arg, struct provider *p, const struct affinity_key *owner)
+{
+	const struct fixture *w = arg;
+
+	(void)p;
+	(void)owner;
+	return w->capabilities;
+}
+
+static const struct catalog_entry *find_tool(const struct fixture *w)
+{
+	return catalog_find(first_upstream(&w->config)->catalog.entries, CATALOG_TOOL, "t");
 }
 
 static void discard_log(void *arg, enum upstream_log_level level, const char *text)
@@ -254,6 +281,8 @@ static void setup_with_script(struct fixture *w, const char *script)
 	                                     .on_list_changed = on_changed,
 	                                     .poll_cluster = on_placement,
 	                                     .publish_lists = on_lists,
+	                                     .store_overrides = discard_overrides,
+	                                     .client_capabilities = get_capabilities,
 	                                     .now_us = fixture_now_us};
 
 	json_t *file = json_pack("{s:{s:{s:s, s:[s, s], s:s, s:b}}}", "mcpServers", "s", "command",
@@ -269,7 +298,7 @@ static void setup_with_script(struct fixture *w, const char *script)
 	assert_int_equal(uv_loop_init(&w->loop), 0);
 	upstream_set_start(w->config.upstreams, &w->loop, &ops, w->catalog);
 	upstream_set_tick(w->config.upstreams);
-	while (catalog_count(w->catalog, CATALOG_TOOL) == 0)
+	while (find_tool(w) == NULL)
 		assert_int_not_equal(uv_run(&w->loop, UV_RUN_ONCE), 0);
 }
 
@@ -284,7 +313,7 @@ static void setup(struct fixture *w)
 static long call_tool(struct fixture *w, uint8_t client, uint8_t sub_id, bool *ret_restarted)
 {
 	static const struct call_ops ops = {.complete = on_end};
-	const struct catalog_entry *entry = catalog_find(w->catalog, CATALOG_TOOL, "t");
+	const struct catalog_entry *entry = find_tool(w);
 
 	memset(w->result, 0, sizeof w->result);
 	w->call = (struct call){.entry = entry,
@@ -421,9 +450,33 @@ TEST(repeated_failures_back_off_exponentially)
 	assert_string_equal(r.reason, "why");
 }
 
+TEST(spare_is_handed_over_only_if_its_capabilities_match)
+{
+	for (int match = 0; match < 2; match++) {
+		struct fixture w;
+		const struct instance *spare;
+		bool restarted;
+		long pid;
+
+		setup(&w);
+		spare =
+		    CONTAINER_OF(first_upstream(&w.config)->instances.next, struct instance, link);
+		pid = transport_stdio_pid(spare->transport);
+		/* Roots do not count, because they are not forwarded. */
+		w.capabilities = json_pack("{s:{}, s:{}, s:{}}", "roots", "elicitation",
+		                           match ? "sampling" : "experimental");
+		assert_int_equal(call_tool(&w, 1, 0, &restarted) == pid, match);
+		assert_false(restarted);
+		assert_int_equal(first_upstream(&w.config)->n_instances, 1);
+		json_decref(w.capabilities);
+		teardown(&w);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(spare_is_handed_over_only_if_its_capabilities_match),
 	    cmocka_unit_test(desktop_client_config_is_accepted_unmodified),
 	    cmocka_unit_test(editor_config_may_contain_comments),
 	    cmocka_unit_test(upstream_with_unset_variable_is_skipped),

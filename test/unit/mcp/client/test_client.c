@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "mcp/client/lists.h"
 #include "mcp/jsonrpc.h"
 
 #include "testing.h"
@@ -26,7 +27,7 @@ static void trace_event(struct buf *b, const struct mcp_client_event *e)
 	    [CLIENT_EV_PROGRESS] = "progress",  [CLIENT_EV_LOG] = "logs",
 	    [CLIENT_EV_INPUT_REQUEST] = "asks", [CLIENT_EV_RESOURCE_UPDATED] = "updates",
 	    [CLIENT_EV_INVALID_LINE] = "noise", [CLIENT_EV_FAILED] = "failed",
-	    [CLIENT_EV_REQUEST_LOST] = "lost",
+	    [CLIENT_EV_REQUEST_LOST] = "lost",  [CLIENT_EV_NOTIFICATION] = "notifies",
 	};
 
 	if (e->type == CLIENT_EV_SEND) {
@@ -117,19 +118,20 @@ TEST(handshake_precedes_calls_and_paginated_listing)
 	    INITIALIZED "{\"jsonrpc\":\"2.0\",\"id\":2,\"method\":\"tools/call\",\"params\":"
 	                "{\"name\":\"t\",\"_meta\":{\"progressToken\":2}}}\n"
 	                "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"tools/list\",\"params\":{}}\n"
-	                "< ready\n");
+	                "{\"jsonrpc\":\"2.0\",\"id\":4,\"method\":\"prompts/list\",\"params\":{}}\n"
+	                "< ready\n< lists {\"resources\":[],\"resourceTemplates\":[]}\n");
 	assert_string_equal(
 	    server_sends(&s, RESULT("3", "\"tools\":[{\"name\":\"a\"}],\"nextCursor\":\"n\"")),
-	    "{\"jsonrpc\":\"2.0\",\"id\":4,\"method\":\"tools/list\",\"params\":"
+	    "{\"jsonrpc\":\"2.0\",\"id\":5,\"method\":\"tools/list\",\"params\":"
 	    "{\"cursor\":\"n\"}}\n");
 	assert_string_equal(
-	    server_sends(&s, RESULT("4", "\"tools\":[{\"name\":\"b\"}]")),
-	    "{\"jsonrpc\":\"2.0\",\"id\":5,\"method\":\"prompts/list\",\"params\":{}}\n");
+	    server_sends(&s, RESULT("5", "\"tools\":[{\"name\":\"b\"}],\"nextCursor\":\"n\"")),
+	    "< lists {\"tools\":[{\"name\":\"a\"},{\"name\":\"b\"}]} tools/list may be incomplete: "
+	    "the server repeated a cursor\n");
 	/* "Method not found" means an empty list, despite the declared capability. */
 	assert_string_equal(
-	    server_sends(&s, "{\"jsonrpc\":\"2.0\",\"id\":5,\"error\":{\"code\":-32601}}"),
-	    "< lists {\"tools\":[{\"name\":\"a\"},{\"name\":\"b\"}],\"resources\":[],"
-	    "\"resourceTemplates\":[],\"prompts\":[]}\n");
+	    server_sends(&s, "{\"jsonrpc\":\"2.0\",\"id\":4,\"error\":{\"code\":-32601}}"),
+	    "< lists {\"prompts\":[]}\n");
 	assert_string_equal(server_sends(&s, RESULT("2", "\"content\":[]")),
 	                    "< answers 2 {\"content\":[]}\n");
 	fixture_close(&s);
@@ -146,19 +148,18 @@ TEST(list_refresh_is_rate_limited)
 	(void)server_sends(&s, INIT_RESULT("2025-11-25", "\"tools\":{}"));
 	assert_string_equal(server_sends(&s, changed), "");
 	assert_string_equal(server_sends(&s, RESULT("2", "\"tools\":[]")),
-	                    "< lists {\"tools\":[],\"resources\":[],\"resourceTemplates\":[],"
-	                    "\"prompts\":[]}\n");
+	                    "< lists {\"tools\":[]}\n");
 	assert_string_equal(server_sends(&s, changed), "");
-	mcp_client_tick(s.c, s.now_ms + MCP_CLIENT_LIST_INTERVAL_MS - 1);
+	mcp_client_tick(s.c, s.now_ms + MCP_LIST_INTERVAL_MS - 1);
 	assert_string_equal(drain_trace(&s), "");
-	mcp_client_tick(s.c, s.now_ms + MCP_CLIENT_LIST_INTERVAL_MS);
+	mcp_client_tick(s.c, s.now_ms + MCP_LIST_INTERVAL_MS);
 	assert_string_equal(
 	    drain_trace(&s),
 	    "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"tools/list\",\"params\":{}}\n");
-	/* A list that fails to load is omitted rather than reported as empty. */
+	/* A list that fails to load is not reported as empty. */
 	assert_string_equal(
 	    server_sends(&s, "{\"jsonrpc\":\"2.0\",\"id\":3,\"error\":{\"code\":-32603}}"),
-	    "< lists {\"resources\":[],\"resourceTemplates\":[],\"prompts\":[]}\n");
+	    "< lists {\"tools\":null} tools/list failed or timed out\n");
 	fixture_close(&s);
 }
 
@@ -344,25 +345,23 @@ TEST(unresponsive_server_fails_after_ping_timeout)
 	}
 }
 
-TEST(list_timeout_is_retried_while_a_call_is_pending)
+TEST(list_timeout_is_retried_and_does_not_fail_the_client)
 {
 	struct fixture s;
 
 	fixture_open(&s, true);
 	(void)drain_trace(&s);
 	(void)server_sends(&s, INIT_RESULT("2025-11-25", "\"tools\":{}"));
-	s.now_ms += 1;
-	(void)call_tool(&s);
-	(void)drain_trace(&s);
-	mcp_client_tick(s.c, s.now_ms + TIMEOUT_MS - 1);
+	s.now_ms += TIMEOUT_MS;
+	mcp_client_tick(s.c, s.now_ms);
+	assert_string_equal(drain_trace(&s),
+	                    "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"ping\",\"params\":{}}\n"
+	                    "< lists {\"tools\":null} tools/list failed or timed out\n");
+	assert_string_equal(server_sends(&s, RESULT("3", "")), "");
+	mcp_client_tick(s.c, s.now_ms + MCP_LIST_RETRY_MS);
 	assert_string_equal(
 	    drain_trace(&s),
 	    "{\"jsonrpc\":\"2.0\",\"id\":4,\"method\":\"tools/list\",\"params\":{}}\n");
-	assert_string_equal(server_sends(&s, RESULT("2", "\"tools\":[]")), "");
-	assert_string_equal(server_sends(&s, RESULT("3", "")), "< answers 3 {}\n");
-	mcp_client_tick(s.c, s.now_ms + 3 * TIMEOUT_MS);
-	assert_string_equal(drain_trace(&s),
-	                    "< failed timed out waiting for a response to a list request\n");
 	fixture_close(&s);
 }
 
@@ -523,7 +522,7 @@ int main(void)
 	    cmocka_unit_test(input_responses_use_the_server_request_id),
 	    cmocka_unit_test(calls_and_handshake_time_out),
 	    cmocka_unit_test(unresponsive_server_fails_after_ping_timeout),
-	    cmocka_unit_test(list_timeout_is_retried_while_a_call_is_pending),
+	    cmocka_unit_test(list_timeout_is_retried_and_does_not_fail_the_client),
 	    cmocka_unit_test(unsupported_version_or_non_mcp_output_fails),
 	    cmocka_unit_test(modern_server_requests_input_through_results),
 	    cmocka_unit_test(server_without_session_is_probed_for_modern_protocol),

@@ -1,0 +1,421 @@
+#include "mcp/catalog_view.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "mcp/jsonrpc.h"
+
+enum { RESOURCE_KINDS = 1U << CATALOG_RESOURCE | 1U << CATALOG_TEMPLATE };
+
+static bool starts_with(const char *text, const char *prefix)
+{
+	return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+/* --- One source ------------------------------------------------------------------------------ */
+
+static bool is_overridden(const struct catalog_source *s, enum catalog_kind kind, const char *name)
+{
+	return json_object_get(json_object_get(s->overridden, catalog_kind_name(kind)), name) !=
+	       NULL;
+}
+
+static const struct catalog_entry *source_find(const struct catalog_source *s,
+                                               enum catalog_kind kind, const char *name)
+{
+	return catalog_find(is_overridden(s, kind, name) ? s->overrides : s->catalog, kind, name);
+}
+
+/* Return the next entry of the source, or NULL at the end. *position starts at 0. */
+static const struct catalog_entry *source_next(const struct catalog_source *s,
+                                               enum catalog_kind kind, size_t *position)
+{
+	const size_t n = catalog_count(s->catalog, kind);
+
+	while (*position < n) {
+		const struct catalog_entry *entry = catalog_at(s->catalog, kind, (*position)++);
+
+		if (!is_overridden(s, kind, entry->name))
+			return entry;
+	}
+	return s->overrides == NULL ? NULL : catalog_at(s->overrides, kind, (*position)++ - n);
+}
+
+static bool source_allows(const struct catalog_source *s, const char *uri)
+{
+	return s->allows_uri == NULL || s->allows_uri(s->provider, uri);
+}
+
+static bool source_is_starting(const struct catalog_source *s, unsigned kinds)
+{
+	return s->starting && (s->unknown_kinds & kinds) != 0;
+}
+
+/* Return the resource or template of the source that covers uri, or NULL. Each source has its own
+ * budget, so that one with expensive templates does not prevent lookups in the others. */
+static const struct catalog_entry *source_match(struct catalog_view *view,
+                                                const struct catalog_source *s, const char *uri)
+{
+	const size_t granted =
+	    view->budget < CATALOG_MATCH_BUDGET ? view->budget : CATALOG_MATCH_BUDGET;
+	const struct catalog_entry *entry = source_find(s, CATALOG_RESOURCE, uri);
+	const size_t len = strlen(uri);
+	size_t budget = granted;
+	size_t position = 0;
+
+	while (entry == NULL && budget > 0) {
+		const struct catalog_entry *candidate = source_next(s, CATALOG_TEMPLATE, &position);
+
+		if (candidate == NULL)
+			break;
+		if (uri_template_match(candidate->name, uri, len, &budget))
+			entry = candidate;
+	}
+	view->budget -= granted - budget;
+	return entry != NULL && source_allows(s, uri) ? entry : NULL;
+}
+
+static bool source_uses_scheme(struct catalog_view *view, const struct catalog_source *s,
+                               const char *uri)
+{
+	const size_t len = strcspn(uri, ":") + 1;
+
+	for (enum catalog_kind kind = CATALOG_RESOURCE; kind <= CATALOG_TEMPLATE; kind++) {
+		const struct catalog_entry *entry;
+		size_t position = 0;
+
+		while (view->budget > len && (entry = source_next(s, kind, &position)) != NULL) {
+			if (strncmp(entry->name, uri, len) == 0)
+				return true;
+			view->budget -= len;
+		}
+	}
+	view->budget = view->budget > len ? view->budget : 0;
+	return false;
+}
+
+/* --- Lookups --------------------------------------------------------------------------------- */
+
+static size_t name_rank(const struct catalog_source *s)
+{
+	return s->name == NULL ? SIZE_MAX : strlen(s->prefix);
+}
+
+/* An upstream whose list is unknown reserves the names with its prefix. Otherwise an upstream with
+ * a shorter prefix would receive its calls while it is starting or down. */
+static struct catalog_route find_name(const struct catalog_view *view, enum catalog_kind kind,
+                                      const char *name)
+{
+	struct catalog_route best = {.name = name};
+
+	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
+		const bool tied = best.source != NULL && name_rank(s) == name_rank(best.source);
+		const struct catalog_entry *entry;
+
+		if (!starts_with(name, s->prefix) || (tied && best.entry != NULL) ||
+		    (best.source != NULL && name_rank(s) < name_rank(best.source)))
+			continue;
+		entry = source_find(s, kind, name + strlen(s->prefix));
+		if (entry == NULL && (s->unknown_kinds & 1U << kind) == 0)
+			continue;
+		best = (struct catalog_route){s, entry, name + strlen(s->prefix),
+		                              (tied && best.provisional) ||
+		                                  (entry == NULL && s->starting)};
+	}
+	return best;
+}
+
+/* Return the only source that could serve an unlisted URI, or NULL if there are none or several. */
+static const struct catalog_source *find_only_candidate(struct catalog_view *view, const char *uri,
+                                                        bool by_scheme)
+{
+	const struct catalog_source *found = NULL;
+
+	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
+		if (!s->serves_unlisted || !source_allows(s, uri) ||
+		    (by_scheme && !source_uses_scheme(view, s, uri)))
+			continue;
+		if (found != NULL)
+			return NULL;
+		found = s;
+	}
+	return by_scheme && view->budget == 0 ? NULL : found;
+}
+
+static const struct catalog_source *find_qualified(const struct catalog_view *view, const char *uri)
+{
+	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
+		if (s->uri_prefix != NULL && starts_with(uri, s->uri_prefix))
+			return s;
+	}
+	return NULL;
+}
+
+/* Return the first source before end that covers uri, or that has this template. */
+static struct catalog_route find_listed_uri(struct catalog_view *view, enum catalog_kind kind,
+                                            const char *uri, const struct catalog_source *end)
+{
+	struct catalog_route route = {.name = uri};
+
+	for (const struct catalog_source *s = view->sources; s < end; s++) {
+		route.entry = kind == CATALOG_RESOURCE ? source_match(view, s, uri)
+		                                       : source_find(s, kind, uri);
+		if (route.entry != NULL) {
+			route.source = s;
+			break;
+		}
+		route.provisional = route.provisional || source_is_starting(s, RESOURCE_KINDS);
+	}
+	return route;
+}
+
+static struct catalog_route find_uri(struct catalog_view *view, enum catalog_kind kind,
+                                     const char *uri)
+{
+	const struct catalog_source *s = find_qualified(view, uri);
+	struct catalog_route route;
+
+	if (s != NULL) {
+		uri += strlen(s->uri_prefix);
+		return (struct catalog_route){
+		    source_allows(s, uri) ? s : NULL,
+		    source_allows(s, uri) ? source_find(s, kind, uri) : NULL, uri, false};
+	}
+	route = find_listed_uri(view, kind, uri, view->sources + view->n);
+	if (route.source == NULL)
+		route.source = find_only_candidate(view, uri, false);
+	if (route.source == NULL)
+		route.source = find_only_candidate(view, uri, true);
+	return route;
+}
+
+struct catalog_route catalog_view_find(struct catalog_view *view, enum catalog_kind kind,
+                                       const char *name)
+{
+	if (kind == CATALOG_RESOURCE || kind == CATALOG_TEMPLATE)
+		return find_uri(view, kind, name);
+	return find_name(view, kind, name);
+}
+
+bool catalog_view_needs_qualifier(struct catalog_view *view, const struct catalog_source *source,
+                                  const char *uri)
+{
+	struct catalog_route route;
+
+	if (source->uri_prefix == NULL || !source_allows(source, uri))
+		return false;
+	route = find_uri(view, CATALOG_RESOURCE, uri);
+	return route.source != source || route.name != uri || view->budget == 0;
+}
+
+bool catalog_view_is_provisional(const struct catalog_view *view, enum catalog_kind kind)
+{
+	for (size_t i = 0; i < view->n; i++) {
+		if (source_is_starting(&view->sources[i], 1U << kind))
+			return true;
+	}
+	return false;
+}
+
+/* --- Conflicts ------------------------------------------------------------------------------- */
+
+/* Expand each expression of a template to a placeholder value. */
+static void expand_sample(const char *pattern, char ret[CATALOG_NAME_MAX + 1])
+{
+	while (*pattern != '\0') {
+		const char *end = *pattern == '{' ? strchrnul(pattern, '}') : NULL;
+
+		if (end == NULL) {
+			*ret++ = *pattern++;
+			continue;
+		}
+		if (strchr("#./;?&", pattern[1]) != NULL && *end != '\0')
+			*ret++ = pattern[1];
+		*ret++ = '0';
+		pattern = end + (*end != '\0');
+	}
+	*ret = '\0';
+}
+
+/* Return whether a template covers one of the source's resources or templates. */
+static bool covers_entry_of(struct catalog_view *view, const char *pattern,
+                            const struct catalog_source *s)
+{
+	char sample[CATALOG_NAME_MAX + 1];
+
+	for (enum catalog_kind kind = CATALOG_RESOURCE; kind <= CATALOG_TEMPLATE; kind++) {
+		const struct catalog_entry *entry;
+		size_t position = 0;
+
+		while (view->budget > 0 && (entry = source_next(s, kind, &position)) != NULL) {
+			const char *uri = kind == CATALOG_TEMPLATE ? sample : entry->name;
+
+			if (kind == CATALOG_TEMPLATE)
+				expand_sample(entry->name, sample);
+			if (uri_template_match(pattern, uri, strlen(uri), &view->budget))
+				return true;
+			view->budget -= view->budget < strlen(uri) ? view->budget : strlen(uri);
+		}
+	}
+	return false;
+}
+
+static const struct catalog_source *find_uri_rival(struct catalog_view *view,
+                                                   const struct catalog_item *item)
+{
+	const char *uri = item->entry->name;
+	char sample[CATALOG_NAME_MAX + 1];
+	const struct catalog_source *rival = find_qualified(view, uri);
+
+	if (rival != NULL)
+		return rival;
+	if (item->entry->kind == CATALOG_RESOURCE)
+		return find_listed_uri(view, CATALOG_RESOURCE, uri, item->source).source;
+	expand_sample(uri, sample);
+	rival = find_listed_uri(view, CATALOG_RESOURCE, sample, item->source).source;
+	for (const struct catalog_source *s = view->sources; rival == NULL && s < item->source; s++)
+		rival = covers_entry_of(view, uri, s) ? s : NULL;
+	return rival;
+}
+
+/* Set the item's prefix and rival. scratch is working space. */
+static void place_item(struct catalog_view *view, struct catalog_item *item, struct buf *scratch)
+{
+	const enum catalog_kind kind = item->entry->kind;
+	const struct catalog_source *s = item->source;
+	const struct catalog_source *owner;
+
+	if (kind == CATALOG_RESOURCE || kind == CATALOG_TEMPLATE) {
+		item->prefix = "";
+		if (s->uri_prefix == NULL)
+			return;
+		item->rival = find_uri_rival(view, item);
+		if (item->rival != NULL || view->budget == 0)
+			item->prefix = s->uri_prefix;
+		return;
+	}
+	buf_reset(scratch);
+	buf_printf(scratch, "%s%s", s->prefix, item->entry->name);
+	owner = buf_text(scratch) == NULL ? s : find_name(view, kind, buf_text(scratch)).source;
+	item->prefix = owner == s ? s->prefix : NULL;
+	item->rival = owner == s ? NULL : owner;
+}
+
+enum status catalog_view_items(struct catalog_view *view, enum catalog_kind kind,
+                               struct catalog_item **ret, size_t *ret_n)
+{
+	struct catalog_item *items;
+	struct buf scratch;
+	size_t n = 1; /* calloc(0) may return NULL */
+
+	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++)
+		n += catalog_count(s->catalog, kind) +
+		     (s->overrides == NULL ? 0 : catalog_count(s->overrides, kind));
+	items = calloc(n, sizeof *items);
+	if (items == NULL)
+		return ST_NOMEM;
+	n = 0;
+	buf_init(&scratch, SIZE_MAX);
+	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
+		const struct catalog_entry *entry;
+		size_t position = 0;
+
+		while ((entry = source_next(s, kind, &position)) != NULL) {
+			items[n] = (struct catalog_item){.source = s, .entry = entry};
+			place_item(view, &items[n++], &scratch);
+		}
+	}
+	buf_close(&scratch);
+	*ret = items;
+	*ret_n = n;
+	return ST_OK;
+}
+
+/* --- Lists ----------------------------------------------------------------------------------- */
+
+/* A cursor is this prefix plus the last name of the previous page, so it stays valid when entries
+ * are added or removed. */
+static const char cursor_prefix[] = "after:";
+
+/* Compare the concatenation of a and a_rest with that of b and b_rest. */
+static int compare_joined(const char *a, const char *a_rest, const char *b, const char *b_rest)
+{
+	for (;; a++, b++) {
+		if (*a == '\0') {
+			a = a_rest;
+			a_rest = "";
+		}
+		if (*b == '\0') {
+			b = b_rest;
+			b_rest = "";
+		}
+		if (*a != *b || *a == '\0')
+			return (unsigned char)*a - (unsigned char)*b;
+	}
+}
+
+static int compare_items(const void *left, const void *right)
+{
+	const struct catalog_item *a = left;
+	const struct catalog_item *b = right;
+
+	return compare_joined(a->prefix, a->entry->name, b->prefix, b->entry->name);
+}
+
+static void put_item(struct buf *b, const struct catalog_item *item, bool has_session)
+{
+	const struct catalog_text *text = has_session && item->entry->session_text.json.len > 0
+	                                      ? &item->entry->session_text
+	                                      : &item->entry->text;
+
+	buf_bytes(b, text->json.base, text->name_offset);
+	buf_bytes(b, item->prefix, strlen(item->prefix));
+	buf_bytes(b, text->json.base + text->name_offset, text->json.len - text->name_offset);
+}
+
+static void put_cursor(struct buf *b, const struct catalog_item *last)
+{
+	json_t *cursor = json_sprintf("%s%s%s", cursor_prefix, last->prefix, last->entry->name);
+
+	buf_printf(b, ",\"nextCursor\":");
+	if (cursor == NULL)
+		b->st = ST_NOMEM;
+	else
+		rpc_put_value(b, cursor);
+	json_decref(cursor);
+}
+
+enum status catalog_view_list(struct catalog_view *view, enum catalog_kind kind, const char *cursor,
+                              bool has_session, struct buf *ret)
+{
+	const size_t start = ret->len;
+	struct catalog_item *items;
+	size_t visible = 0;
+	size_t n;
+
+	if (cursor != NULL && !starts_with(cursor, cursor_prefix))
+		return ST_INVALID;
+	if (catalog_view_items(view, kind, &items, &n) != ST_OK)
+		return ST_NOMEM;
+	cursor = cursor == NULL ? "" : cursor + strlen(cursor_prefix);
+	for (size_t i = 0; i < n; i++) {
+		if (items[i].prefix != NULL &&
+		    compare_joined(items[i].prefix, items[i].entry->name, cursor, "") > 0)
+			items[visible++] = items[i];
+	}
+	qsort(items, visible, sizeof *items, compare_items);
+	buf_printf(ret, "{\"%s\":[", catalog_kind_name(kind));
+	for (n = 0; n < visible; n++) {
+		if (n > 0 && ret->len - start + items[n].entry->text.json.len > CATALOG_PAGE_BYTES)
+			break;
+		if (n > 0)
+			buf_u8(ret, ',');
+		put_item(ret, &items[n], has_session);
+	}
+	buf_u8(ret, ']');
+	if (n < visible)
+		put_cursor(ret, &items[n - 1]);
+	buf_u8(ret, '}');
+	free(items);
+	return buf_status(ret);
+}

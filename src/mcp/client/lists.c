@@ -1,0 +1,159 @@
+#include "mcp/client/lists.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "mcp/catalog.h"
+#include "mcp/jsonrpc.h"
+
+json_t *mcp_lists_init(struct mcp_list lists[MCP_LISTS], const json_t *capabilities)
+{
+	static const struct mcp_list all[MCP_LISTS] = {
+	    {.method = "tools/list", .key = "tools", .group = "tools"},
+	    {.method = "resources/list", .key = "resources", .group = "resources"},
+	    {.method = "resources/templates/list",
+	     .key = "resourceTemplates",
+	     .group = "resources"},
+	    {.method = "prompts/list", .key = "prompts", .group = "prompts"},
+	};
+	json_t *undeclared = json_object();
+
+	for (size_t i = 0; i < MCP_LISTS; i++) {
+		lists[i] = all[i];
+		lists[i].declared = json_object_get(capabilities, all[i].group) != NULL;
+		lists[i].stale = true;
+		if (!lists[i].declared)
+			(void)json_object_set_new(undeclared, all[i].key, json_array());
+	}
+	return undeclared;
+}
+
+static void release_fetch(struct mcp_list *list)
+{
+	json_decref(list->items);
+	json_decref(list->cursors);
+	list->items = list->cursors = NULL;
+}
+
+void mcp_lists_close(struct mcp_list lists[MCP_LISTS])
+{
+	for (size_t i = 0; i < MCP_LISTS; i++)
+		release_fetch(&lists[i]);
+}
+
+bool mcp_lists_on_notification(struct mcp_list lists[MCP_LISTS], const char *method, int64_t now_ms)
+{
+	bool matched = false;
+
+	for (struct mcp_list *list = lists; list < lists + MCP_LISTS; list++) {
+		char expected[64];
+
+		if (!list->declared)
+			continue;
+		(void)snprintf(expected, sizeof expected, "notifications/%s/list_changed",
+		               list->group);
+		if (strcmp(method, expected) != 0)
+			continue;
+		matched = list->stale = true;
+		/* Nothing waits for a list that the server is slow to send. */
+		if (list->failures == 0)
+			list->change_expires_ms =
+			    (list->items != NULL ? list->started_ms : now_ms) +
+			    MCP_LIST_CHANGE_WAIT_MS;
+	}
+	return matched;
+}
+
+bool mcp_lists_expedite(struct mcp_list lists[MCP_LISTS], int64_t now_ms)
+{
+	bool changing = false;
+
+	for (struct mcp_list *list = lists; list < lists + MCP_LISTS; list++) {
+		if (now_ms >= list->change_expires_ms)
+			continue;
+		list->due_ms = now_ms;
+		changing = true;
+	}
+	return changing;
+}
+
+bool mcp_list_begin(struct mcp_list *list, int64_t now_ms)
+{
+	if (!list->declared || !list->stale || list->items != NULL || now_ms < list->due_ms)
+		return false;
+	list->stale = false;
+	list->started_ms = now_ms;
+	list->due_ms = now_ms + MCP_LIST_INTERVAL_MS;
+	list->items = json_array();
+	list->cursors = json_object();
+	list->bytes = list->values = 0;
+	list->problem = NULL;
+	return true;
+}
+
+/* Charge value to the list's limits. Returns false if they are exceeded. */
+static bool charge(struct mcp_list *list, const json_t *value)
+{
+	struct buf text;
+	bool in_string = false;
+
+	buf_init(&text, MCP_LIST_BYTES_MAX);
+	rpc_put_value(&text, value);
+	list->bytes += buf_status(&text) == ST_OK ? text.len : MCP_LIST_BYTES_MAX + 1;
+	for (size_t i = 0; i < text.len; i++) {
+		const uint8_t c = text.base[i];
+
+		in_string = in_string != (c == '"');
+		list->values += !in_string && (c == ',' || c == '[' || c == '{');
+		i += c == '\\';
+	}
+	buf_close(&text);
+	if (list->bytes <= MCP_LIST_BYTES_MAX && list->values <= MCP_LIST_VALUES_MAX &&
+	    json_array_size(list->items) < CATALOG_ENTRIES_MAX &&
+	    json_object_size(list->cursors) < MCP_LIST_PAGES_MAX)
+		return true;
+	list->problem =
+	    "is truncated: it exceeds 16384 entries, 2000 pages, 10 MiB or 400000 values";
+	return false;
+}
+
+json_t *mcp_list_add_page(struct mcp_list *list, const json_t *result)
+{
+	json_t *cursor = json_object_get(result, "nextCursor");
+	const char *text = json_string_value(cursor);
+	json_t *item;
+	size_t i;
+
+	json_array_foreach (json_object_get(result, list->key), i, item) {
+		if (!charge(list, item))
+			return NULL;
+		(void)json_array_append(list->items, item);
+	}
+	if (text == NULL || !charge(list, cursor))
+		return NULL;
+	if (json_object_getn(list->cursors, text, json_string_length(cursor)) != NULL) {
+		list->problem = "may be incomplete: the server repeated a cursor";
+		return NULL;
+	}
+	if (json_object_setn_new_nocheck(list->cursors, text, json_string_length(cursor),
+	                                 json_true()) != 0)
+		return NULL;
+	return cursor;
+}
+
+json_t *mcp_list_finish(struct mcp_list *list, bool failed, int64_t now_ms)
+{
+	json_t *value = json_pack("{s:O?}", list->key, failed ? NULL : list->items);
+
+	release_fetch(list);
+	list->failures = failed ? list->failures + 1 : 0;
+	if (failed || !list->stale)
+		list->change_expires_ms = 0;
+	if (failed)
+		list->problem = "failed or timed out";
+	if (failed && !list->stale && list->failures <= MCP_LIST_RETRIES_MAX) {
+		list->stale = true;
+		list->due_ms = now_ms + MCP_LIST_RETRY_MS;
+	}
+	return value;
+}

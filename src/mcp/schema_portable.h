@@ -1,0 +1,16 @@
+/* A conservative check that clients can compile a JSON Schema. Version 1 of the TypeScript SDK
+ * compiles each outputSchema with Ajv while it lists tools, and fails the list if one throws. */
+#ifndef MCP_SCHEMA_PORTABLE_H
+#define MCP_SCHEMA_PORTABLE_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+/* Return true if each keyword of schema has a value of the right type, each $ref is a JSON Pointer
+ * to a subschema of the same document, and each pattern is a valid ECMA-262 regular expression in
+ * Unicode mode. Rare constructs, such as anchors and backreferences, yield false even if they are
+ * valid. Takes time linear in the size of schema. */
+bool schema_is_portable(json_t *schema);
+
+#endif

@@ -1,0 +1,66 @@
+"""A stdio MCP server whose lists come from a file: catalog_server.py FILE.
+
+FILE is a JSON object with "label", any of "tools", "resources", "resourceTemplates" and "prompts",
+and optionally "gate" (a file to wait for before the handshake), "ignore" (methods that get no
+response) and "cursor" (returned with every page of tools). Every result names the label.
+"""
+
+import json
+import os
+import pathlib
+import sys
+import time
+
+SPEC = json.loads(pathlib.Path(sys.argv[1]).read_text(encoding="utf-8"))
+LISTS = {"tools/list": "tools", "resources/list": "resources", "prompts/list": "prompts",
+         "resources/templates/list": "resourceTemplates"}
+state = {"capabilities": None, "tool_lists": 0}
+
+
+def send(**message):
+    print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
+
+
+def call_tool(name, arguments):
+    """The arguments select side effects: "enable", "disable", "publish", "links" and "notify"."""
+    if "enable" in arguments:
+        SPEC["tools"].append({"name": arguments["enable"], "inputSchema": {"type": "object"}})
+    if "disable" in arguments:
+        SPEC["tools"] = [tool for tool in SPEC["tools"] if tool["name"] != arguments["disable"]]
+    if "enable" in arguments or "disable" in arguments:
+        send(method="notifications/tools/list_changed")
+    if "publish" in arguments:
+        SPEC["resources"].append({"name": "private", "uri": arguments["publish"]})
+        send(method="notifications/resources/list_changed")
+    for notification in arguments.get("notify", []):
+        send(**notification)
+    text = json.dumps({"label": SPEC["label"], "tool": name, "pid": os.getpid(), "node": os.getppid(), **state})
+    links = [{"type": "resource_link", "name": "link", "uri": uri} for uri in arguments.get("links", [])]
+    return {"content": [{"type": "text", "text": text}, *links]}
+
+
+def respond(method, params):
+    if method == "initialize":
+        while "gate" in SPEC and not os.path.exists(SPEC["gate"]):
+            time.sleep(0.02)
+        state["capabilities"] = params["capabilities"]
+        return {"protocolVersion": params["protocolVersion"], "serverInfo": {"name": SPEC["label"], "version": "1"},
+                "capabilities": {key: {} for key in ("tools", "resources", "prompts") if key in SPEC},
+                "instructions": f"Use {SPEC['label']}."}
+    if method in LISTS:
+        state["tool_lists"] += method == "tools/list"
+        page = {"nextCursor": SPEC["cursor"]} if "cursor" in SPEC and method == "tools/list" else {}
+        return {LISTS[method]: SPEC.get(LISTS[method], []), **page}
+    if method == "tools/call":
+        return call_tool(params["name"], params.get("arguments", {}))
+    if method == "resources/read":
+        return {"contents": [{"uri": params["uri"], "text": f"{SPEC['label']} {params['uri']}"}]}
+    if method == "prompts/get":
+        return {"messages": [], "description": f"{SPEC['label']} {params['name']}"}
+    return {"label": SPEC["label"], "method": method, "params": params}
+
+
+for line in sys.stdin:
+    request = json.loads(line)
+    if "id" in request and request.get("method") not in [None, *SPEC.get("ignore", [])]:
+        send(id=request["id"], result=respond(request["method"], request.get("params", {})))
