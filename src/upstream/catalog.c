@@ -538,6 +538,18 @@ static void report_conflicts(struct upstream_set *set)
 	}
 }
 
+static void log_entry_counts(const struct upstream *up)
+{
+	const size_t tools = up->entry_counts[CATALOG_TOOL];
+	const size_t resources =
+	    up->entry_counts[CATALOG_RESOURCE] + up->entry_counts[CATALOG_TEMPLATE];
+	const size_t prompts = up->entry_counts[CATALOG_PROMPT];
+
+	upstream_log(up, UPSTREAM_LOG_NOTICE, "%zu tool%s, %zu resource%s, %zu prompt%s", tools,
+	             tools == 1 ? "" : "s", resources, resources == 1 ? "" : "s", prompts,
+	             prompts == 1 ? "" : "s");
+}
+
 void upstream_set_report_catalogs(struct upstream_set *set, int64_t now_ms)
 {
 	struct queue *pos;
@@ -552,11 +564,7 @@ void upstream_set_report_catalogs(struct upstream_set *set, int64_t now_ms)
 			continue;
 		up->catalog.report_pending = false;
 		set->conflicts_stale = true;
-		upstream_log(up, UPSTREAM_LOG_NOTICE, "%zu tools, %zu resources, %zu prompts",
-		             up->entry_counts[CATALOG_TOOL],
-		             up->entry_counts[CATALOG_RESOURCE] +
-		                 up->entry_counts[CATALOG_TEMPLATE],
-		             up->entry_counts[CATALOG_PROMPT]);
+		log_entry_counts(up);
 	}
 	if (!set->conflicts_stale || now_ms - set->conflicts_checked_ms < REPORT_DELAY_MS)
 		return;

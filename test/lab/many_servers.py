@@ -103,7 +103,7 @@ def background_clients(hosts, servers, stop):
 
 def with_background_load(lab, hosts, servers, then):
     """Return then(), run while clients in a separate process call the given upstreams."""
-    wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tools") for node in lab.nodes for name in servers
+    wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tool") for node in lab.nodes for name in servers
                            if name != "garbage"), 20, "the upstreams are ready")
     stop = multiprocessing.Event()
     process = multiprocessing.Process(target=background_clients, args=(hosts, servers, stop))

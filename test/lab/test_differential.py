@@ -43,7 +43,7 @@ def cluster(n_nodes, commands=None, **upstreams):
                     with open(lab.settings["ERLMCP_MCP_TOOLS_FILE"], "w", encoding="utf-8") as file:
                         json.dump({"tools": commands}, file)
                 lab.serve()
-                wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tools")
+                wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tool")
                                        for node in lab.nodes for name in upstreams), 90, "all upstreams are listed")
                 yield lab.url.split(",")
         finally:

@@ -45,7 +45,7 @@ class Gateway(Lab):
         self.start()
         self.wait_serving()
         for name in up:
-            wait_until(lambda name=name: self.log.grep(f"MCP server {name}: [0-9]+ tools"), 30, f"{name} is up")
+            wait_until(lambda name=name: self.log.grep(f"MCP server {name}: [0-9]+ tool"), 30, f"{name} is up")
         return self
 
     def stdio_client(self):

@@ -163,7 +163,7 @@ def test_owner_with_frozen_disk():
     with open(disks.settings["ERLMCP_MCP_SERVERS_FILE"], "w", encoding="utf-8") as file:
         json.dump({"mcpServers": {"good": python("good", prefix="")}}, file)
     with disks as lab:
-        wait_until(lambda: all(node.log.grep("MCP server good: [0-9]+ tools") for node in lab.nodes), 30, "the tools are listed")
+        wait_until(lambda: all(node.log.grep("MCP server good: [0-9]+ tool") for node in lab.nodes), 30, "the tools are listed")
         client, frozen = RoamingClient(lab), lab.follower()
         there, other = lab.nodes.index(frozen), lab.nodes.index(lab.others(frozen)[0])
         assert client.texts(there, "remember", word="a") == ["a"]

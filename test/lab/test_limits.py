@@ -74,7 +74,7 @@ class Cluster(Lab):
         self.start()
         wait_until(lambda: self.first.serving() and self.send("GET", "/readyz").status == 200, 60, "readiness")
         for name in servers:
-            wait_until(lambda name=name: self.first.log.grep(f"MCP server {name}: 1 tools"), 30, f"{name} is up")
+            wait_until(lambda name=name: self.first.log.grep(f"MCP server {name}: 1 tool,"), 30, f"{name} is up")
         self.session = self.post("initialize", {"protocolVersion": "2025-11-25", "capabilities": {}}
                                  ).getheader("Mcp-Session-Id")
 
