@@ -37,40 +37,40 @@ enum {
  * that carries server-initiated messages. */
 struct http_message {
 	struct queue link;
-	bool is_server_stream; /* this is the standalone GET stream */
 	struct buf text;
+	struct buf headers;  /* headers specific to this message */
 	uint64_t request_id; /* see struct mcp_outgoing */
 	json_t *id;          /* JSON-RPC ID, or NULL if the message is not a request; owned */
-	bool is_initialize;  /* initialize request; blocks later messages */
-	bool ends_handshake; /* notifications/initialized; blocks later messages */
-	bool is_mutating;    /* a mutating tool call */
+	uint64_t seq;        /* position among all requests */
+	int64_t created_ms;
+	bool is_server_stream; /* this is the standalone GET stream */
+	bool is_initialize;    /* initialize request; blocks later messages */
+	bool ends_handshake;   /* notifications/initialized; blocks later messages */
+	bool is_mutating;      /* a mutating tool call */
 	bool is_tools_list;
 	bool is_listen; /* subscriptions/listen, which never completes */
-	uint64_t seq;   /* position among all requests */
-	int64_t created_ms;
-	bool modern;        /* MCP 2026-07-28: sessionless, and ends with its HTTP request */
-	struct buf headers; /* headers specific to this message */
+	bool modern;    /* MCP 2026-07-28: sessionless, and ends with its HTTP request */
 
 	/* State of the current attempt. */
 	uint64_t http_id; /* ID of the HTTP request in flight, or 0 */
 	int64_t sent_ms;
-	uint64_t session;     /* current_session() if it was sent in a session, otherwise 0 */
-	unsigned status_code; /* 0 until the response headers arrive */
-	bool is_sse;
-	bool redirected; /* the request must be repeated at the new URL */
+	uint64_t session; /* current_session() if it was sent in a session, otherwise 0 */
 	struct sse_parser sse;
 	struct buf response_body; /* used if the response is not an SSE stream */
-	bool done;                /* the response arrived or the request was canceled */
 	int64_t done_ms;          /* when `done` was set */
+	unsigned status_code;     /* 0 until the response headers arrive */
+	bool is_sse;
+	bool redirected;          /* the request must be repeated at the new URL */
+	bool done;                /* the response arrived or the request was canceled */
 	bool repeat_cancellation; /* `text` now holds the cancellation; see cancel_request() */
 
 	/* Retry state. */
-	bool auth_retried; /* already retried after a 401 */
+	int64_t first_failure_ms;
+	int64_t due_ms;    /* earliest time of the next attempt */
+	int64_t served_ms; /* when a cluster node last served this message */
 	unsigned failed_attempts;
 	unsigned redirects; /* consecutive redirects */
-	int64_t first_failure_ms;
-	int64_t due_ms;     /* earliest time of the next attempt */
-	int64_t served_ms;  /* when a cluster node last served this message */
+	bool auth_retried;  /* already retried after a 401 */
 	bool maybe_started; /* an attempt failed after a cluster node may have dispatched it */
 	bool journal_lost;  /* the cluster no longer has the call's journal */
 	bool missed_events; /* a cluster stream was interrupted */
