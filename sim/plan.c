@@ -31,6 +31,7 @@ static unsigned enable_percent(enum fault_kind kind)
 	case FAULT_FLOOD:             /* scheduled by add_flood() */
 	case FAULT_DISK_HANG:         /* scheduled by add_disk_hang() */
 	case FAULT_CLIENTS_PARTITION: /* scheduled by add_mcp() */
+	case FAULT_DRAIN:             /* scheduled by add_drains() */
 		return 0;
 	case FAULT_DRIFT_WILD:
 	case FAULT_FREEZE:
@@ -342,6 +343,38 @@ static void add_disk_hang(uint64_t seed, struct plan *plan)
 	plan->faults[plan->n++] = f;
 }
 
+/* In half of the runs with MCP clients, drain nodes amid the other faults. In one out of eight of
+ * those, replace all faults with a rolling restart. */
+static void add_drains(uint64_t seed, struct plan *plan)
+{
+	struct prng p = world_derive_prng(seed, 36);
+	const bool rolling = prng_next(&p) % 8 == 0 && plan->nodes >= 3;
+	struct plan_fault f = {.kind = FAULT_DRAIN, .at_us = 3 * SECOND};
+
+	if (plan->mcp == 0 || plan->length_us < 8 * SECOND || prng_next(&p) % 2 == 0)
+		return;
+	if (rolling) {
+		plan->n = plan->standbys = plan->old_release_node = 0;
+		plan->mcp = 3;
+	}
+	while ((f.at_us += prng_range(&p, 500 * MS, (rolling ? 2 : 12) * SECOND)) <
+	           plan->length_us &&
+	       plan->n < SIM_PLAN_MAX) {
+		f.a = (unsigned)prng_range(&p, 1, plan->nodes);
+		f.amount = prng_range(&p, 1, 1000);
+		plan->faults[plan->n++] = f;
+	}
+}
+
+bool plan_is_rolling_restart(const struct plan *p)
+{
+	for (size_t i = 0; i < p->n; i++) {
+		if (p->faults[i].kind != FAULT_DRAIN)
+			return false;
+	}
+	return p->n > 0;
+}
+
 void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan *ret)
 {
 	static const unsigned sizes[] = {3, 3, 3, 3, 3, 3, 5, 5, 5, 5, 4, 1, 2, 6, 7, 9};
@@ -377,6 +410,7 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 	add_flood(seed, ret);
 	add_disk_hang(seed, ret);
 	add_mcp(seed, ret);
+	add_drains(seed, ret);
 	qsort(ret->faults, ret->n, sizeof ret->faults[0], compare_start_time);
 }
 

@@ -41,7 +41,7 @@
 	X(REORDER, "reorder", "traffic classes from a to b are reordered by up to `amount` ms")    \
 	X(CRASH, "crash", "node a crashes after `amount` side effects and restarts later")         \
 	X(POWER, "power", "node a loses power: peers are not notified, unsynced writes are torn")  \
-	X(STOP, "stop", "node a shuts down gracefully and restarts later")                         \
+	X(STOP, "stop", "node a shuts down without waiting for calls and restarts later")          \
 	X(PAUSE, "pause", "node a is paused while its clock keeps running (SIGSTOP)")              \
 	X(SUSPEND, "suspend", "like pause, but node a's pending timer is paused as well")          \
 	X(STALL, "stall", "node a stalls within a loop iteration, after `amount` side effects")    \
@@ -96,7 +96,8 @@
 	  "node mask a")                                                                           \
 	X(DISK_HANG, "disk-hang", "node a's disk hangs: no I/O completes")                         \
 	X(CLIENTS_PARTITION, "clients-cut",                                                        \
-	  "HTTP traffic between clients and a is silently dropped")
+	  "HTTP traffic between clients and a is silently dropped")                                \
+	X(DRAIN, "drain", "node a finishes its calls, exits, and restarts `amount` ms later")
 
 enum fault_kind {
 #define FAULT_ENUM(name, word, text) FAULT_##name,
@@ -136,6 +137,10 @@ struct plan {
 /* Generate a fault schedule deterministically from a seed. Pass 0 for nodes or length_us to derive
  * that value from the seed as well. */
 void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan *ret);
+
+/* Return whether the schedule has faults and all of them are FAULT_DRAIN. In such a run a node
+ * drains only while all others are serving, and no call may fail. */
+bool plan_is_rolling_restart(const struct plan *p);
 
 /* Write a fault schedule in the text format that plan_read() parses. */
 void plan_print(const struct plan *p, FILE *out);

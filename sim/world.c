@@ -239,7 +239,7 @@ static const struct {
     {"start", "a process starts; shows its boot counter and on-disk log"},
     {"down", "a process has exited"},
     {"died", "the process crashed during an event loop iteration"},
-    {"stop", "SIGTERM"},
+    {"stop", "SIGTERM, or the progress of draining"},
     {"stalled", "the process stalled during an event loop iteration"},
     {"link+", "a link to a peer came up"},
     {"link-", "a link to a peer went down"},

@@ -15,6 +15,7 @@
 
 #include "base/prng.h"
 #include "base/queue.h"
+#include "frontend/drain.h"
 #include "replica/core.h"
 #include "sim/checkers/check.h"
 #include "sim/environment/disk.h"
@@ -168,7 +169,13 @@ struct node {
 	bool is_foreign;        /* replaced by another cluster's node (workloads/foreign_node.h) */
 	struct disk saved_disk; /* the original disk, while is_foreign is set */
 	struct cluster_config saved_config;
-	bool countdown;     /* the minority shutdown countdown is running */
+	bool countdown; /* the minority shutdown countdown is running */
+	struct {
+		enum drain_phase phase; /* requested from the HTTP thread */
+		bool finished;          /* the HTTP thread has reported DRAIN_CLOSED */
+		int64_t since_us;
+		int64_t restart_us; /* delay between the exit and the next start */
+	} drain;
 	bool http_refusing; /* the HTTP listener is closed */
 	bool transferring;  /* a leadership transfer is in progress */
 };

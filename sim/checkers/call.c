@@ -32,6 +32,26 @@ static bool was_fault_free(const struct tool_call *t)
 	       sim_http_all_reachable_since(w, since_us);
 }
 
+/* Return true if a request of the call reached a node that had just exited, and the load balancer
+ * does not retry. No server can prevent that. */
+static bool lost_unread_request(const struct tool_call *t)
+{
+	return t->caller->balancer != BALANCER_RETRIES &&
+	       (t->conn.unread_us >= t->started_us || t->side_conn.unread_us >= t->started_us);
+}
+
+/* Fail the run if a call went wrong although nodes were only drained, within their deadline. */
+static void check_not_caused_by_drain(const struct tool_call *t, const char *what)
+{
+	struct world *w = t->caller->world;
+
+	if (plan_is_rolling_restart(&w->plan) &&
+	    t->started_us >= w->plan.faults[0].at_us - 500000 &&
+	    w->mcp_clients->drain_expired_us + SETTLE_US < t->started_us && !lost_unread_request(t))
+		world_fail(w, CHECK_CALL_DRAINED,
+		           "call %" PRIu64 " failed in a rolling restart: %s", t->number, what);
+}
+
 static void check_success(const struct tool_call *t, const char *text)
 {
 	struct world *w = t->caller->world;
@@ -98,6 +118,7 @@ static void check_outcome_unknown(const struct tool_call *t)
 {
 	struct world *w = t->caller->world;
 
+	check_not_caused_by_drain(t, "outcome unknown");
 	if (called_tool(t)->read_only)
 		world_fail(w, CHECK_CALL_UNKNOWN,
 		           "read-only call %" PRIu64 " reported an unknown outcome", t->number);
@@ -113,6 +134,7 @@ static void check_outcome_unknown(const struct tool_call *t)
 
 static void check_attempts_exhausted(const struct tool_call *t)
 {
+	check_not_caused_by_drain(t, "failover limit");
 	if (!called_tool(t)->read_only || was_fault_free(t))
 		world_fail(t->caller->world, CHECK_CALL_ANSWERED,
 		           "call %" PRIu64
@@ -188,6 +210,7 @@ void check_call_failed(const struct tool_call *t, const char *reason)
 	if (t->failure_reason != NULL && strstr(t->failure_reason, "unknown") != NULL)
 		world_fail(w, CHECK_CALL_SESSION, "active session %s was reported as unknown",
 		           c->session);
+	check_not_caused_by_drain(t, reason);
 	if (was_fault_free(t) || (had_quorum(t) && must_survive_failover(t)))
 		world_fail(w, CHECK_CALL_ANSWERED, "call %" PRIu64 " failed in a %s cluster: %s",
 		           t->number, was_fault_free(t) ? "fault-free" : "serving", reason);

@@ -81,6 +81,8 @@
 	  "a call fails or hangs for a reason that doc/reference/mcp.md does not permit")          \
 	X(CALL_UNKNOWN, "call-unknown",                                                            \
 	  "a call reports an unknown outcome although it is read-only or no node failed")          \
+	X(CALL_DRAINED, "call-drained",                                                            \
+	  "a call fails or has an unknown outcome during a rolling restart with draining")         \
 	X(CALL_STREAM, "call-stream",                                                              \
 	  "an MCP client receives a message twice, out of order, late, or for another's call")     \
 	X(CALL_RELEASED, "call-released", "a call is freed while its provider still points to it") \

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "frontend/frontend.h"
 #include "frontend/probes.h"
@@ -21,11 +22,18 @@ struct endpoint {
 static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
                                 struct buf *ret)
 {
-	const struct node *node = arg;
+	struct node *node = arg;
+	struct drain_status status;
 
-	(void)page;
-	(void)bytes;
-	(void)len;
+	if (page == FRONTEND_PAGE_DRAIN) {
+		assert(len == sizeof status);
+		memcpy(&status, bytes, len);
+		node->drain.finished = status.phase == DRAIN_CLOSED;
+		world_trace(
+		    node->world, node, "stop", "%llu requests, %llu calls, %llu instances%s",
+		    (unsigned long long)status.requests, (unsigned long long)status.calls,
+		    (unsigned long long)status.instances, node->drain.finished ? ": drained" : "");
+	}
 	buf_printf(ret, "%s is %s\n", node->name, cluster_state_name(core_state(node->core)));
 	return 200;
 }
@@ -90,6 +98,15 @@ void endpoint_on_replica_iteration(struct node *node, int64_t due_us)
 
 	if (e != NULL)
 		frontend_replica_tick(e->frontend, due_us);
+}
+
+void endpoint_drain(struct node *node, int64_t timeout_us)
+{
+	const struct endpoint *e = endpoint_of(node);
+
+	if (e != NULL)
+		frontend_drain(e->frontend, node->drain.phase,
+		               system_core_ops(node).now_us(node) + timeout_us);
 }
 
 void endpoint_close(struct node *node)

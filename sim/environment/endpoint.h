@@ -10,6 +10,8 @@ void endpoint_open(struct node *node);
 /* Notify the endpoint that the replica's event loop completed an iteration. The next one is due by
  * due_us, on the process's clock. */
 void endpoint_on_replica_iteration(struct node *node, int64_t due_us);
+/* Request node->drain.phase from the endpoint, if any, with a deadline timeout_us from now. */
+void endpoint_drain(struct node *node, int64_t timeout_us);
 /* Close and free the node's MCP endpoint, if any, when its process exits. Call after the replica is
  * closed and before it is freed. */
 void endpoint_close(struct node *node);

@@ -302,6 +302,9 @@ static void begin_process_fault(struct node *node, const struct plan_fault *f)
 	case FAULT_STOP:
 		process_stop(node);
 		break;
+	case FAULT_DRAIN:
+		process_drain(node, f->amount * 1000);
+		break;
 	case FAULT_PAUSE:
 		process_pause(node);
 		break;

@@ -27,6 +27,7 @@ struct sim_http {
 	uint64_t last_id;               /* last connection ID assigned */
 	int64_t check_us;               /* time of the next health check */
 	unsigned failed[SIM_NODES_MAX]; /* consecutive failed health checks per node */
+	bool draining[SIM_NODES_MAX];   /* the last health check returned 404 */
 	int partitions[SIM_NODES_MAX];  /* active client partitions per node */
 	int64_t partition_us;           /* when a partition last started or ended */
 };
@@ -113,20 +114,23 @@ static bool accepts_connections(const struct node *n)
 	return n->state != PROCESS_DOWN && n->http_loop != NULL && !is_partitioned(n);
 }
 
-/* Model the /readyz health check: return true if the node is serving or is about to. */
+/* Model the /readyz health check: return true if the node is serving, is about to, or is
+ * draining. */
 static bool is_ready(const struct node *n)
 {
 	enum status reason;
 
-	return n->state == PROCESS_UP && accepts_connections(n) && !n->paused &&
-	       !process_is_stalled(n) && !core_rejects_requests(n->core, &reason);
+	return (n->state == PROCESS_UP || n->drain.phase != DRAIN_OFF) && accepts_connections(n) &&
+	       !n->paused && !process_is_stalled(n) && !core_rejects_requests(n->core, &reason);
 }
 
 static bool is_in_rotation(const struct sim_http_conn *conn, const struct node *n)
 {
-	return accepts_connections(n) &&
+	const struct sim_http *http = conn->world->http;
+
+	return accepts_connections(n) && !n->http_refusing &&
 	       (conn->balancer == BALANCER_TCP ||
-	        conn->world->http->failed[n->index] < UNHEALTHY_THRESHOLD);
+	        (http->failed[n->index] < UNHEALTHY_THRESHOLD && !http->draining[n->index]));
 }
 
 /* Pick a random available node, preferring one that has not yet received this request. Returns NULL
@@ -198,7 +202,7 @@ static void dispatch_request(struct sim_http_conn *conn)
 	drop_parts(conn); /* left over from the previous attempt */
 	conn->id = ++w->http->last_id;
 	conn->attempts++;
-	conn->in_progress = false;
+	conn->accepted = conn->in_progress = false;
 	conn->node = choose_node(conn);
 	if (conn->node != NULL) {
 		conn->generation = conn->node->generation;
@@ -284,7 +288,7 @@ void sim_http_on_accepted(struct node *node, uint64_t connection)
 {
 	struct sim_http_conn *conn = find_conn(node->world, connection);
 
-	conn->in_progress = true;
+	conn->accepted = conn->in_progress = true;
 	conn->arrived_us = system_core_ops(node).now_us(node);
 }
 
@@ -406,6 +410,8 @@ void sim_http_deliver(struct world *w, uint64_t connection, bool to_node)
 		dispatch_request(conn);
 	} else {
 		conn->last_activity_us = w->now_us;
+		if (!conn->accepted)
+			conn->unread_us = w->now_us;
 		conn->response_started = true;
 		if (p->type != SIM_HTTP_STREAM_BEGIN && p->type != SIM_HTTP_STREAM_EVENT)
 			set_idle(conn);
@@ -432,8 +438,12 @@ void sim_http_tick(struct world *w)
 	if (w->now_us < http->check_us)
 		return;
 	http->check_us = w->now_us + HEALTH_INTERVAL_US;
-	for (unsigned i = 0; i < w->n; i++)
+	/* A closed listener does not fail the check. A node closes it early only for clients that
+	 * bypass health checks, and here each client stands for a different deployment. */
+	for (unsigned i = 0; i < w->n; i++) {
 		http->failed[i] = is_ready(&w->nodes[i]) ? 0 : http->failed[i] + 1;
+		http->draining[i] = http->failed[i] == 0 && w->nodes[i].drain.phase != DRAIN_OFF;
+	}
 	QUEUE_EACH (pos, after, &http->list) {
 		struct sim_http_conn *conn = CONTAINER_OF(pos, struct sim_http_conn, link);
 
@@ -485,8 +495,8 @@ void sim_http_on_process_exit(struct node *node, bool notify)
 
 		if (conn->node != node)
 			continue;
-		/* A TCP reset discards unread data. */
-		if (!notify || world_chance(random, 30))
+		/* A TCP reset discards unread data. A drained node has closed its sockets. */
+		if (!notify || (!node->drain.finished && world_chance(random, 30)))
 			drop_parts(conn);
 		if (notify)
 			drop_conn(conn, w->now_us + random_latency_us(w));

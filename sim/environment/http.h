@@ -65,6 +65,7 @@ struct sim_http_conn {
 	enum balancer balancer;
 
 	int64_t last_activity_us; /* time of the last request or received part */
+	int64_t unread_us; /* last time a request was lost before any node had read it, or 0 */
 
 	/* private: */
 	struct queue link;           /* in the list of active connections */
@@ -72,6 +73,7 @@ struct sim_http_conn {
 	struct node *node;           /* node handling the request, or NULL */
 	uint64_t generation;         /* which of that node's successive processes handles it */
 	bool response_started;       /* the client has received part of the response */
+	bool accepted;               /* the node has read the request */
 	bool in_progress;            /* the node has read the request and is still responding */
 	int64_t arrived_us;          /* when it read the request, on its own clock */
 	unsigned attempts;           /* number of times the request was sent */

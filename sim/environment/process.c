@@ -13,12 +13,15 @@
 #include "sim/environment/system.h"
 #include "sim/workloads/client.h"
 #include "sim/workloads/connection_flood.h"
+#include "sim/workloads/mcp_client.h"
 #include "sim/workloads/reader.h"
 
 enum {
 	RESTART_MIN_US = 50000,        /* minimum delay before the supervisor restarts a process */
 	RESTART_MAX_US = 3000000,      /* maximum restart delay */
 	TRANSFER_TIMEOUT_US = 1000000, /* wait for leadership transfer at shutdown */
+	DRAIN_TIMEOUT_US = 8000000,    /* longer than a simulated client stays offline */
+	ROLLING_PAUSE_US = 1000000,    /* minReadySeconds of a rolling restart */
 };
 
 int64_t process_now(const struct node *node)
@@ -111,6 +114,7 @@ static void reset_process(struct node *node)
 	node->reset = false;
 	node->closed = false;
 	node->transferring = false;
+	memset(&node->drain, 0, sizeof node->drain);
 	node->countdown = false;
 	node->ahead_us = 0;
 	node->stalled_until_us = 0;
@@ -383,6 +387,29 @@ void process_handle_faults(struct node *node)
 	}
 }
 
+/* Let a draining node exit once its HTTP thread has finished, it is fenced, or time is up. The end
+ * of the fault phase also ends the wait, so that the cluster recovers in the usual time. */
+static void advance_drain(struct node *node)
+{
+	struct world *w = node->world;
+	const int64_t elapsed_us = w->now_us - node->drain.since_us;
+	const bool expired = elapsed_us >= DRAIN_TIMEOUT_US || w->healed;
+	enum status reason;
+
+	if (node->drain.phase == DRAIN_OFF ||
+	    (node->transferring && elapsed_us < TRANSFER_TIMEOUT_US))
+		return;
+	if (node->drain.finished || expired || node->http_loop == NULL ||
+	    core_rejects_requests(node->core, &reason)) {
+		if (!node->drain.finished && expired)
+			w->mcp_clients->drain_expired_us = w->now_us;
+		world_schedule(w, w->now_us, EVENT_CLOSE, node->index, node->generation);
+	} else if (node->drain.phase == DRAIN_ACTIVE) {
+		node->drain.phase = DRAIN_STOPPING;
+		endpoint_drain(node, DRAIN_TIMEOUT_US - elapsed_us);
+	}
+}
+
 void process_run_iteration(struct node *node)
 {
 	struct queue *front;
@@ -413,6 +440,7 @@ void process_run_iteration(struct node *node)
 	}
 	check_after_iteration(node);
 	endpoint_on_replica_iteration(node, due_us);
+	advance_drain(node);
 	if (node->ahead_us > 0)
 		begin_stall(node, flood_us);
 	else
@@ -464,7 +492,7 @@ static void on_transfer_done(void *arg)
 	struct node *node = arg;
 
 	node->transferring = false;
-	if (!node->dead && node->state == PROCESS_STOPPING)
+	if (!node->dead && node->state == PROCESS_STOPPING && node->drain.phase == DRAIN_OFF)
 		world_schedule(node->world, node->world->now_us, EVENT_CLOSE, node->index,
 		               node->generation);
 }
@@ -486,6 +514,28 @@ void process_stop(struct node *node)
 	process_wake(node);
 }
 
+void process_drain(struct node *node, int64_t restart_us)
+{
+	struct world *w = node->world;
+
+	callers_sample_availability(w);
+	if (node->state != PROCESS_UP || node->paused ||
+	    (plan_is_rolling_restart(&w->plan) &&
+	     w->now_us - w->mcp_clients->not_serving_us < ROLLING_PAUSE_US))
+		return;
+	node->state = PROCESS_STOPPING;
+	node->drain.phase = DRAIN_ACTIVE;
+	node->drain.since_us = w->now_us;
+	node->drain.restart_us = restart_us;
+	world_trace(w, node, "stop", "draining");
+	endpoint_drain(node, DRAIN_TIMEOUT_US);
+	if (!node->transferring) {
+		node->transferring = true;
+		core_transfer_leadership(node->core, on_transfer_done, node);
+	}
+	process_wake(node);
+}
+
 void process_finish_stop(struct node *node)
 {
 	if (node->state != PROCESS_STOPPING)
@@ -496,6 +546,8 @@ void process_finish_stop(struct node *node)
 	node->graceful_close = false;
 	if (node->world->healed)
 		process_start_in(node, 0);
+	else if (node->drain.phase != DRAIN_OFF)
+		process_start_in(node, node->drain.restart_us);
 }
 
 void process_pause(struct node *node)

@@ -51,6 +51,11 @@ void process_kill(struct node *node, bool notify_peers, bool torn_writes);
 /* Begin a graceful shutdown, as on SIGTERM: the process transfers leadership and then exits. */
 void process_stop(struct node *node);
 
+/* Begin a shutdown that first drains the node, as node/stop.c does, and restart the process
+ * restart_us after it exits. In a rolling restart, does nothing unless all nodes have been serving
+ * for a while. */
+void process_drain(struct node *node, int64_t restart_us);
+
 /* Complete the graceful shutdown begun by process_stop(). The process is restarted if the run's
  * faults have already been healed. */
 void process_finish_stop(struct node *node);

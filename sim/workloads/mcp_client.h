@@ -114,7 +114,8 @@ struct callers {
 	unsigned n;
 	int64_t outage_us;                  /* last time there was no stable, reachable quorum */
 	int64_t isolated_us[SIM_NODES_MAX]; /* last time each node was outside the majority */
-	int64_t not_serving_us;             /* last time any node was not serving */
+	int64_t drain_expired_us; /* last time a draining node gave up waiting for its calls */
+	int64_t not_serving_us;   /* last time any node was not serving */
 };
 
 /* Create a random number of simulated MCP clients, or none if the plan disables MCP. Release them
