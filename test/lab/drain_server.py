@@ -2,10 +2,15 @@
 
 `write` appends its `line` to $LAB/written.txt, takes `steps` quarters of a second, and then waits
 until the file $LAB/GATE exists if it has a `gate`. It returns "done".
+
+If $LAB/linger exists when its input ends, the server waits to be killed. A server that starts while
+another one lingers creates $LAB/overlap.
 """
 
+import fcntl
 import json
 import os
+import signal
 import sys
 import threading
 import time
@@ -32,6 +37,25 @@ def call(request):
     reply(request, content=[{"type": "text", "text": write(request["params"]["arguments"])}])
 
 
+def linger():
+    path = os.path.join(os.environ["LAB"], "linger")
+    if os.path.exists(path):
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
+        with open(path, encoding="utf-8") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            time.sleep(60)
+
+
+def detect_overlap():
+    try:
+        with open(os.path.join(os.environ["LAB"], "linger"), encoding="utf-8") as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except FileNotFoundError:
+        pass
+    except BlockingIOError:
+        os.mkdir(os.path.join(os.environ["LAB"], "overlap"))
+
+
 def serve():
     for message in map(json.loads, sys.stdin):
         method = message.get("method")
@@ -51,4 +75,6 @@ def serve():
 if len(sys.argv) > 1:
     print(write(json.loads(sys.stdin.readline())))
 else:
+    detect_overlap()
     serve()
+    linger()

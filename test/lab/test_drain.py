@@ -1,6 +1,7 @@
 """Draining: a node that is stopped or taken out of service finishes its calls first."""
 
 import http.client
+import os
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
@@ -68,6 +69,75 @@ def test_sigterm_finishes_calls():
         assert call.result()[0].strip() == "done"
         assert node.wait_exit() == 0
         stream.read()  # raises an exception if the stream was cut
+
+
+def test_instance_moves_when_its_calls_finish():
+    """a drained node moves an instance after its running call, while a new call waits; --cancel undoes it"""
+    with ThreadPoolExecutor() as pool, Cluster(**LONG).up() as lab:
+        client = RoamingClient(lab)
+        first, owner = start_gated(lab, pool, client, lab.nodes[0], "write", "first")
+        number = lab.nodes.index(owner)
+        other = lab.others(owner)[0]
+        drain = pool.submit(owner.run, "erlmcp-admin", "drain")
+        wait_until(lambda: "draining" in other.run("erlmcp-admin", "status").stdout, WAIT_TIMEOUT_S,
+                   "the other nodes show the drain")
+        second = pool.submit(client.texts, lab.nodes.index(other), "write", line="second")
+        wait_until(lambda: owner.status()["drain"]["calls"] == 2, WAIT_TIMEOUT_S, "the new call waits at the owner")
+        assert "second" not in dict(lab.written()) and not drain.done()
+
+        open_gate(lab, "first")
+        assert first.result() == ["done"]
+        texts = second.result()
+        assert texts[0] == "done" and "was restarted" in texts[1], texts
+        assert runner(lab, "second") is not owner
+        assert drain.result().returncode == 0, drain.result()
+
+        assert RoamingClient(lab).texts(number, "write", line="elsewhere") == ["done"]
+        assert runner(lab, "elsewhere") is not owner
+        assert owner.run("erlmcp-admin", "drain", "--cancel").returncode == 0
+        wait_until(lambda: lab.readyz(owner) == 200, WAIT_TIMEOUT_S, "the node is ready again")
+        assert RoamingClient(lab).texts(number, "write", line="back") == ["done"]
+        assert runner(lab, "back") is owner
+
+
+def test_drain_timeout_aborts_nothing():
+    """after drain_timeout, waiting calls use the old instance, which exits before its replacement starts"""
+    with ThreadPoolExecutor() as pool, Cluster(state="cluster", ERLMCP_DRAIN_TIMEOUT="500ms").up() as lab:
+        client = RoamingClient(lab)
+        first, owner = start_gated(lab, pool, client, lab.nodes[0], "write", "first")
+        done = owner.run("erlmcp-admin", "drain")
+        assert done.returncode == 1 and "still has 1 call" in done.stderr, done
+        assert client.texts(1, "write", line="second") == ["done"]
+        assert runner(lab, "second") is owner
+
+        open_gate(lab, "linger")  # the process now ignores EOF and SIGTERM
+        open_gate(lab, "first")
+        assert first.result() == ["done"]
+        assert client.texts(1, "write", line="third")[0] == "done"
+        assert runner(lab, "third") is not owner
+        assert not os.path.exists(f"{lab.directory}/overlap")
+        os.remove(f"{lab.directory}/linger")
+
+
+def test_listener_closes_under_continuous_calls():
+    """a client that ignores /readyz cannot keep a stopping node busy, and its accepted calls finish"""
+    with ThreadPoolExecutor() as pool, Cluster(1, **LONG).up() as lab:
+        node = lab.nodes[0]
+        client = RoamingClient(lab)
+        call, _ = start_gated(lab, pool, client, node, "program_write", "0")
+        node.signal(signal.SIGTERM)
+        for number in range(1, 200):  # each call starts before the previous one ends
+            line = str(number)
+            following = pool.submit(client.texts, 0, "program_write", line=line, gate=line)
+            wait_until(lambda line=line, following=following: line in dict(lab.written()) or following.done(),
+                       WAIT_TIMEOUT_S, "the next call starts or is refused")
+            open_gate(lab, str(number - 1))
+            assert call.result()[0].strip() == "done"
+            if following.done():
+                break
+            call = following
+        assert isinstance(following.exception(0), ConnectionError) and line not in dict(lab.written())
+        assert node.wait_exit() == 0
 
 
 def test_limits_of_waiting():
