@@ -140,6 +140,8 @@ struct network *network_new(struct world *w)
 	assert(net != NULL);
 	net->random = world_derive_prng(w->plan.seed, 2);
 	net->backlog_scale = prng_range(&net->random, 0, 2) > 0 ? 1 : BACKLOG_SCALE;
+	if (plan_is_rolling_restart(&w->plan))
+		net->backlog_scale = 1; /* a node that catches up slowly would time out requests */
 	for (unsigned i = 0; i < w->n; i++) {
 		for (unsigned j = 0; j < w->n; j++)
 			net->paths[i][j].delay_us = prng_range(&net->random, 100, 3000);
