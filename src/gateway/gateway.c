@@ -268,12 +268,14 @@ static void gateway_on_peer_reset(void *arg, uint64_t process)
 static void gateway_on_drain_change(void *arg)
 {
 	update_accepting(arg);
+	placement_drain(arg);
 }
 
 static void gateway_count_work(void *arg, struct drain_status *status)
 {
 	const struct gateway *gw = arg;
 
+	status->instances += gw->local_instances;
 	status->calls += gateway_calls_in_flight(gw);
 	/* A legacy SSE request is acknowledged before it becomes a call. */
 	if (status->calls == 0 && !queue_empty(&gw->sinks))

@@ -134,6 +134,7 @@ struct gateway {
 	size_t retained_bytes;           /* sum of all struct retained */
 	uint64_t request_id_prefix;      /* random, so that request IDs are unique in the cluster */
 	uint64_t requests;               /* number of requests received */
+	size_t local_instances;          /* while draining: instances that have yet to move */
 	int64_t last_tick_us;
 };
 
@@ -493,8 +494,8 @@ void placement_lookup_cancel(struct placement_lookup *lookup);
 struct placement;
 
 /* Admit a call to the instance for key if it is attached to this node under epoch and this node is
- * serving. Uses local state only. Returns NULL otherwise. Pass the result to placement_leave() when
- * the call no longer needs the instance. */
+ * serving and not about to move it. Uses local state only. Returns NULL otherwise. Pass the result
+ * to placement_leave() when the call no longer needs the instance. */
 struct placement *placement_admit(struct gateway *gw, const struct placement_key *key,
                                   uint64_t epoch);
 /* Return whether the instance to which a call was admitted is still attached under epoch. */
@@ -538,6 +539,10 @@ json_t *placement_client_capabilities(struct gateway *gw, const struct placement
 /* Return the ID of the internal session that holds the named upstream's catalog and cluster-wide
  * placement. The ID is the same on all nodes. */
 struct session_id upstream_session_id(const struct gateway *gw, const char *name);
+
+/* If this node is draining, start moving a batch of its idle instances to other nodes and update
+ * gw->local_instances. A busy instance moves when its last call leaves. */
+void placement_drain(struct gateway *gw);
 
 /* Retry failed placement reads, and revalidate the ownership of cluster-wide instances if this node
  * has stalled. Called on every gateway tick. */

@@ -12,11 +12,15 @@
 
 #include "gateway/internal.h"
 #include "gateway/placement_policy.h"
+#include "os/subprocess.h"
 #include "os/subprocess_watchdog.h"
 #include "store/limits.h"
 #include "upstream/catalog.h"
 
 enum {
+	RELEASES_PER_TICK = 256, /* idle instances that a draining node starts to move per tick */
+	/* longest wait for the process of a cluster-wide instance, which has been killed by then */
+	EXIT_WAIT_US = 4 * SUBPROCESS_GRACE_MS * 1000,
 	NOTICES_RETAINED = 64,    /* per session; the owner reads them immediately */
 	PLACEMENT_NAME_MAX = 128, /* bytes in an upstream name */
 	/* A placement key holds the owner's process ID, followed by 1 if it replaces an earlier
@@ -46,7 +50,8 @@ struct placement {
 	struct queue lookups; /* struct placement_lookup */
 	struct replica_request read;
 	struct state_write write;
-	unsigned admitted;             /* calls between placement_admit() and placement_leave() */
+	unsigned admitted;   /* calls between placement_admit() and placement_leave() */
+	int64_t released_us; /* when the instance was detached in order to drain this node */
 	struct replica_request follow; /* if local: waits for notices */
 	struct stream_cursor cursor;   /* position in MCP_STREAM_PLACEMENT */
 };
@@ -475,6 +480,67 @@ static bool replace_owner(struct placement *p, uint64_t process, uint64_t revisi
 	return true;
 }
 
+/* Draining */
+
+/* Return the process to which a draining node should move this instance, or 0 if it stays. */
+static uint64_t find_successor(const struct placement *p)
+{
+	if (!frontend_is_draining(p->gateway->frontend))
+		return 0;
+	return placement_policy_choose_other(p->gateway->policy, p->key.provider);
+}
+
+/* Return whether new calls must wait for the instance's replacement. They would otherwise keep it
+ * busy forever. A node that drains without stopping lets them in again after the deadline. */
+static bool holds_calls(const struct placement *p)
+{
+	const struct frontend *f = p->gateway->frontend;
+	const struct drain_status *drain = frontend_drain_status(f);
+
+	if (drain->phase == DRAIN_CLOSED)
+		return true;
+	return find_successor(p) != 0 &&
+	       (drain->phase == DRAIN_STOPPING || frontend_now_us(f) < drain->deadline_us);
+}
+
+/* Two processes of a cluster-wide instance must never overlap. */
+static bool is_exiting(const struct placement *p)
+{
+	const struct provider_affinity *affinity = affinity_of(p);
+
+	return affinity->is_exiting != NULL && affinity->is_exiting(p->key.provider) &&
+	       frontend_now_us(p->gateway->frontend) - p->released_us < EXIT_WAIT_US;
+}
+
+/* Take the next step in moving an instance away from this node, whose process record names. Returns
+ * false if it stays for now. Otherwise lookups remain pending, and the key will be read again. */
+static bool release_instance(struct placement *p, const struct ipc_key *record)
+{
+	const uint64_t successor = find_successor(p);
+
+	if (successor == 0 || p->admitted > 0)
+		return holds_calls(p);
+	if (p->is_local)
+		p->released_us = frontend_now_us(p->gateway->frontend);
+	p->claim_unverified = true;
+	detach_instance(p);
+	if (!is_exiting(p))
+		claim_instance(p, record->revision, successor,
+		               record->value.at[sizeof(uint64_t)] != 0 || p->epoch != 0);
+	return true;
+}
+
+/* Start moving the instance if this node is draining and no call is using it. Returns whether it
+ * did. Never frees p or completes a lookup. */
+static bool start_release(struct placement *p)
+{
+	if (!p->is_local || p->admitted > 0 || p->busy || p->backoff || p->gateway->closing ||
+	    find_successor(p) == 0)
+		return false;
+	read_placement(p);
+	return true;
+}
+
 static void reconcile_owner(struct placement *p, const struct ipc_reply *reply)
 {
 	struct ipc_key key = {.revision = 0};
@@ -489,7 +555,8 @@ static void reconcile_owner(struct placement *p, const struct ipc_reply *reply)
 	p->claim_unverified = false;
 	if (!find_key(session, p->key.provider, &key, &process))
 		key.revision = 0;
-	if (replace_owner(p, process, key.revision))
+	if ((process == p->gateway->process && release_instance(p, &key)) ||
+	    replace_owner(p, process, key.revision))
 		return;
 	if (process != 0 && process == p->assigned_to)
 		announce_assignment(p, process);
@@ -537,7 +604,7 @@ struct placement *placement_admit(struct gateway *gw, const struct placement_key
 	const struct session_id session_id = placement_session_id(gw, key);
 	struct placement *p = find_entry(gw, key, &session_id);
 
-	if (p == NULL || !placement_is_attached(p, epoch))
+	if (p == NULL || !placement_is_attached(p, epoch) || holds_calls(p))
 		return NULL;
 	p->admitted++;
 	return p;
@@ -546,8 +613,10 @@ struct placement *placement_admit(struct gateway *gw, const struct placement_key
 /* The next tick frees the entry if it is unused. */
 void placement_leave(struct placement *p)
 {
-	if (p != NULL)
-		p->admitted--;
+	if (p == NULL)
+		return;
+	p->admitted--;
+	(void)start_release(p);
 }
 
 bool placement_is_current(struct gateway *gw, const struct placement_key *key,
@@ -573,7 +642,8 @@ uint64_t placement_local_epoch(struct gateway *gw, const struct placement_key *k
 {
 	const struct placement *p = find_entry(gw, key, &key->session.id);
 
-	if (p == NULL || !p->is_local || p->follow.id == 0 || uses_internal_session(&p->key))
+	if (p == NULL || !p->is_local || p->follow.id == 0 || uses_internal_session(&p->key) ||
+	    holds_calls(p))
 		return 0;
 	return strcmp(p->principal, principal) == 0 ? p->epoch : 0;
 }
@@ -673,6 +743,27 @@ static void revalidate_after_stall(struct placement *p)
 	p->claim_unverified = true;
 }
 
+void placement_drain(struct gateway *gw)
+{
+	unsigned started = 0;
+	struct queue *pos;
+	struct queue *after;
+
+	if (!frontend_is_draining(gw->frontend))
+		return;
+	gw->local_instances = 0;
+	for (size_t i = 0; i < GATEWAY_BUCKETS; i++) {
+		QUEUE_EACH (pos, after, &gw->placements[i]) {
+			struct placement *p = CONTAINER_OF(pos, struct placement, link);
+
+			if (p->is_local || p->claim_unverified)
+				gw->local_instances++;
+			if (started < RELEASES_PER_TICK && start_release(p))
+				started++;
+		}
+	}
+}
+
 void placement_tick(struct gateway *gw)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
@@ -681,6 +772,7 @@ void placement_tick(struct gateway *gw)
 		for_each_placement(gw, revalidate_after_stall);
 	gw->last_tick_us = now_us;
 	for_each_placement(gw, tick_placement);
+	placement_drain(gw);
 }
 
 /* Free a placement at shutdown. Its replica requests have already been rejected, and pending

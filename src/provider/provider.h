@@ -34,6 +34,9 @@ struct provider_affinity {
 	/* Return true if the client loses nothing when the instance for this key moves: it has no
 	 * state here, and no earlier loss is still to be reported. NULL means never. */
 	bool (*is_pristine)(struct provider *p, const struct affinity_key *c);
+	/* Return true while the process of a detached cluster-wide instance is still running. NULL
+	 * means never. */
+	bool (*is_exiting)(struct provider *p);
 };
 
 /* A backend that executes MCP calls. Its callbacks run on the HTTP thread and must not block. */

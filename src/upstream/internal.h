@@ -133,6 +133,7 @@ struct upstream {
 	bool sessionless;        /* its last handshake over HTTP created no session */
 	bool shared;             /* all clients of a node share one instance */
 	bool cluster_wide;       /* one instance in the whole cluster; implies shared */
+	pid_t exiting_pid;       /* process of the last detached cluster-wide instance, or 0 */
 	bool placed_here;        /* this node owns the cluster-wide instance */
 	bool lists_synced;       /* the lookup of lists known to other nodes has finished */
 	bool lists_fetched;      /* this node fetched the lists from the upstream itself */

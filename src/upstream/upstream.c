@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +18,7 @@
 #include "upstream/credentials.h"
 #include "upstream/http_pool.h"
 #include "upstream/internal.h"
+#include "upstream/transport.h"
 #include "upstream/secrets.h"
 
 void upstream_log(const struct upstream *up, enum upstream_log_level level, const char *fmt, ...)
@@ -215,10 +217,23 @@ static void attach_cluster_wide(struct upstream *up)
 static void detach_cluster_wide(struct upstream *up)
 {
 	struct queue *front = queue_front(&up->instances);
+	struct instance *inst = front == NULL ? NULL : CONTAINER_OF(front, struct instance, link);
 
 	up->placed_here = false;
-	if (front != NULL)
-		instance_stop(CONTAINER_OF(front, struct instance, link));
+	if (inst == NULL)
+		return;
+	if (up->url == NULL && inst->transport != NULL)
+		up->exiting_pid = transport_stdio_pid(inst->transport);
+	instance_stop(inst);
+}
+
+static bool is_exiting(struct provider *provider)
+{
+	struct upstream *up = (struct upstream *)provider;
+
+	if (up->exiting_pid > 0 && kill(up->exiting_pid, 0) != 0)
+		up->exiting_pid = 0;
+	return up->exiting_pid > 0;
 }
 
 /* Called when this node becomes the owner for key. Any state left from an earlier placement is
@@ -359,7 +374,7 @@ void upstream_init_provider(struct upstream *up)
 {
 	up->affinity =
 	    (struct provider_affinity){up->name, up->cluster_wide, upstream_attach, upstream_detach,
-	                               is_warm,  up->per_user,     is_pristine};
+	                               is_warm,  up->per_user,     is_pristine,     is_exiting};
 	up->provider = (struct provider){upstream_start_call, upstream_cancel_call,
 	                                 up->shared && !up->cluster_wide ? NULL : &up->affinity};
 	upstream_catalog_open(up);

@@ -21,6 +21,7 @@ from balancers import balanced
 from lab import WAIT_TIMEOUT_S, Log, build_directory, wait_until
 from mcp import CLIENTS, HERE, NODE
 from test_gateway import Gateway
+from test_gateway_nodes import RoamingClient
 
 import tap
 
@@ -52,6 +53,9 @@ class Cluster(Gateway):
     def up(self):
         self.start()
         self.wait_ready()
+        client = RoamingClient(self)
+        wait_until(lambda: all("write" in client.tools(number) for number in range(len(self.nodes))),
+                   WAIT_TIMEOUT_S, "every node lists the upstream's tool")
         return self
 
     def written(self):
