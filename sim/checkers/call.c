@@ -40,6 +40,19 @@ static bool lost_unread_request(const struct tool_call *t)
 	       (t->conn.unread_us >= t->started_us || t->side_conn.unread_us >= t->started_us);
 }
 
+/* Return true if a restarted node has been catching up for so long that requests to it time out. */
+static bool has_slow_restart(const struct world *w)
+{
+	for (unsigned i = 0; i < w->n; i++) {
+		const struct node *n = &w->nodes[i];
+
+		if (n->state == PROCESS_UP && core_state(n->core) == CLUSTER_SYNCING &&
+		    w->now_us - n->start_us >= n->config.request_timeout_us)
+			return true;
+	}
+	return false;
+}
+
 /* Fail the run if a call went wrong although nodes were only drained, within their deadline. */
 static void check_not_caused_by_drain(const struct tool_call *t, const char *what)
 {
@@ -47,7 +60,8 @@ static void check_not_caused_by_drain(const struct tool_call *t, const char *wha
 
 	if (plan_is_rolling_restart(&w->plan) &&
 	    t->started_us >= w->plan.faults[0].at_us - 500000 &&
-	    w->mcp_clients->drain_expired_us + SETTLE_US < t->started_us && !lost_unread_request(t))
+	    w->mcp_clients->drain_expired_us + SETTLE_US < t->started_us &&
+	    !lost_unread_request(t) && !has_slow_restart(w))
 		world_fail(w, CHECK_CALL_DRAINED,
 		           "call %" PRIu64 " failed in a rolling restart: %s", t->number, what);
 }

@@ -18,8 +18,8 @@
 #include "upstream/credentials.h"
 #include "upstream/http_pool.h"
 #include "upstream/internal.h"
-#include "upstream/transport.h"
 #include "upstream/secrets.h"
+#include "upstream/transport.h"
 
 void upstream_log(const struct upstream *up, enum upstream_log_level level, const char *fmt, ...)
 {
