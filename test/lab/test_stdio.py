@@ -4,10 +4,13 @@ import glob
 import json
 import os
 import subprocess
+import sys
 import tempfile
 
 from lab import build_directory, wait_until
-from mcp import PORT, TOOLS, WORK, Client, Tools
+from mcp import HERE, PORT, TOOLS, WORK, Client, Tools
+from stdio_client import StdioClient
+from test_gateway import Gateway
 
 import tap
 
@@ -118,6 +121,26 @@ def test_pending_call_completes_after_eof():
                                 check=True, stdout=subprocess.PIPE, text=True, timeout=30).stdout
     responses = {response.get("id"): response for response in map(json.loads, output.splitlines())}
     assert responses[1]["result"]["content"][0]["text"].strip() == "done", output
+
+
+def test_payloads_are_unchanged():
+    """arguments and results pass through the bridge byte for byte, at /mcp and at /mcp/NAME"""
+    value = r'{"n": [18446744073709551617,1e400,1.50,-0],"s":"\ud800\u0000\/","k":1,"k":' + "[" * 200 + "]" * 200 + "}"
+    result = '{"content":[],"structuredContent":' + value + "}"
+    raw = json.dumps(['{"jsonrpc":"2.0","id":ID,"result":' + result + "}"])
+    with Gateway(up={"command": sys.executable, "args": [os.path.join(HERE, "payload_server.py")]}).serve("up") as lab:
+        for url, tool in (lab.url, "up_write"), (lab.url + "/up", "write"):
+            client = StdioClient(ERLMCP, "stdio", "--connect", url)
+
+            def call(request_id, arguments, tool=tool, process=client.process):
+                print('{"jsonrpc":"2.0","id":%s,"method":"tools/call","params":{"name":"%s","arguments":%s}}'
+                      % (request_id, tool, arguments), file=process.stdin, flush=True)
+                return next(line for line in process.stdout if f'"id":{request_id},' in line)
+            response = call("18446744073709551617", '{"echo":' + value + "}")
+            assert value in json.loads(response)["result"]["content"][0]["text"], response
+            response = call(r'"\udc00"', '{"raw":' + raw + "}")
+            assert result in response, response
+            client.close()
 
 
 def test_standalone_mode():
