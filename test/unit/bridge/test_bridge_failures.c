@@ -296,6 +296,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(call_fails_over_when_probe_times_out),
 	    cmocka_unit_test(fencing_triggers_failover_but_election_does_not),
+	    cmocka_unit_test(draining_node_keeps_its_requests_but_gets_no_new_ones),
 	    cmocka_unit_test(request_times_out_when_all_nodes_fail),
 	    cmocka_unit_test(rejection_is_reported_with_request_id),
 	    cmocka_unit_test(rejected_retry_of_a_mutating_call_is_outcome_unknown),
