@@ -81,8 +81,13 @@ struct node_config {
 	uint32_t state_version_max;        /* highest state version this node accepts */
 	int64_t liveness_stall_timeout_ms; /* /livez fails if the event loop stalls this long */
 	int64_t drain_timeout_ms;          /* longest wait for running calls at shutdown */
-	int64_t session_bytes_max;         /* size limit per session; the leader's value applies */
-	int64_t value_bytes_max; /* size limit per stored value; the leader's value applies */
+	/* Memory budgets in bytes; 0 derives one from the node's memory (node/memory_budgets.h). */
+	int64_t http_buffer_bytes_max;
+	int64_t mcp_request_bytes_max;
+	int64_t upstream_buffer_bytes_max;
+	int64_t state_bytes_max;
+	int64_t session_bytes_max; /* size limit per session; the leader's value applies */
+	int64_t value_bytes_max;   /* size limit per stored value; the leader's value applies */
 	uint32_t principal_sessions_max;      /* limit per principal; the leader's value applies */
 	char mcp_tools_file[CONFIG_PATH_MAX]; /* tool, resource and prompt definitions, or "" */
 	char mcp_servers_file[CONFIG_PATH_MAX];  /* upstream definitions, or "" */

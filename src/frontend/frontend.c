@@ -309,6 +309,8 @@ enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *
 	if (st == ST_OK)
 		st = state_new_remote(config->owner, config->secret, replica_client_write, f,
 		                      &f->state);
+	if (st == ST_OK && config->pending_write_bytes_max > 0)
+		state_limit_pending(f->state, config->pending_write_bytes_max);
 	if (st == ST_OK)
 		st = loop_thread_start(loop, &thread, &f->thread);
 	if (st == ST_OK)
@@ -390,6 +392,13 @@ bool frontend_services_ready(const struct frontend *f)
 			return false;
 	}
 	return true;
+}
+
+void frontend_record_budgets(struct frontend *f, const struct budget *requests,
+                             const struct budget *upstream_buffers)
+{
+	f->stats.requests = requests->stats;
+	f->stats.upstream_buffers = upstream_buffers->stats;
 }
 
 void frontend_record_latency(struct frontend *f, int64_t duration_us)

@@ -84,9 +84,10 @@ enum { FRONTEND_SERVICES_MAX = 2 };
 /* Configuration of the HTTP thread, copied by frontend_open(). */
 struct frontend_config {
 	struct http_server_config http;
-	uint64_t owner;              /* ID of this process, from core_origin() */
-	uint64_t secret;             /* random seed for unguessable upload IDs */
-	int64_t liveness_timeout_us; /* /livez fails once the replica's loop stalls this long */
+	uint64_t owner;                 /* ID of this process, from core_origin() */
+	uint64_t secret;                /* random seed for unguessable upload IDs */
+	int64_t liveness_timeout_us;    /* /livez fails once the replica's loop stalls this long */
+	size_t pending_write_bytes_max; /* for state_limit_pending(); 0 keeps its default */
 	/* Route table, borrowed. The last entry has a NULL path. */
 	const struct route *routes;
 	/* Hosted services, opened in order. Unused entries at the end are zero. */
@@ -125,6 +126,8 @@ void frontend_free(struct frontend *f);
 struct frontend_stats {
 	uint64_t status_codes[METRIC_HTTP_CODES];
 	struct http_server_stats http;
+	struct budget_stats requests; /* see frontend_record_budgets() */
+	struct budget_stats upstream_buffers;
 	/* Histogram buckets of MCP request latency, from the last byte of the request to the end of
 	 * the response. */
 	uint64_t latency_buckets[HISTOGRAM_BUCKETS + 1];
@@ -301,6 +304,9 @@ uint64_t frontend_random(const struct frontend *f);
 void *frontend_service_arg(const struct frontend *f, const struct frontend_service_ops *ops);
 /* Return whether every hosted service is ready for clients. */
 bool frontend_services_ready(const struct frontend *f);
+/* Update the statistics of the gateway's budgets for pending requests and upstream buffers. */
+void frontend_record_budgets(struct frontend *f, const struct budget *requests,
+                             const struct budget *upstream_buffers);
 /* Add the duration of an MCP request, in microseconds, to the latency histogram. */
 void frontend_record_latency(struct frontend *f, int64_t duration_us);
 

@@ -28,6 +28,11 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 		gw->instructions = exec_provider_instructions(config->commands);
 	(void)HMAC(EVP_sha256(), config->secret, (int)strlen(config->secret),
 	           (const uint8_t *)digest_label, sizeof digest_label - 1, gw->digest_key, NULL);
+	budget_init(&gw->request_budget,
+	            config->request_bytes_max > 0 ? config->request_bytes_max : SIZE_MAX);
+	budget_init(&gw->upstream_buffers, config->upstream_buffer_bytes_max > 0
+	                                       ? config->upstream_buffer_bytes_max
+	                                       : SIZE_MAX);
 	queue_init(&gw->sse_responses);
 	queue_init(&gw->calls);
 	queue_init(&gw->listeners);
@@ -168,14 +173,15 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	                                     .publish_lists = on_upstream_catalog,
 	                                     .store_overrides = on_upstream_overrides,
 	                                     .client_capabilities = get_client_capabilities,
-	                                     .now_us = gateway_now_us};
+	                                     .now_us = gateway_now_us,
+	                                     .buffers = &gw->upstream_buffers};
 
 	gw->frontend = f;
 	if (placement_policy_new(f, &gw->policy) != ST_OK)
 		return ST_NOMEM;
 	frontend_defer_session_reads(f, !gateway_catalog_ready(gw));
 	if (gw->config.commands != NULL)
-		exec_provider_set_loop(gw->config.commands, loop);
+		exec_provider_set_loop(gw->config.commands, loop, &gw->upstream_buffers);
 	if (gw->config.upstreams != NULL)
 		upstream_set_start(gw->config.upstreams, loop, &ops, gw->config.catalog);
 	if (timer_queue_open(loop, JOURNAL_DELAY_MS, &gw->journal_timers) != ST_OK)
@@ -223,6 +229,7 @@ static void gateway_tick(void *arg)
 {
 	struct gateway *gw = arg;
 
+	frontend_record_budgets(gw->frontend, &gw->request_budget, &gw->upstream_buffers);
 	send_keepalives(gw);
 	append_tick(gw);
 	gateway_call_tick(gw);

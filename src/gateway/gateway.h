@@ -35,7 +35,10 @@ struct gateway_config {
 	uint16_t epmd_port;             /* EPMD port used to look up Erlang nodes */
 	int64_t partition_grace_ms; /* how long a mutating call waits for an unreachable owner */
 	size_t replay_bytes_max;    /* largest response of a mutating call that is journaled */
-	uint64_t session_ttl_ms;    /* session idle timeout; 0 disables expiry */
+	/* Memory budgets in bytes; 0 for no limit. */
+	size_t request_bytes_max;
+	size_t upstream_buffer_bytes_max;
+	uint64_t session_ttl_ms; /* session idle timeout; 0 disables expiry */
 };
 
 /* Create a gateway from a shallow copy of config. It starts serving when a frontend hosts it
@@ -84,7 +87,7 @@ enum { MCP_BODY_MAX = 16 << 20 }; /* maximum request body size in bytes */
 	 "Model Context Protocol",                                                             \
 	 1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_POST | 1U << HTTP_METHOD_DELETE |           \
 	     1U << HTTP_METHOD_OPTIONS,                                                        \
-	 {.body_max = MCP_BODY_MAX, .long_running = true},                                     \
+	 {.body_max = MCP_BODY_MAX, .long_running = true, .transient = true},                  \
 	 gateway_handle_request,                                                               \
 	 gateway_admit},                                                                       \
 	    {MCP_UPSTREAM_PATH,                                                                \
@@ -97,13 +100,13 @@ enum { MCP_BODY_MAX = 16 << 20 }; /* maximum request body size in bytes */
 	    {LEGACY_SSE_PATH,                                                                  \
 	     "Legacy HTTP+SSE transport (MCP 2024-11-05)",                                     \
 	     1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_OPTIONS,                                \
-	     {.long_running = true},                                                           \
+	     {.long_running = true, .transient = true},                                        \
 	     gateway_handle_request,                                                           \
 	     gateway_admit},                                                                   \
 	{                                                                                      \
 		LEGACY_SSE_PATH "/", NULL, 1U << HTTP_METHOD_POST | 1U << HTTP_METHOD_OPTIONS, \
-		    {.body_max = MCP_BODY_MAX, .long_running = true}, gateway_handle_request,  \
-		    gateway_admit                                                              \
+		    {.body_max = MCP_BODY_MAX, .long_running = true, .transient = true},       \
+		    gateway_handle_request, gateway_admit                                      \
 	}
 
 #endif

@@ -5,6 +5,7 @@
  *   session_write.c         requests that modify a session
  *   placement.c             assignment of stateful instances to nodes
  *   placement_watch.c       routing of resource subscriptions to those nodes
+ *   retained.c              memory accounting of pending requests
  *   resolve.c               catalog lookups, list and completion methods (resolve.h)
  *   endpoint.c              /mcp and /mcp/NAME
  *   overrides.c             replication of the lists of a client's own instance
@@ -131,7 +132,8 @@ struct gateway {
 	struct queue awaiting_upstreams; /* requests parked while an upstream starts */
 	struct queue catalog_syncs;      /* struct catalog_sync, one per upstream */
 	uint64_t process;                /* cluster-wide ID of this process, from the replica */
-	size_t retained_bytes;           /* sum of all struct retained */
+	struct budget request_budget;    /* sum of all struct retained */
+	struct budget upstream_buffers;  /* shared by upstreams and command tools */
 	uint64_t request_id_prefix;      /* random, so that request IDs are unique in the cluster */
 	uint64_t requests;               /* number of requests received */
 	size_t local_instances;          /* while draining: instances that have yet to move */
@@ -149,18 +151,21 @@ struct retained {
 	size_t bytes;
 };
 /* Error message for a request that is rejected because retained_fits() returned false. */
-#define MCP_OVERLOADED \
-	"this attempt was not executed: pending requests have reached the node's memory limit"
+#define MCP_OVERLOADED                                                                          \
+	"this attempt was not executed: pending requests have reached the node's memory limit " \
+	"(mcp_request_bytes_max)"
 
 /* Add the estimated size of a parsed message to the gateway's memory usage for pending requests,
  * and record it in r, replacing any previous charge. Takes no reference to message and does not
  * enforce the limit; see retained_fits(). */
 void retained_charge(struct retained *r, struct gateway *gw, json_t *message);
+/* Like retained_charge(), for a serialized message of the given size. */
+void retained_charge_bytes(struct retained *r, struct gateway *gw, size_t bytes);
 /* Subtract the bytes recorded in r from the gateway's memory usage for pending requests, and zero
  * r. Does not free the message. Does nothing if r holds no charge. */
 void retained_release(struct retained *r);
 /* Return whether the memory of all pending requests, including the one already charged to r, is
- * within the node's limit. Small messages may use an additional reserve. */
+ * within the node's limit. Large messages may fill only part of it; see budget_admits(). */
 bool retained_fits(const struct retained *r);
 
 /* --- Authentication (auth.c) ----------------------------------------------------------------- */
@@ -388,6 +393,7 @@ struct append {
 	struct gateway *gateway;
 	struct stream_cursor target; /* session and stream to append to */
 	uint64_t keep;               /* number of newest events to retain; 0 retains all */
+	struct retained retained;    /* optional charge for event, released with it */
 	struct buf event;            /* owned */
 	bool marker;                 /* create target.session instead; see call/journal_write.c */
 	unsigned attempts;           /* attempts made so far */

@@ -195,6 +195,7 @@ void http_conn_accept_body(struct http_conn *c, int64_t now_us,
 		return;
 	}
 	c->long_running = limits->long_running;
+	c->transient = limits->transient;
 	buf_init(&c->body, limits->body_max);
 	c->body_progress = 0;
 	memset(&c->chunked, 0, sizeof c->chunked);
@@ -203,6 +204,18 @@ void http_conn_accept_body(struct http_conn *c, int64_t now_us,
 		return;
 	prepare_output(c, now_us);
 	buf_printf(&c->out, "HTTP/1.1 100 Continue\r\n\r\n");
+}
+
+void http_conn_release_request(struct http_conn *c)
+{
+	if (c->state != HTTP_CONN_HANDLING || !c->transient)
+		return;
+	c->request->head.n_headers = 0;
+	c->request->head.path = c->request->head.query = (struct http_text){"", 0};
+	c->request->body = NULL;
+	c->request->body_len = 0;
+	release_buffer(&c->raw_head);
+	release_buffer(&c->body);
 }
 
 static enum status read_fixed_length_body(struct http_conn *c, size_t *used)
@@ -442,21 +455,30 @@ void http_conn_tick(struct http_conn *c, int64_t now_us)
 		conn_transition(c, HTTP_CONN_CLOSED, now_us);
 }
 
+/* The unused part of the body's buffer has never been written, so it is not resident. */
 size_t http_conn_memory_usage(const struct http_conn *c)
 {
-	return c->in.cap + c->raw_head.cap + c->body.cap + c->out.cap;
+	return c->in.cap + c->raw_head.cap + c->body.len + c->out.cap;
 }
 
 bool http_conn_shed(struct http_conn *c, int64_t now_us)
 {
 	static const struct http_error overloaded = {
-	    503, "the server's HTTP buffer memory limit was reached"};
+	    503, "the server's HTTP buffer memory limit was reached; retry later, or raise "
+	         "http_buffer_bytes_max"};
+	const bool receiving =
+	    c->state == HTTP_CONN_BODY || (c->state == HTTP_CONN_HEAD && c->in.len > 0);
 
-	if (c->state == HTTP_CONN_BODY)
+	if (receiving && unsent_bytes(c) == 0) {
 		reject_request(c, now_us, &overloaded);
-	else if (unsent_bytes(c) > HTTP_OUT_HIGH_WATER && c->state != HTTP_CONN_CLOSED)
-		conn_transition(c, HTTP_CONN_CLOSED, now_us);
-	else
+		return true;
+	}
+	if (unsent_bytes(c) == 0 && (c->in.len == 0 || c->state == HTTP_CONN_HEAD_DONE))
 		return false;
+	if (c->state != HTTP_CONN_CLOSED)
+		conn_transition(c, HTTP_CONN_CLOSED, now_us);
+	release_buffer(&c->in);
+	release_buffer(&c->out);
+	c->out_sent = 0;
 	return true;
 }

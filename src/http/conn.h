@@ -59,6 +59,7 @@ extern const int64_t http_wait_timeout_us[HTTP_WAIT_COUNT];
 struct http_request_limits {
 	size_t body_max;   /* bytes, at most HTTP_BODY_MAX; larger bodies get 413 */
 	bool long_running; /* the response may be slow or streamed */
+	bool transient;    /* the handler does not use the request after it returns */
 };
 
 /* A parsed HTTP request with its decoded body. It points into the connection's buffers and is valid
@@ -84,6 +85,7 @@ struct http_conn {
 	bool eof;              /* the client has closed its sending side */
 	bool keep_alive;       /* set by the latest request; false before the first */
 	bool long_running;     /* the current response may be slow or streamed */
+	bool transient;        /* from struct http_request_limits */
 	bool omit_body;        /* the stream responds to a HEAD request */
 	bool chunked_output;   /* the stream uses chunked encoding */
 	int64_t wait_since_us; /* start of the current wait for client input */
@@ -123,6 +125,9 @@ bool http_conn_is_idle(const struct http_conn *c);
  * with 413 if the body exceeds limits->body_max. The state must be HTTP_CONN_HEAD_DONE. */
 void http_conn_accept_body(struct http_conn *c, int64_t now_us,
                            const struct http_request_limits *limits);
+/* Free the headers and body of a transient request that is waiting for its response. Does nothing
+ * otherwise. */
+void http_conn_release_request(struct http_conn *c);
 /* Queue a complete response and free c->request. The response is copied; if its headers are
  * invalid, 500 is sent instead. The state must be HTTP_CONN_HEAD_DONE or HTTP_CONN_HANDLING. */
 void http_conn_respond(struct http_conn *c, int64_t now_us, const struct http_response *response);
@@ -155,10 +160,11 @@ enum http_wait http_conn_wait_reason(const struct http_conn *c, int64_t *ret_sin
  * timeout closes the connection. */
 void http_conn_tick(struct http_conn *c, int64_t now_us);
 
-/* Return the number of bytes allocated for the connection's buffers. */
+/* Return the number of bytes that the connection's buffers occupy. */
 size_t http_conn_memory_usage(const struct http_conn *c);
-/* Shed load under memory pressure: reject a request body in progress with 503, or close the
- * connection if its unsent output exceeds HTTP_OUT_HIGH_WATER. Returns false if neither applies. */
+/* Free the connection's input and output under memory pressure. A request that is still arriving
+ * gets 503; otherwise the connection is closed. Returns false, and does nothing, if it holds only a
+ * request that the caller is handling. */
 bool http_conn_shed(struct http_conn *c, int64_t now_us);
 
 #endif

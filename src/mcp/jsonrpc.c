@@ -173,7 +173,7 @@ json_t *rpc_load(const void *text, size_t len)
 	static const struct payload_shape shape = {.mode = PAYLOAD_EXACT,
 	                                           .levels = PAYLOAD_DEPTH_MAX};
 
-	return payload_parse((struct bytes_view){text, len}, &shape, PAYLOAD_TREE_BYTES_MAX, NULL);
+	return payload_parse((struct bytes_view){text, len}, &shape, payload_tree_limit(), NULL);
 }
 
 /* --- Validation ------------------------------------------------------------------------------ */

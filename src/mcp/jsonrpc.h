@@ -77,7 +77,7 @@ json_t *rpc_parse_trusted(const void *text, size_t len, char reason[RPC_REASON_M
  * mcp/outline.h). It must never be dispatched. Returns NULL if out of memory. */
 json_t *rpc_parse_envelope(const void *text, size_t len);
 /* Parse any JSON value as PAYLOAD_EXACT, as deep as possible. Returns a new reference, or NULL if
- * text is invalid or needs more than PAYLOAD_TREE_BYTES_MAX. */
+ * text is invalid or needs more than payload_tree_limit(). */
 json_t *rpc_load(const void *text, size_t len);
 
 /* Validate value as a JSON-RPC message and fill in *ret with pointers into it. An ID may be a

@@ -422,13 +422,25 @@ json_t *payload_new(struct bytes_view text)
 	return payload_parse(text, &(struct payload_shape){.mode = PAYLOAD_OPAQUE}, SIZE_MAX, NULL);
 }
 
+static size_t tree_bytes_max = PAYLOAD_TREE_BYTES_MAX;
+
+void payload_limit_trees(size_t bytes)
+{
+	tree_bytes_max = bytes < PAYLOAD_TREE_BYTES_MAX ? bytes : PAYLOAD_TREE_BYTES_MAX;
+}
+
+size_t payload_tree_limit(void)
+{
+	return tree_bytes_max;
+}
+
 json_t *payload_expand(const json_t *value, unsigned levels)
 {
 	if (!payload_is_opaque(value))
 		return json_incref(unconst(value));
 	return payload_parse(payload_bytes(value),
 	                     &(struct payload_shape){.mode = PAYLOAD_EXACT, .levels = levels},
-	                     PAYLOAD_TREE_BYTES_MAX, NULL);
+	                     tree_bytes_max, NULL);
 }
 
 json_t *payload_decode(const json_t *value, char reason[PAYLOAD_REASON_MAX])
@@ -438,13 +450,13 @@ json_t *payload_decode(const json_t *value, char reason[PAYLOAD_REASON_MAX])
 	struct buf text;
 
 	if (payload_is_opaque(value))
-		return payload_parse(payload_bytes(value), &plain, PAYLOAD_TREE_BYTES_MAX, reason);
+		return payload_parse(payload_bytes(value), &plain, tree_bytes_max, reason);
 	buf_init(&text, SIZE_MAX);
 	if (value == NULL)
 		buf_printf(&text, "{}");
 	else
 		payload_write(&text, value);
-	decoded = payload_parse(buf_view(&text), &plain, PAYLOAD_TREE_BYTES_MAX, reason);
+	decoded = payload_parse(buf_view(&text), &plain, tree_bytes_max, reason);
 	buf_close(&text);
 	return decoded;
 }

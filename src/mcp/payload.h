@@ -61,6 +61,12 @@ json_t *payload_parse(struct bytes_view text, const struct payload_shape *shape,
 /* Validate text and return it as a new PAYLOAD_OPAQUE value, or NULL if it is not JSON. */
 json_t *payload_new(struct bytes_view text);
 
+/* Lower the process-wide limit on the decoded form of one value from PAYLOAD_TREE_BYTES_MAX to
+ * bytes. Call it before starting the thread that decodes payloads. */
+void payload_limit_trees(size_t bytes);
+/* Return the limit on the decoded form of one value, in bytes. */
+size_t payload_tree_limit(void);
+
 /* Return true if value is an opaque node. */
 bool payload_is_opaque(const json_t *value);
 /* Return the single-line text of an opaque value, borrowed from it. The view of any other value is
@@ -82,10 +88,10 @@ json_t *payload_member(const json_t *object, const char *key);
  * payload_member(). Returns false if there is no such member. */
 bool payload_find(struct bytes_view text, const char *key, struct bytes_view *ret);
 /* Decode an opaque value as PAYLOAD_EXACT. An ordinary value is returned as it is. Returns a new
- * reference, or NULL if value is NULL or needs more than PAYLOAD_TREE_BYTES_MAX. */
+ * reference, or NULL if value is NULL or needs more than payload_tree_limit(). */
 json_t *payload_expand(const json_t *value, unsigned levels);
 /* Decode value, including opaque values nested in it, as PAYLOAD_PLAIN within
- * PAYLOAD_TREE_BYTES_MAX. NULL is decoded as an empty object. Returns a new reference, or NULL with
+ * payload_tree_limit(). NULL is decoded as an empty object. Returns a new reference, or NULL with
  * a message in reason, which may be NULL. */
 json_t *payload_decode(const json_t *value, char reason[PAYLOAD_REASON_MAX]);
 

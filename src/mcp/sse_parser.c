@@ -108,12 +108,25 @@ static bool read_line(struct sse_parser *parser, struct cursor *input, struct by
 	return true;
 }
 
+/* Empty a buffer, and free it if it is large, because a stream can stay open for days. */
+static void clear_buffer(struct buf *b)
+{
+	enum { KEEP_MAX = 4096 };
+	const size_t max = b->max;
+
+	buf_reset(b);
+	if (b->cap <= KEEP_MAX)
+		return;
+	buf_close(b);
+	buf_init(b, max);
+}
+
 bool sse_parser_next(struct sse_parser *parser, struct cursor *input, struct bytes_view *ret)
 {
 	struct bytes_view line;
 
 	if (parser->dispatched)
-		buf_reset(&parser->data);
+		clear_buffer(&parser->data);
 	parser->dispatched = false;
 	while (sse_parser_status(parser) == ST_OK && read_line(parser, input, &line)) {
 		const bool end_of_event = line.len == 0;
@@ -121,7 +134,7 @@ bool sse_parser_next(struct sse_parser *parser, struct cursor *input, struct byt
 		if (sse_parser_status(parser) != ST_OK)
 			break;
 		parse_field(parser, line);
-		buf_reset(&parser->line);
+		clear_buffer(&parser->line);
 		if (!end_of_event)
 			continue;
 		memcpy(parser->last_id, parser->id, sizeof parser->last_id);

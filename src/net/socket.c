@@ -98,6 +98,9 @@ void net_socket_tune_clients(int fd)
 {
 	set_int_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
 	set_int_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
+	/* The kernel would otherwise buffer megabytes for each client that does not read, and
+	 * charge them to our control group. */
+	set_int_option(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, 128 * 1024);
 	set_int_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, NET_CLIENT_KEEPIDLE_S);
 	set_int_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, NET_CLIENT_KEEPINTVL_S);
 	set_int_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, NET_CLIENT_USER_TIMEOUT_MS);

@@ -10,18 +10,21 @@
 #include "dashboard/dashboard.h"
 #include "frontend/probes.h"
 #include "gateway/gateway.h"
+#include "mcp/payload.h"
 #include "net/socket.h"
 #include "node/explain.h"
 #include "node/health.h"
 #include "node/host_stats.h"
 #include "node/live_json.h"
 #include "node/loading.h"
+#include "node/memory_budgets.h"
 #include "node/node_internal.h"
 #include "node/node_metrics.h"
 #include "node/operator_tools.h"
 #include "node/routes.h"
 #include "node/status_json.h"
 #include "node/upstream_watch.h"
+#include "os/host_limits.h"
 #include "provider/skills.h"
 #include "replica/core_consistency.h"
 #include "upstream/upstream.h"
@@ -259,7 +262,7 @@ static enum status open_upstreams(struct node *n, char error[UPSTREAM_REASON_MAX
 }
 
 /* Build the catalog and create the MCP gateway. Logs the error and returns false on failure. */
-static bool open_gateway(struct node *n)
+static bool open_gateway(struct node *n, const struct memory_budgets *budgets)
 {
 	char error[EXEC_ERROR_MAX] = "out of memory";
 	enum status st = catalog_new(&n->catalog);
@@ -282,6 +285,8 @@ static bool open_gateway(struct node *n)
 		        .upstreams = n->upstream_set,
 		        .admin_tools = n->config->mcp_admin_tools,
 		        .allow_anonymous = n->config->mcp_allow_anonymous,
+		        .request_bytes_max = budgets->requests,
+		        .upstream_buffer_bytes_max = budgets->upstream_buffers,
 		        .log_requests = log_enabled(n->log, LOG_DEBUG),
 		        .token = n->config->mcp_token,
 		        .allowed_hosts = n->config->mcp_allowed_hosts,
@@ -321,11 +326,14 @@ bool node_open_http(struct node *n)
 	                                 .now_us = node_now_us,
 	                                 .wall_ms = node_wall_ms,
 	                                 .random = node_random};
+	const struct memory_budgets budgets = memory_budgets_derive(n->config, host_memory_limit());
 	struct frontend_config config = {
 	    .http = {.interface = n->config->http_interface,
 	             .port = (uint16_t)n->config->http_port,
 	             .max_connections = n->config->http_max_connections,
-	             .dedicated_loop = true},
+	             .dedicated_loop = true,
+	             .buffer_bytes_max = budgets.http_buffers},
+	    .pending_write_bytes_max = budgets.requests,
 	    .owner = core_origin(n->core),
 	    .secret = node_random(NULL),
 	    .liveness_timeout_us = n->config->liveness_stall_timeout_ms * 1000,
@@ -334,7 +342,8 @@ bool node_open_http(struct node *n)
 
 	if (config.http.port == 0)
 		return true;
-	if (!open_gateway(n))
+	payload_limit_trees(budgets.requests);
+	if (!open_gateway(n, &budgets))
 		return false;
 	n->dashboard = dashboard_new();
 	if (n->dashboard == NULL) {

@@ -21,9 +21,11 @@
 #include "node/http_endpoint.h"
 #include "node/identity_file.h"
 #include "node/loading.h"
+#include "node/memory_budgets.h"
 #include "node/node_internal.h"
 #include "node/node_metrics.h"
 #include "node/offline_recovery.h"
+#include "os/host_limits.h"
 #include "os/lockfile.h"
 
 /* Larger allocations use mmap() and are returned to the OS when freed. Without a fixed threshold,
@@ -131,6 +133,7 @@ static uint64_t snapshot_interval_bytes(const char *data_dir)
 static struct core_config build_replica_config(const struct node_config *from,
                                                const struct log *log)
 {
+	const struct memory_budgets budgets = memory_budgets_derive(from, host_memory_limit());
 	struct core_config to = {
 	    .election_ms = from->election_ms,
 	    .election_max_ms = from->election_max_ms * 2,
@@ -144,10 +147,13 @@ static struct core_config build_replica_config(const struct node_config *from,
 	    .request_timeout_us = (int64_t)from->request_timeout_ms * 1000,
 	    .consistency_interval_us = from->consistency_check_interval_ms * 1000,
 	    .scrub_period_us = from->scrub_interval_ms * 1000,
-	    .limits = {.session_bytes = (uint64_t)from->session_bytes_max,
+	    .limits = {.bytes = budgets.store,
+	               .session_bytes = (uint64_t)from->session_bytes_max,
 	               .value_bytes = (uint64_t)from->value_bytes_max,
 	               .principal_sessions = from->principal_sessions_max},
 	};
+	if (to.snapshot_bytes > budgets.raft_log)
+		to.snapshot_bytes = budgets.raft_log;
 	config_to_cluster_config(from, &to.cluster);
 	to.cluster.lost_disk = recovery_is_disk_lost(from->data_dir);
 	return to;

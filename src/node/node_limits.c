@@ -66,6 +66,11 @@ static void add_store_limits(const struct node *n, struct limit_list *l)
 		          count_rejections(n, per_object_limits[i].refusal));
 }
 
+static void add_budget(struct limit_list *l, const char *name, const struct budget_stats *b)
+{
+	add_limit(l, name, (double)b->used, (double)b->limit, b->rejections);
+}
+
 size_t node_collect_limits(struct node *n, struct metrics_limit ret[METRICS_LIMITS_MAX])
 {
 	const struct http_server_stats http = n->http_stats.http;
@@ -79,6 +84,9 @@ size_t node_collect_limits(struct node *n, struct metrics_limit ret[METRICS_LIMI
 	          CHANNEL_CONNECTIONS_MAX, 0);
 	add_limit(&l, "http_connections", (double)http.connections, (double)http.max_connections,
 	          http.evicted + http.rejected);
+	add_budget(&l, "http_buffer_bytes", &http.buffers);
+	add_budget(&l, "mcp_request_bytes", &n->http_stats.requests);
+	add_budget(&l, "upstream_buffer_bytes", &n->http_stats.upstream_buffers);
 	add_limit(&l, "waiting_evaluations", (double)n->jobs.n_waiting, EVAL_JOBS_WAITING_MAX,
 	          n->jobs.rejected);
 	return l.n;

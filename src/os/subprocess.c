@@ -51,6 +51,9 @@ struct subprocess {
 	size_t stderr_bytes;
 	size_t stderr_lines;
 	struct subprocess_result result;
+	struct budget_holder memory; /* output and input_bytes */
+	size_t input_bytes;          /* of unfinished subprocess_write() calls */
+	bool discarding;             /* output was dropped, so the rest is useless */
 	struct buf output;
 	size_t overflow_bytes; /* length so far of a line that exceeds output_max, or 0 */
 	struct buf stderr_line;
@@ -59,6 +62,7 @@ struct subprocess {
 
 struct stdin_write {
 	uv_write_t write;
+	size_t charged; /* its share of input_bytes */
 	bool required;
 	char bytes[];
 };
@@ -73,6 +77,7 @@ static void on_closed(uv_handle_t *handle)
 		return;
 	if (c->pidfd >= 0)
 		close(c->pidfd);
+	budget_hold(&c->memory, 0);
 	buf_close(&c->output);
 	buf_close(&c->stderr_line);
 	free(c);
@@ -105,6 +110,7 @@ static void report_exit(struct subprocess *c)
 {
 	if (!c->detached) {
 		c->detached = true;
+		budget_hold(&c->memory, 0); /* the callback uses the output */
 		c->result.output = c->output.base;
 		c->result.len = c->output.len;
 		c->ops.on_exit(c->ops.arg, &c->result);
@@ -212,15 +218,42 @@ static void consume_stderr(struct subprocess *c, const char *bytes, size_t len)
 	}
 }
 
-static void emit_stdout_line(struct subprocess *c)
+/* Drop the output and kill the child. The reason is reported even if the child has already exited,
+ * because its output is incomplete. */
+static void discard_output(struct subprocess *c, enum subprocess_exit_reason reason)
 {
-	const char *line = buf_text(&c->output);
-
-	if (!c->detached && line != NULL)
-		c->ops.on_stdout(c->ops.arg, line, c->output.len);
-	/* Free the buffer so that one long line does not pin memory for the child's lifetime. */
+	kill_with_reason(c, reason);
+	if (c->reaped)
+		c->result.reason = reason;
+	c->discarding = true;
+	budget_hold(&c->memory, 0);
 	buf_close(&c->output);
 	buf_init(&c->output, c->config.output_max);
+}
+
+static void on_evicted(struct budget_holder *h)
+{
+	discard_output(CONTAINER_OF(h, struct subprocess, memory), SUBPROCESS_EVICTED);
+}
+
+static void account_memory(struct subprocess *c)
+{
+	if (!c->discarding)
+		budget_hold(&c->memory, c->output.len + c->input_bytes);
+}
+
+/* The line gets its own buffer, because the callback can cause c to be evicted, and so that one
+ * long line does not pin memory for the child's lifetime. */
+static void emit_stdout_line(struct subprocess *c)
+{
+	struct buf line = c->output;
+	const char *text = buf_text(&line);
+
+	buf_init(&c->output, c->config.output_max);
+	account_memory(c);
+	if (!c->detached && text != NULL)
+		c->ops.on_stdout(c->ops.arg, text, line.len);
+	buf_close(&line);
 }
 
 /* Pass on the next part of a line that is too long to buffer. */
@@ -235,23 +268,28 @@ static void emit_overflow(struct subprocess *c, struct bytes_view part, bool las
 		c->overflow_bytes = 0;
 }
 
-/* Returns false if the child was killed for exceeding the limit. */
+/* Returns false if the child was killed for exceeding a limit. */
 static bool consume_stdout_part(struct subprocess *c, struct bytes_view part, bool ends_line)
 {
+	if (c->discarding)
+		return false;
 	if (c->overflow_bytes == 0 && part.len <= c->config.output_max - c->output.len) {
 		buf_bytes(&c->output, part.at, part.len);
 		if (ends_line)
 			emit_stdout_line(c);
+		else
+			account_memory(c);
 		return true;
 	}
 	if (c->ops.on_stdout_overflow == NULL) {
-		kill_with_reason(c, SUBPROCESS_OUTPUT_LIMIT);
+		discard_output(c, SUBPROCESS_OUTPUT_LIMIT);
 		return false;
 	}
 	if (c->output.len > 0) {
 		emit_overflow(c, buf_view(&c->output), false);
 		buf_close(&c->output);
 		buf_init(&c->output, c->config.output_max);
+		account_memory(c);
 	}
 	emit_overflow(c, part, ends_line);
 	return true;
@@ -340,6 +378,8 @@ static void on_written(uv_write_t *write, int status)
 	struct stdin_write *s = CONTAINER_OF(write, struct stdin_write, write);
 	struct subprocess *c = write->data;
 
+	c->input_bytes -= s->charged;
+	account_memory(c);
 	if (status != 0 && s->required)
 		handle_write_error(c);
 	if (!c->config.interactive)
@@ -367,12 +407,16 @@ static void queue_input(struct subprocess *c, const void *input, size_t len, boo
 	memcpy(s->bytes, input, len);
 	s->write.data = c;
 	s->required = required;
+	s->charged = required ? len : 0;
 	bytes = uv_buf_init(s->bytes, (unsigned)len);
 	if (uv_write(&s->write, (uv_stream_t *)&c->pipes[STDIN_FILENO], &bytes, 1, on_written) !=
 	    0) {
 		free(s);
 		handle_write_error(c);
+		return;
 	}
+	c->input_bytes += s->charged;
+	account_memory(c);
 }
 
 void subprocess_write(struct subprocess *c, const void *input, size_t len)
@@ -613,6 +657,7 @@ enum status subprocess_start(struct uv_loop_s *loop, const struct subprocess_con
 		return report_errno("cannot start", errmsg);
 	c->config = *config;
 	c->ops = *ops;
+	c->memory = (struct budget_holder){.budget = config->buffers, .evict = on_evicted};
 	buf_init(&c->output, config->output_max);
 	buf_init(&c->stderr_line, SUBPROCESS_LINE_MAX);
 	if (open_pipes(parent_fds, child_fds)) {

@@ -16,6 +16,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "base/budget.h"
 #include "base/cursor.h"
 #include "base/status.h"
 
@@ -35,27 +36,30 @@ enum {
 
 /* Command line, environment and resource limits of a child process. */
 struct subprocess_config {
-	char *const *argv;   /* NULL-terminated; argv[0] is looked up in PATH */
-	char *const *env;    /* the complete environment, NULL-terminated */
-	const char *dir;     /* working directory, or NULL to inherit it */
-	uint64_t memory_max; /* bytes per process (RLIMIT_DATA); 0 for no limit */
-	int64_t timeout_ms;  /* maximum run time; 0 for no limit */
-	size_t output_max;   /* stdout limit in bytes; per line in line_mode */
-	bool interactive;    /* keep stdin open for subprocess_write() */
-	bool line_mode;      /* deliver stdout line by line as it arrives */
-	bool lossy_stderr;   /* under a flood, skip stderr lines, except the last */
+	char *const *argv;      /* NULL-terminated; argv[0] is looked up in PATH */
+	char *const *env;       /* the complete environment, NULL-terminated */
+	const char *dir;        /* working directory, or NULL to inherit it */
+	uint64_t memory_max;    /* bytes per process (RLIMIT_DATA); 0 for no limit */
+	int64_t timeout_ms;     /* maximum run time; 0 for no limit */
+	size_t output_max;      /* stdout limit in bytes; per line in line_mode */
+	bool interactive;       /* keep stdin open for subprocess_write() */
+	bool line_mode;         /* deliver stdout line by line as it arrives */
+	bool lossy_stderr;      /* under a flood, skip stderr lines, except the last */
+	struct budget *buffers; /* for buffered stdout and subprocess_write(); may be NULL */
 	struct subprocess_watchdog *watchdog; /* kills the child if we die; may be NULL */
 	bool kill_on_stall;                   /* the watchdog also kills it if we stall */
 };
 
 /* Why a child process terminated. TIMED_OUT and OUTPUT_LIMIT mean that it was killed for exceeding
- * a configured limit, and INPUT_LOST that subprocess_write() could not deliver its input. */
+ * a configured limit, and INPUT_LOST that subprocess_write() could not deliver its input. EVICTED
+ * means that it was killed because its buffers were evicted from their budget. */
 enum subprocess_exit_reason {
 	SUBPROCESS_EXITED,
 	SUBPROCESS_SIGNALED,
 	SUBPROCESS_TIMED_OUT,
 	SUBPROCESS_OUTPUT_LIMIT,
-	SUBPROCESS_INPUT_LOST
+	SUBPROCESS_INPUT_LOST,
+	SUBPROCESS_EVICTED
 };
 
 /* Exit status and captured stdout of a child process, valid only during the on_exit() callback. */

@@ -33,6 +33,7 @@ static void on_process_exit(void *arg, const struct subprocess_result *end)
 	    [SUBPROCESS_TIMED_OUT] = "timed out, limit in seconds is",
 	    [SUBPROCESS_OUTPUT_LIMIT] = "output too large, limit in bytes is",
 	    [SUBPROCESS_INPUT_LOST] = "stopped reading its input, so it was killed by signal",
+	    [SUBPROCESS_EVICTED] = PROVIDER_EVICTED_MESSAGE ": killed by signal",
 	};
 	struct exec_call *r = arg;
 	struct call *c = r->call;
@@ -43,7 +44,7 @@ static void on_process_exit(void *arg, const struct subprocess_result *end)
 		value = r->entry->timeout_ms / 1000;
 	else if (end->reason == SUBPROCESS_OUTPUT_LIMIT)
 		value = OUTPUT_MAX;
-	else if (end->reason == SUBPROCESS_INPUT_LOST)
+	else if (end->reason == SUBPROCESS_INPUT_LOST || end->reason == SUBPROCESS_EVICTED)
 		value = SIGKILL;
 	(void)snprintf(message, sizeof message, "%s: %s %lld%s%s", r->entry->argv[0],
 	               causes[end->reason], value, r->last_stderr[0] == '\0' ? "" : ": ",
@@ -205,8 +206,8 @@ static enum status build_argv(struct buf *b, const struct exec_entry *entry, jso
 	return st;
 }
 
-static enum status spawn_command(struct exec_call *r, struct uv_loop_s *loop, json_t *arguments,
-                                 char error[SUBPROCESS_ERRMSG_MAX])
+static enum status spawn_command(struct exec_call *r, const struct exec_provider *p,
+                                 json_t *arguments, char error[SUBPROCESS_ERRMSG_MAX])
 {
 	const struct exec_entry *entry = r->entry;
 	const struct subprocess_ops ops = {
@@ -218,6 +219,7 @@ static enum status spawn_command(struct exec_call *r, struct uv_loop_s *loop, js
 	                                         .memory_max = entry->memory_limit,
 	                                         .timeout_ms = entry->timeout_ms,
 	                                         .output_max = OUTPUT_MAX,
+	                                         .buffers = p->buffers,
 	                                         .interactive = entry->may_request_input};
 	struct buf input;
 	struct buf text;
@@ -234,7 +236,7 @@ static enum status spawn_command(struct exec_call *r, struct uv_loop_s *loop, js
 	if (st == ST_OK)
 		st = buf_status(&input);
 	if (st == ST_OK)
-		st = subprocess_start(loop, &config, &ops,
+		st = subprocess_start(p->loop, &config, &ops,
 		                      (struct bytes_view){input.base, input.len}, &r->child, error);
 	buf_close(&text);
 	buf_close(&input);
@@ -255,8 +257,7 @@ static void start_command(const struct exec_provider *p, const struct exec_entry
 		*r = (struct exec_call){.entry = entry, .call = c};
 		c->provider_data = r;
 		st = spawn_command(
-		    r, p->loop, is_resource ? c->params : json_object_get(c->params, "arguments"),
-		    cause);
+		    r, p, is_resource ? c->params : json_object_get(c->params, "arguments"), cause);
 	}
 	if (st == ST_OK)
 		return;

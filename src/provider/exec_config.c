@@ -315,8 +315,9 @@ enum status exec_provider_new(struct exec_provider **ret)
 	return ST_OK;
 }
 
-void exec_provider_set_loop(struct exec_provider *p, struct uv_loop_s *loop)
+void exec_provider_set_loop(struct exec_provider *p, struct uv_loop_s *loop, struct budget *buffers)
 {
+	p->buffers = buffers;
 	p->loop = loop;
 }
 

@@ -6,6 +6,7 @@
 #ifndef PROVIDER_EXEC_CONFIG_H
 #define PROVIDER_EXEC_CONFIG_H
 
+#include "base/budget.h"
 #include "base/status.h"
 #include "mcp/catalog.h"
 
@@ -27,8 +28,10 @@ CHECKED enum status exec_provider_load(struct exec_provider *p, const char *path
  * a message in error. */
 CHECKED enum status exec_provider_add(struct exec_provider *p, json_t *file, const char *path,
                                       struct catalog *catalog, char error[EXEC_ERROR_MAX]);
-/* Set the event loop on which subsequent commands are run. */
-void exec_provider_set_loop(struct exec_provider *p, struct uv_loop_s *loop);
+/* Set the event loop on which subsequent commands are run. Their output is charged to buffers,
+ * which must outlive the loop or be NULL. */
+void exec_provider_set_loop(struct exec_provider *p, struct uv_loop_s *loop,
+                            struct budget *buffers);
 /* Return the tools file's "instructions" string, which clients receive during initialization, or
  * NULL if it has none. The string is owned by p. */
 const char *exec_provider_instructions(const struct exec_provider *p);

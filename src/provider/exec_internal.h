@@ -25,6 +25,7 @@ struct exec_entry {
 struct exec_provider {
 	struct provider provider; /* must be first: exec_start_call() casts from it */
 	struct uv_loop_s *loop;
+	struct budget *buffers;     /* borrowed; may be NULL */
 	json_t *files;              /* parsed files that hold the entries' strings; owned */
 	char *dir;                  /* directory of the tools file; owned */
 	const char *instructions;   /* from the tools file; may be NULL */

@@ -12,6 +12,11 @@
 #include "mcp/context.h"
 #include "mcp/jsonrpc.h"
 
+/* Reason for failing a call whose provider was evicted from the budget for upstream buffers. */
+#define PROVIDER_EVICTED_MESSAGE                                               \
+	"aborted because unfinished transfers exceed the node's memory limit " \
+	"(upstream_buffer_bytes_max)"
+
 struct call;
 struct affinity_key;
 struct catalog_entry;

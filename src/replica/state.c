@@ -13,13 +13,16 @@
 
 enum { STREAM_BUCKETS = 1024 }; /* hash table of pending appends, mostly on distinct streams */
 
+enum { SMALL_WRITE_MAX = 4096 }; /* bytes; see state_limit_pending() */
+
 struct state {
-	struct core *core;                    /* NULL if used outside the replica's thread */
-	state_send_cb send;                   /* forwards commands if core is NULL */
-	void *arg;                            /* argument for send */
-	uint64_t owner;                       /* owner ID for sessions that this process claims */
-	uint64_t secret;                      /* random input for deriving upload IDs */
-	uint64_t uploads;                     /* counter for deriving upload IDs */
+	struct core *core;  /* NULL if used outside the replica's thread */
+	state_send_cb send; /* forwards commands if core is NULL */
+	void *arg;          /* argument for send */
+	uint64_t owner;     /* owner ID for sessions that this process claims */
+	uint64_t secret;    /* random input for deriving upload IDs */
+	uint64_t uploads;   /* counter for deriving upload IDs */
+	size_t pending_bytes_max;
 	size_t pending_bytes;                 /* memory reserved by pending writes */
 	struct buf command;                   /* scratch buffer for encoding */
 	struct queue streams[STREAM_BUCKETS]; /* pending appends, oldest first */
@@ -41,6 +44,7 @@ enum status state_new_remote(uint64_t owner, uint64_t secret, state_send_cb send
 
 	if (s == NULL)
 		return ST_NOMEM;
+	s->pending_bytes_max = STATE_PENDING_BYTES_MAX;
 	s->owner = owner;
 	s->secret = secret;
 	s->send = send;
@@ -169,12 +173,18 @@ void state_write_complete(struct state_write *c, enum status st, const uint8_t *
 		start_next_append(s, stream);
 }
 
+void state_limit_pending(struct state *s, size_t bytes)
+{
+	s->pending_bytes_max = bytes < STATE_PENDING_BYTES_MAX ? bytes : STATE_PENDING_BYTES_MAX;
+}
+
 /* Reserve len bytes until the write completes. Returns false if the limit would be exceeded. */
 static bool reserve_memory(struct state_write *c, size_t len)
 {
 	struct state *s = c->state;
 
-	if (len > STATE_PENDING_BYTES_MAX - s->pending_bytes)
+	if (s->pending_bytes + len >
+	    (len > SMALL_WRITE_MAX ? s->pending_bytes_max : STATE_PENDING_BYTES_MAX))
 		return false;
 	s->pending_bytes += len;
 	c->pending_bytes += len;

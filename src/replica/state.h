@@ -75,6 +75,10 @@ struct state_query {
  * disconnected. Writes beyond the limit fail with ST_BUSY. */
 #define STATE_PENDING_BYTES_MAX ((size_t)256 << 20)
 
+/* Lower the memory limit for pending writes to bytes. Writes of up to 4 KiB are exempt from the
+ * lower limit, so that large ones cannot crowd them out. */
+void state_limit_pending(struct state *s, size_t bytes);
+
 /* Create a client of the replicated store for use on the event loop of core, which must outlive it.
  * secret is a random value that makes upload IDs unguessable. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status state_new(struct core *core, uint64_t secret, struct state **ret);

@@ -27,7 +27,7 @@ static enum store_result check_create_limits(const struct store *s, const struct
 		return RESULT_PRINCIPAL_SESSIONS_LIMIT;
 	if (s->n[OBJECT_SESSION] >= s->limits.sessions)
 		return RESULT_SESSIONS_LIMIT;
-	if (s->bytes + SESSION_OVERHEAD + len > s->limits.bytes)
+	if (!store_has_room(s, SESSION_OVERHEAD + len, a->protocol_len > 0))
 		return RESULT_STORE_LIMIT;
 	return RESULT_OK;
 }
@@ -170,7 +170,7 @@ static enum store_result check_put_limits(const struct store *s, const struct co
 		return RESULT_OK;
 	if (session_bytes(slot->session) + grow - shrink > s->limits.session_bytes)
 		return RESULT_SESSION_LIMIT;
-	if (s->bytes + grow - shrink > s->limits.bytes)
+	if (!store_has_room(s, grow - shrink, false))
 		return RESULT_STORE_LIMIT;
 	return RESULT_OK;
 }

@@ -19,7 +19,7 @@ static enum store_result check_growth_limits(const struct session_change *c, int
 		return RESULT_OK;
 	if (session_bytes(c->session) + cost > c->store->limits.session_bytes)
 		return RESULT_SESSION_LIMIT;
-	if (c->store->bytes + cost > c->store->limits.bytes)
+	if (!store_has_room(c->store, cost, false))
 		return RESULT_STORE_LIMIT;
 	return RESULT_OK;
 }

@@ -32,7 +32,7 @@ static enum store_result check_upload_limits(const struct store *s, uint64_t len
 		return RESULT_VALUE_LIMIT;
 	if (s->n[OBJECT_UPLOAD] >= OBJECTS_MAX)
 		return RESULT_OBJECTS_LIMIT;
-	if (s->bytes + UPLOAD_OVERHEAD + len > s->limits.bytes)
+	if (!store_has_room(s, UPLOAD_OVERHEAD + len, false))
 		return RESULT_STORE_LIMIT;
 	return RESULT_OK;
 }

@@ -105,6 +105,11 @@ struct object *store_find_object(const struct store *s, const struct session_id 
 /* Return the session with the given ID, or NULL if the ID is unknown or is not a session. */
 struct session *store_find_session(const struct store *s, const struct session_id *id);
 
+/* Return whether the store's byte limit allows it to grow by the given amount. As the store fills,
+ * large writes are refused first and new client sessions (those with a protocol) next, so that
+ * existing sessions keep working; see STORE_RESERVE_UNIT. */
+bool store_has_room(const struct store *s, uint64_t bytes, bool new_session);
+
 /* Prepare to modify object o, letting snapshots in progress preserve its old content. Call
  * store_end_change() after the modification to keep digests and usage counters correct. */
 void store_begin_change(struct store *s, struct object *o);

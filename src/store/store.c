@@ -55,6 +55,20 @@ bool store_limits_valid(const struct store_limits *l)
 	       l->principal_sessions <= SESSIONS_MAX;
 }
 
+/* For every 8 units of the limit, large writes leave two free, and new client sessions leave one.
+ * Like the values in limits.h, these are part of the state version. */
+enum { STORE_RESERVE_UNIT = 1024 * 1024, STORE_SMALL_WRITE_MAX = 4096 };
+
+bool store_has_room(const struct store *s, uint64_t bytes, bool new_session)
+{
+	const uint64_t eighth = s->limits.bytes / 8 / STORE_RESERVE_UNIT * STORE_RESERVE_UNIT;
+	const uint64_t reserve = new_session                     ? eighth
+	                         : bytes > STORE_SMALL_WRITE_MAX ? 2 * eighth
+	                                                         : 0;
+
+	return s->bytes + bytes <= s->limits.bytes - reserve;
+}
+
 static void store_close(struct store *s)
 {
 	unsigned i;

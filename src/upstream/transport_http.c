@@ -21,7 +21,8 @@ struct http_transport {
 	/* reference to the credentials configured for this URL */
 	struct credentials *credentials;
 	struct mcp_http *http;
-	struct buf headers; /* buffer for request headers */
+	struct buf headers;          /* buffer for request headers */
+	struct budget_holder memory; /* incomplete responses */
 	bool processing;
 	bool closed; /* no more callbacks may run */
 };
@@ -45,11 +46,20 @@ static void on_headers(struct http_pool_user *u, uint64_t request_id,
 	mcp_http_on_headers(ht->http, now_ms(ht), request_id, &headers);
 }
 
+/* The failure is reported by the next process_actions(), on the next tick at the latest. */
+static void on_evicted(struct budget_holder *h)
+{
+	struct http_transport *ht = CONTAINER_OF(h, struct http_transport, memory);
+
+	mcp_http_shed(ht->http, PROVIDER_EVICTED_MESSAGE);
+}
+
 static void on_body(struct http_pool_user *u, uint64_t request_id, const void *bytes, size_t len)
 {
-	const struct http_transport *ht = CONTAINER_OF(u, struct http_transport, user);
+	struct http_transport *ht = CONTAINER_OF(u, struct http_transport, user);
 
 	mcp_http_on_body(ht->http, now_ms(ht), request_id, bytes, len);
+	budget_hold(&ht->memory, mcp_http_buffered(ht->http));
 }
 
 static void on_complete(struct http_pool_user *u, uint64_t request_id, const char *failure,
@@ -140,6 +150,7 @@ static void run_action(struct http_transport *ht, const struct mcp_http_action *
 
 static void http_transport_free(struct http_transport *ht)
 {
+	budget_hold(&ht->memory, 0);
 	http_pool_detach(&ht->user);
 	mcp_http_free(ht->http);
 	credentials_unref(ht->credentials);
@@ -160,6 +171,8 @@ static void process_actions(struct http_transport *ht)
 	ht->processing = false;
 	if (ht->closed)
 		http_transport_free(ht);
+	else
+		budget_hold(&ht->memory, mcp_http_buffered(ht->http));
 }
 
 static void on_process(struct http_pool_user *u)
@@ -236,11 +249,13 @@ enum status transport_open_http(struct upstream *up, const struct transport_ops 
 		    .kind = up->kind,
 		    .http_id_base = http_pool_attach(up->set->pool, &ht->user, &user)};
 
-		*ht = (struct http_transport){.transport = {&type},
-		                              .user = ht->user,
-		                              .ops = *ops,
-		                              .upstream = up,
-		                              .credentials = credentials_ref(up->credentials)};
+		*ht = (struct http_transport){
+		    .transport = {&type},
+		    .user = ht->user,
+		    .ops = *ops,
+		    .upstream = up,
+		    .memory = {.budget = up->set->ops.buffers, .evict = on_evicted},
+		    .credentials = credentials_ref(up->credentials)};
 		buf_init(&ht->headers, SIZE_MAX);
 		queue_init(&ht->user.ready_link);
 		st = mcp_http_new(&config, now_ms(ht), &ht->http);

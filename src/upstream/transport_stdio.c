@@ -64,6 +64,8 @@ static void on_process_exit(void *arg, const struct subprocess_result *end)
 	if (end->reason == SUBPROCESS_OUTPUT_LIMIT)
 		(void)snprintf(reason, sizeof reason, "output line exceeds the limit of %d MiB",
 		               MCP_CLIENT_LINE_MAX >> 20);
+	else if (end->reason == SUBPROCESS_EVICTED)
+		(void)snprintf(reason, sizeof reason, "%s", PROVIDER_EVICTED_MESSAGE);
 	else if (end->reason == SUBPROCESS_INPUT_LOST)
 		(void)snprintf(reason, sizeof reason,
 		               "killed because it stopped reading its input");
@@ -88,6 +90,14 @@ static void stdio_transport_send(struct transport *t, const struct mcp_outgoing 
 		p->ops.on_request_failed(
 		    p->ops.arg, message->request_id,
 		    "the process has too much unread input. The call did not run; retry later",
+		    true);
+	else if (message->request_id != 0 && message->text.len > BUDGET_EXEMPT_BYTES &&
+	         !budget_admits(p->upstream->set->ops.buffers, message->text.len,
+	                        message->text.len))
+		p->ops.on_request_failed(
+		    p->ops.arg, message->request_id,
+		    "unfinished transfers have reached the node's memory limit "
+		    "(upstream_buffer_bytes_max). The call did not run; retry later",
 		    true);
 	else
 		subprocess_write(p->child, message->text.at, message->text.len);
@@ -133,6 +143,7 @@ enum status transport_open_stdio(struct upstream *up, const struct transport_ops
 	                                         .dir = up->cwd,
 	                                         .memory_max = up->memory_max,
 	                                         .output_max = MCP_CLIENT_LINE_MAX,
+	                                         .buffers = up->set->ops.buffers,
 	                                         .interactive = true,
 	                                         .line_mode = true,
 	                                         .lossy_stderr = true,

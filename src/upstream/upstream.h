@@ -11,6 +11,7 @@
 
 #include <stdint.h>
 
+#include "base/budget.h"
 #include "base/status.h"
 #include "mcp/catalog.h"
 #include "metrics/upstream_stats.h"
@@ -53,6 +54,7 @@ struct upstream_set_ops {
 	json_t *(*client_capabilities)(void *arg, struct provider *p,
 	                               const struct affinity_key *owner);
 	int64_t (*now_us)(void *arg); /* a monotonic clock */
+	struct budget *buffers;       /* for transports; must outlive the loop, or be NULL */
 };
 
 /* Node-wide limits on the processes of stdio upstreams. */

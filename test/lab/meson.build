@@ -50,6 +50,7 @@ lab_tests = [
   ['latency', 'load', serial],
   ['limits', 'load', parallel],
   ['process_limits', 'load', parallel],
+  ['memory', 'load', serial],
   ['connection_floods', 'load', serial],
 
   ['addresses', 'cluster', parallel],

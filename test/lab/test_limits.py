@@ -156,13 +156,14 @@ def test_schema_validation_is_bounded():
 def test_pending_requests_are_bounded():
     """large pending calls share a memory budget, which spares small calls and is released when they end"""
     with Cluster() as c:
+        c.settings["ERLMCP_MCP_REQUEST_BYTES_MAX"] = "64M"
         gate = pathlib.Path(c.directory, "gate")
         scripts = {"wait": f"until [ -e {gate} ]; do sleep 0.1; done", "quick": "echo ran"}
         c.serve({name: {"inputSchema": {"type": "object"}, "command": ["sh", "-c", "cat >/dev/null; " + script]}
                  for name, script in scripts.items()})
         rows = "x" * 15000000
         pending = [c.post("tools/call", {"name": "wait", "arguments": {"rows": rows, "n": n}},
-                          headers={"Mcp-Session-Id": c.session}) for n in range(17)]
+                          headers={"Mcp-Session-Id": c.session}) for n in range(2)]
         assert "memory limit" in str(c.call("quick", rows=rows))
         assert "ran" in str(c.call("quick"))
         gate.touch()

@@ -56,12 +56,12 @@ def read(*path):
 
 
 @contextmanager
-def memory_cgroup(limit):
+def memory_cgroup(limit, name=""):
     """Create a version 1 control group below this process's, and yield its directory."""
     own = re.search(r"^\d+:memory:/(.*)$", read("/proc/self/cgroup"), re.M)
     if not own or not os.access(os.path.join(MEMORY_CGROUPS, own[1]), os.W_OK):
         raise tap.Skip("needs a writable cgroup v1 memory controller")
-    group = os.path.join(MEMORY_CGROUPS, own[1], f"erlmcp-lab-{os.getpid()}")
+    group = os.path.join(MEMORY_CGROUPS, own[1], f"erlmcp-lab-{os.getpid()}{name}")
     os.mkdir(group)
     try:
         with open(os.path.join(group, "memory.limit_in_bytes"), "w", encoding="ascii") as file:

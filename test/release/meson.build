@@ -14,6 +14,8 @@ long_runs = {
   '3 rolling restarts behind nginx': [rolling, '--restarts', '3', '--balancer', 'nginx'],
   'kills at system calls': [files('../lab/test_files.py'), '--thorough'],
   '200 large sessions in 1 GiB': [files('../lab/test_process_limits.py'), '--thorough'],
+  'hostile load in 1 GiB': [files('../lab/test_memory.py'), '--thorough'],
+  'soak with mixed payloads and kills': [files('../lab/soak_resources.py'), '--minutes', '20'],
   'all mutants': [files('../../tools/mutants.py'), 'run', '--jobs', '2',
     '--build', meson.current_build_dir() / 'mutants'],
 }

@@ -52,6 +52,7 @@ void append_retry(struct append *a)
 void append_free(struct append *a)
 {
 	queue_remove(&a->retry_link);
+	retained_release(&a->retained);
 	buf_close(&a->event);
 	free(a);
 }

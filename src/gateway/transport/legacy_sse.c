@@ -17,6 +17,7 @@ enum {
 	RETRY_MS = 100,
 	UNAVAILABLE_RETRY_MS = 1000, /* reconnect delay while the cluster is unavailable */
 	RETAINED_EVENTS = 128,       /* most recent messages kept for resumption */
+	SMALL_MESSAGE_MAX = 4096,    /* bytes; every error that the gateway generates is smaller */
 	APPEND_ATTEMPTS_MAX = 50     /* 100 ms apart, enough to outlast an election */
 };
 static const char endpoint_prefix[] = "/sse/"; /* POST endpoint; the session ID is appended */
@@ -28,13 +29,43 @@ struct legacy_sink {
 	struct session_id session;
 };
 
+/* Replace the event of a with an error response that gives the cause, so that the client does not
+ * wait forever. Returns false if the event is not a response, or is no larger than an error. */
+static bool replace_with_error(struct append *a, struct bytes_view message, const char *cause)
+{
+	json_t *envelope =
+	    message.len > SMALL_MESSAGE_MAX ? rpc_parse_envelope(message.at, message.len) : NULL;
+	struct rpc_message decoded;
+	const char *error;
+	const bool ok =
+	    rpc_decode(envelope, &decoded, &error) == ST_OK && decoded.kind == RPC_RESPONSE;
+	char reason[256];
+
+	if (ok) {
+		(void)snprintf(
+		    reason, sizeof reason,
+		    "the request completed, but its response cannot be delivered over the "
+		    "HTTP+SSE transport: %s",
+		    cause);
+		buf_close(&a->event);
+		buf_init(&a->event, SIZE_MAX);
+		rpc_put_error(&a->event, decoded.id, RPC_INTERNAL_ERROR, reason, NULL);
+		retained_charge_bytes(&a->retained, a->gateway, a->event.len);
+		a->request_id[0] = a->request_id[1] = 0;
+	}
+	json_decref(envelope);
+	return ok;
+}
+
 /* Retry transient append failures. A rejection by the store means that the session is deleted or
- * full, which cannot be reported to the client. */
+ * full. */
 static void on_appended(struct append *a, enum status st, const struct store_reply *reply)
 {
-	(void)reply;
 	if (st != ST_OK && st != ST_CLOSED && st != ST_INVALID && a->attempts < APPEND_ATTEMPTS_MAX)
 		append_retry(a);
+	else if (st == ST_OK && reply->result != RESULT_OK && reply->result != RESULT_NOT_FOUND &&
+	         replace_with_error(a, buf_view(&a->event), store_result_text(reply->result)))
+		append_begin(a);
 	else
 		append_free(a);
 }
@@ -55,7 +86,15 @@ static void legacy_sink_send(struct response_sink *o, struct bytes_view message)
 	a->keep = RETAINED_EVENTS;
 	a->done = on_appended;
 	buf_init(&a->event, SIZE_MAX);
-	buf_bytes(&a->event, message.at, message.len);
+	retained_charge_bytes(&a->retained, a->gateway, message.len);
+	if (message.len <= SMALL_MESSAGE_MAX || retained_fits(&a->retained)) {
+		buf_bytes(&a->event, message.at, message.len);
+	} else if (!replace_with_error(
+	               a, message, "the node's memory limit (mcp_request_bytes_max) is reached")) {
+		queue_init(&a->retry_link);
+		append_free(a);
+		return;
+	}
 	append_begin(a);
 }
 

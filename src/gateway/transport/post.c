@@ -6,51 +6,7 @@
 #include "gateway/transport/request.h"
 #include "upstream/forward_headers.h"
 
-enum {
-	RETAINED_BYTES_MAX = 256 << 20,
-	RETAINED_RESERVE_BYTES = 64 << 20, /* in addition, for small messages */
-	SMALL_MESSAGE_BYTES = 64 << 10,
-};
-
-/* Estimated heap bytes of a Jansson value.
- * NOLINTNEXTLINE(misc-no-recursion): Jansson parses at most 2048 levels */
-static size_t tree_bytes(json_t *value)
-{
-	enum { OBJECT = 240, ARRAY = 144, STRING = 96, SCALAR = 48, MEMBER = 80 };
-	size_t bytes = json_is_object(value) ? OBJECT : json_is_array(value) ? ARRAY : SCALAR;
-	const char *key;
-	json_t *part;
-	size_t i;
-
-	if (json_is_string(value))
-		return STRING + json_string_length(value);
-	json_array_foreach (value, i, part)
-		bytes += tree_bytes(part);
-	json_object_foreach (value, key, part)
-		bytes += MEMBER + strlen(key) + tree_bytes(part);
-	return bytes;
-}
-
-void retained_charge(struct retained *r, struct gateway *gw, json_t *message)
-{
-	retained_release(r);
-	*r = (struct retained){gw, tree_bytes(message)};
-	gw->retained_bytes += r->bytes;
-}
-
-void retained_release(struct retained *r)
-{
-	if (r->gateway != NULL)
-		r->gateway->retained_bytes -= r->bytes;
-	*r = (struct retained){NULL, 0};
-}
-
-bool retained_fits(const struct retained *r)
-{
-	const size_t reserve = r->bytes <= SMALL_MESSAGE_BYTES ? RETAINED_RESERVE_BYTES : 0;
-
-	return r->gateway == NULL || r->gateway->retained_bytes <= RETAINED_BYTES_MAX + reserve;
-}
+enum { SMALL_MESSAGE_BYTES = 16 << 10 };
 
 /* --- Requests handled by providers ----------------------------------------------------------- */
 
@@ -257,8 +213,8 @@ bool post_reserve_memory(struct mcp_request *rq)
 	const bool request = single && rq->message.kind == RPC_REQUEST;
 
 	retained_charge(&rq->retained, rq->gateway, rq->root);
-	if (retained_fits(&rq->retained) ||
-	    (single && !request && rq->retained.bytes <= SMALL_MESSAGE_BYTES))
+	if ((single && !request && rq->retained.bytes <= SMALL_MESSAGE_BYTES) ||
+	    retained_fits(&rq->retained))
 		return true;
 	gateway_send_error(rq->gateway, request_connection(rq),
 	                   request && !rq->legacy_sse ? 200 : 429, request ? rq->message.id : NULL,

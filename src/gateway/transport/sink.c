@@ -97,10 +97,11 @@ struct batch_sink {
 struct batch {
 	struct frontend_client client;
 	struct gateway *gateway;
-	bool disconnected;    /* the client disconnected; responses are discarded */
-	bool streaming;       /* a slow call switched the batch to SSE */
-	size_t n_open;        /* number of sinks that have not ended */
-	struct buf responses; /* length-prefixed responses, buffered unless streaming */
+	bool disconnected;        /* the client disconnected; responses are discarded */
+	bool streaming;           /* a slow call switched the batch to SSE */
+	size_t n_open;            /* number of sinks that have not ended */
+	struct buf responses;     /* length-prefixed responses, buffered unless streaming */
+	struct retained retained; /* the memory of responses */
 	struct batch_sink sinks[];
 };
 
@@ -124,10 +125,19 @@ static void batch_send_event(struct batch *b, struct bytes_view data)
 	buf_close(&event);
 }
 
+static void batch_sink_begin(struct response_sink *sink);
+
+/* Responses that are too large to collect are streamed instead. */
 static void batch_sink_send(struct response_sink *sink, struct bytes_view message)
 {
+	enum { COLLECTED_MAX = 4 << 20 };
 	struct batch *b = CONTAINER_OF(sink, struct batch_sink, base)->batch;
 
+	if (!b->streaming) {
+		retained_charge_bytes(&b->retained, b->gateway, b->responses.len + message.len);
+		if (b->retained.bytes > COLLECTED_MAX || !retained_fits(&b->retained))
+			batch_sink_begin(sink);
+	}
 	if (b->streaming) {
 		batch_send_event(b, message);
 		return;
@@ -162,6 +172,9 @@ static void batch_sink_begin(struct response_sink *sink)
 		frontend_begin_stream(b->gateway->frontend, b->client.connection, &head);
 	while (next_response(&c, &response))
 		batch_send_event(b, response);
+	buf_close(&b->responses);
+	buf_init(&b->responses, SIZE_MAX);
+	retained_release(&b->retained);
 }
 
 static void batch_send_responses(struct batch *b)
@@ -200,6 +213,7 @@ static void batch_sink_end(struct response_sink *sink)
 		else
 			batch_send_responses(b);
 	}
+	retained_release(&b->retained);
 	buf_close(&b->responses);
 	free(b);
 }

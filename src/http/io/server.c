@@ -13,8 +13,7 @@
 
 enum {
 	EVICTABLE_DIVISOR = 4, /* with a low limit, 1/4 of the slots stay evictable */
-	LOW_WATERMARK = HTTP_OUT_HIGH_WATER / 2,  /* unsent bytes at which on_drain fires */
-	SHED_MIN_BYTES = 4 * HTTP_OUT_HIGH_WATER, /* smallest buffer worth shedding */
+	LOW_WATERMARK = HTTP_OUT_HIGH_WATER / 2, /* unsent bytes at which on_drain fires */
 };
 
 struct client {
@@ -27,7 +26,7 @@ struct client {
 	int64_t arrived_us; /* when the headers of the latest request were complete */
 	struct conn_slot slot;
 	struct http_conn conn;
-	size_t buffered;    /* this connection's share of server->buffered */
+	struct budget_holder memory;
 	bool accepted;      /* the application has accepted the headers and expects the request */
 	bool dispatched;    /* the application owns the request or its stream */
 	bool write_blocked; /* the application is waiting for on_drain */
@@ -51,7 +50,7 @@ struct http_server {
 	int64_t spent_us; /* time spent serving clients since the last pause */
 	bool running;     /* prevents reentry into run_ready_queue() */
 	struct http_server_ops ops;
-	size_t buffered; /* buffer bytes of all connections */
+	struct budget buffers;
 	uint64_t evicted;
 	uint64_t rejected;
 	uint64_t shed;
@@ -106,7 +105,7 @@ static void client_close(struct client *c)
 	queue_remove(&c->ready_link);
 	queue_remove(&c->timeout_link);
 	conn_limiter_remove(s->limiter, &c->slot);
-	s->buffered -= c->buffered;
+	budget_hold(&c->memory, 0);
 	http_conn_close(&c->conn);
 	http_socket_close(&c->socket, on_client_closed);
 	if (conn_limiter_count(s->limiter) == 0)
@@ -163,6 +162,26 @@ static void schedule_client(struct client *c)
 
 static void run_ready_queue(struct http_server *s);
 
+/* Update the memory accounting, which may shed this or other connections. */
+static void account_memory(struct client *c)
+{
+	if (!c->closing)
+		budget_hold(&c->memory, http_conn_memory_usage(&c->conn));
+}
+
+/* The connection is closed, and the application notified, when the ready queue reaches it. */
+static void on_memory_evicted(struct budget_holder *h)
+{
+	struct client *c = CONTAINER_OF(h, struct client, memory);
+	struct http_server *s = c->server;
+
+	if (!http_conn_shed(&c->conn, server_now_us(s)))
+		return;
+	s->rejected++;
+	s->shed++;
+	schedule_client(c);
+}
+
 static void on_socket_event(uv_poll_t *poll, int status, int events)
 {
 	struct client *c = poll->data;
@@ -173,6 +192,7 @@ static void on_socket_event(uv_poll_t *poll, int status, int events)
 	    ((events & UV_READABLE) != 0 &&
 	     !http_socket_receive(&c->socket, &c->conn, server_now_us(s), s->read_buf)))
 		client_close(c);
+	account_memory(c);
 	schedule_client(c);
 	update_wait_state(c);
 	run_ready_queue(s);
@@ -214,23 +234,8 @@ static void dispatch_request(struct client *c)
 	c->accepted = false;
 	c->dispatched = true;
 	s->ops.on_request(s->ops.arg, c->slot.id, c->conn.request);
-}
-
-/* Update the memory accounting, and shed this connection if it is large and the total exceeds the
- * limit. */
-static void enforce_memory_limit(struct client *c)
-{
-	struct http_server *s = c->server;
-	const size_t buffered = http_conn_memory_usage(&c->conn);
-
-	s->buffered += buffered - c->buffered;
-	c->buffered = buffered;
-	if (s->buffered <= HTTP_BUFFERED_MAX || buffered < SHED_MIN_BYTES ||
-	    !http_conn_shed(&c->conn, server_now_us(s)))
-		return;
-	s->rejected++;
-	s->shed++;
-	schedule_client(c);
+	if (!c->closing)
+		http_conn_release_request(&c->conn);
 }
 
 /* Parse buffered input and invoke the application's callbacks, which may respond synchronously. */
@@ -262,7 +267,7 @@ static void serve_client(struct client *c)
 		client_close(c);
 		return;
 	}
-	enforce_memory_limit(c);
+	account_memory(c);
 	report_abort(c);
 	if (c->conn.state == HTTP_CONN_CLOSED) {
 		client_close(c);
@@ -353,6 +358,7 @@ void http_server_respond(struct http_server *s, uint64_t connection,
 	/* The request may have been aborted in the meantime. */
 	if (c->conn.state == HTTP_CONN_HANDLING || c->conn.state == HTTP_CONN_HEAD_DONE)
 		http_conn_respond(&c->conn, server_now_us(s), response);
+	account_memory(c);
 }
 
 void http_server_begin_stream(struct http_server *s, uint64_t connection,
@@ -380,8 +386,9 @@ bool http_server_write(struct http_server *s, uint64_t connection, const void *b
 	if (c == NULL)
 		return false;
 	http_conn_write(&c->conn, server_now_us(s), bytes, len);
+	account_memory(c);
 	(void)http_conn_pending_output(&c->conn, &unsent);
-	c->write_blocked = unsent > HTTP_OUT_HIGH_WATER;
+	c->write_blocked = unsent > HTTP_OUT_HIGH_WATER || c->conn.state == HTTP_CONN_CLOSED;
 	return !c->write_blocked;
 }
 
@@ -440,6 +447,7 @@ static enum status on_accept(void *arg, int fd, const union address *from)
 	}
 	c->socket.poll.data = c;
 	c->server = s;
+	c->memory = (struct budget_holder){.budget = &s->buffers, .evict = on_memory_evicted};
 	queue_init(&c->ready_link);
 	queue_init(&c->timeout_link);
 	http_conn_init(&c->conn, now_us);
@@ -513,6 +521,8 @@ static enum status server_create(struct uv_loop_s *loop, int fd,
 	s->max_protected =
 	    max_slots - min_unsigned(max_slots / EVICTABLE_DIVISOR, HTTP_EVICTABLE_SLOTS);
 	s->max_protected = min_unsigned(s->max_protected, config->max_connections);
+	budget_init(&s->buffers,
+	            config->buffer_bytes_max > 0 ? config->buffer_bytes_max : HTTP_BUFFERED_MAX);
 	queue_init(&s->ready);
 	for (enum http_wait wait = HTTP_WAIT_NONE; wait < HTTP_WAIT_COUNT; wait++)
 		queue_init(&s->timeouts[wait]);
@@ -638,7 +648,8 @@ void http_server_get_stats(const struct http_server *s, struct http_server_stats
 	                                  .max_connections = s->max_slots,
 	                                  .evicted = s->evicted,
 	                                  .rejected = s->rejected,
-	                                  .shed = s->shed};
+	                                  .shed = s->shed,
+	                                  .buffers = s->buffers.stats};
 	ret->busiest_connections = conn_limiter_busiest_address(s->limiter, &ret->busiest_network);
 }
 

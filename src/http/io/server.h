@@ -23,6 +23,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/budget.h"
 #include "base/status.h"
 #include "http/conn.h"
 
@@ -33,7 +34,7 @@ struct http_server;
 enum {
 	HTTP_EVICTABLE_SLOTS = 256, /* for probes, scrapers and new connections */
 	HTTP_CONNECTIONS_MAX = 60000,
-	/* total buffer bytes above which large requests and responses are aborted */
+	/* default of http_server_config.buffer_bytes_max */
 	HTTP_BUFFERED_MAX = 256 * 1024 * 1024,
 	HTTP_TICK_MS = 250,        /* interval between timeout checks */
 	HTTP_TIME_SLICE_US = 2000, /* work between pauses; 1/10 of the heartbeat interval */
@@ -47,6 +48,9 @@ struct http_server_config {
 	/* limit on long-running requests; reduced if file descriptors are scarce */
 	unsigned max_connections;
 	bool dedicated_loop; /* no latency-sensitive work shares the loop, so never pause */
+	/* Budget for the buffers of all connections (base/budget.h); 0 for HTTP_BUFFERED_MAX. An
+	 * evicted connection gets 503 if it is sending a request, and is closed otherwise. */
+	size_t buffer_bytes_max;
 };
 
 /* Application callbacks of an HTTP server, called on its event loop. connection is the ID to pass
@@ -139,6 +143,7 @@ struct http_server_stats {
 	uint64_t shed;            /* rejections caused by the buffer memory limit */
 	uint64_t busiest_network; /* address_network() value with the most evictable connections */
 	uint64_t busiest_connections;
+	struct budget_stats buffers;
 };
 
 /* Store the server's current connection statistics in *ret. */

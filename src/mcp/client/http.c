@@ -1111,6 +1111,41 @@ void mcp_http_on_body(struct mcp_http *h, int64_t now_ms, uint64_t http_id, cons
 		http_message_fail(h, m, "upstream response exceeds 12 MiB", false);
 }
 
+static size_t http_message_buffered(const struct http_message *m)
+{
+	return m->response_body.len + m->sse.line.len + m->sse.data.len;
+}
+
+size_t mcp_http_buffered(const struct mcp_http *h)
+{
+	size_t bytes = 0;
+
+	for (struct queue *pos = h->messages.next; pos != &h->messages; pos = pos->next)
+		bytes += http_message_buffered(CONTAINER_OF(pos, struct http_message, link));
+	return bytes;
+}
+
+void mcp_http_shed(struct mcp_http *h, const char *reason)
+{
+	const size_t target = mcp_http_buffered(h) / 2;
+	size_t left = mcp_http_buffered(h);
+	struct queue *pos;
+	struct queue *next;
+
+	for (size_t at_least = left; at_least > 0 && left > target; at_least /= 2) {
+		QUEUE_EACH (pos, next, &h->messages) {
+			struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
+
+			if (left <= target || http_message_buffered(m) < at_least)
+				continue;
+			left -= http_message_buffered(m);
+			if (m->is_server_stream)
+				mcp_http_fail(h, NULL, reason);
+			http_message_fail(h, m, reason, false);
+		}
+	}
+}
+
 static void cluster_on_complete(struct mcp_http *h, struct http_message *m, bool interrupted,
                                 bool sent)
 {

@@ -164,6 +164,12 @@ struct mcp_http_backlog mcp_http_get_backlog(const struct mcp_http *h);
  * The resulting actions remain available from mcp_http_next_action(). */
 void mcp_http_shut_down(struct mcp_http *h);
 
+/* Return the bytes buffered for responses and events that have not arrived completely. */
+size_t mcp_http_buffered(const struct mcp_http *h);
+/* Free at least half of those bytes by failing the requests with the largest incomplete responses,
+ * with the given reason. If that includes the GET stream, the transport fails. */
+void mcp_http_shed(struct mcp_http *h, const char *reason);
+
 /* Return true if the server has assigned a session ID or a legacy SSE message endpoint. */
 bool mcp_http_has_session(const struct mcp_http *h);
 /* Build the DELETE request that terminates the MCP session. Only another DELETE may follow

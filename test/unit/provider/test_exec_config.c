@@ -25,7 +25,7 @@ static void call_command_tool(const char *command, const char *arguments, char r
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(catalog_new(&c), ST_OK);
 	assert_int_equal(exec_provider_new(&p), ST_OK);
-	exec_provider_set_loop(p, &loop);
+	exec_provider_set_loop(p, &loop, NULL);
 	assert_int_equal(
 	    exec_provider_add(p,
 	                      json_pack("{s:{s:{s:o, s:{s:s}}}}", "tools", "say", "command", argv,

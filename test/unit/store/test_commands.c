@@ -487,6 +487,37 @@ TEST(pagination_lists_all_sessions_in_order)
 	store_free(s);
 }
 
+TEST(filling_store_refuses_large_writes_and_then_client_sessions)
+{
+	static const uint8_t bytes[SESSION_INFO_MAX];
+	const size_t limit = (size_t)8 << 20;
+	struct session_attrs a = {
+	    .protocol = bytes, .protocol_len = 1, .info = bytes, .info_len = SESSION_INFO_MAX};
+	const struct command_header h = header_at(5);
+	struct store *s = new_store();
+	unsigned n = 1;
+	struct buf b;
+
+	buf_init(&b, COMMAND_MAX);
+	command_limits(&b, &h, &(struct store_limits){.bytes = limit});
+	assert_int_equal(apply(s, &b).result, RESULT_OK);
+	a.protocol_len = 0; /* a large write */
+	while (create(s, n++, &a).result == RESULT_OK)
+		;
+	assert_in_range(limit / 8 * 6 - store_bytes(s), 0, 2 * sizeof bytes);
+	a.protocol_len = 1; /* a client session */
+	while (create(s, n++, &a).result == RESULT_OK)
+		;
+	assert_in_range(limit / 8 * 7 - store_bytes(s), 0, 2 * sizeof bytes);
+	a.protocol_len = 0;
+	a.info_len = SESSION_INFO_MAX / 2; /* a small write */
+	while (create(s, n++, &a).result == RESULT_OK)
+		;
+	assert_in_range(limit - store_bytes(s), 0, sizeof bytes);
+	buf_close(&b);
+	store_free(s);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -498,6 +529,7 @@ int main(void)
 	    cmocka_unit_test(epoch_from_before_session_was_recreated_is_stale),
 	    cmocka_unit_test(write_by_wrong_principal_is_rejected),
 	    cmocka_unit_test(each_command_limit_has_distinct_result),
+	    cmocka_unit_test(filling_store_refuses_large_writes_and_then_client_sessions),
 	    cmocka_unit_test(principal_session_limit_does_not_affect_others),
 	    cmocka_unit_test(many_principals_are_counted_separately),
 	    cmocka_unit_test(touch_advances_activity_but_not_revision),

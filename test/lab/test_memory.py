@@ -1,0 +1,212 @@
+"""Memory budgets under hostile clients and upstreams. See doc/operations/memory.md.
+
+With --thorough, each flood exceeds 1 GiB, and the nodes keep their default failure detection times,
+which need an idle machine.
+"""
+
+import contextlib
+import http.client
+import http.server
+import itertools
+import json
+import os
+import re
+import select
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from lab import wait_until
+from mcp import HERE, PORT
+from payload_server import respond
+from test_gateway import Gateway
+from test_limits import next_event
+from test_process_limits import memory_cgroup, read
+
+import tap
+
+MB = 1000000
+THOROUGH = "--thorough" in sys.argv
+FLOOD = 100 if THOROUGH else 20
+PATIENT = {} if THOROUGH else {"ERLMCP_DETECTION_MS": "2000", "ERLMCP_ELECTION_MS": "2000",
+                               "ERLMCP_ELECTION_MAX_MS": "2000", "ERLMCP_PEER_IDLE_TIMEOUT_MS": "6000"}
+IDS = itertools.count(1)
+
+
+def payload_server(**settings):
+    return {"command": sys.executable, "args": ["-BS", os.path.join(HERE, "payload_server.py")], **settings}
+
+
+def send(node, verb, path, body=None, headers=None):
+    """Send a request and return its connection."""
+    connection = http.client.HTTPConnection(node.lab.fabric.address(node.host), PORT, timeout=60)
+    connection.request(verb, path, body, {"Content-Type": "application/json", **(headers or {})})
+    return connection
+
+
+def post(node, session, method, params, path="/mcp"):
+    body = json.dumps({"jsonrpc": "2.0", "id": next(IDS), "method": method, "params": params})
+    return send(node, "POST", path, body, {"Mcp-Session-Id": session} if session else None)
+
+
+def finish(connection):
+    """Return the whole response body as text."""
+    with contextlib.closing(connection):
+        return connection.getresponse().read().decode()
+
+
+def initialize(node, version="2025-06-18", **params):
+    """Return the ID of a new session, or None, and the response body."""
+    with contextlib.closing(post(node, None, "initialize", {"protocolVersion": version, "capabilities": {}, **params})) as c:
+        response = c.getresponse()
+        return response.getheader("Mcp-Session-Id"), response.read().decode()
+
+
+def call(node, session, name, **arguments):
+    return post(node, session, "tools/call", {"name": name, "arguments": arguments})
+
+
+def metric(node, name):
+    return float(re.search(rf"^{re.escape(name)} (\S+)$", finish(send(node, "GET", "/metrics")), re.M)[1])
+
+
+def budget(node, name, suffix="_in_use"):
+    return metric(node, f'erlmcp_limit{suffix}{{limit="{name}"}}')
+
+
+class StallingHandler(http.server.BaseHTTPRequestHandler):
+    """The payload server over HTTP. A stalled response lasts until the gateway disconnects."""
+
+    def do_POST(self):
+        request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        body = respond(request) if "id" in request else b""
+        self.send_response(200 if body else 202)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        with contextlib.suppress(OSError):
+            self.wfile.write(body)
+            if body.endswith(b"x"):
+                self.rfile.read(1)
+
+    def log_message(self, *_):
+        pass
+
+
+def await_error(connections, text):
+    """Wait until one of the connections receives an error that contains text."""
+    received = {c.sock: b"" for c in connections}
+
+    def arrived():
+        for ready in select.select(list(received), [], [], 0.1)[0]:
+            with contextlib.suppress(OSError):
+                received[ready] += ready.recv(65536)
+        return any(text.encode() in data for data in received.values())
+    wait_until(arrived, 60, f"a client is told about {text}")
+
+
+# Each attack returns the connections that it keeps open.
+
+def unfinished_bodies(node):
+    def start(_):
+        connection = send(node, "POST", "/mcp", headers={"Content-Length": str(16 * MB)})
+        with contextlib.suppress(OSError):
+            connection.sock.sendall(bytes(15 * MB))
+        return connection
+    connections = list(map(start, range(FLOOD)))
+    await_error(connections, "http_buffer_bytes_max")
+    return connections
+
+
+def unread_responses(node):
+    session, before = initialize(node)[0], budget(node, "http_buffer_bytes", "_refusals_total")
+    connections = [call(node, session, "stdio_read", bytes=11 * MB) for _ in range(FLOOD)]
+    assert "result" in finish(call(node, session, "stdio_read"))  # responses arrive in order
+    wait_until(lambda: budget(node, "http_buffer_bytes", "_refusals_total") > before, 30, "readers are evicted")
+    return connections
+
+
+def stalled_upstreams(node, tool="stdio_stall"):
+    connections = [call(node, initialize(node)[0], tool, bytes=11 * MB) for _ in range(10)]
+    await_error(connections, "upstream_buffer_bytes_max")
+    return connections
+
+
+def stalled_http_upstreams(node):
+    return stalled_upstreams(node, "http_stall")
+
+
+def pending_requests(node):
+    session = initialize(node)[0]
+    connections = [call(node, session, "stdio_hang", padding="x" * 10 * MB) for _ in range(8)]
+    await_error(connections, "mcp_request_bytes_max")
+    return connections
+
+
+def full_store(node):
+    """Responses on the HTTP+SSE transport are stored, and so is each session's clientInfo."""
+    def store_result(size):
+        with contextlib.closing(send(node, "GET", "/sse")) as connection:
+            stream = connection.getresponse()
+            finish(post(node, None, "tools/call", {"name": "shared_read", "arguments": {"bytes": size}}, next_event(stream)))
+            return next_event(stream)[:300]
+    for size in 8 * MB, MB:
+        assert any("too much data in all sessions" in store_result(size) for _ in range(30))
+
+    def create_sessions(_):
+        large = {"capabilities": {"x": "x" * 4000}, "clientInfo": {"name": "x" * 4000}}
+        return any("too much data in all sessions" in initialize(node, **large)[1] for _ in range(1000))
+    with ThreadPoolExecutor(8) as threads:
+        assert all(threads.map(create_sessions, range(8)))
+    return []
+
+
+@contextlib.contextmanager
+def limited_cluster(web):
+    """Yield three serving nodes, each in a control group of 1 GiB, and those groups."""
+    with contextlib.ExitStack() as stack:
+        groups = [stack.enter_context(memory_cgroup(1 << 30, name)) for name in "abc"]
+        lab = stack.enter_context(Gateway(3, stdio=payload_server(), shared=payload_server(state="shared"), http={"url": web}))
+        lab.settings.update(PATIENT)
+        for node, group in zip(lab.nodes, groups):
+            node.start(under=("sh", "-c", f'echo $$ >{group}/cgroup.procs && exec "$@"', "sh"))
+        lab.wait_fully_connected()
+        for node, name in itertools.product(lab.nodes, ("stdio", "shared", "http")):
+            wait_until(lambda node=node, name=name: f"{name}_read" in finish(post(node, initialize(node)[0], "tools/list", {})),
+                       30, f"{name} is listed")
+        yield lab, groups
+
+
+def test_hostile_load_in_one_gibibyte():
+    """hostile clients and upstreams get errors, while the nodes and an established session keep working"""
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), StallingHandler) as web, contextlib.ExitStack() as stack:
+        threading.Thread(target=web.serve_forever, daemon=True).start()
+        stack.callback(web.shutdown)
+        lab, groups = stack.enter_context(limited_cluster(f"http://127.0.0.1:{web.server_port}"))
+        target, session = lab.nodes[0], initialize(lab.nodes[0], "2025-11-25")[0]
+        fences = [metric(node, "erlmcp_fence_seconds_count") for node in lab.nodes]
+        assert budget(target, "http_buffer_bytes", "") == 64 << 20 and budget(target, "state_bytes", "") == 128 << 20
+
+        def check_session():
+            for node, tool, size in itertools.product(lab.nodes, ("stdio_read", "stdio_write"), (100, MB)):
+                text = finish(call(node, session, tool, bytes=size))
+                assert f'"{"x" * size}"}}]' in text, (node, tool, size, text[-400:])
+
+        check_session()
+        for attacks in [pending_requests], [unfinished_bodies, unread_responses, stalled_upstreams,
+                                            stalled_http_upstreams, full_store]:
+            with contextlib.ExitStack() as hostile:
+                for attack in attacks:
+                    tap.note(attack.__name__)
+                    for connection in attack(target):
+                        hostile.callback(connection.close)
+                    check_session()
+            wait_until(lambda: budget(target, "http_buffer_bytes") + budget(target, "mcp_request_bytes") < MB,
+                       30, "the budgets are released")
+        assert fences == [metric(node, "erlmcp_fence_seconds_count") for node in lab.nodes]
+        assert not any(re.search(r"oom_kill [^0]", read(group, "memory.oom_control")) for group in groups)
+        peaks = [int(re.search(r"VmHWM:\s*(\d+)", read(f"/proc/{node.pid()}/status"))[1]) >> 10 for node in lab.nodes]
+        print(f"# peak resident memory of the nodes: {peaks} MiB")
+
+
+if __name__ == "__main__":
+    tap.main(globals())
