@@ -8,64 +8,12 @@
 #include <string.h>
 
 #include "base/buf.h"
-#include "base/json_scan.h"
 #include "base/queue.h"
+#include "mcp/client/internal.h"
 #include "mcp/client/lists.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/outline.h"
 #include "mcp/protocol.h"
-
-enum client_state { CLIENT_INITIALIZING, CLIENT_READY, CLIENT_FAILED };
-enum request_kind {
-	REQUEST_CALL,
-	REQUEST_HANDSHAKE,
-	REQUEST_LIST,
-	REQUEST_LISTEN, /* long-lived subscriptions/listen request */
-	REQUEST_PROBE,  /* checks whether the server also supports MCP 2026-07-28 */
-	REQUEST_PING,   /* liveness check; any message from the server satisfies it */
-};
-
-/* A pending JSON-RPC request to an MCP server. */
-struct request {
-	struct queue link;
-	uint64_t handle; /* stable identifier returned to the caller */
-	uint64_t id;     /* JSON-RPC ID; changes when the request is resent */
-	enum request_kind kind;
-	struct mcp_list *list; /* REQUEST_LIST: the list that it fetches */
-	int64_t deadline_ms;
-	int64_t deadline_max_ms; /* how far progress can extend deadline_ms; 0 before the first */
-	/* Set if output that looked like a malformed response has arrived: the request fails at
-	 * this time with `rejection` (owned), unless a valid response follows. */
-	int64_t reject_at_ms;
-	char *rejection;
-	bool is_candidate; /* that output had no ID, so it may belong to another request */
-	char *method;      /* owned */
-	json_t *params;    /* owned; NULL after sending, unless it may be resent */
-	char *headers;     /* additional HTTP headers, or NULL; owned */
-	bool read_only;
-	bool session_based; /* see struct mcp_client_call */
-
-	/* An MCP 2026-07-28 server can respond with input requests. The request is then resent with
-	 * the input responses. */
-	json_t *input_responses; /* owned; NULL if no input was requested */
-	json_t *state;           /* requestState to echo back, or NULL; owned */
-	unsigned pending_inputs; /* input requests still awaiting a response */
-	unsigned input_rounds;
-};
-
-/* A pending server-to-client request: elicitation, sampling or roots. */
-struct client_input_request {
-	uint64_t handle;         /* identifier given to the caller; 0 if the slot is free */
-	json_t *id;              /* the server's JSON-RPC ID; owned; NULL if `request` is set */
-	struct request *request; /* MCP 2026-07-28: the request that needs this input */
-	char *name;              /* MCP 2026-07-28: key in inputRequests; owned */
-};
-
-/* An event waiting to be returned by mcp_client_next_event(). */
-struct queued_event {
-	struct queue link;
-	struct mcp_client_event event; /* event.value is owned */
-};
 
 /* A message waiting to be sent. It owns everything that `message` points to. */
 struct queued_message {
@@ -76,62 +24,17 @@ struct queued_message {
 	char *headers;
 };
 
-/* Protocol state of a client of one MCP server, independent of the transport. */
-struct mcp_client {
-	enum client_state state;
-	bool modern;               /* using MCP 2026-07-28, in which requests are self-contained */
-	bool sessionless;          /* the transport has no session with the server */
-	json_t *initialize_result; /* saved while probing with server/discover; owned */
-	struct mcp_client_config config;
-	/* most recently assigned request handle, input handle or JSON-RPC ID */
-	uint64_t last_id;
-	/* handle of the request that caused the current line, or 0 if unknown */
-	uint64_t origin;
-	struct queue requests;
-	struct client_input_request input_requests[MCP_CLIENT_INPUT_REQUESTS_MAX];
-	unsigned invalid_lines;        /* consecutive lines that were not valid JSON-RPC */
-	size_t unattributed_responses; /* malformed responses without a readable ID */
-	bool ping_pending;             /* a ping was sent and nothing has been received since */
-	json_t *subscriptions;         /* object keyed by subscribed resource URI; owned */
-	struct queue events;           /* events not yet returned to the caller */
-	struct queued_event *current_event;  /* event last returned to the caller; owned */
-	struct mcp_client_event dummy_event; /* dummy event used when allocation fails */
-	struct queue outgoing;               /* messages not yet returned to the caller */
-	struct queued_message *sending;      /* message last returned to the caller; owned */
-
-	struct mcp_list lists[MCP_LISTS];
-
-	uint64_t listen_handle;  /* the active subscriptions/listen request, or 0 */
-	int64_t listen_due_ms;   /* earliest time to send subscriptions/listen */
-	bool listen_unsupported; /* the server rejected subscriptions/listen */
+/* An event waiting to be returned by mcp_client_next_event(). */
+struct queued_event {
+	struct queue link;
+	struct mcp_client_event event; /* event.value is owned */
 };
-
-/* Queue an event and return it for the caller to fill in. Takes ownership of `value`. Never returns
- * NULL: if allocation fails, the event is dropped and a dummy is returned. */
-static struct mcp_client_event *client_emit_event(struct mcp_client *c,
-                                                  enum mcp_client_event_type type, json_t *value);
 
 /* Mark the client as permanently failed and emit CLIENT_EV_FAILED with `prefix` followed by
  * `reason`. Does nothing if it has already failed. */
 static void client_fail(struct mcp_client *c, const char *prefix, const char *reason);
-/* Send a request, or queue it until the handshake completes. Takes ownership of `params`. Returns
- * the request's handle, or 0 if allocation fails. */
-static uint64_t client_start_request(struct mcp_client *c, enum request_kind kind,
-                                     const char *method, json_t *params, int64_t deadline_ms);
-/* Send a notification to the server. Takes ownership of `params`, which may be NULL. */
-static void client_notify(struct mcp_client *c, const char *method, json_t *params);
 /* Return the pending request with this handle, or NULL. */
 static struct request *client_find_request(struct mcp_client *c, uint64_t handle);
-
-/* Serialize request `r` with `params` and queue it for sending. `params` is borrowed. */
-static void client_write_request(struct mcp_client *c, struct request *r, json_t *params);
-
-/* Dequeue and free `r` and its pending input requests, without notifying the server. */
-static void client_free_request(struct mcp_client *c, struct request *r);
-/* Complete the handshake: send the queued requests, emit CLIENT_EV_READY and start fetching the
- * lists. `result` is the initialize or server/discover result. */
-static void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *result);
-
 /* Request the first page of each list that is due. */
 static void client_fetch_lists(struct mcp_client *c, int64_t now_ms);
 /* Handle one page of a list, then request the next or emit CLIENT_EV_LISTS. `result` is NULL if the
@@ -139,44 +42,10 @@ static void client_fetch_lists(struct mcp_client *c, int64_t now_ms);
 static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, struct mcp_list *list,
                                     const json_t *result, const json_t *error);
 
-/* If the error response to initialize indicates an MCP 2026-07-28 server, switch to that version
- * and send server/discover. Returns true if the request was sent. */
-static bool client_modern_try_discover(struct mcp_client *c, int64_t now_ms, const json_t *error);
-/* Send server/discover to check whether a server that accepted initialize without creating a
- * session also supports MCP 2026-07-28. Keeps a reference to initialize_result as the fallback.
- * Returns false if no probe was sent. */
-static bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *initialize_result);
-
-/* Complete the handshake after a server/discover probe. Uses MCP 2026-07-28 if `result` lists it,
- * and otherwise the version negotiated by initialize. `result` may be NULL. */
-static void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *result);
-/* Return true if a server/discover result lists MCP 2026-07-28 as a supported version. */
-static bool client_modern_is_supported(const json_t *result);
-/* Add the per-request fields of MCP 2026-07-28 to params._meta: protocol version, client info,
- * capabilities and log level. */
-static void client_modern_add_meta(const struct mcp_client *c, json_t *params);
-/* If `result` has type input_required, emit its input requests and return true. If they cannot be
- * forwarded, this also fails and frees `r`. Returns false for a final result. */
-static bool client_modern_handle_input_required(struct mcp_client *c, struct request *r,
-                                                const json_t *result);
-/* Record the response to input request `q` and release its slot. The original request is resent
- * once all its inputs have arrived. A NULL `result` means that no client can respond, and fails
- * that request. */
-static void client_modern_provide_input(struct mcp_client *c, struct client_input_request *q,
-                                        json_t *result);
-
-/* Open the subscriptions/listen stream for change notifications, if none is active and an attempt
- * is due. */
-static void client_modern_tick(struct mcp_client *c, int64_t now_ms);
-/* Handle the end of the subscriptions/listen stream and mark the lists as stale. The stream is
- * reopened after a delay, unless the server returned an `error`. */
-static void client_modern_handle_listen_end(struct mcp_client *c, int64_t now_ms,
-                                            const json_t *error);
-
 /* --- Events ---------------------------------------------------------------------------------- */
 
-static struct mcp_client_event *client_emit_event(struct mcp_client *c,
-                                                  enum mcp_client_event_type type, json_t *value)
+struct mcp_client_event *client_emit_event(struct mcp_client *c, enum mcp_client_event_type type,
+                                           json_t *value)
 {
 	struct queued_event *e = calloc(1, sizeof *e);
 
@@ -281,7 +150,7 @@ bool mcp_client_next_event(struct mcp_client *c, struct mcp_client_event *ret)
 
 /* --- Outgoing requests ----------------------------------------------------------------------- */
 
-static void client_write_request(struct mcp_client *c, struct request *r, json_t *params)
+void client_write_request(struct mcp_client *c, struct request *r, json_t *params)
 {
 	const struct mcp_outgoing message = {.rpc = {.kind = RPC_REQUEST,
 	                                             .method = r->method,
@@ -303,7 +172,7 @@ static void client_write_request(struct mcp_client *c, struct request *r, json_t
 }
 
 /* The request's pending input requests are discarded with it. */
-static void client_free_request(struct mcp_client *c, struct request *r)
+void client_free_request(struct mcp_client *c, struct request *r)
 {
 	for (size_t i = 0; i < MCP_CLIENT_INPUT_REQUESTS_MAX; i++) {
 		struct client_input_request *q = &c->input_requests[i];
@@ -362,8 +231,8 @@ static uint64_t start_request(struct mcp_client *c, enum request_kind kind,
 	return r->handle;
 }
 
-static uint64_t client_start_request(struct mcp_client *c, enum request_kind kind,
-                                     const char *method, json_t *params, int64_t deadline_ms)
+uint64_t client_start_request(struct mcp_client *c, enum request_kind kind, const char *method,
+                              json_t *params, int64_t deadline_ms)
 {
 	const struct mcp_client_call call = {
 	    .method = method, .params = params, .deadline_ms = deadline_ms};
@@ -371,7 +240,7 @@ static uint64_t client_start_request(struct mcp_client *c, enum request_kind kin
 	return start_request(c, kind, &call);
 }
 
-static void client_notify(struct mcp_client *c, const char *method, json_t *params)
+void client_notify(struct mcp_client *c, const char *method, json_t *params)
 {
 	const struct mcp_outgoing message = {
 	    .rpc = {.kind = RPC_NOTIFICATION, .method = method, .params = params}};
@@ -488,7 +357,7 @@ void mcp_client_roots_changed(struct mcp_client *c)
 
 /* --- Responses ------------------------------------------------------------------------------- */
 
-static void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *result)
+void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *result)
 {
 	const json_t *meta = json_object_get(result, "_meta");
 	struct queue *pos;
@@ -1168,244 +1037,4 @@ static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, struct
 	e = client_emit_event(c, CLIENT_EV_LISTS, mcp_list_finish(list, failed, now_ms));
 	if (list->problem != NULL)
 		(void)snprintf(e->reason, sizeof e->reason, "%s %s", list->method, list->problem);
-}
-
-/* Client support for sessionless servers (MCP 2026-07-28). Each request carries the client's
- * identity and capabilities. Input requests arrive in a result, and the original request is resent
- * with the responses. Change notifications arrive on a long-lived subscriptions/listen request. */
-
-enum {
-	INPUT_ROUNDS_MAX = 64, /* input_required results allowed per request */
-	LISTEN_RETRY_MS = 5000 /* delay before reopening subscriptions/listen */
-};
-
-static bool client_modern_try_discover(struct mcp_client *c, int64_t now_ms, const json_t *error)
-{
-	const json_int_t code = json_integer_value(json_object_get(error, "code"));
-
-	if (c->modern || (code != RPC_METHOD_NOT_FOUND && code != RPC_INVALID_PARAMS &&
-	                  code != RPC_HEADER_MISMATCH && code != RPC_MISSING_CAPABILITY &&
-	                  code != RPC_UNSUPPORTED_VERSION))
-		return false;
-	c->modern = true;
-	return client_start_request(c, REQUEST_HANDSHAKE, "server/discover", json_object(),
-	                            now_ms + c->config.timeout_ms) != 0;
-}
-
-static bool client_modern_is_supported(const json_t *result)
-{
-	const json_t *version;
-	size_t i;
-
-	json_array_foreach (json_object_get(result, "supportedVersions"), i, version) {
-		const char *name = json_string_value(version);
-
-		if (name != NULL && strcmp(name, mcp_version_name(MCP_2026_07_28)) == 0)
-			return true;
-	}
-	return false;
-}
-
-void mcp_client_set_sessionless(struct mcp_client *c)
-{
-	c->sessionless = true;
-}
-
-static bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *initialize_result)
-{
-	json_t *params;
-
-	if (!c->sessionless || c->modern)
-		return false;
-	params = json_object();
-	client_modern_add_meta(c, params);
-	c->initialize_result = json_incref(initialize_result);
-	client_notify(c, "notifications/initialized", NULL);
-	return client_start_request(c, REQUEST_PROBE, "server/discover", params,
-	                            now_ms + c->config.timeout_ms) != 0;
-}
-
-static void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *result)
-{
-	c->modern = client_modern_is_supported(result);
-	client_finish_handshake(c, now_ms, c->modern ? result : c->initialize_result);
-}
-
-static void client_modern_add_meta(const struct mcp_client *c, json_t *params)
-{
-	json_t *meta = json_object_get(params, "_meta");
-	json_t *capabilities = mcp_client_capabilities(&c->config);
-
-	/* This version has no such notification. */
-	(void)json_object_del(json_object_get(capabilities, "roots"), "listChanged");
-	if (meta == NULL) {
-		meta = json_object();
-		(void)json_object_set_new(params, "_meta", meta);
-	}
-	(void)json_object_set_new(meta, MCP_META("protocolVersion"),
-	                          json_string(mcp_version_name(MCP_2026_07_28)));
-	(void)json_object_set_new(
-	    meta, MCP_META("clientInfo"),
-	    json_pack("{s:s, s:s}", "name", "erlmcp", "version", ERLMCP_VERSION));
-	(void)json_object_set_new(meta, MCP_META("clientCapabilities"), capabilities);
-	/* Request all log levels, as for any upstream. Messages are filtered per downstream
-	 * client. */
-	(void)json_object_set_new(meta, MCP_META("logLevel"), json_string("debug"));
-}
-
-/* --- Input requests -------------------------------------------------------------------------- */
-
-static void fail_request(struct mcp_client *c, struct request *r, const char *reason)
-{
-	client_emit_event(c, CLIENT_EV_ERROR,
-	                  json_pack("{s:i, s:s}", "code", RPC_INTERNAL_ERROR, "message", reason))
-	    ->request = r->handle;
-	client_free_request(c, r);
-}
-
-/* Resend the request under a new ID, with the collected input responses and requestState. */
-static void resend_with_inputs(struct mcp_client *c, struct request *r)
-{
-	json_t *params = json_copy(r->params);
-
-	if (json_object_size(r->input_responses) > 0)
-		(void)json_object_set(params, "inputResponses", r->input_responses);
-	if (r->state != NULL)
-		(void)json_object_set(params, "requestState", r->state);
-	r->id = ++c->last_id;
-	client_write_request(c, r, params);
-	json_decref(params);
-}
-
-/* Register an input request and emit its event. Returns false if input requests are disabled, no
- * slot is free, or the request has no method. */
-static bool add_input_request(struct mcp_client *c, struct request *r, const char *name,
-                              json_t *input)
-{
-	struct client_input_request *q = c->input_requests;
-	struct mcp_client_event *event;
-
-	while (q < c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX && q->handle != 0)
-		q++;
-	if (!c->config.accepts_input_requests ||
-	    q == c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX ||
-	    !json_is_string(json_object_get(input, "method")))
-		return false;
-	*q = (struct client_input_request){
-	    .handle = ++c->last_id, .request = r, .name = strdup(name)};
-	r->pending_inputs++;
-	if (json_object_get(input, "params") == NULL)
-		(void)json_object_set_new(input, "params", json_object());
-	event = client_emit_event(c, CLIENT_EV_INPUT_REQUEST, json_incref(input));
-	event->request = q->handle;
-	event->origin = r->handle;
-	return true;
-}
-
-/* `inputs` is the decoded inputRequests of an input_required result. */
-static void request_inputs(struct mcp_client *c, struct request *r, const json_t *result,
-                           json_t *inputs)
-{
-	const char *name;
-	json_t *input;
-
-	json_decref(r->input_responses);
-	json_decref(r->state);
-	r->input_responses = json_object();
-	r->state = payload_member(result, "requestState");
-	if (++r->input_rounds > INPUT_ROUNDS_MAX) {
-		fail_request(c, r, "the upstream requested input too many times in one call");
-		return;
-	}
-	json_object_foreach (inputs, name, input) {
-		const char *method = json_string_value(json_object_get(input, "method"));
-		const bool denied =
-		    !c->config.roots && method != NULL && strcmp(method, "roots/list") == 0;
-
-		if (!denied && add_input_request(c, r, name, input))
-			continue;
-		if (denied)
-			fail_request(
-			    c, r,
-			    "the upstream requested the client's roots, but \"forwardRoots\" is "
-			    "off");
-		else
-			fail_request(c, r,
-			             "the upstream sent an input request that cannot be forwarded "
-			             "to a client");
-		return;
-	}
-	if (r->pending_inputs == 0)
-		resend_with_inputs(c, r);
-}
-
-static bool client_modern_handle_input_required(struct mcp_client *c, struct request *r,
-                                                const json_t *result)
-{
-	struct bytes_view type;
-	json_t *opaque;
-	json_t *inputs;
-
-	if (r->params == NULL || !payload_find(payload_bytes(result), "resultType", &type) ||
-	    type.at[0] != '"' || !json_string_equals(type, "input_required"))
-		return false;
-	opaque = payload_member(result, "inputRequests");
-	inputs = payload_expand(opaque, 2); /* the params of each request stay opaque */
-	if (payload_type(opaque) != JSON_NULL && !json_is_object(inputs))
-		fail_request(c, r,
-		             "the upstream's inputRequests is not an object with unique keys");
-	else
-		request_inputs(c, r, result, inputs);
-	json_decref(inputs);
-	json_decref(opaque);
-	return true;
-}
-
-static void client_modern_provide_input(struct mcp_client *c, struct client_input_request *q,
-                                        json_t *result)
-{
-	struct request *r = q->request;
-	char *name = q->name;
-
-	*q = (struct client_input_request){0};
-	if (result == NULL || name == NULL) {
-		fail_request(c, r,
-		             "the upstream requested input, but no client is available to respond");
-	} else {
-		(void)json_object_set(r->input_responses, name, result);
-		if (--r->pending_inputs == 0)
-			resend_with_inputs(c, r);
-	}
-	free(name);
-}
-
-/* --- Change notifications -------------------------------------------------------------------- */
-
-static void client_modern_tick(struct mcp_client *c, int64_t now_ms)
-{
-	json_t *uris;
-	const char *uri;
-	json_t *value;
-
-	if (c->state != CLIENT_READY || c->listen_unsupported || c->listen_handle != 0 ||
-	    now_ms < c->listen_due_ms)
-		return;
-	uris = json_array();
-	json_object_foreach (c->subscriptions, uri, value)
-		(void)json_array_append_new(uris, json_string(uri));
-	c->listen_handle = client_start_request(
-	    c, REQUEST_LISTEN, "subscriptions/listen",
-	    json_pack("{s:{s:b, s:b, s:b, s:o}}", "notifications", "toolsListChanged", true,
-	              "promptsListChanged", true, "resourcesListChanged", true,
-	              "resourceSubscriptions", uris),
-	    INT64_MAX);
-}
-
-static void client_modern_handle_listen_end(struct mcp_client *c, int64_t now_ms,
-                                            const json_t *error)
-{
-	c->listen_unsupported = c->listen_unsupported || error != NULL;
-	c->listen_handle = 0;
-	c->listen_due_ms = now_ms + LISTEN_RETRY_MS;
-	mcp_client_refresh_lists(c); /* change notifications may have been missed */
 }

@@ -1,0 +1,140 @@
+/* State of the MCP client, shared by its core (client.c) and its support for MCP 2026-07-28
+ * (modern.c). */
+#ifndef MCP_CLIENT_INTERNAL_H
+#define MCP_CLIENT_INTERNAL_H
+
+#include "base/queue.h"
+#include "mcp/client/client.h"
+#include "mcp/client/lists.h"
+
+enum client_state { CLIENT_INITIALIZING, CLIENT_READY, CLIENT_FAILED };
+enum request_kind {
+	REQUEST_CALL,
+	REQUEST_HANDSHAKE,
+	REQUEST_LIST,
+	REQUEST_LISTEN, /* long-lived subscriptions/listen request */
+	REQUEST_PROBE,  /* checks whether the server also supports MCP 2026-07-28 */
+	REQUEST_PING,   /* liveness check; any message from the server satisfies it */
+};
+
+/* A pending JSON-RPC request to an MCP server. */
+struct request {
+	struct queue link;
+	uint64_t handle; /* stable identifier returned to the caller */
+	uint64_t id;     /* JSON-RPC ID; changes when the request is resent */
+	enum request_kind kind;
+	struct mcp_list *list; /* REQUEST_LIST: the list that it fetches */
+	int64_t deadline_ms;
+	int64_t deadline_max_ms; /* how far progress can extend deadline_ms; 0 before the first */
+	/* Set if output that looked like a malformed response has arrived: the request fails at
+	 * this time with `rejection` (owned), unless a valid response follows. */
+	int64_t reject_at_ms;
+	char *rejection;
+	bool is_candidate; /* that output had no ID, so it may belong to another request */
+	char *method;      /* owned */
+	json_t *params;    /* owned; NULL after sending, unless it may be resent */
+	char *headers;     /* additional HTTP headers, or NULL; owned */
+	bool read_only;
+	bool session_based; /* see struct mcp_client_call */
+
+	/* An MCP 2026-07-28 server can respond with input requests. The request is then resent with
+	 * the input responses. */
+	json_t *input_responses; /* owned; NULL if no input was requested */
+	json_t *state;           /* requestState to echo back, or NULL; owned */
+	unsigned pending_inputs; /* input requests still awaiting a response */
+	unsigned input_rounds;
+};
+
+/* A pending server-to-client request: elicitation, sampling or roots. */
+struct client_input_request {
+	uint64_t handle;         /* identifier given to the caller; 0 if the slot is free */
+	json_t *id;              /* the server's JSON-RPC ID; owned; NULL if `request` is set */
+	struct request *request; /* MCP 2026-07-28: the request that needs this input */
+	char *name;              /* MCP 2026-07-28: key in inputRequests; owned */
+};
+
+/* Protocol state of a client of one MCP server, independent of the transport. */
+struct mcp_client {
+	enum client_state state;
+	bool modern;               /* using MCP 2026-07-28, in which requests are self-contained */
+	bool sessionless;          /* the transport has no session with the server */
+	json_t *initialize_result; /* saved while probing with server/discover; owned */
+	struct mcp_client_config config;
+	/* most recently assigned request handle, input handle or JSON-RPC ID */
+	uint64_t last_id;
+	/* handle of the request that caused the current line, or 0 if unknown */
+	uint64_t origin;
+	struct queue requests;
+	struct client_input_request input_requests[MCP_CLIENT_INPUT_REQUESTS_MAX];
+	unsigned invalid_lines;        /* consecutive lines that were not valid JSON-RPC */
+	size_t unattributed_responses; /* malformed responses without a readable ID */
+	bool ping_pending;             /* a ping was sent and nothing has been received since */
+	json_t *subscriptions;         /* object keyed by subscribed resource URI; owned */
+	struct queue events;           /* events not yet returned to the caller */
+	struct queued_event *current_event;  /* event last returned to the caller; owned */
+	struct mcp_client_event dummy_event; /* dummy event used when allocation fails */
+	struct queue outgoing;               /* messages not yet returned to the caller */
+	struct queued_message *sending;      /* message last returned to the caller; owned */
+
+	struct mcp_list lists[MCP_LISTS];
+
+	uint64_t listen_handle;  /* the active subscriptions/listen request, or 0 */
+	int64_t listen_due_ms;   /* earliest time to send subscriptions/listen */
+	bool listen_unsupported; /* the server rejected subscriptions/listen */
+};
+
+/* Queue an event and return it for the caller to fill in. Takes ownership of `value`. Never returns
+ * NULL: if allocation fails, the event is dropped and a dummy is returned. */
+struct mcp_client_event *client_emit_event(struct mcp_client *c, enum mcp_client_event_type type,
+                                           json_t *value);
+
+/* Send a request, or queue it until the handshake completes. Takes ownership of `params`. Returns
+ * the request's handle, or 0 if allocation fails. */
+uint64_t client_start_request(struct mcp_client *c, enum request_kind kind, const char *method,
+                              json_t *params, int64_t deadline_ms);
+/* Send a notification to the server. Takes ownership of `params`, which may be NULL. */
+void client_notify(struct mcp_client *c, const char *method, json_t *params);
+
+/* Serialize request `r` with `params` and queue it for sending. `params` is borrowed. */
+void client_write_request(struct mcp_client *c, struct request *r, json_t *params);
+
+/* Dequeue and free `r` and its pending input requests, without notifying the server. */
+void client_free_request(struct mcp_client *c, struct request *r);
+/* Complete the handshake: send the queued requests, emit CLIENT_EV_READY and start fetching the
+ * lists. `result` is the initialize or server/discover result. */
+void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *result);
+
+/* If the error response to initialize indicates an MCP 2026-07-28 server, switch to that version
+ * and send server/discover. Returns true if the request was sent. */
+bool client_modern_try_discover(struct mcp_client *c, int64_t now_ms, const json_t *error);
+/* Send server/discover to check whether a server that accepted initialize without creating a
+ * session also supports MCP 2026-07-28. Keeps a reference to initialize_result as the fallback.
+ * Returns false if no probe was sent. */
+bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *initialize_result);
+
+/* Complete the handshake after a server/discover probe. Uses MCP 2026-07-28 if `result` lists it,
+ * and otherwise the version negotiated by initialize. `result` may be NULL. */
+void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *result);
+/* Return true if a server/discover result lists MCP 2026-07-28 as a supported version. */
+bool client_modern_is_supported(const json_t *result);
+/* Add the per-request fields of MCP 2026-07-28 to params._meta: protocol version, client info,
+ * capabilities and log level. */
+void client_modern_add_meta(const struct mcp_client *c, json_t *params);
+/* If `result` has type input_required, emit its input requests and return true. If they cannot be
+ * forwarded, this also fails and frees `r`. Returns false for a final result. */
+bool client_modern_handle_input_required(struct mcp_client *c, struct request *r,
+                                         const json_t *result);
+/* Record the response to input request `q` and release its slot. The original request is resent
+ * once all its inputs have arrived. A NULL `result` means that no client can respond, and fails
+ * that request. */
+void client_modern_provide_input(struct mcp_client *c, struct client_input_request *q,
+                                 json_t *result);
+
+/* Open the subscriptions/listen stream for change notifications, if none is active and an attempt
+ * is due. */
+void client_modern_tick(struct mcp_client *c, int64_t now_ms);
+/* Handle the end of the subscriptions/listen stream and mark the lists as stale. The stream is
+ * reopened after a delay, unless the server returned an `error`. */
+void client_modern_handle_listen_end(struct mcp_client *c, int64_t now_ms, const json_t *error);
+
+#endif

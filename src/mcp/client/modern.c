@@ -1,0 +1,244 @@
+/* Client support for sessionless servers (MCP 2026-07-28). Each request carries the client's
+ * identity and capabilities. Input requests arrive in a result, and the original request is resent
+ * with the responses. Change notifications arrive on a long-lived subscriptions/listen request. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/json_scan.h"
+#include "mcp/client/internal.h"
+#include "mcp/protocol.h"
+
+enum {
+	INPUT_ROUNDS_MAX = 64, /* input_required results allowed per request */
+	LISTEN_RETRY_MS = 5000 /* delay before reopening subscriptions/listen */
+};
+
+bool client_modern_try_discover(struct mcp_client *c, int64_t now_ms, const json_t *error)
+{
+	const json_int_t code = json_integer_value(json_object_get(error, "code"));
+
+	if (c->modern || (code != RPC_METHOD_NOT_FOUND && code != RPC_INVALID_PARAMS &&
+	                  code != RPC_HEADER_MISMATCH && code != RPC_MISSING_CAPABILITY &&
+	                  code != RPC_UNSUPPORTED_VERSION))
+		return false;
+	c->modern = true;
+	return client_start_request(c, REQUEST_HANDSHAKE, "server/discover", json_object(),
+	                            now_ms + c->config.timeout_ms) != 0;
+}
+
+bool client_modern_is_supported(const json_t *result)
+{
+	const json_t *version;
+	size_t i;
+
+	json_array_foreach (json_object_get(result, "supportedVersions"), i, version) {
+		const char *name = json_string_value(version);
+
+		if (name != NULL && strcmp(name, mcp_version_name(MCP_2026_07_28)) == 0)
+			return true;
+	}
+	return false;
+}
+
+void mcp_client_set_sessionless(struct mcp_client *c)
+{
+	c->sessionless = true;
+}
+
+bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *initialize_result)
+{
+	json_t *params;
+
+	if (!c->sessionless || c->modern)
+		return false;
+	params = json_object();
+	client_modern_add_meta(c, params);
+	c->initialize_result = json_incref(initialize_result);
+	client_notify(c, "notifications/initialized", NULL);
+	return client_start_request(c, REQUEST_PROBE, "server/discover", params,
+	                            now_ms + c->config.timeout_ms) != 0;
+}
+
+void client_modern_finish_probe(struct mcp_client *c, int64_t now_ms, json_t *result)
+{
+	c->modern = client_modern_is_supported(result);
+	client_finish_handshake(c, now_ms, c->modern ? result : c->initialize_result);
+}
+
+void client_modern_add_meta(const struct mcp_client *c, json_t *params)
+{
+	json_t *meta = json_object_get(params, "_meta");
+	json_t *capabilities = mcp_client_capabilities(&c->config);
+
+	/* This version has no such notification. */
+	(void)json_object_del(json_object_get(capabilities, "roots"), "listChanged");
+	if (meta == NULL) {
+		meta = json_object();
+		(void)json_object_set_new(params, "_meta", meta);
+	}
+	(void)json_object_set_new(meta, MCP_META("protocolVersion"),
+	                          json_string(mcp_version_name(MCP_2026_07_28)));
+	(void)json_object_set_new(
+	    meta, MCP_META("clientInfo"),
+	    json_pack("{s:s, s:s}", "name", "erlmcp", "version", ERLMCP_VERSION));
+	(void)json_object_set_new(meta, MCP_META("clientCapabilities"), capabilities);
+	/* Request all log levels, as for any upstream. Messages are filtered per downstream
+	 * client. */
+	(void)json_object_set_new(meta, MCP_META("logLevel"), json_string("debug"));
+}
+
+/* --- Input requests -------------------------------------------------------------------------- */
+
+static void fail_request(struct mcp_client *c, struct request *r, const char *reason)
+{
+	client_emit_event(c, CLIENT_EV_ERROR,
+	                  json_pack("{s:i, s:s}", "code", RPC_INTERNAL_ERROR, "message", reason))
+	    ->request = r->handle;
+	client_free_request(c, r);
+}
+
+/* Resend the request under a new ID, with the collected input responses and requestState. */
+static void resend_with_inputs(struct mcp_client *c, struct request *r)
+{
+	json_t *params = json_copy(r->params);
+
+	if (json_object_size(r->input_responses) > 0)
+		(void)json_object_set(params, "inputResponses", r->input_responses);
+	if (r->state != NULL)
+		(void)json_object_set(params, "requestState", r->state);
+	r->id = ++c->last_id;
+	client_write_request(c, r, params);
+	json_decref(params);
+}
+
+/* Register an input request and emit its event. Returns false if input requests are disabled, no
+ * slot is free, or the request has no method. */
+static bool add_input_request(struct mcp_client *c, struct request *r, const char *name,
+                              json_t *input)
+{
+	struct client_input_request *q = c->input_requests;
+	struct mcp_client_event *event;
+
+	while (q < c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX && q->handle != 0)
+		q++;
+	if (!c->config.accepts_input_requests ||
+	    q == c->input_requests + MCP_CLIENT_INPUT_REQUESTS_MAX ||
+	    !json_is_string(json_object_get(input, "method")))
+		return false;
+	*q = (struct client_input_request){
+	    .handle = ++c->last_id, .request = r, .name = strdup(name)};
+	r->pending_inputs++;
+	if (json_object_get(input, "params") == NULL)
+		(void)json_object_set_new(input, "params", json_object());
+	event = client_emit_event(c, CLIENT_EV_INPUT_REQUEST, json_incref(input));
+	event->request = q->handle;
+	event->origin = r->handle;
+	return true;
+}
+
+/* `inputs` is the decoded inputRequests of an input_required result. */
+static void request_inputs(struct mcp_client *c, struct request *r, const json_t *result,
+                           json_t *inputs)
+{
+	const char *name;
+	json_t *input;
+
+	json_decref(r->input_responses);
+	json_decref(r->state);
+	r->input_responses = json_object();
+	r->state = payload_member(result, "requestState");
+	if (++r->input_rounds > INPUT_ROUNDS_MAX) {
+		fail_request(c, r, "the upstream requested input too many times in one call");
+		return;
+	}
+	json_object_foreach (inputs, name, input) {
+		const char *method = json_string_value(json_object_get(input, "method"));
+		const bool denied =
+		    !c->config.roots && method != NULL && strcmp(method, "roots/list") == 0;
+
+		if (!denied && add_input_request(c, r, name, input))
+			continue;
+		if (denied)
+			fail_request(
+			    c, r,
+			    "the upstream requested the client's roots, but \"forwardRoots\" is "
+			    "off");
+		else
+			fail_request(c, r,
+			             "the upstream sent an input request that cannot be forwarded "
+			             "to a client");
+		return;
+	}
+	if (r->pending_inputs == 0)
+		resend_with_inputs(c, r);
+}
+
+bool client_modern_handle_input_required(struct mcp_client *c, struct request *r,
+                                         const json_t *result)
+{
+	struct bytes_view type;
+	json_t *opaque;
+	json_t *inputs;
+
+	if (r->params == NULL || !payload_find(payload_bytes(result), "resultType", &type) ||
+	    type.at[0] != '"' || !json_string_equals(type, "input_required"))
+		return false;
+	opaque = payload_member(result, "inputRequests");
+	inputs = payload_expand(opaque, 2); /* the params of each request stay opaque */
+	if (payload_type(opaque) != JSON_NULL && !json_is_object(inputs))
+		fail_request(c, r,
+		             "the upstream's inputRequests is not an object with unique keys");
+	else
+		request_inputs(c, r, result, inputs);
+	json_decref(inputs);
+	json_decref(opaque);
+	return true;
+}
+
+void client_modern_provide_input(struct mcp_client *c, struct client_input_request *q,
+                                 json_t *result)
+{
+	struct request *r = q->request;
+	char *name = q->name;
+
+	*q = (struct client_input_request){0};
+	if (result == NULL || name == NULL) {
+		fail_request(c, r,
+		             "the upstream requested input, but no client is available to respond");
+	} else {
+		(void)json_object_set(r->input_responses, name, result);
+		if (--r->pending_inputs == 0)
+			resend_with_inputs(c, r);
+	}
+	free(name);
+}
+
+/* --- Change notifications -------------------------------------------------------------------- */
+
+void client_modern_tick(struct mcp_client *c, int64_t now_ms)
+{
+	json_t *uris;
+	const char *uri;
+	json_t *value;
+
+	if (c->state != CLIENT_READY || c->listen_unsupported || c->listen_handle != 0 ||
+	    now_ms < c->listen_due_ms)
+		return;
+	uris = json_array();
+	json_object_foreach (c->subscriptions, uri, value)
+		(void)json_array_append_new(uris, json_string(uri));
+	c->listen_handle = client_start_request(
+	    c, REQUEST_LISTEN, "subscriptions/listen",
+	    json_pack("{s:{s:b, s:b, s:b, s:o}}", "notifications", "toolsListChanged", true,
+	              "promptsListChanged", true, "resourcesListChanged", true,
+	              "resourceSubscriptions", uris),
+	    INT64_MAX);
+}
+
+void client_modern_handle_listen_end(struct mcp_client *c, int64_t now_ms, const json_t *error)
+{
+	c->listen_unsupported = c->listen_unsupported || error != NULL;
+	c->listen_handle = 0;
+	c->listen_due_ms = now_ms + LISTEN_RETRY_MS;
+	mcp_client_refresh_lists(c); /* change notifications may have been missed */
+}
