@@ -15,7 +15,7 @@ import threading
 from conversation import CAPABILITIES, META, SESSIONLESS, Direct, RoundRobin, assert_same, loads
 from lab import wait_until
 from mcp import HERE, NODE
-from payload_server import Handler, generate, payload, payloads
+from generated_server import Handler, generate, payload, payloads
 from test_gateway import EVERYTHING, Gateway, everything, normalize_list
 
 import real_servers
@@ -23,7 +23,7 @@ import tap
 
 SEED = int(os.environ.get("DIFFERENTIAL_SEED", "1"))
 CALLS = int(os.environ.get("DIFFERENTIAL_CALLS", "12"))
-SERVER = [sys.executable, "-B", os.path.join(HERE, "payload_server.py")]
+SERVER = [sys.executable, "-B", os.path.join(HERE, "generated_server.py")]
 IDS = ["%d", '"%d"', "%d.0", "%de0", "-%d", "%d0000000000000000000000", '"\\ud83d%d"', '"\\u0000\\"%d"']
 SPACES = ("", "", " ", "\t", "\n", "\r\n")
 

@@ -128,7 +128,7 @@ def test_payloads_are_unchanged():
     value = r'{"n": [18446744073709551617,1e400,1.50,-0],"s":"\ud800\u0000\/","k":1,"k":' + "[" * 200 + "]" * 200 + "}"
     result = '{"content":[],"structuredContent":' + value + "}"
     raw = json.dumps(['{"jsonrpc":"2.0","id":ID,"result":' + result + "}"])
-    with Gateway(up={"command": sys.executable, "args": [os.path.join(HERE, "payload_server.py")]}).serve("up") as lab:
+    with Gateway(up={"command": sys.executable, "args": [os.path.join(HERE, "generated_server.py")]}).serve("up") as lab:
         for url, tool in (lab.url, "up_write"), (lab.url + "/up", "write"):
             client = StdioClient(ERLMCP, "stdio", "--connect", url)
 
