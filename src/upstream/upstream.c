@@ -115,6 +115,7 @@ static void assign_instance(struct instance *inst, const struct affinity_key *ke
 	inst->assigned = true;
 	inst->owner = *key;
 	inst->lists.unsaved = true; /* an earlier instance may have stored overrides */
+	instance_store_overrides(inst, upstream_set_now_ms(inst->upstream->set));
 	if (inst->client != NULL)
 		mcp_client_roots_changed(inst->client);
 }
