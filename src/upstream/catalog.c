@@ -254,6 +254,9 @@ void upstream_import_lists(struct provider *p, json_t *lists)
 	if (!up->lists_fetched)
 		up->sessionless = json_is_true(json_object_get(lists, "sessionless"));
 	(void)merge_lists(up, lists);
+	/* Only the latest publication is kept, and its sender is still waiting for some lists. */
+	if (up->lists_fetched && json_object_size(lists) < json_object_size(up->lists))
+		up->set->ops.publish_lists(up->set->ops.arg, p, up->lists);
 }
 
 void upstream_rebuild_catalog(struct upstream *up)
