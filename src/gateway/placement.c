@@ -512,8 +512,8 @@ static bool is_exiting(const struct placement *p)
 	       frontend_now_us(p->gateway->frontend) - p->released_us < EXIT_WAIT_US;
 }
 
-/* Take the next step in moving an instance away from this node, whose process record names. Returns
- * false if it stays for now. Otherwise lookups remain pending, and the key will be read again. */
+/* Take the next step in moving an instance away from this node, which record names. Returns
+ * false if it stays. Otherwise lookups remain pending, and the key will be read again. */
 static bool release_instance(struct placement *p, const struct ipc_key *record)
 {
 	const uint64_t successor = find_successor(p);
