@@ -7,6 +7,7 @@ import itertools
 import json
 import os
 import pathlib
+import re
 import subprocess
 import sys
 import tempfile
@@ -111,7 +112,7 @@ def serve(*arguments, cwd=None):
             return pathlib.Path(log.name).read_text(encoding="utf-8")
         try:
             url = process.stdout.readline().split()[-1]
-            wait_until(lambda: " tools, " in read_log(), 120, "the upstream has started")
+            wait_until(lambda: re.search(": [0-9]+ tools?, ", read_log()), 120, "the upstream has started")
             wait_until(lambda: lists_tools(url), 30, "the tools are listed")
             yield url
         finally:
