@@ -31,7 +31,7 @@ static void serve_requests(struct http_conn *c, int64_t now_us)
 {
 	static const struct http_response response = {200, "text/plain", NULL, "yes\n", 4,
 	                                              0,   false};
-	static const struct http_request_limits limits = {BODY_MAX, false};
+	static const struct http_request_limits limits = {.body_max = BODY_MAX};
 	enum http_conn_state state;
 
 	while ((state = http_conn_advance(c, now_us)) == HTTP_CONN_HEAD_DONE ||

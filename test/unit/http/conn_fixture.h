@@ -24,7 +24,7 @@ struct conn_fixture {
 static inline void conn_fixture_open(struct conn_fixture *s)
 {
 	memset(s, 0, sizeof *s);
-	s->limits = (struct http_request_limits){1 << 20, true};
+	s->limits = (struct http_request_limits){.body_max = 1 << 20, .long_running = true};
 	http_conn_init(&s->c, 0);
 	buf_init(&s->trace, 1 << 20);
 }
