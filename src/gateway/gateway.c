@@ -28,6 +28,8 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 		gw->instructions = exec_provider_instructions(config->commands);
 	(void)HMAC(EVP_sha256(), config->secret, (int)strlen(config->secret),
 	           (const uint8_t *)digest_label, sizeof digest_label - 1, gw->digest_key, NULL);
+	if (config->request_bytes_max > 0)
+		payload_limit_trees(config->request_bytes_max);
 	budget_init(&gw->request_budget,
 	            config->request_bytes_max > 0 ? config->request_bytes_max : SIZE_MAX);
 	budget_init(&gw->upstream_buffers, config->upstream_buffer_bytes_max > 0

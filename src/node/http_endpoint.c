@@ -10,7 +10,6 @@
 #include "dashboard/dashboard.h"
 #include "frontend/probes.h"
 #include "gateway/gateway.h"
-#include "mcp/payload.h"
 #include "net/socket.h"
 #include "node/explain.h"
 #include "node/health.h"
@@ -342,7 +341,6 @@ bool node_open_http(struct node *n)
 
 	if (config.http.port == 0)
 		return true;
-	payload_limit_trees(budgets.requests);
 	if (!open_gateway(n, &budgets))
 		return false;
 	n->dashboard = dashboard_new();

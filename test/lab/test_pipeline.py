@@ -4,6 +4,7 @@ forwarded headers. See "MCP call path" in doc/internals/architecture.md."""
 import http.client
 import json
 import re
+import select
 import socket
 
 from lab import Lab, wait_until
@@ -95,7 +96,8 @@ def test_browser_checks_without_a_token():
 def test_forwarded_headers():
     """only allowlisted headers reach an upstream, also from another node and after its owner dies"""
     with HttpUpstream() as web, HttpUpstream() as other, \
-            Gateway(3, web={"url": web.url, "forwardHeaders": ["X-Tenant", "traceparent"]}, other={"url": other.url}) as lab:
+            Gateway(3, web={"url": web.url, "forwardHeaders": ["X-Tenant", "traceparent"],
+                            "headers": {"X-Node": "${ERLMCP_NODE_NAME}"}}, other={"url": other.url}) as lab:
         def received(upstream):
             return {name.lower(): value for name, value in
                     [headers for method, headers in upstream.received if method == "tools/call"][-1].items()}
@@ -106,8 +108,11 @@ def test_forwarded_headers():
                          {**session, "Cookie": "a=b", "Authorization": "Bearer x", "X-Other": "1",
                           "traceparent": TRACEPARENT, **({"x-tenant": tenant} if tenant else {})})
 
-        owner, entry, _ = lab.serve("web", "other").nodes
-        session = open_session(owner)
+        first = lab.serve("web", "other").follower()
+        session = open_session(first)
+        assert b'"result"' in call(first, "web_read", None).getresponse().read()
+        owner = lab.node(received(web)["x-node"])
+        entry = lab.others(owner)[0]
         for node, tool, tenant in (owner, "web_read", "a"), (entry, "web_read", "b"), (entry, "web_remember", "c"), (owner, "web_read", None):
             assert b'"result"' in call(node, tool, tenant).getresponse().read()
             assert received(web).get("x-tenant") == tenant and received(web)["traceparent"] == TRACEPARENT
@@ -120,7 +125,14 @@ def test_forwarded_headers():
         pending = call(entry, "web_read", "e")
         wait_until(lambda: web.times("tools/call") > calls, 30, "the call reaches the upstream")
         owner.kill9()
-        wait_until(lambda: web.times("tools/call") > calls + 1, 30, "another node runs the call")
+
+        def rerun():
+            nonlocal pending
+            if select.select([pending.sock], [], [], 0)[0] and pending.sock.recv(12, socket.MSG_PEEK).endswith(b"503"):
+                pending.close()  # there was an election; retry as a load balancer would
+                pending = call(entry, "web_read", "e")
+            return web.times("tools/call") > calls + 1
+        wait_until(rerun, 30, "another node runs the call")
         assert received(web)["x-tenant"] == "e"
         pending.close()
 

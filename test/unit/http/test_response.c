@@ -174,6 +174,7 @@ TEST(memory_pressure_sheds_partial_requests_and_large_responses)
 
 	conn_fixture_open(&s);
 	begin_stream(&s, "GET /a HTTP/1.1\r\n" HOST "\r\n");
+	http_conn_consume_output(&s.c, 0, s.c.out.len);
 	assert_false(http_conn_shed(&s.c, 0));
 	http_conn_write(&s.c, 0, payload, sizeof payload);
 	assert_true(http_conn_shed(&s.c, 0));
