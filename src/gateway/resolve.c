@@ -228,6 +228,11 @@ static struct resolution resolve(const struct gateway *gw, const struct catalog_
 	else
 		result = resolve_target(&view, &target, ret_name);
 	free(view.sources);
+	/* A subscription depends on the lists, but is not a call. MCP 2026-07-28 lacks the method.
+	 */
+	if (strcmp(method, "resources/subscribe") == 0)
+		return (struct resolution){.uses_lists = result.uses_lists,
+		                           .provisional = result.provisional};
 	return result;
 }
 

@@ -216,6 +216,7 @@ def test_each_session_has_its_own_catalog():
         assert Session(lab.url, "/missing", SESSIONLESS).http("POST", "{}").status == 404
         assert Session(lab.url, "/app", SESSIONLESS).error("tools/list") == -32022
         assert Session(lab.url, "/p%6fol/", SESSIONLESS).call("t")["label"] == "pool"
+        assert Session(lab.url, "/pool", SESSIONLESS).error("resources/subscribe", uri="a://b") == -32601
         assert app.http("DELETE").status == 200
 
         owner = next(node for node in lab.nodes if node.pid() == first["node"])
