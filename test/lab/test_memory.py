@@ -209,4 +209,5 @@ def test_hostile_load_in_one_gibibyte():
 
 
 if __name__ == "__main__":
+    sys.argv = [word for word in sys.argv if word != "--thorough"]
     tap.main(globals())
