@@ -203,11 +203,27 @@ void callers_on_timer(struct world *w, uint64_t timer_id, uint64_t generation)
 	}
 }
 
+static bool has_only_partial_partitions(const struct plan *plan)
+{
+	for (size_t i = 0; i < plan->n; i++) {
+		if (plan->faults[i].kind != FAULT_PARTITION &&
+		    plan->faults[i].kind != FAULT_PARTITION_ONE_WAY)
+			return false;
+	}
+	return true;
+}
+
+/* A node that is degraded only by a partial partition serves all calls, through the leader. */
 static bool all_nodes_serving(const struct world *w)
 {
 	for (unsigned i = 0; i < w->n; i++) {
-		if (w->nodes[i].state != PROCESS_UP ||
-		    core_state(w->nodes[i].core) != CLUSTER_SERVING)
+		enum cluster_state state;
+
+		if (w->nodes[i].state != PROCESS_UP)
+			return false;
+		state = core_state(w->nodes[i].core);
+		if (state != CLUSTER_SERVING &&
+		    (state != CLUSTER_DEGRADED || !has_only_partial_partitions(&w->plan)))
 			return false;
 	}
 	return true;

@@ -94,8 +94,6 @@ def test_full_node_overflows():
 def test_leader_relays_calls():
     """calls reach their instance through the leader while the entry node and the owner are partitioned"""
     with BridgedCluster() as lab, lab.on_bridge():
-        if not lab.fabric.can_partition:
-            raise tap.Skip("network namespaces are not allowed here")
         owner, entry = lab.others(lab.ready().leader())
         at, via = lab.nodes.index(owner), lab.nodes.index(entry)
         client, large = RoamingClient(lab), "x" * 3_000_000
