@@ -271,12 +271,6 @@ class Serve(subprocess.Popen):
                          env={**os.environ, "TMPDIR": self.directory.name}, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         self.url = self.stdout.readline().split()[-1]
         self.wait_message("6 tools")
-        # That message comes from the first node to discover the tools. The others still have empty
-        # lists (doc/concepts/limitations.md), so go twice around the load balancer's rotation.
-        client = StdioClient(ERLMCP, "stdio", "--connect", self.url)
-        wait_until(lambda: all("remember" in str(client.request("tools/list")) for _ in range(6)), 30,
-                   "every node lists the tools")
-        client.close()
 
     def wait_message(self, words):
         """Return the next stderr line that contains `words`, skipping others such as stall warnings."""
