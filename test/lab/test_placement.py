@@ -84,11 +84,12 @@ def test_full_node_overflows():
     with Cluster() as lab:
         lab.settings["ERLMCP_UPSTREAM_PROCESSES_MAX"] = "1"
         holder = RoamingClient(lab.ready())
+        full = int(holder.texts(0, "count")[0].split()[0])
         held = holder.request(0, "tools/call", name="hold", arguments={})
-        wait_until(lab.file_named("holding").exists, 30, "the only process of node 0 is busy")
-        assert RoamingClient(lab).texts(0, "count") in (["1 1"], ["2 1"])
+        wait_until(lab.file_named("holding").exists, 30, "the only process of that node is busy")
+        assert RoamingClient(lab).texts(full, "count") in [[f"{node} 1"] for node in range(3) if node != full]
         lab.file_named("holding").unlink()
-        assert holder.listen(0, held)["result"]["content"][0]["text"] == "0 0"
+        assert holder.listen(0, held)["result"]["content"][0]["text"] == f"{full} 1"
 
 
 def test_leader_relays_calls():
