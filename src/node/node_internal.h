@@ -59,6 +59,7 @@ struct node_drain {
 	int64_t deadline_us;
 	bool transferring;         /* a leadership transfer is in progress */
 	int64_t transfer_until_us; /* end of the wait for the latest transfer; 0 before the first */
+	int64_t serving_us; /* when the stopping node was last seen to accept requests, or 0 */
 	bool logged_wait;
 };
 

@@ -15,9 +15,10 @@ enum {
 	CLOSE_TIMEOUT_S = 2,           /* a healthy backend closes in milliseconds */
 	TRANSFER_TIMEOUT_US = 1000000, /* longer than a transfer between healthy members takes */
 	EVAL_WAIT_US = 500000, /* lets `erlmcp eval "init:stop()."` reply, but bounds the wait */
-	STOP_POLL_MS = 10,     /* interval between checks while stopping */
-	DRAIN_POLL_MS = 200,   /* the same while draining without stopping */
-	EXIT_MARGIN_US = 15000000, /* time to exit after draining, requested from systemd */
+	FENCING_GRACE_US = 2000000, /* outlasts a stall or an election, but not a partition */
+	STOP_POLL_MS = 10,          /* interval between checks while stopping */
+	DRAIN_POLL_MS = 200,        /* the same while draining without stopping */
+	EXIT_MARGIN_US = 15000000,  /* time to exit after draining, requested from systemd */
 };
 
 static void on_closed_noop(void *arg)
@@ -109,21 +110,27 @@ static bool has_work(const struct drain_status *s)
 /* Return why a stopping node cannot wait for its calls any longer, or NULL if it can. */
 static const char *find_abort_reason(const struct node *n, int64_t now_us)
 {
-	enum status reason;
+	const struct node_drain *d = &n->drain;
 
-	if (core_rejects_requests(n->core, &reason))
+	/* A node that was serving when it was asked to stop does not give up its calls because it
+	 * is fenced for a moment. */
+	if (d->serving_us != now_us && (d->serving_us == 0 || !has_work(&d->status) ||
+	                                now_us - d->serving_us >= FENCING_GRACE_US))
 		return "this node is not serving";
 	if (n->http_watch.stalled)
 		return "the HTTP thread is stalled";
-	return now_us >= n->drain.deadline_us ? "drain_timeout has expired" : NULL;
+	return now_us >= d->deadline_us ? "drain_timeout has expired" : NULL;
 }
 
 /* Advance a graceful shutdown. Returns true when the components can be closed. */
 static bool advance_stop(struct node *n, int64_t now_us)
 {
 	struct node_drain *d = &n->drain;
+	enum status rejection;
 	const char *reason;
 
+	if (!core_rejects_requests(n->core, &rejection))
+		d->serving_us = now_us;
 	if ((n->jobs.n_total > 0 && now_us - d->since_us < EVAL_WAIT_US) ||
 	    (d->transferring && now_us < d->transfer_until_us))
 		return false;

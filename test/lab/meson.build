@@ -27,7 +27,7 @@ lab_tests = [
   ['mcp_failures', 'core', serial],
 
   ['calls', 'gateway', parallel],
-  ['drain', 'gateway', serial],
+  ['drain', 'gateway', parallel],
   ['differential', 'gateway', parallel],
   ['erlang', 'gateway', serial],
   ['examples', 'gateway', parallel],

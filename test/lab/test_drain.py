@@ -12,7 +12,9 @@ from test_gateway_nodes import RoamingClient
 
 import tap
 
-LONG = {"ERLMCP_DRAIN_TIMEOUT": "1h"}  # a node that waits for its deadline fails the test
+# A busy machine must not fence a node, which would end its drain.
+RELAXED = {"ERLMCP_DETECTION_MS": "1000", "ERLMCP_ELECTION_MS": "1000", "ERLMCP_PEER_IDLE_TIMEOUT_MS": "2000"}
+LONG = {**RELAXED, "ERLMCP_DRAIN_TIMEOUT": "1h"}  # a node that waits for its deadline fails the test
 
 
 def open_gate(lab, name):
@@ -102,7 +104,7 @@ def test_instance_moves_when_its_calls_finish():
 
 def test_drain_timeout_aborts_nothing():
     """after drain_timeout, waiting calls use the old instance, which exits before its replacement starts"""
-    with ThreadPoolExecutor() as pool, Cluster(state="cluster", ERLMCP_DRAIN_TIMEOUT="500ms").up() as lab:
+    with ThreadPoolExecutor() as pool, Cluster(state="cluster", ERLMCP_DRAIN_TIMEOUT="1", **RELAXED).up() as lab:
         client = RoamingClient(lab)
         first, owner = start_gated(lab, pool, client, lab.nodes[0], "write", "first")
         done = owner.run("erlmcp-admin", "drain")
@@ -144,7 +146,7 @@ def test_limits_of_waiting():
     """a second signal, the deadline and fencing each end the wait for a call that never finishes"""
     with ThreadPoolExecutor() as pool, Cluster(5, **LONG) as lab:
         signaled, expired, fenced, *rest = lab.nodes
-        expired.settings["ERLMCP_DRAIN_TIMEOUT"] = "300ms"
+        expired.settings["ERLMCP_DRAIN_TIMEOUT"] = "1"
         client = RoamingClient(lab.up())
         for node in (signaled, expired, fenced):
             start_gated(lab, pool, client, node, "program_write", f"stuck{node.host}")
