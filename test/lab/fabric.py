@@ -39,6 +39,21 @@ PR_SET_PDEATHSIG = 1
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
+def confine_lab_traffic(event, arguments):
+    """Refuse to connect to a lab address from a namespace that is not the lab's, where it is another host's."""
+    if event != "socket.connect" or not isinstance(arguments[1], tuple):
+        return
+    host = str(arguments[1][0])
+    if any(host.startswith(prefix) for prefix, _ in NETS.values()):
+        current = os.stat("/proc/thread-self/ns/net")
+        own = (os.path.join("/run/netns", name) for name in namespaces() if name.startswith("lab-"))
+        if not any(os.path.exists(path) and os.path.samestat(current, os.stat(path)) for path in own):
+            raise RuntimeError(f"{host} is reachable only inside the lab: use Lab.on_bridge()")
+
+
+sys.addaudithook(confine_lab_traffic)
+
+
 def run(*args, check=True, stdin=None, timeout=90):
     """Run a command to its end and return its output."""
     done = subprocess.run(args, input=stdin, capture_output=True, text=True, timeout=timeout)
