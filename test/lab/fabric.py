@@ -23,7 +23,9 @@ removes the namespaces left behind by killed runs.
 """
 
 import atexit
+import contextlib
 import ctypes
+import glob
 import os
 import re
 import shutil
@@ -46,9 +48,11 @@ def confine_lab_traffic(event, arguments):
     host = str(arguments[1][0])
     if any(host.startswith(prefix) for prefix, _ in NETS.values()):
         current = os.stat("/proc/thread-self/ns/net")
-        own = (os.path.join("/run/netns", name) for name in namespaces() if name.startswith("lab-"))
-        if not any(os.path.exists(path) and os.path.samestat(current, os.stat(path)) for path in own):
-            raise RuntimeError(f"{host} is reachable only inside the lab: use Lab.on_bridge()")
+        for path in glob.glob("/run/netns/lab-*"):
+            with contextlib.suppress(FileNotFoundError):  # another lab has just removed it
+                if os.path.samestat(current, os.stat(path)):
+                    return
+        raise RuntimeError(f"{host} is reachable only inside the lab: use Lab.on_bridge()")
 
 
 sys.addaudithook(confine_lab_traffic)
