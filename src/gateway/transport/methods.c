@@ -234,6 +234,7 @@ static const struct mcp_method methods[] = {
 	{"logging/setLevel",         RPC_REQUEST,      METHOD_SESSION_BASED, 0,                    handle_set_level,      0},
 	{"resources/subscribe",      RPC_REQUEST,      METHOD_SESSION_BASED, 0,                    handle_subscribe,      true},
 	{"resources/unsubscribe",    RPC_REQUEST,      METHOD_SESSION_BASED, 0,                    handle_subscribe,      false},
+	{"resources/subscribe",      RPC_REQUEST,      METHOD_SESSIONLESS,   0,                    handle_unknown,        0},
 	{"server/discover",          RPC_REQUEST,      METHOD_SESSIONLESS,   METHOD_TIMED,         handle_discover,       0},
 	{"subscriptions/listen",     RPC_REQUEST,      METHOD_SESSIONLESS,   0,                    handle_listen,         0},
 	{"tasks/get",                RPC_REQUEST,      METHOD_SESSIONLESS,   METHOD_TIMED,         handle_task,           TASKS_GET},
