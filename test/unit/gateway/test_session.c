@@ -33,17 +33,19 @@ TEST(session_read_includes_upstream_placement)
 	    .protocol = view("2025-11-25"), .capabilities = view("{}"), .principal = view("")};
 	const uint64_t process = 42;
 	struct mcp_session s;
+	uint8_t record[sizeof process + 1] = {0};
 	struct buf keys;
 
 	buf_init(&keys, SIZE_MAX);
 	put_key(&keys, MCP_KEY_LEVEL, "\4", 1);
-	put_key(&keys, MCP_KEY_PLACEMENT "files", &process, sizeof process);
+	memcpy(record, &process, sizeof process);
+	put_key(&keys, MCP_KEY_PLACEMENT "files", record, sizeof record);
 	buf_u8(&keys, 0);
 	assert_int_equal(buf_status(&keys), ST_OK);
 	session.keys = cursor_of(keys.base, keys.len);
 	assert_true(mcp_session_decode(&id, session, "", &s));
 	assert_int_equal(s.log_level, 4);
-	assert_int_equal(placement_stored_owner(session, &files), process);
+	assert_int_equal(placement_stored_owner(session, &files).process, process);
 	buf_close(&keys);
 }
 

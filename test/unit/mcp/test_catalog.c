@@ -186,8 +186,8 @@ TEST(common_schemas_are_portable)
 	    "{\"$defs\":{\"a/b\":{\"items\":{\"$ref\":\"#/$defs/a~1b\"}}}}",
 	    "{\"items\":{\"anyOf\":[{\"$ref\":\"#\"},{\"$ref\":\"#/items/anyOf/0\"}]}}",
 	    "{\"properties\":{\"id\":{\"type\":[\"string\",\"null\"],\"default\":{\"type\":1}}}}",
-	    "{\"pattern\":\"^(?!\\\\.)(?:[A-Za-z0-9_'+\\\\-\\\\.]*?)@\\\\d{2,}|[\\\\w.-]+\\\\p{L}$"
-	    "\"}",
+	    ("{\"pattern\":\"^(?!\\\\.)(?:[A-Za-z0-9_'+\\\\-\\\\.]*?)@\\\\d{2,}|[\\\\w.-]+\\\\p{L}$"
+	     "\"}"),
 	};
 
 	for (size_t i = 0; i < sizeof schemas / sizeof schemas[0]; i++) {
