@@ -167,6 +167,8 @@ void check_on_transient_fault(struct node *node);
 
 /* Record the invocation of a client operation, for the linearizability and object checkers. */
 void check_on_invoke(struct world *w, const struct op *op);
+/* Record that an attempt of op is being sent to op->node. */
+void check_on_attempt(struct world *w, const struct op *op);
 
 /* Verify the reply to a client's read or write at the moment the node sends it. */
 void check_reply(struct node *node, const struct op *reply);

@@ -131,6 +131,14 @@ static void check_value(struct world *w, const struct op *op)
 		check_present(w, op);
 }
 
+void check_on_attempt(struct world *w, const struct op *op)
+{
+	struct node_watch *watch = &w->checks->watches[op->node];
+
+	if (watch->unserved_us == 0)
+		watch->unserved_us = w->now_us;
+}
+
 void check_op_outcome(struct world *w, const struct op *op)
 {
 	struct node_watch *watch = &w->checks->watches[op->node];
@@ -146,6 +154,7 @@ void check_op_outcome(struct world *w, const struct op *op)
 	if (op->outcome != OUTCOME_OK)
 		return;
 	watch->ok_us = w->now_us;
+	watch->unserved_us = 0;
 	if (w->settled_us > 0 && op->invoked_us >= w->settled_us)
 		watch->ops_ok++;
 	check_not_stale(w, op);

@@ -95,6 +95,7 @@ struct node_watch {
 	unsigned unchanged;    /* loop iterations in which digest_index did not advance */
 	int64_t last_fault_us; /* last time a fault affected it */
 	int64_t ok_us;         /* last time it served a client successfully */
+	int64_t unserved_us;   /* first request since then, or 0 if there has been none */
 	uint64_t boot;
 	uint64_t raft_id;
 	uint64_t ops_ok;           /* successful operations since the cluster recovered */

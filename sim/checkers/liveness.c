@@ -9,6 +9,7 @@
 #include "sim/workloads/operator.h"
 
 enum { SERVE_DEADLINE_US = 5000000 }; /* a healthy majority must serve a client within this time */
+enum { REQUEST_DEADLINE_US = 1000000 }; /* it had the chance to if a request is this old */
 
 /* Return true if the node is running and free of faults. A connection flood does not count as a
  * fault, because the node must withstand it. */
@@ -95,16 +96,26 @@ bool liveness_can_elect(struct world *w)
 	return w->checks->clique != 0 && eligible >= e.quorum;
 }
 
+/* All clients may be waiting for a node outside the majority, so it must have had a request. */
 static void check_available(struct world *w)
 {
 	struct checks *k = w->checks;
+	bool requested = false;
 
 	if (k->clique == 0 || w->now_us - k->clique_us < SIM_SETTLED_US)
 		return;
 	for (unsigned i = 0; i < w->n; i++) {
-		if ((k->clique >> i & 1) && w->now_us - k->watches[i].ok_us < SERVE_DEADLINE_US)
+		const struct node_watch *watch = &k->watches[i];
+
+		if ((k->clique >> i & 1) == 0)
+			continue;
+		if (w->now_us - watch->ok_us < SERVE_DEADLINE_US)
 			return;
+		requested = requested || (watch->unserved_us != 0 &&
+		                          w->now_us - watch->unserved_us >= REQUEST_DEADLINE_US);
 	}
+	if (!requested)
+		return;
 	world_fail(w, CHECK_AVAILABLE,
 	           "nodes in mask %x have been fault-free for %" PRId64
 	           " ms but have served no client for %d ms",

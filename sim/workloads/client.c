@@ -287,6 +287,7 @@ static void send_attempt(struct world *w, struct op *op, unsigned index)
 	assert(a != NULL);
 	op->node = index;
 	op->attempts++;
+	check_on_attempt(w, op);
 	*a = (struct attempt){.world = w, .node = node, .op = op->id, .number = op->attempts};
 	world_hash_event(w, 400, op->id, index);
 	world_trace(w, node, "ask", "%s %s (operation %" PRIu64 ", client %u, attempt %u)",
