@@ -58,7 +58,7 @@ static const struct api_help help_entries[] = {
      "erlmcp_cluster_membership:change().", ""},
     {"erlmcp_cluster_membership", "bootstrap",
      "Use this at first startup if some of the expected members will never start.",
-     "erlmcp_cluster_membership:bootstrap(['erlmcp@node1','erlmcp@node2']).",
+     "erlmcp_cluster_membership:bootstrap(['erlmcp@a','erlmcp@b']).",
      "RB-010, Prerequisites"},
     {"erlmcp_backup", "create", "Restore the backup with `erlmcp-admin restore`.",
      "erlmcp_backup:create(\"/var/backups/erlmcp.backup\").", ""},
