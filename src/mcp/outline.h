@@ -22,9 +22,10 @@ struct rpc_outline {
 	bool has_version; /* "jsonrpc" */
 	bool has_method;
 	bool has_outcome; /* "result" or "error" */
+	bool closed;      /* the first object has ended */
 
 	/* The remaining fields are private. */
-	bool in_string, escaped, closed;
+	bool in_string, escaped;
 	size_t depth;
 	size_t member_len, id_len;
 	uint8_t member[RPC_OUTLINE_MEMBER_MAX];

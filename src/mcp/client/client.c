@@ -248,6 +248,8 @@ void client_notify(struct mcp_client *c, const char *method, json_t *params)
 
 	buf_init(&text, SIZE_MAX);
 	rpc_put_request(&text, NULL, method, json_incref(params));
+	c->recent_notifications++;
+	c->last_id_before_notification = c->last_id;
 	client_send(c, &message, &text);
 	json_decref(params);
 }
@@ -466,9 +468,7 @@ static void complete_request(struct mcp_client *c, int64_t now_ms, struct reques
 		c->ping_pending = false;
 }
 
-/* Return the number in an ID or progress token that this client issued, or 0. Some servers echo 7
- * as 7.0 or "7", which the official clients accept. */
-static uint64_t read_own_id(const json_t *id)
+uint64_t client_read_own_id(const json_t *id)
 {
 	const char *text = json_string_value(id);
 	double number = 0;
@@ -490,11 +490,13 @@ static void reject_response(struct mcp_client *c, int64_t now_ms, uint64_t id, c
 /* Complete the matching request. Unsolicited and duplicate responses are ignored. */
 static void handle_response(struct mcp_client *c, int64_t now_ms, const struct rpc_message *m)
 {
-	struct request *r = find_request_by_id(c, read_own_id(m->id));
+	struct request *r = find_request_by_id(c, client_read_own_id(m->id));
 	json_t *result;
 
 	if (r == NULL)
 		return;
+	if (r->id > c->last_id_before_notification)
+		c->recent_notifications = 0;
 	if (m->result != NULL && !payload_is_object(m->result)) {
 		reject_response(c, now_ms, r->id, "result must be an object");
 		return;
@@ -659,7 +661,7 @@ static void extend_deadline(const struct mcp_client *c, struct request *r, int64
 static void handle_progress(struct mcp_client *c, int64_t now_ms, const struct rpc_message *m)
 {
 	struct request *r =
-	    client_find_request(c, read_own_id(json_object_get(m->params, "progressToken")));
+	    client_find_request(c, client_read_own_id(json_object_get(m->params, "progressToken")));
 	double progress;
 
 	if (r == NULL || r->kind != REQUEST_CALL ||
@@ -708,17 +710,22 @@ static void reject_response_later(struct request *r, int64_t now_ms, const char 
 }
 
 /* A response without a readable ID answers one of the pending requests. It is the one that remains
- * when the others have been answered. */
+ * when the others have been answered, unless the transport knows which. */
 static void reject_unattributed_response(struct mcp_client *c, int64_t now_ms, const char *reason)
 {
 	struct queue *pos;
 	struct queue *next;
 
+	if (c->origin != 0) {
+		reject_response_later(client_find_request(c, c->origin), now_ms, reason);
+		return;
+	}
 	c->unattributed_responses++;
 	QUEUE_EACH (pos, next, &c->requests) {
 		struct request *r = CONTAINER_OF(pos, struct request, link);
 
-		if (r->kind == REQUEST_LISTEN || r->rejection != NULL)
+		if (r->kind == REQUEST_LISTEN || r->rejection != NULL ||
+		    (r->kind == REQUEST_CALL && c->state == CLIENT_INITIALIZING))
 			continue;
 		reject_response_later(r, now_ms, reason);
 		r->is_candidate = true;
@@ -755,32 +762,101 @@ static void reject_message(struct mcp_client *c, int64_t now_ms, struct rpc_outl
 	if (outline->has_method) {
 		if (is_message && id != NULL && !json_is_null(id))
 			send_error(c, id, RPC_INVALID_REQUEST, reason);
-	} else if (is_message && id == NULL && outline->has_outcome) {
+	} else if (is_message && (id == NULL || json_is_null(id)) && outline->has_outcome) {
 		reject_unattributed_response(c, now_ms, reason);
 	} else if (is_message) {
-		reject_response(c, now_ms, read_own_id(id), reason);
+		reject_response(c, now_ms, client_read_own_id(id), reason);
 	} else if (outline->has_outcome) {
-		reject_response_later(find_request_by_id(c, read_own_id(id)), now_ms, reason);
+		reject_response_later(find_request_by_id(c, client_read_own_id(id)), now_ms,
+		                      reason);
 	}
 	json_decref(id);
+}
+
+/* Handle a complete response whose ID is null or missing. The reason omits the error's message,
+ * which may be meant for another client of a shared upstream. */
+static void reject_response_without_id(struct mcp_client *c, int64_t now_ms, const json_t *error)
+{
+	const json_int_t code = json_integer_value(json_object_get(error, "code"));
+	char reason[RPC_REASON_MAX] = "the response has no request ID";
+
+	if (c->origin == 0 && c->recent_notifications > 0 && code != RPC_PARSE_ERROR) {
+		c->recent_notifications--;
+		return;
+	}
+	if (code == RPC_PARSE_ERROR)
+		(void)snprintf(reason, sizeof reason,
+		               "the upstream reported a parse error without a request ID");
+	else if (code != 0)
+		(void)snprintf(reason, sizeof reason,
+		               "error %" JSON_INTEGER_FORMAT " has no request ID", code);
+	reject_unattributed_response(c, now_ms, reason);
+}
+
+/* Follow a JSON object that spans several lines, and fail the request if it is a response. */
+static void track_multiline(struct mcp_client *c, int64_t now_ms, struct bytes_view line)
+{
+	struct rpc_outline *o = &c->multiline;
+	const bool begins = line.len > 0 && line.at[0] == '{';
+	json_t *id;
+
+	if (!begins && !c->in_multiline)
+		return;
+	if (begins)
+		*o = (struct rpc_outline){0};
+	rpc_outline_feed(o, line);
+	c->in_multiline = !o->closed;
+	if (begins || !o->closed)
+		return;
+	id = rpc_outline_finish(o);
+	if (o->has_version && o->has_outcome && !o->has_method) {
+		if (id == NULL || json_is_null(id))
+			reject_response_without_id(c, now_ms, NULL);
+		else
+			reject_response_later(
+			    find_request_by_id(c, client_read_own_id(id)), now_ms,
+			    "it spans several lines; write each message on one line");
+	}
+	json_decref(id);
+}
+
+/* Quote the text before the first brace. It comes last and ends at the first non-ASCII byte, so
+ * that it remains valid UTF-8 and a secret that is cut off can still be redacted. */
+static void describe_prefix(struct bytes_view line, char ret[MCP_CLIENT_REASON_MAX])
+{
+	static const char intro[] = "other output precedes it on the same line: ";
+	size_t len = sizeof intro - 1;
+
+	memcpy(ret, intro, len);
+	for (size_t i = 0; i < line.len && i < 100 && line.at[i] != '{' && line.at[i] < 0x7f; i++)
+		ret[len++] = (char)(line.at[i] < ' ' ? '?' : line.at[i]);
+	ret[len] = '\0';
 }
 
 /* `root` is the parsed line, or NULL if it is not JSON. */
 static void reject_line(struct mcp_client *c, int64_t now_ms, struct bytes_view line,
                         const json_t *root, const char *reason)
 {
-	const json_t *code = json_object_get(json_object_get(root, "error"), "code");
+	const json_t *id = json_object_get(root, "id");
+	const json_t *error = json_object_get(root, "error");
+	char prefix_reason[MCP_CLIENT_REASON_MAX];
 	struct rpc_outline outline = {0};
 
 	rpc_outline_feed(&outline, line);
-	/* Other errors without an ID may answer a notification, so they say nothing about a call.
-	 */
-	if (json_integer_value(code) == RPC_PARSE_ERROR &&
-	    json_is_null(json_object_get(root, "id")))
-		reject_unattributed_response(
-		    c, now_ms, "the upstream reported a parse error without a request ID");
-	else if (!json_is_object(root) || json_object_get(root, "id") != NULL)
+	if (root == NULL && outline.has_prefix) {
+		describe_prefix(line, prefix_reason);
+		reason = prefix_reason;
+	}
+	if (!json_is_object(root) || (id != NULL && !json_is_null(id)))
 		reject_message(c, now_ms, &outline, reason);
+	else if (json_object_get(root, "jsonrpc") != NULL &&
+	         json_object_get(root, "method") == NULL &&
+	         (error != NULL || json_object_get(root, "result") != NULL))
+		reject_response_without_id(c, now_ms, error);
+	track_multiline(c, now_ms, line);
+	/* reject_message() has dealt with a response that is recognizable from its first line. */
+	if (outline.has_version && outline.has_outcome)
+		c->in_multiline = false;
 	if (c->state != CLIENT_FAILED)
 		handle_invalid_line(c, (const char *)line.at, line.len);
 }
@@ -794,6 +870,7 @@ static bool handle_message(struct mcp_client *c, int64_t now_ms, json_t *value,
 	if (rpc_decode(value, &m, ret_error) != ST_OK)
 		return false;
 	c->invalid_lines = 0;
+	c->in_multiline = false;
 	c->ping_pending = false;
 	if (m.kind == RPC_RESPONSE)
 		handle_response(c, now_ms, &m);

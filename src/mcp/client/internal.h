@@ -6,6 +6,7 @@
 #include "base/queue.h"
 #include "mcp/client/client.h"
 #include "mcp/client/lists.h"
+#include "mcp/outline.h"
 
 enum client_state { CLIENT_INITIALIZING, CLIENT_READY, CLIENT_FAILED };
 enum request_kind {
@@ -76,6 +77,14 @@ struct mcp_client {
 	struct queue outgoing;               /* messages not yet returned to the caller */
 	struct queued_message *sending;      /* message last returned to the caller; owned */
 
+	/* Some servers answer notifications, necessarily without an ID. This many such responses
+	 * can still arrive, until a request with an ID above last_id_before_notification is
+	 * answered. */
+	size_t recent_notifications;
+	uint64_t last_id_before_notification;
+	bool in_multiline;            /* an earlier line began a JSON object that has not ended */
+	struct rpc_outline multiline; /* that object */
+
 	struct mcp_list lists[MCP_LISTS];
 
 	uint64_t listen_handle;  /* the active subscriptions/listen request, or 0 */
@@ -87,6 +96,10 @@ struct mcp_client {
  * NULL: if allocation fails, the event is dropped and a dummy is returned. */
 struct mcp_client_event *client_emit_event(struct mcp_client *c, enum mcp_client_event_type type,
                                            json_t *value);
+
+/* Return the number in an ID or progress token that this client issued, or 0. Some servers echo 7
+ * as 7.0 or "7", which the official clients accept. */
+uint64_t client_read_own_id(const json_t *id);
 
 /* Send a request, or queue it until the handshake completes. Takes ownership of `params`. Returns
  * the request's handle, or 0 if allocation fails. */

@@ -245,7 +245,9 @@ TEST(debug_copy_of_a_response_does_not_fail_its_call)
 	(void)server_sends(&s, "sending " RESULT("2", ""));
 	(void)server_sends(&s, "no newline" RESULT("3", ""));
 	assert_string_equal(server_sends(&s, RESULT("2", "")), "< answers 2 {}\n");
-	assert_non_null(strstr(advance(&s, MCP_CLIENT_REJECTION_DELAY_MS), "< lost 3 upstream"));
+	assert_non_null(strstr(advance(&s, MCP_CLIENT_REJECTION_DELAY_MS),
+	                       "< lost 3 upstream response rejected: other output precedes it on "
+	                       "the same line: no newline\n"));
 	fixture_close(&s);
 }
 
@@ -263,6 +265,74 @@ TEST(response_without_a_readable_id_fails_the_call_that_remains)
 	assert_non_null(
 	    strstr(advance(&s, 1), "< lost 3 upstream response rejected: invalid JSON"));
 	assert_string_equal(server_sends(&s, RESULT("4", "")), "< answers 4 {}\n");
+	fixture_close(&s);
+}
+
+#define ERROR_WITHOUT_ID "{\"jsonrpc\":\"2.0\",\"id\":null,\"error\":{\"code\":-32603}}"
+
+/* Send each line of `output` while one call is pending, and return the events after the delay. */
+static const char *call_outcome_after(const char *output)
+{
+	const char *trace;
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	(void)call_tool(&s);
+	(void)server_sends(&s, RESULT("2", ""));
+	(void)call_tool(&s);
+	for (const char *end; (end = strchr(output, '\n')) != NULL; output = end + 1)
+		mcp_client_feed_line(s.c, s.now_ms, output, (size_t)(end - output));
+	(void)drain_trace(&s);
+	trace = advance(&s, MCP_CLIENT_REJECTION_DELAY_MS);
+	fixture_close(&s);
+	return trace;
+}
+
+TEST(null_ids_and_multiline_responses_fail_the_call_but_log_lines_do_not)
+{
+	static const struct {
+		const char *output;
+		const char *reason; /* NULL if the call continues */
+	} cases[] = {
+	    {ERROR_WITHOUT_ID "\n", "error -32603 has no request ID"},
+	    {"{\"jsonrpc\":\"2.0\",\"error\":{\"code\":1}}\n", "error 1 has no request ID"},
+	    {RESULT("null", "") "\n", "the response has no request ID"},
+	    {"{\n\"jsonrpc\":\"2.0\",\n\"result\":{\"a\":[\n  {}\n]},\n\"id\":3\n}\n",
+	     "several lines"},
+	    {"{ junk\n{\n \"jsonrpc\":\"2.0\",\n \"id\":3,\n \"result\":{}\n}\n", "several lines"},
+	    {"{\n\"jsonrpc\":\"2.0\",\"id\":3,\"result\":{}\n}\n" RESULT("3", "") "\n", NULL},
+	    {"{\n\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"tools/call\"\n}\n", NULL},
+	    {"{\"error\":\"oops\"}\n{\"id\":null,\"result\":1}\n{\n\"id\":3,\"error\":1\n}\n",
+	     NULL},
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		const char *trace = call_outcome_after(cases[i].output);
+
+		if (cases[i].reason == NULL)
+			assert_string_equal(trace, "");
+		else
+			assert_non_null(strstr(trace, cases[i].reason));
+	}
+}
+
+TEST(response_without_an_id_spares_calls_that_it_does_not_answer)
+{
+	const struct mcp_incoming over_http = {
+	    .text = {(const uint8_t *)ERROR_WITHOUT_ID, sizeof ERROR_WITHOUT_ID - 1},
+	    .origin_id = 3};
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	(void)call_tool(&s);
+	(void)server_sends(&s, ERROR_WITHOUT_ID); /* answers notifications/initialized */
+	(void)call_tool(&s);
+	mcp_client_feed_message(s.c, s.now_ms, &over_http);
+	(void)drain_trace(&s);
+	assert_string_equal(
+	    advance(&s, MCP_CLIENT_REJECTION_DELAY_MS),
+	    "< lost 3 upstream response rejected: error -32603 has no request ID\n");
+	assert_string_equal(advance(&s, 1), "");
 	fixture_close(&s);
 }
 
@@ -519,6 +589,8 @@ int main(void)
 	    cmocka_unit_test(progress_extends_the_deadline_up_to_a_maximum),
 	    cmocka_unit_test(debug_copy_of_a_response_does_not_fail_its_call),
 	    cmocka_unit_test(response_without_a_readable_id_fails_the_call_that_remains),
+	    cmocka_unit_test(null_ids_and_multiline_responses_fail_the_call_but_log_lines_do_not),
+	    cmocka_unit_test(response_without_an_id_spares_calls_that_it_does_not_answer),
 	    cmocka_unit_test(input_responses_use_the_server_request_id),
 	    cmocka_unit_test(calls_and_handshake_time_out),
 	    cmocka_unit_test(unresponsive_server_fails_after_ping_timeout),
