@@ -244,9 +244,11 @@ enum status transport_open_http(struct upstream *up, const struct transport_ops 
 	if (st == ST_OK && up->set->pool == NULL)
 		st = http_pool_open(up->set->loop, &up->set->pool);
 	if (st == ST_OK) {
+		const struct credentials_config *auth = credentials_config(up->credentials);
 		const struct mcp_http_config config = {
 		    .url = up->url,
 		    .kind = up->kind,
+		    .renews_token = auth->token_file != NULL || auth->token_url != NULL,
 		    .http_id_base = http_pool_attach(up->set->pool, &ht->user, &user)};
 
 		*ht = (struct http_transport){

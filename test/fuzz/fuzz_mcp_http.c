@@ -156,8 +156,8 @@ static void apply_line(struct fuzz_state *fs, char *line)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	const struct mcp_http_config config = {.url = "http://a/mcp",
-	                                       .kind = (enum mcp_http_kind)(size % 3)};
+	const struct mcp_http_config config = {
+	    .url = "http://a/mcp", .renews_token = true, .kind = (enum mcp_http_kind)(size % 3)};
 	char *text = calloc(1, size + 1);
 	struct fuzz_state fs = {.now_ms = 1000};
 	char *rest;

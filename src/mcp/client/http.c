@@ -11,6 +11,7 @@
 #include "base/prng.h"
 #include "base/queue.h"
 #include "mcp/client/client.h"
+#include "mcp/client/http_errors.h"
 #include "mcp/headers.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/protocol.h"
@@ -87,6 +88,7 @@ struct queued_action {
 struct mcp_http {
 	enum mcp_http_kind kind;
 	bool cluster;         /* see struct mcp_http_config */
+	bool renews_token;    /* see struct mcp_http_config */
 	size_t message_max;   /* bytes per message from the server */
 	uint64_t key_prefix;  /* of idempotency keys */
 	uint64_t last_seq;    /* number of requests so far */
@@ -135,6 +137,12 @@ static bool http_message_is_resumable(const struct http_message *m)
 {
 	return http_message_has_event_id(m) && !m->modern && !m->is_initialize &&
 	       mcp_header_value_is_safe(m->sse.last_id);
+}
+
+/* Whether the body of the current response carries the ID of `m`, which may then have run. */
+static bool response_has_id(const struct http_message *m)
+{
+	return http_error_has_id(buf_view(&m->response_body), m->id);
 }
 
 /* Whether someone is waiting for `m` to finish. */
@@ -589,6 +597,7 @@ enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
 	h->kind = config->kind;
 	h->last_http_id = config->http_id_base;
 	h->cluster = config->cluster;
+	h->renews_token = config->renews_token;
 	h->message_max = config->cluster ? SSE_DATA_MAX : MCP_CLIENT_LINE_MAX;
 	h->random.state = config->http_id_base ^ config->seed;
 	h->key_prefix = prng_next(&h->random);
@@ -863,17 +872,6 @@ static bool cluster_handle_status(struct mcp_http *h, struct http_message *m)
 
 /* --- Error responses ------------------------------------------------------------------------- */
 
-static void format_http_error(unsigned code, char ret[MCP_HTTP_REASON_MAX])
-{
-	const char *hint = code == 401   ? ": the upstream rejected the configured credentials"
-	                   : code == 403 ? ": the configured credentials do not permit this request"
-	                   : code == 404 ? ": there is no MCP server at this URL"
-	                   : code / 100 == 3 ? ": redirect not followed; configure the final URL"
-	                                     : "";
-
-	(void)snprintf(ret, MCP_HTTP_REASON_MAX, "HTTP %u%s", code, hint);
-}
-
 /* Whether an error response indicates that an upstream's session has expired. Many servers return
  * 400 instead of the specified 404. */
 static bool is_session_expired(const struct mcp_http *h, unsigned code, const char *message)
@@ -884,39 +882,17 @@ static bool is_session_expired(const struct mcp_http *h, unsigned code, const ch
 	                         strcasestr(message, "initialized") != NULL)));
 }
 
-/* Whether the transport rejected the request before dispatching it. Only the 404 of the
- * specification and the exact wording of the SDKs show that. A response that carries the ID of a
- * mutating call may come from the tool, whatever its status and text. */
-static bool is_session_rejection(const struct http_message *m, const json_t *body,
-                                 const char *message)
-{
-	static const char prefix[] = "Bad Request: ";
-
-	if (m->is_mutating && json_equal(json_object_get(body, "id"), m->id) == 1)
-		return false;
-	if (m->status_code == 404)
-		return true;
-	if (message == NULL)
-		return false;
-	if (strncasecmp(message, prefix, sizeof prefix - 1) == 0)
-		message += sizeof prefix - 1;
-	return strcasecmp(message, "No valid session ID provided") == 0 ||
-	       strcasecmp(message, "Invalid or missing session ID") == 0 ||
-	       strcasecmp(message, "Server not initialized") == 0;
-}
-
 /* Whether a mutating call may have run although its HTTP status is not 2xx. This includes 503,
  * which proxies such as Envoy return when the backend connection drops in mid-request. */
 static bool is_outcome_unknown(const struct http_message *m, const json_t *body)
 {
-	const bool is_server_response =
-	    m->status_code == 500 &&
-	    json_is_string(json_object_get(json_object_get(body, "error"), "message")) &&
-	    json_equal(json_object_get(body, "id"), m->id) == 1;
+	const bool has_id = response_has_id(m);
+	const bool has_error =
+	    json_is_string(json_object_get(json_object_get(body, "error"), "message"));
 
-	if (!m->is_mutating || is_server_response)
+	if (!m->is_mutating || (m->status_code == 500 && has_id && has_error))
 		return false;
-	return may_have_started(m) ||
+	return may_have_started(m) || (has_id && !has_error) ||
 	       (m->status_code / 100 != 4 && !redirects_request(m->status_code));
 }
 
@@ -952,18 +928,19 @@ static void report_http_error(struct mcp_http *h, struct http_message *m, const 
 	const json_t *error = json_object_get(body, "error");
 	const char *message = json_string_value(json_object_get(error, "message"));
 	const bool unknown = is_outcome_unknown(m, body);
+	const bool has_message = message != NULL && (m->status_code != 401 || response_has_id(m));
 	char reason[MCP_HTTP_REASON_MAX];
 
-	if (!unknown && message != NULL && m->id != NULL && m->status_code != 401) {
+	if (!unknown && has_message && m->id != NULL) {
 		deliver_rpc_error(h, m, error);
 		return;
 	}
-	if (message != NULL && m->status_code != 401)
+	if (has_message)
 		(void)snprintf(reason, sizeof reason, "HTTP %u: %.400s", m->status_code, message);
 	else if (h->cluster) /* the bridge adds its own hints */
 		(void)snprintf(reason, sizeof reason, "HTTP %u", m->status_code);
 	else
-		format_http_error(m->status_code, reason);
+		http_error_describe(m->status_code, reason);
 	http_message_fail(h, m, reason,
 	                  !unknown && (m->status_code < 500 || m->status_code == 503));
 }
@@ -975,8 +952,10 @@ static void handle_error_response(struct mcp_http *h, struct http_message *m)
 	const char *message = json_string_value(json_object_get(error, "message"));
 
 	if (is_session_expired(h, m->status_code, message)) {
-		mcp_http_fail(h, is_session_rejection(m, root, message) ? m : NULL,
-		              "the upstream session has expired");
+		const bool rejected = http_error_is_unknown_session(m->status_code, message) &&
+		                      !(m->is_mutating && response_has_id(m));
+
+		mcp_http_fail(h, rejected ? m : NULL, "the upstream session has expired");
 	} else if (should_try_legacy_sse(h, m,
 	                                 json_integer_value(json_object_get(error, "code")))) {
 		(void)snprintf(h->initialize_error, sizeof h->initialize_error, "HTTP %u: %.400s",
@@ -1019,7 +998,7 @@ static void handle_server_stream_end(struct mcp_http *h, struct http_message *m,
 	                      m->status_code != 429;
 	char reason[MCP_HTTP_REASON_MAX];
 
-	format_http_error(m->status_code, reason);
+	http_error_describe(m->status_code, reason);
 	if (h->kind == MCP_HTTP_LEGACY_SSE) {
 		mcp_http_fail(h, NULL,
 		              h->initialize_error[0] != '\0' && !h->had_server_stream
@@ -1178,10 +1157,13 @@ bool mcp_http_on_complete(struct mcp_http *h, int64_t now_ms, uint64_t http_id, 
 		http_message_free(h, m);
 	} else if (h->cluster) {
 		cluster_on_complete(h, m, interrupted, sent);
-	} else if (m->redirected) {
+	} else if (m->redirected && !(m->is_mutating && response_has_id(m))) {
 		m->redirects++;
-	} else if (failure == NULL && m->status_code == 401 && !m->auth_retried) {
+	} else if (failure == NULL && m->status_code == 401 && h->renews_token &&
+	           !m->auth_retried) {
 		m->auth_retried = true;
+		if (response_has_id(m))
+			handle_error_response(h, m); /* only later requests use the new token */
 		mcp_http_queue_action(h, &(struct mcp_http_action){.type = MCP_HTTP_UNAUTHORIZED});
 	} else if (m->is_server_stream) {
 		handle_server_stream_end(h, m, failure);

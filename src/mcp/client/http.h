@@ -59,7 +59,8 @@ struct mcp_http_config {
 	 * neither an outage nor an expired session closes the transport. Redirects are not
 	 * followed. */
 	bool cluster;
-	uint64_t seed; /* for a cluster, a random number that makes idempotency keys unique */
+	bool renews_token; /* the caller can obtain another token after MCP_HTTP_UNAUTHORIZED */
+	uint64_t seed;     /* for a cluster, a random number that makes idempotency keys unique */
 };
 
 /* What the caller of mcp_http_next_action() must do or take note of. Comments refer to the fields
@@ -73,7 +74,9 @@ enum mcp_http_action_type {
 	MCP_HTTP_START_REQUEST, /* Start the HTTP request http_id. */
 	MCP_HTTP_ABORT_REQUEST, /* Abort the HTTP request http_id and report no more events for it.
 	                         */
-	MCP_HTTP_UNAUTHORIZED,  /* The server returned 401. The request will be retried once. */
+	/* Only with renews_token: the server returned 401, so renew the token. The request is
+	 * retried once, unless the response carried its ID. */
+	MCP_HTTP_UNAUTHORIZED,
 	/* Cluster only: the session has expired. Send initialize before taking the next action.
 	 * Pending requests then continue in the new session where that is safe. */
 	MCP_HTTP_SESSION_EXPIRED,

@@ -140,13 +140,19 @@ static const char *fail_request(struct fixture *s, uint64_t request_id, bool sen
 	"\"capabilities\":{}}}"
 #define SESSION "Mcp-Session-Id: s\n"
 
-static void fixture_open(struct fixture *s, enum mcp_http_kind kind)
+static void fixture_open_with(struct fixture *s, enum mcp_http_kind kind, bool renews_token)
 {
-	const struct mcp_http_config config = {.url = "http://a/mcp", .kind = kind};
+	const struct mcp_http_config config = {
+	    .url = "http://a/mcp", .kind = kind, .renews_token = renews_token};
 
 	*s = (struct fixture){.now_ms = 100000};
 	buf_init(&s->trace, SIZE_MAX);
 	assert_int_equal(mcp_http_new(&config, s->now_ms, &s->h), ST_OK);
+}
+
+static void fixture_open(struct fixture *s, enum mcp_http_kind kind)
+{
+	fixture_open_with(s, kind, true);
 }
 
 /* Complete the MCP handshake, and assert that the transport then opens the standalone GET
@@ -352,6 +358,51 @@ TEST(http_errors_are_reported_with_a_reason)
 	fixture_close(&s);
 }
 
+#define TOOL_ERROR(id)                                                                             \
+	"{\"jsonrpc\":\"2.0\",\"id\":" id ",\"error\":{\"code\":7,\"message\":\"no\",\"data\":[1]" \
+	"}}"
+
+TEST(response_with_the_id_of_a_call_is_never_followed_by_a_resend)
+{
+	const struct mcp_http_headers redirect = {
+	    .status_code = 307, .content_type = "", .session_id = "", .location = "/mcp"};
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	(void)client_sends(&s, CALL("2") "\n");
+	assert_string_equal(respond(&s, 4, 401, TOOL_ERROR("2")),
+	                    "< says " TOOL_ERROR("2") "\n< denied\n");
+	(void)client_sends(&s, CALL("3") "\n");
+	assert_string_equal(respond(&s, 5, 401, TOOL_ERROR("\"3\"")),
+	                    "< says " TOOL_ERROR("3") "\n< denied\n");
+	(void)client_sends(&s, CALL("4") "\n");
+	assert_string_equal(respond(&s, 6, 400, RESULT("4")), "< loses 4 HTTP 400\n");
+	(void)client_sends(&s, CALL("5") "\n");
+	mcp_http_on_headers(s.h, s.now_ms, 7, &redirect);
+	feed_body(&s, 7, TOOL_ERROR("5"));
+	mcp_http_on_complete(s.h, s.now_ms, 7, NULL, true);
+	assert_string_equal(drain_trace(&s), "< says " TOOL_ERROR("5") "\n");
+	(void)client_sends(&s, CALL("6") "\n");
+	assert_string_equal(respond(&s, 8, 404, TOOL_ERROR("6.0")),
+	                    "< ends the upstream session has expired\n");
+	fixture_close(&s);
+}
+
+TEST(status_401_is_final_with_static_credentials)
+{
+	struct fixture s;
+
+	fixture_open_with(&s, MCP_HTTP_STREAMABLE, false);
+	run_handshake(&s);
+	(void)client_sends(&s, CALL("2") "\n");
+	assert_string_equal(
+	    respond(&s, 4, 401, ""),
+	    "< loses 2 undone HTTP 401: the upstream rejected the configured credentials\n");
+	(void)client_sends(&s, CALL("3") "\n");
+	assert_string_equal(respond(&s, 5, 401, TOOL_ERROR("3")), "< says " TOOL_ERROR("3") "\n");
+	fixture_close(&s);
+}
+
 TEST(only_same_origin_redirects_are_followed)
 {
 	static const struct {
@@ -523,6 +574,8 @@ int main(void)
 	    cmocka_unit_test(headers_and_read_only_flag_apply_to_every_attempt_of_one_call),
 	    cmocka_unit_test(all_forms_of_session_loss_close_the_transport),
 	    cmocka_unit_test(http_errors_are_reported_with_a_reason),
+	    cmocka_unit_test(response_with_the_id_of_a_call_is_never_followed_by_a_resend),
+	    cmocka_unit_test(status_401_is_final_with_static_credentials),
 	    cmocka_unit_test(only_same_origin_redirects_are_followed),
 	    cmocka_unit_test(transport_falls_back_to_legacy_sse),
 	    cmocka_unit_test(standalone_stream_resumes_from_last_event_id),
