@@ -1,9 +1,11 @@
 #include "upstream/secrets.h"
 
 #include <ctype.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "mcp/payload.h"
 #include "upstream/internal.h"
@@ -14,6 +16,9 @@ enum {
 	UNNAMED_SECRET_MIN = 8, /* for any other substituted value */
 	TRUNCATED_MIN = 4,      /* for the beginning of a secret at the end of a text */
 };
+
+/* A diagnostic often quotes a JSON document, whose escapes are then escaped again. */
+enum { ESCAPE_LEVELS_MAX = 3 };
 
 static const char replacement[] = "[redacted]";
 
@@ -80,6 +85,24 @@ static bool add_url_password(struct upstream *up, const char *value)
 	       add_secret(up, colon + 1, (size_t)(at - colon - 1), NAMED_SECRET_MIN);
 }
 
+/* One base64 value in 64 starts with a slash. Unlike a path such as /Users/me, it does not start
+ * with a directory that exists. */
+static bool is_path(const char *value)
+{
+	static const char base64[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+	                             "0123456789+/=\r\n";
+	const char *first = value + strspn(value, "/");
+	char directory[NAME_MAX + 2];
+
+	if (value[0] != '/')
+		return false;
+	if (value[strspn(value, base64)] != '\0' ||
+	    strpbrk(value, "ABCDEFGHIJKLMNOPQRSTUVWXYZ+=") == NULL)
+		return true;
+	(void)snprintf(directory, sizeof directory, "/%.*s", (int)strcspn(first, "/"), first);
+	return access(directory, F_OK) == 0;
+}
+
 bool secrets_add(struct upstream *up, const char *name, const char *value, bool substituted)
 {
 	const bool named =
@@ -87,7 +110,7 @@ bool secrets_add(struct upstream *up, const char *name, const char *value, bool 
 	bool ok = add_url_password(up, value);
 
 	/* Error messages are of little use without the paths in them. */
-	if (!named && (!substituted || value[0] == '/'))
+	if (!named && (!substituted || is_path(value)))
 		return ok;
 	if (strncmp(value, "Bearer ", strlen("Bearer ")) == 0)
 		value += strlen("Bearer ");
@@ -105,7 +128,8 @@ bool secrets_add(struct upstream *up, const char *name, const char *value, bool 
 
 /* Set the bytes of mask that correspond to a secret in text. Marking first handles secrets that
  * overlap. Returns true if any was found. */
-static bool mark_secrets(const struct upstream *up, const char *text, size_t len, uint8_t *mask)
+static bool mark_literal_secrets(const struct upstream *up, const char *text, size_t len,
+                                 uint8_t *mask)
 {
 	bool found = false;
 	const char *secret;
@@ -139,6 +163,132 @@ static void mark_truncated_secret(const struct upstream *up, const char *text, s
 	}
 }
 
+/* Read the UTF-16 code unit of a \uXXXX escape. Returns false if text does not start with one. */
+static bool read_code_unit(const char *text, size_t len, uint32_t *ret)
+{
+	char digits[5] = "";
+
+	if (len < 6 || text[0] != '\\' || text[1] != 'u')
+		return false;
+	memcpy(digits, text + 2, 4);
+	*ret = (uint32_t)strtoul(digits, NULL, 16);
+	return strspn(digits, "0123456789abcdefABCDEF") == 4;
+}
+
+static size_t encode_utf8(uint32_t code, char ret[4])
+{
+	static const uint8_t lead[] = {0, 0xc0, 0xe0, 0xf0};
+	const size_t extra = (size_t)(code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
+
+	for (size_t i = extra; i > 0; i--, code >>= 6)
+		ret[i] = (char)(0x80 | (code & 0x3f));
+	ret[0] = (char)(lead[extra] | code);
+	return extra + 1;
+}
+
+/* Decode the JSON escape (RFC 8259, 7) or single byte at the start of text into *ret_len bytes at
+ * ret, and return the number of bytes consumed, which is never less. An escape that is cut off by
+ * the end of text decodes to nothing. */
+static size_t unescape_next(const char *text, size_t len, char *ret, size_t *ret_len)
+{
+	static const char names[] = "\"\\/bfnrt";
+	static const char values[] = "\"\\/\b\f\n\r\t";
+	const char *name;
+	uint32_t code;
+	uint32_t low;
+
+	ret[0] = text[0];
+	*ret_len = 1;
+	if (text[0] != '\\')
+		return 1;
+	if (len == 1 || (text[1] == 'u' && len < 6)) {
+		*ret_len = 0;
+		return len;
+	}
+	if (!read_code_unit(text, len, &code)) {
+		name = memchr(names, text[1], sizeof names - 1);
+		if (name == NULL)
+			return 1;
+		ret[0] = values[name - names];
+		return 2;
+	}
+	if (code >> 10 == 0x36 && read_code_unit(text + 6, len - 6, &low) && low >> 10 == 0x37) {
+		*ret_len = encode_utf8(0x10000 + ((code & 0x3ff) << 10) + (low & 0x3ff), ret);
+		return 12;
+	}
+	*ret_len = encode_utf8(code, ret);
+	return 6;
+}
+
+/* A text after some rounds of unescaping, and which of its bytes belong to a secret. */
+struct escape_level {
+	const char *text;
+	size_t len;
+	uint8_t *mask;
+};
+
+/* The caller frees ret->mask, which also holds the text. Returns false if out of memory. */
+static bool unescape_level(const struct escape_level *from, struct escape_level *ret)
+{
+	uint8_t *memory = calloc(2, from->len);
+	size_t len = 0;
+	char *text;
+
+	if (memory == NULL)
+		return false;
+	text = (char *)memory + from->len;
+	for (size_t i = 0, n; i < from->len; len += n)
+		i += unescape_next(from->text + i, from->len - i, text + len, &n);
+	*ret = (struct escape_level){text, len, memory};
+	return true;
+}
+
+/* Mark the bytes of `escaped` that the marked bytes of `decoded` came from. */
+static void propagate_mask(const struct escape_level *decoded, const struct escape_level *escaped)
+{
+	char unused[4];
+
+	for (size_t i = 0, at = 0, n; i < escaped->len; at += n) {
+		const size_t used = unescape_next(escaped->text + i, escaped->len - i, unused, &n);
+
+		if (memchr(decoded->mask + at, 1, n) != NULL)
+			memset(escaped->mask + i, 1, used);
+		i += used;
+	}
+}
+
+/* Mark the secrets in a text, however they are JSON-escaped, and if it may be truncated, also the
+ * beginning of one at its end. Marks everything if memory runs out. Returns true if it marked a
+ * complete secret. */
+static bool mark_secrets(const struct upstream *up, struct escape_level original, bool truncated)
+{
+	struct escape_level levels[ESCAPE_LEVELS_MAX + 1] = {original};
+	bool found = false;
+	size_t depth = 0;
+
+	for (;; depth++) {
+		const struct escape_level *l = &levels[depth];
+
+		found = mark_literal_secrets(up, l->text, l->len, l->mask) || found;
+		if (truncated)
+			mark_truncated_secret(up, l->text, l->len, l->mask);
+		if (depth == ESCAPE_LEVELS_MAX || l->len == 0 ||
+		    memchr(l->text, '\\', l->len) == NULL)
+			break;
+		if (!unescape_level(l, &levels[depth + 1])) {
+			memset(l->mask, 1, l->len);
+			found = true;
+			break;
+		}
+	}
+	for (; depth > 0; depth--) {
+		if (found || truncated)
+			propagate_mask(&levels[depth], &levels[depth - 1]);
+		free(levels[depth].mask);
+	}
+	return found;
+}
+
 static void append_masked(struct buf *b, const char *text, size_t len, const uint8_t *mask)
 {
 	for (size_t i = 0, end; i < len; i = end) {
@@ -163,8 +313,7 @@ void secrets_redact(const struct upstream *up, char *text, size_t cap)
 	mask = calloc(len + 1, 1);
 	buf_init(&b, SIZE_MAX);
 	if (mask != NULL) {
-		(void)mark_secrets(up, text, len, mask);
-		mark_truncated_secret(up, text, len, mask);
+		(void)mark_secrets(up, (struct escape_level){text, len, mask}, true);
 		append_masked(&b, text, len, mask);
 	}
 	(void)snprintf(text, cap, "%s",
@@ -222,7 +371,8 @@ json_t *secrets_redact_json(const struct upstream *up, json_t *value)
 	buf_init(&redacted, SIZE_MAX);
 	payload_write(&text, value);
 	mask = buf_text(&text) == NULL ? NULL : calloc(text.len + 1, 1);
-	if (mask != NULL && !mark_secrets(up, buf_text(&text), text.len, mask)) {
+	if (mask != NULL &&
+	    !mark_secrets(up, (struct escape_level){buf_text(&text), text.len, mask}, false)) {
 		ret = json_incref(value);
 	} else if (mask != NULL) {
 		confine_to_strings(buf_text(&text), text.len, mask);

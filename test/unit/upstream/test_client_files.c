@@ -221,6 +221,23 @@ TEST(secrets_are_redacted_from_diagnostics)
 	              "{\"t\":\"12345678\",\"isError\":false}");
 }
 
+TEST(secrets_are_redacted_in_any_json_spelling)
+{
+	assert_int_equal(setenv("ODD", "a/b&\xc3\xa4\xf0\x9f\x94\x91z", 1) |
+	                     setenv("SIGNING", "/9xQabcDEF+64", 1) |
+	                     setenv("DIR", "/tmp/MyFiles", 1),
+	                 0);
+	load("mcp.json",
+	     "{`servers`: {`a`: {`command`: `x`, `args`: [`${ODD}`, `${SIGNING}`, `${DIR}`]}}}");
+	assert_redacted("/9xQabcDEF+64 \\/9xQabcDEF\\u002B64 /tmp/MyFiles \\q\\",
+	                "[redacted] [redacted] /tmp/MyFiles \\q\\");
+	assert_redacted("cut off at a\\/b\\u0026\\u00", "cut off at [redacted]\\u00");
+	assert_result("{\"isError\":true,\"t\":\"\\/a\\/b\\u0026\\u00E4\\ud83d\\uDD11z\\ud83d\"}",
+	              "{\"isError\":true,\"t\":\"\\/[redacted]\\ud83d\"}");
+	assert_result("{\"isError\":true,\"t\":\"\\\"a\\\\/b&\\\\u00e4\\\\ud83d\\\\udd11z\\\"\"}",
+	              "{\"isError\":true,\"t\":\"\\\"[redacted]\\\"\"}");
+}
+
 static int enter_project(void **state)
 {
 	(void)state;
@@ -245,6 +262,7 @@ int main(void)
 	    cmocka_unit_test(faulty_or_excluded_entries_are_not_served),
 	    cmocka_unit_test(default_prefixes_are_short_and_distinct),
 	    cmocka_unit_test(secrets_are_redacted_from_diagnostics),
+	    cmocka_unit_test(secrets_are_redacted_in_any_json_spelling),
 	};
 
 	return cmocka_run_group_tests(tests, enter_project, remove_project);
