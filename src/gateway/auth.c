@@ -247,6 +247,13 @@ bool auth_require(struct gateway *gw, uint64_t connection, const struct http_hea
 		                   "unless mcp_token is set or mcp_allow_anonymous is true");
 		return false;
 	}
+	if (result == AUTH_BAD_HOST_OR_ORIGIN && http_header(head, "origin") == NULL &&
+	    is_cross_site(head, false)) {
+		gateway_send_error(gw, connection, 403, NULL, RPC_REJECTED,
+		                   "cross-site browser request without an Origin header: send it "
+		                   "with fetch() in CORS mode from an allowed origin");
+		return false;
+	}
 	if (result == AUTH_BAD_HOST_OR_ORIGIN) {
 		gateway_send_error(
 		    gw, connection, 403, NULL, RPC_REJECTED,

@@ -59,7 +59,9 @@ def test_every_request_is_finalized_once():
                                       ({"Content-Type": "text/plain; x=application/json"}, "/mcp", 415),
                                       ({"Sec-Fetch-Site": "cross-site"}, "/mcp", 403),
                                       ({"Sec-Fetch-Site": "cross-site", "Origin": "http://localhost"}, "/mcp", 200)]:
-            assert post(node, message("ping"), {**session, **headers}, path).status == status, headers
+            response = post(node, message("ping"), {**session, **headers}, path)
+            assert response.status == status, headers
+            assert status != 403 or b"without an Origin header" in response.read()
         batch = [message("tools/list"), {**message("x\ny"), "id": 2}, 7]
         assert len(json.load(post(node, batch, {**session, "traceparent": TRACEPARENT}))) == 3
         head = b"POST /mcp HTTP/1.1\r\nHost: localhost\r\n"

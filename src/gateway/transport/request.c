@@ -24,8 +24,9 @@ static bool authenticate(struct mcp_request *rq)
 	return auth_require(rq->gateway, request_connection(rq), rq->head, rq->principal) &&
 	       (endpoint_from_path(rq->gateway, &rq->head->path, &rq->endpoint) ||
 	        request_reject(rq, 404, RPC_REJECTED,
-	                       "no upstream has this name: use /mcp, or /mcp/NAME with a name that "
-	                       "`erlmcp-admin upstreams` lists"));
+	                       "no upstream is served under this name: it is misspelled or "
+	                       "disabled, or its entry was skipped. `erlmcp-admin upstreams` shows "
+	                       "the names, and the reason for a skipped entry"));
 }
 
 static bool read_body(struct mcp_request *rq)
