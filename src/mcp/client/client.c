@@ -248,6 +248,9 @@ void client_notify(struct mcp_client *c, const char *method, json_t *params)
 
 	buf_init(&text, SIZE_MAX);
 	rpc_put_request(&text, NULL, method, json_incref(params));
+	json_decref(c->last_notification_params);
+	c->last_notification_params = json_incref(params);
+	c->last_notification = method;
 	c->recent_notifications++;
 	c->last_id_before_notification = c->last_id;
 	client_send(c, &message, &text);
@@ -497,6 +500,8 @@ static void handle_response(struct mcp_client *c, int64_t now_ms, const struct r
 		return;
 	if (r->id > c->last_id_before_notification)
 		c->recent_notifications = 0;
+	if (r->id == c->test.ping_id)
+		c->test.verdict_ms = now_ms + MCP_CLIENT_REJECTION_DELAY_MS;
 	if (m->result != NULL && !payload_is_object(m->result)) {
 		reject_response(c, now_ms, r->id, "result must be an object");
 		return;
@@ -710,8 +715,10 @@ static void reject_response_later(struct request *r, int64_t now_ms, const char 
 }
 
 /* A response without a readable ID answers one of the pending requests. It is the one that remains
- * when the others have been answered, unless the transport knows which. */
-static void reject_unattributed_response(struct mcp_client *c, int64_t now_ms, const char *reason)
+ * when the others have been answered, unless the transport knows which. Requests with an ID above
+ * last_id were sent after it. */
+static void reject_unattributed_response(struct mcp_client *c, int64_t now_ms, uint64_t last_id,
+                                         const char *reason)
 {
 	struct queue *pos;
 	struct queue *next;
@@ -724,7 +731,7 @@ static void reject_unattributed_response(struct mcp_client *c, int64_t now_ms, c
 	QUEUE_EACH (pos, next, &c->requests) {
 		struct request *r = CONTAINER_OF(pos, struct request, link);
 
-		if (r->kind == REQUEST_LISTEN || r->rejection != NULL ||
+		if (r->kind == REQUEST_LISTEN || r->rejection != NULL || r->id > last_id ||
 		    (r->kind == REQUEST_CALL && c->state == CLIENT_INITIALIZING))
 			continue;
 		reject_response_later(r, now_ms, reason);
@@ -763,7 +770,7 @@ static void reject_message(struct mcp_client *c, int64_t now_ms, struct rpc_outl
 		if (is_message && id != NULL && !json_is_null(id))
 			send_error(c, id, RPC_INVALID_REQUEST, reason);
 	} else if (is_message && (id == NULL || json_is_null(id)) && outline->has_outcome) {
-		reject_unattributed_response(c, now_ms, reason);
+		reject_unattributed_response(c, now_ms, c->last_id, reason);
 	} else if (is_message) {
 		reject_response(c, now_ms, client_read_own_id(id), reason);
 	} else if (outline->has_outcome) {
@@ -773,6 +780,52 @@ static void reject_message(struct mcp_client *c, int64_t now_ms, struct rpc_outl
 	json_decref(id);
 }
 
+static bool has_pending_call(const struct mcp_client *c)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	QUEUE_EACH (pos, next, &c->requests) {
+		if (CONTAINER_OF(pos, struct request, link)->kind == REQUEST_CALL)
+			return true;
+	}
+	return false;
+}
+
+static void start_notification_test(struct mcp_client *c, int64_t now_ms, const char *reason)
+{
+	client_notify(c, c->last_notification, json_incref(c->last_notification_params));
+	c->test = (struct notification_test){
+	    .ping_id = client_start_request(c, REQUEST_PING, c->modern ? "server/discover" : "ping",
+	                                    json_object(), now_ms + c->config.timeout_ms)};
+	(void)snprintf(c->test.reason, sizeof c->test.reason, "%s", reason);
+}
+
+static void finish_notification_test(struct mcp_client *c, int64_t now_ms)
+{
+	if (c->test.verdict_ms == 0 || now_ms < c->test.verdict_ms)
+		return;
+	reject_unattributed_response(c, now_ms, c->test.ping_id, c->test.reason);
+	c->test = (struct notification_test){0};
+}
+
+/* Return true if a response without an ID may be the answer to a notification. If a call could fail
+ * with `reason` instead, start a test to find out. */
+static bool may_answer_notification(struct mcp_client *c, int64_t now_ms, const char *reason)
+{
+	const size_t recent = c->recent_notifications;
+
+	c->recent_notifications -= recent > 0;
+	if (c->test.ping_id != 0) {
+		c->answers_notifications = true;
+		c->test = (struct notification_test){0};
+		return true;
+	}
+	if (recent == 1 && !c->answers_notifications && has_pending_call(c))
+		start_notification_test(c, now_ms, reason);
+	return recent > 0;
+}
+
 /* Handle a complete response whose ID is null or missing. The reason omits the error's message,
  * which may be meant for another client of a shared upstream. */
 static void reject_response_without_id(struct mcp_client *c, int64_t now_ms, const json_t *error)
@@ -780,17 +833,15 @@ static void reject_response_without_id(struct mcp_client *c, int64_t now_ms, con
 	const json_int_t code = json_integer_value(json_object_get(error, "code"));
 	char reason[RPC_REASON_MAX] = "the response has no request ID";
 
-	if (c->origin == 0 && c->recent_notifications > 0 && code != RPC_PARSE_ERROR) {
-		c->recent_notifications--;
-		return;
-	}
 	if (code == RPC_PARSE_ERROR)
 		(void)snprintf(reason, sizeof reason,
 		               "the upstream reported a parse error without a request ID");
 	else if (code != 0)
 		(void)snprintf(reason, sizeof reason,
 		               "error %" JSON_INTEGER_FORMAT " has no request ID", code);
-	reject_unattributed_response(c, now_ms, reason);
+	if (c->origin != 0 || code == RPC_PARSE_ERROR ||
+	    !may_answer_notification(c, now_ms, reason))
+		reject_unattributed_response(c, now_ms, c->last_id, reason);
 }
 
 /* Follow a JSON object that spans several lines, and fail the request if it is a response. */
@@ -928,18 +979,6 @@ void mcp_client_feed_message(struct mcp_client *c, int64_t now_ms,
 	c->origin = 0;
 }
 
-static bool has_pending_call(const struct mcp_client *c)
-{
-	struct queue *pos;
-	struct queue *next;
-
-	QUEUE_EACH (pos, next, &c->requests) {
-		if (CONTAINER_OF(pos, struct request, link)->kind == REQUEST_CALL)
-			return true;
-	}
-	return false;
-}
-
 /* Check whether the server is hung, in which case every call would wait for its full timeout. */
 static void send_ping(struct mcp_client *c, int64_t now_ms)
 {
@@ -974,6 +1013,7 @@ void mcp_client_tick(struct mcp_client *c, int64_t now_ms)
 	struct queue *pos;
 	struct queue *next;
 
+	finish_notification_test(c, now_ms);
 	expire_rejections(c, now_ms);
 	QUEUE_EACH (pos, next, &c->requests) {
 		struct request *r = CONTAINER_OF(pos, struct request, link);
@@ -1056,6 +1096,7 @@ void mcp_client_free(struct mcp_client *c)
 		json_decref(c->input_requests[i].id);
 	json_decref(c->config.capabilities);
 	json_decref(c->initialize_result);
+	json_decref(c->last_notification_params);
 	json_decref(c->subscriptions);
 	mcp_lists_close(c->lists);
 	while ((front = queue_front(&c->outgoing)) != NULL) {

@@ -54,6 +54,14 @@ struct client_input_request {
 	char *name;              /* MCP 2026-07-28: key in inputRequests; owned */
 };
 
+/* A test of whether a response without an ID answered a notification or a call. The client repeats
+ * the notification and sends a ping. If the server answers only the ping, it was a call. */
+struct notification_test {
+	uint64_t ping_id;   /* 0 unless the test is running; earlier requests are the candidates */
+	int64_t verdict_ms; /* when the test ends; 0 until the ping is answered */
+	char reason[RPC_REASON_MAX]; /* for failing the call */
+};
+
 /* Protocol state of a client of one MCP server, independent of the transport. */
 struct mcp_client {
 	enum client_state state;
@@ -82,6 +90,10 @@ struct mcp_client {
 	 * answered. */
 	size_t recent_notifications;
 	uint64_t last_id_before_notification;
+	const char *last_notification;    /* its method; static */
+	json_t *last_notification_params; /* owned; may be NULL */
+	bool answers_notifications;       /* a test has shown that the server does */
+	struct notification_test test;
 	bool in_multiline;            /* an earlier line began a JSON object that has not ended */
 	struct rpc_outline multiline; /* that object */
 
@@ -105,7 +117,8 @@ uint64_t client_read_own_id(const json_t *id);
  * the request's handle, or 0 if allocation fails. */
 uint64_t client_start_request(struct mcp_client *c, enum request_kind kind, const char *method,
                               json_t *params, int64_t deadline_ms);
-/* Send a notification to the server. Takes ownership of `params`, which may be NULL. */
+/* Send a notification to the server. `method` must be static. Takes ownership of `params`, which
+ * may be NULL. */
 void client_notify(struct mcp_client *c, const char *method, json_t *params);
 
 /* Serialize request `r` with `params` and queue it for sending. `params` is borrowed. */

@@ -320,19 +320,39 @@ TEST(response_without_an_id_spares_calls_that_it_does_not_answer)
 {
 	const struct mcp_incoming over_http = {
 	    .text = {(const uint8_t *)ERROR_WITHOUT_ID, sizeof ERROR_WITHOUT_ID - 1},
-	    .origin_id = 3};
+	    .origin_id = 4};
 	struct fixture s;
 
 	fixture_open_ready(&s);
 	(void)call_tool(&s);
 	(void)server_sends(&s, ERROR_WITHOUT_ID); /* answers notifications/initialized */
+	(void)server_sends(&s, RESULT("3", ""));
+	(void)server_sends(&s, ERROR_WITHOUT_ID); /* answers its repetition */
 	(void)call_tool(&s);
 	mcp_client_feed_message(s.c, s.now_ms, &over_http);
 	(void)drain_trace(&s);
 	assert_string_equal(
 	    advance(&s, MCP_CLIENT_REJECTION_DELAY_MS),
-	    "< lost 3 upstream response rejected: error -32603 has no request ID\n");
-	assert_string_equal(advance(&s, 1), "");
+	    "< lost 4 upstream response rejected: error -32603 has no request ID\n");
+	assert_string_equal(advance(&s, MCP_CLIENT_REJECTION_DELAY_MS - 1), "");
+	fixture_close(&s);
+}
+
+TEST(response_without_an_id_fails_the_first_call_if_notifications_get_no_answer)
+{
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	(void)mcp_client_request(s.c, "tools/call", json_object(), INT64_MAX);
+	(void)drain_trace(&s);
+	assert_non_null(strstr(server_sends(&s, ERROR_WITHOUT_ID),
+	                       INITIALIZED "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"ping\""));
+	(void)mcp_client_request(s.c, "tools/call", json_object(), INT64_MAX);
+	(void)server_sends(&s, RESULT("3", ""));
+	assert_string_equal(advance(&s, MCP_CLIENT_REJECTION_DELAY_MS), "");
+	assert_string_equal(
+	    advance(&s, MCP_CLIENT_REJECTION_DELAY_MS),
+	    "< lost 2 upstream response rejected: error -32603 has no request ID\n");
 	fixture_close(&s);
 }
 
@@ -591,6 +611,8 @@ int main(void)
 	    cmocka_unit_test(response_without_a_readable_id_fails_the_call_that_remains),
 	    cmocka_unit_test(null_ids_and_multiline_responses_fail_the_call_but_log_lines_do_not),
 	    cmocka_unit_test(response_without_an_id_spares_calls_that_it_does_not_answer),
+	    cmocka_unit_test(
+	        response_without_an_id_fails_the_first_call_if_notifications_get_no_answer),
 	    cmocka_unit_test(input_responses_use_the_server_request_id),
 	    cmocka_unit_test(calls_and_handshake_time_out),
 	    cmocka_unit_test(unresponsive_server_fails_after_ping_timeout),
