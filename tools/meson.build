@@ -11,6 +11,7 @@ test('one mutant', python, args: [files('mutants.py'), 'run', '--build', meson.c
 if cc.get_id() == 'clang'
   test('tidy', find_program('tidy.sh'), args: [meson.project_build_root(), '40000'], suite: 'area-analysis',
     timeout: 1500)
-  test('tidy in depth', find_program('tidy.sh'), args: meson.project_build_root(), suite: 'release',
-    timeout: 1500)
 endif
+# make test-release runs this in the Clang build.
+test('tidy in depth', find_program('tidy.sh'), args: meson.project_build_root(),
+  suite: ['release', 'deep-analysis'], timeout: 1500)

@@ -77,8 +77,9 @@ def plan(tier, areas=()):
     tiers = {"check": [Part("check", "asan", exclude("area-core"))],
              "test": [Part("test", "asan", exclude())],
              "system": list(system_parts(areas or AREAS)),
-             "release": [Part("release", "release", ["--suite=release", "--verbose"], jobs=1),
-                         Part("analysis", "clang", ["tidy in depth"], jobs=1)]}
+             "release": [Part("release", "release", ["--suite=release", "--no-suite=deep-analysis", "--verbose"],
+                              jobs=1),
+                         Part("analysis", "clang", ["--suite=deep-analysis"], jobs=1)]}
     if tier not in tiers:
         raise ValueError(f"the first argument must be one of: {' '.join(tiers)}")
     return tiers[tier]
