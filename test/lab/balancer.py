@@ -114,8 +114,6 @@ class Balancer:
         writer.transport.abort()
 
     async def listen(self):
-        for server in self.servers:
-            self.tasks.add(asyncio.ensure_future(server.watch()))
         server = await asyncio.start_server(self.serve, self.host, self.port, backlog=4096)
         self.port = server.sockets[0].getsockname()[1]
         return server
@@ -127,6 +125,8 @@ class Balancer:
             if ctypes.CDLL(None, use_errno=True).setns(file, 0) != 0:
                 raise OSError(ctypes.get_errno(), f"network namespace {self.inside}")
             os.close(file)
+        for server in self.servers:
+            self.tasks.add(self.loop.create_task(server.watch()))
         self.loop.run_forever()
 
     def start(self):
@@ -140,7 +140,7 @@ def main():
         sys.exit(__doc__)
     balancer = Balancer(sys.argv[1], sys.argv[2:])
     balancer.loop.run_until_complete(balancer.listen())
-    balancer.loop.run_forever()
+    balancer.run()
 
 
 if __name__ == "__main__":
