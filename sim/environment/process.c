@@ -223,10 +223,14 @@ void process_start(struct node *node)
 		fail_start(node, st, reason);
 }
 
+/* A stalled process has already acted at the time at which its stall ends. An earlier restart would
+ * turn its host's clock back. */
 void process_start_in(struct node *node, int64_t delay_us)
 {
-	world_schedule(node->world, node->world->now_us + delay_us, EVENT_START, node->index,
-	               node->generation);
+	const int64_t at_us = node->world->now_us + delay_us;
+
+	world_schedule(node->world, at_us > node->stalled_until_us ? at_us : node->stalled_until_us,
+	               EVENT_START, node->index, node->generation);
 }
 
 /* --- Event loop ------------------------------------------------------------------------------ */
