@@ -28,6 +28,7 @@ from control import Control
 from flight import Flight, earliest
 from history import lincheck
 from lab import Lab, boottime
+from large_results import LargeResults
 from load import Load, events_since
 from stalls import Stalls
 
@@ -298,6 +299,8 @@ async def drill(lab, options):
         raise AssertionError("the cluster did not start to serve")
     await load.begin()
     load.given_up += options.streams  # each stream has a session that the load did not create
+    if options.large_results:
+        load.given_up += options.large_results + 1  # one session per client, and one for the catalog
     before = await work.election_ms()
     with Streams(lab, options.streams) if options.streams else contextlib.nullcontext():
         await work.wait_election_timeout(before)
@@ -355,6 +358,8 @@ def parse_options():
     parser.add_argument("--kills", type=int, default=0, help="leader kills after the partitions")
     parser.add_argument("--streams", type=int, default=0,
                         help="event streams of MCP clients that stay open meanwhile (erlmcp-bench)")
+    parser.add_argument("--large-results", type=int, default=0, metavar="CLIENTS",
+                        help="MCP clients whose 1 MB results are forwarded between the nodes")
     parser.add_argument("--history", help="file for the clients' history; lincheck verifies it")
     parser.add_argument("--json", help="file for the result as JSON")
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
@@ -373,14 +378,20 @@ def main():
             return 1
         print(f"drill: {options.cuts} partitions, {options.kills} kills, seed {options.seed}"
               + (f", kept in {lab.directory}" if options.keep else ""), flush=True)
+        large = LargeResults(lab, options.large_results) if options.large_results else None
         lab.start()
+        if large:
+            large.start()
         result = asyncio.run(drill(lab, options))
+        calls = large.stop() if large else {}
     print(table(result))
+    if calls:
+        print("calls with 1 MB results:", ", ".join(f"{count} {name}" for name, count in calls.items()))
     if options.json:
         os.makedirs(os.path.dirname(os.path.abspath(options.json)), exist_ok=True)
         with open(options.json, "w", encoding="utf-8") as file:
             json.dump(result, file, indent=1)
-    found = verdict(result)
+    found = verdict(result) + ["a large result was corrupted"] * ("wrong" in calls)
     for line in found:
         print(f"UNSAFE OR STUCK: {line}")
     return 1 if found else 0

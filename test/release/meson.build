@@ -5,6 +5,8 @@ long_runs = {
   'soak on a lossy network': [files('../lab/soak.py'), '--minutes', '10'],
   'drill with 100 partitions and 100 kills': [files('../lab/drill.py'), '--cuts', '100', '--kills', '100',
     '--history', meson.current_build_dir() / 'history.jsonl'],
+  'drill while 1 MB results are forwarded': [files('../lab/drill.py'), '--cuts', '20', '--kills', '5',
+    '--large-results', '3', '--history', meson.current_build_dir() / 'large-history.jsonl'],
   '100 kills behind HAProxy': [kills, '--kills', '100', '--balancer', 'haproxy'],
   '100 kills behind nginx': [kills, '--kills', '100', '--balancer', 'nginx'],
   '100 kills with upstream servers': [kills, '--kills', '100', '--servers'],
