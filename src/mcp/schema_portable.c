@@ -218,15 +218,16 @@ static bool is_one_of(const char *word, size_t len, const char *words)
 static enum keyword_type keyword_type(const char *name)
 {
 	static const char *const names[] = {
-	    [KEYWORD_SCHEMA] = "additionalItems additionalProperties contains propertyNames not if "
-	                       "then else unevaluatedItems unevaluatedProperties",
+	    [KEYWORD_SCHEMA] =
+	        ("additionalItems additionalProperties contains propertyNames not if "
+	         "then else unevaluatedItems unevaluatedProperties"),
 	    [KEYWORD_SCHEMA_LIST] = "allOf anyOf oneOf prefixItems",
 	    [KEYWORD_ITEMS] = "items",
 	    [KEYWORD_SCHEMA_MAP] = "properties $defs definitions dependentSchemas dependencies",
 	    [KEYWORD_PATTERN_MAP] = "patternProperties",
-	    [KEYWORD_NUMBER] = "minimum maximum exclusiveMinimum exclusiveMaximum multipleOf "
-	                       "minLength maxLength minItems maxItems minProperties maxProperties "
-	                       "minContains maxContains",
+	    [KEYWORD_NUMBER] = ("minimum maximum exclusiveMinimum exclusiveMaximum multipleOf "
+	                        "minLength maxLength minItems maxItems minProperties maxProperties "
+	                        "minContains maxContains"),
 	    [KEYWORD_STRING] = "format $schema $comment",
 	    [KEYWORD_BOOLEAN] = "uniqueItems",
 	    [KEYWORD_NAMES] = "required",
@@ -237,9 +238,9 @@ static enum keyword_type keyword_type(const char *name)
 	    [KEYWORD_NULLABLE] = "nullable",
 	    [KEYWORD_ID] = "$id",
 	    [KEYWORD_UNPORTABLE] =
-	        "id $async $anchor $dynamicAnchor $dynamicRef $recursiveAnchor "
-	        "$recursiveRef formatMinimum formatMaximum formatExclusiveMinimum "
-	        "formatExclusiveMaximum",
+	        ("id $async $anchor $dynamicAnchor $dynamicRef $recursiveAnchor "
+	         "$recursiveRef formatMinimum formatMaximum formatExclusiveMinimum "
+	         "formatExclusiveMaximum"),
 	};
 
 	for (size_t type = KEYWORD_SCHEMA; type < COUNT(names); type++) {

@@ -33,7 +33,7 @@ static void on_process_exit(void *arg, const struct subprocess_result *end)
 	    [SUBPROCESS_TIMED_OUT] = "timed out, limit in seconds is",
 	    [SUBPROCESS_OUTPUT_LIMIT] = "output too large, limit in bytes is",
 	    [SUBPROCESS_INPUT_LOST] = "stopped reading its input, so it was killed by signal",
-	    [SUBPROCESS_EVICTED] = PROVIDER_EVICTED_MESSAGE ": killed by signal",
+	    [SUBPROCESS_EVICTED] = (PROVIDER_EVICTED_MESSAGE ": killed by signal"),
 	};
 	struct exec_call *r = arg;
 	struct call *c = r->call;

@@ -1,5 +1,6 @@
 #include "upstream/process_pool.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -135,6 +136,7 @@ static void principal_unref(struct principal *p)
 /* The cap keeps one runaway process from making later starts evict everything else. */
 static uint64_t expected_memory(const struct upstream *up)
 {
+	assert(up != NULL);
 	return smaller(up->account.estimate == 0 ? ESTIMATE_DEFAULT : up->account.estimate,
 	               up->set->processes->limits.memory / 4);
 }

@@ -135,6 +135,8 @@ static bool mark_literal_secrets(const struct upstream *up, const char *text, si
 	const char *secret;
 	json_t *unused;
 
+	if (text == NULL)
+		return false;
 	json_object_foreach (up->secrets, secret, unused) {
 		const size_t n = strlen(secret);
 

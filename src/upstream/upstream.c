@@ -401,6 +401,7 @@ void upstream_set_tick(struct upstream_set *set)
 		if (up->placed_here)
 			subprocess_watchdog_heartbeat(set->guard);
 		poll_upstream(up, now_ms);
+		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): instances are unlinked first */
 		QUEUE_EACH (item, next_item, &up->instances)
 			instance_tick(CONTAINER_OF(item, struct instance, link), now_ms);
 	}

@@ -30,6 +30,7 @@ static void evict(struct result_cache *cache, int64_t before_us, size_t room)
 	struct queue *pos;
 	struct queue *after;
 
+	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): results are unlinked before they are freed */
 	QUEUE_EACH (pos, after, &cache->results) {
 		struct cached_result *r = CONTAINER_OF(pos, struct cached_result, link);
 

@@ -92,11 +92,13 @@ void gateway_call_route(struct gateway_call *gc)
 
 void gateway_call_on_begin_progress(struct gateway_call *gc)
 {
-	if (gc->state == CALL_ROUTING && !placement_lookup_pending(&gc->lookup))
+	if (gc->state == CALL_ROUTING && !placement_lookup_pending(&gc->lookup)) {
 		gateway_call_route(gc);
-	else if (gc->state != CALL_BEGINNING || !gc->journal.started || gc->begin.marker_pending)
 		return;
-	else if (gc->begin.duplicate)
+	}
+	if (gc->state != CALL_BEGINNING || !gc->journal.started || gc->begin.marker_pending)
+		return;
+	if (gc->begin.duplicate)
 		gateway_call_finish_tool_error(gc, CALL_DUPLICATE_MESSAGE);
 	else if (gc->begin.error != NULL)
 		gateway_call_fail(gc, gc->begin.error_code, gc->begin.error);

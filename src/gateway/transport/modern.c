@@ -292,6 +292,12 @@ static bool header_equals_json(const struct http_text *header, const json_t *val
 	           : strtod(text, NULL) == number;
 }
 
+static void lowercase(char *text)
+{
+	for (; *text != '\0'; text++)
+		*text = (char)tolower((unsigned char)*text);
+}
+
 /* Check that each argument marked x-mcp-header in the tool's schema matches its Mcp-Param header.
  * Returns an error message, or NULL if all match. */
 static const char *check_param_headers(const json_t *headers, const struct rpc_message *message,
@@ -317,14 +323,12 @@ static const char *check_param_headers(const json_t *headers, const struct rpc_m
 			arguments = mcp_header_arguments(opaque);
 		if (arguments == NULL)
 			return "Mcp-Param headers cannot be checked: arguments has a duplicate key "
-			       "or "
-			       "too many members";
+			       "or too many members";
 		value = json_object_get(arguments, name);
 		if (value == NULL || payload_is_object(value) || payload_type(value) == JSON_ARRAY)
 			continue;
 		(void)snprintf(field, sizeof field, "mcp-param-%s", label);
-		for (char *c = field; *c != '\0'; c++)
-			*c = (char)tolower((unsigned char)*c);
+		lowercase(field);
 		header = json_object_get(headers, field);
 		if (header == NULL ||
 		    !header_equals_json(
@@ -509,8 +513,8 @@ static json_t *copy_param_headers(const struct http_head *head)
 		if (h->name.len < sizeof prefix || h->name.len >= sizeof name ||
 		    strncasecmp(h->name.at, prefix, sizeof prefix - 1) != 0)
 			continue;
-		for (size_t k = 0; k < h->name.len; k++)
-			name[k] = (char)tolower((unsigned char)h->name.at[k]);
+		memcpy(name, h->name.at, h->name.len);
+		lowercase(name);
 		headers = headers == NULL ? json_object() : headers;
 		if (json_object_get(headers, name) == NULL)
 			(void)json_object_set_new(headers, name,
