@@ -63,10 +63,11 @@ def test_upstream_failures():
     ambiguous = ("500", "502", "503", "503 backend reset", "504", "301", "302", "303", "disconnect",
                  "unusable event ID", "400 the browser session crashed", "400 mail server not initialized",
                  "400 with ID", "404 with ID")
-    rejected = ("307", "308", "401", "404", "400 Bad Request: No valid session ID provided")
+    rejected = ("307", "308", "404", "400 Bad Request: No valid session ID provided")
     cases = [*(("remember", fault, 1, UNKNOWN) for fault in ambiguous),
              *(("remember", fault, 2, "resent") for fault in rejected),
              *(("read", fault, 2, "resent") for fault in ("429", "503", "302", "disconnect", "404 with ID")),
+             ("remember", "401", 1, "HTTP 401"),  # there are no credentials to refresh
              ("remember", "429", 1, "HTTP 429"), ("remember", "crash", 1, UNKNOWN)]
     wrong = []
     with faulty_server() as web, Gateway(web={"url": web.url, "prefix": ""}).serve("web") as lab:
