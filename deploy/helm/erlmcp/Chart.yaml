@@ -3,6 +3,6 @@ name: erlmcp
 description: A partition-tolerant MCP gateway
 type: application
 # tools/manifests.py copies both versions from meson.build.
-version: 0.3.0
-appVersion: "0.3.0"
+version: 0.4.0
+appVersion: "0.4.0"
 kubeVersion: ">=1.27.0-0"

@@ -184,7 +184,7 @@ spec:
       terminationGracePeriodSeconds: 55
       containers:
         - name: haproxy
-          image: "erlmcp:0.3.0-haproxy"
+          image: "erlmcp:0.4.0-haproxy"
           imagePullPolicy: IfNotPresent
           command: ["/bin/sh", "/etc/erlmcp-haproxy/haproxy.sh"]
           # Accept connections until the Service has dropped this pod.

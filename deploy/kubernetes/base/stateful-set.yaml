@@ -61,7 +61,7 @@ spec:
       terminationGracePeriodSeconds: 80
       containers:
         - name: erlmcp
-          image: "erlmcp:0.3.0"
+          image: "erlmcp:0.4.0"
           imagePullPolicy: IfNotPresent
           # tini reaps the orphaned children of upstream processes.
           command: ["/usr/bin/tini", "--", "/bin/sh", "/etc/erlmcp-scripts/member.sh", "run"]
