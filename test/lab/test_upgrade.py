@@ -4,12 +4,23 @@ tools/release-before.sh builds the previous release from its commit. Only one st
 so erlmcp-next simulates a future release that supports version 2 (next_release.c).
 """
 
+import collections
+import http.client
+import itertools
 import os
 import re
 import subprocess
+import threading
+import time
 
+import busy
 import tap
-from lab import wait_until
+import team
+from busy import Caller
+from http_upstream import Handler, HttpUpstream
+from lab import WAIT_TIMEOUT_S, wait_until
+from stalls import relaxed_timeouts
+from test_gateway import Gateway
 from test_members import Members
 from test_recover import files_of
 from test_state import State
@@ -34,48 +45,131 @@ def install(c, node, release):
 
 def wait_consistent(c):
     """Wait until all members have the same state digest."""
-    wait_until(lambda: "consistent" in c.evaluate(1, "erlmcp_session_ha:validate_consistency()"), 60,
+    wait_until(lambda: "status => consistent" in c.nodes[0].eval("erlmcp_session_ha:validate_consistency()."), 60,
                "all members are consistent")
 
 
-class PreviousReleaseCluster(State):
-    """A cluster that starts on the previous release."""
-
-    def __init__(self):
-        top = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-        found = subprocess.run([os.path.join(top, "tools", "release-before.sh")], capture_output=True, text=True,
-                               check=False)
-        if found.returncode == 77:
-            raise tap.Skip(f"{found.stderr.strip()}: only the simulated next release is tested")
-        assert found.returncode == 0, found.stderr
-        super().__init__(ERLMCP_MCP_OPEN="true")  # older releases know only this alias
-        for node in self.nodes:
-            node.release = found.stdout.strip()
-
-    def mcp(self, node, method, *words, params="{}"):
-        """Send an MCP request from the node's host. Return the status line, headers and body."""
-        output = node.shell("curl", "-si", "-H", "Content-Type: application/json", *words, "-d",
-                            f'{{"jsonrpc":"2.0","id":1,"method":"{method}","params":{params}}}',
-                            f"http://{self.fabric.address(node.host)}:8080/mcp").stdout
-        assert output.startswith("HTTP/1.1 200"), f"{node}: {method}: {output}"
-        return output
+def previous_release():
+    """Return the path of the previous release's erlmcp."""
+    top = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+    found = subprocess.run([os.path.join(top, "tools", "release-before.sh")], capture_output=True, text=True,
+                           check=False)
+    if found.returncode == 77:
+        raise tap.Skip(f"{found.stderr.strip()}: only the simulated next release is tested")
+    assert found.returncode == 0, found.stderr
+    return found.stdout.strip()
 
 
+class TagHandler(Handler):
+    """Offers `remember` and `read` with the results of busy_server.py, and records the effects."""
+
+    def call(self, message):
+        arguments = message["params"]["arguments"]
+        if message["params"]["name"] == "remember":
+            self.server.effects.append(arguments["tag"])
+        time.sleep(arguments["ms"] / 1000)
+        self.answer(message, {"content": [{"type": "text", "text": arguments["tag"]}]})
+
+
+class Traffic:
+    """Calls tools continuously during a block, with one thread per pair of client and upstream.
+
+    Each thread alternates between nodes. Like the shipped load balancers, it adds an Idempotency-Key,
+    and resends a call to the next node after a lost connection or a 503.
+    """
+
+    def __init__(self, lab, routes):
+        self.lab = lab
+        self.threads = [threading.Thread(target=self.run, args=(number, *route)) for number, route in enumerate(routes)]
+        self.stopping = False
+        self.failures = []
+        self.acknowledged = []
+        self.covered = set()
+
+    def __enter__(self):
+        for thread in self.threads:
+            thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stopping = True
+        for thread in self.threads:
+            thread.join()
+
+    def send(self, client, first, message, tag):
+        for node in self.lab.nodes[first:] + self.lab.nodes[:first]:
+            try:
+                status, text = client.send(node, message, tag)
+            except (OSError, http.client.HTTPException) as error:
+                status, text = 503, repr(error)
+            if status != 503:
+                break
+        return node, text
+
+    def run(self, number, client, tools):
+        for i in itertools.takewhile(lambda _: not self.stopping, itertools.count()):
+            tag, mutating, covered = f"{number}-{i}", i % 2, self.covered
+            message = client.message("tools/call", name=tools[mutating], arguments={"tag": tag, "ms": (150, 0, 150, 150, 30)[i % 5]})
+            node, text = self.send(client, i % 3, message, tag)
+            covered.add((number, node, mutating))
+            if text != tag:
+                self.failures.append(f"{client.version} {tools[mutating]} {tag} at {node}: {text}")
+            elif mutating:
+                self.acknowledged.append(tag)
+
+    def cover(self):
+        """Wait until every thread has made a new read-only and a new mutating call at every node."""
+        self.covered = set()
+        wait_until(lambda: self.failures or len(self.covered) == len(self.threads) * len(self.lab.nodes) * 2,
+                   WAIT_TIMEOUT_S, "all clients have called all nodes")
+        assert not self.failures, "\n".join(self.failures)
+
+
+def open_clients(lab, key):
+    """Return pairs of a client and the names of an upstream's read-only and mutating tools."""
+    routes = []
+    for node, protocol in zip(lab.nodes, ("2025-06-18", "2025-11-25")):
+        client = Caller(node, protocol, key=key)
+        routes += [(client, (f"{name}_read", f"{name}_write")) for name in ("session", "cluster")]
+        routes.append((client, ("web_read", "web_remember")))
+    return routes + [(Caller(None, team.SESSIONLESS, f"/mcp/{name}", key), ("read", "write")) for name in ("user", "shared")]
+
+
+def check_rejected(lab, statuses):
+    """Check that every node rejects each key with its HTTP status."""
+    for node, (key, status) in itertools.product(lab.nodes, statuses.items()):
+        assert team.User(node, "rejected", key).post("tools/list").status == status, (node, status)
+
+
+@relaxed_timeouts()
 def test_upgrade_from_previous_release():
-    """a rolling upgrade from the previous release preserves state and client sessions"""
-    with PreviousReleaseCluster() as c:
-        c.wait_put(1, 1)
-        output = c.mcp(c.nodes[0], "initialize", params='{"protocolVersion":"2025-11-25","capabilities":{}}')
-        session = re.search(r"(?i)mcp-session-id: \S+", output).group(0)
-        for n, node in enumerate(c.nodes):
-            install(c, node, CURRENT)
-            c.wait_put(node, n + 2)
-            c.assert_value_on_all_nodes(n + 2)
-            for member in c.nodes:
-                c.mcp(member, "ping", "-H", session)
-        for node in c.nodes:
-            wait_until(lambda n=node: version(c, n) == CURRENT, 60, f"{node} has this release's version")
-        wait_consistent(c)
+    """a rolling upgrade from the previous release keeps sessions, keys and blocks, and fails no call"""
+    release = previous_release()
+    servers = {state: busy.upstream(state=state, prefix=f"{state}_") for state in ("session", "user", "shared", "cluster")}
+    with HttpUpstream() as web, Gateway(3, web={"url": web.url, "prefix": "web_"}, **servers) as lab:
+        web.RequestHandlerClass, web.effects = TagHandler, []
+        lab.settings.update(team.SETTINGS)
+        for node in lab.nodes:
+            node.release = release
+        lab.serve("web", *servers)
+        routes = open_clients(lab, team.create_key(lab.nodes[0], "alice"))
+        rejected = {}
+        with Traffic(lab, routes) as traffic:
+            for step, node in enumerate(lab.nodes):
+                # Old and new nodes take turns at revoking and blocking.
+                revoked, blocked = (team.create_key(lab.nodes[0], f"{name}{step}") for name in ("revoked", "blocked"))
+                team.admin(lab.nodes[step % 2], "key", "revoke", revoked)
+                team.admin(lab.nodes[2 - step], "user", "block", f"blocked{step}")
+                rejected.update({revoked: 401, blocked: 403})
+                traffic.cover()
+                check_rejected(lab, rejected)
+                install(lab, node, CURRENT)
+            traffic.cover()
+        assert not traffic.failures, "\n".join(traffic.failures)
+        check_rejected(lab, rejected)
+        executions = busy.effects(lab) + collections.Counter(web.effects)
+        assert executions == collections.Counter(traffic.acknowledged), executions.most_common(3)
+        wait_consistent(lab)
 
 
 def test_rolling_upgrade():

@@ -1,0 +1,63 @@
+"""Clients that make tagged calls to busy_server.py, so that each result and effect can be traced to its call."""
+
+import collections
+import contextlib
+import itertools
+import json
+import os
+
+from lab import Log
+from mcp import HERE, PORT
+from team import SESSIONLESS
+
+
+def upstream(**settings):
+    return {"command": "python3", "args": [os.path.join(HERE, "busy_server.py")], **settings}
+
+
+def effects(lab):
+    """Return how often `write` has run with each tag."""
+    return collections.Counter(Log(os.path.join(lab.directory, "effects.txt")).text().split())
+
+
+def outcome(body):
+    """Return the text of the tool result in a JSON or SSE body, or the body if it has none."""
+    with contextlib.suppress(ValueError, LookupError):
+        return json.loads(body.rsplit(b"\ndata: ", 1)[-1])["result"]["content"][0]["text"].rstrip()
+    return repr(body[-400:])
+
+
+class Caller:
+    """A client of one protocol version. Any number of threads may use it, each with any node."""
+
+    def __init__(self, node, version, path="/mcp", key=None):
+        self.version, self.path = version, path
+        self.ids = itertools.count(1)
+        self.headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream",
+                        "Mcp-Protocol-Version": version, **({"Authorization": f"Bearer {key}"} if key else {})}
+        if version != SESSIONLESS:
+            response = self.open(node, self.message("initialize", protocolVersion=version, capabilities={}))
+            assert response.status == 200, response.read()
+            self.headers["Mcp-Session-Id"] = response.getheader("Mcp-Session-Id")
+
+    def message(self, method, /, **params):
+        if self.version == SESSIONLESS:
+            params["_meta"] = {"io.modelcontextprotocol/protocolVersion": SESSIONLESS,
+                               "io.modelcontextprotocol/clientCapabilities": {}}
+        return {"jsonrpc": "2.0", "id": next(self.ids), "method": method, "params": params}
+
+    def open(self, node, message=None, headers=None):
+        """Send a message, or a GET without one. Return the response, whose body has not been read."""
+        headers = {**self.headers, **(headers or {})}
+        if self.version == SESSIONLESS:
+            headers["Mcp-Method"] = message["method"]
+            if "name" in message["params"]:
+                headers["Mcp-Name"] = message["params"]["name"]
+        connection = node.lab.connect(node.lab.fabric.address(node.host), PORT)
+        connection.request("POST" if message else "GET", self.path, message and json.dumps(message), headers)
+        return connection.getresponse()
+
+    def send(self, node, message, key=None):
+        """Send a message with an optional Idempotency-Key. Return the HTTP status and the outcome()."""
+        with self.open(node, message, key and {"Idempotency-Key": key}) as response:
+            return response.status, outcome(response.read())
