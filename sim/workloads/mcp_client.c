@@ -105,7 +105,7 @@ static void on_initialize_response(struct caller *c, const struct sim_http_part 
 	(void)snprintf(c->session, sizeof c->session, "%s", p->session);
 	world_trace(c->world, NULL, "session", "c%u: %s", c->index + 1, c->session);
 	begin_calls(c);
-	if (mcp_supports_resumption(c->version))
+	if (mcp_supports_priming(c->version))
 		caller_stream_start(&c->stream);
 }
 
@@ -282,7 +282,7 @@ void callers_start(struct world *w)
 		                  prng_range(&w->mcp_clients->random, START_MIN_US, START_MAX_US));
 }
 
-/* Choose a random protocol version, favoring 2025-11-25 because its clients resume streams. */
+/* Choose a random protocol version, favoring 2025-11-25 because most clients use it. */
 static enum mcp_version choose_version(struct prng *random)
 {
 	static const enum mcp_version versions[] = {MCP_2025_11_25, MCP_2025_11_25, MCP_2025_11_25,

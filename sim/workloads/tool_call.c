@@ -220,6 +220,8 @@ static void handle_message(struct tool_call *t, const char *text)
 	if (message == NULL)
 		world_fail(t->caller->world, CHECK_CALL_STREAM,
 		           "client of call %" PRIu64 " received invalid JSON", t->number);
+	else if (method != NULL && strcmp(method, "ping") == 0)
+		world_trace(t->caller->world, NULL, "ping", "call %" PRIu64, t->number);
 	else if (method != NULL && id != NULL)
 		send_input_response(t, message);
 	else if (method != NULL)

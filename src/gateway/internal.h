@@ -64,10 +64,9 @@
 
 /* Timeouts and size limits of the gateway. */
 enum {
-	/* A read-only call that runs longer than this is journaled and its response switches to
-	 * SSE. */
+	/* A read-only call that runs longer than this is journaled. */
 	JOURNAL_DELAY_MS = 20,
-	/* Delay before a pending response switches to SSE if the client cannot resume streams. */
+	/* Delay before a silent call switches to SSE if its version has no priming events. */
 	SSE_UPGRADE_MS = 15000,
 	/* Reconnection delay that clients are asked to use after an SSE stream breaks. */
 	SSE_RETRY_MS = 400,
@@ -661,6 +660,7 @@ struct subscriber {
 	struct response *response;
 	struct gateway_call *call;
 	struct sse_event_id last; /* ID of the last event sent to the client */
+	bool has_event_id;        /* this response has carried one, with the reconnection delay */
 	bool unauthorized;        /* resumed a call whose target is not known yet */
 };
 

@@ -40,6 +40,11 @@ bool mcp_supports_batching(enum mcp_version v)
 
 bool mcp_supports_resumption(enum mcp_version v)
 {
+	return v >= MCP_2025_03_26 && v <= MCP_2025_11_25;
+}
+
+bool mcp_supports_priming(enum mcp_version v)
+{
 	return v == MCP_2025_11_25;
 }
 

@@ -34,9 +34,13 @@ enum mcp_version mcp_negotiate_version(const char *requested);
 
 /* Return true if version v allows JSON-RPC batches (MCP 2025-03-26, base protocol, "Batching"). */
 bool mcp_supports_batching(enum mcp_version v);
-/* Return true if clients of version v resume an interrupted SSE response and accept an empty
- * priming event (MCP 2025-11-25, transports, "Resumability and Redelivery"). */
+/* Return true if version v lets a client resume an interrupted SSE response (MCP 2025-03-26 through
+ * 2025-11-25, transports, "Resumability and Redelivery"). Before 2025-11-25, many clients do not.
+ */
 bool mcp_supports_resumption(enum mcp_version v);
+/* Return true if clients of version v accept an event without data, and reconnect when the server
+ * closes a stream (MCP 2025-11-25, transports, "Sending Messages to the Server"). */
+bool mcp_supports_priming(enum mcp_version v);
 
 /* Build the result of `initialize`, or of `server/discover` for a sessionless version. instructions
  * may be NULL; has_skills advertises the skills extension. Returns a new reference, or NULL if out

@@ -174,7 +174,7 @@ def test_grace_period_ends():
 def test_cancellation_without_journal():
     """a forwarded call without a journal is canceled through any node, and when its client disconnects"""
     with Cluster().serve("upstream") as lab:
-        client = lab.client("2025-06-18")  # cannot resume streams, so its read-only calls are never journaled
+        client = lab.client("2024-11-05")  # cannot resume streams, so its read-only calls are never journaled
         for count, node in enumerate((OWNER, ENTRY, THIRD, None), 1):
             connection = client.post(ENTRY, {"id": 100 + count, "method": "tools/call", "params": {
                 "name": "read", "arguments": {"name": f"call{count}", "gate": "never"}}})

@@ -117,6 +117,20 @@ def test_all_nodes_route_to_one_instance():
 
 
 @relaxed_timeouts()
+def test_older_versions_resume():
+    """before 2025-11-25, every event of a call has an ID and a message, and another node resumes the stream"""
+    with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
+        for version in ("2025-03-26", "2025-06-18"):
+            client = RoamingClient(lab, version)
+            assert client.texts(0, "remember", word="a") == ["a"]
+            with client.request(1, "tools/call", name="slow", arguments={}, _meta={"progressToken": 1}) as broken:
+                first = dict(line.decode().strip().split(": ", 1) for line in iter(broken.readline, b"\n"))
+            assert json.loads(first["data"])["method"].startswith("notifications/") and "id" in first, first
+            client.headers["Last-Event-ID"] = first["id"]
+            assert client.listen(2, client.stream(2))["result"]["content"][0]["text"] == "done"
+
+
+@relaxed_timeouts()
 def test_elicitation_avoids_disconnected_call():
     """after a client disconnects from one call, an elicitation is delivered on its next call"""
     with Gateway(3, crosses=python("crosses", prefix="")).serve("crosses") as lab:

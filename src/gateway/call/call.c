@@ -100,7 +100,7 @@ void gateway_call_enter(struct gateway_call *gc, enum call_state next)
 
 void gateway_call_arm_keepalive(struct gateway_call *gc)
 {
-	if (!mcp_supports_resumption(gc->session.version) && !queue_empty(&gc->subscribers) &&
+	if (!mcp_supports_priming(gc->session.version) && !queue_empty(&gc->subscribers) &&
 	    queue_empty(&gc->keepalive.link))
 		timer_queue_add(gc->gateway->upgrade_timers, &gc->keepalive);
 }
@@ -112,8 +112,12 @@ static void on_keepalive_timer(struct timer_queue_entry *timer)
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &gc->subscribers)
-		response_start_sse(CONTAINER_OF(pos, struct subscriber, call_link)->response);
+	QUEUE_EACH (pos, after, &gc->subscribers) {
+		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
+
+		if (!s->response->streaming)
+			subscriber_prime(s);
+	}
 }
 
 void gateway_call_defer_journal(struct gateway_call *gc)

@@ -211,8 +211,14 @@ bool gateway_call_cancel_local(struct gateway *gw, const struct session_id *sess
 struct subscriber *gateway_call_subscribe(struct gateway_call *gc, struct response *r);
 /* Detach a subscriber from its call and free it. Returns its response, which remains open. */
 struct response *gateway_call_unsubscribe(struct subscriber *s);
-/* If the client cannot resume streams, switch its response to SSE after SSE_UPGRADE_MS, so that
- * keep-alive comments stop proxies from closing the connection. */
+/* Send a message on the subscriber's response, which becomes an SSE stream. The event has an ID if
+ * the client can resume from it. */
+void subscriber_send(struct subscriber *s, struct bytes_view message);
+/* Switch the subscriber's response to SSE and, if the client can resume it, send an event ID. */
+void subscriber_prime(struct subscriber *s);
+/* If the client's version has no priming events, switch its response to SSE after SSE_UPGRADE_MS,
+ * so that keep-alive comments stop proxies from closing the connection. Until then, a load balancer
+ * can retry a silent call, which also helps the clients that never resume. */
 void gateway_call_arm_keepalive(struct gateway_call *gc);
 /* Start the timer of a running read-only call, which is journaled only if it runs longer than
  * JOURNAL_DELAY_MS and its client can resume streams. */

@@ -205,8 +205,10 @@ static void on_owner_message(struct gateway_call *gc, const struct forwarded_mes
 		on_started(gc);
 		break;
 	case FORWARD_NOTIFY:
-		if (mcp_supports_resumption(gc->session.version))
-			on_started(gc); /* FORWARD_STARTED may have been lost */
+		/* FORWARD_STARTED may have been lost. With older protocol versions, a notification
+		 * does not imply it: an owner that runs 0.3.0 sends them without a journal. */
+		if (mcp_supports_priming(gc->session.version))
+			on_started(gc);
 		gateway_call_send_notifications(gc, f->payload);
 		break;
 	case FORWARD_RESPONSE:

@@ -65,10 +65,7 @@ static bool send_input_request(struct subscriber *s, const struct journal_entry 
 	s->last.number = t->event;
 	if (s->response->id != NULL)
 		return resolve_sessionless_input(s, t);
-	response_start_sse(s->response);
-	response_send_event(s->response,
-	                    mcp_supports_resumption(s->response->version) ? &s->last : NULL, -1,
-	                    (struct bytes_view){t->text, t->len});
+	subscriber_send(s, (struct bytes_view){t->text, t->len});
 	return true;
 }
 
@@ -405,7 +402,7 @@ static void abort_unavailable(struct gateway_call *x, enum status st)
 	QUEUE_EACH (pos, after, &x->subscribers) {
 		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
 
-		if (mcp_supports_resumption(s->response->version) && s->response->streaming)
+		if (mcp_supports_priming(s->response->version) && s->response->streaming)
 			response_send_event(s->response, &s->last, retry_ms,
 			                    (struct bytes_view){NULL, 0});
 	}
@@ -585,10 +582,8 @@ void gateway_call_resume(struct response *r, const struct mcp_session *s,
 	subscriber = gateway_call_subscribe(x, r);
 	assert(subscriber != NULL);
 	subscriber->last = *at;
-	if (mcp_supports_resumption(s->version)) {
-		response_start_sse(r);
-		response_send_event(r, at, SSE_RETRY_MS, (struct bytes_view){NULL, 0});
-	}
+	if (mcp_supports_priming(s->version))
+		subscriber_prime(subscriber);
 	if (gateway_call_authorize(subscriber))
 		gateway_call_replay(x, subscriber);
 	gateway_call_arm_keepalive(x);

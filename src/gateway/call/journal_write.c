@@ -296,8 +296,6 @@ void gateway_call_start_journal(struct gateway_call *gc)
 		append_begin_event(gc);
 }
 
-/* Clients that do not resume just wait for the response, because older clients cannot parse an
- * event without data. */
 void gateway_call_mark_journaled(struct gateway_call *gc)
 {
 	struct queue *pos;
@@ -312,11 +310,8 @@ void gateway_call_mark_journaled(struct gateway_call *gc)
 		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
 
 		s->last.stream = gc->cursor.stream;
-		if (!mcp_supports_resumption(gc->session.version))
-			continue;
-		response_start_sse(s->response);
-		response_send_event(s->response, &s->last, SSE_RETRY_MS,
-		                    (struct bytes_view){NULL, 0});
+		if (mcp_supports_priming(gc->session.version) || s->response->streaming)
+			subscriber_prime(s);
 	}
 	relay_signal(gc, FORWARD_STARTED);
 	gateway_call_send_notifications(gc, buf_view(&gc->notifications));

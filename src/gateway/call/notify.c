@@ -2,18 +2,54 @@
  *
  * Notifications are never replicated. They go to the clients connected to this node and to the
  * entry nodes that have a relay open. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "gateway/call/call.h"
+
+/* Return the subscriber's position if its client can resume from there, otherwise NULL. The
+ * responses to a batch share one stream, which no position in a single journal describes. */
+static const struct sse_event_id *resumable_position(const struct subscriber *s)
+{
+	return mcp_supports_resumption(s->response->version) && s->last.stream != 0 &&
+	               response_sink_of(s->response->client.connection) == NULL
+	           ? &s->last
+	           : NULL;
+}
+
+void subscriber_send(struct subscriber *s, struct bytes_view message)
+{
+	const struct sse_event_id *position = resumable_position(s);
+	const bool sets_retry = position != NULL && !s->has_event_id;
+
+	s->has_event_id = position != NULL;
+	response_start_sse(s->response);
+	response_send_event(s->response, position, sets_retry ? SSE_RETRY_MS : -1, message);
+}
+
+/* Clients of the versions without priming events parse every event as a message. A ping is the only
+ * one that all of them accept and that has no effect. handle_input_response() ignores the reply. */
+void subscriber_prime(struct subscriber *s)
+{
+	char ping[80] = "";
+
+	response_start_sse(s->response);
+	if (resumable_position(s) == NULL)
+		return;
+	if (!mcp_supports_priming(s->response->version))
+		(void)snprintf(ping, sizeof ping,
+		               "{\"jsonrpc\":\"2.0\",\"id\":\"ping-%" PRIx64
+		               "\",\"method\":\"ping\"}",
+		               frontend_random(s->call->gateway->frontend));
+	subscriber_send(s, (struct bytes_view){(const uint8_t *)ping, strlen(ping)});
+}
 
 static void send_notification(struct subscriber *s, struct bytes_view text, double progress)
 {
 	if (progress >= 0)
 		s->last.progress = progress;
-	response_start_sse(s->response);
-	response_send_event(s->response,
-	                    mcp_supports_resumption(s->call->session.version) ? &s->last : NULL, -1,
-	                    text);
+	subscriber_send(s, text);
 }
 
 /* Send a progress notification with the subscriber's own progress token. Each sessionless request

@@ -38,7 +38,7 @@ static void close_session_stream(struct response *r, bool reconnect)
 {
 	const struct sse_event_id last = {0, r->cursor.after, -1};
 
-	if (reconnect && mcp_supports_resumption(r->version))
+	if (reconnect && mcp_supports_priming(r->version))
 		response_send_event(r, &last, UNAVAILABLE_RETRY_MIN_MS,
 		                    (struct bytes_view){NULL, 0});
 	r->keep_open = false;
@@ -126,7 +126,7 @@ static void open_session_stream(struct response *r, const struct stream_request 
 	response_start_sse(r);
 	if (r->legacy_sse)
 		legacy_sse_send_endpoint(r);
-	else if (mcp_supports_resumption(r->version))
+	else if (mcp_supports_priming(r->version))
 		response_send_event(r, &position, SSE_RETRY_MS, (struct bytes_view){NULL, 0});
 	follow_session_stream(r);
 	subscriptions_listen(r, NULL);
@@ -192,10 +192,12 @@ static void on_session_lookup(struct replica_request *a, const struct ipc_reply 
 		r = response_new(g->gateway, connection, s.version);
 		if (r != NULL)
 			r->principal = gateway_principal_digest(g->gateway, g->principal);
-		if (r != NULL && request->last.stream != 0)
+		if (r != NULL && request->last.stream != 0) {
+			response_start_sse(r);
 			gateway_call_resume(r, &s, &request->last);
-		else if (r != NULL)
+		} else if (r != NULL) {
 			open_session_stream(r, request);
+		}
 	}
 	free(g);
 }

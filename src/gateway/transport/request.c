@@ -442,7 +442,7 @@ static bool can_reconnect(const struct mcp_request *rq)
 	return rq->client.streaming &&
 	       (rq->http_method == HTTP_METHOD_GET ||
 	        (rq->protocol == &sessionless_ops ? (rq->method->flags & METHOD_TIMED) == 0
-	                                          : mcp_supports_resumption(rq->session.version)));
+	                                          : mcp_supports_priming(rq->session.version)));
 }
 
 /* A dispatched POST does not get 401 or 503, because its client would send it again. */
