@@ -118,6 +118,7 @@ struct node_config {
 	char mcp_servers_file[CONFIG_PATH_MAX];  /* upstream definitions, or "" */
 	char mcp_skills[CONFIG_PATH_MAX];        /* skills directory, or "" */
 	char runbooks_dir[CONFIG_PATH_MAX];      /* bundled skills, or "" outside a release */
+	bool mcp_prefer_sessions;                /* steer negotiating MCP clients to a session */
 	bool mcp_admin_tools;                    /* expose read-only admin tools to MCP clients */
 	bool mcp_admin_tools_write;              /* expose admin tools that modify the cluster */
 	bool mcp_allow_anonymous;                /* accept remote clients without a token */

@@ -211,7 +211,8 @@ bool catalog_view_needs_qualifier(struct catalog_view *view, const struct catalo
 bool catalog_view_is_provisional(const struct catalog_view *view, enum catalog_kind kind)
 {
 	for (size_t i = 0; i < view->n; i++) {
-		if (source_is_starting(&view->sources[i], 1U << kind))
+		if (!view->sources[i].added_later &&
+		    source_is_starting(&view->sources[i], 1U << kind))
 			return true;
 	}
 	return false;

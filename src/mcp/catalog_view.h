@@ -39,6 +39,7 @@ struct catalog_source {
 	const struct catalog *overrides;
 	unsigned unknown_kinds;    /* bit (1 << kind) is set until that list has arrived */
 	bool starting;             /* the unknown lists are expected soon */
+	bool added_later;          /* lists do not wait for it; clients get list_changed instead */
 	bool serves_unlisted;      /* it may serve resources that are not in its lists */
 	struct provider *provider; /* the upstream, or NULL */
 	/* Return whether clients may access the resource uri. NULL allows all. */

@@ -414,6 +414,7 @@ static bool open_gateway(struct node *n, const struct memory_budgets *budgets)
 		        .oauth = n->oauth,
 		        .admin_tools = n->config->mcp_admin_tools,
 		        .allow_anonymous = n->config->mcp_allow_anonymous,
+		        .prefer_sessions = n->config->mcp_prefer_sessions,
 		        .request_bytes_max = budgets->requests,
 		        .upstream_buffer_bytes_max = budgets->upstream_buffers,
 		        .quotas = node_quota_config(n->config, budgets->requests),

@@ -335,6 +335,7 @@ static struct catalog_source source_of(struct upstream *up, bool merged)
 	    .catalog = up->catalog.entries,
 	    .unknown_kinds = unknown,
 	    .starting = unknown != 0 && upstream_is_starting(up),
+	    .added_later = merged && up->added_later,
 	    .serves_unlisted = json_object_get(capabilities, "resources") != NULL,
 	    .provider = &up->provider,
 	    .allows_uri = allows_uri};
@@ -447,7 +448,7 @@ bool upstream_set_has_user_state(const struct upstream_set *set, const char *end
 
 static bool awaits_cluster(const struct upstream *up)
 {
-	return !up->lists_synced && up->lists == NULL;
+	return !up->added_later && !up->lists_synced && up->lists == NULL;
 }
 
 bool upstream_set_catalog_ready(const struct upstream_set *set)

@@ -75,7 +75,7 @@ void upstream_overrides_stored(struct provider *p, const struct affinity_key *ke
 const char *upstream_set_name_conflict(const struct upstream_set *set);
 
 /* Return whether every upstream's lists are either known or have been looked up in the cluster (see
- * upstream_import_lists()). */
+ * upstream_import_lists()). An upstream that a reload adds to a serving node does not count. */
 bool upstream_set_catalog_ready(const struct upstream_set *set);
 
 #endif

@@ -161,6 +161,7 @@ struct upstream {
 	pid_t exiting_pid;       /* process of the last detached cluster-wide instance, or 0 */
 	bool placed_here;        /* this node owns the cluster-wide instance */
 	int64_t placed_at_ms;    /* if placed_here: when it became the owner */
+	bool added_later;        /* added by a reload, while clients may be using the others */
 	bool lists_synced;       /* the lookup of lists known to other nodes has finished */
 	bool lists_fetched;      /* this node fetched the lists from the upstream itself */
 

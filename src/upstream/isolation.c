@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "upstream/catalog.h"
 #include "upstream/internal.h"
 #include "upstream/transport.h"
 
@@ -18,37 +19,28 @@ bool upstream_requires_session(const struct upstream *up)
 }
 
 enum upstream_sessions upstream_set_requires_sessions(const struct upstream_set *set,
-                                                      const char *endpoint,
+                                                      const char *name,
                                                       char ret_reason[UPSTREAM_REASON_MAX])
 {
-	enum upstream_sessions result = UPSTREAM_SESSIONS_OPTIONAL;
-	struct queue *pos;
-	struct queue *next;
+	const struct upstream *up =
+	    (const struct upstream *)upstream_set_find(set, name, strlen(name));
+	const bool unreached = up != NULL && up->url != NULL && up->lists == NULL;
 
-	QUEUE_EACH (pos, next, &set->upstreams) {
-		const struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-		const bool unreached = up->url != NULL && up->lists == NULL;
-
-		if (up->removed || !upstream_requires_session(up) ||
-		    (endpoint != NULL && strcmp(endpoint, up->name) != 0))
-			continue;
-		/* Its handshake, or another node, may yet show that the upstream is sessionless. */
-		if (unreached && (!up->lists_synced || upstream_is_starting(up))) {
-			result = UPSTREAM_SESSIONS_UNDECIDED;
-			continue;
-		}
-		(void)snprintf(
-		    ret_reason, UPSTREAM_REASON_MAX,
-		    "Unsupported protocol version: upstream \"%.64s\" %s state per session. "
-		    "Use protocol version 2025-11-25 or earlier. To serve sessionless "
-		    "clients, set the upstream's \"state\" (or --state) to \"user\" (one "
-		    "user's clients share an instance; needs API keys or OAuth on a cluster), "
-		    "\"shared\" (all clients of a node share one) or \"cluster\" (all "
-		    "clients share one).",
-		    up->name, unreached ? "has not responded yet and may keep" : "keeps");
-		return UPSTREAM_SESSIONS_REQUIRED;
-	}
-	return result;
+	if (up == NULL || !upstream_requires_session(up))
+		return UPSTREAM_SESSIONS_OPTIONAL;
+	/* Its handshake, or another node, may yet show that the upstream is sessionless. */
+	if (unreached && (!up->lists_synced || upstream_is_starting(up)))
+		return UPSTREAM_SESSIONS_UNDECIDED;
+	(void)snprintf(
+	    ret_reason, UPSTREAM_REASON_MAX,
+	    "Unsupported protocol version: upstream \"%.64s\" %s state per session. "
+	    "Reconnect with protocol version 2025-11-25 or earlier. To serve sessionless "
+	    "clients, set the upstream's \"state\" (or --state) to \"user\" (one "
+	    "user's clients share an instance; needs API keys or OAuth on a cluster), "
+	    "\"shared\" (all clients of a node share one) or \"cluster\" (all "
+	    "clients share one).",
+	    up->name, unreached ? "has not responded yet and may keep" : "keeps");
+	return UPSTREAM_SESSIONS_REQUIRED;
 }
 
 bool instance_would_share_session(const struct instance *inst)

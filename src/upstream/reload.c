@@ -138,7 +138,7 @@ static bool keep_despite_error(const struct upstream *up, struct upstream_set *p
 	return true;
 }
 
-static void apply_config(struct upstream_set *set, struct upstream_set *parsed)
+static void apply_config(struct upstream_set *set, struct upstream_set *parsed, bool was_serving)
 {
 	struct queue *front;
 	struct queue *pos;
@@ -163,6 +163,7 @@ static void apply_config(struct upstream_set *set, struct upstream_set *parsed)
 		}
 		if (old == NULL) {
 			up->set = set;
+			up->added_later = was_serving;
 			upstream_init_provider(up);
 			queue_push(&set->upstreams, front);
 			upstream_rebuild_catalog(up);
@@ -178,6 +179,7 @@ static void apply_config(struct upstream_set *set, struct upstream_set *parsed)
 static enum status apply_file(struct upstream_set *set, struct upstream_set *parsed,
                               char reason[UPSTREAM_REASON_MAX])
 {
+	const bool was_serving = !set->unloaded;
 	enum status st = confinement_protect_secrets(set, parsed);
 
 	if (st == ST_OK)
@@ -190,7 +192,7 @@ static enum status apply_file(struct upstream_set *set, struct upstream_set *par
 		set->unloaded = upstream_config_require_usable(parsed, reason) != ST_OK;
 	}
 	upstream_config_record(set, parsed);
-	apply_config(set, parsed);
+	apply_config(set, parsed, was_serving);
 	SWAP(set->file, parsed->file);
 	SWAP(set->skipped, parsed->skipped);
 	set->skipped_ms = upstream_set_now_ms(set);

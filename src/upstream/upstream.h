@@ -107,17 +107,17 @@ void upstream_set_start(struct upstream_set *set, struct uv_loop_s *loop,
  * per second. */
 void upstream_set_tick(struct upstream_set *set);
 
-/* Whether an endpoint can serve sessionless (2026-07-28) clients. */
+/* Whether an upstream can serve sessionless (2026-07-28) clients. */
 enum upstream_sessions {
 	UPSTREAM_SESSIONS_OPTIONAL,
-	UPSTREAM_SESSIONS_UNDECIDED, /* it depends on an HTTP upstream that is still starting */
-	UPSTREAM_SESSIONS_REQUIRED,  /* an upstream keeps state per session */
+	UPSTREAM_SESSIONS_UNDECIDED, /* it is an HTTP upstream that is still starting */
+	UPSTREAM_SESSIONS_REQUIRED,  /* it keeps state per session */
 };
 
-/* Check the upstream named endpoint, or all upstreams if it is NULL. If sessions are required,
- * ret_reason receives the error message for a sessionless client. */
+/* Check the upstream with this name. If it requires sessions, ret_reason receives the error message
+ * for a sessionless client. */
 enum upstream_sessions upstream_set_requires_sessions(const struct upstream_set *set,
-                                                      const char *endpoint,
+                                                      const char *name,
                                                       char ret_reason[UPSTREAM_REASON_MAX]);
 /* Subscribed URIs of one user on one instance. Beyond that, the user's oldest is dropped. */
 enum { UPSTREAM_USER_SUBSCRIPTIONS_MAX = 4096 };

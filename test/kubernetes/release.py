@@ -57,7 +57,8 @@ class Release:
         ledger = {"to": [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": CLIENT_NAMESPACE}}}]}
         values = {"image": image_values("erlmcp"), "haproxy": {"image": image_values("haproxy")},
                   "upstreams": {"v1": upstream(0), "v2": upstream(0, "shared")},
-                  "networkPolicy": {"egress": [ledger]}, "settings": self.settings, **values}
+                  "networkPolicy": {"egress": [ledger]},
+                  "settings": {**self.settings, "ERLMCP_MCP_PREFER_SESSIONS": "false"}, **values}  # v2 is pinned
         self.cluster.run("helm", "install", "erlmcp", CHART, "-n", self.namespace, "-f", "-", stdin=json.dumps(values))
 
     def apply_manifests(self):

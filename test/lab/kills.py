@@ -29,7 +29,7 @@ import time
 
 from balancers import balanced
 from lab import build_directory
-from mcp import CLIENTS, FIXTURES, NODE, SUITE, Client, Tools
+from mcp import CLIENTS, CONFORMANCE_SETTINGS, FIXTURES, NODE, SUITE, Client, Tools
 from test_gateway import Gateway
 
 import real_servers
@@ -99,8 +99,8 @@ def run_conformance(build, balancer, requirements):
     """Run the conformance suite while killing nodes and return its exit code."""
     kills = 0
     failures = []
-    with Tools(build=build, tools=FIXTURES) as lab, balanced(lab, balancer) as url, \
-            tempfile.TemporaryFile("w+") as output:
+    with Tools(build=build, tools=FIXTURES, **CONFORMANCE_SETTINGS[requirements]) as lab, \
+            balanced(lab, balancer) as url, tempfile.TemporaryFile("w+") as output:
         with subprocess.Popen([NODE, SUITE, "server", "--url", url.replace("127.0.0.1", "localhost"),
                                "--requirements", requirements, "-o", lab.directory], stdout=output) as suite:
             while suite.poll() is None:

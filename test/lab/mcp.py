@@ -19,6 +19,8 @@ NODE = next(iter(glob.glob(os.path.join(CLIENTS, "node_modules", "node-linux-*",
 SUITE = os.path.join(CLIENTS, "node_modules", ".bin", "conformance")
 FIXTURES = os.path.join(CLIENTS, "fixtures.json")  # the catalog that the conformance suite expects
 PORT = 8080
+OFFER_SESSIONLESS = {"ERLMCP_MCP_PREFER_SESSIONS": "false"}  # for clients that are pinned to 2026-07-28
+CONFORMANCE_SETTINGS = {"2025-11-25": {}, "2026-07-28": OFFER_SESSIONLESS}
 TOOLS = {
     "slow": {"description": "Takes its time.", "annotations": {"readOnlyHint": True},
              "inputSchema": {"type": "object", "properties": {"steps": {"type": "integer"}}},

@@ -263,7 +263,7 @@ def test_invalid_definitions_do_not_break_lists():
     unrepairable = [{"name": "list", "inputSchema": {"type": "array"}}, {"name": "a\0b"}, {"name": 1}, 2]
     with Gateway(bad=upstream("bad", tools + unrepairable, {"state": "shared"}),
                  good=upstream("good", settings={"state": "shared"})).serve("bad", "good") as lab:
-        for version in ("v1", "v2", "pinned"):
+        for version in ("v1", "v2", "sessionless"):
             with contextlib.closing(Client(version, lab.url)) as client:
                 assert client.tools() == [f"bad_{tool['name']}" for tool in tools] + ["good_t"], version
         assert Session(lab.url, version=SESSIONLESS).result("tools/list")["tools"][0]["outputSchema"] == {"type": "array"}

@@ -70,10 +70,10 @@ def test_modern_servers():
                "program": {"command": NODE, "args": [MODERN]}}
     with running([NODE, MODERN, str(web)], web), running([NODE, MODERN, str(both), "stateless"], both), Gateway(**servers) as lab:
         check_modern_servers(lab.serve(*servers), "modern", servers)
-        del servers["program"]  # a process per session turns 2026-07-28 off
+        del servers["program"]  # it has a process per session
         rewrite(lab, **servers)
         wait_until(lambda: lab.log.grep("program: removed from the configuration file"), 30, "the file is reloaded")
-        check_modern_servers(lab, "pinned", servers)
+        check_modern_servers(lab, "sessionless", servers)
 
 
 def check_modern_servers(lab, version, servers):

@@ -11,11 +11,12 @@ import re
 import subprocess
 import sys
 import tempfile
+import threading
 from urllib.parse import urlsplit
 
 from lab import wait_until
-from mcp import CLIENTS, HERE, NODE, Client
-from test_gateway import ERLMCP, Gateway, python
+from mcp import CLIENTS, HERE, NODE, OFFER_SESSIONLESS, Client
+from test_gateway import ERLMCP, SERVER, Gateway, processes, python
 from test_gateway_http import rewrite
 from http_upstream import free_port, running
 from stalls import relaxed_timeouts
@@ -140,42 +141,99 @@ def http_upstream():
         yield {"url": f"http://127.0.0.1:{port}/mcp", "prefix": ""}, directory
 
 
-def discover_status(url):
-    with HttpClient(url, SESSIONLESS).request("server/discover") as response:
+def list_status(url):
+    with HttpClient(url, SESSIONLESS).request("tools/list") as response:
         return response.status
 
 
-def test_session_upstream_declines_sessionless_requests():
-    """one `session` upstream turns 2026-07-28 off for the endpoint until it is reconfigured"""
-    with Gateway(public=python("good", state="shared"), private=python("good")).serve("public", "private") as lab:
+def version_error(response):
+    """Return the message of an error that asks for a session."""
+    error = json.load(response)["error"]
+    assert (response.status, error["code"]) == (400, -32022), error
+    assert error["data"] == {"requested": SESSIONLESS, "supported": [SESSION, "2025-06-18", "2025-03-26", "2024-11-05"]}
+    return error["message"]
+
+
+def test_session_upstream_rejects_only_its_own_sessionless_calls():
+    """a sessionless client keeps its other upstreams when a `session` upstream is added, and cannot start that one"""
+    public = python("good", state="shared")
+    with Gateway(public=public).serve("public") as lab:
         client = HttpClient(lab.url, SESSIONLESS)
-        for method, params in (("server/discover", {}), ("tools/list", {}),
-                               ("tools/call", {"name": "private_remember", "arguments": {"word": "a"}}),
-                               ("tools/call", {"name": "public_remember", "arguments": {"word": "a"}})):
-            response = client.request(method, **params)
-            assert response.status == 400, (method, response.status)
-            error = json.load(response)["error"]
-            assert error["code"] == -32022, error
-            assert error["data"] == {"requested": SESSIONLESS,
-                                     "supported": [SESSION, "2025-06-18", "2025-03-26", "2024-11-05"]}, error
-            assert all(f'"{word}"' in error["message"] for word in ("private", "user", "shared", "cluster")), error
-        rewrite(lab, public=python("good", state="shared"), private=python("good", state="cluster"))
-        wait_until(lambda: discover_status(lab.url) == 200, 30, "sessionless clients are accepted")
-        for tool in ("public_remember", "private_remember"):
-            assert client.call(tool, word="b") == "b"
-            assert HttpClient(lab.url, SESSION).call(tool, word="c") == "b c"
+        rewrite(lab, public=public, private=python("notes", args=[SERVER, "notes", os.path.join(lab.directory, "calls")],
+                                                   env={"LAB": lab.directory}))
+        wait_until(lambda: b"private_remember" in client.request("tools/list").read(), 30, "the upstream is listed")
+        message = version_error(client.request("tools/call", name="private_remember", arguments={"word": "a"}))
+        assert all(f'"{word}"' in message for word in ("private", "user", "shared", "cluster")), message
+        assert client.call("public_remember", word="a") == "a"
+
+        assert HttpClient(lab.url, SESSION).call("private_remember", word="b") == "b"  # takes the spare instance
+        running_before = set(processes("notes", lab))
+        uris = [resource["uri"] for resource in client.read_result(client.request("resources/list"))["resources"]]
+        with client.request("subscriptions/listen", notifications={"resourceSubscriptions": uris}) as stream:
+            assert b"acknowledged" in stream.readline()
+            for word in "bcd":  # each commits entries after those of the subscriptions
+                client.call("public_remember", word=word)
+            assert set(processes("notes", lab)) <= running_before
+
+
+@relaxed_timeouts()
+def test_other_upstreams_do_not_disturb_clients():
+    """adding, changing and breaking upstreams fails no call, list or readiness check for another"""
+    good = python("good", state="shared")
+    silent = {"command": "sleep", "args": ["600"], "startupWait": 600}
+    changes = [{"a": silent}, {"a": {**silent, "state": "cluster"}},
+               {"a": {"command": "false"}, "b": {"url": f"http://127.0.0.1:{free_port()}/mcp"}}, {"b": python("good")}]
+    with Gateway(3, good=good).serve("good") as lab:
+        urls = lab.url.split(",")
+        wait_until(lambda: all(list_status(url) == 200 for url in urls), 30, "all nodes list the tools")
+        clients = [HttpClient(url, version) for url in urls for version in (SESSION, SESSIONLESS)]
+        stop = threading.Event()
+
+        def use(client):
+            while not stop.is_set():
+                assert client.read_result(client.request("tools/list"))["tools"]
+                assert client.call("good_remember", word="a").endswith("a")
+
+        def probe(url):
+            connection = http.client.HTTPConnection(urlsplit(url).netloc, timeout=60)
+            while not stop.is_set():
+                connection.request("GET", "/readyz")
+                assert (text := connection.getresponse().read()).startswith(b"ready"), text
+
+        with concurrent.futures.ThreadPoolExecutor(len(clients) + len(urls)) as pool:
+            workers = [*(pool.submit(use, client) for client in clients), *(pool.submit(probe, url) for url in urls)]
+            try:
+                for number, others in enumerate(changes):
+                    rewrite(lab, good=good, **others, **{f"invalid{number}": {"command": "true", "timeout": "soon"}})
+                    wait_until(lambda number=number: all(node.log.grep(f"invalid{number}: skipping") for node in lab.nodes),
+                               30, "all nodes have reloaded the file")
+                    assert all(list_status(url) == 200 for url in urls)
+            finally:
+                stop.set()
+            for worker in workers:
+                worker.result()
 
 
 def test_official_client_negotiates_a_session():
-    """the official v2 client falls back to its own session, also through the bridge, unless it is pinned"""
-    with Gateway(good=python("good", prefix="")).serve("good") as lab:
+    """the v2 client gets a session with any state, also through the bridge; if it is pinned, it needs one setting"""
+    with Gateway(good=python("good", prefix=""), public=python("good", state="shared")).serve("good", "public") as lab:
         for word, target in (("a", [lab.url]), ("b", [lab.url]), ("c", [ERLMCP, "stdio", "--connect", lab.url])):
             with contextlib.closing(Client("modern", *target)) as client:
                 remembered = client.text(client.call("remember", word=word))
                 assert remembered == word, remembered
+        with contextlib.closing(Client("modern", f"{lab.url}/public")) as client:
+            assert client.session
         pinned = subprocess.run([NODE, "client.mjs", "pinned", lab.url], cwd=CLIENTS, input="", text=True,
                                 capture_output=True, timeout=60, check=False)
-        assert pinned.returncode != 0 and "Unsupported protocol version" in pinned.stderr, pinned.stderr
+        assert pinned.returncode != 0 and "set mcp_prefer_sessions" in pinned.stderr, pinned.stderr
+        lab.nodes[0].stop()
+        lab.settings.update(OFFER_SESSIONLESS)
+        lab.serve()
+        wait_until(lambda: list_status(lab.url) == 200, 30, "the node has read the catalog")
+        with contextlib.closing(Client("pinned", lab.url)) as client:
+            assert '"good" keeps state per session' in client.text(client.call("remember", word="d"))
+            assert client.text(client.call("public_remember", word="e")) == "e"
+        assert '"good"' in version_error(HttpClient(f"{lab.url}/good", SESSIONLESS).request("server/discover"))
 
 
 @relaxed_timeouts()
@@ -185,13 +243,14 @@ def test_user_state_shares_one_instance():
         wait_until(lambda: all(lists_tools(url) for _ in range(3)), 30, "all nodes list the tools")
         for word, version in zip("abcde", (SESSION, SESSION, SESSIONLESS, SESSIONLESS, SESSION)):
             HttpClient(url, version).call("remember", word=word)
-        with contextlib.closing(Client("pinned", url)) as client:
+        with contextlib.closing(Client("sessionless", url)) as client:
             assert client.text(client.call("remember", word="f")) == "a b c d e f"
 
 
 def test_state_option_of_stdio():
     """`stdio --state` sets the default, an entry's own state overrides it, and a misspelled value is an error"""
-    request = {"jsonrpc": "2.0", "id": 1, "method": "server/discover", "params": {"_meta": META}}
+    request = {"jsonrpc": "2.0", "id": 1, "method": "tools/call",
+               "params": {"name": "good_remember", "arguments": {"word": "a"}, "_meta": META}}
 
     def run(state, entry):
         with tempfile.NamedTemporaryFile("w") as file:
@@ -200,7 +259,7 @@ def test_state_option_of_stdio():
             return subprocess.run([ERLMCP, "stdio", "--state", state, "--mcp-servers-file", file.name], text=True,
                                   input=json.dumps(request) + "\n", capture_output=True, timeout=60, check=False)
 
-    assert json.loads(run("user", python("good")).stdout)["result"]["supportedVersions"] == [SESSIONLESS]
+    assert json.loads(run("user", python("good")).stdout)["result"]["content"][0]["text"] == "a"
     assert json.loads(run("user", python("good", state="session")).stdout)["error"]["code"] == -32022
     misspelled = run("users", python("good"))
     assert misspelled.returncode != 0 and 'invalid --state "users"' in misspelled.stderr, misspelled
@@ -258,7 +317,7 @@ def test_http_upstream_starts_using_sessions():
         assert client.call("remember", word="a") == "a"  # takes the spare instance
         pathlib.Path(directory, "sessions").touch()
         assert "requires a session" in HttpClient(lab.url, SESSIONLESS).call("remember", word="b")
-        assert discover_status(lab.url) == 400
+        assert list_status(f"{lab.url}/web") == 400
         assert client.call("remember", word="c") == "a c"
 
 
@@ -273,10 +332,10 @@ def test_unreachable_http_upstream():
             upstream.close()
             lab.nodes[0].stop()
             lab.serve()
-            wait_until(lambda: discover_status(lab.url) != 503, 30, "the node has read the catalog")
-            assert discover_status(lab.url) == 200
+            wait_until(lambda: list_status(lab.url) != 503, 30, "the node has read the catalog")
+            assert list_status(f"{lab.url}/web") == 200
             rewrite(lab, unknown=entry)
-            wait_until(lambda: discover_status(lab.url) == 400, 30, "sessionless clients are declined")
+            wait_until(lambda: list_status(f"{lab.url}/unknown") == 400, 30, "sessionless clients are declined")
 
 
 if __name__ == "__main__":

@@ -137,7 +137,7 @@ def test_keys_and_blocks():
                     assert bob.key[-64:].encode() not in file.read(), path
         node.restart()
         lab.wait_serving()
-        assert (bob.post("server/discover").status, alice.post("ping").status) == (200, 401)
+        assert (bob.post("tools/list").status, alice.post("ping").status) == (200, 401)
 
 
 def test_revocation_during_a_partition():

@@ -9,7 +9,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from lab import wait_until
-from mcp import CLIENTS, FIXTURES, NODE, PORT, Client, Tools, run_conformance
+from mcp import CLIENTS, CONFORMANCE_SETTINGS, FIXTURES, NODE, PORT, Client, Tools, run_conformance
 from stalls import relaxed_timeouts
 
 import tap
@@ -165,7 +165,7 @@ def test_concurrent_status_calls_are_fresh():
 
 @relaxed_timeouts()
 def conformance(requirements):
-    with Tools(tools=FIXTURES) as lab:
+    with Tools(tools=FIXTURES, **CONFORMANCE_SETTINGS[requirements]) as lab:
         run_conformance(lab, requirements)
 
 

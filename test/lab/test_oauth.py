@@ -103,7 +103,7 @@ def test_login_flow():
         tokens = {}
         for name, client in clients.items():
             connected = client.send(connect=True)
-            assert "error" not in connected and (connected["session"] is None) == (name == "modern"), connected
+            assert "error" not in connected and connected["session"], connected
             tokens[name] = call(client)
 
         outsider = team.User(survivors[0], "outsider", key=provider.token(sub="outsider"))

@@ -155,7 +155,7 @@ def test_keep_alive_clients_leave_a_fenced_node():
             raise tap.Skip("network namespaces are not available")
         victim, service = lab.nodes[0], Service(lab).start()
         session = open_session(victim)
-        clients = [Client(version, f"http://127.0.0.1:{service.port}/mcp") for version in ("v1", "modern")]
+        clients = [Client(version, f"http://127.0.0.1:{service.port}/mcp") for version in ("v1", "sessionless")]
         assert [client.text(client.call("slow", steps=0)) for client in clients] == ["done", "done"]
         with socket.create_connection(("127.0.0.1", service.port), timeout=30) as idle:
             idle.sendall(b"HEAD /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")

@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 
 from lab import build_directory
-from mcp import CLIENTS, NODE, Tools
+from mcp import CLIENTS, NODE, OFFER_SESSIONLESS, Tools
 
 import tap
 
@@ -39,7 +39,7 @@ def test_runbooks():
     with tempfile.TemporaryDirectory(prefix="erlmcp-skills-") as root:
         subprocess.run([os.path.join(TOP, "tools", "install.sh"), build_directory(), root, "/opt"], check=True,
                        stdout=subprocess.DEVNULL)
-        with Tools(ERLMCP_MCP_ADMIN_TOOLS="true", ERLMCP_ROOT=os.path.join(root, "opt")) as lab:
+        with Tools(ERLMCP_MCP_ADMIN_TOOLS="true", ERLMCP_ROOT=os.path.join(root, "opt"), **OFFER_SESSIONLESS) as lab:
             found = skills(lab.url)
             assert skills(lab.url, "2026-07-28") == found
             assert list(conformance(lab.url)) == ["Passed: 32/32, 0 failed, 0 warnings",

@@ -74,7 +74,7 @@ def test_client_survives_node_failures():
 def test_sessionless_client_survives_owner_crash():
     """in 2026-07-28, read-only calls complete and mutating calls run once when the owner is killed"""
     with Tools() as lab:
-        client = connect(lab, "modern")
+        client = connect(lab, "sessionless")
         assert call_with_fault(lab, client, lambda node: node.restart(), "slow", steps=STEPS) == "done"
         lab.wait_serving()
         assert call_with_fault(lab, client, lambda node: node.restart(), "write", line="once").startswith("Outcome unknown")
@@ -85,7 +85,7 @@ def test_sessionless_client_survives_owner_crash():
 def test_elicitation_survives_owner_crash():
     """an elicitation completes after its owner is killed, with and without a session"""
     with Tools() as lab:
-        for version in ("v1", "modern"):
+        for version in ("v1", "sessionless"):
             client = connect(lab, version)
             call = client.call("greet")
             client.wait(lambda event: "question" in event)
@@ -100,7 +100,7 @@ def test_elicitation_survives_owner_crash():
 def test_cancellation_stops_process():
     """canceling a call stops its process, with and without a session"""
     with Tools() as lab:
-        for version in ("v1", "modern"):
+        for version in ("v1", "sessionless"):
             client = connect(lab, version)
             call = client.call("slow", steps=200)
             client.wait(lambda event: event.get("progress") == 1)

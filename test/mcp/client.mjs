@@ -2,9 +2,10 @@
 // Reads JSON lines from stdin: {"name": TOOL, "arguments": {...}} calls a tool, {"answer": {...}} responds to an
 // elicitation, {"cancel": ID} cancels a call, and {"list": true} lists the tools. Prints one JSON line per event.
 // VERSION: v1, v2 or old select an SDK from package.json; sse is old with the 2024-11-05 transport;
-// modern is v2, sessionless if possible; pinned is v2 restricted to 2026-07-28.
+// modern is v2 with negotiation; pinned is v2 restricted to 2026-07-28; sessionless also skips discovery.
 // With COMMAND, the client starts it and uses the stdio transport.
 import { createInterface } from "node:readline";
+import { sessionless } from "./sessionless.mjs";
 
 const [version, ...target] = process.argv.slice(2);
 const packages = { v1: "@modelcontextprotocol/sdk/client", old: "old-sdk/client", sse: "old-sdk/client" };
@@ -39,7 +40,7 @@ async function connect() {
   if (old) client.setRequestHandler((await import(packages[version].replace("/client", "/types.js"))).ElicitRequestSchema, onElicitation);
   else client.setRequestHandler("elicitation/create", onElicitation);
   const channel = await transport();
-  await client.connect(channel);
+  await client.connect(channel, version === "sessionless" ? sessionless : undefined);
   emit({ session: channel.sessionId ?? null });
   return client;
 }

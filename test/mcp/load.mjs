@@ -9,13 +9,13 @@ import { ElicitRequestSchema } from "@modelcontextprotocol/sdk/types.js";
 import { Client as Client2, StreamableHTTPClientTransport as Transport2 } from "@modelcontextprotocol/client";
 import { Client } from "@modelcontextprotocol/sdk/client/index.js";
 import { StreamableHTTPClientTransport } from "@modelcontextprotocol/sdk/client/streamableHttp.js";
+import { sessionless } from "./sessionless.mjs";
 
 const { values: flags, positionals: [url, clients, file] } = parseArgs({
   allowPositionals: true,
   options: { negotiate: { type: "boolean" }, "no-elicitation": { type: "boolean" }, "write-steps": { type: "string" },
     "list-exhausted": { type: "boolean" } } });
 const writeSteps = Number(flags["write-steps"] ?? 0);
-const mode = flags.negotiate ? "auto" : { pin: "2026-07-28" };
 const known = file ? JSON.parse(readFileSync(file)) : null;
 const counts = { known: 0, restarted: 0, slow: 0, write: 0, greet: 0, unknown: 0, longest: 0, errors: [], failed: [],
   exhausted: [] };
@@ -26,11 +26,12 @@ async function connect(number) {
   const info = { name: `load-${number}`, version: "1" };
   const modern = number % 2 === 1;
   const capabilities = { elicitation: {} };
-  const client = modern ? new Client2(info, { capabilities, versionNegotiation: { mode } })
+  const client = modern ? new Client2(info, { capabilities, versionNegotiation: { mode: "auto" } })
     : new Client(info, { capabilities });
   client.setRequestHandler(modern ? "elicitation/create" : ElicitRequestSchema,
     () => ({ action: "accept", content: { name: "load" } }));
-  await client.connect(modern ? new Transport2(new URL(url)) : new StreamableHTTPClientTransport(new URL(url)));
+  await client.connect(modern ? new Transport2(new URL(url)) : new StreamableHTTPClientTransport(new URL(url)),
+    modern && !flags.negotiate ? sessionless : undefined);
   const options = { timeout: writeSteps ? 60000 : 20000 };
   return { client, callTool: (call) => (modern ? client.callTool(call, options) : client.callTool(call, undefined, options)) };
 }

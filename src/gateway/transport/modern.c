@@ -15,6 +15,7 @@
 
 #include "gateway/transport/request.h"
 #include "mcp/headers.h"
+#include "upstream/catalog.h"
 #include "upstream/upstream.h"
 
 static const char missing_capability_message[] = "the client did not declare a required capability";
@@ -253,25 +254,35 @@ static const char *check_routing_headers(const struct http_head *head,
 	return NULL;
 }
 
-/* Runs again in PHASE_AUTHORIZE, because the request may have waited for an upstream's handshake.
- */
-static bool check_sessions_optional(struct mcp_request *rq)
+/* Clients that negotiate fall back to `initialize` on this error, but not on a 403 or 503. */
+static bool require_session(struct mcp_request *rq, const char *reason)
 {
-	const struct upstream_set *upstreams = rq->gateway->config.upstreams;
-	char reason[UPSTREAM_REASON_MAX];
-	const enum upstream_sessions sessions =
-	    upstreams == NULL ? UPSTREAM_SESSIONS_OPTIONAL
-	                      : upstream_set_requires_sessions(upstreams, rq->endpoint, reason);
-
-	rq->provisional = rq->provisional || sessions == UPSTREAM_SESSIONS_UNDECIDED;
-	if (sessions != UPSTREAM_SESSIONS_REQUIRED)
-		return true;
-	/* Clients fall back to `initialize` on this error, but not on a 403 or 503. */
 	send_bad_request(rq->gateway, request_connection(rq), rq->message.id,
 	                 RPC_UNSUPPORTED_VERSION, reason,
-	                 mcp_session_version_error_data(json_string_value(
-	                     get_meta(&rq->message, MCP_META("protocolVersion")))));
+	                 mcp_session_version_error_data(mcp_version_name(MCP_2026_07_28)));
 	return false;
+}
+
+/* Reject a request that is meant for the named upstream if that keeps state per session. */
+static bool check_upstream_state(struct mcp_request *rq, const char *upstream)
+{
+	char reason[UPSTREAM_REASON_MAX];
+	const enum upstream_sessions sessions =
+	    upstream_set_requires_sessions(rq->gateway->config.upstreams, upstream, reason);
+
+	rq->provisional = rq->provisional || sessions == UPSTREAM_SESSIONS_UNDECIDED;
+	return sessions != UPSTREAM_SESSIONS_REQUIRED || require_session(rq, reason);
+}
+
+/* Only discovery is declined, so a client that is already sessionless keeps working. */
+static bool check_discovery(struct mcp_request *rq)
+{
+	return !rq->gateway->config.prefer_sessions ||
+	       strcmp(rq->method->name, "server/discover") != 0 ||
+	       require_session(
+	           rq, "Unsupported protocol version: use 2025-11-25 or earlier, whose calls "
+	               "survive a node failure. To accept clients that support only 2026-07-28, "
+	               "set mcp_prefer_sessions (ERLMCP_MCP_PREFER_SESSIONS) to false.");
 }
 
 static bool validate_request(struct mcp_request *rq, const struct http_head *head)
@@ -290,8 +301,6 @@ static bool validate_request(struct mcp_request *rq, const struct http_head *hea
 	else if (header_error != NULL)
 		send_bad_request(m, connection, message->id, RPC_HEADER_MISMATCH, header_error,
 		                 NULL);
-	else if (!check_sessions_optional(rq))
-		return false;
 	else if (mcp_version_parse(version, strlen(version)) != MCP_2026_07_28)
 		send_bad_request(m, connection, message->id, RPC_UNSUPPORTED_VERSION,
 		                 "Unsupported protocol version", mcp_version_error_data(version));
@@ -588,11 +597,18 @@ static bool authorize(struct mcp_request *rq)
 	const char *header_error;
 	json_t *required;
 
-	if (rq->message.kind == RPC_REQUEST && !check_sessions_optional(rq))
-		return false;
-	/* These errors describe the tool, so a user's credential must be confirmed first. */
-	if (rq->entry == NULL || (rq->identity != NULL && !rq->auth.confirmed))
+	/* These errors describe the configuration, so a user's credential must be confirmed first.
+	 */
+	if (rq->message.kind != RPC_REQUEST || (rq->identity != NULL && !rq->auth.confirmed))
 		return true;
+	if ((rq->endpoint != NULL && !check_upstream_state(rq, rq->endpoint)) ||
+	    !check_discovery(rq))
+		return false;
+	if (rq->entry == NULL)
+		return true;
+	if (provider_is_upstream(rq->entry->provider) &&
+	    !check_upstream_state(rq, upstream_name(rq->entry->provider)))
+		return false;
 	header_error = check_param_headers(rq->param_headers, &rq->message, rq->entry);
 	if (header_error != NULL)
 		return request_reject(rq, 400, RPC_HEADER_MISMATCH, header_error);
