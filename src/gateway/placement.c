@@ -58,8 +58,8 @@ struct placement {
 	struct queue lookups; /* struct placement_lookup */
 	struct replica_request read;
 	struct state_write write;
-	unsigned admitted;   /* calls between placement_admit() and placement_leave() */
-	int64_t released_us; /* when the instance was detached in order to drain this node */
+	unsigned admitted;             /* calls between placement_admit() and placement_leave() */
+	int64_t detached_us;           /* when the instance was last detached */
 	struct replica_request follow; /* if local: waits for notices */
 	struct stream_cursor cursor;   /* position in MCP_STREAM_PLACEMENT */
 };
@@ -150,10 +150,19 @@ static struct placement *get_or_create_entry(struct gateway *gw, const struct pl
 	return p;
 }
 
+/* Two processes of a cluster-wide instance must never overlap. */
+static bool is_exiting(const struct placement *p)
+{
+	const struct provider_affinity *affinity = affinity_of(p);
+
+	return affinity->is_exiting != NULL && affinity->is_exiting(p->key.provider) &&
+	       frontend_now_us(p->gateway->frontend) - p->detached_us < EXIT_WAIT_US;
+}
+
 static void free_if_unused(struct placement *p)
 {
 	if (p->is_local || p->busy || p->claim_unverified || p->admitted > 0 ||
-	    !queue_empty(&p->lookups))
+	    !queue_empty(&p->lookups) || is_exiting(p))
 		return;
 	frontend_cancel_request(p->gateway->frontend, &p->follow);
 	queue_remove(&p->link);
@@ -164,13 +173,18 @@ static void free_if_unused(struct placement *p)
 
 static void detach_instance(struct placement *p)
 {
+	const bool was_busy = p->busy;
+
 	if (!p->is_local)
 		return;
 	p->is_local = false;
+	p->detached_us = frontend_now_us(p->gateway->frontend);
 	json_decref(p->capabilities);
 	p->capabilities = NULL;
 	frontend_cancel_request(p->gateway->frontend, &p->follow);
+	p->busy = true; /* rerouted calls add lookups, which must not start a second read */
 	affinity_of(p)->detach(p->key.provider, &p->key.affinity);
+	p->busy = was_busy;
 }
 
 static void handle_notice(struct placement *p, struct bytes_view event)
@@ -515,15 +529,6 @@ static bool holds_calls(const struct placement *p)
 	       (drain->phase == DRAIN_STOPPING || frontend_now_us(f) < drain->deadline_us);
 }
 
-/* Two processes of a cluster-wide instance must never overlap. */
-static bool is_exiting(const struct placement *p)
-{
-	const struct provider_affinity *affinity = affinity_of(p);
-
-	return affinity->is_exiting != NULL && affinity->is_exiting(p->key.provider) &&
-	       frontend_now_us(p->gateway->frontend) - p->released_us < EXIT_WAIT_US;
-}
-
 /* Take the next step in moving an instance away from this node, which record names. Returns
  * false if it stays. Otherwise lookups remain pending, and the key will be read again. */
 static bool release_instance(struct placement *p, const struct ipc_key *record)
@@ -532,8 +537,6 @@ static bool release_instance(struct placement *p, const struct ipc_key *record)
 
 	if (successor == 0 || p->admitted > 0)
 		return holds_calls(p);
-	if (p->is_local)
-		p->released_us = frontend_now_us(p->gateway->frontend);
 	p->claim_unverified = true;
 	detach_instance(p);
 	if (!is_exiting(p))
@@ -575,6 +578,10 @@ static void reconcile_owner(struct placement *p, const struct ipc_reply *reply)
 	p->failed_owner = p->assigned_to = 0;
 	if (process != p->gateway->process || key.revision != p->epoch)
 		detach_instance(p); /* also if it moved away and back */
+	if (process == p->gateway->process && !p->is_local && is_exiting(p)) {
+		p->claim_unverified = true; /* try again on the next tick */
+		return;
+	}
 	if (process == p->gateway->process && !p->is_local)
 		attach_instance(p, session, &key);
 	else if (p->is_local && p->follow.id == 0)

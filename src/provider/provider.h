@@ -31,7 +31,8 @@ struct provider_affinity {
 	/* Called when the instance for this key is placed on this node; the provider starts with
 	 * fresh state. state_lost is true if an earlier instance existed elsewhere. */
 	void (*attach)(struct provider *p, const struct affinity_key *c, bool state_lost);
-	/* Called when the instance has moved to another node or is no longer needed. */
+	/* Called when the instance has moved to another node or is no longer needed. The provider
+	 * must still finish or reroute each of its calls, and may do so before returning. */
 	void (*detach)(struct provider *p, const struct affinity_key *c);
 	/* Return true if a call for this key would not start a new instance and its response could
 	 * safely be discarded. Required for speculative execution. */
@@ -65,6 +66,12 @@ struct provider {
  * borrowed. */
 typedef void (*call_input_cb)(struct call *c, json_t *responses);
 
+/* Why a provider gives a call back with call_reroute(). */
+enum reroute_cause {
+	REROUTE_CANNOT_START, /* this node cannot start the instance, which should move if it can */
+	REROUTE_MOVED,        /* the instance has been detached from this node */
+};
+
 /* Callbacks through which a call's initiator receives its result, notifications and input requests.
  * Providers invoke them through wrappers such as call_complete(). */
 struct call_ops {
@@ -76,7 +83,7 @@ struct call_ops {
 	void (*request_input)(struct call *c, json_t *requests, call_input_cb on_response);
 	void (*notify_changed)(struct call *c, const char *list, const char *uri);
 	void (*promote_to_task)(struct call *c);
-	bool (*reroute)(struct call *c); /* may be NULL */
+	bool (*reroute)(struct call *c, enum reroute_cause cause); /* may be NULL */
 };
 
 /* Identifies the client that a call belongs to. State that an upstream keeps for one key is never
@@ -164,12 +171,13 @@ static inline void call_request_input(struct call *c, json_t *requests, call_inp
 	c->ops->request_input(c, requests, on_response);
 }
 
-/* Give back a call that has provably not run, so that it is executed on another node. That happens
- * only if this node cannot start the instance and another is more likely to. Returns true if the
- * provider must no longer access c, and false if it must finish the call itself. */
-static inline bool call_reroute(struct call *c)
+/* Give back a call that is read-only or has provably not run, so that it is routed again. For
+ * REROUTE_CANNOT_START, that happens only if another node is more likely to start the instance.
+ * Returns true if the provider must no longer access c, and false if it must finish the call
+ * itself. */
+static inline bool call_reroute(struct call *c, enum reroute_cause cause)
 {
-	return c->ops->reroute != NULL && c->ops->reroute(c);
+	return c->ops->reroute != NULL && c->ops->reroute(c, cause);
 }
 
 /* Mark the call as long-running. A client that supports MCP tasks receives a task to poll instead

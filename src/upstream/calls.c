@@ -1,4 +1,5 @@
 /* Lifecycle of calls to an upstream instance, and relaying of its input requests to clients. */
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -62,7 +63,7 @@ static bool is_upstream_at_fault(const struct upstream_call *uc)
 	return !uc->not_executed || (up->url != NULL && up->user_templates == NULL);
 }
 
-void upstream_call_abort(struct upstream_call *uc, const char *reason)
+static void abort_call(struct upstream_call *uc, const char *reason, enum reroute_cause cause)
 {
 	struct call *c = uc->call;
 	const bool not_executed = uc->not_executed;
@@ -76,14 +77,25 @@ void upstream_call_abort(struct upstream_call *uc, const char *reason)
 	        ? ""
 	        : ". Outcome unknown: the call may have taken effect. Check before retrying");
 	c->limited = not_executed && limit != PRINCIPAL_LIMIT_NONE;
-	if (!c->limited)
+	if (!c->limited && cause != REROUTE_MOVED)
 		upstream_count_failure(uc->instance->upstream, c, reason, is_upstream_at_fault(uc));
 	upstream_call_free(uc);
 	if (c->limited)
 		call_relay_error(c, limit_error_new((struct limit_rejection){limit, 0}, text,
 		                                    c->context.request_id));
-	else if (!not_executed || !call_reroute(c))
+	else if ((!not_executed && cause != REROUTE_MOVED) || !call_reroute(c, cause))
 		provider_result_send(c, (struct bytes_view){NULL, 0}, text);
+}
+
+void upstream_call_abort(struct upstream_call *uc, const char *reason)
+{
+	abort_call(uc, reason, REROUTE_CANNOT_START);
+}
+
+void upstream_call_relocate(struct upstream_call *uc, const char *reason)
+{
+	assert(uc->call->entry->read_only || uc->not_executed);
+	abort_call(uc, reason, REROUTE_MOVED);
 }
 
 void instance_mark_calls_limited(struct instance *inst)
@@ -293,6 +305,7 @@ void instance_start_call(struct instance *inst, struct call *c)
 		call_fail(c, RPC_INTERNAL_ERROR, status_text(ST_NOMEM));
 		return;
 	}
+	assert(inst->state != INSTANCE_STOPPED && inst->disposal != INSTANCE_DISCARD);
 	uc->instance = inst;
 	uc->started_us = now_us(inst);
 	uc->call = c;
@@ -311,9 +324,9 @@ void instance_cancel_call(struct call *c)
 	struct upstream_call *uc = c->provider_data;
 	struct instance *inst = uc->instance;
 
-	if (inst->ready && uc->result == NULL)
+	if (instance_is_ready(inst) && uc->result == NULL)
 		upstream_call_mark_abandoned(uc);
-	if (inst->client != NULL)
+	if (uc->request_id != 0)
 		mcp_client_cancel(inst->client, uc->request_id);
 	upstream_call_free(uc);
 	instance_process_events(inst);

@@ -1,4 +1,5 @@
 /* Lifecycle and event handling of an upstream instance: one stdio process or one HTTP session. */
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -45,7 +46,7 @@ static void drop_subscription(struct instance *inst, json_t *own, const char *ur
 	if (json_integer_value(holders) > 1) {
 		(void)json_integer_set(holders, json_integer_value(holders) - 1);
 	} else {
-		if (inst->ready)
+		if (instance_is_ready(inst))
 			send_subscription(inst, uri, false);
 		(void)json_object_del(inst->subscriptions, uri);
 	}
@@ -72,7 +73,7 @@ static void add_subscription(struct instance *inst, const char *principal, json_
 		drop_subscription(inst, own, json_object_iter_key(json_object_iter(own)));
 	if (json_object_set_new(own, uri, json_true()) == 0 && !repeated)
 		(void)json_object_set_new(inst->subscriptions, uri, json_integer(holders + 1));
-	if (inst->ready)
+	if (instance_is_ready(inst))
 		send_subscription(inst, uri, true);
 }
 
@@ -90,7 +91,7 @@ void instance_set_subscription(struct instance *inst, const char *principal, con
 		add_subscription(inst, principal, own, uri);
 	else
 		drop_subscription(inst, own, uri);
-	if (inst->ready)
+	if (instance_is_ready(inst))
 		instance_process_events(inst);
 }
 
@@ -110,6 +111,46 @@ void upstream_backoff_record_failure(struct upstream_backoff *backoff, int64_t n
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
+#define TO(state) (1U << INSTANCE_##state)
+
+static const unsigned transitions[INSTANCE_STATES] = {
+    [INSTANCE_STOPPED] = TO(STOPPED) | TO(QUEUED) | TO(STARTING),
+    [INSTANCE_QUEUED] = TO(STOPPED) | TO(STARTING),
+    [INSTANCE_STARTING] = TO(STOPPED) | TO(READY),
+    [INSTANCE_READY] = TO(STOPPED),
+};
+
+static bool has_sent_calls(const struct instance *inst)
+{
+	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next) {
+		if (CONTAINER_OF(pos, struct upstream_call, link)->request_id != 0)
+			return true;
+	}
+	return false;
+}
+
+/* Return whether the instance has exactly the resources of its state. Request IDs and timeouts
+ * belong to the MCP client, so no call may have been sent unless there is one. */
+static bool invariant_holds(const struct instance *inst)
+{
+	if (instance_is_running(inst))
+		return inst->client != NULL && inst->transport != NULL;
+	if (inst->client != NULL || inst->transport != NULL)
+		return false;
+	if (instance_is_queued(inst))
+		return inst->process != NULL && !has_sent_calls(inst);
+	return inst->process == NULL && queue_empty(&inst->calls);
+}
+
+static void enter_state(struct instance *inst, enum instance_state next)
+{
+	assert((transitions[inst->state] & 1U << next) != 0);
+	/* A new MCP client must not inherit request IDs. */
+	assert(next != INSTANCE_STARTING || !has_sent_calls(inst));
+	inst->state = next;
+	assert(invariant_holds(inst));
+}
+
 void instance_stop(struct instance *inst)
 {
 	if (inst->transport != NULL)
@@ -120,19 +161,45 @@ void instance_stop(struct instance *inst)
 	json_array_clear(inst->input_requests);
 	inst->transport = NULL;
 	inst->client = NULL;
-	inst->ready = false;
 	inst->abandoned_until_ms = 0;
 	inst->lists.received = 0;
 	inst->state_lost = inst->state_lost || (inst->has_state && !inst->upstream->shared);
-	inst->has_state = inst->outdated = false;
+	inst->has_state = false;
+	if (inst->disposal == INSTANCE_RESTART)
+		inst->disposal = INSTANCE_KEEP;
+	enter_state(inst, INSTANCE_STOPPED);
 }
 
 void instance_retire(struct instance *inst)
 {
-	if (queue_empty(&inst->calls) && !inst->processing)
+	if (instance_is_idle(inst))
 		instance_stop(inst);
-	else
-		inst->outdated = true;
+	else if (inst->disposal == INSTANCE_KEEP)
+		inst->disposal = INSTANCE_RESTART;
+}
+
+void instance_detach(struct instance *inst)
+{
+	inst->disposal = INSTANCE_DISCARD;
+	inst->lists.storing = false; /* the outcome is reported to its successor */
+	if (!instance_is_ready(inst) && !inst->processing)
+		instance_interrupt(inst,
+		                   "its instance moved to another node. The call did not run; "
+		                   "send it again");
+}
+
+static bool has_stalled(const struct upstream *up)
+{
+	return upstream_set_now_ms(up->set) - up->set->last_tick_ms >= SUBPROCESS_WATCHDOG_STALL_MS;
+}
+
+/* Return whether another node owns the instance, or may have taken it over. */
+static bool is_displaced(const struct instance *inst)
+{
+	const struct upstream *up = inst->upstream;
+
+	return inst->disposal == INSTANCE_DISCARD ||
+	       (up->cluster_wide && (!up->placed_here || has_stalled(up)));
 }
 
 /* An instance that runs with its user's credentials can fail to start for reasons of its own, which
@@ -140,6 +207,11 @@ void instance_retire(struct instance *inst)
 static bool is_personal(const struct instance *inst)
 {
 	return inst->assigned && inst->upstream->user_templates != NULL;
+}
+
+static bool is_repeatable(const struct upstream_call *uc)
+{
+	return uc->call->entry->read_only || uc->not_executed;
 }
 
 /* Resend a call that is read-only or was not executed, restarting the instance if necessary. A call
@@ -150,34 +222,41 @@ static bool retry_call(struct upstream_call *uc, bool input_pending)
 	struct instance *inst = uc->instance;
 	char reason[UPSTREAM_REASON_MAX];
 
-	if (uc->retried || input_pending || (!uc->call->entry->read_only && !uc->not_executed) ||
-	    !instance_start(inst, reason))
+	if (uc->retried || input_pending || !is_repeatable(uc) || !instance_start(inst, reason))
 		return false;
 	uc->retried = true;
+	queue_remove(&uc->link);
+	queue_push(&inst->calls, &uc->link);
 	return upstream_call_send(uc);
 }
 
-void instance_recover_calls(struct instance *inst, bool was_ready, const char *reason)
+/* Stop the instance and resolve all of its calls, which are retried on a new process or session if
+ * restart is true. The caller has set inst->processing, because ending a call can end its client's
+ * session. */
+static void stop_with_calls(struct instance *inst, bool restart, const char *reason)
 {
 	struct queue *front;
 	struct queue calls;
 
 	queue_init(&calls);
 	while ((front = queue_front(&inst->calls)) != NULL) {
+		struct upstream_call *uc = CONTAINER_OF(front, struct upstream_call, link);
+
+		uc->not_executed = uc->not_executed || !instance_is_ready(inst);
+		uc->lost_input = uc->input_id != 0;
+		uc->request_id = uc->input_id = 0;
 		queue_remove(front);
 		queue_push(&calls, front);
 	}
+	instance_stop(inst);
 	while ((front = queue_front(&calls)) != NULL) {
 		struct upstream_call *uc = CONTAINER_OF(front, struct upstream_call, link);
-		const bool input_pending = uc->input_id != 0;
 
-		uc->input_id = 0;
-		uc->not_executed = uc->not_executed || !was_ready;
-		queue_remove(front);
-		queue_push(&inst->calls, front);
 		if (uc->result != NULL)
 			upstream_call_finish(uc);
-		else if (!was_ready || !retry_call(uc, input_pending))
+		else if (is_displaced(inst) && is_repeatable(uc))
+			upstream_call_relocate(uc, reason);
+		else if (!restart || !retry_call(uc, uc->lost_input))
 			upstream_call_abort(uc, reason);
 	}
 }
@@ -186,7 +265,7 @@ void instance_recover_calls(struct instance *inst, bool was_ready, const char *r
 static void handle_failure(struct instance *inst, const char *cause)
 {
 	struct upstream *up = inst->upstream;
-	const bool was_ready = inst->ready;
+	const bool was_ready = instance_is_ready(inst);
 	char reason[UPSTREAM_REASON_MAX];
 
 	(void)snprintf(reason, sizeof reason, "%s", cause);
@@ -199,8 +278,7 @@ static void handle_failure(struct instance *inst, const char *cause)
 		up->lists_fetched = false;
 		up->refreshed_ms -= UPSTREAM_REFRESH_MS;
 	}
-	instance_stop(inst);
-	instance_recover_calls(inst, was_ready, reason);
+	stop_with_calls(inst, was_ready, reason);
 }
 
 void instance_fail(struct instance *inst, const char *reason)
@@ -213,24 +291,25 @@ void instance_fail(struct instance *inst, const char *reason)
 	instance_process_events(inst);
 }
 
-void instance_reject(struct instance *inst, const char *reason)
+void instance_interrupt(struct instance *inst, const char *reason)
 {
-	inst->processing = true; /* the last call may end the client's session */
-	instance_stop(inst);
-	instance_recover_calls(inst, false, reason);
-	inst->processing = false;
+	const bool was_processing = inst->processing;
+
+	inst->processing = true;
+	stop_with_calls(inst, false, reason);
+	inst->processing = was_processing;
 	instance_process_events(inst);
 }
 
 void instance_call_finished(struct instance *inst)
 {
 	inst->last_used_ms = upstream_set_now_ms(inst->upstream->set);
-	if (inst->ready && inst->calls_finished++ == 0)
+	if (instance_is_ready(inst) && inst->calls_finished++ == 0)
 		inst->first_used_ms = inst->last_used_ms;
 	process_pool_notify(inst);
 	if (instance_is_queued(inst) && queue_empty(&inst->calls) &&
 	    json_object_size(inst->subscriptions) == 0)
-		process_pool_release(inst);
+		instance_stop(inst);
 }
 
 /* Stop reading while unsolicited output exceeds the budget, so that a flooding upstream cannot
@@ -282,7 +361,7 @@ static void on_message(void *arg, const struct mcp_incoming *message)
 	inst->message_cost =
 	    (message->oversized != NULL ? MCP_CLIENT_LINE_MAX : message->text.len) + LINE_COST;
 	inst->output_bytes += inst->message_cost;
-	if (!inst->ready && !transport_has_state(inst->transport))
+	if (!instance_is_ready(inst) && !transport_has_state(inst->transport))
 		mcp_client_set_sessionless(inst->client);
 	mcp_client_feed_message(inst->client, upstream_set_now_ms(inst->upstream->set), message);
 	instance_process_events(inst);
@@ -319,10 +398,9 @@ static void on_close(void *arg, const char *reason, uint64_t unexecuted_id)
 
 static const char *start_blocked_reason(const struct instance *inst, int64_t now_ms)
 {
-	if (inst->upstream->cluster_wide &&
-	    now_ms - inst->upstream->set->last_tick_ms >= SUBPROCESS_WATCHDOG_STALL_MS)
-		return "cannot start upstream: this node stalled, and another node may have taken "
-		       "it over";
+	if (is_displaced(inst))
+		return "cannot start upstream: this node stalled or lost contact with the cluster, "
+		       "and another node may have taken it over";
 	if (now_ms < inst->backoff.retry_at_ms)
 		return inst->backoff.reason;
 	if (is_personal(inst))
@@ -354,6 +432,7 @@ json_t *instance_capabilities(struct upstream *up, const struct affinity_key *ow
 	return mcp_client_capabilities(&config);
 }
 
+/* Enter INSTANCE_STARTING. If this returns false, the caller must stop the instance. */
 static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
 {
 	struct upstream *up = inst->upstream;
@@ -383,9 +462,11 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 		inst->output_bytes = 0;
 		inst->output_budget = UPSTREAM_OUTPUT_BUDGET_MAX;
 		inst->throttled = false;
+		enter_state(inst, INSTANCE_STARTING);
 		return true;
 	}
-	instance_stop(inst);
+	mcp_client_free(inst->client);
+	inst->client = NULL;
 	instance_output_fail(inst, ret_reason);
 	upstream_backoff_record_failure(is_personal(inst) ? &inst->backoff : &up->backoff, now_ms,
 	                                ret_reason);
@@ -397,17 +478,20 @@ bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
 	const char *blocked = start_blocked_reason(inst, upstream_set_now_ms(inst->upstream->set));
 	enum status st;
 
-	if (instance_is_running(inst) || instance_is_queued(inst))
+	if (inst->state != INSTANCE_STOPPED)
 		return true;
 	if (blocked != NULL) {
 		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", blocked);
 		return false;
 	}
 	st = inst->upstream->url != NULL ? ST_OK : process_pool_request(inst);
-	if (st == ST_OK)
-		return open_transport(inst, ret_reason);
-	(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(st));
-	return st == ST_AGAIN;
+	if (st == ST_AGAIN)
+		enter_state(inst, INSTANCE_QUEUED);
+	else if (st != ST_OK)
+		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(st));
+	else if (!open_transport(inst, ret_reason))
+		instance_stop(inst);
+	return inst->state != INSTANCE_STOPPED;
 }
 
 void instance_launch(struct instance *inst)
@@ -423,7 +507,7 @@ void instance_launch(struct instance *inst)
 	if (blocked != NULL)
 		(void)snprintf(reason, sizeof reason, "%s", blocked);
 	if (blocked != NULL || !open_transport(inst, reason)) {
-		instance_reject(inst, reason);
+		instance_interrupt(inst, reason);
 		return;
 	}
 	QUEUE_EACH (pos, next, &inst->calls)
@@ -431,7 +515,7 @@ void instance_launch(struct instance *inst)
 	if (sent)
 		instance_process_events(inst);
 	else
-		instance_reject(inst, status_text(ST_NOMEM));
+		instance_interrupt(inst, status_text(ST_NOMEM));
 }
 
 /* Each resource update reaches all nodes through the Raft log, so updates are coalesced and
@@ -453,14 +537,15 @@ static bool idle_timeout_expired(const struct instance *inst, int64_t now_ms)
 {
 	const struct upstream *up = inst->upstream;
 
-	return !up->shared && up->idle_timeout_ms > 0 && inst->ready &&
+	return !up->shared && up->idle_timeout_ms > 0 && instance_is_ready(inst) &&
 	       (inst->assigned || up->lists_fetched) &&
 	       now_ms - inst->last_used_ms >= up->idle_timeout_ms;
 }
 
 void instance_tick(struct instance *inst, int64_t now_ms)
 {
-	if (inst->client == NULL)
+	assert(invariant_holds(inst));
+	if (!instance_is_running(inst))
 		return;
 	reset_output_budget(inst);
 	flush_resource_updates(inst);
@@ -471,8 +556,8 @@ void instance_tick(struct instance *inst, int64_t now_ms)
 	instance_process_events(inst);
 	if (inst->transport != NULL)
 		transport_tick(inst->transport);
-	if (inst->transport != NULL && queue_empty(&inst->calls) &&
-	    (inst->outdated || inst->detached || idle_timeout_expired(inst, now_ms)))
+	if (instance_is_running(inst) && instance_is_idle(inst) &&
+	    (inst->disposal == INSTANCE_RESTART || idle_timeout_expired(inst, now_ms)))
 		instance_stop(inst);
 }
 
@@ -546,11 +631,10 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 		send_subscription(inst, uri, true);
 	(void)snprintf(inst->upstream->version, sizeof inst->upstream->version, "%s",
 	               version == NULL ? "" : version);
-	inst->ready = true;
+	enter_state(inst, INSTANCE_READY);
 	inst->last_used_ms = upstream_set_now_ms(inst->upstream->set);
 	process_pool_notify(inst);
-	if (instance_is_running(inst))
-		inst->upstream->sessionless = !transport_has_state(inst->transport);
+	inst->upstream->sessionless = !transport_has_state(inst->transport);
 	upstream_record_handshake(inst, init_result);
 	if (!is_personal(inst))
 		inst->upstream->backoff.failures = 0;

@@ -193,11 +193,35 @@ struct upstream {
 	int64_t mostly_failing_since_ms; /* see call_window_mostly_fails(); 0 if it is false */
 };
 
+/* The state of an instance's process or HTTP session. instance.c has the table of transitions and
+ * the invariant of each state.
+ *
+ *   STOPPED -> [QUEUED ->] STARTING -> READY
+ *
+ * Every state can return to STOPPED, which removes all calls from the instance. A request ID
+ * therefore never outlives the process or session that it was issued for. */
+enum instance_state {
+	INSTANCE_STOPPED,
+	INSTANCE_QUEUED,   /* waiting for room in the process pool; no call has been sent */
+	INSTANCE_STARTING, /* the handshake is in progress; the MCP client holds back the calls */
+	INSTANCE_READY,
+	INSTANCE_STATES
+};
+
+/* What happens to an instance when it has no more calls. */
+enum instance_disposal {
+	INSTANCE_KEEP,
+	INSTANCE_RESTART, /* its settings are out of date: it stops, and the next call starts it */
+	INSTANCE_DISCARD, /* it has been detached: it gets no new calls, and is freed */
+};
+
 /* One process of a stdio upstream, or one session with an HTTP upstream. The struct outlives the
  * process or session, so that its client can be notified of lost state after a restart. */
 struct instance {
 	struct queue link;
 	struct upstream *upstream;
+	enum instance_state state;
+	enum instance_disposal disposal;
 	struct affinity_key owner;
 	bool assigned;       /* owner is set; false for a spare or shared instance */
 	char *principal;     /* of the client it is assigned to; owned; NULL until its first use */
@@ -209,9 +233,7 @@ struct instance {
 	pid_t pid;                    /* of that process */
 	bool stderr_split;            /* its last stderr line was too long, and continues */
 	struct mcp_client *client;
-	bool ready;
 	bool processing; /* reentrancy guard for instance_process_events() */
-	bool outdated;   /* the configuration changed; stop when idle */
 	bool has_state;  /* may hold state from calls since it started */
 	bool state_lost; /* state was lost, and the client has not been notified */
 	bool throttled;  /* reading is paused because output_bytes exceeds output_budget */
@@ -230,7 +252,6 @@ struct instance {
 	int64_t first_used_ms;           /* when its first call finished; kept across restarts */
 	int64_t last_used_ms;            /* when a call last started or finished */
 	uint64_t calls_finished;         /* kept across restarts */
-	bool detached;                   /* its placement is gone; stop when idle */
 	struct upstream_backoff backoff; /* for failures after a successful handshake */
 
 	uint64_t sessionless_calls; /* generates client IDs for calls without a session */
@@ -245,9 +266,10 @@ struct upstream_call {
 	struct instance *instance;
 	struct call *call;
 	uint64_t client;       /* from instance_identify_client() */
-	uint64_t request_id;   /* JSON-RPC ID sent to the upstream */
+	uint64_t request_id;   /* handle in the instance's MCP client, or 0 if it is not sent */
 	uint64_t input_id;     /* input request awaiting the client's response, or 0 */
 	json_t *input_request; /* that request's queue entry; owned */
+	bool lost_input;       /* the instance stopped while an input request was pending */
 	bool input_is_roots;   /* that request is roots/list */
 	unsigned input_count;  /* input requests relayed so far */
 	bool made_progress;    /* the upstream reported progress, which extends the timeout */
@@ -378,7 +400,8 @@ void upstream_set_reload_tick(struct upstream_set *set, int64_t now_ms);
 
 /* Install the upstream's provider callbacks, so that the gateway can dispatch calls to it. */
 void upstream_init_provider(struct upstream *up);
-/* Return the instance that serves key, otherwise an unassigned spare, otherwise NULL. */
+/* Return the instance that serves key, otherwise an unassigned spare, otherwise NULL. A detached
+ * instance is never returned. */
 struct instance *upstream_find_instance(struct upstream *up, const struct affinity_key *key);
 
 /* catalog.c */
@@ -438,7 +461,26 @@ void upstream_backoff_record_failure(struct upstream_backoff *backoff, int64_t n
 /* Return whether the instance's transport is open. The MCP handshake may still be in progress. */
 static inline bool instance_is_running(const struct instance *inst)
 {
-	return inst->transport != NULL;
+	return inst->state == INSTANCE_STARTING || inst->state == INSTANCE_READY;
+}
+
+/* Return whether the instance has completed the MCP handshake. */
+static inline bool instance_is_ready(const struct instance *inst)
+{
+	return inst->state == INSTANCE_READY;
+}
+
+/* Return whether the instance is waiting in the start queue. */
+static inline bool instance_is_queued(const struct instance *inst)
+{
+	return inst->state == INSTANCE_QUEUED;
+}
+
+/* Return whether the instance has no calls and is not handling an event, so that it may be freed.
+ */
+static inline bool instance_is_idle(const struct instance *inst)
+{
+	return queue_empty(&inst->calls) && !inst->processing;
 }
 
 /* Start a stopped instance: open its transport and queue the MCP handshake, or put it in the start
@@ -449,20 +491,17 @@ bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
 /* Start an instance that has left the start queue, and send its calls. If that fails, so do the
  * calls. */
 void instance_launch(struct instance *inst);
-/* Stop an instance that is queued, starting or idle, and fail its calls, which have not run, with
- * reason. The upstream is not considered to have failed. */
-void instance_reject(struct instance *inst, const char *reason);
+/* Stop an instance whose upstream has not failed. Results that have arrived are delivered. If the
+ * instance no longer belongs on this node, calls that are read-only or have not run follow it to
+ * its new owner. Other calls fail with reason. */
+void instance_interrupt(struct instance *inst, const char *reason);
 /* Stop a running instance as if it had exited for this reason, and retry or fail its calls. */
 void instance_fail(struct instance *inst, const char *reason);
 /* Record that a call has been removed from the instance, for the idle timeout and eviction. */
 void instance_call_finished(struct instance *inst);
-/* Stop the instance's process or HTTP session, if any. The instance can be started again. Calls in
- * flight stay queued for instance_recover_calls(). */
+/* Stop the instance's process or HTTP session, if any. It must have no calls, and can be started
+ * again. */
 void instance_stop(struct instance *inst);
-/* Resolve the calls that were in flight when the instance stopped. If it had completed its
- * handshake (was_ready), read-only and unexecuted calls are retried once on a restarted instance.
- * Results already received are delivered, and all other calls fail with reason. */
-void instance_recover_calls(struct instance *inst, bool was_ready, const char *reason);
 
 /* Return a new object with the client capabilities that an instance declares if it is started for
  * owner, which is NULL for a spare. Only a session's instance has a single client to take them
@@ -472,6 +511,9 @@ json_t *instance_capabilities(struct upstream *up, const struct affinity_key *ow
 /* Stop an instance whose settings are out of date: now if it is idle, and otherwise once its calls
  * finish. Its client gets a restart notice with the next result. */
 void instance_retire(struct instance *inst);
+/* Take a client's instance out of service because it has moved or its session has ended. Calls that
+ * it has started keep running. The caller frees it once it is idle. */
+void instance_detach(struct instance *inst);
 /* Subscribe a principal to updates of the upstream resource uri, or unsubscribe it. This may drop
  * the principal's oldest subscription, but never that of another. Subscriptions are restored when
  * the instance restarts. */
@@ -533,6 +575,9 @@ CHECKED bool upstream_call_send(struct upstream_call *uc);
 /* Fail a call that received no upstream response, and free uc. The client receives reason, followed
  * by "Outcome unknown" for a mutating call that may have been executed. */
 void upstream_call_abort(struct upstream_call *uc, const char *reason);
+/* Give a call that is read-only or has not run back to the gateway, which sends it to the current
+ * owner of the instance. If that is not possible, abort it with reason. Frees uc. */
+void upstream_call_relocate(struct upstream_call *uc, const char *reason);
 /* Make the instance's calls end with the error for a principal's process limit when they are
  * aborted, instead of a tool error. */
 void instance_mark_calls_limited(struct instance *inst);

@@ -187,8 +187,9 @@ void instance_output_fail(struct instance *inst, char *reason)
 	struct upstream *up = inst->upstream;
 	const int64_t now_ms = unix_ms();
 	const char *lines[CRASH_LINES_MAX];
-	const size_t n = process_log_tail(inst->output, inst->ready ? now_ms - CRASH_AGE_MS : 0,
-	                                  lines, CRASH_LINES_MAX);
+	const size_t n =
+	    process_log_tail(inst->output, instance_is_ready(inst) ? now_ms - CRASH_AGE_MS : 0,
+	                     lines, CRASH_LINES_MAX);
 	char report[UPSTREAM_REASON_MAX];
 	char summary[SUMMARY_MAX];
 	const size_t cause = crash_summarize(lines, n, summary, sizeof summary);
@@ -196,7 +197,7 @@ void instance_output_fail(struct instance *inst, char *reason)
 	secrets_redact(up, reason, UPSTREAM_REASON_MAX);
 	(void)snprintf(report, sizeof report, "%s", reason);
 	append_printable(report, sizeof report, ": ", summary);
-	if (!inst->ready && !inst->assigned && up->user_templates != NULL)
+	if (!instance_is_ready(inst) && !inst->assigned && up->user_templates != NULL)
 		append_printable(report, sizeof report, " ",
 		                 "(while listing its tools without a user's credentials; set them "
 		                 "in \"discovery\")");
@@ -209,7 +210,7 @@ void instance_output_fail(struct instance *inst, char *reason)
 	process_log_add(inst->output, OUTPUT_EXIT, now_ms, report);
 	inst->output = NULL;
 	/* Once a shared process has served calls, its stderr may hold another client's data. */
-	if (!inst->ready || !up->shared || up->set->options.local)
+	if (!instance_is_ready(inst) || !up->shared || up->set->options.local)
 		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", report);
 }
 

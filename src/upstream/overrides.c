@@ -104,10 +104,11 @@ static void update_overrides(struct instance *inst, enum catalog_kind kind, json
 }
 
 /* Until the tools have arrived, storing would briefly remove the overrides of an earlier process.
- */
+ * A detached instance would overwrite those of its successor. */
 static bool has_unsaved_overrides(const struct instance *inst)
 {
-	return inst->lists.unsaved && (inst->lists.received & 1U << CATALOG_TOOL) != 0;
+	return inst->lists.unsaved && inst->disposal != INSTANCE_DISCARD &&
+	       (inst->lists.received & 1U << CATALOG_TOOL) != 0;
 }
 
 /* The results of calls are held until the overrides are stored, so a long delay would make clients
@@ -211,7 +212,7 @@ void upstream_recompute_overrides(struct upstream *up)
 	QUEUE_EACH (pos, next, &up->instances) {
 		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-		if (inst->assigned && inst->ready &&
+		if (inst->assigned && instance_is_ready(inst) &&
 		    (up->user_templates != NULL || transport_has_state(inst->transport)))
 			mcp_client_refresh_lists(inst->client);
 	}

@@ -167,7 +167,8 @@ static uint64_t charged_memory(const struct pool_process *p)
 /* A start that waits for the network, sleeps or spins must not hold up the queue. */
 static bool occupies_start_slot(const struct pool_process *p, int64_t now_ms)
 {
-	return !p->instance->ready && p->busy && now_ms - p->since_ms < POOL_SLOW_START_MS;
+	return !instance_is_ready(p->instance) && p->busy &&
+	       now_ms - p->since_ms < POOL_SLOW_START_MS;
 }
 
 static struct usage measure_usage(const struct process_pool *pool, const struct lane *request)
@@ -381,7 +382,7 @@ static enum victim_class classify(const struct pool_process *p, const struct lan
 		p->principal->senior_room -= weight_of(p, limit);
 	if (inst->upstream->shared || inst->processing)
 		return VICTIM_NONE;
-	if (!inst->ready)
+	if (!instance_is_ready(inst))
 		return inst->assigned && now_ms - p->since_ms >= POOL_SLOW_START_MS &&
 		               request->upstream != NULL && request->upstream != inst->upstream
 		           ? VICTIM_STUCK
@@ -448,7 +449,7 @@ static void evict(struct process_pool *pool, struct pool_process *p, const char 
 	               "the process was slow to start and was stopped because %s. The call did not "
 	               "run; retry later",
 	               limit_text);
-	instance_reject(inst, reason);
+	instance_interrupt(inst, reason);
 }
 
 /* --- Start queue ----------------------------------------------------------------------------- */
@@ -491,7 +492,7 @@ static void expire_requests(struct process_pool *pool, struct lane *lane, enum l
 			instance_mark_calls_limited(inst);
 		else if (!queue_empty(&inst->calls))
 			inst->upstream->account.full_until_ms = now_ms + FULL_AFTER_REJECTION_MS;
-		instance_reject(inst, reason);
+		instance_interrupt(inst, reason);
 	}
 }
 
@@ -725,16 +726,11 @@ void process_pool_notify(const struct instance *inst)
 	struct process_pool *pool = inst->upstream->set->processes;
 	struct pool_process *p = inst->process;
 
-	if (p == NULL || !inst->ready)
+	if (p == NULL || !instance_is_ready(inst))
 		return;
 	if (p->settles_from == 0 && inst->has_state)
 		p->settles_from = process_monitor_next_sequence(pool->monitor);
 	wake(pool);
-}
-
-bool instance_is_queued(const struct instance *inst)
-{
-	return inst->process != NULL && inst->process->queued;
 }
 
 /* --- Memory enforcement ---------------------------------------------------------------------- */
@@ -789,7 +785,7 @@ static void update_running(struct process_pool *pool, const struct process_repor
 		p->memory = tree.memory;
 		p->busy = tree.busy;
 		p->settled = (p->settles_from != 0 && report->sequence >= p->settles_from) ||
-		             (inst->ready && !inst->assigned);
+		             (instance_is_ready(inst) && !inst->assigned);
 	}
 }
 
@@ -804,8 +800,8 @@ static void update_estimate(const struct process_pool *pool, struct upstream *up
 		const struct pool_process *p = process_at(pos);
 		const bool served = p->settled && p->settles_from != 0;
 
-		if (p->instance->upstream != up || !p->instance->ready || p->memory == 0 ||
-		    (!served && p->busy && p->memory < expected_memory(up)))
+		if (p->instance->upstream != up || !instance_is_ready(p->instance) ||
+		    p->memory == 0 || (!served && p->busy && p->memory < expected_memory(up)))
 			continue;
 		sum[served] += p->memory;
 		n[served]++;
@@ -862,10 +858,11 @@ static void kill_process(struct pool_process *p, const struct process_report *re
 	process_tree_kill(&tree);
 	inst->upstream->account.memory_kills++;
 	(void)snprintf(reason, sizeof reason, "killed while using %" PRIu64 " MiB, because %s%s",
-	               p->memory >> 20, limit_text, inst->ready ? "" : ". The call did not run");
+	               p->memory >> 20, limit_text,
+	               instance_is_ready(inst) ? "" : ". The call did not run");
 	/* A failed start would put the upstream in backoff and fail all of its queued calls. */
-	if (!inst->ready && inst->assigned)
-		instance_reject(inst, reason);
+	if (!instance_is_ready(inst) && inst->assigned)
+		instance_interrupt(inst, reason);
 	else
 		instance_fail(inst, reason);
 }

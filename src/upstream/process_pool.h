@@ -2,7 +2,7 @@
  * start queue and eviction. See "Process limits" in doc/guides/upstream-servers.md.
  *
  *   stopped --process_pool_request()--> queued --instance_launch()--> running
- *                                          \--instance_reject()--> stopped
+ *                                          \--instance_interrupt()--> stopped
  *
  * All functions run on the HTTP thread. The pool calls back into instances only from its own timer,
  * its memory reports and process_pool_tick(), never from the other functions. */
@@ -63,8 +63,6 @@ void process_pool_release(struct instance *inst);
 bool process_pool_transfer(struct instance *inst);
 /* Notify the pool that the instance completed its handshake or a call, which may make room. */
 void process_pool_notify(const struct instance *inst);
-/* Return whether the instance is waiting in the start queue. */
-bool instance_is_queued(const struct instance *inst);
 
 /* Return whether a new process of up would fit. Failed starts are not considered. */
 enum upstream_capacity process_pool_capacity(const struct upstream *up);

@@ -105,7 +105,7 @@ static bool count_instances(const struct upstream *up, struct upstream_stats *st
 	QUEUE_EACH (pos, next, &up->instances) {
 		const struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-		any_ready = any_ready || inst->ready;
+		any_ready = any_ready || instance_is_ready(inst);
 		stats->processes += instance_is_running(inst);
 		stats->clients += inst->assigned && instance_is_running(inst);
 		QUEUE_EACH (call, next_call, &inst->calls)

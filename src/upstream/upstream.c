@@ -44,7 +44,7 @@ void upstream_log(const struct upstream *up, enum upstream_log_level level, cons
 
 static void instance_free(struct instance *inst)
 {
-	assert(queue_empty(&inst->calls) && !inst->processing);
+	assert(instance_is_idle(inst));
 	instance_stop(inst);
 	queue_remove(&inst->link);
 	inst->upstream->n_instances--;
@@ -85,17 +85,14 @@ struct instance *upstream_find_instance(struct upstream *up, const struct affini
 	QUEUE_EACH (pos, next, &up->instances) {
 		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
+		if (inst->disposal == INSTANCE_DISCARD)
+			continue;
 		if (up->shared || (inst->assigned && memcmp(&inst->owner, key, sizeof *key) == 0))
 			return inst;
 		if (!inst->assigned)
 			spare = inst;
 	}
 	return spare;
-}
-
-static bool is_idle(const struct instance *inst)
-{
-	return queue_empty(&inst->calls) && !inst->processing;
 }
 
 /* Return the principal_group() that has the most idle instances. */
@@ -108,7 +105,7 @@ static uint8_t find_largest_group(const struct upstream *up)
 		const struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 		const uint8_t group = principal_group(inst->principal);
 
-		if (is_idle(inst) && ++counts[group] > counts[largest])
+		if (instance_is_idle(inst) && ++counts[group] > counts[largest])
 			largest = group;
 	}
 	return largest;
@@ -131,7 +128,7 @@ static bool ensure_instance_slot(struct upstream *up)
 	QUEUE_EACH (pos, next, &up->instances) {
 		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-		if (is_idle(inst) && principal_group(inst->principal) == group &&
+		if (instance_is_idle(inst) && principal_group(inst->principal) == group &&
 		    (victim == NULL || (instance_is_running(victim) && !instance_is_running(inst))))
 			victim = inst;
 	}
@@ -162,7 +159,7 @@ static bool claim_spare(struct instance *spare, const struct affinity_key *key)
 	json_t *wanted;
 	bool suits;
 
-	if (!instance_is_running(spare) && !instance_is_queued(spare))
+	if (spare->state == INSTANCE_STOPPED)
 		return true;
 	if (!up->lists_fetched || spare->processing)
 		return false;
@@ -191,7 +188,6 @@ static struct instance *get_or_create_instance(struct upstream *up, const struct
 		return NULL;
 	queue_remove(&inst->link);
 	queue_push(&up->instances, &inst->link);
-	inst->detached = false;
 	if (!inst->assigned && !up->shared)
 		assign_instance(inst, key);
 	return inst;
@@ -204,7 +200,7 @@ static void set_principal(struct instance *inst, const char *principal)
 		return;
 	inst->principal = strdup(principal);
 	instance_output_identify(inst);
-	if (!process_pool_transfer(inst) && queue_empty(&inst->calls) && !inst->processing)
+	if (!process_pool_transfer(inst) && instance_is_idle(inst))
 		instance_stop(inst);
 }
 
@@ -247,21 +243,8 @@ static struct instance *get_running_instance(struct upstream *up, const struct a
 	return instance_start(inst, ret_reason) ? inst : NULL;
 }
 
-static void attach_cluster_wide(struct upstream *up)
-{
-	struct queue *front = queue_front(&up->instances);
-
-	up->placed_here = true;
-	up->placed_at_ms = upstream_set_now_ms(up->set);
-	/* No other node has taken over the calls that were in flight when the instance stopped. */
-	if (front != NULL)
-		instance_recover_calls(
-		    CONTAINER_OF(front, struct instance, link), true,
-		    "upstream was stopped because this node lost contact with the cluster");
-}
-
 /* Stop the cluster-wide instance immediately, because two instances must never write the same files
- * concurrently. Other nodes take over its calls. */
+ * concurrently. */
 static void detach_cluster_wide(struct upstream *up)
 {
 	struct queue *front = queue_front(&up->instances);
@@ -272,7 +255,8 @@ static void detach_cluster_wide(struct upstream *up)
 		return;
 	if (up->url == NULL && inst->transport != NULL)
 		up->exiting_pid = transport_stdio_pid(inst->transport);
-	instance_stop(inst);
+	instance_interrupt(inst, "upstream was stopped because this node lost contact with the "
+	                         "cluster");
 }
 
 static bool is_exiting(struct provider *provider)
@@ -284,25 +268,8 @@ static bool is_exiting(struct provider *provider)
 	return up->exiting_pid > 0;
 }
 
-/* Called when this node becomes the owner for key. Any state left from an earlier placement is
- * stale and is discarded. */
-static void upstream_attach(struct provider *provider, const struct affinity_key *key,
-                            bool state_lost)
-{
-	struct upstream *up = (struct upstream *)provider;
-	struct instance *inst = up->cluster_wide ? NULL : get_or_create_instance(up, key);
-
-	if (up->cluster_wide)
-		attach_cluster_wide(up);
-	if (inst == NULL)
-		return; /* without capacity, the call itself reports the error */
-	if (inst->has_state)
-		instance_stop(inst);
-	inst->state_lost = state_lost;
-}
-
-/* Called when this node is no longer the owner for key. A busy instance is stopped once its calls
- * finish or are canceled by a takeover. */
+/* Called when this node is no longer the owner for key. upstream_set_tick() frees a busy instance
+ * once its calls have finished or been canceled by a takeover. */
 static void upstream_detach(struct provider *provider, const struct affinity_key *key)
 {
 	struct upstream *up = (struct upstream *)provider;
@@ -312,10 +279,25 @@ static void upstream_detach(struct provider *provider, const struct affinity_key
 		detach_cluster_wide(up);
 	if (inst == NULL || !inst->assigned)
 		return;
-	if (queue_empty(&inst->calls) && !inst->processing)
+	instance_detach(inst);
+	if (instance_is_idle(inst))
 		instance_free(inst);
-	else
-		inst->detached = true;
+}
+
+/* Called when this node becomes the owner for key. An instance of an earlier placement has been
+ * detached, and may still be finishing its calls next to the new one. */
+static void upstream_attach(struct provider *provider, const struct affinity_key *key,
+                            bool state_lost)
+{
+	struct upstream *up = (struct upstream *)provider;
+	struct instance *inst = up->cluster_wide ? NULL : get_or_create_instance(up, key);
+
+	if (up->cluster_wide) {
+		up->placed_here = true;
+		up->placed_at_ms = upstream_set_now_ms(up->set);
+	}
+	if (inst != NULL) /* without capacity, the call itself reports the error */
+		inst->state_lost = state_lost;
 }
 
 static void upstream_start_call(struct provider *provider, struct call *c)
@@ -329,7 +311,7 @@ static void upstream_start_call(struct provider *provider, struct call *c)
 		instance_start_call(inst, c);
 		return;
 	}
-	if (call_reroute(c))
+	if (call_reroute(c, REROUTE_CANNOT_START))
 		return;
 	(void)snprintf(text, sizeof text, "%.64s: %.900s", up->name, reason);
 	provider_result_send(c, (struct bytes_view){NULL, 0}, text);
@@ -392,9 +374,9 @@ static void poll_upstream(struct upstream *up, int64_t now_ms)
 		return;
 	QUEUE_EACH (pos, next, &up->instances) {
 		inst = CONTAINER_OF(pos, struct instance, link);
-		if (inst->assigned || (!instance_is_running(inst) && !instance_is_queued(inst)))
+		if (inst->assigned || inst->state == INSTANCE_STOPPED)
 			continue;
-		if (inst->ready && lists_stale) {
+		if (instance_is_ready(inst) && lists_stale) {
 			up->refreshed_ms = now_ms;
 			mcp_client_refresh_lists(inst->client);
 		}
@@ -417,7 +399,7 @@ static bool is_warm(struct provider *provider, const struct affinity_key *key)
 {
 	const struct instance *inst = upstream_find_instance((struct upstream *)provider, key);
 
-	return inst != NULL && inst->assigned && inst->ready && !inst->state_lost &&
+	return inst != NULL && inst->assigned && instance_is_ready(inst) && !inst->state_lost &&
 	       !instance_redefines_tools(inst);
 }
 
@@ -449,8 +431,10 @@ void upstream_init_provider(struct upstream *up)
 	                                          .is_pristine = is_pristine,
 	                                          .is_exiting = is_exiting,
 	                                          .is_active = is_active};
-	up->provider = (struct provider){upstream_start_call, upstream_cancel_call,
-	                                 up->shared && !up->cluster_wide ? NULL : &up->affinity};
+	up->provider =
+	    (struct provider){.start = upstream_start_call,
+	                      .cancel = upstream_cancel_call,
+	                      .affinity = up->shared && !up->cluster_wide ? NULL : &up->affinity};
 	upstream_catalog_open(up);
 }
 
@@ -478,8 +462,13 @@ void upstream_set_tick(struct upstream_set *set)
 			subprocess_watchdog_heartbeat(set->guard);
 		poll_upstream(up, now_ms);
 		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): instances are unlinked first */
-		QUEUE_EACH (item, next_item, &up->instances)
-			instance_tick(CONTAINER_OF(item, struct instance, link), now_ms);
+		QUEUE_EACH (item, next_item, &up->instances) {
+			struct instance *inst = CONTAINER_OF(item, struct instance, link);
+
+			instance_tick(inst, now_ms);
+			if (inst->disposal == INSTANCE_DISCARD && instance_is_idle(inst))
+				instance_free(inst);
+		}
 	}
 	process_pool_tick(set->processes);
 	confinement_tick(set, now_ms);

@@ -661,20 +661,21 @@ void gateway_call_respond_tool_error(struct gateway_call *gc, const char *text)
 }
 
 /* The lookup with this process as the failed owner moves the instance. */
-static bool on_reroute(struct call *c)
+static bool on_reroute(struct call *c, enum reroute_cause cause)
 {
 	struct gateway_call *gc = gateway_call_of(c);
+	const bool must_move = cause == REROUTE_CANNOT_START;
 
 	if (gc->speculative || gc->gateway->closing || c->entry->provider->affinity == NULL ||
 	    gc->reroutes >= REROUTES_MAX ||
-	    !placement_policy_should_move(gc->gateway->policy, c->entry->provider))
+	    (must_move && !placement_policy_should_move(gc->gateway->policy, c->entry->provider)))
 		return false;
 	gateway_call_ref(gc);
 	gc->reroutes++;
 	set_state(gc, CALL_ROUTING);
 	gc->undispatched = true;
 	gc->owner = (struct placement_owner){0, 0};
-	gc->failed_owner = gc->gateway->process;
+	gc->failed_owner = must_move ? gc->gateway->process : 0;
 	gateway_call_route(gc);
 	gateway_call_unref(gc);
 	return true;
