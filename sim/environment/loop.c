@@ -329,6 +329,15 @@ void http_server_each_long_running(struct http_server *s,
 	sim_http_each_request(s->node, visit, arg);
 }
 
+void http_server_close_long_running(struct http_server *s,
+                                    bool (*keep)(void *arg, uint64_t connection), void *arg)
+{
+	(void)s;
+	(void)keep;
+	(void)arg;
+	abort(); /* a simulated pause stops both threads, so the replica's loop is never blocked */
+}
+
 bool http_server_expects_request(const struct http_server *s, int64_t since_us)
 {
 	(void)since_us;

@@ -397,7 +397,7 @@ void tools_register(struct node *node, struct catalog *catalog)
 
 	for (unsigned i = 0; i < 2; i++) {
 		providers[i].provider =
-		    (struct provider){start_run, cancel_run, i == 0 ? NULL : &affinity};
+		    (struct provider){start_run, cancel_run, i == 0 ? NULL : &affinity, NULL};
 		providers[i].node = node;
 	}
 	tool_state_reset_node(node);

@@ -440,7 +440,7 @@ void dashboard_serve_events(struct frontend *f, uint64_t connection,
 	d->query.on_reply = on_status_reply;
 	v->client.on_disconnect = on_viewer_disconnected;
 	v->client.on_drain = on_viewer_drained;
-	v->client.listening = true;
+	v->client.listening = v->client.standalone = true;
 	queue_push(&d->viewers, &v->link);
 	frontend_attach(f, &v->client, connection);
 	frontend_begin_stream(f, connection, &response);

@@ -207,6 +207,15 @@ static enum status on_thread_open(void *arg, struct uv_loop_s *loop)
 	return st;
 }
 
+enum { CATCH_UP_TICKS = 10 };
+
+static bool is_standalone(void *arg, uint64_t connection)
+{
+	const struct frontend_client *c = frontend_find_client(arg, connection);
+
+	return c != NULL && c->standalone;
+}
+
 static void on_tick(void *arg)
 {
 	struct frontend *f = arg;
@@ -215,6 +224,12 @@ static void on_tick(void *arg)
 	 * when it ends. */
 	if (frontend_is_rejecting(f))
 		http_server_close_idle(f->http);
+	/* A blocked replica can neither confirm nor reject a request, so the client must go
+	 * elsewhere. After a pause of the whole process, it gets a chance to catch up first. */
+	f->stalled_ticks = frontend_replica_stall_us(f) > 0 ? f->stalled_ticks + 1 : 0;
+	if (frontend_replica_stall_us(f) >= FRONTEND_BLOCKED_US &&
+	    f->stalled_ticks > CATCH_UP_TICKS)
+		http_server_close_long_running(f->http, is_standalone, f);
 	atomic_fetch_add_explicit(&f->ticks, 1, memory_order_relaxed);
 	http_server_get_stats(f->http, &f->stats.http);
 	if (!frontend_is_loading(f) && memcmp(&f->stats, &f->reported_stats, sizeof f->stats) != 0)
@@ -283,6 +298,8 @@ static void on_ipc_reply(void *arg, struct ipc_reply *reply)
 		free(reply);
 		return;
 	}
+	if (reply->outcome == IPC_PEER_ROUTES)
+		memcpy(&f->watchdog.peers, reply->bytes, sizeof f->watchdog.peers);
 	atomic_fetch_add_explicit(&f->queued_reply_bytes, sizeof *reply + reply->len,
 	                          memory_order_relaxed);
 	loop_thread_send(f->thread, &reply->message);
@@ -355,6 +372,7 @@ void frontend_replica_tick(struct frontend *f, int64_t due_us)
 		return;
 	atomic_store_explicit(&f->due_us, due_us > 0 ? due_us : 1, memory_order_relaxed);
 	ipc_server_poll(f->ipc, f->ops.now_us(f->ops.arg));
+	frontend_peers_report_blocked(f);
 }
 
 void frontend_set_rejecting(struct frontend *f, bool rejecting)

@@ -27,6 +27,9 @@ struct uv_loop_s;
 /* The replica's event loop is considered stalled once an iteration is this late. By then, its peers
  * proceed without it. */
 enum { FRONTEND_STALL_MS = 300 };
+/* A thread that has not run for this long is considered blocked, and nothing waits for it any more.
+ * That is much longer than any computation on the replica's loop or the HTTP thread. */
+enum { FRONTEND_BLOCKED_US = 5000000 };
 
 /* --- Interface for the node ------------------------------------------------------------------ */
 
@@ -71,6 +74,9 @@ struct frontend_service_ops {
 	 * also called when a process becomes reachable for the first time, when the send queue has
 	 * room again after ST_LIMIT, and sometimes without any loss. Optional. */
 	void (*on_peer_reset)(void *arg, uint64_t process);
+	/* The HTTP thread of the process has been blocked for blocked_us, although its node still
+	 * sends heartbeats. Called twice per second after FRONTEND_BLOCKED_US. Optional. */
+	void (*on_peer_blocked)(void *arg, uint64_t process, int64_t blocked_us);
 	/* The credential table has changed (IPC_CREDENTIALS). table is valid only during the call,
 	 * and is NULL if it could not be sent. Optional. */
 	void (*on_credentials)(void *arg, const struct ipc_session *table);
@@ -196,6 +202,7 @@ struct frontend_client {
 	const char
 	    *request_id; /* set by an observer: sent as X-Request-Id; borrowed; may be NULL */
 	bool listening;  /* set by the route: an endless stream, which does not delay a shutdown */
+	bool standalone; /* set by the route: it is served even if the replica's loop is blocked */
 	bool streaming;  /* of an observer: frontend_begin_stream() has been called */
 	struct queue link; /* private */
 };

@@ -31,6 +31,15 @@ struct frontend_peers {
 	bool rejected[MEMBERS_MAX + 1];
 };
 
+/* What the replica's loop needs in order to report a blocked HTTP thread to other nodes. */
+struct frontend_watchdog {
+	struct peer_route_list peers; /* the latest IPC_PEER_ROUTES */
+	uint64_t ticks;               /* frontend.ticks at the last check */
+	int64_t checked_us;
+	int64_t
+	    blocked_us; /* how long ticks has not changed while the replica's loop was running */
+};
+
 /* Draining state. The replica's loop writes the atomic fields; the rest is the HTTP thread's. */
 struct frontend_drain {
 	_Atomic(bool) requested; /* frontend_drain() was called */
@@ -55,6 +64,7 @@ struct frontend {
 	_Atomic(uint64_t) ticks; /* see frontend_ticks() */
 	struct frontend_peers peers;
 	struct frontend_drain drain;
+	struct frontend_watchdog watchdog; /* used on the replica's loop */
 	/* this and the following fields are for the HTTP thread only */
 	struct http_server *http;
 	struct state *state;                     /* forwards writes to the replica */
@@ -65,6 +75,7 @@ struct frontend {
 	struct queue status_queries;            /* pending status queries, oldest first */
 	struct queue clients[FRONTEND_BUCKETS]; /* hashed by connection ID */
 	bool alarms[ALARM_COUNT];               /* raised with frontend_set_alarm() */
+	uint64_t stalled_ticks; /* consecutive ticks on which the replica's loop was overdue */
 	uint64_t last_request_id;
 	uint64_t applied_index;   /* see frontend_applied_index() */
 	struct histogram latency; /* of MCP requests */
@@ -77,6 +88,8 @@ struct frontend {
 
 /* Implements ipc_ops.on_peer_dequeued. Runs on the replica's loop; arg is the frontend. */
 void frontend_peers_on_dequeued(void *arg, size_t len);
+/* If the HTTP thread is blocked, report that to other nodes. Runs on the replica's loop. */
+void frontend_peers_report_blocked(struct frontend *f);
 /* Handle a notification from the peer channel (IPC_PEER_MESSAGE and the following outcomes). */
 void frontend_peers_dispatch(struct frontend *f, const struct ipc_reply *reply);
 /* If the send queue has room, report a reset at both ends for each process to which a message was

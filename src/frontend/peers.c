@@ -15,6 +15,12 @@ enum {
 	SEND_QUEUE_RESUME = SEND_QUEUE_MAX / 2, /* rejected senders are notified at this size */
 };
 
+/* The report of a blocked HTTP thread is this type byte and the u64 duration in microseconds. */
+enum {
+	BLOCKED_MESSAGE = '!',
+	BLOCKED_CHECK_US = 500000,
+};
+
 static size_t queued_size(size_t len)
 {
 	return sizeof(struct ipc_request) + len;
@@ -37,6 +43,36 @@ void frontend_peers_on_dequeued(void *arg, size_t len)
 	wakeup->outcome = IPC_PEER_WRITABLE;
 	atomic_fetch_add(&f->queued_reply_bytes, sizeof *wakeup);
 	loop_thread_send(f->thread, &wakeup->message);
+}
+
+void frontend_peers_report_blocked(struct frontend *f)
+{
+	struct frontend_watchdog *watchdog = &f->watchdog;
+	const uint64_t ticks = frontend_ticks(f);
+	struct buf message;
+
+	if (frontend_now_us(f) - watchdog->checked_us < BLOCKED_CHECK_US)
+		return;
+	/* Count checks rather than time, so that a pause of the whole process does not count. */
+	watchdog->blocked_us =
+	    ticks == watchdog->ticks ? watchdog->blocked_us + BLOCKED_CHECK_US : 0;
+	watchdog->checked_us = frontend_now_us(f);
+	watchdog->ticks = ticks;
+	if (watchdog->blocked_us < FRONTEND_BLOCKED_US || f->stopped)
+		return;
+	buf_init(&message, SIZE_MAX);
+	buf_u8(&message, BLOCKED_MESSAGE);
+	buf_u64(&message, (uint64_t)watchdog->blocked_us);
+	for (size_t i = 0; i < watchdog->peers.n && buf_status(&message) == ST_OK; i++) {
+		struct ipc_request *r = ipc_request_new(
+		    IPC_PEER_SEND, watchdog->peers.routes[i].process, message.base, message.len);
+
+		if (r == NULL)
+			break; /* the next report follows shortly */
+		atomic_fetch_add(&f->peers.queued_bytes, queued_size(r->len));
+		ipc_handle_request(f->ipc, r);
+	}
+	buf_close(&message);
 }
 
 /* --- HTTP thread ----------------------------------------------------------------------------- */
@@ -109,6 +145,20 @@ static void update_routes(struct frontend_peers *peers, const struct ipc_reply *
 		    rejected[route_index(&previous, peers->list.routes[i].process)];
 }
 
+static void deliver_message(const struct frontend_service *service, uint64_t from,
+                            struct bytes_view message)
+{
+	struct cursor c = cursor_of(message.at + 1, message.len - 1);
+	uint64_t blocked_us;
+
+	if (message.at[0] != BLOCKED_MESSAGE) {
+		if (service->ops->on_peer_message != NULL)
+			service->ops->on_peer_message(service->arg, from, message);
+	} else if (service->ops->on_peer_blocked != NULL && cursor_u64(&c, &blocked_us) == ST_OK) {
+		service->ops->on_peer_blocked(service->arg, from, (int64_t)blocked_us);
+	}
+}
+
 void frontend_peers_dispatch(struct frontend *f, const struct ipc_reply *reply)
 {
 	if (reply->outcome == IPC_PEER_ROUTES)
@@ -118,10 +168,9 @@ void frontend_peers_dispatch(struct frontend *f, const struct ipc_reply *reply)
 	for (size_t i = 0; i < f->n_services; i++) {
 		const struct frontend_service *service = &f->config.services[i];
 
-		if (reply->outcome == IPC_PEER_MESSAGE && service->ops->on_peer_message != NULL)
-			service->ops->on_peer_message(
-			    service->arg, reply->first,
-			    (struct bytes_view){reply->bytes, reply->len});
+		if (reply->outcome == IPC_PEER_MESSAGE)
+			deliver_message(service, reply->first,
+			                (struct bytes_view){reply->bytes, reply->len});
 		if (reply->outcome == IPC_PEER_RESET && service->ops->on_peer_reset != NULL)
 			service->ops->on_peer_reset(service->arg, reply->first);
 	}

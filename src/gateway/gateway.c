@@ -322,6 +322,11 @@ static void gateway_on_peer_reset(void *arg, uint64_t process)
 	forward_on_peer_reset(gw, process);
 }
 
+static void gateway_on_peer_blocked(void *arg, uint64_t process, int64_t blocked_us)
+{
+	gateway_call_on_owner_blocked(arg, process, blocked_us);
+}
+
 static void gateway_on_drain_change(void *arg)
 {
 	update_accepting(arg);
@@ -365,6 +370,7 @@ const struct frontend_service_ops gateway_service = {.open = gateway_open,
                                                      .is_ready = gateway_catalog_ready,
                                                      .on_peer_message = gateway_on_peer_message,
                                                      .on_peer_reset = gateway_on_peer_reset,
+                                                     .on_peer_blocked = gateway_on_peer_blocked,
                                                      .on_credentials = auth_state_update,
                                                      .on_drain_change = gateway_on_drain_change,
                                                      .count_work = gateway_count_work,

@@ -675,6 +675,9 @@ void gateway_call_start(struct response *r, const struct mcp_session *s, json_t 
 void forward_on_message(struct gateway *gw, uint64_t from, const struct forwarded_message *f);
 /* Recover from the possible loss of forwarded messages to or from a node process. */
 void forward_on_peer_reset(struct gateway *gw, uint64_t process);
+/* Treat a process whose HTTP thread has been blocked for blocked_us like one that has been
+ * unreachable for that long, and take over the calls that wait for it. */
+void gateway_call_on_owner_blocked(struct gateway *gw, uint64_t process, int64_t blocked_us);
 /* Return the number of calls that this node executes or relays to a client, plus the forwarded
  * messages that it has yet to pass to the peer link. An executed call counts until its outcome is
  * committed. */

@@ -1,6 +1,6 @@
 # The MCP endpoint: sessions, calls, placement and failover.
 gateway_src = files('admin_tools.c', 'auth.c', 'auth_state.c', 'credential_table.c',
-  'call/append.c', 'call/backlog.c', 'call/call.c',
+  'call/append.c', 'call/backlog.c', 'call/call.c', 'call/deadline.c',
   'call/forward.c', 'call/input.c', 'call/journal_index.c', 'call/journal_read.c',
   'call/journal_write.c', 'call/notify.c', 'call/relay.c', 'call/result_cache.c', 'call/route.c',
   'call/speculation.c', 'call/tasks.c', 'catalog_sync.c', 'digest_key.c', 'endpoint.c', 'erlang_registry.c',

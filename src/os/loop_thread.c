@@ -189,6 +189,7 @@ enum status loop_thread_start(struct uv_loop_s *loop, const struct loop_thread_o
 	*ret = t;
 	if (pthread_create(&t->id, NULL, thread_main, t) != 0)
 		goto err_back;
+	(void)pthread_setname_np(t->id, "erlmcp-loop");
 	return ST_OK;
 err_back:
 	*ret = NULL;

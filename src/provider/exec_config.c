@@ -9,7 +9,6 @@
 #include "provider/jsonc.h"
 
 enum {
-	DEFAULT_TIMEOUT_S = 300,   /* for commands without a "timeout" key */
 	TIMEOUT_MAX_S = 24 * 3600, /* largest allowed "timeout" */
 };
 
@@ -92,7 +91,7 @@ static enum status parse_limits(struct exec_entry *p, json_t *entry, char *error
 	const json_t *timeout = json_object_get(entry, "timeout");
 	const json_t *memory = json_object_get(entry, "memory");
 
-	p->timeout_ms = (int64_t)DEFAULT_TIMEOUT_S * 1000;
+	p->timeout_ms = PROVIDER_TIMEOUT_DEFAULT_MS;
 	if (timeout != NULL) {
 		const double seconds = json_number_value(timeout);
 
@@ -109,6 +108,11 @@ static enum status parse_limits(struct exec_entry *p, json_t *entry, char *error
 	}
 	p->may_request_input = json_is_true(json_object_get(entry, "asks"));
 	return ST_OK;
+}
+
+static int64_t entry_timeout_ms(const struct catalog_entry *entry)
+{
+	return ((const struct exec_entry *)entry->provider_data)->timeout_ms;
 }
 
 static void exec_entry_free(struct exec_entry *p)
@@ -315,7 +319,8 @@ enum status exec_provider_new(struct exec_provider **ret)
 
 	if (p == NULL)
 		return ST_NOMEM;
-	p->provider = (struct provider){.start = exec_start_call, .cancel = exec_cancel_call};
+	p->provider = (struct provider){
+	    .start = exec_start_call, .cancel = exec_cancel_call, .timeout_ms = entry_timeout_ms};
 	p->files = json_array();
 	*ret = p;
 	return ST_OK;

@@ -18,6 +18,9 @@
 	"aborted because unfinished transfers exceed the node's memory limit " \
 	"(upstream_buffer_bytes_max)"
 
+/* The timeout of a call unless one is configured, in milliseconds. */
+enum { PROVIDER_TIMEOUT_DEFAULT_MS = 300000 };
+
 struct call;
 struct affinity_key;
 struct catalog_entry;
@@ -59,6 +62,9 @@ struct provider {
 	void (*cancel)(struct provider *p, struct call *c);
 	/* NULL if stateless: any node can run its calls */
 	const struct provider_affinity *affinity;
+	/* Return how long a call of the entry may run without progress, in milliseconds. The
+	 * provider enforces that itself. NULL means PROVIDER_TIMEOUT_DEFAULT_MS. */
+	int64_t (*timeout_ms)(const struct catalog_entry *entry);
 };
 
 /* Callback that receives the client's responses to call_request_input(), keyed by the names of the

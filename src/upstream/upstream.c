@@ -323,6 +323,11 @@ static void upstream_cancel_call(struct provider *provider, struct call *c)
 	instance_cancel_call(c);
 }
 
+static int64_t upstream_timeout_ms(const struct catalog_entry *entry)
+{
+	return ((const struct upstream *)entry->provider)->timeout_ms;
+}
+
 /* Only the owner of a cluster-wide upstream may retry it, so an earlier failure expires with its
  * backoff delay. That includes a new owner, which would otherwise hand the instance on before its
  * own attempt had finished. */
@@ -434,6 +439,7 @@ void upstream_init_provider(struct upstream *up)
 	up->provider =
 	    (struct provider){.start = upstream_start_call,
 	                      .cancel = upstream_cancel_call,
+	                      .timeout_ms = upstream_timeout_ms,
 	                      .affinity = up->shared && !up->cluster_wide ? NULL : &up->affinity};
 	upstream_catalog_open(up);
 }

@@ -1,8 +1,8 @@
 """An MCP server for test_forwarding.py with the tools `read` (read-only) and `write` (mutating).
 
 A call appends its `name` argument to $LAB/events and waits until the file $LAB/GATE exists, if it
-has a `gate`. Its result is the name in upper case, repeated to `size` bytes. A cancellation
-appends "canceled".
+has a `gate`, and reports progress meanwhile if it has `progress`. Its result is the name in upper
+case, repeated to `size` bytes. A cancellation appends "canceled".
 """
 
 import json
@@ -25,11 +25,13 @@ def send(**message):
         print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
 
 
-def call(request_id, name, size=0, gate=None, **_):
+def call(request_id, token, name, size=0, gate=None, progress=False, **_):
     record(name)
-    for _ in range(6000):
+    for step in range(6000):
         if gate is None or os.path.exists(os.path.join(LAB, gate)):
             break
+        if progress:
+            send(method="notifications/progress", params={"progressToken": token, "progress": step})
         time.sleep(0.02)
     send(id=request_id, result={"content": [{"type": "text", "text": name.upper() * max(1, size // len(name))}]})
     record(f"{name}-done")
@@ -47,4 +49,5 @@ for request in map(json.loads, sys.stdin):
     elif method == "notifications/cancelled":
         record("canceled")
     elif method == "tools/call":
-        threading.Thread(target=call, args=[request["id"]], kwargs=params["arguments"], daemon=True).start()
+        threading.Thread(target=call, args=[request["id"], params["_meta"]["progressToken"]],
+                         kwargs=params["arguments"], daemon=True).start()

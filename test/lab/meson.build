@@ -30,6 +30,7 @@ lab_tests = [
 
   ['audit', 'gateway', parallel],
   ['calls', 'gateway', parallel],
+  ['deadlines', 'gateway', parallel],
   ['drain', 'gateway', parallel],
   ['differential', 'gateway', parallel],
   ['erlang', 'gateway', serial],

@@ -56,6 +56,8 @@ static void clear_input_state(struct gateway_call *gc)
 static void set_state(struct gateway_call *gc, enum call_state next)
 {
 	assert((transitions[gc->state] & 1U << next) != 0);
+	if (next != gc->state)
+		gc->waits.commit_us = 0;
 	gc->state = next;
 	client_span_end(gc);
 	placement_lookup_cancel(&gc->lookup);

@@ -60,7 +60,17 @@ struct call_forward {
 	bool fetch;           /* target was asked for a result that the journal refers to */
 	unsigned declined;    /* consecutive requests that were answered with FORWARD_GONE */
 	int64_t declined_us;  /* when the first of them was */
+	bool orphaned;        /* the owner that the journal names does not have the call */
 	unsigned lost_owners; /* owners that failed before the call had a journal */
+};
+
+/* How long a call has been waiting for something other than its provider, in microseconds
+ * (deadline.c). */
+struct call_waits {
+	int64_t owner_us;    /* for a node to accept it, in total */
+	int64_t commit_us;   /* for the commit of a journal event, since its last change of state */
+	int64_t executor_us; /* for its owner, which has declined to relay it */
+	int64_t input_us;    /* for input, before its last attempt */
 };
 
 /* What is needed to record a call (record.c). */
@@ -127,6 +137,7 @@ struct gateway_call {
 	uint32_t inputs_completed; /* journaled input requests already completed */
 
 	struct call_audit audit;
+	struct call_waits waits;
 
 	/* The journal */
 	struct call_begin begin;
@@ -288,6 +299,23 @@ void gateway_call_journal_task(struct gateway_call *gc);
  * before failover already wrote. Fails the call if they differ from that attempt's. */
 void gateway_call_journal_input_requests(struct gateway_call *gc);
 
+/* Send the call's clients and entry nodes elsewhere, because this node cannot write its journal. A
+ * call in state CALL_BEGINNING is not dispatched afterward unless a resend would be recognized. */
+void gateway_call_on_write_stalled(struct gateway_call *gc);
+
+/* Limits on waiting (deadline.c) */
+
+/* End or hand on the calls that have waited too long. elapsed_us is the time since the last tick.
+ */
+void gateway_call_check_deadlines(struct gateway *gw, int64_t elapsed_us);
+/* Return whether the call has waited longer than its timeout for a node to accept it. */
+bool gateway_call_routing_is_overdue(const struct gateway_call *gc);
+/* Return whether this node has failed to commit an event of the call for the partition grace. */
+bool gateway_call_commit_is_overdue(const struct gateway_call *gc);
+/* Return whether the last attempt of a read-only call must not be started yet, because its client
+ * is still being asked for input. */
+bool gateway_call_defers_last_attempt(const struct gateway_call *gc);
+
 /* The call's record (record.c) */
 
 /* Report the call's outcome to gateway_record_call(). Does nothing if it has been reported already,
@@ -436,6 +464,9 @@ void gateway_call_continue(struct gateway_call *gc);
  * enter CALL_CLAIMING. A failover counts toward JOURNAL_ATTEMPTS_MAX. */
 void gateway_call_claim(struct gateway_call *gc, uint64_t prev_owner, uint32_t claims,
                         bool failover);
+/* Detach all local clients because this node is unavailable for the reason st. Resumable streams
+ * get a randomized retry delay, so that their clients reconnect to another node. */
+void gateway_call_abort_unavailable(struct gateway_call *gc, enum status st);
 /* Make the next read of the journal linearizable, and end the call if the journal no longer exists.
  * Use it when the journal is known to have been created, but this node has not seen it. */
 void gateway_call_expect_journal(struct gateway_call *gc);

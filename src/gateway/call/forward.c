@@ -172,6 +172,7 @@ void forward_retry(struct gateway_call *gc, bool lost)
 /* After a handoff, the journal must show the target's claim before this node stands down. */
 static void on_started(struct gateway_call *gc)
 {
+	gc->forward.orphaned = false;
 	if (gc->replication != CALL_LOCAL)
 		return;
 	gateway_call_mark_journaled(gc);
@@ -183,6 +184,7 @@ static void on_gone(struct gateway_call *gc)
 {
 	gc->forward.relay = 0;
 	if (gc->state == CALL_FOLLOWING) {
+		gc->forward.orphaned = true;
 		if (!gc->journal.started && !gc->journal_deleted)
 			gateway_call_expect_journal(gc);
 		gateway_call_continue(gc);

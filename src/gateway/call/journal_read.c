@@ -140,12 +140,14 @@ static void apply_event(struct gateway_call *x, const struct journal_event *e, u
 
 	switch (e->type) {
 	case JOURNAL_CLAIM:
+		x->forward.orphaned = false;
 		/* Ignore claims that precede this node's pending one. */
 		if (!owns_journal(x) &&
 		    (x->state != CALL_CLAIMING || x->journal.claims > x->claim_number))
 			gateway_call_enter(x, CALL_FOLLOWING);
 		break;
 	case JOURNAL_INPUT_REQUEST:
+		x->waits.input_us = 0;
 		QUEUE_EACH (pos, after, &x->subscribers)
 			(void)send_input_request(
 			    CONTAINER_OF(pos, struct subscriber, call_link),
@@ -387,26 +389,24 @@ void gateway_call_query_status(struct response *r, const struct mcp_session *s, 
 
 /* --- Following the journal ------------------------------------------------------------------- */
 
-/* Abort the call's subscribers because this node is unavailable. Resumable streams get a randomized
- * retry delay, so that their clients reconnect to another node. */
-static void abort_unavailable(struct gateway_call *x, enum status st)
+void gateway_call_abort_unavailable(struct gateway_call *gc, enum status st)
 {
 	const struct abort_error unavailable = {503, RPC_REJECTED, status_text(st)};
-	const uint64_t random = frontend_random(x->gateway->frontend);
+	const uint64_t random = frontend_random(gc->gateway->frontend);
 	const int retry_ms =
 	    UNAVAILABLE_RETRY_MIN_MS +
 	    (int)(random % (uint64_t)(UNAVAILABLE_RETRY_MAX_MS - UNAVAILABLE_RETRY_MIN_MS));
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &x->subscribers) {
+	QUEUE_EACH (pos, after, &gc->subscribers) {
 		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
 
 		if (mcp_supports_priming(s->response->version) && s->response->streaming)
 			response_send_event(s->response, &s->last, retry_ms,
 			                    (struct bytes_view){NULL, 0});
 	}
-	gateway_call_abort_subscribers(x, &unavailable);
+	gateway_call_abort_subscribers(gc, &unavailable);
 }
 
 static void on_owner_lost(struct gateway_call *x, uint64_t process)
@@ -469,7 +469,7 @@ static void on_journal_reply(struct replica_request *a, const struct ipc_reply *
 		x->cursor.after = reply->first - 1;
 		break;
 	case IPC_REJECTED:
-		abort_unavailable(x, reply->st);
+		gateway_call_abort_unavailable(x, reply->st);
 		fail_status_queries(x, 503, RPC_REJECTED, status_text(reply->st));
 		if (reply->st != ST_CLOSED)
 			gateway_call_retry_later(x);
@@ -487,22 +487,12 @@ static void on_journal_reply(struct replica_request *a, const struct ipc_reply *
 	gateway_call_unref(x);
 }
 
-/* The last attempt is not started while the client has yet to answer an elicitation. Otherwise a
- * rolling restart could use up all attempts of a call that is only waiting for its user. */
-static bool defers_last_attempt(const struct gateway_call *x)
-{
-	return x->journal.retryable && x->journal.failovers == JOURNAL_ATTEMPTS_MAX - 2 &&
-	       x->journal.input_requests > 0 &&
-	       gateway_call_find_event(x, JOURNAL_INPUT_RESPONSE, x->journal.input_requests) ==
-	           NULL;
-}
-
 /* Return the process whose loss requires this node to act, or 0 if there is none. */
 static uint64_t monitored_process(const struct gateway_call *x)
 {
 	if (x->state == CALL_FORWARDED)
 		return x->forward.target;
-	if (x->state != CALL_FOLLOWING || defers_last_attempt(x))
+	if (x->state != CALL_FOLLOWING || gateway_call_defers_last_attempt(x))
 		return 0;
 	if (x->forward.relay != 0)
 		return x->forward.target;
@@ -524,6 +514,27 @@ static int64_t monitor_grace_us(const struct gateway_call *x)
 		return 0;
 	return x->state == CALL_FORWARDED ? INSTANCE_GRACE_US
 	                                  : x->gateway->config.partition_grace_ms * 1000;
+}
+
+struct blocked_owner {
+	uint64_t process;
+	int64_t blocked_us;
+};
+
+static void take_over_from_blocked_owner(struct gateway_call *x, void *arg)
+{
+	const struct blocked_owner *owner = arg;
+
+	if (monitored_process(x) != owner->process || owner->blocked_us < monitor_grace_us(x))
+		return;
+	on_owner_lost(x, owner->process);
+	gateway_call_continue(x);
+}
+
+void gateway_call_on_owner_blocked(struct gateway *gw, uint64_t process, int64_t blocked_us)
+{
+	gateway_call_for_each(gw, take_over_from_blocked_owner,
+	                      &(struct blocked_owner){process, blocked_us});
 }
 
 void gateway_call_expect_journal(struct gateway_call *gc)

@@ -239,6 +239,20 @@ static void on_begin_stalled(struct gateway_call *x)
 	}
 }
 
+void gateway_call_on_write_stalled(struct gateway_call *gc)
+{
+	if (gc->state == CALL_BEGINNING) {
+		gc->begin.stalled = false; /* release the clients that have attached since */
+		on_begin_stalled(gc);
+		gc->begin.stalled = gc->replication == CALL_JOURNALING;
+	} else if (gc->replication == CALL_JOURNALED) {
+		relay_signal(gc, FORWARD_GONE);
+		gateway_call_abort_unavailable(gc, ST_UNKNOWN);
+	} else {
+		release_listeners(gc, 503, "no quorum confirmed this call: try another node");
+	}
+}
+
 /* Pending creation of an internal session for a sessionless request. The session holds the journal,
  * so that any node can resume the call. */
 struct pending_request_session {
@@ -563,6 +577,7 @@ void gateway_call_tick(struct gateway *gw)
 
 	backlog_flush(gw);
 	relay_tick(gw);
+	gateway_call_check_deadlines(gw, now_us - gw->last_tick_us);
 	continue_waiting_calls(gw);
 	result_cache_expire(gw, now_us - JOURNAL_RETENTION_US);
 	while ((front = queue_front(&gw->expiry_queue)) != NULL) {

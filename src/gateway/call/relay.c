@@ -233,7 +233,8 @@ void relay_on_message(struct gateway *gw, uint64_t from, const struct forwarded_
 		on_detach(gc, from, f);
 	else if (f->type == FORWARD_DETACH)
 		return;
-	else if (gc != NULL && gc->begin.stalled)
+	else if (gc != NULL && (gc->begin.stalled || (gateway_call_commit_is_overdue(gc) &&
+	                                              (f->flags & FORWARD_FETCH) == 0)))
 		decline(gw, from, f);
 	else if (gc != NULL)
 		add_relay(gc, from, f);

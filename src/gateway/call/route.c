@@ -88,10 +88,28 @@ static void find_owner(struct gateway_call *gc)
 	placement_find(gc->gateway, &key, gc->failed_owner, &gc->lookup);
 }
 
+/* End the call with an error, whose message must be static. An earlier attempt to forward a
+ * mutating call may still write BEGIN and execute it, unless this attempt does so first. */
+static void reject(struct gateway_call *gc, int code, const char *message)
+{
+	if (gc->replication != CALL_LOCAL || gc->retryable) {
+		gateway_call_fail(gc, code, message);
+		return;
+	}
+	gc->begin.error_code = code;
+	gc->begin.error = message;
+	gateway_call_enter(gc, CALL_BEGINNING);
+	gateway_call_start_journal(gc);
+}
+
 void gateway_call_route(struct gateway_call *gc)
 {
 	gateway_call_enter(gc, CALL_ROUTING);
-	if (gc->call.entry->provider->affinity == NULL)
+	if (gateway_call_routing_is_overdue(gc))
+		reject(gc, RPC_REJECTED,
+		       "this call was not executed: no node could take it within the upstream's "
+		       "timeout. Retry later, or ask an operator to check `erlmcp-admin status`");
+	else if (gc->call.entry->provider->affinity == NULL)
 		execute_here(gc);
 	else if (gc->owner.process == 0 || !send_to_owner(gc))
 		find_owner(gc);
@@ -116,20 +134,6 @@ void gateway_call_on_begin_progress(struct gateway_call *gc)
 		gateway_call_dispatch(gc);
 	else
 		gateway_call_route(gc);
-}
-
-/* End the call with an error, whose message must be static. An earlier attempt to forward a
- * mutating call may still write BEGIN and execute it, unless this attempt does so first. */
-static void reject(struct gateway_call *gc, int code, const char *message)
-{
-	if (gc->replication != CALL_LOCAL || gc->retryable) {
-		gateway_call_fail(gc, code, message);
-		return;
-	}
-	gc->begin.error_code = code;
-	gc->begin.error = message;
-	gateway_call_enter(gc, CALL_BEGINNING);
-	gateway_call_start_journal(gc);
 }
 
 bool gateway_call_admit(struct gateway_call *gc)

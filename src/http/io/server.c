@@ -731,6 +731,20 @@ void http_server_each_long_running(struct http_server *s,
 	}
 }
 
+void http_server_close_long_running(struct http_server *s,
+                                    bool (*keep)(void *arg, uint64_t connection), void *arg)
+{
+	struct conn_slot *slot;
+	size_t at = 0;
+
+	while ((slot = conn_limiter_next(s->limiter, &at)) != NULL) {
+		struct client *c = CONTAINER_OF(slot, struct client, slot);
+
+		if (c->conn.long_running && c->dispatched && !keep(arg, slot->id))
+			client_close(c);
+	}
+}
+
 bool http_server_expects_request(const struct http_server *s, int64_t since_us)
 {
 	static const enum http_wait waits[] = {HTTP_WAIT_REQUEST, HTTP_WAIT_HEAD};

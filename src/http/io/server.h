@@ -108,6 +108,11 @@ void http_server_each_long_running(struct http_server *s,
                                    void (*visit)(void *arg, uint64_t connection,
                                                  int64_t arrived_us),
                                    void *arg);
+/* Close the connections whose long-running request the application has not finished, unless keep
+ * returns true for them. Calls on_disconnect as usual. Call it on the server's loop, but not from
+ * one of its callbacks. */
+void http_server_close_long_running(struct http_server *s,
+                                    bool (*keep)(void *arg, uint64_t connection), void *arg);
 /* Return whether a connection is waiting for request headers and was opened or last used at or
  * after the monotonic time since_us. */
 bool http_server_expects_request(const struct http_server *s, int64_t since_us);

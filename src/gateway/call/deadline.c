@@ -1,0 +1,123 @@
+/* Limits on the time that a call spends outside its provider ("Deadlines" in
+ * doc/guides/timeouts-and-retries.md).
+ *
+ * A provider enforces the timeout of a running call, and the failure detector reports lost owners.
+ * This file covers the remaining waits, in which every node may look healthy. It samples the state
+ * of each call on every tick. Time without a quorum does not count, because the node rejects its
+ * clients then. */
+#include "gateway/call/call.h"
+
+enum {
+	/* A longer interval between ticks means that this process was paused, which says nothing
+	 * about what a call is waiting for. */
+	TICK_MAX_US = 500000,
+	GRACE_MIN_US = 5000000, /* outlasts an election */
+};
+
+static int64_t grace_us(const struct gateway_call *gc)
+{
+	const int64_t configured_us = gc->gateway->config.partition_grace_ms * 1000;
+
+	return configured_us > GRACE_MIN_US ? configured_us : GRACE_MIN_US;
+}
+
+/* A node that only follows the journal has not resolved the request. */
+static int64_t timeout_us(const struct gateway_call *gc)
+{
+	const struct catalog_entry *entry = gc->call.entry;
+	const char *reason;
+	int code;
+
+	if (entry == NULL && gc->request != NULL)
+		entry = catalog_resolve(gc->gateway, gc->request, &code, &reason);
+	if (entry == NULL || entry->provider->timeout_ms == NULL)
+		return (int64_t)PROVIDER_TIMEOUT_DEFAULT_MS * 1000;
+	return entry->provider->timeout_ms(entry) * 1000;
+}
+
+bool gateway_call_routing_is_overdue(const struct gateway_call *gc)
+{
+	return gc->waits.owner_us >= grace_us(gc) && gc->waits.owner_us >= timeout_us(gc);
+}
+
+/* The call is held by a drain, or declined by each node that it is sent to. In that case it is
+ * about to be routed again anyway. */
+static void wait_for_owner(struct gateway_call *gc, int64_t elapsed_us)
+{
+	gc->waits.owner_us += elapsed_us;
+	if (gc->state == CALL_ROUTING && gateway_call_routing_is_overdue(gc))
+		gateway_call_route(gc);
+}
+
+bool gateway_call_commit_is_overdue(const struct gateway_call *gc)
+{
+	return gc->waits.commit_us >= grace_us(gc);
+}
+
+static void wait_for_commit(struct gateway_call *gc, int64_t elapsed_us)
+{
+	gc->waits.commit_us += elapsed_us;
+	if (gateway_call_commit_is_overdue(gc) && gateway_call_has_listeners(gc))
+		gateway_call_on_write_stalled(gc);
+}
+
+/* The owner is alive, but has dropped the call or cannot commit its outcome. It is asked again on
+ * every tick, because it also declines while the call is changing hands. */
+static void wait_for_executor(struct gateway_call *gc, int64_t elapsed_us)
+{
+	gc->waits.executor_us += elapsed_us;
+	if (gc->waits.executor_us >= grace_us(gc))
+		gateway_call_claim(gc, gc->journal.owner, gc->journal.claims, true);
+	else if (gc->forward.relay == 0)
+		gc->forward.target = 0;
+	gateway_call_continue(gc);
+}
+
+/* Without this, a rolling restart could use up all attempts of a call that is only waiting for its
+ * user. The wait ends when a running call would have timed out. */
+bool gateway_call_defers_last_attempt(const struct gateway_call *gc)
+{
+	return gc->journal.retryable && gc->journal.failovers == JOURNAL_ATTEMPTS_MAX - 2 &&
+	       gc->journal.input_requests > 0 &&
+	       gateway_call_find_event(gc, JOURNAL_INPUT_RESPONSE, gc->journal.input_requests) ==
+	           NULL &&
+	       gc->waits.input_us < timeout_us(gc);
+}
+
+static void wait_as_follower(struct gateway_call *gc, int64_t elapsed_us)
+{
+	if (!gc->journal.started || gc->journal.ended || gc->journal.completed ||
+	    gc->journal_deleted)
+		return;
+	if (gateway_call_defers_last_attempt(gc)) {
+		gc->waits.input_us += elapsed_us;
+		gateway_call_follow_journal(gc); /* monitors the owner once the wait is over */
+	}
+	if (gc->forward.orphaned)
+		wait_for_executor(gc, elapsed_us);
+}
+
+static void check_call(struct gateway_call *gc, void *arg)
+{
+	const int64_t elapsed_us = *(const int64_t *)arg;
+
+	if (gc->state != CALL_FOLLOWING || !gc->forward.orphaned)
+		gc->waits.executor_us = 0;
+	if (gc->speculative)
+		return; /* its request is waiting for a read, which has its own timeout */
+	if (gc->state == CALL_ROUTING || (gc->state == CALL_FORWARDED && gc->forward.relay == 0))
+		wait_for_owner(gc, elapsed_us);
+	else if (gc->state == CALL_BEGINNING || gc->state == CALL_CLAIMING ||
+	         gc->state == CALL_COMPLETING)
+		wait_for_commit(gc, elapsed_us);
+	else if (gc->state == CALL_FOLLOWING)
+		wait_as_follower(gc, elapsed_us);
+}
+
+void gateway_call_check_deadlines(struct gateway *gw, int64_t elapsed_us)
+{
+	int64_t counted_us = elapsed_us < TICK_MAX_US ? elapsed_us : TICK_MAX_US;
+
+	if (!frontend_is_rejecting(gw->frontend))
+		gateway_call_for_each(gw, check_call, &counted_us);
+}

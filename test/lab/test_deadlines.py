@@ -1,0 +1,100 @@
+"""Calls end even if they wait for something that looks healthy to the failure detector."""
+
+import contextlib
+import http.client
+import json
+import pathlib
+import subprocess
+
+import test_calls
+from stalls import Premise, relaxed_timeouts, retry_on_stall
+from test_calls import Call, assert_error
+from test_forwarding import ENTRY, OWNER, THIRD, Cluster, request, start_gated, text_of
+from test_gateway_nodes import RoamingClient
+
+import tap
+
+
+def set_timeout(lab, seconds):
+    path = pathlib.Path(lab.file)
+    servers = json.loads(path.read_text(encoding="utf-8"))
+    servers["mcpServers"]["upstream"]["timeout"] = seconds
+    path.write_text(json.dumps(servers), encoding="utf-8")
+    return lab
+
+
+def http_thread(node):
+    return next(task.name for task in pathlib.Path(f"/proc/{node.pid()}/task").iterdir()
+                if (task / "comm").read_text() == "erlmcp-loop\n")
+
+
+@contextlib.contextmanager
+def frozen(lab, thread):
+    with subprocess.Popen([lab.program("../../test/lab/freeze"), str(thread)],
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as freezer:
+        assert freezer.stdout.readline() == b"frozen\n"
+        yield
+
+
+@retry_on_stall
+@relaxed_timeouts()
+def test_blocked_owner():
+    """calls are taken over from an owner that sends heartbeats while its HTTP thread is blocked"""
+    with Cluster(ERLMCP_MCP_PARTITION_GRACE="6").serve("upstream") as lab:
+        client = lab.client()
+        read, write = (start_gated(lab, client, tool, tool) for tool in ("read", "write"))
+        with frozen(lab, http_thread(lab.nodes[OWNER])):
+            lab.open_gate()
+            assert text_of(client.listen(THIRD, request(client, THIRD, "write", name="later", size=200))).startswith("LATER")
+            assert any(part["text"] == "READ" for part in read.next_message()["result"]["content"])
+            assert "Outcome unknown" in text_of(write.next_message())
+        assert text_of(client.listen(OWNER, request(client, OWNER, "write", name="last", size=200))).startswith("LAST")
+        assert [lab.count(name) for name in ("write", "later", "last")] == [1, 1, 1]
+
+
+@retry_on_stall
+@relaxed_timeouts()
+def test_blocked_entry_node():
+    """a node whose main loop is blocked closes its streams, and the client gets its result elsewhere"""
+    with Cluster().serve("upstream") as lab:
+        call = start_gated(lab, lab.client(), "write", "write")
+        with frozen(lab, lab.nodes[ENTRY].pid()):
+            lab.open_gate()
+            with contextlib.suppress(Premise, http.client.IncompleteRead, ConnectionError):
+                raise RuntimeError(f"an unconfirmed message was sent: {call.next_message()}")
+            call.resume(THIRD)
+            assert text_of(call.next_message()) == "WRITE"
+        assert lab.count("write") == 1
+
+
+@retry_on_stall
+@relaxed_timeouts()
+def test_call_held_by_a_drain():
+    """a call that a draining node holds for longer than its timeout is rejected, and never runs"""
+    with set_timeout(Cluster(ERLMCP_MCP_PARTITION_GRACE="1", ERLMCP_DRAIN_TIMEOUT="300"), 5).serve("upstream") as lab:
+        client = lab.client()
+        running = Call(lab, client, "write", ENTRY, name="running", gate="open", progress=True)
+        lab.wait_event("running")
+        assert lab.nodes[OWNER].run("erlmcp-admin", "drain", "--no-wait").returncode == 0
+        assert_error(client.listen(THIRD, request(client, THIRD, "write", name="held")), -32000, "was not executed")
+        lab.open_gate()
+        assert text_of(running.next_message()) == "RUNNING"
+        assert text_of(client.listen(THIRD, request(client, THIRD, "write", name="moved", size=200))).startswith("MOVED")
+        assert lab.count("held") == 0
+
+
+@retry_on_stall
+def test_unanswered_elicitation_after_two_failures():
+    """a call that keeps its last attempt for its user's answer still times out"""
+    with set_timeout(test_calls.Cluster(), 5).serve("upstream") as lab:
+        call = Call(lab, RoamingClient(lab), "ask")
+        assert call.next_message()["method"] == "elicitation/create"
+        for attempt in (1, 2):
+            lab.wait_count("ask", attempt)
+            lab.crash()
+            call.resume()
+        assert "no response within 5 s" in text_of(call.next_message())
+
+
+if __name__ == "__main__":
+    tap.main(globals())
