@@ -108,8 +108,10 @@ test('one trial of the partition matrix', python, args: [files('../../bench/matr
 test('one kill with upstream servers', python, args: [files('kills.py'), '--servers', '--kills', '1', '--clients', '4'],
   suite: 'area-load', env: lab_env, is_parallel: false, timeout: 100)
 
-# The tests of the drill's checker need no nodes or namespaces.
+# The tests of the checkers need no nodes or namespaces.
 test('drill checker', python, args: files('test_load.py'), suite: ['unit', 'lab-unit'],
+  protocol: 'tap', env: {'PYTHONDONTWRITEBYTECODE': '1'})
+test('tagged call checker', python, args: files('test_tagged.py'), suite: ['unit', 'lab-unit'],
   protocol: 'tap', env: {'PYTHONDONTWRITEBYTECODE': '1'})
 test('partition report', python, args: files('test_matrix_report.py'), suite: ['unit', 'lab-unit'],
   protocol: 'tap', env: {'PYTHONDONTWRITEBYTECODE': '1'})
