@@ -136,6 +136,13 @@ static void on_upstream_sync(void *arg, struct provider *p, bool is_local)
 	catalog_sync_poll(arg, p, is_local);
 }
 
+static bool has_better_node(void *arg, struct provider *p)
+{
+	const struct gateway *gw = arg;
+
+	return p->affinity != NULL && placement_policy_should_move(gw->policy, p);
+}
+
 static void on_upstream_catalog(void *arg, struct provider *p, json_t *lists)
 {
 	catalog_sync_publish(arg, p, lists);
@@ -202,6 +209,7 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	                                     .on_list_changed = on_upstream_list_changed,
 	                                     .on_notification = on_upstream_notification,
 	                                     .poll_cluster = on_upstream_sync,
+	                                     .has_better_node = has_better_node,
 	                                     .publish_lists = on_upstream_catalog,
 	                                     .store_overrides = on_upstream_overrides,
 	                                     .client_capabilities = get_client_capabilities,

@@ -31,7 +31,9 @@ struct entry {
 	pid_t group;
 	uint64_t start_time; /* distinguishes processes with the same PID */
 	uint64_t cpu_ticks;
-	bool is_new; /* first seen in this pass */
+	uint64_t waits;       /* voluntary context switches */
+	bool uninterruptible; /* state D */
+	bool is_new;          /* first seen in this pass */
 };
 
 /* An array of entries, sorted by PID between passes. */
@@ -84,7 +86,8 @@ static bool read_stat(struct entry *e)
 
 	if (at == NULL || strlen(at) < 4)
 		return false;
-	e->sample.busy = at[2] == 'R' || at[2] == 'D';
+	e->uninterruptible = at[2] == 'D';
+	e->sample.busy = at[2] == 'R' || e->uninterruptible;
 	at += 3;
 	for (size_t i = STAT_PPID; i <= STAT_STARTTIME; i++)
 		fields[i] = strtoull(at, &at, 10);
@@ -95,23 +98,26 @@ static bool read_stat(struct entry *e)
 	return true;
 }
 
+static uint64_t status_field(const char *text, const char *key)
+{
+	const char *at = strstr(text, key);
+
+	return at == NULL ? 0 : strtoull(at + strlen(key), NULL, 10);
+}
+
 /* File-backed pages are left out: instances of one program share them, and the kernel can reclaim
  * them. The proportional set size would be more exact, but reading it walks the page tables. */
-static uint64_t read_memory(pid_t pid)
+static void read_status(struct entry *e, const struct entry *old)
 {
 	static const char *const keys[] = {"\nRssAnon:", "\nRssShmem:", "\nVmSwap:", "\nVmPTE:"};
 	char text[PROC_FILE_MAX];
-	uint64_t kib = 0;
 
-	if (!read_proc_file(pid, "status", text))
-		return 0;
-	for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
-		const char *at = strstr(text, keys[i]);
-
-		if (at != NULL)
-			kib += strtoull(at + strlen(keys[i]), NULL, 10);
-	}
-	return kib << 10;
+	if (!read_proc_file(e->sample.pid, "status", text))
+		return;
+	for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
+		e->sample.memory += status_field(text, keys[i]) << 10;
+	e->waits = status_field(text, "\nvoluntary_ctxt_switches:");
+	e->sample.blocked = e->uninterruptible && !e->is_new && e->waits == old->waits;
 }
 
 /* --- One pass -------------------------------------------------------------------------------- */
@@ -216,7 +222,7 @@ static bool run_pass(struct process_monitor *m, struct process_report *ret)
 		sample->root = find_root(&t, &t.entries[i], self);
 		if (sample->root == 0)
 			continue;
-		sample->memory = read_memory(sample->pid);
+		read_status(&t.entries[i], table_find(&m->known, sample->pid));
 		ret->samples[ret->n++] = *sample;
 	}
 	qsort(ret->samples, ret->n, sizeof *ret->samples, compare_roots);
@@ -417,6 +423,7 @@ struct process_tree process_report_find(const struct process_report *report, pid
 	for (; low + tree.n < report->n && tree.samples[tree.n].root == root; tree.n++) {
 		tree.memory += tree.samples[tree.n].memory;
 		tree.busy = tree.busy || tree.samples[tree.n].busy;
+		tree.blocked = tree.blocked || tree.samples[tree.n].blocked;
 	}
 	return tree;
 }

@@ -23,6 +23,7 @@ struct process_sample {
 	pid_t root;      /* the child of this process that it belongs to; may equal pid */
 	uint64_t memory; /* bytes of anonymous and shared memory, swap and page tables */
 	bool busy;       /* runnable, waiting for the disk, or has run since the previous report */
+	bool blocked;    /* in one uninterruptible wait, as for a disk, since the previous report */
 };
 
 /* The result of one pass over /proc. */
@@ -38,7 +39,8 @@ struct process_tree {
 	const struct process_sample *samples; /* points into the report */
 	size_t n;                             /* 0 if no such process exists */
 	uint64_t memory;
-	bool busy;
+	bool busy;    /* any of the processes */
+	bool blocked; /* likewise */
 };
 
 /* How often a monitor reports. */

@@ -19,6 +19,7 @@ enum {
 	OUTLIER_FACTOR = 4,           /* see find_largest() */
 	WAKEUP_DELAY_MS = 1, /* with 0, the timer could run again before the loop polls for I/O */
 	FULL_AFTER_REJECTION_MS = 1000,
+	FULL_AFTER_BLOCKED_START_MS = 15000, /* keeps an instance from returning at once */
 	EVICTION_LOG_INTERVAL_MS = 10000,
 };
 
@@ -69,6 +70,7 @@ struct pool_process {
 	bool settled;          /* it was measured after its first call, or is a ready spare */
 	pid_t pid;             /* 0 until spawned */
 	int64_t since_ms;      /* when it was queued or admitted */
+	int64_t unblocked_ms;  /* when a report last showed that it was not blocked, or 0 */
 	uint64_t memory;       /* bytes of its process tree at the last report */
 	uint64_t visible_from; /* first report that began after it was queued or spawned */
 	uint64_t settles_from; /* first report after its first call finished, or 0 */
@@ -88,8 +90,9 @@ struct process_pool {
 	struct queue principals;
 	/* The memory budget, lowered if the node or other programs leave less than that. */
 	uint64_t memory_limit;
-	int64_t within_limit_ms; /* when a report last showed no shortage */
-	int64_t log_eviction_ms; /* when the next eviction may be logged */
+	int64_t within_limit_ms;  /* when a report last showed no shortage */
+	int64_t log_eviction_ms;  /* when the next eviction may be logged */
+	int64_t blocked_until_ms; /* until then, other nodes are preferred for new processes */
 };
 
 /* What the running processes use, as far as it matters to one request. */
@@ -784,6 +787,8 @@ static void update_running(struct process_pool *pool, const struct process_repor
 			continue;
 		p->memory = tree.memory;
 		p->busy = tree.busy;
+		if (!tree.blocked || p->unblocked_ms == 0)
+			p->unblocked_ms = upstream_set_now_ms(pool->set);
 		p->settled = (p->settles_from != 0 && report->sequence >= p->settles_from) ||
 		             (instance_is_ready(inst) && !inst->assigned);
 	}
@@ -892,6 +897,35 @@ static void enforce_memory_limit(struct process_pool *pool, const struct process
 	pool->within_limit_ms = upstream_set_now_ms(pool->set);
 }
 
+/* A hung file system blocks a starting process without an error, for example when the sandbox
+ * creates its home directory. The start fails if its calls can run on another node instead. Without
+ * one it continues, because the disk may only be slow. Returns true if a start has failed. */
+static bool abandon_blocked_start(struct process_pool *pool, const struct process_report *report)
+{
+	const struct upstream_set_ops *ops = &pool->set->ops;
+	const int64_t now_ms = upstream_set_now_ms(pool->set);
+
+	for (struct queue *pos = pool->running.next; pos != &pool->running; pos = pos->next) {
+		const struct pool_process *p = process_at(pos);
+		const struct process_tree tree = process_report_find(report, p->pid);
+		struct instance *inst = p->instance;
+
+		if (inst->ready || p->unblocked_ms == 0 ||
+		    now_ms - p->unblocked_ms < POOL_SLOW_START_MS)
+			continue;
+		pool->blocked_until_ms = now_ms + FULL_AFTER_BLOCKED_START_MS;
+		if (queue_empty(&inst->calls) || ops->has_better_node == NULL ||
+		    !ops->has_better_node(ops->arg, &inst->upstream->provider))
+			continue;
+		process_tree_kill(&tree);
+		instance_fail(inst,
+		              "the process is blocked by a file system that does not respond; "
+		              "check upstream_home_dir and the upstream's own directories");
+		return true;
+	}
+	return false;
+}
+
 static void on_report(void *arg, const struct process_report *report)
 {
 	struct process_pool *pool = arg;
@@ -906,6 +940,8 @@ static void on_report(void *arg, const struct process_report *report)
 	obtainable -= smaller(obtainable, free_reserve(pool));
 	pool->memory_limit = smaller(pool->limits.memory, obtainable);
 	enforce_memory_limit(pool, report);
+	while (abandon_blocked_start(pool, report))
+		continue;
 	process_pool_tick(pool);
 }
 
@@ -937,8 +973,9 @@ enum upstream_capacity process_pool_capacity(const struct upstream *up)
 	struct usage u = measure_usage(pool, &request);
 	const unsigned queued = add_queued(pool, up, &u);
 	const enum limit limit = find_limit(pool, &request, &u);
+	const int64_t now_ms = upstream_set_now_ms(pool->set);
 
-	if (upstream_set_now_ms(pool->set) < up->account.full_until_ms)
+	if (now_ms < up->account.full_until_ms || now_ms < pool->blocked_until_ms)
 		return UPSTREAM_NO_ROOM;
 	if (limit == LIMIT_NONE)
 		return UPSTREAM_HAS_ROOM;

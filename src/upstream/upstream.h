@@ -41,6 +41,9 @@ struct upstream_set_ops {
 	 * and pass them to upstream_import_lists(). For a cluster-wide upstream, also ensure that
 	 * it has an owner; placed_here is true if that is this node. */
 	void (*poll_cluster)(void *arg, struct provider *p, bool placed_here);
+	/* Return whether another node is better suited to start an instance of the upstream, given
+	 * that this one has no room or fails to start it. Optional. */
+	bool (*has_better_node)(void *arg, struct provider *p);
 	/* Publish to other nodes the lists that this node fetched from the upstream. lists is
 	 * borrowed. */
 	void (*publish_lists)(void *arg, struct provider *p, json_t *lists);

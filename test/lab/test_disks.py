@@ -5,15 +5,20 @@ earlier votes and acknowledgments, so it must exit with an error at startup.
 """
 
 import os
+import random
 import shutil
+import signal
 import subprocess
 import threading
 import time
 
-from lab import Log, build_directory, wait_until
-from stalls import premise, retry_on_stall
+from lab import WAIT_TIMEOUT_S, Log, build_directory, wait_until
+from stalls import RELAXED_TIMEOUTS, premise, retry_on_stall
+from tagged import OK, Session, TaggedCluster, stdio
 from test_cluster import Cluster
 from test_files import SmallDisks
+from test_gateway import processes
+from test_sandbox import KERNEL_ABI
 
 import tap
 
@@ -347,6 +352,60 @@ def test_frozen_with_nothing_to_store():
         premise(f"{frozen} cannot write its log" in " ".join((asked.stdout + asked.stderr).split()), asked)
         c.wait_put(leader, 1)
         assert "disk_hangs" in alarms_of(frozen, frozen)
+
+
+class FrozenGateway(TaggedCluster, FrozenDisks):
+    """Has sandboxed upstreams, whose home directories are in the data directory by default."""
+
+    def __init__(self, **servers):
+        if KERNEL_ABI < 2:
+            raise tap.Skip("this kernel has no Landlock ABI 2")
+        super().__init__(**servers)
+        self.settings.update(RELAXED_TIMEOUTS, ERLMCP_UPSTREAM_SANDBOX="on")
+        for server in servers.values():
+            server["sandbox"] = {"write": [os.path.dirname(self.effects_file)]}
+        self.write_servers()
+
+
+def test_upstream_starts_on_a_frozen_disk():
+    """calls whose upstream cannot create its home directory on a frozen disk run on another node"""
+    with FrozenGateway(up=stdio("session"), own=stdio("user", env={"NAME": "${user:name}"})) as c, c.on_bridge():
+        c.wait_ready()
+        sessions = [Session(c, user) for user in ("alice", "alice", "bob")]
+        frozen = c.follower()
+        c.entries = c.others(frozen)
+        c.freeze_disk(frozen)
+        calls = [session.start(name, tool, entry=frozen) for session in sessions[:2] for name in c.servers
+                 for tool in ("write", "read")]
+        for _ in range(600):  # more calls keep arriving for the blocked instance, at any node
+            calls.append(sessions[0].start("up", "write", entry=random.choice(c.nodes)))
+            c.pass_time(0.05)
+            if calls[0].response:
+                break
+        assert {call.wait(30) for call in calls} == {OK}, [call.describe() for call in calls if call.outcome() != OK]
+        assert frozen not in {call.node() for call in calls}
+        assert sessions[2].start("up", "write", entry=frozen).node() != frozen
+        c.freeze_disk(frozen, False)
+        wait_until(lambda: Session(c, "bob").start("up", "write", entry=frozen).node() == frozen or c.pass_time(1),
+                   WAIT_TIMEOUT_S, "the node starts instances again")
+        c.check()
+
+
+def test_cluster_upstream_restarts_on_a_frozen_disk():
+    """a state "cluster" instance moves if its restart blocks on a frozen disk"""
+    with FrozenGateway(up=stdio("cluster")) as c, c.on_bridge():
+        c.wait_ready()
+        session = Session(c, "alice")
+        frozen = session.start("up", "write").node()
+        c.entries = c.others(frozen)
+        if c.leader() == frozen:
+            frozen.run("erlmcp-admin", "cluster", "transfer-leader", c.entries[0].name)
+        c.freeze_disk(frozen)
+        for pid in processes("tagged_server.py", c):
+            os.kill(pid, signal.SIGKILL)
+        assert session.start("up", "read").wait(30) == OK
+        assert session.start("up", "write").node() != frozen
+        c.check()
 
 
 if __name__ == "__main__":
