@@ -910,7 +910,7 @@ static bool abandon_blocked_start(struct process_pool *pool, const struct proces
 		const struct process_tree tree = process_report_find(report, p->pid);
 		struct instance *inst = p->instance;
 
-		if (inst->ready || p->unblocked_ms == 0 ||
+		if (instance_is_ready(inst) || p->unblocked_ms == 0 ||
 		    now_ms - p->unblocked_ms < POOL_SLOW_START_MS)
 			continue;
 		pool->blocked_until_ms = now_ms + FULL_AFTER_BLOCKED_START_MS;
