@@ -50,6 +50,7 @@ lab_tests = [
   ['validate', 'gateway', parallel],
   ['upstream_logs', 'gateway', parallel],
   ['user_values', 'gateway', parallel],
+  ['moves', 'gateway', parallel],
   ['placement', 'gateway', parallel],
   ['principal_limits', 'gateway', parallel],
   ['quick_start', 'gateway', serial],
@@ -105,6 +106,8 @@ test('short drill', python, args: [files('drill.py'), '--cuts', '4', '--kills', 
 test('one trial of the partition matrix', python, args: [files('../../bench/matrix.py'), '--shapes', 'follower',
   '--nodes', '3', '--trials', '1', '--out', meson.current_build_dir() / 'matrix'], suite: 'area-cluster',
   env: lab_env, depends: [wire_exe, lincheck_exe], is_parallel: false, timeout: 300)
+test('random faults', python, args: files('random_faults.py'), suite: 'area-gateway', protocol: 'tap',
+  env: lab_env, priority: 1, timeout: 400)
 test('one kill with upstream servers', python, args: [files('kills.py'), '--servers', '--kills', '1', '--clients', '4'],
   suite: 'area-load', env: lab_env, is_parallel: false, timeout: 100)
 

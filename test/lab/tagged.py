@@ -33,7 +33,7 @@ ATTEMPTS_MAX = 5000
 RETRY_STATUSES = (429, 502, 503)
 
 OK, UNKNOWN, NOT_RUN = "ok", "unknown", "not run"
-MAY_HAVE_RUN = ("Outcome unknown", "The call completed")
+MAY_HAVE_RUN = ("Outcome unknown", "The call completed", "may have been executed")
 
 
 @dataclasses.dataclass
