@@ -1,10 +1,11 @@
-"""Calls that are running while their upstream instance moves to another node. See tagged.py."""
+"""Calls that are running while their upstream instance or their client moves to another node. See tagged.py."""
 
 import contextlib
 
 from lab import WAIT_TIMEOUT_S, wait_until
 from stalls import RELAXED_TIMEOUTS
 from tagged import OK, Session, TaggedCluster, stdio
+from team import SESSIONLESS
 
 import tap
 
@@ -115,6 +116,21 @@ def test_cluster_instance_moves_after_an_outage():
         lab.fabric.join(lab.between(second, third))
         move_by_isolating(lab, session, owner, second)
     check_call_to_cluster_instance(outage)
+
+
+def test_entry_node_loses_its_quorum():
+    """a user's call with an Idempotency-Key is resent, not forbidden, if its node can no longer check the API key"""
+    with cluster("user") as (lab, session):
+        entry = lab.others(session.start("up", "write").node())[0]
+        lab.entries = lab.others(entry)
+        call = lab.wait_running(Session(lab, "alice", SESSIONLESS).start("up", "write", entry=entry, gate=True))
+        entry.pause()
+        lab.isolate(entry)
+        lab.pass_time(3.5)  # after which the node may have missed a revocation
+        entry.cont()
+        wait_until(lambda: call.attempts, WAIT_TIMEOUT_S, "the node responds")
+        lab.open_gate(call)
+        assert call.wait() == OK, call.describe()
 
 
 if __name__ == "__main__":

@@ -445,10 +445,12 @@ static bool can_reconnect(const struct mcp_request *rq)
 	                                          : mcp_supports_priming(rq->session.version)));
 }
 
-/* A dispatched POST does not get 401 or 503, because its client would send it again. */
+/* A dispatched POST does not get 401 or 503, because its client would send it again. With an
+ * Idempotency-Key that is safe, and another node may be able to check the credential. */
 static void end_response(struct mcp_request *rq, enum auth_lapse lapse)
 {
 	struct frontend *f = rq->gateway->frontend;
+	const bool resend = lapse == LAPSE_UNVERIFIABLE && rq->has_idempotency_key;
 	char reason[256];
 
 	frontend_abandon_response(f, request_connection(rq));
@@ -461,7 +463,7 @@ static void end_response(struct mcp_request *rq, enum auth_lapse lapse)
 		    reason, sizeof reason,
 		    "the response is withheld because %s; the request may have been executed",
 		    rq->auth.reason);
-		(void)request_reject(rq, 403, RPC_REJECTED, reason);
+		(void)request_reject(rq, resend ? 503 : 403, RPC_REJECTED, reason);
 	}
 }
 
@@ -598,6 +600,7 @@ bool gateway_admit(struct frontend *f, uint64_t connection, const struct http_he
 		(void)traceparent_parse(traceparent->at, traceparent->len, rq->traceparent);
 	gateway_client_address(gw, connection, head, rq->address);
 	rq->http_method = head->method;
+	rq->has_idempotency_key = http_header(head, MCP_IDEMPOTENCY_KEY) != NULL;
 	rq->head = head;
 	return run_phases(rq) && rq->phase != PHASE_AUTHENTICATE;
 }

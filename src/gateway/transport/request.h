@@ -135,6 +135,7 @@ struct mcp_request {
 	struct rpc_message message;      /* decoded from root; zero unless it is one message */
 	json_t *param_headers;           /* Mcp-Param-* headers of a sessionless request, or NULL */
 	bool is_subrequest;
+	bool has_idempotency_key;
 	bool legacy_sse;     /* uses the HTTP+SSE transport of MCP 2024-11-05 */
 	bool has_session_id; /* session.id was given by the client */
 	/* The client's session. Its attributes are valid once it has been read and authorized. For
