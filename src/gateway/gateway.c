@@ -12,6 +12,7 @@
 #include "gateway/access_query.h"
 #include "gateway/audit.h"
 #include "gateway/credential_table.h"
+#include "gateway/instance_record.h"
 #include "gateway/internal.h"
 #include "gateway/oauth.h"
 #include "gateway/placement_policy.h"
@@ -162,6 +163,13 @@ static json_t *get_client_capabilities(void *arg, struct provider *p,
 	return placement_client_capabilities(arg, &key);
 }
 
+static bool gateway_is_serving(void *arg)
+{
+	const struct gateway *gw = arg;
+
+	return frontend_is_serving(gw->frontend);
+}
+
 /* Send upstream statistics to the replica, at most once per second. */
 static void report_upstream_stats(struct gateway *gw)
 {
@@ -213,6 +221,9 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	                                     .publish_lists = on_upstream_catalog,
 	                                     .store_overrides = on_upstream_overrides,
 	                                     .client_capabilities = get_client_capabilities,
+	                                     .load_record = instance_record_load,
+	                                     .store_record = instance_record_store,
+	                                     .is_serving = gateway_is_serving,
 	                                     .now_us = gateway_now_us,
 	                                     .buffers = &gw->upstream_buffers};
 

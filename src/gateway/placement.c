@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/instance_record.h"
 #include "gateway/internal.h"
 #include "gateway/placement_policy.h"
 #include "gateway/placement_watch.h"
@@ -25,9 +26,15 @@ enum {
 	EXIT_WAIT_US = 4 * SUBPROCESS_GRACE_MS * 1000,
 	NOTICES_RETAINED = 64,    /* per session; the owner reads them immediately */
 	PLACEMENT_NAME_MAX = 128, /* bytes in an upstream name */
-	/* A placement key holds the owner's process ID, followed by 1 if it replaces an earlier
-	 * instance and 0 otherwise. */
+	/* A placement key holds the owner's process ID, followed by enum placement_flag bits. */
 	PLACEMENT_VALUE_BYTES = sizeof(uint64_t) + 1,
+};
+
+enum placement_flag {
+	PLACEMENT_REPLACES = 1, /* there was an earlier instance */
+	/* The instance record, even a missing one, accounts for all earlier owners, and this owner
+	 * keeps it up to date. 0.3.0 does neither, and never sets this flag. */
+	PLACEMENT_RECORDED = 2,
 };
 
 /* An event of MCP_STREAM_PLACEMENT is a u8 type, a u64 number, the upstream's name with a u8
@@ -55,7 +62,9 @@ struct placement {
 	uint64_t epoch;       /* if local: revision of the placement key */
 	char principal[MCP_PRINCIPAL_MAX]; /* if local: the session's principal */
 	json_t *capabilities; /* if local: those of the session's client; owned; may be NULL */
-	struct queue lookups; /* struct placement_lookup */
+	struct instance_record record; /* if local */
+	bool recorded;                 /* at the last read, the record could be relied on */
+	struct queue lookups;          /* struct placement_lookup */
 	struct replica_request read;
 	struct state_write write;
 	unsigned admitted;             /* calls between placement_admit() and placement_leave() */
@@ -181,6 +190,7 @@ static void detach_instance(struct placement *p)
 	p->detached_us = frontend_now_us(p->gateway->frontend);
 	json_decref(p->capabilities);
 	p->capabilities = NULL;
+	instance_record_clear(&p->record);
 	frontend_cancel_request(p->gateway->frontend, &p->follow);
 	p->busy = true; /* rerouted calls add lookups, which must not start a second read */
 	affinity_of(p)->detach(p->key.provider, &p->key.affinity);
@@ -229,6 +239,8 @@ static void on_notices(struct replica_request *a, const struct ipc_reply *reply)
 		if (affinity_of(p)->cluster_wide)
 			detach_instance(p);
 	} else if (reply->outcome != IPC_RETRY) {
+		if (reply->outcome == IPC_NO_SESSION && p->is_local)
+			upstream_end_session(p->key.provider, &p->key.affinity);
 		detach_instance(p); /* the session no longer exists */
 	}
 	if (p->is_local && reply->outcome != IPC_REJECTED) /* otherwise retry on the next tick */
@@ -262,12 +274,28 @@ static void restore_subscriptions(struct placement *p, struct ipc_session sessio
 	}
 }
 
+static bool has_flag(const struct ipc_key *key, enum placement_flag flag)
+{
+	return (key->value.at[sizeof(uint64_t)] & flag) != 0;
+}
+
+/* Return the instance record as a new reference, or NULL if an owner that ignores records may have
+ * run the instance since it was written. key is the placement key. */
+static json_t *find_record(const struct placement *p, struct ipc_session session,
+                           const struct ipc_key *key)
+{
+	if (key->revision == 0)
+		return upstream_is_remote(p->key.provider) ? json_object() : NULL;
+	return instance_record_find(session, p->key.provider,
+	                            has_flag(key, PLACEMENT_RECORDED) ? 0 : key->revision);
+}
+
 /* Attach the instance to this node. session must have been read after this process became the
  * owner. record is its placement key. */
 static void attach_instance(struct placement *p, struct ipc_session session,
                             const struct ipc_key *record)
 {
-	const bool state_lost = record->value.at[sizeof(uint64_t)] != 0 || p->epoch != 0;
+	const bool state_lost = has_flag(record, PLACEMENT_REPLACES) || p->epoch != 0;
 
 	p->epoch = record->revision;
 	(void)snprintf(p->principal, sizeof p->principal, "%.*s", (int)session.principal.len,
@@ -275,6 +303,7 @@ static void attach_instance(struct placement *p, struct ipc_session session,
 	p->cursor.after = 0;
 	p->is_local = true;
 	p->capabilities = mcp_session_capabilities(session);
+	p->record.value = find_record(p, session, record);
 	affinity_of(p)->attach(p->key.provider, &p->key.affinity, state_lost);
 	restore_subscriptions(p, session);
 	if (state_lost)
@@ -352,7 +381,9 @@ static void claim_instance(struct placement *p, uint64_t revision, uint64_t proc
 	uint8_t value[PLACEMENT_VALUE_BYTES];
 
 	memcpy(value, &process, sizeof process);
-	value[sizeof process] = state_lost;
+	value[sizeof process] = state_lost ? PLACEMENT_REPLACES : 0;
+	if (p->recorded && placement_policy_keeps_records(p->gateway->policy, process))
+		value[sizeof process] |= PLACEMENT_RECORDED;
 	p->assigned_to = process == p->gateway->process ? 0 : process;
 	/* Other nodes will forward calls here even if all local lookups are canceled. */
 	p->busy = p->claim_unverified = true;
@@ -535,13 +566,13 @@ static bool release_instance(struct placement *p, const struct ipc_key *record)
 {
 	const uint64_t successor = find_successor(p);
 
-	if (successor == 0 || p->admitted > 0)
+	if (successor == 0 || p->admitted > 0 || p->record.storing)
 		return holds_calls(p);
 	p->claim_unverified = true;
 	detach_instance(p);
 	if (!is_exiting(p))
 		claim_instance(p, record->revision, successor,
-		               record->value.at[sizeof(uint64_t)] != 0 || p->epoch != 0);
+		               has_flag(record, PLACEMENT_REPLACES) || p->epoch != 0);
 	return true;
 }
 
@@ -561,6 +592,7 @@ static void reconcile_owner(struct placement *p, const struct ipc_reply *reply)
 	struct ipc_key key = {.revision = 0};
 	struct ipc_session session;
 	uint64_t process = 0;
+	json_t *record;
 
 	p->gateway->process = reply->first;
 	if (ipc_decode_session(reply, &session) != ST_OK) {
@@ -570,6 +602,9 @@ static void reconcile_owner(struct placement *p, const struct ipc_reply *reply)
 	p->claim_unverified = false;
 	if (!find_key(session, p->key.provider, &key, &process))
 		key.revision = 0;
+	record = find_record(p, session, &key);
+	p->recorded = record != NULL;
+	json_decref(record);
 	if ((process == p->gateway->process && release_instance(p, &key)) ||
 	    replace_owner(p, process, key.revision))
 		return;
@@ -647,6 +682,26 @@ bool placement_is_current(struct gateway *gw, const struct placement_key *key,
 
 	return p != NULL && p->is_local && find_key(session, key->provider, &stored, &process) &&
 	       stored.revision == p->epoch;
+}
+
+struct instance_record *placement_record(struct gateway *gw, const struct placement_key *key,
+                                         const struct ipc_session *session)
+{
+	const struct session_id session_id = placement_session_id(gw, key);
+	struct placement *p = find_entry(gw, key, &session_id);
+	struct ipc_key stored;
+	uint64_t process;
+
+	if (p == NULL || !p->is_local)
+		return NULL;
+	if (session != NULL && (!find_key(*session, key->provider, &stored, &process) ||
+	                        stored.revision != p->epoch)) {
+		p->claim_unverified = true; /* the next tick detaches it */
+		return NULL;
+	}
+	p->record.session = session_id;
+	p->record.epoch = p->epoch;
+	return &p->record;
 }
 
 json_t *placement_client_capabilities(struct gateway *gw, const struct placement_key *key)
@@ -813,6 +868,7 @@ void placement_tick(struct gateway *gw)
 static void close_placement(struct placement *p)
 {
 	json_decref(p->capabilities);
+	instance_record_clear(&p->record);
 	queue_remove(&p->lookups);
 	queue_remove(&p->link);
 	free(p);

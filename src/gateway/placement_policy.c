@@ -8,7 +8,8 @@
 #include "upstream/upstream.h"
 
 /* An advertisement is a header (the type byte, then 1 if the node accepts instances) followed by a
- * list with one entry per upstream: u8 enum upstream_capacity, u16 length and the name. */
+ * list with one entry per upstream: u8 enum upstream_capacity, u16 length and the name. The list
+ * starts with an entry without a name if the node keeps instance records, which 0.3.0 does not. */
 enum { HEADER_BYTES = 2, LIST_BYTES_MAX = 1 << 20 };
 
 enum { PEERS_MAX = 2 * MEMBERS_MAX }; /* leaves room for processes that have exited */
@@ -108,7 +109,7 @@ static struct peer *get_or_create_peer(struct placement_policy *policy, uint64_t
 
 static void send_advertisement(const struct placement_policy *policy, struct peer *peer)
 {
-	const uint8_t header[HEADER_BYTES] = {PLACEMENT_ADVERTISEMENT, policy->accepting};
+	const uint8_t header[] = {PLACEMENT_ADVERTISEMENT, policy->accepting, 0, 0, 0};
 
 	if (frontend_peer_send(policy->frontend, peer->process,
 	                       (struct bytes_view){header, sizeof header},
@@ -289,6 +290,14 @@ bool placement_policy_should_move(const struct placement_policy *policy,
 	const enum rank local = rank_of(upstream_get_capacity(provider), true);
 
 	return local >= RANK_FULL && best_peer(policy, provider, 0, local) != 0;
+}
+
+bool placement_policy_keeps_records(const struct placement_policy *policy, uint64_t process)
+{
+	const size_t index = peer_index(policy, process);
+
+	return process == frontend_process_id(policy->frontend) ||
+	       (index < PEERS_MAX && find_capacity(&policy->peers[index].list, "") != NULL);
 }
 
 uint64_t placement_policy_choose_other(const struct placement_policy *policy,

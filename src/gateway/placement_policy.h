@@ -61,6 +61,10 @@ uint64_t placement_policy_choose(struct placement_policy *policy, const struct p
 bool placement_policy_should_move(const struct placement_policy *policy,
                                   const struct provider *provider);
 
+/* Return whether a process is known to keep the records of its instances up to date
+ * (instance_record.h). */
+bool placement_policy_keeps_records(const struct placement_policy *policy, uint64_t process);
+
 /* Return the best other process to take over an instance of provider, or 0 if all others are
  * draining, full or unable to start it. */
 uint64_t placement_policy_choose_other(const struct placement_policy *policy,

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/instance_record.h"
 #include "gateway/resolve.h"
 #include "store/limits.h"
 
@@ -17,6 +18,11 @@ struct session_write {
 	bool is_delete;       /* send 200: the official clients treat 202 as a failure */
 	json_t *id;           /* JSON-RPC request ID; owned; NULL if not a request */
 	struct buf result;    /* serialized JSON-RPC result */
+
+	/* A deletion first reads the session. */
+	struct replica_request read;
+	char principal[MCP_PRINCIPAL_MAX];
+	json_t *orphans; /* from instance_record_find_orphans(); owned */
 };
 
 static void on_disconnect(struct frontend_client *c)
@@ -70,6 +76,9 @@ static void on_written(struct state_write *c, enum status st, const struct store
 		else
 			send_success(w);
 	}
+	if (st == ST_OK && a->result == RESULT_OK)
+		instance_record_end_orphans(w->gateway, w->orphans);
+	json_decref(w->orphans);
 	json_decref(w->id);
 	buf_close(&w->result);
 	free(w);
@@ -205,6 +214,28 @@ void gateway_handle_initialize(struct gateway *gw, uint64_t connection,
 	create_session(w, message, mcp_negotiate_version(requested), principal);
 }
 
+static void delete_session(struct session_write *w)
+{
+	w->call.head.guards = GUARD_PRINCIPAL;
+	w->call.head.principal = (const uint8_t *)w->principal;
+	w->call.head.principal_len = strlen(w->principal);
+	state_delete(frontend_state(w->gateway->frontend), &w->call);
+}
+
+static void on_read_for_delete(struct replica_request *read, const struct ipc_reply *reply)
+{
+	struct session_write *w = CONTAINER_OF(read, struct session_write, read);
+	struct ipc_session session;
+
+	if (reply->outcome == IPC_REJECTED) {
+		on_written(&w->call, reply->st, &(struct store_reply){.result = RESULT_OK});
+		return;
+	}
+	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &session) == ST_OK)
+		w->orphans = instance_record_find_orphans(w->gateway, session);
+	delete_session(w);
+}
+
 void gateway_handle_delete(struct gateway *gw, uint64_t connection,
                            const struct session_id *session, const char *principal)
 {
@@ -213,10 +244,12 @@ void gateway_handle_delete(struct gateway *gw, uint64_t connection,
 	if (w == NULL)
 		return;
 	w->is_delete = true;
-	w->call.head.guards = GUARD_PRINCIPAL;
-	w->call.head.principal = (const uint8_t *)principal;
-	w->call.head.principal_len = strlen(principal);
-	state_delete(frontend_state(gw->frontend), &w->call);
+	(void)snprintf(w->principal, sizeof w->principal, "%s", principal);
+	w->read.on_reply = on_read_for_delete;
+	if (gw->config.upstreams == NULL)
+		delete_session(w);
+	else
+		frontend_read_session(gw->frontend, &w->read, session, MCP_KEY_PREFIX, 0);
 }
 
 /* --- Updating sessions ----------------------------------------------------------------------- */

@@ -346,6 +346,7 @@ static enum status open_upstreams(struct node *n, char error[UPSTREAM_REASON_MAX
 	const struct node_config *c = n->config;
 	struct upstream_set_options options = {
 	    .local = c->local,
+	    .temporary = c->local && c->quorum_size == 1,
 	    .default_state = c->default_state,
 	    .idle_timeout_ms = c->upstream_idle_timeout_ms,
 	    .log_lines_max = c->upstream_log_lines_max,

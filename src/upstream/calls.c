@@ -281,12 +281,13 @@ bool upstream_call_send(struct upstream_call *uc)
 	};
 	struct buf headers;
 
-	uc->not_executed = instance_is_queued(uc->instance);
+	uc->request_id = 0;
+	uc->not_executed =
+	    instance_is_queued(uc->instance) || remote_session_holds_call(uc->instance);
 	if (uc->not_executed)
-		return true; /* instance_launch() sends it, and its timeout starts then */
+		return true; /* it is sent later, and its timeout starts then */
 	buf_init(&headers, SIZE_MAX);
 	write_call_headers(&headers, up, c);
-	uc->request_id = 0;
 	if (buf_status(&headers) == ST_OK) {
 		request.headers = headers.len == 0 ? NULL : buf_text(&headers);
 		request.params = build_upstream_params(up, c);

@@ -153,6 +153,8 @@ static void enter_state(struct instance *inst, enum instance_state next)
 
 void instance_stop(struct instance *inst)
 {
+	const bool keeps_state = remote_session_stop(inst);
+
 	if (inst->transport != NULL)
 		transport_close(inst->transport);
 	instance_output_stop(inst);
@@ -163,8 +165,10 @@ void instance_stop(struct instance *inst)
 	inst->client = NULL;
 	inst->abandoned_until_ms = 0;
 	inst->lists.received = 0;
-	inst->state_lost = inst->state_lost || (inst->has_state && !inst->upstream->shared);
-	inst->has_state = false;
+	if (inst->has_state && !keeps_state) {
+		inst->state_lost = inst->state_lost || !inst->upstream->shared;
+		inst->has_state = false;
+	}
 	if (inst->disposal == INSTANCE_RESTART)
 		inst->disposal = INSTANCE_KEEP;
 	enter_state(inst, INSTANCE_STOPPED);
@@ -379,8 +383,25 @@ static void on_request_failed(void *arg, uint64_t request, const char *reason, b
 {
 	struct instance *inst = arg;
 
+	remote_session_on_request_failed(inst);
 	mcp_client_fail_request(inst->client, upstream_set_now_ms(inst->upstream->set), request,
 	                        reason, not_executed);
+	instance_process_events(inst);
+}
+
+/* Replace a session that expired before this node could continue it. No call was sent in it. */
+static void replace_session(struct instance *inst, const char *reason)
+{
+	const bool was_processing = inst->processing;
+	char ignored[UPSTREAM_REASON_MAX];
+
+	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next)
+		CONTAINER_OF(pos, struct upstream_call, link)->retried = false;
+	inst->processing = true;
+	stop_with_calls(inst, true, reason);
+	if (json_object_size(inst->subscriptions) > 0)
+		(void)instance_start(inst, ignored);
+	inst->processing = was_processing;
 	instance_process_events(inst);
 }
 
@@ -389,11 +410,15 @@ static void on_close(void *arg, const char *reason, uint64_t unexecuted_id)
 	struct instance *inst = arg;
 	struct upstream_call *uc =
 	    unexecuted_id == 0 ? NULL : instance_find_call(inst, unexecuted_id);
+	const bool expired_earlier = remote_session_on_close(inst);
 
 	inst->transport = NULL;
 	if (uc != NULL)
 		uc->not_executed = true;
-	instance_fail(inst, reason);
+	if (expired_earlier)
+		replace_session(inst, reason);
+	else
+		instance_fail(inst, reason);
 }
 
 static const char *start_blocked_reason(const struct instance *inst, int64_t now_ms)
@@ -418,8 +443,6 @@ static struct mcp_client_config client_config(struct upstream *up, const struct 
 	    .accepts_input_requests = !up->shared,
 	    .roots = up->forward_roots,
 	    .timeout_ms = up->timeout_ms,
-	    .redact = secrets_redact,
-	    .redact_arg = up,
 	    .capabilities = owner == NULL || owner->is_principal
 	                        ? NULL
 	                        : ops->client_capabilities(ops->arg, &up->provider, owner)};
@@ -443,10 +466,12 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 	                                  .request_group = instance_request_group,
 	                                  .on_request_failed = on_request_failed,
 	                                  .on_close = on_close};
-	const struct mcp_client_config client =
-	    client_config(up, inst->assigned ? &inst->owner : NULL);
+	struct mcp_client_config client = client_config(up, inst->assigned ? &inst->owner : NULL);
 	enum status st;
 
+	client.redact = secrets_redact_instance;
+	client.redact_arg = inst;
+	client.resume_after_id = remote_session_start(inst);
 	(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
 	st = mcp_client_new(&client, now_ms, &inst->client);
 	if (st == ST_OK)
@@ -544,6 +569,7 @@ static bool idle_timeout_expired(const struct instance *inst, int64_t now_ms)
 
 void instance_tick(struct instance *inst, int64_t now_ms)
 {
+	remote_session_tick(inst, now_ms);
 	assert(invariant_holds(inst));
 	if (!instance_is_running(inst))
 		return;
@@ -574,7 +600,7 @@ static void forward_log_message(struct instance *inst, const struct mcp_client_e
 
 		if (uc->client != client)
 			continue;
-		params = secrets_redact_json(inst->upstream, e->value);
+		params = secrets_redact_json(inst, e->value);
 		if (params != NULL)
 			call_relay_log(uc->call, params);
 		return;
@@ -629,13 +655,15 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 
 	json_object_foreach (inst->subscriptions, uri, value)
 		send_subscription(inst, uri, true);
-	(void)snprintf(inst->upstream->version, sizeof inst->upstream->version, "%s",
-	               version == NULL ? "" : version);
 	enter_state(inst, INSTANCE_READY);
 	inst->last_used_ms = upstream_set_now_ms(inst->upstream->set);
 	process_pool_notify(inst);
 	inst->upstream->sessionless = !transport_has_state(inst->transport);
-	upstream_record_handshake(inst, init_result);
+	if (remote_session_on_ready(inst, init_result)) {
+		(void)snprintf(inst->upstream->version, sizeof inst->upstream->version, "%s",
+		               version == NULL ? "" : version);
+		upstream_record_handshake(inst, init_result);
+	}
 	if (!is_personal(inst))
 		inst->upstream->backoff.failures = 0;
 	upstream_log(inst->upstream, UPSTREAM_LOG_INFO, "ready after %" PRId64 " ms",
@@ -654,9 +682,8 @@ static void handle_call_event(struct upstream_call *uc, const struct mcp_client_
 		call_relay_progress(uc->call, json_incref(e->value));
 		return;
 	}
-	value = e->type == CLIENT_EV_RESULT
-	            ? secrets_redact_result(uc->instance->upstream, e->value)
-	            : secrets_redact_json(uc->instance->upstream, e->value);
+	value = e->type == CLIENT_EV_RESULT ? secrets_redact_result(uc->instance, e->value)
+	                                    : secrets_redact_json(uc->instance, e->value);
 	if (value == NULL && e->value != NULL)
 		upstream_call_abort(uc, status_text(ST_NOMEM));
 	else if (e->type == CLIENT_EV_RESULT)
@@ -682,12 +709,26 @@ static void handle_lost_request(struct upstream_call *uc, const struct mcp_clien
 	if (uc == NULL)
 		return;
 	(void)snprintf(reason, sizeof reason, "%s", e->reason);
-	secrets_redact(uc->instance->upstream, reason, sizeof reason);
+	secrets_redact_instance(uc->instance, reason, sizeof reason);
 	uc->not_executed = e->not_executed;
 	if (!e->not_executed)
 		upstream_call_mark_abandoned(uc);
 	if (e->not_executed || !retry_call(uc, uc->input_id != 0))
 		upstream_call_abort(uc, reason);
+}
+
+/* The subscriptions of an instance with several clients are not replayed to a new owner, but remain
+ * in effect in a continued session. Only the upstream knows them, so their rate is limited. */
+static bool is_subscribed(const struct instance *inst, const char *uri)
+{
+	enum { INHERITED_PER_TICK_MAX = 16 };
+
+	if (json_object_get(inst->subscriptions, uri) != NULL)
+		return true;
+	return inst->remote.continued && (!inst->assigned || inst->owner.is_principal) &&
+	       uri != NULL && strlen(uri) <= CATALOG_NAME_MAX &&
+	       json_object_size(inst->updated_uris) < INHERITED_PER_TICK_MAX &&
+	       upstream_allows(inst->upstream, CATALOG_RESOURCE, uri);
 }
 
 static void handle_event(struct instance *inst, const struct mcp_client_event *e)
@@ -723,7 +764,7 @@ static void handle_event(struct instance *inst, const struct mcp_client_event *e
 		queue_input_request(inst, e);
 		break;
 	case CLIENT_EV_RESOURCE_UPDATED:
-		if (json_object_get(inst->subscriptions, json_string_value(e->value)) != NULL)
+		if (is_subscribed(inst, json_string_value(e->value)))
 			(void)json_object_set_new(inst->updated_uris, json_string_value(e->value),
 			                          json_true());
 		break;
@@ -747,7 +788,7 @@ void instance_process_events(struct instance *inst)
 	while (inst->client != NULL) {
 		if (mcp_client_next_event(inst->client, &e))
 			handle_event(inst, &e);
-		else if (!instance_dispatch_input_request(inst))
+		else if (!instance_dispatch_input_request(inst) && !remote_session_advance(inst))
 			break;
 	}
 	inst->processing = false;

@@ -14,6 +14,7 @@
  *   links.c              resource URIs in results
  *   stats.c              statistics
  *   instance.c           one process or HTTP session
+ *   remote_session.h     continuation of an HTTP session on another node
  *   output.h             stderr and crash reports
  *   process_pool.h       process limits, memory budget and start queue
  *   transport.h          stdio and HTTP transports
@@ -28,6 +29,7 @@
 #include "mcp/limit_error.h"
 #include "upstream/call_window.h"
 #include "upstream/process_pool.h"
+#include "upstream/remote_session.h"
 #include "upstream/upstream.h"
 
 struct subprocess;
@@ -233,6 +235,7 @@ struct instance {
 	pid_t pid;                    /* of that process */
 	bool stderr_split;            /* its last stderr line was too long, and continues */
 	struct mcp_client *client;
+	struct remote_session remote;
 	bool processing; /* reentrancy guard for instance_process_events() */
 	bool has_state;  /* may hold state from calls since it started */
 	bool state_lost; /* state was lost, and the client has not been notified */

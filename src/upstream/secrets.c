@@ -11,6 +11,7 @@
 #include "mcp/protocol.h"
 #include "mcp/redact.h"
 #include "upstream/internal.h"
+#include "upstream/transport.h"
 
 /* Lengths in bytes. */
 enum {
@@ -137,26 +138,54 @@ bool secrets_add(struct upstream *up, const char *name, const char *value, bool 
 
 /* --- Redacting ------------------------------------------------------------------------------- */
 
+/* The strings to redact. Both members are borrowed and may be NULL. */
+struct secret_set {
+	json_t *configured;
+	const char *session_id;
+};
+
+static struct secret_set secrets_of(const struct instance *inst)
+{
+	const struct mcp_http *http =
+	    inst->transport == NULL ? NULL : transport_http_state(inst->transport);
+	const char *id = http == NULL ? NULL : mcp_http_get_session(http).id;
+
+	return (struct secret_set){inst->upstream->secrets,
+	                           id != NULL && strlen(id) >= UNNAMED_SECRET_MIN ? id : NULL};
+}
+
+static bool is_empty(struct secret_set secrets)
+{
+	return secrets.configured == NULL && secrets.session_id == NULL;
+}
+
+static bool mark_literal(const char *secret, const char *text, size_t len, uint8_t *mask)
+{
+	const size_t n = strlen(secret);
+	bool found = false;
+
+	for (const char *at = text; (at = memmem(at, (size_t)(text + len - at), secret, n)) != NULL;
+	     at += n) {
+		memset(mask + (at - text), 1, n);
+		found = true;
+	}
+	return found;
+}
+
 /* Set the bytes of mask that correspond to a secret in text. Marking first handles secrets that
  * overlap. Returns true if any was found. */
-static bool mark_literal_secrets(const struct upstream *up, const char *text, size_t len,
+static bool mark_literal_secrets(struct secret_set secrets, const char *text, size_t len,
                                  uint8_t *mask)
 {
-	bool found = false;
 	const char *secret;
 	json_t *unused;
+	bool found;
 
 	if (text == NULL)
 		return false;
-	json_object_foreach (up->secrets, secret, unused) {
-		const size_t n = strlen(secret);
-
-		for (const char *at = text;
-		     (at = memmem(at, (size_t)(text + len - at), secret, n)) != NULL; at += n) {
-			memset(mask + (at - text), 1, n);
-			found = true;
-		}
-	}
+	found = secrets.session_id != NULL && mark_literal(secrets.session_id, text, len, mask);
+	json_object_foreach (secrets.configured, secret, unused)
+		found = mark_literal(secret, text, len, mask) || found;
 	return found;
 }
 
@@ -256,7 +285,7 @@ static void propagate_mask(const struct escape_level *decoded, const struct esca
 
 /* Mark the secrets in a text, however they are JSON-escaped. Marks everything if memory runs out.
  * Returns true if it marked anything. */
-static bool mark_secrets(const struct upstream *up, struct escape_level original)
+static bool mark_secrets(struct secret_set secrets, struct escape_level original)
 {
 	struct escape_level levels[ESCAPE_LEVELS_MAX + 1] = {original};
 	bool found = false;
@@ -265,7 +294,7 @@ static bool mark_secrets(const struct upstream *up, struct escape_level original
 	for (;; depth++) {
 		const struct escape_level *l = &levels[depth];
 
-		found = mark_literal_secrets(up, l->text, l->len, l->mask) || found;
+		found = mark_literal_secrets(secrets, l->text, l->len, l->mask) || found;
 		if (depth == ESCAPE_LEVELS_MAX || l->len == 0 ||
 		    memchr(l->text, '\\', l->len) == NULL)
 			break;
@@ -296,25 +325,36 @@ static void append_masked(struct buf *b, const char *text, size_t len, const uin
 	}
 }
 
-void secrets_redact(const void *upstream, char *text, size_t cap)
+static void redact_text(struct secret_set secrets, char *text, size_t cap)
 {
-	const struct upstream *up = upstream;
 	const size_t len = strlen(text);
 	uint8_t *mask;
 	struct buf b;
 
-	if (up->secrets == NULL)
+	if (is_empty(secrets))
 		return;
 	mask = calloc(len + 1, 1);
 	buf_init(&b, SIZE_MAX);
 	if (mask != NULL) {
-		(void)mark_secrets(up, (struct escape_level){text, len, mask});
+		(void)mark_secrets(secrets, (struct escape_level){text, len, mask});
 		append_masked(&b, text, len, mask);
 	}
 	(void)snprintf(text, cap, "%s",
 	               mask == NULL || buf_text(&b) == NULL ? replacement : buf_text(&b));
 	buf_close(&b);
 	free(mask);
+}
+
+void secrets_redact(const void *upstream, char *text, size_t cap)
+{
+	const struct upstream *up = upstream;
+
+	redact_text((struct secret_set){up->secrets, NULL}, text, cap);
+}
+
+void secrets_redact_instance(const void *instance, char *text, size_t cap)
+{
+	redact_text(secrets_of(instance), text, cap);
 }
 
 void secrets_redact_all(const struct upstream_set *set, char *text, size_t cap)
@@ -357,8 +397,9 @@ static void confine_to_strings(const char *text, size_t len, uint8_t *mask)
 	}
 }
 
-json_t *secrets_redact_json(const struct upstream *up, json_t *value)
+json_t *secrets_redact_json(const struct instance *inst, json_t *value)
 {
+	const struct secret_set secrets = secrets_of(inst);
 	const struct payload_shape shape = {
 	    .mode = payload_is_opaque(value) ? PAYLOAD_OPAQUE : PAYLOAD_EXACT, .levels = 1};
 	json_t *ret = NULL;
@@ -366,14 +407,14 @@ json_t *secrets_redact_json(const struct upstream *up, json_t *value)
 	struct buf text;
 	uint8_t *mask;
 
-	if (up->secrets == NULL || value == NULL)
+	if (is_empty(secrets) || value == NULL)
 		return json_incref(value);
 	buf_init(&text, SIZE_MAX);
 	buf_init(&redacted, SIZE_MAX);
 	payload_write(&text, value);
 	mask = buf_text(&text) == NULL ? NULL : calloc(text.len + 1, 1);
 	if (mask != NULL &&
-	    !mark_secrets(up, (struct escape_level){buf_text(&text), text.len, mask})) {
+	    !mark_secrets(secrets, (struct escape_level){buf_text(&text), text.len, mask})) {
 		ret = json_incref(value);
 	} else if (mask != NULL) {
 		confine_to_strings(buf_text(&text), text.len, mask);
@@ -388,9 +429,9 @@ json_t *secrets_redact_json(const struct upstream *up, json_t *value)
 	return ret;
 }
 
-json_t *secrets_redact_result(const struct upstream *up, json_t *result)
+json_t *secrets_redact_result(const struct instance *inst, json_t *result)
 {
-	if (up->secrets != NULL && mcp_result_is_error(payload_bytes(result)))
-		return secrets_redact_json(up, result);
+	if (!is_empty(secrets_of(inst)) && mcp_result_is_error(payload_bytes(result)))
+		return secrets_redact_json(inst, result);
 	return json_incref(result);
 }

@@ -1,5 +1,5 @@
-/* Redaction of an upstream's configured secrets from its diagnostics: stderr, errors and log
- * messages. Successful results are data, and are never changed. */
+/* Redaction of an upstream's configured secrets and HTTP session IDs from its diagnostics: stderr,
+ * errors and log messages. Successful results are data, and are never changed. */
 #ifndef UPSTREAM_SECRETS_H
 #define UPSTREAM_SECRETS_H
 
@@ -10,6 +10,7 @@
 
 #include "base/status.h"
 
+struct instance;
 struct upstream;
 struct upstream_set;
 
@@ -26,15 +27,17 @@ CHECKED bool secrets_add(struct upstream *up, const char *name, const char *valu
  * upstream echo text could guess it byte by byte. Text must therefore be redacted before it is
  * truncated; see redact_excerpt(). */
 void secrets_redact(const void *upstream, char *text, size_t cap);
+/* Like secrets_redact(), for a struct instance, whose HTTP session ID is a secret too. */
+void secrets_redact_instance(const void *instance, char *text, size_t cap);
 /* Like secrets_redact(), with the secrets of every upstream in the set. */
 void secrets_redact_all(const struct upstream_set *set, char *text, size_t cap);
 
-/* Return a new reference to a JSON object from the upstream, with the secrets in its strings
+/* Return a new reference to a JSON object from an instance, with the secrets in its strings
  * replaced. An opaque value (mcp/payload.h) stays opaque. Returns NULL if value is NULL or memory
  * runs out. */
-json_t *secrets_redact_json(const struct upstream *up, json_t *value);
+json_t *secrets_redact_json(const struct instance *inst, json_t *value);
 /* Like secrets_redact_json(), for the opaque result of a call. It is changed only if it has
  * "isError": true. */
-json_t *secrets_redact_result(const struct upstream *up, json_t *result);
+json_t *secrets_redact_result(const struct instance *inst, json_t *result);
 
 #endif

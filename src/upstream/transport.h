@@ -8,11 +8,15 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include <jansson.h>
+
 #include "base/status.h"
 #include "mcp/client/message.h"
 
 struct instance;
+struct mcp_http;
 struct transport;
+struct upstream_set;
 
 /* Callbacks from an upstream transport to its owner. Unless noted otherwise, they may call
  * transport_close(). */
@@ -92,11 +96,20 @@ CHECKED enum status transport_open_stdio(const struct instance *inst,
 /* Return the process ID of a transport from transport_open_stdio(). */
 pid_t transport_stdio_pid(const struct transport *t);
 
-/* Open an instance's transport to the upstream's URL, using the shared connection pool. ops is
- * copied, and no callback runs before this returns. On failure, reason (UPSTREAM_REASON_MAX bytes)
- * receives a message. */
+/* Open an instance's transport to the upstream's URL, using the shared connection pool. It
+ * continues the instance's recorded session, if any. ops is copied, and no callback runs before
+ * this returns. On failure, reason (UPSTREAM_REASON_MAX bytes) receives a message. */
 CHECKED enum status transport_open_http(const struct instance *inst,
                                         const struct transport_ops *ops, struct transport **ret,
                                         char *reason);
+
+/* Return the protocol state of an HTTP transport, borrowed, or NULL for a stdio transport. */
+struct mcp_http *transport_http_state(const struct transport *t);
+
+/* Return a new object with the request that deletes the session of an instance, which need not be
+ * running, or NULL if that is not possible. */
+json_t *transport_http_prepare_delete(const struct instance *inst);
+/* Send such a request, which is borrowed, and ignore its outcome. Accepts NULL. */
+void transport_http_send_delete(struct upstream_set *set, const json_t *request);
 
 #endif

@@ -109,20 +109,25 @@ static void fail_transport(struct http_transport *ht, const char *reason, uint64
 	ops.on_close(ops.arg, text, unexecuted_id);
 }
 
-/* Rebuild the credential headers. Requests are held while a token is pending, and the transport
- * fails if none can be obtained. */
-static void refresh_credentials(struct http_transport *ht)
+/* Rebuild the credential headers. Returns the status of credentials_append_headers(). */
+static enum status build_credentials(struct http_transport *ht, char reason[CREDENTIALS_REASON_MAX])
 {
-	char reason[CREDENTIALS_REASON_MAX];
 	const char *name;
 	json_t *value;
-	enum status st;
 
 	buf_reset(&ht->headers);
 	json_object_foreach (ht->user_headers, name, value)
 		buf_printf(&ht->headers, "%s: %s\n", name, json_string_value(value));
-	st = credentials_append_headers(ht->credentials, ht->user.pool, now_ms(ht), &ht->headers,
-	                                reason);
+	return credentials_append_headers(ht->credentials, ht->user.pool, now_ms(ht), &ht->headers,
+	                                  reason);
+}
+
+/* Requests are held while a token is pending, and the transport fails if none can be obtained. */
+static void refresh_credentials(struct http_transport *ht)
+{
+	char reason[CREDENTIALS_REASON_MAX];
+	const enum status st = build_credentials(ht, reason);
+
 	mcp_http_set_paused(ht->http, st != ST_OK);
 	if (st != ST_OK && st != ST_AGAIN)
 		fail_transport(ht, st == ST_REFUSED ? reason : status_text(st), 0);
@@ -217,23 +222,37 @@ static bool http_transport_has_state(const struct transport *t)
 	return mcp_http_has_session(((const struct http_transport *)t)->http);
 }
 
+static json_t *build_delete_request(struct http_transport *ht)
+{
+	struct mcp_http_action a;
+
+	if (buf_text(&ht->headers) == NULL || !mcp_http_delete_session(ht->http, &a))
+		return NULL;
+	return json_pack("{s:I, s:s, s:s+}", "id", (json_int_t)a.http_id, "url", a.url, "headers",
+	                 buf_text(&ht->headers), a.headers);
+}
+
+void transport_http_send_delete(struct upstream_set *set, const json_t *request)
+{
+	const struct http_client_request req = {
+	    .id = (uint64_t)json_integer_value(json_object_get(request, "id")),
+	    .method = "DELETE",
+	    .url = json_string_value(json_object_get(request, "url")),
+	    .headers = json_string_value(json_object_get(request, "headers")),
+	    .timeout_ms = SESSION_DELETE_TIMEOUT_MS,
+	};
+
+	if (request != NULL)
+		http_pool_send_oneway(set->pool, &req);
+}
+
 static void http_transport_close(struct transport *t)
 {
 	struct http_transport *ht = (struct http_transport *)t;
-	struct mcp_http_action a;
+	json_t *request = build_delete_request(ht);
 
-	if (mcp_http_delete_session(ht->http, &a)) {
-		buf_printf(&ht->headers, "%s", a.headers);
-		if (buf_text(&ht->headers) != NULL)
-			http_pool_send_oneway(ht->user.pool,
-			                      &(struct http_client_request){
-			                          .id = a.http_id,
-			                          .method = a.method,
-			                          .url = a.url,
-			                          .headers = buf_text(&ht->headers),
-			                          .timeout_ms = SESSION_DELETE_TIMEOUT_MS,
-			                      });
-	}
+	transport_http_send_delete(ht->upstream->set, request);
+	json_decref(request);
 	ht->closed = true;
 	if (!ht->processing)
 		http_transport_free(ht);
@@ -258,8 +277,9 @@ enum status transport_open_http(const struct instance *inst, const struct transp
 		const struct mcp_http_config config = {
 		    .url = up->url,
 		    .kind = up->kind,
-		    .redact = secrets_redact,
-		    .redact_arg = up,
+		    .session = remote_session_get(inst),
+		    .redact = secrets_redact_instance,
+		    .redact_arg = inst,
 		    .renews_token = auth->token_file != NULL || auth->token_url != NULL,
 		    .http_id_base = http_pool_attach(up->set->pool, &ht->user, &user)};
 
@@ -286,4 +306,26 @@ enum status transport_open_http(const struct instance *inst, const struct transp
 	free(ht);
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(st));
 	return st;
+}
+
+struct mcp_http *transport_http_state(const struct transport *t)
+{
+	return t->type->close == http_transport_close ? ((const struct http_transport *)t)->http
+	                                              : NULL;
+}
+
+json_t *transport_http_prepare_delete(const struct instance *inst)
+{
+	static const struct transport_ops no_callbacks;
+	char reason[UPSTREAM_REASON_MAX];
+	struct transport *t = inst->transport;
+	json_t *request = NULL;
+
+	if (t == NULL && transport_open_http(inst, &no_callbacks, &t, reason) != ST_OK)
+		return NULL;
+	if (build_credentials((struct http_transport *)t, reason) == ST_OK)
+		request = build_delete_request((struct http_transport *)t);
+	if (t != inst->transport)
+		http_transport_free((struct http_transport *)t);
+	return request;
 }

@@ -45,6 +45,7 @@ void upstream_log(const struct upstream *up, enum upstream_log_level level, cons
 static void instance_free(struct instance *inst)
 {
 	assert(instance_is_idle(inst));
+	inst->disposal = INSTANCE_DISCARD; /* leaves a recorded session to its next instance */
 	instance_stop(inst);
 	queue_remove(&inst->link);
 	inst->upstream->n_instances--;
@@ -143,6 +144,7 @@ static void assign_instance(struct instance *inst, const struct affinity_key *ke
 {
 	inst->assigned = true;
 	inst->owner = *key;
+	remote_session_load(inst);
 	inst->lists.unsaved = true; /* an earlier instance may have stored overrides */
 	instance_store_overrides(inst, upstream_set_now_ms(inst->upstream->set));
 	if (inst->client != NULL)
@@ -165,8 +167,8 @@ static bool claim_spare(struct instance *spare, const struct affinity_key *key)
 		return false;
 	declared = instance_capabilities(up, NULL);
 	wanted = instance_capabilities(up, key);
-	suits =
-	    up->user_templates == NULL && up->sandbox == NULL && json_equal(declared, wanted) == 1;
+	suits = up->user_templates == NULL && up->sandbox == NULL &&
+	        json_equal(declared, wanted) == 1 && !remote_session_exists(up, key);
 	json_decref(declared);
 	json_decref(wanted);
 	if (!suits)
@@ -296,8 +298,9 @@ static void upstream_attach(struct provider *provider, const struct affinity_key
 		up->placed_here = true;
 		up->placed_at_ms = upstream_set_now_ms(up->set);
 	}
-	if (inst != NULL) /* without capacity, the call itself reports the error */
-		inst->state_lost = state_lost;
+	/* Without capacity, the call itself reports the error. A record knows what was lost. */
+	if (inst != NULL && inst->remote.record == NULL)
+		inst->state_lost = state_lost && (up->url == NULL || !up->sessionless);
 }
 
 static void upstream_start_call(struct provider *provider, struct call *c)
@@ -613,8 +616,11 @@ void upstream_set_close(struct upstream_set *set)
 	QUEUE_EACH (pos, next, &set->upstreams) {
 		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		while ((item = queue_front(&up->instances)) != NULL)
+		while ((item = queue_front(&up->instances)) != NULL) {
+			if (set->options.temporary)
+				remote_session_end(CONTAINER_OF(item, struct instance, link));
 			instance_free(CONTAINER_OF(item, struct instance, link));
+		}
 		credentials_cancel_request(up->credentials);
 	}
 	confinement_close(set);

@@ -56,8 +56,16 @@ struct upstream_set_ops {
 	 * NULL if they are unknown. */
 	json_t *(*client_capabilities)(void *arg, struct provider *p,
 	                               const struct affinity_key *owner);
-	int64_t (*now_us)(void *arg); /* a monotonic clock */
-	struct budget *buffers;       /* for transports; must outlive the loop, or be NULL */
+	/* Return the record of an instance that is placed on this node (upstream/remote_session.h),
+	 * borrowed. Returns NULL if it may not account for an earlier owner. */
+	json_t *(*load_record)(void *arg, struct provider *p, const struct affinity_key *owner);
+	/* Replicate a borrowed record. If this returns true, it calls upstream_record_stored()
+	 * later, unless the node shuts down. */
+	bool (*store_record)(void *arg, struct provider *p, const struct affinity_key *owner,
+	                     json_t *record);
+	bool (*is_serving)(void *arg); /* false while this node has no quorum */
+	int64_t (*now_us)(void *arg);  /* a monotonic clock */
+	struct budget *buffers;        /* for transports; must outlive the loop, or be NULL */
 };
 
 /* Node-wide limits on the processes of stdio upstreams. */
@@ -79,6 +87,7 @@ struct upstream_sandbox_options {
 /* Properties of the node that affect how the configuration file is interpreted. */
 struct upstream_set_options {
 	bool local; /* loopback-only `erlmcp serve` or `erlmcp stdio`, which has a single user */
+	bool temporary; /* a local node without peers, whose sessions end with it */
 	/* for entries without "state"; borrowed; NULL means "session" */
 	const char *default_state;
 	int64_t idle_timeout_ms; /* for entries without "idleTimeout"; 0 means never */
@@ -133,6 +142,21 @@ void upstream_subscribe(struct provider *p, const struct affinity_key *key, cons
 /* Send notifications/roots/list_changed to the instance of upstream p that belongs to key. Does
  * nothing if it is not running, or if the upstream does not have "forwardRoots". */
 void upstream_roots_changed(struct provider *p, const struct affinity_key *key);
+
+/* Return whether provider p is an upstream that is reached over HTTP. */
+bool upstream_is_remote(const struct provider *p);
+/* Report the end of store_record() for the instance of upstream p that belongs to key. With ST_OK,
+ * the borrowed record is committed and this node was still the owner afterward. ST_LIMIT means that
+ * the store rejected it. */
+void upstream_record_stored(struct provider *p, const struct affinity_key *key,
+                            const json_t *record, enum status st);
+/* Delete the HTTP session of the instance for key, whose client is gone for good. Call this before
+ * detaching the instance, which otherwise leaves the session to the next owner. Does nothing for
+ * other providers. */
+void upstream_end_session(struct provider *p, const struct affinity_key *key);
+/* Delete the HTTP session in the borrowed record of an instance that no node is running. Does
+ * nothing if it has none, or needs a user's credentials or other settings than the current ones. */
+void upstream_end_recorded_session(struct provider *p, const json_t *record);
 
 /* This node's capacity for a new instance of an upstream. The values are sent to other nodes. */
 enum upstream_capacity {

@@ -25,14 +25,14 @@ class HttpUpstream(http.server.ThreadingHTTPServer):
     daemon_threads = True
     request_queue_size = 50
 
-    def __init__(self, bad=None, secret=None, token_lifetime_s=3600, port=0):
-        super().__init__(("127.0.0.1", port), Handler)
+    def __init__(self, bad=None, secret=None, token_lifetime_s=3600, port=0, host="127.0.0.1"):
+        super().__init__((host, port), Handler)
         self.bad, self.secret, self.token_lifetime_s = bad, secret, token_lifetime_s
         self.tokens = set()
         self.connections = []
         self.sessions = {}
         self.received = []  # (MCP method, headers) of each request
-        self.url = f"http://127.0.0.1:{self.server_port}/mcp"
+        self.url = f"http://{host}:{self.server_port}/mcp"
         threading.Thread(target=self.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
 
     def __exit__(self, *_):

@@ -39,6 +39,7 @@ lab_tests = [
   ['gateway_config', 'gateway', parallel],
   ['gateway_http', 'gateway', parallel],
   ['gateway_nodes', 'gateway', serial],
+  ['http_sessions', 'gateway', parallel],
   ['isolation', 'gateway', parallel],
   ['keys', 'gateway', parallel],
   ['access_rules', 'gateway', parallel],

@@ -396,9 +396,11 @@ static void handle_handshake_response(struct mcp_client *c, int64_t now_ms, json
 	const enum mcp_version v =
 	    version == NULL ? MCP_VERSION_NONE : mcp_version_parse(version, strlen(version));
 
-	if (result == NULL && client_modern_try_discover(c, now_ms, error))
+	if (c->config.resume_after_id != 0)
+		client_finish_handshake(c, now_ms, c->initialize_result);
+	else if (result == NULL && client_modern_try_discover(c, now_ms, error))
 		return;
-	if (result == NULL)
+	else if (result == NULL)
 		client_fail(c, "server rejected the MCP handshake: ",
 		            message == NULL ? "no error message provided" : message);
 	else if (c->modern ? !client_modern_is_supported(result)
@@ -1075,7 +1077,9 @@ enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_m
 	queue_init(&c->outgoing);
 	c->subscriptions = json_object();
 	json_incref(config->capabilities);
-	if (client_start_request(c, REQUEST_HANDSHAKE, "initialize",
+	c->last_id = config->resume_after_id;
+	if (config->resume_after_id == 0 &&
+	    client_start_request(c, REQUEST_HANDSHAKE, "initialize",
 	                         json_pack("{s:s, s:o, s:{s:s, s:s}}", "protocolVersion",
 	                                   mcp_version_name(MCP_2025_11_25), "capabilities",
 	                                   mcp_client_capabilities(config), "clientInfo", "name",
@@ -1086,6 +1090,20 @@ enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_m
 	}
 	*ret = c;
 	return ST_OK;
+}
+
+void mcp_client_resume(struct mcp_client *c, int64_t now_ms, json_t *initialize_result)
+{
+	c->initialize_result = json_incref(initialize_result);
+	if (initialize_result == NULL ||
+	    client_start_request(c, REQUEST_HANDSHAKE, "ping", json_object(),
+	                         now_ms + c->config.timeout_ms) == 0)
+		client_fail(c, "", status_text(ST_NOMEM));
+}
+
+uint64_t mcp_client_last_id(const struct mcp_client *c)
+{
+	return c->last_id;
 }
 
 void mcp_client_free(struct mcp_client *c)

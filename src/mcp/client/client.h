@@ -75,6 +75,9 @@ struct mcp_client_config {
 	/* The capabilities of the one downstream client, to declare instead of the defaults; or
 	 * NULL. The MCP client takes its own reference. */
 	json_t *capabilities;
+	/* Nonzero to continue an initialized session in which IDs and progress tokens up to this
+	 * one may have been used. The client then sends nothing until mcp_client_resume(). */
+	uint64_t resume_after_id;
 	/* Removes secrets from the server's text before it is quoted in a reason; or NULL. */
 	redact_cb redact;
 	const void *redact_arg; /* borrowed for the lifetime of the client */
@@ -87,6 +90,13 @@ json_t *mcp_client_capabilities(const struct mcp_client_config *config);
  * sending. config is copied. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_ms,
                                    struct mcp_client **ret);
+
+/* Check with a ping, instead of a handshake, that the session of a client with resume_after_id
+ * still exists. Any response makes the client ready, with the borrowed initialize_result as the
+ * result of its handshake. Call this once. */
+void mcp_client_resume(struct mcp_client *c, int64_t now_ms, json_t *initialize_result);
+/* Return the highest request ID or progress token that the client has used. */
+uint64_t mcp_client_last_id(const struct mcp_client *c);
 
 /* Free the client, discarding its pending requests and events. Accepts NULL. */
 void mcp_client_free(struct mcp_client *c);

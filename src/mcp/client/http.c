@@ -90,13 +90,15 @@ struct mcp_http {
 	enum mcp_http_kind kind;
 	bool cluster;      /* see struct mcp_http_config */
 	bool renews_token; /* see struct mcp_http_config */
-	redact_cb redact;  /* see struct mcp_http_config */
-	const void *redact_arg;
+	struct http_error_redactor redactor;
 	size_t message_max;   /* bytes per message from the server */
 	uint64_t key_prefix;  /* of idempotency keys */
 	uint64_t last_seq;    /* number of requests so far */
 	uint64_t sessions;    /* number of sessions so far */
 	bool session_expired; /* and no initialize request has been answered since */
+	bool unconfirmed;     /* the server has yet to accept a request in the configured session */
+	bool initialized;     /* the POST of notifications/initialized has finished */
+	bool muted;           /* see mcp_http_set_listening() */
 	char url[SERVER_URL_MAX];
 	char endpoint[SERVER_URL_MAX];      /* POST URL for legacy SSE; empty until announced */
 	char session_id[SSE_PARSER_ID_MAX]; /* Mcp-Session-Id, or empty */
@@ -244,6 +246,7 @@ static void http_message_free(struct mcp_http *h, struct http_message *m)
 	if (m->http_id != 0)
 		mcp_http_queue_action(h, &(struct mcp_http_action){.type = MCP_HTTP_ABORT_REQUEST,
 		                                                   .http_id = m->http_id});
+	h->initialized = h->initialized || m->ends_handshake;
 	queue_remove(&m->link);
 	json_decref(m->id);
 	buf_close(&m->text);
@@ -450,6 +453,7 @@ static struct http_message *next_due_message(const struct mcp_http *h)
 		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
 
 		if (!h->paused && m->http_id == 0 && !m->done && m->due_ms <= h->now_ms &&
+		    !(m->is_server_stream && h->muted) &&
 		    (!wait || (m->is_server_stream && h->kind == MCP_HTTP_LEGACY_SSE)))
 			return m;
 		wait = wait || (m->is_initialize && !m->done) || m->ends_handshake;
@@ -485,6 +489,13 @@ bool mcp_http_next_action(struct mcp_http *h, struct mcp_http_action *ret)
 void mcp_http_set_paused(struct mcp_http *h, bool paused)
 {
 	h->paused = paused;
+}
+
+void mcp_http_set_listening(struct mcp_http *h, bool listening)
+{
+	if (!listening && !h->muted && h->initialized && !h->unconfirmed)
+		mcp_http_open_server_stream(h); /* aborts the current one */
+	h->muted = !listening;
 }
 
 void mcp_http_skip_backoff(struct mcp_http *h)
@@ -570,6 +581,18 @@ bool mcp_http_has_session(const struct mcp_http *h)
 	return h->session_id[0] != '\0' || h->endpoint[0] != '\0';
 }
 
+struct mcp_http_session mcp_http_get_session(const struct mcp_http *h)
+{
+	if (h->session_id[0] == '\0' || h->version[0] == '\0' || h->kind == MCP_HTTP_LEGACY_SSE)
+		return (struct mcp_http_session){NULL, NULL};
+	return (struct mcp_http_session){h->session_id, h->initialized ? h->version : NULL};
+}
+
+void mcp_http_forget_session(struct mcp_http *h)
+{
+	h->session_id[0] = '\0';
+}
+
 bool mcp_http_delete_session(struct mcp_http *h, struct mcp_http_action *ret)
 {
 	if (h->session_id[0] == '\0')
@@ -601,8 +624,7 @@ enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
 	h->last_http_id = config->http_id_base;
 	h->cluster = config->cluster;
 	h->renews_token = config->renews_token;
-	h->redact = config->redact;
-	h->redact_arg = config->redact_arg;
+	h->redactor = (struct http_error_redactor){config->redact, config->redact_arg};
 	h->message_max = config->cluster ? SSE_DATA_MAX : MCP_CLIENT_LINE_MAX;
 	h->random.state = config->http_id_base ^ config->seed;
 	h->key_prefix = prng_next(&h->random);
@@ -611,8 +633,14 @@ enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
 	queue_init(&h->messages);
 	queue_init(&h->actions);
 	buf_init(&h->headers, SIZE_MAX);
-	if (h->kind == MCP_HTTP_LEGACY_SSE)
+	if (config->session.id != NULL) {
+		(void)snprintf(h->session_id, sizeof h->session_id, "%s", config->session.id);
+		(void)snprintf(h->version, sizeof h->version, "%s", config->session.version);
+		h->sessions = 1;
+		h->unconfirmed = h->initialized = true;
+	} else if (h->kind == MCP_HTTP_LEGACY_SSE) {
 		mcp_http_open_server_stream(h);
+	}
 	*ret = h;
 	return ST_OK;
 }
@@ -785,13 +813,6 @@ static bool retry_repeats_mutation(const struct http_message *m)
 	return m->is_mutating && !http_message_is_resumable(m);
 }
 
-/* Only 307 and 308 ask for the same POST at another URL. 301, 302 and 303 are also sent after a
- * POST was processed (RFC 9110, 15.4). */
-static bool redirects_request(unsigned code)
-{
-	return code == 307 || code == 308;
-}
-
 /* Handle a missing or incomplete response: resume the stream, retry an unsent request, or fail. */
 static void handle_interruption(struct mcp_http *h, struct http_message *m, const char *failure,
                                 bool sent)
@@ -877,42 +898,21 @@ static bool cluster_handle_status(struct mcp_http *h, struct http_message *m)
 
 /* --- Error responses ------------------------------------------------------------------------- */
 
-/* Whether an error response indicates that an upstream's session has expired. Many servers return
- * 400 instead of the specified 404. */
-static bool is_session_expired(const struct mcp_http *h, unsigned code, const char *message)
+/* Whether the error response to `m`, with this JSON-RPC error message or NULL, indicates that an
+ * upstream's session has expired. Servers reject a session that they do not know with almost any
+ * status, including 401 and 500. */
+static bool is_session_expired(const struct mcp_http *h, const struct http_message *m,
+                               const char *message)
 {
 	return !h->cluster && h->session_id[0] != '\0' &&
-	       (code == 404 || (code == 400 && message != NULL &&
-	                        (strcasestr(message, "session") != NULL ||
-	                         strcasestr(message, "initialized") != NULL)));
+	       (http_error_suggests_expiry(m->status_code, message) ||
+	        (h->unconfirmed && !m->is_mutating && !http_error_is_outage(m->status_code)));
 }
 
-/* Whether a mutating call may have run although its HTTP status is not 2xx. This includes 503,
- * which proxies such as Envoy return when the backend connection drops in mid-request. */
-static bool is_outcome_unknown(const struct http_message *m, const json_t *body)
+static void fail_expired(struct mcp_http *h, const struct http_message *rejected)
 {
-	const bool has_id = response_has_id(m);
-	const bool has_error =
-	    json_is_string(json_object_get(json_object_get(body, "error"), "message"));
-
-	if (!m->is_mutating || (m->status_code == 500 && has_id && has_error))
-		return false;
-	return may_have_started(m) || (has_id && !has_error) ||
-	       (m->status_code / 100 != 4 && !redirects_request(m->status_code));
-}
-
-/* Whether a failed initialize should fall back to legacy SSE. After 400, 404 or 405, the client
- * issues a GET request and expects an SSE stream (MCP 2025-11-25, "Backwards Compatibility"). */
-static bool should_try_legacy_sse(const struct mcp_http *h, const struct http_message *m,
-                                  json_int_t error)
-{
-	/* An MCP 2026-07-28 server has no handshake and rejects initialize with one of these
-	 * errors. */
-	const bool modern = error == RPC_METHOD_NOT_FOUND || error == RPC_INVALID_PARAMS ||
-	                    error == RPC_HEADER_MISMATCH || error == RPC_UNSUPPORTED_VERSION;
-
-	return m->is_initialize && h->kind == MCP_HTTP_AUTO && !modern &&
-	       (m->status_code == 400 || m->status_code == 404 || m->status_code == 405);
+	mcp_http_forget_session(h);
+	mcp_http_fail(h, rejected, "the upstream session has expired");
 }
 
 /* Deliver the JSON-RPC error in an HTTP error body as the response to `m`, and free `m`. */
@@ -927,21 +927,14 @@ static void deliver_rpc_error(struct mcp_http *h, struct http_message *m, const 
 	http_message_free(h, m);
 }
 
-static void quote_http_error(const struct mcp_http *h, unsigned code, const char *message,
-                             char ret[MCP_HTTP_REASON_MAX])
-{
-	char excerpt[400 + 1];
-
-	redact_excerpt(h->redact, h->redact_arg, message, strlen(message), excerpt, sizeof excerpt);
-	(void)snprintf(ret, MCP_HTTP_REASON_MAX, "HTTP %u: %s", code, excerpt);
-}
-
 /* Fail `m`, or complete it with the JSON-RPC error in `body`, after a final HTTP error. */
 static void report_http_error(struct mcp_http *h, struct http_message *m, const json_t *body)
 {
 	const json_t *error = json_object_get(body, "error");
 	const char *message = json_string_value(json_object_get(error, "message"));
-	const bool unknown = is_outcome_unknown(m, body);
+	const bool unknown =
+	    m->is_mutating && http_error_leaves_outcome_unknown(
+	                          m->status_code, body, response_has_id(m), may_have_started(m));
 	const bool has_message = message != NULL && (m->status_code != 401 || response_has_id(m));
 	char reason[MCP_HTTP_REASON_MAX];
 
@@ -950,7 +943,7 @@ static void report_http_error(struct mcp_http *h, struct http_message *m, const 
 		return;
 	}
 	if (has_message)
-		quote_http_error(h, m->status_code, message, reason);
+		http_error_quote(&h->redactor, m->status_code, message, reason);
 	else if (h->cluster) /* the bridge adds its own hints */
 		(void)snprintf(reason, sizeof reason, "HTTP %u", m->status_code);
 	else
@@ -965,14 +958,15 @@ static void handle_error_response(struct mcp_http *h, struct http_message *m)
 	const json_t *error = json_object_get(root, "error");
 	const char *message = json_string_value(json_object_get(error, "message"));
 
-	if (is_session_expired(h, m->status_code, message)) {
+	if (is_session_expired(h, m, message)) {
 		const bool rejected = http_error_is_unknown_session(m->status_code, message) &&
 		                      !(m->is_mutating && response_has_id(m));
 
-		mcp_http_fail(h, rejected ? m : NULL, "the upstream session has expired");
-	} else if (should_try_legacy_sse(h, m,
-	                                 json_integer_value(json_object_get(error, "code")))) {
-		quote_http_error(h, m->status_code,
+		fail_expired(h, rejected ? m : NULL);
+	} else if (m->is_initialize && h->kind == MCP_HTTP_AUTO &&
+	           http_error_suggests_legacy_sse(
+	               m->status_code, json_integer_value(json_object_get(error, "code")))) {
+		http_error_quote(&h->redactor, m->status_code,
 		                 message == NULL ? "there is no MCP server at this URL" : message,
 		                 h->initialize_error);
 		h->kind = MCP_HTTP_LEGACY_SSE;
@@ -1023,9 +1017,12 @@ static void handle_server_stream_end(struct mcp_http *h, struct http_message *m,
 		              : m->status_code == 200
 		                  ? "the upstream closed its SSE stream, ending the session"
 		                  : reason);
-	} else if (rejected && h->had_server_stream &&
-	           is_session_expired(h, m->status_code, NULL)) {
-		mcp_http_fail(h, NULL, "the upstream session has expired");
+	} else if (rejected && h->had_server_stream && is_session_expired(h, m, NULL)) {
+		fail_expired(h, NULL);
+	} else if (m->status_code ==
+	           409) { /* a former client of the session still has the stream */
+		m->failed_attempts = m->failed_attempts > 0;
+		schedule_retry(h, m, SSE_RETRY_DEFAULT_MS);
 	} else if (rejected) {
 		http_message_free(h, m);
 	} else {
@@ -1064,14 +1061,19 @@ void mcp_http_on_headers(struct mcp_http *h, int64_t now_ms, uint64_t http_id,
 	m->status_code = headers->status_code;
 	m->is_sse = m->status_code == 200 &&
 	            strncasecmp(headers->content_type, events, sizeof events - 1) == 0;
-	m->redirected = !h->cluster && m->status_code / 100 == 3 && m->redirects < REDIRECTS_MAX &&
-	                (redirects_request(m->status_code) || !retry_repeats_mutation(m)) &&
-	                url_resolve_same_origin(h->url, headers->location, h->url);
+	m->redirected =
+	    !h->cluster && m->status_code / 100 == 3 && m->redirects < REDIRECTS_MAX &&
+	    (http_error_redirects_request(m->status_code) || !retry_repeats_mutation(m)) &&
+	    url_resolve_same_origin(h->url, headers->location, h->url);
 	h->had_server_stream = h->had_server_stream || (m->is_server_stream && m->is_sse);
 	if (m->status_code == 200 && !h->cluster) {
 		m->failed_attempts = m->is_server_stream ? m->failed_attempts : 0;
 		m->redirects = 0;
 		m->auth_retried = false;
+	}
+	if (h->unconfirmed && m->status_code / 100 == 2) {
+		h->unconfirmed = false;
+		mcp_http_open_server_stream(h);
 	}
 	if (m->is_initialize && mcp_header_value_is_safe(headers->session_id)) {
 		(void)snprintf(h->session_id, sizeof h->session_id, "%s", headers->session_id);

@@ -50,10 +50,19 @@ enum mcp_http_kind {
 	MCP_HTTP_LEGACY_SSE, /* HTTP+SSE (MCP 2024-11-05) */
 };
 
+/* What identifies a Streamable HTTP session in each of its requests. The strings are borrowed. */
+struct mcp_http_session {
+	const char *id;      /* Mcp-Session-Id; NULL if there is no session */
+	const char *version; /* negotiated protocol version */
+};
+
 /* Settings for an HTTP transport to one MCP server. */
 struct mcp_http_config {
 	const char *url;
 	enum mcp_http_kind kind;
+	/* An initialized session to continue, if it has an ID. Until the server has accepted a
+	 * request in it, any error that does not indicate an outage counts as its expiry. */
+	struct mcp_http_session session;
 	uint64_t http_id_base; /* HTTP request IDs start at this value plus 1 */
 	/* The server is an erlmcp cluster, whose nodes share sessions and deduplicate calls. The
 	 * caller may send each HTTP request to any node. Failed attempts are repeated at once, and
@@ -112,7 +121,8 @@ struct mcp_http_action {
 };
 
 /* Create an HTTP transport from a copy of `config`. Release it with mcp_http_free(). Returns ST_OK,
- * ST_INVALID if the URL is not a valid http or https URL, or ST_NOMEM. */
+ * ST_INVALID if the URL is not a valid http or https URL, or ST_NOMEM. The strings of the session
+ * must satisfy mcp_header_value_is_safe(). */
 CHECKED enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
                                  struct mcp_http **ret);
 /* Free an MCP client's HTTP transport without sending anything to the server. Accepts NULL. */
@@ -153,6 +163,10 @@ bool mcp_http_next_action(struct mcp_http *h, struct mcp_http_action *ret);
 /* Pause or resume starting new HTTP requests. Requests in flight are not affected. */
 void mcp_http_set_paused(struct mcp_http *h, bool paused);
 
+/* Close the GET stream of a Streamable HTTP session, or allow it again. A server accepts only one
+ * per session, so this lets another client of the same session open it. */
+void mcp_http_set_listening(struct mcp_http *h, bool listening);
+
 /* Make all messages that are waiting to be retried due now, because a server has recovered. */
 void mcp_http_skip_backoff(struct mcp_http *h);
 
@@ -179,6 +193,11 @@ void mcp_http_shed(struct mcp_http *h, const char *reason);
 
 /* Return true if the server has assigned a session ID or a legacy SSE message endpoint. */
 bool mcp_http_has_session(const struct mcp_http *h);
+/* Return the Streamable HTTP session, valid until the next event. It has no ID once the server has
+ * reported its expiry, and no version until the server has accepted the whole handshake. */
+struct mcp_http_session mcp_http_get_session(const struct mcp_http *h);
+/* Leave the session to another client, so that mcp_http_delete_session() returns false. */
+void mcp_http_forget_session(struct mcp_http *h);
 /* Build the DELETE request that terminates the MCP session. Only another DELETE may follow
  * it. Returns false if there is no session ID or allocation fails. */
 bool mcp_http_delete_session(struct mcp_http *h, struct mcp_http_action *ret);

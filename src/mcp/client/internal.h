@@ -67,7 +67,7 @@ struct mcp_client {
 	enum client_state state;
 	bool modern;               /* using MCP 2026-07-28, in which requests are self-contained */
 	bool sessionless;          /* the transport has no session with the server */
-	json_t *initialize_result; /* saved while probing with server/discover; owned */
+	json_t *initialize_result; /* saved while probing or resuming; owned */
 	struct mcp_client_config config;
 	/* most recently assigned request handle, input handle or JSON-RPC ID */
 	uint64_t last_id;

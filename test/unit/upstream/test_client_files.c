@@ -200,7 +200,7 @@ static void assert_result(const char *original, const char *expected)
 {
 	json_t *result =
 	    payload_new((struct bytes_view){(const uint8_t *)original, strlen(original)});
-	json_t *redacted = secrets_redact_result(find("a"), result);
+	json_t *redacted = secrets_redact_result(&(struct instance){.upstream = find("a")}, result);
 
 	assert_int_equal(payload_bytes(redacted).len, strlen(expected));
 	assert_memory_equal(payload_bytes(redacted).at, expected, strlen(expected));

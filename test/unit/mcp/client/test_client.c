@@ -100,6 +100,29 @@ static uint64_t call_tool(struct fixture *s)
 	                          s->now_ms + TIMEOUT_MS);
 }
 
+TEST(resumed_client_sends_a_ping_instead_of_a_handshake)
+{
+	const struct mcp_client_config config = {.timeout_ms = TIMEOUT_MS, .resume_after_id = 100};
+	json_t *result = json_pack("{s:{s:{}}}", "capabilities", "tools");
+	struct fixture s = {.now_ms = 5000};
+	const char *trace;
+
+	buf_init(&s.trace, SIZE_MAX);
+	assert_int_equal(mcp_client_new(&config, s.now_ms, &s.c), ST_OK);
+	assert_int_equal(call_tool(&s), 101);
+	assert_string_equal(drain_trace(&s), "");
+	mcp_client_resume(s.c, s.now_ms, result);
+	assert_string_equal(drain_trace(&s),
+	                    "{\"jsonrpc\":\"2.0\",\"id\":102,\"method\":\"ping\",\"params\":{}}\n");
+	trace = server_sends(&s, "{\"jsonrpc\":\"2.0\",\"id\":102,\"error\":{\"code\":-32601,"
+	                         "\"message\":\"no ping\"}}");
+	assert_non_null(strstr(trace, "\"progressToken\":101"));
+	assert_non_null(strstr(trace, "\"id\":103,\"method\":\"tools/list\""));
+	assert_null(strstr(trace, "initialize"));
+	json_decref(result);
+	fixture_close(&s);
+}
+
 TEST(handshake_precedes_calls_and_paginated_listing)
 {
 	struct fixture s;
@@ -602,6 +625,7 @@ TEST(modern_server_reports_changes_on_a_subscription)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(resumed_client_sends_a_ping_instead_of_a_handshake),
 	    cmocka_unit_test(handshake_precedes_calls_and_paginated_listing),
 	    cmocka_unit_test(list_refresh_is_rate_limited),
 	    cmocka_unit_test(unexpected_responses_are_ignored),

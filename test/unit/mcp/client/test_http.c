@@ -208,6 +208,67 @@ TEST(handshake_is_ordered_and_sets_the_session_header)
 	fixture_close(&s);
 }
 
+#define PING "{\"jsonrpc\":\"2.0\",\"id\":7,\"method\":\"ping\"}"
+
+/* Open the fixture with a session that another client has initialized, and send a ping in it. */
+static void fixture_open_continued(struct fixture *s)
+{
+	const struct mcp_http_config config = {.url = "http://a/mcp", .session = {"s", "v"}};
+
+	*s = (struct fixture){.now_ms = 100000};
+	buf_init(&s->trace, SIZE_MAX);
+	assert_int_equal(mcp_http_new(&config, s->now_ms, &s->h), ST_OK);
+	assert_string_equal(client_sends(s, PING "\n"), "1: POST http://a/mcp\n" SESSION PING "\n");
+}
+
+TEST(continued_session_waits_for_its_stream_and_can_give_it_up)
+{
+	struct fixture s;
+
+	fixture_open_continued(&s);
+	assert_string_equal(respond(&s, 1, 200, RESULT("7")),
+	                    "< says " RESULT("7") "\n2: GET http://a/mcp\n" SESSION);
+	for (uint64_t id = 2; id < 12; id++) {
+		assert_string_equal(respond(&s, id, 409, ""), "");
+		assert_non_null(strstr(advance_ms(&s, 2000), "GET"));
+	}
+	mcp_http_set_listening(s.h, false);
+	assert_string_equal(advance_ms(&s, 60000), "< drops 12\n");
+	mcp_http_set_listening(s.h, true);
+	assert_string_equal(drain_trace(&s), "13: GET http://a/mcp\n" SESSION);
+	fixture_close(&s);
+}
+
+TEST(continued_session_expires_with_any_error_but_an_outage)
+{
+	static const unsigned codes[] = {400, 401, 403, 404, 500, 502, 503};
+	struct fixture s;
+
+	for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++) {
+		fixture_open_continued(&s);
+		assert_int_equal(strstr(respond(&s, 1, codes[i], ""), "expired") != NULL,
+		                 codes[i] <= 500);
+		assert_int_equal(mcp_http_get_session(s.h).id == NULL, codes[i] <= 500);
+		fixture_close(&s);
+	}
+}
+
+TEST(session_cannot_be_continued_before_its_handshake_ends)
+{
+	struct fixture s;
+
+	fixture_open(&s, MCP_HTTP_STREAMABLE);
+	(void)client_sends(&s, INITIALIZE "\n");
+	feed_headers(&s, 1, 200, 0, "s");
+	feed_body(&s, 1, INIT_RESULT);
+	mcp_http_on_complete(s.h, s.now_ms, 1, NULL, true);
+	(void)client_sends(&s, INITIALIZED "\n");
+	assert_null(mcp_http_get_session(s.h).version);
+	(void)respond(&s, 2, 202, "");
+	assert_string_equal(mcp_http_get_session(s.h).version, "2025-11-25");
+	fixture_close(&s);
+}
+
 TEST(interrupted_response_is_resumed)
 {
 	struct fixture s;
@@ -567,6 +628,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(handshake_is_ordered_and_sets_the_session_header),
+	    cmocka_unit_test(continued_session_waits_for_its_stream_and_can_give_it_up),
+	    cmocka_unit_test(continued_session_expires_with_any_error_but_an_outage),
+	    cmocka_unit_test(session_cannot_be_continued_before_its_handshake_ends),
 	    cmocka_unit_test(interrupted_response_is_resumed),
 	    cmocka_unit_test(interrupted_response_without_event_ids_fails),
 	    cmocka_unit_test(session_survives_a_brief_outage),
