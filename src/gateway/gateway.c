@@ -52,6 +52,7 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 	queue_init(&gw->append_retry_queue);
 	queue_init(&gw->sinks);
 	queue_init(&gw->expiry_queue);
+	queue_init(&gw->evictions);
 	queue_init(&gw->backlog.messages);
 	queue_init(&gw->result_cache.results);
 	queue_init(&gw->catalog_syncs);

@@ -90,8 +90,6 @@ enum {
 	INTERNAL_SESSION_TTL_MS =
 	    3600000, /* Idle timeout of internal sessions. It limits how long a sessionless client
 	                can take to respond to an input request. */
-	/* Maximum active and completed journals in a session, which has 256 streams. */
-	SESSION_JOURNALS_MAX = 192,
 	GATEWAY_BUCKETS = 1024, /* Number of buckets in each of the gateway's hash tables. */
 };
 
@@ -142,6 +140,7 @@ struct gateway {
 	struct queue append_retry_queue; /* struct append: writes to retry on the next tick */
 	struct queue sinks;              /* open struct response_sink */
 	struct queue expiry_queue;       /* completed journals to delete, oldest first */
+	struct queue evictions;          /* in flight; see call/eviction.c */
 	struct backlog backlog;
 	struct result_cache result_cache;
 	uint64_t last_relay_id;
@@ -507,7 +506,7 @@ void legacy_sse_send_endpoint(struct response *r);
  * to a JSON member of this name, so that it becomes part of the request digest. */
 #define MCP_IDEMPOTENCY_KEY "idempotency-key"
 
-/* --- Journal lookup and eviction (call/journal_index.c) -------------------------------------- */
+/* --- Journal lookup (call/journal_index.c) --------------------------------------------------- */
 
 /* Find the journal of the unfinished call whose serialized JSON-RPC ID is id, and store its stream
  * ID in *ret. Returns false if the session has no such call. */
@@ -521,10 +520,6 @@ bool journal_stream_is_active(struct ipc_session session, uint32_t stream);
  * (has_key). */
 bool journal_select_stream(struct ipc_session session, uint64_t digest, bool has_key,
                            uint32_t *ret);
-/* Delete the oldest journals (replicated event logs) of completed calls if the session has
- * SESSION_JOURNALS_MAX stored streams or uses more than half of its byte quota. */
-void journal_evict_completed(struct gateway *gw, const struct session_id *id,
-                             struct ipc_session session);
 
 /* Placement of stateful instances (placement.c) */
 
@@ -700,9 +695,6 @@ void gateway_call_on_disconnect(struct subscriber *s);
 /* Cancel the session's call with the given JSON-RPC ID, if it is on this node and has no journal.
  * Otherwise, ask the other nodes to do so and return false. */
 bool gateway_call_cancel(struct gateway *gw, const struct session_id *session, const json_t *id);
-/* Delete a call's journal stream, or the whole session if stream is 0. The deletion is asynchronous
- * and failures are ignored. */
-void journal_delete(struct gateway *gw, const struct session_id *session, uint32_t stream);
 /* Do the periodic work for calls: retry failed journal reads and forwarding, and delete
  * expired journals and cached results. */
 void gateway_call_tick(struct gateway *gw);

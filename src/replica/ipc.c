@@ -498,9 +498,10 @@ static bool encode_first_event(void *arg, const struct event_view *event)
 
 static bool encode_last_event(void *arg, const struct event_view *event)
 {
+	enum { PEEK_BYTES = 24 };
 	struct session_read *r = arg;
 
-	buf_u8(&r->payload, event->len == 0 ? 0 : event->bytes[0]);
+	encode_bytes(&r->payload, event->bytes, event->len < PEEK_BYTES ? event->len : PEEK_BYTES);
 	return false;
 }
 
@@ -664,5 +665,5 @@ bool ipc_next_stream(struct ipc_session *s, struct ipc_stream *ret)
 	       cursor_u64(&s->streams, &ret->next) == ST_OK &&
 	       cursor_u64(&s->streams, &ret->bytes) == ST_OK &&
 	       decode_bytes(&s->streams, &ret->first) == ST_OK &&
-	       cursor_u8(&s->streams, &ret->last) == ST_OK;
+	       decode_bytes(&s->streams, &ret->last) == ST_OK;
 }

@@ -131,7 +131,7 @@ struct ipc_stream {
 	uint64_t next;           /* sequence number of the next event to be appended */
 	uint64_t bytes;          /* total size of the events */
 	struct bytes_view first; /* oldest event, truncated to the request's `max` bytes */
-	uint8_t last;            /* first byte of the newest event */
+	struct bytes_view last;  /* newest event, truncated to 24 bytes */
 };
 
 /* Decode the next stream summary of a session. Returns false if there are no more. */

@@ -1,7 +1,8 @@
 """A stdio MCP server that runs calls in parallel.
 
 `write` (unannotated) and `read` (read-only) take `ms` milliseconds and return their `tag`, padded with
-spaces to `bytes`. `write` first appends the tag to $LAB/effects.txt.
+spaces to `bytes`. `write` first appends the tag to $LAB/effects.txt. A call that starts while
+$LAB/hold exists never ends.
 """
 
 import json
@@ -25,6 +26,8 @@ def call(request):
     if name == "write":
         with open(os.path.join(os.environ["LAB"], "effects.txt"), "a", encoding="utf-8") as file:
             file.write(arguments["tag"] + "\n")
+    if os.path.exists(os.path.join(os.environ["LAB"], "hold")):
+        return
     time.sleep(arguments.get("ms", 0) / 1000)
     send(id=request["id"], result={"content": [{"type": "text", "text": arguments["tag"].ljust(arguments.get("bytes", 0))}]})
 

@@ -29,6 +29,7 @@ lab_tests = [
   ['mcp_failures', 'core', serial],
 
   ['audit', 'gateway', parallel],
+  ['busy', 'gateway', serial],
   ['calls', 'gateway', parallel],
   ['deadlines', 'gateway', parallel],
   ['drain', 'gateway', parallel],

@@ -26,6 +26,7 @@ long_runs = {
   '200 large sessions in 1 GiB': [files('../lab/test_process_limits.py'), '--thorough'],
   'failing upstream raises an alarm': [files('../lab/test_upstream_logs.py'), '--thorough'],
   'hostile load in 1 GiB': [files('../lab/test_memory.py'), '--thorough'],
+  '32 parallel calls in one session': [files('../lab/test_busy.py'), '--thorough'],
   'one user floods another': [files('../lab/fairness.py')],
   'soak with mixed payloads and kills': [files('../lab/soak_resources.py'), '--minutes', '20'],
   'all mutants': [files('../../tools/mutants.py'), 'run', '--jobs', '2',

@@ -390,7 +390,9 @@ void gateway_call_respond(struct gateway_call *gc, uint64_t event, struct bytes_
 {
 	struct queue *front;
 
-	if (event != 0 && !gc->retryable && !gc->journal_deleted && !queue_empty(&gc->subscribers))
+	/* A read-only call needs this event only so that its journal is evicted first. */
+	if (event != 0 && (!gc->retryable || gc->session.version != MCP_2026_07_28) &&
+	    !gc->journal_deleted && !queue_empty(&gc->subscribers))
 		gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_DELIVERED});
 	relay_send(gc, FORWARD_RESPONSE, event, text);
 	while ((front = queue_front(&gc->subscribers)) != NULL) {

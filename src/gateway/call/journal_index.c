@@ -1,18 +1,24 @@
-/* Lookup and eviction of the call journals in a session. See mcp/journal.h for their format. */
+/* Lookup of the call journals in a session. See mcp/journal.h for their format. */
 #include <string.h>
 
 #include "gateway/internal.h"
 #include "mcp/journal.h"
 
-/* Return whether the call has an outcome that no client is known to have received. */
-static bool is_undelivered(const struct ipc_stream *s)
+/* Return whether the call was delivered or canceled, so that no client waits for it. */
+static bool is_settled(const struct ipc_stream *s)
 {
-	return s->last == JOURNAL_END || s->last == JOURNAL_COMPLETED;
+	struct journal_event last;
+
+	return journal_event_decode(s->last, &last) == ST_OK &&
+	       (last.type == JOURNAL_DELIVERED || last.type == JOURNAL_CANCEL);
 }
 
 static bool has_ended(const struct ipc_stream *s)
 {
-	return is_undelivered(s) || s->last == JOURNAL_CANCEL || s->last == JOURNAL_DELIVERED;
+	struct journal_event last;
+
+	return is_settled(s) || (journal_event_decode(s->last, &last) == ST_OK &&
+	                         (last.type == JOURNAL_END || last.type == JOURNAL_COMPLETED));
 }
 
 /* Advance to the next journal of an unfinished call. Returns false if there are no more. */
@@ -52,83 +58,43 @@ bool journal_stream_is_active(struct ipc_session session, uint32_t stream)
 	return false;
 }
 
-/* The stream ID is derived from the digest, so two nodes that receive the same mutating request use
- * the same journal and only the first executes it. Once a call is delivered or canceled, an
- * identical request counts as a new call unless it has an idempotency key. */
-bool journal_select_stream(struct ipc_session session, uint64_t digest, bool has_key, uint32_t *ret)
+static bool has_stream(struct ipc_session session, uint32_t stream)
 {
-	static const uint32_t step = 0x9e3779b9; /* odd, so probing visits every ID */
-	struct journal_event begin;
 	struct ipc_stream s;
-	bool occupied = true;
 
-	*ret = (uint32_t)digest | MCP_STREAM_JOURNAL_BIT;
-	while (occupied) {
-		struct ipc_session from = session;
-
-		occupied = false;
-		while (!occupied && ipc_next_stream(&from, &s)) {
-			if (s.id != *ret)
-				continue;
-			if ((has_key ||
-			     (s.last != JOURNAL_DELIVERED && s.last != JOURNAL_CANCEL)) &&
-			    journal_event_decode(s.first, &begin) == ST_OK &&
-			    begin.digest == digest)
-				return true;
-			occupied = true;
-		}
-		if (occupied)
-			*ret = (*ret + step) | MCP_STREAM_JOURNAL_BIT;
+	while (ipc_next_stream(&session, &s)) {
+		if (s.id == stream)
+			return true;
 	}
 	return false;
 }
 
-/* Find the oldest evictable journal that started after after_ms. A journal is evictable if its call
- * was delivered or canceled, or if it has an undelivered result and started no later than
- * expires_ms. */
-static bool find_oldest_evictable(struct ipc_session session, int64_t after_ms, int64_t until_ms,
-                                  struct ipc_stream *ret, int64_t *ret_ms)
+/* The stream ID is derived from the digest, so two nodes that receive the same mutating request use
+ * the same journal and only the first executes it. Once a call is delivered or canceled, an
+ * identical request counts as a new call unless it has an idempotency key. Its stream then follows
+ * that of the newest such call, because other nodes may still be deleting those of older ones. */
+bool journal_select_stream(struct ipc_session session, uint64_t digest, bool has_key, uint32_t *ret)
 {
+	static const uint32_t step = 0x9e3779b9; /* odd, so probing visits every ID */
+	struct ipc_session from = session;
+	int64_t newest_ms = INT64_MIN;
 	struct journal_event begin;
 	struct ipc_stream s;
 
-	*ret_ms = INT64_MAX;
-	while (ipc_next_stream(&session, &s)) {
-		if (!has_ended(&s) || journal_event_decode(s.first, &begin) != ST_OK ||
-		    begin.wall_ms <= after_ms || begin.wall_ms >= *ret_ms ||
-		    (is_undelivered(&s) && begin.wall_ms > until_ms))
+	*ret = (uint32_t)digest | MCP_STREAM_JOURNAL_BIT;
+	while (ipc_next_stream(&from, &s)) {
+		if (journal_event_decode(s.first, &begin) != ST_OK || begin.digest != digest)
 			continue;
-		*ret_ms = begin.wall_ms;
-		*ret = s;
+		if (has_key || !is_settled(&s)) {
+			*ret = s.id;
+			return true;
+		}
+		if (begin.wall_ms > newest_ms) {
+			newest_ms = begin.wall_ms;
+			*ret = s.id;
+		}
 	}
-	return *ret_ms != INT64_MAX;
-}
-
-static size_t count_streams(struct ipc_session session)
-{
-	struct ipc_stream s;
-	size_t n = 0;
-
-	while (ipc_next_stream(&session, &s))
-		n++;
-	return n;
-}
-
-/* A session limits both streams and bytes. Half of the bytes are reserved for active calls, so
- * completed journals, including those left by failed nodes, are evicted before that half is
- * used. */
-void journal_evict_completed(struct gateway *gw, const struct session_id *id,
-                             struct ipc_session session)
-{
-	const int64_t until_ms = frontend_wall_ms(gw->frontend) - JOURNAL_RETENTION_US / 1000;
-	bool too_many = count_streams(session) >= SESSION_JOURNALS_MAX;
-	int64_t at_ms = INT64_MIN;
-	struct ipc_stream s;
-
-	while ((too_many || session.bytes > session.bytes_max / 2) &&
-	       find_oldest_evictable(session, at_ms, too_many ? INT64_MAX : until_ms, &s, &at_ms)) {
-		journal_delete(gw, id, s.id);
-		session.bytes -= s.bytes < session.bytes ? s.bytes : session.bytes;
-		too_many = false;
-	}
+	while (has_stream(session, *ret))
+		*ret = (*ret + step) | MCP_STREAM_JOURNAL_BIT;
+	return false;
 }

@@ -113,6 +113,23 @@ static bool owns_journal(const struct gateway_call *x)
 	return x->journal.started && x->execution != 0 && x->journal.execution == x->execution;
 }
 
+/* Return whether a BEGIN event is that of another request. Stream IDs have 31 bits of the digest,
+ * so two concurrent calls of a session can select the same one. */
+static bool is_collision(const struct gateway_call *call, const struct journal_event *begin)
+{
+	struct buf id;
+	bool differs;
+
+	if (call->request == NULL || call->retryable || call->session.version == MCP_2026_07_28 ||
+	    owns_journal(call))
+		return false;
+	buf_init(&id, SIZE_MAX);
+	rpc_put_value(&id, call->id);
+	differs = id.len != begin->id.len || memcmp(id.base, begin->id.at, id.len) != 0;
+	buf_close(&id);
+	return differs;
+}
+
 static void apply_begin_event(struct gateway_call *x, const struct journal_event *e,
                               uint64_t request_id_floor)
 {
@@ -184,7 +201,10 @@ static void apply_events(struct gateway_call *x, const struct ipc_reply *reply)
 	while (x->state != CALL_DONE && ipc_next_event(&c, &x->cursor.after, &bytes)) {
 		if (journal_event_decode(bytes, &e) != ST_OK || !journal_apply(&x->journal, &e))
 			continue;
-		if (e.type == JOURNAL_BEGIN) {
+		if (e.type == JOURNAL_BEGIN && is_collision(x, &e)) {
+			gateway_call_respond_tool_error(
+			    x, "Outcome unknown: another call uses the journal of this call.");
+		} else if (e.type == JOURNAL_BEGIN) {
 			apply_begin_event(x, &e, reply->request_id_floor);
 		} else {
 			cache_event(x, &e, x->cursor.after);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "gateway/call/call.h"
+#include "gateway/call/eviction.h"
 
 enum {
 	BEGIN_ATTEMPTS_MAX = 50, /* 100 ms apart, enough to outlast an election */
@@ -159,6 +160,10 @@ static void append_begin_event(struct gateway_call *x)
  * depends on the journal. */
 static void on_not_begun(struct gateway_call *x, const char *reason, enum principal_limit limit)
 {
+	char message[256];
+
+	(void)snprintf(message, sizeof message, "%s; this attempt was not executed: retry later",
+	               reason);
 	x->replication = CALL_LOCAL;
 	if (x->on_input != NULL)
 		gateway_call_deliver_input(x);
@@ -167,7 +172,7 @@ static void on_not_begun(struct gateway_call *x, const char *reason, enum princi
 	else if (x->state == CALL_BEGINNING && limit != PRINCIPAL_LIMIT_NONE)
 		gateway_call_fail_limited(x, limit);
 	else if (x->state == CALL_BEGINNING)
-		gateway_call_fail(x, RPC_REJECTED, reason);
+		gateway_call_fail(x, RPC_REJECTED, message);
 	else
 		gateway_call_on_begin_progress(x);
 }
@@ -364,6 +369,7 @@ struct finished_journal {
 	bool delete_session; /* the session was created for this call only */
 	struct session_id session;
 	uint32_t stream;
+	uint64_t event; /* number of its outcome, or 0 if it has none */
 	int64_t delete_at_us;
 };
 
@@ -375,6 +381,7 @@ static void schedule_journal_delete(struct gateway_call *x)
 		return; /* the journal is deleted with its session */
 	e->session = x->session.id;
 	e->stream = x->cursor.stream;
+	e->event = x->appended_outcome;
 	e->delete_session = x->session.version == MCP_2026_07_28;
 	e->delete_at_us = frontend_now_us(x->gateway->frontend) + JOURNAL_RETENTION_US;
 	queue_push(&x->gateway->expiry_queue, &e->link);
@@ -455,6 +462,10 @@ static void on_append_rejected(struct gateway_call *x, const struct journal_writ
 		gateway_call_abort_subscribers(x, &abort_session_not_found);
 	} else if (w->type == JOURNAL_END || w->type == JOURNAL_COMPLETED) {
 		on_outcome_rejected(x, w);
+	} else if (w->type == JOURNAL_DELIVERED && result == RESULT_SESSION_LIMIT &&
+	           x->session.version != MCP_2026_07_28) {
+		/* Without this event, the journal could not be evicted. */
+		journal_delete(x->gateway, &x->session.id, x->cursor.stream);
 	} else if (w->type == JOURNAL_INPUT_REQUEST && x->on_input != NULL) {
 		gateway_call_deliver_input(x);
 	} else if (w->type == JOURNAL_CLAIM && x->state == CALL_CLAIMING) {
@@ -483,6 +494,29 @@ static bool handle_failed_attempt(const struct journal_write *w, enum status st)
 	return w->call->state == CALL_BEGINNING || w->call->state == CALL_DONE;
 }
 
+/* If an append was rejected because its session is full, start an eviction. Returns true if the
+ * call depends on the append, which should then be retried. */
+static bool wait_for_room(struct journal_write *w, enum store_result result)
+{
+	const struct gateway_call *call = w->call;
+	const bool is_outcome = w->type == JOURNAL_END || w->type == JOURNAL_COMPLETED;
+
+	if (call->session.version == MCP_2026_07_28 ||
+	    (result != RESULT_SESSION_LIMIT &&
+	     (result != RESULT_STREAMS_LIMIT || w->type != JOURNAL_BEGIN)))
+		return false;
+	journal_make_room(call->gateway, &call->session, call->principal);
+	if (w->append.attempts >= BEGIN_ATTEMPTS_MAX ||
+	    !((w->type == JOURNAL_BEGIN && call->state == CALL_BEGINNING) ||
+	      (is_outcome && w->append.event.len <= SMALL_EVENT_MAX)))
+		return false;
+	/* The store remembers the rejection under the old request ID. Other attempts to forward the
+	 * call use that ID, and still get RESULT_REUSED. */
+	w->append.request_id[1] = frontend_random(call->gateway->frontend);
+	w->uncertain = false;
+	return true;
+}
+
 static void on_append_finished(struct gateway_call *x, const struct journal_write *w,
                                enum status st, const struct store_reply *reply)
 {
@@ -509,7 +543,7 @@ static void on_appended(struct append *a, enum status st, const struct store_rep
 	if (st == ST_OK && reply->result == RESULT_STALE)
 		st = ST_UNKNOWN;
 	w->uncertain = w->uncertain || st == ST_UNKNOWN;
-	if (st != ST_OK && handle_failed_attempt(w, st)) {
+	if (st == ST_OK ? wait_for_room(w, reply->result) : handle_failed_attempt(w, st)) {
 		append_retry(a);
 	} else {
 		x->pending_writes--;
@@ -522,29 +556,6 @@ static void on_appended(struct append *a, enum status st, const struct store_rep
 }
 
 /* --- Periodic work and cleanup --------------------------------------------------------------- */
-
-static void on_journal_deleted(struct state_write *call, enum status st,
-                               const struct store_reply *reply)
-{
-	(void)st; /* on failure, the journal is deleted when its session expires */
-	(void)reply;
-	free(call);
-}
-
-/* A stream of 0 deletes the whole session. */
-void journal_delete(struct gateway *gw, const struct session_id *session, uint32_t stream)
-{
-	struct state_write *call = calloc(1, sizeof *call);
-
-	if (call == NULL)
-		return;
-	call->id = *session;
-	call->done = on_journal_deleted;
-	if (stream == 0)
-		state_delete(frontend_state(gw->frontend), call);
-	else
-		state_close_stream(frontend_state(gw->frontend), call, stream);
-}
 
 static void continue_waiting_calls(struct gateway *gw)
 {
@@ -585,7 +596,10 @@ void gateway_call_tick(struct gateway *gw)
 
 		if (e->delete_at_us > now_us)
 			break;
-		journal_delete(gw, &e->session, e->delete_session ? 0 : e->stream);
+		if (e->delete_session || e->event == 0)
+			journal_delete(gw, &e->session, e->delete_session ? 0 : e->stream);
+		else
+			journal_expire(gw, &e->session, e->stream, e->event);
 		queue_remove(front);
 		free(e);
 	}

@@ -1,5 +1,6 @@
 /* Pipeline operations for the protocol versions that have sessions, MCP 2024-11-05 through
  * 2025-11-25. */
+#include "gateway/call/eviction.h"
 #include "gateway/transport/request.h"
 
 static bool reject_unknown_session(struct mcp_request *rq)
@@ -98,7 +99,7 @@ static bool prepare_call(struct mcp_request *rq, struct response *r, uint32_t *r
 	const bool has_key = json_object_get(rq->root, MCP_IDEMPOTENCY_KEY) != NULL;
 	struct sse_event_id position = {.progress = -1};
 
-	journal_evict_completed(rq->gateway, &rq->session.id, *rq->stored);
+	journal_evict(rq->gateway, &rq->session, r->principal, rq->stored);
 	if (speculation_confirm(&rq->speculation, r, &rq->session, rq->stored))
 		return false;
 	if (!rq->entry->read_only &&

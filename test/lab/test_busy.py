@@ -1,0 +1,162 @@
+"""Sessions with many parallel calls, whose journals must be evicted: doc/internals/protocol/call-journal.md.
+
+With --thorough, the load outlasts the journals' retention.
+"""
+
+import itertools
+import pathlib
+import re
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import busy
+import tap
+from busy import Caller
+from lab import WAIT_TIMEOUT_S, wait_until
+from mcp import Client
+from stalls import relaxed_timeouts
+from test_gateway import Gateway
+
+PARALLEL = 32
+STREAMS_MAX = 256
+RETENTION_S = 300
+VERSION = "2025-11-25"
+# Tool, milliseconds and result size.
+KINDS = [("write", 0, 0), ("write", 30, 0), ("write", 150, 0), ("write", 30, 24000), ("read", 30, 0), ("read", 150, 24000)]
+
+
+def cluster(**settings):
+    lab = Gateway(3, busy=busy.upstream(prefix=""))
+    lab.settings.update(settings)
+    return lab
+
+
+def call_message(client, tool, ms=0, size=0):
+    """Return a new tag and a call that carries it."""
+    message = client.message("tools/call", name=tool, arguments={"ms": ms, "bytes": size})
+    tag = message["params"]["arguments"]["tag"] = f"{client.headers['Mcp-Session-Id'][:8]}-{message['id']}"
+    return tag, message
+
+
+def load(nodes, client, kinds, more, parallel=PARALLEL):
+    """Make calls in parallel while more(number of calls). Half of them have an Idempotency-Key, and some are resent."""
+    numbers = itertools.count()
+
+    def work(_):
+        errors = []
+        while more(number := next(numbers)):
+            tool, ms, size = kinds[number // 2 % len(kinds)]
+            tag, message = call_message(client, tool, ms, size)
+            for attempt in range(2 if number % 14 == 0 else 1):
+                _, text = client.send(nodes[(number // 12 + attempt) % len(nodes)], message, None if number % 2 else tag)
+                # A delivered result may have been evicted before the resend.
+                if text != tag and not (attempt and "It was not run again" in text):
+                    errors.append(text)
+        return errors
+    with ThreadPoolExecutor(parallel) as pool:
+        errors = sum(pool.map(work, range(parallel)), [])
+    calls = next(numbers) - parallel
+    assert not errors, f"{len(errors)} of {calls} calls failed: {errors[0]}"
+    assert max(busy.effects(nodes[0].lab).values(), default=1) == 1, busy.effects(nodes[0].lab).most_common(3)
+    return calls
+
+
+def abandon(node, client, tool, ms, key=None):
+    """Start a call and disconnect once it has a journal. Return its tag, its message and the event ID."""
+    tag, message = call_message(client, tool, ms)
+    with client.open(node, message, key and {"Idempotency-Key": key}) as response:
+        return tag, message, re.fullmatch(r"id: (\S+)\n", response.readline().decode()).group(1)
+
+
+@relaxed_timeouts()
+def test_parallel_calls():
+    """32 parallel calls never exhaust a session, nor evict a result that its client has yet to receive"""
+    with cluster() as lab:
+        first, second, third = lab.serve("busy").nodes
+        client = Caller(first, VERSION)
+        waiting = [(abandon(first, client, tool, 500, key), key) for tool, key in (("write", "key"), ("write", None), ("read", None))]
+        load(lab.nodes, client, KINDS, lambda number: number < 4 * STREAMS_MAX)
+        for (tag, message, event), key in waiting:
+            if message["params"]["name"] == "write":
+                assert client.send(second, message, key) == (200, tag) and busy.effects(lab)[tag] == 1
+            else:
+                assert busy.outcome(client.open(third, headers={"Last-Event-ID": event}).read()) == tag
+
+
+@relaxed_timeouts()
+def test_small_quota():
+    """parallel results that fill session_bytes_max fail no call"""
+    with cluster(ERLMCP_SESSION_BYTES_MAX="1M") as lab:
+        client = Caller(lab.serve("busy").nodes[0], VERSION)
+        load(lab.nodes, client, [("write", 30, 60000)], lambda number: number < STREAMS_MAX)
+
+
+@relaxed_timeouts()
+def test_full_session():
+    """a call waits for room in a full session, and is reported as not executed if there is none"""
+    with cluster() as lab:
+        client = Caller(lab.serve("busy").nodes[0], VERSION)
+        load(lab.nodes, client, [("write", 500, 0)], lambda number: number < STREAMS_MAX + 50, STREAMS_MAX + 50)
+        client = Caller(lab.nodes[0], VERSION)
+        for _ in range(STREAMS_MAX):
+            abandon(lab.nodes[0], client, "write", 600000)
+        tag, message = call_message(client, "write")
+        _, text = client.send(lab.nodes[1], message)
+        assert "was not executed" in text and "too many" in text and tag not in busy.effects(lab), text
+
+
+@relaxed_timeouts()
+def test_journals_of_a_failed_node():
+    """calls that nobody resumes after their node has failed do not occupy the session"""
+    with cluster() as lab:
+        first, *others = lab.serve("busy").nodes
+        client = Caller(first, VERSION)
+        hold = pathlib.Path(lab.directory, "hold")
+        hold.touch()
+        for _ in range(STREAMS_MAX):
+            abandon(first, client, "read", 0)
+        first.kill9()
+        hold.unlink()
+
+        def has_room():
+            tag, message = call_message(client, "write")
+            return client.send(others[0], message)[1] == tag
+        wait_until(has_room, WAIT_TIMEOUT_S, "the session has room")
+        load(others, client, KINDS, lambda number: number < STREAMS_MAX)
+
+
+def bursts(url, more):
+    """Make five parallel calls at a time with the official client, while more(number of calls)."""
+    client = Client("v1", url)
+    errors = []
+    while more(client.calls):
+        names = [f"sdk-{client.calls + i}" for i in range(5)]
+        calls = [client.call("write", tag=tag, ms=30) for tag in names]
+        errors += [text for text, tag in zip(map(client.text, calls), names) if text != tag]
+        client.seen.clear()
+        time.sleep(0.4)
+    client.close()
+    assert not errors, f"{len(errors)} of {client.calls} calls of the official client failed: {errors[0]}"
+    return client.calls
+
+
+@relaxed_timeouts()
+def sustained_load():
+    """a session sustains 32 parallel calls for longer than the retention of journals"""
+    with cluster() as lab, ThreadPoolExecutor() as pool:
+        client = Caller(lab.serve("busy").nodes[0], VERSION)
+        end = time.monotonic() + RETENTION_S + 45
+        official = pool.submit(bursts, lab.url.split(",")[1], lambda _: time.monotonic() < end)
+        try:
+            print(f"# {load(lab.nodes, client, KINDS, lambda _: time.monotonic() < end)} calls")
+        finally:
+            print(f"# official client: {official.exception() or official.result()}")
+        official.result()
+
+
+if __name__ == "__main__":
+    if "--thorough" in sys.argv:
+        sys.argv.remove("--thorough")
+        tap.main({"test_sustained_load": sustained_load})
+    tap.main(globals())
