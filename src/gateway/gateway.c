@@ -87,6 +87,7 @@ void gateway_free(struct gateway *gw)
 	free(gw->admin_tools);
 	credential_table_free(gw->auth.table);
 	erlang_registry_free(gw);
+	change_queue_clear(&gw->pending_changes);
 	placement_policy_free(gw->policy);
 	quota_table_free(gw->quotas);
 	audit_log_free(gw->audit);

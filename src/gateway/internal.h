@@ -48,6 +48,7 @@
 #include "base/queue.h"
 #include "frontend/frontend.h"
 #include "gateway/auth.h"
+#include "gateway/change_queue.h"
 #include "gateway/digest_key.h"
 #include "gateway/gateway.h"
 #include "gateway/upstream_config.h"
@@ -136,6 +137,9 @@ struct gateway {
 	struct queue listeners;         /* responses that receive change notifications */
 	struct replica_request changes; /* follows the cluster-wide change stream */
 	struct stream_cursor changes_cursor;
+	struct change_queue pending_changes;
+	bool publishing_changes;         /* an append to the change stream is in flight */
+	bool subscriptions_unread;       /* a listener could not read its session's subscriptions */
 	struct queue call_retry_queue;   /* calls that continue on the next tick */
 	struct queue append_retry_queue; /* struct append: writes to retry on the next tick */
 	struct queue sinks;              /* open struct response_sink */
@@ -316,7 +320,7 @@ struct response {
 	/* For streams that belong to no call, such as a session's GET stream: */
 	struct queue listener_link; /* in gateway.listeners, or unlinked */
 	json_t *filter;             /* notifications to deliver; owned; NULL means all */
-	json_t *changed_uris;       /* changes to check against subscriptions; owned; may be NULL */
+	json_t *changed_uris;       /* set of changed targets to report; owned; may be NULL */
 	json_t *targets; /* subscriptions_put_target() of each URI in filter; owned; may be NULL */
 	enum tasks_request task;             /* requested task operation */
 	struct queue session_link;           /* in gateway.session_streams, or unlinked */
@@ -811,6 +815,10 @@ void subscriptions_listen(struct response *r, json_t *filter);
 /* Send a list-changed or resource-updated notification to the subscribed clients of this node only.
  * change is {"list": NAME} or {"uri": RESOURCE_URI}. */
 void subscriptions_notify_local(struct gateway *gw, const json_t *change);
+
+/* Read the session of a GET stream, which renews its TTL, and then send the resource updates that
+ * are pending for r. Does nothing if such a read is in flight. */
+void subscriptions_read_session(struct response *r);
 
 /* Tell all of this node's listeners that every list has changed. */
 void subscriptions_notify_all_lists(struct gateway *gw);

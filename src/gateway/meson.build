@@ -12,7 +12,7 @@ gateway_src = files('admin_tools.c', 'auth.c', 'auth_state.c', 'credential_table
   'transport/request.c', 'transport/response.c', 'transport/session_based.c', 'transport/sink.c')
 gateway_src += files('audit.c', 'audit/log.c', 'audit/write_ahead.c', 'call/record.c')
 gateway_src += files('access.c', 'access_query.c', 'call/authorize.c')
-gateway_src += files('call/eviction.c')
+gateway_src += files('call/eviction.c', 'change_queue.c')
 gateway_src += files('config_drift.c', 'upstream_config.c')
 gateway_deps = [base_dep, os_dep, store_dep, replica_dep, mcp_dep, oauth_dep, provider_dep, upstream_dep,
   frontend_dep, crypto_dep]

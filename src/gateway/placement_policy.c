@@ -12,6 +12,9 @@
  * starts with an entry without a name if the node keeps instance records, which 0.3.0 does not. */
 enum { HEADER_BYTES = 2, LIST_BYTES_MAX = 1 << 20 };
 
+/* The name of an entry that is not an upstream; see placement_policy_peers_read_batches(). */
+#define READS_BATCHES ""
+
 enum { PEERS_MAX = 2 * MEMBERS_MAX }; /* leaves room for processes that have exited */
 
 /* How suitable a node is for a new instance, from best to worst. */
@@ -140,8 +143,11 @@ void placement_policy_add_upstream(struct placement_policy *policy, const struct
 
 void placement_policy_tick(struct placement_policy *policy)
 {
-	const struct buf next = policy->next_list;
+	struct buf next;
 
+	buf_u8(&policy->next_list, 0);
+	buf_text16(&policy->next_list, READS_BATCHES);
+	next = policy->next_list;
 	if (buf_status(&next) == ST_OK &&
 	    (next.len != policy->list.len ||
 	     (next.len > 0 && memcmp(next.base, policy->list.base, next.len) != 0))) {
@@ -304,4 +310,18 @@ uint64_t placement_policy_choose_other(const struct placement_policy *policy,
                                        const struct provider *provider)
 {
 	return best_peer(policy, provider, 0, RANK_DRAINING);
+}
+
+bool placement_policy_peers_read_batches(const struct placement_policy *policy)
+{
+	uint64_t serving[MEMBERS_MAX];
+
+	for (size_t n = frontend_peer_list(policy->frontend, serving, MEMBERS_MAX); n > 0; n--) {
+		const size_t index = peer_index(policy, serving[n - 1]);
+
+		if (index == PEERS_MAX ||
+		    find_capacity(&policy->peers[index].list, READS_BATCHES) == NULL)
+			return false;
+	}
+	return true;
 }

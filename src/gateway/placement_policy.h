@@ -70,4 +70,8 @@ bool placement_policy_keeps_records(const struct placement_policy *policy, uint6
 uint64_t placement_policy_choose_other(const struct placement_policy *policy,
                                        const struct provider *provider);
 
+/* Return whether every serving peer has advertised that it reads batches of changes
+ * (change_queue.h). Release 0.3.0 ignores them. */
+bool placement_policy_peers_read_batches(const struct placement_policy *policy);
+
 #endif

@@ -5,8 +5,6 @@
 
 #include "replica/state.h"
 
-enum { CHANGES_RETAINED = 64 }; /* events retained; subscribers never lag further */
-
 const struct session_id changes_session = {"erlmcp changes."};
 static const char protocol[] = "changes"; /* distinct from every client's protocol version */
 

@@ -11,8 +11,10 @@ struct state;
 /* ID of the reserved session whose event stream carries cluster-wide change notifications. */
 extern const struct session_id changes_session;
 
-/* ID of the event stream in changes_session that carries the change notifications. */
-enum { CHANGES_STREAM = 1 };
+enum {
+	CHANGES_STREAM = 1,    /* ID of that event stream */
+	CHANGES_RETAINED = 64, /* events; a reader that lags further must assume any change */
+};
 
 /* Publish a change notification to all nodes. Copies text. Call from the thread that owns s.
  * Delivery is best effort: if it fails, readers discover the change on their next query. */

@@ -2,11 +2,13 @@
 
 import collections
 import contextlib
+import http.client
 import itertools
 import json
 import os
+import threading
 
-from lab import Log
+from lab import WAIT_TIMEOUT_S, Log, wait_until
 from mcp import HERE, PORT
 from team import SESSIONLESS
 
@@ -61,3 +63,39 @@ class Caller:
         """Send a message with an optional Idempotency-Key. Return the HTTP status and the outcome()."""
         with self.open(node, message, key and {"Idempotency-Key": key}) as response:
             return response.status, outcome(response.read())
+
+
+class Subscriber(Caller):
+    """A session whose instance runs on `node`, and which subscribes to `count` of its resources."""
+
+    def __init__(self, node, count, **options):
+        super().__init__(node, "2025-11-25", **options)
+        self.node = node
+        self.uris = {f"busy://{number}" for number in range(count)}
+        self.update(0)
+        for uri in self.uris:
+            response = self.open(node, self.message("resources/subscribe", uri=uri)).read()
+            assert b'"result"' in response, response
+
+    def update(self, rounds=1):
+        message = self.message("tools/call", name="update", arguments={"tag": "done", "rounds": rounds})
+        assert self.send(self.node, message) == (200, "done")
+
+    def listen(self, node):
+        """Open a stream. Return a set that collects the updated URIs and the methods of other notifications."""
+        received = set()
+
+        def read(stream):
+            with contextlib.suppress(OSError, http.client.HTTPException):
+                for line in stream:
+                    if line.startswith(b"data: {"):
+                        message = json.loads(line[6:])
+                        received.add(message.get("params", {}).get("uri", message["method"]))
+        threading.Thread(target=read, args=(self.open(node),), daemon=True).start()
+        return received
+
+    def wait_updated(self, *streams):
+        """Wait until each result of listen() has all URIs, and empty it."""
+        wait_until(lambda: all(self.uris <= received for received in streams), WAIT_TIMEOUT_S, "all updates arrive")
+        for received in streams:
+            received -= self.uris

@@ -1,8 +1,8 @@
 """A stdio MCP server that runs calls in parallel.
 
 `write` (unannotated) and `read` (read-only) take `ms` milliseconds and return their `tag`, padded with
-spaces to `bytes`. `write` first appends the tag to $LAB/effects.txt. A call that starts while
-$LAB/hold exists never ends.
+spaces to `bytes`. `write` first appends the tag to $LAB/effects.txt. No call ends while $LAB/hold
+exists. `update` reports all subscribed resources as updated, `rounds` times at ten rounds per second.
 """
 
 import json
@@ -11,9 +11,10 @@ import sys
 import threading
 import time
 
-TOOLS = [{"name": "write", "inputSchema": {"type": "object"}},
+TOOLS = [{"name": "write", "inputSchema": {"type": "object"}}, {"name": "update", "inputSchema": {"type": "object"}},
          {"name": "read", "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": True}}]
 output_lock = threading.Lock()
+subscribed = []
 
 
 def send(**message):
@@ -26,8 +27,12 @@ def call(request):
     if name == "write":
         with open(os.path.join(os.environ["LAB"], "effects.txt"), "a", encoding="utf-8") as file:
             file.write(arguments["tag"] + "\n")
-    if os.path.exists(os.path.join(os.environ["LAB"], "hold")):
-        return
+    while os.path.exists(os.path.join(os.environ["LAB"], "hold")):
+        time.sleep(0.2)
+    for number in range(arguments.get("rounds", 0)):
+        time.sleep(0.1 if number else 0)
+        for uri in subscribed:
+            send(method="notifications/resources/updated", params={"uri": uri})
     time.sleep(arguments.get("ms", 0) / 1000)
     send(id=request["id"], result={"content": [{"type": "text", "text": arguments["tag"].ljust(arguments.get("bytes", 0))}]})
 
@@ -37,10 +42,17 @@ def serve():
         method = message.get("method")
         if method == "initialize":
             send(id=message["id"], result={"protocolVersion": message["params"]["protocolVersion"],
-                                           "capabilities": {"tools": {}},
+                                           "capabilities": {"tools": {}, "resources": {"subscribe": True}},
                                            "serverInfo": {"name": "busy", "version": "1"}})
         elif method == "tools/list":
             send(id=message["id"], result={"tools": TOOLS})
+        elif method == "resources/list":
+            send(id=message["id"], result={"resources": []})
+        elif method == "resources/templates/list":
+            send(id=message["id"], result={"resourceTemplates": [{"name": "any", "uriTemplate": "busy://{number}"}]})
+        elif method == "resources/subscribe":
+            subscribed.append(message["params"]["uri"])
+            send(id=message["id"], result={})
         elif method == "tools/call":
             threading.Thread(target=call, args=(message,), daemon=True).start()
         elif method and "id" in message:

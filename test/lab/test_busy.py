@@ -1,8 +1,9 @@
-"""Sessions with many parallel calls, whose journals must be evicted: doc/internals/protocol/call-journal.md.
+"""Sessions with many parallel calls, whose journals must be evicted, or with many notifications.
 
 With --thorough, the load outlasts the journals' retention.
 """
 
+import contextlib
 import itertools
 import pathlib
 import re
@@ -22,7 +23,8 @@ PARALLEL = 32
 STREAMS_MAX = 256
 RETENTION_S = 300
 VERSION = "2025-11-25"
-# Tool, milliseconds and result size.
+CHANGES = '<<"%s">>' % b"erlmcp changes.\0".hex()  # the ID of the session with the change stream
+# Tool, milliseconds, and size of the request and the result.
 KINDS = [("write", 0, 0), ("write", 30, 0), ("write", 150, 0), ("write", 30, 24000), ("read", 30, 0), ("read", 150, 24000)]
 
 
@@ -34,7 +36,7 @@ def cluster(**settings):
 
 def call_message(client, tool, ms=0, size=0):
     """Return a new tag and a call that carries it."""
-    message = client.message("tools/call", name=tool, arguments={"ms": ms, "bytes": size})
+    message = client.message("tools/call", name=tool, arguments={"ms": ms, "bytes": size, "padding": " " * size})
     tag = message["params"]["arguments"]["tag"] = f"{client.headers['Mcp-Session-Id'][:8]}-{message['id']}"
     return tag, message
 
@@ -62,9 +64,17 @@ def load(nodes, client, kinds, more, parallel=PARALLEL):
     return calls
 
 
-def abandon(node, client, tool, ms, key=None):
+@contextlib.contextmanager
+def holding_calls(lab):
+    hold = pathlib.Path(lab.directory, "hold")
+    hold.touch()
+    yield
+    hold.unlink()
+
+
+def abandon(node, client, tool, key=None):
     """Start a call and disconnect once it has a journal. Return its tag, its message and the event ID."""
-    tag, message = call_message(client, tool, ms)
+    tag, message = call_message(client, tool)
     with client.open(node, message, key and {"Idempotency-Key": key}) as response:
         return tag, message, re.fullmatch(r"id: (\S+)\n", response.readline().decode()).group(1)
 
@@ -75,7 +85,8 @@ def test_parallel_calls():
     with cluster() as lab:
         first, second, third = lab.serve("busy").nodes
         client = Caller(first, VERSION)
-        waiting = [(abandon(first, client, tool, 500, key), key) for tool, key in (("write", "key"), ("write", None), ("read", None))]
+        with holding_calls(lab):
+            waiting = [(abandon(first, client, tool, key), key) for tool, key in (("write", "key"), ("write", None), ("read", None))]
         load(lab.nodes, client, KINDS, lambda number: number < 4 * STREAMS_MAX)
         for (tag, message, event), key in waiting:
             if message["params"]["name"] == "write":
@@ -86,10 +97,10 @@ def test_parallel_calls():
 
 @relaxed_timeouts()
 def test_small_quota():
-    """parallel results that fill session_bytes_max fail no call"""
+    """parallel requests and results that fill session_bytes_max fail no call"""
     with cluster(ERLMCP_SESSION_BYTES_MAX="1M") as lab:
         client = Caller(lab.serve("busy").nodes[0], VERSION)
-        load(lab.nodes, client, [("write", 30, 60000)], lambda number: number < STREAMS_MAX)
+        load(lab.nodes, client, [("write", 30, 12000), ("read", 30, 12000)], lambda number: number < 2 * STREAMS_MAX)
 
 
 @relaxed_timeouts()
@@ -99,10 +110,11 @@ def test_full_session():
         client = Caller(lab.serve("busy").nodes[0], VERSION)
         load(lab.nodes, client, [("write", 500, 0)], lambda number: number < STREAMS_MAX + 50, STREAMS_MAX + 50)
         client = Caller(lab.nodes[0], VERSION)
-        for _ in range(STREAMS_MAX):
-            abandon(lab.nodes[0], client, "write", 600000)
-        tag, message = call_message(client, "write")
-        _, text = client.send(lab.nodes[1], message)
+        with holding_calls(lab):
+            for _ in range(STREAMS_MAX):
+                abandon(lab.nodes[0], client, "write")
+            tag, message = call_message(client, "write")
+            _, text = client.send(lab.nodes[1], message)
         assert "was not executed" in text and "too many" in text and tag not in busy.effects(lab), text
 
 
@@ -112,18 +124,59 @@ def test_journals_of_a_failed_node():
     with cluster() as lab:
         first, *others = lab.serve("busy").nodes
         client = Caller(first, VERSION)
-        hold = pathlib.Path(lab.directory, "hold")
-        hold.touch()
-        for _ in range(STREAMS_MAX):
-            abandon(first, client, "read", 0)
-        first.kill9()
-        hold.unlink()
+        with holding_calls(lab):
+            for _ in range(STREAMS_MAX):
+                abandon(first, client, "read")
+            first.kill9()
 
         def has_room():
             tag, message = call_message(client, "write")
             return client.send(others[0], message)[1] == tag
         wait_until(has_room, WAIT_TIMEOUT_S, "the session has room")
         load(others, client, KINDS, lambda number: number < STREAMS_MAX)
+
+
+def change_events(node):
+    """Append an empty change, and return its event number."""
+    result = node.eval_with_retries(f"erlmcp_session:append({CHANGES}, 1, <<\"{{}}\">>, #{{keep => 64}}).")
+    return int(re.fullmatch(r"{ok,(\d+)}", result).group(1))
+
+
+@relaxed_timeouts()
+def test_noisy_session():
+    """another session's update does not wait for one event per update of a noisy session"""
+    with cluster() as lab:
+        first, second, _ = lab.serve("busy").nodes
+        noisy, quiet = busy.Subscriber(first, 300), busy.Subscriber(first, 1)
+        noisy_stream, quiet_stream = noisy.listen(second), quiet.listen(second)
+        noisy.update(10)
+        quiet.update()
+        quiet.wait_updated(quiet_stream)
+        noisy.wait_updated(noisy_stream)
+        assert change_events(first) < len(noisy.uris)
+
+
+@relaxed_timeouts()
+def test_trimmed_changes():
+    """a node that misses changes reports all lists and subscribed resources as changed"""
+    with cluster() as lab:
+        leader, follower = lab.serve("busy").leader(), lab.follower()
+        client = busy.Subscriber(leader, 2)
+        expected = {*client.uris, *(f"notifications/{kind}/list_changed" for kind in ("tools", "prompts", "resources"))}
+        stream = client.listen(leader)
+        client.update()
+        client.wait_updated(stream)
+
+        def misses_an_event():
+            """The follower misses the first event if it applies both at once."""
+            received = client.listen(follower)
+            follower.pause()
+            leader.eval(f'[erlmcp_session:append({CHANGES}, 1, <<"{{}}">>, #{{keep => 1}}) || _ <- [1, 2, 3]].')
+            follower.cont()
+            with contextlib.suppress(AssertionError):
+                return wait_until(lambda: received == expected, 2)
+            return False
+        wait_until(misses_an_event, WAIT_TIMEOUT_S, "the stream reports everything as changed")
 
 
 def bursts(url, more):

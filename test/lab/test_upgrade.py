@@ -141,6 +141,15 @@ def check_rejected(lab, statuses):
         assert team.User(node, "rejected", key).post("tools/list").status == status, (node, status)
 
 
+def check_notifications(lab, key):
+    """Check that resource updates from every node reach streams on every node."""
+    for node in lab.nodes:
+        client = busy.Subscriber(node, 5, path="/mcp/session", key=key)
+        streams = [client.listen(other) for other in lab.nodes]
+        client.update()
+        client.wait_updated(*streams)
+
+
 @relaxed_timeouts()
 def test_upgrade_from_previous_release():
     """a rolling upgrade from the previous release keeps sessions, keys and blocks, and fails no call"""
@@ -152,7 +161,8 @@ def test_upgrade_from_previous_release():
         for node in lab.nodes:
             node.release = release
         lab.serve("web", *servers)
-        routes = open_clients(lab, team.create_key(lab.nodes[0], "alice"))
+        key = team.create_key(lab.nodes[0], "alice")
+        routes = open_clients(lab, key)
         rejected = {}
         with Traffic(lab, routes) as traffic:
             for step, node in enumerate(lab.nodes):
@@ -164,6 +174,7 @@ def test_upgrade_from_previous_release():
                 traffic.cover()
                 check_rejected(lab, rejected)
                 install(lab, node, CURRENT)
+                check_notifications(lab, key)
             traffic.cover()
         assert not traffic.failures, "\n".join(traffic.failures)
         check_rejected(lab, rejected)

@@ -71,23 +71,14 @@ static void on_stream_events(struct replica_request *a, const struct ipc_reply *
 	}
 }
 
-static void on_session_refreshed(struct replica_request *a, const struct ipc_reply *reply)
-{
-	(void)a; /* the stream's own read detects a deleted session */
-	(void)reply;
-}
-
 void gateway_refresh_session(struct gateway *gw, struct response *r)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
 
-	if (!r->keep_open || r->session_read.id != 0 ||
-	    now_us - r->refreshed_us < SESSION_REFRESH_US)
+	if (!r->keep_open || now_us - r->refreshed_us < SESSION_REFRESH_US)
 		return;
 	r->refreshed_us = now_us;
-	r->session_read.on_reply = on_session_refreshed;
-	frontend_read_session(gw->frontend, &r->session_read, &r->cursor.session, MCP_KEY_PREFIX,
-	                      0);
+	subscriptions_read_session(r);
 }
 
 /* Register r as its session's only standalone stream on this node. Any previous stream is closed,
