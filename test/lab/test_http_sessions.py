@@ -3,6 +3,8 @@
 import collections
 import concurrent.futures
 import contextlib
+import copy
+import itertools
 import json
 import pathlib
 import re
@@ -12,7 +14,7 @@ import threading
 
 import tap
 import team
-from http_upstream import Handler, HttpUpstream
+from http_upstream import Handler, HttpUpstream, free_port
 from lab import WAIT_TIMEOUT_S, wait_until
 from stalls import RELAXED_TIMEOUTS
 from stdio_client import StdioClient
@@ -130,10 +132,14 @@ class BridgedCluster(Cluster):
 
 
 def call(user, node, tool="web_remember", **arguments):
-    """Return the texts of a tool's result. The call is repeated while the node rejects it during an election."""
+    """Return the texts of a tool's result. Like a load balancer, this resends the call after a 503."""
+    number = next(user.ids)
+    sender = copy.copy(user)
+    sender.node, sender.ids = node, itertools.repeat(number)
+    sender.headers = {**user.headers, "Idempotency-Key": f"{user.name}-{number}"}
+
     def attempt():
-        user.node = node
-        response = user.post("tools/call", name=tool, arguments=arguments)
+        response = sender.post("tools/call", name=tool, arguments=arguments)
         return response.status != 503 and team.last_message(response)
 
     response = wait_until(attempt, WAIT_TIMEOUT_S, f"{node} accepts the call")
@@ -329,6 +335,22 @@ def test_official_server():
             lab.bring_back(a)
             assert b.stop() == 0
             assert [toggle(c, "all"), toggle(c, "all")] == [["Started"], ["Stopped"]]
+
+
+def test_upstream_outage():
+    """a session survives an outage of the upstream that outlasts the retries of a call"""
+    port = free_port()
+    with Gateway(web={"url": f"http://127.0.0.1:{port}/mcp"}) as lab:
+        lab.settings.update(RELAXED_TIMEOUTS, **team.SETTINGS)
+        with HttpUpstream(port=port) as web:
+            node = lab.serve("web").nodes[0]
+            alice = team.User(node, "alice").initialize()
+            assert call(alice, node, word="a") == ["a"]
+        assert "connect" in call(alice, node, "web_read")[0].lower()
+        with HttpUpstream(port=port) as returned:
+            returned.sessions.update(web.sessions)
+            wait_until(lambda: call(alice, node, "web_read") == ["a"], WAIT_TIMEOUT_S, "the session continues")
+            assert call(alice, node, word="b") == ["a b"]
 
 
 def test_temporary_node():
