@@ -8,6 +8,7 @@ enum {
 	SIM_NODES_MAX = 11,      /* voters plus standbys */
 	SIM_CLIENTS_MAX = 22,    /* two clients per node */
 	SIM_SESSIONS = 6,        /* kept small so that clients contend for sessions */
+	SIM_UPSTREAMS_MAX = 4,   /* upstream MCP servers per run */
 	SIM_DISK_BACKUPS = 2,    /* disk backups kept for the restore fault */
 	SIM_PLAN_MAX = 64,       /* faults per run; more add no coverage */
 	SIM_QUEUE_MAX = 8192,    /* packets queued in one direction of a connection */

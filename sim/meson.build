@@ -9,14 +9,18 @@ sim_src = files('checkers/call.c', 'checkers/check.c', 'checkers/client.c', 'che
   'workloads/foreign_node.c', 'workloads/key_holder.c',
   'workloads/mcp_client.c', 'workloads/object.c', 'workloads/op.c',
   'workloads/operator.c', 'workloads/reader.c', 'workloads/session_stream.c', 'workloads/tool.c',
-  'workloads/tool_call.c', 'workloads/tool_call_modern.c', 'workloads/tool_state.c', 'world.c')
+  'workloads/tool_call.c', 'workloads/tool_call_modern.c', 'world.c')
+# Upstream servers, and the I/O below upstream/.
+sim_src += files('checkers/upstream.c', 'environment/delivery.c', 'environment/http_client.c',
+  'environment/subprocess.c', 'environment/upstreams.c', 'workloads/mcp_server.c')
 sim_inc = include_directories('..')
 # In-memory storage for libraft, shared with the consensus unit tests.
 disk_lib = static_library('erlmcp_sim_disk', 'environment/chunks.c', 'environment/disk.c', 'environment/disk_image.c', 'environment/disk_shadow.c',
   include_directories: [src_inc, sim_inc], dependencies: [consensus_dep, base_dep, raft_dep, xxhash_dep])
 disk_dep = declare_dependency(link_with: disk_lib, include_directories: [src_inc, sim_inc],
   dependencies: [base_dep, raft_dep])
-# loop.c defines the I/O functions that frontend/ needs, so the real ones are not linked.
+# environment/ defines the I/O functions that frontend/ and upstream/ need, so the real ones are not
+# linked.
 sim_deps = [disk_dep, lin_dep, dist_dep, replica_dep, gateway_dep, raft_dep, xxhash_dep]
 sim_world_lib = static_library('erlmcp_sim', sim_src, include_directories: [src_inc, sim_inc], dependencies: sim_deps)
 sim_dep = declare_dependency(link_with: sim_world_lib, include_directories: [src_inc, sim_inc], dependencies: sim_deps)

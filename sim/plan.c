@@ -32,6 +32,10 @@ static unsigned enable_percent(enum fault_kind kind)
 	case FAULT_DISK_HANG:         /* scheduled by add_disk_hang() */
 	case FAULT_CLIENTS_PARTITION: /* scheduled by add_mcp() */
 	case FAULT_DRAIN:             /* scheduled by add_drains() */
+	case FAULT_UPSTREAM_CRASH:    /* these four are scheduled by add_upstreams() */
+	case FAULT_UPSTREAM_CUT:
+	case FAULT_UPSTREAM_CHANGE:
+	case FAULT_UPSTREAM_REMOVE:
 		return 0;
 	case FAULT_DRIFT_WILD:
 	case FAULT_FREEZE:
@@ -65,6 +69,32 @@ const char *fault_kind_name(enum fault_kind kind)
 const char *fault_kind_description(enum fault_kind kind)
 {
 	return faults[kind].text;
+}
+
+bool fault_targets_upstream(enum fault_kind kind)
+{
+	return kind >= FAULT_UPSTREAM_CRASH && kind <= FAULT_UPSTREAM_REMOVE;
+}
+
+const char *plan_state_name(enum plan_state state)
+{
+	static const char *const names[PLAN_STATES] = {"session", "user", "shared", "cluster"};
+
+	return names[state];
+}
+
+bool plan_has_state(const struct plan *p, enum plan_state state)
+{
+	for (unsigned i = 0; i < p->n_upstreams; i++) {
+		if (p->upstreams[i].state == state)
+			return true;
+	}
+	return false;
+}
+
+bool plan_has_credentials(const struct plan *p)
+{
+	return p->keys != 0 || plan_has_state(p, PLAN_STATE_USER);
 }
 
 /* Choose a random magnitude for a fault. The unit depends on its kind. */
@@ -252,8 +282,8 @@ static void add_mcp(uint64_t seed, struct plan *plan)
 	plan->mcp = prng_next(&p) % 2 == 0 ? 1 : 0;
 	for (n = plan->mcp ? prng_range(&p, 0, 8) : 0; n > 0 && plan->n < SIM_PLAN_MAX; n--)
 		plan->faults[plan->n++] = random_fault(&p, kinds[prng_next(&p) % 7], plan);
-	if (plan->mcp != 0 && prng_next(&p) % 2 == 0)
-		plan->mcp = prng_next(&p) % 2 == 0 ? 3 : 2;
+	if (plan->mcp != 0 && prng_next(&p) % 4 != 0)
+		plan->mcp = prng_next(&p) % 3 == 0 ? (unsigned)prng_range(&p, 2, 3) : 4;
 	plan->keys = plan->mcp != 0 && prng_next(&p) % 4 == 0;
 }
 
@@ -344,6 +374,56 @@ static void add_disk_hang(uint64_t seed, struct plan *plan)
 	plan->faults[plan->n++] = f;
 }
 
+/* In half of the runs with slow tools, replace the faults with flapping: short isolations of one
+ * node after another, which move instances away and back while their calls are running. */
+static void add_flapping(uint64_t seed, struct plan *plan)
+{
+	struct prng p = world_derive_prng(seed, 38);
+	const int64_t longest_us = prng_next(&p) & 1 ? SECOND : 3500 * MS;
+	struct plan_fault f = {.kind = FAULT_SPLIT, .at_us = 3 * SECOND};
+
+	if (plan->mcp < 4 || plan->nodes < 3 || plan->nodes > 5 || prng_next(&p) % 2 == 0)
+		return;
+	plan->n = plan->standbys = plan->old_release_node = 0;
+	while ((f.at_us += f.duration_us + prng_range(&p, 50 * MS, SECOND)) < plan->length_us &&
+	       plan->n < SIM_PLAN_MAX) {
+		f.a = 1U << prng_next(&p) % plan->nodes;
+		f.duration_us = prng_range(&p, 300 * MS, longest_us);
+		plan->faults[plan->n++] = f;
+	}
+}
+
+/* Choose the upstreams, with a bias toward the default "state". In half of the runs that are not
+ * rolling restarts, they fail or are reconfigured. */
+static void add_upstreams(uint64_t seed, struct plan *plan)
+{
+	struct prng p = world_derive_prng(seed, 39);
+	int64_t n;
+
+	if (plan->mcp < 2)
+		return;
+	plan->n_upstreams = (unsigned)prng_range(&p, 1, prng_next(&p) & 1 ? 2 : SIM_UPSTREAMS_MAX);
+	for (unsigned i = 0; i < plan->n_upstreams; i++) {
+		plan->upstreams[i].state =
+		    (enum plan_state)(prng_next(&p) % (PLAN_STATES + 1) % PLAN_STATES);
+		plan->upstreams[i].http = prng_next(&p) & 1;
+	}
+	n = plan_is_rolling_restart(plan) || prng_next(&p) & 1 ? 0 : prng_range(&p, 1, 6);
+	for (; n > 0 && plan->n < SIM_PLAN_MAX; n--) {
+		struct plan_fault f = {.at_us = prng_range(&p, 0, plan->length_us - 1)};
+
+		f.kind =
+		    (enum fault_kind)prng_range(&p, FAULT_UPSTREAM_CRASH, FAULT_UPSTREAM_REMOVE);
+		f.a = (unsigned)prng_range(&p, 1, plan->n_upstreams);
+		if (!plan->upstreams[f.a - 1].http && f.kind == FAULT_UPSTREAM_CUT)
+			f.kind = FAULT_UPSTREAM_CRASH;
+		if (f.kind == FAULT_UPSTREAM_REMOVE ||
+		    (f.kind != FAULT_UPSTREAM_CHANGE && plan->upstreams[f.a - 1].http))
+			f.duration_us = prng_range(&p, MS, prng_next(&p) & 1 ? SECOND : 4 * SECOND);
+		plan->faults[plan->n++] = f;
+	}
+}
+
 /* In half of the runs with MCP clients, drain nodes amid the other faults. In one out of eight of
  * those, replace all faults with a rolling restart. */
 static void add_drains(uint64_t seed, struct plan *plan)
@@ -411,7 +491,9 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 	add_flood(seed, ret);
 	add_disk_hang(seed, ret);
 	add_mcp(seed, ret);
+	add_flapping(seed, ret);
 	add_drains(seed, ret);
+	add_upstreams(seed, ret);
 	qsort(ret->faults, ret->n, sizeof ret->faults[0], compare_start_time);
 }
 
@@ -426,6 +508,9 @@ void plan_print(const struct plan *p, FILE *out)
 		fprintf(out, "held %u\n", p->old_release_node);
 	if (p->mcp)
 		fprintf(out, "mcp %u\n", p->mcp);
+	for (unsigned i = 0; i < p->n_upstreams; i++)
+		fprintf(out, "upstream %s %s\n", plan_state_name(p->upstreams[i].state),
+		        p->upstreams[i].http ? "http" : "stdio");
 	if (p->keys)
 		fprintf(out, "keys 1\n");
 	fprintf(out, "length %.6f\n", (double)p->length_us / (double)SECOND);
@@ -460,10 +545,30 @@ static bool parse_fault(const char *line, struct plan *p)
 	f.duration_us = seconds_to_us(duration);
 	while (f.kind < FAULT_KINDS && strcmp(keyword, fault_kind_name(f.kind)) != 0)
 		f.kind++;
+	if (fault_targets_upstream(f.kind))
+		all = p->n_upstreams;
 	if (f.kind == FAULT_KINDS || f.a < 1 || f.b > all || (!has_mask(f.kind) && f.a > all) ||
 	    (has_peer(f.kind) && f.b < 1))
 		return false;
 	p->faults[p->n++] = f;
+	return true;
+}
+
+static bool parse_upstream(const char *line, struct plan *p)
+{
+	struct plan_upstream upstream = {0};
+	char transport[8];
+	char state[8];
+
+	if (p->n_upstreams == SIM_UPSTREAMS_MAX ||
+	    sscanf(line, "upstream %7s %7s", state, transport) != 2)
+		return false;
+	while (upstream.state < PLAN_STATES && strcmp(state, plan_state_name(upstream.state)) != 0)
+		upstream.state++;
+	upstream.http = strcmp(transport, "http") == 0;
+	if (upstream.state == PLAN_STATES || (!upstream.http && strcmp(transport, "stdio") != 0))
+		return false;
+	p->upstreams[p->n_upstreams++] = upstream;
 	return true;
 }
 
@@ -489,11 +594,11 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 		else if (sscanf(text, "mcp %u", &p.mcp) == 1 ||
 		         sscanf(text, "keys %u", &p.keys) == 1)
 			;
-		else if (!parse_fault(text, &p))
+		else if (!parse_upstream(text, &p) && !parse_fault(text, &p))
 			return ST_MALFORMED;
 	}
 	if (p.nodes < 1 || p.nodes > SIM_VOTERS_MAX || p.standbys > SIM_STANDBYS_MAX ||
-	    p.length_us <= 0)
+	    p.length_us <= 0 || (p.mcp >= 2) != (p.n_upstreams > 0))
 		return ST_MALFORMED;
 	*ret = p;
 	return ST_OK;

@@ -7,13 +7,14 @@
  *     standbys 1
  *     framed 1
  *     held 2
- *     mcp 1
+ *     mcp 2
+ *     upstream session stdio
  *     length 20.000000
  *     1.250000 cut 1 2 for 3.000000 amount 0
  *     4.000000 crash 3 0 for 0.000000 amount 2
  *
  * Nodes are numbered from 1, with the standbys last. For faults that affect a set of nodes, the
- * first operand (a) is a bitmask. */
+ * first operand (a) is a bitmask. For faults of an upstream, it is that upstream's number. */
 #ifndef SIM_PLAN_H
 #define SIM_PLAN_H
 
@@ -97,7 +98,13 @@
 	X(DISK_HANG, "disk-hang", "node a's disk hangs: no I/O completes")                         \
 	X(CLIENTS_PARTITION, "clients-cut",                                                        \
 	  "HTTP traffic between clients and a is silently dropped")                                \
-	X(DRAIN, "drain", "node a finishes its calls, exits, and restarts `amount` ms later")
+	X(DRAIN, "drain", "node a finishes its calls, exits, and restarts `amount` ms later")      \
+	X(UPSTREAM_CRASH, "server-crash",                                                          \
+	  "half of upstream a's processes die, or its HTTP server restarts without its sessions")  \
+	X(UPSTREAM_CUT, "server-cut", "connections to HTTP upstream a are reset; new ones fail")   \
+	X(UPSTREAM_CHANGE, "server-change",                                                        \
+	  "upstream a's entry in the configuration file changes")                                  \
+	X(UPSTREAM_REMOVE, "server-remove", "upstream a is removed from the file, and added later")
 
 enum fault_kind {
 #define FAULT_ENUM(name, word, text) FAULT_##name,
@@ -117,6 +124,21 @@ struct plan_fault {
 	int64_t amount;
 };
 
+/* Values of an upstream's "state" setting. */
+enum plan_state {
+	PLAN_STATE_SESSION,
+	PLAN_STATE_USER,
+	PLAN_STATE_SHARED,
+	PLAN_STATE_CLUSTER,
+	PLAN_STATES
+};
+
+/* An upstream MCP server in the nodes' configuration file. */
+struct plan_upstream {
+	enum plan_state state;
+	bool http; /* Streamable HTTP instead of stdio */
+};
+
 /* The cluster size, workloads and fault schedule of one simulation run. */
 struct plan {
 	uint64_t seed;
@@ -125,10 +147,12 @@ struct plan {
 	bool framed;       /* simulate connections as byte streams instead of whole messages */
 	unsigned old_release_node; /* node limited to state version 1 until it is upgraded, or 0 for
 	                              none */
-	/* MCP workload level: 1 enables MCP clients, 2 adds stateful tools, and 3 adds
-	 * nondeterministic and failing tools. New tools need a new level, so that saved schedules
-	 * replay unchanged. */
+	/* MCP workload level: 1 enables MCP clients, 2 adds the tools of upstreams, 3 adds
+	 * nondeterministic and failing tools, and 4 adds slow tools and clients that return late.
+	 * New tools need a new level, so that saved schedules replay unchanged. */
 	unsigned mcp;
+	unsigned n_upstreams; /* nonzero if and only if mcp is at least 2 */
+	struct plan_upstream upstreams[SIM_UPSTREAMS_MAX];
 	unsigned keys;     /* nonzero if users with API keys join the MCP clients */
 	int64_t length_us; /* length of the fault phase, after which all faults heal */
 	size_t n;
@@ -142,6 +166,18 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 /* Return whether the schedule has faults and all of them are FAULT_DRAIN. In such a run a node
  * drains only while all others are serving, and no call may fail. */
 bool plan_is_rolling_restart(const struct plan *p);
+
+/* Return whether any upstream of the plan has this "state". */
+bool plan_has_state(const struct plan *p, enum plan_state state);
+
+/* Return whether the plan's nodes require a credential from MCP clients. */
+bool plan_has_credentials(const struct plan *p);
+
+/* Return a "state" as it is written in configuration files and schedules. */
+const char *plan_state_name(enum plan_state state);
+
+/* Return whether operand a of a fault kind is an upstream instead of a node. */
+bool fault_targets_upstream(enum fault_kind kind);
 
 /* Write a fault schedule in the text format that plan_read() parses. */
 void plan_print(const struct plan *p, FILE *out);

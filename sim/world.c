@@ -7,16 +7,17 @@
 #include <string.h>
 
 #include "sim/checkers/check.h"
+#include "sim/environment/delivery.h"
 #include "sim/environment/loop.h"
 #include "sim/environment/network.h"
 #include "sim/environment/process.h"
+#include "sim/environment/upstreams.h"
 #include "sim/workloads/client.h"
 #include "sim/workloads/key_holder.h"
 #include "sim/workloads/mcp_client.h"
 #include "sim/workloads/object.h"
 #include "sim/workloads/operator.h"
 #include "sim/workloads/reader.h"
-#include "sim/workloads/tool_state.h"
 
 enum {
 	MILLION = 1000000,
@@ -271,6 +272,7 @@ static const struct {
     {"call+", "a tool call received its response"},
     {"call-", "a tool call ended without a response"},
     {"cancel", "an MCP client canceled its call"},
+    {"server", "a process or HTTP session of an upstream starts, gets a call or stops"},
     {"tool", "a tool starts executing a call"},
     {"effect", "a tool performs a side effect"},
     {"heal", "all faults have ended"},
@@ -309,6 +311,23 @@ static void end_fault_phase(struct world *w)
 	fault_heal_all(w);
 }
 
+static void run_tick(struct world *w)
+{
+	network_tick(w);
+	operator_tick(w);
+	check_tick(w);
+	sim_http_tick(w);
+	sim_processes_tick(w);
+	callers_tick(w);
+	key_holders_tick(w);
+}
+
+static struct delivery *delivery_of(const struct event *ev)
+{
+	/* NOLINTNEXTLINE(performance-no-int-to-ptr): events carry only integers */
+	return (struct delivery *)(uintptr_t)ev->a;
+}
+
 static void dispatch_event(struct world *w, const struct event *ev)
 {
 	switch (ev->type) {
@@ -326,12 +345,7 @@ static void dispatch_event(struct world *w, const struct event *ev)
 		network_on_dial_done(w, (unsigned)ev->a, (unsigned)ev->b);
 		break;
 	case EVENT_NET_TICK:
-		network_tick(w);
-		operator_tick(w);
-		check_tick(w);
-		sim_http_tick(w);
-		callers_tick(w);
-		key_holders_tick(w);
+		run_tick(w);
 		break;
 	case EVENT_CLIENT:
 		clients_on_timer(w, (unsigned)ev->a, ev->b);
@@ -361,15 +375,25 @@ static void dispatch_event(struct world *w, const struct event *ev)
 	case EVENT_MCP_CLIENT:
 		callers_on_timer(w, ev->a, ev->b);
 		break;
+	case EVENT_DELIVERY:
+		delivery_arrive(delivery_of(ev));
+		break;
 	case EVENT_HEAL:
 		end_fault_phase(w);
 		break;
 	}
 }
 
+/* A run does not end while a call from its fault phase could still miss its deadline. */
+static bool is_finished(const struct world *w)
+{
+	if (w->settled_us == 0)
+		return w->now_us > w->plan.length_us + SIM_HEAL_US + SIM_SERVING_US + SIM_QUIET_US;
+	return w->now_us >= w->settled_us + SIM_QUIET_US && !callers_are_waiting(w);
+}
+
 bool world_run(struct world *w)
 {
-	int64_t end_us = w->plan.length_us + SIM_HEAL_US + SIM_SERVING_US + SIM_QUIET_US;
 	struct event ev;
 
 	for (unsigned i = 0; i < w->n; i++)
@@ -381,10 +405,7 @@ bool world_run(struct world *w)
 	clients_start(w);
 	readers_start(w);
 	callers_start(w);
-	while (!w->failed && next_event(w, &ev)) {
-		if (ev.at_us > end_us ||
-		    (w->settled_us > 0 && ev.at_us > w->settled_us + SIM_QUIET_US))
-			break;
+	while (!w->failed && !is_finished(w) && next_event(w, &ev)) {
 		w->now_us = ev.at_us;
 		w->stats.events++;
 		dispatch_event(w, &ev);
@@ -424,7 +445,7 @@ struct world *world_new(const struct sim_options *options, const struct plan *pl
 	w->readers = readers_new(w);
 	w->http = sim_http_new(w);
 	w->tools = tools_new(w);
-	w->tool_states = tool_states_new();
+	w->upstreams = sim_upstreams_new(w);
 	w->mcp_clients = callers_new(w);
 	w->key_holders = key_holders_new(w);
 	w->operator_state = operator_new(w);
@@ -442,8 +463,8 @@ void world_free(struct world *w)
 	callers_free(w->mcp_clients);
 	key_holders_free(w->key_holders);
 	sim_http_free(w->http);
+	sim_upstreams_free(w->upstreams);
 	tools_free(w->tools);
-	tool_states_free(w->tool_states);
 	clients_free(w->clients);
 	sim_objects_free(w->objects);
 	readers_free(w->readers);
@@ -453,6 +474,8 @@ void world_free(struct world *w)
 	for (size_t i = 0; i < w->heap.n; i++) {
 		if (w->heap.items[i].type == EVENT_REPLY)
 			clients_discard_reply(w->heap.items[i].b);
+		else if (w->heap.items[i].type == EVENT_DELIVERY)
+			free(delivery_of(&w->heap.items[i]));
 	}
 	free(w->heap.items);
 	free(w);

@@ -33,7 +33,7 @@ struct sim_operator;
 struct sim_objects;
 struct flood;
 struct sim_http;
-struct tool_states;
+struct sim_upstreams;
 struct tools;
 struct callers;
 struct key_holders;
@@ -58,6 +58,7 @@ enum event_type {
 	EVENT_HTTP_DATA,
 	EVENT_TOOL,       /* a tool takes its next step: a = tool execution */
 	EVENT_MCP_CLIENT, /* an MCP client's timer fires: a = client, b = timer */
+	EVENT_DELIVERY,   /* data to or from an upstream arrives: a = owned struct delivery */
 };
 
 /* A simulator event scheduled at virtual time at_us. enum event_type gives the meaning of the
@@ -201,6 +202,10 @@ struct sim_options {
 	X(EXHAUSTED, "reached the failover limit")              \
 	X(DIVERGED, "changed an elicitation after failover")    \
 	X(UPSTREAM_FAILED, "upstream failed after executing")   \
+	X(UPSTREAM_RESULT, "answered by an upstream")           \
+	X(TIMED_OUT, "upstream timed out")                      \
+	X(NOT_RUN, "reported as not run")                       \
+	X(RESENT, "resent with the same key")                   \
 	X(CANCELLED, "cancelled")                               \
 	X(RESTARTED, "tool executions restarted")               \
 	X(RESUMED, "streams resumed")                           \
@@ -273,11 +278,11 @@ struct world {
 	struct checks *checks;               /* owned */
 	struct sim_operator *operator_state; /* owned */
 	struct sim_http *http;               /* owned */
-	struct tools *tools;                 /* owned, as is the tool state below */
-	struct tool_states *tool_states;
-	struct callers *mcp_clients;     /* owned */
-	struct key_holders *key_holders; /* owned */
-	bool healed;                     /* the fault phase has ended */
+	struct tools *tools;                 /* owned */
+	struct sim_upstreams *upstreams;     /* owned */
+	struct callers *mcp_clients;         /* owned */
+	struct key_holders *key_holders;     /* owned */
+	bool healed;                         /* the fault phase has ended */
 	int64_t healed_us;
 	int64_t settled_us;    /* when stable service resumed after healing, or 0 */
 	bool untrusted_clocks; /* some node's clock violated the drift bound */

@@ -1,8 +1,10 @@
 /* Checks that MCP clients observe only the behavior that doc/reference/mcp.md permits. */
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "sim/checkers/internal.h"
+#include "sim/environment/upstreams.h"
 #include "sim/workloads/mcp_client.h"
 
 enum {
@@ -10,11 +12,32 @@ enum {
 	HEARD_US = 500000,          /* healthy nodes have heard from each other within this time */
 	CALL_IDLE_MAX_US = 4000000, /* longer than any tool execution, including a restart */
 	TASK_WORK_MAX_US = 8000000, /* also allows for polling and for an owner with a hung disk */
+	DEADLINE_SLACK_US = 2000000, /* for ticks, elections and commits on slow disks */
+	BACKOFF_US = 8000000, /* a node may delay restarting a failed upstream for this long */
 };
 
 static const struct tool *called_tool(const struct tool_call *t)
 {
 	return tools_ledger_entry(t->caller->world, t->number)->tool;
+}
+
+static bool calls_cluster_upstream(const struct tool_call *t)
+{
+	const struct world *w = t->caller->world;
+
+	return called_tool(t)->upstream &&
+	       w->plan.upstreams[tools_ledger_entry(w, t->number)->upstream].state ==
+	           PLAN_STATE_CLUSTER;
+}
+
+/* Return true if the call's own upstream has recently failed or been removed. */
+static bool was_upstream_disrupted(const struct tool_call *t)
+{
+	const struct world *w = t->caller->world;
+
+	return called_tool(t)->upstream &&
+	       sim_upstream_disrupted_since(w, tools_ledger_entry(w, t->number)->upstream,
+	                                    t->started_us - BACKOFF_US);
 }
 
 /* Return true if all nodes have been healthy and mutually reachable since SETTLE_US before the call
@@ -67,26 +90,23 @@ static void check_not_caused_by_drain(const struct tool_call *t, const char *wha
 		           "call %" PRIu64 " failed in a rolling restart: %s", t->number, what);
 }
 
-static void check_success(const struct tool_call *t, const char *text)
+static void check_success(const struct tool_call *t, const char *text, const json_t *result)
 {
 	struct world *w = t->caller->world;
 	const struct ledger_entry *d = tools_ledger_entry(w, t->number);
 
-	if (d->state_generation != 0 && d->state_generation < t->state_generation)
-		world_fail(w, CHECK_CALL_MEMORY,
-		           "call %" PRIu64 " used stale upstream state %" PRIu64
-		           " after its client had seen state %" PRIu64,
-		           t->number, d->state_generation, t->state_generation);
-	if (t->caller->state_generation < d->state_generation)
-		t->caller->state_generation = d->state_generation;
-	if (!tools_returned(w, t->number, text))
-		world_fail(w, CHECK_CALL_STREAM,
-		           "call %" PRIu64 " received result \"%s\", which no execution returned",
-		           t->number, text);
+	if (!tools_returned(w, t->number, text)) {
+		world_fail(w, CHECK_CALL_RESULT,
+		           "call %" PRIu64 " of %s received result \"%s\", which it did not return",
+		           t->number, d->name, text);
+	} else if (d->tool->upstream) {
+		w->stats.calls[SIM_CALL_UPSTREAM_RESULT]++;
+		check_upstream_result(t, result);
+	}
 	/* A request that the client sends again is a new call, unless the record of the first
 	 * call's completion was lost. */
 	if (!d->tool->read_only && d->effects != d->requested &&
-	    (d->effects == 0 || was_fault_free(t)))
+	    (d->effects == 0 || (was_fault_free(t) && !d->tool->upstream)))
 		world_fail(w, CHECK_CALL_ONCE,
 		           "a client issued %u requests for mutating call %" PRIu64
 		           " and received success, but the call took effect %u times",
@@ -116,7 +136,7 @@ static bool is_within_grace(const struct tool_call *t)
 		if (w->plan.faults[i].kind != FAULT_SPLIT && w->plan.faults[i].kind != FAULT_FREEZE)
 			return false;
 	}
-	return t->started_healthy &&
+	return t->started_healthy && !calls_cluster_upstream(t) &&
 	       w->now_us - t->started_us < (int64_t)TOOL_PARTITION_GRACE_MS * 1000 - HEARD_US;
 }
 
@@ -140,6 +160,8 @@ static void check_outcome_unknown(const struct tool_call *t)
 	if (called_tool(t)->read_only)
 		world_fail(w, CHECK_CALL_UNKNOWN,
 		           "read-only call %" PRIu64 " reported an unknown outcome", t->number);
+	if (was_upstream_disrupted(t))
+		return;
 	if (was_fault_free(t))
 		world_fail(w, CHECK_CALL_UNKNOWN,
 		           "call %" PRIu64 " reported an unknown outcome although no node failed",
@@ -160,24 +182,76 @@ static void check_attempts_exhausted(const struct tool_call *t)
 		           t->number);
 }
 
-/* Return true if two executions of the call sent different elicitations and a failover was
- * possible. */
+/* Return true if a failover was possible, and two executions of the call may have carried different
+ * elicitations. A call to an upstream also carries those of the client's other calls. */
 static bool has_diverged(const struct tool_call *t)
 {
 	const unsigned variants =
 	    tools_ledger_entry(t->caller->world, t->number)->elicited_variants;
 
-	return (variants & (variants - 1)) != 0 && !was_fault_free(t);
+	return ((variants & (variants - 1)) != 0 || called_tool(t)->upstream) && !was_fault_free(t);
 }
 
-void check_call_ended(const struct tool_call *t, const char *text, bool is_error)
+/* Check an error that a tool returned, which ends with its call number. */
+static void check_tool_error(const struct tool_call *t, const char *text)
+{
+	struct world *w = t->caller->world;
+	const struct ledger_entry *entry = tools_ledger_entry(w, t->number);
+	const bool failed = strstr(text, TOOL_FAILURE) == text;
+
+	if (strtoull(strrchr(text, ' '), NULL, 10) != t->number || (failed && entry->failures == 0))
+		world_fail(w, CHECK_CALL_RESULT,
+		           "call %" PRIu64 " of %s received error \"%s\", which it did not return",
+		           t->number, entry->name, text);
+	else if (failed)
+		w->stats.calls[SIM_CALL_UPSTREAM_FAILED]++;
+	/* The gateway rejects an elicitation that may be for another client of the same user. */
+	else if (!entry->tool->upstream ||
+	         w->plan.upstreams[entry->upstream].state != PLAN_STATE_USER)
+		check_call_failed(t, text);
+}
+
+/* Only a silent or endless tool times out by itself. Others may wait for input, or for a node. */
+static void check_timed_out(const struct tool_call *t)
+{
+	struct world *w = t->caller->world;
+	const struct tool *tool = called_tool(t);
+
+	w->stats.calls[SIM_CALL_TIMED_OUT]++;
+	if (w->untrusted_clocks || tools_ledger_entry(w, t->number)->requested > 1)
+		return;
+	if (w->now_us - t->started_us < SIM_UPSTREAM_TIMEOUT_US / 100 * 99 ||
+	    (tool->behavior < TOOL_SILENT && tool->elicitations == 0 && was_fault_free(t) &&
+	     !was_upstream_disrupted(t)))
+		world_fail(w, CHECK_CALL_ANSWERED, "call %" PRIu64 " timed out without cause",
+		           t->number);
+}
+
+/* Check an error that the gateway generated for a call. Unless it reports an unknown outcome, the
+ * client may conclude that the call did not run. That holds only for the request's last attempt. */
+static void check_gateway_error(const struct tool_call *t, const char *text)
+{
+	struct world *w = t->caller->world;
+	const bool unknown = strstr(text, "Outcome unknown") != NULL;
+
+	if (!unknown && !called_tool(t)->read_only && !t->resent && t->conn.attempts == 1)
+		tools_report_not_run(w, t->number);
+	w->stats.calls[SIM_CALL_UNKNOWN] += unknown;
+	if (strstr(text, "no response within") != NULL)
+		check_timed_out(t);
+	else if (unknown)
+		check_outcome_unknown(t);
+	else if (was_upstream_disrupted(t))
+		w->stats.calls[SIM_CALL_FAILED]++;
+	else
+		check_call_failed(t, text);
+}
+
+void check_call_ended(const struct tool_call *t, const char *text, const json_t *result)
 {
 	struct sim_stats *stats = &t->caller->world->stats;
 
-	if (strncmp(text, "Outcome unknown", 15) == 0) {
-		stats->calls[SIM_CALL_UNKNOWN]++;
-		check_outcome_unknown(t);
-	} else if (strstr(text, "its result is unavailable") != NULL) {
+	if (strstr(text, "its result is unavailable") != NULL) {
 		stats->calls[SIM_CALL_UNAVAILABLE]++;
 		check_result_unavailable(t);
 	} else if (strstr(text, "failed after 3 attempts") != NULL) {
@@ -185,14 +259,13 @@ void check_call_ended(const struct tool_call *t, const char *text, bool is_error
 		check_attempts_exhausted(t);
 	} else if (strstr(text, "requested different input") != NULL && has_diverged(t)) {
 		stats->calls[SIM_CALL_DIVERGED]++;
-	} else if (strcmp(text, TOOL_FAILURE) == 0 &&
-	           tools_ledger_entry(t->caller->world, t->number)->failures > 0) {
-		stats->calls[SIM_CALL_UPSTREAM_FAILED]++;
-	} else if (!is_error) {
-		stats->calls[SIM_CALL_ANSWERED]++;
-		check_success(t, text);
+	} else if (strstr(text, TOOL_FAILURE) == text || strstr(text, TOOL_NO_INPUT) == text) {
+		check_tool_error(t, text);
+	} else if (result == NULL || json_is_true(json_object_get(result, "isError"))) {
+		check_gateway_error(t, text);
 	} else {
-		check_call_failed(t, text);
+		stats->calls[SIM_CALL_ANSWERED]++;
+		check_success(t, text, result);
 	}
 }
 
@@ -251,11 +324,38 @@ void check_call_not_stuck(const struct tool_call *t)
 	if (t->side_post_failed ||
 	    (!sim_http_is_idle(&t->side_conn) && sim_http_serving_node(&t->side_conn) == NULL))
 		return;
-	if (n != NULL && called_tool(t)->read_only && t->conn.last_activity_us < since_us &&
-	    all_served_since(w, since_us))
+	if (n != NULL && called_tool(t)->read_only && called_tool(t)->behavior != TOOL_SLOW &&
+	    t->conn.last_activity_us < since_us && all_served_since(w, since_us))
 		world_fail(w, CHECK_CALL_ANSWERED,
 		           "the client of call %" PRIu64 " has received no data from %s for %d ms",
 		           t->number, n->name, CALL_IDLE_MAX_US / 1000);
+}
+
+/* Faults elsewhere in the cluster, even the loss of its quorum, do not stop this clock. It restarts
+ * if the client connects again, so a fault that only closes the connection does not hide a hang. */
+void check_call_deadline(struct tool_call *t)
+{
+	struct world *w = t->caller->world;
+	const bool waiting = t->state == TOOL_CALL_ACTIVE && !t->ended && !t->cancelled &&
+	                     sim_http_is_idle(&t->side_conn);
+	const uint64_t attempt = waiting ? sim_http_live_attempt(&t->conn) : 0;
+	int64_t since_us;
+
+	if (attempt != t->watched_attempt)
+		t->watched_us = w->now_us;
+	t->watched_attempt = attempt;
+	if (attempt == 0)
+		return;
+	since_us = tools_ledger_entry(w, t->number)->active_us;
+	if (since_us < t->watched_us)
+		since_us = t->watched_us;
+	if (w->now_us - since_us >
+	    SIM_UPSTREAM_TIMEOUT_US + TOOL_PARTITION_GRACE_MS * 1000 + DEADLINE_SLACK_US)
+		world_fail(w, CHECK_CALL_DEADLINE,
+		           "%s has kept call %" PRIu64 " of %s open for %" PRId64
+		           " ms without progress",
+		           t->conn.node->name, t->number, tools_ledger_entry(w, t->number)->name,
+		           (w->now_us - since_us) / 1000);
 }
 
 void check_task_not_stuck(const struct tool_call *t)

@@ -77,6 +77,13 @@
 	X(START, "start", "a node cannot start from its own disk")                                 \
 	X(CALL_ONCE, "call-once",                                                                  \
 	  "a mutating MCP call is executed twice, or reports success without being executed")      \
+	X(CALL_NOT_RUN, "call-not-run",                                                            \
+	  "a mutating call is executed although its error neither reports an unknown outcome nor " \
+	  "comes from the tool")                                                                   \
+	X(CALL_RESULT, "call-result", "a call receives a result or error that is not its own")     \
+	X(CALL_DEADLINE, "call-deadline",                                                          \
+	  "a running node keeps a request open for longer than the upstream timeout plus the "     \
+	  "partition grace after the call last made progress")                                     \
 	X(CALL_ANSWERED, "call-answered",                                                          \
 	  "a call fails or hangs for a reason that doc/reference/mcp.md does not permit")          \
 	X(CALL_UNKNOWN, "call-unknown",                                                            \
@@ -87,7 +94,13 @@
 	  "an MCP client receives a message twice, out of order, late, or for another's call")     \
 	X(CALL_RELEASED, "call-released", "a call is freed while its provider still points to it") \
 	X(CALL_MEMORY, "call-memory",                                                              \
-	  "a client's upstream state exists on two nodes, or is lost without notification")        \
+	  "a call uses upstream state that has been replaced; or lost state is not reported, or "  \
+	  "is reported although it was kept")                                                      \
+	X(CALL_ISOLATED, "call-isolated",                                                          \
+	  "an upstream process or session serves two sessions or users that must not share it")    \
+	X(UPSTREAM_SESSION, "upstream-session",                                                    \
+	  "an upstream receives the ID of a request in progress, or a client sees the upstream's " \
+	  "session ID")                                                                            \
 	X(REVOKED, "revoked",                                                                      \
 	  "a revoked key or blocked user is served or keeps a stream, or a valid key is rejected") \
 	X(CALL_SESSION, "call-session",                                                            \
@@ -108,7 +121,9 @@ struct log_prefix;
 struct identity;
 struct node;
 struct op;
+struct sim_http_part;
 struct sim_object_view;
+struct sim_server;
 struct world;
 
 /* Return a checker's name as used in failure messages, such as "one-leader". */
@@ -181,6 +196,11 @@ void check_object_reply(struct node *node, const struct op *reply,
 
 /* Record and verify the outcome of an operation when its client learns it. */
 void check_op_outcome(struct world *w, const struct op *op);
+
+/* Verify that an upstream server may serve the call with this number in the ledger. */
+void check_server_call(struct sim_server *server, uint64_t call);
+/* Verify a part of an HTTP response that reaches an MCP client or its load balancer. */
+void check_response_part(struct world *w, const struct sim_http_part *part);
 
 /* Run the end-of-run checks: all members have served clients, replicas agree, and the client
  * history is linearizable. */

@@ -10,12 +10,15 @@
 #include "mcp/catalog.h"
 #include "sim/environment/loop.h"
 #include "sim/environment/system.h"
+#include "sim/environment/upstreams.h"
 #include "sim/workloads/key_holder.h"
 #include "sim/workloads/tool.h"
+#include "upstream/upstream.h"
 
 struct endpoint {
 	struct uv_loop_s loop;
 	struct catalog *catalog;
+	struct upstream_set *upstreams; /* NULL if the plan has none */
 	struct gateway *mcp;
 	struct frontend *frontend;
 };
@@ -35,6 +38,9 @@ static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, 
 		    (unsigned long long)status.requests, (unsigned long long)status.calls,
 		    (unsigned long long)status.instances, node->drain.finished ? ": drained" : "");
 	}
+	if (page == FRONTEND_PAGE_LOG && len > 0) /* the first byte is the level */
+		world_trace(node->world, node, "note", "%.*s", (int)len - 1,
+		            (const char *)bytes + 1);
 	buf_printf(ret, "%s is %s\n", node->name, cluster_state_name(core_state(node->core)));
 	return 200;
 }
@@ -60,24 +66,26 @@ void endpoint_open(struct node *node)
 	                                 .random = core.random};
 	struct frontend_config config = {.owner = core_origin(node->core),
 	                                 .secret = prng_next(&node->random)};
+	const bool authenticates = plan_has_credentials(&node->world->plan);
 	struct endpoint *e = calloc(1, sizeof *e);
 	enum status st;
 
 	assert(e != NULL);
 	loop_init(&e->loop, node);
 	node->http_loop = &e->loop;
+	e->upstreams = sim_upstreams_open(node);
 	st = catalog_new(&e->catalog);
 	if (st == ST_OK)
 		tools_register(node, e->catalog);
 	if (st == ST_OK)
 		st = gateway_new(
 		    &(struct gateway_config){.catalog = e->catalog,
+		                             .upstreams = e->upstreams,
 		                             .admin_tools = true,
 		                             .partition_grace_ms = TOOL_PARTITION_GRACE_MS,
 		                             .replay_bytes_max = TOOL_REPLAY_BYTES_MAX,
-		                             .api_keys = node->world->plan.keys != 0,
-		                             .token =
-		                                 node->world->plan.keys ? SIM_SHARED_TOKEN : "",
+		                             .api_keys = authenticates,
+		                             .token = authenticates ? SIM_SHARED_TOKEN : "",
 		                             .allowed_hosts = "",
 		                             .secret = "of all nodes"},
 		    &e->mcp);
@@ -98,9 +106,12 @@ static struct endpoint *endpoint_of(const struct node *node)
 void endpoint_on_replica_iteration(struct node *node, int64_t due_us)
 {
 	const struct endpoint *e = endpoint_of(node);
+	enum status reason;
 
-	if (e != NULL)
-		frontend_replica_tick(e->frontend, due_us);
+	if (e == NULL)
+		return;
+	frontend_set_rejecting(e->frontend, core_rejects_requests(node->core, &reason));
+	frontend_replica_tick(e->frontend, due_us);
 }
 
 void endpoint_drain(struct node *node, int64_t timeout_us)
@@ -121,6 +132,7 @@ void endpoint_close(struct node *node)
 	frontend_close(e->frontend);
 	frontend_free(e->frontend);
 	gateway_free(e->mcp);
+	upstream_set_free(e->upstreams);
 	tools_check_released(node);
 	catalog_free(e->catalog);
 	node->http_loop = NULL;

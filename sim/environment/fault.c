@@ -6,6 +6,7 @@
 #include "sim/environment/member.h"
 #include "sim/environment/network.h"
 #include "sim/environment/process.h"
+#include "sim/environment/upstreams.h"
 #include "sim/workloads/connection_flood.h"
 #include "sim/workloads/foreign_node.h"
 #include "sim/workloads/mcp_client.h"
@@ -63,6 +64,7 @@ static bool apply_network_fault(struct world *w, const struct plan_fault *f, int
 		/* a reset is instant, but reconnecting takes time */
 		check_on_transient_fault(&w->nodes[a]);
 		check_on_transient_fault(&w->nodes[b]);
+		callers_on_link_loss(&w->nodes[b]);
 		return true;
 	case FAULT_SLOW:
 		network_slow(w, a, b, delta * f->amount * MS);
@@ -245,7 +247,7 @@ static void jump_clock(struct node *node, int64_t us)
 	clock_stop_for(node, -us);
 	node->clock.wall_offset_ms -= us / MS; /* the wall clock does not jump */
 	check_on_transient_fault(node);
-	callers_on_clock_jump(node);
+	callers_on_link_loss(node);
 	if (!node->paused)
 		process_wake(node);
 }
@@ -349,7 +351,8 @@ void fault_begin(struct world *w, size_t index)
 	world_trace(w, NULL, "fault", "%s %u %u begins (amount %lld)", fault_kind_name(f->kind),
 	            f->a, f->b, (long long)f->amount);
 	w->stats.faults[f->kind]++;
-	if (!apply_network_fault(w, f, 1) && !w->nodes[f->a - 1].is_foreign)
+	if (!apply_network_fault(w, f, 1) && !sim_upstreams_apply_fault(w, f, 1) &&
+	    !w->nodes[f->a - 1].is_foreign)
 		begin_process_fault(&w->nodes[f->a - 1], f);
 	check_on_fault(w);
 	if (f->duration_us > 0)
@@ -423,7 +426,7 @@ void fault_end(struct world *w, size_t index)
 	if (w->healed)
 		return;
 	world_trace(w, NULL, "fault", "%s %u %u ends", fault_kind_name(f->kind), f->a, f->b);
-	if (!apply_network_fault(w, f, -1))
+	if (!apply_network_fault(w, f, -1) && !sim_upstreams_apply_fault(w, f, -1))
 		end_process_fault(&w->nodes[f->a - 1], f);
 }
 
@@ -431,6 +434,7 @@ void fault_heal_all(struct world *w)
 {
 	network_heal(w);
 	sim_http_heal(w);
+	sim_upstreams_heal(w);
 	for (unsigned i = 0; i < w->n; i++) {
 		struct node *node = &w->nodes[i];
 

@@ -70,6 +70,16 @@ static void add_header(struct sim_http_conn *conn, const char *name, const char 
 	buf_bytes(&conn->text, value, strlen(value));
 }
 
+static const char *authorization_of(const struct sim_http_conn *conn,
+                                    const struct sim_http_request *request)
+{
+	if (request->authorization != NULL)
+		return request->authorization;
+	if (conn->authorization != NULL && *conn->authorization != NULL)
+		return *conn->authorization;
+	return conn->world->plan.keys ? "Bearer " SIM_SHARED_TOKEN : NULL;
+}
+
 static void build_request(struct sim_http_conn *conn, const struct sim_http_request *request)
 {
 	static const char path[] = "/mcp";
@@ -82,10 +92,7 @@ static void build_request(struct sim_http_conn *conn, const struct sim_http_requ
 	h->method = request->http_method;
 	h->path = (struct http_text){path, sizeof path - 1};
 	add_header(conn, "Host", "localhost");
-	add_header(conn, "Authorization",
-	           request->authorization == NULL && conn->world->plan.keys
-	               ? "Bearer " SIM_SHARED_TOKEN
-	               : request->authorization);
+	add_header(conn, "Authorization", authorization_of(conn, request));
 	add_header(conn, "Accept", "application/json, text/event-stream");
 	add_header(conn, "Content-Type", request->body == NULL ? NULL : "application/json");
 	add_header(conn, "Mcp-Protocol-Version", request->version);
@@ -95,7 +102,8 @@ static void build_request(struct sim_http_conn *conn, const struct sim_http_requ
 	add_header(conn, "Mcp-Name", request->name);
 	/* As in haproxy.cfg, add a key that lets the cluster recognize a retried request. */
 	(void)snprintf(key, sizeof key, "%016" PRIx64, prng_next(&conn->world->http->random));
-	add_header(conn, "Idempotency-Key", conn->balancer == BALANCER_RETRIES ? key : NULL);
+	add_header(conn, "Idempotency-Key",
+	           request->key == NULL && conn->balancer == BALANCER_RETRIES ? key : request->key);
 	conn->request.body_len = request->body == NULL ? 0 : strlen(request->body);
 	buf_bytes(&conn->text, request->body, conn->request.body_len);
 	assert(buf_status(&conn->text) == ST_OK);
@@ -280,6 +288,16 @@ const struct node *sim_http_serving_node(const struct sim_http_conn *conn)
 	return n != NULL && is_connected_to(conn, n) && is_ready(n) ? n : NULL;
 }
 
+uint64_t sim_http_live_attempt(const struct sim_http_conn *conn)
+{
+	const struct node *n = conn->node;
+
+	return n != NULL && is_connected_to(conn, n) && accepts_connections(n) && !n->paused &&
+	               !process_is_stalled(n)
+	           ? conn->id
+	           : 0;
+}
+
 /* --- Server side ----------------------------------------------------------------------------- */
 
 const struct http_request *sim_http_get_request(const struct world *w, uint64_t connection)
@@ -411,6 +429,7 @@ void sim_http_deliver(struct world *w, uint64_t connection, bool to_node)
 		return; /* the part scheduled for this time was dropped */
 	queue_remove(front);
 	world_hash_event(w, 430 + p->type, connection, p->len << 16 | p->code);
+	check_response_part(w, p);
 	if (should_retry(conn, p)) {
 		dispatch_request(conn);
 	} else {

@@ -53,6 +53,7 @@ struct sim_http_request {
 	const char *method;        /* Mcp-Method */
 	const char *name;          /* Mcp-Name */
 	const char *authorization; /* if NULL, the shared token is sent in runs that need it */
+	const char *key;           /* Idempotency-Key; if NULL, a retrying load balancer adds one */
 	const char *body;          /* NULL if there is no body */
 };
 
@@ -64,6 +65,7 @@ struct sim_http_conn {
 	void (*on_part)(struct sim_http_conn *conn, const struct sim_http_part *part);
 	struct world *world;
 	enum balancer balancer;
+	const char *const *authorization; /* if not NULL, points to the default for its requests */
 
 	int64_t last_activity_us; /* time of the last request or received part */
 	int64_t unread_us; /* last time a request was lost before any node had read it, or 0 */
@@ -97,6 +99,9 @@ bool sim_http_is_idle(const struct sim_http_conn *conn);
 /* Return the node handling the connection's request, or NULL if that process has exited or is
  * stalled, unreachable or not ready. */
 const struct node *sim_http_serving_node(const struct sim_http_conn *conn);
+/* Return an ID of the connection's current attempt, or 0 if the client cannot hear from its node:
+ * that process has exited, or is stalled or unreachable. The node need not have a quorum. */
+uint64_t sim_http_live_attempt(const struct sim_http_conn *conn);
 
 /* Return the request on a connection, for use by a node's HTTP thread, or NULL if the connection
  * has closed. */

@@ -6,6 +6,7 @@
 #include "http/io/server.h"
 #include "os/loop_thread.h"
 #include "os/timer_queue.h"
+#include "sim/environment/delivery.h"
 #include "sim/environment/http.h"
 #include "sim/environment/process.h"
 
@@ -16,6 +17,7 @@ void loop_init(struct uv_loop_s *loop, struct node *node)
 	loop->node = node;
 	loop->due_us = INT64_MAX;
 	queue_init(&loop->timer_queues);
+	queue_init(&loop->deliveries);
 }
 
 static void schedule_at(struct uv_loop_s *loop, int64_t at_us)
@@ -30,7 +32,7 @@ static void schedule_at(struct uv_loop_s *loop, int64_t at_us)
 	world_schedule(w, at_us, EVENT_HTTP_LOOP, loop->node->index, 0);
 }
 
-static void schedule_soon(struct uv_loop_s *loop)
+void loop_wake(struct uv_loop_s *loop)
 {
 	schedule_at(loop, loop->node->world->now_us + WAKEUP_DELAY_US);
 }
@@ -58,14 +60,14 @@ enum status loop_thread_start(struct uv_loop_s *loop, const struct loop_thread_o
 	mailbox_init(&t->in);
 	mailbox_init(&t->out);
 	loop->thread = *ret = t;
-	schedule_soon(loop);
+	loop_wake(loop);
 	return ops->open(ops->arg, loop);
 }
 
 void loop_thread_send(struct loop_thread *t, struct mailbox_message *msg)
 {
 	(void)mailbox_push(&t->in, msg);
-	schedule_soon(t->loop);
+	loop_wake(t->loop);
 }
 
 void loop_thread_send_to_parent(struct loop_thread *t, struct mailbox_message *msg)
@@ -116,6 +118,7 @@ bool loop_thread_stop(struct loop_thread *t)
 	free_messages(mailbox_drain(&t->in));
 	free_messages(mailbox_drain(&t->out));
 	free_messages(t->out_backlog);
+	delivery_drop_all(&t->loop->deliveries);
 	t->loop->thread = NULL;
 	free(t);
 	return true;
@@ -174,7 +177,8 @@ void timer_queue_cancel(struct timer_queue_entry *entry)
 
 void timer_queue_close(struct timer_queue *timers)
 {
-	queue_remove(&timers->link);
+	if (timers != NULL)
+		queue_remove(&timers->link);
 	free(timers);
 }
 
@@ -233,7 +237,7 @@ void loop_post_conn_event(struct node *node, uint64_t connection, bool closed)
 	event->connection = connection;
 	event->closed = closed;
 	queue_push(&node->http_loop->http->inbox, &event->link);
-	schedule_soon(node->http_loop);
+	loop_wake(node->http_loop);
 }
 
 static void handle_request(struct http_server *s, uint64_t connection, const struct http_request *q)
@@ -394,8 +398,9 @@ void loop_run(struct node *node)
 		return;
 	}
 	if (process_messages(loop->thread))
-		schedule_soon(loop);
+		loop_wake(loop);
 	process_conn_events(loop->http);
+	delivery_run_all(&loop->deliveries);
 	QUEUE_EACH (pos, after, &loop->timer_queues)
 		run_expired_timers(CONTAINER_OF(pos, struct timer_queue, link));
 	run_tick(loop->thread);
@@ -407,5 +412,5 @@ void loop_resume(struct node *node)
 	if (node->http_loop == NULL)
 		return;
 	node->http_loop->due_us = INT64_MAX;
-	schedule_soon(node->http_loop);
+	loop_wake(node->http_loop);
 }

@@ -14,6 +14,7 @@ struct uv_loop_s {
 	struct loop_thread *thread; /* simulated thread that runs the loop */
 	struct http_server *http;   /* HTTP server on this loop */
 	struct queue timer_queues;  /* list of struct timer_queue */
+	struct queue deliveries;    /* input from upstreams; see delivery.h */
 	int64_t due_us; /* simulation time of the next iteration, or INT64_MAX if none */
 };
 
@@ -22,6 +23,8 @@ void loop_init(struct uv_loop_s *loop, struct node *node);
 /* Handle EVENT_HTTP_LOOP: run one iteration of the node's HTTP loop, unless it has been rescheduled
  * or the process is paused. */
 void loop_run(struct node *node);
+/* Schedule an iteration of the loop, which has new input. */
+void loop_wake(struct uv_loop_s *loop);
 /* Reschedule the node's HTTP loop when its process resumes after a pause. */
 void loop_resume(struct node *node);
 /* Queue a connection event for the node's HTTP server and wake its loop. The event is a disconnect

@@ -49,6 +49,7 @@ struct key_holder {
 	enum key_state state;
 	bool block; /* block the user instead of revoking the key */
 	char key[API_KEY_SIZE];
+	char authorization[sizeof "Bearer " + API_KEY_SIZE];
 	char id[API_KEY_ID_SIZE]; /* also the name of the user */
 	char session[64];         /* empty until initialize succeeds */
 	struct state_write write;
@@ -67,6 +68,7 @@ struct key_holders {
 	uint64_t late_calls[LATE_CALLS_KEPT]; /* ring of mutating calls that must never start */
 	size_t n_late_calls;
 	struct key_holder list[HOLDERS];
+	struct key_holder users[SIM_USERS];
 };
 
 /* Lease reads are linearizable only while the clocks keep their bound. */
@@ -84,10 +86,7 @@ static bool reads_are_linearizable(const struct world *w)
 static void send_with_key(struct key_holder *h, struct sim_http_conn *conn,
                           struct sim_http_request *request)
 {
-	char authorization[sizeof "Bearer " + API_KEY_SIZE];
-
-	(void)snprintf(authorization, sizeof authorization, "Bearer %s", h->key);
-	request->authorization = authorization;
+	request->authorization = h->authorization;
 	sim_http_send(conn, request);
 }
 
@@ -100,10 +99,13 @@ static void append_call_params(const struct key_probe *p, const char *name, stru
 
 	while (strcmp(tool->name, name) != 0)
 		tool++;
-	call = tools_new_call(w, tool);
+	if (tool->upstream && w->plan.n_upstreams == 0)
+		tool = tools_all; /* it is read-only and fast as well */
+	call = tools_new_call(w, tool, 0, 0);
 	if (p->late && !tool->read_only)
 		all->late_calls[all->n_late_calls++ % LATE_CALLS_KEPT] = call;
-	buf_printf(body, "\"name\":\"%s\",\"arguments\":{\"call\":%" PRIu64 "},", name, call);
+	buf_printf(body, "\"name\":\"%s\",\"arguments\":{\"call\":%" PRIu64 "},",
+	           tools_ledger_entry(w, call)->name, call);
 }
 
 static void send_probe(struct key_probe *p)
@@ -124,7 +126,7 @@ static void send_probe(struct key_probe *p)
 	    .version = mcp_version_name(sessionless ? MCP_2026_07_28 : MCP_2025_11_25),
 	    .session = p->kind < PROBE_LIST ? NULL : h->session,
 	    .method = kinds[p->kind].method,
-	    .name = kinds[p->kind].tool};
+	    .name = sessionless ? kinds[p->kind].tool : NULL};
 	struct buf body;
 
 	buf_init(&body, BODY_MAX);
@@ -132,8 +134,8 @@ static void send_probe(struct key_probe *p)
 		buf_printf(&body,
 		           "{\"jsonrpc\":\"2.0\",\"id\":%" PRIu64 ",\"method\":\"%s\",\"params\":{",
 		           h->world->key_holders->next_id++, request.method);
-		if (request.name != NULL)
-			append_call_params(p, request.name, &body);
+		if (kinds[p->kind].tool != NULL)
+			append_call_params(p, kinds[p->kind].tool, &body);
 		buf_printf(
 		    &body,
 		    sessionless
@@ -224,7 +226,8 @@ static void on_written(struct state_write *write, enum status st, const struct s
 	} else if (result == RESULT_OK) {
 		h->state = KEY_VALID;
 		h->revoke_us = h->world->now_us + prng_range(&all->random, 0, USE_MAX_US);
-		start_probe(&h->probes[0]);
+		if (h->probes[0].holder != NULL) /* the SIM_USERS have no probes */
+			start_probe(&h->probes[0]);
 	}
 	h->writer = NULL;
 }
@@ -255,6 +258,7 @@ static void create_key(struct key_holder *h)
 	for (size_t i = 0; i < API_KEY_RANDOM_WORDS; i++)
 		words[i] = prng_next(random);
 	api_key_format(words, h->key, h->id);
+	(void)snprintf(h->authorization, sizeof h->authorization, "Bearer %s", h->key);
 	h->session[0] = '\0';
 	h->block = world_chance(random, 33);
 	write_entry(
@@ -347,6 +351,10 @@ void key_holders_tick(struct world *w)
 
 	for (unsigned i = 0; w->plan.keys && i < HOLDERS; i++)
 		run_holder(&all->list[i]);
+	for (unsigned i = 0; plan_has_state(&w->plan, PLAN_STATE_USER) && i < SIM_USERS; i++) {
+		if (all->users[i].state == KEY_NONE && all->users[i].writer == NULL)
+			start_write(&all->users[i]);
+	}
 	for (size_t i = 0; i < all->n_late_calls && i < LATE_CALLS_KEPT; i++) {
 		if (tools_ledger_entry(w, all->late_calls[i])->runs > 0 &&
 		    reads_are_linearizable(w))
@@ -356,12 +364,21 @@ void key_holders_tick(struct world *w)
 	}
 }
 
+const char *key_holders_authorization(const struct world *w, unsigned user)
+{
+	const struct key_holder *h = &w->key_holders->users[user];
+
+	return h->state == KEY_VALID ? h->authorization : NULL;
+}
+
 struct key_holders *key_holders_new(struct world *w)
 {
 	struct key_holders *all = calloc(1, sizeof *all);
 
 	assert(all != NULL);
 	all->random = world_derive_prng(w->plan.seed, 61);
+	for (unsigned i = 0; i < SIM_USERS; i++)
+		all->users[i].world = w;
 	for (unsigned i = 0; i < HOLDERS; i++) {
 		struct key_holder *h = &all->list[i];
 

@@ -11,6 +11,12 @@
 /* The shared token, which the other MCP clients send in runs with API keys. */
 #define SIM_SHARED_TOKEN "token-of-the-simulated-clients"
 
+/* Users whose keys are never revoked. They exist if an upstream has "state": "user". */
+enum { SIM_USERS = 2 };
+
+/* Return the Authorization header of one of the SIM_USERS, or NULL until its key is valid. */
+const char *key_holders_authorization(const struct world *w, unsigned user);
+
 /* Create the key holders of a run. They are idle unless the plan enables keys. */
 struct key_holders *key_holders_new(struct world *w);
 

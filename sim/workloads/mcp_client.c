@@ -8,6 +8,7 @@
 #include "sim/checkers/check.h"
 #include "sim/checkers/internal.h"
 #include "sim/environment/member.h"
+#include "sim/workloads/key_holder.h"
 
 enum {
 	START_MIN_US = 500000, /* early enough to overlap with cluster bootstrap */
@@ -104,6 +105,8 @@ static void on_initialize_response(struct caller *c, const struct sim_http_part 
 	}
 	(void)snprintf(c->session, sizeof c->session, "%s", p->session);
 	world_trace(c->world, NULL, "session", "c%u: %s", c->index + 1, c->session);
+	c->session_number = ++c->world->mcp_clients->sessions;
+	memset(c->servers, 0, sizeof c->servers);
 	begin_calls(c);
 	if (mcp_supports_priming(c->version))
 		caller_stream_start(&c->stream);
@@ -162,7 +165,10 @@ static void on_session_timer(struct caller *c)
 {
 	if (!sim_http_is_idle(&c->conn))
 		return;
-	if (c->probes_left > 0) {
+	c->authorization = key_holders_authorization(c->world, c->index % SIM_USERS);
+	if (c->authorization == NULL && plan_has_state(&c->world->plan, PLAN_STATE_USER)) {
+		set_session_timer(c, RETRY_US);
+	} else if (c->probes_left > 0) {
 		send_probe(c);
 	} else if (c->version == MCP_2026_07_28) {
 		if (c->calls_left == 0)
@@ -256,7 +262,7 @@ void callers_sample_availability(struct world *w)
 		w->mcp_clients->outage_us = w->now_us;
 }
 
-void callers_on_clock_jump(struct node *node)
+void callers_on_link_loss(struct node *node)
 {
 	struct world *w = node->world;
 
@@ -273,6 +279,19 @@ void callers_tick(struct world *w)
 		for (unsigned k = 0; k < CALLER_CONCURRENCY; k++)
 			tool_call_tick(&all->list[i].calls[k]);
 	}
+}
+
+bool callers_are_waiting(const struct world *w)
+{
+	for (unsigned i = 0; i < w->mcp_clients->n; i++) {
+		for (unsigned k = 0; k < CALLER_CONCURRENCY; k++) {
+			const struct tool_call *t = &w->mcp_clients->list[i].calls[k];
+
+			if (t->state != TOOL_CALL_IDLE && t->started_us < w->healed_us)
+				return true;
+		}
+	}
+	return false;
 }
 
 void callers_start(struct world *w)
@@ -311,8 +330,10 @@ struct callers *callers_new(struct world *w)
 		c->world = w;
 		c->version = choose_version(&all->random);
 		c->balancer = (enum balancer)(prng_next(&all->random) % BALANCERS);
-		c->conn = (struct sim_http_conn){
-		    .on_part = on_session_response, .world = w, .balancer = c->balancer};
+		c->conn = (struct sim_http_conn){.on_part = on_session_response,
+		                                 .world = w,
+		                                 .balancer = c->balancer,
+		                                 .authorization = &c->authorization};
 		caller_stream_init(&c->stream, c);
 		for (unsigned k = 0; k < CALLER_CONCURRENCY; k++)
 			tool_call_init(&c->calls[k], c);

@@ -4,7 +4,7 @@
  * an SSE stream, after the server's retry delay and only if its events have IDs. After two
  * consecutive rejections, or without event IDs, they wait until the request times out. A POST is
  * never retried. Some clients reconnect late, and some restart their JSON-RPC IDs within an
- * existing session. */
+ * existing session. From `mcp` level 4 on, some resend a mutating call with its Idempotency-Key. */
 #ifndef SIM_WORKLOADS_MCP_CLIENT_H
 #define SIM_WORKLOADS_MCP_CLIENT_H
 
@@ -71,16 +71,22 @@ struct tool_call {
 	int64_t timeout_base_us;    /* start time plus any time the client spent offline */
 	int64_t last_input_us;      /* time of the latest elicitation, or else the start time */
 	int64_t ended_us;           /* when the final response arrived */
-	uint64_t state_generation;  /* newest tool state the client had seen at the start */
+	uint64_t previous_server;   /* caller.servers for its upstream at the start */
+	char key[24];               /* Idempotency-Key, or empty if the client sends none */
+	bool resent;                /* the request has been sent again with that key */
+	uint64_t watched_attempt;   /* sim_http_live_attempt() at the last tick */
+	int64_t watched_us;         /* since when it has had that value */
 	bool resuming;              /* the current request is a GET that resumes the stream */
 	bool streaming;             /* the response is an SSE stream */
 	bool ended;                 /* the final response has arrived */
 	bool side_post_failed;      /* a POST on side_conn was not accepted */
 	bool cancelled;             /* the client canceled the call */
 	bool input_ready;           /* 2026-07-28: an input response is ready for the task */
+	char input_name[32];        /* 2026-07-28: name of the last input request */
 	const char *failure_reason; /* NULL unless the client gave up */
 	unsigned rejections;        /* consecutive failed attempts to resume */
 	unsigned elicitations;      /* number of elicitations received */
+	uint64_t elicited_by;       /* number of the call that sent the last one */
 	unsigned variant; /* variant of the last elicitation; see tools_expected_input() */
 	double progress;  /* latest progress value received */
 	int64_t retry_us;
@@ -102,8 +108,10 @@ struct caller {
 	unsigned probes_left;           /* pings still to send to verify the deletion */
 	uint64_t timers[CALLER_TIMERS]; /* current generation; older timer events are ignored */
 	uint64_t next_id;               /* next JSON-RPC request ID */
-	uint64_t state_generation;      /* newest tool state this client has seen */
-	unsigned calls_left;            /* calls still to make in this session */
+	const char *authorization;      /* of its user; NULL if it has none */
+	uint64_t session_number;        /* identifies the session in the run */
+	uint64_t servers[SIM_UPSTREAMS_MAX]; /* the servers of the session's last results, or 0 */
+	unsigned calls_left;                 /* calls still to make in this session */
 	struct tool_call calls[CALLER_CONCURRENCY];
 };
 
@@ -113,6 +121,7 @@ struct callers {
 	struct prng random;
 	struct caller list[CALLERS_MAX];
 	unsigned n;
+	uint64_t sessions;                  /* number of sessions created */
 	int64_t outage_us;                  /* last time there was no stable, reachable quorum */
 	int64_t isolated_us[SIM_NODES_MAX]; /* last time each node was outside the majority */
 	int64_t drain_expired_us; /* last time a draining node gave up waiting for its calls */
@@ -135,12 +144,14 @@ void callers_on_timer(struct world *w, uint64_t timer_id, uint64_t generation);
 /* Record whether the cluster has a stable quorum and whether all nodes are serving. Called on every
  * tick and also when a fault begins, because it may end before the next tick. */
 void callers_sample_availability(struct world *w);
-/* Record that a node's clock jumped forward. Its lease and all its peers time out at once, as after
- * a pause, so it does not count toward a stable quorum until it has reconnected. */
-void callers_on_clock_jump(struct node *node);
+/* Record that a node has lost links in an instant, through a reset or because its clock jumped
+ * forward. It does not count toward a stable quorum until it has reconnected. */
+void callers_on_link_loss(struct node *node);
 
 /* Sample the cluster's availability and check all tool calls for timeouts. Called periodically. */
 void callers_tick(struct world *w);
+/* Return whether a client still waits for the response to a call from the fault phase. */
+bool callers_are_waiting(const struct world *w);
 /* Fail the run if a connected MCP client is missing an overdue event on its session's GET
  * stream. */
 void callers_check(struct world *w);
@@ -222,8 +233,13 @@ void modern_call_continue(struct tool_call *t);
 /* Checkers (checkers/call.c) */
 
 /* Fail the run if a call's final response is inconsistent with what the tool actually did. `text`
- * is the result text or, if is_error, the JSON-RPC error message. */
-void check_call_ended(const struct tool_call *t, const char *text, bool is_error);
+ * is the text of `result` or, if that is NULL, the JSON-RPC error message. */
+void check_call_ended(const struct tool_call *t, const char *text, const json_t *result);
+/* Fail the run if a node has kept the call's request open for too long. Call on every tick. */
+void check_call_deadline(struct tool_call *t);
+/* Fail the run if an upstream's result comes from stale state or misreports lost state. */
+void check_upstream_result(const struct tool_call *t, const json_t *result);
+/* Fail the run if the client had to give up on a call that should have been answered. */
 void check_call_failed(const struct tool_call *t, const char *reason);
 /* Fail the run if a read-only call has received nothing for too long, although its client is
  * connected and the cluster is healthy. */

@@ -118,7 +118,7 @@ static void on_stream_response(struct sim_http_conn *conn, const struct sim_http
 			memcpy(stream->last_event_id, event.id, sizeof stream->last_event_id);
 		if (event.retry_ms >= 0)
 			stream->retry_us = event.retry_ms * 1000;
-		if (event.data != NULL)
+		if (event.data != NULL && strstr(event.data, "list_changed") == NULL)
 			on_notification(stream, event.data);
 	} else {
 		on_disconnect(stream, p);
@@ -178,6 +178,8 @@ void caller_stream_init(struct caller_stream *stream, struct caller *c)
 {
 	stream->caller = c;
 	stream->stopped = true;
-	stream->conn = (struct sim_http_conn){
-	    .on_part = on_stream_response, .world = c->world, .balancer = c->balancer};
+	stream->conn = (struct sim_http_conn){.on_part = on_stream_response,
+	                                      .world = c->world,
+	                                      .balancer = c->balancer,
+	                                      .authorization = &c->authorization};
 }

@@ -6,10 +6,11 @@
 #include <string.h>
 
 #include "mcp/catalog.h"
+#include "mcp/client/client.h"
 #include "mcp/jsonrpc.h"
 #include "sim/checkers/check.h"
 #include "sim/environment/process.h"
-#include "sim/workloads/tool_state.h"
+#include "sim/environment/upstreams.h"
 
 enum {
 	CALLS_MAX = 1 << 15, /* calls per simulation run */
@@ -41,6 +42,12 @@ const struct tool tools_all[] = {
     {"sample", true, 5, 300000, 0, NULL, false, false, TOOL_VARIES},
     {"charge", false, 3, 60000, 0, "optional", false, false, TOOL_FAILS},
     {"submit", false, 3, 60000, 0, NULL, false, true, TOOL_FAILS},
+    {"import", false, 12, 1000000, 0, NULL, false, true, TOOL_SLOW},
+    {"deploy", false, 8, 1000000, 1, NULL, false, true, TOOL_SLOW},
+    {"crawl", true, 8, 1000000, 0, NULL, false, true, TOOL_SLOW},
+    {"build", false, 2, 2000000, 0, NULL, false, true, TOOL_SILENT},
+    {"ponder", true, 2, 2000000, 0, NULL, false, true, TOOL_SILENT},
+    {"watch", false, 1, 1000000, 0, NULL, false, true, TOOL_ENDLESS},
     {.name = NULL},
 };
 
@@ -48,16 +55,17 @@ const struct tool tools_all[] = {
 struct tool_run {
 	struct queue link;
 	uint64_t id;
-	struct node *node;
-	struct call *call;         /* NULL once the call is canceled */
-	uint64_t number;           /* call number in the ledger */
-	unsigned variant;          /* see tools_expected_input() */
-	unsigned steps;            /* total number of steps */
-	unsigned done;             /* steps completed */
-	unsigned elicitations;     /* elicitations sent */
-	bool awaiting_input;       /* the latest elicitation has no response yet */
-	bool effect_applied;       /* the side effect has been performed */
-	uint64_t state_generation; /* tool state in use, or 0 if stateless */
+	struct node *node;              /* NULL for a tool of an upstream */
+	const struct tool_run_ops *ops; /* NULL once the run is canceled */
+	void *arg;
+	int64_t started_us;
+	uint64_t number;       /* call number in the ledger */
+	unsigned variant;      /* see tools_expected_input() */
+	unsigned steps;        /* total number of steps */
+	unsigned done;         /* steps completed */
+	unsigned elicitations; /* elicitations sent */
+	bool awaiting_input;   /* the latest elicitation has no response yet */
+	bool effect_applied;   /* the side effect has been performed */
 };
 
 struct tool_provider {
@@ -70,35 +78,49 @@ struct tools {
 	struct queue runs;
 	uint64_t last_run_id;
 	struct ledger_entry ledger[CALLS_MAX];
-	uint64_t n;                                       /* number of ledger entries */
-	struct tool_provider providers[SIM_NODES_MAX][2]; /* per node: stateless, stateful */
+	uint64_t n; /* number of ledger entries */
+	struct tool_provider providers[SIM_NODES_MAX];
 };
 
 static unsigned plan_level(const struct tool *tool)
 {
 	if (tool->behavior != TOOL_DETERMINISTIC)
-		return 3;
-	return tool->stateful ? 2 : 1;
+		return tool->behavior >= TOOL_SLOW ? 4 : 3;
+	return tool->upstream ? 2 : 1;
 }
 
-unsigned tools_enabled(const struct world *w)
+unsigned tools_up_to_level(unsigned level)
 {
 	unsigned n = 1;
 
-	while (tools_all[n].name != NULL && plan_level(&tools_all[n]) <= w->plan.mcp)
+	while (tools_all[n].name != NULL && plan_level(&tools_all[n]) <= level)
 		n++;
 	return n;
 }
 
+json_t *tools_definition(const struct tool *tool)
+{
+	return json_pack("{s:s, s:{s:s}, s:{s:b}, s:{s:s}}", "name", tool->name, "inputSchema",
+	                 "type", "object", "annotations", "readOnlyHint", tool->read_only,
+	                 "execution", "taskSupport",
+	                 tool->task_support == NULL ? "forbidden" : tool->task_support);
+}
+
 /* --- Ledger ---------------------------------------------------------------------------------- */
 
-uint64_t tools_new_call(struct world *w, const struct tool *tool)
+uint64_t tools_new_call(struct world *w, const struct tool *tool, unsigned upstream, uint64_t owner)
 {
 	struct tools *t = w->tools;
+	struct ledger_entry *entry = &t->ledger[t->n];
 
 	assert(t->n < CALLS_MAX);
-	t->ledger[t->n++] = (struct ledger_entry){.tool = tool, .requested = 1};
-	return t->n;
+	*entry = (struct ledger_entry){
+	    .tool = tool, .upstream = upstream, .owner = owner, .requested = 1};
+	if (tool->upstream)
+		(void)snprintf(entry->name, sizeof entry->name, "u%u_%s", upstream + 1, tool->name);
+	else
+		(void)snprintf(entry->name, sizeof entry->name, "%s", tool->name);
+	return ++t->n;
 }
 
 static struct ledger_entry *ledger_at(const struct world *w, uint64_t call)
@@ -110,6 +132,31 @@ static struct ledger_entry *ledger_at(const struct world *w, uint64_t call)
 void tools_repeat_call(struct world *w, uint64_t call)
 {
 	ledger_at(w, call)->requested++;
+}
+
+/* Starting a mutating tool too often violates at-most-once dispatch, even if the first run has had
+ * no effect yet. */
+static void check_runs(struct world *w, uint64_t call)
+{
+	const struct ledger_entry *entry = ledger_at(w, call);
+
+	if (entry->tool->read_only)
+		return;
+	if (entry->runs > entry->requested)
+		world_fail(w, CHECK_CALL_ONCE,
+		           "mutating tool %s was started %u times for call %" PRIu64, entry->name,
+		           entry->runs, call);
+	if (entry->runs + entry->not_run > entry->requested)
+		world_fail(w, CHECK_CALL_NOT_RUN,
+		           "call %" PRIu64 " of %s was started, but is reported as not run", call,
+		           entry->name);
+}
+
+void tools_report_not_run(struct world *w, uint64_t call)
+{
+	w->stats.calls[SIM_CALL_NOT_RUN]++;
+	ledger_at(w, call)->not_run++;
+	check_runs(w, call);
 }
 
 const struct ledger_entry *tools_ledger_entry(const struct world *w, uint64_t call)
@@ -170,7 +217,7 @@ static void apply_effect(struct world *w, struct tool_run *run)
 	run->effect_applied = true;
 	entry->effects++;
 	world_trace(w, run->node, "effect", "%s %" PRIu64 "%s", entry->tool->name, run->number,
-	            run->call == NULL ? ", after cancellation" : "");
+	            run->ops == NULL ? ", after cancellation" : "");
 	if (entry->effects > entry->requested)
 		world_fail(w, CHECK_CALL_ONCE,
 		           "%s performed its side effect %u times for call %" PRIu64,
@@ -193,59 +240,55 @@ static void schedule_step(struct world *w, const struct tool_run *run)
 	               EVENT_TOOL, run->id, 0);
 }
 
+static void fail_run(struct tool_run *run, const char *message)
+{
+	const struct tool_run ended = *run;
+	char text[TOOL_TEXT_MAX];
+
+	(void)snprintf(text, sizeof text, "%s%" PRIu64, message, run->number);
+	run_free(run);
+	ended.ops->on_error(ended.arg, text);
+}
+
 static void finish_run(struct world *w, struct tool_run *run)
 {
-	struct call *call = run->call;
+	const struct tool_run ended = *run;
 	struct ledger_entry *entry = ledger_at(w, run->number);
-	const int padding = tools_result_is_large(run->number) ? TOOL_REPLAY_BYTES_MAX : 0;
 	char text[TOOL_TEXT_MAX];
-	struct buf result;
 
 	if (entry->tool->behavior == TOOL_FAILS && world_chance(&w->tools->random, FAIL_PERCENT)) {
 		entry->failures++;
-		run_free(run);
-		call_fail(call, RPC_INTERNAL_ERROR, TOOL_FAILURE);
+		fail_run(run, TOOL_FAILURE);
 		return;
 	}
 	result_text(w, run->number, run->variant, text);
 	entry->completed_variants |= 1U << run->variant;
-	if (entry->state_generation < run->state_generation)
-		entry->state_generation = run->state_generation;
 	run_free(run);
-	buf_init(&result, 4096);
-	buf_printf(&result, "{\"content\":[{\"type\":\"text\",\"text\":\"%s\"}]%*s}", text, padding,
-	           "");
-	call_complete(call, buf_view(&result));
-	buf_close(&result);
+	ended.ops->on_result(ended.arg, text,
+	                     tools_result_is_large(ended.number) ? TOOL_REPLAY_BYTES_MAX : 0);
 }
 
-static void on_input_response(struct call *c, json_t *responses)
+void tools_provide_input(struct world *w, struct tool_run *run, const json_t *response)
 {
-	struct tool_run *run = c->provider_data;
-	struct world *w = run->node->world;
-	json_t *response = payload_decode(json_object_get(responses, "question"), NULL);
 	const json_t *value = json_object_get(json_object_get(response, "content"), "value");
-	const bool answered = value != NULL;
-	const json_int_t input = json_integer_value(value);
 
-	json_decref(response);
 	run->awaiting_input = false;
-	if (input ==
+	ledger_at(w, run->number)->active_us = w->now_us;
+	if (json_integer_value(value) ==
 	    (json_int_t)tools_expected_input(run->number, run->elicitations, run->variant)) {
 		schedule_step(w, run);
 		return;
 	}
-	if (answered)
+	if (value != NULL)
 		world_fail(w, CHECK_CALL_STREAM,
 		           "call %" PRIu64 " received the response to a different elicitation",
 		           run->number);
-	/* There is no response: the cluster could not store the elicitation, or the client
-	 * disconnected. */
-	run_free(run);
-	call_fail(c, -1, "no answer");
+	/* There is no response: the cluster could not store the elicitation or tell whose it is, or
+	 * the client disconnected. */
+	fail_run(run, TOOL_NO_INPUT);
 }
 
-static void send_elicitation(struct tool_run *run)
+static void send_elicitation(struct world *w, struct tool_run *run)
 {
 	json_t *params = json_pack("{s:s, s:I, s:i, s:{s:s, s:{s:{s:s}}}}", "message",
 	                           "which number?", "call", (json_int_t)run->number, "question",
@@ -254,13 +297,10 @@ static void send_elicitation(struct tool_run *run)
 
 	if (run->variant != 0)
 		(void)json_object_set_new(params, "variant", json_integer(run->variant));
-	ledger_at(run->node->world, run->number)->elicited_variants |= 1U << run->variant;
+	ledger_at(w, run->number)->elicited_variants |= 1U << run->variant;
 	run->elicitations++;
 	run->awaiting_input = true;
-	call_request_input(run->call,
-	                   json_pack("{s:{s:s, s:o}}", "question", "method", "elicitation/create",
-	                             "params", params),
-	                   on_input_response);
+	run->ops->on_elicitation(run->arg, params);
 }
 
 static struct tool_run *find_run(const struct tools *t, uint64_t id)
@@ -277,17 +317,21 @@ static struct tool_run *find_run(const struct tools *t, uint64_t id)
 	return NULL;
 }
 
-/* Report a completed step to the gateway, then schedule the next step or finish the run. */
+/* Report a completed step, then schedule the next step or finish the run. */
 static void complete_step(struct world *w, struct tool_run *run)
 {
-	const struct tool *tool = ledger_at(w, run->number)->tool;
-	struct call *call = run->call;
+	struct ledger_entry *entry = ledger_at(w, run->number);
 
 	run->done++;
-	if (tool->promotes_to_task && run->done == 1)
-		call_promote_to_task(call);
-	if (run->steps > 1)
-		call_progress(call, run->done, run->steps, NULL);
+	if (entry->tool->promotes_to_task && run->done == 1)
+		call_promote_to_task(run->arg);
+	if (run->steps > 1 && entry->tool->behavior != TOOL_SILENT) {
+		/* Later progress no longer extends the timeout. */
+		if (w->now_us - run->started_us <
+		    (int64_t)(MCP_CLIENT_TIMEOUT_FACTOR_MAX - 1) * SIM_UPSTREAM_TIMEOUT_US)
+			entry->active_us = w->now_us;
+		run->ops->on_progress(run->arg, run->done, run->steps);
+	}
 	if (run->done < run->steps)
 		schedule_step(w, run);
 	else
@@ -305,116 +349,133 @@ void tools_on_timer(struct world *w, uint64_t id)
 	tool = ledger_at(w, run->number)->tool;
 	node = run->node;
 	if (run->elicitations == tool->elicitations &&
-	    (run->call == NULL || run->done + 1 == run->steps))
+	    (run->ops == NULL || run->done + 1 == run->steps))
 		apply_effect(w, run);
-	if (run->call == NULL) {
+	if (run->ops == NULL) {
 		run_free(run);
 		return;
 	}
-	if (node->paused || process_is_stalled(node)) {
+	if (node != NULL && (node->paused || process_is_stalled(node))) {
 		world_schedule(w, w->now_us + STALL_POLL_US, EVENT_TOOL, id, 0);
 		return;
 	}
 	if (run->done + 1 == run->steps && run->elicitations < tool->elicitations)
-		send_elicitation(run);
+		send_elicitation(w, run);
 	else
 		complete_step(w, run);
-	process_handle_faults(node);
+	if (node != NULL)
+		process_handle_faults(node);
 }
 
-/* --- Provider interface ---------------------------------------------------------------------- */
-
-static void start_run(struct provider *p, struct call *c)
+struct tool_run *tools_start_run(struct world *w, struct node *node, uint64_t call,
+                                 const struct tool_run_ops *ops, void *arg)
 {
-	struct node *node = CONTAINER_OF(p, struct tool_provider, provider)->node;
-	json_t *number = payload_member(json_object_get(c->params, "arguments"), "call");
-	struct world *w = node->world;
-	struct tool_run *run = calloc(1, sizeof *run);
-	struct ledger_entry *entry;
+	struct ledger_entry *entry = ledger_at(w, call);
+	struct tool_run *run = malloc(sizeof *run);
 
 	assert(run != NULL);
-	run->id = ++w->tools->last_run_id;
-	run->node = node;
-	run->call = c;
-	run->number = (uint64_t)json_integer_value(number);
-	json_decref(number);
-	c->provider_data = run;
+	*run = (struct tool_run){.id = ++w->tools->last_run_id,
+	                         .node = node,
+	                         .ops = ops,
+	                         .arg = arg,
+	                         .started_us = w->now_us,
+	                         .number = call};
 	queue_push(&w->tools->runs, &run->link);
-	entry = ledger_at(w, run->number);
-	run->state_generation = entry->tool->stateful ? tool_state_use(node, &c->affinity_key) : 0;
 	if (entry->tool->behavior == TOOL_VARIES)
 		run->variant = (unsigned)(prng_next(&w->tools->random) % VARIANTS);
-	run->steps =
-	    1 + (unsigned)((call_random(run->number, 0) + run->variant) % entry->tool->steps_max);
+	run->steps = 1 + (unsigned)((call_random(call, 0) + run->variant) % entry->tool->steps_max);
+	if (entry->tool->behavior == TOOL_ENDLESS)
+		run->steps = INT32_MAX;
 	entry->runs++;
-	world_hash_event(w, 440, run->number, entry->runs);
-	world_trace(w, node, "tool", "%s %" PRIu64 " started", entry->tool->name, run->number);
+	entry->active_us = w->now_us;
+	world_hash_event(w, 440, call, entry->runs);
+	world_trace(w, node, "tool", "%s %" PRIu64 " started", entry->name, call);
 	w->stats.calls[SIM_CALL_RESTARTED] += entry->runs > entry->requested;
-	/* Starting a mutating tool twice violates at-most-once dispatch, even if the first run has
-	 * had no effect yet. */
-	if (!entry->tool->read_only && entry->runs > entry->requested)
-		world_fail(w, CHECK_CALL_ONCE,
-		           "mutating tool %s was started %u times for call %" PRIu64,
-		           entry->tool->name, entry->runs, run->number);
+	check_runs(w, call);
 	schedule_step(w, run);
+	return run;
 }
 
-/* Cancel a run. Cancellation may come too late to prevent its external side effect. */
-static void cancel_run(struct provider *p, struct call *c)
+void tools_cancel_run(struct world *w, struct tool_run *run)
 {
-	struct tool_run *run = c->provider_data;
-	struct world *w = run->node->world;
-
-	(void)p;
-	run->call = NULL;
+	run->ops = NULL;
 	if (run->awaiting_input || !world_chance(&w->tools->random, OUTLIVE_PERCENT))
 		run_free(run);
 }
 
-static void attach_state(struct provider *p, const struct affinity_key *c, bool state_lost)
+/* --- Built-in tools -------------------------------------------------------------------------- */
+
+static void builtin_on_progress(void *arg, unsigned done, unsigned total)
 {
-	tool_state_attach(CONTAINER_OF(p, struct tool_provider, provider)->node, c, state_lost);
+	call_progress(arg, done, total, NULL);
 }
 
-static void detach_state(struct provider *p, const struct affinity_key *c)
+static void builtin_on_input(struct call *c, json_t *responses)
 {
-	tool_state_detach(CONTAINER_OF(p, struct tool_provider, provider)->node, c);
+	struct tool_run *run = c->provider_data;
+	json_t *response = payload_decode(json_object_get(responses, "question"), NULL);
+
+	tools_provide_input(run->node->world, run, response);
+	json_decref(response);
 }
 
-static bool is_warm(struct provider *p, const struct affinity_key *c)
+static void builtin_on_elicitation(void *arg, json_t *params)
 {
-	(void)p;
-	(void)c;
-	return true;
+	call_request_input(arg,
+	                   json_pack("{s:{s:s, s:o}}", "question", "method", "elicitation/create",
+	                             "params", params),
+	                   builtin_on_input);
+}
+
+static void builtin_on_result(void *arg, const char *text, int padding)
+{
+	struct buf result;
+
+	buf_init(&result, 4096);
+	buf_printf(&result, "{\"content\":[{\"type\":\"text\",\"text\":\"%s\"}]%*s}", text, padding,
+	           "");
+	call_complete(arg, buf_view(&result));
+	buf_close(&result);
+}
+
+static void builtin_on_error(void *arg, const char *text)
+{
+	call_fail(arg, RPC_INTERNAL_ERROR, text);
+}
+
+static void builtin_start(struct provider *p, struct call *c)
+{
+	static const struct tool_run_ops ops = {builtin_on_progress, builtin_on_elicitation,
+	                                        builtin_on_result, builtin_on_error};
+	struct node *node = CONTAINER_OF(p, struct tool_provider, provider)->node;
+	json_t *number = payload_member(json_object_get(c->params, "arguments"), "call");
+
+	c->provider_data =
+	    tools_start_run(node->world, node, (uint64_t)json_integer_value(number), &ops, c);
+	json_decref(number);
+}
+
+static void builtin_cancel(struct provider *p, struct call *c)
+{
+	tools_cancel_run(CONTAINER_OF(p, struct tool_provider, provider)->node->world,
+	                 c->provider_data);
 }
 
 void tools_register(struct node *node, struct catalog *catalog)
 {
-	static const struct provider_affinity affinity = {
-	    .name = "tools", .attach = attach_state, .detach = detach_state, .is_warm = is_warm};
-	struct tool_provider *providers = node->world->tools->providers[node->index];
+	struct tool_provider *builtin = &node->world->tools->providers[node->index];
 	char error[SCHEMA_REASON_MAX] = "";
 
-	for (unsigned i = 0; i < 2; i++) {
-		providers[i].provider =
-		    (struct provider){start_run, cancel_run, i == 0 ? NULL : &affinity, NULL};
-		providers[i].node = node;
-	}
-	tool_state_reset_node(node);
+	*builtin = (struct tool_provider){{builtin_start, builtin_cancel, NULL, NULL}, node};
 	for (const struct tool *t = tools_all; t->name != NULL; t++) {
-		struct tool_provider *o = &providers[t->stateful];
-		/* Like upstream servers, stateful tools validate their own arguments. Only such
-		 * tools are executed speculatively. */
 		struct catalog_entry_spec spec = {.kind = CATALOG_TOOL,
-		                                  .provider_validates = t->stateful,
 		                                  .task_deferred = t->promotes_to_task,
-		                                  .provider = &o->provider};
+		                                  .provider = &builtin->provider};
 		enum status st;
 
-		spec.definition = json_pack(
-		    "{s:s, s:{s:s}, s:{s:b}, s:{s:s}}", "name", t->name, "inputSchema", "type",
-		    "object", "annotations", "readOnlyHint", t->read_only, "execution",
-		    "taskSupport", t->task_support == NULL ? "forbidden" : t->task_support);
+		if (t->upstream)
+			continue;
+		spec.definition = tools_definition(t);
 		st = catalog_add(catalog, &spec, error);
 		assert(st == ST_OK);
 		(void)st;
@@ -430,7 +491,7 @@ void tools_check_released(const struct node *node)
 	QUEUE_EACH (pos, next, &node->world->tools->runs) {
 		const struct tool_run *run = CONTAINER_OF(pos, struct tool_run, link);
 
-		if (run->node == node && run->call != NULL)
+		if (run->node == node && run->ops != NULL)
 			world_fail(node->world, CHECK_CALL_RELEASED,
 			           "%s freed call %" PRIu64 " without canceling its provider",
 			           node->name, run->number);

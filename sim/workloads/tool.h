@@ -1,5 +1,5 @@
-/* Simulated tools that implement provider/provider.h in virtual time, and a ledger of their
- * executions.
+/* Simulated tools that run in virtual time, and a ledger of their executions. Some are built into
+ * the nodes through provider/provider.h, and upstream servers (mcp_server.h) offer the others.
  *
  * Tools are read-only or mutating. Some are fast; others take seconds, report progress, send
  * elicitations or become tasks. A tool's external side effect may still occur after its node has
@@ -17,8 +17,15 @@ enum tool_behavior {
 	TOOL_DETERMINISTIC, /* every run of a call is identical */
 	TOOL_VARIES,        /* elicitations, progress and the result differ between runs */
 	TOOL_FAILS,         /* half of the runs return TOOL_FAILURE after they have taken effect */
+	TOOL_SLOW,          /* deterministic, and reports progress for longer than the timeout */
+	TOOL_SILENT,        /* reports no progress, and often exceeds the timeout */
+	TOOL_ENDLESS,       /* reports progress until it is canceled */
 };
-#define TOOL_FAILURE "upstream failed after executing"
+/* The error messages of tools. The call number follows. */
+#define TOOL_FAILURE  "tool failed after executing call "
+#define TOOL_NO_INPUT "tool received no input for call "
+
+enum { TOOL_NAME_MAX = 32 }; /* buffer size for a tool's name with its prefix */
 
 /* Definition of a simulated MCP tool. */
 struct tool {
@@ -29,30 +36,40 @@ struct tool {
 	unsigned elicitations;    /* number of elicitations sent before the last step */
 	const char *task_support; /* execution.taskSupport, or NULL for "forbidden" */
 	bool promotes_to_task;    /* requests promotion to a task after its first step */
-	bool stateful;            /* keeps per-client state between calls; see tool_state.h */
+	bool upstream;            /* offered by every upstream, instead of being built in */
 	enum tool_behavior behavior;
 };
 /* All simulated tools, terminated by an entry whose name is NULL. */
 extern const struct tool tools_all[];
-/* The number of leading entries of tools_all that the plan's `mcp` level enables. */
-unsigned tools_enabled(const struct world *w);
+/* The number of leading entries of tools_all that an `mcp` level of a plan enables. */
+unsigned tools_up_to_level(unsigned level);
+/* Return a new object with the tool's definition for tools/list. */
+json_t *tools_definition(const struct tool *tool);
 
 /* What a simulated tool actually did for one client call, across all retries and failovers.
  * Checkers compare this with what the client received. */
 struct ledger_entry {
 	const struct tool *tool;
-	unsigned requested;          /* times the client intentionally issued this identical call */
-	unsigned runs;               /* executions started */
-	unsigned effects;            /* side effects performed by a mutating tool */
-	unsigned failures;           /* runs that returned TOOL_FAILURE */
+	char name[TOOL_NAME_MAX]; /* under which clients call the tool */
+	unsigned upstream;        /* for a tool of upstreams: index in plan.upstreams */
+	uint64_t owner;     /* session or user that has the upstream's state to itself, or 0 */
+	unsigned not_run;   /* requests whose error implied that they were not executed */
+	unsigned requested; /* times the client intentionally issued this identical call */
+	unsigned runs;      /* executions started */
+	unsigned effects;   /* side effects performed by a mutating tool */
+	unsigned failures;  /* runs that returned TOOL_FAILURE */
 	unsigned elicited_variants;  /* bit set of the variants that sent an elicitation */
 	unsigned completed_variants; /* bit set of the variants that returned a result */
-	uint64_t state_generation;   /* newest tool state used by a completed run, or 0 */
+	int64_t active_us; /* when a run last started, got input or made progress that counts */
 };
 
 /* Add a call of `tool` to the ledger and return its 1-based number. The client passes it as the
- * tool arguments {"call": NUMBER}. */
-uint64_t tools_new_call(struct world *w, const struct tool *tool);
+ * tool arguments {"call": NUMBER}. upstream and owner are as in struct ledger_entry. */
+uint64_t tools_new_call(struct world *w, const struct tool *tool, unsigned upstream,
+                        uint64_t owner);
+/* Record that a request for a mutating call was reported as not executed, and fail the run if it
+ * was or will be. */
+void tools_report_not_run(struct world *w, uint64_t call);
 /* Record that the client intentionally repeats a call with identical arguments, which permits one
  * more execution. */
 void tools_repeat_call(struct world *w, uint64_t call);
@@ -69,14 +86,34 @@ bool tools_returned(const struct world *w, uint64_t call, const char *text);
 void tools_check_released(const struct node *node);
 
 struct tools;
+struct tool_run;
+
+/* Callbacks from one execution of a tool. The execution has been freed when it calls on_result or
+ * on_error. */
+struct tool_run_ops {
+	void (*on_progress)(void *arg, unsigned done, unsigned total);
+	/* Takes ownership of params. The execution waits for tools_provide_input(). */
+	void (*on_elicitation)(void *arg, json_t *params);
+	/* The result must be made longer by `padding` bytes. */
+	void (*on_result)(void *arg, const char *text, int padding);
+	void (*on_error)(void *arg, const char *text);
+};
+
+/* Start executing a call of the ledger within the process of node, or elsewhere if that is NULL. No
+ * callback runs before this returns. */
+struct tool_run *tools_start_run(struct world *w, struct node *node, uint64_t call,
+                                 const struct tool_run_ops *ops, void *arg);
+/* Continue an execution with the borrowed result of its elicitation, which is NULL if it failed. */
+void tools_provide_input(struct world *w, struct tool_run *run, const json_t *response);
+/* Release an execution. No more callbacks run, but its side effect may still occur. */
+void tools_cancel_run(struct world *w, struct tool_run *run);
 
 /* Create the state of the simulated tools, with an empty ledger. Release it with tools_free(). */
 struct tools *tools_new(struct world *w);
 
 /* Free the ledger and all unfinished tool runs. */
 void tools_free(struct tools *t);
-/* Add all simulated tools to the catalog of a starting node, and reset their per-client state on
- * that node. */
+/* Add the built-in tools to the catalog of a starting node. */
 void tools_register(struct node *node, struct catalog *catalog);
 /* Execute the next step of the tool run with the given ID (EVENT_TOOL). Does nothing if the run has
  * ended. */

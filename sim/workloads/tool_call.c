@@ -2,10 +2,12 @@
  * resumption. */
 #include <assert.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "mcp/jsonrpc.h"
 #include "sim/checkers/check.h"
+#include "sim/workloads/key_holder.h"
 #include "sim/workloads/mcp_client.h"
 
 enum {
@@ -15,6 +17,8 @@ enum {
 	OFFLINE_MIN_US = 1000000, /* minimum time offline, as when a laptop is closed */
 	OFFLINE_MAX_US = 6000000, /* maximum time offline */
 	OFFLINE_PERCENT = 4,
+	LATE_PERCENT = 30,    /* chance of going offline when a connection breaks */
+	ENDLESS_PERCENT = 15, /* chance of keeping the choice of a tool that never ends */
 	CANCEL_PERCENT = 4,
 	REPEAT_PERCENT = 10,        /* chance of repeating the previous request verbatim */
 	REPEAT_DELAY_US = 100000,   /* time for the cluster to learn that a call has ended */
@@ -49,7 +53,7 @@ void tool_call_fail(struct tool_call *t, const char *reason)
 	t->failure_reason = reason;
 	world_hash_event(w, 450, t->number, t->caller->index);
 	world_trace(w, NULL, "call-", "c%u: %s %" PRIu64 ", %s, %s: %s", t->caller->index + 1,
-	            tools_ledger_entry(w, t->number)->tool->name, t->number,
+	            tools_ledger_entry(w, t->number)->name, t->number,
 	            mcp_version_name(t->caller->version), balancer_name(t->caller->balancer),
 	            reason);
 	if (!t->cancelled)
@@ -74,9 +78,9 @@ void tool_call_complete(struct tool_call *t, const json_t *message)
 	t->ended_us = w->now_us;
 	world_hash_event(w, 451, t->number, result == NULL);
 	world_trace(w, NULL, "call+", "c%u: %s %" PRIu64 ": %s", t->caller->index + 1,
-	            tools_ledger_entry(w, t->number)->tool->name, t->number, text);
+	            tools_ledger_entry(w, t->number)->name, t->number, text);
 	if (!t->cancelled)
-		check_call_ended(t, text == NULL ? "" : text, result == NULL);
+		check_call_ended(t, text == NULL ? "" : text, result);
 }
 
 /* --- Sending --------------------------------------------------------------------------------- */
@@ -85,25 +89,26 @@ static void send_post(struct tool_call *t, struct sim_http_conn *conn, const str
 {
 	const struct caller *c = t->caller;
 
-	sim_http_send(conn, &(struct sim_http_request){.http_method = HTTP_METHOD_POST,
-	                                               .version = mcp_version_name(c->version),
-	                                               .session = c->session,
-	                                               .body = (const char *)body->base});
+	sim_http_send(conn, &(struct sim_http_request){
+	                        .http_method = HTTP_METHOD_POST,
+	                        .key = conn == &t->conn && t->key[0] != '\0' ? t->key : NULL,
+	                        .version = mcp_version_name(c->version),
+	                        .session = c->session,
+	                        .body = (const char *)body->base});
 }
 
 static void send_call(struct tool_call *t)
 {
 	struct world *w = t->caller->world;
-	const struct tool *tool;
 	struct buf body;
 
 	buf_init(&body, BODY_MAX);
-	tool = tools_ledger_entry(w, t->number)->tool;
 	buf_printf(&body,
 	           "{\"jsonrpc\":\"2.0\",\"id\":%" PRIu64 ",\"method\":\"tools/call\",\"params\":"
 	           "{\"name\":\"%s\",\"arguments\":{\"call\":%" PRIu64 "}",
-	           t->id, tool->name, t->number);
-	if (world_chance(caller_prng(t), 70))
+	           t->id, tools_ledger_entry(w, t->number)->name, t->number);
+	/* A resent request must be identical. */
+	if (t->key[0] != '\0' ? t->number % 4 != 0 : world_chance(caller_prng(t), 70))
 		buf_printf(&body, ",\"_meta\":{\"progressToken\":%" PRIu64 "}", t->id);
 	buf_printf(&body, "}}");
 	(void)buf_text(&body);
@@ -136,8 +141,15 @@ static void send_cancel(struct tool_call *t)
 static bool is_expected_elicitation(const struct tool_call *t, const json_t *params)
 {
 	const json_int_t n = json_integer_value(json_object_get(params, "question"));
+	const uint64_t call = (uint64_t)json_integer_value(json_object_get(params, "call"));
+	const struct ledger_entry *own = tools_ledger_entry(t->caller->world, t->number);
+	const struct ledger_entry *asking = tools_ledger_entry(t->caller->world, call);
 
-	return json_integer_value(json_object_get(params, "call")) == (json_int_t)t->number &&
+	/* An upstream's elicitation names no call, so any call of its client may carry it. */
+	if (own->tool->upstream)
+		return asking->tool->upstream && asking->upstream == own->upstream &&
+		       asking->owner == own->owner;
+	return call == t->number &&
 	       (n == t->elicitations + 1 ||
 	        (n > 0 && n == t->elicitations && t->caller->version == MCP_2026_07_28));
 }
@@ -158,7 +170,8 @@ uint64_t tool_call_on_elicitation(struct tool_call *t, const json_t *request)
 	t->last_input_us = t->caller->world->now_us;
 	t->caller->world->stats.calls[SIM_CALL_ELICITATION]++;
 	t->variant = (unsigned)json_integer_value(json_object_get(params, "variant"));
-	return tools_expected_input(t->number, t->elicitations, t->variant);
+	t->elicited_by = (uint64_t)json_integer_value(json_object_get(params, "call"));
+	return tools_expected_input(t->elicited_by, t->elicitations, t->variant);
 }
 
 static void send_input_response(struct tool_call *t, const json_t *request)
@@ -199,8 +212,10 @@ static void handle_progress(struct tool_call *t, const json_t *params)
 {
 	const double progress = json_number_value(json_object_get(params, "progress"));
 	const json_t *token = json_object_get(params, "progressToken");
+	const char *call = json_string_value(json_object_get(params, "message"));
 
-	if (json_integer_value(token) != (json_int_t)t->id || t->ended)
+	if (json_integer_value(token) != (json_int_t)t->id || t->ended ||
+	    (call != NULL && strtoull(call, NULL, 10) != t->number))
 		world_fail(t->caller->world, CHECK_CALL_STREAM,
 		           "call %" PRIu64 " received a progress notification for another call",
 		           t->number);
@@ -257,6 +272,26 @@ static void schedule_resume(struct tool_call *t, int64_t delay_us)
 	tool_call_set_timer(t, delay_us);
 }
 
+static void go_offline(struct tool_call *t, int64_t offline_us)
+{
+	sim_http_close(&t->conn);
+	t->timeout_base_us += offline_us;
+	t->rejections = 0;
+	schedule_resume(t, offline_us);
+}
+
+static void resend_call(struct tool_call *t)
+{
+	t->caller->world->stats.calls[SIM_CALL_RESENT]++;
+	world_trace(t->caller->world, NULL, "call", "c%u: %" PRIu64 ", again", t->caller->index + 1,
+	            t->number);
+	t->state = TOOL_CALL_ACTIVE;
+	t->resent = true;
+	t->streaming = false;
+	t->progress = -1;
+	send_call(t);
+}
+
 static void resume_stream(struct tool_call *t)
 {
 	const struct caller *c = t->caller;
@@ -271,6 +306,14 @@ static void resume_stream(struct tool_call *t)
 	                                                   .last_event = t->last_event_id});
 }
 
+/* A client that returns only after a partition has healed finds the owner alive, so no other node
+ * takes its call over. */
+static bool returns_late(const struct tool_call *t)
+{
+	return t->caller->world->plan.mcp >= 4 && t->streaming &&
+	       world_chance(caller_prng(t), LATE_PERCENT);
+}
+
 /* Handle the end of the call's connection. If the response is still outstanding, schedule
  * resumption if possible, or fail the call. */
 static void handle_disconnect(struct tool_call *t, bool broken)
@@ -279,6 +322,9 @@ static void handle_disconnect(struct tool_call *t, bool broken)
 		become_idle(t);
 	} else if (t->caller->version == MCP_2026_07_28) {
 		modern_call_on_error(t, 0);
+	} else if (t->last_event_id[0] == '\0' ? t->key[0] != '\0' && !t->resent
+	                                       : returns_late(t)) {
+		go_offline(t, prng_range(caller_prng(t), 0, OFFLINE_MAX_US));
 	} else if (!t->streaming && !t->resuming) {
 		tool_call_fail(t, "connection closed before the response");
 	} else if (!mcp_supports_resumption(t->caller->version) || t->last_event_id[0] == '\0') {
@@ -296,6 +342,9 @@ static void handle_disconnect(struct tool_call *t, bool broken)
 
 static void handle_http_response(struct tool_call *t, const struct sim_http_part *p)
 {
+	if (p->code != 200)
+		world_trace(t->caller->world, NULL, "call-", "c%u: %" PRIu64 ": HTTP %u %s",
+		            t->caller->index + 1, t->number, p->code, p->bytes);
 	if (t->caller->version == MCP_2026_07_28 && p->code != 200) {
 		modern_call_on_error(t, p->code);
 	} else if (p->code == 404) {
@@ -347,17 +396,66 @@ static bool should_repeat_call(const struct tool_call *t)
 	return true;
 }
 
+static bool can_call(const struct tool_call *t, const struct tool *tool, enum plan_state state)
+{
+	if (tool->behavior == TOOL_ENDLESS && !world_chance(caller_prng(t), ENDLESS_PERCENT))
+		return false;
+	if (state == PLAN_STATE_SESSION)
+		return t->caller->version != MCP_2026_07_28;
+	return state == PLAN_STATE_USER || tool->elicitations == 0;
+}
+
+static uint64_t owner_of_state(const struct caller *c, enum plan_state state)
+{
+	if (state == PLAN_STATE_SESSION)
+		return c->session_number;
+	return state == PLAN_STATE_USER ? 1 + c->index % SIM_USERS : 0;
+}
+
+/* A client's first call is often slow. Its other one stays fast, and moves the instance meanwhile
+ * if the owner is isolated. */
+static const struct tool *choose_tool(const struct tool_call *t)
+{
+	const struct world *w = t->caller->world;
+	const unsigned fast = tools_up_to_level(w->plan.mcp < 4 ? w->plan.mcp : 3);
+	const unsigned slow = tools_up_to_level(w->plan.mcp) - fast;
+
+	if (slow > 0 && t == t->caller->calls && prng_next(caller_prng(t)) & 1)
+		return &tools_all[fast + prng_next(caller_prng(t)) % slow];
+	return &tools_all[prng_next(caller_prng(t)) % fast];
+}
+
 static void choose_call(struct tool_call *t)
 {
 	struct world *w = t->caller->world;
-	const unsigned n = tools_enabled(w);
+	const struct tool *tool;
+	unsigned upstream;
 
 	if (should_repeat_call(t)) {
 		tools_repeat_call(w, t->number);
 		return;
 	}
-	t->number = tools_new_call(w, &tools_all[prng_next(caller_prng(t)) % n]);
+	do {
+		tool = choose_tool(t);
+		upstream = tool->upstream
+		               ? (unsigned)(prng_next(caller_prng(t)) % w->plan.n_upstreams)
+		               : 0;
+	} while (tool->upstream && !can_call(t, tool, w->plan.upstreams[upstream].state));
+	t->number = tools_new_call(w, tool, upstream,
+	                           owner_of_state(t->caller, w->plan.upstreams[upstream].state));
 	t->id = t->caller->next_id++;
+}
+
+/* A resent call would receive its elicitations again, so such calls are not resent. */
+static void choose_key(struct tool_call *t)
+{
+	const struct caller *c = t->caller;
+	const struct tool *tool = tools_ledger_entry(c->world, t->number)->tool;
+
+	t->key[0] = '\0';
+	if (c->world->plan.mcp >= 4 && c->version != MCP_2026_07_28 && !tool->read_only &&
+	    tool->elicitations == 0 && prng_next(caller_prng(t)) & 1)
+		(void)snprintf(t->key, sizeof t->key, "%016" PRIx64, prng_next(caller_prng(t)));
 }
 
 static void start_call(struct tool_call *t)
@@ -366,11 +464,12 @@ static void start_call(struct tool_call *t)
 	struct world *w = c->world;
 
 	choose_call(t);
+	choose_key(t);
 	t->state = TOOL_CALL_ACTIVE;
 	t->started_us = t->timeout_base_us = t->last_input_us = w->now_us;
 	t->started_healthy = check_all_nodes_healthy(w);
-	t->state_generation = c->state_generation;
-	t->resuming = t->streaming = t->ended = t->is_task = false;
+	t->previous_server = c->servers[tools_ledger_entry(w, t->number)->upstream];
+	t->resuming = t->streaming = t->ended = t->is_task = t->resent = false;
 	t->cancelled = t->side_post_failed = t->input_ready = false;
 	t->failure_reason = NULL;
 	t->rejections = t->elicitations = 0;
@@ -378,7 +477,7 @@ static void start_call(struct tool_call *t)
 	t->retry_us = RETRY_US;
 	t->last_event_id[0] = t->resume_token[0] = '\0';
 	world_trace(w, NULL, "call", "c%u: %s %" PRIu64, c->index + 1,
-	            tools_ledger_entry(w, t->number)->tool->name, t->number);
+	            tools_ledger_entry(w, t->number)->name, t->number);
 	c->calls_left--;
 	if (c->version == MCP_2026_07_28)
 		modern_call_send(t);
@@ -404,10 +503,7 @@ static void interrupt_call(struct tool_call *t)
 		            t->caller->index + 1, t->number);
 		become_idle(t);
 	} else if (t->streaming && t->last_event_id[0] != '\0' && prng_next(caller_prng(t)) & 1) {
-		sim_http_close(&t->conn);
-		t->timeout_base_us += offline_us;
-		t->rejections = 0;
-		schedule_resume(t, offline_us);
+		go_offline(t, offline_us);
 	} else {
 		send_cancel(t);
 	}
@@ -421,15 +517,19 @@ void tool_call_on_timer(struct tool_call *t)
 		interrupt_call(t);
 	else if (t->state == TOOL_CALL_WAITING && c->version == MCP_2026_07_28)
 		modern_call_continue(t);
+	else if (t->state == TOOL_CALL_WAITING && t->last_event_id[0] == '\0')
+		resend_call(t);
 	else if (t->state == TOOL_CALL_WAITING)
 		resume_stream(t);
 	else if (!c->deleting && c->calls_left > 0)
 		start_call(t);
 }
 
+/* While a running node has the request, the client leaves the verdict to check_call_deadline(). */
 void tool_call_tick(struct tool_call *t)
 {
-	if (t->state != TOOL_CALL_IDLE &&
+	check_call_deadline(t);
+	if (t->state != TOOL_CALL_IDLE && t->watched_attempt == 0 &&
 	    t->caller->world->now_us - t->timeout_base_us > CALLER_TIMEOUT_US)
 		tool_call_fail(t, "request timed out");
 	else if (t->state == TOOL_CALL_ACTIVE && !t->ended && !t->cancelled)
@@ -439,10 +539,14 @@ void tool_call_tick(struct tool_call *t)
 void tool_call_init(struct tool_call *t, struct caller *c)
 {
 	t->caller = c;
-	t->conn = (struct sim_http_conn){
-	    .on_part = on_call_response, .world = c->world, .balancer = c->balancer};
-	t->side_conn = (struct sim_http_conn){
-	    .on_part = on_side_response, .world = c->world, .balancer = c->balancer};
+	t->conn = (struct sim_http_conn){.on_part = on_call_response,
+	                                 .world = c->world,
+	                                 .balancer = c->balancer,
+	                                 .authorization = &c->authorization};
+	t->side_conn = (struct sim_http_conn){.on_part = on_side_response,
+	                                      .world = c->world,
+	                                      .balancer = c->balancer,
+	                                      .authorization = &c->authorization};
 }
 
 void tool_call_close(struct tool_call *t)

@@ -50,14 +50,15 @@ static void send_request(struct tool_call *t, const char *method, const char *na
 static void append_input_response(const struct tool_call *t, struct buf *b)
 {
 	buf_printf(b,
-	           ",\"inputResponses\":{\"question\":{\"action\":\"accept\",\"content\":"
+	           ",\"inputResponses\":{\"%s\":{\"action\":\"accept\",\"content\":"
 	           "{\"value\":%" PRIu64 "}}}",
-	           tools_expected_input(t->number, t->elicitations, t->variant));
+	           t->input_name,
+	           tools_expected_input(t->elicited_by, t->elicitations, t->variant));
 }
 
 void modern_call_send(struct tool_call *t)
 {
-	const char *name = tools_ledger_entry(t->caller->world, t->number)->tool->name;
+	const char *name = tools_ledger_entry(t->caller->world, t->number)->name;
 	struct buf params;
 
 	buf_init(&params, BODY_MAX);
@@ -106,9 +107,12 @@ static void save_resume_token(struct tool_call *t, const json_t *token)
 	(void)snprintf(t->resume_token, sizeof t->resume_token, "%s", json_string_value(token));
 }
 
-static void handle_input_requests(struct tool_call *t, const json_t *requests)
+static void handle_input_requests(struct tool_call *t, json_t *requests)
 {
-	(void)tool_call_on_elicitation(t, json_object_get(requests, "question"));
+	void *first = json_object_iter(requests);
+
+	(void)snprintf(t->input_name, sizeof t->input_name, "%s", json_object_iter_key(first));
+	(void)tool_call_on_elicitation(t, json_object_iter_value(first));
 	t->input_ready = true;
 	schedule_continue(
 	    t, prng_range(&t->caller->world->mcp_clients->random, 0, INPUT_DELAY_MAX_US));
@@ -124,7 +128,7 @@ static void handle_task_working(struct tool_call *t)
 static void handle_task_status(struct tool_call *t, const json_t *task)
 {
 	const char *status = json_string_value(json_object_get(task, "status"));
-	const json_t *requests = json_object_get(task, "inputRequests");
+	json_t *requests = json_object_get(task, "inputRequests");
 
 	if (status != NULL && (strcmp(status, "completed") == 0 || strcmp(status, "failed") == 0))
 		tool_call_complete(t, task);

@@ -9,7 +9,8 @@ foreach name : [
   'partial-partitions', 'power-while-appends-wait', 'proxied-resets', 'refused-second-sending',
   'retries-across-splits', 'revocations', 'slow-relay', 'snapshot-configuration', 'snapshot-lost',
   'spare-left', 'standby-leads', 'stop-across-healing', 'successor-abstains', 'transfer-to-syncing',
-  'transfers', 'transfers-slow-disks', 'wipe-and-split']
+  'transfers', 'transfers-slow-disks', 'upstreams-cluster', 'upstreams-fail', 'upstreams-flap',
+  'wipe-and-split']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: 'sim', timeout: 120)
 endforeach
 # Several seeds, because any change in timing affects which of them restart a call during an elicitation.

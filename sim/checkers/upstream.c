@@ -1,0 +1,71 @@
+/* Checks of the state that upstream servers keep for their clients. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "sim/environment/upstreams.h"
+#include "sim/workloads/mcp_client.h"
+#include "sim/workloads/mcp_server.h"
+
+void check_server_call(struct sim_server *server, uint64_t call)
+{
+	const struct ledger_entry *entry = tools_ledger_entry(server->world, call);
+
+	if (entry->upstream != server->upstream ||
+	    (server->owner != 0 && entry->owner != server->owner))
+		world_fail(server->world, CHECK_CALL_ISOLATED,
+		           "call %" PRIu64 " reached server %" PRIu64 ", which is not its client's",
+		           call, server->id);
+	server->owner = entry->owner;
+}
+
+/* The note goes with the first result of the new server, which may not reach any client. */
+static void check_state_loss_note(const struct tool_call *t, const struct sim_server *server,
+                                  bool has_note)
+{
+	struct world *w = t->caller->world;
+
+	if (has_note && server->id == t->previous_server)
+		world_fail(w, CHECK_CALL_MEMORY,
+		           "call %" PRIu64 " reported lost state, but still used server %" PRIu64,
+		           t->number, server->id);
+	if (!has_note && server->id != t->previous_server && server->results == 1)
+		world_fail(w, CHECK_CALL_MEMORY,
+		           "call %" PRIu64 " used server %" PRIu64 " instead of %" PRIu64
+		           " without reporting lost state",
+		           t->number, server->id, t->previous_server);
+}
+
+void check_upstream_result(const struct tool_call *t, const json_t *result)
+{
+	struct world *w = t->caller->world;
+	const struct ledger_entry *entry = tools_ledger_entry(w, t->number);
+	const enum plan_state state = w->plan.upstreams[entry->upstream].state;
+	const json_t *id = json_object_get(json_object_get(result, "structuredContent"), "server");
+	const struct sim_server *server = sim_server_find(w, (uint64_t)json_integer_value(id));
+	struct sim_server *previous;
+
+	/* A repeated request may be answered with the first one's result. */
+	if (state == PLAN_STATE_SHARED || entry->requested > 1)
+		return;
+	t->caller->servers[entry->upstream] = server->id;
+	if (server->replaced_us != 0 && server->replaced_us < t->started_us)
+		world_fail(w, CHECK_CALL_MEMORY,
+		           "call %" PRIu64 " used server %" PRIu64
+		           " after a client had seen its replacement",
+		           t->number, server->id);
+	if (t->previous_server == 0)
+		return;
+	if (state != PLAN_STATE_CLUSTER)
+		check_state_loss_note(t, server,
+		                      json_array_size(json_object_get(result, "content")) > 1);
+	previous = sim_server_find(w, t->previous_server);
+	if (previous != server && previous->replaced_us == 0)
+		previous->replaced_us = w->now_us;
+}
+
+void check_response_part(struct world *w, const struct sim_http_part *part)
+{
+	if (strstr(part->bytes, SIM_UPSTREAM_SESSION) != NULL ||
+	    strstr(part->session, SIM_UPSTREAM_SESSION) != NULL)
+		world_fail(w, CHECK_UPSTREAM_SESSION, "a client received an upstream's session ID");
+}
