@@ -312,8 +312,9 @@ static void gateway_tick(void *arg)
 	update_accepting(gw);
 	/* Hold requests while the replicated catalog is loading, so that a tool that other nodes
 	 * know is not reported as unknown. */
-	frontend_defer_session_reads(gw->frontend,
-	                             is_loading_catalog(gw) && !gw->catalog_unavailable);
+	frontend_defer_session_reads(gw->frontend, is_loading_catalog(gw) &&
+	                                               !gw->catalog_unavailable &&
+	                                               !frontend_is_rejecting(gw->frontend));
 }
 
 /* The first byte of a message from another node selects its handler. */

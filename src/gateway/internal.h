@@ -624,10 +624,6 @@ void placement_close_all(struct gateway *gw);
  * been looked up in the cluster, or if there are no upstreams. arg is the struct gateway. */
 bool gateway_catalog_ready(const void *arg);
 
-/* Error message for requests that arrive before a starting node has loaded the upstream
- * catalogs. */
-#define CATALOG_LOADING_MESSAGE "upstream catalogs are still loading: try again"
-
 /* Catalog replication (catalog_sync.c) */
 
 /* Keep this node's copy of upstream p's replicated catalog up to date. If the upstream has

@@ -1,6 +1,7 @@
 # Simulator tests (doc/internals/testing.md). The schedules in kept/ are regression tests.
 foreach name : [
-  'answer-while-promoted', 'claimed-and-left', 'claims-while-fenced', 'competing-placements',
+  'answer-while-promoted', 'catalog-loads', 'claimed-and-left', 'claims-while-fenced',
+  'competing-placements',
   'corrupt-entry', 'corrupt-term', 'deletes-without-quorum', 'dies-after-commit', 'disk-hangs',
   'fetch-outlived', 'flood', 'flood-in-turn', 'flood-two-nodes', 'follower-cut-from-leader',
   'forwarded-twice', 'forwarding-flaps', 'lagging-successor', 'late-results',

@@ -628,9 +628,9 @@ static bool start_read(struct mcp_request *rq)
 {
 	struct session_id id = {{0}};
 
-	if (rq->entry == NULL)
+	if (rq->entry == NULL && gateway_catalog_ready(rq->gateway))
 		return false;
-	if (rq->entry->provider->affinity != NULL) {
+	if (rq->entry != NULL && rq->entry->provider->affinity != NULL) {
 		const struct affinity_key owner =
 		    gateway_affinity_key(rq->entry->provider, &rq->session,
 		                         gateway_principal_digest(rq->gateway, rq->principal));

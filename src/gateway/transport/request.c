@@ -214,9 +214,10 @@ static bool route(struct mcp_request *rq)
 		return false;
 	if (rq->provisional && !rq->gateway->catalog_unavailable)
 		return request_park(rq, &rq->gateway->awaiting_upstreams);
-	/* Return 503 rather than "unknown tool", so that a load balancer tries another node. */
-	if ((rq->read || rq->protocol == &sessionless_ops) && !gateway_catalog_ready(rq->gateway))
-		return request_reject(rq, 503, RPC_REJECTED, CATALOG_LOADING_MESSAGE);
+	/* A node that has just rejoined confirms reads before it has loaded the catalogs. A waiting
+	 * request repeats its read, so it fails if the quorum is lost again. */
+	if (rq->read && !gateway_catalog_ready(rq->gateway))
+		return request_park(rq, &rq->gateway->awaiting_upstreams);
 	return true;
 }
 
