@@ -99,8 +99,9 @@
 	X(CALL_ISOLATED, "call-isolated",                                                          \
 	  "an upstream process or session serves two sessions or users that must not share it")    \
 	X(UPSTREAM_SESSION, "upstream-session",                                                    \
-	  "an upstream receives the ID of a request in progress, or a client sees the upstream's " \
-	  "session ID")                                                                            \
+	  "an upstream receives the ID of a request in progress; or an HTTP session is deleted "   \
+	  "or "                                                                                    \
+	  "replaced without cause, or its ID reaches a client")                                    \
 	X(REVOKED, "revoked",                                                                      \
 	  "a revoked key or blocked user is served or keeps a stream, or a valid key is rejected") \
 	X(CALL_SESSION, "call-session",                                                            \

@@ -6,6 +6,10 @@
 #include "sim/workloads/mcp_client.h"
 #include "sim/workloads/mcp_server.h"
 
+enum {
+	RELOAD_US = 8000000
+}; /* even a node that was paused has reloaded the file after this long */
+
 void check_server_call(struct sim_server *server, uint64_t call)
 {
 	const struct ledger_entry *entry = tools_ledger_entry(server->world, call);
@@ -35,6 +39,21 @@ static void check_state_loss_note(const struct tool_call *t, const struct sim_se
 		           t->number, server->id, t->previous_server);
 }
 
+/* An HTTP session ends only with a crash of its server or a reload, whatever happens to nodes. */
+static void check_replacement(const struct tool_call *t, const struct sim_server *previous)
+{
+	struct world *w = t->caller->world;
+	const struct sim_upstream *upstream = &w->upstreams->list[previous->upstream];
+
+	if (w->plan.upstreams[previous->upstream].http && upstream->removals == 0 &&
+	    (upstream->state_reset_us == 0 ||
+	     upstream->state_reset_us + RELOAD_US < previous->started_us))
+		world_fail(w, CHECK_UPSTREAM_SESSION,
+		           "call %" PRIu64 " did not continue HTTP session %" PRIu64 ", which %s",
+		           t->number, previous->id,
+		           previous->stopped ? "a node has deleted" : "still exists");
+}
+
 void check_upstream_result(const struct tool_call *t, const json_t *result)
 {
 	struct world *w = t->caller->world;
@@ -59,8 +78,10 @@ void check_upstream_result(const struct tool_call *t, const json_t *result)
 		check_state_loss_note(t, server,
 		                      json_array_size(json_object_get(result, "content")) > 1);
 	previous = sim_server_find(w, t->previous_server);
-	if (previous != server && previous->replaced_us == 0)
-		previous->replaced_us = w->now_us;
+	if (previous == server || previous->replaced_us != 0)
+		return;
+	previous->replaced_us = w->now_us;
+	check_replacement(t, previous);
 }
 
 void check_response_part(struct world *w, const struct sim_http_part *part)

@@ -80,12 +80,18 @@ static void on_result(void *arg, const char *text, int padding)
 	free_call(call);
 }
 
+/* Like some real servers, an HTTP server quotes its session ID in errors. */
 static void on_error(void *arg, const char *text)
 {
 	struct server_call *call = arg;
+	const struct sim_server *server = call->server;
+	json_t *session = server->world->plan.upstreams[server->upstream].http
+	                      ? json_sprintf(SIM_UPSTREAM_SESSION "%" PRIu64, server->id)
+	                      : NULL;
 
-	send_message(call->output, json_pack("{s:O, s:{s:i, s:s}}", "id", call->id, "error", "code",
-	                                     RPC_INTERNAL_ERROR, "message", text));
+	send_message(call->output,
+	             json_pack("{s:O, s:{s:i, s:s, s:o*}}", "id", call->id, "error", "code",
+	                       RPC_INTERNAL_ERROR, "message", text, "data", session));
 	free_call(call);
 }
 
