@@ -22,7 +22,7 @@ import time
 
 from lab import WAIT_TIMEOUT_S, wait_until
 from stalls import Stalls
-from tagged import OK, SERVER, Session, TaggedCluster, stdio
+from tagged import AWAY_S, OK, SERVER, Session, TaggedCluster, stdio
 
 import fabric
 import tap
@@ -33,13 +33,12 @@ HTTP_PORT = 9000
 TIMEOUT_S = 3  # of the upstreams
 GRACE_S = 3
 PROGRESS_MAX_S = 4.5
-RETRY_MAX_S = 4
-CALLS_PER_S = 40
-OUTSTANDING_MAX = 150
+CALLS_PER_S = 30
+OUTSTANDING_MAX = 200
 GRACE_MIN_S = 5  # of the waits that a partition does not cause
-# From the last fault: the client comes back, and the call waits for a node, runs until TIMEOUT_S after its
-# last progress, and gets the grace period ("Deadlines" in doc/guides/timeouts-and-retries.md).
-DEADLINE_S = RETRY_MAX_S + GRACE_MIN_S + PROGRESS_MAX_S + TIMEOUT_S + GRACE_MIN_S
+# From the last fault, a call may wait for a node, run until TIMEOUT_S after its last progress, and use the
+# grace period ("Deadlines" in doc/guides/timeouts-and-retries.md).
+DEADLINE_S = GRACE_MIN_S + PROGRESS_MAX_S + TIMEOUT_S + GRACE_MIN_S
 
 
 class Cluster(TaggedCluster):
@@ -51,6 +50,12 @@ class Cluster(TaggedCluster):
                                                "state": state, "timeout": TIMEOUT_S} for state in STATES})
         self.settings.update(ERLMCP_MCP_PARTITION_GRACE=str(GRACE_S), ERLMCP_DRAIN_TIMEOUT="2")
         self.web = None
+        self.sessions = []
+
+    def targets(self):
+        """Return each pair of a session and an upstream that it can use."""
+        return [(session, name) for session in self.sessions for name, server in self.servers.items()
+                if not session.sessionless or server["state"] != "session"]
 
     def restart_web(self):
         """Start the HTTP upstream, which loses its sessions if it was running."""
@@ -74,8 +79,8 @@ class Cluster(TaggedCluster):
 class Load:
     """Starts random calls, alone and in parallel, during a block."""
 
-    def __init__(self, lab, sessions, seed):
-        self.lab, self.sessions, self.random = lab, sessions, random.Random(seed)
+    def __init__(self, lab, seed):
+        self.lab, self.random = lab, random.Random(seed)
         self.stop = threading.Event()
         self.thread = threading.Thread(target=self.run, daemon=True)
 
@@ -86,8 +91,8 @@ class Load:
     def __exit__(self, *_what):
         self.stop.set()
         self.thread.join()
-        for call in outstanding(self.lab):  # or a client that keeps picking a failed node would miss the deadline
-            call.retry_s = 0.1
+        for call in outstanding(self.lab):
+            call.hurried.set()
 
     def start_call(self, session, upstream):
         rng = self.random
@@ -96,22 +101,21 @@ class Load:
              {"seconds": round(rng.uniform(1, PROGRESS_MAX_S), 2), "progress": True},
              {"ask": True, "seconds": rng.choice((0, 1))}, {"gate": True}],  # no gate is ever opened
             weights=(30, 30, 12, 15, 12, 1))
-        options = {"resumes": rng.random() < 0.7, "retry_s": rng.choice((0.05, 0.3, 1, rng.uniform(1, RETRY_MAX_S)))}
-        tool, entry = rng.choice(("read", "write", "write")), rng.choice(self.lab.nodes)
+        tool, client = rng.choice(("read", "write", "write")), random_client(self.lab, rng)
         if len(outstanding(self.lab)) < OUTSTANDING_MAX:
-            session.start(upstream, tool, entry=entry, **options, **arguments)
+            session.start(upstream, tool, **client, **arguments)
 
     def run(self):
         parallel = 0
         while not self.stop.wait(self.random.expovariate(CALLS_PER_S) * parallel):
-            session, parallel = self.random.choice(self.sessions), self.random.choice((1, 1, 1, 5))
-            upstream = self.random.choice(upstreams_of(self.lab, session))
+            target, parallel = self.random.choice(self.lab.targets()), self.random.choice((1, 1, 1, 5))
             for _ in range(parallel):
-                self.start_call(session, upstream)
+                self.start_call(*target)
 
 
-def upstreams_of(lab, session):
-    return [name for name, server in lab.servers.items() if not session.sessionless or server["state"] != "session"]
+def random_client(lab, rng):
+    """A client that stays away leaves its call without a node that follows it."""
+    return {"entry": rng.choice(lab.nodes), "resumes": rng.random() < 0.7, "retry_s": rng.choice((0, 0.3, 1, AWAY_S, AWAY_S))}
 
 
 def outstanding(lab):
@@ -166,13 +170,16 @@ def isolate(lab, node, _rng):
 
 
 def flap(lab, node, rng):
-    """Isolate one node after another, which sends instances away and back."""
+    """Isolate two nodes in turn. Read-only calls at the other one send the instances away and back."""
+    other = rng.choice(lab.others(node))
     for _ in range(3):
         lab.isolate(node)
+        for session, upstream in lab.targets():
+            session.start(upstream, "read", entry=other)
         lab.pass_time(rng.uniform(0.4, 1.2))
         lab.heal()
-        lab.pass_time(rng.uniform(0.1, 0.6))
-        node = rng.choice(lab.nodes)
+        lab.pass_time(rng.uniform(0.3, 0.8))
+        node, other = other, node
     yield None
 
 
@@ -191,7 +198,7 @@ def outage(lab, node, rng):
     yield 0
     rest = lab.others(node)
     lab.fabric.join([(a.host, b.host) for a in rest for b in rest if a != b])
-    lab.pass_time(rng.uniform(0, 3))
+    lab.pass_time(rng.uniform(1, 4))
     lab.heal()
 
 
@@ -225,8 +232,15 @@ FAULTS = {fault.__name__: fault for fault in (kill, restart, stop, pause, isolat
 
 
 def inject(lab, fault, rng):
-    """Inject a fault at a random node for a random time. Returns its generator and what it yielded."""
+    """Inject a fault for a random time, while every instance runs a mutating call. It often hits the node
+    of a state "cluster" instance. Returns the fault's generator and what it yielded."""
     node, seconds = rng.choice(lab.nodes), rng.choice((rng.uniform(0.1, 1), rng.uniform(1, GRACE_S + 1)))
+    owners = [call for call in lab.calls if call.upstream == "stdio-cluster" and call.response and call.outcome() == OK]
+    if rng.random() < 0.6:
+        node = owners[-1].node()
+    for session, upstream in lab.targets():
+        session.start(upstream, "write", **random_client(lab, rng), seconds=PROGRESS_MAX_S, progress=True)
+    lab.pass_time(0.2)
     print(f"# {time.strftime('%T', time.gmtime())} {fault.__name__} {node.host} for {seconds:.1f} s", flush=True)
     lab.check_nodes()
     steps = fault(lab, node, rng)
@@ -235,9 +249,9 @@ def inject(lab, fault, rng):
     return steps, connected
 
 
-def run_round(lab, sessions, faults, rng):
-    with Load(lab, sessions, rng.random()):
-        lab.pass_time(1)
+def run_round(lab, faults, rng):
+    with Load(lab, rng.random()):
+        lab.pass_time(0.5)
         steps, _ = inject(lab, faults[0], rng)
         next(steps, None)
         lab.pass_time(rng.uniform(0, 1))
@@ -259,9 +273,9 @@ def run_round(lab, sessions, faults, rng):
     lab.check()
 
 
-def wait_until_all_served(lab, sessions):
+def wait_until_all_served(lab):
     """Wait until every session has made a mutating call to every upstream."""
-    missing = [(session, name) for session in sessions for name in upstreams_of(lab, session)]
+    missing = lab.targets()
 
     def served():
         calls = [session.start(name, "write") for session, name in missing]
@@ -284,15 +298,15 @@ def run(seed, rounds, n_nodes=3, names=tuple(FAULTS), keep=False):
         lab.keep = keep
         lab.restart_web()
         lab.ready()
-        sessions = [Session(lab, user, version) for user, version in (
+        lab.sessions = [Session(lab, user, version) for user, version in (
             ("alice", "2025-11-25"), ("alice", "2025-06-18"), ("bob", "2025-11-25"), ("bob", team.SESSIONLESS))]
-        wait_until_all_served(lab, sessions)
+        wait_until_all_served(lab)
         faults = []
         while len(faults) < 2 * rounds:  # every fault occurs before one is repeated
             faults += [FAULTS[name] for name in rng.sample(names, len(names))]
         for number in range(rounds):
-            run_round(lab, sessions, faults[2 * number:2 * number + 2], rng)
-        wait_until_all_served(lab, sessions)
+            run_round(lab, faults[2 * number:2 * number + 2], rng)
+        wait_until_all_served(lab)
         lab.check()
         print_summary(lab.calls)
 

@@ -30,6 +30,8 @@ import team
 SERVER = [sys.executable, "-S", os.path.join(HERE, "tagged_server.py")]
 SOCKET_TIMEOUT_S = 600  # a client must not rescue a call that hangs
 ATTEMPTS_MAX = 5000
+RETRY_MIN_S = 0.05
+AWAY_S = SOCKET_TIMEOUT_S  # a retry_s that lasts until the call is hurried
 RETRY_STATUSES = (429, 502, 503)
 
 OK, UNKNOWN, NOT_RUN = "ok", "unknown", "not run"
@@ -97,7 +99,7 @@ class Call(Record):
     """Sends a request in a thread of its own until it has a response. If its connection breaks, it
     waits retry_s and resumes the stream at a random node, or resends with the same Idempotency-Key."""
 
-    def __init__(self, session, upstream, tool, entry=None, resumes=True, retry_s=0.1, **arguments):
+    def __init__(self, session, upstream, tool, entry=None, resumes=True, retry_s=0, **arguments):
         number = next(session.ids)
         super().__init__(f"{session.name}.{number}", tool == "write", number)
         self.session, self.upstream, self.resumes, self.retry_s = session, upstream, resumes, retry_s
@@ -105,6 +107,7 @@ class Call(Record):
         self.last_event = None
         self.attempts = 0  # finished HTTP requests
         self.history = []
+        self.hurried = threading.Event()  # set it to stop waiting retry_s
         self.thread = threading.Thread(target=self.run, args=(entry,), daemon=True)
 
     def note(self, text):
@@ -124,8 +127,8 @@ class Call(Record):
             self.attempts += 1
             entry = None
             if self.response is None:
-                time.sleep(self.retry_s)
-                self.session.may_retry.wait(SOCKET_TIMEOUT_S)
+                self.hurried.wait(self.retry_s)
+                time.sleep(RETRY_MIN_S)
 
     def attempt(self, node):
         self.note(f"node {node.host}: {f'resuming after {self.last_event}' if self.last_event else 'sending'}")
@@ -199,9 +202,8 @@ class Session:
         self.name = f"{user}{next(lab.session_numbers)}"
         self.sessionless = version == team.SESSIONLESS
         self.ids = itertools.count(1)
-        self.may_answer, self.may_retry = threading.Event(), threading.Event()  # clear one to hold the client back
+        self.may_answer = threading.Event()  # clear it to delay the answers to elicitations
         self.may_answer.set()
-        self.may_retry.set()
         self.headers = {"Authorization": f"Bearer {lab.key_of(user)}", "Content-Type": "application/json",
                         "Accept": "application/json, text/event-stream", "Mcp-Protocol-Version": version}
         if not self.sessionless:
@@ -230,7 +232,7 @@ class Session:
                     return response
             except (OSError, http.client.HTTPException):
                 pass
-            time.sleep(0.05)
+            time.sleep(RETRY_MIN_S)
         return None
 
     def encode_call(self, call):

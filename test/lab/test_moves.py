@@ -4,7 +4,7 @@ import contextlib
 
 from lab import WAIT_TIMEOUT_S, wait_until
 from stalls import RELAXED_TIMEOUTS
-from tagged import OK, Session, TaggedCluster, stdio
+from tagged import AWAY_S, OK, Session, TaggedCluster, stdio
 from team import SESSIONLESS
 
 import tap
@@ -90,12 +90,10 @@ def check_call_to_cluster_instance(interrupt):
     """Interrupt the owner of a running call while its client is away, and resend the call afterward."""
     with cluster("cluster") as (lab, session):
         owner = session.start("up", "write").node()
-        away = Session(lab, "bob")
-        away.may_retry.clear()
-        call = lab.wait_running(away.start("up", "write", entry=owner, resumes=False, gate=True))
+        call = lab.wait_running(session.start("up", "write", entry=owner, resumes=False, retry_s=AWAY_S, gate=True))
         interrupt(lab, session, owner)
         lab.entries = lab.others(owner)
-        away.may_retry.set()
+        call.hurried.set()
         lab.open_gate(call)
         call.wait()
 
