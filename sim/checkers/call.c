@@ -90,6 +90,16 @@ static void check_not_caused_by_drain(const struct tool_call *t, const char *wha
 		           "call %" PRIu64 " failed in a rolling restart: %s", t->number, what);
 }
 
+/* Return true if an earlier, identical request may have ended without effect although no node has
+ * failed lately. */
+static bool may_have_been_cut_short(const struct tool_call *t)
+{
+	const struct tool *tool = called_tool(t);
+
+	return tool->upstream &&
+	       (tool->behavior >= TOOL_SLOW || tool->elicitations > 0 || was_upstream_disrupted(t));
+}
+
 static void check_success(const struct tool_call *t, const char *text, const json_t *result)
 {
 	struct world *w = t->caller->world;
@@ -106,7 +116,7 @@ static void check_success(const struct tool_call *t, const char *text, const jso
 	/* A request that the client sends again is a new call, unless the record of the first
 	 * call's completion was lost. */
 	if (!d->tool->read_only && d->effects != d->requested &&
-	    (d->effects == 0 || (was_fault_free(t) && !d->tool->upstream)))
+	    (d->effects == 0 || (was_fault_free(t) && !may_have_been_cut_short(t))))
 		world_fail(w, CHECK_CALL_ONCE,
 		           "a client issued %u requests for mutating call %" PRIu64
 		           " and received success, but the call took effect %u times",
@@ -220,7 +230,7 @@ static void check_timed_out(const struct tool_call *t)
 	w->stats.calls[SIM_CALL_TIMED_OUT]++;
 	if (w->untrusted_clocks || tools_ledger_entry(w, t->number)->requested > 1)
 		return;
-	if (w->now_us - t->started_us < SIM_UPSTREAM_TIMEOUT_US / 100 * 99 ||
+	if (w->now_us - t->started_us < (int64_t)SIM_UPSTREAM_TIMEOUT_US / 100 * 99 ||
 	    (tool->behavior < TOOL_SILENT && tool->elicitations == 0 && was_fault_free(t) &&
 	     !was_upstream_disrupted(t)))
 		world_fail(w, CHECK_CALL_ANSWERED, "call %" PRIu64 " timed out without cause",

@@ -167,8 +167,10 @@ static void on_session_timer(struct caller *c)
 		return;
 	c->authorization = key_holders_authorization(c->world, c->index % SIM_USERS);
 	if (c->authorization == NULL && plan_has_state(&c->world->plan, PLAN_STATE_USER)) {
-		set_session_timer(c, RETRY_US);
-	} else if (c->probes_left > 0) {
+		set_session_timer(c, RETRY_US); /* the user's key does not exist yet */
+		return;
+	}
+	if (c->probes_left > 0) {
 		send_probe(c);
 	} else if (c->version == MCP_2026_07_28) {
 		if (c->calls_left == 0)

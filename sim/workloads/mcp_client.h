@@ -19,7 +19,7 @@ enum {
 	CALLER_CONCURRENCY = 2, /* concurrent tool calls per client */
 	CALLER_TOKEN_MAX = 192, /* buffer size for a requestState or task ID */
 	CALLER_TIMEOUT_US =
-	    15000000, /* shorter than the SDKs' timeout, longer than any tool runs */
+	    15000000, /* shorter than the SDKs' timeout, longer than any fast tool */
 };
 
 enum tool_call_state {

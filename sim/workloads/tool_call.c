@@ -528,8 +528,15 @@ void tool_call_on_timer(struct tool_call *t)
 /* While a running node has the request, the client leaves the verdict to check_call_deadline(). */
 void tool_call_tick(struct tool_call *t)
 {
+	const struct ledger_entry *entry;
+
 	check_call_deadline(t);
-	if (t->state != TOOL_CALL_IDLE && t->watched_attempt == 0 &&
+	if (t->state == TOOL_CALL_IDLE)
+		return;
+	entry = tools_ledger_entry(t->caller->world, t->number);
+	if (entry->tool->behavior >= TOOL_SLOW && t->timeout_base_us < entry->active_us)
+		t->timeout_base_us = entry->active_us; /* the user waits while a slow tool works */
+	if (t->watched_attempt == 0 &&
 	    t->caller->world->now_us - t->timeout_base_us > CALLER_TIMEOUT_US)
 		tool_call_fail(t, "request timed out");
 	else if (t->state == TOOL_CALL_ACTIVE && !t->ended && !t->cancelled)
