@@ -250,8 +250,13 @@ void upstream_import_lists(struct provider *p, json_t *lists)
 	if (!up->lists_synced)
 		up->catalog.synced_ms = upstream_set_now_ms(up->set);
 	up->lists_synced = true;
-	if (!json_is_object(lists) || up->removed || up->catalog.entries == NULL)
+	if (!json_is_object(lists) || up->catalog.entries == NULL)
 		return;
+	if (up->removed) { /* it may be added again, and these lists are not delivered twice */
+		json_decref(up->lists);
+		up->lists = json_incref(lists);
+		return;
+	}
 	if (!up->lists_fetched)
 		up->sessionless = json_is_true(json_object_get(lists, "sessionless"));
 	(void)merge_lists(up, lists);

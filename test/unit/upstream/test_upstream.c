@@ -509,6 +509,25 @@ TEST(expired_failure_of_cluster_upstream_is_still_advertised)
 	teardown(&w);
 }
 
+TEST(lists_that_arrive_while_an_upstream_is_removed_are_kept)
+{
+	json_t *lists = json_pack("{s:[{s:s}, {s:s}]}", "tools", "name", "a", "name", "b");
+	struct upstream *up;
+	struct fixture w;
+
+	setup(&w);
+	up = CONTAINER_OF(w.config.upstreams->upstreams.next, struct upstream, link);
+	up->removed = true;
+	upstream_rebuild_catalog(up);
+	upstream_import_lists(&up->provider, lists);
+	assert_int_equal(up->entry_counts[CATALOG_TOOL], 0);
+	up->removed = false;
+	upstream_rebuild_catalog(up);
+	assert_int_equal(up->entry_counts[CATALOG_TOOL], 2);
+	json_decref(lists);
+	teardown(&w);
+}
+
 TEST(spare_is_handed_over_only_if_its_capabilities_match)
 {
 	for (int match = 0; match < 2; match++) {
@@ -577,6 +596,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(overrides_are_retried_promptly_while_a_result_waits),
 	    cmocka_unit_test(expired_failure_of_cluster_upstream_is_still_advertised),
+	    cmocka_unit_test(lists_that_arrive_while_an_upstream_is_removed_are_kept),
 	    cmocka_unit_test(spare_is_handed_over_only_if_its_capabilities_match),
 	    cmocka_unit_test(desktop_client_config_is_accepted_unmodified),
 	    cmocka_unit_test(editor_config_may_contain_comments),
