@@ -9,11 +9,8 @@
 
 /* An advertisement is a header (the type byte, then 1 if the node accepts instances) followed by a
  * list with one entry per upstream: u8 enum upstream_capacity, u16 length and the name. The list
- * starts with an entry without a name if the node keeps instance records, which 0.3.0 does not. */
+ * starts with an entry without a name, except in release 0.3.0. */
 enum { HEADER_BYTES = 2, LIST_BYTES_MAX = 1 << 20 };
-
-/* The name of an entry that is not an upstream; see placement_policy_peers_read_batches(). */
-#define READS_BATCHES ""
 
 enum { PEERS_MAX = 2 * MEMBERS_MAX }; /* leaves room for processes that have exited */
 
@@ -143,11 +140,8 @@ void placement_policy_add_upstream(struct placement_policy *policy, const struct
 
 void placement_policy_tick(struct placement_policy *policy)
 {
-	struct buf next;
+	const struct buf next = policy->next_list;
 
-	buf_u8(&policy->next_list, 0);
-	buf_text16(&policy->next_list, READS_BATCHES);
-	next = policy->next_list;
 	if (buf_status(&next) == ST_OK &&
 	    (next.len != policy->list.len ||
 	     (next.len > 0 && memcmp(next.base, policy->list.base, next.len) != 0))) {
@@ -298,12 +292,18 @@ bool placement_policy_should_move(const struct placement_policy *policy,
 	return local >= RANK_FULL && best_peer(policy, provider, 0, local) != 0;
 }
 
-bool placement_policy_keeps_records(const struct placement_policy *policy, uint64_t process)
+/* Return whether a process is known to run a release after 0.3.0. */
+static bool is_upgraded(const struct placement_policy *policy, uint64_t process)
 {
 	const size_t index = peer_index(policy, process);
 
 	return process == frontend_process_id(policy->frontend) ||
 	       (index < PEERS_MAX && find_capacity(&policy->peers[index].list, "") != NULL);
+}
+
+bool placement_policy_keeps_records(const struct placement_policy *policy, uint64_t process)
+{
+	return is_upgraded(policy, process);
 }
 
 uint64_t placement_policy_choose_other(const struct placement_policy *policy,
@@ -317,10 +317,7 @@ bool placement_policy_peers_read_batches(const struct placement_policy *policy)
 	uint64_t serving[MEMBERS_MAX];
 
 	for (size_t n = frontend_peer_list(policy->frontend, serving, MEMBERS_MAX); n > 0; n--) {
-		const size_t index = peer_index(policy, serving[n - 1]);
-
-		if (index == PEERS_MAX ||
-		    find_capacity(&policy->peers[index].list, READS_BATCHES) == NULL)
+		if (!is_upgraded(policy, serving[n - 1]))
 			return false;
 	}
 	return true;
