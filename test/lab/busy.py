@@ -22,6 +22,10 @@ def effects(lab):
     return collections.Counter(Log(os.path.join(lab.directory, "effects.txt")).text().split())
 
 
+def serialize(message):
+    return json.dumps(message, separators=(",", ":"))
+
+
 def outcome(body):
     """Return the text of the tool result in a JSON or SSE body, or the body if it has none."""
     with contextlib.suppress(ValueError, LookupError):
@@ -56,7 +60,7 @@ class Caller:
             if "name" in message["params"]:
                 headers["Mcp-Name"] = message["params"]["name"]
         connection = node.lab.connect(node.lab.fabric.address(node.host), PORT)
-        connection.request("POST" if message else "GET", self.path, message and json.dumps(message), headers)
+        connection.request("POST" if message else "GET", self.path, message and serialize(message), headers)
         return connection.getresponse()
 
     def send(self, node, message, key=None):

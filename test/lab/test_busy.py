@@ -4,6 +4,7 @@ With --thorough, the load outlasts the journals' retention.
 """
 
 import contextlib
+import hmac
 import itertools
 import pathlib
 import re
@@ -14,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 import busy
 import tap
 from busy import Caller
-from lab import WAIT_TIMEOUT_S, wait_until
+from lab import COOKIE, WAIT_TIMEOUT_S, wait_until
 from mcp import Client
 from stalls import relaxed_timeouts
 from test_gateway import Gateway
@@ -134,6 +135,62 @@ def test_journals_of_a_failed_node():
             return client.send(others[0], message)[1] == tag
         wait_until(has_room, WAIT_TIMEOUT_S, "the session has room")
         load(others, client, KINDS, lambda number: number < STREAMS_MAX)
+
+
+def stream_of(key, message):
+    """Return the ID of the journal stream that a mutating call of an anonymous client selects."""
+    text = busy.serialize({**message, "erlmcp/context": {"principal": "anonymous"}})
+    return int.from_bytes(hmac.digest(key, text.encode(), "sha256")[:4], sys.byteorder) | 0x100
+
+
+def find_digest_key(node, client):
+    """Find the cluster's random secret in the node's log, by trying candidates on a call whose stream is known."""
+    with holding_calls(node.lab):
+        _, message, event = abandon(node, client, "write")
+    cookie_key = hmac.digest(COOKIE.encode(), b"erlmcp: which request is the same", "sha256")
+    data = b"".join(path.read_bytes() for path in pathlib.Path(node.data).rglob("*") if path.is_file())
+    keys = (hmac.digest(cookie_key, data[at:at + 32], "sha256")
+            for name in re.finditer(b"secret", data) for at in range(name.end(), name.end() + 64))
+    return next(key for key in keys if stream_of(key, message) == int(event.split("-")[0], 16))
+
+
+def colliding_calls(key, client):
+    """Return two results of call_message() with the same stream. That takes about 60,000 tries."""
+    seen = {}
+    while True:
+        call = call_message(client, "write")
+        other = seen.setdefault(stream_of(key, call[1]), call)
+        if other is not call:
+            return other, call
+
+
+@relaxed_timeouts()
+def test_colliding_streams():
+    """of two concurrent calls that select the same journal stream, one fails instead of getting the other's result"""
+    with cluster() as lab, ThreadPoolExecutor() as pool:
+        leader = lab.serve("busy").leader()
+        owner, entry = lab.others(leader)
+        client = Caller(owner, VERSION)
+        key = find_digest_key(owner, client)
+
+        def collides(nodes):
+            """Both calls select their stream before either has a journal. The entry node then falls behind."""
+            calls = colliding_calls(key, client)
+            owner.pause()
+            results = [pool.submit(client.send, node, message) for node, (_, message) in zip(nodes, calls)]
+            for _ in range(10):
+                client.send(entry, client.message("ping"))
+            entry.pause()
+            owner.cont()
+            for _ in range(3):
+                client.send(owner, call_message(client, "write")[1])
+            entry.cont()
+            texts = {tag: result.result()[1] for (tag, _), result in zip(calls, results)}
+            for tag, text in texts.items():
+                assert text not in texts or (text, busy.effects(lab)[tag]) == (tag, 1), texts
+            return any("another call uses the journal" in text for text in texts.values())
+        for nodes in (entry, entry), (owner, owner):
+            wait_until(lambda nodes=nodes: collides(nodes), WAIT_TIMEOUT_S, "the calls collide")
 
 
 def change_events(node):

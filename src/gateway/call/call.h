@@ -470,6 +470,9 @@ void gateway_call_abort_unavailable(struct gateway_call *gc, enum status st);
 /* Make the next read of the journal linearizable, and end the call if the journal no longer exists.
  * Use it when the journal is known to have been created, but this node has not seen it. */
 void gateway_call_expect_journal(struct gateway_call *gc);
+/* Return whether the serialized JSON-RPC ID shows that a request with the call's stream is another
+ * call. call->id must be set. Always false for a sessionless call, which has its own session. */
+bool gateway_call_has_other_id(const struct gateway_call *call, struct bytes_view id);
 /* Replay the call's cached journal entries to a subscriber that attached after they were read. */
 void gateway_call_replay(struct gateway_call *gc, struct subscriber *s);
 

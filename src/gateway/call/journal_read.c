@@ -113,21 +113,26 @@ static bool owns_journal(const struct gateway_call *x)
 	return x->journal.started && x->execution != 0 && x->journal.execution == x->execution;
 }
 
-/* Return whether a BEGIN event is that of another request. Stream IDs have 31 bits of the digest,
- * so two concurrent calls of a session can select the same one. */
-static bool is_collision(const struct gateway_call *call, const struct journal_event *begin)
+bool gateway_call_has_other_id(const struct gateway_call *call, struct bytes_view id)
 {
-	struct buf id;
+	struct buf own;
 	bool differs;
 
-	if (call->request == NULL || call->retryable || call->session.version == MCP_2026_07_28 ||
-	    owns_journal(call))
+	if (call->session.version == MCP_2026_07_28)
 		return false;
-	buf_init(&id, SIZE_MAX);
-	rpc_put_value(&id, call->id);
-	differs = id.len != begin->id.len || memcmp(id.base, begin->id.at, id.len) != 0;
-	buf_close(&id);
+	buf_init(&own, SIZE_MAX);
+	rpc_put_value(&own, call->id);
+	differs = own.len != id.len || memcmp(own.base, id.at, id.len) != 0;
+	buf_close(&own);
 	return differs;
+}
+
+/* Return whether a BEGIN event is that of another request. Stream IDs have 31 bits, which are
+ * random or from the digest, so two calls of a session can select the same one. */
+static bool is_collision(const struct gateway_call *call, const struct journal_event *begin)
+{
+	return call->request != NULL && !owns_journal(call) &&
+	       gateway_call_has_other_id(call, begin->id);
 }
 
 static void apply_begin_event(struct gateway_call *x, const struct journal_event *e,

@@ -97,6 +97,26 @@ static void add_relay(struct gateway_call *gc, uint64_t process, const struct fo
 		send_on_relay(gc, r, FORWARD_STARTED, 0, (struct bytes_view){NULL, 0});
 }
 
+/* Return whether f carries a request other than the call's. Two concurrent calls of a session can
+ * select the same stream, in which case the later one fails when it reads the journal. */
+static bool is_other_request(const struct gateway_call *call, const struct forwarded_message *f)
+{
+	json_t *request;
+	struct buf id;
+	bool differs;
+
+	if (f->type != FORWARD_REQUEST || call->id == NULL)
+		return false;
+	request = rpc_parse_trusted(f->payload.at, f->payload.len, NULL);
+	buf_init(&id, SIZE_MAX);
+	if (json_object_get(request, "id") != NULL)
+		rpc_put_value(&id, json_object_get(request, "id"));
+	differs = gateway_call_has_other_id(call, buf_view(&id));
+	buf_close(&id);
+	json_decref(request);
+	return differs;
+}
+
 /* Return the object that executes the call on this node, or NULL if there is none. */
 static struct gateway_call *find_executor(struct gateway *gw, const struct forwarded_message *f)
 {
@@ -105,7 +125,7 @@ static struct gateway_call *find_executor(struct gateway *gw, const struct forwa
 
 	do
 		gc = gateway_call_next_at(gw, &session, f->stream, gc);
-	while (gc != NULL && !gateway_call_is_executor(gc));
+	while (gc != NULL && (!gateway_call_is_executor(gc) || is_other_request(gc, f)));
 	return gc;
 }
 
