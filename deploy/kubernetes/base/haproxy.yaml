@@ -54,6 +54,8 @@ data:
       retries 5
       option redispatch 1
       option http-buffer-request
+      # Otherwise events are held for up to 200 ms, and a client that loses its first cannot resume.
+      option http-no-delay
       option forwardfor
       # While stopping, close a connection after a response, never just as the client reuses it.
       option idle-close-on-response
@@ -147,7 +149,7 @@ spec:
       labels:
         app: erlmcp-haproxy
       annotations:
-        checksum/config: "15acf884bc71bec0b2352c82df49634c16045132706562b731580b80faa4701d"
+        checksum/config: "c1b0cfad0678dff7b4d40867fd9b8c4b73237f2856c7beecc31a2cb4cbd09cae"
     spec:
       serviceAccountName: erlmcp
       automountServiceAccountToken: false
