@@ -254,6 +254,16 @@ err_holds:
 	return ST_NOMEM;
 }
 
+/* Once a stream has had an event ID, the Python SDK takes every blank line for an event without
+ * data, which its releases before MCP 2025-11-25 report as an error. Omit that line for them. */
+static struct bytes_view keepalive_for(const struct response *r, struct bytes_view comment)
+{
+	if (mcp_supports_resumption(r->version) && !mcp_supports_priming(r->version) &&
+	    comment.len > 0)
+		comment.len--;
+	return comment;
+}
+
 static void send_keepalives(struct gateway *gw)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
@@ -267,7 +277,7 @@ static void send_keepalives(struct gateway *gw)
 
 		if (now_us - r->last_write_us < SSE_KEEPALIVE_US)
 			break;
-		gateway_sse_write(gw, r->client.connection, buf_view(&comment),
+		gateway_sse_write(gw, r->client.connection, keepalive_for(r, buf_view(&comment)),
 		                  (struct bytes_view){NULL, 0});
 		gateway_refresh_session(gw, r);
 		r->last_write_us = now_us;
