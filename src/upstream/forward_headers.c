@@ -127,9 +127,7 @@ static bool join_values(struct buf *b, const struct http_head *head, const char 
 	return true;
 }
 
-/* A value that cannot be forwarded fails the request, because the upstream may rely on it. */
-static enum status collect_header(const struct http_head *head, const char *name, json_t **headers,
-                                  char reason[UPSTREAM_REASON_MAX])
+static enum status collect_header(const struct http_head *head, const char *name, json_t **headers)
 {
 	enum status st = ST_OK;
 	struct buf value;
@@ -137,11 +135,10 @@ static enum status collect_header(const struct http_head *head, const char *name
 	buf_init(&value, SIZE_MAX);
 	if (join_values(&value, head, name) && (value.len > 0 || buf_status(&value) != ST_OK)) {
 		*headers = *headers == NULL ? json_object() : *headers;
-		if (!is_printable((const char *)value.base, value.len))
-			st = upstream_config_error(
-			    reason,
-			    "the value of a forwarded header must be printable ASCII: ", name);
-		else if (json_object_set_new(*headers, name, json_string(buf_text(&value))) != 0)
+		if (json_object_set_new(*headers, name,
+		                        is_printable((const char *)value.base, value.len)
+		                            ? json_string(buf_text(&value))
+		                            : json_null()) != 0)
 			st = ST_NOMEM;
 	}
 	buf_close(&value);
@@ -149,7 +146,7 @@ static enum status collect_header(const struct http_head *head, const char *name
 }
 
 enum status forward_headers_collect(const struct upstream_set *set, const struct http_head *head,
-                                    json_t **ret, char reason[UPSTREAM_REASON_MAX])
+                                    json_t **ret)
 {
 	enum status st = ST_OK;
 	struct queue *pos;
@@ -164,7 +161,7 @@ enum status forward_headers_collect(const struct upstream_set *set, const struct
 		for (size_t i = 0; st == ST_OK && !up->removed && i < json_array_size(names); i++) {
 			if (normalize_name(json_array_get(names, i), name) &&
 			    json_object_get(*ret, name) == NULL)
-				st = collect_header(head, name, ret, reason);
+				st = collect_header(head, name, ret);
 		}
 	}
 	if (st != ST_OK) {
@@ -172,6 +169,22 @@ enum status forward_headers_collect(const struct upstream_set *set, const struct
 		*ret = NULL;
 	}
 	return st;
+}
+
+enum status forward_headers_check_values(const struct provider *p, const json_t *headers,
+                                         char reason[UPSTREAM_REASON_MAX])
+{
+	const json_t *names = json_object_get(((const struct upstream *)p)->entry, config_key);
+	char name[NAME_SIZE];
+
+	for (size_t i = 0; i < json_array_size(names); i++) {
+		if (normalize_name(json_array_get(names, i), name) &&
+		    json_is_null(json_object_get(headers, name)))
+			return upstream_config_error(
+			    reason,
+			    "the value of a forwarded header must be printable ASCII: ", name);
+	}
+	return ST_OK;
 }
 
 static bool is_listed_before(const json_t *names, size_t index, const char *name)

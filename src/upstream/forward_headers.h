@@ -19,12 +19,15 @@ CHECKED enum status forward_headers_check(const json_t *entry, char reason[UPSTR
 
 /* Copy the headers of a client's request that some upstream of set forwards. *ret becomes a new
  * reference to {LOWERCASE_NAME: VALUE}, or NULL if there are none. Repeated headers are joined
- * (RFC 9110, 5.3), and those named in Connection are left out (7.6.1).
- *
- * Returns ST_INVALID with a message in reason if a value is not printable ASCII, or ST_NOMEM. */
+ * (RFC 9110, 5.3), and those named in Connection are left out (7.6.1). A value that is not
+ * printable ASCII becomes null. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status forward_headers_collect(const struct upstream_set *set,
-                                            const struct http_head *head, json_t **ret,
-                                            char reason[UPSTREAM_REASON_MAX]);
+                                            const struct http_head *head, json_t **ret);
+
+/* Return ST_INVALID with a message in reason if one of the collected headers is listed by upstream
+ * p, which may rely on it, but cannot be forwarded. headers may be NULL. */
+CHECKED enum status forward_headers_check_values(const struct provider *p, const json_t *headers,
+                                                 char reason[UPSTREAM_REASON_MAX]);
 
 /* Append a "Name: value\n" line to b for each of the collected headers that an upstream's entry
  * allows. headers may be NULL. */

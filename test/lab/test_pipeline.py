@@ -124,6 +124,7 @@ def test_forwarded_headers():
         assert b'"result"' in call(entry, "other_read", "d").getresponse().read()
         assert not {"x-tenant", "traceparent"} & set(received(other))
         assert b"printable ASCII: x-tenant" in call(entry, "web_read", "\xe9").getresponse().read()
+        assert b'"result"' in call(entry, "other_read", "\xe9").getresponse().read()
 
         web.bad, calls = "silent", web.times("tools/call")
         pending = call(entry, "web_read", "e")

@@ -153,14 +153,11 @@ static bool attach_context(struct mcp_request *rq, json_t *headers)
 static bool attach_context_with_headers(struct mcp_request *rq)
 {
 	const struct upstream_set *upstreams = rq->gateway->config.upstreams;
-	char reason[UPSTREAM_REASON_MAX] = "out of memory";
 	json_t *headers = NULL;
-	const enum status st = upstreams == NULL
-	                           ? ST_OK
-	                           : forward_headers_collect(upstreams, rq->head, &headers, reason);
-	const bool ok =
-	    st == ST_OK ? attach_context(rq, headers)
-	                : request_reject(rq, st == ST_INVALID ? 400 : 503, RPC_REJECTED, reason);
+	const enum status st =
+	    upstreams == NULL ? ST_OK : forward_headers_collect(upstreams, rq->head, &headers);
+	const bool ok = st == ST_OK ? attach_context(rq, headers)
+	                            : request_reject(rq, 503, RPC_REJECTED, status_text(st));
 
 	json_decref(headers);
 	return ok;

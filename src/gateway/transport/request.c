@@ -11,6 +11,7 @@
 #include "gateway/denial.h"
 #include "gateway/telemetry.h"
 #include "upstream/catalog.h"
+#include "upstream/forward_headers.h"
 
 /* Each phase returns true to go on to the next one. It returns false if it has sent a response, or
  * if the request must wait for an event that calls run_phases() again. */
@@ -141,9 +142,19 @@ static bool apply_access_rules(struct mcp_request *rq)
 	return false;
 }
 
+static bool check_forwarded_headers(struct mcp_request *rq)
+{
+	char reason[UPSTREAM_REASON_MAX];
+
+	return rq->entry == NULL || !provider_is_upstream(rq->entry->provider) ||
+	       forward_headers_check_values(rq->entry->provider, call_context_get(rq->root).headers,
+	                                    reason) == ST_OK ||
+	       request_reject(rq, 400, RPC_REJECTED, reason);
+}
+
 static bool authorize(struct mcp_request *rq)
 {
-	return apply_access_rules(rq) && rq->protocol->authorize(rq);
+	return apply_access_rules(rq) && rq->protocol->authorize(rq) && check_forwarded_headers(rq);
 }
 
 /* The overrides of a user's instance are not in the client's session. A call of a listed tool or
