@@ -642,16 +642,6 @@ static struct subscription_batch *batch_of(struct subscription_batch *batches, s
 	return &batches[(*n)++];
 }
 
-/* A subscription would start an instance for all sessionless clients of a principal. */
-static bool requires_session(const struct gateway *gw, const struct provider *upstream)
-{
-	char reason[UPSTREAM_REASON_MAX];
-
-	return upstream != NULL &&
-	       upstream_set_requires_sessions(gw->config.upstreams, upstream_name(upstream),
-	                                      reason) != UPSTREAM_SESSIONS_OPTIONAL;
-}
-
 void catalog_listen(struct response *r, const struct mcp_session *client, const json_t *uris)
 {
 	const struct catalog_client viewer = {
@@ -674,8 +664,6 @@ void catalog_listen(struct response *r, const struct mcp_session *client, const 
 		route = route_subscription(r->gateway, &viewer, uri, &target);
 		(void)json_object_set_new(r->targets, uri,
 		                          json_stringn((const char *)target.base, target.len));
-		if (!route.denied && requires_session(r->gateway, route.upstream))
-			continue;
 		batch = batch_of(batches, &n, route.upstream);
 		batch_add(batch, viewer.caller.principal, &route);
 		if (batch->list.len >= SUBSCRIPTION_LIST_BYTES)

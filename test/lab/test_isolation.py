@@ -180,7 +180,7 @@ def test_session_upstream_rejects_only_its_own_sessionless_calls():
 def test_other_upstreams_do_not_disturb_clients():
     """adding, changing and breaking upstreams fails no call, list or readiness check for another"""
     good = python("good", state="shared")
-    silent = {"command": "sleep", "args": ["600"], "startupWait": 600}
+    silent = {"command": "sleep", "args": ["600"], "startupWait": 300}
     changes = [{"a": silent}, {"a": {**silent, "state": "cluster"}},
                {"a": {"command": "false"}, "b": {"url": f"http://127.0.0.1:{free_port()}/mcp"}}, {"b": python("good")}]
     with Gateway(3, good=good).serve("good") as lab:
@@ -212,6 +212,7 @@ def test_other_upstreams_do_not_disturb_clients():
                 stop.set()
             for worker in workers:
                 worker.result()
+        assert not lab.log.grep(r"\b[ab]: skipping")
 
 
 def test_official_client_negotiates_a_session():
