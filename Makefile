@@ -60,6 +60,7 @@ test-system: deps-system ## all other tests, or only AREA="gateway cluster ..." 
 	@$(if $(call selected,containers deploy operations),tools/container-deps.sh)
 	@$(if $(call selected,containers deploy),tools/kubernetes-deps.sh)
 	@$(if $(call selected,operations),tools/browser-deps.sh)
+	@$(if $(call selected,clients),tools/node-deps.sh test/clients)
 	@$(if $(call selected,operations),tools/release-before.sh >/dev/null || [ $$? = 77 ])
 	@python3 -B tools/run_tests.py system $(AREA)
 

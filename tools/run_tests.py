@@ -28,7 +28,7 @@ IDLE = str(ROOT / "tools" / "idle.sh")
 TSAN_OPTIONS = f"halt_on_error=1 ignore_noninstrumented_modules=1 suppressions={ROOT}/test/lab/threads.supp"
 
 SANITIZED_AREAS = ["gateway", "interop"]
-OPTIMIZED_AREAS = ["cluster", "storage", "operations", "load", "deploy", "containers"]
+OPTIMIZED_AREAS = ["cluster", "storage", "operations", "load", "deploy", "containers", "clients"]
 SUITE_AREAS = [*SANITIZED_AREAS, *OPTIMIZED_AREAS, "simulator", "analysis"]
 AREAS = [*SUITE_AREAS, "clang", "threads", "fuzz"]  # the last three repeat tests on another build
 

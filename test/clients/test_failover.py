@@ -1,0 +1,185 @@
+"""Claude Code, Codex and Gemini CLI keep working while nodes fail, restart and reload.
+
+    test_failover.py [--write] [CASE...]
+
+A run of all cases ends by comparing the results with the table in doc/reference/mcp.md, or with
+--write by replacing that table.
+"""
+
+import contextlib
+import functools
+import os
+import pathlib
+import re
+import signal
+import sys
+
+TEST = pathlib.Path(__file__).resolve().parent.parent
+sys.path.append(str(TEST / "lab"))
+
+import real_servers  # noqa: E402 (needs sys.path)
+import tap  # noqa: E402
+from agents import CLIENTS, VERSIONS  # noqa: E402
+from deployment import TOOLS, Deployment  # noqa: E402
+from lab import WAIT_TIMEOUT_S, Log, wait_until  # noqa: E402
+from stalls import premise, retry_on_stall  # noqa: E402
+
+DOCUMENT = TEST.parent / "doc" / "reference" / "mcp.md"
+TABLE = re.compile(r"^\| Scenario \| Claude Code.*\n(\|.*\n)+", re.MULTILINE)
+WRITE = "--write" in sys.argv
+HANG_S = 40  # less than Codex's timeout for a call
+OLD_S = 16.5  # the node starts the response to a silent call after 15 s
+PARTITION_S = 5
+VICTIMS = {"entry": "Entry node", "owner": "Owner", "both": "Node with both roles"}
+STYLES = {"silent": "silent calls", "progress": "calls with progress", "old": "silent calls older than 15 s"}
+
+cleanup = contextlib.ExitStack()
+outcomes = {}  # for each row of the table, the outcomes by client and kind of call
+
+
+@functools.cache
+def deployment():
+    return cleanup.enter_context(Deployment().running())
+
+
+def wait_for_calls(condition, calls):
+    with contextlib.suppress(AssertionError):  # the caller reports which calls are missing
+        wait_until(lambda: all(condition(call) or call.result() is not None for call in calls), HANG_S, "calls proceed")
+
+
+def finish(calls, mutating="Result"):
+    """Let calls complete, and check that they have the expected outcome. Returns them."""
+    for call in calls:
+        call.released.set()
+    wait_for_calls(lambda _: False, calls)
+    repeated = [str(call) for call in deployment().calls.values() if call.kind == "mutating" and len(call.executions) > 1]
+    assert not repeated, f"executed twice: {repeated}"
+    foreign = [str(call) for call in calls if call.outcome() != "Result" and "completed. Duration" in (call.result() or "")]
+    assert not foreign, f"another call's result: {foreign}"
+    failed = [str(call) for call in calls if call.outcome() != (mutating if call.kind == "mutating" else "Result")]
+    premise(not failed, "\n".join([f"{len(failed)} of {len(calls)} calls failed:", *failed]))
+    return calls
+
+
+def find_owner(site):
+    """Make a call from every client, and return the node that executed them."""
+    return site.node_at(finish(site.start_calls(progress=False))[0].executions[-1])
+
+
+def hold_calls(site, entry, owner, style):
+    """Return calls of all clients that are in flight through entry and executing on owner."""
+    site.send_requests_to([entry])
+    before = site.requests_by_node()
+    calls = site.start_calls(progress=style == "progress")
+    wait_for_calls(lambda call: call.held, calls)
+    requests = site.requests_by_node() - before
+    site.send_requests_to(site.nodes)
+    if style == "old":
+        site.pass_time(OLD_S)
+    premise(list(requests) == [entry] and requests[entry] >= len(calls), f"not all calls entered at {entry}: {requests}")
+    for call in calls:
+        premise(call.held and call.result() is None and list(map(site.node_at, call.executions)) == [owner],
+                f"not in flight on {owner}: {call}")
+    return calls
+
+
+def hold_calls_at_victim(site, role, style):
+    owner = find_owner(site)
+    entry = owner if role == "both" else site.others(owner)[0]
+    return entry if role == "entry" else owner, hold_calls(site, entry, owner, style)
+
+
+def kill(site, role, style):
+    victim, calls = hold_calls_at_victim(site, role, style)
+    victim.kill9()
+    return finish(calls, "Result" if role == "entry" else "Outcome unknown")
+
+
+def partition(site, role, style):
+    victim, calls = hold_calls_at_victim(site, role, style)
+    mark = victim.log.mark()
+    site.isolate(victim)
+    site.pass_time(PARTITION_S)
+    site.heal()
+    premise(victim.log.grep("(?i)fenced", mark), f"{victim} was not fenced")
+    return finish(calls)
+
+
+def rolling_restart(site):
+    """Stop each node while it has calls in flight, and keep calling until it serves again."""
+    calls = []
+    for node in site.nodes:
+        held = hold_calls(site, node, find_owner(site), "silent" if node.host == 2 else "progress")
+        mark = node.log.mark()
+        node.signal(signal.SIGTERM)
+        wait_until(lambda node=node, mark=mark: node.log.grep("Draining: waiting", mark), WAIT_TIMEOUT_S, f"{node} drains")
+        calls += finish(held) + finish(site.start_calls(progress=True))
+        assert node.wait_exit() == 0
+        node.start()
+        calls += finish(site.start_calls(progress=True))
+        site.restore()
+    return calls
+
+
+def reload(site):
+    """Add an upstream with the default state during calls, and call again afterward."""
+    owner = find_owner(site)
+    held = hold_calls(site, site.others(owner)[0], owner, "progress")
+    name = f"notes{len(site.calls)}"  # new in each attempt
+    site.configure_upstreams(**{name: real_servers.program("@modelcontextprotocol/server-memory")})
+    wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tools") for node in site.nodes), WAIT_TIMEOUT_S,
+               "all nodes have the new upstream")
+    return finish(held) + finish(site.start_calls(progress=False))
+
+
+def add_case(name, row, detail, scenario, *arguments):
+    def case():
+        site = deployment()
+        try:
+            site.restore()
+            for agent in site.agents.values():
+                premise(agent.find_tool(TOOLS["mutating"]), f"{agent.title} has no tools: {Log(agent.log).text()[-2000:]}")
+            calls = scenario(site, *arguments)
+        except AssertionError:
+            site.show_logs(lines=25)
+            raise
+        for call in calls:
+            outcomes.setdefault(row, {}).setdefault((type(call.agent), call.kind), set()).add(call.outcome())
+    case.__name__, case.__doc__ = f"test_{name}", f"{row}: {detail}"
+    globals()[case.__name__] = retry_on_stall(case)
+
+
+for _role, _victim in VICTIMS.items():
+    for _style, _calls in STYLES.items():
+        add_case(f"kill_{_role}_{_style}", f"{_victim} killed", _calls, kill, _role, _style)
+for _role, _victim in VICTIMS.items():
+    for _style in ("silent", "progress"):
+        add_case(f"partition_{_role}_{_style}", f"{_victim} isolated for 5 s", STYLES[_style], partition, _role, _style)
+add_case("rolling_restart", "Rolling restart", "calls before, during and after each restart", rolling_restart)
+add_case("reload", "Upstream added", "calls during and after the reload", reload)
+
+
+def describe(results, client):
+    read_only, mutating = (" or ".join(sorted(results[client, kind])) for kind in TOOLS)
+    return read_only if read_only == mutating else f"{read_only} / {mutating}"
+
+
+def test_table():
+    """the documentation has the table of these results"""
+    site = deployment()
+    rows = [["Scenario", *(f"{client.title} {VERSIONS[client.package]}" for client in CLIENTS)],
+            ["Protocol version", *map(site.version_used_by, CLIENTS)],
+            *([row, *(describe(results, client) for client in CLIENTS)] for row, results in outcomes.items())]
+    lines = [f"| {' | '.join(row)} |\n" for row in rows]
+    table = "".join([lines[0], "|---" * len(rows[0]) + "|\n", *lines[1:]])
+    text = DOCUMENT.read_text(encoding="utf-8")
+    if WRITE:
+        DOCUMENT.write_text(TABLE.sub(table, text), encoding="utf-8")
+    else:
+        assert TABLE.search(text).group() == table, f"run {os.path.basename(__file__)} --write; the results are:\n{table}"
+
+
+if __name__ == "__main__":
+    sys.argv = [word for word in sys.argv if word != "--write"]
+    with cleanup:
+        tap.main(globals())
