@@ -117,7 +117,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.respond(500)
         elif bad == "echo":
             self.respond(502, {"error": {"message": message["params"]["arguments"]["word"]}})
-        elif bad == "silent":
+        elif bad == "silent" and message["method"] != "ping":  # a new owner pings before it calls
             time.sleep(600)
         elif bad == "garbage":
             self.respond(200, b"<html>All is well.</html>")
