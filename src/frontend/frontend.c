@@ -375,6 +375,17 @@ void frontend_replica_tick(struct frontend *f, int64_t due_us)
 	frontend_peers_report_blocked(f);
 }
 
+void frontend_set_disk_hung(struct frontend *f, bool hung)
+{
+	if (f != NULL)
+		atomic_store_explicit(&f->disk_hung, hung, memory_order_relaxed);
+}
+
+bool frontend_disk_is_hung(const struct frontend *f)
+{
+	return atomic_load_explicit(&f->disk_hung, memory_order_relaxed);
+}
+
 void frontend_set_rejecting(struct frontend *f, bool rejecting)
 {
 	if (f != NULL)

@@ -125,6 +125,11 @@ void frontend_replica_tick(struct frontend *f, int64_t due_us);
 void frontend_set_rejecting(struct frontend *f, bool rejecting);
 /* Return the value last passed to frontend_set_rejecting(). Thread-safe. */
 bool frontend_is_rejecting(const struct frontend *f);
+/* Report whether the node's disk_hangs alarm is raised. Call it on the replica's loop. f may be
+ * NULL. */
+void frontend_set_disk_hung(struct frontend *f, bool hung);
+/* Return the value last passed to frontend_set_disk_hung(). Thread-safe. */
+bool frontend_disk_is_hung(const struct frontend *f);
 /* Close all connections, drop pending replies and wait for the HTTP thread. Returns false if the
  * thread is stalled; the process must then exit without freeing anything that the thread uses. f
  * may be NULL. */

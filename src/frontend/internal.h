@@ -61,6 +61,7 @@ struct frontend {
 	_Atomic(size_t) queued_reply_bytes; /* replies not yet consumed by the HTTP thread */
 	_Atomic(int64_t) due_us; /* next deadline of the replica's loop; 0 while loading */
 	_Atomic(bool) rejecting; /* see frontend_set_rejecting() */
+	_Atomic(bool) disk_hung; /* see frontend_set_disk_hung() */
 	_Atomic(uint64_t) ticks; /* see frontend_ticks() */
 	struct frontend_peers peers;
 	struct frontend_drain drain;

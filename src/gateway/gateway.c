@@ -289,8 +289,7 @@ static void send_keepalives(struct gateway *gw)
 
 static void update_accepting(struct gateway *gw)
 {
-	placement_policy_set_accepting(gw->policy, gateway_catalog_ready(gw) &&
-	                                               !frontend_is_draining(gw->frontend));
+	placement_policy_update_accepting(gw->policy, gateway_catalog_ready(gw));
 }
 
 static void gateway_tick(void *arg)

@@ -153,8 +153,16 @@ void placement_policy_tick(struct placement_policy *policy)
 	update_peers(policy);
 }
 
-void placement_policy_set_accepting(struct placement_policy *policy, bool accepting)
+/* A node whose disk hangs may keep serving for a while, but can fail its calls at any time. */
+static bool is_in_service(const struct placement_policy *policy)
 {
+	return !frontend_is_draining(policy->frontend) && !frontend_disk_is_hung(policy->frontend);
+}
+
+void placement_policy_update_accepting(struct placement_policy *policy, bool catalog_ready)
+{
+	const bool accepting = catalog_ready && is_in_service(policy);
+
 	if (accepting == policy->accepting)
 		return;
 	policy->accepting = accepting;
@@ -274,7 +282,7 @@ uint64_t placement_policy_choose(struct placement_policy *policy, const struct p
 {
 	const uint64_t self = frontend_process_id(policy->frontend);
 	/* policy->accepting lags behind the loading of the catalog, which has happened by now. */
-	const bool accepting = !frontend_is_draining(policy->frontend);
+	const bool accepting = is_in_service(policy);
 	const enum upstream_capacity capacity = upstream_get_capacity(provider);
 	const uint64_t other = best_peer(policy, provider, avoid, rank_of(capacity, accepting));
 

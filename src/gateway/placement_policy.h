@@ -33,9 +33,9 @@ void placement_policy_add_upstream(struct placement_policy *policy,
 /* Advertise the upstreams added since the last tick to every peer that has outdated information. */
 void placement_policy_tick(struct placement_policy *policy);
 
-/* Set whether this node accepts new instances, and advertise a change immediately. A node does not
- * accept them initially, until its catalog is loaded, nor while it drains. */
-void placement_policy_set_accepting(struct placement_policy *policy, bool accepting);
+/* Determine whether this node accepts new instances, and advertise a change immediately. It does
+ * not until its catalog is loaded, nor while it drains or its disk hangs. */
+void placement_policy_update_accepting(struct placement_policy *policy, bool catalog_ready);
 
 /* Store the advertisement of the process `from`, which starts with PLACEMENT_ADVERTISEMENT. Copies
  * message. Malformed entries count as upstreams that the process does not have. */

@@ -403,6 +403,7 @@ static void on_loop_iteration(void *arg)
 	node_metrics_on_iteration(n, start_us);
 	node_record_peer_states(n, start_us);
 	frontend_set_rejecting(n->frontend, core_rejects_requests(n->core, &reason));
+	frontend_set_disk_hung(n->frontend, n->data_watch.disk_stalled);
 	frontend_replica_tick(n->frontend, n->metrics.due_us);
 }
 

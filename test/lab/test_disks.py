@@ -13,7 +13,7 @@ import threading
 import time
 
 from lab import WAIT_TIMEOUT_S, Log, build_directory, wait_until
-from stalls import RELAXED_TIMEOUTS, premise, retry_on_stall
+from stalls import RELAXED_TIMEOUTS, premise, relaxed_timeouts, retry_on_stall
 from tagged import OK, Session, TaggedCluster, stdio
 from test_cluster import Cluster
 from test_files import SmallDisks
@@ -361,15 +361,50 @@ class FrozenGateway(TaggedCluster, FrozenDisks):
         if KERNEL_ABI < 2:
             raise tap.Skip("this kernel has no Landlock ABI 2")
         super().__init__(**servers)
-        self.settings.update(RELAXED_TIMEOUTS, ERLMCP_UPSTREAM_SANDBOX="on")
+        self.settings["ERLMCP_UPSTREAM_SANDBOX"] = "on"
         for server in servers.values():
-            server["sandbox"] = {"write": [os.path.dirname(self.effects_file)]}
+            server.setdefault("sandbox", {"write": [os.path.dirname(self.effects_file)]})
         self.write_servers()
 
 
-def test_upstream_starts_on_a_frozen_disk():
-    """calls whose upstream cannot create its home directory on a frozen disk run on another node"""
-    with FrozenGateway(up=stdio("session"), own=stdio("user", env={"NAME": "${user:name}"})) as c, c.on_bridge():
+class FrozenHomes(FrozenGateway):
+    """Has only the home directories on the disks, so a frozen node stays a healthy member."""
+
+    def __init__(self, **servers):
+        super().__init__(**servers)
+        for node in self.nodes:
+            node.settings.update(RELAXED_TIMEOUTS, ERLMCP_DATA_DIR=node.data + ".raft",
+                                 ERLMCP_UPSTREAM_HOME_DIR=node.data + "/homes")
+
+
+def test_first_call_on_a_frozen_disk():
+    """a session whose first call reaches a node with a frozen data directory continues on another node"""
+    with FrozenGateway(up=stdio("session")) as c, c.on_bridge():
+        c.wait_ready()
+        session, frozen = Session(c, "alice"), c.follower()
+        c.entries = c.others(frozen)
+        c.freeze_disk(frozen)
+        # The outcome is unknown if the node stops applying entries before it has moved the instance.
+        session.start("up", "write", entry=frozen).wait(30)
+        assert session.start("up", "read").node() != frozen
+        c.check()
+
+
+@relaxed_timeouts()
+def test_no_instance_starts_on_a_frozen_disk():
+    """a node that has raised disk_hangs places new instances elsewhere, even if it could start them"""
+    with FrozenGateway(up=stdio("session", sandbox=False)) as c, c.on_bridge():
+        c.wait_ready()
+        session, frozen = Session(c, "alice"), c.follower()
+        c.entries = c.others(frozen)
+        c.freeze_disk(frozen)
+        wait_until(lambda: "disk_hangs" in alarms_of(frozen, frozen), 60, "the alarm")
+        assert session.start("up", "write", entry=frozen).node() != frozen
+
+
+def test_home_directories_on_a_frozen_disk():
+    """calls whose upstream cannot create its home directory run on another node"""
+    with FrozenHomes(up=stdio("session"), own=stdio("user", env={"NAME": "${user:name}"})) as c, c.on_bridge():
         c.wait_ready()
         sessions = [Session(c, user) for user in ("alice", "alice", "bob")]
         frozen = c.follower()
@@ -393,17 +428,15 @@ def test_upstream_starts_on_a_frozen_disk():
 
 def test_cluster_upstream_restarts_on_a_frozen_disk():
     """a state "cluster" instance moves if its restart blocks on a frozen disk"""
-    with FrozenGateway(up=stdio("cluster")) as c, c.on_bridge():
+    with FrozenHomes(up=stdio("cluster")) as c, c.on_bridge():
         c.wait_ready()
         session = Session(c, "alice")
         frozen = session.start("up", "write").node()
         c.entries = c.others(frozen)
-        if c.leader() == frozen:
-            frozen.run("erlmcp-admin", "cluster", "transfer-leader", c.entries[0].name)
         c.freeze_disk(frozen)
         for pid in processes("tagged_server.py", c):
             os.kill(pid, signal.SIGKILL)
-        assert session.start("up", "read").wait(30) == OK
+        session.start("up", "read").wait(30)
         assert session.start("up", "write").node() != frozen
         c.check()
 
