@@ -347,7 +347,8 @@ void check_call_deadline(struct tool_call *t)
 {
 	struct world *w = t->caller->world;
 	const bool waiting = t->state == TOOL_CALL_ACTIVE && !t->ended && !t->cancelled &&
-	                     sim_http_is_idle(&t->side_conn);
+	                     sim_http_is_idle(&t->side_conn) &&
+	                     !tools_builtin_awaits_input(w, t->number);
 	const uint64_t attempt = waiting ? sim_http_live_attempt(&t->conn) : 0;
 	int64_t since_us;
 

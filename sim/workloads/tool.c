@@ -483,6 +483,17 @@ void tools_register(struct node *node, struct catalog *catalog)
 	}
 }
 
+bool tools_builtin_awaits_input(const struct world *w, uint64_t call)
+{
+	for (struct queue *pos = w->tools->runs.next; pos != &w->tools->runs; pos = pos->next) {
+		const struct tool_run *run = CONTAINER_OF(pos, struct tool_run, link);
+
+		if (run->number == call && run->node != NULL && run->awaiting_input)
+			return true;
+	}
+	return false;
+}
+
 void tools_check_released(const struct node *node)
 {
 	struct queue *pos;

@@ -82,6 +82,8 @@ const struct ledger_entry *tools_ledger_entry(const struct world *w, uint64_t ca
 uint64_t tools_expected_input(uint64_t call, unsigned elicitation, unsigned variant);
 /* Whether some completed run of the call returned this text. */
 bool tools_returned(const struct world *w, uint64_t call, const char *text);
+/* Return whether a built-in tool is waiting for input for the call. It has no timeout. */
+bool tools_builtin_awaits_input(const struct world *w, uint64_t call);
 /* Check that no tool still points to a call of this node. Call after its frontend is freed. */
 void tools_check_released(const struct node *node);
 
