@@ -371,6 +371,11 @@ static int on_socket_created(void *arg, curl_socket_t fd, curlsocktype purpose)
 	return tls_check_file(t->ca_file, t->ca_error) ? CURL_SOCKOPT_OK : CURL_SOCKOPT_ERROR;
 }
 
+static bool uses_tls(const struct http_client_request *q)
+{
+	return strncasecmp(q->url, "https:", strlen("https:")) == 0;
+}
+
 /* Returns false if out of memory. */
 static bool set_ca_options(struct http_transfer *t, const struct http_client_request *q)
 {
@@ -381,7 +386,7 @@ static bool set_ca_options(struct http_transfer *t, const struct http_client_req
 	(void)curl_easy_setopt(t->easy, CURLOPT_CAINFO, path);
 	if (q->ca_file != NULL)
 		(void)curl_easy_setopt(t->easy, CURLOPT_CAPATH, NULL);
-	if (strncasecmp(q->url, "https:", strlen("https:")) != 0)
+	if (!uses_tls(q))
 		return true;
 	t->ca_file = strdup(path);
 	(void)curl_easy_setopt(t->easy, CURLOPT_SOCKOPTFUNCTION, on_socket_created);
@@ -398,7 +403,9 @@ static void set_connection_options(struct http_transfer *t, const struct http_cl
 	(void)curl_easy_setopt(
 	    e, CURLOPT_HTTP_VERSION,
 	    (long)(config->multiplex ? CURL_HTTP_VERSION_2TLS : CURL_HTTP_VERSION_1_1));
-	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT, config->multiplex ? 1L : 0L);
+	/* Only a TLS handshake tells libcurl early whether a new connection can be shared. Without
+	 * one, a request would wait for another to finish, which a GET stream never does. */
+	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT, config->multiplex && uses_tls(q) ? 1L : 0L);
 	(void)curl_easy_setopt(e, CURLOPT_FRESH_CONNECT,
 	                       q->at_most_once && !config->multiplex ? 1L : 0L);
 	(void)curl_easy_setopt(e, CURLOPT_CONNECTTIMEOUT_MS, (long)config->connect_timeout_ms);

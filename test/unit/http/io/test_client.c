@@ -247,6 +247,26 @@ TEST(at_most_once_request_on_shared_connection_is_not_retried)
 	}
 }
 
+TEST(request_does_not_wait_for_an_unanswered_one)
+{
+	enum { POLLS_MAX = 20000, POLL_US = 1000 };
+	static const char *const responses[] = {"", NULL};
+	struct scripted_server server;
+	struct fixture s;
+
+	start_server(&server, responses);
+	fixture_open(&s, true);
+	send_get(&s, 1, server.url, false);
+	send_get(&s, 2, server.url, false);
+	for (unsigned i = 0; i < POLLS_MAX && server.requests < 2; i++) {
+		(void)uv_run(&s.loop, UV_RUN_NOWAIT);
+		(void)usleep(POLL_US);
+	}
+	fixture_close(&s);
+	stop_server(&server);
+	assert_int_equal(server.requests, 2);
+}
+
 TEST(graceful_close_sends_pending_request_without_callbacks)
 {
 	static const char *const responses[] = {OK_RESPONSE, NULL};
@@ -334,6 +354,7 @@ int main(void)
 	    cmocka_unit_test(response_is_delivered_to_callbacks),
 	    cmocka_unit_test(at_most_once_request_uses_a_new_connection),
 	    cmocka_unit_test(at_most_once_request_on_shared_connection_is_not_retried),
+	    cmocka_unit_test(request_does_not_wait_for_an_unanswered_one),
 	    cmocka_unit_test(graceful_close_sends_pending_request_without_callbacks),
 	    cmocka_unit_test(failure_reports_whether_the_request_was_sent),
 	    cmocka_unit_test(large_response_waits_while_paused),
