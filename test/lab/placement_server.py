@@ -1,6 +1,6 @@
 """A stdio MCP server for test_placement.py. Its node is the one with the name $NODE. It exits at
 startup if the file $LAB/broken-$NODE exists. If $LAB/hold-exit exists too, it first deletes that
-file and waits like the tool `hold`.
+file and waits like the tool `hold`. If $LAB/silent exists, it adds a line to it and never responds.
 
   count    mutating; returns "NODE N", where N counts this process's count calls
   mirror   read-only; returns its `text` argument
@@ -29,6 +29,11 @@ if os.path.exists(f"{LAB}/broken-{NODE}"):
         os.remove(f"{LAB}/hold-exit")
         hold()
     sys.exit("DATABASE_URL is not set")
+
+if os.path.exists(f"{LAB}/silent"):
+    with open(f"{LAB}/silent", "a", encoding="utf-8") as starts:
+        starts.write(f"{NODE}\n")
+    sys.stdin.read()
 
 calls = 0
 for message in map(json.loads, sys.stdin):

@@ -117,6 +117,22 @@ def test_concurrent_calls_follow_cluster_instance():
         check_calls_follow_instance(lab, client, entry=owner, healthy=(owner + 2) % 3)
 
 
+def test_call_stops_following_at_its_deadline():
+    """a call does not circle the cluster with an instance whose handshake times out on every node"""
+    with Cluster(state="cluster", timeout=3) as lab:
+        lab.settings["ERLMCP_MCP_PARTITION_GRACE"] = "5"
+        client = RoamingClient(lab.ready())
+        starts = lab.file_named("silent")
+        starts.touch()
+        for pid in processes("placement_server.py", lab):
+            os.kill(pid, signal.SIGKILL)
+        wait_until(starts.read_text, 60, "the upstream is restarted")
+        starts.write_text("")
+        text, = client.texts(0, "count")
+        assert "unknown" not in text, text
+        assert len(starts.read_text().split()) <= 6, starts.read_text()  # three fit into the deadline
+
+
 def test_cluster_instance_moves_without_a_call():
     """a state "cluster" upstream reaches the only node that can start it"""
     with Cluster(broken=(0, 1, 2), state="cluster") as lab:

@@ -671,7 +671,7 @@ static bool on_reroute(struct call *c, enum reroute_cause cause)
 	const bool must_move = cause == REROUTE_CANNOT_START;
 
 	if (gc->speculative || gc->gateway->closing || c->entry->provider->affinity == NULL ||
-	    gc->reroutes >= REROUTES_MAX ||
+	    gc->reroutes >= REROUTES_MAX || (must_move && gateway_call_start_is_overdue(gc)) ||
 	    (must_move && !placement_policy_should_move(gc->gateway->policy, c->entry->provider)))
 		return false;
 	gateway_call_ref(gc);

@@ -310,6 +310,9 @@ void gateway_call_on_write_stalled(struct gateway_call *gc);
 void gateway_call_check_deadlines(struct gateway *gw, int64_t elapsed_us);
 /* Return whether the call has waited longer than its timeout for a node to accept it. */
 bool gateway_call_routing_is_overdue(const struct gateway_call *gc);
+/* Return whether starting its upstream on yet another node could take the call past its
+ * deadline. */
+bool gateway_call_start_is_overdue(const struct gateway_call *gc);
 /* Return whether this node has failed to commit an event of the call for the partition grace. */
 bool gateway_call_commit_is_overdue(const struct gateway_call *gc);
 /* Return whether the last attempt of a read-only call must not be started yet, because its client

@@ -40,6 +40,20 @@ bool gateway_call_routing_is_overdue(const struct gateway_call *gc)
 	return gc->waits.owner_us >= grace_us(gc) && gc->waits.owner_us >= timeout_us(gc);
 }
 
+/* A call that follows its instance arrives at each node as a new one, so only its journal has its
+ * age. That of a restarted call includes its earlier attempts, which do not count. */
+bool gateway_call_start_is_overdue(const struct gateway_call *gc)
+{
+	struct frontend *frontend = gc->gateway->frontend;
+	const int64_t limit_us = timeout_us(gc) + grace_us(gc);
+
+	if (gc->journal.failovers > 0)
+		return false;
+	return frontend_now_us(frontend) - gc->received_us >= limit_us ||
+	       (gc->journal.started &&
+	        gc->journal.started_ms <= frontend_wall_ms(frontend) - limit_us / 1000);
+}
+
 /* The call is held by a drain, or declined by each node that it is sent to. In that case it is
  * about to be routed again anyway. */
 static void wait_for_owner(struct gateway_call *gc, int64_t elapsed_us)
