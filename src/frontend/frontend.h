@@ -339,6 +339,8 @@ CHECKED enum status frontend_peer_send(struct frontend *f, uint64_t process,
 /* Store in ret the IDs of up to max other node processes that currently serve clients and that
  * frontend_peer_send() can reach. Returns their number, which is below MEMBERS_MAX. */
 size_t frontend_peer_list(const struct frontend *f, uint64_t *ret, size_t max);
+/* Return whether process is this node or one of frontend_peer_list(). */
+bool frontend_process_is_available(const struct frontend *f, uint64_t process);
 /* Return the core_process_id() of this node, or 0 while it is loading. */
 uint64_t frontend_process_id(const struct frontend *f);
 

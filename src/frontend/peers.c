@@ -187,6 +187,14 @@ size_t frontend_peer_list(const struct frontend *f, uint64_t *ret, size_t max)
 	return n;
 }
 
+bool frontend_process_is_available(const struct frontend *f, uint64_t process)
+{
+	const struct peer_route_list *list = &f->peers.list;
+	const size_t i = route_index(list, process);
+
+	return process == list->self || (i < list->n && list->routes[i].serving);
+}
+
 uint64_t frontend_process_id(const struct frontend *f)
 {
 	return f->peers.list.self;

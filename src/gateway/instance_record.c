@@ -83,13 +83,9 @@ static bool has_active_owner(const struct gateway *gw, struct ipc_session sessio
 	const struct placement_owner owner = placement_stored_owner(session, provider);
 	json_t *own_record = instance_record_find(session, provider, owner.epoch);
 	const bool has_written = own_record != NULL;
-	uint64_t peers[MEMBERS_MAX];
-	size_t n = frontend_peer_list(gw->frontend, peers, MEMBERS_MAX);
 
 	json_decref(own_record);
-	while (n > 0 && peers[n - 1] != owner.process)
-		n--;
-	return has_written && (n > 0 || owner.process == frontend_process_id(gw->frontend));
+	return has_written && frontend_process_is_available(gw->frontend, owner.process);
 }
 
 json_t *instance_record_find_orphans(struct gateway *gw, struct ipc_session session)

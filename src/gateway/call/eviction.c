@@ -141,16 +141,6 @@ static int compare_victims(const void *left, const void *right)
 	return (a->stream > b->stream) - (a->stream < b->stream);
 }
 
-static bool is_serving(const struct gateway *gw, uint64_t process)
-{
-	uint64_t peers[MEMBERS_MAX];
-	size_t n = frontend_peer_list(gw->frontend, peers, MEMBERS_MAX);
-
-	while (n > 0 && peers[n - 1] != process)
-		n--;
-	return n > 0 || process == gw->process;
-}
-
 /* A call whose owner has failed ends only when a node follows its journal. Do so briefly, in case
  * its client never returns. */
 static void follow_abandoned_call(const struct eviction *eviction, uint32_t stream)
@@ -186,7 +176,8 @@ static bool examine_stream(const struct eviction *eviction, const struct ipc_str
 		ret->awaited = last.wall_ms > now_ms - JOURNAL_RETENTION_US / 1000;
 		return !ret->awaited || first.retryable;
 	}
-	if (first.type == JOURNAL_BEGIN && !is_serving(eviction->gateway, first.owner))
+	if (first.type == JOURNAL_BEGIN &&
+	    !frontend_process_is_available(eviction->gateway->frontend, first.owner))
 		follow_abandoned_call(eviction, stream->id);
 	return false;
 }

@@ -266,34 +266,25 @@ void relay_on_message(struct gateway *gw, uint64_t from, const struct forwarded_
 
 /* --- Entry nodes that have gone away --------------------------------------------------------- */
 
-struct serving_peers {
-	uint64_t processes[MEMBERS_MAX];
-	size_t n;
-	int64_t now_us;
-};
-
 static void close_stale_relays(struct gateway_call *gc, void *arg)
 {
-	const struct serving_peers *peers = arg;
+	const int64_t now_us = *(const int64_t *)arg;
 	struct queue *pos;
 	struct queue *after;
 
 	QUEUE_EACH (pos, after, &gc->relays) {
 		struct relay *r = CONTAINER_OF(pos, struct relay, link);
 
-		for (size_t i = 0; i < peers->n; i++) {
-			if (peers->processes[i] == r->process)
-				r->seen_us = peers->now_us;
-		}
-		if (peers->now_us - r->seen_us > INSTANCE_GRACE_US)
+		if (frontend_process_is_available(gc->gateway->frontend, r->process))
+			r->seen_us = now_us;
+		if (now_us - r->seen_us > INSTANCE_GRACE_US)
 			send_on_relay(gc, r, FORWARD_GONE, 0, (struct bytes_view){NULL, 0});
 	}
 }
 
 void relay_tick(struct gateway *gw)
 {
-	struct serving_peers peers = {.now_us = frontend_now_us(gw->frontend)};
+	int64_t now_us = frontend_now_us(gw->frontend);
 
-	peers.n = frontend_peer_list(gw->frontend, peers.processes, MEMBERS_MAX);
-	gateway_call_for_each(gw, close_stale_relays, &peers);
+	gateway_call_for_each(gw, close_stale_relays, &now_us);
 }
