@@ -7,6 +7,7 @@ import pathlib
 import subprocess
 
 import test_calls
+from lab import wait_until
 from stalls import Premise, relaxed_timeouts, retry_on_stall
 from test_calls import Call, assert_error
 from test_forwarding import ENTRY, OWNER, THIRD, Cluster, request, start_gated, text_of
@@ -26,6 +27,15 @@ def set_timeout(lab, seconds):
 def http_thread(node):
     return next(task.name for task in pathlib.Path(f"/proc/{node.pid()}/task").iterdir()
                 if (task / "comm").read_text() == "erlmcp-loop\n")
+
+
+def fill_session(node, session):
+    """Store the largest value that fits, so that not one byte is left."""
+    size = 0
+    for bit in range(19, -1, -1):
+        output = node.eval_with_retries(
+            f'erlmcp_session:put(<<"{session}">>, filler, binary:copy(<<"x">>, {size | 1 << bit})).')
+        size |= (output == "ok") << bit
 
 
 @contextlib.contextmanager
@@ -62,6 +72,7 @@ def test_blocked_entry_node():
             lab.open_gate()
             with contextlib.suppress(Premise, http.client.IncompleteRead, ConnectionError):
                 raise RuntimeError(f"an unconfirmed message was sent: {call.next_message()}")
+            lab.leader(among=lab.others(lab.nodes[ENTRY]))
             call.resume(THIRD)
             assert text_of(call.next_message()) == "WRITE"
         assert lab.count("write") == 1
@@ -76,11 +87,30 @@ def test_call_held_by_a_drain():
         running = Call(lab, client, "write", ENTRY, name="running", gate="open", progress=True)
         lab.wait_event("running")
         assert lab.nodes[OWNER].run("erlmcp-admin", "drain", "--no-wait").returncode == 0
+        wait_until(lambda: lab.leader() != lab.nodes[OWNER], 30, "another node leads")
+        running.resume(ENTRY)  # a change of leader may have closed the stream
         assert_error(client.listen(THIRD, request(client, THIRD, "write", name="held")), -32000, "was not executed")
         lab.open_gate()
         assert text_of(running.next_message()) == "RUNNING"
         assert text_of(client.listen(THIRD, request(client, THIRD, "write", name="moved", size=200))).startswith("MOVED")
         assert lab.count("held") == 0
+
+
+@retry_on_stall
+@relaxed_timeouts()
+def test_takeover_in_a_full_session():
+    """a call ends if its owner fails and its session has no room for the takeover"""
+    with Cluster(ERLMCP_MCP_PARTITION_GRACE="1", ERLMCP_SESSION_BYTES_MAX="1M").serve("upstream") as lab:
+        lab.client()
+        client = RoamingClient(lab)  # it has no earlier journal to evict
+        call = Call(lab, client, "write", OWNER, name="write", gate="open")
+        lab.wait_event("write")
+        fill_session(lab.nodes[ENTRY], client.headers["Mcp-Session-Id"])
+        lab.nodes[OWNER].kill9()
+        lab.leader(among=lab.others(lab.nodes[OWNER]))
+        call.resume(ENTRY)
+        text = text_of(call.next_message())
+        assert text.startswith("Outcome unknown") and "session_bytes_max" in text, text
 
 
 @retry_on_stall

@@ -125,6 +125,7 @@ struct gateway_call {
 	uint64_t execution;        /* identifies this object's latest BEGIN or CLAIM event */
 	int64_t dispatched_us;     /* start of its sampled client span, or 0 if none is open */
 	uint32_t claim_number;     /* journal.claims that the latest CLAIM event expects */
+	int64_t claim_rejected_us; /* since when the store has had no room for a CLAIM, or 0 */
 	bool undispatched;         /* no provider on any node has started the call */
 	struct buf response;       /* serialized JSON-RPC response, while COMPLETING */
 	bool provider_response;    /* the provider, not the gateway, produced the response */
@@ -315,6 +316,9 @@ bool gateway_call_routing_is_overdue(const struct gateway_call *gc);
 bool gateway_call_start_is_overdue(const struct gateway_call *gc);
 /* Return whether this node has failed to commit an event of the call for the partition grace. */
 bool gateway_call_commit_is_overdue(const struct gateway_call *gc);
+/* Retry on the next tick a claim that the store has no room for. After the partition grace, end the
+ * call for the clients of this node instead. */
+void gateway_call_on_claim_rejected(struct gateway_call *gc);
 /* Return whether the last attempt of a read-only call must not be started yet, because its client
  * is still being asked for input. */
 bool gateway_call_defers_last_attempt(const struct gateway_call *gc);

@@ -163,6 +163,7 @@ static void apply_event(struct gateway_call *x, const struct journal_event *e, u
 	switch (e->type) {
 	case JOURNAL_CLAIM:
 		x->forward.orphaned = false;
+		x->claim_rejected_us = 0;
 		/* Ignore claims that precede this node's pending one. */
 		if (!owns_journal(x) &&
 		    (x->state != CALL_CLAIMING || x->journal.claims > x->claim_number))

@@ -469,10 +469,7 @@ static void on_append_rejected(struct gateway_call *x, const struct journal_writ
 	} else if (w->type == JOURNAL_INPUT_REQUEST && x->on_input != NULL) {
 		gateway_call_deliver_input(x);
 	} else if (w->type == JOURNAL_CLAIM && x->state == CALL_CLAIMING) {
-		/* The store is full. Retry on the next tick. */
-		gateway_call_enter(x, CALL_FOLLOWING);
-		frontend_cancel_request(x->gateway->frontend, &x->follow);
-		gateway_call_retry_later(x);
+		gateway_call_on_claim_rejected(x);
 	}
 }
 
@@ -504,6 +501,10 @@ static bool wait_for_room(struct journal_write *w, enum store_result result)
 	if (call->session.version == MCP_2026_07_28 ||
 	    (result != RESULT_SESSION_LIMIT &&
 	     (result != RESULT_STREAMS_LIMIT || w->type != JOURNAL_BEGIN)))
+		return false;
+	/* An eviction takes over abandoned calls, so their claims must not start the next one. */
+	if (w->type == JOURNAL_CLAIM &&
+	    (queue_empty(&call->subscribers) || call->claim_rejected_us != 0))
 		return false;
 	journal_make_room(call->gateway, &call->session, call->principal);
 	if (w->append.attempts >= BEGIN_ATTEMPTS_MAX ||

@@ -107,7 +107,7 @@ void gateway_call_route(struct gateway_call *gc)
 	gateway_call_enter(gc, CALL_ROUTING);
 	if (gateway_call_routing_is_overdue(gc))
 		reject(gc, RPC_REJECTED,
-		       "this call was not executed: no node could take it within the upstream's "
+		       "this attempt was not executed: no node could take it within the upstream's "
 		       "timeout. Retry later, or ask an operator to check `erlmcp-admin status`");
 	else if (gc->call.entry->provider->affinity == NULL)
 		execute_here(gc);
