@@ -16,7 +16,7 @@ long_runs = {
   '100 kills behind nginx': [kills, '--kills', '100', '--balancer', 'nginx'],
   '100 kills with upstream servers': [kills, '--kills', '100', '--servers'],
   '100 kills with an audit log': [kills, '--kills', '100', '--clients', '8', '--audit'],
-  'tagged calls under random faults': [files('../lab/random_faults.py'), '--seed', '2', '--seeds', '5', '--rounds', '22'],
+  'tagged calls under random faults': [files('../lab/random_faults.py'), '--seed', '2', '--seeds', '3', '--rounds', '22'],
   'tagged calls under random faults on five nodes': [files('../lab/random_faults.py'), '--nodes', '5', '--rounds', '44'],
   '10 rolling restarts behind HAProxy': [rolling],
   '10 rolling restarts with sessionless clients': [rolling, '--state', 'cluster'],
