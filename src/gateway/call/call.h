@@ -318,7 +318,7 @@ bool gateway_call_start_is_overdue(const struct gateway_call *gc);
 bool gateway_call_commit_is_overdue(const struct gateway_call *gc);
 /* Retry on the next tick a claim that the store has no room for. After the partition grace, end the
  * call for the clients of this node instead. */
-void gateway_call_on_claim_rejected(struct gateway_call *gc);
+void gateway_call_on_claim_rejected(struct gateway_call *call);
 /* Return whether the last attempt of a read-only call must not be started yet, because its client
  * is still being asked for input. */
 bool gateway_call_defers_last_attempt(const struct gateway_call *gc);
