@@ -11,7 +11,7 @@ foreach name : [
   'retries-across-splits', 'revocations', 'slow-relay', 'snapshot-configuration', 'snapshot-lost',
   'spare-left', 'standby-leads', 'stop-across-healing', 'successor-abstains', 'transfer-to-syncing',
   'transfers', 'transfers-slow-disks', 'upstreams-cluster', 'upstreams-fail', 'upstreams-flap',
-  'upstreams-http', 'wipe-and-split']
+  'upstreams-http', 'upstreams-lagging-owner', 'wipe-and-split']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: 'sim', timeout: 120)
 endforeach
 # Several seeds, because any change in timing affects which of them restart a call during an elicitation.

@@ -478,6 +478,19 @@ static void on_journal_deleted(struct gateway_call *x)
 	fail_status_queries(x, 200, RPC_INVALID_PARAMS, "task no longer exists");
 }
 
+/* The owner of a "user" or "cluster" instance accepts a forwarded call without reading its session,
+ * and may not have applied its creation yet. */
+static void on_session_missing(struct gateway_call *x, bool confirmed)
+{
+	if (!confirmed) {
+		x->cursor.confirm = true;
+		return;
+	}
+	gateway_call_enter(x, CALL_DONE);
+	gateway_call_abort_subscribers(x, &abort_session_not_found);
+	fail_status_queries(x, 200, RPC_INVALID_PARAMS, "task no longer exists");
+}
+
 static void on_journal_reply(struct replica_request *a, const struct ipc_reply *reply)
 {
 	struct gateway_call *x = CONTAINER_OF(a, struct gateway_call, follow);
@@ -504,9 +517,7 @@ static void on_journal_reply(struct replica_request *a, const struct ipc_reply *
 		on_journal_deleted(x);
 		break;
 	default:
-		gateway_call_enter(x, CALL_DONE);
-		gateway_call_abort_subscribers(x, &abort_session_not_found);
-		fail_status_queries(x, 200, RPC_INVALID_PARAMS, "task no longer exists");
+		on_session_missing(x, a->cursor.confirm);
 	}
 	if (reply->outcome != IPC_REJECTED)
 		gateway_call_continue(x);
