@@ -1015,7 +1015,7 @@ static void handle_internal_timeout(struct mcp_client *c, int64_t now_ms, struct
 		if (!has_pending_call(c))
 			send_ping(c, now_ms);
 	} else {
-		client_fail(c, "timed out waiting for a response", "");
+		client_fail(c, "timed out waiting for a response to the MCP handshake", "");
 	}
 }
 

@@ -429,7 +429,8 @@ TEST(calls_and_handshake_time_out)
 	fixture_open(&s, true);
 	(void)drain_trace(&s);
 	mcp_client_tick(s.c, s.now_ms + TIMEOUT_MS);
-	assert_string_equal(drain_trace(&s), "< failed timed out waiting for a response\n");
+	assert_string_equal(drain_trace(&s),
+	                    "< failed timed out waiting for a response to the MCP handshake\n");
 	assert_string_equal(server_sends(&s, INIT_RESULT("2025-11-25", "")), "");
 	fixture_close(&s);
 }
