@@ -287,7 +287,7 @@ static void resend_call(struct tool_call *t)
 	            t->number);
 	t->state = TOOL_CALL_ACTIVE;
 	t->resent = true;
-	t->streaming = false;
+	t->streaming = t->resuming = false;
 	t->progress = -1;
 	send_call(t);
 }
@@ -322,8 +322,10 @@ static void handle_disconnect(struct tool_call *t, bool broken)
 		become_idle(t);
 	} else if (t->caller->version == MCP_2026_07_28) {
 		modern_call_on_error(t, 0);
-	} else if (t->last_event_id[0] == '\0' ? t->key[0] != '\0' && !t->resent
-	                                       : returns_late(t)) {
+	} else if (t->key[0] != '\0' && !t->resent) {
+		t->last_event_id[0] = '\0'; /* resend instead of resuming */
+		go_offline(t, prng_range(caller_prng(t), 0, OFFLINE_MAX_US));
+	} else if (t->last_event_id[0] != '\0' && returns_late(t)) {
 		go_offline(t, prng_range(caller_prng(t), 0, OFFLINE_MAX_US));
 	} else if (!t->streaming && !t->resuming) {
 		tool_call_fail(t, "connection closed before the response");
