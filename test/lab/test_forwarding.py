@@ -104,6 +104,21 @@ def test_large_results():
 
 @retry_on_stall
 @relaxed_timeouts()
+def test_same_request_at_every_node():
+    """a mutating call that reaches all nodes at once runs once, and each of them returns its result"""
+    with Cluster().serve("upstream") as lab:
+        client = lab.client()
+        for name in (f"call{number}" for number in range(20)):
+            client.headers["Idempotency-Key"] = name
+            connections = [client.post(node, {"id": name, "method": "tools/call", "params": {
+                "name": "write", "arguments": {"name": name}}}) for node in range(3)]
+            texts = [text_of(client.listen(node, connection.getresponse())) for node, connection in enumerate(connections)]
+            assert lab.count(name) == 1
+            assert texts == [name.upper()] * 3, texts
+
+
+@retry_on_stall
+@relaxed_timeouts()
 def test_resumption_of_unreplicated_results():
     """a result that was not replicated is fetched from its owner; without the owner, only a read-only call runs again"""
     with Cluster().serve("upstream") as lab:

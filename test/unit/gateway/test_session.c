@@ -49,10 +49,26 @@ TEST(session_read_includes_upstream_placement)
 	buf_close(&keys);
 }
 
+/* Two nodes may both read the session before either has written the call's journal. */
+TEST(new_journal_is_placed_by_its_request)
+{
+	const struct ipc_session session = {.streams = cursor_of("", 1)};
+	uint32_t first;
+	uint32_t again;
+	uint32_t other;
+
+	assert_false(journal_select_stream(session, 0x1234, true, &first));
+	assert_false(journal_select_stream(session, 0x1234, true, &again));
+	assert_false(journal_select_stream(session, 0x5678, true, &other));
+	assert_int_equal(first, again);
+	assert_int_not_equal(first, other);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(session_read_includes_upstream_placement),
+	    cmocka_unit_test(new_journal_is_placed_by_its_request),
 	};
 
 	return RUN_TESTS(tests);
