@@ -55,8 +55,9 @@ def finish(connection):
         return connection.getresponse().read().decode()
 
 
-def initialize(node, version="2025-06-18", **params):
-    """Return the ID of a new session, or None, and the response body."""
+def initialize(node, version="2024-11-05", **params):
+    """Return the ID of a new session, or None, and the response body. The default version cannot
+    resume, so its read-only calls end with their connections."""
     with contextlib.closing(post(node, None, "initialize", {"protocolVersion": version, "capabilities": {}, **params})) as c:
         response = c.getresponse()
         return response.getheader("Mcp-Session-Id"), response.read().decode()
