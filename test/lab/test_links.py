@@ -100,8 +100,8 @@ def test_log_catch_up_over_slow_link():
         leader = c.leader()
         slow = c.others(leader)[0]
         slow.kill9()
-        c.fill(leader, 12)
-        c.check_catch_up(slow, leader, (12 + 8) * 4 * VALUE)
+        c.fill(leader, 24)
+        c.check_catch_up(slow, leader, (24 + 8) * 4 * VALUE)
 
 
 @retry_on_stall
