@@ -156,8 +156,8 @@ class ComposeDeployment:
         return self.status(name).get("state")
 
     def inspect(self, name):
-        """Return the `docker inspect` data of a container."""
-        return self.engine.inspect(name)[0]
+        """Return the `docker inspect` data of a container. The engine occasionally fails to answer."""
+        return wait_until(lambda: self.engine.inspect(name), TIMEOUT_S, f"the engine describes {name}")[0]
 
     def address(self, name):
         networks = self.inspect(name)["NetworkSettings"].get("Networks") or {}
