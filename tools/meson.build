@@ -2,6 +2,8 @@
 foreach name : ['layers', 'sizes', 'format', 'scripts', 'words']
   test(name, find_program(name + '.sh'), suite: 'structure')
 endforeach
+test('cycles', find_program('python3'), args: [files('cycles.py'), meson.project_build_root()],
+  suite: 'structure')
 test('pages', find_program('python3'), args: files('pages.py'), suite: 'structure')
 test('safety', find_program('python3'), args: [files('safety.py'), '--check'], suite: 'structure',
   env: {'PYTHONDONTWRITEBYTECODE': '1'})
