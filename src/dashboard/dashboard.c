@@ -8,9 +8,9 @@
 #include "base/json_text.h"
 #include "dashboard/web.h"
 #include "frontend/probes.h"
-#include "gateway/access.h"
-#include "gateway/auth.h"
-#include "gateway/denial.h"
+#include "gateway/access/access.h"
+#include "gateway/auth/auth.h"
+#include "gateway/transport/denial.h"
 #include "gateway/gateway.h"
 
 enum { RESPONSE_MAX = 4 << 20 }; /* bytes; fits any status page of the node */

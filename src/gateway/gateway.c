@@ -8,15 +8,15 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-#include "gateway/access.h"
-#include "gateway/access_query.h"
-#include "gateway/audit.h"
-#include "gateway/credential_table.h"
-#include "gateway/instance_record.h"
+#include "gateway/access/access.h"
+#include "gateway/access/query.h"
+#include "gateway/audit/audit.h"
+#include "gateway/auth/credential_table.h"
+#include "gateway/placement/instance_record.h"
 #include "gateway/internal.h"
-#include "gateway/oauth.h"
-#include "gateway/placement_policy.h"
-#include "gateway/telemetry.h"
+#include "gateway/auth/oauth.h"
+#include "gateway/placement/policy.h"
+#include "gateway/telemetry/telemetry.h"
 #include "gateway/transport/request.h"
 #include "provider/exec_config.h"
 #include "upstream/catalog.h"

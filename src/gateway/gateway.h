@@ -15,7 +15,7 @@
 #include "base/address_range.h"
 #include "base/status.h"
 #include "frontend/frontend.h"
-#include "gateway/quota.h"
+#include "gateway/limits/quota.h"
 
 struct catalog;
 struct gateway;

@@ -11,7 +11,7 @@
 #include "base/address_range.h"
 #include "base/printable.h"
 #include "config/config.h"
-#include "gateway/oauth.h"
+#include "gateway/auth/oauth.h"
 #include "mcp/access_rules.h"
 #include "net/tls.h"
 #include "node/config_problems.h"

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "api/api_state.h"
-#include "gateway/access_query.h"
+#include "gateway/access/query.h"
 #include "metrics/metrics_runbook.h"
 #include "node/explain.h"
 #include "node/node_internal.h"

@@ -15,7 +15,7 @@
 #include "control/server.h"
 #include "erlang/net/net.h"
 #include "frontend/frontend.h"
-#include "gateway/upstream_config.h"
+#include "gateway/catalog/upstream_config.h"
 #include "metrics/metrics.h"
 #include "node/commit_watch.h"
 #include "node/data_watch.h"

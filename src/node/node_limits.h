@@ -5,7 +5,7 @@
 #include <stddef.h>
 
 #include "config/config.h"
-#include "gateway/quota.h"
+#include "gateway/limits/quota.h"
 #include "metrics/metrics_view.h"
 
 struct node;

@@ -4,7 +4,7 @@
 #include "dashboard/dashboard.h"
 #include "frontend/probes.h"
 #include "gateway/gateway.h"
-#include "gateway/oauth.h"
+#include "gateway/auth/oauth.h"
 
 const struct route node_routes[] = {
     DASHBOARD_ROUTES, MCP_ROUTES, OAUTH_ROUTES, PROBE_ROUTES, {.path = NULL}};

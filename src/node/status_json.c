@@ -9,7 +9,7 @@
 #include "base/json_text.h"
 #include "cluster/links.h"
 #include "frontend/drain.h"
-#include "gateway/upstream_config.h"
+#include "gateway/catalog/upstream_config.h"
 #include "metrics/metrics_view.h"
 #include "node/upstreams_json.h"
 #include "replica/core.h"

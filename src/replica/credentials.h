@@ -13,7 +13,7 @@
 #define CREDENTIALS_KEY_PREFIX "key/"
 /* Prefix of a block's entry. The user name, which leaves room for only one byte, follows it. */
 #define CREDENTIALS_BLOCK_PREFIX "!"
-/* Name of the entry that holds the cluster's random secret (gateway/digest_key.h), as raw bytes. */
+/* Name of the entry that holds the cluster's random secret (gateway/auth/digest_key.h), as raw bytes. */
 #define CREDENTIALS_SECRET "secret"
 
 enum {

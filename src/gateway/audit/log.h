@@ -5,7 +5,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "gateway/audit.h"
+#include "gateway/audit/audit.h"
 #include "mcp/recent_calls.h"
 #include "os/line_writer.h"
 

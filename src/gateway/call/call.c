@@ -1,6 +1,6 @@
 #include "gateway/call/call.h"
-#include "gateway/placement_policy.h"
-#include "gateway/telemetry.h"
+#include "gateway/placement/policy.h"
+#include "gateway/telemetry/telemetry.h"
 #include "gateway/transport/request.h"
 
 #include <assert.h>

@@ -15,7 +15,7 @@
 #ifndef GATEWAY_CALL_CALL_H
 #define GATEWAY_CALL_CALL_H
 
-#include "gateway/audit.h"
+#include "gateway/audit/audit.h"
 #include "gateway/internal.h"
 
 /* What this node is doing with a call. */

@@ -1,5 +1,5 @@
-/* The record of a call (gateway/audit.h). */
-#include "gateway/audit.h"
+/* The record of a call (gateway/audit/audit.h). */
+#include "gateway/audit/audit.h"
 #include "gateway/call/call.h"
 
 /* The record in the BEGIN event takes precedence: this node may not have the request, or may have

@@ -5,7 +5,7 @@
  * therefore not been dispatched, and the entry node can send it elsewhere. */
 #include <stdio.h>
 
-#include "gateway/access.h"
+#include "gateway/access/access.h"
 #include "gateway/call/call.h"
 
 static struct placement_key placement_key_of(const struct gateway_call *gc)

@@ -15,8 +15,8 @@
 #include <string.h>
 
 #include "base/json_scan.h"
-#include "gateway/denial.h"
-#include "gateway/resolve.h"
+#include "gateway/transport/denial.h"
+#include "gateway/catalog/resolve.h"
 #include "mcp/payload.h"
 
 enum {

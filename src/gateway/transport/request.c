@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/audit.h"
-#include "gateway/denial.h"
-#include "gateway/telemetry.h"
+#include "gateway/audit/audit.h"
+#include "gateway/transport/denial.h"
+#include "gateway/telemetry/telemetry.h"
 #include "upstream/catalog.h"
 #include "upstream/forward_headers.h"
 

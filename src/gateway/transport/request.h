@@ -15,8 +15,8 @@
 #define GATEWAY_TRANSPORT_REQUEST_H
 
 #include "base/address.h"
-#include "gateway/denial.h"
-#include "gateway/resolve.h"
+#include "gateway/transport/denial.h"
+#include "gateway/catalog/resolve.h"
 #include "mcp/trace.h"
 #include "mcp/user.h"
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/telemetry.h"
+#include "gateway/telemetry/telemetry.h"
 #include "gateway/transport/request.h"
 #include "mcp/call_record.h"
 

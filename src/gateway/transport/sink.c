@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "gateway/internal.h"
-#include "gateway/telemetry.h"
+#include "gateway/telemetry/telemetry.h"
 
 #define SINK_ID_FLAG                                                                \
 	(1ULL << 63) /* marks a connection ID as a sink; socket IDs count up from 1 \

@@ -1,7 +1,7 @@
 /* Tests for the comparison of configuration digests between nodes. */
 #include "testing.h"
 
-#include "gateway/config_drift.h"
+#include "gateway/core/config_drift.h"
 
 enum { SECOND = 1000000, GRACE = 120 * SECOND, PEER = 7 };
 

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "gateway/quota.h"
+#include "gateway/limits/quota.h"
 #include "mcp/jsonrpc.h"
 
 enum { SECOND_US = 1000000 };

@@ -1,0 +1,227 @@
+#include "gateway/access/access.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/core/config_drift.h"
+#include "gateway/transport/request.h"
+#include "os/file_watch.h"
+#include "provider/jsonc.h"
+#include "upstream/catalog.h"
+
+enum {
+	POLL_INTERVAL_US = 250000,   /* between checks of the file */
+	RETRY_INTERVAL_US = 1000000, /* between retries of a failed load */
+	/* How long two nodes may have different rules before the alarm, to allow for a rollout. */
+	DIFFERENCE_GRACE_US = 10000000,
+	LOAD_ERROR_MAX = 512,
+};
+
+_Static_assert((int)ACCESS_DIGEST_BYTES == (int)CONFIG_DIGEST_BYTES, "the digest is copied");
+
+struct access {
+	struct access_rules *rules; /* owned; NULL only if no file is configured */
+	bool loaded;                /* rules came from the file, and are not the empty fallback */
+	char error[LOAD_ERROR_MAX]; /* why the last load failed, or empty */
+	bool error_changed;         /* since the last report */
+	bool rules_changed;
+	struct file_watch *watch;
+	int64_t polled_us;
+	int64_t retried_us;
+	struct config_drift drift;
+};
+
+/* --- Loading --------------------------------------------------------------------------------- */
+
+static struct access_rules *read_rules(const char *path, char error[LOAD_ERROR_MAX])
+{
+	json_t *file = jsonc_load_file(path, error, LOAD_ERROR_MAX);
+	char problem[ACCESS_ERROR_MAX];
+	struct access_rules *rules = NULL;
+
+	if (file != NULL && access_rules_parse(file, &rules, problem) != ST_OK)
+		(void)snprintf(error, LOAD_ERROR_MAX, "%.180s: %s", path, problem);
+	json_decref(file);
+	return rules;
+}
+
+static void load_rules(struct access *a, const char *path)
+{
+	char error[LOAD_ERROR_MAX] = "";
+	struct access_rules *rules = read_rules(path, error);
+
+	a->error_changed = a->error_changed || strcmp(a->error, error) != 0;
+	memcpy(a->error, error, sizeof error);
+	if (rules == NULL)
+		return;
+	a->rules_changed =
+	    a->rules_changed || memcmp(access_rules_digest(rules), access_rules_digest(a->rules),
+	                               ACCESS_DIGEST_BYTES) != 0;
+	access_rules_free(a->rules);
+	a->rules = rules;
+	a->loaded = true;
+	memcpy(a->drift.digest, access_rules_digest(rules), CONFIG_DIGEST_BYTES);
+}
+
+/* This is separate from loading, because the node cannot be notified while the gateway opens. */
+static void report_changes(struct gateway *gw)
+{
+	struct access *a = gw->access;
+	char text[FRONTEND_LOG_MAX];
+
+	if (a->error_changed) {
+		(void)snprintf(text, sizeof text, "%s until the file is fixed: %s",
+		               a->loaded ? "the previous rules stay in force"
+		                         : "all access is denied",
+		               a->error);
+		frontend_set_alarm(gw->frontend, ALARM_RULES_INVALID,
+		                   NULL); /* to replace its text */
+		frontend_set_alarm(gw->frontend, ALARM_RULES_INVALID,
+		                   a->error[0] == '\0' ? NULL : text);
+	}
+	if (a->rules_changed) {
+		(void)snprintf(text, sizeof text, "Loaded the access rules from %.1024s",
+		               gw->config.rules_file);
+		frontend_log(gw->frontend, (char)('0' + UPSTREAM_LOG_NOTICE), text);
+		subscriptions_notify_all_lists(gw);
+	}
+	a->error_changed = a->rules_changed = false;
+}
+
+enum status access_open(struct gateway *gw, struct uv_loop_s *loop)
+{
+	char error[ACCESS_ERROR_MAX];
+	enum status st;
+	json_t *empty;
+
+	gw->access = calloc(1, sizeof *gw->access);
+	if (gw->access == NULL)
+		return ST_NOMEM;
+	gw->access->drift.message_type = ACCESS_DIGEST_MESSAGE;
+	gw->access->drift.grace_us = DIFFERENCE_GRACE_US;
+	if (gw->config.rules_file == NULL || gw->config.rules_file[0] == '\0')
+		return ST_OK;
+	empty = json_pack("{s:[]}", "rules");
+	st = access_rules_parse(empty, &gw->access->rules, error);
+	json_decref(empty);
+	if (st != ST_OK ||
+	    file_watch_open(loop, gw->config.rules_file, &gw->access->watch) != ST_OK)
+		return ST_NOMEM;
+	memcpy(gw->access->drift.digest, access_rules_digest(gw->access->rules),
+	       CONFIG_DIGEST_BYTES);
+	load_rules(gw->access, gw->config.rules_file);
+	return ST_OK;
+}
+
+void access_close(struct gateway *gw)
+{
+	file_watch_close(gw->access->watch);
+	gw->access->watch = NULL;
+}
+
+void access_free(struct access *access)
+{
+	if (access == NULL)
+		return;
+	file_watch_close(access->watch);
+	access_rules_free(access->rules);
+	free(access);
+}
+
+/* --- Comparison with other nodes ------------------------------------------------------------- */
+
+void access_on_peer_digest(struct gateway *gw, uint64_t from, struct bytes_view message)
+{
+	config_drift_on_message(&gw->access->drift, gw->frontend, from, message);
+}
+
+static void update_difference_alarm(struct gateway *gw, int64_t now_us)
+{
+	const char *detail =
+	    gw->access->rules == NULL
+	        ? "this node has no mcp_rules_file and allows everything, but another node has "
+	          "rules. Configure the same file on all nodes"
+	        : "another node enforces other rules or none, so access depends on the node that a "
+	          "client reaches. Install the same mcp_rules_file on all nodes";
+	const bool differs = config_drift_is_overdue(&gw->access->drift, now_us);
+
+	frontend_set_alarm(gw->frontend, ALARM_RULES_DIFFER, differs ? detail : NULL);
+}
+
+void access_tick(struct gateway *gw)
+{
+	const int64_t now_us = frontend_now_us(gw->frontend);
+	struct access *a = gw->access;
+
+	report_changes(gw);
+	update_difference_alarm(gw, now_us);
+	config_drift_announce(&a->drift, gw->frontend);
+	if (a->watch == NULL || now_us - a->polled_us < POLL_INTERVAL_US)
+		return;
+	a->polled_us = now_us;
+	if (file_watch_poll(a->watch))
+		load_rules(gw->access, gw->config.rules_file);
+	if (now_us - a->retried_us < RETRY_INTERVAL_US)
+		return;
+	a->retried_us = now_us;
+	if (a->error[0] != '\0') /* the watch does not notice a change of permissions */
+		load_rules(gw->access, gw->config.rules_file);
+}
+
+/* --- Decisions ------------------------------------------------------------------------------- */
+
+bool access_has_rules(const struct gateway *gw)
+{
+	return gw->access->rules != NULL;
+}
+
+struct access_caller access_caller_of(const struct gateway *gw, uint64_t connection)
+{
+	const struct mcp_request *rq = request_of_connection(gw, connection);
+
+	return rq == NULL ? (struct access_caller){NULL, NULL}
+	                  : (struct access_caller){rq->principal, rq->identity};
+}
+
+static const char *find_prefix(const struct gateway *gw, const char *upstream)
+{
+	const struct provider *p =
+	    upstream == NULL || gw->config.upstreams == NULL
+	        ? NULL
+	        : upstream_set_find(gw->config.upstreams, upstream, strlen(upstream));
+
+	return p == NULL ? NULL : upstream_prefix(p);
+}
+
+bool access_allows(const struct gateway *gw, struct access_caller caller,
+                   const struct access_target *target)
+{
+	struct access_target prefixed = *target;
+
+	prefixed.prefix = access_has_rules(gw) ? find_prefix(gw, target->upstream) : NULL;
+	return access_rules_allow(gw->access->rules, caller, &prefixed);
+}
+
+bool access_allows_some(const struct gateway *gw, struct access_caller caller, const char *upstream)
+{
+	return access_rules_allow_some(gw->access->rules, caller, upstream);
+}
+
+bool access_explain(const struct gateway *gw, struct access_caller caller,
+                    const struct access_target *target, struct buf *ret)
+{
+	const struct access *a = gw->access;
+
+	if (a->error[0] != '\0')
+		buf_printf(ret, "  %s, because the rules file cannot be loaded: %s\n",
+		           a->loaded ? "the previous rules are in force" : "everything is denied",
+		           a->error);
+	return (a->rules == NULL || a->loaded) &&
+	       access_rules_explain(a->rules, caller, target, ret);
+}
+
+bool access_is_operator(const struct gateway *gw, struct access_caller caller)
+{
+	return access_rules_is_operator(gw->access->rules, caller);
+}

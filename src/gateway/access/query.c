@@ -1,0 +1,109 @@
+#include "gateway/access/query.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/catalog/resolve.h"
+#include "upstream/catalog.h"
+
+struct query {
+	struct mailbox_message link; /* must be the first member */
+	uint64_t id;
+	char text[];
+};
+
+enum status access_query_submit(struct gateway *gw, uint64_t id, const char *text)
+{
+	const size_t size = strlen(text) + 1;
+	struct query *q = malloc(sizeof *q + size);
+
+	if (q == NULL)
+		return ST_NOMEM;
+	q->id = id;
+	memcpy(q->text, text, size);
+	(void)mailbox_push(&gw->access_queries, &q->link);
+	return ST_OK;
+}
+
+static bool explain_route(const struct gateway *gw, struct access_caller caller,
+                          enum catalog_kind kind, const struct catalog_route *route, struct buf *b)
+{
+	const struct access_target target = {kind, route->source->name, route->name,
+	                                     route->source->prefix};
+
+	if (target.upstream == NULL)
+		buf_printf(b, "  it is served by the node itself (\"" ACCESS_OWN_PROVIDERS "\")\n");
+	else
+		buf_printf(b, "  it is \"%s\" of upstream \"%s\"%s\n", target.name, target.upstream,
+		           route->entry == NULL ? ", but is not in that upstream's catalog" : "");
+	return access_explain(gw, caller, &target, b);
+}
+
+static bool explain(const struct gateway *gw, const json_t *query, struct buf *b)
+{
+	const struct access_caller caller = {json_string_value(json_object_get(query, "principal")),
+	                                     json_object_get(query, "identity")};
+	const json_int_t kind = json_integer_value(json_object_get(query, "kind"));
+	const char *name = json_string_value(json_object_get(query, "name"));
+	struct catalog_view view =
+	    upstream_set_view(gw->config.upstreams, gw->config.catalog, NULL);
+	struct catalog_route route = {.source = NULL};
+	bool allowed = false;
+
+	if (name != NULL && strlen(name) <= CATALOG_URI_MAX && kind >= 0 && kind < CATALOG_KINDS)
+		route = catalog_view_find(&view, (enum catalog_kind)kind, name);
+	if (route.source != NULL)
+		allowed = explain_route(gw, caller, (enum catalog_kind)kind, &route, b);
+	else
+		buf_printf(
+		    b,
+		    "  it is not in this node's catalog, or the upstream's own filters hide it. "
+		    "%s\n",
+		    kind == CATALOG_RESOURCE
+		        ? "To select an upstream, write " CATALOG_URI_SCHEME "UPSTREAM/URI"
+		        : "Give the name as clients of /mcp see it, with the upstream's prefix");
+	free(view.sources);
+	return allowed;
+}
+
+static void answer_query(struct gateway *gw, const struct query *q)
+{
+	json_t *query = json_loads(q->text, 0, NULL);
+	struct access_answer answer;
+	struct buf b;
+
+	memset(&answer, 0, sizeof answer);
+	buf_init(&b, SIZE_MAX);
+	buf_bytes(&b, &answer, sizeof answer);
+	answer.id = q->id;
+	answer.allowed = explain(gw, query, &b);
+	buf_u8(&b, '\0');
+	if (buf_status(&b) == ST_OK) {
+		memcpy(b.base, &answer, sizeof answer);
+		frontend_notify_node(gw->frontend, FRONTEND_PAGE_ACCESS, b.base, b.len);
+	}
+	buf_close(&b);
+	json_decref(query);
+}
+
+static void drain_queries(struct gateway *gw, bool answer)
+{
+	struct mailbox_message *next;
+
+	for (struct mailbox_message *m = mailbox_drain(&gw->access_queries); m != NULL; m = next) {
+		next = m->next;
+		if (answer)
+			answer_query(gw, CONTAINER_OF(m, struct query, link));
+		free(m);
+	}
+}
+
+void access_query_tick(struct gateway *gw)
+{
+	drain_queries(gw, true);
+}
+
+void access_query_discard_all(struct gateway *gw)
+{
+	drain_queries(gw, false);
+}

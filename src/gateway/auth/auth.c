@@ -1,0 +1,445 @@
+/* Authentication and access control for the MCP endpoint.
+ *
+ * A web page can send requests to the machine that its browser runs on, and can read the responses
+ * by pointing its own domain at 127.0.0.1 (DNS rebinding). The Host and Origin headers are
+ * therefore validated (MCP 2025-11-25, Transports, "Security Warning"). */
+#include <fnmatch.h>
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+#include <openssl/evp.h>
+
+#include "gateway/auth/credential_table.h"
+#include "gateway/internal.h"
+#include "gateway/auth/oauth.h"
+
+enum { BASIC_CREDENTIALS_MAX = 1024 }; /* bytes of decoded "user:password" */
+
+const struct http_field gateway_headers[] = {
+    {"Access-Control-Allow-Origin", "*"}, /* Origin is validated separately */
+    {"Access-Control-Expose-Headers", "Mcp-Session-Id, X-Request-Id, Retry-After"},
+    {"X-Accel-Buffering", "no"}, /* stop nginx from buffering SSE events */
+    {NULL, NULL},
+};
+
+/* Return the host part of "name", "name:port" or "[address]:port". */
+static struct http_text host_name(const struct http_text *host)
+{
+	const char *colon = memrchr(host->at, ':', host->len);
+	const char *bracket = memrchr(host->at, ']', host->len);
+
+	if (colon == NULL || (bracket != NULL && colon < bracket))
+		return *host;
+	return (struct http_text){host->at, (size_t)(colon - host->at)};
+}
+
+/* Return whether name is a numeric address in 127.0.0.0/8, which DNS cannot rebind. */
+static bool is_loopback(const struct http_text *name)
+{
+	for (size_t i = 0; i < name->len; i++) {
+		if (name->at[i] != '.' && (name->at[i] < '0' || name->at[i] > '9'))
+			return false;
+	}
+	return name->len > 4 && memcmp(name->at, "127.", 4) == 0;
+}
+
+static bool is_allowed_host(const struct gateway *gw, const struct http_text *host)
+{
+	static const char *const local_names[] = {"localhost", "[::1]"};
+	const struct http_text name = host_name(host);
+	const struct http_text hosts = {gw->config.allowed_hosts, strlen(gw->config.allowed_hosts)};
+	char name_str[256] = "";
+
+	if (is_loopback(&name) || oauth_is_own_host(gw->config.oauth, &name))
+		return true;
+	for (size_t i = 0; i < sizeof local_names / sizeof local_names[0]; i++) {
+		if (http_text_iequals(&name, local_names[i]))
+			return true;
+	}
+	if (name.len == 0 || name.len >= sizeof name_str)
+		return false;
+	memcpy(name_str, name.at, name.len);
+	return http_list_contains(&hosts, name_str);
+}
+
+/* Return whether host is an address, or a name that nobody can register in the public DNS and
+ * therefore rebind: a single label, as in Compose, or a name under a private top-level domain, as
+ * in Kubernetes. Public top-level domains contain a hyphen only in the "xn--" form (RFC 5890). */
+static bool is_private_host(const struct http_text *host)
+{
+	static const char *const patterns[] = {"*.internal", "*.localhost", "*.svc",
+	                                       "*.cluster.local"};
+	const struct http_text name = host_name(host);
+	char text[256] = "";
+	const char *last;
+
+	if (name.len == 0 || name.len >= sizeof text)
+		return false;
+	memcpy(text, name.at, name.len - (name.at[name.len - 1] == '.'));
+	last = strrchr(text, '.');
+	if (last == NULL)
+		return name.at[name.len - 1] != '.';
+	if (text[0] == '[' || text[strspn(text, "0123456789.")] == '\0')
+		return true;
+	for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++) {
+		if (fnmatch(patterns[i], text, FNM_CASEFOLD) == 0)
+			return true;
+	}
+	return strchr(last, '-') != NULL && strncasecmp(last, ".xn--", 5) != 0;
+}
+
+static bool credentials_required(const struct gateway *gw)
+{
+	return gw->config.token[0] != '\0' || gw->config.api_keys || gw->config.oauth != NULL;
+}
+
+/* A browser sends no Origin with a same-origin GET, so only Host reveals DNS rebinding. A token
+ * makes that check unnecessary for remote clients, since a rebound page does not know it. */
+static bool check_host(const struct gateway *gw, const struct http_text *host, bool local)
+{
+	if (host == NULL || is_allowed_host(gw, host))
+		return true;
+	if (local || gw->config.allowed_hosts[0] != '\0')
+		return false;
+	return credentials_required(gw) || is_private_host(host);
+}
+
+/* Return whether another site caused a request that has no Origin, for example with an image tag
+ * (Fetch Metadata Request Headers, 2.3). Links to pages that are meant for browsers are exempt. */
+static bool is_cross_site(const struct http_head *head, bool is_page)
+{
+	const struct http_text *site = http_header(head, "sec-fetch-site");
+	const struct http_text *mode = http_header(head, "sec-fetch-mode");
+
+	return site != NULL && http_text_iequals(site, "cross-site") &&
+	       !(is_page && mode != NULL && http_text_iequals(mode, "navigate"));
+}
+
+/* Return whether origin, of the form scheme://host[:port], names an allowed host. */
+static bool is_allowed_origin(const struct gateway *gw, const struct http_text *origin)
+{
+	const char *slashes = memmem(origin->at, origin->len, "://", 3);
+	struct http_text host;
+
+	if (slashes == NULL)
+		return false;
+	host.at = slashes + 3;
+	host.len = (size_t)(origin->at + origin->len - host.at);
+	return is_allowed_host(gw, &host);
+}
+
+/* Compare a presented credential with the secret without revealing through timing how many bytes
+ * match. */
+static bool constant_time_equal(const char *secret, const char *presented, size_t len)
+{
+	const size_t secret_len = strlen(secret);
+	unsigned char differs = secret_len != len;
+
+	for (size_t i = 0; i < len; i++)
+		differs |=
+		    (unsigned char)((unsigned char)presented[i] ^
+		                    (unsigned char)secret[secret_len == 0 ? 0 : i % secret_len]);
+	return differs == 0;
+}
+
+/* Return the credentials that follow scheme, which ends with a space, in the Authorization header.
+ * Returns an empty string if the header is missing or uses another scheme. */
+static struct http_text get_credentials(const struct http_head *head, const char *scheme)
+{
+	const struct http_text *presented = http_header(head, "authorization");
+	size_t len = strlen(scheme);
+
+	if (presented == NULL || presented->len <= len ||
+	    strncasecmp(presented->at, scheme, len) != 0)
+		return (struct http_text){"", 0};
+	while (len < presented->len && presented->at[len] == ' ')
+		len++;
+	return (struct http_text){presented->at + len, presented->len - len};
+}
+
+static bool has_several_authorizations(const struct http_head *head)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < head->n_headers; i++)
+		n += http_text_iequals(&head->headers[i].name, "authorization");
+	return n > 1;
+}
+
+/* Return why a request whose credential was not accepted is an invalid_request (RFC 6750, 3.1), or
+ * NULL. Another scheme counts as no credential, and a single malformed token is an invalid_token.
+ */
+static const char *find_syntax_error(const struct http_head *head)
+{
+	const struct http_text *header = http_header(head, "authorization");
+	const struct http_text token = get_credentials(head, "Bearer ");
+
+	if (has_several_authorizations(head))
+		return "the request has more than one Authorization header";
+	if ((header != NULL && http_text_iequals(header, "Bearer")) ||
+	    memchr(token.at, ' ', token.len) != NULL || memchr(token.at, '\t', token.len) != NULL)
+		return "the Authorization header must have exactly one token after Bearer";
+	return NULL;
+}
+
+/* Decode the HTTP Basic password (RFC 7617) into plain and return it. The user name is ignored. */
+static struct http_text get_password(const struct http_head *head,
+                                     unsigned char plain[BASIC_CREDENTIALS_MAX])
+{
+	const struct http_text presented = get_credentials(head, "Basic ");
+	const unsigned char *colon;
+	int len;
+
+	if (presented.len == 0 || presented.len / 4 * 3 > BASIC_CREDENTIALS_MAX)
+		return (struct http_text){"", 0};
+	len = EVP_DecodeBlock(plain, (const unsigned char *)presented.at, (int)presented.len);
+	/* EVP_DecodeBlock() includes the padding in the length. */
+	for (size_t i = presented.len; len > 0 && i > 0 && presented.at[i - 1] == '='; i--)
+		len--;
+	colon = len <= 0 ? NULL : memchr(plain, ':', (size_t)len);
+	if (colon == NULL)
+		return (struct http_text){"", 0};
+	return (struct http_text){(const char *)colon + 1, (size_t)(plain + len - colon - 1)};
+}
+
+/* A key that this node does not know may have just been created on another node. */
+static enum auth_result verify_api_key(struct authentication *a, struct http_text key,
+                                       const char *id)
+{
+	const struct auth_state *s = &a->gateway->auth;
+	const struct credential_entry *entry = credential_table_find_key(s->table, id);
+
+	if (s->table_lost) {
+		a->reason = status_text(ST_NOMEM);
+		return AUTH_UNAVAILABLE;
+	}
+	if (entry == NULL && !a->confirmed)
+		return auth_wait_for_table(a);
+	if (entry == NULL || !api_key_matches(key.at, key.len, entry->hash)) {
+		a->reason = "the API key is wrong or has been revoked";
+		return AUTH_BAD_TOKEN;
+	}
+	a->identity = json_incref(entry->identity);
+	(void)snprintf(a->principal, sizeof a->principal, "user:%s",
+	               user_identity_decode(a->identity).user);
+	return AUTH_VALID_USER;
+}
+
+/* Pass a nonempty credential to the verifier for its kind. A verifier that returns AUTH_VALID_USER
+ * sets a->identity and a->principal, one that denies sets a->reason, and one that needs to wait
+ * returns auth_wait(). */
+static enum auth_result verify_credential(struct authentication *a, struct http_text credential)
+{
+	const struct gateway_config *config = &a->gateway->config;
+	char id[API_KEY_ID_SIZE];
+
+	if (constant_time_equal(config->token, credential.at, credential.len)) {
+		(void)snprintf(a->principal, sizeof a->principal, "token");
+		return AUTH_VALID_TOKEN;
+	}
+	if (config->api_keys && api_key_parse(credential.at, credential.len, id))
+		return verify_api_key(a, credential, id);
+	if (config->oauth != NULL)
+		return oauth_verify(a, credential);
+	a->reason = "the credential is not recognized";
+	return AUTH_BAD_TOKEN;
+}
+
+static enum auth_result result_of_lapse(enum auth_lapse lapse)
+{
+	static const enum auth_result results[] = {
+	    [LAPSE_NONE] = AUTH_VALID_USER,          [LAPSE_REVOKED] = AUTH_BAD_TOKEN,
+	    [LAPSE_BLOCKED] = AUTH_BLOCKED,          [LAPSE_EXPIRED] = AUTH_BAD_TOKEN,
+	    [LAPSE_UNVERIFIABLE] = AUTH_UNAVAILABLE,
+	};
+
+	return results[lapse];
+}
+
+/* Apply the credential table to a user whose credential is genuine. A block may have just been
+ * lifted on another node, and a page makes no confirmed read of its own. */
+static enum auth_result admit_user(struct authentication *a)
+{
+	const enum auth_lapse lapse = auth_find_lapse(a);
+	const bool must_confirm =
+	    !a->confirmed && (lapse == LAPSE_BLOCKED || (lapse == LAPSE_NONE && a->is_page));
+
+	if (lapse == LAPSE_NONE && !must_confirm) {
+		auth_monitor(a);
+		return AUTH_VALID_USER;
+	}
+	if (!must_confirm)
+		return result_of_lapse(lapse);
+	auth_release(a);
+	return auth_wait_for_table(a);
+}
+
+static void send_bearer_challenge(const struct authentication *a, unsigned code,
+                                  const char *challenge)
+{
+	const struct http_field fields[] = {
+	    {"WWW-Authenticate", challenge},
+	    {"Access-Control-Allow-Origin", "*"},
+	    {"Access-Control-Expose-Headers", "WWW-Authenticate, X-Request-Id"},
+	    {NULL, NULL},
+	};
+	char message[512] = "Authentication required. Send the header Authorization: Bearer TOKEN";
+	char text[sizeof message + 128];
+	struct http_response response = {.code = code,
+	                                 .content_type = "text/plain; charset=utf-8",
+	                                 .headers = fields,
+	                                 .body = text};
+	struct buf quoted;
+
+	if (a->reason != NULL)
+		(void)snprintf(message, sizeof message, "Authentication failed: %s", a->reason);
+	(void)snprintf(text, sizeof text, "%s\n",
+	               gateway_quote_request_id(a->gateway, a->connection, &quoted, message));
+	buf_close(&quoted);
+	response.len = strlen(text);
+	frontend_respond(a->gateway->frontend, a->connection, &response);
+}
+
+/* The origin has already been checked. The requested headers are echoed because tools define their
+ * own Mcp-Param-* names, and the wildcard does not cover Authorization (Fetch, "CORS protocol"). */
+static void send_preflight_response(struct gateway *gw, uint64_t connection,
+                                    const struct http_head *head)
+{
+	const struct http_text *requested = http_header(head, "access-control-request-headers");
+	char allowed[HTTP_HEAD_MAX] = "";
+	const struct http_field fields[] = {
+	    {"Access-Control-Allow-Origin", "*"},
+	    {"Access-Control-Allow-Methods", "GET, POST, DELETE"},
+	    {"Access-Control-Allow-Headers", allowed},
+	    {"Access-Control-Max-Age", "86400"},
+	    {NULL, NULL},
+	};
+	struct http_response a = {.code = 204, .headers = fields};
+
+	if (requested != NULL)
+		(void)snprintf(allowed, sizeof allowed, "%.*s", (int)requested->len, requested->at);
+	frontend_respond(gw->frontend, connection, &a);
+}
+
+static enum auth_result check_credential(struct authentication *a, const struct http_head *head)
+{
+	struct http_text credential = get_credentials(head, "Bearer ");
+	unsigned char plain[BASIC_CREDENTIALS_MAX];
+	enum auth_result result;
+
+	if (a->gateway->config.oauth != NULL)
+		oauth_select_resource(a, &head->path);
+	if (credential.len == 0 && a->is_page)
+		credential = get_password(head, plain);
+	if (credential.len == 0 || has_several_authorizations(head))
+		return AUTH_BAD_TOKEN;
+	result = verify_credential(a, credential);
+	return result == AUTH_VALID_USER ? admit_user(a) : result;
+}
+
+enum auth_result auth_check(struct authentication *a, const struct http_head *head)
+{
+	const struct gateway *gw = a->gateway;
+	const struct http_text *origin = http_header(head, "origin");
+	const struct http_text *host = http_header(head, "host");
+	const bool local = frontend_is_local(gw->frontend, a->connection);
+
+	a->reason = NULL;
+	memcpy(a->principal, MCP_PRINCIPAL_ANONYMOUS, sizeof MCP_PRINCIPAL_ANONYMOUS);
+	if (!local && !gw->config.allow_anonymous && !credentials_required(gw))
+		return AUTH_REMOTE_DENIED;
+	if ((origin != NULL ? !is_allowed_origin(gw, origin) : is_cross_site(head, a->is_page)) ||
+	    !check_host(gw, host, local))
+		return AUTH_BAD_HOST_OR_ORIGIN;
+	/* A CORS preflight request carries no credentials. */
+	if (!credentials_required(gw) || (head->method == HTTP_METHOD_OPTIONS && !a->is_page))
+		return AUTH_ANONYMOUS;
+	return check_credential(a, head);
+}
+
+static void send_forbidden(const struct authentication *a, const char *reason)
+{
+	gateway_send_error(a->gateway, a->connection, 403, NULL, RPC_REJECTED, reason);
+}
+
+/* The delay is short because the retry may reach another node. */
+static void send_unavailable(const struct authentication *a)
+{
+	enum { FIELDS = sizeof gateway_headers / sizeof gateway_headers[0] };
+	struct http_field fields[1 + FIELDS] = {{"Retry-After", "1"}};
+	struct http_response response = {
+	    .code = 503, .content_type = "application/json", .headers = fields};
+	char reason[512];
+	struct buf quoted;
+	struct buf text;
+
+	memcpy(fields + 1, gateway_headers, sizeof gateway_headers);
+	(void)snprintf(reason, sizeof reason,
+	               "cannot verify the credential: %s; this attempt was not executed: try "
+	               "another node",
+	               a->reason);
+	buf_init(&text, SIZE_MAX);
+	rpc_put_error(&text, NULL, RPC_REJECTED,
+	              gateway_quote_request_id(a->gateway, a->connection, &quoted, reason), NULL);
+	buf_close(&quoted);
+	response.body = text.base;
+	response.len = buf_status(&text) == ST_OK ? text.len : 0;
+	gateway_send_response(a->gateway, a->connection, &response);
+	buf_close(&text);
+}
+
+static void send_invalid_request(struct authentication *a, const char *reason)
+{
+	a->reason = reason;
+	if (a->gateway->config.oauth != NULL)
+		oauth_send_invalid_request(a);
+	else
+		send_bearer_challenge(a, 400, "Bearer error=\"invalid_request\"");
+}
+
+static void send_credential_error(const struct authentication *a, enum auth_result result)
+{
+	if (result == AUTH_BAD_TOKEN && a->gateway->config.oauth != NULL) {
+		oauth_send_unauthorized(a);
+	} else if (result == AUTH_BAD_TOKEN) {
+		send_bearer_challenge(
+		    a, 401, a->reason == NULL ? "Bearer" : "Bearer error=\"invalid_token\"");
+	} else if (result == AUTH_INSUFFICIENT_SCOPE) {
+		(void)oauth_send_insufficient_scope(a, NULL);
+	} else if (result == AUTH_BLOCKED) {
+		send_forbidden(a, a->reason);
+	} else {
+		send_unavailable(a);
+	}
+}
+
+void auth_send_lapsed(const struct authentication *a, enum auth_lapse lapse)
+{
+	send_credential_error(a, result_of_lapse(lapse));
+}
+
+bool auth_require(struct authentication *a, const struct http_head *head, enum auth_result *ret)
+{
+	*ret = auth_check(a, head);
+	if (*ret == AUTH_REMOTE_DENIED)
+		send_forbidden(a,
+		               "remote access denied: only localhost clients are accepted unless "
+		               "mcp_token is set, or mcp_api_keys or mcp_allow_anonymous is true");
+	else if (*ret == AUTH_BAD_HOST_OR_ORIGIN && http_header(head, "origin") == NULL &&
+	         is_cross_site(head, false))
+		send_forbidden(a, "cross-site browser request without an Origin header: send it "
+		                  "with fetch() in CORS mode from an allowed origin");
+	else if (*ret == AUTH_BAD_HOST_OR_ORIGIN)
+		send_forbidden(
+		    a, "Host or Origin header not allowed: add the host name to mcp_allowed_hosts");
+	else if (*ret == AUTH_BAD_TOKEN && find_syntax_error(head) != NULL)
+		send_invalid_request(a, find_syntax_error(head));
+	else if (*ret > AUTH_PENDING)
+		send_credential_error(a, *ret);
+	else if (head->method == HTTP_METHOD_OPTIONS)
+		send_preflight_response(a->gateway, a->connection, head);
+	else
+		return *ret != AUTH_PENDING;
+	return false;
+}

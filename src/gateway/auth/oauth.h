@@ -1,0 +1,70 @@
+/* The gateway as an OAuth resource server (MCP 2025-11-25, Authorization). This file adds I/O to
+ * src/oauth: it fetches and stores the provider's keys, and sends metadata and challenges. HTTP
+ * thread only, except for oauth_server_new() and oauth_server_free(). */
+#ifndef GATEWAY_AUTH_OAUTH_H
+#define GATEWAY_AUTH_OAUTH_H
+
+#include "gateway/auth/auth.h"
+#include "oauth/resource.h"
+
+struct oauth_server;
+
+/* Return true if settings->ca_file is unset, or a readable PEM file with a certificate. */
+bool oauth_ca_file_is_usable(const struct oauth_settings *settings);
+
+/* Create a resource server, and load the keys that an earlier run saved in data_dir. settings must
+ * be valid, have an issuer and outlive the server. Returns ST_INVALID if the CA file has no
+ * readable certificate, or ST_NOMEM. */
+CHECKED enum status oauth_server_new(const struct oauth_settings *settings, const char *data_dir,
+                                     struct oauth_server **ret);
+/* Start fetching keys on the HTTP thread's loop. Returns ST_OK or ST_NOMEM. This and the following
+ * three functions do nothing if server is NULL. */
+CHECKED enum status oauth_server_open(struct oauth_server *server, struct frontend *f,
+                                      struct uv_loop_s *loop);
+/* Refresh the keys if that is due. Call it on every tick. */
+void oauth_server_tick(struct oauth_server *server);
+/* Stop fetching keys, before the loop ends. */
+void oauth_server_close(struct oauth_server *server);
+/* Free the server after its loop has ended. */
+void oauth_server_free(struct oauth_server *server);
+
+/* Return whether name, which has no port, is the host of oauth_resource. server may be NULL. */
+bool oauth_is_own_host(const struct oauth_server *server, const struct http_text *name);
+
+/* Set a->resource to the protected resource that serves a request path. */
+void oauth_select_resource(struct authentication *a, const struct http_text *path);
+
+/* Verify an access token for the resource in a->resource. Sets a->identity and a->principal and
+ * returns AUTH_VALID_USER, or sets a->reason and returns AUTH_BAD_TOKEN, AUTH_INSUFFICIENT_SCOPE or
+ * AUTH_UNAVAILABLE. Returns AUTH_PENDING while it waits for the provider's current keys. */
+enum auth_result oauth_verify(struct authentication *a, struct http_text token);
+
+/* Send HTTP 401 with a challenge that names the resource's metadata. It has the error invalid_token
+ * if a->reason is set. OAuth must be enabled. */
+void oauth_send_unauthorized(const struct authentication *a);
+
+/* Send HTTP 400 with an invalid_request challenge (RFC 6750, 3.1) that gives a->reason, which must
+ * be set. OAuth must be enabled. */
+void oauth_send_invalid_request(const struct authentication *a);
+
+/* Send HTTP 403 with an insufficient_scope challenge, which makes MCP clients log in again with the
+ * configured scopes and the space-separated ones in `scopes`, which may be NULL. That list should
+ * include those that the caller has and still needs. Returns false, and sends nothing, unless the
+ * caller presented a valid access token. Not for subrequests. */
+bool oauth_send_insufficient_scope(const struct authentication *a, const char *scopes);
+
+/* The route.handler callback for the protected resource metadata, which is public. */
+void oauth_serve_metadata(struct frontend *f, uint64_t connection, const struct http_request *req);
+
+/* The struct route entries of the metadata, for inclusion in a route table. */
+#define OAUTH_ROUTES OAUTH_ROUTE(OAUTH_METADATA_PATH), OAUTH_ROUTE(OAUTH_METADATA_PATH "/")
+/* One of those entries. */
+#define OAUTH_ROUTE(route_path)                                                                 \
+	{                                                                                       \
+		.path = (route_path),                                                           \
+		.methods =                                                                      \
+		    1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_HEAD | 1U << HTTP_METHOD_OPTIONS, \
+		.handler = oauth_serve_metadata                                                 \
+	}
+
+#endif

@@ -1,0 +1,135 @@
+/* Stores the overrides of a client's own upstream instance (upstream/catalog.h) in the session that
+ * also holds the instance's placement. Every entry node reads that session anyway.
+ *
+ * The stored value is read first. That avoids a write in the usual case of no overrides, and tells
+ * which lists change for the client, even if an earlier owner stored them. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/catalog/resolve.h"
+#include "store/limits.h"
+#include "upstream/catalog.h"
+
+struct override_write {
+	struct replica_request read;
+	struct state_write write;
+	struct gateway *gateway;
+	struct placement_key key;
+	json_t *overrides; /* owned */
+	unsigned changed;  /* bit (1 << kind) for each list that differs from the stored one */
+	char name[SESSION_KEY_MAX];
+};
+
+static void finish(struct override_write *w, enum status st)
+{
+	/* At shutdown, instances and their calls are being freed. */
+	if (st != ST_CLOSED && !w->gateway->closing)
+		upstream_overrides_stored(w->key.provider, &w->key.affinity, st != ST_OK);
+	json_decref(w->overrides);
+	free(w);
+}
+
+static void notify_client(const struct override_write *w)
+{
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		if ((w->changed & 1U << kind) != 0)
+			subscriptions_publish(w->gateway, w->key.provider, &w->key.affinity,
+			                      json_pack("{s:s}", "list", catalog_kind_name(kind)));
+	}
+}
+
+static void on_written(struct state_write *write, enum status st, const struct store_reply *reply)
+{
+	struct override_write *w = CONTAINER_OF(write, struct override_write, write);
+
+	/* With an unknown outcome, the retry may find nothing left to change. */
+	if (st != ST_CLOSED && !w->gateway->closing && (st != ST_OK || reply->result == RESULT_OK))
+		notify_client(w);
+	if (st == ST_OK && reply->result != RESULT_OK && reply->result != RESULT_NOT_FOUND &&
+	    reply->result != RESULT_CONFLICT)
+		gateway_log_warning(w->gateway, w->key.provider, "cannot store a client's lists",
+		                    store_result_text(reply->result));
+	finish(w, st == ST_OK && reply->result == RESULT_CONFLICT ? ST_AGAIN : st);
+}
+
+static unsigned find_changes(const json_t *overrides, struct bytes_view stored_text)
+{
+	json_t *stored = stored_text.len == 0 ? NULL : rpc_load(stored_text.at, stored_text.len);
+	unsigned changed = 0;
+
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		const json_t *before = json_object_get(stored, catalog_kind_name(kind));
+		const json_t *after = json_object_get(overrides, catalog_kind_name(kind));
+
+		if (before != after && json_equal(before, after) != 1)
+			changed |= 1U << (kind == CATALOG_TEMPLATE ? CATALOG_RESOURCE : kind);
+	}
+	json_decref(stored);
+	return changed;
+}
+
+static void write_overrides(struct override_write *w, const struct ipc_key *stored)
+{
+	const struct command_key key = {.bytes = (const uint8_t *)w->name,
+	                                .len = strlen(w->name),
+	                                .conditional = true,
+	                                .expected = stored->revision};
+	struct state *state = frontend_state(w->gateway->frontend);
+	struct buf text;
+
+	w->write.done = on_written;
+	if (json_object_size(w->overrides) == 0) {
+		state_unset(state, &w->write, &key);
+		return;
+	}
+	buf_init(&text, SIZE_MAX);
+	rpc_put_value(&text, w->overrides);
+	if (buf_status(&text) == ST_OK)
+		state_put(state, &w->write, &key, buf_view(&text));
+	else
+		finish(w, ST_NOMEM);
+	buf_close(&text);
+}
+
+static void on_read(struct replica_request *read, const struct ipc_reply *reply)
+{
+	struct override_write *w = CONTAINER_OF(read, struct override_write, read);
+	struct ipc_key stored = {.revision = 0};
+	struct ipc_session session;
+	struct ipc_key key;
+
+	if (reply->outcome != IPC_DONE || ipc_decode_session(reply, &session) != ST_OK) {
+		finish(w, reply->outcome == IPC_REJECTED ? reply->st : ST_OK);
+		return;
+	}
+	for (struct ipc_session keys = session; ipc_next_key(&keys, &key);) {
+		if (key.name.len == strlen(w->name) &&
+		    memcmp(key.name.at, w->name, key.name.len) == 0)
+			stored = key;
+	}
+	/* A former owner must not overwrite the lists of its successor. */
+	if (placement_is_current(w->gateway, &w->key, session))
+		w->changed = find_changes(w->overrides, stored.value);
+	if (w->changed != 0)
+		write_overrides(w, &stored);
+	else
+		finish(w, ST_OK);
+}
+
+bool overrides_store(struct gateway *gw, struct provider *p, const struct affinity_key *key,
+                     const json_t *overrides)
+{
+	struct override_write *w = gw->closing ? NULL : calloc(1, sizeof *w);
+
+	if (w == NULL)
+		return false;
+	w->gateway = gw;
+	w->key = placement_key_of_instance(p, key);
+	w->overrides = json_deep_copy(overrides);
+	w->write.id = w->key.session.id;
+	w->read.on_reply = on_read;
+	(void)snprintf(w->name, sizeof w->name, "%s%s", MCP_KEY_LISTS, upstream_name(p));
+	frontend_read_session(gw->frontend, &w->read, &w->write.id, MCP_KEY_PREFIX, 0);
+	return true;
+}

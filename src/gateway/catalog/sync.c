@@ -1,0 +1,292 @@
+/* Replicates each upstream's catalog to all nodes, as the latest event of a stream in the
+ * upstream's internal session. A restarted node can thus list an upstream's tools before its
+ * process runs, and every node knows the tools of an upstream that has a single cluster-wide
+ * instance.
+ *
+ * This file also keeps such an instance running: if its owner fails, another node restarts it. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/internal.h"
+#include "gateway/placement/policy.h"
+#include "upstream/catalog.h"
+
+/* Interval between reads that keep an upstream's session from expiring
+ * (INTERNAL_SESSION_TTL_MS). */
+enum { SESSION_REFRESH_US = 600000000 };
+
+struct catalog_sync {
+	struct queue link;
+	struct gateway *gateway;
+	struct provider *provider;
+	struct session_id session;
+	struct replica_request read;    /* checks whether a catalog has been published */
+	int64_t read_us;                /* time of the last such read, or 0 */
+	struct replica_request follow;  /* waits for catalog updates */
+	struct stream_cursor cursor;    /* position in the catalog stream */
+	struct placement_lookup lookup; /* finds the cluster-wide instance; sets cursor.owner */
+	bool publishing;                /* an update is being written */
+	json_t *next_update;            /* to publish after that one; owned; may be NULL */
+};
+
+static struct catalog_sync *get_or_create_sync(struct gateway *gw, struct provider *p)
+{
+	struct catalog_sync *cs;
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &gw->catalog_syncs) {
+		cs = CONTAINER_OF(pos, struct catalog_sync, link);
+		if (cs->provider == p)
+			return cs;
+	}
+	cs = calloc(1, sizeof *cs);
+	if (cs == NULL)
+		return NULL;
+	cs->gateway = gw;
+	cs->provider = p;
+	cs->session = upstream_session_id(gw, upstream_name(p));
+	queue_push(&gw->catalog_syncs, &cs->link);
+	return cs;
+}
+
+static bool is_cluster_scoped(const struct catalog_sync *cs)
+{
+	return cs->provider->affinity != NULL && cs->provider->affinity->cluster_wide;
+}
+
+static void find_owner(struct catalog_sync *cs, uint64_t failed_owner);
+static void follow_catalog(struct catalog_sync *cs);
+
+static void apply_catalog_events(struct catalog_sync *cs, const struct ipc_reply *reply)
+{
+	struct cursor events = cursor_of(reply->bytes, reply->len);
+	struct bytes_view event;
+
+	while (ipc_next_event(&events, &cs->cursor.after, &event)) {
+		json_t *lists = rpc_load(event.at, event.len);
+
+		upstream_import_lists(cs->provider, lists);
+		json_decref(lists);
+	}
+}
+
+/* Handle a read of the catalog stream. catalog_sync_poll() retries failed reads on a later tick. */
+static void on_catalog_events(struct replica_request *a, const struct ipc_reply *reply)
+{
+	struct catalog_sync *cs = CONTAINER_OF(a, struct catalog_sync, follow);
+
+	if (reply->outcome == IPC_EVENTS)
+		apply_catalog_events(cs, reply);
+	else if (reply->outcome == IPC_TRIMMED)
+		cs->cursor.after = reply->first - 1;
+	if (reply->outcome == IPC_EVENTS || reply->outcome == IPC_TRIMMED)
+		follow_catalog(cs);
+	else if (reply->outcome == IPC_OWNER_LOST)
+		find_owner(cs, cs->cursor.owner);
+}
+
+static void follow_catalog(struct catalog_sync *cs)
+{
+	if (cs->publishing || cs->follow.id != 0)
+		return;
+	cs->cursor.session = cs->session;
+	cs->cursor.stream = MCP_STREAM_CATALOG;
+	cs->cursor.await_session = true;
+	cs->cursor.owner_grace_us = INSTANCE_GRACE_US;
+	cs->follow.on_reply = on_catalog_events;
+	frontend_read_events(cs->gateway->frontend, &cs->follow, &cs->cursor);
+}
+
+static void on_owner_found(struct placement_lookup *p, uint64_t process, enum status st)
+{
+	struct catalog_sync *cs = CONTAINER_OF(p, struct catalog_sync, lookup);
+
+	(void)st;
+	frontend_cancel_request(cs->gateway->frontend, &cs->follow);
+	cs->cursor.owner = process;
+	if (process != 0 && process != cs->gateway->process)
+		follow_catalog(cs);
+}
+
+static void find_owner(struct catalog_sync *cs, uint64_t failed_owner)
+{
+	const struct placement_key key = {.provider = cs->provider};
+
+	cs->lookup.on_complete = on_owner_found;
+	placement_find(cs->gateway, &key, failed_owner, &cs->lookup);
+}
+
+static void on_session_read(struct replica_request *a, const struct ipc_reply *reply)
+{
+	struct catalog_sync *cs = CONTAINER_OF(a, struct catalog_sync, read);
+	struct ipc_session session;
+	struct ipc_stream stream;
+	bool published = false;
+
+	cs->gateway->catalog_unavailable = reply->outcome == IPC_REJECTED;
+	if (reply->outcome == IPC_REJECTED) {
+		cs->read_us = 0;
+		return;
+	}
+	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &session) == ST_OK) {
+		while (ipc_next_stream(&session, &stream))
+			published = published || stream.id == MCP_STREAM_CATALOG;
+	}
+	if (!published)
+		upstream_import_lists(cs->provider, NULL);
+	if (!is_cluster_scoped(cs))
+		follow_catalog(cs);
+}
+
+void catalog_sync_poll(struct gateway *gw, struct provider *p, bool is_local)
+{
+	const int64_t now_us = frontend_now_us(gw->frontend);
+	struct catalog_sync *cs = get_or_create_sync(gw, p);
+
+	if (cs == NULL)
+		return;
+	if (cs->read.id == 0 && (cs->read_us == 0 || now_us - cs->read_us >= SESSION_REFRESH_US)) {
+		cs->read_us = now_us;
+		cs->read.on_reply = on_session_read;
+		frontend_read_session(gw->frontend, &cs->read, &cs->session, MCP_KEY_PREFIX, 1);
+	}
+	if (!is_cluster_scoped(cs) && cs->read.id == 0 && cs->read_us != 0)
+		follow_catalog(cs);
+	if (!is_cluster_scoped(cs) || cs->publishing || placement_lookup_pending(&cs->lookup))
+		return;
+	if (!is_local && cs->follow.id == 0)
+		find_owner(cs, 0);
+	else if (is_local && upstream_get_capacity(p) == UPSTREAM_START_FAILING &&
+	         placement_policy_should_move(gw->policy, p))
+		find_owner(cs, gw->process); /* no call would move it while it lists no tools */
+}
+
+struct provider *catalog_sync_find_provider(struct gateway *gw, const char *name)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &gw->catalog_syncs) {
+		struct provider *p = CONTAINER_OF(pos, struct catalog_sync, link)->provider;
+
+		if (p->affinity != NULL && strcmp(p->affinity->name, name) == 0 &&
+		    upstream_get_capacity(p) != UPSTREAM_START_FAILING)
+			return p;
+	}
+	return NULL;
+}
+
+void catalog_sync_recheck_owners(struct gateway *gw)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &gw->catalog_syncs) {
+		struct catalog_sync *cs = CONTAINER_OF(pos, struct catalog_sync, link);
+
+		/* catalog_sync_poll() then looks up the owner again. */
+		if (is_cluster_scoped(cs))
+			frontend_cancel_request(gw->frontend, &cs->follow);
+	}
+}
+
+/* Publishing */
+
+/* A catalog update being written. The first update also creates the upstream's session. */
+struct catalog_update {
+	struct append append; /* must be the first member */
+	struct state_write create_session;
+	struct catalog_sync *sync;
+};
+
+static void on_session_created(struct state_write *call, enum status st,
+                               const struct store_reply *reply)
+{
+	struct catalog_update *update = CONTAINER_OF(call, struct catalog_update, create_session);
+
+	(void)reply;
+	if (st == ST_CLOSED)
+		append_free(&update->append);
+	else
+		append_retry(&update->append);
+}
+
+static void publish_next(struct catalog_sync *cs);
+
+static void on_published(struct append *a, enum status st, const struct store_reply *reply)
+{
+	struct catalog_update *update = CONTAINER_OF(a, struct catalog_update, append);
+	struct catalog_sync *cs = update->sync;
+
+	if (st == ST_CLOSED || a->gateway->closing) {
+		append_free(a);
+	} else if (st == ST_OK && reply->result == RESULT_NOT_FOUND) {
+		memset(&update->create_session, 0, sizeof update->create_session);
+		update->create_session.id = a->target.session;
+		update->create_session.done = on_session_created;
+		gateway_create_internal_session(a->gateway, &update->create_session, NULL, NULL,
+		                                INTERNAL_SESSION_TTL_MS);
+	} else if (st != ST_OK && st != ST_INVALID) {
+		append_retry(a);
+	} else {
+		if (st == ST_OK && reply->result == RESULT_OK)
+			cs->cursor.after = reply->detail;
+		else
+			gateway_log_warning(cs->gateway, cs->provider,
+			                    "cannot replicate the catalog",
+			                    st == ST_OK ? store_result_text(reply->result)
+			                                : "its lists exceed 16 MiB");
+		append_free(a);
+		publish_next(cs);
+	}
+}
+
+/* Updates are written one at a time, and the stream is not followed meanwhile. Earlier events are
+ * superseded, and applying them would briefly undo this node's newer lists. */
+static void publish_next(struct catalog_sync *cs)
+{
+	struct catalog_update *update = cs->next_update == NULL ? NULL : calloc(1, sizeof *update);
+
+	cs->publishing = update != NULL;
+	if (update == NULL)
+		return;
+	frontend_cancel_request(cs->gateway->frontend, &cs->follow);
+	update->sync = cs;
+	update->append.gateway = cs->gateway;
+	update->append.target.session = cs->session;
+	update->append.target.stream = MCP_STREAM_CATALOG;
+	update->append.keep = 1;
+	update->append.done = on_published;
+	buf_init(&update->append.event, SIZE_MAX);
+	rpc_put_value(&update->append.event, cs->next_update);
+	json_decref(cs->next_update);
+	cs->next_update = NULL;
+	append_begin(&update->append);
+}
+
+void catalog_sync_publish(struct gateway *gw, struct provider *p, json_t *lists)
+{
+	struct catalog_sync *cs = gw->closing ? NULL : get_or_create_sync(gw, p);
+
+	if (cs == NULL)
+		return;
+	json_decref(cs->next_update);
+	cs->next_update = json_incref(lists);
+	if (!cs->publishing)
+		publish_next(cs);
+}
+
+void catalog_sync_close_all(struct gateway *gw)
+{
+	struct queue *front;
+
+	while ((front = queue_front(&gw->catalog_syncs)) != NULL) {
+		struct catalog_sync *cs = CONTAINER_OF(front, struct catalog_sync, link);
+
+		placement_lookup_cancel(&cs->lookup);
+		queue_remove(front);
+		json_decref(cs->next_update);
+		free(cs);
+	}
+}

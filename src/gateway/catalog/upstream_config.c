@@ -1,0 +1,106 @@
+#include "gateway/catalog/upstream_config.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include <openssl/hmac.h>
+
+#include "gateway/internal.h"
+#include "upstream/config_status.h"
+
+enum {
+	CHECK_INTERVAL_US = 250000,
+	/* A kubelet updates a mounted ConfigMap up to about 90 s after it has changed. */
+	DIFFERENCE_GRACE_US = 120000000,
+	DIGEST_BYTES_SHOWN = 6,
+};
+
+bool upstream_config_is_unloaded(const struct gateway *gw)
+{
+	return gw->config.upstreams != NULL && upstream_set_is_unloaded(gw->config.upstreams);
+}
+
+/* The definitions may contain a password that nothing marks as one. The digest is keyed with the
+ * cluster's random secret, so that it cannot be used to test guesses. text is left empty if there
+ * is nothing to compare yet. */
+static void update_digest(struct gateway *gw, char text[2 * DIGEST_BYTES_SHOWN + 1])
+{
+	static const uint8_t label[] = "erlmcp: upstream definitions";
+	const char *definitions =
+	    gw->config.upstreams == NULL ? NULL : upstream_set_definitions(gw->config.upstreams);
+	uint8_t *digest = gw->upstream_config.drift.digest;
+	uint8_t key[CONFIG_DIGEST_BYTES];
+
+	memset(digest, 0, CONFIG_DIGEST_BYTES);
+	if (definitions == NULL && !upstream_config_is_unloaded(gw))
+		memcpy(text, "none", sizeof "none");
+	if (definitions != NULL && !frontend_is_rejecting(gw->frontend))
+		digest_key_load(gw);
+	if (definitions == NULL || !gw->digest_key.known ||
+	    HMAC(EVP_sha256(), gw->digest_key.bytes, sizeof gw->digest_key.bytes, label,
+	         sizeof label, key, NULL) == NULL ||
+	    HMAC(EVP_sha256(), key, sizeof key, (const uint8_t *)definitions, strlen(definitions),
+	         digest, NULL) == NULL)
+		return;
+	for (size_t i = 0; i < DIGEST_BYTES_SHOWN; i++)
+		(void)snprintf(text + 2 * i, 3, "%02x", digest[i]);
+}
+
+static void update_invalid_alarm(struct gateway *gw, const struct upstream_config_report *report)
+{
+	char text[ALARM_TEXT_MAX];
+
+	(void)snprintf(text, sizeof text, "%.320s. %s Run `erlmcp validate`", report->error,
+	               report->unloaded ? "This node votes, but serves no MCP requests."
+	                                : "The previous definitions, if any, stay in force.");
+	frontend_set_alarm(gw->frontend, ALARM_UPSTREAMS_INVALID, NULL); /* to replace its text */
+	frontend_set_alarm(gw->frontend, ALARM_UPSTREAMS_INVALID,
+	                   report->error[0] == '\0' ? NULL : text);
+}
+
+static void update_report(struct gateway *gw)
+{
+	struct upstream_config_report *previous = &gw->upstream_config.report;
+	struct upstream_config_report report = {.unloaded = upstream_config_is_unloaded(gw)};
+	char error[UPSTREAM_REASON_MAX];
+	bool error_changed;
+
+	update_digest(gw, report.digest);
+	if (gw->config.upstreams != NULL &&
+	    upstream_set_find_config_error(gw->config.upstreams, error))
+		(void)snprintf(report.error, sizeof report.error, "%.399s", error);
+	error_changed =
+	    report.unloaded != previous->unloaded || strcmp(report.error, previous->error) != 0;
+	if (error_changed || strcmp(report.digest, previous->digest) != 0)
+		frontend_notify_node(gw->frontend, FRONTEND_PAGE_UPSTREAM_CONFIG, &report,
+		                     sizeof report);
+	if (error_changed)
+		update_invalid_alarm(gw, &report);
+	*previous = report;
+}
+
+void upstream_config_tick(struct gateway *gw)
+{
+	const int64_t now_us = frontend_now_us(gw->frontend);
+	struct upstream_config_watch *w = &gw->upstream_config;
+
+	if (now_us - w->checked_us < CHECK_INTERVAL_US || frontend_is_loading(gw->frontend))
+		return;
+	w->checked_us = now_us;
+	w->drift.message_type = UPSTREAM_DIGEST_MESSAGE;
+	w->drift.grace_us = DIFFERENCE_GRACE_US;
+	update_report(gw);
+	config_drift_announce(&w->drift, gw->frontend);
+	frontend_set_alarm(gw->frontend, ALARM_UPSTREAMS_DIFFER,
+	                   config_drift_is_overdue(&w->drift, now_us)
+	                       ? "tools and their filters depend on the node that a client "
+	                         "reaches. `erlmcp-admin upstreams` shows each node's digest; "
+	                         "install the same mcp_servers_file on all nodes"
+	                       : NULL);
+}
+
+void upstream_config_on_peer_digest(struct gateway *gw, uint64_t from, struct bytes_view message)
+{
+	if (gw->upstream_config.report.digest[0] != '\0')
+		config_drift_on_message(&gw->upstream_config.drift, gw->frontend, from, message);
+}

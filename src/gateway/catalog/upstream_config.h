@@ -1,0 +1,43 @@
+/* Reports the state of the upstream configuration to the node, and raises ALARM_UPSTREAMS_INVALID
+ * and ALARM_UPSTREAMS_DIFFER. See "Reloading" in doc/guides/upstream-servers.md. HTTP thread
+ * only. */
+#ifndef GATEWAY_CATALOG_UPSTREAM_CONFIG_H
+#define GATEWAY_CATALOG_UPSTREAM_CONFIG_H
+
+#include "gateway/core/config_drift.h"
+
+struct gateway;
+
+enum {
+	UPSTREAM_DIGEST_MESSAGE = 'V',         /* first byte of the peer message with the digest */
+	FRONTEND_PAGE_UPSTREAM_CONFIG = 0x180, /* notification with an upstream_config_report */
+};
+
+/* Error message for the MCP clients of a node that has not been able to load its upstreams. */
+#define UPSTREAMS_UNLOADED_MESSAGE                                                       \
+	"this node cannot serve MCP because its upstream configuration is invalid: use " \
+	"another node, and ask the operator to run `erlmcp validate`"
+
+/* The state of a node's upstream configuration. It can be copied between threads. */
+struct upstream_config_report {
+	bool unloaded;   /* the file has been unusable since startup, so no requests are served */
+	char digest[16]; /* of the definitions in force: hexadecimal, "none", or "" if unknown */
+	char error[400]; /* why the file or a part of it could not be loaded, or "" */
+};
+
+/* What the gateway keeps between ticks. It starts zeroed. */
+struct upstream_config_watch {
+	struct config_drift drift;
+	struct upstream_config_report report; /* as last sent to the node */
+	int64_t checked_us;
+};
+
+/* Update the report and the alarms, and exchange digests with the other nodes. Call on every
+ * gateway tick. */
+void upstream_config_tick(struct gateway *gw);
+/* Handle an UPSTREAM_DIGEST_MESSAGE from a node process. A malformed one is ignored. */
+void upstream_config_on_peer_digest(struct gateway *gw, uint64_t from, struct bytes_view message);
+/* Return true if MCP requests must be rejected with UPSTREAMS_UNLOADED_MESSAGE. */
+bool upstream_config_is_unloaded(const struct gateway *gw);
+
+#endif

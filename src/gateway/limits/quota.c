@@ -1,0 +1,242 @@
+#include "gateway/limits/quota.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/principal.h"
+#include "base/queue.h"
+
+enum { TABLE_BUCKETS = 4096, CONNECTION_RESERVE_MIN = 16, NS_PER_MS = 1000000 };
+
+/* The limits of one kind of principal; 0 for none. */
+struct quota_limits {
+	uint64_t held[QUOTA_RESOURCES];
+	int64_t token_ns[QUOTA_BUCKETS]; /* time to gain one token */
+	int64_t capacity_ns[QUOTA_BUCKETS];
+	bool any;
+};
+
+struct quota_account {
+	struct queue hash_link;
+	struct queue idle_link; /* in quota_table.idle while it has no references */
+	struct quota_table *table;
+	const struct quota_limits *limits;
+	unsigned references;
+	uint64_t held[QUOTA_RESOURCES];
+	/* When each bucket will be full again, as in the generic cell rate algorithm. */
+	int64_t full_at_ns[QUOTA_BUCKETS];
+	char principal[];
+};
+
+struct quota_table {
+	struct quota_limits user;
+	struct quota_limits shared;
+	struct queue buckets[TABLE_BUCKETS];
+	struct queue idle; /* least recently used first */
+	size_t n_idle;
+	size_t n;
+};
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+	return a > b ? a : b;
+}
+
+static uint64_t configured_or(uint64_t configured, uint64_t fallback)
+{
+	return configured != 0 ? configured : fallback;
+}
+
+static uint64_t user_share(uint64_t capacity)
+{
+	return (capacity + QUOTA_USER_SHARE - 1) / QUOTA_USER_SHARE;
+}
+
+uint64_t quota_user_limit(const struct quota_config *config, enum principal_limit limit)
+{
+	switch (limit) {
+	case PRINCIPAL_LIMIT_RATE:
+		return configured_or(config->rate, QUOTA_USER_RATE);
+	case PRINCIPAL_LIMIT_UPLOAD_RATE:
+		return larger(config->rate, QUOTA_USER_RATE) * QUOTA_UPLOAD_UNIT;
+	case PRINCIPAL_LIMIT_CALLS:
+		return configured_or(config->calls, QUOTA_USER_CALLS);
+	case PRINCIPAL_LIMIT_CONNECTIONS:
+		return configured_or(config->connections, user_share(config->node_connections));
+	case PRINCIPAL_LIMIT_REQUEST_BYTES:
+		return user_share(config->node_request_bytes);
+	default:
+		return 0;
+	}
+}
+
+static void set_bucket(struct quota_limits *l, enum quota_bucket bucket, uint64_t rate,
+                       uint64_t burst)
+{
+	l->token_ns[bucket] = (int64_t)larger(1000000000 / rate, 1);
+	l->capacity_ns[bucket] = l->token_ns[bucket] * (int64_t)burst;
+}
+
+static void set_rate(struct quota_limits *l, uint64_t rate, uint64_t burst)
+{
+	const uint64_t generous = larger(rate, QUOTA_USER_RATE);
+
+	set_bucket(l, QUOTA_BUCKET_WORK, rate, configured_or(burst, 2 * rate));
+	/* A client can cancel all its calls at once. */
+	set_bucket(l, QUOTA_BUCKET_CONTROL, generous,
+	           larger(larger(burst, 2 * generous), l->held[QUOTA_CALLS]));
+	set_bucket(l, QUOTA_BUCKET_UPLOAD, generous, 2 * generous);
+}
+
+struct quota_table *quota_table_new(const struct quota_config *config)
+{
+	struct quota_table *t = calloc(1, sizeof *t);
+
+	if (t == NULL)
+		return NULL;
+	t->user.any = true;
+	t->user.held[QUOTA_CALLS] = quota_user_limit(config, PRINCIPAL_LIMIT_CALLS);
+	t->user.held[QUOTA_CONNECTIONS] = quota_user_limit(config, PRINCIPAL_LIMIT_CONNECTIONS);
+	t->user.held[QUOTA_REQUEST_BYTES] = quota_user_limit(config, PRINCIPAL_LIMIT_REQUEST_BYTES);
+	set_rate(&t->user, quota_user_limit(config, PRINCIPAL_LIMIT_RATE), config->burst);
+	t->shared.any = config->rate != 0 || config->calls != 0 || config->connections != 0;
+	t->shared.held[QUOTA_CALLS] = config->calls;
+	t->shared.held[QUOTA_CONNECTIONS] = config->connections;
+	if (config->rate != 0)
+		set_rate(&t->shared, config->rate, config->burst);
+	for (size_t i = 0; i < TABLE_BUCKETS; i++)
+		queue_init(&t->buckets[i]);
+	queue_init(&t->idle);
+	return t;
+}
+
+void quota_table_free(struct quota_table *t)
+{
+	struct queue *pos;
+	struct queue *next;
+
+	for (size_t i = 0; t != NULL && i < TABLE_BUCKETS; i++) {
+		QUEUE_EACH (pos, next, &t->buckets[i])
+			free(CONTAINER_OF(pos, struct quota_account, hash_link));
+	}
+	free(t);
+}
+
+size_t quota_table_size(const struct quota_table *t)
+{
+	return t->n;
+}
+
+/* --- Accounts -------------------------------------------------------------------------------- */
+
+bool quota_open(struct quota_table *t, const char *principal, struct quota_account **ret)
+{
+	const size_t len = principal == NULL ? 0 : strlen(principal);
+	const struct quota_limits *limits =
+	    principal_is_user(principal, len) ? &t->user : &t->shared;
+	struct quota_account *a;
+	struct queue *bucket;
+
+	*ret = NULL;
+	if (len == 0 || !limits->any)
+		return true;
+	bucket = &t->buckets[principal_name_hash(principal) % TABLE_BUCKETS];
+	for (struct queue *pos = bucket->next; pos != bucket; pos = pos->next) {
+		a = CONTAINER_OF(pos, struct quota_account, hash_link);
+		if (strcmp(a->principal, principal) == 0) {
+			*ret = quota_ref(a);
+			return true;
+		}
+	}
+	a = calloc(1, sizeof *a + len + 1);
+	if (a == NULL)
+		return false;
+	a->table = t;
+	a->limits = limits;
+	a->references = 1;
+	memcpy(a->principal, principal, len + 1);
+	queue_init(&a->idle_link);
+	queue_push(bucket, &a->hash_link);
+	t->n++;
+	*ret = a;
+	return true;
+}
+
+struct quota_account *quota_ref(struct quota_account *a)
+{
+	if (a != NULL && a->references++ == 0) {
+		queue_remove(&a->idle_link);
+		a->table->n_idle--;
+	}
+	return a;
+}
+
+void quota_unref(struct quota_account *a)
+{
+	struct quota_account *oldest;
+	struct quota_table *t;
+
+	if (a == NULL || --a->references > 0)
+		return;
+	t = a->table;
+	queue_push(&t->idle, &a->idle_link);
+	if (++t->n_idle <= QUOTA_IDLE_ACCOUNTS_MAX)
+		return;
+	oldest = CONTAINER_OF(t->idle.next, struct quota_account, idle_link);
+	queue_remove(&oldest->idle_link);
+	queue_remove(&oldest->hash_link);
+	free(oldest);
+	t->n_idle--;
+	t->n--;
+}
+
+/* --- Usage ----------------------------------------------------------------------------------- */
+
+void quota_add(struct quota_account *a, enum quota_resource resource, int64_t amount)
+{
+	if (a == NULL)
+		return;
+	assert((int64_t)a->held[resource] + amount >= 0);
+	a->held[resource] = (uint64_t)((int64_t)a->held[resource] + amount);
+}
+
+bool quota_within(const struct quota_account *a, enum quota_resource resource, uint64_t own)
+{
+	const uint64_t limit = a == NULL ? 0 : a->limits->held[resource];
+
+	return limit == 0 || a->held[resource] <= limit ||
+	       (resource == QUOTA_REQUEST_BYTES && a->held[resource] - own <= limit / 8);
+}
+
+bool quota_within_connection_reserve(const struct quota_account *a)
+{
+	const uint64_t limit = a == NULL ? 0 : a->limits->held[QUOTA_CONNECTIONS];
+
+	return limit == 0 ||
+	       a->held[QUOTA_CONNECTIONS] <= limit + larger(limit / 8, CONNECTION_RESERVE_MIN);
+}
+
+uint32_t quota_take(struct quota_account *a, enum quota_bucket bucket, uint32_t tokens,
+                    int64_t now_us)
+{
+	const int64_t now_ns = now_us * 1000;
+	int64_t full_at_ns;
+	int64_t wait_ns;
+
+	if (a == NULL || a->limits->token_ns[bucket] == 0)
+		return 0;
+	full_at_ns = (a->full_at_ns[bucket] > now_ns ? a->full_at_ns[bucket] : now_ns) +
+	             a->limits->token_ns[bucket] * tokens;
+	wait_ns = full_at_ns - now_ns - a->limits->capacity_ns[bucket];
+	if (wait_ns > 0)
+		return (uint32_t)((wait_ns + NS_PER_MS - 1) / NS_PER_MS);
+	a->full_at_ns[bucket] = full_at_ns;
+	return 0;
+}
+
+void quota_refund(struct quota_account *a, enum quota_bucket bucket)
+{
+	if (a != NULL)
+		a->full_at_ns[bucket] -= a->limits->token_ns[bucket];
+}

@@ -1,0 +1,880 @@
+/* Assigns each instance of a stateful upstream to one node
+ * (doc/internals/decisions/0017-gateway.md).
+ *
+ * A session key holds the owner's process ID. It is updated by compare-and-set, so two nodes cannot
+ * both win a claim. If the owner fails, the next node that needs the instance assigns it again, as
+ * placement_policy.h chooses. The owner follows the session's MCP_STREAM_PLACEMENT stream, from
+ * which it learns of subscription changes and that the instance has moved. */
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/placement/instance_record.h"
+#include "gateway/internal.h"
+#include "gateway/placement/policy.h"
+#include "gateway/placement/watch.h"
+#include "os/subprocess.h"
+#include "os/subprocess_watchdog.h"
+#include "store/limits.h"
+#include "upstream/catalog.h"
+#include "upstream/upstream.h"
+
+enum {
+	RELEASES_PER_TICK = 256, /* idle instances that a draining node starts to move per tick */
+	/* longest wait for the process of a cluster-wide instance, which has been killed by then */
+	EXIT_WAIT_US = 4 * SUBPROCESS_GRACE_MS * 1000,
+	NOTICES_RETAINED = 64,    /* per session; the owner reads them immediately */
+	PLACEMENT_NAME_MAX = 128, /* bytes in an upstream name */
+	/* A placement key holds the owner's process ID, followed by enum placement_flag bits. */
+	PLACEMENT_VALUE_BYTES = sizeof(uint64_t) + 1,
+};
+
+enum placement_flag {
+	PLACEMENT_REPLACES = 1, /* there was an earlier instance */
+	/* The instance record, even a missing one, accounts for all earlier owners, and this owner
+	 * keeps it up to date. 0.3.0 does neither, and never sets this flag. */
+	PLACEMENT_RECORDED = 2,
+};
+
+/* An event of MCP_STREAM_PLACEMENT is a u8 type, a u64 number, the upstream's name with a u8
+ * length, and any subscription list (placement_watch.h). The number is the new epoch for
+ * NOTICE_MOVED, and otherwise the process that the notice is meant for. NOTICE_ROOTS is for all of
+ * the session's instances, and consists of the type alone. */
+enum notice_type {
+	NOTICE_MOVED = 'm',
+	NOTICE_SUBSCRIBE = 's',
+	NOTICE_UNSUBSCRIBE = 'u',
+	NOTICE_ROOTS = 'r'
+};
+
+struct placement {
+	struct queue link;
+	struct gateway *gateway;
+	struct placement_key key;
+	struct session_id session_id; /* session that stores the placement key */
+	bool is_local;                /* the instance is attached to this node */
+	bool busy;                    /* a read or write of the key is in progress */
+	bool backoff;                 /* an operation failed; wait for the next tick */
+	bool claim_unverified;        /* this node may be the owner; the key must be reread */
+	uint64_t failed_owner;        /* an owner to be replaced, or 0 */
+	uint64_t assigned_to; /* remote owner that this node assigned and has yet to notify */
+	uint64_t epoch;       /* if local: revision of the placement key */
+	char principal[MCP_PRINCIPAL_MAX]; /* if local: the session's principal */
+	json_t *capabilities; /* if local: those of the session's client; owned; may be NULL */
+	struct instance_record record; /* if local */
+	bool recorded;                 /* at the last read, the record could be relied on */
+	struct queue lookups;          /* struct placement_lookup */
+	struct replica_request read;
+	struct state_write write;
+	unsigned admitted;             /* calls between placement_admit() and placement_leave() */
+	int64_t detached_us;           /* when the instance was last detached */
+	struct replica_request follow; /* if local: waits for notices */
+	struct stream_cursor cursor;   /* position in MCP_STREAM_PLACEMENT */
+};
+
+static const struct provider_affinity *affinity_of(const struct placement *p)
+{
+	return p->key.provider->affinity;
+}
+
+static void read_placement(struct placement *p);
+static void follow_notices(struct placement *p);
+static void send_notice(struct gateway *gw, const struct placement_key *key, enum notice_type type,
+                        uint64_t number, struct bytes_view list);
+
+/* --- Placement table ------------------------------------------------------------------------- */
+
+/* Return whether the placement is stored in an internal session rather than the client's. */
+static bool uses_internal_session(const struct placement_key *key)
+{
+	return key->provider->affinity->cluster_wide || key->affinity.is_principal;
+}
+
+struct session_id upstream_session_id(const struct gateway *gw, const char *name)
+{
+	json_t *text = json_string(name);
+	const uint64_t id[2] = {gateway_name_digest(gw, text), 0};
+	struct session_id session_id;
+
+	json_decref(text);
+	memcpy(session_id.bytes, id, sizeof session_id.bytes);
+	return session_id;
+}
+
+/* Return the session that stores a placement: the client's own, or an internal session for the
+ * principal or for the whole upstream. */
+static struct session_id placement_session_id(const struct gateway *gw,
+                                              const struct placement_key *key)
+{
+	struct session_id session_id = key->session.id;
+
+	if (key->provider->affinity->cluster_wide)
+		return upstream_session_id(gw, key->provider->affinity->name);
+	if (uses_internal_session(key))
+		memcpy(session_id.bytes, key->affinity.id, sizeof session_id.bytes);
+	return session_id;
+}
+
+static struct queue *bucket_of(struct gateway *gw, const struct session_id *session_id)
+{
+	uint64_t hash;
+
+	memcpy(&hash, session_id->bytes, sizeof hash);
+	return &gw->placements[hash % GATEWAY_BUCKETS];
+}
+
+/* Return the table entry for the provider and session, or NULL if there is none. */
+static struct placement *find_entry(struct gateway *gw, const struct placement_key *key,
+                                    const struct session_id *session_id)
+{
+	struct queue *bucket = bucket_of(gw, session_id);
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, bucket) {
+		struct placement *p = CONTAINER_OF(pos, struct placement, link);
+
+		if (p->key.provider == key->provider &&
+		    memcmp(&p->session_id, session_id, sizeof *session_id) == 0)
+			return p;
+	}
+	return NULL;
+}
+
+static struct placement *get_or_create_entry(struct gateway *gw, const struct placement_key *key)
+{
+	const struct session_id session_id = placement_session_id(gw, key);
+	struct placement *p = find_entry(gw, key, &session_id);
+
+	if (p != NULL)
+		return p;
+	p = calloc(1, sizeof *p);
+	assert(p != NULL); /* out of memory is fatal; see gateway_call_append() */
+	p->gateway = gw;
+	p->key = *key;
+	p->session_id = session_id;
+	queue_init(&p->lookups);
+	queue_push(bucket_of(gw, &session_id), &p->link);
+	return p;
+}
+
+/* Two processes of a cluster-wide instance must never overlap. */
+static bool is_exiting(const struct placement *p)
+{
+	const struct provider_affinity *affinity = affinity_of(p);
+
+	return affinity->is_exiting != NULL && affinity->is_exiting(p->key.provider) &&
+	       frontend_now_us(p->gateway->frontend) - p->detached_us < EXIT_WAIT_US;
+}
+
+static void free_if_unused(struct placement *p)
+{
+	if (p->is_local || p->busy || p->claim_unverified || p->admitted > 0 ||
+	    !queue_empty(&p->lookups) || is_exiting(p))
+		return;
+	frontend_cancel_request(p->gateway->frontend, &p->follow);
+	queue_remove(&p->link);
+	free(p);
+}
+
+/* Local instances */
+
+static void detach_instance(struct placement *p)
+{
+	const bool was_busy = p->busy;
+
+	if (!p->is_local)
+		return;
+	p->is_local = false;
+	p->detached_us = frontend_now_us(p->gateway->frontend);
+	json_decref(p->capabilities);
+	p->capabilities = NULL;
+	instance_record_clear(&p->record);
+	frontend_cancel_request(p->gateway->frontend, &p->follow);
+	p->busy = true; /* rerouted calls add lookups, which must not start a second read */
+	affinity_of(p)->detach(p->key.provider, &p->key.affinity);
+	p->busy = was_busy;
+}
+
+static void handle_notice(struct placement *p, struct bytes_view event)
+{
+	const char *name = affinity_of(p)->name;
+	struct cursor c = cursor_of(event.at, event.len);
+	const uint8_t *upstream;
+	uint64_t number;
+	uint8_t type;
+	uint8_t len;
+
+	if (event.len == 1 && event.at[0] == NOTICE_ROOTS && provider_is_upstream(p->key.provider))
+		upstream_roots_changed(p->key.provider, &p->key.affinity);
+	if (cursor_u8(&c, &type) != ST_OK || cursor_u64(&c, &number) != ST_OK ||
+	    cursor_u8(&c, &len) != ST_OK || cursor_bytes(&c, len, &upstream) != ST_OK ||
+	    len != strlen(name) || memcmp(upstream, name, len) != 0)
+		return;
+	if (type == NOTICE_MOVED) {
+		if (number > p->epoch)
+			detach_instance(p);
+	} else if (number == p->gateway->process && provider_is_upstream(p->key.provider)) {
+		placement_subscribe_locally(&p->key, (struct bytes_view){c.at, c.left},
+		                            type == NOTICE_SUBSCRIBE);
+	}
+}
+
+static void on_notices(struct replica_request *a, const struct ipc_reply *reply)
+{
+	struct placement *p = CONTAINER_OF(a, struct placement, follow);
+	struct cursor c = cursor_of(reply->bytes, reply->len);
+	struct bytes_view event;
+
+	if (reply->outcome == IPC_EVENTS) {
+		while (p->is_local && ipc_next_event(&c, &p->cursor.after, &event))
+			handle_notice(p, event);
+	} else if (reply->outcome == IPC_TRIMMED) {
+		p->cursor.after = reply->first - 1;
+	} else if (reply->outcome == IPC_REJECTED) {
+		/* Another node may soon take over a cluster-wide instance, so detach it. A
+		 * per-client instance can stay: it receives no calls until its placement is
+		 * confirmed again. */
+		if (affinity_of(p)->cluster_wide)
+			detach_instance(p);
+	} else if (reply->outcome != IPC_RETRY) {
+		if (reply->outcome == IPC_NO_SESSION && p->is_local)
+			upstream_end_session(p->key.provider, &p->key.affinity);
+		detach_instance(p); /* the session no longer exists */
+	}
+	if (p->is_local && reply->outcome != IPC_REJECTED) /* otherwise retry on the next tick */
+		follow_notices(p);
+	free_if_unused(p);
+}
+
+static void follow_notices(struct placement *p)
+{
+	p->cursor.session = p->session_id;
+	p->cursor.stream = MCP_STREAM_PLACEMENT;
+	p->follow.on_reply = on_notices;
+	frontend_read_events(p->gateway->frontend, &p->follow, &p->cursor);
+}
+
+/* Replay the resource subscriptions stored in the session to the upstream instance. */
+static void restore_subscriptions(struct placement *p, struct ipc_session session)
+{
+	const size_t skip = sizeof MCP_KEY_RESOURCE - 1;
+	struct ipc_key key;
+
+	while (provider_is_upstream(p->key.provider) && ipc_next_key(&session, &key)) {
+		struct bytes_view target;
+		char uri[SESSION_KEY_MAX];
+
+		if (key.name.len <= skip || memcmp(key.name.at, MCP_KEY_RESOURCE, skip) != 0 ||
+		    !subscriptions_parse_target(key.value, affinity_of(p)->name, &target))
+			continue;
+		(void)snprintf(uri, sizeof uri, "%.*s", (int)target.len, (const char *)target.at);
+		upstream_subscribe(p->key.provider, &p->key.affinity, p->principal, uri, true);
+	}
+}
+
+static bool has_flag(const struct ipc_key *key, enum placement_flag flag)
+{
+	return (key->value.at[sizeof(uint64_t)] & flag) != 0;
+}
+
+/* Return the instance record as a new reference, or NULL if an owner that ignores records may have
+ * run the instance since it was written. key is the placement key. */
+static json_t *find_record(const struct placement *p, struct ipc_session session,
+                           const struct ipc_key *key)
+{
+	if (key->revision == 0)
+		return upstream_is_remote(p->key.provider) ? json_object() : NULL;
+	return instance_record_find(session, p->key.provider,
+	                            has_flag(key, PLACEMENT_RECORDED) ? 0 : key->revision);
+}
+
+/* Attach the instance to this node. session must have been read after this process became the
+ * owner. record is its placement key. */
+static void attach_instance(struct placement *p, struct ipc_session session,
+                            const struct ipc_key *record)
+{
+	const bool state_lost = has_flag(record, PLACEMENT_REPLACES) || p->epoch != 0;
+
+	p->epoch = record->revision;
+	(void)snprintf(p->principal, sizeof p->principal, "%.*s", (int)session.principal.len,
+	               (const char *)session.principal.at);
+	p->cursor.after = 0;
+	p->is_local = true;
+	p->capabilities = mcp_session_capabilities(session);
+	p->record.value = find_record(p, session, record);
+	affinity_of(p)->attach(p->key.provider, &p->key.affinity, state_lost);
+	restore_subscriptions(p, session);
+	if (state_lost)
+		send_notice(p->gateway, &p->key, NOTICE_MOVED, p->epoch,
+		            (struct bytes_view){NULL, 0});
+	follow_notices(p);
+}
+
+/* Owner lookup */
+
+/* Complete all pending lookups with the owner, or with a zero owner and an error status. */
+static void complete_lookups(struct placement *p, struct placement_owner owner, enum status st)
+{
+	struct queue completed;
+	struct queue *front;
+
+	/* Use a temporary queue, because callbacks may start new lookups. */
+	queue_init(&completed);
+	while ((front = queue_front(&p->lookups)) != NULL) {
+		queue_remove(front);
+		queue_push(&completed, front);
+	}
+	p->busy = true;
+	while ((front = queue_front(&completed)) != NULL) {
+		struct placement_lookup *lookup =
+		    CONTAINER_OF(front, struct placement_lookup, link);
+
+		queue_remove(front);
+		lookup->epoch = owner.epoch;
+		lookup->on_complete(lookup, owner.process, st);
+	}
+	p->busy = false;
+	if (!queue_empty(&p->lookups) && !p->backoff)
+		read_placement(p);
+	else
+		free_if_unused(p);
+}
+
+static void fail_lookups(struct placement *p, enum status st)
+{
+	p->backoff = true;
+	complete_lookups(p, (struct placement_owner){0, 0}, st);
+}
+
+static void on_claim_written(struct state_write *call, enum status st,
+                             const struct store_reply *reply)
+{
+	struct placement *p = CONTAINER_OF(call, struct placement, write);
+
+	p->busy = false;
+	if (st != ST_OK)
+		fail_lookups(p, st);
+	else if (reply->result == RESULT_OK || reply->result == RESULT_CONFLICT)
+		read_placement(p); /* another node may have won the claim */
+	else
+		fail_lookups(p, ST_LIMIT);
+}
+
+static size_t format_key_name(const struct provider *provider, char ret[SESSION_KEY_MAX])
+{
+	return (size_t)snprintf(ret, SESSION_KEY_MAX, "%s%.*s", MCP_KEY_PLACEMENT,
+	                        PLACEMENT_NAME_MAX, provider->affinity->name);
+}
+
+/* Make `process` the owner if the key still has the given revision. state_lost is whether the
+ * client must be notified that an earlier instance was lost. */
+static void claim_instance(struct placement *p, uint64_t revision, uint64_t process,
+                           bool state_lost)
+{
+	char name[SESSION_KEY_MAX];
+	const struct command_key key = {.bytes = (const uint8_t *)name,
+	                                .len = format_key_name(p->key.provider, name),
+	                                .conditional = true,
+	                                .expected = revision};
+	uint8_t value[PLACEMENT_VALUE_BYTES];
+
+	memcpy(value, &process, sizeof process);
+	value[sizeof process] = state_lost ? PLACEMENT_REPLACES : 0;
+	if (p->recorded && placement_policy_keeps_records(p->gateway->policy, process))
+		value[sizeof process] |= PLACEMENT_RECORDED;
+	p->assigned_to = process == p->gateway->process ? 0 : process;
+	/* Other nodes will forward calls here even if all local lookups are canceled. */
+	p->busy = p->claim_unverified = true;
+	memset(&p->write, 0, sizeof p->write);
+	p->write.id = p->session_id;
+	p->write.done = on_claim_written;
+	state_put(frontend_state(p->gateway->frontend), &p->write, &key,
+	          (struct bytes_view){value, sizeof value});
+}
+
+static void on_session_created(struct state_write *call, enum status st,
+                               const struct store_reply *reply)
+{
+	struct placement *p = CONTAINER_OF(call, struct placement, write);
+
+	p->busy = false;
+	if (st != ST_OK)
+		fail_lookups(p, st);
+	else if (reply->result == RESULT_OK || reply->result == RESULT_EXISTS)
+		read_placement(p);
+	else
+		fail_lookups(p, ST_LIMIT);
+}
+
+static void create_internal_session(struct placement *p)
+{
+	p->busy = true;
+	memset(&p->write, 0, sizeof p->write);
+	p->write.id = p->session_id;
+	p->write.done = on_session_created;
+	gateway_create_internal_session(p->gateway, &p->write, NULL, NULL, INTERNAL_SESSION_TTL_MS);
+}
+
+static bool find_key(struct ipc_session session, const struct provider *provider,
+                     struct ipc_key *ret, uint64_t *ret_process)
+{
+	char name[SESSION_KEY_MAX];
+	const size_t len = format_key_name(provider, name);
+
+	while (ipc_next_key(&session, ret)) {
+		if (ret->name.len != len || memcmp(ret->name.at, name, len) != 0 ||
+		    ret->value.len != PLACEMENT_VALUE_BYTES)
+			continue;
+		memcpy(ret_process, ret->value.at, sizeof *ret_process);
+		return true;
+	}
+	return false;
+}
+
+struct placement_owner placement_stored_owner(struct ipc_session session,
+                                              const struct provider *provider)
+{
+	struct ipc_key key;
+	uint64_t process = 0;
+
+	if (provider->affinity == NULL || provider->affinity->cluster_wide ||
+	    provider->affinity->per_user || !find_key(session, provider, &key, &process))
+		return (struct placement_owner){0, 0};
+	return (struct placement_owner){process, key.revision};
+}
+
+/* Tell the new owner to read the placement, so that it restores subscriptions or starts a
+ * cluster-wide instance without waiting for a call. All nodes monitor the owner of the latter, so
+ * all are notified. After the type byte, the message has the session ID, the affinity key and the
+ * upstream's name. */
+static void announce_assignment(const struct placement *p, uint64_t owner)
+{
+	struct frontend *f = p->gateway->frontend;
+	uint64_t peers[MEMBERS_MAX] = {owner};
+	const size_t n =
+	    affinity_of(p)->cluster_wide ? frontend_peer_list(f, peers, MEMBERS_MAX) : 1;
+	struct buf b;
+
+	buf_init(&b, SIZE_MAX);
+	buf_u8(&b, PLACEMENT_ASSIGNMENT);
+	buf_bytes(&b, p->key.session.id.bytes, sizeof p->key.session.id.bytes);
+	buf_bytes(&b, p->key.affinity.id, sizeof p->key.affinity.id);
+	buf_u8(&b, p->key.affinity.is_principal);
+	buf_text16(&b, affinity_of(p)->name);
+	for (size_t i = 0; i < n && buf_status(&b) == ST_OK; i++) {
+		if (frontend_peer_send(f, peers[i], buf_view(&b), (struct bytes_view){NULL, 0}) !=
+		    ST_OK)
+			continue; /* a reset follows; see catalog_sync_recheck_owners() */
+	}
+	buf_close(&b);
+}
+
+void placement_on_assignment(struct gateway *gw, struct bytes_view message)
+{
+	struct cursor c = cursor_of(message.at + 1, message.len - 1);
+	struct placement_key key = {.provider = NULL};
+	char name[PLACEMENT_NAME_MAX + 1];
+	const uint8_t *session;
+	const uint8_t *affinity;
+	uint8_t is_principal;
+	struct placement *p;
+
+	if (cursor_bytes(&c, sizeof key.session.id.bytes, &session) != ST_OK ||
+	    cursor_bytes(&c, sizeof key.affinity.id, &affinity) != ST_OK ||
+	    cursor_u8(&c, &is_principal) != ST_OK || cursor_text16(&c, name, sizeof name) != ST_OK)
+		return;
+	key.provider = catalog_sync_find_provider(gw, name);
+	if (key.provider == NULL || key.provider->affinity->cluster_wide) {
+		catalog_sync_recheck_owners(gw);
+		return;
+	}
+	memcpy(key.session.id.bytes, session, sizeof key.session.id.bytes);
+	memcpy(key.affinity.id, affinity, sizeof key.affinity.id);
+	key.affinity.is_principal = is_principal != 0;
+	p = get_or_create_entry(gw, &key);
+	p->claim_unverified = true;
+	if (!p->busy && !p->backoff)
+		read_placement(p);
+}
+
+/* Hand this node's own instance to a better node. Returns false if it stays: there is none, it has
+ * started after all, or a new attempt to start it is under way. Moving it then would strand calls,
+ * or let two processes of a cluster-wide instance overlap. Calls that have only been admitted are
+ * no obstacle, because they check the placement again before they are dispatched. */
+static bool move_instance(struct placement *p, uint64_t revision)
+{
+	const struct provider_affinity *affinity = affinity_of(p);
+	struct provider *provider = p->key.provider;
+	const uint64_t target = placement_policy_choose(p->gateway->policy, provider, 0);
+	const bool in_use = affinity->is_active(provider, &p->key.affinity) ||
+	                    affinity->is_warm(provider, &p->key.affinity);
+	bool pristine;
+
+	if (target == p->gateway->process ||
+	    (in_use && (affinity->cluster_wide || !frontend_is_draining(p->gateway->frontend))))
+		return false;
+	pristine = p->is_local && p->epoch == revision && affinity->is_pristine != NULL &&
+	           affinity->is_pristine(provider, &p->key.affinity);
+	p->busy = true;
+	detach_instance(p); /* first, so that no call creates state that would be lost silently */
+	claim_instance(p, revision, target, !pristine);
+	return true;
+}
+
+/* Start writing a new owner if the stored one, `process`, is missing or must be replaced. Returns
+ * false if it stays. */
+static bool replace_owner(struct placement *p, uint64_t process, uint64_t revision)
+{
+	if (queue_empty(&p->lookups) || (process != 0 && process != p->failed_owner))
+		return false;
+	if (process == p->gateway->process)
+		return move_instance(p, revision);
+	claim_instance(p, revision,
+	               placement_policy_choose(p->gateway->policy, p->key.provider, process),
+	               revision != 0);
+	return true;
+}
+
+/* Draining */
+
+/* Return the process to which a draining node should move this instance, or 0 if it stays. */
+static uint64_t find_successor(const struct placement *p)
+{
+	if (!frontend_is_draining(p->gateway->frontend))
+		return 0;
+	return placement_policy_choose_other(p->gateway->policy, p->key.provider);
+}
+
+/* Return whether new calls must wait for the instance's replacement. They would otherwise keep it
+ * busy forever. A node that drains without stopping lets them in again after the deadline. */
+static bool holds_calls(const struct placement *p)
+{
+	const struct frontend *f = p->gateway->frontend;
+	const struct drain_status *drain = frontend_drain_status(f);
+
+	if (drain->phase == DRAIN_CLOSED)
+		return true;
+	return find_successor(p) != 0 &&
+	       (drain->phase == DRAIN_STOPPING || frontend_now_us(f) < drain->deadline_us);
+}
+
+/* Take the next step in moving an instance away from this node, which record names. Returns
+ * false if it stays. Otherwise lookups remain pending, and the key will be read again. */
+static bool release_instance(struct placement *p, const struct ipc_key *record)
+{
+	const uint64_t successor = find_successor(p);
+
+	if (successor == 0 || p->admitted > 0 || p->record.storing)
+		return holds_calls(p);
+	p->claim_unverified = true;
+	detach_instance(p);
+	if (!is_exiting(p))
+		claim_instance(p, record->revision, successor,
+		               has_flag(record, PLACEMENT_REPLACES) || p->epoch != 0);
+	return true;
+}
+
+/* Start moving the instance if this node is draining and no call is using it. Returns whether it
+ * did. Never frees p or completes a lookup. */
+static bool start_release(struct placement *p)
+{
+	if (!p->is_local || p->admitted > 0 || p->busy || p->backoff || p->gateway->closing ||
+	    find_successor(p) == 0)
+		return false;
+	read_placement(p);
+	return true;
+}
+
+static void reconcile_owner(struct placement *p, const struct ipc_reply *reply)
+{
+	struct ipc_key key = {.revision = 0};
+	struct ipc_session session;
+	uint64_t process = 0;
+	json_t *record;
+
+	p->gateway->process = reply->first;
+	if (ipc_decode_session(reply, &session) != ST_OK) {
+		fail_lookups(p, ST_NOMEM);
+		return;
+	}
+	p->claim_unverified = false;
+	if (!find_key(session, p->key.provider, &key, &process))
+		key.revision = 0;
+	record = find_record(p, session, &key);
+	p->recorded = record != NULL;
+	json_decref(record);
+	if ((process == p->gateway->process && release_instance(p, &key)) ||
+	    replace_owner(p, process, key.revision))
+		return;
+	if (process != 0 && process == p->assigned_to)
+		announce_assignment(p, process);
+	p->failed_owner = p->assigned_to = 0;
+	if (process != p->gateway->process || key.revision != p->epoch)
+		detach_instance(p); /* also if it moved away and back */
+	if (process == p->gateway->process && !p->is_local && is_exiting(p)) {
+		p->claim_unverified = true; /* try again on the next tick */
+		return;
+	}
+	if (process == p->gateway->process && !p->is_local)
+		attach_instance(p, session, &key);
+	else if (p->is_local && p->follow.id == 0)
+		follow_notices(p); /* this node was fenced and serves again */
+	complete_lookups(p, (struct placement_owner){process, key.revision}, ST_OK);
+}
+
+static void on_session_read(struct replica_request *a, const struct ipc_reply *reply)
+{
+	struct placement *p = CONTAINER_OF(a, struct placement, read);
+
+	p->busy = false;
+	p->claim_unverified = p->claim_unverified && reply->outcome != IPC_NO_SESSION;
+	if (reply->outcome == IPC_DONE)
+		reconcile_owner(p, reply);
+	else if (reply->outcome == IPC_NO_SESSION && uses_internal_session(&p->key) &&
+	         !queue_empty(&p->lookups))
+		create_internal_session(p);
+	else
+		fail_lookups(p, reply->outcome == IPC_NO_SESSION ? ST_NOT_FOUND : reply->st);
+}
+
+static void read_placement(struct placement *p)
+{
+	p->busy = true;
+	p->read.on_reply = on_session_read;
+	frontend_read_session(p->gateway->frontend, &p->read, &p->session_id, MCP_KEY_PREFIX, 0);
+}
+
+/* A fenced node cannot follow the notices, so it would not learn that the instance has moved. */
+bool placement_is_attached(const struct placement *p, uint64_t epoch)
+{
+	return p->is_local && p->epoch == epoch && p->follow.id != 0;
+}
+
+struct placement *placement_admit(struct gateway *gw, const struct placement_key *key,
+                                  uint64_t epoch)
+{
+	const struct session_id session_id = placement_session_id(gw, key);
+	struct placement *p = find_entry(gw, key, &session_id);
+
+	if (p == NULL || !placement_is_attached(p, epoch) || holds_calls(p))
+		return NULL;
+	p->admitted++;
+	return p;
+}
+
+/* The next tick frees the entry if it is unused. */
+void placement_leave(struct placement *p)
+{
+	if (p == NULL)
+		return;
+	p->admitted--;
+	(void)start_release(p);
+}
+
+bool placement_is_current(struct gateway *gw, const struct placement_key *key,
+                          struct ipc_session session)
+{
+	const struct placement *p = find_entry(gw, key, &key->session.id);
+	struct ipc_key stored;
+	uint64_t process;
+
+	return p != NULL && p->is_local && find_key(session, key->provider, &stored, &process) &&
+	       stored.revision == p->epoch;
+}
+
+struct instance_record *placement_record(struct gateway *gw, const struct placement_key *key,
+                                         const struct ipc_session *session)
+{
+	const struct session_id session_id = placement_session_id(gw, key);
+	struct placement *p = find_entry(gw, key, &session_id);
+	struct ipc_key stored;
+	uint64_t process;
+
+	if (p == NULL || !p->is_local)
+		return NULL;
+	if (session != NULL && (!find_key(*session, key->provider, &stored, &process) ||
+	                        stored.revision != p->epoch)) {
+		p->claim_unverified = true; /* the next tick detaches it */
+		return NULL;
+	}
+	p->record.session = session_id;
+	p->record.epoch = p->epoch;
+	return &p->record;
+}
+
+json_t *placement_client_capabilities(struct gateway *gw, const struct placement_key *key)
+{
+	const struct placement *p = find_entry(gw, key, &key->session.id);
+
+	return p == NULL ? NULL : p->capabilities;
+}
+
+uint64_t placement_local_epoch(struct gateway *gw, const struct placement_key *key,
+                               const char *principal)
+{
+	const struct placement *p = find_entry(gw, key, &key->session.id);
+
+	if (p == NULL || !p->is_local || p->follow.id == 0 || uses_internal_session(&p->key) ||
+	    holds_calls(p))
+		return 0;
+	return strcmp(p->principal, principal) == 0 ? p->epoch : 0;
+}
+
+void placement_find(struct gateway *gw, const struct placement_key *key, uint64_t failed_owner,
+                    struct placement_lookup *lookup)
+{
+	struct placement *p = get_or_create_entry(gw, key);
+
+	if (failed_owner != 0)
+		p->failed_owner = failed_owner;
+	queue_push(&p->lookups, &lookup->link);
+	if (!p->busy && !p->backoff)
+		read_placement(p);
+}
+
+bool placement_lookup_pending(const struct placement_lookup *lookup)
+{
+	return lookup->link.next != NULL && !queue_empty(&lookup->link);
+}
+
+void placement_lookup_cancel(struct placement_lookup *lookup)
+{
+	if (placement_lookup_pending(lookup))
+		queue_remove(&lookup->link);
+}
+
+/* Notices */
+
+/* Retry until the message is stored. If its session no longer exists, the message is obsolete. */
+static void on_notice_written(struct append *a, enum status st, const struct store_reply *reply)
+{
+	(void)reply;
+	if (st != ST_OK && st != ST_CLOSED && st != ST_INVALID)
+		append_retry(a);
+	else
+		append_free(a);
+}
+
+static struct append *notice_new(struct gateway *gw, struct session_id session,
+                                 enum notice_type type)
+{
+	struct append *a = calloc(1, sizeof *a);
+
+	assert(a != NULL); /* out of memory is fatal; see gateway_call_append() */
+	a->gateway = gw;
+	a->target.session = session;
+	a->target.stream = MCP_STREAM_PLACEMENT;
+	a->keep = NOTICES_RETAINED;
+	a->done = on_notice_written;
+	buf_init(&a->event, SIZE_MAX);
+	buf_u8(&a->event, (uint8_t)type);
+	return a;
+}
+
+static void send_notice(struct gateway *gw, const struct placement_key *key, enum notice_type type,
+                        uint64_t number, struct bytes_view list)
+{
+	const char *name = key->provider->affinity->name;
+	struct append *a = notice_new(gw, placement_session_id(gw, key), type);
+
+	buf_u64(&a->event, number);
+	buf_u8(&a->event, (uint8_t)strlen(name));
+	buf_printf(&a->event, "%s", name);
+	buf_bytes(&a->event, list.at, list.len);
+	append_begin(a);
+}
+
+void placement_send_subscriptions(struct gateway *gw, const struct placement_key *key,
+                                  uint64_t process, struct bytes_view list, bool subscribe)
+{
+	send_notice(gw, key, subscribe ? NOTICE_SUBSCRIBE : NOTICE_UNSUBSCRIBE, process, list);
+}
+
+void placement_send_roots_changed(struct gateway *gw, const struct session_id *session)
+{
+	append_begin(notice_new(gw, *session, NOTICE_ROOTS));
+}
+
+/* Periodic work and shutdown */
+
+static void for_each_placement(struct gateway *gw, void (*fn)(struct placement *p))
+{
+	struct queue *pos;
+	struct queue *after;
+
+	for (size_t i = 0; i < GATEWAY_BUCKETS; i++) {
+		QUEUE_EACH (pos, after, &gw->placements[i])
+			fn(CONTAINER_OF(pos, struct placement, link));
+	}
+}
+
+static void tick_placement(struct placement *p)
+{
+	p->backoff = false;
+	if (p->is_local && p->follow.id == 0)
+		follow_notices(p);
+	if (!p->busy && (p->claim_unverified || !queue_empty(&p->lookups)))
+		read_placement(p);
+	else
+		free_if_unused(p);
+}
+
+/* Detach a cluster-wide instance and schedule a reread of its placement, because another node may
+ * have claimed it while this node was stalled. */
+static void revalidate_after_stall(struct placement *p)
+{
+	if (!p->is_local || !affinity_of(p)->cluster_wide)
+		return;
+	detach_instance(p);
+	p->claim_unverified = true;
+}
+
+void placement_drain(struct gateway *gw)
+{
+	unsigned started = 0;
+	struct queue *pos;
+	struct queue *after;
+
+	if (!frontend_is_draining(gw->frontend))
+		return;
+	gw->local_instances = 0;
+	for (size_t i = 0; i < GATEWAY_BUCKETS; i++) {
+		QUEUE_EACH (pos, after, &gw->placements[i]) {
+			struct placement *p = CONTAINER_OF(pos, struct placement, link);
+
+			if (p->is_local || p->claim_unverified)
+				gw->local_instances++;
+			if (started < RELEASES_PER_TICK && start_release(p))
+				started++;
+		}
+	}
+}
+
+void placement_tick(struct gateway *gw)
+{
+	const int64_t now_us = frontend_now_us(gw->frontend);
+
+	if (now_us - gw->last_tick_us >= (int64_t)SUBPROCESS_WATCHDOG_STALL_MS * 1000)
+		for_each_placement(gw, revalidate_after_stall);
+	gw->last_tick_us = now_us;
+	for_each_placement(gw, tick_placement);
+	placement_drain(gw);
+}
+
+/* Free a placement at shutdown. Its replica requests have already been rejected, and pending
+ * lookups are freed with their calls. */
+static void close_placement(struct placement *p)
+{
+	json_decref(p->capabilities);
+	instance_record_clear(&p->record);
+	queue_remove(&p->lookups);
+	queue_remove(&p->link);
+	free(p);
+}
+
+void placement_close_all(struct gateway *gw)
+{
+	for_each_placement(gw, close_placement);
+}

@@ -1,0 +1,332 @@
+#include "gateway/placement/policy.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/buf.h"
+#include "frontend/frontend.h"
+#include "upstream/upstream.h"
+
+/* An advertisement is a header (the type byte, then 1 if the node accepts instances) followed by a
+ * list with one entry per upstream: u8 enum upstream_capacity, u16 length and the name. The list
+ * starts with an entry without a name, except in release 0.3.0. */
+enum { HEADER_BYTES = 2, LIST_BYTES_MAX = 1 << 20 };
+
+enum { PEERS_MAX = 2 * MEMBERS_MAX }; /* leaves room for processes that have exited */
+
+/* How suitable a node is for a new instance, from best to worst. */
+enum rank {
+	RANK_HAS_ROOM,
+	RANK_WOULD_EVICT,
+	RANK_FAILED_EARLIER,
+	RANK_DRAINING,
+	RANK_FULL,
+	RANK_FAILING
+};
+
+/* What this node has exchanged with one other process. */
+struct peer {
+	uint64_t process;      /* 0 if the entry is unused */
+	uint64_t sent_version; /* of the last advertisement sent to it, or 0 */
+	bool advertised;       /* accepting and list are valid */
+	bool accepting;
+	struct buf list;
+};
+
+struct placement_policy {
+	struct frontend *frontend;
+	bool accepting;
+	struct buf list;      /* this node's upstreams, as advertised */
+	struct buf next_list; /* being collected for the next tick */
+	uint64_t version;     /* incremented when accepting or list changes */
+	struct peer peers[PEERS_MAX];
+	size_t next_victim; /* index of the next entry to consider for reuse */
+};
+
+enum status placement_policy_new(struct frontend *f, struct placement_policy **ret)
+{
+	struct placement_policy *policy = calloc(1, sizeof *policy);
+
+	if (policy == NULL)
+		return ST_NOMEM;
+	policy->frontend = f;
+	policy->version = 1;
+	buf_init(&policy->list, LIST_BYTES_MAX);
+	buf_init(&policy->next_list, LIST_BYTES_MAX);
+	*ret = policy;
+	return ST_OK;
+}
+
+void placement_policy_free(struct placement_policy *policy)
+{
+	if (policy == NULL)
+		return;
+	for (size_t i = 0; i < PEERS_MAX; i++)
+		buf_close(&policy->peers[i].list);
+	buf_close(&policy->list);
+	buf_close(&policy->next_list);
+	free(policy);
+}
+
+/* --- Advertisements -------------------------------------------------------------------------- */
+
+/* Return the index of a process's entry, or PEERS_MAX if it has none. */
+static size_t peer_index(const struct placement_policy *policy, uint64_t process)
+{
+	size_t i = 0;
+
+	while (i < PEERS_MAX && policy->peers[i].process != process)
+		i++;
+	return i;
+}
+
+static bool is_serving(const struct placement_policy *policy, uint64_t process)
+{
+	uint64_t serving[MEMBERS_MAX];
+	size_t n = frontend_peer_list(policy->frontend, serving, MEMBERS_MAX);
+
+	while (n > 0 && serving[n - 1] != process)
+		n--;
+	return n > 0;
+}
+
+/* A new entry replaces the oldest one of a process that is not serving. */
+static struct peer *get_or_create_peer(struct placement_policy *policy, uint64_t process)
+{
+	const size_t index = peer_index(policy, process);
+	struct peer *peer;
+
+	if (index < PEERS_MAX)
+		return &policy->peers[index];
+	do
+		peer = &policy->peers[policy->next_victim++ % PEERS_MAX];
+	while (is_serving(policy, peer->process));
+	buf_close(&peer->list);
+	*peer = (struct peer){.process = process};
+	buf_init(&peer->list, LIST_BYTES_MAX);
+	return peer;
+}
+
+static void send_advertisement(const struct placement_policy *policy, struct peer *peer)
+{
+	const uint8_t header[] = {PLACEMENT_ADVERTISEMENT, policy->accepting, 0, 0, 0};
+
+	if (frontend_peer_send(policy->frontend, peer->process,
+	                       (struct bytes_view){header, sizeof header},
+	                       buf_view(&policy->list)) == ST_OK)
+		peer->sent_version = policy->version;
+}
+
+static void update_peers(struct placement_policy *policy)
+{
+	uint64_t serving[MEMBERS_MAX];
+	const size_t n = frontend_peer_list(policy->frontend, serving, MEMBERS_MAX);
+
+	for (size_t i = 0; i < n; i++) {
+		struct peer *peer = get_or_create_peer(policy, serving[i]);
+
+		if (peer->sent_version != policy->version)
+			send_advertisement(policy, peer);
+	}
+}
+
+void placement_policy_add_upstream(struct placement_policy *policy, const struct provider *provider)
+{
+	if (provider->affinity == NULL)
+		return;
+	buf_u8(&policy->next_list, (uint8_t)upstream_get_capacity(provider));
+	buf_text16(&policy->next_list, provider->affinity->name);
+}
+
+void placement_policy_tick(struct placement_policy *policy)
+{
+	const struct buf next = policy->next_list;
+
+	if (buf_status(&next) == ST_OK &&
+	    (next.len != policy->list.len ||
+	     (next.len > 0 && memcmp(next.base, policy->list.base, next.len) != 0))) {
+		policy->next_list = policy->list;
+		policy->list = next;
+		policy->version++;
+	}
+	buf_reset(&policy->next_list);
+	update_peers(policy);
+}
+
+/* A node whose disk hangs may keep serving for a while, but can fail its calls at any time. */
+static bool is_in_service(const struct placement_policy *policy)
+{
+	return !frontend_is_draining(policy->frontend) && !frontend_disk_is_hung(policy->frontend);
+}
+
+void placement_policy_update_accepting(struct placement_policy *policy, bool catalog_ready)
+{
+	const bool accepting = catalog_ready && is_in_service(policy);
+
+	if (accepting == policy->accepting)
+		return;
+	policy->accepting = accepting;
+	policy->version++;
+	update_peers(policy);
+}
+
+void placement_policy_receive(struct placement_policy *policy, uint64_t from,
+                              struct bytes_view message)
+{
+	struct peer *peer;
+
+	if (message.len < HEADER_BYTES)
+		return;
+	peer = get_or_create_peer(policy, from);
+	peer->accepting = message.at[1] == 1;
+	buf_reset(&peer->list);
+	buf_bytes(&peer->list, message.at + HEADER_BYTES, message.len - HEADER_BYTES);
+	peer->advertised = buf_status(&peer->list) == ST_OK;
+}
+
+void placement_policy_on_reset(struct placement_policy *policy, uint64_t process)
+{
+	struct peer *peer = get_or_create_peer(policy, process);
+
+	peer->sent_version = 0;
+	send_advertisement(policy, peer);
+}
+
+/* --- Choosing a node ------------------------------------------------------------------------- */
+
+/* Return the capacity field of an upstream in an advertised list, or NULL if it is not listed. */
+static uint8_t *find_capacity(const struct buf *list, const char *name)
+{
+	struct cursor c = cursor_of(list->base, list->len);
+	const uint8_t *capacity;
+	const uint8_t *listed;
+	uint16_t len;
+
+	while (cursor_bytes(&c, 1, &capacity) == ST_OK && cursor_u16(&c, &len) == ST_OK &&
+	       cursor_bytes(&c, len, &listed) == ST_OK) {
+		if (len == strlen(name) && memcmp(listed, name, len) == 0)
+			return list->base + (capacity - list->base);
+	}
+	return NULL;
+}
+
+/* Advertise a change of one upstream's capacity without waiting for the next tick. */
+static void advertise_capacity(struct placement_policy *policy, const char *name, uint8_t capacity)
+{
+	uint8_t *advertised = find_capacity(&policy->list, name);
+
+	if (advertised == NULL || *advertised == capacity)
+		return;
+	*advertised = capacity;
+	policy->version++;
+	update_peers(policy);
+}
+
+static enum rank rank_of(unsigned capacity, bool accepting)
+{
+	if (capacity == UPSTREAM_FAILED_EARLIER)
+		return accepting ? RANK_FAILED_EARLIER : RANK_DRAINING;
+	if (capacity >= UPSTREAM_START_FAILING)
+		return RANK_FAILING;
+	if (capacity == UPSTREAM_NO_ROOM)
+		return RANK_FULL;
+	if (!accepting)
+		return RANK_DRAINING;
+	return capacity == UPSTREAM_HAS_ROOM ? RANK_HAS_ROOM : RANK_WOULD_EVICT;
+}
+
+static enum rank rank_of_peer(const struct placement_policy *policy, uint64_t process,
+                              const char *name)
+{
+	const size_t index = peer_index(policy, process);
+	const struct peer *peer = &policy->peers[index];
+	const uint8_t *capacity;
+
+	if (index == PEERS_MAX || !peer->advertised)
+		return RANK_FAILING;
+	capacity = find_capacity(&peer->list, name);
+	if (capacity != NULL)
+		return rank_of(*capacity, peer->accepting);
+	/* An upstream may be missing from a peer's configuration. Other providers are built in. */
+	return find_capacity(&policy->list, name) != NULL
+	           ? RANK_FAILING
+	           : rank_of(UPSTREAM_HAS_ROOM, peer->accepting);
+}
+
+/* Return a random one of the best serving peers other than `avoid`, or 0 if none ranks better than
+ * `limit`. */
+static uint64_t best_peer(const struct placement_policy *policy, const struct provider *provider,
+                          uint64_t avoid, enum rank limit)
+{
+	uint64_t serving[MEMBERS_MAX];
+	const size_t n = frontend_peer_list(policy->frontend, serving, MEMBERS_MAX);
+	enum rank best = limit;
+	uint64_t chosen = 0;
+	unsigned ties = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		const enum rank rank = rank_of_peer(policy, serving[i], provider->affinity->name);
+
+		if (serving[i] == avoid || rank >= limit || rank > best)
+			continue;
+		ties = rank < best ? 1 : ties + 1;
+		best = rank;
+		if (ties == 1 || frontend_random(policy->frontend) % ties == 0)
+			chosen = serving[i];
+	}
+	return chosen;
+}
+
+uint64_t placement_policy_choose(struct placement_policy *policy, const struct provider *provider,
+                                 uint64_t avoid)
+{
+	const uint64_t self = frontend_process_id(policy->frontend);
+	/* policy->accepting lags behind the loading of the catalog, which has happened by now. */
+	const bool accepting = is_in_service(policy);
+	const enum upstream_capacity capacity = upstream_get_capacity(provider);
+	const uint64_t other = best_peer(policy, provider, avoid, rank_of(capacity, accepting));
+
+	if (other == 0)
+		return self;
+	advertise_capacity(policy, provider->affinity->name, (uint8_t)capacity);
+	return other;
+}
+
+bool placement_policy_should_move(const struct placement_policy *policy,
+                                  const struct provider *provider)
+{
+	const enum rank local = rank_of(upstream_get_capacity(provider), true);
+
+	return local >= RANK_FULL && best_peer(policy, provider, 0, local) != 0;
+}
+
+/* Return whether a process is known to run a release after 0.3.0. */
+static bool is_upgraded(const struct placement_policy *policy, uint64_t process)
+{
+	const size_t index = peer_index(policy, process);
+
+	return process == frontend_process_id(policy->frontend) ||
+	       (index < PEERS_MAX && find_capacity(&policy->peers[index].list, "") != NULL);
+}
+
+bool placement_policy_keeps_records(const struct placement_policy *policy, uint64_t process)
+{
+	return is_upgraded(policy, process);
+}
+
+uint64_t placement_policy_choose_other(const struct placement_policy *policy,
+                                       const struct provider *provider)
+{
+	return best_peer(policy, provider, 0, RANK_DRAINING);
+}
+
+bool placement_policy_peers_read_batches(const struct placement_policy *policy)
+{
+	uint64_t serving[MEMBERS_MAX];
+
+	for (size_t n = frontend_peer_list(policy->frontend, serving, MEMBERS_MAX); n > 0; n--) {
+		if (!is_upgraded(policy, serving[n - 1]))
+			return false;
+	}
+	return true;
+}

@@ -1,0 +1,353 @@
+/* MCP requests that modify a session. The response is sent once a quorum has committed the
+ * change. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/placement/instance_record.h"
+#include "gateway/catalog/resolve.h"
+#include "store/limits.h"
+
+struct session_write {
+	struct state_write call;
+	struct frontend_client client;
+	struct gateway *gateway;
+	const char *endpoint; /* on which a session is created */
+	bool disconnected;    /* the client disconnected; send no response */
+	bool is_create;       /* include Mcp-Session-Id in the response */
+	bool is_delete;       /* send 200: the official clients treat 202 as a failure */
+	json_t *id;           /* JSON-RPC request ID; owned; NULL if not a request */
+	struct buf result;    /* serialized JSON-RPC result */
+
+	/* A deletion first reads the session. */
+	struct replica_request read;
+	char principal[MCP_PRINCIPAL_MAX];
+	json_t *orphans; /* from instance_record_find_orphans(); owned */
+};
+
+static void on_disconnect(struct frontend_client *c)
+{
+	CONTAINER_OF(c, struct session_write, client)->disconnected = true;
+}
+
+static void send_success(struct session_write *w)
+{
+	struct http_field fields[5] = {{"Mcp-Session-Id", NULL}};
+	char session[SESSION_ID_STR_SIZE];
+	struct http_response a = {
+	    .code = 200, .content_type = "application/json", .headers = gateway_headers};
+	struct buf text;
+
+	if (w->id == NULL) {
+		gateway_send_status(w->gateway, w->client.connection, w->is_delete ? 200 : 202);
+		return;
+	}
+	if (w->is_create) {
+		const struct session_id visible =
+		    endpoint_map_session_id(w->gateway, w->endpoint, &w->call.id);
+
+		session_id_format(&visible, session);
+		fields[0].value = session;
+		memcpy(&fields[1], gateway_headers, 4 * sizeof fields[0]);
+		a.headers = fields;
+	}
+	buf_init(&text, SIZE_MAX);
+	rpc_put_result(&text, w->id, (struct bytes_view){w->result.base, w->result.len});
+	a.body = text.base;
+	a.len = text.len;
+	gateway_send_response(w->gateway, w->client.connection, &a);
+	buf_close(&text);
+}
+
+static void on_written(struct state_write *c, enum status st, const struct store_reply *a)
+{
+	struct session_write *w = CONTAINER_OF(c, struct session_write, call);
+
+	if (!w->disconnected) {
+		frontend_detach(&w->client);
+		if (st != ST_OK)
+			gateway_send_unavailable(w->gateway, w->client.connection, w->id, st);
+		else if (a->result == RESULT_NOT_FOUND || a->result == RESULT_WRONG_PRINCIPAL)
+			gateway_send_error(w->gateway, w->client.connection, 404, w->id,
+			                   RPC_SESSION_NOT_FOUND, "Session not found");
+		else if (a->result != RESULT_OK && a->result != RESULT_NO_KEY)
+			gateway_send_store_error(w->gateway, w->client.connection, w->id,
+			                         a->result);
+		else
+			send_success(w);
+	}
+	if (st == ST_OK && a->result == RESULT_OK)
+		instance_record_end_orphans(w->gateway, w->orphans);
+	json_decref(w->orphans);
+	json_decref(w->id);
+	buf_close(&w->result);
+	free(w);
+}
+
+/* Allocate a session write for the request on connection. If out of memory, send 503 and return
+ * NULL. */
+static struct session_write *session_write_new(struct gateway *gw, uint64_t connection,
+                                               const struct session_id *session, const json_t *id)
+{
+	struct session_write *w = calloc(1, sizeof *w);
+
+	if (w == NULL) {
+		gateway_send_unavailable(gw, connection, id, ST_NOMEM);
+		return NULL;
+	}
+	w->gateway = gw;
+	w->id = id == NULL ? NULL : json_deep_copy(id);
+	w->call.id = *session;
+	w->call.done = on_written;
+	buf_init(&w->result, SIZE_MAX);
+	buf_printf(&w->result, "{}");
+	w->client.on_disconnect = on_disconnect;
+	frontend_attach(gw->frontend, &w->client, connection);
+	return w;
+}
+
+/* --- Creating and deleting sessions ---------------------------------------------------------- */
+
+/* Serialize clientInfo. If it exceeds SESSION_INFO_MAX, keep only its name and version. */
+static void put_client_info(struct buf *b, json_t *info)
+{
+	json_t *minimal;
+
+	rpc_put_value(b, info == NULL ? json_null() : info);
+	if (b->len <= SESSION_INFO_MAX)
+		return;
+	buf_reset(b);
+	minimal = json_pack("{s:o*, s:o*}", "name", json_incref(json_object_get(info, "name")),
+	                    "version", json_incref(json_object_get(info, "version")));
+	rpc_put_value(b, minimal);
+	json_decref(minimal);
+}
+
+static void create_session(struct session_write *w, const struct rpc_message *message,
+                           enum mcp_version version, const char *principal)
+{
+	const struct gateway_config *config = &w->gateway->config;
+	const char *protocol = mcp_version_name(version);
+	json_t *result =
+	    endpoint_handshake_result(w->gateway, w->client.connection, w->endpoint, version);
+	struct buf capabilities;
+	struct buf info;
+
+	buf_reset(&w->result);
+	rpc_put_value(&w->result, result);
+	json_decref(result);
+	buf_init(&capabilities, SIZE_MAX);
+	buf_init(&info, SIZE_MAX);
+	rpc_put_value(&capabilities, json_object_get(message->params, "capabilities"));
+	put_client_info(&info, json_object_get(message->params, "clientInfo"));
+	state_create(frontend_state(w->gateway->frontend), &w->call,
+	             &(struct session_attrs){
+	                 .info = info.base,
+	                 .info_len = info.len,
+	                 .protocol = (const uint8_t *)protocol,
+	                 .protocol_len = strlen(protocol),
+	                 .capabilities = capabilities.base,
+	                 .capabilities_len = capabilities.len,
+	                 .principal = (const uint8_t *)principal,
+	                 .principal_len = strlen(principal),
+	                 .ttl_ms = config->session_ttl_ms,
+	             });
+	buf_close(&capabilities);
+	buf_close(&info);
+}
+
+void gateway_create_internal_session(struct gateway *gw, struct state_write *call,
+                                     const char *principal, const char *protocol, uint64_t ttl_ms)
+{
+	char name[sizeof PRINCIPAL_INTERNAL_PREFIX + MCP_PRINCIPAL_MAX] = MCP_PRINCIPAL_INTERNAL;
+
+	if (principal != NULL)
+		(void)snprintf(name, sizeof name, PRINCIPAL_INTERNAL_PREFIX "%s", principal);
+	state_create(
+	    frontend_state(gw->frontend), call,
+	    &(struct session_attrs){.protocol = (const uint8_t *)protocol,
+	                            .protocol_len = protocol == NULL ? 0 : strlen(protocol),
+	                            .principal = (const uint8_t *)name,
+	                            .principal_len = strlen(name),
+	                            .ttl_ms = ttl_ms});
+}
+
+/* Capabilities are replicated for the life of the session, so both transports limit their size.
+ * Returns false after sending the error. */
+static bool check_capabilities(struct gateway *gw, uint64_t connection,
+                               const struct rpc_message *message)
+{
+	const json_t *capabilities = json_object_get(message->params, "capabilities");
+
+	if (json_dumpb(capabilities, NULL, 0, JSON_COMPACT | JSON_ENCODE_ANY) <=
+	    SESSION_CAPABILITIES_MAX)
+		return true;
+	gateway_send_error(gw, connection, 400, message->id, RPC_INVALID_PARAMS,
+	                   "initialize: capabilities exceed the limit of 4096 bytes");
+	return false;
+}
+
+void gateway_handle_initialize(struct gateway *gw, uint64_t connection,
+                               const struct rpc_message *message, const char *principal,
+                               const char *endpoint)
+{
+	const char *requested =
+	    json_string_value(json_object_get(message->params, "protocolVersion"));
+	const uint64_t random[2] = {frontend_random(gw->frontend), frontend_random(gw->frontend)};
+	struct session_id session;
+	struct session_write *w;
+
+	if (requested == NULL ||
+	    !json_is_object(json_object_get(message->params, "capabilities"))) {
+		gateway_send_error(gw, connection, 400, message->id, RPC_INVALID_PARAMS,
+		                   "initialize needs protocolVersion and capabilities");
+		return;
+	}
+	if (!check_capabilities(gw, connection, message))
+		return;
+	memcpy(session.bytes, random, sizeof session.bytes);
+	w = session_write_new(gw, connection, &session, message->id);
+	if (w == NULL)
+		return;
+	w->is_create = true;
+	w->endpoint = endpoint;
+	create_session(w, message, mcp_negotiate_version(requested), principal);
+}
+
+static void delete_session(struct session_write *w)
+{
+	w->call.head.guards = GUARD_PRINCIPAL;
+	w->call.head.principal = (const uint8_t *)w->principal;
+	w->call.head.principal_len = strlen(w->principal);
+	state_delete(frontend_state(w->gateway->frontend), &w->call);
+}
+
+static void on_read_for_delete(struct replica_request *read, const struct ipc_reply *reply)
+{
+	struct session_write *w = CONTAINER_OF(read, struct session_write, read);
+	struct ipc_session session;
+
+	if (reply->outcome == IPC_REJECTED) {
+		on_written(&w->call, reply->st, &(struct store_reply){.result = RESULT_OK});
+		return;
+	}
+	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &session) == ST_OK)
+		w->orphans = instance_record_find_orphans(w->gateway, session);
+	delete_session(w);
+}
+
+void gateway_handle_delete(struct gateway *gw, uint64_t connection,
+                           const struct session_id *session, const char *principal)
+{
+	struct session_write *w = session_write_new(gw, connection, session, NULL);
+
+	if (w == NULL)
+		return;
+	w->is_delete = true;
+	(void)snprintf(w->principal, sizeof w->principal, "%s", principal);
+	w->read.on_reply = on_read_for_delete;
+	if (gw->config.upstreams == NULL)
+		delete_session(w);
+	else
+		frontend_read_session(gw->frontend, &w->read, session, MCP_KEY_PREFIX, 0);
+}
+
+/* --- Updating sessions ----------------------------------------------------------------------- */
+
+void gateway_handle_set_level(struct gateway *gw, uint64_t connection, const struct mcp_session *s,
+                              const struct rpc_message *message)
+{
+	const char *name = json_string_value(json_object_get(message->params, "level"));
+	const uint8_t level = name == NULL ? 8 : (uint8_t)mcp_log_level_parse(name);
+	const struct command_key key = {.bytes = (const uint8_t *)MCP_KEY_LEVEL,
+	                                .len = sizeof MCP_KEY_LEVEL - 1};
+	struct session_write *w;
+
+	if (level > 7) {
+		gateway_send_error(
+		    gw, connection, 200, message->id, RPC_INVALID_PARAMS,
+		    "level must be one of debug, info, notice, warning, error, critical, "
+		    "alert, emergency");
+		return;
+	}
+	w = session_write_new(gw, connection, &s->id, message->id);
+	if (w != NULL)
+		state_put(frontend_state(gw->frontend), &w->call, &key,
+		          (struct bytes_view){&level, 1});
+}
+
+void gateway_handle_legacy_initialize(struct gateway *gw, uint64_t connection,
+                                      const struct mcp_session *s,
+                                      const struct rpc_message *message)
+{
+	const struct command_key key = {.bytes = (const uint8_t *)MCP_KEY_CLIENT,
+	                                .len = sizeof MCP_KEY_CLIENT - 1};
+	struct buf capabilities;
+	struct session_write *w;
+	json_t *result;
+
+	if (!check_capabilities(gw, connection, message))
+		return;
+	w = session_write_new(gw, connection, &s->id, message->id);
+	result = endpoint_handshake_result(gw, connection, NULL, s->version);
+	if (w != NULL) {
+		buf_reset(&w->result);
+		rpc_put_value(&w->result, result);
+		buf_init(&capabilities, SIZE_MAX);
+		rpc_put_value(&capabilities, json_object_get(message->params, "capabilities"));
+		state_put(frontend_state(gw->frontend), &w->call, &key, buf_view(&capabilities));
+		buf_close(&capabilities);
+	}
+	json_decref(result);
+}
+
+void gateway_handle_subscribe(struct gateway *gw, uint64_t connection, const json_t *id,
+                              const struct catalog_client *client,
+                              const struct subscription_request *request)
+{
+	char name[SESSION_KEY_MAX];
+	struct command_key key = {.bytes = (const uint8_t *)name};
+	struct session_write *w;
+	struct buf target;
+
+	if (request->uri == NULL || strlen(request->uri) > sizeof name - sizeof MCP_KEY_RESOURCE) {
+		gateway_send_error(gw, connection, 200, id, RPC_INVALID_PARAMS,
+		                   "uri must be a string of at most 240 bytes");
+		return;
+	}
+	key.len = (size_t)snprintf(name, sizeof name, "%s%s", MCP_KEY_RESOURCE, request->uri);
+	w = session_write_new(gw, connection, &request->session->id, id);
+	if (w == NULL)
+		return;
+	buf_init(&target, SIZE_MAX);
+	catalog_set_subscription(gw, client, request, &target);
+	if (request->subscribe)
+		state_put(frontend_state(gw->frontend), &w->call, &key, buf_view(&target));
+	else
+		state_unset(frontend_state(gw->frontend), &w->call, &key);
+	buf_close(&target);
+}
+
+void gateway_append_client_event(struct gateway *gw, uint64_t connection,
+                                 const struct session_id *session, uint32_t stream,
+                                 const struct journal_event *e, const json_t *id)
+{
+	struct session_write *w = session_write_new(gw, connection, session, id);
+	json_t *result = mcp_add_result_meta(json_object());
+	struct journal_event stamped = *e;
+	struct buf event;
+
+	if (w == NULL) {
+		json_decref(result);
+		return;
+	}
+	buf_reset(&w->result);
+	rpc_put_value(&w->result, result);
+	json_decref(result);
+	stamped.wall_ms = frontend_wall_ms(gw->frontend);
+	buf_init(&event, SIZE_MAX);
+	journal_event_encode(&event, &stamped);
+	state_append(frontend_state(gw->frontend), &w->call, stream, 0,
+	             (struct bytes_view){event.base, event.len});
+	buf_close(&event);
+}
