@@ -11,7 +11,7 @@
 #include "store/result.h"
 
 enum {
-	STREAM = 1, /* must match MCP_STREAM_SESSION in gateway/internal.h */
+	STREAM = 1, /* must match MCP_STREAM_SESSION in gateway/core/session.h */
 	RETRY_US = 1000000,
 	WRITE_MAX_US = 1500000, /* maximum delay between two events */
 	WRITE_RETRY_US = 20000, /* delay before retrying an append with an unknown outcome */

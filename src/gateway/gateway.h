@@ -8,19 +8,24 @@
 #define GATEWAY_GATEWAY_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include <jansson.h>
 
 #include "base/address_range.h"
-#include "base/status.h"
 #include "frontend/frontend.h"
 #include "gateway/limits/quota.h"
 
+struct buf;
 struct catalog;
-struct gateway;
 struct exec_provider;
+struct frontend;
+struct gateway;
+struct http_head;
+struct http_request;
 struct oauth_server;
+struct provider;
 struct trace_config;
 struct upstream_set;
 
@@ -130,5 +135,13 @@ enum { MCP_BODY_MAX = 16 << 20 }; /* maximum request body size in bytes */
 		    {.body_max = MCP_BODY_MAX, .long_running = true, .transient = true},       \
 		    gateway_handle_request, gateway_admit                                      \
 	}
+
+/* Log a warning about an upstream. */
+void gateway_log_warning(const struct gateway *gw, const struct provider *upstream,
+                         const char *problem, const char *cause);
+
+/* Return true once the tool, prompt and resource lists of every upstream are either known or have
+ * been looked up in the cluster, or if there are no upstreams. arg is the struct gateway. */
+bool gateway_catalog_ready(const void *arg);
 
 #endif

@@ -5,7 +5,9 @@
 #include <string.h>
 
 #include "gateway/core/config_drift.h"
+#include "gateway/core/state.h"
 #include "gateway/transport/request.h"
+#include "gateway/transport/subscriptions.h"
 #include "os/file_watch.h"
 #include "provider/jsonc.h"
 #include "upstream/catalog.h"

@@ -3,7 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/catalog/resolve.h"
+#include "gateway/access/access.h"
+#include "gateway/core/state.h"
 #include "upstream/catalog.h"
 
 struct query {

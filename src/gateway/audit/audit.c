@@ -1,6 +1,9 @@
 /* Call records and the audit log. See audit.h. */
 #include "gateway/audit/audit.h"
 
+#include <string.h>
+
+#include "gateway/core/state.h"
 #include "gateway/telemetry/telemetry.h"
 #include "mcp/user.h"
 #include "upstream/catalog.h"

@@ -7,8 +7,18 @@
 #ifndef GATEWAY_AUDIT_AUDIT_H
 #define GATEWAY_AUDIT_AUDIT_H
 
-#include "gateway/internal.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
 #include "mcp/call_record.h"
+
+struct address_ranges;
+struct audit_entry;
+struct audit_log;
+struct catalog_entry;
+struct gateway;
 
 /* Return a record with what a request and its context say about a call, and with this node's name.
  * It began at the monotonic time received_us and ends now. request and entry may be NULL. The
@@ -41,8 +51,6 @@ const struct address_ranges *audit_log_trusted_proxies(const struct audit_log *l
 bool audit_log_rejects_calls(const struct audit_log *log);
 
 /* --- Write-ahead records (audit/write_ahead.c) ----------------------------------------------- */
-
-struct audit_entry;
 
 /* Called when a write-ahead record has been committed or abandoned. If may_run is false, the call
  * must not be dispatched. */

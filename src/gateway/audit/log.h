@@ -4,10 +4,16 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
 
-#include "gateway/audit/audit.h"
+#include "gateway/gateway.h"
+#include "mcp/call_record.h"
 #include "mcp/recent_calls.h"
-#include "os/line_writer.h"
+
+struct gateway;
+struct line_writer;
 
 enum { AUDIT_SUSPECTS_MAX = 16, AUDIT_PROBLEM_MAX = 400 };
 

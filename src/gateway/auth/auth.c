@@ -3,6 +3,8 @@
  * A web page can send requests to the machine that its browser runs on, and can read the responses
  * by pointing its own domain at 127.0.0.1 (DNS rebinding). The Host and Origin headers are
  * therefore validated (MCP 2025-11-25, Transports, "Security Warning"). */
+#include "gateway/auth/auth.h"
+
 #include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
@@ -11,8 +13,13 @@
 #include <openssl/evp.h>
 
 #include "gateway/auth/credential_table.h"
-#include "gateway/internal.h"
 #include "gateway/auth/oauth.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/gateway.h"
+#include "gateway/transport/response.h"
+#include "gateway/transport/sink.h"
+#include "mcp/jsonrpc.h"
 
 enum { BASIC_CREDENTIALS_MAX = 1024 }; /* bytes of decoded "user:password" */
 

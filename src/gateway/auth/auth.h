@@ -10,8 +10,11 @@
  *
  * A revocation that completed before a request arrived is visible to that read, so the request is
  * ended before the read's reply is delivered. */
-#ifndef GATEWAY_AUTH_H
-#define GATEWAY_AUTH_H
+#ifndef GATEWAY_AUTH_AUTH_H
+#define GATEWAY_AUTH_AUTH_H
+
+#include <stdbool.h>
+#include <stdint.h>
 
 #include <jansson.h>
 
@@ -21,6 +24,8 @@
 struct authentication;
 struct credential_table;
 struct gateway;
+struct http_head;
+struct ipc_session;
 
 /* Buffer size for the name of a principal (an authenticated caller), including the NUL. */
 enum { MCP_PRINCIPAL_MAX = 64 };
@@ -141,5 +146,8 @@ void auth_state_update(void *gateway, const struct ipc_session *session);
 
 /* End the requests whose credentials have expired or cannot be verified. Called on every tick. */
 void auth_state_tick(struct gateway *gw);
+
+/* CORS and proxy headers added to MCP responses. The array ends with a NULL entry. */
+extern const struct http_field gateway_headers[];
 
 #endif

@@ -1,6 +1,11 @@
 /* Requests that wait to be authenticated, and revocation of open requests. See auth.h. */
+#include <string.h>
+
+#include "gateway/auth/auth.h"
 #include "gateway/auth/credential_table.h"
-#include "gateway/internal.h"
+#include "gateway/auth/digest_key.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
 #include "replica/credentials.h"
 
 enum {

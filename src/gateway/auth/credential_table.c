@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "replica/credentials.h"
-#include "store/limits.h"
+#include "replica/ipc.h"
 
 struct credential_table {
 	size_t n;

@@ -1,12 +1,14 @@
 /* The HTTP thread's copy of the replicated credential table (replica/credentials.h). A copy is
  * immutable; each change of the table replaces it. */
-#ifndef GATEWAY_CREDENTIAL_TABLE_H
-#define GATEWAY_CREDENTIAL_TABLE_H
+#ifndef GATEWAY_AUTH_CREDENTIAL_TABLE_H
+#define GATEWAY_AUTH_CREDENTIAL_TABLE_H
+
+#include <jansson.h>
 
 #include "mcp/api_key.h"
-#include "replica/ipc.h"
 
 struct credential_table;
+struct ipc_session;
 
 /* One entry of the table. The views are valid as long as the table. */
 struct credential_entry {

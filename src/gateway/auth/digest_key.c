@@ -1,9 +1,14 @@
 #include "gateway/auth/digest_key.h"
 
+#include <string.h>
+
 #include <openssl/hmac.h>
 
+#include "gateway/auth/auth.h"
 #include "gateway/auth/credential_table.h"
-#include "gateway/internal.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/transport/response.h"
 #include "replica/credentials.h"
 
 enum { SECRET_WORDS = 4 }; /* 256 bits */

@@ -4,8 +4,11 @@
  * It is derived from the cookie and a random secret in the credential table. With the cookie alone,
  * a client could use those values to test guesses of it offline. The first node that needs the key
  * creates the secret. */
-#ifndef GATEWAY_DIGEST_KEY_H
-#define GATEWAY_DIGEST_KEY_H
+#ifndef GATEWAY_AUTH_DIGEST_KEY_H
+#define GATEWAY_AUTH_DIGEST_KEY_H
+
+#include <stdbool.h>
+#include <stdint.h>
 
 #include "frontend/frontend.h"
 #include "mcp/resume_token.h"

@@ -4,12 +4,17 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <strings.h>
 
 #include <openssl/err.h>
 #include <openssl/x509_vfy.h>
 
-#include "gateway/internal.h"
+#include "frontend/internal.h"
+#include "gateway/auth/auth.h"
+#include "gateway/core/state.h"
+#include "gateway/gateway.h"
+#include "gateway/transport/response.h"
 #include "mcp/user.h"
 #include "oauth/key_refresh.h"
 #include "oauth/token_cache.h"

@@ -4,10 +4,17 @@
 #ifndef GATEWAY_AUTH_OAUTH_H
 #define GATEWAY_AUTH_OAUTH_H
 
-#include "gateway/auth/auth.h"
-#include "oauth/resource.h"
+#include <stdbool.h>
+#include <stdint.h>
 
+#include "gateway/auth/auth.h"
+
+struct frontend;
+struct http_request;
+struct http_text;
 struct oauth_server;
+struct oauth_settings;
+struct uv_loop_s;
 
 /* Return true if settings->ca_file is unset, or a readable PEM file with a certificate. */
 bool oauth_ca_file_is_usable(const struct oauth_settings *settings);

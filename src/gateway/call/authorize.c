@@ -3,9 +3,13 @@
  * current rules and the credential of the new request. */
 #include <string.h>
 
+#include "gateway/access/access.h"
 #include "gateway/call/call.h"
+#include "gateway/call/calls.h"
+#include "gateway/catalog/resolve.h"
+#include "gateway/core/session.h"
 #include "gateway/transport/request.h"
-#include "mcp/call_record.h"
+#include "gateway/transport/response.h"
 
 #define RESUME_DENIED_MESSAGE                                                                    \
 	"Access denied: the access rules no longer allow this call, so its result is withheld. " \

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "gateway/call/call.h"
+#include "gateway/core/state.h"
 
 enum {
 	WAITING_BYTES_MAX = 96 << 20,

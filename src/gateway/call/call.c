@@ -1,7 +1,4 @@
 #include "gateway/call/call.h"
-#include "gateway/placement/policy.h"
-#include "gateway/telemetry/telemetry.h"
-#include "gateway/transport/request.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -10,6 +7,23 @@
 
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
+
+#include "frontend/internal.h"
+#include "gateway/audit/audit.h"
+#include "gateway/call/calls.h"
+#include "gateway/call/tasks.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/limits/quota.h"
+#include "gateway/limits/retained.h"
+#include "gateway/placement/placement.h"
+#include "gateway/placement/policy.h"
+#include "gateway/telemetry/telemetry.h"
+#include "gateway/transport/limit.h"
+#include "gateway/transport/modern.h"
+#include "gateway/transport/request.h"
+#include "gateway/transport/response.h"
+#include "gateway/transport/subscriptions.h"
 
 /* Per call and node. The instance stays if another call restarts it before it has been moved, so a
  * call can see several failed starts. From the second one on, the backoff delay prevents that. */

@@ -15,8 +15,27 @@
 #ifndef GATEWAY_CALL_CALL_H
 #define GATEWAY_CALL_CALL_H
 
-#include "gateway/audit/audit.h"
-#include "gateway/internal.h"
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "frontend/frontend.h"
+#include "gateway/limits/retained.h"
+#include "gateway/placement/placement.h"
+#include "mcp/call_record.h"
+#include "mcp/forwarded.h"
+#include "mcp/journal.h"
+#include "os/timer_queue.h"
+
+struct audit_entry;
+struct catalog_entry;
+struct gateway;
+struct placement;
+struct response;
+struct session_id;
+struct subscriber;
 
 /* What this node is doing with a call. */
 enum call_state {

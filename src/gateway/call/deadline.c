@@ -5,7 +5,10 @@
  * This file covers the remaining waits, in which every node may look healthy. It samples the state
  * of each call on every tick. Time without a quorum does not count, because the node rejects its
  * clients then. */
+#include "frontend/internal.h"
 #include "gateway/call/call.h"
+#include "gateway/catalog/resolve.h"
+#include "gateway/core/state.h"
 
 enum {
 	/* A longer interval between ticks means that this process was paused, which says nothing

@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "gateway/call/call.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
 
 enum {
 	/* Eviction starts at this many streams, which leaves room for the calls that begin while it

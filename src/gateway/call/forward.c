@@ -5,7 +5,11 @@
  * the call, it consults the journal or sends the request again. */
 #include <string.h>
 
+#include "frontend/internal.h"
 #include "gateway/call/call.h"
+#include "gateway/call/calls.h"
+#include "gateway/core/state.h"
+#include "gateway/placement/placement.h"
 
 /* A request is routed again without delay this many times after it has been declined. */
 enum { IMMEDIATE_RETRIES_MAX = 2 };

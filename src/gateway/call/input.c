@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "gateway/call/call.h"
+#include "mcp/sse.h"
 
 const struct journal_entry *gateway_call_find_event(const struct gateway_call *gc,
                                                     enum journal_event_type type,

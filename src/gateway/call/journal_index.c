@@ -1,7 +1,9 @@
 /* Lookup of the call journals in a session. See mcp/journal.h for their format. */
+#include "gateway/call/journal_index.h"
+
 #include <string.h>
 
-#include "gateway/internal.h"
+#include "gateway/core/session.h"
 #include "mcp/journal.h"
 
 /* Return whether the call was delivered or canceled, so that no client waits for it. */

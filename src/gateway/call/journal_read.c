@@ -6,6 +6,12 @@
 #include <string.h>
 
 #include "gateway/call/call.h"
+#include "gateway/call/calls.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/placement/placement.h"
+#include "gateway/transport/modern.h"
+#include "gateway/transport/response.h"
 
 static void cache_event(struct gateway_call *x, const struct journal_event *e, uint64_t event)
 {

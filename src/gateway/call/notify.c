@@ -7,6 +7,11 @@
 #include <string.h>
 
 #include "gateway/call/call.h"
+#include "gateway/call/calls.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/transport/response.h"
+#include "gateway/transport/sink.h"
 
 /* Return the subscriber's position if its client can resume from there, otherwise NULL. The
  * responses to a batch share one stream, which no position in a single journal describes. */

@@ -1,6 +1,7 @@
 /* The record of a call (gateway/audit/audit.h). */
 #include "gateway/audit/audit.h"
 #include "gateway/call/call.h"
+#include "gateway/core/state.h"
 
 /* The record in the BEGIN event takes precedence: this node may not have the request, or may have
  * received it as a retry with another request ID. The caller releases *ret_stored. */

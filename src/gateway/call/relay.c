@@ -5,6 +5,10 @@
 #include <string.h>
 
 #include "gateway/call/call.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/gateway.h"
+#include "gateway/placement/placement.h"
 
 /* An entry node that waits for a call. */
 struct relay {

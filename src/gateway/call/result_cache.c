@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "gateway/call/call.h"
+#include "gateway/core/state.h"
 
 enum {
 	RESULT_CACHE_BYTES_MAX = 32 << 20,   /* fits at least two responses of the maximum size */

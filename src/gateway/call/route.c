@@ -4,9 +4,16 @@
  * The owner writes the call's BEGIN event itself. If the journal has no BEGIN, the call has
  * therefore not been dispatched, and the entry node can send it elsewhere. */
 #include <stdio.h>
+#include <string.h>
 
 #include "gateway/access/access.h"
+#include "gateway/audit/audit.h"
 #include "gateway/call/call.h"
+#include "gateway/call/calls.h"
+#include "gateway/catalog/resolve.h"
+#include "gateway/core/state.h"
+#include "gateway/limits/retained.h"
+#include "gateway/placement/placement.h"
 
 static struct placement_key placement_key_of(const struct gateway_call *gc)
 {

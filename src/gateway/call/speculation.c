@@ -4,7 +4,15 @@
  *
  * Until then, the call has no subscriber and no journal. Its notifications, input requests and
  * response are buffered. */
+#include "gateway/call/speculation.h"
+
 #include "gateway/call/call.h"
+#include "gateway/call/calls.h"
+#include "gateway/catalog/resolve.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/placement/placement.h"
+#include "gateway/transport/response.h"
 
 static bool can_speculate(const struct catalog_entry *entry)
 {

@@ -1,11 +1,19 @@
 /* The MCP tasks extension (SEP-2663). A long-running request returns a task immediately, and the
  * client polls it on any node. A task is backed by the call's journal, so it survives the failure
  * of its node. The task ID is a tamper-proof token that identifies the journal. */
+#include "gateway/call/tasks.h"
+
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
 #include "gateway/call/call.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/transport/modern.h"
+#include "gateway/transport/response.h"
+#include "gateway/transport/session_write.h"
+#include "mcp/catalog.h"
 
 enum { POLL_INTERVAL_MS = 500 }; /* minimum polling interval advertised to clients */
 

@@ -4,12 +4,16 @@
  * during an incident. Each tool therefore has at most one query in flight, and all calls that
  * arrive in the meantime share the next one. No caller receives a report that predates its
  * request. */
+#include "gateway/catalog/admin_tools.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/printable.h"
 #include "frontend/probes.h"
-#include "gateway/internal.h"
+#include "gateway/core/state.h"
+#include "mcp/catalog.h"
+#include "provider/provider.h"
 
 enum { ADMIN_TOOL_COUNT = 2 };
 

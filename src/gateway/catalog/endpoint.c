@@ -7,8 +7,11 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
+#include "gateway/access/access.h"
 #include "gateway/catalog/resolve.h"
-#include "mcp/payload.h"
+#include "gateway/core/state.h"
+#include "gateway/gateway.h"
+#include "gateway/transport/legacy_sse.h"
 #include "upstream/catalog.h"
 
 enum { ENDPOINT_NAME_MAX = 256 }; /* bytes; more than any upstream's name */

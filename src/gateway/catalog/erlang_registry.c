@@ -6,12 +6,17 @@
  * nodes, survive the failure of the node that they were registered with, and expire when no node
  * can reach the Erlang node. A node that has seen it alive and then learns from its host that it
  * has exited deletes the session immediately. */
+#include "gateway/catalog/erlang_registry.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "frontend/probes.h"
-#include "gateway/internal.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/transport/subscriptions.h"
+#include "mcp/catalog.h"
 #include "provider/erlang.h"
 #include "replica/changes.h"
 

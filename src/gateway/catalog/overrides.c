@@ -8,7 +8,11 @@
 #include <string.h>
 
 #include "gateway/catalog/resolve.h"
-#include "store/limits.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/gateway.h"
+#include "gateway/placement/placement.h"
+#include "gateway/transport/subscriptions.h"
 #include "upstream/catalog.h"
 
 struct override_write {

@@ -5,9 +5,18 @@
 #include <string.h>
 #include <strings.h>
 
-#include "gateway/transport/denial.h"
+#include "gateway/access/access.h"
+#include "gateway/call/calls.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/gateway.h"
+#include "gateway/placement/placement.h"
 #include "gateway/placement/watch.h"
-#include "mcp/context.h"
+#include "gateway/transport/denial.h"
+#include "gateway/transport/legacy_sse.h"
+#include "gateway/transport/modern.h"
+#include "gateway/transport/response.h"
+#include "gateway/transport/subscriptions.h"
 #include "mcp/params.h"
 #include "upstream/catalog.h"
 

@@ -4,8 +4,24 @@
 #ifndef GATEWAY_CATALOG_RESOLVE_H
 #define GATEWAY_CATALOG_RESOLVE_H
 
-#include "gateway/access/access.h"
-#include "gateway/internal.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "mcp/access_rules.h"
+#include "mcp/protocol.h"
+#include "store/store.h"
+
+struct affinity_key;
+struct buf;
+struct gateway;
+struct http_text;
+struct ipc_session;
+struct mcp_session;
+struct provider;
+struct response;
+struct rpc_message;
 
 /* Prefix of the session keys that hold a client's overrides (upstream/catalog.h). The upstream's
  * name follows it. For state "user", they are in the principal's internal session. */
@@ -105,5 +121,15 @@ json_t *endpoint_handshake_result(const struct gateway *gw, uint64_t connection,
  * upstream_overrides_stored() later, unless this returns false. */
 bool overrides_store(struct gateway *gw, struct provider *p, const struct affinity_key *key,
                      const json_t *overrides);
+
+/* Send the serialized result of request id to r, adapted to its protocol version, and release r. */
+void gateway_send_result(struct response *r, const json_t *id, const struct buf *result);
+
+/* Return the catalog entry that the JSON-RPC request in root refers to, following the route in its
+ * context if it has one. The entry is borrowed until the next resolution. On failure, return NULL
+ * with a JSON-RPC error in *ret_code and *ret_reason. NULL with *ret_code set to 0 means that
+ * providers do not handle this request. */
+const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json_t *root,
+                                            int *ret_code, const char **ret_reason);
 
 #endif

@@ -4,11 +4,18 @@
  * instance.
  *
  * This file also keeps such an instance running: if its owner fails, another node restarts it. */
+#include "gateway/catalog/sync.h"
+
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/internal.h"
+#include "gateway/core/append.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/gateway.h"
+#include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
+#include "gateway/transport/session_write.h"
 #include "upstream/catalog.h"
 
 /* Interval between reads that keep an upstream's session from expiring

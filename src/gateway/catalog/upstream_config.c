@@ -5,7 +5,9 @@
 
 #include <openssl/hmac.h>
 
-#include "gateway/internal.h"
+#include "gateway/auth/digest_key.h"
+#include "gateway/core/config_drift.h"
+#include "gateway/core/state.h"
 #include "upstream/config_status.h"
 
 enum {

@@ -4,6 +4,9 @@
 #ifndef GATEWAY_CATALOG_UPSTREAM_CONFIG_H
 #define GATEWAY_CATALOG_UPSTREAM_CONFIG_H
 
+#include <stdbool.h>
+#include <stdint.h>
+
 #include "gateway/core/config_drift.h"
 
 struct gateway;

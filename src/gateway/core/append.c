@@ -1,9 +1,13 @@
 /* Appends events to session streams. An append is retried with the same request ID until its
  * outcome is known, so the event is written only once. */
+#include "gateway/core/append.h"
+
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/internal.h"
+#include "gateway/core/state.h"
+#include "gateway/limits/retained.h"
+#include "gateway/transport/session_write.h"
 
 static void on_appended(struct state_write *call, enum status st, const struct store_reply *reply)
 {

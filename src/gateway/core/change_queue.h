@@ -2,15 +2,15 @@
  *
  * A source is one kind of change from one upstream to one recipient. Sources take turns, so the
  * delay of a change does not depend on how many another source has queued. */
-#ifndef GATEWAY_CHANGE_QUEUE_H
-#define GATEWAY_CHANGE_QUEUE_H
+#ifndef GATEWAY_CORE_CHANGE_QUEUE_H
+#define GATEWAY_CORE_CHANGE_QUEUE_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #include <jansson.h>
 
-#include "base/buf.h"
+struct buf;
 
 enum {
 	/* The change stream retains 64 events, which must fit in the smallest session_bytes_max. */

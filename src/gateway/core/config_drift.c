@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "frontend/internal.h"
+
 enum {
 	ANNOUNCE_INTERVAL_US = 1000000,
 	DIGEST_LIFETIME_US = 5000000, /* a peer that is silent for this long is not compared */

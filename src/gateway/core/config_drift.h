@@ -1,7 +1,7 @@
 /* Detects that a part of the configuration differs between nodes. Each node sends a digest of it to
  * its peers once per second. HTTP thread only. */
-#ifndef GATEWAY_CONFIG_DRIFT_H
-#define GATEWAY_CONFIG_DRIFT_H
+#ifndef GATEWAY_CORE_CONFIG_DRIFT_H
+#define GATEWAY_CORE_CONFIG_DRIFT_H
 
 #include <stdbool.h>
 #include <stdint.h>

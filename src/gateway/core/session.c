@@ -1,7 +1,9 @@
 /* Decoding of MCP session IDs and session attributes. */
+#include "gateway/core/session.h"
+
 #include <string.h>
 
-#include "gateway/internal.h"
+#include "mcp/jsonrpc.h"
 
 unsigned mcp_log_level_parse(const char *name)
 {

@@ -1,13 +1,16 @@
 /* What each principal uses on this node, and its limits (doc/guides/limits.md). Performs no I/O;
  * times are monotonic microseconds. Not thread-safe. */
-#ifndef GATEWAY_QUOTA_H
-#define GATEWAY_QUOTA_H
+#ifndef GATEWAY_LIMITS_QUOTA_H
+#define GATEWAY_LIMITS_QUOTA_H
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include "mcp/limit_error.h"
+
+struct quota_account;
+struct quota_table;
 
 enum {
 	QUOTA_USER_RATE = 500,  /* default requests per second of a user */
@@ -44,9 +47,6 @@ enum quota_bucket {
 	QUOTA_BUCKET_UPLOAD,  /* large request bodies */
 	QUOTA_BUCKETS,
 };
-
-struct quota_table;
-struct quota_account;
 
 /* Create an empty table with a copy of config. Returns NULL if out of memory. */
 struct quota_table *quota_table_new(const struct quota_config *config);

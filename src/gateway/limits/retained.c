@@ -1,7 +1,10 @@
 /* Accounting of the memory of pending requests. */
+#include "gateway/limits/retained.h"
+
 #include <string.h>
 
-#include "gateway/internal.h"
+#include "gateway/core/state.h"
+#include "gateway/limits/quota.h"
 
 /* Estimated heap bytes of a Jansson value.
  * NOLINTNEXTLINE(misc-no-recursion): Jansson parses at most 2048 levels */

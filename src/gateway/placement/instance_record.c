@@ -6,9 +6,13 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
-#include "store/limits.h"
-#include "upstream/catalog.h"
+#include "gateway/catalog/sync.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/gateway.h"
+#include "gateway/placement/placement.h"
 #include "upstream/upstream.h"
 
 /* Prefix of the session key. The upstream's name follows it, and the value is [EPOCH, RECORD]. */

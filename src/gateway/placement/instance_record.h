@@ -4,7 +4,17 @@
 #ifndef GATEWAY_PLACEMENT_INSTANCE_RECORD_H
 #define GATEWAY_PLACEMENT_INSTANCE_RECORD_H
 
-#include "gateway/internal.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "replica/ipc.h"
+
+struct affinity_key;
+struct gateway;
+struct placement_key;
+struct provider;
 
 /* The record of an instance that is attached to this node. */
 struct instance_record {

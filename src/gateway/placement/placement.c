@@ -5,20 +5,28 @@
  * both win a claim. If the owner fails, the next node that needs the instance assigns it again, as
  * placement_policy.h chooses. The owner follows the session's MCP_STREAM_PLACEMENT stream, from
  * which it learns of subscription changes and that the instance has moved. */
+#include "gateway/placement/placement.h"
+
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "frontend/internal.h"
+#include "gateway/auth/auth.h"
+#include "gateway/call/calls.h"
+#include "gateway/catalog/sync.h"
+#include "gateway/core/append.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
 #include "gateway/placement/instance_record.h"
-#include "gateway/internal.h"
 #include "gateway/placement/policy.h"
 #include "gateway/placement/watch.h"
+#include "gateway/transport/session_write.h"
+#include "gateway/transport/subscriptions.h"
 #include "os/subprocess.h"
 #include "os/subprocess_watchdog.h"
-#include "store/limits.h"
 #include "upstream/catalog.h"
-#include "upstream/upstream.h"
 
 enum {
 	RELEASES_PER_TICK = 256, /* idle instances that a draining node starts to move per tick */

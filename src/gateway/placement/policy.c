@@ -3,8 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/buf.h"
-#include "frontend/frontend.h"
+#include "frontend/internal.h"
 #include "upstream/upstream.h"
 
 /* An advertisement is a header (the type byte, then 1 if the node accepts instances) followed by a

@@ -10,7 +10,6 @@
 #include <stdint.h>
 
 #include "base/cursor.h"
-#include "base/status.h"
 
 struct frontend;
 struct placement_policy;

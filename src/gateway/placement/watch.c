@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/core/state.h"
+#include "gateway/placement/placement.h"
 #include "upstream/upstream.h"
 
 struct subscription_change {

@@ -5,7 +5,13 @@
 #ifndef GATEWAY_PLACEMENT_WATCH_H
 #define GATEWAY_PLACEMENT_WATCH_H
 
-#include "gateway/internal.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/buf.h"
+
+struct gateway;
+struct placement_key;
 
 /* Append a principal or a URI to a subscription list. */
 static inline void subscription_list_add(struct buf *list, const char *text)

@@ -5,9 +5,8 @@
 #include <string.h>
 
 #include "gateway/call/call.h"
+#include "gateway/core/state.h"
 #include "gateway/transport/request.h"
-#include "mcp/call_record.h"
-#include "metrics/call_stats.h"
 #include "trace/tracer.h"
 #include "upstream/catalog.h"
 

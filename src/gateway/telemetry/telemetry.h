@@ -5,11 +5,12 @@
  * trace context of the call (mcp/context.h). Each node that dispatches the call creates a client
  * span below it, and passes that on to the upstream. Names and attributes follow the OpenTelemetry
  * semantic conventions for MCP. */
-#ifndef GATEWAY_TELEMETRY_H
-#define GATEWAY_TELEMETRY_H
+#ifndef GATEWAY_TELEMETRY_TELEMETRY_H
+#define GATEWAY_TELEMETRY_TELEMETRY_H
+
+#include <stdint.h>
 
 #include "base/cursor.h"
-#include "base/status.h"
 
 struct call_record;
 struct gateway;

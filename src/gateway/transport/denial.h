@@ -3,8 +3,14 @@
 #ifndef GATEWAY_TRANSPORT_DENIAL_H
 #define GATEWAY_TRANSPORT_DENIAL_H
 
+#include <stdbool.h>
+#include <stdint.h>
+
 #include "base/address.h"
-#include "gateway/auth/auth.h"
+
+struct authentication;
+struct gateway;
+struct http_head;
 
 /* Size of a request ID, including the NUL. */
 enum { REQUEST_ID_SIZE = 40 };

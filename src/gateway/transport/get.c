@@ -1,10 +1,18 @@
 /* GET requests to the MCP endpoint. A client opens an SSE stream either to receive server-initiated
  * messages or to resume an interrupted response, which may have started on any node. */
+#include "gateway/transport/get.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/internal.h"
+#include "gateway/auth/auth.h"
+#include "gateway/call/calls.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/transport/legacy_sse.h"
+#include "gateway/transport/response.h"
+#include "gateway/transport/subscriptions.h"
 
 enum { SESSION_REFRESH_US = 300000000 }; /* how often an open stream renews its session's TTL */
 

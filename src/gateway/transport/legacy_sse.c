@@ -10,14 +10,27 @@
  * They are checked against the access rules whenever the event is delivered. A label is a u8 enum
  * legacy_label, a u8 enum catalog_kind, and the NUL-terminated upstream and name, each empty if
  * there is none. The labels of one event are all of the same type. */
+#include "gateway/transport/legacy_sse.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/json_scan.h"
+#include "gateway/access/access.h"
+#include "gateway/auth/auth.h"
+#include "gateway/call/calls.h"
+#include "gateway/core/append.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/gateway.h"
+#include "gateway/limits/quota.h"
+#include "gateway/limits/retained.h"
 #include "gateway/transport/denial.h"
-#include "gateway/catalog/resolve.h"
-#include "mcp/payload.h"
+#include "gateway/transport/get.h"
+#include "gateway/transport/limit.h"
+#include "gateway/transport/response.h"
+#include "gateway/transport/sink.h"
 
 enum {
 	/* reconnect delay: short because other nodes are available, but nonzero to avoid a busy

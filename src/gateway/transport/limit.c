@@ -1,10 +1,17 @@
 /* Applies the per-principal limits to requests (doc/guides/limits.md). */
+#include "gateway/transport/limit.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "base/principal.h"
+#include "gateway/auth/auth.h"
+#include "gateway/core/state.h"
+#include "gateway/limits/quota.h"
+#include "gateway/limits/retained.h"
 #include "gateway/transport/request.h"
+#include "gateway/transport/response.h"
+#include "gateway/transport/sink.h"
 
 /* --- Rejections ------------------------------------------------------------------------------ */
 

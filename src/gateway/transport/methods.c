@@ -2,7 +2,20 @@
  * the gateway serves itself. */
 #include <string.h>
 
+#include "gateway/call/calls.h"
+#include "gateway/call/journal_index.h"
+#include "gateway/call/tasks.h"
+#include "gateway/catalog/resolve.h"
+#include "gateway/core/session.h"
+#include "gateway/placement/placement.h"
+#include "gateway/transport/get.h"
+#include "gateway/transport/legacy_sse.h"
+#include "gateway/transport/post.h"
 #include "gateway/transport/request.h"
+#include "gateway/transport/response.h"
+#include "gateway/transport/session_write.h"
+#include "gateway/transport/sink.h"
+#include "mcp/journal.h"
 
 /* Create the response for a JSON-RPC request. If out of memory, send 503 and return NULL. */
 static struct response *open_response(const struct mcp_request *rq)

@@ -4,6 +4,8 @@
  * A call that needs client input is kept in the replicated store. The `requestState` token
  * identifies it, so the client can send its input responses to any node. The token is
  * authenticated: it is rejected if it was modified or is sent with a different request. */
+#include "gateway/transport/modern.h"
+
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,10 +15,19 @@
 
 #include <openssl/evp.h>
 
+#include "gateway/access/access.h"
+#include "gateway/auth/auth.h"
+#include "gateway/call/calls.h"
+#include "gateway/call/tasks.h"
+#include "gateway/catalog/resolve.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/gateway.h"
 #include "gateway/transport/request.h"
+#include "gateway/transport/response.h"
+#include "gateway/transport/subscriptions.h"
 #include "mcp/headers.h"
 #include "upstream/catalog.h"
-#include "upstream/upstream.h"
 
 static const char missing_capability_message[] = "the client did not declare a required capability";
 

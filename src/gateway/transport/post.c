@@ -1,10 +1,18 @@
 /* The body of a POST request: its media types, parsing, context, memory and arguments. */
+#include "gateway/transport/post.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/catalog/resolve.h"
+#include "gateway/core/state.h"
+#include "gateway/limits/retained.h"
+#include "gateway/transport/denial.h"
 #include "gateway/transport/request.h"
+#include "gateway/transport/response.h"
 #include "upstream/forward_headers.h"
+#include "upstream/internal.h"
 
 enum { SMALL_MESSAGE_BYTES = 16 << 10 };
 

@@ -7,11 +7,29 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "frontend/internal.h"
+#include "gateway/access/access.h"
 #include "gateway/audit/audit.h"
-#include "gateway/transport/denial.h"
+#include "gateway/auth/auth.h"
+#include "gateway/auth/digest_key.h"
+#include "gateway/call/calls.h"
+#include "gateway/call/speculation.h"
+#include "gateway/catalog/resolve.h"
+#include "gateway/catalog/upstream_config.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/gateway.h"
+#include "gateway/limits/quota.h"
+#include "gateway/limits/retained.h"
 #include "gateway/telemetry/telemetry.h"
+#include "gateway/transport/denial.h"
+#include "gateway/transport/legacy_sse.h"
+#include "gateway/transport/modern.h"
+#include "gateway/transport/response.h"
+#include "mcp/user.h"
 #include "upstream/catalog.h"
 #include "upstream/forward_headers.h"
+#include "upstream/internal.h"
 
 /* Each phase returns true to go on to the next one. It returns false if it has sent a response, or
  * if the request must wait for an event that calls run_phases() again. */

@@ -14,11 +14,29 @@
 #ifndef GATEWAY_TRANSPORT_REQUEST_H
 #define GATEWAY_TRANSPORT_REQUEST_H
 
-#include "base/address.h"
-#include "gateway/transport/denial.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "gateway/auth/auth.h"
+#include "gateway/call/speculation.h"
 #include "gateway/catalog/resolve.h"
+#include "gateway/core/session.h"
+#include "gateway/limits/quota.h"
+#include "gateway/limits/retained.h"
+#include "gateway/transport/denial.h"
+#include "mcp/jsonrpc.h"
 #include "mcp/trace.h"
-#include "mcp/user.h"
+
+struct catalog_entry;
+struct gateway;
+struct http_head;
+struct http_request;
+struct mcp_request;
+struct quota_account;
+struct response;
+struct server_span;
 
 /* The phases of a request, in order. */
 enum request_phase {
@@ -59,8 +77,6 @@ enum method_flags {
 	METHOD_TIMED = 4,         /* counts toward the request latency histogram */
 	METHOD_RECORDED = 0x80,   /* has a call record even if it never reaches a provider */
 };
-
-struct mcp_request;
 
 /* An entry of the method table. */
 struct mcp_method {

@@ -1,12 +1,20 @@
 /* Responses to MCP clients: either a single JSON body or an SSE stream that stays open while it has
  * subscribers. */
+#include "gateway/transport/response.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "frontend/internal.h"
+#include "gateway/auth/auth.h"
+#include "gateway/call/calls.h"
+#include "gateway/core/state.h"
 #include "gateway/telemetry/telemetry.h"
+#include "gateway/transport/modern.h"
 #include "gateway/transport/request.h"
+#include "gateway/transport/sink.h"
 #include "mcp/call_record.h"
 
 static const char json_content_type[] = "application/json";

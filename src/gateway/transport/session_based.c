@@ -1,7 +1,16 @@
 /* Pipeline operations for the protocol versions that have sessions, MCP 2024-11-05 through
  * 2025-11-25. */
+#include "gateway/call/calls.h"
 #include "gateway/call/eviction.h"
+#include "gateway/call/journal_index.h"
+#include "gateway/call/speculation.h"
+#include "gateway/catalog/resolve.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/transport/legacy_sse.h"
 #include "gateway/transport/request.h"
+#include "gateway/transport/response.h"
+#include "mcp/journal.h"
 
 static bool reject_unknown_session(struct mcp_request *rq)
 {

@@ -1,12 +1,22 @@
 /* MCP requests that modify a session. The response is sent once a quorum has committed the
  * change. */
+#include "gateway/transport/session_write.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/placement/instance_record.h"
+#include "gateway/auth/auth.h"
 #include "gateway/catalog/resolve.h"
-#include "store/limits.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/gateway.h"
+#include "gateway/placement/instance_record.h"
+#include "gateway/transport/limit.h"
+#include "gateway/transport/response.h"
+#include "gateway/transport/sink.h"
+#include "mcp/journal.h"
+#include "mcp/jsonrpc.h"
 
 struct session_write {
 	struct state_write call;

@@ -2,10 +2,15 @@
  * the elements of a JSON-RPC batch (MCP 2025-03-26, "Sending Messages to the Server") and the SSE
  * stream of MCP 2024-11-05 (legacy_sse.c). Handlers address a sink by connection ID, like a real
  * connection. */
+#include "gateway/transport/sink.h"
+
 #include <stdlib.h>
 
-#include "gateway/internal.h"
+#include "gateway/auth/auth.h"
+#include "gateway/core/state.h"
+#include "gateway/limits/retained.h"
 #include "gateway/telemetry/telemetry.h"
+#include "mcp/sse.h"
 
 #define SINK_ID_FLAG                                                                \
 	(1ULL << 63) /* marks a connection ID as a sink; socket IDs count up from 1 \

@@ -9,12 +9,19 @@
  *
  * An event of the stream is a change or {"changes": [...]}. A node appends one event at a time, and
  * merges what arrives in the meantime (change_queue.h). */
+#include "gateway/transport/subscriptions.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "gateway/access/access.h"
-#include "gateway/internal.h"
+#include "gateway/catalog/erlang_registry.h"
+#include "gateway/core/append.h"
+#include "gateway/core/change_queue.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
 #include "gateway/placement/policy.h"
+#include "gateway/transport/response.h"
 #include "replica/changes.h"
 #include "upstream/catalog.h"
 

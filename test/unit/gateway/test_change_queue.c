@@ -1,6 +1,7 @@
 /* Tests for the merging and fair ordering of change notifications. */
 #include "testing.h"
 
+#include "base/buf.h"
 #include "gateway/core/change_queue.h"
 
 static void add_uris(struct change_queue *queue, int session, int count)

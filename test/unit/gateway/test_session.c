@@ -1,7 +1,10 @@
 /* Tests that a single session read provides all the session data an MCP request needs. */
 #include <string.h>
 
-#include "gateway/internal.h"
+#include "gateway/call/journal_index.h"
+#include "gateway/core/session.h"
+#include "gateway/placement/placement.h"
+#include "provider/provider.h"
 #include "testing.h"
 
 static struct bytes_view view(const char *text)

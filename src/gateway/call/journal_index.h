@@ -1,0 +1,25 @@
+/* Lookup of the call journals in a session. See mcp/journal.h for their format. */
+#ifndef GATEWAY_CALL_JOURNAL_INDEX_H
+#define GATEWAY_CALL_JOURNAL_INDEX_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "replica/ipc.h"
+
+/* Find the journal of the unfinished call whose serialized JSON-RPC ID is id, and store its stream
+ * ID in *ret. Returns false if the session has no such call. */
+bool journal_find_by_request_id(struct ipc_session session, struct bytes_view id, uint32_t *ret);
+
+/* Return whether the session's stored event stream with this ID is the journal (replicated event
+ * log) of a call that has not finished. */
+bool journal_stream_is_active(struct ipc_session session, uint32_t stream);
+
+/* Select the journal stream for a mutating call from its request digest, and store its ID in *ret.
+ * Returns true if the stream already holds this call's journal, meaning that the request is a
+ * retry. Delivered and canceled calls match only if the client sent an idempotency key
+ * (has_key). */
+bool journal_select_stream(struct ipc_session session, uint64_t digest, bool has_key,
+                           uint32_t *ret);
+
+#endif

@@ -1,0 +1,37 @@
+/* Replicates each upstream's catalog to all nodes, as the latest event of a stream in the
+ * upstream's internal session. A restarted node can thus list an upstream's tools before its
+ * process runs, and every node knows the tools of an upstream that has a single cluster-wide
+ * instance.
+ *
+ * This file also keeps such an instance running: if its owner fails, another node restarts it. */
+#ifndef GATEWAY_CATALOG_SYNC_H
+#define GATEWAY_CATALOG_SYNC_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+struct gateway;
+struct provider;
+
+/* Keep this node's copy of upstream p's replicated catalog up to date. If the upstream has
+ * a single cluster-wide instance, also ensure that some node runs it; is_local is true if this node
+ * does. Called periodically. */
+void catalog_sync_poll(struct gateway *gw, struct provider *p, bool is_local);
+
+/* Replicate the tool, prompt and resource lists of upstream p to all nodes, asynchronously.
+ * lists is borrowed. */
+void catalog_sync_publish(struct gateway *gw, struct provider *p, json_t *lists);
+
+/* Return the provider of the stateful upstream with this name, or NULL if there is none, it was
+ * removed from the configuration, or it fails to start on this node. */
+struct provider *catalog_sync_find_provider(struct gateway *gw, const char *name);
+
+/* Look up the owners of all cluster-wide instances again on the next tick. Call this when one may
+ * have moved although its owner is alive. */
+void catalog_sync_recheck_owners(struct gateway *gw);
+
+/* Free the catalog replication state of all upstreams at shutdown. */
+void catalog_sync_close_all(struct gateway *gw);
+
+#endif

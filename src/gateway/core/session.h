@@ -1,0 +1,82 @@
+/* Decoding of MCP session IDs and session attributes. */
+#ifndef GATEWAY_CORE_SESSION_H
+#define GATEWAY_CORE_SESSION_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+#include "mcp/protocol.h"
+#include "replica/ipc.h"
+
+/* The principal shared by all unauthenticated clients. It differs from the empty principal, whose
+ * sessions no client can access. */
+#define MCP_PRINCIPAL_ANONYMOUS "anonymous"
+
+/* The principal of the internal sessions that no call is charged for: one per upstream, and one per
+ * principal that has instances. It is empty, so no client can access them and no limit applies. */
+#define MCP_PRINCIPAL_INTERNAL ""
+
+/* Prefix of the keys that the gateway stores in a session. */
+#define MCP_KEY_PREFIX "mcp/"
+
+/* Session key for the log level that the client set with logging/setLevel. */
+#define MCP_KEY_LEVEL "mcp/level"
+
+/* Session key for the capabilities of a legacy SSE client, whose session is created before it sends
+ * `initialize`. */
+#define MCP_KEY_CLIENT "mcp/client"
+
+/* Prefix of the session keys that record resource subscriptions. The URI that the client used
+ * follows it, and the value is from subscriptions_put_target(). */
+#define MCP_KEY_RESOURCE "mcp/resource/"
+
+/* IDs of a session's event streams. MCP_STREAM_SESSION carries messages to the client that belong
+ * to no call. */
+enum {
+	MCP_STREAM_SESSION = 1,
+	MCP_STREAM_PLACEMENT = 2,       /* notices to the owners of instances (placement.c) */
+	MCP_STREAM_CATALOG = 3,         /* an upstream's catalog (catalog_sync.c) */
+	MCP_STREAM_JOURNAL_BIT = 0x100, /* set in the ID of every journal stream */
+};
+
+/* Prefix of the session keys that record which process owns a stateful upstream instance. The
+ * upstream's name follows it. */
+#define MCP_KEY_PLACEMENT "mcp/place/"
+
+/* Bit flags for the server-to-client requests that an MCP client declares support for. */
+enum client_capability {
+	CLIENT_CAP_SAMPLING = 1,
+	CLIENT_CAP_ELICITATION = 2,
+	CLIENT_CAP_ROOTS = 4
+};
+
+/* The attributes of a client's session that are needed to process its requests. */
+struct mcp_session {
+	struct session_id id;
+	enum mcp_version version;
+	unsigned capabilities; /* bitmask of enum client_capability */
+	unsigned log_level;    /* minimum level sent to the client; see mcp_log_level_parse() */
+};
+
+/* Convert the name of an RFC 5424 severity to a number from 0 ("debug") to 7 ("emergency"). Returns
+ * 8 for an unknown name. */
+unsigned mcp_log_level_parse(const char *name);
+
+/* Convert a client's "capabilities" object to a bitmask of enum client_capability. */
+unsigned client_capabilities_parse(const json_t *declared);
+
+/* Return the capabilities that the client of a stored session declared, as a new reference, or NULL
+ * if it declared none. */
+json_t *mcp_session_capabilities(struct ipc_session stored);
+
+/* Decode a session read from the replica into *ret. Returns false if it belongs to another
+ * principal or is not an MCP client session. */
+bool mcp_session_decode(const struct session_id *id, struct ipc_session stored,
+                        const char *principal, struct mcp_session *ret);
+
+/* Name of the Idempotency-Key HTTP header. For requests in a session, the header's value is copied
+ * to a JSON member of this name, so that it becomes part of the request digest. */
+#define MCP_IDEMPOTENCY_KEY "idempotency-key"
+
+#endif

@@ -1,0 +1,123 @@
+/* What the parts of the gateway share. */
+#ifndef GATEWAY_CORE_STATE_H
+#define GATEWAY_CORE_STATE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "gateway/auth/auth.h"
+#include "gateway/auth/digest_key.h"
+#include "gateway/catalog/upstream_config.h"
+#include "gateway/core/change_queue.h"
+#include "gateway/gateway.h"
+
+struct access;
+struct admin_tools;
+struct audit_log;
+struct erlang_registry;
+struct frontend;
+struct placement_policy;
+struct quota_table;
+struct telemetry;
+struct timer_queue;
+
+/* Timeouts and size limits of the gateway. */
+enum {
+	/* A read-only call that runs longer than this is journaled. */
+	JOURNAL_DELAY_MS = 20,
+	/* Delay before a silent call switches to SSE if its version has no priming events. */
+	SSE_UPGRADE_MS = 15000,
+	/* Reconnection delay that clients are asked to use after an SSE stream breaks. */
+	SSE_RETRY_MS = 400,
+	/* Minimum reconnection delay sent to a client when this node is unavailable. */
+	UNAVAILABLE_RETRY_MIN_MS = 200,
+	/* Maximum of that delay. It is short because other nodes can serve the client. */
+	UNAVAILABLE_RETRY_MAX_MS = 1500,
+	/* Interval between SSE keep-alive comments. Many proxies close idle streams. */
+	SSE_KEEPALIVE_US = 15000000,
+	/* How long a completed journal is retained. Clients resume within seconds, or after a
+	 * laptop wakes from sleep. */
+	JOURNAL_RETENTION_US = 300000000,
+	/* How long a sessionless client may cache a result. Changes are also announced. */
+	CACHE_TTL_MS = 5000,
+	/* Maximum bytes of progress and log notifications buffered for one call. */
+	NOTIFICATION_BUFFER_MAX = 1 << 20,
+	/* How long an owner may be unreachable before a mutating call, or any call to a
+	 * cluster-wide upstream, moves its instance. Exceeds SUBPROCESS_WATCHDOG_STALL_MS, after
+	 * which a stalled node's cluster-wide instance is killed. */
+	INSTANCE_GRACE_US = 2000000,
+	INTERNAL_SESSION_TTL_MS =
+	    3600000, /* Idle timeout of internal sessions. It limits how long a sessionless client
+	                can take to respond to an input request. */
+	GATEWAY_BUCKETS = 1024, /* Number of buckets in each of the gateway's hash tables. */
+};
+
+/* Forwarded messages that the peer link had no room for (call/backlog.c). */
+struct backlog {
+	struct queue messages; /* oldest first */
+	size_t bytes;
+	size_t group_bytes[PRINCIPAL_GROUPS]; /* by principal_group() */
+};
+
+/* Responses that this node produced and did not replicate (call/result_cache.c). */
+struct result_cache {
+	struct queue results; /* oldest first */
+	size_t bytes;
+	size_t group_bytes[PRINCIPAL_GROUPS]; /* by principal_group() */
+};
+
+/* State of a node's MCP endpoint. Once opened, it is used only on the HTTP thread. */
+struct gateway {
+	struct gateway_config config;
+	struct access *access;                   /* owned */
+	struct mailbox access_queries;           /* from other threads; see access_query.h */
+	struct admin_tools *admin_tools;         /* owned; NULL if disabled */
+	struct erlang_registry *erlang_registry; /* owned; NULL if disabled */
+	const char *instructions; /* configured text for the initialize result, or NULL */
+	/* HMAC key from the cookie alone, for internal IDs that clients never see. */
+	uint8_t name_key[RESUME_TOKEN_KEY_BYTES];
+	struct digest_key digest_key;
+	struct upstream_config_watch upstream_config;
+	struct frontend *frontend;
+	struct auth_state auth;
+	struct audit_log *audit;                       /* owned */
+	struct timer_queue *upgrade_timers;            /* calls waiting for SSE_UPGRADE_MS */
+	struct timer_queue *journal_timers;            /* calls waiting for JOURNAL_DELAY_MS */
+	struct queue sse_responses;                    /* open SSE responses, longest idle first */
+	struct queue calls_by_stream[GATEWAY_BUCKETS]; /* hashed by journal stream ID */
+	struct queue session_streams[GATEWAY_BUCKETS]; /* GET responses, hashed by session ID */
+	struct queue calls;                            /* all struct gateway_call */
+	struct queue listeners;         /* responses that receive change notifications */
+	struct replica_request changes; /* follows the cluster-wide change stream */
+	struct stream_cursor changes_cursor;
+	struct change_queue pending_changes;
+	bool publishing_changes;         /* an append to the change stream is in flight */
+	bool subscriptions_unread;       /* a listener could not read its session's subscriptions */
+	struct queue call_retry_queue;   /* calls that continue on the next tick */
+	struct queue append_retry_queue; /* struct append: writes to retry on the next tick */
+	struct queue sinks;              /* open struct response_sink */
+	struct queue expiry_queue;       /* completed journals to delete, oldest first */
+	struct queue evictions;          /* in flight; see call/eviction.c */
+	struct backlog backlog;
+	struct result_cache result_cache;
+	uint64_t last_relay_id;
+	struct queue placements[GATEWAY_BUCKETS]; /* hashed by session ID */
+	struct placement_policy *policy;          /* owned */
+	struct telemetry *telemetry;              /* owned; NULL if disabled or closed */
+	int64_t stats_reported_us;                /* when upstream statistics were last reported */
+	bool closing;                    /* gateway_close() was called: start no more writes */
+	bool catalog_unavailable;        /* the replica rejected the last catalog read */
+	struct queue awaiting_upstreams; /* requests parked while an upstream starts */
+	struct queue catalog_syncs;      /* struct catalog_sync, one per upstream */
+	uint64_t process;                /* cluster-wide ID of this process, from the replica */
+	struct budget request_budget;    /* sum of all struct retained */
+	struct quota_table *quotas;      /* owned */
+	struct budget upstream_buffers;  /* shared by upstreams and command tools */
+	uint64_t request_id_prefix;      /* random, so that request IDs are unique in the cluster */
+	uint64_t requests;               /* number of requests received */
+	size_t local_instances;          /* while draining: instances that have yet to move */
+	int64_t last_tick_us;
+};
+
+#endif

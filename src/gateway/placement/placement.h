@@ -1,0 +1,125 @@
+/* Assigns each instance of a stateful upstream to one node
+ * (doc/internals/decisions/0017-gateway.md).
+ *
+ * A session key holds the owner's process ID. It is updated by compare-and-set, so two nodes cannot
+ * both win a claim. If the owner fails, the next node that needs the instance assigns it again, as
+ * placement_policy.h chooses. The owner follows the session's MCP_STREAM_PLACEMENT stream, from
+ * which it learns of subscription changes and that the instance has moved. */
+#ifndef GATEWAY_PLACEMENT_PLACEMENT_H
+#define GATEWAY_PLACEMENT_PLACEMENT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "gateway/core/session.h"
+#include "provider/provider.h"
+
+struct gateway;
+struct placement;
+
+/* Identifies an instance of a stateful provider by the session or principal that it serves. */
+struct placement_key {
+	struct provider *provider;
+	struct mcp_session session;
+	struct affinity_key affinity;
+};
+
+/* The recorded owner of a provider instance. Both fields are 0 if there is none. */
+struct placement_owner {
+	uint64_t process;
+	uint64_t epoch; /* revision of the record; it changes whenever the instance moves */
+};
+
+/* A pending lookup of the node that owns a provider instance. Embed it in the caller's struct, zero
+ * it and set on_complete before calling placement_find(). */
+struct placement_lookup {
+	/* Called with the owner's process ID, which may have just been assigned. On failure,
+	 * process is 0 and the status gives the cause. The callback may start another lookup. */
+	void (*on_complete)(struct placement_lookup *p, uint64_t process, enum status st);
+	uint64_t epoch;    /* the owner's placement epoch; set before on_complete is called */
+	struct queue link; /* private */
+};
+
+/* Look up the process that owns a provider instance and report it to lookup->on_complete. If the
+ * instance has no owner, or its owner is failed_owner (0 for none), the placement policy chooses a
+ * new one. Pass this node's own process ID to move a local instance if another node is better. */
+void placement_find(struct gateway *gw, const struct placement_key *key, uint64_t failed_owner,
+                    struct placement_lookup *lookup);
+
+/* Handle a PLACEMENT_ASSIGNMENT message, in which another node reports that it has assigned an
+ * instance, by reading the placement. Malformed messages and unknown upstreams are ignored. */
+void placement_on_assignment(struct gateway *gw, struct bytes_view message);
+
+/* Return whether a lookup started with placement_find() has yet to complete. */
+bool placement_lookup_pending(const struct placement_lookup *lookup);
+
+/* Cancel a lookup of the node that owns an upstream instance, without invoking its callback. Does
+ * nothing if the lookup is not pending. */
+void placement_lookup_cancel(struct placement_lookup *lookup);
+
+/* Admit a call to the instance for key if it is attached to this node under epoch and this node is
+ * serving and not about to move it. Uses local state only. Returns NULL otherwise. Pass the result
+ * to placement_leave() when the call no longer needs the instance. */
+struct placement *placement_admit(struct gateway *gw, const struct placement_key *key,
+                                  uint64_t epoch);
+
+/* Return whether the instance to which a call was admitted is still attached under epoch. */
+bool placement_is_attached(const struct placement *p, uint64_t epoch);
+
+/* End an admission from placement_admit(). Accepts NULL. */
+void placement_leave(struct placement *p);
+
+/* Return the owner of this session's instance of provider, as recorded in the session. It is zero
+ * if the provider does not have per-session instances. */
+struct placement_owner placement_stored_owner(struct ipc_session session,
+                                              const struct provider *provider);
+
+/* Return the epoch (the revision of the ownership record) at which this node became the owner of a
+ * per-session upstream instance. Returns 0 if the instance is not local, its session belongs to
+ * another principal, or this node is unavailable. */
+uint64_t placement_local_epoch(struct gateway *gw, const struct placement_key *key,
+                               const char *principal);
+
+/* Tell the session's own upstream instances, on whichever nodes they run, that the client's roots
+ * have changed. Failures are not reported. */
+void placement_send_roots_changed(struct gateway *gw, const struct session_id *session);
+
+/* Return the key of the instance of p that belongs to a session or principal. Of its session, only
+ * the ID is set: that of the stored session that holds the placement. */
+static inline struct placement_key placement_key_of_instance(struct provider *p,
+                                                             const struct affinity_key *owner)
+{
+	struct placement_key key = {.provider = p, .affinity = *owner};
+
+	memcpy(key.session.id.bytes, owner->id, sizeof key.session.id.bytes);
+	return key;
+}
+
+/* Return whether the instance is attached to this node, under the placement that session records.
+ */
+bool placement_is_current(struct gateway *gw, const struct placement_key *key,
+                          struct ipc_session session);
+
+/* Return the capabilities that the client of a local instance declared, borrowed until the instance
+ * is detached. Returns NULL if they are unknown. */
+json_t *placement_client_capabilities(struct gateway *gw, const struct placement_key *key);
+
+/* Return the ID of the internal session that holds the named upstream's catalog and cluster-wide
+ * placement. The ID is the same on all nodes. */
+struct session_id upstream_session_id(const struct gateway *gw, const char *name);
+
+/* If this node is draining, start moving a batch of its idle instances to other nodes and update
+ * gw->local_instances. A busy instance moves when its last call leaves. */
+void placement_drain(struct gateway *gw);
+
+/* Retry failed placement reads, and revalidate the ownership of cluster-wide instances if this node
+ * has stalled. Called on every gateway tick. */
+void placement_tick(struct gateway *gw);
+
+/* Free this node's in-memory records of which nodes own upstream instances, without completing
+ * pending lookups. Called at shutdown. */
+void placement_close_all(struct gateway *gw);
+
+#endif
