@@ -5,7 +5,7 @@ endforeach
 test('cycles', find_program('python3'), args: [files('cycles.py'), meson.project_build_root()],
   suite: 'structure')
 test('pages', find_program('python3'), args: files('pages.py'), suite: 'structure')
-test('safety', find_program('python3'), args: [files('safety.py'), '--check'], suite: 'structure',
+test('safety', find_program('python3'), args: files('safety.py'), suite: 'structure',
   env: {'PYTHONDONTWRITEBYTECODE': '1'})
 test('mutants apply', find_program('python3'), args: [files('mutants.py'), 'check'], suite: 'structure')
 test('one mutant', python, args: [files('mutants.py'), 'run', '--build', meson.current_build_dir() / 'mutants', '82-'],

@@ -1,10 +1,7 @@
-"""Generate the tables in doc/internals/safety.md from safety.txt and validate their references.
-
-  safety.py --write   update the tables
-  safety.py --check   fail if a reference is broken or the tables are out of date
+"""Validate test/safety.txt, which maps each guarantee to the code and tests that uphold it.
 
 Every referenced function, test, checker, model invariant, mutant and quotation must exist.
-Conversely, every checker, mutant and bold guarantee in the README must appear in a table.
+Conversely, every checker, mutant and bold guarantee in the README must be listed.
 """
 
 import pathlib
@@ -12,9 +9,7 @@ import re
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-SOURCE = ROOT / "doc" / "internals" / "safety.txt"
-DOCUMENT = ROOT / "doc" / "internals" / "safety.md"
-BEGIN, END = "<!-- safety:begin -->", "<!-- safety:end -->"
+SOURCE = ROOT / "test" / "safety.txt"
 FIELDS = ("promise", "source", "kept-by", "checker", "test", "mutant")
 REQUIRED = ("source", "kept-by", "checker", "test")
 QUOTE = re.compile(r'^(\S+) "(.+)"$')
@@ -31,8 +26,7 @@ def flat(text):
 
 
 class Guarantee:
-    def __init__(self, section, name, line):
-        self.section = section
+    def __init__(self, name, line):
         self.line = line
         self.fields = {field: [] for field in FIELDS}
         self.fields["promise"].append(name)
@@ -57,7 +51,7 @@ def parse(text):
         if field == "section":
             section = value
         elif field == "promise" and section:
-            promises.append(Guarantee(section, value, at))
+            promises.append(Guarantee(value, at))
         elif colon and field in FIELDS and promises:
             promises[-1][field].append(value)
         else:
@@ -122,7 +116,7 @@ VALIDATORS = {"source": validate_quote, "kept-by": validate_function, "checker":
 
 
 def unreferenced(promises):
-    """Yield an error for each checker, mutant and README guarantee missing from the tables."""
+    """Yield an error for each checker, mutant and README guarantee that is not listed."""
     used = {field: {name for p in promises for name in p[field]} for field in FIELDS}
     for checker in sorted(known_checkers() - used["checker"]):
         yield f"the checker {checker} is not listed under any guarantee"
@@ -132,7 +126,7 @@ def unreferenced(promises):
     quoted = [flat(m[2]) for m in map(QUOTE.match, used["source"]) if m and m[1] == "README"]
     for bold in re.findall(r"^\* \*\*(.+?)\*\*", read("README.md"), re.MULTILINE):
         if not any(flat(bold) in words for words in quoted):
-            yield f'README promises "{bold}", but no table lists it'
+            yield f'README promises "{bold}", but no guarantee quotes it'
 
 
 def find_errors(promises):
@@ -148,70 +142,11 @@ def find_errors(promises):
     yield from unreferenced(promises)
 
 
-def cell_source(source):
-    quote = QUOTE.match(source)
-    return source if quote is None else quote[1].rsplit("/", maxsplit=1)[-1]
-
-
-def cell_function(kept):
-    path, _, function = kept.partition(" ")
-    return f"`{function}()` in {path.removeprefix('src/')}"
-
-
-def cell_checker(name):
-    return f"{name.partition(' ')[2]} (model)" if name.startswith("model ") else name
-
-
-def cell_test(test):
-    path, _, case = test.partition(" ")
-    if path.endswith(".plan"):
-        return f"kept: {pathlib.Path(path).stem}"
-    name = pathlib.Path(path).name
-    return f"{name}: {case.removeprefix('test_').replace('_', ' ')}"
-
-
-CELLS = (("source", cell_source), ("kept-by", cell_function), ("checker", cell_checker),
-         ("test", cell_test), ("mutant", str))
-
-
-def tables(promises):
-    lines, section = [], None
-    for p in promises:
-        if p.section != section:
-            section = p.section
-            lines += ["", f"### {section}", "",
-                      "| guarantee | stated in | enforced by | checkers | tests | mutants |",
-                      "|---|---|---|---|---|---|"]
-        cells = ["<br>".join(dict.fromkeys(map(show, p[field]))) for field, show in CELLS]
-        lines.append(f"| {p.name} | " + " | ".join(cell or "none" for cell in cells) + " |")
-    count = {field: len({name for p in promises for name in p[field]}) for field in FIELDS}
-    lines += ["", f"{len(promises)} guarantees, {count['kept-by']} functions that enforce them, "
-              f"{count['checker']} checkers and invariants, {count['test']} tests and "
-              f"{count['mutant']} mutants."]
-    return "\n".join(lines)
-
-
-def fill(old, text):
-    if BEGIN not in old or END not in old:
-        sys.exit(f"{DOCUMENT.name}: no {BEGIN} and {END}")
-    head, rest = old.split(BEGIN, 1)
-    return f"{head}{BEGIN}\n{text}\n{END}{rest.split(END, 1)[1]}"
-
-
 def main():
-    if sys.argv[1:] not in (["--write"], ["--check"]):
-        sys.exit(__doc__)
-    promises = parse(SOURCE.read_text())
-    bad = list(find_errors(promises))
-    old = DOCUMENT.read_text()
-    new = fill(old, tables(promises))
-    if sys.argv[1] == "--write":
-        DOCUMENT.write_text(new)
-    elif new != old:
-        bad.append(f"{DOCUMENT.name} is out of date: python3 tools/safety.py --write")
-    for line in bad:
-        print(line)
-    return 1 if bad else 0
+    errors = list(find_errors(parse(SOURCE.read_text())))
+    for error in errors:
+        print(error)
+    return 1 if errors else 0
 
 
 if __name__ == "__main__":

@@ -487,15 +487,14 @@ void metrics_print_reference(struct buf *b)
 	       "absent.\n"
 	       "A histogram `NAME` has the samples `NAME_bucket`, `NAME_sum` and `NAME_count`.\n");
 	for (size_t g = 0; g < METRIC_GROUPS; g++) {
-		buf_printf(b,
-		           "\n## %s\n\n| metric | type | labels | meaning |\n|---|---|---|---|\n",
-		           titles[g]);
+		buf_printf(b, "\n## %s\n\n", titles[g]);
 		for (size_t i = 0; i < metrics_table_len; i++) {
 			const struct metric *m = &metrics_table[i];
 
 			if ((size_t)m->group == g)
-				buf_printf(b, "| `%s` | %s | %s | %s |\n", m->name,
-				           metric_type_name(m->type), m->labels, m->help);
+				buf_printf(b, "- `%s` (%s%s%s): %s\n", m->name,
+				           metric_type_name(m->type),
+				           m->labels[0] == '\0' ? "" : "; labels: ", m->labels, m->help);
 		}
 	}
 }

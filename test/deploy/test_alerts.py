@@ -175,7 +175,7 @@ def test_alert_timing():
 def test_metrics():
     """alerts refer to existing metrics and runbooks"""
     with open(METRICS, encoding="utf-8") as file:
-        known = set(re.findall(r"^\| `([a-z_]+)`", file.read(), re.M))
+        known = set(re.findall(r"^- `([a-z_]+)`", file.read(), re.M))
     assert len(known) > 50, known
     for name, rule in rules().items():
         used = set(re.findall(r"\b(?:erlang|erlmcp|node)_[a-z_]+", rule["expr"]))

@@ -135,7 +135,7 @@ def blocks_of(path):
 def runbooks():
     """Return {file name: blocks} for all runbooks."""
     names = sorted(name for name in os.listdir(RUNBOOKS)
-                   if name.endswith(".md") and name not in ("README.md", "coverage.md"))
+                   if name.endswith(".md") and name != "README.md")
     return {name: blocks_of(os.path.join(RUNBOOKS, name)) for name in names}
 
 

@@ -1,9 +1,5 @@
-"""Executes the command blocks of doc/runbooks in real containers.
+"""Executes the command blocks of doc/runbooks in real containers."""
 
-Writes the names of the passed blocks to RUNBOOK_RESULTS, the input of coverage.py.
-"""
-
-import json
 import os
 import re
 import subprocess
@@ -24,7 +20,6 @@ import tap  # noqa: E402
 
 BLOCK_MAX_S = 150
 RETRY_MAX_S = 90  # load can cause a brief loss of a node or the leader; retries restore the initial state
-PASSED = []
 RB008 = "RB-008-minority-partition-handling.md"
 
 
@@ -95,7 +90,6 @@ def run_block(deployment, state, block):
         states.await_true(attempt, timeout, block.name)
     except states.NotReached as why:
         raise AssertionError(f"{block.where}: {why}; output:\n{seen[1]}") from why
-    PASSED.append(block.name)
 
 
 def run_runbooks(deployment, names):
@@ -132,10 +126,10 @@ def test_others():
 
 
 def test_table():
-    """the coverage table is current and includes every specified command"""
+    """the runbooks execute every specified command"""
     assert literate.runbooks(), "no runbooks found"
-    done = subprocess.run([sys.executable, os.path.join(os.path.dirname(__file__), "coverage.py"),
-                           "--check"], capture_output=True, text=True, check=False)
+    done = subprocess.run([sys.executable, os.path.join(os.path.dirname(__file__), "coverage.py")],
+                          capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
 
 
@@ -153,8 +147,4 @@ def test_sections():
 
 
 if __name__ == "__main__":
-    try:
-        tap.main(globals())
-    finally:
-        with open(os.environ.get("RUNBOOK_RESULTS", os.devnull), "w", encoding="utf-8") as results:
-            json.dump({"passed": PASSED}, results)
+    tap.main(globals())
