@@ -1,4 +1,4 @@
-/* Benchmark driver for erlmcp's client channel (doc/internals/protocol/client-channel.md). Each
+/* Benchmark driver for erlmcp's client channel (src/channel/wire.h). Each
  * client uses its own session. */
 #include <stdio.h>
 #include <stdlib.h>

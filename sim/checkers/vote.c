@@ -12,7 +12,7 @@
 #include "sim/checkers/internal.h"
 #include "sim/environment/process.h"
 
-/* Message kinds, flags and offsets of wire format version 1; see doc/internals/protocol and
+/* Message kinds, flags and offsets of wire format version 1; see src/replica/core_links.c and
  * consensus/wire.h. */
 enum {
 	KIND_REQUEST_VOTE = 3,

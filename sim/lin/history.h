@@ -3,7 +3,7 @@
  * A history is a chronological list of events. A client process invokes an operation, which later
  * completes as ok, fail (it definitely had no effect) or info (it may have taken effect, or still
  * may). The checker uses only the order of events; timestamps are for display. Histories are built
- * in memory by the simulator or read from JSON Lines (see doc/internals/protocol/history.md).
+ * in memory by the simulator or read from JSON Lines (see history_json.c).
  *
  * Keys, values and process IDs are interned as symbols: integers that stand for JSON texts. Symbol
  * 0 is null, the value of an absent key. */

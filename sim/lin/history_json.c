@@ -1,5 +1,11 @@
-/* Reading and writing histories as JSON Lines. See doc/internals/protocol/history.md for the
- * format. */
+/* Reading and writing histories as JSON Lines.
+ *
+ *   {"process":"writer 1","type":"invoke","f":"write","key":"w1","value":7,"time":1200}
+ *
+ * "type" is invoke, ok, fail or info, and "f" is read, write, cas, create or delete. "value" is the
+ * input of a write or create, the result of a read, or [expected, new] for cas. A response repeats
+ * its invocation's "f" and "key", and a missing one counts as info. Only the order of lines
+ * matters. To merge histories, sort them by one clock and put invocations first on ties. */
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 /* lincheck: check a recorded history for linearizability.
  *
- * Reads JSON Lines (doc/internals/protocol/history.md) from a file or standard input. Exit codes: 0
+ * Reads JSON Lines (see history_json.c for the format) from a file or standard input. Exit codes: 0
  * linearizable, 1 violation, 2 undecided within the step budget, 64 usage error, 65 invalid input,
  * 70 internal error. */
 #include <inttypes.h>

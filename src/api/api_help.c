@@ -135,8 +135,7 @@ static const struct api_help help_entries[] = {
     {"erlmcp_split_brain_detector", "is_split",
      "Based on the reachability reports this node has received.",
      "erlmcp_split_brain_detector:is_split().", "RB-010, Step 2: Identify Partition Type"},
-    {"erlmcp_flight_recorder", "read",
-     "Used by `erlmcp-admin timeline`.",
+    {"erlmcp_flight_recorder", "read", "Used by `erlmcp-admin timeline`.",
      "erlmcp_flight_recorder:read(0).", ""},
     {"erlmcp_upstreams", "list", "Used by `erlmcp-admin upstreams`.", "erlmcp_upstreams:list().",
      ""},
@@ -308,9 +307,9 @@ static void markdown_entry(size_t index, struct buf *b)
 {
 	const struct api_entry *e = api_entry_at(index);
 	const struct api_help *h = api_help_find(e->module, e->function);
-	const bool is_first =
-	    index == 0 || strcmp(api_entry_at(index - 1)->module, e->module) != 0 ||
-	    strcmp(api_entry_at(index - 1)->function, e->function) != 0;
+	const bool is_first = index == 0 ||
+	                      strcmp(api_entry_at(index - 1)->module, e->module) != 0 ||
+	                      strcmp(api_entry_at(index - 1)->function, e->function) != 0;
 
 	buf_printf(b, "- `%s(%s)`: %s", e->function, e->args, e->doc);
 	if (h != NULL && is_first)

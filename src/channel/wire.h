@@ -1,5 +1,5 @@
-/* Wire format of the client channel, version 1 (doc/internals/protocol/client-channel.md). Performs
- * no I/O.
+/* Wire format of the client channel, version 1. The channel is internal: tests and benchmarks use
+ * it to reach the store, and it may change in any release. Performs no I/O.
  *
  * A frame consists of a u32 length of the remaining bytes, a u8 type and a payload. Integers are
  * big-endian. The last field of write, read and done extends to the end of the frame. The server
@@ -10,9 +10,13 @@
  *    2 proof    32-byte nonce, 32-byte cookie proof             client
  *    3 welcome  32-byte cookie proof                            server
  *    4 refused  text16 reason; the connection is then closed    server
- *   16 write    u64 tag, command (session-commands.md)          client
+ *   16 write    u64 tag, command (store/command.h)              client
  *   17 read     u64 tag, 16-byte session ID, key                client
- *   32 done     u64 tag, u8 outcome, result or value            server */
+ *   32 done     u64 tag, u8 outcome, result or value            server
+ *
+ * A proof is an HMAC-SHA256, keyed with the cookie, of "erlmcp client 1" or "erlmcp server 1" with
+ * its trailing zero byte, the nonce that the prover received, and the nonce that it sent. Requests
+ * may be pipelined, and replies arrive in any order. */
 #ifndef CHANNEL_WIRE_H
 #define CHANNEL_WIRE_H
 

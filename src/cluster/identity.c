@@ -1,5 +1,13 @@
 /* Identity file format: "ERLMCPID", u32 format version, u32 body length, the body, and a u64 FNV-1a
- * checksum of all preceding bytes. doc/internals/protocol/cluster-messages.md describes the body.
+ * checksum of all preceding bytes. Integers are big-endian.
+ *
+ *   body    u8 identity, u8 1 if the log has held entries, u64 cluster ID, u64 Raft ID,
+ *           u64 boot counter, u32 maximum promise in ms, u8 n, n * member,
+ *           u64 parent cluster ID, u64 last inherited index,
+ *           u8 1 until a recovered cluster has ERLMCP_QUORUM_SIZE voters
+ *   member  u16 length, name, u64 Raft ID, u64 highest boot counter seen,
+ *           u64 Raft ID in the bootstrap record or 0
+ *
  * The version also covers the rest of the data directory: a node refuses to start with any other
  * version.
  *

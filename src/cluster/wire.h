@@ -1,8 +1,19 @@
 /* Cluster messages exchanged between nodes, and their binary encoding.
  *
  * All input is untrusted: the decoders check the range of every field and count, and reject
- * trailing bytes except in a hello. The format (big-endian) is specified in
- * doc/internals/protocol/cluster-messages.md. */
+ * trailing bytes except in a hello.
+ *
+ * Integers are big-endian. A name has a u16 length, and a list starts with a u8 count. Bodies that
+ * are not shown have the fields of their struct, in order.
+ *
+ *   header     u8 version, u8 type, u8 identity, u64 each: cluster ID, Raft ID, boot count, run ID
+ *   heartbeat  u8 each: reply requested, state, started, role;
+ *              u64 each: sent, echo, echo delay, term, leader, commit, applied, last stored, round,
+ *              promise, lease left, view hash;
+ *              u8 n, n * u64 name hash, n * row, u8 disk unwritable, u64 wall clock
+ *   row        u32 age; unless it is unknown: u64 version, n * u32 (top bit: up; the rest: age)
+ *
+ * The body is ignored if the cluster ID is neither 0 nor the receiver's. */
 #ifndef CLUSTER_WIRE_H
 #define CLUSTER_WIRE_H
 

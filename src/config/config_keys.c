@@ -113,7 +113,7 @@ const struct config_key config_keys[] = {
 	  .help = "PEM file with the CA certificates that issue the certificates of nodes. Reloaded when it changes. Default: none." },
 	{ .name = "client_port", .type = CONFIG_INT, .offset = FIELD(client_port), .min = 0,
 	  .max = PORT_MAX, .default_value = "0", .env = "ERLMCP_CLIENT_PORT", .unit = "port",
-	  .help = "Port of the client channel, which lets programs store sessions over plain TCP after authenticating with the cookie (doc/internals/protocol/client-channel.md). 0 disables it." },
+	  .help = "Port of the client channel, an internal protocol with which tests and benchmarks reach the store. It may change in any release. 0 disables it." },
 	{ .name = "client_interface", .type = CONFIG_ADDRESS, .offset = FIELD(client_interface),
 	  .default_value = "127.0.0.1", .env = "ERLMCP_CLIENT_INTERFACE",
 	  .help = "IPv4 or IPv6 address on which the client channel listens. Use \"::\" for all addresses or 0.0.0.0 for all IPv4 addresses. Traffic is not encrypted, so it must be a loopback address if dist_tls_cert_file is set." },

@@ -4,9 +4,7 @@
  *   u8 version, u8 type
  *   SECRET:  the contents of the secret file; precedes the first request and has no reply
  *   REQUEST: u16 length and command, u16 count, then per argument: u32 length and text
- *   REPLY:   u8 exit code, u32 length and stdout text, u32 length and stderr text
- *
- * Documented in doc/internals/protocol/control-socket.md. */
+ *   REPLY:   u8 exit code, u32 length and stdout text, u32 length and stderr text */
 #ifndef CONTROL_WIRE_H
 #define CONTROL_WIRE_H
 

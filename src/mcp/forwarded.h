@@ -5,7 +5,15 @@
  * A relay is an entry node's subscription to one call of an owner. REQUEST and ATTACH open it;
  * RESPONSE, GONE, CANCELED and DETACH close it.
  *
- * Performs no I/O. The encoding is specified in doc/internals/protocol/call-journal.md. */
+ * Performs no I/O. Numbers are big-endian. A message starts with a u8 type, u8 flags, a u64 relay
+ * ID, the 16-byte session ID and the u32 journal stream:
+ *
+ *   r request   u64 epoch, u32 claims, 16-byte store request ID, u64 log index, u64 principal,
+ *               u8 version, u8 capabilities, u8 log level, JSON-RPC request
+ *   c cancel    JSON-RPC ID
+ *   n notify    repeated: double progress (negative for a log message), u32 length, notification
+ *   e response  u64 number of the outcome's event or 0, JSON-RPC response
+ *   a attach, d detach, s started, g gone and x canceled have no payload. */
 #ifndef MCP_FORWARDED_H
 #define MCP_FORWARDED_H
 

@@ -13,7 +13,19 @@
  * retryable call can be claimed again after COMPLETED if the response is lost. Every node that
  * replays the journal therefore reaches the same state.
  *
- * Performs no I/O. The encoding is specified in doc/internals/protocol/call-journal.md. */
+ * Performs no I/O. See also doc/internals/protocol/call-journal.md.
+ *
+ * Numbers are big-endian. An event starts with a u8 type and the writer's u64 Unix time in ms:
+ *
+ *   b begin           u8 flags, u64 owner, u64 execution, u64 digest, u16 length, JSON ID, then the
+ *                     request if it is retryable, otherwise its audit record without arguments
+ *   c claim           u64 owner, u64 execution, u64 previous owner, u32 prior valid claims,
+ *                     u8 1 if it replaces a failed owner
+ *   q input_request   u32 number from 1, JSON-RPC request; if sessionless, requests keyed by name
+ *   a input_response  u32 number, JSON-RPC response; if sessionless, responses keyed by name
+ *   e end             JSON-RPC response
+ *   d completed       u64 owner
+ *   l task, x cancel and t delivered have no payload. */
 #ifndef MCP_JOURNAL_H
 #define MCP_JOURNAL_H
 

@@ -492,9 +492,9 @@ void metrics_print_reference(struct buf *b)
 			const struct metric *m = &metrics_table[i];
 
 			if ((size_t)m->group == g)
-				buf_printf(b, "- `%s` (%s%s%s): %s\n", m->name,
-				           metric_type_name(m->type),
-				           m->labels[0] == '\0' ? "" : "; labels: ", m->labels, m->help);
+				buf_printf(
+				    b, "- `%s` (%s%s%s): %s\n", m->name, metric_type_name(m->type),
+				    m->labels[0] == '\0' ? "" : "; labels: ", m->labels, m->help);
 		}
 	}
 }

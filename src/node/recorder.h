@@ -2,8 +2,26 @@
  *
  * Each line is one JSON object. There are two files: when the current one is full, it replaces the
  * older one. Each line carries CLOCK_BOOTTIME (boot_us), which orders the events of one host
- * exactly, and the wall-clock time (wall_ms). See doc/internals/protocol/flight-recorder.md for the
- * format. */
+ * exactly, and the wall-clock time (wall_ms).
+ *
+ * The member "event" gives the type. Events have "term" and "why" where those apply, and:
+ *
+ *   start        empty: 1 if the data directory belongs to no cluster
+ *   clock        offset_us: the CLOCK_BOOTTIME of peer minus ours; error_us: its uncertainty
+ *   member       the same; up: 0 if peer has been silent for silent_us; dead: 1 if it exited
+ *   state        from, to, cause, leader, leader_term, counted, voters, lease_us, reachable, needed
+ *   seen         peer reported the new state in "to"
+ *   vote         peer: the candidate
+ *   leader       peer: the leader, absent if there is none
+ *   leader_dead  peer, the leader of term, has exited
+ *   paused       span_us: duration of a stall of this process
+ *   writes       up: 0 after serving for 1 s without a commit, 1 on recovery; span_us: the wait
+ *   countdown    up: 1 if the minority shutdown countdown started, 0 if it was aborted
+ *   shutdown     force: 1 if it stops the node
+ *   alarm        up: 1 if raised, 0 if cleared
+ *   set_aside    kept_in: the new name of the log directory
+ *   stop         exit_code
+ *   sync, fatal  nothing else */
 #ifndef NODE_RECORDER_H
 #define NODE_RECORDER_H
 

@@ -2,8 +2,16 @@
  *
  * Format version 1 is big-endian and follows the member channel's kind byte: u8 version, u8 type,
  * u64 round (chosen by the requester and echoed in the reply), then a type-specific body. Decoding
- * does not copy lists; they are read in place with a cursor. See
- * doc/internals/protocol/member-channel.md. */
+ * does not copy lists; they are read in place with a cursor.
+ *
+ *   GET_REPORT   u64 checkpoint index
+ *   REPORT       u64 index, u8 status, u64 digest, u64 meta digest, u64 sessions,
+ *                u16 corrupt buckets, u16 n, n * object; if available, 1024 * u64 bucket digest
+ *   GET_OBJECTS  u16 bucket
+ *   OBJECTS      u64 store index, u16 bucket, u64 bucket digest, u16 n, n * object
+ *   RESULT       u64 index, u64 digest, u64 meta digest, u8 n, n * u64 Raft ID of agreeing voters
+ *   PROGRESS     struct replica_progress
+ *   object       16-byte ID, u8 kind, u64 incremental digest, u64 recomputed digest */
 #ifndef REPLICA_CONSISTENCY_WIRE_H
 #define REPLICA_CONSISTENCY_WIRE_H
 

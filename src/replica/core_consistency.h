@@ -1,5 +1,5 @@
 /* Consistency checks and replication progress queries on a running replica, started by operators or
- * by the node itself. See doc/internals/protocol/member-channel.md and
+ * by the node itself. See consistency_wire.h and
  * doc/operations/consistency.md. */
 #ifndef REPLICA_CORE_CONSISTENCY_H
 #define REPLICA_CORE_CONSISTENCY_H

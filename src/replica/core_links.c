@@ -1,4 +1,8 @@
-/* Handles link state changes and dispatches incoming peer messages by channel. */
+/* Handles link state changes and dispatches incoming peer messages by channel.
+ *
+ * A message is a binary sent to the registered name `erlmcp`. Its first byte selects the channel.
+ * Its last four bytes are the low half of the XXH3-64 of the preceding bytes, which catches
+ * corruption that TCP's checksum misses. */
 #include <assert.h>
 #include <string.h>
 #include <xxhash.h>

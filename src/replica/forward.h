@@ -10,8 +10,10 @@
  *   MEMBERSHIP_REPLY  u8 status, u64 0, message text (remaining bytes)
  *   PRESENCE          u32 newest supported state version
  *
- * In PRESENCE, the request ID is the sender's origin ID, and later releases may append fields. See
- * doc/internals/protocol/member-channel.md. */
+ * In PRESENCE, the request ID is the sender's origin ID, and later releases may append fields.
+ *
+ * The sender retries after a timeout or leader change. This is safe because a WRITE carries its
+ * origin and sequence, so it takes effect once. */
 #ifndef REPLICA_FORWARD_H
 #define REPLICA_FORWARD_H
 

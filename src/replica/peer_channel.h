@@ -4,7 +4,12 @@
  * Messages are split into frames and sent under an end-to-end flow control window. They arrive in
  * order and at most once. Nothing is retransmitted: when either end detects a missing frame, both
  * discard what they have queued, start a new epoch and report a reset, and the application resends
- * what it still needs. See doc/internals/protocol/peer-channel.md. */
+ * what it still needs.
+ *
+ * A frame is a u8 type and, as big-endian u64, the process IDs of the sender and the receiver, the
+ * epoch, the sender's stream position and the acknowledged position. DATA continues with the u32
+ * size of the whole message and some of its bytes. The higher epoch wins. Each end starts an epoch
+ * with an empty message, whose arrival proves that both are in the same one. */
 #ifndef REPLICA_PEER_CHANNEL_H
 #define REPLICA_PEER_CHANNEL_H
 

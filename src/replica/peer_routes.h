@@ -2,7 +2,10 @@
  *
  * The leader sends every member a directory of the processes that it is connected to. A member
  * uses it for the processes that it cannot reach itself, including those it has never heard from.
- * See doc/internals/protocol/peer-channel.md. */
+ * A process in the directory counts as alive, so a partial partition does not move its calls.
+ *
+ * A directory has the u64 term and, for each member, the u64 Raft ID, the u64 process ID, a u8
+ * liveness (0 alive, 1 suspect, 2 dead) and a u8 that is 1 if the member serves clients. */
 #ifndef REPLICA_PEER_ROUTES_H
 #define REPLICA_PEER_ROUTES_H
 

@@ -1,8 +1,14 @@
 /* The status report that each member broadcasts in addition to its heartbeats, so that any node can
  * display every member's own status and alarms.
  *
- * Safety never depends on a report. Format version 1, big-endian; see
- * doc/internals/protocol/member-channel.md. */
+ * Safety never depends on a report. Format version 1, big-endian:
+ *
+ *   u8 version, text16 release, then u64 each: uptime in ms, ms in the current state, sessions,
+ *   client connections, free and total bytes of the data disk, duration of the last stall in ms,
+ *   ms since it ended, stopping, draining, alarm count n;
+ *   min(n, 8) * {text16 label, text16 message, u64 ms since raised}
+ *
+ * Later releases may append fields, in which case older releases drop the message. */
 #ifndef REPLICA_REPORT_H
 #define REPLICA_REPORT_H
 

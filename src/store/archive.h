@@ -1,11 +1,17 @@
 /* Backup file format: the whole store at one log index. Performs no I/O.
  *
- *   header   magic, format version, source of the backup, checksum
- *   records  the snapshot's chunks (snapshot.h) in order, then its manifest
+ *   header  "ERLMCPBK", u32 format version (2), u32 body length, body, u64 checksum
+ *   body    u64 cluster ID, u64 last command index, u64 state digest, u64 sessions,
+ *           u64 Unix time in ms, u32 state version, u32 maximum promise in ms,
+ *           u16 length, node name
+ *   record  u32 kind, u32 chunk, u64 length, u64 checksum of the data, data
+ *
+ * Integers are big-endian and checksums are XXH3-64. Records of kind 1 hold the snapshot's nonempty
+ * chunks (snapshot.h) in ascending order. The last record, of kind 2, holds the manifest, whose
+ * index and digest must match the header.
  *
  * Each record has a type, a length and a checksum, so a truncated or corrupt file is rejected with
- * the offset of the error. A file in another format is reported as such. See
- * doc/internals/protocol/backup.md. */
+ * the offset of the error. A file in another format is reported as such. */
 #ifndef STORE_ARCHIVE_H
 #define STORE_ARCHIVE_H
 

@@ -1,5 +1,15 @@
 /* Snapshot chunk encoding. It is canonical: the same content produces the same bytes on every node.
- * See doc/internals/protocol/session-state.md for the layout. */
+ *
+ *   chunk 0   u32 state version, six u64 limits, u64 log time, u64 leader's Unix time,
+ *             u32 n, n * {u64 origin ID, u64 highest evicted sequence, u64 last command index},
+ *             u32 n, n * {u8 16, u64 origin ID, u64 sequence, u8 length, result},
+ *             u32 n, n * {u8 17, request ID key, u8 length, u64 time, u64 request hash, result}
+ *   bucket    u32 n, n * {u8 kind (0 session, 1 upload), u32 length, 16-byte ID, body}, by ID
+ *   upload    u64 time of the last part, u64 revision, u32 total length,
+ *             40-byte bitmap of received parts, u64 sum of their hashes, those parts
+ *
+ * Integers are big-endian, and results are stored oldest first. A value above 64 KiB has its u64
+ * checksum between its length and its bytes. */
 #include "store/chunk.h"
 
 #include <assert.h>

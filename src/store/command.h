@@ -1,5 +1,30 @@
-/* Encoding and decoding of store commands; see doc/internals/protocol/session-commands.md. Decoding
- * is zero-copy. The encoders append to a buffer and report errors through buf_status(). */
+/* Encoding and decoding of store commands. Decoding is zero-copy. The encoders append to a buffer
+ * and report errors through buf_status(). Samples are in test/golden.
+ *
+ * Integers are big-endian. A text has a u32 length and a key a u16 length.
+ *
+ *   header    u8 version, u8 type, u64 origin ID, u64 origin sequence, u64 log time in ms,
+ *             u64 leader's Unix time in ms, u8 flags, the fields that the flags select,
+ *             16-byte object ID if command_has_id()
+ *   flags     1: u64 epoch; 2: u16 length, principal; 4: u64 client sequence number;
+ *             8: u8 length, request ID (excludes 4); 16: 16-byte upload ID, u64 checksum
+ *   CREATE    u64 owner, u64 TTL in ms, texts: information, protocol, capabilities, principal
+ *   PUT       precondition (u8 0, or u8 1 and u64 revision), key, text value
+ *   UNSET     precondition, key
+ *   CLAIM     u64 owner
+ *   TOUCH     u32 n, n IDs; n = 0 only records the time
+ *   EXPIRE    u32 n, n * {ID, u64 last use, u64 revision}
+ *   UPGRADE   u64 state version
+ *   LIMITS    six u64, in the order of struct store_limits
+ *   others    the u64 numbers and the text listed in enum command_type
+ *   result    u8 code, u64 revision, u64 epoch, 16-byte ID, optional u64 detail, ignored bytes
+ *   entry     u8 1, u8 0, u16 n, n * {u32 length, command}, zero padding to a multiple of 8
+ *
+ * The store checks the principal, retry, epoch, revision and limits, in that order.
+ *
+ * A value above 64 KiB is uploaded under a random ID in parts of 60 KiB, in any order. A PUT or
+ * APPEND with an empty value and the upload flag then consumes the upload, whatever its result. The
+ * checksum is the sum of each part's XXH64, seeded with its one-based number. */
 #ifndef STORE_COMMAND_H
 #define STORE_COMMAND_H
 

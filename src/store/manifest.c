@@ -1,5 +1,9 @@
-/* Encoding and decoding of snapshot manifests. See doc/internals/protocol/session-state.md for the
- * format. */
+/* Encoding and decoding of snapshot manifests.
+ *
+ *   manifest  "EMAN", u16 version, u32 state version, u64 last command index, u64 overall digest,
+ *             u32 n, n * chunk, u64 XXH64 of the preceding bytes
+ *   chunk     u16 number (ascending), u64 index of the last change, u64 digest,
+ *             u64 XXH3 of its bytes, u64 length */
 #include <string.h>
 
 #include <xxhash.h>

@@ -1,5 +1,9 @@
 /* Deduplication of commands that a client retries, possibly through another node. A retry is
- * identified by the sequence number or request ID in struct command_header. */
+ * identified by the sequence number or request ID in struct command_header.
+ *
+ * Rejections are recorded too, so that a delayed attempt cannot succeed after a reported failure.
+ * The exceptions are those that a repeated attempt would get again: NOT_FOUND, WRONG_PRINCIPAL,
+ * STALE_EPOCH, NO_UPLOAD and UPLOAD_INCOMPLETE. */
 #ifndef STORE_RETRY_H
 #define STORE_RETRY_H
 

@@ -1,5 +1,14 @@
-/* Encoding and decoding of sessions in snapshot chunks. See doc/internals/protocol/session-state.md
- * for the format. */
+/* Encoding and decoding of sessions in snapshot chunks.
+ *
+ *   session   u64 each: created (wall clock), active (log clock), epoch, revision, owner, TTL;
+ *             lengths: u16 information, u8 protocol, u16 capabilities, u16 principal;
+ *             those four strings; u32 n, n * key, in byte order;
+ *             u8 n, n * {u8 kind (0 streams, 1 sequence), u32 length, part}
+ *   key       u64 revision, u16 key length, u32 value length, key, value
+ *   streams   u16 n, n * stream, by ID; if one was closed, u64 first event number for new ones
+ *   stream    u32 ID, u64 oldest event number, u32 n, n * {u64 revision, u32 length, event}
+ *   sequence  u64 highest number, u8 n, then n entries in arrival order, with u64 each:
+ *             number, request hash, result, revision, epoch, detail */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

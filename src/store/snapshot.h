@@ -11,8 +11,9 @@
  * - Chunks 1 to STORE_BUCKETS: one per bucket. A chunk changes only when its bucket does.
  * - The manifest, which describes the chunks. It is small, and the only part libraft carries.
  *
- * A chunk that is unchanged since an earlier snapshot need not be written or sent again. See
- * doc/internals/protocol/session-state.md for the formats. */
+ * A chunk that is unchanged since an earlier snapshot need not be written or sent again. chunk.c,
+ * session_snapshot.c and manifest.c describe the formats. Loading verifies the length, checksum and
+ * digest of each chunk, and replaces the store only if the overall digest matches. */
 #ifndef STORE_SNAPSHOT_H
 #define STORE_SNAPSHOT_H
 

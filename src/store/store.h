@@ -2,8 +2,9 @@
  * same order produce the same state, results and digest on every node. It performs no I/O and reads
  * no clock; the leader puts timestamps in the commands.
  *
- * The versioned formats are specified in doc/internals/protocol/session-commands.md and
- * session-state.md. */
+ * command.h and snapshot.h describe the formats. A change to a command, field or rule requires a
+ * new state version, and a release must behave like its predecessor until the cluster has switched
+ * to that version, so that replicas stay identical. */
 #ifndef STORE_STORE_H
 #define STORE_STORE_H
 

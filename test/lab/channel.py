@@ -1,4 +1,4 @@
-"""A client of the client channel, written from doc/internals/protocol/client-channel.md alone."""
+"""A client of the client channel, written from src/channel/wire.h and src/store/command.h."""
 
 import ctypes
 import hashlib

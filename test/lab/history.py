@@ -1,6 +1,6 @@
 """Record client operations as a history for lincheck.
 
-The format is that of doc/internals/protocol/history.md.
+The format is that of sim/lin/history_json.c.
 """
 
 import json
