@@ -2,11 +2,7 @@
  * over the peer channel, whether it is draining and whether it can start each of its upstreams.
  *
  * The choice is advisory and may rest on outdated advertisements. placement.c makes it binding. All
- * functions run on the HTTP thread.
- *
- * An advertisement is "P", a u8 that is 1 if the node accepts new instances, and for each upstream
- * a u8 capacity, a u16 length and the name. An entry with an empty name means that the node keeps
- * instance records and reads batches of changes, which 0.3.0 does not. */
+ * functions run on the HTTP thread. See doc/internals/protocol/call-journal.md. */
 #ifndef GATEWAY_PLACEMENT_POLICY_H
 #define GATEWAY_PLACEMENT_POLICY_H
 
