@@ -3,6 +3,7 @@ cmocka_dep = dependency('cmocka', required: get_option('unit_tests'), disabler: 
 test_inc = include_directories('support', '.')
 
 subdir('unit/api')
+subdir('unit/audit')
 subdir('unit/base')
 subdir('unit/bridge')
 subdir('unit/channel')

@@ -15,7 +15,7 @@ BEGIN {
 			allowed[word[1], word[i]] = 1
 	}
 	sans_io = "^(base|erlang/(term|eval|dist)|cluster|store|replica|metrics|http|mcp|mcp/client|" \
-		"oauth|sim|sim/lin)$"
+		"identity|audit|oauth|sim|sim/lin)$"
 	uses_libuv = "^(os|net|http/io|control|channel|erlang/(epmd|net))$"
 	io_header = "^<(sys/(socket|epoll|timerfd|time|un|stat|file|wait)|netinet/.*|arpa/.*|unistd|" \
 		"fcntl|pthread|signal|poll|netdb|dirent|syslog|time)[.]h>$"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mcp/api_key.h"
+#include "identity/api_key.h"
 #include "replica/credentials.h"
 #include "sim/environment/process.h"
 #include "sim/workloads/mcp_client.h"

@@ -206,7 +206,7 @@ void api_flight_clock(struct api_host *host, struct api_call *call);
 void api_list_upstreams(struct api_host *host, struct api_call *call);
 
 /* Handle erlmcp_calls:recent/1: reply with {ok, Text}, this node's recent audit lines that match a
- * filter (mcp/recent_calls.h), given as JSON in a binary. */
+ * filter (audit/recent_calls.h), given as JSON in a binary. */
 void api_recent_calls(struct api_host *host, struct api_call *call);
 /* Handle erlmcp_upstreams:logs/1: reply with {ok, Text}, this node's recent upstream output that
  * matches a filter (upstream/output_log.h), given as JSON in a binary. */

@@ -7,7 +7,7 @@
 #include "api/api_state.h"
 #include "api/host.h"
 #include "base/json_text.h"
-#include "mcp/api_key.h"
+#include "identity/api_key.h"
 #include "replica/credentials.h"
 
 enum { MESSAGE_MAX = 512, LIFETIME_MAX_S = 20 * 366 * 86400 };

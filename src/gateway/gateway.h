@@ -80,8 +80,8 @@ struct audit_config {
  * ST_INVALID or ST_IO with a message in the cap bytes at error. */
 CHECKED enum status gateway_configure_audit(struct gateway *gw, const struct audit_config *config,
                                             char *error, size_t cap);
-/* Append this node's recent audit lines that match filter (mcp/recent_calls.h) to b. May be called
- * from any thread. */
+/* Append this node's recent audit lines that match filter (audit/recent_calls.h) to b. May be
+ * called from any thread. */
 void gateway_find_recent_calls(struct gateway *gw, const json_t *filter, struct buf *b);
 /* Return the number of records that were not written to the audit log. May be called from any
  * thread. */

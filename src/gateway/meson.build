@@ -2,6 +2,7 @@
 gateway_src = files(
   'access/access.c',
   'access/query.c',
+  'access/rules.c',
   'audit/audit.c',
   'audit/log.c',
   'audit/write_ahead.c',

@@ -22,7 +22,7 @@ struct call_context {
 	const char *principal; /* the authenticated caller */
 	const char *endpoint;  /* NAME of /mcp/NAME, or NULL for /mcp */
 	/* These may differ when a client or proxy retries, and are not part of the digest. */
-	json_t *identity;        /* see mcp/user.h; NULL unless the caller is a known user */
+	json_t *identity;        /* see identity/user.h; NULL unless the caller is a known user */
 	const char *address;     /* IP address of the client */
 	const char *request_id;  /* assigned by the entry node */
 	const char *traceparent; /* W3C Trace Context, 3.2 */

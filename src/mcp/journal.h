@@ -74,8 +74,8 @@ struct journal_event {
 	 * claims accepted so far, used to reject stale claims. */
 	uint32_t number;
 	struct bytes_view id; /* BEGIN: JSON-encoded request ID */
-	/* BEGIN: the request if retryable, otherwise its record (mcp/call_record.h). INPUT_REQUEST:
-	 * a JSON-RPC request. INPUT_RESPONSE, END: a JSON-RPC response. */
+	/* BEGIN: the request if retryable, otherwise its record (audit/call_record.h).
+	 * INPUT_REQUEST: a JSON-RPC request. INPUT_RESPONSE, END: a JSON-RPC response. */
 	struct bytes_view payload;
 };
 

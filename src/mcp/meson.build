@@ -1,12 +1,8 @@
 # JSON-RPC, MCP messages, JSON Schema, the catalog and call journals.
-mcp_src = files('api_key.c',
-  'catalog.c', 'catalog_view.c', 'context.c', 'definition.c', 'forwarded.c',
+mcp_src = files('catalog.c', 'catalog_view.c', 'context.c', 'definition.c', 'forwarded.c',
   'headers.c', 'journal.c', 'jsonrpc.c', 'outline.c', 'params.c', 'payload.c', 'protocol.c',
   'resume_token.c', 'schema.c', 'schema_portable.c', 'schema_rules.c', 'server_url.c', 'skill.c',
-  'sse.c', 'sse_parser.c', 'trace.c', 'uri_template.c', 'user.c')
-mcp_src += files('call_record.c', 'recent_calls.c', 'redact.c')
-mcp_src += files('limit_error.c')
-mcp_src += files('access_rules.c', 'patterns.c')
+  'sse.c', 'sse_parser.c', 'trace.c', 'uri_template.c')
 mcp_deps = [base_dep, pcre2_dep, m_dep, crypto_dep, yaml_dep]
 mcp_lib = static_library('erlmcp_mcp', mcp_src, dependencies: mcp_deps, kwargs: module_args)
 mcp_dep = declare_dependency(link_with: mcp_lib, dependencies: mcp_deps,

@@ -2,8 +2,8 @@
 
 #include <string.h>
 
+#include "identity/user.h"
 #include "mcp/server_url.h"
-#include "mcp/user.h"
 
 static const char sse_path[] = "/sse";
 

@@ -7,7 +7,7 @@
 #include <openssl/evp.h>
 
 #include "base/buf.h"
-#include "mcp/user.h"
+#include "identity/user.h"
 
 #define NUMERIC_DATE_MAX 253402300799.0 /* the end of the year 9999, in seconds */
 

@@ -14,7 +14,7 @@ enum {
 /* What a valid access token says about its bearer. */
 struct oauth_token {
 	char principal[OAUTH_PRINCIPAL_SIZE]; /* derived from the issuer and the subject */
-	json_t *identity;                     /* see mcp/user.h; owned */
+	json_t *identity;                     /* see identity/user.h; owned */
 	json_t *audiences;                    /* array of strings; owned */
 	/* Unix times between which the token is accepted, including the allowed clock skew. */
 	int64_t not_before_ms;

@@ -7,7 +7,7 @@
 #include <openssl/sha.h>
 
 #include "base/queue.h"
-#include "mcp/user.h"
+#include "identity/user.h"
 
 enum {
 	BUCKETS = 1024,

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "audit/call_record.h"
 #include "base/json_text.h"
-#include "mcp/call_record.h"
 #include "mcp/jsonrpc.h"
 #include "provider/provider.h"
 

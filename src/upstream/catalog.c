@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/patterns.h"
 #include "mcp/definition.h"
-#include "mcp/patterns.h"
 #include "upstream/internal.h"
 
 enum {

@@ -10,8 +10,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/patterns.h"
 #include "base/spelling.h"
-#include "mcp/patterns.h"
 #include "upstream/catalog.h"
 #include "upstream/internal.h"
 

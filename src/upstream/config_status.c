@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mcp/redact.h"
+#include "audit/redact.h"
 #include "upstream/credentials.h"
 #include "upstream/internal.h"
 

@@ -26,7 +26,7 @@
 
 #include "base/queue.h"
 #include "mcp/client/http.h"
-#include "mcp/limit_error.h"
+#include "provider/limit_error.h"
 #include "upstream/call_window.h"
 #include "upstream/process_pool.h"
 #include "upstream/remote_session.h"

@@ -7,9 +7,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "audit/redact.h"
 #include "mcp/payload.h"
 #include "mcp/protocol.h"
-#include "mcp/redact.h"
 #include "upstream/internal.h"
 #include "upstream/transport.h"
 

@@ -21,7 +21,7 @@ CHECKED bool secrets_add(struct upstream *up, const char *name, const char *valu
                          bool substituted);
 
 /* Replace each secret of upstream, a struct upstream, in the NUL-terminated text with "[redacted]".
- * The result is cut off at cap bytes, including the NUL. This is a redact_cb (mcp/redact.h).
+ * The result is cut off at cap bytes, including the NUL. This is a redact_cb (audit/redact.h).
  *
  * Only complete secrets are replaced: if the beginning of one were too, a client that can make the
  * upstream echo text could guess it byte by byte. Text must therefore be redacted before it is

@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "identity/user.h"
 #include "mcp/client/client.h"
-#include "mcp/user.h"
 #include "os/file_watch.h"
 #include "os/subprocess_watchdog.h"
 #include "provider/result.h"

@@ -3,11 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "audit/call_record.h"
+#include "audit/redact.h"
 #include "base/address_range.h"
 #include "base/calendar.h"
 #include "base/json_scan.h"
-#include "mcp/call_record.h"
-#include "mcp/redact.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,7 +6,7 @@
 
 #include <cjose/cjose.h>
 
-#include "mcp/user.h"
+#include "identity/user.h"
 #include "oauth/key_refresh.h"
 #include "oauth/resource.h"
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mcp/access_rules.h"
+#include "gateway/access/rules.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

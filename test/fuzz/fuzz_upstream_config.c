@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "mcp/user.h"
+#include "identity/user.h"
 #include "upstream/confinement.h"
 #include "upstream/internal.h"
 #include "upstream/user_values.h"

@@ -1,7 +1,7 @@
 # One target per decoder of untrusted input: fuzz_NAME.c defines LLVMFuzzerTestOneInput().
 # libFuzzer drives it in the fuzz build. In other builds, replay.c runs its corpus as a test.
 fuzz_names = {
-  'audit': mcp_dep,
+  'audit': audit_dep,
   'bridge': bridge_dep,
   'client': channel_dep,
   'cluster': cluster_dep,
@@ -14,7 +14,7 @@ fuzz_names = {
   'http': http_dep,
   'json': mcp_dep,
   'link': dist_dep,
-  'mcp': mcp_dep,
+  'mcp': [identity_dep, provider_dep],
   'mcp_client': upstream_dep,
   'mcp_http': upstream_dep,
   'oauth': oauth_dep,
@@ -22,7 +22,7 @@ fuzz_names = {
   'services': dist_dep,
   'raft_wire': consensus_dep,
   'report': replica_dep,
-  'rules': mcp_dep,
+  'rules': gateway_dep,
   'sandbox': sandbox_dep,
   'session': store_dep,
   'state': store_dep,

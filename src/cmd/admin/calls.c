@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "audit/call_record.h"
+#include "audit/recent_calls.h"
 #include "base/calendar.h"
 #include "base/json_text.h"
 #include "base/printable.h"
@@ -10,8 +12,6 @@
 #include "cli/format.h"
 #include "cli/remote.h"
 #include "cmd/admin/node_lines.h"
-#include "mcp/call_record.h"
-#include "mcp/recent_calls.h"
 
 enum { LIMIT_DEFAULT = 50, COLUMNS = 9 };
 

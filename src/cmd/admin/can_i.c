@@ -7,8 +7,8 @@
 
 #include "cli/cli.h"
 #include "cli/format.h"
+#include "identity/user.h"
 #include "mcp/catalog.h"
-#include "mcp/user.h"
 
 enum { REQUEST_TIMEOUT_MS = 15000 };
 

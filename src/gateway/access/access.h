@@ -1,12 +1,12 @@
-/* Authorization: the access rules that this node enforces (mcp/access_rules.h), their reloading and
- * their comparison with other nodes. See doc/guides/access-control.md. HTTP thread only. */
+/* Authorization: the access rules that this node enforces (gateway/access/rules.h), their reloading
+ * and their comparison with other nodes. See doc/guides/access-control.md. HTTP thread only. */
 #ifndef GATEWAY_ACCESS_ACCESS_H
 #define GATEWAY_ACCESS_ACCESS_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "mcp/access_rules.h"
+#include "gateway/access/rules.h"
 
 struct access;
 struct buf;

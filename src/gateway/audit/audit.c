@@ -5,7 +5,7 @@
 
 #include "gateway/core/state.h"
 #include "gateway/telemetry/telemetry.h"
-#include "mcp/user.h"
+#include "identity/user.h"
 #include "upstream/catalog.h"
 
 /* A requested URI may hold a secret, so only what the provider lists is recorded. */

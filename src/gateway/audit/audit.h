@@ -12,7 +12,7 @@
 
 #include <jansson.h>
 
-#include "mcp/call_record.h"
+#include "audit/call_record.h"
 
 struct address_ranges;
 struct audit_entry;

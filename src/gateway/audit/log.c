@@ -9,11 +9,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "audit/redact.h"
 #include "gateway/audit/audit.h"
 #include "gateway/core/state.h"
 #include "gateway/gateway.h"
 #include "mcp/payload.h"
-#include "mcp/redact.h"
 #include "os/line_writer.h"
 #include "os/loop_thread.h"
 #include "upstream/secrets.h"

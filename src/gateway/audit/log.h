@@ -8,9 +8,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "audit/call_record.h"
+#include "audit/recent_calls.h"
 #include "gateway/gateway.h"
-#include "mcp/call_record.h"
-#include "mcp/recent_calls.h"
 
 struct gateway;
 struct line_writer;

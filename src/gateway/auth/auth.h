@@ -74,7 +74,7 @@ struct authentication {
 
 	/* Set by auth_check(). */
 	char principal[MCP_PRINCIPAL_MAX]; /* owns the sessions that the request creates */
-	json_t *identity;   /* see mcp/user.h; owned; NULL unless the credential is a user's */
+	json_t *identity;   /* see identity/user.h; owned; NULL unless the credential is a user's */
 	const char *reason; /* static explanation of a denial, or NULL */
 	char resource[OAUTH_PATH_SIZE]; /* from oauth_resource_of_path(), if OAuth is enabled */
 };

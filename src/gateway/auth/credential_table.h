@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "mcp/api_key.h"
+#include "identity/api_key.h"
 
 struct credential_table;
 struct ipc_session;

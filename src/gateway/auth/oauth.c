@@ -15,7 +15,7 @@
 #include "gateway/core/state.h"
 #include "gateway/gateway.h"
 #include "gateway/transport/response.h"
-#include "mcp/user.h"
+#include "identity/user.h"
 #include "oauth/key_refresh.h"
 #include "oauth/token_cache.h"
 #include "os/async_writer.h"

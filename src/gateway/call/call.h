@@ -21,10 +21,10 @@
 
 #include <jansson.h>
 
+#include "audit/call_record.h"
 #include "frontend/frontend.h"
 #include "gateway/limits/retained.h"
 #include "gateway/placement/placement.h"
-#include "mcp/call_record.h"
 #include "mcp/forwarded.h"
 #include "mcp/journal.h"
 #include "os/timer_queue.h"

@@ -9,7 +9,7 @@
 
 #include <jansson.h>
 
-#include "mcp/access_rules.h"
+#include "gateway/access/rules.h"
 #include "mcp/protocol.h"
 #include "store/store.h"
 

@@ -7,7 +7,7 @@
 
 #include <jansson.h>
 
-#include "mcp/limit_error.h"
+#include "provider/limit_error.h"
 
 struct gateway;
 struct quota_account;

@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-#include "mcp/limit_error.h"
+#include "provider/limit_error.h"
 #include "store/store.h"
 
 struct gateway;

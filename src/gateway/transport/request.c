@@ -26,7 +26,7 @@
 #include "gateway/transport/legacy_sse.h"
 #include "gateway/transport/modern.h"
 #include "gateway/transport/response.h"
-#include "mcp/user.h"
+#include "identity/user.h"
 #include "upstream/catalog.h"
 #include "upstream/forward_headers.h"
 #include "upstream/internal.h"

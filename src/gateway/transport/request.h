@@ -132,7 +132,7 @@ struct mcp_request {
 	struct authentication auth;
 	enum auth_lapse lapse; /* of the credential, while the body was arriving */
 	char principal[MCP_PRINCIPAL_MAX];
-	json_t *identity; /* see mcp/user.h; owned; NULL unless the caller is a known user */
+	json_t *identity; /* see identity/user.h; owned; NULL unless the caller is a known user */
 	char address[ADDRESS_TEXT_MAX]; /* of the client, as far as trusted proxies report it */
 	const char *endpoint;           /* NAME of /mcp/NAME, or NULL; borrowed from the upstream */
 	char id[REQUEST_ID_SIZE];

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "audit/call_record.h"
 #include "frontend/internal.h"
 #include "gateway/auth/auth.h"
 #include "gateway/call/calls.h"
@@ -15,7 +16,6 @@
 #include "gateway/transport/modern.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/sink.h"
-#include "mcp/call_record.h"
 
 static const char json_content_type[] = "application/json";
 

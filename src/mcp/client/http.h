@@ -16,10 +16,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "audit/redact.h"
 #include "base/cursor.h"
 #include "base/status.h"
 #include "mcp/client/message.h"
-#include "mcp/redact.h"
 
 struct mcp_http;
 

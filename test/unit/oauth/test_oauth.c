@@ -11,7 +11,7 @@
 #include <cmocka.h>
 #include <openssl/err.h>
 
-#include "mcp/user.h"
+#include "identity/user.h"
 #include "oauth/key_refresh.h"
 #include "oauth/resource.h"
 #include "oauth/token_cache.h"

@@ -7,7 +7,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "mcp/patterns.h"
+#include "base/patterns.h"
 #include "upstream/catalog.h"
 #include "upstream/credentials.h"
 #include "upstream/internal.h"

@@ -1,4 +1,4 @@
-#include "mcp/access_rules.h"
+#include "gateway/access/rules.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -7,9 +7,9 @@
 
 #include <openssl/evp.h>
 
+#include "base/patterns.h"
 #include "base/spelling.h"
-#include "mcp/patterns.h"
-#include "mcp/user.h"
+#include "identity/user.h"
 
 enum rule_key {
 	KEY_NAME,

@@ -1,4 +1,4 @@
-#include "mcp/api_key.h"
+#include "identity/api_key.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,12 +3,12 @@
  * A key has the form erlmcp_ID_SECRET, in lowercase hexadecimal. The prefix lets secret scanners
  * recognize it, and the ID is public. The secret has 256 random bits, so a plain SHA-256 hash of
  * the key cannot be reversed by guessing. A record is a JSON object with the members of an identity
- * (mcp/user.h), "created_ms", and that hash as "sha256". */
-#ifndef MCP_API_KEY_H
-#define MCP_API_KEY_H
+ * (identity/user.h), "created_ms", and that hash as "sha256". */
+#ifndef IDENTITY_API_KEY_H
+#define IDENTITY_API_KEY_H
 
 #include "base/buf.h"
-#include "mcp/user.h"
+#include "identity/user.h"
 
 #define API_KEY_PREFIX "erlmcp_"
 

@@ -1,4 +1,4 @@
-#include "mcp/user.h"
+#include "identity/user.h"
 
 #include <string.h>
 

@@ -1,12 +1,12 @@
-#include "mcp/redact.h"
+#include "audit/redact.h"
 
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "audit/call_record.h"
 #include "base/json_scan.h"
-#include "mcp/call_record.h"
 
 enum {
 	/* Bytes of a string that are searched. This is far more than is kept, so that a secret that

@@ -1,6 +1,6 @@
 /* The latest audit lines of a node, kept in memory for `erlmcp-admin calls`. No I/O or locking. */
-#ifndef MCP_RECENT_CALLS_H
-#define MCP_RECENT_CALLS_H
+#ifndef AUDIT_RECENT_CALLS_H
+#define AUDIT_RECENT_CALLS_H
 
 #include <jansson.h>
 

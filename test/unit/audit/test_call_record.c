@@ -2,11 +2,11 @@
 
 #include <string.h>
 
+#include "audit/call_record.h"
+#include "audit/recent_calls.h"
+#include "audit/redact.h"
 #include "base/address_range.h"
 #include "base/calendar.h"
-#include "mcp/call_record.h"
-#include "mcp/recent_calls.h"
-#include "mcp/redact.h"
 
 static void assert_redacted(const char *text, const char *expected)
 {

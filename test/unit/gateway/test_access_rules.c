@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "mcp/access_rules.h"
+#include "gateway/access/rules.h"
 
 /* Parse JSON that is written with apostrophes for quotation marks. */
 static json_t *load(const char *format, const char *text)

@@ -1,8 +1,8 @@
 /* Redaction of a call's arguments for the audit log, and of text that is quoted in part. No I/O.
  *
  * Recognizing secrets by their name or form is a heuristic, which prefers to redact too much. */
-#ifndef MCP_REDACT_H
-#define MCP_REDACT_H
+#ifndef AUDIT_REDACT_H
+#define AUDIT_REDACT_H
 
 #include <stdbool.h>
 #include <stddef.h>

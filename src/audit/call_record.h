@@ -1,7 +1,7 @@
 /* The record of one finished call or denied request, from which the audit log, the call metrics and
  * the traces are derived. Its JSON form is specified in doc/operations/audit-log.md. No I/O. */
-#ifndef MCP_CALL_RECORD_H
-#define MCP_CALL_RECORD_H
+#ifndef AUDIT_CALL_RECORD_H
+#define AUDIT_CALL_RECORD_H
 
 #include <stdbool.h>
 #include <stdint.h>

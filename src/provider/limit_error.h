@@ -1,7 +1,7 @@
 /* The JSON-RPC error for a request that exceeds one of its principal's limits
  * (doc/guides/limits.md). Its data is {"limit": NAME, "retryAfterMs": DELAY}. */
-#ifndef MCP_LIMIT_ERROR_H
-#define MCP_LIMIT_ERROR_H
+#ifndef PROVIDER_LIMIT_ERROR_H
+#define PROVIDER_LIMIT_ERROR_H
 
 #include <stdint.h>
 

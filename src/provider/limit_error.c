@@ -1,10 +1,10 @@
-#include "mcp/limit_error.h"
+#include "provider/limit_error.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "mcp/call_record.h"
+#include "audit/call_record.h"
 #include "mcp/jsonrpc.h"
 
 enum { RESPONSE_MAX = 4096, DELAY_MAX_MS = 3600000 };

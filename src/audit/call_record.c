@@ -1,4 +1,4 @@
-#include "mcp/call_record.h"
+#include "audit/call_record.h"
 
 #include <stdlib.h>
 #include <string.h>

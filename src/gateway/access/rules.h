@@ -1,8 +1,8 @@
 /* Access rules: which callers may use which tools, prompts and resources, and who is an operator.
  * The file format is described in doc/guides/access-control.md. Rules only grant, so their order
  * does not affect a decision. Performs no I/O. */
-#ifndef MCP_ACCESS_RULES_H
-#define MCP_ACCESS_RULES_H
+#ifndef GATEWAY_ACCESS_RULES_H
+#define GATEWAY_ACCESS_RULES_H
 
 #include "mcp/catalog.h"
 
@@ -21,7 +21,7 @@ enum {
  * holds the shared token, according to its principal. Rules match no other such caller. */
 struct access_caller {
 	const char *principal;
-	const json_t *identity; /* see mcp/user.h; may be NULL */
+	const json_t *identity; /* see identity/user.h; may be NULL */
 };
 
 /* What a request uses. Strings are borrowed. */

@@ -3,8 +3,8 @@
  *
  * An identity is kept as an immutable JSON object, so that requests can share it by reference and
  * it can travel in a call's context (mcp/context.h). It never contains the credential itself. */
-#ifndef MCP_USER_H
-#define MCP_USER_H
+#ifndef IDENTITY_USER_H
+#define IDENTITY_USER_H
 
 #include <stdbool.h>
 #include <stdint.h>

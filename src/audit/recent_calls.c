@@ -1,10 +1,10 @@
-#include "mcp/recent_calls.h"
+#include "audit/recent_calls.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#include "audit/call_record.h"
 #include "base/calendar.h"
-#include "mcp/call_record.h"
 
 static const char *const filter_members[] = {"request_id", "user", "upstream", "tool", "outcome"};
 

@@ -1,4 +1,4 @@
-#include "mcp/patterns.h"
+#include "base/patterns.h"
 
 #include <ctype.h>
 #include <fnmatch.h>

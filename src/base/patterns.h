@@ -1,8 +1,8 @@
 /* Lists of glob patterns, as used by upstream filters and access rules. A list is a JSON array of
  * strings in the syntax of fnmatch(3), without extensions that would need backtracking. Matching a
  * given list takes time linear in the length of the name. */
-#ifndef MCP_PATTERNS_H
-#define MCP_PATTERNS_H
+#ifndef BASE_PATTERNS_H
+#define BASE_PATTERNS_H
 
 #include <stdbool.h>
 

@@ -1,0 +1,7 @@
+# Audit records and the redaction of secrets, without I/O.
+audit_src = files('call_record.c', 'recent_calls.c', 'redact.c')
+audit_deps = [base_dep, m_dep]
+audit_lib = static_library('erlmcp_audit', audit_src, dependencies: audit_deps,
+  kwargs: module_args)
+audit_dep = declare_dependency(link_with: audit_lib, dependencies: audit_deps,
+  include_directories: src_inc)
