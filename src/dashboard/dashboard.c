@@ -10,8 +10,9 @@
 #include "frontend/probes.h"
 #include "gateway/access/access.h"
 #include "gateway/auth/auth.h"
-#include "gateway/transport/denial.h"
+#include "gateway/core/state.h"
 #include "gateway/gateway.h"
+#include "gateway/transport/denial.h"
 
 enum { RESPONSE_MAX = 4 << 20 }; /* bytes; fits any status page of the node */
 
@@ -169,7 +170,7 @@ static void on_page_lapse(struct authentication *a, enum auth_lapse lapse)
 
 bool dashboard_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
 {
-	struct gateway *gateway = frontend_service_arg(f, &gateway_service);
+	struct gateway *gateway = gateway_of(f);
 	struct page_request *p = find_page_request(f, connection);
 	enum auth_result result;
 
@@ -229,7 +230,7 @@ static void serve_catalog(struct frontend *f, uint64_t connection)
 	struct buf text;
 
 	buf_init(&text, RESPONSE_MAX);
-	json_write(&text, gateway_catalog_names(frontend_service_arg(f, &gateway_service)));
+	json_write(&text, gateway_catalog_names(gateway_of(f)));
 	response.body = text.base;
 	response.len = text.len;
 	if (buf_status(&text) == ST_OK)
@@ -397,14 +398,14 @@ static void dashboard_tick(void *arg)
 	poll_status(d);
 }
 
-const struct frontend_service_ops dashboard_service = {.open = dashboard_open,
-                                                       .tick = dashboard_tick};
+const struct frontend_service_ops dashboard_service = {
+    .name = "dashboard", .open = dashboard_open, .tick = dashboard_tick};
 
 static void on_viewer_disconnected(struct frontend_client *c)
 {
 	struct viewer *v = CONTAINER_OF(c, struct viewer, client);
 
-	struct dashboard *d = frontend_service_arg(c->frontend, &dashboard_service);
+	struct dashboard *d = frontend_service_arg(c->frontend, dashboard_service.name);
 
 	d->n_viewers--;
 	queue_remove(&v->link);
@@ -420,7 +421,7 @@ void dashboard_serve_events(struct frontend *f, uint64_t connection,
                             const struct http_request *request)
 {
 	static const char retry_field[] = "retry: 1000\n\n";
-	struct dashboard *d = frontend_service_arg(f, &dashboard_service);
+	struct dashboard *d = frontend_service_arg(f, dashboard_service.name);
 	struct http_response response = {.code = 200,
 	                                 .headers = security_headers,
 	                                 .body = retry_field,

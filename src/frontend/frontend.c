@@ -445,10 +445,12 @@ uint64_t frontend_random(const struct frontend *f)
 	return f->ops.random(f->ops.arg);
 }
 
-void *frontend_service_arg(const struct frontend *f, const struct frontend_service_ops *ops)
+void *frontend_service_arg(const struct frontend *f, const char *name)
 {
 	for (size_t i = 0; i < FRONTEND_SERVICES_MAX; i++) {
-		if (f->config.services[i].ops == ops)
+		const struct frontend_service_ops *ops = f->config.services[i].ops;
+
+		if (ops != NULL && strcmp(ops->name, name) == 0)
 			return f->config.services[i].arg;
 	}
 	return NULL;

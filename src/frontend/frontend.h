@@ -54,6 +54,7 @@ struct route;
 
 /* Lifecycle callbacks of a service hosted on the HTTP thread. All run on that thread. */
 struct frontend_service_ops {
+	const char *name; /* for frontend_service_arg() */
 	/* Start the service before the listener opens. An error fails frontend_open(). */
 	enum status (*open)(void *arg, struct frontend *f, struct uv_loop_s *loop);
 	/* Do periodic work. */
@@ -356,8 +357,8 @@ void frontend_client_address(const struct frontend *f, uint64_t connection,
 
 /* Return an unpredictable 64-bit value. HTTP thread only. */
 uint64_t frontend_random(const struct frontend *f);
-/* Return the arg of the service registered with ops, or NULL if there is none. */
-void *frontend_service_arg(const struct frontend *f, const struct frontend_service_ops *ops);
+/* Return the arg of the service with this name, or NULL if there is none. */
+void *frontend_service_arg(const struct frontend *f, const char *name);
 /* Return whether every hosted service is ready for clients. */
 bool frontend_services_ready(const struct frontend *f);
 /* Update the statistics of the gateway's budgets for pending requests and upstream buffers. */

@@ -18,12 +18,13 @@
 #include "gateway/auth/oauth.h"
 #include "gateway/call/calls.h"
 #include "gateway/catalog/admin_tools.h"
+#include "gateway/catalog/changes.h"
 #include "gateway/catalog/erlang_registry.h"
-#include "gateway/catalog/resolve.h"
+#include "gateway/catalog/overrides.h"
 #include "gateway/catalog/sync.h"
 #include "gateway/catalog/upstream_config.h"
 #include "gateway/core/append.h"
-#include "gateway/core/change_queue.h"
+#include "gateway/core/config.h"
 #include "gateway/core/state.h"
 #include "gateway/limits/quota.h"
 #include "gateway/placement/instance_record.h"
@@ -89,7 +90,7 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 		return ST_NOMEM;
 	}
 	gw->audit = audit_log_new(gw);
-	if (gw->audit == NULL) {
+	if (gw->audit == NULL || catalog_changes_new(gw, &subscriptions_observer) != ST_OK) {
 		gateway_free(gw);
 		return ST_NOMEM;
 	}
@@ -106,7 +107,7 @@ void gateway_free(struct gateway *gw)
 	free(gw->admin_tools);
 	credential_table_free(gw->auth.table);
 	erlang_registry_free(gw);
-	change_queue_clear(&gw->pending_changes);
+	catalog_changes_free(gw->changes);
 	placement_policy_free(gw->policy);
 	quota_table_free(gw->quotas);
 	audit_log_free(gw->audit);
@@ -124,22 +125,12 @@ static void on_upstream_log(void *arg, enum upstream_log_level level, const char
 	frontend_log(gw->frontend, (char)('0' + level), line);
 }
 
-void gateway_log_warning(const struct gateway *gw, const struct provider *upstream,
-                         const char *problem, const char *cause)
-{
-	char text[UPSTREAM_REASON_MAX];
-
-	(void)snprintf(text, sizeof text, "MCP server %.64s: %s: %s", upstream_name(upstream),
-	               problem, cause);
-	frontend_log(gw->frontend, (char)('0' + UPSTREAM_LOG_WARNING), text);
-}
-
 /* Notify only local clients: each node applies a change of the catalog itself. */
 static void on_upstream_list_changed(void *arg, const struct provider *p, const char *list)
 {
 	json_t *change = json_pack("{s:s, s:s}", "list", list, "upstream", upstream_name(p));
 
-	subscriptions_notify_local(arg, change);
+	catalog_change_notify_local(arg, change);
 	json_decref(change);
 }
 
@@ -147,7 +138,7 @@ static void on_upstream_list_changed(void *arg, const struct provider *p, const 
 static void on_upstream_notification(void *arg, const struct provider *p,
                                      const struct affinity_key *owner, json_t *change)
 {
-	subscriptions_publish(arg, p, owner, change);
+	catalog_change_publish(arg, p, owner, change);
 }
 
 static void on_upstream_sync(void *arg, struct provider *p, bool is_local)
@@ -217,13 +208,6 @@ static int64_t gateway_now_us(void *arg)
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
-
-bool gateway_catalog_ready(const void *arg)
-{
-	const struct gateway *gw = arg;
-
-	return gw->config.upstreams == NULL || upstream_set_catalog_ready(gw->config.upstreams);
-}
 
 static bool is_loading_catalog(const struct gateway *gw)
 {
@@ -322,8 +306,10 @@ static void gateway_tick(void *arg)
 	gateway_call_tick(gw);
 	audit_log_tick(gw->audit);
 	placement_tick(gw);
+	catalog_changes_tick(gw);
 	subscriptions_tick(gw);
-	access_tick(gw);
+	if (access_tick(gw))
+		catalog_change_notify_all_lists(gw);
 	access_query_tick(gw);
 	erlang_registry_tick(gw);
 	oauth_server_tick(gw->config.oauth);
@@ -415,7 +401,8 @@ static void gateway_close(void *arg)
 	timer_queue_close(gw->upgrade_timers);
 }
 
-const struct frontend_service_ops gateway_service = {.open = gateway_open,
+const struct frontend_service_ops gateway_service = {.name = GATEWAY_SERVICE,
+                                                     .open = gateway_open,
                                                      .tick = gateway_tick,
                                                      .is_ready = gateway_catalog_ready,
                                                      .on_peer_message = gateway_on_peer_message,

@@ -15,50 +15,13 @@
 
 #include "base/address_range.h"
 #include "frontend/frontend.h"
-#include "gateway/limits/quota.h"
+#include "gateway/core/config.h"
 
 struct buf;
-struct catalog;
-struct exec_provider;
 struct frontend;
 struct gateway;
 struct http_head;
 struct http_request;
-struct oauth_server;
-struct provider;
-struct trace_config;
-struct upstream_set;
-
-/* Gateway configuration. All pointers are borrowed and must outlive the gateway. */
-struct gateway_config {
-	struct catalog *catalog;
-	struct exec_provider *commands; /* tools backed by commands, or NULL */
-	struct upstream_set *upstreams; /* upstream MCP servers, or NULL */
-	const char *rules_file;         /* path of the access rules; NULL or "" for none */
-	struct oauth_server *oauth;     /* verifies OAuth access tokens, or NULL */
-	bool admin_tools;               /* expose this node's status as MCP tools */
-	bool allow_anonymous;           /* accept remote clients even if no token is configured */
-	bool prefer_sessions; /* decline server/discover, so that clients negotiate a session */
-	bool api_keys;        /* accept API keys, and require a credential */
-	bool log_requests;    /* send a line to the node's log when a request ends */
-	const char *token;    /* bearer token that clients must send; "" for none */
-	const char *allowed_hosts;  /* comma-separated host names besides localhost */
-	const char *secret;         /* secret shared by all nodes (the Erlang cookie) */
-	bool secret_is_guessable;   /* combine it with a random one; see digest_key.h */
-	const char *node;           /* this node's name; NULL disables Erlang providers */
-	uint16_t epmd_port;         /* EPMD port used to look up Erlang nodes */
-	int64_t partition_grace_ms; /* how long a mutating call waits for an unreachable owner */
-	size_t replay_bytes_max;    /* largest response of a mutating call that is journaled */
-	/* With telemetry, call metrics are sent to the node, and spans exported if tracing is set.
-	 */
-	bool telemetry;
-	const struct trace_config *tracing;
-	/* Memory budgets in bytes; 0 for no limit. */
-	size_t request_bytes_max;
-	size_t upstream_buffer_bytes_max;
-	struct quota_config quotas; /* per-principal limits */
-	uint64_t session_ttl_ms;    /* session idle timeout; 0 disables expiry */
-};
 
 /* Create a gateway from a shallow copy of config. It starts serving when a frontend hosts it
  * through gateway_service. Returns ST_OK or ST_NOMEM. Free *ret with gateway_free(). */
@@ -103,11 +66,6 @@ bool gateway_admit(struct frontend *f, uint64_t connection, const struct http_he
 void gateway_handle_request(struct frontend *f, uint64_t connection,
                             const struct http_request *req);
 
-enum { MCP_BODY_MAX = 16 << 20 }; /* maximum request body size in bytes */
-/* Path of the HTTP+SSE transport of MCP 2024-11-05. */
-#define LEGACY_SSE_PATH "/sse"
-/* Path that is followed by the name of an upstream, to use that upstream alone. */
-#define MCP_UPSTREAM_PATH "/mcp/"
 /* The struct route entries of the MCP endpoints, for inclusion in a route table. */
 #define MCP_ROUTES                                                                             \
 	{"/mcp",                                                                               \
@@ -135,13 +93,5 @@ enum { MCP_BODY_MAX = 16 << 20 }; /* maximum request body size in bytes */
 		    {.body_max = MCP_BODY_MAX, .long_running = true, .transient = true},       \
 		    gateway_handle_request, gateway_admit                                      \
 	}
-
-/* Log a warning about an upstream. */
-void gateway_log_warning(const struct gateway *gw, const struct provider *upstream,
-                         const char *problem, const char *cause);
-
-/* Return true once the tool, prompt and resource lists of every upstream are either known or have
- * been looked up in the cluster, or if there are no upstreams. arg is the struct gateway. */
-bool gateway_catalog_ready(const void *arg);
 
 #endif

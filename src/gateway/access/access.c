@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/access/rules.h"
 #include "gateway/core/config_drift.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"
-#include "gateway/transport/subscriptions.h"
 #include "os/file_watch.h"
 #include "provider/jsonc.h"
 #include "upstream/catalog.h"
@@ -86,7 +86,6 @@ static void report_changes(struct gateway *gw)
 		(void)snprintf(text, sizeof text, "Loaded the access rules from %.1024s",
 		               gw->config.rules_file);
 		frontend_log(gw->frontend, (char)('0' + UPSTREAM_LOG_NOTICE), text);
-		subscriptions_notify_all_lists(gw);
 	}
 	a->error_changed = a->rules_changed = false;
 }
@@ -151,14 +150,10 @@ static void update_difference_alarm(struct gateway *gw, int64_t now_us)
 	frontend_set_alarm(gw->frontend, ALARM_RULES_DIFFER, differs ? detail : NULL);
 }
 
-void access_tick(struct gateway *gw)
+static void poll_rules_file(struct gateway *gw, int64_t now_us)
 {
-	const int64_t now_us = frontend_now_us(gw->frontend);
 	struct access *a = gw->access;
 
-	report_changes(gw);
-	update_difference_alarm(gw, now_us);
-	config_drift_announce(&a->drift, gw->frontend);
 	if (a->watch == NULL || now_us - a->polled_us < POLL_INTERVAL_US)
 		return;
 	a->polled_us = now_us;
@@ -169,6 +164,18 @@ void access_tick(struct gateway *gw)
 	a->retried_us = now_us;
 	if (a->error[0] != '\0') /* the watch does not notice a change of permissions */
 		load_rules(gw->access, gw->config.rules_file);
+}
+
+bool access_tick(struct gateway *gw)
+{
+	const int64_t now_us = frontend_now_us(gw->frontend);
+	const bool changed = gw->access->rules_changed;
+
+	report_changes(gw);
+	update_difference_alarm(gw, now_us);
+	config_drift_announce(&gw->access->drift, gw->frontend);
+	poll_rules_file(gw, now_us);
+	return changed;
 }
 
 /* --- Decisions ------------------------------------------------------------------------------- */

@@ -29,8 +29,8 @@ void access_close(struct gateway *gw);
 void access_free(struct access *access);
 
 /* Reload the rules if their file has changed, exchange digests with the other nodes and update the
- * alarms. Called on every gateway tick. */
-void access_tick(struct gateway *gw);
+ * alarms. Called on every gateway tick. Returns true once after the rules have changed. */
+bool access_tick(struct gateway *gw);
 /* Handle an ACCESS_DIGEST_MESSAGE from a node process. A malformed one is ignored. */
 void access_on_peer_digest(struct gateway *gw, uint64_t from, struct bytes_view message);
 

@@ -19,6 +19,7 @@
 #include <jansson.h>
 
 #include "frontend/frontend.h"
+#include "gateway/core/session.h"
 #include "oauth/resource.h"
 
 struct authentication;
@@ -26,9 +27,6 @@ struct credential_table;
 struct gateway;
 struct http_head;
 struct ipc_session;
-
-/* Buffer size for the name of a principal (an authenticated caller), including the NUL. */
-enum { MCP_PRINCIPAL_MAX = 64 };
 
 /* Result of the access check for a protected HTTP endpoint. The values after AUTH_PENDING are
  * denials. */

@@ -15,7 +15,7 @@ enum { SECRET_WORDS = 4 }; /* 256 bits */
 
 static void finish(struct gateway *gw, enum status st)
 {
-	struct digest_key *key = &gw->digest_key;
+	struct digest_key *key = &gw->digest_key_loader;
 	struct queue *pos;
 	struct queue *next;
 
@@ -30,14 +30,15 @@ static void read_table(struct gateway *gw)
 {
 	const struct session_id nonexistent = {{0}};
 
-	frontend_read_session(gw->frontend, &gw->digest_key.read, &nonexistent, MCP_KEY_PREFIX, 0);
+	frontend_read_session(gw->frontend, &gw->digest_key_loader.read, &nonexistent,
+	                      MCP_KEY_PREFIX, 0);
 }
 
 /* Another node's secret may have won, so the outcome is read back in any case. */
 static void on_secret_written(struct state_write *write, enum status st,
                               const struct store_reply *reply)
 {
-	struct gateway *gw = CONTAINER_OF(write, struct gateway, digest_key.write);
+	struct gateway *gw = CONTAINER_OF(write, struct gateway, digest_key_loader.write);
 
 	(void)reply;
 	if (st == ST_OK || st == ST_UNKNOWN)
@@ -49,7 +50,7 @@ static void on_secret_written(struct state_write *write, enum status st,
 static void on_table_created(struct state_write *write, enum status st,
                              const struct store_reply *reply)
 {
-	struct gateway *gw = CONTAINER_OF(write, struct gateway, digest_key.write);
+	struct gateway *gw = CONTAINER_OF(write, struct gateway, digest_key_loader.write);
 	const struct command_key if_absent = {.bytes = (const uint8_t *)CREDENTIALS_SECRET,
 	                                      .len = sizeof CREDENTIALS_SECRET - 1,
 	                                      .conditional = true};
@@ -72,13 +73,13 @@ static void on_table_read(struct replica_request *read, const struct ipc_reply *
 	static const struct session_attrs attrs = {
 	    .principal = (const uint8_t *)CREDENTIALS_PRINCIPAL,
 	    .principal_len = sizeof CREDENTIALS_PRINCIPAL - 1};
-	struct gateway *gw = CONTAINER_OF(read, struct gateway, digest_key.read);
-	struct digest_key *key = &gw->digest_key;
+	struct gateway *gw = CONTAINER_OF(read, struct gateway, digest_key_loader.read);
+	struct digest_key *key = &gw->digest_key_loader;
 
 	if (reply->outcome == IPC_REJECTED) {
 		finish(gw, reply->st);
-	} else if (key->known || key->created) {
-		finish(gw, key->known ? ST_OK : ST_NO_SPACE);
+	} else if (gw->digest_key_known || key->created) {
+		finish(gw, gw->digest_key_known ? ST_OK : ST_NO_SPACE);
 	} else {
 		key->created = true;
 		key->write =
@@ -89,12 +90,12 @@ static void on_table_read(struct replica_request *read, const struct ipc_reply *
 
 void digest_key_init(struct gateway *gw)
 {
-	struct digest_key *key = &gw->digest_key;
+	struct digest_key *key = &gw->digest_key_loader;
 
 	queue_init(&key->waiting);
 	key->read.on_reply = on_table_read;
-	memcpy(key->bytes, gw->name_key, sizeof key->bytes);
-	key->known = !gw->config.secret_is_guessable;
+	memcpy(gw->digest_key, gw->name_key, sizeof gw->digest_key);
+	gw->digest_key_known = !gw->config.secret_is_guessable;
 }
 
 void digest_key_update(struct gateway *gw)
@@ -103,17 +104,17 @@ void digest_key_update(struct gateway *gw)
 	    credential_table_find(gw->auth.table, "", CREDENTIALS_SECRET);
 
 	if (gw->config.secret_is_guessable)
-		gw->digest_key.known =
+		gw->digest_key_known =
 		    secret != NULL &&
 		    HMAC(EVP_sha256(), gw->name_key, sizeof gw->name_key, secret->value.at,
-		         secret->value.len, gw->digest_key.bytes, NULL) != NULL;
+		         secret->value.len, gw->digest_key, NULL) != NULL;
 }
 
 void digest_key_load(struct gateway *gw)
 {
-	struct digest_key *key = &gw->digest_key;
+	struct digest_key *key = &gw->digest_key_loader;
 
-	if (!key->known && !key->loading) {
+	if (!gw->digest_key_known && !key->loading) {
 		key->loading = true;
 		read_table(gw);
 	}
@@ -122,9 +123,9 @@ void digest_key_load(struct gateway *gw)
 bool digest_key_require(struct authentication *a)
 {
 	struct gateway *gw = a->gateway;
-	struct digest_key *key = &gw->digest_key;
+	struct digest_key *key = &gw->digest_key_loader;
 
-	if (key->known)
+	if (gw->digest_key_known)
 		return true;
 	if (a->read_error != ST_OK) {
 		gateway_send_unavailable(gw, a->connection, NULL, a->read_error);

@@ -11,15 +11,12 @@
 #include <stdint.h>
 
 #include "frontend/frontend.h"
-#include "mcp/resume_token.h"
 
 struct authentication;
 struct gateway;
 
 /* The key, and the state of the attempt to obtain it. */
 struct digest_key {
-	uint8_t bytes[RESUME_TOKEN_KEY_BYTES]; /* the same on all nodes, once known */
-	bool known;
 	bool loading;         /* read or write is in progress */
 	bool created;         /* this attempt has tried to store a secret */
 	struct queue waiting; /* struct authentication */

@@ -13,7 +13,6 @@
 #include "frontend/internal.h"
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
-#include "gateway/gateway.h"
 #include "gateway/transport/response.h"
 #include "identity/user.h"
 #include "oauth/key_refresh.h"
@@ -426,7 +425,7 @@ void oauth_serve_metadata(struct frontend *f, uint64_t connection, const struct 
 	    {"Access-Control-Allow-Headers", "*"},
 	    {NULL, NULL},
 	};
-	const struct gateway *gw = frontend_service_arg(f, &gateway_service);
+	const struct gateway *gw = gateway_of(f);
 	const struct oauth_server *s = gw == NULL ? NULL : gw->config.oauth;
 	const struct bytes_view path = {(const uint8_t *)req->head.path.at, req->head.path.len};
 	struct http_response response = {.code = 204, .headers = fields};

@@ -12,10 +12,12 @@
 #include "gateway/audit/audit.h"
 #include "gateway/call/calls.h"
 #include "gateway/call/tasks.h"
+#include "gateway/catalog/changes.h"
+#include "gateway/core/digest.h"
+#include "gateway/core/retained.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/limits/quota.h"
-#include "gateway/limits/retained.h"
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
 #include "gateway/telemetry/telemetry.h"
@@ -23,7 +25,6 @@
 #include "gateway/transport/modern.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
-#include "gateway/transport/subscriptions.h"
 
 /* Per call and node. The instance stays if another call restarts it before it has been moved, so a
  * call can see several failed starts. From the second one on, the backoff delay prevents that. */
@@ -559,7 +560,7 @@ static void on_promote_to_task(struct call *c)
 
 static void on_changed(struct call *c, const char *list, const char *uri)
 {
-	subscriptions_broadcast(gateway_call_of(c)->gateway, list, uri);
+	catalog_change_broadcast(gateway_call_of(c)->gateway, list, uri);
 }
 
 /* --- Completion ------------------------------------------------------------------------------ */
@@ -717,29 +718,6 @@ void gateway_call_set_entry(struct gateway_call *gc, const struct catalog_entry 
 	catalog_entry_unref(old);
 }
 
-uint64_t gateway_principal_digest(const struct gateway *gw, const char *principal)
-{
-	json_t *value = json_pack("{s:s}", "principal", principal);
-	const uint64_t digest = gateway_name_digest(gw, value);
-
-	json_decref(value);
-	return digest;
-}
-
-struct affinity_key gateway_affinity_key(const struct provider *p, const struct mcp_session *s,
-                                         uint64_t principal)
-{
-	struct affinity_key key = {.is_principal = s->version == MCP_2026_07_28 ||
-	                                           (p->affinity != NULL && p->affinity->per_user)};
-
-	_Static_assert(sizeof key.id == sizeof s->id, "an owner ID holds a session ID");
-	if (key.is_principal)
-		memcpy(key.id, &principal, sizeof principal);
-	else
-		memcpy(key.id, s->id.bytes, sizeof key.id);
-	return key;
-}
-
 void gateway_call_dispatch(struct gateway_call *gc)
 {
 	const struct catalog_entry *entry = gc->call.entry;
@@ -764,35 +742,6 @@ void gateway_call_dispatch(struct gateway_call *gc)
 }
 
 /* --- Starting and canceling ------------------------------------------------------------------ */
-
-static uint64_t keyed_digest(const uint8_t key[RESUME_TOKEN_KEY_BYTES], json_t *root)
-{
-	uint8_t hash[EVP_MAX_MD_SIZE] = {0};
-	json_t *identity =
-	    json_object_get(root, GATEWAY_CONTEXT_KEY) == NULL ? NULL : call_context_identity(root);
-	uint64_t digest;
-	struct buf text;
-
-	buf_init(&text, SIZE_MAX);
-	rpc_put_value(&text, identity != NULL ? identity : root);
-	json_decref(identity);
-	if (buf_status(&text) == ST_OK)
-		(void)HMAC(EVP_sha256(), key, RESUME_TOKEN_KEY_BYTES, text.base, text.len, hash,
-		           NULL);
-	buf_close(&text);
-	memcpy(&digest, hash, sizeof digest);
-	return digest;
-}
-
-uint64_t gateway_json_digest(const struct gateway *gw, json_t *root)
-{
-	return keyed_digest(gw->digest_key.bytes, root);
-}
-
-uint64_t gateway_name_digest(const struct gateway *gw, json_t *name)
-{
-	return keyed_digest(gw->name_key, name);
-}
 
 void gateway_call_start(struct response *r, const struct mcp_session *s, json_t *root,
                         const struct catalog_entry *entry, uint32_t stream,

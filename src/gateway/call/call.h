@@ -23,7 +23,7 @@
 
 #include "audit/call_record.h"
 #include "frontend/frontend.h"
-#include "gateway/limits/retained.h"
+#include "gateway/core/retained.h"
 #include "gateway/placement/placement.h"
 #include "mcp/forwarded.h"
 #include "mcp/journal.h"

@@ -9,12 +9,11 @@
 #include "gateway/call/calls.h"
 #include "gateway/call/eviction.h"
 #include "gateway/core/append.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
-#include "gateway/transport/limit.h"
 #include "gateway/transport/response.h"
-#include "gateway/transport/session_write.h"
 
 enum {
 	BEGIN_ATTEMPTS_MAX = 50, /* 100 ms apart, enough to outlast an election */

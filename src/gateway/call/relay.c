@@ -7,7 +7,6 @@
 #include "gateway/call/call.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/gateway.h"
 #include "gateway/placement/placement.h"
 
 /* An entry node that waits for a call. */
@@ -192,7 +191,7 @@ static void on_request(struct gateway *gw, uint64_t from, const struct forwarded
 
 	gw->process = frontend_process_id(gw->frontend);
 	if (rpc_decode(root, &message, &reason) == ST_OK && message.kind == RPC_REQUEST &&
-	    f->stream != 0 && gateway_catalog_ready(gw) && gw->digest_key.known)
+	    f->stream != 0 && gateway_catalog_ready(gw) && gw->digest_key_known)
 		gc = handoff ? gateway_call_open(gw, &s, f->stream, f->principal)
 		             : gateway_call_new(gw, &s);
 	if (gc == NULL) {

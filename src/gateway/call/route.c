@@ -9,10 +9,10 @@
 #include "gateway/access/access.h"
 #include "gateway/audit/audit.h"
 #include "gateway/call/call.h"
-#include "gateway/call/calls.h"
 #include "gateway/catalog/resolve.h"
+#include "gateway/core/digest.h"
+#include "gateway/core/retained.h"
 #include "gateway/core/state.h"
-#include "gateway/limits/retained.h"
 #include "gateway/placement/placement.h"
 
 static struct placement_key placement_key_of(const struct gateway_call *gc)

@@ -7,8 +7,8 @@
 #include "gateway/call/speculation.h"
 
 #include "gateway/call/call.h"
-#include "gateway/call/calls.h"
 #include "gateway/catalog/resolve.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"

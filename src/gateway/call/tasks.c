@@ -48,7 +48,7 @@ static json_t *task_to_json(const struct response *r, const struct resume_token 
 {
 	char id[RESUME_TOKEN_TEXT_MAX];
 
-	resume_token_format(token, r->principal, r->gateway->digest_key.bytes, id);
+	resume_token_format(token, r->principal, r->gateway->digest_key, id);
 	return json_pack("{s:s, s:s, s:o, s:o, s:i, s:i}", "taskId", id, "status", status,
 	                 "createdAt", timestamp_to_json(created_ms), "lastUpdatedAt",
 	                 timestamp_to_json(updated_ms), "ttlMs", INTERNAL_SESSION_TTL_MS,
@@ -171,7 +171,7 @@ void tasks_handle_request(struct response *r, const struct rpc_message *message,
 		modern_send_capability_error(
 		    r, json_pack("{s:{s:{}}}", "extensions", MCP_META("tasks")));
 	} else if (id == NULL ||
-	           !resume_token_parse(id, r->principal, r->gateway->digest_key.bytes, &token)) {
+	           !resume_token_parse(id, r->principal, r->gateway->digest_key, &token)) {
 		response_send_error(r, 200, r->id, RPC_INVALID_PARAMS, "task not found");
 	} else {
 		r->input_responses =

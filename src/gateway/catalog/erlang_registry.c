@@ -13,9 +13,9 @@
 #include <string.h>
 
 #include "frontend/probes.h"
+#include "gateway/catalog/changes.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/transport/subscriptions.h"
 #include "mcp/catalog.h"
 #include "provider/erlang.h"
 #include "replica/changes.h"
@@ -224,7 +224,7 @@ static void sync_catalog_entries(struct erlang_registry *reg, enum catalog_kind 
 		(void)!catalog_add(catalog, &o, error);
 	}
 	change = json_pack("{s:s}", "list", list);
-	subscriptions_notify_local(reg->gateway, change);
+	catalog_change_notify_local(reg->gateway, change);
 	json_decref(change);
 }
 

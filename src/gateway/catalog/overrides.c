@@ -3,16 +3,17 @@
  *
  * The stored value is read first. That avoids a write in the usual case of no overrides, and tells
  * which lists change for the client, even if an earlier owner stored them. */
+#include "gateway/catalog/overrides.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/catalog/changes.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/gateway.h"
 #include "gateway/placement/placement.h"
-#include "gateway/transport/subscriptions.h"
 #include "upstream/catalog.h"
 
 struct override_write {
@@ -38,8 +39,8 @@ static void notify_client(const struct override_write *w)
 {
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
 		if ((w->changed & 1U << kind) != 0)
-			subscriptions_publish(w->gateway, w->key.provider, &w->key.affinity,
-			                      json_pack("{s:s}", "list", catalog_kind_name(kind)));
+			catalog_change_publish(w->gateway, w->key.provider, &w->key.affinity,
+			                       json_pack("{s:s}", "list", catalog_kind_name(kind)));
 	}
 }
 

@@ -6,7 +6,8 @@
 #include <strings.h>
 
 #include "gateway/access/access.h"
-#include "gateway/call/calls.h"
+#include "gateway/access/rules.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/gateway.h"
@@ -16,7 +17,6 @@
 #include "gateway/transport/legacy_sse.h"
 #include "gateway/transport/modern.h"
 #include "gateway/transport/response.h"
-#include "gateway/transport/subscriptions.h"
 #include "mcp/params.h"
 #include "upstream/catalog.h"
 

@@ -13,13 +13,11 @@
 #include "mcp/protocol.h"
 #include "store/store.h"
 
-struct affinity_key;
 struct buf;
 struct gateway;
 struct http_text;
 struct ipc_session;
 struct mcp_session;
-struct provider;
 struct response;
 struct rpc_message;
 
@@ -115,12 +113,6 @@ struct session_id endpoint_map_session_id(const struct gateway *gw, const char *
  * /mcp/NAME describes its upstream. Returns a new reference. */
 json_t *endpoint_handshake_result(const struct gateway *gw, uint64_t connection,
                                   const char *endpoint, enum mcp_version v);
-
-/* Store the overrides of a client's instance of p, which must run on this node, and notify that
- * client of the lists that changed. overrides is copied, and may be NULL if there are none. Calls
- * upstream_overrides_stored() later, unless this returns false. */
-bool overrides_store(struct gateway *gw, struct provider *p, const struct affinity_key *key,
-                     const json_t *overrides);
 
 /* Send the serialized result of request id to r, adapted to its protocol version, and release r. */
 void gateway_send_result(struct response *r, const json_t *id, const struct buf *result);

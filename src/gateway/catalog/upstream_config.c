@@ -38,9 +38,9 @@ static void update_digest(struct gateway *gw, char text[2 * DIGEST_BYTES_SHOWN +
 		memcpy(text, "none", sizeof "none");
 	if (definitions != NULL && !frontend_is_rejecting(gw->frontend))
 		digest_key_load(gw);
-	if (definitions == NULL || !gw->digest_key.known ||
-	    HMAC(EVP_sha256(), gw->digest_key.bytes, sizeof gw->digest_key.bytes, label,
-	         sizeof label, key, NULL) == NULL ||
+	if (definitions == NULL || !gw->digest_key_known ||
+	    HMAC(EVP_sha256(), gw->digest_key, sizeof gw->digest_key, label, sizeof label, key,
+	         NULL) == NULL ||
 	    HMAC(EVP_sha256(), key, sizeof key, (const uint8_t *)definitions, strlen(definitions),
 	         digest, NULL) == NULL)
 		return;

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/core/retained.h"
+#include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/limits/retained.h"
-#include "gateway/transport/session_write.h"
 
 static void on_appended(struct state_write *call, enum status st, const struct store_reply *reply)
 {

@@ -5,8 +5,9 @@
 
 #include <stdint.h>
 
-#include "gateway/auth/auth.h"
-#include "gateway/limits/retained.h"
+#include "frontend/frontend.h"
+#include "gateway/core/retained.h"
+#include "gateway/core/session.h"
 
 struct gateway;
 struct store_reply;

@@ -1,8 +1,10 @@
 /* Decoding of MCP session IDs and session attributes. */
 #include "gateway/core/session.h"
 
+#include <stdio.h>
 #include <string.h>
 
+#include "gateway/core/state.h"
 #include "mcp/jsonrpc.h"
 
 unsigned mcp_log_level_parse(const char *name)
@@ -72,4 +74,48 @@ json_t *mcp_session_capabilities(struct ipc_session stored)
 	while (ipc_next_key(&stored, &key))
 		text = view_equals(&key.name, MCP_KEY_CLIENT) ? key.value : text;
 	return text.len == 0 ? NULL : rpc_load(text.at, text.len);
+}
+
+void gateway_create_internal_session(struct gateway *gw, struct state_write *call,
+                                     const char *principal, const char *protocol, uint64_t ttl_ms)
+{
+	char name[sizeof PRINCIPAL_INTERNAL_PREFIX + MCP_PRINCIPAL_MAX] = MCP_PRINCIPAL_INTERNAL;
+
+	if (principal != NULL)
+		(void)snprintf(name, sizeof name, PRINCIPAL_INTERNAL_PREFIX "%s", principal);
+	state_create(
+	    frontend_state(gw->frontend), call,
+	    &(struct session_attrs){.protocol = (const uint8_t *)protocol,
+	                            .protocol_len = protocol == NULL ? 0 : strlen(protocol),
+	                            .principal = (const uint8_t *)name,
+	                            .principal_len = strlen(name),
+	                            .ttl_ms = ttl_ms});
+}
+
+void subscriptions_put_target(struct buf *b, const char *upstream, const char *uri)
+{
+	if (upstream != NULL)
+		buf_printf(b, "%s", upstream);
+	buf_u8(b, '\0');
+	buf_printf(b, "%s", uri);
+}
+
+bool subscriptions_parse_target(struct bytes_view target, const char *upstream,
+                                struct bytes_view *ret_uri)
+{
+	const char *name = upstream == NULL ? "" : upstream;
+	const size_t skip = strlen(name) + 1;
+
+	if (target.len < skip || memcmp(target.at, name, skip) != 0)
+		return false;
+	*ret_uri = (struct bytes_view){target.at + skip, target.len - skip};
+	return true;
+}
+
+enum principal_limit principal_limit_of_result(enum store_result result)
+{
+	if (result == RESULT_PRINCIPAL_SESSIONS_LIMIT)
+		return PRINCIPAL_LIMIT_SESSIONS;
+	return result == RESULT_PRINCIPAL_BYTES_LIMIT ? PRINCIPAL_LIMIT_STATE_BYTES
+	                                              : PRINCIPAL_LIMIT_NONE;
 }

@@ -3,11 +3,20 @@
 #define GATEWAY_CORE_SESSION_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include <jansson.h>
 
 #include "mcp/protocol.h"
+#include "provider/limit_error.h"
 #include "replica/ipc.h"
+
+struct buf;
+struct gateway;
+struct state_write;
+
+/* Buffer size for the name of a principal (an authenticated caller), including the NUL. */
+enum { MCP_PRINCIPAL_MAX = 64 };
 
 /* The principal shared by all unauthenticated clients. It differs from the empty principal, whose
  * sessions no client can access. */
@@ -78,5 +87,22 @@ bool mcp_session_decode(const struct session_id *id, struct ipc_session stored,
 /* Name of the Idempotency-Key HTTP header. For requests in a session, the header's value is copied
  * to a JSON member of this name, so that it becomes part of the request digest. */
 #define MCP_IDEMPOTENCY_KEY "idempotency-key"
+
+/* Create the session call->id for the gateway's own data; clients cannot access it. It is charged
+ * to principal, or to no client if that is NULL. protocol is the MCP version to record, or NULL.
+ * The session expires after ttl_ms without use. call->done receives the result. */
+void gateway_create_internal_session(struct gateway *gw, struct state_write *call,
+                                     const char *principal, const char *protocol, uint64_t ttl_ms);
+
+/* Append the target of a subscription to b: the name of the upstream, which is NULL for the node's
+ * own providers, a NUL, and the URI that the upstream uses. */
+void subscriptions_put_target(struct buf *b, const char *upstream, const char *uri);
+
+/* Return whether a subscription's target is on this upstream. If so, point *ret_uri at its URI. */
+bool subscriptions_parse_target(struct bytes_view target, const char *upstream,
+                                struct bytes_view *ret_uri);
+
+/* Return the per-principal limit that a store result reports, or PRINCIPAL_LIMIT_NONE. */
+enum principal_limit principal_limit_of_result(enum store_result result);
 
 #endif

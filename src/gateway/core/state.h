@@ -9,15 +9,17 @@
 #include "gateway/auth/auth.h"
 #include "gateway/auth/digest_key.h"
 #include "gateway/catalog/upstream_config.h"
-#include "gateway/core/change_queue.h"
-#include "gateway/gateway.h"
+#include "gateway/core/config.h"
+#include "mcp/resume_token.h"
 
 struct access;
 struct admin_tools;
 struct audit_log;
+struct catalog_changes;
 struct erlang_registry;
 struct frontend;
 struct placement_policy;
+struct provider;
 struct quota_table;
 struct telemetry;
 struct timer_queue;
@@ -77,10 +79,14 @@ struct gateway {
 	const char *instructions; /* configured text for the initialize result, or NULL */
 	/* HMAC key from the cookie alone, for internal IDs that clients never see. */
 	uint8_t name_key[RESUME_TOKEN_KEY_BYTES];
-	struct digest_key digest_key;
+	/* HMAC key for digests that clients can see. Valid once auth/digest_key.h has loaded it. */
+	uint8_t digest_key[RESUME_TOKEN_KEY_BYTES];
+	bool digest_key_known;
+	struct digest_key digest_key_loader;
 	struct upstream_config_watch upstream_config;
 	struct frontend *frontend;
 	struct auth_state auth;
+	struct catalog_changes *changes;               /* owned */
 	struct audit_log *audit;                       /* owned */
 	struct timer_queue *upgrade_timers;            /* calls waiting for SSE_UPGRADE_MS */
 	struct timer_queue *journal_timers;            /* calls waiting for JOURNAL_DELAY_MS */
@@ -88,11 +94,7 @@ struct gateway {
 	struct queue calls_by_stream[GATEWAY_BUCKETS]; /* hashed by journal stream ID */
 	struct queue session_streams[GATEWAY_BUCKETS]; /* GET responses, hashed by session ID */
 	struct queue calls;                            /* all struct gateway_call */
-	struct queue listeners;         /* responses that receive change notifications */
-	struct replica_request changes; /* follows the cluster-wide change stream */
-	struct stream_cursor changes_cursor;
-	struct change_queue pending_changes;
-	bool publishing_changes;         /* an append to the change stream is in flight */
+	struct queue listeners;          /* responses that receive change notifications */
 	bool subscriptions_unread;       /* a listener could not read its session's subscriptions */
 	struct queue call_retry_queue;   /* calls that continue on the next tick */
 	struct queue append_retry_queue; /* struct append: writes to retry on the next tick */
@@ -119,5 +121,25 @@ struct gateway {
 	size_t local_instances;          /* while draining: instances that have yet to move */
 	int64_t last_tick_us;
 };
+
+/* Name of the gateway among the services of the HTTP thread. */
+#define GATEWAY_SERVICE "gateway"
+
+/* Return the gateway that the HTTP thread hosts, or NULL if it has none. */
+struct gateway *gateway_of(const struct frontend *f);
+
+/* Log a warning about an upstream. */
+void gateway_log_warning(const struct gateway *gw, const struct provider *upstream,
+                         const char *problem, const char *cause);
+
+/* Return true once the tool, prompt and resource lists of every upstream are either known or have
+ * been looked up in the cluster, or if there are no upstreams. arg is the struct gateway. */
+bool gateway_catalog_ready(const void *arg);
+
+/* Size of a request ID, including the NUL. */
+enum { REQUEST_ID_SIZE = 40 };
+
+/* Generate the ID of a new request. It is unique in the cluster. */
+void gateway_next_request_id(struct gateway *gw, char ret[REQUEST_ID_SIZE]);
 
 #endif

@@ -13,17 +13,14 @@
 #include <string.h>
 
 #include "frontend/internal.h"
-#include "gateway/auth/auth.h"
-#include "gateway/call/calls.h"
 #include "gateway/catalog/sync.h"
 #include "gateway/core/append.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/instance_record.h"
 #include "gateway/placement/policy.h"
 #include "gateway/placement/watch.h"
-#include "gateway/transport/session_write.h"
-#include "gateway/transport/subscriptions.h"
 #include "os/subprocess.h"
 #include "os/subprocess_watchdog.h"
 #include "upstream/catalog.h"

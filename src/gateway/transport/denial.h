@@ -6,14 +6,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/address.h"
+#include "gateway/core/state.h"
 
 struct authentication;
-struct gateway;
 struct http_head;
-
-/* Size of a request ID, including the NUL. */
-enum { REQUEST_ID_SIZE = 40 };
 
 /* Store the address of a request's client in ret, as far as trusted proxies report it. */
 void gateway_client_address(const struct gateway *gw, uint64_t connection,

@@ -6,9 +6,10 @@
 #include <string.h>
 
 #include "gateway/auth/auth.h"
+#include "gateway/core/retained.h"
+#include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/limits/quota.h"
-#include "gateway/limits/retained.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/sink.h"
@@ -58,14 +59,6 @@ void gateway_send_limited(struct gateway *gw, uint64_t connection, const json_t 
 	else
 		gateway_send_limit_error(gw, connection, id, rejection, error);
 	json_decref(error);
-}
-
-enum principal_limit principal_limit_of_result(enum store_result result)
-{
-	if (result == RESULT_PRINCIPAL_SESSIONS_LIMIT)
-		return PRINCIPAL_LIMIT_SESSIONS;
-	return result == RESULT_PRINCIPAL_BYTES_LIMIT ? PRINCIPAL_LIMIT_STATE_BYTES
-	                                              : PRINCIPAL_LIMIT_NONE;
 }
 
 void gateway_send_store_error(struct gateway *gw, uint64_t connection, const json_t *id,

@@ -23,9 +23,6 @@ void gateway_send_limit_error(struct gateway *gw, uint64_t connection, const jso
 void gateway_send_limited(struct gateway *gw, uint64_t connection, const json_t *id,
                           struct limit_rejection rejection);
 
-/* Return the per-principal limit that a store result reports, or PRINCIPAL_LIMIT_NONE. */
-enum principal_limit principal_limit_of_result(enum store_result result);
-
 /* Respond to a request whose write the store rejected: 429 for a principal's limit, else 503. */
 void gateway_send_store_error(struct gateway *gw, uint64_t connection, const json_t *id,
                               enum store_result result);

@@ -2,10 +2,12 @@
  * the gateway serves itself. */
 #include <string.h>
 
+#include "gateway/access/rules.h"
 #include "gateway/call/calls.h"
 #include "gateway/call/journal_index.h"
 #include "gateway/call/tasks.h"
 #include "gateway/catalog/resolve.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/placement/placement.h"
 #include "gateway/transport/get.h"

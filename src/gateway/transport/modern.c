@@ -20,9 +20,9 @@
 #include "gateway/call/calls.h"
 #include "gateway/call/tasks.h"
 #include "gateway/catalog/resolve.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/gateway.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/subscriptions.h"
@@ -178,7 +178,7 @@ void modern_send_input_required(struct response *r, const struct session_id *ses
 	char state[RESUME_TOKEN_TEXT_MAX];
 
 	memcpy(token.session, session->bytes, sizeof token.session);
-	resume_token_format(&token, r->binding, r->gateway->digest_key.bytes, state);
+	resume_token_format(&token, r->binding, r->gateway->digest_key, state);
 	modern_send_result(r, json_pack("{s:s, s:o, s:s}", "resultType", "input_required",
 	                                "inputRequests", parsed, "requestState", state));
 }
@@ -687,7 +687,7 @@ static bool prepare_call(struct mcp_request *rq, struct response *r, uint32_t *r
 		*ret_stream = (uint32_t)r->binding | MCP_STREAM_JOURNAL_BIT;
 		return true;
 	}
-	if (resume_token_parse(state, r->binding, r->gateway->digest_key.bytes, &token)) {
+	if (resume_token_parse(state, r->binding, r->gateway->digest_key, &token)) {
 		r->input_number = (uint32_t)token.input_request;
 		modern_resume(r, &rq->session, &token);
 	} else {

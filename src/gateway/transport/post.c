@@ -6,9 +6,8 @@
 #include <string.h>
 
 #include "gateway/catalog/resolve.h"
+#include "gateway/core/retained.h"
 #include "gateway/core/state.h"
-#include "gateway/limits/retained.h"
-#include "gateway/transport/denial.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "upstream/forward_headers.h"

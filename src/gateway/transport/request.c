@@ -9,18 +9,19 @@
 
 #include "frontend/internal.h"
 #include "gateway/access/access.h"
+#include "gateway/access/rules.h"
 #include "gateway/audit/audit.h"
 #include "gateway/auth/auth.h"
 #include "gateway/auth/digest_key.h"
-#include "gateway/call/calls.h"
 #include "gateway/call/speculation.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/catalog/upstream_config.h"
+#include "gateway/core/digest.h"
+#include "gateway/core/retained.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/gateway.h"
 #include "gateway/limits/quota.h"
-#include "gateway/limits/retained.h"
 #include "gateway/telemetry/telemetry.h"
 #include "gateway/transport/denial.h"
 #include "gateway/transport/legacy_sse.h"
@@ -367,14 +368,6 @@ void gateway_record_partial_denial(struct gateway *gw, uint64_t connection, cons
 	(void)gateway_record_call(gw, &record);
 }
 
-static void next_request_id(struct gateway *gw, char ret[REQUEST_ID_SIZE])
-{
-	if (gw->requests == 0)
-		gw->request_id_prefix = frontend_random(gw->frontend);
-	(void)snprintf(ret, REQUEST_ID_SIZE, "%016" PRIx64 "-%" PRIu64, gw->request_id_prefix,
-	               ++gw->requests);
-}
-
 void gateway_record_page_denial(const struct authentication *a, const char *address, bool forbidden,
                                 char ret_id[REQUEST_ID_SIZE])
 {
@@ -383,7 +376,7 @@ void gateway_record_page_denial(const struct authentication *a, const char *addr
 	struct call_record record =
 	    gateway_describe_call(gw, NULL, NULL, frontend_now_us(gw->frontend));
 
-	next_request_id(gw, ret_id);
+	gateway_next_request_id(gw, ret_id);
 	record.request_id = ret_id;
 	record.user = identity.user;
 	record.key_id = identity.key_id;
@@ -609,7 +602,7 @@ void gateway_client_address(const struct gateway *gw, uint64_t connection,
 
 bool gateway_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
 {
-	struct gateway *gw = frontend_service_arg(f, &gateway_service);
+	struct gateway *gw = gateway_of(f);
 	const struct http_text *traceparent = http_header(head, "traceparent");
 	struct mcp_request *rq;
 
@@ -625,7 +618,7 @@ bool gateway_admit(struct frontend *f, uint64_t connection, const struct http_he
 	rq = request_new(gw, connection);
 	if (rq == NULL)
 		return false;
-	next_request_id(gw, rq->id);
+	gateway_next_request_id(gw, rq->id);
 	if (traceparent != NULL)
 		(void)traceparent_parse(traceparent->at, traceparent->len, rq->traceparent);
 	gateway_client_address(gw, connection, head, rq->address);
@@ -637,8 +630,7 @@ bool gateway_admit(struct frontend *f, uint64_t connection, const struct http_he
 
 void gateway_handle_request(struct frontend *f, uint64_t connection, const struct http_request *req)
 {
-	struct mcp_request *rq =
-	    request_of_connection(frontend_service_arg(f, &gateway_service), connection);
+	struct mcp_request *rq = request_of_connection(gateway_of(f), connection);
 
 	assert(rq != NULL && rq->phase == PHASE_READ_BODY);
 	rq->head = &req->head;

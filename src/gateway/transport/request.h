@@ -19,18 +19,14 @@
 
 #include <jansson.h>
 
-#include "gateway/auth/auth.h"
 #include "gateway/call/speculation.h"
 #include "gateway/catalog/resolve.h"
-#include "gateway/core/session.h"
-#include "gateway/limits/quota.h"
-#include "gateway/limits/retained.h"
-#include "gateway/transport/denial.h"
+#include "gateway/core/retained.h"
+#include "gateway/core/state.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/trace.h"
 
 struct catalog_entry;
-struct gateway;
 struct http_head;
 struct http_request;
 struct mcp_request;

@@ -5,6 +5,7 @@
 #include "gateway/call/journal_index.h"
 #include "gateway/call/speculation.h"
 #include "gateway/catalog/resolve.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/legacy_sse.h"

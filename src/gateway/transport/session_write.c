@@ -8,9 +8,9 @@
 
 #include "gateway/auth/auth.h"
 #include "gateway/catalog/resolve.h"
+#include "gateway/core/config.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/gateway.h"
 #include "gateway/placement/instance_record.h"
 #include "gateway/transport/limit.h"
 #include "gateway/transport/response.h"
@@ -164,22 +164,6 @@ static void create_session(struct session_write *w, const struct rpc_message *me
 	             });
 	buf_close(&capabilities);
 	buf_close(&info);
-}
-
-void gateway_create_internal_session(struct gateway *gw, struct state_write *call,
-                                     const char *principal, const char *protocol, uint64_t ttl_ms)
-{
-	char name[sizeof PRINCIPAL_INTERNAL_PREFIX + MCP_PRINCIPAL_MAX] = MCP_PRINCIPAL_INTERNAL;
-
-	if (principal != NULL)
-		(void)snprintf(name, sizeof name, PRINCIPAL_INTERNAL_PREFIX "%s", principal);
-	state_create(
-	    frontend_state(gw->frontend), call,
-	    &(struct session_attrs){.protocol = (const uint8_t *)protocol,
-	                            .protocol_len = protocol == NULL ? 0 : strlen(protocol),
-	                            .principal = (const uint8_t *)name,
-	                            .principal_len = strlen(name),
-	                            .ttl_ms = ttl_ms});
 }
 
 /* Capabilities are replicated for the life of the session, so both transports limit their size.

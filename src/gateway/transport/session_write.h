@@ -12,13 +12,6 @@ struct journal_event;
 struct mcp_session;
 struct rpc_message;
 struct session_id;
-struct state_write;
-
-/* Create the session call->id for the gateway's own data; clients cannot access it. It is charged
- * to principal, or to no client if that is NULL. protocol is the MCP version to record, or NULL.
- * The session expires after ttl_ms without use. call->done receives the result. */
-void gateway_create_internal_session(struct gateway *gw, struct state_write *call,
-                                     const char *principal, const char *protocol, uint64_t ttl_ms);
 
 /* Handle `initialize`: create a session owned by principal, and respond with its Mcp-Session-Id
  * once it is committed. */

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 
 #include "gateway/auth/auth.h"
+#include "gateway/core/retained.h"
 #include "gateway/core/state.h"
-#include "gateway/limits/retained.h"
 #include "gateway/telemetry/telemetry.h"
 #include "mcp/sse.h"
 

@@ -1,131 +1,15 @@
-/* List and resource change notifications. The node that detects a change publishes it to subscribed
- * clients on all nodes (replica/changes.h). Changes that predate a client's stream are not
- * replayed; the client sees them when it requests the lists.
- *
- * A change is a JSON object with "list", "uri", "resources" (any of them may have been updated), or
- * "method" and "params". If it comes from an upstream, "upstream" is its name. If it comes from a
- * client's own instance, "session" or "principal" identifies the only recipient. "all" overrides
- * every such restriction.
- *
- * An event of the stream is a change or {"changes": [...]}. A node appends one event at a time, and
- * merges what arrives in the meantime (change_queue.h). */
 #include "gateway/transport/subscriptions.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "gateway/access/access.h"
-#include "gateway/catalog/erlang_registry.h"
-#include "gateway/core/append.h"
-#include "gateway/core/change_queue.h"
+#include "gateway/access/rules.h"
+#include "gateway/catalog/changes.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/placement/policy.h"
 #include "gateway/transport/response.h"
-#include "replica/changes.h"
-#include "upstream/catalog.h"
-
-static json_int_t recipient_id(const uint8_t *id)
-{
-	json_int_t prefix;
-
-	memcpy(&prefix, id, sizeof prefix);
-	return prefix;
-}
-
-/* --- Publishing ------------------------------------------------------------------------------ */
-
-static void publish_next(struct gateway *gw);
-
-static void on_published(struct append *append, enum status st, const struct store_reply *reply)
-{
-	struct gateway *gw = append->gateway;
-
-	if (gw->closing || st == ST_CLOSED || st == ST_INVALID ||
-	    (st == ST_OK && (reply->result == RESULT_OK || reply->result == RESULT_EVENT_LIMIT))) {
-		append_free(append);
-		gw->publishing_changes = false;
-		if (st != ST_CLOSED)
-			publish_next(gw);
-		return;
-	}
-	if (st == ST_OK && reply->result == RESULT_NOT_FOUND) { /* this creates the session */
-		changes_publish(frontend_state(gw->frontend),
-		                (struct bytes_view){(const uint8_t *)"{}", 2});
-	} else if (st == ST_OK && reply->result != RESULT_STALE) {
-		/* The store is full, and remembers that under the request ID. Free older events. */
-		append->keep = 1;
-		append->request_id[0] = frontend_random(gw->frontend);
-	}
-	append_retry(append);
-}
-
-static void publish_next(struct gateway *gw)
-{
-	struct append *append;
-
-	if (gw->publishing_changes || gw->closing || change_queue_is_empty(&gw->pending_changes))
-		return;
-	append = calloc(1, sizeof *append);
-	if (append == NULL)
-		return; /* subscriptions_tick() tries again */
-	append->gateway = gw;
-	append->target =
-	    (struct stream_cursor){.session = changes_session, .stream = CHANGES_STREAM};
-	append->keep = CHANGES_RETAINED;
-	append->done = on_published;
-	buf_init(&append->event, SIZE_MAX);
-	change_queue_take(&gw->pending_changes, placement_policy_peers_read_batches(gw->policy),
-	                  &append->event);
-	gw->publishing_changes = true;
-	append_begin(append);
-}
-
-void subscriptions_publish(struct gateway *gw, const struct provider *upstream,
-                           const struct affinity_key *owner, json_t *change)
-{
-	bool complete = change != NULL;
-
-	if (upstream != NULL)
-		complete = json_object_set_new(change, "upstream",
-		                               json_string(upstream_name(upstream))) == 0;
-	if (complete && owner != NULL)
-		complete =
-		    json_object_set_new(change, owner->is_principal ? "principal" : "session",
-		                        json_integer(recipient_id(owner->id))) == 0;
-	if (complete)
-		change_queue_add(&gw->pending_changes, change);
-	else
-		json_decref(change);
-	publish_next(gw);
-}
-
-void subscriptions_broadcast(struct gateway *gw, const char *list, const char *uri)
-{
-	subscriptions_publish(gw, NULL, NULL,
-	                      uri == NULL ? json_pack("{s:s}", "list", list)
-	                                  : json_pack("{s:s}", "uri", uri));
-}
-
-void subscriptions_put_target(struct buf *b, const char *upstream, const char *uri)
-{
-	if (upstream != NULL)
-		buf_printf(b, "%s", upstream);
-	buf_u8(b, '\0');
-	buf_printf(b, "%s", uri);
-}
-
-bool subscriptions_parse_target(struct bytes_view target, const char *upstream,
-                                struct bytes_view *ret_uri)
-{
-	const char *name = upstream == NULL ? "" : upstream;
-	const size_t skip = strlen(name) + 1;
-
-	if (target.len < skip || memcmp(target.at, name, skip) != 0)
-		return false;
-	*ret_uri = (struct bytes_view){target.at + skip, target.len - skip};
-	return true;
-}
+#include "mcp/jsonrpc.h"
 
 /* --- Notifying clients ----------------------------------------------------------------------- */
 
@@ -278,8 +162,8 @@ static bool is_recipient(const struct response *r, const json_t *change)
 	                        upstream))
 		return false;
 	if (session != NULL)
-		return r->filter == NULL &&
-		       json_integer_value(session) == recipient_id(r->cursor.session.bytes);
+		return r->filter == NULL && json_integer_value(session) ==
+		                                catalog_change_recipient(r->cursor.session.bytes);
 	return principal == NULL || (uint64_t)json_integer_value(principal) == r->principal;
 }
 
@@ -338,105 +222,6 @@ static void notify_clients(struct gateway *gw, const json_t *change)
 		              change);
 }
 
-void subscriptions_notify_local(struct gateway *gw, const json_t *change)
-{
-	notify_clients(gw, change);
-	flush_changed_uris(gw);
-}
-
-void subscriptions_notify_all_lists(struct gateway *gw)
-{
-	static const char *const lists[] = {"tools", "prompts", "resources"};
-
-	for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
-		json_t *change = json_pack("{s:s, s:b}", "list", lists[i], "all", true);
-
-		subscriptions_notify_local(gw, change);
-		json_decref(change);
-	}
-}
-
-/* --- Following the change stream ------------------------------------------------------------- */
-
-/* This node has missed changes, so report everything as changed. */
-static void on_changes_lost(struct gateway *gw)
-{
-	json_t *change = json_pack("{s:b, s:b}", "resources", true, "all", true);
-
-	subscriptions_notify_local(gw, change);
-	json_decref(change);
-	subscriptions_notify_all_lists(gw);
-	erlang_registry_reload(gw);
-}
-
-static void apply_event(struct gateway *gw, struct bytes_view text)
-{
-	json_t *event = rpc_load(text.at, text.len);
-	const json_t *change;
-	size_t i;
-
-	if (json_object_get(event, "erlang") != NULL)
-		erlang_registry_reload(gw);
-	else if (json_object_get(event, "changes") == NULL)
-		notify_clients(gw, event);
-	json_array_foreach (json_object_get(event, "changes"), i, change)
-		notify_clients(gw, change);
-	json_decref(event);
-}
-
-static void on_change(struct replica_request *a, const struct ipc_reply *reply)
-{
-	struct gateway *gw = CONTAINER_OF(a, struct gateway, changes);
-	struct cursor c = cursor_of(reply->bytes, reply->len);
-	struct bytes_view event;
-
-	if (reply->outcome == IPC_TRIMMED) {
-		gw->changes_cursor.after = reply->first - 1;
-		on_changes_lost(gw);
-	} else if (reply->outcome == IPC_EVENTS) {
-		while (ipc_next_event(&c, &gw->changes_cursor.after, &event))
-			apply_event(gw, event);
-		flush_changed_uris(gw);
-	} else {
-		return; /* subscriptions_tick() restarts the read */
-	}
-	frontend_read_events(gw->frontend, &gw->changes, &gw->changes_cursor);
-}
-
-/* Follow the change stream. The first read starts at its end, since listeners already have the
- * current lists. After an interruption, it continues where it was. */
-static void on_change_session_read(struct replica_request *a, const struct ipc_reply *reply)
-{
-	struct gateway *gw = CONTAINER_OF(a, struct gateway, changes);
-	struct ipc_session from;
-	struct ipc_stream s;
-	uint64_t end = 0;
-
-	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &from) == ST_OK)
-		end = ipc_next_stream(&from, &s) ? s.next - 1 : 0;
-	else if (reply->outcome != IPC_NO_SESSION) /* no change has been published yet */
-		return;
-	if (gw->changes_cursor.stream == 0 || gw->changes_cursor.after > end)
-		gw->changes_cursor.after = end;
-	gw->changes_cursor.session = changes_session;
-	gw->changes_cursor.stream = CHANGES_STREAM;
-	gw->changes_cursor.await_session = true;
-	gw->changes.on_reply = on_change;
-	frontend_read_events(gw->frontend, &gw->changes, &gw->changes_cursor);
-	erlang_registry_reload(gw);
-}
-
-void subscriptions_tick(struct gateway *gw)
-{
-	publish_next(gw);
-	if (gw->subscriptions_unread)
-		flush_changed_uris(gw);
-	if (gw->changes.id != 0)
-		return;
-	gw->changes.on_reply = on_change_session_read;
-	frontend_read_session(gw->frontend, &gw->changes, &changes_session, MCP_KEY_PREFIX, 1);
-}
-
 void subscriptions_listen(struct response *r, json_t *filter)
 {
 	r->client.listening = true;
@@ -445,5 +230,13 @@ void subscriptions_listen(struct response *r, json_t *filter)
 	if (filter != NULL)
 		send_notification(r, "notifications/subscriptions/acknowledged",
 		                  json_pack("{s:O}", "notifications", filter));
-	subscriptions_tick(r->gateway);
+	catalog_changes_tick(r->gateway);
+}
+
+const struct change_observer subscriptions_observer = {notify_clients, flush_changed_uris};
+
+void subscriptions_tick(struct gateway *gw)
+{
+	if (gw->subscriptions_unread)
+		flush_changed_uris(gw);
 }

@@ -2,7 +2,7 @@
 #include "testing.h"
 
 #include "base/buf.h"
-#include "gateway/core/change_queue.h"
+#include "gateway/catalog/change_queue.h"
 
 static void add_uris(struct change_queue *queue, int session, int count)
 {

@@ -1,6 +1,6 @@
 /* Accounting of the memory of pending requests. */
-#ifndef GATEWAY_LIMITS_RETAINED_H
-#define GATEWAY_LIMITS_RETAINED_H
+#ifndef GATEWAY_CORE_RETAINED_H
+#define GATEWAY_CORE_RETAINED_H
 
 #include <stdbool.h>
 #include <stddef.h>

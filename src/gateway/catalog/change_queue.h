@@ -2,8 +2,8 @@
  *
  * A source is one kind of change from one upstream to one recipient. Sources take turns, so the
  * delay of a change does not depend on how many another source has queued. */
-#ifndef GATEWAY_CORE_CHANGE_QUEUE_H
-#define GATEWAY_CORE_CHANGE_QUEUE_H
+#ifndef GATEWAY_CATALOG_CHANGE_QUEUE_H
+#define GATEWAY_CATALOG_CHANGE_QUEUE_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-#include "gateway/core/change_queue.h"
+#include "gateway/catalog/change_queue.h"
 
 #include <inttypes.h>
 #include <stdio.h>

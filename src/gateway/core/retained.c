@@ -1,5 +1,5 @@
 /* Accounting of the memory of pending requests. */
-#include "gateway/limits/retained.h"
+#include "gateway/core/retained.h"
 
 #include <string.h>
 

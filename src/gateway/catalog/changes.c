@@ -1,0 +1,221 @@
+#include "gateway/catalog/changes.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/catalog/change_queue.h"
+#include "gateway/catalog/erlang_registry.h"
+#include "gateway/core/append.h"
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/placement/policy.h"
+#include "replica/changes.h"
+#include "upstream/catalog.h"
+
+struct catalog_changes {
+	struct gateway *gateway;
+	const struct change_observer *observer;
+	struct replica_request read; /* follows the cluster-wide stream */
+	struct stream_cursor cursor;
+	struct change_queue pending;
+	bool publishing; /* an append is in flight */
+};
+
+enum status catalog_changes_new(struct gateway *gw, const struct change_observer *observer)
+{
+	gw->changes = calloc(1, sizeof *gw->changes);
+	if (gw->changes == NULL)
+		return ST_NOMEM;
+	gw->changes->gateway = gw;
+	gw->changes->observer = observer;
+	return ST_OK;
+}
+
+void catalog_changes_free(struct catalog_changes *changes)
+{
+	if (changes != NULL)
+		change_queue_clear(&changes->pending);
+	free(changes);
+}
+
+json_int_t catalog_change_recipient(const uint8_t *id)
+{
+	json_int_t prefix;
+
+	memcpy(&prefix, id, sizeof prefix);
+	return prefix;
+}
+
+/* --- Publishing ------------------------------------------------------------------------------ */
+
+static void publish_next(struct gateway *gw);
+
+static void on_published(struct append *append, enum status st, const struct store_reply *reply)
+{
+	struct gateway *gw = append->gateway;
+
+	if (gw->closing || st == ST_CLOSED || st == ST_INVALID ||
+	    (st == ST_OK && (reply->result == RESULT_OK || reply->result == RESULT_EVENT_LIMIT))) {
+		append_free(append);
+		gw->changes->publishing = false;
+		if (st != ST_CLOSED)
+			publish_next(gw);
+		return;
+	}
+	if (st == ST_OK && reply->result == RESULT_NOT_FOUND) { /* this creates the session */
+		changes_publish(frontend_state(gw->frontend),
+		                (struct bytes_view){(const uint8_t *)"{}", 2});
+	} else if (st == ST_OK && reply->result != RESULT_STALE) {
+		/* The store is full, and remembers that under the request ID. Free older events. */
+		append->keep = 1;
+		append->request_id[0] = frontend_random(gw->frontend);
+	}
+	append_retry(append);
+}
+
+static void publish_next(struct gateway *gw)
+{
+	struct append *append;
+
+	if (gw->changes->publishing || gw->closing || change_queue_is_empty(&gw->changes->pending))
+		return;
+	append = calloc(1, sizeof *append);
+	if (append == NULL)
+		return; /* catalog_changes_tick() tries again */
+	append->gateway = gw;
+	append->target =
+	    (struct stream_cursor){.session = changes_session, .stream = CHANGES_STREAM};
+	append->keep = CHANGES_RETAINED;
+	append->done = on_published;
+	buf_init(&append->event, SIZE_MAX);
+	change_queue_take(&gw->changes->pending, placement_policy_peers_read_batches(gw->policy),
+	                  &append->event);
+	gw->changes->publishing = true;
+	append_begin(append);
+}
+
+void catalog_change_publish(struct gateway *gw, const struct provider *upstream,
+                            const struct affinity_key *owner, json_t *change)
+{
+	bool complete = change != NULL;
+
+	if (upstream != NULL)
+		complete = json_object_set_new(change, "upstream",
+		                               json_string(upstream_name(upstream))) == 0;
+	if (complete && owner != NULL)
+		complete =
+		    json_object_set_new(change, owner->is_principal ? "principal" : "session",
+		                        json_integer(catalog_change_recipient(owner->id))) == 0;
+	if (complete)
+		change_queue_add(&gw->changes->pending, change);
+	else
+		json_decref(change);
+	publish_next(gw);
+}
+
+void catalog_change_broadcast(struct gateway *gw, const char *list, const char *uri)
+{
+	catalog_change_publish(gw, NULL, NULL,
+	                       uri == NULL ? json_pack("{s:s}", "list", list)
+	                                   : json_pack("{s:s}", "uri", uri));
+}
+
+/* --- Notifying this node's clients ------------------------------------------------------------ */
+
+void catalog_change_notify_local(struct gateway *gw, const json_t *change)
+{
+	gw->changes->observer->on_change(gw, change);
+	gw->changes->observer->flush(gw);
+}
+
+void catalog_change_notify_all_lists(struct gateway *gw)
+{
+	static const char *const lists[] = {"tools", "prompts", "resources"};
+
+	for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+		json_t *change = json_pack("{s:s, s:b}", "list", lists[i], "all", true);
+
+		catalog_change_notify_local(gw, change);
+		json_decref(change);
+	}
+}
+
+/* --- Following the change stream ------------------------------------------------------------- */
+
+/* This node has missed changes, so report everything as changed. */
+static void on_changes_lost(struct gateway *gw)
+{
+	json_t *change = json_pack("{s:b, s:b}", "resources", true, "all", true);
+
+	catalog_change_notify_local(gw, change);
+	json_decref(change);
+	catalog_change_notify_all_lists(gw);
+	erlang_registry_reload(gw);
+}
+
+static void apply_event(struct gateway *gw, struct bytes_view text)
+{
+	json_t *event = rpc_load(text.at, text.len);
+	const json_t *change;
+	size_t i;
+
+	if (json_object_get(event, "erlang") != NULL)
+		erlang_registry_reload(gw);
+	else if (json_object_get(event, "changes") == NULL)
+		gw->changes->observer->on_change(gw, event);
+	json_array_foreach (json_object_get(event, "changes"), i, change)
+		gw->changes->observer->on_change(gw, change);
+	json_decref(event);
+}
+
+static void on_change(struct replica_request *a, const struct ipc_reply *reply)
+{
+	struct gateway *gw = CONTAINER_OF(a, struct catalog_changes, read)->gateway;
+	struct cursor c = cursor_of(reply->bytes, reply->len);
+	struct bytes_view event;
+
+	if (reply->outcome == IPC_TRIMMED) {
+		gw->changes->cursor.after = reply->first - 1;
+		on_changes_lost(gw);
+	} else if (reply->outcome == IPC_EVENTS) {
+		while (ipc_next_event(&c, &gw->changes->cursor.after, &event))
+			apply_event(gw, event);
+		gw->changes->observer->flush(gw);
+	} else {
+		return; /* catalog_changes_tick() restarts the read */
+	}
+	frontend_read_events(gw->frontend, &gw->changes->read, &gw->changes->cursor);
+}
+
+/* Follow the change stream. The first read starts at its end, since listeners already have the
+ * current lists. After an interruption, it continues where it was. */
+static void on_change_session_read(struct replica_request *a, const struct ipc_reply *reply)
+{
+	struct gateway *gw = CONTAINER_OF(a, struct catalog_changes, read)->gateway;
+	struct ipc_session from;
+	struct ipc_stream s;
+	uint64_t end = 0;
+
+	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &from) == ST_OK)
+		end = ipc_next_stream(&from, &s) ? s.next - 1 : 0;
+	else if (reply->outcome != IPC_NO_SESSION) /* no change has been published yet */
+		return;
+	if (gw->changes->cursor.stream == 0 || gw->changes->cursor.after > end)
+		gw->changes->cursor.after = end;
+	gw->changes->cursor.session = changes_session;
+	gw->changes->cursor.stream = CHANGES_STREAM;
+	gw->changes->cursor.await_session = true;
+	gw->changes->read.on_reply = on_change;
+	frontend_read_events(gw->frontend, &gw->changes->read, &gw->changes->cursor);
+	erlang_registry_reload(gw);
+}
+
+void catalog_changes_tick(struct gateway *gw)
+{
+	publish_next(gw);
+	if (gw->changes->read.id != 0)
+		return;
+	gw->changes->read.on_reply = on_change_session_read;
+	frontend_read_session(gw->frontend, &gw->changes->read, &changes_session, MCP_KEY_PREFIX,
+	                      1);
+}

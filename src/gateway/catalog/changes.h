@@ -1,0 +1,59 @@
+/* List and resource change notifications. The node that detects a change publishes it to subscribed
+ * clients on all nodes (replica/changes.h). Changes that predate a client's stream are not
+ * replayed; the client sees them when it requests the lists.
+ *
+ * A change is a JSON object with "list", "uri", "resources" (any of them may have been updated), or
+ * "method" and "params". If it comes from an upstream, "upstream" is its name. If it comes from a
+ * client's own instance, "session" or "principal" identifies the only recipient. "all" overrides
+ * every such restriction.
+ *
+ * An event of the stream is a change or {"changes": [...]}. A node appends one event at a time, and
+ * merges what arrives in the meantime (change_queue.h). HTTP thread only. */
+#ifndef GATEWAY_CATALOG_CHANGES_H
+#define GATEWAY_CATALOG_CHANGES_H
+
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "base/status.h"
+
+struct affinity_key;
+struct catalog_changes;
+struct gateway;
+struct provider;
+
+/* The receiver of the changes that concern this node's clients. */
+struct change_observer {
+	void (*on_change)(struct gateway *gw, const json_t *change); /* change is borrowed */
+	void (*flush)(struct gateway *gw); /* no further change follows for now */
+};
+
+/* Set gw->changes. observer must outlive it. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status catalog_changes_new(struct gateway *gw, const struct change_observer *observer);
+/* Free gw->changes after the event loop has stopped. Accepts NULL. */
+void catalog_changes_free(struct catalog_changes *changes);
+
+/* Publish waiting changes, and start following the stream unless a read is already pending. */
+void catalog_changes_tick(struct gateway *gw);
+
+/* Return the value of "session" or "principal" for the first eight bytes of such an ID. */
+json_int_t catalog_change_recipient(const uint8_t *id);
+
+/* Notify subscribed clients on all nodes of a change. If uri is not NULL, that resource was
+ * updated. Otherwise list names the list that changed: "tools", "prompts" or "resources". */
+void catalog_change_broadcast(struct gateway *gw, const char *list, const char *uri);
+
+/* Send a change to its recipients on all nodes. upstream is its origin, or
+ * NULL. owner is the only recipient, or NULL for all clients. Takes ownership of change. */
+void catalog_change_publish(struct gateway *gw, const struct provider *upstream,
+                            const struct affinity_key *owner, json_t *change);
+
+/* Send a list-changed or resource-updated notification to the subscribed clients of this node only.
+ * change is {"list": NAME} or {"uri": RESOURCE_URI}. */
+void catalog_change_notify_local(struct gateway *gw, const json_t *change);
+
+/* Tell all of this node's listeners that every list has changed. */
+void catalog_change_notify_all_lists(struct gateway *gw);
+
+#endif

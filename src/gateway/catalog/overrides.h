@@ -1,0 +1,19 @@
+/* Replication of the lists of a client's own upstream instance. HTTP thread only. */
+#ifndef GATEWAY_CATALOG_OVERRIDES_H
+#define GATEWAY_CATALOG_OVERRIDES_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+struct affinity_key;
+struct gateway;
+struct provider;
+
+/* Store the overrides of a client's instance of p, which must run on this node, and notify that
+ * client of the lists that changed. overrides is copied, and may be NULL if there are none. Calls
+ * upstream_overrides_stored() later, unless this returns false. */
+bool overrides_store(struct gateway *gw, struct provider *p, const struct affinity_key *key,
+                     const json_t *overrides);
+
+#endif

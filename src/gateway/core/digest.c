@@ -1,0 +1,61 @@
+#include "gateway/core/digest.h"
+
+#include <string.h>
+
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
+
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+
+static uint64_t keyed_digest(const uint8_t key[RESUME_TOKEN_KEY_BYTES], json_t *root)
+{
+	uint8_t hash[EVP_MAX_MD_SIZE] = {0};
+	json_t *identity =
+	    json_object_get(root, GATEWAY_CONTEXT_KEY) == NULL ? NULL : call_context_identity(root);
+	uint64_t digest;
+	struct buf text;
+
+	buf_init(&text, SIZE_MAX);
+	rpc_put_value(&text, identity != NULL ? identity : root);
+	json_decref(identity);
+	if (buf_status(&text) == ST_OK)
+		(void)HMAC(EVP_sha256(), key, RESUME_TOKEN_KEY_BYTES, text.base, text.len, hash,
+		           NULL);
+	buf_close(&text);
+	memcpy(&digest, hash, sizeof digest);
+	return digest;
+}
+
+uint64_t gateway_json_digest(const struct gateway *gw, json_t *root)
+{
+	return keyed_digest(gw->digest_key, root);
+}
+
+uint64_t gateway_name_digest(const struct gateway *gw, json_t *name)
+{
+	return keyed_digest(gw->name_key, name);
+}
+
+uint64_t gateway_principal_digest(const struct gateway *gw, const char *principal)
+{
+	json_t *value = json_pack("{s:s}", "principal", principal);
+	const uint64_t digest = gateway_name_digest(gw, value);
+
+	json_decref(value);
+	return digest;
+}
+
+struct affinity_key gateway_affinity_key(const struct provider *p, const struct mcp_session *s,
+                                         uint64_t principal)
+{
+	struct affinity_key key = {.is_principal = s->version == MCP_2026_07_28 ||
+	                                           (p->affinity != NULL && p->affinity->per_user)};
+
+	_Static_assert(sizeof key.id == sizeof s->id, "an owner ID holds a session ID");
+	if (key.is_principal)
+		memcpy(key.id, &principal, sizeof principal);
+	else
+		memcpy(key.id, s->id.bytes, sizeof key.id);
+	return key;
+}

@@ -1,0 +1,32 @@
+/* Keyed digests that identify requests, callers and instances on every node. */
+#ifndef GATEWAY_CORE_DIGEST_H
+#define GATEWAY_CORE_DIGEST_H
+
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "provider/provider.h"
+
+struct gateway;
+struct mcp_session;
+
+/* Return a keyed digest of a JSON value (HMAC-SHA256, truncated to 64 bits). It is the same on all
+ * nodes, so it can identify a retried request. It ignores the parts of a request's context that
+ * differ between attempts (mcp/context.h). */
+uint64_t gateway_json_digest(const struct gateway *gw, json_t *root);
+
+/* Like gateway_json_digest(), but available before digest_key_require() has succeeded. The result
+ * must not be revealed to clients. */
+uint64_t gateway_name_digest(const struct gateway *gw, json_t *name);
+
+/* Return a keyed digest of a principal's name. It is the same on all nodes. */
+uint64_t gateway_principal_digest(const struct gateway *gw, const char *principal);
+
+/* Return the key that selects the provider instance for a client: its session, or its principal
+ * (from gateway_principal_digest()) if it is sessionless or the provider is per user. clientInfo is
+ * not used, because the client controls it. */
+struct affinity_key gateway_affinity_key(const struct provider *p, const struct mcp_session *s,
+                                         uint64_t principal);
+
+#endif
