@@ -50,8 +50,6 @@ static bool name_matches(const char *known, const char *name, size_t len)
 {
 	size_t i = 0;
 
-	if (known == NULL)
-		return false;
 	while (i < len && (known[i] == name[i] || (known[i] == '_' && name[i] == '-')))
 		i++;
 	return i == len && known[i] == '\0';
@@ -60,8 +58,7 @@ static bool name_matches(const char *known, const char *name, size_t len)
 int config_find_key(const char *name, size_t len)
 {
 	for (size_t i = 0; i < config_n_keys; i++) {
-		if (name_matches(config_keys[i].name, name, len) ||
-		    name_matches(config_keys[i].old_name, name, len))
+		if (name_matches(config_keys[i].name, name, len))
 			return (int)i;
 	}
 	return -1;
@@ -70,23 +67,10 @@ int config_find_key(const char *name, size_t len)
 int config_find_env(const char *name)
 {
 	for (size_t i = 0; i < config_n_keys; i++) {
-		const struct config_key *key = &config_keys[i];
-
-		if ((key->env != NULL && strcmp(key->env, name) == 0) ||
-		    (key->old_env != NULL && strcmp(key->old_env, name) == 0))
+		if (config_keys[i].env != NULL && strcmp(config_keys[i].env, name) == 0)
 			return (int)i;
 	}
 	return -1;
-}
-
-void config_warn_if_deprecated(struct config *c, size_t k, const char *name)
-{
-	const struct config_key *key = &config_keys[k];
-	const bool is_env = key->old_env != NULL && strcmp(key->old_env, name) == 0;
-
-	if (is_env || name_matches(key->old_name, name, strlen(name)))
-		config_report(c, DIAGNOSTIC_WARNING, "%s is deprecated; rename it to %s", name,
-		              is_env ? key->env : key->name);
 }
 
 static void report_invalid_value(struct config *c, const struct config_key *key,

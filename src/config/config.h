@@ -181,8 +181,6 @@ struct config_key {
 	const char *const *choices; /* NULL-terminated values of a CONFIG_ENUM */
 	const char *default_value;  /* default as text, or NULL if it is derived */
 	const char *env;            /* environment variable, or NULL */
-	const char *old_name;       /* deprecated alias of name, or NULL */
-	const char *old_env;        /* deprecated alias of env, or NULL */
 	const char *flag;           /* dedicated vm.args flag such as "-setcookie", or NULL */
 	const char *kernel;         /* parameter of Erlang's kernel application, or NULL */
 	const char *unit;           /* unit of an integer, shown in help; may be NULL */

@@ -14,14 +14,12 @@ void config_report(struct config *c, enum config_severity severity, const char *
 void config_snprintf(char *ret, size_t cap, const char *fmt, ...) PRINTF(3, 4);
 
 /* Return the index in config_keys of the named setting, or -1 if it is unknown. Dashes in name
- * match underscores, and deprecated aliases are accepted. */
+ * match underscores. */
 int config_find_key(const char *name, size_t len);
 
-/* Return the index in config_keys of the setting that an environment variable or its deprecated
- * alias sets, or -1 if there is none. */
+/* Return the index in config_keys of the setting that an environment variable sets, or -1 if
+ * there is none. */
 int config_find_env(const char *name);
-/* Add a warning to c if name, which refers to config_keys[k], is one of its deprecated aliases. */
-void config_warn_if_deprecated(struct config *c, size_t k, const char *name);
 
 /* Parse text as the value of the setting key, and store it in that setting's field of values. If
  * the text is invalid, returns an error and writes the violated rule and the fix to reason. */
@@ -77,6 +75,10 @@ const char *config_nearest_env(const char *word);
 
 /* Return the Erlang kernel parameter closest to a misspelled word, or NULL if none is similar. */
 const char *config_nearest_kernel(const char *word);
+
+/* If name is the former key or environment variable of a setting, add an error that gives its
+ * replacement, and return true. location says where name was used. */
+bool config_reject_former_name(struct config *c, const char *name, const char *location);
 
 /* Return the severity of an unknown key or variable name (without "ERLMCP_"). It is an error if it
  * resembles a setting that restricts access, because ignoring it would leave the node open. */

@@ -1,4 +1,5 @@
-/* Spelling suggestions for unknown setting names. */
+/* Diagnoses unknown setting names: misspellings and former names. */
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -6,15 +7,64 @@
 #include "base/spelling.h"
 #include "config/config_internal.h"
 
-/* Candidates 0 to config_n_keys - 1 are the current names; their aliases follow. */
+static const struct {
+	const char *former;
+	const char *current;
+} renamed[] = {
+    {"audit_interval", "consistency_check_interval"},
+    {"http_connections", "http_max_connections"},
+    {"hung_after", "liveness_stall_timeout"},
+    {"mcp_config", "mcp_servers_file"},
+    {"mcp_file", "mcp_tools_file"},
+    {"mcp_hosts", "mcp_allowed_hosts"},
+    {"mcp_open", "mcp_allow_anonymous"},
+    {"mcp_operator", "mcp_admin_tools"},
+    {"mcp_operator_changes", "mcp_admin_tools_write"},
+    {"mcp_session_time", "mcp_session_idle_timeout"},
+    {"member_silence_ms", "peer_idle_timeout_ms"},
+};
+
+enum spelling { SPELLING_KEY, SPELLING_OPTION, SPELLING_VARIABLE, SPELLINGS };
+
+static void spell_key(const char *key, enum spelling spelling, char ret[SPELLING_WORD_MAX + 1])
+{
+	config_snprintf(ret, SPELLING_WORD_MAX + 1, "%s%s",
+	                spelling == SPELLING_VARIABLE ? "ERLMCP_" : "", key);
+	for (char *c = ret; *c != '\0'; c++) {
+		if (spelling == SPELLING_VARIABLE)
+			*c = (char)toupper((unsigned char)*c);
+		else if (spelling == SPELLING_OPTION && *c == '_')
+			*c = '-';
+	}
+}
+
+bool config_reject_former_name(struct config *c, const char *name, const char *location)
+{
+	char spelled[SPELLING_WORD_MAX + 1];
+
+	for (size_t i = 0; i < sizeof renamed / sizeof renamed[0]; i++) {
+		for (enum spelling spelling = 0; spelling < SPELLINGS; spelling++) {
+			spell_key(renamed[i].former, spelling, spelled);
+			if (strcmp(name, spelled) != 0)
+				continue;
+			spell_key(renamed[i].current, spelling, spelled);
+			config_report(c, DIAGNOSTIC_ERROR,
+			              "%s (%s) is no longer accepted; rename it to %s", name,
+			              location, spelled);
+			return true;
+		}
+	}
+	return false;
+}
+
 static const char *key_name(size_t i)
 {
-	return i < config_n_keys ? config_keys[i].name : config_keys[i - config_n_keys].old_name;
+	return config_keys[i].name;
 }
 
 static const char *key_env(size_t i)
 {
-	return i < config_n_keys ? config_keys[i].env : config_keys[i - config_n_keys].old_env;
+	return config_keys[i].env;
 }
 
 static const char *key_kernel(size_t i)
@@ -25,26 +75,24 @@ static const char *key_kernel(size_t i)
 const char *config_nearest_key(const char *word)
 {
 	char name[SPELLING_WORD_MAX + 1];
-	const char *found;
 
 	config_snprintf(name, sizeof name, "%s", word);
 	for (char *c = name; *c != '\0'; c++) {
 		if (*c == '-')
 			*c = '_';
 	}
-	found = spelling_nearest(name, key_name, 2 * config_n_keys);
-	return found == NULL ? NULL : config_keys[config_find_key(found, strlen(found))].name;
+	return spelling_nearest(name, key_name, config_n_keys);
 }
 
 const char *config_nearest_env(const char *word)
 {
 	static const char prefix[] = "ERLMCP_";
-	const char *found = spelling_nearest(word, key_env, 2 * config_n_keys);
+	const char *found = spelling_nearest(word, key_env, config_n_keys);
 
 	/* Some variables have no ERLMCP_ prefix, and users may add it by mistake. */
 	if (found == NULL && strncmp(word, prefix, sizeof prefix - 1) == 0)
 		found = spelling_nearest(word + sizeof prefix - 1, key_env, config_n_keys);
-	return found == NULL ? NULL : config_keys[config_find_env(found)].env;
+	return found;
 }
 
 const char *config_nearest_kernel(const char *word)

@@ -237,9 +237,6 @@ void config_help(struct buf *b)
 		    key->default_value == NULL ? "" : key->default_value);
 		append_source_names(key, "", b);
 		buf_u8(b, '\n');
-		if (key->old_name != NULL)
-			buf_printf(b, "    Deprecated aliases: %s, %s\n", key->old_name,
-			           key->old_env);
 		append_wrapped(key->help, 4, b);
 	}
 }
@@ -255,12 +252,11 @@ void config_help_json(struct buf *b)
 		buf_init(&text, CONFIG_TEXT_MAX);
 		append_type(key, &text);
 		buf_printf(b, "%s\n  ", i == 0 ? "" : ",");
-		json_write(b, json_pack("{s:s, s:s?, s:s?, s:s?, s:s?, s:s?, s:b, s:s, s:s?, s:s?}",
-		                        "name", key->name, "type", buf_text(&text), "default",
+		json_write(b, json_pack("{s:s, s:s?, s:s?, s:s?, s:s?, s:s?, s:b, s:s}", "name",
+		                        key->name, "type", buf_text(&text), "default",
 		                        key->default_value, "environment", key->env, "kernel",
 		                        key->kernel, "flag", key->flag, "option", !key->no_option,
-		                        "help", key->help, "alias", key->old_name,
-		                        "environment_alias", key->old_env));
+		                        "help", key->help));
 		buf_close(&text);
 	}
 	buf_printf(b, "\n]\n");
@@ -293,9 +289,6 @@ void config_help_markdown(struct buf *b)
 			buf_printf(b, "\n- Default: `%s`", key->default_value);
 		buf_printf(b, "\n- Set by: ");
 		append_source_names(key, "`", b);
-		if (key->old_name != NULL)
-			buf_printf(b, "\n- Deprecated aliases: `%s`, `%s`", key->old_name,
-			           key->old_env);
 		buf_u8(b, '\n');
 	}
 }

@@ -112,6 +112,9 @@ static void parse_setting(struct sys_config_parser *s, const char *app, const st
 		return;
 	}
 	name = term_atom_text(term_element(pair, 0));
+	config_snprintf(location, sizeof location, "%s {%s,[{%s,...}]}", s->path, app, name);
+	if (!kernel && config_reject_former_name(s->c, name, location))
+		return;
 	k = kernel ? find_kernel_key(name) : config_find_key(name, strlen(name));
 	if (k < 0) {
 		suggestion = kernel ? config_nearest_kernel(name) : config_nearest_key(name);
@@ -123,10 +126,8 @@ static void parse_setting(struct sys_config_parser *s, const char *app, const st
 		              suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
 		return;
 	}
-	config_warn_if_deprecated(s->c, (size_t)k, name);
 	buf_init(&text, CONFIG_TEXT_MAX);
 	append_value(term_element(pair, 1), &text);
-	config_snprintf(location, sizeof location, "%s {%s,[{%s,...}]}", s->path, app, name);
 	if (buf_status(&text) == ST_OK && buf_text(&text) != NULL)
 		config_set(s->c, (size_t)k, SOURCE_SYS_CONFIG, location, buf_text(&text));
 	else
@@ -257,6 +258,8 @@ static void report_unknown_variable(struct config *c, const char *entry)
 	name[equals - entry] = '\0';
 	if (config_find_env(name) >= 0 || is_reserved_variable(name))
 		return;
+	if (equals[1] != '\0' && config_reject_former_name(c, name, "environment"))
+		return;
 	suggestion = config_nearest_env(name);
 	config_report(c, config_unknown_severity(name + strlen("ERLMCP_")),
 	              "unknown environment variable %s%s%s%s", name,
@@ -264,29 +267,23 @@ static void report_unknown_variable(struct config *c, const char *entry)
 	              suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
 }
 
-static void apply_variable(const struct config_input *in, struct config *c, size_t k,
-                           const char *name)
+static void apply_variable(const struct config_input *in, struct config *c, size_t k)
 {
+	const char *name = config_keys[k].env;
 	const char *value = name == NULL ? NULL : config_getenv(in, name);
 	char location[CONFIG_LOCATION_MAX];
 
 	/* Treat empty as unset, because Docker Compose passes unset variables as empty strings. */
 	if (value == NULL || value[0] == '\0')
 		return;
-	if (c->origins[k].source == SOURCE_ENVIRONMENT)
-		config_report(c, DIAGNOSTIC_WARNING, "%s overrides its deprecated alias %s", name,
-		              config_keys[k].old_env);
-	config_warn_if_deprecated(c, k, name);
 	config_snprintf(location, sizeof location, "environment %s", name);
 	config_set(c, k, SOURCE_ENVIRONMENT, location, value);
 }
 
 void config_from_environment(const struct config_input *in, struct config *c)
 {
-	for (size_t i = 0; i < config_n_keys; i++) {
-		apply_variable(in, c, i, config_keys[i].old_env);
-		apply_variable(in, c, i, config_keys[i].env);
-	}
+	for (size_t i = 0; i < config_n_keys; i++)
+		apply_variable(in, c, i);
 	for (size_t i = 0; in->environment != NULL && in->environment[i] != NULL; i++)
 		report_unknown_variable(c, in->environment[i]);
 }
@@ -350,6 +347,8 @@ static void report_unknown_option(struct config *c, const char *word)
 	const char *nearest = config_nearest_key(word);
 	char spelling[64];
 
+	if (config_reject_former_name(c, word, "command line"))
+		return;
 	if (nearest == NULL)
 		nearest = spelling_nearest(word, short_option_name, N_SHORT_OPTIONS);
 	if (strcmp(word, "nodes") == 0) {
@@ -399,7 +398,6 @@ static void set_option(struct config *c, const char *name, size_t len, const cha
 		config_report(c, DIAGNOSTIC_ERROR, "option --%s needs a value: --%s VALUE", word,
 		              word);
 	} else {
-		config_warn_if_deprecated(c, (size_t)k, word);
 		config_snprintf(location, sizeof location, "command line --%s", word);
 		config_set(c, (size_t)k, SOURCE_COMMAND_LINE, location, value);
 	}

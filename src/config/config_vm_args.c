@@ -115,6 +115,15 @@ static void PRINTF(4, 5)
 	              word_at(r, pos)->column, text);
 }
 
+static bool reject_former_name(struct reader *r, size_t pos)
+{
+	const struct vmargs_word *word = word_at(r, pos);
+	char where[CONFIG_LOCATION_MAX];
+
+	config_snprintf(where, sizeof where, "%s:%u:%u", r->path, word->line, word->column);
+	return config_reject_former_name(r->c, word->text, where);
+}
+
 static void set_key(struct reader *r, int k, size_t pos, const char *text)
 {
 	char where[CONFIG_LOCATION_MAX];
@@ -206,12 +215,13 @@ static void handle_env(struct reader *r, size_t pos, size_t end)
 		return;
 	}
 	name = word_at(r, pos + 1)->text;
+	if (reject_former_name(r, pos + 1))
+		return;
 	k = config_find_env(name);
 	if (k < 0) {
 		report_at(r, DIAGNOSTIC_NOTE, pos, "-env %s is ignored", name);
 		return;
 	}
-	config_warn_if_deprecated(r->c, (size_t)k, name);
 	set_key(r, k, pos + 2, word_at(r, pos + 2)->text);
 }
 
@@ -247,10 +257,11 @@ static void handle_erlmcp_param(struct reader *r, size_t pos)
 	const char *suggestion;
 
 	if (k >= 0) {
-		config_warn_if_deprecated(r->c, (size_t)k, name);
 		set_key(r, k, pos + 1, word_at(r, pos + 1)->text);
 		return;
 	}
+	if (reject_former_name(r, pos))
+		return;
 	suggestion = config_nearest_key(name);
 	report_at(r, config_unknown_severity(name), pos, "-erlmcp %s is unknown%s%s%s", name,
 	          suggestion == NULL ? "; `erlmcp config --help` lists all keys"

@@ -8,7 +8,7 @@ struct config;
 struct config_key;
 
 /* Return the setting that option, given as "--name" or "--name=value", refers to, or NULL if there
- * is none. Accepts deprecated names and the short forms --config and --port. */
+ * is none. Accepts the short forms --config and --port. */
 const struct config_key *config_option_key(const char *option);
 
 /* Return true if a file, the environment or the command line sets the named setting, which must

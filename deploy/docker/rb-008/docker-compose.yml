@@ -40,7 +40,6 @@ x-environment: &environment
   # Connections through a published port appear remote, even when they come from this host.
   ERLMCP_MCP_ALLOW_ANONYMOUS: "true"
   ERLMCP_MCP_ADMIN_TOOLS: ${ERLMCP_MCP_ADMIN_TOOLS:-}
-  ERLMCP_MCP_OPERATOR: ${ERLMCP_MCP_OPERATOR:-} # deprecated alias
 
 services:
   erlmcp:

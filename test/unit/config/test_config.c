@@ -582,7 +582,7 @@ TEST(diagnostics_over_limit_are_counted)
 	teardown(&s);
 }
 
-TEST(old_names_are_accepted_in_every_source)
+TEST(former_names_are_errors_in_every_source)
 {
 	struct config_fixture cases[] = {
 	    {.sys_config = "[{erlmcp,[{http_connections,77}]}]."},
@@ -591,48 +591,35 @@ TEST(old_names_are_accepted_in_every_source)
 	    {.environment = {mutable_copy("ERLMCP_HTTP_CONNECTIONS=77")}},
 	    {.options = {mutable_copy("--http-connections=77")}},
 	};
+	static const char *const replacements[] = {
+	    "http_max_connections", "http_max_connections", "ERLMCP_HTTP_MAX_CONNECTIONS",
+	    "ERLMCP_HTTP_MAX_CONNECTIONS", "http-max-connections"};
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-		assert_int_equal(load(&cases[i]), ST_OK);
-		assert_int_equal(cases[i].c.values.http_max_connections, 77);
-		assert_null(strstr(cases[i].text, "unknown"));
-		assert_diagnostic(&cases[i], "is deprecated; rename it to ");
+		assert_int_equal(load(&cases[i]), ST_INVALID);
+		assert_int_equal(cases[i].c.n_errors, 1);
+		assert_diagnostic(&cases[i], "is no longer accepted; rename it to ");
+		assert_diagnostic(&cases[i], replacements[i]);
 		teardown(&cases[i]);
 	}
 }
 
-TEST(aliases_have_the_precedence_of_their_source)
+/* Docker Compose passes the variables that are not set as empty ones. */
+TEST(empty_former_variable_is_not_an_error)
 {
-	struct config_fixture cases[] = {
-	    {.vm_args = "-erlmcp http_max_connections 88",
-	     .environment = {mutable_copy("ERLMCP_HTTP_CONNECTIONS=77")}},
-	    {.environment = {mutable_copy("ERLMCP_HTTP_CONNECTIONS=88")},
-	     .options = {mutable_copy("--http-max-connections=77")}},
-	    {.environment = {mutable_copy("ERLMCP_HTTP_MAX_CONNECTIONS=77"),
-	                     mutable_copy("ERLMCP_HTTP_CONNECTIONS=88")}},
-	    {.environment = {mutable_copy("ERLMCP_HTTP_MAX_CONNECTIONS="),
-	                     mutable_copy("ERLMCP_HTTP_CONNECTIONS=77")}},
-	};
+	struct config_fixture s = {.environment = {mutable_copy("ERLMCP_MCP_OPERATOR=")}};
 
-	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-		assert_int_equal(load(&cases[i]), ST_OK);
-		assert_int_equal(cases[i].c.values.http_max_connections, 77);
-		assert_null(strstr(cases[i].text, "unknown"));
-		teardown(&cases[i]);
-	}
-	assert_diagnostic(&cases[2], "overrides its deprecated alias");
+	assert_int_equal(load(&s), ST_OK);
+	teardown(&s);
 }
 
-TEST(misspelled_alias_suggests_current_name)
+TEST(misspelled_host_restriction_is_an_error)
 {
-	struct config_fixture s = {.vm_args = "-erlmcp hung_aftr 5",
-	                           .environment = {mutable_copy("ERLMCP_MCP_HOST=a"),
+	struct config_fixture s = {.environment = {mutable_copy("ERLMCP_MCP_HOST=a"),
 	                                           mutable_copy("ERLMCP_MCP_ALLOWED_HOST=a")}};
 
 	assert_int_not_equal(load(&s), ST_OK);
-	assert_diagnostic(&s, "did you mean liveness_stall_timeout?");
-	assert_diagnostic(&s, "error: unknown environment variable ERLMCP_MCP_HOST; did you mean "
-	                      "ERLMCP_MCP_ALLOWED_HOSTS?");
+	assert_diagnostic(&s, "error: unknown environment variable ERLMCP_MCP_HOST;");
 	assert_diagnostic(&s, "error: unknown environment variable ERLMCP_MCP_ALLOWED_HOST;");
 	teardown(&s);
 }
@@ -663,9 +650,9 @@ int main(void)
 	    cmocka_unit_test(every_setting_has_help_and_environment_variable),
 	    cmocka_unit_test(reference_documentation_matches_settings_table),
 	    cmocka_unit_test(diagnostics_over_limit_are_counted),
-	    cmocka_unit_test(old_names_are_accepted_in_every_source),
-	    cmocka_unit_test(aliases_have_the_precedence_of_their_source),
-	    cmocka_unit_test(misspelled_alias_suggests_current_name),
+	    cmocka_unit_test(former_names_are_errors_in_every_source),
+	    cmocka_unit_test(empty_former_variable_is_not_an_error),
+	    cmocka_unit_test(misspelled_host_restriction_is_an_error),
 	};
 
 	return RUN_TESTS(tests);
