@@ -1,10 +1,12 @@
-#include "api/api_auth.h"
-
+/* erlmcp_auth: management of API keys and blocked users in the credential table
+ * (replica/credentials.h). Each function replies with {ok, Text} or {error, {Reason, Text}}, and
+ * needs a quorum. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "api/api_state.h"
+#include "api/functions.h"
 #include "api/host.h"
 #include "base/json_text.h"
 #include "identity/api_key.h"
@@ -260,7 +262,7 @@ static bool parse_key_options(struct api_call *call, int64_t now_ms, struct user
 
 /* --- Handlers -------------------------------------------------------------------------------- */
 
-void api_auth_create_key(struct api_host *host, struct api_call *call)
+static void api_auth_create_key(struct api_host *host, struct api_call *call)
 {
 	const int64_t now_ms = host->ops->wall_ms(host->arg);
 	char id[API_KEY_ID_SIZE];
@@ -282,7 +284,7 @@ void api_auth_create_key(struct api_host *host, struct api_call *call)
 	json_decref(identity.scopes);
 }
 
-void api_auth_revoke_key(struct api_host *host, struct api_call *call)
+static void api_auth_revoke_key(struct api_host *host, struct api_call *call)
 {
 	struct table_change *change;
 	char id[API_KEY_ID_SIZE];
@@ -309,7 +311,7 @@ void api_auth_revoke_key(struct api_host *host, struct api_call *call)
 	write_entry(call);
 }
 
-void api_auth_set_blocked(struct api_host *host, struct api_call *call)
+static void api_auth_set_blocked(struct api_host *host, struct api_call *call)
 {
 	const bool block = strcmp(call->entry->function, "block_user") == 0;
 	const char *user = parse_user(call, USER_NAME_MAX);
@@ -395,8 +397,40 @@ static const struct term *query_listing(struct api_call *call, const struct stor
 	return result;
 }
 
-void api_auth_list(struct api_host *host, struct api_call *call)
+static void api_auth_list(struct api_host *host, struct api_call *call)
 {
 	(void)host;
 	api_query_store(call, query_listing);
 }
+
+/* clang-format off */
+const struct api_entry api_auth_functions[] = {
+    {"erlmcp_auth", "create_key", 1, "User", .handler = api_auth_create_key,
+     .doc = "Creates an API key. Returns {ok, Key}.",
+     .details = "Only a hash is stored, so the key cannot be shown again.",
+     .example = "erlmcp_auth:create_key(alice)."},
+    {"erlmcp_auth", "create_key", 2, "User, Options", .handler = api_auth_create_key,
+     .doc = "Like create_key/1. Options, all text: groups and scopes (comma-separated), expires (such as 90d)."},
+    {"erlmcp_auth", "list_keys", 0, "", .handler = api_auth_list,
+     .doc = "Returns {ok, Text} with the API keys as JSON.",
+     .details = "Equivalent to `erlmcp-admin key list --json`.",
+     .example = "erlmcp_auth:list_keys()."},
+    {"erlmcp_auth", "revoke_key", 1, "Key", .handler = api_auth_revoke_key,
+     .doc = "Revokes an API key, given the key or its ID. Returns {ok, Text}.",
+     .details = "Once this returns, no node serves a request with the key.",
+     .example = "erlmcp_auth:revoke_key(<<\"3f9c0a51be72\">>)."},
+    {"erlmcp_auth", "block_user", 1, "User", .handler = api_auth_set_blocked,
+     .doc = "Rejects all API keys and OAuth tokens of User. Returns {ok, Text}.",
+     .details = "Once this returns, no node serves a request of the user.",
+     .example = "erlmcp_auth:block_user(mallory)."},
+    {"erlmcp_auth", "unblock_user", 1, "User", .handler = api_auth_set_blocked,
+     .doc = "Undoes block_user/1. Returns {ok, Text}.",
+     .details = "The user's keys and sessions work again.",
+     .example = "erlmcp_auth:unblock_user(mallory)."},
+    {"erlmcp_auth", "list_users", 0, "", .handler = api_auth_list,
+     .doc = "Returns {ok, Text} with the users that have keys or are blocked, as JSON.",
+     .details = "Equivalent to `erlmcp-admin user list --json`.",
+     .example = "erlmcp_auth:list_users()."},
+    {0},
+};
+/* clang-format on */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "api/api.h"
+#include "api/functions.h"
 #include "api/host.h"
 #include "erlang/term/term_json.h"
 #include "replica/core_consistency.h"
@@ -225,7 +226,7 @@ static const struct {
     {"configuration", get_upstream_config},
 };
 
-void api_cluster_query(struct api_host *host, struct api_call *call)
+static void api_cluster_query(struct api_host *host, struct api_call *call)
 {
 	const struct term *value = NULL;
 	json_t *status;
@@ -266,7 +267,78 @@ static void on_sync_report(void *arg, const struct sync_report *r)
 	api_reply(call, bool_atom(call, in_sync));
 }
 
-void api_is_in_sync(struct api_host *host, struct api_call *call)
+static void api_is_in_sync(struct api_host *host, struct api_call *call)
 {
 	core_query_progress(host->core, on_sync_report, call);
 }
+
+/* clang-format off */
+const struct api_entry api_cluster_functions[] = {
+    {"erlmcp_cluster_membership", "get_status", 0, "", .handler = api_cluster_query,
+     .doc = "Returns {ok, Map} with the node state, members, quorum, reachability and alarms.",
+     .details = "Equivalent to `erlmcp-admin cluster status --json` (doc/reference/status-json.md).",
+     .example = "erlmcp_cluster_membership:get_status().",
+     .runbook = "RB-008, Step 1: Verify Partition Status"},
+    {"erlmcp_cluster_membership", "is_member", 1, "Node", .handler = api_cluster_query,
+     .doc = "Returns true if Node is a cluster member.",
+     .details = "Uses the latest configuration, regardless of whether Node is reachable.",
+     .example = "erlmcp_cluster_membership:is_member('erlmcp@node2')."},
+    {"erlmcp_cluster_membership", "get_voters", 0, "", .handler = api_cluster_query,
+     .doc = "Returns {ok, [Node]} with the voting members.",
+     .details = "Only voters count toward the quorum.",
+     .example = "erlmcp_cluster_membership:get_voters()."},
+    {"erlmcp_cluster_membership", "get_standbys", 0, "", .handler = api_cluster_query,
+     .doc = "Returns {ok, [Node]} with the non-voting members.",
+     .details = "A standby replicates all data and is promoted when a voter stays unreachable.",
+     .example = "erlmcp_cluster_membership:get_standbys()."},
+    {"erlmcp_cluster_coordinator", "get_leader", 0, "", .handler = api_cluster_query,
+     .doc = "Returns the leader as {ok, Node}, or {error, no_leader}.",
+     .details = "This is the node's local view. Use get_state/0 to check whether a quorum confirms it.",
+     .example = "erlmcp_cluster_coordinator:get_leader().",
+     .runbook = "RB-010, Scenario 2: Split-Brain Detected"},
+    {"erlmcp_cluster_coordinator", "is_leader", 0, "", .handler = api_cluster_query,
+     .doc = "Returns true if this node is the leader.",
+     .details = "Based on this node's local view.",
+     .example = "erlmcp_cluster_coordinator:is_leader()."},
+    {"erlmcp_cluster_coordinator", "has_quorum", 0, "", .handler = api_cluster_query,
+     .doc = "Returns true if a majority of the voters is reachable.",
+     .details = "A voter counts only if it is reachable in both directions.",
+     .example = "erlmcp_cluster_coordinator:has_quorum().",
+     .runbook = "RB-008, Minority Partition Detection"},
+    {"erlmcp_cluster_coordinator", "get_state", 0, "", .handler = api_cluster_query,
+     .doc = "Returns the state of this node as {ok, State}.",
+     .details = "State is forming, syncing, serving, degraded (serving with a member unavailable), fenced or stopped.",
+     .example = "erlmcp_cluster_coordinator:get_state().",
+     .runbook = "RB-008, Step 1: Verify Partition Status"},
+    {"erlmcp_cluster_sync", "is_in_sync", 0, "", .handler = api_is_in_sync,
+     .doc = "Returns true if no member is lagging.",
+     .details = "Every member must respond and must have applied all committed entries.",
+     .example = "erlmcp_cluster_sync:is_in_sync().",
+     .runbook = "RB-010, State Synchronization"},
+    {"erlmcp_session_ha", "get_digest", 0, "", .handler = api_cluster_query,
+     .doc = "Returns {ok, Map} with this node's state digest, log index and last consistency check.",
+     .details = "Members at the same index have the same digest. The audit field shows when the digests were last compared.",
+     .example = "erlmcp_session_ha:get_digest().",
+     .runbook = "RB-010, Health Checks"},
+    {"erlmcp_split_brain_detector", "get_side", 0, "", .handler = api_cluster_query,
+     .doc = "Returns this node's side of a partition as {ok, majority | minority | unknown}.",
+     .details = "Only the majority side may continue to serve requests.",
+     .example = "erlmcp_split_brain_detector:get_side().",
+     .runbook = "RB-008, Step 1: Verify Partition Status"},
+    {"erlmcp_split_brain_detector", "get_partitions", 0, "", .handler = api_cluster_query,
+     .doc = "Returns {ok, [[Node]]} with one list of members per partition.",
+     .details = "Members share a partition if they are connected in both directions, directly or through other members. Based on the reports this node has received.",
+     .example = "erlmcp_split_brain_detector:get_partitions().",
+     .runbook = "RB-010, Step 2: Identify Partition Type"},
+    {"erlmcp_split_brain_detector", "is_split", 0, "", .handler = api_cluster_query,
+     .doc = "Returns true if the cluster is partitioned.",
+     .details = "Based on the reachability reports this node has received.",
+     .example = "erlmcp_split_brain_detector:is_split().",
+     .runbook = "RB-010, Step 2: Identify Partition Type"},
+    {"erlmcp_upstreams", "configuration", 0, "", .handler = api_cluster_query,
+     .doc = "Returns {ok, Text} with the digest and any load error of this node's upstream file as JSON.",
+     .details = "Used by `erlmcp-admin upstreams`.",
+     .example = "erlmcp_upstreams:configuration()."},
+    {0},
+};
+/* clang-format on */

@@ -3,11 +3,12 @@
 #include <string.h>
 
 #include "api/api.h"
+#include "api/functions.h"
 #include "api/host.h"
 
 enum { NODES_MAX = MEMBERS_MAX + 256 }; /* members plus connected non-member nodes */
 
-void api_node(struct api_host *host, struct api_call *call)
+static void api_node(struct api_host *host, struct api_call *call)
 {
 	api_reply(call, term_atom(&call->arena, host->config->node_name));
 }
@@ -55,7 +56,7 @@ static void reply_names(struct name_list *list)
 	api_reply(list->call, term_list(&list->call->arena, list->items, list->n));
 }
 
-void api_nodes(struct api_host *host, struct api_call *call)
+static void api_nodes(struct api_host *host, struct api_call *call)
 {
 	struct name_list list = {.call = call};
 
@@ -64,7 +65,7 @@ void api_nodes(struct api_host *host, struct api_call *call)
 }
 
 /* Non-member nodes are never listed as visible: their connections are hidden on both sides. */
-void api_nodes_by_kind(struct api_host *host, struct api_call *call)
+static void api_nodes_by_kind(struct api_host *host, struct api_call *call)
 {
 	const struct term *kind = call->args[0];
 	struct name_list list = {.call = call};
@@ -95,7 +96,7 @@ static void on_ping_done(void *arg, bool pong)
 	api_reply(call, term_atom(&call->arena, pong ? "pong" : "pang"));
 }
 
-void api_ping(struct api_host *host, struct api_call *call)
+static void api_ping(struct api_host *host, struct api_call *call)
 {
 	if (term_type(call->args[0]) != TERM_ATOM) {
 		api_badarg(call);
@@ -128,7 +129,7 @@ static void on_epmd_names(void *arg, const struct net_epmd_entry *names, size_t 
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), list));
 }
 
-void api_epmd_names(struct api_host *host, struct api_call *call)
+static void api_epmd_names(struct api_host *host, struct api_call *call)
 {
 	const char *at = strchr(host->config->node_name, '@');
 	char name[NET_NAME_MAX];
@@ -144,7 +145,7 @@ void api_epmd_names(struct api_host *host, struct api_call *call)
 		net_epmd_names(host->net, name, on_epmd_names, call);
 }
 
-void api_ensure_all_started(struct api_host *host, struct api_call *call)
+static void api_ensure_all_started(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	const struct term *file;
@@ -167,13 +168,13 @@ void api_ensure_all_started(struct api_host *host, struct api_call *call)
 	api_error(call, reason);
 }
 
-void api_stop(struct api_host *host, struct api_call *call)
+static void api_stop(struct api_host *host, struct api_call *call)
 {
 	api_reply(call, term_atom(&call->arena, "ok"));
 	host->ops->stop(host->arg, "init:stop/0 was called");
 }
 
-void api_get_members(struct api_host *host, struct api_call *call)
+static void api_get_members(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	struct name_list list = {.call = call};
@@ -181,3 +182,47 @@ void api_get_members(struct api_host *host, struct api_call *call)
 	add_members(host, &list, true);
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_list(a, list.items, list.n)));
 }
+
+/* clang-format off */
+const struct api_entry api_erlang_functions[] = {
+    {"erlang", "node", 0, "", .handler = api_node,
+     .doc = "Returns the name of this node.",
+     .details = "Behaves as in Erlang/OTP.",
+     .example = "node().",
+     .runbook = "RB-008, Manual Detection"},
+    {"erlang", "nodes", 0, "", .handler = api_nodes,
+     .doc = "Returns the other members that this node can reach.",
+     .details = "Cluster members are visible nodes. Erlang nodes and command-line tools are hidden.",
+     .example = "nodes().",
+     .runbook = "RB-010, Step 2: Identify Partition Type"},
+    {"erlang", "nodes", 1, "Kind", .handler = api_nodes_by_kind,
+     .doc = "Returns the nodes of a kind: visible, hidden, connected, this or known."},
+    {"net_adm", "ping", 1, "Node", .handler = api_ping,
+     .doc = "Returns pong if Node responds within five seconds, otherwise pang.",
+     .details = "Performs a full handshake if there is no connection yet, so it can distinguish a wrong cookie from an unresponsive host.",
+     .example = "net_adm:ping('erlmcp@node2').",
+     .runbook = "RB-010, Step 1: Check Network Connectivity"},
+    {"net_adm", "names", 0, "", .handler = api_epmd_names,
+     .doc = "Returns the names registered with the port mapper (EPMD) on this host.",
+     .details = "Equivalent to `epmd -names`.",
+     .example = "net_adm:names().",
+     .runbook = "RB-010, Step 1: Check Network Connectivity"},
+    {"net_adm", "names", 1, "Host", .handler = api_epmd_names,
+     .doc = "Returns the names registered with the port mapper (EPMD) on Host."},
+    {"application", "ensure_all_started", 1, "Application", .handler = api_ensure_all_started,
+     .doc = "Returns {ok, []} for erlmcp, which is always started on a running node.",
+     .details = "Provided for compatibility with scripts written for an Erlang release.",
+     .example = "application:ensure_all_started(erlmcp)."},
+    {"init", "stop", 0, "", .handler = api_stop,
+     .doc = "Shuts this node down gracefully.",
+     .details = "The node transfers leadership, finishes requests in progress and does not restart.",
+     .example = "init:stop().",
+     .runbook = "RB-010, Scenario 2: Split-Brain Detected"},
+    {"erlmcp_cluster_membership", "get_members", 0, "", .handler = api_get_members,
+     .doc = "Returns {ok, [Node]} with the members in this node's partition, including itself.",
+     .details = "Different results on different nodes indicate a partition.",
+     .example = "erlmcp_cluster_membership:get_members().",
+     .runbook = "RB-010, Step 2: Identify Partition Type"},
+    {0},
+};
+/* clang-format on */

@@ -1,12 +1,12 @@
-/* Diagnostic API functions: the explanation of the node's state, flight recorder events, upstream
- * status and help. */
+/* Diagnostic API functions: the explanation of the node's state, flight recorder events and
+ * upstream status. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "api/api.h"
-#include "api/api_help.h"
+#include "api/functions.h"
 #include "api/host.h"
 #include "erlang/term/term_json.h"
 
@@ -24,7 +24,7 @@ static const struct term *explanation_term(struct api_call *call, const struct b
 	return value;
 }
 
-void api_explain(struct api_host *host, struct api_call *call)
+static void api_explain(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	const struct term *value = NULL;
@@ -45,7 +45,7 @@ void api_explain(struct api_host *host, struct api_call *call)
 		api_reply(call, term_tuple2(a, term_atom(a, "ok"), value));
 }
 
-void api_flight_read(struct api_host *host, struct api_call *call)
+static void api_flight_read(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	const struct term *text = NULL;
@@ -65,7 +65,7 @@ void api_flight_read(struct api_host *host, struct api_call *call)
 		api_reply(call, term_tuple2(a, term_atom(a, "ok"), text));
 }
 
-void api_flight_clock(struct api_host *host, struct api_call *call)
+static void api_flight_clock(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	char text[32];
@@ -75,7 +75,7 @@ void api_flight_clock(struct api_host *host, struct api_call *call)
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, text, (size_t)len)));
 }
 
-void api_list_upstreams(struct api_host *host, struct api_call *call)
+static void api_list_upstreams(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	struct buf b;
@@ -105,33 +105,45 @@ static void reply_with_matches(struct api_host *host, struct api_call *call,
 	buf_close(&b);
 }
 
-void api_recent_calls(struct api_host *host, struct api_call *call)
+static void api_recent_calls(struct api_host *host, struct api_call *call)
 {
 	reply_with_matches(host, call, host->ops->recent_calls);
 }
 
-void api_upstream_logs(struct api_host *host, struct api_call *call)
+static void api_upstream_logs(struct api_host *host, struct api_call *call)
 {
 	reply_with_matches(host, call, host->ops->upstream_logs);
 }
 
-void api_help(struct api_host *host, struct api_call *call)
-{
-	const char *names[2] = {NULL, NULL};
-	struct arena *a = &call->arena;
-	struct buf b;
-
-	(void)host;
-	for (unsigned i = 0; i < call->entry->arity; i++) {
-		if (term_type(call->args[i]) != TERM_ATOM) {
-			api_badarg(call);
-			return;
-		}
-		names[i] = term_atom_text(call->args[i]);
-	}
-	buf_init(&b, API_MEMORY_MAX);
-	if (!api_help_text(names[0], names[1], &b))
-		buf_printf(&b, "no such module or function; help() lists the modules\n");
-	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, b.base, b.len)));
-	buf_close(&b);
-}
+/* clang-format off */
+const struct api_entry api_diagnostic_functions[] = {
+    {"erlmcp_split_brain_detector", "explain", 0, "", .handler = api_explain,
+     .doc = "Returns {ok, Map} with the reason for this node's state and the evidence for it.",
+     .details = "Used by `erlmcp-admin explain` (doc/troubleshooting/incidents.md).",
+     .example = "erlmcp_split_brain_detector:explain().",
+     .runbook = "RB-008, Step 1: Verify Partition Status"},
+    {"erlmcp_split_brain_detector", "explain", 1, "json", .handler = api_explain,
+     .doc = "Like explain/0, but returns {ok, Text} in JSON format."},
+    {"erlmcp_flight_recorder", "read", 1, "SinceMs", .handler = api_flight_read,
+     .doc = "Returns {ok, Text} in JSON Lines format: this node's name and clocks, followed by the events recorded since SinceMs.",
+     .details = "Used by `erlmcp-admin timeline`.",
+     .example = "erlmcp_flight_recorder:read(0)."},
+    {"erlmcp_flight_recorder", "clock", 0, "", .handler = api_flight_clock,
+     .doc = "Returns {ok, Text} with this node's CLOCK_BOOTTIME in microseconds.",
+     .details = "To estimate the clock offset, correct the result by half the round-trip time.",
+     .example = "erlmcp_flight_recorder:clock()."},
+    {"erlmcp_upstreams", "list", 0, "", .handler = api_list_upstreams,
+     .doc = "Returns {ok, Text} with the status of this node's upstream MCP servers as JSON.",
+     .details = "Used by `erlmcp-admin upstreams`.",
+     .example = "erlmcp_upstreams:list()."},
+    {"erlmcp_upstreams", "logs", 1, "Filter", .handler = api_upstream_logs,
+     .doc = "Returns {ok, Text} with the recent stderr of an upstream on this node in JSON Lines format. Filter is a binary with a JSON object that names the \"upstream\".",
+     .details = "Used by `erlmcp-admin logs`.",
+     .example = "erlmcp_upstreams:logs(<<\"{}\">>)."},
+    {"erlmcp_calls", "recent", 1, "Filter", .handler = api_recent_calls,
+     .doc = "Returns {ok, Text} with this node's recent audit records in JSON Lines format. Filter is a binary with a JSON object.",
+     .details = "Used by `erlmcp-admin calls`.",
+     .example = "erlmcp_calls:recent(<<\"{}\">>)."},
+    {0},
+};
+/* clang-format on */

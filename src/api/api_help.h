@@ -5,19 +5,11 @@
 
 #include <stdbool.h>
 
+#include "api/api.h"
 #include "base/buf.h"
 
-/* Extended help for an API function, shared by all of its arities. */
-struct api_help {
-	const char *module;
-	const char *function;
-	const char *details; /* one or two sentences */
-	const char *example; /* example expression for `erlmcp eval` */
-	const char *runbook; /* related runbook section, or "" */
-};
-
-/* Return the extended help for module:function, or NULL if there is none. */
-const struct api_help *api_help_find(const char *module, const char *function);
+/* Return the entry with the details and example of module:function, or NULL if there is none. */
+const struct api_entry *api_help_find(const char *module, const char *function);
 
 /* Append help text to b: the list of modules if module is NULL, the module's functions if function
  * is NULL, and otherwise the description of one function. Returns false if the module or function

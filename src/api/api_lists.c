@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "api/api_state.h"
+#include "api/functions.h"
 #include "api/host.h"
 
 enum {
@@ -103,9 +104,23 @@ static bool parse_page_args(struct api_call *call)
 	return false;
 }
 
-void api_session_list(struct api_host *host, struct api_call *call)
+static void api_session_list(struct api_host *host, struct api_call *call)
 {
 	(void)host;
 	if (parse_page_args(call))
 		api_query_store(call, query_sessions);
 }
+
+/* clang-format off */
+const struct api_entry api_session_list_functions[] = {
+    {"erlmcp_session", "list", 0, "", .handler = api_session_list,
+     .doc = "Returns all session IDs, or {error, {limit, Text}} if there are more than 10000.",
+     .details = "IDs are sorted. To paginate, call list(first), then list(Next) until Next is done.",
+     .example = "erlmcp_session:list(first, 100)."},
+    {"erlmcp_session", "list", 1, "After", .handler = api_session_list,
+     .doc = "Returns up to 1000 session IDs as {ok, [Id], Next}. After is the atom first, or Next from the previous page. On the last page, Next is the atom done."},
+    {"erlmcp_session", "list", 2, "After, Count", .handler = api_session_list,
+     .doc = "Like list/1, with a page size of Count (at most 10000)."},
+    {0},
+};
+/* clang-format on */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "api/api.h"
+#include "api/functions.h"
 #include "api/host.h"
 
 /* Reply with {ok, Text} if the command succeeded or was already in effect, and otherwise with
@@ -75,7 +76,7 @@ static bool parse_role(const struct term *t, struct membership_command *command)
 	return term_is_atom(t, "standby") || term_is_atom(t, "voter");
 }
 
-void api_membership_command(struct api_host *host, struct api_call *call)
+static void api_membership_command(struct api_host *host, struct api_call *call)
 {
 	const struct command_spec *spec = find_command_spec(call->entry);
 	struct membership_command command = {.type = spec->type, .kind = spec->kind};
@@ -92,7 +93,7 @@ void api_membership_command(struct api_host *host, struct api_call *call)
 		core_change_membership(host->core, &command, on_command_done, call);
 }
 
-void api_get_membership_change(struct api_host *host, struct api_call *call)
+static void api_get_membership_change(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	struct cluster_status *status = arena_alloc(a, sizeof *status);
@@ -108,7 +109,7 @@ void api_get_membership_change(struct api_host *host, struct api_call *call)
 	                    : term_binary(a, status->change, strlen(status->change)));
 }
 
-void api_bootstrap(struct api_host *host, struct api_call *call)
+static void api_bootstrap(struct api_host *host, struct api_call *call)
 {
 	const int64_t n = term_length(call->args[0]);
 	const struct term *rest = call->args[0];
@@ -144,13 +145,13 @@ static void reset_membership_view(struct api_host *host)
 	core_reset_view(host->core);
 }
 
-void api_reset_cluster_state(struct api_host *host, struct api_call *call)
+static void api_reset_cluster_state(struct api_host *host, struct api_call *call)
 {
 	reset_membership_view(host);
 	api_reply(call, term_atom(&call->arena, "ok"));
 }
 
-void api_clear_table(struct api_host *host, struct api_call *call)
+static void api_clear_table(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	const struct term *missing;
@@ -163,3 +164,60 @@ void api_clear_table(struct api_host *host, struct api_call *call)
 	missing = term_tuple2(a, term_atom(a, "no_exists"), call->args[0]);
 	api_reply(call, term_tuple2(a, term_atom(a, "aborted"), missing));
 }
+
+/* clang-format off */
+const struct api_entry api_membership_functions[] = {
+    {"erlmcp_cluster_membership", "join", 1, "Node", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Adds Node as a learner, then promotes it to voter. Only one membership change can run at a time. Returns {ok, Text}.",
+     .details = "The change is rejected, with the quorum calculation, if it would make the cluster unavailable.",
+     .example = "erlmcp_cluster_membership:join('erlmcp@node4')."},
+    {"erlmcp_cluster_membership", "join", 2, "Node, Role", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Like join/1. Role is voter or standby. A standby is a non-voting member that replaces an unreachable voter."},
+    {"erlmcp_cluster_membership", "leave", 1, "Node", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Removes Node from the cluster and stops it. Returns {ok, Text}.",
+     .details = "The change is rejected if the remaining members could not continue to serve requests.",
+     .example = "erlmcp_cluster_membership:leave('erlmcp@node4')."},
+    {"erlmcp_cluster_membership", "leave", 0, "", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Removes this node from the cluster and stops it. Returns {ok, Text}."},
+    {"erlmcp_cluster_membership", "replace", 2, "Old, New", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Adds New, then removes Old. The operation continues across leader changes. Returns {ok, Text}.",
+     .details = "The cluster never drops below its original size.",
+     .example = "erlmcp_cluster_membership:replace('erlmcp@node3', 'erlmcp@node4')."},
+    {"erlmcp_cluster_membership", "promote", 1, "Node", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Promotes a standby to voter. Returns {ok, Text}.",
+     .details = "Waits for the standby to catch up first.",
+     .example = "erlmcp_cluster_membership:promote('erlmcp@node4')."},
+    {"erlmcp_cluster_membership", "demote", 1, "Node", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Demotes a voter to standby. Returns {ok, Text}.",
+     .details = "The node keeps its full copy of the data.",
+     .example = "erlmcp_cluster_membership:demote('erlmcp@node4')."},
+    {"erlmcp_cluster_membership", "transfer_leader", 1, "Node", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Transfers leadership to Node. Returns {ok, Text}.",
+     .details = "The leader releases its lease first, so two leaders never serve at the same time.",
+     .example = "erlmcp_cluster_membership:transfer_leader('erlmcp@node2')."},
+    {"erlmcp_cluster_membership", "cancel", 0, "", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Cancels the membership change in progress. Returns {ok, Text}.",
+     .details = "Completed steps are not rolled back.",
+     .example = "erlmcp_cluster_membership:cancel()."},
+    {"erlmcp_cluster_membership", "change", 0, "", .handler = api_get_membership_change,
+     .doc = "Returns a description of the membership change in progress, or none.",
+     .details = "The description includes the next step or the condition it is waiting for.",
+     .example = "erlmcp_cluster_membership:change()."},
+    {"erlmcp_cluster_membership", "bootstrap", 1, "[Node]", .handler = api_bootstrap, .is_intervention = true,
+     .doc = "Bootstraps the cluster with the given nodes, which must be a majority of the expected members and include this node. Returns {ok, Text}.",
+     .details = "Use this at first startup if some of the expected members will never start.",
+     .example = "erlmcp_cluster_membership:bootstrap(['erlmcp@a','erlmcp@b']).",
+     .runbook = "RB-010, Prerequisites"},
+    {"erlmcp_cluster_coordinator", "reset_cluster_state", 0, "", .handler = api_reset_cluster_state, .is_intervention = true,
+     .doc = "Clears this node's membership view and rebuilds it from the committed configuration. Returns ok.",
+     .details = "Safe to call at any time: sessions, lease promises and the committed configuration are not affected.",
+     .example = "erlmcp_cluster_coordinator:reset_cluster_state().",
+     .runbook = "RB-010, Scenario 2: Split-Brain Detected"},
+    {"mnesia", "clear_table", 1, "Table", .handler = api_clear_table, .is_intervention = true,
+     .doc = "Like reset_cluster_state/0. Table must be cluster_membership. Returns {atomic, ok}.",
+     .details = "erlmcp does not use Mnesia. This function is provided for compatibility with the runbooks.",
+     .example = "mnesia:clear_table(cluster_membership).",
+     .runbook = "RB-010, Scenario 2: Split-Brain Detected"},
+    {0},
+};
+/* clang-format on */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "api/api.h"
+#include "api/functions.h"
 #include "api/host.h"
 #include "store/content.h"
 
@@ -41,7 +42,7 @@ static const struct term *member_names(struct api_host *host, struct arena *a)
 	return term_list(a, names, n);
 }
 
-void api_recovery_summary(struct api_host *host, struct api_call *call)
+static void api_recovery_summary(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	const struct store *s = core_store(host->core);
@@ -77,7 +78,7 @@ static void add_item(void *arg, const struct session_id *id, uint64_t digest)
 	                hex_term(p->arena, digest));
 }
 
-void api_recovery_contents(struct api_host *host, struct api_call *call)
+static void api_recovery_contents(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	struct session_id after;
@@ -103,7 +104,7 @@ void api_recovery_contents(struct api_host *host, struct api_call *call)
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_list(a, p->items, p->n)));
 }
 
-void api_abandon_cluster(struct api_host *host, struct api_call *call)
+static void api_abandon_cluster(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
 	char expected[HEX64_SIZE];
@@ -128,3 +129,22 @@ void api_abandon_cluster(struct api_host *host, struct api_call *call)
 	api_reply(call, term_atom(a, "ok"));
 	host->ops->abandon_cluster(host->arg, reason);
 }
+
+/* clang-format off */
+const struct api_entry api_recovery_functions[] = {
+    {"erlmcp_recovery", "summary", 0, "", .handler = api_recovery_summary,
+     .doc = "Returns {ok, {Cluster, Index, Sessions, Digest, Members}} from local state, which may be stale.",
+     .details = "Used by `erlmcp-admin cluster resolve` to compare two clusters.",
+     .example = "erlmcp_recovery:summary()."},
+    {"erlmcp_recovery", "contents", 2, "sessions, After", .handler = api_recovery_contents,
+     .doc = "Returns {ok, [{Id, Digest}]} with one page of this node's sessions. After is the last ID of the previous page, or the atom first.",
+     .details = "Used by `erlmcp-admin cluster resolve` to compare two clusters.",
+     .example = "erlmcp_recovery:contents(sessions, first)."},
+    {"erlmcp_recovery", "give_up", 1, "Cluster", .handler = api_abandon_cluster, .is_intervention = true,
+     .doc = "If this node belongs to Cluster, moves its data aside and waits to be added to another cluster. Returns ok.",
+     .details = "The old data is not deleted.",
+     .example = "erlmcp_recovery:give_up(<<\"d1d9b06528a7371b\">>).",
+     .runbook = "RB-010, Scenario 2: Split-Brain Detected"},
+    {0},
+};
+/* clang-format on */

@@ -11,6 +11,7 @@
 
 #include "api/api_state.h"
 #include "api/erlang_registry.h"
+#include "api/functions.h"
 #include "api/host.h"
 #include "erlang/term/term_json.h"
 #include "mcp/catalog.h"
@@ -327,7 +328,7 @@ static void on_created(struct state_write *w, enum status st, const struct store
 		state_put(call->host->state, next_write(call, on_put), &key, reg->value);
 }
 
-void api_server_add(struct api_host *host, struct api_call *call)
+static void api_server_add(struct api_host *host, struct api_call *call)
 {
 	struct registration *reg = registration_new(call);
 	struct session_attrs attrs = {.ttl_ms = ERLANG_REGISTRY_TTL_MS,
@@ -359,7 +360,7 @@ static void on_unset(struct state_write *w, enum status st, const struct store_r
 		api_finish_write(w, st, reply);
 }
 
-void api_server_delete(struct api_host *host, struct api_call *call)
+static void api_server_delete(struct api_host *host, struct api_call *call)
 {
 	const struct registration *reg = registration_new(call);
 	struct command_key key;
@@ -386,8 +387,58 @@ static const struct term *query_registry(struct api_call *call, const struct sto
 	return api_ok_term(&call->arena, all);
 }
 
-void api_server_list(struct api_host *host, struct api_call *call)
+static void api_server_list(struct api_host *host, struct api_call *call)
 {
 	(void)host;
 	api_query_store(call, query_registry);
 }
+
+/* clang-format off */
+const struct api_entry api_server_functions[] = {
+    {"erlmcp_server", "add_tool", 4, "Name, Description, Schema, Function", .handler = api_server_add,
+     .doc = "Registers an MCP tool on all cluster nodes. Function runs on the calling Erlang node. Returns ok.",
+     .details = "Each cluster node calls the function over its own connection for as long as the Erlang node is running (doc/guides/custom-tools.md). Adding a tool again replaces it.",
+     .example = "erpc:call(Node, erlmcp_server, add_tool, [add, Text, Schema, F])."},
+    {"erlmcp_server", "add_tool", 5, "Name, Description, Schema, Function, Options", .handler = api_server_add,
+     .doc = "Like add_tool/4. Options: timeout (seconds), and metadata for clients such as title and annotations."},
+    {"erlmcp_server", "add_resource", 3, "Uri, Description, Function", .handler = api_server_add,
+     .doc = "Registers an MCP resource. Function is called with Uri to read it. Returns ok.",
+     .details = "The contents are read again for each client.",
+     .example = "erpc:call(Node, erlmcp_server, add_resource, [Uri, Text, F])."},
+    {"erlmcp_server", "add_resource", 4, "Uri, Description, Function, Options", .handler = api_server_add,
+     .doc = "Like add_resource/3. Options: timeout, name, title, mimeType."},
+    {"erlmcp_server", "add_resource_template", 3, "Pattern, Description, Function", .handler = api_server_add,
+     .doc = "Registers an MCP resource template, such as note://{id}. Function is called with each requested URI that matches Pattern. Returns ok.",
+     .details = "Patterns are RFC 6570 URI templates.",
+     .example = "erpc:call(N, erlmcp_server, add_resource_template, [P, Text, F])."},
+    {"erlmcp_server", "add_resource_template", 4, "Pattern, Description, Function, Options", .handler = api_server_add,
+     .doc = "Like add_resource_template/3. Options: timeout, name, title, mimeType."},
+    {"erlmcp_server", "add_prompt", 4, "Name, Description, Arguments, Function", .handler = api_server_add,
+     .doc = "Registers an MCP prompt. Arguments is a list such as [#{name => topic, required => true}]. Returns ok.",
+     .details = "Function returns either text or a list of MCP prompt messages.",
+     .example = "erpc:call(Node, erlmcp_server, add_prompt, [ask, Text, Args, F])."},
+    {"erlmcp_server", "add_prompt", 5, "Name, Description, Arguments, Function, Options", .handler = api_server_add,
+     .doc = "Like add_prompt/4. Options: timeout, title."},
+    {"erlmcp_server", "delete_tool", 1, "Name", .handler = api_server_delete,
+     .doc = "Removes a tool that the calling Erlang node registered. Returns ok.",
+     .details = "Deleting a tool that does not exist is not an error.",
+     .example = "erpc:call(Node, erlmcp_server, delete_tool, [add])."},
+    {"erlmcp_server", "delete_resource", 1, "Uri", .handler = api_server_delete,
+     .doc = "Returns ok.",
+     .details = "Like delete_tool/1, for a resource.",
+     .example = "erpc:call(Node, erlmcp_server, delete_resource, [Uri])."},
+    {"erlmcp_server", "delete_resource_template", 1, "Pattern", .handler = api_server_delete,
+     .doc = "Returns ok.",
+     .details = "Like delete_tool/1, for a resource template.",
+     .example = "erpc:call(N, erlmcp_server, delete_resource_template, [Pattern])."},
+    {"erlmcp_server", "delete_prompt", 1, "Name", .handler = api_server_delete,
+     .doc = "Returns ok.",
+     .details = "Like delete_tool/1, for a prompt.",
+     .example = "erpc:call(Node, erlmcp_server, delete_prompt, [ask])."},
+    {"erlmcp_server", "list", 0, "", .handler = api_server_list,
+     .doc = "Returns {ok, Map} with the registered Erlang nodes and their tools, resources and prompts.",
+     .details = "The read is linearizable.",
+     .example = "erlmcp_server:list()."},
+    {0},
+};
+/* clang-format on */

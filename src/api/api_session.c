@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "api/api_state.h"
+#include "api/functions.h"
 #include "api/host.h"
 #include "store/limits.h"
 
@@ -38,7 +39,7 @@ static bool parse_session_attrs(struct api_call *call, const struct term *option
 	return true;
 }
 
-void api_session_create(struct api_host *host, struct api_call *call)
+static void api_session_create(struct api_host *host, struct api_call *call)
 {
 	const struct term *options;
 	struct session_attrs attrs;
@@ -67,7 +68,7 @@ static bool parse_key(struct api_call *call, const struct term *options, struct 
 	return true;
 }
 
-void api_session_put(struct api_host *host, struct api_call *call)
+static void api_session_put(struct api_host *host, struct api_call *call)
 {
 	const struct term *options;
 	struct bytes_view value;
@@ -81,7 +82,7 @@ void api_session_put(struct api_host *host, struct api_call *call)
 		          &key, value);
 }
 
-void api_session_unset(struct api_host *host, struct api_call *call)
+static void api_session_unset(struct api_host *host, struct api_call *call)
 {
 	const struct term *options;
 	struct command_key key;
@@ -100,13 +101,13 @@ static bool parse_session_args(struct api_call *call)
 	       api_parse_write_options(call, options);
 }
 
-void api_session_delete(struct api_host *host, struct api_call *call)
+static void api_session_delete(struct api_host *host, struct api_call *call)
 {
 	if (parse_session_args(call))
 		state_delete(host->state, api_prepare_write(call, NULL));
 }
 
-void api_session_claim(struct api_host *host, struct api_call *call)
+static void api_session_claim(struct api_host *host, struct api_call *call)
 {
 	if (parse_session_args(call))
 		state_claim(host->state, api_prepare_write(call, api_epoch_reply));
@@ -217,14 +218,14 @@ static const struct term *query_count(struct api_call *call, const struct store 
 	return term_int(&call->arena, (int64_t)store_session_count(store));
 }
 
-void api_session_get(struct api_host *host, struct api_call *call)
+static void api_session_get(struct api_host *host, struct api_call *call)
 {
 	(void)host;
 	if (api_parse_session_id(call, 0))
 		api_query_store(call, query_get);
 }
 
-void api_session_get_key(struct api_host *host, struct api_call *call)
+static void api_session_get_key(struct api_host *host, struct api_call *call)
 {
 	struct bytes_view key;
 
@@ -235,15 +236,65 @@ void api_session_get_key(struct api_host *host, struct api_call *call)
 	api_query_store(call, query_key);
 }
 
-void api_session_touch(struct api_host *host, struct api_call *call)
+static void api_session_touch(struct api_host *host, struct api_call *call)
 {
 	(void)host;
 	if (api_parse_session_id(call, 0))
 		api_query_store(call, query_touch);
 }
 
-void api_session_count(struct api_host *host, struct api_call *call)
+static void api_session_count(struct api_host *host, struct api_call *call)
 {
 	(void)host;
 	api_query_store(call, query_count);
 }
+
+/* clang-format off */
+const struct api_entry api_session_functions[] = {
+    {"erlmcp_session", "create", 1, "Info", .handler = api_session_create,
+     .doc = "Creates a session and stores Info with it. Returns {ok, Id}.",
+     .details = "Session IDs are 128 random bits, written as 32 hexadecimal digits.",
+     .example = "erlmcp_session:create(#{name => demo})."},
+    {"erlmcp_session", "create", 2, "Info, Options", .handler = api_session_create,
+     .doc = "Like create/1. Options: ttl_ms, principal, protocol_version, capabilities, owner, request_id (128 random bits as 32 hexadecimal digits; a retry with the same value returns the same session)."},
+    {"erlmcp_session", "put", 3, "Id, Key, Value", .handler = api_session_put,
+     .doc = "Sets Key to Value in session Id. Returns ok.",
+     .details = "The write is acknowledged once a quorum has stored it on disk.",
+     .example = "erlmcp_session:put(Id, key, value)."},
+    {"erlmcp_session", "put", 4, "Id, Key, Value, Options", .handler = api_session_put,
+     .doc = "Like put/3. The option sequence (1, 2, 3, ... per session) or request_id (any text) makes retries idempotent. epoch and principal must match the session. With expected, the write succeeds only if Key has that revision (0 if unset), and returns {ok, Revision}."},
+    {"erlmcp_session", "unset", 2, "Id, Key", .handler = api_session_unset,
+     .doc = "Removes Key from session Id. Returns ok.",
+     .details = "Removing a key that does not exist is not an error.",
+     .example = "erlmcp_session:unset(Id, key)."},
+    {"erlmcp_session", "unset", 3, "Id, Key, Options", .handler = api_session_unset,
+     .doc = "Like unset/2, with the options of put/4."},
+    {"erlmcp_session", "get", 1, "Id", .handler = api_session_get,
+     .doc = "Looks up a session. Returns {ok, Session}.",
+     .details = "The read is linearizable. Session is a map with info, data, revision and timestamps.",
+     .example = "erlmcp_session:get(Id)."},
+    {"erlmcp_session", "get", 2, "Id, Key", .handler = api_session_get_key,
+     .doc = "Reads one key of session Id. Returns {ok, Value, Revision}."},
+    {"erlmcp_session", "touch", 1, "Id", .handler = api_session_touch,
+     .doc = "Marks session Id as active. Returns ok.",
+     .details = "Resets the session's TTL.",
+     .example = "erlmcp_session:touch(Id)."},
+    {"erlmcp_session", "claim", 1, "Id", .handler = api_session_claim,
+     .doc = "Makes this node the owner of session Id. Writes that specify an older epoch are then rejected. Returns {ok, Epoch}.",
+     .details = "Each claim increases the epoch, which fences the previous owner.",
+     .example = "erlmcp_session:claim(Id)."},
+    {"erlmcp_session", "claim", 2, "Id, Options", .handler = api_session_claim,
+     .doc = "Like claim/1. Options: epoch and principal (must match the session), sequence, request_id."},
+    {"erlmcp_session", "delete", 1, "Id", .handler = api_session_delete,
+     .doc = "Deletes session Id. Returns ok.",
+     .details = "Also deletes its streams.",
+     .example = "erlmcp_session:delete(Id)."},
+    {"erlmcp_session", "delete", 2, "Id, Options", .handler = api_session_delete,
+     .doc = "Like delete/1. Options: sequence, request_id, epoch, principal."},
+    {"erlmcp_session", "count", 0, "", .handler = api_session_count,
+     .doc = "Returns the number of sessions.",
+     .details = "The read is linearizable.",
+     .example = "erlmcp_session:count()."},
+    {0},
+};
+/* clang-format on */

@@ -1,5 +1,6 @@
 /* erlmcp_session: the event streams of a session. */
 #include "api/api_state.h"
+#include "api/functions.h"
 #include "api/host.h"
 #include "store/limits.h"
 #include "store/objects.h"
@@ -13,7 +14,7 @@ static bool parse_stream_args(struct api_call *call, unsigned options_at,
 	       api_parse_write_options(call, *ret_options);
 }
 
-void api_session_append(struct api_host *host, struct api_call *call)
+static void api_session_append(struct api_host *host, struct api_call *call)
 {
 	const struct term *options;
 	struct bytes_view event;
@@ -27,7 +28,7 @@ void api_session_append(struct api_host *host, struct api_call *call)
 		             event);
 }
 
-void api_session_trim(struct api_host *host, struct api_call *call)
+static void api_session_trim(struct api_host *host, struct api_call *call)
 {
 	const struct term *options;
 	uint64_t stream;
@@ -38,7 +39,7 @@ void api_session_trim(struct api_host *host, struct api_call *call)
 		state_trim(host->state, api_prepare_write(call, NULL), stream, last);
 }
 
-void api_session_close_stream(struct api_host *host, struct api_call *call)
+static void api_session_close_stream(struct api_host *host, struct api_call *call)
 {
 	const struct term *options;
 	uint64_t stream;
@@ -94,7 +95,7 @@ static const struct term *query_replay(struct api_call *call, const struct store
 	                   term_tuple2(a, term_atom(a, "gone"), api_uint_term(a, first)));
 }
 
-void api_session_replay(struct api_host *host, struct api_call *call)
+static void api_session_replay(struct api_host *host, struct api_call *call)
 {
 	(void)host;
 	if (api_parse_session_id(call, 0) &&
@@ -102,3 +103,27 @@ void api_session_replay(struct api_host *host, struct api_call *call)
 	    api_parse_uint(call, call->args[2], &call->query_args[1]))
 		api_query_store(call, query_replay);
 }
+
+/* clang-format off */
+const struct api_entry api_stream_functions[] = {
+    {"erlmcp_session", "append", 3, "Id, Stream, Event", .handler = api_session_append,
+     .doc = "Appends Event to the stream with the number Stream. Returns {ok, Number}.",
+     .details = "Event numbers are consecutive and never reused.",
+     .example = "erlmcp_session:append(Id, 1, event)."},
+    {"erlmcp_session", "append", 4, "Id, Stream, Event, Options", .handler = api_session_append,
+     .doc = "Like append/3. Options: keep (number of events to retain), sequence, request_id, epoch, principal."},
+    {"erlmcp_session", "replay", 3, "Id, Stream, After", .handler = api_session_replay,
+     .doc = "Returns the events that follow event number After as {ok, [{Number, Event}]}, or {error, {gone, First}} if some of them were trimmed.",
+     .details = "Used to resume a stream after a client loses its connection.",
+     .example = "erlmcp_session:replay(Id, 1, 0)."},
+    {"erlmcp_session", "trim", 3, "Id, Stream, Number", .handler = api_session_trim,
+     .doc = "Deletes the events of the stream up to Number. Returns ok.",
+     .details = "Use this to discard events that all clients have received.",
+     .example = "erlmcp_session:trim(Id, 1, 10)."},
+    {"erlmcp_session", "close", 2, "Id, Stream", .handler = api_session_close_stream,
+     .doc = "Deletes the stream and its events. Returns ok.",
+     .details = "A later append starts a new stream.",
+     .example = "erlmcp_session:close(Id, 1)."},
+    {0},
+};
+/* clang-format on */

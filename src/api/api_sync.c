@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "api/api.h"
+#include "api/functions.h"
 #include "api/host.h"
 #include "replica/core_consistency.h"
 #include "replica/core_resync.h"
@@ -197,7 +198,7 @@ static void on_check_done(void *arg, enum status st, const struct consistency_ch
 		reply_status_error(call, st);
 }
 
-void api_validate_consistency(struct api_host *host, struct api_call *call)
+static void api_validate_consistency(struct api_host *host, struct api_call *call)
 {
 	core_check_consistency(host->core, on_check_done, call);
 }
@@ -261,7 +262,7 @@ static void on_full_sync_done(void *arg, enum status st, const struct resync_rep
 		api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_list(a, items, n)));
 }
 
-void api_full_sync(struct api_host *host, struct api_call *call)
+static void api_full_sync(struct api_host *host, struct api_call *call)
 {
 	core_resync(host->core, on_full_sync_done, call);
 }
@@ -325,7 +326,30 @@ static void on_sync_report(void *arg, const struct sync_report *r)
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), build_map(&f)));
 }
 
-void api_sync_status(struct api_host *host, struct api_call *call)
+static void api_sync_status(struct api_host *host, struct api_call *call)
 {
 	core_query_progress(host->core, on_sync_report, call);
 }
+
+/* clang-format off */
+const struct api_entry api_sync_functions[] = {
+    {"erlmcp_session_ha", "validate_consistency", 0, "", .handler = api_validate_consistency,
+     .doc = "Checks that all reachable members have identical, uncorrupted state at the same log index. Returns {ok, Details}, or {error, Details} with the nodes, buckets and keys that differ.",
+     .details = "Each member recomputes its digests at the same log index without blocking requests.",
+     .example = "erlmcp_session_ha:validate_consistency().",
+     .runbook = "RB-010, Health Checks"},
+    {"erlmcp_cluster_sync", "trigger_full_sync", 0, "", .handler = api_full_sync, .is_intervention = true,
+     .doc = "Brings every reachable member up to the leader's index and verifies its state. Resyncs divergent members and waits for them. Returns {ok, [Map]} or {error, {timeout, [Map]}}.",
+     .details = "Members catch up automatically after a partition heals. Use this function to verify that they did.",
+     .example = "erlmcp_cluster_sync:trigger_full_sync().",
+     .runbook = "RB-010, State Synchronization"},
+    {"erlmcp_cluster_sync", "trigger_full_sync", 1, "Node", .handler = api_full_sync, .is_intervention = true,
+     .doc = "Like trigger_full_sync/0, but reports only on Node."},
+    {"erlmcp_cluster_sync", "get_sync_status", 0, "", .handler = api_sync_status,
+     .doc = "Returns {ok, Status} with each member's replication progress: index, lag, percentage, rate and last verified digest.",
+     .details = "Members that do not respond are reported as unreachable. Progress is reported as unknown if this node cannot confirm a quorum.",
+     .example = "erlmcp_cluster_sync:get_sync_status().",
+     .runbook = "RB-010, State Synchronization"},
+    {0},
+};
+/* clang-format on */

@@ -1,5 +1,10 @@
-#include "api/backup.h"
-
+/* Online backup of the store to a file in the format of store/archive.h.
+ *
+ * The backup starts with a linearizable read, so it includes every write acknowledged before the
+ * request. A node without a quorum backs up its local state and reports a warning. A copy-on-write
+ * snapshot is then encoded incrementally on the event loop and written by a worker thread, so
+ * requests are not blocked. The file gets its final name once it is durable, and never replaces an
+ * existing file. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -14,6 +19,7 @@
 #include <unistd.h>
 
 #include "api/api.h"
+#include "api/functions.h"
 #include "api/host.h"
 #include "consensus/limits.h"
 #include "os/atomic_file.h"
@@ -256,7 +262,7 @@ static void on_read(void *arg, enum status st, const uint8_t *result, size_t len
 		backup_start(b);
 }
 
-void api_backup(struct api_host *host, struct api_call *call)
+static void api_backup(struct api_host *host, struct api_call *call)
 {
 	struct backup *b;
 	size_t len;
@@ -287,3 +293,13 @@ void api_backup(struct api_host *host, struct api_call *call)
 	if (core_read(host->core, true, on_read, b) != ST_OK)
 		on_read(b, ST_BUSY, NULL, 0);
 }
+
+/* clang-format off */
+const struct api_entry api_backup_functions[] = {
+    {"erlmcp_backup", "create", 1, "File", .handler = api_backup,
+     .doc = "Writes a consistent backup to a new file on this node without blocking requests. Returns {ok, Text}.",
+     .details = "Restore the backup with `erlmcp-admin restore`.",
+     .example = "erlmcp_backup:create(\"/var/backups/erlmcp.backup\")."},
+    {0},
+};
+/* clang-format on */

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "api/api_state.h"
+#include "api/registry.h"
 #include "gateway/access/query.h"
 #include "metrics/metrics_runbook.h"
 #include "node/explain.h"

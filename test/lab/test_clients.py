@@ -235,10 +235,10 @@ def test_long_lists():
             output = eval_list(node, "length(erlmcp_session:list()).")
             assert output.strip() == "10000", output
             created = sorted(created + create_many(c, 50))
-        output = node.eval_with_retries("erlmcp_session_manager:list_sessions().")
+        output = node.eval_with_retries("erlmcp_session:list().")
         assert output.startswith("{error,{limit,") and "10050 sessions exceed the list limit" in output, output
         assert pages_of(node, "erlmcp_session:list", 4000) == (created, 3)
-        assert pages_of(node, "erlmcp_session_manager:list_sessions", 10000) == (created, 2)
+        assert pages_of(node, "erlmcp_session:list", 10000) == (created, 2)
         assert eval_list(node, "element(1, erlmcp_session:list(first)).") == "ok"
         assert eval_list(node, "length(element(2, erlmcp_session:list(first))).") == "1000"
         for bad in ("first, 0", "first, 10001", "last, 5", "first, x"):

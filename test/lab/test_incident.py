@@ -359,17 +359,17 @@ def test_functions_of_the_cluster():
         lab.wait_until(lambda: other.eval("erlmcp_cluster_sync:is_in_sync().") == "true", 60,
                        "all members are in sync")
         assert "digest =>" in other.eval("erlmcp_session_ha:get_digest().")
-        done = other.eval("{ok, Id} = erlmcp_session_manager:create_session(#{}), "
-                          "{ok, _} = erlmcp_session_manager:get_session(Id), "
-                          "ok = erlmcp_session_manager:touch_session(Id), "
-                          "{erlmcp_session_manager:count_sessions(), "
-                          "length(erlmcp_session_manager:list_sessions()), "
-                          "erlmcp_session_manager:delete_session(Id)}.")
+        done = other.eval("{ok, Id} = erlmcp_session:create(#{}), "
+                          "{ok, _} = erlmcp_session:get(Id), "
+                          "ok = erlmcp_session:touch(Id), "
+                          "{erlmcp_session:count(), "
+                          "length(erlmcp_session:list()), "
+                          "erlmcp_session:delete(Id)}.")
         assert done == "{1,1,ok}", done
         text = other.eval("help(erlmcp_cluster_sync).")
         assert "erlmcp_cluster_sync:trigger_full_sync(Node)" in text and text.endswith("ok"), text
         assert "Runbook: RB-010" in other.eval("help(erlmcp_cluster_sync, get_sync_status).")
-        assert "erlmcp_session_manager" in other.eval("help().")
+        assert "erlmcp_session_ha" in other.eval("help().")
         assert "no such module or function" in other.eval("help(nobody).")
         lab.isolate(third)
         lab.wait_until(lambda: other.eval("erlmcp_split_brain_detector:is_split().") == "true", 60,

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "api/api_help.h"
+#include "api/registry.h"
 #include "reference.h"
 #include "testing.h"
 
@@ -23,10 +24,10 @@ TEST(every_function_has_argument_names_help_and_example)
 	const struct api_entry *e;
 
 	for (size_t i = 0; (e = api_entry_at(i)) != NULL; i++) {
-		const struct api_help *h = api_help_find(e->module, e->function);
+		const struct api_entry *h = api_help_find(e->module, e->function);
 
 		if (h == NULL)
-			fail_msg("%s:%s has no help in api_help.c", e->module, e->function);
+			fail_msg("%s:%s has no details", e->module, e->function);
 		if (count_args(e->args) != e->arity)
 			fail_msg("%s:%s/%u: arguments are named \"%s\"", e->module, e->function,
 			         e->arity, e->args);
