@@ -20,14 +20,14 @@ enum { NO_SUCH_STREAM = MCP_STREAM_JOURNAL_BIT - 1 };
 
 /* Store the call's target in *ret, which may point into *ret_record. The journal of a mutating call
  * has only its record, in which a long name is cut off. Returns false if the target is unknown. */
-static bool find_target(const struct gateway_call *gc, struct access_target *ret,
+static bool find_target(const struct gateway_call *call, struct access_target *ret,
                         json_t **ret_record)
 {
-	const struct buf *text = &gc->audit.begin_record;
+	const struct buf *text = &call->audit.begin_record;
 	struct call_record record;
 
-	if (gc->request != NULL) {
-		*ret = catalog_access_target(gc->request);
+	if (call->request != NULL) {
+		*ret = catalog_access_target(call->request);
 		return true;
 	}
 	if (text->len > 0)
@@ -63,7 +63,7 @@ void gateway_put_withheld_result(struct buf *text, const struct response *r, con
 	buf_close(&quoted);
 }
 
-static void send_denial(struct response *r, const struct gateway_call *gc, bool is_tool)
+static void send_denial(struct response *r, const struct gateway_call *call, bool is_tool)
 {
 	const struct sse_event_id end = {NO_SUCH_STREAM, 1, -1};
 	struct buf text;
@@ -75,35 +75,35 @@ static void send_denial(struct response *r, const struct gateway_call *gc, bool 
 		return;
 	}
 	buf_init(&text, SIZE_MAX);
-	gateway_put_withheld_result(&text, r, gc->id, is_tool);
+	gateway_put_withheld_result(&text, r, call->id, is_tool);
 	response_send_final(r, mcp_supports_resumption(r->version) ? &end : NULL, buf_view(&text));
 	buf_close(&text);
 }
 
 bool gateway_call_authorize(struct subscriber *s)
 {
-	const struct gateway_call *gc = s->call;
+	const struct gateway_call *call = s->call;
 	const uint64_t connection = s->response->client.connection;
 	struct access_target target = {.kind = CATALOG_METHOD};
 	struct mcp_request *rq;
 	json_t *record = NULL;
 	bool allowed;
 
-	s->unauthorized = gc->request == NULL && !gc->journal.started;
+	s->unauthorized = call->request == NULL && !call->journal.started;
 	/* Stopping one's own task reveals nothing, and is most useful once access is lost. */
 	if (s->unauthorized || s->response->task == TASKS_CANCEL)
 		return true;
 	allowed =
-	    find_target(gc, &target, &record)
-	        ? access_allows(gc->gateway, access_caller_of(gc->gateway, connection), &target)
-	        : !access_has_rules(gc->gateway);
+	    find_target(call, &target, &record)
+	        ? access_allows(call->gateway, access_caller_of(call->gateway, connection), &target)
+	        : !access_has_rules(call->gateway);
 	json_decref(record);
 	if (allowed)
 		return true;
-	rq = request_of_connection(gc->gateway, connection);
+	rq = request_of_connection(call->gateway, connection);
 	if (rq != NULL)
 		rq->denial = DENIAL_FORBIDDEN;
-	send_denial(gateway_call_unsubscribe(s), gc, target.kind == CATALOG_TOOL);
+	send_denial(gateway_call_unsubscribe(s), call, target.kind == CATALOG_TOOL);
 	return false;
 }
 
@@ -120,8 +120,8 @@ static void authorize_queue(struct queue *subscribers)
 	}
 }
 
-void gateway_call_authorize_waiting(struct gateway_call *gc)
+void gateway_call_authorize_waiting(struct gateway_call *call)
 {
-	authorize_queue(&gc->subscribers);
-	authorize_queue(&gc->status_waiters);
+	authorize_queue(&call->subscribers);
+	authorize_queue(&call->status_waiters);
 }

@@ -52,84 +52,85 @@ static const unsigned transitions[CALL_STATES] = {
     [CALL_DONE] = TO(DONE),
 };
 
-bool gateway_call_is_executor(const struct gateway_call *gc)
+bool gateway_call_is_executor(const struct gateway_call *call)
 {
-	return (1U << gc->state &
+	return (1U << call->state &
 	        (TO(ROUTING) | TO(BEGINNING) | TO(CLAIMING) | TO(RUNNING) | TO(COMPLETING))) != 0;
 }
 
-static void clear_input_state(struct gateway_call *gc)
+static void clear_input_state(struct gateway_call *call)
 {
-	gc->on_input = NULL;
-	json_decref(gc->input_requests);
-	json_decref(gc->input_responses);
-	json_decref(gc->input_error);
-	gc->input_requests = gc->input_responses = gc->input_error = NULL;
+	call->on_input = NULL;
+	json_decref(call->input_requests);
+	json_decref(call->input_responses);
+	json_decref(call->input_error);
+	call->input_requests = call->input_responses = call->input_error = NULL;
 }
 
 /* Change the state without canceling the provider. */
-static void set_state(struct gateway_call *gc, enum call_state next)
+static void set_state(struct gateway_call *call, enum call_state next)
 {
-	assert((transitions[gc->state] & 1U << next) != 0);
-	if (next != gc->state)
-		gc->waits.commit_us = 0;
-	gc->state = next;
-	client_span_end(gc);
-	placement_lookup_cancel(&gc->lookup);
-	clear_input_state(gc);
+	assert((transitions[call->state] & 1U << next) != 0);
+	if (next != call->state)
+		call->waits.commit_us = 0;
+	call->state = next;
+	client_span_end(call);
+	placement_lookup_cancel(&call->lookup);
+	clear_input_state(call);
 	if (next != CALL_BEGINNING && next != CALL_RUNNING) {
-		placement_leave(gc->admission);
-		gc->admission = NULL;
+		placement_leave(call->admission);
+		call->admission = NULL;
 	}
 	if (next == CALL_COMPLETING || next == CALL_DONE) /* the client may send its next call */
-		retained_assign(&gc->retained, gc->retained.account, false);
+		retained_assign(&call->retained, call->retained.account, false);
 	if (next == CALL_RUNNING || next == CALL_FOLLOWING)
-		gc->undispatched = false;
+		call->undispatched = false;
 	/* A call that ran has been recorded by now, which released its entry. */
-	if (gc->audit.entry != NULL &&
+	if (call->audit.entry != NULL &&
 	    (1U << next & (TO(ROUTING) | TO(BEGINNING) | TO(RUNNING))) == 0) {
-		write_ahead_cancel(gc->audit.entry);
-		gc->audit.entry = NULL;
+		write_ahead_cancel(call->audit.entry);
+		call->audit.entry = NULL;
 	}
 	if (next != CALL_FOLLOWING)
-		forward_detach(gc);
-	if (!gateway_call_is_executor(gc))
-		relay_signal(gc, FORWARD_GONE);
+		forward_detach(call);
+	if (!gateway_call_is_executor(call))
+		relay_signal(call, FORWARD_GONE);
 	if (next != CALL_DONE)
 		return;
-	frontend_cancel_request(gc->gateway->frontend, &gc->follow);
-	if (!queue_empty(&gc->status_waiters))
-		gateway_call_retry_later(gc);
+	frontend_cancel_request(call->gateway->frontend, &call->follow);
+	if (!queue_empty(&call->status_waiters))
+		gateway_call_retry_later(call);
 }
 
-void gateway_call_enter(struct gateway_call *gc, enum call_state next)
+void gateway_call_enter(struct gateway_call *call, enum call_state next)
 {
-	const bool running = gc->state == CALL_RUNNING;
+	const bool running = call->state == CALL_RUNNING;
 
 	if (running && next != CALL_COMPLETING && next != CALL_ROUTING)
-		gateway_call_record_interruption(gc, next);
-	set_state(gc, next);
+		gateway_call_record_interruption(call, next);
+	set_state(call, next);
 	if (running)
-		gc->call.entry->provider->cancel(gc->call.entry->provider, &gc->call);
+		call->invocation.entry->provider->cancel(call->invocation.entry->provider,
+		                                         &call->invocation);
 }
 
 /* --- Timers ---------------------------------------------------------------------------------- */
 
-void gateway_call_arm_keepalive(struct gateway_call *gc)
+void gateway_call_arm_keepalive(struct gateway_call *call)
 {
-	if (!mcp_supports_priming(gc->session.version) && !queue_empty(&gc->subscribers) &&
-	    queue_empty(&gc->keepalive.link))
-		timer_queue_add(gc->gateway->upgrade_timers, &gc->keepalive);
+	if (!mcp_supports_priming(call->session.version) && !queue_empty(&call->subscribers) &&
+	    queue_empty(&call->keepalive.link))
+		timer_queue_add(call->gateway->upgrade_timers, &call->keepalive);
 }
 
 /* Switch all subscribers to SSE so that they receive keep-alive comments. */
 static void on_keepalive_timer(struct timer_queue_entry *timer)
 {
-	struct gateway_call *gc = CONTAINER_OF(timer, struct gateway_call, keepalive);
+	struct gateway_call *call = CONTAINER_OF(timer, struct gateway_call, keepalive);
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &gc->subscribers) {
+	QUEUE_EACH (pos, after, &call->subscribers) {
 		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
 
 		if (!s->response->streaming)
@@ -137,106 +138,106 @@ static void on_keepalive_timer(struct timer_queue_entry *timer)
 	}
 }
 
-void gateway_call_defer_journal(struct gateway_call *gc)
+void gateway_call_defer_journal(struct gateway_call *call)
 {
-	if (gc->replication == CALL_LOCAL && mcp_supports_resumption(gc->session.version))
-		timer_queue_add(gc->gateway->journal_timers, &gc->timer);
+	if (call->replication == CALL_LOCAL && mcp_supports_resumption(call->session.version))
+		timer_queue_add(call->gateway->journal_timers, &call->timer);
 }
 
 /* A fast call needs no journal, and its entry node need not monitor the owner. */
 static void on_slow_call(struct timer_queue_entry *timer)
 {
-	struct gateway_call *gc = CONTAINER_OF(timer, struct gateway_call, timer);
+	struct gateway_call *call = CONTAINER_OF(timer, struct gateway_call, timer);
 
-	gateway_call_ref(gc);
-	if (gc->state == CALL_FORWARDED)
-		gateway_call_follow_journal(gc);
-	else if (gc->state == CALL_RUNNING && mcp_supports_resumption(gc->session.version))
-		gateway_call_start_journal(gc);
-	gateway_call_unref(gc);
+	gateway_call_ref(call);
+	if (call->state == CALL_FORWARDED)
+		gateway_call_follow_journal(call);
+	else if (call->state == CALL_RUNNING && mcp_supports_resumption(call->session.version))
+		gateway_call_start_journal(call);
+	gateway_call_unref(call);
 }
 
-void gateway_call_retry_later(struct gateway_call *gc)
+void gateway_call_retry_later(struct gateway_call *call)
 {
-	queue_remove(&gc->retry_link);
-	queue_push(&gc->gateway->call_retry_queue, &gc->retry_link);
+	queue_remove(&call->retry_link);
+	queue_push(&call->gateway->call_retry_queue, &call->retry_link);
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
 struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_session *s)
 {
-	struct gateway_call *gc = calloc(1, sizeof *gc);
+	struct gateway_call *call = calloc(1, sizeof *call);
 
-	if (gc == NULL)
+	if (call == NULL)
 		return NULL;
-	gc->gateway = gw;
-	gc->session = *s;
-	gc->received_us = frontend_now_us(gw->frontend);
-	gc->progress = -1;
-	gc->timer.on_expire = on_slow_call;
-	gc->keepalive.on_expire = on_keepalive_timer;
-	queue_push(&gw->calls, &gc->link);
-	queue_init(&gc->timer.link);
-	queue_init(&gc->keepalive.link);
-	queue_init(&gc->subscribers);
-	queue_init(&gc->relays);
-	queue_init(&gc->status_waiters);
-	queue_init(&gc->stream_link);
-	queue_init(&gc->retry_link);
-	queue_init(&gc->entries);
-	queue_init(&gc->lookup.link);
-	buf_init(&gc->response, SIZE_MAX);
-	buf_init(&gc->audit.begin_record, SIZE_MAX);
-	buf_init(&gc->notifications, NOTIFICATION_BUFFER_MAX);
-	return gc;
+	call->gateway = gw;
+	call->session = *s;
+	call->received_us = frontend_now_us(gw->frontend);
+	call->progress = -1;
+	call->timer.on_expire = on_slow_call;
+	call->keepalive.on_expire = on_keepalive_timer;
+	queue_push(&gw->calls, &call->link);
+	queue_init(&call->timer.link);
+	queue_init(&call->keepalive.link);
+	queue_init(&call->subscribers);
+	queue_init(&call->relays);
+	queue_init(&call->status_waiters);
+	queue_init(&call->stream_link);
+	queue_init(&call->retry_link);
+	queue_init(&call->entries);
+	queue_init(&call->lookup.link);
+	buf_init(&call->response, SIZE_MAX);
+	buf_init(&call->audit.begin_record, SIZE_MAX);
+	buf_init(&call->notifications, NOTIFICATION_BUFFER_MAX);
+	return call;
 }
 
-static void release_request(struct gateway_call *gc)
+static void release_request(struct gateway_call *call)
 {
-	if (gc->request == NULL)
-		json_decref(gc->id);
-	json_decref(gc->request);
-	retained_release(&gc->retained);
+	if (call->request == NULL)
+		json_decref(call->id);
+	json_decref(call->request);
+	retained_release(&call->retained);
 }
 
-void gateway_call_charge_principal(struct gateway_call *gc)
+void gateway_call_charge_principal(struct gateway_call *call)
 {
-	const char *principal = call_context_get(gc->request).principal;
+	const char *principal = call_context_get(call->request).principal;
 	struct quota_account *account;
 
-	gc->group = principal_group(principal);
-	(void)quota_open(gc->gateway->quotas, principal, &account);
-	retained_assign(&gc->retained, account,
-	                gc->state != CALL_COMPLETING && gc->state != CALL_DONE);
+	call->group = principal_group(principal);
+	(void)quota_open(call->gateway->quotas, principal, &account);
+	retained_assign(&call->retained, account,
+	                call->state != CALL_COMPLETING && call->state != CALL_DONE);
 	quota_unref(account);
 }
 
-void gateway_call_set_request(struct gateway_call *gc, json_t *request)
+void gateway_call_set_request(struct gateway_call *call, json_t *request)
 {
-	release_request(gc);
-	gc->request = json_incref(request);
-	gc->id = json_object_get(request, "id");
-	retained_charge(&gc->retained, gc->gateway, request);
-	if (!gc->speculative) /* until then, its struct mcp_request is charged */
-		gateway_call_charge_principal(gc);
+	release_request(call);
+	call->request = json_incref(request);
+	call->id = json_object_get(request, "id");
+	retained_charge(&call->retained, call->gateway, request);
+	if (!call->speculative) /* until then, its struct mcp_request is charged */
+		gateway_call_charge_principal(call);
 }
 
-void gateway_call_set_stream(struct gateway_call *gc, uint32_t stream)
+void gateway_call_set_stream(struct gateway_call *call, uint32_t stream)
 {
 	static const struct session_id no_session = {{0}};
-	const struct frontend *f = gc->gateway->frontend;
+	const struct frontend *f = call->gateway->frontend;
 
-	if (memcmp(&gc->session.id, &no_session, sizeof no_session) == 0) {
+	if (memcmp(&call->session.id, &no_session, sizeof no_session) == 0) {
 		const uint64_t random[2] = {frontend_random(f), frontend_random(f)};
 
-		memcpy(gc->session.id.bytes, random, sizeof random);
+		memcpy(call->session.id.bytes, random, sizeof random);
 	}
 	if (stream == 0)
 		stream = (uint32_t)frontend_random(f) | MCP_STREAM_JOURNAL_BIT;
-	gc->cursor = (struct stream_cursor){.session = gc->session.id, .stream = stream};
-	queue_remove(&gc->stream_link);
-	queue_push(&gc->gateway->calls_by_stream[stream % GATEWAY_BUCKETS], &gc->stream_link);
+	call->cursor = (struct stream_cursor){.session = call->session.id, .stream = stream};
+	queue_remove(&call->stream_link);
+	queue_push(&call->gateway->calls_by_stream[stream % GATEWAY_BUCKETS], &call->stream_link);
 }
 
 struct gateway_call *gateway_call_next_at(struct gateway *gw, const struct session_id *session,
@@ -246,82 +247,82 @@ struct gateway_call *gateway_call_next_at(struct gateway *gw, const struct sessi
 	struct queue *pos = previous == NULL ? bucket->next : previous->stream_link.next;
 
 	for (; pos != bucket; pos = pos->next) {
-		struct gateway_call *gc = CONTAINER_OF(pos, struct gateway_call, stream_link);
+		struct gateway_call *call = CONTAINER_OF(pos, struct gateway_call, stream_link);
 
-		if (gc->cursor.stream == stream &&
-		    memcmp(&gc->session.id, session, sizeof *session) == 0)
-			return gc;
+		if (call->cursor.stream == stream &&
+		    memcmp(&call->session.id, session, sizeof *session) == 0)
+			return call;
 	}
 	return NULL;
 }
 
-static void gateway_call_free(struct gateway_call *gc)
+static void gateway_call_free(struct gateway_call *call)
 {
-	set_state(gc, CALL_DONE);
-	timer_queue_cancel(&gc->timer);
-	timer_queue_cancel(&gc->keepalive);
-	queue_remove(&gc->link);
-	queue_remove(&gc->stream_link);
-	queue_remove(&gc->retry_link);
-	gateway_call_clear_cache(gc);
-	buf_close(&gc->response);
-	buf_close(&gc->audit.begin_record);
-	buf_close(&gc->notifications);
-	release_request(gc);
-	catalog_entry_unref(gc->call.entry);
-	free(gc);
+	set_state(call, CALL_DONE);
+	timer_queue_cancel(&call->timer);
+	timer_queue_cancel(&call->keepalive);
+	queue_remove(&call->link);
+	queue_remove(&call->stream_link);
+	queue_remove(&call->retry_link);
+	gateway_call_clear_cache(call);
+	buf_close(&call->response);
+	buf_close(&call->audit.begin_record);
+	buf_close(&call->notifications);
+	release_request(call);
+	catalog_entry_unref(call->invocation.entry);
+	free(call);
 }
 
-bool gateway_call_has_listeners(const struct gateway_call *gc)
+bool gateway_call_has_listeners(const struct gateway_call *call)
 {
-	return !queue_empty(&gc->subscribers) || !queue_empty(&gc->relays);
+	return !queue_empty(&call->subscribers) || !queue_empty(&call->relays);
 }
 
 /* A follower outlives a task status query until its timer expires, because a failed owner is only
  * detected shortly after the last event has been read. */
-static bool has_work(const struct gateway_call *gc)
+static bool has_work(const struct gateway_call *call)
 {
-	if (gc->pending_writes > 0 || !queue_empty(&gc->subscribers) ||
-	    !queue_empty(&gc->status_waiters))
+	if (call->pending_writes > 0 || !queue_empty(&call->subscribers) ||
+	    !queue_empty(&call->status_waiters))
 		return true;
-	if (gc->state == CALL_FOLLOWING)
-		return !queue_empty(&gc->timer.link);
-	return gc->state != CALL_DONE;
+	if (call->state == CALL_FOLLOWING)
+		return !queue_empty(&call->timer.link);
+	return call->state != CALL_DONE;
 }
 
 /* A journaled call keeps running without listeners, because its client may resume it. A call
  * without a journal cannot be resumed, so it is canceled. */
-void gateway_call_unref(struct gateway_call *gc)
+void gateway_call_unref(struct gateway_call *call)
 {
-	assert(gc->refs > 0);
-	if (gc->refs == 1 && gc->replication == CALL_LOCAL && !gateway_call_has_listeners(gc))
-		gateway_call_enter(gc, CALL_DONE);
-	if (--gc->refs == 0 && !has_work(gc))
-		gateway_call_free(gc);
+	assert(call->refs > 0);
+	if (call->refs == 1 && call->replication == CALL_LOCAL && !gateway_call_has_listeners(call))
+		gateway_call_enter(call, CALL_DONE);
+	if (--call->refs == 0 && !has_work(call))
+		gateway_call_free(call);
 }
 
 /* Return the call at pos in gateway.calls with a new reference, or NULL at the end of the list. */
 static struct gateway_call *ref_at(struct gateway *gw, struct queue *pos)
 {
-	struct gateway_call *gc;
+	struct gateway_call *call;
 
 	if (pos == &gw->calls)
 		return NULL;
-	gc = CONTAINER_OF(pos, struct gateway_call, link);
-	gateway_call_ref(gc);
-	return gc;
+	call = CONTAINER_OF(pos, struct gateway_call, link);
+	gateway_call_ref(call);
+	return call;
 }
 
 /* Ending one call can end another, so the next one is referenced before this one is released. */
-void gateway_call_for_each(struct gateway *gw, void (*fn)(struct gateway_call *gc, void *arg),
+void gateway_call_for_each(struct gateway *gw, void (*fn)(struct gateway_call *call, void *arg),
                            void *arg)
 {
 	struct gateway_call *next;
 
-	for (struct gateway_call *gc = ref_at(gw, gw->calls.next); gc != NULL; gc = next) {
-		fn(gc, arg);
-		next = ref_at(gw, gc->link.next);
-		gateway_call_unref(gc);
+	for (struct gateway_call *call = ref_at(gw, gw->calls.next); call != NULL; call = next) {
+		fn(call, arg);
+		next = ref_at(gw, call->link.next);
+		gateway_call_unref(call);
 	}
 }
 
@@ -339,19 +340,19 @@ size_t gateway_calls_in_flight(const struct gateway *gw)
 
 /* --- Subscribers ----------------------------------------------------------------------------- */
 
-struct subscriber *gateway_call_subscribe(struct gateway_call *gc, struct response *r)
+struct subscriber *gateway_call_subscribe(struct gateway_call *call, struct response *r)
 {
-	struct mcp_request *rq = request_of_connection(gc->gateway, r->client.connection);
+	struct mcp_request *rq = request_of_connection(call->gateway, r->client.connection);
 	struct subscriber *s = calloc(1, sizeof *s);
 
 	if (s == NULL)
 		return NULL;
 	if (rq != NULL)
 		rq->has_call = true;
-	s->call = gc;
+	s->call = call;
 	s->response = r;
 	s->last.progress = -1;
-	queue_push(&gc->subscribers, &s->call_link);
+	queue_push(&call->subscribers, &s->call_link);
 	queue_push(&r->subscribers, &s->response_link);
 	return s;
 }
@@ -368,98 +369,99 @@ struct response *gateway_call_unsubscribe(struct subscriber *s)
 
 void gateway_call_on_disconnect(struct subscriber *s)
 {
-	struct gateway_call *gc = s->call;
+	struct gateway_call *call = s->call;
 	const bool streaming = s->response->streaming;
 
-	gateway_call_ref(gc);
+	gateway_call_ref(call);
 	(void)gateway_call_unsubscribe(s);
 	/* In MCP 2026-07-28, closing the stream cancels the call. A client that was waiting for a
 	 * plain JSON response may still retry with the same input responses. */
-	if (gc->session.version == MCP_2026_07_28 && gc->replication == CALL_JOURNALED &&
-	    streaming && queue_empty(&gc->subscribers) && !gc->is_task && !gc->journal.ended)
-		gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_CANCEL});
-	gateway_call_unref(gc);
+	if (call->session.version == MCP_2026_07_28 && call->replication == CALL_JOURNALED &&
+	    streaming && queue_empty(&call->subscribers) && !call->is_task && !call->journal.ended)
+		gateway_call_append(call, &(struct journal_event){.type = JOURNAL_CANCEL});
+	gateway_call_unref(call);
 }
 
 /* If text is a limit error, which may come from the owner, report it as such. Returns true if r has
  * been sent 429 and is freed. */
-static bool respond_limited(struct gateway_call *gc, struct response *r, struct bytes_view text)
+static bool respond_limited(struct gateway_call *call, struct response *r, struct bytes_view text)
 {
 	struct limit_rejection rejection;
 	json_t *error = r->task > TASKS_CREATE ? NULL : limit_error_parse(text, &rejection);
 	const bool has_status = error != NULL && !r->streaming;
 
 	if (has_status) {
-		json_t *id = json_incref(r->id != NULL ? r->id : gc->id);
+		json_t *id = json_incref(r->id != NULL ? r->id : call->id);
 
-		gateway_send_limit_error(gc->gateway, response_detach(r), id, rejection, error);
+		gateway_send_limit_error(call->gateway, response_detach(r), id, rejection, error);
 		json_decref(id);
 	} else if (error != NULL && !r->keep_open) {
-		gateway_note_limited(gc->gateway, r->client.connection, rejection.limit);
+		gateway_note_limited(call->gateway, r->client.connection, rejection.limit);
 	}
 	json_decref(error);
 	return has_status;
 }
 
-void gateway_call_respond(struct gateway_call *gc, uint64_t event, struct bytes_view text)
+void gateway_call_respond(struct gateway_call *call, uint64_t event, struct bytes_view text)
 {
 	struct queue *front;
 
 	/* A read-only call needs this event only so that its journal is evicted first. */
-	if (event != 0 && (!gc->retryable || gc->session.version != MCP_2026_07_28) &&
-	    !gc->journal_deleted && !queue_empty(&gc->subscribers))
-		gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_DELIVERED});
-	relay_send(gc, FORWARD_RESPONSE, event, text);
-	while ((front = queue_front(&gc->subscribers)) != NULL) {
+	if (event != 0 && (!call->retryable || call->session.version != MCP_2026_07_28) &&
+	    !call->journal_deleted && !queue_empty(&call->subscribers))
+		gateway_call_append(call, &(struct journal_event){.type = JOURNAL_DELIVERED});
+	relay_send(call, FORWARD_RESPONSE, event, text);
+	while ((front = queue_front(&call->subscribers)) != NULL) {
 		struct subscriber *s = CONTAINER_OF(front, struct subscriber, call_link);
-		const struct sse_event_id id = {gc->cursor.stream, event, -1};
+		const struct sse_event_id id = {call->cursor.stream, event, -1};
 		struct response *r = gateway_call_unsubscribe(s);
 
-		if (respond_limited(gc, r, text))
+		if (respond_limited(call, r, text))
 			continue;
 		if (r->id != NULL)
 			modern_send_response(r, text);
 		else
 			response_send_final(
 			    r,
-			    event != 0 && mcp_supports_resumption(gc->session.version) ? &id : NULL,
+			    event != 0 && mcp_supports_resumption(call->session.version) ? &id
+			                                                                 : NULL,
 			    text);
 	}
-	gateway_call_enter(gc, CALL_DONE);
+	gateway_call_enter(call, CALL_DONE);
 }
 
-void gateway_call_send_task(struct gateway_call *gc)
+void gateway_call_send_task(struct gateway_call *call)
 {
-	struct resume_token token = {.stream = gc->cursor.stream};
+	struct resume_token token = {.stream = call->cursor.stream};
 	struct queue *front;
 
-	memcpy(token.session, gc->session.id.bytes, sizeof token.session);
-	while ((front = queue_front(&gc->subscribers)) != NULL)
+	memcpy(token.session, call->session.id.bytes, sizeof token.session);
+	while ((front = queue_front(&call->subscribers)) != NULL)
 		tasks_send_created(
 		    gateway_call_unsubscribe(CONTAINER_OF(front, struct subscriber, call_link)),
-		    &token, frontend_wall_ms(gc->gateway->frontend));
+		    &token, frontend_wall_ms(call->gateway->frontend));
 }
 
-void gateway_call_abort_subscribers(struct gateway_call *gc, const struct abort_error *error)
+void gateway_call_abort_subscribers(struct gateway_call *call, const struct abort_error *error)
 {
 	struct queue *front;
 
-	gateway_call_record_abort(gc, error);
-	while ((front = queue_front(&gc->subscribers)) != NULL) {
+	gateway_call_record_abort(call, error);
+	while ((front = queue_front(&call->subscribers)) != NULL) {
 		struct response *r =
 		    gateway_call_unsubscribe(CONTAINER_OF(front, struct subscriber, call_link));
 
 		if (r->streaming)
 			response_close(r);
 		else
-			response_send_error(r, error->http_status, r->id != NULL ? r->id : gc->id,
+			response_send_error(r, error->http_status, r->id != NULL ? r->id : call->id,
 			                    error->rpc_code, error->message);
 	}
 }
 
 /* --- Input requests -------------------------------------------------------------------------- */
 
-static bool client_supports(const struct gateway_call *gc, const char *method)
+static bool client_supports(const struct gateway_call *call, const char *method)
 {
 	static const struct {
 		const char *method;
@@ -470,92 +472,92 @@ static bool client_supports(const struct gateway_call *gc, const char *method)
 
 	for (size_t i = 0; i < sizeof needs / sizeof needs[0]; i++) {
 		if (strcmp(needs[i].method, method) == 0)
-			return (gc->session.capabilities & needs[i].capability) != 0;
+			return (call->session.capabilities & needs[i].capability) != 0;
 	}
 	return false;
 }
 
-void gateway_call_deliver_input(struct gateway_call *gc)
+void gateway_call_deliver_input(struct gateway_call *call)
 {
-	const call_input_cb on_input = gc->on_input;
-	json_t *responses = gc->input_responses;
-	json_t *error = json_incref(gc->input_error);
+	const call_input_cb on_input = call->on_input;
+	json_t *responses = call->input_responses;
+	json_t *error = json_incref(call->input_error);
 	const char *name;
 	json_t *request;
 
-	json_object_foreach (gc->input_requests, name, request) {
+	json_object_foreach (call->input_requests, name, request) {
 		if (json_object_get(responses, name) == NULL)
 			(void)json_object_set_new(responses, name, json_null());
 	}
-	gc->input_responses = NULL;
-	clear_input_state(gc);
-	gc->call.input_error = error;
-	on_input(&gc->call, responses);
+	call->input_responses = NULL;
+	clear_input_state(call);
+	call->invocation.input_error = error;
+	on_input(&call->invocation, responses);
 	json_decref(error);
 	json_decref(responses);
 }
 
 /* Return the input responses that the client included in the request after an earlier input
  * request, or NULL. */
-static const json_t *supplied_input_responses(const struct gateway_call *gc)
+static const json_t *supplied_input_responses(const struct gateway_call *call)
 {
-	if (gc->replication != CALL_LOCAL || gc->session.version != MCP_2026_07_28)
+	if (call->replication != CALL_LOCAL || call->session.version != MCP_2026_07_28)
 		return NULL;
-	return json_object_get(gc->call.params, "inputResponses");
+	return json_object_get(call->invocation.params, "inputResponses");
 }
 
 static void on_input_request(struct call *c, json_t *requests, call_input_cb on_input)
 {
-	struct gateway_call *gc = gateway_call_of(c);
-	const json_t *supplied = supplied_input_responses(gc);
+	struct gateway_call *call = gateway_call_of(c);
+	const json_t *supplied = supplied_input_responses(call);
 	const char *name;
 	json_t *request;
 
-	assert(gc->on_input == NULL);
-	gc->on_input = on_input;
+	assert(call->on_input == NULL);
+	call->on_input = on_input;
 	/* A speculative call does not know its client's capabilities yet. At shutdown, canceling
 	 * one call passes its elicitation to another, which is about to be canceled too. */
-	if (gc->speculative || gc->gateway->closing) {
-		gc->input_requests = requests;
+	if (call->speculative || call->gateway->closing) {
+		call->input_requests = requests;
 		return;
 	}
-	gateway_call_ref(gc);
-	gc->input_requests = json_object();
-	gc->input_responses = json_object();
+	gateway_call_ref(call);
+	call->input_requests = json_object();
+	call->input_responses = json_object();
 	json_object_foreach (requests, name, request) {
 		const char *method = json_string_value(json_object_get(request, "method"));
 
 		if (supplied != NULL && payload_is_object(json_object_get(supplied, name)))
-			(void)json_object_set(gc->input_responses, name,
+			(void)json_object_set(call->input_responses, name,
 			                      json_object_get(supplied, name));
-		else if (method != NULL && client_supports(gc, method))
-			(void)json_object_set(gc->input_requests, name, request);
+		else if (method != NULL && client_supports(call, method))
+			(void)json_object_set(call->input_requests, name, request);
 		else
-			(void)json_object_set_new(gc->input_responses, name, json_null());
+			(void)json_object_set_new(call->input_responses, name, json_null());
 	}
 	json_decref(requests);
-	if (json_object_size(gc->input_requests) == 0)
-		gateway_call_deliver_input(gc);
-	else if (gc->replication == CALL_JOURNALED)
-		gateway_call_journal_input_requests(gc);
+	if (json_object_size(call->input_requests) == 0)
+		gateway_call_deliver_input(call);
+	else if (call->replication == CALL_JOURNALED)
+		gateway_call_journal_input_requests(call);
 	else
-		gateway_call_start_journal(gc);
-	gateway_call_unref(gc);
+		gateway_call_start_journal(call);
+	gateway_call_unref(call);
 }
 
 static void on_promote_to_task(struct call *c)
 {
-	struct gateway_call *gc = gateway_call_of(c);
+	struct gateway_call *call = gateway_call_of(c);
 
-	if (!gc->may_be_task || gc->is_task)
+	if (!call->may_be_task || call->is_task)
 		return;
-	gateway_call_ref(gc);
-	gc->is_task = true;
-	if (gc->replication == CALL_JOURNALED)
-		gateway_call_journal_task(gc);
+	gateway_call_ref(call);
+	call->is_task = true;
+	if (call->replication == CALL_JOURNALED)
+		gateway_call_journal_task(call);
 	else
-		gateway_call_start_journal(gc);
-	gateway_call_unref(gc);
+		gateway_call_start_journal(call);
+	gateway_call_unref(call);
 }
 
 static void on_changed(struct call *c, const char *list, const char *uri)
@@ -565,84 +567,84 @@ static void on_changed(struct call *c, const char *list, const char *uri)
 
 /* --- Completion ------------------------------------------------------------------------------ */
 
-/* Deliver gc->response, through the journal if there is one. If the journal is still being created
- * or the session validated, that step delivers it. */
-static void complete_call(struct gateway_call *gc)
+/* Deliver call->response, through the journal if there is one. If the journal is still being
+ * created or the session validated, that step delivers it. */
+static void complete_call(struct gateway_call *call)
 {
-	if (gc->replication == CALL_JOURNALED)
-		gateway_call_journal_response(gc);
-	else if (gc->replication == CALL_LOCAL && !gc->speculative)
-		gateway_call_respond(gc, 0, buf_view(&gc->response));
+	if (call->replication == CALL_JOURNALED)
+		gateway_call_journal_response(call);
+	else if (call->replication == CALL_LOCAL && !call->speculative)
+		gateway_call_respond(call, 0, buf_view(&call->response));
 }
 
 /* Complete the call with a response that the gateway has generated. */
-static void complete_with_error(struct gateway_call *gc)
+static void complete_with_error(struct gateway_call *call)
 {
-	gc->provider_response = false;
-	gateway_call_enter(gc, CALL_COMPLETING);
-	complete_call(gc);
+	call->provider_response = false;
+	gateway_call_enter(call, CALL_COMPLETING);
+	complete_call(call);
 }
 
 /* Complete the call with the response of its provider, which no longer refers to it. */
-static void complete_with_response(struct gateway_call *gc)
+static void complete_with_response(struct gateway_call *call)
 {
-	gateway_call_ref(gc);
-	gc->provider_response = true;
-	gateway_call_record_response(gc);
-	set_state(gc, CALL_COMPLETING);
-	complete_call(gc);
-	gateway_call_unref(gc);
+	gateway_call_ref(call);
+	call->provider_response = true;
+	gateway_call_record_response(call);
+	set_state(call, CALL_COMPLETING);
+	complete_call(call);
+	gateway_call_unref(call);
 }
 
 static void on_result(struct call *c, struct bytes_view result)
 {
-	struct gateway_call *gc = gateway_call_of(c);
+	struct gateway_call *call = gateway_call_of(c);
 
-	buf_reset(&gc->response);
-	rpc_put_result(&gc->response, gc->id, result);
-	complete_with_response(gc);
+	buf_reset(&call->response);
+	rpc_put_result(&call->response, call->id, result);
+	complete_with_response(call);
 }
 
 static void on_fail(struct call *c, json_t *error)
 {
-	struct gateway_call *gc = gateway_call_of(c);
+	struct gateway_call *call = gateway_call_of(c);
 
-	buf_reset(&gc->response);
-	rpc_put_error_object(&gc->response, gc->id, error);
+	buf_reset(&call->response);
+	rpc_put_error_object(&call->response, call->id, error);
 	json_decref(error);
-	complete_with_response(gc);
+	complete_with_response(call);
 }
 
-void gateway_call_fail(struct gateway_call *gc, int code, const char *message)
+void gateway_call_fail(struct gateway_call *call, int code, const char *message)
 {
 	struct buf quoted;
 
-	if (!gc->undispatched || code == RPC_INTERNAL_ERROR)
-		gateway_call_record(gc, CALL_OUTCOME_ERROR);
+	if (!call->undispatched || code == RPC_INTERNAL_ERROR)
+		gateway_call_record(call, CALL_OUTCOME_ERROR);
 	else
-		gateway_call_record(gc, code == RPC_REJECTED ? CALL_OUTCOME_UNAVAILABLE
-		                                             : CALL_OUTCOME_INVALID);
+		gateway_call_record(call, code == RPC_REJECTED ? CALL_OUTCOME_UNAVAILABLE
+		                                               : CALL_OUTCOME_INVALID);
 	buf_init(&quoted, SIZE_MAX);
-	buf_reset(&gc->response);
-	rpc_put_error(&gc->response, gc->id, code, gateway_call_quote_id(gc, &quoted, message),
-	              NULL);
+	buf_reset(&call->response);
+	rpc_put_error(&call->response, call->id, code,
+	              gateway_call_quote_id(call, &quoted, message), NULL);
 	buf_close(&quoted);
-	complete_with_error(gc);
+	complete_with_error(call);
 }
 
-void gateway_call_fail_limited(struct gateway_call *gc, enum principal_limit limit)
+void gateway_call_fail_limited(struct gateway_call *call, enum principal_limit limit)
 {
 	json_t *error = limit_error_new((struct limit_rejection){limit, 0}, NULL,
-	                                call_context_get(gc->request).request_id);
+	                                call_context_get(call->request).request_id);
 
-	gateway_call_record(gc, CALL_OUTCOME_LIMITED);
-	buf_reset(&gc->response);
-	rpc_put_error_object(&gc->response, gc->id, error);
+	gateway_call_record(call, CALL_OUTCOME_LIMITED);
+	buf_reset(&call->response);
+	rpc_put_error_object(&call->response, call->id, error);
 	json_decref(error);
-	complete_with_error(gc);
+	complete_with_error(call);
 }
 
-static void set_tool_error(struct gateway_call *gc, const char *message)
+static void set_tool_error(struct gateway_call *call, const char *message)
 {
 	struct buf quoted;
 	const char *text;
@@ -650,53 +652,53 @@ static void set_tool_error(struct gateway_call *gc, const char *message)
 	struct buf b;
 
 	buf_init(&quoted, SIZE_MAX);
-	text = gateway_call_quote_id(gc, &quoted, message);
+	text = gateway_call_quote_id(call, &quoted, message);
 	result = json_pack("{s:[{s:s, s:s}], s:b}", "content", "type", "text", "text", text,
 	                   "isError", true);
 	buf_init(&b, SIZE_MAX);
 	rpc_put_value(&b, result);
-	buf_reset(&gc->response);
+	buf_reset(&call->response);
 	/* The client of a method that is only passed on would take any result for success. */
-	if (gc->call.entry != NULL && gc->call.entry->kind == CATALOG_METHOD)
-		rpc_put_error(&gc->response, gc->id, RPC_INTERNAL_ERROR, text, NULL);
+	if (call->invocation.entry != NULL && call->invocation.entry->kind == CATALOG_METHOD)
+		rpc_put_error(&call->response, call->id, RPC_INTERNAL_ERROR, text, NULL);
 	else
-		rpc_put_result(&gc->response, gc->id, buf_view(&b));
+		rpc_put_result(&call->response, call->id, buf_view(&b));
 	buf_close(&b);
 	buf_close(&quoted);
 	json_decref(result);
 }
 
-void gateway_call_finish_tool_error(struct gateway_call *gc, const char *text)
+void gateway_call_finish_tool_error(struct gateway_call *call, const char *text)
 {
-	gateway_call_record(gc, CALL_OUTCOME_UNKNOWN);
-	set_tool_error(gc, text);
-	complete_with_error(gc);
+	gateway_call_record(call, CALL_OUTCOME_UNKNOWN);
+	set_tool_error(call, text);
+	complete_with_error(call);
 }
 
-void gateway_call_respond_tool_error(struct gateway_call *gc, const char *text)
+void gateway_call_respond_tool_error(struct gateway_call *call, const char *text)
 {
-	set_tool_error(gc, text);
-	gateway_call_respond(gc, 0, buf_view(&gc->response));
+	set_tool_error(call, text);
+	gateway_call_respond(call, 0, buf_view(&call->response));
 }
 
 /* The lookup with this process as the failed owner moves the instance. */
 static bool on_reroute(struct call *c, enum reroute_cause cause)
 {
-	struct gateway_call *gc = gateway_call_of(c);
+	struct gateway_call *call = gateway_call_of(c);
 	const bool must_move = cause == REROUTE_CANNOT_START;
 
-	if (gc->speculative || gc->gateway->closing || c->entry->provider->affinity == NULL ||
-	    gc->reroutes >= REROUTES_MAX || (must_move && gateway_call_start_is_overdue(gc)) ||
-	    (must_move && !placement_policy_should_move(gc->gateway->policy, c->entry->provider)))
+	if (call->speculative || call->gateway->closing || c->entry->provider->affinity == NULL ||
+	    call->reroutes >= REROUTES_MAX || (must_move && gateway_call_start_is_overdue(call)) ||
+	    (must_move && !placement_policy_should_move(call->gateway->policy, c->entry->provider)))
 		return false;
-	gateway_call_ref(gc);
-	gc->reroutes++;
-	set_state(gc, CALL_ROUTING);
-	gc->undispatched = true;
-	gc->owner = (struct placement_owner){0, 0};
-	gc->failed_owner = must_move ? gc->gateway->process : 0;
-	gateway_call_route(gc);
-	gateway_call_unref(gc);
+	gateway_call_ref(call);
+	call->reroutes++;
+	set_state(call, CALL_ROUTING);
+	call->undispatched = true;
+	call->owner = (struct placement_owner){0, 0};
+	call->failed_owner = must_move ? call->gateway->process : 0;
+	gateway_call_route(call);
+	gateway_call_unref(call);
 	return true;
 }
 
@@ -710,35 +712,36 @@ static const struct call_ops call_ops = {.complete = on_result,
                                          .reroute = on_reroute};
 
 /* The reference keeps the entry valid if it is removed from the catalog during the call. */
-void gateway_call_set_entry(struct gateway_call *gc, const struct catalog_entry *entry)
+void gateway_call_set_entry(struct gateway_call *call, const struct catalog_entry *entry)
 {
-	const struct catalog_entry *old = gc->call.entry;
+	const struct catalog_entry *old = call->invocation.entry;
 
-	gc->call.entry = catalog_entry_ref(entry);
+	call->invocation.entry = catalog_entry_ref(entry);
 	catalog_entry_unref(old);
 }
 
-void gateway_call_dispatch(struct gateway_call *gc)
+void gateway_call_dispatch(struct gateway_call *call)
 {
-	const struct catalog_entry *entry = gc->call.entry;
-	json_t *params = json_object_get(gc->request, "params");
+	const struct catalog_entry *entry = call->invocation.entry;
+	json_t *params = json_object_get(call->request, "params");
 
-	assert(!gateway_call_needs_write_ahead(gc) && !write_ahead_is_pending(gc->audit.entry));
-	gateway_call_enter(gc, CALL_RUNNING);
-	gc->audit.recorded = false;
-	gc->progress = -1;
-	gc->inputs_completed = 0;
-	gc->call = (struct call){
+	assert(!gateway_call_needs_write_ahead(call) && !write_ahead_is_pending(call->audit.entry));
+	gateway_call_enter(call, CALL_RUNNING);
+	call->audit.recorded = false;
+	call->progress = -1;
+	call->inputs_completed = 0;
+	call->invocation = (struct call){
 	    .entry = entry,
-	    .method = json_string_value(json_object_get(gc->request, "method")),
-	    .affinity_key = gateway_affinity_key(entry->provider, &gc->session, gc->principal),
+	    .method = json_string_value(json_object_get(call->request, "method")),
+	    .affinity_key = gateway_affinity_key(entry->provider, &call->session, call->principal),
 	    .params = params,
-	    .context = call_context_get(gc->request),
+	    .context = call_context_get(call->request),
 	    .ops = &call_ops};
-	if (gc->session.version != MCP_2026_07_28)
-		memcpy(&gc->call.session, gc->session.id.bytes, sizeof gc->call.session);
-	client_span_start(gc);
-	entry->provider->start(entry->provider, &gc->call);
+	if (call->session.version != MCP_2026_07_28)
+		memcpy(&call->invocation.session, call->session.id.bytes,
+		       sizeof call->invocation.session);
+	client_span_start(call);
+	entry->provider->start(entry->provider, &call->invocation);
 }
 
 /* --- Starting and canceling ------------------------------------------------------------------ */
@@ -747,46 +750,46 @@ void gateway_call_start(struct response *r, const struct mcp_session *s, json_t 
                         const struct catalog_entry *entry, uint32_t stream,
                         struct placement_owner owner)
 {
-	struct gateway_call *gc = gateway_call_new(r->gateway, s);
+	struct gateway_call *call = gateway_call_new(r->gateway, s);
 
-	if (gc != NULL)
-		gateway_call_ref(gc);
-	if (gc == NULL || gateway_call_subscribe(gc, r) == NULL) {
+	if (call != NULL)
+		gateway_call_ref(call);
+	if (call == NULL || gateway_call_subscribe(call, r) == NULL) {
 		response_send_error(r, 503, json_object_get(root, "id"), RPC_REJECTED,
 		                    status_text(ST_NOMEM));
 	} else {
-		gateway_call_set_request(gc, root);
-		gateway_call_set_entry(gc, entry);
-		gc->principal = r->principal;
-		gc->retryable = entry->read_only;
-		gc->may_be_task = r->task == TASKS_CREATE;
-		gc->is_task = gc->may_be_task && !entry->task_deferred;
-		gc->undispatched = true;
-		gc->owner = owner;
-		if (gateway_call_needs_journal(gc))
-			gateway_call_set_stream(gc, stream);
-		gateway_call_arm_keepalive(gc);
-		gateway_call_route(gc);
+		gateway_call_set_request(call, root);
+		gateway_call_set_entry(call, entry);
+		call->principal = r->principal;
+		call->retryable = entry->read_only;
+		call->may_be_task = r->task == TASKS_CREATE;
+		call->is_task = call->may_be_task && !entry->task_deferred;
+		call->undispatched = true;
+		call->owner = owner;
+		if (gateway_call_needs_journal(call))
+			gateway_call_set_stream(call, stream);
+		gateway_call_arm_keepalive(call);
+		gateway_call_route(call);
 	}
-	if (gc != NULL)
-		gateway_call_unref(gc);
+	if (call != NULL)
+		gateway_call_unref(call);
 }
 
 /* If the journal is being created, the cancellation is appended once it exists. */
-void gateway_call_cancel_by_client(struct gateway_call *gc)
+void gateway_call_cancel_by_client(struct gateway_call *call)
 {
-	gateway_call_ref(gc);
-	if (gc->replication == CALL_JOURNALED) {
-		gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_CANCEL});
+	gateway_call_ref(call);
+	if (call->replication == CALL_JOURNALED) {
+		gateway_call_append(call, &(struct journal_event){.type = JOURNAL_CANCEL});
 	} else {
-		if (gc->state == CALL_FORWARDED)
-			forward_cancel(gc->gateway, gc->forward.target, &gc->session.id,
-			               gc->cursor.stream, gc->id);
-		relay_signal(gc, FORWARD_CANCELED);
-		gateway_call_enter(gc, CALL_DONE);
-		gateway_call_abort_subscribers(gc, &abort_canceled);
+		if (call->state == CALL_FORWARDED)
+			forward_cancel(call->gateway, call->forward.target, &call->session.id,
+			               call->cursor.stream, call->id);
+		relay_signal(call, FORWARD_CANCELED);
+		gateway_call_enter(call, CALL_DONE);
+		gateway_call_abort_subscribers(call, &abort_canceled);
 	}
-	gateway_call_unref(gc);
+	gateway_call_unref(call);
 }
 
 bool gateway_call_cancel_local(struct gateway *gw, const struct session_id *session,
@@ -796,13 +799,13 @@ bool gateway_call_cancel_local(struct gateway *gw, const struct session_id *sess
 	struct queue *after;
 
 	QUEUE_EACH (pos, after, &gw->calls) {
-		struct gateway_call *gc = CONTAINER_OF(pos, struct gateway_call, link);
+		struct gateway_call *call = CONTAINER_OF(pos, struct gateway_call, link);
 
-		if (gc->replication == CALL_JOURNALED || gc->state == CALL_DONE ||
-		    gc->speculative || memcmp(&gc->session.id, session, sizeof *session) != 0 ||
-		    json_equal(gc->id, id) != 1)
+		if (call->replication == CALL_JOURNALED || call->state == CALL_DONE ||
+		    call->speculative || memcmp(&call->session.id, session, sizeof *session) != 0 ||
+		    json_equal(call->id, id) != 1)
 			continue;
-		gateway_call_cancel_by_client(gc);
+		gateway_call_cancel_by_client(call);
 		return true;
 	}
 	return false;

@@ -140,7 +140,7 @@ struct gateway_call {
 	struct call_forward forward;
 
 	/* Execution */
-	struct call call;          /* the provider's view of the call */
+	struct call invocation;    /* the provider's view of the call */
 	uint64_t execution;        /* identifies this object's latest BEGIN or CLAIM event */
 	int64_t dispatched_us;     /* start of its sampled client span, or 0 if none is open */
 	uint32_t claim_number;     /* journal.claims that the latest CLAIM event expects */
@@ -184,54 +184,54 @@ struct journal_entry {
 /* Return the gateway call in which the provider call c is embedded. */
 static inline struct gateway_call *gateway_call_of(struct call *c)
 {
-	return CONTAINER_OF(c, struct gateway_call, call);
+	return CONTAINER_OF(c, struct gateway_call, invocation);
 }
 
 /* Take a reference to a call. Enclose every use of a call in gateway_call_ref() and
  * gateway_call_unref(). */
-static inline void gateway_call_ref(struct gateway_call *gc)
+static inline void gateway_call_ref(struct gateway_call *call)
 {
-	gc->refs++;
+	call->refs++;
 }
 
 /* Release a reference. Releasing the last one cancels a call that has neither a journal nor anyone
  * waiting, and frees a call that this node has no more work for. */
-void gateway_call_unref(struct gateway_call *gc);
+void gateway_call_unref(struct gateway_call *call);
 
 /* Allocate a call in states CALL_NEW and CALL_LOCAL, with a copy of s and no references. Returns
  * NULL if out of memory. */
 struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_session *s);
 /* Change the call's state and release what only the old state needed. In particular, leaving
  * CALL_RUNNING cancels the provider. Aborts the process if the transition is not allowed. */
-void gateway_call_enter(struct gateway_call *gc, enum call_state next);
+void gateway_call_enter(struct gateway_call *call, enum call_state next);
 /* Return whether this node executes the call, or is about to. */
-bool gateway_call_is_executor(const struct gateway_call *gc);
+bool gateway_call_is_executor(const struct gateway_call *call);
 /* Return whether a local client or an entry node is waiting for the call's result. */
-bool gateway_call_has_listeners(const struct gateway_call *gc);
+bool gateway_call_has_listeners(const struct gateway_call *call);
 /* Return whether the call must have a journal before it is dispatched. */
-static inline bool gateway_call_needs_journal(const struct gateway_call *gc)
+static inline bool gateway_call_needs_journal(const struct gateway_call *call)
 {
-	return !gc->retryable || gc->is_task;
+	return !call->retryable || call->is_task;
 }
 /* Set the call's JSON-RPC request, adding a reference to it and charging its memory. */
-void gateway_call_set_request(struct gateway_call *gc, json_t *request);
+void gateway_call_set_request(struct gateway_call *call, json_t *request);
 /* Charge the call to the principal in its request. gateway_call_set_request() does this unless the
  * call is speculative. */
-void gateway_call_charge_principal(struct gateway_call *gc);
-/* Set the stream of the call's journal, in session gc->session.id. If stream is 0, a random one is
- * chosen. A sessionless call without a session ID gets a random one. */
-void gateway_call_set_stream(struct gateway_call *gc, uint32_t stream);
+void gateway_call_charge_principal(struct gateway_call *call);
+/* Set the stream of the call's journal, in session call->session.id. If stream is 0, a random one
+ * is chosen. A sessionless call without a session ID gets a random one. */
+void gateway_call_set_stream(struct gateway_call *call, uint32_t stream);
 /* Return the next call on this node whose journal is at the given location, or NULL. Pass NULL as
  * previous to get the first. */
 struct gateway_call *gateway_call_next_at(struct gateway *gw, const struct session_id *session,
                                           uint32_t stream, const struct gateway_call *previous);
 /* Invoke fn for every call on this node, holding a reference to it. */
-void gateway_call_for_each(struct gateway *gw, void (*fn)(struct gateway_call *gc, void *arg),
+void gateway_call_for_each(struct gateway *gw, void (*fn)(struct gateway_call *call, void *arg),
                            void *arg);
 /* Call gateway_call_continue() on the next tick. */
-void gateway_call_retry_later(struct gateway_call *gc);
+void gateway_call_retry_later(struct gateway_call *call);
 /* Cancel a call on behalf of its client, recording that in the journal if there is one. */
-void gateway_call_cancel_by_client(struct gateway_call *gc);
+void gateway_call_cancel_by_client(struct gateway_call *call);
 /* Cancel the session's unjournaled call with this JSON-RPC ID. Returns false if this node has
  * none. */
 bool gateway_call_cancel_local(struct gateway *gw, const struct session_id *session,
@@ -239,7 +239,7 @@ bool gateway_call_cancel_local(struct gateway *gw, const struct session_id *sess
 
 /* Register r to receive the call's notifications and result. Returns the new subscriber, or NULL if
  * out of memory. */
-struct subscriber *gateway_call_subscribe(struct gateway_call *gc, struct response *r);
+struct subscriber *gateway_call_subscribe(struct gateway_call *call, struct response *r);
 /* Detach a subscriber from its call and free it. Returns its response, which remains open. */
 struct response *gateway_call_unsubscribe(struct subscriber *s);
 /* Send a message on the subscriber's response, which becomes an SSE stream. The event has an ID if
@@ -250,32 +250,32 @@ void subscriber_prime(struct subscriber *s);
 /* If the client's version has no priming events, switch its response to SSE after SSE_UPGRADE_MS,
  * so that keep-alive comments stop proxies from closing the connection. Until then, a load balancer
  * can retry a silent call, which also helps the clients that never resume. */
-void gateway_call_arm_keepalive(struct gateway_call *gc);
+void gateway_call_arm_keepalive(struct gateway_call *call);
 /* Start the timer of a running read-only call, which is journaled only if it runs longer than
  * JOURNAL_DELAY_MS and its client can resume streams. */
-void gateway_call_defer_journal(struct gateway_call *gc);
+void gateway_call_defer_journal(struct gateway_call *call);
 
 /* Set the call's catalog entry, taking a reference to it and releasing the previous one. */
-void gateway_call_set_entry(struct gateway_call *gc, const struct catalog_entry *entry);
+void gateway_call_set_entry(struct gateway_call *call, const struct catalog_entry *entry);
 /* Start executing the call on this node, with the provider of its catalog entry. */
-void gateway_call_dispatch(struct gateway_call *gc);
+void gateway_call_dispatch(struct gateway_call *call);
 
 /* End the call with a JSON-RPC error. A provider that is still running it is canceled. */
-void gateway_call_fail(struct gateway_call *gc, int code, const char *message);
+void gateway_call_fail(struct gateway_call *call, int code, const char *message);
 /* Complete a call that has not been dispatched with the error for a per-principal limit. */
-void gateway_call_fail_limited(struct gateway_call *gc, enum principal_limit limit);
+void gateway_call_fail_limited(struct gateway_call *call, enum principal_limit limit);
 /* End the call with a tool result that has isError set and contains text. After a JSON-RPC error,
  * clients would keep requesting further events. */
-void gateway_call_finish_tool_error(struct gateway_call *gc, const char *text);
+void gateway_call_finish_tool_error(struct gateway_call *call, const char *text);
 /* Pass the collected input responses to the waiting provider, with JSON null for each input request
  * that has no response. */
-void gateway_call_deliver_input(struct gateway_call *gc);
+void gateway_call_deliver_input(struct gateway_call *call);
 /* Send the JSON-RPC response in text to all subscribers and entry nodes, and enter CALL_DONE. event
  * is the journal event that committed the outcome, used in the SSE event ID, or 0 if there is
  * none. */
-void gateway_call_respond(struct gateway_call *gc, uint64_t event, struct bytes_view text);
+void gateway_call_respond(struct gateway_call *call, uint64_t event, struct bytes_view text);
 /* Like gateway_call_respond(), with an unjournaled tool result that has isError set. */
-void gateway_call_respond_tool_error(struct gateway_call *gc, const char *text);
+void gateway_call_respond_tool_error(struct gateway_call *call, const char *text);
 
 /* Tool error for a repeated mutating call whose journal no longer exists. */
 #define CALL_DUPLICATE_MESSAGE                                                                     \
@@ -296,32 +296,32 @@ extern const struct abort_error abort_session_not_found;
 
 /* Detach all local clients that are waiting for the call, without a result. SSE responses are
  * closed; the other clients receive the JSON-RPC error in *error. */
-void gateway_call_abort_subscribers(struct gateway_call *gc, const struct abort_error *error);
+void gateway_call_abort_subscribers(struct gateway_call *call, const struct abort_error *error);
 /* Respond to all local clients that are waiting for the call with an MCP task to poll, and detach
  * them. The call keeps running. */
-void gateway_call_send_task(struct gateway_call *gc);
+void gateway_call_send_task(struct gateway_call *call);
 
 /* Append a timestamped copy of e to the call's journal, asynchronously. Aborts the process if out
  * of memory. */
-void gateway_call_append(struct gateway_call *gc, const struct journal_event *e);
+void gateway_call_append(struct gateway_call *call, const struct journal_event *e);
 /* Start replicating the call by creating its journal. Does nothing unless the call is in state
  * CALL_LOCAL. */
-void gateway_call_start_journal(struct gateway_call *gc);
+void gateway_call_start_journal(struct gateway_call *call);
 /* Record that the call's journal exists, and give resumable clients their first event ID. */
-void gateway_call_mark_journaled(struct gateway_call *gc);
-/* Append the outcome of the call to its journal, asynchronously. gc->response is included only if
+void gateway_call_mark_journaled(struct gateway_call *call);
+/* Append the outcome of the call to its journal, asynchronously. call->response is included only if
  * it is worth replicating; otherwise it goes to this node's result cache. */
-void gateway_call_journal_response(struct gateway_call *gc);
+void gateway_call_journal_response(struct gateway_call *call);
 /* Record in the call's journal (its replicated event log) that it has become an MCP task, which the
  * client polls. The write is asynchronous. */
-void gateway_call_journal_task(struct gateway_call *gc);
+void gateway_call_journal_task(struct gateway_call *call);
 /* Append the call's outstanding input requests to its journal, skipping those that an attempt
  * before failover already wrote. Fails the call if they differ from that attempt's. */
-void gateway_call_journal_input_requests(struct gateway_call *gc);
+void gateway_call_journal_input_requests(struct gateway_call *call);
 
 /* Send the call's clients and entry nodes elsewhere, because this node cannot write its journal. A
  * call in state CALL_BEGINNING is not dispatched afterward unless a resend would be recognized. */
-void gateway_call_on_write_stalled(struct gateway_call *gc);
+void gateway_call_on_write_stalled(struct gateway_call *call);
 
 /* Limits on waiting (deadline.c) */
 
@@ -329,41 +329,41 @@ void gateway_call_on_write_stalled(struct gateway_call *gc);
  */
 void gateway_call_check_deadlines(struct gateway *gw, int64_t elapsed_us);
 /* Return whether the call has waited longer than its timeout for a node to accept it. */
-bool gateway_call_routing_is_overdue(const struct gateway_call *gc);
+bool gateway_call_routing_is_overdue(const struct gateway_call *call);
 /* Return whether starting its upstream on yet another node could take the call past its
  * deadline. */
-bool gateway_call_start_is_overdue(const struct gateway_call *gc);
+bool gateway_call_start_is_overdue(const struct gateway_call *call);
 /* Return whether this node has failed to commit an event of the call for the partition grace. */
-bool gateway_call_commit_is_overdue(const struct gateway_call *gc);
+bool gateway_call_commit_is_overdue(const struct gateway_call *call);
 /* Retry on the next tick a claim that the store has no room for. After the partition grace, end the
  * call for the clients of this node instead. */
 void gateway_call_on_claim_rejected(struct gateway_call *call);
 /* Return whether the last attempt of a read-only call must not be started yet, because its client
  * is still being asked for input. */
-bool gateway_call_defers_last_attempt(const struct gateway_call *gc);
+bool gateway_call_defers_last_attempt(const struct gateway_call *call);
 
 /* The call's record (record.c) */
 
 /* Report the call's outcome to gateway_record_call(). Does nothing if it has been reported already,
  * or while the call is speculative. */
-void gateway_call_record(struct gateway_call *gc, enum call_outcome outcome);
-/* Record the outcome in gc->response, which the provider has produced. */
-void gateway_call_record_response(struct gateway_call *gc);
+void gateway_call_record(struct gateway_call *call, enum call_outcome outcome);
+/* Record the outcome in call->response, which the provider has produced. */
+void gateway_call_record_response(struct gateway_call *call);
 /* Record a running call that is about to be stopped, without a response, by entering state next. */
-void gateway_call_record_interruption(struct gateway_call *gc, enum call_state next);
+void gateway_call_record_interruption(struct gateway_call *call, enum call_state next);
 /* Record a call whose local clients are about to receive error, if it is done and no node has
  * executed it. */
-void gateway_call_record_abort(struct gateway_call *gc, const struct abort_error *error);
+void gateway_call_record_abort(struct gateway_call *call, const struct abort_error *error);
 /* Return whether the call must not be dispatched before gateway_call_write_ahead(). */
-bool gateway_call_needs_write_ahead(const struct gateway_call *gc);
+bool gateway_call_needs_write_ahead(const struct gateway_call *call);
 /* Start storing the write-ahead record of a call in state CALL_BEGINNING, if it needs one. It
- * continues with gateway_call_on_begin_progress(). Returns false, with gc->begin.error set, if the
- * audit log rejects the call. */
-bool gateway_call_write_ahead(struct gateway_call *gc);
+ * continues with gateway_call_on_begin_progress(). Returns false, with call->begin.error set, if
+ * the audit log rejects the call. */
+bool gateway_call_write_ahead(struct gateway_call *call);
 /* Append to b the JSON record that stands for a mutating call if its owner fails. */
-void gateway_call_put_begin_record(const struct gateway_call *gc, struct buf *b);
+void gateway_call_put_begin_record(const struct gateway_call *call, struct buf *b);
 /* Return message followed by the call's request ID, formatted in the empty buffer b. */
-const char *gateway_call_quote_id(const struct gateway_call *gc, struct buf *b,
+const char *gateway_call_quote_id(const struct gateway_call *call, struct buf *b,
                                   const char *message);
 
 /* Authorization of resumptions (authorize.c) */
@@ -373,39 +373,39 @@ const char *gateway_call_quote_id(const struct gateway_call *gc, struct buf *b,
  * gateway_call_authorize_waiting(). */
 bool gateway_call_authorize(struct subscriber *s);
 /* Make the checks that were waiting for the call's BEGIN event, which has just been applied. */
-void gateway_call_authorize_waiting(struct gateway_call *gc);
+void gateway_call_authorize_waiting(struct gateway_call *call);
 
 /* Routing (route.c) */
 
 /* Return whether the call is known to use an upstream with one instance in the whole cluster. */
-bool gateway_call_is_cluster_wide(const struct gateway_call *gc);
+bool gateway_call_is_cluster_wide(const struct gateway_call *call);
 /* Execute or forward the call. A stateless provider runs on this node; a stateful one runs on the
  * node that owns the client's instance. The call must have a request and a catalog entry. */
-void gateway_call_route(struct gateway_call *gc);
+void gateway_call_route(struct gateway_call *call);
 /* Dispatch a call in state CALL_BEGINNING if its BEGIN event has won and nothing else is pending.
  * Continue routing a call that was waiting for its journal. */
-void gateway_call_on_begin_progress(struct gateway_call *gc);
+void gateway_call_on_begin_progress(struct gateway_call *call);
 /* Resolve the call's request again and set its catalog entry. Returns false after ending the call
  * with an error if this node cannot execute it. */
-bool gateway_call_resolve(struct gateway_call *gc);
+bool gateway_call_resolve(struct gateway_call *call);
 /* Check a newly forwarded call against its principal's limits on this node. Returns false after
  * arranging for its rejection. */
-bool gateway_call_admit(struct gateway_call *gc);
+bool gateway_call_admit(struct gateway_call *call);
 /* Fail a retryable call that has used up its JOURNAL_ATTEMPTS_MAX attempts. */
-void gateway_call_fail_exhausted(struct gateway_call *gc);
+void gateway_call_fail_exhausted(struct gateway_call *call);
 
 /* The entry node's side of a forwarded call (forward.c) */
 
-/* Send the call to gc->owner and enter CALL_FORWARDED. */
-void forward_request(struct gateway_call *gc);
+/* Send the call to call->owner and enter CALL_FORWARDED. */
+void forward_request(struct gateway_call *call);
 /* Open a relay from the owner that the journal names, unless that has been tried since the journal
  * last changed its owner or outcome. Returns whether a relay is open. */
-bool forward_attach(struct gateway_call *gc);
+bool forward_attach(struct gateway_call *call);
 /* Close the call's relay, if it has one. */
-void forward_detach(struct gateway_call *gc);
+void forward_detach(struct gateway_call *call);
 /* Route a call in state CALL_FORWARDED again, because its target declined it or, if lost is true,
  * failed. */
-void forward_retry(struct gateway_call *gc, bool lost);
+void forward_retry(struct gateway_call *call, bool lost);
 /* Ask a node process to cancel the session's call with this JSON-RPC ID. stream is the location of
  * its journal, or 0 if unknown. */
 void forward_cancel(struct gateway *gw, uint64_t process, const struct session_id *session,
@@ -417,12 +417,12 @@ void forward_cancel(struct gateway *gw, uint64_t process, const struct session_i
 void relay_on_message(struct gateway *gw, uint64_t from, const struct forwarded_message *f);
 /* Send a message to all entry nodes that wait for the call. FORWARD_RESPONSE, FORWARD_GONE and
  * FORWARD_CANCELED also close their relays. event is used by FORWARD_RESPONSE only. */
-void relay_send(struct gateway_call *gc, enum forward_type type, uint64_t event,
+void relay_send(struct gateway_call *call, enum forward_type type, uint64_t event,
                 struct bytes_view payload);
 /* Like relay_send(), for a message without a payload. */
-static inline void relay_signal(struct gateway_call *gc, enum forward_type type)
+static inline void relay_signal(struct gateway_call *call, enum forward_type type)
 {
-	relay_send(gc, type, 0, (struct bytes_view){NULL, 0});
+	relay_send(call, type, 0, (struct bytes_view){NULL, 0});
 }
 /* Close the relays to entry nodes that have not been serving for a while. Called on every tick. */
 void relay_tick(struct gateway *gw);
@@ -465,46 +465,46 @@ void gateway_call_progress(struct call *c, json_t *params);
  * below the client's log level. Takes ownership of params. Implements call_ops.log. */
 void gateway_call_log(struct call *c, json_t *params);
 /* Send a batch of notifications to the call's subscribers and entry nodes. */
-void gateway_call_send_notifications(struct gateway_call *gc, struct bytes_view batch);
+void gateway_call_send_notifications(struct gateway_call *call, struct bytes_view batch);
 /* Emit the notifications that were withheld because the call started before its session was
  * validated, dropping log messages below the session's log level. */
-void gateway_call_emit_withheld(struct gateway_call *gc);
+void gateway_call_emit_withheld(struct gateway_call *call);
 
 /* Reading the journal (journal_read.c, input.c) */
 
 /* Return the first cached journal entry with the given type and input request number, or NULL if
  * there is none. The call owns the entry. */
-const struct journal_entry *gateway_call_find_event(const struct gateway_call *gc,
+const struct journal_entry *gateway_call_find_event(const struct gateway_call *call,
                                                     enum journal_event_type type,
                                                     uint32_t input_number);
 /* Collect the client's input responses from the journal, and resume the provider if all have
  * arrived. Does nothing if the provider is not waiting for input. */
-void gateway_call_collect_input(struct gateway_call *gc);
+void gateway_call_collect_input(struct gateway_call *call);
 
 /* Wait for the next events of the call's journal, and for the loss of the process that the call
  * depends on. Call it again whenever that process may have changed. */
-void gateway_call_follow_journal(struct gateway_call *gc);
+void gateway_call_follow_journal(struct gateway_call *call);
 /* Act on the state of the journal as read so far, then continue to follow it. */
-void gateway_call_continue(struct gateway_call *gc);
+void gateway_call_continue(struct gateway_call *call);
 /* Append a CLAIM that replaces the owner prev_owner if the journal has had `claims` claims, and
  * enter CALL_CLAIMING. A failover counts toward JOURNAL_ATTEMPTS_MAX. */
-void gateway_call_claim(struct gateway_call *gc, uint64_t prev_owner, uint32_t claims,
+void gateway_call_claim(struct gateway_call *call, uint64_t prev_owner, uint32_t claims,
                         bool failover);
 /* Detach all local clients because this node is unavailable for the reason st. Resumable streams
  * get a randomized retry delay, so that their clients reconnect to another node. */
-void gateway_call_abort_unavailable(struct gateway_call *gc, enum status st);
+void gateway_call_abort_unavailable(struct gateway_call *call, enum status st);
 /* Make the next read of the journal linearizable, and end the call if the journal no longer exists.
  * Use it when the journal is known to have been created, but this node has not seen it. */
-void gateway_call_expect_journal(struct gateway_call *gc);
+void gateway_call_expect_journal(struct gateway_call *call);
 /* Return whether the serialized JSON-RPC ID shows that a request with the call's stream is another
  * call. call->id must be set. Always false for a sessionless call, which has its own session. */
 bool gateway_call_has_other_id(const struct gateway_call *call, struct bytes_view id);
 /* Replay the call's cached journal entries to a subscriber that attached after they were read. */
-void gateway_call_replay(struct gateway_call *gc, struct subscriber *s);
+void gateway_call_replay(struct gateway_call *call, struct subscriber *s);
 
 /* Free this node's in-memory copies of the call's journal events. The replicated journal is not
  * affected. */
-void gateway_call_clear_cache(struct gateway_call *gc);
+void gateway_call_clear_cache(struct gateway_call *call);
 /* Return this node's call for a journal that is known to exist, creating the call if necessary.
  * principal is the caller's gateway_principal_digest(). Never returns NULL and does not take a
  * reference. */
@@ -512,13 +512,13 @@ struct gateway_call *gateway_call_open(struct gateway *gw, const struct mcp_sess
                                        uint32_t stream, uint64_t principal);
 /* Return a JSON object of the call's input requests that have no response yet, keyed by name. The
  * caller must release it. */
-json_t *gateway_call_pending_inputs(const struct gateway_call *gc);
+json_t *gateway_call_pending_inputs(const struct gateway_call *call);
 
 /* Return the JSON-RPC response in the call's journal as a new reference, or NULL if none has been
  * read. */
-json_t *gateway_call_get_response(const struct gateway_call *gc);
+json_t *gateway_call_get_response(const struct gateway_call *call);
 
 /* Respond to a task request based on the current state of the call's journal, and free r. */
-void tasks_send_status(struct response *r, const struct gateway_call *gc);
+void tasks_send_status(struct response *r, const struct gateway_call *call);
 
 #endif

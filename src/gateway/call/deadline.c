@@ -27,7 +27,7 @@ static int64_t grace_us(const struct gateway_call *call)
 /* A node that only follows the journal has not resolved the request. */
 static int64_t timeout_us(const struct gateway_call *call)
 {
-	const struct catalog_entry *entry = call->call.entry;
+	const struct catalog_entry *entry = call->invocation.entry;
 	const char *reason;
 	int code;
 
@@ -45,16 +45,16 @@ bool gateway_call_routing_is_overdue(const struct gateway_call *call)
 
 /* A call that follows its instance arrives at each node as a new one, so only its journal has its
  * age. That of a restarted call includes its earlier attempts, which do not count. */
-bool gateway_call_start_is_overdue(const struct gateway_call *gc)
+bool gateway_call_start_is_overdue(const struct gateway_call *call)
 {
-	struct frontend *frontend = gc->gateway->frontend;
-	const int64_t limit_us = timeout_us(gc) + grace_us(gc);
+	struct frontend *frontend = call->gateway->frontend;
+	const int64_t limit_us = timeout_us(call) + grace_us(call);
 
-	if (gc->journal.failovers > 0)
+	if (call->journal.failovers > 0)
 		return false;
-	return frontend_now_us(frontend) - gc->received_us >= limit_us ||
-	       (gc->journal.started &&
-	        gc->journal.started_ms <= frontend_wall_ms(frontend) - limit_us / 1000);
+	return frontend_now_us(frontend) - call->received_us >= limit_us ||
+	       (call->journal.started &&
+	        call->journal.started_ms <= frontend_wall_ms(frontend) - limit_us / 1000);
 }
 
 /* The call is held by a drain, or declined by each node that it is sent to. In that case it is

@@ -6,14 +6,14 @@
 #include "gateway/call/call.h"
 #include "mcp/sse.h"
 
-const struct journal_entry *gateway_call_find_event(const struct gateway_call *gc,
+const struct journal_entry *gateway_call_find_event(const struct gateway_call *call,
                                                     enum journal_event_type type,
                                                     uint32_t input_number)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &gc->entries) {
+	QUEUE_EACH (pos, after, &call->entries) {
 		const struct journal_entry *entry = CONTAINER_OF(pos, struct journal_entry, link);
 
 		if (entry->type == type && entry->input_number == input_number)
@@ -31,33 +31,34 @@ static json_t *load_members(const struct journal_entry *entry)
 }
 
 /* A sessionless client receives all input requests together, as one journal event. */
-static bool batches_input_requests(const struct gateway_call *gc)
+static bool batches_input_requests(const struct gateway_call *call)
 {
-	return gc->session.version == MCP_2026_07_28;
+	return call->session.version == MCP_2026_07_28;
 }
 
-static void put_input_request(struct buf *b, const struct gateway_call *gc, uint32_t number,
+static void put_input_request(struct buf *b, const struct gateway_call *call, uint32_t number,
                               json_t *request)
 {
 	const char *method = json_string_value(json_object_get(request, "method"));
 	char id[SSE_EVENT_ID_MAX];
 
-	if (batches_input_requests(gc)) {
+	if (batches_input_requests(call)) {
 		rpc_put_value(b, request);
 		return;
 	}
-	(void)snprintf(id, sizeof id, "%08" PRIx32 "-%" PRIu32, gc->cursor.stream, number);
+	(void)snprintf(id, sizeof id, "%08" PRIx32 "-%" PRIu32, call->cursor.stream, number);
 	rpc_put_request(b, id, method, json_incref(json_object_get(request, "params")));
 }
 
 /* Return a new reference to the first response for name in the input request with the given number,
  * or NULL. Responses to a batch may arrive in separate events. */
-static json_t *find_input_response(const struct gateway_call *gc, uint32_t number, const char *name)
+static json_t *find_input_response(const struct gateway_call *call, uint32_t number,
+                                   const char *name)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &gc->entries) {
+	QUEUE_EACH (pos, after, &call->entries) {
 		const struct journal_entry *entry = CONTAINER_OF(pos, struct journal_entry, link);
 		json_t *response;
 		json_t *all;
@@ -73,108 +74,108 @@ static json_t *find_input_response(const struct gateway_call *gc, uint32_t numbe
 	return NULL;
 }
 
-static bool matches_journaled_request(const struct gateway_call *gc, uint32_t number,
+static bool matches_journaled_request(const struct gateway_call *call, uint32_t number,
                                       json_t *request)
 {
 	const struct journal_entry *recorded =
-	    gateway_call_find_event(gc, JOURNAL_INPUT_REQUEST, number);
+	    gateway_call_find_event(call, JOURNAL_INPUT_REQUEST, number);
 	struct buf text;
 	bool same;
 
 	buf_init(&text, SIZE_MAX);
-	put_input_request(&text, gc, number, request);
+	put_input_request(&text, call, number, request);
 	same = recorded != NULL && recorded->len == text.len &&
 	       memcmp(recorded->text, text.base, text.len) == 0;
 	buf_close(&text);
 	return same;
 }
 
-static void fail_input_mismatch(struct gateway_call *gc)
+static void fail_input_mismatch(struct gateway_call *call)
 {
 	gateway_call_fail(
-	    gc, RPC_INTERNAL_ERROR,
+	    call, RPC_INTERNAL_ERROR,
 	    "Call failed after failover: the restarted call requested different input "
 	    "than the first attempt. Send the request again.");
 }
 
-void gateway_call_collect_input(struct gateway_call *gc)
+void gateway_call_collect_input(struct gateway_call *call)
 {
-	const bool batched = batches_input_requests(gc);
-	uint32_t number = gc->inputs_completed + batched;
+	const bool batched = batches_input_requests(call);
+	uint32_t number = call->inputs_completed + batched;
 	const char *name;
 	json_t *request;
 
-	if (gc->on_input == NULL)
+	if (call->on_input == NULL)
 		return;
-	json_object_foreach (gc->input_requests, name, request) {
+	json_object_foreach (call->input_requests, name, request) {
 		json_t *response;
 
 		number += !batched;
-		response = find_input_response(gc, number, batched ? name : "result");
+		response = find_input_response(call, number, batched ? name : "result");
 		if (response == NULL &&
 		    (batched ||
-		     gateway_call_find_event(gc, JOURNAL_INPUT_RESPONSE, number) == NULL))
+		     gateway_call_find_event(call, JOURNAL_INPUT_RESPONSE, number) == NULL))
 			return;
 		if (response != NULL)
-			(void)json_object_set_new(gc->input_responses, name, response);
-		if (!batched && gc->input_error == NULL && !payload_is_object(response))
-			gc->input_error = find_input_response(gc, number, "error");
+			(void)json_object_set_new(call->input_responses, name, response);
+		if (!batched && call->input_error == NULL && !payload_is_object(response))
+			call->input_error = find_input_response(call, number, "error");
 		/* A delayed write from the previous owner may have taken this input request's
 		 * number. */
-		if (!matches_journaled_request(gc, number,
-		                               batched ? gc->input_requests : request)) {
-			fail_input_mismatch(gc);
+		if (!matches_journaled_request(call, number,
+		                               batched ? call->input_requests : request)) {
+			fail_input_mismatch(call);
 			return;
 		}
 	}
-	gc->inputs_completed = number;
-	gateway_call_deliver_input(gc);
+	call->inputs_completed = number;
+	gateway_call_deliver_input(call);
 }
 
 /* Journal an input request, unless an earlier attempt of the call already wrote one with this
  * number. Returns false if that request differs from this one. */
-static bool journal_input_request(struct gateway_call *gc, uint32_t number, json_t *request)
+static bool journal_input_request(struct gateway_call *call, uint32_t number, json_t *request)
 {
 	const struct journal_entry *existing =
-	    gateway_call_find_event(gc, JOURNAL_INPUT_REQUEST, number);
+	    gateway_call_find_event(call, JOURNAL_INPUT_REQUEST, number);
 	struct journal_event e = {.type = JOURNAL_INPUT_REQUEST, .number = number};
 	struct buf text;
 
 	if (existing != NULL)
-		return matches_journaled_request(gc, number, request);
+		return matches_journaled_request(call, number, request);
 	buf_init(&text, SIZE_MAX);
-	put_input_request(&text, gc, number, request);
+	put_input_request(&text, call, number, request);
 	e.payload = buf_view(&text);
-	gateway_call_append(gc, &e);
+	gateway_call_append(call, &e);
 	buf_close(&text);
 	return true;
 }
 
-void gateway_call_journal_input_requests(struct gateway_call *gc)
+void gateway_call_journal_input_requests(struct gateway_call *call)
 {
-	uint32_t number = gc->inputs_completed;
+	uint32_t number = call->inputs_completed;
 	const char *name;
 	json_t *request;
 	bool same = true;
 
-	if (batches_input_requests(gc)) {
-		same = journal_input_request(gc, number + 1, gc->input_requests);
+	if (batches_input_requests(call)) {
+		same = journal_input_request(call, number + 1, call->input_requests);
 	} else {
-		json_object_foreach (gc->input_requests, name, request)
-			same = same && journal_input_request(gc, ++number, request);
+		json_object_foreach (call->input_requests, name, request)
+			same = same && journal_input_request(call, ++number, request);
 	}
 	if (same)
-		gateway_call_collect_input(gc);
+		gateway_call_collect_input(call);
 	else
-		fail_input_mismatch(gc);
+		fail_input_mismatch(call);
 }
 
 /* --- Task status ----------------------------------------------------------------------------- */
 
-json_t *gateway_call_pending_inputs(const struct gateway_call *gc)
+json_t *gateway_call_pending_inputs(const struct gateway_call *call)
 {
 	const struct journal_entry *entry =
-	    gateway_call_find_event(gc, JOURNAL_INPUT_REQUEST, gc->journal.input_requests);
+	    gateway_call_find_event(call, JOURNAL_INPUT_REQUEST, call->journal.input_requests);
 	json_t *pending = json_object();
 	json_t *requests;
 	const char *name;
@@ -182,7 +183,7 @@ json_t *gateway_call_pending_inputs(const struct gateway_call *gc)
 
 	requests = entry == NULL ? NULL : load_members(entry);
 	json_object_foreach (requests, name, request) {
-		json_t *response = find_input_response(gc, gc->journal.input_requests, name);
+		json_t *response = find_input_response(call, call->journal.input_requests, name);
 
 		if (response == NULL)
 			(void)json_object_set(pending, name, request);
@@ -192,10 +193,10 @@ json_t *gateway_call_pending_inputs(const struct gateway_call *gc)
 	return pending;
 }
 
-json_t *gateway_call_get_response(const struct gateway_call *gc)
+json_t *gateway_call_get_response(const struct gateway_call *call)
 {
 	const struct journal_entry *entry =
-	    gateway_call_find_event(gc, JOURNAL_END, gc->journal.input_requests);
+	    gateway_call_find_event(call, JOURNAL_END, call->journal.input_requests);
 
 	return entry == NULL ? NULL : load_members(entry);
 }

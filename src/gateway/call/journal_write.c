@@ -32,45 +32,45 @@ struct journal_write {
 
 static void on_appended(struct append *a, enum status st, const struct store_reply *reply);
 
-static struct journal_write *journal_write_new(struct gateway_call *gc)
+static struct journal_write *journal_write_new(struct gateway_call *call)
 {
 	struct journal_write *w = calloc(1, sizeof *w);
 
 	/* Failure of a small allocation is fatal, as it is when applying Raft commands. */
 	assert(w != NULL);
-	w->call = gc;
-	w->append.gateway = gc->gateway;
+	w->call = call;
+	w->append.gateway = call->gateway;
 	buf_init(&w->append.event, SIZE_MAX);
-	gc->pending_writes++;
+	call->pending_writes++;
 	return w;
 }
 
-void gateway_call_append(struct gateway_call *gc, const struct journal_event *e)
+void gateway_call_append(struct gateway_call *call, const struct journal_event *e)
 {
-	struct journal_write *w = journal_write_new(gc);
+	struct journal_write *w = journal_write_new(call);
 	struct journal_event stamped = *e;
 
-	stamped.wall_ms = frontend_wall_ms(gc->gateway->frontend);
+	stamped.wall_ms = frontend_wall_ms(call->gateway->frontend);
 	w->type = e->type;
-	w->append.target = gc->cursor;
+	w->append.target = call->cursor;
 	w->append.done = on_appended;
 	if (e->type == JOURNAL_BEGIN)
-		memcpy(w->append.request_id, gc->begin.id, sizeof gc->begin.id);
+		memcpy(w->append.request_id, call->begin.id, sizeof call->begin.id);
 	journal_event_encode(&w->append.event, &stamped);
 	append_begin(&w->append);
 }
 
 /* Ensure that the call is not dispatched. */
-static void withdraw(struct gateway_call *x)
+static void withdraw(struct gateway_call *call)
 {
-	x->begin.error_code = RPC_REJECTED;
-	x->begin.error = "this call was not executed: the cluster could not store it in time";
+	call->begin.error_code = RPC_REJECTED;
+	call->begin.error = "this call was not executed: the cluster could not store it in time";
 }
 
 /* Return the principal that the call's internal sessions are charged to. */
-static const char *principal_of(const struct gateway_call *gc)
+static const char *principal_of(const struct gateway_call *call)
 {
-	const char *principal = call_context_get(gc->request).principal;
+	const char *principal = call_context_get(call->request).principal;
 
 	return principal != NULL ? principal : MCP_PRINCIPAL_ANONYMOUS;
 }
@@ -79,124 +79,124 @@ static const char *principal_of(const struct gateway_call *gc)
 
 static void on_marked(struct append *a, enum status st, const struct store_reply *reply)
 {
-	struct gateway_call *x = CONTAINER_OF(a, struct journal_write, append)->call;
-	const bool wanted = x->state == CALL_BEGINNING;
+	struct gateway_call *call = CONTAINER_OF(a, struct journal_write, append)->call;
+	const bool wanted = call->state == CALL_BEGINNING;
 
 	if (wanted && st != ST_OK && st != ST_CLOSED && st != ST_INVALID) {
 		append_retry(a);
 		return;
 	}
-	gateway_call_ref(x);
-	x->pending_writes--;
-	x->begin.marker_pending = false;
+	gateway_call_ref(call);
+	call->pending_writes--;
+	call->begin.marker_pending = false;
 	if (st == ST_OK && reply->result == RESULT_EXISTS)
-		x->begin.duplicate = true;
+		call->begin.duplicate = true;
 	else if (st != ST_OK || reply->result != RESULT_OK)
-		withdraw(x);
-	if (st == ST_OK && x->begin.limit == PRINCIPAL_LIMIT_NONE)
-		x->begin.limit = principal_limit_of_result(reply->result);
+		withdraw(call);
+	if (st == ST_OK && call->begin.limit == PRINCIPAL_LIMIT_NONE)
+		call->begin.limit = principal_limit_of_result(reply->result);
 	if (wanted && st != ST_CLOSED)
-		gateway_call_on_begin_progress(x);
+		gateway_call_on_begin_progress(call);
 	append_free(a);
-	gateway_call_unref(x);
+	gateway_call_unref(call);
 }
 
 /* Create the call's dispatch marker, an empty session whose ID is derived from the request. If it
  * already exists, the call is a retry whose journal has been evicted. The marker is submitted
  * together with BEGIN, so that both are normally part of one log entry. */
-static void create_marker(struct gateway_call *gc, uint64_t digest)
+static void create_marker(struct gateway_call *call, uint64_t digest)
 {
-	struct journal_write *w = journal_write_new(gc);
+	struct journal_write *w = journal_write_new(call);
 	char session[SESSION_ID_STR_SIZE];
 	uint64_t id[2] = {digest};
 	json_t *scope;
 
-	session_id_format(&gc->session.id, session);
+	session_id_format(&call->session.id, session);
 	scope = json_pack("{s:s}", "marker", session);
 	assert(scope != NULL); /* see journal_write_new() */
-	id[1] = gateway_json_digest(gc->gateway, scope);
+	id[1] = gateway_json_digest(call->gateway, scope);
 	json_decref(scope);
 	(void)snprintf(w->append.marker_principal, sizeof w->append.marker_principal, "%s",
-	               principal_of(gc));
+	               principal_of(call));
 	memcpy(w->append.target.session.bytes, id, sizeof id);
 	w->append.done = on_marked;
-	gc->begin.marker_pending = true;
+	call->begin.marker_pending = true;
 	append_begin(&w->append);
 }
 
-static bool has_idempotency_key(const struct gateway_call *gc)
+static bool has_idempotency_key(const struct gateway_call *call)
 {
-	return json_object_get(gc->request, MCP_IDEMPOTENCY_KEY) != NULL;
+	return json_object_get(call->request, MCP_IDEMPOTENCY_KEY) != NULL;
 }
 
 /* --- Creating the journal -------------------------------------------------------------------- */
 
-static void append_begin_event(struct gateway_call *x)
+static void append_begin_event(struct gateway_call *call)
 {
 	struct journal_event e = {.type = JOURNAL_BEGIN,
-	                          .owner = x->gateway->process,
-	                          .execution = frontend_random(x->gateway->frontend) | 1,
-	                          .retryable = x->retryable,
-	                          .cluster_wide = gateway_call_is_cluster_wide(x),
-	                          .task = x->is_task};
+	                          .owner = call->gateway->process,
+	                          .execution = frontend_random(call->gateway->frontend) | 1,
+	                          .retryable = call->retryable,
+	                          .cluster_wide = gateway_call_is_cluster_wide(call),
+	                          .task = call->is_task};
 	struct buf request;
 	struct buf id;
 
 	buf_init(&request, SIZE_MAX);
 	buf_init(&id, SIZE_MAX);
-	rpc_put_value(&id, x->id);
-	if (x->retryable) {
-		rpc_put_value(&request, x->request);
+	rpc_put_value(&id, call->id);
+	if (call->retryable) {
+		rpc_put_value(&request, call->request);
 	} else {
-		e.digest = gateway_json_digest(x->gateway, x->request);
-		gateway_call_put_begin_record(x, &request);
+		e.digest = gateway_json_digest(call->gateway, call->request);
+		gateway_call_put_begin_record(call, &request);
 	}
 	e.id = buf_view(&id);
 	e.payload = buf_view(&request);
-	x->execution = e.execution;
-	gateway_call_append(x, &e);
+	call->execution = e.execution;
+	gateway_call_append(call, &e);
 	/* A sessionless call has a session to itself, so its journal is never evicted. */
-	if (x->state == CALL_BEGINNING && !x->retryable && x->session.version != MCP_2026_07_28 &&
-	    has_idempotency_key(x))
-		create_marker(x, e.digest);
+	if (call->state == CALL_BEGINNING && !call->retryable &&
+	    call->session.version != MCP_2026_07_28 && has_idempotency_key(call))
+		create_marker(call, e.digest);
 	buf_close(&request);
 	buf_close(&id);
 }
 
 /* Continue without a journal after its creation failed. Fail the call or input request if it
  * depends on the journal. */
-static void on_not_begun(struct gateway_call *x, const char *reason, enum principal_limit limit)
+static void on_not_begun(struct gateway_call *call, const char *reason, enum principal_limit limit)
 {
 	char message[256];
 
 	(void)snprintf(message, sizeof message, "%s; this attempt was not executed: retry later",
 	               reason);
-	x->replication = CALL_LOCAL;
-	if (x->on_input != NULL)
-		gateway_call_deliver_input(x);
-	else if (x->state == CALL_COMPLETING)
-		gateway_call_respond(x, 0, buf_view(&x->response));
-	else if (x->state == CALL_BEGINNING && limit != PRINCIPAL_LIMIT_NONE)
-		gateway_call_fail_limited(x, limit);
-	else if (x->state == CALL_BEGINNING)
-		gateway_call_fail(x, RPC_REJECTED, message);
+	call->replication = CALL_LOCAL;
+	if (call->on_input != NULL)
+		gateway_call_deliver_input(call);
+	else if (call->state == CALL_COMPLETING)
+		gateway_call_respond(call, 0, buf_view(&call->response));
+	else if (call->state == CALL_BEGINNING && limit != PRINCIPAL_LIMIT_NONE)
+		gateway_call_fail_limited(call, limit);
+	else if (call->state == CALL_BEGINNING)
+		gateway_call_fail(call, RPC_REJECTED, message);
 	else
-		gateway_call_on_begin_progress(x);
+		gateway_call_on_begin_progress(call);
 }
 
 /* Send the call's clients and entry nodes elsewhere, because this node cannot write. */
-static void release_listeners(struct gateway_call *x, unsigned http_status, const char *message)
+static void release_listeners(struct gateway_call *call, unsigned http_status, const char *message)
 {
 	const struct abort_error error = {http_status, RPC_REJECTED, message};
 	struct queue *front;
 
-	relay_signal(x, FORWARD_GONE);
+	relay_signal(call, FORWARD_GONE);
 	/* A stream without a journal cannot be resumed, so it gets the error too. */
-	while ((front = queue_front(&x->subscribers)) != NULL) {
+	while ((front = queue_front(&call->subscribers)) != NULL) {
 		struct response *r =
 		    gateway_call_unsubscribe(CONTAINER_OF(front, struct subscriber, call_link));
 
-		response_send_error(r, error.http_status, r->id != NULL ? r->id : x->id,
+		response_send_error(r, error.http_status, r->id != NULL ? r->id : call->id,
 		                    error.rpc_code, error.message);
 	}
 }
@@ -204,64 +204,65 @@ static void release_listeners(struct gateway_call *x, unsigned http_status, cons
 /* The journal could not be written through this node. If the call needs it, respond with 503 so
  * that it is retried elsewhere. That includes a read-only call that waits for input: continuing
  * without the input would make the tool's reaction to that the final result. */
-static void on_begin_failed(struct gateway_call *x, enum status st)
+static void on_begin_failed(struct gateway_call *call, enum status st)
 {
 	char message[160];
 
-	if (st == ST_INVALID || (x->state != CALL_BEGINNING && x->on_input == NULL)) {
-		on_not_begun(x, status_text(st), PRINCIPAL_LIMIT_NONE);
+	if (st == ST_INVALID || (call->state != CALL_BEGINNING && call->on_input == NULL)) {
+		on_not_begun(call, status_text(st), PRINCIPAL_LIMIT_NONE);
 		return;
 	}
-	if (x->state != CALL_BEGINNING)
+	if (call->state != CALL_BEGINNING)
 		(void)snprintf(
 		    message, sizeof message,
 		    "no quorum confirmed this call's request for input: try another node");
-	else if (x->begin.after != 0) /* another attempt may be running */
+	else if (call->begin.after != 0) /* another attempt may be running */
 		(void)snprintf(message, sizeof message, "%s", status_text(st));
 	else
 		(void)snprintf(message, sizeof message,
 		               "%s; this attempt was not executed: try another node",
 		               status_text(st));
-	x->replication = CALL_LOCAL;
-	if (!queue_empty(&x->subscribers))
-		gateway_call_record(x, CALL_OUTCOME_UNAVAILABLE);
-	release_listeners(x, 503, message);
-	gateway_call_enter(x, CALL_DONE);
+	call->replication = CALL_LOCAL;
+	if (!queue_empty(&call->subscribers))
+		gateway_call_record(call, CALL_OUTCOME_UNAVAILABLE);
+	release_listeners(call, 503, message);
+	gateway_call_enter(call, CALL_DONE);
 }
 
 /* This node cannot write, but BEGIN may have been committed, in which case other nodes wait for
  * this one. The append is therefore retried until its outcome is known. If the call's retries are
  * recognized, it can still run then; otherwise its client is promised that it will not. */
-static void on_begin_stalled(struct gateway_call *x)
+static void on_begin_stalled(struct gateway_call *call)
 {
-	if (frontend_now_us(x->gateway->frontend) - x->received_us > BEGIN_STALL_MAX_US)
-		withdraw(x);
-	if (x->begin.stalled)
+	if (frontend_now_us(call->gateway->frontend) - call->received_us > BEGIN_STALL_MAX_US)
+		withdraw(call);
+	if (call->begin.stalled)
 		return;
-	x->begin.stalled = true;
-	x->owner = (struct placement_owner){0, 0};
-	if (x->begin.after != 0 || has_idempotency_key(x)) {
+	call->begin.stalled = true;
+	call->owner = (struct placement_owner){0, 0};
+	if (call->begin.after != 0 || has_idempotency_key(call)) {
 		release_listeners(
-		    x, 503,
+		    call, 503,
 		    "no quorum confirmed this call, which may still run: send the same "
 		    "request to another node");
 	} else {
-		withdraw(x);
-		release_listeners(x, 200, "this attempt was not executed: no quorum confirmed it");
+		withdraw(call);
+		release_listeners(call, 200,
+		                  "this attempt was not executed: no quorum confirmed it");
 	}
 }
 
-void gateway_call_on_write_stalled(struct gateway_call *gc)
+void gateway_call_on_write_stalled(struct gateway_call *call)
 {
-	if (gc->state == CALL_BEGINNING) {
-		gc->begin.stalled = false; /* release the clients that have attached since */
-		on_begin_stalled(gc);
-		gc->begin.stalled = gc->replication == CALL_JOURNALING;
-	} else if (gc->replication == CALL_JOURNALED) {
-		relay_signal(gc, FORWARD_GONE);
-		gateway_call_abort_unavailable(gc, ST_UNKNOWN);
+	if (call->state == CALL_BEGINNING) {
+		call->begin.stalled = false; /* release the clients that have attached since */
+		on_begin_stalled(call);
+		call->begin.stalled = call->replication == CALL_JOURNALING;
+	} else if (call->replication == CALL_JOURNALED) {
+		relay_signal(call, FORWARD_GONE);
+		gateway_call_abort_unavailable(call, ST_UNKNOWN);
 	} else {
-		release_listeners(gc, 503, "no quorum confirmed this call: try another node");
+		release_listeners(call, 503, "no quorum confirmed this call: try another node");
 	}
 }
 
@@ -269,102 +270,103 @@ void gateway_call_on_write_stalled(struct gateway_call *gc)
  * so that any node can resume the call. */
 struct pending_request_session {
 	struct state_write op;
-	struct gateway_call *gateway_call;
+	struct gateway_call *call;
 };
 
-static void on_request_session_created(struct state_write *call, enum status st,
+static void on_request_session_created(struct state_write *write, enum status st,
                                        const struct store_reply *reply)
 {
 	struct pending_request_session *pending =
-	    CONTAINER_OF(call, struct pending_request_session, op);
-	struct gateway_call *x = pending->gateway_call;
+	    CONTAINER_OF(write, struct pending_request_session, op);
+	struct gateway_call *call = pending->call;
 
-	gateway_call_ref(x);
-	x->pending_writes--;
+	gateway_call_ref(call);
+	call->pending_writes--;
 	/* RESULT_EXISTS means that another node received the same request and created the session.
 	 * Both nodes then write to the same journal. */
 	if (st == ST_OK && (reply->result == RESULT_OK || reply->result == RESULT_EXISTS))
-		append_begin_event(x);
+		append_begin_event(call);
 	else if (st == ST_OK)
-		on_not_begun(x, store_result_text(reply->result),
+		on_not_begun(call, store_result_text(reply->result),
 		             principal_limit_of_result(reply->result));
 	else
-		on_begin_failed(x, st == ST_UNKNOWN ? ST_NO_LEADER : st); /* BEGIN was not sent */
+		on_begin_failed(call,
+		                st == ST_UNKNOWN ? ST_NO_LEADER : st); /* BEGIN was not sent */
 	free(pending);
-	gateway_call_unref(x);
+	gateway_call_unref(call);
 }
 
-static void create_request_session(struct gateway_call *x)
+static void create_request_session(struct gateway_call *call)
 {
-	const char *protocol = mcp_version_name(x->session.version);
+	const char *protocol = mcp_version_name(call->session.version);
 	struct pending_request_session *pending = calloc(1, sizeof *pending);
 
 	assert(pending != NULL); /* out of memory is fatal; see gateway_call_append() */
-	pending->gateway_call = x;
-	pending->op.id = x->session.id;
+	pending->call = call;
+	pending->op.id = call->session.id;
 	pending->op.done = on_request_session_created;
-	x->pending_writes++;
-	gateway_create_internal_session(x->gateway, &pending->op, principal_of(x), protocol,
+	call->pending_writes++;
+	gateway_create_internal_session(call->gateway, &pending->op, principal_of(call), protocol,
 	                                INTERNAL_SESSION_TTL_MS);
 }
 
-void gateway_call_start_journal(struct gateway_call *gc)
+void gateway_call_start_journal(struct gateway_call *call)
 {
-	if (gc->replication != CALL_LOCAL)
+	if (call->replication != CALL_LOCAL)
 		return;
-	gc->replication = CALL_JOURNALING;
-	timer_queue_cancel(&gc->timer);
-	if (gc->cursor.stream == 0)
-		gateway_call_set_stream(gc, 0);
-	if (gc->session.version == MCP_2026_07_28)
-		create_request_session(gc);
+	call->replication = CALL_JOURNALING;
+	timer_queue_cancel(&call->timer);
+	if (call->cursor.stream == 0)
+		gateway_call_set_stream(call, 0);
+	if (call->session.version == MCP_2026_07_28)
+		create_request_session(call);
 	else
-		append_begin_event(gc);
+		append_begin_event(call);
 }
 
-void gateway_call_mark_journaled(struct gateway_call *gc)
+void gateway_call_mark_journaled(struct gateway_call *call)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	if (gc->replication == CALL_JOURNALED)
+	if (call->replication == CALL_JOURNALED)
 		return;
-	gc->replication = CALL_JOURNALED;
-	if (gc->is_task)
-		gateway_call_send_task(gc);
-	QUEUE_EACH (pos, after, &gc->subscribers) {
+	call->replication = CALL_JOURNALED;
+	if (call->is_task)
+		gateway_call_send_task(call);
+	QUEUE_EACH (pos, after, &call->subscribers) {
 		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
 
-		s->last.stream = gc->cursor.stream;
-		if (mcp_supports_priming(gc->session.version) || s->response->streaming)
+		s->last.stream = call->cursor.stream;
+		if (mcp_supports_priming(call->session.version) || s->response->streaming)
 			subscriber_prime(s);
 	}
-	relay_signal(gc, FORWARD_STARTED);
-	gateway_call_send_notifications(gc, buf_view(&gc->notifications));
-	buf_close(&gc->notifications);
-	buf_init(&gc->notifications, NOTIFICATION_BUFFER_MAX);
+	relay_signal(call, FORWARD_STARTED);
+	gateway_call_send_notifications(call, buf_view(&call->notifications));
+	buf_close(&call->notifications);
+	buf_init(&call->notifications, NOTIFICATION_BUFFER_MAX);
 }
 
 /* The journal exists. If appended is false, the store recognized another attempt's BEGIN. */
-static void on_begin_committed(struct gateway_call *x, bool appended)
+static void on_begin_committed(struct gateway_call *call, bool appended)
 {
-	x->begin.stalled = false;
-	gateway_call_mark_journaled(x);
-	if (x->state == CALL_DONE) {
-		gateway_call_append(x, &(struct journal_event){.type = JOURNAL_CANCEL});
+	call->begin.stalled = false;
+	gateway_call_mark_journaled(call);
+	if (call->state == CALL_DONE) {
+		gateway_call_append(call, &(struct journal_event){.type = JOURNAL_CANCEL});
 		return;
 	}
 	if (!appended) {
-		gateway_call_enter(x, CALL_FOLLOWING);
-		gateway_call_expect_journal(x);
+		gateway_call_enter(call, CALL_FOLLOWING);
+		gateway_call_expect_journal(call);
 	}
 	/* The session of a sessionless call may not be applied on this node yet. */
-	x->cursor.confirm = x->cursor.confirm || x->session.version == MCP_2026_07_28;
-	gateway_call_follow_journal(x);
-	if (x->state == CALL_COMPLETING)
-		gateway_call_journal_response(x);
-	else if (x->on_input != NULL)
-		gateway_call_journal_input_requests(x);
+	call->cursor.confirm = call->cursor.confirm || call->session.version == MCP_2026_07_28;
+	gateway_call_follow_journal(call);
+	if (call->state == CALL_COMPLETING)
+		gateway_call_journal_response(call);
+	else if (call->on_input != NULL)
+		gateway_call_journal_input_requests(call);
 }
 
 /* --- Outcomes -------------------------------------------------------------------------------- */
@@ -380,80 +382,81 @@ struct finished_journal {
 	int64_t delete_at_us;
 };
 
-static void schedule_journal_delete(struct gateway_call *x)
+static void schedule_journal_delete(struct gateway_call *call)
 {
 	struct finished_journal *e = calloc(1, sizeof *e);
 
 	if (e == NULL)
 		return; /* the journal is deleted with its session */
-	e->session = x->session.id;
-	e->stream = x->cursor.stream;
-	e->event = x->appended_outcome;
-	e->delete_session = x->session.version == MCP_2026_07_28;
-	e->delete_at_us = frontend_now_us(x->gateway->frontend) + JOURNAL_RETENTION_US;
-	queue_push(&x->gateway->expiry_queue, &e->link);
+	e->session = call->session.id;
+	e->stream = call->cursor.stream;
+	e->event = call->appended_outcome;
+	e->delete_session = call->session.version == MCP_2026_07_28;
+	e->delete_at_us = frontend_now_us(call->gateway->frontend) + JOURNAL_RETENTION_US;
+	queue_push(&call->gateway->expiry_queue, &e->link);
 }
 
 /* The cache is filled first, so that the response is available when a node reads the event. */
-static void append_completed_event(struct gateway_call *x)
+static void append_completed_event(struct gateway_call *call)
 {
-	result_cache_put(x->gateway, &x->session.id, x->cursor.stream, x->group,
-	                 buf_view(&x->response));
-	gateway_call_append(
-	    x, &(struct journal_event){.type = JOURNAL_COMPLETED, .owner = x->gateway->process});
+	result_cache_put(call->gateway, &call->session.id, call->cursor.stream, call->group,
+	                 buf_view(&call->response));
+	gateway_call_append(call, &(struct journal_event){.type = JOURNAL_COMPLETED,
+	                                                  .owner = call->gateway->process});
 }
 
 /* The result of a task or of a call with input requests may be collected much later, and the
  * gateway's own errors must be final. */
-static bool should_replicate_response(const struct gateway_call *x)
+static bool should_replicate_response(const struct gateway_call *call)
 {
-	if (!x->provider_response || x->is_task || x->journal.input_requests > 0)
+	if (!call->provider_response || call->is_task || call->journal.input_requests > 0)
 		return true;
-	return !x->retryable && x->response.len <= x->gateway->config.replay_bytes_max;
+	return !call->retryable && call->response.len <= call->gateway->config.replay_bytes_max;
 }
 
-void gateway_call_journal_response(struct gateway_call *gc)
+void gateway_call_journal_response(struct gateway_call *call)
 {
-	const struct journal_event e = {.type = JOURNAL_END, .payload = buf_view(&gc->response)};
+	const struct journal_event e = {.type = JOURNAL_END, .payload = buf_view(&call->response)};
 
-	if (should_replicate_response(gc))
-		gateway_call_append(gc, &e);
+	if (should_replicate_response(call))
+		gateway_call_append(call, &e);
 	else
-		append_completed_event(gc);
+		append_completed_event(call);
 }
 
-void gateway_call_journal_task(struct gateway_call *gc)
+void gateway_call_journal_task(struct gateway_call *call)
 {
-	gateway_call_append(gc, &(struct journal_event){.type = JOURNAL_TASK});
+	gateway_call_append(call, &(struct journal_event){.type = JOURNAL_TASK});
 }
 
 /* --- Results of appends ---------------------------------------------------------------------- */
 
-static void on_outcome_rejected(struct gateway_call *x, const struct journal_write *w)
+static void on_outcome_rejected(struct gateway_call *call, const struct journal_write *w)
 {
-	if (x->state != CALL_COMPLETING)
+	if (call->state != CALL_COMPLETING)
 		return;
 	if (w->append.event.len <= SMALL_EVENT_MAX) {
 		/* Only connected clients get the response. Others must not keep waiting for it. */
-		gateway_call_respond(x, 0, buf_view(&x->response));
-		journal_delete(x->gateway, &x->session.id, x->cursor.stream);
+		gateway_call_respond(call, 0, buf_view(&call->response));
+		journal_delete(call->gateway, &call->session.id, call->cursor.stream);
 		return;
 	}
-	if (!x->is_task)
-		append_completed_event(x);
+	if (!call->is_task)
+		append_completed_event(call);
 	else
-		gateway_call_finish_tool_error(x, "The call completed, but its result was too long "
-		                                  "to be kept for later delivery.");
+		gateway_call_finish_tool_error(call,
+		                               "The call completed, but its result was too long "
+		                               "to be kept for later delivery.");
 }
 
-static void on_outcome_appended(struct gateway_call *x, uint64_t event)
+static void on_outcome_appended(struct gateway_call *call, uint64_t event)
 {
-	x->appended_outcome = event;
-	if (!x->is_task) /* tasks instead expire once they are no longer polled */
-		schedule_journal_delete(x);
+	call->appended_outcome = event;
+	if (!call->is_task) /* tasks instead expire once they are no longer polled */
+		schedule_journal_delete(call);
 }
 
-static void on_append_rejected(struct gateway_call *x, const struct journal_write *w,
+static void on_append_rejected(struct gateway_call *call, const struct journal_write *w,
                                enum store_result result)
 {
 	char reason[160];
@@ -461,22 +464,22 @@ static void on_append_rejected(struct gateway_call *x, const struct journal_writ
 	(void)snprintf(reason, sizeof reason, "cannot store this request in the cluster: %s",
 	               store_result_text(result));
 	if (w->type == JOURNAL_BEGIN && result == RESULT_REUSED) {
-		on_begin_committed(x, false);
+		on_begin_committed(call, false);
 	} else if (w->type == JOURNAL_BEGIN) {
-		on_not_begun(x, reason, principal_limit_of_result(result));
+		on_not_begun(call, reason, principal_limit_of_result(result));
 	} else if (result == RESULT_NOT_FOUND) {
-		gateway_call_enter(x, CALL_DONE);
-		gateway_call_abort_subscribers(x, &abort_session_not_found);
+		gateway_call_enter(call, CALL_DONE);
+		gateway_call_abort_subscribers(call, &abort_session_not_found);
 	} else if (w->type == JOURNAL_END || w->type == JOURNAL_COMPLETED) {
-		on_outcome_rejected(x, w);
+		on_outcome_rejected(call, w);
 	} else if (w->type == JOURNAL_DELIVERED && result == RESULT_SESSION_LIMIT &&
-	           x->session.version != MCP_2026_07_28) {
+	           call->session.version != MCP_2026_07_28) {
 		/* Without this event, the journal could not be evicted. */
-		journal_delete(x->gateway, &x->session.id, x->cursor.stream);
-	} else if (w->type == JOURNAL_INPUT_REQUEST && x->on_input != NULL) {
-		gateway_call_deliver_input(x);
-	} else if (w->type == JOURNAL_CLAIM && x->state == CALL_CLAIMING) {
-		gateway_call_on_claim_rejected(x);
+		journal_delete(call->gateway, &call->session.id, call->cursor.stream);
+	} else if (w->type == JOURNAL_INPUT_REQUEST && call->on_input != NULL) {
+		gateway_call_deliver_input(call);
+	} else if (w->type == JOURNAL_CLAIM && call->state == CALL_CLAIMING) {
+		gateway_call_on_claim_rejected(call);
 	}
 }
 
@@ -525,42 +528,42 @@ static bool wait_for_room(struct journal_write *w, enum store_result result)
 	return true;
 }
 
-static void on_append_finished(struct gateway_call *x, const struct journal_write *w,
+static void on_append_finished(struct gateway_call *call, const struct journal_write *w,
                                enum status st, const struct store_reply *reply)
 {
 	if (st != ST_OK && w->type == JOURNAL_BEGIN)
-		on_begin_failed(x, w->uncertain && st == ST_CLOSED ? ST_UNKNOWN : st);
+		on_begin_failed(call, w->uncertain && st == ST_CLOSED ? ST_UNKNOWN : st);
 	else if (st == ST_INVALID) /* exceeds the maximum value size */
-		on_append_rejected(x, w, RESULT_EVENT_LIMIT);
+		on_append_rejected(call, w, RESULT_EVENT_LIMIT);
 	else if (st != ST_OK)
 		return;
 	else if (reply->result != RESULT_OK)
-		on_append_rejected(x, w, reply->result);
+		on_append_rejected(call, w, reply->result);
 	else if (w->type == JOURNAL_BEGIN)
-		on_begin_committed(x, true);
+		on_begin_committed(call, true);
 	else if (w->type == JOURNAL_END || w->type == JOURNAL_COMPLETED)
-		on_outcome_appended(x, reply->detail);
+		on_outcome_appended(call, reply->detail);
 }
 
 static void on_appended(struct append *a, enum status st, const struct store_reply *reply)
 {
 	struct journal_write *w = CONTAINER_OF(a, struct journal_write, append);
-	struct gateway_call *x = w->call;
+	struct gateway_call *call = w->call;
 
-	gateway_call_ref(x);
+	gateway_call_ref(call);
 	if (st == ST_OK && reply->result == RESULT_STALE)
 		st = ST_UNKNOWN;
 	w->uncertain = w->uncertain || st == ST_UNKNOWN;
 	if (st == ST_OK ? wait_for_room(w, reply->result) : handle_failed_attempt(w, st)) {
 		append_retry(a);
 	} else {
-		x->pending_writes--;
-		on_append_finished(x, w, st, reply);
-		if (x->journal_deleted && st != ST_CLOSED)
-			gateway_call_continue(x);
+		call->pending_writes--;
+		on_append_finished(call, w, st, reply);
+		if (call->journal_deleted && st != ST_CLOSED)
+			gateway_call_continue(call);
 		append_free(a);
 	}
-	gateway_call_unref(x);
+	gateway_call_unref(call);
 }
 
 /* --- Periodic work and cleanup --------------------------------------------------------------- */
@@ -577,15 +580,15 @@ static void continue_waiting_calls(struct gateway *gw)
 		queue_push(&waiting, front);
 	}
 	while ((front = queue_front(&waiting)) != NULL) {
-		struct gateway_call *x = CONTAINER_OF(front, struct gateway_call, retry_link);
+		struct gateway_call *call = CONTAINER_OF(front, struct gateway_call, retry_link);
 
 		queue_remove(front);
-		gateway_call_ref(x);
-		if (x->state == CALL_FORWARDED && x->forward.relay == 0)
-			forward_retry(x, false);
+		gateway_call_ref(call);
+		if (call->state == CALL_FORWARDED && call->forward.relay == 0)
+			forward_retry(call, false);
 		else
-			gateway_call_continue(x);
-		gateway_call_unref(x);
+			gateway_call_continue(call);
+		gateway_call_unref(call);
 	}
 }
 
@@ -613,12 +616,12 @@ void gateway_call_tick(struct gateway *gw)
 	}
 }
 
-static void close_call(struct gateway_call *x, void *arg)
+static void close_call(struct gateway_call *call, void *arg)
 {
 	(void)arg;
-	gateway_call_enter(x, CALL_DONE);
-	gateway_call_abort_subscribers(x, &abort_session_not_found);
-	x->pending_writes = 0;
+	gateway_call_enter(call, CALL_DONE);
+	gateway_call_abort_subscribers(call, &abort_session_not_found);
+	call->pending_writes = 0;
 }
 
 /* Pending writes are abandoned, because no replies arrive after this point. */

@@ -78,12 +78,12 @@ static void send_progress_with_token(struct subscriber *s, struct bytes_view tex
 
 /* Send a notification to all subscribers, except those that have already seen at least this much
  * progress. */
-static void notify_subscribers(struct gateway_call *x, double progress, struct bytes_view text)
+static void notify_subscribers(struct gateway_call *call, double progress, struct bytes_view text)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &x->subscribers) {
+	QUEUE_EACH (pos, after, &call->subscribers) {
 		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, call_link);
 
 		if (progress >= 0 && progress <= s->last.progress)
@@ -127,102 +127,102 @@ static double encode_log_level(unsigned level)
 
 /* A client that can resume streams needs an event ID with each notification, and therefore a
  * journal. */
-static void emit_notification(struct gateway_call *x, double progress, struct bytes_view text)
+static void emit_notification(struct gateway_call *call, double progress, struct bytes_view text)
 {
 	struct buf batch;
 
-	if (x->speculative) {
-		add_to_batch(&x->notifications, progress, text);
-	} else if (!gateway_call_has_listeners(x)) {
+	if (call->speculative) {
+		add_to_batch(&call->notifications, progress, text);
+	} else if (!gateway_call_has_listeners(call)) {
 		return;
-	} else if (x->replication != CALL_JOURNALED &&
-	           mcp_supports_resumption(x->session.version)) {
-		add_to_batch(&x->notifications, progress, text);
-		gateway_call_start_journal(x);
+	} else if (call->replication != CALL_JOURNALED &&
+	           mcp_supports_resumption(call->session.version)) {
+		add_to_batch(&call->notifications, progress, text);
+		gateway_call_start_journal(call);
 	} else {
 		buf_init(&batch, SIZE_MAX);
 		add_to_batch(&batch, progress, text);
 		if (buf_status(&batch) == ST_OK)
-			gateway_call_send_notifications(x, buf_view(&batch));
+			gateway_call_send_notifications(call, buf_view(&batch));
 		buf_close(&batch);
 	}
 }
 
-void gateway_call_emit_withheld(struct gateway_call *gc)
+void gateway_call_emit_withheld(struct gateway_call *call)
 {
-	struct buf withheld = gc->notifications;
+	struct buf withheld = call->notifications;
 	struct cursor c = cursor_of(withheld.base, withheld.len);
 	struct bytes_view text;
 	double progress;
 
-	buf_init(&gc->notifications, NOTIFICATION_BUFFER_MAX);
+	buf_init(&call->notifications, NOTIFICATION_BUFFER_MAX);
 	while (next_notification(&c, &progress, &text)) {
-		if (progress >= 0 || progress <= encode_log_level(gc->session.log_level))
-			emit_notification(gc, progress, text);
+		if (progress >= 0 || progress <= encode_log_level(call->session.log_level))
+			emit_notification(call, progress, text);
 	}
 	buf_close(&withheld);
 }
 
-void gateway_call_send_notifications(struct gateway_call *gc, struct bytes_view batch)
+void gateway_call_send_notifications(struct gateway_call *call, struct bytes_view batch)
 {
 	struct cursor c = cursor_of(batch.at, batch.len);
 	struct bytes_view text;
 	double progress;
 
 	while (next_notification(&c, &progress, &text))
-		notify_subscribers(gc, progress, text);
+		notify_subscribers(call, progress, text);
 	if (batch.len > 0)
-		relay_send(gc, FORWARD_NOTIFY, 0, batch);
+		relay_send(call, FORWARD_NOTIFY, 0, batch);
 }
 
 /* Return the request's progress token, or NULL if it did not request progress. Any later request of
  * a sessionless call may do so, and send_progress_with_token() substitutes its token. */
-static json_t *progress_token(const struct gateway_call *x)
+static json_t *progress_token(const struct gateway_call *call)
 {
-	if (x->session.version == MCP_2026_07_28)
+	if (call->session.version == MCP_2026_07_28)
 		return json_null();
-	return json_object_get(json_object_get(x->call.params, "_meta"), "progressToken");
+	return json_object_get(json_object_get(call->invocation.params, "_meta"), "progressToken");
 }
 
 void gateway_call_progress(struct call *c, json_t *params)
 {
-	struct gateway_call *x = gateway_call_of(c);
-	json_t *token = progress_token(x);
+	struct gateway_call *call = gateway_call_of(c);
+	json_t *token = progress_token(call);
 	struct buf text;
 	double done;
 
 	if (token == NULL || !payload_number(json_object_get(params, "progress"), &done) ||
-	    done < 0 || done <= x->progress) {
+	    done < 0 || done <= call->progress) {
 		json_decref(params);
 		return;
 	}
-	x->progress = done;
+	call->progress = done;
 	(void)json_object_set(params, "progressToken", token);
-	gateway_call_ref(x);
+	gateway_call_ref(call);
 	buf_init(&text, SIZE_MAX);
 	rpc_put_request(&text, NULL, "notifications/progress", params);
 	if (buf_status(&text) == ST_OK)
-		emit_notification(x, done, buf_view(&text));
+		emit_notification(call, done, buf_view(&text));
 	buf_close(&text);
-	gateway_call_unref(x);
+	gateway_call_unref(call);
 }
 
 void gateway_call_log(struct call *c, json_t *params)
 {
-	struct gateway_call *x = gateway_call_of(c);
+	struct gateway_call *call = gateway_call_of(c);
 	const char *name = json_string_value(json_object_get(params, "level"));
 	const unsigned level = mcp_log_level_parse(name == NULL ? "" : name);
 	struct buf text;
 
-	if (level > 7 || level < x->session.log_level) {
+	if (level > 7 || level < call->session.log_level) {
 		json_decref(params);
 		return;
 	}
-	gateway_call_ref(x);
+	gateway_call_ref(call);
 	buf_init(&text, SIZE_MAX);
 	rpc_put_request(&text, NULL, "notifications/message", params);
 	if (buf_status(&text) == ST_OK)
-		emit_notification(x, encode_log_level(level), buf_view(&text));
+		emit_notification(call, encode_log_level(level), buf_view(&text));
 	buf_close(&text);
-	gateway_call_unref(x);
+	gateway_call_unref(call);
 }

@@ -5,81 +5,81 @@
 
 /* The record in the BEGIN event takes precedence: this node may not have the request, or may have
  * received it as a retry with another request ID. The caller releases *ret_stored. */
-static struct call_record describe(const struct gateway_call *gc, json_t **ret_stored)
+static struct call_record describe(const struct gateway_call *call, json_t **ret_stored)
 {
-	struct call_record own =
-	    gateway_describe_call(gc->gateway, gc->request, gc->call.entry, gc->received_us);
-	const struct buf *text = &gc->audit.begin_record;
+	struct call_record own = gateway_describe_call(call->gateway, call->request,
+	                                               call->invocation.entry, call->received_us);
+	const struct buf *text = &call->audit.begin_record;
 	struct call_record stored;
 
-	*ret_stored = text->len == 0 || gc->undispatched || gc->call.ops != NULL
+	*ret_stored = text->len == 0 || call->undispatched || call->invocation.ops != NULL
 	                  ? NULL
 	                  : json_loadb((const char *)text->base, text->len, 0, NULL);
-	own.mutating = !gc->retryable;
+	own.mutating = !call->retryable;
 	if (!call_record_decode(*ret_stored, &stored))
 		return own;
-	stored.request = gc->request;
+	stored.request = call->request;
 	stored.listed = own.listed;
 	return stored;
 }
 
-void gateway_call_record(struct gateway_call *gc, enum call_outcome outcome)
+void gateway_call_record(struct gateway_call *call, enum call_outcome outcome)
 {
 	struct call_record record;
 	json_t *stored;
 	bool logged;
 
-	if (gc->audit.recorded || gc->speculative)
+	if (call->audit.recorded || call->speculative)
 		return;
-	gc->audit.recorded = true;
-	record = describe(gc, &stored);
-	record.outcome = gc->audit.denial != CALL_OUTCOME_OK ? gc->audit.denial : outcome;
-	record.timed_out = gc->call.timed_out;
-	record.executed = !gc->undispatched;
-	logged = gateway_record_call(gc->gateway, &record);
-	if (gc->audit.entry != NULL && gc->state == CALL_RUNNING) {
-		write_ahead_finish(gc->audit.entry, logged);
-		gc->audit.entry = NULL;
+	call->audit.recorded = true;
+	record = describe(call, &stored);
+	record.outcome = call->audit.denial != CALL_OUTCOME_OK ? call->audit.denial : outcome;
+	record.timed_out = call->invocation.timed_out;
+	record.executed = !call->undispatched;
+	logged = gateway_record_call(call->gateway, &record);
+	if (call->audit.entry != NULL && call->state == CALL_RUNNING) {
+		write_ahead_finish(call->audit.entry, logged);
+		call->audit.entry = NULL;
 	}
 	json_decref(stored);
 }
 
-void gateway_call_record_response(struct gateway_call *gc)
+void gateway_call_record_response(struct gateway_call *call)
 {
 	struct bytes_view result;
 
-	if (gc->call.outcome_unknown)
-		gateway_call_record(gc, CALL_OUTCOME_UNKNOWN);
-	else if (gc->call.limited)
-		gateway_call_record(gc, CALL_OUTCOME_LIMITED);
-	else if (gc->call.failed || !rpc_extract_result(buf_view(&gc->response), &result))
-		gateway_call_record(gc, CALL_OUTCOME_ERROR);
+	if (call->invocation.outcome_unknown)
+		gateway_call_record(call, CALL_OUTCOME_UNKNOWN);
+	else if (call->invocation.limited)
+		gateway_call_record(call, CALL_OUTCOME_LIMITED);
+	else if (call->invocation.failed || !rpc_extract_result(buf_view(&call->response), &result))
+		gateway_call_record(call, CALL_OUTCOME_ERROR);
 	else
-		gateway_call_record(gc, mcp_result_is_error(result) ? CALL_OUTCOME_TOOL_ERROR
-		                                                    : CALL_OUTCOME_OK);
+		gateway_call_record(call, mcp_result_is_error(result) ? CALL_OUTCOME_TOOL_ERROR
+		                                                      : CALL_OUTCOME_OK);
 }
 
-void gateway_call_record_interruption(struct gateway_call *gc, enum call_state next)
+void gateway_call_record_interruption(struct gateway_call *call, enum call_state next)
 {
-	if (next == CALL_DONE && !gc->gateway->closing)
-		gateway_call_record(gc, CALL_OUTCOME_CANCELED);
-	else if (!gc->retryable) /* a read-only call runs again, and is recorded then */
-		gateway_call_record(gc, CALL_OUTCOME_UNKNOWN);
+	if (next == CALL_DONE && !call->gateway->closing)
+		gateway_call_record(call, CALL_OUTCOME_CANCELED);
+	else if (!call->retryable) /* a read-only call runs again, and is recorded then */
+		gateway_call_record(call, CALL_OUTCOME_UNKNOWN);
 }
 
-void gateway_call_record_abort(struct gateway_call *gc, const struct abort_error *error)
+void gateway_call_record_abort(struct gateway_call *call, const struct abort_error *error)
 {
-	if (gc->state == CALL_DONE && gc->undispatched && gc->forward.target == 0 &&
-	    !queue_empty(&gc->subscribers))
-		gateway_call_record(gc, error == &abort_canceled ? CALL_OUTCOME_CANCELED
-		                                                 : CALL_OUTCOME_UNAVAILABLE);
+	if (call->state == CALL_DONE && call->undispatched && call->forward.target == 0 &&
+	    !queue_empty(&call->subscribers))
+		gateway_call_record(call, error == &abort_canceled ? CALL_OUTCOME_CANCELED
+		                                                   : CALL_OUTCOME_UNAVAILABLE);
 }
 
 /* Return what is known about a mutating call before it is dispatched. */
-static struct call_record describe_in_advance(const struct gateway_call *gc)
+static struct call_record describe_in_advance(const struct gateway_call *call)
 {
-	struct call_record record =
-	    gateway_describe_call(gc->gateway, gc->request, gc->call.entry, gc->received_us);
+	struct call_record record = gateway_describe_call(
+	    call->gateway, call->request, call->invocation.entry, call->received_us);
 
 	record.duration_us = -1;
 	record.outcome = CALL_OUTCOME_UNKNOWN;
@@ -87,58 +87,61 @@ static struct call_record describe_in_advance(const struct gateway_call *gc)
 	return record;
 }
 
-void gateway_call_put_begin_record(const struct gateway_call *gc, struct buf *b)
+void gateway_call_put_begin_record(const struct gateway_call *call, struct buf *b)
 {
-	const struct call_record record = describe_in_advance(gc);
+	const struct call_record record = describe_in_advance(call);
 
 	call_record_begin_json(b, &record);
 	buf_u8(b, '}');
 }
 
-bool gateway_call_needs_write_ahead(const struct gateway_call *gc)
+bool gateway_call_needs_write_ahead(const struct gateway_call *call)
 {
-	return !gc->retryable && gc->audit.entry == NULL && audit_log_has_file(gc->gateway->audit);
+	return !call->retryable && call->audit.entry == NULL &&
+	       audit_log_has_file(call->gateway->audit);
 }
 
-static void withdraw(struct gateway_call *gc)
+static void withdraw(struct gateway_call *call)
 {
-	gc->begin.error_code = RPC_REJECTED;
-	gc->begin.error = "this call was not executed: its audit record cannot be written. An "
-	                  "operator must check the audit_log alarm in `erlmcp-admin status`";
+	call->begin.error_code = RPC_REJECTED;
+	call->begin.error = "this call was not executed: its audit record cannot be written. An "
+	                    "operator must check the audit_log alarm in `erlmcp-admin status`";
 }
 
 static void on_written_ahead(void *arg, bool may_run)
 {
-	struct gateway_call *gc = arg;
+	struct gateway_call *call = arg;
 
-	gateway_call_ref(gc);
+	gateway_call_ref(call);
 	if (!may_run)
-		withdraw(gc);
-	if (gc->state == CALL_BEGINNING)
-		gateway_call_on_begin_progress(gc);
-	gateway_call_unref(gc);
+		withdraw(call);
+	if (call->state == CALL_BEGINNING)
+		gateway_call_on_begin_progress(call);
+	gateway_call_unref(call);
 }
 
-bool gateway_call_write_ahead(struct gateway_call *gc)
+bool gateway_call_write_ahead(struct gateway_call *call)
 {
 	struct call_record record;
 
-	if (!gateway_call_needs_write_ahead(gc))
+	if (!gateway_call_needs_write_ahead(call))
 		return true;
-	if (audit_log_rejects_calls(gc->gateway->audit)) {
-		withdraw(gc);
+	if (audit_log_rejects_calls(call->gateway->audit)) {
+		withdraw(call);
 		return false;
 	}
-	record = describe_in_advance(gc);
+	record = describe_in_advance(call);
 	record.recovered = true;
-	gc->audit.entry = write_ahead_begin(gc->gateway->audit, &record, on_written_ahead, gc);
+	call->audit.entry =
+	    write_ahead_begin(call->gateway->audit, &record, on_written_ahead, call);
 	return true;
 }
 
-const char *gateway_call_quote_id(const struct gateway_call *gc, struct buf *b, const char *message)
+const char *gateway_call_quote_id(const struct gateway_call *call, struct buf *b,
+                                  const char *message)
 {
 	json_t *stored;
-	const char *text = call_record_quote_id(b, message, describe(gc, &stored).request_id);
+	const char *text = call_record_quote_id(b, message, describe(call, &stored).request_id);
 
 	json_decref(stored);
 	return text;

@@ -47,35 +47,36 @@ static void decline(struct gateway *gw, uint64_t process, const struct forwarded
 	reply(gw, process, request, FORWARD_GONE, (struct bytes_view){NULL, 0}, 0);
 }
 
-static void send_on_relay(struct gateway_call *gc, struct relay *r, enum forward_type type,
+static void send_on_relay(struct gateway_call *call, struct relay *r, enum forward_type type,
                           uint64_t event, struct bytes_view payload)
 {
-	struct forwarded_message f = {.relay = r->id, .stream = gc->cursor.stream, .event = event};
+	struct forwarded_message f = {
+	    .relay = r->id, .stream = call->cursor.stream, .event = event};
 
-	memcpy(f.session, gc->session.id.bytes, sizeof f.session);
-	reply(gc->gateway, r->process, &f, type, payload, gc->group);
+	memcpy(f.session, call->session.id.bytes, sizeof f.session);
+	reply(call->gateway, r->process, &f, type, payload, call->group);
 	if (type != FORWARD_STARTED && type != FORWARD_NOTIFY) {
 		queue_remove(&r->link);
 		free(r);
 	}
 }
 
-void relay_send(struct gateway_call *gc, enum forward_type type, uint64_t event,
+void relay_send(struct gateway_call *call, enum forward_type type, uint64_t event,
                 struct bytes_view payload)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &gc->relays)
-		send_on_relay(gc, CONTAINER_OF(pos, struct relay, link), type, event, payload);
+	QUEUE_EACH (pos, after, &call->relays)
+		send_on_relay(call, CONTAINER_OF(pos, struct relay, link), type, event, payload);
 }
 
-static struct relay *find_relay(struct gateway_call *gc, uint64_t process, uint64_t id)
+static struct relay *find_relay(struct gateway_call *call, uint64_t process, uint64_t id)
 {
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &gc->relays) {
+	QUEUE_EACH (pos, after, &call->relays) {
 		struct relay *r = CONTAINER_OF(pos, struct relay, link);
 
 		if (r->process == process && r->id == id)
@@ -84,20 +85,21 @@ static struct relay *find_relay(struct gateway_call *gc, uint64_t process, uint6
 	return NULL;
 }
 
-static void add_relay(struct gateway_call *gc, uint64_t process, const struct forwarded_message *f)
+static void add_relay(struct gateway_call *call, uint64_t process,
+                      const struct forwarded_message *f)
 {
-	struct relay *r = find_relay(gc, process, f->relay);
+	struct relay *r = find_relay(call, process, f->relay);
 
 	if (r == NULL) {
 		r = calloc(1, sizeof *r);
 		assert(r != NULL); /* out of memory is fatal; see gateway_call_append() */
 		r->process = process;
 		r->id = f->relay;
-		queue_push(&gc->relays, &r->link);
+		queue_push(&call->relays, &r->link);
 	}
-	r->seen_us = frontend_now_us(gc->gateway->frontend);
-	if (gc->replication == CALL_JOURNALED)
-		send_on_relay(gc, r, FORWARD_STARTED, 0, (struct bytes_view){NULL, 0});
+	r->seen_us = frontend_now_us(call->gateway->frontend);
+	if (call->replication == CALL_JOURNALED)
+		send_on_relay(call, r, FORWARD_STARTED, 0, (struct bytes_view){NULL, 0});
 }
 
 /* Return whether f carries a request other than the call's. Two concurrent calls of a session can
@@ -124,57 +126,58 @@ static bool is_other_request(const struct gateway_call *call, const struct forwa
 static struct gateway_call *find_executor(struct gateway *gw, const struct forwarded_message *f)
 {
 	const struct session_id session = session_of(f);
-	struct gateway_call *gc = NULL;
+	struct gateway_call *call = NULL;
 
 	do
-		gc = gateway_call_next_at(gw, &session, f->stream, gc);
-	while (gc != NULL && (!gateway_call_is_executor(gc) || is_other_request(gc, f)));
-	return gc;
+		call = gateway_call_next_at(gw, &session, f->stream, call);
+	while (call != NULL && (!gateway_call_is_executor(call) || is_other_request(call, f)));
+	return call;
 }
 
 /* --- Requests -------------------------------------------------------------------------------- */
 
-static void adopt_request(struct gateway_call *gc, const struct forwarded_message *f, json_t *root)
+static void adopt_request(struct gateway_call *call, const struct forwarded_message *f,
+                          json_t *root)
 {
-	gateway_call_set_request(gc, root);
-	gc->principal = f->principal;
-	gc->retryable = (f->flags & FORWARD_RETRYABLE) != 0;
-	gc->may_be_task = (f->flags & FORWARD_MAY_BE_TASK) != 0;
-	gc->is_task = (f->flags & FORWARD_IS_TASK) != 0;
-	gc->undispatched = true;
+	gateway_call_set_request(call, root);
+	call->principal = f->principal;
+	call->retryable = (f->flags & FORWARD_RETRYABLE) != 0;
+	call->may_be_task = (f->flags & FORWARD_MAY_BE_TASK) != 0;
+	call->is_task = (f->flags & FORWARD_IS_TASK) != 0;
+	call->undispatched = true;
 }
 
 /* A handoff may arrive twice. The second claim is then outdated and loses. */
-static void accept_handoff(struct gateway_call *gc, uint64_t from,
+static void accept_handoff(struct gateway_call *call, uint64_t from,
                            const struct forwarded_message *f, json_t *root)
 {
-	if (gc->state != CALL_FOLLOWING || f->claims < gc->journal.claims) {
-		decline(gc->gateway, from, f);
+	if (call->state != CALL_FOLLOWING || f->claims < call->journal.claims) {
+		decline(call->gateway, from, f);
 		return;
 	}
-	adopt_request(gc, f, root);
-	gateway_call_claim(gc, from, f->claims, false);
-	if (gc->state == CALL_CLAIMING)
-		add_relay(gc, from, f);
+	adopt_request(call, f, root);
+	gateway_call_claim(call, from, f->claims, false);
+	if (call->state == CALL_CLAIMING)
+		add_relay(call, from, f);
 	else
-		decline(gc->gateway, from, f);
+		decline(call->gateway, from, f);
 	/* This node may not have applied the journal, or the session of a sessionless call, yet. */
-	if (!gc->journal.started)
-		gateway_call_expect_journal(gc);
-	gateway_call_follow_journal(gc);
+	if (!call->journal.started)
+		gateway_call_expect_journal(call);
+	gateway_call_follow_journal(call);
 }
 
-static void accept_new_call(struct gateway_call *gc, uint64_t from,
+static void accept_new_call(struct gateway_call *call, uint64_t from,
                             const struct forwarded_message *f, json_t *root)
 {
-	adopt_request(gc, f, root);
-	gateway_call_set_stream(gc, f->stream);
-	memcpy(gc->begin.id, f->begin_id, sizeof gc->begin.id);
-	gc->begin.after = f->begin_after;
-	gc->owner = (struct placement_owner){gc->gateway->process, f->epoch};
-	add_relay(gc, from, f);
-	if (gateway_call_admit(gc) && gateway_call_resolve(gc))
-		gateway_call_route(gc);
+	adopt_request(call, f, root);
+	gateway_call_set_stream(call, f->stream);
+	memcpy(call->begin.id, f->begin_id, sizeof call->begin.id);
+	call->begin.after = f->begin_after;
+	call->owner = (struct placement_owner){call->gateway->process, f->epoch};
+	add_relay(call, from, f);
+	if (gateway_call_admit(call) && gateway_call_resolve(call))
+		gateway_call_route(call);
 }
 
 static void on_request(struct gateway *gw, uint64_t from, const struct forwarded_message *f)
@@ -185,24 +188,24 @@ static void on_request(struct gateway *gw, uint64_t from, const struct forwarded
 	                              .log_level = f->log_level};
 	const bool handoff = (f->flags & FORWARD_HANDOFF) != 0;
 	json_t *root = rpc_parse_trusted(f->payload.at, f->payload.len, NULL);
-	struct gateway_call *gc = NULL;
+	struct gateway_call *call = NULL;
 	struct rpc_message message;
 	const char *reason;
 
 	gw->process = frontend_process_id(gw->frontend);
 	if (rpc_decode(root, &message, &reason) == ST_OK && message.kind == RPC_REQUEST &&
 	    f->stream != 0 && gateway_catalog_ready(gw) && gw->digest_key_known)
-		gc = handoff ? gateway_call_open(gw, &s, f->stream, f->principal)
-		             : gateway_call_new(gw, &s);
-	if (gc == NULL) {
+		call = handoff ? gateway_call_open(gw, &s, f->stream, f->principal)
+		               : gateway_call_new(gw, &s);
+	if (call == NULL) {
 		decline(gw, from, f);
 	} else {
-		gateway_call_ref(gc);
+		gateway_call_ref(call);
 		if (handoff)
-			accept_handoff(gc, from, f, root);
+			accept_handoff(call, from, f, root);
 		else
-			accept_new_call(gc, from, f, root);
-		gateway_call_unref(gc);
+			accept_new_call(call, from, f, root);
+		gateway_call_unref(call);
 	}
 	json_decref(root);
 }
@@ -222,16 +225,16 @@ static void on_attach_without_call(struct gateway *gw, uint64_t from,
 		decline(gw, from, f);
 }
 
-static void on_detach(struct gateway_call *gc, uint64_t from, const struct forwarded_message *f)
+static void on_detach(struct gateway_call *call, uint64_t from, const struct forwarded_message *f)
 {
-	struct relay *r = find_relay(gc, from, f->relay);
+	struct relay *r = find_relay(call, from, f->relay);
 
 	if (r == NULL)
 		return;
-	gateway_call_ref(gc);
+	gateway_call_ref(call);
 	queue_remove(&r->link);
 	free(r);
-	gateway_call_unref(gc);
+	gateway_call_unref(call);
 }
 
 static void on_cancel(struct gateway *gw, const struct forwarded_message *f)
@@ -246,21 +249,21 @@ static void on_cancel(struct gateway *gw, const struct forwarded_message *f)
 
 void relay_on_message(struct gateway *gw, uint64_t from, const struct forwarded_message *f)
 {
-	struct gateway_call *gc = find_executor(gw, f);
+	struct gateway_call *call = find_executor(gw, f);
 
-	if (f->type == FORWARD_CANCEL && gc != NULL)
-		gateway_call_cancel_by_client(gc);
+	if (f->type == FORWARD_CANCEL && call != NULL)
+		gateway_call_cancel_by_client(call);
 	else if (f->type == FORWARD_CANCEL)
 		on_cancel(gw, f);
-	else if (f->type == FORWARD_DETACH && gc != NULL)
-		on_detach(gc, from, f);
+	else if (f->type == FORWARD_DETACH && call != NULL)
+		on_detach(call, from, f);
 	else if (f->type == FORWARD_DETACH)
 		return;
-	else if (gc != NULL && (gc->begin.stalled || (gateway_call_commit_is_overdue(gc) &&
-	                                              (f->flags & FORWARD_FETCH) == 0)))
+	else if (call != NULL && (call->begin.stalled || (gateway_call_commit_is_overdue(call) &&
+	                                                  (f->flags & FORWARD_FETCH) == 0)))
 		decline(gw, from, f);
-	else if (gc != NULL)
-		add_relay(gc, from, f);
+	else if (call != NULL)
+		add_relay(call, from, f);
 	else if (f->type == FORWARD_REQUEST)
 		on_request(gw, from, f);
 	else
@@ -269,19 +272,19 @@ void relay_on_message(struct gateway *gw, uint64_t from, const struct forwarded_
 
 /* --- Entry nodes that have gone away --------------------------------------------------------- */
 
-static void close_stale_relays(struct gateway_call *gc, void *arg)
+static void close_stale_relays(struct gateway_call *call, void *arg)
 {
 	const int64_t now_us = *(const int64_t *)arg;
 	struct queue *pos;
 	struct queue *after;
 
-	QUEUE_EACH (pos, after, &gc->relays) {
+	QUEUE_EACH (pos, after, &call->relays) {
 		struct relay *r = CONTAINER_OF(pos, struct relay, link);
 
-		if (frontend_process_is_available(gc->gateway->frontend, r->process))
+		if (frontend_process_is_available(call->gateway->frontend, r->process))
 			r->seen_us = now_us;
 		if (now_us - r->seen_us > INSTANCE_GRACE_US)
-			send_on_relay(gc, r, FORWARD_GONE, 0, (struct bytes_view){NULL, 0});
+			send_on_relay(call, r, FORWARD_GONE, 0, (struct bytes_view){NULL, 0});
 	}
 }
 

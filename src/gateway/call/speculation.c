@@ -63,39 +63,40 @@ void speculation_discard(struct speculation *s)
 	s->call = NULL;
 }
 
-static void send_withheld_input_requests(struct gateway_call *x)
+static void send_withheld_input_requests(struct gateway_call *call)
 {
-	const call_input_cb on_input = x->on_input;
-	json_t *requests = x->input_requests;
+	const call_input_cb on_input = call->on_input;
+	json_t *requests = call->input_requests;
 
-	x->on_input = NULL;
-	x->input_requests = NULL;
-	call_request_input(&x->call, requests, on_input);
+	call->on_input = NULL;
+	call->input_requests = NULL;
+	call_request_input(&call->invocation, requests, on_input);
 }
 
 bool speculation_confirm(struct speculation *s, struct response *r,
                          const struct mcp_session *session, const struct ipc_session *read)
 {
-	struct gateway_call *x = s->call;
+	struct gateway_call *call = s->call;
 
-	if (x == NULL || placement_stored_owner(*read, x->call.entry->provider).epoch != s->epoch ||
-	    gateway_call_subscribe(x, r) == NULL) {
+	if (call == NULL ||
+	    placement_stored_owner(*read, call->invocation.entry->provider).epoch != s->epoch ||
+	    gateway_call_subscribe(call, r) == NULL) {
 		speculation_discard(s);
 		return false;
 	}
-	x->speculative = false;
-	gateway_call_charge_principal(x);
-	x->session = *session;
-	x->principal = r->principal;
-	if (x->state == CALL_COMPLETING)
-		gateway_call_record_response(x);
-	gateway_call_arm_keepalive(x);
-	gateway_call_defer_journal(x);
-	gateway_call_emit_withheld(x);
-	if (x->on_input != NULL)
-		send_withheld_input_requests(x);
-	else if (x->state == CALL_COMPLETING && x->replication == CALL_LOCAL)
-		gateway_call_respond(x, 0, buf_view(&x->response));
+	call->speculative = false;
+	gateway_call_charge_principal(call);
+	call->session = *session;
+	call->principal = r->principal;
+	if (call->state == CALL_COMPLETING)
+		gateway_call_record_response(call);
+	gateway_call_arm_keepalive(call);
+	gateway_call_defer_journal(call);
+	gateway_call_emit_withheld(call);
+	if (call->on_input != NULL)
+		send_withheld_input_requests(call);
+	else if (call->state == CALL_COMPLETING && call->replication == CALL_LOCAL)
+		gateway_call_respond(call, 0, buf_view(&call->response));
 	speculation_discard(s); /* the subscriber now keeps the call alive */
 	return true;
 }

@@ -65,26 +65,26 @@ void tasks_send_created(struct response *r, const struct resume_token *token, in
 
 /* --- tasks/get, tasks/update and tasks/cancel ------------------------------------------------ */
 
-static void handle_task_get(struct response *r, const struct gateway_call *x,
+static void handle_task_get(struct response *r, const struct gateway_call *call,
                             const struct resume_token *token)
 {
-	json_t *response = gateway_call_get_response(x);
-	json_t *pending = gateway_call_pending_inputs(x);
+	json_t *response = gateway_call_get_response(call);
+	json_t *pending = gateway_call_pending_inputs(call);
 	json_t *result = json_object_get(response, "result");
 	const char *status = "working";
 	json_t *task;
 
 	if (response != NULL)
 		status = result != NULL ? "completed" : "failed";
-	else if (x->journal.ended)
+	else if (call->journal.ended)
 		status = "cancelled";
 	else if (json_object_size(pending) > 0)
 		status = "input_required";
-	task = task_to_json(r, token, status, x->journal.started_ms, x->journal.updated_ms);
+	task = task_to_json(r, token, status, call->journal.started_ms, call->journal.updated_ms);
 	if (response != NULL)
 		(void)json_object_set(task, result != NULL ? "result" : "error",
 		                      result != NULL ? result : json_object_get(response, "error"));
-	else if (!x->journal.ended && json_object_size(pending) > 0)
+	else if (!call->journal.ended && json_object_size(pending) > 0)
 		(void)json_object_set(task, "inputRequests", pending);
 	json_decref(pending);
 	json_decref(response);
@@ -92,13 +92,13 @@ static void handle_task_get(struct response *r, const struct gateway_call *x,
 }
 
 /* Handle tasks/update: journal the responses to pending input requests and ignore any others. */
-static void handle_task_update(struct response *r, const struct gateway_call *x)
+static void handle_task_update(struct response *r, const struct gateway_call *call)
 {
-	json_t *pending = gateway_call_pending_inputs(x);
+	json_t *pending = gateway_call_pending_inputs(call);
 	json_t *responses = json_object();
 	struct gateway *m = r->gateway;
 	struct journal_event e = {.type = JOURNAL_INPUT_RESPONSE,
-	                          .number = x->journal.input_requests};
+	                          .number = call->journal.input_requests};
 	const char *name;
 	json_t *request;
 	struct buf text;
@@ -111,7 +111,7 @@ static void handle_task_update(struct response *r, const struct gateway_call *x)
 			(void)json_object_set(responses, name, response);
 	}
 	json_decref(pending);
-	if (x->journal.ended || json_object_size(responses) == 0) {
+	if (call->journal.ended || json_object_size(responses) == 0) {
 		json_decref(responses);
 		modern_send_result(r, json_object());
 		return;
@@ -121,41 +121,41 @@ static void handle_task_update(struct response *r, const struct gateway_call *x)
 	json_decref(responses);
 	e.payload = (struct bytes_view){text.base, text.len};
 	id = json_incref(r->id);
-	gateway_append_client_event(m, response_detach(r), &x->session.id, x->cursor.stream, &e,
-	                            id);
+	gateway_append_client_event(m, response_detach(r), &call->session.id, call->cursor.stream,
+	                            &e, id);
 	json_decref(id);
 	buf_close(&text);
 }
 
-static void handle_task_cancel(struct response *r, const struct gateway_call *x)
+static void handle_task_cancel(struct response *r, const struct gateway_call *call)
 {
 	struct gateway *m = r->gateway;
 	json_t *id;
 
-	if (x->journal.ended) {
+	if (call->journal.ended) {
 		modern_send_result(r, json_object());
 		return;
 	}
 	id = json_incref(r->id);
-	gateway_append_client_event(m, response_detach(r), &x->session.id, x->cursor.stream,
+	gateway_append_client_event(m, response_detach(r), &call->session.id, call->cursor.stream,
 	                            &(struct journal_event){.type = JOURNAL_CANCEL}, id);
 	json_decref(id);
 }
 
-void tasks_send_status(struct response *r, const struct gateway_call *gc)
+void tasks_send_status(struct response *r, const struct gateway_call *call)
 {
-	struct resume_token token = {.stream = gc->cursor.stream};
+	struct resume_token token = {.stream = call->cursor.stream};
 
-	memcpy(token.session, gc->session.id.bytes, sizeof token.session);
+	memcpy(token.session, call->session.id.bytes, sizeof token.session);
 	switch (r->task) {
 	case TASKS_UPDATE:
-		handle_task_update(r, gc);
+		handle_task_update(r, call);
 		break;
 	case TASKS_CANCEL:
-		handle_task_cancel(r, gc);
+		handle_task_cancel(r, call);
 		break;
 	default:
-		handle_task_get(r, gc, &token);
+		handle_task_get(r, call, &token);
 	}
 }
 

@@ -350,44 +350,44 @@ void server_span_end(struct mcp_request *rq, int64_t duration_us)
 
 /* --- Client spans ---------------------------------------------------------------------------- */
 
-void client_span_start(struct gateway_call *gc)
+void client_span_start(struct gateway_call *call)
 {
-	struct tracer *tracer = tracer_of(gc->gateway);
+	struct tracer *tracer = tracer_of(call->gateway);
 	struct span_context parent;
 	struct span_context context;
 
 	if (tracer == NULL)
 		return;
-	parent = span_context_parse(gc->call.context.traceparent);
+	parent = span_context_parse(call->invocation.context.traceparent);
 	context = tracer_start_span(tracer, &parent);
-	span_context_format(&context, gc->call.traceparent);
-	gc->dispatched_us = context.sampled ? now_us(gc->gateway) : 0;
+	span_context_format(&context, call->invocation.traceparent);
+	call->dispatched_us = context.sampled ? now_us(call->gateway) : 0;
 }
 
-static struct span_result classify_attempt(const struct gateway_call *gc)
+static struct span_result classify_attempt(const struct gateway_call *call)
 {
-	if (gc->state == CALL_DONE && !gc->gateway->closing)
+	if (call->state == CALL_DONE && !call->gateway->closing)
 		return (struct span_result){.error_type = "canceled"};
-	if (gc->state != CALL_COMPLETING || !gc->provider_response)
+	if (call->state != CALL_COMPLETING || !call->provider_response)
 		return (struct span_result){.error_type = "interrupted"};
-	if (gc->call.limited)
+	if (call->invocation.limited)
 		return (struct span_result){.error_type = "limited"};
-	if (gc->call.timed_out)
+	if (call->invocation.timed_out)
 		return (struct span_result){.error_type = "timeout"};
-	if (gc->call.failed)
+	if (call->invocation.failed)
 		return (struct span_result){.error_type = "upstream_error"};
-	return classify_response(buf_view(&gc->response));
+	return classify_response(buf_view(&call->response));
 }
 
-static void export_client_span(const struct gateway_call *gc)
+static void export_client_span(const struct gateway_call *call)
 {
-	const struct call_context context = call_context_get(gc->request);
-	const struct catalog_entry *entry = gc->call.entry;
+	const struct call_context context = call_context_get(call->request);
+	const struct catalog_entry *entry = call->invocation.entry;
 	const char *target = entry->text.json.len > 0 ? entry->name : NULL;
-	const char *method =
-	    known_call_method(json_string_value(json_object_get(gc->request, "method")), "_OTHER");
-	const struct span_result result = classify_attempt(gc);
-	struct span span = {.context = span_context_parse(gc->call.traceparent),
+	const char *method = known_call_method(
+	    json_string_value(json_object_get(call->request, "method")), "_OTHER");
+	const struct span_result result = classify_attempt(call);
+	struct span span = {.context = span_context_parse(call->invocation.traceparent),
 	                    .parent = span_context_parse(context.traceparent),
 	                    .tracestate = context.tracestate,
 	                    .name = method,
@@ -401,12 +401,13 @@ static void export_client_span(const struct gateway_call *gc)
 	span_add_text(&span, "erlmcp.request.id", context.request_id);
 	span_add_text(&span, "erlmcp.upstream", upstream_of(entry));
 	add_result(&span, &result);
-	tracer_end_span(tracer_of(gc->gateway), &span, now_us(gc->gateway) - gc->dispatched_us);
+	tracer_end_span(tracer_of(call->gateway), &span,
+	                now_us(call->gateway) - call->dispatched_us);
 }
 
-void client_span_end(struct gateway_call *gc)
+void client_span_end(struct gateway_call *call)
 {
-	if (gc->dispatched_us != 0 && tracer_of(gc->gateway) != NULL)
-		export_client_span(gc);
-	gc->dispatched_us = 0;
+	if (call->dispatched_us != 0 && tracer_of(call->gateway) != NULL)
+		export_client_span(call);
+	call->dispatched_us = 0;
 }

@@ -39,9 +39,10 @@ void server_span_set_response(struct gateway *gw, uint64_t connection, struct by
 /* End and free the server span of a request, if it has one. */
 void server_span_end(struct mcp_request *rq, int64_t duration_us);
 
-/* Start the client span of a call that is being dispatched, and store its context in gc->call. */
-void client_span_start(struct gateway_call *gc);
+/* Start the client span of a call that is being dispatched, and store its context in
+ * call->invocation. */
+void client_span_start(struct gateway_call *call);
 /* End the client span of a call, if it has one, after the call's state has changed. */
-void client_span_end(struct gateway_call *gc);
+void client_span_end(struct gateway_call *call);
 
 #endif
