@@ -232,15 +232,18 @@ class Report:
                      f"trial (median {number(statistics.median(timeouts))}).")
         return ["### Conditions", ""] + paragraph(text + " The tool never repeats or discards a trial.")
 
-    def markdown(self):
-        return "\n".join(
-            self.targets() + ["![Every trial's times, by shape and system](partition-report.svg)", ""]
-            + self.times() + self.safety() + self.clients()
-            + self.comparison("Comparison with etcd",
-                              lambda cell: cell.shape in SYSTEMS["etcd"].shapes and not SYSTEMS[cell.system].delayed)
-            + self.comparison(f"With {DELAY_MS} ms between nodes",
-                              lambda cell: cell.shape in PARTITIONS and SYSTEMS[cell.system].delayed)
-            + self.disruption() + self.conditions())
+    def markdown(self, detailed=True):
+        """The results. The documentation has the short form, without the detailed tables."""
+        lines = (self.targets() + ["![Every trial's times, by shape and system](partition-report.svg)", ""]
+                 + self.times() + self.safety()
+                 + self.comparison("Comparison with etcd",
+                                   lambda cell: cell.shape in SYSTEMS["etcd"].shapes and not SYSTEMS[cell.system].delayed))
+        if detailed:
+            lines += (self.clients()
+                      + self.comparison(f"With {DELAY_MS} ms between nodes",
+                                        lambda cell: cell.shape in PARTITIONS and SYSTEMS[cell.system].delayed)
+                      + self.disruption())
+        return "\n".join(lines + self.conditions())
 
     def svg(self):
         """One panel per time, one row per cell, one dot per trial, on a logarithmic axis."""
@@ -298,4 +301,4 @@ class Report:
         if missing := self.incomplete():
             sys.exit(f"matrix: not published: fewer than {TRIALS_MIN} trials of {', '.join(missing)}")
         self.write_plot(directory)
-        replace_block(os.path.join(directory, "partition-report.md"), "results", self.markdown())
+        replace_block(os.path.join(directory, "partition-report.md"), "results", self.markdown(detailed=False))

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Checks the models of doc/internals/model exhaustively, then once more without each rule: those must fail
-# with the expected invariant. Prints the table of doc/internals/model/README.md; needs spin and 2 GB.
+# with the expected invariant. Prints a table of the results; needs spin and 2 GB.
 #   tools/model.sh BUILD_DIR
 set -eu
 build=$(mkdir -p "$1" && realpath "$1")

@@ -11,7 +11,7 @@
  * io_destroy(), because the kernel may reuse its ID during that call.
  *
  * The events come from aio_interpose.c. This is purely an optimization. For rationale and
- * measurements, see doc/internals/decisions/0010-contexts.md. */
+ * alternatives, see doc/internals/decisions/0010-contexts.md. */
 #include "consensus/aio_reaper.h"
 
 #include <assert.h>
