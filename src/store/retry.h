@@ -3,7 +3,11 @@
  *
  * Rejections are recorded too, so that a delayed attempt cannot succeed after a reported failure.
  * The exceptions are those that a repeated attempt would get again: NOT_FOUND, WRONG_PRINCIPAL,
- * STALE_EPOCH, NO_UPLOAD and UPLOAD_INCOMPLETE. */
+ * STALE_EPOCH, NO_UPLOAD and UPLOAD_INCOMPLETE.
+ *
+ * Identifiers are scoped to a session. A create has no session yet, so its request ID must be 128
+ * random bits. The result of a delete is always kept in the request ID table, because the session's
+ * own results are deleted with it. */
 #ifndef STORE_RETRY_H
 #define STORE_RETRY_H
 
