@@ -232,7 +232,8 @@ def broken_links():
     """Return [(document, link)] for broken internal documentation links."""
     found = []
     documents = [os.path.join(where, name) for where, _, names in os.walk(os.path.join(TOP, "doc"))
-                 for name in names if name.endswith(".md")] + [os.path.join(TOP, "README.md")]
+                 for name in names if name.endswith(".md")]
+    documents += [os.path.join(TOP, name) for name in os.listdir(TOP) if name.endswith(".md")]
     for document in documents:
         with open(document, encoding="utf-8") as file:
             text = re.sub(r"```.*?```", "", file.read(), flags=re.S)
