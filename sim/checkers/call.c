@@ -290,7 +290,7 @@ static bool had_quorum(const struct tool_call *t)
  * That requires a load balancer with health checks. */
 static bool must_survive_failover(const struct tool_call *t)
 {
-	const struct caller *c = t->caller;
+	const struct mcp_caller *c = t->caller;
 
 	if (c->balancer == BALANCER_TCP)
 		return false;
@@ -303,7 +303,7 @@ static bool must_survive_failover(const struct tool_call *t)
 
 void check_call_failed(const struct tool_call *t, const char *reason)
 {
-	const struct caller *c = t->caller;
+	const struct mcp_caller *c = t->caller;
 	struct world *w = c->world;
 
 	w->stats.calls[SIM_CALL_FAILED]++;

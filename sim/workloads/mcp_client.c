@@ -20,7 +20,7 @@ enum {
 	BODY_MAX = 1024,
 };
 
-void caller_set_timer(struct caller *c, unsigned timer, int64_t delay_us)
+void caller_set_timer(struct mcp_caller *c, unsigned timer, int64_t delay_us)
 {
 	struct world *w = c->world;
 
@@ -28,7 +28,7 @@ void caller_set_timer(struct caller *c, unsigned timer, int64_t delay_us)
 	               c->index * (uint64_t)CALLER_TIMERS + timer, ++c->timers[timer]);
 }
 
-static void set_session_timer(struct caller *c, int64_t delay_us)
+static void set_session_timer(struct mcp_caller *c, int64_t delay_us)
 {
 	caller_set_timer(c, CALLER_TIMER_SESSION, delay_us);
 }
@@ -54,7 +54,7 @@ void caller_parse_event(const struct sim_http_part *p, struct caller_sse_event *
 
 /* --- Sessions -------------------------------------------------------------------------------- */
 
-static void begin_calls(struct caller *c)
+static void begin_calls(struct mcp_caller *c)
 {
 	struct prng *random = &c->world->mcp_clients->random;
 
@@ -70,7 +70,7 @@ static void begin_calls(struct caller *c)
 	set_session_timer(c, RETRY_US);
 }
 
-static void send_initialize(struct caller *c)
+static void send_initialize(struct mcp_caller *c)
 {
 	struct buf body;
 
@@ -84,7 +84,7 @@ static void send_initialize(struct caller *c)
 	buf_close(&body);
 }
 
-static void send_request(struct caller *c, enum http_request_method method, const char *body)
+static void send_request(struct mcp_caller *c, enum http_request_method method, const char *body)
 {
 	sim_http_send(&c->conn, &(struct sim_http_request){.http_method = method,
 	                                                   .version = mcp_version_name(c->version),
@@ -92,12 +92,12 @@ static void send_request(struct caller *c, enum http_request_method method, cons
 	                                                   .body = body});
 }
 
-static void send_probe(struct caller *c)
+static void send_probe(struct mcp_caller *c)
 {
 	send_request(c, HTTP_METHOD_POST, "{\"jsonrpc\":\"2.0\",\"id\":0,\"method\":\"ping\"}");
 }
 
-static void on_initialize_response(struct caller *c, const struct sim_http_part *p)
+static void on_initialize_response(struct mcp_caller *c, const struct sim_http_part *p)
 {
 	if (p->type != SIM_HTTP_RESPONSE || p->code != 200 || p->session[0] == '\0') {
 		set_session_timer(c, RETRY_US);
@@ -113,7 +113,7 @@ static void on_initialize_response(struct caller *c, const struct sim_http_part 
 }
 
 /* Handle the response to a ping on a deleted session, which no node may accept. */
-static void on_probe_response(struct caller *c, const struct sim_http_part *p)
+static void on_probe_response(struct mcp_caller *c, const struct sim_http_part *p)
 {
 	if (p->type == SIM_HTTP_RESPONSE && p->code == 200)
 		world_fail(c->world, CHECK_CALL_SESSION,
@@ -123,7 +123,7 @@ static void on_probe_response(struct caller *c, const struct sim_http_part *p)
 	set_session_timer(c, 0);
 }
 
-static void on_delete_response(struct caller *c, const struct sim_http_part *p)
+static void on_delete_response(struct mcp_caller *c, const struct sim_http_part *p)
 {
 	if (p->type == SIM_HTTP_RESPONSE && p->code == 404 && c->conn.attempts == 1)
 		world_fail(c->world, CHECK_CALL_SESSION, "DELETE of live session %s returned 404",
@@ -139,7 +139,7 @@ static void on_delete_response(struct caller *c, const struct sim_http_part *p)
 
 static void on_session_response(struct sim_http_conn *conn, const struct sim_http_part *p)
 {
-	struct caller *c = CONTAINER_OF(conn, struct caller, conn);
+	struct mcp_caller *c = CONTAINER_OF(conn, struct mcp_caller, conn);
 
 	if (p->type == SIM_HTTP_STREAM_BEGIN || p->type == SIM_HTTP_STREAM_EVENT)
 		world_fail(c->world, CHECK_CALL_STREAM,
@@ -152,7 +152,7 @@ static void on_session_response(struct sim_http_conn *conn, const struct sim_htt
 		on_initialize_response(c, p);
 }
 
-static bool is_busy(const struct caller *c)
+static bool is_busy(const struct mcp_caller *c)
 {
 	for (unsigned i = 0; i < CALLER_CONCURRENCY; i++) {
 		if (c->calls[i].state != TOOL_CALL_IDLE)
@@ -161,7 +161,7 @@ static bool is_busy(const struct caller *c)
 	return false;
 }
 
-static void on_session_timer(struct caller *c)
+static void on_session_timer(struct mcp_caller *c)
 {
 	if (!sim_http_is_idle(&c->conn))
 		return;
@@ -191,7 +191,7 @@ static void on_session_timer(struct caller *c)
 
 void callers_on_timer(struct world *w, uint64_t timer_id, uint64_t generation)
 {
-	struct caller *c = &w->mcp_clients->list[timer_id / CALLER_TIMERS];
+	struct mcp_caller *c = &w->mcp_clients->list[timer_id / CALLER_TIMERS];
 	const uint64_t kind = timer_id % CALLER_TIMERS;
 
 	if (generation != c->timers[kind])
@@ -326,7 +326,7 @@ struct callers *callers_new(struct world *w)
 	all->random = world_derive_prng(w->plan.seed, 34);
 	all->n = w->plan.mcp ? (unsigned)prng_range(&all->random, 2, CALLERS_MAX) : 0;
 	for (unsigned i = 0; i < all->n; i++) {
-		struct caller *c = &all->list[i];
+		struct mcp_caller *c = &all->list[i];
 
 		c->index = i;
 		c->world = w;

@@ -28,7 +28,7 @@ enum tool_call_state {
 	TOOL_CALL_WAITING, /* waiting to resume the stream, send input or poll the task */
 };
 
-struct caller;
+struct mcp_caller;
 
 /* The timers of a simulated MCP client, one per concurrent activity. Values below
  * CALLER_CONCURRENCY belong to its tool calls. */
@@ -42,7 +42,7 @@ enum caller_timer {
 /* Workload for the standalone GET stream of an MCP session: a writer appends numbered events, and
  * the client verifies that it receives them in order. */
 struct caller_stream {
-	struct caller *caller;
+	struct mcp_caller *caller;
 	struct sim_http_conn conn;
 	struct state_write call; /* store request that appends the next event */
 	uint64_t number;         /* number of the event being appended */
@@ -60,7 +60,7 @@ struct caller_stream {
 
 /* Client-side state of one simulated tools/call, from the first request to the final response. */
 struct tool_call {
-	struct caller *caller;
+	struct mcp_caller *caller;
 	enum tool_call_state state;
 	struct sim_http_conn conn;      /* carries the request and its response */
 	struct sim_http_conn side_conn; /* carries elicitation responses and cancellations */
@@ -96,7 +96,7 @@ struct tool_call {
 };
 
 /* One simulated MCP client, with its session and its concurrent tool calls. */
-struct caller {
+struct mcp_caller {
 	struct world *world;
 	unsigned index; /* index into callers.list */
 	enum mcp_version version;
@@ -119,7 +119,7 @@ struct caller {
  * call was allowed to fail. */
 struct callers {
 	struct prng random;
-	struct caller list[CALLERS_MAX];
+	struct mcp_caller list[CALLERS_MAX];
 	unsigned n;
 	uint64_t sessions;                  /* number of sessions created */
 	int64_t outage_us;                  /* last time there was no stable, reachable quorum */
@@ -158,7 +158,7 @@ void callers_check(struct world *w);
 
 /* Arm one of the client's timers (enum caller_timer, or a tool call index) to fire after delay_us,
  * replacing its previous deadline. */
-void caller_set_timer(struct caller *c, unsigned timer, int64_t delay_us);
+void caller_set_timer(struct mcp_caller *c, unsigned timer, int64_t delay_us);
 /* The parsed fields of one server-sent event, as written by sse_append_event(). */
 struct caller_sse_event {
 	char id[SSE_EVENT_ID_MAX]; /* empty if absent */
@@ -172,7 +172,7 @@ void caller_parse_event(const struct sim_http_part *p, struct caller_sse_event *
 /* Session GET stream (session_stream.c) */
 
 /* Initialize the GET stream workload of client c in the stopped state. */
-void caller_stream_init(struct caller_stream *stream, struct caller *c);
+void caller_stream_init(struct caller_stream *stream, struct mcp_caller *c);
 
 /* Start appending to and reading from the GET stream of the client's new session. */
 void caller_stream_start(struct caller_stream *stream);
@@ -193,7 +193,7 @@ void caller_stream_check(const struct caller_stream *stream);
 /* --- Tool calls (tool_call.c) ---------------------------------------------------------------- */
 
 /* Initialize a zeroed tool call slot of client c. */
-void tool_call_init(struct tool_call *t, struct caller *c);
+void tool_call_init(struct tool_call *t, struct mcp_caller *c);
 
 /* Handle the call's timer: start a new call if idle, interrupt an active call, or continue a
  * waiting one. */

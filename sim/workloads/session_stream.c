@@ -45,7 +45,7 @@ static void on_written(struct state_write *call, enum status st, const struct st
 /* The event number serves as the request ID, so that retries are deduplicated. */
 void caller_stream_append(struct caller_stream *stream)
 {
-	const struct caller *c = stream->caller;
+	const struct mcp_caller *c = stream->caller;
 	struct world *w = c->world;
 	struct node *n = &w->nodes[prng_next(&w->mcp_clients->random) % w->n];
 	char text[96];
@@ -127,7 +127,7 @@ static void on_stream_response(struct sim_http_conn *conn, const struct sim_http
 
 void caller_stream_connect(struct caller_stream *stream)
 {
-	const struct caller *c = stream->caller;
+	const struct mcp_caller *c = stream->caller;
 
 	if (stream->stopped || !sim_http_is_idle(&stream->conn))
 		return;
@@ -174,7 +174,7 @@ void caller_stream_check(const struct caller_stream *stream)
 		           sim_http_serving_node(&stream->conn)->name);
 }
 
-void caller_stream_init(struct caller_stream *stream, struct caller *c)
+void caller_stream_init(struct caller_stream *stream, struct mcp_caller *c)
 {
 	stream->caller = c;
 	stream->stopped = true;

@@ -87,7 +87,7 @@ void tool_call_complete(struct tool_call *t, const json_t *message)
 
 static void send_post(struct tool_call *t, struct sim_http_conn *conn, const struct buf *body)
 {
-	const struct caller *c = t->caller;
+	const struct mcp_caller *c = t->caller;
 
 	sim_http_send(conn, &(struct sim_http_request){
 	                        .http_method = HTTP_METHOD_POST,
@@ -294,7 +294,7 @@ static void resend_call(struct tool_call *t)
 
 static void resume_stream(struct tool_call *t)
 {
-	const struct caller *c = t->caller;
+	const struct mcp_caller *c = t->caller;
 
 	c->world->stats.calls[SIM_CALL_RESUMED]++;
 	t->state = TOOL_CALL_ACTIVE;
@@ -385,7 +385,7 @@ static void on_call_response(struct sim_http_conn *conn, const struct sim_http_p
  * request IDs can do this, and the gateway must treat it as a new call. */
 static bool should_repeat_call(const struct tool_call *t)
 {
-	const struct caller *c = t->caller;
+	const struct mcp_caller *c = t->caller;
 
 	if (!t->ended || t->cancelled || c->version == MCP_2026_07_28 ||
 	    c->world->now_us - t->ended_us < REPEAT_DELAY_US ||
@@ -407,7 +407,7 @@ static bool can_call(const struct tool_call *t, const struct tool *tool, enum pl
 	return state == PLAN_STATE_USER || tool->elicitations == 0;
 }
 
-static uint64_t owner_of_state(const struct caller *c, enum plan_state state)
+static uint64_t owner_of_state(const struct mcp_caller *c, enum plan_state state)
 {
 	if (state == PLAN_STATE_SESSION)
 		return c->session_number;
@@ -451,7 +451,7 @@ static void choose_call(struct tool_call *t)
 /* A resent call would receive its elicitations again, so such calls are not resent. */
 static void choose_key(struct tool_call *t)
 {
-	const struct caller *c = t->caller;
+	const struct mcp_caller *c = t->caller;
 	const struct tool *tool = tools_ledger_entry(c->world, t->number)->tool;
 
 	t->key[0] = '\0';
@@ -462,7 +462,7 @@ static void choose_key(struct tool_call *t)
 
 static void start_call(struct tool_call *t)
 {
-	struct caller *c = t->caller;
+	struct mcp_caller *c = t->caller;
 	struct world *w = c->world;
 
 	choose_call(t);
@@ -513,7 +513,7 @@ static void interrupt_call(struct tool_call *t)
 
 void tool_call_on_timer(struct tool_call *t)
 {
-	const struct caller *c = t->caller;
+	const struct mcp_caller *c = t->caller;
 
 	if (t->state == TOOL_CALL_ACTIVE)
 		interrupt_call(t);
@@ -545,7 +545,7 @@ void tool_call_tick(struct tool_call *t)
 		check_call_not_stuck(t);
 }
 
-void tool_call_init(struct tool_call *t, struct caller *c)
+void tool_call_init(struct tool_call *t, struct mcp_caller *c)
 {
 	t->caller = c;
 	t->conn = (struct sim_http_conn){.on_part = on_call_response,

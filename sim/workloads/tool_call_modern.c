@@ -18,7 +18,7 @@ enum {
 static void send_request(struct tool_call *t, const char *method, const char *name,
                          struct buf *params)
 {
-	const struct caller *c = t->caller;
+	const struct mcp_caller *c = t->caller;
 	struct buf body;
 
 	buf_init(&body, BODY_MAX);

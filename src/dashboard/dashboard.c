@@ -197,8 +197,7 @@ bool dashboard_admit(struct frontend *f, uint64_t connection, const struct http_
 
 static bool is_operator(const struct page_request *p)
 {
-	return access_is_operator(p->auth.gateway,
-	                          (struct access_caller){p->auth.principal, p->auth.identity});
+	return access_is_operator(p->auth.gateway, &p->auth.caller);
 }
 
 /* A client can delay the end of its request, with a chunked body, until after a revocation. */

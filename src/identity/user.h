@@ -2,7 +2,8 @@
  * token have none.
  *
  * An identity is kept as an immutable JSON object, so that requests can share it by reference and
- * it can travel in a call's context (mcp/context.h). It never contains the credential itself. */
+ * it can travel in a call's context (provider/context.h). It never contains the credential itself.
+ */
 #ifndef IDENTITY_USER_H
 #define IDENTITY_USER_H
 

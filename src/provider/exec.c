@@ -242,7 +242,8 @@ static enum status spawn_command(struct exec_call *r, const struct exec_provider
 		st = subprocess_start(p->loop, &config, &ops,
 		                      (struct bytes_view){input.base, input.len}, &r->child, error);
 	if (st == ST_OK)
-		subprocess_set_buffer_group(r->child, principal_group(r->call->context.principal));
+		subprocess_set_buffer_group(r->child,
+		                            principal_group(r->call->context.caller.principal));
 	buf_close(&text);
 	buf_close(&input);
 	return st;

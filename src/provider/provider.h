@@ -9,9 +9,9 @@
 #include <stdbool.h>
 
 #include "base/cursor.h"
-#include "mcp/context.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/trace.h"
+#include "provider/context.h"
 
 /* Reason for failing a call whose provider was evicted from the budget for upstream buffers. */
 #define PROVIDER_EVICTED_MESSAGE                                               \

@@ -111,7 +111,7 @@ uint8_t instance_request_group(void *instance, uint64_t request_id)
 	                                     ? NULL
 	                                     : instance_find_call(inst, request_id);
 
-	return principal_group(uc != NULL ? uc->call->context.principal : inst->principal);
+	return principal_group(uc != NULL ? uc->call->context.caller.principal : inst->principal);
 }
 
 /* Return a new reference to the result. If a stateful upstream was restarted, it has a one-time

@@ -1,7 +1,7 @@
 /* The "forwardHeaders" key of an HTTP upstream: the client headers that its calls carry.
  *
- * The entry node copies the headers into the call's context (mcp/context.h), and the node that runs
- * the call sends those that its own configuration allows for the upstream. */
+ * The entry node copies the headers into the call's context (provider/context.h), and the node that
+ * runs the call sends those that its own configuration allows for the upstream. */
 #ifndef UPSTREAM_FORWARD_HEADERS_H
 #define UPSTREAM_FORWARD_HEADERS_H
 

@@ -32,7 +32,7 @@ static void extend_streak(struct upstream *up, const struct call *c, const char 
 
 static void count_recent(struct upstream *up, const struct call *c, bool failed)
 {
-	const char *principal = c->context.principal;
+	const char *principal = c->context.caller.principal;
 
 	call_window_add(
 	    &up->recent, upstream_set_now_ms(up->set),

@@ -212,10 +212,11 @@ static struct instance *get_running_instance(struct upstream *up, const struct a
                                              const struct call_context *context,
                                              char ret_reason[UPSTREAM_REASON_MAX])
 {
-	const char *user = user_identity_decode(context->identity).user;
+	const char *user = context->caller.identity.user;
 	struct instance *inst;
 
-	if (up->per_user && !up->set->options.local && context->principal != NULL && user == NULL) {
+	if (up->per_user && !up->set->options.local && context->caller.principal != NULL &&
+	    user == NULL) {
 		(void)snprintf(
 		    ret_reason, UPSTREAM_REASON_MAX,
 		    "access denied: this upstream has one instance per user, and anonymous "
@@ -239,7 +240,7 @@ static struct instance *get_running_instance(struct upstream *up, const struct a
 		    UPSTREAM_INSTANCES_MAX);
 		return NULL;
 	}
-	set_principal(inst, context->principal);
+	set_principal(inst, context->caller.principal);
 	if (!user_values_update(inst, user, ret_reason))
 		return NULL;
 	return instance_start(inst, ret_reason) ? inst : NULL;
@@ -504,8 +505,8 @@ void upstream_subscribe(struct provider *p, const struct affinity_key *key, cons
 	/* Only a call identifies whose credentials to use. Until then, the subscription is
 	 * recorded. */
 	if (up->user_templates == NULL)
-		inst = get_running_instance(up, key, &(struct call_context){.principal = NULL},
-		                            reason);
+		inst = get_running_instance(
+		    up, key, &(struct call_context){.caller.principal = NULL}, reason);
 	/* Never unsubscribe a shared instance, since other clients may still be subscribed. */
 	if (inst != NULL && (subscribe || (!inst->upstream->shared && !key->is_principal)))
 		instance_set_subscription(inst, principal, uri, subscribe);

@@ -9,7 +9,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void check_decision(const struct access_rules *rules, struct access_caller caller,
+static void check_decision(const struct access_rules *rules, const struct caller *caller,
                            enum catalog_kind kind, const char *name)
 {
 	const struct access_target one = {kind, "files", name, "files_"};
@@ -21,12 +21,12 @@ static void check_decision(const struct access_rules *rules, struct access_calle
 	allowed = access_rules_explain(rules, caller, &one, &text);
 	assert(!allowed || access_rules_allow_some(rules, caller, "files"));
 	assert(allowed || !access_rules_allow(rules, caller, &all));
-	assert(!access_rules_allow(rules, (struct access_caller){NULL, NULL}, &one));
+	assert(!access_rules_allow(rules, &(struct caller){.principal = NULL}, &one));
 	assert(text.len > 0);
 	buf_close(&text);
 }
 
-static void check_decisions(const struct access_rules *rules, struct access_caller caller,
+static void check_decisions(const struct access_rules *rules, const struct caller *caller,
                             const char *name)
 {
 	for (enum catalog_kind kind = 0; kind <= CATALOG_METHOD; kind++)
@@ -40,13 +40,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	json_t *file = json_loadb((const char *)data + len, size - len, JSON_ALLOW_NUL, NULL);
 	json_t *identity =
 	    json_pack("{s:s, s:[s], s:[s]}", "user", "alice", "groups", "dev", "scopes", "read");
+	const struct caller alice = caller_of("user:alice", identity);
 	char *name = strndup(len == 0 ? "" : (const char *)data, len);
 	char error[ACCESS_ERROR_MAX] = "";
 	struct access_rules *rules = NULL;
 
 	if (access_rules_parse(file, &rules, error) == ST_OK) {
-		check_decisions(rules, (struct access_caller){"user:alice", identity}, name);
-		check_decisions(rules, (struct access_caller){"token", NULL}, name);
+		check_decisions(rules, &alice, name);
+		check_decisions(rules, &(struct caller){.principal = "token"}, name);
 	} else {
 		assert(error[0] != '\0');
 	}

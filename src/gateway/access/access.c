@@ -185,12 +185,12 @@ bool access_has_rules(const struct gateway *gw)
 	return gw->access->rules != NULL;
 }
 
-struct access_caller access_caller_of(const struct gateway *gw, uint64_t connection)
+const struct caller *access_caller_of(const struct gateway *gw, uint64_t connection)
 {
+	static const struct caller unknown;
 	const struct mcp_request *rq = request_of_connection(gw, connection);
 
-	return rq == NULL ? (struct access_caller){NULL, NULL}
-	                  : (struct access_caller){rq->principal, rq->identity};
+	return rq == NULL ? &unknown : rq->caller;
 }
 
 static const char *find_prefix(const struct gateway *gw, const char *upstream)
@@ -203,7 +203,7 @@ static const char *find_prefix(const struct gateway *gw, const char *upstream)
 	return p == NULL ? NULL : upstream_prefix(p);
 }
 
-bool access_allows(const struct gateway *gw, struct access_caller caller,
+bool access_allows(const struct gateway *gw, const struct caller *caller,
                    const struct access_target *target)
 {
 	struct access_target prefixed = *target;
@@ -212,12 +212,12 @@ bool access_allows(const struct gateway *gw, struct access_caller caller,
 	return access_rules_allow(gw->access->rules, caller, &prefixed);
 }
 
-bool access_allows_some(const struct gateway *gw, struct access_caller caller, const char *upstream)
+bool access_allows_some(const struct gateway *gw, const struct caller *caller, const char *upstream)
 {
 	return access_rules_allow_some(gw->access->rules, caller, upstream);
 }
 
-bool access_explain(const struct gateway *gw, struct access_caller caller,
+bool access_explain(const struct gateway *gw, const struct caller *caller,
                     const struct access_target *target, struct buf *ret)
 {
 	const struct access *a = gw->access;
@@ -230,7 +230,7 @@ bool access_explain(const struct gateway *gw, struct access_caller caller,
 	       access_rules_explain(a->rules, caller, target, ret);
 }
 
-bool access_is_operator(const struct gateway *gw, struct access_caller caller)
+bool access_is_operator(const struct gateway *gw, const struct caller *caller)
 {
 	return access_rules_is_operator(gw->access->rules, caller);
 }

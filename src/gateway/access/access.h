@@ -6,10 +6,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "gateway/access/rules.h"
+#include "base/cursor.h"
 
 struct access;
+struct access_target;
 struct buf;
+struct caller;
 struct gateway;
 struct uv_loop_s;
 
@@ -39,19 +41,19 @@ bool access_has_rules(const struct gateway *gw);
 
 /* Return the caller of the request that is being answered on a connection or sink, borrowed from
  * that request. If there is none, the result matches no rule. */
-struct access_caller access_caller_of(const struct gateway *gw, uint64_t connection);
+const struct caller *access_caller_of(const struct gateway *gw, uint64_t connection);
 
 /* Return whether the caller may use the target. target->prefix is ignored, and looked up. */
-bool access_allows(const struct gateway *gw, struct access_caller caller,
+bool access_allows(const struct gateway *gw, const struct caller *caller,
                    const struct access_target *target);
 /* Return whether the caller has any grant for the upstream, or for the node's own providers if
  * upstream is NULL. */
-bool access_allows_some(const struct gateway *gw, struct access_caller caller,
+bool access_allows_some(const struct gateway *gw, const struct caller *caller,
                         const char *upstream);
 /* Like access_rules_explain(), for the rules in force. Also reports a failed load. */
-bool access_explain(const struct gateway *gw, struct access_caller caller,
+bool access_explain(const struct gateway *gw, const struct caller *caller,
                     const struct access_target *target, struct buf *ret);
 /* Return whether the caller has the operator role. */
-bool access_is_operator(const struct gateway *gw, struct access_caller caller);
+bool access_is_operator(const struct gateway *gw, const struct caller *caller);
 
 #endif

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "gateway/access/access.h"
+#include "gateway/access/rules.h"
 #include "gateway/core/state.h"
 #include "upstream/catalog.h"
 
@@ -26,7 +27,7 @@ enum status access_query_submit(struct gateway *gw, uint64_t id, const char *tex
 	return ST_OK;
 }
 
-static bool explain_route(const struct gateway *gw, struct access_caller caller,
+static bool explain_route(const struct gateway *gw, const struct caller *caller,
                           enum catalog_kind kind, const struct catalog_route *route, struct buf *b)
 {
 	const struct access_target target = {kind, route->source->name, route->name,
@@ -42,8 +43,9 @@ static bool explain_route(const struct gateway *gw, struct access_caller caller,
 
 static bool explain(const struct gateway *gw, const json_t *query, struct buf *b)
 {
-	const struct access_caller caller = {json_string_value(json_object_get(query, "principal")),
-	                                     json_object_get(query, "identity")};
+	const struct caller caller =
+	    caller_of(json_string_value(json_object_get(query, "principal")),
+	              json_object_get(query, "identity"));
 	const json_int_t kind = json_integer_value(json_object_get(query, "kind"));
 	const char *name = json_string_value(json_object_get(query, "name"));
 	struct catalog_view view =
@@ -54,7 +56,7 @@ static bool explain(const struct gateway *gw, const json_t *query, struct buf *b
 	if (name != NULL && strlen(name) <= CATALOG_URI_MAX && kind >= 0 && kind < CATALOG_KINDS)
 		route = catalog_view_find(&view, (enum catalog_kind)kind, name);
 	if (route.source != NULL)
-		allowed = explain_route(gw, caller, (enum catalog_kind)kind, &route, b);
+		allowed = explain_route(gw, &caller, (enum catalog_kind)kind, &route, b);
 	else
 		buf_printf(
 		    b,

@@ -9,7 +9,7 @@
 
 #include "base/patterns.h"
 #include "base/spelling.h"
-#include "identity/user.h"
+#include "identity/caller.h"
 
 enum rule_key {
 	KEY_NAME,
@@ -264,20 +264,8 @@ const uint8_t *access_rules_digest(const struct access_rules *rules)
 
 /* --- Decisions ------------------------------------------------------------------------------- */
 
-/* A caller, decoded once for all rules. */
-struct subject {
-	struct user_identity identity;
-	const char *principal;
-};
-
 /* The first test that a rule fails, in the order of the tests. */
 enum verdict { OTHER_CALLER, MISSING_SCOPE, OTHER_UPSTREAM, OTHER_KIND, OTHER_NAME, GRANTED };
-
-static struct subject subject_of(struct access_caller caller)
-{
-	return (struct subject){user_identity_decode(caller.identity),
-	                        caller.principal == NULL ? "" : caller.principal};
-}
 
 /* Return how many strings of wanted are in held. */
 static size_t count_held(const json_t *wanted, const json_t *held)
@@ -306,27 +294,31 @@ static bool has_inclusion(const json_t *patterns)
 	return false;
 }
 
-static enum verdict match_caller(const struct rule *rule, const struct subject *s)
+static enum verdict match_caller(const struct rule *rule, const struct caller *caller)
 {
 	const json_t *users = rule->values[KEY_USERS];
 	const json_t *scopes = rule->values[KEY_SCOPES];
 	bool named;
 
-	if (s->identity.user == NULL)
-		named = (rule->values[KEY_ANONYMOUS] != NULL &&
-		         strcmp(s->principal, "anonymous") == 0) ||
-		        (rule->values[KEY_TOKEN] != NULL && strcmp(s->principal, "token") == 0);
+	if (caller->identity.user == NULL && caller->principal == NULL)
+		named = false;
+	else if (caller->identity.user == NULL)
+		named =
+		    (rule->values[KEY_ANONYMOUS] != NULL &&
+		     strcmp(caller->principal, "anonymous") == 0) ||
+		    (rule->values[KEY_TOKEN] != NULL && strcmp(caller->principal, "token") == 0);
 	else if (!has_any(rule, KEY_USERS, KEY_GROUPS))
 		named = scopes != NULL;
-	else if (count_held(rule->values[KEY_GROUPS], s->identity.groups) > 0)
-		named = patterns_find_exclusion(users, s->identity.user) == NULL;
+	else if (count_held(rule->values[KEY_GROUPS], caller->identity.groups) > 0)
+		named = patterns_find_exclusion(users, caller->identity.user) == NULL;
 	else /* with groups, exclusions alone narrow them instead of adding everyone else */
-		named = users != NULL && patterns_match(users, s->identity.user) &&
+		named = users != NULL && patterns_match(users, caller->identity.user) &&
 		        (rule->values[KEY_GROUPS] == NULL || has_inclusion(users));
 	if (!named)
 		return OTHER_CALLER;
-	return count_held(scopes, s->identity.scopes) == json_array_size(scopes) ? GRANTED
-	                                                                         : MISSING_SCOPE;
+	return count_held(scopes, caller->identity.scopes) == json_array_size(scopes)
+	           ? GRANTED
+	           : MISSING_SCOPE;
 }
 
 static bool names_upstream(const struct rule *rule, const char *upstream)
@@ -379,11 +371,11 @@ static bool matches_name(const json_t *patterns, const struct access_target *t)
 	return patterns_match_uri(patterns, t->name);
 }
 
-static enum verdict match_rule(const struct rule *rule, const struct subject *s,
+static enum verdict match_rule(const struct rule *rule, const struct caller *caller,
                                const struct access_target *t)
 {
 	const json_t *patterns = rule->values[key_of_kind(t->kind)];
-	const enum verdict verdict = match_caller(rule, s);
+	const enum verdict verdict = match_caller(rule, caller);
 
 	if (verdict != GRANTED)
 		return verdict;
@@ -413,49 +405,42 @@ static bool needs_operator(const struct access_target *t)
 
 /* Return the index of the first rule that grants the target or, if it is NULL, the operator role.
  * Returns rules->n if there is none. */
-static size_t find_grant(const struct access_rules *rules, const struct subject *s,
+static size_t find_grant(const struct access_rules *rules, const struct caller *caller,
                          const struct access_target *t)
 {
 	for (size_t i = 0; i < rules->n; i++) {
 		const struct rule *rule = &rules->rules[i];
 
-		if (t == NULL
-		        ? rule->values[KEY_OPERATOR] != NULL && match_caller(rule, s) == GRANTED
-		        : match_rule(rule, s, t) == GRANTED)
+		if (t == NULL ? rule->values[KEY_OPERATOR] != NULL &&
+		                    match_caller(rule, caller) == GRANTED
+		              : match_rule(rule, caller, t) == GRANTED)
 			return i;
 	}
 	return rules->n;
 }
 
-bool access_rules_is_operator(const struct access_rules *rules, struct access_caller caller)
+bool access_rules_is_operator(const struct access_rules *rules, const struct caller *caller)
 {
-	const struct subject s = subject_of(caller);
-
 	if (rules == NULL)
-		return caller.principal != NULL && caller.identity == NULL;
-	return find_grant(rules, &s, NULL) < rules->n;
+		return caller->principal != NULL && !caller_is_user(caller);
+	return find_grant(rules, caller, NULL) < rules->n;
 }
 
-bool access_rules_allow(const struct access_rules *rules, struct access_caller caller,
+bool access_rules_allow(const struct access_rules *rules, const struct caller *caller,
                         const struct access_target *target)
 {
-	struct subject s;
-
 	if (needs_operator(target))
 		return access_rules_is_operator(rules, caller);
 	if (rules == NULL)
 		return true;
-	s = subject_of(caller);
-	return find_grant(rules, &s, target) < rules->n;
+	return find_grant(rules, caller, target) < rules->n;
 }
 
-bool access_rules_allow_some(const struct access_rules *rules, struct access_caller caller,
+bool access_rules_allow_some(const struct access_rules *rules, const struct caller *caller,
                              const char *upstream)
 {
-	const struct subject s = subject_of(caller);
-
 	for (size_t i = 0; rules != NULL && i < rules->n; i++) {
-		if (match_caller(&rules->rules[i], &s) == GRANTED &&
+		if (match_caller(&rules->rules[i], caller) == GRANTED &&
 		    names_upstream(&rules->rules[i], upstream))
 			return true;
 	}
@@ -491,13 +476,13 @@ static void explain_name(const json_t *patterns, const struct access_target *t, 
 		               : "");
 }
 
-static void explain_denial(const struct access_rules *rules, const struct subject *s,
+static void explain_denial(const struct access_rules *rules, const struct caller *caller,
                            const struct access_target *t, struct buf *b)
 {
 	size_t others = 0;
 
 	for (size_t i = 0; i < rules->n; i++) {
-		const enum verdict verdict = match_rule(&rules->rules[i], s, t);
+		const enum verdict verdict = match_rule(&rules->rules[i], caller, t);
 
 		others += verdict == OTHER_CALLER;
 		if (verdict == OTHER_CALLER)
@@ -520,25 +505,24 @@ static void explain_denial(const struct access_rules *rules, const struct subjec
 		           others == 1 ? " does" : "s do");
 }
 
-bool access_rules_explain(const struct access_rules *rules, struct access_caller caller,
+bool access_rules_explain(const struct access_rules *rules, const struct caller *caller,
                           const struct access_target *target, struct buf *ret)
 {
 	const bool allowed = access_rules_allow(rules, caller, target);
 	const bool admin = needs_operator(target);
-	const struct subject s = subject_of(caller);
 
 	if (rules == NULL) {
 		buf_printf(ret, "  no rules are configured (mcp_rules_file), so %s\n",
 		           admin ? "only anonymous callers and the shared token are operators"
 		                 : "every accepted client may use it");
 	} else if (allowed) {
-		put_rule_label(ret, rules, find_grant(rules, &s, admin ? NULL : target));
+		put_rule_label(ret, rules, find_grant(rules, caller, admin ? NULL : target));
 		buf_printf(ret, " grants %s\n", admin ? "the operator role" : "it");
 	} else if (admin) {
 		buf_printf(ret, "  it needs the operator role, and no rule for this caller has "
 		                "\"operator\": true\n");
 	} else {
-		explain_denial(rules, &s, target, ret);
+		explain_denial(rules, caller, target, ret);
 	}
 	return allowed;
 }

@@ -4,7 +4,16 @@
 #ifndef GATEWAY_ACCESS_RULES_H
 #define GATEWAY_ACCESS_RULES_H
 
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
 #include "mcp/catalog.h"
+
+struct access_rules;
+struct buf;
+struct caller;
 
 /* Limits on a set of rules, and buffer sizes. */
 enum {
@@ -17,13 +26,6 @@ enum {
 /* The name by which rules refer to the node's own providers, as if they were an upstream. */
 #define ACCESS_OWN_PROVIDERS "@node"
 
-/* Who makes a request. Both pointers are borrowed. A caller without an identity is anonymous or
- * holds the shared token, according to its principal. Rules match no other such caller. */
-struct access_caller {
-	const char *principal;
-	const json_t *identity; /* see identity/user.h; may be NULL */
-};
-
 /* What a request uses. Strings are borrowed. */
 struct access_target {
 	/* CATALOG_TEMPLATE is the completion of a template's arguments. CATALOG_METHOD is a method
@@ -33,8 +35,6 @@ struct access_target {
 	const char *name;     /* the upstream's own name or URI; NULL means all of this kind */
 	const char *prefix;   /* of the upstream's names on /mcp, for exclusions; may be NULL */
 };
-
-struct access_rules;
 
 /* Validate a parsed rules file and add a reference to it. Returns ST_INVALID with the rule, the
  * problem and the fix in error, or ST_NOMEM. Free *ret with access_rules_free(). */
@@ -52,20 +52,20 @@ const uint8_t *access_rules_digest(const struct access_rules *rules);
  * everything but the admin tools, and the callers without an identity are operators. */
 
 /* Return whether the caller may use the target. */
-bool access_rules_allow(const struct access_rules *rules, struct access_caller caller,
+bool access_rules_allow(const struct access_rules *rules, const struct caller *caller,
                         const struct access_target *target);
 
 /* Return whether any rule for the caller names the upstream, which is NULL for the node's own
  * providers. */
-bool access_rules_allow_some(const struct access_rules *rules, struct access_caller caller,
+bool access_rules_allow_some(const struct access_rules *rules, const struct caller *caller,
                              const char *upstream);
 
 /* Return whether the caller has the operator role. */
-bool access_rules_is_operator(const struct access_rules *rules, struct access_caller caller);
+bool access_rules_is_operator(const struct access_rules *rules, const struct caller *caller);
 
 /* Like access_rules_allow(), and append indented lines to ret that name the granting rule, or say
  * why each rule does not apply. target->name must not be NULL. */
-bool access_rules_explain(const struct access_rules *rules, struct access_caller caller,
+bool access_rules_explain(const struct access_rules *rules, const struct caller *caller,
                           const struct access_target *target, struct buf *ret);
 
 #endif

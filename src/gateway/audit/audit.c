@@ -5,7 +5,6 @@
 
 #include "gateway/core/state.h"
 #include "gateway/telemetry/telemetry.h"
-#include "identity/user.h"
 #include "upstream/catalog.h"
 
 /* A requested URI may hold a secret, so only what the provider lists is recorded. */
@@ -29,15 +28,14 @@ struct call_record gateway_describe_call(const struct gateway *gw, const json_t 
                                          const struct catalog_entry *entry, int64_t received_us)
 {
 	const struct call_context context = call_context_get(request);
-	const struct user_identity identity = user_identity_decode(context.identity);
 	const int64_t duration_us = frontend_now_us(gw->frontend) - received_us;
 	const bool listed = entry != NULL && entry->text.json.len > 0;
 
 	return (struct call_record){.time_ms = frontend_wall_ms(gw->frontend) - duration_us / 1000,
 	                            .duration_us = duration_us,
 	                            .request_id = context.request_id,
-	                            .user = identity.user,
-	                            .key_id = identity.key_id,
+	                            .user = context.caller.identity.user,
+	                            .key_id = context.caller.identity.key_id,
 	                            .address = context.address,
 	                            .method = json_string_value(json_object_get(request, "method")),
 	                            .upstream =

@@ -14,9 +14,9 @@
 
 #include "gateway/auth/credential_table.h"
 #include "gateway/auth/oauth.h"
+#include "gateway/core/config.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/gateway.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/sink.h"
 #include "mcp/jsonrpc.h"
@@ -216,6 +216,7 @@ static enum auth_result verify_api_key(struct authentication *a, struct http_tex
 {
 	const struct auth_state *s = &a->gateway->auth;
 	const struct credential_entry *entry = credential_table_find_key(s->table, id);
+	char principal[MCP_PRINCIPAL_MAX];
 
 	if (s->table_lost) {
 		a->reason = status_text(ST_NOMEM);
@@ -227,14 +228,14 @@ static enum auth_result verify_api_key(struct authentication *a, struct http_tex
 		a->reason = "the API key is wrong or has been revoked";
 		return AUTH_BAD_TOKEN;
 	}
-	a->identity = json_incref(entry->identity);
-	(void)snprintf(a->principal, sizeof a->principal, "user:%s",
-	               user_identity_decode(a->identity).user);
+	(void)snprintf(principal, sizeof principal, "user:%s",
+	               user_identity_decode(entry->identity).user);
+	auth_set_user(a, principal, entry->identity);
 	return AUTH_VALID_USER;
 }
 
 /* Pass a nonempty credential to the verifier for its kind. A verifier that returns AUTH_VALID_USER
- * sets a->identity and a->principal, one that denies sets a->reason, and one that needs to wait
+ * calls auth_set_user(), one that denies sets a->reason, and one that needs to wait
  * returns auth_wait(). */
 static enum auth_result verify_credential(struct authentication *a, struct http_text credential)
 {

@@ -20,6 +20,7 @@
 
 #include "frontend/frontend.h"
 #include "gateway/core/session.h"
+#include "identity/caller.h"
 #include "oauth/resource.h"
 
 struct authentication;
@@ -71,10 +72,10 @@ struct authentication {
 	struct queue link;      /* in a queue of waiting requests, or in auth_state.open */
 
 	/* Set by auth_check(). */
-	char principal[MCP_PRINCIPAL_MAX]; /* owns the sessions that the request creates */
-	json_t *identity;   /* see identity/user.h; owned; NULL unless the credential is a user's */
-	const char *reason; /* static explanation of a denial, or NULL */
-	char resource[OAUTH_PATH_SIZE]; /* from oauth_resource_of_path(), if OAuth is enabled */
+	struct caller caller;              /* holds a reference to caller.encoded */
+	char principal[MCP_PRINCIPAL_MAX]; /* storage for caller.principal */
+	const char *reason;                /* static explanation of a denial, or NULL */
+	char resource[OAUTH_PATH_SIZE];    /* from oauth_resource_of_path(), if OAuth is enabled */
 };
 
 /* The gateway's part of the authentication state. */
@@ -109,6 +110,9 @@ void auth_send_lapsed(const struct authentication *a, enum auth_lapse lapse);
 void auth_init(struct authentication *a, struct gateway *gw, uint64_t connection,
                auth_lapse_cb on_lapse);
 
+/* Make a user the caller, adding a reference to its encoded identity. Copies principal. */
+void auth_set_user(struct authentication *a, const char *principal, json_t *identity);
+
 /* Give a subrequest the caller of its parent, whose read has been confirmed. */
 void auth_inherit(struct authentication *a, const struct authentication *parent);
 
@@ -127,11 +131,11 @@ void auth_resume_all(struct queue *queue);
  * check finds a->confirmed set. If the read failed, calling this again returns AUTH_UNAVAILABLE. */
 enum auth_result auth_wait_for_table(struct authentication *a);
 
-/* Return whether a->identity is still accepted according to this node's table. If not, set
+/* Return whether a->caller is still accepted according to this node's table. If not, set
  * a->reason. */
 enum auth_lapse auth_find_lapse(struct authentication *a);
 
-/* Call a->on_lapse when a->identity is no longer accepted. */
+/* Call a->on_lapse when a->caller is no longer accepted. */
 void auth_monitor(struct authentication *a);
 
 /* Initialize the authentication state of a zeroed gateway. */

@@ -1,5 +1,5 @@
 /* Requests that wait to be authenticated, and revocation of open requests. See auth.h. */
-#include <string.h>
+#include <stdio.h>
 
 #include "gateway/auth/auth.h"
 #include "gateway/auth/credential_table.h"
@@ -18,23 +18,29 @@ void auth_init(struct authentication *a, struct gateway *gw, uint64_t connection
                auth_lapse_cb on_lapse)
 {
 	*a = (struct authentication){.gateway = gw, .connection = connection, .on_lapse = on_lapse};
+	a->caller.principal = a->principal;
 	queue_init(&a->link);
+}
+
+void auth_set_user(struct authentication *a, const char *principal, json_t *identity)
+{
+	(void)snprintf(a->principal, sizeof a->principal, "%s", principal);
+	a->caller = caller_of(a->principal, json_incref(identity));
 }
 
 void auth_inherit(struct authentication *a, const struct authentication *parent)
 {
-	memcpy(a->principal, parent->principal, sizeof a->principal);
-	a->identity = json_incref(parent->identity);
+	auth_set_user(a, parent->principal, parent->caller.encoded);
 	a->confirmed = parent->confirmed;
-	if (a->identity != NULL)
+	if (caller_is_user(&a->caller))
 		auth_monitor(a);
 }
 
 void auth_release(struct authentication *a)
 {
 	queue_remove(&a->link);
-	json_decref(a->identity);
-	a->identity = NULL;
+	json_decref(a->caller.encoded);
+	a->caller = caller_of(a->principal, NULL);
 }
 
 static void move_all(struct queue *from, struct queue *to)
@@ -111,7 +117,7 @@ enum auth_result auth_wait_for_table(struct authentication *a)
 enum auth_lapse auth_find_lapse(struct authentication *a)
 {
 	const struct auth_state *s = &a->gateway->auth;
-	const struct user_identity caller = user_identity_decode(a->identity);
+	const struct user_identity caller = a->caller.identity;
 
 	if (s->table_lost) {
 		a->reason = status_text(ST_NOMEM);
@@ -137,7 +143,7 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 void auth_monitor(struct authentication *a)
 {
 	struct auth_state *s = &a->gateway->auth;
-	const int64_t expires_ms = user_identity_decode(a->identity).expires_ms;
+	const int64_t expires_ms = a->caller.identity.expires_ms;
 
 	queue_push(&s->open, &a->link);
 	if (expires_ms != 0 && expires_ms < s->recheck_ms)

@@ -14,7 +14,6 @@
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/response.h"
-#include "identity/user.h"
 #include "oauth/key_refresh.h"
 #include "oauth/token_cache.h"
 #include "os/async_writer.h"
@@ -350,8 +349,7 @@ enum auth_result oauth_verify(struct authentication *a, struct http_text token)
 		    "oauth_resource nor oauth_audience";
 		return AUTH_BAD_TOKEN;
 	}
-	a->identity = json_incref(valid->identity);
-	(void)snprintf(a->principal, sizeof a->principal, "%s", valid->principal);
+	auth_set_user(a, valid->principal, valid->identity);
 	a->reason = oauth_has_required_scopes(s->settings, valid)
 	                ? NULL
 	                : "the token lacks a scope in oauth_required_scopes";
@@ -407,8 +405,8 @@ void oauth_send_invalid_request(const struct authentication *a)
 
 bool oauth_send_insufficient_scope(const struct authentication *a, const char *scopes)
 {
-	if (a->gateway->config.oauth == NULL || a->identity == NULL ||
-	    user_identity_decode(a->identity).key_id != NULL)
+	if (a->gateway->config.oauth == NULL || !caller_is_user(&a->caller) ||
+	    a->caller.identity.key_id != NULL)
 		return false;
 	send_challenge(a, 403,
 	               &(struct oauth_challenge){resource_of(a), "insufficient_scope",

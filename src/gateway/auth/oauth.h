@@ -41,7 +41,7 @@ bool oauth_is_own_host(const struct oauth_server *server, const struct http_text
 /* Set a->resource to the protected resource that serves a request path. */
 void oauth_select_resource(struct authentication *a, const struct http_text *path);
 
-/* Verify an access token for the resource in a->resource. Sets a->identity and a->principal and
+/* Verify an access token for the resource in a->resource. Sets a->caller and
  * returns AUTH_VALID_USER, or sets a->reason and returns AUTH_BAD_TOKEN, AUTH_INSUFFICIENT_SCOPE or
  * AUTH_UNAVAILABLE. Returns AUTH_PENDING while it waits for the provider's current keys. */
 enum auth_result oauth_verify(struct authentication *a, struct http_text token);

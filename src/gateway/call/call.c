@@ -203,7 +203,7 @@ static void release_request(struct gateway_call *call)
 
 void gateway_call_charge_principal(struct gateway_call *call)
 {
-	const char *principal = call_context_get(call->request).principal;
+	const char *principal = call_context_get(call->request).caller.principal;
 	struct quota_account *account;
 
 	call->group = principal_group(principal);

@@ -70,7 +70,7 @@ static void withdraw(struct gateway_call *call)
 /* Return the principal that the call's internal sessions are charged to. */
 static const char *principal_of(const struct gateway_call *call)
 {
-	const char *principal = call_context_get(call->request).principal;
+	const char *principal = call_context_get(call->request).caller.principal;
 
 	return principal != NULL ? principal : MCP_PRINCIPAL_ANONYMOUS;
 }

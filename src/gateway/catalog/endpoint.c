@@ -8,9 +8,10 @@
 #include <openssl/hmac.h>
 
 #include "gateway/access/access.h"
+#include "gateway/access/rules.h"
 #include "gateway/catalog/resolve.h"
+#include "gateway/core/config.h"
 #include "gateway/core/state.h"
-#include "gateway/gateway.h"
 #include "gateway/transport/legacy_sse.h"
 #include "upstream/catalog.h"
 
@@ -110,7 +111,7 @@ static json_t *describe_upstream(const struct provider *upstream, enum mcp_versi
 
 struct viewer {
 	const struct gateway *gateway;
-	struct access_caller caller;
+	const struct caller *caller;
 	uint64_t connection;
 };
 

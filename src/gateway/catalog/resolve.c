@@ -222,7 +222,7 @@ static struct resolution resolve_method(const struct gateway *gw, const struct c
 
 /* --- Access rules ---------------------------------------------------------------------------- */
 
-static bool may_use(const struct gateway *gw, struct access_caller caller,
+static bool may_use(const struct gateway *gw, const struct caller *caller,
                     const struct catalog_source *source, enum catalog_kind kind, const char *name)
 {
 	return access_allows(
@@ -233,7 +233,7 @@ static bool may_use(const struct gateway *gw, struct access_caller caller,
 /* An upstream may accept spellings of a name that an exclusion does not match, so only a caller who
  * may use every tool or prompt can use an unlisted one. The same goes for a completion that could
  * refer to either a prompt or a template. */
-static bool may_use_target(const struct gateway *gw, struct access_caller caller,
+static bool may_use_target(const struct gateway *gw, const struct caller *caller,
                            const struct target *t, const struct catalog_route *found,
                            const json_t *params, bool resolved)
 {
@@ -355,7 +355,7 @@ const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json
 {
 	const struct call_context context = call_context_get(root);
 	const struct catalog_client client = {.endpoint = context.endpoint,
-	                                      .caller = {context.principal, context.identity}};
+	                                      .caller = &context.caller};
 	const struct access_target target = catalog_access_target(root);
 	const struct call_route route = call_route_get(root);
 	struct resolution result =
@@ -407,7 +407,7 @@ static bool lacks_capability(const struct catalog_view *view, enum catalog_kind 
 
 struct lister {
 	const struct gateway *gateway;
-	struct access_caller caller;
+	const struct caller *caller;
 	uint64_t connection;
 };
 
@@ -447,7 +447,7 @@ void gateway_handle_list(struct response *r, const struct catalog_client *client
 	struct catalog_view view = open_view(r->gateway, client);
 	const struct lister lister = {r->gateway, client->caller, r->client.connection};
 	const bool is_private = client->user != NULL || access_has_rules(r->gateway) ||
-	                        (r->gateway->config.admin_tools && client->caller.identity != NULL);
+	                        (r->gateway->config.admin_tools && caller_is_user(client->caller));
 	struct buf result;
 	enum status st;
 
@@ -633,7 +633,7 @@ void catalog_set_subscription(struct gateway *gw, const struct catalog_client *c
 	struct subscription_batch batch = {.upstream = route.upstream};
 
 	buf_init(&batch.list, SIZE_MAX);
-	batch_add(&batch, client->caller.principal, &route);
+	batch_add(&batch, client->caller->principal, &route);
 	batch_send(gw, &batch, request);
 	buf_close(&batch.list);
 }
@@ -674,7 +674,7 @@ void catalog_listen(struct response *r, const struct mcp_session *client, const 
 		(void)json_object_set_new(r->targets, uri,
 		                          json_stringn((const char *)target.base, target.len));
 		batch = batch_of(batches, &n, route.upstream);
-		batch_add(batch, viewer.caller.principal, &route);
+		batch_add(batch, viewer.caller->principal, &route);
 		if (batch->list.len >= SUBSCRIPTION_LIST_BYTES)
 			batch_send(r->gateway, batch, &request);
 	}

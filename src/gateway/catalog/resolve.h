@@ -14,6 +14,7 @@
 #include "store/store.h"
 
 struct buf;
+struct caller;
 struct gateway;
 struct http_text;
 struct ipc_session;
@@ -30,7 +31,7 @@ struct catalog_client {
 	const char *endpoint;              /* NAME of /mcp/NAME, or NULL for /mcp */
 	const struct ipc_session *session; /* the client's session */
 	const struct ipc_session *user;    /* its principal's internal session */
-	struct access_caller caller;       /* if zero, access rules allow nothing */
+	const struct caller *caller;       /* NULL only if no access rule is applied */
 };
 
 /* The target of a request. */

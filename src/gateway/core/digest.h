@@ -13,7 +13,7 @@ struct mcp_session;
 
 /* Return a keyed digest of a JSON value (HMAC-SHA256, truncated to 64 bits). It is the same on all
  * nodes, so it can identify a retried request. It ignores the parts of a request's context that
- * differ between attempts (mcp/context.h). */
+ * differ between attempts (provider/context.h). */
 uint64_t gateway_json_digest(const struct gateway *gw, json_t *root);
 
 /* Like gateway_json_digest(), but available before digest_key_require() has succeeded. The result

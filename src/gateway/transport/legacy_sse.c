@@ -238,7 +238,7 @@ static void withhold_message(struct response *r, const struct sse_event_id *posi
  * Returns false if it is not a list with one label per entry, or if its cursor, which holds the
  * name of the last entry, would reveal a denied one. */
 static bool put_allowed_entries(struct buf *ret, const struct gateway *gw,
-                                struct access_caller caller, struct bytes_view event)
+                                const struct caller *caller, struct bytes_view event)
 {
 	const struct bytes_view message = message_of(event);
 	struct access_target target;
@@ -281,7 +281,7 @@ static bool put_without_instructions(struct buf *ret, struct bytes_view message)
 }
 
 /* Return whether the caller is denied any label of event, and store the first such one in *ret. */
-static bool find_denied_label(const struct gateway *gw, struct access_caller caller,
+static bool find_denied_label(const struct gateway *gw, const struct caller *caller,
                               struct bytes_view event, struct access_target *ret)
 {
 	const bool any_grant_suffices = event.len > 0 && event.at[0] == LEGACY_LABEL_INSTRUCTIONS;
@@ -297,7 +297,7 @@ static bool find_denied_label(const struct gateway *gw, struct access_caller cal
 void legacy_sse_deliver(struct response *r, const struct sse_event_id *position,
                         struct bytes_view event)
 {
-	const struct access_caller caller = access_caller_of(r->gateway, r->client.connection);
+	const struct caller *caller = access_caller_of(r->gateway, r->client.connection);
 	const struct bytes_view message = message_of(event);
 	struct access_target denied;
 	struct buf text;

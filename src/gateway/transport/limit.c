@@ -86,14 +86,14 @@ static bool reject(struct mcp_request *rq, enum principal_limit limit, uint32_t 
 /* The request may turn out to be a cancellation, so it may use the reserve until it is parsed. */
 static bool admit_connection(struct mcp_request *rq)
 {
-	if (!quota_open(rq->gateway->quotas, rq->principal, &rq->limit.account)) {
+	if (!quota_open(rq->gateway->quotas, rq->caller->principal, &rq->limit.account)) {
 		gateway_send_unavailable(rq->gateway, request_connection(rq), NULL, ST_NOMEM);
 		return false;
 	}
 	rq->limit.holds_connection = true;
 	quota_add(rq->limit.account, QUOTA_CONNECTIONS, 1);
 	frontend_set_buffer_group(rq->gateway->frontend, request_connection(rq),
-	                          principal_group(rq->principal));
+	                          principal_group(rq->caller->principal));
 	return quota_within_connection_reserve(rq->limit.account) ||
 	       reject(rq, PRINCIPAL_LIMIT_CONNECTIONS, 0);
 }

@@ -27,7 +27,7 @@ static struct response *open_response(const struct mcp_request *rq)
 	if (r == NULL)
 		return NULL;
 	r->endpoint = rq->endpoint;
-	r->principal = gateway_principal_digest(rq->gateway, rq->principal);
+	r->principal = gateway_principal_digest(rq->gateway, rq->caller->principal);
 	if (rq->protocol->init_response != NULL)
 		rq->protocol->init_response(rq, r);
 	return r;
@@ -48,7 +48,7 @@ static void handle_initialize(struct mcp_request *rq)
 		                                 &rq->message);
 	else if (!rq->has_session_id)
 		gateway_handle_initialize(rq->gateway, request_connection(rq), &rq->message,
-		                          rq->principal, rq->endpoint);
+		                          rq->caller->principal, rq->endpoint);
 	else
 		(void)request_reject(rq, 400, RPC_INVALID_REQUEST,
 		                     "this session is already initialized");
@@ -103,7 +103,7 @@ static void handle_subscribe(struct mcp_request *rq)
 	const struct catalog_client client = request_catalog_client(rq);
 	const struct subscription_request request = {
 	    .session = &rq->session,
-	    .principal = gateway_principal_digest(rq->gateway, rq->principal),
+	    .principal = gateway_principal_digest(rq->gateway, rq->caller->principal),
 	    .uri = json_string_value(json_object_get(rq->message.params, "uri")),
 	    .subscribe = rq->method->variant != 0};
 
@@ -221,18 +221,19 @@ static void handle_legacy_post(struct mcp_request *rq)
 
 static void handle_legacy_get(struct mcp_request *rq)
 {
-	legacy_sse_get(rq->gateway, request_connection(rq), rq->head, rq->principal);
+	legacy_sse_get(rq->gateway, request_connection(rq), rq->head, rq->caller->principal);
 }
 
 static void handle_get(struct mcp_request *rq)
 {
 	gateway_handle_get(rq->gateway, request_connection(rq), rq->head, &rq->session.id,
-	                   rq->principal, rq->endpoint);
+	                   rq->caller->principal, rq->endpoint);
 }
 
 static void handle_delete(struct mcp_request *rq)
 {
-	gateway_handle_delete(rq->gateway, request_connection(rq), &rq->session.id, rq->principal);
+	gateway_handle_delete(rq->gateway, request_connection(rq), &rq->session.id,
+	                      rq->caller->principal);
 }
 
 /* --- The table ------------------------------------------------------------------------------- */

@@ -525,7 +525,8 @@ static bool admit_subscriptions(struct response *r, size_t n)
 	struct mcp_request *rq = request_of_connection(r->gateway, r->client.connection);
 	char reason[160];
 
-	if (n == 0 || rq == NULL || !principal_is_user(rq->principal, strlen(rq->principal)) ||
+	if (n == 0 || rq == NULL ||
+	    !principal_is_user(rq->caller->principal, strlen(rq->caller->principal)) ||
 	    count_subscriptions(r->gateway, r->principal) + n <= UPSTREAM_USER_SUBSCRIPTIONS_MAX)
 		return true;
 	(void)snprintf(reason, sizeof reason,
@@ -596,7 +597,7 @@ static bool check_envelope(struct mcp_request *rq, const struct http_head *head)
 	if (!validate_request(rq, head))
 		return false;
 	rq->session = modern_parse_client(&rq->message);
-	rq->binding = request_binding(rq->gateway, rq->root, rq->principal);
+	rq->binding = request_binding(rq->gateway, rq->root, rq->caller->principal);
 	rq->param_headers = copy_param_headers(head);
 	return derive_session_id(rq, head) ||
 	       request_reject(rq, 400, RPC_HEADER_MISMATCH, "Idempotency-Key must be valid UTF-8");
@@ -610,7 +611,7 @@ static bool authorize(struct mcp_request *rq)
 
 	/* These errors describe the configuration, so a user's credential must be confirmed first.
 	 */
-	if (rq->message.kind != RPC_REQUEST || (rq->identity != NULL && !rq->auth.confirmed))
+	if (rq->message.kind != RPC_REQUEST || (caller_is_user(rq->caller) && !rq->auth.confirmed))
 		return true;
 	if ((rq->endpoint != NULL && !check_upstream_state(rq, rq->endpoint)) ||
 	    !check_discovery(rq))
@@ -642,9 +643,9 @@ static bool start_read(struct mcp_request *rq)
 	if (rq->entry == NULL && gateway_catalog_ready(rq->gateway))
 		return false;
 	if (rq->entry != NULL && rq->entry->provider->affinity != NULL) {
-		const struct affinity_key owner =
-		    gateway_affinity_key(rq->entry->provider, &rq->session,
-		                         gateway_principal_digest(rq->gateway, rq->principal));
+		const struct affinity_key owner = gateway_affinity_key(
+		    rq->entry->provider, &rq->session,
+		    gateway_principal_digest(rq->gateway, rq->caller->principal));
 
 		memcpy(id.bytes, owner.id, sizeof id.bytes);
 	}

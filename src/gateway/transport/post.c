@@ -123,9 +123,9 @@ static bool attach_context(struct mcp_request *rq, json_t *headers)
 	const json_t *parent =
 	    json_object_get(json_object_get(rq->message.params, "_meta"), "traceparent");
 	const size_t count = json_is_array(rq->root) ? json_array_size(rq->root) : 1;
-	struct call_context context = {.principal = rq->principal,
+	struct call_context context = {.caller = *rq->caller,
 	                               .endpoint = rq->endpoint,
-	                               .identity = rq->identity,
+
 	                               .address = rq->address,
 	                               .request_id = rq->id,
 	                               .headers = headers};

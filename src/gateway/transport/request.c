@@ -9,7 +9,6 @@
 
 #include "frontend/internal.h"
 #include "gateway/access/access.h"
-#include "gateway/access/rules.h"
 #include "gateway/audit/audit.h"
 #include "gateway/auth/auth.h"
 #include "gateway/auth/digest_key.h"
@@ -27,7 +26,6 @@
 #include "gateway/transport/legacy_sse.h"
 #include "gateway/transport/modern.h"
 #include "gateway/transport/response.h"
-#include "identity/user.h"
 #include "upstream/catalog.h"
 #include "upstream/forward_headers.h"
 #include "upstream/internal.h"
@@ -55,8 +53,6 @@ static bool authenticate(struct mcp_request *rq)
 		rq->denial = result == AUTH_BLOCKED || result == AUTH_INSUFFICIENT_SCOPE
 		                 ? DENIAL_FORBIDDEN
 		                 : DENIAL_UNAUTHENTICATED;
-	memcpy(rq->principal, rq->auth.principal, sizeof rq->principal);
-	rq->identity = json_incref(rq->auth.identity);
 	if (allowed && upstream_config_is_unloaded(rq->gateway))
 		return request_reject(rq, 503, RPC_REJECTED, UPSTREAMS_UNLOADED_MESSAGE);
 	return allowed && (endpoint_from_path(rq->gateway, &rq->head->path, &rq->endpoint) ||
@@ -145,15 +141,13 @@ static bool resolve(struct mcp_request *rq)
  * JSON-RPC error for an unknown target. */
 static bool apply_access_rules(struct mcp_request *rq)
 {
-	const struct access_caller caller = {rq->principal, rq->identity};
-
 	rq->denial = rq->target_denied ? DENIAL_FORBIDDEN : DENIAL_NONE;
 	if (rq->target_denied) {
 		set_entry(rq, NULL);
 		speculation_discard(&rq->speculation);
 	}
 	if (rq->endpoint == NULL || rq->has_session_id ||
-	    access_allows_some(rq->gateway, caller, rq->endpoint))
+	    access_allows_some(rq->gateway, rq->caller, rq->endpoint))
 		return true;
 	rq->denial = DENIAL_FORBIDDEN;
 	gateway_send_error(rq->gateway, request_connection(rq), 404, NULL, RPC_REJECTED,
@@ -195,7 +189,7 @@ static bool needs_user_overrides(const struct mcp_request *rq)
 
 static void read_user_overrides(struct mcp_request *rq)
 {
-	const uint64_t principal = gateway_principal_digest(rq->gateway, rq->principal);
+	const uint64_t principal = gateway_principal_digest(rq->gateway, rq->caller->principal);
 	struct session_id id = {{0}};
 
 	memcpy(id.bytes, &principal, sizeof principal); /* as in gateway_affinity_key() */
@@ -218,7 +212,7 @@ static bool start_confirming_read(struct mcp_request *rq)
 {
 	const struct session_id nonexistent = {{0}};
 
-	if (rq->identity == NULL || rq->auth.confirmed || rq->http_method == HTTP_METHOD_GET)
+	if (!caller_is_user(rq->caller) || rq->auth.confirmed || rq->http_method == HTTP_METHOD_GET)
 		return false;
 	rq->confirming = true;
 	frontend_read_session(rq->gateway->frontend, &rq->lookup, &nonexistent, MCP_KEY_PREFIX, 0);
@@ -235,7 +229,7 @@ static bool route(struct mcp_request *rq)
 		if (rq->entry != NULL && rq->has_session_id && rq->speculation.call == NULL &&
 		    !rq->provisional) {
 			rq->speculation = speculation_begin(rq->gateway, &rq->session.id,
-			                                    rq->principal, rq->root);
+			                                    rq->caller->principal, rq->root);
 			rq->speculated = rq->entry;
 		}
 		return false;
@@ -302,7 +296,7 @@ static void log_request(const struct mcp_request *rq, int64_t duration_us)
 	               "MCP request id=%s traceparent=%s principal=%s method=%s status=%u "
 	               "duration_us=%" PRId64 " target=%.512s",
 	               rq->id, rq->traceparent[0] == '\0' ? "-" : rq->traceparent,
-	               rq->principal[0] == '\0' ? "-" : rq->principal,
+	               rq->caller->principal[0] == '\0' ? "-" : rq->caller->principal,
 	               rq->method == NULL ? "-" : rq->method->name, rq->http_status, duration_us,
 	               rq->target == NULL ? "-" : rq->target);
 	frontend_notify_node(rq->gateway->frontend, FRONTEND_PAGE_REQUEST_LOG, line,
@@ -327,7 +321,7 @@ static enum call_outcome outcome_without_call(const struct mcp_request *rq)
 /* A request that was denied before it was parsed has no context. */
 static struct call_record describe_request(const struct mcp_request *rq, int64_t duration_us)
 {
-	const struct user_identity identity = user_identity_decode(rq->identity);
+	const struct user_identity identity = rq->caller->identity;
 	struct call_record record =
 	    gateway_describe_call(rq->gateway, rq->message.method == NULL ? NULL : rq->root,
 	                          rq->entry, frontend_now_us(rq->gateway->frontend) - duration_us);
@@ -372,7 +366,7 @@ void gateway_record_page_denial(const struct authentication *a, const char *addr
                                 char ret_id[REQUEST_ID_SIZE])
 {
 	struct gateway *gw = a->gateway;
-	const struct user_identity identity = user_identity_decode(a->identity);
+	const struct user_identity identity = a->caller.identity;
 	struct call_record record =
 	    gateway_describe_call(gw, NULL, NULL, frontend_now_us(gw->frontend));
 
@@ -405,7 +399,6 @@ static void finalize(struct mcp_request *rq)
 	release_message(rq);
 	auth_release(&rq->auth);
 	limit_release(rq);
-	json_decref(rq->identity);
 	free(rq->target);
 	free(rq);
 }
@@ -575,6 +568,7 @@ static struct mcp_request *request_new(struct gateway *gw, uint64_t connection)
 	rq->protocol = &session_based_ops;
 	queue_init(&rq->park_link);
 	auth_init(&rq->auth, gw, connection, on_lapse);
+	rq->caller = &rq->auth.caller;
 	rq->lookup.on_reply = on_read;
 	rq->lookup.deferrable = true;
 	rq->client.on_disconnect = on_disconnect;
@@ -649,8 +643,6 @@ void request_start_subrequest(const struct mcp_request *parent, uint64_t sink, j
 	rq->is_subrequest = true;
 	rq->received_us = parent->received_us;
 	rq->http_method = parent->http_method;
-	memcpy(rq->principal, parent->principal, sizeof rq->principal);
-	rq->identity = json_incref(parent->identity);
 	auth_inherit(&rq->auth, &parent->auth);
 	memcpy(rq->address, parent->address, sizeof rq->address);
 	(void)snprintf(rq->id, sizeof rq->id, "%s", id != NULL ? id : parent->id);

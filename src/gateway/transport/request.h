@@ -26,6 +26,7 @@
 #include "mcp/jsonrpc.h"
 #include "mcp/trace.h"
 
+struct caller;
 struct catalog_entry;
 struct http_head;
 struct http_request;
@@ -126,9 +127,8 @@ struct mcp_request {
 	/* Set by PHASE_AUTHENTICATE. */
 	enum http_request_method http_method;
 	struct authentication auth;
-	enum auth_lapse lapse; /* of the credential, while the body was arriving */
-	char principal[MCP_PRINCIPAL_MAX];
-	json_t *identity; /* see identity/user.h; owned; NULL unless the caller is a known user */
+	enum auth_lapse lapse;          /* of the credential, while the body was arriving */
+	const struct caller *caller;    /* in auth; also set for most denials */
 	char address[ADDRESS_TEXT_MAX]; /* of the client, as far as trusted proxies report it */
 	const char *endpoint;           /* NAME of /mcp/NAME, or NULL; borrowed from the upstream */
 	char id[REQUEST_ID_SIZE];
@@ -203,10 +203,8 @@ struct mcp_request *request_of_connection(const struct gateway *gw, uint64_t con
 /* Return what determines the client's view of the catalog. Valid until the request waits. */
 static inline struct catalog_client request_catalog_client(const struct mcp_request *rq)
 {
-	return (struct catalog_client){rq->endpoint,
-	                               rq->stored,
-	                               rq->user_state == USER_READ ? &rq->user : NULL,
-	                               {rq->principal, rq->identity}};
+	return (struct catalog_client){rq->endpoint, rq->stored,
+	                               rq->user_state == USER_READ ? &rq->user : NULL, rq->caller};
 }
 
 /* Send a JSON-RPC error in response to rq. Returns false, for the convenience of checks. */

@@ -82,8 +82,9 @@ static bool authorize(struct mcp_request *rq)
 		return request_reject(
 		    rq, 400, RPC_REJECTED,
 		    "missing Mcp-Session-Id header: send initialize to create a session");
-	if (rq->read && (rq->stored == NULL || !mcp_session_decode(&rq->session.id, *rq->stored,
-	                                                           rq->principal, &rq->session)))
+	if (rq->read &&
+	    (rq->stored == NULL || !mcp_session_decode(&rq->session.id, *rq->stored,
+	                                               rq->caller->principal, &rq->session)))
 		return reject_unknown_session(rq);
 	return true;
 }

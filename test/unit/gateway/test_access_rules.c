@@ -38,8 +38,8 @@ static bool allows(const char *text, const char *who, struct access_target targe
 	char error[ACCESS_ERROR_MAX];
 	struct access_rules *rules = text == NULL ? NULL : parse(text, error);
 	json_t *identity = who[0] == '{' ? load("", who) : NULL;
-	const bool allowed =
-	    access_rules_allow(rules, (struct access_caller){who, identity}, &target);
+	const struct caller caller = caller_of(who, identity);
+	const bool allowed = access_rules_allow(rules, &caller, &target);
 
 	assert_true(text == NULL || rules != NULL);
 	access_rules_free(rules);

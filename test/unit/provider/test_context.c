@@ -2,9 +2,9 @@
 
 #include <string.h>
 
-#include "mcp/context.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/trace.h"
+#include "provider/context.h"
 
 #define IDS "-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
@@ -21,8 +21,8 @@ static json_t *request_with(const struct call_context *context)
 static void context_replaces_the_clients_and_survives_serialization(void **state)
 {
 	json_t *headers = json_pack("{s:s}", "x-tenant", "a\"b");
-	json_t *request = request_with(
-	    &(struct call_context){.principal = "token", .request_id = "7", .headers = headers});
+	json_t *request = request_with(&(struct call_context){
+	    .caller.principal = "token", .request_id = "7", .headers = headers});
 	struct call_context got;
 	struct buf text;
 	json_t *copy;
@@ -33,7 +33,7 @@ static void context_replaces_the_clients_and_survives_serialization(void **state
 	assert_null(strstr(buf_text(&text), "root"));
 	copy = rpc_parse_trusted(text.base, text.len, NULL);
 	got = call_context_get(copy);
-	assert_string_equal(got.principal, "token");
+	assert_string_equal(got.caller.principal, "token");
 	assert_string_equal(got.request_id, "7");
 	assert_true(json_equal(got.headers, headers));
 	assert_null(got.traceparent);
@@ -58,15 +58,15 @@ static bool same_identity(const struct call_context *a, const struct call_contex
 
 static void identity_ignores_only_what_differs_between_attempts(void **state)
 {
-	const struct call_context first = {.principal = "a", .request_id = "1"};
+	const struct call_context first = {.caller.principal = "a", .request_id = "1"};
 
 	(void)state;
-	assert_true(same_identity(
-	    &first,
-	    &(struct call_context){.principal = "a", .request_id = "2", .traceparent = "00" IDS}));
-	assert_false(same_identity(&first, &(struct call_context){.principal = "b"}));
-	assert_false(
-	    same_identity(&first, &(struct call_context){.principal = "a", .endpoint = "e"}));
+	assert_true(same_identity(&first, &(struct call_context){.caller.principal = "a",
+	                                                         .request_id = "2",
+	                                                         .traceparent = "00" IDS}));
+	assert_false(same_identity(&first, &(struct call_context){.caller.principal = "b"}));
+	assert_false(same_identity(
+	    &first, &(struct call_context){.caller.principal = "a", .endpoint = "e"}));
 }
 
 static void traceparent_is_validated(void **state)

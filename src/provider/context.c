@@ -1,4 +1,4 @@
-#include "mcp/context.h"
+#include "provider/context.h"
 
 #include <string.h>
 
@@ -10,10 +10,10 @@ static bool set_string(json_t *object, const char *key, const char *value)
 bool call_context_attach(json_t *request, const struct call_context *context)
 {
 	json_t *member = json_object();
-	bool ok = set_string(member, "principal", context->principal) &&
+	bool ok = set_string(member, "principal", context->caller.principal) &&
 	          set_string(member, "endpoint", context->endpoint) &&
-	          (context->identity == NULL ||
-	           json_object_set_nocheck(member, "identity", context->identity) == 0) &&
+	          (context->caller.encoded == NULL ||
+	           json_object_set_nocheck(member, "identity", context->caller.encoded) == 0) &&
 	          set_string(member, "address", context->address) &&
 	          set_string(member, "request_id", context->request_id) &&
 	          set_string(member, "traceparent", context->traceparent) &&
@@ -33,9 +33,9 @@ struct call_context call_context_get(const json_t *request)
 	const json_t *member = json_object_get(request, GATEWAY_CONTEXT_KEY);
 
 	return (struct call_context){
-	    .principal = json_string_value(json_object_get(member, "principal")),
+	    .caller = caller_of(json_string_value(json_object_get(member, "principal")),
+	                        json_object_get(member, "identity")),
 	    .endpoint = json_string_value(json_object_get(member, "endpoint")),
-	    .identity = json_object_get(member, "identity"),
 	    .address = json_string_value(json_object_get(member, "address")),
 	    .request_id = json_string_value(json_object_get(member, "request_id")),
 	    .traceparent = json_string_value(json_object_get(member, "traceparent")),
@@ -57,7 +57,8 @@ bool call_context_set_trace(json_t *request, const char *traceparent, json_t *tr
 json_t *call_context_identity(json_t *request)
 {
 	const struct call_context full = call_context_get(request);
-	const struct call_context stable = {.principal = full.principal, .endpoint = full.endpoint};
+	const struct call_context stable = {.caller.principal = full.caller.principal,
+	                                    .endpoint = full.endpoint};
 	json_t *copy = json_copy(request);
 
 	if (copy != NULL && call_context_attach(copy, &stable))

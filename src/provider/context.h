@@ -4,12 +4,14 @@
  * It is stored in a reserved top-level member of the JSON-RPC request, so it goes wherever the
  * serialized request goes. The entry node replaces any such member that a client sends. Upstreams
  * never see it, because their requests are rebuilt from the method and params. */
-#ifndef MCP_CONTEXT_H
-#define MCP_CONTEXT_H
+#ifndef PROVIDER_CONTEXT_H
+#define PROVIDER_CONTEXT_H
 
 #include <stdbool.h>
 
 #include <jansson.h>
+
+#include "identity/caller.h"
 
 #include "base/status.h"
 
@@ -18,11 +20,10 @@
 
 /* A decoded context. All pointers are borrowed, and NULL if absent. Strings are UTF-8. */
 struct call_context {
-	/* These identify the call, and are part of its digest. */
-	const char *principal; /* the authenticated caller */
-	const char *endpoint;  /* NAME of /mcp/NAME, or NULL for /mcp */
+	struct caller caller; /* its principal identifies the call, and is part of its digest */
+	const char *endpoint; /* NAME of /mcp/NAME, or NULL for /mcp; also part of the digest */
+
 	/* These may differ when a client or proxy retries, and are not part of the digest. */
-	json_t *identity;        /* see identity/user.h; NULL unless the caller is a known user */
 	const char *address;     /* IP address of the client */
 	const char *request_id;  /* assigned by the entry node */
 	const char *traceparent; /* W3C Trace Context, 3.2 */
