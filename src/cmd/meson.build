@@ -21,7 +21,7 @@ admin_src = files('admin/doctor/doctor.c', 'admin/doctor/host.c', 'admin/doctor/
   'admin/recover.c', 'admin/resolve.c', 'admin/sync.c', 'admin/timeline/alarms.c',
   'admin/timeline/clock.c', 'admin/timeline/html.c', 'admin/timeline/incident.c',
   'admin/timeline/order.c', 'admin/timeline/print.c', 'admin/timeline/summary.c',
-  'admin/timeline/timeline.c', 'admin/upstreams.c', 'admin/whatif.c',
+  'admin/timeline/timeline.c', 'admin/upstreams.c',
   'admin/calls.c', 'admin/logs.c', 'admin/node_lines.c', 'admin/can_i.c')
 admin_deps = [base_dep, os_dep, net_dep, control_dep, term_dep, erlang_net_dep, store_dep,
   cluster_dep, metrics_dep, config_dep, mcp_dep, dashboard_dep, node_dep, cli_dep]

@@ -38,15 +38,6 @@ void node_save_transition(struct node *n, const struct core_event *ev)
 	               ev->text);
 }
 
-static bool reports_disk_stall(const struct core_report *r)
-{
-	for (size_t i = 0; r != NULL && i < report_alarm_count(&r->report); i++) {
-		if (strcmp(r->report.alarms[i].name, alarm_label(ALARM_DISK_HANGS)) == 0)
-			return true;
-	}
-	return false;
-}
-
 void node_explain_json(struct node *n, struct buf *b)
 {
 	struct explain_scratch *s = calloc(1, sizeof *s);
@@ -85,9 +76,6 @@ void node_explain_json(struct node *n, struct buf *b)
 	ctx.corrupted = totals.corrupt;
 	core_explain(n->core, &s->explanation);
 	core_status(n->core, &s->status, &s->raft);
-	for (size_t i = 0; i < s->status.n_members; i++)
-		ctx.disk_stalled[i] =
-		    reports_disk_stall(core_member_report(n->core, s->status.members[i].name));
 	ctx.has_served = s->status.served;
 	ctx.stored_index = s->raft.last_stored;
 	ctx.commit_index = s->raft.commit;

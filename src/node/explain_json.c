@@ -167,53 +167,16 @@ static json_t *encode_settings(const struct cluster_config *c, const struct raft
 	    encode_duration_ms(raft->started ? raft->election_us : -1));
 }
 
-/* Return the index of the named member in status, or status->n_members if it is not found. */
-static size_t find_member_index(const struct cluster_status *status, const char *name)
-{
-	size_t i = 0;
-
-	while (i < status->n_members && strcmp(status->members[i].name, name) != 0)
-		i++;
-	return i;
-}
-
-/* Return a JSON array of the members known not to receive heartbeats from the member at index
- * `from`. */
-static json_t *encode_down_links(const struct cluster_status *status, size_t from)
+/* Encode the current Raft members, or the expected members before bootstrap. */
+static json_t *encode_members(const struct cluster_config *c, const struct raft_view *raft)
 {
 	json_t *list = json_array();
 
-	for (size_t to = 0; from < status->n_members && to < status->n_members; to++) {
-		const struct edge_status *e = &status->edges[from][to];
-
-		if (to != from && e->known && !e->up)
-			(void)json_array_append_new(list, json_text(status->members[to].name));
-	}
-	return list;
-}
-
-/* Encode the current Raft members, or the expected members before bootstrap. `erlmcp-admin whatif`
- * simulates partitions on this list. */
-static json_t *encode_members(const struct explain_context *ctx,
-                              const struct cluster_status *status, const struct raft_view *raft)
-{
-	const struct cluster_config *c = ctx->settings;
-	json_t *list = json_array();
-
-	for (size_t i = 0; i < raft->n_members; i++) {
-		const size_t pos = find_member_index(status, raft->members[i].name);
-		const bool known = pos < status->n_members;
-
+	for (size_t i = 0; i < raft->n_members; i++)
 		(void)json_array_append_new(
-		    list,
-		    json_pack("{s:o, s:b, s:b, s:b, s:b, s:b, s:o}", "name",
-		              json_text(raft->members[i].name), "voter", raft->members[i].voter,
-		              "leads", raft->members[i].id == raft->leader_id, "storing",
-		              !known || status->members[pos].writable, "disk_hangs",
-		              known && ctx->disk_stalled[pos], "fenced",
-		              known && status->members[pos].state == CLUSTER_FENCED, "unheard_by",
-		              encode_down_links(status, pos)));
-	}
+		    list, json_pack("{s:o, s:b, s:b}", "name", json_text(raft->members[i].name),
+		                    "voter", raft->members[i].voter, "leads",
+		                    raft->members[i].id == raft->leader_id));
 	for (size_t i = 0; raft->n_members == 0 && i < c->n_expected; i++)
 		(void)json_array_append_new(list, json_pack("{s:o, s:b, s:b}", "name",
 		                                            json_text(c->expected[i]), "voter",
@@ -232,7 +195,7 @@ void explain_json(const struct explain_context *ctx, const struct cluster_explan
 	              "rule", encode_rule(ctx, e->cause), "served", ctx->has_served, "decision",
 	              encode_transition(ctx), "clock", encode_clocks(ctx, status), "disk",
 	              encode_disk(ctx), "settings", encode_settings(ctx->settings, raft), "members",
-	              encode_members(ctx, status, raft), "alarms", encode_alarms(ctx), "http",
+	              encode_members(ctx->settings, raft), "alarms", encode_alarms(ctx), "http",
 	              encode_http_limits(ctx));
 
 	if (rest == NULL || json_object_update(root, rest) != 0 ||

@@ -1,4 +1,4 @@
-/* JSON explanation of a node's cluster state, read by `erlmcp-admin explain` and `whatif`.
+/* JSON explanation of a node's cluster state, read by `erlmcp-admin explain`.
  *
  * The format (version 1) is documented in doc/troubleshooting/incidents.md. Key names include the
  * unit, and unknown values are null. */
@@ -39,9 +39,6 @@ struct explain_context {
 	const struct explain_transition *last_transition;
 	const struct status_alarm *alarms; /* alarms active on this node */
 	size_t n_alarms;
-	/* Whether each member reports a stalled disk, indexed like the members in the cluster
-	 * status. */
-	bool disk_stalled[MEMBERS_MAX];
 	struct {
 		unsigned max_fds;          /* open file limit of the process */
 		unsigned max_conns;        /* effective connection limit; 0 if HTTP is off */

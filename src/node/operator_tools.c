@@ -14,11 +14,6 @@
 #define SINCE_PROPERTY                                                                          \
 	"{\"since\":{\"type\":\"string\",\"pattern\":\"^([0-9]+[smhd]|[0-9]{1,2}:[0-9]{2})$\"," \
 	"\"description\":\"How far back: 5m, 2h, or a time of today such as 03:10.\"}}"
-#define PARTITION_PROPERTY                                                              \
-	"{\"cut\":{\"type\":\"string\",\"pattern\":\"^(-?[^- ][^ ]*)( -?[^- ][^ "       \
-	"]*)*$\",\"description\":\"Space-separated failures. a,b|c partitions a and b " \
-	"from c (* means all other nodes); a>b drops traffic from a to b; -c kills "    \
-	"c.\"}}"
 
 enum { TOOL_ARGS_MAX = 4 };
 
@@ -35,13 +30,6 @@ static const struct operator_tool {
      SINCE_PROPERTY,
      "erlmcp-admin",
      {"timeline", "--since", "{{since}}"},
-     false},
-    {"erlmcp_whatif",
-     "Predict which nodes would keep serving after a network partition or node failure, and why. "
-     "Does not affect the cluster.",
-     PARTITION_PROPERTY,
-     "erlmcp-admin",
-     {"whatif", "{{cut}}"},
      false},
     {"erlmcp_sync",
      "Show the replication progress of each member. Returns an error while any member is lagging.",

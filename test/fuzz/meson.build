@@ -32,7 +32,6 @@ fuzz_names = {
   'trace': trace_dep,
   'upstream_config': upstream_dep,
   'vmargs': config_dep,
-  'whatif': cluster_dep,
 }
 
 fuzzers = []

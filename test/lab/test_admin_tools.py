@@ -5,7 +5,7 @@ from stalls import relaxed_timeouts
 
 import tap
 
-READ_ONLY_TOOLS = {"erlmcp_status", "erlmcp_explain", "erlmcp_timeline", "erlmcp_whatif", "erlmcp_sync", "erlmcp_consistency"}
+READ_ONLY_TOOLS = {"erlmcp_status", "erlmcp_explain", "erlmcp_timeline", "erlmcp_sync", "erlmcp_consistency"}
 
 
 def admin_tools(lab):
@@ -36,10 +36,8 @@ def test_admin_tools_match_commands():
                            ("erlmcp_consistency", "status => consistent")):
             report = call_tool(tool)
             assert word in report, report
-        report = call_tool("erlmcp_whatif", cut=f"-{names[0]} -{names[1]}")
-        assert report.startswith("No node would serve"), report
-        for cut in ("--html=/tmp/x", "a,b|c --json"):
-            assert "/cut" in client.text(client.call("erlmcp_whatif", cut=cut))
+        for since in ("--json", "5m /etc/passwd"):
+            assert "/since" in client.text(client.call("erlmcp_timeline", since=since))
         client.close()
         assert admin_tools(lab) == READ_ONLY_TOOLS | {"erlmcp_full_sync"}
 

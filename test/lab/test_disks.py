@@ -283,8 +283,6 @@ def check_disk_stall(c, victim):
     assert "disk_hangs" in alarms_of(victim, victim), "the alarm is no longer reported"
     wait_until(lambda: "RB-009, A disk hangs" in victim.run("erlmcp-admin", "explain").stdout, 60,
                "explain names the disk")
-    wait_until(lambda: "with working disks" in rest[0].run("erlmcp-admin", "whatif", f"{rest[1].name}|*").stdout, 60,
-               "whatif accounts for the stalled disk")
     timeline = " ".join(victim.run("erlmcp-admin", "timeline", "--all").stdout.split())
     assert "disk hangs" in timeline, timeline
     c.freeze_disk(victim, False)

@@ -7,7 +7,6 @@ file system. No acknowledged write may be lost.
     --thorough      test many more crash points (takes minutes)
 """
 
-import json
 import os
 import shutil
 import subprocess
@@ -285,9 +284,6 @@ def test_full_follower():
         left = c.others(full)
         for node in left:
             wait_until(lambda n=node: get(n, "/readyz")[0] == 200, 60, f"{node} is ready")
-        healthy_follower = next(node for node in left if node != c.leader())
-        prediction = c.leader().run("erlmcp-admin", "whatif", f"-{healthy_follower}", "--json").stdout
-        assert not json.loads(prediction)["writes"], prediction
         c.free_space(full)
         assert_converged(c, 7)
         wait_until(lambda: not c.nodes_with_alarm("member_not_storing"), 60, "the alarms are cleared")
@@ -301,8 +297,6 @@ def test_leader_failure_with_full_follower():
         c.exhaust_preallocation()
         wait_until(lambda: len(c.nodes_with_alarm("member_not_storing")) == 3, 60, "every node raises the alarm")
         leader = c.leader()
-        prediction = leader.run("erlmcp-admin", "whatif", f"-{leader}").stdout
-        assert "No node would serve: a new leader must commit an entry" in prediction, prediction
         leader.kill9()
         other = c.others(full, leader)[0]
         wait_until(lambda: "not ready: too_few_store: " in get(other, "/readyz")[1], 60,

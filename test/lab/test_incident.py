@@ -1,4 +1,4 @@
-"""The diagnostic commands explain, whatif, timeline and doctor, run against real nodes."""
+"""The diagnostic commands explain, timeline and doctor, run against real nodes."""
 
 import json
 import os
@@ -41,10 +41,6 @@ def wait_healthy_leader(lab):
     return lab.wait_until(healthy_leader, 60, "the leader reaches all members")
 
 
-def states(report):
-    return {node["name"]: node["state"] for node in report["nodes"]}
-
-
 def test_explain_a_fence():
     """`explain` on a fenced node reports its votes, lease, rule, runbook and remedy"""
     with Lab(3, **LONG_TIMEOUTS) as lab:
@@ -75,58 +71,6 @@ def test_explain_a_fence():
         admin(other, "explain", leader.name, code=2)
         lab.wait_until(lambda: "some_away" in other.eval("erlmcp_split_brain_detector:explain()."), 60,
                        f"{other} reports {leader} as unreachable")
-
-
-def test_whatif_predicts_partitions():
-    """whatif correctly predicts the leader and the node states after a partition"""
-    with Lab(3, **LONG_TIMEOUTS) as lab:
-        lab.start()
-        lab.wait_fully_connected(timeout=60)
-        leader, _ = wait_healthy_leader(lab)
-        report = admin_json(leader, "whatif", f"{leader.name}|*")
-        assert report["survives"] and report["live"], report
-        predicted = states(report)
-        assert predicted[leader.name] == "fenced", report
-        assert sorted(predicted.values()) == ["degraded", "degraded", "fenced"], report
-        lab.isolate(leader)
-        for node in lab.nodes:
-            lab.wait_until(lambda node=node: node.state() == predicted[node.name], 60,
-                           f"{node} is {predicted[node.name]}")
-        # An unreachable node may be either dead or running.
-        other, third = lab.others(leader)
-        wanted = {leader.name: "away", other.name: "fenced", third.name: "dead"}
-        lab.wait_until(lambda: states(admin_json(other, "whatif", f"-{third.name}")) == wanted, 60, f"{leader} is unreachable")
-        lab.wait_until(lambda: "This node has no quorum. Assuming" in admin(leader, "whatif", f"-{leader.name}"), 60,
-                       f"{leader} reports that its prediction is uncertain")
-        lab.heal()
-        lab.wait_fully_connected(timeout=60)
-
-        # Dropping traffic from the leader to one follower moves leadership to the third node.
-        leader, _ = wait_healthy_leader(lab)
-        follower, third = lab.others(leader)
-        report = admin_json(third, "whatif", f"{leader.name}>{follower.name}")
-        assert report["leader"] == third.name, report
-        assert "fenced" not in states(report).values(), report
-        lab.partition_oneway(leader, follower)
-        lab.wait_until(lambda: third.status().get("leader") == third.name, 60,
-                       f"{third} is leader, as predicted")
-        lab.wait_serving(timeout=60)
-        lab.heal()
-        lab.wait_fully_connected(timeout=60)
-
-        assert not admin_json(third, "whatif", f"-{follower.name},-{leader.name}")["survives"]
-        assert "two voters" in " ".join(admin(third, "whatif", f"-{follower.name}").split())
-        done = third.run("erlmcp-admin", "whatif", "nobody|*")
-        assert done.returncode == 64 and third.name in done.stderr, done.stderr
-
-
-def test_whatif_of_a_node_that_is_down():
-    """whatif uses the configured settings when the node is not running"""
-    with Lab(3) as lab:
-        first, second, third = lab.nodes
-        report = admin_json(first, "whatif", f"{first.name},{second.name}|{third.name}")
-        assert not report["live"] and report["survives"], report
-        assert states(report)[third.name] == "fenced", report
 
 
 def event_indexes(report, event, **fields):

@@ -18,7 +18,7 @@ CHECKED enum status explain_render(const struct buf *json, bool color, struct bu
 
 /* Fetch the JSON explanation of a node's state, from the local node if node is NULL. On CLI_OK,
  * *ret holds the response and the caller must buf_close() it. Otherwise prints an error and returns
- * the exit code. Also used by `whatif`. */
+ * the exit code. */
 int explain_fetch(struct cli *c, const char *node, struct buf *ret);
 
 #endif

@@ -23,7 +23,6 @@
 #include "cmd/admin/sync.h"
 #include "cmd/admin/timeline/timeline.h"
 #include "cmd/admin/upstreams.h"
-#include "cmd/admin/whatif.h"
 
 enum {
 	REQUEST_TIMEOUT_MS = 5000,
@@ -303,11 +302,6 @@ static const struct cli_command commands[] = {
      "--tool, --outcome, --request-id or --since, followed by a value. Exits with 1 if a node did "
      "not respond.",
      0, 14, calls_flags, true, calls_show},
-    {"whatif", "SCENARIO [--json]",
-     "Predict which nodes would keep serving after a failure, and why. SCENARIO is a "
-     "space-separated list of \"a,b|c\" (partition; * for all other nodes), \"a>b\" (one-way "
-     "block) and \"-c\" (crash).",
-     1, 16, json_flags, true, whatif_show},
     {"backup", "[verify] FILE",
      "Have the running node write a consistent backup to a new FILE. With verify, check FILE and "
      "show a summary, or where it is corrupt.",
