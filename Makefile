@@ -74,7 +74,7 @@ test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, al
 
 pictures: deps-test build ## regenerate the documentation images in a browser (1 minute, root)
 	@tools/browser-deps.sh
-	@cd test/lab && LAB_BUILD="$(abspath $(BUILD))/release" PICTURES="$(CURDIR)/doc/pictures" python3 test_dashboard.py live service timeline
+	@cd test/lab && LAB_BUILD="$(abspath $(BUILD))/release" PICTURES="$(CURDIR)/doc/pictures" python3 test_dashboard.py live service
 
 drill: build ## CUTS=20 partitions and KILLS=0 leader kills under load, TLS=1 with TLS; writes build/drill.json
 	@python3 test/lab/drill.py --build "$(BUILD)/release" --cuts "$(CUTS)" --kills "$(KILLS)" --json "$(BUILD)/drill.json" \

@@ -169,7 +169,7 @@ function drawHour() {
 	const to = status.wall_ms;
 	const from = Math.max(to - HOUR, Math.min(events.length ? events[0].at : to, to - 10e3));
 	const nodes = status.members.map((m) => m.name);
-	const timeline = { from, to, nodes, silent: [], witness: status.node, events: withCurrentState(status, events) };
+	const timeline = { from, to, nodes, witness: status.node, events: withCurrentState(status, events) };
 	const chart = drawLanes(timeline, Math.max(300, document.getElementById("hour").clientWidth - 34));
 	const important = events.filter((e) => e.at >= from && isImportant(e)).slice(-EVENTS_SHOWN).reverse();
 	fill("hour", element("h2", {}, to - from === HOUR ? "The last hour" : `The last ${span(to - from)}`,

@@ -1,7 +1,7 @@
 # The status page and its assets.
 web_files = custom_target('web_files', output: 'web_files.c',
   input: files('live.html', 'live.js', 'service.js', 'summary.js',
-    'lanes.js', 'style.css', 'text.js', 'timeline.html', 'timeline.js', 'runbook.html', 'runbook.js',
+    'lanes.js', 'style.css', 'text.js', 'runbook.html', 'runbook.js',
     '../../doc/runbooks/DEPLOYMENT_RUNBOOK.md', '../../doc/runbooks/INCIDENT_RESPONSE.md',
     '../../doc/runbooks/RB-004-network-partition-basic.md', '../../doc/runbooks/RB-007-full-cluster-outage.md',
     '../../doc/runbooks/RB-008-minority-partition-handling.md', '../../doc/runbooks/RB-009-store-failover.md',

@@ -1,4 +1,4 @@
-/* Static files for browsers: the dashboard, the timeline page and the runbooks. tools/embed.py
+/* Static files for browsers: the dashboard and the runbooks. tools/embed.py
  * embeds them unmodified from this directory and doc/runbooks. */
 #ifndef DASHBOARD_WEB_H
 #define DASHBOARD_WEB_H

@@ -26,7 +26,7 @@ static const struct operator_tool {
 	bool mutating;
 } tools[] = {
     {"erlmcp_timeline",
-     "Show the events recorded by all nodes, merged into one timeline in causal order.",
+     "Show the events recorded by all nodes, merged into one timeline, and each node's downtime.",
      SINCE_PROPERTY,
      "erlmcp-admin",
      {"timeline", "--since", "{{since}}"},

@@ -1,6 +1,6 @@
 /* Fuzz the incident timeline. The input holds the flight recorder files of up to three nodes,
  * separated by 0xff bytes. Ordering must keep every event exactly once. The result is rendered as
- * text, JSON and HTML. */
+ * text and JSON. */
 #include <assert.h>
 #include <stdint.h>
 #include <string.h>
@@ -16,13 +16,9 @@ static void render_all_formats(const struct incident *s)
 	struct buf b;
 
 	buf_init(&b, PAGE_MAX);
-	incident_format_text(s, true, true, &b);
+	incident_format_text(s, true, &b);
 	buf_reset(&b);
-	incident_format_text(s, false, false, &b);
-	buf_reset(&b);
-	incident_format_json(s, false, &b);
-	buf_reset(&b);
-	incident_format_html(s, &b);
+	incident_format_json(s, &b);
 	buf_close(&b);
 }
 

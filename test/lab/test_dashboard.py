@@ -1,4 +1,4 @@
-"""The dashboard and the incident timeline, tested in Chromium.
+"""The dashboard, tested in Chromium.
 
 PICTURES=DIRECTORY saves the documentation's screenshots there. See `make pictures`."""
 
@@ -75,7 +75,7 @@ def test_live():
         browser.size(**DESKTOP)
         browser.open(URL)
         headline(browser, "All 3 nodes are serving")
-        browser.await_text("6 tools", "#catalog")
+        browser.await_text("5 tools", "#catalog")
         assert node.name in browser.text("#identity") and browser.text("#connectivity").count("✓") == 6
         check(browser, "light")
 
@@ -243,43 +243,13 @@ def sections():
     return {runbook: [title for other, title in found if other == runbook] for runbook, _ in sorted(found)}
 
 
-def test_timeline():
-    """the timeline page summarizes and charts an incident, and referenced runbook sections exist"""
-    with Lab(ERLMCP_HTTP_INTERFACE="127.0.0.1") as lab:
+def test_runbook_pages():
+    """the runbook sections that the status page refers to exist"""
+    with Lab(1, ERLMCP_HTTP_INTERFACE="127.0.0.1") as lab:
         lab.start()
-        lab.wait_fully_connected()
-        leader = lab.leader()
-        lab.isolate(leader)
-        lab.wait_states([leader], ["fenced"])
-        node = lab.leader(among=lab.others(leader))
-        other = lab.others(leader, node)[0]
-        for _ in range(3):
-            node.eval_with_retries(WORK)
-        lab.heal()
-        lab.wait_fully_connected()
-        other.kill9()
-        lab.wait_states([node], ["degraded"])
-        path = os.path.join(lab.directory, "timeline.html")
-        done = node.run("erlmcp-admin", "timeline", "--html", path)
-        assert done.returncode == 0, done.stderr
-        browser = Browser(node)
+        lab.wait_serving()
+        browser = Browser(lab.nodes[0])
         browser.size(**DESKTOP)
-        browser.open(f"file://{path}")
-        short = {one: one.name.split("@")[1] for one in lab.nodes}
-        output = browser.text("#summary")
-        for expected in (f"{short[node]} became leader", f"{short[other]} exited", f"{short[other]} did not respond"):
-            assert expected in output, (expected, output)
-        states = browser.run("return [...new Set([...document.querySelectorAll('rect')].map((r) => r.className.baseVal))]")
-        assert {"serving", "degraded", "fenced", "gone", "leads", "cut"} <= set(states), states
-        important_rows = browser.run("return document.querySelectorAll('tbody tr:not([hidden])').length")
-        browser.run("document.querySelector('input').click()")
-        assert browser.run("return document.querySelectorAll('tbody tr:not([hidden])').length") > important_rows > 0
-        browser.run("document.querySelector('input').click()")
-        save_screenshot(browser, "timeline")
-        browser.run("document.querySelector('tbody tr:not([hidden]) button').click()")
-        assert browser.run("return document.querySelectorAll('.selected').length") == 2
-        check(browser, "dark", "light")
-
         for runbook, titles in sections().items():
             browser.open(f"{URL}page/runbook.html?{runbook}")
             headline(browser, runbook)

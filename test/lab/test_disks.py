@@ -283,7 +283,7 @@ def check_disk_stall(c, victim):
     assert "disk_hangs" in alarms_of(victim, victim), "the alarm is no longer reported"
     wait_until(lambda: "RB-009, A disk hangs" in victim.run("erlmcp-admin", "explain").stdout, 60,
                "explain names the disk")
-    timeline = " ".join(victim.run("erlmcp-admin", "timeline", "--all").stdout.split())
+    timeline = " ".join(victim.run("erlmcp-admin", "timeline").stdout.split())
     assert "disk hangs" in timeline, timeline
     c.freeze_disk(victim, False)
     c.assert_value_on_all_nodes(4)

@@ -3,14 +3,14 @@
 import json
 import os
 import re
+import time
 
 import tap
-
-TURN_US = 50000  # src/cmd/admin/timeline/incident.h: INCIDENT_TURN_US
 from lab import Lab, boottime, wait_until
-from stalls import RELAXED_TIMEOUTS, premise, retry_on_stall
+from stalls import RELAXED_TIMEOUTS, retry_on_stall
 
 WIDTH = 80
+PAUSE_S = 0.5
 # Keep machine stalls from looking like partitions, and the shutdown countdown from expiring.
 LONG_TIMEOUTS = {**RELAXED_TIMEOUTS, "SHUTDOWN_DELAY": "300"}
 ERROR_MAX_US = 10000  # clock error bound, below the safety margin of a lease
@@ -79,32 +79,17 @@ def event_indexes(report, event, **fields):
             and all(e["record"].get(key) == value for key, value in fields.items())]
 
 
-def check_causes(report):
-    """Check that the timeline is in causal order."""
-    events = report["events"]
-    own = {}
-    for i, e in enumerate(events):
-        record = e["record"]
-        if e["event"] == "leader" and record.get("peer") == e["node"]:
-            own[record["peer"], record["term"]] = i
-            votes = [j for j in event_indexes(report, "vote", peer=e["node"], term=record["term"])
-                     if j < i and events[j]["node"] != e["node"]]
-            assert votes, (f"nobody voted before {e}", report["nodes"], event_indexes(report, "vote"), i)
-    for i, e in enumerate(events):
-        record = e["record"]
-        if e["event"] == "leader" and record.get("peer"):
-            assert own.get((record["peer"], record["term"]), -1) <= i, e
-        if e["event"] == "state" and record.get("leader"):
-            assert own.get((record["leader"], record["leader_term"]), -1) <= i, e
-        assert not e["contradicts_clocks"], e
-    for name in {e["node"] for e in events}:
-        boots = [e["record"]["boot_us"] for e in events if e["node"] == name]
-        assert boots == sorted(boots), f"{name}'s events are out of their order"
+def check_order(report):
+    """Check that the events are sorted by time, and that each node's events keep their order."""
+    times = [e["at_us"] for e in report["events"]]
+    assert times == sorted(times), times
+    for node in report["nodes"]:
+        boots = [e["record"]["boot_us"] for e in report["events"] if e["node"] == node["name"]]
+        assert boots == sorted(boots), f"the events of {node} are out of order"
 
 
-def takeover(report, term):
-    """Return the leadership change of this term."""
-    return next(one for one in report["takeovers"] if one["term"] == term)
+def node_entry(report, node):
+    return next(entry for entry in report["nodes"] if entry["name"] == node.name)
 
 
 def wait_complete_timeline(node, *arguments):
@@ -118,7 +103,7 @@ def wait_complete_timeline(node, *arguments):
 
 @retry_on_stall
 def test_timeline_of_a_partition():
-    """the timeline of a partition shows that the old leader was fenced before the new one was elected"""
+    """the timeline of a partition shows the fence, the election and the downtime, and does not blame a brief pause"""
     with Lab(3, **LONG_TIMEOUTS) as lab:
         lab.start()
         lab.wait_fully_connected(timeout=60)
@@ -132,65 +117,54 @@ def test_timeline_of_a_partition():
         alone = admin_json(leader, "timeline")
         assert {e["node"] for e in alone["events"]} == {leader.name}, alone
         assert sorted(node["source"] for node in alone["nodes"]) == ["live", "silent", "silent"]
+        assert node_entry(alone, leader)["downtime_ongoing"] and node_entry(alone, others[0])["downtime_us"] is None, alone
+
+        def pause_is_recorded():
+            leader.pause()
+            time.sleep(PAUSE_S)
+            leader.cont()
+            return any(e["event"] == "paused" and e["record"]["boot_us"] > cut_us
+                       for e in admin_json(leader, "timeline")["events"])
+        wait_until(pause_is_recorded, 60, f"{leader} records a pause")
+        healed_us = boottime() * 1e6
         lab.heal()
         lab.wait_fully_connected(timeout=60)
         report = wait_complete_timeline(others[0], "--since", "10m")
-        check_causes(report)
-        # The hosts share a clock, so the estimated times must match it. The exception is an effect recorded before
-        # its cause, which another node recorded late in a busy loop iteration: it is moved to the time of the cause.
+        check_order(report)
+        # The hosts share a clock, so the estimated times must match it.
         for e in report["events"]:
-            moved_us = e["at_us"] - e["record"]["boot_us"]
-            if abs(moved_us) > e["error_us"] + 1000:
-                assert 0 < moved_us <= e["error_us"] + TURN_US, e
-                assert any(c["at_us"] == e["at_us"] and c["node"] != e["node"] for c in report["events"]), e
-            assert e["error_us"] >= 0, e
+            assert e["error_us"] >= 0 and abs(e["at_us"] - e["record"]["boot_us"]) <= ERROR_MAX_US, e
         since = [e["record"]["boot_us"] >= cut_us for e in report["events"]]
         fence = [i for i in event_indexes(report, "state", to="fenced")
                  if since[i] and report["events"][i]["node"] == leader.name]
         taken = [i for i in event_indexes(report, "leader") if since[i] and
                  report["events"][i]["record"].get("peer") == report["events"][i]["node"] != leader.name]
         assert fence and taken and fence[0] < taken[0], (fence, taken)
-        transition = takeover(report, report["events"][taken[0]]["record"]["term"])
-        assert transition["before"] == leader.name and transition["fence_margin_us"] > transition["error_us"], transition
-        assert re.search(r"which was fenced [0-9.]+ ms \(\+-[0-9.]+\) before",
-                         admin(others[0], "timeline", "--all"))
-        summary = " ".join(admin(others[0], "timeline").split())
-        partitioned = re.search(rf"{leader.name} was partitioned; \S+ became leader [0-9.]+ m?s later;.* no data lost", summary)
-        premise(partitioned or "was paused" not in summary, summary)
-        assert partitioned, summary
-        assert "LEADER" not in summary and f"[1] {lab.nodes[0].name}" in summary, summary
+        downtime = node_entry(report, leader)
+        assert downtime["downtime_us"] >= healed_us - report["events"][fence[0]]["record"]["boot_us"], downtime
+        assert not downtime["downtime_ongoing"], downtime
+        events, _, totals = admin(others[0], "timeline").partition("\nDowntime\n")
+        assert f"CANNOT REACH {leader.name}" in " ".join(events.split()) and "was paused for" in events, events
+        assert re.search(rf"{leader.name} +[0-9.]+ m?s\n", totals) and "pause" not in totals, totals
 
         # Events survive a restart, and the files of stopped nodes give the same timeline.
         others[1].restart()
         lab.wait_fully_connected(timeout=60)
         again = wait_complete_timeline(others[1])
-        check_causes(again)
-        assert takeover(again, transition["term"])["before"] == leader.name
+        check_order(again)
+        assert event_indexes(again, "state", to="fenced"), again
         assert len(event_indexes(again, "start")) == 4, event_indexes(again, "start")
         for node in lab.nodes:
             node.stop(timeout=60)
         offline = admin_json(leader, "timeline", *[node.data for node in lab.nodes])
-        check_causes(offline)
+        check_order(offline)
         assert len(offline["events"]) >= len(again["events"])
-        same = takeover(offline, transition["term"])
-        assert abs(same["fence_margin_us"] - transition["fence_margin_us"]) <= \
-            same["error_us"] + transition["error_us"], (same, transition)
+        assert node_entry(offline, leader)["downtime_us"] >= healed_us - report["events"][fence[0]]["record"]["boot_us"]
         one = admin_json(leader, "timeline", "--node", others[0].name, *[n.data for n in lab.nodes])
         assert {e["node"] for e in one["events"]} == {others[0].name}, one
         assert {one["name"]: one["source"] for one in admin_json(leader, "timeline")["nodes"]}[leader.name] == "file"
         last = admin(leader, "explain", code=2)
         assert "SIGTERM" in last and "before the node stopped" in last, last
-
-        # Check the data of the HTML page. test_dashboard.py covers rendering.
-        page = os.path.join(lab.directory, "timeline.html")
-        admin(leader, "timeline", "--html", page, *[node.data for node in lab.nodes])
-        with open(page, encoding="utf-8") as file:
-            html = file.read()
-        timeline = json.loads(re.search(r'id="data">(.*?)</script>', html, re.DOTALL).group(1))
-        shown = [(e["at_us"], e["node"]) for e in timeline["events"] if e["event"] != "seen"]
-        assert shown == [(e["at_us"], e["node"]) for e in offline["events"]]
-        assert {e["record"]["to"] for e in timeline["events"] if e["event"] == "seen"} >= {"serving", "degraded"}
-        assert "default-src 'none'" in html and "SELF-CONTAINED" not in html, "the page is not self-contained"
 
 
 def test_timeline_arguments():

@@ -71,14 +71,13 @@ def test_wrong_cookie():
         assert "the running node has a different cookie" in report, report
         # With the wrong cookie, the timeline cannot query the peers, so their state is unknown.
         report = one_line(text(victim, "timeline"))
-        assert "the other nodes did not respond and may have been serving" in report, report
-        assert "cluster unavailable" not in report, report
+        assert all(f"{node.name} unknown" in report for node in others), report
         restart_with(victim, ERLANG_COOKIE="lab-cookie")
         lab.wait_fully_connected()
         for node in lab.nodes:
             wait_until(lambda n=node: n.wait_status()["alarms"] == [], WAIT_TIMEOUT_S, f"{node} has no alarm left")
         report = one_line(text(others[0], "timeline"))
-        assert f"{victim.name} stopped (SIGTERM) and restarted, with a mismatched cookie" in report, report
+        assert "SIGTERM" in report and "ALARM: wrong cookie" in report, report
 
 
 def test_cookie_rotation():
@@ -144,7 +143,7 @@ def test_connection_limit_alarm():
                            f"{node} shows the alarm of {victim}")
             assert "HTTP connection limit reached" in one_line(text(victim, "explain", code=0))
             assert "failure" in examine(victim)[1]["alarms"]
-            assert "ALARM HTTP connection limit reached" in one_line(text(other, "timeline"))
+            assert "ALARM: HTTP connection limit reached" in one_line(text(other, "timeline"))
             process.stdin.close()
 
 

@@ -54,7 +54,7 @@ def test_alarms_are_visible_cluster_wide():
         leader = c.leader()
         stopped = c.others(victim, leader)[0]
         stopped.stop()
-        wait_until(lambda: c.put(leader, 1) != "ok" and re.search("writes are still stalled|cluster unavailable for at least", unwrapped_text(leader, "timeline")),
+        wait_until(lambda: c.put(leader, 1) != "ok" and re.search("writes: waiting for a majority|, ongoing", unwrapped_text(leader, "timeline")),
                    60, "the timeline reports blocked writes or an intervening election")
         c.free_space(victim)
         stopped.start()
@@ -62,7 +62,7 @@ def test_alarms_are_visible_cluster_wide():
         for node in c.nodes:
             wait_until(lambda n=node: member(n.status(), victim)["report"]["n_alarms"] == 0, 60,
                        f"{node} reports that the alarm cleared")
-        wait_until(lambda: re.search(r"ALARM member cannot write its log[^(]*\(at [^)]*; cleared at", unwrapped_text(leader, "timeline")), 60,
+        wait_until(lambda: "alarm cleared: member cannot write its log" in unwrapped_text(leader, "timeline"), 60,
                    "the timeline shows that the alarm cleared")
 
 
@@ -89,7 +89,8 @@ def test_deleted_data_directory():
         victim.restart()
         c.assert_value_on_all_nodes(7)
         c.wait_fully_connected()
-        wait_until(lambda: "with an empty disk, and fetched the state" in unwrapped_text(other, "timeline"), 60, "the data loss is reported")
+        wait_until(lambda: re.search(f"CANNOT REACH {victim.name}.* without data", unwrapped_text(other, "timeline")), 60,
+                   "the data loss is reported")
 
 
 def test_mtu_black_hole():

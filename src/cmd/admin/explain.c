@@ -390,7 +390,7 @@ static void print_last_events(const struct cli *c)
 		(void)printf(stopped_cleanly(&s) ? "Last events recorded before the node stopped:\n"
 		                                 : "Last events recorded before the node exited "
 		                                   "uncleanly (killed or power loss):\n");
-		incident_format_text(&s, true, cli_use_color(stdout), &b);
+		incident_format_text(&s, cli_use_color(stdout), &b);
 		(void)fwrite(b.base, 1, b.len, stdout);
 	}
 	incident_close(&s);

@@ -278,8 +278,8 @@ static const struct cli_command commands[] = {
      "Explain why NODE (default: the local node) is in its current state, with the rule that "
      "applies, the votes and the remedy.",
      0, 1, json_flags, true, explain_command},
-    {"timeline", "[--since TIME] [--node NODE] [--all|--json|--html FILE] [RECORDER...]",
-     "Summarize each recent incident. --all lists the events of all nodes in causal order. TIME is "
+    {"timeline", "[--since TIME] [--node NODE] [--json] [RECORDER...]",
+     "List the recent events of all nodes in order, and each node's downtime. TIME is "
      "a duration or a time of day: 5m, 2h, 03:10 (default: 1h). If RECORDER files or directories "
      "are given, only those flight recorders are read.",
      0, 40, timeline_flags, true, timeline_show},

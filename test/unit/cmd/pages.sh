@@ -82,8 +82,8 @@ ok "bash completes a command" $?
 complete_bash erlmcp-admin cluster ""
 has_completion join && has_completion status && ! has_completion doctor
 ok "bash completes a subcommand" $?
-complete_bash erlmcp-admin timeline --h
-has_completion --html && has_completion --help && ! has_completion --since
+complete_bash erlmcp-admin timeline --j
+has_completion --json && ! has_completion --since
 ok "bash completes the flags of a command" $?
 complete_bash erlmcp-admin --data-dir=/x timeline --s
 has_completion --since
@@ -100,7 +100,7 @@ if command -v zsh >/dev/null; then
 	has_completion join && ! has_completion doctor
 	ok "zsh completes a subcommand" $?
 	complete_zsh erlmcp-admin timeline --
-	has_completion --since && has_completion --html
+	has_completion --since && has_completion --node
 	ok "zsh completes the flags of a command" $?
 else
 	n=$((n + 1))

@@ -245,6 +245,8 @@ static void describe_start(const struct incident *s, const struct incident_event
 	(void)s;
 	buf_printf(b, "starts: version %s, start number %" PRId64, incident_event_str(e, "version"),
 	           incident_event_int(e, "boot"));
+	if (incident_event_int(e, "empty") != 0)
+		buf_printf(b, ", without data");
 }
 
 static void describe_stop(const struct incident *s, const struct incident_event *e, struct buf *b)
@@ -330,66 +332,4 @@ void incident_describe_event(const struct incident *s, const struct incident_eve
 		}
 	}
 	describe_other(s, e, b);
-}
-
-/* --- Leader changes -------------------------------------------------------------------------- */
-
-static bool is_election_win(const struct incident *s, const struct incident_event *e)
-{
-	return incident_event_is(e, "leader") &&
-	       strcmp(incident_event_str(e, "peer"), s->nodes[e->node].name) == 0;
-}
-
-/* Return the index of the election preceding the given one, or n_events if none was recorded. */
-static size_t previous_election(const struct incident *s, size_t at)
-{
-	const int64_t term = incident_event_int(&s->events[at], "term");
-	size_t found = s->n_events;
-
-	for (size_t i = 0; i < s->n_events; i++) {
-		const int64_t other = incident_event_int(&s->events[i], "term");
-
-		if (is_election_win(s, &s->events[i]) && other < term &&
-		    (found == s->n_events || other > incident_event_int(&s->events[found], "term")))
-			found = i;
-	}
-	return found;
-}
-
-bool incident_next_leader_change(const struct incident *s, size_t *cursor,
-                                 struct incident_leader_change *ret)
-{
-	for (; *cursor < s->n_events; (*cursor)++) {
-		const struct incident_event *e = &s->events[*cursor];
-		const size_t before =
-		    is_election_win(s, e) ? previous_election(s, *cursor) : s->n_events;
-
-		if (before == s->n_events || s->events[before].node == e->node)
-			continue;
-		*ret = (struct incident_leader_change){
-		    .event = *cursor,
-		    .old_leader = s->events[before].node,
-		    .term = incident_event_int(e, "term"),
-		    .error_us = -1,
-		};
-		/* Find the last time the previous leader was fenced between its election and
-		 * serving again. */
-		for (size_t i = before; i < s->n_events; i++) {
-			const struct incident_event *f = &s->events[i];
-
-			if (f->node != ret->old_leader || !incident_event_is(f, "state"))
-				continue;
-			if (ret->fenced && i > *cursor)
-				break;
-			if (strcmp(incident_event_str(f, "to"), "fenced") != 0)
-				continue;
-			ret->fenced = true;
-			ret->margin_us = e->at_us - f->at_us;
-			ret->error_us =
-			    e->error_us < 0 || f->error_us < 0 ? -1 : e->error_us + f->error_us;
-		}
-		(*cursor)++;
-		return true;
-	}
-	return false;
 }

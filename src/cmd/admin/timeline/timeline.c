@@ -35,9 +35,7 @@ struct timeline_options {
 	int64_t since_ms;
 	bool since_given;
 	const char *node;
-	const char *html;
 	bool json;
-	bool all; /* list every event */
 	const char *files[INCIDENT_NODES_MAX];
 	size_t n_files;
 };
@@ -106,22 +104,19 @@ static bool parse_absolute_time(const char *text, int64_t *ret)
 	return false;
 }
 
-/* Store the value of --since, --node or --html. Returns false if it is invalid. */
 bool timeline_parse_time(const char *text, int64_t *ret_unix_ms)
 {
 	return parse_relative_time(text, ret_unix_ms) || parse_absolute_time(text, ret_unix_ms);
 }
 
+/* Store the value of --since or --node. Returns false if it is invalid. */
 static bool parse_option(struct timeline_options *opts, const char *flag, const char *value)
 {
 	if (strcmp(flag, "--since") == 0) {
 		opts->since_given = true;
 		return timeline_parse_time(value, &opts->since_ms);
 	}
-	if (strcmp(flag, "--node") == 0)
-		opts->node = value;
-	else
-		opts->html = value;
+	opts->node = value;
 	return true;
 }
 
@@ -130,8 +125,6 @@ static bool parse_args(struct timeline_options *opts, int argc, char **argv)
 	for (int i = 0; i < argc; i++) {
 		if (strcmp(argv[i], "--json") == 0) {
 			opts->json = true;
-		} else if (strcmp(argv[i], "--all") == 0) {
-			opts->all = true;
 		} else if (strncmp(argv[i], "--", 2) == 0) {
 			if (i + 1 == argc || !parse_option(opts, argv[i], argv[i + 1])) {
 				(void)fprintf(stderr, "erlmcp-admin: %s %s: expected %s\n", argv[i],
@@ -370,35 +363,20 @@ static int load_from_cluster(struct cli *c, struct incident *s, const struct tim
 
 /* --- Output ---------------------------------------------------------------------------------- */
 
-static int write_file(const char *path, const struct buf *b)
-{
-	FILE *f = fopen(path, "we");
-	const bool ok = f != NULL && fwrite(b->base, 1, b->len, f) == b->len;
-
-	if ((f == NULL || fclose(f) == 0) && ok)
-		return CLI_OK;
-	(void)fprintf(stderr, "erlmcp-admin: %s cannot be written: %s\n", path, strerror(errno));
-	return CLI_FAILED;
-}
-
 static int write_timeline(struct incident *s, const struct timeline_options *opts)
 {
 	struct buf b;
 	int code = CLI_OK;
 
 	buf_init(&b, OUTPUT_MAX);
-	if (opts->html != NULL)
-		incident_format_html(s, &b);
-	else if (opts->json)
-		incident_format_json(s, false, &b);
+	if (opts->json)
+		incident_format_json(s, &b);
 	else
-		incident_format_text(s, opts->all || opts->node != NULL, cli_use_color(stdout), &b);
+		incident_format_text(s, cli_use_color(stdout), &b);
 	if (buf_status(&b) != ST_OK) {
 		(void)fprintf(stderr, "erlmcp-admin: the timeline is too long: choose a later "
 		                      "--since\n");
 		code = CLI_FAILED;
-	} else if (opts->html != NULL) {
-		code = write_file(opts->html, &b);
 	} else {
 		(void)fwrite(b.base, 1, b.len, stdout);
 	}

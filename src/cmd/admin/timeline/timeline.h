@@ -8,12 +8,12 @@
 
 struct cli;
 
-#define TIMELINE_FLAGS "--json", "--all", "--since", "--node", "--html"
+#define TIMELINE_FLAGS "--json", "--since", "--node"
 
 /* Run `erlmcp-admin timeline`: merge and print the events in the given flight recorder files or, if
  * there are none, those of all members. Returns a CLI_* exit code.
  *
- * Arguments: [--since TIME] [--node NODE] [--all | --json | --html FILE] [RECORDER...] */
+ * Arguments: [--since TIME] [--node NODE] [--json] [RECORDER...] */
 int timeline_show(struct cli *c, int argc, char **argv);
 
 /* Parse the value of --since: an age such as "5m", or a time in UTC such as "03:10" or
