@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "gateway/access/rules.h"
+#include "identity/caller.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "gateway/access/rules.h"
+#include "identity/caller.h"
 
 /* Parse JSON that is written with apostrophes for quotation marks. */
 static json_t *load(const char *format, const char *text)

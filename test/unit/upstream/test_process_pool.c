@@ -210,12 +210,13 @@ static void begin(int number, const char *tool)
 	struct client *client = &f.clients[number];
 
 	client->in_flight = true;
-	client->call = (struct call){
-	    .entry = entry,
-	    .method = "tools/call",
-	    .affinity_key = {.id = {(uint8_t)(number + 1)}},
-	    .context = {.principal = client->principal == NULL ? "anyone" : client->principal},
-	    .ops = &ops};
+	client->call =
+	    (struct call){.entry = entry,
+	                  .method = "tools/call",
+	                  .affinity_key = {.id = {(uint8_t)(number + 1)}},
+	                  .context = {.caller.principal =
+	                                  client->principal == NULL ? "anyone" : client->principal},
+	                  .ops = &ops};
 	entry->provider->start(entry->provider, &client->call);
 }
 
