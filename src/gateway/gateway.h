@@ -1,9 +1,10 @@
 /* The MCP endpoint (MCP specification, "Streamable HTTP"). Any node of the cluster can continue any
  * session or request.
  *
- * A slow or mutating call has a journal, which is an event stream in its session (mcp/journal.h).
- * The node that executes the call writes the journal, and the node that the client is connected to
- * reads it. If the executing node fails, the next node that the client connects to takes over. */
+ * A slow or mutating call has a journal, which is an event stream in its session
+ * (gateway/call/journal.h). The node that executes the call writes the journal, and the node that
+ * the client is connected to reads it. If the executing node fails, the next node that the client
+ * connects to takes over. */
 #ifndef GATEWAY_GATEWAY_H
 #define GATEWAY_GATEWAY_H
 

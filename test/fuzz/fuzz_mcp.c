@@ -3,8 +3,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "gateway/call/journal.h"
 #include "identity/api_key.h"
-#include "mcp/journal.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/resume_token.h"
 #include "mcp/schema.h"

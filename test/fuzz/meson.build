@@ -14,7 +14,7 @@ fuzz_names = {
   'http': http_dep,
   'json': mcp_dep,
   'link': dist_dep,
-  'mcp': [identity_dep, provider_dep],
+  'mcp': gateway_dep,
   'mcp_client': upstream_dep,
   'mcp_http': upstream_dep,
   'oauth': oauth_dep,

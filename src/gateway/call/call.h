@@ -23,10 +23,10 @@
 
 #include "audit/call_record.h"
 #include "frontend/frontend.h"
+#include "gateway/call/forwarded.h"
+#include "gateway/call/journal.h"
 #include "gateway/core/retained.h"
 #include "gateway/placement/placement.h"
-#include "mcp/forwarded.h"
-#include "mcp/journal.h"
 #include "os/timer_queue.h"
 
 struct audit_entry;
@@ -71,7 +71,7 @@ struct call_begin {
 	enum principal_limit limit; /* takes precedence over error */
 };
 
-/* The entry node's side of a relay (mcp/forwarded.h). */
+/* The entry node's side of a relay (gateway/call/forwarded.h). */
 struct call_forward {
 	uint64_t target;      /* process that was last asked for the call */
 	uint64_t relay;       /* ID of the open relay from target, or 0 if there is none */

@@ -1,10 +1,10 @@
-/* Lookup of the call journals in a session. See mcp/journal.h for their format. */
+/* Lookup of the call journals in a session. See gateway/call/journal.h for their format. */
 #include "gateway/call/journal_index.h"
 
 #include <string.h>
 
+#include "gateway/call/journal.h"
 #include "gateway/core/session.h"
-#include "mcp/journal.h"
 
 /* Return whether the call was delivered or canceled, so that no client waits for it. */
 static bool is_settled(const struct ipc_stream *s)

@@ -1,4 +1,4 @@
-/* Lookup of the call journals in a session. See mcp/journal.h for their format. */
+/* Lookup of the call journals in a session. See gateway/call/journal.h for their format. */
 #ifndef GATEWAY_CALL_JOURNAL_INDEX_H
 #define GATEWAY_CALL_JOURNAL_INDEX_H
 

@@ -1,5 +1,5 @@
 /* The most recent responses that this node produced and did not replicate. A client that resumes
- * such a call gets its response from here (JOURNAL_COMPLETED in mcp/journal.h). */
+ * such a call gets its response from here (JOURNAL_COMPLETED in gateway/call/journal.h). */
 #include <stdlib.h>
 #include <string.h>
 

@@ -4,6 +4,7 @@
 
 #include "gateway/access/rules.h"
 #include "gateway/call/calls.h"
+#include "gateway/call/journal.h"
 #include "gateway/call/journal_index.h"
 #include "gateway/call/tasks.h"
 #include "gateway/catalog/resolve.h"
@@ -17,7 +18,6 @@
 #include "gateway/transport/response.h"
 #include "gateway/transport/session_write.h"
 #include "gateway/transport/sink.h"
-#include "mcp/journal.h"
 
 /* Create the response for a JSON-RPC request. If out of memory, send 503 and return NULL. */
 static struct response *open_response(const struct mcp_request *rq)

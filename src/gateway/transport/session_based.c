@@ -2,6 +2,7 @@
  * 2025-11-25. */
 #include "gateway/call/calls.h"
 #include "gateway/call/eviction.h"
+#include "gateway/call/journal.h"
 #include "gateway/call/journal_index.h"
 #include "gateway/call/speculation.h"
 #include "gateway/catalog/resolve.h"
@@ -11,7 +12,6 @@
 #include "gateway/transport/legacy_sse.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
-#include "mcp/journal.h"
 
 static bool reject_unknown_session(struct mcp_request *rq)
 {

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "gateway/auth/auth.h"
+#include "gateway/call/journal.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/config.h"
 #include "gateway/core/session.h"
@@ -15,7 +16,6 @@
 #include "gateway/transport/limit.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/sink.h"
-#include "mcp/journal.h"
 #include "mcp/jsonrpc.h"
 
 struct session_write {

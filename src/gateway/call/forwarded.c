@@ -1,4 +1,4 @@
-#include "mcp/forwarded.h"
+#include "gateway/call/forwarded.h"
 
 #include <string.h>
 

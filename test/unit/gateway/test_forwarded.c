@@ -1,5 +1,5 @@
 /* Tests for the encoding of the messages between a call's entry node and its owner. */
-#include "mcp/forwarded.h"
+#include "gateway/call/forwarded.h"
 
 #include <string.h>
 

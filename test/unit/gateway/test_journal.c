@@ -1,6 +1,6 @@
 /* Tests for the call journal, from which every node must derive the same state, and for SSE event
  * IDs. */
-#include "mcp/journal.h"
+#include "gateway/call/journal.h"
 
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* Messages between the entry node of a call, which holds the client's connection, and its owner,
  * which executes it. They travel over the peer link and may be lost, so they decide nothing: the
- * call's journal (mcp/journal.h) determines who executes a call and what its outcome is.
+ * call's journal (gateway/call/journal.h) determines who executes a call and what its outcome is.
  *
  * A relay is an entry node's subscription to one call of an owner. REQUEST and ATTACH open it;
  * RESPONSE, GONE, CANCELED and DETACH close it.
@@ -14,8 +14,8 @@
  *   n notify    repeated: double progress (negative for a log message), u32 length, notification
  *   e response  u64 number of the outcome's event or 0, JSON-RPC response
  *   a attach, d detach, s started, g gone and x canceled have no payload. */
-#ifndef MCP_FORWARDED_H
-#define MCP_FORWARDED_H
+#ifndef GATEWAY_CALL_FORWARDED_H
+#define GATEWAY_CALL_FORWARDED_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-#include "mcp/journal.h"
+#include "gateway/call/journal.h"
 
 void journal_event_encode(struct buf *b, const struct journal_event *e)
 {

@@ -4,8 +4,8 @@
  *   begin (claim | input_request | input_response | task | completed)* (end | cancel)? delivered?
  *
  * The owner of a call writes BEGIN, which contains the request if the call is retryable. Another
- * node takes the call over, or accepts a handoff (mcp/forwarded.h), by appending a CLAIM. A claim
- * names the owner it replaces, so log order decides between competing claims.
+ * node takes the call over, or accepts a handoff (gateway/call/forwarded.h), by appending a CLAIM.
+ * A claim names the owner it replaces, so log order decides between competing claims.
  *
  * The outcome is either END, which contains the response, or COMPLETED, which names the node that
  * has it in memory. The first outcome wins, even if a former owner wrote it, as does the first
@@ -26,8 +26,8 @@
  *   e end             JSON-RPC response
  *   d completed       u64 owner
  *   l task, x cancel and t delivered have no payload. */
-#ifndef MCP_JOURNAL_H
-#define MCP_JOURNAL_H
+#ifndef GATEWAY_CALL_JOURNAL_H
+#define GATEWAY_CALL_JOURNAL_H
 
 #include <stdbool.h>
 #include <stdint.h>
